@@ -50,15 +50,40 @@ uint32_t cli_one_copy(const Pb__QueryReply *q)
 	return n;
 }
 
+static json_t *reason_detail(const char *code, Pb__Health severity, const char *object,
+			     const char *message)
+{
+	return json_pack("{s:o, s:s, s:o, s:o}", "code", cli_json_text(code), "severity",
+			 severity == PB__HEALTH__HEALTH_OK ? "warning" : health_name(severity),
+			 "object", *object ? cli_json_text(object) : json_null(), "message",
+			 cli_json_text(message));
+}
+
+/* An MDM from before reason codes sends only the messages. */
+static json_t *reason_details(const Pb__QueryReply *q)
+{
+	json_t *details = json_array();
+
+	for (size_t i = 0; i < q->n_reasons; i++) {
+		const Pb__ReasonDetail *d = i < q->n_reason_details ? q->reason_details[i] : NULL;
+
+		json_array_append_new(
+			details, d ? reason_detail(d->code, d->severity, d->object, q->reasons[i])
+				   : reason_detail("UNKNOWN", q->health, "", q->reasons[i]));
+	}
+	return details;
+}
+
 static json_t *to_json(const Pb__QueryReply *q)
 {
 	json_t *reasons = json_array();
 
 	for (size_t i = 0; i < q->n_reasons; i++)
 		json_array_append_new(reasons, cli_json_text(q->reasons[i]));
-	return json_pack("{s:s, s:o, s:I, s:I, s:o, s:I, s:o, s:o, s:o, s:o}", "health",
-			 health_name(q->health), "reasons", reasons, "pgs", (json_int_t)q->pgs,
-			 "degraded_pgs", (json_int_t)q->degraded_pgs, "one_copy_pgs",
+	return json_pack("{s:s, s:o, s:o, s:I, s:I, s:o, s:I, s:o, s:o, s:o, s:o}", "health",
+			 health_name(q->health), "reasons", reasons, "reason_details",
+			 reason_details(q), "pgs", (json_int_t)q->pgs, "degraded_pgs",
+			 (json_int_t)q->degraded_pgs, "one_copy_pgs",
 			 cli_json_number(cli_one_copy(q)), "failed_pgs", (json_int_t)q->failed_pgs,
 			 "capacity", capacity(q->capacity), "resync", resync(q), "work",
 			 cli_work(q), "leader", cli_json_text(q->leader));
@@ -131,6 +156,9 @@ static void as_known_without_leader(json_t *status, const struct ash_error *no_l
 		json_string(
 			"no MDM leads, as far as can be seen from here: until one does, nothing "
 			"can be changed and no failure of a server is acted on"));
+	json_array_insert_new(json_object_get(status, "reason_details"), 0,
+			      reason_detail("MDM_NO_LEADER", PB__HEALTH__HEALTH_DEGRADED, "",
+					    json_string_value(json_array_get(reasons, 0))));
 	json_object_set_new(status, "error", cli_json_error(no_leader));
 }
 

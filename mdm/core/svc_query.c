@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /* Questions: state and health in numbers, events, the map. Answered by any MDM. */
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "mdm/core/reasons.h"
 #include "mdm/core/service_int.h"
 
 #define EVENTS_DEFAULT 100
@@ -17,26 +17,6 @@ struct report {
 	Pb__QueryReply *q;
 };
 
-static void add_text(char ***list, size_t *count, const char *fmt, ...)
-	__attribute__((format(printf, 3, 4)));
-static void add_text(char ***list, size_t *count, const char *fmt, ...)
-{
-	char text[400];
-	va_list ap;
-
-	va_start(ap, fmt);
-	vsnprintf(text, sizeof(text), fmt, ap);
-	va_end(ap);
-	*list = mdm_list_grow(*list, *count);
-	(*list)[(*count)++] = ash_xstrdup(text);
-}
-
-static void worse(struct report *r, Pb__Health health)
-{
-	if (health > r->q->health)
-		r->q->health = health;
-}
-
 /* ---------------------------------------------------------------- pools */
 
 /* What the leader's last look at the rows found. */
@@ -45,24 +25,25 @@ static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 	const struct svc_pool *p = svc_pool(r->svc, pool->id);
 
 	if (p->waits)
-		add_text(
-			&s->warnings, &s->n_warnings,
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "REBUILD_DELAYED", s,
 			"%u placement groups wait for a lost copy to come back; it is made anew on "
 			"another device after %u s (`ashlar pool set --rebuild-grace`)",
 			p->waits, pool->rebuild_grace_ms / 1000);
 	if (p->stuck)
-		add_text(
-			&s->warnings, &s->n_warnings,
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "REBUILD_BLOCKED", s,
 			"%u placement groups have no second copy, and no device that can take one: "
 			"none in another fault unit is up and has room; bring the lost devices back, "
 			"add devices, or delete volumes",
 			p->stuck);
 	if (p->no_extra)
-		add_text(&s->warnings, &s->n_warnings,
-			 "%u placement groups get no extra copy for the protected maintenance: no "
-			 "device in a third fault unit is up and has room; add devices, or end the "
-			 "maintenance and begin it without --protected",
-			 p->no_extra);
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "MAINTENANCE_BLOCKED", s,
+			"%u placement groups get no extra copy for the protected maintenance: no "
+			"device in a third fault unit is up and has room; add devices, or end the "
+			"maintenance and begin it without --protected",
+			p->no_extra);
 }
 
 /* Its other copy comes back when the maintenance of that server ends, and nothing is done before.
@@ -116,28 +97,28 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 	}
 	s->pgs = rows->pg_count;
 	if (unplaced)
-		add_text(&s->warnings, &s->n_warnings, "%u of %u placement groups are not placed%s",
-			 unplaced, s->pgs,
-			 can_be_placed(r->svc->st, pool)
-				 ? " yet: that is being done"
-				 : ": devices in two fault units are needed");
-	if (s->failed_pgs) {
-		worse(r, PB__HEALTH__HEALTH_FAILED);
-		add_text(&r->q->reasons, &r->q->n_reasons,
-			 "storage pool \"%s\": %u placement groups have no current copy available",
-			 pool->name, s->failed_pgs);
-	}
+		mdm_reason_add_pool(r->q, MDM_WARNING, "PG_UNPLACED", s,
+				    "%u of %u placement groups are not placed%s", unplaced, s->pgs,
+				    can_be_placed(r->svc->st, pool)
+					    ? " yet: that is being done"
+					    : ": devices in two fault units are needed");
+	if (s->failed_pgs)
+		mdm_reason_add(
+			r->q, MDM_FAILED, "PG_UNAVAILABLE", "pool", pool->name,
+			"storage pool \"%s\": %u placement groups have no current copy available",
+			pool->name, s->failed_pgs);
 	if (s->degraded_pgs) {
-		worse(r, PB__HEALTH__HEALTH_DEGRADED);
-		add_text(&r->q->reasons, &r->q->n_reasons,
-			 "storage pool \"%s\": %u placement groups have one current copy only",
-			 pool->name, s->degraded_pgs);
+		mdm_reason_add(
+			r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
+			"storage pool \"%s\": %u placement groups have one current copy only",
+			pool->name, s->degraded_pgs);
 	}
 	if (s->maintenance_pgs)
-		add_text(&r->q->reasons, &r->q->n_reasons,
-			 "storage pool \"%s\": %u placement groups have one current copy while a "
-			 "server is in maintenance",
-			 pool->name, s->maintenance_pgs);
+		mdm_reason_add(
+			r->q, MDM_WARNING, "PG_MAINTENANCE", "pool", pool->name,
+			"storage pool \"%s\": %u placement groups have one current copy while a "
+			"server is in maintenance",
+			pool->name, s->maintenance_pgs);
 	if (svc_serves(r->svc))
 		tell_rebuild(r, pool, s);
 	r->q->pgs += s->pgs;
@@ -157,34 +138,35 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 	char spare[24], unit[24];
 
 	if (cap->devices && cap->units < 2)
-		add_text(&s->warnings, &s->n_warnings,
-			 "all devices are in one fault unit; two copies need two");
+		mdm_reason_add_pool(r->q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
+				    "all devices are in one fault unit; two copies need two");
 	if (cap->units >= 3 && cap->spare < cap->largest_unit)
-		add_text(&s->warnings, &s->n_warnings,
-			 "spare of %s is below the share of the largest fault unit, %s: after its "
-			 "loss not everything can be rebuilt; `ashlar pool set --pool %s --spare "
-			 "%llu%%` changes that",
-			 ash_size_format(cap->spare, spare, sizeof(spare)),
-			 ash_size_format(cap->largest_unit, unit, sizeof(unit)), pool->name,
-			 (unsigned long long)percent_of(cap->largest_unit, cap->raw));
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "POOL_SPARE_LOW", s,
+			"spare of %s is below the share of the largest fault unit, %s: after its "
+			"loss not everything can be rebuilt; `ashlar pool set --pool %s --spare "
+			"%llu%%` changes that",
+			ash_size_format(cap->spare, spare, sizeof(spare)),
+			ash_size_format(cap->largest_unit, unit, sizeof(unit)), pool->name,
+			(unsigned long long)percent_of(cap->largest_unit, cap->raw));
 	if (cap->devices && 2ull * s->pgs / cap->devices < MDM_REPLICAS_GOOD)
-		add_text(
-			&s->warnings, &s->n_warnings,
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
 			"%llu replicas per device are few (%d are good): devices will not be filled "
 			"evenly; a pool with more placement groups would",
 			(unsigned long long)(2ull * s->pgs / cap->devices), MDM_REPLICAS_GOOD);
-	if (closed) {
-		worse(r, PB__HEALTH__HEALTH_DEGRADED); /* writes fail */
-		add_text(
-			&s->warnings, &s->n_warnings,
+	if (closed)
+		mdm_reason_add_pool(
+			r->q, MDM_DEGRADED, "POOL_FULL", s,
 			"%u of %u placement groups take no new data: a device with a copy has left "
 			"only what is kept for rebuilds and thick volumes; add devices, discard, or "
 			"delete volumes",
 			closed, s->pgs);
-	}
 	if (s->capacity->usable && percent_of(s->capacity->used, s->capacity->usable) >= 90)
-		add_text(&s->warnings, &s->n_warnings, "%llu %% of the usable capacity is in use",
-			 (unsigned long long)percent_of(s->capacity->used, s->capacity->usable));
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "POOL_NEAR_FULL", s,
+			"%llu %% of the usable capacity is in use",
+			(unsigned long long)percent_of(s->capacity->used, s->capacity->usable));
 }
 
 static void add_capacity(Pb__CapacityUse *sum, const Pb__CapacityUse *c)
@@ -241,9 +223,6 @@ static void add_pool(struct report *r, const Pb__Pool *pool)
 	taken = room_taken(r->svc, pool, &known);
 	s->capacity->free = cap.writable > taken ? cap.writable - taken : 0;
 	warn_capacity(r, pool, &cap, s);
-	for (size_t i = 0; i < s->n_warnings; i++)
-		add_text(&r->q->reasons, &r->q->n_reasons, "storage pool \"%s\": %s", pool->name,
-			 s->warnings[i]);
 	if (svc_serves(r->svc))
 		progress_tell(r->svc, pool, r->q);
 	add_capacity(r->q->capacity, s->capacity);
@@ -268,16 +247,31 @@ static void tell_fences(struct report *r)
 	size_t count = st->table[PB__KIND__KIND_FENCE].count;
 
 	if (count > NAMED_FENCES) {
-		add_text(&r->q->reasons, &r->q->n_reasons,
-			 "%zu unmaps are not confirmed by all SDSs yet", count);
+		mdm_reason_add(r->q, MDM_WARNING, "UNMAP_PENDING", NULL, NULL,
+			       "%zu unmaps are not confirmed by all SDSs yet", count);
 		return;
 	}
 	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
-		add_text(&r->q->reasons, &r->q->n_reasons,
-			 "the unmap of volume \"%s\" from SDC \"%s\" is not confirmed by %zu "
-			 "SDSs yet",
-			 volume_of(st, f->node), mdm_name(st, PB__KIND__KIND_SDC, f->sdc),
-			 f->n_pending_sds);
+		mdm_reason_add(r->q, MDM_WARNING, "UNMAP_PENDING", "volume", volume_of(st, f->node),
+			       "the unmap of volume \"%s\" from SDC \"%s\" is not confirmed by %zu "
+			       "SDSs yet",
+			       volume_of(st, f->node), mdm_name(st, PB__KIND__KIND_SDC, f->sdc),
+			       f->n_pending_sds);
+}
+
+static const char *device_code(struct mdm_service *svc, const Pb__Device *dev)
+{
+	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+
+	if (leave_held_up(svc, dev))
+		return "DEVICE_REMOVAL_BLOCKED";
+	if (*dev->out)
+		return "DEVICE_EVICTED";
+	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
+		return "DEVICE_FAILED";
+	if (dev->state == PB__DEVICE_STATE__DEVICE_DOWN)
+		return "DEVICE_DOWN";
+	return d && d->stats.recent_errors ? "DEVICE_ERRORS" : "DEVICE_SLOW";
 }
 
 static void add_servers(struct report *r)
@@ -287,30 +281,31 @@ static void add_servers(struct report *r)
 
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		if (sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE)
-			add_text(&r->q->reasons, &r->q->n_reasons, "SDS \"%s\" %s maintenance%s",
-				 sds->name, sds->maintenance_ends ? "comes back from" : "is in",
-				 sds->up ? "" : ", and is down");
+			mdm_reason_add(r->q, MDM_WARNING, "SDS_MAINTENANCE", "sds", sds->name,
+				       "SDS \"%s\" %s maintenance%s", sds->name,
+				       sds->maintenance_ends ? "comes back from" : "is in",
+				       sds->up ? "" : ", and is down");
 		cut = ash_htab_get(&r->svc->sdss, sds->id);
 		if (cut && cut->cut.ns) {
-			worse(r, PB__HEALTH__HEALTH_DEGRADED); /* as good as down */
-			add_text(&r->q->reasons, &r->q->n_reasons,
-				 "SDS \"%s\" is cut off from %u others, though the MDM reaches it: "
-				 "look at the network between the servers",
-				 sds->name, cut->cut_peers);
+			mdm_reason_add(
+				r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
+				"SDS \"%s\" is cut off from %u others, though the MDM reaches it: "
+				"look at the network between the servers",
+				sds->name, cut->cut_peers);
 		} else if (cut && cut->yields.ns) {
-			worse(r, PB__HEALTH__HEALTH_DEGRADED);
-			add_text(&r->q->reasons, &r->q->n_reasons,
-				 "SDS \"%s\" is cut off from %u others, which more clients reach: "
-				 "look at the network between the servers",
-				 sds->name, cut->cut_peers);
+			mdm_reason_add(
+				r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
+				"SDS \"%s\" is cut off from %u others, which more clients reach: "
+				"look at the network between the servers",
+				sds->name, cut->cut_peers);
 		}
 		if (sds->up || mdm_sds_is_away(sds))
 			continue;
-		worse(r, PB__HEALTH__HEALTH_DEGRADED);
-		add_text(&r->q->reasons, &r->q->n_reasons,
-			 sds->session.len ? "SDS \"%s\" is down"
-					  : "SDS \"%s\" has never registered",
-			 sds->name);
+		mdm_reason_add(r->q, MDM_DEGRADED,
+			       sds->session.len ? "SDS_DOWN" : "SDS_UNREGISTERED", "sds", sds->name,
+			       sds->session.len ? "SDS \"%s\" is down"
+						: "SDS \"%s\" has never registered",
+			       sds->name);
 	}
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const char *what = dev->state == PB__DEVICE_STATE__DEVICE_FAILED ? "has failed"
@@ -327,10 +322,12 @@ static void add_servers(struct report *r)
 		if (!what ||
 		    (dev->state == PB__DEVICE_STATE__DEVICE_DOWN && mdm_is_away(st, dev->id)))
 			continue;
-		if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
-			worse(r, PB__HEALTH__HEALTH_DEGRADED);
-		add_text(&r->q->reasons, &r->q->n_reasons, "device \"%s\" of SDS \"%s\" %s",
-			 dev->name, mdm_name(st, PB__KIND__KIND_SDS, dev->sds), what);
+		mdm_reason_add(r->q,
+			       dev->state == PB__DEVICE_STATE__DEVICE_UP ? MDM_WARNING
+									 : MDM_DEGRADED,
+			       device_code(r->svc, dev), "device", dev->name,
+			       "device \"%s\" of SDS \"%s\" %s", dev->name,
+			       mdm_name(st, PB__KIND__KIND_SDS, dev->sds), what);
 	}
 	tell_fences(r);
 }
@@ -414,13 +411,11 @@ static void tell_mdm(struct report *r, const Pb__MdmStatus *s)
 	if (!r->svc->leader)
 		return;
 	if (!strcmp(s->state, "joining"))
-		add_text(&r->q->reasons, &r->q->n_reasons, "MDM \"%s\" is joining%s%s", s->name,
-			 *s->why ? ": " : "", s->why);
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_JOINING", "mdm", s->name,
+			       "MDM \"%s\" is joining%s%s", s->name, *s->why ? ": " : "", s->why);
 	else if (!s->reachable)
-		add_text(&r->q->reasons, &r->q->n_reasons, "MDM \"%s\" is not reachable", s->name);
-	else
-		return;
-	worse(r, PB__HEALTH__HEALTH_DEGRADED);
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_UNREACHABLE", "mdm", s->name,
+			       "MDM \"%s\" is not reachable", s->name);
 }
 
 /* Of the cluster as a whole; @going: members of the log that are no longer listed. */
@@ -431,23 +426,23 @@ static void tell_mdms(struct report *r, uint32_t going)
 	MDM_EACH(r->svc->st, PB__KIND__KIND_MDM, Pb__MdmMember, m)
 		managers += m->role == PB__MDM_ROLE__MDM_MANAGER;
 	if (going)
-		add_text(&r->q->reasons, &r->q->n_reasons,
-			 "%u MDMs that were removed still take part; do not end them yet", going);
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_LEAVING", NULL, NULL,
+			       "%u MDMs that were removed still take part; do not end them yet",
+			       going);
 	/* One more survives no loss more, and can be lost itself. */
 	if (n && n % 2 == 0)
-		add_text(&r->q->reasons, &r->q->n_reasons,
-			 "there are %zu MDMs, which survive no more losses than %zu would; add or "
-			 "remove one",
-			 n, n - 1);
+		mdm_reason_add(
+			r->q, MDM_DEGRADED, "MDM_EVEN_COUNT", NULL, NULL,
+			"there are %zu MDMs, which survive no more losses than %zu would; add or "
+			"remove one",
+			n, n - 1);
 	/* Tie-breakers vote, and serve nobody. */
 	if (n > 2 && managers == 1)
-		add_text(
-			&r->q->reasons, &r->q->n_reasons,
+		mdm_reason_add(
+			r->q, MDM_DEGRADED, "MDM_SINGLE_MANAGER", NULL, NULL,
 			"only one of %zu MDMs is no tie-breaker: without it nothing can be changed, "
 			"though the others run; replace a tie-breaker by one that serves",
 			n);
-	if (going || (n && n % 2 == 0) || (n > 2 && managers == 1))
-		worse(r, PB__HEALTH__HEALTH_DEGRADED);
 }
 
 static void add_mdms(struct report *r)
@@ -517,16 +512,14 @@ static void add_status(struct report *r)
 	add_sdc_sessions(r);
 	add_mdms(r);
 	if (!r->svc->leader)
-		add_text(&r->q->reasons, &r->q->n_reasons,
-			 "this MDM does not lead, so it does not know how much is used%s%s",
-			 *r->svc->leader_address ? "; ask " : "", r->svc->leader_address);
-	if (r->svc->leader && r->svc->tie_breaker) {
-		worse(r, PB__HEALTH__HEALTH_DEGRADED);
-		add_text(
-			&r->q->reasons, &r->q->n_reasons,
+		mdm_reason_add(r->q, MDM_WARNING, "MDM_NOT_LEADER", NULL, NULL,
+			       "this MDM does not lead, so it does not know how much is used%s%s",
+			       *r->svc->leader_address ? "; ask " : "", r->svc->leader_address);
+	if (r->svc->leader && r->svc->tie_breaker)
+		mdm_reason_add(
+			r->q, MDM_DEGRADED, "MDM_TIE_BREAKER_LEADER", NULL, NULL,
 			"the tie-breaker leads: no MDM is up to date and reachable, so nothing can "
 			"be changed");
-	}
 }
 
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)

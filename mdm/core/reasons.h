@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT */
+/* Health reasons of a status reply: a message for people and a stable code for programs. */
+#ifndef ASHLAR_MDM_CORE_REASONS_H
+#define ASHLAR_MDM_CORE_REASONS_H
+
+#include "proto/mgmt/ashlar.pb-c.h"
+
+/* Severities. A warning leaves the health at "ok". */
+#define MDM_WARNING PB__HEALTH__HEALTH_OK
+#define MDM_DEGRADED PB__HEALTH__HEALTH_DEGRADED
+#define MDM_FAILED PB__HEALTH__HEALTH_FAILED
+
+/**
+ * mdm_reason_add() - append a reason to @q and raise its health to at least @severity.
+ * @code: like "SDS_DOWN". Part of the CLI's interface: list it in docs/cli.md and never rename it.
+ * @kind, @name: the object concerned, like "sds" and "sds1"; both NULL for the whole system.
+ *
+ * Scripts search the messages for "current copy", "not placed" and `SDS "NAME" is down`. The
+ * reasons that contain these phrases must keep them, and no other reason may use them.
+ */
+void mdm_reason_add(Pb__QueryReply *q, Pb__Health severity, const char *code, const char *kind,
+		    const char *name, const char *fmt, ...) __attribute__((format(printf, 6, 7)));
+
+/* The same for a pool: prefixes the pool's name, and also appends to @pool->warnings. */
+void mdm_reason_add_pool(Pb__QueryReply *q, Pb__Health severity, const char *code,
+			 Pb__PoolStatus *pool, const char *fmt, ...)
+	__attribute__((format(printf, 5, 6)));
+
+#endif

@@ -29,6 +29,8 @@ def check_up(args, cluster):
         raise Refused(f"device size {args.device_size} is below the least size of a device, 256MiB")
     if not 1 <= args.fault_sets <= args.sds:
         raise Refused(f"--fault-sets {args.fault_sets}: give 1 to {args.sds}, as many as there are SDSs (--sds) at most")
+    if args.networks > 1 and not args.netns:
+        raise Refused(f"--networks {args.networks} needs --netns")
     if args.netns and netns.usable():
         raise Refused(netns.usable())
     if args.breakable and disks.usable():
@@ -42,6 +44,7 @@ def up(args):
     base = bringup.free_base_port(args.base_port, args)
     numbers = iter(range(11, 250))
     cluster.plan(args, base, (lambda name: netns.address(base, next(numbers))) if args.netns else (lambda name: "127.0.0.1"))
+    cluster.data["networks"] = args.networks
     try:
         os.makedirs(cluster.dir, exist_ok=True)
         cluster.save()
@@ -163,8 +166,9 @@ def stop(args):
 def addresses(cluster, who, besides):
     """Of a daemon or a group; 'data' is everybody who uses the data network."""
     group = {"peers": ["sds"], "clients": [], "data": ["sds"]}.get(who, [who])
-    found = [cluster.node(n)["ip"] for n in names(cluster, group) if n != besides]
-    return found + ([netns.host_address(cluster)] if who in ("clients", "data") else [])
+    found = [ip for n in names(cluster, group) if n != besides for ip in netns.node_addresses(cluster, n)]
+    host = [netns.host_address(cluster, network) for network in netns.networks(cluster)]
+    return found + (host if who in ("clients", "data") else [])
 
 
 def isolate(args):
@@ -199,6 +203,15 @@ def rejoin(args):
         netns.heal(cluster, name)
 
 
+def link(args):
+    cluster = Cluster(args.dir).load()
+    if not cluster.data["netns"]:
+        raise Refused("this cluster runs on loopback and has no links; start it with: deploy/devcluster up --netns")
+    if args.network not in netns.networks(cluster):
+        raise Refused(f"this cluster has no network {args.network}; 'up --netns --networks 2' creates 1 and 2")
+    netns.set_links(cluster, names(cluster, args.names), args.network, args.verb == "restore")
+
+
 def parser():
     p = argparse.ArgumentParser(prog="devcluster",
                                 description="A whole Ashlar cluster on this machine, from files.",
@@ -222,6 +235,7 @@ def parser():
     u.add_argument("--pgs", type=int, default=1024, help="placement groups of pool1 (default 1024)")
     u.add_argument("--spare", default=None, help="spare share of pool1 (default: that of the largest fault set; with two or one 10%%)")
     u.add_argument("--netns", action="store_true", help="a network namespace per daemon (root), for 'isolate'")
+    u.add_argument("--networks", type=int, choices=(1, 2), default=1, help="2: redundant networks (with --netns)")
     u.add_argument("--breakable", action="append", default=[], metavar="NAME",
                    help="an SDS, or all: its disks can be broken with 'disk' (root, FUSE); may be repeated")
     u.add_argument("--base-port", type=int, default=6600, help="MDMs at +11.., SDSs at +472.., Raft at +2411..")
@@ -240,6 +254,8 @@ def parser():
     i.add_argument("--only-from", metavar="WHO", help="mdm, peers, clients, data (peers and clients), or a NAME: cut from these only")
     i.add_argument("--direction", choices=("both", "in", "out"), default="both")
     verb("rejoin", rejoin, "undo isolate", True)
+    for name, text in (("cut", "cut the daemons' links to one network (--netns)"), ("restore", "undo cut")):
+        verb(name, link, text, True).add_argument("--network", type=int, required=True, metavar="N", help="1 or 2")
     k = sub.add_parser("disk", help="break disks (clusters started with --breakable)",
                        description="pull: it vanishes; plug: it is back; fail: errors; stick: I/O hangs; slow; truncate: what was "
                                    "on it is gone; well: undoes fail, stick and slow.")

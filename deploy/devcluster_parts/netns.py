@@ -8,9 +8,9 @@ import subprocess
 from .state import Refused
 
 
-def _subnet(base_port):
+def _subnet(base_port, network):
     """Of the range set aside for tests of network devices; clusters beside one another have different ones."""
-    return f"198.18.{base_port // 100 % 254 + 1}"
+    return f"198.{17 + network}.{base_port // 100 % 254 + 1}"
 
 
 def _run(*argv, check=True):
@@ -34,21 +34,32 @@ def ns(cluster, name):
     return f"ash{cluster.data['base_port']}-{name}"
 
 
-def _host_if(cluster, name):
-    return f"a{cluster.data['base_port'] % 10000}{name}"[:15]
+def networks(cluster):
+    """Their numbers, from 1. Network N is interface eth(N-1) of every daemon."""
+    return range(1, cluster.data.get("networks", 1) + 1)
 
 
-def _bridge(cluster):
-    return f"ashbr{cluster.data['base_port']}"
+def _host_if(cluster, name, network=1):
+    return f"{'ab'[network - 1]}{cluster.data['base_port'] % 10000}{name}"[:15]
 
 
-def address(base_port, number):
-    return f"{_subnet(base_port)}.{number}"
+def _bridge(cluster, network=1):
+    return f"ashbr{cluster.data['base_port']}" + ("" if network == 1 else f"n{network}")
 
 
-def host_address(cluster):
+def address(base_port, number, network=1):
+    return f"{_subnet(base_port, network)}.{number}"
+
+
+def node_addresses(cluster, name):
+    """The daemon's IP address on each network."""
+    first = cluster.node(name)["ip"]
+    return [first] + [address(cluster.data["base_port"], first.split(".")[-1], n) for n in networks(cluster)[1:]]
+
+
+def host_address(cluster, network=1):
     """Where programs on this machine come from."""
-    return address(cluster.data["base_port"], 1)
+    return address(cluster.data["base_port"], 1, network)
 
 
 def is_taken(base_port):
@@ -56,27 +67,45 @@ def is_taken(base_port):
     return os.path.exists(f"/sys/class/net/ashbr{base_port}")
 
 
-def create(cluster):
-    bridge = _bridge(cluster)
-    _run("ip", "link", "add", bridge, "type", "bridge")
-    _run("ip", "addr", "add", f"{host_address(cluster)}/24", "dev", bridge)
+def _create_network(cluster, network):
+    bridge, inside = _bridge(cluster, network), f"eth{network - 1}"
+    # A fixed MAC address: otherwise the bridge borrows that of a port, and changes it when the port is cut.
+    _run("ip", "link", "add", bridge, "address", f"02:00:00:00:00:0{network}", "type", "bridge")
+    _run("ip", "addr", "add", f"{host_address(cluster, network)}/24", "dev", bridge)
     _run("ip", "link", "set", bridge, "up")
-    for name, node in cluster.nodes.items():
-        space, host = ns(cluster, name), _host_if(cluster, name)
-        _run("ip", "netns", "add", space)
-        _run("ip", "link", "add", host, "type", "veth", "peer", "name", "eth0", "netns", space)
+    for name in cluster.nodes:
+        space, host = ns(cluster, name), _host_if(cluster, name, network)
+        _run("ip", "link", "add", host, "type", "veth", "peer", "name", inside, "netns", space)
         _run("ip", "link", "set", host, "master", bridge, "up")
-        _run("ip", "-n", space, "link", "set", "lo", "up")
-        _run("ip", "-n", space, "addr", "add", f"{node['ip']}/24", "dev", "eth0")
-        _run("ip", "-n", space, "link", "set", "eth0", "up")
+        _run("ip", "-n", space, "addr", "add", f"{node_addresses(cluster, name)[network - 1]}/24", "dev", inside)
+        _run("ip", "-n", space, "link", "set", inside, "up")
+
+
+def create(cluster):
+    for name in cluster.nodes:
+        _run("ip", "netns", "add", ns(cluster, name))
+        _run("ip", "-n", ns(cluster, name), "link", "set", "lo", "up")
+    for network in networks(cluster):
+        _create_network(cluster, network)
 
 
 def destroy(cluster):
     for name in cluster.nodes:
         # With its namespace it would go as well, but some time later, and be in the way of the next cluster.
-        _run("ip", "link", "del", _host_if(cluster, name), check=False)
+        for network in networks(cluster):
+            _run("ip", "link", "del", _host_if(cluster, name, network), check=False)
         _run("ip", "netns", "del", ns(cluster, name), check=False)
-    _run("ip", "link", "del", _bridge(cluster), check=False)
+    for network in networks(cluster):
+        _run("ip", "link", "del", _bridge(cluster, network), check=False)
+
+
+def set_links(cluster, names, network, connected):
+    """Detaches or attaches the daemons' bridge ports, all at once. They keep their carrier: packets just vanish."""
+    master = f"master {_bridge(cluster, network)}" if connected else "nomaster"
+    batch = "".join(f"link set {_host_if(cluster, name, network)} {master}\n" for name in names)
+    p = subprocess.run(("ip", "-batch", "-"), input=batch, capture_output=True, text=True)
+    if p.returncode != 0:
+        raise Refused(f"changing the links of network {network}: {p.stderr.strip()}")
 
 
 def prefix(cluster, name):

@@ -53,6 +53,34 @@ bool ash_sock_is_mute(int fd, uint64_t bytes, unsigned ms)
 	       info.tcpi_bytes_received < bytes && info.tcpi_last_data_recv >= ms;
 }
 
+int ash_sock_bind_source(int fd, const struct ash_endpoint *from)
+{
+	struct ash_endpoint any_port = *from;
+	struct sockaddr_storage addr;
+	socklen_t bytes;
+	int on = 1;
+
+	any_port.port = 0;
+	bytes = ash_sock_address(&any_port, &addr);
+	/* Leaves the port to connect(), which can share it among destinations. */
+	setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
+	return bind(fd, (struct sockaddr *)&addr, bytes) ? -errno : 0;
+}
+
+int ash_sock_check_local(const struct ash_endpoint *at)
+{
+	struct sockaddr_storage addr;
+	int fd, err;
+
+	ash_sock_address(at, &addr);
+	fd = socket(addr.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return -errno;
+	err = ash_sock_bind_source(fd, at);
+	close(fd);
+	return err;
+}
+
 static int listen_failed(int fd, const struct ash_endpoint *at, int err, struct ash_error *ret_err)
 {
 	char text[64];

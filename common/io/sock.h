@@ -23,6 +23,11 @@ void ash_sock_tune(int fd, unsigned user_timeout_ms);
 /* Has the peer sent less than @bytes since it connected, and nothing for @ms? */
 bool ash_sock_is_mute(int fd, uint64_t bytes, unsigned ms);
 
+/* Chooses the source IP address of a socket that is about to connect. Return: 0 or -errno. */
+int ash_sock_bind_source(int fd, const struct ash_endpoint *from);
+/* Return: 0 if this host has the IP address of @at, else -errno. */
+int ash_sock_check_local(const struct ash_endpoint *at);
+
 /* A bound, listening, non-blocking socket, or -errno; the message is for people. */
 int ash_sock_listen(const struct ash_endpoint *at, uint16_t *ret_port, struct ash_error *ret_err);
 

@@ -25,6 +25,7 @@ struct listener {
 	struct ash_list link;
 	struct ash_reactor *r;
 	ev_io io;
+	struct ash_endpoint at;
 	int fd, fd_max;
 };
 
@@ -94,6 +95,7 @@ static struct conn *conn_new(struct ash_reactor *r, int fd)
 		return NULL;
 	}
 	c->c.net = &r->net.n;
+	c->c.transport = ASH_TRANSPORT_TCP;
 	c->r = r;
 	c->fd = fd;
 	c->slot = fd >= 0 ? ring_file_add(r, fd) : -1;
@@ -214,8 +216,9 @@ static void on_connect_timeout(struct ash_timer *timer)
 }
 
 /* Room for the connection itself is the one thing that cannot be reported later. */
-static struct ash_conn *net_connect(struct ash_net *net, const struct ash_endpoint *to,
-				    const struct ash_conn_events *events, void *owner)
+static struct ash_conn *net_connect_from(struct ash_net *net, const struct ash_endpoint *from,
+					 const struct ash_endpoint *to,
+					 const struct ash_conn_events *events, void *owner)
 {
 	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
 	struct sockaddr_storage addr;
@@ -239,11 +242,19 @@ static struct ash_conn *net_connect(struct ash_net *net, const struct ash_endpoi
 		conn_end(c, err);
 		return &c->c;
 	}
+	if (from) /* behind NAT this fails, and the routing table chooses */
+		(void)ash_sock_bind_source(fd, from);
 	c->timer.fn = on_connect_timeout;
 	/* The reactor may not run yet, so that the turn's clock is old. */
 	ash_timer_set(&r->own, &c->timer, r->port.now_ns(&r->port) + CONNECT_NS);
 	conn_list(&r->tx, &c->tx_link);
 	return &c->c;
+}
+
+static struct ash_conn *net_connect(struct ash_net *net, const struct ash_endpoint *to,
+				    const struct ash_conn_events *events, void *owner)
+{
+	return net_connect_from(net, NULL, to, events, owner);
 }
 
 static void start_connect(struct conn *c)
@@ -349,7 +360,8 @@ int ash_reactor_listen(struct ash_reactor *r, const struct ash_endpoint *at, uin
 		       struct ash_error *ret_err)
 {
 	struct listener *l;
-	int fd = ash_sock_listen(at, ret_port, ret_err);
+	uint16_t port = 0;
+	int fd = ash_sock_listen(at, &port, ret_err);
 
 	if (fd < 0)
 		return fd;
@@ -360,12 +372,63 @@ int ash_reactor_listen(struct ash_reactor *r, const struct ash_endpoint *at, uin
 		return -ENOMEM;
 	}
 	l->r = r;
+	l->at = *at;
+	l->at.port = port;
+	if (ret_port)
+		*ret_port = port;
 	l->fd = fd;
 	l->fd_max = ash_sock_fd_max();
 	ash_list_push_back(&r->listeners, &l->link);
 	ev_io_init(&l->io, on_acceptable, fd, EV_READ);
 	ev_io_start(r->loop, &l->io);
 	return 0;
+}
+
+static struct listener *find_listener(struct ash_reactor *r, const uint8_t ip[16], uint16_t port)
+{
+	ash_list_each(it, &r->listeners) {
+		struct listener *l = ash_container_of(it, struct listener, link);
+
+		if (l->at.port == port && !memcmp(l->at.ip, ip, sizeof(l->at.ip)))
+			return l;
+	}
+	return NULL;
+}
+
+static bool wildcard_covers(struct ash_reactor *r, const struct ash_endpoint *at)
+{
+	static const uint8_t any_v4[16] = {[10] = 0xff, [11] = 0xff}, any_v6[16];
+
+	return find_listener(r, any_v6, at->port) ||
+	       (!memcmp(at->ip, any_v4, 12) && find_listener(r, any_v4, at->port));
+}
+
+static int net_listen(struct ash_net *net, const struct ash_endpoint *at)
+{
+	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
+	struct ash_error unused;
+	int err = 0;
+
+	if (!find_listener(r, at->ip, at->port))
+		err = wildcard_covers(r, at) ? ash_sock_check_local(at)
+					     : ash_reactor_listen(r, at, NULL, &unused);
+	return err ? err : ASH_TRANSPORT_TCP;
+}
+
+static void listener_free(struct listener *l)
+{
+	ash_list_remove(&l->link);
+	ev_io_stop(l->r->loop, &l->io);
+	close(l->fd);
+	free(l);
+}
+
+static void net_unlisten(struct ash_net *net, const struct ash_endpoint *at)
+{
+	struct listener *l = find_listener(((struct ash_net_impl *)net)->r, at->ip, at->port);
+
+	if (l)
+		listener_free(l);
 }
 
 /* ------------------------------------------------------------ the rest of the interface */
@@ -423,6 +486,9 @@ static uint64_t net_arrived(struct ash_conn *conn)
 
 static const struct ash_net_ops tcp_ops = {
 	.connect = net_connect,
+	.connect_from = net_connect_from,
+	.listen = net_listen,
+	.unlisten = net_unlisten,
 	.send = conn_send,
 	.close = net_close,
 	.pause = net_pause,
@@ -533,13 +599,8 @@ void net_done(struct ash_reactor *r)
 
 	ash_timer_cancel(&r->own, &r->sweep);
 	ash_timer_cancel(&r->own, &r->accept_again);
-	while (r->listeners.next && (l = ash_list_pop(&r->listeners))) {
-		struct listener *x = ash_container_of(l, struct listener, link);
-
-		ev_io_stop(r->loop, &x->io);
-		close(x->fd);
-		free(x);
-	}
+	while (r->listeners.next && (l = ash_list_pop(&r->listeners)))
+		listener_free(ash_container_of(l, struct listener, link));
 	if (!r->conns.next)
 		return;
 	ash_list_each(it, &r->conns) {

@@ -230,6 +230,7 @@ void net_on_recv(void *conn, int res, unsigned flags)
 		return;
 	}
 	c->r->stats.bytes_in += (uint64_t)res;
+	c->c.received_bytes += (uint64_t)res;
 	if (c->receiving_direct)
 		c->cur_got += (uint32_t)res;
 	else

@@ -131,6 +131,7 @@ static void tx_advance(struct conn *c, size_t n)
 	struct ash_msg *m;
 
 	c->r->stats.bytes_out += n;
+	c->c.sent_bytes += n;
 	c->c.queued_bytes -= (uint32_t)n;
 	n += c->tx_done;
 	c->tx_done = 0;

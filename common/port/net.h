@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/port/buf.h"
+#include "common/shared/client/path.h"
 #include "common/shared/wire_codec.h"
 #include "proto/wire/wire.h"
 
@@ -76,6 +77,8 @@ struct ash_conn {
 	void *owner;			      /* the core's */
 	enum ash_buf_class buf_class;	      /* receive buffers; CLIENT until the core says else */
 	bool up;
+	uint8_t transport;		     /* ASH_TRANSPORT_* */
+	uint64_t sent_bytes, received_bytes; /* of messages, headers included */
 	uint32_t
 		queued_bytes; /* not yet handed to the network; cores may hold back above a limit */
 };
@@ -83,6 +86,15 @@ struct ash_conn {
 struct ash_net_ops {
 	struct ash_conn *(*connect)(struct ash_net *net, const struct ash_endpoint *to,
 				    const struct ash_conn_events *events, void *owner);
+	/* Optional. Binds to the IP address of @from first, if this host has it. */
+	struct ash_conn *(*connect_from)(struct ash_net *net, const struct ash_endpoint *from,
+					 const struct ash_endpoint *to,
+					 const struct ash_conn_events *events, void *owner);
+	/* Optional. Accepts connections at @at too, unless a listener covers it already; may be
+	 * repeated to poll. Return: the mask of transports accepted there now, or -errno. */
+	int (*listen)(struct ash_net *net, const struct ash_endpoint *at);
+	/* Closes the listener bound to exactly @at, if any. Its connections stay open. */
+	void (*unlisten)(struct ash_net *net, const struct ash_endpoint *at);
 	void (*send)(struct ash_conn *conn, struct ash_msg *msg);
 	/* Ends it; on_down follows from the loop (reason 0). Idempotent. */
 	void (*close)(struct ash_conn *conn);

@@ -30,6 +30,7 @@ struct sdc_cfg {
 	uint32_t io_timeout_ms;	  /* 0 = wait for ever */
 	uint32_t path_timeout_ms; /* no answer: take a new path; 5000 */
 	uint16_t paths_used;	  /* of each server from the start: for the simulator */
+	enum ash_transport_mode transport;
 };
 
 struct sdc *sdc_new(struct ash_port *port, struct ash_ctl *ctl, const struct sdc_cfg *cfg);

@@ -45,6 +45,8 @@ struct sds_cfg {
 	/* The host may stand still without its clock showing it, as a virtual machine does that is
 	 * paused: a read is answered only with leases that were asked for after it came. */
 	bool read_confirm;
+	enum ash_transport_mode transport; /* of connections to peers */
+	struct ash_endpoint listen;	   /* the listener behind @endpoint; port 0: the same */
 };
 
 struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds_cfg *cfg,

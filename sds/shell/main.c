@@ -177,6 +177,7 @@ static int open_outside(struct shell *sh, struct ash_error *ret_err)
 	if (sh->cfg.endpoint.port == 0)
 		sh->cfg.endpoint.port = port;
 	sh->opts.listen.port = port;
+	sh->cfg.listen = sh->opts.listen;
 	sh->cfg.heartbeat_ms = 200;
 	sh->cfg.read_confirm = sh->opts.read_confirm;
 	return 0;

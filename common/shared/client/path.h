@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: GPL-2.0-only OR MIT */
+/*
+ * Path selection and path health for one SDS, shared by libashlar, SDS peers and the kernel module.
+ * A path is one address of the SDS with one transport. No allocation, locks or clocks: the caller
+ * serializes calls on a set and passes a monotonic time in milliseconds.
+ *
+ * A queue has one connection at a time. Failover closes it and reconnects the SAME queue with a
+ * higher path number, which fences whatever is still in flight. Never retry on another queue.
+ *
+ * Health comes from probes. A probe is a separate connection that sends HELLO (queue
+ * ash_path_probe_queue(), path number 0) and then, if the SDS has ASH_FEATURE_PROBE, a PING with
+ * ASH_PROBE_BYTES of payload, which is answered with as many. When a queue stalls, all paths are
+ * probed at once and those that lag behind a successful one fail. A slow or stopped SDS delays all
+ * probes alike and so causes no failover.
+ *
+ * The caller's part:
+ *   map changed              ash_paths_update()
+ *   queue connects           ash_paths_choose(); relay instead while ash_paths_mtu_blocked()
+ *   any reply, HELLO too     ash_paths_heard()
+ *   connection error         ash_paths_failed(), then wait ash_paths_backoff_ms()
+ *   no reply or connection for ash_paths_stall_ms()      ash_paths_suspect()
+ *   after these, and at ash_paths_deadline_ms():
+ *     close each ash_paths_expired_probe(), start each ash_paths_next_probe(),
+ *     log each ash_paths_next_change(), reconnect each queue that ash_paths_should_move()
+ */
+#ifndef ASHLAR_COMMON_SHARED_CLIENT_PATH_H
+#define ASHLAR_COMMON_SHARED_CLIENT_PATH_H
+
+#include "common/shared/wire_codec.h"
+#include "proto/wire/probe.h"
+
+#define ASH_ADDRESSES_MAX 8 /* per SDS, including its primary address */
+#define ASH_PATHS_MAX (2 * ASH_ADDRESSES_MAX)
+#define ASH_PATH_NONE 0U /* never the id of a path */
+#define ASH_PATH_NEVER (~0ULL)
+#define ASH_PATH_NUMBER_MAX 0xffffU
+
+/* ASH_TRANSPORT_TCP and ASH_TRANSPORT_RDMA double as the bits of a mask. */
+#define ASH_TRANSPORTS_ALL (ASH_TRANSPORT_TCP | ASH_TRANSPORT_RDMA)
+
+enum ash_transport_mode {
+	ASH_MODE_AUTO = 0, /* RDMA where the SDS offers it and it works, else TCP */
+	ASH_MODE_TCP = 1,
+	ASH_MODE_RDMA = 2, /* never TCP */
+};
+
+/* Who connects to an address. A routing hint, not access control. */
+enum ash_address_role {
+	ASH_ROLE_BOTH = 0,
+	ASH_ROLE_SDC = 1,
+	ASH_ROLE_SDS = 2,
+	ASH_ROLE_NONE = 3,
+};
+
+struct ash_address {
+	uint8_t ip[16]; /* IPv6, or IPv4 mapped */
+	uint16_t port;
+	uint8_t role;	    /* enum ash_address_role */
+	uint8_t transports; /* mask of those the SDS listens on; 0: not listening yet */
+};
+
+/* The values of both enums appear in status reports. */
+enum ash_path_state {
+	ASH_PATH_UNTESTED = 0,
+	ASH_PATH_UP = 1,
+	ASH_PATH_RECOVERING = 2, /* passes probes again; used only if no path is up */
+	ASH_PATH_DOWN = 3,
+};
+
+enum ash_path_fault {
+	ASH_FAULT_NONE = 0,
+	ASH_FAULT_TIMEOUT = 1,
+	ASH_FAULT_REFUSED = 2,
+	ASH_FAULT_UNREACHABLE = 3,
+	ASH_FAULT_NO_DEVICE = 4, /* this host has no RDMA device for the address */
+	ASH_FAULT_HANDSHAKE = 5,
+	ASH_FAULT_BROKEN = 6,
+	ASH_FAULT_MTU = 7, /* small messages pass and full-size ones do not */
+};
+
+struct ash_path {
+	uint32_t id; /* ASH_PATH_NONE: free slot. Ids of removed paths are ignored everywhere. */
+	uint8_t ip[16];
+	uint16_t port;
+	uint8_t transport;
+	uint8_t state;			     /* enum ash_path_state */
+	uint8_t fault;			     /* enum ash_path_fault, unless up */
+	uint64_t sent_bytes, received_bytes; /* maintained by the caller */
+
+	/* Private. */
+	uint8_t probe_stage;
+	uint8_t passes_needed; /* consecutive successful probes until it is up */
+	uint8_t flaps, failures, lost_echoes;
+	bool urgent; /* the probe was started for a stalled queue */
+	bool changed;
+	uint32_t grace_ms;
+	uint64_t heard_ms, failed_ms, up_ms;
+	uint64_t probe_due_ms, probe_began_ms, probe_timeout_ms, overtaken_ms;
+};
+
+/* All zeroes is an empty set. */
+struct ash_paths {
+	struct ash_path path[ASH_PATHS_MAX];
+	uint32_t count; /* slots in use; they need not be contiguous */
+	uint32_t serial;
+	uint64_t next_suspect_ms;
+};
+
+static inline unsigned int ash_path_slot(uint32_t id)
+{
+	return id % ASH_PATHS_MAX;
+}
+
+/* NULL if the path was removed. */
+static inline struct ash_path *ash_paths_get(struct ash_paths *set, uint32_t id)
+{
+	struct ash_path *path = &set->path[ash_path_slot(id)];
+
+	return id != ASH_PATH_NONE && path->id == id ? path : NULL;
+}
+
+/* HELLO's queue number for the probes that @queue (below 512) sends on a path. */
+static inline uint16_t ash_path_probe_queue(uint16_t queue, uint32_t id)
+{
+	return (uint16_t)(ASH_QUEUE_PROBE | (queue % 512U * ASH_PATHS_MAX) | ash_path_slot(id));
+}
+
+/* Raises a queue's path number. False: exhausted; the sender needs new epochs and a new session. */
+static inline bool ash_path_number_raise(uint16_t *number)
+{
+	if (*number == ASH_PATH_NUMBER_MAX)
+		return false;
+	++*number;
+	return true;
+}
+
+/**
+ * ash_paths_update() - set the addresses of the SDS. Paths that remain keep their id and state.
+ * @addresses: the primary address first; it is used regardless of its role if no other fits.
+ * @role: ASH_ROLE_SDC or ASH_ROLE_SDS, whichever the caller is.
+ */
+void ash_paths_update(struct ash_paths *set, const struct ash_address *addresses,
+		      unsigned int count, enum ash_address_role role, enum ash_transport_mode mode);
+
+/**
+ * ash_paths_choose() - the path for a queue's next connection: RDMA before TCP among the working
+ * paths, else the one that failed longest ago. ASH_PATH_NONE only if the set is empty.
+ * @spread: constant per queue; consecutive values select different paths of equal rank.
+ */
+uint32_t ash_paths_choose(const struct ash_paths *set, uint32_t spread);
+/* Whether a queue that is connected or connecting on path @id should reconnect now. */
+bool ash_paths_should_move(const struct ash_paths *set, uint32_t id, uint32_t spread);
+/* No path works, and at least one would connect but then drop full-size messages. */
+bool ash_paths_mtu_blocked(const struct ash_paths *set);
+/* Delay before a queue reconnects, after @failures earlier failures in a row. Add jitter. */
+uint32_t ash_paths_backoff_ms(const struct ash_paths *set, uint32_t failures);
+
+/* A queue received a reply on the path. Cheap enough to call for each. */
+void ash_paths_heard(struct ash_paths *set, uint32_t id, uint64_t now_ms);
+/* A queue's connection failed with @error (-errno; -EPROTO for a failed HELLO). */
+void ash_paths_failed(struct ash_paths *set, uint32_t id, int error, uint64_t now_ms);
+/* How long a queue may wait without any reply before it calls ash_paths_suspect(). */
+uint32_t ash_paths_stall_ms(const struct ash_paths *set);
+/* Makes a probe of every path due. Rate-limited: repeat it while the stall lasts. */
+void ash_paths_suspect(struct ash_paths *set, uint64_t now_ms);
+
+/* A path whose probe the caller must start now, or ASH_PATH_NONE. */
+uint32_t ash_paths_next_probe(struct ash_paths *set, uint64_t now_ms);
+/* The probe's HELLO was accepted and its PING is being sent. */
+void ash_paths_probe_connected(struct ash_paths *set, uint32_t id, uint64_t now_ms);
+/* The probe ended with 0 or -errno; -ECANCELED gives no verdict. Ignored if none is running. */
+void ash_paths_probe_done(struct ash_paths *set, uint32_t id, int error, uint64_t now_ms);
+/* A path whose probe has just timed out, or ASH_PATH_NONE. The caller closes its connection. */
+uint32_t ash_paths_expired_probe(struct ash_paths *set, uint64_t now_ms);
+/* When the next probe is due or expires; may be in the past, or ASH_PATH_NEVER. */
+uint64_t ash_paths_deadline_ms(const struct ash_paths *set);
+/* A path that failed or came back since the last call, or NULL. */
+const struct ash_path *ash_paths_next_change(struct ash_paths *set);
+
+/* Static strings; "unknown" for values out of range. */
+const char *ash_path_state_text(unsigned int state);
+const char *ash_path_fault_text(unsigned int fault);
+const char *ash_address_role_text(unsigned int role);
+const char *ash_transport_text(unsigned int transport);
+const char *ash_transport_mode_text(unsigned int mode);
+/* "auto", "tcp" or "rdma". Return: 0 or -EINVAL. */
+int ash_transport_mode_parse(const char *text, enum ash_transport_mode *ret_mode);
+
+#endif

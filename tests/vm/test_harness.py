@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: MIT
 """tests/vm/run itself: exit status, output, results, and that it fails when it has to. Nearly each case boots a guest."""
 import os
+import shutil
 import subprocess
+
+import pytest
 
 RUN = os.path.join(os.path.dirname(os.path.abspath(__file__)), "run")
 
@@ -18,14 +21,33 @@ def test_output_status_and_results_come_out(tmp_path):
     assert (tmp_path / "file").read_text() == "kept\n"
 
 
-def test_the_hosts_tree_is_there_and_cannot_be_written():
-    p = run("sh", "-c", f"test -x {RUN} && ! touch {RUN}.x && touch /tmp/x /run/x /var/lib/x && modprobe brd")
+def test_the_hosts_tree_is_there_and_cannot_be_written(tmp_path):
+    """With a source tree below /tmp, where the guest mounts its own file system."""
+    copy = tmp_path / "a clone" / "tests" / "vm"
+    shutil.copytree(os.path.dirname(RUN), copy)
+    script = "test -x run && ! touch run.x && ! touch /usr/x && touch /tmp/x /run/x /var/lib/x && modprobe brd"
+    p = subprocess.run([copy / "run", "--", "sh", "-c", script], cwd=copy, capture_output=True, text=True, timeout=700)
     assert p.returncode == 0, p.stdout + p.stderr
 
 
-def test_a_tree_that_the_guest_does_not_see_is_refused(tmp_path):
-    p = subprocess.run([RUN, "--", "true"], cwd=tmp_path, capture_output=True, text=True, check=False, timeout=60)
-    assert p.returncode == 125 and f"{tmp_path} is not seen" in p.stderr
+def test_a_directory_that_the_guest_replaces_is_refused():
+    p = subprocess.run([RUN, "--", "true"], cwd="/tmp", capture_output=True, text=True, check=False, timeout=60)
+    assert p.returncode == 125 and "the guest has its own /tmp" in p.stderr
+
+
+@pytest.mark.full
+def test_two_guests_are_linked_and_both_consoles_are_checked():
+    p = subprocess.run([RUN, "--peer", "echo 'BUG: planted' >/dev/kmsg; busybox nc -ll -p 7 -e echo from the peer", "--",
+                        "sh", "-c", "until busybox nc 10.80.0.2 7; do sleep 0.2; done"],
+                       capture_output=True, text=True, timeout=700)
+    assert "from the peer" in p.stdout
+    assert p.returncode == 126 and "BUG: planted" in p.stderr
+
+
+@pytest.mark.full
+def test_soft_roce_faults():
+    p = run("/usr/bin/python3", os.path.join(os.path.dirname(RUN), "inside", "softroce_check.py"))
+    assert p.returncode == 0, p.stdout + p.stderr
 
 
 def test_a_complaint_of_the_kernel_fails_the_run():

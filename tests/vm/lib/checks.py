@@ -33,6 +33,8 @@ class Guest(guest.Guest):
     def start(self, initrd, disk_files, stdout):
         if self.counted:
             raise guest.Refused("the kernel with checks goes by the host's clock; leave out --counted")
+        if self.link:
+            raise guest.Refused("the kernel with checks has no network adapter; leave out --peer")
         with open(os.path.join(self.out, "seed"), "wb") as f:
             f.write(os.urandom(64))
         with open(self.console_path, "wb") as console:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A guest in QEMU's software emulation that runs one command in the host's own tree."""
+import contextlib
 import glob
 import gzip
 import os
@@ -7,12 +8,15 @@ import re
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
-import time
 
 HERE = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BASE_MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "9pnet_virtio", "9p", "virtio_rng")
+TOP = os.path.dirname(os.path.dirname(HERE))
+# The guest mounts its own file systems here: see init.
+HIDDEN = ("/tmp", "/run", "/var/tmp", "/var/lib", "/mnt", "/media", "/root")
 ENV_KEPT = re.compile(r"^(ASHLAR_\w+|VM_\w+|LANG|LC_\w+|PYTEST_\w+)$")
 
 
@@ -49,12 +53,30 @@ def module_files(kernel, names):
     return files
 
 
+def visible_directories():
+    """The directories below HIDDEN that the guest needs: source tree, build tree and working directory."""
+    wanted = {os.path.realpath(path) for path in (TOP, os.path.join(TOP, "build"), os.getcwd())} | {TOP}
+    found = []
+    for path in sorted(filter(os.path.isdir, wanted)):
+        if path in HIDDEN or f"{path}/".startswith("/tmp/vm/"):
+            raise Refused(f"the guest has its own {path}; use another directory")
+        if path.startswith(tuple(f"{top}/" for top in HIDDEN)) and not path.startswith(tuple(f"{top}/" for top in found)):
+            found.append(path)
+    return found
+
+
+def link(first, second):
+    """Joins two guests by a private Ethernet link: eth1, with the addresses 10.80.0.1 and 10.80.0.2."""
+    first.link, second.link = socket.socketpair()
+    first.link_host, second.link_host = 1, 2
+
+
 def build_initrd(modules, path):
     busybox = shutil.which("busybox")
     if not busybox:
         raise Refused("busybox is missing; run: deploy/packages/install vm")
     with tempfile.TemporaryDirectory() as top:
-        for name in ("bin", "modules", "proc", "sys", "dev", "r"):
+        for name in ("bin", "modules", "proc", "sys", "dev", "r", "host"):
             os.mkdir(os.path.join(top, name))
         shutil.copy(busybox, os.path.join(top, "bin", "busybox"))
         shutil.copy(os.path.join(HERE, "init"), os.path.join(top, "init"))
@@ -63,6 +85,8 @@ def build_initrd(modules, path):
             shutil.copy(file, os.path.join(top, "modules"))
         with open(os.path.join(top, "modules", "order"), "w", encoding="utf-8") as f:
             f.writelines(os.path.basename(file) + "\n" for file in modules)
+        with open(os.path.join(top, "visible"), "w", encoding="utf-8") as f:
+            f.writelines(directory + "\n" for directory in visible_directories())
         names = subprocess.run(["find", ".", "-print0"], cwd=top, capture_output=True, check=True).stdout
         packed = subprocess.run(["cpio", "-0", "-o", "-H", "newc", "--quiet"], cwd=top, input=names,
                                 capture_output=True, check=True).stdout
@@ -91,6 +115,7 @@ class Guest:
         self.find_kernel(kernel)
         self.memory_mib, self.cpus, self.disks, self.append = memory_mib, cpus, disks, append
         self.counted = counted
+        self.link = self.link_host = None
         self.console_path = os.path.join(out, "console.log")
 
     def find_kernel(self, kernel):
@@ -115,23 +140,28 @@ class Guest:
                 "-m", str(self.memory_mib), "-display", "none", "-monitor", "none", "-no-reboot", "-nodefaults",
                 "-serial", f"file:{self.console_path}", "-serial", "stdio", "-kernel", self.image, "-initrd", initrd,
                 "-append", line, "-device", "virtio-rng-pci",
-                "-netdev", "user,id=n0", "-device", "virtio-net-pci,netdev=n0,romfile=",
+                "-netdev", "user,id=n0,restrict=on", "-device", "virtio-net-pci,netdev=n0,romfile=",
                 "-virtfs", "local,path=/,mount_tag=hostroot,security_model=none,readonly=on,multidevs=remap",
                 "-virtfs", f"local,path={self.out},mount_tag=results,security_model=none,multidevs=remap"]
+        if self.link:
+            argv += ["-netdev", f"socket,id=n1,fd={self.link.fileno()}",
+                     "-device", f"virtio-net-pci,netdev=n1,romfile=,mac=02:00:00:80:00:{self.link_host:02x}"]
         for i, file in enumerate(disk_files):
             argv += ["-drive", f"file={file},if=none,id=d{i},format=raw,cache=unsafe,discard=unmap",
                      "-device", f"virtio-blk-pci,drive=d{i},serial=vm{i}"]
         return argv
 
     def start(self, initrd, disk_files, stdout):
-        return subprocess.Popen(self.argv(initrd, disk_files), stdin=subprocess.DEVNULL, stdout=stdout)
+        return subprocess.Popen(self.argv(initrd, disk_files), stdin=subprocess.DEVNULL, stdout=stdout,
+                                pass_fds=[self.link.fileno()] if self.link else [])
 
     @staticmethod
     def kill(process):
         process.send_signal(signal.SIGKILL)
 
-    def run(self, command, timeout_s, stdout=None):
-        """Return: the command's exit status; None: the guest did not get so far in time."""
+    @contextlib.contextmanager
+    def running(self, command, stdout=None):
+        """Boots the guest and yields its process, which is killed on leaving the block."""
         with tempfile.TemporaryDirectory(prefix="ashlar-vm-") as work:
             initrd = os.path.join(work, "initrd")
             build_initrd(self.modules(), initrd)
@@ -143,26 +173,32 @@ class Guest:
             with open(os.path.join(self.out, "command"), "w", encoding="utf-8") as f:
                 f.write(script_of(command, os.getcwd()))
             shutil.copy(os.path.join(HERE, "boot"), self.out)
-            status = os.path.join(self.out, "status")
-            if os.path.exists(status):
-                os.unlink(status)
-            self.wait(self.start(initrd, files, stdout), timeout_s)
+            for name in ("status", "link-address"):
+                with contextlib.suppress(FileNotFoundError):
+                    os.unlink(os.path.join(self.out, name))
+            if self.link:
+                with open(os.path.join(self.out, "link-address"), "w", encoding="ascii") as f:
+                    f.write(f"10.80.0.{self.link_host}")
+            process = self.start(initrd, files, stdout)
+            try:
+                yield process
+            finally:
+                if process.poll() is None:
+                    self.kill(process)
+                    process.wait(60)
+
+    def run(self, command, timeout_s, stdout=None):
+        """Return: the command's exit status; None: the guest did not get so far in time."""
+        with self.running(command, stdout) as process, contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(timeout_s)
+        return self.status()
+
+    def status(self):
         try:
-            with open(status, encoding="utf-8") as f:
+            with open(os.path.join(self.out, "status"), encoding="utf-8") as f:
                 return int(f.read())
         except (FileNotFoundError, ValueError):
             return None
-
-    def wait(self, process, timeout_s):
-        end = time.monotonic() + timeout_s
-        try:
-            process.wait(timeout_s)
-        except subprocess.TimeoutExpired:
-            pass
-        finally:
-            if process.poll() is None:
-                self.kill(process)
-                process.wait(max(10, end - time.monotonic()))
 
     def console(self):
         try:

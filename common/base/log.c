@@ -3,21 +3,41 @@
 
 #include <poll.h>
 #include <stdarg.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <syslog.h>
 #include <time.h>
 #include <unistd.h>
 
 static const char *const level_names[] = {"error", "warn", "notice", "info", "debug"};
 static const char *program_name = "ashlar";
 static int max_level = ASH_LOG_NOTICE;
+static const int priorities[] = {LOG_ERR, LOG_WARNING, LOG_NOTICE, LOG_INFO, LOG_DEBUG};
+static bool to_journal;
+
+/* systemd names the journal's stream by device and inode; a child may have redirected stderr. */
+static bool stderr_is_journal(void)
+{
+	const char *stream = getenv("JOURNAL_STREAM");
+	struct stat st;
+	char ours[48];
+
+	if (!stream || fstat(STDERR_FILENO, &st))
+		return false;
+	snprintf(ours, sizeof(ours), "%llu:%llu", (unsigned long long)st.st_dev,
+		 (unsigned long long)st.st_ino);
+	return strcmp(stream, ours) == 0;
+}
 
 void ash_log_init(const char *program)
 {
 	const char *wanted = getenv("ASHLAR_LOG");
 
 	program_name = program;
+	to_journal = stderr_is_journal();
 	if (!wanted || !*wanted)
 		return;
 	for (int i = 0; i <= ASH_LOG_DEBUG; i++)
@@ -71,7 +91,8 @@ void ash_log(int level, const char *fmt, ...)
 		return;
 	clock_gettime(CLOCK_REALTIME, &now);
 	gmtime_r(&now.tv_sec, &tm);
-	n = strftime(line, sizeof(line), "%Y-%m-%dT%H:%M:%S", &tm);
+	n = to_journal ? (size_t)snprintf(line, sizeof(line), "<%d>", priorities[level]) : 0;
+	n += strftime(line + n, sizeof(line) - n, "%Y-%m-%dT%H:%M:%S", &tm);
 	n += (size_t)snprintf(line + n, sizeof(line) - n, ".%03ldZ %s %s ", now.tv_nsec / 1000000,
 			      program_name, level_names[level]);
 	va_start(ap, fmt);

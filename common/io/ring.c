@@ -34,6 +34,10 @@ static struct ash_error explain(int err)
 	if (err == -ENOSYS)
 		return ash_error_make(ASH_E_UNSUPPORTED,
 				      "this kernel has no io_uring; Linux 5.19 or newer is needed");
+	if (err == -EINVAL)
+		return ash_error_make(
+			ASH_E_UNSUPPORTED,
+			"this kernel's io_uring is too old; Linux 5.19 or newer is needed");
 	if (err == -ENOMEM)
 		return ash_error_make(ASH_E_CAPACITY,
 				      "no memory for io_uring; raise the limit of locked memory "
@@ -91,8 +95,8 @@ int ring_init(struct ash_reactor *r, uint32_t entries, struct ash_error *ret_err
 	 * task work the kernel wakes the thread itself. */
 	static const unsigned wanted[] = {
 		IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_COOP_TASKRUN | IORING_SETUP_TASKRUN_FLAG,
+		/* Linux 5.19, like IORING_RECVSEND_POLL_FIRST, which every connection uses. */
 		IORING_SETUP_COOP_TASKRUN | IORING_SETUP_TASKRUN_FLAG,
-		0,
 	};
 	int err = -EINVAL;
 

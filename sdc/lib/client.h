@@ -11,6 +11,8 @@
 #include "common/mgmt/mgmt.h"
 #include "sdc/core/sdc.h"
 
+#define SDC_DEFAULT_STATE_DIR "/var/lib/ashlar/sdc"
+
 struct sdc_identity {
 	uint8_t guid[16];
 	char name[64];

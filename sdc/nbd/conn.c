@@ -10,6 +10,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -245,16 +246,47 @@ static ssize_t receive(struct nbd_conn *c)
 	return n;
 }
 
+/* Scans the unprocessed requests for NBD_CMD_DISC. After a half-close, all have arrived. */
+static bool find_queued_disc(const struct nbd_conn *c)
+{
+	uint64_t at = c->skip + (c->writing ? c->writing->length - c->write_have : 0);
+	size_t bytes = c->in_end - c->in_at;
+	bool found = false;
+	uint8_t *input;
+	ssize_t peeked;
+	int unread;
+
+	if (c->state != CONN_TRANSMIT || ioctl(c->fd, FIONREAD, &unread))
+		return false;
+	input = ash_xcalloc(1, bytes + (size_t)unread + 1);
+	memcpy(input, c->in + c->in_at, bytes);
+	peeked = recv(c->fd, input + bytes, (size_t)unread, MSG_PEEK | MSG_DONTWAIT);
+	bytes += peeked > 0 ? (size_t)peeked : 0;
+	while (!found && at + NBD_REQUEST_BYTES <= bytes &&
+	       nbd_get32(input + at) == NBD_REQUEST_MAGIC) {
+		uint16_t type = nbd_get16(input + at + 6);
+		uint64_t payload = type == NBD_CMD_WRITE ? nbd_get32(input + at + 24) : 0;
+
+		found = type == NBD_CMD_DISC;
+		at += NBD_REQUEST_BYTES + payload;
+	}
+	free(input);
+	return found;
+}
+
 /*
  * Is the client gone, though there is more to read? That must not be carried out any more: it could
  * land on what the next client writes. One that has only ended its own side waits for its answers;
- * over TCP that looks the same, and it gets those to what was begun.
+ * over TCP that looks the same, so only a queued NBD_CMD_DISC marks an orderly disconnect.
  */
-static bool is_gone(const struct nbd_conn *c)
+static bool is_gone(struct nbd_conn *c)
 {
-	struct pollfd p = {.fd = c->fd, .events = c->local ? 0 : POLLRDHUP};
+	struct pollfd p = {.fd = c->fd, .events = c->local || c->disc_queued ? 0 : POLLRDHUP};
 
-	return poll(&p, 1, 0) > 0; /* also when it has hung up or failed */
+	if (poll(&p, 1, 0) <= 0)
+		return false;
+	c->disc_queued = p.revents == POLLRDHUP && find_queued_disc(c);
+	return !c->disc_queued;
 }
 
 static void on_readable(struct ev_loop *loop, ev_io *w, int revents)

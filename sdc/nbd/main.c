@@ -19,6 +19,7 @@
 #include "common/io/notify.h"
 #include "common/map/map.h"
 #include "sdc/lib/client.h"
+#include "sdc/nbd/binding.h"
 #include "sdc/nbd/server.h"
 
 #define OPEN_MS 30000u
@@ -38,6 +39,7 @@ enum volume_state {
 struct volume {
 	struct app *app;
 	struct nbd_export exp;
+	struct nbd_binding binding;
 	enum volume_state state;
 	struct sdc_vol *vol;	  /* V_SERVED, V_CLOSING */
 	struct sdc_vol_info was;  /* when it was lost */
@@ -197,11 +199,28 @@ static void on_lost_closed(void *arg)
 	look_again(v);
 }
 
+static struct ash_error bind_export(struct volume *v, uint64_t volume)
+{
+	return nbd_binding_acquire(&v->binding, ash_map_system_uuid(sdc_map(v->app->client.sdc)),
+				   volume);
+}
+
+/* Call before dropping the export's connections: their clients may reconnect. */
+static void pin_if_in_use(struct volume *v)
+{
+	struct sdc_vol_info info;
+
+	sdc_vol_info(v->vol, &info);
+	if (nbd_server_in_use(v->app->srv, &v->exp) || strcmp(info.name, v->exp.name))
+		nbd_binding_pin(&v->binding);
+}
+
 static void lose(struct volume *v, const struct sdc_vol_info *info)
 {
 	v->was = *info;
 	v->state = V_CLOSING;
 	tell_loss(v);
+	pin_if_in_use(v);
 	nbd_server_withdraw(v->app->srv, &v->exp, v->why);
 	sdc_close(v->vol, on_lost_closed, v);
 }
@@ -235,6 +254,13 @@ static void look(struct ev_loop *loop, ev_timer *w, int revents)
 	if (f.taken) {
 		give_up(v);
 	} else if (f.mapping && (!f.same || f.forgotten || v->was.timed_out)) {
+		struct ash_error err = bind_export(v, f.volume->id);
+
+		if (ash_failed(&err)) {
+			say_why(v, err.message);
+			look_again(v);
+			return;
+		}
 		v->state = V_OPENING;
 		sdc_open_id(sdc, f.volume->id, f.volume->name, v->app->opts->read_only, REOPEN_MS,
 			    on_open, v);
@@ -321,8 +347,10 @@ static void stop(struct app *app)
 	app->grace.data = app;
 	ev_timer_start(ash_reactor_loop(app->client.reactor), &app->grace);
 	for (size_t i = 0; i < app->opts->volume_count; i++)
-		if (app->volume[i].state == V_SERVED)
+		if (app->volume[i].state == V_SERVED) {
 			sdc_end_limits(app->volume[i].vol);
+			pin_if_in_use(&app->volume[i]);
+		}
 	nbd_server_stop(app->srv, close_volumes, app);
 }
 
@@ -448,7 +476,15 @@ static void on_open(void *arg, int result, struct sdc_vol *vol, const char *mess
 		fail(app, exit_code(result), message ? message : text);
 		v->state = V_CLOSED;
 	} else {
+		struct sdc_vol_info info;
+		struct ash_error err;
+
+		/* The server accepts no client until all_opened() has seen every result. */
 		serve(v, vol);
+		sdc_vol_info(vol, &info);
+		err = bind_export(v, info.volume);
+		if (ash_failed(&err))
+			fail(app, 1, err.message);
 	}
 	if (app->opened == app->opts->volume_count)
 		all_opened(app);
@@ -484,6 +520,7 @@ static struct ash_error start(struct app *app)
 		snprintf(v->exp.name, sizeof(v->exp.name), "%s", o->volumes[i]);
 		snprintf(v->exp.description, sizeof(v->exp.description), "Ashlar volume %s",
 			 v->exp.name);
+		nbd_binding_init(&v->binding, o, v->exp.name);
 		nbd_server_add(app->srv, &v->exp);
 	}
 	nbd_server_pause(app->srv, true);
@@ -540,6 +577,8 @@ int ash_nbd_main(const struct ash_nbd_opts *opts)
 		ash_reactor_run(app.client.reactor);
 	nbd_server_free(app.srv); /* with the socket, also if it is another address that failed */
 	sdc_client_done(&app.client);
+	for (size_t i = 0; i < opts->volume_count; i++)
+		nbd_binding_done(&app.volume[i].binding);
 	free(app.volume);
 	return app.code;
 }

@@ -139,6 +139,17 @@ void nbd_server_withdraw(struct nbd_server *srv, struct nbd_export *exp, const c
 	}
 }
 
+bool nbd_server_in_use(struct nbd_server *srv, const struct nbd_export *exp)
+{
+	ash_list_each(l, &srv->conns) {
+		const struct nbd_conn *c = ash_container_of(l, struct nbd_conn, link);
+
+		if (c->exp == exp && c->state == CONN_TRANSMIT)
+			return true;
+	}
+	return false;
+}
+
 void nbd_server_offer(struct nbd_server *srv, struct nbd_export *exp)
 {
 	exp->withdrawn = NULL;

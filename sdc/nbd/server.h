@@ -57,6 +57,9 @@ void nbd_server_add(struct nbd_server *srv, struct nbd_export *exp);
 void nbd_server_withdraw(struct nbd_server *srv, struct nbd_export *exp, const char *why);
 void nbd_server_offer(struct nbd_server *srv, struct nbd_export *exp);
 
+/* True if a client has @exp open and has not disconnected. */
+bool nbd_server_in_use(struct nbd_server *srv, const struct nbd_export *exp);
+
 /* Replaces a socket that nobody listens on; refuses one in use. Removed by nbd_server_stop(). */
 struct ash_error nbd_server_listen_unix(struct nbd_server *srv, const char *path);
 struct ash_error nbd_server_listen_tcp(struct nbd_server *srv, const struct ash_endpoint *at);

@@ -64,8 +64,9 @@ struct nbd_conn {
 	ev_timer deadline;
 	enum conn_state state;
 	bool no_zeroes, structured, meta, stalled, broken;
-	bool local;  /* a UNIX socket */
-	bool behind; /* more came than was read at once */
+	bool local;	  /* a UNIX socket */
+	bool behind;	  /* more came than was read at once */
+	bool disc_queued; /* the unread input ends with NBD_CMD_DISC */
 	char meta_export[64];
 	struct nbd_export *exp;
 	uint32_t losses; /* the export's that the client knows of, or that were before it */

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Binds an export name to one volume across restarts of the NBD server.
+ *
+ * An NBD client reconnects by address and name, and cannot tell that the name now means another
+ * volume. So each export records its volume's identity in a file: beside the Unix socket, or in the
+ * state directory for a TCP listener. The file is removed only if no client can be waiting to
+ * reconnect. These functions block on file I/O; they run when a volume is opened or closed.
+ */
+#ifndef ASHLAR_SDC_NBD_BINDING_H
+#define ASHLAR_SDC_NBD_BINDING_H
+
+#include "common/base/err.h"
+#include "sdc/nbd/nbd.h"
+
+struct nbd_binding {
+	const char *export;
+	char *dir, *file;
+	bool releasable; /* this process wrote the file and has not pinned it */
+};
+
+void nbd_binding_init(struct nbd_binding *b, const struct ash_nbd_opts *opts, const char *export);
+
+/* Binds the export to @volume. Fails, naming the way out, if it is pinned to another volume. */
+struct ash_error nbd_binding_acquire(struct nbd_binding *b, const uint8_t system[16],
+				     uint64_t volume);
+
+/* A client may reconnect at any later time: keep the binding until the operator removes it. */
+static inline void nbd_binding_pin(struct nbd_binding *b)
+{
+	b->releasable = false;
+}
+
+/* Removes the file unless it is pinned, and frees memory. Accepts a zeroed binding. */
+void nbd_binding_done(struct nbd_binding *b);
+
+#endif

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # What can be tested without the core is a library.
-ashlar_library(ashlar_sds_shell identity.c open_disk.c options.c scan.c)
+ashlar_library(ashlar_sds_shell erase.c identity.c open_disk.c options.c scan.c)
 target_link_libraries(ashlar_sds_shell PUBLIC ashlar_io ashlar_sds_store PkgConfig::BLKID Threads::Threads)
 
 ashlar_program(ashlar-sds main.c)

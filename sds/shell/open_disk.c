@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/io/aside.h"
 #include "sds/core/store_format.h"
+#include "sds/shell/erase.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/scan.h"
 
@@ -171,22 +172,6 @@ out:
 	return rv;
 }
 
-int sds_foreign_check(const char *path, bool force, int *ret_fd, char *message, size_t room)
-{
-	int fd = -1, rv = sds_lock_disk(path, &fd, message, room);
-
-	if (rv)
-		return rv;
-	rv = examine_data(path, fd, NULL, force, message, room);
-	if (rv)
-		close(fd);
-	else
-		*ret_fd = fd;
-	return rv;
-}
-
-/* ------------------------------------------------------------ our own */
-
 static int label_at(int fd, off_t offset, struct sds_label_full *ret_label)
 {
 	uint8_t block[ASH_BLOCK_BYTES];
@@ -196,6 +181,53 @@ static int label_at(int fd, off_t offset, struct sds_label_full *ret_label)
 		return -EIO;
 	return n == sizeof(block) ? sds_label_decode(block, ret_label) : -ENODATA;
 }
+
+/* False for a disk that the core may still refuse or reopen: it must stay untouched. */
+static bool will_be_formatted(int fd, bool force)
+{
+	struct sds_label_full label;
+	struct sds_geo geo;
+	off_t end = lseek(fd, 0, SEEK_END);
+
+	return end > 0 && !sds_geo_compute((uint64_t)end, NULL, &geo) &&
+	       label_at(fd, SDS_LABEL_A_OFFSET, &label) == -ENODATA &&
+	       (force || label_at(fd, SDS_LABEL_B_OFFSET, &label) == -ENODATA);
+}
+
+static int take_over(const char *path, int fd, bool force, char *message, size_t room)
+{
+	static const char failed[] = "its former contents cannot be erased";
+	int rv = examine_data(path, fd, NULL, false, message, room);
+	bool foreign = rv == -EEXIST && force, erase;
+
+	if (rv && !foreign)
+		return rv;
+	erase = will_be_formatted(fd, foreign);
+	rv = erase ? sds_erase_backups(fd) : 0;
+	if (rv)
+		return say(message, room, path, rv, failed);
+	rv = foreign ? examine_data(path, fd, NULL, true, message, room) : 0;
+	if (rv || !erase)
+		return rv;
+	rv = sds_erase_margins(fd);
+	return rv ? say(message, room, path, rv, failed) : 0;
+}
+
+int sds_foreign_check(const char *path, bool force, int *ret_fd, char *message, size_t room)
+{
+	int fd = -1, rv = sds_lock_disk(path, &fd, message, room);
+
+	if (rv)
+		return rv;
+	rv = take_over(path, fd, force, message, room);
+	if (rv)
+		close(fd);
+	else
+		*ret_fd = fd;
+	return rv;
+}
+
+/* ------------------------------------------------------------ our own */
 
 /* What cannot be read stays empty there. */
 static int copy_to(int copy, int fd, off_t at, off_t end)

@@ -34,6 +34,6 @@ def test_log_lines_carry_a_priority_only_for_the_journal(tmp_path, program, redi
     with open(log, "wb") as stderr:
         journal = os.stat(tmp_path if redirected else log)
         env = {"ASHLAR_LOG": "unknown", "JOURNAL_STREAM": f"{journal.st_dev}:{journal.st_ino}"}
-        subprocess.run([f"{BIN}/{program}", "--version"], env=env, stderr=stderr, check=True, timeout=60)
+        subprocess.run([f"{BIN}/{program}", "--help"], env=env, stderr=stderr, check=True, timeout=60)
     assert " warn event=log_level_unknown" in log.read_text()
     assert log.read_text().startswith("20" if redirected else "<4>20")

@@ -8,16 +8,18 @@ import pytest
 from conftest import DevCluster
 
 # name: (command that creates it on $1, command that succeeds if it finds a remnant)
-EXT4 = "e2fsck -n $1 | grep 'Pass 1' || dumpe2fs -h -o superblock=98304 -o blocksize=4096 $1"
+EXT4 = "e2fsck -n $1 | grep 'Pass 1' || dumpe2fs -h -o superblock=98304 -o blocksize=4096 $1 | grep 0xEF53"
 XFS = "xfs_repair -n -f $1 2>&1 | grep -E 'found candidate|Phase 2'"
 FORMER = {
     "ext4": ("mkfs.ext4 -q -b 4096 $1", EXT4),
-    "ext4-groups": ("mkfs.ext4 -q -b 4096 -g 8000 $1", "dumpe2fs -h -o superblock=72000 -o blocksize=4096 $1"),
+    "ext4-groups": ("mkfs.ext4 -q -b 4096 -g 8000 $1",
+                    "dumpe2fs -h -o superblock=72000 -o blocksize=4096 $1 | grep 0xEF53"),
     "xfs": ("mkfs.xfs -q $1", XFS),
     "btrfs": ("mkfs.btrfs -q $1", "btrfs inspect-internal dump-super -s 1 $1 | grep '_BHRfS_M'"),
-    "gpt": ("sgdisk -n 1:100M:+300M $1", "sgdisk -p $1 | grep 8300"),
+    "gpt": ("sgdisk -n 1:100M:+300M $1", "sgdisk -p $1 2>&1 | grep -E ' 8300 |valid backup'"),
     "partition": ("sgdisk -n 1:100M:+300M $1 && mkfs.ext4 -qF -b 4096 -E offset=104857600 $1 300M",
-                  "blkid -p -O 100M $1 || dumpe2fs -h -o superblock=32768 -o blocksize=4096 $1?offset=104857600"),
+                  "blkid -p -O 100M $1 || "
+                  "dumpe2fs -h -o superblock=32768 -o blocksize=4096 $1?offset=104857600 | grep 0xEF53"),
 }
 # What the operator did before adding the disk.
 PREPARED = {"force": "true", "wipefs": "wipefs -a $1", "dd": "dd if=/dev/zero of=$1 bs=1M count=4 conv=notrunc"}

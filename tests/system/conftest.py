@@ -22,6 +22,14 @@ LONG = os.environ.get("ASHLAR_TEST_LONG") == "1"
 stalls = {}
 
 
+def mark_full(items):
+    with open(os.path.join(ROOT, "tests", "system", "full.list"), encoding="utf-8") as f:
+        prefixes = tuple(line.strip() for line in f if line.strip() and not line.startswith("#"))
+    for item in items:
+        if f"{item.path.name}::{item.name}".startswith(prefixes):
+            item.add_marker(pytest.mark.full)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
     """For several processes side by side (run-tests): tests that share a cluster stay together, all others go to whoever is
@@ -29,6 +37,7 @@ def pytest_collection_modifyitems(items):
     def shares(item):
         defs = item._fixtureinfo.name2fixturedefs.values()  # pylint: disable=protected-access
         return any(d[-1].scope == "module" for d in defs)
+    mark_full(items)
     for item in filter(shares, items):
         item.add_marker(pytest.mark.xdist_group(item.module.__name__))
     items.sort(key=lambda item: (item.module.__name__ != "test_faults", not shares(item),

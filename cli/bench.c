@@ -7,6 +7,7 @@
 
 #include "cli/bench.h"
 #include "common/base/size.h"
+#include "common/base/units.h"
 
 #define SCRATCH_BYTES (1ull << 30)
 #define DEPTH_MAX 1024u
@@ -29,7 +30,7 @@ const struct bench_profile bench_profiles[] = {
 const struct bench_profile *bench_profile(const char *name)
 {
 	for (const struct bench_profile *p = bench_profiles; p->name; p++)
-		if (!strcmp(p->name, name))
+		if (!strcasecmp(p->name, name))
 			return p;
 	return NULL;
 }
@@ -161,12 +162,15 @@ static struct ash_error read_options(struct bench *b)
 	const char *limit = cli_text(a, "max-p99");
 	char *end = NULL;
 	double ms = strtod(limit, &end);
+	struct ash_quantity us;
 
 	if (cli_given(a, "block-size") && (bs < 512 || bs % 512 || bs > 32 << 20))
 		return ash_error_make(ASH_E_USAGE,
 				      "--block-size %s: give a multiple of 512 bytes up to 32MiB",
 				      cli_text(a, "block-size"));
-	if (*limit && (*end || !isfinite(ms) || ms < 0.001 || ms > 1e6))
+	if (*end) /* it has a unit */
+		ms = ash_quantity_parse(limit, ASH_UNIT_US, &us) ? 0 : (double)us.value / 1000;
+	if (*limit && (!isfinite(ms) || ms < 0.001 || ms > 1e6))
 		return ash_error_make(ASH_E_USAGE,
 				      "--max-p99 %.40s: give milliseconds, like 10 or 0.5", limit);
 	if (*limit && cli_given(a, "baseline"))

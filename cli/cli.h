@@ -16,23 +16,33 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
+#include "common/base/name.h"
 #include "common/mgmt/mgmt.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
 #define CLI_OPTS_MAX 24
-#define CLI_LIST_MAX 120 /* values of one option: as many as CLI_ARGS_MAX has room for */
-#define CLI_ARGS_MAX 256
 
 enum cli_type {
 	CLI_TEXT, /* anything but the empty string */
 	CLI_NAME, /* as common/base/name.h */
 	CLI_FLAG, /* no value */
 	CLI_SIZE,
+	CLI_RATE, /* bytes per second */
 	CLI_PERCENT,
-	CLI_NUMBER, /* in [min, max] */
+	CLI_NUMBER, /* in [min, max]; a duration if @arg is US, MS, SECONDS or DAYS */
 	CLI_GUID,
 	CLI_CHOICE, /* one of @choices */
 	CLI_ABSENT, /* a general option, like --json, that this verb does not take */
+};
+
+/* What a wait waits for. The last three concern the verb's --device, --sds or --fault-set. */
+enum cli_goal {
+	CLI_GOAL_NONE,
+	CLI_GOAL_HEALTHY,
+	CLI_GOAL_REBALANCED,
+	CLI_GOAL_REMOVED,
+	CLI_GOAL_STOPPABLE,
+	CLI_GOAL_RESYNCED,
 };
 
 struct cli_opt {
@@ -41,19 +51,27 @@ struct cli_opt {
 	const char *arg; /* what help calls the value */
 	const char *help;
 	bool required, many;
-	bool bare; /* its value may stand without its name: `drill run sds` */
+	bool bare;     /* its value may stand without its name: `drill run sds` */
+	bool implied;  /* --pool, --protection-domain: defaults to the only one; once per verb */
+	bool relative; /* the value may start with + */
+	enum cli_goal goal; /* of --wait */
 	uint64_t min, max;
-	const char *alias;   /* a second spelling */
+	const char *alias;   /* other spellings: "sds|device" */
 	const char *choices; /* "on|off"; help shows them in place of @arg */
 };
 
 /* Options that many verbs have; { } and what is special about one stand where they are used. */
 #define CLI_NAME_OPT(option, text) .name = option, .type = CLI_NAME, .arg = "NAME", .help = text
-#define CLI_NEW_NAME(text) CLI_NAME_OPT("name", text), .required = true
+#define CLI_NEW_NAME(text) CLI_NAME_OPT("name", text), .required = true, .bare = true
 #define CLI_DOMAIN(text) CLI_NAME_OPT("protection-domain", text)
 #define CLI_DOMAIN_IF_SEVERAL CLI_DOMAIN("when several have one of that name")
 /* The object that a verb is about: --pool P, and --name P for those who expect that. */
-#define CLI_SUBJECT(option, text) CLI_NAME_OPT(option, text), .required = true, .alias = "name"
+#define CLI_SUBJECT(option, text)                                                                  \
+	CLI_NAME_OPT(option, text), .required = true, .alias = "name", .bare = true
+#define CLI_WAIT(until, text) .name = "wait", .type = CLI_FLAG, .goal = (until), .help = text
+#define CLI_WAIT_REMOVED CLI_WAIT(CLI_GOAL_REMOVED, "wait until the removal is complete")
+#define CLI_WAIT_STOPPABLE CLI_WAIT(CLI_GOAL_STOPPABLE, "wait until it is safe to stop")
+#define CLI_WAIT_RESYNCED CLI_WAIT(CLI_GOAL_RESYNCED, "wait until its replicas are resynchronized")
 #define CLI_CANCEL                                                                                 \
 	.name = "cancel", .type = CLI_FLAG,                                                        \
 	.help = "keep it after all: what has not moved away yet stays"
@@ -66,15 +84,16 @@ struct cli_value {
 	char *text;	 /* NULL: not given; the last one when given several times */
 	uint64_t number; /* also: index into choices */
 	uint8_t guid[16];
-	char *list[CLI_LIST_MAX];
+	char **list;
 	size_t count;
 };
 
 struct cli_args {
 	const struct cli_verb *verb;
 	struct cli_value value[CLI_OPTS_MAX];
-	bool json, help;
-	const char *mdms; /* NULL: from the environment */
+	bool json, help, timeout_given;
+	char implied[ASH_NAME_MAX + 1]; /* holds the text of an implied option */
+	const char *mdms;		/* NULL: from the environment */
 	uint32_t timeout_ms;
 	uint64_t deadline_ms; /* end of the whole command, as cli_now_ms() */
 	FILE *out;
@@ -95,24 +114,46 @@ extern const struct cli_verb cli_system_verbs[], cli_domain_verbs[], cli_fault_s
 	cli_sds_verbs[], cli_device_verbs[], cli_pool_verbs[], cli_volume_verbs[], cli_sdc_verbs[],
 	cli_mapping_verbs[], cli_mdm_verbs[], cli_event_verbs[], cli_status_verbs[],
 	cli_nbd_verbs[], cli_bench_verbs[], cli_simulate_verbs[], cli_scrub_verbs[],
-	cli_rebuild_verbs[], cli_drill_verbs[];
+	cli_rebuild_verbs[], cli_drill_verbs[], cli_wait_verbs[];
 
 /* ---------------------------------------------------------------- args.c */
 
 /**
  * cli_parse() - the options of @verb.
- * @argv: [0] is skipped; may hold options only.
+ * @argv: [0] is skipped.
  * Return: code 0 or ASH_E_USAGE; the message names the option, what is wrong with it and what is
  * right. With --help given nothing else is checked (args->help).
  */
 struct ash_error cli_parse(const struct cli_verb *verb, int argc, char **argv,
 			   struct cli_args *ret_args);
+/* Frees the lists; call it after a failed cli_parse() too. */
+void cli_args_done(struct cli_args *a);
 /* Option by name, which must be in the verb's table; "" and 0 when not given. */
 char *cli_text(const struct cli_args *a, const char *name);
 uint64_t cli_number(const struct cli_args *a, const char *name);
 bool cli_has(const struct cli_args *a, const char *name); /* the verb has the option */
 bool cli_given(const struct cli_args *a, const char *name);
 const struct cli_value *cli_value(const struct cli_args *a, const char *name);
+
+/* ---------------------------------------------------------------- value.c, implied.c */
+
+/* Sets v->number or v->guid. Notes on stderr how a rounded or ambiguous quantity was read. */
+struct ash_error cli_value_parse(const struct cli_opt *o, const char *text, struct cli_value *v);
+/* Index of @text among @words ("on|off"; may be NULL), ignoring case; or -1. */
+int cli_word_index(const char *words, const char *text, size_t length);
+/* Asks the MDM for the value of the verb's implied option, unless it was given. */
+struct ash_error cli_imply(struct cli_args *a);
+
+/* ---------------------------------------------------------------- wait.c */
+
+/* Runs the verb, then waits for @goal. Returns the exit code. */
+int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal);
+
+/* ---------------------------------------------------------------- simulate_inputs.c */
+
+struct simulate;
+json_t *cli_simulate_inputs_json(const struct simulate *s);
+void cli_simulate_inputs_print(FILE *out, const struct simulate *s);
 
 /* ---------------------------------------------------------------- help.c */
 
@@ -332,6 +373,8 @@ struct cli_object {
 int cli_list(const struct cli_args *a);
 int cli_show(const struct cli_args *a);
 int cli_remove(const struct cli_args *a);
+/* All of the verb's objects as a JSON array; or NULL and *ret_err. */
+json_t *cli_rows(const struct cli_args *a, struct ash_error *ret_err);
 /* For objects with names: --names. */
 extern const struct cli_opt cli_list_opts[];
 

@@ -6,7 +6,7 @@
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NAME_OPT("sds", "that has the device"), .required = true},
-	{CLI_NAME_OPT("pool", "it joins"), .required = true},
+	{CLI_NAME_OPT("pool", "it joins"), .implied = true},
 	{.name = "path",
 	 .type = CLI_TEXT,
 	 .arg = "PATH",
@@ -18,6 +18,7 @@ static const struct cli_opt add_opts[] = {
 	{.name = "no-wait",
 	 .type = CLI_FLAG,
 	 .help = "do not wait until the data server has formatted it"},
+	{CLI_WAIT(CLI_GOAL_REBALANCED, "also wait for the rebalance")},
 	{0},
 };
 
@@ -78,6 +79,7 @@ static const struct cli_opt remove_opts[] = {
 	{CLI_FORCE("at once, although its data has one copy less then")},
 	{CLI_ACCEPT_LOSS},
 	{CLI_CANCEL},
+	{CLI_WAIT_REMOVED},
 	{0},
 };
 

@@ -29,6 +29,20 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"Id", "id", CLI_COL_NUMBER},
+	{"SDSs", "sds", CLI_COL_NUMBER},
+	{"Storage pools", "pools", CLI_COL_NUMBER},
+	{"Fault sets", "fault_sets", CLI_COL_NUMBER},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("protection-domain", "protection domain to show")},
+	{0},
+};
+
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__Domain *d = object;
@@ -40,13 +54,10 @@ static json_t *row(const struct cli_facts *f, const void *object)
 }
 
 static const struct cli_object object = {
-	CLI_IN_MAP(domains),
-	.noun = "protection domain",
-	.option = "protection-domain",
-	.kind = PB__KIND__KIND_DOMAIN,
-	.key = "protection_domains",
-	.cols = cols,
-	.row = row,
+	CLI_IN_MAP(domains),	       .noun = "protection domain",
+	.option = "protection-domain", .kind = PB__KIND__KIND_DOMAIN,
+	.key = "protection_domains",   .cols = cols,
+	.field_cols = show_cols,       .row = row,
 };
 
 const struct cli_verb cli_domain_verbs[] = {
@@ -55,6 +66,8 @@ const struct cli_verb cli_domain_verbs[] = {
 	 "ashlar protection-domain create --name pd1", create_opts, create, NULL},
 	{"protection-domain", "list", "Lists protection domains", NULL,
 	 "ashlar protection-domain list", cli_list_opts, cli_list, &object},
+	{"protection-domain", "show", "Show a protection domain", NULL,
+	 "ashlar protection-domain show pd1", show_opts, cli_show, &object},
 	{"protection-domain", "delete", "Deletes an empty protection domain", NULL,
 	 "ashlar protection-domain delete --protection-domain pd1", delete_opts, cli_remove,
 	 &object},

@@ -4,7 +4,7 @@
 
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("of the new fault set")},
-	{CLI_DOMAIN("it belongs to"), .required = true},
+	{CLI_DOMAIN("it belongs to"), .implied = true},
 	{0},
 };
 
@@ -29,6 +29,20 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"Id", "id", CLI_COL_NUMBER},
+	{"Protection domain", "protection_domain", CLI_COL_TEXT},
+	{"SDSs", "sds", CLI_COL_LIST},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("fault-set", "fault set to show")},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{0},
+};
+
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__FaultSet *fs = object;
@@ -43,6 +57,7 @@ static const struct cli_opt clear_opts[] = {
 	{CLI_SUBJECT("fault-set", "whose servers go")},
 	{CLI_DOMAIN("it is in")},
 	{CLI_CANCEL},
+	{CLI_WAIT_REMOVED},
 	{0},
 };
 
@@ -50,12 +65,14 @@ static const struct cli_opt enter_opts[] = {
 	{CLI_SUBJECT("fault-set", "whose servers will be away")},
 	{CLI_DOMAIN("it is in")},
 	CLI_ENTER_OPTS,
+	{CLI_WAIT_STOPPABLE},
 	{0},
 };
 
 static const struct cli_opt exit_opts[] = {
 	{CLI_SUBJECT("fault-set", "whose servers are back")},
 	{CLI_DOMAIN("it is in")},
+	{CLI_WAIT_RESYNCED},
 	{0},
 };
 
@@ -73,13 +90,9 @@ static int clear(const struct cli_args *a)
 }
 
 static const struct cli_object object = {
-	CLI_IN_MAP(fault_sets),
-	.noun = "fault set",
-	.option = "fault-set",
-	.kind = PB__KIND__KIND_FAULT_SET,
-	.key = "fault_sets",
-	.cols = cols,
-	.row = row,
+	CLI_IN_MAP(fault_sets),		  .noun = "fault set", .option = "fault-set",
+	.kind = PB__KIND__KIND_FAULT_SET, .key = "fault_sets", .cols = cols,
+	.field_cols = show_cols,	  .row = row,
 };
 
 const struct cli_verb cli_fault_set_verbs[] = {
@@ -95,6 +108,8 @@ const struct cli_verb cli_fault_set_verbs[] = {
 	 &object},
 	{"fault-set", "list", "Lists fault sets and their SDSs", NULL, "ashlar fault-set list",
 	 cli_list_opts, cli_list, &object},
+	{"fault-set", "show", "Show a fault set", NULL, "ashlar fault-set show rack1", show_opts,
+	 cli_show, &object},
 	{"fault-set", "clear", "Removes all data servers of a fault set",
 	 "The copies on their devices move to others first, while everything goes on. The fault set\n"
 	 "stays, empty.",

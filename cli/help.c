@@ -1,29 +1,16 @@
 // SPDX-License-Identifier: MIT
 /* Help out of the verbs' tables. */
+#include <ctype.h>
 #include <string.h>
 
 #include "cli/cli.h"
 
 const struct cli_verb *const cli_nouns[] = {
-	cli_status_verbs,
-	cli_system_verbs,
-	cli_mdm_verbs,
-	cli_domain_verbs,
-	cli_fault_set_verbs,
-	cli_sds_verbs,
-	cli_pool_verbs,
-	cli_device_verbs,
-	cli_volume_verbs,
-	cli_sdc_verbs,
-	cli_mapping_verbs,
-	cli_nbd_verbs,
-	cli_event_verbs,
-	cli_rebuild_verbs,
-	cli_scrub_verbs,
-	cli_bench_verbs,
-	cli_simulate_verbs,
-	cli_drill_verbs,
-	NULL,
+	cli_status_verbs, cli_wait_verbs,      cli_system_verbs,  cli_mdm_verbs,
+	cli_domain_verbs, cli_fault_set_verbs, cli_sds_verbs,	  cli_pool_verbs,
+	cli_device_verbs, cli_volume_verbs,    cli_sdc_verbs,	  cli_mapping_verbs,
+	cli_nbd_verbs,	  cli_event_verbs,     cli_rebuild_verbs, cli_scrub_verbs,
+	cli_bench_verbs,  cli_simulate_verbs,  cli_drill_verbs,	  NULL,
 };
 
 static const struct {
@@ -101,24 +88,28 @@ static void one_option(FILE *out, const struct cli_opt *o)
 		fprintf(out, "  %s\n  %-30s ", left, "");
 	else
 		fprintf(out, "  %-30s ", left);
-	fprintf(out, "%s%s\n", o->help, o->required ? " (required)" : "");
+	fprintf(out, "%s%s%s\n", o->help, o->required ? " (required)" : "",
+		o->implied ? " (default: the only one)" : "");
 }
 
-/* The option whose value may stand without its name, like KIND. */
-static const char *bare_word(const struct cli_verb *v)
+/* Positional arguments, by their options' names in capitals: the completion relies on that. */
+static void positionals(FILE *out, const struct cli_verb *v)
 {
-	for (const struct cli_opt *o = v->opts; o && o->name; o++)
-		if (o->bare)
-			return o->arg;
-	return "";
+	for (const struct cli_opt *o = v->opts; o && o->name; o++) {
+		if (!o->bare)
+			continue;
+		fputs(o->required ? " " : " [", out);
+		for (const char *c = o->name; *c; c++)
+			fputc(toupper((unsigned char)*c), out);
+		fprintf(out, "%s%s", o->many ? "..." : "", o->required ? "" : "]");
+	}
 }
 
 void cli_help_verb(FILE *out, const struct cli_verb *v)
 {
-	const char *bare = bare_word(v);
-
-	fprintf(out, "Usage: ashlar %s%s%s%s%s%s\n\n%s.\n", v->noun, *v->verb ? " " : "", v->verb,
-		*bare ? " " : "", bare, v->opts ? " [--option value ...]" : "", v->help);
+	fprintf(out, "Usage: ashlar %s%s%s", v->noun, *v->verb ? " " : "", v->verb);
+	positionals(out, v);
+	fprintf(out, "%s\n\n%s.\n", v->opts ? " [--option value ...]" : "", v->help);
 	if (v->more)
 		fprintf(out, "\n%s\n", v->more);
 	if (v->opts)

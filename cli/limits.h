@@ -11,15 +11,15 @@
 	 .arg = "N",                                                                               \
 	 .help = "I/Os a second that the client may ask for, at least 10; 0: no limit"},           \
 		{.name = "bandwidth-limit",                                                        \
-		 .type = CLI_SIZE,                                                                 \
-		 .arg = "SIZE",                                                                    \
+		 .type = CLI_RATE,                                                                 \
+		 .arg = "RATE",                                                                    \
 		 .help = "bytes a second, at least 1MiB; 0: no limit"},                            \
 		{.name = "iops-per-gib",                                                           \
 		 .type = CLI_NUMBER,                                                               \
 		 .arg = "N",                                                                       \
 		 .help = "I/Os a second for each GiB of the volume's size; 0: no limit"},          \
 	{                                                                                          \
-		.name = "bandwidth-per-gib", .type = CLI_SIZE, .arg = "SIZE",                      \
+		.name = "bandwidth-per-gib", .type = CLI_RATE, .arg = "RATE",                      \
 		.help = "bytes a second for each GiB, at least 1KiB; 0: no limit"                  \
 	}
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar mapping */
+#include <string.h>
+
 #include "cli/cli.h"
 #include "cli/limits.h"
 
@@ -10,6 +12,24 @@ static const struct cli_col cols[] = {
 	{"SHARED", "shared", CLI_COL_FLAG},
 	{"IOPS-LIMIT", "iops_limit", CLI_COL_NUMBER},
 	{"BANDWIDTH-LIMIT", "bandwidth_limit_bytes", CLI_COL_SIZE},
+	{0},
+};
+
+static const struct cli_col show_cols[] = {
+	{"Volume", "volume", CLI_COL_TEXT},
+	{"SDC", "sdc", CLI_COL_TEXT},
+	{"Read-only", "read_only", CLI_COL_FLAG},
+	{"Shared", "shared", CLI_COL_FLAG},
+	{"IOPS limit", "iops_limit", CLI_COL_NUMBER},
+	{"  per GiB", "limits_given.iops_per_gib", CLI_COL_NUMBER},
+	{"Bandwidth limit (/s)", "bandwidth_limit_bytes", CLI_COL_SIZE},
+	{"  per GiB", "limits_given.bandwidth_bytes_per_gib", CLI_COL_SIZE},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("volume", "mapped volume")},
+	{CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true},
 	{0},
 };
 
@@ -25,12 +45,40 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	return shown;
 }
 
-static const struct cli_object object = {CLI_IN_MAP(mappings), .noun = "mapping", .key = "mappings",
-					 .cols = cols, .row = row};
+static const struct cli_object object = {CLI_IN_MAP(mappings),	  .noun = "mapping",
+					 .key = "mappings",	  .cols = cols,
+					 .field_cols = show_cols, .row = row};
+
+static bool matches(const struct cli_args *a, const json_t *row, const char *key)
+{
+	return !strcmp(json_string_value(json_object_get(row, key)), cli_text(a, key));
+}
+
+static int show(const struct cli_args *a)
+{
+	struct ash_error err;
+	json_t *rows = cli_rows(a, &err), *found = NULL;
+
+	if (!rows)
+		return cli_fail(a, &err);
+	for (size_t i = 0; i < json_array_size(rows) && !found; i++) {
+		json_t *one = json_array_get(rows, i);
+
+		if (matches(a, one, "volume") && matches(a, one, "sdc"))
+			found = json_incref(one);
+	}
+	json_decref(rows);
+	if (found)
+		return cli_show_object(a, found, show_cols);
+	err = ash_error_make(ASH_E_NOT_FOUND,
+			     "volume \"%s\" is not mapped to SDC \"%s\"; see `ashlar mapping list`",
+			     cli_text(a, "volume"), cli_text(a, "sdc"));
+	return cli_fail(a, &err);
+}
 
 static const struct cli_opt set_opts[] = {
-	{CLI_NAME_OPT("volume", "that is mapped"), .required = true},
-	{CLI_NAME_OPT("sdc", "the client"), .required = true},
+	{CLI_NAME_OPT("volume", "that is mapped"), .required = true, .bare = true},
+	{CLI_NAME_OPT("sdc", "the client"), .required = true, .bare = true},
 	CLI_LIMIT_OPTS,
 	{0},
 };
@@ -62,6 +110,8 @@ static int set(const struct cli_args *a)
 const struct cli_verb cli_mapping_verbs[] = {
 	{"mapping", "list", "Lists which volume is mapped to which client", NULL,
 	 "ashlar mapping list", NULL, cli_list, &object},
+	{"mapping", "show", "Show a mapping", NULL, "ashlar mapping show v1 sdc1", show_opts, show,
+	 &object},
 	{"mapping", "set", "Limits how much a client may ask of a volume",
 	 "Counts at once, without reopening. Limits that are not given stay as they are; where one is\n"
 	 "given both as a number and per GiB, the lower one counts.",

@@ -12,6 +12,24 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"Id", "id", CLI_COL_NUMBER},
+	{"Role", "role", CLI_COL_TEXT},
+	{"State", "state", CLI_COL_TEXT},
+	{"Reachable", "reachable", CLI_COL_FLAG},
+	{"Address", "client_address", CLI_COL_TEXT},
+	{"Raft address", "raft_address", CLI_COL_TEXT},
+	{"Applied log index", "applied", CLI_COL_NUMBER},
+	{"Join blocked by", "why", CLI_COL_TEXT},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_NEW_NAME("MDM to show")},
+	{0},
+};
+
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__MdmStatus *m = object;
@@ -25,13 +43,15 @@ static json_t *row(const struct cli_facts *f, const void *object)
 		"applied", cli_json_number(m->applied), "why", cli_json_text(m->why));
 }
 
-static const struct cli_object object = {CLI_IN_REPLY("mdm", mdms), .noun = "MDM", .key = "mdms",
-					 .cols = cols, .row = row};
+static const struct cli_object object = {
+	CLI_IN_REPLY("mdm", mdms), .noun = "MDM", .option = "name", .key = "mdms", .cols = cols,
+	.field_cols = show_cols,   .row = row};
 
 /* ---------------------------------------------------------------- verbs */
 
 static const struct cli_opt transfer_opts[] = {
-	{CLI_NAME_OPT("to", "who shall lead (default: the one that is most up to date)")},
+	{CLI_NAME_OPT("to", "who shall lead (default: the one that is most up to date)"),
+	 .bare = true},
 	{0},
 };
 
@@ -106,6 +126,7 @@ static const struct cli_opt recover_opts[] = {
 const struct cli_verb cli_mdm_verbs[] = {
 	{"mdm", "list", "Lists the metadata managers, and which one leads", NULL, "ashlar mdm list",
 	 cli_list_opts, cli_list, &object},
+	{"mdm", "show", "Show an MDM", NULL, "ashlar mdm show mdm1", show_opts, cli_show, &object},
 	{"mdm", "switch", "Makes a cluster of 1, 3 or 5 metadata managers out of another",
 	 "Those who come run already and belong to no system. They are asked first, get the whole\n"
 	 "state, and vote when all of them have it; then the others go. The system works meanwhile.\n"

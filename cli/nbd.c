@@ -9,6 +9,7 @@ static const struct cli_opt opts[] = {
 	 .type = CLI_NAME,
 	 .arg = "NAME",
 	 .many = true,
+	 .bare = true,
 	 .required = true,
 	 .help = "to export under its name; the first also as the default export"},
 	{.name = "socket", .type = CLI_TEXT, .arg = "PATH", .help = "UNIX socket to listen on"},

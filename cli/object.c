@@ -33,8 +33,7 @@ static json_t *make_rows(const struct cli_object *o, const Pb__QueryReply *q,
 	return rows;
 }
 
-/* All of the verb's objects; NULL and *ret_err. */
-static json_t *rows_of(const struct cli_args *a, struct ash_error *ret_err)
+json_t *cli_rows(const struct cli_args *a, struct ash_error *ret_err)
 {
 	const struct cli_object *o = a->verb->object;
 	Pb__Reply *reply = cli_query(a, o->from, ret_err);
@@ -75,7 +74,7 @@ int cli_list(const struct cli_args *a)
 {
 	const struct cli_object *o = a->verb->object;
 	struct ash_error err;
-	json_t *rows = rows_of(a, &err);
+	json_t *rows = cli_rows(a, &err);
 
 	if (!rows)
 		return cli_fail(a, &err);
@@ -101,7 +100,7 @@ int cli_show(const struct cli_args *a)
 	const struct cli_object *o = a->verb->object;
 	const char *name = cli_text(a, o->option);
 	struct ash_error err;
-	json_t *rows = rows_of(a, &err), *row, *one = NULL;
+	json_t *rows = cli_rows(a, &err), *row, *one = NULL;
 	size_t i, found = 0;
 
 	if (!rows)
@@ -130,13 +129,14 @@ static int remove_now(const struct cli_args *a, Pb__CmdRemove *c)
 	struct ash_error err;
 	Pb__Reply *reply = cli_change(a, PB__COMMAND__C_REMOVE, c, &err);
 	bool later = reply && reply->r_case == PB__REPLY__R_ADMIN && *reply->admin->note;
+	const char *done = strcmp(a->verb->verb, "delete") ? "removed" : "deleted";
 	char text[200];
 	int code;
 
 	if (!reply)
 		return cli_fail(a, &err);
 	snprintf(text, sizeof(text), "%s \"%s\" %s", o->noun, cli_text(a, o->option),
-		 later ? "is being removed" : "removed");
+		 later ? "is being removed" : done);
 	code = cli_show_change(a, reply, text);
 	pb__reply__free_unpacked(reply, NULL);
 	return code;

@@ -10,8 +10,9 @@
 
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("of the new pool")},
-	{CLI_DOMAIN("it belongs to"), .required = true},
+	{CLI_DOMAIN("it belongs to"), .implied = true},
 	{.name = "pg-count",
+	 .alias = "pgs",
 	 .type = CLI_NUMBER,
 	 .arg = "N",
 	 .min = 16,
@@ -20,6 +21,7 @@ static const struct cli_opt create_opts[] = {
 	{.name = "spare",
 	 .type = CLI_PERCENT,
 	 .arg = "PERCENT",
+	 .max = 90,
 	 .help = "capacity kept free for rebuilds (default 10%)"},
 	{.name = "zero-padding",
 	 .type = CLI_FLAG,
@@ -41,10 +43,14 @@ static int create(const struct cli_args *a)
 /* ---------------------------------------------------------------- set */
 
 static const struct cli_opt set_opts[] = {
-	{CLI_NAME_OPT("pool", "to change"), .required = true},
+	{CLI_NAME_OPT("pool", "to change"), .required = true, .bare = true},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{CLI_NAME_OPT("name", "new name")},
-	{.name = "spare", .type = CLI_PERCENT, .arg = "PERCENT", .help = "kept free for rebuilds"},
+	{.name = "spare",
+	 .type = CLI_PERCENT,
+	 .arg = "PERCENT",
+	 .max = 90,
+	 .help = "kept free for rebuilds"},
 	{.name = "zero-padding",
 	 .type = CLI_CHOICE,
 	 .choices = "off|on",

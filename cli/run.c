@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "common/base/clean.h"
 
 static int usage(const struct ash_error *err)
 {
@@ -18,10 +19,24 @@ static const struct cli_verb *find_noun(const char *noun)
 	return NULL;
 }
 
+static bool are_synonyms(const char *a, const char *b)
+{
+	static const char *const synonyms[] = {"list|ls", "remove|delete|rm", "create|add",
+					       "show|info"};
+
+	for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++)
+		if (cli_word_index(synonyms[i], a, strlen(a)) >= 0)
+			return cli_word_index(synonyms[i], b, strlen(b)) >= 0;
+	return false;
+}
+
 static const struct cli_verb *find_verb(const struct cli_verb *verbs, const char *verb)
 {
 	for (const struct cli_verb *v = verbs; v->noun; v++)
 		if (!strcmp(v->verb, verb))
+			return v;
+	for (const struct cli_verb *v = verbs; v->noun; v++)
+		if (are_synonyms(v->verb, verb))
 			return v;
 	return NULL;
 }
@@ -95,18 +110,32 @@ static int leading(int argc, char **argv)
 	return n < argc ? n : argc;
 }
 
+static int run_parsed(struct cli_args *a)
+{
+	struct ash_error err = cli_imply(a);
+
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++)
+		if (o->goal && cli_given(a, o->name))
+			return cli_run_and_wait(a, o->goal);
+	return a->verb->run(a);
+}
+
 static int run_verb(const struct cli_verb *verb, int argc, char **argv, FILE *out)
 {
 	struct cli_args args = {.out = out};
 	struct ash_error err = cli_parse(verb, argc, argv, &args);
+	int code = 0;
 
 	if (ash_failed(&err))
-		return usage(&err);
-	if (args.help) {
+		code = usage(&err);
+	else if (args.help)
 		cli_help_verb(out, verb);
-		return 0;
-	}
-	return verb->run(&args);
+	else
+		code = run_parsed(&args);
+	cli_args_done(&args);
+	return code;
 }
 
 static int is_help(const char *word)
@@ -117,7 +146,7 @@ static int is_help(const char *word)
 static int run_noun(const struct cli_verb *verbs, int before, int argc, char **argv, FILE *out)
 {
 	const struct cli_verb *verb = find_verb(verbs, "");
-	char *rest[CLI_ARGS_MAX + 2];
+	ash_auto_free char **rest = ash_xcalloc((size_t)argc + 2, sizeof(*rest));
 	struct ash_error err;
 	int used = before + 1, n = 1;
 
@@ -148,17 +177,14 @@ int cli_run(int argc, char **argv, FILE *out)
 	const struct cli_verb *verbs;
 	struct ash_error err;
 
-	if (argc > CLI_ARGS_MAX) {
-		err = ash_error_make(ASH_E_USAGE, "more than %d words", CLI_ARGS_MAX);
-		return usage(&err);
-	}
 	if (before >= argc) {
 		cli_help_all(stderr);
 		return 2;
 	}
 	if (is_help(argv[before]))
 		return help(argc - before - 1, argv + before + 1, out);
-	if (!strcmp(argv[before], "version") || !strcmp(argv[before], "--version"))
+	if (!strcmp(argv[before], "version") || !strcmp(argv[before], "--version") ||
+	    !strcmp(argv[before], "-V"))
 		return version(argc - before - 1, argv + before + 1, out);
 	verbs = find_noun(argv[before]);
 	if (!verbs) {

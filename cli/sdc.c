@@ -55,6 +55,22 @@ static json_t *sessions_of(const Pb__QueryReply *status, uint64_t sdc)
 	return from;
 }
 
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"Id", "id", CLI_COL_NUMBER},
+	{"GUID", "guid", CLI_COL_TEXT},
+	{"Address", "address", CLI_COL_TEXT},
+	{"Connected from", "connected_from", CLI_COL_LIST},
+	{"Volumes", "volumes", CLI_COL_LIST},
+	{"Limits", "limits", CLI_COL_LIST},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("sdc", "client to show")},
+	{0},
+};
+
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__Sdc *c = object;
@@ -66,8 +82,9 @@ static json_t *row(const struct cli_facts *f, const void *object)
 }
 
 static const struct cli_object object = {
-	CLI_IN_MAP(sdcs), .noun = "SDC", .option = "sdc", .kind = PB__KIND__KIND_SDC,
-	.key = "sdcs",	  .cols = cols,	 .row = row,	  .with_status = true,
+	CLI_IN_MAP(sdcs),	    .noun = "SDC", .option = "sdc",
+	.kind = PB__KIND__KIND_SDC, .key = "sdcs", .cols = cols,
+	.field_cols = show_cols,    .row = row,	   .with_status = true,
 };
 
 const struct cli_verb cli_sdc_verbs[] = {
@@ -79,6 +96,8 @@ const struct cli_verb cli_sdc_verbs[] = {
 	 "CONNECTED-FROM is where their processes talk to the leading MDM from; ADDRESS is what\n"
 	 "`ashlar sdc add --address` was told.",
 	 "ashlar sdc list", cli_list_opts, cli_list, &object},
+	{"sdc", "show", "Show a client", NULL, "ashlar sdc show sdc1", show_opts, cli_show,
+	 &object},
 	{"sdc", "remove", "Removes a client", NULL, "ashlar sdc remove --sdc sdc1", remove_opts,
 	 cli_remove, &object},
 	{0},

@@ -7,7 +7,7 @@
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NEW_NAME("of the data server")},
-	{CLI_DOMAIN("it joins"), .required = true},
+	{CLI_DOMAIN("it joins"), .implied = true},
 	{CLI_NAME_OPT("fault-set", "it belongs to; without it is one of its own")},
 	{.name = "address",
 	 .type = CLI_TEXT,
@@ -53,17 +53,20 @@ static const struct cli_opt remove_opts[] = {
 	{CLI_FORCE("at once, although the data on its devices has one copy less then")},
 	{CLI_ACCEPT_LOSS},
 	{CLI_CANCEL},
+	{CLI_WAIT_REMOVED},
 	{0},
 };
 
 static const struct cli_opt enter_opts[] = {
 	{CLI_SUBJECT("sds", "that will be away")},
 	CLI_ENTER_OPTS,
+	{CLI_WAIT_STOPPABLE},
 	{0},
 };
 
 static const struct cli_opt exit_opts[] = {
 	{CLI_SUBJECT("sds", "that is back")},
+	{CLI_WAIT_RESYNCED},
 	{0},
 };
 
@@ -87,6 +90,24 @@ static const char *state_of(const Pb__Sds *sds)
 	return sds->session.len ? "down" : "never-seen";
 }
 
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"Id", "id", CLI_COL_NUMBER},
+	{"UUID", "uuid", CLI_COL_TEXT},
+	{"State", "state", CLI_COL_TEXT},
+	{"Maintenance", "maintenance", CLI_COL_TEXT},
+	{"Protection domain", "protection_domain", CLI_COL_TEXT},
+	{"Fault set", "fault_set", CLI_COL_TEXT},
+	{"Address", "address", CLI_COL_TEXT},
+	{"Devices", "devices", CLI_COL_NUMBER},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("sds", "SDS to show")},
+	{0},
+};
+
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__Sds *sds = object;
@@ -102,8 +123,8 @@ static json_t *row(const struct cli_facts *f, const void *object)
 }
 
 static const struct cli_object object = {
-	CLI_IN_MAP(sdss), .noun = "SDS", .option = "sds", .kind = PB__KIND__KIND_SDS,
-	.key = "sds",	  .cols = cols,	 .row = row,
+	CLI_IN_MAP(sdss), .noun = "SDS", .option = "sds",	  .kind = PB__KIND__KIND_SDS,
+	.key = "sds",	  .cols = cols,	 .field_cols = show_cols, .row = row,
 };
 
 const struct cli_verb cli_sds_verbs[] = {
@@ -118,6 +139,7 @@ const struct cli_verb cli_sds_verbs[] = {
 	 "ashlar sds exit-maintenance --sds sds1", exit_opts, cli_exit_maintenance, &object},
 	{"sds", "list", "Lists data servers and their state", NULL, "ashlar sds list",
 	 cli_list_opts, cli_list, &object},
+	{"sds", "show", "Show an SDS", NULL, "ashlar sds show sds1", show_opts, cli_show, &object},
 	{"sds", "remove", "Removes a data server and its devices",
 	 "The copies on its devices move to others first, while everything goes on.",
 	 "ashlar sds remove --sds sds1", remove_opts, cli_remove, &object},

@@ -12,7 +12,11 @@
 	}
 
 static const struct cli_opt opts[] = {
-	SETTING("description", "FILE", "settings in INI or JSON, by the names of these options"),
+	{.name = "description",
+	 .type = CLI_TEXT,
+	 .arg = "FILE",
+	 .bare = true,
+	 .help = "INI or JSON file; its keys are the names of these options"},
 	{.name = "event",
 	 .type = CLI_CHOICE,
 	 .choices = "lose-device|lose-sds|lose-fault-set|add-sds",
@@ -20,17 +24,21 @@ static const struct cli_opt opts[] = {
 	SETTING("sds", "N", "data servers (default 4)"),
 	SETTING("devices", "N", "of each (default 1)"),
 	SETTING("device-size", "SIZE", "default 1TiB"),
-	SETTING("device-read", "SIZE", "a second (default 500MiB)"),
-	SETTING("device-write", "SIZE", "a second (default 400MiB)"),
+	SETTING("device-read", "RATE", "a second (default 500MiB)"),
+	SETTING("device-write", "RATE", "a second (default 400MiB)"),
 	SETTING("device-iops", "N", "small I/Os a second (default 50000)"),
-	SETTING("network", "SIZE", "a second, of each server each way (default 1100MiB)"),
+	SETTING("network", "RATE", "a second, of each server each way (default 1100MiB)"),
 	SETTING("fault-sets", "N", "default 0: each data server is on its own"),
 	{.name = "also",
 	 .type = CLI_TEXT,
 	 .arg = "SETTINGS",
 	 .many = true,
 	 .help = "other servers besides, as in \"sds=20 device-size=8TiB\""},
-	SETTING("pgs", "N", "placement groups (default 4096)"),
+	{.name = "pgs",
+	 .alias = "pg-count",
+	 .type = CLI_TEXT,
+	 .arg = "N",
+	 .help = "placement groups (default 4096)"},
 	SETTING("spare", "PERCENT", "default 10%"),
 	SETTING("data", "SIZE", "one copy counted; or percent of the devices (default 50%)"),
 	SETTING("grace", "SECONDS", "that a lost server is waited for (default 60)"),
@@ -41,7 +49,7 @@ static const struct cli_opt opts[] = {
 	 .arg = "POLICY",
 	 .many = true,
 	 .help = "one result for each, side by side"},
-	SETTING("app", "SIZE", "that applications read and write a second (default 0)"),
+	SETTING("app", "RATE", "that applications read and write a second (default 0)"),
 	{.name = "method",
 	 .type = CLI_CHOICE,
 	 .choices = "auto|steps|flow",
@@ -163,14 +171,16 @@ static void show_exposure(const struct cli_args *a, const json_t *result)
 	cli_table(a->out, list, points);
 }
 
-static int show(const struct cli_args *a, json_t *results)
+static int show(const struct cli_args *a, const struct simulate *s, json_t *results)
 {
 	const json_t *first = json_array_get(results, 0);
 
-	if (a->json || json_array_size(results) > 1) {
-		if (!a->json)
-			fprintf(a->out, "%s\n\n",
-				json_string_value(json_object_get(first, "event")));
+	if (a->json)
+		return cli_show_json(a, json_pack("{s:o, s:o}", "results", results, "inputs",
+						  cli_simulate_inputs_json(s)));
+	cli_simulate_inputs_print(a->out, s);
+	if (json_array_size(results) > 1) {
+		fprintf(a->out, "%s\n\n", json_string_value(json_object_get(first, "event")));
 		return cli_show_list(a, "results", results, cols);
 	}
 	cli_fields(a->out, first, field_cols);
@@ -205,6 +215,7 @@ static int simulate(const struct cli_args *a)
 	struct simulate *s = simulate_new();
 	struct ash_error err = take(a, s);
 	json_t *results = json_array();
+	int code;
 
 	for (size_t i = 0; i < simulate_count(s) && !ash_failed(&err); i++) {
 		struct simulate_result r;
@@ -213,12 +224,15 @@ static int simulate(const struct cli_args *a)
 		if (!ash_failed(&err))
 			json_array_append_new(results, row(&r));
 	}
+	if (ash_failed(&err)) {
+		json_decref(results);
+		ash_error_wrap(&err, "simulate: ");
+		code = cli_fail(a, &err);
+	} else {
+		code = show(a, s, results);
+	}
 	simulate_free(s);
-	if (!ash_failed(&err))
-		return show(a, results);
-	json_decref(results);
-	ash_error_wrap(&err, "simulate: ");
-	return cli_fail(a, &err);
+	return code;
 }
 
 const struct cli_verb cli_simulate_verbs[] = {

@@ -1,17 +1,19 @@
 // SPDX-License-Identifier: MIT
 /* ashlar volume */
+#include <string.h>
+
 #include "cli/cli.h"
 #include "cli/limits.h"
 #include "common/base/size.h"
 
-#define VOLUME(text) CLI_NAME_OPT("volume", text), .required = true
-#define SDC CLI_NAME_OPT("sdc", "the client"), .required = true
+#define VOLUME(text) CLI_NAME_OPT("volume", text), .required = true, .bare = true
+#define SDC CLI_NAME_OPT("sdc", "the client"), .required = true, .bare = true
 
 /* ---------------------------------------------------------------- create, delete */
 
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("of the new volume")},
-	{CLI_NAME_OPT("pool", "it lives in"), .required = true},
+	{CLI_NAME_OPT("pool", "it lives in"), .implied = true},
 	{.name = "size",
 	 .type = CLI_SIZE,
 	 .arg = "SIZE",
@@ -49,7 +51,8 @@ static const struct cli_opt resize_opts[] = {
 	 .type = CLI_SIZE,
 	 .arg = "SIZE",
 	 .required = true,
-	 .help = "new size, a multiple of 1 MiB; a volume can only grow"},
+	 .relative = true,
+	 .help = "new size, or +SIZE to add; a multiple of 1 MiB"},
 	{0},
 };
 
@@ -59,12 +62,38 @@ static int change(const struct cli_args *a, Pb__CmdVolumeSet *c, const char *tex
 			   cli_text(a, "volume"), text);
 }
 
+/* For --size +SIZE. */
+static struct ash_error add_current_size(const struct cli_args *a, uint64_t *size)
+{
+	const char *name = cli_text(a, "volume");
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+
+	if (!reply)
+		return err;
+	err = ash_error_make(ASH_E_NOT_FOUND, "volume \"%s\" not found; see `ashlar volume list`",
+			     name);
+	for (size_t i = 0; i < reply->query->map->n_volumes; i++)
+		if (!strcmp(reply->query->map->volumes[i]->name, name)) {
+			*size += reply->query->map->volumes[i]->size;
+			err = ash_error_ok();
+		}
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
 static int resize(const struct cli_args *a)
 {
 	Pb__CmdVolumeSet c = PB__CMD_VOLUME_SET__INIT;
 	char size[24], text[64];
 
 	c.size = cli_number(a, "size");
+	if (*cli_text(a, "size") == '+') {
+		struct ash_error err = add_current_size(a, &c.size);
+
+		if (ash_failed(&err))
+			return cli_fail(a, &err);
+	}
 	if (!c.size) { /* the MDM takes 0 for "as it is" */
 		struct ash_error err = ash_error_make(
 			ASH_E_USAGE, "--size %s: a volume has at least 1 MiB", cli_text(a, "size"));

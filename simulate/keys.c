@@ -3,9 +3,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/base/clean.h"
+#include "common/base/conf.h"
 #include "common/base/size.h"
+#include "common/base/units.h"
 #include "simulate/simu_int.h"
 
 const struct simulate_key simulate_keys[] = {
@@ -39,14 +42,12 @@ const struct simulate_key simulate_keys[] = {
 	{0},
 };
 
-enum type { SIZE, NUMBER, CHOICE };
-
 struct setting {
 	const char *key;
-	enum type type;
+	enum ash_unit unit;
 	size_t at;
 	uint64_t min, max;
-	const char *choices[5];
+	const char *choices[5]; /* if any, the value is the index of one */
 };
 
 #define TIB (1ull << 40)
@@ -56,36 +57,36 @@ struct setting {
 #define OF_ALL(field) offsetof(struct simulate, field)
 
 static const struct setting kind_settings[] = {
-	{"sds", NUMBER, OF_KIND(sds), 1, SIMU_SDS_MAX, {0}},
-	{"devices", NUMBER, OF_KIND(devices), 1, 256, {0}},
-	{"device-size", SIZE, OF_KIND(size), 256 * MIB, 1024 * TIB, {0}},
-	{"device-read", SIZE, OF_KIND(read), BANDWIDTH_MIN, BANDWIDTH_MAX, {0}},
-	{"device-write", SIZE, OF_KIND(write), BANDWIDTH_MIN, BANDWIDTH_MAX, {0}},
-	{"device-iops", NUMBER, OF_KIND(iops), 1, 100000000, {0}},
-	{"device-latency", NUMBER, OF_KIND(latency_us), 0, 1000000, {0}},
-	{"device-flush", NUMBER, OF_KIND(flush_us), 0, 10000000, {0}},
-	{"network", SIZE, OF_KIND(network), BANDWIDTH_MIN, BANDWIDTH_MAX, {0}},
-	{"server", SIZE, OF_KIND(server), BANDWIDTH_MIN, BANDWIDTH_MAX, {0}},
+	{"sds", ASH_UNIT_COUNT, OF_KIND(sds), 1, SIMU_SDS_MAX, {0}},
+	{"devices", ASH_UNIT_COUNT, OF_KIND(devices), 1, 256, {0}},
+	{"device-size", ASH_UNIT_BYTES, OF_KIND(size), 256 * MIB, 1024 * TIB, {0}},
+	{"device-read", ASH_UNIT_RATE, OF_KIND(read), BANDWIDTH_MIN, BANDWIDTH_MAX, {0}},
+	{"device-write", ASH_UNIT_RATE, OF_KIND(write), BANDWIDTH_MIN, BANDWIDTH_MAX, {0}},
+	{"device-iops", ASH_UNIT_COUNT, OF_KIND(iops), 1, 100000000, {0}},
+	{"device-latency", ASH_UNIT_US, OF_KIND(latency_us), 0, 1000000, {0}},
+	{"device-flush", ASH_UNIT_US, OF_KIND(flush_us), 0, 10000000, {0}},
+	{"network", ASH_UNIT_RATE, OF_KIND(network), BANDWIDTH_MIN, BANDWIDTH_MAX, {0}},
+	{"server", ASH_UNIT_RATE, OF_KIND(server), BANDWIDTH_MIN, BANDWIDTH_MAX, {0}},
 	{0},
 };
 
 static const struct setting settings[] = {
-	{"fault-sets", NUMBER, OF_ALL(fault_sets), 0, SIMU_SDS_MAX, {0}},
-	{"network-latency", NUMBER, OF_ALL(latency_us), 0, 1000000, {0}},
-	{"shared", SIZE, OF_ALL(shared), 0, 1024 * TIB, {0}},
-	{"pgs", NUMBER, OF_ALL(pgs), 16, 65536, {0}},
-	{"spare", NUMBER, OF_ALL(spare), 0, 90, {0}},
-	{"grace", NUMBER, OF_ALL(grace_s), 1, 86400, {0}},
-	{"app", SIZE, OF_ALL(app), 0, 1024 * TIB, {0}},
-	{"app-io", SIZE, OF_ALL(app_io), 512, MIB, {0}},
-	{"app-reads", NUMBER, OF_ALL(app_reads), 0, 100, {0}},
+	{"fault-sets", ASH_UNIT_COUNT, OF_ALL(fault_sets), 0, SIMU_SDS_MAX, {0}},
+	{"network-latency", ASH_UNIT_US, OF_ALL(latency_us), 0, 1000000, {0}},
+	{"shared", ASH_UNIT_RATE, OF_ALL(shared), 0, 1024 * TIB, {0}},
+	{"pgs", ASH_UNIT_COUNT, OF_ALL(pgs), 16, 65536, {0}},
+	{"spare", ASH_UNIT_PERCENT, OF_ALL(spare), 0, 90, {0}},
+	{"grace", ASH_UNIT_SECONDS, OF_ALL(grace_s), 1, 86400, {0}},
+	{"app", ASH_UNIT_RATE, OF_ALL(app), 0, 1024 * TIB, {0}},
+	{"app-io", ASH_UNIT_BYTES, OF_ALL(app_io), 512, MIB, {0}},
+	{"app-reads", ASH_UNIT_PERCENT, OF_ALL(app_reads), 0, 100, {0}},
 	{"event",
-	 CHOICE,
+	 ASH_UNIT_COUNT,
 	 OF_ALL(event),
 	 0,
 	 0,
 	 {"lose-device", "lose-sds", "lose-fault-set", "add-sds", NULL}},
-	{"method", CHOICE, OF_ALL(method), 0, 0, {"auto", "steps", "flow", NULL}},
+	{"method", ASH_UNIT_COUNT, OF_ALL(method), 0, 0, {"auto", "steps", "flow", NULL}},
 	{0},
 };
 
@@ -98,25 +99,26 @@ static struct ash_error refused(const char *key, const char *value, const char *
 
 static struct ash_error out_of_range(const struct setting *s, const char *value)
 {
-	char min[24], max[24], right[100];
+	const char *per = s->unit == ASH_UNIT_RATE ? "/s" : "";
+	char min[24], max[ASH_QUANTITY_TEXT], right[120];
 
-	if (s->type == SIZE)
-		snprintf(right, sizeof(right), "give a size from %s to %s, as in 400MiB",
-			 ash_size_exact(s->min, min, sizeof(min)),
-			 ash_size_exact(s->max, max, sizeof(max)));
+	if (s->unit == ASH_UNIT_BYTES || *per)
+		snprintf(right, sizeof(right), "out of range: %s%s to %s%s",
+			 ash_size_exact(s->min, min, sizeof(min)), per,
+			 ash_size_exact(s->max, max, sizeof(max)), per);
 	else
-		snprintf(right, sizeof(right), "give a whole number from %llu to %llu",
-			 (unsigned long long)s->min, (unsigned long long)s->max);
+		snprintf(right, sizeof(right), "out of range: %llu to %s",
+			 (unsigned long long)s->min, ash_quantity_format(s->max, s->unit, max));
 	return refused(s->key, value, right);
 }
 
 static struct ash_error choose(const struct setting *s, const char *value, uint64_t *to)
 {
-	char right[120] = "give";
+	char right[120] = "expected";
 	size_t at = strlen(right);
 
 	for (uint64_t i = 0; s->choices[i]; i++) {
-		if (!strcmp(s->choices[i], value)) {
+		if (!strcasecmp(s->choices[i], value)) {
 			*to = i;
 			return ash_error_ok();
 		}
@@ -129,30 +131,20 @@ static struct ash_error choose(const struct setting *s, const char *value, uint6
 	return refused(s->key, value, right);
 }
 
-/* A percent sign is allowed where a number is a percentage: it is how people write it. */
-static bool number(const struct setting *s, const char *value, uint64_t *to)
-{
-	uint32_t percent;
-
-	if (strchr(value, '%') && (!strcmp(s->key, "spare") || !strcmp(s->key, "app-reads"))) {
-		if (ash_percent_parse(value, &percent) || percent < s->min || percent > s->max)
-			return false;
-		*to = percent;
-		return true;
-	}
-	return !ash_u64_parse(value, s->min, s->max, to);
-}
-
 static struct ash_error take(const struct setting *s, const char *value, void *base)
 {
-	uint64_t *to = (uint64_t *)((char *)base + s->at), v;
+	uint64_t *to = (uint64_t *)((char *)base + s->at);
+	struct ash_quantity q;
 
-	if (s->type == CHOICE)
+	if (s->choices[0])
 		return choose(s, value, to);
-	if (s->type == SIZE ? ash_size_parse(value, &v) || v < s->min || v > s->max
-			    : !number(s, value, &v))
+	if (*value == '-')
 		return out_of_range(s, value);
-	*to = v;
+	if (ash_quantity_parse(value, s->unit, &q))
+		return ash_error_make(ASH_E_USAGE, "%s \"%.100s\" %s", s->key, value, q.why);
+	if (q.value < s->min || q.value > s->max)
+		return out_of_range(s, value);
+	*to = q.value;
 	return ash_error_ok();
 }
 
@@ -166,19 +158,18 @@ static const struct setting *find(const struct setting *list, const char *key)
 
 static struct ash_error take_data(struct simulate *s, const char *value)
 {
-	uint32_t percent;
-	uint64_t bytes;
+	bool percent = strchr(value, '%');
+	struct ash_quantity q;
 
-	if (strchr(value, '%') && !ash_percent_parse(value, &percent) && percent) {
-		s->used = percent;
-		s->data = 0;
-		return ash_error_ok();
-	}
-	if (strchr(value, '%') || ash_size_parse(value, &bytes) || bytes < MIB)
-		return refused("data", value,
-			       "give how full all devices are, from 1% to 100%, or the size of "
-			       "what is stored, from 1MiB, as in 60% or 200TiB");
-	s->data = bytes;
+	if (ash_quantity_parse(value, percent ? ASH_UNIT_PERCENT : ASH_UNIT_BYTES, &q))
+		return ash_error_make(ASH_E_USAGE, "data \"%.100s\" %s", value, q.why);
+	if (percent ? !q.value || q.value > 100 : q.value < MIB)
+		return refused(
+			"data", value,
+			"expected a fill level from 1% to 100% or a size of at least 1MiB, such as 60% or 200TiB");
+	if (percent)
+		s->used = q.value;
+	s->data = percent ? 0 : q.value;
 	return ash_error_ok();
 }
 
@@ -191,22 +182,38 @@ static const struct {
 	Pb__PolicyKind from; /* it means something from this one on */
 	unsigned shift;	     /* stored in KiB */
 } limits[] = {
-	{{"concurrent", NUMBER, offsetof(Pb__Policy, concurrent_per_device), 1, 1024, {0}},
+	{{"concurrent", ASH_UNIT_COUNT, offsetof(Pb__Policy, concurrent_per_device), 1, 1024, {0}},
 	 PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT,
 	 0},
-	{{"bandwidth", SIZE, offsetof(Pb__Policy, bw_kib_per_s), 128 << 10, 3 * TIB, {0}},
+	{{"bandwidth", ASH_UNIT_RATE, offsetof(Pb__Policy, bw_kib_per_s), 128 << 10, 3 * TIB, {0}},
 	 PB__POLICY_KIND__POLICY_FAVOR_APP,
 	 10},
-	{{"app-iops", NUMBER, offsetof(Pb__Policy, app_iops_threshold), 1, 100000000, {0}},
+	{{"app-iops", ASH_UNIT_COUNT, offsetof(Pb__Policy, app_iops_threshold), 1, 100000000, {0}},
 	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
 	 0},
-	{{"app-bandwidth", SIZE, offsetof(Pb__Policy, app_bw_kib_per_s), 128 << 10, 3 * TIB, {0}},
+	{{"app-bandwidth",
+	  ASH_UNIT_RATE,
+	  offsetof(Pb__Policy, app_bw_kib_per_s),
+	  128 << 10,
+	  3 * TIB,
+	  {0}},
 	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
 	 10},
-	{{"quiet-ms", NUMBER, offsetof(Pb__Policy, quiet_ms), 0, 86400000, {0}},
+	{{"quiet-ms", ASH_UNIT_MS, offsetof(Pb__Policy, quiet_ms), 0, 86400000, {0}},
 	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
 	 0},
 };
+
+/* A key or a policy name in its canonical spelling, without surrounding blanks. In place. */
+static char *fold(char *word)
+{
+	size_t n = strlen(word);
+
+	while (n && strchr(" \t", word[n - 1]))
+		word[--n] = '\0';
+	ash_conf_fold_key(word);
+	return word + strspn(word, " \t");
+}
 
 static struct ash_error take_limit(const char *text, char *pair, Pb__Policy *p)
 {
@@ -215,6 +222,7 @@ static struct ash_error take_limit(const char *text, char *pair, Pb__Policy *p)
 
 	if (value)
 		*value++ = '\0';
+	pair = fold(pair);
 	for (size_t i = 0; value && i < sizeof(limits) / sizeof(limits[0]); i++) {
 		struct setting s = limits[i].s;
 		struct ash_error err;
@@ -245,7 +253,7 @@ static struct ash_error take_limit(const char *text, char *pair, Pb__Policy *p)
 struct ash_error simu_policy(const char *text, Pb__Policy *ret)
 {
 	ash_auto_free char *copy = ash_xstrdup(text);
-	char *rest = copy, *name = strsep(&rest, ","), *pair;
+	char *rest = copy, *name = fold(strsep(&rest, ",")), *pair;
 	struct ash_error err = ash_error_ok();
 	unsigned kind = 0;
 
@@ -285,13 +293,33 @@ static struct ash_error take_policy(const char *key, const char *value, char **t
 
 /* ---------------------------------------------------------------- other kinds of servers */
 
+/* Cuts the first "key=value" off *@rest. It ends before the next key, so "8 TiB" stays whole. */
+static char *next_pair(char **rest)
+{
+	char *pair = *rest, *first = pair ? strchr(pair, '=') : NULL;
+	char *end = first ? strchr(first + 1, '=') : NULL;
+
+	*rest = NULL;
+	if (!end)
+		return pair;
+	while (strchr(" \t", end[-1]))
+		end--;
+	while (!strchr(" \t,=", end[-1]))
+		end--;
+	if (end[-1] != '=')
+		*rest = end;
+	while (strchr(" \t,", end[-1]))
+		*--end = '\0';
+	return pair;
+}
+
 struct ash_error simu_also(const char *text, struct simu_kind *kind)
 {
 	ash_auto_free char *copy = ash_xstrdup(text);
 	struct ash_error err = ash_error_ok();
 	char *rest = copy, *pair;
 
-	while (!ash_failed(&err) && (pair = strsep(&rest, " \t"))) {
+	while (!ash_failed(&err) && (pair = next_pair(&rest))) {
 		char *value = strchr(pair, '=');
 		const struct setting *s;
 
@@ -299,7 +327,7 @@ struct ash_error simu_also(const char *text, struct simu_kind *kind)
 			continue;
 		if (value)
 			*value++ = '\0';
-		s = find(kind_settings, pair);
+		s = find(kind_settings, fold(pair));
 		if (!s || !value)
 			return ash_error_make(
 				ASH_E_USAGE,
@@ -365,7 +393,7 @@ struct ash_error simulate_set(struct simulate *s, const char *key, const char *v
 		return take_compare(s, value);
 	return ash_error_make(
 		ASH_E_USAGE,
-		"\"%.100s\" is no setting; `ashlar simulate --help` and docs/simulate.md list all",
+		"\"%.100s\" is no setting; `ashlar simulate --help` and docs/rebuild-planning.md list all",
 		key);
 }
 
@@ -407,6 +435,27 @@ void simulate_free(struct simulate *s)
 	free(s->rebuild);
 	free(s->rebalance);
 	free(s);
+}
+
+bool simulate_input(const struct simulate *s, size_t group, size_t i, struct simulate_input *ret)
+{
+	const struct setting *setting = (group ? kind_settings : settings) + i;
+	struct simu_kind kind = s->kind;
+	const char *base = group ? (const char *)&kind : (const char *)s;
+
+	if (group > s->alsos + 1 || !setting->key)
+		return false;
+	if (group > 1)
+		simu_also(s->also[group - 2], &kind); /* checked when it was set */
+	*ret = (struct simulate_input){setting->key, setting->unit,
+				       *(const uint64_t *)(base + setting->at)};
+	return !setting->choices[0];
+}
+
+struct simulate_input simulate_data(const struct simulate *s)
+{
+	return s->data ? (struct simulate_input){"data", ASH_UNIT_BYTES, s->data}
+		       : (struct simulate_input){"data", ASH_UNIT_PERCENT, s->used};
 }
 
 size_t simulate_count(const struct simulate *s)

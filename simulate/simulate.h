@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/base/units.h"
 
 /* A description; made of settings, each a key and a value as text. */
 struct simulate;
@@ -30,6 +31,19 @@ void simulate_free(struct simulate *s);
 struct ash_error simulate_set(struct simulate *s, const char *key, const char *value);
 /* An INI file of the keys, or a JSON object of them. */
 struct ash_error simulate_load(struct simulate *s, const char *path);
+
+/* A numeric setting as it was understood, or its default. */
+struct simulate_input {
+	const char *key;
+	enum ash_unit unit;
+	uint64_t value;
+};
+/*
+ * Setting @i of @group: 0 is the cluster, 1 its servers, 2 and up those of each "also". Count @i up
+ * from 0 until this returns false.
+ */
+bool simulate_input(const struct simulate *s, size_t group, size_t i, struct simulate_input *ret);
+struct simulate_input simulate_data(const struct simulate *s);
 
 /* How many results simulate_run() can give: one for each "compare", else one. */
 size_t simulate_count(const struct simulate *s);

@@ -18,6 +18,8 @@ static const char *const known[] = {
 	"network-hint",	   NULL,
 };
 
+static const char *const lists[] = {"device-sds", NULL};
+
 static void key_of(enum drill_kind kind, const char *what, char *buf, size_t room)
 {
 	snprintf(buf, room, "%s-%s", drill_kinds[kind].means, what);
@@ -41,7 +43,9 @@ struct ash_error drill_means_load(const struct cli_args *a, struct drill_means *
 						    : getenv("ASHLAR_DRILL_COMMANDS");
 	struct ash_error err = ash_error_ok();
 
-	*m = (struct drill_means){0};
+	*m = (struct drill_means){.conf = {.lists = lists,
+					   .commands = true,
+					   .unique = "join commands with && on one line"}};
 	if (!path && !access(DEFAULT_FILE, F_OK))
 		path = DEFAULT_FILE;
 	if (path && *path) {
@@ -56,15 +60,6 @@ struct ash_error drill_means_load(const struct cli_args *a, struct drill_means *
 void drill_means_done(struct drill_means *m)
 {
 	ash_conf_done(&m->conf);
-}
-
-/* It was given for this one drill. */
-static bool is_flag(const struct drill_means *m, const char *key)
-{
-	for (size_t i = 0; i < m->conf.count; i++)
-		if (m->conf.entry[i].from_flag && !strcmp(m->conf.entry[i].key, key))
-			return true;
-	return false;
 }
 
 static const char *command(const struct drill_means *m, enum drill_kind kind, const char *what)
@@ -186,7 +181,7 @@ static struct ash_error check_device(const struct drill_means *m, const struct d
 	char key[40];
 
 	key_of(plan->kind, what, key, sizeof(key));
-	if (plan->kind != DRILL_DEVICE || is_flag(m, key))
+	if (plan->kind != DRILL_DEVICE || ash_conf_is_flag(&m->conf, key))
 		return ash_error_ok();
 	if (!drill_means_reach(m, t->sds))
 		return ash_error_make(ASH_E_USAGE,

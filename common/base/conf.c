@@ -2,21 +2,15 @@
 #include "common/base/conf.h"
 
 #include <errno.h>
-#include <ini.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/base/clean.h"
 
-#define LINE_MAX_CHARS 190
+#define BOM "\xef\xbb\xbf"
 #define FILE_MAX_BYTES (1u << 20)
-
-struct load {
-	struct ash_conf *conf;
-	const char *const *known;
-	char unknown[64];
-};
 
 static void add(struct ash_conf *conf, const char *key, const char *value, bool from_flag)
 {
@@ -25,65 +19,9 @@ static void add(struct ash_conf *conf, const char *key, const char *value, bool 
 		.key = ash_xstrdup(key), .value = ash_xstrdup(value), .from_flag = from_flag};
 }
 
-static int on_pair(void *user, const char *section, const char *name, const char *value)
+void ash_conf_add(struct ash_conf *conf, const char *key, const char *value)
 {
-	struct load *load = user;
-
-	for (size_t i = 0; load->known[i]; i++) {
-		if (strcmp(load->known[i], name) != 0)
-			continue;
-		add(load->conf, name, value ? value : "", false);
-		return 1;
-	}
-	if (load->unknown[0] == '\0')
-		strncpy(load->unknown, name, sizeof(load->unknown) - 1);
-	return 0;
-}
-
-static struct ash_error outcome(const struct load *load, const char *name, int result)
-{
-	if (load->unknown[0])
-		return ash_error_make(ASH_E_USAGE,
-				      "%s: line %d: unknown key \"%s\"; --help lists all", name,
-				      result > 0 ? result : 0, load->unknown);
-	if (result > 0)
-		return ash_error_make(ASH_E_USAGE,
-				      "%s: line %d is neither [section] nor key = value", name,
-				      result);
-	if (result < 0)
-		return ash_error_make(ASH_E_USAGE, "%s: cannot be read: out of memory", name);
-	return ash_error_ok();
-}
-
-/* The parser cuts longer lines in two without a word. */
-static struct ash_error check_lines(const char *text, const char *name)
-{
-	int line = 1;
-
-	for (;;) {
-		size_t n = strcspn(text, "\n");
-
-		if (n > LINE_MAX_CHARS)
-			return ash_error_make(ASH_E_USAGE,
-					      "%s: line %d has %zu characters, at most %d are "
-					      "allowed; give the key once per value instead",
-					      name, line, n, LINE_MAX_CHARS);
-		if (text[n] == '\0')
-			return ash_error_ok();
-		text += n + 1;
-		line++;
-	}
-}
-
-struct ash_error ash_conf_parse(struct ash_conf *conf, const char *text, const char *name,
-				const char *const *known)
-{
-	struct load load = {.conf = conf, .known = known};
-	struct ash_error err = check_lines(text, name);
-
-	if (ash_failed(&err))
-		return err;
-	return outcome(&load, name, ini_parse_string(text, on_pair, &load));
+	add(conf, key, value, false);
 }
 
 /* The whole file as text. Return 0 or -errno. */
@@ -101,7 +39,7 @@ static int read_text(const char *path, char **ret_text)
 	}
 	n = fread(text, 1, FILE_MAX_BYTES + 1, file);
 	if (ferror(file))
-		err = -EIO;
+		err = errno ? -errno : -EIO;
 	else if (n > FILE_MAX_BYTES)
 		err = -EFBIG;
 	else if (memchr(text, '\0', n))
@@ -114,18 +52,35 @@ static int read_text(const char *path, char **ret_text)
 	return err;
 }
 
-struct ash_error ash_conf_load(struct ash_conf *conf, const char *path, const char *const *known)
+struct ash_error ash_conf_read(struct ash_conf *conf, const char *path)
 {
-	char *text = NULL;
+	ash_auto_free char *text = NULL;
 	int result = read_text(path, &text);
-	struct ash_error err;
 
+	if (result == -EBADMSG)
+		return ash_error_make(ASH_E_USAGE, "%s is binary or UTF-16; save it as UTF-8 text",
+				      path);
 	if (result)
 		return ash_error_make(ASH_E_USAGE, "%s: cannot be read: %s", path,
 				      strerror(-result));
-	err = ash_conf_parse(conf, text, path, known);
-	free(text);
-	return err;
+	free(conf->text);
+	conf->text = ash_xstrdup(strncmp(text, BOM, strlen(BOM)) ? text : text + strlen(BOM));
+	return ash_error_ok();
+}
+
+struct ash_error ash_conf_load(struct ash_conf *conf, const char *path, const char *const *known)
+{
+	struct ash_error err = ash_conf_read(conf, path);
+
+	return ash_failed(&err) ? err : ash_conf_parse(conf, conf->text, path, known);
+}
+
+bool ash_conf_is_flag(const struct ash_conf *conf, const char *key)
+{
+	for (size_t i = 0; i < conf->count; i++)
+		if (conf->entry[i].from_flag && strcmp(conf->entry[i].key, key) == 0)
+			return true;
+	return false;
 }
 
 void ash_conf_set_flag(struct ash_conf *conf, const char *key, const char *value)
@@ -135,11 +90,11 @@ void ash_conf_set_flag(struct ash_conf *conf, const char *key, const char *value
 
 bool ash_conf_switch(const struct ash_conf *conf, const char *key, bool *ret_on)
 {
-	static const char *const words[] = {"no", "yes", "false", "true", "0", "1"};
+	static const char *const words[] = {"no", "yes", "false", "true", "off", "on", "0", "1"};
 	const char *value = ash_conf_get(conf, key, "no");
 
 	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
-		if (strcmp(value, words[i]) == 0) {
+		if (strcasecmp(value, words[i]) == 0) {
 			*ret_on = i % 2 == 1;
 			return true;
 		}
@@ -148,10 +103,8 @@ bool ash_conf_switch(const struct ash_conf *conf, const char *key, bool *ret_on)
 
 const char *ash_conf_nth(const struct ash_conf *conf, const char *key, size_t i)
 {
-	bool flags = false;
+	bool flags = ash_conf_is_flag(conf, key);
 
-	for (size_t j = 0; j < conf->count; j++)
-		flags |= conf->entry[j].from_flag && strcmp(conf->entry[j].key, key) == 0;
 	for (size_t j = 0; j < conf->count; j++) {
 		const struct ash_conf_entry *e = &conf->entry[j];
 
@@ -178,5 +131,6 @@ void ash_conf_done(struct ash_conf *conf)
 		free(conf->entry[i].value);
 	}
 	free(conf->entry);
+	free(conf->text);
 	*conf = (struct ash_conf){0};
 }

@@ -23,8 +23,6 @@ const char *ash_size_format(uint64_t bytes, char *buf, size_t room);
  */
 const char *ash_size_exact(uint64_t bytes, char *buf, size_t room);
 
-/* "10%" or "10" to 10. Return: 0; -EINVAL; -ERANGE above 100. */
-int ash_percent_parse(const char *text, uint32_t *ret_percent);
 /* Decimal number in [min, max]. Return: 0; -EINVAL; -ERANGE. */
 int ash_u64_parse(const char *text, uint64_t min, uint64_t max, uint64_t *ret_value);
 

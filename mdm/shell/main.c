@@ -18,6 +18,7 @@
 #include "mdm/shell/shell.h"
 
 #define LOCK_WAIT_MS 2000u
+#define STATE_DIR "/var/lib/ashlar/mdm"
 
 static const char help[] =
 	"Usage: ashlar-mdm --name NAME --listen IP[:PORT] --raft IP[:PORT] [OPTION...]\n"
@@ -48,7 +49,7 @@ static const char help[] =
 static const char *const known[] = {"name",    "listen",      "raft", "state-dir",
 				    "run-dir", "tie-breaker", NULL};
 
-enum { OPT_CONF = 256, OPT_HELP, OPT_VERSION, OPT_VALUE };
+enum { OPT_HELP = 'h', OPT_VERSION = 'V', OPT_CONF = 256, OPT_VALUE };
 static const struct option options[] = {
 	{"name", required_argument, NULL, OPT_VALUE},
 	{"listen", required_argument, NULL, OPT_VALUE},
@@ -75,7 +76,7 @@ static int read_options(int argc, char **argv, struct ash_conf *conf)
 	struct ash_error err = {0};
 	int opt, at;
 
-	while ((opt = getopt_long(argc, argv, "", options, &at)) != -1) {
+	while ((opt = getopt_long(argc, argv, "hV", options, &at)) != -1) {
 		if (opt == OPT_HELP) {
 			fputs(help, stdout);
 			return 0;
@@ -99,6 +100,8 @@ static int read_options(int argc, char **argv, struct ash_conf *conf)
 		file = "/etc/ashlar/mdm.conf";
 	if (file)
 		err = ash_conf_load(conf, file, known);
+	if (file && !ash_failed(&err))
+		ash_conf_keep_state_dir(conf, file, STATE_DIR, "identity");
 	return ash_failed(&err) ? usage(err.message) : -1;
 }
 
@@ -110,7 +113,7 @@ static int read_settings(const struct ash_conf *conf, struct mdm_shell_opts *opt
 	char text[64];
 
 	opts->name = ash_conf_get(conf, "name", NULL);
-	opts->state_dir = ash_conf_get(conf, "state-dir", "/var/lib/ashlar/mdm");
+	opts->state_dir = ash_conf_get(conf, "state-dir", STATE_DIR);
 	if (!opts->name)
 		return usage("--name is missing");
 	if (!listen || !raft)

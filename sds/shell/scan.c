@@ -195,6 +195,16 @@ static void try_path(struct sds_scan *scan, struct seen *s, uint64_t now_ns)
 
 /* ------------------------------------------------------------ rounds */
 
+/* Once per pattern: it may well match later, when a disk is plugged in. */
+static void warn_no_match(struct sds_scan *scan, const char *pattern)
+{
+	struct seen *s = seen_of(scan, pattern);
+
+	if (!s->error)
+		ash_log(ASH_LOG_WARN, "event=devices_no_match pattern=\"%s\"", pattern);
+	s->error = -ENOENT;
+}
+
 static void try_pattern(struct sds_scan *scan, const char *pattern, uint64_t now_ns)
 {
 	glob_t g;
@@ -207,6 +217,8 @@ static void try_pattern(struct sds_scan *scan, const char *pattern, uint64_t now
 	if (glob(pattern, GLOB_NOSORT, NULL, &g) == 0)
 		for (size_t i = 0; i < g.gl_pathc; i++)
 			try_path(scan, seen_of(scan, g.gl_pathv[i]), now_ns);
+	else
+		warn_no_match(scan, pattern);
 	globfree(&g);
 }
 

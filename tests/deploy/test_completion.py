@@ -48,7 +48,7 @@ class Words(unittest.TestCase):
         self.assertEqual(complete("ashlar xyz"), [])
 
     def test_verbs(self):
-        self.assertEqual(complete("ashlar mdm "), ["add", "list", "recover", "remove", "replace", "switch", "transfer"])
+        self.assertEqual(complete("ashlar mdm "), ["add", "list", "recover", "remove", "replace", "show", "switch", "transfer"])
         self.assertEqual(complete("ashlar volume re"), ["rename", "resize"])
         self.assertEqual(complete("ashlar --timeout 5 volume cr"), ["create"])
         self.assertEqual(complete("ashlar fault-set e"), ["enter-maintenance", "exit-maintenance"])  # the longest
@@ -95,8 +95,13 @@ class Words(unittest.TestCase):
         self.assertEqual(complete("ashlar drill run --kind m"), ["mdm"])
         self.assertIn("--volume", complete("ashlar volume resize "))
 
+    def test_wait(self):
+        self.assertEqual(complete("ashlar wait "), ["healthy", "rebalanced"])
+        self.assertEqual(complete("ashlar sds rm sds1 --w"), ["--wait"])
+
     def test_files(self):
         deploy = os.path.join(ROOT, "deploy")
+        self.assertEqual(complete("ashlar simulate devcluster_p", cwd=deploy), ["devcluster_parts"])
         self.assertEqual(complete("ashlar nbd --socket devcluster_p", cwd=deploy), ["devcluster_parts"])
         self.assertEqual(complete("ashlar nbd --state-dir devcluster", cwd=deploy), ["devcluster_parts"])
 
@@ -136,6 +141,15 @@ class Names(unittest.TestCase):
         self.assertEqual(self.names("ashlar protection-domain delete --name "), ["pd-two", "pd1"])
         self.assertEqual(self.names("ashlar sdc remove --name "), ["host7"])  # for --sdc
         self.assertEqual(self.names("ashlar pool create --name "), [])  # a new one
+
+    def test_positional_names(self):
+        self.assertEqual(self.names("ashlar pool show "), ["pool1"])
+        self.assertEqual(self.names("ashlar sdc rm --force h"), ["host7"])
+        self.assertEqual(self.names("ashlar mdm show "), ["mdm1"])
+        self.assertEqual(self.names("ashlar volume map v1 "), ["host7"])
+        self.assertEqual(self.names("ashlar volume map --iops-limit 50 --volume v1 "), ["host7"])
+        self.assertEqual(self.names("ashlar pool create p"), [])
+        self.assertEqual(self.names("ashlar pool show pool1 --p"), ["--protection-domain"])
 
     def test_the_mdm_of_the_line_is_asked(self):
         self.assertEqual(complete(f"ashlar sdc remove --mdm {self.mdm.address} --sdc "), ["host7"])

@@ -24,21 +24,8 @@
 
 static void numbers(void **state)
 {
-	uint32_t pct = 0;
 	uint64_t v = 0;
 
-	assert_int_equal(ash_percent_parse("25%", &pct), 0);
-	assert_int_equal(pct, 25);
-	assert_int_equal(ash_percent_parse("0", &pct), 0);
-	assert_int_equal(pct, 0);
-	assert_int_equal(ash_percent_parse("100%", &pct), 0);
-	assert_int_equal(pct, 100);
-	assert_int_equal(ash_percent_parse("101", &pct), -ERANGE);
-	assert_int_equal(ash_percent_parse("%", &pct), -EINVAL);
-	assert_int_equal(ash_percent_parse("2%%", &pct), -EINVAL);
-	assert_int_equal(ash_percent_parse("-1", &pct), -EINVAL);
-	assert_int_equal(ash_percent_parse("000000000000025", &pct), -EINVAL);
-	assert_int_equal(pct, 100);
 	assert_int_equal(ash_u64_parse("18446744073709551615", 0, UINT64_MAX, &v), 0);
 	assert_int_equal(v, UINT64_MAX);
 	assert_int_equal(ash_u64_parse("18446744073709551616", 0, UINT64_MAX, &v), -ERANGE);
@@ -192,9 +179,8 @@ static void conf_refuses(void **state)
 		{"nmae = a\n", "nmae"},
 		{"name = a\nrubbish\n", "line 2"},
 		{"[open\nname = a\n", "line 1"},
-		{"mdm = a\nNAME = a\n", "line 2: unknown key \"NAME\""},
+		{"mdm = a\nNAMES = a\n", "line 2: unknown key \"NAMES\""},
 	};
-	char longer[400] = "name = a\nmdm = ";
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		struct ash_conf c = {0};
@@ -203,20 +189,6 @@ static void conf_refuses(void **state)
 		assert_int_equal(err.code, ASH_E_USAGE);
 		assert_non_null(strstr(err.message, cases[i].says));
 		ash_conf_done(&c);
-	}
-	for (size_t n = strlen(longer); n < sizeof(longer) - 1; n++)
-		longer[n] = 'x';
-	for (int half = 0; half < 2; half++) {
-		struct ash_conf c = {0};
-		struct ash_error err = ash_conf_parse(&c, longer, "f", known);
-
-		assert_int_equal(ash_failed(&err), half == 0);
-		if (half == 0)
-			assert_non_null(strstr(err.message, "line 2 has"));
-		else
-			assert_int_equal(strlen(ash_conf_get(&c, "mdm", "")), 184);
-		ash_conf_done(&c);
-		longer[9 + 190] = '\0';
 	}
 }
 

@@ -49,7 +49,7 @@ static void test_wrong_usage_is_refused_before_anything_is_sent(void **state)
 		"nbd --socket /x",
 		"bench --profile fastest",
 		"bench --max-p99 soon",
-		"bench --max-p99 10ms",
+		"bench --max-p99 10MiB",
 		"bench --max-p99 10 --baseline /x",
 		"bench --block-size 1000",
 		"bench --queue-depth 0",
@@ -57,7 +57,7 @@ static void test_wrong_usage_is_refused_before_anything_is_sent(void **state)
 		"drill run",
 		"drill run frob --name sds1",
 		"drill run sds",
-		"drill run sds mdm",
+		"drill run sds sds1 sds2",
 		"drill run sds --kind mdm",
 		"drill run -- sds --name sds1",
 		"simulate --sds 0",
@@ -160,7 +160,7 @@ static void test_choices_are_shown_and_named(void **state)
 	while (strcmp(set->verb, "set-rebuild-policy"))
 		set++;
 	err = cli_parse(set, 3, argv, &args);
-	assert_non_null(strstr(err.message, "--policy fast: give unlimited, "
+	assert_non_null(strstr(err.message, "--policy fast: expected unlimited, "
 					    "limit-concurrent, favor-app or dynamic"));
 	text = run("pool set --help", 0);
 	assert_non_null(strstr(text, "--zero-padding off|on"));

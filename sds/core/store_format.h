@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Device store: the disk format and its pure encoders and decoders (docs/disk-format.md).
+ * Device store: the disk format and its pure encoders and decoders (docs/internals/formats.md).
  *
  * Everything on disk is little-endian. Decoders take bytes from outside: they check every length,
  * index and checksum, and never assert. In fuzzing builds the checksums are not compared, so that

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
-"""docs/operations.md, word for word: every command of its console blocks, on servers that are namespaces."""
+"""The manual, word for word: every command of its console blocks, on servers that are namespaces."""
 import os
 import re
 import shutil
+import socket
 import subprocess
 
 import pytest
@@ -10,14 +11,17 @@ import pytest
 from conftest import BIN, ROOT
 from lib.servers import Rack
 
-PAGE = os.path.join(ROOT, "docs", "operations.md")
+# Each page continues on the cluster that the previous one leaves.
+PAGES = ("install.md", "rebuild-planning.md", "operations.md", "disaster-recovery.md", "monitoring.md")
 DISKS = {"host1": "AB", "host2": "AB", "host3": "AB", "host4": "AB", "host6": "A"}
 
 
 def commands():
-    """(server, command line) in the order of the page."""
-    with open(PAGE, encoding="utf-8") as f:
-        blocks = re.findall(r"^```console\n(.*?)^```", f.read(), re.M | re.S)
+    """(server, command line) in the order of the pages."""
+    blocks = []
+    for page in PAGES:
+        with open(os.path.join(ROOT, "docs", page), encoding="utf-8") as f:
+            blocks += re.findall(r"^```console\n(.*?)^```", f.read(), re.M | re.S)
     for block in blocks:
         for line in block.replace("\\\n", " ").splitlines():
             where, command = line.split("# ", 1)
@@ -42,7 +46,7 @@ def rack():
 def test_every_command_of_the_page(rack):
     done = 0
     for host, command in commands():
-        out, code = rack.hosts[host].run(f"timeout 150 bash -c {quote(command)}" if command.startswith(("until ", "while ", "sleep ")) else command)
+        out, code = rack.hosts[host].run(f"timeout 150 bash -c {quote(command)}" if is_wait(command) else command)
         assert code == 0, f"{host}# {command}\nexit code {code}\n{out}"
         done += 1
         print(f"{host}# {command}\n{out}")
@@ -56,16 +60,20 @@ def test_every_command_of_the_page(rack):
     assert code == 3, out
 
 
-def test_no_wait_of_the_page_ends_on_an_error(tmp_path):
+def test_no_wait_of_the_page_ends_on_an_error():
     """Else a restart of all servers, one after the other, would not wait for any of them while no MDM leads."""
-    for name, text in (("ashlar", """echo '{"error": {}}'; exit 3"""), ("sleep", "exec /bin/sleep 0.1")):
-        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n", encoding="utf-8")
-        (tmp_path / name).chmod(0o755)
-    waits = {c for _, c in commands() if "; do sleep " in c}
+    waits = {c for _, c in commands() if is_wait(c)}
     assert len(waits) > 4
-    for command in waits:
-        p = subprocess.run(["timeout", "1", "bash", "-c", command], env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, check=False)
-        assert p.returncode == 124, command
+    with socket.socket() as no_mdm:  # bound but not listening, so connections are refused
+        no_mdm.bind(("127.0.0.1", 0))
+        env = {"PATH": f"{BIN}:{os.environ['PATH']}", "ASHLAR_MDM": f"127.0.0.1:{no_mdm.getsockname()[1]}"}
+        # 3 s is longer than the time for which a wait's condition must hold.
+        runs = {c: subprocess.Popen(["bash", "-c", re.sub(r"--timeout \S+", "--timeout 3", c)], env=env) for c in waits}
+        assert {c: p.wait(timeout=90) for c, p in runs.items()} == dict.fromkeys(waits, 3)
+
+
+def is_wait(command):
+    return "ashlar wait " in command or " --wait" in command
 
 
 def quote(command):

@@ -22,7 +22,7 @@ CLEAN = {
     "mdm/core/event.c": MIT_C + 'int x = mdm_event("SDS_DOWN");\n',
     "tests/unit/a.h": MIT_H % "",
     "tests/unit/a.c": MIT_C + '#include "a.h"\n#include "sds/core/store_int.h"\n',
-    "docs/operations.md": EVENTS % "`SDS_DOWN`",
+    "docs/monitoring.md": EVENTS % "`SDS_DOWN`",
     "README.md": "# Text\n\n[errors](common/base/err.h)\n",
 }
 
@@ -66,9 +66,9 @@ CASES = [
     ("docs/a.md", "See /ro" + "ot/x.\n", "path of one machine"),
     ("cli/a.c", MIT_C + "/* see rule A" + "4 */\n", "say what it demands"),
     ("docs/a.md", "[gone](nowhere.md)\n", "no such file"),
-    ("docs/failures.md", "Noticed by `test_that_is_gone`.\n", "no test test_that_is_gone"),
-    ("docs/operations.md", EVENTS % "`SDS_DOWN`, `DISK_EATEN`", "no event DISK_EATEN"),
-    ("docs/operations.md", EVENTS % "", "SDS_DOWN is not explained"),
+    ("docs/internals/invariants.md", "Noticed by `test_that_is_gone`.\n", "no test test_that_is_gone"),
+    ("docs/monitoring.md", EVENTS % "`SDS_DOWN`, `DISK_EATEN`", "no event DISK_EATEN"),
+    ("docs/monitoring.md", EVENTS % "", "SDS_DOWN is not explained"),
 ]
 
 

@@ -122,9 +122,9 @@ class Tidy:
                 self.check_c(path, text)
             if path.endswith(".md"):
                 self.check_links(path, text)
-            if path == "docs/failures.md":
+            if path == "docs/internals/invariants.md":
                 self.check_tests(path, text)
-            if path == "docs/operations.md":
+            if path == "docs/monitoring.md":
                 self.check_events(path, text)
         if with_format:
             self.check_format()
@@ -203,12 +203,12 @@ class Tidy:
                 self.say(path, line_of(text, match.start()), f"there is no test {match.group(1)}")
 
     def check_events(self, path, text):
-        """Events that the system can have are explained, and no others."""
-        sources = "".join(self.read(name) for name in self.files if re.match(r"mdm/core/\w+\.c$", name))
+        """Events and health reasons that the system can have are explained, and no others."""
+        sources = "".join(self.read(name) for name in self.files if re.match(r"(mdm/core/.+|cli/status)\.c$", name))
         code = r"[A-Z]+(?:_[A-Z]+)+"
-        table = re.search(r"^\| event \|.*?\n\n", text + "\n\n", re.M | re.S)
+        tables = "".join(re.findall(r"^\| (?:event|Code) \|.*?\n\n", text + "\n\n", re.M | re.S))
         explained = set(re.findall(f"`({code})`", "".join(
-            row.split("|")[1] for row in table.group(0).split("\n") if row))) if table else set()
+            row.split("|")[1] for row in tables.split("\n") if row)))
         known = set(re.findall(f'"({code})"', sources))
         for name in sorted(known - explained):
             self.say(path, 0, f"event {name} is not explained")

@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""Relative links and anchors in the manual resolve, and the README lists every page."""
+import re
+import tempfile
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def prose(page):
+    """The page without its fenced code blocks."""
+    return re.sub(r"^ *```.*?^ *```", "", page.read_text(encoding="utf-8"), flags=re.M | re.S)
+
+
+def anchors(page):
+    """Heading anchors as GitHub generates them; repeated headings are numbered."""
+    slugs = [re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
+             for title in re.findall(r"^#+ (.*)", prose(page), re.M)]
+    return set(slugs) | {f"{slug}-{n}" for slug in slugs for n in range(1, slugs.count(slug))}
+
+
+def links(page):
+    """(link as written, target file, anchor) for each relative link."""
+    for link in re.findall(r"\]\((?![a-z]+:)([^)\s]+)[^)]*\)", prose(page)):
+        name, _, anchor = link.partition("#")
+        yield link, (page.parent / name).resolve() if name else page, anchor
+
+
+def broken_links(page):
+    return [link for link, target, anchor in links(page)
+            if not target.exists() or (anchor and target.suffix == ".md" and anchor not in anchors(target))]
+
+
+class Links(unittest.TestCase):
+    def test_links_resolve(self):
+        for page in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]:
+            with self.subTest(page=str(page.relative_to(ROOT))):
+                self.assertEqual(broken_links(page), [])
+
+    def test_readme_lists_every_page(self):
+        listed = {target for _, target, _ in links(ROOT / "README.md")}
+        self.assertEqual(set(ROOT.glob("docs/**/*.md")) - listed, set())
+
+    def test_broken_links_are_detected(self):
+        with tempfile.TemporaryDirectory() as folder:
+            page = Path(folder, "a.md")
+            page.write_text("# I/O `path`\n## I/O path\n```sh\n# comment\n```\n"
+                            "[a](#io-path) [b](a.md#io-path-1) [c](https://example.org/#x)\n"
+                            "[d](b.md) [e](#comment) [f](a.md#io-path-2)\n", encoding="utf-8")
+            self.assertEqual(broken_links(page), ["b.md", "#comment", "a.md#io-path-2"])
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -8,6 +8,8 @@ function(ashlar_dependency name module)
 endfunction()
 
 ashlar_dependency(LIBURING liburing)
+ashlar_dependency(IBVERBS libibverbs)
+ashlar_dependency(RDMACM librdmacm)
 ashlar_dependency(PROTOBUFC libprotobuf-c)
 ashlar_dependency(LIBUV libuv)
 ashlar_dependency(RAFT raft)

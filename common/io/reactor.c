@@ -13,6 +13,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/io/rdma/backend.h"
 #include "common/io/reactor_int.h"
 
 #define US 1000ull
@@ -215,7 +216,8 @@ static void arm_timer_fd(struct ash_reactor *r)
 static bool has_work(struct ash_reactor *r)
 {
 	return ring_has_work(r) || r->posted || __atomic_load_n(&r->remote, __ATOMIC_ACQUIRE) ||
-	       net_has_work(r) || disk_has_work(r) || io_uring_sq_ready(&r->ring) > 0 || stopped(r);
+	       net_has_work(r) || disk_has_work(r) || io_uring_sq_ready(&r->ring) > 0 ||
+	       ash_rdma_has_work(r->rdma) || stopped(r);
 }
 
 static void contended(struct ash_reactor *r, uint64_t now)
@@ -286,6 +288,7 @@ static unsigned turn(struct ash_reactor *r)
 	if (ev_due(r, now))
 		did += run_ev(r, EVRUN_NOWAIT);
 	did += ring_reap(r);
+	did += ash_rdma_poll(r->rdma);
 	did += disk_reap(r);
 	did += net_resume(r);
 	did += net_reap_ended(r);
@@ -297,6 +300,7 @@ static unsigned turn(struct ash_reactor *r)
 	if (r->on_turn)
 		r->on_turn(r->on_turn_arg);
 	/* What is sent sets others to work, and the kernel does one after the other. */
+	ash_rdma_flush(r->rdma);
 	net_send(r);
 	disk_flush(r);
 	net_receive(r);
@@ -335,7 +339,7 @@ static bool nap(struct ash_reactor *r)
 static void sleep_until_something(struct ash_reactor *r)
 {
 	r->stats.sleeps++;
-	if (nap(r))
+	if (!ash_rdma_arm(r->rdma) && nap(r))
 		return;
 	arm_timer_fd(r);
 	ring_alarm(r, true);
@@ -439,7 +443,9 @@ struct ash_reactor *ash_reactor_new(const struct ash_reactor_opts *opts, struct 
 	r->door = aside_door_new(r);
 	init_port(r);
 	disk_init(r);
-	if (net_init(r, opts->messages ? opts->messages : 8192) || !r->port.bufs || !r->door) {
+	if (!net_init(r, opts->messages ? opts->messages : 8192))
+		r->rdma = ash_rdma_new(r, &opts->transport);
+	if (!r->rdma || !r->port.bufs || !r->door) {
 		*ret_err = ash_error_make(
 			ASH_E_CAPACITY,
 			"no memory for buffers of %u MiB and the connections; free "
@@ -486,8 +492,10 @@ void ash_reactor_free(struct ash_reactor *r)
 	r->on_turn = NULL;
 	aside_door_shut(r->door);
 	net_done(r);
+	ash_rdma_shutdown(r->rdma);
 	clean = let_go(r);
 	net_reap_ended(r);
+	ash_rdma_free(r->rdma);
 	disk_forget_all(r);
 	if (r->loop) {
 		ev_async_stop(r->loop, &r->wake);

@@ -19,6 +19,7 @@
 
 #include "common/base/err.h"
 #include "common/io/endpoint.h"
+#include "common/io/transport_opts.h"
 #include "common/port/disk.h"
 #include "common/port/net.h"
 #include "common/port/port.h"
@@ -34,6 +35,7 @@ struct ash_reactor_opts {
 	/* For the buffers: large transfers take less time, and the start up to some tenths of a
 	 * second more, where the kernel has to make room for them. */
 	bool large_pages;
+	struct ash_transport_opts transport;
 };
 
 /* NULL and *ret_err on failure (io_uring forbidden, no memory: the message says what to change). */

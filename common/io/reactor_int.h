@@ -53,6 +53,7 @@ struct ash_net_impl {
 struct ash_reactor {
 	struct ash_port port;
 	struct ash_net_impl net;
+	struct ash_rdma *rdma;
 	struct ash_timers timers, own;
 	struct ash_prng rng;
 

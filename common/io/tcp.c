@@ -10,6 +10,7 @@
 
 #include "common/base/log.h"
 #include "common/io/endpoint.h"
+#include "common/io/rdma/backend.h"
 #include "common/io/tcp_int.h"
 
 #define MS 1000000ull
@@ -63,10 +64,8 @@ void net_msg_free(struct ash_net *net, struct ash_msg *msg)
 struct ash_msg *net_msg_for_rx(struct conn *c)
 {
 	struct ash_reactor *r = c->r;
-	bool peer = c->c.buf_class == ASH_BUF_PEER || c->c.buf_class == ASH_BUF_COPIES;
-	uint32_t keep = peer ? r->msg_count / 8 : r->msg_count / 4;
 
-	if (r->msg_free_count > keep)
+	if (net_msg_available(r, &c->c))
 		return net_msg_alloc(c->c.net);
 	ash_list_remove(&c->rx_link);
 	ash_list_push_back(&r->starved, &c->rx_link);
@@ -216,9 +215,9 @@ static void on_connect_timeout(struct ash_timer *timer)
 }
 
 /* Room for the connection itself is the one thing that cannot be reported later. */
-static struct ash_conn *net_connect_from(struct ash_net *net, const struct ash_endpoint *from,
-					 const struct ash_endpoint *to,
-					 const struct ash_conn_events *events, void *owner)
+static struct ash_conn *tcp_connect(struct ash_net *net, const struct ash_endpoint *from,
+				    const struct ash_endpoint *to,
+				    const struct ash_conn_events *events, void *owner)
 {
 	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
 	struct sockaddr_storage addr;
@@ -249,6 +248,17 @@ static struct ash_conn *net_connect_from(struct ash_net *net, const struct ash_e
 	ash_timer_set(&r->own, &c->timer, r->port.now_ns(&r->port) + CONNECT_NS);
 	conn_list(&r->tx, &c->tx_link);
 	return &c->c;
+}
+
+static struct ash_conn *net_connect_from(struct ash_net *net, const struct ash_endpoint *from,
+					 const struct ash_endpoint *to,
+					 const struct ash_conn_events *events, void *owner)
+{
+	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
+
+	if (to->transport == ASH_TRANSPORT_RDMA)
+		return ash_rdma_connect(r->rdma, to, from, events, owner);
+	return tcp_connect(net, from, to, events, owner);
 }
 
 static struct ash_conn *net_connect(struct ash_net *net, const struct ash_endpoint *to,
@@ -381,6 +391,7 @@ int ash_reactor_listen(struct ash_reactor *r, const struct ash_endpoint *at, uin
 	ash_list_push_back(&r->listeners, &l->link);
 	ev_io_init(&l->io, on_acceptable, fd, EV_READ);
 	ev_io_start(r->loop, &l->io);
+	ash_rdma_listen(r->rdma, &l->at);
 	return 0;
 }
 
@@ -412,11 +423,14 @@ static int net_listen(struct ash_net *net, const struct ash_endpoint *at)
 	if (!find_listener(r, at->ip, at->port))
 		err = wildcard_covers(r, at) ? ash_sock_check_local(at)
 					     : ash_reactor_listen(r, at, NULL, &unused);
-	return err ? err : ASH_TRANSPORT_TCP;
+	if (err)
+		return err;
+	return ash_rdma_accepts(r->rdma, at) ? ASH_TRANSPORTS_ALL : ASH_TRANSPORT_TCP;
 }
 
 static void listener_free(struct listener *l)
 {
+	ash_rdma_unlisten(l->r->rdma, &l->at);
 	ash_list_remove(&l->link);
 	ev_io_stop(l->r->loop, &l->io);
 	close(l->fd);

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_COMMON_IO_TCP_INT_H
 #define ASHLAR_COMMON_IO_TCP_INT_H
 
-#include "common/io/reactor_int.h"
+#include "common/io/msg_int.h"
 
 #define RX_BYTES 65536u
 /* From here on the rest of a payload is received where it belongs, without a copy. */
@@ -76,8 +76,6 @@ void conn_tx_last(struct conn *c);
 /* Gives all messages back. */
 void conn_tx_drop(struct conn *c);
 
-struct ash_msg *net_msg_alloc(struct ash_net *net);
-void net_msg_free(struct ash_net *net, struct ash_msg *msg);
 /* For receiving: leaves some for answers, and some of the rest for peers. */
 struct ash_msg *net_msg_for_rx(struct conn *c);
 

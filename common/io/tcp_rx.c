@@ -7,43 +7,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/base/crc.h"
 #include "common/io/tcp_int.h"
 
-#if __BYTE_ORDER__ != __ORDER_LITTLE_ENDIAN__
-#error "checksum lists are used as they lie on the wire: little-endian hosts only"
-#endif
-
 /* ------------------------------------------------------------ messages */
-
-/* Finds memory for the payload. False: none now; the connection waits. */
-static bool place(struct conn *c, struct ash_msg *m, uint32_t crcs, uint32_t bytes)
-{
-	uint32_t shift = crcs ? (uint32_t)(m->h.offset % ASH_BLOCK_BYTES) : 0;
-	uint8_t *data = NULL;
-	uint32_t *crc = NULL;
-
-	m->crcs = crcs;
-	m->data_bytes = bytes;
-	if (crcs + bytes == 0)
-		return true;
-	if (crcs && (m->h.flags & ASH_F_REPLY) && c->c.events->on_place &&
-	    c->c.events->on_place(&c->c, &m->h, &data, &crc)) {
-		m->data = data;
-		m->crc = crc;
-		return true;
-	}
-	if (c->ending)
-		return true; /* on_place closed it; nothing is delivered any more */
-	m->buf = ash_buf_get(c->r->port.bufs, shift + bytes, c->c.buf_class);
-	if (!m->buf) {
-		ash_bufs_wait(c->r->port.bufs, &c->waiter);
-		return false;
-	}
-	m->data = m->buf->base + shift;
-	m->crc = crcs ? m->buf->crc : NULL;
-	return true;
-}
 
 /* Starts the message whose header is at the front. False: more bytes, or something else, is needed
  * (or the connection ends). */
@@ -81,7 +47,10 @@ static bool msg_begin(struct conn *c)
 		return false;
 	m->h = h;
 	m->relay = relay;
-	if (!place(c, m, crcs, bytes)) {
+	m->crcs = crcs;
+	m->data_bytes = bytes;
+	if (!net_msg_place(c->r, &c->c, m)) {
+		ash_bufs_wait(c->r->port.bufs, &c->waiter);
 		net_msg_free(c->c.net, m);
 		return false;
 	}
@@ -97,35 +66,10 @@ static bool msg_begin(struct conn *c)
 /* Moves what has come of the payload to its place. */
 static void msg_fill(struct conn *c)
 {
-	struct ash_msg *m = c->cur;
-	uint32_t list = m->crcs * 4, have = c->rx_tail - c->rx_head, n;
+	uint32_t n = net_msg_fill(c->cur, c->cur_got, c->rx + c->rx_head, c->rx_tail - c->rx_head);
 
-	if (c->cur_got < list && have > 0) {
-		n = list - c->cur_got < have ? list - c->cur_got : have;
-		memcpy((uint8_t *)m->crc + c->cur_got, c->rx + c->rx_head, n);
-		c->cur_got += n;
-		c->rx_head += n;
-		have -= n;
-	}
-	if (c->cur_got >= list && have > 0 && c->cur_got < c->cur_bytes) {
-		n = c->cur_bytes - c->cur_got < have ? c->cur_bytes - c->cur_got : have;
-		memcpy(m->data + (c->cur_got - list), c->rx + c->rx_head, n);
-		c->cur_got += n;
-		c->rx_head += n;
-	}
-}
-
-/* Of a payload without a list of checksums. Those of an older version have none at all. */
-static bool sum_fits(struct ash_msg *m)
-{
-	bool fits;
-
-	if (!(m->h.flags & ASH_F_SUM) || m->crcs)
-		return true;
-	fits = m->h.mark == ash_crc32c(m->data, m->data_bytes);
-	m->h.flags &= (uint16_t)~ASH_F_SUM;
-	m->h.mark = 0;
-	return fits;
+	c->cur_got += n;
+	c->rx_head += n;
 }
 
 void conn_parse(struct conn *c)
@@ -141,7 +85,7 @@ void conn_parse(struct conn *c)
 		if (c->cur_got < c->cur_bytes)
 			break;
 		m = c->cur;
-		if (!sum_fits(m)) {
+		if (!net_msg_verify(m)) {
 			conn_end_bad(c, -EBADMSG, "a message does not match its checksum");
 			break;
 		}

@@ -7,59 +7,28 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/base/crc.h"
 #include "common/io/tcp_int.h"
 
 /* msg->backend: the encoded header, then the checksum list if it is short enough. */
 #define SCRATCH_BYTES sizeof(((struct ash_msg *)NULL)->backend)
 
-static uint32_t head_bytes(const struct ash_msg *m)
-{
-	return m->h.flags & ASH_F_RELAY ? ASH_HDR_MAX_BYTES : ASH_HDR_BYTES;
-}
-
 static bool crcs_fit(const struct ash_msg *m)
 {
-	return head_bytes(m) + m->crcs * 4 <= SCRATCH_BYTES;
-}
-
-static size_t msg_bytes(const struct ash_msg *m)
-{
-	return head_bytes(m) + (size_t)m->crcs * 4 + m->data_bytes;
-}
-
-/* What is no data brings no list of checksums. But it says who leads what, and where, for how long
- * a lease is good and which blocks are equal: more than TCP's 16 bits have to stand for that. */
-static struct ash_hdr summed(const struct ash_msg *msg)
-{
-	struct ash_hdr h = msg->h;
-
-	h.flags |= ASH_F_SUM;
-	h.mark = ash_crc32c(msg->data, msg->data_bytes);
-	return h;
+	return net_msg_head_bytes(m) + m->crcs * 4 <= SCRATCH_BYTES;
 }
 
 void conn_send(struct ash_conn *conn, struct ash_msg *msg)
 {
 	struct conn *c = conn_of(conn);
-	bool to_sum = msg->data_bytes && !msg->crcs;
-	struct ash_hdr h;
 	uint8_t *scratch = (uint8_t *)msg->backend;
-	uint32_t crcs, bytes;
 
-	/* What the receiver will expect after this header is what goes out, or the stream is lost.
-	 */
-	assert(ash_hdr_payload(&msg->h, &crcs, &bytes) >= 0);
-	assert(crcs == msg->crcs && bytes == msg->data_bytes);
-	if (to_sum)
-		h = summed(msg);
-	ash_hdr_encode(to_sum ? &h : &msg->h, &msg->relay, scratch);
+	net_msg_encode(msg);
 	if (msg->crcs && crcs_fit(msg))
-		memcpy(scratch + head_bytes(msg), msg->crc, msg->crcs * 4);
+		memcpy(scratch + net_msg_head_bytes(msg), msg->crc, msg->crcs * 4);
 	msg->next = NULL;
 	*c->tx_end = msg;
 	c->tx_end = &msg->next;
-	c->c.queued_bytes += (uint32_t)msg_bytes(msg);
+	c->c.queued_bytes += net_msg_bytes(msg);
 	if (!c->sending && !c->ending && !c->connecting)
 		conn_list(&c->r->tx, &c->tx_link);
 }
@@ -86,13 +55,13 @@ static void fill_vec(struct conn *c)
 		const uint8_t *scratch = (const uint8_t *)m->backend;
 
 		if (crcs_fit(m)) {
-			add_vec(c, scratch, head_bytes(m) + m->crcs * 4, &skip);
+			add_vec(c, scratch, net_msg_head_bytes(m) + m->crcs * 4, &skip);
 		} else {
-			add_vec(c, scratch, head_bytes(m), &skip);
+			add_vec(c, scratch, net_msg_head_bytes(m), &skip);
 			add_vec(c, m->crc, (size_t)m->crcs * 4, &skip);
 		}
 		add_vec(c, m->data, m->data_bytes, &skip);
-		bytes += msg_bytes(m);
+		bytes += net_msg_bytes(m);
 		if (bytes >= TX_BYTES_MAX)
 			break;
 	}
@@ -116,15 +85,6 @@ void conn_tx_start(struct conn *c)
 	c->sending = true;
 }
 
-static void give_back(struct conn *c, struct ash_msg *m)
-{
-	m->next = NULL;
-	if (m->sent)
-		m->sent(m);
-	else
-		net_msg_free(c->c.net, m);
-}
-
 /* @n more bytes are out. Messages that are out completely are the owner's again. */
 static void tx_advance(struct conn *c, size_t n)
 {
@@ -135,13 +95,13 @@ static void tx_advance(struct conn *c, size_t n)
 	c->c.queued_bytes -= (uint32_t)n;
 	n += c->tx_done;
 	c->tx_done = 0;
-	while ((m = c->tx) && n >= msg_bytes(m)) {
-		n -= msg_bytes(m);
+	while ((m = c->tx) && n >= net_msg_bytes(m)) {
+		n -= net_msg_bytes(m);
 		c->tx = m->next;
 		if (!c->tx)
 			c->tx_end = &c->tx;
 		c->r->stats.messages_out++;
-		give_back(c, m);
+		net_msg_sent(c->c.net, m);
 	}
 	c->tx_done = n;
 	assert(c->tx || n == 0);
@@ -185,7 +145,7 @@ void conn_tx_drop(struct conn *c)
 		c->tx = m->next;
 		if (!c->tx)
 			c->tx_end = &c->tx;
-		give_back(c, m);
+		net_msg_sent(c->c.net, m);
 	}
 	c->tx_done = 0;
 	c->c.queued_bytes = 0;

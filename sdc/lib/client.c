@@ -141,6 +141,10 @@ struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_o
 	struct ash_ctl *ctl;
 
 	memset(c, 0, sizeof(*c));
+	err = ash_transport_opts_read(NULL, &ropts.transport);
+	if (ash_failed(&err))
+		return err;
+	cfg.transport = ropts.transport.mode;
 	c->reactor = ash_reactor_new(&ropts, &err);
 	if (!c->reactor)
 		return err;

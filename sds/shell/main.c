@@ -158,8 +158,10 @@ static struct ash_error prepare(struct shell *sh)
 
 static int open_outside(struct shell *sh, struct ash_error *ret_err)
 {
-	struct ash_reactor_opts ro = {
-		.buffer_bytes = 64u << 20, .spin_us = 50, .large_pages = true};
+	struct ash_reactor_opts ro = {.buffer_bytes = 64u << 20,
+				      .spin_us = 50,
+				      .large_pages = true,
+				      .transport = sh->opts.transport};
 	struct ash_mgmt_opts mo = {
 		.mdms = sh->opts.mdms, .role = "sds", .state_dir = sh->opts.state_dir};
 	uint16_t port = 0;
@@ -178,6 +180,7 @@ static int open_outside(struct shell *sh, struct ash_error *ret_err)
 		sh->cfg.endpoint.port = port;
 	sh->opts.listen.port = port;
 	sh->cfg.listen = sh->opts.listen;
+	sh->cfg.transport = sh->opts.transport.mode;
 	sh->cfg.heartbeat_ms = 200;
 	sh->cfg.read_confirm = sh->opts.read_confirm;
 	return 0;

@@ -27,6 +27,13 @@ const char sds_options_help[] =
 	"  --read-confirm       for virtual machines that may be paused: each read is answered only\n"
 	"                       after the other copy's server was asked; without it one that was\n"
 	"                       paused for long may answer with old data\n"
+	"  --transport MODE     to other SDSs: auto (RDMA, else TCP), rdma or tcp; tcp also disables\n"
+	"                       the RDMA listener (else $ASHLAR_TRANSPORT, else auto)\n"
+	"  --rdma-traffic-class N  RoCE type of service byte: DSCP * 4 + ECN bits\n"
+	"  --rdma-ack-timeout N    retransmit after 4.096 us * 2^N (16)\n"
+	"  --rdma-credits N        receive buffers of 16 KiB per connection (32)\n"
+	"  --rdma-max-sge N, --rdma-max-wr N, --rdma-max-reads N\n"
+	"                       lower the adapter's limits\n"
 	"  --state-dir DIR      its identity (/var/lib/ashlar/sds)\n"
 	"  --run-dir DIR        its pid file (/run/ashlar)\n"
 	"  --name NAME          told to the MDM and put in the log; the pid file has it too\n"
@@ -43,8 +50,9 @@ const char sds_options_help[] =
 	"SIGTERM ends it gracefully. Exit code: 0 ended, 1 cannot start or had to give up, 2 usage.\n"
 	"ASHLAR_LOG=error|warn|notice|info|debug sets how much it logs (to stderr).\n";
 
-static const char *const known[] = {"name", "state-dir", "run-dir",	 "listen", "advertise",
-				    "mdm",  "devices",	 "read-confirm", NULL};
+static const char *const known[] = {
+	"name", "state-dir", "run-dir",	     "listen",		 "advertise",
+	"mdm",	"devices",   "read-confirm", ASH_TRANSPORT_KEYS, NULL};
 
 enum { OPT_VALUE = 256, OPT_CONF, OPT_HELP, OPT_VERSION };
 static const struct option options[] = {
@@ -56,6 +64,13 @@ static const struct option options[] = {
 	{"mdm", required_argument, NULL, OPT_VALUE},
 	{"devices", required_argument, NULL, OPT_VALUE},
 	{"read-confirm", no_argument, NULL, OPT_VALUE},
+	{"transport", required_argument, NULL, OPT_VALUE},
+	{"rdma-traffic-class", required_argument, NULL, OPT_VALUE},
+	{"rdma-ack-timeout", required_argument, NULL, OPT_VALUE},
+	{"rdma-credits", required_argument, NULL, OPT_VALUE},
+	{"rdma-max-sge", required_argument, NULL, OPT_VALUE},
+	{"rdma-max-wr", required_argument, NULL, OPT_VALUE},
+	{"rdma-max-reads", required_argument, NULL, OPT_VALUE},
 	{"conf", required_argument, NULL, OPT_CONF},
 	{"help", no_argument, NULL, OPT_HELP},
 	{"version", no_argument, NULL, OPT_VERSION},
@@ -157,7 +172,8 @@ struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret
 			return err;
 		}
 	}
-	return read_addresses(opts);
+	err = ash_transport_opts_read(&opts->conf, &opts->transport);
+	return ash_failed(&err) ? err : read_addresses(opts);
 }
 
 void sds_options_done(struct sds_options *opts)

@@ -13,6 +13,7 @@ struct sds_options {
 	struct ash_conf conf; /* owns the texts below; "devices" repeats */
 	const char *state_dir, *run_dir, *mdms, *name;
 	struct ash_endpoint listen, advertise;
+	struct ash_transport_opts transport;
 	bool read_confirm;
 	bool help, version;
 };

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The RDMA transport as the reactor drives it. No RDMA resource is opened until a listener or a
+ * connection finds an adapter. Context: the reactor's thread.
+ */
+#ifndef ASHLAR_COMMON_IO_RDMA_BACKEND_H
+#define ASHLAR_COMMON_IO_RDMA_BACKEND_H
+
+#include "common/io/reactor.h"
+
+struct ash_rdma;
+
+/* Return: NULL without memory. */
+struct ash_rdma *ash_rdma_new(struct ash_reactor *r, const struct ash_transport_opts *opts);
+/* Closes everything without calling owners. Accepts NULL. */
+void ash_rdma_shutdown(struct ash_rdma *rdma);
+void ash_rdma_free(struct ash_rdma *rdma);
+
+/* As ash_net_ops.connect; @from may be NULL. Without a local adapter for the route, on_down reports
+ * -ENODEV. */
+struct ash_conn *ash_rdma_connect(struct ash_rdma *rdma, const struct ash_endpoint *to,
+				  const struct ash_endpoint *from,
+				  const struct ash_conn_events *events, void *owner);
+/* Listens on @at whenever an adapter has that address. */
+void ash_rdma_listen(struct ash_rdma *rdma, const struct ash_endpoint *at);
+/* NULL closes all listeners. */
+void ash_rdma_unlisten(struct ash_rdma *rdma, const struct ash_endpoint *at);
+/* Whether a listener accepts connections to @at now. */
+bool ash_rdma_accepts(struct ash_rdma *rdma, const struct ash_endpoint *at);
+
+/* Handles completions and runs callbacks. Return: the number of events handled. */
+unsigned ash_rdma_poll(struct ash_rdma *rdma);
+/* Posts what this turn queued, in one batch per connection. Runs no callbacks. */
+void ash_rdma_flush(struct ash_rdma *rdma);
+bool ash_rdma_has_work(struct ash_rdma *rdma);
+/* Requests completion events before a sleep; check ash_rdma_has_work() afterwards.
+ * Return: true if there are queue pairs, whose events only the libev loop receives. */
+bool ash_rdma_arm(struct ash_rdma *rdma);
+
+#endif

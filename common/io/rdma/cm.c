@@ -1,0 +1,391 @@
+// SPDX-License-Identifier: MIT
+/* Connection management through RDMA CM. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/clean.h"
+#include "common/base/log.h"
+#include "common/io/rdma/rdma_int.h"
+
+#define CM_DEVICE "/dev/infiniband/rdma_cm"
+#define CONNECT_MS 3000
+#define BACKLOG 1024
+/* Accepting registers memory: a burst of connections must not delay heartbeats. */
+#define EVENTS_NS (5 * NS_PER_MS)
+/* 7 means forever for RNR retries, and on rxe for transport retries too. */
+#define RETRIES 6
+
+/* An address to listen on. @id is NULL while no adapter has it, and @error says why. */
+struct cm_listener {
+	struct ash_list link;
+	struct ash_rdma *rdma;
+	struct cm_handler handler;
+	struct ash_endpoint at;
+	struct rdma_cm_id *id;
+	struct adapter *adapter; /* NULL for a wildcard address */
+	int error;
+};
+
+/* Acknowledges first: destroying an id blocks while it has unacknowledged events. */
+static void dispatch(struct rdma_cm_event *original)
+{
+	struct rdma_cm_event event = *original;
+	struct rdma_conn_param *param = &event.param.conn;
+	struct cm_handler *handler = event.id->context;
+	uint8_t private_data[UINT8_MAX];
+
+	if (param->private_data) {
+		memcpy(private_data, param->private_data, param->private_data_len);
+		param->private_data = private_data;
+	}
+	rdma_ack_cm_event(original);
+	handler->on_event(handler, &event);
+}
+
+static void on_channel(struct ev_loop *loop, ev_io *io, int events)
+{
+	struct ash_rdma *rdma = ash_container_of(io, struct ash_rdma, channel_io);
+	struct ash_port *port = &rdma->r->port;
+	uint64_t end = port->now_ns(port) + EVENTS_NS;
+	struct rdma_cm_event *event;
+
+	while (port->now_ns(port) < end && rdma_get_cm_event(rdma->channel, &event) == 0)
+		dispatch(event);
+}
+
+static int open_channel(struct ash_rdma *rdma)
+{
+	if (rdma->channel)
+		return 0;
+	/* Spares hosts without RDMA the library's device scan on every attempt. */
+	if (access(CM_DEVICE, F_OK))
+		return -ENODEV;
+	rdma->channel = rdma_create_event_channel();
+	if (!rdma->channel)
+		return verbs_error();
+	(void)fcntl(rdma->channel->fd, F_SETFL, O_NONBLOCK);
+	ev_io_init(&rdma->channel_io, on_channel, rdma->channel->fd, EV_READ);
+	ev_io_start(rdma->r->loop, &rdma->channel_io);
+	return 0;
+}
+
+/* *@id may be set even on failure, and is then the caller's to destroy. */
+static int create_id(struct ash_rdma *rdma, const struct ash_endpoint *address,
+		     struct cm_handler *handler, struct rdma_cm_id **id)
+{
+	uint8_t tos = (uint8_t)rdma->opts.traffic_class;
+	/* RDMA CM maps loopback to an arbitrary adapter, where connecting then times out. */
+	int err = ash_endpoint_is_loopback(address) ? -ENODEV : open_channel(rdma);
+
+	if (err)
+		return err;
+	if (rdma_create_id(rdma->channel, id, handler, RDMA_PS_TCP) ||
+	    (tos && rdma_set_option(*id, RDMA_OPTION_ID, RDMA_OPTION_ID_TOS, &tos, 1)))
+		return verbs_error();
+	return 0;
+}
+
+static struct rdma_conn_param conn_param(const struct qp *qp, struct ash_wire_rdma_offer *wire)
+{
+	ash_rdma_offer_encode(&qp->offer, wire);
+	return (struct rdma_conn_param){.private_data = wire,
+					.private_data_len = sizeof(*wire),
+					.retry_count = RETRIES,
+					.rnr_retry_count = RETRIES};
+}
+
+static void on_route_resolved(struct qp *qp)
+{
+	struct ash_wire_rdma_offer wire;
+	struct rdma_conn_param param;
+
+	if (qp_setup(qp, 0))
+		return;
+	param = conn_param(qp, &wire);
+	if (rdma_connect(qp->id, &param))
+		qp_end(qp, verbs_error());
+}
+
+static void on_established(struct qp *qp, const struct rdma_conn_param *param)
+{
+	struct ash_rdma_offer peer;
+	const char *why;
+	int err = ash_rdma_offer_decode(param->private_data, param->private_data_len, &peer, &why);
+
+	if (!err)
+		err = ash_rdma_flow_init(&qp->flow, &qp->offer, &peer, false, &why);
+	if (err) {
+		qp_fail(qp, err, why);
+		return;
+	}
+	ash_timer_cancel(&qp->rdma->r->own, &qp->timer);
+	qp->c.up = true;
+	qp_mark_dirty(qp);
+	if (qp->c.events->on_up)
+		qp->c.events->on_up(&qp->c);
+}
+
+/* The peer's last messages may still be in the completion queue. */
+static void on_disconnected(struct qp *qp)
+{
+	if (qp->c.up) {
+		cq_poll(qp->cq);
+		qp_rx_run(qp);
+	}
+	qp_end(qp, -ECONNRESET);
+}
+
+static void on_qp_event(struct cm_handler *handler, const struct rdma_cm_event *event)
+{
+	struct qp *qp = ash_container_of(handler, struct qp, handler);
+	const struct rdma_conn_param *param = &event->param.conn;
+
+	if (qp->ending)
+		return;
+	switch (event->event) {
+	case RDMA_CM_EVENT_ADDR_RESOLVED:
+		if (rdma_resolve_route(qp->id, CONNECT_MS))
+			qp_end(qp, verbs_error());
+		break;
+	case RDMA_CM_EVENT_ROUTE_RESOLVED:
+		on_route_resolved(qp);
+		break;
+	case RDMA_CM_EVENT_ESTABLISHED:
+		if (!qp->c.up)
+			on_established(qp, param);
+		break;
+	case RDMA_CM_EVENT_REJECTED:
+		qp_end(qp, ash_rdma_reject_errno(param->private_data, param->private_data_len));
+		break;
+	case RDMA_CM_EVENT_DISCONNECTED:
+		on_disconnected(qp);
+		break;
+	case RDMA_CM_EVENT_DEVICE_REMOVAL:
+		qp_end(qp, -ENODEV);
+		break;
+	case RDMA_CM_EVENT_ADDR_CHANGE:
+		qp_end(qp, -ENETRESET);
+		break;
+	default:
+		qp_end(qp, event->status < 0 ? event->status : -EHOSTUNREACH);
+		break;
+	}
+}
+
+struct ash_conn *ash_rdma_connect(struct ash_rdma *rdma, const struct ash_endpoint *to,
+				  const struct ash_endpoint *from,
+				  const struct ash_conn_events *events, void *owner)
+{
+	struct ash_port *port = &rdma->r->port;
+	struct sockaddr_storage source, target;
+	struct qp *qp = qp_new(rdma);
+	int err;
+
+	qp->c.events = events;
+	qp->c.owner = owner;
+	qp->peer = *to;
+	qp->handler.on_event = on_qp_event;
+	ash_timer_set(&rdma->r->own, &qp->timer, port->now_ns(port) + CONNECT_MS * NS_PER_MS);
+	ash_sock_address(to, &target);
+	if (from && ash_sock_check_local(from))
+		from = NULL;
+	if (from) {
+		struct ash_endpoint any_port = *from;
+
+		any_port.port = 0;
+		ash_sock_address(&any_port, &source);
+	}
+	err = create_id(rdma, to, &qp->handler, &qp->id);
+	if (!err && rdma_resolve_addr(qp->id, from ? (struct sockaddr *)&source : NULL,
+				      (struct sockaddr *)&target, CONNECT_MS))
+		err = verbs_error();
+	if (err)
+		qp_end(qp, err);
+	return &qp->c;
+}
+
+/* Return: 0, or the reason to reject the request. */
+static int accept_request(struct qp *qp, const struct rdma_conn_param *request)
+{
+	struct ash_wire_rdma_offer wire;
+	struct rdma_conn_param param;
+	struct ash_rdma_offer peer;
+	const char *why = "peer asks for keys but allows no RDMA READ";
+	int err = ash_rdma_offer_decode(request->private_data, request->private_data_len, &peer,
+					&why);
+
+	/* The event states the depths from the receiver's point of view. */
+	if (!err && peer.keys && !request->initiator_depth)
+		err = -EBADMSG;
+	if (!err && qp_setup(qp, peer.keys))
+		return ASH_RDMA_REJECT_RESOURCES;
+	if (!err)
+		err = ash_rdma_flow_init(&qp->flow, &qp->offer, &peer, true, &why);
+	if (err) {
+		qp_fail(qp, err, why);
+		return err == -EBADMSG ? ASH_RDMA_REJECT_MALFORMED : ASH_RDMA_REJECT_VERSION;
+	}
+	param = conn_param(qp, &wire);
+	param.initiator_depth = (uint8_t)MIN(request->initiator_depth, qp->adapter->max_reads);
+	if (rdma_accept(qp->id, &param)) {
+		qp_fail(qp, verbs_error(), "cannot accept the connection");
+		return ASH_RDMA_REJECT_RESOURCES;
+	}
+	return 0;
+}
+
+static void on_request(struct ash_rdma *rdma, const struct rdma_cm_event *event)
+{
+	struct ash_net *net = rdma->r->port.net;
+	struct qp *qp = qp_new(rdma);
+	struct ash_wire_rdma_reject reject;
+	int reason;
+
+	qp->id = event->id;
+	qp->id->context = &qp->handler;
+	qp->handler.on_event = on_qp_event;
+	ash_sock_endpoint(&qp->id->route.addr.dst_storage, &qp->peer);
+	reason = accept_request(qp, &event->param.conn);
+	if (reason) {
+		ash_rdma_reject_encode((enum ash_rdma_reject_reason)reason, &reject);
+		(void)rdma_reject(qp->id, &reject, sizeof(reject));
+		return;
+	}
+	/* The first message can arrive before the ESTABLISHED event. */
+	qp->c.up = true;
+	if (net->on_accept)
+		net->on_accept(net, &qp->c);
+	if (!qp->c.events)
+		qp_end(qp, 0);
+}
+
+static void listener_close(struct cm_listener *listener)
+{
+	if (listener->id)
+		rdma_destroy_id(listener->id);
+	if (listener->adapter)
+		adapter_put(listener->adapter);
+	listener->id = NULL;
+	listener->adapter = NULL;
+}
+
+static void on_listener_event(struct cm_handler *handler, const struct rdma_cm_event *event)
+{
+	struct cm_listener *listener = ash_container_of(handler, struct cm_listener, handler);
+
+	if (event->event == RDMA_CM_EVENT_CONNECT_REQUEST)
+		on_request(listener->rdma, event);
+	else /* device removal or bond failover; the sweep listens again */
+		listener_close(listener);
+}
+
+static int listener_open(struct cm_listener *listener)
+{
+	struct sockaddr_storage addr;
+	int err = create_id(listener->rdma, &listener->at, &listener->handler, &listener->id);
+	int on = 1;
+
+	if (err)
+		return err;
+	ash_sock_address(&listener->at, &addr);
+	if (rdma_set_option(listener->id, RDMA_OPTION_ID, RDMA_OPTION_ID_REUSEADDR, &on,
+			    sizeof(on)) ||
+	    rdma_bind_addr(listener->id, (struct sockaddr *)&addr))
+		return verbs_error();
+	if (listener->id->verbs)
+		err = adapter_get(listener->rdma, listener->id, &listener->adapter);
+	if (!err && rdma_listen(listener->id, BACKLOG))
+		err = verbs_error();
+	return err;
+}
+
+static void listener_try(struct cm_listener *listener)
+{
+	int err = listener_open(listener);
+	bool expected = err == -ENODEV && listener->rdma->opts.mode == ASH_MODE_AUTO;
+	char at[64];
+
+	ash_endpoint_text(&listener->at, at, sizeof(at));
+	if (!err)
+		ash_log(ASH_LOG_NOTICE, "event=rdma_listening address=%s", at);
+	else if (err != listener->error)
+		ash_log(expected ? ASH_LOG_NOTICE : ASH_LOG_WARN,
+			"event=rdma_not_listening address=%s why=\"%s\"", at,
+			err == -ENODEV ? "no RDMA adapter has this address" : strerror(-err));
+	if (err)
+		listener_close(listener);
+	listener->error = err;
+}
+
+void ash_rdma_listen(struct ash_rdma *rdma, const struct ash_endpoint *at)
+{
+	struct cm_listener *listener;
+
+	if (rdma->opts.mode == ASH_MODE_TCP)
+		return;
+	listener = ash_xcalloc(1, sizeof(*listener));
+	listener->rdma = rdma;
+	listener->at = *at;
+	listener->handler.on_event = on_listener_event;
+	ash_list_push_back(&rdma->listeners, &listener->link);
+	listener_try(listener);
+	ash_rdma_start_sweep(rdma);
+}
+
+void ash_rdma_unlisten(struct ash_rdma *rdma, const struct ash_endpoint *at)
+{
+	ash_list_each_safe(it, &rdma->listeners) {
+		struct cm_listener *listener = ash_container_of(it, struct cm_listener, link);
+
+		if (at && (listener->at.port != at->port ||
+			   memcmp(listener->at.ip, at->ip, sizeof(at->ip)) != 0))
+			continue;
+		listener_close(listener);
+		ash_list_remove(it);
+		free(listener);
+	}
+}
+
+static bool adapter_has_address(struct ash_rdma *rdma, const struct ash_endpoint *at)
+{
+	struct ash_endpoint any_port = *at;
+	struct adapter *adapter = NULL;
+	struct sockaddr_storage addr;
+	struct rdma_cm_id *id = NULL;
+
+	any_port.port = 0;
+	ash_sock_address(&any_port, &addr);
+	if (!create_id(rdma, at, NULL, &id) && !rdma_bind_addr(id, (struct sockaddr *)&addr) &&
+	    !adapter_get(rdma, id, &adapter))
+		adapter_put(adapter);
+	if (id)
+		rdma_destroy_id(id);
+	return adapter;
+}
+
+bool ash_rdma_accepts(struct ash_rdma *rdma, const struct ash_endpoint *at)
+{
+	ash_list_each(it, &rdma->listeners) {
+		struct cm_listener *listener = ash_container_of(it, struct cm_listener, link);
+
+		if (!listener->id || listener->at.port != at->port)
+			continue;
+		if (memcmp(listener->at.ip, at->ip, sizeof(at->ip)) == 0 ||
+		    (!listener->adapter && adapter_has_address(rdma, at)))
+			return true;
+	}
+	return false;
+}
+
+void cm_retry_listeners(struct ash_rdma *rdma)
+{
+	ash_list_each(it, &rdma->listeners) {
+		struct cm_listener *listener = ash_container_of(it, struct cm_listener, link);
+
+		if (!listener->id)
+			listener_try(listener);
+	}
+}

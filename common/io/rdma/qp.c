@@ -1,0 +1,252 @@
+// SPDX-License-Identifier: MIT
+/* Resources and teardown of one RDMA connection. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+
+#include "common/base/clean.h"
+#include "common/base/crc.h"
+#include "common/base/log.h"
+#include "common/io/rdma/rdma_int.h"
+
+#define INLINE_BYTES 128u /* an envelope and a header */
+
+static void on_buffer(struct ash_buf_waiter *waiter)
+{
+	qp_mark_ready(ash_container_of(waiter, struct qp, rx.waiter));
+}
+
+static void on_timeout(struct ash_timer *timer)
+{
+	qp_end(ash_container_of(timer, struct qp, timer), -ETIMEDOUT);
+}
+
+struct qp *qp_new(struct ash_rdma *rdma)
+{
+	struct qp *qp = ash_xcalloc(1, sizeof(*qp));
+
+	qp->c.net = &rdma->net.n;
+	qp->c.transport = ASH_TRANSPORT_RDMA;
+	qp->rdma = rdma;
+	qp->work_id.serial = ++rdma->serial;
+	qp->rx.waiter.fn = on_buffer;
+	qp->timer.fn = on_timeout;
+	qp->tx.end = &qp->tx.first;
+	qp->tx.progress_ns = qp_now(qp);
+	ash_list_init(&qp->rx_link);
+	ash_list_init(&qp->tx_link);
+	ash_list_init(&qp->end_link);
+	ash_list_push_back(&rdma->qps, &qp->link);
+	ash_rdma_start_sweep(rdma);
+	return qp;
+}
+
+int qp_alloc(struct qp *qp)
+{
+	struct qp_rx *rx = &qp->rx;
+	uint8_t *memory;
+
+	qp->tx.depth = MIN(SEND_DEPTH, qp->adapter->max_wr);
+	rx->buffer_count = qp->offer.credits + ASH_RDMA_UPDATE_BUFFERS;
+	rx->held = calloc(rx->buffer_count, sizeof(*rx->held));
+	rx->repost = calloc(rx->buffer_count, sizeof(*rx->repost));
+	if (!rx->held || !rx->repost || key_table_init(&qp->keys, qp->offer.keys))
+		return -ENOMEM;
+	qp->memory_bytes = STAGING_BYTES + (size_t)rx->buffer_count * qp->offer.fragment_bytes;
+	memory = mmap(NULL, qp->memory_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS,
+		      -1, 0);
+	if (memory == MAP_FAILED)
+		return -ENOMEM;
+	/* Otherwise a fork in the application copies every pinned page. */
+	(void)madvise(memory, qp->memory_bytes, MADV_DONTFORK);
+	qp->tx.staging = memory;
+	rx->buffers = memory + STAGING_BYTES;
+	for (; rx->repost_count < rx->buffer_count; rx->repost_count++)
+		rx->repost[rx->repost_count] = (uint16_t)rx->repost_count;
+	return 0;
+}
+
+static struct ash_rdma_offer choose_offer(const struct qp *qp, uint16_t keys)
+{
+	struct ash_rdma_offer offer = {
+		.fragment_bytes = FRAGMENT_BYTES, .features = ASH_RDMA_PACKED, .keys = keys};
+	uint32_t credits = qp->rdma->opts.credits;
+
+	if (keys && qp->adapter->can_invalidate)
+		offer.features |= ASH_RDMA_INVALIDATE;
+	offer.credits = (uint16_t)MIN(credits, qp->adapter->max_wr - ASH_RDMA_UPDATE_BUFFERS);
+	return offer;
+}
+
+static int create_queue_pair(struct qp *qp, uint32_t inline_bytes)
+{
+	struct ibv_qp_init_attr attr = {
+		.send_cq = qp->cq->cq,
+		.recv_cq = qp->cq->cq,
+		.cap = {.max_send_wr = qp->tx.depth,
+			.max_recv_wr = qp->rx.buffer_count,
+			.max_send_sge = qp->adapter->max_sge,
+			.max_recv_sge = 1,
+			.max_inline_data = inline_bytes},
+		.qp_type = IBV_QPT_RC,
+	};
+
+	qp->tx.inline_bytes = inline_bytes;
+	return rdma_create_qp(qp->id, qp->adapter->pd, &attr) ? verbs_error() : 0;
+}
+
+static int setup_failed(struct qp *qp, int err, const char *why)
+{
+	qp_fail(qp, err, why);
+	return err;
+}
+
+int qp_setup(struct qp *qp, uint16_t keys)
+{
+	uint8_t timeout = (uint8_t)qp->rdma->opts.ack_timeout;
+	int err = adapter_get(qp->rdma, qp->id, &qp->adapter);
+
+	if (err)
+		return setup_failed(qp, err, "cannot open the adapter");
+	if (rdma_set_option(qp->id, RDMA_OPTION_ID, RDMA_OPTION_ID_ACK_TIMEOUT, &timeout, 1))
+		return setup_failed(qp, verbs_error(), "cannot set the ACK timeout");
+	qp->offer = choose_offer(qp, keys);
+	if (qp_alloc(qp))
+		return setup_failed(qp, -ENOMEM, "cannot allocate connection buffers");
+	qp->mr = ibv_reg_mr(qp->adapter->pd, qp->tx.staging, qp->memory_bytes,
+			    IBV_ACCESS_LOCAL_WRITE);
+	if (!qp->mr)
+		return setup_failed(qp, verbs_error(), "cannot register memory; " MEMLOCK_HINT);
+	err = cq_attach(qp);
+	if (err)
+		return setup_failed(qp, err, "cannot create a completion queue");
+	/* Verbs cannot query the inline limit. */
+	err = create_queue_pair(qp, INLINE_BYTES) ? create_queue_pair(qp, 0) : 0;
+	if (!err)
+		err = qp_rx_repost(qp);
+	return err ? setup_failed(qp, err, "cannot create a queue pair") : 0;
+}
+
+static void complete_error(struct qp *qp, enum ibv_wc_status status)
+{
+	switch (status) {
+	case IBV_WC_WR_FLUSH_ERR:
+		qp_end(qp, -ECONNRESET);
+		break;
+	case IBV_WC_RETRY_EXC_ERR:
+		qp_fail(qp, -ETIMEDOUT, "no acknowledgement after all retransmissions");
+		break;
+	case IBV_WC_RNR_RETRY_EXC_ERR:
+		qp_fail(qp, -EBADMSG, "peer granted a credit without a receive buffer");
+		break;
+	case IBV_WC_REM_ACCESS_ERR:
+		qp_fail(qp, -EACCES, "peer's key is invalid or does not cover its buffer");
+		break;
+	case IBV_WC_LOC_LEN_ERR:
+		qp_fail(qp, -EBADMSG, "fragment is larger than the receive buffer");
+		break;
+	default:
+		qp_fail(qp, -EIO, ibv_wc_status_str(status));
+		break;
+	}
+}
+
+void qp_complete(struct qp *qp, const struct ibv_wc *wc)
+{
+	union work_id id = {.raw = wc->wr_id};
+
+	if (wc->status != IBV_WC_SUCCESS)
+		complete_error(qp, wc->status);
+	else if (!qp_is_running(qp))
+		return;
+	else if (!id.receive)
+		qp_tx_complete(qp, id.index);
+	else if (wc->opcode == IBV_WC_RECV)
+		qp_rx_complete(qp, id.index, wc->byte_len);
+	else
+		qp_fail(qp, -EBADMSG, "peer sent an RDMA WRITE with immediate data");
+	if (qp->lingering && !qp->tx.first)
+		qp_end(qp, 0);
+}
+
+void qp_end(struct qp *qp, int reason)
+{
+	if (qp->ending && !qp->lingering)
+		return;
+	if (!qp->ending)
+		qp->reason = reason;
+	qp->ending = true;
+	qp->lingering = false;
+	ash_list_push_back(&qp->rdma->ending, &qp->end_link);
+}
+
+void qp_fail(struct qp *qp, int reason, const char *why)
+{
+	uint32_t why_hash = ash_crc32c(why, strlen(why));
+	uint8_t key[sizeof(qp->peer.ip)];
+	char peer[64];
+
+	memcpy(key, qp->peer.ip, sizeof(key));
+	memcpy(key, &why_hash, sizeof(why_hash));
+	/* Flushed receives can be reported before the error that caused them. */
+	if ((!qp->ending || qp->reason == -ECONNRESET) &&
+	    ash_log_limit_pass(&qp->rdma->r->limit, key, qp_now(qp)))
+		ash_log(ASH_LOG_WARN,
+			"event=rdma_connection_closed peer=%s why=\"%s\" error=\"%s\"",
+			ash_endpoint_text(&qp->peer, peer, sizeof(peer)), why, strerror(-reason));
+	qp_end(qp, reason);
+}
+
+/*
+ * The adapter cannot access a destroyed queue pair's memory. Waiting for flushed completions
+ * instead would hang on drivers that lose them.
+ */
+static void release_verbs(struct qp *qp)
+{
+	if (qp->id && qp->id->qp) {
+		int err;
+
+		(void)rdma_disconnect(qp->id); /* fails if it never connected */
+		err = ibv_destroy_qp(qp->id->qp);
+		/* EIO: the device was removed, and the kernel has destroyed its queue pairs. */
+		if (err && err != EIO) {
+			ash_log(ASH_LOG_ERROR,
+				"event=rdma_destroy_failed why=\"%s\" note=\"the adapter may still "
+				"write to buffers; aborting\"",
+				strerror(err));
+			abort();
+		}
+		qp->id->qp = NULL;
+	}
+	if (qp->cq)
+		cq_detach(qp);
+	if (qp->mr)
+		ibv_dereg_mr(qp->mr);
+	if (qp->id)
+		rdma_destroy_id(qp->id);
+	if (qp->adapter)
+		adapter_put(qp->adapter);
+}
+
+void qp_destroy(struct qp *qp)
+{
+	release_verbs(qp);
+	qp_rx_drop(qp);
+	qp_tx_drop(qp);
+	qp->c.up = false;
+	if (qp->c.events && qp->c.events->on_down)
+		qp->c.events->on_down(&qp->c, qp->reason);
+	qp_tx_drop(qp); /* on_down may have sent something */
+	ash_timer_cancel(&qp->rdma->r->own, &qp->timer);
+	ash_list_remove(&qp->link);
+	ash_list_remove(&qp->rx_link);
+	ash_list_remove(&qp->tx_link);
+	ash_list_remove(&qp->end_link);
+	if (qp->tx.staging)
+		munmap(qp->tx.staging, qp->memory_bytes);
+	key_table_done(&qp->keys);
+	free(qp->rx.held);
+	free(qp->rx.repost);
+	free(qp);
+}

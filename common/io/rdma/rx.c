@@ -1,0 +1,227 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Receiving. Envelopes are checked on arrival. Their contents are copied out when the connection is
+ * not paused and memory is free; until then the buffers, and with them the peer's credits, are
+ * held.
+ */
+#include <errno.h>
+
+#include "common/io/rdma/rdma_int.h"
+
+#define REPOST_BATCH 64u
+/* Bounds the data buffers that a connection holds if its owner pauses it during RDMA READs. */
+#define PENDING_MAX_BYTES ASH_CHUNK_BYTES
+
+static uint8_t *buffer_at(const struct qp *qp, uint16_t buffer)
+{
+	return qp->rx.buffers + (size_t)buffer * qp->offer.fragment_bytes;
+}
+
+static bool violation(struct qp *qp, const char *why)
+{
+	qp_fail(qp, -EBADMSG, why);
+	return false;
+}
+
+void qp_rx_complete(struct qp *qp, uint16_t buffer, uint32_t bytes)
+{
+	struct qp_rx *rx = &qp->rx;
+	struct fragment fragment = {.buffer = buffer};
+	const char *why;
+
+	if (ash_rdma_flow_receive(&qp->flow, buffer_at(qp, buffer), bytes, &fragment.env, &why)) {
+		violation(qp, why);
+		return;
+	}
+	qp_mark_dirty(qp);
+	if (!fragment.env.length) {
+		rx->repost[rx->repost_count++] = buffer;
+		return;
+	}
+	qp_count_in(qp, fragment.env.length);
+	rx->held[rx->held_tail++ % rx->buffer_count] = fragment;
+	qp_mark_ready(qp);
+}
+
+int qp_rx_repost(struct qp *qp)
+{
+	struct ibv_recv_wr wr[REPOST_BATCH], *bad;
+	struct ibv_sge sge[REPOST_BATCH];
+	struct qp_rx *rx = &qp->rx;
+	union work_id id = qp->work_id;
+
+	id.receive = 1;
+	while (rx->repost_count) {
+		uint32_t count = MIN(rx->repost_count, REPOST_BATCH);
+
+		for (uint32_t i = 0; i < count; i++) {
+			id.index = rx->repost[--rx->repost_count];
+			sge[i] = (struct ibv_sge){.addr = (uintptr_t)buffer_at(qp, id.index),
+						  .length = qp->offer.fragment_bytes,
+						  .lkey = qp->mr->lkey};
+			wr[i] = (struct ibv_recv_wr){.wr_id = id.raw,
+						     .next = i + 1 < count ? &wr[i + 1] : NULL,
+						     .sg_list = &sge[i],
+						     .num_sge = 1};
+		}
+		if (ibv_post_recv(qp->id->qp, wr, &bad))
+			return -EIO;
+	}
+	for (; rx->repost_credits; rx->repost_credits--)
+		ash_rdma_flow_reposted(&qp->flow);
+	return 0;
+}
+
+/* Return: NULL, or what is wrong with the header. */
+static const char *decode_head(const uint8_t *at, uint32_t bytes, struct ash_msg *m)
+{
+	if (bytes < ASH_HDR_BYTES)
+		return "message header is truncated";
+	if (ash_hdr_decode(at, &m->h))
+		return "message header is invalid";
+	if (bytes < net_msg_head_bytes(m))
+		return "relay extension is truncated";
+	if ((m->h.flags & ASH_F_RELAY) && ash_relay_decode(at + ASH_HDR_BYTES, &m->relay))
+		return "relay extension is invalid";
+	if (ash_hdr_payload(&m->h, &m->crcs, &m->data_bytes) < 0)
+		return "message length is invalid";
+	return NULL;
+}
+
+static bool remember_key(struct qp *qp, const struct ash_rdma_envelope *env)
+{
+	const struct ash_hdr *h = &qp->rx.cur->h;
+	const struct remote_key key = {.tag = h->tag,
+				       .address = env->address,
+				       .key = env->key,
+				       .bytes = env->keyed_bytes,
+				       .op = h->op};
+	const char *why;
+	int err;
+
+	if (ash_rdma_keyed_check(env, h, &why))
+		return violation(qp, why);
+	err = key_table_add(&qp->keys, &key);
+	if (err)
+		return violation(qp, err == -EEXIST ? "two outstanding keys have the same tag"
+						    : "too many outstanding keys");
+	return true;
+}
+
+/* Return: false if the connection has to wait or is ending. */
+static bool begin_message(struct qp *qp, const struct ash_rdma_envelope *env, const uint8_t *body)
+{
+	struct ash_reactor *r = qp->rdma->r;
+	struct qp_rx *rx = &qp->rx;
+	struct ash_msg *m;
+	const char *why;
+
+	if (rx->pending_tail - rx->pending_head == PENDING_MAX ||
+	    rx->pending_bytes >= PENDING_MAX_BYTES)
+		return false;
+	if (!net_msg_available(r, &qp->c)) {
+		ash_list_remove(&qp->rx_link);
+		ash_list_push_back(&qp->rdma->starved, &qp->rx_link);
+		return false;
+	}
+	m = net_msg_alloc(qp->c.net);
+	why = decode_head(body + rx->consumed, env->length - rx->consumed, m);
+	if (why) {
+		net_msg_free(qp->c.net, m);
+		return violation(qp, why);
+	}
+	if (!net_msg_place(r, &qp->c, m)) {
+		net_msg_free(qp->c.net, m);
+		ash_bufs_wait(r->port.bufs, &rx->waiter);
+		return false;
+	}
+	ash_bufs_unwait(r->port.bufs, &rx->waiter);
+	rx->consumed += net_msg_head_bytes(m);
+	rx->cur = m;
+	rx->cur_bytes = 0;
+	return !qp->ending && (env->kind == ASH_RDMA_PLAIN || remember_key(qp, env));
+}
+
+static bool end_message(struct qp *qp, const struct ash_rdma_envelope *env)
+{
+	uint32_t remote_bytes = env->kind == ASH_RDMA_SOURCE ? env->keyed_bytes : 0;
+	struct qp_rx *rx = &qp->rx;
+
+	if (!net_msg_verify(rx->cur))
+		return violation(qp, "message does not match its checksum");
+	rx->pending[rx->pending_tail++ % PENDING_MAX] = (struct pending){
+		.msg = rx->cur,
+		.address = env->address,
+		.key = env->key,
+		.unposted_bytes = remote_bytes,
+		.missing_bytes = remote_bytes,
+	};
+	rx->pending_bytes += rx->cur->data_bytes;
+	rx->cur = NULL;
+	return true;
+}
+
+/* Consumes the first held fragment up to the end of one message. Return: false without progress. */
+static bool parse(struct qp *qp)
+{
+	struct qp_rx *rx = &qp->rx;
+	const struct fragment *fragment = &rx->held[rx->held_head % rx->buffer_count];
+	const struct ash_rdma_envelope *env = &fragment->env;
+	const uint8_t *body = buffer_at(qp, fragment->buffer) + ASH_RDMA_ENVELOPE_BYTES;
+	uint32_t copied;
+
+	if (rx->cur && env->kind != ASH_RDMA_PLAIN)
+		return violation(qp, "keyed fragment in the middle of a message");
+	if (!rx->cur && !begin_message(qp, env, body))
+		return false;
+	copied = net_msg_fill(rx->cur, rx->cur_bytes, body + rx->consumed,
+			      env->length - rx->consumed);
+	rx->cur_bytes += copied;
+	rx->consumed += copied;
+	rx->progress_ns = qp_now(qp);
+	if (rx->consumed == env->length) {
+		rx->consumed = 0;
+		rx->held_head++;
+		rx->repost[rx->repost_count++] = fragment->buffer;
+		rx->repost_credits++;
+		qp_mark_dirty(qp);
+	}
+	if (env->kind != ASH_RDMA_PLAIN || rx->cur_bytes == rx->cur->crcs * 4 + rx->cur->data_bytes)
+		return end_message(qp, env);
+	return true;
+}
+
+static bool deliver(struct qp *qp)
+{
+	struct qp_rx *rx = &qp->rx;
+	const struct pending *first = &rx->pending[rx->pending_head % PENDING_MAX];
+
+	if (rx->pending_head == rx->pending_tail || first->missing_bytes)
+		return false;
+	rx->pending_head++;
+	rx->pending_bytes -= first->msg->data_bytes;
+	qp->rdma->r->stats.messages_in++;
+	qp->c.events->on_msg(&qp->c, first->msg);
+	return true;
+}
+
+void qp_rx_run(struct qp *qp)
+{
+	while (!qp->ending && !qp->paused) {
+		if (deliver(qp))
+			continue;
+		if (qp->rx.held_head == qp->rx.held_tail || !parse(qp))
+			return;
+	}
+}
+
+void qp_rx_drop(struct qp *qp)
+{
+	struct qp_rx *rx = &qp->rx;
+
+	ash_bufs_unwait(qp->rdma->r->port.bufs, &rx->waiter);
+	net_msg_free(qp->c.net, rx->cur);
+	rx->cur = NULL;
+	while (rx->pending_head != rx->pending_tail)
+		net_msg_free(qp->c.net, rx->pending[rx->pending_head++ % PENDING_MAX].msg);
+}

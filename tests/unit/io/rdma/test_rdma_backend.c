@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: MIT
+/* The contract of common/port/net.h over RDMA. */
+#include "tests/unit/io/rdma/rdma_world.h"
+
+static void test_echo(void **state)
+{
+	const struct ash_transport_opts limits[] = {default_limits, small_limits, {.max_sge = 1}};
+
+	for (unsigned i = 0; i < 3; i++) {
+		struct world w;
+
+		rdma_world_init(&w, &limits[i], 256);
+		w.place = i == 1;
+		rdma_world_echo(&w, 150);
+		assert_int_equal(w.placed > 0, w.place);
+		assert_int_equal(w.client.conn->queued_bytes, 0);
+		assert_true(w.client.conn->sent_bytes > ASH_CHUNK_BYTES);
+		assert_int_equal(w.client.conn->sent_bytes, w.served[0].conn->received_bytes);
+		world_done(&w);
+	}
+}
+
+static void send_write(struct world *w, uint32_t bytes)
+{
+	struct ash_msg *m = ash_msg_alloc(w->port->net);
+
+	*m = (struct ash_msg){.h = {.op = ASH_OP_WRITE, .tag = 1, .length = bytes},
+			      .buf = ash_buf_get(w->port->bufs, bytes, ASH_BUF_PEER),
+			      .data_bytes = bytes,
+			      .crcs = ash_pieces(0, bytes),
+			      .sent = on_sent,
+			      .owner = &w->client};
+	m->data = m->buf->base;
+	m->crc = m->buf->crc;
+	fill(m->h.tag, m->data, bytes, m->crc, m->crcs);
+	w->client.owed++;
+	ash_conn_send(w->client.conn, m);
+}
+
+static void test_small_messages_share_a_send(void **state)
+{
+	struct world w;
+
+	rdma_world_init(&w, &default_limits, 256);
+	for (unsigned i = 0; i < 16; i++)
+		send_write(&w, 512);
+	ash_rdma_flush(w.r->rdma);
+	assert_int_equal(qp_of_end(&w.client)->tx.posted, 1);
+	STEP_UNTIL(&w, w.client.received == 16);
+	world_done(&w);
+}
+
+static void test_paused_peer_withholds_credits_but_is_reachable(void **state)
+{
+	struct ash_conn *server;
+	uint64_t arrived;
+	struct world w;
+	struct qp *qp;
+
+	rdma_world_init(&w, &small_limits, 256);
+	qp = qp_of_end(&w.client);
+	server = w.served[0].conn;
+	server->net->ops->pause(server, true);
+	send_write(&w, 262144);
+	STEP_UNTIL(&w, !qp->flow.credits && qp->tx.posted == qp->tx.completed);
+	arrived = ash_conn_arrived(w.client.conn);
+	STEP_UNTIL(&w, ash_conn_arrived(w.client.conn) > arrived + 3);
+	assert_false(ash_conn_silent(w.client.conn));
+	assert_int_equal(qp->flow.credits, 0);
+	assert_int_equal(w.client.owed, 1);
+	server->net->ops->pause(server, false);
+	STEP_UNTIL(&w, w.client.received == 1);
+	world_done(&w);
+}
+
+static void test_receiver_waits_for_messages_and_buffers(void **state)
+{
+	struct ash_msg *messages[64];
+	struct ash_buf *buffers[64];
+	unsigned m = 0, b = 0;
+	struct world w;
+
+	rdma_world_init(&w, &default_limits, 64);
+	send_write(&w, 262144);
+	while ((messages[m] = ash_msg_alloc(w.port->net)))
+		m++;
+	while ((buffers[b] = ash_buf_get(w.port->bufs, 262144, ASH_BUF_PEER)))
+		b++;
+	STEP_UNTIL(&w, !ash_list_empty(&w.r->rdma->starved) && !w.client.owed);
+	while (m)
+		ash_msg_free(w.port->net, messages[--m]);
+	STEP_UNTIL(&w, qp_of_end(&w.served[0])->rx.waiter.queued);
+	assert_int_equal(w.served[0].received, 0);
+	while (b)
+		ash_buf_put(buffers[--b]);
+	STEP_UNTIL(&w, w.client.received == 1);
+	world_done(&w);
+}
+
+static void test_listener_comes_and_goes(void **state)
+{
+	struct ash_endpoint any;
+	struct ash_net *net;
+	struct world w;
+
+	rdma_world_init(&w, &default_limits, 256);
+	net = w.port->net;
+	assert_int_equal(net->ops->listen(net, &w.at), ASH_TRANSPORTS_ALL);
+	net->ops->unlisten(net, &w.at);
+	rdma_world_echo(&w, 3);
+	ash_conn_close(w.client.conn);
+	STEP_UNTIL(&w, w.client.down && w.served[0].down);
+	assert_int_equal(w.served[0].reason, -ECONNRESET);
+	world_connect(&w);
+	send_write(&w, 4096);
+	STEP_UNTIL(&w, w.client.down);
+	assert_int_equal(w.client.reason, -ECONNREFUSED);
+
+	any = w.at;
+	memset(any.ip + 12, 0, 4);
+	assert_int_equal(net->ops->listen(net, &any), ASH_TRANSPORTS_ALL);
+	assert_int_equal(net->ops->listen(net, &w.at), ASH_TRANSPORTS_ALL);
+	world_connect(&w);
+	rdma_world_echo(&w, 3);
+	world_done(&w);
+}
+
+/* The world's callbacks check that every message and buffer comes back exactly once. */
+static void test_close_under_load(void **state)
+{
+	struct world w;
+
+	rdma_world_init(&w, &default_limits, 256);
+	for (unsigned round = 0; round < 10; round++) {
+		for (unsigned i = 0; i < 8; i++)
+			assert_true(send_random(&w));
+		for (unsigned i = 0; i < round / 2; i++)
+			rdma_world_step(&w);
+		ash_conn_close(round % 2 ? w.client.conn : w.served[round].conn);
+		STEP_UNTIL(&w, w.client.down && w.served[round].down);
+		assert_int_equal(ash_bufs_in_use(w.port->bufs), 0);
+		world_connect(&w);
+		STEP_UNTIL(&w, w.client.up);
+	}
+	world_done(&w);
+}
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_echo),
+		cmocka_unit_test(test_small_messages_share_a_send),
+		cmocka_unit_test(test_paused_peer_withholds_credits_but_is_reachable),
+		cmocka_unit_test(test_receiver_waits_for_messages_and_buffers),
+		cmocka_unit_test(test_listener_comes_and_goes),
+		cmocka_unit_test(test_close_under_load),
+	};
+
+	rdma_world_arguments(argc, argv);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

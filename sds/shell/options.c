@@ -54,7 +54,9 @@ static const char *const known[] = {
 	"name", "state-dir", "run-dir",	     "listen",		 "advertise",
 	"mdm",	"devices",   "read-confirm", ASH_TRANSPORT_KEYS, NULL};
 
-enum { OPT_VALUE = 256, OPT_CONF, OPT_HELP, OPT_VERSION };
+static const char *const lists[] = {"devices", NULL};
+
+enum { OPT_HELP = 'h', OPT_VERSION = 'V', OPT_VALUE = 256, OPT_CONF };
 static const struct option options[] = {
 	{"name", required_argument, NULL, OPT_VALUE},
 	{"state-dir", required_argument, NULL, OPT_VALUE},
@@ -80,11 +82,12 @@ static const struct option options[] = {
 static struct ash_error read_flags(int argc, char **argv, struct sds_options *opts)
 {
 	const char *file = NULL;
+	struct ash_error err;
 	int opt, at = 0;
 
 	optind = 0; /* starts getopt afresh: tests read more than one command line */
 	opterr = 0;
-	while ((opt = getopt_long(argc, argv, ":", options, &at)) != -1) {
+	while ((opt = getopt_long(argc, argv, ":hV", options, &at)) != -1) {
 		if (opt == OPT_HELP)
 			opts->help = true;
 		else if (opt == OPT_VERSION)
@@ -101,7 +104,13 @@ static struct ash_error read_flags(int argc, char **argv, struct sds_options *op
 		return ash_error_ok();
 	if (optind < argc)
 		return ash_error_make(ASH_E_USAGE, "\"%s\" is not expected", argv[optind]);
-	return file ? ash_conf_load(&opts->conf, file, known) : ash_error_ok();
+	if (!file)
+		return ash_error_ok();
+	opts->conf.lists = lists;
+	err = ash_conf_load(&opts->conf, file, known);
+	if (!ash_failed(&err))
+		ash_conf_keep_state_dir(&opts->conf, file, "/var/lib/ashlar/sds", "uuid");
+	return err;
 }
 
 static bool is_any(const struct ash_endpoint *ep)

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "cli/cli.h"
+#include "cli/upgrade.h"
 #include "common/base/uuid.h"
 
 #define MEMBERS_MAX 5
@@ -45,6 +46,7 @@ struct creation {
 	struct cli_member member[MEMBERS_MAX];
 	Pb__MdmMember *list[MEMBERS_MAX];
 	size_t count;
+	uint64_t features; /* of the first member */
 	uint8_t uuid[16];
 	bool known;	   /* uuid is that of a system begun before */
 	const char *fresh; /* name of one that belongs to no system */
@@ -133,6 +135,13 @@ static struct ash_error look_at(struct creation *c, size_t i, const Pb__Reply *r
 	if (!h)
 		return ash_error_make(ASH_E_INTERNAL, "MDM \"%s\" did not answer HELLO with one",
 				      c->member[i].name);
+	if (i && h->features != c->features && strstr(h->state, "uninitialised"))
+		return ash_error_make(ASH_E_UNSUPPORTED,
+				      "MDMs \"%s\" and \"%s\" run different releases; a new system "
+				      "needs the same release on every MDM",
+				      c->member[0].name, c->member[i].name);
+	if (!i)
+		c->features = h->features;
 	if (h->system.len != 16 || ash_uuid_is_zero(h->system.data)) {
 		if (strstr(h->state, "uninitialised"))
 			c->fresh = c->member[i].name;
@@ -275,6 +284,7 @@ static const struct cli_col cols[] = {
 	{"Devices", "devices", CLI_COL_NUMBER},
 	{"Volumes", "volumes", CLI_COL_NUMBER},
 	{"SDCs", "sdcs", CLI_COL_NUMBER},
+	{"Features", "features", CLI_COL_LIST},
 	{"Map version", "map_version", CLI_COL_NUMBER},
 	{0},
 };
@@ -286,13 +296,15 @@ static json_t *to_json(const Pb__Map *map)
 
 	for (size_t i = 0; i < map->n_mdms; i++)
 		json_array_append_new(mdms, cli_json_text(map->mdms[i]->name));
-	return json_pack("{s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "name",
-			 cli_json_text(s->name), "uuid", cli_json_uuid(&s->uuid), "mdms", mdms,
-			 "lease_ms", (json_int_t)s->lease_ms, "fail_after_ms",
+	return json_pack("{s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o}",
+			 "name", cli_json_text(s->name), "uuid", cli_json_uuid(&s->uuid), "mdms",
+			 mdms, "lease_ms", (json_int_t)s->lease_ms, "fail_after_ms",
 			 (json_int_t)s->fail_after_ms, "protection_domains",
 			 (json_int_t)map->n_domains, "sds", (json_int_t)map->n_sdss, "devices",
 			 (json_int_t)map->n_devices, "volumes", (json_int_t)map->n_volumes, "sdcs",
-			 (json_int_t)map->n_sdcs, "map_version", cli_json_number(map->version));
+			 (json_int_t)map->n_sdcs, "map_version", cli_json_number(map->version),
+			 "features", cli_json_features(s->features), "created_features",
+			 cli_json_features(s->created_features));
 }
 
 static int create(const struct cli_args *a)
@@ -345,6 +357,10 @@ const struct cli_verb cli_system_verbs[] = {
 	 "ashlar system create --name prod --mdm mdm1=10.0.0.1:6611/10.0.0.1:9011 \\\n"
 	 "    --mdm mdm2=10.0.0.2:6611/10.0.0.2:9011 --tb tb1=10.0.0.3:6611/10.0.0.3:9011",
 	 create_opts, create, NULL},
+	{"system", "upgrade", "Enable new features after a rolling update",
+	 "Run it once every MDM and SDS runs the new release. It cannot be undone: older MDMs and\n"
+	 "SDSs are refused afterwards. Older clients keep working.",
+	 "ashlar system upgrade --dry-run", cli_upgrade_opts, cli_upgrade, NULL},
 	{"system", "show", "Shows the system and how much it has", NULL, "ashlar system show", NULL,
 	 show, NULL},
 	{0},

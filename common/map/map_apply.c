@@ -189,6 +189,8 @@ static void apply_system(struct ash_map *map, const Pb__System *s)
 		memcpy(map->system_uuid, s->uuid.data, 16);
 	map->dr_epoch = s->dr_epoch;
 	map->lease_ms = s->lease_ms;
+	map->features = s->features;
+	map->created_features = s->created_features;
 	map->op_deadline_ms = s->op_deadline_ms;
 }
 

@@ -28,6 +28,7 @@ struct ash_map {
 	uint64_t version, mark, place_version;
 	uint8_t system_uuid[16];
 	uint32_t dr_epoch, lease_ms, op_deadline_ms;
+	uint64_t features, created_features;
 	uint64_t system_version;
 	struct map_table table[MAP_KINDS];
 	struct ash_htab volume_by_node;

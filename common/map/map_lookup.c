@@ -23,6 +23,16 @@ uint32_t ash_map_dr_epoch(const struct ash_map *map)
 {
 	return map->dr_epoch;
 }
+uint64_t ash_map_features(const struct ash_map *map)
+{
+	return map->features;
+}
+
+uint64_t ash_map_created_features(const struct ash_map *map)
+{
+	return map->created_features;
+}
+
 uint32_t ash_map_lease_ms(const struct ash_map *map)
 {
 	return map->lease_ms;

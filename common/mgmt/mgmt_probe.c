@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/io/endpoint.h"
 #include "common/io/sock.h"
 #include "common/mgmt/mgmt_int.h"
@@ -78,6 +79,7 @@ static void on_up(struct ash_ctl_stream *s)
 	Pb__Request req = PB__REQUEST__INIT;
 
 	hello.version_min = hello.version_max = 1;
+	hello.features = ASH_GATE_SUPPORTED;
 	hello.role = m->role;
 	hello.name = m->name;
 	hello.uuid = (ProtobufCBinaryData){16, m->uuid};

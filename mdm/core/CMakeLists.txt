@@ -8,5 +8,5 @@ ashlar_library(ashlar_mdm_core
   ctl_rebuild.c ctl_repair.c ctl_room.c ctl_watch.c ctl_worn.c)
 # Who the MDMs are, and what those of another version say.
 target_sources(ashlar_mdm_core PRIVATE ctl_members.c members.c pb_known.c svc_members.c
-  apply_recover.c recover.c svc_recover.c)
+  apply_recover.c recover.c svc_recover.c gate.c svc_upgrade.c)
 target_link_libraries(ashlar_mdm_core PUBLIC ashlar_base ashlar_proto)

@@ -42,6 +42,7 @@ static const struct mdm_verb *const verbs[] = {
 	CASE(LEAVE, leave),
 	CASE(MAINTAIN, maintain),
 	CASE(RECOVER, recover),
+	CASE(UPGRADE, upgrade),
 };
 
 static const struct mdm_verb *verb_of(const Pb__Command *cmd)

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/base/name.h"
 #include "mdm/core/state.h"
 
@@ -114,6 +115,7 @@ static void create_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	sys->lease_ms = c->lease_ms ? c->lease_ms : LEASE_MS;
 	sys->fail_after_ms = FAIL_AFTER_MS;
 	sys->op_deadline_ms = OP_DEADLINE_MS;
+	sys->features = sys->created_features = c->features & ASH_GATE_SUPPORTED;
 	sys->version = st->making;
 	st->system = sys;
 	st->changed = true;
@@ -124,6 +126,35 @@ static void create_apply(struct mdm_state *st, const void *body, struct mdm_resu
 }
 
 const struct mdm_verb mdm_verb_system_create = {create_check, create_apply};
+
+/* ---------------------------------------------------------------- system upgrade */
+
+static struct ash_error upgrade_check(const struct mdm_state *st, const void *body)
+{
+	uint64_t unknown = ((const Pb__CmdUpgrade *)body)->features & ~ASH_GATE_SUPPORTED;
+	char names[ASH_GATE_NAMES_BYTES];
+
+	if (unknown)
+		return ash_error_make(ASH_E_UNSUPPORTED, "this MDM does not support %s",
+				      ash_gate_names(unknown, names));
+	return ash_error_ok();
+}
+
+static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	uint64_t added = ((const Pb__CmdUpgrade *)body)->features & ~st->system->features;
+	char names[ASH_GATE_NAMES_BYTES];
+
+	if (!added)
+		return;
+	st->system->features |= added;
+	st->system->version = st->making;
+	st->changed = true;
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "SYSTEM_UPGRADED", 0, st->system->name,
+		  "features enabled: %s", ash_gate_names(added, names));
+}
+
+const struct mdm_verb mdm_verb_upgrade = {upgrade_check, upgrade_apply};
 
 /* ---------------------------------------------------------------- members */
 

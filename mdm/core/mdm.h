@@ -156,6 +156,10 @@ struct mdm_port {
 	 * the one heard lately whose log is most complete (asked for by a tie-breaker that leads).
 	 */
 	void (*transfer)(struct mdm_port *port, uint64_t to, mdm_port_done done, void *arg);
+	/* Asks a member which features it supports; *@ret_features is set just before @done. NULL
+	 * where all members run this build (simulator). */
+	void (*member_features)(struct mdm_port *port, const Pb__MdmMember *m,
+				uint64_t *ret_features, mdm_port_done done, void *arg);
 	/* Fills reachable/state/applied of members for status. May be NULL. */
 	void (*member_status)(struct mdm_port *port, Pb__MdmStatus *status);
 };

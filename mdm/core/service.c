@@ -669,6 +669,9 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 	case PB__REQUEST__R_QUERY:
 		svc_query(s, req->id, req->query);
 		break;
+	case PB__REQUEST__R_UPGRADE:
+		svc_upgrade(s, req->id, req->upgrade);
+		break;
 	case PB__REQUEST__R_MDM_CHANGE:
 		svc_mdm_change(s, req->id, req->mdm_change);
 		break;
@@ -687,6 +690,11 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 
 	if (s->role == SVC_NOBODY && req->r_case != PB__REQUEST__R_HELLO) {
 		err = ash_error_make(ASH_E_STATE, "the first request of a connection is HELLO");
+		svc_reply_error(s, req->id, &err);
+		return;
+	}
+	err = svc_admit(s, req);
+	if (ash_failed(&err)) {
 		svc_reply_error(s, req->id, &err);
 		return;
 	}
@@ -710,7 +718,8 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 		return;
 	}
 	/* An administrator means all that he says. Others say more than is needed. */
-	if ((req->r_case == PB__REQUEST__R_ADMIN || req->r_case == PB__REQUEST__R_MDM_CHANGE) &&
+	if ((req->r_case == PB__REQUEST__R_ADMIN || req->r_case == PB__REQUEST__R_MDM_CHANGE ||
+	     req->r_case == PB__REQUEST__R_UPGRADE) &&
 	    !mdm_pb_is_known(req)) {
 		err = ash_error_make(ASH_E_UNSUPPORTED,
 				     "this MDM is older than who asks, and does not "

@@ -37,6 +37,7 @@ struct mdm_session {
 	enum svc_role role; /* SVC_NOBODY before HELLO */
 	uint8_t uuid[16], process[16];
 	char name[64];
+	uint64_t features;     /* that the process supports */
 	uint64_t sds, sdc;     /* once registered */
 	bool follows;	       /* gets the map pushed */
 	uint64_t sent_version; /* of the map that it has or will have */
@@ -323,6 +324,9 @@ void svc_get_map(struct mdm_session *s, uint64_t id, const Pb__GetMap *r);
 void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r);
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *r);
 void svc_mdm_change(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r);
+void svc_upgrade(struct mdm_session *s, uint64_t id, const Pb__Upgrade *r);
+/* Refuses every request of a process that lacks an enabled feature which its role requires. */
+struct ash_error svc_admit(const struct mdm_session *s, const Pb__Request *req);
 /* Names to ids, in a command that is the caller's. */
 struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
 

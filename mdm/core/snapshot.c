@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "mdm/core/state.h"
 
 /* The repeated field of pb.Map that holds a kind. */
@@ -227,7 +228,7 @@ struct mdm_state *mdm_restore(const uint8_t *data, size_t bytes, struct ash_erro
 					  "the snapshot of %zu bytes cannot be decoded", bytes);
 		return NULL;
 	}
-	if (!mdm_pb_is_known(map)) {
+	if (!mdm_pb_is_known(map) || (map->system && map->system->features & ~ASH_GATE_SUPPORTED)) {
 		*ret_err = ash_error_make(ASH_E_UNSUPPORTED,
 					  "a newer version of ashlar-mdm made it; update this one");
 		pb__map__free_unpacked(map, NULL);

@@ -229,6 +229,7 @@ struct mdm_verb {
 };
 #define MDM_VERB(name) extern const struct mdm_verb mdm_verb_##name
 MDM_VERB(system_create);
+MDM_VERB(upgrade);
 MDM_VERB(mdm_set);
 MDM_VERB(event);
 MDM_VERB(domain_add);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "mdm/core/service_int.h"
 
 #define PROTOCOL_VERSION 1
@@ -60,7 +61,9 @@ void svc_hello(struct mdm_session *s, uint64_t id, const Pb__Hello *r)
 	if (r->session.len == 16)
 		memcpy(s->process, r->session.data, 16);
 	snprintf(s->name, sizeof(s->name), "%s", r->name);
+	s->features = r->features;
 	hello.version = PROTOCOL_VERSION;
+	hello.features = ASH_GATE_SUPPORTED;
 	if (svc->st->system)
 		hello.system = svc->st->system->uuid;
 	else if (svc->port->system)

@@ -23,11 +23,16 @@ struct greeting {
 	void *arg;
 	struct ash_error err;
 	char name[64], address[64];
+	Pb__MdmMember *joiner; /* owned; asked to enter once its features are checked */
+	bool only_ask;
+	uint64_t features, *ret_features;
 };
 
 static void free_greeting(struct greeting *g)
 {
 	ash_mgmt_free(g->mgmt);
+	if (g->joiner)
+		mdm_pb_free(g->joiner);
 	ash_list_remove(&g->node);
 	free(g);
 }
@@ -39,6 +44,8 @@ static void on_over(struct ash_timer *timer)
 	mdm_port_done done = g->sh->svc && g->life == g->sh->life ? g->done : NULL;
 	void *arg = g->arg;
 
+	if (done && g->ret_features && !ash_failed(&err))
+		*g->ret_features = g->features;
 	free_greeting(g);
 	if (done)
 		done(arg, &err);
@@ -130,18 +137,60 @@ void shell_tell_former(struct mdm_shell *sh)
 	send(g, &c);
 }
 
-void shell_greet(struct mdm_port *port, const Pb__MdmMember *m, bool only_ask, mdm_port_done done,
-		 void *arg)
+static void on_features(void *arg, int result, const Pb__Reply *reply)
 {
-	struct greeting *g = begin(port->shell, m->client_address);
+	struct greeting *g = arg;
+
+	if (result || reply->r_case != PB__REPLY__R_HELLO) {
+		on_answer(g, result, reply);
+		return;
+	}
+	g->features = reply->hello->features;
+	if (g->joiner)
+		g->err = mdm_gate_admit(g->sh->st, ASH_GATE_MDM, g->name, g->features);
+	if (g->joiner && !ash_failed(&g->err))
+		ask(g, g->joiner, g->only_ask);
+	else
+		over(g);
+}
+
+static struct greeting *query_features(struct mdm_shell *sh, const Pb__MdmMember *m,
+				       mdm_port_done done, void *arg)
+{
+	struct greeting *g = begin(sh, m->client_address);
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Hello hello = PB__HELLO__INIT;
+	struct ash_ctl *ctl;
 
 	g->done = done;
 	g->arg = arg;
 	snprintf(g->name, sizeof(g->name), "%s", m->name);
-	if (g->mgmt)
-		ask(g, m, only_ask);
-	else
+	if (!g->mgmt) {
 		over(g);
+		return g;
+	}
+	hello.version_min = hello.version_max = 1;
+	hello.role = (char *)"cli";
+	req.r_case = PB__REQUEST__R_HELLO;
+	req.hello = &hello;
+	ctl = ash_mgmt_ctl(g->mgmt);
+	ctl->ops->call(ctl, &req, ANSWER_MS, on_features, g);
+	return g;
+}
+
+void shell_greet(struct mdm_port *port, const Pb__MdmMember *m, bool only_ask, mdm_port_done done,
+		 void *arg)
+{
+	struct greeting *g = query_features(port->shell, m, done, arg);
+
+	g->joiner = mdm_pb_clone(m);
+	g->only_ask = only_ask;
+}
+
+void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64_t *ret_features,
+			   mdm_port_done done, void *arg)
+{
+	query_features(port->shell, m, done, arg)->ret_features = ret_features;
 }
 
 void shell_greetings_end(struct mdm_shell *sh)

@@ -52,6 +52,7 @@ static void reply_hello(struct mdm_shell *sh, struct shell_peer *p, uint64_t id)
 	Pb__HelloReply hello = PB__HELLO_REPLY__INIT;
 
 	hello.version = 1;
+	hello.features = ASH_GATE_SUPPORTED;
 	hello.mdm_name = sh->name;
 	hello.state =
 		(char *)(sh->opts.tie_breaker ? "uninitialised tie-breaker" : "uninitialised");

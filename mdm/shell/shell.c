@@ -135,7 +135,7 @@ static const char *on_apply(void *arg, const uint8_t *data, size_t bytes, uint64
 		ash_log(ASH_LOG_ERROR, "event=bad_entry index=%llu", (unsigned long long)index);
 		return NULL;
 	}
-	if (!mdm_pb_is_known(cmd)) {
+	if (!mdm_pb_is_known(cmd) || !mdm_gate_can_apply(cmd)) {
 		pb__command__free_unpacked(cmd, NULL);
 		return "a newer version of ashlar-mdm made it; update this one";
 	}
@@ -194,6 +194,7 @@ static void create_system(struct mdm_shell *sh)
 	c.uuid = (ProtobufCBinaryData){16, sh->who.system};
 	c.name = sh->who.system_name;
 	c.lease_ms = sh->who.lease_ms;
+	c.features = ASH_GATE_SUPPORTED;
 	c.n_mdms = sh->who.members;
 	c.mdms = list;
 	for (size_t i = 0; i < c.n_mdms; i++) {
@@ -483,6 +484,7 @@ static void init(struct mdm_shell *sh, struct ev_loop *loop, const struct mdm_sh
 				     .from = from,
 				     .peers = shell_peers,
 				     .greet = shell_greet,
+				     .member_features = shell_member_features,
 				     .member_step = shell_member_step,
 				     .transfer = shell_transfer,
 				     .member_status = shell_member_status};

@@ -7,6 +7,7 @@
 #include "common/base/list.h"
 #include "common/base/prng.h"
 #include "common/io/ctl_server.h"
+#include "mdm/core/gate.h"
 #include "mdm/core/state.h"
 #include "mdm/shell/identity.h"
 #include "mdm/shell/raft.h"
@@ -59,6 +60,8 @@ bool shell_enter_again(struct mdm_shell *sh, struct shell_peer *p, const Pb__Req
 /* greet.c */
 void shell_greet(struct mdm_port *port, const Pb__MdmMember *m, bool only_ask, mdm_port_done done,
 		 void *arg);
+void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64_t *ret_features,
+			   mdm_port_done done, void *arg);
 void shell_greetings_end(struct mdm_shell *sh);
 /* One of those that a recovery left behind, each time another one, in case that it leads again. */
 void shell_tell_former(struct mdm_shell *sh);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/gate.h"
 #include "tests/sim/mdm_int.h"
 
 enum letter_kind { LETTER_REQUEST, LETTER_REPLY, LETTER_PUSH, LETTER_CLOSE };
@@ -518,6 +519,7 @@ static void send_hello(struct sim_ctl *ctl)
 	Pb__Hello hello = PB__HELLO__INIT;
 
 	hello.version_min = hello.version_max = 1;
+	hello.features = ASH_GATE_SUPPORTED;
 	hello.role = ctl->role;
 	hello.name = ctl->name;
 	hello.uuid.data = ctl->uuid;

@@ -38,6 +38,7 @@ void new_system(struct cluster *c)
 	UUID(system, 1);
 	COMMAND(cmd, b, SystemCreate, SYSTEM_CREATE, CMD_SYSTEM_CREATE, system_create);
 
+	b.features = ASH_GATE_SUPPORTED;
 	memset(c, 0, sizeof(*c));
 	c->st = mdm_state_new();
 	m.id = 1;

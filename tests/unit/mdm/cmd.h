@@ -13,6 +13,7 @@
 
 #include <cmocka.h>
 
+#include "mdm/core/gate.h"
 #include "mdm/core/state.h"
 
 /* COMMAND(cmd, c, PoolAdd, POOL_ADD, CMD_POOL_ADD, pool_add): a command with its body c. */

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: MIT
+#include "common/base/gate.h"
+
+#include <stdio.h>
+#include <string.h>
+
+const struct ash_gate_feature ash_gate_features[] = {
+	{ASH_GATE_MULTIPATH, "multipath", "several addresses per SDS and MDM",
+	 ASH_GATE_MDM | ASH_GATE_SDS, ASH_GATE_SDC},
+	{ASH_GATE_ROLLBACK_DETECTION, "rollback-detection",
+	 "detection of cloned and rolled-back devices", ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_MAPPING_PROBE, "mapping-probe", "udev probing as a setting per mapping",
+	 ASH_GATE_MDM, ASH_GATE_SDC},
+	{0},
+};
+
+uint64_t ash_gate_required(enum ash_gate_role role)
+{
+	uint64_t bits = 0;
+
+	for (const struct ash_gate_feature *f = ash_gate_features; f->bit; f++)
+		if (f->required_by & role)
+			bits |= f->bit;
+	return bits;
+}
+
+uint64_t ash_gate_relevant(enum ash_gate_role role)
+{
+	uint64_t bits = 0;
+
+	for (const struct ash_gate_feature *f = ash_gate_features; f->bit; f++)
+		if ((f->required_by | f->optional_for) & role)
+			bits |= f->bit;
+	return bits;
+}
+
+const char *ash_gate_names(uint64_t features, char buf[ASH_GATE_NAMES_BYTES])
+{
+	buf[0] = '\0';
+	for (unsigned i = 0; i < 64; i++) {
+		const struct ash_gate_feature *f = ash_gate_features;
+		size_t at = strlen(buf);
+		const char *comma = at ? ", " : "";
+
+		if (!(features >> i & 1))
+			continue;
+		while (f->bit && f->bit != 1ull << i)
+			f++;
+		if (f->bit)
+			snprintf(buf + at, ASH_GATE_NAMES_BYTES - at, "%s%s", comma, f->name);
+		else
+			snprintf(buf + at, ASH_GATE_NAMES_BYTES - at, "%sfeature-%u", comma, i);
+	}
+	return buf;
+}

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The feature gate: formats and commands that an older release cannot handle.
+ *
+ * Every process announces ASH_GATE_SUPPORTED in its HELLO to the MDM. A feature may be used only
+ * once its bit is set in pb.System.features: at creation in a new cluster, otherwise by
+ * `ashlar system upgrade`. Bits are never cleared or reused. Test them with mdm_gate_enabled() in
+ * the MDM and ash_map_features() elsewhere.
+ */
+#ifndef ASHLAR_COMMON_BASE_GATE_H
+#define ASHLAR_COMMON_BASE_GATE_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define ASH_GATE_MULTIPATH (1ull << 0)
+#define ASH_GATE_ROLLBACK_DETECTION (1ull << 1)
+#define ASH_GATE_MAPPING_PROBE (1ull << 2)
+#define ASH_GATE_SUPPORTED                                                                         \
+	(ASH_GATE_MULTIPATH | ASH_GATE_ROLLBACK_DETECTION | ASH_GATE_MAPPING_PROBE)
+
+#define ASH_GATE_NAMES_BYTES 160
+
+enum ash_gate_role { ASH_GATE_MDM = 1 << 0, ASH_GATE_SDS = 1 << 1, ASH_GATE_SDC = 1 << 2 };
+
+/**
+ * struct ash_gate_feature
+ * @required_by: roles that must support it before it is enabled, and are refused without it after.
+ * @optional_for: roles that benefit from it but keep working without it.
+ */
+struct ash_gate_feature {
+	uint64_t bit;
+	const char *name, *description;
+	unsigned required_by, optional_for;
+};
+
+/* Ends with a bit of 0. */
+extern const struct ash_gate_feature ash_gate_features[];
+
+/* The features that @role must support once they are enabled. */
+uint64_t ash_gate_required(enum ash_gate_role role);
+/* The features that are required by or optional for @role. */
+uint64_t ash_gate_relevant(enum ash_gate_role role);
+/* Writes "multipath, mapping-probe"; an unknown bit appears as "feature-N". Returns @buf. */
+const char *ash_gate_names(uint64_t features, char buf[ASH_GATE_NAMES_BYTES]);
+
+#endif

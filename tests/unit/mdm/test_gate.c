@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: MIT
+/* The feature gate: what blocks `system upgrade`, and who is refused after it. */
+#include "desk.h"
+
+static uint64_t peer_features;
+static bool peer_reachable;
+
+static int hello(struct desk_client *c, const char *role, uint64_t features)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Hello body = PB__HELLO__INIT;
+
+	body.version_min = body.version_max = 1;
+	body.role = (char *)role;
+	body.features = features;
+	req.r_case = PB__REQUEST__R_HELLO;
+	req.hello = &body;
+	return desk_ask(c, &req);
+}
+
+/* A cluster of three SDSs as the previous release created it. Returns an operator's session. */
+static struct desk_client *open_legacy(struct desk *d)
+{
+	desk_cluster(d, 3);
+	d->c.st->system->features = d->c.st->system->created_features = 0;
+	return desk_client(d, "cli", 0, 0);
+}
+
+static const Pb__UpgradeReply *upgrade(struct desk_client *c, bool dry_run, bool force)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Upgrade body = PB__UPGRADE__INIT;
+
+	body.dry_run = dry_run;
+	body.force = force;
+	req.r_case = PB__REQUEST__R_UPGRADE;
+	req.upgrade = &body;
+	assert_int_equal(desk_ask(c, &req), 0);
+	return c->reply->upgrade;
+}
+
+static void assert_blocked_by(struct desk_client *c, bool force, uint64_t id)
+{
+	const Pb__UpgradeReply *r = upgrade(c, false, force);
+
+	for (size_t i = 0; i < r->n_components; i++)
+		assert_int_equal(r->components[i]->blocks, r->components[i]->id == id);
+	assert_int_equal(r->enabled, 0);
+	assert_int_equal(c->desk->of_case[PB__COMMAND__C_UPGRADE], 0);
+}
+
+static void new_cluster_has_every_feature(void **state)
+{
+	struct desk d;
+
+	desk_open(&d);
+	assert_true(mdm_gate_since_creation(d.c.st, ASH_GATE_SUPPORTED));
+	assert_int_equal(ash_gate_required(ASH_GATE_MDM), ASH_GATE_SUPPORTED);
+	assert_int_equal(upgrade(desk_client(&d, "cli", 0, 0), false, false)->added, 0);
+	assert_int_equal(d.of_case[PB__COMMAND__C_UPGRADE], 0);
+	desk_close(&d);
+}
+
+static void old_sds_blocks_and_old_client_does_not(void **state)
+{
+	struct desk d;
+	struct desk_client *cli = open_legacy(&d), *sdc;
+
+	desk_volume(&d, &sdc);
+	assert_int_equal(hello(sdc, "sdc", 0), 0);
+	assert_int_equal(hello(desk_servers[1].c, "sds", 0), 0);
+	assert_blocked_by(cli, true, desk_servers[1].id);
+	assert_int_equal(hello(desk_servers[1].c, "sds", ASH_GATE_SUPPORTED), 0);
+	assert_int_equal(upgrade(cli, true, false)->enabled, 0);
+	assert_int_equal(mdm_gate_require(d.c.st, ASH_GATE_MULTIPATH, "x").code, ASH_E_UNSUPPORTED);
+
+	assert_int_equal(upgrade(cli, false, false)->added, ASH_GATE_SUPPORTED);
+	assert_int_equal(mdm_gate_require(d.c.st, ASH_GATE_MULTIPATH, "x").code, 0);
+	assert_false(mdm_gate_since_creation(d.c.st, ASH_GATE_MAPPING_PROBE));
+	assert_int_equal(sdc->map->system->features, ASH_GATE_SUPPORTED);
+	assert_int_equal(hello(sdc, "sdc", 0), 0);
+	assert_int_equal(hello(desk_servers[1].c, "sds", 0), ASH_E_UNSUPPORTED);
+	SAYS(desk_servers[1].c, "lacks multipath, rollback-detection");
+	desk_close(&d);
+}
+
+static void offline_sds_blocks_unless_forced(void **state)
+{
+	struct desk d;
+	struct desk_client *cli = open_legacy(&d);
+	struct desk_server *sds = &desk_servers[2];
+
+	assert_int_equal(hello(sds->c, "sds", 0), 0);
+	sds->alive = false;
+	desk_pass(&d, 3000);
+	assert_blocked_by(cli, false, sds->id);
+	assert_int_equal(upgrade(cli, false, true)->added, ASH_GATE_SUPPORTED);
+	/* Its session predates the upgrade. */
+	assert_int_equal(desk_register(&d, sds), ASH_E_UNSUPPORTED);
+	desk_close(&d);
+}
+
+static void member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64_t *ret_features,
+			    mdm_port_done done, void *arg)
+{
+	struct ash_error err = {.code = peer_reachable ? 0 : ASH_E_UNREACHABLE};
+
+	*ret_features = peer_features;
+	done(arg, &err);
+}
+
+static void old_or_offline_mdm_blocks(void **state)
+{
+	struct desk d;
+	struct desk_client *cli = open_legacy(&d);
+	Pb__MdmMember *peer = mdm_pb_clone(mdm_find(d.c.st, PB__KIND__KIND_MDM, 1));
+
+	peer->id = d.c.st->next_id++;
+	mdm_set_string(&peer->name, "mdm2");
+	mdm_table_put(&d.c.st->table[PB__KIND__KIND_MDM], peer);
+	d.port.member_features = member_features;
+	assert_blocked_by(cli, true, peer->id);
+	peer_reachable = true;
+	assert_blocked_by(cli, true, peer->id);
+	peer_features = ASH_GATE_SUPPORTED;
+	assert_int_equal(upgrade(cli, false, false)->added, ASH_GATE_SUPPORTED);
+	desk_close(&d);
+}
+
+static void future_features_stop_this_mdm(void **state)
+{
+	struct desk d;
+	struct ash_error err;
+	uint8_t *snapshot;
+	size_t bytes;
+	COMMAND(cmd, body, Upgrade, UPGRADE, CMD_UPGRADE, upgrade);
+
+	body.features = 1ull << 63;
+	assert_false(mdm_gate_can_apply(&cmd));
+	desk_open(&d);
+	d.c.st->system->features |= body.features;
+	snapshot = mdm_snapshot(d.c.st, &bytes);
+	assert_null(mdm_restore(snapshot, bytes, &err));
+	assert_int_equal(err.code, ASH_E_UNSUPPORTED);
+	free(snapshot);
+	desk_close(&d);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(new_cluster_has_every_feature),
+		cmocka_unit_test(old_sds_blocks_and_old_client_does_not),
+		cmocka_unit_test(offline_sds_blocks_unless_forced),
+		cmocka_unit_test(old_or_offline_mdm_blocks),
+		cmocka_unit_test(future_features_stop_this_mdm),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -53,61 +53,59 @@ static const struct cli_opt opts[] = {
 	 .type = CLI_CHOICE,
 	 .choices = BENCH_PROFILES,
 	 .many = true,
-	 .help = "what to do; several run one after the other (default randrw)"},
-	{CLI_NAME_OPT("pool", "where the volume for this run is made (default: the only pool)")},
-	{CLI_DOMAIN("of the pool, when several have one of that name")},
-	{CLI_NAME_OPT("volume", "one that exists, instead of one made for this run")},
+	 .help = "workload; several run in sequence (default randrw)"},
+	{CLI_NAME_OPT("pool", "pool for the temporary volume (default: the only one)")},
+	{CLI_DOMAIN("domain of the pool, if its name is ambiguous")},
+	{CLI_NAME_OPT("volume", "use an existing volume instead of a temporary one")},
 	{.name = "size",
 	 .type = CLI_SIZE,
 	 .arg = "SIZE",
 	 .min = 1,
-	 .help = "of the volume for this run (default 1GiB); of --volume: use only the first SIZE"},
+	 .help = "temporary volume size (default 1GiB); with --volume, the range to use"},
 	{.name = "runtime",
 	 .type = CLI_NUMBER,
 	 .arg = "SECONDS",
 	 .min = 1,
 	 .max = 86400,
-	 .help = "of each run (default 10; in a search 3)"},
+	 .help = "duration of each run (default 10; with --max-p99, 3)"},
 	{.name = "queue-depth",
 	 .type = CLI_NUMBER,
 	 .arg = "COUNT",
 	 .min = 1,
 	 .max = DEPTH_MAX,
-	 .help = "I/Os in flight (default: the profile's); in a search the most (default 256)"},
+	 .help = "I/Os in flight (default: per profile); with --max-p99, the maximum (256)"},
 	{.name = "block-size",
 	 .type = CLI_SIZE,
 	 .arg = "SIZE",
-	 .help = "of each I/O, 512 bytes to 32MiB (default: the profile's)"},
+	 .help = "I/O size, 512 bytes to 32MiB (default: per profile)"},
 	{.name = "read-percent",
 	 .type = CLI_PERCENT,
 	 .arg = "PERCENT",
-	 .help = "share of reads (default: the profile's)"},
+	 .help = "share of reads (default: per profile)"},
 	{.name = "max-p99",
 	 .type = CLI_TEXT,
 	 .arg = "MS",
-	 .help = "search the highest IOPS whose p99 latency is within MS, like 10 or 0.5"},
+	 .help = "find the highest IOPS within this p99 latency, such as 10 or 500us"},
 	{.name = "verify",
 	 .type = CLI_FLAG,
-	 .help = "write all, then compare everything read with that; costs speed"},
+	 .help = "prefill the volume and verify every read; slower"},
 	{.name = "baseline",
 	 .type = CLI_TEXT,
 	 .arg = "PATH",
-	 .help = "a raw device or file, run in turn with the volume: gives ratios"},
+	 .help = "raw device or file to compare with, in alternating runs"},
 	{.name = "rounds",
 	 .type = CLI_NUMBER,
 	 .arg = "COUNT",
 	 .min = 1,
 	 .max = 99,
-	 .help = "runs of each profile; the one in the middle counts (default 1; with --baseline 3)"},
+	 .help = "runs per profile; reports the median (default 1; with --baseline, 3)"},
 	{.name = "spin",
 	 .type = CLI_NUMBER,
 	 .arg = "US",
 	 .max = 1000,
-	 .help = "poll so long before sleeping: lower latency for more CPU"},
-	{.name = "overwrite",
-	 .type = CLI_FLAG,
-	 .help = "write although --volume names one that holds data, which is lost"},
-	{CLI_FORCE("share a volume that is mapped; write over what --baseline names")},
+	 .help = "busy-poll time before sleeping; trades CPU for latency"},
+	{.name = "overwrite", .type = CLI_FLAG, .help = "allow overwriting the data on --volume"},
+	{CLI_FORCE("allow sharing a mapped volume and overwriting --baseline")},
 	/* It takes as long as it takes; each request to an MDM has the usual 20 s. */
 	{.name = "timeout", .type = CLI_ABSENT},
 	{0},
@@ -166,16 +164,17 @@ static struct ash_error read_options(struct bench *b)
 
 	if (cli_given(a, "block-size") && (bs < 512 || bs % 512 || bs > 32 << 20))
 		return ash_error_make(ASH_E_USAGE,
-				      "--block-size %s: give a multiple of 512 bytes up to 32MiB",
+				      "--block-size %s: use a multiple of 512 bytes up to 32MiB",
 				      cli_text(a, "block-size"));
 	if (*end) /* it has a unit */
 		ms = ash_quantity_parse(limit, ASH_UNIT_US, &us) ? 0 : (double)us.value / 1000;
 	if (*limit && (!isfinite(ms) || ms < 0.001 || ms > 1e6))
 		return ash_error_make(ASH_E_USAGE,
-				      "--max-p99 %.40s: give milliseconds, like 10 or 0.5", limit);
+				      "--max-p99 %.40s: expected a latency, such as 10ms or 500us",
+				      limit);
 	if (*limit && cli_given(a, "baseline"))
 		return ash_error_make(ASH_E_USAGE,
-				      "--max-p99 and --baseline do not go together; leave one out");
+				      "--max-p99 and --baseline are mutually exclusive");
 	b->limit_ns = *limit ? (uint64_t)(ms * 1e6) : 0;
 	b->rounds = cli_given(a, "rounds") ? (uint32_t)cli_number(a, "rounds")
 					   : (cli_given(a, "baseline") ? ROUNDS_WITH_BASELINE : 1);
@@ -194,8 +193,8 @@ static struct ash_error read_options(struct bench *b)
 	if (b->writes && cli_given(a, "baseline") && !cli_given(a, "force"))
 		return ash_error_make(
 			ASH_E_USAGE,
-			"these profiles write, which destroys what is in %.200s; give "
-			"--force if that may be, or --profile randread or read",
+			"a write profile destroys the data in %.200s; use --force, or "
+			"--profile randread or read",
 			cli_text(a, "baseline"));
 	return ash_error_ok();
 }
@@ -334,7 +333,7 @@ static int fill(struct bench *b, struct load_engine *e, uint64_t bytes, const ch
 	o.qd = 8;
 	o.verify = false;
 	if (!b->a->json)
-		fprintf(stderr, "writing %s in full\n", what);
+		fprintf(stderr, "prefilling %s\n", what);
 	code = load_fill(&load, &o, e, bytes, &cli_stopped, NULL);
 	return atomic_load(&cli_stopped) ? 1 : code;
 }
@@ -366,9 +365,8 @@ static int open_volume(struct bench *b)
 	if (code || !data)
 		return code;
 	fprintf(stderr,
-		"ashlar: this run would overwrite volume \"%s\", which holds data; leave out --volume "
-		"for one that is made for the run, give --profile randread or read, or --overwrite if "
-		"the data may be lost\n",
+		"ashlar: this run would overwrite volume \"%s\", which holds data; omit "
+		"--volume, use --profile randread or read, or confirm with --overwrite\n",
 		b->scratch.volume);
 	return 1;
 }
@@ -458,10 +456,9 @@ static int bench(const struct cli_args *a)
 
 	cli_log_less();
 	if (!ash_failed(&err)) {
-		cli_stop_catch(
-			"\nashlar: ending the run; once more leaves at once, and what was made "
-			"for it behind\n",
-			true);
+		cli_stop_catch("\n"
+			       "ashlar: stopping; interrupt again to exit without cleanup\n",
+			       true);
 		err = cli_scratch_make(
 			a, "bench", volume, cli_given(a, "pool") ? cli_text(a, "pool") : NULL,
 			cli_text(a, "protection-domain"), b.base.size ? b.base.size : SCRATCH_BYTES,
@@ -483,15 +480,16 @@ static int bench(const struct cli_args *a)
 }
 
 const struct cli_verb cli_bench_verbs[] = {
-	{"bench", "", "Measures how fast a volume is",
-	 "Without --volume a volume is made, written in full, measured and removed. The load comes\n"
-	 "from a client of its own, so that no other client loses a volume to it.\n\n"
-	 "Profiles: randread, randwrite, randrw (half and half): 4 KiB random, depth 32; read, write:\n"
-	 "1 MiB sequential, depth 8; oltp: 4 KiB random, 70 % reads, depth 16; hypervisor: random\n"
-	 "64 KiB reads (45 %) and 32 KiB writes, depth 16.\n\n"
-	 "With --max-p99 queue depths are tried until the highest IOPS within that latency are found;\n"
-	 "the answer is run twice. With --baseline volume and raw device take turns, and the ratio of\n"
-	 "their IOPS is told: that may be compared with other machines, other figures may not.",
+	{"bench", "", "Benchmark a volume",
+	 "Without --volume, a temporary volume is created, prefilled, measured and deleted. The load\n"
+	 "uses its own SDC identity, so it fences no other client.\n\n"
+	 "Profiles:\n"
+	 "  randread, randwrite, randrw  4 KiB random, depth 32 (randrw: 50% reads)\n"
+	 "  read, write                  1 MiB sequential, depth 8\n"
+	 "  oltp                         4 KiB random, 70% reads, depth 16\n"
+	 "  hypervisor                   random 64 KiB reads (45%) and 32 KiB writes, depth 16\n\n"
+	 "--max-p99 searches queue depths and confirms the result with a second run. --baseline\n"
+	 "reports the IOPS ratio to a raw device, the only figure comparable across machines.",
 	 "ashlar bench --profile oltp --max-p99 10", opts, bench, NULL},
 	{0},
 };

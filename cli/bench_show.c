@@ -183,13 +183,12 @@ static void show_trouble(FILE *out, const json_t *item)
 	const char *name = json_string_value(json_object_get(item, "profile"));
 
 	if (number(run, "errors") > 0 || number(run, "wrong_sectors") > 0)
-		fprintf(out,
-			"%s: %.0f I/Os FAILED, %.0f sectors were WRONG; stderr has the first ones\n",
-			name, number(run, "errors"), number(run, "wrong_sectors"));
+		fprintf(out, "%s: %.0f I/Os FAILED, %.0f sectors were WRONG; see stderr\n", name,
+			number(run, "errors"), number(run, "wrong_sectors"));
 	if (number(run, "noise_percent") > NOISY)
 		fprintf(out,
-			"%s: IOPS varied by ±%.0f %% within the run: differences smaller than that mean "
-			"nothing\n",
+			"%s: IOPS varied by ±%.0f %% within the run: smaller differences "
+			"are noise\n",
 			name, number(run, "noise_percent"));
 }
 
@@ -202,9 +201,7 @@ void bench_show(FILE *out, const json_t *report)
 
 	fprintf(out, "Volume \"%s\"%s, %s, in pool \"%s\"\n\n",
 		json_string_value(json_object_get(report, "volume")),
-		json_is_true(json_object_get(report, "temporary"))
-			? " (made for this run, written in full before)"
-			: "",
+		json_is_true(json_object_get(report, "temporary")) ? " (temporary, prefilled)" : "",
 		ash_size_format((uint64_t)number(report, "size_bytes"), size, sizeof(size)),
 		json_string_value(json_object_get(report, "pool")));
 	json_array_foreach(items, i, item)
@@ -218,10 +215,9 @@ void bench_show(FILE *out, const json_t *report)
 	}
 	cli_table(out, rows, cols);
 	json_decref(rows);
-	fputs("\nLatencies are those of the client, from submission to completion. NOISE: how far "
-	      "parts of a run\nlie from its mean. IOPS, MB/s and latencies hold for this machine and "
-	      "this moment only; ratios, of\nruns taken in turn, may be compared with those of "
-	      "others.\n",
+	fputs("\n"
+	      "Latency is measured at the client, from submission to completion. NOISE is the variation within\n"
+	      "a run. Only ratios to a baseline are comparable across machines.\n",
 	      out);
 	json_array_foreach(items, i, item)
 	{

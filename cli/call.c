@@ -61,7 +61,7 @@ static void say_waits(const char *said, uint32_t left_ms)
 	static bool told;
 
 	if (!told && isatty(STDERR_FILENO))
-		fprintf(stderr, "ashlar: no MDM leads yet, waiting up to %u s more: %s\n",
+		fprintf(stderr, "ashlar: no MDM leader yet, waiting up to %u s more: %s\n",
 			left_ms / 1000 + 1, said);
 	told = true;
 }
@@ -87,12 +87,12 @@ Pb__Reply *cli_ask(const struct cli_args *a, const char *mdms, Pb__Request *req,
 		if (reply && reply->r_case == PB__REPLY__R_QUERY)
 			cli_order(reply->query);
 		if (!reply && ret_err->code == ASH_E_UNREACHABLE && knows_no_address(&opts))
-			ash_error_wrap(ret_err, "neither --mdm nor $ASHLAR_MDM says where the MDMs "
-						"are, and on this machine ");
+			ash_error_wrap(ret_err,
+				       "neither --mdm nor $ASHLAR_MDM is set, and on this host ");
 		return reply;
 	}
 	*ret_err = ash_error_make(ASH_E_UNREACHABLE,
-				  "the %u s of --timeout are over; the last request of this "
+				  "--timeout of %u s expired; the last request of this "
 				  "command was not sent",
 				  a->timeout_ms / 1000);
 	return NULL;
@@ -119,8 +119,8 @@ static Pb__Reply *query(const struct cli_args *a, const char *what, bool any,
 	if (reply->r_case == PB__REPLY__R_QUERY && (!map || reply->query->map))
 		return reply;
 	*ret_err = ash_error_make(ASH_E_INTERNAL,
-				  "the MDM's answer to the query \"%s\" lacks what was asked for; "
-				  "is it of another version than this program?",
+				  "incomplete reply to the query \"%s\"; check that the "
+				  "MDM and CLI versions match",
 				  what);
 	pb__reply__free_unpacked(reply, NULL);
 	return NULL;

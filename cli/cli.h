@@ -64,7 +64,7 @@ struct cli_opt {
 #define CLI_NAME_OPT(option, text) .name = option, .type = CLI_NAME, .arg = "NAME", .help = text
 #define CLI_NEW_NAME(text) CLI_NAME_OPT("name", text), .required = true, .bare = true
 #define CLI_DOMAIN(text) CLI_NAME_OPT("protection-domain", text)
-#define CLI_DOMAIN_IF_SEVERAL CLI_DOMAIN("when several have one of that name")
+#define CLI_DOMAIN_IF_SEVERAL CLI_DOMAIN("needed if the name exists in several domains")
 /* The object that a verb is about: --pool P, and --name P for those who expect that. */
 #define CLI_SUBJECT(option, text)                                                                  \
 	CLI_NAME_OPT(option, text), .required = true, .alias = "name", .bare = true
@@ -72,12 +72,10 @@ struct cli_opt {
 #define CLI_WAIT_REMOVED CLI_WAIT(CLI_GOAL_REMOVED, "wait until the removal is complete")
 #define CLI_WAIT_STOPPABLE CLI_WAIT(CLI_GOAL_STOPPABLE, "wait until it is safe to stop")
 #define CLI_WAIT_RESYNCED CLI_WAIT(CLI_GOAL_RESYNCED, "wait until its replicas are resynchronized")
-#define CLI_CANCEL                                                                                 \
-	.name = "cancel", .type = CLI_FLAG,                                                        \
-	.help = "keep it after all: what has not moved away yet stays"
+#define CLI_CANCEL .name = "cancel", .type = CLI_FLAG, .help = "cancel a removal in progress"
 #define CLI_ACCEPT_LOSS                                                                            \
 	.name = "accept-data-loss", .type = CLI_FLAG,                                              \
-	.help = "it is gone for good with the only current copies: let older ones serve again"
+	.help = "the only current replicas are lost: roll back to stale ones"
 #define CLI_FORCE(text) .name = "force", .type = CLI_FLAG, .help = text
 
 struct cli_value {
@@ -289,18 +287,18 @@ int cli_mdm_recover(const struct cli_args *a);
 int cli_enter_maintenance(const struct cli_args *a);
 int cli_exit_maintenance(const struct cli_args *a);
 const char *cli_maintenance_name(const Pb__Sds *sds);
-#define CLI_ENTER_OPTS                                                                                     \
-	{.name = "protected",                                                                              \
-	 .type = CLI_FLAG,                                                                                 \
-	 .help = "make an extra copy first of all that is there"},                                         \
-	{                                                                                                  \
-		CLI_FORCE(                                                                                 \
-			"although another fault unit is in maintenance, too, or other copies are damaged") \
+#define CLI_ENTER_OPTS                                                                             \
+	{.name = "protected",                                                                      \
+	 .type = CLI_FLAG,                                                                         \
+	 .help = "build an extra replica of its data first"},                                      \
+	{                                                                                          \
+		CLI_FORCE("even if another fault unit is in maintenance or other replicas "        \
+			  "are damaged")                                                           \
 	}
-#define CLI_ENTER_MORE                                                                                    \
-	"Reads and writes leave the server; then it may be stopped. Nothing is made anew elsewhere\n"     \
-	"while it is away, and afterwards only what has changed is copied. Until then its data has one\n" \
-	"copy less, unless --protected makes another one first, which takes time and room."
+#define CLI_ENTER_MORE                                                                                  \
+	"I/O moves off the SDS, after which it can be stopped. No rebuild starts during maintenance;\n" \
+	"afterwards only the changes are resynchronized. Its PGs have one replica meanwhile, unless\n"  \
+	"--protected builds an extra one first, which takes time and capacity."
 
 /* ---------------------------------------------------------------- device_wait.c */
 

@@ -5,19 +5,17 @@
 #include "cli/cli.h"
 
 static const struct cli_opt add_opts[] = {
-	{CLI_NAME_OPT("sds", "that has the device"), .required = true},
-	{CLI_NAME_OPT("pool", "it joins"), .implied = true},
+	{CLI_NAME_OPT("sds", "SDS that has the disk"), .required = true},
+	{CLI_NAME_OPT("pool", "where to add it"), .implied = true},
 	{.name = "path",
 	 .type = CLI_TEXT,
 	 .arg = "PATH",
 	 .help = "block device or file on that server",
 	 .required = true},
 	{CLI_NAME_OPT("name", "default: SDS-d1, SDS-d2, ...")},
-	{CLI_DOMAIN("of the pool")},
-	{CLI_FORCE("overwrite what another program's signature on it says is there")},
-	{.name = "no-wait",
-	 .type = CLI_FLAG,
-	 .help = "do not wait until the data server has formatted it"},
+	{CLI_DOMAIN("domain of the pool")},
+	{CLI_FORCE("overwrite an existing file system or other signature")},
+	{.name = "no-wait", .type = CLI_FLAG, .help = "do not wait for the SDS to format it"},
 	{CLI_WAIT(CLI_GOAL_REBALANCED, "also wait for the rebalance")},
 	{0},
 };
@@ -26,7 +24,7 @@ static const struct cli_opt add_opts[] = {
 static struct ash_error wait_for(const struct cli_args *a, const Pb__AdminReply *added)
 {
 	if (*added->note && isatty(STDERR_FILENO))
-		fprintf(stderr, "ashlar: %s; waiting up to %u s for that\n", added->note,
+		fprintf(stderr, "ashlar: %s; waiting up to %u s\n", added->note,
 			cli_left_ms(a) / 1000 + 1);
 	return cli_device_wait(a, added->id);
 }
@@ -75,8 +73,8 @@ static int add(const struct cli_args *a)
 }
 
 static const struct cli_opt remove_opts[] = {
-	{CLI_SUBJECT("device", "as `ashlar device list` shows")},
-	{CLI_FORCE("at once, although its data has one copy less then")},
+	{CLI_SUBJECT("device", "device to remove")},
+	{CLI_FORCE("remove without draining; its PGs become degraded")},
 	{CLI_ACCEPT_LOSS},
 	{CLI_CANCEL},
 	{CLI_WAIT_REMOVED},
@@ -98,7 +96,7 @@ static const struct cli_col cols[] = {
 static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"State", "state", CLI_COL_TEXT},
-	{"Failed out", "failed_out", CLI_COL_TEXT},
+	{"Evicted", "failed_out", CLI_COL_TEXT},
 	{"SDS", "sds", CLI_COL_TEXT},
 	{"Storage pool", "pool", CLI_COL_TEXT},
 	{"Path", "path", CLI_COL_TEXT},
@@ -107,28 +105,28 @@ static const struct cli_col show_cols[] = {
 	{"  for data", "capacity_bytes", CLI_COL_SIZE},
 	{"  used", "used_bytes", CLI_COL_SIZE},
 	{"Placement groups", "copies", CLI_COL_NUMBER},
-	{"  that it leads", "primaries", CLI_COL_NUMBER},
-	{"Sent to other copies", "resync_sent_bytes", CLI_COL_SIZE},
+	{"  as primary", "primaries", CLI_COL_NUMBER},
+	{"Resync data sent", "resync_sent_bytes", CLI_COL_SIZE},
 	{"Volatile cache", "write_back", CLI_COL_FLAG},
-	{"Errors in its life", "errors", CLI_COL_NUMBER},
-	{"  wrong checksums", "checksum_errors", CLI_COL_NUMBER},
+	{"Lifetime errors", "errors", CLI_COL_NUMBER},
+	{"  checksum errors", "checksum_errors", CLI_COL_NUMBER},
 	{"  unreadable blocks", "medium_errors", CLI_COL_NUMBER},
 	{"  failed writes", "write_errors", CLI_COL_NUMBER},
-	{"  hangs", "timeouts", CLI_COL_NUMBER},
+	{"  timeouts", "timeouts", CLI_COL_NUMBER},
 	{"Errors in the last hour", "recent_errors", CLI_COL_NUMBER},
-	{"Blocks written anew", "repaired_blocks", CLI_COL_NUMBER},
+	{"Blocks repaired", "repaired_blocks", CLI_COL_NUMBER},
 	{"Blocks marked bad", "bad_blocks", CLI_COL_NUMBER},
-	{"Wait per transfer (us)", "wait_us", CLI_COL_NUMBER},
+	{"Mean I/O wait (us)", "wait_us", CLI_COL_NUMBER},
 	{0},
 };
 
 static const struct cli_opt show_opts[] = {
-	{CLI_SUBJECT("device", "to show")},
+	{CLI_SUBJECT("device", "name to look up")},
 	{0},
 };
 
 static const struct cli_opt readmit_opts[] = {
-	{CLI_SUBJECT("device", "that was failed out")},
+	{CLI_SUBJECT("device", "evicted device")},
 	{0},
 };
 
@@ -136,10 +134,9 @@ static int readmit(const struct cli_args *a)
 {
 	Pb__CmdDeviceReadmit c = PB__CMD_DEVICE_READMIT__INIT;
 
-	return cli_command(
-		a, PB__COMMAND__C_DEVICE_READMIT, &c,
-		"device \"%s\" comes back when its server has opened it, within a minute",
-		cli_text(a, "device"));
+	return cli_command(a, PB__COMMAND__C_DEVICE_READMIT, &c,
+			   "device \"%s\" readmitted; its SDS reopens it within a minute",
+			   cli_text(a, "device"));
 }
 
 static const char *state_of(const Pb__Device *d)
@@ -226,21 +223,21 @@ static const struct cli_object object = {
 };
 
 const struct cli_verb cli_device_verbs[] = {
-	{"device", "add", "Adds a disk of a data server to a storage pool",
-	 "The disk is formatted: all that is on it is lost. Known signatures of file systems and\n"
-	 "others are refused unless --force is given.",
+	{"device", "add", "Add a disk to a storage pool",
+	 "The disk is formatted and its contents are lost. A disk with a file system or another known\n"
+	 "signature is refused without --force.",
 	 "ashlar device add --sds sds1 --pool pool1 --path /dev/nvme0n1", add_opts, add, NULL},
-	{"device", "list", "Lists devices, their state and use", NULL, "ashlar device list --json",
+	{"device", "list", "List devices with state and usage", NULL, "ashlar device list --json",
 	 cli_list_opts, cli_list, &object},
-	{"device", "show", "Shows one device, its errors and its speed", NULL,
-	 "ashlar device show --device sds1-d1", show_opts, cli_show, &object},
-	{"device", "readmit", "Lets a device come back that was failed out as sick",
-	 "A device with too many errors, or much slower than the others of its pool, is failed out by\n"
-	 "itself (`ashlar pool set --max-errors`, `--slow-times`) and is not opened again before this.",
-	 "ashlar device readmit --device sds1-d1", readmit_opts, readmit, NULL},
-	{"device", "remove", "Removes a device from its storage pool",
-	 "Its copies move to the other devices first, while everything goes on; it goes when none is\n"
-	 "left. What it holds must fit into the others, in two fault sets.",
-	 "ashlar device remove --device sds1-d1", remove_opts, cli_remove, &object},
+	{"device", "show", "Show a device with error counts and latency", NULL,
+	 "ashlar device show sds1-d1", show_opts, cli_show, &object},
+	{"device", "readmit", "Return an evicted device to service",
+	 "A device with too many errors, or much slower than its peers, is evicted automatically\n"
+	 "(`ashlar pool set --max-errors`, `--slow-times`) and stays closed until it is readmitted.",
+	 "ashlar device readmit sds1-d1", readmit_opts, readmit, NULL},
+	{"device", "remove", "Drain and remove a device",
+	 "Its replicas first move to other devices, online. The remaining devices must have enough\n"
+	 "capacity, in at least two fault units.",
+	 "ashlar device remove sds1-d1", remove_opts, cli_remove, &object},
 	{0},
 };

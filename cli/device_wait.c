@@ -92,10 +92,9 @@ struct ash_error cli_device_wait(const struct cli_args *a, uint64_t id)
 	} while (!done && cli_pause(a));
 	if (!done)
 		err = ash_error_make(ASH_E_UNREACHABLE,
-				     "the device is in the pool's list, but its SDS has not "
-				     "formatted it after %u s; it goes on with a large disk, and "
-				     "begins when it runs (see `ashlar device list`, `ashlar sds "
-				     "list`)",
+				     "the device was added, but its SDS has not formatted it "
+				     "after %u s; the disk is large or the SDS is down (see "
+				     "`ashlar device list`, `ashlar sds list`)",
 				     a->timeout_ms / 1000);
 	return err;
 }

@@ -3,7 +3,7 @@
 #include "cli/cli.h"
 
 static const struct cli_opt create_opts[] = {
-	{CLI_NEW_NAME("of the new domain")},
+	{CLI_NEW_NAME("name of the new domain")},
 	{0},
 };
 
@@ -17,7 +17,7 @@ static int create(const struct cli_args *a)
 }
 
 static const struct cli_opt delete_opts[] = {
-	{CLI_SUBJECT("protection-domain", "what to delete")},
+	{CLI_SUBJECT("protection-domain", "name to delete")},
 	{0},
 };
 
@@ -61,15 +61,14 @@ static const struct cli_object object = {
 };
 
 const struct cli_verb cli_domain_verbs[] = {
-	{"protection-domain", "create", "Creates a protection domain",
+	{"protection-domain", "create", "Create a protection domain",
 	 "Data never leaves its protection domain; SDSs, fault sets and pools belong to one.",
-	 "ashlar protection-domain create --name pd1", create_opts, create, NULL},
-	{"protection-domain", "list", "Lists protection domains", NULL,
+	 "ashlar protection-domain create pd1", create_opts, create, NULL},
+	{"protection-domain", "list", "List protection domains", NULL,
 	 "ashlar protection-domain list", cli_list_opts, cli_list, &object},
 	{"protection-domain", "show", "Show a protection domain", NULL,
 	 "ashlar protection-domain show pd1", show_opts, cli_show, &object},
-	{"protection-domain", "delete", "Deletes an empty protection domain", NULL,
-	 "ashlar protection-domain delete --protection-domain pd1", delete_opts, cli_remove,
-	 &object},
+	{"protection-domain", "delete", "Delete an empty protection domain", NULL,
+	 "ashlar protection-domain delete pd1", delete_opts, cli_remove, &object},
 	{0},
 };

@@ -8,11 +8,11 @@ static const struct cli_opt list_opts[] = {
 	{.name = "after",
 	 .type = CLI_NUMBER,
 	 .arg = "NUMBER",
-	 .help = "only those with a higher number"},
+	 .help = "only events after this sequence number"},
 	{.name = "limit",
 	 .type = CLI_NUMBER,
 	 .arg = "COUNT",
-	 .help = "at most so many (default 100)",
+	 .help = "maximum number of events (default 100)",
 	 .min = 1,
 	 .max = 100000},
 	{0},
@@ -63,7 +63,7 @@ static const struct cli_object object = {CLI_IN_REPLY("events", events), .noun =
 					 .key = "events", .cols = cols, .row = row};
 
 const struct cli_verb cli_event_verbs[] = {
-	{"event", "list", "Shows what happened, oldest first", NULL,
-	 "ashlar event list --after 120 --json", list_opts, cli_list, &object},
+	{"event", "list", "List events, oldest first", NULL, "ashlar event list --after 120 --json",
+	 list_opts, cli_list, &object},
 	{0},
 };

@@ -3,8 +3,8 @@
 #include "cli/cli.h"
 
 static const struct cli_opt create_opts[] = {
-	{CLI_NEW_NAME("of the new fault set")},
-	{CLI_DOMAIN("it belongs to"), .implied = true},
+	{CLI_NEW_NAME("name of the new fault set")},
+	{CLI_DOMAIN("parent domain"), .implied = true},
 	{0},
 };
 
@@ -17,7 +17,7 @@ static int create(const struct cli_args *a)
 }
 
 static const struct cli_opt delete_opts[] = {
-	{CLI_SUBJECT("fault-set", "what to delete")},
+	{CLI_SUBJECT("fault-set", "name to delete")},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{0},
 };
@@ -54,24 +54,24 @@ static json_t *row(const struct cli_facts *f, const void *object)
 }
 
 static const struct cli_opt clear_opts[] = {
-	{CLI_SUBJECT("fault-set", "whose servers go")},
-	{CLI_DOMAIN("it is in")},
+	{CLI_SUBJECT("fault-set", "fault set to empty")},
+	{CLI_DOMAIN("parent domain")},
 	{CLI_CANCEL},
 	{CLI_WAIT_REMOVED},
 	{0},
 };
 
 static const struct cli_opt enter_opts[] = {
-	{CLI_SUBJECT("fault-set", "whose servers will be away")},
-	{CLI_DOMAIN("it is in")},
+	{CLI_SUBJECT("fault-set", "fault set to take out of service")},
+	{CLI_DOMAIN("parent domain")},
 	CLI_ENTER_OPTS,
 	{CLI_WAIT_STOPPABLE},
 	{0},
 };
 
 static const struct cli_opt exit_opts[] = {
-	{CLI_SUBJECT("fault-set", "whose servers are back")},
-	{CLI_DOMAIN("it is in")},
+	{CLI_SUBJECT("fault-set", "fault set to return to service")},
+	{CLI_DOMAIN("parent domain")},
 	{CLI_WAIT_RESYNCED},
 	{0},
 };
@@ -83,9 +83,9 @@ static int clear(const struct cli_args *a)
 	c.kind = PB__KIND__KIND_FAULT_SET;
 	c.stay = cli_given(a, "cancel");
 	return cli_command(a, PB__COMMAND__C_LEAVE, &c,
-			   c.stay ? "the servers of fault set \"%s\" stay"
-				  : "the servers of fault set \"%s\" are being removed; "
-				    "`ashlar rebuild list` shows how far that is",
+			   c.stay ? "removal of the SDSs in fault set \"%s\" cancelled"
+				  : "removing the SDSs of fault set \"%s\"; see `ashlar "
+				    "rebuild list` for progress",
 			   cli_text(a, "fault-set"));
 }
 
@@ -96,25 +96,22 @@ static const struct cli_object object = {
 };
 
 const struct cli_verb cli_fault_set_verbs[] = {
-	{"fault-set", "create", "Creates a fault set",
-	 "SDSs of one fault set may fail together (a rack, a power feed): the two copies of a block\n"
-	 "never lie in one fault set.",
-	 "ashlar fault-set create --protection-domain pd1 --name rack1", create_opts, create, NULL},
-	{"fault-set", "enter-maintenance", "Makes ready for all its servers being away for a while",
-	 CLI_ENTER_MORE, "ashlar fault-set enter-maintenance --fault-set rack1", enter_opts,
-	 cli_enter_maintenance, &object},
-	{"fault-set", "exit-maintenance", "Takes its servers back after their maintenance", NULL,
-	 "ashlar fault-set exit-maintenance --fault-set rack1", exit_opts, cli_exit_maintenance,
-	 &object},
-	{"fault-set", "list", "Lists fault sets and their SDSs", NULL, "ashlar fault-set list",
+	{"fault-set", "create", "Create a fault set",
+	 "The SDSs of a fault set may fail together (a rack, a power feed). The two replicas of a PG\n"
+	 "are always in different fault sets.",
+	 "ashlar fault-set create rack1 --protection-domain pd1", create_opts, create, NULL},
+	{"fault-set", "enter-maintenance", "Put a fault set into maintenance mode", CLI_ENTER_MORE,
+	 "ashlar fault-set enter-maintenance rack1", enter_opts, cli_enter_maintenance, &object},
+	{"fault-set", "exit-maintenance", "Take a fault set out of maintenance mode", NULL,
+	 "ashlar fault-set exit-maintenance rack1", exit_opts, cli_exit_maintenance, &object},
+	{"fault-set", "list", "List fault sets and their SDSs", NULL, "ashlar fault-set list",
 	 cli_list_opts, cli_list, &object},
 	{"fault-set", "show", "Show a fault set", NULL, "ashlar fault-set show rack1", show_opts,
 	 cli_show, &object},
-	{"fault-set", "clear", "Removes all data servers of a fault set",
-	 "The copies on their devices move to others first, while everything goes on. The fault set\n"
-	 "stays, empty.",
-	 "ashlar fault-set clear --fault-set rack1", clear_opts, clear, &object},
-	{"fault-set", "delete", "Deletes an empty fault set", NULL,
-	 "ashlar fault-set delete --fault-set rack1", delete_opts, cli_remove, &object},
+	{"fault-set", "clear", "Drain and remove all SDSs of a fault set",
+	 "Their replicas first move to other devices, online. The empty fault set remains.",
+	 "ashlar fault-set clear rack1", clear_opts, clear, &object},
+	{"fault-set", "delete", "Delete an empty fault set", NULL, "ashlar fault-set delete rack1",
+	 delete_opts, cli_remove, &object},
 	{0},
 };

@@ -110,16 +110,15 @@ struct ash_error cli_find_pool(const Pb__Map *map, const char *name, const char 
 		if (*ret_pool)
 			return ash_error_make(ASH_E_INVALID,
 					      "storage pool \"%s\" exists in several protection "
-					      "domains; give --protection-domain too",
+					      "domains; specify --protection-domain",
 					      name);
 		*ret_pool = p;
 	}
 	if (!*ret_pool)
-		return ash_error_make(ASH_E_NOT_FOUND,
-				      "there is no storage pool \"%s\"%s%s%s; `ashlar pool list` "
-				      "shows what there is",
-				      name, *domain ? " in protection domain \"" : "", domain,
-				      *domain ? "\"" : "");
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"there is no storage pool \"%s\"%s%s%s; see `ashlar pool list`", name,
+			*domain ? " in protection domain \"" : "", domain, *domain ? "\"" : "");
 	return ash_error_ok();
 }
 

@@ -16,10 +16,11 @@ const struct cli_verb *const cli_nouns[] = {
 static const struct {
 	const char *name, *text;
 } general_opts[] = {
-	{"mdm", "--mdm HOST:PORT[,...]  MDMs to ask; without it $ASHLAR_MDM, else 127.0.0.1:6611"},
-	{"timeout", "--timeout SECONDS      for the whole command (default 20)"},
-	{"json", "--json                 output for programs; sizes in bytes"},
-	{"help", "--help                 this text"},
+	{"mdm", "--mdm HOST:PORT[,...]  MDM addresses (default: $ASHLAR_MDM, then 127.0.0.1:6611)"},
+	{"timeout", "--timeout SECONDS      time limit, such as 90 or 10m (default 20; "
+		    "none for waits)"},
+	{"json", "--json                 JSON output; sizes in bytes"},
+	{"help", "--help                 show this help"},
 };
 
 static bool has_own(const struct cli_verb *v, const char *name)
@@ -33,7 +34,10 @@ static bool has_own(const struct cli_verb *v, const char *name)
 /* What most commands take; with @v only what this one does. */
 static void general(FILE *out, const struct cli_verb *v)
 {
-	fputs(v ? "\nGeneral options:\n" : "\nOptions of most commands:\n", out);
+	fputs(v ? "\nGeneral options:\n"
+		: "\n"
+		  "General options:\n",
+	      out);
 	for (size_t i = 0; i < sizeof(general_opts) / sizeof(general_opts[0]); i++)
 		if (!has_own(v, general_opts[i].name))
 			fprintf(out, "  %s\n", general_opts[i].text);
@@ -50,21 +54,22 @@ static void one_line(FILE *out, const char *noun, const char *verb, const char *
 
 void cli_help_all(FILE *out)
 {
-	fputs("Usage: ashlar OBJECT VERB [--option value ...]\n\n"
-	      "Manages an Ashlar system: block storage out of the disks of many servers. A protection\n"
-	      "domain holds data servers (SDS), each in a fault set; their devices form a storage\n"
-	      "pool, which keeps two copies of every block in two fault sets. Volumes of the pool are\n"
-	      "mapped to clients (SDC). Metadata managers (MDM) know it all and answer here.\n\n",
+	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...]\n\n"
+	      "Manage an Ashlar block storage cluster. Data servers (SDS) contribute devices to storage\n"
+	      "pools. A pool is divided into placement groups (PG), each with two replicas in different\n"
+	      "fault sets. Volumes are mapped to clients (SDC). Metadata managers (MDM) hold the cluster map.\n\n",
 	      out);
 	for (size_t i = 0; cli_nouns[i]; i++)
 		for (const struct cli_verb *v = cli_nouns[i]; v->noun; v++)
 			one_line(out, v->noun, v->verb, v->help);
-	one_line(out, "version", "", "Shows the version of this program");
-	one_line(out, "help", "[OBJECT [VERB]]", "Shows this text, or that of a command");
+	one_line(out, "version", "", "Show the version");
+	one_line(out, "help", "[OBJECT [VERB]]", "Show help");
 	general(out, NULL);
-	fputs("\nSizes are binary: 512MiB, 16GiB, 1.5TiB (K M G T P mean KiB MiB GiB TiB PiB).\n"
-	      "Exit codes: 0 done, 1 refused, 2 wrong usage, 3 no MDM reachable, 4 internal,\n"
-	      "5 (`ashlar nbd`) the volume was taken by another open of this client.\n"
+	fputs("\n"
+	      "Aliases: ls = list, info = show, rm = remove = delete, add = create.\n"
+	      "Sizes are binary (16G = 16GB = 16GiB). Rates: 50MiB/s, 10Gbit. Durations: 500ms, 90s, 1h30m.\n"
+	      "Exit codes: 0 success, 1 refused, 2 usage error, 3 no MDM leader or timeout, 4 internal error,\n"
+	      "5 (`ashlar nbd`) another open by this client took over the volume.\n"
 	      "`ashlar OBJECT VERB --help` shows options and an example.\n",
 	      out);
 }

@@ -9,18 +9,18 @@
 	{.name = "iops-limit",                                                                     \
 	 .type = CLI_NUMBER,                                                                       \
 	 .arg = "N",                                                                               \
-	 .help = "I/Os a second that the client may ask for, at least 10; 0: no limit"},           \
+	 .help = "IOPS limit, at least 10; 0: no limit"},                                          \
 		{.name = "bandwidth-limit",                                                        \
 		 .type = CLI_RATE,                                                                 \
 		 .arg = "RATE",                                                                    \
-		 .help = "bytes a second, at least 1MiB; 0: no limit"},                            \
+		 .help = "bandwidth limit, at least 1MiB/s; 0: no limit"},                         \
 		{.name = "iops-per-gib",                                                           \
 		 .type = CLI_NUMBER,                                                               \
 		 .arg = "N",                                                                       \
-		 .help = "I/Os a second for each GiB of the volume's size; 0: no limit"},          \
+		 .help = "IOPS limit per GiB of volume size; 0: no limit"},                        \
 	{                                                                                          \
 		.name = "bandwidth-per-gib", .type = CLI_RATE, .arg = "RATE",                      \
-		.help = "bytes a second for each GiB, at least 1KiB; 0: no limit"                  \
+		.help = "bandwidth limit per GiB, at least 1KiB/s; 0: no limit"                    \
 	}
 
 /* What the options say; 0 where one is not given. */

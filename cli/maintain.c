@@ -22,8 +22,8 @@ int cli_exit_maintenance(const struct cli_args *a)
 
 	c.kind = o->kind;
 	return cli_command(a, PB__COMMAND__C_MAINTAIN, &c,
-			   "%s \"%s\" comes back; its copies are being brought up to date", o->noun,
-			   cli_text(a, o->option));
+			   "%s \"%s\" is leaving maintenance; its replicas are resynchronizing",
+			   o->noun, cli_text(a, o->option));
 }
 
 const char *cli_maintenance_name(const Pb__Sds *sds)

@@ -77,8 +77,8 @@ static int show(const struct cli_args *a)
 }
 
 static const struct cli_opt set_opts[] = {
-	{CLI_NAME_OPT("volume", "that is mapped"), .required = true, .bare = true},
-	{CLI_NAME_OPT("sdc", "the client"), .required = true, .bare = true},
+	{CLI_NAME_OPT("volume", "mapped volume"), .required = true, .bare = true},
+	{CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true},
 	CLI_LIMIT_OPTS,
 	{0},
 };
@@ -97,7 +97,7 @@ static int set(const struct cli_args *a)
 	if (!c.has_iops && !c.has_bytes_per_s && !c.has_iops_per_gib &&
 	    !c.has_bytes_per_s_per_gib) {
 		struct ash_error err = ash_error_make(
-			ASH_E_USAGE, "mapping set: nothing to change; give --iops-limit, "
+			ASH_E_USAGE, "mapping set: nothing to change; use --iops-limit, "
 				     "--bandwidth-limit, --iops-per-gib or --bandwidth-per-gib");
 
 		return cli_fail(a, &err);
@@ -108,14 +108,14 @@ static int set(const struct cli_args *a)
 }
 
 const struct cli_verb cli_mapping_verbs[] = {
-	{"mapping", "list", "Lists which volume is mapped to which client", NULL,
-	 "ashlar mapping list", NULL, cli_list, &object},
+	{"mapping", "list", "List volume mappings", NULL, "ashlar mapping list", NULL, cli_list,
+	 &object},
 	{"mapping", "show", "Show a mapping", NULL, "ashlar mapping show v1 sdc1", show_opts, show,
 	 &object},
-	{"mapping", "set", "Limits how much a client may ask of a volume",
-	 "Counts at once, without reopening. Limits that are not given stay as they are; where one is\n"
-	 "given both as a number and per GiB, the lower one counts.",
-	 "ashlar mapping set --volume v1 --sdc sdc1 --iops-limit 500 --bandwidth-limit 20MiB",
-	 set_opts, set, NULL},
+	{"mapping", "set", "Change the settings of a mapping",
+	 "Limits take effect immediately. Omitted limits are unchanged. If both an absolute and a\n"
+	 "per-GiB limit are set, the lower one applies.",
+	 "ashlar mapping set v1 sdc1 --iops-limit 500 --bandwidth-limit 20MiB", set_opts, set,
+	 NULL},
 	{0},
 };

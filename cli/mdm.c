@@ -50,43 +50,43 @@ static const struct cli_object object = {
 /* ---------------------------------------------------------------- verbs */
 
 static const struct cli_opt transfer_opts[] = {
-	{CLI_NAME_OPT("to", "who shall lead (default: the one that is most up to date)"),
-	 .bare = true},
+	{CLI_NAME_OPT("to", "new leader (default: the most up-to-date manager)"), .bare = true},
 	{0},
 };
 
 #define DRY_RUN                                                                                    \
 	{                                                                                          \
-		.name = "dry-run", .type = CLI_FLAG, .help = "only say whether it can be done"     \
+		.name = "dry-run", .type = CLI_FLAG,                                               \
+		.help = "check the change without applying it"                                     \
 	}
 
 static const struct cli_opt remove_opts[] = {
-	{CLI_NEW_NAME("who goes")},
+	{CLI_NEW_NAME("MDM to remove")},
 	DRY_RUN,
 	{0},
 };
 static const struct cli_opt add_opts[] = {
-	{CLI_NEW_NAME("as it was started")},
+	{CLI_NEW_NAME("the --name of the running ashlar-mdm")},
 	{.name = "address",
 	 .type = CLI_TEXT,
 	 .arg = "IP:PORT",
-	 .help = "where its clients reach it",
+	 .help = "its --listen address",
 	 .required = true},
 	{.name = "raft",
 	 .type = CLI_TEXT,
 	 .arg = "IP:PORT",
-	 .help = "where MDMs reach it",
+	 .help = "its --raft address",
 	 .required = true},
-	{.name = "tie-breaker", .type = CLI_FLAG, .help = "it was started as one"},
+	{.name = "tie-breaker", .type = CLI_FLAG, .help = "it runs with --tie-breaker"},
 	DRY_RUN,
 	{0},
 };
 static const struct cli_opt replace_opts[] = {
-	{CLI_NEW_NAME("who goes; it may be dead")},
+	{CLI_NEW_NAME("MDM to replace; it may be down")},
 	{.name = "with",
 	 .type = CLI_TEXT,
 	 .arg = CLI_MEMBER_ARG,
-	 .help = "who comes, in the same role",
+	 .help = "replacement, in the same role",
 	 .required = true},
 	DRY_RUN,
 	{0},
@@ -95,19 +95,19 @@ static const struct cli_opt switch_opts[] = {
 	{.name = "to",
 	 .type = CLI_CHOICE,
 	 .choices = "1|3|5",
-	 .help = "how many there are to be",
+	 .help = "new cluster size",
 	 .required = true},
 	{.name = "add-mdm",
 	 .type = CLI_TEXT,
 	 .arg = CLI_MEMBER_ARG,
-	 .help = "a metadata manager that comes",
+	 .help = "manager to add",
 	 .many = true},
 	{.name = "add-tb",
 	 .type = CLI_TEXT,
 	 .arg = CLI_MEMBER_ARG,
-	 .help = "a tie-breaker that comes",
+	 .help = "tie-breaker to add",
 	 .many = true},
-	{CLI_NAME_OPT("remove", "who goes"), .many = true},
+	{CLI_NAME_OPT("remove", "MDM to remove"), .many = true},
 	DRY_RUN,
 	{0},
 };
@@ -116,42 +116,40 @@ static const struct cli_opt recover_opts[] = {
 	{.name = "address",
 	 .type = CLI_TEXT,
 	 .arg = "IP:PORT",
-	 .help = "where clients reach the one that is left",
+	 .help = "--listen address of the surviving MDM",
 	 .required = true},
-	{CLI_NAME_OPT("lost-sds", "a data server that is lost for good, too"), .many = true},
-	{CLI_NAME_OPT("lost-device", "a disk that is lost, of a server that is not"), .many = true},
+	{CLI_NAME_OPT("lost-sds", "SDS that is also permanently lost"), .many = true},
+	{CLI_NAME_OPT("lost-device", "lost device of a surviving SDS"), .many = true},
 	{0},
 };
 
 const struct cli_verb cli_mdm_verbs[] = {
-	{"mdm", "list", "Lists the metadata managers, and which one leads", NULL, "ashlar mdm list",
-	 cli_list_opts, cli_list, &object},
+	{"mdm", "list", "List MDMs with role and state", NULL, "ashlar mdm list", cli_list_opts,
+	 cli_list, &object},
 	{"mdm", "show", "Show an MDM", NULL, "ashlar mdm show mdm1", show_opts, cli_show, &object},
-	{"mdm", "switch", "Makes a cluster of 1, 3 or 5 metadata managers out of another",
-	 "Those who come run already and belong to no system. They are asked first, get the whole\n"
-	 "state, and vote when all of them have it; then the others go. The system works meanwhile.\n"
-	 "What is begun goes on although this command, or the leading MDM, ends.",
+	{"mdm", "switch", "Resize the MDM cluster to 1, 3 or 5 members",
+	 "New members must be running and uninitialized. They become voters once all have caught up;\n"
+	 "then the old members leave. The change is online, and continues if this command is\n"
+	 "interrupted or the leader fails.",
 	 "ashlar mdm switch --to 3 --add-mdm mdm2=10.0.0.2:6611/10.0.0.2:9011 --add-tb "
 	 "tb1=10.0.0.3:6611/10.0.0.3:9011",
 	 switch_opts, cli_mdm_switch, NULL},
-	{"mdm", "replace", "Takes in a metadata manager in place of another one",
-	 "The old one may be dead, as long as more than half of all run. The new one may have its\n"
-	 "name and addresses.",
-	 "ashlar mdm replace --name mdm2 --with mdm4=10.0.0.4:6611/10.0.0.4:9011", replace_opts,
+	{"mdm", "replace", "Replace an MDM",
+	 "The old MDM may be down, provided the cluster has quorum. The new one may reuse its name\n"
+	 "and addresses.",
+	 "ashlar mdm replace mdm2 --with mdm4=10.0.0.4:6611/10.0.0.4:9011", replace_opts,
 	 cli_mdm_replace, NULL},
-	{"mdm", "add", "Takes in a running ashlar-mdm that belongs to no system", NULL,
-	 "ashlar mdm add --name mdm3 --address 10.0.0.3:6611 --raft 10.0.0.3:9011", add_opts,
-	 cli_mdm_add, NULL},
-	{"mdm", "remove", "Takes a metadata manager out of the system", NULL,
-	 "ashlar mdm remove --name mdm3", remove_opts, cli_mdm_remove, NULL},
-	{"mdm", "transfer", "Hands leadership to another metadata manager", NULL,
+	{"mdm", "add", "Add a running, uninitialized MDM", NULL,
+	 "ashlar mdm add mdm3 --address 10.0.0.3:6611 --raft 10.0.0.3:9011", add_opts, cli_mdm_add,
+	 NULL},
+	{"mdm", "remove", "Remove an MDM", NULL, "ashlar mdm remove mdm3", remove_opts,
+	 cli_mdm_remove, NULL},
+	{"mdm", "transfer", "Transfer leadership to another MDM", NULL,
 	 "ashlar mdm transfer --to mdm2", transfer_opts, cli_mdm_transfer, NULL},
-	{"mdm", "recover",
-	 "Lets one metadata manager go on alone when the others are lost for good",
-	 "Only when more than half of them are, with their disks: else start those that are left. It\n"
-	 "first asks every data server whether it knows of changes that this one lacks, and changes\n"
-	 "nothing if so. The lost ones count no more, even if they come back; 'ashlar mdm switch'\n"
-	 "takes in new ones afterwards.",
+	{"mdm", "recover", "Force recovery from one MDM after permanent quorum loss",
+	 "Use only if a majority of MDMs is lost together with its state; otherwise restart them.\n"
+	 "Recovery is refused if any SDS has seen changes that the survivor lacks. The lost MDMs are\n"
+	 "excluded for good; add new ones with `ashlar mdm switch`.",
 	 "ashlar mdm recover --address 10.0.0.3:6611", recover_opts, cli_mdm_recover, NULL},
 	{0},
 };

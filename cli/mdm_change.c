@@ -61,13 +61,14 @@ static struct ash_error not_yet(const struct cli_args *a, const Pb__QueryReply *
 		if (!strcmp(q->mdms[i]->state, "joining"))
 			return ash_error_make(
 				ASH_E_UNREACHABLE,
-				"MDM \"%s\" has not joined after %u s%s%s; it will as soon as it can, "
-				"or take it back: ashlar mdm remove --name %s",
+				"MDM \"%s\" has not joined after %u s%s%s; the join "
+				"continues in the background; to cancel: ashlar mdm remove "
+				"--name %s",
 				q->mdms[i]->name, a->timeout_ms / 1000,
 				*q->mdms[i]->why ? ": " : "", q->mdms[i]->why, q->mdms[i]->name);
 	return ash_error_make(ASH_E_UNREACHABLE,
-			      "not all have gone after %u s; they will as soon as they can be "
-			      "done without, see 'ashlar mdm list'",
+			      "the old MDMs have not all left after %u s; removal "
+			      "continues in the background, see `ashlar mdm list`",
 			      a->timeout_ms / 1000);
 }
 
@@ -82,7 +83,7 @@ static int show_members(const struct cli_args *a, const Pb__QueryReply *q)
 	if (a->json)
 		return cli_show_json(a, json_pack("{s:s, s:i, s:s}", "done", "members changed",
 						  "count", (int)q->n_mdms, "mdm", all));
-	fprintf(a->out, "done; there %s %zu MDM%s now, found with ASHLAR_MDM=%s\n",
+	fprintf(a->out, "done; there %s %zu MDM%s now; set ASHLAR_MDM=%s\n",
 		q->n_mdms == 1 ? "is" : "are", q->n_mdms, q->n_mdms == 1 ? "" : "s", all);
 	return cli_written(a);
 }
@@ -117,7 +118,7 @@ static int carry_out(const struct cli_args *a, struct change *c, struct ash_erro
 		err = ask_leader(a, &c->pb);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	return c->pb.only_ask ? said(a, "nothing speaks against it") : wait_for_members(a);
+	return c->pb.only_ask ? said(a, "the change is possible") : wait_for_members(a);
 }
 
 /* ---------------------------------------------------------------- verbs */
@@ -203,7 +204,7 @@ int cli_mdm_transfer(const struct cli_args *a)
 	c.op = (char *)"transfer";
 	c.member = *m.name ? &m : NULL;
 	err = ask_leader(a, &c);
-	return ash_failed(&err) ? cli_fail(a, &err) : said(a, "leadership handed on");
+	return ash_failed(&err) ? cli_fail(a, &err) : said(a, "leadership transferred");
 }
 
 /* Nobody leads: the one that is left is asked itself. */
@@ -228,7 +229,7 @@ int cli_mdm_recover(const struct cli_args *a)
 	reply = cli_ask(a, cli_text(a, "address"), &req, true, &err);
 	if (!reply)
 		return cli_fail(a, &err);
-	snprintf(text, sizeof(text), "done; there is 1 MDM now, found with ASHLAR_MDM=%.100s",
+	snprintf(text, sizeof(text), "done; there is 1 MDM now; set ASHLAR_MDM=%.100s",
 		 cli_text(a, "address"));
 	code = cli_show_change(a, reply, text);
 	pb__reply__free_unpacked(reply, NULL);

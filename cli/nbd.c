@@ -11,30 +11,30 @@ static const struct cli_opt opts[] = {
 	 .many = true,
 	 .bare = true,
 	 .required = true,
-	 .help = "to export under its name; the first also as the default export"},
+	 .help = "volume to export under its name; the first is the default export"},
 	{.name = "socket", .type = CLI_TEXT, .arg = "PATH", .help = "UNIX socket to listen on"},
 	{.name = "listen",
 	 .type = CLI_TEXT,
 	 .arg = "IP:PORT",
-	 .help = "TCP; whoever reaches it can read and write"},
-	{.name = "sdc-name", .type = CLI_NAME, .arg = "NAME", .help = "of this client"},
-	{.name = "guid", .type = CLI_GUID, .arg = "GUID", .help = "of this client"},
+	 .help = "TCP address; unauthenticated read and write access"},
+	{.name = "sdc-name", .type = CLI_NAME, .arg = "NAME", .help = "identity of this client"},
+	{.name = "guid", .type = CLI_GUID, .arg = "GUID", .help = "identity of this client"},
 	{.name = "state-dir",
 	 .type = CLI_TEXT,
 	 .arg = "DIR",
-	 .help = "where this client keeps its GUID"},
+	 .help = "directory that stores the client GUID"},
 	{.name = "read-only", .type = CLI_FLAG, .help = "export read-only"},
 	{.name = "io-timeout",
 	 .type = CLI_NUMBER,
 	 .arg = "MS",
 	 .min = 1,
 	 .max = UINT32_MAX,
-	 .help = "all I/O fails once one has waited so long (default: wait)"},
+	 .help = "fail all I/O once a request has waited this long (default: never)"},
 	{.name = "spin",
 	 .type = CLI_NUMBER,
 	 .arg = "US",
 	 .max = 1000000,
-	 .help = "poll so long before sleeping"},
+	 .help = "busy-poll time before sleeping"},
 	/* It serves until it is ended, and answers nothing. */
 	{.name = "timeout", .type = CLI_ABSENT},
 	{.name = "json", .type = CLI_ABSENT},
@@ -67,10 +67,10 @@ static int nbd(const struct cli_args *a)
 }
 
 const struct cli_verb cli_nbd_verbs[] = {
-	{"nbd", "", "Exports volumes to NBD clients (QEMU, nbdcopy, fio) until SIGTERM",
-	 "Who this client is comes from --guid or --sdc-name, else $ASHLAR_SDC_GUID or\n"
-	 "$ASHLAR_SDC_NAME. It must be known (`ashlar sdc add`) and the volume mapped to it\n"
-	 "(`ashlar volume map`).",
+	{"nbd", "", "Export volumes over NBD until SIGTERM",
+	 "The client identity comes from --guid or --sdc-name, then $ASHLAR_SDC_GUID or\n"
+	 "$ASHLAR_SDC_NAME. Register the client (`ashlar sdc add`) and map the volumes to it\n"
+	 "(`ashlar volume map`) first.",
 	 "ashlar nbd --volume v1 --socket /run/v1.sock &", opts, nbd, NULL},
 	{0},
 };

@@ -6,7 +6,7 @@
 #include "cli/cli.h"
 
 const struct cli_opt cli_list_opts[] = {
-	{.name = "names", .type = CLI_FLAG, .help = "only the names, one a line"},
+	{.name = "names", .type = CLI_FLAG, .help = "print only the names, one per line"},
 	{0},
 };
 
@@ -152,7 +152,8 @@ int cli_remove(const struct cli_args *a)
 
 		stay.kind = o->kind;
 		stay.stay = true;
-		return cli_command(a, PB__COMMAND__C_LEAVE, &stay, "%s \"%s\" stays", o->noun,
+		return cli_command(a, PB__COMMAND__C_LEAVE, &stay,
+				   "%s \"%s\" is no longer being removed", o->noun,
 				   cli_text(a, o->option));
 	}
 	c.kind = o->kind;

@@ -5,7 +5,7 @@
 #include "cli/cli.h"
 #include "cli/policy.h"
 
-#define POLICY_HELP "give unlimited, limit-concurrent, favor-app or dynamic"
+#define POLICY_HELP "throttling policy"
 #define MIN_BANDWIDTH (128u << 10)
 #define DEFAULT_KIB_PER_S 10240
 #define DEFAULT_QUIET_MS 10000
@@ -13,7 +13,7 @@
 static const char *const names[] = {"unlimited", "limit-concurrent", "favor-app", "dynamic"};
 
 const struct cli_opt cli_policy_opts[] = {
-	{CLI_SUBJECT("pool", "to change")},
+	{CLI_SUBJECT("pool", "pool to change")},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{.name = "policy",
 	 .type = CLI_CHOICE,
@@ -26,27 +26,27 @@ const struct cli_opt cli_policy_opts[] = {
 	 .arg = "N",
 	 .min = 1,
 	 .max = 1024,
-	 .help = "steps at a time per device (default 1)"},
+	 .help = "concurrent copy I/Os per device (default 1)"},
 	{.name = "bandwidth",
 	 .type = CLI_RATE,
 	 .arg = "RATE",
-	 .help = "a second, per device (default 10MiB)"},
+	 .help = "bandwidth limit per device (default 10MiB/s)"},
 	{.name = "app-iops",
 	 .type = CLI_NUMBER,
 	 .arg = "N",
 	 .min = 1,
 	 .max = 100000000,
-	 .help = "applications are busy from so many I/Os a second, per device"},
+	 .help = "application IOPS per device that trigger throttling"},
 	{.name = "app-bandwidth",
 	 .type = CLI_RATE,
 	 .arg = "RATE",
-	 .help = "or from so much a second, per device (default: any I/O)"},
+	 .help = "application bandwidth per device that does so (default: any I/O)"},
 	{.name = "quiet-ms",
 	 .type = CLI_NUMBER,
 	 .arg = "MS",
 	 .min = 0,
 	 .max = 86400000,
-	 .help = "limits stay for so long after that (default 10000)"},
+	 .help = "idle time before throttling ends (default 10000)"},
 	{0},
 };
 
@@ -66,7 +66,7 @@ static struct ash_error check_size(const struct cli_args *a, const char *option)
 		return ash_error_ok();
 	if (cli_number(a, option) < MIN_BANDWIDTH || cli_number(a, option) >> 10 > UINT32_MAX)
 		return ash_error_make(ASH_E_USAGE,
-				      "pool %s: --%s %s is not in 128KiB to 3TiB a second",
+				      "pool %s: --%s %s is out of range: 128KiB/s to 3TiB/s",
 				      a->verb->verb, option, cli_text(a, option));
 	return ash_error_ok();
 }
@@ -81,8 +81,7 @@ struct ash_error cli_policy_read(const struct cli_args *a, Pb__Policy *ret_polic
 	for (unsigned i = 0; i < sizeof(options) / sizeof(options[0]); i++)
 		if (cli_given(a, options[i]) && !means_something(options[i], kind))
 			return ash_error_make(ASH_E_USAGE,
-					      "pool %s: --%s means nothing with --policy %s; leave "
-					      "it out, or choose another policy",
+					      "pool %s: --%s does not apply to --policy %s",
 					      a->verb->verb, options[i], names[kind]);
 	if (!ash_failed(&err))
 		err = check_size(a, "app-bandwidth");

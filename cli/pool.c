@@ -9,15 +9,15 @@
 #define POLICIES "unlimited|limit-concurrent|favor-app|dynamic"
 
 static const struct cli_opt create_opts[] = {
-	{CLI_NEW_NAME("of the new pool")},
-	{CLI_DOMAIN("it belongs to"), .implied = true},
+	{CLI_NEW_NAME("name of the new pool")},
+	{CLI_DOMAIN("parent domain"), .implied = true},
 	{.name = "pg-count",
 	 .alias = "pgs",
 	 .type = CLI_NUMBER,
 	 .arg = "N",
 	 .min = 16,
 	 .max = 65536,
-	 .help = "placement groups, a power of two; fixed for ever"},
+	 .help = "number of PGs, a power of two; cannot be changed later"},
 	{.name = "spare",
 	 .type = CLI_PERCENT,
 	 .arg = "PERCENT",
@@ -25,7 +25,7 @@ static const struct cli_opt create_opts[] = {
 	 .help = "capacity kept free for rebuilds (default 10%)"},
 	{.name = "zero-padding",
 	 .type = CLI_FLAG,
-	 .help = "shown only: what was never written reads as zeros anyway"},
+	 .help = "no effect: unwritten blocks always read as zeros"},
 	{0},
 };
 
@@ -43,42 +43,42 @@ static int create(const struct cli_args *a)
 /* ---------------------------------------------------------------- set */
 
 static const struct cli_opt set_opts[] = {
-	{CLI_NAME_OPT("pool", "to change"), .required = true, .bare = true},
+	{CLI_NAME_OPT("pool", "pool to change"), .required = true, .bare = true},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{CLI_NAME_OPT("name", "new name")},
 	{.name = "spare",
 	 .type = CLI_PERCENT,
 	 .arg = "PERCENT",
 	 .max = 90,
-	 .help = "kept free for rebuilds"},
+	 .help = "capacity kept free for rebuilds"},
 	{.name = "zero-padding",
 	 .type = CLI_CHOICE,
 	 .choices = "off|on",
-	 .help = "only while the pool has no device"},
+	 .help = "no effect; can be set only while the pool has no device"},
 	{.name = "rebuild-grace",
 	 .type = CLI_NUMBER,
 	 .arg = "SECONDS",
 	 .min = 1,
 	 .max = 86400,
-	 .help = "wait for a server that is down before its data is rebuilt elsewhere"},
+	 .help = "delay between an SDS going down and its rebuild"},
 	{.name = "max-errors",
 	 .type = CLI_NUMBER,
 	 .arg = "N",
 	 .min = 0,
 	 .max = 1000000,
-	 .help = "a device with so many errors in an hour is failed out (0: never)"},
+	 .help = "evict a device at this many errors per hour (0: never)"},
 	{.name = "slow-times",
 	 .type = CLI_NUMBER,
 	 .arg = "N",
 	 .min = 0,
 	 .max = 1000000,
-	 .help = "so is one so many times slower than the others (0: never), ..."},
+	 .help = "evict a device this many times slower than its peers (0: never)"},
 	{.name = "slow-seconds",
 	 .type = CLI_NUMBER,
 	 .arg = "SECONDS",
 	 .min = 5,
 	 .max = 86400,
-	 .help = "... for so long"},
+	 .help = "how long a device must be slow before eviction"},
 	{0},
 };
 
@@ -139,8 +139,8 @@ static int set(const struct cli_args *a)
 	for (const struct cli_opt *o = set_opts + 2; o->name; o++)
 		given += cli_given(a, o->name);
 	if (!given) {
-		err = ash_error_make(ASH_E_USAGE, "pool set: nothing to change is given; "
-						  "`ashlar pool set --help` lists what there is");
+		err = ash_error_make(ASH_E_USAGE,
+				     "pool set: nothing to change; see `ashlar pool set --help`");
 		return cli_fail(a, &err);
 	}
 	reply = cli_query(a, "map", &err);
@@ -191,7 +191,7 @@ static int set_policy(const struct cli_args *a)
 /* ---------------------------------------------------------------- delete, list */
 
 static const struct cli_opt delete_opts[] = {
-	{CLI_SUBJECT("pool", "what to delete")},
+	{CLI_SUBJECT("pool", "name to delete")},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{0},
 };
@@ -214,10 +214,10 @@ static const struct cli_col cols[] = {
 
 #define POLICY_COLS(title, key)                                                                    \
 	{title " policy", key ".policy", CLI_COL_TEXT},                                            \
-		{"  steps per device", key ".concurrent", CLI_COL_NUMBER},                         \
+		{"  copy I/Os per device", key ".concurrent", CLI_COL_NUMBER},                     \
 		{"  bytes/s per device", key ".bandwidth_bytes", CLI_COL_SIZE},                    \
-		{"  from application IOPS", key ".app_iops", CLI_COL_NUMBER},                      \
-		{"  or its bytes/s", key ".app_bandwidth_bytes", CLI_COL_SIZE},                    \
+		{"  app IOPS threshold", key ".app_iops", CLI_COL_NUMBER},                         \
+		{"  app bytes/s threshold", key ".app_bandwidth_bytes", CLI_COL_SIZE},             \
 	{                                                                                          \
 		"  quiet period (ms)", key ".quiet_ms", CLI_COL_NUMBER                             \
 	}
@@ -227,19 +227,19 @@ static const struct cli_col show_cols[] = {
 	{"Id", "id", CLI_COL_NUMBER},
 	{"Protection domain", "protection_domain", CLI_COL_TEXT},
 	{"Raw capacity", "raw_bytes", CLI_COL_SIZE},
-	{"  kept as spare", "spare_bytes", CLI_COL_SIZE},
+	{"  spare", "spare_bytes", CLI_COL_SIZE},
 	{"Usable, 2 copies", "usable_bytes", CLI_COL_SIZE},
 	{"  used", "used_bytes", CLI_COL_SIZE},
 	{"  free", "free_bytes", CLI_COL_SIZE},
 	{"  provisioned", "provisioned_bytes", CLI_COL_SIZE},
-	{"Zero padding", "zero_padding", CLI_COL_FLAG},
+	{"Zero padding (no effect)", "zero_padding", CLI_COL_FLAG},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
-	{"  with one copy", "one_copy_pgs", CLI_COL_NUMBER},
-	{"  without any", "failed_pgs", CLI_COL_NUMBER},
-	{"  being resynced", "building_pgs", CLI_COL_NUMBER},
+	{"  degraded", "one_copy_pgs", CLI_COL_NUMBER},
+	{"  unavailable", "failed_pgs", CLI_COL_NUMBER},
+	{"  resynchronizing", "building_pgs", CLI_COL_NUMBER},
 	{"Rebuild grace (s)", "rebuild_grace_seconds", CLI_COL_NUMBER},
-	{"Device is out: errors/h", "budget.errors_per_hour", CLI_COL_NUMBER},
-	{"  times slower", "budget.slow_times", CLI_COL_NUMBER},
+	{"Evict at errors/h", "budget.errors_per_hour", CLI_COL_NUMBER},
+	{"  or times slower", "budget.slow_times", CLI_COL_NUMBER},
 	{"  for (s)", "budget.slow_seconds", CLI_COL_NUMBER},
 	POLICY_COLS("Rebuild", "rebuild"),
 	POLICY_COLS("Rebalance", "rebalance"),
@@ -247,7 +247,7 @@ static const struct cli_col show_cols[] = {
 };
 
 static const struct cli_opt show_opts[] = {
-	{CLI_SUBJECT("pool", "to show")},
+	{CLI_SUBJECT("pool", "name to look up")},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{0},
 };
@@ -302,33 +302,34 @@ static const struct cli_object object = {
 	.row = row,
 };
 
-#define POLICY_MORE                                                                                   \
-	"unlimited: as fast as it goes. limit-concurrent: --concurrent steps at a time per device.\n" \
-	"favor-app: --concurrent and --bandwidth hold while applications use the device.\n"           \
-	"dynamic: they hold from when applications are busy (--app-iops, --app-bandwidth) until\n"    \
-	"they were not for --quiet-ms. It counts at once, for what is under way too.\n"
+#define POLICY_MORE                                                                                     \
+	"Policies, which take effect immediately:\n"                                                    \
+	"  unlimited         no throttling\n"                                                           \
+	"  limit-concurrent  at most --concurrent copy I/Os per device\n"                               \
+	"  favor-app         --concurrent and --bandwidth apply while applications use the device\n"    \
+	"  dynamic           they apply once application load reaches --app-iops or --app-bandwidth,\n" \
+	"                    until it has stayed below that for --quiet-ms\n\n"
 
 const struct cli_verb cli_pool_verbs[] = {
-	{"pool", "create", "Creates a storage pool",
-	 "Volumes live in a pool. Its data is cut into placement groups, each with two copies in two\n"
-	 "fault sets. The spare should be at least the share of the largest fault set.",
-	 "ashlar pool create --protection-domain pd1 --name pool1 --spare 25%", create_opts, create,
-	 NULL},
-	{"pool", "list", "Lists storage pools and their capacity", NULL, "ashlar pool list",
+	{"pool", "create", "Create a storage pool",
+	 "A pool is divided into placement groups (PGs), each with two replicas in different fault\n"
+	 "sets. The spare should be at least the capacity share of the largest fault set.",
+	 "ashlar pool create pool1 --protection-domain pd1 --spare 25%", create_opts, create, NULL},
+	{"pool", "list", "List storage pools and their capacity", NULL, "ashlar pool list",
 	 cli_list_opts, cli_list, &object},
-	{"pool", "show", "Shows one storage pool", NULL, "ashlar pool show --pool pool1", show_opts,
-	 cli_show, &object},
-	{"pool", "set", "Changes a storage pool", NULL,
-	 "ashlar pool set --pool pool1 --spare 20% --rebuild-grace 120", set_opts, set, NULL},
-	{"pool", "set-rebuild-policy", "Says how fast lost copies are made again",
-	 POLICY_MORE "A new pool has limit-concurrent with 1.",
-	 "ashlar pool set-rebuild-policy --pool pool1 --policy unlimited", cli_policy_opts,
-	 set_policy, NULL},
-	{"pool", "set-rebalance-policy", "Says how fast copies are moved to other devices",
-	 POLICY_MORE "A new pool has favor-app with 1 and 10MiB.",
-	 "ashlar pool set-rebalance-policy --pool pool1 --policy favor-app --bandwidth 20MiB",
+	{"pool", "show", "Show a storage pool", NULL, "ashlar pool show pool1", show_opts, cli_show,
+	 &object},
+	{"pool", "set", "Change a storage pool", NULL,
+	 "ashlar pool set pool1 --spare 20% --rebuild-grace 120", set_opts, set, NULL},
+	{"pool", "set-rebuild-policy", "Set the rebuild throttling policy",
+	 POLICY_MORE "Default: limit-concurrent with --concurrent 1.",
+	 "ashlar pool set-rebuild-policy pool1 --policy unlimited", cli_policy_opts, set_policy,
+	 NULL},
+	{"pool", "set-rebalance-policy", "Set the rebalance throttling policy",
+	 POLICY_MORE "Default: favor-app with --concurrent 1 and --bandwidth 10MiB/s.",
+	 "ashlar pool set-rebalance-policy pool1 --policy favor-app --bandwidth 20MiB",
 	 cli_policy_opts, set_policy, NULL},
-	{"pool", "delete", "Deletes a storage pool without volumes and devices", NULL,
-	 "ashlar pool delete --pool pool1", delete_opts, cli_remove, &object},
+	{"pool", "delete", "Delete an empty storage pool", NULL, "ashlar pool delete pool1",
+	 delete_opts, cli_remove, &object},
 	{0},
 };

@@ -8,7 +8,7 @@ const struct cli_col cli_work_cols[] = {
 	{"KIND", "kind", CLI_COL_TEXT},
 	{"POOL", "pool", CLI_COL_TEXT},
 	{"OBJECT", "object", CLI_COL_TEXT},
-	{"GROUPS DONE", "groups_done", CLI_COL_NUMBER},
+	{"PGS DONE", "groups_done", CLI_COL_NUMBER},
 	{"LEFT", "groups_left", CLI_COL_NUMBER},
 	{"WAITING", "groups_waiting", CLI_COL_NUMBER},
 	{"PRIMARIES", "primaries_left", CLI_COL_NUMBER},
@@ -58,13 +58,11 @@ static const struct cli_object object = {CLI_IN_REPLY("status", work), .noun = "
 					 .key = "work", .cols = cli_work_cols, .row = row};
 
 const struct cli_verb cli_rebuild_verbs[] = {
-	{"rebuild", "list", "Lists copies that are being made, how fast, and how long it takes",
-	 "KIND is rebuild (copies that were lost are made anew, or brought up to date) or rebalance\n"
-	 "(copies go to where they belong; PRIMARIES are groups whose leading copy is still to\n"
-	 "change), removal (of that OBJECT, whose copies move away), or maintenance (of that OBJECT,\n"
-	 "which is not ready to be stopped, or not up to date again). WAITING are groups whose lost\n"
-	 "copy may still return, or that lack room. Bytes are estimates, and not there where nobody can\n"
-	 "tell. Nothing is listed when every copy is where it belongs.",
+	{"rebuild", "list", "Show rebuild and rebalance progress",
+	 "KIND is rebuild (restoring redundancy), rebalance (evening out devices), removal (draining\n"
+	 "OBJECT) or maintenance (OBJECT is not yet safe to stop, or not yet resynchronized).\n"
+	 "WAITING counts PGs in the rebuild grace period or without a target. PRIMARIES counts pending\n"
+	 "primary handovers. Byte counts are estimates. The list is empty when no work is pending.",
 	 "ashlar rebuild list --json", NULL, cli_list, &object},
 	{0},
 };

@@ -49,14 +49,13 @@ static struct ash_error no_verb(const struct cli_verb *verbs, const char *verb)
 	for (const struct cli_verb *v = verbs; v->noun && at < sizeof(list); v++)
 		at += (size_t)snprintf(list + at, sizeof(list) - at, "%s%s", at ? ", " : "",
 				       v->verb);
-	return ash_error_make(ASH_E_USAGE, "\"ashlar %s %.100s\" is unknown; verbs of %s: %s",
+	return ash_error_make(ASH_E_USAGE, "unknown command \"ashlar %s %.100s\"; verbs of %s: %s",
 			      verbs->noun, verb, verbs->noun, list);
 }
 
 static struct ash_error no_noun(const char *noun)
 {
-	return ash_error_make(ASH_E_USAGE,
-			      "\"ashlar %.100s\" is unknown; `ashlar help` lists what there is",
+	return ash_error_make(ASH_E_USAGE, "unknown command \"ashlar %.100s\"; see `ashlar help`",
 			      noun);
 }
 

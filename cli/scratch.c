@@ -86,12 +86,13 @@ static struct ash_error find_pool(const Pb__Map *map, const char *pool, const ch
 	if (pool)
 		err = cli_find_pool(map, pool, domain, &found);
 	else if (map->n_pools != 1)
-		err = ash_error_make(ASH_E_USAGE,
-				     map->n_pools ? "there are %zu storage pools; name one with "
-						    "--pool"
-						  : "there are %zu storage pools; `ashlar pool "
-						    "create` makes one",
-				     map->n_pools);
+		err = ash_error_make(
+			ASH_E_USAGE,
+			map->n_pools ? "there are %zu storage pools; name one with "
+				       "--pool"
+				     : "there are %zu storage pools; create one with `ashlar "
+				       "pool create`",
+			map->n_pools);
 	if (ash_failed(&err))
 		return err;
 	s->pool_id = found->id;
@@ -115,8 +116,8 @@ static struct ash_error check_room(const struct cli_args *a, const struct cli_sc
 			continue;
 		err = ash_error_make(
 			ASH_E_CAPACITY,
-			"storage pool \"%s\" has %s free, and the volume for this run takes %s; "
-			"give a smaller --size, or make room",
+			"storage pool \"%s\" has %s free, but the temporary volume needs "
+			"%s; use a smaller --size",
 			s->pool, ash_size_format(p->capacity->free, left, sizeof(left)),
 			ash_size_format(s->size_bytes, size, sizeof(size)));
 	}
@@ -151,8 +152,7 @@ static struct ash_error take_volume(const Pb__Map *map, const char *volume, bool
 			v = map->volumes[i];
 	if (!v)
 		return ash_error_make(ASH_E_NOT_FOUND,
-				      "there is no volume \"%s\"; `ashlar volume list` shows what "
-				      "there is",
+				      "there is no volume \"%s\"; see `ashlar volume list`",
 				      volume);
 	snprintf(s->volume, sizeof(s->volume), "%s", volume);
 	snprintf(s->pool, sizeof(s->pool), "%s", cli_pool_name(map, v->pool));
@@ -164,9 +164,8 @@ static struct ash_error take_volume(const Pb__Map *map, const char *volume, bool
 		if (!force)
 			return ash_error_make(
 				ASH_E_IN_USE,
-				"volume \"%s\" is mapped to SDC \"%s\", which may be using it; unmap "
-				"it, leave out --volume for one that is made for this run, or give "
-				"--force to share it",
+				"volume \"%s\" is mapped to SDC \"%s\", which may be using "
+				"it; unmap it, omit --volume, or use --force to share it",
 				volume, cli_sdc_name(map, map->mappings[i]->sdc));
 	}
 	return ash_error_ok();
@@ -216,8 +215,8 @@ static bool removed(const struct cli_args *a, struct cli_scratch *s, Pb__Kind ki
 	if (!ash_failed(&err) || err.code == ASH_E_NOT_FOUND)
 		return true;
 	fprintf(stderr,
-		"ashlar: the temporary %s \"%s\" is still there: %s; remove it with: ashlar %s %s "
-		"--name %s --force\n",
+		"ashlar: the temporary %s \"%s\" was not removed: %s; remove it with: "
+		"ashlar %s %s --name %s --force\n",
 		volume ? "volume" : "client", volume ? s->volume : s->sdc, err.message,
 		volume ? "volume" : "sdc", volume ? "delete" : "remove",
 		volume ? s->volume : s->sdc);

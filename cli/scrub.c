@@ -6,14 +6,14 @@
 #define MIN_BANDWIDTH (1u << 20)
 
 static const struct cli_opt pool_opts[] = {
-	{CLI_SUBJECT("pool", "whose copies are compared")},
+	{CLI_SUBJECT("pool", "storage pool")},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{0},
 };
 
 static int send_change(const struct cli_args *a, Pb__CmdScrub *c, const char *what)
 {
-	return cli_command(a, PB__COMMAND__C_SCRUB, c, "storage pool \"%s\": scrubbing %s",
+	return cli_command(a, PB__COMMAND__C_SCRUB, c, "storage pool \"%s\": scrub %s",
 			   cli_text(a, "pool"), what);
 }
 
@@ -22,7 +22,7 @@ static int start(const struct cli_args *a)
 	Pb__CmdScrub c = PB__CMD_SCRUB__INIT;
 
 	c.start = true;
-	return send_change(a, &c, "begins anew, with everything");
+	return send_change(a, &c, "started");
 }
 
 static int stop(const struct cli_args *a)
@@ -30,7 +30,7 @@ static int stop(const struct cli_args *a)
 	Pb__CmdScrub c = PB__CMD_SCRUB__INIT;
 
 	c.pause = PB__SCRUB_PAUSE__SCRUB_PAUSE;
-	return send_change(a, &c, "pauses");
+	return send_change(a, &c, "paused");
 }
 
 static int resume(const struct cli_args *a)
@@ -38,24 +38,24 @@ static int resume(const struct cli_args *a)
 	Pb__CmdScrub c = PB__CMD_SCRUB__INIT;
 
 	c.pause = PB__SCRUB_PAUSE__SCRUB_RESUME;
-	return send_change(a, &c, "goes on");
+	return send_change(a, &c, "resumed");
 }
 
 /* ---------------------------------------------------------------- set */
 
 static const struct cli_opt set_opts[] = {
-	{CLI_SUBJECT("pool", "to change")},
+	{CLI_SUBJECT("pool", "pool to change")},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{.name = "days",
 	 .type = CLI_NUMBER,
 	 .arg = "DAYS",
 	 .min = 1,
 	 .max = 365,
-	 .help = "everything is looked at once in so many days (new pool: 14)"},
+	 .help = "scrub interval (initially 14 days)"},
 	{.name = "bandwidth",
 	 .type = CLI_RATE,
 	 .arg = "RATE",
-	 .help = "a second at most, per device (new pool: 20MiB)"},
+	 .help = "bandwidth limit per device (initially 20MiB/s)"},
 	{0},
 };
 
@@ -65,21 +65,20 @@ static int set(const struct cli_args *a)
 	struct ash_error err;
 
 	if (!cli_given(a, "days") && !cli_given(a, "bandwidth")) {
-		err = ash_error_make(
-			ASH_E_USAGE,
-			"scrub set: nothing to change is given; use --days or --bandwidth");
+		err = ash_error_make(ASH_E_USAGE,
+				     "scrub set: nothing to change; use --days or --bandwidth");
 		return cli_fail(a, &err);
 	}
 	if (cli_given(a, "bandwidth") && (cli_number(a, "bandwidth") < MIN_BANDWIDTH ||
 					  cli_number(a, "bandwidth") >> 10 > UINT32_MAX)) {
 		err = ash_error_make(ASH_E_USAGE,
-				     "scrub set: --bandwidth %s is not in 1MiB to 3TiB a second",
+				     "scrub set: --bandwidth %s is out of range: 1MiB/s to 3TiB/s",
 				     cli_text(a, "bandwidth"));
 		return cli_fail(a, &err);
 	}
 	c.period_s = (uint32_t)cli_number(a, "days") * DAY_S;
 	c.bw_kib_per_s = (uint32_t)(cli_number(a, "bandwidth") >> 10);
-	return send_change(a, &c, "is changed");
+	return send_change(a, &c, "settings changed");
 }
 
 /* ---------------------------------------------------------------- list, show */
@@ -100,13 +99,13 @@ static const struct cli_col cols[] = {
 static const struct cli_col show_cols[] = {
 	{"Storage pool", "name", CLI_COL_TEXT},
 	{"State", "state", CLI_COL_TEXT},
-	{"Done of this round", "done_bytes", CLI_COL_SIZE},
-	{"  of about", "total_bytes", CLI_COL_SIZE},
-	{"Rounds done", "rounds", CLI_COL_NUMBER},
-	{"Days for a round", "days", CLI_COL_NUMBER},
+	{"Scrubbed this round", "done_bytes", CLI_COL_SIZE},
+	{"  estimated total", "total_bytes", CLI_COL_SIZE},
+	{"Rounds completed", "rounds", CLI_COL_NUMBER},
+	{"Interval (days)", "days", CLI_COL_NUMBER},
 	{"Bytes/s per device", "bandwidth_bytes", CLI_COL_SIZE},
-	{"Blocks that differed", "different_blocks", CLI_COL_NUMBER},
-	{"Blocks without a good copy", "lost_blocks", CLI_COL_NUMBER},
+	{"Mismatched blocks", "different_blocks", CLI_COL_NUMBER},
+	{"Unrecoverable blocks", "lost_blocks", CLI_COL_NUMBER},
 	{0},
 };
 
@@ -173,20 +172,20 @@ static const struct cli_object object = {
 };
 
 const struct cli_verb cli_scrub_verbs[] = {
-	{"scrub", "list", "Shows for each pool how far its copies are compared",
-	 "Each block is read on both copies, verified, compared, and repaired if need be. That goes on\n"
-	 "all the time, slowly, and yields to applications and rebuilds.",
+	{"scrub", "list", "Show scrub progress for all pools",
+	 "Scrub verifies and compares both replicas of every block and repairs damage. It runs\n"
+	 "continuously in the background and yields to application and rebuild I/O.",
 	 "ashlar scrub list", NULL, cli_list, &object},
-	{"scrub", "show", "Shows the same for one pool", NULL, "ashlar scrub show --pool pool1",
+	{"scrub", "show", "Show scrub progress for one pool", NULL, "ashlar scrub show pool1",
 	 pool_opts, cli_show, &object},
-	{"scrub", "start", "Looks at everything now, as fast as --bandwidth lets it",
-	 "It ends a pause, and begins anew if it is under way.", "ashlar scrub start --pool pool1",
-	 pool_opts, start, NULL},
-	{"scrub", "pause", "Stops until it is resumed", NULL, "ashlar scrub pause --pool pool1",
-	 pool_opts, stop, NULL},
-	{"scrub", "resume", "Goes on from where it was", NULL, "ashlar scrub resume --pool pool1",
-	 pool_opts, resume, NULL},
-	{"scrub", "set", "Says how often, and how fast", NULL,
-	 "ashlar scrub set --pool pool1 --days 7 --bandwidth 50MiB", set_opts, set, NULL},
+	{"scrub", "start", "Start a full scrub now, at the bandwidth limit",
+	 "Also resumes a paused scrub. A round in progress restarts from the beginning.",
+	 "ashlar scrub start pool1", pool_opts, start, NULL},
+	{"scrub", "pause", "Pause scrubbing", NULL, "ashlar scrub pause pool1", pool_opts, stop,
+	 NULL},
+	{"scrub", "resume", "Resume scrubbing", NULL, "ashlar scrub resume pool1", pool_opts,
+	 resume, NULL},
+	{"scrub", "set", "Set the scrub interval and bandwidth limit", NULL,
+	 "ashlar scrub set pool1 --days 7 --bandwidth 50MiB", set_opts, set, NULL},
 	{0},
 };

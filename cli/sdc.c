@@ -4,16 +4,16 @@
 #include "cli/limits.h"
 
 static const struct cli_opt add_opts[] = {
-	{CLI_NEW_NAME("of the client")},
+	{CLI_NEW_NAME("client name")},
 	{.name = "guid",
 	 .type = CLI_GUID,
 	 .arg = "GUID",
-	 .help = "as the client prints it",
+	 .help = "GUID that the client prints at startup",
 	 .required = true},
 	{.name = "address",
 	 .type = CLI_TEXT,
 	 .arg = "TEXT",
-	 .help = "where it runs, for people: shown as it is given"},
+	 .help = "free-form location, for display only"},
 	{0},
 };
 
@@ -29,8 +29,8 @@ static int add(const struct cli_args *a)
 }
 
 static const struct cli_opt remove_opts[] = {
-	{CLI_SUBJECT("sdc", "what to remove")},
-	{CLI_FORCE("although volumes are mapped to it")},
+	{CLI_SUBJECT("sdc", "name to remove")},
+	{CLI_FORCE("remove even if volumes are mapped to it")},
 	{0},
 };
 
@@ -88,17 +88,16 @@ static const struct cli_object object = {
 };
 
 const struct cli_verb cli_sdc_verbs[] = {
-	{"sdc", "add", "Admits a client",
-	 "A client is known by its GUID; only volumes that are mapped to it can be opened by it.",
-	 "ashlar sdc add --name sdc1 --guid 6ba7b810-9dad-41d1-80b4-00c04fd430c8", add_opts, add,
-	 NULL},
-	{"sdc", "list", "Lists clients and what is mapped to them",
-	 "CONNECTED-FROM is where their processes talk to the leading MDM from; ADDRESS is what\n"
-	 "`ashlar sdc add --address` was told.",
+	{"sdc", "add", "Register a client",
+	 "A client is identified by its GUID and can open only the volumes mapped to it.",
+	 "ashlar sdc add sdc1 --guid 6ba7b810-9dad-41d1-80b4-00c04fd430c8", add_opts, add, NULL},
+	{"sdc", "list", "List clients and their volumes",
+	 "CONNECTED-FROM lists the client's connections to the MDM leader. ADDRESS is the text from\n"
+	 "`ashlar sdc add --address`.",
 	 "ashlar sdc list", cli_list_opts, cli_list, &object},
 	{"sdc", "show", "Show a client", NULL, "ashlar sdc show sdc1", show_opts, cli_show,
 	 &object},
-	{"sdc", "remove", "Removes a client", NULL, "ashlar sdc remove --sdc sdc1", remove_opts,
+	{"sdc", "remove", "Remove a client", NULL, "ashlar sdc remove sdc1", remove_opts,
 	 cli_remove, &object},
 	{0},
 };

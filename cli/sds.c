@@ -6,13 +6,13 @@
 #define PORT 7072
 
 static const struct cli_opt add_opts[] = {
-	{CLI_NEW_NAME("of the data server")},
-	{CLI_DOMAIN("it joins"), .implied = true},
-	{CLI_NAME_OPT("fault-set", "it belongs to; without it is one of its own")},
+	{CLI_NEW_NAME("name of the new SDS")},
+	{CLI_DOMAIN("where to add it"), .implied = true},
+	{CLI_NAME_OPT("fault-set", "fault set (default: the SDS is its own fault unit)")},
 	{.name = "address",
 	 .type = CLI_TEXT,
 	 .arg = "IP[:PORT]",
-	 .help = "as ashlar-sds was told by --listen or --advertise (port 7072)",
+	 .help = "its --advertise or --listen address (default port 7072)",
 	 .required = true},
 	{0},
 };
@@ -28,7 +28,7 @@ static struct ash_error read_address(const struct cli_args *a, char *buf, size_t
 		ash_error_wrap(&err, "--address: ");
 	else if (!ep.port)
 		err = ash_error_make(ASH_E_USAGE,
-				     "--address %.100s: port 0 is none; give IP[:PORT]", text);
+				     "--address %.100s: port 0 is invalid; use IP[:PORT]", text);
 	if (ash_failed(&err))
 		err.code = ASH_E_USAGE;
 	ash_endpoint_text(&ep, buf, room);
@@ -49,8 +49,8 @@ static int add(const struct cli_args *a)
 }
 
 static const struct cli_opt remove_opts[] = {
-	{CLI_SUBJECT("sds", "what to remove")},
-	{CLI_FORCE("at once, although the data on its devices has one copy less then")},
+	{CLI_SUBJECT("sds", "name to remove")},
+	{CLI_FORCE("remove without draining; its PGs become degraded")},
 	{CLI_ACCEPT_LOSS},
 	{CLI_CANCEL},
 	{CLI_WAIT_REMOVED},
@@ -58,14 +58,14 @@ static const struct cli_opt remove_opts[] = {
 };
 
 static const struct cli_opt enter_opts[] = {
-	{CLI_SUBJECT("sds", "that will be away")},
+	{CLI_SUBJECT("sds", "SDS to take out of service")},
 	CLI_ENTER_OPTS,
 	{CLI_WAIT_STOPPABLE},
 	{0},
 };
 
 static const struct cli_opt exit_opts[] = {
-	{CLI_SUBJECT("sds", "that is back")},
+	{CLI_SUBJECT("sds", "SDS to return to service")},
 	{CLI_WAIT_RESYNCED},
 	{0},
 };
@@ -128,20 +128,19 @@ static const struct cli_object object = {
 };
 
 const struct cli_verb cli_sds_verbs[] = {
-	{"sds", "add", "Admits a data server",
-	 "Start ashlar-sds on that server; it waits until it is admitted here.",
-	 "ashlar sds add --name sds1 --protection-domain pd1 --fault-set rack1 --address 10.0.0.11:7072",
+	{"sds", "add", "Add a data server (SDS)",
+	 "Start ashlar-sds on the server; it waits until it has been added.",
+	 "ashlar sds add sds1 --protection-domain pd1 --fault-set rack1 --address 10.0.0.11:7072",
 	 add_opts, add, NULL},
-	{"sds", "enter-maintenance", "Makes ready for a data server being away for a while",
-	 CLI_ENTER_MORE, "ashlar sds enter-maintenance --sds sds1", enter_opts,
-	 cli_enter_maintenance, &object},
-	{"sds", "exit-maintenance", "Takes a data server back after its maintenance", NULL,
-	 "ashlar sds exit-maintenance --sds sds1", exit_opts, cli_exit_maintenance, &object},
-	{"sds", "list", "Lists data servers and their state", NULL, "ashlar sds list",
-	 cli_list_opts, cli_list, &object},
+	{"sds", "enter-maintenance", "Put an SDS into maintenance mode", CLI_ENTER_MORE,
+	 "ashlar sds enter-maintenance sds1", enter_opts, cli_enter_maintenance, &object},
+	{"sds", "exit-maintenance", "Take an SDS out of maintenance mode", NULL,
+	 "ashlar sds exit-maintenance sds1", exit_opts, cli_exit_maintenance, &object},
+	{"sds", "list", "List SDSs and their state", NULL, "ashlar sds list", cli_list_opts,
+	 cli_list, &object},
 	{"sds", "show", "Show an SDS", NULL, "ashlar sds show sds1", show_opts, cli_show, &object},
-	{"sds", "remove", "Removes a data server and its devices",
-	 "The copies on its devices move to others first, while everything goes on.",
-	 "ashlar sds remove --sds sds1", remove_opts, cli_remove, &object},
+	{"sds", "remove", "Drain and remove an SDS with its devices",
+	 "Its replicas first move to other devices, online.", "ashlar sds remove sds1", remove_opts,
+	 cli_remove, &object},
 	{0},
 };

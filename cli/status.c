@@ -91,17 +91,17 @@ static json_t *to_json(const Pb__QueryReply *q)
 
 static const struct cli_col cols[] = {
 	{"Health", "health", CLI_COL_TEXT},
-	{"Leading MDM", "leader", CLI_COL_TEXT},
+	{"MDM leader", "leader", CLI_COL_TEXT},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
-	{"  with one copy", "one_copy_pgs", CLI_COL_NUMBER},
-	{"  without any", "failed_pgs", CLI_COL_NUMBER},
+	{"  degraded", "one_copy_pgs", CLI_COL_NUMBER},
+	{"  unavailable", "failed_pgs", CLI_COL_NUMBER},
 	{0},
 };
 
 static const struct cli_col capacity_cols[] = {
 	{"Raw capacity", "raw", CLI_COL_SIZE},
-	{"  kept as spare", "spare", CLI_COL_SIZE},
-	{"Usable, 2 copies", "usable", CLI_COL_SIZE},
+	{"  spare", "spare", CLI_COL_SIZE},
+	{"Usable capacity ", "usable", CLI_COL_SIZE},
 	{"  used", "used", CLI_COL_SIZE},
 	{"  free", "free", CLI_COL_SIZE},
 	{"  provisioned", "provisioned", CLI_COL_SIZE},
@@ -110,7 +110,7 @@ static const struct cli_col capacity_cols[] = {
 
 /* As wide as those above: one block for the eye. */
 static const struct cli_col resync_cols[] = {
-	{"Being resynced  ", "pgs", CLI_COL_NUMBER},
+	{"Resynchronizing ", "pgs", CLI_COL_NUMBER},
 	{"  done", "done", CLI_COL_SIZE},
 	{"  left", "left", CLI_COL_SIZE},
 	{0},
@@ -131,7 +131,7 @@ static void for_people(const struct cli_args *a, const json_t *status)
 		cli_table(a->out, json_object_get(status, "work"), cli_work_cols);
 	}
 	if (json_array_size(reasons))
-		fputs("Worth knowing:\n", a->out);
+		fputs("Warnings:\n", a->out);
 	json_array_foreach(reasons, i, item) cli_line(a->out, "  - ", json_string_value(item));
 }
 
@@ -153,9 +153,8 @@ static void as_known_without_leader(json_t *status, const struct ash_error *no_l
 		json_object_set_new(status, "health", json_string("degraded"));
 	json_array_insert_new(
 		reasons, 0,
-		json_string(
-			"no MDM leads, as far as can be seen from here: until one does, nothing "
-			"can be changed and no failure of a server is acted on"));
+		json_string("no MDM leader is reachable: configuration changes and SDS "
+			    "failover are suspended"));
 	json_array_insert_new(json_object_get(status, "reason_details"), 0,
 			      reason_detail("MDM_NO_LEADER", PB__HEALTH__HEALTH_DEGRADED, "",
 					    json_string_value(json_array_get(reasons, 0))));
@@ -188,10 +187,10 @@ static int status(const struct cli_args *a)
 }
 
 const struct cli_verb cli_status_verbs[] = {
-	{"status", "", "Health of the system, and the reasons when it is not well",
-	 "The exit code tells whether the leading MDM answered, not whether the system is well;\n"
-	 "programs look at \"health\": ok, degraded or failed. When no MDM leads, any that answers\n"
-	 "tells what it knows, and the exit code is 3.",
+	{"status", "", "Show cluster health, capacity and warnings",
+	 "The exit code shows whether the MDM leader answered, not the health. Scripts should use\n"
+	 "`ashlar wait`, or \"health\" and \"reason_details\" in the JSON output. Without a leader, any\n"
+	 "MDM reports its last known state and the exit code is 3.",
 	 "ashlar status --json", NULL, status, NULL},
 	{0},
 };

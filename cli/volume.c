@@ -7,20 +7,20 @@
 #include "common/base/size.h"
 
 #define VOLUME(text) CLI_NAME_OPT("volume", text), .required = true, .bare = true
-#define SDC CLI_NAME_OPT("sdc", "the client"), .required = true, .bare = true
+#define SDC CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true
 
 /* ---------------------------------------------------------------- create, delete */
 
 static const struct cli_opt create_opts[] = {
-	{CLI_NEW_NAME("of the new volume")},
-	{CLI_NAME_OPT("pool", "it lives in"), .implied = true},
+	{CLI_NEW_NAME("name of the new volume")},
+	{CLI_NAME_OPT("pool", "storage pool"), .implied = true},
 	{.name = "size",
 	 .type = CLI_SIZE,
 	 .arg = "SIZE",
 	 .help = "a multiple of 1 MiB",
 	 .required = true},
-	{.name = "thick", .type = CLI_FLAG, .help = "reserve all of it (default: thin)"},
-	{CLI_DOMAIN("of the pool")},
+	{.name = "thick", .type = CLI_FLAG, .help = "reserve the full capacity (default: thin)"},
+	{CLI_DOMAIN("domain of the pool")},
 	{0},
 };
 
@@ -38,15 +38,15 @@ static int create(const struct cli_args *a)
 }
 
 static const struct cli_opt delete_opts[] = {
-	{CLI_SUBJECT("volume", "what to delete")},
-	{CLI_FORCE("although it is mapped: unmaps it first")},
+	{CLI_SUBJECT("volume", "name to delete")},
+	{CLI_FORCE("unmap it first if it is mapped")},
 	{0},
 };
 
 /* ---------------------------------------------------------------- resize, rename */
 
 static const struct cli_opt resize_opts[] = {
-	{VOLUME("to grow")},
+	{VOLUME("volume to grow")},
 	{.name = "size",
 	 .type = CLI_SIZE,
 	 .arg = "SIZE",
@@ -95,17 +95,18 @@ static int resize(const struct cli_args *a)
 			return cli_fail(a, &err);
 	}
 	if (!c.size) { /* the MDM takes 0 for "as it is" */
-		struct ash_error err = ash_error_make(
-			ASH_E_USAGE, "--size %s: a volume has at least 1 MiB", cli_text(a, "size"));
+		struct ash_error err =
+			ash_error_make(ASH_E_USAGE, "--size %s: a volume must be at least 1 MiB",
+				       cli_text(a, "size"));
 
 		return cli_fail(a, &err);
 	}
-	snprintf(text, sizeof(text), "has %s now", ash_size_exact(c.size, size, sizeof(size)));
+	snprintf(text, sizeof(text), "resized to %s", ash_size_exact(c.size, size, sizeof(size)));
 	return change(a, &c, text);
 }
 
 static const struct cli_opt rename_opts[] = {
-	{VOLUME("its name now")},
+	{VOLUME("current name")},
 	{CLI_NEW_NAME("new name"), .alias = "new-name"},
 	{0},
 };
@@ -116,19 +117,19 @@ static int rename_volume(const struct cli_args *a)
 	char text[96];
 
 	c.name = cli_text(a, "name");
-	snprintf(text, sizeof(text), "is called \"%s\" now", c.name);
+	snprintf(text, sizeof(text), "renamed to \"%s\"", c.name);
 	return change(a, &c, text);
 }
 
 /* ---------------------------------------------------------------- map, unmap */
 
 static const struct cli_opt map_opts[] = {
-	{VOLUME("to map")},
+	{VOLUME("volume to map")},
 	{SDC},
-	{.name = "read-only", .type = CLI_FLAG, .help = "the client may not write"},
+	{.name = "read-only", .type = CLI_FLAG, .help = "map read-only"},
 	{.name = "shared",
 	 .type = CLI_FLAG,
-	 .help = "although another client has it (cluster file system, live migration)"},
+	 .help = "allow several clients (cluster file system, live migration)"},
 	CLI_LIMIT_OPTS,
 	{0},
 };
@@ -147,9 +148,9 @@ static int map(const struct cli_args *a)
 }
 
 static const struct cli_opt unmap_opts[] = {
-	{VOLUME("to unmap")},
+	{VOLUME("volume to unmap")},
 	{SDC},
-	{CLI_FORCE("do not wait for servers that are away; only when they are known to be dead")},
+	{CLI_FORCE("do not wait for unreachable SDSs to fence; only if they are known to be dead")},
 	{0},
 };
 
@@ -206,7 +207,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 }
 
 static const struct cli_opt show_opts[] = {
-	{CLI_SUBJECT("volume", "to show")},
+	{CLI_SUBJECT("volume", "name to look up")},
 	{0},
 };
 
@@ -217,25 +218,25 @@ static const struct cli_object object = {
 };
 
 const struct cli_verb cli_volume_verbs[] = {
-	{"volume", "create", "Creates a volume",
-	 "The first volume of a pool waits some seconds until the pool's devices are up.",
-	 "ashlar volume create --pool pool1 --name v1 --size 16GiB", create_opts, create, NULL},
-	{"volume", "list", "Lists volumes", NULL, "ashlar volume list", cli_list_opts, cli_list,
+	{"volume", "create", "Create a volume",
+	 "Creating a pool's first volume waits a few seconds for its devices to come up.",
+	 "ashlar volume create v1 --pool pool1 --size 16GiB", create_opts, create, NULL},
+	{"volume", "list", "List volumes", NULL, "ashlar volume list", cli_list_opts, cli_list,
 	 &object},
-	{"volume", "show", "Shows one volume", NULL, "ashlar volume show --volume v1", show_opts,
-	 cli_show, &object},
-	{"volume", "resize", "Grows a volume", NULL,
-	 "ashlar volume resize --volume v1 --size 32GiB", resize_opts, resize, NULL},
-	{"volume", "rename", "Gives a volume another name", NULL,
-	 "ashlar volume rename --volume v1 --name database", rename_opts, rename_volume, NULL},
-	{"volume", "map", "Lets a client open a volume",
-	 "Limits can be changed later: `ashlar mapping set`.",
-	 "ashlar volume map --volume v1 --sdc sdc1", map_opts, map, NULL},
-	{"volume", "unmap", "Takes a volume from a client",
-	 "When the answer names servers as pending, they have not confirmed yet; until they do, I/O\n"
-	 "of the client may still reach them.",
-	 "ashlar volume unmap --volume v1 --sdc sdc1", unmap_opts, unmap, NULL},
-	{"volume", "delete", "Deletes a volume and all its data", NULL,
-	 "ashlar volume delete --volume v1", delete_opts, cli_remove, &object},
+	{"volume", "show", "Show a volume", NULL, "ashlar volume show v1", show_opts, cli_show,
+	 &object},
+	{"volume", "resize", "Grow a volume", NULL, "ashlar volume resize v1 --size 32GiB",
+	 resize_opts, resize, NULL},
+	{"volume", "rename", "Rename a volume", NULL, "ashlar volume rename v1 database",
+	 rename_opts, rename_volume, NULL},
+	{"volume", "map", "Map a volume to a client",
+	 "Limits can be changed later: `ashlar mapping set`.", "ashlar volume map v1 sdc1",
+	 map_opts, map, NULL},
+	{"volume", "unmap", "Unmap a volume from a client",
+	 "SDSs reported as pending have not yet confirmed the fence and may still accept I/O from\n"
+	 "the client.",
+	 "ashlar volume unmap v1 sdc1", unmap_opts, unmap, NULL},
+	{"volume", "delete", "Delete a volume and all its data", NULL, "ashlar volume delete v1",
+	 delete_opts, cli_remove, &object},
 	{0},
 };

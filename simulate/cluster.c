@@ -26,37 +26,35 @@ static struct ash_error make_kinds(const struct simulate *s, struct simu_world *
 static struct ash_error check_counts(const struct simulate *s, const struct simu_world *w)
 {
 	if (w->sdss > SIMU_SDS_MAX)
-		return ash_error_make(
-			ASH_E_USAGE,
-			"sds: %u data servers are described, %d are the limit; describe "
-			"one protection domain at a time",
-			w->sdss, SIMU_SDS_MAX);
+		return ash_error_make(ASH_E_USAGE,
+				      "sds: %u SDSs are described, the limit is %d; describe one "
+				      "protection domain at a time",
+				      w->sdss, SIMU_SDS_MAX);
 	if (w->devs > SIMU_DEVICES_MAX)
 		return ash_error_make(ASH_E_USAGE,
-				      "devices: %u are described, %d are the limit; describe one "
-				      "storage pool at a time",
+				      "devices: %u are described, the limit is %d; describe "
+				      "one storage pool at a time",
 				      w->devs, SIMU_DEVICES_MAX);
 	if (w->sdss < 2)
-		return ash_error_make(
-			ASH_E_USAGE,
-			"sds: one data server cannot keep two copies; give at least 2");
+		return ash_error_make(ASH_E_USAGE,
+				      "sds: one SDS cannot keep two replicas; use at least 2");
 	if (s->fault_sets == 1)
-		return ash_error_make(
-			ASH_E_USAGE, "fault-sets: two copies need at least 2; or give 0, then each "
-				     "data server is on its own");
+		return ash_error_make(ASH_E_USAGE,
+				      "fault-sets: two replicas need at least 2; use 0 to make "
+				      "each SDS a fault unit");
 	if (s->fault_sets > w->sdss)
 		return ash_error_make(ASH_E_USAGE,
-				      "fault-sets: %llu are to hold %u data servers; give fewer "
-				      "fault sets, or more with --sds",
+				      "fault-sets: %llu is more than the %u SDSs; use fewer "
+				      "fault sets or raise --sds",
 				      (unsigned long long)s->fault_sets, w->sdss);
 	if (s->event == LOSE_FAULT_SET && !s->fault_sets)
 		return ash_error_make(ASH_E_USAGE,
-				      "event lose-fault-set: there are no fault sets; give "
+				      "event lose-fault-set: there are no fault sets; use "
 				      "--fault-sets, or --event lose-sds");
 	if (s->pgs & (s->pgs - 1))
 		return ash_error_make(
 			ASH_E_USAGE,
-			"pgs %llu: is not a power of two; give 16 to 65536, as in 4096",
+			"pgs %llu is not a power of two from 16 to 65536, such as 4096",
 			(unsigned long long)s->pgs);
 	return ash_error_ok();
 }
@@ -119,8 +117,8 @@ static struct ash_error make_data(const struct simulate *s, struct simu_world *w
 	if (bytes > there / 2)
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"data: two copies of %s do not fit on devices that can hold %s "
-			"of them; give less data, or more or larger devices",
+			"data: two replicas of %s do not fit on devices that can hold %s "
+			"of them; use less data, or more or larger devices",
 			ash_size_format(bytes, need, sizeof(need)),
 			ash_size_format(there, have, sizeof(have)));
 	w->groups = (uint32_t)s->pgs;

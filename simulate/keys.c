@@ -230,11 +230,9 @@ static struct ash_error take_limit(const char *text, char *pair, Pb__Policy *p)
 		if (strcmp(s.key, pair))
 			continue;
 		if (p->kind < limits[i].from)
-			return ash_error_make(
-				ASH_E_USAGE,
-				"policy \"%.100s\": %s means nothing with %s; leave it "
-				"out, or choose another policy",
-				text, pair, policy_names[p->kind]);
+			return ash_error_make(ASH_E_USAGE,
+					      "policy \"%.100s\": %s does not apply to %s", text,
+					      pair, policy_names[p->kind]);
 		s.at = 0;
 		err = take(&s, value, &v);
 		if (ash_failed(&err))
@@ -245,8 +243,9 @@ static struct ash_error take_limit(const char *text, char *pair, Pb__Policy *p)
 		return err;
 	}
 	return ash_error_make(ASH_E_USAGE,
-			      "policy \"%.100s\": \"%.50s\" is no limit; give concurrent=N, "
-			      "bandwidth=SIZE, app-iops=N, app-bandwidth=SIZE or quiet-ms=N",
+			      "policy \"%.100s\": unknown limit \"%.50s\"; expected "
+			      "concurrent=N, bandwidth=RATE, app-iops=N, "
+			      "app-bandwidth=RATE or quiet-ms=N",
 			      text, pair);
 }
 
@@ -262,8 +261,8 @@ struct ash_error simu_policy(const char *text, Pb__Policy *ret)
 	if (kind == 4)
 		return ash_error_make(
 			ASH_E_USAGE,
-			"policy \"%.100s\": give unlimited, limit-concurrent, favor-app "
-			"or dynamic, with limits as in favor-app,bandwidth=50MiB",
+			"policy \"%.100s\": use unlimited, limit-concurrent, favor-app or "
+			"dynamic, with limits as in favor-app,bandwidth=50MiB",
 			text);
 	pb__policy__init(ret);
 	ret->kind = (Pb__PolicyKind)kind;
@@ -331,8 +330,8 @@ struct ash_error simu_also(const char *text, struct simu_kind *kind)
 		if (!s || !value)
 			return ash_error_make(
 				ASH_E_USAGE,
-				"also \"%.100s\": \"%.50s\" is no setting of servers; "
-				"give sds=, devices=, device-...=, network= or server=",
+				"also \"%.100s\": \"%.50s\" is not a server setting; "
+				"expected sds=, devices=, device-...=, network= or server=",
 				text, pair);
 		err = take(s, value, kind);
 	}
@@ -349,8 +348,7 @@ static struct ash_error take_also(struct simulate *s, const char *value)
 	if (ash_failed(&err))
 		return err;
 	if (s->alsos == SIMU_ALSO_MAX)
-		return refused("also", value,
-			       "there are 32 other kinds of servers already, the limit");
+		return refused("also", value, "at most 32 additional server groups are supported");
 	s->also[s->alsos++] = ash_xstrdup(value);
 	return err;
 }
@@ -367,7 +365,7 @@ static struct ash_error take_compare(struct simulate *s, const char *value)
 		return err;
 	}
 	free(text);
-	return refused("compare", value, "16 policies are compared already, the limit");
+	return refused("compare", value, "at most 16 policies can be compared");
 }
 
 /* ---------------------------------------------------------------- life */
@@ -391,10 +389,10 @@ struct ash_error simulate_set(struct simulate *s, const char *key, const char *v
 		return take_also(s, value);
 	if (!strcmp(key, "compare"))
 		return take_compare(s, value);
-	return ash_error_make(
-		ASH_E_USAGE,
-		"\"%.100s\" is no setting; `ashlar simulate --help` and docs/rebuild-planning.md list all",
-		key);
+	return ash_error_make(ASH_E_USAGE,
+			      "unknown key \"%.100s\"; see `ashlar simulate --help` and "
+			      "docs/rebuild-planning.md",
+			      key);
 }
 
 struct simulate *simulate_new(void)

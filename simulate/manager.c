@@ -495,7 +495,7 @@ struct ash_error simu_manager_start(struct simu_world *w)
 		simu_manager_tick(w);
 	}
 	if (!placed(m))
-		return ash_error_make(ASH_E_INTERNAL, "the MDM did not place all groups");
+		return ash_error_make(ASH_E_INTERNAL, "the MDM did not place all PGs");
 	add_volume(m);
 	return m->err;
 }

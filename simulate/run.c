@@ -70,10 +70,10 @@ static void lose(struct simu_world *w, char *text, size_t room)
 		}
 	ash_size_format(held, size, sizeof(size));
 	if (event == LOSE_DEVICE)
-		snprintf(text, room, "device sds%u-d%u with %s of copies is lost",
+		snprintf(text, room, "device sds%u-d%u with %s of replicas is lost",
 			 w->dev[which].sds + 1, which - w->sds[w->dev[which].sds].first + 1, size);
 	else
-		snprintf(text, room, "%s%u with %u device%s and %s of copies is lost",
+		snprintf(text, room, "%s%u with %u device%s and %s of replicas is lost",
 			 event == LOSE_SDS ? "sds" : "fault set fs",
 			 event == LOSE_SDS ? which + 1 : which, devices, devices == 1 ? "" : "s",
 			 size);

@@ -84,8 +84,8 @@ struct ash_error drill_act(char *const *commands, size_t count)
 		if (!code || ash_failed(&err))
 			continue;
 		if (code == -ETIMEDOUT)
-			err = ash_error_make(ASH_E_STATE, "did not end within %d s: %.300s",
-					     COMMAND_S, commands[i]);
+			err = ash_error_make(ASH_E_STATE, "timed out after %d s: %.300s", COMMAND_S,
+					     commands[i]);
 		else
 			err = ash_error_make(ASH_E_STATE, "failed with exit code %d: %.300s", code,
 					     commands[i]);
@@ -97,7 +97,7 @@ int drill_guard(char *const *commands, size_t count)
 {
 	static const char head[] =
 		"read -r over && exit 0\n"
-		"echo 'ashlar: the drill was cut off; starting again what it had stopped' >&2\n";
+		"echo 'ashlar: the drill was killed; restarting what it stopped' >&2\n";
 	size_t room = sizeof(head) + 16;
 	ash_auto_free char *script = NULL;
 	int ends[2];
@@ -135,6 +135,6 @@ void drill_guard_over(int guard)
 		return;
 	/* It reads, or has gone; in both cases there is nothing more to do. */
 	if (write(guard, over, sizeof(over) - 1) < 0)
-		fprintf(stderr, "ashlar: the guard of the drill has ended before its time\n");
+		fprintf(stderr, "ashlar: the drill's watchdog exited early\n");
 	close(guard);
 }

@@ -134,8 +134,7 @@ static void put_head(const struct chart *c)
 		colour);
 	put_text(c->out, 1093, 43, 16, "#ffffff", "font-weight=\"bold\" text-anchor=\"middle\"",
 		 word);
-	snprintf(text, sizeof(text), "Load: %s; everything read is compared with what was written.",
-		 c->s->workload);
+	snprintf(text, sizeof(text), "Workload: %s; every read is verified.", c->s->workload);
 	put_text(c->out, 32, 72, 14, f->whys ? red : grey, "", f->whys ? f->why[0] : text);
 }
 
@@ -160,10 +159,10 @@ static void put_tiles(const struct chart *c)
 	snprintf(text, sizeof(text), "−%.0f %%", f->dip_percent);
 	put_tile(c, 1, text, "IOPS in the worst second", false);
 	snprintf(text, sizeof(text), "%.1f s", f->low_s);
-	put_tile(c, 2, text, "below 80 % of normal IOPS", false);
+	put_tile(c, 2, text, "below 80% of baseline IOPS", false);
 	snprintf(text, sizeof(text), "%.1f s", f->exposed_s);
-	put_tile(c, 3, text, "with one copy only", false);
-	put_tile(c, 4, ash_size_format(f->copied_bytes, size, sizeof(size)), "copied to heal",
+	put_tile(c, 3, text, "time degraded", false);
+	put_tile(c, 4, ash_size_format(f->copied_bytes, size, sizeof(size)), "recovery traffic",
 		 false);
 	snprintf(text, sizeof(text), "%s / %s", grouped((double)c->s->errors, size),
 		 c->s->wrong ? "wrong!" : "0");
@@ -315,7 +314,7 @@ static void put_iops(const struct chart *c, struct panel p)
 	y = y_of(&p, c->f->normal_iops);
 	put_line(c->out, LEFT, y, RIGHT, y, blue,
 		 "stroke-dasharray=\"2 4\" stroke-opacity=\"0.8\"");
-	put_name(c, LEFT, p.top - 9, blue, "I/Os per second");
+	put_name(c, LEFT, p.top - 9, blue, "IOPS");
 	snprintf(text, sizeof(text), "dotted: before the fault, %s",
 		 grouped(c->f->normal_iops, number));
 	put_text(c->out, LEFT + 150, p.top - 9, 13, grey, ON_WHITE, text);
@@ -331,8 +330,8 @@ static void put_latency(const struct chart *c, struct panel p)
 	put_ticks(c, &p);
 	put_curve(c, &p, LONGEST, red, "stroke-width=\"1\" stroke-opacity=\"0.55\"");
 	put_curve(c, &p, P99, orange, "stroke-width=\"1.8\"");
-	put_name(c, LEFT, p.top - 9, orange, "Latency: 99 % of the I/Os took no longer");
-	put_name(c, LEFT + 300, p.top - 9, red, "the longest one (it counts while it waits)");
+	put_name(c, LEFT, p.top - 9, orange, "p99 latency");
+	put_name(c, LEFT + 300, p.top - 9, red, "maximum, including I/Os in flight");
 }
 
 static void put_copies(const struct chart *c, struct panel p)
@@ -352,9 +351,8 @@ static void put_copies(const struct chart *c, struct panel p)
 			y_of(&p, 100. * (r->look[i].degraded + r->look[i].failed) / r->pgs));
 	}
 	fprintf(c->out, "H%.1fV%.1fZ\"/>\n", x, p.bottom);
-	put_name(c, LEFT, p.top - 9, red, "Data with one copy only");
-	snprintf(text, sizeof(text), "%.0f %% at most",
-		 r->pgs ? 100. * c->f->exposed_pgs / r->pgs : 0);
+	put_name(c, LEFT, p.top - 9, red, "Degraded data");
+	snprintf(text, sizeof(text), "peak %.0f%%", r->pgs ? 100. * c->f->exposed_pgs / r->pgs : 0);
 	put_text(c->out, LEFT + 190, p.top - 9, 13, grey, ON_WHITE, text);
 }
 

@@ -174,8 +174,7 @@ static bool broke_nothing(const struct drill_story *s)
 static void judge(const struct drill_story *s, struct drill_facts *f)
 {
 	if (s->wrong)
-		because(f, "%llu sectors held something else than what was written",
-			(unsigned long long)s->wrong);
+		because(f, "%llu sectors failed verification", (unsigned long long)s->wrong);
 	if (s->errors)
 		because(f, "%llu I/Os failed", (unsigned long long)s->errors);
 	if (!s->ios)
@@ -183,17 +182,17 @@ static void judge(const struct drill_story *s, struct drill_facts *f)
 	if (*s->trouble)
 		because(f, "%.150s", s->trouble);
 	if (broke_nothing(s))
-		because(f, "nothing was seen to fail: does the stop command stop \"%s\"?",
+		because(f, "no failure was detected: does the stop command stop \"%s\"?",
 			s->plan->name);
 	if (s->rec->mark[MARK_FAULT] && !s->mended)
-		because(f, "what was stopped could not be started again");
+		because(f, "the start command failed");
 	if (!s->rec->mark[MARK_IN_SYNC])
-		because(f, "not everything was in sync at the end");
+		because(f, "some PGs were not in sync at the end");
 	if (f->longest_ms > s->max_stall_ms)
-		because(f, "an I/O took %.1f s; at most %.1f s are allowed", f->longest_ms / 1e3,
+		because(f, "an I/O took %.1f s; the limit is %.1f s", f->longest_ms / 1e3,
 			s->max_stall_ms / 1e3);
 	if (!s->read_back_done && !s->interrupted)
-		because(f, "not everything could be read again at the end");
+		because(f, "the final read-back was incomplete");
 	f->passed = !f->whys && !s->interrupted;
 }
 

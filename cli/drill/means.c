@@ -149,11 +149,11 @@ static struct ash_error expand(const char *form, const struct drill_target *t, c
 			continue;
 		}
 		if (!is_word(words[i].value))
-			return ash_error_make(ASH_E_INVALID,
-					      "%s of \"%s\" is \"%.100s\", which cannot stand in a "
-					      "command; leave %s out of it",
-					      words[i].word, t->name, words[i].value,
-					      words[i].word);
+			return ash_error_make(
+				ASH_E_INVALID,
+				"%s of \"%s\" is \"%.100s\", which is unsafe in a shell "
+				"command; remove %s from it",
+				words[i].word, t->name, words[i].value, words[i].word);
 		form += strlen(words[i].word);
 		at += (size_t)snprintf(buf + at, COMMAND_MAX - at, "%s", words[i].value);
 	}
@@ -185,15 +185,15 @@ static struct ash_error check_device(const struct drill_means *m, const struct d
 		return ash_error_ok();
 	if (!drill_means_reach(m, t->sds))
 		return ash_error_make(ASH_E_USAGE,
-				      "the commands in %s cannot break device \"%s\": its server "
-				      "\"%s\" is not among those that device-sds names there",
+				      "the commands in %s do not cover device \"%s\": its SDS "
+				      "\"%s\" is not listed in device-sds",
 				      m->path, t->name, t->sds);
 	if (t->besides && !strstr(form, "{device}") && !strstr(form, "{name}") &&
 	    !strstr(form, "{path}"))
 		return ash_error_make(
 			ASH_E_USAGE,
-			"%s in %s does not say which device is meant, and could break "
-			"others of \"%s\", too; put {device} or {path} into it",
+			"%s in %s does not identify the device and could affect others of "
+			"\"%s\"; use {device} or {path} in it",
 			key, m->path, t->sds);
 	return ash_error_ok();
 }
@@ -208,13 +208,13 @@ struct ash_error drill_means_commands(const struct drill_means *m, const struct 
 	if (!*form && *hint(m, plan->kind))
 		err = ash_error_make(
 			ASH_E_USAGE,
-			"nothing says how to %s a %s: %s, or give --%s-command 'ssh root@{host} ...'",
+			"no command to %s a %s: %s, or use --%s-command 'ssh root@{host} ...'",
 			what, drill_kinds[plan->kind].noun, hint(m, plan->kind), what);
 	else if (!*form)
 		err = ash_error_make(
 			ASH_E_USAGE,
-			"nothing says how to %s a %s: give --%s-command 'ssh root@{host} ...', or put "
-			"%s-%s = ... into %s",
+			"no command to %s a %s: use --%s-command 'ssh root@{host} ...', or "
+			"put %s-%s = ... in %s",
 			what, drill_kinds[plan->kind].noun, what, means, what,
 			*m->path ? m->path : DEFAULT_FILE);
 	else

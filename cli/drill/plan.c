@@ -12,8 +12,7 @@ const struct drill_kind_info drill_kinds[DRILL_KINDS] = {
 	[DRILL_FAULT_SET] = {"fault-set", "fault set", "Fault set", "is lost", "sds"},
 	[DRILL_DEVICE] = {"device", "device", "Device", "is pulled out", "device"},
 	[DRILL_MDM] = {"mdm", "metadata manager", "Metadata manager", "is killed", "mdm"},
-	[DRILL_NETWORK] = {"network", "data server", "Data server", "is cut off from the network",
-			   "network"},
+	[DRILL_NETWORK] = {"network", "data server", "Data server", "is partitioned", "network"},
 };
 
 /* ---------------------------------------------------------------- targets */
@@ -54,10 +53,11 @@ static struct ash_error find_servers(const Pb__Map *map, const char *domain, str
 		    (by_set && !is_in(map, s->domain, domain)))
 			continue;
 		if (by_set && set && set != s->fault_set)
-			return ash_error_make(ASH_E_INVALID,
-					      "fault set \"%s\" exists in several protection "
-					      "domains; give --protection-domain too",
-					      p->name);
+			return ash_error_make(
+				ASH_E_INVALID,
+				"fault set \"%s\" exists in several protection domains; "
+				"specify --protection-domain",
+				p->name);
 		set = s->fault_set;
 		add_target(p, s->id, s->name, s->control_address);
 	}
@@ -195,13 +195,9 @@ static struct ash_error nothing_there(const Pb__Map *map, const struct drill_pla
 	for (size_t i = 0; i < map->n_fault_sets && p->kind == DRILL_FAULT_SET; i++)
 		if (!strcmp(map->fault_sets[i]->name, p->name) &&
 		    is_in(map, map->fault_sets[i]->domain, domain))
-			return ash_error_make(
-				ASH_E_INVALID,
-				"no data server is in fault set \"%s\", so that there "
-				"is nothing to break",
-				p->name);
-	return ash_error_make(ASH_E_NOT_FOUND,
-			      "there is no %s \"%s\"; `ashlar drill list` shows what there is",
+			return ash_error_make(ASH_E_INVALID, "fault set \"%s\" has no SDS",
+					      p->name);
+	return ash_error_make(ASH_E_NOT_FOUND, "there is no %s \"%s\"; see `ashlar drill list`",
 			      info->noun, p->name);
 }
 
@@ -258,15 +254,14 @@ static struct ash_error check_mdms(const struct drill_plan *p, const Pb__QueryRe
 		else
 			return ash_error_make(
 				ASH_E_STATE,
-				"MDM \"%s\" is not reachable already; start or replace it "
-				"first",
+				"MDM \"%s\" is already unreachable; start or replace it first",
 				m->name);
 	}
 	if (p->kind == DRILL_MDM && working < 3)
 		return ash_error_make(
 			ASH_E_STATE,
-			"there is no other MDM that could take over: until \"%s\" is back "
-			"nothing could be changed and no failure would be acted on",
+			"no other MDM could take over: changes and failover would stop "
+			"until \"%s\" is back",
 			p->name);
 	return ash_error_ok();
 }
@@ -279,8 +274,8 @@ struct ash_error drill_plan_alone(const Pb__Map *map, const char *own)
 			return ash_error_make(
 				ASH_E_STATE,
 				"another drill is running, or was killed and has left its "
-				"client \"%s\" behind; if none runs: ashlar volume delete --volume "
-				"%s --force; ashlar sdc remove --sdc %s",
+				"client \"%s\" behind; to clean up: ashlar volume delete "
+				"--volume %s --force; ashlar sdc remove --sdc %s",
 				map->sdcs[i]->name, map->sdcs[i]->name, map->sdcs[i]->name);
 	return ash_error_ok();
 }
@@ -294,7 +289,7 @@ static struct ash_error check_servers(const Pb__Map *map)
 	for (size_t i = 0; i < map->n_devices; i++)
 		if (map->devices[i]->state != PB__DEVICE_STATE__DEVICE_UP)
 			return ash_error_make(ASH_E_STATE,
-					      "device \"%s\" is not in service already",
+					      "device \"%s\" is already out of service",
 					      map->devices[i]->name);
 	return drill_plan_alone(map, "");
 }
@@ -307,27 +302,24 @@ struct ash_error drill_plan_check(const struct drill_plan *p, const Pb__Map *map
 
 	/* In a system that has just begun nothing lies anywhere yet: that is waited for. */
 	if (!p->pgs && p->kind != DRILL_MDM)
-		return ash_error_make(ASH_E_STATE,
-				      "no copy of anything lies there, so that its loss would show "
-				      "nothing");
+		return ash_error_make(
+			ASH_E_STATE,
+			"the target holds no replicas, so the drill would test nothing");
 	if (without)
 		return ash_error_make(
 			ASH_E_STATE,
-			"%u placement groups do not have two current copies now; a second "
-			"failure could cost data",
-			without);
+			"%u PGs are already degraded; a second failure could lose data", without);
 
 	if (p->lost_pgs)
 		return ash_error_make(
 			ASH_E_STATE,
-			"%u placement groups have all their copies there: their data could "
-			"not be read until it is back",
+			"%u PGs have all their replicas on the target and would be unavailable",
 			p->lost_pgs);
 	err = check_servers(map);
 	if (!ash_failed(&err))
 		err = check_mdms(p, mdms);
 	if (!ash_failed(&err) && status->health != PB__HEALTH__HEALTH_OK)
 		return ash_error_make(ASH_E_STATE,
-				      "the system is not well already; `ashlar status` says why");
+				      "the system is not healthy; see `ashlar status`");
 	return err;
 }

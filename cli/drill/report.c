@@ -48,9 +48,8 @@ static void text_checked(FILE *out, const struct drill_story *s)
 
 	fprintf(out, "%llu I/Os, ", (unsigned long long)s->ios);
 	fprintf(out, s->errors ? "%llu FAILED, " : "none failed, ", (unsigned long long)s->errors);
-	fprintf(out, "%s read again at the end; ",
-		ash_size_format(s->read_back, size, sizeof(size)));
-	fprintf(out, s->wrong ? "%llu sectors WRONG\n" : "nothing lost, nothing wrong\n",
+	fprintf(out, "%s read back; ", ash_size_format(s->read_back, size, sizeof(size)));
+	fprintf(out, s->wrong ? "%llu sectors WRONG\n" : "no data lost or corrupted\n",
 		(unsigned long long)s->wrong);
 }
 
@@ -66,18 +65,19 @@ void drill_report_text(FILE *out, const struct drill_story *s, const struct dril
 	fprintf(out, "System \"%s\", pool \"%s\", %s; verified load: %s\n\n", s->system,
 		s->plan->pool, time, s->workload);
 	text_marks(out, s);
-	fprintf(out, "Longest I/O       %.0f ms, begun %.1f s after the fault\n", f->longest_ms,
+	fprintf(out, "Longest I/O       %.0f ms, started %.1f s after the fault\n", f->longest_ms,
 		f->longest_at_s);
-	fprintf(out, "No I/O at all     for %.1f s at most\n", f->silent_ms / 1e3);
-	fprintf(out, "IOPS before       %.0f (±%.0f %%)\n", f->normal_iops, f->noise_percent);
+	fprintf(out, "Longest stall     %.1f s\n", f->silent_ms / 1e3);
+	fprintf(out, "Baseline IOPS     %.0f (±%.0f %%)\n", f->normal_iops, f->noise_percent);
 	fprintf(out,
-		"IOPS dip          %.0f %% in the worst second; below %d %% of before for %.1f s\n",
+		"IOPS dip          %.0f %% in the worst second; below %d %% of baseline "
+		"for %.1f s\n",
 		f->dip_percent, DRILL_LOW_PERCENT, f->low_s);
-	fprintf(out, "With one copy     %u of %u placement groups, for %.1f s\n", f->exposed_pgs,
-		s->rec->pgs, f->exposed_s);
+	fprintf(out, "Degraded          %u of %u PGs, for %.1f s\n", f->exposed_pgs, s->rec->pgs,
+		f->exposed_s);
 	if (f->unserved_s > 0)
-		fprintf(out, "Without any       some, for %.1f s\n", f->unserved_s);
-	fprintf(out, "Copied to heal    %s\n",
+		fprintf(out, "Unavailable       some PGs, for %.1f s\n", f->unserved_s);
+	fprintf(out, "Recovery traffic  %s\n",
 		ash_size_format(f->copied_bytes, size, sizeof(size)));
 	fputs("Checked           ", out);
 	text_checked(out, s);
@@ -201,7 +201,7 @@ struct ash_error drill_report_folder(const char *dir)
 	snprintf(inside, sizeof(inside), "%.4000s/.", dir); /* a file may have that name */
 	if ((mkdir(dir, 0777) && errno != EEXIST) || access(inside, W_OK | X_OK))
 		return ash_error_make(ASH_E_INVALID,
-				      "--report: cannot write into the folder %.300s: %s", dir,
+				      "--report: cannot write to directory %.300s: %s", dir,
 				      strerror(errno));
 	return ash_error_ok();
 }

@@ -98,8 +98,7 @@ static struct ash_error plan_once(struct drill *d)
 			err = drill_plan_check(&d->plan, map->query->map, status->query,
 					       mdms->query);
 			if (ash_failed(&err))
-				ash_error_wrap(&err, "the drill is refused, --force does it "
-						     "nevertheless: ");
+				ash_error_wrap(&err, "drill refused (--force overrides): ");
 		}
 	}
 	if (map)
@@ -147,26 +146,22 @@ static void tell_plan(const struct drill *d, FILE *out)
 		fprintf(out, "  3. wait %u s\n", seconds_of(d->a, "outage", 0));
 	else if (d->plan.kind == DRILL_MDM)
 		fprintf(out,
-			d->plan.leads ? "  3. wait until another MDM has led for %d s\n"
-				      : "  3. wait %d s; another MDM leads already\n",
+			d->plan.leads ? "  3. wait until another MDM has been leader for %d s\n"
+				      : "  3. wait %d s; another MDM is already leader\n",
 			LEADERLESS_S);
 	else if (can_heal(d))
-		fprintf(out,
-			"  3. wait until all data has two copies again; that begins %u s after the loss\n",
+		fprintf(out, "  3. wait for the rebuild, which starts %u s after the fault\n",
 			d->plan.grace_s);
 	else
-		fprintf(out,
-			"  3. wait %d s; with the fault units that are left nothing can be healed\n",
+		fprintf(out, "  3. wait %d s; too few fault units remain for a rebuild\n",
 			UNHEALABLE_S);
 	for (size_t i = 0; i < d->plan.targets; i++)
 		fprintf(out, "  4. mend: %s\n", d->start[i]);
-	fputs("  5. wait until all is in sync, read back what was written, remove the volume\n",
-	      out);
+	fputs("  5. wait for the resync, verify all written data, delete the volume\n", out);
 	if (d->plan.pgs)
 		fprintf(out,
-			"Clients may see a pause of some seconds. %u placement groups have one copy only "
-			"until they are\nhealed: whatever else fails meanwhile may make their data "
-			"unavailable.\n",
+			"Clients may stall for a few seconds. %u PGs will be degraded until recovery completes;\n"
+			"a second failure during that time can make them unavailable.\n",
 			d->plan.pgs);
 }
 
@@ -179,8 +174,7 @@ static struct ash_error prepare(struct drill *d)
 	if (!cli_given(a, "name") && cli_number(a, "kind") != DRILL_MDM)
 		return ash_error_make(
 			ASH_E_USAGE,
-			"drill run: --name is missing: which %s? `ashlar drill list` shows "
-			"them",
+			"drill run: --name of the %s is missing; see `ashlar drill list`",
 			drill_kinds[cli_number(a, "kind")].noun);
 	d->opts = (struct load_opts){.mdms = a->mdms,
 				     .verify = true,
@@ -227,7 +221,7 @@ static int load_begin(struct drill *d)
 	if (code)
 		return code;
 	d->engine_open = true;
-	say(d, "writing the volume in full");
+	say(d, "prefilling the volume");
 	code = load_fill(&d->load, &d->opts, &d->engine, d->volume_bytes, &cli_stopped, &last);
 	if (!code)
 		code = load_init(&d->load, &d->opts, &d->engine, d->volume_bytes, UINT64_MAX);
@@ -247,7 +241,7 @@ static void read_back(struct drill *d)
 
 	if (atomic_load(&cli_stopped))
 		return;
-	say(d, "reading back all that was written");
+	say(d, "verifying all written data");
 	d->story.read_back_done =
 		!load_read_back(&back, &d->opts, &d->load, d->volume_bytes, &cli_stopped);
 	d->story.read_back = back.side[LOAD_READ].bytes;
@@ -271,7 +265,7 @@ static void load_end(struct drill *d)
 	d->story.errors = d->load.errors;
 	d->story.wrong = d->load.mismatches;
 	if (d->running) {
-		trouble(d, "I/O that had begun did not end");
+		trouble(d, "in-flight I/O did not complete");
 		d->engine_open = false;
 	} else {
 		read_back(d);
@@ -294,7 +288,7 @@ static const struct drill_look *look(struct drill *d)
 static bool enough(struct drill *d)
 {
 	if (atomic_load(&d->load_ended) && !*d->story.trouble)
-		trouble(d, "the load ended before its time");
+		trouble(d, "the workload stopped early");
 	return atomic_load(&cli_stopped) || atomic_load(&d->load_ended);
 }
 
@@ -335,7 +329,7 @@ static bool outage_over(struct drill *d, const struct drill_look *l)
 	if (!can_heal(d))
 		return over(fault, UNHEALABLE_S);
 	if (over(fault, d->plan.grace_s + seconds_of(d->a, "patience", 900))) {
-		trouble(d, "the lost copies were not made anew in time");
+		trouble(d, "the rebuild timed out");
 		return true;
 	}
 	return d->rec.mark[MARK_REBUILT] && l->answered;
@@ -385,7 +379,7 @@ static bool break_it(struct drill *d)
 
 	d->guard = drill_guard(d->start, d->plan.targets);
 	if (d->guard < 0) {
-		trouble(d, "nothing was broken: no shell could be started that would mend it");
+		trouble(d, "no fault was injected: cannot start the watchdog shell");
 		return false;
 	}
 	if (d->plan.kind == DRILL_MDM &&
@@ -434,8 +428,8 @@ static bool still_whole(struct drill *d)
 			return true;
 	} while (!enough(d) && !over(begun, WHOLE_S));
 	if (!enough(d))
-		trouble(d, "nothing was broken: data has one copy only since the load began; "
-			   "`ashlar event list` says why");
+		trouble(d, "no fault was injected: PGs became degraded after the workload "
+			   "started; see `ashlar event list`");
 	return false;
 }
 
@@ -527,7 +521,7 @@ static int run(struct drill *d)
 		.unix_s = (uint64_t)time(NULL),
 		.max_stall_ms = seconds_of(d->a, "max-stall", 10) * 1000,
 	};
-	say(d, "load has begun");
+	say(d, "workload started");
 	perform(d);
 	load_end(d);
 	drill_watch_events(&d->watch);
@@ -567,10 +561,10 @@ int drill_run(const struct cli_args *a)
 	} else {
 		tell_plan(&d, a->json || !cli_given(a, "dry-run") ? stderr : a->out);
 		if (!cli_given(a, "dry-run")) {
-			cli_stop_catch(
-				"\nashlar: ending the drill: what was stopped is started again, then all gets in "
-				"sync; once more leaves before that\n",
-				false);
+			cli_stop_catch("\n"
+				       "ashlar: stopping the drill: restoring the target and "
+				       "waiting for the resync; interrupt again to skip the wait\n",
+				       false);
 			code = run(&d);
 		}
 	}

@@ -7,13 +7,16 @@
 /* ---------------------------------------------------------------- list */
 
 static const struct cli_opt list_opts[] = {
-	{.name = "names", .type = CLI_FLAG, .help = "only the names, one a line"},
-	{.name = "commands", .type = CLI_TEXT, .arg = "PATH", .help = "as of `ashlar drill run`"},
+	{.name = "names", .type = CLI_FLAG, .help = "print only the names, one per line"},
+	{.name = "commands",
+	 .type = CLI_TEXT,
+	 .arg = "PATH",
+	 .help = "command file, as for `ashlar drill run`"},
 	{0},
 };
 
 static const struct cli_col cols[] = {
-	{"KIND", "kind", CLI_COL_TEXT},		{"WHAT HAPPENS", "what", CLI_COL_TEXT},
+	{"KIND", "kind", CLI_COL_TEXT},		{"FAULT", "what", CLI_COL_TEXT},
 	{"POSSIBLE", "possible", CLI_COL_FLAG}, {"NOTE", "note", CLI_COL_TEXT},
 	{"NAMES", "names", CLI_COL_LIST},	{0},
 };
@@ -64,7 +67,7 @@ static json_t *make_rows(const Pb__Map *map, const struct drill_means *means)
 		drill_means_lack(means, (enum drill_kind)k, note, sizeof(note));
 		possible = !*note;
 		if (possible && k == DRILL_DEVICE && json_array_size(names) < map->n_devices)
-			snprintf(note, sizeof(note), "only on servers that device-sds names in %s",
+			snprintf(note, sizeof(note), "only on SDSs listed in device-sds in %s",
 				 means->path);
 		snprintf(what, sizeof(what), "a %s %s", info->noun, info->fate);
 		json_array_append_new(rows,
@@ -102,8 +105,8 @@ static int list(const struct cli_args *a)
 	if (cli_given(a, "names") && !a->json)
 		return show_names(a, rows);
 	if (none && !a->json)
-		fputs("ashlar: no commands are known that break and mend; see `ashlar drill run "
-		      "--help`\n",
+		fputs("ashlar: no stop and start commands are configured; see `ashlar "
+		      "drill run --help`\n",
 		      stderr);
 	return cli_show_list(a, "drills", rows, cols);
 }
@@ -117,48 +120,47 @@ static const struct cli_opt run_opts[] = {
 	 .arg = "KIND",
 	 .bare = true,
 	 .required = true,
-	 .help = "what breaks; may also stand right after `run`"},
-	{CLI_NAME_OPT("name",
-		      "of the server, fault set, device or MDM (default: the MDM that leads)"),
+	 .help = "fault to inject"},
+	{CLI_NAME_OPT("name", "target SDS, fault set, device or MDM (default for mdm: the leader)"),
 	 .bare = true, .alias = "sds|fault-set|device"},
 	{.name = "workload",
 	 .type = CLI_CHOICE,
 	 .choices = BENCH_PROFILES,
-	 .help = "load meanwhile, as of `ashlar bench` (default randrw)"},
-	{CLI_NAME_OPT("pool", "where the load runs (default: the one that is hit most)")},
-	{CLI_DOMAIN("of fault set and pool, when several have one of that name")},
+	 .help = "`ashlar bench` profile to run (default randrw)"},
+	{CLI_NAME_OPT("pool", "pool for the workload (default: the most affected)")},
+	{CLI_DOMAIN("needed if a name exists in several domains")},
 	{.name = "size",
 	 .type = CLI_SIZE,
 	 .arg = "SIZE",
-	 .help = "of the volume that is made for the load (default 256MiB)"},
+	 .help = "temporary volume size (default 256MiB)"},
 	{.name = "before",
 	 .type = CLI_NUMBER,
 	 .arg = "SECONDS",
 	 .min = 1,
 	 .max = 3600,
-	 .help = "of load before the fault, to know what is normal (default 5)"},
+	 .help = "baseline period before the fault (default 5)"},
 	{.name = "outage",
 	 .type = CLI_NUMBER,
 	 .arg = "SECONDS",
 	 .min = 1,
 	 .max = 86400,
-	 .help = "end the outage after so long (default: when all data has two copies again)"},
+	 .help = "outage duration (default: until the rebuild completes)"},
 	{.name = "patience",
 	 .type = CLI_NUMBER,
 	 .arg = "SECONDS",
 	 .min = 10,
 	 .max = 604800,
-	 .help = "how long each healing may take (default 900)"},
+	 .help = "timeout for each recovery phase (default 900)"},
 	{.name = "max-stall",
 	 .type = CLI_NUMBER,
 	 .arg = "SECONDS",
 	 .min = 1,
 	 .max = 3600,
-	 .help = "the drill has failed when an I/O takes longer (default 10)"},
+	 .help = "fail the drill if an I/O takes longer (default 10)"},
 	{.name = "report",
 	 .type = CLI_TEXT,
 	 .arg = "DIR",
-	 .help = "put report.txt, report.json and chart.svg there"},
+	 .help = "directory for report.txt, report.json and chart.svg"},
 	{.name = "commands",
 	 .type = CLI_TEXT,
 	 .arg = "PATH",
@@ -166,30 +168,30 @@ static const struct cli_opt run_opts[] = {
 	{.name = "stop-command",
 	 .type = CLI_TEXT,
 	 .arg = "COMMAND",
-	 .help = "breaks it; run for each server; {name} {host} {address} {sds} {device} {path} are "
-		 "replaced"},
+	 .help = "injects the fault on each target; expands {name} {host} {address} {sds} "
+		 "{device} {path}"},
 	{.name = "start-command",
 	 .type = CLI_TEXT,
 	 .arg = "COMMAND",
-	 .help = "mends it; may be run twice"},
-	{.name = "dry-run", .type = CLI_FLAG, .help = "only say what would happen"},
-	{CLI_FORCE("although the system is not healthy, or data could not be read meanwhile")},
+	 .help = "restores each target; must be idempotent"},
+	{.name = "dry-run", .type = CLI_FLAG, .help = "print the plan and exit"},
+	{CLI_FORCE("run even if the system is unhealthy or data would be unavailable")},
 	/* It takes as long as it takes; each request to an MDM has the usual 20 s. */
 	{.name = "timeout", .type = CLI_ABSENT},
 	{0},
 };
 
 const struct cli_verb cli_drill_verbs[] = {
-	{"drill", "list", "Lists what can be drilled", NULL, "ashlar drill list", list_opts, list,
-	 NULL},
-	{"drill", "run", "Breaks something under verified load, mends it, and reports",
-	 "It makes a volume for the load, breaks what is named, waits until the data has two copies\n"
-	 "again, starts it again, waits until all is in sync, reads back everything it wrote, and\n"
-	 "removes the volume. What was stopped is started again whatever happens: on Ctrl-C, on an\n"
-	 "error, and also when this program is killed.\n\n"
-	 "How things are broken is said by commands: on a dev cluster they are there, on other\n"
-	 "systems in a file of lines like  sds-stop = ssh root@{host} systemctl stop ashlar-sds\n"
-	 "or in --stop-command and --start-command. docs/drills.md has an example.",
-	 "ashlar drill run fault-set --name fs1 --report /tmp/drill", run_opts, drill_run, NULL},
+	{"drill", "list", "List the available drills and targets", NULL, "ashlar drill list",
+	 list_opts, list, NULL},
+	{"drill", "run", "Inject a fault under verified load and report the impact",
+	 "Creates a temporary volume, injects the fault, waits for the rebuild, restores the target,\n"
+	 "waits for the resync, verifies all written data and deletes the volume. The start command\n"
+	 "also runs on Ctrl-C, on errors and if this program is killed. If it fails, the "
+	 "target stays down.\n\n"
+	 "A dev cluster supplies its own commands. Elsewhere, use --stop-command and --start-command,\n"
+	 "or a file with lines like  sds-stop = ssh root@{host} systemctl stop ashlar-sds\n"
+	 "See docs/drills.md.",
+	 "ashlar drill run fault-set fs1 --report /tmp/drill", run_opts, drill_run, NULL},
 	{0},
 };

@@ -9,9 +9,12 @@
 #define LOOK_MS 1000 /* an MDM that does not answer for so long does not lead */
 
 const char *const drill_mark_text[MARKS] = {
-	[MARK_FAULT] = "Fault",		  [MARK_NOTICED] = "Failed over",
-	[MARK_REBUILD] = "Rebuild began", [MARK_REBUILT] = "Two copies again",
-	[MARK_RETURN] = "Brought back",	  [MARK_RESYNC] = "Resync began",
+	[MARK_FAULT] = "Fault",
+	[MARK_NOTICED] = "Failed over",
+	[MARK_REBUILD] = "Rebuild started",
+	[MARK_REBUILT] = "Redundant again",
+	[MARK_RETURN] = "Restored",
+	[MARK_RESYNC] = "Resync started",
 	[MARK_IN_SYNC] = "All in sync",
 };
 
@@ -40,8 +43,7 @@ Pb__Reply *drill_query(const struct cli_args *a, const char *what, uint64_t afte
 	    (reply->r_case == PB__REPLY__R_QUERY && (strcmp(what, "map") || reply->query->map)))
 		return reply;
 	pb__reply__free_unpacked(reply, NULL);
-	*ret_err = ash_error_make(ASH_E_INTERNAL,
-				  "the MDM's answer to \"%s\" lacks what was asked for", what);
+	*ret_err = ash_error_make(ASH_E_INTERNAL, "incomplete MDM reply to \"%s\"", what);
 	return NULL;
 }
 
@@ -193,7 +195,7 @@ void drill_watch_events(struct drill_watch *w)
 		w->rec->events = json_array();
 	err = take_events(w, w->rec->events);
 	if (ash_failed(&err))
-		cli_line(stderr, "ashlar: the events of the drill are not known: ", err.message);
+		cli_line(stderr, "ashlar: cannot fetch the drill's events: ", err.message);
 }
 
 void drill_watch_end(struct drill_watch *w)

@@ -6,7 +6,7 @@
 /* write(2), because stdio may allocate. */
 static void out_of_memory(void)
 {
-	static const char text[] = "event=out_of_memory the process ends; give it more memory\n";
+	static const char text[] = "event=out_of_memory exiting\n";
 
 	if (write(2, text, sizeof(text) - 1) < 0)
 		abort();

@@ -127,9 +127,8 @@ static void on_large(struct ash_ctl_stream *s)
 			return;
 		bytes -= peer->stream.rx_room;
 		ash_list_remove(&peer->large);
-		ash_ctl_stream_end(
-			&peer->stream, -ENOBUFS,
-			"too many large requests at a time, and it was slow to send its");
+		ash_ctl_stream_end(&peer->stream, -ENOBUFS,
+				   "too many concurrent large requests, and this one was too slow");
 	}
 }
 
@@ -201,7 +200,7 @@ static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
 		struct ash_ctl_peer *peer = ash_container_of(it, struct ash_ctl_peer, link);
 
 		if (!peer->spoke && ash_clock_ns() - peer->since_ns > FIRST_WITHIN_NS)
-			ash_ctl_stream_end(&peer->stream, -ETIMEDOUT, "it said nothing");
+			ash_ctl_stream_end(&peer->stream, -ETIMEDOUT, "no request received");
 	}
 }
 

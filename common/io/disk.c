@@ -188,10 +188,9 @@ int ash_reactor_disk_open(struct ash_reactor *r, const char *path, uint32_t lock
 	else
 		bytes = (uint64_t)st.st_size;
 	if (!err && (bytes & ~(uint64_t)(ASH_BLOCK_BYTES - 1)) == 0)
-		err = refuse(
-			ret_err, ASH_E_INVALID, -EINVAL, path,
-			"it is smaller than a block; make the file as large as the device shall "
-			"be");
+		err = refuse(ret_err, ASH_E_INVALID, -EINVAL, path,
+			     "it is smaller than one block; extend the file to the intended "
+			     "device size");
 	if (err) {
 		close(fd);
 		return err;
@@ -200,7 +199,7 @@ int ash_reactor_disk_open(struct ash_reactor *r, const char *path, uint32_t lock
 	if (buffered || plain)
 		ash_log(ASH_LOG_NOTICE, "event=disk_buffered path=%s why=\"%s\"", path,
 			plain ? "its file system is in memory; nothing there survives a power loss"
-			      : "its file system knows no O_DIRECT");
+			      : "its file system does not support O_DIRECT");
 	k = disk_new(r, path, fd, plain);
 	k->d.bytes = bytes & ~(uint64_t)(ASH_BLOCK_BYTES - 1);
 	if (write_back >= 0)

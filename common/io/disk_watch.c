@@ -55,9 +55,9 @@ static const char *wrong_with(const struct watched *w)
 	if (S_ISBLK(st.st_mode) && ioctl(w->fd, BLKGETSIZE64, &bytes))
 		return NULL;
 	if (bytes < w->bytes)
-		return "it is smaller than when it was opened; what was on it is gone";
+		return "it is smaller than when it was opened; its data is lost";
 	if (w->cache && disk_cache_of(st.st_rdev) == DISK_CACHE_VOLATILE)
-		return "its cache is volatile now; it has to be opened anew, to be flushed from then on";
+		return "its write cache became volatile; it must be reopened to enable flushes";
 	return NULL;
 }
 
@@ -88,8 +88,8 @@ static void tell_deleted(struct ash_reactor *r, const struct watched *w)
 			continue;
 		k->deleted_told = true;
 		ash_log(ASH_LOG_ERROR,
-			"event=disk_deleted path=%s why=\"the file has no name any more; all that is in "
-			"it is gone when this server ends: remove the device before\"",
+			"event=disk_deleted path=%s why=\"the file was unlinked and its "
+			"data is lost when this SDS exits; remove the device first\"",
 			k->path);
 	}
 }

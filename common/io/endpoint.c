@@ -118,9 +118,9 @@ static int parse(const char *text, uint16_t default_port, bool resolve, struct a
 	int err;
 
 	if (!cut(text, host, sizeof(host), &port_text)) {
-		*ret_err = ash_error_make(ASH_E_INVALID,
-					  "\"%s\" is no address; write HOST:PORT or [IPV6]:PORT",
-					  text);
+		*ret_err = ash_error_make(
+			ASH_E_INVALID,
+			"\"%s\" is not an address; expected HOST:PORT or [IPV6]:PORT", text);
 		return -EINVAL;
 	}
 	if (port_text ? ash_u64_parse(port_text, 0, 65535, &port) != 0 : default_port == 0) {

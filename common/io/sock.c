@@ -90,8 +90,8 @@ static int listen_failed(int fd, const struct ash_endpoint *at, int err, struct 
 	*ret_err = ash_error_make(
 		err == EADDRINUSE ? ASH_E_IN_USE : ASH_E_STATE, "cannot listen on %s: %s%s",
 		ash_endpoint_text(at, text, sizeof(text)), strerror(err),
-		err == EADDRINUSE ? "; another process has it, stop that or choose another port"
-		: err == EADDRNOTAVAIL ? "; give an address of this host"
+		err == EADDRINUSE      ? "; stop the process that uses it or choose another port"
+		: err == EADDRNOTAVAIL ? "; use an address of this host"
 				       : "");
 	return -err;
 }

@@ -26,7 +26,7 @@ static struct ash_error refused(const struct ash_state_dir *dir, const char *wha
 {
 	return ash_error_make(
 		ASH_E_STATE,
-		"cannot %s %.300s: %s; make it writable for this user, or give another "
+		"cannot %s %.300s: %s; make it writable for this user, or use another "
 		"directory with %s",
 		what, path, strerror(err), dir->flag);
 }
@@ -261,11 +261,9 @@ static struct ash_error lock_held(const struct ash_state_dir *dir, const char *p
 
 	if (pread(fd, text, sizeof(text) - 1, 0) > 0 && (pid = strtol(text, NULL, 10)) > 0)
 		snprintf(who, sizeof(who), "process %ld", pid);
-	return ash_error_make(
-		ASH_E_IN_USE,
-		"%s is in use by %s; stop that one, or give this one its own directory "
-		"with %s",
-		path, who, dir->flag);
+	return ash_error_make(ASH_E_IN_USE,
+			      "%s is in use by %s; stop it, or choose a separate directory with %s",
+			      path, who, dir->flag);
 }
 
 /* For lock_held(), which does without where a full disk has no room for it. */

@@ -131,7 +131,7 @@ void mgmt_session_begin(struct mgmt_addr *a)
 	struct ash_list older;
 
 	if (m->session)
-		mgmt_session_lost(m, "another MDM leads");
+		mgmt_session_lost(m, "the leader changed");
 	m->session = a;
 	a->state = ADDR_SESSION;
 	a->failures = 0;
@@ -195,7 +195,7 @@ static void not_leader(struct ash_mgmt *m, struct mgmt_call *c, const Pb__Reply 
 	m->any = false;
 	if (reply->leader_address[0])
 		mgmt_hint(m, reply->leader_address);
-	ash_ctl_stream_end(&m->session->stream, -ECONNABORTED, "it does not lead any more");
+	ash_ctl_stream_end(&m->session->stream, -ECONNABORTED, "it is no longer the leader");
 }
 
 static void on_reply(struct ash_mgmt *m, const Pb__Reply *reply)
@@ -234,7 +234,7 @@ static void on_push(struct ash_mgmt *m, const Pb__Push *push)
 	    ep.port == a->ep.port && memcmp(ep.ip, a->ep.ip, 16) == 0)
 		return; /* it is the leader itself */
 	mgmt_hint(m, push->leader_address);
-	ash_ctl_stream_end(&a->stream, -ECONNABORTED, "it says that another MDM leads");
+	ash_ctl_stream_end(&a->stream, -ECONNABORTED, "it reports another leader");
 }
 
 void mgmt_session_frame(struct ash_mgmt *m, int type, const uint8_t *body, size_t bytes)
@@ -251,8 +251,7 @@ void mgmt_session_frame(struct ash_mgmt *m, int type, const uint8_t *body, size_
 		return; /* newer than we are; not for us */
 	msg = ash_ctl_unpack(reply ? &pb__reply__descriptor : &pb__push__descriptor, body, bytes);
 	if (!msg) {
-		ash_ctl_stream_end(&m->session->stream, -EBADMSG,
-				   "it sends what cannot be decoded");
+		ash_ctl_stream_end(&m->session->stream, -EBADMSG, "undecodable message");
 		return;
 	}
 	if (reply)

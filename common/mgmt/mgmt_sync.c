@@ -114,10 +114,9 @@ static struct ash_error explain(struct sync *s, uint32_t timeout_ms)
 	char said[ASH_ERROR_TEXT - 128];
 	bool sent = !ash_list_empty(&s->m->sent) || s->result == -ECONNRESET ||
 		    (s->m->session && s->result == -ETIMEDOUT);
-	const char *unknown =
-		sent && !repeatable(s->req)
-			? "; whether it was carried out is unknown, look before you repeat it"
-			: "";
+	const char *unknown = sent && !repeatable(s->req)
+				      ? "; the outcome is unknown, check the state before retrying"
+				      : "";
 
 	mgmt_said(s->m, said, sizeof(said));
 	if (s->result == -ENOMEM)

@@ -15,11 +15,11 @@ static struct ash_error is_there(const Pb__Sds *sds, const Pb__Device *dev)
 
 	if (failed || (sds->up && dev->state == PB__DEVICE_STATE__DEVICE_DOWN))
 		return ash_error_make(ASH_E_EXISTS,
-				      "%s of SDS \"%s\" is device \"%s\" already, which %s; "
-				      "to add it anew, first `ashlar device remove --device %s`",
+				      "%s of SDS \"%s\" is already device \"%s\", which %s; to "
+				      "add it again, first run `ashlar device remove --device %s`",
 				      dev->path, sds->name, dev->name,
 				      failed ? "has failed" : "is down", dev->name);
-	return ash_error_make(ASH_E_EXISTS, "%s of SDS \"%s\" is device \"%s\" already", dev->path,
+	return ash_error_make(ASH_E_EXISTS, "%s of SDS \"%s\" is already device \"%s\"", dev->path,
 			      sds->name, dev->name);
 }
 
@@ -42,8 +42,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (sds->domain != pool->domain)
 		return ash_error_make(
 			ASH_E_INVALID,
-			"SDS \"%s\" is in protection domain \"%s\", storage pool \"%s\" in \"%s\"; "
-			"both must be in one",
+			"SDS \"%s\" is in protection domain \"%s\", storage pool \"%s\" in "
+			"\"%s\"; the domains must match",
 			sds->name, mdm_name(st, PB__KIND__KIND_DOMAIN, sds->domain), pool->name,
 			mdm_name(st, PB__KIND__KIND_DOMAIN, pool->domain));
 	if (!*c->path)
@@ -52,18 +52,18 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 				      sds->name);
 	if (*c->path != '/')
 		return ash_error_make(ASH_E_INVALID,
-				      "device path \"%.255s\" of SDS \"%s\" does not begin with /; "
-				      "give it as that server sees it from its root",
+				      "device path \"%.255s\" of SDS \"%s\" does not begin "
+				      "with /; use the absolute path on that server",
 				      c->path, sds->name);
 	if (strlen(c->path) >= 256)
 		return ash_error_make(ASH_E_INVALID,
-				      "a device path of SDS \"%s\" has %zu characters; 255 are the "
-				      "limit",
+				      "a device path of SDS \"%s\" has %zu characters; the "
+				      "limit is 255",
 				      sds->name, strlen(c->path));
 	if (c->reactor >= MDM_ENDPOINTS_MAX)
 		return ash_error_make(ASH_E_INVALID,
-				      "device %s: reactor %u is asked for, an SDS has 0 to %d",
-				      c->path, c->reactor, MDM_ENDPOINTS_MAX - 1);
+				      "device %s: reactor %u is out of range 0 to %d", c->path,
+				      c->reactor, MDM_ENDPOINTS_MAX - 1);
 	if (!mdm_is_uuid(&c->uuid))
 		return ash_error_make(ASH_E_INVALID, "device %s: the UUID has %zu bytes, not 16",
 				      c->path, c->uuid.len);
@@ -151,11 +151,9 @@ static struct ash_error check_opening(const struct mdm_state *st, const Pb__Devi
 				      "disk, add it as a new device",
 				      dev->name);
 	if (*dev->out)
-		return ash_error_make(
-			ASH_E_DENIED,
-			"device \"%s\" was failed out (%s); `ashlar device readmit` lets "
-			"it come back",
-			dev->name, dev->out);
+		return ash_error_make(ASH_E_DENIED,
+				      "device \"%s\" was evicted (%s); see `ashlar device readmit`",
+				      dev->name, dev->out);
 	if (!ASH_RULE(INCARNATION))
 		return ash_error_ok();
 	if (c->incarnation < dev->incarnation)
@@ -168,9 +166,9 @@ static struct ash_error check_opening(const struct mdm_state *st, const Pb__Devi
 	if (from_the_past(dev, c))
 		return ash_error_make(
 			ASH_E_DENIED,
-			"device \"%s\": its label comes from incarnation %llu, and does not know "
-			"incarnation %llu: the disk was rolled back or is a copy; remove the device "
-			"and add it empty",
+			"device \"%s\": its label comes from incarnation %llu, and does "
+			"not know incarnation %llu: the disk was rolled back or cloned; "
+			"remove the device and add it empty",
 			dev->name, (unsigned long long)c->prev_incarnation,
 			(unsigned long long)dev->incarnation);
 	if (c->incarnation == dev->incarnation && dev->incarnation &&
@@ -190,9 +188,8 @@ static struct ash_error check_opening(const struct mdm_state *st, const Pb__Devi
 	if (mdm_is_foreign(st, c->label_map_version))
 		return ash_error_make(
 			ASH_E_DENIED,
-			"device \"%s\" went on to map version %llu with MDMs that were lost, and this "
-			"system without it: what differs cannot be told; remove the device and add it "
-			"empty",
+			"device \"%s\" reached map version %llu under the lost MDMs and "
+			"has diverged from this system; remove the device and add it empty",
 			dev->name, (unsigned long long)c->label_map_version);
 	return ash_error_ok();
 }
@@ -232,8 +229,8 @@ static struct ash_error opened_check(const struct mdm_state *st, const void *bod
 	if ((c->size && c->size < MDM_DEVICE_MIN) || c->capacity < ASH_CHUNK_BYTES)
 		return ash_error_make(
 			ASH_E_INVALID,
-			"device \"%s\" has %llu MiB with room for %llu MiB of data; 256 MiB is the "
-			"least, use a larger disk or file",
+			"device \"%s\" has %llu MiB, %llu MiB of it for data; the minimum "
+			"is 256 MiB, use a larger disk or file",
 			dev->name, (unsigned long long)(c->size >> 20),
 			(unsigned long long)(c->capacity >> 20));
 	if (c->capacity > MDM_VOLUME_MAX || strlen(c->path) > 255)
@@ -334,8 +331,8 @@ static struct ash_error out_check(const struct mdm_state *st, const Pb__Device *
 		return ash_error_make(ASH_E_STATE, "device \"%s\" is not up", dev->name);
 	if (needs)
 		return ash_error_make(ASH_E_IN_USE,
-				      "device \"%s\" holds the only current copy of %u placement "
-				      "groups; it stays until they are in sync elsewhere",
+				      "device \"%s\" holds the only current replica of %u PGs; "
+				      "it stays until they are in sync elsewhere",
 				      dev->name, needs);
 	return ash_error_ok();
 }
@@ -349,8 +346,8 @@ static struct ash_error failed_check(const struct mdm_state *st, const void *bod
 		return mdm_no_such(PB__KIND__KIND_DEVICE, c->device);
 	if (ASH_RULE(INCARNATION) && c->incarnation != dev->incarnation)
 		return ash_error_make(ASH_E_STALE,
-				      "device \"%s\" was opened again meanwhile (incarnation %llu, "
-				      "the report is about %llu)",
+				      "device \"%s\" was reopened concurrently (incarnation "
+				      "%llu, the report is about %llu)",
 				      dev->name, (unsigned long long)dev->incarnation,
 				      (unsigned long long)c->incarnation);
 	return c->out ? out_check(st, dev) : ash_error_ok();
@@ -372,7 +369,7 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	mdm_event(st, PB__SEVERITY__SEV_ERROR, c->out ? "DEVICE_FAILED_OUT" : "DEVICE_FAILED",
 		  PB__KIND__KIND_DEVICE, dev->name, "device \"%s\" (%s of SDS \"%s\") %s: %s",
 		  dev->name, dev->path, mdm_name(st, PB__KIND__KIND_SDS, dev->sds),
-		  c->out ? "was failed out" : "failed", *c->reason ? c->reason : "no reason given");
+		  c->out ? "was evicted" : "failed", *c->reason ? c->reason : "no reason given");
 }
 
 const struct mdm_verb mdm_verb_device_failed = {failed_check, failed_apply};
@@ -389,8 +386,8 @@ static struct ash_error readmit_check(const struct mdm_state *st, const void *bo
 	if (!*dev->out)
 		return ash_error_make(
 			ASH_E_STATE,
-			"device \"%s\" was not failed out; one that is down or failed "
-			"comes back when its server can open it",
+			"device \"%s\" was not evicted; a down or failed device returns "
+			"when its SDS can open it",
 			dev->name);
 	return ash_error_ok();
 }
@@ -405,7 +402,7 @@ static void readmit_apply(struct mdm_state *st, const void *body, struct mdm_res
 	mdm_set_string(&dev->out, "");
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "DEVICE_READMITTED", PB__KIND__KIND_DEVICE, dev->name,
-		  "device \"%s\" may come back", dev->name);
+		  "device \"%s\" was readmitted", dev->name);
 }
 
 const struct mdm_verb mdm_verb_device_readmit = {readmit_check, readmit_apply};
@@ -454,8 +451,9 @@ struct ash_error mdm_check_remove_device(const struct mdm_state *st, const Pb__C
 			dev->name, needs,
 			mdm_device_usable(st, dev)
 				? "wait until they are in sync elsewhere (`ashlar status`)"
-				: "they are served again when the disk is back; if it is lost for "
-				  "good, --accept-data-loss lets older copies serve");
+				: "they become available when the disk returns; if it is "
+				  "permanently lost, --accept-data-loss rolls back to "
+				  "stale replicas");
 	return ash_error_ok();
 }
 

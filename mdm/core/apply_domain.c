@@ -101,7 +101,8 @@ static struct ash_error check_remove_sdc(const struct mdm_state *st, const Pb__C
 		if (m->sdc == c->id && !c->force)
 			return ash_error_make(
 				ASH_E_IN_USE,
-				"SDC \"%s\" still has volume \"%s\" mapped; unmap it or give --force",
+				"SDC \"%s\" still has volume \"%s\" mapped; unmap it or "
+				"use --force",
 				mdm_name(st, PB__KIND__KIND_SDC, c->id),
 				mdm_name(st, PB__KIND__KIND_VOLUME, m->volume));
 	return ash_error_ok();
@@ -152,7 +153,7 @@ static struct ash_error remove_check(const struct mdm_state *st, const void *bod
 	if (!mdm_find(st, (int)c->kind, c->id))
 		return mdm_no_such((int)c->kind, c->id);
 	if (c->emptied && !still_leaves(st, c))
-		return ash_error_make(ASH_E_STATE, "%s \"%s\" stays after all",
+		return ash_error_make(ASH_E_STATE, "%s \"%s\" is no longer being removed",
 				      mdm_kind_info((int)c->kind)->noun,
 				      mdm_name(st, (int)c->kind, c->id));
 	switch (c->kind) {
@@ -168,8 +169,8 @@ static struct ash_error remove_check(const struct mdm_state *st, const void *bod
 		if (!c->force)
 			return ash_error_make(
 				ASH_E_IN_USE,
-				"a fence ends by itself when all its SDSs have confirmed; --force "
-				"takes your word that they can no longer do I/O");
+				"a fence clears when all its SDSs have confirmed; use "
+				"--force only if they can no longer do I/O");
 		return ash_error_ok();
 	default:
 		return check_unused(st, (int)c->kind, c->id);

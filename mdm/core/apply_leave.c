@@ -67,8 +67,8 @@ static struct ash_error check_promised(const struct mdm_state *st, const Pb__Poo
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_CAPACITY,
-		"%s \"%s\" cannot go: thick volumes of storage pool \"%s\" hold %s, and %s would be "
-		"left for them (%u %% spare taken off); add devices first%s",
+		"%s \"%s\" cannot be removed: thick volumes of storage pool \"%s\" hold "
+		"%s, and %s would be left for them (after %u %% spare); add devices first%s",
 		mdm_kind_info(kind)->noun, mdm_name(st, kind, id), pool->name,
 		ash_size_format(cap.thick, thick, sizeof(thick)),
 		ash_size_format(cap.usable, usable, sizeof(usable)), pool->spare_pct,
@@ -80,8 +80,7 @@ const char *mdm_or_force(const struct mdm_state *st, int kind, uint64_t id)
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (mdm_belongs(st, dev, kind, id) && mdm_device_usable(st, dev))
 			return "";
-	return kind == PB__KIND__KIND_FAULT_SET ? ""
-						: ", or, as it is down, remove it with --force";
+	return kind == PB__KIND__KIND_FAULT_SET ? "" : ", or use --force, since it is down";
 }
 
 struct ash_error mdm_check_rest(const struct mdm_state *st, const Pb__Pool *pool, int kind,
@@ -92,9 +91,9 @@ struct ash_error mdm_check_rest(const struct mdm_state *st, const Pb__Pool *pool
 
 	if (units < 2)
 		return ash_error_make(ASH_E_CAPACITY,
-				      "%s \"%s\" cannot go: storage pool \"%s\" would be left with "
-				      "devices in %u fault unit%s, and two copies need two; add "
-				      "devices in another fault set first%s",
+				      "%s \"%s\" cannot be removed: storage pool \"%s\" would "
+				      "be left with devices in %u fault unit%s, and two "
+				      "replicas need two; add devices in another fault set first%s",
 				      noun, name, pool->name, units, units == 1 ? "" : "s",
 				      mdm_or_force(st, kind, id));
 	return check_promised(st, pool, kind, id);
@@ -107,13 +106,13 @@ struct ash_error mdm_check_leave(const struct mdm_state *st, int kind, uint64_t 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (mdm_belongs(st, dev, kind, id) && mdm_is_maintained(st, dev->id))
 			return ash_error_make(
-				ASH_E_STATE, "%s \"%s\" cannot go: SDS \"%s\" is %s",
+				ASH_E_STATE, "%s \"%s\" cannot be removed: SDS \"%s\" is %s",
 				mdm_kind_info(kind)->noun, mdm_name(st, kind, id),
 				mdm_name(st, PB__KIND__KIND_SDS, dev->sds),
 				mdm_is_away(st, dev->id)
 					? "in maintenance; end that first"
-					: "still coming back from its maintenance; wait until `ashlar "
-					  "rebuild list` no longer shows that");
+					: "still leaving maintenance; wait until it disappears "
+					  "from `ashlar rebuild list`");
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		bool concerned = false;
 
@@ -155,8 +154,8 @@ void mdm_apply_leave(struct mdm_state *st, int kind, uint64_t id, bool leaves)
 			  leaves ? "REMOVAL_BEGUN" : "REMOVAL_CANCELLED", kind,
 			  mdm_name(st, kind, id), "%s \"%s\" %s", mdm_kind_info(kind)->noun,
 			  mdm_name(st, kind, id),
-			  leaves ? "is being removed: its copies move away first"
-				 : "stays after all");
+			  leaves ? "is being removed: draining its replicas"
+				 : "is no longer being removed");
 }
 
 static struct ash_error check_no_volume(const struct mdm_state *st, uint64_t pool)

@@ -37,9 +37,9 @@ static struct ash_error check_unmapped(const struct mdm_state *st, uint64_t pool
 		if (mdm_volume(st, m->volume)->pool == pool)
 			return ash_error_make(
 				ASH_E_IN_USE,
-				"volume \"%s\" is mapped to SDC \"%s\", which would go on with a "
-				"mixture of old and new data: stop what uses the volumes of this "
-				"pool, and unmap them",
+				"volume \"%s\" is mapped to SDC \"%s\", whose caches would "
+				"be inconsistent after the rollback: stop using the "
+				"volumes of this pool and unmap them",
 				mdm_name(st, PB__KIND__KIND_VOLUME, m->volume),
 				mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
 	return ash_error_ok();
@@ -52,8 +52,8 @@ struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *de
 	int older;
 
 	if (mdm_device_usable(st, dev))
-		return ash_error_make(
-			ASH_E_STATE, "device \"%s\" is up: nothing that it has is lost", dev->name);
+		return ash_error_make(ASH_E_STATE, "device \"%s\" is up: its data is not lost",
+				      dev->name);
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 		const struct mdm_row *row = &rows->row[pg];
 		const Pb__Device *next;
@@ -65,16 +65,16 @@ struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *de
 		if (next && !mdm_device_usable(st, next))
 			return ash_error_make(
 				ASH_E_STATE,
-				"device \"%s\" has the newest of the older copies, and is not up: "
-				"bring it back, or remove it first if it is lost, too",
+				"device \"%s\" has the newest stale replicas and is not "
+				"up: restore it, or remove it first if it is also lost",
 				next->name);
 		without += !next;
 	}
 	if (without)
 		return ash_error_make(
 			ASH_E_STATE,
-			"device \"%s\" holds the only copy of %u placement groups that was ever "
-			"whole: only deleting the volumes of its pool helps",
+			"device \"%s\" holds the only complete replica of %u PGs: it can "
+			"be removed only after deleting the volumes of its pool",
 			dev->name, without);
 	return check_unmapped(st, dev->pool);
 }
@@ -108,9 +108,8 @@ void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds)
 				row->last[n++] = row->last[i];
 		row->last_count = (uint8_t)n; /* touched when its copy goes from the row */
 	}
-	mdm_event(
-		st, PB__SEVERITY__SEV_CRITICAL, "DATA_GIVEN_UP", PB__KIND__KIND_DEVICE, dev->name,
-		"device \"%s\" was given up: %u placement groups go on with older copies, without "
-		"what was written since these were out of service",
-		dev->name, older);
+	mdm_event(st, PB__SEVERITY__SEV_CRITICAL, "DATA_GIVEN_UP", PB__KIND__KIND_DEVICE, dev->name,
+		  "device \"%s\" was declared lost: %u PGs rolled back to stale replicas and "
+		  "lost all later writes",
+		  dev->name, older);
 }

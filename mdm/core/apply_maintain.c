@@ -72,12 +72,12 @@ static struct ash_error in_maintenance(const Pb__Sds *sds)
 {
 	if (sds->maintenance_ends)
 		return ash_error_make(ASH_E_STATE,
-				      "SDS \"%s\" is still coming back from its maintenance; wait "
-				      "until `ashlar rebuild list` no longer shows that",
+				      "SDS \"%s\" is still leaving maintenance; wait until it "
+				      "disappears from `ashlar rebuild list`",
 				      sds->name);
 	return ash_error_make(ASH_E_STATE,
-			      "SDS \"%s\" is in maintenance already; `ashlar sds exit-maintenance "
-			      "--sds %s` ends it",
+			      "SDS \"%s\" is already in maintenance; end it with `ashlar "
+			      "sds exit-maintenance --sds %s`",
 			      sds->name, sds->name);
 }
 
@@ -103,8 +103,8 @@ static struct ash_error enter_check(const struct mdm_state *st, const Pb__CmdMai
 		    sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE && !c->force)
 			return ash_error_make(
 				ASH_E_IN_USE,
-				"SDS \"%s\" is in maintenance, and one fault unit at a time is the "
-				"rule; end that first, or give --force",
+				"SDS \"%s\" is in maintenance, and only one fault unit at "
+				"a time may be; end that first, or use --force",
 				sds->name);
 	}
 	if (!servers)
@@ -122,8 +122,8 @@ static struct ash_error enter_check(const struct mdm_state *st, const Pb__CmdMai
 	if (pool)
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"storage pool \"%s\" has no third fault unit for an extra copy of what "
-			"%s \"%s\" holds; leave out --protected to go on with one copy meanwhile",
+			"storage pool \"%s\" has no third fault unit for an extra replica "
+			"of the data on %s \"%s\"; omit --protected to run degraded instead",
 			pool->name, noun, name);
 	return ash_error_ok();
 }
@@ -134,9 +134,8 @@ static struct ash_error maintain_check(const struct mdm_state *st, const void *b
 
 	if ((c->kind != PB__KIND__KIND_SDS && c->kind != PB__KIND__KIND_FAULT_SET) ||
 	    c->mode > PB__MAINTENANCE__MAINTENANCE_PROTECTED)
-		return ash_error_make(
-			ASH_E_INVALID,
-			"maintenance, instant or protected, is for an SDS or a fault set");
+		return ash_error_make(ASH_E_INVALID,
+				      "maintenance applies only to an SDS or a fault set");
 	if (!mdm_find(st, (int)c->kind, c->id))
 		return mdm_no_such((int)c->kind, c->id);
 	if (c->mode != PB__MAINTENANCE__MAINTENANCE_NONE)
@@ -163,8 +162,8 @@ static void tell(struct mdm_state *st, const Pb__CmdMaintain *c)
 			    : "MAINTENANCE_ENDS",
 		  (int)c->kind, name, "%s \"%s\" %s", noun, name,
 		  begins    ? "is in maintenance"
-		  : c->over ? "is as before its maintenance"
-			    : "comes back from maintenance: its copies are brought up to date");
+		  : c->over ? "has left maintenance"
+			    : "is leaving maintenance: resynchronizing its replicas");
 }
 
 static void maintain_apply(struct mdm_state *st, const void *body, struct mdm_result *res)

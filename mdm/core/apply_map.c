@@ -23,19 +23,19 @@ static struct ash_error sdc_check(const struct mdm_state *st, const void *body)
 
 	if (!mdm_is_uuid(&c->guid))
 		return ash_error_make(ASH_E_INVALID,
-				      "SDC \"%s\": the GUID has %zu bytes, not 16; "
-				      "give --guid as the SDC prints it",
+				      "SDC \"%s\": the GUID has %zu bytes, not 16; use --guid "
+				      "as the SDC prints it",
 				      c->name, c->guid.len);
 	if (ash_uuid_is_zero(c->guid.data))
 		return ash_error_make(
 			ASH_E_INVALID,
-			"SDC \"%s\": a GUID of zeros only is nobody's; give --guid as the "
-			"SDC prints it",
+			"SDC \"%s\": an all-zero GUID is invalid; use the --guid that the "
+			"SDC prints",
 			c->name);
 	if (strlen(c->address) > 255)
 		return ash_error_make(
 			ASH_E_INVALID,
-			"SDC \"%s\": the address has %zu characters; 255 are the limit", c->name,
+			"SDC \"%s\": the address has %zu characters; the limit is 255", c->name,
 			strlen(c->address));
 	other = mdm_find_sdc_guid(st, &c->guid);
 	if (other)
@@ -71,8 +71,8 @@ static struct ash_error check_iops(const char *volume, const char *what, uint64_
 	if (!value || (value >= min && value <= ASH_LIMIT_MAX))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_INVALID,
-			      "volume \"%s\": a limit of %llu I/Os a second%s is not in %llu to "
-			      "%llu; give 0 for no limit",
+			      "volume \"%s\": a limit of %llu IOPS%s is outside %llu to "
+			      "%llu; use 0 for no limit",
 			      volume, (unsigned long long)value, what, (unsigned long long)min,
 			      ASH_LIMIT_MAX);
 }
@@ -85,7 +85,7 @@ static struct ash_error check_bytes(const char *volume, const char *what, uint64
 	if (!value || (value >= min && value <= ASH_LIMIT_MAX))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_INVALID,
-			      "volume \"%s\": a limit of %s a second%s is not in %s to %s; give 0 "
+			      "volume \"%s\": a limit of %s/s%s is outside %s to %s; use 0 "
 			      "for no limit",
 			      volume, ash_size_exact(value, given, sizeof(given)), what,
 			      ash_size_exact(min, least, sizeof(least)),
@@ -138,15 +138,15 @@ static struct ash_error map_check(const struct mdm_state *st, const void *body)
 		return mdm_no_such(PB__KIND__KIND_SDC, c->sdc);
 	if (mdm_find_mapping(st, c->volume, c->sdc))
 		return ash_error_make(ASH_E_EXISTS,
-				      "volume \"%s\" is mapped to SDC \"%s\" already; "
-				      "`ashlar volume unmap` first, to map it in another way",
+				      "volume \"%s\" is already mapped to SDC \"%s\"; run "
+				      "`ashlar volume unmap` first to change the mode",
 				      vol->name, SDC_NAME(st, c->sdc));
 	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
 		if (m->volume == c->volume && !c->shared)
 			return ash_error_make(
 				ASH_E_IN_USE,
-				"volume \"%s\" is mapped to SDC \"%s\"; a second mapping needs "
-				"--shared, and software on both that expects to share (live "
+				"volume \"%s\" is mapped to SDC \"%s\"; a second mapping "
+				"needs --shared and software that coordinates access (live "
 				"migration, a cluster file system)",
 				vol->name, SDC_NAME(st, m->sdc));
 	return check_limits(vol->name, c->limits);
@@ -302,8 +302,8 @@ void mdm_apply_unmap(struct mdm_state *st, Pb__Mapping *m, bool force)
 	if (force)
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "UNMAP_FORCED", PB__KIND__KIND_VOLUME,
 			  VOLUME_NAME(st, m->volume),
-			  "volume \"%s\" was unmapped from SDC \"%s\" without waiting, on the "
-			  "operator's word that the SDC does no more I/O",
+			  "volume \"%s\" was force-unmapped from SDC \"%s\" without "
+			  "confirmed fencing",
 			  VOLUME_NAME(st, m->volume), SDC_NAME(st, m->sdc));
 	else if (m->epoch > m->created) /* was opened: I/O may be on its way */
 		add_fence(st, m);
@@ -380,7 +380,7 @@ static struct ash_error fence_check(const struct mdm_state *st, const void *body
 	const Pb__CmdFenceDone *c = body;
 
 	if (!mdm_fence(st, c->fence))
-		return ash_error_make(ASH_E_STALE, "fence %llu is over",
+		return ash_error_make(ASH_E_STALE, "fence %llu no longer exists",
 				      (unsigned long long)c->fence);
 	return ash_error_ok();
 }

@@ -41,7 +41,7 @@ static const char *check_open(const struct change *x)
 	if (!mdm_device_usable(x->st, x->dev))
 		return "the device is not up";
 	if (ASH_RULE(INCARNATION) && x->c->incarnation != x->dev->incarnation)
-		return "the device was opened again meanwhile";
+		return "the device was reopened concurrently";
 	return NULL;
 }
 
@@ -90,7 +90,7 @@ static const char *do_place(struct change *x)
 	size_t n = c->n_place_devices;
 
 	if (x->pool->had_volume)
-		return "the pool has had volumes; its groups move by rebuilding only";
+		return "the pool has had volumes; its PGs move by rebuilding only";
 	if (n < 2 || n > ASH_ROW_REPLICAS_MAX)
 		return "a placement names two to four devices";
 	for (size_t i = 0; i < n; i++) {
@@ -100,7 +100,7 @@ static const char *do_place(struct change *x)
 			return "a device of the placement is not up in this pool";
 		for (size_t k = 0; k < i; k++)
 			if (mdm_unit_of(x->st, c->place_devices[k]) == mdm_unit_of(x->st, dev->id))
-				return "two copies would share a fault unit";
+				return "two replicas would share a fault unit";
 	}
 	x->row->replicas = (uint8_t)n;
 	memset(x->row->replica, 0, sizeof(x->row->replica));
@@ -122,14 +122,14 @@ static const char *do_place(struct change *x)
 static const char *do_drop(struct change *x)
 {
 	if (x->at < 0)
-		return "the device has no copy of this group";
+		return "the device has no replica of this PG";
 	if (subject(x)->state == ASH_REPLICA_ABSENT)
-		return "the copy is absent already";
+		return "the replica is already absent";
 	if (ASH_RULE(INCARNATION) && x->c->incarnation &&
 	    x->c->incarnation != subject(x)->incarnation)
-		return "the device was opened again meanwhile";
+		return "the device was reopened concurrently";
 	if (subject(x)->state == ASH_REPLICA_IN_SYNC && mdm_row_in_sync(x->row) == 1)
-		return "it is the last copy in sync, which no accusation can remove";
+		return "the last in-sync replica cannot be removed on a peer's report";
 	mdm_row_lose(x->st, x->row, x->c->device);
 	return NULL;
 }
@@ -137,15 +137,15 @@ static const char *do_drop(struct change *x)
 static const char *do_forget(struct change *x)
 {
 	if (x->at < 0)
-		return "the device has no copy of this group";
+		return "the device has no replica of this PG";
 	for (unsigned i = 0; i < x->row->last_count; i++)
 		if (x->row->last[i] == x->c->device)
-			return "it is one of the last copies in sync, and nobody serves";
+			return "it is one of the last in-sync replicas of an unavailable PG";
 	if (subject(x)->state == ASH_REPLICA_IN_SYNC) {
 		if (x->row->primary == x->at + 1)
-			return "the copy is the primary; hand over first";
+			return "the replica is the primary; hand over first";
 		if (mdm_row_in_sync(x->row) < 3)
-			return "two copies in sync have to stay";
+			return "two replicas in sync have to stay";
 	}
 	mdm_row_cut(x->row, (unsigned)x->at);
 	return NULL;
@@ -160,13 +160,13 @@ static const char *do_build(struct change *x)
 	if (why)
 		return why;
 	if (x->at < 0)
-		return "the device has no copy of this group";
+		return "the device has no replica of this PG";
 	if (subject(x)->state != ASH_REPLICA_ABSENT)
-		return "the copy is not absent";
+		return "the replica is not absent";
 	if (!x->row->primary)
-		return "nobody serves the group, so there is nothing to build from";
+		return "the PG is unavailable, so there is no rebuild source";
 	if (beside(x) >= 0)
-		return "another copy is in the same fault unit";
+		return "another replica is in the same fault unit";
 	if (mdm_is_away(x->st, x->c->device))
 		return "the device's server is in maintenance";
 	subject(x)->state = ASH_REPLICA_BUILDING;
@@ -184,20 +184,20 @@ static const char *do_replace(struct change *x)
 	if (why)
 		return why;
 	if (x->at >= 0)
-		return "the device has a copy of this group already";
+		return "the device has a replica of this PG already";
 	if (x->dev->leaving && (!x->c->though_leaving || mdm_row_in_sync(x->row) > 1))
 		return "the device is being removed";
 	if (mdm_is_away(x->st, x->c->device))
 		return "the device's server is in maintenance";
 	if (!x->row->primary)
-		return "nobody serves the group, so there is nothing to build from";
+		return "the PG is unavailable, so there is no rebuild source";
 	if (x->row->replicas == ASH_ROW_REPLICAS_MAX)
-		return "the group has four copies already; drop one first";
+		return "the PG has four replicas already; drop one first";
 	if (builds_another(x))
-		return "the device's server is building another copy of this group";
+		return "the device's server is building another replica of this PG";
 	old = beside(x);
 	if (old >= 0 && !can_follow(x, old))
-		return "another copy is in the same fault unit";
+		return "another replica is in the same fault unit";
 	r = &x->row->replica[x->row->replicas++];
 	memset(r, 0, sizeof(*r));
 	r->device = x->c->device;
@@ -213,21 +213,21 @@ static const char *check_proposer(const struct change *x)
 	const Pb__Device *dev;
 
 	if (!x->row->primary)
-		return "nobody serves the group";
+		return "the PG is unavailable";
 	p = &x->row->replica[x->row->primary - 1];
 	dev = mdm_device(x->st, p->device);
 	if (ASH_RULE(INCARNATION) &&
 	    (x->c->proposer_incarnation != p->incarnation || dev->incarnation != p->incarnation))
-		return "the primary was opened again meanwhile";
+		return "the primary was reopened concurrently";
 	return NULL;
 }
 
 static const char *check_building(const struct change *x)
 {
 	if (x->at < 0 || subject(x)->state != ASH_REPLICA_BUILDING)
-		return "the copy is not being built";
+		return "the replica is not being built";
 	if (ASH_RULE(INCARNATION) && subject(x)->incarnation != x->c->incarnation)
-		return "the copy being built is of another opening";
+		return "the replica being built is of another opening";
 	return NULL;
 }
 
@@ -244,7 +244,7 @@ static const char *do_join(struct change *x)
 		return why;
 	old = beside(x);
 	if (old >= 0 && !can_follow(x, old))
-		return "another copy in sync is in the same fault unit";
+		return "another replica in sync is in the same fault unit";
 	subject(x)->state = ASH_REPLICA_IN_SYNC;
 	subject(x)->left_gen = 0;
 	if (old >= 0)
@@ -285,9 +285,9 @@ static const char *do_activate(struct change *x)
 	if (why)
 		return why;
 	if (x->row->primary)
-		return "the group is served";
+		return "the PG is served";
 	if (x->at < 0 || (ASH_RULE(LAST_SET) && !in_last_set(x->row, x->c->device)))
-		return "the device is not one of the last copies in sync";
+		return "the device is not one of the last replicas in sync";
 	/* Clients that have unflushed writes there are to hear of it at their next flush. */
 	if (ASH_RULE(COLD_FLUSH) && mdm_device_cold(x->dev, subject(x)->incarnation))
 		x->row->cold_at = x->st->making;
@@ -306,24 +306,24 @@ static const char *do_activate(struct change *x)
 static const char *do_bump(struct change *x)
 {
 	x->row->handover = 0;
-	return x->row->gen ? NULL : "the group is not placed";
+	return x->row->gen ? NULL : "the PG is not placed";
 }
 
 static const char *do_handover(struct change *x)
 {
 	if (x->at < 0 || subject(x)->state != ASH_REPLICA_IN_SYNC)
-		return "only a copy in sync can become primary";
+		return "only a replica in sync can become primary";
 	if (x->row->primary == x->at + 1)
-		return "the copy is the primary already";
+		return "the replica is already the primary";
 	if (x->row->handover == x->at + 1)
-		return "the hand-over is under way";
+		return "the handover is in progress";
 	if (beside(x) >= 0)
-		return "a copy that will take its place is being built";
+		return "a replica that will take its place is being built";
 	if (mdm_is_away(x->st, x->c->device))
 		return "the device's server is in maintenance";
 	if (ASH_RULE(INCARNATION) && x->c->incarnation &&
 	    x->c->incarnation != subject(x)->incarnation)
-		return "the device was opened again meanwhile";
+		return "the device was reopened concurrently";
 	x->row->handover = (uint8_t)(x->at + 1);
 	return NULL;
 }
@@ -336,10 +336,10 @@ static const char *do_handed(struct change *x)
 	if (why)
 		return why;
 	if (x->at < 0 || x->row->handover != x->at + 1)
-		return "no hand-over to this device is under way";
+		return "no handover to this device is in progress";
 	if (ASH_RULE(INCARNATION) && x->c->incarnation &&
 	    x->c->incarnation != subject(x)->incarnation)
-		return "the device was opened again meanwhile";
+		return "the device was reopened concurrently";
 	x->row->primary = x->row->handover;
 	x->row->handover = 0;
 	return NULL;
@@ -352,10 +352,10 @@ static const char *do_change(struct change *x)
 	const Pb__PgChange *c = x->c;
 
 	if (!x->pool || c->pg >= x->rows->pg_count)
-		return "there is no such placement group";
+		return "there is no such PG";
 	x->row = &x->rows->row[c->pg];
 	if (ASH_RULE(EXPECT_GEN) && c->expect_gen != x->row->gen)
-		return "the group has another generation now";
+		return "the PG has another generation now";
 	x->at = mdm_row_find(x->row, c->device);
 	x->dev = mdm_device(x->st, c->device);
 	switch (c->action) {
@@ -424,28 +424,26 @@ static void tell(struct mdm_state *st, const struct tally *t)
 	if (t->dropped)
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "COPIES_DROPPED", PB__KIND__KIND_DEVICE,
 			  mdm_name(st, PB__KIND__KIND_DEVICE, t->drop->device),
-			  "%u copies were taken out of service, the first on device \"%s\": %s",
+			  "%u replicas were taken out of service, the first on device \"%s\": %s",
 			  t->dropped, mdm_name(st, PB__KIND__KIND_DEVICE, t->drop->device),
 			  *t->drop->reason ? t->drop->reason : "no reason given");
 	if (t->replaced)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "COPIES_REPLACED", PB__KIND__KIND_POOL,
 			  mdm_name(st, PB__KIND__KIND_POOL, t->replace->pool),
-			  "%u copies are made anew, the first on device \"%s\"", t->replaced,
+			  "rebuilding %u replicas, the first on device \"%s\"", t->replaced,
 			  mdm_name(st, PB__KIND__KIND_DEVICE, t->replace->device));
 	if (t->activated)
-		mdm_event(
-			st, PB__SEVERITY__SEV_INFO, "GROUPS_ACTIVATED", PB__KIND__KIND_POOL,
-			mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
-			"%u placement groups are served again after an outage of all their copies",
-			t->activated);
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "GROUPS_ACTIVATED", PB__KIND__KIND_POOL,
+			  mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
+			  "%u PGs are available again after an outage of all their replicas",
+			  t->activated);
 	if (t->cold)
-		mdm_event(
-			st, PB__SEVERITY__SEV_WARNING, "CACHES_LOST", PB__KIND__KIND_POOL,
-			mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
-			"all copies of %u placement groups lost their volatile caches: writes that "
-			"were not flushed may be gone; clients that have such get an error at "
-			"their next flush",
-			t->cold);
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "CACHES_LOST", PB__KIND__KIND_POOL,
+			  mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
+			  "all replicas of %u PGs lost their volatile caches: unflushed "
+			  "writes may be lost, and affected clients get an error at their "
+			  "next flush",
+			  t->cold);
 }
 
 static unsigned in_sync(const Pb__PgAnswer *a)

@@ -16,7 +16,7 @@ static struct ash_error check_spare(const char *name, uint32_t pct)
 {
 	if (pct > SPARE_PCT_MAX)
 		return ash_error_make(ASH_E_INVALID,
-				      "storage pool \"%s\": spare of %u %% is not in 0..%d %%",
+				      "storage pool \"%s\": spare of %u %% is outside 0..%d %%",
 				      name, pct, SPARE_PCT_MAX);
 	return ash_error_ok();
 }
@@ -37,8 +37,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 			    (c->pg_count & (c->pg_count - 1))))
 		return ash_error_make(
 			ASH_E_INVALID,
-			"storage pool \"%s\": %u placement groups; give a power of two "
-			"from %d to %d (default %d)",
+			"storage pool \"%s\": %u PGs; use a power of two from %d to %d "
+			"(default %d)",
 			c->name, c->pg_count, MDM_PG_MIN, MDM_PG_MAX, MDM_PG_DEFAULT);
 	return check_spare(c->name, c->spare_pct);
 }
@@ -87,8 +87,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	mdm_add(st, PB__KIND__KIND_POOL, pool);
 	mdm_rows_add(st, pool->id, pool->pg_count);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "POOL_ADDED", PB__KIND__KIND_POOL, c->name,
-		  "storage pool \"%s\" was created with %u placement groups", c->name,
-		  pool->pg_count);
+		  "storage pool \"%s\" was created with %u PGs", c->name, pool->pg_count);
 }
 
 const struct mdm_verb mdm_verb_pool_add = {add_check, add_apply};
@@ -102,13 +101,13 @@ static struct ash_error check_policy(const Pb__Pool *pool, const char *what, con
 				      pool->name, what, (int)p->kind);
 	if (p->kind != PB__POLICY_KIND__POLICY_UNLIMITED && !p->concurrent_per_device)
 		return ash_error_make(ASH_E_INVALID,
-				      "storage pool \"%s\": %s policy with 0 operations per device "
-				      "would never end; give at least 1",
+				      "storage pool \"%s\": %s policy with 0 operations per "
+				      "device would never finish; use at least 1",
 				      pool->name, what);
 	if (p->bw_kib_per_s && p->bw_kib_per_s < POLICY_KIB_PER_S_MIN)
 		return ash_error_make(ASH_E_INVALID,
 				      "storage pool \"%s\": %s policy with %u KiB/s per device "
-				      "would hardly end; give at least %d, or 0 for no limit",
+				      "is too slow; use at least %d, or 0 for no limit",
 				      pool->name, what, p->bw_kib_per_s, POLICY_KIB_PER_S_MIN);
 	return ash_error_ok();
 }
@@ -137,9 +136,8 @@ static struct ash_error check_budget(const Pb__Pool *pool, const Pb__Budget *b)
 	if (b->slow_times == 1 || (b->slow_times && !b->slow_s))
 		return ash_error_make(
 			ASH_E_INVALID,
-			"storage pool \"%s\": a device that is %u times slower than the "
-			"others for %u s is not sick; give at least 2 and 1, or 0 times "
-			"for no limit",
+			"storage pool \"%s\": an eviction threshold of %u times slower for "
+			"%u s is too low; use at least 2 and 1, or 0 times to disable it",
 			pool->name, b->slow_times, b->slow_s);
 	return ash_error_ok();
 }

@@ -147,11 +147,10 @@ static void recover_apply(struct mdm_state *st, const void *body, struct mdm_res
 	give_up(st, c);
 	tell_all_anew(st);
 	res->id = member->id;
-	mdm_event(
-		st, PB__SEVERITY__SEV_WARNING, "SYSTEM_RECOVERED", 0, sys->name,
-		"MDM \"%s\" went on alone from map version %llu; the other MDMs count no more, %zu "
-		"SDSs were given up",
-		member->name, (unsigned long long)sys->ended[sys->n_ended - 1], c->n_lost_sds);
+	mdm_event(st, PB__SEVERITY__SEV_WARNING, "SYSTEM_RECOVERED", 0, sys->name,
+		  "forced quorum recovery on MDM \"%s\" from map version %llu; the other "
+		  "MDMs are excluded, %zu SDSs were declared lost",
+		  member->name, (unsigned long long)sys->ended[sys->n_ended - 1], c->n_lost_sds);
 }
 
 const struct mdm_verb mdm_verb_recover = {recover_check, recover_apply};

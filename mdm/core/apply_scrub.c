@@ -27,13 +27,13 @@ static struct ash_error scrub_check(const struct mdm_state *st, const void *body
 		return mdm_no_such(PB__KIND__KIND_POOL, c->pool);
 	if (c->period_s > PERIOD_MAX_S)
 		return ash_error_make(ASH_E_INVALID,
-				      "storage pool \"%s\": a scrub of %u days is too slow to find "
-				      "anything in time; %u are the limit",
+				      "storage pool \"%s\": a scrub interval of %u days is too "
+				      "long; the limit is %u",
 				      pool->name, c->period_s / 86400, PERIOD_MAX_S / 86400);
 	if (c->bw_kib_per_s && c->bw_kib_per_s < KIB_PER_S_MIN)
 		return ash_error_make(ASH_E_INVALID,
-				      "storage pool \"%s\": a scrub with %u KiB/s per device would "
-				      "hardly end; give at least %u",
+				      "storage pool \"%s\": a scrub with %u KiB/s per device "
+				      "is too slow; use at least %u",
 				      pool->name, c->bw_kib_per_s, KIB_PER_S_MIN);
 	return ash_error_ok();
 }

@@ -15,8 +15,8 @@ static struct ash_error check_size(const char *name, uint64_t size)
 	if (!size || size % ASH_CHUNK_BYTES)
 		return ash_error_make(
 			ASH_E_INVALID,
-			"volume \"%s\": size %llu bytes is not a multiple of 1 MiB; the next "
-			"that is: --size %lluMiB",
+			"volume \"%s\": size %llu bytes is not a multiple of 1 MiB; try "
+			"--size %lluMiB",
 			name, (unsigned long long)size,
 			(unsigned long long)(size / ASH_CHUNK_BYTES + 1));
 	if (size > MDM_VOLUME_MAX)
@@ -42,9 +42,9 @@ static struct ash_error check_room(const struct mdm_state *st, const Pb__Pool *p
 		ash_size_format(cap.thick, used, sizeof(used));
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"volume \"%s\": %s more do not fit into storage pool \"%s\": %s are usable "
-			"(%u %% spare taken off) and thick volumes hold %s; add devices, or create it "
-			"thin",
+			"volume \"%s\": %s more do not fit into storage pool \"%s\": %s "
+			"are usable (after %u %% spare) and thick volumes hold %s; add "
+			"devices, or create it thin",
 			name, size, pool->name, usable, pool->spare_pct, used);
 	}
 	limit = cap.usable * MDM_OVERPROVISION;
@@ -52,9 +52,9 @@ static struct ash_error check_room(const struct mdm_state *st, const Pb__Pool *p
 		ash_size_format(cap.thin + cap.thick, used, sizeof(used));
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"volume \"%s\": %s more would promise over %d times what storage pool \"%s\" "
-			"can hold: %s are usable, %s are promised; add devices or choose a smaller "
-			"size",
+			"volume \"%s\": %s more would provision over %d times the capacity "
+			"of storage pool \"%s\": %s usable, %s provisioned; add devices or "
+			"choose a smaller size",
 			name, size, MDM_OVERPROVISION, pool->name, usable, used);
 	}
 	return ash_error_ok();
@@ -81,8 +81,9 @@ static struct ash_error check_pool_ready(const struct mdm_state *st, const Pb__P
 	if (cap.units < 2)
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"volume \"%s\": storage pool \"%s\" has devices in %u fault unit%s, and the "
-			"two copies of data need two; add devices of another SDS or fault set",
+			"volume \"%s\": storage pool \"%s\" has devices in %u fault "
+			"unit%s, but two replicas need two; add devices of another SDS or "
+			"fault set",
 			name, pool->name, cap.units, cap.units == 1 ? "" : "s");
 	if (pool->had_volume)
 		return ash_error_ok();
@@ -90,8 +91,8 @@ static struct ash_error check_pool_ready(const struct mdm_state *st, const Pb__P
 	if (missing)
 		return ash_error_make(
 			ASH_E_STATE,
-			"volume \"%s\": %u of the %u placement groups of storage pool \"%s\" are not "
-			"placed yet; repeat when its devices are up (`ashlar device list`)",
+			"volume \"%s\": %u of the %u PGs of storage pool \"%s\" are not "
+			"placed yet; retry when its devices are up (`ashlar device list`)",
 			name, missing, pool->pg_count, pool->name);
 	return ash_error_ok();
 }
@@ -191,8 +192,8 @@ struct ash_error mdm_check_remove_volume(const struct mdm_state *st, const Pb__C
 		if (m->volume == c->id && !c->force)
 			return ash_error_make(
 				ASH_E_IN_USE,
-				"volume \"%s\" is mapped to SDC \"%s\"; unmap it first, "
-				"or give --force to unmap and remove it",
+				"volume \"%s\" is mapped to SDC \"%s\"; unmap it first, or "
+				"use --force to unmap and remove it",
 				mdm_name(st, PB__KIND__KIND_VOLUME, c->id),
 				mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
 	return ash_error_ok();

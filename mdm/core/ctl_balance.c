@@ -359,7 +359,7 @@ void balance_pool(struct repair *r, const struct mdm_rows *rows)
 	if (r->began && !p->evening) {
 		p->evening = true;
 		ctl_pool_event(r->svc, r->pool, PB__SEVERITY__SEV_INFO, "REBALANCE_BEGUN",
-			       "%u copies move to where they belong now", r->off);
+			       "rebalance started: %u replicas to move", r->off);
 	}
 	if (r->roles_moved)
 		p->roles_ns = r->now + ROLES_MS * SVC_MS;

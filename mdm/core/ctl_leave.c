@@ -224,9 +224,9 @@ static struct ash_error check_room(struct mdm_service *svc, int kind, uint64_t i
 		write_both(taken, cap.writable, used_text, usable);
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"%s \"%s\" cannot go: storage pool \"%s\" holds %s, and %s would be usable "
-			"without it (%u %% spare taken off); add devices, delete volumes, or lower "
-			"the spare%s",
+			"%s \"%s\" cannot be removed: storage pool \"%s\" holds %s, and %s "
+			"would be usable without it (after %u %% spare); add devices, "
+			"delete volumes, or lower the spare%s",
 			mdm_kind_info(kind)->noun, mdm_name(st, kind, id), pool->name, used_text,
 			usable, pct, mdm_or_force(st, kind, id));
 	}

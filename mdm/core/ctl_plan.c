@@ -143,7 +143,7 @@ void plan_fulfilled(struct repair *r)
 	if (p->last_plan) {
 		if (p->evening)
 			ctl_pool_event(r->svc, r->pool, PB__SEVERITY__SEV_INFO, "REBALANCED",
-				       "all copies are where they belong");
+				       "rebalance complete");
 		p->evening = false;
 		return;
 	}

@@ -203,7 +203,7 @@ bool rebuild_yield(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 
 		if (c->state == ASH_REPLICA_BUILDING && repair_parted(r, row, c->device)) {
 			repair_add(r, rows, pg, PB__PG_ACTION__PG_DROP, c->device);
-			r->list[r->n - 1]->reason = "the primary does not hear its server";
+			r->list[r->n - 1]->reason = "its SDS is unreachable from the primary";
 			return true; /* then another place can be found */
 		}
 		if (c->state == ASH_REPLICA_BUILDING && !c->left_gen)

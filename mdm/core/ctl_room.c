@@ -170,9 +170,9 @@ struct ash_error room_check_volume(struct mdm_service *svc, const Pb__Command *c
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_CAPACITY,
-		"volume \"%s\": %s more do not fit into storage pool \"%s\": %s are usable (%u %% "
-		"are kept free), and %s of that are in use or promised to thick volumes; add "
-		"devices, or create it thin",
+		"volume \"%s\": %s more do not fit into storage pool \"%s\": %s are usable "
+		"(%u %% are kept free), and %s of that are in use or reserved for thick "
+		"volumes; add devices, or create it thin",
 		add ? add->name : vol->name, ash_size_exact(more, size, sizeof(size)), pool->name,
 		ash_size_format(cap.writable, usable, sizeof(usable)),
 		ash_kept_pct(pool->spare_pct), ash_size_format(taken, text, sizeof(text)));
@@ -197,9 +197,9 @@ struct ash_error room_check_spare(struct mdm_service *svc, const Pb__Command *cm
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_CAPACITY,
-		"storage pool \"%s\": with %u %% spare %s would be usable, and %s are in use or "
-		"promised to thick volumes, so that writes that need new space would fail; add "
-		"devices, delete volumes, or choose less spare",
+		"storage pool \"%s\": with %u %% spare %s would be usable, and %s are in "
+		"use or reserved for thick volumes, so that writes that need new space "
+		"would fail; add devices, delete volumes, or choose less spare",
 		pool->name, set->spare_pct, ash_size_format(cap.writable, usable, sizeof(usable)),
 		ash_size_format(taken, text, sizeof(text)));
 }
@@ -215,8 +215,8 @@ static void tell_refused(struct mdm_service *svc, const Pb__Pool *pool)
 	if (closed)
 		snprintf(groups, sizeof(groups), "%u of %u", closed, pool->pg_count);
 	ctl_pool_event(svc, pool, PB__SEVERITY__SEV_CRITICAL, "POOL_FULL",
-		       "writes that need new space are refused: %s placement groups have left only "
-		       "what is kept for rebuilds; add devices, discard, or delete volumes",
+		       "writes that need new space are refused: %s PGs have only spare "
+		       "capacity left; add devices, discard, or delete volumes",
 		       groups);
 }
 
@@ -236,7 +236,7 @@ static void tell_stuck(struct mdm_service *svc, const Pb__Pool *pool, struct svc
 	if (!p->stuck) {
 		if (p->stuck_told)
 			ctl_pool_event(svc, pool, PB__SEVERITY__SEV_INFO, "PLACE_FOUND",
-				       "every copy has a place again");
+				       "the rebuild is no longer blocked");
 		p->stuck_ns = 0;
 		p->stuck_told = false;
 		return;
@@ -247,8 +247,8 @@ static void tell_stuck(struct mdm_service *svc, const Pb__Pool *pool, struct svc
 		return;
 	p->stuck_told = true;
 	ctl_pool_event(svc, pool, PB__SEVERITY__SEV_ERROR, "NO_PLACE",
-		       "%u placement groups have one copy only, and no device in another fault "
-		       "unit is up and has room for a second one; bring the lost devices back, add "
+		       "rebuild of %u degraded PGs is blocked: no device in another fault "
+		       "unit is up and has free space; restore the lost devices, add "
 		       "devices, or delete volumes",
 		       p->stuck);
 }

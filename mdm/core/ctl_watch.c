@@ -68,7 +68,7 @@ static void tell(struct mdm_service *svc, const Pb__Pool *pool, int level, uint6
 		       "%llu %% of the usable capacity is in use; %s", (unsigned long long)pct,
 		       critical ? "writes that need space will soon fail, add devices or delete "
 				  "volumes"
-				: "add devices in time");
+				: "plan to add devices");
 }
 
 static void watch_pool(struct mdm_service *svc, const Pb__Pool *pool)

@@ -60,8 +60,8 @@ void worn_look(struct repair *r, const struct mdm_rows *rows)
 			continue;
 		if (repair_part(r, rows, pg, device, to)) {
 			r->list[r->n - 1]->reason =
-				"its disk can neither read nor write some blocks; they get another "
-				"place";
+				"its disk has unreadable and unwritable blocks, which are "
+				"being relocated";
 			svc_dev(r->svc, device)->worn_ns = r->now + AGAIN_MS * SVC_MS;
 		}
 		return;

@@ -432,19 +432,19 @@ static bool others_have_room(const struct look *l, uint64_t device)
 static const char *why_not(struct look *l, const struct sample *x, bool slow)
 {
 	if (l->units - 1 < OTHERS_MIN)
-		return "its copies could not be made anew in another fault unit";
+		return "its replicas cannot be rebuilt in another fault unit";
 	if (!others_have_room(l, x->dev->id))
-		return "the others have no room for its copies; add devices or delete volumes, and "
-		       "it goes";
+		return "the other devices lack space for its replicas (add devices or "
+		       "delete volumes)";
 	if (mdm_device_needed(l->svc->st, x->dev))
-		return "it holds the only current copy of some data";
+		return "it holds the only current replica of some data";
 	if (!all_in_sync(l))
-		return "other data of the pool has one current copy only";
+		return "the pool is already degraded";
 	if (has_last_good_copy(l, x->dev->id))
-		return "the other copy of some of its data has damaged blocks, or its server does "
-		       "not answer; once these are repaired (`ashlar scrub start`) it goes";
+		return "the other replica of some of its data has damaged blocks (run "
+		       "`ashlar scrub start`) or is on an unresponsive SDS";
 	if (slow && !all_up(l))
-		return "another device of the pool is missing already";
+		return "another device of the pool is already missing";
 	return NULL;
 }
 
@@ -462,8 +462,8 @@ static bool is_sick(const struct look *l, const struct sample *x, bool *ret_slow
 	if (!b->slow_times || !x->h->times || x->h->slow_ms / 1000 < b->slow_s)
 		return false;
 	*ret_slow = true;
-	snprintf(text, room, "it answers %u times slower than the others of its pool for %u s",
-		 x->h->times, x->h->slow_ms / 1000);
+	snprintf(text, room, "%u times slower than its peers for %u s", x->h->times,
+		 x->h->slow_ms / 1000);
 	return true;
 }
 
@@ -490,7 +490,7 @@ static void judge(struct look *l, struct sample *x)
 		return;
 	x->h->sick_told_ns = l->now;
 	snprintf(text, sizeof(text),
-		 "device \"%s\" is sick (%s) and stays in use, because %s; replace it",
+		 "device \"%s\" is failing (%s) but stays in use because %s; replace it",
 		 x->dev->name, sick, why);
 	tell(l, x, PB__SEVERITY__SEV_ERROR, "DEVICE_SICK", text);
 }
@@ -522,8 +522,8 @@ static void report(struct look *l, struct sample *x)
 	if (errors <= x->h->errors || (x->h->told_ns && l->now < x->h->told_ns + TELL_MS * SVC_MS))
 		return;
 	snprintf(text, sizeof(text),
-		 "device \"%s\" of SDS \"%s\": %llu new errors, %llu blocks written anew; `ashlar "
-		 "device show` has all counts",
+		 "device \"%s\" of SDS \"%s\": %llu new errors, %llu blocks repaired; see "
+		 "`ashlar device show`",
 		 x->dev->name, mdm_name(l->svc->st, PB__KIND__KIND_SDS, x->dev->sds),
 		 (unsigned long long)(errors - x->h->errors),
 		 (unsigned long long)(repaired > x->h->repaired ? repaired - x->h->repaired : 0));
@@ -555,15 +555,14 @@ void health_watch(struct mdm_service *svc, uint64_t now)
 			const struct sample *x = &l.s[i];
 
 			report(&l, &l.s[i]);
-			report_scrub(
-				&l, x, &x->h->differing, x->stats->scrub_differing,
-				PB__SEVERITY__SEV_CRITICAL, "COPIES_DIFFERED",
-				"that verify on both copies and differ; the primary's were kept");
+			report_scrub(&l, x, &x->h->differing, x->stats->scrub_differing,
+				     PB__SEVERITY__SEV_CRITICAL, "COPIES_DIFFERED",
+				     "that differ between replicas despite valid checksums; the "
+				     "primary's were kept");
 			report_scrub(
 				&l, x, &x->h->lost, x->stats->scrub_lost, PB__SEVERITY__SEV_ERROR,
 				"BLOCKS_LOST",
-				"that no copy has any more; reading them gives an error until they "
-				"are written anew");
+				"with no valid replica; reads fail until they are overwritten");
 			judge(&l, &l.s[i]);
 		}
 	}
@@ -579,17 +578,14 @@ bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *tex
 	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
 
 	if (*dev->out)
-		snprintf(text, room,
-			 "was failed out (%s): replace it, or let it come back with `ashlar device "
-			 "readmit`",
+		snprintf(text, room, "was evicted (%s): replace it, or run `ashlar device readmit`",
 			 dev->out);
 	else if (dev->state != PB__DEVICE_STATE__DEVICE_UP || !d || !d->reported)
 		return false;
 	else if (d->stats.recent_errors)
 		snprintf(text, room, "had %u errors within the last hour", d->stats.recent_errors);
 	else if (h && h->times)
-		snprintf(text, room, "answers %u times slower than the others of its pool",
-			 h->times);
+		snprintf(text, room, "is %u times slower than its peers", h->times);
 	else
 		return false;
 	return true;

@@ -116,10 +116,10 @@ static struct ash_error check_mode(const struct change *c, const struct mdm_stat
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_INVALID,
-		"%zu MDMs would be left, not %u: of %zu now, %zu would go, and %zu come; name "
-		"those that %s",
+		"%zu MDMs would be left, not %u: of %zu now, %zu would leave and %zu join; "
+		"name those that %s",
 		left, mode, have, have + c->joins - left, c->joins,
-		left < mode ? "come with --add-mdm and --add-tb" : "go with --remove");
+		left < mode ? "join with --add-mdm and --add-tb" : "leave with --remove");
 }
 
 /* More than half of those who are left have to be there, or nothing can be decided afterwards. */
@@ -145,8 +145,8 @@ static struct ash_error check_reachable(struct mdm_service *svc, const struct ch
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_STATE,
-		"of the %zu MDMs that would be left only %zu can be reached, which is "
-		"no majority: start %s, or remove those instead",
+		"of the %zu remaining MDMs only %zu are reachable, which is no quorum: "
+		"start %s, or remove those instead",
 		c->set->n_members, there, away);
 }
 
@@ -254,7 +254,8 @@ static void transfer(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r)
 	if (to && to->role == PB__MDM_ROLE__MDM_TIE_BREAKER)
 		err = ash_error_make(
 			ASH_E_INVALID,
-			"\"%s\" is a tie-breaker, which never leads; see 'ashlar mdm list'", name);
+			"\"%s\" is a tie-breaker and cannot be leader; see `ashlar mdm list`",
+			name);
 	if (ash_failed(&err)) {
 		svc_reply_error(s, id, &err);
 		return;
@@ -274,7 +275,7 @@ static void hear_outdated(struct mdm_session *s, uint64_t id, const Pb__MdmChang
 
 	if (mdm_bytes_equal(&r->system, &svc->st->system->uuid) &&
 	    r->mode > svc->st->system->dr_epoch)
-		svc_outdated(svc, "the system went on without this MDM");
+		svc_outdated(svc, "a quorum recovery excluded this MDM");
 	svc_reply_ok(s, id);
 }
 

@@ -168,9 +168,8 @@ static void hear_client(struct mdm_session *s, const Pb__SdcRegister *q)
 
 void recovery_request(struct mdm_session *s, const Pb__Request *req)
 {
-	struct ash_error err = ash_error_make(
-		ASH_E_UNREACHABLE,
-		"this MDM is about to go on without the others, and only listens yet");
+	struct ash_error err =
+		ash_error_make(ASH_E_UNREACHABLE, "quorum recovery is in progress on this MDM");
 
 	/* Before that the log is still being read. */
 	if (s->svc->leader)
@@ -214,15 +213,15 @@ static struct ash_error knows_more(const struct mdm_recovery *r, const struct he
 	if (!h->report.unknown)
 		return ash_error_make(
 			ASH_E_STATE,
-			"%s \"%s\" was restarted and has heard of map version %llu, and nobody "
-			"remembers whether it was the one in the log of this MDM. Bring back the state "
+			"%s \"%s\" was restarted and has seen map version %llu, which "
+			"cannot be verified against this MDM's log. Restore the state "
 			"directory of a lost MDM",
 			what, h->name, (unsigned long long)more);
 	return ash_error_make(
 		ASH_E_STATE,
-		"%s \"%s\" has heard of map version %llu, which is not in the log of this MDM (it ends "
-		"at %llu): what was written since rests on changes that would be forgotten. Recover from "
-		"another MDM that is left, or bring back the state directory of a lost one",
+		"%s \"%s\" has seen map version %llu, which is not in the log of this MDM "
+		"(it ends at %llu): later writes depend on changes that would be lost. "
+		"Recover from another surviving MDM, or restore the state directory of a lost one",
 		what, h->name, (unsigned long long)more, (unsigned long long)r->svc->st->version);
 }
 
@@ -234,8 +233,8 @@ static struct ash_error check_known(const struct mdm_recovery *r)
 		if (recover_is_lost(&r->lost, r->heard[i].sds))
 			return ash_error_make(
 				ASH_E_STATE,
-				"data server \"%s\" was named as lost, and reports: leave it out of "
-				"--lost-sds",
+				"SDS \"%s\" was declared lost but is reporting: remove it "
+				"from --lost-sds",
 				r->heard[i].name);
 		if (more && ASH_RULE(RECOVER_ALL))
 			return knows_more(r, &r->heard[i], more);
@@ -265,24 +264,23 @@ static struct ash_error check_all_heard(const struct mdm_recovery *r)
 		if (r->heard[i].report.unseen)
 			return ash_error_make(
 				ASH_E_STATE,
-				"device \"%s\" is not there: \"%s\" was restarted without it, and only its "
-				"label can tell whether it was written alone. Bring it back, or name it with "
-				"--lost-device if it is lost",
+				"device \"%s\" is missing: \"%s\" restarted without it, "
+				"and only its label shows whether it took degraded writes. "
+				"Restore it, or declare it with --lost-device",
 				mdm_name(st, PB__KIND__KIND_DEVICE, r->heard[i].report.unseen),
 				r->heard[i].name);
 	if (!n && (servers(r) || !r->lost.count))
 		return ash_error_ok();
 	if (!n)
 		return ash_error_make(ASH_E_STATE,
-				      "no data server has reported: who cannot reach any of them "
-				      "cannot know whether the other MDMs are lost");
+				      "no SDS has reported: this MDM may be partitioned while "
+				      "the others still run");
 	cost = recover_count(st, ids, n);
 	return ash_error_make(
 		ASH_E_STATE,
-		"%.160s did not report, and may know of changes that are not here: start what still "
-		"can. What is lost, too, name with --lost-sds: %u placement groups keep one copy then, "
-		"which lacks the last writes if it was out of service before the loss; %u have none "
-		"elsewhere",
+		"%.160s did not report and may have seen newer changes. Start them, or "
+		"declare them with --lost-sds: %u PGs then keep one replica, which lacks "
+		"the last writes if it was stale before the loss; %u have none elsewhere",
 		names, cost.halved, cost.gone);
 }
 
@@ -303,7 +301,7 @@ static void on_recovered(struct mdm_service *svc, void *arg, int result,
 	err = svc_outcome(svc, result, res);
 	if (!ash_failed(&err))
 		snprintf(err.message, sizeof(err.message),
-			 "%zu data servers reported, %zu were given up", servers(r), r->lost.count);
+			 "%zu SDSs reported, %zu were declared lost", servers(r), r->lost.count);
 	end(r, &err);
 }
 

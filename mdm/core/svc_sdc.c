@@ -86,8 +86,9 @@ void svc_get_map(struct mdm_session *s, uint64_t id, const Pb__GetMap *r)
 	else if (s->role == SVC_CLI)
 		reply.map = mdm_map_for(st, MDM_FOR_ADMIN, 0, r->have_version);
 	if (!reply.map) {
-		err = ash_error_make(ASH_E_DENIED, "there is no map for you here: you are not part "
-						   "of this system, as far as this MDM knows");
+		err = ash_error_make(
+			ASH_E_DENIED,
+			"this MDM does not know the requester as a member of the system");
 		svc_reply_error(s, id, &err);
 		return;
 	}
@@ -193,10 +194,9 @@ void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r
 	if (s->role != SVC_SDC || !s->sdc || (r->sdc && r->sdc != s->sdc))
 		err = ash_error_make(ASH_E_STALE, "register as that SDC first");
 	else if (!vol)
-		err = ash_error_make(
-			ASH_E_NOT_FOUND,
-			"there is no volume \"%s\"; `ashlar volume list` shows what there is",
-			r->volume);
+		err = ash_error_make(ASH_E_NOT_FOUND,
+				     "there is no volume \"%s\"; see `ashlar volume list`",
+				     r->volume);
 	c.volume = vol ? vol->id : 0;
 	c.sdc = s->sdc;
 	c.renews = r->renews;

@@ -109,8 +109,8 @@ struct ash_error mdm_identity_open(struct mdm_identity *who, const char *state_d
 	if (err.code == ASH_E_NOT_FOUND && has_log(state_dir))
 		return ash_error_make(
 			ASH_E_STATE,
-			"%s/identity is missing, but there is a log; restore it from "
-			"a backup, or empty the state directory and add this MDM anew",
+			"%s/identity is missing, but there is a log; restore it from a "
+			"backup, or empty the state directory and add this MDM again",
 			state_dir);
 	if (err.code == ASH_E_NOT_FOUND)
 		return make_new(who, state_dir);
@@ -120,8 +120,8 @@ struct ash_error mdm_identity_open(struct mdm_identity *who, const char *state_d
 	err = ash_conf_load(&conf, path, known);
 	if (!ash_failed(&err) && !parse(who, &conf))
 		err = ash_error_make(ASH_E_STATE,
-				     "%s is damaged; restore it from a backup, or empty the state "
-				     "directory and add this MDM anew",
+				     "%s is damaged; restore it from a backup, or empty the "
+				     "state directory and add this MDM again",
 				     path);
 	ash_conf_done(&conf);
 	return err;

@@ -90,7 +90,7 @@ static int read_options(int argc, char **argv, struct ash_conf *conf)
 		else if (opt == OPT_VALUE)
 			ash_conf_set_flag(conf, options[at].name, optarg ? optarg : "yes");
 		else
-			return usage("that option is not known, or its value is missing");
+			return usage("unknown option or missing value");
 	}
 	if (optind < argc) {
 		snprintf(err.message, sizeof(err.message), "\"%s\" is not expected", argv[optind]);
@@ -117,8 +117,7 @@ static int read_settings(const struct ash_conf *conf, struct mdm_shell_opts *opt
 	if (!opts->name)
 		return usage("--name is missing");
 	if (!listen || !raft)
-		return usage("--listen and --raft are needed: an MDM listens where it is told, and "
-			     "nowhere else");
+		return usage("--listen and --raft are required");
 	err = ash_name_check("MDM", opts->name);
 	if (ash_failed(&err) || ash_endpoint_parse(listen, 6611, &opts->listen, &err) ||
 	    ash_endpoint_parse(raft, 9011, &opts->raft, &err)) {
@@ -133,7 +132,7 @@ static int read_settings(const struct ash_conf *conf, struct mdm_shell_opts *opt
 	if (strlen(opts->state_dir) > 2900)
 		return usage("--state-dir is too long");
 	if (!ash_conf_switch(conf, "tie-breaker", &opts->tie_breaker))
-		return usage("tie-breaker is yes or no");
+		return usage("tie-breaker must be yes or no");
 	return -1;
 }
 
@@ -154,8 +153,8 @@ static void greet(const struct mdm_shell_opts *o)
 		ash_endpoint_text(&o->raft, raft, sizeof(raft)), o->state_dir, o->tie_breaker);
 	if (!ash_endpoint_is_loopback(&o->listen) || !ash_endpoint_is_loopback(&o->raft))
 		ash_log(ASH_LOG_WARN,
-			"event=no_authentication listen=%s raft=%s note=\"whoever reaches these "
-			"addresses can manage the system: use a network of its own\"",
+			"event=no_authentication listen=%s raft=%s note=\"anyone who can "
+			"reach these addresses can manage the system: use an isolated network\"",
 			at, raft);
 }
 

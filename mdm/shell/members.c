@@ -131,8 +131,8 @@ void shell_note_removal(struct mdm_shell *sh)
 				 m->client_address);
 	err = mdm_identity_save(who, sh->state_dir);
 	ash_log(ASH_LOG_NOTICE,
-		"event=removed others=%zu saved=%d note=\"this MDM may be ended; until then it tells "
-		"others where the MDMs are\"",
+		"event=removed others=%zu saved=%d note=\"this MDM can be stopped; until "
+		"then it redirects clients\"",
 		who->others_count, !ash_failed(&err));
 }
 
@@ -232,7 +232,7 @@ static void try_transfer(struct ash_timer *timer)
 		return;
 	}
 	err = ash_error_make(ASH_E_STATE,
-			     "MDM \"%s\" %s, so it cannot take over; see 'ashlar mdm list'",
+			     "MDM \"%s\" %s, so it cannot take over; see `ashlar mdm list`",
 			     c->name, peer.recent ? "is not up to date" : "is not reachable");
 	on_transfer(c, &err);
 }
@@ -250,7 +250,7 @@ void shell_transfer(struct mdm_port *port, uint64_t to, mdm_port_done done, void
 	} else if (!c->to) {
 		err = ash_error_make(
 			ASH_E_STATE,
-			"no other MDM is reachable, so none can take over; see 'ashlar mdm list'");
+			"no other MDM is reachable, so none can take over; see `ashlar mdm list`");
 		end(c, &err);
 	} else if (!to) {
 		mdm_raft_transfer(sh->raft, c->to, end, c);

@@ -338,8 +338,8 @@ static struct ash_error change_failed(int rv)
 {
 	if (rv == RAFT_NOTLEADER || rv == RAFT_LEADERSHIPLOST || rv == RAFT_SHUTDOWN)
 		return ash_error_make(ASH_E_NOT_LEADER,
-				      "this MDM no longer leads; look at 'ashlar mdm list', then "
-				      "repeat");
+				      "this MDM is no longer the leader; check `ashlar mdm "
+				      "list` and retry");
 	if (rv == RAFT_NOCONNECTION)
 		return ash_error_make(ASH_E_UNREACHABLE, "it does not catch up with the log");
 	return ash_error_make(ASH_E_STATE, "the MDM cluster refuses the change: %s",
@@ -362,8 +362,8 @@ static bool begin_op(struct mdm_raft *r, struct raft_change_op *op, uint64_t id,
 	struct ash_error err;
 
 	if (op->running) {
-		err = ash_error_make(ASH_E_STATE, "another change of the MDM cluster is under way; "
-						  "repeat it in a moment");
+		err = ash_error_make(ASH_E_STATE,
+				     "another membership change is in progress; retry shortly");
 		done(arg, &err);
 		return false;
 	}
@@ -430,7 +430,7 @@ static void end_transfer(struct mdm_raft *r)
 	r->transfer_ended = false;
 	if (r->raft.state == RAFT_LEADER)
 		err = ash_error_make(ASH_E_STATE,
-				     "the other MDM did not take over in time; this one leads on");
+				     "leadership transfer timed out; the leader is unchanged");
 	end_op(&r->transfer_op, &err);
 }
 

@@ -120,11 +120,11 @@ bool raft_log_is_whole(const char *dir, char *ret_why, size_t room)
 	char name[256];
 
 	if (!vote_is_whole(dir)) {
-		snprintf(ret_why, room, "metadata1 and metadata2 do not fit together");
+		snprintf(ret_why, room, "metadata1 and metadata2 are inconsistent");
 		return false;
 	}
 	if (!snapshot_is_whole(dir, name, sizeof(name))) {
-		snprintf(ret_why, room, "%.60s was cut off", name);
+		snprintf(ret_why, room, "%.60s is truncated", name);
 		return false;
 	}
 	return true;

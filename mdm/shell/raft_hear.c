@@ -51,8 +51,8 @@ static void say_refused(struct mdm_raft *r, const char *address)
 
 	if (ash_log_limit_pass(&r->refused, anybody, uv_hrtime()))
 		ash_log(ASH_LOG_WARN,
-			"event=raft_peer_refused peer=%.100s why=\"it is no member of this "
-			"system that is known here\"",
+			"event=raft_peer_refused peer=%.100s why=\"not a known member of "
+			"this system\"",
 			address);
 }
 

@@ -89,11 +89,10 @@ static struct ash_error cannot_open(const char *dir, const char *address, const 
 	return ash_error_make(
 		ASH_E_STATE, "log in %s, address %s: %s%s", dir, address,
 		*why ? why : raft_strerror(rv),
-		is_damage(rv, why)
-			? "; the log is damaged, or its disk: empty the state directory, or give "
-			  "one on another disk, start this MDM again, and take it in anew: ashlar "
-			  "mdm replace. The only MDM of a system needs its backup instead"
-			: "");
+		is_damage(rv, why) ? "; the log is damaged or its disk is faulty: restart this MDM "
+				     "with an empty state directory and re-add it with `ashlar mdm "
+				     "replace`. If it is the only MDM, restore its backup instead"
+				   : "");
 }
 
 static int prepare(struct mdm_raft *r, const char *dir, uint64_t id, const char *address,

@@ -240,8 +240,7 @@ static struct ash_error check(const struct mdm_shell *sh, const Pb__MdmChange *c
 {
 	if (sh->recovery)
 		return ash_error_make(ASH_E_STATE,
-				      "MDM \"%s\" is about to go on alone already; wait "
-				      "for the outcome",
+				      "quorum recovery is already in progress on MDM \"%s\"",
 				      sh->name);
 	if (!sh->who.id)
 		return ash_error_make(
@@ -250,9 +249,9 @@ static struct ash_error check(const struct mdm_shell *sh, const Pb__MdmChange *c
 			"member of it",
 			sh->name);
 	if (sh->leads || sh->leader)
-		return ash_error_make(
-			ASH_E_STATE, "the MDMs have a leader, so there is no need for one to go on "
-				     "alone; 'ashlar mdm replace' replaces one that is lost");
+		return ash_error_make(ASH_E_STATE,
+				      "the MDMs have a leader, so no recovery is needed; "
+				      "replace a lost member with `ashlar mdm replace`");
 	if (sh->who.removed)
 		return ash_error_make(
 			ASH_E_STATE,

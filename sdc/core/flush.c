@@ -249,7 +249,7 @@ static int take_loss(struct sdc_vol *vol)
 		return 0;
 	vol->flush.lost = false;
 	sdc_trace(vol->sdc, ASH_LOG_ERROR,
-		  "event=unflushed_lost volume=%s why=\"all copies of a placement group lost their "
+		  "event=unflushed_lost volume=%s why=\"all replicas of a PG lost their "
 		  "volatile caches; what was written since the last flush may be gone\"",
 		  vol->name);
 	return -EIO;

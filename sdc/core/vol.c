@@ -145,7 +145,7 @@ static const char *why_waiting(const struct sdc_vol *vol, const struct sdc_io *i
 		*ret_sds = r->peer ? r->peer->sds : 0;
 		switch (r->state) {
 		case REQ_PARKED:
-			return "no copy of its data is served; see the state of the pool";
+			return "its PG is unavailable; see ashlar status";
 		case REQ_WAITING:
 			return "the server cannot be reached";
 		case REQ_SENT:
@@ -156,7 +156,7 @@ static const char *why_waiting(const struct sdc_vol *vol, const struct sdc_io *i
 			break;
 		}
 	}
-	return "others are before it";
+	return "queued behind other requests";
 }
 
 static void tell_waiting(struct sdc_vol *vol, const struct sdc_io *io, uint64_t waited_ns)
@@ -187,7 +187,7 @@ void sdc_vol_io_tick(struct ash_timer *timer)
 	if (timeout && now >= oldest->admitted_ns + timeout) {
 		vol->timed_out = vol->timed_out || !vol->dead;
 		sdc_peer_leave_silent(vol);
-		sdc_vol_die(vol, -EIO, "an I/O found no answer within io_timeout");
+		sdc_vol_die(vol, -EIO, "an I/O exceeded io_timeout");
 		return;
 	}
 	tell_waiting(vol, io, now - oldest->admitted_ns);

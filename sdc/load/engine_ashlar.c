@@ -142,12 +142,12 @@ static void ash_engine_close(struct load_engine *e)
 	if (ash_client_stats(x->cluster, &s))
 		s = (struct ash_client_stats){0};
 	if (s.retries)
-		load_say("note: requests sent again: %llu, %llu of them with a newer map; "
-			 "connections made anew: %llu; this is normal after a failure",
+		load_say("note: %llu requests retried, %llu of them with a newer map; %llu "
+			 "reconnects; this is normal after a failure",
 			 (unsigned long long)s.retries, (unsigned long long)s.stale,
 			 (unsigned long long)s.reconnects);
 	if (s.checksum_errors)
-		load_say("answers with a wrong checksum, asked for again: %llu",
+		load_say("replies retried after a checksum error: %llu",
 			 (unsigned long long)s.checksum_errors);
 	ash_close(x->volume);
 	ash_disconnect(x->cluster);

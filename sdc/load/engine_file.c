@@ -32,7 +32,8 @@ static int file_open(struct load_engine *e, const struct load_opts *o, uint32_t 
 	e->priv = f;
 	f->fd = open(o->file, how | O_DIRECT | O_CLOEXEC);
 	if (f->fd < 0 && errno == EBUSY) {
-		load_say("%s is in use, and would be written over; unmount it, or give another one",
+		load_say("%s is in use and would be overwritten; unmount it or choose "
+			 "another device",
 			 o->file);
 		free(f);
 		return 2;

@@ -125,9 +125,8 @@ static void say_taken(struct volume *v)
 	char why[300];
 
 	snprintf(why, sizeof(why),
-		 "another open by this client (same GUID) has taken volume \"%s\"; a client has a "
-		 "volume open once: end one of the two, or give the other a GUID of its own and a "
-		 "mapping with --shared",
+		 "another open by this client (same GUID) has taken volume \"%s\"; stop "
+		 "one of the two, or give the other a GUID of its own and a mapping with --shared",
 		 v->exp.name);
 	say_why(v, why);
 }
@@ -171,11 +170,11 @@ static void tell_loss(struct volume *v)
 	bool newer = ash_map_version(sdc_map(v->app->client.sdc)) >= v->was.epoch;
 
 	if (v->was.timed_out) {
-		say_lost(v, "did not answer in time and is opened anew");
+		say_lost(v, "timed out and is being reopened");
 	} else if (f.taken) {
 		say_taken(v);
 	} else if (f.forgotten) {
-		say_lost(v, "is not known to be open any more and is opened anew");
+		say_lost(v, "lost its open state and is being reopened");
 	} else if (newer && !f.same) {
 		say_lost(v, "is not mapped to this client any more");
 	} else {
@@ -384,8 +383,8 @@ static struct ash_error start_listening(struct app *app)
 		return err;
 	if (!ash_endpoint_is_loopback(&at))
 		ash_log(ASH_LOG_WARN,
-			"event=nbd_open_to_network listen=%s note=\"NBD knows no authentication here: "
-			"whoever reaches this address can read and write the volumes\"",
+			"event=nbd_open_to_network listen=%s note=\"no authentication: "
+			"anyone who can reach this address can read and write the volumes\"",
 			app->opts->listen);
 	return nbd_server_listen_tcp(app->srv, &at);
 }

@@ -185,8 +185,8 @@ void nbd_server_accept(struct nbd_server *srv, int fd)
 	if (srv->stopping || srv->stats.open >= CONNS_MAX) {
 		if (!srv->stopping && may_complain(srv, "full"))
 			ash_log(ASH_LOG_ERROR,
-				"event=nbd_connection_refused open=%u note=\"%u are the limit; end "
-				"clients that are not needed\"",
+				"event=nbd_connection_refused open=%u the limit is "
+				"note=\"%u; disconnect unused clients\"",
 				srv->stats.open, CONNS_MAX);
 		close(fd);
 		return;
@@ -274,7 +274,7 @@ static struct ash_error clear_path(const struct sockaddr_un *sa)
 	if (lstat(sa->sun_path, &st))
 		return ash_error_ok();
 	if (!S_ISSOCK(st.st_mode))
-		return ash_error_make(ASH_E_EXISTS, "%s exists and is no socket", sa->sun_path);
+		return ash_error_make(ASH_E_EXISTS, "%s exists and is not a socket", sa->sun_path);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	err = fd < 0 || connect(fd, (const struct sockaddr *)sa, sizeof(*sa)) ? errno : 0;
 	if (fd >= 0)
@@ -307,8 +307,7 @@ struct ash_error nbd_server_listen_unix(struct nbd_server *srv, const char *path
 	if (bind(fd, (struct sockaddr *)&sa, sizeof(sa)) || listen(fd, 64)) {
 		err = ash_error_make(
 			ASH_E_STATE,
-			"cannot listen on %s: %s; choose another --socket, in a folder "
-			"that can be written",
+			"cannot listen on %s: %s; choose another --socket in a writable directory",
 			path, strerror(errno));
 		close(fd);
 		return err;

@@ -38,12 +38,10 @@ static void on_failed(void *owner, int err)
 		return;
 	dev->error = err;
 	if (err == -ETIMEDOUT)
-		snprintf(dev->why, sizeof(dev->why),
-			 "the disk has not ended an operation within %llu s",
+		snprintf(dev->why, sizeof(dev->why), "disk I/O timed out after %llu s",
 			 (unsigned long long)(DEV_GIVE_UP * dev_deadline_ns(dev->s) / SEC));
 	else
-		snprintf(dev->why, sizeof(dev->why), "the disk gave error %d (%s)", -err,
-			 strerror(-err));
+		snprintf(dev->why, sizeof(dev->why), "disk error %d (%s)", -err, strerror(-err));
 	dev->state = DEV_FAILED;
 	dev->s->devs_due = true;
 	dev_say(dev, ASH_LOG_ERROR, "device_failed");
@@ -60,9 +58,9 @@ static const char *why_not_opened(const struct sds_dev *dev, int result)
 	if (result != -EBADMSG)
 		return strerror(-result);
 	if (dev->disk->bytes < dev->label.disk_bytes)
-		return "it is smaller than when it was added; make it as large again, or remove the "
-		       "device and add it anew";
-	return "what describes its data is damaged; remove the device and add it anew";
+		return "it is smaller than when it was added; restore its size, or remove "
+		       "the device and add it again";
+	return "its metadata is damaged; remove the device and add it again";
 }
 
 static void opened(void *arg, int result, struct sds_store *store)
@@ -143,7 +141,7 @@ const char *dev_not_ours(const struct sds *s, const struct sds_label *label)
 	if (!ash_uuid_equal(d->uuid, label->device_uuid))
 		return "its label has another UUID than the device";
 	if (d->out)
-		return "it was failed out; `ashlar device readmit` lets it come back";
+		return "it was evicted; see `ashlar device readmit`";
 	return NULL;
 }
 
@@ -179,8 +177,8 @@ void dev_judge(struct sds_dev *dev)
 		return;
 	why = s->stopping ? "the SDS is stopping" : dev_not_ours(s, &dev->label);
 	if (!why && is_from_the_past(s, &dev->label))
-		why = "its label is older than what the MDM knows of it: it was rolled back or is a "
-		      "copy; remove the device and add it empty";
+		why = "its label is older than the MDM's record: it was rolled back or "
+		      "cloned; remove the device and add it empty";
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *other = ash_container_of(l, struct sds_dev, link);
 		/* What a path that failed still has under way would land on what is new. */

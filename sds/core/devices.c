@@ -149,7 +149,7 @@ static void check_open(struct sds_dev *dev)
 	    d->incarnation == dev->label.incarnation)
 		why = "it was failed";
 	if (!why && d->incarnation > dev->label.incarnation)
-		why = "a newer opening of it exists";
+		why = "a newer incarnation exists";
 	if (why)
 		dev_close(dev, why);
 }
@@ -208,8 +208,7 @@ static void drop_copies(struct sds_dev *dev)
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 
 		if ((pg->dev == dev || pg->built == dev) && pg_other_in_sync(pg) >= 0)
-			mdm_accuse(pg, dev->id, dev->label.incarnation,
-				   "the disk does not answer in time");
+			mdm_accuse(pg, dev->id, dev->label.incarnation, "disk I/O timed out");
 	}
 }
 

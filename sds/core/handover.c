@@ -65,7 +65,7 @@ void hand_turn(struct sds *s)
 			continue;
 		to = &pg->row.replica[pg->row.handover];
 		mdm_want(pg, PB__PG_ACTION__PG_HANDED, to->device, to->incarnation,
-			 "nothing that was begun is left");
+			 "in-flight I/O has drained");
 	}
 }
 
@@ -74,5 +74,5 @@ void hand_tick(struct sds_pg *pg, uint64_t now)
 	hand_look(pg);
 	if (hand_on(pg) && now > pg->hand_ns + BUMP_AFTER_MS * MS)
 		mdm_want(pg, PB__PG_ACTION__PG_BUMP, 0, 0,
-			 pg->handed ? "a hand-over has no answer" : "a hand-over takes too long");
+			 pg->handed ? "a handover has no answer" : "a handover takes too long");
 }

@@ -136,7 +136,7 @@ static void refused(struct sds_pg *pg, const struct sds_want *w, const char *why
 	if (w->action == PB__PG_ACTION__PG_JOIN)
 		mdm_want(pg, PB__PG_ACTION__PG_BUMP, 0, 0, "the join was refused");
 	if (w->action == PB__PG_ACTION__PG_HANDED)
-		mdm_want(pg, PB__PG_ACTION__PG_BUMP, 0, 0, "the hand-over was refused");
+		mdm_want(pg, PB__PG_ACTION__PG_BUMP, 0, 0, "the handover was refused");
 	if (w->action != PB__PG_ACTION__PG_DROP || !pg->blocked || !pg->dev)
 		return;
 	if (pg->dev->id != w->device) {

@@ -330,7 +330,7 @@ void flush_tick(struct sds *s, uint64_t now)
 		} else if (!p->flush_said_ns && now > p->flush_ns + 2 * dev_deadline_ns(s)) {
 			/* Twice: one disk that hangs is for its own server to take out, for all
 			 * others there are good. */
-			pg_accuse(s, p->sds, 0, "does not flush in time");
+			pg_accuse(s, p->sds, 0, "flush timed out");
 		}
 	}
 }

@@ -218,7 +218,7 @@ static void accuse_refusing(struct sds_op *op)
 			continue;
 		slot->refused = ASH_ST_MEDIUM;
 		mdm_want(op->pg, PB__PG_ACTION__PG_DROP, slot->device, slot->incarnation,
-			 "no room for an overwrite");
+			 "no space for an overwrite");
 	}
 }
 
@@ -521,9 +521,9 @@ static void tick_change(struct sds_op *op, uint64_t now)
 			continue;
 		if (slot->required)
 			pg_accuse(op->s, slot->peer->sds, slot->device,
-				  "does not acknowledge in time");
+				  "write acknowledgement timed out");
 		else
-			sync_missed(op->pg, slot->device, "does not acknowledge in time");
+			sync_missed(op->pg, slot->device, "write acknowledgement timed out");
 	}
 }
 

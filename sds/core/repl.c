@@ -77,8 +77,8 @@ static bool damaged_here(struct sds_slot *slot, uint16_t status)
 	    ash_crc32c_check(step->data, 0, step->blocks * ASH_BLOCK_BYTES, step->crc) < 0)
 		return false;
 	sds_trace(op->s, ASH_LOG_ERROR,
-		  "event=damaged_in_memory node=%llu chunk=%llu why=\"data changed after it had "
-		  "come; this server's memory may be bad\"",
+		  "event=damaged_in_memory node=%llu chunk=%llu why=\"data changed after "
+		  "it was received; this server's memory may be bad\"",
 		  (unsigned long long)op->h.node, (unsigned long long)op->chunk);
 	slot->state = SLOT_REFUSED;
 	slot->refused = status;
@@ -116,7 +116,7 @@ static void slot_answered(struct sds_preq *preq, struct ash_msg *m)
 		return;
 	case ASH_ST_RETRY:
 		if (slot->build && !slot->required) {
-			lost(slot, m->h.status, "the copy has lost the session");
+			lost(slot, m->h.status, "the replica has lost the session");
 			break;
 		}
 		preq_send_later(&slot->peer->data, preq, RETRY_MS * MS);
@@ -127,7 +127,7 @@ static void slot_answered(struct sds_preq *preq, struct ash_msg *m)
 			return;
 		}
 		if (!damaged_here(slot, m->h.status))
-			lost(slot, m->h.status, "changes arrive damaged");
+			lost(slot, m->h.status, "writes corrupted in transit");
 		break;
 	case ASH_ST_NOSPACE:
 		lost(slot, m->h.status, "no space");

@@ -72,7 +72,7 @@ static void took(struct sds_sync *y, const struct ash_msg *m)
 		y->pg->proposed = true;
 		y->pg->promised_ns = sds_now(s);
 		mdm_want(y->pg, PB__PG_ACTION__PG_JOIN, y->device, y->incarnation,
-			 "the copy is up to date");
+			 "the replica is up to date");
 		break;
 	default:
 		break;
@@ -109,13 +109,13 @@ void sync_refused(struct sds_sync *y, struct sds_preq *preq, const struct ash_ms
 		if (++y->badsums < BADSUMS_MAX)
 			again(y, preq);
 		else
-			sync_fail(y, "what is sent arrives damaged", 100);
+			sync_fail(y, "data corrupted in transit", 100);
 		break;
 	case ASH_ST_RETRY:
 		if (m->h.op == ASH_OP_SYNC_BEGIN)
 			again(y, preq);
 		else
-			sync_fail(y, "the copy has lost the session", 100);
+			sync_fail(y, "the replica has lost the session", 100);
 		break;
 	case ASH_ST_NOT_MAPPED:
 		sync_fail(y, "a node was deleted meanwhile", 100);
@@ -393,7 +393,7 @@ void sync_row_changed(struct sds_pg *pg)
 	i = pg_replica_of(&pg->row, y->device, y->incarnation);
 	if (pg->role != ROLE_PRIMARY || pg->dev != y->lane[0].work->dev || i < 0 ||
 	    pg->row.replica[i].state == ASH_REPLICA_ABSENT) {
-		sync_fail(y, "the row has changed", 0);
+		sync_fail(y, "the PG map entry changed", 0);
 		return;
 	}
 	if (pg->row.replica[i].state == ASH_REPLICA_IN_SYNC) {
@@ -432,10 +432,10 @@ void sync_no_room(struct sds_pg *pg, uint64_t device)
 
 	if (!y || y->device != device || y->failed)
 		return;
-	mdm_want(pg, PB__PG_ACTION__PG_NO_ROOM, device, y->incarnation, "no room for the copy");
+	mdm_want(pg, PB__PG_ACTION__PG_NO_ROOM, device, y->incarnation, "no space for the replica");
 	pg->want.chunks = y->chunks;
 	if (!pg->proposed)
-		sync_fail(y, "no room for the copy", 1000);
+		sync_fail(y, "no space for the replica", 1000);
 }
 
 void sync_link_down(struct sds_peer *peer)

@@ -23,8 +23,8 @@ struct ash_error sds_identity_open(const char *state_dir, uint8_t ret_uuid[16])
 	if (ash_failed(&err) && !(access(state_dir, W_OK) && errno == EROFS))
 		return err;
 	return ash_state_uuid(&dir, "uuid",
-			      "write the one that 'ashlar sds list' shows for this SDS into it, or "
-			      "remove the file to start as a new SDS",
+			      "write the one that `ashlar sds list` shows for this SDS "
+			      "into it, or remove the file to start as a new SDS",
 			      ret_uuid);
 }
 

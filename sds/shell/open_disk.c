@@ -52,10 +52,10 @@ static const char *why_not_open(int err)
 		return "it is in use (mounted, part of a RAID or LVM, or held by another process); free "
 		       "it first";
 	case EACCES:
-		return "ashlar-sds may not write to it; let its user do so (disks: by the group `disk`), "
-		       "and see that the disk is not read-only";
+		return "ashlar-sds may not write to it; grant its user access (group "
+		       "`disk`) and check that the disk is not read-only";
 	case EROFS:
-		return "its file system is read-only; mount that for writing";
+		return "its file system is read-only; remount it read-write";
 	default:
 		return strerror(err);
 	}
@@ -122,10 +122,10 @@ static int refuse_foreign(blkid_probe pr, const char *path, char *message, size_
 	if (blkid_probe_lookup_value(pr, "LABEL", &label, NULL))
 		label = NULL;
 	snprintf(message, room,
-		 "%s: it holds %s%s%s%s%s; if that data may go, add the device with --force", path,
+		 "%s: it holds %s%s%s%s%s; to overwrite it, add the device with --force", path,
 		 type ? type : "",
 		 table ? (type ? " and a partition table of type " : "a partition table of type ")
-		       : (type ? "" : "data of several kinds"),
+		       : (type ? "" : "multiple signatures"),
 		 table ? table : "", label ? ", named " : "", label ? label : "");
 	return -EEXIST;
 }
@@ -164,7 +164,7 @@ static int examine_data(const char *path, int fd, char **ignored, bool force, ch
 	else if (!force)
 		rv = refuse_foreign(pr, path, message, room);
 	else if ((rv = wipe(pr, fd)))
-		say(message, room, path, rv, "what is on it cannot be wiped");
+		say(message, room, path, rv, "its signatures cannot be wiped");
 	else
 		ash_log(ASH_LOG_NOTICE, "event=foreign_data_wiped path=%s", path);
 out:

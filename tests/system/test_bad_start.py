@@ -102,7 +102,7 @@ def test_sds_twice(sds, tmp_path):
     refused(sds.with_("--run-dir", tmp_path / "run2"), 1, sds.state, f"process {sds.proc.pid}", "--state-dir")
     refused(sds.with_("--state-dir", tmp_path / "s2"), 1, sds.run, f"process {sds.proc.pid}", "--run-dir")
     refused([*other.with_("--listen", f"127.0.0.1:{sds.port}"), "--name", "other"], 1, f"127.0.0.1:{sds.port}",
-            "another process", "another port")
+            "process that uses it", "another port")
     assert sds.listens()
 
 
@@ -158,7 +158,7 @@ def test_mdm_twice(tmp_path):
         refused(["ashlar-mdm", "--name", "mdm1", "--state-dir", str(tmp_path / "s"), "--run-dir", m.run_dir, *at], 1,
                 m.run_dir, f"process {m.proc.pid}", "--run-dir")
         refused(["ashlar-mdm", "--name", "x", "--state-dir", str(tmp_path / "s"), "--run-dir", m.run_dir, "--listen", m.address,
-                 "--raft", f"127.0.0.1:{raft}"], 1, m.address, "another process", "another port")
+                 "--raft", f"127.0.0.1:{raft}"], 1, m.address, "process that uses it", "another port")
     finally:
         assert m.stop() == 0
 
@@ -186,7 +186,7 @@ def test_mdm_whose_raft_address_is_taken(tmp_path):
         s.listen()
         raft = f"127.0.0.1:{s.getsockname()[1]}"
         refused(["ashlar-mdm", "--name", "m", "--state-dir", str(tmp_path / "s"), "--run-dir", str(tmp_path / "r"), "--listen",
-                 f"127.0.0.1:{client}", "--raft", raft], 1, raft, "another process", "another port")
+                 f"127.0.0.1:{client}", "--raft", raft], 1, raft, "process that uses it", "another port")
 
 
 # ------------------------------------------------------------ clients
@@ -219,7 +219,7 @@ def test_an_nbd_server_that_is_ended_while_it_opens(tmp_path):
 
 def test_an_nbd_server_that_cannot_listen(tmp_path):
     (tmp_path / "s").write_text("a file")
-    refused(nbd(tmp_path, "--guid", GUID), 1, tmp_path / "s", "no socket")
+    refused(nbd(tmp_path, "--guid", GUID), 1, tmp_path / "s", "not a socket")
     assert (tmp_path / "s").read_text() == "a file"
     os.unlink(tmp_path / "s")
     refused(["ashlar", "nbd", "--volume", "v", "--socket", str(tmp_path / "none" / "s"), "--guid", GUID], 1,

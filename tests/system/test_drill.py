@@ -127,5 +127,5 @@ def test_commands_that_fail(three, tmp_path):
     notes = {r["kind"]: r["note"] for r in three.ashlar("drill", "list")["drills"]}
     assert "devcluster up --breakable" in notes["device"] and "devcluster up --netns" in notes["network"]
     p = three.run("drill", "run", "sds", "--name", "sds1", "--report", str(began))  # which is a file
-    assert p.returncode == 1 and "--report" in p.stderr and "load has begun" not in p.stderr
+    assert p.returncode == 1 and "--report" in p.stderr and "workload started" not in p.stderr
     assert nothing_left(three)

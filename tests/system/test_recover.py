@@ -121,7 +121,7 @@ def who_fell_behind_is_refused(c):
     c.control("kill", "mdm1", "mdm2")
     c.control("start", "tb1")
     p = recover(c, f"{tb['ip']}:{tb['port']}")
-    assert p.returncode == 1 and "has heard of map version" in p.stderr, p.stderr
+    assert p.returncode == 1 and "has seen map version" in p.stderr, p.stderr
     # With one of the others only, each change needs the tie-breaker: it has caught up when one is made.
     c.control("start", "mdm1")
     wait_until("a leader", 30, c.leader)
@@ -137,7 +137,7 @@ def test_two_of_three_are_lost_under_load(make_cluster):
     load.progress("I/O to go on without a majority")
     began = time.monotonic()
     p = recover(c, lost.address("tb1"))
-    assert p.returncode == 0 and "4 data servers reported" in p.stdout, p.stderr
+    assert p.returncode == 0 and "4 SDSs reported" in p.stdout, p.stderr
     c.env["ASHLAR_MDM"] = lost.address("tb1")
     assert c.status()["leader"] == lost.address("tb1")
     c.ashlar("pool", "set", "--pool", "pool1", "--rebuild-grace", "1")

@@ -31,7 +31,7 @@ def test_a_slow_disk_is_failed_out_and_readmitted(make_cluster):
         assert "times slower" in device_of(c, "sds1")["failed_out"]
         assert [d["name"] for d in c.ashlar("device", "list")["devices"] if d["state"] != "up"] == ["sds1-d1"]
         c.wait_in_sync(90)
-        assert any("was failed out" in r for r in c.status()["reasons"])
+        assert any("was evicted" in r for r in c.status()["reasons"])
         load.progress("I/O to go on without the disk")
         c.control("disk", "well", "sds1")
         c.ashlar("device", "readmit", "--device", "sds1-d1")

@@ -93,6 +93,22 @@ static void test_errors_name_the_option(void **state)
 	assert_non_null(strstr(err.message, create->example));
 }
 
+static void check_example(const struct cli_verb *v)
+{
+	ash_auto_free char *line = ash_xstrdup(v->example);
+	int argc = 0, skip = *v->verb ? 2 : 1;
+	struct cli_args args = {0};
+	struct ash_error err;
+	char *argv[32];
+
+	for (char *word = strtok(line, " \\\n&"); word && argc < 32; word = strtok(NULL, " \\\n&"))
+		argv[argc++] = word;
+	err = cli_parse(v, argc - skip, argv + skip, &args);
+	cli_args_done(&args);
+	if (ash_failed(&err))
+		fail_msg("%s: %s", v->example, err.message);
+}
+
 static void test_help_is_there_for_every_verb(void **state)
 {
 	for (size_t i = 0; cli_nouns[i]; i++)
@@ -104,6 +120,7 @@ static void test_help_is_there_for_every_verb(void **state)
 				 v->verb);
 			text = run(line, 0);
 			assert_non_null(strstr(text, v->help));
+			check_example(v);
 			for (const struct cli_opt *o = v->opts; o && o->name; o++) {
 				assert_true(o->type == CLI_ABSENT || strstr(text, o->name));
 				/* Who leaves it out is shown the example. */
@@ -426,7 +443,7 @@ static void test_status_without_a_leader(void **state)
 	assert_true(json_is_null(json_object_get(json_object_get(value, "capacity"), "used")));
 	for (size_t i = 0; i < sizeof(groups) / sizeof(groups[0]); i++)
 		assert_true(json_is_null(json_object_get(value, groups[i])));
-	assert_non_null(strstr(text, "no MDM leads"));
+	assert_non_null(strstr(text, "no MDM leader is reachable"));
 	json_decref(value);
 	free(text);
 	assert_int_equal(fake.timeout_ms[0], 5000);
@@ -434,7 +451,7 @@ static void test_status_without_a_leader(void **state)
 	assert_int_equal(fake.timeout_ms[2], 2000);
 	assert_int_equal(fake.timeout_ms[3], 2000);
 	assert_non_null(strstr(text, "SDS \"sds2\" is down"));
-	assert_non_null(strstr(text, "no MDM leads"));
+	assert_non_null(strstr(text, "no MDM leader is reachable"));
 	free(text);
 	free(run("volume list", 3)); /* what may be out of date is shown by nobody else */
 	assert_int_equal(fake.count, 5);
@@ -686,7 +703,7 @@ static void test_status_shows_how_far_a_resync_is(void **state)
 	assert_int_equal(json_integer_value(json_object_get(resync, "left")), 6 << 20);
 	json_decref(value);
 	text = run("status", 0);
-	assert_non_null(strstr(text, "Being resynced    2\n"));
+	assert_non_null(strstr(text, "Resynchronizing   2\n"));
 	assert_non_null(strstr(text, "  done            2 MiB\n"));
 	assert_non_null(strstr(text, "  left            6 MiB\n"));
 	free(text);

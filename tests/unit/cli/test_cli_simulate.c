@@ -22,12 +22,12 @@ static void test_simulate_asks_no_system(void **state)
 	text = run(
 		"simulate --sds 5 --data 20GiB --pgs 128 --compare unlimited --compare favor-app",
 		0);
-	assert_non_null(strstr(text, "ENDS AFTER"));
+	assert_non_null(strstr(text, "REBUILT AFTER"));
 	assert_non_null(strstr(text, "\nfavor-app "));
 	free(text);
 	text = run("simulate --sds 5 --data 20GiB --pgs 128", 0);
-	assert_non_null(strstr(text, "Last copy ends after"));
-	assert_non_null(strstr(text, "ONE COPY LEFT %"));
+	assert_non_null(strstr(text, "Rebuild completes after"));
+	assert_non_null(strstr(text, "DEGRADED %"));
 	free(text);
 	/* Nothing is lost when a server comes, so nothing is made anew at any time. */
 	value = run_json("simulate --sds 5 --data 20GiB --pgs 128 --event add-sds --json");

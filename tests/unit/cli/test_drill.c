@@ -269,7 +269,7 @@ static void an_empty_fault_set_is_there(void **state)
 		sys.sds[i].fault_set = sys.set[0].id;
 	err = drill_plan_make(&sys.map, DRILL_FAULT_SET, "fs2", NULL, "", "", &p);
 	assert_int_equal(err.code, ASH_E_INVALID);
-	assert_non_null(strstr(err.message, "no data server is in fault set \"fs2\""));
+	assert_non_null(strstr(err.message, "fault set \"fs2\" has no SDS"));
 	drill_plan_done(&p);
 }
 
@@ -283,11 +283,11 @@ static void a_healthy_system_may_be_drilled(void **state)
 static void data_at_risk_is_a_reason_against_it(void **state)
 {
 	sys.status.degraded_pgs = 3;
-	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "3 placement groups"));
+	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "3 PGs"));
 	sys.status.degraded_pgs = 0;
 	/* A group whose other copy is not current: nobody could serve it. */
 	sys.copy[0][1].state = PB__REPLICA_STATE__REPLICA_BUILDING;
-	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "all their copies"));
+	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "all their replicas"));
 	assert_string_equal(against(DRILL_SDS, "sds3"), "");
 	sys.copy[0][1].state = PB__REPLICA_STATE__REPLICA_IN_SYNC;
 	sys.sds[3].up = false;
@@ -297,7 +297,7 @@ static void data_at_risk_is_a_reason_against_it(void **state)
 	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "\"sds3-d1\""));
 	sys.dev[2].state = PB__DEVICE_STATE__DEVICE_UP;
 	sys.status.health = PB__HEALTH__HEALTH_DEGRADED; /* as when a server is cut off */
-	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "not well"));
+	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "not healthy"));
 }
 
 static Pb__Reply *tell_status(const struct ash_mgmt_opts *opts, Pb__Request *req, bool any,
@@ -326,7 +326,7 @@ static void a_copy_in_maintenance_is_no_copy(void **state)
 	pool.maintenance_pgs = 2;
 	sys.status.pools = pools;
 	sys.status.n_pools = 1;
-	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "2 placement groups"));
+	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "2 PGs"));
 	cli_call = tell_status;
 	assert_int_equal(drill_watch_look(&w)->away, 2);
 	cli_call = ash_mgmt_call_sync;
@@ -367,7 +367,7 @@ static void mdms_must_be_able_to_take_over(void **state)
 static void a_thing_without_data_shows_nothing(void **state)
 {
 	sys.map.n_rows = 1; /* on sds1 and sds2 */
-	assert_non_null(strstr(against(DRILL_SDS, "sds4"), "no copy"));
+	assert_non_null(strstr(against(DRILL_SDS, "sds4"), "no replicas"));
 	assert_string_equal(against(DRILL_SDS, "sds2"), "");
 }
 
@@ -456,7 +456,7 @@ static void disks_that_cannot_be_broken_are_refused(void **state)
 	drill_commands_free(c, 1);
 	err = from_file(text, "sds1-d1", &c);
 	assert_int_equal(err.code, ASH_E_USAGE);
-	assert_non_null(strstr(err.message, "\"sds1\" is not among"));
+	assert_non_null(strstr(err.message, "\"sds1\" is not listed"));
 }
 
 /* Addresses are free text: they must not become commands. */
@@ -572,13 +572,13 @@ static void each_thing_that_went_wrong_fails_it(void **state)
 	story.errors = 2;
 	check_fails("2 I/Os failed");
 	story.mended = false;
-	check_fails("started again");
+	check_fails("start command failed");
 	rec.mark[MARK_IN_SYNC] = 0;
 	check_fails("in sync");
 	story.max_stall_ms = 1000;
 	check_fails("took 1.5 s");
 	story.read_back_done = false;
-	check_fails("read again");
+	check_fails("read-back");
 	story.ios = 0;
 	check_fails("no I/O");
 	snprintf(story.trouble, sizeof(story.trouble), "the load ended");
@@ -607,7 +607,7 @@ static void a_drill_that_broke_nothing_has_failed(void **state)
 	drill_facts_find(&story, &f);
 	assert_true(f.passed);
 	one.leads = true;
-	check_fails("nothing was seen to fail");
+	check_fails("no failure was detected");
 }
 
 /* ---------------------------------------------------------------- reports */

@@ -548,7 +548,7 @@ static void device_openings_are_identities(void **state)
 		assert_int_equal(open_device(&c, c.dev[0], 5, 1, 1 << 30), 0);
 		assert_int_equal(c.st->version, version); /* a repeat changes nothing */
 	}
-	REFUSED(&c, fail_device(&c, c.dev[0], 4), ASH_E_STALE, "again");
+	REFUSED(&c, fail_device(&c, c.dev[0], 4), ASH_E_STALE, "reopened");
 	REFUSED(&c, open_device(&c, 999, 5, 1, 1 << 30), ASH_E_NOT_FOUND, "device");
 	free_cluster(&c);
 }
@@ -575,7 +575,7 @@ static void device_from_the_past_stays_refused(void **state)
 	/* As often as the known one, but another. */
 	b.prev_incarnation = 5;
 	prev[15] ^= 1;
-	REFUSED(&c, run(&c, &cmd), ASH_E_DENIED, "is a copy");
+	REFUSED(&c, run(&c, &cmd), ASH_E_DENIED, "or cloned");
 	assert_int_equal(mdm_device(c.st, c.dev[0])->incarnation, 5);
 	/* From the known one; from one after it that was never admitted. */
 	prev[15] ^= 1;
@@ -726,7 +726,7 @@ static void limits_of_a_mapping(void **state)
 	a.sdc = c.res.id;
 	a.limits = s.limits = &l;
 	l.iops = 9;
-	REFUSED(&c, run(&c, &add), ASH_E_INVALID, "9 I/Os a second is not in 10 to");
+	REFUSED(&c, run(&c, &add), ASH_E_INVALID, "9 IOPS is outside 10 to");
 	l.iops = 500;
 	l.iops_per_gib = 30;
 	s.mapping = must(&c, &add);
@@ -752,7 +752,7 @@ static void limits_of_a_mapping(void **state)
 	assert_int_equal(map->n_mappings, 0);
 	pb__map__free_unpacked(map, NULL);
 	l.bytes_per_s = 1000;
-	REFUSED(&c, run(&c, &set), ASH_E_INVALID, "1000 B a second is not in 1 MiB to 1 TiB");
+	REFUSED(&c, run(&c, &set), ASH_E_INVALID, "1000 B/s is outside 1 MiB to 1 TiB");
 	s.mapping = 999;
 	REFUSED(&c, run(&c, &set), ASH_E_NOT_FOUND, "999");
 	check_state(c.st);
@@ -796,7 +796,7 @@ static void unmap_leaves_a_fence(void **state)
 	b.sds = c.sds[2];
 	assert_int_equal(run(&c, &cmd), 0);
 	assert_null(mdm_fence(c.st, fence));
-	REFUSED(&c, run(&c, &cmd), ASH_E_STALE, "over");
+	REFUSED(&c, run(&c, &cmd), ASH_E_STALE, "no longer exists");
 	free_cluster(&c);
 }
 

@@ -466,7 +466,7 @@ static void no_room_for_its_copies(void **state)
 	pass(&d, 60);
 	assert_int_equal(outs(&d), 0);
 	assert_int_equal(events(&d, "DEVICE_SICK"), 1);
-	assert_non_null(strstr(d.c.st->events[d.c.st->events_count - 1]->message, "no room"));
+	assert_non_null(strstr(d.c.st->events[d.c.st->events_count - 1]->message, "lack space"));
 	for (unsigned i = 0; i < 4; i++)
 		desk_servers[i].stats.used = 600ull << 20;
 	pass(&d, 10);
@@ -489,7 +489,7 @@ static void errors_are_told_once_an_hour(void **state)
 	pass(&d, 1900);
 	assert_int_equal(events(&d, "DEVICE_ERRORS"), 2);
 	assert_non_null(strstr(d.c.st->events[d.c.st->events_count - 1]->message,
-			       "29 new errors, 29 blocks written anew"));
+			       "29 new errors, 29 blocks repaired"));
 	desk_close(&d);
 }
 

@@ -167,7 +167,7 @@ static void a_disk_that_failed_goes_at_once(void **state)
 	for (unsigned force = 0; force < 2; force++) {
 		assert_int_equal(remove_object(&d.c, PB__KIND__KIND_DEVICE, d.c.dev[0], force),
 				 ASH_E_IN_USE);
-		assert_non_null(strstr(d.c.res.err.message, "when the disk is back"));
+		assert_non_null(strstr(d.c.res.err.message, "when the disk returns"));
 	}
 	desk_close(&d);
 }

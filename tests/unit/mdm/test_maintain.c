@@ -84,7 +84,7 @@ static void instant(void **state)
 	assert_int_equal(maintain(&d, d.c.sds[0], PB__MAINTENANCE__MAINTENANCE_NONE, false), 0);
 	assert_int_equal(maintain(&d, d.c.sds[0], PB__MAINTENANCE__MAINTENANCE_INSTANT, false),
 			 ASH_E_STATE);
-	assert_non_null(strstr(d.c.res.err.message, "still coming back"));
+	assert_non_null(strstr(d.c.res.err.message, "still leaving maintenance"));
 	assert_int_equal(work(&d, LONG_MS), held);
 	assert_int_equal(mdm_sds(d.c.st, d.c.sds[0])->maintenance, 0);
 	assert_false(mdm_sds(d.c.st, d.c.sds[0])->maintenance_ends);
@@ -451,12 +451,12 @@ static void maintenance_ends_without_a_disk_that_died(void **state)
 	work(&d, 10000);
 	assert_int_equal(remove_object(&d.c, PB__KIND__KIND_DEVICE, d.c.dev[1], false),
 			 ASH_E_STATE);
-	assert_non_null(strstr(d.c.res.err.message, "still coming back"));
+	assert_non_null(strstr(d.c.res.err.message, "still leaving maintenance"));
 	work(&d, 60000);
 	assert_int_equal(mdm_sds(d.c.st, d.c.sds[1])->maintenance, 0);
 	assert_int_equal(remove_object(&d.c, PB__KIND__KIND_DEVICE, d.c.dev[1], false),
 			 ASH_E_CAPACITY);
-	assert_non_null(strstr(d.c.res.err.message, "with --force"));
+	assert_non_null(strstr(d.c.res.err.message, "use --force"));
 	assert_int_equal(remove_object(&d.c, PB__KIND__KIND_DEVICE, d.c.dev[1], true), 0);
 	desk_close(&d);
 }

@@ -315,7 +315,7 @@ static void refusals_are_told_once(void **state)
 	}
 	e = d.c.st->events[d.c.st->events_count - 1];
 	assert_string_equal(e->code, "POOL_FULL");
-	assert_non_null(strstr(e->message, "16 of 16 placement groups"));
+	assert_non_null(strstr(e->message, "16 of 16 PGs"));
 	assert_string_not_equal(d.c.st->events[d.c.st->events_count - 2]->code, "POOL_FULL");
 	desk_close(&d);
 }
@@ -372,7 +372,7 @@ static void thick_volumes_do_not_get_what_is_in_use(void **state)
 	a.name = (char *)"w";
 	a.size = 200ull << 20;
 	assert_int_equal(desk_admin(c, &adding), ASH_E_CAPACITY);
-	SAYS(c, "900 MiB of that are in use or promised");
+	SAYS(c, "900 MiB of that are in use or reserved");
 	/* A new leader has to hear that first. */
 	mdm_service_role(d.svc, false, NULL);
 	mdm_service_role(d.svc, true, "127.0.0.1:6611");
@@ -380,7 +380,7 @@ static void thick_volumes_do_not_get_what_is_in_use(void **state)
 		assert_int_equal(desk_register(&d, &desk_servers[i]), 0);
 	assert_int_equal(desk_admin(c, &adding), -1);
 	desk_pass(&d, 500);
-	SAYS(c, "900 MiB of that are in use or promised");
+	SAYS(c, "900 MiB of that are in use or reserved");
 	a.size = 100ull << 20;
 	assert_int_equal(desk_admin(c, &adding), 0);
 	desk_close(&d);
@@ -433,7 +433,7 @@ static void thick_volumes_are_not_promised_the_same(void **state)
 		for (unsigned i = 0; i < 5; i++) {
 			made += !c[i]->reply->error;
 			if (c[i]->reply->error)
-				SAYS(c[i], "in use or promised to thick volumes");
+				SAYS(c[i], "in use or reserved for thick volumes");
 		}
 		assert_int_equal(made, 1);
 		desk_close(&d);

@@ -186,7 +186,7 @@ static void somebody_knows_more(void **state)
 		tell(&s, 0, &same);
 		tell(&s, 1, &more);
 		tell(&s, 2, &same);
-		refused(&s, "\"sds2\" has heard of map version");
+		refused(&s, "\"sds2\" has seen map version");
 	}
 }
 
@@ -200,7 +200,7 @@ static void numbers_alone_are_not_enough(void **state)
 	loose = (struct says){.label = s.version};
 	for (unsigned i = 0; i < 3; i++)
 		tell(&s, i, &loose);
-	refused(&s, "nobody remembers");
+	refused(&s, "cannot be verified");
 	begin(&s, NULL, 0);
 	loose = (struct says){.label = s.version, .label_mark = s.d.c.st->mark};
 	for (unsigned i = 0; i < 3; i++)
@@ -226,12 +226,12 @@ static void somebody_is_missing(void **state)
 	begin(&s, names, 2);
 	refused(&s, "no SDS \"nobody\"");
 	begin(&s, all, 3);
-	refused(&s, "no data server has reported");
+	refused(&s, "no SDS has reported");
 	begin(&s, names, 1);
 	tell(&s, 0, &same);
 	tell(&s, 1, &same);
 	tell(&s, 2, &same);
-	refused(&s, "leave it out");
+	refused(&s, "remove it from --lost-sds");
 	/* Given up. Should it come back after all, everything on it is compared. */
 	begin(&s, names, 1);
 	same = all_of(&s);
@@ -281,7 +281,7 @@ static void a_client_remembers(void **state)
 	req.r_case = PB__REQUEST__R_SDC_REGISTER;
 	req.sdc_register = &reg;
 	assert_int_equal(desk_ask(c, &req), ASH_E_UNREACHABLE);
-	refused(&s, "client \"sdc1\" has heard of map version");
+	refused(&s, "client \"sdc1\" has seen map version");
 }
 
 /* What a restarted server knows, the missing disk may know better. */
@@ -301,7 +301,7 @@ static void a_disk_is_missing(void **state)
 		tell(&s, 2, &same);
 		tell(&s, 0, &none);
 		if (!given_up) {
-			refused(&s, "device \"sds1-d1\" is not there");
+			refused(&s, "device \"sds1-d1\" is missing");
 			continue;
 		}
 		desk_pass(&s.d, 3500);

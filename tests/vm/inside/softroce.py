@@ -10,7 +10,7 @@ MTU = 9000  # allows RoCE's largest path MTU, 4096
 
 def batch(tool, *lines):
     """Runs commands of ip, tc or rdma in one process, because starting one is slow in a guest."""
-    subprocess.run([tool, "-batch", "-"], input="\n".join(lines) + "\n", text=True, check=True, timeout=300)
+    subprocess.run([tool, "-b", "-"], input="\n".join(lines) + "\n", text=True, check=True, timeout=300)
 
 
 def load_modules():

@@ -20,7 +20,7 @@ static const struct cli_opt create_opts[] = {
 	{.name = "name",
 	 .type = CLI_NAME,
 	 .arg = "NAME",
-	 .help = "of the new system",
+	 .help = "name of the new system",
 	 .required = true},
 	{.name = "mdm",
 	 .type = CLI_TEXT,
@@ -38,7 +38,7 @@ static const struct cli_opt create_opts[] = {
 	 .arg = "MS",
 	 .min = 100,
 	 .max = 10000,
-	 .help = "of replicas; fixed for ever (default 600)"},
+	 .help = "read lease duration; cannot be changed later (default 600)"},
 	{0},
 };
 
@@ -72,7 +72,7 @@ static struct ash_error add_member(struct creation *c, const char *option, Pb__M
 		if (!strcmp(c->member[k].name, c->member[i].name) ||
 		    !strcmp(c->member[k].client, c->member[i].client))
 			return ash_error_make(
-				ASH_E_USAGE, "--%s %.200s: \"%s\" has that name or address already",
+				ASH_E_USAGE, "--%s %.200s: \"%s\" already has that name or address",
 				option, text, c->member[k].name);
 	c->count++;
 	snprintf(c->all + strlen(c->all), sizeof(c->all) - strlen(c->all), "%s%s", i ? "," : "",
@@ -102,7 +102,7 @@ static Pb__Reply *ask_member(const struct cli_args *a, const struct creation *c,
 
 	reply = cli_ask(&step, c->member[i].client, req, true, ret_err);
 	if (!reply && ret_err->code == ASH_E_UNREACHABLE)
-		ash_error_wrap(ret_err, "MDM \"%s\" has to run first: ", c->member[i].name);
+		ash_error_wrap(ret_err, "MDM \"%s\" must be running: ", c->member[i].name);
 	else if (!reply && strncmp(ret_err->message, "MDM \"", 5)) /* it names itself */
 		ash_error_wrap(ret_err, "MDM \"%s\": ", c->member[i].name);
 	return reply;
@@ -116,14 +116,14 @@ static struct ash_error look_at_new(const struct creation *c, size_t i, const Pb
 	if (*h->mdm_name && strcmp(h->mdm_name, c->member[i].name))
 		return ash_error_make(
 			ASH_E_INVALID,
-			"the MDM at %s was started with --name %.63s, not %s; name it so, "
-			"or start it otherwise",
+			"the MDM at %s was started with --name %.63s, not %s; the names "
+			"must match",
 			c->member[i].client, h->mdm_name, c->member[i].name);
 	if (*h->state && tb != (c->member[i].pb.role == PB__MDM_ROLE__MDM_TIE_BREAKER))
 		return ash_error_make(
 			ASH_E_INVALID,
-			"MDM \"%s\" was started %s --tie-breaker; give it with %s, or "
-			"start it otherwise",
+			"MDM \"%s\" was started %s --tie-breaker; list it with %s, or "
+			"restart it in the other role",
 			c->member[i].name, tb ? "with" : "without", tb ? "--tb" : "--mdm");
 	return ash_error_ok();
 }
@@ -133,7 +133,7 @@ static struct ash_error look_at(struct creation *c, size_t i, const Pb__Reply *r
 	const Pb__HelloReply *h = reply->r_case == PB__REPLY__R_HELLO ? reply->hello : NULL;
 
 	if (!h)
-		return ash_error_make(ASH_E_INTERNAL, "MDM \"%s\" did not answer HELLO with one",
+		return ash_error_make(ASH_E_INTERNAL, "MDM \"%s\" sent an invalid HELLO reply",
 				      c->member[i].name);
 	if (i && h->features != c->features && strstr(h->state, "uninitialised"))
 		return ash_error_make(ASH_E_UNSUPPORTED,
@@ -182,9 +182,9 @@ static struct ash_error look_at_all(const struct cli_args *a, struct creation *c
 	if (!ash_failed(&err) && c->known && c->fresh)
 		return ash_error_make(
 			ASH_E_EXISTS,
-			"the system exists already, and MDM \"%s\" knows nothing of it; take it in "
-			"anew with `ashlar mdm replace`, or, if no MDM leads any more, let one that "
-			"is left go on with `ashlar mdm recover`",
+			"the system already exists, but MDM \"%s\" is uninitialized; "
+			"re-add it with `ashlar mdm replace`, or after quorum loss use "
+			"`ashlar mdm recover`",
 			c->fresh);
 	if (ash_failed(&err) || c->known)
 		return err;
@@ -208,9 +208,9 @@ static struct ash_error compare_uuid(struct creation *c, size_t i, const Pb__Rep
 	if (i)
 		return ash_error_make(
 			ASH_E_STATE,
-			"MDM \"%s\" took part in another creation than the MDMs named "
-			"before it; stop all of them, empty their state directories, "
-			"start them and give the command again",
+			"MDM \"%s\" was initialized by a different `system create` than "
+			"the MDMs before it; stop them all, empty their state directories, "
+			"restart them and retry",
 			c->member[i].name);
 	memcpy(c->uuid, r->uuid.data, 16);
 	return ash_error_ok();
@@ -243,7 +243,8 @@ static struct ash_error tell_all(const struct cli_args *a, struct creation *c)
 		pb__reply__free_unpacked(reply, NULL);
 	}
 	if (ash_failed(&err) && ash_code_exit(err.code) == 3)
-		ash_error_wrap(&err, "not all MDMs have the list; give the command again: ");
+		ash_error_wrap(&err,
+			       "not all MDMs received the member list; run the command again: ");
 	return err;
 }
 
@@ -265,10 +266,10 @@ static Pb__Reply *wait_for_system(const struct cli_args *a, const struct creatio
 			pb__reply__free_unpacked(reply, NULL);
 	} while (cli_pause(a));
 	if (!ash_failed(ret_err))
-		*ret_err = ash_error_make(ASH_E_UNREACHABLE, "no leader has made the system");
+		*ret_err = ash_error_make(ASH_E_UNREACHABLE, "no leader has created the system");
 	ash_error_wrap(ret_err,
-		       "all MDMs have the list, but the system is not there after %u s; see their "
-		       "logs, and give the command again: ",
+		       "all MDMs have the member list, but the system was not created "
+		       "within %u s; check their logs and run the command again: ",
 		       a->timeout_ms / 1000);
 	return NULL;
 }
@@ -278,7 +279,7 @@ static const struct cli_col cols[] = {
 	{"UUID", "uuid", CLI_COL_TEXT},
 	{"Metadata managers", "mdms", CLI_COL_LIST},
 	{"Lease (ms)", "lease_ms", CLI_COL_NUMBER},
-	{"SDS fails after (ms)", "fail_after_ms", CLI_COL_NUMBER},
+	{"SDS timeout (ms)", "fail_after_ms", CLI_COL_NUMBER},
 	{"Protection domains", "protection_domains", CLI_COL_NUMBER},
 	{"SDSs", "sds", CLI_COL_NUMBER},
 	{"Devices", "devices", CLI_COL_NUMBER},
@@ -351,9 +352,9 @@ static int show(const struct cli_args *a)
 }
 
 const struct cli_verb cli_system_verbs[] = {
-	{"system", "create", "Makes a system out of metadata managers that were started",
-	 "Start ashlar-mdm on 1, 3 or 5 servers first (a tie-breaker with --tie-breaker); they wait\n"
-	 "for this. Interrupted, it can be given again.",
+	{"system", "create", "Create a system from running MDMs",
+	 "First start ashlar-mdm on 1, 3 or 5 servers (tie-breakers with --tie-breaker).\n"
+	 "The command is safe to repeat after an interruption.",
 	 "ashlar system create --name prod --mdm mdm1=10.0.0.1:6611/10.0.0.1:9011 \\\n"
 	 "    --mdm mdm2=10.0.0.2:6611/10.0.0.2:9011 --tb tb1=10.0.0.3:6611/10.0.0.3:9011",
 	 create_opts, create, NULL},
@@ -361,7 +362,7 @@ const struct cli_verb cli_system_verbs[] = {
 	 "Run it once every MDM and SDS runs the new release. It cannot be undone: older MDMs and\n"
 	 "SDSs are refused afterwards. Older clients keep working.",
 	 "ashlar system upgrade --dry-run", cli_upgrade_opts, cli_upgrade, NULL},
-	{"system", "show", "Shows the system and how much it has", NULL, "ashlar system show", NULL,
-	 show, NULL},
+	{"system", "show", "Show system settings and object counts", NULL, "ashlar system show",
+	 NULL, show, NULL},
 	{0},
 };

@@ -206,7 +206,7 @@ static struct ash_error uuid_make(const struct ash_state_dir *dir, const char *n
 	int err = join(dir, name, "", path);
 
 	if (getrandom(bits, sizeof(bits), 0) != (ssize_t)sizeof(bits))
-		return ash_error_make(ASH_E_INTERNAL, "the kernel gives no random bits");
+		return ash_error_make(ASH_E_INTERNAL, "getrandom failed");
 	ash_uuid_from_random(bits[0], bits[1], uuid);
 	snprintf(line, sizeof(line), "%s\n", ash_uuid_format(uuid, text));
 	if (!err)

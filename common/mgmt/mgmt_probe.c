@@ -65,7 +65,7 @@ static void on_timer(struct ev_loop *loop, ev_timer *timer, int events)
 	if (a->state == ADDR_IDLE)
 		mgmt_addr_try(a);
 	else if (a->state == ADDR_CONNECTING)
-		failed(a, true, "no answer to the connection attempt");
+		failed(a, true, "connection timed out");
 	else if (a->state == ADDR_HELLO)
 		failed(a, false, "connected, but no answer to HELLO");
 }
@@ -155,13 +155,13 @@ static void on_hello(struct mgmt_addr *a, const Pb__Reply *reply)
 			mgmt_hint(a->m, reply->leader_address);
 		ash_ctl_stream_end(&a->stream, 0, reply->error->message);
 	} else if (!hello) {
-		ash_ctl_stream_end(&a->stream, -EBADMSG, "answers HELLO with something else");
+		ash_ctl_stream_end(&a->stream, -EBADMSG, "invalid HELLO reply");
 	} else if (hello->version != 1) {
 		ash_ctl_stream_end(&a->stream, -EPROTONOSUPPORT,
 				   "speaks another version of the control protocol");
 	} else if (is_other_system(a->m, hello)) {
 		ash_ctl_stream_end(&a->stream, -EACCES,
-				   "it is of another system than the MDMs that answered before it; "
+				   "it belongs to another system than the other MDMs; "
 				   "correct ASHLAR_MDM");
 	} else if (hello->leader || a->m->any) {
 		snprintf(a->said, sizeof(a->said), "%s, %s",
@@ -187,7 +187,7 @@ static void on_frame(struct ash_ctl_stream *s, int type, const uint8_t *body, si
 		return; /* a push before the answer to HELLO is nothing for us */
 	msg = ash_ctl_unpack(&pb__reply__descriptor, body, bytes);
 	if (!msg) {
-		ash_ctl_stream_end(s, -EBADMSG, "sends what cannot be decoded");
+		ash_ctl_stream_end(s, -EBADMSG, "undecodable message");
 		return;
 	}
 	on_hello(a, (const Pb__Reply *)msg);

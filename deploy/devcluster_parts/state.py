@@ -17,9 +17,9 @@ def parse_size(text):
     t = text.strip().upper().removesuffix("B").removesuffix("I")
     unit = t[-1] if t and t[-1] in "KMGT" else ""
     number = t.removesuffix(unit) if unit else t
-    if not number.isdigit() or int(number) == 0:
-        raise Refused(f"size '{text}': give a whole number with KiB, MiB, GiB or TiB, like 2GiB")
-    return int(number) * units[unit]
+    if not number.strip().replace(".", "", 1).isdecimal() or float(number) == 0:
+        raise Refused(f"size '{text}': expected a number with KiB, MiB, GiB or TiB, like 2GiB")
+    return int(float(number) * units[unit])
 
 
 def disk_plan(path):

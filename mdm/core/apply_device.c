@@ -446,8 +446,7 @@ struct ash_error mdm_check_remove_device(const struct mdm_state *st, const Pb__C
 		return mdm_check_loss(st, dev, c->kind == PB__KIND__KIND_SDS ? dev->sds : 0);
 	if (needs)
 		return ash_error_make(
-			ASH_E_IN_USE,
-			"device \"%s\" holds the only current copy of %u placement groups; %s",
+			ASH_E_IN_USE, "device \"%s\" holds the only current replica of %u PGs; %s",
 			dev->name, needs,
 			mdm_device_usable(st, dev)
 				? "wait until they are in sync elsewhere (`ashlar status`)"

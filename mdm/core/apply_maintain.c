@@ -113,7 +113,7 @@ static struct ash_error enter_check(const struct mdm_state *st, const Pb__CmdMai
 	if (only)
 		return ash_error_make(
 			ASH_E_IN_USE,
-			"%s \"%s\" holds the only current copy of %u placement groups; wait until "
+			"%s \"%s\" holds the only current replica of %u PGs; wait until "
 			"they are in sync elsewhere (`ashlar rebuild list`)",
 			noun, name, only);
 	pool = c->mode == PB__MAINTENANCE__MAINTENANCE_PROTECTED

@@ -44,8 +44,9 @@ struct ash_error mdm_check_members(Pb__MdmMember **members, size_t count)
 		}
 	}
 	if (!managers)
-		return ash_error_make(ASH_E_INVALID, "only tie-breakers given; a system needs at "
-						     "least one MDM that serves");
+		return ash_error_make(
+			ASH_E_INVALID,
+			"only tie-breakers given; a system needs at least one manager");
 	return ash_error_ok();
 }
 
@@ -58,8 +59,8 @@ static struct ash_error create_check(const struct mdm_state *st, const void *bod
 
 	if (st->system)
 		return ash_error_make(ASH_E_EXISTS,
-				      "system \"%s\" exists here already; a second one needs MDMs "
-				      "with empty state directories",
+				      "system \"%s\" already exists here; a second one needs "
+				      "MDMs with empty state directories",
 				      st->system->name);
 	err = ash_name_check("system", c->name);
 	if (ash_failed(&err))
@@ -70,13 +71,13 @@ static struct ash_error create_check(const struct mdm_state *st, const void *bod
 				      c->uuid.len);
 	if (c->lease_ms && (c->lease_ms < LEASE_MS_MIN || c->lease_ms > LEASE_MS_MAX))
 		return ash_error_make(ASH_E_INVALID,
-				      "system \"%s\": lease of %u ms is not in %d..%d ms", c->name,
+				      "system \"%s\": lease of %u ms is outside %d..%d ms", c->name,
 				      c->lease_ms, LEASE_MS_MIN, LEASE_MS_MAX);
 	if (c->n_mdms != 1 && c->n_mdms != 3 && c->n_mdms != 5)
 		return ash_error_make(
 			ASH_E_INVALID,
-			"system \"%s\": %zu MDMs are given; a system begins with 1, 3 or 5, "
-			"tie-breakers included: an even number survives no more losses than one fewer",
+			"system \"%s\": %zu MDMs given; a system starts with 1, 3 or 5, "
+			"including tie-breakers: an even number adds no fault tolerance",
 			c->name, c->n_mdms);
 	return mdm_check_members(c->mdms, c->n_mdms);
 }
@@ -168,8 +169,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		same = mdm_table_find(t, c->before[i]) != NULL;
 	if (!same)
 		return ash_error_make(ASH_E_STATE,
-				      "somebody else has changed the MDMs meanwhile; look at "
-				      "'ashlar mdm list', then repeat");
+				      "the MDM membership changed concurrently; check `ashlar "
+				      "mdm list` and retry");
 	return mdm_check_members(c->members, c->n_members);
 }
 

@@ -327,7 +327,7 @@ static bool part_from(struct repair *r, const struct mdm_rows *rows, uint32_t pg
 	if (!cut || !good)
 		return false;
 	repair_add(r, rows, pg, PB__PG_ACTION__PG_DROP, cut);
-	r->list[r->n - 1]->reason = "its server is cut off from the others";
+	r->list[r->n - 1]->reason = "its SDS is partitioned from its peers";
 	ctl_accused(r->svc, cut);
 	return true;
 }

@@ -31,8 +31,8 @@ void svc_give_up(struct svc_call *call)
 {
 	struct ash_error err = ash_error_make(
 		ASH_E_UNREACHABLE,
-		"no majority of the MDMs has answered within %d s; the change may still take effect, "
-		"ask for the state before you repeat it",
+		"no MDM quorum within %d s; the change may still take effect, check the "
+		"state before retrying",
 		SVC_ADMIN_MS / 1000);
 
 	svc_call_error(call, &err);
@@ -164,12 +164,12 @@ static struct ash_error trusts_damaged(const struct svc_call *call, int kind, ui
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_IN_USE,
-		"%s \"%s\" is needed: the other copies of %u of its placement groups have damaged "
+		"%s \"%s\" is needed: the other replicas of %u of its PGs have damaged "
 		"blocks; `ashlar scrub start --pool %s` repairs them, then try again; or %s",
 		mdm_kind_info(kind)->noun, mdm_name(call->svc->st, kind, id), groups,
 		others->pool->name,
 		removes ? "remove it without --force: its data moves first"
-			: "use --force: these blocks cannot be read while it is away");
+			: "use --force: these blocks are unreadable while it is down");
 }
 
 /* While its server restarts a copy that is the only current one is not in sync, and the command
@@ -188,8 +188,8 @@ static struct ash_error ends_others(const struct svc_call *call, int kind, uint6
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_IN_USE,
-		"%s \"%s\" holds the only current copy of %u placement groups; wait until they are in "
-		"sync elsewhere (`ashlar rebuild list`), or use --force if it is away already",
+		"%s \"%s\" holds the only current replica of %u PGs; wait until they are "
+		"in sync elsewhere (`ashlar rebuild list`), or use --force if it is already down",
 		mdm_kind_info(kind)->noun, mdm_name(st, kind, id), groups);
 }
 
@@ -215,8 +215,8 @@ static struct ash_error check_others(const struct svc_call *call, bool *ret_sile
 	if (others.silent)
 		return ash_error_make(
 			ASH_E_IN_USE,
-			"%s \"%s\" is needed: the other copies of %u of its placement groups are on "
-			"servers that do not answer and may be dead; try again in a moment",
+			"%s \"%s\" is needed: the other replicas of %u of its PGs are on "
+			"unresponsive SDSs; retry shortly",
 			mdm_kind_info(kind)->noun, mdm_name(call->svc->st, kind, id),
 			others.silent);
 	return others.damaged ? trusts_damaged(call, kind, id, &others) : ash_error_ok();
@@ -255,8 +255,8 @@ static void maintenance_goes_on(struct svc_call *call)
 	char note[200];
 
 	snprintf(note, sizeof(note),
-		 "%u copies are still in use there; do not stop it before `ashlar rebuild list` no "
-		 "longer shows its maintenance",
+		 "%u replicas are still in use; do not stop it until its maintenance "
+		 "disappears from `ashlar rebuild list`",
 		 copies_left(call));
 	answer(call, note);
 }
@@ -266,8 +266,8 @@ static const char *return_note(struct mdm_service *svc, const Pb__CmdMaintain *c
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		if (!sds->up && (c->kind == PB__KIND__KIND_SDS ? sds->id : sds->fault_set) == c->id)
-			return "not all of it is up: start `ashlar-sds` there, or its copies are "
-			       "made anew elsewhere after the grace time of their pool";
+			return "it is not fully up: start `ashlar-sds`, or its replicas "
+			       "are rebuilt elsewhere after the grace period";
 	return "";
 }
 
@@ -278,8 +278,8 @@ static const char *leaving_note(struct mdm_service *svc, const Pb__Command *cmd)
 
 	if (c && (c->kind == PB__KIND__KIND_DEVICE || c->kind == PB__KIND__KIND_SDS) &&
 	    mdm_find(svc->st, (int)c->kind, c->id))
-		return "its copies move away first; `ashlar rebuild list` shows how far that is, "
-		       "and --cancel keeps it";
+		return "draining its replicas first; see `ashlar rebuild list` for "
+		       "progress, or stop with --cancel";
 	return "";
 }
 
@@ -505,8 +505,8 @@ static void begin(struct svc_call *call)
 static void room_is_unknown(struct svc_call *call)
 {
 	struct ash_error err = ash_error_make(
-		ASH_E_STATE, "not all data servers have told the leading MDM yet how "
-			     "full they are; try again in a moment");
+		ASH_E_STATE, "not all SDSs have reported their usage to the MDM leader "
+			     "yet; try again in a moment");
 
 	svc_call_error(call, &err);
 }
@@ -525,7 +525,7 @@ void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r)
 	struct ash_error err;
 
 	if (!r->command || !is_for_people(r->command->c_case)) {
-		err = ash_error_make(ASH_E_INVALID, "this is no command for administrators");
+		err = ash_error_make(ASH_E_INVALID, "not an administrative command");
 		svc_reply_error(s, id, &err);
 		return;
 	}

@@ -27,18 +27,19 @@ static struct ash_error check_hello(const struct mdm_state *st, const Pb__Hello 
 	if (r->version_min > PROTOCOL_VERSION || r->version_max < PROTOCOL_VERSION)
 		return ash_error_make(
 			ASH_E_UNSUPPORTED,
-			"this MDM speaks version %d of the control protocol, you speak "
-			"%u to %u; update the older side",
+			"this MDM supports control protocol version %d, the client %u to "
+			"%u; update the older side",
 			PROTOCOL_VERSION, r->version_min, r->version_max);
 	if (r->system.len == 16 && st->system && !mdm_bytes_equal(&r->system, &st->system->uuid)) {
 		static const uint8_t any[16];
 
 		if (memcmp(r->system.data, any, 16))
-			return ash_error_make(ASH_E_DENIED,
-					      "this MDM is of system \"%s\", and who asks "
-					      "belongs to another one; correct its list of MDMs, "
-					      "or, if its system was made anew, restart it",
-					      st->system->name);
+			return ash_error_make(
+				ASH_E_DENIED,
+				"this MDM belongs to system \"%s\" and the client to "
+				"another one; correct its list of MDMs, or restart it if "
+				"its system was re-created",
+				st->system->name);
 	}
 	return ash_error_ok();
 }
@@ -275,7 +276,7 @@ static bool is_outdated(struct mdm_service *svc, const Pb__SdsRegister *r)
 
 	if ((r->map_version <= st->version && !other) || !mdm_find_sds_uuid(st, &r->uuid))
 		return false;
-	svc_outdated(svc, "data servers know newer maps");
+	svc_outdated(svc, "SDSs know newer maps");
 	return true;
 }
 
@@ -344,9 +345,9 @@ static void propose_register(struct svc_call *call)
 	if (is_twin(call->session, call->reg)) {
 		struct ash_error err = ash_error_make(
 			ASH_E_IN_USE,
-			"SDS \"%s\" runs elsewhere with the same UUID; if this host is a copy of "
-			"that one, remove the file \"uuid\" from the state directory of this SDS, "
-			"and start it again",
+			"SDS \"%s\" runs elsewhere with the same UUID; if this host is a "
+			"clone of that one, remove the file \"uuid\" from the state "
+			"directory of this SDS, and start it again",
 			mdm_find_sds_uuid(call->svc->st, &call->reg->uuid)->name);
 
 		svc_call_error(call, &err);
@@ -603,8 +604,9 @@ static const char *may_report(struct mdm_session *s, const Pb__PgChange *c)
 	dev = mdm_device(s->svc->st, c->device);
 	own = dev && dev->sds == s->sds;
 	if (c->action == PB__PG_ACTION__PG_DROP)
-		return primary || (member && own) ? NULL
-						  : "only the primary may accuse another copy";
+		return primary || (member && own)
+			       ? NULL
+			       : "only the primary may report a replica as unresponsive";
 	if (c->action == PB__PG_ACTION__PG_BUMP)
 		return member ? NULL : "only a member may raise the generation";
 	return primary ? NULL : "only the primary may say so";
@@ -633,7 +635,7 @@ static void judge(struct mdm_session *s, Pb__PgChange *c)
 	own = &row->replica[row->primary - 1];
 	c->device = own->device;
 	c->incarnation = own->incarnation;
-	mdm_set_string(&c->reason, "its server is cut off from the others");
+	mdm_set_string(&c->reason, "its SDS is partitioned from its peers");
 }
 
 static void answer_pgs(struct svc_call *call)
@@ -708,7 +710,7 @@ void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r)
 	if (!is_registered(s, id))
 		return;
 	if (r->n_changes > MDM_PG_MAX) {
-		err = ash_error_make(ASH_E_INVALID, "%zu changes in one report; %d are the limit",
+		err = ash_error_make(ASH_E_INVALID, "%zu changes in one report; the limit is %d",
 				     r->n_changes, MDM_PG_MAX);
 		svc_reply_error(s, id, &err);
 		return;

@@ -73,7 +73,7 @@ static struct ash_error make_new(struct mdm_identity *who, const char *state_dir
 	uint64_t random[2];
 
 	if (getrandom(random, sizeof(random), 0) != sizeof(random))
-		return ash_error_make(ASH_E_INTERNAL, "the kernel gives no random bits");
+		return ash_error_make(ASH_E_INTERNAL, "getrandom failed");
 	ash_uuid_from_random(random[0], random[1], who->uuid);
 	return mdm_identity_save(who, state_dir);
 }

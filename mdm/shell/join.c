@@ -99,17 +99,16 @@ static struct ash_error check_self(struct mdm_shell *sh, const Pb__MdmMember *m)
 	if (strcmp(m->raft_address, sh->raft_text))
 		return ash_error_make(
 			ASH_E_INVALID,
-			"MDM \"%s\" was started with --raft %s, not %s; give the same "
-			"address here",
+			"MDM \"%s\" was started with --raft %s, not %s; use the same address here",
 			sh->name, sh->raft_text, m->raft_address);
 	if ((m->role == PB__MDM_ROLE__MDM_TIE_BREAKER) != sh->opts.tie_breaker)
 		return ash_error_make(
 			ASH_E_INVALID,
-			"\"%s\" was started %s --tie-breaker; name it as %s, or start it "
-			"otherwise",
+			"\"%s\" was started %s --tie-breaker; list it as %s, or restart it "
+			"in the other role",
 			sh->name, sh->opts.tie_breaker ? "with" : "without",
 			sh->opts.tie_breaker ? "a tie-breaker (--tb, --add-tb)"
-					     : "an MDM that serves (--mdm, --add-mdm)");
+					     : "a manager (--mdm, --add-mdm)");
 	return ash_error_ok();
 }
 
@@ -143,8 +142,8 @@ static struct ash_error take_list(struct mdm_shell *sh, const Pb__CmdSystemCreat
 	if (!ash_failed(&err) && !who->id)
 		err = ash_error_make(
 			ASH_E_INVALID,
-			"the MDM at %s is called \"%s\", which the list does not name; "
-			"give --mdm %s=... or start it with another --name",
+			"the MDM at %s is called \"%s\", which the list does not name; use "
+			"--mdm %s=... or start it with another --name",
 			sh->listen_text, sh->name, sh->name);
 	who->members = c->n_mdms;
 	return err;
@@ -205,8 +204,7 @@ static struct ash_error check_entry(struct mdm_shell *sh, const Pb__MdmMember *m
 	if (!ash_failed(&err) && strcmp(m->name, sh->name))
 		err = ash_error_make(
 			ASH_E_INVALID,
-			"the MDM at %s was started with --name %s, not %s; name it so, "
-			"or start it otherwise",
+			"the MDM at %s was started with --name %s, not %s; the names must match",
 			sh->listen_text, sh->name, m->name);
 	if (!ash_failed(&err))
 		err = check_self(sh, m);
@@ -224,8 +222,8 @@ static void enter(struct mdm_shell *sh, struct shell_peer *p, uint64_t id,
 
 	if (!ash_failed(&err) && mdm_log_is_there(sh->log_dir))
 		err = ash_error_make(ASH_E_STATE,
-				     "%s has the log of a system that this MDM knows nothing of; "
-				     "empty the state directory, and start it again",
+				     "%s holds the log of an unknown system; empty the state "
+				     "directory and restart the MDM",
 				     sh->log_dir);
 	if (ash_failed(&err) || change->only_ask) {
 		shell_reply_error(p, id, &err); /* code 0 is an answer too */
@@ -269,8 +267,8 @@ static struct ash_error check_again(const struct mdm_shell *sh, const Pb__MdmCha
 	/* An id below ours: who asks does not know what has happened since. */
 	if (is_member(sh, change) || (!change->only_ask && change->member->id < who->id))
 		return ash_error_make(ASH_E_EXISTS,
-				      "MDM \"%s\" at %s is a member of the system already; see "
-				      "'ashlar mdm list'",
+				      "MDM \"%s\" at %s is already a member of the system; see "
+				      "`ashlar mdm list`",
 				      sh->name, sh->listen_text);
 	return ash_error_ok();
 }
@@ -294,7 +292,7 @@ static struct ash_error forget(struct mdm_shell *sh)
 				      "%s cannot be removed: %s; empty the state directory, and "
 				      "start this MDM again",
 				      sh->log_dir, strerror(-rv));
-	ash_log(ASH_LOG_NOTICE, "event=membership_forgotten note=\"it enters the system anew\"");
+	ash_log(ASH_LOG_NOTICE, "event=membership_forgotten note=\"rejoining as a new member\"");
 	return ash_error_ok();
 }
 
@@ -342,9 +340,8 @@ void shell_unjoined_request(struct mdm_shell *sh, struct shell_peer *p, const Pb
 		err = ash_error_make(
 			ASH_E_STATE,
 			"MDM \"%s\" belongs to no system yet; create one with: ashlar "
-			"system create --name NAME --mdm %s=%s/%s; or, if it was part of "
-			"one and has lost its disk, let that take it in anew: ashlar mdm "
-			"replace",
+			"system create --name NAME --mdm %s=%s/%s; if it lost its state, "
+			"re-add it with: ashlar mdm replace",
 			sh->name, sh->name, sh->listen_text, sh->raft_text);
 		shell_reply_error(p, req->id, &err);
 	}
@@ -378,7 +375,7 @@ bool shell_create_again(struct mdm_shell *sh, struct shell_peer *p, const Pb__Re
 	}
 	err = ash_error_make(
 		ASH_E_EXISTS,
-		"MDM \"%s\" belongs to system \"%s\" already; a second system needs MDMs "
+		"MDM \"%s\" already belongs to system \"%s\"; a second system needs MDMs "
 		"with empty state directories",
 		sh->name, sh->who.system_name);
 	shell_reply_error(p, req->id, &err);

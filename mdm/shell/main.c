@@ -23,28 +23,27 @@
 static const char help[] =
 	"Usage: ashlar-mdm --name NAME --listen IP[:PORT] --raft IP[:PORT] [OPTION...]\n"
 	"\n"
-	"A metadata manager of an Ashlar system: it keeps the cluster map, together with the other\n"
-	"MDMs, and decides who serves which data. One is enough to try; three (two MDMs and a\n"
-	"tie-breaker) or five survive the loss of one or two.\n"
+	"Ashlar metadata manager (MDM): replicates the cluster map with Raft and controls failover.\n"
+	"Three members (two managers and a tie-breaker) tolerate one failure; five tolerate two.\n"
 	"\n"
-	"  --name NAME       its name in the system, like mdm1\n"
-	"  --listen IP:PORT  where SDSs, SDCs and the ashlar command reach it (port 6611)\n"
-	"  --raft IP:PORT    where the other MDMs reach it (IPv4, port 9011)\n"
-	"  --state-dir DIR   its log and identity (/var/lib/ashlar/mdm)\n"
-	"  --run-dir DIR     its pid file (/run/ashlar)\n"
-	"  --tie-breaker     only vote and keep the log; serve nobody\n"
-	"  --conf FILE       settings, one 'key = value' per line, keys as the flags above\n"
-	"                    (/etc/ashlar/mdm.conf if it is there); flags win\n"
-	"  --help, --version\n"
+	"  --name NAME       member name, such as mdm1\n"
+	"  --listen IP:PORT  address for SDSs, SDCs and the CLI (port 6611)\n"
+	"  --raft IP:PORT    address for the other MDMs (IPv4, port 9011)\n"
+	"  --state-dir DIR   Raft log and identity (/var/lib/ashlar/mdm)\n"
+	"  --run-dir DIR     pid file directory (/run/ashlar)\n"
+	"  --tie-breaker     vote and store the log, but serve no clients\n"
+	"  --conf FILE       file of 'key = value' lines, keyed by option name\n"
+	"                    (/etc/ashlar/mdm.conf if present); options override it\n"
+	"  -h, --help, -V, --version\n"
 	"\n"
-	"The first time it waits until it is told to which system it belongs:\n"
-	"  ashlar-mdm --name mdm1 --listen 10.0.0.1 --raft 10.0.0.1       (and so on, each host)\n"
+	"A new MDM waits until a system is created:\n"
+	"  ashlar-mdm --name mdm1 --listen 10.0.0.1 --raft 10.0.0.1       (likewise on each host)\n"
 	"  ashlar system create --name prod --mdm mdm1=10.0.0.1:6611/10.0.0.1:9011 \\\n"
 	"      --mdm mdm2=10.0.0.2:6611/10.0.0.2:9011 --tb tb1=10.0.0.3:6611/10.0.0.3:9011\n"
-	"Afterwards it finds everything in its state directory.\n"
+	"On later starts it reads its membership from the state directory.\n"
 	"\n"
-	"SIGTERM ends it gracefully. Exit code: 0 ended, 1 cannot start, 2 usage, 4 its log failed.\n"
-	"ASHLAR_LOG=error|warn|notice|info|debug sets how much it logs (to stderr).\n";
+	"SIGTERM stops it cleanly. Exit codes: 0 stopped, 1 cannot start, 2 usage, 4 log failure.\n"
+	"ASHLAR_LOG=error|warn|notice|info|debug sets the log level (stderr).\n";
 
 static const char *const known[] = {"name",    "listen",      "raft", "state-dir",
 				    "run-dir", "tie-breaker", NULL};
@@ -93,7 +92,8 @@ static int read_options(int argc, char **argv, struct ash_conf *conf)
 			return usage("unknown option or missing value");
 	}
 	if (optind < argc) {
-		snprintf(err.message, sizeof(err.message), "\"%s\" is not expected", argv[optind]);
+		snprintf(err.message, sizeof(err.message), "unexpected argument \"%s\"",
+			 argv[optind]);
 		return usage(err.message);
 	}
 	if (!file && !access("/etc/ashlar/mdm.conf", R_OK))

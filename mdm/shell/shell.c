@@ -130,7 +130,7 @@ static const char *on_apply(void *arg, const uint8_t *data, size_t bytes, uint64
 	memset(&sh->last, 0, sizeof(sh->last));
 	if (!cmd) {
 		/* Every member sees the same bytes and does the same: nothing. */
-		sh->last.err = ash_error_make(ASH_E_INTERNAL, "entry %llu of the log is no command",
+		sh->last.err = ash_error_make(ASH_E_INTERNAL, "log entry %llu is not a command",
 					      (unsigned long long)index);
 		ash_log(ASH_LOG_ERROR, "event=bad_entry index=%llu", (unsigned long long)index);
 		return NULL;
@@ -243,7 +243,9 @@ void shell_fail(struct mdm_shell *sh)
 
 static void on_fatal(void *arg, const char *why)
 {
-	ash_log(ASH_LOG_ERROR, "event=log_failed why=\"%s\" note=\"this MDM ends, another leads\"",
+	ash_log(ASH_LOG_ERROR,
+		"event=log_failed why=\"%s\" note=\"exiting so that another "
+		"MDM can take over\"",
 		why);
 	shell_fail(arg);
 }
@@ -267,8 +269,8 @@ static void on_disk_timer(struct ev_loop *loop, ev_timer *w, int revents)
 	if (have >= MDM_RAFT_LOW_BYTES)
 		return;
 	ash_log(ASH_LOG_ERROR,
-		"event=disk_full dir=%s have=\"%s\" need=\"%s\" note=\"this MDM ends before its log "
-		"meets the full disk; free space, then start it again\"",
+		"event=disk_full dir=%s have=\"%s\" need=\"%s\" note=\"exiting before the "
+		"disk fills up; free space, then start it again\"",
 		sh->log_dir, ash_size_format(have, text, sizeof(text)),
 		ash_size_format(MDM_RAFT_LOW_BYTES, need, sizeof(need)));
 	sh->failed = true;
@@ -283,9 +285,9 @@ static struct ash_error check_log(struct mdm_shell *sh)
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_STATE,
-		"the log in %s is gone; restore it as it was when this MDM ended, or "
-		"empty the state directory, start this MDM again, and take it in anew: ashlar mdm "
-		"replace",
+		"the log in %s is gone; restore it as of this MDM's last shutdown, or "
+		"empty the state directory, restart the MDM and re-add it with `ashlar mdm "
+		"replace`",
 		sh->log_dir);
 }
 
@@ -297,8 +299,9 @@ static struct ash_error check_disk(struct mdm_shell *sh)
 	if (have >= MDM_RAFT_START_BYTES)
 		return ash_error_ok();
 	return ash_error_make(ASH_E_CAPACITY,
-			      "%s has %s free; the log needs %s to start (three segments of 8 MiB "
-			      "and as much for a snapshot); free some, or give another --state-dir",
+			      "%s has %s free; the log needs %s to start (three segments "
+			      "of 8 MiB and as much for a snapshot); free some, or use "
+			      "another --state-dir",
 			      sh->log_dir, ash_size_format(have, text, sizeof(text)),
 			      ash_size_format(MDM_RAFT_START_BYTES, need, sizeof(need)));
 }
@@ -520,9 +523,8 @@ static struct ash_error check_known(struct mdm_shell *sh)
 			sh->state_dir, m->name, m->name, sh->name);
 	if (sh->who.id >> MDM_EPOCH_SHIFT && !m->tie_breaker && sh->opts.tie_breaker) {
 		/* It may not fail to start because nobody has changed its flags yet. */
-		ash_log(ASH_LOG_WARN,
-			"event=no_tie_breaker note=\"this one serves since it went on "
-			"alone; start it without --tie-breaker\"");
+		ash_log(ASH_LOG_WARN, "event=no_tie_breaker note=\"quorum recovery made this MDM a "
+				      "manager; start it without --tie-breaker\"");
 		sh->opts.tie_breaker = false;
 	}
 	if (m->tie_breaker != sh->opts.tie_breaker)

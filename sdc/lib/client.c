@@ -27,7 +27,7 @@ static struct ash_error parse_guid(const char *text, const char *from, uint8_t g
 {
 	if (ash_uuid_parse(text, guid))
 		return ash_error_make(ASH_E_INVALID,
-				      "%s is \"%s\", which is no GUID; it looks like "
+				      "%s is \"%s\", which is not a GUID; example: "
 				      "3f2504e0-4f89-41d3-9a0c-0305e82c3301",
 				      from, text);
 	return ash_error_ok();
@@ -92,7 +92,7 @@ struct ash_error sdc_identity_find(const char *guid, const char *name, const cha
 {
 	const char *env_guid = getenv("ASHLAR_SDC_GUID"), *env_name = getenv("ASHLAR_SDC_NAME");
 	const struct ash_state_dir dir = {.path = state_dir ? state_dir : DEFAULT_STATE_DIR,
-					  .flag = "--state-dir (or give --guid)"};
+					  .flag = "--state-dir (or use --guid)"};
 	char host[64] = "sdc";
 
 	memset(ret_id, 0, sizeof(*ret_id));
@@ -111,7 +111,7 @@ struct ash_error sdc_identity_find(const char *guid, const char *name, const cha
 		return look_up(name, mdms, dir.path, ret_id);
 	return ash_state_uuid(
 		&dir, "guid",
-		"write the one that 'ashlar sdc list' shows for this host into it, or "
+		"write the one that `ashlar sdc list` shows for this host into it, or "
 		"remove the file to get a new one and add that",
 		ret_id->guid);
 }

@@ -89,8 +89,8 @@ static void on_stop_late(struct ev_loop *loop, ev_timer *w, int revents)
 	struct shell *sh = w->data;
 
 	ash_log(ASH_LOG_ERROR,
-		"event=stop_gave_up note=\"a disk or peer did not end its work in time; nothing "
-		"acknowledged is lost, the next start recovers\"");
+		"event=stop_gave_up note=\"a disk or peer timed out; nothing acknowledged "
+		"is lost, the next start recovers\"");
 	sh->gave_up = true;
 	ash_reactor_stop(sh->reactor);
 }
@@ -152,7 +152,7 @@ static struct ash_error prepare(struct shell *sh)
 	if (!ash_failed(&err))
 		err = sds_boot_id(sh->cfg.boot_id);
 	if (!ash_failed(&err) && getrandom(sh->cfg.session, 16, 0) != 16)
-		err = ash_error_make(ASH_E_INTERNAL, "the kernel gives no random bits");
+		err = ash_error_make(ASH_E_INTERNAL, "getrandom failed");
 	return err;
 }
 
@@ -198,9 +198,8 @@ static void greet(const struct shell *sh)
 		sh->opts.read_confirm);
 	if (!ash_endpoint_is_loopback(&sh->opts.listen))
 		ash_log(ASH_LOG_WARN,
-			"event=no_authentication listen=%s note=\"whoever reaches this address can "
-			"read and change data: there is no authentication yet, use a network of "
-			"its own\"",
+			"event=no_authentication listen=%s note=\"anyone who can reach "
+			"this address can read and change data: use an isolated network\"",
 			at);
 }
 

@@ -13,20 +13,17 @@
 const char sds_options_help[] =
 	"Usage: ashlar-sds --listen IP[:PORT] [OPTION...]\n"
 	"\n"
-	"A data server of an Ashlar system: it keeps copies of volumes on the disks and files of\n"
-	"this host, and serves them to clients and other data servers.\n"
+	"Ashlar data server (SDS): stores replicas on this host's disks and serves them to clients.\n"
 	"\n"
-	"  --listen IP:PORT     where clients and other data servers reach it (port 7072)\n"
-	"  --advertise IP:PORT  the address told to them, when it is another than --listen\n"
-	"  --mdm LIST           host:port of the MDMs, with commas (else $ASHLAR_MDM, else\n"
+	"  --listen IP:PORT     address for clients and other SDSs (port 7072)\n"
+	"  --advertise IP:PORT  address to publish, if different from --listen\n"
+	"  --mdm LIST           comma-separated MDM addresses (default: $ASHLAR_MDM, then\n"
 	"                       127.0.0.1:6611)\n"
-	"  --devices GLOB       where to look for its disks, like '/dev/disk/by-id/nvme-*' (in\n"
-	"                       quotes; may repeat). Only disks that carry a label of this system\n"
-	"                       are used; others are only read. Devices added with 'ashlar device\n"
-	"                       add' are found again without it.\n"
-	"  --read-confirm       for virtual machines that may be paused: each read is answered only\n"
-	"                       after the other copy's server was asked; without it one that was\n"
-	"                       paused for long may answer with old data\n"
+	"  --devices GLOB       paths to scan, such as '/dev/disk/by-id/nvme-*'; repeatable. Only\n"
+	"                       disks labelled for this system are used. Paths given to\n"
+	"                       `ashlar device add` are remembered without this option.\n"
+	"  --read-confirm       confirm each read with the other replica; prevents stale reads\n"
+	"                       if this SDS runs in a virtual machine that can be paused\n"
 	"  --transport MODE     to other SDSs: auto (RDMA, else TCP), rdma or tcp; tcp also disables\n"
 	"                       the RDMA listener (else $ASHLAR_TRANSPORT, else auto)\n"
 	"  --rdma-traffic-class N  RoCE type of service byte: DSCP * 4 + ECN bits\n"
@@ -34,21 +31,21 @@ const char sds_options_help[] =
 	"  --rdma-credits N        receive buffers of 16 KiB per connection (32)\n"
 	"  --rdma-max-sge N, --rdma-max-wr N, --rdma-max-reads N\n"
 	"                       lower the adapter's limits\n"
-	"  --state-dir DIR      its identity (/var/lib/ashlar/sds)\n"
-	"  --run-dir DIR        its pid file (/run/ashlar)\n"
-	"  --name NAME          told to the MDM and put in the log; the pid file has it too\n"
-	"  --conf FILE          settings, one 'key = value' per line, keys as the flags above;\n"
-	"                       flags win\n"
-	"  --help, --version\n"
+	"  --state-dir DIR      node identity (/var/lib/ashlar/sds)\n"
+	"  --run-dir DIR        pid file directory (/run/ashlar)\n"
+	"  --name NAME          name in logs, in the pid file name and towards the MDM\n"
+	"  --conf FILE          file of 'key = value' lines, keyed by option name;\n"
+	"                       options override it\n"
+	"  -h, --help, -V, --version\n"
 	"\n"
-	"A new data server waits until it is admitted, then gets devices:\n"
+	"A new SDS waits until it is added to the system:\n"
 	"  ashlar-sds --listen 10.0.0.1 --mdm 10.0.0.1,10.0.0.2,10.0.0.3\n"
 	"  ashlar sds add --name sds1 --protection-domain pd1 --fault-set fs1 --address "
 	"10.0.0.1:7072\n"
 	"  ashlar device add --sds sds1 --pool pool1 --path /dev/nvme1n1\n"
 	"\n"
-	"SIGTERM ends it gracefully. Exit code: 0 ended, 1 cannot start or had to give up, 2 usage.\n"
-	"ASHLAR_LOG=error|warn|notice|info|debug sets how much it logs (to stderr).\n";
+	"SIGTERM stops it cleanly. Exit codes: 0 stopped, 1 failure, 2 usage.\n"
+	"ASHLAR_LOG=error|warn|notice|info|debug sets the log level (stderr).\n";
 
 static const char *const known[] = {
 	"name", "state-dir", "run-dir",	     "listen",		 "advertise",
@@ -103,7 +100,7 @@ static struct ash_error read_flags(int argc, char **argv, struct sds_options *op
 	if (opts->help || opts->version)
 		return ash_error_ok();
 	if (optind < argc)
-		return ash_error_make(ASH_E_USAGE, "\"%s\" is not expected", argv[optind]);
+		return ash_error_make(ASH_E_USAGE, "unexpected argument \"%s\"", argv[optind]);
 	if (!file)
 		return ash_error_ok();
 	opts->conf.lists = lists;
@@ -139,9 +136,7 @@ static struct ash_error read_addresses(struct sds_options *opts)
 	struct ash_error err;
 
 	if (!ash_conf_get(&opts->conf, "listen", NULL))
-		return ash_error_make(ASH_E_USAGE,
-				      "--listen is missing: a data server listens where it is "
-				      "told, and nowhere else");
+		return ash_error_make(ASH_E_USAGE, "--listen is missing");
 	err = read_address(&opts->conf, "listen", &opts->listen);
 	if (ash_failed(&err))
 		return err;
@@ -150,8 +145,8 @@ static struct ash_error read_addresses(struct sds_options *opts)
 		err = read_address(&opts->conf, "advertise", &opts->advertise);
 	if (!ash_failed(&err) && is_any(&opts->advertise))
 		err = ash_error_make(ASH_E_USAGE,
-				     "others cannot reach this host at \"any address\"; give the "
-				     "one they use with --advertise IP:PORT");
+				     "a wildcard address is not reachable by peers; set "
+				     "--advertise IP:PORT");
 	return err;
 }
 
@@ -173,7 +168,7 @@ struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret
 				      "--state-dir and --run-dir may have %u characters at most",
 				      PATH_ROOM);
 	if (!ash_conf_switch(&opts->conf, "read-confirm", &opts->read_confirm))
-		return ash_error_make(ASH_E_USAGE, "read-confirm is yes or no");
+		return ash_error_make(ASH_E_USAGE, "read-confirm must be yes or no");
 	if (opts->name) {
 		err = ash_name_check("SDS", opts->name);
 		if (ash_failed(&err)) {

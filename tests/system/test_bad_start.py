@@ -203,7 +203,7 @@ def test_a_client_that_cannot_keep_its_guid(tmp_path):
     (tmp_path / "sdc" / "guid").write_text("none\n")
     refused(nbd(tmp_path, "--state-dir", str(tmp_path / "sdc")), 1, tmp_path / "sdc/guid", "ashlar sdc list", env=env)
     assert (tmp_path / "sdc" / "guid").read_text() == "none\n"
-    refused(nbd(tmp_path), 1, "$ASHLAR_SDC_GUID", '"5"', "looks like", env=dict(env, ASHLAR_SDC_GUID="5"))
+    refused(nbd(tmp_path), 1, "$ASHLAR_SDC_GUID", '"5"', "not a GUID; example", env=dict(env, ASHLAR_SDC_GUID="5"))
 
 
 def test_an_nbd_server_that_is_ended_while_it_opens(tmp_path):

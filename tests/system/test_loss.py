@@ -47,7 +47,7 @@ def test_an_older_copy_serves_when_told_so(make_cluster):
     assert p.returncode == 1 and "is mapped" in p.stderr, p
     c.ashlar("volume", "unmap", "--volume", "v", "--sdc", "sdc1")
     p = c.run("device", "remove", "--device", "sds1-d1", "--force")
-    assert p.returncode == 1 and "only current copy" in p.stderr, p
+    assert p.returncode == 1 and "only current replica" in p.stderr, p
     c.ashlar(*give_up)
     c.wait_in_sync()
     c.ashlar("volume", "map", "--volume", "v", "--sdc", "sdc1")

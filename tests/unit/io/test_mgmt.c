@@ -486,7 +486,7 @@ static void test_strange_mdms_are_named_and_passed_by(void **state)
 	w.mdm[1].other_version = true;
 	w.mdm[2].other_answer = true;
 	while (!said(w.m, "no answer to HELLO") || !said(w.m, "another version") ||
-	       !said(w.m, "something else"))
+	       !said(w.m, "invalid HELLO reply"))
 		ev_run(w.loop, EVRUN_ONCE);
 	assert_int_equal(w.ups, 0);
 	w.mdm[2].other_answer = false;

@@ -345,7 +345,7 @@ static void the_last_good_copy_is_not_removed(void **state)
 
 	for (int maintenance = 0; maintenance < 2; maintenance++) {
 		assert_int_equal(take_out_soon(&d, cli, good, maintenance), ASH_E_IN_USE);
-		SAYS(cli, "1 of its placement groups");
+		SAYS(cli, "1 of its PGs");
 		SAYS(cli, "`ashlar scrub start --pool pool1`");
 	}
 	/* The damaged one may go. */
@@ -387,7 +387,7 @@ static void no_disk_is_removed_in_trust_of_a_dead_server(void **state)
 		desk_pass(&d, 9000);
 		assert_true(!device(&d, 0) == !dies);
 		if (dies)
-			SAYS(cli, "only current copy of 16");
+			SAYS(cli, "only current replica of 16");
 		desk_close(&d);
 	}
 }

@@ -291,7 +291,7 @@ static void what_is_used_has_to_fit(void **state)
 		desk_servers[i].stats.used = 600ull << 20;
 	desk_pass(&d, 500);
 	assert_int_equal(desk_admin(cli, &admin), 0);
-	assert_non_null(strstr(cli->reply->admin->note, "move away first"));
+	assert_non_null(strstr(cli->reply->admin->note, "draining its replicas first"));
 	desk_close(&d);
 }
 

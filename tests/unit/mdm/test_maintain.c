@@ -113,7 +113,7 @@ static void not_while_a_last_copy_restarts(void **state)
 	desk_pass(&d, 10000);
 	assert_int_equal(row(&d, 0)->primary, 0);
 	assert_int_equal(desk_admin(cli, &admin), ASH_E_IN_USE);
-	assert_non_null(strstr(cli->reply->error->message, "only current copy"));
+	assert_non_null(strstr(cli->reply->error->message, "only current replica"));
 	m.force = true;
 	assert_int_equal(desk_admin(cli, &admin), -1); /* taken, answered when it is ready */
 	desk_pass(&d, 1000);
@@ -320,7 +320,7 @@ static void one_that_does_not_come_back(void **state)
 	work(&d, 1000);
 	stop(&d, 0);
 	work(&d, 100000);
-	assert_true(end_notes(&d, d.c.sds[0], "not all of it is up"));
+	assert_true(end_notes(&d, d.c.sds[0], "not fully up"));
 	assert_int_equal(work(&d, 50000), 0);
 	assert_int_equal(work(&d, 30000), held);
 	assert_int_equal(in_state(&d, 2), GROUPS);
@@ -344,7 +344,7 @@ static void what_would_leave_data_without_a_copy_is_refused(void **state)
 	/* Also when told otherwise: it shares groups with the first. */
 	assert_int_equal(maintain(&d, d.c.sds[1], PB__MAINTENANCE__MAINTENANCE_INSTANT, true),
 			 ASH_E_IN_USE);
-	assert_non_null(strstr(d.c.res.err.message, "only current copy"));
+	assert_non_null(strstr(d.c.res.err.message, "only current replica"));
 	assert_int_equal(remove_object(&d.c, PB__KIND__KIND_SDS, d.c.sds[0], false), ASH_E_STATE);
 	desk_close(&d);
 	desk_cluster(&d, 2);

@@ -332,7 +332,7 @@ static void two_administrators_at_once(void **state)
 	c.n_before = 3;
 	set_list(&w, &one, &at, 1);
 	assert_int_equal(run(&w.c, &cmd), ASH_E_STATE);
-	assert_non_null(strstr(w.c.res.err.message, "meanwhile"));
+	assert_non_null(strstr(w.c.res.err.message, "changed concurrently"));
 	assert_non_null(listed(&w, 10));
 	mdm_pb_free(c.members[0]);
 	free_cluster(&w.c);

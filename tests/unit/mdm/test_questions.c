@@ -453,7 +453,7 @@ static void who_waits_for_room_is_answered(void **state)
 	ask_for_thick(&d, c, 3, "v");
 	desk_pass(&d, 11000);
 	for (unsigned i = 0; i < 3; i++)
-		SAYS(c[i], "no majority");
+		SAYS(c[i], "no MDM quorum");
 	ask_for_thick(&d, c, 3, "w");
 	desk_close(&d);
 }

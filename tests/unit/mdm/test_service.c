@@ -281,7 +281,7 @@ static void failed_log_is_told(void **state)
 	assert_int_equal(desk_admin(c, &admin), -1);
 	desk_pass(&d, 11000);
 	assert_int_equal(c->reply->error->code, ASH_E_UNREACHABLE);
-	SAYS(c, "majority");
+	SAYS(c, "quorum");
 	d.hold = false;
 	desk_run(&d); /* the late outcome finds nobody, and nothing breaks */
 	assert_int_equal(d.c.st->table[PB__KIND__KIND_DOMAIN].count, 1);

@@ -57,12 +57,12 @@ TRACE_EVENT(io_sent,
 	),
 	TP_fast_assign(
 		__entry->io = req->io;
-		__entry->tag = req->tag;
+		__entry->tag = req->xfer.tag;
 		__entry->offset = req->offset;
 		__entry->gen = req->gen;
 		__entry->sds = conn->sds;
 		__entry->length = req->length;
-		__entry->dev = conn->dev->index;
+		__entry->dev = req->lane->dev->index;
 		__entry->path = conn->path;
 		__entry->op = req->op;
 	),
@@ -83,9 +83,9 @@ TRACE_EVENT(io_reply,
 	),
 	TP_fast_assign(
 		__entry->io = req->io;
-		__entry->tag = req->tag;
+		__entry->tag = req->xfer.tag;
 		__entry->sds = conn->sds;
-		__entry->dev = conn->dev->index;
+		__entry->dev = req->lane->dev->index;
 		__entry->status = status;
 	),
 	TP_printk("ashlar%u io=%llu tag=%llx sds=%llu status=%u", __entry->dev, __entry->io,

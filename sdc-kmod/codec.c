@@ -1,3 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-only
-/* The wire format's code that is shared with user space, compiled for the kernel. */
+/* The code that is shared with user space, compiled for the kernel. */
+#include "common/shared/client/path.c"
 #include "common/shared/wire_codec.c"

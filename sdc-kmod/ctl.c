@@ -19,6 +19,7 @@
 
 static DEFINE_MUTEX(ctl_lock); /* the order of commands; all that they change */
 static struct file *agent;
+static bool agent_sent_addresses;
 static atomic_t events;
 static DECLARE_WAIT_QUEUE_HEAD(event_wait);
 
@@ -48,8 +49,10 @@ static int ctl_open(struct inode *inode, struct file *file)
 static int ctl_release(struct inode *inode, struct file *file)
 {
 	mutex_lock(&ctl_lock);
-	if (agent == file)
+	if (agent == file) {
 		agent = NULL;
+		agent_sent_addresses = false;
+	}
 	mutex_unlock(&ctl_lock);
 	return 0;
 }
@@ -148,6 +151,7 @@ static int do_rows(const void __user *arg)
 		return PTR_ERR(rows);
 	lock_ctl();
 	err = ask_map_rows(in.pool, rows, in.count);
+	ask_workers_notify(ASK_EV_MAP);
 	unlock_ctl();
 	kvfree(rows);
 	return err;
@@ -173,6 +177,20 @@ static int do_devices(const void __user *arg)
 	return err;
 }
 
+static int do_addresses(const void __user *arg)
+{
+	struct ash_ctl_addresses in;
+	int err;
+
+	if (copy_from_user(&in, arg, sizeof(in)))
+		return -EFAULT;
+	lock_ctl();
+	err = ask_addresses_set(&in);
+	agent_sent_addresses |= !err;
+	unlock_ctl();
+	return err;
+}
+
 static int do_commit(const void __user *arg)
 {
 	struct ash_ctl_commit commit;
@@ -182,7 +200,10 @@ static int do_commit(const void __user *arg)
 		return -EFAULT;
 	lock_ctl();
 	err = ask_map_commit(&commit);
-	ask_disk_map_moved();
+	/* An older agent would never update them. */
+	if (!agent_sent_addresses)
+		ask_addresses_clear();
+	ask_workers_notify(ASK_EV_MAP);
 	unlock_ctl();
 	return err;
 }
@@ -278,6 +299,26 @@ static int do_list(void __user *arg)
 	return err;
 }
 
+static int do_paths(void __user *arg)
+{
+	struct ash_ctl_path *paths;
+	struct ash_ctl_paths in;
+	size_t bytes;
+	int err;
+
+	if (copy_from_user(&in, arg, sizeof(in)))
+		return -EFAULT;
+	err = ask_paths_list(&paths, &in.count);
+	if (err)
+		return err;
+	bytes = min(in.count, in.room) * sizeof(*paths);
+	if ((bytes && copy_to_user(u64_to_user_ptr(in.paths), paths, bytes)) ||
+	    copy_to_user(arg, &in, sizeof(in)))
+		err = -EFAULT;
+	kvfree(paths);
+	return err;
+}
+
 static long agent_command(unsigned int cmd, void __user *arg)
 {
 	switch (cmd) {
@@ -289,6 +330,8 @@ static long agent_command(unsigned int cmd, void __user *arg)
 		return do_rows(arg);
 	case ASH_CTL_DEVICES:
 		return do_devices(arg);
+	case ASH_CTL_ADDRESSES:
+		return do_addresses(arg);
 	case ASH_CTL_COMMIT:
 		return do_commit(arg);
 	case ASH_CTL_MAP:
@@ -307,6 +350,8 @@ static long command(unsigned int cmd, void __user *arg, bool by_agent)
 		return do_info(arg);
 	case ASH_CTL_UNMAP:
 		return do_unmap(arg, by_agent);
+	case ASH_CTL_PATHS:
+		return do_paths(arg);
 	case ASH_CTL_LIST:
 		return do_list(arg);
 	default:
@@ -333,6 +378,7 @@ static struct miscdevice ctl_dev = {
 	.minor = MISC_DYNAMIC_MINOR,
 	.name = "ashlar-ctl",
 	.fops = &ctl_fops,
+	.groups = ask_ctl_sysfs_groups,
 	.mode = 0600,
 };
 

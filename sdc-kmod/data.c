@@ -5,12 +5,14 @@
 #include <linux/bvec.h>
 #include <linux/crc32c.h>
 #include <linux/highmem.h>
+#include <linux/module.h>
 
 void ask_cursor_init(struct ask_cursor *c, struct request *rq)
 {
 	c->bio = rq->bio;
 	c->iter = rq->bio->bi_iter;
 }
+EXPORT_SYMBOL_GPL(ask_cursor_init);
 
 void ask_cursor_advance(struct ask_cursor *c, u32 bytes)
 {
@@ -27,6 +29,7 @@ void ask_cursor_advance(struct ask_cursor *c, u32 bytes)
 		}
 	}
 }
+EXPORT_SYMBOL_GPL(ask_cursor_advance);
 
 unsigned int ask_cursor_peek(const struct ask_cursor *from, struct bio_vec *bv, unsigned int max,
 			     u32 limit, u32 *ret_bytes)
@@ -45,6 +48,7 @@ unsigned int ask_cursor_peek(const struct ask_cursor *from, struct bio_vec *bv, 
 	}
 	return n;
 }
+EXPORT_SYMBOL_GPL(ask_cursor_peek);
 
 void ask_cursor_copy(struct ask_cursor *c, void *own, u32 bytes, bool to_own)
 {
@@ -62,6 +66,7 @@ void ask_cursor_copy(struct ask_cursor *c, void *own, u32 bytes, bool to_own)
 		bytes -= n;
 	}
 }
+EXPORT_SYMBOL_GPL(ask_cursor_copy);
 
 /* Checksum of the next @bytes. */
 static u32 crc_of(struct ask_cursor *c, u32 bytes)

@@ -7,7 +7,7 @@
  * not know what became of a request, the path to its SDS is raised before anything more is sent
  * there, by whichever way: the SDS then refuses what still has the old one.
  *
- * Connections live as long as their device, so they may be pointed at.
+ * Connections live as long as their worker, so they may be pointed at.
  */
 #include "kmod_int.h"
 
@@ -21,13 +21,14 @@ static bool can_pass_on(const struct ask_conn *via, const struct ask_conn *c)
 /* Each in turn: the one that was tried last may not reach it either. */
 static struct ask_conn *choose(struct ask_conn *c)
 {
-	struct list_head *conns = &c->dev->conns;
+	struct list_head *conns = &c->worker->conns;
 	struct ask_conn *end = c->tried ? c->tried : c, *p = end;
 
 	do {
-		p = list_is_last(&p->link, conns) ? list_first_entry(conns, struct ask_conn, link)
-						  : list_next_entry(p, link);
-		if (can_pass_on(p, c))
+		p = list_is_last(&p->all, conns) ? list_first_entry(conns, struct ask_conn, all)
+						 : list_next_entry(p, all);
+		/* SDSs of another pool may be in another protection domain. */
+		if (p->pool == c->pool && can_pass_on(p, c))
 			return p;
 	} while (p != end);
 	return NULL;
@@ -38,8 +39,8 @@ static struct ask_conn *next_after(struct ask_conn *c, unsigned long device)
 {
 	struct ask_route r = {};
 
-	while (ask_map_next_server(c->dev->pool, &device, &r)) {
-		struct ask_conn *p = r.sds == c->sds ? NULL : ask_conn_of(c->dev, &r);
+	while (ask_map_next_server(c->pool, &device, &r)) {
+		struct ask_conn *p = r.sds == c->sds ? NULL : ask_conn_of(c->worker, c->pool, &r);
 
 		if (p && !p->lost) {
 			c->asked = device;
@@ -63,7 +64,7 @@ static struct ask_conn *another(struct ask_conn *c)
 
 struct ask_conn *ask_detour(struct ask_conn *c)
 {
-	if (likely(!c->lost) || c->dev->wants_epoch)
+	if (likely(!c->lost))
 		return c;
 	c->wanted_at = jiffies;
 	if (!c->via || !can_pass_on(c->via, c)) {
@@ -78,41 +79,30 @@ bool ask_detour_wants(struct ask_conn *c)
 {
 	if (c->lost && time_after(jiffies, c->wanted_at + msecs_to_jiffies(ASH_SDC_DETOUR_IDLE_MS)))
 		ask_detour_over(c);
-	return c->lost || !list_empty(&c->waiting);
+	return c->lost || !list_empty(&c->flows);
 }
 
 void ask_detour_silent(struct ask_conn *c)
 {
 	if (!c->lost)
-		pr_warn("%s: event=sds_not_reached sds=%llu note=\"its requests go by way of other SDSs\"\n",
-			c->dev->disk->disk_name, c->sds);
+		pr_warn("event=sds_not_reached sds=%llu queue=%u note=\"its requests go by way of other SDSs\"\n",
+			c->sds, c->worker->queue);
 	c->lost = true;
 	c->wanted_at = jiffies;
 }
 
 void ask_detour_check(struct ask_conn *c)
 {
-	struct ask_dev *dev = c->dev;
-	struct ask_req *req, *next;
-	LIST_HEAD(waiting);
+	unsigned long due = c->gone_at + msecs_to_jiffies(ASH_SDC_DETOUR_MS);
 
-	if (c->state == ASK_UP || !c->gone || list_empty(&c->waiting) || dev->wants_epoch)
+	if (c->state == ASK_UP || !c->gone || list_empty(&c->flows))
 		return;
-	if (!c->lost && time_before(jiffies, c->gone_at + msecs_to_jiffies(ASH_SDC_DETOUR_MS)))
+	if (!c->lost && time_before(jiffies, due)) {
+		ask_worker_timer(c->worker, due);
 		return;
-	ask_detour_silent(c);
-	list_splice_init(&c->waiting, &waiting);
-	list_for_each_entry_safe(req, next, &waiting, link) {
-		list_del_init(&req->link);
-		ask_req_dispatch(req, dev);
 	}
-}
-
-long ask_detour_left(const struct ask_conn *c)
-{
-	if (c->lost || !c->gone || list_empty(&c->waiting) || c->dev->wants_epoch)
-		return MAX_SCHEDULE_TIMEOUT;
-	return max(1L, (long)(c->gone_at + msecs_to_jiffies(ASH_SDC_DETOUR_MS) - jiffies));
+	ask_detour_silent(c);
+	ask_flows_redispatch(c);
 }
 
 void ask_detour_over(struct ask_conn *c)
@@ -122,17 +112,12 @@ void ask_detour_over(struct ask_conn *c)
 		return;
 	c->lost = false;
 	c->via = c->tried = NULL;
-	pr_info("%s: event=sds_reached_again sds=%llu\n", c->dev->disk->disk_name, c->sds);
+	pr_info("event=sds_reached_again sds=%llu queue=%u\n", c->sds, c->worker->queue);
 }
 
 void ask_detour_unknown(struct ask_conn *c)
 {
 	c->raise = true;
-	if (c->path < U16_MAX)
-		return;
-	/* Nothing more is sent to it before there is a new epoch, with paths from the beginning. */
-	c->dev->wants_epoch = 1;
-	ask_event(ASH_CTL_EV_VOLUME);
 }
 
 void ask_detour_failed(struct ask_req *req, bool passed_on)
@@ -147,24 +132,4 @@ void ask_detour_failed(struct ask_req *req, bool passed_on)
 		to->tried = to->via;
 		to->via = NULL;
 	}
-}
-
-static void take_passed(struct ask_conn *via, struct list_head *from)
-{
-	struct ask_req *req, *next;
-
-	list_for_each_entry_safe(req, next, from, link) {
-		if (!req->target)
-			continue;
-		ask_detour_failed(req, req->state == ASK_SENT);
-		list_del_init(&req->link);
-		via->dev->count.retries++;
-		ask_req_later(req, via->dev, 0);
-	}
-}
-
-void ask_detour_down(struct ask_conn *via)
-{
-	take_passed(via, &via->inflight);
-	take_passed(via, &via->waiting);
 }

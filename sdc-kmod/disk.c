@@ -11,6 +11,9 @@
 #include <linux/sched/mm.h>
 #include <linux/slab.h>
 
+/* Each costs ASK_DEPTH preallocated requests per volume. */
+#define HW_QUEUES_MAX 4u
+
 static LIST_HEAD(devs);
 static DEFINE_IDA(indexes);
 /* Removed devices live on until the last who looked at them is done; the module must be here then.
@@ -29,19 +32,14 @@ static blk_status_t queue_rq(struct blk_mq_hw_ctx *hctx, const struct blk_mq_que
 	struct ask_req *req = blk_mq_rq_to_pdu(bd->rq);
 
 	blk_mq_start_request(bd->rq);
-	/* Whoever finds the list empty wakes the engine, and that takes all of it. */
-	if (llist_add(&req->submit, &dev->submitted))
-		ask_kick(dev);
+	ask_req_submit(dev, req);
 	return BLK_STS_OK;
 }
 
 static int init_request(struct blk_mq_tag_set *set, struct request *rq, unsigned int hctx,
 			unsigned int node)
 {
-	struct ask_req *req = blk_mq_rq_to_pdu(rq);
-
-	INIT_LIST_HEAD(&req->link);
-	INIT_LIST_HEAD(&req->hold);
+	ask_req_init(blk_mq_rq_to_pdu(rq));
 	return 0;
 }
 
@@ -99,12 +97,12 @@ void ask_disk_freed(struct gendisk *disk)
 static int make_tags(struct ask_dev *dev)
 {
 	dev->set.ops = &mq_ops;
-	dev->set.nr_hw_queues = 1;
+	dev->set.nr_hw_queues = min(num_online_cpus(), HW_QUEUES_MAX);
 	dev->set.queue_depth = ASK_DEPTH;
 	dev->set.numa_node = NUMA_NO_NODE;
 	dev->set.cmd_size = sizeof(struct ask_req);
 	/* What order is good is for the disks of the servers to know. */
-	dev->set.flags = BLK_MQ_F_SHOULD_MERGE | BLK_MQ_F_NO_SCHED_BY_DEFAULT;
+	dev->set.flags = ask_merge_flag() | BLK_MQ_F_NO_SCHED_BY_DEFAULT;
 	return blk_mq_alloc_tag_set(&dev->set);
 }
 
@@ -125,7 +123,7 @@ static int make_disk(struct ask_dev *dev)
 
 static struct ask_dev *make_dev(const struct ash_ctl_volume *v, struct ask_pool *pool)
 {
-	struct ask_dev *dev = kzalloc(sizeof(*dev), GFP_KERNEL);
+	struct ask_dev *dev = kzalloc(struct_size(dev, lane, ask_worker_count()), GFP_KERNEL);
 	int index;
 
 	if (!dev)
@@ -140,8 +138,6 @@ static struct ask_dev *make_dev(const struct ash_ctl_volume *v, struct ask_pool 
 	dev->volume = v->volume;
 	dev->node = v->node;
 	dev->first_pg = v->first_pg;
-	dev->epoch = v->epoch;
-	dev->io_timeout_ms = v->io_timeout_ms;
 	strscpy(dev->name, v->name, sizeof(dev->name));
 	mutex_init(&dev->open_lock);
 	spin_lock_init(&dev->conf_lock);
@@ -152,7 +148,8 @@ static struct ask_dev *make_dev(const struct ash_ctl_volume *v, struct ask_pool 
 
 static bool volume_ok(const struct ash_ctl_volume *v)
 {
-	const u32 flags = ASH_CTL_VOL_READ_ONLY | ASH_CTL_VOL_NEEDS_FLUSH | ASH_CTL_VOL_DEAD;
+	const u32 flags = ASH_CTL_VOL_READ_ONLY | ASH_CTL_VOL_NEEDS_FLUSH | ASH_CTL_VOL_DEAD |
+			  ASH_CTL_VOL_NO_PROBE;
 
 	return v->volume && v->node && v->epoch && v->size && v->size % ASH_SECTOR_BYTES == 0 &&
 	       v->size < ASH_NODE_MAX_BYTES && !(v->flags & ~flags) && !v->reserved && v->name[0] &&
@@ -172,6 +169,21 @@ static struct ask_dev *find(u64 volume)
 bool ask_disk_any(void)
 {
 	return !list_empty(&devs) || atomic_read(&alive);
+}
+
+/* Partitions that already exist stay when probing is turned off. */
+static void set_probing(struct ask_dev *dev, u32 flags)
+{
+	if (flags & ASH_CTL_VOL_NO_PROBE) {
+		set_bit(GD_SUPPRESS_PART_SCAN, &dev->disk->state);
+	} else {
+		/* In this order: who opens it while both are set reads nothing, and takes it for
+		 * done. */
+		clear_bit(GD_SUPPRESS_PART_SCAN, &dev->disk->state);
+		set_bit(GD_NEED_PART_SCAN, &dev->disk->state);
+	}
+	/* udev may have been faster, found no partitions, and have no reason to look again. */
+	kobject_uevent(&disk_to_dev(dev->disk)->kobj, KOBJ_CHANGE);
 }
 
 int ask_disk_map(struct ash_ctl_volume *v)
@@ -195,7 +207,7 @@ int ask_disk_map(struct ash_ctl_volume *v)
 	err = make_disk(dev);
 	if (err)
 		goto no_disk;
-	err = ask_engine_start(dev);
+	err = ask_volume_start(dev);
 	if (err)
 		goto no_engine;
 	/* Partitions are read at the first open, by whoever opens it: the agent must not wait here
@@ -206,17 +218,13 @@ int ask_disk_map(struct ash_ctl_volume *v)
 	err = device_add_disk(NULL, dev->disk, ask_sysfs_groups);
 	if (err)
 		goto no_add;
-	/* In this order: who opens it while both are set reads nothing, and takes it for done. */
-	clear_bit(GD_SUPPRESS_PART_SCAN, &dev->disk->state);
-	set_bit(GD_NEED_PART_SCAN, &dev->disk->state);
-	/* udev may have been faster, found no partitions, and have no reason to look again. */
-	kobject_uevent(&disk_to_dev(dev->disk)->kobj, KOBJ_CHANGE);
+	set_probing(dev, v->flags);
 	list_add_tail(&dev->link, &devs);
 	v->index = dev->index;
 	return 0;
 no_add:
 	atomic_dec(&alive);
-	ask_engine_stop(dev);
+	ask_volume_stop(dev);
 no_engine:
 	put_disk(dev->disk);
 no_disk:
@@ -233,7 +241,7 @@ int ask_disk_update(const struct ash_ctl_volume *v)
 {
 	const u32 keep = ASH_CTL_VOL_NEEDS_FLUSH;
 	struct ask_dev *dev = find(v->volume);
-	u32 flags;
+	u32 flags, changed;
 	u64 size;
 
 	if (!dev)
@@ -247,6 +255,7 @@ int ask_disk_update(const struct ash_ctl_volume *v)
 		return -ESTALE;
 	}
 	dev->told.epoch = v->epoch;
+	changed = dev->told.flags ^ v->flags;
 	/* That flushes are needed is never taken back: some may be owed. */
 	dev->told.flags = v->flags | (dev->told.flags & (keep | ASH_CTL_VOL_DEAD));
 	dev->told.io_timeout_ms = v->io_timeout_ms;
@@ -256,21 +265,12 @@ int ask_disk_update(const struct ash_ctl_volume *v)
 	memcpy(dev->told.name, v->name, sizeof(v->name));
 	flags = dev->told.flags;
 	spin_unlock(&dev->conf_lock);
-	WRITE_ONCE(dev->conf_moved, 1);
-	ask_kick(dev);
+	ask_volume_update(dev);
 	set_disk_ro(dev->disk, flags & ASH_CTL_VOL_READ_ONLY);
+	if (changed & ASH_CTL_VOL_NO_PROBE)
+		set_probing(dev, flags);
 	set_capacity_and_notify(dev->disk, size >> SECTOR_SHIFT);
 	return 0;
-}
-
-void ask_disk_map_moved(void)
-{
-	struct ask_dev *dev;
-
-	list_for_each_entry(dev, &devs, link) {
-		WRITE_ONCE(dev->map_moved, 1);
-		ask_kick(dev);
-	}
 }
 
 /* ------------------------------------------------------------ removing */
@@ -282,8 +282,7 @@ static void take_away(struct ask_dev *dev)
 	spin_lock(&dev->conf_lock);
 	dev->told.flags |= ASH_CTL_VOL_DEAD;
 	spin_unlock(&dev->conf_lock);
-	WRITE_ONCE(dev->conf_moved, 1);
-	ask_kick(dev);
+	ask_volume_update(dev);
 	list_del(&dev->link);
 }
 
@@ -295,7 +294,7 @@ void ask_disk_remove(struct ask_dev *dev)
 	 * mounted. That may also lie on another device of ours, which waits for the agent.
 	 */
 	del_gendisk(dev->disk);
-	ask_engine_stop(dev);
+	ask_volume_stop(dev);
 	blk_mq_free_tag_set(&dev->set);
 	/* Those that have it open, or are about to find out that they cannot, hold the rest. */
 	mutex_lock(&put_lock);
@@ -340,25 +339,25 @@ void ask_disk_exit(void)
 
 static void describe(struct ask_dev *dev, struct ash_ctl_state *s)
 {
-	const struct ask_counters *n = &dev->count;
+	const struct ask_counters n = ask_volume_counters(dev);
 
 	memset(s, 0, sizeof(*s));
 	spin_lock(&dev->conf_lock);
 	s->v = dev->told;
 	spin_unlock(&dev->conf_lock);
-	s->reads = n->reads;
-	s->writes = n->writes;
-	s->flushes = n->flushes;
-	s->discards = n->discards;
-	s->read_bytes = n->read_bytes;
-	s->write_bytes = n->write_bytes;
-	s->retries = n->retries;
-	s->stale = n->stale;
-	s->reconnects = n->reconnects;
-	s->checksum_errors = n->checksum_errors;
-	s->held_overlaps = n->held_overlaps;
+	s->reads = n.reads;
+	s->writes = n.writes;
+	s->flushes = n.flushes;
+	s->discards = n.discards;
+	s->read_bytes = n.read_bytes;
+	s->write_bytes = n.write_bytes;
+	s->retries = n.retries;
+	s->stale = n.stale;
+	s->reconnects = n.reconnects;
+	s->checksum_errors = n.checksum_errors;
+	s->held_overlaps = n.held_overlaps;
 	s->openers = dev->openers;
-	s->outstanding = READ_ONCE(dev->outstanding);
+	s->outstanding = n.outstanding;
 	s->refused = READ_ONCE(dev->refused);
 	s->wants_epoch = READ_ONCE(dev->wants_epoch);
 }

@@ -2,26 +2,14 @@
 /*
  * FLUSH in rounds, one at a time: a round asks every SDS that is primary of a placement group with
  * a part of the volume and a copy on a write-back device, whoever wrote there: another host may
- * have, before the volume came here. Flushes submitted meanwhile share the next one. A round is
- * complete when each group's primary as of now has answered in it and our map is as new as each
- * answer: one that answers with a newer map may have lost groups that we still believe it leads.
- *
- * Where a group is handed over its old primary stays, with what it wrote in its cache. The new one
- * has it flushed only if it knows that it leads the group. So a request names the newest row that
- * the SDS has to know, and one that took a group over after it was asked is asked once more. So is
- * one whose answer is older than a row of a group that it leads: another may have led it just then.
- *
- * Where a group is served by a copy that lost its volatile cache (the row's cold_at), what was
- * written there and not flushed may be gone, and no later flush can bring it back: the next one
- * fails, once.
+ * have, before the volume came here. Flushes submitted meanwhile share the next one. The rules
+ * for completion and for lost caches are in common/shared/client/flush_round.h.
  */
 #include "kmod_int.h"
 
 #include <linux/bitmap.h>
 #include <linux/mm.h>
 #include <linux/slab.h>
-
-static void round_begin(struct ask_dev *dev);
 
 int ask_flush_init(struct ask_dev *dev)
 {
@@ -30,6 +18,9 @@ int ask_flush_init(struct ask_dev *dev)
 
 	INIT_LIST_HEAD(&f->next);
 	INIT_LIST_HEAD(&f->now);
+	INIT_LIST_HEAD(&f->slots);
+	INIT_LIST_HEAD(&f->due);
+	mutex_init(&f->lock);
 	f->moved = READ_ONCE(dev->pool->moved) - 1; /* nobody has looked yet */
 	f->colds = READ_ONCE(dev->pool->colds);
 	f->dirty = kvzalloc(bytes, GFP_KERNEL);
@@ -45,6 +36,10 @@ int ask_flush_init(struct ask_dev *dev)
 
 void ask_flush_exit(struct ask_dev *dev)
 {
+	struct ask_flush_slot *slot, *next;
+
+	list_for_each_entry_safe(slot, next, &dev->flush.slots, link)
+		kfree(slot);
 	kvfree(dev->flush.dirty);
 	kvfree(dev->flush.flushing);
 	kvfree(dev->flush.ours);
@@ -87,35 +82,51 @@ static void look_for_loss(struct ask_dev *dev)
 		if (!test_bit(pg, f->dirty) && !test_bit(pg, f->flushing))
 			continue;
 		ask_route_get(dev->pool, pg, &r);
-		f->lost |= r.cold_seq > f->colds && r.cold_seq <= colds;
+		f->loss.found |= r.cold_seq > f->colds && r.cold_seq <= colds;
 	}
-	f->colds = colds;
+	WRITE_ONCE(f->colds, colds);
 }
 
-void ask_flush_wrote(struct ask_dev *dev, const struct ask_req *req)
+/* Is the request, or the I/O that the block layer cut it from, in several parts? */
+static bool is_split(struct ask_req *req)
+{
+	struct request *rq = ask_rq(req);
+
+	for (struct bio *bio = rq->bio; bio; bio = bio->bi_next)
+		if (bio->bi_opf & REQ_NOMERGE || bio_flagged(bio, BIO_CHAIN))
+			return true;
+	return req->length < blk_rq_bytes(rq);
+}
+
+void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req)
 {
 	struct ask_flush *f = &dev->flush;
+	u32 pg = ask_group(dev, req->offset);
 	struct ask_route r;
-	u32 pg;
 
 	if (req->fua)
-		return;	    /* durable already */
-	look_for_loss(dev); /* which is about writes before this one */
-	pg = ask_group(dev, req->offset);
-	__set_bit(pg, f->dirty);
-	if (!f->colds)
-		return;
+		return; /* durable already */
+	/* No lock if nothing changes: the round that clears the bit starts after this reply. */
 	ask_route_get(dev->pool, pg, &r);
-	f->lost |= req->gen < r.cold_at; /* the news of the loss came before the acknowledge */
+	if (likely(test_bit(pg, f->dirty) && req->gen >= r.cold_at &&
+		   req->loss_reports == READ_ONCE(f->loss.reports)))
+		return;
+	mutex_lock(&f->lock);
+	look_for_loss(dev); /* which is about writes before this one */
+	set_bit(pg, f->dirty);
+	ask_route_get(dev->pool, pg, &r);
+	f->loss.found |= req->gen < r.cold_at; /* the news of the loss came before the reply */
+	if (req->offset + req->length == req->end && is_split(req))
+		ash_cache_loss_split_done(&f->loss, req->loss_reports);
+	mutex_unlock(&f->lock);
 }
 
 /* Tells of a loss, once. */
 static int take_loss(struct ask_dev *dev)
 {
 	look_for_loss(dev);
-	if (!dev->flush.lost)
+	if (!ash_cache_loss_report(&dev->flush.loss))
 		return 0;
-	dev->flush.lost = false;
 	pr_err("%s: event=unflushed_lost volume=%s note=\"servers lost their caches; what was written since the last flush may be gone\"\n",
 	       dev->disk->disk_name, dev->name);
 	return -EIO;
@@ -123,58 +134,84 @@ static int take_loss(struct ask_dev *dev)
 
 /* ------------------------------------------------------------ rounds */
 
-static void cancel(struct ask_conn *c)
+static struct ask_flush_slot *slot_of(struct ask_dev *dev, const struct ask_route *r)
 {
-	struct ask_req *req = &c->flush;
+	struct ask_conn *c = ask_conn_of(dev->home->worker, dev->pool, r);
+	struct ask_flow *flow = c ? ask_flow_of(dev->home, c) : NULL;
+	struct ask_flush_slot *slot;
 
-	if (req->state == ASK_FREE)
-		return;
-	if (req->state == ASK_LATER)
-		list_del_init(&req->link);
-	else
-		ask_conn_take(req->conn, req);
-	req->state = ASK_FREE;
+	if (!flow)
+		return NULL;
+	if (flow->flush)
+		return flow->flush;
+	slot = kzalloc(sizeof(*slot), ASK_GFP);
+	if (!slot)
+		return NULL;
+	slot->conn = c;
+	ask_req_init(&slot->req);
+	slot->req.lane = dev->home;
+	slot->req.op = ASH_OP_FLUSH;
+	list_add_tail(&slot->link, &dev->flush.slots);
+	flow->flush = slot;
+	return slot;
 }
 
-static void end_all(struct ask_dev *dev, struct list_head *list, int status)
+static void cancel(struct ask_flush_slot *slot)
+{
+	struct ask_req *req = &slot->req;
+
+	slot->target.state = ASH_FLUSH_UNSENT;
+	if (req->state == ASK_WAITING || req->state == ASK_SENT) {
+		ask_flow_recall(req);
+	} else if (req->state == ASK_LATER) {
+		list_del_init(&req->link);
+		req->state = ASK_FREE;
+	}
+}
+
+void ask_flush_retry(struct ask_req *req)
+{
+	struct ask_flush_slot *slot = container_of(req, struct ask_flush_slot, req);
+
+	if (slot->target.state == ASH_FLUSH_IN_FLIGHT) {
+		req->gen = slot->target.gen;
+		ask_flow_enqueue(slot->conn, req);
+		return;
+	}
+	req->state = ASK_FREE; /* cancelled; the next round may be waiting for the slot */
+	ask_flush_schedule(req->lane->dev);
+}
+
+static void end_all(struct list_head *list, int status)
 {
 	struct ask_req *req, *next;
 
 	list_for_each_entry_safe(req, next, list, link) {
 		list_del_init(&req->link);
-		ask_req_end(req, dev, status);
+		ask_req_end(req, status);
 	}
 }
 
 static void round_end(struct ask_dev *dev, int status)
 {
 	struct ask_flush *f = &dev->flush;
-	int loss = status ? 0 : take_loss(dev);
-	struct ask_conn *c;
+	struct ask_flush_slot *slot;
+	int loss;
 
-	status = status ? status : loss;
-	list_for_each_entry(c, &dev->conns, link)
-		cancel(c);
+	list_for_each_entry(slot, &f->slots, link)
+		cancel(slot);
+	mutex_lock(&f->lock);
+	loss = status ? 0 : take_loss(dev);
 	/* What was not made durable must not be forgotten. */
-	if (status)
+	if (status || loss)
 		bitmap_or(f->dirty, f->dirty, f->flushing, dev->pool->pg_count);
 	bitmap_zero(f->flushing, dev->pool->pg_count);
-	f->active = false;
-	end_all(dev, &f->now, status);
+	mutex_unlock(&f->lock);
+	end_all(&f->now, status ? status : loss);
 	/* Those that came while it was found out have not heard of it either. */
 	if (loss)
-		end_all(dev, &f->next, loss);
-	if (!list_empty(&f->next) && !dev->dead)
-		round_begin(dev);
-}
-
-/* @seen: ask_pool.moved when rows were last looked at. */
-static void need(struct ask_conn *c, const struct ask_route *r, u32 seen)
-{
-	c->flush_needed = true;
-	c->flush_gen = max(c->flush_gen, r->gen);
-	if ((s32)(r->lead_seq - seen) > 0)
-		c->flush_again |= c->flush_done || c->flush.state == ASK_SENT;
+		end_all(&f->next, loss);
+	ask_flush_schedule(dev);
 }
 
 /* May a copy of the group lie in a volatile cache? */
@@ -188,127 +225,119 @@ static void mark_needed(struct ask_dev *dev)
 {
 	struct ask_flush *f = &dev->flush;
 	u32 moved = READ_ONCE(dev->pool->moved), seen = f->moved, pg;
-	struct ask_conn *c;
+	struct ask_flush_slot *slot;
 	struct ask_route r;
 
 	if (moved == f->moved && f->served)
 		return;
 	f->moved = moved;
 	f->served = true;
-	list_for_each_entry(c, &dev->conns, link)
-		c->flush_needed = false;
+	list_for_each_entry(slot, &f->slots, link)
+		slot->target.needed = false;
 	for (pg = 0; pg < dev->pool->pg_count; pg++) {
 		ask_route_get(dev->pool, pg, &r);
 		if (!r.gen || !test_bit(pg, f->ours))
 			continue; /* nothing can have been written */
 		if (!may_owe(dev, &r))
 			continue;
-		c = r.sds ? ask_conn_of(dev, &r) : NULL;
-		if (c)
-			need(c, &r, seen);
+		slot = r.sds ? slot_of(dev, &r) : NULL;
+		if (slot)
+			ash_flush_need(&slot->target, r.gen, (s32)(r.lead_seq - seen) > 0);
 		else
 			f->served = false;
 	}
 }
 
-static void ask(struct ask_conn *c)
+static void ask(struct ask_flush_slot *slot)
 {
-	struct ask_req *req = &c->flush;
+	struct ask_req *req = &slot->req;
 
-	if (req->state != ASK_SENT)
-		req->gen = c->flush_gen;
 	if (req->state != ASK_FREE)
-		return;
-	c->flush_done = c->flush_again = c->flush_sure = false;
+		return; /* the transport still holds a cancelled one */
+	ash_flush_sent(&slot->target);
 	req->tries = 0;
 	req->begun_at = jiffies;
-	ask_conn_enqueue(c, req);
+	ask_flush_retry(req);
 }
 
-/* It may have led one of its groups no more when it flushed, and lead it again now: then that has a
- * row that is newer than the answer. Once it is known that there was none, later rows do not
- * matter.
- */
-static bool is_good(struct ask_conn *c, u64 version)
-{
-	if (!c->flush_sure && c->flush_gen > c->flush_version)
-		return false;
-	c->flush_sure |= version >= c->flush_version;
-	return true;
-}
-
-void ask_flush_eval(struct ask_dev *dev)
+/* Return: the round is complete. */
+static bool round_advance(struct ask_dev *dev)
 {
 	struct ask_flush *f = &dev->flush;
 	/* First the version, then its rows: rows may be newer than it, never older. */
 	u64 version = ask_map_version();
-	struct ask_conn *c;
+	struct ask_flush_slot *slot;
 	bool complete;
 
-	if (!f->active || dev->dead)
-		return;
 	mark_needed(dev);
 	complete = f->served;
-	list_for_each_entry(c, &dev->conns, link) {
-		if (!c->flush_needed) {
-			cancel(c); /* it leads nothing of ours any more; it may be dead */
-			continue;
-		}
-		if (c->flush_done && !c->flush_again && is_good(c, version))
-			continue;
-		complete = false;
-		ask(c);
+	list_for_each_entry(slot, &f->slots, link) {
+		enum ash_flush_step step = ash_flush_next(&slot->target, version);
+
+		if (step == ASH_FLUSH_CANCEL)
+			cancel(slot);
+		else if (step == ASH_FLUSH_SEND)
+			ask(slot);
+		if (step == ASH_FLUSH_SEND || step == ASH_FLUSH_WAIT)
+			complete = false;
 	}
-	if (version < f->need_version) {
-		ask_event(ASH_CTL_EV_WANT_MAP);
-		complete = false;
-	}
-	if (complete)
-		round_end(dev, 0);
+	if (version >= f->need_version)
+		return complete;
+	ask_event(ASH_CTL_EV_WANT_MAP);
+	return false;
 }
 
 static void round_begin(struct ask_dev *dev)
 {
 	struct ask_flush *f = &dev->flush;
-	struct ask_conn *c;
 
 	list_splice_tail_init(&f->next, &f->now);
-	/* Bits of a round that succeeded are gone, those of a failed one are back in dirty. */
-	swap(f->dirty, f->flushing);
-	f->active = true;
+	mutex_lock(&f->lock);
+	bitmap_or(f->flushing, f->flushing, f->dirty, dev->pool->pg_count);
+	bitmap_zero(f->dirty, dev->pool->pg_count);
+	mutex_unlock(&f->lock);
+	smp_mb(); /* ask_flush_wrote() sees the cleared bits before any FLUSH is sent */
 	f->need_version = 0;
-	list_for_each_entry(c, &dev->conns, link)
-		c->flush_done = c->flush_again = c->flush_sure = false;
-	ask_flush_eval(dev);
+	f->error = 0;
+}
+
+void ask_flush_eval(struct ask_dev *dev)
+{
+	struct ask_flush *f = &dev->flush;
+
+	if (list_empty(&f->now)) {
+		if (list_empty(&f->next))
+			return;
+		round_begin(dev);
+	}
+	if (READ_ONCE(dev->dead))
+		f->error = -EIO;
+	if (f->error || round_advance(dev))
+		round_end(dev, f->error);
+}
+
+void ask_flush_schedule(struct ask_dev *dev)
+{
+	if (list_empty(&dev->flush.due))
+		list_add_tail(&dev->flush.due, &dev->home->worker->flushes);
 }
 
 void ask_flush_submit(struct ask_dev *dev, struct ask_req *req)
 {
 	req->state = ASK_HELD;
 	list_add_tail(&req->link, &dev->flush.next);
-	if (!dev->flush.active)
-		round_begin(dev);
+	ask_flush_schedule(dev);
 }
 
-void ask_flush_reply(struct ask_conn *c, int status, u64 place_version)
+void ask_flush_reply(struct ask_req *req, int status, u64 place_version)
 {
-	struct ask_flush *f = &c->dev->flush;
+	struct ask_flush_slot *slot = container_of(req, struct ask_flush_slot, req);
+	struct ask_flush *f = &req->lane->dev->flush;
 
-	if (!f->active)
-		return;
-	if (status) {
-		round_end(c->dev, status);
-		return;
-	}
-	c->flush_done = true;
-	c->flush_version = place_version;
+	req->state = ASK_FREE;
+	if (status)
+		f->error = status;
+	ash_flush_replied(&slot->target, place_version);
 	f->need_version = max(f->need_version, place_version);
-	ask_flush_eval(c->dev);
-}
-
-void ask_flush_fail(struct ask_dev *dev, int status)
-{
-	if (dev->flush.active)
-		round_end(dev, status);
-	end_all(dev, &dev->flush.next, status);
+	ask_flush_schedule(req->lane->dev);
 }

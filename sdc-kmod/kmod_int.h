@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * Private to the module: who holds what.
+ * Private to the module.
  *
- *   request --queue_rq--> engine (one thread per device) --> conn (one per device and SDS reactor)
+ *   request --> lane (volume x worker) --> flow (lane x conn) --> conn (worker x SDS) --> link
  *
- * Everything of a device but what is marked belongs to its engine: one thread decides and does the
- * I/O, without locks, as the user-space client's reactor does. The same rules hold, see
- * docs/client.md.
+ * A few worker threads serve all volumes. Each is one queue in the SDSs' path fence. A chunk of a
+ * volume always belongs to the same worker, so overlapping writes and all their retries share a
+ * queue. Flush rounds and rate limits run on the volume's home lane.
+ *
+ * Unless noted, state belongs to one worker, which holds its lock while it is awake.
  */
 #ifndef ASHLAR_SDC_KMOD_INT_H
 #define ASHLAR_SDC_KMOD_INT_H
@@ -19,26 +21,31 @@
 #include <linux/llist.h>
 #include <linux/mutex.h>
 #include <linux/net.h>
+#include <linux/seqlock.h>
 #include <linux/spinlock.h>
 #include <linux/types.h>
 #include <linux/wait.h>
 
 #include "common/shared/chunk_pg.h"
+#include "common/shared/client/flush_round.h"
+#include "common/shared/client/hello.h"
+#include "common/shared/client/path.h"
+#include "common/shared/client/verdict.h"
 #include "common/shared/limiter.h"
 #include "common/shared/sdc_times.h"
 #include "common/shared/wire_codec.h"
 #include "compat/compat.h"
 #include "proto/uapi/ashlar_ctl.h"
+#include "transport.h"
 
-#define ASK_DEPTH 128	    /* requests of a device in flight */
-#define ASK_HOLD_BUCKETS 64 /* power of two */
-#define ASK_BADSUM_MAX 8    /* mismatches of one request before it fails */
-#define ASK_BADSUM_OWN 2    /* after so many its data goes through memory of our own */
-#define ASK_AUX_BYTES 512   /* of an answer that is no data: what is kept */
-#define ASK_FLUSH_INDEX 0xffffffu
-
-/* For what I/O needs: it must not wait for other I/O, and is tried again when there is none. */
-#define ASK_GFP (GFP_NOIO | __GFP_NOWARN)
+#define ASK_DEPTH 128 /* requests per hardware queue */
+#define ASK_WORKERS_MAX 64
+#define ASK_HOLD_BUCKETS 1024
+#define ASK_TAG_BUCKETS 1024
+#define ASK_CONN_BUCKETS 64
+#define ASK_TAG_SHIFT 24       /* a tag is the worker's counter above the device's index */
+#define ASK_LANE_TICK (HZ / 4) /* while it has requests */
+#define ASK_REACTORS_MAX 64u
 
 /* ------------------------------------------------------------ map.c: any thread that may sleep */
 
@@ -56,9 +63,9 @@ struct ask_pool {
 	struct list_head link;
 	u64 id;
 	u32 pg_count, pg_shift;
-	spinlock_t lock; /* the rest; the counts may be read without it */
-	u32 moved;	 /* changes of rows */
-	u32 colds;	 /* times that a cold_at was raised */
+	seqlock_t lock; /* the rest; the counts may be read without it */
+	u32 moved;	/* changes of rows */
+	u32 colds;	/* times that a cold_at was raised */
 	struct ask_route *row;
 };
 
@@ -75,30 +82,26 @@ struct ask_pool *ask_pool(u64 id);
 void ask_route_get(struct ask_pool *pool, u32 pg, struct ask_route *ret_route);
 /*
  * Takes over a row heard from an SDS, unless it is not newer, or its primary is no device that was
- * told.
+ * told. Return: the row was taken.
  */
-void ask_row_learn(struct ask_pool *pool, const struct ash_wire_row *row);
+bool ask_row_learn(struct ask_pool *pool, const struct ash_wire_row *row);
 /* Where the next device after *@device of a pool is served. Return: there is one; *@device is it.
  */
 bool ask_map_next_server(const struct ask_pool *pool, unsigned long *device,
 			 struct ask_route *ret_route);
 void ask_map_exit(void);
 
-/* ------------------------------------------------------------ data.c: a place in a request's data
- */
+/* ------------------------------------------------------------ address.c: any thread */
 
-struct ask_cursor {
-	struct bio *bio;
-	struct bvec_iter iter;
-};
+int ask_addresses_set(const struct ash_ctl_addresses *in);
+/* Changes whenever any addresses do. */
+u32 ask_addresses_version(void);
+/* Updates @conn's paths from the agent's addresses, or else from its TCP endpoint. */
+void ask_addresses_apply(struct ask_conn *conn);
+void ask_addresses_clear(void);
 
-void ask_cursor_init(struct ask_cursor *c, struct request *rq);
-/* The next at most @max pages, at most @limit bytes. Return: how many entries; *ret_bytes. */
-unsigned int ask_cursor_peek(const struct ask_cursor *c, struct bio_vec *bv, unsigned int max,
-			     u32 limit, u32 *ret_bytes);
-void ask_cursor_advance(struct ask_cursor *c, u32 bytes);
-/* Copies @bytes of a request's data from or to @own, and advances. */
-void ask_cursor_copy(struct ask_cursor *c, void *own, u32 bytes, bool to_own);
+/* ------------------------------------------------------------ data.c */
+
 /* Checksums of the pieces of the request's data, as the wire wants them; of @own if not NULL. */
 void ask_crc_make(struct request *rq, const void *own, u64 offset, u32 bytes, ash_le32 *ret_crc);
 bool ask_crc_match(struct request *rq, const void *own, u64 offset, u32 bytes, const ash_le32 *crc);
@@ -107,37 +110,47 @@ bool ask_crc_match(struct request *rq, const void *own, u64 offset, u32 bytes, c
 
 enum ask_state {
 	ASK_FREE,
-	ASK_LIMITED, /* over the limits of the mapping */
-	ASK_HELD,    /* an earlier write overlaps */
-	ASK_LATER,   /* again when it is due */
-	ASK_WAITING, /* for its connection */
-	ASK_SENT,    /* unanswered, perhaps not yet wholly sent */
+	ASK_LIMITED,  /* over the limits of the mapping */
+	ASK_HELD,     /* an earlier write overlaps */
+	ASK_LATER,    /* again when it is due */
+	ASK_WAITING,  /* for its connection */
+	ASK_SENT,     /* unanswered, perhaps not yet wholly sent */
+	ASK_REVOKING, /* the attempt is abandoned, but the transport still holds the pages */
 };
 
-/* The private part of a blk-mq request; a connection has one more, for its FLUSH. */
+/* The private part of a blk-mq request, or a FLUSH that a round sends to one SDS. */
 struct ask_req {
 	struct llist_node submit;
-	struct list_head link; /* the list of its state */
-	struct list_head hold; /* bucket of its chunk; write-like requests only */
+	struct list_head active; /* lane->active; block requests only */
+	struct list_head link;	 /* the list of its state */
+	struct list_head hold;	 /* bucket of its chunk; write-like requests only */
+	struct list_head by_tag; /* while ASK_SENT */
+	struct ask_lane *lane;
 	struct ask_conn *conn;
 	struct ask_conn *target; /* to whose SDS that of @conn passes it on; NULL: it is for that */
-	u64 io;			 /* number since the device was made, 0: a connection's FLUSH */
-	u64 offset, end;	 /* end: discard and write-zeroes go chunk by chunk */
-	u64 tag, gen;
+	struct ask_link *holder; /* while ASK_SENT or ASK_REVOKING */
+	struct ask_xfer xfer;
+	u64 io;		 /* unique per device; 0: not yet started, or a round's FLUSH */
+	u64 offset, end; /* end: discard and write-zeroes go chunk by chunk */
+	u64 gen, epoch;
 	unsigned long due, sent_at, begun_at; /* jiffies */
-	u32 length, index;
+	u32 length;
 	u16 tries, badsums;
+	u16 loss_reports; /* ash_cache_loss.reports at submission */
 	u8 op, state;
 	bool write_like, fua, no_unmap;
 };
+
+static inline void ask_req_init(struct ask_req *req)
+{
+	INIT_LIST_HEAD(&req->link);
+	INIT_LIST_HEAD(&req->hold);
+}
 
 static inline struct request *ask_rq(struct ask_req *req)
 {
 	return blk_mq_rq_from_pdu(req);
 }
-
-/* What becomes of a request: a status <= 0 ends it. */
-enum { ASK_AGAIN = 1, ASK_AFTER = 2 };
 
 enum ask_conn_state {
 	ASK_IDLE,
@@ -147,13 +160,31 @@ enum ask_conn_state {
 	ASK_UP,
 };
 
-enum ask_rx { ASK_RX_HEAD, ASK_RX_CRC, ASK_RX_DATA, ASK_RX_AUX, ASK_RX_SINK };
+/* Requests in flight and the size of their data. */
+struct ask_load {
+	u32 requests, bytes;
+};
 
+/* One volume's use of one connection. */
+struct ask_flow {
+	struct list_head link;	  /* conn->flows, while any request waits */
+	struct list_head waiting; /* oldest first */
+	struct ask_load load;
+	struct ask_flush_slot *flush; /* home lane only; allocated on first use */
+};
+
+/* A worker's queue to one SDS reactor. It outlives its links and is freed at unload. */
 struct ask_conn {
-	struct list_head link; /* dev->conns */
-	struct ask_dev *dev;
+	struct list_head all, bucket, ready; /* in the worker */
+	struct llist_node wake;
+	int woken; /* any context: it is on worker->woken */
+	struct ask_worker *worker;
+	struct ask_pool *pool; /* one that the SDS serves */
+	u32 index;	       /* in lane->flow */
 	u64 sds;
-	u16 reactor, port, path;
+	uint64_t features; /* from the last handshake */
+	u16 reactor, port;
+	u16 path; /* the number in the fence */
 	u8 ip[16];
 	u8 state;
 	u32 failures;
@@ -167,52 +198,78 @@ struct ask_conn {
 	unsigned long gone_at;	 /* since when there is no connection, if @gone */
 	unsigned long wanted_at; /* last request for it while it was lost */
 	bool gone, lost;
-	bool raise; /* the path, before anything more is sent to it */
-	struct socket *sock;
-	bool asks_host; /* whether it is still there, when nothing is to be sent */
-	void (*old_data_ready)(struct sock *sk);
-	void (*old_state_change)(struct sock *sk);
-	void (*old_write_space)(struct sock *sk);
-	struct list_head waiting, inflight;
-	/* being sent */
-	struct ask_req *tx;
-	struct ask_cursor tx_data;
-	void *tx_own;		     /* a copy of all data, if it goes that way */
-	u32 tx_head, tx_at, tx_left; /* bytes of tx_buf, of them sent, of data to send */
-	/* being received */
-	enum ask_rx rx_phase;
-	u32 rx_at, rx_crcs, rx_left;
-	struct ash_hdr rx_h;
-	struct ask_req *rx;
-	struct ask_cursor rx_data;
-	void *rx_own; /* where all data is received first, if it goes that way */
-	/* FLUSH */
-	struct ask_req flush;
-	u64 flush_gen;	   /* newest row of those that it leads */
-	u64 flush_version; /* of its rows when it answered, */
-	bool flush_sure;   /* and it led all of them then */
-	bool flush_needed, flush_done;
-	bool flush_again; /* it took a group over after it was asked */
-	u8 rx_head[ASH_HDR_BYTES];
-	u8 rx_aux[ASK_AUX_BYTES];
-	ash_le32 rx_crc[ASH_PIECES_MAX];
-	u8 tx_buf[ASH_HDR_MAX_BYTES + ASH_PIECES_MAX * 4];
-	u8 sink[4096];
+	bool raise;		  /* the path, before anything more is sent to it */
+	struct ask_link *link;	  /* NULL while IDLE or BACKOFF */
+	struct list_head closing; /* links that have not drained yet */
+	struct list_head flows, inflight, revoking;
+	struct ask_load load;
+	unsigned long full_at; /* since when the link has had no room, if @full */
+	bool full;
+	bool dropped; /* waiting requests have yet to be routed again */
+	/* paths.c */
+	struct ash_paths paths;
+	struct list_head probes;
+	u32 addresses_version;
+	u32 spread; /* the SDS's position in the address table, the same for all workers */
+	unsigned long used_at; /* last request */
+	/* The next message. Checksums start at ASH_HDR_MAX_BYTES and survive a full link. */
+	struct ask_req *prepared;
+	u8 head[ASK_HEAD_MAX_BYTES];
+};
+
+/* For ask_workers_notify(). */
+#define ASK_EV_TICK 1 /* check all lanes and connections */
+#define ASK_EV_MAP 2  /* and reroute their requests */
+
+struct ask_worker {
+	/* any context */
+	wait_queue_head_t wait;
+	struct llist_head submitted, woken;
+	atomic_t events;
+
+	struct mutex lock; /* the rest */
+	struct task_struct *thread;
+	wait_queue_head_t released; /* @links or a lane's @revoking has dropped */
+	u16 queue;
+	u64 session, tags;
+	bool paths_exhausted;
+	bool timed; /* @due is set */
+	unsigned long due;
+	u64 now_ms; /* at the start of this turn */
+	u32 conn_count, links;
+	u64 bytes[ASH_TRANSPORT_RDMA + 1]; /* of volume data, by transport */
+	struct list_head lanes, conns;
+	struct list_head ready;	  /* connections with work */
+	struct list_head flushes; /* rounds to evaluate */
+	struct list_head conn_bucket[ASK_CONN_BUCKETS];
+	struct list_head hold[ASK_HOLD_BUCKETS];
+	struct list_head by_tag[ASK_TAG_BUCKETS];
+};
+
+struct ask_flush_slot {
+	struct list_head link; /* ask_flush.slots */
+	struct ask_conn *conn;
+	struct ash_flush_target target;
+	struct ask_req req;
 };
 
 struct ask_flush {
 	struct list_head next, now; /* requests for the next round, of this one */
-	bool active;
-	bool needed; /* some disk of the pool has a volatile cache */
-	bool served; /* every group that counts was, when rows were last looked at */
-	bool lost;   /* unflushed writes may be gone, and no flush has said so yet */
-	u32 moved;   /* ask_pool.moved when rows were last looked at */
-	u32 colds;   /* the same for ask_pool.colds */
+	struct list_head slots;
+	struct list_head due; /* worker->flushes */
+	int error;	      /* of a reply in this round */
+	bool needed;	      /* some disk of the pool has a volatile cache */
+	bool served;	      /* every group that counts was, when rows were last looked at */
+	u32 moved;	      /* ask_pool.moved when rows were last looked at */
 	u64 need_version;
-	unsigned long *dirty, *flushing; /* groups written since; written before this round */
 	unsigned long *ours; /* groups with chunks of the volume, at the largest it has been */
 	u32 ours_count;
 	u64 chunks; /* looked at for that */
+
+	struct mutex lock; /* the rest, which all lanes update */
+	struct ash_cache_loss loss;
+	u32 colds;			 /* ask_pool.colds when losses were last checked */
+	unsigned long *dirty, *flushing; /* groups written since; written before this round */
 };
 
 struct ask_limit {
@@ -224,6 +281,23 @@ struct ask_counters {
 	u64 reads, writes, fua_writes, flushes, discards, read_bytes, write_bytes;
 	u64 retries, stale, reconnects, checksum_errors, held_overlaps;
 	u64 limited; /* had to wait for a limit */
+	u64 outstanding;
+};
+
+/* The part of a volume that one worker serves. */
+struct ask_lane {
+	struct list_head link; /* worker->lanes */
+	struct ask_dev *dev;
+	struct ask_worker *worker;
+	struct list_head active, later;
+	struct ask_flow **flow; /* by conn->index; allocated on first use */
+	u32 flows;
+	u32 revoking; /* requests in that state */
+	u64 epoch;
+	u64 spent_epoch; /* used in an earlier session: sending needs a newer one */
+	u64 ios;
+	unsigned long looked_at;
+	struct ask_counters count;
 };
 
 struct ask_dev {
@@ -239,30 +313,16 @@ struct ask_dev {
 	unsigned int openers;
 	bool gone;
 
-	spinlock_t conf_lock; /* told: what the agent said last */
-	struct ash_ctl_volume told;
-
-	/* how the engine is woken, by any context */
-	wait_queue_head_t wait;
-	int kicked, map_moved, conf_moved;
-	struct llist_head submitted;
-	struct task_struct *thread;
-
-	/* the engine's */
-	u64 epoch, session;
-	u64 ios;  /* begun so far */
-	u64 sent; /* to servers so far, each time that it was */
-	u32 io_timeout_ms;
+	spinlock_t conf_lock;	    /* changes of this group; workers read it without the lock */
+	struct ash_ctl_volume told; /* what the agent said last */
 	bool dead;
-	u32 refused, wants_epoch, outstanding; /* read by ASH_CTL_LIST */
-	struct list_head conns, later;
-	struct list_head hold[ASK_HOLD_BUCKETS];
-	struct ask_req *by_tag[ASK_DEPTH];
+	u32 refused, wants_epoch; /* for ASH_CTL_LIST */
+	unsigned long told_at;	  /* last warning about waiting I/O */
+
+	struct ask_lane *home; /* owns @flush and @limit */
 	struct ask_flush flush;
 	struct ask_limit limit;
-	struct ask_counters count;
-	unsigned long looked_at, told_at;
-	u32 rows_moved; /* ask_pool.moved when requests were last routed anew */
+	struct ask_lane lane[]; /* ask_worker_count() */
 };
 
 /* The placement group of what is at @offset of a device. */
@@ -272,18 +332,39 @@ static inline u32 ask_group(const struct ask_dev *dev, u64 offset)
 			    dev->pool->pg_count);
 }
 
-/* engine.c */
-int ask_engine_start(struct ask_dev *dev);
-void ask_engine_stop(struct ask_dev *dev);
-void ask_kick(struct ask_dev *dev); /* any context */
-void ask_req_dispatch(struct ask_req *req, struct ask_dev *dev);
-/* About so long, or when rows move if it has no connection. */
-void ask_req_later(struct ask_req *req, struct ask_dev *dev, u32 ms);
-/* Ends, repeats or delays a request that is on no list. */
-void ask_req_settle(struct ask_req *req, struct ask_dev *dev, int decision);
-void ask_req_end(struct ask_req *req, struct ask_dev *dev, int status);
+/* worker.c */
+int ask_workers_start(unsigned int count);
+void ask_workers_stop(void); /* after the last volume */
+unsigned int ask_worker_count(void);
+struct ask_worker *ask_worker(unsigned int queue);
+void ask_workers_notify(int events);	     /* any context */
+void ask_worker_submit(struct ask_req *req); /* to req->lane; any context */
+/* Requests a tick no later than @when. Each tick forgets all earlier requests. */
+void ask_worker_timer(struct ask_worker *w, unsigned long when);
+/* Has ask_conn_service() called before the worker sleeps. */
+void ask_worker_ready(struct ask_conn *conn);
 
-/* limit.c; the engine's thread */
+/* volume.c; process context outside the workers */
+int ask_volume_start(struct ask_dev *dev);
+void ask_volume_update(struct ask_dev *dev); /* dev->told has changed */
+void ask_volume_stop(struct ask_dev *dev);   /* all its requests have ended */
+struct ask_counters ask_volume_counters(const struct ask_dev *dev);
+/* volume.c; the lane's worker */
+void ask_lane_tick(struct ask_lane *lane, bool map_moved);
+void ask_lane_spend_epoch(struct ask_lane *lane);
+
+/* engine.c */
+void ask_req_submit(struct ask_dev *dev, struct ask_req *req); /* any context */
+void ask_req_take(struct ask_req *req);			       /* it has reached its worker */
+void ask_req_start(struct ask_req *req);		       /* it is within the rate limits */
+void ask_req_dispatch(struct ask_req *req);
+/* About so long, or when rows move if it has no connection. */
+void ask_req_later(struct ask_req *req, u32 ms);
+/* Ends, repeats or delays a request that is on no list. @decision: see verdict.h. */
+void ask_req_settle(struct ask_req *req, int decision);
+void ask_req_end(struct ask_req *req, int status);
+
+/* limit.c; the home lane's worker */
 void ask_limit_init(struct ask_dev *dev);
 void ask_limit_set(struct ask_dev *dev, const struct ash_ctl_volume *v);
 /* Has it to wait? Then ask_limit_next() gives it when its turn has come. */
@@ -293,35 +374,61 @@ struct ask_req *ask_limit_next(struct ask_dev *dev);
 /* Jiffies until one may begin, @most if that is later or none waits. */
 long ask_limit_left(struct ask_dev *dev, long most);
 
-/* reply.c: what an answer means */
-int ask_reply(struct ask_conn *conn, struct ask_req *req, u32 aux_bytes);
+/* flow.c: requests on a connection */
+struct ask_flow *ask_flow_of(struct ask_lane *lane, struct ask_conn *conn); /* NULL: no memory */
+void ask_flows_free(struct ask_lane *lane);
+void ask_flow_enqueue(struct ask_conn *to, struct ask_req *req);
+int ask_flows_send(struct ask_conn *conn); /* Return: 0 or a link failure */
+struct ask_req *ask_flow_find(struct ask_link *link, u64 tag);
+void ask_flow_replied(struct ask_req *req);
+/* Takes a WAITING or SENT request back, and retries it once its pages are released. No upcall. */
+void ask_flow_recall(struct ask_req *req);
+void ask_flows_redispatch(struct ask_conn *conn); /* all that wait */
+void ask_flows_abandon(struct ask_conn *conn);	  /* all in flight: the link is about to close */
+void ask_flows_drained(struct ask_link *link);
 
-/* conn.c: before the first and after the last device */
-int ask_conn_init(void);
-void ask_conn_exit(void);
+/* link.c */
+int ask_link_open(struct ask_conn *conn, const struct ash_path *path, bool probe,
+		  struct ask_link **ret_link);
+int ask_link_send_hello(struct ask_link *link, u16 queue, u16 path);
+int ask_link_check_hello(struct ask_link *link, const struct ask_reply *reply);
+void ask_link_close(struct ask_link *link);
+void ask_links_reap(struct ask_conn *conn);
+void ask_path_sockaddr(const u8 ip[16], u16 port, struct sockaddr_storage *ret_address);
 
-/* conn.c; the engine's thread */
-struct ask_conn *ask_conn_of(struct ask_dev *dev, const struct ask_route *r);
+/* tcp.c */
+int ask_tcp_init(void);
+void ask_tcp_exit(void);
+
+/* conn.c */
+struct ask_conn *ask_conn_of(struct ask_worker *w, struct ask_pool *pool,
+			     const struct ask_route *r);
 void ask_conn_address(struct ask_conn *conn, const struct ask_route *r);
-void ask_conn_enqueue(struct ask_conn *conn, struct ask_req *req);
-/* Takes a request away from its connection; ends the connection if it is in the middle of it. */
-void ask_conn_take(struct ask_conn *conn, struct ask_req *req);
-void ask_conn_pump_in(struct ask_conn *conn);  /* everything that has come */
-void ask_conn_pump_out(struct ask_conn *conn); /* everything that can go */
+void ask_conn_poll(struct ask_conn *conn);
+void ask_conn_service(struct ask_conn *conn); /* connects and sends */
 void ask_conn_tick(struct ask_conn *conn);
-/* Jiffies until it has to be looked at, MAX_SCHEDULE_TIMEOUT: never. */
-long ask_conn_left(struct ask_conn *conn);
+/* Closes the link; not from an upcall. @err 0: the path is not at fault. */
 void ask_conn_drop(struct ask_conn *conn, const char *why, int err);
-void ask_conn_free(struct ask_conn *conn);
+/* False: the numbers are exhausted, and the worker is about to start a new session. */
+bool ask_conn_raise_path(struct ask_conn *conn);
+void ask_conn_reset(struct ask_conn *conn); /* closes all links and forgets failures */
 
-/* detour.c; the engine's thread */
+/* paths.c */
+const struct ash_path *ask_paths_choose(struct ask_conn *conn);
+void ask_paths_tick(struct ask_conn *conn); /* probes, logs, and moves the connection */
+void ask_paths_count(struct ask_conn *conn, u32 sent_bytes, u32 received_bytes);
+void ask_probes_poll(struct ask_conn *conn);
+void ask_probes_cancel(struct ask_conn *conn);
+/* Outside the workers. Return: 0, and the caller frees *ret_paths with kvfree(); -ENOMEM. */
+int ask_paths_list(struct ash_ctl_path **ret_paths, u32 *ret_count);
+
+/* detour.c */
 /* The connection by which a request for @conn goes now: itself, or one whose SDS passes it on. */
 struct ask_conn *ask_detour(struct ask_conn *conn);
 /* Is there anything to connect for? */
 bool ask_detour_wants(struct ask_conn *conn);
 /* Looks whether it counts as lost by now; then what waits for it goes another way. */
 void ask_detour_check(struct ask_conn *conn);
-long ask_detour_left(const struct ask_conn *conn); /* jiffies until it may */
 /* Its host does not confirm what we send: @conn is about to be dropped. */
 void ask_detour_silent(struct ask_conn *conn);
 /* Its SDS has answered: the straight way again. */
@@ -330,27 +437,21 @@ void ask_detour_over(struct ask_conn *conn);
 void ask_detour_unknown(struct ask_conn *conn);
 /* No answer came by way of another. @passed_on: it may still arrive. */
 void ask_detour_failed(struct ask_req *req, bool passed_on);
-/* A connection ended: what it was to pass on goes another way. */
-void ask_detour_down(struct ask_conn *via);
 
-/* rx.c: one connection's incoming bytes */
-void ask_rx_reset(struct ask_conn *conn);
-/* Return: 0 nothing more has come; -errno: the connection is of no use. */
-int ask_rx_pump(struct ask_conn *conn);
-/* conn.c: the answer to HELLO. */
-int ask_conn_hello_answer(struct ask_conn *conn, u32 aux_bytes);
-
-/* flush.c; the engine's thread, but for the first two, and before it begins */
+/* flush.c; the home lane's worker, except for init, exit and ask_flush_wrote() */
 int ask_flush_init(struct ask_dev *dev);
 void ask_flush_exit(struct ask_dev *dev);
 /* How large the volume is now, and whether it needs flushes. */
 void ask_flush_set(struct ask_dev *dev, const struct ash_ctl_volume *v);
 /* A change has been acknowledged. */
-void ask_flush_wrote(struct ask_dev *dev, const struct ask_req *req);
+void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req);
 void ask_flush_submit(struct ask_dev *dev, struct ask_req *req);
+/* Has ask_flush_eval() called before the worker sleeps, outside any upcall. */
+void ask_flush_schedule(struct ask_dev *dev);
 void ask_flush_eval(struct ask_dev *dev);
-void ask_flush_reply(struct ask_conn *conn, int status, u64 place_version);
-void ask_flush_fail(struct ask_dev *dev, int status);
+/* For a round's FLUSH: its reply is final, or it is due to be sent again. */
+void ask_flush_reply(struct ask_req *req, int status, u64 place_version);
+void ask_flush_retry(struct ask_req *req);
 
 /* disk.c; the ctl's lock is held */
 int ask_disk_map(struct ash_ctl_volume *v);
@@ -363,7 +464,6 @@ int ask_disk_unmap(u64 volume, bool force, struct ask_dev **ret_dev);
 void ask_disk_remove(struct ask_dev *dev);
 /* The first @room devices in the order of mapping. Return: how many there are. */
 u32 ask_disk_list(struct ash_ctl_state *ret_states, u32 room);
-void ask_disk_map_moved(void);
 void ask_disk_exit(void);
 /* The block layer's calls, by way of compat/. Return: 0; -ENXIO it is being removed; -EROFS. */
 int ask_disk_opened(struct gendisk *disk, bool for_writing);
@@ -372,6 +472,7 @@ void ask_disk_freed(struct gendisk *disk);
 
 /* sysfs.c */
 extern const struct attribute_group *ask_sysfs_groups[];
+extern const struct attribute_group *ask_ctl_sysfs_groups[];
 
 /* ctl.c: /dev/ashlar-ctl */
 int ask_ctl_init(void);

@@ -2,7 +2,7 @@
 /*
  * Requests over the limits of the mapping wait here, in the order in which they came. They keep
  * their tags, so that the block layer sees a slow disk, but nothing that another device could use.
- * All in the engine's thread: no lock, and no timer but the one by which it sleeps.
+ * All on the volume's home lane: no lock, and no timer but the one by which it sleeps.
  */
 #include "kmod_int.h"
 
@@ -50,7 +50,8 @@ bool ask_limit_hold(struct ask_dev *dev, struct ask_req *req)
 		return false;
 	req->state = ASK_LIMITED;
 	list_add_tail(&req->link, &l->held);
-	dev->count.limited++;
+	dev->home->count.limited++;
+	ask_worker_timer(dev->home->worker, jiffies + ask_limit_left(dev, HZ));
 	return true;
 }
 

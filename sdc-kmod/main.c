@@ -4,15 +4,32 @@
 
 #include <linux/module.h>
 
+#define DEFAULT_WORKERS_MAX 8u
+
+static unsigned int workers;
+module_param(workers, uint, 0444);
+MODULE_PARM_DESC(workers, "I/O threads, 1 to 64 (default: one per two CPUs, at most 8)");
+
 static int __init ask_init(void)
 {
-	int err = ask_conn_init();
+	int err;
 
+	if (workers > ASK_WORKERS_MAX) {
+		pr_err("workers=%u is out of range (1 to %u)\n", workers, ASK_WORKERS_MAX);
+		return -EINVAL;
+	}
+	if (!workers)
+		workers = min(DIV_ROUND_UP(num_online_cpus(), 2), DEFAULT_WORKERS_MAX);
+	err = ask_tcp_init();
 	if (err)
 		return err;
-	err = ask_ctl_init();
-	if (err)
-		ask_conn_exit();
+	err = ask_workers_start(workers);
+	if (!err)
+		err = ask_ctl_init();
+	if (err) {
+		ask_workers_stop();
+		ask_tcp_exit();
+	}
 	return err;
 }
 
@@ -20,8 +37,9 @@ static void __exit ask_exit(void)
 {
 	ask_ctl_exit();
 	ask_disk_exit();
+	ask_workers_stop();
 	ask_map_exit();
-	ask_conn_exit();
+	ask_tcp_exit();
 }
 
 module_init(ask_init);

@@ -9,7 +9,6 @@
 #include <linux/xarray.h>
 
 #define PGS_MAX 65536u
-#define REACTORS_MAX 64u
 #define DEVICES_MAX 65536u
 
 static struct ash_ctl_system system_told;
@@ -69,7 +68,7 @@ int ask_map_pool(const struct ash_ctl_pool *in)
 		kfree(p);
 		return -ENOMEM;
 	}
-	spin_lock_init(&p->lock);
+	seqlock_init(&p->lock);
 	p->id = in->pool;
 	p->pg_count = in->pg_count;
 	p->pg_shift = in->pg_shift;
@@ -80,18 +79,20 @@ int ask_map_pool(const struct ash_ctl_pool *in)
 static bool row_ok(const struct ask_pool *p, const struct ash_ctl_row *r)
 {
 	return r->pg < p->pg_count && !(r->flags & ~ASH_CTL_ROW_WRITE_BACK) && !r->reserved &&
-	       r->reactor < REACTORS_MAX && (!r->sds || (r->port && r->gen));
+	       r->reactor < ASK_REACTORS_MAX && (!r->sds || (r->port && r->gen));
 }
 
 /* Takes over what is newer, or the same told better. Everybody who waits for it finds out by the
  * counts.
  */
-static void take_row(struct ask_pool *p, u32 pg, struct ask_route *r, bool same_too)
+static bool take_row(struct ask_pool *p, u32 pg, struct ask_route *r, bool same_too)
 {
 	struct ask_route *to = &p->row[pg];
+	bool newer;
 
-	spin_lock(&p->lock);
-	if (r->gen > to->gen || (same_too && r->gen == to->gen)) {
+	write_seqlock(&p->lock);
+	newer = r->gen > to->gen || (same_too && r->gen == to->gen);
+	if (newer) {
 		bool taken = r->sds != to->sds || r->reactor != to->reactor;
 
 		/* Who serves nobody owes what it owed before: its disks are not named any more. */
@@ -103,7 +104,8 @@ static void take_row(struct ask_pool *p, u32 pg, struct ask_route *r, bool same_
 		WRITE_ONCE(p->colds, max(p->colds, r->cold_seq));
 		WRITE_ONCE(p->moved, p->moved + 1);
 	}
-	spin_unlock(&p->lock);
+	write_sequnlock(&p->lock);
+	return newer;
 }
 
 int ask_map_rows(u64 pool, const struct ash_ctl_row *rows, u32 count)
@@ -158,9 +160,12 @@ u64 ask_map_place_version(void)
 
 void ask_route_get(struct ask_pool *pool, u32 pg, struct ask_route *ret_route)
 {
-	spin_lock(&pool->lock);
-	*ret_route = pool->row[pg];
-	spin_unlock(&pool->lock);
+	unsigned int seq;
+
+	do {
+		seq = read_seqbegin(&pool->lock);
+		*ret_route = pool->row[pg];
+	} while (read_seqretry(&pool->lock, seq));
 }
 
 /* ------------------------------------------------------------ devices */
@@ -168,7 +173,7 @@ void ask_route_get(struct ask_pool *pool, u32 pg, struct ask_route *ret_route)
 static bool device_ok(const struct ash_ctl_device *d)
 {
 	return d->device && d->device <= ULONG_MAX && d->sds && d->port &&
-	       d->reactor < REACTORS_MAX;
+	       d->reactor < ASK_REACTORS_MAX;
 }
 
 static int take_device(const struct ash_ctl_device *in)
@@ -227,7 +232,7 @@ static bool find_device(u64 device, struct ask_route *r)
 
 /* ------------------------------------------------------------ rows heard from servers */
 
-void ask_row_learn(struct ask_pool *pool, const struct ash_wire_row *row)
+bool ask_row_learn(struct ask_pool *pool, const struct ash_wire_row *row)
 {
 	/* That one needs flushes is the safe assumption; the agent tells better soon. */
 	struct ask_route r = {
@@ -239,9 +244,9 @@ void ask_row_learn(struct ask_pool *pool, const struct ash_wire_row *row)
 
 	if (ash_get64(row->pool) != pool->id || pg >= pool->pg_count ||
 	    row->replicas > ASH_ROW_REPLICAS_MAX || row->primary >= row->replicas)
-		return;
-	if (find_device(ash_get64(row->replica[row->primary].device), &r))
-		take_row(pool, pg, &r, false);
+		return false;
+	return find_device(ash_get64(row->replica[row->primary].device), &r) &&
+	       take_row(pool, pg, &r, false);
 }
 
 bool ask_map_next_server(const struct ask_pool *pool, unsigned long *device,
@@ -264,6 +269,7 @@ void ask_map_exit(void)
 	xa_for_each(&devices, id, d)
 		kfree(d);
 	xa_destroy(&devices);
+	ask_addresses_clear();
 	list_for_each_entry_safe(p, next, &pools, link) {
 		kvfree(p->row);
 		kfree(p);

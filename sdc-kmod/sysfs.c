@@ -44,31 +44,34 @@ static DEVICE_ATTR_RO(name);
 static DEVICE_ATTR_RO(state);
 
 /* A number that the engine changes while we look. */
-#define ASK_NUMBER(attribute, member)                                                              \
+#define ASK_NUMBER(attribute, value)                                                               \
 	static ssize_t attribute##_show(struct device *d, struct device_attribute *attr,           \
 					char *buf)                                                 \
 	{                                                                                          \
-		return sysfs_emit(buf, "%llu\n", (u64)READ_ONCE(dev_of(d)->member));               \
+		return sysfs_emit(buf, "%llu\n", (u64)(value));                                    \
 	}                                                                                          \
 	static DEVICE_ATTR_RO(attribute)
 
-ASK_NUMBER(epoch, epoch);
-ASK_NUMBER(outstanding, outstanding);
-ASK_NUMBER(reads, count.reads);
-ASK_NUMBER(writes, count.writes);
-ASK_NUMBER(fua_writes, count.fua_writes);
-ASK_NUMBER(flushes, count.flushes);
-ASK_NUMBER(discards, count.discards);
-ASK_NUMBER(read_bytes, count.read_bytes);
-ASK_NUMBER(write_bytes, count.write_bytes);
-ASK_NUMBER(retries, count.retries);
-ASK_NUMBER(stale, count.stale);
-ASK_NUMBER(reconnects, count.reconnects);
-ASK_NUMBER(checksum_errors, count.checksum_errors);
-ASK_NUMBER(held_overlaps, count.held_overlaps);
-ASK_NUMBER(limited, count.limited);
-ASK_NUMBER(iops_limit, limit.limiter.ios.per_s);
-ASK_NUMBER(bandwidth_limit, limit.limiter.bytes.per_s);
+#define ASK_COUNTER(name) ASK_NUMBER(name, ask_volume_counters(dev_of(d)).name)
+
+ASK_NUMBER(epoch, READ_ONCE(dev_of(d)->told.epoch));
+ASK_NUMBER(probe, !(READ_ONCE(dev_of(d)->told.flags) & ASH_CTL_VOL_NO_PROBE));
+ASK_COUNTER(outstanding);
+ASK_COUNTER(reads);
+ASK_COUNTER(writes);
+ASK_COUNTER(fua_writes);
+ASK_COUNTER(flushes);
+ASK_COUNTER(discards);
+ASK_COUNTER(read_bytes);
+ASK_COUNTER(write_bytes);
+ASK_COUNTER(retries);
+ASK_COUNTER(stale);
+ASK_COUNTER(reconnects);
+ASK_COUNTER(checksum_errors);
+ASK_COUNTER(held_overlaps);
+ASK_COUNTER(limited);
+ASK_NUMBER(iops_limit, READ_ONCE(dev_of(d)->limit.limiter.ios.per_s));
+ASK_NUMBER(bandwidth_limit, READ_ONCE(dev_of(d)->limit.limiter.bytes.per_s));
 
 static struct attribute *attrs[] = {
 	&dev_attr_system.attr,
@@ -76,6 +79,7 @@ static struct attribute *attrs[] = {
 	&dev_attr_name.attr,
 	&dev_attr_state.attr,
 	&dev_attr_epoch.attr,
+	&dev_attr_probe.attr,
 	&dev_attr_outstanding.attr,
 	&dev_attr_reads.attr,
 	&dev_attr_writes.attr,
@@ -97,3 +101,57 @@ static struct attribute *attrs[] = {
 
 static const struct attribute_group group = {.name = "ashlar", .attrs = attrs};
 const struct attribute_group *ask_sysfs_groups[] = {&group, NULL};
+
+/* ------------------------------------------------------------ /sys/class/misc/ashlar-ctl */
+
+#define PATH_LINE_MAX 256
+
+static u64 transport_bytes(u8 kind)
+{
+	u64 bytes = 0;
+
+	for (u32 i = 0; i < ask_worker_count(); i++)
+		bytes += READ_ONCE(ask_worker(i)->bytes[kind]);
+	return bytes;
+}
+
+static int emit_path(char *buf, int at, const struct ash_ctl_path *p)
+{
+	struct sockaddr_storage address;
+
+	ask_path_sockaddr(p->ip, p->port, &address);
+	return sysfs_emit_at(buf, at, "%llu %u %pISpc %s %s %u %llu %llu\n", p->sds, p->queue,
+			     &address, ash_transport_text(p->transport),
+			     ash_path_state_text(p->state), p->active, p->sent_bytes,
+			     p->received_bytes);
+}
+
+static ssize_t paths_show(struct device *d, struct device_attribute *attr, char *buf)
+{
+	struct ash_ctl_path *paths;
+	u32 count, i;
+	int at = 0, err = ask_paths_list(&paths, &count);
+
+	if (err)
+		return err;
+	for (i = 0; i < count && at < PAGE_SIZE - PATH_LINE_MAX; i++)
+		at += emit_path(buf, at, &paths[i]);
+	if (i < count)
+		at += sysfs_emit_at(buf, at, "# %u more: ashlar-sdc paths\n", count - i);
+	kvfree(paths);
+	return at;
+}
+
+static DEVICE_ATTR_ADMIN_RO(paths);
+ASK_NUMBER(tcp_bytes, transport_bytes(ASH_TRANSPORT_TCP));
+ASK_NUMBER(rdma_bytes, transport_bytes(ASH_TRANSPORT_RDMA));
+
+static struct attribute *ctl_attrs[] = {
+	&dev_attr_paths.attr,
+	&dev_attr_tcp_bytes.attr,
+	&dev_attr_rdma_bytes.attr,
+	NULL,
+};
+
+static const struct attribute_group ctl_group = {.attrs = ctl_attrs};
+const struct attribute_group *ask_ctl_sysfs_groups[] = {&ctl_group, NULL};

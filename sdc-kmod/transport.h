@@ -46,26 +46,9 @@
 struct ask_conn;
 struct module;
 
-/* One connection attempt. The transport embeds it, zeroed, in its own structure. */
-struct ask_link {
-	struct ask_conn *owner; /* connect() copies it from the parameters before any wake-up */
-	const char *error;	/* optional static text for the log, set along with a failure */
-	u32 depth;		/* transfers it can hold at once, set when established; 0: any */
-	/* Private to the engine. */
-	const struct ask_transport *transport;
-	struct list_head closing;
-};
-
-struct ask_link_params {
-	struct ask_conn *owner;
-	struct sockaddr_storage remote;
-	struct sockaddr_storage local; /* port 0; AF_UNSPEC: routing chooses */
-	u16 queue;		       /* the worker's number, a hint for the completion vector */
-};
-
 enum ask_direction {
 	ASK_DATA_NONE,
-	ASK_DATA_OUT, /* WRITE: the data follows the head */
+	ASK_DATA_OUT, /* WRITE, PING: the data follows the head */
 	ASK_DATA_IN,  /* READ: a successful reply carries the data */
 };
 
@@ -74,9 +57,31 @@ struct ask_xfer {
 	u64 tag; /* as in the header; unique on the link */
 	enum ask_direction direction;
 	u32 bytes;	    /* of data: a multiple of 512 up to ASH_CHUNK_BYTES, or 0 */
-	struct request *rq; /* holds the data, unless @bounce is set */
-	void *bounce;	    /* from kvmalloc(); rare, used after repeated checksum errors */
+	struct request *rq; /* holds the data, unless @bounce is set; NULL for a PING */
+	void *bounce;	    /* from kvmalloc(): a PING's payload, or after checksum errors */
 	void *context;	    /* for the transport's use while it holds the transfer */
+};
+
+/* One connection attempt. The transport embeds it, zeroed, in its own structure. */
+struct ask_link {
+	struct ask_conn *owner; /* connect() copies it from the parameters before any wake-up */
+	const char *error;	/* optional static text for the log, set along with a failure */
+	u32 depth;		/* transfers it can hold at once, set when established; 0: any */
+	/* Private to the engine. */
+	const struct ask_transport *transport;
+	struct list_head entry;	 /* among the owner's probes or closing links */
+	struct ask_xfer control; /* HELLO, then a probe's PING */
+	u8 control_op;		 /* in flight; 0: none */
+	u8 control_replies;
+	u32 path_id;
+};
+
+struct ask_link_params {
+	struct ask_conn *owner;
+	struct sockaddr_storage remote;
+	struct sockaddr_storage local; /* port 0; AF_UNSPEC: routing chooses */
+	u16 queue;		       /* the worker's number, a hint for the completion vector */
+	bool probe;		       /* short-lived; carries one HELLO and one PING */
 };
 
 struct ask_transport {
@@ -119,8 +124,8 @@ struct ask_transport {
 	int (*revoke)(struct ask_link *link, struct ask_xfer *xfer);
 
 	/*
-	 * Has the remote host left data or a probe unacknowledged for @ms (300 or more)? Called
-	 * every 100 to 250 ms while a reply is overdue; the transport sends probes as needed. A
+	 * Has the remote host left data or a probe unacknowledged for @ms? Called at least every
+	 * 250 ms while a reply is overdue; the transport sends probes as needed. A
 	 * stopped SDS process or a lack of credits is not silence.
 	 */
 	bool (*silent)(struct ask_link *link, unsigned int ms);

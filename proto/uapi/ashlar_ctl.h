@@ -5,7 +5,7 @@
  *
  * Whoever has the device open for writing is the agent; there is one at a time (others get -EBUSY).
  * When it ends, the devices go on with the map at hand, and the next agent finds them with
- * ASH_CTL_LIST. Whoever has it open for reading only may ask (ASH_CTL_INFO, ASH_CTL_LIST) and
+ * ASH_CTL_LIST. Whoever has it open for reading only may ask (ASH_CTL_INFO, _LIST, _PATHS) and
  * remove a device (ASH_CTL_UNMAP); other commands give -EBADF.
  *
  * The agent's read() blocks (unless O_NONBLOCK) until something has happened and gives a __u32 of
@@ -105,6 +105,8 @@ struct ash_ctl_commit {
 #define ASH_CTL_VOL_READ_ONLY 1u
 #define ASH_CTL_VOL_NEEDS_FLUSH 2u /* some device has a volatile cache */
 #define ASH_CTL_VOL_DEAD 4u	   /* unmapped, taken over or timed out: its I/O fails */
+/* No partition scan or udev probing. Only modules with ASH_CTL_PATHS accept this flag. */
+#define ASH_CTL_VOL_NO_PROBE 8u
 
 /*
  * An opened volume. ASH_CTL_MAP makes /dev/ashlar<index> of it: -EEXIST if it has one, -ENOENT pool
@@ -156,6 +158,52 @@ struct ash_ctl_list {
 	__u32 count; /* out: how many there are, may be more than room */
 };
 
+#define ASH_CTL_ADDRESSES_MAX 8u
+
+/* The enums below are those of common/shared/client/path.h. */
+struct ash_ctl_address {
+	__u8 ip[16];	 /* IPv6, or IPv4 mapped */
+	__u16 port;	 /* not 0 */
+	__u8 role;	 /* enum ash_address_role */
+	__u8 transports; /* mask of ASH_TRANSPORT_*; not 0 for the first address */
+};
+
+/*
+ * All addresses of one SDS reactor, the primary address first. They replace earlier ones and
+ * override the TCP endpoint in rows and devices. Send them before the rows that name the SDS. A
+ * commit by an agent that has sent none drops those of its predecessor.
+ *
+ * ASH_CTL_VERSION does not reveal this command: a module without it returns -ENOTTY.
+ */
+struct ash_ctl_addresses {
+	__u64 sds;     /* not 0 */
+	__u16 reactor; /* 0 .. 63 */
+	__u8 mode;     /* enum ash_transport_mode */
+	__u8 count;    /* 1 .. ASH_CTL_ADDRESSES_MAX */
+	__u32 reserved;
+	struct ash_ctl_address address[ASH_CTL_ADDRESSES_MAX];
+};
+
+/* One path as one worker sees it. */
+struct ash_ctl_path {
+	__u64 sds;
+	__u64 sent_bytes, received_bytes; /* volume data only */
+	__u8 ip[16];
+	__u16 port, reactor, queue;
+	__u8 transport; /* ASH_TRANSPORT_* */
+	__u8 state;	/* enum ash_path_state */
+	__u8 fault;	/* enum ash_path_fault */
+	__u8 active;	/* 1: the worker's connection uses this path */
+	__u8 reserved[6];
+};
+
+/* A module without this command returns -ENOTTY to the agent and -EBADF to others. */
+struct ash_ctl_paths {
+	__u64 paths; /* address of struct ash_ctl_path[room] */
+	__u32 room;
+	__u32 count; /* out: how many there are, may be more than room */
+};
+
 #define ASH_CTL_INFO _IOR(0xA5, 1, struct ash_ctl_info)
 #define ASH_CTL_SYSTEM _IOW(0xA5, 2, struct ash_ctl_system)
 #define ASH_CTL_POOL _IOW(0xA5, 3, struct ash_ctl_pool)
@@ -166,5 +214,7 @@ struct ash_ctl_list {
 #define ASH_CTL_UNMAP _IOW(0xA5, 8, struct ash_ctl_unmap)
 #define ASH_CTL_LIST _IOWR(0xA5, 9, struct ash_ctl_list)
 #define ASH_CTL_DEVICES _IOW(0xA5, 10, struct ash_ctl_devices)
+#define ASH_CTL_ADDRESSES _IOW(0xA5, 11, struct ash_ctl_addresses)
+#define ASH_CTL_PATHS _IOWR(0xA5, 12, struct ash_ctl_paths)
 
 #endif

@@ -17,4 +17,7 @@ extern const struct block_device_operations ask_disk_ops;
  */
 struct gendisk *ask_disk_alloc(struct blk_mq_tag_set *set, void *queuedata);
 
+/* The tag set flag that enables request merging; 0 where merging is always on. */
+unsigned int ask_merge_flag(void);
+
 #endif

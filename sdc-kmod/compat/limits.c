@@ -29,6 +29,7 @@ struct gendisk *ask_disk_alloc(struct blk_mq_tag_set *set, void *queuedata)
 		.max_hw_sectors = CHUNK_SECTORS,
 		.chunk_sectors = CHUNK_SECTORS,
 		.max_segments = USHRT_MAX,
+		.virt_boundary_mask = ASK_SEGMENT_BOUNDARY - 1,
 		/* Space is freed by whole chunks; any range reads as zeros afterwards. */
 		.discard_granularity = ASH_CHUNK_BYTES,
 		.max_hw_discard_sectors = ZERO_SECTORS,
@@ -57,6 +58,7 @@ struct gendisk *ask_disk_alloc(struct blk_mq_tag_set *set, void *queuedata)
 	blk_queue_max_hw_sectors(q, CHUNK_SECTORS);
 	blk_queue_chunk_sectors(q, CHUNK_SECTORS);
 	blk_queue_max_segments(q, USHRT_MAX);
+	blk_queue_virt_boundary(q, ASK_SEGMENT_BOUNDARY - 1);
 	q->limits.discard_granularity = ASH_CHUNK_BYTES;
 	blk_queue_max_discard_sectors(q, ZERO_SECTORS);
 	blk_queue_max_write_zeroes_sectors(q, ZERO_SECTORS);
@@ -68,3 +70,12 @@ struct gendisk *ask_disk_alloc(struct blk_mq_tag_set *set, void *queuedata)
 }
 
 #endif
+
+unsigned int ask_merge_flag(void)
+{
+#ifdef ASK_HAS_MERGE_FLAG
+	return BLK_MQ_F_SHOULD_MERGE;
+#else
+	return 0;
+#endif
+}

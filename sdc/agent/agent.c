@@ -15,6 +15,7 @@
 #include "common/map/map.h"
 #include "proto/uapi/ashlar_ctl.h"
 #include "sdc/agent/devices.h"
+#include "sdc/agent/paths.h"
 
 #define OPEN_MS 30000u
 
@@ -32,6 +33,7 @@ struct volume {
 	uint64_t id, mapping;
 	char name[64];
 	enum volume_state state;
+	bool reported_busy;
 	bool again;		    /* once gone it is opened anew */
 	struct ash_ctl_volume told; /* what the module has; volume 0: nothing */
 };
@@ -48,6 +50,8 @@ struct agent {
 	uint32_t module; /* its version */
 	struct sdc *sdc;
 	uint32_t io_timeout_ms;
+	enum ash_transport_mode transport;
+	bool multipath; /* the module takes addresses */
 	bool ready;
 	uint64_t sdc_told; /* our number, with the system that it is of; 0 = not yet */
 	bool stranger;	   /* the module serves another system */
@@ -191,13 +195,23 @@ static bool tell_devices(struct agent *a, const struct ash_map *map)
 	return send_devices(a, count);
 }
 
+static bool tell_addresses(struct agent *a, const struct ash_map *map)
+{
+	int err = a->multipath ? paths_send(a->ctl, map, a->transport) : 0;
+
+	if (err)
+		ash_log(ASH_LOG_ERROR, "event=module_refused what=addresses error=\"%s\"",
+			strerror(-err));
+	return !err;
+}
+
 static bool tell_map(struct agent *a, const struct ash_map *map)
 {
 	struct ash_ctl_commit commit = {.map_version = ash_map_version(map),
 					.place_version = ash_map_place_version(map)};
 	const struct ash_map_pool *pool = NULL;
 
-	if (!tell_system(a, map) || !tell_devices(a, map))
+	if (!tell_system(a, map) || !tell_addresses(a, map) || !tell_devices(a, map))
 		return false;
 	while ((pool = ash_map_next_pool(map, pool ? pool->id : 0)))
 		if (!tell_rows(a, map, pool))
@@ -394,6 +408,18 @@ static bool forgotten(const struct volume *v, const struct ash_map_mapping *m)
 	return !m || m->id != v->mapping || v->again || !v->told.volume;
 }
 
+static void report_busy(struct volume *v, const struct ash_map_mapping *m)
+{
+	if (v->reported_busy || !m || !forgotten(v, m))
+		return;
+	v->reported_busy = true;
+	ash_log(ASH_LOG_WARN,
+		"event=device_busy volume=%s device=/dev/ashlar%u note=\"the volume is mapped, but its "
+		"dead device is still open; unmount it, or deactivate the LVM or RAID devices in "
+		"/sys/block/ashlar%u/holders\"",
+		v->name, v->told.index, v->told.index);
+}
+
 static void follow_mappings(struct agent *a, const struct ash_map *map)
 {
 	const struct ash_map_mapping *m = NULL;
@@ -518,6 +544,8 @@ void agent_tick(struct agent *a)
 
 		if (v->state == V_LOST)
 			remove_device(a, v->id, &v->state);
+		if (v->state == V_LOST)
+			report_busy(v, mapping_of(map, v->id, sdc_id(a->sdc)));
 	}
 	if (!a->version)
 		return;
@@ -541,7 +569,8 @@ void agent_events(struct agent *a)
 	}
 }
 
-struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms)
+struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms,
+			enum ash_transport_mode transport)
 {
 	struct agent *a = ash_xcalloc(1, sizeof(*a));
 	struct ash_ctl_info info = {0};
@@ -549,6 +578,12 @@ struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms)
 	a->ctl = ctl;
 	told(a, ASH_CTL_INFO, &info, "info");
 	a->module = info.version;
+	a->multipath = paths_supported(ctl);
+	if (!a->multipath)
+		ash_log(ASH_LOG_WARN,
+			"event=module_outdated note=\"the loaded module uses TCP and one address per SDS, "
+			"and probes every volume; reload ashlar_sdc\"");
+	a->transport = transport;
 	a->sdc = sdc;
 	a->io_timeout_ms = io_timeout_ms;
 	a->look = true;

@@ -12,7 +12,8 @@
 struct agent;
 
 /* @ctl: descriptor of /dev/ashlar-ctl, the caller's. Aborts without memory. */
-struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms);
+struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms,
+			enum ash_transport_mode transport);
 /* The devices stay, and go on with the map that they have. */
 void agent_free(struct agent *a);
 /* Once per turn of the reactor. */

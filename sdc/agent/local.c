@@ -14,6 +14,7 @@
 #include "common/base/clean.h"
 #include "proto/uapi/ashlar_ctl.h"
 #include "sdc/agent/devices.h"
+#include "sdc/agent/paths.h"
 
 static int open_module(void)
 {
@@ -91,6 +92,26 @@ int local_list(int argc, char **argv)
 		print_device(&s[i]);
 	free(s);
 	return 0;
+}
+
+int local_paths(int argc, char **argv)
+{
+	int fd, err;
+
+	if (argc != 1) {
+		fprintf(stderr, "ashlar-sdc: paths takes no arguments\n");
+		return 2;
+	}
+	fd = open_module();
+	if (fd < 0)
+		return 4;
+	err = paths_print(fd);
+	if (err)
+		fprintf(stderr, "ashlar-sdc: cannot list paths: %s\n",
+			paths_supported(fd) ? strerror(-err)
+					    : "the loaded module is too old; reload ashlar_sdc");
+	close(fd);
+	return err ? 4 : 0;
 }
 
 static bool is_named(const struct ash_ctl_state *s, const char *what)

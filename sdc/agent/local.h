@@ -8,6 +8,7 @@
  * done, 1 refused, 2 wrong usage, 4 no module.
  */
 int local_list(int argc, char **argv);
+int local_paths(int argc, char **argv);
 int local_unmap(int argc, char **argv);
 
 #endif

@@ -18,23 +18,28 @@
 #include "sdc/agent/agent.h"
 #include "sdc/agent/devices.h"
 #include "sdc/agent/local.h"
+#include "sdc/agent/paths.h"
 #include "sdc/lib/client.h"
 
 #define TICK_S 1.
 
 static const char usage[] =
 	"usage: ashlar-sdc [--mdm HOST:PORT,...] [--guid GUID | --sdc-name NAME] [--state-dir DIR]\n"
-	"                  [--io-timeout MS]\n"
+	"                  [--io-timeout MS] [--transport auto|rdma|tcp]\n"
 	"       ashlar-sdc list\n"
+	"       ashlar-sdc paths\n"
 	"       ashlar-sdc unmap /dev/ashlarN [--force]\n"
 	"Makes a block device /dev/ashlarN of every volume that is mapped to this SDC, and keeps the\n"
 	"kernel module ashlar_sdc up to date. SIGTERM ends it; the devices stay and go on.\n"
 	"list shows the devices of this host. unmap takes one away, until its volume is mapped anew\n"
-	"or the agent is restarted; it is refused while the device is open, --force lets its I/O fail.\n";
+	"or the agent is restarted; it is refused while the device is open, --force lets its I/O fail.\n"
+	"paths shows the transport, state and byte counts of each network path to an SDS.\n"
+	"--transport defaults to $ASHLAR_TRANSPORT, else auto: RDMA where it works, otherwise TCP.\n";
 
 struct opts {
 	const char *mdms, *guid, *name, *state_dir;
 	uint32_t io_timeout_ms;
+	enum ash_transport_mode transport;
 };
 
 static struct sdc_client client;
@@ -42,17 +47,18 @@ static struct agent *agent;
 
 static int parse(int argc, char **argv, struct opts *o)
 {
-	static const struct option known[] = {{"mdm", 1, NULL, 'm'},
-					      {"guid", 1, NULL, 'g'},
-					      {"sdc-name", 1, NULL, 'n'},
-					      {"state-dir", 1, NULL, 's'},
-					      {"io-timeout", 1, NULL, 't'},
-					      {"help", 0, NULL, 'h'},
-					      {0}};
+	static const struct option known[] = {
+		{"mdm", 1, NULL, 'm'},	      {"guid", 1, NULL, 'g'},
+		{"sdc-name", 1, NULL, 'n'},   {"state-dir", 1, NULL, 's'},
+		{"io-timeout", 1, NULL, 't'}, {"transport", 1, NULL, 'T'},
+		{"help", 0, NULL, 'h'},	      {0}};
 	unsigned long n;
 	char *end;
+	const char *transport = getenv("ASHLAR_TRANSPORT");
 	int c;
 
+	if (transport && !*transport)
+		transport = NULL;
 	while ((c = getopt_long(argc, argv, "", known, NULL)) != -1) {
 		switch (c) {
 		case 'm':
@@ -76,6 +82,9 @@ static int parse(int argc, char **argv, struct opts *o)
 			}
 			o->io_timeout_ms = (uint32_t)n;
 			break;
+		case 'T':
+			transport = optarg;
+			break;
 		case 'h':
 			fputs(usage, stdout);
 			exit(0);
@@ -83,6 +92,11 @@ static int parse(int argc, char **argv, struct opts *o)
 			fputs(usage, stderr);
 			return 2;
 		}
+	}
+	if (transport && ash_transport_mode_parse(transport, &o->transport)) {
+		fprintf(stderr, "ashlar-sdc: invalid transport \"%s\"; use auto, rdma or tcp\n",
+			transport);
+		return 2;
 	}
 	return 0;
 }
@@ -140,7 +154,7 @@ static void run(int ctl, const struct opts *o)
 	static ev_timer tick;
 	static ev_io io;
 
-	agent = agent_new(ctl, client.sdc, o->io_timeout_ms);
+	agent = agent_new(ctl, client.sdc, o->io_timeout_ms, o->transport);
 	client.on_turn = on_turn;
 	ev_signal_init(&term, on_signal, SIGTERM);
 	ev_signal_init(&intr, on_signal, SIGINT);
@@ -166,12 +180,19 @@ int main(int argc, char **argv)
 		return local_list(argc - 1, argv + 1);
 	if (argc > 1 && !strcmp(argv[1], "unmap"))
 		return local_unmap(argc - 1, argv + 1);
+	if (argc > 1 && !strcmp(argv[1], "paths"))
+		return local_paths(argc - 1, argv + 1);
 	code = parse(argc, argv, &o);
 	if (code)
 		return code;
 	ctl = open_ctl();
 	if (ctl < 0)
 		return 4;
+	if (o.transport == ASH_MODE_RDMA && !paths_supported(ctl)) {
+		fprintf(stderr, "ashlar-sdc: the loaded module is too old for RDMA; reload "
+				"ashlar_sdc or use --transport auto\n");
+		return 4;
+	}
 	signal(SIGPIPE, SIG_IGN);
 	ash_memory_secure(ASH_OOM_AGENT);
 	copts.mdms = o.mdms;

@@ -6,18 +6,19 @@ foreach(name
     linux/bitmap linux/blk-mq linux/blkdev linux/bvec linux/crc32c linux/highmem linux/in linux/in6 linux/jiffies
     linux/kref linux/kthread linux/ktime linux/list linux/llist linux/log2 linux/mm linux/mutex linux/net linux/random
     linux/sched/mm linux/slab linux/socket linux/spinlock linux/string linux/tcp linux/tracepoint linux/uio linux/wait
-    linux/xarray net/sock net/tcp trace/define_trace)
+    linux/module linux/seqlock linux/xarray net/sock net/tcp trace/define_trace)
   file(CONFIGURE OUTPUT ${headers}/${name}.h CONTENT "#include \"tests/kmod/kernel/all.h\"\n")
 endforeach()
 
 add_library(ashlar_kmod_engine STATIC
-  ${kmod}/engine.c ${kmod}/conn.c ${kmod}/detour.c ${kmod}/flush.c ${kmod}/limit.c ${kmod}/rx.c ${kmod}/reply.c
-  ${kmod}/map.c ${kmod}/data.c)
+  ${kmod}/engine.c ${kmod}/conn.c ${kmod}/detour.c ${kmod}/flush.c ${kmod}/limit.c ${kmod}/tcp.c ${kmod}/reply.c
+  ${kmod}/map.c ${kmod}/data.c ${kmod}/address.c ${kmod}/flow.c ${kmod}/link.c ${kmod}/paths.c ${kmod}/volume.c
+  ${kmod}/worker.c)
 target_include_directories(ashlar_kmod_engine BEFORE PUBLIC ${headers} PUBLIC ${kmod})
 target_link_libraries(ashlar_kmod_engine PUBLIC ashlar_flags)
 
 ashlar_program(ashlar-kmodsim main.c run.c map.c store.c net.c sds.c sds_op.c kernel.c socket.c agent.c load.c
-  faults.c)
+  faults.c rdma.c)
 target_link_libraries(ashlar-kmodsim PRIVATE ashlar_kmod_engine ashlar_simworld ashlar_base)
 
 # kmod_test(NAME arguments...)
@@ -32,9 +33,13 @@ endfunction()
 kmod_test(kmod_sim --runs 100 --all-hit)
 kmod_test(kmod_sim_flush --runs 50 --scenario flush)
 kmod_test(kmod_sim_rack --runs 10 --scenario rack)
+kmod_test(kmod_sim_failover --runs 10 --scenario failover)
+kmod_test(kmod_sim_stuck --runs 10 --scenario stuck)
 # What is planted must be found, and by the right check.
-foreach(canary path flush cold)
-  kmod_test(kmod_sim_canary_${canary} --runs 20 --canary ${canary})
+foreach(canary path flush cold queue)
+  kmod_test(kmod_sim_canary_${canary} --runs 100 --canary ${canary})
   set_tests_properties(kmod_sim_canary_${canary} PROPERTIES
     PASS_REGULAR_EXPRESSION "event=violation seed=[0-9]+ check=(history|flush|order)")
 endforeach()
+kmod_test(kmod_sim_canary_release --runs 100 --canary release)
+set_tests_properties(kmod_sim_canary_release PROPERTIES PASS_REGULAR_EXPRESSION "event=violation seed=[0-9]+ check=dma")

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
-/* The agent, and the module's files that only it and the block layer need: one device, mapped. */
+/* The agent, and the module's files that only it and the block layer need: mapped devices. */
 #include "tests/kmod/module.h"
 
 #define TELL_NS (200 * SIM_MS) /* between two looks at the map that somebody asked for */
 
-struct ask_dev km_dev;
-static struct gendisk disk = {.disk_name = "ashlar0"};
-static struct sim_event tells, opens, returns;
-static uint64_t told_at, epoch;
+struct ask_dev *km_dev[KM_VOLUMES];
+static struct gendisk disks[KM_VOLUMES];
+static struct sim_event tells, opens[KM_VOLUMES], returns;
+static uint64_t told_at;
 static bool away;
 
 /* ------------------------------------------------------------ the map */
@@ -45,8 +45,7 @@ static void tell(struct sim_event *event)
 		return; /* it looks at everything when it returns */
 	told_at = km_world.now;
 	tell_rows();
-	km_dev.map_moved = 1;
-	ask_kick(&km_dev);
+	ask_workers_notify(ASK_EV_MAP);
 }
 
 void km_agent_tell_soon(void)
@@ -55,6 +54,20 @@ void km_agent_tell_soon(void)
 
 	if (!sim_scheduled(&tells))
 		sim_in(&km_world, &tells, ns);
+}
+
+static void tell_addresses(unsigned sds)
+{
+	struct ash_ctl_addresses in = {.sds = sds, .count = (u8)km_plan.networks};
+
+	for (u8 i = 0; i < in.count; i++) {
+		address(in.address[i].ip);
+		in.address[i].ip[15] += i;
+		in.address[i].port = (u16)(KM_PORT + sds);
+		in.address[i].transports = km_plan.rdma ? ASH_TRANSPORTS_ALL : ASH_TRANSPORT_TCP;
+	}
+	if (ask_addresses_set(&in))
+		sim_fail(&km_world, "agent", "the module refuses addresses");
 }
 
 static void tell_devices(void)
@@ -67,6 +80,8 @@ static void tell_devices(void)
 					   .port = (u16)(KM_PORT + sds),
 					   .pool = KM_POOL};
 
+		if (km_plan.rdma || km_plan.networks > 1)
+			tell_addresses(sds);
 		address(d.ip);
 		if (ask_map_devices(&d, 1))
 			sim_fail(&km_world, "agent", "the module refuses a device");
@@ -75,31 +90,31 @@ static void tell_devices(void)
 
 /* ------------------------------------------------------------ the volume */
 
-static void changed(void)
-{
-	km_dev.conf_moved = 1;
-	ask_kick(&km_dev);
-}
-
 static void open_anew(struct sim_event *event)
 {
-	km_dev.told.epoch = epoch;
-	changed();
+	struct ask_dev *dev = km_dev[event - opens];
+
+	dev->told.epoch = km_map.epoch[dev->index];
+	ask_volume_update(dev);
 }
 
 static void look_at_volume(void)
 {
-	if (!km_dev.wants_epoch || sim_scheduled(&opens))
-		return;
-	epoch = km_map_new_epoch();
-	sim_in(&km_world, &opens, km_below(500 * SIM_MS));
+	for (unsigned i = 0; i < km_plan.volumes; i++) {
+		if (!km_dev[i]->wants_epoch || sim_scheduled(&opens[i]))
+			continue;
+		km_map_new_epoch(i);
+		sim_in(&km_world, &opens[i], km_below(500 * SIM_MS));
+	}
 }
 
 void km_agent_update(uint64_t size, uint64_t iops)
 {
-	km_dev.told.size = size;
-	km_dev.told.iops_limit = iops;
-	changed();
+	struct ask_dev *dev = km_dev[km_below(km_plan.volumes)];
+
+	dev->told.size = size;
+	dev->told.iops_limit = iops;
+	ask_volume_update(dev);
 }
 
 /* ------------------------------------------------------------ events */
@@ -133,22 +148,26 @@ bool ask_disk_any(void)
 
 /* ------------------------------------------------------------ begin and end */
 
-static void map_volume(void)
+static void map_volume(unsigned index)
 {
-	struct ask_dev *dev = &km_dev;
+	struct ask_dev *dev = calloc(1, sizeof(*dev) + km_plan.workers * sizeof(dev->lane[0]));
 
-	dev->disk = &disk;
+	if (!dev)
+		abort();
+	km_dev[index] = dev;
+	opens[index].fn = open_anew;
+	dev->index = index;
+	dev->disk = &disks[index];
+	snprintf(dev->disk->disk_name, sizeof(dev->disk->disk_name), "ashlar%u", index);
 	dev->pool = ask_pool(KM_POOL);
-	dev->volume = KM_VOLUME;
-	dev->node = KM_NODE;
+	dev->volume = KM_VOLUME + index;
+	dev->node = KM_NODE + index;
 	dev->first_pg = KM_FIRST_PG;
-	dev->epoch = km_map.epoch;
-	dev->io_timeout_ms = km_plan.io_timeout_ms;
 	dev->told = (struct ash_ctl_volume){
-		.volume = KM_VOLUME,
-		.node = KM_NODE,
+		.volume = KM_VOLUME + index,
+		.node = KM_NODE + index,
 		.size = (km_plan.chunks + 1) / 2 * ASH_CHUNK_BYTES,
-		.epoch = km_map.epoch,
+		.epoch = km_map.epoch[index],
 		.pool = KM_POOL,
 		.first_pg = KM_FIRST_PG,
 		.flags = km_plan.write_back ? ASH_CTL_VOL_NEEDS_FLUSH : 0,
@@ -164,22 +183,31 @@ void km_agent_start(void)
 	const struct ash_ctl_pool pool = {KM_POOL, KM_GROUPS, KM_SHIFT};
 
 	tells.fn = tell;
-	opens.fn = open_anew;
 	returns.fn = come_back;
-	if (ask_conn_init() || ask_map_system(&system) || ask_map_pool(&pool)) {
+	if (ask_tcp_init() || ask_transport_register(&km_rdma) ||
+	    ask_workers_start(km_plan.workers) || ask_map_system(&system) || ask_map_pool(&pool)) {
 		sim_fail(&km_world, "agent", "the module does not start");
 		return;
 	}
 	tell_devices();
 	tell_rows();
-	map_volume();
-	if (ask_engine_start(&km_dev))
-		sim_fail(&km_world, "agent", "the engine does not start");
+	for (unsigned i = 0; i < km_plan.volumes; i++) {
+		map_volume(i);
+		if (ask_volume_start(km_dev[i]))
+			sim_fail(&km_world, "agent", "a volume does not start");
+	}
 }
 
 void km_agent_free(void)
 {
-	ask_engine_stop(&km_dev);
+	away = true;
+	for (unsigned i = 0; i < km_plan.volumes; i++) {
+		km_count.limited += ask_volume_counters(km_dev[i]).limited;
+		sim_cancel(&km_world, &opens[i]);
+		ask_volume_stop(km_dev[i]);
+		free(km_dev[i]);
+	}
+	ask_workers_stop();
 	ask_map_exit();
-	ask_conn_exit();
+	ask_tcp_exit();
 }

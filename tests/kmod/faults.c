@@ -22,6 +22,8 @@ static void cut(void)
 		return;
 	s->cut_since = km_world.now;
 	s->cut_until = km_world.now + km_span(3 * SIM_S);
+	s->spared = km_chance(500) ? 0 : (unsigned)km_below(KM_ALL_ROUTES);
+	km_count.path_cuts += s->spared != 0;
 	km_count.cuts++;
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The kernel's part that is more than a definition: its clock, its memory, and its one thread. That
- * is a function call: whenever the thread sleeps, the world goes on.
+ * The kernel's part that is more than a definition: its clock, its memory, and its threads. A
+ * thread is an event that calls its function, which is told to stop at its first sleep.
  */
 #include <stdarg.h>
 
@@ -13,13 +13,17 @@
 /* In the first minute the lower half of the counter begins anew, as after a real boot. */
 #define FIRST_JIFFY ((unsigned long)(u32)(-10 * HZ))
 
-static struct {
+struct task_struct {
 	int (*run)(void *arg);
 	void *arg;
 	struct sim_event timer, scheduled;
 	uint64_t paused_ns; /* the next time that it wants to run */
-	bool runs, timed_out, is_on, stop;
-} thread;
+	bool sleeps;
+};
+
+static struct task_struct threads[KM_WORKERS], *running;
+static unsigned thread_count;
+static bool stopped;
 
 /* ------------------------------------------------------------ log, trace, numbers */
 
@@ -37,6 +41,10 @@ void kernel_say(const char *fmt, ...)
 {
 	va_list ap;
 
+	if (strstr(fmt, "%pI")) { /* would print a pointer, which differs between runs */
+		sim_trace(&km_world, "log: %.*s", (int)strcspn(fmt, "%"), fmt);
+		return;
+	}
 	va_start(ap, fmt);
 	say("log", fmt, ap);
 	va_end(ap);
@@ -78,7 +86,7 @@ u32 crc32c(u32 crc, const void *data, size_t bytes)
 
 bool kernel_is_short(void)
 {
-	bool is_short = thread.runs && km_chance(km_plan.no_memory);
+	bool is_short = running && km_chance(km_plan.no_memory);
 
 	km_count.no_memory += is_short;
 	return is_short;
@@ -101,66 +109,87 @@ u64 ktime_get_ns(void)
 	return km_world.now;
 }
 
-/* ------------------------------------------------------------ the thread */
+/* ------------------------------------------------------------ threads */
 
-struct task_struct *kernel_thread(int (*run)(void *arg), void *arg)
+/* What it did has taken time, and others want the processor, too. */
+static void schedule(struct task_struct *t)
 {
-	thread.run = run;
-	thread.arg = arg;
-	return (struct task_struct *)&thread;
-}
-
-bool kthread_should_stop(void)
-{
-	return thread.stop || km_world.failed;
+	if (sim_scheduled(&t->scheduled))
+		return;
+	sim_in(&km_world, &t->scheduled, sim_latency(&km_world, 20 * SIM_US) + t->paused_ns);
+	t->paused_ns = 0;
 }
 
 static void timer(struct sim_event *event)
 {
-	thread.timed_out = true;
+	schedule(container_of(event, struct task_struct, timer));
 }
 
 static void scheduled(struct sim_event *event)
 {
-	thread.is_on = true;
+	running = container_of(event, struct task_struct, scheduled);
+	running->sleeps = false;
+	running->run(running->arg);
+	running = NULL;
 }
 
-/* What it did has taken time, and others want the processor, too. */
-void kernel_sleep_begin(long ticks)
+struct task_struct *kernel_thread(int (*run)(void *arg), void *arg)
 {
-	uint64_t now_tick = km_world.now / TICK_NS;
+	struct task_struct *t = &threads[thread_count++];
 
-	thread.timed_out = thread.is_on = false;
-	sim_cancel(&km_world, &thread.timer);
-	if (ticks < MAX_SCHEDULE_TIMEOUT / HZ)
-		sim_at(&km_world, &thread.timer, (now_tick + (uint64_t)ticks) * TICK_NS);
-	sim_in(&km_world, &thread.scheduled,
-	       sim_latency(&km_world, 20 * SIM_US) + thread.paused_ns);
-	thread.paused_ns = 0;
-	while (!thread.is_on && sim_step(&km_world))
-		;
+	*t = (struct task_struct){
+		.run = run, .arg = arg, .timer.fn = timer, .scheduled.fn = scheduled};
+	schedule(t);
+	return t;
 }
 
-bool kernel_sleep(void)
+bool kthread_should_stop(void)
 {
-	return !thread.timed_out && sim_step(&km_world);
+	return running->sleeps;
+}
+
+void kthread_stop(struct task_struct *thread)
+{
+	sim_cancel(&km_world, &thread->timer);
+	sim_cancel(&km_world, &thread->scheduled);
+}
+
+void wake_up(wait_queue_head_t *queue)
+{
+	if (queue->sleeper && queue->sleeper->sleeps)
+		schedule(queue->sleeper);
+}
+
+void kernel_sleep(wait_queue_head_t *queue, bool has_work, long ticks)
+{
+	queue->sleeper = running;
+	running->sleeps = true;
+	sim_cancel(&km_world, &running->timer);
+	if (has_work)
+		schedule(running);
+	else if (ticks < MAX_SCHEDULE_TIMEOUT / HZ)
+		sim_at(&km_world, &running->timer,
+		       (km_world.now / TICK_NS + (uint64_t)ticks) * TICK_NS);
+}
+
+void kernel_step(void)
+{
+	if (!sim_step(&km_world))
+		abort(); /* the wait would never end */
 }
 
 void km_kernel_pause(uint64_t ns)
 {
-	thread.paused_ns = ns;
+	threads[km_below(thread_count)].paused_ns = ns;
 }
 
 void km_kernel_run(void)
 {
-	thread.timer.fn = timer;
-	thread.scheduled.fn = scheduled;
-	thread.runs = true;
-	thread.run(thread.arg);
-	thread.runs = false;
+	while (!stopped && !km_world.failed && sim_step(&km_world))
+		;
 }
 
 void km_kernel_stop(void)
 {
-	thread.stop = true;
+	stopped = true;
 }

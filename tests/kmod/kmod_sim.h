@@ -19,6 +19,9 @@
 #define KM_SERVERS 4   /* with copies of the volume */
 #define KM_AWAY_MAX 12 /* others that stand before them in the map, and cannot be reached */
 #define KM_SDS_MAX (KM_AWAY_MAX + KM_SERVERS)
+#define KM_VOLUMES 3u
+#define KM_WORKERS 3u
+#define KM_SHARE 256u /* parked requests at which a server stops reading a connection */
 #define KM_GROUPS 8u
 #define KM_SHIFT 3u
 #define KM_CHUNKS 12u
@@ -27,6 +30,10 @@
 #define KM_SECTORS ((uint64_t)KM_CHUNKS * KM_CHUNK_SECTORS)
 #define KM_PORT 7000u /* and the number of the server */
 
+/* Masks of the routes to a server. A route is 2 * network, plus 1 for RDMA. */
+enum { KM_NETWORK_0 = 3, KM_NETWORK_1 = 12, KM_RDMA_ROUTES = 10, KM_ALL_ROUTES = 15 };
+
+/* The volume and node are those of the first volume. */
 enum { KM_SDC = 7, KM_POOL = 1, KM_VOLUME = 9, KM_NODE = 10, KM_FIRST_PG = 3 };
 
 /* What happened; a run of many seeds in which something never did has tested less than it seems. */
@@ -57,6 +64,12 @@ enum { KM_SDC = 7, KM_POOL = 1, KM_VOLUME = 9, KM_NODE = 10, KM_FIRST_PG = 3 };
 	X(no_memory)                                                                               \
 	X(limited)                                                                                 \
 	X(volume_changed)                                                                          \
+	X(path_cuts)                                                                               \
+	X(failovers)                                                                               \
+	X(probes)                                                                                  \
+	X(rdma_replies)                                                                            \
+	X(revoked)                                                                                 \
+	X(late_dma)                                                                                \
 	X(timed_out)
 
 struct km_counters {
@@ -68,9 +81,11 @@ struct km_counters {
 /* Errors that are planted, and have to be found. */
 enum km_canary {
 	KM_NO_CANARY,
-	KM_CANARY_PATH,	 /* servers carry out what comes from an old path */
-	KM_CANARY_FLUSH, /* servers answer a flush, and do nothing */
-	KM_CANARY_COLD,	 /* nobody tells the client of caches that were lost */
+	KM_CANARY_PATH,	   /* servers carry out what comes from an old path */
+	KM_CANARY_FLUSH,   /* servers answer a flush, and do nothing */
+	KM_CANARY_COLD,	   /* nobody tells the client of caches that were lost */
+	KM_CANARY_QUEUE,   /* each route has its own queue, so failover retries across queues */
+	KM_CANARY_RELEASE, /* pages are released before the queue pair has drained */
 };
 
 /* What the seed has drawn, or the scenario wants. */
@@ -84,6 +99,10 @@ struct km_plan {
 	unsigned no_memory;	/* of 1000 times that the module asks for some */
 	unsigned io_timeout_ms; /* 0: none */
 	uint16_t first_path;	/* of each connection; high: soon they are used up */
+	unsigned volumes, workers, networks;
+	unsigned latency_ms; /* that no request may exceed; 0: any */
+	bool rdma;
+	bool stuck; /* servers do not answer for the first volume */
 	bool write_back;
 	bool only_flush; /* many of them, and only faults that concern them */
 };
@@ -91,7 +110,7 @@ struct km_plan {
 extern struct sim_world km_world;
 extern struct km_plan km_plan;
 extern struct km_counters km_count;
-extern struct history *km_history; /* of volume 0 and client 0 */
+extern struct history *km_history; /* of client 0 */
 
 static inline bool km_chance(unsigned of_1000)
 {
@@ -114,7 +133,7 @@ struct km_row {
 };
 
 struct km_map {
-	uint64_t version, epoch; /* the epoch that the volume is open with */
+	uint64_t version, epoch[KM_VOLUMES]; /* the epoch that each volume is open with */
 	struct km_row row[KM_GROUPS];
 };
 
@@ -128,7 +147,7 @@ uint64_t km_device_of(unsigned sds);
 void km_map_move(unsigned group);
 /* Its copies have lost their caches. */
 void km_map_cold(unsigned group);
-uint64_t km_map_new_epoch(void);
+uint64_t km_map_new_epoch(unsigned volume);
 
 /* ------------------------------------------------------------ store.c: what the copies hold */
 
@@ -140,18 +159,19 @@ static inline uint64_t km_next_sector(uint64_t sector)
 	return sector + 1 + (ends ? KM_CHUNK_SECTORS - 2 * KM_USED_SECTORS : 0);
 }
 
-void km_store_read(uint64_t sector, uint32_t sectors, uint8_t *to);
+void km_store_read(unsigned volume, uint64_t sector, uint32_t sectors, uint8_t *to);
 /* @from NULL: zeros. @durable: not only in the caches. */
-void km_store_write(uint64_t sector, uint32_t sectors, const uint8_t *from, bool durable);
+void km_store_write(unsigned volume, uint64_t sector, uint32_t sectors, const uint8_t *from,
+		    bool durable);
 /* @copies: of each group, bit 0 and bit 1. */
-void km_store_flush(const unsigned copies[KM_GROUPS]);
+void km_store_flush(unsigned volume, const unsigned copies[KM_GROUPS]);
 /* The caches of both copies are lost, and that @copy counts. */
 void km_store_lose(unsigned group, unsigned copy);
 unsigned km_store_last_group(void); /* that was written */
 /* What the client hears: its write is done; a flush has failed; one that began then has not. */
-void km_store_acked(uint64_t sector, uint32_t sectors);
-void km_store_flush_failed(void);
-void km_store_flushed(uint64_t begun_at);
+void km_store_acked(unsigned volume, uint64_t sector, uint32_t sectors);
+void km_store_flush_failed(unsigned volume);
+void km_store_flushed(unsigned volume, uint64_t begun_at);
 
 /* ------------------------------------------------------------ net.c: connections of the client */
 
@@ -160,8 +180,8 @@ struct km_link;
 enum km_news { KM_NEWS_STATE, KM_NEWS_DATA, KM_NEWS_ROOM };
 
 /* The client's end. @hear is called when there is something to look at, until it is closed. */
-struct km_link *km_link_open(unsigned sds, void (*hear)(void *owner, enum km_news news),
-			     void *owner);
+struct km_link *km_link_open(unsigned sds, unsigned route,
+			     void (*hear)(void *owner, enum km_news news), void *owner);
 bool km_link_is_up(const struct km_link *l);
 int km_link_error(const struct km_link *l); /* errno; 0: none */
 /* Return: bytes taken, -EAGAIN no room, -EPIPE. */
@@ -183,8 +203,9 @@ void km_link_ask(const struct km_link *l, struct km_link_state *ret_state);
 struct km_end {
 	uint8_t *in; /* what has come */
 	uint32_t have, room;
-	unsigned sds;
-	uint64_t session; /* once it has said HELLO */
+	unsigned sds, route;
+	unsigned parked;  /* requests of a stuck volume */
+	uint64_t session; /* plus the queue, once it has said HELLO */
 	bool greeted, closed;
 };
 
@@ -202,6 +223,8 @@ struct km_sender;
 struct km_sds {
 	uint64_t cut_since, cut_until; /* no network between it and the client */
 	uint64_t busy_until;	       /* it stands still */
+	unsigned spared;	       /* routes that the cut leaves working */
+	unsigned used;		       /* routes that carried requests */
 	bool down;
 	struct sim_event goes_on, learns, returns, missed;
 	struct km_map knows;
@@ -210,7 +233,7 @@ struct km_sds {
 
 extern struct km_sds km_sds[KM_SDS_MAX + 1]; /* by number, from 1 */
 
-bool km_sds_cut(unsigned sds);
+bool km_sds_cut(const struct km_end *end);
 void km_sds_init(void);
 void km_sds_hear(struct km_link *l);
 void km_sds_learn_soon(void); /* all of them, each for itself */
@@ -229,7 +252,7 @@ void km_ops_free(void);
 /* ------------------------------------------------------------ what uses the module */
 
 /* kernel.c */
-void km_kernel_run(void); /* its thread, until it is stopped or a check has failed */
+void km_kernel_run(void); /* its threads, until they are stopped or a check has failed */
 void km_kernel_stop(void);
 void km_kernel_pause(uint64_t ns); /* the thread wants to run, and does not get to */
 
@@ -237,7 +260,7 @@ void km_kernel_pause(uint64_t ns); /* the thread wants to run, and does not get 
 void km_agent_start(void);
 void km_agent_tell_soon(void); /* the map has changed */
 void km_agent_away(uint64_t ns);
-void km_agent_update(uint64_t size, uint64_t iops); /* of the volume */
+void km_agent_update(uint64_t size, uint64_t iops); /* of any one volume */
 void km_agent_free(void);
 
 /* load.c */
@@ -253,9 +276,11 @@ void km_faults_flushed(bool failed);
 /* ------------------------------------------------------------ run.c */
 
 enum km_scenario {
-	KM_ALL,	  /* faults as they come */
-	KM_FLUSH, /* many flushes, and caches that are lost */
-	KM_RACK,  /* a whole rack cannot be reached, and stands first in the map */
+	KM_ALL,	     /* faults as they come */
+	KM_FLUSH,    /* many flushes, and caches that are lost */
+	KM_RACK,     /* a whole rack cannot be reached, and stands first in the map */
+	KM_FAILOVER, /* each network is cut in turn, then RDMA */
+	KM_STUCK,    /* one volume is unavailable and floods the shared connections */
 };
 
 struct km_outcome {

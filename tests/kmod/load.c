@@ -14,18 +14,23 @@ struct io {
 	struct hist_op *op;
 	uint64_t losses; /* of caches, before it began */
 	uint64_t begun_at;
+	uint64_t failures; /* of its volume's flushes, before it began */
+	unsigned volume;
+	bool stuck; /* its volume is unavailable */
 	u8 *data;
 	struct bio bio[2];
 	struct bio_vec vec[IO_PAGES];
 	struct page page[IO_PAGES];
 };
 
-static struct {
-	struct sim_event next;
-	int tag[ASK_DEPTH]; /* free ones */
-	u32 tags;
+static struct volume {
+	u32 in_flight;
 	uint64_t failed_at, failures; /* of flushes; those at one moment are one */
 	uint64_t late_parts;	      /* of changes during which caches were lost */
+} volumes[KM_VOLUMES];
+
+static struct {
+	struct sim_event next;
 	bool stop;
 } load;
 
@@ -34,27 +39,29 @@ static struct {
 /* How often flushes may have failed by now: caches were lost, a server refused, or a change was
  * answered so late that the loss had been told.
  */
-static uint64_t reasons(void)
+static uint64_t reasons(const struct volume *v)
 {
-	return km_count.caches_lost + km_count.flushes_refused + load.late_parts;
+	return km_count.caches_lost + km_count.flushes_refused + v->late_parts;
 }
 
 /* All may fail once the volume is dead, and a flush for a reason. */
 static void check_error(const struct io *io, int err)
 {
-	if (km_dev.dead && km_plan.io_timeout_ms && err == -EIO) {
+	struct volume *v = &volumes[io->volume];
+
+	if (km_dev[io->volume]->dead && km_plan.io_timeout_ms && err == -EIO) {
 		km_count.timed_out++;
 		return;
 	}
 	if (io->rq.op == REQ_OP_FLUSH && err == -EIO) {
 		km_count.flushes_failed++;
-		if (load.failed_at != km_world.now) {
-			load.failures++;
-			km_store_flush_failed();
+		if (v->failed_at != km_world.now) {
+			v->failures++;
+			km_store_flush_failed(io->volume);
 			km_faults_flushed(true);
 		}
-		load.failed_at = km_world.now;
-		if (load.failures <= reasons())
+		v->failed_at = km_world.now;
+		if (v->failures <= reasons(v))
 			return;
 	}
 	sim_fail(&km_world, "errors", "request %llu (op %d) got error %d",
@@ -64,10 +71,10 @@ static void check_error(const struct io *io, int err)
 static void succeeded(const struct io *io)
 {
 	if (io->rq.op == REQ_OP_FLUSH) {
-		km_store_flushed(io->begun_at);
+		km_store_flushed(io->volume, io->begun_at);
 		km_faults_flushed(false);
 	} else if (io->rq.op != REQ_OP_READ) {
-		km_store_acked(io->rq.sector, io->rq.bytes / ASH_SECTOR_BYTES);
+		km_store_acked(io->volume, io->rq.sector, io->rq.bytes / ASH_SECTOR_BYTES);
 	}
 }
 
@@ -75,7 +82,17 @@ void blk_mq_end_request(struct request *rq, int err)
 {
 	struct io *io = container_of(rq, struct io, rq);
 	bool across = io->losses != km_count.caches_lost;
+	struct volume *v = &volumes[io->volume];
+	bool split =
+		rq->sector % KM_CHUNK_SECTORS + rq->bytes / ASH_SECTOR_BYTES > KM_CHUNK_SECTORS;
+	uint64_t took_ms = (km_world.now - io->begun_at) / SIM_MS;
 
+	km_rdma_check_released(rq);
+	if (km_plan.latency_ms && took_ms > km_plan.latency_ms && !io->stuck)
+		sim_fail(&km_world, "latency", "request %llu took %llu ms",
+			 (unsigned long long)io->op->id, (unsigned long long)took_ms);
+	/* A split change that spans the report of a loss repeats it. */
+	v->late_parts += split && km_count.caches_lost && io->failures != v->failures;
 	if (err)
 		check_error(io, err);
 	/* It may have been answered before caches were lost, and heard of after that: it tells
@@ -84,13 +101,12 @@ void blk_mq_end_request(struct request *rq, int err)
 	if (across && rq->op == REQ_OP_READ)
 		err = -EAGAIN;
 	if (across && rq->op != REQ_OP_READ && rq->op != REQ_OP_FLUSH)
-		load.late_parts += PARTS;
+		v->late_parts += PARTS;
 	/* Of a volume that is dead something may still be on its way. */
 	hist_end(km_history, io->op, err, io->data, true);
 	if (!err)
 		succeeded(io);
-	km_count.limited = km_dev.count.limited;
-	load.tag[load.tags++] = rq->tag;
+	v->in_flight--;
 	free(io);
 }
 
@@ -124,9 +140,9 @@ static enum hist_kind kind_of(enum req_op op)
 }
 
 /* Reads and writes come cut at the borders of chunks, others do not. */
-static void draw_place(struct request *rq)
+static void draw_place(const struct ask_dev *dev, struct request *rq)
 {
-	u64 chunks = km_dev.told.size / ASH_CHUNK_BYTES;
+	u64 chunks = dev->told.size / ASH_CHUNK_BYTES;
 	u64 chunk = km_below(chunks);
 	u32 sectors = 1 + (u32)km_below(km_chance(50) ? IO_SECTORS : 8);
 	u64 at = km_below(PLACES);
@@ -164,7 +180,7 @@ static void give_data(struct io *io)
 	io->bio[1].bi_io_vec = io->vec + first;
 }
 
-static void submit(void)
+static void submit(unsigned volume)
 {
 	struct io *io = malloc(sizeof(*io));
 
@@ -172,44 +188,48 @@ static void submit(void)
 		abort();
 	memset(io, 0, offsetof(struct io, page));
 	_Static_assert(offsetof(struct io, req) == sizeof(struct request), "follows at once");
-	io->rq.tag = load.tag[--load.tags];
-	io->rq.op = draw_op();
+	io->volume = volume;
+	io->failures = volumes[volume].failures;
+	io->stuck = km_plan.stuck && volume == 0;
+	volumes[volume].in_flight++;
+	/* Writes to the same few places would only wait for each other. */
+	io->rq.op = io->stuck ? REQ_OP_READ : draw_op();
 	if (io->rq.op == REQ_OP_FLUSH)
 		km_count.flushes++;
 	else
-		draw_place(&io->rq);
+		draw_place(km_dev[volume], &io->rq);
 	if (io->rq.op == REQ_OP_WRITE && km_chance(200))
 		io->rq.cmd_flags |= REQ_FUA;
 	if (io->rq.op <= REQ_OP_WRITE)
 		give_data(io);
-	io->op = hist_begin(km_history, kind_of(io->rq.op), 0, 0, io->rq.sector,
+	io->op = hist_begin(km_history, kind_of(io->rq.op), volume, 0, io->rq.sector,
 			    io->rq.bytes / ASH_SECTOR_BYTES, io->rq.cmd_flags & REQ_FUA);
 	if (io->rq.op == REQ_OP_WRITE)
 		hist_fill(km_history, io->op, io->data);
-	INIT_LIST_HEAD(&io->req.link);
-	INIT_LIST_HEAD(&io->req.hold);
+	ask_req_init(&io->req);
 	io->losses = km_count.caches_lost;
 	io->begun_at = km_world.now;
 	km_count.requests++;
-	if (llist_add(&io->req.submit, &km_dev.submitted))
-		ask_kick(&km_dev);
+	ask_req_submit(km_dev[volume], &io->req);
 }
 
 static void next(struct sim_event *event)
 {
 	uint64_t many = km_chance(20) ? 1 + km_below(40) : 1;
+	unsigned volume = (unsigned)km_below(km_plan.volumes);
+	unsigned depth = (km_plan.stuck ? 4 : 1) * ASK_DEPTH; /* hardware queues */
 
-	while (many-- && load.tags)
-		submit();
-	load.stop |= km_dev.dead || km_count.requests >= km_plan.requests;
+	if (km_dev[volume]->dead)
+		many = km_chance(10);
+	while (many-- && volumes[volume].in_flight < depth && !load.stop)
+		submit(volume);
+	load.stop |= km_count.requests >= km_plan.requests;
 	if (!load.stop)
 		sim_in(&km_world, event, km_below(2 * km_plan.request_us * SIM_US));
 }
 
 void km_load_start(void)
 {
-	for (int i = 0; i < ASK_DEPTH; i++)
-		load.tag[load.tags++] = i;
 	load.next.fn = next;
 	sim_in(&km_world, &load.next, 0);
 }

@@ -29,8 +29,10 @@ struct totals {
 	struct km_counters n;
 };
 
-static const char *const canaries[] = {"none", "path", "flush", "cold"};
-static const char *const scenarios[] = {"all", "flush", "rack"};
+static const char *const canaries[] = {"none", "path", "flush", "cold", "queue", "release"};
+static const char *const scenarios[] = {"all", "flush", "rack", "failover", "stuck"};
+
+#define COUNT(names) (sizeof(names) / sizeof((names)[0]))
 
 static void usage(FILE *to)
 {
@@ -41,13 +43,15 @@ static void usage(FILE *to)
 		"  --runs M         how many seeds (1)\n"
 		"  --scenario NAME  all: faults as they come; flush: many flushes, and caches that are\n"
 		"                   lost; rack: a dozen servers that stand first in the map cannot be\n"
-		"                   reached\n"
+		"                   reached; failover: each network is cut in turn, then RDMA;\n"
+		"                   stuck: one of several volumes is unavailable\n"
 		"  --trace          print what happens\n"
 		"  --all-hit        fail if something that should happen never did\n"
 		"  --keep-going     do not stop at the first seed that fails\n"
 		"  --canary KIND    plant an error that must be found: servers that do not mind old\n"
 		"                   paths (path), or do not flush (flush); a client that is not told\n"
-		"                   of lost caches (cold)\n");
+		"                   of lost caches (cold), retries on another queue (queue), or\n"
+		"                   releases pages before RDMA has drained (release)\n");
 }
 
 /* ------------------------------------------------------------ one seed */
@@ -186,9 +190,9 @@ static bool parse(int argc, char **argv, struct opts *o)
 		else if (c == 'r')
 			o->runs = strtoull(optarg, NULL, 0);
 		else if (c == 'c')
-			o->scenario = find(optarg, scenarios, 3);
+			o->scenario = find(optarg, scenarios, COUNT(scenarios));
 		else if (c == 'k')
-			o->canary = find(optarg, canaries, 4);
+			o->canary = find(optarg, canaries, COUNT(canaries));
 		else if (c == 't')
 			o->trace = true;
 		else if (c == 'a')
@@ -198,7 +202,7 @@ static bool parse(int argc, char **argv, struct opts *o)
 		else
 			return false;
 	}
-	return optind == argc && o->scenario < 3 && o->canary < 4;
+	return optind == argc && o->scenario < COUNT(scenarios) && o->canary < COUNT(canaries);
 }
 
 int main(int argc, char **argv)

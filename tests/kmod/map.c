@@ -25,7 +25,9 @@ uint64_t km_device_of(unsigned sds)
 
 void km_map_init(void)
 {
-	km_map.version = km_map.epoch = 10;
+	km_map.version = 10;
+	for (unsigned i = 0; i < KM_VOLUMES; i++)
+		km_map.epoch[i] = ++km_map.version;
 	for (unsigned i = 0; i < KM_GROUPS; i++)
 		km_map.row[i] =
 			(struct km_row){.gen = ++km_map.version, .primary = km_copy_of(i, 0)};
@@ -57,10 +59,10 @@ void km_map_cold(unsigned group)
 	changed(group);
 }
 
-uint64_t km_map_new_epoch(void)
+uint64_t km_map_new_epoch(unsigned volume)
 {
-	km_map.epoch = ++km_map.version;
+	km_map.epoch[volume] = ++km_map.version;
 	km_count.new_epochs++;
 	km_sds_learn_soon();
-	return km_map.epoch;
+	return km_map.epoch[volume];
 }

@@ -9,8 +9,15 @@
 #include "sdc-kmod/kmod_int.h"
 #include "tests/kmod/kmod_sim.h"
 
-/* The device of the volume. */
-extern struct ask_dev km_dev;
+extern struct ask_dev *km_dev[KM_VOLUMES];
+
+/* socket.c: opens the connection behind a link of either transport. */
+struct km_link *km_connect(struct ask_link *link, const void *address, bool rdma,
+			   void (*on_news)(void *owner, enum km_news news), void *owner);
+
+/* rdma.c */
+extern const struct ask_transport km_rdma;
+void km_rdma_check_released(const struct request *rq);
 
 /* Is it one of the moments at which the kernel has no memory for I/O? */
 bool kernel_is_short(void);

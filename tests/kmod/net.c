@@ -84,7 +84,7 @@ static void push(struct pipe *p, const void *data, uint32_t bytes, int end)
 	push_one(p, data, first, end);
 	if (first == bytes)
 		return;
-	p->last_at += km_below(50 * SIM_MS);
+	p->last_at += km_below((km_plan.latency_ms ? 1 : 50) * SIM_MS);
 	push_one(p, (const uint8_t *)data + first, bytes - first, end);
 }
 
@@ -108,7 +108,7 @@ static void empty(struct pipe *p)
 /* Does the first of it arrive now? If not, it is tried again. */
 static bool arrives(struct km_link *l, struct pipe *p)
 {
-	if (km_sds_cut(l->end.sds)) {
+	if (km_sds_cut(&l->end)) {
 		sim_in(&km_world, &p->arrives, again_in(200 * SIM_MS, p->tries++));
 		return false;
 	}
@@ -210,7 +210,7 @@ static void connects(struct sim_event *event)
 {
 	struct km_link *l = sim_container(event, struct km_link, connects);
 
-	if (km_sds_cut(l->end.sds)) {
+	if (km_sds_cut(&l->end)) {
 		sim_in(&km_world, event, again_in(SIM_S, l->tries++));
 		return;
 	}
@@ -221,8 +221,8 @@ static void connects(struct sim_event *event)
 	tell(l, KM_NEWS_STATE);
 }
 
-struct km_link *km_link_open(unsigned sds, void (*hear)(void *owner, enum km_news news),
-			     void *owner)
+struct km_link *km_link_open(unsigned sds, unsigned route,
+			     void (*hear)(void *owner, enum km_news news), void *owner)
 {
 	struct km_link *l = calloc(1, sizeof(*l));
 
@@ -231,6 +231,7 @@ struct km_link *km_link_open(unsigned sds, void (*hear)(void *owner, enum km_new
 	l->hear = hear;
 	l->owner = owner;
 	l->end.sds = sds;
+	l->end.route = route;
 	l->room = ROOM;
 	l->opened_at = km_world.now;
 	l->connects.fn = connects;
@@ -322,7 +323,7 @@ void km_link_ask(const struct km_link *l, struct km_link_state *ret_state)
 	*ret_state = (struct km_link_state){.unconfirmed = l->to_server.first != NULL,
 					    .retransmits = tries ? tries - 1 : 0,
 					    .heard_at = km_world.now};
-	if (!km_sds_cut(l->end.sds))
+	if (!km_sds_cut(&l->end))
 		return;
 	ret_state->heard_at = s->cut_since > l->opened_at ? s->cut_since : l->opened_at;
 	ret_state->unanswered_s = (unsigned)((km_world.now - ret_state->heard_at) / SIM_S);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* One seed: what it draws, its faults, and what has to be true in the end. */
+#include <errno.h>
 #include <string.h>
 
 #include "tests/kmod/kmod_sim.h"
@@ -28,24 +29,25 @@ uint64_t km_span(uint64_t ns)
 
 /* ------------------------------------------------------------ the end */
 
-static void read_all(void)
+static void read_all(unsigned volume)
 {
 	static uint8_t data[KM_USED_SECTORS * ASH_SECTOR_BYTES] __attribute__((aligned(8)));
 
 	for (uint64_t at = 0; at < KM_SECTORS; at += KM_CHUNK_SECTORS / 2) {
 		uint64_t sector =
 			at % KM_CHUNK_SECTORS ? at + KM_CHUNK_SECTORS / 2 - KM_USED_SECTORS : at;
-		struct hist_op *op =
-			hist_begin(km_history, HIST_READ, 0, 0, sector, KM_USED_SECTORS, false);
+		struct hist_op *op = hist_begin(km_history, HIST_READ, volume, 0, sector,
+						KM_USED_SECTORS, false);
 
-		km_store_read(sector, KM_USED_SECTORS, data);
+		km_store_read(volume, sector, KM_USED_SECTORS, data);
 		hist_end(km_history, op, 0, data, false);
 	}
 }
 
 static void ends(struct sim_event *event)
 {
-	read_all();
+	for (unsigned i = 0; i < km_plan.volumes; i++)
+		read_all(i);
 	km_kernel_stop();
 }
 
@@ -64,8 +66,16 @@ static void looks(struct sim_event *event)
 	}
 }
 
+static void drop_parked(struct km_link *l, void *arg)
+{
+	if (km_link_end(l)->parked)
+		km_link_end_close(l, ECONNRESET);
+}
+
 static void comes_to_rest(struct sim_event *event)
 {
+	km_plan.stuck = false;
+	km_links_each(drop_parked, NULL);
 	km_load_stop();
 	km_faults_stop();
 	end.since = km_world.now;
@@ -105,6 +115,70 @@ static const struct km_plan rack = {
 	.chunks = 1,
 };
 
+static const struct km_plan failover = {
+	.request_us = 5000,
+	.requests = UINT32_MAX,
+	.chunks = KM_CHUNKS,
+	.workers = 2,
+	.networks = 2,
+	.latency_ms = 1000,
+	.write_back = true,
+};
+
+static const struct km_plan stuck = {
+	.request_us = 5000,
+	.requests = UINT32_MAX,
+	.chunks = 1,
+	.volumes = KM_VOLUMES,
+	.latency_ms = 1000,
+	.write_back = true,
+	.stuck = true,
+};
+
+/* Each cut is followed by time to recover, and then by a look at the routes in use. */
+static void cut_next(struct sim_event *event)
+{
+	static const unsigned cuts[] = {KM_NETWORK_0, KM_NETWORK_1, KM_RDMA_ROUTES};
+	static unsigned step;
+	unsigned best = km_plan.rdma ? KM_RDMA_ROUTES : KM_ALL_ROUTES & ~KM_RDMA_ROUTES;
+	unsigned used = 0, round = step / 2;
+	bool observed = step++ % 2;
+
+	for (unsigned i = 1; i <= KM_SERVERS; i++) {
+		used |= km_sds[i].used;
+		km_sds[i].used = 0;
+	}
+	if (!observed) {
+		sim_in(&km_world, event, SIM_S + km_below(SIM_S));
+		return;
+	}
+	if (used != best || km_count.relayed)
+		sim_fail(&km_world, "paths",
+			 "routes %#x are in use, not %#x; %llu requests were relayed", used, best,
+			 (unsigned long long)km_count.relayed);
+	if (round == sizeof(cuts) / sizeof(cuts[0])) {
+		comes_to_rest(event);
+		return;
+	}
+	for (unsigned i = 1; i <= KM_SERVERS; i++) {
+		km_sds[i].cut_since = km_world.now;
+		km_sds[i].cut_until = km_world.now + 3 * SIM_S;
+		km_sds[i].spared = KM_ALL_ROUTES & ~cuts[round];
+	}
+	sim_in(&km_world, event, 15 * SIM_S);
+}
+
+static void draw_host(void)
+{
+	if (!km_plan.volumes)
+		km_plan.volumes = 1 + (unsigned)km_below(KM_VOLUMES);
+	if (!km_plan.workers)
+		km_plan.workers = 1 + (unsigned)km_below(KM_WORKERS);
+	if (!km_plan.networks)
+		km_plan.networks = 1 + (unsigned)km_below(2);
+	km_plan.rdma = km_chance(500);
+}
+
 /* The first I/Os of a client that cannot reach their server, nor any of a rack. */
 static void begin_beside_rack(void)
 {
@@ -124,33 +198,46 @@ static void begin_all(void)
 void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, bool trace,
 	    struct km_outcome *ret_outcome)
 {
+	static const struct km_plan *const plans[] = {[KM_FLUSH] = &flush,
+						      [KM_RACK] = &rack,
+						      [KM_FAILOVER] = &failover,
+						      [KM_STUCK] = &stuck};
+	static struct sim_event cuts = {.fn = cut_next};
+
 	sim_world_init(&km_world, seed);
 	km_world.tracing = trace;
 	km_history = hist_new(&km_world);
 	if (scenario == KM_ALL)
 		draw();
 	else
-		km_plan = scenario == KM_RACK ? rack : flush;
+		km_plan = *plans[scenario];
+	draw_host();
 	if (!km_plan.chunks) /* few: not every server leads a part of it */
 		km_plan.chunks = km_chance(300) ? 1 + (unsigned)km_below(4) : KM_CHUNKS;
 	km_plan.canary = canary;
-	hist_add_volume(km_history, "volume", KM_SECTORS, km_plan.write_back, false);
+	for (unsigned i = 0; i < km_plan.volumes; i++)
+		hist_add_volume(km_history, "volume", KM_SECTORS, km_plan.write_back, false);
 	km_map_init();
 	km_sds_init();
 	km_agent_start();
 	km_load_start();
 	if (scenario == KM_RACK)
 		begin_beside_rack();
+	else if (scenario == KM_FAILOVER)
+		sim_in(&km_world, &cuts, SIM_S);
 	else
 		begin_all();
 	km_kernel_run();
+	if (!km_world.failed)
+		km_agent_free();
 	ret_outcome->hash = km_world.hash;
 	ret_outcome->simulated_ns = km_world.now;
 	ret_outcome->n = km_count;
 	ret_outcome->failed = km_world.failed;
 	memcpy(ret_outcome->check, km_world.check, sizeof(ret_outcome->check));
 	memcpy(ret_outcome->verdict, km_world.verdict, sizeof(ret_outcome->verdict));
-	km_agent_free();
+	if (km_world.failed)
+		return;
 	km_ops_free();
 	km_links_free();
 	km_sds_free();

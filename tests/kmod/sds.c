@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/shared/crc32c.h"
+#include "proto/wire/probe.h"
 #include "tests/kmod/kmod_sim.h"
 
 #define LEARN_NS (300 * SIM_MS)
@@ -69,9 +70,11 @@ static void forget_senders(struct km_sds *s)
 
 /* ------------------------------------------------------------ what is done to it */
 
-bool km_sds_cut(unsigned sds)
+bool km_sds_cut(const struct km_end *end)
 {
-	return km_sds[sds].cut_until > km_world.now;
+	const struct km_sds *s = &km_sds[end->sds];
+
+	return s->cut_until > km_world.now && !(s->spared & 1u << end->route);
 }
 
 static void hear_again(struct km_link *l, void *sds)
@@ -173,8 +176,10 @@ static void close_earlier(struct km_link *l, void *arg)
 {
 	const struct km_end *newer = km_link_end(arg), *end = km_link_end(l);
 
-	if (l != arg && end->sds == newer->sds && end->greeted && end->session == newer->session)
-		km_link_end_close(l, 0);
+	if (l == arg || end->sds != newer->sds || !end->greeted || end->session != newer->session)
+		return;
+	km_count.failovers += !end->closed && end->route != newer->route;
+	km_link_end_close(l, 0);
 }
 
 static void on_hello(struct km_link *l, const struct ash_hdr *h, const uint8_t *data,
@@ -190,6 +195,10 @@ static void on_hello(struct km_link *l, const struct ash_hdr *h, const uint8_t *
 		sim_fail(&km_world, "protocol", "a HELLO of %u bytes is none", bytes);
 		return;
 	}
+	if (km_plan.canary == KM_CANARY_QUEUE)
+		hello.queue += (uint16_t)(end->route << 8);
+	km_count.probes += (hello.queue & ASH_QUEUE_PROBE) != 0;
+	hello.session += hello.queue;
 	path = km_sds_path(end->sds, hello.session);
 	if (hello.path < *path) {
 		answer.status = ASH_ST_REFUSED;
@@ -206,6 +215,15 @@ static void on_hello(struct km_link *l, const struct ash_hdr *h, const uint8_t *
 	answer.length = sizeof(struct ash_wire_hello);
 	ash_hdr_encode(&answer, NULL, out);
 	ash_hello_encode(&hello, (struct ash_wire_hello *)(void *)(out + ASH_HDR_BYTES));
+	km_link_answer(l, out, sizeof(out));
+}
+
+static void on_ping(struct km_link *l, struct ash_hdr h)
+{
+	static uint8_t out[ASH_HDR_BYTES + ASH_PROBE_BYTES];
+
+	h.flags |= ASH_F_REPLY;
+	ash_hdr_encode(&h, NULL, out);
 	km_link_answer(l, out, sizeof(out));
 }
 
@@ -257,6 +275,8 @@ static uint32_t take_message(struct km_link *l, const struct km_end *end)
 		on_hello(l, &h, payload, bytes);
 	else if (!end->greeted)
 		sim_fail(&km_world, "protocol", "a request came before HELLO");
+	else if (h.op == ASH_OP_PING)
+		on_ping(l, h);
 	else
 		km_op_new(l, &h, h.flags & ASH_F_RELAY ? &relay : NULL,
 			  payload + crcs * sizeof(ash_le32));
@@ -269,7 +289,7 @@ void km_sds_hear(struct km_link *l)
 	uint32_t n;
 
 	while (km_sds[end->sds].busy_until <= km_world.now && !end->closed && !km_world.failed &&
-	       (n = take_message(l, end))) {
+	       end->parked < KM_SHARE && (n = take_message(l, end))) {
 		end->have -= n;
 		memmove(end->in, end->in + n, end->have);
 	}

@@ -18,6 +18,7 @@ struct op {
 	struct km_link *link; /* that answers */
 	unsigned sds;	      /* that does it */
 	unsigned by;	      /* that passes it on, 0: nobody */
+	unsigned volume;
 	uint64_t session;
 	struct ash_hdr h;
 	uint8_t *data;
@@ -113,7 +114,8 @@ static void read_data(struct op *op)
 	uint8_t *data = out + crcs * sizeof(ash_le32);
 	struct ash_hdr h = answer_head(op, ASH_ST_OK, op->sds);
 
-	km_store_read(op->h.offset / ASH_SECTOR_BYTES, op->h.length / ASH_SECTOR_BYTES, data);
+	km_store_read(op->volume, op->h.offset / ASH_SECTOR_BYTES, op->h.length / ASH_SECTOR_BYTES,
+		      data);
 	for (uint32_t i = 0; i < crcs; i++) {
 		uint32_t n = ASH_BLOCK_BYTES - (uint32_t)((op->h.offset + done) % ASH_BLOCK_BYTES);
 		bool rotten = km_plan.fault_ms && km_chance(3);
@@ -147,7 +149,7 @@ static void flush(struct op *op)
 		copies[i] = knows->row[i].primary == op->sds ? 3 : own;
 	}
 	if (km_plan.canary != KM_CANARY_FLUSH)
-		km_store_flush(copies);
+		km_store_flush(op->volume, copies);
 	answer_status(op, ASH_ST_OK);
 }
 
@@ -163,11 +165,11 @@ static void execute(struct op *op)
 		read_data(op);
 		return;
 	case ASH_OP_WRITE:
-		km_store_write(sector, sectors, op->data, durable);
+		km_store_write(op->volume, sector, sectors, op->data, durable);
 		break;
 	case ASH_OP_DISCARD:
 	case ASH_OP_WRITE_ZEROES:
-		km_store_write(sector, sectors, NULL, durable);
+		km_store_write(op->volume, sector, sectors, NULL, durable);
 		break;
 	default:
 		sim_fail(&km_world, "protocol", "op %u is none of a client", op->h.op);
@@ -181,7 +183,7 @@ static void execute(struct op *op)
 /* Path and epoch. Return: no, and it has been answered. */
 static bool is_fenced(struct op *op)
 {
-	uint64_t epoch = km_sds[op->sds].knows.epoch;
+	uint64_t epoch = km_sds[op->sds].knows.epoch[op->volume];
 
 	if (op->h.path < *km_sds_path(op->sds, op->session)) {
 		km_count.old_paths++;
@@ -293,6 +295,8 @@ void km_op_new(struct km_link *l, const struct ash_hdr *h, const struct ash_rela
 	op->sds = end->sds;
 	op->session = end->session;
 	op->h = *h;
+	op->volume = (unsigned)(h->node - KM_NODE);
+	km_sds[end->sds].used |= 1u << end->route;
 	op->next = ops;
 	ops = op;
 	if (h->op == ASH_OP_WRITE) {
@@ -310,7 +314,10 @@ void km_op_new(struct km_link *l, const struct ash_hdr *h, const struct ash_rela
 	} else if (h->path > *path) {
 		*path = h->path;
 	}
-	sim_in(&km_world, &op->goes_on, takes());
+	if (km_plan.stuck && op->volume == 0)
+		km_link_end(l)->parked++;
+	else
+		sim_in(&km_world, &op->goes_on, takes());
 }
 
 void km_ops_drop(unsigned sds)

@@ -47,19 +47,26 @@ static void hear(void *owner, enum km_news news)
 	}
 }
 
-int kernel_connect(struct socket *sock, struct sockaddr *to, int bytes, int flags)
+struct km_link *km_connect(struct ask_link *link, const void *address, bool rdma,
+			   void (*on_news)(void *owner, enum km_news news), void *owner)
 {
-	const struct sockaddr_in *in = (const struct sockaddr_in *)(void *)to;
-	struct client *c = client_of(sock);
-	struct ask_conn *conn = c->sk.sk_user_data;
+	const struct sockaddr_in *in = address;
+	unsigned network = ntohl(in->sin_addr.s_addr) - INADDR_LOOPBACK;
 
 	/* It has connected very often before this test began. */
 	if (!km_count.new_epochs)
-		conn->path = max(conn->path, km_plan.first_path);
+		link->owner->path = max(link->owner->path, km_plan.first_path);
+	return km_link_open(ntohs(in->sin_port) - KM_PORT, 2 * network + rdma, on_news, owner);
+}
+
+int kernel_connect(struct socket *sock, struct sockaddr *to, int bytes, int flags)
+{
+	struct client *c = client_of(sock);
+
 	if (km_plan.fault_ms && km_chance(10))
 		return -ENETUNREACH;
 	c->sk.sk_state = TCP_SYN_SENT;
-	c->link = km_link_open(ntohs(in->sin_port) - KM_PORT, hear, c);
+	c->link = km_connect(c->sk.sk_user_data, to, false, hear, c);
 	return -EINPROGRESS;
 }
 

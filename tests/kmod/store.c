@@ -21,14 +21,15 @@ struct sector {
 	bool lost;	  /* while only caches had it; and nothing has replaced it */
 };
 
-static uint8_t now[KM_SECTORS][ASH_SECTOR_BYTES];
-static uint8_t safe[2][KM_SECTORS][ASH_SECTOR_BYTES];
-static struct sector sectors_of[KM_SECTORS];
+/* One volume after the other. */
+static uint8_t now[KM_VOLUMES * KM_SECTORS][ASH_SECTOR_BYTES];
+static uint8_t safe[2][KM_VOLUMES * KM_SECTORS][ASH_SECTOR_BYTES];
+static struct sector sectors_of[KM_VOLUMES * KM_SECTORS];
 static unsigned last_group;
 
-void km_store_read(uint64_t sector, uint32_t sectors, uint8_t *to)
+void km_store_read(unsigned volume, uint64_t sector, uint32_t sectors, uint8_t *to)
 {
-	memcpy(to, now[sector], (size_t)sectors * ASH_SECTOR_BYTES);
+	memcpy(to, now[volume * KM_SECTORS + sector], (size_t)sectors * ASH_SECTOR_BYTES);
 }
 
 static void make_safe(uint64_t sector, unsigned copies)
@@ -59,11 +60,13 @@ static void check_order(uint64_t sector, const uint8_t *data)
 	writes[0] = number;
 }
 
-void km_store_write(uint64_t sector, uint32_t sectors, const uint8_t *from, bool durable)
+void km_store_write(unsigned volume, uint64_t sector, uint32_t sectors, const uint8_t *from,
+		    bool durable)
 {
 	size_t bytes = (size_t)sectors * ASH_SECTOR_BYTES;
 
 	last_group = km_group(sector * ASH_SECTOR_BYTES);
+	sector += volume * KM_SECTORS;
 	if (from)
 		memcpy(now[sector], from, bytes);
 	else
@@ -78,11 +81,12 @@ void km_store_write(uint64_t sector, uint32_t sectors, const uint8_t *from, bool
 	}
 }
 
-void km_store_flush(const unsigned copies[KM_GROUPS])
+void km_store_flush(unsigned volume, const unsigned copies[KM_GROUPS])
 {
 	for (uint64_t chunk = 0; chunk < KM_CHUNKS; chunk++) {
 		unsigned which = copies[km_group(chunk * ASH_CHUNK_BYTES)];
-		uint64_t i = chunk * KM_CHUNK_SECTORS, end = i + KM_CHUNK_SECTORS;
+		uint64_t i = volume * KM_SECTORS + chunk * KM_CHUNK_SECTORS,
+			 end = i + KM_CHUNK_SECTORS;
 
 		for (; i < end && which; i = km_next_sector(i))
 			if (sectors_of[i].owes & which)
@@ -91,9 +95,9 @@ void km_store_flush(const unsigned copies[KM_GROUPS])
 }
 
 /* The other copy is made from that one. */
-static void lose_chunk(uint64_t chunk, unsigned copy)
+static void lose_chunk(unsigned volume, uint64_t chunk, unsigned copy)
 {
-	uint64_t first = chunk * KM_CHUNK_SECTORS;
+	uint64_t first = volume * KM_SECTORS + chunk * KM_CHUNK_SECTORS;
 
 	for (uint64_t i = first; i < first + KM_CHUNK_SECTORS; i = km_next_sector(i)) {
 		if (sectors_of[i].owes & 1u << copy) {
@@ -104,14 +108,15 @@ static void lose_chunk(uint64_t chunk, unsigned copy)
 		}
 		make_safe(i, 3);
 	}
-	hist_lose_caches(km_history, 0, first, KM_CHUNK_SECTORS);
+	hist_lose_caches(km_history, volume, first % KM_SECTORS, KM_CHUNK_SECTORS);
 }
 
 void km_store_lose(unsigned group, unsigned copy)
 {
 	for (uint64_t chunk = 0; chunk < KM_CHUNKS; chunk++)
 		if (km_group(chunk * ASH_CHUNK_BYTES) == group)
-			lose_chunk(chunk, copy);
+			for (unsigned volume = 0; volume < km_plan.volumes; volume++)
+				lose_chunk(volume, chunk, copy);
 }
 
 unsigned km_store_last_group(void)
@@ -121,23 +126,27 @@ unsigned km_store_last_group(void)
 
 /* ------------------------------------------------------------ what the client was told */
 
-void km_store_acked(uint64_t sector, uint32_t sectors)
+void km_store_acked(unsigned volume, uint64_t sector, uint32_t sectors)
 {
-	for (uint64_t i = sector; i < sector + sectors; i++)
+	sector += volume * KM_SECTORS;
+	for (uint64_t i = sector; i < sector + sectors; i++) {
 		sectors_of[i].acked_at = km_world.now;
+		sectors_of[i].told_at = 0; /* an earlier failure was not about this write */
+	}
 }
 
 /* As for the checker of histories, that is about all that had begun by then. */
-void km_store_flush_failed(void)
+void km_store_flush_failed(unsigned volume)
 {
-	for (uint64_t i = 0; i < KM_SECTORS; i = km_next_sector(i))
+	for (uint64_t i = volume * KM_SECTORS; i < (volume + 1) * KM_SECTORS; i = km_next_sector(i))
 		if (sectors_of[i].lost && !sectors_of[i].told_at)
 			sectors_of[i].told_at = km_world.now;
 }
 
-void km_store_flushed(uint64_t begun_at)
+void km_store_flushed(unsigned volume, uint64_t begun_at)
 {
-	for (uint64_t i = 0; i < KM_SECTORS; i = km_next_sector(i)) {
+	for (uint64_t i = volume * KM_SECTORS; i < (volume + 1) * KM_SECTORS;
+	     i = km_next_sector(i)) {
 		const struct sector *s = &sectors_of[i];
 		bool was_told = s->told_at && s->told_at <= begun_at;
 

@@ -28,6 +28,7 @@ void kernel_say(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 #define pr_err(fmt, ...) kernel_say(pr_fmt(fmt), ##__VA_ARGS__)
 #define pr_warn pr_err
 #define pr_info pr_err
+#define pr_info_once pr_err
 #define pr_err_ratelimited pr_err
 #define pr_warn_ratelimited pr_err
 #define pr_info_ratelimited pr_err
@@ -118,6 +119,9 @@ static inline unsigned long nsecs_to_jiffies(u64 ns)
 	return ns / (1000000000 / HZ);
 }
 
+#define ktime_get ktime_get_ns
+#define ktime_to_ms(ns) ((ns) / 1000000)
+#define time_in_range_open(a, from, to) (time_after_eq(a, from) && time_before(a, to))
 #define time_after(a, b) ((long)((b) - (a)) < 0)
 #define time_before(a, b) time_after(b, a)
 #define time_after_eq(a, b) ((long)((a) - (b)) >= 0)
@@ -127,12 +131,21 @@ static inline unsigned long nsecs_to_jiffies(u64 ns)
 
 typedef struct {
 	char none;
-} spinlock_t, rwlock_t;
+} spinlock_t, rwlock_t, seqlock_t;
 
 struct mutex {
 	char none;
 };
 
+#define DEFINE_SPINLOCK(name) spinlock_t name
+#define mutex_init(lock) ((void)(lock))
+#define mutex_lock(lock) ((void)(lock))
+#define mutex_unlock(lock) ((void)(lock))
+#define seqlock_init(lock) ((void)(lock))
+#define write_seqlock(lock) ((void)(lock))
+#define write_sequnlock(lock) ((void)(lock))
+#define read_seqbegin(lock) 0
+#define read_seqretry(lock, seq) (seq)
 #define spin_lock_init(lock) ((void)(lock))
 #define spin_lock(lock) ((void)(lock))
 #define spin_unlock(lock) ((void)(lock))
@@ -152,29 +165,39 @@ struct mutex {
 		before;                                                                            \
 	})
 
-/* ------------------------------------------------------------ the one thread */
+typedef int atomic_t;
+
+#define smp_mb() ((void)0)
+#define atomic_read(ptr) (*(ptr))
+#define atomic_xchg xchg
+#define atomic_fetch_or(bits, ptr) xchg(ptr, *(ptr) | (bits))
+
+/* ------------------------------------------------------------ modules and threads */
+
+#define EXPORT_SYMBOL_GPL(name) struct module
+#define try_module_get(module) true
+#define module_put(module) ((void)(module))
 
 struct task_struct;
 typedef struct {
-	char none;
+	struct task_struct *sleeper;
 } wait_queue_head_t;
 
 struct task_struct *kernel_thread(int (*run)(void *arg), void *arg);
 bool kthread_should_stop(void);
-/* The world goes on only while the thread sleeps: by one event each time. False: time is over. */
-void kernel_sleep_begin(long ticks);
-bool kernel_sleep(void);
+void kthread_stop(struct task_struct *thread);
+void wake_up(wait_queue_head_t *queue);
+void kernel_sleep(wait_queue_head_t *queue, bool has_work, long ticks);
+/* For those who wait outside the threads: one event of the world. */
+void kernel_step(void);
 
 #define kthread_run(run, arg, ...) kernel_thread(run, arg)
-#define kthread_stop(thread) ((void)(thread))
-#define init_waitqueue_head(queue) ((void)(queue))
-#define wake_up(queue) ((void)(queue)) /* the condition is looked at after every event */
-#define wait_event_idle_timeout(queue, condition, ticks)                                           \
-	do {                                                                                       \
-		kernel_sleep_begin(ticks);                                                         \
-		while (!(condition) && kernel_sleep())                                             \
-			;                                                                          \
-	} while (0)
+#define init_waitqueue_head(queue) ((queue)->sleeper = NULL)
+#define wait_event_idle_timeout(queue, condition, ticks) kernel_sleep(&(queue), condition, ticks)
+#define wait_event(queue, condition)                                                               \
+	while (!(condition))                                                                       \
+	kernel_step()
+#define wait_event_timeout(queue, condition, ticks) wait_event(queue, condition)
 #define cond_resched() ((void)0)
 #define memalloc_noio_save() 0
 #define memalloc_noio_restore(flags) ((void)(flags))

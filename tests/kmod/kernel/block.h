@@ -26,8 +26,11 @@ struct bio {
 	struct bio *bi_next;
 	struct bio_vec *bi_io_vec;
 	struct bvec_iter bi_iter;
-	u32 bi_opf;
+	u32 bi_opf, bi_flags;
 };
+
+#define BIO_CHAIN 1u
+#define bio_flagged(bio, flag) ((bio)->bi_flags & (flag))
 
 static inline struct bio_vec bio_iter_iovec(const struct bio *bio, struct bvec_iter iter)
 {
@@ -79,7 +82,6 @@ struct request {
 	u64 sector;
 	u32 bytes, cmd_flags;
 	enum req_op op;
-	int tag;
 };
 
 #define blk_mq_rq_from_pdu(pdu) ((struct request *)(void *)(pdu)-1)

@@ -112,6 +112,8 @@ static inline void init_llist_head(struct llist_head *head)
 	head->first = NULL;
 }
 
+#define llist_empty(head) (!(head)->first)
+
 /* Return: it was empty. */
 static inline bool llist_add(struct llist_node *l, struct llist_head *head)
 {

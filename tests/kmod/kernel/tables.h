@@ -18,6 +18,8 @@ static inline void __set_bit(u32 bit, unsigned long *map)
 	map[bit / BITS_PER_LONG] |= 1ul << bit % BITS_PER_LONG;
 }
 
+#define set_bit __set_bit
+
 static inline void clear_bit(u32 bit, unsigned long *map)
 {
 	map[bit / BITS_PER_LONG] &= ~(1ul << bit % BITS_PER_LONG);

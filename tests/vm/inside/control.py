@@ -12,7 +12,7 @@ import unittest
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from ctl import (ALL, CTL, DEVICE_F, DEVICES, INFO, IP, LIST, MANY_F, MAP, POOL, POOL_F,  # noqa: E402
+from ctl import (ALL, CTL, DEVICE_F, DEVICES, INFO, IP, LIST, MANY_F, MAP, PATHS, POOL, POOL_F,  # noqa: E402
                  ROW_F, ROWS, ROWS_F, SYSTEM, UNMAP, UNMAP_F, UPDATE, Info, System, array, known, tell, volume)
 
 MODULE = sys.argv.pop(1)
@@ -130,7 +130,7 @@ class Control(unittest.TestCase):
             self.refused(errno.EINVAL, fcntl.ioctl, ctl, MAP, volume())  # the system is not known
             known(ctl)
             for bad in ({"id_": 0}, {"node": 0}, {"size": 0}, {"size": 513}, {"size": 1 << 62}, {"epoch": 0},
-                        {"flags": 8}, {"flags": 4}, {"reserved": 1}, {"name": b""}, {"name": b"x" * 64}):
+                        {"flags": 16}, {"flags": 4}, {"reserved": 1}, {"name": b""}, {"name": b"x" * 64}):
                 self.refused(errno.EINVAL, fcntl.ioctl, ctl, MAP, volume(**bad))
             self.refused(errno.ENOENT, fcntl.ioctl, ctl, MAP, volume(pool=6))
             self.refused(errno.ENOENT, fcntl.ioctl, ctl, UPDATE, volume())
@@ -147,8 +147,8 @@ class Control(unittest.TestCase):
 
     def test_who_only_looks_cannot_change(self):
         with open(CTL, "rb", buffering=0) as ctl:
-            for number in set(ALL) - {INFO, UNMAP, LIST}:
-                self.refused(errno.EBADF, fcntl.ioctl, ctl, number, bytearray(144))
+            for number in set(ALL) - {INFO, UNMAP, LIST, PATHS}:
+                self.refused(errno.EBADF, fcntl.ioctl, ctl, number, bytearray(176))
             self.refused(errno.EBADF, ctl.read, 4)
             tell(ctl, LIST, MANY_F, 0, 0, 0)
 
@@ -157,7 +157,7 @@ class Control(unittest.TestCase):
         with open(CTL, "r+b", buffering=0) as ctl:
             known(ctl)
             for _ in range(3000):
-                data = bytearray(rng.choice((rng.randbytes(144), bytes(144), b"\xff" * 144)))
+                data = bytearray(rng.choice((rng.randbytes(176), bytes(176), b"\xff" * 176)))
                 for _ in range(rng.randrange(4)):
                     data[rng.randrange(16) * 8] = rng.randrange(8)
                 try:

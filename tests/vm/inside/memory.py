@@ -135,7 +135,7 @@ class Memory(wire.Module):
         self.map()
         fd = self.open(os.O_RDWR)
         engine = next(f"/proc/{p}/task/{p}" for p in os.listdir("/proc")
-                      if p.isdigit() and wire.first_line(f"/proc/{p}/comm") == "ashlar0")
+                      if p.isdigit() and wire.first_line(f"/proc/{p}/comm") == "ashlar_io/0")
 
         def some():
             at, data = BLOCK * rng.randrange(7 * CHUNK // BLOCK), rng.randbytes(BLOCK * rng.randrange(1, 256))

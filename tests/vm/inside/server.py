@@ -119,10 +119,10 @@ class Server(threading.Thread):
     def serve(self, conn):
         with conn:
             try:
-                self.hello(conn)
+                queue = self.hello(conn)
                 self.conns.add(conn)
                 while True:
-                    self.one(conn)
+                    self.one(conn, queue)
             except OSError:
                 self.conns.discard(conn)
 
@@ -133,10 +133,12 @@ class Server(threading.Thread):
         self.paths.append(request.path)
         conn.sendall(request.reply().pack() + HELLO.pack(hello[0], 1, 1, 2, 0, hello[5], self.system, self.sds, 1, 0, 0, 0,
                                                          0, 0, 0, bytes(60)))
+        return hello[8], hello[10]  # session and queue: what a path number fences
 
-    def one(self, conn):
+    def one(self, conn, queue):
         request = Message(*HDR.unpack(self.take(conn, HDR.size)))
         request.target = PASSED.unpack(self.take(conn, PASSED.size))[2] if request.flags & RELAY else None
+        request.queue = queue
         data = None
         if request.op == OP_WRITE:
             pieces = (request.offset % BLOCK + request.length + BLOCK - 1) // BLOCK

@@ -68,10 +68,11 @@ def write(fd, offset, data):
 
 class Module(unittest.TestCase):
     """Begins with the module, an agent that is the test itself, and a server whose data is random."""
+    parameters = ("workers=1",)
 
     def setUp(self):
         run("modprobe", "libcrc32c")
-        run("insmod", MODULE)
+        run("insmod", MODULE, *self.parameters)
         self.ctl = open(ctl.CTL, "r+b", buffering=0)
         ctl.known(self.ctl)
         self.server = Server(SYSTEM, 9)
@@ -95,7 +96,7 @@ class Module(unittest.TestCase):
         self.assertIsNotNone(keep)
 
     def map(self, chunks=8, flags=2, **how):
-        self.rows(9, self.server.port, write_back=flags // 2)
+        self.rows(9, self.server.port, write_back=flags // 2 % 2)
         fcntl.ioctl(self.ctl, ctl.MAP, bytearray(ctl.volume(size=chunks * CHUNK, flags=flags, **how)))
         wait_until("the device", 30, lambda: os.path.exists(DEV))
 

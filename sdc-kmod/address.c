@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/* The addresses of each SDS reactor, as the agent reported them. */
+#include "kmod_int.h"
+
+#include <linux/slab.h>
+#include <linux/string.h>
+
+#define ENTRIES_MAX 16384u
+
+struct address_entry {
+	struct list_head link;
+	u32 position;
+	struct ash_ctl_addresses told;
+};
+
+/* Changes are also serialized by the control device's lock. */
+static DEFINE_SPINLOCK(entries_lock);
+static LIST_HEAD(entries);
+static u32 entry_count, version;
+
+static struct address_entry *find(u64 sds, u16 reactor)
+{
+	struct address_entry *e;
+
+	list_for_each_entry(e, &entries, link)
+		if (e->told.sds == sds && e->told.reactor == reactor)
+			return e;
+	return NULL;
+}
+
+static bool is_valid(const struct ash_ctl_addresses *in)
+{
+	if (!in->sds || in->reactor >= ASK_REACTORS_MAX || in->mode > ASH_MODE_RDMA || !in->count ||
+	    in->count > ASH_CTL_ADDRESSES_MAX || in->reserved || !in->address[0].transports)
+		return false;
+	for (u32 i = 0; i < in->count; i++) {
+		const struct ash_ctl_address *a = &in->address[i];
+
+		if (!a->port || a->role > ASH_ROLE_NONE || a->transports & ~ASH_TRANSPORTS_ALL)
+			return false;
+	}
+	return true;
+}
+
+int ask_addresses_set(const struct ash_ctl_addresses *in)
+{
+	struct address_entry *known = find(in->sds, in->reactor), *e;
+
+	if (!is_valid(in))
+		return -EINVAL;
+	if (known && !memcmp(&known->told, in, sizeof(*in)))
+		return 0;
+	if (!known && entry_count == ENTRIES_MAX)
+		return -ENOSPC;
+	e = known ?: kzalloc(sizeof(*e), GFP_KERNEL);
+	if (!e)
+		return -ENOMEM;
+	spin_lock(&entries_lock);
+	e->told = *in;
+	if (!known) {
+		e->position = entry_count++;
+		list_add_tail(&e->link, &entries);
+	}
+	WRITE_ONCE(version, version + 1);
+	spin_unlock(&entries_lock);
+	ask_workers_notify(ASK_EV_TICK);
+	return 0;
+}
+
+u32 ask_addresses_version(void)
+{
+	return READ_ONCE(version);
+}
+
+void ask_addresses_apply(struct ask_conn *c)
+{
+	struct ash_ctl_addresses told = {
+		.mode = ASH_MODE_TCP,
+		.count = 1,
+		.address = {{.port = c->port, .transports = ASH_TRANSPORT_TCP}},
+	};
+	struct ash_address addresses[ASH_CTL_ADDRESSES_MAX];
+	const struct address_entry *e;
+
+	memcpy(told.address[0].ip, c->ip, sizeof(c->ip));
+	spin_lock(&entries_lock);
+	e = find(c->sds, c->reactor);
+	if (e) {
+		told = e->told;
+		c->spread = e->position;
+	}
+	c->addresses_version = version;
+	spin_unlock(&entries_lock);
+	for (u32 i = 0; i < told.count; i++) {
+		memcpy(addresses[i].ip, told.address[i].ip, sizeof(addresses[i].ip));
+		addresses[i].port = told.address[i].port;
+		addresses[i].role = told.address[i].role;
+		addresses[i].transports = told.address[i].transports;
+	}
+	ash_paths_update(&c->paths, addresses, told.count, ASH_ROLE_SDC, told.mode);
+}
+
+void ask_addresses_clear(void)
+{
+	struct address_entry *e, *next;
+
+	spin_lock(&entries_lock);
+	list_for_each_entry_safe(e, next, &entries, link)
+		kfree(e);
+	INIT_LIST_HEAD(&entries);
+	entry_count = 0;
+	WRITE_ONCE(version, version + 1);
+	spin_unlock(&entries_lock);
+}

@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/* The registered transports, and what data links and probes share: open, handshake and close. */
+#include "kmod_int.h"
+
+#include <linux/in.h>
+#include <linux/in6.h>
+#include <linux/module.h>
+#include <linux/slab.h>
+
+static DEFINE_SPINLOCK(transports_lock);
+static const struct ask_transport *transports[ASH_TRANSPORT_RDMA + 1];
+
+int ask_transport_register(const struct ask_transport *transport)
+{
+	int err = 0;
+
+	if (transport->kind != ASH_TRANSPORT_TCP && transport->kind != ASH_TRANSPORT_RDMA)
+		return -EINVAL;
+	spin_lock(&transports_lock);
+	if (transports[transport->kind])
+		err = -EEXIST;
+	else
+		transports[transport->kind] = transport;
+	spin_unlock(&transports_lock);
+	return err;
+}
+EXPORT_SYMBOL_GPL(ask_transport_register);
+
+void ask_transport_unregister(const struct ask_transport *transport)
+{
+	spin_lock(&transports_lock);
+	transports[transport->kind] = NULL;
+	spin_unlock(&transports_lock);
+}
+EXPORT_SYMBOL_GPL(ask_transport_unregister);
+
+static const struct ask_transport *get_transport(u8 kind)
+{
+	const struct ask_transport *transport;
+
+	spin_lock(&transports_lock);
+	transport = transports[kind];
+	if (transport && !try_module_get(transport->module))
+		transport = NULL;
+	spin_unlock(&transports_lock);
+	return transport;
+}
+
+void ask_path_sockaddr(const u8 ip[16], u16 port, struct sockaddr_storage *ret_address)
+{
+	static const u8 v4_mapped[12] = {[10] = 0xff, [11] = 0xff};
+	struct sockaddr_in *in = (struct sockaddr_in *)ret_address;
+	struct sockaddr_in6 *in6 = (struct sockaddr_in6 *)ret_address;
+
+	memset(ret_address, 0, sizeof(*ret_address));
+	if (!memcmp(ip, v4_mapped, sizeof(v4_mapped))) {
+		in->sin_family = AF_INET;
+		in->sin_port = htons(port);
+		memcpy(&in->sin_addr, ip + 12, 4);
+	} else {
+		in6->sin6_family = AF_INET6;
+		in6->sin6_port = htons(port);
+		memcpy(&in6->sin6_addr, ip, 16);
+	}
+}
+
+int ask_link_open(struct ask_conn *c, const struct ash_path *path, bool probe,
+		  struct ask_link **ret_link)
+{
+	const struct ask_transport *transport = get_transport(path->transport);
+	struct ask_link_params params = {.owner = c, .queue = c->worker->queue, .probe = probe};
+	struct ask_link *link;
+	int err;
+
+	if (!transport) {
+		pr_info_once("event=rdma_unavailable why=\"module ashlar_rdma is not loaded\"\n");
+		return -ENODEV;
+	}
+	ask_path_sockaddr(path->ip, path->port, &params.remote);
+	err = transport->connect(&params, &link);
+	if (err) {
+		module_put(transport->module);
+		return err;
+	}
+	link->transport = transport;
+	link->path_id = path->id;
+	WRITE_ONCE(c->worker->links, c->worker->links + 1);
+	*ret_link = link;
+	return 0;
+}
+
+static struct ash_handshake handshake_of(const struct ask_conn *c)
+{
+	const struct ash_ctl_system *sys = ask_system();
+
+	return (struct ash_handshake){
+		.system = sys->system,
+		.sdc = sys->sdc,
+		.session = c->worker->session,
+		.sds = c->sds,
+		.dr_epoch = READ_ONCE(sys->dr_epoch),
+		.reactor = c->reactor,
+	};
+}
+
+int ask_link_send_hello(struct ask_link *link, u16 queue, u16 path)
+{
+	struct ash_handshake handshake = handshake_of(link->owner);
+	struct {
+		u8 header[ASH_HDR_BYTES];
+		struct ash_wire_hello payload;
+	} message;
+	struct ash_hdr h;
+	int err;
+
+	handshake.queue = queue;
+	handshake.path = path;
+	ash_handshake_request(&handshake, &h, &message.payload);
+	ash_hdr_encode(&h, NULL, message.header);
+	err = link->transport->submit(link, &link->control, &message, sizeof(message));
+	link->control_op = ASH_OP_HELLO;
+	return err ? err : link->transport->commit(link);
+}
+
+int ask_link_check_hello(struct ask_link *link, const struct ask_reply *reply)
+{
+	struct ask_conn *c = link->owner;
+	struct ash_handshake handshake = handshake_of(c);
+	u32 bytes = min_t(u32, reply->bytes, ASK_AUX_BYTES);
+	enum ash_handshake_result result =
+		ash_handshake_check(&handshake, &reply->h, reply->body, bytes, &c->features);
+
+	if (result == ASH_HANDSHAKE_OK)
+		return 0;
+	link->error = result == ASH_HANDSHAKE_REFUSED ? "handshake refused" : "unexpected peer";
+	ask_event(ASH_CTL_EV_WANT_MAP);
+	return -EPROTO;
+}
+
+void ask_link_close(struct ask_link *link)
+{
+	link->transport->close(link);
+	list_add_tail(&link->entry, &link->owner->closing);
+	ask_link_wake(link);
+}
+
+void ask_links_reap(struct ask_conn *c)
+{
+	struct ask_link *link, *next;
+
+	list_for_each_entry_safe(link, next, &c->closing, entry) {
+		const struct ask_transport *transport = link->transport;
+
+		if (!transport->drained(link))
+			continue;
+		ask_flows_drained(link);
+		list_del(&link->entry);
+		kvfree(link->control.bounce);
+		transport->destroy(link);
+		module_put(transport->module);
+		WRITE_ONCE(c->worker->links, c->worker->links - 1);
+		wake_up(&c->worker->released);
+	}
+}

@@ -1,0 +1,257 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/* Path health of a connection: probes, failover and status. The rules are in client/path.h. */
+#include "kmod_int.h"
+
+#include <linux/jiffies.h>
+#include <linux/mm.h>
+#include <linux/slab.h>
+
+#include "common/shared/crc32c.h"
+#include "proto/wire/probe.h"
+
+#define PROBE_IDLE_MS 60000u /* an unused connection stops probing */
+
+/* Spreads the workers of a host, its SDSs, and the hosts over equal paths. */
+static u32 spread_of(const struct ask_conn *c)
+{
+	return (u32)ask_system()->sdc + c->worker->queue + c->spread;
+}
+
+static void refresh_addresses(struct ask_conn *c)
+{
+	if (c->addresses_version != ask_addresses_version())
+		ask_addresses_apply(c);
+}
+
+const struct ash_path *ask_paths_choose(struct ask_conn *c)
+{
+	refresh_addresses(c);
+	if (ash_paths_mtu_blocked(&c->paths))
+		return NULL;
+	return ash_paths_get(&c->paths, ash_paths_choose(&c->paths, spread_of(c)));
+}
+
+void ask_paths_count(struct ask_conn *c, u32 sent_bytes, u32 received_bytes)
+{
+	struct ash_path *path = ash_paths_get(&c->paths, c->link->path_id);
+
+	c->worker->bytes[c->link->transport->kind] += sent_bytes + received_bytes;
+	if (!path)
+		return;
+	path->sent_bytes += sent_bytes;
+	path->received_bytes += received_bytes;
+}
+
+/* ------------------------------------------------------------ probes */
+
+static void report_probe(struct ask_conn *c, u32 id, int err)
+{
+	ash_paths_probe_done(&c->paths, id, err == -ENOMEM ? -ECANCELED : err, c->worker->now_ms);
+}
+
+static void end_probe(struct ask_link *link, int err)
+{
+	report_probe(link->owner, link->path_id, err);
+	list_del(&link->entry);
+	ask_link_close(link);
+}
+
+static void start_probe(struct ask_conn *c, u32 id)
+{
+	struct ask_link *link;
+	int err = ask_link_open(c, ash_paths_get(&c->paths, id), true, &link);
+
+	if (err)
+		report_probe(c, id, err);
+	else
+		list_add_tail(&link->entry, &c->probes);
+}
+
+static int send_ping(struct ask_link *link)
+{
+	struct ash_hdr h = {
+		.op = ASH_OP_PING, .flags = ASH_F_SUM, .tag = 1, .length = ASH_PROBE_BYTES};
+	void *payload = kvzalloc(h.length, ASK_GFP);
+	u8 header[ASH_HDR_BYTES];
+	int err;
+
+	if (!payload)
+		return -ENOMEM;
+	h.mark = ash_crc32c(payload, h.length);
+	ash_hdr_encode(&h, NULL, header);
+	link->control = (struct ask_xfer){
+		.tag = h.tag, .direction = ASK_DATA_OUT, .bytes = h.length, .bounce = payload};
+	link->control_op = ASH_OP_PING;
+	err = link->transport->submit(link, &link->control, header, sizeof(header));
+	return err ? err : link->transport->commit(link);
+}
+
+/* Return: the probe's result, or -EINPROGRESS. */
+static int advance_probe(struct ask_link *link)
+{
+	struct ask_conn *c = link->owner;
+	int err = link->transport->poll(link);
+
+	if (err || link->control_op)
+		return err ?: -EINPROGRESS;
+	if (!link->control_replies) {
+		u16 queue = ash_path_probe_queue(c->worker->queue, link->path_id);
+
+		return ask_link_send_hello(link, queue, 0) ?: -EINPROGRESS;
+	}
+	if (link->control_replies > 1 || !(c->features & ASH_FEATURE_PROBE))
+		return 0;
+	ash_paths_probe_connected(&c->paths, link->path_id, c->worker->now_ms);
+	return send_ping(link) ?: -EINPROGRESS;
+}
+
+void ask_probes_poll(struct ask_conn *c)
+{
+	struct ask_link *link, *next;
+
+	list_for_each_entry_safe(link, next, &c->probes, entry) {
+		int err = advance_probe(link);
+
+		if (err == -EINPROGRESS)
+			continue;
+		end_probe(link, err);
+		ask_worker_timer(c->worker, jiffies);
+	}
+}
+
+void ask_probes_cancel(struct ask_conn *c)
+{
+	struct ask_link *link, *next;
+
+	list_for_each_entry_safe(link, next, &c->probes, entry)
+		end_probe(link, -ECANCELED);
+}
+
+static void run_probes(struct ask_conn *c)
+{
+	u64 now_ms = c->worker->now_ms, due_ms;
+	struct ask_link *link, *next;
+	u32 id;
+
+	do {
+		id = ash_paths_expired_probe(&c->paths, now_ms);
+		list_for_each_entry_safe(link, next, &c->probes, entry)
+			if (link->path_id == id || !ash_paths_get(&c->paths, link->path_id))
+				end_probe(link, -ECANCELED);
+	} while (id != ASH_PATH_NONE);
+	for (u32 i = 0; i < ASH_PATHS_MAX; i++) {
+		id = ash_paths_next_probe(&c->paths, now_ms);
+		if (id == ASH_PATH_NONE)
+			break;
+		start_probe(c, id);
+	}
+	due_ms = min_t(u64, ash_paths_deadline_ms(&c->paths), now_ms + PROBE_IDLE_MS);
+	ask_worker_timer(c->worker, jiffies + msecs_to_jiffies(max(due_ms, now_ms) - now_ms));
+}
+
+static bool wants_probes(const struct ask_conn *c)
+{
+	/* Probing the only path can reveal nothing but an MTU mismatch, which takes the echo. */
+	if (c->paths.count == 1 && !(c->features & ASH_FEATURE_PROBE))
+		return false;
+	return time_before(jiffies, c->used_at + msecs_to_jiffies(PROBE_IDLE_MS));
+}
+
+/* ------------------------------------------------------------ failover */
+
+static void log_change(const struct ask_conn *c, const struct ash_path *path)
+{
+	const char *transport = ash_transport_text(path->transport);
+	struct sockaddr_storage address;
+
+	ask_path_sockaddr(path->ip, path->port, &address);
+	if (path->state == ASH_PATH_UP)
+		pr_info_ratelimited("event=path_up sds=%llu queue=%u address=%pISpc transport=%s\n",
+				    c->sds, c->worker->queue, &address, transport);
+	else
+		pr_warn_ratelimited(
+			"event=path_down sds=%llu queue=%u address=%pISpc transport=%s why=\"%s\"\n",
+			c->sds, c->worker->queue, &address, transport,
+			ash_path_fault_text(path->fault));
+}
+
+void ask_paths_tick(struct ask_conn *c)
+{
+	const struct ash_path *path;
+
+	refresh_addresses(c);
+	if (wants_probes(c))
+		run_probes(c);
+	else
+		ask_probes_cancel(c);
+	while ((path = ash_paths_next_change(&c->paths))) {
+		log_change(c, path);
+		if (path->state == ASH_PATH_UP && c->state == ASK_BACKOFF)
+			c->due = jiffies;
+	}
+	if (!c->link)
+		return;
+	if (ash_paths_mtu_blocked(&c->paths)) {
+		ask_detour_silent(c);
+		ask_conn_drop(c, "MTU mismatch", 0);
+	} else if (ash_paths_should_move(&c->paths, c->link->path_id, spread_of(c))) {
+		c->failures = 0;
+		ask_conn_drop(c, "moving to another path", 0);
+	}
+}
+
+/* ------------------------------------------------------------ status */
+
+static void describe(const struct ask_conn *c, const struct ash_path *path, struct ash_ctl_path *to)
+{
+	*to = (struct ash_ctl_path){
+		.sds = c->sds,
+		.sent_bytes = path->sent_bytes,
+		.received_bytes = path->received_bytes,
+		.port = path->port,
+		.reactor = c->reactor,
+		.queue = c->worker->queue,
+		.transport = path->transport,
+		.state = path->state,
+		.fault = path->fault,
+		.active = c->state == ASK_UP && c->link->path_id == path->id,
+	};
+	memcpy(to->ip, path->ip, sizeof(to->ip));
+}
+
+/* Return: the number of paths, which may exceed @room. */
+static u32 describe_all(struct ash_ctl_path *to, u32 room)
+{
+	u32 count = 0;
+
+	for (u32 queue = 0; queue < ask_worker_count(); queue++) {
+		struct ask_worker *w = ask_worker(queue);
+		struct ask_conn *c;
+
+		mutex_lock(&w->lock);
+		list_for_each_entry(c, &w->conns, all)
+			for (u32 i = 0; i < ASH_PATHS_MAX; i++)
+				if (c->paths.path[i].id && count++ < room)
+					describe(c, &c->paths.path[i], &to[count - 1]);
+		mutex_unlock(&w->lock);
+	}
+	return count;
+}
+
+int ask_paths_list(struct ash_ctl_path **ret_paths, u32 *ret_count)
+{
+	struct ash_ctl_path *paths = NULL;
+	u32 room = 0, count;
+
+	/* Allocating under a worker's lock could wait for that worker's I/O. */
+	while ((count = describe_all(paths, room)) > room) {
+		kvfree(paths);
+		room = count;
+		paths = kvcalloc(room, sizeof(*paths), GFP_KERNEL);
+		if (!paths)
+			return -ENOMEM;
+	}
+	*ret_paths = paths;
+	*ret_count = count;
+	return 0;
+}

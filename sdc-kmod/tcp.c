@@ -1,0 +1,396 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * The TCP transport. Data is copied to and from the socket by the worker, so only the message being
+ * sent and the one being received refer to a request's pages, and closing releases them at once.
+ */
+#include "kmod_int.h"
+
+#include <linux/in.h>
+#include <linux/jiffies.h>
+#include <linux/slab.h>
+#include <linux/socket.h>
+#include <linux/tcp.h>
+#include <linux/uio.h>
+#include <net/sock.h>
+#include <net/tcp.h>
+
+#define BVECS 16
+#define RX_STEPS_MAX 256 /* per poll; each is at most 64 KiB */
+
+/* The data of one message in one direction. */
+struct stream {
+	struct ask_xfer *xfer;
+	struct ask_cursor cursor;
+	u32 left;
+};
+
+struct tcp_link {
+	struct ask_link link;
+	struct socket *sock;
+	bool established, keepalive;
+	void (*old_data_ready)(struct sock *sk);
+	void (*old_state_change)(struct sock *sk);
+	void (*old_write_space)(struct sock *sk);
+
+	struct stream tx;
+	u32 tx_head_bytes, tx_at;
+	u8 tx_head[ASK_HEAD_MAX_BYTES];
+
+	struct stream rx; /* without a transfer: discarded */
+	bool has_header;
+	u32 rx_at, rx_bytes; /* of the header or body */
+	struct ask_reply reply;
+	u8 rx_buffer[ASH_PIECES_MAX * 4];
+	u8 discard[1024];
+};
+
+static struct tcp_link *tcp_of(struct ask_link *link)
+{
+	return container_of(link, struct tcp_link, link);
+}
+
+/* ------------------------------------------------------------ callbacks of the socket: softirq */
+
+static void wake(struct sock *sk)
+{
+	struct tcp_link *t;
+
+	read_lock_bh(&sk->sk_callback_lock);
+	t = sk->sk_user_data;
+	if (t)
+		ask_link_wake(&t->link);
+	read_unlock_bh(&sk->sk_callback_lock);
+}
+
+static void on_write_space(struct sock *sk)
+{
+	if (sk_stream_is_writeable(sk) && sk->sk_socket)
+		clear_bit(SOCK_NOSPACE, &sk->sk_socket->flags);
+	wake(sk);
+}
+
+static void listen_to(struct tcp_link *t)
+{
+	struct sock *sk = t->sock->sk;
+
+	write_lock_bh(&sk->sk_callback_lock);
+	t->old_data_ready = sk->sk_data_ready;
+	t->old_state_change = sk->sk_state_change;
+	t->old_write_space = sk->sk_write_space;
+	sk->sk_user_data = t;
+	sk->sk_data_ready = wake;
+	sk->sk_state_change = wake;
+	sk->sk_write_space = on_write_space;
+	write_unlock_bh(&sk->sk_callback_lock);
+}
+
+static void link_close(struct ask_link *link)
+{
+	struct tcp_link *t = tcp_of(link);
+	struct sock *sk = t->sock->sk;
+
+	write_lock_bh(&sk->sk_callback_lock);
+	if (sk->sk_user_data) {
+		sk->sk_user_data = NULL;
+		sk->sk_data_ready = t->old_data_ready;
+		sk->sk_state_change = t->old_state_change;
+		sk->sk_write_space = t->old_write_space;
+	}
+	write_unlock_bh(&sk->sk_callback_lock);
+	sock_no_linger(sk); /* what it has not yet sent is not to be sent any more */
+	sock_release(t->sock);
+	t->sock = NULL;
+}
+
+/* ------------------------------------------------------------ connecting */
+
+static int link_connect(const struct ask_link_params *params, struct ask_link **ret_link)
+{
+	struct tcp_link *t = kzalloc(sizeof(*t), ASK_GFP);
+	struct sockaddr_storage remote = params->remote;
+	int err;
+
+	if (!t)
+		return -ENOMEM;
+	t->link.owner = params->owner;
+	t->rx_bytes = ASH_HDR_BYTES;
+	err = sock_create_kern(&init_net, remote.ss_family, SOCK_STREAM, IPPROTO_TCP, &t->sock);
+	if (err)
+		goto free;
+	/* Writeback depends on this socket, so it may use the memory reserves. */
+	t->sock->sk->sk_allocation = ASK_GFP | __GFP_MEMALLOC;
+	sock_set_flag(t->sock->sk, SOCK_MEMALLOC);
+	tcp_sock_set_nodelay(t->sock->sk);
+	listen_to(t);
+	/* The address type is struct sockaddr or struct sockaddr_unsized, depending on the kernel.
+	 */
+	err = kernel_connect(t->sock, (void *)&remote, sizeof(remote), O_NONBLOCK);
+	if (!err || err == -EINPROGRESS) {
+		*ret_link = &t->link;
+		return 0;
+	}
+	link_close(&t->link);
+free:
+	kfree(t);
+	return err;
+}
+
+static bool link_drained(struct ask_link *link)
+{
+	return true;
+}
+
+static void link_destroy(struct ask_link *link)
+{
+	kfree(tcp_of(link));
+}
+
+/* ------------------------------------------------------------ sending */
+
+static void stream_start(struct stream *s, struct ask_xfer *xfer, u32 bytes)
+{
+	s->xfer = xfer;
+	s->left = bytes;
+	if (xfer && bytes && !xfer->bounce)
+		ask_cursor_init(&s->cursor, xfer->rq);
+}
+
+static void *bounce_position(const struct stream *s)
+{
+	return s->xfer->bounce + s->xfer->bytes - s->left;
+}
+
+static int send_buffer(struct tcp_link *t, void *from, u32 bytes, bool more)
+{
+	struct msghdr msg = {.msg_flags = MSG_DONTWAIT | MSG_NOSIGNAL | (more ? MSG_MORE : 0)};
+	struct kvec vec = {.iov_base = from, .iov_len = bytes};
+
+	return kernel_sendmsg(t->sock, &msg, &vec, 1, bytes);
+}
+
+static int send_data(struct tcp_link *t, bool more)
+{
+	struct msghdr msg = {.msg_flags = MSG_DONTWAIT | MSG_NOSIGNAL};
+	struct bio_vec bv[BVECS];
+	unsigned int count;
+	u32 bytes;
+	int n;
+
+	if (t->tx.xfer->bounce)
+		return send_buffer(t, bounce_position(&t->tx), t->tx.left, more);
+	count = ask_cursor_peek(&t->tx.cursor, bv, BVECS, t->tx.left, &bytes);
+	if (more || bytes < t->tx.left)
+		msg.msg_flags |= MSG_MORE;
+	iov_iter_bvec(&msg.msg_iter, ITER_SOURCE, bv, count, bytes);
+	n = sock_sendmsg(t->sock, &msg);
+	if (n > 0)
+		ask_cursor_advance(&t->tx.cursor, n);
+	return n;
+}
+
+/* Return: 0 the pending message is sent, -EAGAIN, or a link failure. */
+static int send_pending(struct tcp_link *t, bool more)
+{
+	int n;
+
+	for (; t->tx_at < t->tx_head_bytes; t->tx_at += n) {
+		n = send_buffer(t, t->tx_head + t->tx_at, t->tx_head_bytes - t->tx_at,
+				more || t->tx.left);
+		if (n <= 0)
+			return n ?: -EPIPE;
+	}
+	for (; t->tx.left; t->tx.left -= n) {
+		n = send_data(t, more);
+		if (n <= 0)
+			return n ?: -EPIPE;
+	}
+	t->tx.xfer = NULL;
+	return 0;
+}
+
+/* A message stays pending until the next call shows whether it is the last of its batch. */
+static int link_submit(struct ask_link *link, struct ask_xfer *xfer, const void *head,
+		       u32 head_bytes)
+{
+	struct tcp_link *t = tcp_of(link);
+	int err = send_pending(t, true);
+
+	if (err)
+		return err;
+	memcpy(t->tx_head, head, head_bytes);
+	t->tx_head_bytes = head_bytes;
+	t->tx_at = 0;
+	stream_start(&t->tx, xfer, xfer->direction == ASK_DATA_OUT ? xfer->bytes : 0);
+	return 0;
+}
+
+static int link_commit(struct ask_link *link)
+{
+	int err = send_pending(tcp_of(link), false);
+
+	return err == -EAGAIN ? 0 : err;
+}
+
+/* ------------------------------------------------------------ receiving */
+
+static int receive_buffer(struct tcp_link *t, void *to, u32 bytes)
+{
+	struct msghdr msg = {.msg_flags = MSG_DONTWAIT};
+	struct kvec vec = {.iov_base = to, .iov_len = bytes};
+
+	return kernel_recvmsg(t->sock, &msg, &vec, 1, bytes, msg.msg_flags);
+}
+
+static int receive_data(struct tcp_link *t)
+{
+	struct msghdr msg = {.msg_flags = MSG_DONTWAIT};
+	struct bio_vec bv[BVECS];
+	unsigned int count;
+	u32 bytes;
+	int n;
+
+	if (!t->rx.xfer)
+		return receive_buffer(t, t->discard, min_t(u32, t->rx.left, sizeof(t->discard)));
+	if (t->rx.xfer->bounce)
+		return receive_buffer(t, bounce_position(&t->rx), t->rx.left);
+	count = ask_cursor_peek(&t->rx.cursor, bv, BVECS, t->rx.left, &bytes);
+	iov_iter_bvec(&msg.msg_iter, ITER_DEST, bv, count, bytes);
+	n = sock_recvmsg(t->sock, &msg, msg.msg_flags);
+	if (n > 0)
+		ask_cursor_advance(&t->rx.cursor, n);
+	return n;
+}
+
+static int header_received(struct tcp_link *t)
+{
+	struct ask_reply *reply = &t->reply;
+	int err = ask_link_match(&t->link, t->rx_buffer, reply);
+
+	if (err)
+		return err;
+	if (reply->xfer && reply->xfer == t->tx.xfer)
+		return -EPROTO; /* a reply to a request that is not fully sent */
+	reply->body = t->rx_buffer;
+	if (reply->crcs) {
+		t->rx_bytes = reply->crcs * 4;
+		stream_start(&t->rx, reply->xfer, reply->bytes);
+	} else {
+		t->rx_bytes = min_t(u32, reply->bytes, ASK_AUX_BYTES);
+		stream_start(&t->rx, NULL, reply->bytes - t->rx_bytes);
+	}
+	return 0;
+}
+
+/* Return: 0 progress, -EAGAIN, or a link failure. */
+static int receive_step(struct tcp_link *t)
+{
+	int n;
+
+	if (t->rx_at < t->rx_bytes) {
+		n = receive_buffer(t, t->rx_buffer + t->rx_at, t->rx_bytes - t->rx_at);
+		t->rx_at += max(n, 0);
+	} else if (t->rx.left) {
+		n = receive_data(t);
+		t->rx.left -= max(n, 0);
+	} else {
+		t->rx_at = 0;
+		t->rx_bytes = ASH_HDR_BYTES;
+		t->has_header = !t->has_header;
+		return t->has_header ? header_received(t) : ask_link_reply(&t->link, &t->reply);
+	}
+	return n ? min(n, 0) : -ECONNRESET;
+}
+
+static int link_poll(struct ask_link *link)
+{
+	struct tcp_link *t = tcp_of(link);
+	struct sock *sk = t->sock->sk;
+	int err = 0;
+
+	if (!t->established) {
+		int state = READ_ONCE(sk->sk_state);
+
+		if (state == TCP_SYN_SENT)
+			return -EINPROGRESS;
+		if (state != TCP_ESTABLISHED)
+			return sk->sk_err ? -sk->sk_err : -ECONNREFUSED;
+		t->established = true;
+	}
+	for (u32 steps = 0; !err && steps < RX_STEPS_MAX; steps++)
+		err = receive_step(t);
+	if (!err)
+		ask_link_wake(link); /* other connections go first */
+	return err && err != -EAGAIN ? err : link_commit(link);
+}
+
+static int link_revoke(struct ask_link *link, struct ask_xfer *xfer)
+{
+	struct tcp_link *t = tcp_of(link);
+
+	if (t->tx.xfer == xfer) {
+		if (t->tx.left)
+			return -EBUSY; /* the stream cannot continue without its data */
+		t->tx.xfer = NULL;
+	}
+	if (t->reply.xfer == xfer)
+		t->reply.xfer = t->rx.xfer = NULL;
+	return 0;
+}
+
+/* The first call turns on keepalive probes, one per second. */
+static bool link_silent(struct ask_link *link, unsigned int ms)
+{
+	struct tcp_link *t = tcp_of(link);
+	struct sock *sk = t->sock->sk;
+	const struct tcp_sock *tp = tcp_sk(sk);
+
+	if (!t->keepalive) {
+		sock_set_keepalive(sk); /* first: then the others count from the last answer */
+		tcp_sock_set_keepidle(sk, 1);
+		tcp_sock_set_keepintvl(sk, 1);
+		t->keepalive = true;
+	}
+	/* Sent again with growing pauses, 1.4 s for the first three. */
+	if (tp->packets_out)
+		return inet_csk(sk)->icsk_retransmits >= 3;
+	/* If it has no room for more, questions about that become ever rarer. */
+	return !tcp_send_head(sk) && inet_csk(sk)->icsk_probes_out &&
+	       jiffies_to_msecs(tcp_jiffies32 - READ_ONCE(tp->rcv_tstamp)) >= ms;
+}
+
+static const struct ask_transport tcp_transport = {
+	.kind = ASH_TRANSPORT_TCP,
+	.connect = link_connect,
+	.poll = link_poll,
+	.submit = link_submit,
+	.commit = link_commit,
+	.revoke = link_revoke,
+	.silent = link_silent,
+	.close = link_close,
+	.drained = link_drained,
+	.destroy = link_destroy,
+};
+
+/*
+ * The network counts the sockets that may use the last of the memory, and changes that count under
+ * a lock of CPU hotplug. Who holds that may be waiting for memory, and so for our I/O: connecting
+ * has to do without it. So this socket, which never connects, is counted for all of them.
+ */
+static struct socket *counted;
+
+int ask_tcp_init(void)
+{
+	int err = ask_transport_register(&tcp_transport);
+
+	if (!err)
+		err = sock_create_kern(&init_net, AF_INET, SOCK_STREAM, IPPROTO_TCP, &counted);
+	if (!err)
+		sk_set_memalloc(counted->sk);
+	return err;
+}
+
+void ask_tcp_exit(void)
+{
+	sk_clear_memalloc(counted->sk);
+	sock_release(counted);
+}

@@ -1,0 +1,246 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * The worker threads. A turn touches only new requests and the connections that have work; all
+ * lanes and connections are visited only when a timer is due or the configuration has changed.
+ */
+#include "kmod_int.h"
+
+#include <linux/jiffies.h>
+#include <linux/kthread.h>
+#include <linux/ktime.h>
+#include <linux/mm.h>
+#include <linux/module.h>
+#include <linux/random.h>
+#include <linux/sched/mm.h>
+#include <linux/slab.h>
+
+static struct ask_worker *workers[ASK_WORKERS_MAX];
+static unsigned int worker_count;
+
+unsigned int ask_worker_count(void)
+{
+	return worker_count;
+}
+
+struct ask_worker *ask_worker(unsigned int queue)
+{
+	return workers[queue];
+}
+
+/* ------------------------------------------------------------ waking */
+
+void ask_workers_notify(int events)
+{
+	for (u32 i = 0; i < worker_count; i++)
+		if (!atomic_fetch_or(events, &workers[i]->events))
+			wake_up(&workers[i]->wait);
+}
+
+void ask_worker_submit(struct ask_req *req)
+{
+	struct ask_worker *w = req->lane->worker;
+
+	if (llist_add(&req->submit, &w->submitted))
+		wake_up(&w->wait);
+}
+
+void ask_link_wake(struct ask_link *link)
+{
+	struct ask_conn *c = link->owner;
+
+	if (!xchg(&c->woken, 1) && llist_add(&c->wake, &c->worker->woken))
+		wake_up(&c->worker->wait);
+}
+EXPORT_SYMBOL_GPL(ask_link_wake);
+
+void ask_worker_timer(struct ask_worker *w, unsigned long when)
+{
+	if (!w->timed || time_before(when, w->due))
+		w->due = when;
+	w->timed = true;
+}
+
+void ask_worker_ready(struct ask_conn *c)
+{
+	if (list_empty(&c->ready))
+		list_add_tail(&c->ready, &c->worker->ready);
+}
+
+/* ------------------------------------------------------------ a turn */
+
+static void take_requests(struct ask_worker *w)
+{
+	struct llist_node *list = llist_reverse_order(llist_del_all(&w->submitted));
+	struct ask_req *req, *next;
+
+	llist_for_each_entry_safe(req, next, list, submit)
+		ask_req_take(req);
+}
+
+static void poll_woken(struct ask_worker *w)
+{
+	struct llist_node *list = llist_reverse_order(llist_del_all(&w->woken));
+	struct ask_conn *c, *next;
+
+	llist_for_each_entry_safe(c, next, list, wake) {
+		xchg(&c->woken, 0); /* a full barrier: later events wake it again */
+		ask_conn_poll(c);
+	}
+}
+
+/*
+ * Path numbers restart in a new session, which does not fence the old one. Only a new epoch does,
+ * so each volume resumes when it has one.
+ */
+static void new_session(struct ask_worker *w)
+{
+	struct ask_lane *lane;
+	struct ask_conn *c;
+
+	list_for_each_entry(c, &w->conns, all) {
+		ask_conn_reset(c);
+		c->path = 0;
+	}
+	w->session = get_random_u64();
+	w->paths_exhausted = false;
+	list_for_each_entry(lane, &w->lanes, link)
+		ask_lane_spend_epoch(lane);
+}
+
+static void tick(struct ask_worker *w, bool map_moved)
+{
+	struct ask_lane *lane;
+	struct ask_conn *c;
+
+	w->timed = false;
+	if (w->paths_exhausted)
+		new_session(w);
+	list_for_each_entry(lane, &w->lanes, link)
+		ask_lane_tick(lane, map_moved);
+	list_for_each_entry(c, &w->conns, all)
+		if (list_empty(&w->lanes))
+			ask_conn_reset(c);
+		else
+			ask_conn_tick(c);
+}
+
+/* Return: there was something to do. Flush rounds go first, to join the next batch. */
+static bool serve_one(struct ask_worker *w)
+{
+	struct ask_dev *dev = list_first_entry_or_null(&w->flushes, struct ask_dev, flush.due);
+	struct ask_conn *c = list_first_entry_or_null(&w->ready, struct ask_conn, ready);
+
+	if (dev) {
+		list_del_init(&dev->flush.due);
+		ask_flush_eval(dev);
+	} else if (c) {
+		list_del_init(&c->ready);
+		ask_conn_service(c);
+	}
+	return dev || c;
+}
+
+/* Return: jiffies until the next tick. */
+static long turn(struct ask_worker *w)
+{
+	int events = atomic_xchg(&w->events, 0);
+
+	w->now_ms = ktime_to_ms(ktime_get());
+	poll_woken(w);
+	/* Before rounds end: a cache loss fails every flush that was submitted by then. */
+	take_requests(w);
+	if (events || (w->timed && time_after_eq(jiffies, w->due)))
+		tick(w, events & ASK_EV_MAP);
+	while (serve_one(w))
+		cond_resched();
+	return w->timed ? max(1L, (long)(w->due - jiffies)) : MAX_SCHEDULE_TIMEOUT;
+}
+
+static bool has_work(struct ask_worker *w)
+{
+	return !llist_empty(&w->submitted) || !llist_empty(&w->woken) || atomic_read(&w->events);
+}
+
+static int run(void *arg)
+{
+	struct ask_worker *w = arg;
+	/* Memory reclaim waits for this thread's I/O, so the thread must not wait for reclaim. */
+	unsigned int noio = memalloc_noio_save(), reclaim = memalloc_noreclaim_save();
+
+	while (!kthread_should_stop()) {
+		long timeout;
+
+		mutex_lock(&w->lock);
+		timeout = turn(w);
+		mutex_unlock(&w->lock);
+		cond_resched();
+		wait_event_idle_timeout(w->wait, has_work(w) || kthread_should_stop(), timeout);
+	}
+	memalloc_noreclaim_restore(reclaim);
+	memalloc_noio_restore(noio);
+	return 0;
+}
+
+/* ------------------------------------------------------------ load and unload */
+
+static void init_lists(struct list_head *lists, u32 count)
+{
+	while (count--)
+		INIT_LIST_HEAD(&lists[count]);
+}
+
+static int add_worker(void)
+{
+	struct ask_worker *w = kvzalloc(sizeof(*w), GFP_KERNEL);
+
+	if (!w)
+		return -ENOMEM;
+	init_waitqueue_head(&w->wait);
+	init_waitqueue_head(&w->released);
+	init_llist_head(&w->submitted);
+	init_llist_head(&w->woken);
+	mutex_init(&w->lock);
+	INIT_LIST_HEAD(&w->lanes);
+	INIT_LIST_HEAD(&w->conns);
+	INIT_LIST_HEAD(&w->ready);
+	INIT_LIST_HEAD(&w->flushes);
+	init_lists(w->conn_bucket, ASK_CONN_BUCKETS);
+	init_lists(w->hold, ASK_HOLD_BUCKETS);
+	init_lists(w->by_tag, ASK_TAG_BUCKETS);
+	w->queue = worker_count;
+	w->session = get_random_u64();
+	w->thread = kthread_run(run, w, "ashlar_io/%u", w->queue);
+	if (IS_ERR(w->thread)) {
+		int err = PTR_ERR(w->thread);
+
+		kvfree(w);
+		return err;
+	}
+	workers[worker_count++] = w;
+	return 0;
+}
+
+int ask_workers_start(unsigned int count)
+{
+	int err = 0;
+
+	while (!err && worker_count < count)
+		err = add_worker();
+	if (err)
+		ask_workers_stop();
+	return err;
+}
+
+void ask_workers_stop(void)
+{
+	while (worker_count) {
+		struct ask_worker *w = workers[--worker_count];
+		struct ask_conn *c, *next;
+
+		wait_event(w->released, !READ_ONCE(w->links));
+		kthread_stop(w->thread);
+		list_for_each_entry_safe(c, next, &w->conns, all)
+			kvfree(c);
+		kvfree(w);
+	}
+}

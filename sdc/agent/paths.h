@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: MIT */
+/* The kernel module's network paths: sending it SDS addresses, and showing its view of them. */
+#ifndef ASHLAR_SDC_AGENT_PATHS_H
+#define ASHLAR_SDC_AGENT_PATHS_H
+
+#include "common/map/map.h"
+#include "common/shared/client/path.h"
+
+/* False for a module that predates multipath, RDMA and ASH_CTL_VOL_NO_PROBE. */
+bool paths_supported(int ctl);
+/* Sends the addresses of every SDS in @map. Return: 0 or -errno. */
+int paths_send(int ctl, const struct ash_map *map, enum ash_transport_mode mode);
+/* Prints a table to standard output. Return: 0 or -errno. */
+int paths_print(int ctl);
+
+#endif

@@ -22,6 +22,8 @@ static bool held;		  /* somebody has it open */
 static unsigned made, revived;	  /* a device; an epoch for what waited in one that lives */
 static uint32_t version;	  /* of the module */
 static uint64_t sdc_told;	  /* to it */
+static bool multipath;		  /* the module knows the address commands */
+static struct ash_ctl_addresses addresses; /* the last that it got */
 
 static int fails(int code)
 {
@@ -112,6 +114,11 @@ int __wrap_ioctl(int fd, unsigned long cmd, ...)
 		return unmap();
 	case ASH_CTL_LIST:
 		return list(arg);
+	case ASH_CTL_PATHS:
+		return multipath ? 0 : fails(ENOTTY);
+	case ASH_CTL_ADDRESSES:
+		addresses = *(struct ash_ctl_addresses *)arg;
+		return multipath ? 0 : fails(ENOTTY);
 	default:
 		return 0; /* pools, rows */
 	}
@@ -128,6 +135,8 @@ static int setup(void **state)
 	held = true;
 	made = revived = 0;
 	sdc_told = 0;
+	multipath = true;
+	addresses.count = 0;
 	version = ASH_CTL_VERSION;
 	return 0;
 }
@@ -159,7 +168,7 @@ static void test_a_device_goes_on_under_a_new_agent(void **state)
 {
 	fake_commit(&f, true);
 	fake_run(&f, FAKE_SEC, NULL);
-	agent = agent_new(0, f.sdc, 0);
+	agent = agent_new(0, f.sdc, 0, ASH_MODE_TCP);
 	run(FAKE_SEC);
 	assert_int_equal(f.opens, 0); /* nor has anybody lost the volume */
 	assert_int_equal(dev.epoch, f.epoch);
@@ -172,7 +181,7 @@ static void test_a_device_goes_on_under_a_new_agent(void **state)
 static void is_given_up(void)
 {
 	fake_run(&f, FAKE_SEC, NULL);
-	agent = agent_new(0, f.sdc, 0);
+	agent = agent_new(0, f.sdc, 0, ASH_MODE_TCP);
 	run(FAKE_SEC);
 	assert_int_equal(revived, 0);
 	assert_true(dev.flags & ASH_CTL_VOL_DEAD);
@@ -206,7 +215,7 @@ static void test_a_device_whose_epoch_was_being_renewed_goes_on(void **state)
 	fake_commit(&f, true);
 	f.epoch = f.version;
 	fake_run(&f, FAKE_SEC, NULL);
-	agent = agent_new(0, f.sdc, 0);
+	agent = agent_new(0, f.sdc, 0, ASH_MODE_TCP);
 	run(FAKE_SEC);
 	assert_int_equal(f.opens, 0);
 	assert_int_equal(dev.epoch, f.epoch);
@@ -247,9 +256,27 @@ static void test_a_module_of_the_release_before(void **state)
 	test_a_device_goes_on_under_a_new_agent(state);
 }
 
+static void test_the_module_gets_addresses_and_transport(void **state)
+{
+	test_a_device_goes_on_under_a_new_agent(state);
+	assert_int_equal(addresses.count, 1);
+	assert_int_equal(addresses.mode, ASH_MODE_TCP);
+	assert_int_equal(addresses.address[0].port, FAKE_PORT);
+}
+
+static void test_a_module_without_multipath(void **state)
+{
+	multipath = false;
+	test_a_device_goes_on_under_a_new_agent(state);
+	assert_int_equal(addresses.count, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_the_module_gets_addresses_and_transport, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(test_a_module_without_multipath, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_device_goes_on_under_a_new_agent, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(test_a_module_of_the_release_before, setup,

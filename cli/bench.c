@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 
 #include "cli/bench.h"
+#include "cli/transport.h"
 #include "common/base/size.h"
 #include "common/base/units.h"
 
@@ -99,6 +100,7 @@ static const struct cli_opt opts[] = {
 	 .min = 1,
 	 .max = 99,
 	 .help = "runs per profile; reports the median (default 1; with --baseline, 3)"},
+	{CLI_TRANSPORT},
 	{.name = "spin",
 	 .type = CLI_NUMBER,
 	 .arg = "US",
@@ -455,6 +457,8 @@ static int bench(const struct cli_args *a)
 	int code;
 
 	cli_log_less();
+	if (!ash_failed(&err))
+		err = cli_transport_apply(a);
 	if (!ash_failed(&err)) {
 		cli_stop_catch("\n"
 			       "ashlar: stopping; interrupt again to exit without cleanup\n",

@@ -3,6 +3,7 @@
 #include "sdc/nbd/nbd.h"
 
 #include "cli/cli.h"
+#include "cli/transport.h"
 
 static const struct cli_opt opts[] = {
 	{.name = "volume",
@@ -30,6 +31,7 @@ static const struct cli_opt opts[] = {
 	 .min = 1,
 	 .max = UINT32_MAX,
 	 .help = "fail all I/O once a request has waited this long (default: never)"},
+	{CLI_TRANSPORT},
 	{.name = "spin",
 	 .type = CLI_NUMBER,
 	 .arg = "US",
@@ -62,8 +64,9 @@ static int nbd(const struct cli_args *a)
 		.io_timeout_ms = (uint32_t)cli_number(a, "io-timeout"),
 		.spin_us = (uint32_t)cli_number(a, "spin"),
 	};
+	struct ash_error err = cli_transport_apply(a);
 
-	return ash_nbd_main(&o);
+	return ash_failed(&err) ? cli_fail(a, &err) : ash_nbd_main(&o);
 }
 
 const struct cli_verb cli_nbd_verbs[] = {

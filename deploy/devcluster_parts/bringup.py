@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """From empty directories to a healthy pool."""
+import errno
 import json
 import os
 import pathlib
@@ -19,24 +20,26 @@ def check_tools(bin_dir):
                           " (or name another folder with --bin)")
 
 
-def port_is_free(port):
+def port_is_free(port, address="127.0.0.1"):
     if not 0 < port < 65536:
         return False
     with socket.socket() as s:
         s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
-            s.bind(("127.0.0.1", port))
-        except OSError:
+            s.bind((address, port))
+        except OSError as e:
+            if e.errno == errno.EADDRNOTAVAIL:
+                raise Refused(f"{address} is not an address of this host") from e
             return False
     return True
 
 
-def free_base_port(wanted, args):
+def free_base_port(wanted, args, addresses=("127.0.0.1",)):
     """The first base whose ports are all free (a second dev cluster may run beside this one)."""
     for base in range(wanted, wanted + 2000, 100):
         ports = [base + 11 + i for i in range(args.mdm)] + [base + 2411 + i for i in range(args.mdm)]
         ports += [base + 472 + i for i in range(args.sds)]
-        if all(port_is_free(p) for p in ports) and not netns.is_taken(base):
+        if all(port_is_free(p, ip) for p in ports for ip in addresses) and not netns.is_taken(base):
             return base
     raise Refused(f"no free ports from {wanted} on (they go up to 65535); give another start with --base-port")
 
@@ -54,6 +57,8 @@ def command_of(cluster, name):
         return argv + (["--tie-breaker"] if node["tie_breaker"] else [])
     argv = [f"{bin_dir}/ashlar-sds", "--state-dir", state, "--run-dir", run, "--listen", listen,
             "--mdm", cluster.mdm_list()]
+    if cluster.data.get("transport"):
+        argv += ["--transport", cluster.data["transport"]]
     return argv + ["--devices", os.path.join(node["dir"], "*.img")]
 
 

@@ -6,7 +6,7 @@ import shutil
 import signal
 import sys
 
-from . import bringup, disks, drill, netns, process
+from . import bringup, disks, drill, netns, process, transport
 from .state import Cluster, Refused, parse_size
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -41,9 +41,14 @@ def check_up(args, cluster):
 def up(args):
     cluster = Cluster(args.dir)
     check_up(args, cluster)
-    base = bringup.free_base_port(args.base_port, args)
+    args.address = transport.choose(args.transport, args.address, args.netns)
+    if args.address != ["127.0.0.1"]:
+        say(f"warning: the daemons listen on {', '.join(args.address)} without authentication")
+    base = bringup.free_base_port(args.base_port, args, args.address)
     numbers = iter(range(11, 250))
-    cluster.plan(args, base, (lambda name: netns.address(base, next(numbers))) if args.netns else (lambda name: "127.0.0.1"))
+    cluster.plan(args, base, (lambda name: netns.address(base, next(numbers))) if args.netns
+                 else (lambda name: transport.address_of(name, args.address)))
+    cluster.data["transport"] = args.transport
     cluster.data["networks"] = args.networks
     try:
         os.makedirs(cluster.dir, exist_ok=True)
@@ -116,6 +121,8 @@ def env(args):
     print("export ASHLAR_SDC_NAME=sdc1")
     print(f"export ASHLAR_DEVCLUSTER_DIR={cluster.dir}")
     print(f"export ASHLAR_DRILL_COMMANDS={drill.path(cluster)}")
+    if cluster.data.get("transport"):
+        print(f"export ASHLAR_TRANSPORT={cluster.data['transport']}")
     print(f"export PATH={cluster.data['bin']}:$PATH")
 
 
@@ -236,6 +243,9 @@ def parser():
     u.add_argument("--spare", default=None, help="spare share of pool1 (default: that of the largest fault set; with two or one 10%%)")
     u.add_argument("--netns", action="store_true", help="a network namespace per daemon (root), for 'isolate'")
     u.add_argument("--networks", type=int, choices=(1, 2), default=1, help="2: redundant networks (with --netns)")
+    u.add_argument("--transport", choices=("auto", "rdma", "tcp"), help="of SDSs and clients (default auto)")
+    u.add_argument("--address", action="append", default=[], metavar="IP",
+                   help="to listen on (default 127.0.0.1, with rdma the first adapter's); if repeated, SDSs take them in turn")
     u.add_argument("--breakable", action="append", default=[], metavar="NAME",
                    help="an SDS, or all: its disks can be broken with 'disk' (root, FUSE); may be repeated")
     u.add_argument("--base-port", type=int, default=6600, help="MDMs at +11.., SDSs at +472.., Raft at +2411..")

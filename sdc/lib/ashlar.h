@@ -21,6 +21,8 @@
  * A process made by fork() cannot use what its parent has connected: there all calls give -EDEADLK,
  * and I/O ends with it at once. It connects by itself.
  *
+ * ash_connect() reads $ASHLAR_TRANSPORT: auto (the default: RDMA, else TCP), rdma or tcp.
+ *
  * Errors are negative errno. Those of I/O:
  *   -EINVAL     no such kind, not multiples of 512, outside of the volume, or the memory does not
  *               add up

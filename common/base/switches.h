@@ -58,6 +58,10 @@
 	X(LEAVE_CSUM, "a chunk leaves the activity log only with its checksum page durable")       \
 	X(CSUM_DISTRUST, "after a crash the stored checksums of hot chunks may be out of date")    \
 	X(CSUM_VERIFY, "a read is checked against its stored checksum")                            \
+	X(CSUM_PERSIST, "checksums restored after a crash are written back")                       \
+	X(CSUM_COMPARE, "an unverified block is compared with its mirror before it is used")       \
+	X(AL_IDLE, "idle chunks leave the activity log, so their checksums survive a crash")       \
+	X(LABEL_SEQ, "a device whose label is behind the last reported one is refused")            \
 	X(FLUSH_PEERS, "a flush reaches every copy")                                               \
 	X(FLUSH_WHOLE, "a client that shares a volume flushes what others have written, too")      \
 	X(RELAY_PATH, "what was sent by way of another SDS is sent again only with a higher path") \

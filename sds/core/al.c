@@ -86,6 +86,7 @@ struct sds_slot *sds_al_get(struct sds_store *s, uint32_t ext, bool *ret_open)
 	}
 	slot->state = SDS_SLOT_HOT;
 	slot->inflight++;
+	slot->changed_ns = s->port->turn_ns;
 	ash_list_remove(&slot->lru);
 	ash_list_push_back(&al->lru, &slot->lru);
 	return slot;
@@ -252,6 +253,22 @@ static void choose_leavers(struct sds_store *s)
 				      slot->fw_no); /* its unsealed blocks would be forgotten */
 		else if (sds_journal_durable(&s->j, slot->open_seq))
 			begin_leaving(s, slot);
+	}
+}
+
+void sds_al_evict_idle(struct sds_store *s, uint64_t most)
+{
+	ash_list_each_safe(it, &s->al.lru) {
+		struct sds_slot *slot = ash_container_of(it, struct sds_slot, lru);
+
+		if (!most-- || s->al.evicting >= LEAVE_MAX ||
+		    s->port->turn_ns < slot->changed_ns + SDS_IDLE_NS)
+			break;
+		if (slot->inflight || slot->fw_no > s->j.sealed ||
+		    !sds_journal_durable(&s->j, slot->open_seq))
+			continue;
+		begin_leaving(s, slot);
+		sds_kick(s);
 	}
 }
 

@@ -2,11 +2,13 @@
 /*
  * Reads at the primary. They share their range with each other, wait for overlapping changes, and
  * are answered only under a lease of every copy in sync, looked at when the answer is ready. A
- * block that cannot be read here comes from another copy and is repaired in place.
+ * block that cannot be read here comes from another copy and is repaired in place. An
+ * unverified block is compared with another replica before it is used.
  */
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "sds/core/sds_int.h"
 
@@ -24,6 +26,33 @@ static bool is_bad(const struct sds_op *op, unsigned i)
 		return true;
 	return ash_crc32c(op->rd_data + (size_t)i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES) !=
 	       op->rd_crc[i];
+}
+
+static bool needs_comparison(const struct sds_op *op)
+{
+	return op->sop.unknown && pg_other_in_sync(op->pg) >= 0 && ASH_RULE(CSUM_COMPARE);
+}
+
+/* The local block is unverified, and the replica that sent @m has other data. */
+static bool is_contradicted(const struct sds_op *op, const struct ash_msg *m, unsigned i)
+{
+	size_t at = (size_t)i * ASH_BLOCK_BYTES;
+
+	return ash_bit_get(op->sop.unverified, i) &&
+	       memcmp(op->rd_data + at, m->data + at, ASH_BLOCK_BYTES) != 0;
+}
+
+/* Unverified data repairs nothing that the local data or checksum speaks against. */
+static bool is_disputed(const struct sds_op *op, const struct ash_msg *m)
+{
+	for (unsigned i = 0; (m->h.flags & ASH_F_UNVERIFIED) && i < op->rd_blocks; i++) {
+		bool has_checksum = op->state[i] == ASH_BLK_DATA && op->rd_crc[i];
+
+		if (is_bad(op, i) ? has_checksum && op->rd_crc[i] != m->crc[i]
+				  : is_contradicted(op, m, i))
+			return true;
+	}
+	return false;
 }
 
 static void fix_next(struct sds_op *op);
@@ -77,17 +106,23 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 	for (unsigned i = 0; i < op->rd_blocks; i++) {
 		size_t at = (size_t)i * ASH_BLOCK_BYTES;
 
-		if (!is_bad(op, i))
+		if (!is_bad(op, i) && !is_contradicted(op, m, i)) {
+			if (ash_bit_get(op->sop.unverified, i))
+				sds_store_confirm(op->dev->store, op->h.node, op->chunk,
+						  op->rd_first + i, 1);
 			continue;
+		}
 		memcpy(op->rd_data + at, m->data + at, ASH_BLOCK_BYTES);
 		op->rd_crc[i] = m->crc[i];
 		op->state[i] = TO_FIX;
 		n++;
 	}
-	sds_trace(op->s, ASH_LOG_WARN,
-		  "event=blocks_repaired node=%llu chunk=%llu first=%u blocks=%u bad=%u error=%d",
-		  (unsigned long long)op->h.node, (unsigned long long)op->chunk, op->rd_first,
-		  op->rd_blocks, n, op->rd_status);
+	if (n)
+		sds_trace(
+			op->s, ASH_LOG_WARN,
+			"event=blocks_repaired node=%llu chunk=%llu first=%u blocks=%u bad=%u error=%d",
+			(unsigned long long)op->h.node, (unsigned long long)op->chunk, op->rd_first,
+			op->rd_blocks, n, op->rd_status);
 	op->fix_at = 0;
 	fix_next(op);
 }
@@ -142,6 +177,7 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 {
 	struct sds_op *op = preq->owner;
 	struct ash_wire_row row;
+	bool disputed = false;
 
 	/* Nothing of it was on the own device meanwhile, which may have been let go. */
 	if (!op_leads(op)) {
@@ -150,8 +186,13 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 	}
 	if (m->h.status == ASH_ST_OK && m->data_bytes == op->rd_blocks * ASH_BLOCK_BYTES &&
 	    m->crcs == op->rd_blocks && ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0) {
-		take_copy(op, m);
-		return;
+		disputed = is_disputed(op, m);
+		if (!disputed) {
+			take_copy(op, m);
+			return;
+		}
+		if (!op->rd_status)
+			op->rd_status = -EBADMSG;
 	}
 	/* The volume was deleted, which we have not heard of. Nothing of it will ever be sent, and
 	 * its space here is not freed before this ends. */
@@ -159,7 +200,7 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 		op->rd_done(op, -ESTALE);
 		return;
 	}
-	if (m->h.status == ASH_ST_MEDIUM) {
+	if (m->h.status == ASH_ST_MEDIUM || disputed) {
 		if (op->rd_blocks > 1) {
 			one_by_one(op);
 			return;
@@ -210,7 +251,8 @@ static void copy_tick(struct sds_op *op)
 
 static void blocks_read(struct sds_op *op, int status)
 {
-	if (!status || status == -ENODEV || pg_other_in_sync(op->pg) < 0) {
+	if ((!status && !needs_comparison(op)) || status == -ENODEV ||
+	    pg_other_in_sync(op->pg) < 0) {
 		op->rd_done(op, status);
 		return;
 	}
@@ -301,7 +343,7 @@ static void lock_again(struct sds_op *op);
 
 static void read_done(struct sds_op *op, int status)
 {
-	if (!status)
+	if (!status && (op->exclusive || !needs_comparison(op)))
 		answer(op);
 	else if (!op_leads(op) || status == -ESTALE)
 		op_finish(op, ASH_ST_STALE);

@@ -161,6 +161,9 @@ static void hash_read(struct sds_op *op, int err)
 
 static void hash_begin(struct sds_op *op)
 {
+	for (unsigned i = 0; i < op->blocks && i < 64; i++) /* see ASH_F_UNVERIFIED */
+		if (op->h.mark >> i & 1)
+			sds_store_confirm(op->dev->store, op->h.node, op->chunk, op->first + i, 1);
 	op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs, hash_read);
 }
 
@@ -185,6 +188,7 @@ static void stamped(struct sds_op *op, int err)
 /* The chunk is equal on both sides: takes over the survivor's stamp, and the U mark goes. */
 static void settle_begin(struct sds_op *op)
 {
+	sds_store_confirm(op->dev->store, op->h.node, op->chunk, 0, ASH_CHUNK_BLOCKS);
 	if (sds_store_lookup(op->dev->store, op->h.node, op->chunk, &op->stamp))
 		op_stamp(op, op->h.mark, stamped);
 	else

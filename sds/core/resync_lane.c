@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/sds_int.h"
@@ -124,12 +125,19 @@ static bool look_up(struct sds_lane *l)
 
 /* ------------------------------------------------------------ comparing and sending */
 
+/* The target cannot detect damage in unverified blocks, and SETTLE will confirm them. */
+static bool vouches_for_target(const struct sds_lane *l, unsigned i)
+{
+	return l->there_unverified && l->work->state[i] == ASH_BLK_DATA &&
+	       !ash_bit_get(l->work->sop.unverified, i);
+}
+
 static bool differs(const struct sds_lane *l, unsigned i)
 {
 	const struct sds_op *work = l->work;
 
 	/* Both have the same, but for damage, and we may be the one that has it. */
-	if (l->suspect)
+	if (l->suspect && !vouches_for_target(l, i))
 		return l->there[i].state == ASH_BLK_BAD && work->state[i] != ASH_BLK_BAD;
 	/* There it may only mean that something before it could not be read. */
 	if (work->state[i] != l->there[i].state || work->state[i] == ASH_BLK_BAD)
@@ -143,6 +151,11 @@ static void compared(struct sds_lane *l)
 {
 	struct sds_op *work = l->work;
 
+	/* The only current replica has no other witness, and the target now has the same data. */
+	if (work->sop.unknown && !l->suspect && pg_other_in_sync(l->y->pg) < 0 &&
+	    work->dev->state == DEV_OPEN)
+		sds_store_confirm(work->dev->store, work->h.node, work->chunk, work->first,
+				  work->blocks);
 	l->y->done_blocks += work->blocks;
 	work->dev->moved_blocks[l->why] += work->blocks;
 	l->mended = l->carried = false;
@@ -192,7 +205,8 @@ static void mend_read(struct sds_op *op, int status)
 {
 	struct sds_lane *l = op->lane;
 
-	if (status || op->blocks != 1 || l->mend != op || op->state[0] != ASH_BLK_DATA) {
+	if (status || op->blocks != 1 || l->mend != op || op->state[0] != ASH_BLK_DATA ||
+	    op->sop.unknown) {
 		op_finish(op, ASH_ST_OK);
 		return;
 	}
@@ -296,8 +310,8 @@ static bool mark_unreadable(struct sds_lane *l)
 {
 	struct sds_op *work = l->work;
 
-	if (!l->local_status)
-		return true;
+	if (!l->local_status) /* unverified blocks are first compared with an in-sync replica */
+		return !(work->sop.unknown && ASH_RULE(CSUM_COMPARE) && mend(l));
 	if (l->local_status == -ENODEV) {
 		sync_fail(l->y, "the own device failed", 1000);
 		return false;
@@ -435,6 +449,7 @@ static void took_hashes(struct sds_lane *l, const struct ash_msg *m)
 		}
 	}
 	l->have_there = true;
+	l->there_unverified = m->h.flags & ASH_F_UNVERIFIED;
 	compare_done(l);
 }
 

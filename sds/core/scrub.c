@@ -7,6 +7,7 @@
  * for that piece only; what waits for its turn holds nothing. A block that does not verify is
  * written anew from the copy that does. If both verify and differ, which nothing but a fault of
  * ours or of a disk that lies can bring about, the primary's counts, and it is said loudly.
+ * Unverified blocks that are equal get trusted checksums on both replicas.
  *
  * Blocks are mended one by one, with the operations that serve clients: the local one as by a read
  * that finds it damaged, the others by writing it again everywhere.
@@ -86,6 +87,7 @@ static bool begin(struct sds_scrub *x, uint16_t first, uint16_t blocks, bool sha
 	op->exclusive = !shared;
 	op->begin = fn;
 	x->have_local = x->have_there = x->asks = false;
+	x->confirms = 0;
 	op_lock(op, shared);
 	return true;
 }
@@ -128,6 +130,7 @@ static void prepare(struct sds_preq *preq)
 	m->h.node = op->h.node;
 	m->h.offset = op->chunk * ASH_CHUNK_BYTES + (uint64_t)op->first * ASH_BLOCK_BYTES;
 	m->h.length = op->blocks * ASH_BLOCK_BYTES;
+	m->h.mark = x->confirms;
 }
 
 /* ------------------------------------------------------------ comparing */
@@ -170,6 +173,20 @@ static bool verifies(const struct sds_scrub *x, unsigned i)
 	       op->crcs[i];
 }
 
+static void confirm(struct sds_scrub *x)
+{
+	const struct sds_op *op = x->op;
+
+	for (unsigned i = 0; i < op->blocks; i++)
+		if (!(x->suspects >> i & 1))
+			sds_store_confirm(op->dev->store, op->h.node, op->chunk, op->first + i, 1);
+	x->confirms = x->there_unverified ? ~x->suspects : 0;
+	if (x->confirms)
+		ask(x);
+	else
+		end(x);
+}
+
 static void compared(struct sds_scrub *x)
 {
 	const struct sds_op *op = x->op;
@@ -183,7 +200,10 @@ static void compared(struct sds_scrub *x)
 	for (unsigned i = 0; i < op->blocks; i++)
 		if (!verifies(x, i) || !is_equal(x, i))
 			x->suspects |= 1u << i;
-	end(x);
+	if ((op->sop.unknown || x->there_unverified) && still_good(x))
+		confirm(x);
+	else
+		end(x);
 }
 
 static void local_read(struct sds_op *op, int status)
@@ -253,7 +273,12 @@ static void judge(struct sds_scrub *x)
 		end(x);
 		return;
 	}
-	if (x->there[0].state == ASH_BLK_BAD) {
+	/* Still unverified: the other replica was unreadable a moment ago, and must not lose. */
+	if (x->op->sop.unknown && x->there[0].state != ASH_BLK_BAD && ASH_RULE(CSUM_COMPARE)) {
+		give_up(x);
+		return;
+	}
+	if (x->there[0].state == ASH_BLK_BAD || x->there_unverified) {
 		say(x, ASH_LOG_WARN, "scrub_repairs");
 	} else {
 		dev->scrub.differing++;
@@ -321,7 +346,10 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 		return;
 	}
 	x->have_there = true;
-	if (x->suspects)
+	x->there_unverified = m->h.flags & ASH_F_UNVERIFIED;
+	if (x->confirms)
+		end(x);
+	else if (x->suspects)
 		judge(x);
 	else
 		compared(x);

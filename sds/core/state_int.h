@@ -117,6 +117,8 @@ struct sds_dev {
 	bool equal_again; /* for groups that came when it had begun */
 	bool adding, force;
 	bool reporting, admitted, failure_told;
+	uint64_t check_id;  /* dev_check.c: of the request in flight; 0 = none */
+	bool checked;	    /* the MDM has compared its label; @why is set if it refused */
 	uint64_t report_ns; /* not before */
 	int error;
 	char why[160];
@@ -509,10 +511,11 @@ struct sds_lane {
 	bool have_local, have_there;
 	int local_status;
 	struct ash_blockhash there[SYNC_STEP_BLOCKS];
-	struct sds_op *work; /* node and chunk, range lock, store operation, buffer */
-	struct sds_op *mend; /* LANE_MEND: its own lock, and buffer */
-	bool mended;	     /* the next step; what cannot be read still is lost */
-	bool carried;	     /* but one that the target got from the other copy, with this hash: */
+	struct sds_op *work;   /* node and chunk, range lock, store operation, buffer */
+	struct sds_op *mend;   /* LANE_MEND: its own lock, and buffer */
+	bool mended;	       /* the next step; what cannot be read still is lost */
+	bool there_unverified; /* some block of the target's hashes */
+	bool carried; /* but one that the target got from the other copy, with this hash: */
 	uint64_t carried_hash;
 	uint8_t saves; /* LANE_SAVE: in a row for one block */
 	struct sds_preq preq;
@@ -556,6 +559,8 @@ struct sds_scrub {
 	uint64_t node, chunk;
 	uint16_t first;
 	uint32_t suspects; /* bit per block of the piece */
+	uint32_t confirms; /* blocks that the other replica is being told are equal */
+	bool there_unverified;
 	bool mending;	   /* the lowest of them */
 	bool over;	   /* the piece is worth nothing: again, later */
 	bool kick;	   /* to be looked at in this turn */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Device store: extents of 1 MiB on one disk, with block states, checksums, a metadata journal and
- * an activity log. Knows nothing of PGs, peers, or the network; docs/disk-format.md has the layout.
+ * an activity log. Knows nothing of PGs, peers, or the network.
+ * docs/internals/formats.md has the layout.
  *
  * Context: core, the owning reactor's thread. All memory of the I/O path is taken at open. The
  * caller holds a range lock over the blocks of every operation: two operations on overlapping
@@ -96,7 +97,8 @@ const struct sds_label *sds_store_label(const struct sds_store *store);
 void sds_store_note_map(struct sds_store *store, uint64_t map_version, uint64_t map_mark,
 			uint32_t lease_ms, bool now);
 /* To be called now and then: writes the label when the disk has had nothing to do for 10 s. One
- * that has vanished, or hangs, would not be missed before somebody needs its copies. */
+ * that has vanished, or hangs, would not be missed before somebody needs its copies.
+ * Also writes back the checksums of idle chunks. */
 void sds_store_pulse(struct sds_store *store);
 
 enum sds_store_kind {
@@ -123,6 +125,7 @@ enum sds_store_kind {
  *          trusts them (the caller has verified).
  * @state:  READ: filled, enum ash_block_state per block. May be NULL.
  * @unknown: READ: set if any block's checksum was unknown and therefore taken from the data.
+ * @unverified: READ: those blocks, bit 0 = @first_block. They stay so until sds_store_confirm().
  * @fua:    durable (on write-back disks: flushed) before done.
  * @rebuild: WRITE, ZERO, BAD: may not use space that pending frees would give; uses the reserve of
  *          the journal, and implies @all.
@@ -148,6 +151,7 @@ struct sds_store_op {
 	uint16_t first_block, blocks;
 	uint16_t bad_block;
 	uint64_t gen, shrunk_at;
+	uint64_t unverified[ASH_CHUNK_BLOCKS / 64];
 	uint8_t *data;
 	uint32_t *crc;
 	uint8_t *state;
@@ -159,6 +163,11 @@ struct sds_store_op {
 };
 
 void sds_store_submit(struct sds_store *store, struct sds_store_op *op);
+
+/* The blocks, as last read, are equal on another replica: unverified ones get trusted checksums,
+ * which are durable within seconds. Blocks whose page has left the cache stay unverified. */
+void sds_store_confirm(struct sds_store *store, uint64_t node, uint64_t chunk, unsigned first,
+		       unsigned count);
 
 /**
  * sds_store_reserve() - make sure a write to (node, chunk) will find an extent.

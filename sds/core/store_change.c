@@ -393,6 +393,7 @@ static void write_begin(struct sds_store *s, struct sds_store_op *op)
 		return;
 	if (!sds_page_can_get(s, p.ext)) {
 		sds_queue_add(&s->q_page, op);
+		sds_kick(s); /* restored pages may hold the cache */
 		return;
 	}
 	if (seal_missing(s, op, &p))

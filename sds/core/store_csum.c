@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "common/base/bitmap.h"
 #include "sds/core/store_int.h"
 
 int sds_pages_init(struct sds_store *s)
@@ -18,6 +19,7 @@ int sds_pages_init(struct sds_store *s)
 
 	ash_list_init(&p->lru);
 	ash_list_init(&p->queue);
+	ash_list_init(&p->restored);
 	if (count > s->extents)
 		count = (uint64_t)s->extents + 8; /* pages of freed extents may linger */
 	p->count = (uint32_t)count;
@@ -67,6 +69,7 @@ static struct sds_page *page_take(struct sds_store *s)
 		page = &p->pages[p->used++];
 		ash_list_init(&page->lru);
 		ash_list_init(&page->queue);
+		ash_list_init(&page->restored);
 		return page;
 	}
 	l = ash_list_pop(&p->lru);
@@ -98,6 +101,7 @@ struct sds_page *sds_page_get(struct sds_store *s, uint32_t ext, bool fresh)
 	page->readers = NULL;
 	memset(page->known, 0, sizeof(page->known));
 	memset(page->have, 0, sizeof(page->have));
+	memset(page->provisional, 0, sizeof(page->provisional));
 	s->ext[ext].page = page_index(s, page);
 	return page;
 }
@@ -151,6 +155,7 @@ bool sds_page_covers(const struct sds_page *page, const struct sds_entry *e, uns
 void sds_page_set(struct sds_page *page, unsigned block, uint32_t crc)
 {
 	page->crc[block] = crc;
+	ash_bit_clear(page->provisional, block);
 	page->known[block / 64] |= 1ull << (block % 64);
 	page->have[block / 64] |= 1ull << (block % 64);
 }
@@ -226,6 +231,11 @@ static void page_refused(struct sds_store *s, uint32_t ext, int result)
 		sds_ill(s, SDS_ILL_WRITE, ext, 0);
 }
 
+static bool is_hot(const struct sds_store *s, uint32_t ext)
+{
+	return s->ext[ext].slot != SDS_NONE && s->al.slots[s->ext[ext].slot].state <= SDS_SLOT_PAGE;
+}
+
 static void write_done(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
@@ -242,6 +252,12 @@ static void write_done(struct ash_disk_op *d, int result)
 		page_refused(s, b->ext, result);
 	if (!s->failed && page->ext == b->ext)
 		sds_al_page_written(s, page->ext, page->dirty);
+	/* No eviction will flush this page, or write what was restored meanwhile. */
+	if (!s->failed && page->ext == b->ext && !is_hot(s, b->ext)) {
+		s->pages.unflushed = true;
+		if (page->dirty)
+			sds_page_write(s, page);
+	}
 	sds_page_unpin(s, page);
 	pbuf_put(s, b);
 	sds_store_turn(s);
@@ -266,7 +282,9 @@ static void start(struct sds_store *s, struct sds_page *page, struct sds_pbuf *b
 				     .incarnation = s->label.label.incarnation};
 
 		memcpy(c.known, page->known, sizeof(c.known));
-		memcpy(c.crc, page->crc, sizeof(c.crc));
+		/* On disk a provisional checksum would verify the data that it was taken from. */
+		for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
+			c.crc[i] = ash_bit_get(page->provisional, i) ? 0 : page->crc[i];
 		sds_csum_encode(&c, b->buf);
 		page->writing = true;
 		page->want_write = page->dirty = false;
@@ -323,6 +341,8 @@ void sds_pages_run(struct sds_store *s)
 {
 	struct sds_pages *p = &s->pages;
 
+	if (p->restored_count)
+		sds_restored_write(s, s->closing || s->q_page.head);
 	while (p->free && !ash_list_empty(&p->queue)) {
 		struct sds_page *page =
 			ash_container_of(ash_list_pop(&p->queue), struct sds_page, queue);

@@ -6,6 +6,7 @@
  *   journal.c       the metadata journal: group commit, seals
  *   al.c            the activity log: which chunks are hot, eviction
  *   store_csum.c    cache of checksum pages
+ *   store_verify.c  restoring lost checksums; store_idle.c background write-back
  *   store_ckpt.c    extent table, moving the journal's tail
  *   store_index.c   (node, chunk) -> extent, free extents, reservations
  *   store_ops.c     operations from submit to done; store_change.c, store_read.c the kinds
@@ -35,6 +36,7 @@
 #define SDS_TBUFS 8u		      /* table blocks in flight */
 #define SDS_SEAL_NS 1000000ull	      /* after the first unsealed write */
 #define SDS_SEAL_FLUSH_NS 10000000ull /* where a seal costs a flush */
+#define SDS_IDLE_NS 5000000000ull     /* unchanged for so long, a chunk leaves the activity log */
 #define SDS_LABEL_NS 5000000000ull
 #define SDS_PULSE_NS 10000000000ull /* longest time without any operation on the disk */
 #define SDS_INDEX_SLICE 65536u	    /* extents indexed before others have their turn */
@@ -155,6 +157,7 @@ struct sds_slot {
 	uint8_t state;
 	uint64_t open_seq, age_seq, stamp_seq, fw_no, flush_ticket;
 	uint64_t older_no;
+	uint64_t changed_ns;
 	uint64_t unsealed[SDS_BITMAP_WORDS], older[SDS_BITMAP_WORDS];
 	struct ash_list lru, age;
 	struct sds_jwait wait;
@@ -182,6 +185,9 @@ uint64_t sds_al_unsealed(struct sds_store *s, struct sds_slot *slot, unsigned fi
 			 unsigned count);
 void sds_al_page_written(struct sds_store *s, uint32_t ext, bool dirty);
 void sds_al_run(struct sds_store *s);
+/* Starts to evict up to @most chunks that have been idle for SDS_IDLE_NS. */
+void sds_al_evict_idle(struct sds_store *s, uint64_t most);
+void sds_idle_run(struct sds_store *s);
 
 /* ------------------------------------------------------------ checksum pages */
 
@@ -201,6 +207,8 @@ struct sds_page {
 	struct ash_list queue;	      /* waits for a buffer */
 	struct sds_store_op *readers; /* wait for the load */
 	uint64_t known[SDS_BITMAP_WORDS], have[SDS_BITMAP_WORDS];
+	uint64_t provisional[SDS_BITMAP_WORDS]; /* not known: crc[] was taken from the data */
+	struct ash_list restored;
 	uint32_t crc[ASH_CHUNK_BLOCKS]; /* last: all before it lies close together */
 };
 
@@ -215,6 +223,9 @@ struct sds_pages {
 	struct sds_page *pages;
 	uint32_t count, used;
 	struct ash_list lru, queue;
+	struct ash_list restored; /* with restored checksums to write back; pinned */
+	uint32_t restored_count;
+	bool unflushed; /* a page of a chunk outside the activity log was written */
 	struct sds_pbuf bufs[SDS_PBUFS];
 	struct sds_pbuf *free;
 };
@@ -235,6 +246,10 @@ void sds_page_set(struct sds_page *page, unsigned block, uint32_t crc);
 void sds_page_write(struct sds_store *s, struct sds_page *page);
 void sds_page_drop(struct sds_store *s, uint32_t ext);
 void sds_pages_run(struct sds_store *s);
+/* A block without a known checksum was read as @crc. Return: the stale page verifies it. */
+bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc);
+/* Writes pages with restored checksums: @all, or those over the limit. */
+void sds_restored_write(struct sds_store *s, bool all);
 
 /* ------------------------------------------------------------ table, checkpoint */
 
@@ -465,6 +480,7 @@ struct sds_store {
 	struct sds_al al;
 	struct sds_pages pages;
 	struct sds_ckpt ck;
+	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */
 
 	uint64_t flush_started, flush_completed, flush_fw;
 	bool flush_want, flush_inflight;

@@ -341,7 +341,10 @@ void sds_label_soon(struct sds_store *s)
 
 void sds_store_pulse(struct sds_store *s)
 {
-	if (!s->failed && !s->closing && s->port->turn_ns >= s->io_ns + SDS_PULSE_NS)
+	if (s->failed || s->closing)
+		return;
+	sds_idle_run(s);
+	if (s->port->turn_ns >= s->io_ns + SDS_PULSE_NS)
 		sds_label_write(s);
 }
 
@@ -428,7 +431,8 @@ void sds_close_run(struct sds_store *s)
 		s->again = true;
 		break;
 	case CLOSE_COOL:
-		if (s->al.free_count == s->al.capacity) {
+		/* Restored checksums, too, must be written before the last flush. */
+		if (s->al.free_count == s->al.capacity && !s->inflight_count) {
 			s->close_step = CLOSE_TABLE;
 			s->again = true;
 		}

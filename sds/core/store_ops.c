@@ -67,6 +67,7 @@ void sds_store_submit(struct sds_store *s, struct sds_store_op *op)
 	x->io.d.buf_index = op->buf_index;
 	op->unknown = op->existed = op->first_only = false;
 	op->bad_block = 0;
+	memset(op->unverified, 0, sizeof(op->unverified));
 	s->ops++;
 	if (s->closing)
 		sds_op_done(s, op, -ENODEV);

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: MIT
 /*
  * Reads. Data and, if it is not in memory, the checksum page are read side by side; then every
- * block is verified. A checksum that is unknown is taken from the data, once.
+ * block is verified. One whose checksum is unknown is reported as unverified (store_verify.c).
  */
+#include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "sds/core/store_int.h"
 
@@ -100,13 +101,14 @@ static uint32_t verify(struct sds_store *s, struct sds_store_op *op, unsigned bl
 	uint32_t crc = ash_crc32c(data, ASH_BLOCK_BYTES);
 
 	if (!(page->known[block / 64] & bit)) {
-		if (page->state != SDS_PAGE_LOADED || page->crc[block] != crc)
+		bool loaded = page->state == SDS_PAGE_LOADED;
+
+		if (!loaded || !sds_page_recover(s, page, block, crc)) {
 			op->unknown = true;
-		if (page->state == SDS_PAGE_LOADED) {
-			page->crc[block] = crc;
-			page->known[block / 64] |= bit;
+			ash_bit_set(op->unverified, block - op->first_block);
 		}
-		return crc;
+		if (!loaded)
+			return crc;
 	}
 	if (page->crc[block] != crc && ASH_RULE(CSUM_VERIFY)) {
 		sds_ill(s, SDS_ILL_CHECKSUM, sds_opx(op)->ext, block);
@@ -120,7 +122,9 @@ static uint32_t kept_checksum(const struct sds_opx *x, unsigned block)
 {
 	const struct sds_page *page = x->page;
 
-	return page->known[block / 64] & 1ull << (block % 64) ? page->crc[block] : 0;
+	if (ash_bit_get(page->known, block) || ash_bit_get(page->provisional, block))
+		return page->crc[block];
+	return 0;
 }
 
 static void check_blocks(struct sds_store *s, struct sds_store_op *op)
@@ -201,6 +205,7 @@ void sds_read_begin(struct sds_store *s, struct sds_store_op *op)
 	}
 	if (!sds_page_can_get(s, ext)) {
 		sds_queue_add(&s->q_page, op);
+		sds_kick(s); /* restored pages may hold the cache */
 		return;
 	}
 	e = &s->ext[ext];

@@ -7,6 +7,7 @@ ashlar_unit_test(test_sds_store_codec SOURCES store_codec_test.c LIBS ashlar_sds
 ashlar_unit_test(test_sds_store_damage SOURCES store_damage_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_open SOURCES store_open_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_order SOURCES store_order_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_verify SOURCES store_verify_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_worn SOURCES store_worn_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store SOURCES store_test.c LIBS ashlar_sds_simdisk)
 

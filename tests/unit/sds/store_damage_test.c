@@ -47,6 +47,7 @@ static void damaged_checksum_page_is_unknown_not_bad(void **state)
 	simdisk_rot(r.disk, sds_csum_offset(r.store, ext), 2000);
 	expect(&r, 1, 0, 4, 1);
 	assert_true(r.op.unknown);
+	sds_store_confirm(r.store, 1, 1, 0, 4);
 	expect(&r, 1, 0, 4, 1);
 	assert_false(r.op.unknown);
 	rig_done(&r);
@@ -459,6 +460,7 @@ static void an_unused_disk_that_vanished_is_missed(void **state)
 	sds_store_set_events(r.store, &ev);
 	assert_int_equal(put(&r, 1, 0, 1, 1), 0);
 	idle(&r, 0);
+	idle(&r, SDS_IDLE_NS); /* background write-back */
 	failed_with = 0;
 	simdisk_set_fault(r.disk, vanished, NULL);
 	idle(&r, SDS_PULSE_NS - 1000000000);

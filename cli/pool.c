@@ -232,7 +232,7 @@ static const struct cli_col show_cols[] = {
 	{"  used", "used_bytes", CLI_COL_SIZE},
 	{"  free", "free_bytes", CLI_COL_SIZE},
 	{"  provisioned", "provisioned_bytes", CLI_COL_SIZE},
-	{"Zero padding (no effect)", "zero_padding", CLI_COL_FLAG},
+	{"Zero padding (ignored)", "zero_padding", CLI_COL_FLAG},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
 	{"  degraded", "one_copy_pgs", CLI_COL_NUMBER},
 	{"  unavailable", "failed_pgs", CLI_COL_NUMBER},

@@ -91,6 +91,8 @@ struct ash_map_sds {
 	bool up;
 	uint32_t endpoints;
 	struct ash_endpoint endpoint[64];
+	uint32_t addresses; /* of reactor 0, endpoint[0] first; 0 until the SDS has registered */
+	struct ash_address address[ASH_ADDRESSES_MAX];
 	char name[64];
 	uint64_t version;
 };

@@ -89,7 +89,35 @@ static int sds_check(const struct ash_map *map, const void *p)
 		if (pb->endpoints[i]->ip.len != 16 || pb->endpoints[i]->port > 65535 ||
 		    pb->endpoints[i]->transport > 255)
 			return -EINVAL;
+	if (pb->n_extra_addresses >= ASH_ADDRESSES_MAX)
+		return -EINVAL;
+	for (size_t i = 0; i < pb->n_extra_addresses; i++)
+		if (pb->extra_addresses[i]->ip.len != 16 || pb->extra_addresses[i]->port > 65535)
+			return -EINVAL;
 	return 0;
+}
+static void sds_add_address(struct ash_map_sds *o, const uint8_t ip[16], uint32_t port,
+			    unsigned role, uint32_t transports)
+{
+	struct ash_address *a = &o->address[o->addresses++];
+
+	memcpy(a->ip, ip, 16);
+	a->port = (uint16_t)port;
+	a->role = role < ASH_ROLE_NONE ? (uint8_t)role : ASH_ROLE_NONE;
+	a->transports = transports & ASH_TRANSPORTS_ALL;
+}
+static void sds_fill_addresses(struct ash_map_sds *o, const Pb__Sds *pb)
+{
+	o->addresses = 0;
+	if (!o->endpoints)
+		return;
+	sds_add_address(o, o->endpoint[0].ip, o->endpoint[0].port, pb->primary_role,
+			pb->primary_rdma ? ASH_TRANSPORTS_ALL : ASH_TRANSPORT_TCP);
+	for (size_t i = 0; i < pb->n_extra_addresses; i++) {
+		const Pb__SdsAddress *a = pb->extra_addresses[i];
+
+		sds_add_address(o, a->ip.data, a->port, a->role, a->transports);
+	}
 }
 static int sds_fill(struct ash_map *map, void *obj, const void *p)
 {
@@ -108,6 +136,7 @@ static int sds_fill(struct ash_map *map, void *obj, const void *p)
 		o->endpoint[i].port = (uint16_t)pb->endpoints[i]->port;
 		o->endpoint[i].transport = (uint8_t)pb->endpoints[i]->transport;
 	}
+	sds_fill_addresses(o, pb);
 	take_text(o->name, sizeof(o->name), pb->name);
 	map->endpoints_dirty = true;
 	return 0;

@@ -10,6 +10,7 @@
 #endif
 
 #include "common/shared/crc32c.h"
+#include "proto/wire/probe.h"
 
 static bool all_zero(const uint8_t *bytes, size_t count)
 {
@@ -173,6 +174,11 @@ static bool request_has_aux(uint8_t op)
 	return op == ASH_OP_HELLO || op == ASH_OP_LEASE_ASK || op == ASH_OP_ROWS;
 }
 
+static bool is_probe(const struct ash_hdr *h)
+{
+	return h->op == ASH_OP_PING && h->length == ASH_PROBE_BYTES;
+}
+
 int64_t ash_hdr_payload(const struct ash_hdr *h, uint32_t *ret_crcs, uint32_t *ret_data_bytes)
 {
 	bool reply = h->flags & ASH_F_REPLY;
@@ -190,7 +196,7 @@ int64_t ash_hdr_payload(const struct ash_hdr *h, uint32_t *ret_crcs, uint32_t *r
 	}
 	if (!reply && op_has_range(h->op))
 		return range_fits_op(h) ? 0 : -EINVAL;
-	if (!reply && !request_has_aux(h->op))
+	if (!reply && !request_has_aux(h->op) && !is_probe(h))
 		return h->length == 0 ? 0 : -EINVAL;
 	if (h->length > ASH_AUX_MAX_BYTES)
 		return -EINVAL;

@@ -6,6 +6,7 @@ ashlar_library(ashlar_mdm_core
   service.c svc_admin.c svc_query.c svc_resolve.c svc_sdc.c svc_sds.c
   ctl_balance.c ctl_detect.c ctl_groups.c ctl_leave.c ctl_links.c ctl_maintain.c ctl_place.c ctl_plan.c ctl_progress.c
   ctl_rebuild.c ctl_repair.c ctl_room.c ctl_watch.c ctl_worn.c)
+target_sources(ashlar_mdm_core PRIVATE apply_address.c svc_paths.c)
 # Who the MDMs are, and what those of another version say.
 target_sources(ashlar_mdm_core PRIVATE ctl_members.c members.c pb_known.c svc_members.c
   apply_recover.c recover.c svc_recover.c gate.c svc_upgrade.c)

@@ -7,6 +7,7 @@
 #include "common/base/hash.h"
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
+#include "mdm/core/addresses.h"
 #include "mdm/core/state.h"
 
 #define CASE(CASE_NAME, verb) [PB__COMMAND__C_##CASE_NAME] = &mdm_verb_##verb
@@ -18,6 +19,7 @@ static const struct mdm_verb *const verbs[] = {
 	CASE(SDS_ADD, sds_add),
 	CASE(SDS_REGISTER, sds_register),
 	CASE(SDS_STATE, sds_state),
+	CASE(SDS_ADDRESS, sds_address),
 	CASE(DEVICE_ADD, device_add),
 	CASE(DEVICE_OPENED, device_opened),
 	CASE(DEVICE_FAILED, device_failed),

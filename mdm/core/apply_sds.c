@@ -7,6 +7,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
+#include "mdm/core/addresses.h"
 #include "mdm/core/state.h"
 
 #define SDS_PORT_DEFAULT 7072
@@ -261,6 +262,7 @@ static void register_apply(struct mdm_state *st, const void *body, struct mdm_re
 	}
 	follow(st, sds, c);
 	set_endpoints(sds, c);
+	mdm_addresses_registered(sds);
 	sds->up = true;
 	mdm_touch(st, PB__KIND__KIND_SDS, sds);
 	if (restarted || !was_up)

@@ -616,6 +616,8 @@ void mdm_session_free(struct mdm_session *s)
 				call->session = NULL;
 		}
 	}
+	if (s->paths)
+		mdm_pb_free(s->paths);
 	free(s);
 }
 
@@ -641,6 +643,9 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_HEARTBEAT:
 		svc_heartbeat(s, req->id, req->heartbeat);
+		break;
+	case PB__REQUEST__R_PATH_REPORT:
+		svc_path_report(s, req->id, req->path_report);
 		break;
 	case PB__REQUEST__R_PG_REPORT:
 		svc_pg_report(s, req->id, req->pg_report);

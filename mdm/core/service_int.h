@@ -46,6 +46,8 @@ struct mdm_session {
 	uint64_t sent_place;   /* place_version of that */
 	uint64_t seen_version; /* SDC: there is nothing for it up to this one, */
 	bool number_due;       /* but a new place_version */
+	Pb__PathReport *paths; /* the latest, or NULL */
+	uint64_t paths_ns;
 };
 
 /* Something that may pass. */
@@ -321,6 +323,10 @@ void svc_device_failed(struct mdm_session *s, uint64_t id, const Pb__DeviceFaile
 void svc_sdc_register(struct mdm_session *s, uint64_t id, const Pb__SdcRegister *r);
 void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r);
 void svc_get_map(struct mdm_session *s, uint64_t id, const Pb__GetMap *r);
+void svc_path_report(struct mdm_session *s, uint64_t id, const Pb__PathReport *r);
+/* Add to @q: a page of path reports; the health reasons that follow from all of them. */
+void svc_paths_list(struct mdm_service *svc, uint64_t after, Pb__QueryReply *q);
+void svc_paths_health(struct mdm_service *svc, Pb__QueryReply *q);
 void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r);
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *r);
 void svc_mdm_change(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r);

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/gate.h"
+#include "mdm/core/addresses.h"
 #include "mdm/core/state.h"
 
 /* The repeated field of pb.Map that holds a kind. */
@@ -128,6 +129,9 @@ static const char *check_links(const struct mdm_state *st)
 		if (!mdm_domain(st, sds->domain) ||
 		    (sds->fault_set && !mdm_fault_set(st, sds->fault_set)))
 			return "an SDS is in no domain";
+	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		if (!mdm_addresses_valid(sds))
+			return "an SDS has malformed addresses";
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (!mdm_sds(st, dev->sds) || !mdm_pool(st, dev->pool))
 			return "a device is of no SDS or pool";

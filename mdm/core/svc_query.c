@@ -508,6 +508,7 @@ static void add_status(struct report *r)
 	if (svc_serves(r->svc))
 		maintain_tell(r->svc, r->q);
 	add_servers(r);
+	svc_paths_health(r->svc, r->q);
 	add_device_stats(r);
 	add_sdc_sessions(r);
 	add_mdms(r);
@@ -537,12 +538,14 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		r.q->map = mdm_map_for(svc->st, MDM_FOR_ADMIN, 0, 0);
 	} else if (!strcmp(query->what, "events")) {
 		add_events(&r, query->after, query->limit);
+	} else if (!strcmp(query->what, "paths")) {
+		svc_paths_list(svc, query->after, r.q);
 	} else if (!strcmp(query->what, "mdm")) {
 		add_mdms(&r);
 	} else {
 		err = ash_error_make(
 			ASH_E_INVALID,
-			"\"%s\" cannot be asked for; ask for status, map, events or mdm",
+			"\"%s\" cannot be asked for; ask for status, map, events, paths or mdm",
 			query->what);
 		svc_reply_error(s, id, &err);
 		mdm_pb_free(r.q);

@@ -16,6 +16,7 @@ static const struct field fields[] = {
 	{PB__COMMAND__C_FAULT_SET_ADD, PB__KIND__KIND_DOMAIN, offsetof(Pb__CmdFaultSetAdd, domain)},
 	{PB__COMMAND__C_SDS_ADD, PB__KIND__KIND_DOMAIN, offsetof(Pb__CmdSdsAdd, domain)},
 	{PB__COMMAND__C_SDS_ADD, PB__KIND__KIND_FAULT_SET, offsetof(Pb__CmdSdsAdd, fault_set)},
+	{PB__COMMAND__C_SDS_ADDRESS, PB__KIND__KIND_SDS, offsetof(Pb__CmdSdsAddress, sds)},
 	{PB__COMMAND__C_DEVICE_ADD, PB__KIND__KIND_SDS, offsetof(Pb__CmdDeviceAdd, sds)},
 	{PB__COMMAND__C_DEVICE_ADD, PB__KIND__KIND_POOL, offsetof(Pb__CmdDeviceAdd, pool)},
 	{PB__COMMAND__C_DEVICE_FAILED, PB__KIND__KIND_DEVICE,

@@ -54,6 +54,7 @@ static void map_changed(struct sdc *sdc)
 	ash_list_each_safe(l, &sdc->vols) {
 		sdc_vol_refresh(ash_container_of(l, struct sdc_vol, link));
 	}
+	sdc_paths_map_changed(sdc);
 	sdc->rows_moved = true;
 	openings_advance(sdc);
 	sdc_kick(sdc);

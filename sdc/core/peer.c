@@ -41,6 +41,7 @@ struct sdc_peer *sdc_peer_of(struct sdc *sdc, uint64_t sds, uint16_t reactor,
 		ash_list_init(&peer->inflight);
 		ash_list_init(&peer->returning);
 		peer->timer.fn = peer_tick;
+		sdc_paths_init(peer);
 		peer->next = sdc->peers;
 		sdc->peers = peer;
 	}
@@ -90,7 +91,7 @@ static bool cut_off(const struct sdc_peer *peer, uint64_t now)
 void sdc_peer_timer(struct sdc_peer *peer)
 {
 	struct sdc *sdc = peer->sdc;
-	uint64_t at = ASH_TIME_NEVER;
+	uint64_t at = ASH_TIME_NEVER, stall;
 
 	switch (peer->state) {
 	case PEER_CONNECTING:
@@ -114,6 +115,8 @@ void sdc_peer_timer(struct sdc_peer *peer)
 	default:
 		return; /* BACKOFF has its own */
 	}
+	stall = sdc_paths_stall_ns(peer);
+	at = stall < at ? stall : at;
 	/* An earlier tick looks again by itself. */
 	if (at != ASH_TIME_NEVER &&
 	    (!ash_timer_is_set(&peer->timer) || peer->timer.deadline_ns > at))
@@ -138,6 +141,9 @@ static void peer_connect(struct sdc_peer *peer)
 	peer->state = PEER_BACKOFF; /* what is queued from here on waits with the rest */
 	if (!peer->gone_ns)
 		peer->gone_ns = sdc_now(sdc);
+	ash_monitor_update(&peer->monitor, &peer->endpoint);
+	if (ash_paths_mtu_blocked(&peer->monitor.paths) && !ash_list_empty(&peer->waiting))
+		sdc_detour_silent(peer);
 	sdc_detour_check(peer, sdc_now(sdc));
 	if (!wanted(peer)) {
 		peer->state = PEER_IDLE;
@@ -149,9 +155,15 @@ static void peer_connect(struct sdc_peer *peer)
 		sdc_renew(sdc);
 		return;
 	}
+	if (ash_paths_mtu_blocked(&peer->monitor.paths)) { /* HELLO would pass, and end the relay */
+		ash_monitor_suspect(&peer->monitor);
+		ash_timer_set(sdc->port->timers, &peer->timer,
+			      sdc_now(sdc) + ASH_SDC_RECONNECT_MAX_MS * MS);
+		return;
+	}
 	peer->state = PEER_CONNECTING;
 	peer->began_ns = sdc_now(sdc);
-	peer->conn = ash_net_connect(sdc->port->net, &peer->endpoint, &events, peer);
+	peer->conn = ash_monitor_connect(&peer->monitor, &peer->use, &events, peer);
 	/* Copies of data to write are kept until an acknowledgement comes, perhaps behind an answer
 	 * that needs a buffer. Answers give theirs back in on_msg(), so what is left for them is
 	 * always enough. */
@@ -175,6 +187,7 @@ static bool look_at_oldest(struct sdc_peer *peer, uint64_t now)
 		return false;
 	if (cut_off(peer, now)) {
 		sdc_detour_silent(peer);
+		ash_monitor_failed(&peer->monitor, &peer->use, -ETIMEDOUT);
 		too_slow(peer, "host");
 		return true;
 	}
@@ -199,6 +212,7 @@ static void peer_tick(struct ash_timer *timer)
 	case PEER_CONNECTING:
 	case PEER_HELLO:
 		if (now >= peer->began_ns + ASH_SDC_CONNECT_MS * MS) {
+			ash_monitor_failed(&peer->monitor, &peer->use, -ETIMEDOUT);
 			too_slow(peer, "connect");
 			return;
 		}
@@ -216,6 +230,7 @@ static void peer_tick(struct ash_timer *timer)
 	default:
 		return;
 	}
+	sdc_paths_check_stall(peer, now);
 	sdc_peer_timer(peer);
 }
 
@@ -351,11 +366,11 @@ static void on_up(struct ash_conn *conn)
 
 	if (peer->state != PEER_CONNECTING)
 		return;
-	if (peer->path == UINT16_MAX) { /* used up meanwhile by what was passed on */
+	if (!ash_path_number_raise(&peer->path)) { /* used up meanwhile by what was passed on */
 		sdc_renew(sdc);
 		return;
 	}
-	hello.path = ++peer->path;
+	hello.path = peer->path;
 	peer->raise = false;
 	memcpy(hello.system, ash_map_system_uuid(sdc->map), 16);
 	ash_hello_encode(&hello, &peer->hello_wire);
@@ -382,6 +397,7 @@ static void refuse(struct sdc_peer *peer, const char *why, int bytes)
 		sdc_trace(peer->sdc, ASH_LOG_WARN, "event=hello_failed sds=%llu why=\"%.*s\"",
 			  (unsigned long long)peer->sds, bytes, why);
 	}
+	ash_monitor_failed(&peer->monitor, &peer->use, -EPROTO);
 	if (peer->failures < 8)
 		peer->failures = 8; /* no point in asking again soon */
 	sdc_want_map(peer->sdc);
@@ -409,6 +425,9 @@ static void on_hello(struct sdc_peer *peer, struct ash_msg *msg)
 		return;
 	}
 	peer->state = PEER_UP;
+	peer->monitor.features = hello.features;
+	ash_monitor_heard(&peer->monitor, &peer->use);
+	sdc_paths_report_soon(sdc);
 	peer->heard_ns = sdc_now(sdc);
 	peer->gone_ns = 0;
 	sdc_detour_over(peer);
@@ -449,6 +468,7 @@ static void on_answer(struct sdc_peer *peer, struct ash_msg *msg)
 	if (msg->h.op == ASH_OP_PING)
 		return; /* it only had to arrive, and answers nothing */
 	peer->heard_ns = peer->sdc->port->turn_ns;
+	ash_monitor_heard(&peer->monitor, &peer->use);
 	if (msg->h.place_version > ash_map_version(peer->sdc->map))
 		sdc_want_map(peer->sdc);
 	if (!req)
@@ -493,16 +513,13 @@ static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 static void reconnect_later(struct sdc_peer *peer)
 {
 	struct sdc *sdc = peer->sdc;
-	uint32_t f = peer->failures++;
-	uint64_t ms = f == 0 ? 1 : (f > 7 ? ASH_SDC_RECONNECT_MAX_MS : 10ull << (f - 1));
+	uint64_t ms = ash_paths_backoff_ms(&peer->monitor.paths, peer->failures++);
 
 	if (!wanted(peer)) {
 		peer->state = PEER_IDLE;
 		peer->gone_ns = 0;
 		return;
 	}
-	if (ms > ASH_SDC_RECONNECT_MAX_MS)
-		ms = ASH_SDC_RECONNECT_MAX_MS;
 	peer->state = PEER_BACKOFF;
 	ash_timer_set(sdc->port->timers, &peer->timer, sdc_now(sdc) + sdc_jitter(sdc, ms * MS));
 }
@@ -514,6 +531,9 @@ static void on_down(struct ash_conn *conn, int reason)
 	bool was_up = peer->state == PEER_UP || peer->state == PEER_CLOSING;
 	struct ash_list *l;
 
+	ash_monitor_count(&peer->monitor, &peer->use, conn);
+	if (peer->state != PEER_CLOSING)
+		ash_monitor_failed(&peer->monitor, &peer->use, reason);
 	peer->conn = NULL;
 	peer->state = PEER_BACKOFF; /* whatever is queued from here on waits with the rest */
 	ash_timer_cancel(sdc->port->timers, &peer->timer);

@@ -162,7 +162,7 @@ static void finish_stop(struct sdc *sdc)
 	if (!sdc->stopping || !sdc->stopped)
 		return;
 	for (peer = sdc->peers; peer; peer = peer->next)
-		if (peer->conn)
+		if (peer->conn || ash_monitor_has_connections(&peer->monitor))
 			return;
 	sdc->stopping = false;
 	sdc->stopped(sdc->stopped_arg);
@@ -202,7 +202,9 @@ void sdc_stop(struct sdc *sdc, void (*done)(void *arg), void *arg)
 	sdc->stopped_arg = arg;
 	ash_timer_cancel(sdc->port->timers, &sdc->register_timer);
 	ash_timer_cancel(sdc->port->timers, &sdc->map_timer);
+	ash_timer_cancel(sdc->port->timers, &sdc->report_timer);
 	for (peer = sdc->peers; peer; peer = peer->next) {
+		ash_monitor_stop(&peer->monitor);
 		ash_timer_cancel(sdc->port->timers, &peer->timer);
 		if (peer->conn)
 			sdc_peer_close(peer);
@@ -220,6 +222,7 @@ void sdc_abandon(struct sdc *sdc)
 		return;
 	ash_timer_cancel(sdc->port->timers, &sdc->register_timer);
 	ash_timer_cancel(sdc->port->timers, &sdc->map_timer);
+	ash_timer_cancel(sdc->port->timers, &sdc->report_timer);
 	if (sdc->buf_waiter.queued)
 		ash_bufs_unwait(sdc->port->bufs, &sdc->buf_waiter);
 	for (uint32_t i = 0; i < sdc->reqs; i++) {
@@ -229,6 +232,7 @@ void sdc_abandon(struct sdc *sdc)
 	while ((peer = sdc->peers)) {
 		sdc->peers = peer->next;
 		ash_timer_cancel(sdc->port->timers, &peer->timer);
+		ash_monitor_done(&peer->monitor);
 		free(peer);
 	}
 	sdc_openings_drop(sdc);

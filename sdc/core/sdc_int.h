@@ -15,6 +15,7 @@
 #include "common/base/htab.h"
 #include "common/base/list.h"
 #include "common/map/map.h"
+#include "common/map/path_monitor.h"
 #include "common/shared/limiter.h"
 #include "common/shared/sdc_times.h"
 #include "sdc/core/sdc.h"
@@ -116,6 +117,9 @@ struct sdc_peer {
 	uint64_t sds;
 	uint16_t reactor, path;
 	struct ash_endpoint endpoint;
+	struct ash_monitor monitor;
+	struct ash_path_use use;
+	uint64_t suspected_ns; /* when a stall last triggered probes */
 	struct ash_conn *conn;
 	enum peer_state state;
 	struct ash_list waiting, inflight, returning;
@@ -215,7 +219,7 @@ struct sdc {
 	bool map_wanted; /* until an answer has brought it */
 	bool renewing;	 /* a path number is used up: all opens get a new epoch */
 	uint64_t map_asked_ns, sum_told_ns;
-	struct ash_timer register_timer, map_timer;
+	struct ash_timer register_timer, map_timer, report_timer;
 	char refusal[256]; /* why the MDM would not register us */
 	struct sdc_req *req;
 	uint32_t reqs;
@@ -351,6 +355,14 @@ void sdc_peer_close(struct sdc_peer *peer);
 void sdc_peer_leave_silent(const struct sdc_vol *vol);
 void sdc_peer_kick(struct sdc_peer *peer);
 void sdc_peer_timer(struct sdc_peer *peer);
+
+/* paths.c */
+void sdc_paths_init(struct sdc_peer *peer);
+void sdc_paths_map_changed(struct sdc *sdc);
+/* When the connection counts as stalled unless a reply arrives, or ASH_TIME_NEVER. */
+uint64_t sdc_paths_stall_ns(const struct sdc_peer *peer);
+void sdc_paths_check_stall(struct sdc_peer *peer, uint64_t now);
+void sdc_paths_report_soon(struct sdc *sdc);
 
 /* detour.c */
 /* The connection by which a request for @peer goes now: itself, or another SDS's that passes it on.

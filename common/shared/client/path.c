@@ -42,12 +42,13 @@ static bool is_usable(const struct ash_path *path)
 	return path->id && (path->state == ASH_PATH_UP || path->state == ASH_PATH_UNTESTED);
 }
 
-static bool any_usable(const struct ash_paths *set)
+unsigned int ash_paths_usable(const struct ash_paths *set)
 {
+	unsigned int count = 0;
+
 	for (unsigned int i = 0; i < ASH_PATHS_MAX; i++)
-		if (is_usable(&set->path[i]))
-			return true;
-	return false;
+		count += is_usable(&set->path[i]);
+	return count;
 }
 
 /* ------------------------------------------------------------ addresses */
@@ -184,6 +185,14 @@ bool ash_paths_should_move(const struct ash_paths *set, uint32_t id, uint32_t sp
 	return from->state == ASH_PATH_DOWN && to->state != ASH_PATH_DOWN;
 }
 
+bool ash_paths_mtu_suspected(const struct ash_paths *set)
+{
+	for (unsigned int i = 0; i < ASH_PATHS_MAX; i++)
+		if (set->path[i].lost_echoes && set->path[i].fault != ASH_FAULT_MTU)
+			return true;
+	return false;
+}
+
 bool ash_paths_mtu_blocked(const struct ash_paths *set)
 {
 	bool mtu = false;
@@ -200,7 +209,7 @@ bool ash_paths_mtu_blocked(const struct ash_paths *set)
 
 uint32_t ash_paths_backoff_ms(const struct ash_paths *set, uint32_t failures)
 {
-	if (!failures || (failures < set->count && any_usable(set)))
+	if (!failures || (failures < set->count && ash_paths_usable(set)))
 		return 1;
 	return failures > 7 ? ASH_SDC_RECONNECT_MAX_MS : 10U << (failures - 1);
 }
@@ -268,7 +277,7 @@ static void mark_down(struct ash_paths *set, struct ash_path *path, enum ash_pat
 	path->fault = (uint8_t)fault;
 	path->failed_ms = now_ms;
 	path->passes_needed = (uint8_t)((RETURN_PASSES << path->flaps) / 2);
-	if (any_usable(set))
+	if (ash_paths_usable(set))
 		return;
 	/* Probably the SDS itself is down, which says nothing against any one path. */
 	for (unsigned int i = 0; i < ASH_PATHS_MAX; i++) {
@@ -286,7 +295,7 @@ void ash_paths_heard(struct ash_paths *set, uint32_t id, uint64_t now_ms)
 	path->heard_ms = now_ms;
 	if (path->state == ASH_PATH_UP || path->fault == ASH_FAULT_MTU)
 		return;
-	if (path->state == ASH_PATH_UNTESTED || !any_usable(set))
+	if (path->state == ASH_PATH_UNTESTED || !ash_paths_usable(set))
 		mark_up(path, now_ms);
 	if (path->probe_due_ms == ASH_PATH_NEVER)
 		schedule_probe(set, path, now_ms);

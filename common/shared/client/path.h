@@ -150,6 +150,10 @@ void ash_paths_update(struct ash_paths *set, const struct ash_address *addresses
 uint32_t ash_paths_choose(const struct ash_paths *set, uint32_t spread);
 /* Whether a queue that is connected or connecting on path @id should reconnect now. */
 bool ash_paths_should_move(const struct ash_paths *set, uint32_t id, uint32_t spread);
+/* The number of paths that are up or untested. */
+unsigned int ash_paths_usable(const struct ash_paths *set);
+/* A path has lost a full-size probe, and the probe that decides is still to come. */
+bool ash_paths_mtu_suspected(const struct ash_paths *set);
 /* No path works, and at least one would connect but then drop full-size messages. */
 bool ash_paths_mtu_blocked(const struct ash_paths *set);
 /* Delay before a queue reconnects, after @failures earlier failures in a row. Add jitter. */

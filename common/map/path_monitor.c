@@ -1,0 +1,451 @@
+// SPDX-License-Identifier: MIT
+#include "common/map/path_monitor.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/base/address.h"
+#include "common/base/log.h"
+
+#define MS 1000000ULL
+#define IDLE_MS 10000U /* without traffic, healthy paths are no longer probed */
+
+enum probe_state { PROBE_HELLO, PROBE_ECHO, PROBE_IDLE, PROBE_CLOSING };
+
+/* A probe connection. With several paths it stays open for the next probe, until IDLE_MS. */
+struct probe {
+	struct ash_list link;
+	struct ash_monitor *monitor;
+	struct ash_conn *conn;
+	uint32_t path;
+	enum probe_state state;
+	bool ping_in_transport;
+	struct ash_msg hello, ping;
+	struct ash_wire_hello hello_wire;
+};
+
+uint8_t ash_probe_payload[ASH_PROBE_BYTES];
+
+static uint64_t now_ms(const struct ash_monitor *monitor)
+{
+	return monitor->port->now_ns(monitor->port) / MS;
+}
+
+static void run_soon(struct ash_monitor *monitor)
+{
+	if (!monitor->stopped)
+		ash_timer_set(monitor->port->timers, &monitor->timer,
+			      monitor->port->now_ns(monitor->port));
+}
+
+static struct ash_hello own_hello(struct ash_monitor *monitor)
+{
+	struct ash_hello hello = {
+		.version_min = ASH_WIRE_VERSION_MIN,
+		.version_max = ASH_WIRE_VERSION,
+		.sender_kind = monitor->ops->role == ASH_ROLE_SDS ? ASH_SENDER_SDS : ASH_SENDER_SDC,
+		.dr_epoch = ash_map_dr_epoch(monitor->map),
+		.features = ASH_FEATURES_KNOWN,
+	};
+
+	memcpy(hello.system, ash_map_system_uuid(monitor->map), sizeof(hello.system));
+	monitor->ops->identify(monitor, &hello);
+	return hello;
+}
+
+/* ------------------------------------------------------------ connecting */
+
+static bool same_subnet(const uint8_t a[16], const uint8_t b[16])
+{
+	return memcmp(a, b, ash_ip_is_v4(a) ? 15 : 8) == 0;
+}
+
+/*
+ * Routing picks the right source unless a host has several interfaces in one subnet. For that case
+ * an SDS pairs its nth address with the peer's nth, if both lie in one /24 or /64.
+ */
+static const struct ash_address *source_for(struct ash_monitor *monitor,
+					    const struct ash_path *path)
+{
+	const struct ash_map_sds *self = ash_map_sds(monitor->map, own_hello(monitor).sender);
+	const struct ash_map_sds *peer = ash_map_sds(monitor->map, monitor->sds);
+
+	if (monitor->ops->role != ASH_ROLE_SDS || !self || !peer || self->addresses < 2)
+		return NULL;
+	for (unsigned i = 0; i < self->addresses && i < peer->addresses; i++) {
+		const struct ash_address *own = &self->address[i];
+
+		if (memcmp(peer->address[i].ip, path->ip, sizeof(path->ip)) == 0 &&
+		    same_subnet(own->ip, path->ip) && (own->transports & path->transport) &&
+		    (own->role == ASH_ROLE_BOTH || own->role == ASH_ROLE_SDS))
+			return own;
+	}
+	return NULL;
+}
+
+static struct ash_conn *connect_path(struct ash_monitor *monitor, uint32_t id,
+				     const struct ash_conn_events *events, void *owner)
+{
+	const struct ash_path *path = &monitor->paths.path[ash_path_slot(id)];
+	const struct ash_address *source = source_for(monitor, path);
+	struct ash_endpoint to = {.port = path->port, .transport = path->transport};
+	struct ash_endpoint from = {.transport = path->transport};
+	struct ash_net *net = monitor->port->net;
+
+	memcpy(to.ip, path->ip, sizeof(to.ip));
+	if (!source || !net->ops->connect_from)
+		return ash_net_connect(net, &to, events, owner);
+	memcpy(from.ip, source->ip, sizeof(from.ip));
+	return net->ops->connect_from(net, &from, &to, events, owner);
+}
+
+/* ------------------------------------------------------------ probes */
+
+static void probe_close(struct probe *probe)
+{
+	if (!probe || probe->state == PROBE_CLOSING)
+		return;
+	probe->state = PROBE_CLOSING;
+	ash_conn_close(probe->conn);
+}
+
+static void probe_finish(struct probe *probe, int error)
+{
+	struct ash_monitor *monitor = probe->monitor;
+
+	probe->state = PROBE_IDLE;
+	if (!error)
+		monitor->passed_ns = monitor->port->now_ns(monitor->port);
+	ash_paths_probe_done(&monitor->paths, probe->path, error, now_ms(monitor));
+	run_soon(monitor);
+}
+
+static void probe_sent(struct ash_msg *msg)
+{
+	struct probe *probe = msg->owner;
+
+	if (msg == &probe->ping)
+		probe->ping_in_transport = false;
+}
+
+static void probe_send_ping(struct probe *probe)
+{
+	probe->state = PROBE_ECHO;
+	probe->ping_in_transport = true;
+	probe->ping = (struct ash_msg){.h = {.op = ASH_OP_PING, .length = ASH_PROBE_BYTES},
+				       .data = ash_probe_payload,
+				       .data_bytes = ASH_PROBE_BYTES,
+				       .sent = probe_sent,
+				       .owner = probe};
+	ash_conn_send(probe->conn, &probe->ping);
+}
+
+static void probe_on_up(struct ash_conn *conn)
+{
+	struct probe *probe = conn->owner;
+	struct ash_hello hello = own_hello(probe->monitor);
+
+	if (probe->state != PROBE_HELLO)
+		return;
+	hello.queue = ash_path_probe_queue(hello.queue, probe->path);
+	ash_hello_encode(&hello, &probe->hello_wire);
+	probe->hello = (struct ash_msg){.h = {.op = ASH_OP_HELLO,
+					      .node = probe->monitor->sds,
+					      .length = sizeof(probe->hello_wire)},
+					.data = (uint8_t *)&probe->hello_wire,
+					.data_bytes = sizeof(probe->hello_wire),
+					.sent = probe_sent,
+					.owner = probe};
+	ash_conn_send(conn, &probe->hello);
+}
+
+static void probe_on_hello(struct probe *probe, const struct ash_msg *msg)
+{
+	struct ash_monitor *monitor = probe->monitor;
+	struct ash_hello hello;
+	bool valid = msg->h.op == ASH_OP_HELLO && msg->h.status == ASH_ST_OK &&
+		     !ash_hello_decode(msg->data, msg->data_bytes, &hello) &&
+		     hello.sender_kind == ASH_SENDER_SDS && hello.sender == monitor->sds &&
+		     memcmp(hello.system, ash_map_system_uuid(monitor->map), 16) == 0;
+
+	if (!valid || !(hello.features & ASH_FEATURE_PROBE)) {
+		probe_finish(probe, valid ? 0 : -EPROTO);
+		probe_close(probe);
+		return;
+	}
+	ash_paths_probe_connected(&monitor->paths, probe->path, now_ms(monitor));
+	probe_send_ping(probe);
+	run_soon(monitor);
+}
+
+static void probe_on_msg(struct ash_conn *conn, struct ash_msg *msg)
+{
+	struct probe *probe = conn->owner;
+
+	if (probe->state == PROBE_HELLO) {
+		probe_on_hello(probe, msg);
+	} else if (probe->state == PROBE_ECHO) {
+		bool valid = msg->h.op == ASH_OP_PING && msg->data_bytes == ASH_PROBE_BYTES;
+
+		probe_finish(probe, valid ? 0 : -EPROTO);
+		/* Only a new connection can tell an MTU mismatch from a lost link. */
+		if (!valid || ash_paths_usable(&probe->monitor->paths) < 2)
+			probe_close(probe);
+	}
+	ash_msg_free(conn->net, msg);
+}
+
+static void probe_on_down(struct ash_conn *conn, int reason)
+{
+	struct probe *probe = conn->owner;
+
+	if (probe->state == PROBE_HELLO || probe->state == PROBE_ECHO)
+		probe_finish(probe, reason ? reason : -ECONNRESET);
+	ash_list_remove(&probe->link);
+	free(probe);
+}
+
+static struct probe *probe_find(struct ash_monitor *monitor, uint32_t path)
+{
+	ash_list_each(l, &monitor->probes) {
+		struct probe *probe = ash_container_of(l, struct probe, link);
+
+		if (probe->path == path && probe->state != PROBE_CLOSING)
+			return probe;
+	}
+	return NULL;
+}
+
+static void probe_start(struct ash_monitor *monitor, uint32_t path)
+{
+	static const struct ash_conn_events events = {
+		.on_up = probe_on_up, .on_msg = probe_on_msg, .on_down = probe_on_down};
+	struct probe *probe = probe_find(monitor, path);
+
+	if (probe && !probe->ping_in_transport) {
+		probe_send_ping(probe);
+		return;
+	}
+	probe_close(probe);
+	probe = calloc(1, sizeof(*probe));
+	if (!probe) {
+		ash_paths_probe_done(&monitor->paths, path, -ECANCELED, now_ms(monitor));
+		return;
+	}
+	probe->monitor = monitor;
+	probe->path = path;
+	ash_list_push_back(&monitor->probes, &probe->link);
+	probe->conn = connect_path(monitor, path, &events, probe);
+	probe->conn->buf_class = ASH_BUF_PEER;
+}
+
+/* ------------------------------------------------------------ the timer */
+
+static void log_change(struct ash_monitor *monitor, const struct ash_path *path)
+{
+	const struct ash_paths *paths = &monitor->paths;
+	const struct ash_path *next =
+		&paths->path[ash_path_slot(ash_paths_choose(paths, monitor->spread))];
+	bool up = path->state == ASH_PATH_UP;
+	int level = up ? ASH_LOG_NOTICE : ASH_LOG_WARN;
+	char address[ASH_ADDRESS_TEXT];
+	char detail[128] = "";
+	char line[256];
+
+	if (path->fault == ASH_FAULT_NO_DEVICE && monitor->mode == ASH_MODE_AUTO)
+		level = ASH_LOG_INFO;
+	/* The owner logs the loss of its only connection. */
+	if (paths->count == 1 && path->transport == ASH_TRANSPORT_TCP &&
+	    path->fault != ASH_FAULT_MTU)
+		level = ASH_LOG_DEBUG;
+	if (!up)
+		snprintf(detail, sizeof(detail), " why=\"%s\" fallback=%s",
+			 ash_path_fault_text(path->fault),
+			 ash_transport_text(next->state == ASH_PATH_DOWN ? 0 : next->transport));
+	snprintf(line, sizeof(line), "event=%s sds=%llu address=%s transport=%s%s",
+		 up ? "path_up" : "path_down", (unsigned long long)monitor->sds,
+		 ash_address_text(path->ip, path->port, address),
+		 ash_transport_text(path->transport), detail);
+	if (monitor->port->trace)
+		monitor->port->trace(monitor->port, level, line);
+}
+
+/* Failed paths are probed even without traffic, so that status shows their return. */
+static bool wants_probes(const struct ash_monitor *monitor, uint64_t now)
+{
+	const struct ash_paths *paths = &monitor->paths;
+
+	if (paths->count == 1 && !(monitor->features & ASH_FEATURE_PROBE) &&
+	    !ash_paths_mtu_blocked(paths))
+		return false;
+	if (now < monitor->used_ms + IDLE_MS)
+		return true;
+	for (unsigned i = 0; i < ASH_PATHS_MAX; i++)
+		if (paths->path[i].fault && paths->path[i].fault != ASH_FAULT_NO_DEVICE)
+			return ash_map_sds(monitor->map, monitor->sds) != NULL;
+	return false;
+}
+
+static void close_unwanted_probes(struct ash_monitor *monitor, bool all, uint64_t now)
+{
+	ash_list_each(l, &monitor->probes) {
+		struct probe *probe = ash_container_of(l, struct probe, link);
+
+		if (!all && ash_paths_get(&monitor->paths, probe->path))
+			continue;
+		ash_paths_probe_done(&monitor->paths, probe->path, -ECANCELED, now);
+		probe_close(probe);
+	}
+}
+
+static void run(struct ash_timer *timer)
+{
+	struct ash_monitor *monitor = ash_container_of(timer, struct ash_monitor, timer);
+	struct ash_paths *paths = &monitor->paths;
+	uint64_t now = now_ms(monitor);
+	bool probing = wants_probes(monitor, now);
+	const struct ash_path *path;
+	bool news = false;
+	uint64_t next_ms;
+	uint32_t id;
+
+	close_unwanted_probes(monitor, !probing, now);
+	while ((id = ash_paths_expired_probe(paths, now)))
+		probe_close(probe_find(monitor, id));
+	while (probing && (id = ash_paths_next_probe(paths, now)))
+		probe_start(monitor, id);
+	while ((path = ash_paths_next_change(paths))) {
+		log_change(monitor, path);
+		news = true;
+	}
+	next_ms = ash_paths_deadline_ms(paths);
+	if (probing && next_ms != ASH_PATH_NEVER)
+		ash_timer_set(monitor->port->timers, timer, next_ms * MS);
+	monitor->ops->changed(monitor, news);
+}
+
+/* ------------------------------------------------------------ queues */
+
+struct ash_conn *ash_monitor_connect(struct ash_monitor *monitor, struct ash_path_use *use,
+				     const struct ash_conn_events *events, void *owner)
+{
+	use->id = ash_paths_choose(&monitor->paths, monitor->spread + use->offset);
+	use->sent_bytes = 0;
+	use->received_bytes = 0;
+	return connect_path(monitor, use->id, events, owner);
+}
+
+bool ash_monitor_should_move(const struct ash_monitor *monitor, const struct ash_path_use *use)
+{
+	return ash_paths_should_move(&monitor->paths, use->id, monitor->spread + use->offset);
+}
+
+void ash_monitor_heard(struct ash_monitor *monitor, const struct ash_path_use *use)
+{
+	const struct ash_path *path = &monitor->paths.path[ash_path_slot(use->id)];
+	uint64_t now = monitor->port->turn_ns / MS;
+	uint8_t state = path->state;
+
+	ash_paths_heard(&monitor->paths, use->id, now);
+	if (path->state != state || now >= monitor->used_ms + IDLE_MS)
+		run_soon(monitor);
+	monitor->used_ms = now;
+}
+
+void ash_monitor_failed(struct ash_monitor *monitor, const struct ash_path_use *use, int error)
+{
+	ash_paths_failed(&monitor->paths, use->id, error, now_ms(monitor));
+	run_soon(monitor);
+}
+
+void ash_monitor_suspect(struct ash_monitor *monitor)
+{
+	monitor->used_ms = now_ms(monitor);
+	if (!wants_probes(monitor, monitor->used_ms))
+		return;
+	ash_paths_suspect(&monitor->paths, monitor->used_ms);
+	if (ash_paths_deadline_ms(&monitor->paths) <= monitor->used_ms)
+		run_soon(monitor);
+}
+
+void ash_monitor_count(struct ash_monitor *monitor, struct ash_path_use *use,
+		       const struct ash_conn *conn)
+{
+	struct ash_path *path = ash_paths_get(&monitor->paths, use->id);
+
+	if (!path || !conn)
+		return;
+	path->sent_bytes += conn->sent_bytes - use->sent_bytes;
+	path->received_bytes += conn->received_bytes - use->received_bytes;
+	use->sent_bytes = conn->sent_bytes;
+	use->received_bytes = conn->received_bytes;
+}
+
+/* ------------------------------------------------------------ addresses and life cycle */
+
+/* Counts positions in the map because ids may all be even: a sender alternates over its SDSs, and
+ * senders start at different paths. */
+static uint32_t spread_of(struct ash_monitor *monitor)
+{
+	struct ash_hello self = own_hello(monitor);
+	bool is_sds = monitor->ops->role == ASH_ROLE_SDS;
+	uint32_t spread = self.queue + (is_sds ? 0 : (uint16_t)self.session);
+
+	for (const struct ash_map_sds *sds = ash_map_next_sds(monitor->map, 0); sds;
+	     sds = ash_map_next_sds(monitor->map, sds->id)) {
+		spread += sds->id < monitor->sds && sds->id != self.sender;
+		spread += is_sds && sds->id < self.sender;
+	}
+	return spread;
+}
+
+void ash_monitor_update(struct ash_monitor *monitor, const struct ash_endpoint *endpoint)
+{
+	const struct ash_map_sds *sds = ash_map_sds(monitor->map, monitor->sds);
+	bool in_map = sds && sds->addresses;
+
+	if (endpoint && (!in_map || endpoint->port != sds->address[0].port ||
+			 memcmp(endpoint->ip, sds->address[0].ip, sizeof(endpoint->ip)) != 0)) {
+		struct ash_address only = {.port = endpoint->port, .transports = ASH_TRANSPORT_TCP};
+
+		memcpy(only.ip, endpoint->ip, sizeof(only.ip));
+		ash_paths_update(&monitor->paths, &only, 1, monitor->ops->role, monitor->mode);
+		monitor->version = 0;
+		return;
+	}
+	if (!in_map || (monitor->version && monitor->version == sds->version))
+		return;
+	monitor->version = sds->version;
+	monitor->spread = spread_of(monitor);
+	ash_paths_update(&monitor->paths, sds->address, sds->addresses, monitor->ops->role,
+			 monitor->mode);
+	run_soon(monitor);
+}
+
+void ash_monitor_init(struct ash_monitor *monitor, const struct ash_monitor_ops *ops,
+		      struct ash_port *port, const struct ash_map *map, uint64_t sds,
+		      enum ash_transport_mode mode)
+{
+	*monitor = (struct ash_monitor){
+		.ops = ops, .port = port, .map = map, .sds = sds, .mode = mode, .timer.fn = run};
+	ash_list_init(&monitor->probes);
+}
+
+void ash_monitor_stop(struct ash_monitor *monitor)
+{
+	monitor->stopped = true;
+	ash_timer_cancel(monitor->port->timers, &monitor->timer);
+	close_unwanted_probes(monitor, true, now_ms(monitor));
+}
+
+bool ash_monitor_has_connections(const struct ash_monitor *monitor)
+{
+	return !ash_list_empty(&monitor->probes);
+}
+
+void ash_monitor_done(struct ash_monitor *monitor)
+{
+	ash_timer_cancel(monitor->port->timers, &monitor->timer);
+	ash_list_each_safe(l, &monitor->probes)
+		free(ash_container_of(l, struct probe, link));
+}

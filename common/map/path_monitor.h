@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The paths from a user-space core to one SDS: follows the SDS's addresses in the map, runs the
+ * probes that common/shared/client/path.h asks for, logs changes and fills status reports. It
+ * reaches the world only through common/port. Context: the core's thread.
+ */
+#ifndef ASHLAR_COMMON_MAP_PATH_MONITOR_H
+#define ASHLAR_COMMON_MAP_PATH_MONITOR_H
+
+#include "common/base/list.h"
+#include "common/map/map.h"
+#include "common/port/ctl.h"
+#include "common/port/port.h"
+
+struct ash_monitor;
+
+struct ash_monitor_ops {
+	enum ash_address_role role;
+	/* Fills in sender, session, queue and reactor. */
+	void (*identify)(struct ash_monitor *monitor, struct ash_hello *hello);
+	/* From a timer: queues may have to move. @news: a path failed or came back. */
+	void (*changed)(struct ash_monitor *monitor, bool news);
+};
+
+struct ash_monitor {
+	struct ash_paths paths;
+	uint64_t features;  /* of the SDS's last HELLO; set by the owner */
+	uint64_t passed_ns; /* when a probe last succeeded */
+
+	/* Private. */
+	const struct ash_monitor_ops *ops;
+	struct ash_port *port;
+	const struct ash_map *map;
+	uint64_t sds, version;
+	enum ash_transport_mode mode;
+	uint32_t spread;
+	uint64_t used_ms;
+	bool stopped;
+	struct ash_timer timer;
+	struct ash_list probes;
+};
+
+/* The path of one queue. */
+struct ash_path_use {
+	uint32_t id;
+	uint32_t offset; /* queues with consecutive offsets prefer different paths */
+	uint64_t sent_bytes, received_bytes; /* of its connection, already added to the path */
+};
+
+/* The payload of probes and their replies. Never written. */
+extern uint8_t ash_probe_payload[ASH_PROBE_BYTES];
+
+void ash_monitor_init(struct ash_monitor *monitor, const struct ash_monitor_ops *ops,
+		      struct ash_port *port, const struct ash_map *map, uint64_t sds,
+		      enum ash_transport_mode mode);
+/* Closes the probe connections, for good. */
+void ash_monitor_stop(struct ash_monitor *monitor);
+bool ash_monitor_has_connections(const struct ash_monitor *monitor);
+/* Frees without any I/O. */
+void ash_monitor_done(struct ash_monitor *monitor);
+
+/* Reads the addresses from the map. @endpoint, unless NULL or the SDS's primary address there,
+ * replaces them: a row from an SDS can be ahead of the map. */
+void ash_monitor_update(struct ash_monitor *monitor, const struct ash_endpoint *endpoint);
+
+/* Connects a queue on the best path. The set must not be empty. */
+struct ash_conn *ash_monitor_connect(struct ash_monitor *monitor, struct ash_path_use *use,
+				     const struct ash_conn_events *events, void *owner);
+bool ash_monitor_should_move(const struct ash_monitor *monitor, const struct ash_path_use *use);
+/* As ash_paths_heard(), ash_paths_failed() and ash_paths_suspect(). */
+void ash_monitor_heard(struct ash_monitor *monitor, const struct ash_path_use *use);
+void ash_monitor_failed(struct ash_monitor *monitor, const struct ash_path_use *use, int error);
+void ash_monitor_suspect(struct ash_monitor *monitor);
+/* Adds the traffic of @conn (may be NULL) to its path: before a report, and in on_down. */
+void ash_monitor_count(struct ash_monitor *monitor, struct ash_path_use *use,
+		       const struct ash_conn *conn);
+
+/* path_report.c. A report is built, then sent, which frees it. */
+Pb__PathReport *ash_path_report_new(void);
+/* @active: id of the path that carries data now, or ASH_PATH_NONE. */
+void ash_path_report_add(Pb__PathReport *report, uint64_t sds, const struct ash_paths *paths,
+			 uint32_t active);
+/* @result: of ash_net_ops.listen. */
+void ash_path_report_add_listener(Pb__PathReport *report, const struct ash_address *address,
+				  int result);
+/* Return: nanoseconds until the next routine report; longer for more paths. */
+uint64_t ash_path_report_send(Pb__PathReport *report, struct ash_ctl *ctl);
+
+#endif

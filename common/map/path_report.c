@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: MIT
+/* Path status for the MDM. Reports are periodic, so a lost one is not repeated. */
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/map/path_monitor.h"
+
+#define TIMEOUT_MS 5000
+#define INTERVAL_NS 2000000000ULL
+#define INTERVAL_PER_PATH_NS 50000000ULL
+
+static void *copy_of(const void *from, size_t bytes)
+{
+	return memcpy(ash_xcalloc(1, bytes), from, bytes);
+}
+
+Pb__PathReport *ash_path_report_new(void)
+{
+	Pb__PathReport report = PB__PATH_REPORT__INIT;
+
+	return copy_of(&report, sizeof(report));
+}
+
+void ash_path_report_add(Pb__PathReport *report, uint64_t sds, const struct ash_paths *paths,
+			 uint32_t active)
+{
+	for (unsigned i = 0; i < ASH_PATHS_MAX; i++) {
+		const struct ash_path *path = &paths->path[i];
+		Pb__PathStatus status = PB__PATH_STATUS__INIT;
+		Pb__Endpoint endpoint = PB__ENDPOINT__INIT;
+
+		if (!path->id)
+			continue;
+		endpoint.ip = (ProtobufCBinaryData){16, copy_of(path->ip, 16)};
+		endpoint.port = path->port;
+		endpoint.transport = path->transport;
+		status.sds = sds;
+		status.endpoint = copy_of(&endpoint, sizeof(endpoint));
+		status.state = path->state;
+		status.fault = path->fault;
+		status.active = path->id == active;
+		status.sent_bytes = path->sent_bytes;
+		status.received_bytes = path->received_bytes;
+		report->paths = ash_xrealloc(report->paths, (report->n_paths + 1) * sizeof(void *));
+		report->paths[report->n_paths++] = copy_of(&status, sizeof(status));
+	}
+}
+
+void ash_path_report_add_listener(Pb__PathReport *report, const struct ash_address *address,
+				  int result)
+{
+	Pb__ListenerStatus status = PB__LISTENER_STATUS__INIT;
+	Pb__SdsAddress at = PB__SDS_ADDRESS__INIT;
+	const char *error = result < 0 ? strerror(-result) : "";
+
+	at.ip = (ProtobufCBinaryData){16, copy_of(address->ip, 16)};
+	at.port = address->port;
+	at.transports = result < 0 ? 0 : (uint32_t)result;
+	status.address = copy_of(&at, sizeof(at));
+	status.error = copy_of(error, strlen(error) + 1);
+	report->listeners =
+		ash_xrealloc(report->listeners, (report->n_listeners + 1) * sizeof(void *));
+	report->listeners[report->n_listeners++] = copy_of(&status, sizeof(status));
+}
+
+static void ignore_reply(void *arg, int result, const Pb__Reply *reply)
+{
+}
+
+uint64_t ash_path_report_send(Pb__PathReport *report, struct ash_ctl *ctl)
+{
+	uint64_t interval_ns = INTERVAL_NS + report->n_paths * INTERVAL_PER_PATH_NS;
+	Pb__Request request = PB__REQUEST__INIT;
+
+	request.r_case = PB__REQUEST__R_PATH_REPORT;
+	request.path_report = report;
+	ctl->ops->call(ctl, &request, TIMEOUT_MS, ignore_reply, NULL);
+	pb__path_report__free_unpacked(report, NULL);
+	return interval_ns;
+}

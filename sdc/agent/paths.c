@@ -22,6 +22,18 @@ bool paths_supported(int ctl)
 
 static void describe(const struct ash_map_sds *sds, struct ash_ctl_addresses *to)
 {
+	/* The map lists additional addresses for the first reactor only. */
+	for (unsigned i = 0; to->reactor == 0 && i < sds->addresses; i++) {
+		const struct ash_address *from = &sds->address[i];
+		struct ash_ctl_address address = {.port = from->port,
+						  .role = from->role,
+						  .transports =
+							  from->transports & ASH_TRANSPORTS_ALL};
+
+		memcpy(address.ip, from->ip, sizeof(address.ip));
+		if (address.port && address.transports && address.role <= ASH_ROLE_NONE)
+			to->address[to->count++] = address;
+	}
 	if (to->count || !sds->endpoint[to->reactor].port)
 		return;
 	memcpy(to->address[0].ip, sds->endpoint[to->reactor].ip, sizeof(to->address[0].ip));

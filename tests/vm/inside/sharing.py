@@ -88,7 +88,7 @@ class Sharing(wire.Module):
         self.addresses(self.server.port, transports=TCP | RDMA)
         self.assertEqual(pending.result(150), self.server.data[:BLOCK])
         self.assertIn((self.server.port, "tcp", "up", True), paths())
-        self.assertRegex(wire.run("dmesg"), f'event=path_down .*:{self.server.port} transport=rdma why="no RDMA')
+        self.assertRegex(wire.run("dmesg"), f'event=path_down .*:{self.server.port} transport=rdma why="no local RDMA')
 
     def test_an_older_agent_drops_the_addresses(self):
         self.addresses(self.server.port, mode=MODE_RDMA)

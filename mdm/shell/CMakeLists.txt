@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-ashlar_library(ashlar_mdm_shell greet.c identity.c join.c members.c raft.c raft_check.c raft_disk.c raft_hear.c raft_loop.c raft_open.c recover.c shell.c)
+ashlar_library(ashlar_mdm_shell greet.c identity.c join.c members.c
+  raft/raft.c raft/check.c raft/disk.c raft/hear.c raft/loop.c raft/open.c recover.c shell.c)
 target_link_libraries(ashlar_mdm_shell PUBLIC
   ashlar_mdm_core ashlar_mgmt PkgConfig::RAFT PkgConfig::LIBUV)
 

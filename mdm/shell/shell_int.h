@@ -10,7 +10,7 @@
 #include "mdm/core/gate.h"
 #include "mdm/core/state.h"
 #include "mdm/shell/identity.h"
-#include "mdm/shell/raft.h"
+#include "mdm/shell/raft/raft.h"
 #include "mdm/shell/shell.h"
 
 /* One client connection. */

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "mdm/shell/raft_int.h"
+#include "mdm/shell/raft/raft_int.h"
 
 static struct raft_io_snapshot_put *written;
 static raft_io_snapshot_put_cb written_cb;

@@ -22,7 +22,7 @@
 #include <cmocka.h>
 
 #include "common/base/clean.h"
-#include "mdm/shell/raft.h"
+#include "mdm/shell/raft/raft.h"
 #include "tests/unit/mdm_shell/free_port.h"
 
 #define ENTRIES 100

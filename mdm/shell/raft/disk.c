@@ -9,7 +9,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
-#include "mdm/shell/raft_int.h"
+#include "mdm/shell/raft/raft_int.h"
 
 #define HANG_NS 10000000000ull
 

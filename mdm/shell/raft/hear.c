@@ -13,7 +13,7 @@
 #include "common/base/uuid.h"
 #include "common/io/endpoint.h"
 #include "mdm/core/mdm.h"
-#include "mdm/shell/raft_int.h"
+#include "mdm/shell/raft/raft_int.h"
 
 /* ------------------------------------------------------------ who may connect */
 

@@ -4,7 +4,7 @@
 #include <poll.h>
 #include <string.h>
 
-#include "mdm/shell/raft_int.h"
+#include "mdm/shell/raft/raft_int.h"
 
 #define TUNE_NS 100000000ull
 /* So long a member may confirm nothing of what it was sent. */

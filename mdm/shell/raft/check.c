@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/clean.h"
-#include "mdm/shell/raft_int.h"
+#include "mdm/shell/raft/raft_int.h"
 
 /* ------------------------------------------------------------ snapshots */
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "mdm/shell/raft.h"
+#include "mdm/shell/raft/raft.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -10,7 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "mdm/shell/raft_int.h"
+#include "mdm/shell/raft/raft_int.h"
 
 #define RECENT_MS 1000
 
@@ -449,7 +449,7 @@ void mdm_raft_transfer(struct mdm_raft *r, uint64_t id, mdm_raft_done done, void
 	}
 }
 
-/* ------------------------------------------------------------ for raft_open.c */
+/* ------------------------------------------------------------ for open.c */
 
 void raft_init_fsm(struct mdm_raft *r)
 {

@@ -9,7 +9,7 @@
 
 #include "common/base/list.h"
 #include "common/io/sock.h"
-#include "mdm/shell/raft.h"
+#include "mdm/shell/raft/raft.h"
 
 #define RAFT_ELECTION_MS 300 /* as long as votes come in time */
 #define HEARD_MAX 16	     /* members; an MDM cluster has 5 and those that come and go */
@@ -33,7 +33,7 @@ struct mdm_raft {
 	ev_timer timer;
 	uint64_t tune_ns;   /* when to look at its connections next */
 	uint64_t turned_ns; /* when libuv's loop turned last */
-	/* raft_hear.c: libraft's own functions, and who we are to those we connect to */
+	/* hear.c: libraft's own functions, and who we are to those we connect to */
 	uint8_t system[16];
 	char own[128];
 	uint16_t port; /* where the others connect */
@@ -47,7 +47,7 @@ struct mdm_raft {
 	int (*send_io)(struct raft_io *io, struct raft_io_send *req, const struct raft_message *msg,
 		       raft_io_send_cb cb);
 	struct ash_list
-		appends; /* raft_disk.c: what the disk has not confirmed; and libraft's own */
+		appends; /* disk.c: what the disk has not confirmed; and libraft's own */
 	int (*append_io)(struct raft_io *io, struct raft_io_append *req,
 			 const struct raft_entry entries[], unsigned n, raft_io_append_cb cb);
 	int (*put_io)(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
@@ -85,17 +85,17 @@ struct mdm_raft {
 	char why[200];
 };
 
-/* raft_loop.c */
+/* loop.c */
 int raft_loop_start(struct mdm_raft *r);
 void raft_loop_stop(struct mdm_raft *r);
 void raft_loop_soon(struct mdm_raft *r);
-/* raft_hear.c; before libraft uses the transport, and the I/O */
+/* hear.c; before libraft uses the transport, and the I/O */
 void raft_hear_transport(struct mdm_raft *r);
 void raft_hear_io(struct mdm_raft *r);
-/* raft_disk.c; before libraft uses the I/O */
+/* disk.c; before libraft uses the I/O */
 void raft_watch_disk(struct mdm_raft *r);
 void raft_look_at_disk(struct mdm_raft *r);
-/* raft_check.c; false: libraft must not read it. */
+/* check.c; false: libraft must not read it. */
 bool raft_log_is_whole(const char *dir, char *ret_why, size_t room);
 /* raft.c */
 /* Tells the owner, once, that this log is over. */

@@ -7,7 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "mdm/core/mdm.h"
-#include "mdm/shell/raft_int.h"
+#include "mdm/shell/raft/raft_int.h"
 
 #define HEARTBEAT_MS 100
 #define CONNECT_RETRY_MS 200

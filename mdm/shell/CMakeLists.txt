@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
 ashlar_library(ashlar_mdm_shell greet.c identity.c join.c members.c
-  raft/raft.c raft/check.c raft/disk.c raft/hear.c raft/loop.c raft/open.c recover.c shell.c)
+  raft/raft.c raft/check.c raft/disk.c raft/hear.c raft/loop.c raft/messages.c raft/open.c raft/paths.c recover.c shell.c)
 target_link_libraries(ashlar_mdm_shell PUBLIC
-  ashlar_mdm_core ashlar_mgmt PkgConfig::RAFT PkgConfig::LIBUV)
+  ashlar_mdm_core ashlar_mgmt PkgConfig::RAFT PkgConfig::LIBUV PkgConfig::LZ4)
 
 ashlar_program(ashlar-mdm main.c)
 target_compile_definitions(ashlar-mdm PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* Damage that libraft 0.15 does not see when it reads a log. */
+/* Damage that libraft does not see when it reads a log. */
 #include <dirent.h>
 #include <endian.h>
 #include <fcntl.h>
@@ -53,8 +53,8 @@ static bool is_whole(int fd)
 	return false;
 }
 
-/* Named by term, index and time; the newest is the one that is read. */
-static bool find_newest(DIR *dir, char *ret_name, size_t room)
+/* Named by term, index and time; the newest is the one that is read. Return: its index, or 0. */
+static raft_index find_newest(DIR *dir, char *ret_name, size_t room)
 {
 	unsigned long long now[3], best[3] = {0};
 	struct dirent *e;
@@ -72,7 +72,20 @@ static bool find_newest(DIR *dir, char *ret_name, size_t room)
 		memcpy(best, now, sizeof(best));
 		snprintf(ret_name, room, "%s", e->d_name);
 	}
-	return best[0];
+	return best[1];
+}
+
+raft_index raft_newest_snapshot(const char *dir)
+{
+	DIR *d = opendir(dir);
+	raft_index index;
+	char name[256];
+
+	if (!d)
+		return 0;
+	index = find_newest(d, name, sizeof(name));
+	closedir(d);
+	return index;
 }
 
 static bool snapshot_is_whole(const char *dir, char *ret_name, size_t room)

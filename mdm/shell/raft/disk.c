@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: MIT
 /*
- * A disk that refuses a write ends the log. libraft 0.15 goes on: a follower says nothing, counts
- * one entry too few from then on, and so never confirms the last change, though it looks well. What
- * it keeps in memory and what is on the disk are no longer the same either. Who starts anew reads
- * what the disk has, and promises that.
+ * A disk error ends the log; the next start reads what the disk has. libraft would retry silently
+ * or abort, so it is never told: the request stays incomplete, and messages.c sends nothing more.
  */
+#include <lz4frame.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "mdm/shell/raft/raft_int.h"
 
-#define HANG_NS 10000000000ull
+#define LEADER_HANG_NS 10000000000ull /* when another member can take over */
+#define HANG_NS 60000000000ull
 
 /* @mine is what libraft's I/O knows; @theirs and @cb belong to who asked for it. */
 struct append {
@@ -26,6 +26,14 @@ struct put {
 	struct raft_io_snapshot_put mine, *theirs;
 	raft_io_snapshot_put_cb cb;
 	struct mdm_raft *r;
+	struct raft_snapshot snapshot;
+	struct raft_buffer frame;
+};
+
+struct get {
+	struct raft_io_snapshot_get mine, *theirs;
+	raft_io_snapshot_get_cb cb;
+	struct mdm_raft *r;
 };
 
 static void refused(struct mdm_raft *r, const char *what, int rv)
@@ -33,8 +41,28 @@ static void refused(struct mdm_raft *r, const char *what, int rv)
 	raft_die(r, what, *r->io.errmsg ? r->io.errmsg : raft_strerror(rv));
 }
 
-/* Once the log is over, libraft hears of no entry any more, also not of those behind the bad one.
- */
+/* A failed append only leaves its error message. A segment or snapshot that cannot be created
+ * leaves nothing, and looks like a hung disk. */
+void raft_look_at_disk(struct mdm_raft *r)
+{
+	bool replaceable = raft_state(&r->raft) == RAFT_LEADER && r->raft.configuration.n > 1;
+	uint64_t now = uv_hrtime(), waited;
+
+	if (r->snapshot_since_ns && now - r->snapshot_since_ns > HANG_NS)
+		raft_die(r, "the disk does not answer", "a snapshot was not written within 60 s");
+	if (ash_list_empty(&r->appends))
+		return;
+	waited = now - ash_list_first(&r->appends, struct append, link)->since_ns;
+	if (*r->io.errmsg)
+		refused(r, "the disk refused entries", RAFT_IOERR);
+	else if (replaceable && waited > LEADER_HANG_NS)
+		raft_die(r, "the disk does not answer", "an entry was not written within 10 s");
+	else if (waited > HANG_NS)
+		raft_die(r, "the disk does not answer", "an entry was not written within 60 s");
+}
+
+/* ------------------------------------------------------------ entries */
+
 static void on_appended(struct raft_io_append *mine, int status)
 {
 	struct append *a = ash_container_of(mine, struct append, mine);
@@ -43,56 +71,63 @@ static void on_appended(struct raft_io_append *mine, int status)
 	if (status && !r->closing)
 		refused(r, "the disk refused entries", status);
 	if (!r->dead)
-		a->cb(a->theirs, status);
+		a->cb(a->theirs, status ? RAFT_CANCELED : 0);
 	ash_list_remove(&a->link);
 	free(a);
-}
-
-/*
- * Heartbeats go on without the disk, but a leader decides nothing that its own disk has not: no
- * server that fails would be replaced. Another member can lead; alone there is nothing but to wait.
- */
-void raft_look_at_disk(struct mdm_raft *r)
-{
-	const struct append *a = ash_list_first(&r->appends, struct append, link);
-
-	if (ash_list_empty(&r->appends) || r->raft.state != RAFT_LEADER ||
-	    r->raft.configuration.n < 2 || uv_hrtime() < a->since_ns + HANG_NS)
-		return;
-	raft_die(r, "the disk does not answer", "an entry has waited for ten seconds");
 }
 
 static int append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
 		  unsigned n, raft_io_append_cb cb)
 {
 	struct mdm_raft *r = ash_container_of(io, struct mdm_raft, io);
-	struct append *a = ash_xcalloc(1, sizeof(*a));
+	struct append *a;
 	int rv;
 
+	if (r->dead)
+		return 0;
+	a = ash_xcalloc(1, sizeof(*a));
 	*a = (struct append){.since_ns = uv_hrtime(), .theirs = req, .cb = cb, .r = r};
+	if (ash_list_empty(&r->appends))
+		io->errmsg[0] = '\0';
 	ash_list_push_back(&r->appends, &a->link);
 	rv = r->append_io(io, &a->mine, entries, n, on_appended);
 	/* Its I/O may have kept the request and call back all the same: nothing is freed. */
 	if (rv)
 		refused(r, "the disk takes no entries", rv);
-	return rv;
+	return 0;
 }
 
-/* Nor does it say that no snapshot can be written: it tries again at each entry, begins a new
- * segment of 8 MiB each time, and never cuts the log. */
+/* ------------------------------------------------------------ snapshots */
+
+/* The LZ4 frame carries a snapshot's only checksum. libraft still reads and verifies frames, but
+ * no longer writes them. */
+static int compress(const struct raft_buffer *plain, struct raft_buffer *ret_frame)
+{
+	const LZ4F_preferences_t prefs = {
+		.frameInfo = {.contentChecksumFlag = LZ4F_contentChecksumEnabled,
+			      .contentSize = plain->len}};
+	size_t room = LZ4F_compressFrameBound(plain->len, &prefs);
+
+	ret_frame->base = ash_xcalloc(1, room);
+	ret_frame->len = LZ4F_compressFrame(ret_frame->base, room, plain->base, plain->len, &prefs);
+	return LZ4F_isError(ret_frame->len) ? RAFT_NOMEM : 0;
+}
+
 static void on_put(struct raft_io_snapshot_put *mine, int status)
 {
 	struct put *p = ash_container_of(mine, struct put, mine);
 	struct mdm_raft *r = p->r;
 
-	r->snapshots--;
+	r->snapshot_since_ns = 0;
 	if (status && !r->closing)
 		refused(r, "the disk refused a snapshot", status);
 	if (!r->dead)
-		p->cb(p->theirs, status);
+		p->cb(p->theirs, status ? RAFT_CANCELED : 0);
+	free(p->frame.base);
 	free(p);
 }
 
+/* A snapshot has one buffer, whether it was taken here or received. */
 static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
 	       const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
@@ -100,51 +135,76 @@ static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_pu
 	struct put *p = ash_xcalloc(1, sizeof(*p));
 	int rv;
 
-	*p = (struct put){.theirs = req, .cb = cb, .r = r};
-	r->snapshots++;
-	rv = r->put_io(io, trailing, &p->mine, snapshot, on_put);
-	if (rv) {
-		free(p); /* no memory: nothing has begun */
-		r->snapshots--;
+	*p = (struct put){.theirs = req, .cb = cb, .r = r, .snapshot = *snapshot};
+	p->snapshot.bufs = &p->frame;
+	r->snapshot_since_ns = uv_hrtime();
+	rv = compress(&snapshot->bufs[0], &p->frame);
+	if (!rv)
+		rv = r->put_io(io, trailing, &p->mine, &p->snapshot, on_put);
+	if (rv)
+		on_put(&p->mine, rv);
+	return 0;
+}
+
+static void on_got(struct raft_io_snapshot_get *mine, struct raft_snapshot *snapshot, int status)
+{
+	struct get *g = ash_container_of(mine, struct get, mine);
+
+	if (status) {
+		refused(g->r, "the snapshot cannot be read", status);
+	} else {
+		g->r->loaded_snapshot_term = snapshot->term;
+		g->cb(g->theirs, snapshot, 0);
 	}
+	free(g);
+}
+
+static int get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
+{
+	struct mdm_raft *r = ash_container_of(io, struct mdm_raft, io);
+	struct get *g = ash_xcalloc(1, sizeof(*g));
+	int rv;
+
+	*g = (struct get){.theirs = req, .cb = cb, .r = r};
+	rv = r->get_io(io, &g->mine, on_got);
+	if (rv)
+		on_got(&g->mine, NULL, rv);
+	return 0;
+}
+
+/* libraft falls back to an older snapshot if the newest is unreadable. After an installed snapshot
+ * it would then read the entries at wrong indexes; fsm_restore() refuses that. */
+static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
+		struct raft_snapshot **snapshot, raft_index *start_index,
+		struct raft_entry *entries[], size_t *n_entries)
+{
+	struct mdm_raft *r = ash_container_of(io, struct mdm_raft, io);
+	int rv = r->load_io(io, term, voted_for, snapshot, start_index, entries, n_entries);
+
+	r->skipped_snapshot = !rv && *snapshot && (*snapshot)->index < r->newest_snapshot;
 	return rv;
 }
 
-/*
- * Another leader has other entries than those at our end, which were never committed. While a
- * snapshot is written libraft 0.15 may forget to cut them off on the disk: they would be read again
- * one day, and push what came after them to wrong places.
- */
-static int truncate_log(struct raft_io *io, raft_index index)
-{
-	struct mdm_raft *r = ash_container_of(io, struct mdm_raft, io);
+/* ------------------------------------------------------------ term and vote */
 
-	if (!r->snapshots)
-		return r->truncate_io(io, index);
-	raft_die(r, "the log has to be cut while a snapshot is written",
-		 "the next start reads what the disk has");
-	return RAFT_IOERR;
-}
-
-/* While the log is opened, who opens it hears of it. */
 static int set_term(struct raft_io *io, raft_term term)
 {
 	struct mdm_raft *r = ash_container_of(io, struct mdm_raft, io);
-	int rv = r->set_term_io(io, term);
+	int rv = r->dead ? 0 : r->set_term_io(io, term);
 
-	if (rv && r->started)
+	if (rv)
 		refused(r, "the disk refused the term", rv);
-	return rv;
+	return 0;
 }
 
 static int set_vote(struct raft_io *io, raft_id id)
 {
 	struct mdm_raft *r = ash_container_of(io, struct mdm_raft, io);
-	int rv = r->set_vote_io(io, id);
+	int rv = r->dead ? 0 : r->set_vote_io(io, id);
 
-	if (rv && r->started)
+	if (rv)
 		refused(r, "the disk refused the vote", rv);
-	return rv;
+	return 0;
 }
 
 void raft_watch_disk(struct mdm_raft *r)
@@ -154,8 +214,10 @@ void raft_watch_disk(struct mdm_raft *r)
 	r->io.append = append;
 	r->put_io = r->io.snapshot_put;
 	r->io.snapshot_put = put;
-	r->truncate_io = r->io.truncate;
-	r->io.truncate = truncate_log;
+	r->get_io = r->io.snapshot_get;
+	r->io.snapshot_get = get;
+	r->load_io = r->io.load;
+	r->io.load = load;
 	r->set_term_io = r->io.set_term;
 	r->io.set_term = set_term;
 	r->set_vote_io = r->io.set_vote;

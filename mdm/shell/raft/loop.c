@@ -106,7 +106,7 @@ static bool came_to_us(const struct mdm_raft *r, int fd)
 	    getsockname(fd, (struct sockaddr *)&addr, &n))
 		return false;
 	ash_sock_endpoint(&addr, &own);
-	return own.port == r->port;
+	return raft_paths_listens_on(r, own.port);
 }
 
 /* Whoever connects and says nothing would hold a descriptor for ever, and the log needs some. */

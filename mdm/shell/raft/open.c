@@ -9,7 +9,10 @@
 #include "mdm/core/mdm.h"
 #include "mdm/shell/raft/raft_int.h"
 
-#define HEARTBEAT_MS 100
+/* Far below RAFT_TICK_MS, so that no tick skips its heartbeat: libraft stops pipelining to a member
+ * that was silent for one tick, and then sends entries at most once per this interval. */
+#define HEARTBEAT_MS 1
+#define INFLIGHT_ENTRIES 256
 #define CONNECT_RETRY_MS 200
 #define SNAPSHOT_AFTER 8192
 #define SNAPSHOT_TRAILING 4096
@@ -46,31 +49,14 @@ static void tune(struct mdm_raft *r)
 	raft_set_max_catch_up_rounds(&r->raft, CATCH_UP_ROUNDS);
 	raft_set_max_catch_up_round_duration(&r->raft, CATCH_UP_ROUND_MS);
 	raft_set_pre_vote(&r->raft, true);
+	raft_set_max_inflight_entries(&r->raft, INFLIGHT_ENTRIES);
+	/* The MDM watches its free space itself (MDM_RAFT_LOW_BYTES). */
+	raft_set_capacity_threshold(&r->raft, 0);
 }
 
 static void on_closed(struct raft *raft)
 {
 	((struct mdm_raft *)raft->data)->closed = true;
-}
-
-/* libraft 0.15 may tell twice that its I/O is closed (closing a segment's writer tells again), and
- * frees its own state each time: the second time must not get there. */
-static void on_io_closed(struct raft_io *io)
-{
-	struct mdm_raft *r = ash_container_of(io, struct mdm_raft, io);
-	raft_io_close_cb tell = r->tell_io_closed;
-
-	r->tell_io_closed = NULL;
-	if (tell)
-		tell(io);
-}
-
-static void close_io(struct raft_io *io, raft_io_close_cb cb)
-{
-	struct mdm_raft *r = ash_container_of(io, struct mdm_raft, io);
-
-	r->tell_io_closed = cb;
-	r->close_io(io, on_io_closed);
 }
 
 /* ------------------------------------------------------------ opening */
@@ -105,6 +91,9 @@ static int prepare(struct mdm_raft *r, const char *dir, uint64_t id, const char 
 		*ret_err = cannot_open(dir, address, why, RAFT_CORRUPT);
 		return RAFT_CORRUPT;
 	}
+	r->id = id;
+	snprintf(r->address, sizeof(r->address), "%s", address);
+	r->transport.version = 1;
 	rv = raft_uv_tcp_init(&r->transport, &r->uv);
 	if (!rv)
 		rv = raft_uv_tcp_set_bind_address(&r->transport, address);
@@ -115,9 +104,7 @@ static int prepare(struct mdm_raft *r, const char *dir, uint64_t id, const char 
 		*ret_err = ash_error_make(ASH_E_INTERNAL, "log in %s: %s", dir, raft_strerror(rv));
 		return rv;
 	}
-	r->close_io = r->io.close;
-	r->io.close = close_io;
-	raft_hear_io(r);
+	raft_wrap_messages(r);
 	raft_watch_disk(r);
 	rv = raft_init(&r->raft, &r->io, &r->fsm, id, address);
 	if (rv) {
@@ -125,6 +112,7 @@ static int prepare(struct mdm_raft *r, const char *dir, uint64_t id, const char 
 		return rv;
 	}
 	r->raft.data = r;
+	r->newest_snapshot = raft_newest_snapshot(dir); /* raft_init() removed incomplete ones */
 	tune(r);
 	return 0;
 }
@@ -132,6 +120,7 @@ static int prepare(struct mdm_raft *r, const char *dir, uint64_t id, const char 
 static void begin_close(struct mdm_raft *r)
 {
 	r->closing = true;
+	mdm_raft_set_paths(r, NULL, 0);
 	raft_close(&r->raft, on_closed);
 }
 
@@ -145,6 +134,8 @@ static int open_log(struct mdm_raft *r, const char *dir, uint64_t id, const char
 	rv = bootstrap(r, boot, boots);
 	if (!rv)
 		rv = raft_start(&r->raft);
+	if (!rv && r->dead)
+		rv = RAFT_SHUTDOWN;
 	if (rv) {
 		/* An entry or a snapshot that this version does not know is no damage. */
 		*ret_err = r->dead ? ash_error_make(ASH_E_STATE, "log in %s: %s", dir, r->why)

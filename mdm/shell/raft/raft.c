@@ -25,6 +25,8 @@ struct proposal {
 	struct ash_list node;
 	struct mdm_raft *r;
 	struct raft_apply req;
+	raft_term term; /* of its entry, once submitted */
+	raft_index index;
 	uint8_t *data;
 	size_t bytes;
 	void (*done)(void *arg, int result);
@@ -42,32 +44,55 @@ void raft_die(struct mdm_raft *r, const char *what, const char *why)
 
 /* ------------------------------------------------------------ state machine */
 
+/* libraft reports completions after the whole batch, but the owner keeps only the result of the
+ * last command. While the term is unchanged, the entry at a proposal's index is that proposal. */
+static void answer_applied(struct mdm_raft *r, raft_index index)
+{
+	ash_list_each(it, &r->flying) {
+		struct proposal *p = ash_container_of(it, struct proposal, node);
+
+		if (p->index != index || p->term != raft_current_term(&r->raft))
+			continue;
+		p->done(p->arg, 0);
+		p->done = NULL;
+		return;
+	}
+}
+
+/* libraft aborts on an error from the state machine, so a dead log skips entries instead. */
 static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
 {
 	struct mdm_raft *r = fsm->data;
-
+	raft_index index = raft_last_applied(&r->raft) + 1;
 	const struct entry_head *h = buf->base;
 	const char *why;
 	size_t bytes = 0;
 
 	*result = NULL;
+	if (r->dead)
+		return 0;
 	if (buf->len >= sizeof(*h) && le32toh(h->version) == ENTRY_VERSION &&
 	    le32toh(h->bytes) <= buf->len - sizeof(*h))
 		bytes = le32toh(h->bytes);
 	/* last_applied is raised by libraft after this returns. What has no good head goes on as an
 	 * empty entry: every member then does the same with it. */
-	why = r->events->apply(r->arg, (const uint8_t *)(h + 1), bytes, r->raft.last_applied + 1);
+	why = r->events->apply(r->arg, (const uint8_t *)(h + 1), bytes, index);
 	if (why)
 		raft_die(r, "an entry cannot be applied", why);
-	return why ? RAFT_MALFORMED : 0;
+	else
+		answer_applied(r, index);
+	return 0;
 }
 
 static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n)
 {
 	struct mdm_raft *r = fsm->data;
 	size_t bytes;
-	uint8_t *data = r->events->snapshot(r->arg, &bytes);
+	uint8_t *data;
 
+	if (r->dead)
+		return RAFT_SHUTDOWN; /* the state lacks skipped entries */
+	data = r->events->snapshot(r->arg, &bytes);
 	*bufs = raft_malloc(sizeof(**bufs));
 	if (!*bufs || !data) {
 		raft_free(*bufs);
@@ -83,13 +108,17 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsign
 static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
 	struct mdm_raft *r = fsm->data;
-	struct ash_error err = r->events->restore(r->arg, buf->base, buf->len);
+	struct ash_error err;
 
+	if (r->skipped_snapshot)
+		return RAFT_CORRUPT;
+	err = r->events->restore(r->arg, buf->base, buf->len);
 	if (ash_failed(&err)) {
 		/* Who opens a log with a damaged one is told what to do with it. */
 		if (r->started || err.code == ASH_E_UNSUPPORTED)
 			raft_die(r, "the snapshot cannot be used", err.message);
-		return RAFT_MALFORMED;
+		if (!r->started)
+			return RAFT_MALFORMED;
 	}
 	raft_free(buf->base);
 	return 0;
@@ -100,7 +129,8 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 static void end_proposal(struct proposal *p, int result)
 {
 	ash_list_remove(&p->node);
-	p->done(p->arg, result);
+	if (p->done)
+		p->done(p->arg, result);
 	free(p->data);
 	free(p);
 }
@@ -113,7 +143,7 @@ static void on_apply(struct raft_apply *req, int status, void *result)
 	if (status && status != RAFT_LEADERSHIPLOST && status != RAFT_NOTLEADER &&
 	    status != RAFT_SHUTDOWN)
 		raft_die(r, "the log refused an entry", raft_strerror(status));
-	end_proposal(p, status ? -EIO : 0);
+	end_proposal(p, -EIO); /* unless answer_applied() has answered */
 }
 
 void mdm_raft_propose(struct mdm_raft *r, const uint8_t *data, size_t bytes,
@@ -146,6 +176,8 @@ static void send_proposal(struct mdm_raft *r, struct proposal *p)
 	}
 	memcpy(buf.base, &head, sizeof(head));
 	memcpy((uint8_t *)buf.base + sizeof(head), p->data, p->bytes);
+	p->term = raft_current_term(&r->raft);
+	p->index = raft_last_index(&r->raft) + 1;
 	ash_list_push_back(&r->flying, &p->node);
 	rv = r->dead ? RAFT_SHUTDOWN : raft_apply(&r->raft, &p->req, &buf, 1, on_apply);
 	if (rv == 0)
@@ -156,8 +188,7 @@ static void send_proposal(struct mdm_raft *r, struct proposal *p)
 	end_proposal(p, -ENOTSUP);
 }
 
-/* Always from the loop, never from inside one of libraft's callbacks: while it drains a failed
- * leader's queue it still says that it leads, and an entry taken then brings it down. */
+/* Always from the loop: libraft is not reentrant, and proposals are also made during apply. */
 static void send_queued(struct mdm_raft *r)
 {
 	struct ash_list mine, *n;
@@ -176,7 +207,7 @@ static void on_barrier(struct raft_barrier *req, int status)
 	struct mdm_raft *r = req->data;
 
 	r->barrier_flying = false;
-	r->barrier_passed = status == 0 && r->raft.current_term == r->barrier_term;
+	r->barrier_passed = status == 0 && raft_current_term(&r->raft) == r->barrier_term;
 	if (status && status != RAFT_LEADERSHIPLOST && status != RAFT_NOTLEADER &&
 	    status != RAFT_SHUTDOWN)
 		raft_die(r, "the log refused a barrier", raft_strerror(status));
@@ -184,38 +215,39 @@ static void on_barrier(struct raft_barrier *req, int status)
 
 static void want_barrier(struct mdm_raft *r)
 {
-	if (r->barrier_flying || (r->barrier_passed && r->barrier_term == r->raft.current_term))
+	if (r->barrier_flying ||
+	    (r->barrier_passed && r->barrier_term == raft_current_term(&r->raft)))
 		return;
 	r->barrier_passed = false;
-	r->barrier_term = r->raft.current_term;
+	r->barrier_term = raft_current_term(&r->raft);
 	r->barrier.data = r;
 	r->barrier_flying = raft_barrier(&r->raft, &r->barrier, on_barrier) == 0;
 }
 
-bool mdm_raft_leads(const struct mdm_raft *r)
+bool mdm_raft_leads(struct mdm_raft *r)
 {
-	return r->started && !r->dead && r->raft.state == RAFT_LEADER && r->barrier_passed &&
-	       r->barrier_term == r->raft.current_term;
+	return r->started && !r->dead && raft_state(&r->raft) == RAFT_LEADER && r->barrier_passed &&
+	       r->barrier_term == raft_current_term(&r->raft);
 }
 
-uint64_t mdm_raft_leader(const struct mdm_raft *r)
+uint64_t mdm_raft_leader(struct mdm_raft *r)
 {
 	const char *address;
 	raft_id id = 0;
 
 	if (!r->started)
 		return 0;
-	raft_leader((struct raft *)&r->raft, &id, &address);
+	raft_leader(&r->raft, &id, &address);
 	return id;
 }
 
 static void tell_role(struct mdm_raft *r)
 {
 	bool leads = mdm_raft_leads(r);
-	uint64_t leader = leads ? r->raft.id : mdm_raft_leader(r);
+	uint64_t leader = leads ? r->id : mdm_raft_leader(r);
 
 	/* Elected, but behind the barrier: nobody may be sent here yet. */
-	if (!leads && leader == r->raft.id)
+	if (!leads && leader == r->id)
 		leader = 0;
 	if (r->told && r->told_leads == leads && r->told_leader == leader)
 		return;
@@ -225,37 +257,6 @@ static void tell_role(struct mdm_raft *r)
 	r->events->role(r->arg, leads, leader);
 }
 
-static void end_transfer(struct mdm_raft *r);
-
-/* libraft forgets whom it has heard whenever it looks at the quorum, every 300 ms. */
-static void note_heard(struct mdm_raft *r)
-{
-	const struct raft *raft = &r->raft;
-
-	if (raft->state != RAFT_LEADER || !raft->leader_state.progress)
-		return;
-	for (unsigned i = 0; i < raft->configuration.n; i++) {
-		raft_id id = raft->configuration.servers[i].id;
-		unsigned at = 0;
-
-		if (!raft->leader_state.progress[i].recent_recv)
-			continue;
-		for (unsigned k = 0; k < HEARD_MAX && r->heard[at].id != id; k++)
-			if (r->heard[k].id == id || r->heard[k].ms < r->heard[at].ms)
-				at = k;
-		r->heard[at].id = id;
-		r->heard[at].ms = uv_now(&r->uv);
-	}
-}
-
-static bool heard_recently(const struct mdm_raft *r, raft_id id)
-{
-	for (unsigned i = 0; i < HEARD_MAX; i++)
-		if (r->heard[i].id == id)
-			return uv_now(&r->uv) - r->heard[i].ms < RECENT_MS;
-	return false;
-}
-
 /*
  * Who gives its vote writes twice to its disk first. If that takes longer than an election may
  * last, the vote is always for the one before, and nobody is ever elected. So each one that we lose
@@ -263,41 +264,37 @@ static bool heard_recently(const struct mdm_raft *r, raft_id id)
  */
 static void be_patient(struct mdm_raft *r)
 {
-	struct raft *raft = &r->raft;
 	unsigned lost;
 
-	if (raft->state == RAFT_CANDIDATE && !raft->candidate_state.in_pre_vote) {
-		r->stood += r->stood_in != raft->current_term;
-		r->stood_in = raft->current_term;
-	} else if (mdm_raft_leader(r)) {
+	if (mdm_raft_leader(r))
 		r->stood = 0;
-	}
 	/* Two may have stood at the same time: the first one lost says nothing. */
 	lost = r->stood ? r->stood - 1 : 0;
-	raft->election_timeout = RAFT_ELECTION_MS << (lost < 5 ? lost : 5);
+	lost = lost < 5 ? lost : 5;
+	/* Only on a change: each call draws a new random timeout. */
+	if (lost != r->election_shift)
+		raft_set_election_timeout(&r->raft, RAFT_ELECTION_MS << lost);
+	r->election_shift = lost;
 }
 
 void raft_turn(struct mdm_raft *r)
 {
 	if (!r->started || r->closing)
 		return;
-	note_heard(r);
 	be_patient(r);
-	if (raft_state(&r->raft) == RAFT_UNAVAILABLE)
-		raft_die(r, "the log has failed", raft_errmsg(&r->raft));
-	else if (r->raft.state == RAFT_LEADER && !r->transfer_op.running)
+	if (raft_state(&r->raft) == RAFT_LEADER && !r->transfer_op.running)
 		want_barrier(r);
 	raft_look_at_disk(r);
 	send_queued(r);
-	end_transfer(r);
 	tell_role(r);
 }
 
 bool mdm_raft_peer(const struct mdm_raft *r, uint64_t id, struct mdm_raft_peer *ret_peer)
 {
 	const struct raft *raft = &r->raft;
+	raft_index match;
 
-	if (!r->started || raft->state != RAFT_LEADER || !raft->leader_state.progress)
+	if (!r->started || raft_match_index(raft, id, &match))
 		return false;
 	for (unsigned i = 0; i < raft->configuration.n; i++) {
 		if (raft->configuration.servers[i].id != id)
@@ -305,16 +302,15 @@ bool mdm_raft_peer(const struct mdm_raft *r, uint64_t id, struct mdm_raft_peer *
 		ret_peer->voter = raft->configuration.servers[i].role == RAFT_VOTER;
 		ret_peer->address = raft->configuration.servers[i].address;
 		ret_peer->follows = raft->configuration.servers[i].role != RAFT_SPARE;
-		ret_peer->fresh = id == raft->id || raft->leader_state.progress[i].recent_recv;
-		ret_peer->recent = ret_peer->fresh || heard_recently(r, id);
-		ret_peer->match = id == raft->id ? raft->last_stored
-						 : raft->leader_state.progress[i].match_index;
+		ret_peer->fresh = id == r->id || raft_heard_within(r, id, 2 * RAFT_TICK_MS);
+		ret_peer->recent = id == r->id || raft_heard_within(r, id, RECENT_MS);
+		ret_peer->match = match;
 		return true;
 	}
 	return false;
 }
 
-size_t mdm_raft_peers(const struct mdm_raft *r, uint64_t *ret_ids, size_t room)
+size_t mdm_raft_peers(struct mdm_raft *r, uint64_t *ret_ids, size_t room)
 {
 	const struct raft_configuration *c = &r->raft.configuration;
 	size_t n = 0;
@@ -355,7 +351,7 @@ static void on_change(struct raft_change *req, int status)
 	end_op(op, &err);
 }
 
-/* False, with done called, if another change is under way. */
+/* False, with done called, if another change is under way or this member does not lead. */
 static bool begin_op(struct mdm_raft *r, struct raft_change_op *op, uint64_t id, mdm_raft_done done,
 		     void *arg)
 {
@@ -364,6 +360,11 @@ static bool begin_op(struct mdm_raft *r, struct raft_change_op *op, uint64_t id,
 	if (op->running) {
 		err = ash_error_make(ASH_E_STATE,
 				     "another membership change is in progress; retry shortly");
+		done(arg, &err);
+		return false;
+	}
+	if (raft_state(&r->raft) != RAFT_LEADER) {
+		err = change_failed(RAFT_NOTLEADER);
 		done(arg, &err);
 		return false;
 	}
@@ -417,18 +418,10 @@ void mdm_raft_remove(struct mdm_raft *r, uint64_t id, mdm_raft_done done, void *
 
 static void on_transfer(struct raft_transfer *req)
 {
-	/* Called while the old role still stands: judged in the next turn. */
-	((struct mdm_raft *)req->data)->transfer_ended = true;
-}
-
-static void end_transfer(struct mdm_raft *r)
-{
+	struct mdm_raft *r = req->data;
 	struct ash_error err = ash_error_ok();
 
-	if (!r->transfer_ended)
-		return;
-	r->transfer_ended = false;
-	if (r->raft.state == RAFT_LEADER)
+	if (raft_state(&r->raft) == RAFT_LEADER)
 		err = ash_error_make(ASH_E_STATE,
 				     "leadership transfer timed out; the leader is unchanged");
 	end_op(&r->transfer_op, &err);

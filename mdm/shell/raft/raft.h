@@ -19,6 +19,7 @@ struct ev_loop;
 struct mdm_raft;
 
 #define MDM_RAFT_SEGMENT_BYTES (8u << 20)
+#define MDM_RAFT_PATHS_MAX 20 /* five members with four addresses each */
 /* To start: three segments of the log, and one more that snapshots may need meanwhile. */
 #define MDM_RAFT_START_BYTES (4ull * MDM_RAFT_SEGMENT_BYTES)
 /* Below that a running MDM steps back before its log meets the full disk. */
@@ -79,13 +80,24 @@ void mdm_raft_propose(struct mdm_raft *r, const uint8_t *data, size_t bytes,
  */
 void mdm_raft_breathe(struct mdm_raft *r);
 
-bool mdm_raft_leads(const struct mdm_raft *r);
-uint64_t mdm_raft_leader(const struct mdm_raft *r); /* 0 = unknown */
+/*
+ * Replaces the table of members that have several addresses: one element per address, the one in
+ * the configuration included. Messages go to all of a member's addresses, and this member listens
+ * on all of its own. @paths is borrowed.
+ */
+void mdm_raft_set_paths(struct mdm_raft *r, const struct mdm_raft_member *paths, size_t count);
+/* Retries the local addresses that could not be bound. */
+void mdm_raft_listen(struct mdm_raft *r);
+/* The last message to this address of the table failed, or it is local and cannot be bound. */
+bool mdm_raft_path_is_down(const struct mdm_raft *r, const char *address);
+
+bool mdm_raft_leads(struct mdm_raft *r);
+uint64_t mdm_raft_leader(struct mdm_raft *r); /* 0 = unknown */
 
 /* What the leader knows of a member; false when it is none, or we do not lead. */
 struct mdm_raft_peer {
-	bool recent; /* heard within the last second */
-	bool fresh;  /* heard since the quorum was looked at last; often false for a moment */
+	bool recent;	     /* heard within the last second */
+	bool fresh;	     /* heard within the last two heartbeats */
 	bool voter, follows; /* follows: gets the log */
 	uint64_t match;
 	const char *address; /* until the members change */
@@ -93,7 +105,7 @@ struct mdm_raft_peer {
 bool mdm_raft_peer(const struct mdm_raft *r, uint64_t id, struct mdm_raft_peer *ret_peer);
 
 /* Those who take part, or are to; the leader's view. Return: how many, 0 when we do not lead. */
-size_t mdm_raft_peers(const struct mdm_raft *r, uint64_t *ret_ids, size_t room);
+size_t mdm_raft_peers(struct mdm_raft *r, uint64_t *ret_ids, size_t room);
 
 /* Membership, leader only, one change at a time. @done once, later: code 0 or why not. */
 typedef void (*mdm_raft_done)(void *arg, const struct ash_error *err);

@@ -12,7 +12,22 @@
 #include "mdm/shell/raft/raft.h"
 
 #define RAFT_ELECTION_MS 300 /* as long as votes come in time */
-#define HEARD_MAX 16	     /* members; an MDM cluster has 5 and those that come and go */
+#define RAFT_TICK_MS 100     /* a leader sends a heartbeat on every tick */
+#define RAFT_CONTACTS_MAX 16 /* members; an MDM cluster has 5 and those that come and go */
+
+/* Times are of libuv's clock. */
+struct raft_contact {
+	raft_id id;
+	uint64_t heard_ms, next_snapshot_ms;
+};
+
+struct raft_path {
+	raft_id member;
+	char address[64];
+	bool down;
+	struct raft_uv_transport *listener; /* of an extra local address, on @port */
+	uint16_t port;
+};
 
 struct raft_change_op {
 	struct mdm_raft *r;
@@ -26,6 +41,8 @@ struct mdm_raft {
 	struct ev_loop *loop;
 	const struct mdm_raft_events *events;
 	void *arg;
+	raft_id id;
+	char address[64];
 	uv_loop_t uv;
 	ev_io fd;
 	ev_prepare prepare;
@@ -39,37 +56,48 @@ struct mdm_raft {
 	uint16_t port; /* where the others connect */
 	int (*init_transport)(struct raft_uv_transport *t, raft_id id, const char *address);
 	int (*listen)(struct raft_uv_transport *t, raft_uv_accept_cb cb);
+	int (*connect)(struct raft_uv_transport *t, struct raft_uv_connect *req, raft_id id,
+		       const char *address, raft_uv_connect_cb cb);
 	raft_uv_accept_cb accept;
 	struct ash_log_limit refused;
+	/* paths.c */
+	struct raft_path path[MDM_RAFT_PATHS_MAX];
+	size_t paths;
+	unsigned path_generation;
+	/* messages.c */
+	struct raft_contact contact[RAFT_CONTACTS_MAX];
 	int (*start_io)(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
 			raft_io_recv_cb recv);
 	raft_io_recv_cb recv;
 	int (*send_io)(struct raft_io *io, struct raft_io_send *req, const struct raft_message *msg,
 		       raft_io_send_cb cb);
-	struct ash_list
-		appends; /* disk.c: what the disk has not confirmed; and libraft's own */
+	struct ash_list appends; /* disk.c: what the disk has not confirmed; and libraft's own */
 	int (*append_io)(struct raft_io *io, struct raft_io_append *req,
 			 const struct raft_entry entries[], unsigned n, raft_io_append_cb cb);
 	int (*put_io)(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
 		      const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
-	unsigned snapshots; /* being written */
-	int (*truncate_io)(struct raft_io *io, raft_index index);
+	int (*get_io)(struct raft_io *io, struct raft_io_snapshot_get *req,
+		      raft_io_snapshot_get_cb cb);
+	int (*load_io)(struct raft_io *io, raft_term *term, raft_id *voted_for,
+		       struct raft_snapshot **snapshot, raft_index *start_index,
+		       struct raft_entry *entries[], size_t *n_entries);
 	int (*set_term_io)(struct raft_io *io, raft_term term);
 	int (*set_vote_io)(struct raft_io *io, raft_id id);
-	bool hearing; /* a message of a leader, whose log is the same as ours up to @heard_to */
-	raft_index heard_to;
+	uint64_t snapshot_since_ns; /* one is being written; 0 = none */
+	raft_term loaded_snapshot_term;
+	raft_index newest_snapshot; /* on disk at the start */
+	bool skipped_snapshot;
 	struct raft_uv_transport transport;
 	struct raft_io io;
-	void (*close_io)(struct raft_io *io, raft_io_close_cb cb); /* libraft's */
-	raft_io_close_cb tell_io_closed;
 	struct raft_fsm fsm;
 	struct raft raft;
 	struct ash_list queue, flying; /* struct proposal */
 	bool started, closing, closed, dead, in_uv;
 	bool told, told_leads;
 	uint64_t told_leader;
-	raft_term stood_in; /* the last term in which we stood for election, */
-	unsigned stood;	    /* and how often since there was a leader */
+	raft_term stood_in;	 /* the last term in which we stood for election, */
+	unsigned stood;		 /* and how often since there was a leader */
+	unsigned election_shift; /* the timeout is RAFT_ELECTION_MS << this */
 	/* Leadership counts once the barrier behind it was applied. */
 	struct raft_barrier barrier;
 	bool barrier_flying, barrier_passed;
@@ -77,11 +105,6 @@ struct mdm_raft {
 	struct raft_change change;
 	struct raft_change_op change_op, transfer_op;
 	struct raft_transfer transfer;
-	bool transfer_ended;
-	struct {
-		raft_id id;
-		uint64_t ms; /* of the loop's clock */
-	} heard[HEARD_MAX];
 	char why[200];
 };
 
@@ -89,14 +112,28 @@ struct mdm_raft {
 int raft_loop_start(struct mdm_raft *r);
 void raft_loop_stop(struct mdm_raft *r);
 void raft_loop_soon(struct mdm_raft *r);
-/* hear.c; before libraft uses the transport, and the I/O */
+/* hear.c; before libraft uses the transport */
 void raft_hear_transport(struct mdm_raft *r);
-void raft_hear_io(struct mdm_raft *r);
+/* Hands an incoming connection to libraft, or closes it. */
+void raft_hear_accept(struct mdm_raft *r, raft_id id, const char *address,
+		      struct uv_stream_s *stream);
+/* messages.c; before libraft uses the I/O */
+void raft_wrap_messages(struct mdm_raft *r);
+/* Member @id has answered this leader within @ms. */
+bool raft_heard_within(const struct mdm_raft *r, raft_id id, unsigned ms);
+/* paths.c; @cb runs once, possibly before this returns. */
+void raft_paths_send(struct mdm_raft *r, struct raft_io_send *req, const struct raft_message *msg,
+		     raft_io_send_cb cb);
+/* @id is the alias of an address that was removed. */
+bool raft_paths_is_retired(const struct mdm_raft *r, raft_id id, const char *address);
+bool raft_paths_listens_on(const struct mdm_raft *r, uint16_t port);
 /* disk.c; before libraft uses the I/O */
 void raft_watch_disk(struct mdm_raft *r);
 void raft_look_at_disk(struct mdm_raft *r);
 /* check.c; false: libraft must not read it. */
 bool raft_log_is_whole(const char *dir, char *ret_why, size_t room);
+/* Index of the newest snapshot file; 0 = none. */
+raft_index raft_newest_snapshot(const char *dir);
 /* raft.c */
 /* Tells the owner, once, that this log is over. */
 void raft_die(struct mdm_raft *r, const char *what, const char *why);

@@ -163,3 +163,9 @@ def bring_up(cluster, say):
         return (s["pgs"] == cluster.data["pgs"] and s["degraded_pgs"] == s["failed_pgs"] == 0
                 and not any("not placed" in r for r in s["reasons"]))
     wait_for("a healthy pool", 90, healthy, cluster)
+    for name in sdss:
+        for ip in netns.node_addresses(cluster, name)[1:]:
+            ashlar(cluster, "sds-address", "add", "--sds", name, "--address", ip)
+    if len(netns.networks(cluster)) > 1:
+        wait_for("the SDSs to listen on every network", 60,
+                 lambda: all(a["transports"] for a in ashlar(cluster, "sds-address", "list")["addresses"]), cluster)

@@ -16,6 +16,7 @@
 #ifndef ASHLAR_PROTO_WIRE_WIRE_H
 #define ASHLAR_PROTO_WIRE_WIRE_H
 
+#include "proto/wire/probe.h"
 #include "proto/wire/types.h"
 
 #define ASH_WIRE_VERSION 1
@@ -138,7 +139,7 @@ enum ash_sender_kind {
 /* Feature bits of HELLO: both sides use the intersection. */
 #define ASH_FEATURE_EQUAL 1ull	 /* an SDS knows MARK and EQUAL */
 #define ASH_FEATURE_SUSPECT 2ull /* an SDS that builds a copy knows ASH_INV_SUSPECT */
-#define ASH_FEATURES_KNOWN (ASH_FEATURE_EQUAL | ASH_FEATURE_SUSPECT)
+#define ASH_FEATURES_KNOWN (ASH_FEATURE_EQUAL | ASH_FEATURE_SUSPECT | ASH_FEATURE_PROBE)
 
 struct ash_wire_hello {
 	ash_le64 magic;

@@ -404,7 +404,9 @@ static void put_silent(struct sds *s, struct beat *b, uint64_t now)
 			continue;
 		pb__peer_silent__init(&b->silent[b->n_silent]);
 		b->silent[b->n_silent].sds = p->sds;
-		b->silent[b->n_silent].silent_ms = (uint32_t)((now - p->heard_ns) / MS);
+		b->silent[b->n_silent].silent_ms =
+			(uint32_t)((now - (p->mtu_blocked_ns ? p->mtu_blocked_ns : p->heard_ns)) /
+				   MS);
 		b->silents[b->n_silent] = &b->silent[b->n_silent];
 		b->n_silent++;
 	}

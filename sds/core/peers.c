@@ -196,14 +196,14 @@ static void link_connect(struct sds_link *link)
 		link->state = LINK_IDLE;
 		return;
 	}
-	if (!peer->endpoint.port || !path_left(link)) {
+	if (!peer->monitor.paths.count || !path_left(link)) {
 		link->state = LINK_BACKOFF;
 		ash_timer_set(s->port->timers, &link->timer, sds_now(s) + 100 * MS);
 		return;
 	}
 	link->state = LINK_CONNECTING;
 	link->began_ns = sds_now(s);
-	link->conn = ash_net_connect(s->port->net, &peer->endpoint, &events, link);
+	link->conn = ash_monitor_connect(&peer->monitor, &link->use, &events, link);
 	ash_timer_set(s->port->timers, &link->timer, link->began_ns + HELLO_MS * MS);
 }
 
@@ -211,10 +211,12 @@ static void link_timer(struct ash_timer *timer)
 {
 	struct sds_link *link = ash_container_of(timer, struct sds_link, timer);
 
-	if (link->state == LINK_BACKOFF)
+	if (link->state == LINK_BACKOFF) {
 		link_connect(link);
-	else if (link->state == LINK_CONNECTING || link->state == LINK_HELLO)
+	} else if (link->state == LINK_CONNECTING || link->state == LINK_HELLO) {
+		ash_monitor_failed(&link->peer->monitor, &link->use, -ETIMEDOUT);
 		link_close(link);
+	}
 }
 
 void link_close(struct sds_link *link)
@@ -277,12 +279,15 @@ static void on_hello(struct sds_link *link, struct ash_msg *msg)
 		sds_trace(s, ASH_LOG_INFO, "event=peer_hello_failed peer=%llu status=%u",
 			  (unsigned long long)link->peer->sds, msg->h.status);
 		mdm_want_map(s);
+		ash_monitor_failed(&link->peer->monitor, &link->use, -EPROTO);
 		link_close(link);
 		return;
 	}
 	link->state = LINK_UP;
 	link->failures = 0;
-	link->peer->features = hello.features;
+	link->peer->features = link->peer->monitor.features = hello.features;
+	ash_monitor_heard(&link->peer->monitor, &link->use);
+	s->network.report_due = true;
 	ash_timer_cancel(s->port->timers, &link->timer);
 	link->peer->heard_ns = sds_now(s);
 	while ((l = ash_list_pop(&link->waiting)))
@@ -298,7 +303,8 @@ static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 	if (link->state == LINK_HELLO) {
 		on_hello(link, msg);
 	} else if (link->state == LINK_UP && (msg->h.flags & ASH_F_REPLY)) {
-		link->peer->heard_ns = s->port->turn_ns;
+		link->peer->heard_ns = link->heard_ns = s->port->turn_ns;
+		ash_monitor_heard(&link->peer->monitor, &link->use);
 		preq = preq_of_tag(link, msg->h.tag);
 		if (preq && preq->msg.h.op == msg->h.op) {
 			if (link == &link->peer->data)
@@ -360,6 +366,9 @@ static void on_down(struct ash_conn *conn, int reason)
 	sds_trace(s, ASH_LOG_INFO, "event=peer_down peer=%llu queue=%x path=%u reason=%d",
 		  (unsigned long long)peer->sds, link->queue, link->path, reason);
 	ash_timer_cancel(s->port->timers, &link->timer);
+	ash_monitor_count(&peer->monitor, &link->use, conn);
+	if (link->state != LINK_CLOSING)
+		ash_monitor_failed(&peer->monitor, &link->use, reason);
 	link->conn = NULL;
 	link->state = LINK_BACKOFF;
 	link->failures++;
@@ -381,14 +390,6 @@ struct sds_peer *peer_find(const struct sds *s, uint64_t sds)
 	return ash_htab_get(&s->peer_by_id, sds);
 }
 
-static void peer_address(struct sds_peer *peer)
-{
-	const struct ash_map_sds *o = ash_map_sds(peer->s->map, peer->sds);
-
-	if (o && o->endpoints)
-		peer->endpoint = o->endpoint[0];
-}
-
 struct sds_peer *peer_get(struct sds *s, uint64_t sds)
 {
 	struct sds_peer *peer = peer_find(s, sds);
@@ -408,13 +409,14 @@ struct sds_peer *peer_get(struct sds *s, uint64_t sds)
 	flush_init_peer(peer);
 	peer->next = s->peers;
 	s->peers = peer;
-	peer_address(peer);
+	paths_init_peer(peer);
+	ash_monitor_update(&peer->monitor, NULL);
 	return peer;
 }
 
 bool peer_silent(const struct sds_peer *peer, uint64_t now)
 {
-	return now >= peer->heard_ns + peer->way_ns + SILENT_MS * MS;
+	return peer->mtu_blocked_ns || now >= peer->heard_ns + peer->way_ns + SILENT_MS * MS;
 }
 
 /*
@@ -448,7 +450,7 @@ void peer_refresh(struct sds *s)
 {
 	s->peers_stale = true;
 	for (struct sds_peer *p = s->peers; p; p = p->next)
-		peer_address(p);
+		ash_monitor_update(&p->monitor, NULL);
 }
 
 void peer_tick(struct sds *s, uint64_t now)
@@ -463,6 +465,7 @@ void peer_tick(struct sds *s, uint64_t now)
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
 		struct sds_link *link = &p->data;
 
+		paths_check_stall(p, now);
 		if (link->state == LINK_UP && !ash_list_empty(&link->inflight) &&
 		    now > ash_list_first(&link->inflight, struct sds_preq, link)->sent_ns + limit +
 				    SEC)
@@ -476,6 +479,8 @@ void peer_close_all(struct sds *s)
 		link_close(&p->data);
 		link_close(&p->ctl);
 		link_close(&p->relay);
+		if (s->stopping)
+			ash_monitor_stop(&p->monitor);
 	}
 }
 
@@ -493,6 +498,7 @@ void peer_free_all(struct sds *s)
 
 			ash_timer_cancel(s->port->timers, &preq->timer);
 		}
+		ash_monitor_done(&p->monitor);
 		free(p);
 	}
 }

@@ -592,9 +592,17 @@ static bool is_accused_already(struct sds *s, uint64_t sds, uint64_t device)
 	return false;
 }
 
+/* The faulty port may be ours: the MDM needs the survey of all peers to drop the right replica. */
+static bool awaits_mtu_verdict(const struct sds *s, uint64_t sds)
+{
+	const struct sds_peer *peer = peer_find(s, sds);
+
+	return peer && peer->mtu_blocked_ns && sds_now(s) < peer->mtu_blocked_ns + 2 * SEC;
+}
+
 void pg_accuse(struct sds *s, uint64_t sds, uint64_t device, const char *reason)
 {
-	if (is_accused_already(s, sds, device))
+	if (awaits_mtu_verdict(s, sds) || is_accused_already(s, sds, device))
 		return;
 	ash_list_each(l, &s->local_pgs) {
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);

@@ -46,6 +46,7 @@ static void on_tick(struct ash_timer *timer)
 	space_tick(s, now);
 	session_tick(s, now);
 	peer_tick(s, now);
+	addresses_tick(s, now);
 	lease_tick(s, now);
 	op_tick(s, now);
 	relay_tick(s, now);

@@ -131,16 +131,20 @@ void session_grant(struct sds_session *ses, const struct ash_hdr *req, const str
 static bool is_client(const struct sds_session *ses)
 {
 	return ses->sender && ses->sender->kind == ASH_SENDER_SDC && ses->conn && !ses->closing &&
-	       !ses->refused;
+	       !ses->refused && !ses->is_probe;
 }
 
 /* An answer to nothing. Clients of any version pass over it, and their hosts confirm it. */
-static void ping(struct sds_session *ses)
+static void ping(struct sds_session *ses, bool full_size)
 {
 	if (ses->grant_out)
 		return;
 	ses->grant = (struct ash_msg){
 		.h = {.op = ASH_OP_PING, .flags = ASH_F_REPLY}, .sent = grant_sent, .owner = ses};
+	if (full_size && (ses->features & ASH_FEATURE_PROBE)) {
+		ses->grant.h.length = ses->grant.data_bytes = ASH_PROBE_BYTES;
+		ses->grant.data = ash_probe_payload;
+	}
 	ses->grant_out = true;
 	ses->refs++;
 	ash_conn_send(ses->conn, &ses->grant);
@@ -148,6 +152,7 @@ static void ping(struct sds_session *ses)
 
 unsigned session_ask_clients(struct sds *s)
 {
+	bool full_size = paths_any_mtu_blocked(s);
 	unsigned n = 0;
 
 	ash_list_each(l, &s->sessions) {
@@ -156,7 +161,7 @@ unsigned session_ask_clients(struct sds *s)
 		if (!is_client(ses))
 			continue;
 		ses->arrived = ash_conn_arrived(ses->conn);
-		ping(ses);
+		ping(ses, full_size);
 		n++;
 	}
 	return n;
@@ -270,6 +275,9 @@ static void on_hello(struct sds_session *ses, struct ash_msg *msg)
 		close_earlier(ses);
 	if (h.sender_kind == ASH_SENDER_SDS && !(h.queue & RELAY_QUEUE))
 		ses->conn->buf_class = ASH_BUF_COPIES;
+	ses->is_probe = (h.queue & ASH_QUEUE_PROBE) && (h.features & ASH_FEATURE_PROBE);
+	if (ses->is_probe) /* must not wait for the buffers that writes hold */
+		ses->conn->buf_class = ASH_BUF_PEER;
 	buf = ash_buf_get(s->port->bufs, 4096, ASH_BUF_PEER);
 	if (!buf) {
 		ses->closing = true;
@@ -407,6 +415,10 @@ static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 		ash_msg_free(conn->net, msg);
 		return;
 	}
+	if (ses->is_probe) {
+		paths_answer_probe(ses, msg);
+		return;
+	}
 	if (ses->backlog) {
 		msg->next = NULL;
 		*ses->backlog_end = msg;
@@ -537,6 +549,8 @@ static void on_down(struct ash_conn *conn, int reason)
 
 	ses->conn = NULL;
 	ses->closing = true;
+	if (ses->is_probe && !ses->probed)
+		paths_survey(ses->s);
 	drop_backlog(ses);
 	op_session_gone(ses);
 	session_put(ses);

@@ -20,6 +20,7 @@
 #include "sds/core/damage.h"
 #include "sds/core/lease.h"
 #include "sds/core/pace.h"
+#include "sds/core/paths.h"
 #include "sds/core/range_lock.h"
 #include "sds/core/scrub_plan.h"
 #include "sds/core/sds.h"
@@ -241,6 +242,8 @@ struct sds_link {
 	uint16_t queue; /* bits of HELLO's: CONTROL_QUEUE leases and liveness; RELAY_QUEUE what
 			 * clients send by way of us; 0 replication and resync */
 	enum link_state state;
+	struct ash_path_use use;
+	uint64_t heard_ns;
 	struct ash_conn *conn;
 	uint16_t path;
 	uint64_t session;    /* of HELLO */
@@ -282,7 +285,8 @@ struct sds_peer {
 	struct sds *s;
 	struct sds_peer *next;
 	uint64_t sds;
-	struct ash_endpoint endpoint;
+	struct ash_monitor monitor;
+	uint64_t mtu_blocked_ns; /* since when no path carries full-size messages; 0 = one does */
 	struct sds_link data, ctl, relay;
 	struct sds_lease lease;
 	uint64_t heard_ns, way_ns; /* what the last question took, to and fro */
@@ -333,7 +337,8 @@ struct sds_session {
 	struct sds_sender *sender;
 	uint32_t refs;
 	bool closing, paused, refused;
-	uint64_t features; /* of HELLO */
+	bool is_probe, probed; /* a probe connection; a PING has arrived on it */
+	uint64_t features;     /* of HELLO */
 	uint64_t since_ns;
 	struct ash_msg *backlog, **backlog_end; /* no op was left */
 	struct ash_list waits;			/* while there are any; s->waiting */
@@ -640,6 +645,7 @@ struct sds {
 	struct ash_list senders_idle;
 	uint32_t senders_idle_count;
 
+	struct sds_network network;
 	struct sds_peer *peers;
 	struct ash_htab peer_by_id;
 	struct sds_preq **preq; /* by index */

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Listens on the addresses that the map gives this SDS, and reports listeners and paths to the MDM.
+ * Listeners are polled, because an interface or RDMA device can appear at any time.
+ */
+#include "common/base/address.h"
+#include "common/base/gate.h"
+#include "sds/core/sds_int.h"
+
+#define LISTEN_INTERVAL_MS 1000U
+#define REPORT_GAP_MS 200U
+
+static struct ash_endpoint endpoint_of(const struct ash_address *address)
+{
+	struct ash_endpoint endpoint = {.port = address->port, .transport = ASH_TRANSPORT_TCP};
+
+	memcpy(endpoint.ip, address->ip, sizeof(endpoint.ip));
+	return endpoint;
+}
+
+static bool is_at(const struct ash_address *address, const struct ash_endpoint *at)
+{
+	return address->port == at->port && memcmp(address->ip, at->ip, sizeof(at->ip)) == 0;
+}
+
+static void close_removed(struct sds *s, const struct ash_map_sds *self)
+{
+	for (unsigned i = 1; i < s->network.listeners; i++) {
+		const struct ash_address *address = &s->network.listener[i].address;
+		struct ash_endpoint at = endpoint_of(address);
+		bool kept = is_at(address, &s->cfg.listen);
+
+		for (unsigned k = 0; k < self->addresses; k++)
+			kept |= is_at(&self->address[k], &at);
+		if (!kept)
+			s->port->net->ops->unlisten(s->port->net, &at);
+	}
+}
+
+static void log_listener(struct sds *s, const struct sds_listener *listener)
+{
+	char text[ASH_ADDRESS_TEXT];
+
+	ash_address_text(listener->address.ip, listener->address.port, text);
+	if (listener->result < 0)
+		sds_trace(s, ASH_LOG_WARN, "event=listen_failed address=%s why=\"%s\"", text,
+			  strerror(-listener->result));
+	else
+		sds_trace(s, ASH_LOG_NOTICE, "event=listening address=%s transports=%s", text,
+			  ash_transport_text((unsigned)listener->result));
+}
+
+static void update_listeners(struct sds *s, const struct ash_map_sds *self)
+{
+	struct sds_network *network = &s->network;
+	struct ash_net *net = s->port->net;
+
+	close_removed(s, self);
+	for (unsigned i = 0; i < self->addresses; i++) {
+		struct sds_listener *listener = &network->listener[i];
+		struct ash_endpoint at = endpoint_of(&self->address[i]);
+		int result = net->ops->listen(net, !i && s->cfg.listen.port ? &s->cfg.listen : &at);
+
+		if (i < network->listeners && is_at(&listener->address, &at) &&
+		    listener->result == result)
+			continue;
+		*listener = (struct sds_listener){self->address[i], result};
+		log_listener(s, listener);
+		network->report_due = true;
+	}
+	network->listeners = self->addresses;
+}
+
+static void send_report(struct sds *s, uint64_t now)
+{
+	struct sds_network *network = &s->network;
+	Pb__PathReport *report = ash_path_report_new();
+
+	for (unsigned i = 0; i < network->listeners; i++)
+		ash_path_report_add_listener(report, &network->listener[i].address,
+					     network->listener[i].result);
+	paths_fill_report(s, report);
+	network->report_due = false;
+	network->reported_ns = now;
+	network->next_report_ns = now + ash_path_report_send(report, s->ctl);
+}
+
+void addresses_tick(struct sds *s, uint64_t now)
+{
+	const struct ash_map_sds *self = ash_map_sds(s->map, s->self);
+	struct sds_network *network = &s->network;
+
+	if (!self || s->stopping || !(ash_map_features(s->map) & ASH_GATE_MULTIPATH))
+		return;
+	if (s->port->net->ops->listen && is_at(&self->address[0], &s->cfg.endpoint) &&
+	    (self->version != network->version || now >= network->next_listen_ns)) {
+		network->version = self->version;
+		network->next_listen_ns = now + LISTEN_INTERVAL_MS * MS;
+		update_listeners(s, self);
+	}
+	if (!s->registered)
+		network->report_due = true;
+	else if (now >= network->next_report_ns ||
+		 (network->report_due && now >= network->reported_ns + REPORT_GAP_MS * MS))
+		send_report(s, now);
+}

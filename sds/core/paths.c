@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Multipath between SDSs: moves each link to the best path, and answers probes. A peer that
+ * full-size messages cannot reach on any path is reported as silent, although leases still pass.
+ */
+#include "sds/core/sds_int.h"
+
+#define SURVEY_INTERVAL_MS 10000U
+#define LINKS 3
+
+static struct sds_link *link_at(struct sds_peer *peer, unsigned i)
+{
+	struct sds_link *links[LINKS] = {&peer->data, &peer->ctl, &peer->relay};
+
+	return links[i];
+}
+
+static void identify(struct ash_monitor *monitor, struct ash_hello *hello)
+{
+	const struct sds *s = ash_container_of(monitor, struct sds_peer, monitor)->s;
+
+	hello->sender = s->self;
+	hello->session = s->session;
+	hello->queue = s->cfg.reactor;
+}
+
+void paths_survey(struct sds *s)
+{
+	if (sds_now(s) < s->network.next_survey_ns)
+		return;
+	s->network.next_survey_ns = sds_now(s) + SURVEY_INTERVAL_MS * MS;
+	for (struct sds_peer *peer = s->peers; peer; peer = peer->next)
+		if (peer->shared)
+			ash_monitor_suspect(&peer->monitor);
+}
+
+static void paths_changed(struct ash_monitor *monitor, bool news)
+{
+	struct sds_peer *peer = ash_container_of(monitor, struct sds_peer, monitor);
+	struct sds *s = peer->s;
+	bool blocked = ash_paths_mtu_blocked(&monitor->paths);
+	bool unblocked = peer->mtu_blocked_ns && !blocked;
+
+	s->network.report_due |= news;
+	/* The peer is not silent while its links fail over. */
+	if (monitor->paths.count > 1 && monitor->passed_ns > peer->heard_ns)
+		peer->heard_ns = monitor->passed_ns;
+	if (!blocked || !peer->mtu_blocked_ns)
+		peer->mtu_blocked_ns = blocked ? sds_now(s) : 0;
+	if (ash_paths_mtu_suspected(&monitor->paths))
+		paths_survey(s);
+	for (unsigned i = 0; i < LINKS; i++) {
+		struct sds_link *link = link_at(peer, i);
+
+		/* After an MTU mismatch, a connection may be deep in retransmission backoff. */
+		if (link->conn && (unblocked || ash_monitor_should_move(monitor, &link->use))) {
+			link->failures = 0;
+			link_close(link);
+		} else if (news && link->state == LINK_BACKOFF &&
+			   ash_paths_usable(&monitor->paths)) {
+			ash_timer_set(s->port->timers, &link->timer, sds_now(s));
+		}
+	}
+}
+
+void paths_init_peer(struct sds_peer *peer)
+{
+	static const struct ash_monitor_ops ops = {
+		.role = ASH_ROLE_SDS, .identify = identify, .changed = paths_changed};
+	struct sds *s = peer->s;
+
+	ash_monitor_init(&peer->monitor, &ops, s->port, s->map, peer->sds, s->cfg.transport);
+	peer->ctl.use.offset = 1; /* one lost network then stalls leases or data, not both */
+}
+
+static bool is_stalled(const struct sds_link *link, uint64_t now)
+{
+	const struct ash_paths *paths = &link->peer->monitor.paths;
+	uint64_t limit_ns = ash_paths_stall_ms(paths) * MS;
+
+	if (link->state == LINK_CONNECTING || link->state == LINK_HELLO)
+		return paths->count > 1 && now >= link->began_ns + limit_ns;
+	return link->state == LINK_UP && !ash_list_empty(&link->inflight) &&
+	       now >= link->heard_ns + limit_ns &&
+	       now >= ash_list_first(&link->inflight, struct sds_preq, link)->sent_ns + limit_ns;
+}
+
+void paths_check_stall(struct sds_peer *peer, uint64_t now)
+{
+	for (unsigned i = 0; i < LINKS; i++)
+		if (is_stalled(link_at(peer, i), now))
+			ash_monitor_suspect(&peer->monitor);
+}
+
+void paths_fill_report(struct sds *s, Pb__PathReport *report)
+{
+	for (struct sds_peer *peer = s->peers; peer; peer = peer->next) {
+		for (unsigned i = 0; i < LINKS; i++)
+			ash_monitor_count(&peer->monitor, &link_at(peer, i)->use,
+					  link_at(peer, i)->conn);
+		if (ash_map_sds(s->map, peer->sds))
+			ash_path_report_add(report, peer->sds, &peer->monitor.paths,
+					    peer->data.state == LINK_UP ? peer->data.use.id
+									: ASH_PATH_NONE);
+	}
+}
+
+bool paths_any_mtu_blocked(const struct sds *s)
+{
+	for (const struct sds_peer *peer = s->peers; peer; peer = peer->next)
+		if (peer->shared && peer->mtu_blocked_ns)
+			return true;
+	return false;
+}
+
+/* ------------------------------------------------------------ probes from others */
+
+static void echo_sent(struct ash_msg *msg)
+{
+	ash_msg_free(msg->owner, msg);
+}
+
+void paths_answer_probe(struct sds_session *ses, struct ash_msg *msg)
+{
+	struct ash_net *net = ses->s->port->net;
+	struct ash_hdr h = msg->h;
+	struct ash_msg *echo;
+
+	ash_msg_free(net, msg);
+	/* A prober that reads no replies must not exhaust the message pool. */
+	if (h.op != ASH_OP_PING || ses->conn->queued_bytes > 128 * ASH_PROBE_BYTES) {
+		sds_trace(ses->s, ASH_LOG_INFO, "event=probe_refused sender=%llu op=%s",
+			  (unsigned long long)ses->sender->id, ash_op_text(h.op));
+		ses->closing = true;
+		ash_conn_close(ses->conn);
+		return;
+	}
+	ses->probed = true;
+	echo = ash_msg_alloc(net);
+	if (!echo)
+		return;
+	echo->h = (struct ash_hdr){
+		.op = ASH_OP_PING, .flags = ASH_F_REPLY, .tag = h.tag, .length = h.length};
+	echo->data = ash_probe_payload;
+	echo->data_bytes = h.length;
+	echo->sent = echo_sent;
+	echo->owner = net;
+	ash_conn_send(ses->conn, echo);
+}

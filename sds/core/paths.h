@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+/* Multipath in the SDS: paths to peers (paths.c) and its own addresses (addresses.c). */
+#ifndef ASHLAR_SDS_CORE_PATHS_H
+#define ASHLAR_SDS_CORE_PATHS_H
+
+#include "common/map/path_monitor.h"
+
+struct sds;
+struct sds_peer;
+struct sds_session;
+
+struct sds_listener {
+	struct ash_address address;
+	int result; /* of ash_net_ops.listen */
+};
+
+struct sds_network {
+	struct sds_listener listener[ASH_ADDRESSES_MAX];
+	unsigned listeners;
+	uint64_t version; /* of this SDS in the map, when the listeners were updated */
+	uint64_t next_listen_ns, next_survey_ns, next_report_ns, reported_ns;
+	bool report_due;
+};
+
+void paths_init_peer(struct sds_peer *peer);
+void paths_check_stall(struct sds_peer *peer, uint64_t now);
+/* A full-size message was lost: probes every peer, so that the MDM can tell which end is faulty. */
+void paths_survey(struct sds *s);
+bool paths_any_mtu_blocked(const struct sds *s);
+void paths_fill_report(struct sds *s, Pb__PathReport *report);
+/* Takes a message from a probe connection. */
+void paths_answer_probe(struct sds_session *ses, struct ash_msg *msg);
+
+void addresses_tick(struct sds *s, uint64_t now);
+
+#endif

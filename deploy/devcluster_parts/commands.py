@@ -26,7 +26,7 @@ def check_up(args, cluster):
         raise Refused(f"a dev cluster is in {cluster.dir} already; '--dir OTHER' makes one beside it, "
                       f"'deploy/devcluster down --dir {cluster.dir}' ends it")
     if parse_size(args.device_size) < MIN_DEVICE:
-        raise Refused(f"device size {args.device_size} is below the least size of a device, 256MiB")
+        raise Refused(f"device size {args.device_size} is below the minimum, 256MiB")
     if not 1 <= args.fault_sets <= args.sds:
         raise Refused(f"--fault-sets {args.fault_sets}: give 1 to {args.sds}, as many as there are SDSs (--sds) at most")
     if args.networks > 1 and not args.netns:
@@ -182,7 +182,7 @@ def isolate(args):
     cluster = Cluster(args.dir).load()
     if not cluster.data["netns"]:
         why = netns.usable() or "start it anew with: deploy/devcluster up --netns"
-        raise Refused(f"this cluster runs on loopback, where nobody can be cut off; {why}")
+        raise Refused(f"this cluster runs on loopback, which cannot be partitioned; {why}")
     for name in names(cluster, args.names):
         netns.isolate(cluster, name, addresses(cluster, args.only_from, name) if args.only_from else None, args.direction)
 
@@ -205,7 +205,7 @@ def disk(args):
 def rejoin(args):
     cluster = Cluster(args.dir).load()
     if not cluster.data["netns"]:
-        raise Refused("this cluster runs on loopback, where nobody can be cut off")
+        raise Refused("this cluster runs on loopback, which cannot be partitioned")
     for name in names(cluster, args.names):
         netns.heal(cluster, name)
 
@@ -221,14 +221,14 @@ def link(args):
 
 def parser():
     p = argparse.ArgumentParser(prog="devcluster",
-                                description="A whole Ashlar cluster on this machine, from files.",
+                                description="Run a complete Ashlar cluster on this machine, with files as disks.",
                                 epilog="NAME: mdm1, tb1, sds1 ..., or a group: all, mdm, sds, fs1.")
     sub = p.add_subparsers(dest="verb", required=True, metavar="VERB")
 
     def verb(name, fn, text, with_names=False):
         v = sub.add_parser(name, help=text, description=text)
         v.set_defaults(fn=fn)
-        v.add_argument("--dir", default=default_dir(), help="where it lives (default: run/devcluster)")
+        v.add_argument("--dir", default=default_dir(), help="cluster directory (default: run/devcluster)")
         if with_names:
             v.add_argument("names", nargs="+", metavar="NAME")
         return v
@@ -238,39 +238,39 @@ def parser():
     u.add_argument("--fault-sets", type=int, default=None, metavar="F", help="default: one for each SDS")
     u.add_argument("--devices", type=int, default=1, choices=range(1, 33), metavar="D", help="files per SDS (default 1)")
     u.add_argument("--device-size", default="2GiB", metavar="S",
-                   help="sparse, at least 256MiB (default 2GiB); links to disks that are DIR/sds1/dev1.img ... beforehand are used instead")
+                   help="sparse, at least 256MiB (default 2GiB); existing links at DIR/sds1/dev1.img etc. are used instead")
     u.add_argument("--pgs", type=int, default=1024, help="placement groups of pool1 (default 1024)")
-    u.add_argument("--spare", default=None, help="spare share of pool1 (default: that of the largest fault set; with two or one 10%%)")
+    u.add_argument("--spare", default=None, help="spare share of pool1 (default: share of the largest fault set; 10%% with fewer than three)")
     u.add_argument("--netns", action="store_true", help="a network namespace per daemon (root), for 'isolate'")
     u.add_argument("--networks", type=int, choices=(1, 2), default=1, help="2: redundant networks (with --netns)")
     u.add_argument("--transport", choices=("auto", "rdma", "tcp"), help="of SDSs and clients (default auto)")
     u.add_argument("--address", action="append", default=[], metavar="IP",
                    help="to listen on (default 127.0.0.1, with rdma the first adapter's); if repeated, SDSs take them in turn")
     u.add_argument("--breakable", action="append", default=[], metavar="NAME",
-                   help="an SDS, or all: its disks can be broken with 'disk' (root, FUSE); may be repeated")
+                   help="an SDS, or all: enable fault injection with 'disk' (root, FUSE); may be repeated")
     u.add_argument("--base-port", type=int, default=6600, help="MDMs at +11.., SDSs at +472.., Raft at +2411..")
-    u.add_argument("--bin", default=os.path.join(ROOT, "build", "bin"), help="where the programs are")
-    u.add_argument("--keep", action="store_true", help="leave everything running when it fails")
-    d = verb("down", down, "end the cluster and remove its files")
+    u.add_argument("--bin", default=os.path.join(ROOT, "build", "bin"), help="directory of the Ashlar binaries")
+    u.add_argument("--keep", action="store_true", help="leave everything running if startup fails")
+    d = verb("down", down, "stop the cluster and remove its files")
     d.add_argument("--keep", action="store_true", help="keep the files")
     verb("ps", ps, "list the daemons")
-    verb("env", env, "print the exports that all programs obey")
+    verb("env", env, "print shell exports that select this cluster")
     verb("kill", kill, "SIGKILL", True)
-    verb("stop", stop, "end gracefully", True)
-    verb("start", start, "start again what is down", True)
+    verb("stop", stop, "stop cleanly (SIGTERM)", True)
+    verb("start", start, "restart stopped daemons", True)
     verb("pause", signal_all(signal.SIGSTOP), "SIGSTOP", True)
     verb("resume", signal_all(signal.SIGCONT), "SIGCONT", True)
-    i = verb("isolate", isolate, "cut a daemon's network (clusters started with --netns)", True)
-    i.add_argument("--only-from", metavar="WHO", help="mdm, peers, clients, data (peers and clients), or a NAME: cut from these only")
+    i = verb("isolate", isolate, "partition a daemon (clusters started with --netns)", True)
+    i.add_argument("--only-from", metavar="WHO", help="mdm, peers, clients, data (peers and clients), or a NAME: partition from these only")
     i.add_argument("--direction", choices=("both", "in", "out"), default="both")
     verb("rejoin", rejoin, "undo isolate", True)
     for name, text in (("cut", "cut the daemons' links to one network (--netns)"), ("restore", "undo cut")):
         verb(name, link, text, True).add_argument("--network", type=int, required=True, metavar="N", help="1 or 2")
-    k = sub.add_parser("disk", help="break disks (clusters started with --breakable)",
-                       description="pull: it vanishes; plug: it is back; fail: errors; stick: I/O hangs; slow; truncate: what was "
-                                   "on it is gone; well: undoes fail, stick and slow.")
+    k = sub.add_parser("disk", help="inject disk faults (clusters started with --breakable)",
+                       description="pull: remove the disk; plug: reinsert it; fail: I/O errors; stick: I/O hangs; "
+                                   "slow: add latency; truncate: lose its data; well: undo fail, stick and slow.")
     k.set_defaults(fn=disk)
-    k.add_argument("--dir", default=default_dir(), help="where it lives (default: run/devcluster)")
+    k.add_argument("--dir", default=default_dir(), help="cluster directory (default: run/devcluster)")
     k.add_argument("action", choices=sorted(disks.ACTIONS))
     k.add_argument("names", nargs="+", metavar="NAME", help="all disks of a server or group, or the path of one, as "
                    "`ashlar device list` shows it")

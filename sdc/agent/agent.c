@@ -360,9 +360,9 @@ static void adopt_device(struct volume *v, const struct ash_ctl_volume *device)
 	if (!info.dead)
 		return;
 	ash_log(ASH_LOG_WARN,
-		"event=device_outdated volume=%s device=/dev/ashlar%u note=\"its volume was opened by "
-		"another process, or mapped anew, while no agent ran; the device comes back when "
-		"nobody has it open\"",
+		"event=device_outdated volume=%s device=/dev/ashlar%u note=\"its volume "
+		"was opened by another process, or mapped again, while no agent ran; the "
+		"device comes back when nobody has it open\"",
 		v->name, device->index);
 	lose(v, true);
 }
@@ -497,7 +497,7 @@ static bool look_at_device(struct agent *a, const struct ash_map *map, struct as
 static void let_go(struct volume *v)
 {
 	ash_log(ASH_LOG_NOTICE,
-		"event=device_removed volume=%s note=\"map it anew to get it back\"", v->name);
+		"event=device_removed volume=%s note=\"map it again to get it back\"", v->name);
 	sdc_close(v->vol, NULL, NULL);
 	v->vol = NULL;
 	v->state = V_GONE;

@@ -136,13 +136,13 @@ static int unmap(int fd, const char *what, bool force)
 			in.volume = s[i].v.volume;
 	free(s);
 	if (!in.volume) {
-		fprintf(stderr, "ashlar-sdc: %s is no device of ours; see: ashlar-sdc list\n",
+		fprintf(stderr, "ashlar-sdc: %s is not an Ashlar device; see: ashlar-sdc list\n",
 			what);
 		return 1;
 	}
 	if (ioctl(fd, ASH_CTL_UNMAP, &in) == 0)
 		return 0;
-	fprintf(stderr, "ashlar-sdc: %s stays: %s\n", what,
+	fprintf(stderr, "ashlar-sdc: cannot unmap %s: %s\n", what,
 		errno == EBUSY ? "it is open (mounted?); close it, or let its I/O fail with --force"
 			       : strerror(errno));
 	return 1;

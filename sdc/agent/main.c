@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/base/units.h"
 #include "common/io/memory.h"
 #include "common/io/notify.h"
 #include "proto/uapi/ashlar_ctl.h"
@@ -29,10 +30,10 @@ static const char usage[] =
 	"       ashlar-sdc list\n"
 	"       ashlar-sdc paths\n"
 	"       ashlar-sdc unmap /dev/ashlarN [--force]\n"
-	"Makes a block device /dev/ashlarN of every volume that is mapped to this SDC, and keeps the\n"
-	"kernel module ashlar_sdc up to date. SIGTERM ends it; the devices stay and go on.\n"
-	"list shows the devices of this host. unmap takes one away, until its volume is mapped anew\n"
-	"or the agent is restarted; it is refused while the device is open, --force lets its I/O fail.\n"
+	"Creates a block device /dev/ashlarN for each volume mapped to this SDC, and passes map\n"
+	"updates to the ashlar_sdc module. The devices keep working after SIGTERM.\n"
+	"list shows this host's devices. unmap removes one until its volume is remapped or the agent\n"
+	"restarts; an open device needs --force, which fails its I/O.\n"
 	"paths shows the transport, state and byte counts of each network path to an SDS.\n"
 	"--transport defaults to $ASHLAR_TRANSPORT, else auto: RDMA where it works, otherwise TCP.\n";
 
@@ -52,14 +53,13 @@ static int parse(int argc, char **argv, struct opts *o)
 		{"sdc-name", 1, NULL, 'n'},   {"state-dir", 1, NULL, 's'},
 		{"io-timeout", 1, NULL, 't'}, {"transport", 1, NULL, 'T'},
 		{"help", 0, NULL, 'h'},	      {0}};
-	unsigned long n;
-	char *end;
+	struct ash_quantity ms;
 	const char *transport = getenv("ASHLAR_TRANSPORT");
 	int c;
 
 	if (transport && !*transport)
 		transport = NULL;
-	while ((c = getopt_long(argc, argv, "", known, NULL)) != -1) {
+	while ((c = getopt_long(argc, argv, "h", known, NULL)) != -1) {
 		switch (c) {
 		case 'm':
 			o->mdms = optarg;
@@ -74,13 +74,14 @@ static int parse(int argc, char **argv, struct opts *o)
 			o->state_dir = optarg;
 			break;
 		case 't':
-			n = strtoul(optarg, &end, 10);
-			if (*end || n == 0 || n > UINT32_MAX) {
-				fprintf(stderr, "ashlar-sdc: --io-timeout %s is no number of ms\n",
+			if (ash_quantity_parse(optarg, ASH_UNIT_MS, &ms) || !ms.value ||
+			    ms.value > UINT32_MAX) {
+				fprintf(stderr,
+					"ashlar-sdc: --io-timeout %s: expected 1ms to 49d\n",
 					optarg);
 				return 2;
 			}
-			o->io_timeout_ms = (uint32_t)n;
+			o->io_timeout_ms = (uint32_t)ms.value;
 			break;
 		case 'T':
 			transport = optarg;

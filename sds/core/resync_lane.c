@@ -313,7 +313,7 @@ static bool mark_unreadable(struct sds_lane *l)
 	if (!l->local_status) /* unverified blocks are first compared with an in-sync replica */
 		return !(work->sop.unknown && ASH_RULE(CSUM_COMPARE) && mend(l));
 	if (l->local_status == -ENODEV) {
-		sync_fail(l->y, "the own device failed", 1000);
+		sync_fail(l->y, "the local device failed", 1000);
 		return false;
 	}
 	if (mend(l))

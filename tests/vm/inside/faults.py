@@ -130,7 +130,7 @@ class Faults(client.Case):
                 f.write(b"z" * 100000)
                 os.fsync(f.fileno())
         run("umount", "/mnt/h")
-        self.assertIn("no device of ours", refuses(tool, "unmap", dev))
+        self.assertIn("not an Ashlar device", refuses(tool, "unmap", dev))
         client.ashlar("volume", "unmap", "--volume", "held", "--sdc", "sdc1")
         dev = client.attach("held")
         run("mount", dev, "/mnt/h")

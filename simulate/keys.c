@@ -347,6 +347,8 @@ static struct ash_error take_also(struct simulate *s, const char *value)
 
 	if (ash_failed(&err))
 		return err;
+	if (!*value) /* it would double the servers */
+		return refused("also", value, "expected server settings, such as sds=20");
 	if (s->alsos == SIMU_ALSO_MAX)
 		return refused("also", value, "at most 32 additional server groups are supported");
 	s->also[s->alsos++] = ash_xstrdup(value);

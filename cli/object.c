@@ -112,12 +112,11 @@ int cli_show(const struct cli_args *a)
 	json_decref(one);
 	if (found)
 		err = ash_error_make(ASH_E_INVALID,
-				     "%s \"%s\" exists in several protection domains; give "
-				     "--protection-domain too",
+				     "%s \"%s\" exists in several protection domains; specify "
+				     "--protection-domain",
 				     o->noun, name);
 	else
-		err = ash_error_make(ASH_E_NOT_FOUND,
-				     "there is no %s \"%s\"; `ashlar %s list` shows what there is",
+		err = ash_error_make(ASH_E_NOT_FOUND, "there is no %s \"%s\"; see `ashlar %s list`",
 				     o->noun, name, a->verb->noun);
 	return cli_fail(a, &err);
 }

@@ -284,7 +284,7 @@ static struct ash_error check_servers(const Pb__Map *map)
 {
 	for (size_t i = 0; i < map->n_sdss; i++)
 		if (!map->sdss[i]->up)
-			return ash_error_make(ASH_E_STATE, "SDS \"%s\" is down already",
+			return ash_error_make(ASH_E_STATE, "SDS \"%s\" is already down",
 					      map->sdss[i]->name);
 	for (size_t i = 0; i < map->n_devices; i++)
 		if (map->devices[i]->state != PB__DEVICE_STATE__DEVICE_UP)

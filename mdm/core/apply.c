@@ -147,7 +147,7 @@ struct ash_error mdm_check_name(const struct mdm_state *st, int kind, const char
 		return err;
 	other = mdm_find_name(st, kind, name, domain, NULL);
 	if (other && mdm_obj_id(other) != self)
-		return ash_error_make(ASH_E_EXISTS, "%s \"%s\" exists already; choose another name",
+		return ash_error_make(ASH_E_EXISTS, "%s \"%s\" already exists; choose another name",
 				      noun, name);
 	return err;
 }

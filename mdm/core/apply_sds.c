@@ -74,12 +74,12 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (strlen(c->control_address) > 240)
 		return ash_error_make(
 			ASH_E_INVALID,
-			"SDS \"%s\": the address has %zu characters; 240 are the limit", c->name,
+			"SDS \"%s\": the address has %zu characters; the limit is 240", c->name,
 			strlen(c->control_address));
 	if (!c->uuid.len && !*c->control_address)
 		return ash_error_make(
 			ASH_E_INVALID,
-			"SDS \"%s\": neither address nor UUID is given; give --address "
+			"SDS \"%s\": neither address nor UUID is given; use --address "
 			"HOST[:PORT], where it listens for data",
 			c->name);
 	other = mdm_find_sds_uuid(st, &c->uuid);
@@ -91,8 +91,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (other)
 		return ash_error_make(
 			ASH_E_EXISTS,
-			"SDS \"%s\": address %s belongs to SDS \"%s\"; remove that or "
-			"give another address",
+			"SDS \"%s\": address %s belongs to SDS \"%s\"; remove that or use "
+			"another address",
 			c->name, address, other->name);
 	return mdm_check_name(st, PB__KIND__KIND_SDS, c->name, 0, 0);
 }
@@ -284,7 +284,7 @@ static Pb__Sds *still_up(const struct mdm_state *st, const Pb__CmdSdsState *c,
 	if (!sds)
 		*ret_err = mdm_no_such(PB__KIND__KIND_SDS, c->sds);
 	else if (!sds->up)
-		*ret_err = ash_error_make(ASH_E_STALE, "SDS \"%s\" is down already", sds->name);
+		*ret_err = ash_error_make(ASH_E_STALE, "SDS \"%s\" is already down", sds->name);
 	else if (!mdm_bytes_equal(&sds->session, &c->session))
 		*ret_err = ash_error_make(ASH_E_STALE, "SDS \"%s\" was restarted meanwhile",
 					  sds->name);

@@ -242,7 +242,7 @@ struct mdm_state *mdm_restore(const uint8_t *data, size_t bytes, struct ash_erro
 	why = take_all(st, map);
 	pb__map__free_unpacked(map, NULL);
 	if (why) {
-		*ret_err = ash_error_make(ASH_E_INVALID, "the snapshot is not sound: %s", why);
+		*ret_err = ash_error_make(ASH_E_INVALID, "the snapshot is corrupt: %s", why);
 		mdm_state_free(st);
 		return NULL;
 	}

@@ -65,11 +65,10 @@ static struct ash_error not_there(int kind, const char *name, const Pb__Domain *
 
 	if (domain)
 		return ash_error_make(ASH_E_NOT_FOUND,
-				      "there is no %s \"%s\" in protection domain \"%s\"; `ashlar "
-				      "%s list` shows what there is",
+				      "there is no %s \"%s\" in protection domain \"%s\"; see "
+				      "`ashlar %s list`",
 				      info->noun, name, domain->name, word);
-	return ash_error_make(ASH_E_NOT_FOUND,
-			      "there is no %s \"%s\"; `ashlar %s list` shows what there is",
+	return ash_error_make(ASH_E_NOT_FOUND, "there is no %s \"%s\"; see `ashlar %s list`",
 			      info->noun, name, word);
 }
 
@@ -98,8 +97,8 @@ static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int
 		return not_there(kind, name, domain);
 	if (many)
 		return ash_error_make(ASH_E_INVALID,
-				      "%s \"%s\" exists in several protection domains; give "
-				      "--protection-domain too",
+				      "%s \"%s\" exists in several protection domains; specify "
+				      "--protection-domain",
 				      noun, name);
 	*id = mdm_obj_id(obj);
 	return ash_error_ok();

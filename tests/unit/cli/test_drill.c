@@ -291,7 +291,7 @@ static void data_at_risk_is_a_reason_against_it(void **state)
 	assert_string_equal(against(DRILL_SDS, "sds3"), "");
 	sys.copy[0][1].state = PB__REPLICA_STATE__REPLICA_IN_SYNC;
 	sys.sds[3].up = false;
-	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "\"sds4\" is down"));
+	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "\"sds4\" is already down"));
 	sys.sds[3].up = true;
 	sys.dev[2].state = PB__DEVICE_STATE__DEVICE_FAILED;
 	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "\"sds3-d1\""));

@@ -99,9 +99,10 @@ static void check_example(const struct cli_verb *v)
 	int argc = 0, skip = *v->verb ? 2 : 1;
 	struct cli_args args = {0};
 	struct ash_error err;
-	char *argv[32];
+	char *argv[32], *rest;
 
-	for (char *word = strtok(line, " \\\n&"); word && argc < 32; word = strtok(NULL, " \\\n&"))
+	for (char *word = strtok_r(line, " \\\n&", &rest); word && argc < 32;
+	     word = strtok_r(NULL, " \\\n&", &rest))
 		argv[argc++] = word;
 	err = cli_parse(v, argc - skip, argv + skip, &args);
 	cli_args_done(&args);

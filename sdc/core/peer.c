@@ -421,7 +421,7 @@ static void on_hello(struct sdc_peer *peer, struct ash_msg *msg)
 	if (ash_hello_decode(msg->data, msg->data_bytes, &hello) ||
 	    hello.sender_kind != ASH_SENDER_SDS || hello.sender != peer->sds ||
 	    memcmp(hello.system, ash_map_system_uuid(sdc->map), 16)) {
-		refuse(peer, "somebody else answers at this address", 64);
+		refuse(peer, "a different SDS answers at this address", 64);
 		return;
 	}
 	peer->state = PEER_UP;

@@ -632,8 +632,7 @@ void pg_accuse_lessors(struct sds_pg *pg, uint64_t now, uint64_t since)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++)
 		if (!lets_read(pg, i, now, since) && !is_ahead(pg, i, now))
-			pg_accuse(
-				pg->s, pg->row.replica[i].sds, 0,
-				"its server renews no read lease in time; the network between the "
-				"servers is cut off, or takes longer than a second to and fro");
+			pg_accuse(pg->s, pg->row.replica[i].sds, 0,
+				  "read lease renewal timed out; the SDSs are partitioned or "
+				  "their round-trip time exceeds 1 s");
 }

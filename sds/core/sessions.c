@@ -210,14 +210,14 @@ static const char *check_hello(struct sds *s, const struct ash_msg *msg, struct 
 	 * Those of the old one must not be taken for newer. */
 	if (msg->h.node && msg->h.node != s->self) {
 		mdm_want_map(s);
-		return "another SDS was meant";
+		return "wrong SDS id";
 	}
 	if (h->auth_kind || h->auth_bytes)
-		return "this SDS knows no kind of authentication";
+		return "this SDS does not support authentication";
 	if (h->sender_kind != ASH_SENDER_SDC && h->sender_kind != ASH_SENDER_SDS)
 		return "unknown kind of sender";
 	if (h->reactor != s->cfg.reactor)
-		return "another reactor was meant";
+		return "wrong reactor";
 	if (h->sender_kind == ASH_SENDER_SDS && !ash_map_sds(s->map, h->sender)) {
 		mdm_want_map(s);
 		return "the sending SDS is not in our map";

@@ -82,8 +82,37 @@ static void on_granted(struct sds_range *range)
 	begin(range->owner);
 }
 
+#define PARKED_OPS (CLIENT_OPS / 4)
+#define PARKED_OPS_PER_SENDER 32u
+#define PARKED_BYTES (4u << 20)
+
+/*
+ * A PG can stay unavailable for long, and a connection carries many volumes. Parked requests must
+ * not use up the operations or buffers whose lack would pause it.
+ */
+static bool may_park(const struct sds_op *op)
+{
+	uint32_t all = 0, own = 0, bytes = 0;
+
+	for (unsigned i = 0; i < op->s->clients_made; i++) {
+		const struct sds_op *other = op->s->client_ops[i];
+
+		if (other == op || other->stage != OP_PARKED)
+			continue;
+		all++;
+		own += other->sender == op->sender;
+		if (other->req && other->req->buf)
+			bytes += other->req->buf->bytes;
+	}
+	return all < PARKED_OPS && own < PARKED_OPS_PER_SENDER && bytes < PARKED_BYTES;
+}
+
 static void park(struct sds_op *op)
 {
+	if (!may_park(op)) {
+		op_finish(op, ASH_ST_RETRY);
+		return;
+	}
 	sds_range_unlock(&op->s->locks, &op->range);
 	op->stage = OP_PARKED;
 	ash_list_push_back(&op->pg->parked, &op->link);

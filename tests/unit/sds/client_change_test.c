@@ -302,9 +302,49 @@ static void what_was_never_written_stays_zero_without_space(void **state)
 	side_free(x);
 }
 
+/* Return: how many of more requests than the SDS has operations it keeps for an unavailable PG. */
+static unsigned flood_blocked_pg(uint32_t buffer_bytes)
+{
+	struct side *x = side_new(0);
+	struct ash_buf buf = {.bytes = buffer_bytes};
+	struct ash_msg msg = {.h = {.op = ASH_OP_DISCARD,
+				    .node = NODE,
+				    .gen = 5,
+				    .length = ASH_BLOCK_BYTES,
+				    .mark = EPOCH},
+			      .buf = &buf};
+	struct wire wire;
+	unsigned parked;
+
+	client_init(&wire, x);
+	new_row(x, 5);
+	x->pg.blocked = true;
+	for (unsigned i = 0; i < 2 * CLIENT_OPS; i++) {
+		op_discard(op_of_message(&wire.ses, &msg, false));
+		if (!wire.answer)
+			continue;
+		assert_int_equal(wire.answer->h.status, ASH_ST_RETRY);
+		wire.answer->sent(wire.answer);
+		wire.answer = NULL;
+	}
+	assert_false(wire.ses.paused);
+	parked = wire.sender.ops;
+	wire.ses.conn = NULL;
+	op_session_gone(&wire.ses);
+	side_free(x);
+	return parked;
+}
+
+static void an_unavailable_pg_does_not_pause_the_connection(void **state)
+{
+	assert_int_equal(flood_blocked_pg(ASH_BLOCK_BYTES), 32);
+	assert_int_equal(flood_blocked_pg(ASH_CHUNK_BYTES), 4);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(an_unavailable_pg_does_not_pause_the_connection),
 		cmocka_unit_test(no_flush_succeeds_while_a_failure_is_news),
 		cmocka_unit_test(a_disk_that_hangs_holds_up_its_own_clients_only),
 		cmocka_unit_test(a_flush_waits_for_the_map_that_others_have),

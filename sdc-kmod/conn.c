@@ -225,7 +225,8 @@ static void check_progress(struct ask_conn *c, unsigned long since)
 {
 	u32 stall_ms = ash_paths_stall_ms(&c->paths);
 
-	if (elapsed(since, stall_ms) && elapsed(c->heard_at, stall_ms))
+	c->stalled = elapsed(since, stall_ms) && elapsed(c->heard_at, stall_ms);
+	if (c->stalled)
 		ash_paths_suspect(&c->paths, c->worker->now_ms);
 	if (c->state != ASK_UP) {
 		if (time_after_eq(jiffies, c->due))
@@ -254,6 +255,7 @@ void ask_conn_tick(struct ask_conn *c)
 {
 	unsigned long since;
 
+	c->stalled = false;
 	if (awaits_sds(c, &since))
 		check_progress(c, since);
 	ask_paths_tick(c);

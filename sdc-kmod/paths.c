@@ -7,7 +7,6 @@
 #include <linux/slab.h>
 
 #include "common/shared/crc32c.h"
-#include "proto/wire/probe.h"
 
 #define PROBE_IDLE_MS 60000u /* an unused connection stops probing */
 
@@ -149,12 +148,24 @@ static void run_probes(struct ask_conn *c)
 	ask_worker_timer(c->worker, jiffies + msecs_to_jiffies(max(due_ms, now_ms) - now_ms));
 }
 
+static bool is_unused(const struct ask_conn *c)
+{
+	return list_empty(&c->flows) &&
+	       time_after(jiffies, c->used_at + msecs_to_jiffies(PROBE_IDLE_MS));
+}
+
 static bool wants_probes(const struct ask_conn *c)
 {
 	/* Probing the only path can reveal nothing but an MTU mismatch, which takes the echo. */
 	if (c->paths.count == 1 && !(c->features & ASH_FEATURE_PROBE))
 		return false;
-	return time_before(jiffies, c->used_at + msecs_to_jiffies(PROBE_IDLE_MS));
+	if (is_unused(c))
+		return false;
+	for (u32 i = 0; i < ASH_PATHS_MAX; i++)
+		if (c->paths.path[i].id && c->paths.path[i].state != ASH_PATH_UP)
+			return true;
+	/* One worker is enough for the routine checks of healthy paths. */
+	return c->worker->queue == 0 || c->stalled || !list_empty(&c->probes);
 }
 
 /* ------------------------------------------------------------ failover */
@@ -217,6 +228,10 @@ static void describe(const struct ask_conn *c, const struct ash_path *path, stru
 		.active = c->state == ASK_UP && c->link->path_id == path->id,
 	};
 	memcpy(to->ip, path->ip, sizeof(to->ip));
+	if (is_unused(c) && !to->active) { /* no probe keeps the state current */
+		to->state = ASH_PATH_UNTESTED;
+		to->fault = ASH_FAULT_NONE;
+	}
 }
 
 /* Return: the number of paths, which may exceed @room. */

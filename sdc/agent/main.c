@@ -132,7 +132,12 @@ static void on_turn(void *arg)
 
 static void on_tick(struct ev_loop *loop, ev_timer *w, int revents)
 {
+	static struct paths_reporter reporter;
+	const ev_io *ctl = w->data;
+
 	agent_tick(agent);
+	paths_report(&reporter, ctl->fd, sdc_map(client.sdc), ash_mgmt_ctl(client.mgmt),
+		     ash_reactor_port(client.reactor)->turn_ns);
 }
 
 static void on_ctl(struct ev_loop *loop, ev_io *w, int revents)
@@ -161,6 +166,7 @@ static void run(int ctl, const struct opts *o)
 	ev_signal_init(&intr, on_signal, SIGINT);
 	ev_timer_init(&tick, on_tick, TICK_S, TICK_S);
 	ev_io_init(&io, on_ctl, ctl, EV_READ);
+	tick.data = &io;
 	ev_signal_start(loop, &term);
 	ev_signal_start(loop, &intr);
 	ev_timer_start(loop, &tick);

@@ -8,7 +8,10 @@
 #include <sys/ioctl.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/io/endpoint.h"
+#include "common/map/path_monitor.h"
+#include "common/shared/chunk_pg.h"
 #include "proto/uapi/ashlar_ctl.h"
 
 _Static_assert(ASH_ADDRESSES_MAX <= ASH_CTL_ADDRESSES_MAX, "the ioctl holds all addresses");
@@ -58,17 +61,24 @@ int paths_send(int ctl, const struct ash_map *map, enum ash_transport_mode mode)
 	return 0;
 }
 
-static int compare_paths(const void *left, const void *right)
+static int compare_routes(const struct ash_ctl_path *a, const struct ash_ctl_path *b)
 {
-	const struct ash_ctl_path *a = left;
-	const struct ash_ctl_path *b = right;
 	int by_address = memcmp(a->ip, b->ip, sizeof(a->ip));
 
 	if (a->sds != b->sds)
 		return a->sds < b->sds ? -1 : 1;
-	if (a->queue != b->queue)
-		return a->queue - b->queue;
-	return by_address ? by_address : a->transport - b->transport;
+	if (by_address)
+		return by_address;
+	return a->port != b->port ? a->port - b->port : a->transport - b->transport;
+}
+
+static int compare_paths(const void *left, const void *right)
+{
+	const struct ash_ctl_path *a = left;
+	const struct ash_ctl_path *b = right;
+	int by_route = compare_routes(a, b);
+
+	return by_route ? by_route : a->queue - b->queue;
 }
 
 static void print_path(const struct ash_ctl_path *p)
@@ -84,7 +94,8 @@ static void print_path(const struct ash_ctl_path *p)
 	       p->fault ? ash_path_fault_text(p->fault) : "-");
 }
 
-int paths_print(int ctl)
+/* Sorted; the caller frees them. Return: 0 or -errno. */
+static int read_paths(int ctl, struct ash_ctl_path **ret_paths, uint32_t *ret_count)
 {
 	struct ash_ctl_paths query = {0};
 	struct ash_ctl_path *paths = NULL;
@@ -102,10 +113,87 @@ int paths_print(int ctl)
 		}
 	} while (query.count > query.room);
 	qsort(paths, query.count, sizeof(*paths), compare_paths);
+	*ret_paths = paths;
+	*ret_count = query.count;
+	return 0;
+}
+
+int paths_print(int ctl)
+{
+	struct ash_ctl_path *paths = NULL;
+	uint32_t count = 0;
+	int err = read_paths(ctl, &paths, &count);
+
+	if (err)
+		return err;
 	printf("%-6s %-5s %-24s %-9s %-10s %-6s %15s %15s %s\n", "SDS", "QUEUE", "ADDRESS",
 	       "TRANSPORT", "STATE", "ACTIVE", "SENT_BYTES", "RECEIVED_BYTES", "FAULT");
-	for (uint32_t i = 0; i < query.count; i++)
+	for (uint32_t i = 0; i < count; i++)
 		print_path(&paths[i]);
 	free(paths);
 	return 0;
+}
+
+/* Combines the workers' views of each path; the worst state wins. Return: the new count. */
+static uint32_t merge_queues(struct ash_ctl_path *paths, uint32_t count)
+{
+	uint32_t merged = 0;
+
+	for (uint32_t i = 0; i < count; i++) {
+		struct ash_ctl_path *to;
+
+		if (!merged || compare_routes(&paths[merged - 1], &paths[i]) != 0) {
+			paths[merged++] = paths[i];
+			continue;
+		}
+		to = &paths[merged - 1];
+		to->sent_bytes += paths[i].sent_bytes;
+		to->received_bytes += paths[i].received_bytes;
+		to->active |= paths[i].active;
+		if (paths[i].state > to->state) {
+			to->state = paths[i].state;
+			to->fault = paths[i].fault;
+		}
+	}
+	return merged;
+}
+
+static void add_to_report(Pb__PathReport *report, const struct ash_ctl_path *p)
+{
+	struct ash_paths set = {.count = 1};
+
+	set.path[0] = (struct ash_path){.id = ASH_PATHS_MAX,
+					.port = p->port,
+					.transport = p->transport,
+					.state = p->state,
+					.fault = p->fault,
+					.sent_bytes = p->sent_bytes,
+					.received_bytes = p->received_bytes};
+	memcpy(set.path[0].ip, p->ip, sizeof(p->ip));
+	ash_path_report_add(report, p->sds, &set, p->active ? set.path[0].id : ASH_PATH_NONE);
+}
+
+void paths_report(struct paths_reporter *reporter, int ctl, const struct ash_map *map,
+		  struct ash_ctl *mdm, uint64_t now_ns)
+{
+	struct ash_ctl_path *paths = NULL;
+	uint32_t count = 0;
+	uint64_t digest = 0;
+
+	if (!(ash_map_features(map) & ASH_GATE_MULTIPATH) || read_paths(ctl, &paths, &count))
+		return;
+	count = merge_queues(paths, count);
+	for (uint32_t i = 0; i < count; i++)
+		digest = ash_mix64(digest +
+				   (paths[i].fault << 16 | paths[i].state << 8 | paths[i].active));
+	if (count && (digest != reporter->digest || now_ns >= reporter->due_ns)) {
+		Pb__PathReport *report = ash_path_report_new();
+
+		for (uint32_t i = 0; i < count; i++)
+			if (ash_map_sds(map, paths[i].sds))
+				add_to_report(report, &paths[i]);
+		reporter->digest = digest;
+		reporter->due_ns = now_ns + ash_path_report_send(report, mdm);
+	}
+	free(paths);
 }

@@ -43,6 +43,15 @@ def test_faults():
     run(("faults.py", kmod.module()))
 
 
+def test_shared_connections_and_paths():
+    run(("sharing.py", kmod.module()))
+
+
+@pytest.mark.full
+def test_200_volumes():
+    run(("hypervisor.py", kmod.module()))
+
+
 @pytest.mark.skipif(not CHECKS, reason="only the kernel of tests/vm/checks can be told to run out of memory")
 def test_without_memory():
     run(("memory.py", kmod.module()), options=("--append", "kmemleak=on"))

@@ -15,7 +15,7 @@ endif()
 if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   ashlar_program(ashlar-sim main.c run.c scrub.c cut_off.c cluster.c setup.c operator.c mdm.c mdm_loss.c ctl.c load.c
     load_io.c load_open.c change.c faults.c fault_sds.c fault_report.c fault_net.c fault_disk.c fault_meta.c
-    fault_roles.c fleet.c loss.c upkeep.c policy.c room.c checks.c)
+    fault_roles.c fleet.c loss.c multipath.c upkeep.c policy.c room.c checks.c)
   target_link_libraries(ashlar-sim PRIVATE
     ashlar_simworld ashlar_mdm_core ashlar_sds_core ashlar_sdc_core ashlar_map ashlar_proto)
 
@@ -31,11 +31,15 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_mdm_loss unit 600 --runs 8 --jobs 2 --scenario mdm_loss)
   # Among them two pools on the same servers, one of them without a volume.
   sim_test(sim_cut_off unit 600 --runs 15 --jobs 2 --scenario cut_off)
+  sim_test(sim_link_cut unit 600 --runs 6 --jobs 2 --scenario link_cut)
   # Clocks of data servers stand still: in each seed, with two clients at least that share volumes.
   sim_test(sim_vm_pause unit 600 --runs 30 --jobs 2 --scenario vm_pause)
   sim_test(sim_deterministic unit 600 --runs 6 --jobs 2 --twice)
   sim_test(sim_long slow 3600 --runs 1000 --jobs 2 --all-hit)
   # What is planted must be found, and by the right check.
+  sim_test(sim_canary_queue unit 600 --runs 30 --scenario link_cut --canary queue)
+  set_tests_properties(sim_canary_queue PROPERTIES
+    PASS_REGULAR_EXPRESSION "event=violation seed=[0-9]+ check=history")
   sim_test(sim_canary_lie unit 600 --runs 3 --scenario calm --canary lie)
   sim_test(sim_canary_repl unit 600 --runs 3 --scenario calm --canary repl)
   set_tests_properties(sim_canary_lie PROPERTIES

@@ -235,4 +235,5 @@ void fault_net_heal(struct faults *f)
 	sim_cancel(f->c->w, &f->heal_cut);
 	memset(f->c->fabric.slow_until, 0, sizeof(f->c->fabric.slow_until));
 	f->c->fabric.far_until = 0;
+	memset(f->c->fabric.link, 0, sizeof(f->c->fabric.link));
 }

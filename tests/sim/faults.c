@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/multipath.h"
 #include "tests/sim/policy.h"
 
 #define SECOND_WITHIN (6 * SIM_S)
@@ -49,6 +50,9 @@ static const struct {
 	[FAULT_PARTITION] = {"partition", 5, 0},
 	[FAULT_SPLIT] = {"split", 14, 24},
 	[FAULT_CUT_OFF] = {"cut_off", 4, 4},
+	[FAULT_LINK_CUT] = {"link_cut", 16, 8},
+	[FAULT_MTU] = {"mtu", 5, 2},
+	[FAULT_ADDRESS] = {"address", 6, 2},
 	[FAULT_FULL_POOL] = {"full_pool", 20, 0},
 	[FAULT_DRAIN_POOL] = {"drain_pool", 20, 0},
 	[FAULT_HAND_OVER] = {"hand_over", 16, 6},
@@ -256,6 +260,15 @@ static void net_fault(struct faults *f, enum fault_kind kind, const struct subje
 		break;
 	case FAULT_PARTITION:
 		fault_partition(f);
+		break;
+	case FAULT_LINK_CUT:
+		multipath_cut_link(f->c, one);
+		break;
+	case FAULT_MTU:
+		multipath_break_mtu(f->c, one);
+		break;
+	case FAULT_ADDRESS:
+		multipath_change_address(f->c, one);
 		break;
 	case FAULT_CUT_OFF:
 		fault_cut_off(f, one);

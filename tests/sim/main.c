@@ -95,7 +95,7 @@ static void usage(FILE *to)
 	fprintf(to,
 		"usage: ashlar-sim [--seed N] [--runs M] [--ops N] [--jobs J] [--scenario NAME]\n"
 		"                  [--leave-out RULE] [--trace] [--twice] [--all-hit] [--keep-going]\n"
-		"                  [--canary lie|repl]\n"
+		"                  [--canary lie|repl|queue]\n"
 		"  --seed N         first seed (1)\n"
 		"  --runs M         how many seeds (1)\n"
 		"  --ops N          client operations per seed (2000)\n"
@@ -408,6 +408,8 @@ static int parse(int argc, char **argv, struct opts *o)
 			break;
 		case 'k':
 			o->run.canary = !strcmp(optarg, "repl") ? SIM_CANARY_REPL : SIM_CANARY_LIE;
+			if (!strcmp(optarg, "queue"))
+				o->run.canary = SIM_CANARY_QUEUE;
 			break;
 		case 't':
 			o->run.trace = true;

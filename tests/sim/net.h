@@ -14,6 +14,14 @@
 #include "tests/sim/proc.h"
 
 #define SIM_HOSTS_MAX 32
+#define SIM_NETWORKS 2
+#define SIM_NETWORK_BYTE 14 /* of an IP address: 10.0.NETWORK.HOST */
+
+/* A host's link to one network. What it blocks is retransmitted when the fault ends, even if the
+ * sender has closed the connection since. */
+struct sim_link {
+	uint64_t down_until, rdma_down_until, small_mtu_until;
+};
 
 /* What connects all hosts. */
 struct sim_fabric {
@@ -30,6 +38,9 @@ struct sim_fabric {
 	unsigned place_chance; /* of 1000 data replies: asks on_place */
 	bool canary_repl;      /* now and then a replicated write is answered and not delivered */
 	struct sim_conn *all;  /* every connection, for faults */
+	struct sim_link link[SIM_HOSTS_MAX][SIM_NETWORKS];
+	bool has_rdma[SIM_HOSTS_MAX];
+	bool canary_queue; /* a client's failover changes its queue number */
 };
 
 void sim_fabric_init(struct sim_fabric *fabric, struct sim_world *w);

@@ -74,6 +74,40 @@ static bool swallow(struct sim_conn *c, const struct ash_msg *m)
 	return true;
 }
 
+/* Until when a link at either end blocks a message of that size; in the past if none does. */
+static uint64_t blocked_until(const struct sim_conn *c, uint32_t bytes)
+{
+	const struct sim_host *ends[] = {c->from, c->to};
+	uint64_t until = 0;
+
+	for (unsigned i = 0; i < 2; i++) {
+		const struct sim_link *link = &c->f->link[ends[i]->index][c->network];
+
+		if (link->down_until > until)
+			until = link->down_until;
+		if (c->c.transport == ASH_TRANSPORT_RDMA && link->rdma_down_until > until)
+			until = link->rdma_down_until;
+		if (bytes > 1400 && link->small_mtu_until > until)
+			until = link->small_mtu_until;
+	}
+	return until;
+}
+
+/* The canary: the SDS sees one queue per network, so a retry on the other one fences nothing. */
+static void cross_queues(const struct sim_conn *c, const struct ash_msg *m, struct packet *k)
+{
+	struct ash_wire_hello wire;
+	struct ash_hello hello;
+
+	if (!c->f->canary_queue || m->h.op != ASH_OP_HELLO ||
+	    ash_hello_decode(m->data, m->data_bytes, &hello) ||
+	    hello.sender_kind != ASH_SENDER_SDC || (hello.queue & ASH_QUEUE_PROBE))
+		return;
+	hello.queue = (uint16_t)(hello.queue + c->network);
+	ash_hello_encode(&hello, &wire);
+	memcpy(k->payload, &wire, sizeof(wire));
+}
+
 static void transmit(struct sim_conn *c, const struct ash_msg *m)
 {
 	struct sim_conn *to = c->peer;
@@ -82,6 +116,7 @@ static void transmit(struct sim_conn *c, const struct ash_msg *m)
 	if (swallow(c, m))
 		return;
 	k = encode(c, m);
+	cross_queues(c, m, k);
 
 	if (!to || to->state == CLOSED || to->state == BROKEN) {
 		free(k); /* into the void; this end hears of it later */
@@ -92,6 +127,8 @@ static void transmit(struct sim_conn *c, const struct ash_msg *m)
 		k->at = c->held_until + sim_below(c->f->w, SIM_MS);
 		c->f->w->n.held_messages++;
 	}
+	if (blocked_until(c, k->bytes) > k->at)
+		k->at = blocked_until(c, k->bytes) + sim_below(c->f->w, 200 * SIM_MS);
 	if (k->at <= to->last_arrival)
 		k->at = to->last_arrival + 1;
 	to->last_arrival = k->at;
@@ -185,7 +222,11 @@ static void on_connect_event(struct sim_event *event)
 
 	if (c->state != CONNECTING)
 		return;
-	if (!c->to->powered || sim_host_stands(c->to) || cut) {
+	if (c->c.transport == ASH_TRANSPORT_RDMA && !f->has_rdma[c->from->index]) {
+		sim_conn_break(c, -ENODEV);
+		return;
+	}
+	if (!c->to->powered || sim_host_stands(c->to) || cut || blocked_until(c, 0) > f->w->now) {
 		sim_conn_break(c, -ETIMEDOUT);
 		return;
 	}
@@ -195,6 +236,8 @@ static void on_connect_event(struct sim_event *event)
 	}
 	other = sim_conn_new(f, there, c->from);
 	other->state = UP;
+	other->network = c->network;
+	other->c.transport = c->c.transport;
 	other->c.up = true;
 	other->accept_due = true;
 	other->peer = c;
@@ -218,9 +261,11 @@ static struct ash_conn *net_connect(struct ash_net *net, const struct ash_endpoi
 	c = sim_conn_new(f, n->p, host ? host : n->p->host);
 	c->c.events = events;
 	c->c.owner = owner;
+	c->c.transport = to->transport;
+	c->network = to->ip[SIM_NETWORK_BYTE] % SIM_NETWORKS;
 	c->state = CONNECTING;
 	c->connect_event.fn = on_connect_event;
-	if (!host || !host->powered || sim_host_stands(host) ||
+	if (!host || !host->powered || sim_host_stands(host) || blocked_until(c, 0) > f->w->now ||
 	    f->cut[c->from->index][c->to->index] || f->cut[c->to->index][c->from->index])
 		ns = SIM_S + sim_below(f->w, 2 * SIM_S);
 	sim_in(f->w, &c->connect_event, ns);
@@ -258,8 +303,8 @@ static bool net_silent(struct ash_conn *conn)
 	const struct sim_conn *c = (const struct sim_conn *)conn;
 	const struct sim_fabric *f = c->f;
 
-	return !c->to->powered || sim_host_stands(c->to) || f->cut[c->from->index][c->to->index] ||
-	       f->cut[c->to->index][c->from->index];
+	return !c->to->powered || sim_host_stands(c->to) || blocked_until(c, 0) > f->w->now ||
+	       f->cut[c->from->index][c->to->index] || f->cut[c->to->index][c->from->index];
 }
 
 /* Who cannot send does not confirm anything. */
@@ -277,8 +322,22 @@ static uint64_t net_arrived(struct ash_conn *conn)
 	return c->arrived;
 }
 
+/* A process that listens at all does so on every network. */
+static int net_listen(struct ash_net *net, const struct ash_endpoint *at)
+{
+	const struct sim_net *n = (const struct sim_net *)net;
+
+	return n->f->has_rdma[n->p->host->index] ? ASH_TRANSPORTS_ALL : ASH_TRANSPORT_TCP;
+}
+
+static void net_unlisten(struct ash_net *net, const struct ash_endpoint *at)
+{
+}
+
 const struct ash_net_ops sim_net_ops = {
 	.connect = net_connect,
+	.listen = net_listen,
+	.unlisten = net_unlisten,
 	.send = net_send,
 	.close = net_close,
 	.pause = net_pause,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/sim/cut_off.h"
+#include "tests/sim/multipath.h"
 #include "tests/sim/policy.h"
 #include "tests/sim/room.h"
 #include "tests/sim/scrub.h"
@@ -386,6 +387,8 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	w->n.two_domains += shape.domains > 1;
 	if (w->failed)
 		return;
+	if (opts->kinds & 1ull << FAULT_LINK_CUT && (few_kinds(opts->kinds) || sim_chance(w, 350)))
+		multipath_set_up(r->c);
 	/* About as long as the faults last. */
 	load.think_ns = faults.count * faults.gap_ns * load.depth * shape.volumes / (opts->ops + 1);
 	r->load = load_new(r->c, &load);
@@ -404,6 +407,7 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 		policy_change(r->c);
 	r->faults = faults_new(r->c, r->load, r->checks, r->change, &faults);
 	r->c->fabric.canary_repl = opts->canary == SIM_CANARY_REPL;
+	r->c->fabric.canary_queue = opts->canary == SIM_CANARY_QUEUE;
 }
 
 static void work(struct run *r)
@@ -426,6 +430,8 @@ static void work(struct run *r)
 	no_strays(r);
 	if (!r->w.failed && !room_is_even(r->c))
 		sim_fail(&r->w, "room", "a device is full while the pool is not");
+	if (!r->w.failed && r->kinds == 1ull << FAULT_LINK_CUT)
+		multipath_check_failover(r->c, r->load);
 	without_clients(r);
 	without_network(r);
 	even_out(r);

@@ -75,6 +75,10 @@ struct sim_slot {
 	X(relayed)                                                                                 \
 	X(split)                                                                                   \
 	X(cut_off)                                                                                 \
+	X(multipath)                                                                               \
+	X(link_cut)                                                                                \
+	X(mtu_mismatch)                                                                            \
+	X(address_change)                                                                          \
 	X(rows_late)                                                                               \
 	X(reports_late)                                                                            \
 	X(old_report)                                                                              \

@@ -132,7 +132,7 @@ def test_sds_options(sds, change, words):
 def test_settings_in_a_file(sds, tmp_path):
     conf = tmp_path / "sds.conf"
     for text, words in (("colour = blue\n", ["line 1", '"colour"', "--help"]), ("[x]\n= 3\n", ["line 2"]),
-                        ("devices = " + "d" * 300 + "\n", ["line 1", "190"]), (b"a\0b", ["cannot be read"])):
+                        ("devices = 'd\n", ["line 1", "closing quote"]), (b"a\0b", ["binary"])):
         conf.write_bytes(text if isinstance(text, bytes) else text.encode())
         refused([*sds.argv, "--conf", str(conf)], 2, conf, *words)
     refused([*sds.argv, "--conf", str(tmp_path / "none")], 2, tmp_path / "none", "No such file")
@@ -232,5 +232,5 @@ def test_an_nbd_server_that_cannot_listen(tmp_path):
         s.bind(("127.0.0.1", 0))
         s.listen()
         at = f"127.0.0.1:{s.getsockname()[1]}"
-        refused(nbd(tmp_path, "--guid", GUID, "--listen", at), 1, at, "another process")
+        refused(nbd(tmp_path, "--guid", GUID, "--listen", at), 1, at, "process that uses it")
     assert not os.path.exists(tmp_path / "s"), "the socket of a server that could not start is left"

@@ -4,19 +4,8 @@
  * copy on a write-back device (or of those written since the last round, if nobody else can have
  * written); flushes submitted meanwhile share the next round.
  *
- * An SDS flushes all its devices and those of its secondaries, in whatever role they are. So a
- * round is complete when each PG's primary *as of now* has answered in it. An SDS that answers with
- * a newer map than ours may have lost PGs that we still believe it leads: the round waits until our
- * map is as new as each answer, and asks those that took over.
- *
- * Where a PG is handed over its old primary stays, with what it wrote in its cache. The new one has
- * it flushed only if it knows that it leads the PG. So a request names the newest row that the SDS
- * has to know, and one that took a PG over after it was asked is asked once more. So is one whose
- * answer is older than a row of a PG that it leads: another may have led it just then.
- *
- * Where a group is served by a copy that lost its volatile cache (the row's cold_at), what this
- * client wrote there and did not flush may be gone, and no later flush can bring it back: the next
- * one fails, once.
+ * An SDS flushes all its devices and those of its secondaries, in whatever role they are. The
+ * rules for completion and for lost caches are in common/shared/client/flush_round.h.
  *
  * Who flushes after each single write waits for two journeys to the servers and on to their second
  * copies. Such a write goes out as one with FUA: then there is nothing left for the flush to do.
@@ -105,7 +94,7 @@ void sdc_flush_wrote(struct sdc_req *req, int status)
 	else
 		f->complete_once = false; /* not to be noted: the next asks everybody */
 	if (!status && row && req->gen < row->cold_at)
-		f->lost = true; /* the acknowledge came later than the news of the loss */
+		f->loss.found = true; /* the acknowledge came later than the news of the loss */
 }
 
 static uint64_t primary_of(const struct ash_row *row)
@@ -131,7 +120,7 @@ void sdc_flush_row(struct sdc *sdc, const struct ash_map_pool *pool, uint32_t pg
 		if (taken)
 			ash_bit_set(f->taken, pg);
 		if (cold && (ash_bit_get(f->dirty, pg) || ash_bit_get(f->flushing, pg)))
-			f->lost = true;
+			f->loss.found = true;
 	}
 }
 
@@ -167,7 +156,7 @@ static struct flush_slot *slot_of(struct flush *f, struct sdc_peer *peer)
 		f->slot = ash_xrealloc(f->slot, f->room * sizeof(*f->slot));
 	}
 	peer->slot_hint = f->slots;
-	f->slot[f->slots] = (struct flush_slot){.peer = peer, .state = SLOT_NEEDED};
+	f->slot[f->slots] = (struct flush_slot){.peer = peer};
 	return &f->slot[f->slots++];
 }
 
@@ -188,13 +177,8 @@ bool sdc_row_write_back(const struct ash_map *map, const struct ash_row *row)
 
 static void need(struct flush *f, struct flush_slot *s, const struct ash_row *row, uint32_t pg)
 {
-	s->needed = true;
-	if (row->gen > s->gen)
-		s->gen = row->gen;
-	if (!ash_bit_get(f->taken, pg))
-		return;
+	ash_flush_need(&s->target, row->gen, ash_bit_get(f->taken, pg));
 	ash_bit_clear(f->taken, pg);
-	s->again = s->state != SLOT_NEEDED;
 }
 
 /* Marks the slots that are needed. False: a PG is served by nobody, so the round cannot end. */
@@ -204,7 +188,7 @@ static bool mark_needed(struct sdc_vol *vol)
 	bool served = true;
 
 	for (unsigned i = 0; i < f->slots; i++)
-		f->slot[i].needed = false;
+		f->slot[i].target.needed = false;
 	for (uint32_t pg = 0; pg < f->pgs; pg++) {
 		const struct ash_row *row = &vol->pool->rows[pg];
 		struct sdc_peer *peer;
@@ -237,7 +221,7 @@ static void slot_cancel(struct flush_slot *s)
 	struct sdc_req *req = s->req;
 
 	s->req = NULL;
-	s->state = SLOT_NEEDED;
+	s->target.state = ASH_FLUSH_UNSENT;
 	if (req)
 		sdc_req_pull(req, -ECANCELED);
 }
@@ -245,9 +229,8 @@ static void slot_cancel(struct flush_slot *s)
 /* Tells of a loss, once. */
 static int take_loss(struct sdc_vol *vol)
 {
-	if (!vol->flush.lost)
+	if (!ash_cache_loss_report(&vol->flush.loss))
 		return 0;
-	vol->flush.lost = false;
 	sdc_trace(vol->sdc, ASH_LOG_ERROR,
 		  "event=unflushed_lost volume=%s why=\"all replicas of a PG lost their "
 		  "volatile caches; what was written since the last flush may be gone\"",
@@ -263,7 +246,7 @@ static void round_end(struct sdc_vol *vol, int status)
 
 	status = status ? status : loss;
 	for (unsigned i = 0; i < f->slots; i++)
-		if (f->slot[i].state == SLOT_OUT)
+		if (f->slot[i].req)
 			slot_cancel(&f->slot[i]);
 	for (uint32_t i = 0; i < ASH_BITMAP_WORDS(f->pgs); i++) {
 		/* What was not made durable must not be forgotten. */
@@ -291,24 +274,10 @@ static void slot_ask(struct sdc_vol *vol, struct flush_slot *s)
 		return;
 	}
 	req->peer = s->peer;
-	req->gen = s->gen;
+	req->gen = s->target.gen;
 	s->req = req;
-	s->state = SLOT_OUT;
-	s->again = s->sure = false;
+	ash_flush_sent(&s->target);
 	sdc_req_start(req);
-}
-
-/* It may have led one of its groups no more when it flushed, and lead it again now: then that has a
- * row that is newer than the answer. Once it is known that there was none, later rows do not
- * matter. */
-static void check_answer(const struct sdc_vol *vol, struct flush_slot *s)
-{
-	if (s->state != SLOT_DONE || s->sure)
-		return;
-	if (s->gen > s->version)
-		s->state = SLOT_NEEDED;
-	else
-		s->sure = ash_map_version(vol->sdc->map) >= s->version;
 }
 
 void sdc_flush_eval(struct sdc_vol *vol)
@@ -322,15 +291,14 @@ void sdc_flush_eval(struct sdc_vol *vol)
 	complete = mark_needed(vol);
 	for (unsigned i = 0; i < f->slots; i++) {
 		struct flush_slot *s = &f->slot[i];
+		enum ash_flush_step step =
+			ash_flush_next(&s->target, ash_map_version(vol->sdc->map));
 
-		if (!s->needed && s->state == SLOT_OUT)
-			slot_cancel(s); /* it leads nothing of ours any more; it may be dead */
-		check_answer(vol, s);
-		if (s->again && s->state == SLOT_DONE)
-			s->state = SLOT_NEEDED;
-		if (s->needed && s->state == SLOT_NEEDED)
+		if (step == ASH_FLUSH_CANCEL)
+			slot_cancel(s);
+		else if (step == ASH_FLUSH_SEND)
 			slot_ask(vol, s);
-		if (s->needed && s->state != SLOT_DONE)
+		if (step == ASH_FLUSH_SEND || step == ASH_FLUSH_WAIT)
 			complete = false;
 	}
 	if (ash_map_version(vol->sdc->map) < f->need_version) {
@@ -387,14 +355,13 @@ void sdc_flush_reply(struct sdc_req *req, int status, uint64_t place_version)
 		struct flush_slot *s = &f->slot[i];
 
 		if (s->req != req) {
-			out |= s->needed && s->state == SLOT_OUT;
+			out |= s->target.needed && s->req;
 			continue;
 		}
 		s->req = NULL;
-		s->version = place_version;
-		s->state = status ? SLOT_NEEDED : SLOT_DONE;
+		ash_flush_replied(&s->target, place_version);
 		if (!vol->sdc->rows_moved) /* else they are looked at in this turn */
-			check_answer(vol, s);
+			ash_flush_validate(&s->target, ash_map_version(vol->sdc->map));
 		if (status) {
 			round_end(vol, status);
 			return;

@@ -75,6 +75,9 @@ void sdc_io_complete(struct sdc_io *io, int status)
 {
 	struct io_priv *p = io_priv(io);
 
+	if (!status && changes(io) && !(p->durable && io->kind == SDC_WRITE) &&
+	    io->offset % ASH_CHUNK_BYTES + io->bytes > ASH_CHUNK_BYTES)
+		ash_cache_loss_split_done(&p->vol->flush.loss, p->loss_reports);
 	p->cursor = io->bytes;
 	has_moved(io);
 	ash_list_remove(&p->all);
@@ -389,6 +392,7 @@ void sdc_io_admit(struct sdc_vol *vol, struct sdc_io *io)
 		sdc_flush_submit(vol, io);
 		return;
 	}
+	p->loss_reports = vol->flush.loss.reports;
 	if (changes(io))
 		p->durable = sdc_flush_before(vol, io);
 	enqueue(vol, io);

@@ -11,6 +11,7 @@
 
 #include "common/base/log.h"
 #include "common/base/switches.h"
+#include "common/shared/client/hello.h"
 #include "sdc/core/sdc_int.h"
 
 static void on_up(struct ash_conn *conn);
@@ -348,21 +349,27 @@ static void hello_sent(struct ash_msg *msg)
 {
 }
 
+static struct ash_handshake handshake_of(const struct sdc_peer *peer)
+{
+	const struct sdc *sdc = peer->sdc;
+
+	return (struct ash_handshake){
+		.system = ash_map_system_uuid(sdc->map),
+		.sdc = sdc->id,
+		.session = sdc->session,
+		.sds = peer->sds,
+		.dr_epoch = ash_map_dr_epoch(sdc->map),
+		.queue = sdc->cfg.queue,
+		.reactor = peer->reactor,
+		.path = peer->path,
+	};
+}
+
 static void on_up(struct ash_conn *conn)
 {
 	struct sdc_peer *peer = conn->owner;
 	struct sdc *sdc = peer->sdc;
-	struct ash_hello hello = {
-		.version_min = ASH_WIRE_VERSION_MIN,
-		.version_max = ASH_WIRE_VERSION,
-		.sender_kind = ASH_SENDER_SDC,
-		.dr_epoch = ash_map_dr_epoch(sdc->map),
-		.sender = sdc->id,
-		.session = sdc->session,
-		.features = ASH_FEATURES_KNOWN,
-		.queue = sdc->cfg.queue,
-		.reactor = peer->reactor,
-	};
+	struct ash_handshake handshake;
 
 	if (peer->state != PEER_CONNECTING)
 		return;
@@ -370,20 +377,15 @@ static void on_up(struct ash_conn *conn)
 		sdc_renew(sdc);
 		return;
 	}
-	hello.path = peer->path;
+	handshake = handshake_of(peer);
 	peer->raise = false;
-	memcpy(hello.system, ash_map_system_uuid(sdc->map), 16);
-	ash_hello_encode(&hello, &peer->hello_wire);
 	peer->state = PEER_HELLO;
 	peer->hello = (struct ash_msg){
-		.h = {.op = ASH_OP_HELLO,
-		      .path = peer->path,
-		      .node = peer->sds,
-		      .length = sizeof(peer->hello_wire)},
 		.data = (uint8_t *)&peer->hello_wire,
 		.data_bytes = sizeof(peer->hello_wire),
 		.sent = hello_sent,
 	};
+	ash_handshake_request(&handshake, &peer->hello.h, &peer->hello_wire);
 	ash_conn_send(conn, &peer->hello);
 	sdc_peer_timer(peer);
 }
@@ -398,8 +400,8 @@ static void refuse(struct sdc_peer *peer, const char *why, int bytes)
 			  (unsigned long long)peer->sds, bytes, why);
 	}
 	ash_monitor_failed(&peer->monitor, &peer->use, -EPROTO);
-	if (peer->failures < 8)
-		peer->failures = 8; /* no point in asking again soon */
+	if (peer->failures < ASH_HANDSHAKE_FAILURES)
+		peer->failures = ASH_HANDSHAKE_FAILURES;
 	sdc_want_map(peer->sdc);
 	sdc_peer_close(peer);
 }
@@ -407,25 +409,24 @@ static void refuse(struct sdc_peer *peer, const char *why, int bytes)
 static void on_hello(struct sdc_peer *peer, struct ash_msg *msg)
 {
 	struct sdc *sdc = peer->sdc;
-	struct ash_hello hello;
+	struct ash_handshake handshake = handshake_of(peer);
 	struct ash_list *l;
 
-	if (msg->h.op != ASH_OP_HELLO || !(msg->h.flags & ASH_F_REPLY)) {
+	switch (ash_handshake_check(&handshake, &msg->h, msg->data, msg->data_bytes,
+				    &peer->monitor.features)) {
+	case ASH_HANDSHAKE_OK:
+		break;
+	case ASH_HANDSHAKE_NOT_HELLO:
 		refuse(peer, "not a HELLO", 32);
 		return;
-	}
-	if (msg->h.status != ASH_ST_OK) {
+	case ASH_HANDSHAKE_REFUSED:
 		refuse(peer, (const char *)msg->data, (int)(msg->data_bytes & 255));
 		return;
-	}
-	if (ash_hello_decode(msg->data, msg->data_bytes, &hello) ||
-	    hello.sender_kind != ASH_SENDER_SDS || hello.sender != peer->sds ||
-	    memcmp(hello.system, ash_map_system_uuid(sdc->map), 16)) {
+	case ASH_HANDSHAKE_WRONG_PEER:
 		refuse(peer, "a different SDS answers at this address", 64);
 		return;
 	}
 	peer->state = PEER_UP;
-	peer->monitor.features = hello.features;
 	ash_monitor_heard(&peer->monitor, &peer->use);
 	sdc_paths_report_soon(sdc);
 	peer->heard_ns = sdc_now(sdc);

@@ -13,7 +13,7 @@ bool sdc_reply_place(struct sdc_req *req, const struct ash_hdr *h, uint8_t **ret
 	/* After two mismatches into a buffer of our own: then nobody else can have written there.
 	 */
 	if (req->op != ASH_OP_READ || h->op != ASH_OP_READ || !req->data || req->placed ||
-	    req->badsums >= 2 || req->vol->dead || h->length != req->length ||
+	    req->badsums >= ASH_MISMATCHES_BOUNCE || req->vol->dead || h->length != req->length ||
 	    h->offset != req->offset)
 		return false;
 	req->placed = true;
@@ -52,9 +52,7 @@ static int bad_sum(struct sdc_req *req, const char *where)
 			  where, req->vol->name, (unsigned long long)req->offset, req->length,
 			  (unsigned long long)req->peer->sds, req->badsums,
 			  (unsigned long long)sdc->stats.checksum_errors);
-	if (req->badsums >= BADSUM_MAX)
-		return -EIO;
-	return req->badsums == 1 ? REQ_AGAIN : REQ_LATER;
+	return ash_retry_after_mismatch(req->badsums);
 }
 
 static int got_data(struct sdc_req *req, const struct ash_msg *msg)
@@ -98,11 +96,8 @@ static int stale(struct sdc_req *req, const struct ash_msg *msg)
 	} else {
 		sdc_want_map(sdc);
 	}
-	if (req->op == ASH_OP_FLUSH)
-		return REQ_LATER;
 	have = sdc_route_row(req->vol, req->offset, NULL);
-	/* Newer than what we asked with: at once. The same: not in a hot loop. */
-	return have && have->gen > req->gen ? REQ_AGAIN : REQ_LATER;
+	return ash_retry_after_stale(req->op, req->gen, have ? have->gen : 0);
 }
 
 /* "Not mapped" and "fenced" end the open, not only the request. */
@@ -120,31 +115,26 @@ int sdc_reply_handle(struct sdc_req *req, struct ash_msg *msg)
 
 	if (msg->h.op != req->op)
 		return -EPROTO;
-	switch (msg->h.status) {
-	case ASH_ST_OK:
+	switch (ash_verdict_of(&msg->h)) {
+	case ASH_VERDICT_SUCCESS:
 		result = succeeded(req, msg);
 		break;
-	case ASH_ST_STALE:
+	case ASH_VERDICT_STALE:
 		result = stale(req, msg);
 		break;
-	case ASH_ST_NO_ROUTE:
+	case ASH_VERDICT_NO_ROUTE:
 		sdc_detour_failed(req, msg->h.mark != 0);
 		result = REQ_LATER;
 		break;
-	case ASH_ST_BEHIND:
-	case ASH_ST_RETRY:
+	case ASH_VERDICT_BACK_OFF:
 		result = REQ_LATER;
 		break;
-	case ASH_ST_NOT_MAPPED:
-	case ASH_ST_FENCED:
+	case ASH_VERDICT_FENCED:
 		return gone(req, msg->h.status);
-	case ASH_ST_BADSUM:
-		result = req->op == ASH_OP_WRITE ? bad_sum(req, "write") : REQ_LATER;
+	case ASH_VERDICT_CHECKSUM:
+		result = bad_sum(req, "write");
 		break;
-	case ASH_ST_NOSPACE:
-	case ASH_ST_MEDIUM:
-	case ASH_ST_INVALID:
-	case ASH_ST_READ_ONLY:
+	case ASH_VERDICT_FAILURE:
 		result = ash_status_errno(msg->h.status);
 		if (msg->h.status == ASH_ST_INVALID)
 			sdc_trace(req->sdc, ASH_LOG_ERROR,

@@ -10,9 +10,6 @@
 #include "common/shared/chunk_pg.h"
 #include "sdc/core/sdc_int.h"
 
-#define LATER_MIN_NS MS
-#define LATER_MAX_NS (250 * MS)
-
 /* ------------------------------------------------------------ the pool */
 
 uint32_t sdc_req_kept(const struct sdc *sdc)
@@ -178,7 +175,7 @@ bool sdc_req_prepare(struct sdc_req *req)
 {
 	if (req->op != ASH_OP_WRITE || req->prepared)
 		return true;
-	if ((!req->data || req->badsums >= 2) && !req->bounce) {
+	if ((!req->data || req->badsums >= ASH_MISMATCHES_BOUNCE) && !req->bounce) {
 		if (may_copy(req))
 			req->bounce =
 				ash_buf_get(req->sdc->port->bufs, req->length, ASH_BUF_CLIENT);
@@ -269,10 +266,8 @@ void sdc_req_backoff_tick(struct ash_timer *timer)
 static void later(struct sdc_req *req)
 {
 	struct sdc *sdc = req->sdc;
-	uint64_t ns = LATER_MIN_NS << (req->tries < 8 ? req->tries : 8);
+	uint64_t ns = ash_retry_delay_ms(req->tries) * MS;
 
-	if (ns > LATER_MAX_NS)
-		ns = LATER_MAX_NS;
 	req->tries += req->tries < UINT16_MAX;
 	req->state = REQ_BACKOFF;
 	ash_timer_set(sdc->port->timers, &req->timer, sdc_now(sdc) + sdc_jitter(sdc, ns));

@@ -16,6 +16,8 @@
 #include "common/base/list.h"
 #include "common/map/map.h"
 #include "common/map/path_monitor.h"
+#include "common/shared/client/flush_round.h"
+#include "common/shared/client/verdict.h"
 #include "common/shared/limiter.h"
 #include "common/shared/sdc_times.h"
 #include "sdc/core/sdc.h"
@@ -30,7 +32,6 @@
 #define COPIES_KEPT 2u	  /* large buffers are few: for volumes that have none */
 #define QUANTUM 8u	  /* pieces of one I/O before the next volume has its turn */
 #define RETURN_MS 100u	  /* a message that is to go elsewhere must come back by then */
-#define BADSUM_MAX 8u	  /* mismatches of one request before it fails */
 #define STATUS_INTERNAL 6 /* sdc_io.kind of block status, beside enum sdc_io_kind */
 
 enum req_state {
@@ -45,7 +46,7 @@ enum req_state {
 };
 
 /* What becomes of a request: a status <= 0 ends it. */
-enum { REQ_AGAIN = 1, REQ_LATER = 2 };
+enum { REQ_AGAIN = ASH_RETRY_NOW, REQ_LATER = ASH_RETRY_LATER };
 
 struct sdc_peer;
 
@@ -82,9 +83,10 @@ struct io_priv {
 	unsigned iov_at;
 	uint32_t pieces; /* in flight */
 	int status;
-	bool queued;	  /* in vol->queue, or behind others */
-	bool out_of_turn; /* a change that is not wholly begun, while later ones may be */
-	bool durable;	  /* WRITE: on all copies before it ends */
+	uint16_t loss_reports; /* ash_cache_loss.reports when admitted */
+	bool queued;	       /* in vol->queue, or behind others */
+	bool out_of_turn;      /* a change that is not wholly begun, while later ones may be */
+	bool durable;	       /* WRITE: on all copies before it ends */
 };
 _Static_assert(sizeof(struct io_priv) <= sizeof(((struct sdc_io *)0)->priv), "fits the I/O");
 
@@ -143,17 +145,11 @@ struct sdc_peer {
 	struct ash_wire_hello hello_wire;
 };
 
-enum slot_state { SLOT_NEEDED, SLOT_OUT, SLOT_DONE };
-
 /* One SDS in a flush round. */
 struct flush_slot {
 	struct sdc_peer *peer;
-	enum slot_state state;
-	bool needed, again;  /* again: it took a PG over after it was asked */
-	uint64_t gen;	     /* newest row of those that it leads */
-	uint64_t version;    /* DONE: of its rows when it answered, */
-	bool sure;	     /* and it led all of them then */
-	struct sdc_req *req; /* OUT */
+	struct ash_flush_target target;
+	struct sdc_req *req; /* while in flight */
 };
 
 struct flush {
@@ -163,7 +159,7 @@ struct flush {
 	bool active, starved; /* starved: no request was left for a slot */
 	bool whole;	      /* every PG counts, not only `flushing` */
 	bool complete_once;   /* one whole round has succeeded since the open */
-	bool lost;	      /* unflushed writes may be gone, and no flush has said so yet */
+	struct ash_cache_loss loss;
 	uint64_t need_version;
 	bool changed;		    /* something was begun since the last flush was submitted */
 	uint8_t single;		    /* flushes in a row that had one change before them */

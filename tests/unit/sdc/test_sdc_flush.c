@@ -247,6 +247,30 @@ static void test_a_flush_tells_of_lost_caches_once(void **state)
 	assert_int_equal(flush_all(), 0);
 }
 
+static enum fake_act delay_second_chunk(struct fake *fake, int sds, const struct ash_hdr *h)
+{
+	return h->offset == ASH_CHUNK_BYTES ? FAKE_STATUS + ASH_ST_RETRY : FAKE_SERVE;
+}
+
+static void test_a_flush_fails_after_a_split_write_lost_its_first_part(void **state)
+{
+	struct fake_io io = {0};
+
+	make_write_back(false);
+	f.hook = delay_second_chunk;
+	fake_submit(vol, &io, SDC_WRITE, ASH_CHUNK_BYTES - 4096, a, 8192);
+	fake_run(&f, FAKE_SEC, NULL);
+	go_cold(0, true);
+	assert_int_equal(flush_all(), -EIO);
+	assert_false(io.done);
+	f.hook = NULL;
+	fake_run(&f, FAKE_SEC, &io.done);
+	assert_true(io.done);
+	assert_int_equal(io.status, 0);
+	assert_int_equal(flush_all(), -EIO);
+	assert_int_equal(flush_all(), 0);
+}
+
 static void test_lost_caches_without_unflushed_writes_are_no_error(void **state)
 {
 	make_write_back(false);
@@ -431,6 +455,7 @@ int main(void)
 		RIG_TEST(test_a_failed_flush_is_told_and_not_forgotten),
 		RIG_TEST(test_a_flush_tells_of_lost_caches_once),
 		RIG_TEST(test_lost_caches_without_unflushed_writes_are_no_error),
+		RIG_TEST(test_a_flush_fails_after_a_split_write_lost_its_first_part),
 		RIG_TEST(test_a_write_with_fua_is_not_lost_with_the_caches),
 		RIG_TEST(test_writes_with_a_flush_behind_each_are_durable_without_it),
 		RIG_TEST(test_a_shared_volume_is_flushed_after_each_write),

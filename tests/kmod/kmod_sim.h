@@ -225,6 +225,7 @@ struct km_sds {
 	uint64_t busy_until;	       /* it stands still */
 	unsigned spared;	       /* routes that the cut leaves working */
 	unsigned used;		       /* routes that carried requests */
+	bool mtu_mismatch;	       /* the cut lets small segments through */
 	bool down;
 	struct sim_event goes_on, learns, returns, missed;
 	struct km_map knows;
@@ -233,7 +234,7 @@ struct km_sds {
 
 extern struct km_sds km_sds[KM_SDS_MAX + 1]; /* by number, from 1 */
 
-bool km_sds_cut(const struct km_end *end);
+bool km_sds_cut(const struct km_end *end, uint32_t segment_bytes);
 void km_sds_init(void);
 void km_sds_hear(struct km_link *l);
 void km_sds_learn_soon(void); /* all of them, each for itself */

@@ -108,7 +108,7 @@ static void empty(struct pipe *p)
 /* Does the first of it arrive now? If not, it is tried again. */
 static bool arrives(struct km_link *l, struct pipe *p)
 {
-	if (km_sds_cut(&l->end)) {
+	if (km_sds_cut(&l->end, p->first->bytes)) {
 		sim_in(&km_world, &p->arrives, again_in(200 * SIM_MS, p->tries++));
 		return false;
 	}
@@ -119,7 +119,8 @@ static bool arrives(struct km_link *l, struct pipe *p)
 static void go_on(struct pipe *p)
 {
 	if (p->first)
-		sim_at(&km_world, &p->arrives, p->first->at);
+		sim_at(&km_world, &p->arrives,
+		       p->first->at > km_world.now ? p->first->at : km_world.now);
 }
 
 static void tell(struct km_link *l, enum km_news news)
@@ -148,7 +149,8 @@ static void at_server(struct sim_event *event)
 
 	if (!arrives(l, &l->to_server))
 		return;
-	while (l->to_server.first && l->to_server.first->at <= km_world.now) {
+	while (l->to_server.first && l->to_server.first->at <= km_world.now &&
+	       !km_sds_cut(&l->end, l->to_server.first->bytes)) {
 		struct segment *s = pop(&l->to_server);
 
 		if (!l->end.closed)
@@ -189,7 +191,8 @@ static void at_client(struct sim_event *event)
 
 	if (!arrives(l, &l->to_client))
 		return;
-	while (l->to_client.first && l->to_client.first->at <= km_world.now) {
+	while (l->to_client.first && l->to_client.first->at <= km_world.now &&
+	       !km_sds_cut(&l->end, l->to_client.first->bytes)) {
 		struct segment *s = pop(&l->to_client);
 
 		if (l->got)
@@ -210,7 +213,7 @@ static void connects(struct sim_event *event)
 {
 	struct km_link *l = sim_container(event, struct km_link, connects);
 
-	if (km_sds_cut(&l->end)) {
+	if (km_sds_cut(&l->end, 0)) {
 		sim_in(&km_world, event, again_in(SIM_S, l->tries++));
 		return;
 	}
@@ -323,7 +326,7 @@ void km_link_ask(const struct km_link *l, struct km_link_state *ret_state)
 	*ret_state = (struct km_link_state){.unconfirmed = l->to_server.first != NULL,
 					    .retransmits = tries ? tries - 1 : 0,
 					    .heard_at = km_world.now};
-	if (!km_sds_cut(&l->end))
+	if (!km_sds_cut(&l->end, 0))
 		return;
 	ret_state->heard_at = s->cut_since > l->opened_at ? s->cut_since : l->opened_at;
 	ret_state->unanswered_s = (unsigned)((km_world.now - ret_state->heard_at) / SIM_S);

@@ -161,6 +161,7 @@ static void cut_next(struct sim_event *event)
 		return;
 	}
 	for (unsigned i = 1; i <= KM_SERVERS; i++) {
+		km_sds[i].mtu_mismatch = km_chance(300);
 		km_sds[i].cut_since = km_world.now;
 		km_sds[i].cut_until = km_world.now + 3 * SIM_S;
 		km_sds[i].spared = KM_ALL_ROUTES & ~cuts[round];
@@ -182,7 +183,10 @@ static void draw_host(void)
 /* The first I/Os of a client that cannot reach their server, nor any of a rack. */
 static void begin_beside_rack(void)
 {
-	km_sds[km_map.row[km_group(0)].primary].cut_until = UINT64_MAX;
+	struct km_sds *primary = &km_sds[km_map.row[km_group(0)].primary];
+
+	primary->cut_until = UINT64_MAX;
+	primary->mtu_mismatch = km_chance(500);
 	end.looks.fn = looks;
 	end.most_ns = RACK_NS;
 	sim_in(&km_world, &end.looks, SIM_S);

@@ -8,6 +8,7 @@
 #include "proto/wire/probe.h"
 #include "tests/kmod/kmod_sim.h"
 
+#define SMALL_MTU 1500
 #define LEARN_NS (300 * SIM_MS)
 #define MISSED_NS (1500 * SIM_MS) /* without it, until others take over */
 
@@ -70,10 +71,12 @@ static void forget_senders(struct km_sds *s)
 
 /* ------------------------------------------------------------ what is done to it */
 
-bool km_sds_cut(const struct km_end *end)
+bool km_sds_cut(const struct km_end *end, uint32_t segment_bytes)
 {
 	const struct km_sds *s = &km_sds[end->sds];
 
+	if (s->mtu_mismatch && segment_bytes <= SMALL_MTU)
+		return false;
 	return s->cut_until > km_world.now && !(s->spared & 1u << end->route);
 }
 
@@ -197,7 +200,6 @@ static void on_hello(struct km_link *l, const struct ash_hdr *h, const uint8_t *
 	}
 	if (km_plan.canary == KM_CANARY_QUEUE)
 		hello.queue += (uint16_t)(end->route << 8);
-	km_count.probes += (hello.queue & ASH_QUEUE_PROBE) != 0;
 	hello.session += hello.queue;
 	path = km_sds_path(end->sds, hello.session);
 	if (hello.path < *path) {
@@ -222,6 +224,7 @@ static void on_ping(struct km_link *l, struct ash_hdr h)
 {
 	static uint8_t out[ASH_HDR_BYTES + ASH_PROBE_BYTES];
 
+	km_count.probes++;
 	h.flags |= ASH_F_REPLY;
 	ash_hdr_encode(&h, NULL, out);
 	km_link_answer(l, out, sizeof(out));

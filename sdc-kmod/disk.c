@@ -36,13 +36,6 @@ static blk_status_t queue_rq(struct blk_mq_hw_ctx *hctx, const struct blk_mq_que
 	return BLK_STS_OK;
 }
 
-static int init_request(struct blk_mq_tag_set *set, struct request *rq, unsigned int hctx,
-			unsigned int node)
-{
-	ask_req_init(blk_mq_rq_to_pdu(rq));
-	return 0;
-}
-
 /* Time is the engine's business: I/O waits until its data is served again, or io_timeout. */
 static enum blk_eh_timer_return on_timeout(struct request *rq)
 {
@@ -51,7 +44,6 @@ static enum blk_eh_timer_return on_timeout(struct request *rq)
 
 static const struct blk_mq_ops mq_ops = {
 	.queue_rq = queue_rq,
-	.init_request = init_request,
 	.timeout = on_timeout,
 };
 

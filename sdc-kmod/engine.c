@@ -272,7 +272,7 @@ void ask_req_submit(struct ask_dev *dev, struct ask_req *req)
 	struct request *rq = ask_rq(req);
 	bool limited = READ_ONCE(dev->told.iops_limit) || READ_ONCE(dev->told.bytes_per_s_limit);
 
-	req->io = 0;
+	ask_req_init(req);
 	req->loss_reports = READ_ONCE(dev->flush.loss.reports);
 	if (limited || req_op(rq) == REQ_OP_FLUSH)
 		req->lane = dev->home;

@@ -145,6 +145,8 @@ static inline void ask_req_init(struct ask_req *req)
 {
 	INIT_LIST_HEAD(&req->link);
 	INIT_LIST_HEAD(&req->hold);
+	req->io = 0;
+	req->xfer.bounce = NULL;
 }
 
 static inline struct request *ask_rq(struct ask_req *req)

@@ -206,7 +206,6 @@ static void submit(unsigned volume)
 			    io->rq.bytes / ASH_SECTOR_BYTES, io->rq.cmd_flags & REQ_FUA);
 	if (io->rq.op == REQ_OP_WRITE)
 		hist_fill(km_history, io->op, io->data);
-	ask_req_init(&io->req);
 	io->losses = km_count.caches_lost;
 	io->begun_at = km_world.now;
 	km_count.requests++;

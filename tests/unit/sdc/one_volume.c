@@ -177,6 +177,7 @@ void one_hello(const struct ash_hdr *h, const void *data, size_t bytes, uint64_t
 	}
 	assert(hello.path > *path); /* raised at each connection */
 	*path = hello.path;
+	hello.features &= ~ASH_FEATURE_PROBE; /* these servers answer no PING */
 	hello.sender = sds;
 	hello.sender_kind = ASH_SENDER_SDS;
 	ash_hello_encode(&hello, ret_answer);

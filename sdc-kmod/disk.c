@@ -169,8 +169,7 @@ static void set_probing(struct ask_dev *dev, u32 flags)
 	if (flags & ASH_CTL_VOL_NO_PROBE) {
 		set_bit(GD_SUPPRESS_PART_SCAN, &dev->disk->state);
 	} else {
-		/* In this order: who opens it while both are set reads nothing, and takes it for
-		 * done. */
+		/* In this order: an open while both are set would skip the scan for good. */
 		clear_bit(GD_SUPPRESS_PART_SCAN, &dev->disk->state);
 		set_bit(GD_NEED_PART_SCAN, &dev->disk->state);
 	}

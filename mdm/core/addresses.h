@@ -14,6 +14,8 @@ size_t mdm_address_count(const Pb__Sds *sds);
 Pb__SdsAddress mdm_address_at(const Pb__Sds *sds, size_t index);
 /* Return: the index, or -1. */
 int mdm_address_find(const Pb__Sds *sds, const ProtobufCBinaryData *ip, uint32_t port);
+/* The SDS with the extra address @text (IP:PORT), or NULL. */
+const Pb__Sds *mdm_extra_address_owner(const struct mdm_state *st, const char *text);
 /* After a registration: an extra address that became the primary one is no longer extra. */
 void mdm_addresses_registered(Pb__Sds *sds);
 /* For snapshots. */

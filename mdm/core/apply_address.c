@@ -34,6 +34,20 @@ int mdm_address_find(const Pb__Sds *sds, const ProtobufCBinaryData *ip, uint32_t
 	return -1;
 }
 
+const Pb__Sds *mdm_extra_address_owner(const struct mdm_state *st, const char *text)
+{
+	char own[ASH_ADDRESS_TEXT];
+
+	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		for (size_t i = 0; i < sds->n_extra_addresses; i++) {
+			const Pb__SdsAddress *extra = sds->extra_addresses[i];
+
+			if (strcmp(ash_address_text(extra->ip.data, extra->port, own), text) == 0)
+				return sds;
+		}
+	return NULL;
+}
+
 static bool is_well_formed(const Pb__SdsAddress *address)
 {
 	return address && address->ip.len == 16 && address->port <= UINT16_MAX &&

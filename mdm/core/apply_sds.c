@@ -88,6 +88,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 				      c->name, other->name);
 	full_address(c->control_address, address, sizeof(address));
 	other = find_by_address(st, address);
+	if (!other)
+		other = mdm_extra_address_owner(st, address);
 	if (other)
 		return ash_error_make(
 			ASH_E_EXISTS,

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 ashlar_unit_test(test_mdm_apply SOURCES test_apply.c random.c cmd.c LIBS ashlar_mdm_core ashlar_map)
+ashlar_unit_test(test_mdm_addresses SOURCES test_addresses.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_members SOURCES test_members.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_pg SOURCES test_pg.c random.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_placement SOURCES test_placement.c LIBS ashlar_mdm_core m)

@@ -84,6 +84,7 @@ static void forget_all(struct mdm_service *svc)
 	memset(&svc->devs, 0, sizeof(svc->devs));
 	memset(&svc->pools, 0, sizeof(svc->pools));
 	health_forget(svc);
+	mdm_iostat_forget(&svc->iostat);
 }
 
 /* ---------------------------------------------------------------- proposals */

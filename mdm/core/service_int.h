@@ -12,6 +12,7 @@
 #include "common/base/htab.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
+#include "mdm/core/iostat.h"
 #include "mdm/core/placement.h"
 #include "mdm/core/state.h"
 
@@ -203,6 +204,7 @@ struct mdm_service {
 	struct ash_timer push_timer, tick_timer;
 	uint64_t maps_ns; /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
+	struct mdm_iostat iostat;
 	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
 	uint32_t transfer_ms;
 	bool repairing, removing, maintaining;

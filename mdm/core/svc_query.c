@@ -540,6 +540,10 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		add_events(&r, query->after, query->limit);
 	} else if (!strcmp(query->what, "paths")) {
 		svc_paths_list(svc, query->after, r.q);
+	} else if (!strcmp(query->what, "io-rates")) {
+		mdm_iostat_rates(svc, r.q);
+	} else if (!strcmp(query->what, "io-totals")) {
+		mdm_iostat_totals(svc, r.q);
 	} else if (!strcmp(query->what, "mdm")) {
 		add_mdms(&r);
 	} else {

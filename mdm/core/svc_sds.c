@@ -519,6 +519,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 	hb.registered = sds && sds->up && mdm_bytes_equal(&sds->session, &r->session);
 	if (hb.registered) {
 		take_beat(svc, r, sds->id);
+		mdm_iostat_take(svc, sds->id, r->io);
 		hb.count_clients = links_ask_clients(svc, sds->id);
 		hb.list_nodes = lacks_nodes(svc, r);
 	}

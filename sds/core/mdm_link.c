@@ -477,11 +477,13 @@ static void beat(struct sds *s, uint64_t now)
 	hb.session.data = s->cfg.session;
 	hb.session.len = 16;
 	hb.sds = s->self;
+	hb.io = sds_iostat_report_begin(s, now);
 	s->worst_turn_ms = 0;
 	req.r_case = PB__REQUEST__R_HEARTBEAT;
 	req.heartbeat = &hb;
 	s->beating = true;
 	s->ctl->ops->call(s->ctl, &req, 1000, beaten, s);
+	sds_iostat_report_end(s);
 	free(nodes);
 	beat_free(&b);
 }

@@ -269,6 +269,7 @@ static void store_done(struct sds_store_op *sop, int status)
 {
 	struct sds_op *op = sop->owner;
 
+	sds_iostat_stored(op, status);
 	/* That tells about the disk, even if it was left behind. */
 	if (status == -EIO && sop->kind != SDS_STORE_READ && sop->kind != SDS_STORE_FLUSH && op->pg)
 		pg_distrust(op->pg, op->left ? op->left : op->dev);
@@ -375,6 +376,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	op->stored = stored;
 	op->local_busy = true;
 	op->dev->ops++;
+	op->submitted_ns = op->s->port->turn_ns;
 	sds_store_submit(op->dev->store, &op->sop);
 }
 
@@ -404,6 +406,7 @@ static bool reply_begin(struct sds_op *op, uint16_t status)
 	if (op->replied || !op->ses || !op->ses->conn || op->ses->closing)
 		return false;
 	op->replied = true;
+	sds_iostat_reply(op, status);
 	op->reply = (struct ash_msg){.h = {.op = op->h.op,
 					   .flags = ASH_F_REPLY,
 					   .path = op->h.path,

@@ -321,6 +321,7 @@ struct sds_op *op_of_message(struct sds_session *ses, struct ash_msg *msg, bool 
 	}
 	op->ses = ses;
 	op->sender = ses->sender;
+	op->arrived_ns = ses->s->port->turn_ns;
 	ses->refs++;
 	op->req = msg;
 	op->h = msg->h;

@@ -232,6 +232,7 @@ void sds_free(struct sds *s)
 	pending_free(s);
 	pg_free_all(s);
 	dev_free_all(s);
+	ash_iostat_done(&s->iostat.deltas);
 	sds_locks_done(&s->locks);
 	ash_htab_done(&s->pool_by_id);
 	ash_htab_done(&s->peer_by_id);

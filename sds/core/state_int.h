@@ -18,6 +18,7 @@
 #include "common/base/switches.h"
 #include "common/map/map.h"
 #include "sds/core/damage.h"
+#include "sds/core/iostat.h"
 #include "sds/core/lease.h"
 #include "sds/core/pace.h"
 #include "sds/core/paths.h"
@@ -420,6 +421,7 @@ struct sds_op {
 	struct ash_list begun; /* pg->inflight */
 	uint64_t seq;	       /* order of beginning, per SDS */
 	uint64_t begun_ns, step_ns;
+	uint64_t arrived_ns, submitted_ns; /* for statistics */
 	uint64_t held_ns; /* since when a read that is ready waits for leases; 0 = it does not */
 	struct sds_range range;
 	/* local device */
@@ -687,6 +689,7 @@ struct sds {
 	void (*stopped)(void *arg);
 	void *stopped_arg;
 	struct sds_stats stats;
+	struct sds_iostat iostat;
 };
 
 static inline uint64_t sds_now(const struct sds *s)

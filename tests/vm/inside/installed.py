@@ -54,6 +54,9 @@ class Installed(unittest.TestCase):
         ctl.fcntl.ioctl(self.ctl, ctl.MAP, bytearray(ctl.volume(id_=41, size=32 * CHUNK, flags=flags, name=b"v1")))
 
     def test_names_and_partitions(self):
+        run("modprobe", "rdma_cm")
+        run("insmod", MODULE.replace("ashlar_sdc.ko", "ashlar_rdma.ko"))
+        run("rmmod", "ashlar_rdma")
         self.map()
         wait_until("its name", 120, lambda: leads_to(LINK) == "/dev/ashlar0")
         self.assertEqual(run("lsblk", "-dno", "MODEL,SERIAL", "/dev/ashlar0").split(),

@@ -29,7 +29,7 @@ def module(kernel=None):
     kernel = kernel or (checks.NAME if checks.wanted() else guest.default_kernel())
     how = [kernel, *STRICT]
     if kernel == checks.NAME:
-        how = [os.path.join(checks.folder(), "source"), "ARCH=um", "KCFLAGS=-Werror"]
+        how = [os.path.join(checks.folder(), "source"), "ARCH=um", "KCFLAGS=-Werror", "ASHLAR_STRICT_DMA=y"]
     out = os.path.join(TOP, "build", f"kmod-{kernel}")
     os.makedirs(out, exist_ok=True)
     with open(os.path.join(out, "lock"), "w", encoding="utf-8") as lock:  # tests may run side by side

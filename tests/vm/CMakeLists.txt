@@ -5,3 +5,7 @@ add_test(NAME test_vm_console COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURC
 set_tests_properties(test_vm_console PROPERTIES LABELS unit TIMEOUT 600)
 add_test(NAME test_kmod_build COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/test_kmod_build.py)
 set_tests_properties(test_kmod_build PROPERTIES LABELS unit TIMEOUT 1800)
+
+add_library(raw_target MODULE raw_target.c)
+target_link_libraries(raw_target PRIVATE PkgConfig::RDMACM PkgConfig::IBVERBS)
+set_target_properties(raw_target PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)

@@ -11,7 +11,7 @@ def reaches(port, *options):
     """Whether rping gets data through to a server on the port."""
     with subprocess.Popen(["rping", "-s", "-a", port.address], stderr=subprocess.DEVNULL) as server:
         try:
-            client.wait_until("rping to listen", 30, lambda: "LISTEN" in client.run("rdma", "resource", "show", "cm_id"))
+            client.wait_until("rping", 30, lambda: "LISTEN" in client.run("rdma", "resource", "show", "cm_id"))
             return subprocess.run(["timeout", "8", "rping", "-c", "-a", port.address, "-C", "2", "-V", *options],
                                   check=False).returncode == 0
         finally:

@@ -1,0 +1,279 @@
+# SPDX-License-Identifier: MIT
+"""In the guest: the kernel client over Soft-RoCE, with faults under load. Arguments: the module, one test class."""
+import concurrent.futures
+import contextlib
+import mmap
+import os
+import random
+import socket
+import subprocess
+import threading
+import time
+import unittest
+import xmlrpc.client
+
+import client
+import kmod_rdma_lib as rdma
+import kmod_rdma_servers as servers
+import softroce
+from client import wait_until
+from kmod_rdma_lib import MIB
+
+CLUSTER = ("--mdm", "1", "--sds", "3", "--device-size", "512MiB")
+STRIPES, STRIPE_BYTES = 4, 5 * MIB
+SIZES = (512, 4096, 8192, 8704, 16384, 65536, 131072) * 4 + (MIB, 4 * MIB)
+
+
+class Load:
+    """Threads that keep direct I/O in flight on a new volume and compare every read with a model."""
+
+    def __init__(self, dev):
+        self.dev, self.rounds, self.stop = dev, [0] * STRIPES, threading.Event()
+        self.pool = concurrent.futures.ThreadPoolExecutor(STRIPES)
+        self.threads = [self.pool.submit(self.work, stripe) for stripe in range(STRIPES)]
+
+    def work(self, stripe):
+        rng, base = random.Random(stripe), stripe * STRIPE_BYTES
+        model, buffer = bytearray(STRIPE_BYTES), memoryview(mmap.mmap(-1, STRIPE_BYTES))
+        fd = os.open(self.dev, os.O_RDWR | os.O_DIRECT)
+
+        def check(at, size):
+            buffer[:size] = b"\xee" * size
+            assert os.preadv(fd, [buffer[:size]], base + at) == size
+            assert bytes(buffer[:size]) == model[at:at + size], f"wrong data in {size} bytes at {base + at}"
+
+        try:
+            while not self.stop.is_set():
+                size = rng.choice(SIZES)
+                at = rng.randrange(0, STRIPE_BYTES - size, 512)
+                # A prime period makes misplaced sectors differ.
+                model[at:at + size] = buffer[:size] = (rng.randbytes(4099) * (size // 4099 + 1))[:size]
+                assert os.pwritev(fd, [buffer[:size]], base + at) == size
+                check(at, size)
+                self.rounds[stripe] += 1
+            check(0, STRIPE_BYTES)
+        finally:
+            os.close(fd)
+
+    def progresses(self, when):
+        def advanced():
+            for thread in self.threads:
+                if thread.done():
+                    thread.result()
+            return all(new >= old + 4 for new, old in zip(self.rounds, before))
+        before, began = list(self.rounds), time.monotonic()
+        wait_until(f"I/O {when}", 30, advanced)
+        print(f"I/O {when}: {time.monotonic() - began:.1f} s", flush=True)
+
+    def finish(self):
+        self.stop.set()
+        for thread in self.threads:
+            thread.result(300)
+
+
+class Case(unittest.TestCase):
+    """A cluster, both modules and the agent. `port` is the client's adapter."""
+    transport, parameters = "rdma", ()
+
+    @classmethod
+    def start_cluster(cls):
+        cls.port = softroce.loopback()
+        return client.Cluster(*CLUSTER, "--transport", cls.transport, "--address", cls.port.address)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.start_cluster()
+        client.load_module()
+        rdma.load_transport(*cls.parameters)
+        cls.agent = client.Agent()
+
+    @classmethod
+    def tearDownClass(cls):
+        subprocess.run(f"tail -n 1000 /tmp/dc/*/log >{client.OUT}/cluster.log 2>&1; dmesg >{client.OUT}/dmesg.log",
+                       shell=True, check=False)
+        cls.agent.end()
+        rdma.unload_transport()
+        client.unload_module()
+        cls.cluster.down()
+
+    @contextlib.contextmanager
+    def volume(self, size):
+        name = f"v{time.monotonic_ns()}"
+        client.create(name, size)
+        dev = client.attach(name)
+        yield dev
+        # A retry would hide data that the transport damaged.
+        self.assertEqual(client.number(dev, "checksum_errors"), 0)
+        if self.transport == "rdma":
+            self.assertEqual((rdma.transferred("tcp"), rdma.tcp_connections_to_servers()), (0, 0))
+        client.detach(name)
+
+    @contextlib.contextmanager
+    def load(self):
+        with self.volume(str(32 * MIB)) as dev:
+            load = Load(dev)
+            try:
+                load.progresses("at the start")
+                yield load
+            finally:
+                load.stop.set()
+            load.finish()
+
+    def check_block_io(self):
+        with self.volume("16MiB") as dev:
+            rdma.fio_verify(dev)
+            with open(dev, "rb") as f:
+                expected = bytearray(f.read(3 * MIB))
+            start, length = 4608, 2 * MIB
+            self.assertNotEqual(expected[start:start + length], bytes(length))
+            expected[start:start + length] = bytes(length)
+            client.run("blkdiscard", "-f", "-o", str(start), "-l", str(length), dev)
+            with open(dev, "rb") as f:
+                self.assertTrue(f.read(3 * MIB) == expected, "discard must zero exactly its range")
+
+    @contextlib.contextmanager
+    def file_systems(self):
+        """Yields a function that writes to a mounted ext4 and XFS."""
+        with self.volume("64MiB") as first, self.volume("320MiB") as second:
+            systems = rdma.FileSystem(first, "ext4"), rdma.FileSystem(second, "xfs")
+            yield lambda: [fs.write_files() for fs in systems]
+            for fs in systems:
+                client.run("fstrim", str(fs.top))
+                fs.verify_and_unmount()
+
+    def replug(self, port, load, write):
+        port.delete_device()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writing = pool.submit(write)
+            port.add_device()
+            load.progresses("after the device was deleted and added")
+            writing.result()
+
+    def check_faults(self, *ports):
+        with self.file_systems() as write:
+            with self.load() as load:
+                self.cluster.control("kill", "sds1")
+                write()
+                load.progresses("after sds1 was killed")
+            self.check_block_io()
+            self.cluster.control("start", "sds1")
+            rdma.wait_healthy()
+            with self.load() as load:
+                for port in ports:
+                    self.replug(port, load, write)
+        rdma.wait_healthy()
+
+
+class OneLink(Case):
+    def test_1_block_io(self):
+        self.check_block_io()
+        self.assertGreater(rdma.counter("registered"), 0)
+        self.assertGreater(rdma.counter("copied_small"), 0)
+        self.assertEqual(rdma.counter("local_invalidations"), 0)
+
+    def test_2_faults(self):
+        self.check_faults(self.port)
+
+    def test_3_stopped_server_resumes_with_stale_keys(self):
+        with self.load() as load:
+            self.cluster.control("stop", "sds2")
+            load.progresses("while sds2 is stopped")
+            self.cluster.control("cont", "sds2")
+            load.progresses("after sds2 resumed")
+
+
+class SmallLimits(Case):
+    parameters = ("buffers=4", "keys=2", "key_pages=32", "read_depth=1", "copy_bytes=512", "remote_invalidate=0")
+
+    @classmethod
+    def start_cluster(cls):
+        os.environ.update(ASHLAR_RDMA_MAX_SGE="4", ASHLAR_RDMA_MAX_WR="16", ASHLAR_RDMA_CREDITS="4")
+        return super().start_cluster()
+
+    def test_faults(self):
+        self.check_faults(self.port)
+        self.assertGreater(rdma.counter("copied_large"), 0)
+        self.assertGreater(rdma.counter("local_invalidations"), 0)
+
+    def test_bad_parameters_are_refused(self):
+        for text in ("3", "1025", "-1", "many"):
+            self.assertRaises(OSError, (rdma.PARAMETERS / "buffers").write_text, text)
+        self.assertEqual(rdma.counter("buffers"), 4)
+
+
+class TwoLinks(Case):
+    """Every SDS has a port on each of two data networks; management uses a third."""
+
+    @classmethod
+    def start_cluster(cls):
+        cls.networks = [softroce.Network(number, ports=4) for number in (1, 2)]
+        cluster = super().start_cluster()
+        for i in (1, 2, 3):
+            for network in cls.networks:
+                client.ashlar("sds-address", "add", "--sds", f"sds{i}", "--address", network.ports[i].address)
+            client.ashlar("sds-address", "set", "--sds", f"sds{i}", "--address", cls.port.address, "--role", "none")
+        return cluster
+
+    @staticmethod
+    def wait_for_networks(*numbers):
+        wait_until(f"connections on exactly the networks {numbers}", 30,
+                   lambda: {int(path.address.split(".")[2]) for path in rdma.active_paths()} == set(numbers))
+
+    def test_each_link_cut(self):
+        with self.file_systems() as write:
+            for number, network in enumerate(self.networks, 1):
+                with self.load() as load:
+                    self.wait_for_networks(1, 2)
+                    network.cut()
+                    load.progresses(f"with network {number} cut")
+                    write()
+                    self.wait_for_networks(3 - number)
+                self.check_block_io()
+                network.restore()
+                rdma.wait_healthy()
+
+
+class Fallback(Case):
+    transport = "auto"
+
+    def check_uses(self, load, transport):
+        wait_until(f"all connections to use {transport}", 30,
+                   lambda: {path.transport for path in rdma.active_paths()} == {transport})
+        before = rdma.transferred(transport)
+        load.progresses(f"over {transport}")
+        self.assertGreater(rdma.transferred(transport), before)
+
+    @classmethod
+    def start_cluster(cls):
+        cls.port, cls.server_port = softroce.Network(1).ports
+        return client.Cluster(*CLUSTER, "--address", cls.server_port.address)
+
+    def test_falls_back_to_tcp_and_returns(self):
+        with self.load() as load:
+            self.check_uses(load, "rdma")
+            for port in (self.port, self.server_port):
+                port.delete_device()
+                self.check_uses(load, "tcp")
+                port.add_device()
+                self.check_uses(load, "rdma")
+        self.assertRegex(client.run("dmesg"), r'event=path_down .* transport=rdma why="no .*device')
+
+
+class SeparateGuests(Case):
+    @classmethod
+    def start_cluster(cls):
+        def listens():
+            with socket.socket() as s:
+                return s.connect_ex((servers.ADDRESS, servers.PORT)) == 0
+        cls.port = softroce.Port("eth1", "10.80.0.1")
+        wait_until("the servers' guest", 120, listens)
+        remote = xmlrpc.client.ServerProxy(f"http://{servers.ADDRESS}:{servers.PORT}")
+        os.environ.update(remote.environment())
+        return remote
+
+    def test_faults(self):
+        self.check_faults(self.port, self.cluster)
+
+
+if __name__ == "__main__":
+    client.main()

@@ -1,0 +1,39 @@
+# SPDX-License-Identifier: MIT
+"""The kernel client over Soft-RoCE. tests/vm/checks runs some of these tests under KASAN and lockdep."""
+import os
+import shlex
+import sys
+
+import pytest
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+
+from lib import guest, kmod  # noqa: E402
+
+
+def run(script, *args, options=()):
+    p = kmod.run_inside((script, kmod.module(), *args), timeout=1500, options=options)
+    print(p.stdout)
+    assert p.returncode == 0 and "\nOK" in p.stdout, p.stdout
+
+
+def test_quickstart_demo():
+    run("kmod_rdma_demo.py")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("case", ["OneLink", "SmallLimits", "TwoLinks", "Fallback"])
+def test_one_guest(case):
+    run("kmod_rdma.py", case)
+
+
+@pytest.mark.full
+def test_separate_guests():
+    servers = shlex.join(["/usr/bin/python3", os.path.join(guest.HERE, "inside", "kmod_rdma_servers.py")])
+    run("kmod_rdma.py", "SeparateGuests", options=("--cpus", "1", "--peer", servers))
+
+
+@pytest.mark.full
+def test_faulty_server():
+    run("kmod_rdma_wire.py")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """In the guest: disks in its memory, and block devices that lead to them, each in its own way."""
+import functools
 import glob
 import os
 import socket
@@ -11,6 +12,8 @@ from compare_parts.place import MIB, ROOT, run, wait_for
 sys.path.insert(0, os.path.join(ROOT, "tests", "vm", "inside"))
 
 import client  # noqa: E402  pylint: disable=wrong-import-position
+import kmod_rdma_lib  # noqa: E402
+import softroce  # noqa: E402
 
 NULL_BLK = "/sys/kernel/config/nullb"
 NVMET = "/sys/kernel/config/nvmet"
@@ -29,6 +32,12 @@ def put(path, **values):
     for name, value in values.items():
         with open(os.path.join(path, name), "w", encoding="ascii") as f:
             f.write(str(value))
+
+
+@functools.cache
+def roce_address():
+    """Of the one Soft-RoCE device, which is created on first use."""
+    return softroce.loopback().address
 
 
 class Disks:
@@ -79,29 +88,41 @@ class Ashlar(Disk):
         for sds in ("sds1", "sds2"):
             os.makedirs(f"{home}/{sds}")
             os.symlink(self.disks.new(), f"{home}/{sds}/dev1.img")
-        client.Cluster("--mdm", "1", "--sds", "2")
-        client.load_module()
+        self.start_cluster("--mdm", "1", "--sds", "2")
         client.Agent()
         client.create("v0", str(self.size))
         self.device = client.attach("v0")
 
+    def start_cluster(self, *options):
+        client.Cluster(*options)
+        client.load_module()
+
+
+class AshlarRdma(Ashlar):
+    name, title = "ashlar-rdma", "/dev/ashlar0 over Soft-RoCE, mirrored over two data servers"
+
+    def start_cluster(self, *options):
+        super().start_cluster(*options, "--transport", "rdma", "--address", roce_address())
+        kmod_rdma_lib.load_transport()
+
 
 class NvmeTcp(Disk):
     name, title = "nvme-tcp", "nvme-tcp to nvmet, unmirrored"
-    digests = ""
+    transport, digests = "tcp", ""
 
     def start(self):
-        for module in ("nvmet-tcp", "nvme-tcp"):
+        address = roce_address() if self.transport == "rdma" else "127.0.0.1"
+        for module in (f"nvmet-{self.transport}", f"nvme-{self.transport}"):
             run("modprobe", module)
         nqn, port = f"{NQN}-{self.name}", NVME_PORT + self.disks.made
         put(f"{NVMET}/subsystems/{nqn}", attr_allow_any_host=1)
         put(f"{NVMET}/subsystems/{nqn}/namespaces/1", device_path=self.disks.new())
         put(f"{NVMET}/subsystems/{nqn}/namespaces/1", enable=1)
-        put(f"{NVMET}/ports/{port}", addr_trtype="tcp", addr_adrfam="ipv4", addr_traddr="127.0.0.1", addr_trsvcid=port)
+        put(f"{NVMET}/ports/{port}", addr_trtype=self.transport, addr_adrfam="ipv4", addr_traddr=address, addr_trsvcid=port)
         os.symlink(f"{NVMET}/subsystems/{nqn}", f"{NVMET}/ports/{port}/subsystems/{nqn}")
         there = set(glob.glob("/dev/nvme*n1"))
         with open("/dev/nvme-fabrics", "r+b", buffering=0) as f:
-            f.write(f"nqn={nqn},transport=tcp,traddr=127.0.0.1,trsvcid={port}{self.digests}".encode())
+            f.write(f"nqn={nqn},transport={self.transport},traddr={address},trsvcid={port}{self.digests}".encode())
         wait_for("the NVMe device", 60, lambda: set(glob.glob("/dev/nvme*n1")) - there)
         self.device, = set(glob.glob("/dev/nvme*n1")) - there
 
@@ -110,6 +131,11 @@ class NvmeTcpDigest(NvmeTcp):
     """The wire's checksums, as Ashlar always has them."""
     name, title = "nvme-crc", "the same with header and data digests"
     digests = ",hdr_digest,data_digest"
+
+
+class NvmeRdma(NvmeTcp):
+    name, title = "nvme-rdma", "nvme-rdma to nvmet over Soft-RoCE, unmirrored"
+    transport = "rdma"
 
 
 class Nbd(Disk):
@@ -150,4 +176,4 @@ class Drbd(Disk):
         self.device = "/dev/drbd0"
 
 
-ALL = {p.name: p for p in (Raw, NvmeTcp, NvmeTcpDigest, Ashlar, Nbd, Drbd)}
+ALL = {p.name: p for p in (Raw, NvmeTcp, NvmeTcpDigest, NvmeRdma, Ashlar, AshlarRdma, Nbd, Drbd)}

@@ -383,13 +383,17 @@ static void overtake(struct ash_paths *set, const struct ash_path *winner, uint6
 
 	for (unsigned int i = 0; i < ASH_PATHS_MAX; i++) {
 		struct ash_path *path = &set->path[i];
+		bool slower = path->transport == ASH_TRANSPORT_RDMA &&
+			      winner->transport == ASH_TRANSPORT_TCP;
+		uint32_t grace_ms = 2 * took_ms + (slower ? RDMA_GRACE_MS : GRACE_MS);
 
-		if (path->probe_stage == STAGE_IDLE || !path->urgent || path->grace_ms ||
+		if (path->probe_stage == STAGE_IDLE || !path->urgent ||
 		    path->state == ASH_PATH_DOWN || path->probe_began_ms > winner->probe_began_ms)
 			continue;
+		if (path->grace_ms && path->overtaken_ms + path->grace_ms <= now_ms + grace_ms)
+			continue;
 		path->overtaken_ms = now_ms;
-		path->grace_ms = 2 * took_ms +
-				 (path->transport == ASH_TRANSPORT_RDMA ? RDMA_GRACE_MS : GRACE_MS);
+		path->grace_ms = grace_ms;
 	}
 }
 

@@ -113,6 +113,20 @@ static void fails_over_to_a_link_that_was_just_repaired(void **state)
 	}
 }
 
+static void rdma_gets_extra_time_only_against_tcp(void **state)
+{
+	struct rig r;
+
+	for (unsigned addresses = 1; addresses <= 2; addresses++) {
+		start(&r, addresses, ASH_TRANSPORTS_ALL, ASH_MODE_AUTO);
+		r.link[0] = SILENT;
+		stall(&r, 200);
+		assert_int_equal(r.set.path[0].state, addresses == 1 ? ASH_PATH_UP : ASH_PATH_DOWN);
+		advance(&r, 250);
+		assert_int_equal(r.set.path[0].state, ASH_PATH_DOWN);
+	}
+}
+
 static void a_stopped_sds_causes_no_failover(void **state)
 {
 	struct rig r;
@@ -169,6 +183,7 @@ int main(void)
 		cmocka_unit_test(spreads_over_the_preferred_transport),
 		cmocka_unit_test(falls_back_to_tcp_and_returns_with_hysteresis),
 		cmocka_unit_test(fails_over_to_a_link_that_was_just_repaired),
+		cmocka_unit_test(rdma_gets_extra_time_only_against_tcp),
 		cmocka_unit_test(a_stopped_sds_causes_no_failover),
 		cmocka_unit_test(only_a_full_size_probe_clears_an_mtu_mismatch),
 		cmocka_unit_test(updates_keep_paths_and_retire_ids),

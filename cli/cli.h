@@ -279,6 +279,7 @@ int cli_mdm_switch(const struct cli_args *a);
 int cli_mdm_replace(const struct cli_args *a);
 int cli_mdm_add(const struct cli_args *a);
 int cli_mdm_remove(const struct cli_args *a);
+int cli_mdm_address(const struct cli_args *a); /* add-address and remove-address */
 int cli_mdm_transfer(const struct cli_args *a);
 int cli_mdm_recover(const struct cli_args *a);
 

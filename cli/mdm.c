@@ -9,6 +9,7 @@ static const struct cli_col cols[] = {
 	{"REACHABLE", "reachable", CLI_COL_FLAG},
 	{"ADDRESS", "client_address", CLI_COL_TEXT},
 	{"RAFT", "raft_address", CLI_COL_TEXT},
+	{"EXTRA", "extra_client_addresses", CLI_COL_LIST},
 	{0},
 };
 
@@ -20,6 +21,9 @@ static const struct cli_col show_cols[] = {
 	{"Reachable", "reachable", CLI_COL_FLAG},
 	{"Address", "client_address", CLI_COL_TEXT},
 	{"Raft address", "raft_address", CLI_COL_TEXT},
+	{"Extra addresses", "extra_client_addresses", CLI_COL_LIST},
+	{"Extra Raft addresses", "extra_raft_addresses", CLI_COL_LIST},
+	{"Raft addresses down", "down_raft_addresses", CLI_COL_LIST},
 	{"Applied log index", "applied", CLI_COL_NUMBER},
 	{"Join blocked by", "why", CLI_COL_TEXT},
 	{0},
@@ -30,17 +34,30 @@ static const struct cli_opt show_opts[] = {
 	{0},
 };
 
+static json_t *strings(char *const *list, size_t count)
+{
+	json_t *array = json_array();
+
+	for (size_t i = 0; i < count; i++)
+		json_array_append_new(array, cli_json_text(list[i]));
+	return array;
+}
+
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__MdmStatus *m = object;
 	bool tb = m->role == PB__MDM_ROLE__MDM_TIE_BREAKER;
 
 	return json_pack(
-		"{s:o, s:o, s:s, s:o, s:b, s:o, s:o, s:o, s:o}", "id", cli_json_number(m->id),
-		"name", cli_json_text(m->name), "role", tb ? "tie-breaker" : "manager", "state",
-		cli_json_text(m->state), "reachable", m->reachable, "client_address",
-		cli_json_text(m->client_address), "raft_address", cli_json_text(m->raft_address),
-		"applied", cli_json_number(m->applied), "why", cli_json_text(m->why));
+		"{s:o, s:o, s:s, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
+		cli_json_number(m->id), "name", cli_json_text(m->name), "role",
+		tb ? "tie-breaker" : "manager", "state", cli_json_text(m->state), "reachable",
+		m->reachable, "client_address", cli_json_text(m->client_address), "raft_address",
+		cli_json_text(m->raft_address), "applied", cli_json_number(m->applied), "why",
+		cli_json_text(m->why), "extra_client_addresses",
+		strings(m->extra_client_addresses, m->n_extra_client_addresses),
+		"extra_raft_addresses", strings(m->extra_raft_addresses, m->n_extra_raft_addresses),
+		"down_raft_addresses", strings(m->down_raft_addresses, m->n_down_raft_addresses));
 }
 
 static const struct cli_object object = {
@@ -112,6 +129,29 @@ static const struct cli_opt switch_opts[] = {
 	{0},
 };
 
+static const struct cli_opt add_address_opts[] = {
+	{CLI_NEW_NAME("MDM to change")},
+	{.name = "address",
+	 .type = CLI_TEXT,
+	 .arg = "IP[:PORT]",
+	 .help = "client address on another network (default: the same port)",
+	 .required = true},
+	{.name = "raft",
+	 .type = CLI_TEXT,
+	 .arg = "IP[:PORT]",
+	 .help = "Raft address (default: the IP of --address, the same Raft port)"},
+	{0},
+};
+static const struct cli_opt remove_address_opts[] = {
+	{CLI_NEW_NAME("MDM to change")},
+	{.name = "address",
+	 .type = CLI_TEXT,
+	 .arg = "IP[:PORT]",
+	 .help = "client address; its Raft address is removed with it",
+	 .required = true},
+	{0},
+};
+
 static const struct cli_opt recover_opts[] = {
 	{.name = "address",
 	 .type = CLI_TEXT,
@@ -144,6 +184,14 @@ const struct cli_verb cli_mdm_verbs[] = {
 	 NULL},
 	{"mdm", "remove", "Remove an MDM", NULL, "ashlar mdm remove mdm3", remove_opts,
 	 cli_mdm_remove, NULL},
+	{"mdm", "add-address", "Add an address on a redundant network to an MDM",
+	 "The MDM must be running, and listens on the address at once. SDSs and clients learn it from\n"
+	 "the map. An MDM can have four addresses.",
+	 "ashlar mdm add-address --name mdm1 --address 10.1.0.1", add_address_opts, cli_mdm_address,
+	 NULL},
+	{"mdm", "remove-address", "Remove an extra address from an MDM", NULL,
+	 "ashlar mdm remove-address --name mdm1 --address 10.1.0.1", remove_address_opts,
+	 cli_mdm_address, NULL},
 	{"mdm", "transfer", "Transfer leadership to another MDM", NULL,
 	 "ashlar mdm transfer --to mdm2", transfer_opts, cli_mdm_transfer, NULL},
 	{"mdm", "recover", "Force recovery from one MDM after permanent quorum loss",

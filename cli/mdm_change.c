@@ -194,6 +194,25 @@ int cli_mdm_remove(const struct cli_args *a)
 	return carry_out(a, &c, ash_error_ok());
 }
 
+int cli_mdm_address(const struct cli_args *a)
+{
+	bool adds = cli_has(a, "raft");
+	Pb__MdmMember m = PB__MDM_MEMBER__INIT;
+	Pb__MdmChange c = PB__MDM_CHANGE__INIT;
+	struct ash_error err;
+
+	m.name = cli_text(a, "name");
+	m.client_address = cli_text(a, "address");
+	if (adds)
+		m.raft_address = cli_text(a, "raft");
+	c.op = (char *)(adds ? "add-address" : "remove-address");
+	c.member = &m;
+	err = ask_leader(a, &c);
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	return said(a, adds ? "address added; add it to ASHLAR_MDM too" : "address removed");
+}
+
 int cli_mdm_transfer(const struct cli_args *a)
 {
 	Pb__MdmMember m = PB__MDM_MEMBER__INIT;

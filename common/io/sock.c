@@ -53,6 +53,22 @@ bool ash_sock_is_mute(int fd, uint64_t bytes, unsigned ms)
 	       info.tcpi_bytes_received < bytes && info.tcpi_last_data_recv >= ms;
 }
 
+bool ash_sock_awaits_ack(int fd, unsigned ms)
+{
+	struct tcp_info info = {0};
+	socklen_t n = sizeof(info);
+
+	return !getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) &&
+	       (info.tcpi_unacked || info.tcpi_notsent_bytes) && info.tcpi_last_ack_recv >= ms;
+}
+
+void ash_sock_discard_on_close(int fd)
+{
+	const struct linger none = {.l_onoff = 1};
+
+	setsockopt(fd, SOL_SOCKET, SO_LINGER, &none, sizeof(none));
+}
+
 int ash_sock_bind_source(int fd, const struct ash_endpoint *from)
 {
 	struct ash_endpoint any_port = *from;

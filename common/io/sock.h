@@ -28,6 +28,11 @@ int ash_sock_bind_source(int fd, const struct ash_endpoint *from);
 /* Return: 0 if this host has the IP address of @at, else -errno. */
 int ash_sock_check_local(const struct ash_endpoint *at);
 
+/* Is data unacknowledged or unsent, with no TCP acknowledgement for at least @ms? */
+bool ash_sock_awaits_ack(int fd, unsigned ms);
+/* Makes close() reset the connection and drop what is still queued. */
+void ash_sock_discard_on_close(int fd);
+
 /* A bound, listening, non-blocking socket, or -errno; the message is for people. */
 int ash_sock_listen(const struct ash_endpoint *at, uint16_t *ret_port, struct ash_error *ret_err);
 

@@ -73,6 +73,7 @@ static void send_waiting(struct ash_mgmt *m)
 		ash_list_remove(&c->link);
 		ash_list_push_back(&m->sent, &c->link);
 		c->sent_at = mgmt_now();
+		mgmt_failover_sent(m);
 	}
 }
 
@@ -152,7 +153,7 @@ void mgmt_session_begin(struct mgmt_addr *a)
 	send_waiting(m);
 }
 
-static void ask_all(struct ash_mgmt *m)
+void mgmt_ask_all(struct ash_mgmt *m)
 {
 	ash_list_each(it, &m->addrs) {
 		struct mgmt_addr *a = ash_container_of(it, struct mgmt_addr, link);
@@ -184,7 +185,7 @@ void mgmt_session_lost(struct ash_mgmt *m, const char *why)
 			break;
 		call_end(c, -ECONNRESET, NULL);
 	}
-	ask_all(m);
+	mgmt_ask_all(m);
 }
 
 /* It answers that it does not lead: nothing was carried out, the next leader gets the request. */
@@ -287,12 +288,13 @@ static void on_watch(struct ev_loop *loop, ev_timer *timer, int events)
 		return;
 	}
 	m->complain_at = mgmt_now() + COMPLAIN_FIRST_S;
+	mgmt_failover_idle(m);
 	if (ash_list_empty(&m->sent))
 		return;
 	oldest = ash_list_first(&m->sent, struct mgmt_call, link);
 	if (mgmt_now() - oldest->sent_at > SUSPECT_S && mgmt_now() - m->heard > SUSPECT_S) {
 		m->suspect = true;
-		ask_all(m);
+		mgmt_ask_all(m);
 	}
 }
 
@@ -380,6 +382,7 @@ void ash_mgmt_free(struct ash_mgmt *m)
 	if (!m)
 		return;
 	ev_timer_stop(m->loop, &m->watch);
+	ev_timer_stop(m->loop, &m->path_check);
 	mgmt_memory_close(m);
 	m->session = NULL;
 	while (!ash_list_empty(&m->addrs))

@@ -13,7 +13,7 @@
 #include "common/mgmt/mgmt.h"
 
 #define MGMT_PORT 6611
-#define MGMT_ADDRS_MAX 32
+#define MGMT_ADDRS_MAX 64
 
 enum mgmt_addr_state { ADDR_IDLE, ADDR_CONNECTING, ADDR_HELLO, ADDR_SESSION };
 
@@ -79,6 +79,10 @@ struct ash_mgmt {
 	char role[16], name[64];
 	uint8_t uuid[16], session_id[16], system[16];
 	struct mgmt_memory *memory;
+	/* mgmt_failover.c */
+	char session_mdm[64]; /* name of the session's MDM */
+	ev_timer path_check;  /* runs while sent data is unacknowledged */
+	ev_tstamp unacked_since, pinged;
 };
 
 /* Seconds, for what has to have lasted for some time. */
@@ -111,7 +115,16 @@ void mgmt_memory_open(struct ash_mgmt *m, const struct ash_mgmt_opts *opts, cons
 void mgmt_memory_turn(struct ash_mgmt *m);
 void mgmt_memory_close(struct ash_mgmt *m);
 
+/* mgmt_failover.c */
+void mgmt_failover_sent(struct ash_mgmt *m); /* after each request */
+void mgmt_failover_idle(struct ash_mgmt *m); /* about once a second, with a session */
+/* May the session move to the address that answered @hello? Not to another address of the same MDM
+ * while the current path works; if it does not, the session is ended here. */
+bool mgmt_failover_allows(struct ash_mgmt *m, const Pb__HelloReply *hello);
+
 /* mgmt.c */
+/* Tries every address that is neither being tried nor backing off. */
+void mgmt_ask_all(struct ash_mgmt *m);
 void mgmt_session_begin(struct mgmt_addr *a);
 void mgmt_session_frame(struct ash_mgmt *m, int type, const uint8_t *body, size_t bytes);
 void mgmt_session_lost(struct ash_mgmt *m, const char *why);

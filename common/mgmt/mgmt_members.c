@@ -34,18 +34,25 @@ static void forget_member(struct ash_mgmt *m, uint64_t id)
 	}
 }
 
-static void learn(struct ash_mgmt *m, const Pb__MdmMember *member)
+static void learn_address(struct ash_mgmt *m, uint64_t id, const char *address)
 {
 	struct ash_endpoint ep;
 	struct ash_error err;
 	struct mgmt_addr *a;
 
-	forget_member(m, member->id);
-	if (ash_endpoint_parse_numeric(member->client_address, MGMT_PORT, &ep, &err))
+	if (ash_endpoint_parse_numeric(address, MGMT_PORT, &ep, &err))
 		return; /* no name server may be asked from the loop */
-	a = mgmt_addr_add(m, member->client_address, &ep);
+	a = mgmt_addr_add(m, address, &ep);
 	if (a)
-		a->member = member->id;
+		a->member = id;
+}
+
+static void learn(struct ash_mgmt *m, const Pb__MdmMember *member)
+{
+	forget_member(m, member->id);
+	learn_address(m, member->id, member->client_address);
+	for (size_t i = 0; i < member->n_extra_client_addresses; i++)
+		learn_address(m, member->id, member->extra_client_addresses[i]);
 }
 
 void mgmt_members_learn(struct ash_mgmt *m, const Pb__Map *map)

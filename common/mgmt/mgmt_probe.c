@@ -110,6 +110,8 @@ static void follower(struct mgmt_addr *a, const Pb__HelloReply *hello)
 			 hello->leader_address);
 	if (hello->leader_address[0])
 		mgmt_hint(a->m, hello->leader_address);
+	for (size_t i = 0; i < hello->n_leader_extra_addresses; i++)
+		mgmt_hint(a->m, hello->leader_extra_addresses[i]);
 	ash_ctl_stream_end(&a->stream, 0, said);
 }
 
@@ -163,7 +165,10 @@ static void on_hello(struct mgmt_addr *a, const Pb__Reply *reply)
 		ash_ctl_stream_end(&a->stream, -EACCES,
 				   "it belongs to another system than the other MDMs; "
 				   "correct ASHLAR_MDM");
+	} else if (!mgmt_failover_allows(a->m, hello)) {
+		ash_ctl_stream_end(&a->stream, 0, "another address of the same MDM");
 	} else if (hello->leader || a->m->any) {
+		snprintf(a->m->session_mdm, sizeof(a->m->session_mdm), "%s", hello->mdm_name);
 		snprintf(a->said, sizeof(a->said), "%s, %s",
 			 hello->mdm_name[0] ? hello->mdm_name : "MDM",
 			 hello->leader ? "leader" : hello->state);

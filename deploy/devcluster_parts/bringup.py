@@ -138,6 +138,11 @@ def bring_up(cluster, say):
     for name, n in mdms.items():
         members += ["--tb" if n["tie_breaker"] else "--mdm", f"{name}={n['ip']}:{n['port']}/{n['ip']}:{n['raft_port']}"]
     ashlar(cluster, "system", "create", "--name", "dev", *members)
+    for name, n in mdms.items():
+        n["extra_ips"] = netns.node_addresses(cluster, name)[1:]
+        for ip in n["extra_ips"]:
+            ashlar(cluster, "mdm", "add-address", "--name", name, "--address", ip)
+    cluster.save()
     ashlar(cluster, "protection-domain", "create", "--name", "pd1")
     for i in range(cluster.data["fault_sets"]):
         ashlar(cluster, "fault-set", "create", "--protection-domain", "pd1", "--name", f"fs{i + 1}")

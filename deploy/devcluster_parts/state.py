@@ -77,7 +77,8 @@ class Cluster:
         return self.nodes[name]
 
     def mdm_list(self):
-        return ",".join(f"{n['ip']}:{n['port']}" for n in self.nodes.values() if n["kind"] == "mdm")
+        return ",".join(f"{ip}:{n['port']}" for n in self.nodes.values() if n["kind"] == "mdm"
+                        for ip in [n["ip"], *n.get("extra_ips", [])])
 
     def plan(self, args, base_port, addresses):
         """addresses: name -> ip (all 127.0.0.1 on loopback)."""

@@ -38,6 +38,7 @@ static const struct mdm_verb *const verbs[] = {
 	CASE(RENAME, rename),
 	CASE(PG_BATCH, pg_batch),
 	CASE(MDM_SET, mdm_set),
+	CASE(MDM_ADDRESS, mdm_address),
 	CASE(EVENT, event),
 	CASE(DEVICE_READMIT, device_readmit),
 	CASE(SCRUB, scrub),

@@ -82,6 +82,22 @@ static struct ash_error create_check(const struct mdm_state *st, const void *bod
 	return mdm_check_members(c->mdms, c->n_mdms);
 }
 
+/* Extra addresses come from the state: one may have been added since the list was proposed. */
+static void put_member(struct mdm_state *st, const Pb__MdmMember *listed)
+{
+	struct mdm_table *t = &st->table[PB__KIND__KIND_MDM];
+	Pb__MdmMember *old = mdm_table_find(t, listed->id), bare = *listed, *m;
+
+	bare.n_extra_client_addresses = bare.n_extra_raft_addresses = 0;
+	m = mdm_pb_clone(&bare);
+	for (size_t i = 0; old && i < mdm_extra_addresses(old); i++)
+		mdm_add_extra_address(m, old->extra_client_addresses[i],
+				      old->extra_raft_addresses[i]);
+	if (old)
+		mdm_pb_free(mdm_table_take(t, old->id));
+	mdm_add(st, PB__KIND__KIND_MDM, m);
+}
+
 /* What stays keeps its place: a removal is recorded only for what goes. */
 void mdm_put_members(struct mdm_state *st, Pb__MdmMember **members, size_t count)
 {
@@ -93,13 +109,11 @@ void mdm_put_members(struct mdm_state *st, Pb__MdmMember **members, size_t count
 
 		for (size_t k = 0; k < count; k++)
 			stays |= members[k]->id == id;
-		if (stays)
-			mdm_pb_free(mdm_table_take(t, id));
-		else
+		if (!stays)
 			mdm_remove(st, PB__KIND__KIND_MDM, id);
 	}
 	for (size_t i = 0; i < count; i++) {
-		mdm_add(st, PB__KIND__KIND_MDM, mdm_pb_clone(members[i]));
+		put_member(st, members[i]);
 		if (members[i]->id >= st->next_id)
 			st->next_id = members[i]->id + 1;
 	}

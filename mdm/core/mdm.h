@@ -160,6 +160,9 @@ struct mdm_port {
 	 * where all members run this build (simulator). */
 	void (*member_features)(struct mdm_port *port, const Pb__MdmMember *m,
 				uint64_t *ret_features, mdm_port_done done, void *arg);
+	/* Asks a member whether it can listen on the addresses of @cmd. NULL if @peers is. */
+	void (*check_address)(struct mdm_port *port, const Pb__MdmMember *m,
+			      const Pb__CmdMdmAddress *cmd, mdm_port_done done, void *arg);
 	/* Fills reachable/state/applied of members for status. May be NULL. */
 	void (*member_status)(struct mdm_port *port, Pb__MdmStatus *status);
 };

@@ -628,7 +628,7 @@ void mdm_session_free(struct mdm_session *s)
 static bool for_any(const Pb__Request *req)
 {
 	return req->r_case == PB__REQUEST__R_HELLO || req->r_case == PB__REQUEST__R_GET_MAP ||
-	       req->r_case == PB__REQUEST__R_QUERY;
+	       req->r_case == PB__REQUEST__R_QUERY || req->r_case == PB__REQUEST__R_PING;
 }
 
 static void dispatch(struct mdm_session *s, const Pb__Request *req)
@@ -674,6 +674,9 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_QUERY:
 		svc_query(s, req->id, req->query);
+		break;
+	case PB__REQUEST__R_PING:
+		svc_reply_ok(s, req->id);
 		break;
 	case PB__REQUEST__R_UPGRADE:
 		svc_upgrade(s, req->id, req->upgrade);

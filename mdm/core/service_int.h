@@ -332,6 +332,9 @@ void svc_paths_health(struct mdm_service *svc, Pb__QueryReply *q);
 void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r);
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *r);
 void svc_mdm_change(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r);
+void svc_mdm_address(struct mdm_session *s, uint64_t id, const Pb__MdmMember *asked, bool remove);
+/* Lends @hello the extra addresses of the leader that it names. */
+void svc_hello_addresses(const struct mdm_service *svc, Pb__HelloReply *hello);
 void svc_upgrade(struct mdm_session *s, uint64_t id, const Pb__Upgrade *r);
 /* Refuses every request of a process that lacks an enabled feature which its role requires. */
 struct ash_error svc_admit(const struct mdm_session *s, const Pb__Request *req);

@@ -231,6 +231,7 @@ struct mdm_verb {
 MDM_VERB(system_create);
 MDM_VERB(upgrade);
 MDM_VERB(mdm_set);
+MDM_VERB(mdm_address);
 MDM_VERB(event);
 MDM_VERB(domain_add);
 MDM_VERB(fault_set_add);
@@ -271,6 +272,16 @@ struct ash_error mdm_no_such(int kind, uint64_t id);
 bool mdm_is_foreign(const struct mdm_state *st, uint64_t version);
 /* state.c: deltas begin with the running command. */
 void mdm_forget_removals(struct mdm_state *st);
+
+/* apply_mdm_address.c */
+#define MDM_ADDRESSES_MAX 4 /* networks of one MDM, the primary one included */
+/* Number of pairs in the member's extra_client_addresses and extra_raft_addresses. */
+static inline size_t mdm_extra_addresses(const Pb__MdmMember *m)
+{
+	return m->n_extra_client_addresses < m->n_extra_raft_addresses ? m->n_extra_client_addresses
+								       : m->n_extra_raft_addresses;
+}
+void mdm_add_extra_address(Pb__MdmMember *m, const char *client, const char *raft);
 
 /* apply_system.c */
 struct ash_error mdm_check_members(Pb__MdmMember **members, size_t count);

@@ -157,6 +157,12 @@ static struct ash_error check_change(struct mdm_service *svc, const struct chang
 
 	cmd.c_case = PB__COMMAND__C_MDM_SET;
 	cmd.mdm_set = c->set;
+	for (size_t i = c->set->n_members - c->joins; i < c->set->n_members; i++)
+		if (c->set->members[i]->n_extra_client_addresses ||
+		    c->set->members[i]->n_extra_raft_addresses)
+			return ash_error_make(
+				ASH_E_INVALID,
+				"an MDM joins with one address; add more with `ashlar mdm add-address`");
 	if (!ash_failed(&err))
 		err = mdm_check(svc->st, &cmd);
 	if (!ash_failed(&err))
@@ -290,6 +296,8 @@ void svc_mdm_change(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r)
 				     "the members of this MDM cluster are fixed");
 	else if (!strcmp(r->op, "add") || !strcmp(r->op, "remove") || !strcmp(r->op, "switch"))
 		return change_members(s, id, r);
+	else if (r->member && (!strcmp(r->op, "add-address") || !strcmp(r->op, "remove-address")))
+		return svc_mdm_address(s, id, r->member, !strcmp(r->op, "remove-address"));
 	else if (!strcmp(r->op, "transfer"))
 		return transfer(s, id, r);
 	else

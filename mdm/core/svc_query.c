@@ -410,6 +410,10 @@ static void tell_mdm(struct report *r, const Pb__MdmStatus *s)
 {
 	if (!r->svc->leader)
 		return;
+	for (size_t i = 0; s->reachable && i < s->n_down_raft_addresses; i++)
+		mdm_reason_add(r->q, MDM_WARNING, "MDM_PATH_DOWN", "mdm", s->name,
+			       "the leader cannot reach MDM \"%s\" at %s", s->name,
+			       s->down_raft_addresses[i]);
 	if (!strcmp(s->state, "joining"))
 		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_JOINING", "mdm", s->name,
 			       "MDM \"%s\" is joining%s%s", s->name, *s->why ? ": " : "", s->why);

@@ -74,6 +74,7 @@ void svc_hello(struct mdm_session *s, uint64_t id, const Pb__Hello *r)
 	hello.leader_address = svc->leader && (svc->recovery || !svc_serves(svc))
 				       ? (char *)""
 				       : svc->leader_address;
+	svc_hello_addresses(svc, &hello);
 	hello.mdm_name = self ? self->name : (char *)"";
 	hello.state = (char *)(svc->outdated	  ? "outdated"
 			       : svc->recovery	  ? "about to go on alone"

@@ -97,9 +97,11 @@ static void ask(struct greeting *g, const Pb__MdmMember *m, bool only_ask)
 	send(g, &c);
 }
 
-static struct greeting *begin(struct mdm_shell *sh, const char *address)
+/* @m (may be NULL): the member at @address; whichever of its addresses answers first is used. */
+static struct greeting *begin(struct mdm_shell *sh, const char *address, const Pb__MdmMember *m)
 {
-	struct ash_mgmt_opts opts = {.mdms = address, .role = "cli", .any = true};
+	char all[MDM_ADDRESSES_MAX * 64];
+	struct ash_mgmt_opts opts = {.mdms = all, .role = "cli", .any = true};
 	struct greeting *g = ash_xcalloc(1, sizeof(*g));
 	struct ash_endpoint ep;
 
@@ -107,6 +109,10 @@ static struct greeting *begin(struct mdm_shell *sh, const char *address)
 	g->life = sh->life;
 	snprintf(g->address, sizeof(g->address), "%s", address);
 	ash_list_push_back(&sh->greetings, &g->node);
+	snprintf(all, sizeof(all), "%s", address);
+	for (size_t i = 0; m && i < mdm_extra_addresses(m); i++)
+		snprintf(all + strlen(all), sizeof(all) - strlen(all), ",%s",
+			 m->extra_client_addresses[i]);
 	/* Numbers only: no name server may be asked from the loop. */
 	if (!ash_endpoint_parse_numeric(address, 6611, &ep, &g->err))
 		g->mgmt = ash_mgmt_new(sh->loop, &opts, &g->err);
@@ -126,7 +132,7 @@ void shell_tell_former(struct mdm_shell *sh)
 			address = NULL; /* it is somebody else by now */
 	if (!address)
 		return;
-	g = begin(sh, address);
+	g = begin(sh, address, NULL);
 	if (!g->mgmt) {
 		over(g);
 		return;
@@ -157,7 +163,7 @@ static void on_features(void *arg, int result, const Pb__Reply *reply)
 static struct greeting *query_features(struct mdm_shell *sh, const Pb__MdmMember *m,
 				       mdm_port_done done, void *arg)
 {
-	struct greeting *g = begin(sh, m->client_address);
+	struct greeting *g = begin(sh, m->client_address, m);
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Hello hello = PB__HELLO__INIT;
 	struct ash_ctl *ctl;
@@ -191,6 +197,26 @@ void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64
 			   mdm_port_done done, void *arg)
 {
 	query_features(port->shell, m, done, arg)->ret_features = ret_features;
+}
+
+void shell_check_address(struct mdm_port *port, const Pb__MdmMember *m,
+			 const Pb__CmdMdmAddress *cmd, mdm_port_done done, void *arg)
+{
+	struct greeting *g = begin(port->shell, m->client_address, m);
+	Pb__MdmMember asked = PB__MDM_MEMBER__INIT;
+	Pb__MdmChange c = PB__MDM_CHANGE__INIT;
+
+	g->done = done;
+	g->arg = arg;
+	snprintf(g->name, sizeof(g->name), "%s", m->name);
+	asked.client_address = cmd->client_address;
+	asked.raft_address = cmd->raft_address;
+	c.op = (char *)"check-address";
+	c.member = &asked;
+	if (g->mgmt)
+		send(g, &c);
+	else
+		over(g);
 }
 
 void shell_greetings_end(struct mdm_shell *sh)

@@ -85,6 +85,30 @@ size_t shell_peers(struct mdm_port *port, struct mdm_peer *ret_peers, size_t roo
 	return n;
 }
 
+static void add_string(char ***list, size_t *count, const char *text)
+{
+	*list = mdm_list_grow(*list, *count);
+	(*list)[(*count)++] = ash_xstrdup(text);
+}
+
+static void add_addresses(struct mdm_shell *sh, Pb__MdmStatus *s)
+{
+	const Pb__MdmMember *m = mdm_find(sh->st, PB__KIND__KIND_MDM, s->id);
+
+	for (size_t i = 0; i < mdm_extra_addresses(m); i++) {
+		add_string(&s->extra_client_addresses, &s->n_extra_client_addresses,
+			   m->extra_client_addresses[i]);
+		add_string(&s->extra_raft_addresses, &s->n_extra_raft_addresses,
+			   m->extra_raft_addresses[i]);
+	}
+	for (size_t i = 0; sh->leads && i <= mdm_extra_addresses(m); i++) {
+		const char *address = i ? m->extra_raft_addresses[i - 1] : m->raft_address;
+
+		if (mdm_raft_path_is_down(sh->raft, address))
+			add_string(&s->down_raft_addresses, &s->n_down_raft_addresses, address);
+	}
+}
+
 void shell_member_status(struct mdm_port *port, Pb__MdmStatus *status)
 {
 	struct mdm_shell *sh = port->shell;
@@ -106,6 +130,7 @@ void shell_member_status(struct mdm_port *port, Pb__MdmStatus *status)
 	if (sh->leads && !peer.voter)
 		state = "joining";
 	mdm_set_string(&status->state, state);
+	add_addresses(sh, status);
 }
 
 /* ------------------------------------------------------------ when we are removed */

@@ -266,6 +266,7 @@ static void on_disk_timer(struct ev_loop *loop, ev_timer *w, int revents)
 
 	shell_point_on(sh);
 	shell_tell_former(sh);
+	shell_addresses_listen(sh);
 	if (have >= MDM_RAFT_LOW_BYTES)
 		return;
 	ash_log(ASH_LOG_ERROR,
@@ -382,7 +383,7 @@ static void handle(struct mdm_shell *sh, struct ash_ctl_peer *peer, const Pb__Re
 		return;
 	if (!sh->svc) {
 		shell_unjoined_request(sh, p, req);
-	} else if (shell_enter_again(sh, p, req)) {
+	} else if (shell_enter_again(sh, p, req) || shell_answer_address_check(sh, p, req)) {
 		return;
 	} else if (!p->session) {
 		p->closing = true;
@@ -429,6 +430,12 @@ void shell_close_peers(struct mdm_shell *sh, const struct shell_peer *except)
 
 static const struct ash_ctl_server_events server_events = {on_open, on_request, on_close};
 
+struct ash_ctl_server *shell_listen(struct mdm_shell *sh, const struct ash_endpoint *at,
+				    struct ash_error *ret_err)
+{
+	return ash_ctl_server_new(sh->loop, at, &server_events, sh, ret_err);
+}
+
 /* ------------------------------------------------------------ timers of the core */
 
 static void run_timers(struct mdm_shell *sh)
@@ -446,6 +453,7 @@ static void on_prepare(struct ev_loop *loop, ev_prepare *w, int revents)
 	struct mdm_shell *sh = w->data;
 	uint64_t now = now_ns(&sh->port), next = ash_timers_next(&sh->timers);
 
+	shell_addresses_update(sh);
 	ev_timer_stop(loop, &sh->timer);
 	if (next == ASH_TIME_NEVER)
 		return;
@@ -487,6 +495,7 @@ static void init(struct mdm_shell *sh, struct ev_loop *loop, const struct mdm_sh
 				     .from = from,
 				     .peers = shell_peers,
 				     .greet = shell_greet,
+				     .check_address = shell_check_address,
 				     .member_features = shell_member_features,
 				     .member_step = shell_member_step,
 				     .transfer = shell_transfer,
@@ -555,7 +564,7 @@ static struct ash_error start(struct mdm_shell *sh)
 	err = check_known(sh);
 	if (ash_failed(&err))
 		return err;
-	sh->srv = ash_ctl_server_new(sh->loop, &sh->opts.listen, &server_events, sh, &err);
+	sh->srv = shell_listen(sh, &sh->opts.listen, &err);
 	if (!sh->srv || !can_listen(&sh->opts.raft, &err))
 		return err;
 	return sh->who.id ? shell_start_log(sh) : ash_error_ok();
@@ -586,6 +595,7 @@ void mdm_shell_free(struct mdm_shell *sh)
 	svc = sh->svc;
 	if (sh->srv)
 		ash_ctl_server_free(sh->srv);
+	shell_addresses_free(sh);
 	sh->svc = NULL;
 	shell_greetings_end(sh);
 	mdm_service_free(svc);

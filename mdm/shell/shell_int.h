@@ -48,8 +48,17 @@ struct mdm_shell {
 	unsigned told;		   /* how often one that was left behind was told */
 	struct ash_list greetings; /* greet.c */
 	struct shell_recovery *recovery;
+	struct shell_addresses *addresses;
 };
 
+/* addresses.c */
+/* Follows the state. From the loop only: it may close listeners and their sessions. */
+void shell_addresses_update(struct mdm_shell *sh);
+/* Retries the addresses that could not be bound. */
+void shell_addresses_listen(struct mdm_shell *sh);
+void shell_addresses_free(struct mdm_shell *sh);
+/* True if @req was the leader's check of a new address, and is answered. */
+bool shell_answer_address_check(struct mdm_shell *sh, struct shell_peer *p, const Pb__Request *req);
 /* join.c */
 void shell_unjoined_request(struct mdm_shell *sh, struct shell_peer *p, const Pb__Request *req);
 /* A repeated `system create`; true if it was answered. */
@@ -62,6 +71,8 @@ void shell_greet(struct mdm_port *port, const Pb__MdmMember *m, bool only_ask, m
 		 void *arg);
 void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64_t *ret_features,
 			   mdm_port_done done, void *arg);
+void shell_check_address(struct mdm_port *port, const Pb__MdmMember *m,
+			 const Pb__CmdMdmAddress *cmd, mdm_port_done done, void *arg);
 void shell_greetings_end(struct mdm_shell *sh);
 /* One of those that a recovery left behind, each time another one, in case that it leads again. */
 void shell_tell_former(struct mdm_shell *sh);
@@ -89,6 +100,8 @@ void shell_recovery_hung_up(struct mdm_shell *sh, const struct shell_peer *p);
 void shell_recovery_note(struct mdm_shell *sh, bool snapshot);
 void shell_recovery_free(struct mdm_shell *sh); /* after the service */
 /* shell.c */
+struct ash_ctl_server *shell_listen(struct mdm_shell *sh, const struct ash_endpoint *at,
+				    struct ash_error *ret_err);
 /* They said HELLO to a service that is no more. @except (may be NULL) may still get an answer. */
 void shell_close_peers(struct mdm_shell *sh, const struct shell_peer *except);
 /* The process has to end, and to be started anew. */

@@ -1,0 +1,159 @@
+# SPDX-License-Identifier: MIT
+"""A dev cluster created by the last release, whose daemons can each run the old or the new build."""
+import json
+import os
+import pathlib
+import re
+import socket
+import struct
+import subprocess
+import sys
+
+TOP = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TOP / "tests" / "system"))
+
+from lib.cluster import BIN, wait_until  # noqa: E402
+from lib.ports import claim_base  # noqa: E402
+
+NEW = pathlib.Path(BIN)
+SNAPSHOT_TRAILING = 4096  # entries that a leader keeps behind its snapshot
+
+
+def run(*argv, timeout=300, **how):
+    p = subprocess.run([str(word) for word in argv], capture_output=True, text=True, timeout=timeout, **how)
+    assert p.returncode == 0, f"{p.args}: exit status {p.returncode}\n{p.stdout[-3000:]}{p.stderr[-3000:]}"
+    return p.stdout
+
+
+def varint(n):
+    return bytes([n]) if n < 128 else bytes([n & 127 | 128]) + varint(n >> 7)
+
+
+def field(number, value):
+    """One protobuf field, encoded here so that the release's numbers are frozen."""
+    if isinstance(value, int):
+        return varint(number << 3) + varint(value)
+    return varint(number << 3 | 2) + varint(len(value)) + value
+
+
+def request_frame(body):
+    crc = 0xffffffff
+    for byte in body:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
+    return struct.pack("<4sHHII", b"ASLM", 1, 1, len(body), crc ^ 0xffffffff) + body
+
+
+class MixedCluster:
+    def __init__(self, release, directory):
+        self.release, self.old, self.dir = release, release / "build" / "bin", directory
+        self.plan = directory / "cluster" / "cluster.json"
+        self.env, self.nodes, self.build, self.clients = dict(os.environ), {}, {}, []
+        self.ports, self.base_port = claim_base()
+
+    def up(self, mdms, sdss):
+        self.control("up", "--bin", self.old, "--base-port", self.base_port, "--mdm", mdms, "--sds", sdss,
+                     "--pgs", 32, "--device-size", "512MiB", "--spare", "10%")
+        self.env.update(re.findall(r"export (ASHLAR_\w+)=(.*)", self.control("env")))
+        self.nodes = json.loads(self.plan.read_text())["nodes"]
+        self.build = dict.fromkeys(self.nodes, self.old)
+        self.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
+
+    def down(self):
+        for proc in self.clients:
+            proc.kill()
+            proc.wait(60)
+        self.control("down", "--keep")
+        self.ports.close()
+
+    def control(self, verb, *args):
+        """The release's own script, so the new daemons get the old command lines."""
+        return run(sys.executable, "-B", self.release / "deploy" / "devcluster", verb, "--dir", self.plan.parent, *args)
+
+    def spawn(self, name, *argv):
+        with open(self.dir / f"{name}.out", "ab") as out, open(self.dir / f"{name}.log", "ab") as log:
+            self.clients.append(subprocess.Popen([str(word) for word in argv], env=self.env, stdout=out, stderr=log))
+        return self.clients[-1]
+
+    def attempt(self, *args, build=None):
+        return subprocess.run([(build or self.old) / "ashlar", *args, "--timeout", "60"], env=self.env,
+                              capture_output=True, text=True, timeout=120)
+
+    def ashlar(self, *args, build=None):
+        """With the old CLI unless another build is named."""
+        p = self.attempt(*args, "--json", build=build)
+        assert p.returncode == 0, f"ashlar {' '.join(args)}: {p.stderr}"
+        return json.loads(p.stdout)
+
+    def volume(self, name):
+        self.ashlar("volume", "create", "--pool", "pool1", "--name", name, "--size", "16MiB")
+        self.ashlar("volume", "map", "--volume", name, "--sdc", "sdc1")
+
+    def log(self, name):
+        return pathlib.Path(self.nodes[name]["log"]).read_text(errors="replace")
+
+    def mdms(self):
+        return {m["name"]: m for m in self.ashlar("mdm", "list")["mdms"]}
+
+    def leader(self):
+        return next(name for name, m in self.mdms().items() if m["state"] == "leader")
+
+    def make_leader(self, name):
+        wait_until(f"{name} to lead", 30, lambda: self.attempt("mdm", "transfer", "--to", name).returncode == 0
+                   and self.leader() == name)
+
+    def launch(self, name, build):
+        self.build[name] = build
+        self.plan.write_text(json.dumps({**json.loads(self.plan.read_text()), "bin": str(build)}))
+        self.control("start", name)
+
+    def start(self, name, build=None):
+        """Returns when the daemon has rejoined and caught up."""
+        seen = self.ashlar("event", "list", "--limit", "1")["events"][-1]["seq"] if name.startswith("sds") else None
+        self.launch(name, build or self.build[name])
+        if seen is None:
+            index = self.mdms()[self.leader()]["applied"]
+            self.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
+            wait_until(f"{name} to catch up", 30, lambda: self.mdms()[name]["applied"] > index)
+            return
+        wait_until(f"{name} to register", 30, lambda: any(
+            (e["code"], e["object"]) == ("SDS_UP", f"sds:{name}")
+            for e in self.ashlar("event", "list", "--after", str(seen))["events"]))
+        self.wait_in_sync()
+
+    def restart(self, name, build):
+        self.control("stop", name)
+        self.start(name, build)
+
+    def wait_in_sync(self):
+        def in_sync():
+            s = self.ashlar("status")
+            return s["degraded_pgs"] == s["failed_pgs"] == 0
+        wait_until("every PG to be in sync", 60, in_sync)
+
+    def raft_indexes(self, name, pattern):
+        files = os.listdir(pathlib.Path(self.nodes[name]["dir"], "state", "raft"))
+        return [int(m[1]) for m in map(re.compile(pattern).fullmatch, files) if m]
+
+    def snapshot_index(self, name):
+        return max(self.raft_indexes(name, r"snapshot-\d+-(\d+)-\d+"), default=0)
+
+    def compact_log(self):
+        """Commits entries until the leader's log no longer has any of the present ones."""
+        present = max(m["applied"] for m in self.mdms().values())
+        domain = self.ashlar("protection-domain", "list")["protection_domains"][0]
+        hello = request_frame(field(10, field(1, 1) + field(2, 1) + field(4, b"cli")))
+        rename = field(1, 1) + field(2, domain["id"]) + field(3, domain["name"].encode())
+        burst = request_frame(field(20, field(1, field(31, rename)))) * 128
+
+        def compacted():
+            leader = self.leader()
+            with socket.create_connection(("127.0.0.1", self.nodes[leader]["port"]), timeout=60) as s:
+                with s.makefile("rb") as replies:
+                    for _ in range(8):
+                        s.sendall(hello + burst)
+                        for _ in range(129):
+                            replies.read(struct.unpack("<8xI4x", replies.read(16))[0])
+            return self.snapshot_index(leader) > present + SNAPSHOT_TRAILING + 100
+        wait_until("the log to be compacted", 60, compacted)

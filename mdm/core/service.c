@@ -130,17 +130,17 @@ struct ash_error svc_not_leader(const struct mdm_service *svc)
 	if (svc->outdated)
 		return ash_error_make(
 			ASH_E_NOT_LEADER,
-			"this MDM knows less than the data servers do: it was put back to an "
-			"older state, or others went on without it; start those");
+			"this MDM is behind the SDSs: it was restored from an older state "
+			"or excluded by a recovery; start the current MDMs");
 	if (svc->leader && svc->tie_breaker)
 		return ash_error_make(ASH_E_NOT_LEADER,
-				      "the tie-breaker leads, because no MDM is up to date or "
-				      "reachable; changes wait until one is");
+				      "the tie-breaker is leader because no manager is up to "
+				      "date and reachable; changes are suspended");
 	if (!*svc->leader_address)
 		return ash_error_make(ASH_E_NOT_LEADER,
-				      "this MDM does not lead and knows no leader; start the other "
-				      "MDMs (a majority is needed)");
-	return ash_error_make(ASH_E_NOT_LEADER, "this MDM does not lead; ask %s",
+				      "this MDM knows no leader; start the other MDMs to "
+				      "restore quorum");
+	return ash_error_make(ASH_E_NOT_LEADER, "this MDM is not the leader; ask %s",
 			      svc->leader_address);
 }
 
@@ -151,8 +151,8 @@ struct ash_error svc_outcome(struct mdm_service *svc, int result, const struct m
 	if (result == -ENOTSUP)
 		return svc_not_leader(svc);
 	return ash_error_make(ASH_E_UNREACHABLE,
-			      "it is not known whether the change will take effect: this MDM lost "
-			      "its majority or its log (error %d); ask for the state, then repeat",
+			      "the outcome of the change is unknown: this MDM lost quorum "
+			      "or its log (error %d); check the state before retrying",
 			      -result);
 }
 
@@ -538,11 +538,10 @@ static void end_calls(struct mdm_service *svc)
 void svc_outdated(struct mdm_service *svc, const char *why)
 {
 	if (!svc->outdated)
-		svc_trace(
-			svc, ASH_LOG_ERROR,
-			"event=outdated version=%llu why=\"%s\" note=\"this MDM serves nobody any "
-			"more\"",
-			(unsigned long long)svc->st->version, why);
+		svc_trace(svc, ASH_LOG_ERROR,
+			  "event=outdated version=%llu why=\"%s\" note=\"this MDM no longer "
+			  "serves requests\"",
+			  (unsigned long long)svc->st->version, why);
 	svc->outdated = true;
 }
 
@@ -718,11 +717,9 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 	}
 	if (!for_any(req) && req->r_case != PB__REQUEST__R_HEARTBEAT &&
 	    svc->flying >= SVC_PROPOSALS_MAX) {
-		err = ash_error_make(
-			ASH_E_UNREACHABLE,
-			"%u changes are waiting for the MDMs' log already; repeat in a "
-			"moment",
-			svc->flying);
+		err = ash_error_make(ASH_E_UNREACHABLE,
+				     "%u changes are already queued for the MDM log; retry shortly",
+				     svc->flying);
 		svc_reply_error(s, req->id, &err);
 		return;
 	}
@@ -731,8 +728,8 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 	     req->r_case == PB__REQUEST__R_UPGRADE) &&
 	    !mdm_pb_is_known(req)) {
 		err = ash_error_make(ASH_E_UNSUPPORTED,
-				     "this MDM is older than who asks, and does not "
-				     "know all of that; update the MDMs first");
+				     "this MDM is older than the client and does not support "
+				     "the request; update the MDMs first");
 		svc_reply_error(s, req->id, &err);
 		return;
 	}

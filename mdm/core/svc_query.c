@@ -25,24 +25,23 @@ static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 	const struct svc_pool *p = svc_pool(r->svc, pool->id);
 
 	if (p->waits)
-		mdm_reason_add_pool(
-			r->q, MDM_WARNING, "REBUILD_DELAYED", s,
-			"%u placement groups wait for a lost copy to come back; it is made anew on "
-			"another device after %u s (`ashlar pool set --rebuild-grace`)",
-			p->waits, pool->rebuild_grace_ms / 1000);
+		mdm_reason_add_pool(r->q, MDM_WARNING, "REBUILD_DELAYED", s,
+				    "%u PGs degraded; rebuild starts after a grace period of %u s "
+				    "(`ashlar pool set --rebuild-grace`)",
+				    p->waits, pool->rebuild_grace_ms / 1000);
 	if (p->stuck)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "REBUILD_BLOCKED", s,
-			"%u placement groups have no second copy, and no device that can take one: "
-			"none in another fault unit is up and has room; bring the lost devices back, "
-			"add devices, or delete volumes",
+			"rebuild of %u PGs is blocked: no device in another fault unit is "
+			"up and has free space; restore the lost devices, add devices, or "
+			"delete volumes",
 			p->stuck);
 	if (p->no_extra)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "MAINTENANCE_BLOCKED", s,
-			"%u placement groups get no extra copy for the protected maintenance: no "
-			"device in a third fault unit is up and has room; add devices, or end the "
-			"maintenance and begin it without --protected",
+			"%u PGs cannot get an extra replica for protected maintenance: no "
+			"device in a third fault unit is up and has free space; add "
+			"devices, or re-enter maintenance without --protected",
 			p->no_extra);
 }
 
@@ -98,27 +97,25 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 	s->pgs = rows->pg_count;
 	if (unplaced)
 		mdm_reason_add_pool(r->q, MDM_WARNING, "PG_UNPLACED", s,
-				    "%u of %u placement groups are not placed%s", unplaced, s->pgs,
+				    "%u of %u PGs are not placed%s", unplaced, s->pgs,
 				    can_be_placed(r->svc->st, pool)
-					    ? " yet: that is being done"
+					    ? " yet: placement is in progress"
 					    : ": devices in two fault units are needed");
 	if (s->failed_pgs)
 		mdm_reason_add(
 			r->q, MDM_FAILED, "PG_UNAVAILABLE", "pool", pool->name,
-			"storage pool \"%s\": %u placement groups have no current copy available",
+			"storage pool \"%s\": %u PGs unavailable (no current copy available)",
 			pool->name, s->failed_pgs);
 	if (s->degraded_pgs) {
-		mdm_reason_add(
-			r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
-			"storage pool \"%s\": %u placement groups have one current copy only",
-			pool->name, s->degraded_pgs);
+		mdm_reason_add(r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
+			       "storage pool \"%s\": %u PGs degraded (one current copy only)",
+			       pool->name, s->degraded_pgs);
 	}
 	if (s->maintenance_pgs)
-		mdm_reason_add(
-			r->q, MDM_WARNING, "PG_MAINTENANCE", "pool", pool->name,
-			"storage pool \"%s\": %u placement groups have one current copy while a "
-			"server is in maintenance",
-			pool->name, s->maintenance_pgs);
+		mdm_reason_add(r->q, MDM_WARNING, "PG_MAINTENANCE", "pool", pool->name,
+			       "storage pool \"%s\": %u PGs have one current copy while a server "
+			       "is in maintenance",
+			       pool->name, s->maintenance_pgs);
 	if (svc_serves(r->svc))
 		tell_rebuild(r, pool, s);
 	r->q->pgs += s->pgs;
@@ -139,29 +136,26 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 
 	if (cap->devices && cap->units < 2)
 		mdm_reason_add_pool(r->q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
-				    "all devices are in one fault unit; two copies need two");
+				    "all devices are in one fault unit; two replicas need two");
 	if (cap->units >= 3 && cap->spare < cap->largest_unit)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_SPARE_LOW", s,
-			"spare of %s is below the share of the largest fault unit, %s: after its "
-			"loss not everything can be rebuilt; `ashlar pool set --pool %s --spare "
-			"%llu%%` changes that",
+			"spare of %s is below the largest fault unit, %s, so its loss may "
+			"not be fully rebuilt; run `ashlar pool set --pool %s --spare %llu%%`",
 			ash_size_format(cap->spare, spare, sizeof(spare)),
 			ash_size_format(cap->largest_unit, unit, sizeof(unit)), pool->name,
 			(unsigned long long)percent_of(cap->largest_unit, cap->raw));
 	if (cap->devices && 2ull * s->pgs / cap->devices < MDM_REPLICAS_GOOD)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
-			"%llu replicas per device are few (%d are good): devices will not be filled "
-			"evenly; a pool with more placement groups would",
+			"only %llu replicas per device (%d recommended): devices will fill "
+			"unevenly; use a pool with more PGs",
 			(unsigned long long)(2ull * s->pgs / cap->devices), MDM_REPLICAS_GOOD);
 	if (closed)
-		mdm_reason_add_pool(
-			r->q, MDM_DEGRADED, "POOL_FULL", s,
-			"%u of %u placement groups take no new data: a device with a copy has left "
-			"only what is kept for rebuilds and thick volumes; add devices, discard, or "
-			"delete volumes",
-			closed, s->pgs);
+		mdm_reason_add_pool(r->q, MDM_DEGRADED, "POOL_FULL", s,
+				    "%u of %u PGs are full: a device has only spare and reserved "
+				    "capacity left; add devices, discard, or delete volumes",
+				    closed, s->pgs);
 	if (s->capacity->usable && percent_of(s->capacity->used, s->capacity->usable) >= 90)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_NEAR_FULL", s,
@@ -283,21 +277,19 @@ static void add_servers(struct report *r)
 		if (sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE)
 			mdm_reason_add(r->q, MDM_WARNING, "SDS_MAINTENANCE", "sds", sds->name,
 				       "SDS \"%s\" %s maintenance%s", sds->name,
-				       sds->maintenance_ends ? "comes back from" : "is in",
+				       sds->maintenance_ends ? "is leaving" : "is in",
 				       sds->up ? "" : ", and is down");
 		cut = ash_htab_get(&r->svc->sdss, sds->id);
 		if (cut && cut->cut.ns) {
-			mdm_reason_add(
-				r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
-				"SDS \"%s\" is cut off from %u others, though the MDM reaches it: "
-				"look at the network between the servers",
-				sds->name, cut->cut_peers);
+			mdm_reason_add(r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
+				       "SDS \"%s\" is partitioned from %u peers but reachable "
+				       "from the MDM: check the network between the SDSs",
+				       sds->name, cut->cut_peers);
 		} else if (cut && cut->yields.ns) {
-			mdm_reason_add(
-				r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
-				"SDS \"%s\" is cut off from %u others, which more clients reach: "
-				"look at the network between the servers",
-				sds->name, cut->cut_peers);
+			mdm_reason_add(r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
+				       "SDS \"%s\" is partitioned from %u peers that more clients "
+				       "can reach: check the network between the SDSs",
+				       sds->name, cut->cut_peers);
 		}
 		if (sds->up || mdm_sds_is_away(sds))
 			continue;
@@ -314,9 +306,8 @@ static void add_servers(struct report *r)
 		char health[300];
 
 		if (leave_held_up(r->svc, dev))
-			what = "is empty and cannot go yet, because thick volumes need its room: "
-			       "add devices, delete volumes, or keep it (`ashlar device remove "
-			       "--cancel`)";
+			what = "is drained, but thick volumes need its capacity: add "
+			       "devices, delete volumes, or run `ashlar device remove --cancel`";
 		else if (health_text(r->svc, dev, health, sizeof(health)))
 			what = health;
 		if (!what ||
@@ -431,22 +422,19 @@ static void tell_mdms(struct report *r, uint32_t going)
 		managers += m->role == PB__MDM_ROLE__MDM_MANAGER;
 	if (going)
 		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_LEAVING", NULL, NULL,
-			       "%u MDMs that were removed still take part; do not end them yet",
+			       "%u removed MDMs are still Raft members; do not stop them yet",
 			       going);
 	/* One more survives no loss more, and can be lost itself. */
 	if (n && n % 2 == 0)
-		mdm_reason_add(
-			r->q, MDM_DEGRADED, "MDM_EVEN_COUNT", NULL, NULL,
-			"there are %zu MDMs, which survive no more losses than %zu would; add or "
-			"remove one",
-			n, n - 1);
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_EVEN_COUNT", NULL, NULL,
+			       "%zu MDMs tolerate no more failures than %zu; add or remove one", n,
+			       n - 1);
 	/* Tie-breakers vote, and serve nobody. */
 	if (n > 2 && managers == 1)
-		mdm_reason_add(
-			r->q, MDM_DEGRADED, "MDM_SINGLE_MANAGER", NULL, NULL,
-			"only one of %zu MDMs is no tie-breaker: without it nothing can be changed, "
-			"though the others run; replace a tie-breaker by one that serves",
-			n);
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_SINGLE_MANAGER", NULL, NULL,
+			       "only one of %zu MDMs is a manager, so there is no MDM failover; "
+			       "replace a tie-breaker with a manager",
+			       n);
 }
 
 static void add_mdms(struct report *r)
@@ -518,13 +506,12 @@ static void add_status(struct report *r)
 	add_mdms(r);
 	if (!r->svc->leader)
 		mdm_reason_add(r->q, MDM_WARNING, "MDM_NOT_LEADER", NULL, NULL,
-			       "this MDM does not lead, so it does not know how much is used%s%s",
+			       "this MDM is not the leader and has no usage data%s%s",
 			       *r->svc->leader_address ? "; ask " : "", r->svc->leader_address);
 	if (r->svc->leader && r->svc->tie_breaker)
-		mdm_reason_add(
-			r->q, MDM_DEGRADED, "MDM_TIE_BREAKER_LEADER", NULL, NULL,
-			"the tie-breaker leads: no MDM is up to date and reachable, so nothing can "
-			"be changed");
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_TIE_BREAKER_LEADER", NULL, NULL,
+			       "the tie-breaker is leader because no manager is up to date and "
+			       "reachable; changes are suspended");
 }
 
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)

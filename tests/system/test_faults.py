@@ -57,7 +57,7 @@ def test_disk_fault(make_cluster, kind, turn, record_property):
 def test_cut_off_from_its_peers_for_long(net):
     """The MDM reaches a server that the others do not: it is told apart from them, and its copies are made anew elsewhere."""
     def is_named():
-        return any('"sds3" is cut off' in r for r in net.status()["reasons"])
+        return any('"sds3" is partitioned' in r for r in net.status()["reasons"])
 
     def copies():
         return {d["name"]: d["copies"] for d in net.ashlar("device", "list")["devices"]}

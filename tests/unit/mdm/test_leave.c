@@ -338,7 +338,7 @@ static void what_is_promised_keeps_who_leaves(void **state)
 	assert_int_equal(in_state(&d, 2), GROUPS);
 	assert_int_equal(copies_on(&d, d.c.dev[1], false), 0);
 	assert_non_null(mdm_device(d.c.st, d.c.dev[1]));
-	assert_true(desk_status_says(&d, "thick volumes need its room"));
+	assert_true(desk_status_says(&d, "thick volumes need its capacity"));
 	assert_int_equal(desk_open_device(&d, &desk_servers[2], d.c.dev[2], 2), 0);
 	desk_pass(&d, 1000);
 	assert_null(mdm_device(d.c.st, d.c.dev[1]));

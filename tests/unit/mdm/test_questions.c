@@ -86,7 +86,7 @@ static void groups_that_are_about_to_be_placed(void **state)
 		assert_true(desk_status_says(&d, "not placed: devices in two fault units"));
 		assert_int_equal(desk_open_device(&d, s, dev, 1), 0);
 	}
-	assert_true(desk_status_says(&d, "16 of 16 placement groups are not placed yet"));
+	assert_true(desk_status_says(&d, "16 of 16 PGs are not placed yet"));
 	desk_pass(&d, 1000);
 	assert_false(desk_status_says(&d, "not placed"));
 	desk_close(&d);

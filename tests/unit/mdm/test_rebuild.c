@@ -156,13 +156,13 @@ static void nowhere_to_go(void **state)
 	desk_volume(&d, NULL);
 	desk_servers[0].alive = false;
 	desk_pass(&d, 5000);
-	assert_true(desk_status_says(&d, "16 placement groups wait for a lost copy to come back"));
-	assert_false(desk_status_says(&d, "have no second copy"));
+	assert_true(desk_status_says(&d, "16 PGs degraded; rebuild starts after"));
+	assert_false(desk_status_says(&d, "is blocked"));
 	desk_pass(&d, GRACE_MS);
 	assert_int_equal(building(&d), 0);
 	assert_int_equal(in_state(&d, 1), GROUPS);
-	assert_true(desk_status_says(&d, "16 placement groups have no second copy, and no device"));
-	assert_false(desk_status_says(&d, "wait for a lost copy"));
+	assert_true(desk_status_says(&d, "16 PGs is blocked: no device"));
+	assert_false(desk_status_says(&d, "rebuild starts after"));
 	desk_close(&d);
 }
 
@@ -222,9 +222,9 @@ static void protection_without_room_holds_up_no_rebuild(void **state)
 			alone++;
 	}
 	assert_true(extra && alone);
-	snprintf(text, sizeof(text), "%u placement groups have no second copy", alone);
+	snprintf(text, sizeof(text), "%u PGs is blocked", alone);
 	assert_true(desk_status_says(&d, text));
-	snprintf(text, sizeof(text), "%u placement groups get no extra copy", extra);
+	snprintf(text, sizeof(text), "%u PGs cannot get an extra replica", extra);
 	assert_true(desk_status_says(&d, text));
 	desk_close(&d);
 }
@@ -308,7 +308,7 @@ static void a_copy_without_room_goes_elsewhere(void **state)
 	desk_pass(&d, 10000);
 	assert_int_equal(builds(row(&d, pg)), 0);
 	assert_int_equal(events(&d, "NO_PLACE"), 1);
-	assert_true(desk_status_says(&d, "1 placement groups have no second copy, and no device"));
+	assert_true(desk_status_says(&d, "1 PGs is blocked: no device"));
 	/* Somebody makes room. */
 	for (unsigned i = 1; i < 4; i++)
 		desk_servers[i].stats.free = 900ull << 20;

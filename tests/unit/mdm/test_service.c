@@ -273,7 +273,7 @@ static void failed_log_is_told(void **state)
 	b.name = (char *)"pd";
 	d.fail_with = -EIO;
 	assert_int_equal(desk_admin(c, &admin), ASH_E_UNREACHABLE);
-	SAYS(c, "not known");
+	SAYS(c, "is unknown");
 	d.fail_with = -ENOTSUP;
 	assert_int_equal(desk_admin(c, &admin), ASH_E_NOT_LEADER);
 	d.fail_with = 0;

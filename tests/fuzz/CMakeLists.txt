@@ -30,6 +30,7 @@ function(ashlar_fuzz_target name)
 endfunction()
 
 ashlar_fuzz_target(wire SOURCES mapcheck.c LIBS ashlar_map)
+ashlar_fuzz_target(rdma LIBS ashlar_io)
 ashlar_fuzz_target(mgmt FORMAT SOURCES mapcheck.c LIBS ashlar_map)
 ashlar_fuzz_target(mdm FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
 ashlar_fuzz_target(snapshot FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)

@@ -258,22 +258,22 @@ static int adapter_open(struct adapter *adapter, struct rdma_cm_id *id)
 /*
  * Drivers without hot-unplug support, such as rxe, finish a removal only when every process has
  * closed the device. librdmacm closes a stale context only after finding another device, so replace
- * its descriptors with placeholders that it can close later.
+ * its descriptors with ones for /dev/null that it can close later.
  */
 static void release_removed_device(const struct ibv_context *verbs)
 {
-	int placeholder;
+	int null_fd;
 
 	ash_list_each(it, &process_adapters) {
 		if (ash_container_of(it, struct adapter, process_link)->verbs == verbs)
 			return;
 	}
-	placeholder = open("/dev/null", O_RDONLY | O_CLOEXEC);
-	if (placeholder < 0)
+	null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
+	if (null_fd < 0)
 		return;
-	(void)dup3(placeholder, verbs->async_fd, O_CLOEXEC);
-	(void)dup3(placeholder, verbs->cmd_fd, O_CLOEXEC);
-	close(placeholder);
+	(void)dup3(null_fd, verbs->async_fd, O_CLOEXEC);
+	(void)dup3(null_fd, verbs->cmd_fd, O_CLOEXEC);
+	close(null_fd);
 }
 
 static void adapter_free(struct adapter *adapter)

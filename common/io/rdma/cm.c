@@ -56,12 +56,28 @@ static void on_channel(struct ev_loop *loop, ev_io *io, int events)
 		dispatch(event);
 }
 
+/* A child inherits librdmacm's device contexts, but not the doorbell mappings that they use. */
+static bool library_inherited(void)
+{
+	static pid_t owner, warned;
+	pid_t self = getpid(), first = 0;
+
+	if (__atomic_compare_exchange_n(&owner, &first, self, false, __ATOMIC_RELAXED,
+					__ATOMIC_RELAXED) ||
+	    first == self)
+		return false;
+	if (__atomic_exchange_n(&warned, self, __ATOMIC_RELAXED) != self)
+		ash_log(ASH_LOG_WARN,
+			"event=rdma_unavailable why=\"forked after the parent used RDMA\"");
+	return true;
+}
+
 static int open_channel(struct ash_rdma *rdma)
 {
 	if (rdma->channel)
 		return 0;
 	/* Spares hosts without RDMA the library's device scan on every attempt. */
-	if (access(CM_DEVICE, F_OK))
+	if (access(CM_DEVICE, F_OK) || library_inherited())
 		return -ENODEV;
 	rdma->channel = rdma_create_event_channel();
 	if (!rdma->channel)

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* The contract of common/port/net.h over RDMA. */
+#include <sys/wait.h>
+#include <unistd.h>
+
 #include "tests/unit/io/rdma/rdma_world.h"
 
 static void test_echo(void **state)
@@ -145,6 +148,29 @@ static void test_close_under_load(void **state)
 	world_done(&w);
 }
 
+static void test_fork_leaves_the_adapter_to_the_parent(void **state)
+{
+	struct world w, child;
+	int status = -1;
+	pid_t pid;
+
+	rdma_world_init(&w, &default_limits, 256);
+	pid = fork();
+	if (pid == 0) {
+		world_init(&child, 1 << 20, 64);
+		child.at = w.at;
+		child.each_turn = again;
+		world_connect(&child);
+		STEP_UNTIL(&child, child.client.down);
+		_exit(child.client.reason != -ENODEV);
+	}
+	rdma_world_echo(&w, 30);
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_int_equal(status, 0);
+	rdma_world_echo(&w, 10);
+	world_done(&w);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -154,6 +180,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(test_receiver_waits_for_messages_and_buffers),
 		cmocka_unit_test(test_listener_comes_and_goes),
 		cmocka_unit_test(test_close_under_load),
+		cmocka_unit_test(test_fork_leaves_the_adapter_to_the_parent),
 	};
 
 	rdma_world_arguments(argc, argv);

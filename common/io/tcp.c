@@ -498,6 +498,14 @@ static uint64_t net_arrived(struct ash_conn *conn)
 	return info.tcpi_bytes_acked;
 }
 
+static uint32_t net_mtu(struct ash_conn *conn)
+{
+	struct tcp_info info = {0};
+	socklen_t n = sizeof(info);
+
+	return getsockopt(conn_of(conn)->fd, IPPROTO_TCP, TCP_INFO, &info, &n) ? 0 : info.tcpi_pmtu;
+}
+
 static const struct ash_net_ops tcp_ops = {
 	.connect = net_connect,
 	.connect_from = net_connect_from,
@@ -508,6 +516,7 @@ static const struct ash_net_ops tcp_ops = {
 	.pause = net_pause,
 	.silent = net_silent,
 	.arrived = net_arrived,
+	.mtu = net_mtu,
 	.msg_alloc = net_msg_alloc,
 	.msg_free = net_msg_free,
 };

@@ -65,7 +65,7 @@ static bool same_subnet(const uint8_t a[16], const uint8_t b[16])
  * an SDS pairs its nth address with the peer's nth, if both lie in one /24 or /64.
  */
 static const struct ash_address *source_for(struct ash_monitor *monitor,
-					    const struct ash_path *path)
+					    const struct ash_endpoint *to)
 {
 	const struct ash_map_sds *self = ash_map_sds(monitor->map, own_hello(monitor).sender);
 	const struct ash_map_sds *peer = ash_map_sds(monitor->map, monitor->sds);
@@ -75,28 +75,35 @@ static const struct ash_address *source_for(struct ash_monitor *monitor,
 	for (unsigned i = 0; i < self->addresses && i < peer->addresses; i++) {
 		const struct ash_address *own = &self->address[i];
 
-		if (memcmp(peer->address[i].ip, path->ip, sizeof(path->ip)) == 0 &&
-		    same_subnet(own->ip, path->ip) && (own->transports & path->transport) &&
+		if (memcmp(peer->address[i].ip, to->ip, sizeof(to->ip)) == 0 &&
+		    same_subnet(own->ip, to->ip) && (own->transports & to->transport) &&
 		    (own->role == ASH_ROLE_BOTH || own->role == ASH_ROLE_SDS))
 			return own;
 	}
 	return NULL;
 }
 
+struct ash_conn *ash_monitor_connect_to(struct ash_monitor *monitor, const struct ash_endpoint *to,
+					const struct ash_conn_events *events, void *owner)
+{
+	const struct ash_address *source = source_for(monitor, to);
+	struct ash_endpoint from = {.transport = to->transport};
+	struct ash_net *net = monitor->port->net;
+
+	if (!source || !net->ops->connect_from)
+		return ash_net_connect(net, to, events, owner);
+	memcpy(from.ip, source->ip, sizeof(from.ip));
+	return net->ops->connect_from(net, &from, to, events, owner);
+}
+
 static struct ash_conn *connect_path(struct ash_monitor *monitor, uint32_t id,
 				     const struct ash_conn_events *events, void *owner)
 {
 	const struct ash_path *path = &monitor->paths.path[ash_path_slot(id)];
-	const struct ash_address *source = source_for(monitor, path);
 	struct ash_endpoint to = {.port = path->port, .transport = path->transport};
-	struct ash_endpoint from = {.transport = path->transport};
-	struct ash_net *net = monitor->port->net;
 
 	memcpy(to.ip, path->ip, sizeof(to.ip));
-	if (!source || !net->ops->connect_from)
-		return ash_net_connect(net, &to, events, owner);
-	memcpy(from.ip, source->ip, sizeof(from.ip));
-	return net->ops->connect_from(net, &from, &to, events, owner);
+	return ash_monitor_connect_to(monitor, &to, events, owner);
 }
 
 /* ------------------------------------------------------------ probes */

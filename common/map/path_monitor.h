@@ -63,6 +63,9 @@ void ash_monitor_done(struct ash_monitor *monitor);
  * replaces them: a row from an SDS can be ahead of the map. */
 void ash_monitor_update(struct ash_monitor *monitor, const struct ash_endpoint *endpoint);
 
+/* Connects to one address of the SDS, from the source address that a queue would use. */
+struct ash_conn *ash_monitor_connect_to(struct ash_monitor *monitor, const struct ash_endpoint *to,
+					const struct ash_conn_events *events, void *owner);
 /* Connects a queue on the best path. The set must not be empty. */
 struct ash_conn *ash_monitor_connect(struct ash_monitor *monitor, struct ash_path_use *use,
 				     const struct ash_conn_events *events, void *owner);

@@ -107,6 +107,8 @@ struct ash_net_ops {
 	/* Grows whenever the other host confirms that it got something: tells at once what became
 	 * of a message just sent. */
 	uint64_t (*arrived)(struct ash_conn *conn);
+	/* Optional. The path MTU of a connection that is up, in bytes; 0 if unknown. */
+	uint32_t (*mtu)(struct ash_conn *conn);
 	struct ash_msg *(*msg_alloc)(struct ash_net *net); /* zeroed; NULL when none is left */
 	void (*msg_free)(struct ash_net *net, struct ash_msg *msg); /* also puts msg->buf */
 };
@@ -141,6 +143,10 @@ static inline bool ash_conn_silent(struct ash_conn *conn)
 static inline uint64_t ash_conn_arrived(struct ash_conn *conn)
 {
 	return conn->net->ops->arrived(conn);
+}
+static inline uint32_t ash_conn_mtu(struct ash_conn *conn)
+{
+	return conn->net->ops->mtu ? conn->net->ops->mtu(conn) : 0;
 }
 static inline struct ash_msg *ash_msg_alloc(struct ash_net *net)
 {

@@ -8,6 +8,6 @@ ashlar_library(ashlar_mdm_core
   ctl_rebuild.c ctl_repair.c ctl_room.c ctl_watch.c ctl_worn.c)
 target_sources(ashlar_mdm_core PRIVATE apply_address.c svc_paths.c)
 # Who the MDMs are, and what those of another version say.
-target_sources(ashlar_mdm_core PRIVATE ctl_members.c members.c pb_known.c svc_members.c
+target_sources(ashlar_mdm_core PRIVATE ctl_members.c members.c pb_known.c svc_members.c svc_network_test.c
   apply_recover.c recover.c svc_recover.c gate.c svc_upgrade.c apply_mdm_address.c svc_mdm_address.c)
 target_link_libraries(ashlar_mdm_core PUBLIC ashlar_base ashlar_map ashlar_proto)

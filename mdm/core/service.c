@@ -665,6 +665,12 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 	case PB__REQUEST__R_OPEN_VOLUME:
 		svc_open_volume(s, req->id, req->open_volume);
 		break;
+	case PB__REQUEST__R_NETWORK_TEST:
+		svc_network_test(s, req->id, req->network_test);
+		break;
+	case PB__REQUEST__R_NETWORK_RESULT:
+		svc_network_result(s, req->id, req->network_result);
+		break;
 	case PB__REQUEST__R_GET_MAP:
 		svc_get_map(s, req->id, req->get_map);
 		break;

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/err.h"
+#include "sds/core/network_test.h"
 #include "sds/core/sds_int.h"
 
 /* A registration waits for the Raft log's disk: one that is given up while it is under way is
@@ -214,6 +215,8 @@ void mdm_push(void *owner, const Pb__Push *push)
 
 	if (push->p_case == PB__PUSH__P_MAP)
 		take_map(s, push->map);
+	else if (push->p_case == PB__PUSH__P_NETWORK_TEST)
+		network_test_start(s, push->network_test);
 }
 
 /* ------------------------------------------------------------ heartbeats */

@@ -20,6 +20,7 @@ struct sds_network {
 	uint64_t version; /* of this SDS in the map, when the listeners were updated */
 	uint64_t next_listen_ns, next_survey_ns, next_report_ns, reported_ns;
 	bool report_due;
+	struct network_test *test; /* NULL unless one is running */
 };
 
 void paths_init_peer(struct sds_peer *peer);

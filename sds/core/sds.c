@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "sds/core/network_test.h"
 #include "sds/core/sds_int.h"
 
 const struct ash_ctl_events sds_ctl_events = {.on_session = mdm_session, .on_push = mdm_push};
@@ -214,6 +215,7 @@ void sds_stop(struct sds *s, void (*done)(void *arg), void *arg)
 	s->stopped_arg = arg;
 	pg_drop_all(s);
 	session_close_all(s);
+	network_test_stop(s);
 	peer_close_all(s);
 }
 
@@ -228,6 +230,7 @@ void sds_free(struct sds *s)
 	scrub_free_all(s);
 	op_free_all(s);
 	session_free_all(s);
+	network_test_free(s);
 	peer_free_all(s);
 	pending_free(s);
 	pg_free_all(s);

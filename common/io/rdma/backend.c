@@ -81,6 +81,16 @@ static uint64_t op_arrived(struct ash_conn *conn)
 	return qp->tx.completed;
 }
 
+static uint32_t op_mtu(struct ash_conn *conn)
+{
+	struct ibv_qp_init_attr init;
+	struct ibv_qp_attr attr;
+
+	if (ibv_query_qp(qp_of(conn)->id->qp, &attr, IBV_QP_PATH_MTU, &init))
+		return 0;
+	return 128u << attr.path_mtu; /* IBV_MTU_256 is 1 */
+}
+
 static void check_progress(struct qp *qp)
 {
 	uint64_t now = qp_now(qp);
@@ -202,6 +212,7 @@ struct ash_rdma *ash_rdma_new(struct ash_reactor *r, const struct ash_transport_
 	rdma->ops.pause = op_pause;
 	rdma->ops.silent = op_silent;
 	rdma->ops.arrived = op_arrived;
+	rdma->ops.mtu = op_mtu;
 	rdma->net = (struct ash_net_impl){.n = {.ops = &rdma->ops}, .r = r};
 	rdma->r = r;
 	rdma->opts = ash_transport_opts_complete(opts);

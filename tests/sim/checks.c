@@ -150,6 +150,7 @@ static void track_row(struct checks *k, uint32_t pg, const struct ash_row *row,
 				now->fate[n] = was.fate[j];
 		n++;
 	}
+	load_note_degraded(k->load, pg, n < 2);
 	if (n)
 		now->count = n; /* else: the last set still counts */
 	/* Between losing its disk and noticing it a server may say yes to what needs no I/O. That
@@ -217,6 +218,7 @@ static void note_fate(struct checks *k, struct pg_track *t, unsigned m, bool pow
 	unsigned d;
 	const struct sim_sds *s = sim_sds_of_device(k->c, t->device[m], &d);
 
+	load_note_degraded(k->load, (uint32_t)(t - k->pg), true);
 	if (power && k->c->shape.write_back[s->index][d])
 		t->fate[m] = FATE_LOST;
 	else if (t->fate[m] == FATE_OK)
@@ -406,7 +408,8 @@ static void check_block(struct checks *k, unsigned v, uint64_t chunk, unsigned b
 	if (!memcmp(a, o, 4096) &&
 	    (first->state[b] == ASH_BLK_BAD) == (other->state[b] == ASH_BLK_BAD))
 		return;
-	if (load_copies_may_differ(k->load, v, lba))
+	/* Damage may make a replica unreadable, but never readable and different. */
+	if ((first->status || other->status) && load_copies_may_differ(k->load, v, lba))
 		return;
 	for (s = 0; s < 7 && !memcmp(a + s * 512, o + s * 512, 512); s++)
 		;
@@ -487,8 +490,7 @@ static void compare_chunk(struct checks *k, unsigned v, uint64_t chunk, struct c
 				compare_chunk(k, v, chunk, copy, b, 1);
 			return;
 		}
-		if (copy[i].status &&
-		    !load_errors_expected(k->load, v, chunk * 2048 + block * 8, 8))
+		if (copy[i].status && !load_is_damaged(k->load, v, chunk * 2048 + block * 8, 8))
 			sim_fail(c->w, "copies",
 				 "volume %u chunk %llu block %u: device %llu: error %d", v,
 				 (unsigned long long)chunk, block, (unsigned long long)device[i],

@@ -653,6 +653,11 @@ uint64_t sim_disk_pick_page(struct sim_disk *disk,
 	return index == UINT64_MAX ? index : index * PAGE;
 }
 
+struct sim_medium *sim_disk_medium(struct sim_disk *disk)
+{
+	return &disk->m;
+}
+
 void sim_disk_rot(struct sim_disk *disk, uint64_t offset)
 {
 	medium_rot(&disk->m, offset / PAGE);

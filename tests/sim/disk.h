@@ -68,6 +68,7 @@ void sim_disk_watch_worn(struct sim_disk *disk,
 			 void (*worn_out)(void *arg, const struct ash_disk_op *op), void *arg);
 /* What is on the medium now (cache included), for checks; zeros where never written. */
 void sim_disk_peek(const struct sim_disk *disk, uint64_t offset, uint8_t page[4096]);
+struct sim_medium *sim_disk_medium(struct sim_disk *disk);
 unsigned sim_disk_inflight(const struct sim_disk *disk);
 
 #endif

@@ -26,22 +26,29 @@ static bool is_client_data(void *arg, const uint8_t page[4096])
 	return false;
 }
 
+static void identify(struct faults *f, struct sim_disk *disk, uint64_t at, unsigned *ret_volume,
+		     uint64_t *ret_lba)
+{
+	uint8_t page[4096];
+
+	sim_disk_peek(disk, at, page);
+	for (unsigned s = 0; s < 8; s++)
+		if (hist_recognise(f->c->history, page + s * 512, ret_volume, ret_lba) &&
+		    place_of(f, ret_volume))
+			break;
+}
+
 static uint64_t pick_block(struct faults *f, struct sim_disk *disk)
 {
 	uint64_t at = sim_disk_pick_page(disk, is_client_data, f), lba = 0;
-	uint8_t page[4096];
 	unsigned volume = 0;
 
 	if (at == UINT64_MAX)
 		return at;
-	sim_disk_peek(disk, at, page);
-	for (unsigned s = 0; s < 8; s++)
-		if (hist_recognise(f->c->history, page + s * 512, &volume, &lba) &&
-		    place_of(f, &volume))
-			break;
+	identify(f, disk, at, &volume, &lba);
 	sim_trace(f->c->w, "event=damage disk=%s offset=%llu volume=%u lba=%llu",
 		  sim_disk_path(disk), (unsigned long long)at, volume, (unsigned long long)lba);
-	load_expect_errors(f->load, volume, lba & ~7ull, 8);
+	load_note_damage(f->load, volume, lba);
 	return at;
 }
 
@@ -100,24 +107,10 @@ static bool refuses(void *arg, const struct sim_disk *disk, const struct ash_dis
 	return true;
 }
 
-/* What rots unnoticed there would be taken for right after a failure of the device: checksums of
- * what was changing are not trusted then. */
-static bool rots(const struct faults *f, const struct sim_disk *disk)
-{
-	const struct sim_sds *s = &f->c->sds[f->rot_sds];
-
-	for (unsigned d = 0; fault_has_rot(f) && d < f->c->shape.disks; d++)
-		if (s->disk[d] == disk)
-			return true;
-	return false;
-}
-
 void fault_write_error(struct faults *f, struct sim_disk *disk)
 {
 	struct sim_world *w = f->c->w;
 
-	if (rots(f, disk))
-		return;
 	if (sim_chance(w, 500)) {
 		uint64_t at = pick_block(f, disk);
 
@@ -140,12 +133,13 @@ void fault_bitrot(struct faults *f)
 	unsigned n = (unsigned)sim_between(f->c->w, 1, 4);
 
 	while (n--) {
-		uint64_t at = pick_block(f, disk);
+		uint64_t at = pick_block(f, disk), lba = 0;
+		unsigned volume = 0;
 
 		if (at == UINT64_MAX)
 			return;
-		f->c->w->n.bitrot++;
-		sim_disk_rot(disk, at);
+		identify(f, disk, at, &volume, &lba);
+		fault_rot_block(f, disk, at, volume, lba);
 	}
 }
 
@@ -203,7 +197,7 @@ void fault_pull_disk(struct faults *f, struct sim_sds *s)
 	struct sim_world *w = f->c->w;
 	unsigned d = (unsigned)sim_below(w, f->c->shape.disks);
 
-	if (f->pulled || (fault_has_rot(f) && s->index == f->rot_sds))
+	if (f->pulled)
 		return;
 	w->n.pulled_disk++;
 	sim_trace(w, "event=pull disk=%s", sim_disk_path(s->disk[d]));

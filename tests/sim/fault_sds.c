@@ -22,7 +22,7 @@ static void die(struct faults *f, struct sim_sds *s, bool power, uint64_t away)
 {
 	bool down[SIM_SDS_MAX] = {false};
 
-	if (!s->p || (fault_has_rot(f) && s->index == f->rot_sds))
+	if (!s->p)
 		return;
 	if (power)
 		f->c->w->n.sds_power_loss++;
@@ -48,8 +48,6 @@ void fault_all_crash(struct faults *f, bool power)
 	struct sim_world *w = f->c->w;
 	bool down[SIM_SDS_MAX];
 
-	if (fault_has_rot(f))
-		return;
 	if (power)
 		w->n.all_power_loss++;
 	else
@@ -120,7 +118,7 @@ void fault_stop(struct faults *f, struct sim_sds *s)
 {
 	struct stopping *x = &f->stopping;
 
-	if (x->s || !s->p || (fault_has_rot(f) && s->index == f->rot_sds))
+	if (x->s || !s->p)
 		return;
 	sim_trace(f->c->w, "event=stop sds=%s", s->host.name);
 	x->s = s;

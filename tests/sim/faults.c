@@ -177,8 +177,10 @@ static void on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const stru
 
 	if (group == UINT32_MAX)
 		return;
-	if (old)
+	if (old) {
 		fault_roles_row(f, group, &pool->rows[pg], old);
+		fault_rot_row(f, group, &pool->rows[pg], old);
+	}
 	event = classify(f, &pool->rows[pg], old, &x);
 	w->n.moved += event == ROW_JOINED && !f->healed && copies_in_sync(old) >= 2;
 	fault_report_row(f, event, &x);
@@ -312,9 +314,8 @@ static void operator_acts(struct faults *f, enum fault_kind kind, struct sim_sds
 		fleet_shrink(f->opts.fleet);
 		break;
 	case FAULT_MAINTAIN:
-		if (!loss_has(f->opts.loss, one) && (!fault_has_rot(f) || one->index != f->rot_sds))
-			upkeep_begin(f->opts.upkeep, one,
-				     !fault_has_rot(f) && sim_chance(f->c->w, 400));
+		if (!loss_has(f->opts.loss, one))
+			upkeep_begin(f->opts.upkeep, one, sim_chance(f->c->w, 400));
 		break;
 	default:
 		break;
@@ -356,7 +357,7 @@ static void lose(struct faults *f, struct sim_sds *one)
 
 	if (sim_chance(w, 400))
 		loss_strike_disk(f->opts.loss, one, (unsigned)sim_below(w, f->c->shape.disks));
-	else if (!fault_has_rot(f) || one->index != f->rot_sds)
+	else
 		loss_strike(f->opts.loss, one, sim_chance(w, 500));
 }
 
@@ -561,6 +562,7 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 	if (!opts->loss)
 		f->opts.kinds &= ~(1ull << FAULT_LOSS);
 	f->left = f->opts.kinds ? opts->count : 0;
+	f->revived = calloc(sim_groups(c), sizeof(*f->revived));
 	f->rot_sds = (unsigned)sim_below(c->w, c->shape.sdss);
 	f->waits_for = ROW_NOTHING;
 	f->next.fn = on_next;
@@ -603,6 +605,7 @@ void faults_free(struct faults *f)
 	sim_cancel(f->c->w, &f->plug);
 	sim_cancel(f->c->w, &f->look);
 	f->c->row_watch[1] = (struct sim_row_watch){0};
+	free(f->revived);
 	free(f);
 }
 

@@ -5,6 +5,7 @@
 
 #include "sds/core/store_format.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/medium.h"
 
 /* What happens to the row of a placement group, and may be a bad moment for something else. */
 enum row_event {
@@ -59,6 +60,14 @@ struct meta_fault {
 	struct sim_event death;
 };
 
+#define ROTS_MAX 32u
+
+struct rot {
+	struct sim_disk *disk;
+	uint32_t group;
+	struct medium_flip flip;
+};
+
 struct faults {
 	struct sim_cluster *c;
 	struct load *load;
@@ -67,7 +76,10 @@ struct faults {
 	struct fault_opts opts;
 	unsigned left;
 	bool healed;
-	unsigned rot_sds; /* keeps its power and its process, so that its checksums are known */
+	unsigned rot_sds; /* its disks corrupt data silently, but keep their checksum pages */
+	struct rot rot[ROTS_MAX];
+	unsigned rots;
+	bool *revived; /* per group: that SDS serves it alone, after all replicas were down */
 	struct sim_event next, heal_cut;
 	/* A client that dies, and returns. */
 	struct sim_event sdc_death, sdc_return;
@@ -156,6 +168,11 @@ void fault_pull_disk(struct faults *f, struct sim_sds *s);
 void fault_medium_error(struct faults *f);
 void fault_write_error(struct faults *f, struct sim_disk *disk);
 void fault_bitrot(struct faults *f);
+/* fault_rot.c */
+void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, unsigned volume,
+		     uint64_t lba);
+void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
+		   const struct ash_row *old);
 void fault_slow_disk(struct faults *f, struct sim_disk *disk);
 void fault_stuck_disk(struct faults *f, struct sim_disk *disk);
 

@@ -6,6 +6,7 @@
 #include "tests/sim/load_int.h"
 
 #define MORE_OPS 2000
+#define ROW_LAG_NS (5 * SIM_S) /* a primary may learn so late that a replica has joined */
 
 void load_pause(struct load *load, bool paused)
 {
@@ -79,7 +80,34 @@ static void expect(struct load *load, unsigned volume, uint64_t lba, uint32_t se
 
 void load_expect_errors(struct load *load, unsigned volume, uint64_t lba, uint32_t sectors)
 {
-	expect(load, volume, lba, sectors, DAMAGED);
+	expect(load, volume, lba, sectors, DAMAGED | LOST);
+}
+
+static uint32_t group_of(const struct load *load, unsigned volume, uint64_t lba)
+{
+	struct ash_map_pool *pool;
+	uint32_t pg;
+
+	if (ash_map_locate(load->c->map, load->c->volume_node[volume], lba / 2048, &pool, &pg))
+		return UINT32_MAX;
+	return sim_group(load->c, pool, pg);
+}
+
+void load_note_damage(struct load *load, unsigned volume, uint64_t lba)
+{
+	uint32_t group = group_of(load, volume, lba);
+
+	expect(load, volume, lba, 1, DAMAGED | (load_is_damaged(load, volume, lba, 1) ? LOST : 0));
+	if (group != UINT32_MAX && !load->damaged_ns[group])
+		load->damaged_ns[group] = load->c->w->now;
+}
+
+void load_note_degraded(struct load *load, uint32_t group, bool degraded)
+{
+	if (degraded)
+		load->degraded_ns[group] = UINT64_MAX;
+	else if (load->degraded_ns[group] == UINT64_MAX)
+		load->degraded_ns[group] = load->c->w->now + ROW_LAG_NS;
 }
 
 void load_expect_refusal(struct load *load, unsigned volume, uint64_t lba)
@@ -93,6 +121,21 @@ bool load_copies_may_differ(const struct load *load, unsigned volume, uint64_t l
 }
 
 bool load_errors_expected(const struct load *load, unsigned volume, uint64_t lba, uint32_t sectors)
+{
+	if (!load_is_damaged(load, volume, lba, sectors))
+		return false;
+	for (uint64_t b = lba / 8; b <= (lba + sectors - 1) / 8; b++) {
+		uint32_t group = group_of(load, volume, b * 8);
+		uint8_t why = load->damaged[volume][b];
+
+		if (why && ((why & (LOST | REFUSED)) || group == UINT32_MAX ||
+			    load->degraded_ns[group] >= load->damaged_ns[group]))
+			return true;
+	}
+	return false;
+}
+
+bool load_is_damaged(const struct load *load, unsigned volume, uint64_t lba, uint32_t sectors)
 {
 	if (!load->damaged[volume] || !sectors)
 		return false;
@@ -110,7 +153,7 @@ bool load_group_damaged(const struct load *load, uint32_t group)
 
 	for (unsigned v = 0; v < c->shape.volumes; v++)
 		for (uint64_t chunk = 0; chunk < c->shape.volume_bytes[v] >> 20; chunk++)
-			if (load_errors_expected(load, v, chunk * 2048, 2048) &&
+			if (load_is_damaged(load, v, chunk * 2048, 2048) &&
 			    !ash_map_locate(c->map, c->volume_node[v], chunk, &pool, &pg) &&
 			    sim_group(c, pool, pg) == group)
 				return true;
@@ -209,6 +252,8 @@ struct load *load_new(struct sim_cluster *c, const struct load_opts *opts)
 		abort();
 	load->c = c;
 	load->opts = *opts;
+	load->damaged_ns = calloc(sim_groups(c), sizeof(*load->damaged_ns));
+	load->degraded_ns = calloc(sim_groups(c), sizeof(*load->degraded_ns));
 	for (unsigned v = 0; v < c->shape.volumes; v++) {
 		draw_hot(load, v);
 		for (unsigned i = 0; i < sim_sdcs(c); i++)
@@ -233,5 +278,7 @@ void load_free(struct load *load)
 		}
 	for (unsigned v = 0; v < SIM_VOLUMES_MAX; v++)
 		free(load->damaged[v]);
+	free(load->damaged_ns);
+	free(load->degraded_ns);
 	free(load);
 }

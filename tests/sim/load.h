@@ -53,7 +53,13 @@ uint64_t load_done(const struct load *load);
 /* All SDCs that run have all their volumes open. */
 bool load_open(const struct load *load);
 
-/* Blocks that were damaged on a medium: an error is a right answer there. */
+/* One replica of a block is damaged. That excuses an error only after a second damage, or if its
+ * group has been degraded since. */
+void load_note_damage(struct load *load, unsigned volume, uint64_t lba);
+void load_note_degraded(struct load *load, uint32_t group, bool degraded);
+/* Some replica was damaged there, or refused a write. */
+bool load_is_damaged(const struct load *load, unsigned volume, uint64_t lba, uint32_t sectors);
+/* Blocks that may be damaged on every replica: an error is a right answer there. */
 void load_expect_errors(struct load *load, unsigned volume, uint64_t lba, uint32_t sectors);
 bool load_errors_expected(const struct load *load, unsigned volume, uint64_t lba, uint32_t sectors);
 /* The same where a disk refused to write a sector; but that is no reason for copies to differ. */

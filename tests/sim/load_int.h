@@ -53,7 +53,8 @@ struct handle {
 	uint64_t read_at;     /* whole read: next sector, UINT64_MAX = not running */
 };
 
-enum { DAMAGED = 1, REFUSED = 2 };
+/* DAMAGED: on one replica. LOST: perhaps on all. */
+enum { DAMAGED = 1, REFUSED = 2, LOST = 4 };
 
 struct load {
 	struct sim_cluster *c;
@@ -66,7 +67,9 @@ struct load {
 	uint64_t fill_chunk;
 	unsigned refused;
 	uint64_t hot[SIM_VOLUMES_MAX][HOT_PLACES];
-	uint8_t *damaged[SIM_VOLUMES_MAX]; /* per block: DAMAGED, REFUSED */
+	uint8_t *damaged[SIM_VOLUMES_MAX]; /* per block: DAMAGED, REFUSED, LOST */
+	uint64_t *damaged_ns;		   /* per group: of its first damage; 0 = none */
+	uint64_t *degraded_ns;		   /* per group: until when it lacked a replica */
 };
 
 static inline bool load_mapped(const struct load *load, unsigned sdc, unsigned volume)

@@ -237,16 +237,52 @@ uint64_t medium_pick(struct sim_medium *m, bool (*wanted)(void *arg, const uint8
 	return UINT64_MAX;
 }
 
-void medium_rot(struct sim_medium *m, uint64_t index)
+void medium_flip(struct sim_medium *m, uint64_t index, struct medium_flip *ret_flip)
 {
 	struct page *pg = page_at(m, index, true);
+	uint8_t *version[] = {pg->cur, pg->dur};
 	unsigned at = (unsigned)sim_below(m->w, SIM_PAGE);
 
+	*ret_flip = (struct medium_flip){.index = index, .at = at};
 	if (!pg->cur)
 		return;
-	pg->cur[at] ^= (uint8_t)(1u << sim_below(m->w, 8));
-	if (pg->dur)
-		pg->dur[at] = pg->cur[at];
+	ret_flip->mask = (uint8_t)(1u << sim_below(m->w, 8));
+	for (unsigned i = 0; i < 2; i++) {
+		if (version[i])
+			version[i][at] ^= ret_flip->mask;
+		memcpy(ret_flip->sector[i], (version[i] ? version[i] : pg->cur) + (at & ~511u),
+		       512);
+	}
+}
+
+void medium_unflip(struct sim_medium *m, const struct medium_flip *flip)
+{
+	struct page *pg = page_at(m, flip->index, true);
+	uint8_t *version[] = {pg->cur, pg->dur};
+
+	for (unsigned i = 0; i < 2 && version[i]; i++) {
+		const uint8_t *sector = version[i] + (flip->at & ~511u);
+
+		if (!memcmp(sector, flip->sector[0], 512) || !memcmp(sector, flip->sector[1], 512))
+			version[i][flip->at] ^= flip->mask;
+	}
+}
+
+void medium_rot(struct sim_medium *m, uint64_t index)
+{
+	struct medium_flip flip;
+
+	medium_flip(m, index, &flip);
+}
+
+void medium_copy(struct sim_medium *to, const struct sim_medium *from)
+{
+	for (uint64_t index = 0; index < from->group_count * PAGES_PER_GROUP; index++) {
+		const struct page *pg = page_at(from, index, false);
+
+		if (pg && pg->cur)
+			medium_write(to, index, pg->cur, true);
+	}
 }
 
 void medium_spoil(struct sim_medium *m, uint64_t index)

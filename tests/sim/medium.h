@@ -44,6 +44,16 @@ uint64_t medium_pick(struct sim_medium *m, bool (*wanted)(void *arg, const uint8
 		     void *arg);
 void medium_rot(struct sim_medium *m, uint64_t index);	 /* flips one bit */
 void medium_spoil(struct sim_medium *m, uint64_t index); /* unreadable until overwritten */
+/* As medium_rot(), but it can be taken back in sectors that were not overwritten since. */
+struct medium_flip {
+	uint64_t index;
+	unsigned at;
+	uint8_t mask, sector[2][512]; /* as corrupted: in the cache, on the medium */
+};
+void medium_flip(struct sim_medium *m, uint64_t index, struct medium_flip *ret_flip);
+void medium_unflip(struct sim_medium *m, const struct medium_flip *flip);
+/* Makes the empty medium @to, of the same size, an image of @from with its cache. */
+void medium_copy(struct sim_medium *to, const struct sim_medium *from);
 /* Can be read, and never written again. Is one of them like that? */
 void medium_wear(struct sim_medium *m, uint64_t index);
 bool medium_is_worn(const struct sim_medium *m, uint64_t index, uint64_t pages);

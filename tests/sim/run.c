@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/sim/cut_off.h"
+#include "tests/sim/integrity.h"
 #include "tests/sim/multipath.h"
 #include "tests/sim/policy.h"
 #include "tests/sim/room.h"
@@ -274,6 +275,39 @@ static void read_everything(struct run *r)
 		explain(r);
 }
 
+static void settle(void)
+{
+	even_out(the_run);
+}
+
+static void read_all(void)
+{
+	read_everything(the_run);
+}
+
+/* Failing disks take replicas and checksum pages away at any time: then no good one may be left. */
+static void while_down(struct run *r)
+{
+	const struct integrity t = {r->c, r->load, r->checks, settle, read_all};
+	bool worn = r->w.n.write_error || r->w.n.meta_error;
+
+	if (r->w.failed || worn || !(r->kinds & 1ull << FAULT_BITROT))
+		return;
+	switch (sim_below(&r->w, few_kinds(r->kinds) ? 3 : 15)) {
+	case 0:
+		integrity_rot_after_crash(&t);
+		break;
+	case 1:
+		integrity_rot_without_checksums(&t);
+		break;
+	case 2:
+		integrity_rollback(&t);
+		break;
+	default:
+		break;
+	}
+}
+
 static void on_stopped(void *arg)
 {
 	((struct run *)arg)->stopped++;
@@ -338,8 +372,8 @@ static void wind_up(struct run *r)
 
 static uint64_t draw_kinds(struct sim_world *w, uint64_t allowed)
 {
-	/* Rot needs hosts that keep their checksums; it excludes crashes there (see faults.c). */
-	if (!sim_chance(w, 200))
+	/* Silent corruption excludes metadata errors on the same server (fault_meta.c). */
+	if (!sim_chance(w, 500) && !few_kinds(allowed))
 		allowed &= ~(1ull << FAULT_BITROT);
 	return allowed;
 }
@@ -432,6 +466,7 @@ static void work(struct run *r)
 		sim_fail(&r->w, "room", "a device is full while the pool is not");
 	if (!r->w.failed && r->kinds == 1ull << FAULT_LINK_CUT)
 		multipath_check_failover(r->c, r->load);
+	while_down(r);
 	without_clients(r);
 	without_network(r);
 	even_out(r);

@@ -129,7 +129,7 @@ static void one_round(struct sim_cluster *c)
 	}
 }
 
-static bool scrub_all(struct sim_cluster *c)
+bool scrub_all(struct sim_cluster *c)
 {
 	uint64_t before = differing(c);
 
@@ -258,7 +258,7 @@ void scrub_heals(struct sim_cluster *c, struct checks *checks)
 	unsigned worn;
 	bool wears;
 
-	/* The first time also makes every checksum known. */
+	/* Repairs earlier damage, so that every block has two good replicas. */
 	if (c->w->failed || !scrub_to_sync(c))
 		return;
 	wears = may_wear(c);
@@ -489,7 +489,6 @@ void scrub_fails_out(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *
 	static struct damage d;
 	uint64_t until;
 
-	/* Before that a checksum may be unknown, and then nobody can tell which copy is right. */
 	if (c->w->failed || !scrub_to_sync(c))
 		return;
 	set_budget(c, slow ? 0 : 3 + most_errors(c), slow ? 5 : 0);

@@ -89,6 +89,8 @@ struct sim_slot {
 	X(write_error)                                                                             \
 	X(meta_error)                                                                              \
 	X(bitrot)                                                                                  \
+	X(rot_while_down)                                                                          \
+	X(rollback)                                                                                \
 	X(full_pool)                                                                               \
 	X(policy)                                                                                  \
 	X(scrub_healed)                                                                            \

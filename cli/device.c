@@ -139,6 +139,24 @@ static int readmit(const struct cli_args *a)
 			   cli_text(a, "device"));
 }
 
+static const struct cli_opt accept_rollback_opts[] = {
+	{CLI_SUBJECT("device", "whose disk was refused as rolled back")},
+	{.name = "accept-data-loss",
+	 .type = CLI_FLAG,
+	 .help = "revert PGs that have no other replica up to the disk's old data"},
+	{0},
+};
+
+static int accept_rollback(const struct cli_args *a)
+{
+	Pb__CmdAcceptRollback c = PB__CMD_ACCEPT_ROLLBACK__INIT;
+
+	c.accept_loss = cli_given(a, "accept-data-loss");
+	return cli_command(a, PB__COMMAND__C_ACCEPT_ROLLBACK, &c,
+			   "rollback of device \"%s\" accepted; its SDS opens it within a minute",
+			   cli_text(a, "device"));
+}
+
 static const char *state_of(const Pb__Device *d)
 {
 	if (d->leaving)
@@ -235,6 +253,11 @@ const struct cli_verb cli_device_verbs[] = {
 	 "A device with too many errors, or much slower than its peers, is evicted automatically\n"
 	 "(`ashlar pool set --max-errors`, `--slow-times`) and stays closed until it is readmitted.",
 	 "ashlar device readmit sds1-d1", readmit_opts, readmit, NULL},
+	{"device", "accept-rollback", "Use a disk that was restored from a snapshot",
+	 "The disk is resynced in full from its mirrors, and the original disk is refused from then\n"
+	 "on. An image taken before the device was last opened cannot be accepted: remove the device\n"
+	 "and add it again.",
+	 "ashlar device accept-rollback sds1-d1", accept_rollback_opts, accept_rollback, NULL},
 	{"device", "remove", "Drain and remove a device",
 	 "Its replicas first move to other devices, online. The remaining devices must have enough\n"
 	 "capacity, in at least two fault units.",

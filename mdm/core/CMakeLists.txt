@@ -10,4 +10,5 @@ target_sources(ashlar_mdm_core PRIVATE apply_address.c svc_paths.c)
 # Who the MDMs are, and what those of another version say.
 target_sources(ashlar_mdm_core PRIVATE ctl_members.c members.c pb_known.c svc_members.c svc_network_test.c
   apply_recover.c recover.c svc_recover.c gate.c svc_upgrade.c apply_mdm_address.c svc_mdm_address.c)
+target_sources(ashlar_mdm_core PRIVATE apply_rollback.c rollback.c)
 target_link_libraries(ashlar_mdm_core PUBLIC ashlar_base ashlar_map ashlar_proto)

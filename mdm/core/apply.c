@@ -41,6 +41,8 @@ static const struct mdm_verb *const verbs[] = {
 	CASE(MDM_ADDRESS, mdm_address),
 	CASE(EVENT, event),
 	CASE(DEVICE_READMIT, device_readmit),
+	CASE(LABEL_SEQS, label_seqs),
+	CASE(ACCEPT_ROLLBACK, accept_rollback),
 	CASE(SCRUB, scrub),
 	CASE(LEAVE, leave),
 	CASE(MAINTAIN, maintain),

@@ -278,6 +278,9 @@ static void opened_apply(struct mdm_state *st, const void *body, struct mdm_resu
 			  "device \"%s\" is open again", dev->name);
 	if (reopened && dev->incarnation && cache_lost(dev, c))
 		dev->cold_incarnation = c->incarnation;
+	if (reopened)
+		dev->label_seq = 0;
+	dev->rollback_accepted = false;
 	dev->incarnation = c->incarnation;
 	mdm_set_bytes(&dev->nonce, c->nonce.data, c->nonce.len);
 	mdm_set_bytes(&dev->boot_id, c->boot_id.data, c->boot_id.len == 16 ? 16 : 0);

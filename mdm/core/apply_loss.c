@@ -31,7 +31,7 @@ static bool is_last(const struct mdm_row *row, uint64_t device)
 	return !row->primary && row->last_count == 1 && row->last[0] == device;
 }
 
-static struct ash_error check_unmapped(const struct mdm_state *st, uint64_t pool)
+struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool)
 {
 	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
 		if (mdm_volume(st, m->volume)->pool == pool)
@@ -76,7 +76,7 @@ struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *de
 			"device \"%s\" holds the only complete replica of %u PGs: it can "
 			"be removed only after deleting the volumes of its pool",
 			dev->name, without);
-	return check_unmapped(st, dev->pool);
+	return mdm_check_unmapped(st, dev->pool);
 }
 
 static void serve_older(struct mdm_row *row, unsigned at)

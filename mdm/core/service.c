@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/rollback.h"
 #include "mdm/core/service_int.h"
 
 void svc_trace(struct mdm_service *svc, int level, const char *fmt, ...)
@@ -470,6 +471,7 @@ static void on_tick(struct ash_timer *timer)
 	ctl_maintain(svc, now);
 	ctl_watch(svc, now);
 	health_watch(svc, now);
+	rollback_tick(svc, now);
 	ctl_members(svc, now);
 }
 
@@ -652,6 +654,9 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_CONFIRM:
 		svc_confirm(s, req->id, req->confirm);
+		break;
+	case PB__REQUEST__R_DEVICE_CHECK:
+		svc_device_check(s, req->id, req->device_check);
 		break;
 	case PB__REQUEST__R_DEVICE_OPENED:
 		svc_device_opened(s, req->id, req->device_opened);

@@ -107,6 +107,7 @@ struct svc_sds {
 	/* svc_sds.c: another process that says to be this SDS, and since when */
 	uint8_t twin[16];
 	uint64_t twin_ns;
+	char address_before[256]; /* of the registration that is under way */
 	/* ctl_maintain.c: its groups on the way into maintenance, or back from it */
 	struct svc_work upkeep;
 	bool comes_back;
@@ -125,6 +126,10 @@ struct svc_dev {
 	 * that are built from its own. */
 	uint32_t copies, filling, feeding;
 	bool reported;
+	struct svc_label { /* rollback.c */
+		uint64_t incarnation, seq, changed_seq;
+		uint8_t refused_process[16]; /* has shown an older image of the disk */
+	} label;
 	Pb__DeviceStats stats; /* scalars only */
 	uint64_t *nodes, *extents;
 	size_t node_count;
@@ -215,7 +220,8 @@ struct mdm_service {
 	struct svc_backoff repair_backoff, place_backoff, remove_backoff, maintain_backoff;
 	struct ash_htab health; /* of devices, health.c */
 	uint64_t health_ns;
-	bool health_flying; /* a device is being failed out */
+	uint64_t label_seqs_ns; /* rollback.c: next replication */
+	bool health_flying;	/* a device is being failed out */
 	struct svc_member_try member_try[SVC_MEMBER_TRIES];
 	uint64_t member_flying;		     /* who is about to take a step */
 	uint64_t members_version, listed_ns; /* of the list of members, and since when we know it */
@@ -320,6 +326,7 @@ void svc_sds_register(struct mdm_session *s, uint64_t id, const Pb__SdsRegister 
 void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r);
 void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r);
 void svc_confirm(struct mdm_session *s, uint64_t id, const Pb__Confirm *r);
+void svc_device_check(struct mdm_session *s, uint64_t id, const Pb__FoundDevice *found);
 void svc_device_opened(struct mdm_session *s, uint64_t id, const Pb__DeviceOpened *r);
 void svc_device_failed(struct mdm_session *s, uint64_t id, const Pb__DeviceFailed *r);
 void svc_sdc_register(struct mdm_session *s, uint64_t id, const Pb__SdcRegister *r);

@@ -242,6 +242,8 @@ MDM_VERB(device_add);
 MDM_VERB(device_opened);
 MDM_VERB(device_failed);
 MDM_VERB(device_readmit);
+MDM_VERB(label_seqs);
+MDM_VERB(accept_rollback);
 MDM_VERB(leave);
 MDM_VERB(maintain);
 MDM_VERB(pool_add);
@@ -326,6 +328,8 @@ struct ash_error mdm_check_remove_device(const struct mdm_state *st, const Pb__C
  * older_copy(). */
 struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *dev, uint64_t sds);
 void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds);
+/* Data may revert only while no volume of the pool is mapped. */
+struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool);
 void mdm_apply_remove_device(struct mdm_state *st, Pb__Device *dev);
 struct ash_error mdm_check_remove_volume(const struct mdm_state *st, const Pb__CmdRemove *c);
 void mdm_apply_remove_volume(struct mdm_state *st, Pb__Volume *vol, bool force);

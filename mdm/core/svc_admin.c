@@ -435,6 +435,7 @@ static bool is_for_people(Pb__Command__CCase c)
 	case PB__COMMAND__C_MDM_SET:
 	case PB__COMMAND__C_MDM_ADDRESS:
 	case PB__COMMAND__C_EVENT:
+	case PB__COMMAND__C_LABEL_SEQS:
 	case PB__COMMAND__C_RECOVER:
 	case PB__COMMAND__C_UPGRADE:
 		return false;

@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "mdm/core/reasons.h"
+#include "mdm/core/rollback.h"
 #include "mdm/core/service_int.h"
 
 #define EVENTS_DEFAULT 100
@@ -305,6 +306,8 @@ static void add_servers(struct report *r)
 										 : NULL;
 		char health[300];
 
+		if (rollback_add_reason(r->svc, dev, r->q))
+			continue;
 		if (leave_held_up(r->svc, dev))
 			what = "is drained, but thick volumes need its capacity: add "
 			       "devices, delete volumes, or run `ashlar device remove --cancel`";

@@ -23,6 +23,8 @@ static const struct field fields[] = {
 	 offsetof(Pb__CmdDeviceFailed, device)},
 	{PB__COMMAND__C_DEVICE_READMIT, PB__KIND__KIND_DEVICE,
 	 offsetof(Pb__CmdDeviceReadmit, device)},
+	{PB__COMMAND__C_ACCEPT_ROLLBACK, PB__KIND__KIND_DEVICE,
+	 offsetof(Pb__CmdAcceptRollback, device)},
 	{PB__COMMAND__C_POOL_ADD, PB__KIND__KIND_DOMAIN, offsetof(Pb__CmdPoolAdd, domain)},
 	{PB__COMMAND__C_SCRUB, PB__KIND__KIND_POOL, offsetof(Pb__CmdScrub, pool)},
 	{PB__COMMAND__C_POOL_SET, PB__KIND__KIND_POOL, offsetof(Pb__CmdPoolSet, pool)},

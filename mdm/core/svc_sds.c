@@ -7,6 +7,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/gate.h"
+#include "mdm/core/rollback.h"
 #include "mdm/core/service_int.h"
 
 #define PROTOCOL_VERSION 1
@@ -141,6 +142,8 @@ static void found_open(struct mdm_session *s, const Pb__FoundDevice *f)
 	    (dev->state == PB__DEVICE_STATE__DEVICE_UP && dev->incarnation == f->incarnation &&
 	     mdm_bytes_equal(&dev->nonce, &f->nonce)))
 		return;
+	if (rollback_check(s, f).code)
+		return;
 	fill_opened(s, f, &c);
 	c.device = dev->id;
 	cmd.c_case = PB__COMMAND__C_DEVICE_OPENED;
@@ -210,8 +213,12 @@ static void on_registered(struct mdm_service *svc, void *arg, int result,
 	struct ash_error err;
 
 	/* Also if nobody hears the answer: it is up from here on. */
-	if (!result && !ash_failed(&res->err))
-		heard(svc, svc_sds(svc, res->id));
+	if (!result && !ash_failed(&res->err)) {
+		struct svc_sds *known = svc_sds(svc, res->id);
+
+		heard(svc, known);
+		rollback_note_address(svc, mdm_sds(svc->st, res->id), known->address_before);
+	}
 	if (!svc_call_back(call))
 		return;
 	err = svc_outcome(svc, result, res);
@@ -320,6 +327,8 @@ static bool is_twin(const struct mdm_session *s, const Pb__SdsRegister *r)
 
 	if (!sds || r->session.len != 16 || mdm_bytes_equal(&sds->session, &r->session))
 		return false;
+	if (rollback_displaces(svc, sds, r))
+		return false;
 	known = svc_sds(svc, sds->id);
 	again = !memcmp(known->twin, r->session.data, 16);
 	if (!lives(svc, sds, s))
@@ -333,6 +342,7 @@ static bool is_twin(const struct mdm_session *s, const Pb__SdsRegister *r)
 
 static void propose_register(struct svc_call *call)
 {
+	const Pb__Sds *sds = mdm_find_sds_uuid(call->svc->st, &call->reg->uuid);
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__CmdSdsRegister c = PB__CMD_SDS_REGISTER__INIT;
 
@@ -346,13 +356,19 @@ static void propose_register(struct svc_call *call)
 	if (is_twin(call->session, call->reg)) {
 		struct ash_error err = ash_error_make(
 			ASH_E_IN_USE,
-			"SDS \"%s\" runs elsewhere with the same UUID; if this host is a "
-			"clone of that one, remove the file \"uuid\" from the state "
-			"directory of this SDS, and start it again",
-			mdm_find_sds_uuid(call->svc->st, &call->reg->uuid)->name);
+			"SDS \"%s\" runs elsewhere with the same UUID, at %s; if that host is a "
+			"clone, stop it and restart this SDS; if this host is the clone, remove the "
+			"file \"uuid\" from its state directory and start it again",
+			sds->name, sds->control_address);
 
 		svc_call_error(call, &err);
 		return;
+	}
+	if (sds) {
+		struct svc_sds *known = svc_sds(call->svc, sds->id);
+
+		snprintf(known->address_before, sizeof(known->address_before), "%s",
+			 sds->control_address);
 	}
 	call->poll = NULL;
 	call->give_up = NULL;
@@ -461,6 +477,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		if (!dev || dev->sds != sds)
 			continue;
 		d = svc_dev(svc, dev->id);
+		rollback_heard(svc, dev, from);
 		take_nodes(d, from);
 		take_damaged(svc, d, from);
 		if (d->reported)
@@ -543,12 +560,27 @@ static void check_and_propose(struct mdm_session *s, uint64_t id, Pb__Command *c
 		svc_call_propose(svc_call_new(s, id), cmd, svc_call_done);
 }
 
+static bool refuse_rollback(struct mdm_session *s, uint64_t id, const Pb__FoundDevice *found)
+{
+	struct ash_error err = rollback_check(s, found);
+
+	if (ash_failed(&err))
+		svc_reply_error(s, id, &err);
+	return ash_failed(&err);
+}
+
+void svc_device_check(struct mdm_session *s, uint64_t id, const Pb__FoundDevice *found)
+{
+	if (is_registered(s, id) && !refuse_rollback(s, id, found))
+		svc_reply_ok(s, id);
+}
+
 void svc_device_opened(struct mdm_session *s, uint64_t id, const Pb__DeviceOpened *r)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__CmdDeviceOpened c = PB__CMD_DEVICE_OPENED__INIT;
 
-	if (!is_registered(s, id))
+	if (!is_registered(s, id) || (r->device && refuse_rollback(s, id, r->device)))
 		return;
 	if (r->device)
 		fill_opened(s, r->device, &c);

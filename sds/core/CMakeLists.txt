@@ -7,4 +7,5 @@ ashlar_library(ashlar_sds_core
   repl_in.c resync.c resync_in.c resync_lane.c resync_list.c resync_plan.c resync_set.c scrub.c scrub_plan.c sds.c
   sessions.c settle.c space.c stray.c)
 target_sources(ashlar_sds_core PRIVATE addresses.c paths.c)
+target_sources(ashlar_sds_core PRIVATE dev_check.c)
 target_link_libraries(ashlar_sds_core PUBLIC ashlar_sds_store ashlar_map ashlar_base)

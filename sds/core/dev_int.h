@@ -33,6 +33,9 @@ const struct ash_map_device *dev_order(const struct sds_dev *dev);
 void dev_order_begin(struct sds_dev *dev); /* or tries again */
 void dev_take_orders(struct sds *s);	   /* those of the map that are new */
 
+/* dev_check.c: asks the MDM, unless a request is in flight or not due. Sets dev->checked. */
+void dev_check(struct sds_dev *dev);
+
 /* dev_report.c */
 void dev_report(struct sds_dev *dev, uint64_t now); /* if something is due */
 /* The map shows that this opening has failed, or shows another one. */

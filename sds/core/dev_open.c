@@ -161,7 +161,8 @@ static bool is_from_the_past(const struct sds *s, const struct sds_label *label)
 
 static void ignore(struct sds_dev *dev, int level, const char *why)
 {
-	snprintf(dev->why, sizeof(dev->why), "%s", why);
+	if (why != dev->why)
+		snprintf(dev->why, sizeof(dev->why), "%s", why);
 	dev_say(dev, level, "disk_ignored");
 	dev->id = 0;
 	dev_let_disk_go(dev);
@@ -176,9 +177,6 @@ void dev_judge(struct sds_dev *dev)
 	if (!s->self && !s->stopping)
 		return;
 	why = s->stopping ? "the SDS is stopping" : dev_not_ours(s, &dev->label);
-	if (!why && is_from_the_past(s, &dev->label))
-		why = "its label is older than the MDM's record: it was rolled back or "
-		      "cloned; remove the device and add it empty";
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *other = ash_container_of(l, struct sds_dev, link);
 		/* What a path that failed still has under way would land on what is new. */
@@ -187,6 +185,15 @@ void dev_judge(struct sds_dev *dev)
 		if (other != dev && other->id == dev->id && !over && other->state != DEV_FOUND)
 			why = "another disk with its label is here already";
 	}
+	if (!why && !dev->checked) {
+		dev_check(dev);
+		return;
+	}
+	if (!why && is_from_the_past(s, &dev->label))
+		why = "its label is older than what the MDM knows of it: it was rolled back or is a "
+		      "copy; remove the device and add it empty";
+	if (!why && dev->why[0])
+		why = dev->why; /* the MDM's refusal */
 	if (why)
 		ignore(dev, ASH_LOG_WARN, why);
 	else

@@ -64,6 +64,7 @@ static void fill_newest(const struct sds_dev *dev, Pb__FoundDevice *f)
 
 	f->map_version = lags ? dev->newest_stamp : l->map_version;
 	f->map_mark = lags ? 0 : l->map_mark;
+	f->label_seq = l->durable_seq;
 }
 
 void dev_fill_found(const struct sds_dev *dev, Pb__FoundDevice *f)

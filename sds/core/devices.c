@@ -266,6 +266,7 @@ void dev_tick(struct sds *s, uint64_t now)
 			if (!ash_list_empty(&dev->space_wait))
 				op_space_again(dev);
 		}
+		s->devs_due |= dev->state == DEV_FOUND; /* its check may have to be repeated */
 		if (dev->state == DEV_ASKED && dev->retry_ns && now >= dev->retry_ns) {
 			if (dev_order(dev))
 				dev_order_begin(dev);

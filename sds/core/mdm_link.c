@@ -358,6 +358,9 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->free = (st.extents - st.used - st.retired) * ASH_CHUNK_BYTES;
 		d->kept = sds_store_kept(dev->store) * ASH_CHUNK_BYTES;
 		d->refused = dev->refused;
+		d->incarnation = dev->label.incarnation;
+		d->label_seq = sds_store_label(dev->store)->durable_seq;
+		d->changed_seq = st.changed_seq;
 		d->reads = st.reads;
 		d->writes = st.writes;
 		d->read_bytes = st.read_bytes;

@@ -41,6 +41,8 @@ struct sds_label {
 	uint64_t disk_bytes;	      /* size at format; a larger disk is opened with this size */
 	struct sds_tally tally;	      /* errors in its life; written lazily */
 	struct sds_scrub_pos scrub;   /* as of some minutes ago */
+	/* Sequence number of the newest durable label. It rises within a second of any change. */
+	uint64_t durable_seq;
 };
 
 /**
@@ -240,6 +242,7 @@ struct sds_store_stats {
 	uint64_t extents, used, pending_free, retired;
 	uint64_t reads, writes, read_bytes, write_bytes;
 	uint64_t csum_page_reads;
+	uint64_t changed_seq;	/* of the newest durable label that followed a change of data */
 	struct sds_tally tally; /* errors in the life of the device */
 	uint32_t recent_errors; /* of the last hour, since it was opened */
 	uint64_t work, wait_ns; /* transfers of the disk, as in health.h */

@@ -37,6 +37,7 @@
 #define SDS_SEAL_NS 1000000ull	      /* after the first unsealed write */
 #define SDS_SEAL_FLUSH_NS 10000000ull /* where a seal costs a flush */
 #define SDS_IDLE_NS 5000000000ull     /* unchanged for so long, a chunk leaves the activity log */
+#define SDS_CHANGED_LABEL_NS 1000000000ull /* between label writes while data changes */
 #define SDS_LABEL_NS 5000000000ull
 #define SDS_PULSE_NS 10000000000ull /* longest time without any operation on the disk */
 #define SDS_INDEX_SLICE 65536u	    /* extents indexed before others have their turn */
@@ -510,6 +511,9 @@ struct sds_store {
 	uint8_t label_step; /* 0 idle, 1 first copy, 2 second copy being written */
 	uint8_t label_bad;  /* copies that could not be written, as bits */
 	bool label_again;
+	bool changed;		/* data, since the last label write began */
+	bool label_has_changes; /* the label in flight follows such a change */
+	uint64_t label_ns;	/* when it began */
 	void (*label_done)(struct sds_store *s);
 	struct sds_recovery *recovery; /* while opening */
 	void (*close_done)(void *arg, int result);

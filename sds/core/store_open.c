@@ -64,6 +64,7 @@ static void probe_b_done(struct ash_disk_op *op, int result)
 
 	memset(&label, 0, sizeof(label));
 	err = sds_label_choose(p->buf, p->result, p->buf + ASH_BLOCK_BYTES, result, &label);
+	label.label.durable_seq = label.seq;
 	p->done(p->arg, err, err ? NULL : &label.label);
 	free(p->buf);
 	free(p);
@@ -292,6 +293,11 @@ static void label_step_done(struct ash_disk_op *d, int result)
 		label_submit(s, 2);
 		return;
 	}
+	if (!s->failed) {
+		s->label.label.durable_seq = s->label.seq;
+		if (s->label_has_changes)
+			s->stats.changed_seq = s->label.seq;
+	}
 	s->label_step = 0;
 	if (s->label_again) { /* also of a failure: the next opening has to know */
 		s->label_again = false;
@@ -311,6 +317,9 @@ void sds_label_write(struct sds_store *s)
 		return;
 	}
 	s->label.seq++;
+	s->label_has_changes = s->changed;
+	s->changed = false;
+	s->label_ns = s->port->turn_ns;
 	s->label.label.tally = s->health.tally;
 	sds_label_encode(&s->label, s->label_buf);
 	s->label_io.d.buf_index = -1;
@@ -344,7 +353,9 @@ void sds_store_pulse(struct sds_store *s)
 	if (s->failed || s->closing)
 		return;
 	sds_idle_run(s);
-	if (s->port->turn_ns >= s->io_ns + SDS_PULSE_NS)
+	if (s->port->turn_ns >= s->io_ns + SDS_PULSE_NS ||
+	    (s->changed && !s->label_step &&
+	     s->port->turn_ns >= s->label_ns + SDS_CHANGED_LABEL_NS))
 		sds_label_write(s);
 }
 

@@ -11,6 +11,7 @@ void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status)
 	struct sds_opx *x = sds_opx(op);
 
 	x->status = status;
+	s->changed |= op->kind != SDS_STORE_READ && op->kind != SDS_STORE_FLUSH;
 	ash_list_remove(&x->fw);
 	ash_list_remove(&x->wait.link);
 	sds_queue_add(&s->q_done, op);

@@ -184,6 +184,7 @@ static void run_until(bool (*ready)(void))
 	while (!ready()) {
 		assert_true(w.now < end);
 		assert_true(sim_step(&w));
+		answer(PB__REQUEST__R_DEVICE_CHECK);
 		answer(PB__REQUEST__R_HEARTBEAT);
 	}
 }

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Detects disks that were cloned or rolled back within one incarnation.
+ *
+ * A device rewrites its label within a second of any change, and heartbeats report the label's
+ * sequence number once it is durable. A disk that later shows a lower number is an older image.
+ * The leader keeps the numbers in memory; with ASH_GATE_ROLLBACK_DETECTION it also replicates them.
+ */
+#ifndef ASHLAR_MDM_CORE_ROLLBACK_H
+#define ASHLAR_MDM_CORE_ROLLBACK_H
+
+#include "mdm/core/service_int.h"
+
+void rollback_heard(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *stats);
+/* Replicates what was heard, when it is due. */
+void rollback_tick(struct mdm_service *svc, uint64_t now);
+
+/* ASH_E_DENIED, and an event, if the disk that the SDS of @s has found is an older image. */
+struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *found);
+/* The registered process of @sds has only older images, and @r comes with a real disk. */
+bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r);
+/* Raises an event if @sds has registered at another address than @before, as a clone would. */
+void rollback_note_address(struct mdm_service *svc, const Pb__Sds *sds, const char *before);
+/* Adds a health reason and returns true while @dev is down because its disk was refused. */
+bool rollback_add_reason(const struct mdm_service *svc, const Pb__Device *dev, Pb__QueryReply *q);
+
+#endif

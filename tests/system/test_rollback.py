@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: MIT
+"""Images of a running server, as a clone or a snapshot makes them, never serve old data."""
+import os
+import subprocess
+import time
+import types
+
+import nbd
+import pytest
+
+from lib.cluster import wait_until
+from lib.ports import free_ports
+
+MIB = 1 << 20
+CHUNKS = 16
+LABEL_WINDOW_S = 2
+REPLICATION_WINDOW_S = 7
+
+
+class Scene:
+    """Two servers that were imaged while running, and a volume that was overwritten since."""
+
+    def __init__(self, cluster, images):
+        self.c, self.images = cluster, images
+        cluster.volume("v", f"{CHUNKS}MiB")
+        self.connect()
+        self.fill(b"old ")
+        for _ in range(2):  # clears the marks that make a resync compare a chunk
+            self.restart("sds1")
+        for sds in ("sds1", "sds2"):
+            (images / sds).mkdir()
+            subprocess.run(["cp", "-r", "--sparse=always", f"{cluster.dir}/{sds}/state", self.disk(sds), images / sds],
+                           check=True)
+        self.fill(b"new ")
+        time.sleep(LABEL_WINDOW_S)
+
+    def connect(self):
+        self.server = self.c.nbd("v")
+        self.h = nbd.NBD()
+        self.h.connect_uri(self.server.uri)
+
+    def disk(self, sds):
+        return os.path.join(self.c.dir, sds, "dev1.img")
+
+    def fill(self, word):
+        for chunk in range(CHUNKS):
+            self.h.pwrite(word * 1024, chunk * MIB)
+        self.h.flush()
+
+    def expect(self, word):
+        assert [bytes(self.h.pread(4096, chunk * MIB)[:4]) for chunk in range(CHUNKS)] == [word] * CHUNKS
+
+    def stop(self, *servers):
+        self.c.control("stop", *servers)
+        for sds in servers:
+            self.c.wait_down(sds)
+
+    def restart(self, sds):
+        self.stop(sds)
+        self.c.control("start", sds)
+        self.c.wait_in_sync()
+
+    def restore(self, *servers):
+        for sds in servers:
+            os.rename(self.images / sds / "dev1.img", self.disk(sds))
+        self.c.control("start", *servers)
+
+    def start_clone(self, sds):
+        home, address = self.images / sds, f"127.0.0.1:{free_ports(1)[0]}"
+        (home / "state" / "devices").unlink()  # on another host, the paths would not lead to the real disk
+        with open(home / "log", "wb") as log:
+            proc = subprocess.Popen([f"{self.c.bin}/ashlar-sds", "--state-dir", home / "state", "--run-dir", home,
+                                     "--listen", address, "--mdm", self.c.env["ASHLAR_MDM"],
+                                     "--devices", home / "*.img"], stdout=log, stderr=log)
+        self.c.servers.append(types.SimpleNamespace(proc=proc))
+        return address
+
+    def events(self, code):
+        return [e["message"] for e in self.c.ashlar("event", "list")["events"] if e["code"] == code]
+
+    def wait_for_verdict(self, refusals=1):
+        """The images are refused, or the one of sds1 serves reads."""
+        wait_until("a verdict on the image", 20, lambda: len(self.events("DEVICE_ROLLED_BACK")) == refusals or any(
+            d["sds"] == "sds1" and d["primaries"] for d in self.c.ashlar("device", "list")["devices"]))
+
+
+@pytest.fixture(name="scene")
+def fixture_scene(make_cluster, tmp_path):
+    return Scene(make_cluster("--mdm", "1", "--sds", "2", "--device-size", "256MiB", "--pgs", "16"), tmp_path)
+
+
+def test_a_clone_is_refused_and_the_real_server_returns(scene):
+    scene.restart("sds2")  # nothing marks the overwritten chunks any more
+    scene.stop("sds1")
+    address = scene.start_clone("sds1")
+    scene.wait_for_verdict()
+    scene.expect(b"new ")
+    assert address in scene.events("DEVICE_ROLLED_BACK")[0]
+    assert address in scene.events("SDS_MOVED")[0]
+    assert "DEVICE_ROLLED_BACK" in [r["code"] for r in scene.c.status()["reason_details"]]
+    scene.c.control("start", "sds1")  # beside the running clone
+    scene.c.wait_in_sync(20)
+    scene.stop("sds2")
+    scene.expect(b"new ")
+
+
+@pytest.mark.full
+def test_a_rollback_is_refused_after_an_mdm_restart_until_it_is_accepted(scene):
+    assert "no rollback to accept" in scene.c.run("device", "accept-rollback", "sds1-d1").stderr
+    scene.restart("sds2")
+    time.sleep(REPLICATION_WINDOW_S)
+    scene.stop("sds1")
+    scene.c.control("kill", "mdm1")
+    scene.c.control("start", "mdm1")
+    scene.restore("sds1")
+    scene.wait_for_verdict()
+    scene.expect(b"new ")
+    scene.c.ashlar("device", "accept-rollback", "sds1-d1")
+    scene.c.wait_in_sync(20)
+    scene.stop("sds2")
+    scene.expect(b"new ")
+
+
+@pytest.mark.full
+def test_old_data_serves_only_when_the_loss_is_accepted(scene):
+    c = scene.c
+    scene.h.shutdown()
+    scene.server.stop()
+    scene.stop("sds2")
+    scene.stop("sds1")
+    scene.restore("sds1", "sds2")
+    scene.wait_for_verdict(2)
+    assert c.status()["failed_pgs"] == 16
+    accept = ("device", "accept-rollback", "sds1-d1")
+    assert "--accept-data-loss" in c.run(*accept).stderr
+    assert "unmap" in c.run(*accept, "--accept-data-loss").stderr
+    c.ashlar("volume", "unmap", "--volume", "v", "--sdc", "sdc1")
+    c.ashlar(*accept, "--accept-data-loss")
+    wait_until("the PGs to be served", 20, lambda: c.status()["failed_pgs"] == 0)
+    c.ashlar("device", "accept-rollback", "sds2-d1")
+    c.wait_in_sync(20)
+    c.ashlar("volume", "map", "--volume", "v", "--sdc", "sdc1")
+    scene.connect()
+    scene.expect(b"old ")

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: MIT */
+/* Which labels the MDM refuses as older images of a device. */
+#include "desk.h"
+
+#define SEQ 50
+
+static Pb__Device *device(struct desk *d)
+{
+	return mdm_device(d->c.st, d->c.dev[0]);
+}
+
+static void report_label(struct desk *d, uint64_t incarnation, uint64_t seq, uint64_t changed_seq)
+{
+	Pb__DeviceStats *stats = &desk_servers[0].stats;
+
+	stats->device = d->c.dev[0];
+	stats->incarnation = incarnation;
+	stats->label_seq = seq;
+	stats->changed_seq = changed_seq;
+	desk_pass(d, 6000);
+}
+
+static void go_down_and_return(struct desk *d)
+{
+	desk_servers[0].alive = false;
+	desk_pass(d, 3000);
+	assert_int_equal(device(d)->state, PB__DEVICE_STATE__DEVICE_DOWN);
+	assert_int_equal(desk_register(d, &desk_servers[0]), 0);
+}
+
+static int show_label(struct desk *d, uint64_t seq, bool open)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__DeviceOpened opened = PB__DEVICE_OPENED__INIT;
+	Pb__FoundDevice found = PB__FOUND_DEVICE__INIT;
+
+	found.device = device(d)->id;
+	found.uuid = device(d)->uuid;
+	found.incarnation = device(d)->incarnation;
+	found.nonce = device(d)->nonce;
+	found.capacity = device(d)->capacity;
+	found.label_seq = seq;
+	found.open = open;
+	opened.device = &found;
+	req.r_case = open ? PB__REQUEST__R_DEVICE_OPENED : PB__REQUEST__R_DEVICE_CHECK;
+	if (open)
+		req.device_opened = &opened;
+	else
+		req.device_check = &found;
+	return desk_ask(desk_servers[0].c, &req);
+}
+
+static void before_the_upgrade_it_detects_without_replicating(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	d.c.st->system->features = 0;
+	report_label(&d, 1, SEQ, SEQ);
+	go_down_and_return(&d);
+	assert_int_equal(show_label(&d, SEQ - 1, false), ASH_E_DENIED);
+	assert_true(desk_status_says(&d, "rolled back"));
+	assert_int_equal(show_label(&d, SEQ, false), 0);
+	assert_int_equal(d.of_case[PB__COMMAND__C_LABEL_SEQS], 0);
+	desk_close(&d);
+}
+
+static void an_idle_device_causes_no_log_entries(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	report_label(&d, 1, SEQ, SEQ);
+	report_label(&d, 1, SEQ + 1, SEQ);
+	assert_int_equal(device(&d)->label_seq, SEQ);
+	assert_int_equal(d.of_case[PB__COMMAND__C_LABEL_SEQS], 1);
+	desk_close(&d);
+}
+
+static void a_server_restored_with_its_memory_is_refused(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	report_label(&d, 1, SEQ, SEQ);
+	go_down_and_return(&d);
+	assert_int_equal(show_label(&d, SEQ - 1, true), ASH_E_DENIED);
+	assert_int_equal(show_label(&d, SEQ, true), 0);
+	assert_int_equal(device(&d)->state, PB__DEVICE_STATE__DEVICE_UP);
+	desk_close(&d);
+}
+
+static void numbers_of_another_incarnation_do_not_count(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	report_label(&d, 1, SEQ, SEQ);
+	assert_int_equal(desk_open_device(&d, &desk_servers[0], d.c.dev[0], 2), 0);
+	report_label(&d, 1, SEQ + 1, SEQ + 1);
+	go_down_and_return(&d);
+	assert_int_equal(show_label(&d, 3, false), 0);
+	desk_close(&d);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(before_the_upgrade_it_detects_without_replicating),
+		cmocka_unit_test(an_idle_device_causes_no_log_entries),
+		cmocka_unit_test(a_server_restored_with_its_memory_is_refused),
+		cmocka_unit_test(numbers_of_another_incarnation_do_not_count),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

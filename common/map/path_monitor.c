@@ -260,7 +260,7 @@ static void log_change(struct ash_monitor *monitor, const struct ash_path *path)
 	char line[256];
 
 	if (path->fault == ASH_FAULT_NO_DEVICE && monitor->mode == ASH_MODE_AUTO)
-		level = ASH_LOG_INFO;
+		level = ASH_LOG_NOTICE;
 	/* The owner logs the loss of its only connection. */
 	if (paths->count == 1 && path->transport == ASH_TRANSPORT_TCP &&
 	    path->fault != ASH_FAULT_MTU)
@@ -406,10 +406,34 @@ static uint32_t spread_of(struct ash_monitor *monitor)
 	return spread;
 }
 
+static unsigned transports_of(const struct ash_paths *paths)
+{
+	unsigned transports = 0;
+
+	for (unsigned i = 0; i < ASH_PATHS_MAX; i++)
+		transports |= paths->path[i].transport;
+	return transports;
+}
+
+/* Such paths appear and vanish without a change of state. */
+static void log_rdma_offer(struct ash_monitor *monitor, unsigned before)
+{
+	unsigned now = transports_of(&monitor->paths);
+	char line[128];
+
+	if (!before || before == now || !monitor->port->trace)
+		return;
+	snprintf(line, sizeof(line), "event=transports_changed sds=%llu why=\"the SDS %s RDMA\"",
+		 (unsigned long long)monitor->sds,
+		 now & ASH_TRANSPORT_RDMA ? "now offers" : "no longer offers");
+	monitor->port->trace(monitor->port, ASH_LOG_NOTICE, line);
+}
+
 void ash_monitor_update(struct ash_monitor *monitor, const struct ash_endpoint *endpoint)
 {
 	const struct ash_map_sds *sds = ash_map_sds(monitor->map, monitor->sds);
 	bool in_map = sds && sds->addresses;
+	unsigned transports = transports_of(&monitor->paths);
 
 	if (endpoint && (!in_map || endpoint->port != sds->address[0].port ||
 			 memcmp(endpoint->ip, sds->address[0].ip, sizeof(endpoint->ip)) != 0)) {
@@ -426,6 +450,7 @@ void ash_monitor_update(struct ash_monitor *monitor, const struct ash_endpoint *
 	monitor->spread = spread_of(monitor);
 	ash_paths_update(&monitor->paths, sds->address, sds->addresses, monitor->ops->role,
 			 monitor->mode);
+	log_rdma_offer(monitor, transports);
 	run_soon(monitor);
 }
 

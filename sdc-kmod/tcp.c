@@ -7,6 +7,7 @@
 
 #include <linux/in.h>
 #include <linux/jiffies.h>
+#include <linux/mm.h>
 #include <linux/slab.h>
 #include <linux/socket.h>
 #include <linux/tcp.h>
@@ -168,41 +169,48 @@ static int send_buffer(struct tcp_link *t, void *from, u32 bytes, bool more)
 	return kernel_sendmsg(t->sock, &msg, &vec, 1, bytes);
 }
 
-static int send_data(struct tcp_link *t, bool more)
+/* The rest of the head and the next pages of data, in one call. */
+static int send_pages(struct tcp_link *t, u32 head_left, bool more)
 {
 	struct msghdr msg = {.msg_flags = MSG_DONTWAIT | MSG_NOSIGNAL};
-	struct bio_vec bv[BVECS];
-	unsigned int count;
+	const u8 *head = t->tx_head + t->tx_at;
+	struct bio_vec bv[1 + BVECS];
+	unsigned int count = 0;
 	u32 bytes;
 	int n;
 
-	if (t->tx.xfer->bounce)
-		return send_buffer(t, bounce_position(&t->tx), t->tx.left, more);
-	count = ask_cursor_peek(&t->tx.cursor, bv, BVECS, t->tx.left, &bytes);
+	if (head_left)
+		bv[count++] = (struct bio_vec){.bv_page = virt_to_page(head),
+					       .bv_len = head_left,
+					       .bv_offset = offset_in_page(head)};
+	count += ask_cursor_peek(&t->tx.cursor, bv + count, BVECS, t->tx.left, &bytes);
 	if (more || bytes < t->tx.left)
 		msg.msg_flags |= MSG_MORE;
-	iov_iter_bvec(&msg.msg_iter, ITER_SOURCE, bv, count, bytes);
+	iov_iter_bvec(&msg.msg_iter, ITER_SOURCE, bv, count, head_left + bytes);
 	n = sock_sendmsg(t->sock, &msg);
-	if (n > 0)
-		ask_cursor_advance(&t->tx.cursor, n);
+	if (n > (int)head_left)
+		ask_cursor_advance(&t->tx.cursor, n - head_left);
 	return n;
 }
 
 /* Return: 0 the pending message is sent, -EAGAIN, or a link failure. */
 static int send_pending(struct tcp_link *t, bool more)
 {
-	int n;
+	while (t->tx_at < t->tx_head_bytes || t->tx.left) {
+		u32 head_left = t->tx_head_bytes - t->tx_at, head_sent;
+		int n;
 
-	for (; t->tx_at < t->tx_head_bytes; t->tx_at += n) {
-		n = send_buffer(t, t->tx_head + t->tx_at, t->tx_head_bytes - t->tx_at,
-				more || t->tx.left);
+		if (t->tx.left && !t->tx.xfer->bounce)
+			n = send_pages(t, head_left, more);
+		else if (head_left)
+			n = send_buffer(t, t->tx_head + t->tx_at, head_left, more || t->tx.left);
+		else
+			n = send_buffer(t, bounce_position(&t->tx), t->tx.left, more);
 		if (n <= 0)
 			return n ?: -EPIPE;
-	}
-	for (; t->tx.left; t->tx.left -= n) {
-		n = send_data(t, more);
-		if (n <= 0)
-			return n ?: -EPIPE;
+		head_sent = min_t(u32, n, head_left);
+		t->tx_at += head_sent;
+		t->tx.left -= n - head_sent;
 	}
 	t->tx.xfer = NULL;
 	return 0;

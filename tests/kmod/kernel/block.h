@@ -49,6 +49,8 @@ static inline void bio_advance_iter(const struct bio *bio, struct bvec_iter *ite
 		iter->bi_bvec_done -= bio->bi_io_vec[iter->bi_idx++].bv_len;
 }
 
+#define virt_to_page(at) ((struct page *)(void *)(at))
+#define offset_in_page(at) 0
 #define kmap_local_page(page) ((void *)(page)->bytes)
 #define kunmap_local(at) ((void)(at))
 

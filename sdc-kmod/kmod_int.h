@@ -395,6 +395,7 @@ int ask_link_open(struct ask_conn *conn, const struct ash_path *path, bool probe
 		  struct ask_link **ret_link);
 int ask_link_send_hello(struct ask_link *link, u16 queue, u16 path);
 int ask_link_check_hello(struct ask_link *link, const struct ask_reply *reply);
+bool ask_link_orphaned(const struct ask_link *link); /* its transport is unregistering */
 void ask_link_close(struct ask_link *link);
 void ask_links_reap(struct ask_conn *conn);
 void ask_path_sockaddr(const u8 ip[16], u16 port, struct sockaddr_storage *ret_address);

@@ -9,6 +9,8 @@
 
 static DEFINE_SPINLOCK(transports_lock);
 static const struct ask_transport *transports[ASH_TRANSPORT_RDMA + 1];
+static unsigned int link_count[ASH_TRANSPORT_RDMA + 1];
+static DECLARE_WAIT_QUEUE_HEAD(link_destroyed);
 
 int ask_transport_register(const struct ask_transport *transport)
 {
@@ -31,6 +33,8 @@ void ask_transport_unregister(const struct ask_transport *transport)
 	spin_lock(&transports_lock);
 	transports[transport->kind] = NULL;
 	spin_unlock(&transports_lock);
+	ask_workers_notify(ASK_EV_TICK);
+	wait_event(link_destroyed, !READ_ONCE(link_count[transport->kind]));
 }
 EXPORT_SYMBOL_GPL(ask_transport_unregister);
 
@@ -40,10 +44,23 @@ static const struct ask_transport *get_transport(u8 kind)
 
 	spin_lock(&transports_lock);
 	transport = transports[kind];
-	if (transport && !try_module_get(transport->module))
-		transport = NULL;
+	if (transport)
+		link_count[kind]++;
 	spin_unlock(&transports_lock);
 	return transport;
+}
+
+static void put_transport(u8 kind)
+{
+	spin_lock(&transports_lock);
+	link_count[kind]--;
+	spin_unlock(&transports_lock);
+	wake_up(&link_destroyed);
+}
+
+bool ask_link_orphaned(const struct ask_link *link)
+{
+	return READ_ONCE(transports[link->transport->kind]) != link->transport;
 }
 
 void ask_path_sockaddr(const u8 ip[16], u16 port, struct sockaddr_storage *ret_address)
@@ -79,7 +96,7 @@ int ask_link_open(struct ask_conn *c, const struct ash_path *path, bool probe,
 	ask_path_sockaddr(path->ip, path->port, &params.remote);
 	err = transport->connect(&params, &link);
 	if (err) {
-		module_put(transport->module);
+		put_transport(transport->kind);
 		return err;
 	}
 	link->transport = transport;
@@ -157,7 +174,7 @@ void ask_links_reap(struct ask_conn *c)
 		list_del(&link->entry);
 		kvfree(link->control.bounce);
 		transport->destroy(link);
-		module_put(transport->module);
+		put_transport(transport->kind);
 		WRITE_ONCE(c->worker->links, c->worker->links - 1);
 		wake_up(&c->worker->released);
 	}

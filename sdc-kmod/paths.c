@@ -186,11 +186,23 @@ static void log_change(const struct ask_conn *c, const struct ash_path *path)
 			ash_path_fault_text(path->fault));
 }
 
+static void close_orphans(struct ask_conn *c)
+{
+	struct ask_link *link, *next;
+
+	list_for_each_entry_safe(link, next, &c->probes, entry)
+		if (ask_link_orphaned(link))
+			end_probe(link, -ENODEV);
+	if (c->link && ask_link_orphaned(c->link))
+		ask_conn_drop(c, "transport unloaded", -ENODEV);
+}
+
 void ask_paths_tick(struct ask_conn *c)
 {
 	const struct ash_path *path;
 
 	refresh_addresses(c);
+	close_orphans(c);
 	if (wants_probes(c))
 		run_probes(c);
 	else

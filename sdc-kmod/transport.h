@@ -44,7 +44,6 @@
 #define ASK_SEGMENT_BOUNDARY 4096u
 
 struct ask_conn;
-struct module;
 
 enum ask_direction {
 	ASK_DATA_NONE,
@@ -86,7 +85,6 @@ struct ask_link_params {
 
 struct ask_transport {
 	u8 kind; /* ASH_TRANSPORT_* */
-	struct module *module;
 
 	/*
 	 * Starts connecting. The engine applies the timeout.
@@ -141,8 +139,7 @@ struct ask_transport {
 };
 
 /*
- * Each link holds a reference on @transport->module, so none exists when the module's exit
- * function unregisters. All links close when the last volume is unmapped.
+ * Unregistering fails the transport's links with -ENODEV and sleeps until all are destroyed.
  * Return: 0; -EEXIST; -EINVAL unknown kind.
  */
 int ask_transport_register(const struct ask_transport *transport);

@@ -5,7 +5,6 @@
 #include <linux/jiffies.h>
 
 #define DEAD_TEXT "%s: event=volume_dead volume=%s epoch=%llu why=\"%s\" failed=%llu\n"
-#define LAST_CLOSE_WAIT (2 * HZ)
 
 struct ask_counters ask_volume_counters(const struct ask_dev *dev)
 {
@@ -291,11 +290,8 @@ static void detach(struct ask_lane *lane)
 	last = list_empty(&w->lanes);
 	mutex_unlock(&w->lock);
 	ask_flows_free(lane);
-	if (!last)
-		return;
-	/* The worker closes its links, after which a transport's module can be unloaded. */
-	ask_workers_notify(ASK_EV_TICK);
-	wait_event_timeout(w->released, !READ_ONCE(w->links), LAST_CLOSE_WAIT);
+	if (last) /* the worker closes its links */
+		ask_workers_notify(ASK_EV_TICK);
 }
 
 void ask_volume_stop(struct ask_dev *dev)

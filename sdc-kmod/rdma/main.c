@@ -91,7 +91,6 @@ COUNTER(local_invalidations, ASR_LOCAL_INVALIDATIONS, "keys that the SDS did not
 
 static const struct ask_transport transport = {
 	.kind = ASH_TRANSPORT_RDMA,
-	.module = THIS_MODULE,
 	.connect = asr_connect,
 	.poll = asr_poll,
 	.submit = asr_submit,

@@ -175,8 +175,6 @@ typedef int atomic_t;
 /* ------------------------------------------------------------ modules and threads */
 
 #define EXPORT_SYMBOL_GPL(name) struct module
-#define try_module_get(module) true
-#define module_put(module) ((void)(module))
 
 struct task_struct;
 typedef struct {
@@ -192,12 +190,12 @@ void kernel_sleep(wait_queue_head_t *queue, bool has_work, long ticks);
 void kernel_step(void);
 
 #define kthread_run(run, arg, ...) kernel_thread(run, arg)
+#define DECLARE_WAIT_QUEUE_HEAD(name) wait_queue_head_t name
 #define init_waitqueue_head(queue) ((queue)->sleeper = NULL)
 #define wait_event_idle_timeout(queue, condition, ticks) kernel_sleep(&(queue), condition, ticks)
 #define wait_event(queue, condition)                                                               \
 	while (!(condition))                                                                       \
 	kernel_step()
-#define wait_event_timeout(queue, condition, ticks) wait_event(queue, condition)
 #define cond_resched() ((void)0)
 #define memalloc_noio_save() 0
 #define memalloc_noio_restore(flags) ((void)(flags))

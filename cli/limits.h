@@ -30,4 +30,17 @@ void cli_limits_add(json_t *row, const Pb__Map *map, const Pb__Mapping *m);
 /* Limits in force of what cli_mapped() lists, for people. */
 json_t *cli_limits_of(const struct cli_facts *f, uint64_t id);
 
+#define CLI_PROBE_OPT                                                                              \
+	{                                                                                          \
+		.name = "probe", .type = CLI_CHOICE, .choices = "off|on",                          \
+		.help = "let a kernel client's host scan for partitions, labels, LVM and RAID"     \
+	}
+
+static inline Pb__MappingProbe cli_probe_read(const struct cli_args *a)
+{
+	if (!cli_given(a, "probe"))
+		return PB__MAPPING_PROBE__PROBE_UNSET;
+	return cli_number(a, "probe") ? PB__MAPPING_PROBE__PROBE_ON : PB__MAPPING_PROBE__PROBE_OFF;
+}
+
 #endif

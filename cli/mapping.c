@@ -12,6 +12,7 @@ static const struct cli_col cols[] = {
 	{"SHARED", "shared", CLI_COL_FLAG},
 	{"IOPS-LIMIT", "iops_limit", CLI_COL_NUMBER},
 	{"BANDWIDTH-LIMIT", "bandwidth_limit_bytes", CLI_COL_SIZE},
+	{"PROBE", "probe", CLI_COL_TEXT},
 	{0},
 };
 
@@ -20,6 +21,7 @@ static const struct cli_col show_cols[] = {
 	{"SDC", "sdc", CLI_COL_TEXT},
 	{"Read-only", "read_only", CLI_COL_FLAG},
 	{"Shared", "shared", CLI_COL_FLAG},
+	{"Probe", "probe", CLI_COL_TEXT},
 	{"IOPS limit", "iops_limit", CLI_COL_NUMBER},
 	{"  per GiB", "limits_given.iops_per_gib", CLI_COL_NUMBER},
 	{"Bandwidth limit (/s)", "bandwidth_limit_bytes", CLI_COL_SIZE},
@@ -41,6 +43,10 @@ static json_t *row(const struct cli_facts *f, const void *object)
 				  "sdc", cli_json_text(cli_sdc_name(f->map, m->sdc)), "read_only",
 				  m->read_only, "shared", m->shared);
 
+	json_object_set_new(shown, "probe",
+			    json_string(m->probe == PB__MAPPING_PROBE__PROBE_OFF ? "off"
+					: m->probe				 ? "on"
+										 : "default-on"));
 	cli_limits_add(shown, f->map, m);
 	return shown;
 }
@@ -79,6 +85,7 @@ static int show(const struct cli_args *a)
 static const struct cli_opt set_opts[] = {
 	{CLI_NAME_OPT("volume", "mapped volume"), .required = true, .bare = true},
 	{CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true},
+	CLI_PROBE_OPT,
 	CLI_LIMIT_OPTS,
 	{0},
 };
@@ -94,11 +101,13 @@ static int set(const struct cli_args *a)
 	c.has_bytes_per_s = cli_given(a, "bandwidth-limit");
 	c.has_iops_per_gib = cli_given(a, "iops-per-gib");
 	c.has_bytes_per_s_per_gib = cli_given(a, "bandwidth-per-gib");
-	if (!c.has_iops && !c.has_bytes_per_s && !c.has_iops_per_gib &&
+	c.probe = cli_probe_read(a);
+	if (!c.probe && !c.has_iops && !c.has_bytes_per_s && !c.has_iops_per_gib &&
 	    !c.has_bytes_per_s_per_gib) {
 		struct ash_error err = ash_error_make(
-			ASH_E_USAGE, "mapping set: nothing to change; use --iops-limit, "
-				     "--bandwidth-limit, --iops-per-gib or --bandwidth-per-gib");
+			ASH_E_USAGE,
+			"mapping set: nothing to change; use --iops-limit, "
+			"--bandwidth-limit, --iops-per-gib, --bandwidth-per-gib or --probe");
 
 		return cli_fail(a, &err);
 	}

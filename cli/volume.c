@@ -130,6 +130,7 @@ static const struct cli_opt map_opts[] = {
 	{.name = "shared",
 	 .type = CLI_FLAG,
 	 .help = "allow several clients (cluster file system, live migration)"},
+	CLI_PROBE_OPT,
 	CLI_LIMIT_OPTS,
 	{0},
 };
@@ -142,6 +143,7 @@ static int map(const struct cli_args *a)
 	cli_limits_read(a, &limits);
 	c.limits = &limits;
 	c.read_only = cli_given(a, "read-only");
+	c.probe = cli_probe_read(a);
 	c.shared = cli_given(a, "shared");
 	return cli_command(a, PB__COMMAND__C_MAP, &c, "volume \"%s\" mapped to SDC \"%s\"",
 			   cli_text(a, "volume"), cli_text(a, "sdc"));

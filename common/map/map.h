@@ -106,7 +106,7 @@ struct ash_map_mapping {
 	uint64_t id, volume, node, sdc, epoch;
 	uint64_t created; /* map version; epochs of opens from before it are lower */
 	uint64_t renewed; /* epoch that this open had before; 0: it is a new one */
-	bool read_only, shared;
+	bool read_only, shared, no_probe;
 	struct ash_limits limits;
 	uint64_t version;
 };

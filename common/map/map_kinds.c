@@ -317,6 +317,7 @@ static int mapping_fill(struct ash_map *map, void *obj, const void *p)
 	o->renewed = pb->renewed;
 	o->read_only = pb->read_only;
 	o->shared = pb->shared;
+	o->no_probe = pb->probe == PB__MAPPING_PROBE__PROBE_OFF;
 	o->limits = (struct ash_limits){0};
 	if (pb->limits)
 		o->limits = (struct ash_limits){

@@ -9,6 +9,7 @@
 #include "common/base/switches.h"
 #include "common/base/uuid.h"
 #include "common/shared/limiter.h"
+#include "mdm/core/mapping_probe.h"
 #include "mdm/core/state.h"
 
 #define VOLUME_NAME(st, id) mdm_name(st, PB__KIND__KIND_VOLUME, id)
@@ -178,6 +179,7 @@ static void map_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	m->node = mdm_volume(st, c->volume)->node;
 	m->read_only = c->read_only;
 	m->shared = c->shared;
+	m->probe = mdm_probe_initial(st, c->probe);
 	m->created = st->making;
 	if (c->limits)
 		set_limits(&m->limits, c->limits);
@@ -216,6 +218,10 @@ static void map_set_apply(struct mdm_state *st, const void *body, struct mdm_res
 		now.iops_per_gib = l->iops_per_gib;
 	if (c->has_bytes_per_s_per_gib)
 		now.bytes_per_s_per_gib = l->bytes_per_s_per_gib;
+	if (c->probe && c->probe != m->probe) {
+		m->probe = c->probe;
+		mdm_touch(st, PB__KIND__KIND_MAPPING, m);
+	}
 	if (set_limits(&m->limits, &now))
 		mdm_touch(st, PB__KIND__KIND_MAPPING, m);
 }

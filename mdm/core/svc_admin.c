@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
+#include "mdm/core/mapping_probe.h"
 #include "mdm/core/service_int.h"
 
 #define FENCE_WAIT_MS 1000
@@ -536,6 +537,8 @@ void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r)
 	call->deadline_ns = call->asked_ns + SVC_ADMIN_MS * SVC_MS;
 	call->cmd = mdm_pb_clone(r->command);
 	err = svc_resolve(svc, r, call->cmd);
+	if (!ash_failed(&err))
+		err = mdm_probe_check(svc->st, call->cmd);
 	if (ash_failed(&err)) {
 		svc_call_error(call, &err);
 		return;

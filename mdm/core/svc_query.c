@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "mdm/core/mapping_probe.h"
 #include "mdm/core/reasons.h"
 #include "mdm/core/rollback.h"
 #include "mdm/core/service_int.h"
@@ -324,6 +325,7 @@ static void add_servers(struct report *r)
 			       mdm_name(st, PB__KIND__KIND_SDS, dev->sds), what);
 	}
 	tell_fences(r);
+	mdm_probe_warn(st, r->q);
 }
 
 static void count_row(const struct ash_htab *by_device, const struct mdm_row *row)

@@ -49,6 +49,7 @@ struct sdc_vol_info {
 	uint64_t volume, node, size_bytes, epoch, pool, first_pg; /* pool 0: the map has lost it */
 	char name[64];
 	bool read_only;
+	bool no_probe;	  /* the host must not scan its contents */
 	bool needs_flush; /* some device has a volatile cache */
 	bool dead;	  /* fenced, unmapped or timed out: every I/O fails until a new open */
 	bool timed_out;	  /* that by io_timeout */

@@ -201,6 +201,8 @@ void sdc_vol_io_tick(struct ash_timer *timer)
 
 void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info)
 {
+	const struct ash_map_mapping *m = ash_map_mapping(vol->sdc->map, vol->node, vol->sdc->id);
+
 	*ret_info = (struct sdc_vol_info){
 		.volume = vol->volume,
 		.node = vol->node,
@@ -209,6 +211,7 @@ void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info)
 		.pool = vol->pool ? vol->pool->id : 0,
 		.first_pg = vol->first_pg,
 		.read_only = vol->read_only,
+		.no_probe = !m || m->no_probe,
 		.needs_flush = vol->needs_flush,
 		.dead = vol->dead != 0,
 		.timed_out = vol->timed_out,

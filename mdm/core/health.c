@@ -15,12 +15,16 @@
  * not take them out together: the next one goes only when the copies of the one before are made
  * anew. And no copy is given up that could not be, nor the last one; the command itself sees to
  * that, when it is applied.
+ *
+ * A slow SDS (slow_sds.h) makes all its devices slow, and they are evicted together. Timeouts count
+ * as errors only beyond what the other fault units have too.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/reasons.h"
 #include "mdm/core/service_int.h"
 
 #define LOOK_MS 5000u
@@ -28,6 +32,7 @@
 #define SLOW_MIN_NS (5 * SVC_MS) /* faster than that is not sick, whatever the others do */
 #define WORK_TIMES 2u		 /* so much more work than the others' explains any slowness */
 #define TELL_MS 3600000ull	 /* between two events about a device */
+#define TIMEOUT_ERRORS 10u	 /* weight of a timeout in DeviceStats.recent_errors */
 #define OTHERS_MIN 2u		 /* fault units to compare with, or to make copies anew in */
 
 /* Something that a device counts, and that is told when it grows. */
@@ -41,6 +46,7 @@ struct svc_health {
 	uint32_t slow_ms;	/* how long it has been slow; falls twice as fast */
 	uint32_t times; /* so many times slower than the others, at the last look; 0 = not */
 	bool known;
+	bool by_server;		   /* the latest slow rating was its SDS's */
 	uint64_t errors, repaired; /* as of the last event */
 	uint64_t told_ns, sick_told_ns;
 	uint64_t sick_ns; /* over its budget since; 0 = it is not */
@@ -245,8 +251,12 @@ static void weigh(struct look *l)
 
 	for (size_t i = 0; i < l->n; i++) {
 		struct sample *x = &l->s[i];
+		const struct svc_sds *sds = ash_htab_get(&l->svc->sdss, x->dev->sds);
+		bool by_server = limit && sds && sds->slow.times >= limit;
 
-		x->h->times = limit ? times_slower(l, x, limit) : 0;
+		x->h->times = by_server ? sds->slow.times : limit ? times_slower(l, x, limit) : 0;
+		if (x->h->times)
+			x->h->by_server = by_server;
 		several |= x->h->times && unit && x->unit != unit;
 		if (x->h->times)
 			unit = x->unit;
@@ -254,7 +264,7 @@ static void weigh(struct look *l)
 	for (size_t i = 0; i < l->n; i++) {
 		struct svc_health *h = l->s[i].h;
 
-		if (!l->s[i].mean_ns)
+		if (!l->s[i].mean_ns && !h->by_server)
 			continue; /* nothing new is known */
 		if (h->times && !several)
 			h->slow_ms += LOOK_MS;
@@ -410,42 +420,67 @@ void health_look_at_others(struct mdm_service *svc, int kind, uint64_t id, uint6
 	}
 }
 
-static bool has_last_good_copy(const struct look *l, uint64_t device)
+static bool has_last_good_copy(const struct look *l, int kind, uint64_t id)
 {
 	struct health_others others;
 
-	health_look_at_others(l->svc, PB__KIND__KIND_DEVICE, device, 0, &others);
+	health_look_at_others(l->svc, kind, id, 0, &others);
 	return others.damaged || others.silent;
 }
 
 /* What is kept for copies that are lost may be used. */
-static bool others_have_room(const struct look *l, uint64_t device)
+static bool others_have_room(const struct look *l, int kind, uint64_t id)
 {
 	struct mdm_capacity cap;
 	bool known;
 
-	groups_capacity(l->svc, l->pool, 0, PB__KIND__KIND_DEVICE, device, &cap);
+	groups_capacity(l->svc, l->pool, 0, kind, id, &cap);
 	return ctl_pool_used(l->svc, l->pool->id, &known) <= cap.writable;
 }
 
 /* Why the device stays although it is over its budget; NULL: it has to go. */
 static const char *why_not(struct look *l, const struct sample *x, bool slow)
 {
+	int kind = slow && x->h->by_server ? PB__KIND__KIND_SDS : PB__KIND__KIND_DEVICE;
+	uint64_t id = kind == PB__KIND__KIND_SDS ? x->dev->sds : x->dev->id;
+
 	if (l->units - 1 < OTHERS_MIN)
 		return "its replicas cannot be rebuilt in another fault unit";
-	if (!others_have_room(l, x->dev->id))
+	if (!others_have_room(l, kind, id))
 		return "the other devices lack space for its replicas (add devices or "
 		       "delete volumes)";
 	if (mdm_device_needed(l->svc->st, x->dev))
 		return "it holds the only current replica of some data";
 	if (!all_in_sync(l))
 		return "the pool is already degraded";
-	if (has_last_good_copy(l, x->dev->id))
+	if (has_last_good_copy(l, kind, id))
 		return "the other replica of some of its data has damaged blocks (run "
 		       "`ashlar scrub start`) or is on an unresponsive SDS";
 	if (slow && !all_up(l))
 		return "another device of the pool is already missing";
 	return NULL;
+}
+
+/* An upper bound of the recent errors that are timeouts. */
+static uint64_t timeout_errors(const Pb__DeviceStats *s)
+{
+	return s->timeouts * TIMEOUT_ERRORS < s->recent_errors ? s->timeouts * TIMEOUT_ERRORS
+							       : s->recent_errors;
+}
+
+/* True if the device exceeds @budget only by timeouts that half the other units' devices share. */
+static bool timeouts_are_shared(const struct look *l, const struct sample *x, uint32_t budget)
+{
+	uint64_t excess = x->stats->recent_errors - budget + 1;
+	size_t peers = 0, sharing = 0;
+
+	if (timeout_errors(x->stats) < excess)
+		return false;
+	for (size_t i = 0; i < l->n; i++) {
+		peers += l->s[i].unit != x->unit;
+		sharing += l->s[i].unit != x->unit && timeout_errors(l->s[i].stats) >= excess;
+	}
+	return sharing && 2 * sharing >= peers;
 }
 
 /* Return: it is over its budget; @text says with what. */
@@ -455,13 +490,19 @@ static bool is_sick(const struct look *l, const struct sample *x, bool *ret_slow
 	const Pb__Budget *b = health_budget(l->pool);
 
 	*ret_slow = false;
-	if (b->errors_per_hour && x->stats->recent_errors >= b->errors_per_hour) {
+	if (b->errors_per_hour && x->stats->recent_errors >= b->errors_per_hour &&
+	    !timeouts_are_shared(l, x, b->errors_per_hour)) {
 		snprintf(text, room, "%u errors within an hour", x->stats->recent_errors);
 		return true;
 	}
 	if (!b->slow_times || !x->h->times || x->h->slow_ms / 1000 < b->slow_s)
 		return false;
 	*ret_slow = true;
+	if (x->h->by_server) {
+		snprintf(text, room, "its SDS responded %u times slower than its peers for %u s",
+			 x->h->times, x->h->slow_ms / 1000);
+		return true;
+	}
 	snprintf(text, room, "%u times slower than its peers for %u s", x->h->times,
 		 x->h->slow_ms / 1000);
 	return true;
@@ -483,7 +524,9 @@ static void judge(struct look *l, struct sample *x)
 		return;
 	why = why_not(l, x, slow);
 	if (!why) {
-		fail_out(l, x, sick);
+		for (const struct sample *y = l->s; y < l->s + l->n; y++)
+			if (y == x || (slow && x->h->by_server && y->dev->sds == x->dev->sds))
+				fail_out(l, y, sick);
 		return;
 	}
 	if (x->h->sick_told_ns && l->now < x->h->sick_told_ns + TELL_MS * SVC_MS)
@@ -543,6 +586,7 @@ void health_watch(struct mdm_service *svc, uint64_t now)
 	if (now < svc->health_ns)
 		return;
 	svc->health_ns = now + LOOK_MS * SVC_MS;
+	slow_sds_rate(svc);
 	l.s = ash_xcalloc(most, sizeof(*l.s));
 	l.unit = ash_xcalloc(most, sizeof(*l.unit));
 	l.by_mean = ash_xcalloc(most, sizeof(struct sample *));
@@ -572,6 +616,20 @@ void health_watch(struct mdm_service *svc, uint64_t now)
 	free(l.by_work);
 }
 
+void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		const struct svc_sds *known = ash_htab_get(&svc->sdss, sds->id);
+
+		if (sds->up && known && known->slow.times >= defaults.slow_times)
+			mdm_reason_add(
+				q, MDM_WARNING, "SDS_SLOW", "sds", sds->name,
+				"SDS \"%s\" responds in %u ms, %u times slower than its peers; "
+				"check its CPU load and network",
+				sds->name, known->slow.rtt_us / 1000, known->slow.times);
+	}
+}
+
 bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room)
 {
 	const struct svc_health *h = ash_htab_get(&svc->health, dev->id);
@@ -584,7 +642,7 @@ bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *tex
 		return false;
 	else if (d->stats.recent_errors)
 		snprintf(text, room, "had %u errors within the last hour", d->stats.recent_errors);
-	else if (h && h->times)
+	else if (h && h->times && !h->by_server)
 		snprintf(text, room, "is %u times slower than its peers", h->times);
 	else
 		return false;

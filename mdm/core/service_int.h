@@ -14,6 +14,7 @@
 #include "common/base/log.h"
 #include "mdm/core/iostat.h"
 #include "mdm/core/placement.h"
+#include "mdm/core/slow_sds.h"
 #include "mdm/core/state.h"
 
 #define SVC_MS 1000000ull
@@ -85,6 +86,7 @@ struct svc_sds {
 	uint64_t retry_ns;
 	unsigned stalls; /* of ours that were forgiven since it was heard */
 	uint32_t worst_turn_ms;
+	struct slow_sds slow;
 	Pb__PgProgress **resync;
 	size_t resyncs;
 	/* ctl_links.c: peers that it does not hear, and what comes of them for this one. */
@@ -415,6 +417,8 @@ struct health_others {
 /* @since_ns: whoever was not heard after that may be dead, too. */
 void health_look_at_others(struct mdm_service *svc, int kind, uint64_t id, uint64_t since_ns,
 			   struct health_others *ret);
+/* Adds a reason for each slow SDS. */
+void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q);
 const Pb__Budget *health_budget(const Pb__Pool *pool);
 /* What is wrong with the device, after its name; false: nothing. */
 bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room);

@@ -324,6 +324,7 @@ static void add_servers(struct report *r)
 			       "device \"%s\" of SDS \"%s\" %s", dev->name,
 			       mdm_name(st, PB__KIND__KIND_SDS, dev->sds), what);
 	}
+	health_tell_slow_servers(r->svc, r->q);
 	tell_fences(r);
 	mdm_probe_warn(st, r->q);
 }

@@ -500,6 +500,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 	for (size_t i = 0; i < known->resyncs; i++)
 		known->resync[i] = mdm_pb_clone(r->resync[i]);
 	known->worst_turn_ms = r->worst_turn_ms;
+	slow_sds_heartbeat(svc, sds, r);
 	links_take(svc, known, r);
 }
 

@@ -305,7 +305,11 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 }
 
 /* What one heartbeat points into. */
+#define RTT_SAMPLES 8u /* heartbeats per latency report */
+
 struct beat {
+	Pb__PeerLatency *latency, **latencies;
+	size_t n_latencies;
 	Pb__DeviceStats *dev;
 	struct sds_damaged *damaged, *worn;
 	Pb__DeviceStats **devs;
@@ -418,6 +422,32 @@ static void put_silent(struct sds *s, struct beat *b, uint64_t now)
 	}
 }
 
+static void put_latencies(struct sds *s, struct beat *b, uint64_t now)
+{
+	size_t count = 0;
+
+	for (struct sds_peer *p = s->peers; p; p = p->next)
+		count++;
+	b->latency = ash_xcalloc(count + 1, sizeof(*b->latency));
+	b->latencies = ash_xcalloc(count + 1, sizeof(*b->latencies));
+	for (struct sds_peer *p = s->peers; p; p = p->next) {
+		uint64_t pending_ns =
+			preq_out(&p->ask) && now > p->asked_ns ? now - p->asked_ns : 0;
+		Pb__PeerLatency *l = &b->latency[b->n_latencies];
+
+		if (!p->shared || !p->way_ns || peer_silent(p, now))
+			continue;
+		p->rtt_sum_ns += pending_ns > p->way_ns ? pending_ns : p->way_ns;
+		if (++p->rtt_samples < RTT_SAMPLES)
+			continue;
+		pb__peer_latency__init(l);
+		l->sds = p->sds;
+		l->mean_us = (uint32_t)(p->rtt_sum_ns / RTT_SAMPLES / 1000);
+		b->latencies[b->n_latencies++] = l;
+		p->rtt_sum_ns = p->rtt_samples = 0;
+	}
+}
+
 static void put_syncs(struct sds *s, struct beat *b)
 {
 	b->sync = ash_xcalloc(SYNCS_MAX, sizeof(*b->sync));
@@ -445,6 +475,8 @@ static void beat_free(struct beat *b)
 	free(b->worn);
 	free(b->node);
 	free(b->first_node);
+	free(b->latency);
+	free(b->latencies);
 	free(b->silent);
 	free(b->silents);
 	free(b->sync);
@@ -461,6 +493,7 @@ static void beat(struct sds *s, uint64_t now)
 
 	put_devices(s, &b, slow);
 	put_silent(s, &b, now);
+	put_latencies(s, &b, now);
 	put_syncs(s, &b);
 	nodes = ash_xcalloc(b.n_nodes + 1, sizeof(*nodes));
 	for (size_t i = 0; i < b.n_nodes; i++)
@@ -476,6 +509,8 @@ static void beat(struct sds *s, uint64_t now)
 	hb.devices = b.devs;
 	hb.n_silent = b.n_silent;
 	hb.silent = b.silents;
+	hb.n_latencies = b.n_latencies;
+	hb.latencies = b.latencies;
 	hb.n_resync = b.n_syncs;
 	hb.resync = b.syncs;
 	put_clients(s, &hb, now);

@@ -291,6 +291,8 @@ struct sds_peer {
 	struct sds_link data, ctl, relay;
 	struct sds_lease lease;
 	uint64_t heard_ns, way_ns; /* what the last question took, to and fro */
+	uint64_t rtt_sum_ns;	   /* sampled at each heartbeat, until reported */
+	uint32_t rtt_samples;
 	bool shared; /* some PG has copies here and there, or had until it fell silent */
 	uint64_t accused, accused_ns; /* which device of it, in that turn; 0 = all */
 	struct sds_preq ask;

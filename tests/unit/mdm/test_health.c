@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /* Sick disks: who is failed out, and who is not although it looks like it. */
 #include "desk.h"
+#include "mdm/core/service_int.h"
 
 #define MS 1000000ull
 
 /* What the devices do in each second. */
 static struct {
 	uint64_t work, wait_ms;
+	uint32_t lag_ms; /* that its server adds to every round trip */
 } does[8];
 
 static void all_are_well(struct desk *d, unsigned sdss)
@@ -18,6 +20,24 @@ static void all_are_well(struct desk *d, unsigned sdss)
 		desk_servers[i].stats.free = 1ull << 30;
 		does[i].work = 500;
 		does[i].wait_ms = 1;
+		does[i].lag_ms = 0;
+	}
+}
+
+static void report_latencies(struct desk *d, unsigned from)
+{
+	Pb__Heartbeat hb = PB__HEARTBEAT__INIT;
+	Pb__PeerLatency latency = PB__PEER_LATENCY__INIT, *list = &latency;
+	Pb__DeviceStats *stats = &desk_servers[from].stats;
+
+	hb.n_devices = 1;
+	hb.devices = &stats;
+	hb.n_latencies = 1;
+	hb.latencies = &list;
+	for (unsigned to = 0; to < d->c.sdss; to++) {
+		latency.sds = desk_servers[to].id;
+		latency.mean_us = 200 + 1000 * (does[from].lag_ms + does[to].lag_ms);
+		slow_sds_heartbeat(d->svc, desk_servers[from].id, &hb);
 	}
 }
 
@@ -27,6 +47,7 @@ static void pass(struct desk *d, unsigned seconds)
 		for (unsigned i = 0; i < d->c.sdss; i++) {
 			desk_servers[i].stats.work += does[i].work;
 			desk_servers[i].stats.wait_ns += does[i].work * does[i].wait_ms * MS;
+			report_latencies(d, i);
 		}
 		desk_pass(d, 1000);
 	}
@@ -517,11 +538,72 @@ static void what_a_scrub_finds_is_told(void **state)
 	desk_close(&d);
 }
 
+static void a_slow_server_is_named_and_evicted(void **state)
+{
+	struct desk d;
+
+	all_are_well(&d, 3);
+	does[1].lag_ms = 80;
+	pass(&d, 30);
+	assert_true(desk_status_says(&d, "responds in 80 ms"));
+	assert_int_equal(outs(&d), 0);
+	pass(&d, 45);
+	assert_true(is_out(&d, 1));
+	assert_int_equal(outs(&d), 1);
+	desk_close(&d);
+}
+
+static void shared_or_explained_latency_evicts_nobody(void **state)
+{
+	static const struct {
+		uint32_t lag_ms[6], work;
+	} cases[] = {
+		{{150, 80, 80, 80, 80, 80}, 500}, /* everybody */
+		{{80, 80}, 500},		  /* two fault units */
+		{{8}, 500},			  /* a distant site */
+		{{80}, 5000},			  /* a hot spot */
+	};
+
+	for (size_t c = 0; c < sizeof(cases) / sizeof(cases[0]); c++) {
+		struct desk d;
+
+		all_are_well(&d, 6);
+		for (unsigned i = 0; i < 6; i++)
+			does[i].lag_ms = cases[c].lag_ms[i];
+		does[0].work = cases[c].work;
+		pass(&d, 200);
+		assert_int_equal(outs(&d), 0);
+		desk_close(&d);
+	}
+}
+
+static void shared_timeouts_evict_nobody(void **state)
+{
+	struct desk d;
+
+	all_are_well(&d, 4);
+	for (unsigned i = 0; i < 4; i++) {
+		desk_servers[i].stats.timeouts = 6 + i;
+		desk_servers[i].stats.recent_errors = 10 * (6 + i);
+	}
+	pass(&d, 30);
+	assert_int_equal(outs(&d), 0);
+	desk_servers[2].stats.timeouts = 15;
+	desk_servers[2].stats.recent_errors = 150;
+	pass(&d, 15);
+	assert_true(is_out(&d, 2));
+	assert_int_equal(outs(&d), 1);
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_disk_goes_out_in_trust_of_a_dead_server),
 		cmocka_unit_test(a_slow_device_goes_out_and_stays_out),
+		cmocka_unit_test(a_slow_server_is_named_and_evicted),
+		cmocka_unit_test(shared_or_explained_latency_evicts_nobody),
+		cmocka_unit_test(shared_timeouts_evict_nobody),
 		cmocka_unit_test(busy_moments_do_not_count),
 		cmocka_unit_test(load_is_no_sickness),
 		cmocka_unit_test(several_slow_ones_excuse_each_other),

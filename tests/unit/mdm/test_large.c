@@ -93,6 +93,8 @@ static int close_large(void **state)
 static void slow_disks_are_compared(void **state)
 {
 	struct large *l = *state;
+	const Pb__Device *slow = NULL;
+	char text[200];
 
 	for (unsigned look = 0; look < 10; look++) {
 		MDM_EACH(l->d.c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
@@ -100,11 +102,15 @@ static void slow_disks_are_compared(void **state)
 
 			d->reported = true;
 			d->stats.work += 100;
-			d->stats.wait_ns += 100 * 10 * DESK_MS;
+			slow = slow ? slow : dev;
+			d->stats.wait_ns += 100 * (dev == slow ? 205 : 10) * DESK_MS;
 		}
 		l->d.svc->health_ns = 0;
 		health_watch(l->d.svc, l->d.now);
 	}
+	MDM_EACH(l->d.c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		assert_int_equal(health_text(l->d.svc, dev, text, sizeof(text)), dev == slow);
+	assert_non_null(strstr(text, "20 times"));
 }
 
 static int report_nothing(struct large *l)

@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: MIT
+"""One slow SDS is named and evicted; a slowdown that all SDSs share evicts nobody."""
+import contextlib
+import os
+import signal
+import threading
+
+import pytest
+
+from lib.cluster import goes_on, wait_until
+from lib.faults import Load
+
+pytestmark = pytest.mark.full
+
+
+@contextlib.contextmanager
+def starved(cluster, name, stop_s):
+    """The SDS runs for 5 ms at a time, as on an overcommitted host."""
+    pid, done = cluster.data()["nodes"][name]["pid"], threading.Event()
+
+    def starve():
+        while not done.wait(0.005):
+            os.kill(pid, signal.SIGSTOP)
+            done.wait(stop_s)
+            os.kill(pid, signal.SIGCONT)
+    thread = threading.Thread(target=starve)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+@pytest.fixture
+def loaded(make_cluster):
+    cluster = make_cluster("--mdm", "1", "--sds", "3", "--devices", "2", "--pgs", "64")
+    cluster.ashlar("pool", "set", "--pool", "pool1", "--slow-seconds", "10")
+    cluster.volume("v1", "64MiB")
+    cluster.ashlar("mapping", "set", "--volume", "v1", "--sdc", "sdc1", "--iops-limit", "400")
+    load = Load(cluster, "v1", 1)
+    yield cluster, load
+    load.end()
+
+
+def evicted(cluster):
+    return [device["sds"] for device in cluster.ashlar("device", "list")["devices"] if device["state"] != "up"]
+
+
+def slow_servers(cluster):
+    return [reason["object"] for reason in cluster.status()["reason_details"] if reason["code"] == "SDS_SLOW"]
+
+
+def test_a_slow_server_is_named_and_evicted(loaded):
+    cluster, load = loaded
+    with starved(cluster, "sds2", 0.15):
+        wait_until("status to name sds2", 30, lambda: slow_servers(cluster) == ["sds:sds2"])
+        wait_until("the eviction", 60, lambda: evicted(cluster) == ["sds2", "sds2"])
+        cluster.wait_in_sync()
+        load.progress("I/O without sds2")
+
+
+def test_a_shared_slowdown_evicts_nobody(loaded):
+    cluster, load = loaded
+    with starved(cluster, "sds1", 0.09), starved(cluster, "sds2", 0.11), starved(cluster, "sds3", 0.13):
+        goes_on(load.proc, 30)
+        assert slow_servers(cluster) == []
+    assert evicted(cluster) == []

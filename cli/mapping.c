@@ -112,7 +112,7 @@ static int set(const struct cli_args *a)
 		return cli_fail(a, &err);
 	}
 	return cli_command(a, PB__COMMAND__C_MAP_SET, &c,
-			   "limits of volume \"%s\" at SDC \"%s\" changed", cli_text(a, "volume"),
+			   "mapping of volume \"%s\" to SDC \"%s\" changed", cli_text(a, "volume"),
 			   cli_text(a, "sdc"));
 }
 

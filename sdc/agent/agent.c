@@ -292,6 +292,7 @@ static void describe(struct volume *v, const struct sdc_vol_info *info, struct a
 	};
 	c->flags |= info->read_only ? ASH_CTL_VOL_READ_ONLY : 0;
 	c->flags |= info->needs_flush ? ASH_CTL_VOL_NEEDS_FLUSH : 0;
+	c->flags |= info->no_probe && v->a->multipath ? ASH_CTL_VOL_NO_PROBE : 0;
 	memcpy(c->name, info->name, sizeof(c->name) - 1);
 }
 

@@ -12,7 +12,6 @@
 #include "common/base/uuid.h"
 #include "common/io/state_file.h"
 
-#define DEFAULT_STATE_DIR "/var/lib/ashlar/sdc"
 #define LOOKUP_MS 5000u /* longer than an election takes */
 
 static void random_bytes(void *out, size_t bytes)
@@ -91,7 +90,7 @@ struct ash_error sdc_identity_find(const char *guid, const char *name, const cha
 				   const char *mdms, struct sdc_identity *ret_id)
 {
 	const char *env_guid = getenv("ASHLAR_SDC_GUID"), *env_name = getenv("ASHLAR_SDC_NAME");
-	const struct ash_state_dir dir = {.path = state_dir ? state_dir : DEFAULT_STATE_DIR,
+	const struct ash_state_dir dir = {.path = state_dir ? state_dir : SDC_DEFAULT_STATE_DIR,
 					  .flag = "--state-dir (or use --guid)"};
 	char host[64] = "sdc";
 
@@ -135,7 +134,7 @@ struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_o
 	struct ash_mgmt_opts mopts = {.mdms = opts->mdms,
 				      .role = "sdc",
 				      .state_dir = opts->state_dir ? opts->state_dir
-								   : DEFAULT_STATE_DIR};
+								   : SDC_DEFAULT_STATE_DIR};
 	struct sdc_cfg cfg = {.requests = opts->requests, .io_timeout_ms = opts->io_timeout_ms};
 	struct ash_error err = ash_error_ok();
 	struct ash_ctl *ctl;

@@ -46,7 +46,7 @@ struct svc_health {
 	uint32_t slow_ms;	/* how long it has been slow; falls twice as fast */
 	uint32_t times; /* so many times slower than the others, at the last look; 0 = not */
 	bool known;
-	bool by_server;		   /* the latest slow rating was its SDS's */
+	bool by_server;		   /* its SDS was rated slow during slow_ms */
 	uint64_t errors, repaired; /* as of the last event */
 	uint64_t told_ns, sick_told_ns;
 	uint64_t sick_ns; /* over its budget since; 0 = it is not */
@@ -255,7 +255,8 @@ static void weigh(struct look *l)
 		bool by_server = limit && sds && sds->slow.times >= limit;
 
 		x->h->times = by_server ? sds->slow.times : limit ? times_slower(l, x, limit) : 0;
-		if (x->h->times)
+		/* A starved SDS makes its disks look slow too; the cause stays the SDS. */
+		if (by_server || !x->h->slow_ms)
 			x->h->by_server = by_server;
 		several |= x->h->times && unit && x->unit != unit;
 		if (x->h->times)
@@ -273,10 +274,12 @@ static void weigh(struct look *l)
 	}
 }
 
-static bool all_up(const struct look *l)
+/* Ignores the devices of @except_sds, unless that is 0. */
+static bool all_up(const struct look *l, uint64_t except_sds)
 {
 	MDM_EACH(l->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == l->pool->id && dev->state != PB__DEVICE_STATE__DEVICE_UP)
+		if (dev->pool == l->pool->id && dev->sds != except_sds &&
+		    dev->state != PB__DEVICE_STATE__DEVICE_UP)
 			return false;
 	return true;
 }
@@ -456,7 +459,7 @@ static const char *why_not(struct look *l, const struct sample *x, bool slow)
 	if (has_last_good_copy(l, kind, id))
 		return "the other replica of some of its data has damaged blocks (run "
 		       "`ashlar scrub start`) or is on an unresponsive SDS";
-	if (slow && !all_up(l))
+	if (slow && !all_up(l, x->h->by_server ? id : 0))
 		return "another device of the pool is already missing";
 	return NULL;
 }

@@ -305,7 +305,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 }
 
 /* What one heartbeat points into. */
-#define RTT_SAMPLES 8u /* heartbeats per latency report */
+#define RTT_SAMPLES 20u /* heartbeats per latency report; the MDM needs one every 5 s */
 
 struct beat {
 	Pb__PeerLatency *latency, **latencies;

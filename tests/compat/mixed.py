@@ -12,7 +12,7 @@ import sys
 TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests" / "system"))
 
-from lib.cluster import BIN, wait_until  # noqa: E402
+from lib.cluster import BIN, goes_on, wait_until  # noqa: E402, F401
 from lib.ports import claim_base  # noqa: E402
 
 NEW = pathlib.Path(BIN)

@@ -6,7 +6,7 @@ import os
 import re
 
 import pytest
-from mixed import NEW, TOP, run, wait_until
+from mixed import NEW, TOP, goes_on, run, wait_until
 
 OBJECTS = ("protection-domain", "fault-set", "sds", "device", "pool", "volume", "sdc", "mapping", "mdm")
 # Fields that only an operator's command changes.
@@ -85,6 +85,8 @@ class Upgrade:
         self.commit()
         c.compact_log()
         c.make_leader(leader)
+        # The leader keeps its last three messages to a stopped member. Heartbeats must displace those with entries.
+        goes_on(self.loads["old"], 1)
         index = c.snapshot_index(leader)
         c.start(follower)
         assert c.snapshot_index(follower) >= index

@@ -4,7 +4,7 @@
 include(GNUInstallDirs)
 set(ASHLAR_ENV_DIR /etc/default CACHE PATH "Where the units look for their settings (Red Hat: /etc/sysconfig)")
 
-add_custom_target(programs DEPENDS ashlar_program_cli ashlar-mdm ashlar-sds ashlar-sdc ashlar_shared)
+add_custom_target(programs DEPENDS ashlar_program_cli ashlar-mdm ashlar-sds ashlar-sdc ashlar-gateway ashlar_shared)
 
 install(TARGETS ashlar_program_cli RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(TARGETS ashlar-mdm ashlar-sds ashlar-sdc RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
@@ -15,7 +15,7 @@ install(TARGETS ashlar-load ashlar-nbd-check RUNTIME DESTINATION ${CMAKE_INSTALL
 
 install(FILES deploy/bash-completion/ashlar DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 install(FILES README.md CONTRIBUTING.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
-install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs FILES_MATCHING PATTERN "*.md" PATTERN "*.ini" PATTERN "*.svg")
+install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs FILES_MATCHING PATTERN "*.md" PATTERN "*.ini" PATTERN "*.svg" PATTERN "*.png")
 install(FILES deploy/systemd/ashlar-sysusers.conf DESTINATION lib/sysusers.d RENAME ashlar.conf)
 
 # The kernel client as DKMS wants it: sources under src/, laid out as here. `dkms install ashlar-sdc/VERSION` builds it.
@@ -34,7 +34,7 @@ install(CODE "
   set(SBIN_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_SBINDIR})
   set(DOC_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_DOCDIR}/docs)
   set(ENV_DIR ${ASHLAR_ENV_DIR})
-  foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service)
+  foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service ashlar-gateway.service)
     configure_file(${CMAKE_SOURCE_DIR}/deploy/systemd/\${unit}.in ${CMAKE_BINARY_DIR}/systemd/\${unit} @ONLY)
     file(INSTALL ${CMAKE_BINARY_DIR}/systemd/\${unit} DESTINATION \${CMAKE_INSTALL_PREFIX}/lib/systemd/system)
   endforeach()
@@ -42,7 +42,7 @@ install(CODE "
 
 # What an operator has written there is kept.
 install(CODE "
-  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd)
+  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-gateway)
     if(EXISTS \"\$ENV{DESTDIR}${ASHLAR_ENV_DIR}/\${name}\")
       message(STATUS \"Kept: \$ENV{DESTDIR}${ASHLAR_ENV_DIR}/\${name}\")
     else()

@@ -9,7 +9,7 @@ import socket
 import subprocess
 import time
 
-from . import disks, netns, process
+from . import disks, gateway, netns, process
 from .state import Refused
 
 
@@ -39,12 +39,15 @@ def free_base_port(wanted, args, addresses=("127.0.0.1",)):
     for base in range(wanted, wanted + 2000, 100):
         ports = [base + 11 + i for i in range(args.mdm)] + [base + 2411 + i for i in range(args.mdm)]
         ports += [base + 472 + i for i in range(args.sds)]
+        ports += [base + gateway.PORT_OFFSET] if args.gateway else []
         if all(port_is_free(p, ip) for p in ports for ip in addresses) and not netns.is_taken(base):
             return base
     raise Refused(f"no free ports from {wanted} on (they go up to 65535); give another start with --base-port")
 
 
 def command_of(cluster, name):
+    if name == gateway.NAME:
+        return gateway.command(cluster)
     node, bin_dir = cluster.node(name), cluster.data["bin"]
     run = os.path.join(node["dir"], "run")
     os.makedirs(run, exist_ok=True)

@@ -6,7 +6,7 @@ import shutil
 import signal
 import sys
 
-from . import bringup, disks, drill, netns, process, transport
+from . import bringup, disks, drill, gateway, netns, process, transport
 from .state import Cluster, Refused, parse_size
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -31,6 +31,8 @@ def check_up(args, cluster):
         raise Refused(f"--fault-sets {args.fault_sets}: give 1 to {args.sds}, as many as there are SDSs (--sds) at most")
     if args.networks > 1 and not args.netns:
         raise Refused(f"--networks {args.networks} needs --netns")
+    if args.gateway and args.netns:
+        raise Refused("--gateway cannot be combined with --netns; start ashlar-gateway yourself")
     if args.netns and netns.usable():
         raise Refused(netns.usable())
     if args.breakable and disks.usable():
@@ -57,6 +59,8 @@ def up(args):
     except OSError as e:
         raise Refused(f"{cluster.dir}: {e.strerror}; name a directory that can be written with --dir") from e
     try:
+        if args.gateway:
+            gateway.add(cluster, args.gateway)
         bringup.bring_up(cluster, say)
     except BaseException:  # no daemon is left behind, whatever it was
         if not args.keep:
@@ -71,7 +75,7 @@ def end(cluster, keep_files):
     for n in cluster.nodes.values():
         for disk in n.get("disks", []):
             disks.well(disk)  # a process with I/O that never ends could not end either
-    for kind in ("sds", "mdm"):
+    for kind in ("gateway", "sds", "mdm"):
         group = [n for n in cluster.nodes.values() if n["kind"] == kind]
         for n in group:
             process.send(n, signal.SIGCONT)
@@ -123,6 +127,8 @@ def env(args):
     print(f"export ASHLAR_DRILL_COMMANDS={drill.path(cluster)}")
     if cluster.data.get("transport"):
         print(f"export ASHLAR_TRANSPORT={cluster.data['transport']}")
+    for key, value in gateway.environment(cluster).items():
+        print(f"export {key}={value}")
     print(f"export PATH={cluster.data['bin']}:$PATH")
 
 
@@ -248,6 +254,8 @@ def parser():
                    help="to listen on (default 127.0.0.1, with rdma the first adapter's); if repeated, SDSs take them in turn")
     u.add_argument("--breakable", action="append", default=[], metavar="NAME",
                    help="an SDS, or all: enable fault injection with 'disk' (root, FUSE); may be repeated")
+    u.add_argument("--gateway", nargs="?", const="http", choices=("http", "https"),
+                   help="also start the REST gateway and console; 'env' prints its URL and login")
     u.add_argument("--base-port", type=int, default=6600, help="MDMs at +11.., SDSs at +472.., Raft at +2411..")
     u.add_argument("--bin", default=os.path.join(ROOT, "build", "bin"), help="directory of the Ashlar binaries")
     u.add_argument("--keep", action="store_true", help="leave everything running if startup fails")

@@ -19,7 +19,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from lib.ports import free_ports  # noqa: E402
 
 BUILD, CMAKE = os.environ["ASHLAR_BUILD"], os.environ["ASHLAR_CMAKE"]
-UNITS = ("ashlar-mdm.service", "ashlar-sds.service", "ashlar-sdc.service", "ashlar-nbd@.service")
+UNITS = ("ashlar-mdm.service", "ashlar-sds.service", "ashlar-sdc.service", "ashlar-nbd@.service", "ashlar-gateway.service")
 NOBODY = 65534
 
 

@@ -40,6 +40,7 @@ ROOMS = [
     ("simulate/", ["mdm/core/", "sds/core/pace.h"] + CORE),
     ("cli/", ["proto/", "sdc/lib/ashlar.h", "sdc/nbd/nbd.h", "sdc/load/load.h",
               "simulate/simulate.h"] + COMMON),
+    ("gateway/", ["proto/"] + COMMON),
     ("tests/", [""]),
 ]
 GENERATED = {"proto/mgmt/ashlar.pb-c.h", "compat/found.h"}

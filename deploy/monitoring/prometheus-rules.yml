@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: MIT
+# Every gateway reports the whole cluster, so the rules drop the instance label.
+groups:
+  - name: ashlar
+    rules:
+      - alert: AshlarGatewayDown
+        expr: max without (instance) (up{job="ashlar"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "No gateway answers, or the MDM quorum is lost"}
+      - alert: AshlarDataUnavailable
+        expr: max without (instance) (ashlar_pool_pgs{state="unavailable"}) > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} PGs of pool {{ $labels.pool }} are unavailable"}
+      - alert: AshlarDataDegraded
+        expr: max without (instance) (ashlar_pool_pgs{state="degraded"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} PGs of pool {{ $labels.pool }} have one replica"}
+      - alert: AshlarRebuildBlocked
+        expr: max without (instance) (ashlar_system_health_reasons{code="REBUILD_BLOCKED"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "A rebuild has no target device"}
+      - alert: AshlarSdsDown
+        expr: max without (instance) (ashlar_sds_up + ashlar_sds_maintenance) == 0
+        for: 15s
+        labels: {severity: warning}
+        annotations: {summary: "SDS {{ $labels.sds }} is down"}
+      - alert: AshlarDeviceDown
+        expr: max without (instance) (ashlar_device_up) == 0 and on (job, sds) ashlar_sds_up == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Device {{ $labels.device }} of SDS {{ $labels.sds }} is out of service"}
+      - alert: AshlarDeviceErrors
+        expr: max without (instance) (ashlar_system_health_reasons{code="DEVICE_ERRORS"}) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} devices had errors in the last hour"}
+      - alert: AshlarBlocksLost
+        expr: max without (instance) (ashlar_device_bad_blocks) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "Device {{ $labels.device }} has {{ $value }} unrecoverable blocks"}
+      - alert: AshlarMdmDown
+        expr: max without (instance) (ashlar_mdm_up) == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "MDM {{ $labels.mdm }} is unreachable"}
+      - alert: AshlarPoolNearFull
+        expr: max without (instance) (ashlar_pool_free_bytes / ashlar_pool_usable_bytes) < 0.2
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Pool {{ $labels.pool }} has {{ $value | humanizePercentage }} free"}
+      - alert: AshlarPoolFull
+        expr: max without (instance) (ashlar_system_health_reasons{code="POOL_FULL"}) > 0
+        labels: {severity: critical}
+        annotations: {summary: "A pool rejects allocating writes"}
+      - alert: AshlarHealthDegraded
+        expr: max without (instance) (ashlar_system_health) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The cluster has been unhealthy for 15 minutes; see ashlar status"}

@@ -1,0 +1,36 @@
+# SPDX-License-Identifier: MIT
+include(GNUInstallDirs)
+ashlar_dependency(MICROHTTPD libmicrohttpd)
+ashlar_dependency(SODIUM libsodium)
+
+ashlar_program(ashlar-gateway auth.c credentials.c main.c names.c request.c
+  api/commands.c api/device.c api/dispatch.c api/domain.c api/objects.c api/openapi.c api/params.c api/pool.c
+  api/sdc.c api/sds.c api/statistics.c api/system.c api/volume.c
+  cluster/cache.c cluster/link.c cluster/view.c
+  http/files.c http/metrics.c http/overview.c http/routes.c http/server.c http/session.c)
+target_link_libraries(ashlar-gateway PRIVATE ashlar_mgmt ashlar_map PkgConfig::JANSSON PkgConfig::MICROHTTPD
+  PkgConfig::SODIUM Threads::Threads)
+target_compile_definitions(ashlar-gateway PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
+
+set(catalog ${CMAKE_CURRENT_SOURCE_DIR}/api/catalog.json)
+set_source_files_properties(api/objects.c PROPERTIES
+  COMPILE_DEFINITIONS GW_CATALOG_PATH="${catalog}" OBJECT_DEPENDS ${catalog})
+
+install(TARGETS ashlar-gateway RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
+
+set(data ${CMAKE_INSTALL_DATADIR}/ashlar)
+# The console needs Node.js, so console/run builds it separately.
+install(DIRECTORY ${CMAKE_BINARY_DIR}/share/ashlar/console DESTINATION ${data} OPTIONAL)
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/deploy/monitoring scli DESTINATION ${data} USE_SOURCE_PERMISSIONS
+  PATTERN __pycache__ EXCLUDE)
+
+file(MAKE_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+file(CREATE_LINK ${CMAKE_CURRENT_SOURCE_DIR}/scli/scli ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/scli SYMBOLIC)
+file(RELATIVE_PATH scli ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_DATADIR}/ashlar/scli/scli)
+install(CODE "
+  set(bin \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}\")
+  file(MAKE_DIRECTORY \"\${bin}\")
+  if(NOT EXISTS \"\${bin}/scli\") # keep ScaleIO's own scli during a migration
+    file(CREATE_LINK ${scli} \"\${bin}/scli\" SYMBOLIC)
+  endif()
+")

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: MIT */
+/* Each object type is a table of actions, and each action a table of parameters. Dispatch,
+ * validation and the OpenAPI description all derive from these tables. */
+#ifndef ASHLAR_GATEWAY_API_API_INT_H
+#define ASHLAR_GATEWAY_API_API_INT_H
+
+#include "gateway/api/api.h"
+#include "gateway/names.h"
+
+#define API_GIB (1ull << 30)
+#define API_VOLUME_MAX_GIB (1ull << 20)
+
+enum api_value { API_TEXT, API_NAME, API_NUMBER, API_BOOL, API_CHOICE, API_ID, API_LIST };
+
+struct api_param {
+	const char *key;
+	enum api_value type;
+	bool required;
+	uint64_t max;		   /* API_NUMBER; 0 means UINT32_MAX */
+	const char *choices;	   /* API_CHOICE: "a|b" */
+	const struct api_type *of; /* API_ID */
+	const char *only;	   /* any other value asks for a feature that Ashlar lacks */
+};
+
+#define API_PARAMS(...) ((const struct api_param[]){__VA_ARGS__, {0}})
+#define API_NEW_NAME(key) API_PARAMS({key, API_NAME, .required = true})
+
+struct api_call {
+	struct gw_request *r;
+	const struct api_type *type;
+	const struct api_action *action;
+	const struct gw_object *object; /* NULL for actions on the type */
+	json_t *args;			/* validated parameters */
+	json_t *result;			/* an empty object unless the action replaces it */
+	int refusal;			/* enum ash_code of the last command */
+	uint64_t created;		/* id that the last command returned */
+};
+
+/* Actions named query* are open to the Monitor role. */
+struct api_action {
+	const char *name;
+	bool (*run)(struct api_call *c);
+	const struct api_param *params;
+};
+
+struct api_type {
+	const char *name, *noun;
+	Pb__Kind kind;
+	enum gw_code not_found, exists;
+	void (*describe)(struct gw_request *r, const void *pb, json_t *json);
+	const char *const *children; /* relationships; ends with NULL */
+	struct api_action create;
+	const struct api_action *actions; /* ends with a NULL name */
+};
+
+#define API_CHILDREN(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+extern const struct api_type api_system, api_domain, api_fault_set, api_pool, api_sds, api_device,
+	api_sdc, api_volume, api_vtree;
+
+/* objects.c. Lookups return NULL after setting the error response. */
+extern const struct api_type *const api_types[];
+extern const struct api_action api_type_actions[];
+/* catalog.json: constant fields, statistics names, and what Ashlar does not implement. */
+extern json_t *api_catalog;
+bool api_catalog_lists(const char *list, const char *name);
+const struct api_type *api_type_named(const char *name);
+bool api_fail_not_found(struct gw_request *r, const struct api_type *type);
+const struct gw_object *api_by_id(struct gw_request *r, const struct api_type *type,
+				  const char *id);
+/* @owner limits the search; 0 searches the system. */
+const struct gw_object *api_by_name(struct gw_request *r, const struct api_type *type,
+				    const char *name, uint64_t owner);
+size_t api_count(const struct gw_view *view, Pb__Kind kind, uint64_t owner);
+json_t *api_object_json(struct gw_request *r, const struct api_type *type,
+			const struct gw_object *o);
+
+/* params.c. The getters return "" or 0 for an absent parameter. */
+json_t *api_validate(struct gw_request *r, const struct api_param *params, const json_t *body);
+bool api_has(const struct api_call *c, const char *key);
+/* Of API_TEXT, and of API_NAME in its stored form. */
+char *api_text(const struct api_call *c, const char *key);
+/* Of API_NUMBER, API_BOOL and API_ID, and the index of API_CHOICE. */
+uint64_t api_number(const struct api_call *c, const char *key);
+
+/* commands.c */
+bool api_command(struct api_call *c, Pb__Command__CCase kind, void *body);
+/* Also puts the new id into the result. */
+bool api_create(struct api_call *c, Pb__Command__CCase kind, void *body);
+/* The parameter "name", or a generated one: every Ashlar object has a name. */
+char *api_new_name(struct api_call *c);
+/* Fails with @code if the object contains objects of @kind. */
+bool api_require_none(struct api_call *c, Pb__Kind kind, enum gw_code code, const char *message);
+bool api_rename(struct api_call *c);
+bool api_remove(struct api_call *c);
+/* For settings that Ashlar has in one state only, which the parameter table enforces. */
+bool api_already_set(struct api_call *c);
+/* Of "IP:PORT". */
+json_t *api_address_ip(const char *address);
+unsigned api_address_port(const char *address);
+
+/* sds.c; also for fault sets */
+extern const struct api_param api_maintenance_params[];
+bool api_enter_maintenance(struct api_call *c);
+bool api_exit_maintenance(struct api_call *c);
+
+/* sdc.c */
+const struct gw_object *api_sdc_by_guid(struct gw_request *r, const char *guid);
+const struct gw_object *api_sdc_by_ip(struct gw_request *r, const char *ip);
+bool api_approve_sdc(struct api_call *c);
+
+/* statistics.c. All values if @properties is NULL. */
+json_t *api_statistics(struct gw_request *r, const struct api_type *type, const struct gw_object *o,
+		       const json_t *properties);
+
+#endif

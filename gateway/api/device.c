@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: MIT
+/* Device. */
+#include <string.h>
+#include <time.h>
+
+#include "common/base/clock.h"
+#include "gateway/api/api_int.h"
+
+#define OPEN_WAIT_NS 20000000000ull
+#define POLL_NS 100000000
+
+static void describe(struct gw_request *r, const void *pb, json_t *json)
+{
+	const Pb__Device *d = pb;
+	bool adding = d->state == PB__DEVICE_STATE__DEVICE_ADDING;
+	const char *state = adding ? "InitialTest" : "Normal";
+
+	gw_set_id(json, "sdsId", d->sds);
+	gw_set_id(json, "storagePoolId", d->pool);
+	gw_set_text(json, "deviceCurrentPathName", d->path);
+	gw_set_text(json, "deviceOriginalPathName", d->path);
+	gw_set_text(json, "deviceState", d->leaving ? "RemovePending" : state);
+	gw_set_text(json, "errorState",
+		    adding || d->state == PB__DEVICE_STATE__DEVICE_UP ? "None" : "Error");
+	gw_set_number(json, "capacityLimitInKb", d->capacity >> 10);
+	gw_set_number(json, "maxCapacityInKb", d->capacity >> 10);
+	gw_set_bool(json, "writeCacheActive", d->write_back);
+}
+
+/* Removes a device that its SDS rejected, and reports the reason from the event log. */
+static bool fail_rejected(struct api_call *c, const Pb__Device *device)
+{
+	const char *why = "The SDS could not open the device";
+	Pb__CmdRemove cmd = PB__CMD_REMOVE__INIT;
+	struct ash_error err;
+	Pb__Reply *reply = gw_link_query(c->r->gw->cache.link, "events", 0, &err);
+
+	for (size_t i = 0; reply && i < reply->query->n_events; i++) {
+		const Pb__Event *e = reply->query->events[i];
+		const char *name = gw_after(e->object, "device:");
+
+		if (name && !strcmp(name, device->name) && !strcmp(e->code, "DEVICE_FAILED"))
+			why = e->message;
+	}
+	cmd.kind = GW_KIND(DEVICE);
+	cmd.id = device->id;
+	if (!device->incarnation)
+		api_command(c, PB__COMMAND__C_REMOVE, &cmd);
+	gw_fail(c->r, 500, GW_E_DEVICE_PATH, "%s", why);
+	gw_pb_free(reply);
+	return false;
+}
+
+static bool wait_until_open(struct api_call *c)
+{
+	uint64_t deadline = ash_clock_ns() + OPEN_WAIT_NS;
+	struct gw_request *r = c->r;
+	struct ash_error err;
+
+	while (ash_clock_ns() < deadline) {
+		const struct gw_object *o;
+		const Pb__Device *device;
+
+		nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+		gw_view_unref(r->view);
+		r->view = gw_cache_view(&r->gw->cache, &err);
+		if (!r->view)
+			break;
+		o = gw_view_find(r->view, GW_KIND(DEVICE), c->created);
+		if (!o)
+			return api_fail_not_found(r, &api_device);
+		device = o->pb;
+		if (device->state == PB__DEVICE_STATE__DEVICE_FAILED)
+			return fail_rejected(c, device);
+		if (device->state != PB__DEVICE_STATE__DEVICE_ADDING)
+			return true;
+	}
+	gw_set_text(c->result, "note", "the SDS has not opened the device yet; poll deviceState");
+	return true;
+}
+
+static bool create(struct api_call *c)
+{
+	Pb__CmdDeviceAdd cmd = PB__CMD_DEVICE_ADD__INIT;
+
+	cmd.name = api_text(c, "name");
+	cmd.sds = api_number(c, "sdsId");
+	cmd.pool = api_number(c, "storagePoolId");
+	cmd.path = api_text(c, "deviceCurrentPathname");
+	cmd.force = api_number(c, "forceDeviceTakeover");
+	return api_create(c, PB__COMMAND__C_DEVICE_ADD, &cmd) && wait_until_open(c);
+}
+
+static const struct api_param create_params[] = {
+	{"deviceCurrentPathname", .required = true},
+	{"sdsId", API_ID, .required = true, .of = &api_sds},
+	{"storagePoolId", API_ID, .required = true, .of = &api_pool},
+	{"name", .type = API_NAME},
+	{"forceDeviceTakeover", .type = API_BOOL},
+	{"capacityLimitInKb", API_NUMBER, .only = "0"},
+	{"testMode", .only = "noTest|testAndActivate"},
+	{0},
+};
+
+static const struct api_action actions[] = {
+	{"removeDevice", api_remove, API_PARAMS({"forceRemove", .type = API_BOOL})},
+	{"setDeviceName", api_rename, API_NEW_NAME("newName")},
+	{0},
+};
+
+const struct api_type api_device = {
+	.name = "Device",
+	.noun = "device",
+	.kind = GW_KIND(DEVICE),
+	.not_found = GW_E_DEVICE_NOT_FOUND,
+	.exists = GW_E_DEVICE_EXISTS,
+	.describe = describe,
+	.create = {"create", create, create_params},
+	.actions = actions,
+};

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: MIT
+/* ProtectionDomain and FaultSet. */
+#include "gateway/api/api_int.h"
+
+static void describe_domain(struct gw_request *r, const void *pb, json_t *json)
+{
+	gw_set_id(json, "systemId", gw_view_system(r->view)->id);
+}
+
+static bool create_domain(struct api_call *c)
+{
+	Pb__CmdDomainAdd cmd = PB__CMD_DOMAIN_ADD__INIT;
+
+	cmd.name = api_text(c, "name");
+	return api_create(c, PB__COMMAND__C_DOMAIN_ADD, &cmd);
+}
+
+static bool remove_domain(struct api_call *c)
+{
+	return api_require_none(c, GW_KIND(SDS), GW_E_DOMAIN_HAS_SDS,
+				"The Protection Domain has SDSs") &&
+	       api_require_none(c, GW_KIND(POOL), GW_E_DOMAIN_HAS_POOLS,
+				"The Protection Domain has Storage Pools") &&
+	       api_require_none(c, GW_KIND(FAULT_SET), GW_E_DOMAIN_HAS_FAULT_SETS,
+				"The Protection Domain has Fault Sets") &&
+	       api_remove(c);
+}
+
+static const struct api_action domain_actions[] = {
+	{"removeProtectionDomain", remove_domain, NULL},
+	{"setProtectionDomainName", api_rename, API_NEW_NAME("name")},
+	{"activateProtectionDomain", api_already_set, NULL},
+	{0},
+};
+
+const struct api_type api_domain = {
+	.name = "ProtectionDomain",
+	.noun = "Protection Domain",
+	.kind = GW_KIND(DOMAIN),
+	.not_found = GW_E_DOMAIN_NOT_FOUND,
+	.exists = GW_E_DOMAIN_EXISTS,
+	.describe = describe_domain,
+	.children = API_CHILDREN("StoragePool", "Sds", "FaultSet", "AccelerationPool", "Sdr", "Sdt",
+				 "ReplicationConsistencyGroup"),
+	.create = {"create", create_domain, API_NEW_NAME("name")},
+	.actions = domain_actions,
+};
+
+static void describe_fault_set(struct gw_request *r, const void *pb, json_t *json)
+{
+	gw_set_id(json, "protectionDomainId", ((const Pb__FaultSet *)pb)->domain);
+}
+
+static bool create_fault_set(struct api_call *c)
+{
+	Pb__CmdFaultSetAdd cmd = PB__CMD_FAULT_SET_ADD__INIT;
+
+	cmd.name = api_new_name(c);
+	cmd.domain = api_number(c, "protectionDomainId");
+	return api_create(c, PB__COMMAND__C_FAULT_SET_ADD, &cmd);
+}
+
+static bool remove_fault_set(struct api_call *c)
+{
+	return api_require_none(c, GW_KIND(SDS), GW_E_FAULT_SET_HAS_SDS,
+				"The Fault Set has SDSs") &&
+	       api_remove(c);
+}
+
+static const struct api_action fault_set_actions[] = {
+	{"removeFaultSet", remove_fault_set, NULL},
+	{"setFaultSetName", api_rename, API_NEW_NAME("newName")},
+	{"enterMaintenanceMode", api_enter_maintenance, api_maintenance_params},
+	{"exitMaintenanceMode", api_exit_maintenance, NULL},
+	{0},
+};
+
+const struct api_type api_fault_set = {
+	.name = "FaultSet",
+	.noun = "Fault Set",
+	.kind = GW_KIND(FAULT_SET),
+	.not_found = GW_E_FAULT_SET_NOT_FOUND,
+	.exists = GW_E_FAULT_SET_EXISTS,
+	.describe = describe_fault_set,
+	.children = API_CHILDREN("Sds"),
+	.create = {"create", create_fault_set,
+		   API_PARAMS({"protectionDomainId", API_ID, .required = true, .of = &api_domain},
+			      {"name", .type = API_NAME})},
+	.actions = fault_set_actions,
+};

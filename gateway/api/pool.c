@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: MIT
+/* StoragePool. */
+#include <ctype.h>
+
+#include "gateway/api/api_int.h"
+
+#define DEFAULT_SPARE_PCT 10
+#define DEFAULT_KIB_PER_S 10240
+#define DEFAULT_QUIET_MS 10000
+
+static const Pb__Policy no_policy = PB__POLICY__INIT;
+
+static void set_if(json_t *json, const char *key, bool applies, uint32_t value)
+{
+	gw_set(json, key, applies ? json_integer(value) : json_null());
+}
+
+json_t *gw_policy_json(const Pb__Policy *policy)
+{
+	static const char *const names[] = {"unlimited", "limitNumOfConcurrentIos", "favorAppIos",
+					    "dynamicBwThrottling"};
+	const Pb__Policy *p = policy ? policy : &no_policy;
+	bool dynamic = p->kind == PB__POLICY_KIND__POLICY_DYNAMIC_BW;
+	json_t *json = json_object();
+
+	gw_set_text(json, "policy",
+		    (unsigned)p->kind <= PB__POLICY_KIND__POLICY_DYNAMIC_BW ? names[p->kind]
+									    : "unknown");
+	set_if(json, "numOfConcurrentIosPerDevice",
+	       p->kind >= PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT, p->concurrent_per_device);
+	set_if(json, "bwLimitPerDeviceInKbps", p->kind >= PB__POLICY_KIND__POLICY_FAVOR_APP,
+	       p->bw_kib_per_s);
+	set_if(json, "appIopsPerDeviceThreshold", dynamic, p->app_iops_threshold);
+	set_if(json, "appBwPerDeviceThresholdInKbps", dynamic, p->app_bw_kib_per_s);
+	set_if(json, "quietPeriodInMsec", dynamic, p->quiet_ms);
+	return json;
+}
+
+static void describe_policy(json_t *json, const char *prefix, const Pb__Policy *policy)
+{
+	json_auto_t *members = gw_policy_json(policy);
+	const char *member;
+	json_t *value;
+	char key[80];
+
+	json_object_foreach(members, member, value) {
+		snprintf(key, sizeof(key), "%sIoPriority%c%s", prefix, toupper(*member),
+			 member + 1);
+		json_object_set(json, key, value);
+	}
+}
+
+static void describe(struct gw_request *r, const void *pb, json_t *json)
+{
+	const Pb__Pool *pool = pb;
+
+	gw_set_id(json, "protectionDomainId", pool->domain);
+	gw_set_number(json, "sparePercentage", pool->spare_pct);
+	gw_set_text(json, "backgroundScannerMode",
+		    pool->scrub && pool->scrub->paused ? "Disabled" : "DataComparison");
+	gw_set_number(json, "backgroundScannerBWLimitKBps",
+		      pool->scrub ? pool->scrub->bw_kib_per_s : 0);
+	describe_policy(json, "rebuild", pool->rebuild);
+	describe_policy(json, "rebalance", pool->rebalance);
+}
+
+static uint32_t number_or(const struct api_call *c, const char *key, uint32_t fallback)
+{
+	return api_has(c, key) ? api_number(c, key) : fallback;
+}
+
+static bool create(struct api_call *c)
+{
+	Pb__CmdPoolAdd cmd = PB__CMD_POOL_ADD__INIT;
+
+	cmd.name = api_new_name(c);
+	cmd.domain = api_number(c, "protectionDomainId");
+	cmd.spare_pct = number_or(c, "sparePercentage", DEFAULT_SPARE_PCT);
+	cmd.pg_count = api_number(c, "pgCount");
+	cmd.zero_padding = true;
+	return api_create(c, PB__COMMAND__C_POOL_ADD, &cmd);
+}
+
+static bool remove_pool(struct api_call *c)
+{
+	return api_require_none(c, GW_KIND(VOLUME), GW_E_POOL_HAS_VOLUMES,
+				"The Storage Pool has volumes") &&
+	       api_require_none(c, GW_KIND(DEVICE), GW_E_POOL_HAS_DEVICES,
+				"The Storage Pool has devices") &&
+	       api_remove(c);
+}
+
+static bool set_spare(struct api_call *c)
+{
+	Pb__CmdPoolSet cmd = PB__CMD_POOL_SET__INIT;
+
+	cmd.pool = c->object->id;
+	cmd.has_spare = true;
+	cmd.spare_pct = api_number(c, "sparePercentage");
+	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd);
+}
+
+/* Omitted values keep their setting. */
+static Pb__Policy read_policy(const struct api_call *c, const Pb__Policy *current)
+{
+	const Pb__Policy *old = current ? current : &no_policy;
+	Pb__Policy p = PB__POLICY__INIT;
+
+	p.kind = api_number(c, "policy");
+	p.concurrent_per_device =
+		number_or(c, "numOfConcurrentIosPerDevice",
+			  old->concurrent_per_device ? old->concurrent_per_device : 1);
+	if (p.kind >= PB__POLICY_KIND__POLICY_FAVOR_APP)
+		p.bw_kib_per_s =
+			number_or(c, "bwLimitPerDeviceInKbps",
+				  old->bw_kib_per_s ? old->bw_kib_per_s : DEFAULT_KIB_PER_S);
+	if (p.kind == PB__POLICY_KIND__POLICY_DYNAMIC_BW) {
+		p.app_iops_threshold =
+			number_or(c, "appIopsPerDeviceThreshold", old->app_iops_threshold);
+		p.app_bw_kib_per_s =
+			number_or(c, "appBwPerDeviceThresholdInKbps", old->app_bw_kib_per_s);
+		p.quiet_ms = number_or(c, "quietPeriodInMsec",
+				       old->kind == p.kind ? old->quiet_ms : DEFAULT_QUIET_MS);
+	}
+	return p;
+}
+
+static bool set_rebuild_policy(struct api_call *c)
+{
+	Pb__Policy policy = read_policy(c, ((const Pb__Pool *)c->object->pb)->rebuild);
+	Pb__CmdPoolSet cmd = PB__CMD_POOL_SET__INIT;
+
+	cmd.pool = c->object->id;
+	cmd.rebuild = &policy;
+	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd);
+}
+
+static bool set_rebalance_policy(struct api_call *c)
+{
+	Pb__Policy policy = read_policy(c, ((const Pb__Pool *)c->object->pb)->rebalance);
+	Pb__CmdPoolSet cmd = PB__CMD_POOL_SET__INIT;
+
+	cmd.pool = c->object->id;
+	cmd.rebalance = &policy;
+	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd);
+}
+
+static bool set_scrub(struct api_call *c, Pb__ScrubPause pause)
+{
+	Pb__CmdScrub cmd = PB__CMD_SCRUB__INIT;
+
+	cmd.pool = c->object->id;
+	cmd.pause = pause;
+	cmd.bw_kib_per_s = api_number(c, "bandwidthLimitKBps");
+	return api_command(c, PB__COMMAND__C_SCRUB, &cmd);
+}
+
+static bool enable_scrub(struct api_call *c)
+{
+	return set_scrub(c, PB__SCRUB_PAUSE__SCRUB_RESUME);
+}
+
+static bool disable_scrub(struct api_call *c)
+{
+	return set_scrub(c, PB__SCRUB_PAUSE__SCRUB_PAUSE);
+}
+
+static const struct api_param create_params[] = {
+	{"protectionDomainId", API_ID, .required = true, .of = &api_domain},
+	{"name", .type = API_NAME},
+	{"sparePercentage", API_NUMBER, .max = 90},
+	{"pgCount", .type = API_NUMBER},
+	{"dataLayout", .only = "MediumGranularity"},
+	{"compressionMethod", .only = "None|Invalid"},
+	{"useRmcache", API_BOOL, .only = "false"},
+	{"useRfcache", API_BOOL, .only = "false"},
+	{"rebuildEnabled", API_BOOL, .only = "true"},
+	{"rebalanceEnabled", API_BOOL, .only = "true"},
+	{0},
+};
+
+static const struct api_param policy_params[] = {
+	{"policy", API_CHOICE, .required = true,
+	 .choices = "unlimited|limitNumOfConcurrentIos|favorAppIos|dynamicBwThrottling"},
+	{"numOfConcurrentIosPerDevice", API_NUMBER, .max = 1024},
+	{"bwLimitPerDeviceInKbps", .type = API_NUMBER},
+	{"appIopsPerDeviceThreshold", .type = API_NUMBER},
+	{"appBwPerDeviceThresholdInKbps", .type = API_NUMBER},
+	{"quietPeriodInMsec", API_NUMBER, .max = 86400000},
+	{0},
+};
+
+#define ALWAYS(key, value) api_already_set, API_PARAMS({key, API_BOOL, true, .only = (value)})
+
+static const struct api_action actions[] = {
+	{"removeStoragePool", remove_pool, NULL},
+	{"setStoragePoolName", api_rename, API_NEW_NAME("name")},
+	{"setSparePercentage", set_spare,
+	 API_PARAMS({"sparePercentage", API_NUMBER, .required = true, .max = 90})},
+	{"setRebuildIoPriorityPolicy", set_rebuild_policy, policy_params},
+	{"setRebalanceIoPriorityPolicy", set_rebalance_policy, policy_params},
+	{"enableBackgroundDeviceScanner", enable_scrub,
+	 API_PARAMS({"scannerMode", .only = "DataComparison"},
+		    {"bandwidthLimitKBps", .type = API_NUMBER})},
+	{"disableBackgroundDeviceScanner", disable_scrub, NULL},
+	{"setZeroPaddingPolicy", ALWAYS("zeroPadEnabled", "true")},
+	{"setChecksumEnabled", ALWAYS("checksumEnabled", "true")},
+	{"setRebuildEnabled", ALWAYS("rebuildEnabled", "true")},
+	{"setRebalanceEnabled", ALWAYS("rebalanceEnabled", "true")},
+	{"setUseRmcache", ALWAYS("useRmcache", "false")},
+	{"disableRfcache", api_already_set, NULL},
+	{0},
+};
+
+const struct api_type api_pool = {
+	.name = "StoragePool",
+	.noun = "Storage Pool",
+	.kind = GW_KIND(POOL),
+	.not_found = GW_E_POOL_NOT_FOUND,
+	.exists = GW_E_POOL_EXISTS,
+	.describe = describe,
+	.children = API_CHILDREN("Volume", "VTree", "Device", "SpSds"),
+	.create = {"create", create, create_params},
+	.actions = actions,
+};

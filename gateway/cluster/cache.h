@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: MIT */
+/* The gateway's copy of the cluster state. Thread-safe. */
+#ifndef ASHLAR_GATEWAY_CLUSTER_CACHE_H
+#define ASHLAR_GATEWAY_CLUSTER_CACHE_H
+
+#include <pthread.h>
+
+#include "common/map/iostat.h"
+#include "gateway/cluster/link.h"
+#include "gateway/cluster/view.h"
+
+/* Health, usage and I/O rates at one moment. Immutable. */
+struct gw_sample {
+	atomic_uint refs;
+	uint64_t taken_ns;
+	uint64_t map_version; /* the sample is at least this new */
+	Pb__Reply *reply;
+	const Pb__QueryReply *status;
+	struct ash_htab by_id;
+	struct ash_iostat rates;
+};
+
+struct gw_cache {
+	struct gw_link *link;
+	pthread_mutex_t lock;
+	struct gw_view *view;
+	unsigned view_session;
+	struct gw_sample *sample;
+	uint64_t sample_due_ns;
+};
+
+/* The leader's current map, so a change made through any gateway is visible at once. */
+struct gw_view *gw_cache_view(struct gw_cache *cache, struct ash_error *ret_err);
+/* About one second old at most. */
+struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *view,
+				  struct ash_error *ret_err);
+/* Makes the next gw_cache_sample() ask the MDM. */
+void gw_cache_expire_sample(struct gw_cache *cache);
+void gw_cache_done(struct gw_cache *cache);
+
+/* Accepts NULL. */
+void gw_sample_unref(struct gw_sample *sample);
+/* These return NULL if the sample has nothing about the object. */
+const Pb__PoolStatus *gw_sample_pool(const struct gw_sample *sample, uint64_t id);
+const Pb__DeviceStats *gw_sample_device(const struct gw_sample *sample, uint64_t id);
+const Pb__SdcSession *gw_sample_session(const struct gw_sample *sample, uint64_t sdc);
+uint64_t gw_sample_allocated_bytes(const struct gw_sample *sample, uint64_t volume);
+/* Zeros if the pool has no work of that kind. */
+const Pb__Work *gw_sample_work(const struct gw_sample *sample, uint64_t pool, const char *kind);
+
+#endif

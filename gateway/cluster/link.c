@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: MIT
+#include "gateway/cluster/link.h"
+
+#include <errno.h>
+#include <ev.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+
+#include "common/base/clean.h"
+#include "common/base/list.h"
+
+#define READ_TIMEOUT_MS 8000
+#define CHANGE_TIMEOUT_MS 25000 /* the MDM gives up first and says why */
+#define READ_ATTEMPTS 3
+
+struct gw_link {
+	struct ev_loop *loop;
+	struct ash_mgmt *mgmt;
+	ev_async wake, stop;
+	pthread_t thread;
+	pthread_mutex_t lock;
+	struct ash_list queue;
+	atomic_uint session;
+};
+
+struct call {
+	struct ash_list node;
+	const Pb__Request *req;
+	Pb__Reply *reply;
+	int result;
+	sem_t done;
+};
+
+void *gw_pb_clone(const void *message)
+{
+	const ProtobufCMessage *m = message;
+	uint8_t *packed = ash_xcalloc(protobuf_c_message_get_packed_size(m) + 1, 1);
+	void *copy = protobuf_c_message_unpack(m->descriptor, NULL,
+					       protobuf_c_message_pack(m, packed), packed);
+
+	free(packed);
+	if (!copy)
+		abort();
+	return copy;
+}
+
+void gw_pb_free(void *message)
+{
+	protobuf_c_message_free_unpacked(message, NULL);
+}
+
+static bool is_change(const Pb__Request *req)
+{
+	return req->r_case == PB__REQUEST__R_MDM_CHANGE ||
+	       (req->r_case == PB__REQUEST__R_ADMIN && req->admin->command);
+}
+
+static void on_reply(void *arg, int result, const Pb__Reply *reply)
+{
+	struct call *call = arg;
+
+	call->result = result;
+	call->reply = result ? NULL : gw_pb_clone(reply);
+	sem_post(&call->done);
+}
+
+static void on_wake(struct ev_loop *loop, ev_async *watcher, int events)
+{
+	struct gw_link *link = ash_container_of(watcher, struct gw_link, wake);
+	struct ash_ctl *ctl = ash_mgmt_ctl(link->mgmt);
+	struct ash_list *node;
+
+	pthread_mutex_lock(&link->lock);
+	while ((node = ash_list_pop(&link->queue))) {
+		struct call *call = ash_container_of(node, struct call, node);
+
+		ctl->ops->call(ctl, call->req,
+			       is_change(call->req) ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS, on_reply,
+			       call);
+	}
+	pthread_mutex_unlock(&link->lock);
+}
+
+static void on_stop(struct ev_loop *loop, ev_async *watcher, int events)
+{
+	ev_break(loop, EVBREAK_ALL);
+}
+
+static void on_session(void *owner, bool up)
+{
+	((struct gw_link *)owner)->session++;
+}
+
+static void *run(void *loop)
+{
+	ev_run(loop, 0);
+	return NULL;
+}
+
+struct gw_link *gw_link_start(const char *mdms, const char *state_dir, struct ash_error *ret_err)
+{
+	static const struct ash_ctl_events events = {.on_session = on_session};
+	struct ash_mgmt_opts opts = {
+		.mdms = mdms, .role = "cli", .name = "ashlar-gateway", .state_dir = state_dir};
+	struct gw_link *link = ash_xcalloc(1, sizeof(*link));
+
+	*ret_err = ash_error_make(ASH_E_INTERNAL, "cannot start the MDM connection thread");
+	link->loop = ev_loop_new(EVFLAG_NOSIGMASK);
+	if (!link->loop)
+		goto free_link;
+	link->mgmt = ash_mgmt_new(link->loop, &opts, ret_err);
+	if (!link->mgmt)
+		goto free_loop;
+	ash_mgmt_ctl(link->mgmt)->events = &events;
+	ash_mgmt_ctl(link->mgmt)->owner = link;
+	pthread_mutex_init(&link->lock, NULL);
+	ash_list_init(&link->queue);
+	ev_async_init(&link->wake, on_wake);
+	ev_async_init(&link->stop, on_stop);
+	ev_async_start(link->loop, &link->wake);
+	ev_async_start(link->loop, &link->stop);
+	if (!pthread_create(&link->thread, NULL, run, link->loop))
+		return link;
+	ash_mgmt_free(link->mgmt);
+free_loop:
+	ev_loop_destroy(link->loop);
+free_link:
+	free(link);
+	return NULL;
+}
+
+void gw_link_stop(struct gw_link *link)
+{
+	ev_async_send(link->loop, &link->stop);
+	pthread_join(link->thread, NULL);
+	ash_mgmt_free(link->mgmt);
+	ev_loop_destroy(link->loop);
+	free(link);
+}
+
+static void submit_and_wait(struct gw_link *link, struct call *call)
+{
+	sem_init(&call->done, 0, 0);
+	pthread_mutex_lock(&link->lock);
+	ash_list_push_back(&link->queue, &call->node);
+	pthread_mutex_unlock(&link->lock);
+	ev_async_send(link->loop, &link->wake);
+	while (sem_wait(&call->done))
+		;
+	sem_destroy(&call->done);
+}
+
+Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash_error *ret_err)
+{
+	unsigned attempts = is_change(req) ? 1 : READ_ATTEMPTS;
+	struct call call = {.req = req};
+
+	do {
+		submit_and_wait(link, &call);
+	} while (call.result == -ECONNRESET && --attempts);
+	if (!call.reply) {
+		*ret_err = ash_error_make(
+			ASH_E_UNREACHABLE, "No answer from the MDM leader%s",
+			is_change(req) ? "; the outcome is unknown, check the state before retrying"
+				       : "");
+		return NULL;
+	}
+	if (!call.reply->error || !call.reply->error->code)
+		return call.reply;
+	*ret_err = ash_error_make(call.reply->error->code, "%s", call.reply->error->message);
+	gw_pb_free(call.reply);
+	return NULL;
+}
+
+Pb__Reply *gw_link_query(struct gw_link *link, const char *what, uint32_t limit,
+			 struct ash_error *ret_err)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Query query = PB__QUERY__INIT;
+	Pb__Reply *reply;
+
+	query.what = (char *)what;
+	query.limit = limit;
+	req.r_case = PB__REQUEST__R_QUERY;
+	req.query = &query;
+	reply = gw_link_call(link, &req, ret_err);
+	if (!reply || reply->r_case == PB__REPLY__R_QUERY)
+		return reply;
+	gw_pb_free(reply);
+	*ret_err = ash_error_make(ASH_E_INTERNAL, "Incomplete reply to the MDM query %s", what);
+	return NULL;
+}
+
+/* A follower redirects an empty command; only the leader rejects it as invalid. */
+bool gw_link_confirm_leader(struct gw_link *link, struct ash_error *ret_err)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Admin empty = PB__ADMIN__INIT;
+
+	req.r_case = PB__REQUEST__R_ADMIN;
+	req.admin = &empty;
+	*ret_err = ash_error_make(ASH_E_INTERNAL, "The MDM accepted an empty command");
+	gw_pb_free(gw_link_call(link, &req, ret_err));
+	return ret_err->code == ASH_E_INVALID;
+}
+
+unsigned gw_link_session(struct gw_link *link)
+{
+	return link->session;
+}

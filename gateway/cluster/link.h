@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/* One connection to the MDM leader, shared by all request threads. */
+#ifndef ASHLAR_GATEWAY_CLUSTER_LINK_H
+#define ASHLAR_GATEWAY_CLUSTER_LINK_H
+
+#include "common/mgmt/mgmt.h"
+
+struct gw_link;
+
+/* Starts the link's thread. @mdms and @state_dir are as in struct ash_mgmt_opts. */
+struct gw_link *gw_link_start(const char *mdms, const char *state_dir, struct ash_error *ret_err);
+/* No call may be in flight. */
+void gw_link_stop(struct gw_link *link);
+/*
+ * Blocks until the reply arrives; free it with gw_pb_free(). NULL on refusal or timeout. Reads are
+ * retried after a failover; changes are not, because they may have been committed.
+ */
+Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash_error *ret_err);
+/* As gw_link_call(); reply->query is set. */
+Pb__Reply *gw_link_query(struct gw_link *link, const char *what, uint32_t limit,
+			 struct ash_error *ret_err);
+/* Followers answer reads too, with stale data. This moves the link to the current leader. */
+bool gw_link_confirm_leader(struct gw_link *link, struct ash_error *ret_err);
+/* Changes with every reconnect. */
+unsigned gw_link_session(struct gw_link *link);
+
+void *gw_pb_clone(const void *message);
+/* Accepts NULL. */
+void gw_pb_free(void *message);
+
+#endif

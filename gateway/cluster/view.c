@@ -1,0 +1,242 @@
+// SPDX-License-Identifier: MIT
+#include "gateway/cluster/view.h"
+
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/htab.h"
+#include "gateway/cluster/link.h"
+
+static const void *field(const ProtobufCMessage *m, const char *name)
+{
+	const ProtobufCFieldDescriptor *f =
+		protobuf_c_message_descriptor_get_field_by_name(m->descriptor, name);
+
+	return f ? (const char *)m + f->offset : NULL;
+}
+
+/* The system has no id of its own: the first half of its UUID serves as one. */
+static uint64_t system_id(const Pb__System *sys)
+{
+	uint64_t id = 0;
+
+	for (size_t i = 0; i < sizeof(id) && i < sys->uuid.len; i++)
+		id = id << 8 | sys->uuid.data[i];
+	return id;
+}
+
+static struct gw_object *object_new(const void *pb)
+{
+	struct gw_object *o = ash_xcalloc(1, sizeof(*o));
+	const uint64_t *id = field(pb, "id");
+	const char *const *name;
+
+	o->refs = 1;
+	o->pb = gw_pb_clone(pb);
+	o->id = id ? *id : system_id(pb);
+	name = field(o->pb, "name");
+	o->name = name ? *name : NULL;
+	return o;
+}
+
+static int compare(uint64_t a, uint64_t b)
+{
+	return (a > b) - (a < b);
+}
+
+static int by_id(const void *a, const void *b)
+{
+	return compare((*(struct gw_object *const *)a)->id, (*(struct gw_object *const *)b)->id);
+}
+
+static int by_volume(const void *a, const void *b)
+{
+	const Pb__Mapping *x = *(Pb__Mapping *const *)a, *y = *(Pb__Mapping *const *)b;
+
+	return x->volume == y->volume ? compare(x->id, y->id) : compare(x->volume, y->volume);
+}
+
+static struct gw_table merge(const struct gw_table *old, void *const *changed, size_t count,
+			     const struct ash_htab *removed)
+{
+	struct gw_table t = {.objects = ash_xcalloc(old->count + count + 1, sizeof(*t.objects))};
+	struct gw_object **fresh = ash_xcalloc(count + 1, sizeof(*fresh));
+	size_t next = 0;
+
+	for (size_t i = 0; i < count; i++)
+		fresh[i] = object_new(changed[i]);
+	qsort(fresh, count, sizeof(*fresh), by_id);
+	for (size_t i = 0; i < old->count; i++) {
+		struct gw_object *o = old->objects[i];
+
+		while (next < count && fresh[next]->id < o->id)
+			t.objects[t.count++] = fresh[next++];
+		if ((next < count && fresh[next]->id == o->id) || ash_htab_get(removed, o->id))
+			continue;
+		o->refs++;
+		t.objects[t.count++] = o;
+	}
+	while (next < count)
+		t.objects[t.count++] = fresh[next++];
+	free(fresh);
+	return t;
+}
+
+static void index_mappings(struct gw_view *view)
+{
+	const struct gw_table *t = &view->table[GW_KIND(MAPPING)];
+
+	view->mappings_by_volume = ash_xcalloc(t->count + 1, sizeof(*view->mappings_by_volume));
+	for (size_t i = 0; i < t->count; i++)
+		view->mappings_by_volume[i] = t->objects[i]->pb;
+	qsort(view->mappings_by_volume, t->count, sizeof(*view->mappings_by_volume), by_volume);
+}
+
+struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
+{
+	static const struct gw_view empty;
+	const struct {
+		const void *list;
+		size_t count;
+	} changed[GW_KINDS] = {
+		[GW_KIND(NONE)] = {&map->system, map->system != NULL},
+		[GW_KIND(DOMAIN)] = {map->domains, map->n_domains},
+		[GW_KIND(FAULT_SET)] = {map->fault_sets, map->n_fault_sets},
+		[GW_KIND(SDS)] = {map->sdss, map->n_sdss},
+		[GW_KIND(DEVICE)] = {map->devices, map->n_devices},
+		[GW_KIND(POOL)] = {map->pools, map->n_pools},
+		[GW_KIND(VOLUME)] = {map->volumes, map->n_volumes},
+		[GW_KIND(SDC)] = {map->sdcs, map->n_sdcs},
+		[GW_KIND(MAPPING)] = {map->mappings, map->n_mappings},
+		[GW_KIND(MDM)] = {map->mdms, map->n_mdms},
+	};
+	struct gw_view *view = ash_xcalloc(1, sizeof(*view));
+
+	if (!base || !map->base_version)
+		base = &empty;
+	view->refs = 1;
+	view->version = map->version;
+	for (unsigned kind = 0; kind < GW_KINDS; kind++) {
+		struct ash_htab removed = {0};
+
+		for (size_t i = 0; i < map->n_removed; i++)
+			if (map->removed[i]->kind == kind &&
+			    ash_htab_put(&removed, map->removed[i]->id, view))
+				abort();
+		view->table[kind] = merge(&base->table[kind], changed[kind].list,
+					  changed[kind].count, &removed);
+		ash_htab_done(&removed);
+	}
+	index_mappings(view);
+	return view;
+}
+
+struct gw_view *gw_view_ref(struct gw_view *view)
+{
+	if (view)
+		view->refs++;
+	return view;
+}
+
+void gw_view_unref(struct gw_view *view)
+{
+	if (!view || --view->refs)
+		return;
+	for (unsigned kind = 0; kind < GW_KINDS; kind++) {
+		GW_EACH(view, kind, o) {
+			if (--o->refs)
+				continue;
+			gw_pb_free(o->pb);
+			free(o);
+		}
+		free(view->table[kind].objects);
+	}
+	free(view->mappings_by_volume);
+	free(view);
+}
+
+const struct gw_object *gw_view_find(const struct gw_view *view, Pb__Kind kind, uint64_t id)
+{
+	const struct gw_object *key = &(struct gw_object){.id = id};
+	const struct gw_table *t = &view->table[kind];
+	struct gw_object **found = bsearch(&key, t->objects, t->count, sizeof(*t->objects), by_id);
+
+	return found ? *found : NULL;
+}
+
+const struct gw_object *gw_view_system(const struct gw_view *view)
+{
+	return view->table[GW_KIND(NONE)].objects[0];
+}
+
+const char *gw_view_name(const struct gw_view *view, Pb__Kind kind, uint64_t id)
+{
+	const struct gw_object *o = gw_view_find(view, kind, id);
+
+	return o ? o->name : "";
+}
+
+const Pb__Mapping *const *gw_view_mappings(const struct gw_view *view, uint64_t volume,
+					   size_t *ret_count)
+{
+	const Pb__Mapping **all = view->mappings_by_volume;
+	size_t first = 0, end = view->table[GW_KIND(MAPPING)].count;
+
+	while (first < end) {
+		size_t middle = (first + end) / 2;
+
+		if (all[middle]->volume < volume)
+			first = middle + 1;
+		else
+			end = middle;
+	}
+	while (all[end] && all[end]->volume == volume)
+		end++;
+	*ret_count = end - first;
+	return all + first;
+}
+
+const Pb__Mapping *gw_view_mapping(const struct gw_view *view, uint64_t volume, uint64_t sdc)
+{
+	size_t count;
+	const Pb__Mapping *const *mappings = gw_view_mappings(view, volume, &count);
+
+	for (size_t i = 0; i < count; i++)
+		if (mappings[i]->sdc == sdc)
+			return mappings[i];
+	return NULL;
+}
+
+static bool parent_belongs(const struct gw_view *view, Pb__Kind kind, uint64_t id, uint64_t owner)
+{
+	const struct gw_object *parent = gw_view_find(view, kind, id);
+
+	return parent && gw_view_belongs(view, kind, parent, owner);
+}
+
+bool gw_view_belongs(const struct gw_view *view, Pb__Kind kind, const struct gw_object *o,
+		     uint64_t owner)
+{
+	const Pb__Device *device = o->pb;
+	const Pb__Volume *volume = o->pb;
+	const Pb__Sds *sds = o->pb;
+
+	if (o->id == owner || gw_view_system(view)->id == owner)
+		return true;
+	switch (kind) {
+	case GW_KIND(FAULT_SET):
+		return ((const Pb__FaultSet *)o->pb)->domain == owner;
+	case GW_KIND(POOL):
+		return ((const Pb__Pool *)o->pb)->domain == owner;
+	case GW_KIND(SDS):
+		return sds->domain == owner || sds->fault_set == owner;
+	case GW_KIND(DEVICE):
+		return device->pool == owner ||
+		       parent_belongs(view, GW_KIND(SDS), device->sds, owner);
+	case GW_KIND(VOLUME):
+		return parent_belongs(view, GW_KIND(POOL), volume->pool, owner) ||
+		       gw_view_mapping(view, o->id, owner);
+	default:
+		return false;
+	}
+}

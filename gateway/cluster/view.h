@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: MIT */
+/* Immutable, reference-counted version of the cluster map. Versions share unchanged objects. */
+#ifndef ASHLAR_GATEWAY_CLUSTER_VIEW_H
+#define ASHLAR_GATEWAY_CLUSTER_VIEW_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "proto/mgmt/ashlar.pb-c.h"
+
+#define GW_KIND(name) PB__KIND__KIND_##name
+#define GW_KINDS (GW_KIND(MDM) + 1)
+
+struct gw_object {
+	atomic_uint refs;
+	uint64_t id;
+	const char *name; /* NULL for mappings */
+	void *pb;
+};
+
+/* Sorted by id and terminated by NULL. */
+struct gw_table {
+	struct gw_object **objects;
+	size_t count;
+};
+
+struct gw_view {
+	atomic_uint refs;
+	uint64_t version;
+	struct gw_table table[GW_KINDS]; /* KIND_NONE holds the system */
+	const Pb__Mapping **mappings_by_volume;
+};
+
+#define GW_EACH(view, kind, o)                                                                     \
+	for (struct gw_object **o##_at = (view)->table[kind].objects, *(o); ((o) = *o##_at);       \
+	     o##_at++)
+
+/* Applies a full map, or a delta to @base (which may be NULL for a full map). */
+struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map);
+/* Both accept NULL. */
+struct gw_view *gw_view_ref(struct gw_view *view);
+void gw_view_unref(struct gw_view *view);
+
+/* NULL if there is none. */
+const struct gw_object *gw_view_find(const struct gw_view *view, Pb__Kind kind, uint64_t id);
+const struct gw_object *gw_view_system(const struct gw_view *view);
+/* Never NULL. */
+const char *gw_view_name(const struct gw_view *view, Pb__Kind kind, uint64_t id);
+const Pb__Mapping *const *gw_view_mappings(const struct gw_view *view, uint64_t volume,
+					   size_t *ret_count);
+const Pb__Mapping *gw_view_mapping(const struct gw_view *view, uint64_t volume, uint64_t sdc);
+/* True if @o is @owner, is contained in it, or is a volume mapped to it. */
+bool gw_view_belongs(const struct gw_view *view, Pb__Kind kind, const struct gw_object *o,
+		     uint64_t owner);
+
+#endif

@@ -1,0 +1,321 @@
+// SPDX-License-Identifier: MIT
+/* Prometheus text format. All samples of a metric family must be adjacent. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "gateway/http/routes.h"
+#include "gateway/names.h"
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+/* A metric that is a 64-bit field of a message. */
+struct field {
+	const char *name, *help;
+	size_t offset;
+};
+
+struct writer {
+	struct gw_request *r;
+	FILE *out;
+	Pb__Kind kind;
+	char name[80];
+	bool has_labels;
+};
+
+static const char *const scopes[GW_KINDS] = {
+	[GW_KIND(NONE)] = "system",   [GW_KIND(POOL)] = "pool",	    [GW_KIND(SDS)] = "sds",
+	[GW_KIND(DEVICE)] = "device", [GW_KIND(VOLUME)] = "volume", [GW_KIND(SDC)] = "sdc",
+	[GW_KIND(MDM)] = "mdm",
+};
+static const char *const ops[ASH_IOSTAT_OPS] = {"read", "write", "trim", "device_read",
+						"device_write"};
+
+static uint64_t value_of(const void *message, const struct field *f)
+{
+	return *(const uint64_t *)((const char *)message + f->offset);
+}
+
+static void typed_family(struct writer *w, Pb__Kind kind, const char *name, const char *type,
+			 const char *help)
+{
+	w->kind = kind;
+	snprintf(w->name, sizeof(w->name), "ashlar_%s_%s", scopes[kind], name);
+	fprintf(w->out, "# HELP %s %s\n# TYPE %s %s\n", w->name, help, w->name, type);
+}
+
+static void family(struct writer *w, Pb__Kind kind, const char *name, const char *help)
+{
+	typed_family(w, kind, name, strstr(name, "_total") ? "counter" : "gauge", help);
+}
+
+static void label(struct writer *w, const char *key, const char *stored)
+{
+	struct gw_name value = gw_name_from_cluster(stored);
+
+	fprintf(w->out, "%c%s=\"", w->has_labels ? ',' : '{', key);
+	for (const char *c = value.text; *c; c++) {
+		if (*c == '"' || *c == '\\')
+			fputc_unlocked('\\', w->out);
+		fputc_unlocked(*c, w->out);
+	}
+	fputc_unlocked('"', w->out);
+	w->has_labels = true;
+}
+
+/* Starts a sample with the labels that identify @o, if any. */
+static void begin(struct writer *w, const char *suffix, const struct gw_object *o)
+{
+	const struct gw_view *view = w->r->view;
+
+	fprintf(w->out, "%s%s", w->name, suffix);
+	w->has_labels = false;
+	if (!o || w->kind == GW_KIND(NONE))
+		return;
+	label(w, scopes[w->kind], o->name);
+	if (w->kind == GW_KIND(POOL))
+		label(w, "domain",
+		      gw_view_name(view, GW_KIND(DOMAIN), ((const Pb__Pool *)o->pb)->domain));
+	if (w->kind == GW_KIND(DEVICE))
+		label(w, "sds", gw_view_name(view, GW_KIND(SDS), ((const Pb__Device *)o->pb)->sds));
+}
+
+static void end(struct writer *w, uint64_t value)
+{
+	fprintf(w->out, "%s %" PRIu64 "\n", w->has_labels ? "}" : "", value);
+}
+
+/* @key adds one label; it may be NULL. */
+static void sample(struct writer *w, const struct gw_object *o, const char *key, const char *text,
+		   uint64_t value)
+{
+	begin(w, "", o);
+	if (key)
+		label(w, key, text);
+	end(w, value);
+}
+
+static void write_health(struct writer *w, const Pb__QueryReply *q)
+{
+	json_auto_t *counts = json_object();
+	const char *code;
+	json_t *count;
+
+	family(w, GW_KIND(NONE), "health", "0 ok, 1 degraded, 2 data unavailable.");
+	sample(w, NULL, NULL, NULL, q->health);
+	family(w, GW_KIND(NONE), "health_reasons", "Active health reasons by code.");
+	for (size_t i = 0; i < q->n_reason_details; i++) {
+		code = q->reason_details[i]->code;
+		gw_set_number(counts, code, json_integer_value(json_object_get(counts, code)) + 1);
+	}
+	json_object_foreach(counts, code, count)
+		sample(w, NULL, "code", code, json_integer_value(count));
+	family(w, GW_KIND(MDM), "up", "1 if the leader reaches this MDM.");
+	for (size_t i = 0; i < q->n_mdms; i++)
+		sample(w, NULL, "mdm", q->mdms[i]->name, q->mdms[i]->reachable);
+	family(w, GW_KIND(MDM), "leader", "1 for the leader.");
+	for (size_t i = 0; i < q->n_mdms; i++)
+		sample(w, NULL, "mdm", q->mdms[i]->name, !strcmp(q->mdms[i]->state, "leader"));
+}
+
+static void write_objects(struct writer *w, const struct gw_view *view)
+{
+	const Pb__CapacityUse *capacity = w->r->sample->status->capacity;
+
+	family(w, GW_KIND(SDS), "up", "1 if the SDS sends heartbeats.");
+	GW_EACH(view, w->kind, o)
+		sample(w, o, NULL, NULL, ((const Pb__Sds *)o->pb)->up);
+	family(w, GW_KIND(SDS), "maintenance", "1 in maintenance mode.");
+	GW_EACH(view, w->kind, o) {
+		const Pb__Sds *sds = o->pb;
+
+		sample(w, o, NULL, NULL, sds->maintenance && !sds->maintenance_ends);
+	}
+	family(w, GW_KIND(DEVICE), "up", "1 if the device is in service.");
+	GW_EACH(view, w->kind, o)
+		sample(w, o, NULL, NULL,
+		       ((const Pb__Device *)o->pb)->state == PB__DEVICE_STATE__DEVICE_UP);
+	family(w, GW_KIND(SDC), "connected", "1 if the SDC is connected to the MDM leader.");
+	GW_EACH(view, w->kind, o)
+		sample(w, o, NULL, NULL, gw_sample_session(w->r->sample, o->id) != NULL);
+	family(w, GW_KIND(VOLUME), "size_bytes", "Provisioned size.");
+	GW_EACH(view, w->kind, o)
+		sample(w, o, NULL, NULL, ((const Pb__Volume *)o->pb)->size);
+	if (!capacity || capacity->untold)
+		return;
+	family(w, GW_KIND(VOLUME), "allocated_bytes", "Allocated space, counting one replica.");
+	GW_EACH(view, w->kind, o)
+		sample(w, o, NULL, NULL, gw_sample_allocated_bytes(w->r->sample, o->id));
+}
+
+static void write_pools(struct writer *w, const struct gw_view *view)
+{
+	static const struct field fields[] = {
+		{"raw_bytes", "Capacity of all devices.", offsetof(Pb__CapacityUse, raw)},
+		{"spare_bytes", "Raw capacity reserved for rebuilds.",
+		 offsetof(Pb__CapacityUse, spare)},
+		{"usable_bytes", "Capacity after mirroring and spare.",
+		 offsetof(Pb__CapacityUse, usable)},
+		{"used_bytes", "Allocated space, counting one replica.",
+		 offsetof(Pb__CapacityUse, used)},
+		{"free_bytes", "Space that thin volumes can still allocate.",
+		 offsetof(Pb__CapacityUse, free)},
+		{"provisioned_bytes", "Sum of the volume sizes.",
+		 offsetof(Pb__CapacityUse, provisioned)},
+	};
+
+	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
+		family(w, GW_KIND(POOL), f->name, f->help);
+		GW_EACH(view, w->kind, o) {
+			const Pb__PoolStatus *s = gw_sample_pool(w->r->sample, o->id);
+
+			if (s && s->capacity && !s->capacity->untold)
+				sample(w, o, NULL, NULL, value_of(s->capacity, f));
+		}
+	}
+	family(w, GW_KIND(POOL), "pgs", "Placement groups by state.");
+	GW_EACH(view, w->kind, o) {
+		const Pb__PoolStatus *s = gw_sample_pool(w->r->sample, o->id);
+
+		if (!s)
+			continue;
+		sample(w, o, "state", "ok",
+		       s->pgs - s->degraded_pgs - s->failed_pgs - s->maintenance_pgs);
+		sample(w, o, "state", "degraded", s->degraded_pgs);
+		sample(w, o, "state", "maintenance", s->maintenance_pgs);
+		sample(w, o, "state", "unavailable", s->failed_pgs);
+	}
+	family(w, GW_KIND(POOL), "pending_bytes", "Estimate of the data left to move.");
+	GW_EACH(view, w->kind, o) {
+		sample(w, o, "kind", "rebuild",
+		       gw_sample_work(w->r->sample, o->id, "rebuild")->bytes_left);
+		sample(w, o, "kind", "rebalance",
+		       gw_sample_work(w->r->sample, o->id, "rebalance")->bytes_left);
+	}
+}
+
+static void write_devices(struct writer *w, const struct gw_view *view)
+{
+	static const struct field fields[] = {
+		{"used_bytes", "Allocated space.", offsetof(Pb__DeviceStats, used)},
+		{"free_bytes", "Unallocated space.", offsetof(Pb__DeviceStats, free)},
+		{"checksum_errors_total", "Checksum mismatches.",
+		 offsetof(Pb__DeviceStats, checksum_errors)},
+		{"read_errors_total", "Read errors.", offsetof(Pb__DeviceStats, medium_errors)},
+		{"write_errors_total", "Write errors.", offsetof(Pb__DeviceStats, write_errors)},
+		{"timeouts_total", "I/O timeouts.", offsetof(Pb__DeviceStats, timeouts)},
+		{"repaired_blocks_total", "Blocks repaired from a replica.",
+		 offsetof(Pb__DeviceStats, repaired)},
+		{"bad_blocks", "Blocks whose contents are lost.",
+		 offsetof(Pb__DeviceStats, bad_blocks)},
+		{"rebuild_bytes_total", "Data read for rebuilds.",
+		 offsetof(Pb__DeviceStats, rebuild_bytes)},
+		{"rebalance_bytes_total", "Data read for rebalancing.",
+		 offsetof(Pb__DeviceStats, rebalance_bytes)},
+	};
+
+	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
+		family(w, GW_KIND(DEVICE), f->name, f->help);
+		GW_EACH(view, w->kind, o) {
+			const Pb__DeviceStats *s = gw_sample_device(w->r->sample, o->id);
+
+			if (s)
+				sample(w, o, NULL, NULL, value_of(s, f));
+		}
+	}
+}
+
+static void write_latency(struct writer *w, const struct gw_object *o, const Pb__IoCounter *c,
+			  unsigned op, bool buckets)
+{
+	uint64_t cumulative = 0;
+
+	for (unsigned i = 0; buckets && i < ASH_IOSTAT_BUCKETS; i++) {
+		char bound[16] = "+Inf";
+
+		if (i + 1 < ASH_IOSTAT_BUCKETS)
+			snprintf(bound, sizeof(bound), "%.6f", ash_iostat_bound_us(i) / 1e6);
+		cumulative += i < c->n_buckets ? c->buckets[i] : 0;
+		begin(w, "_bucket", o);
+		label(w, "op", ops[op]);
+		label(w, "le", bound);
+		end(w, cumulative);
+	}
+	begin(w, "_sum", o);
+	label(w, "op", ops[op]);
+	fprintf(w->out, "} %.6f\n", c->latency_us / 1e6);
+	begin(w, "_count", o);
+	label(w, "op", ops[op]);
+	end(w, c->ops);
+}
+
+/* There can be thousands of these: they get no buckets, and no series before their first I/O. */
+static bool is_numerous(Pb__Kind kind)
+{
+	return kind == GW_KIND(VOLUME) || kind == GW_KIND(SDC);
+}
+
+/* Writes the latency if @f is NULL. */
+static void write_io_family(struct writer *w, const struct ash_iostat *totals,
+			    const struct field *f)
+{
+	GW_EACH(w->r->view, w->kind, o) {
+		for (unsigned op = 0; op < ASH_IOSTAT_OPS; op++) {
+			const Pb__IoCounter *c = ash_iostat_find(totals, w->kind ? o->id : 0, op);
+
+			if (is_numerous(w->kind) && !c->ops && !c->errors)
+				continue;
+			if (f)
+				sample(w, o, "op", ops[op], value_of(c, f));
+			else
+				write_latency(w, o, c, op, !is_numerous(w->kind));
+		}
+	}
+}
+
+static void write_io(struct writer *w, const Pb__QueryReply *q)
+{
+	static const struct field fields[] = {
+		{"io_operations_total", "Successful operations.", offsetof(Pb__IoCounter, ops)},
+		{"io_bytes_total", "Bytes of successful operations.",
+		 offsetof(Pb__IoCounter, bytes)},
+		{"io_errors_total", "Failed operations.", offsetof(Pb__IoCounter, errors)},
+	};
+	struct ash_iostat totals = {0};
+
+	ash_iostat_load(&totals, q->io, q->n_io);
+	for (unsigned kind = 0; kind < GW_KINDS; kind++) {
+		if (!scopes[kind] || kind == GW_KIND(MDM))
+			continue;
+		for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
+			family(w, kind, f->name, f->help);
+			write_io_family(w, &totals, f);
+		}
+		typed_family(w, kind, "io_latency_seconds",
+			     is_numerous(kind) ? "summary" : "histogram",
+			     "Latency measured on the SDS.");
+		write_io_family(w, &totals, NULL);
+	}
+	ash_iostat_done(&totals);
+}
+
+bool gw_serve_metrics(struct gw_request *r)
+{
+	struct writer w = {.r = r, .out = r->out};
+	struct ash_error err;
+	Pb__Reply *totals;
+
+	if (!gw_load_cluster(r))
+		return false;
+	totals = gw_link_query(r->gw->cache.link, "io-totals", 0, &err);
+	if (!totals && err.code != ASH_E_INVALID)
+		return gw_fail_mdm(r, &err);
+	r->content_type = "text/plain; version=0.0.4; charset=utf-8";
+	write_health(&w, r->sample->status);
+	write_objects(&w, r->view);
+	write_pools(&w, r->view);
+	write_devices(&w, r->view);
+	if (totals)
+		write_io(&w, totals->query);
+	gw_pb_free(totals);
+	return true;
+}

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: MIT
+#include "gateway/http/routes.h"
+
+#include <string.h>
+#include <time.h>
+
+#include "common/base/log.h"
+#include "gateway/api/api.h"
+
+#define ANONYMOUS_BODY_BYTES 4096
+#define WORKER_WAIT_S 10
+
+static bool serve_version(struct gw_request *r)
+{
+	return gw_send(r, json_string(r->gw->api_version));
+}
+
+static bool serve_health(struct gw_request *r)
+{
+	struct ash_error err;
+
+	if (!gw_link_confirm_leader(r->gw->cache.link, &err))
+		return gw_fail(r, 503, GW_E_COMMUNICATION, "No answer from the MDM leader");
+	return gw_send(r, json_object());
+}
+
+const struct gw_route gw_routes[] = {
+	{"GET", "/api/login", GW_PUBLIC, gw_serve_login, "Exchange Basic credentials for a token"},
+	{"GET", "/api/logout", GW_TOKEN, gw_serve_logout, "Revoke the token on this gateway"},
+	{"GET", "/api/version", GW_PUBLIC, serve_version, "ScaleIO API version"},
+	{"GET", "/api/Configuration", GW_TOKEN, gw_serve_configuration,
+	 "System id and MDM addresses"},
+	{"POST", "/rest/auth/login", GW_PUBLIC, gw_serve_bearer_login,
+	 "Exchange username and password for a bearer token"},
+	{"POST", "/rest/auth/logout", GW_TOKEN, gw_serve_bearer_logout,
+	 "Revoke the bearer token on this gateway"},
+	{"POST", "/ashlar/login", GW_PUBLIC, gw_serve_session_login,
+	 "Exchange username and password for a session cookie"},
+	{"POST", "/ashlar/logout", GW_TOKEN, gw_serve_logout, "End the session"},
+	{"GET", "/ashlar/overview", GW_TOKEN_OR_PASSWORD, gw_serve_overview,
+	 "Health, capacity, topology and I/O rates"},
+	{"GET", "/ashlar/volumes", GW_TOKEN, gw_serve_volumes,
+	 "Volumes with mappings, usage and I/O rates"},
+	{"GET", "/ashlar/events", GW_TOKEN, gw_serve_events, "Event history"},
+	{"GET", "/metrics", GW_TOKEN_OR_PASSWORD, gw_serve_metrics, "Prometheus metrics"},
+	{"GET", "/healthz", GW_PUBLIC, serve_health, "200 if this gateway reaches the MDM leader"},
+	{"GET", "/openapi.json", GW_PUBLIC, gw_serve_openapi, "This description"},
+	{0},
+};
+
+static const struct gw_route *find_route(const char *path)
+{
+	static const struct gw_route objects = {.access = GW_TOKEN, .handle = gw_serve_objects};
+	static const struct gw_route files = {.method = "GET", .handle = gw_serve_file};
+
+	for (const struct gw_route *route = gw_routes; route->path; route++) {
+		const char *rest = gw_after(path, route->path);
+
+		if (rest && (!*rest || !strcmp(rest, "/")))
+			return route;
+	}
+	return gw_after(path, "/api/") ? &objects : &files;
+}
+
+static bool parse_body(struct gw_request *r)
+{
+	json_error_t err = {0};
+
+	if (!r->data_bytes || !strcmp(r->method, "GET"))
+		r->body = json_null();
+	else
+		r->body = json_loadb(r->data, r->data_bytes,
+				     JSON_REJECT_DUPLICATES | JSON_DECODE_ANY, &err);
+	if (!r->body)
+		return gw_fail(r, 400, GW_E_SYNTAX, "Malformed JSON at byte %d: %s", err.position,
+			       err.text);
+	if (json_is_null(r->body))
+		r->body = json_object();
+	return json_is_object(r->body) ||
+	       gw_fail(r, 400, GW_E_SYNTAX, "The request body must be a JSON object");
+}
+
+static bool dispatch(struct gw_request *r, const struct gw_route *route)
+{
+	bool ok;
+
+	if (route->method && strcmp(route->method, r->method))
+		return gw_fail(r, 405, GW_E_SYNTAX, "Method not allowed; use %s", route->method);
+	if (route->access == GW_PUBLIC && r->data_bytes > ANONYMOUS_BODY_BYTES)
+		return gw_fail(r, 413, GW_E_SYNTAX, "The request body exceeds %d bytes",
+			       ANONYMOUS_BODY_BYTES);
+	if (route->access == GW_PUBLIC)
+		return parse_body(r) && route->handle(r);
+	if (!gw_authenticate(r, route->access))
+		return false;
+	if (sem_timedwait(&r->gw->workers,
+			  &(struct timespec){.tv_sec = time(NULL) + WORKER_WAIT_S}))
+		return gw_fail(r, 503, GW_E_COMMUNICATION,
+			       "The gateway is overloaded; retry later");
+	ok = parse_body(r) && route->handle(r);
+	sem_post(&r->gw->workers);
+	return ok;
+}
+
+static void log_request(const struct gw_request *r)
+{
+	char line[200];
+
+	snprintf(line, sizeof(line), "%s %s", r->method, r->path);
+	for (char *c = line; *c; c++)
+		if (*c < ' ' || *c > '~' || *c == '"' || *c == '\\')
+			*c = '?';
+	ash_log(r->audit ? ASH_LOG_NOTICE : ASH_LOG_DEBUG,
+		"event=request peer=%s user=%s status=%u request=\"%s\"", r->peer,
+		*r->user.name ? r->user.name : "-", r->status, line);
+}
+
+void gw_route(struct gw_request *r)
+{
+	if (!strcmp(r->method, "HEAD"))
+		r->method = "GET";
+	dispatch(r, find_route(r->path));
+	log_request(r);
+	json_decref(r->body);
+	gw_sample_unref(r->sample);
+	gw_view_unref(r->view);
+}

@@ -1,0 +1,337 @@
+// SPDX-License-Identifier: MIT
+#include "gateway/http/server.h"
+
+#include <errno.h>
+#include <microhttpd.h>
+#include <netdb.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/clock.h"
+#include "common/base/list.h"
+#include "common/base/log.h"
+#include "gateway/http/routes.h"
+
+#define CONNECTIONS_MAX 400u /* each takes two descriptors */
+#define CONNECTIONS_PER_ADDRESS 256u
+#define HEADER_BYTES ((size_t)32 << 10)
+#define BODY_BYTES ((size_t)256 << 10)
+#define STACK_BYTES ((size_t)2 << 20)
+#define PEM_BYTES ((size_t)128 << 10)
+#define UNSENT_BYTES ((size_t)256 << 20) /* of all responses; small ones are always sent */
+#define KEEP_ALIVE_S 60
+#define RESPONSE_S 120
+
+struct gw_server {
+	struct gateway *gw;
+	struct MHD_Daemon *daemon;
+	char *cert, *key;
+	uint64_t request_timeout_s;
+	atomic_size_t unsent_bytes;
+	pthread_mutex_t lock;
+	struct ash_list clients;
+};
+
+/* The library only has an idle timeout, which a client that trickles bytes never reaches. */
+struct client {
+	struct ash_list node;
+	int fd; /* a duplicate, so that it cannot be reused while it is listed */
+	_Atomic uint64_t deadline_ns;
+	char peer[INET6_ADDRSTRLEN];
+};
+
+struct exchange {
+	char *data;
+	size_t data_bytes, response_bytes;
+	bool too_large;
+};
+
+static struct client *client_of(struct MHD_Connection *conn)
+{
+	return MHD_get_connection_info(conn, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+}
+
+static void set_deadline(struct client *client, uint64_t seconds)
+{
+	client->deadline_ns = ash_clock_ns() + seconds * 1000000000;
+}
+
+static struct client *client_new(struct gw_server *server, struct MHD_Connection *conn)
+{
+	int fd = MHD_get_connection_info(conn, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+	struct client *client = ash_xcalloc(1, sizeof(*client));
+	struct sockaddr_storage address;
+	socklen_t length = sizeof(address);
+
+	client->fd = dup(fd);
+	if (client->fd < 0)
+		shutdown(fd, SHUT_RDWR);
+	if (!getpeername(fd, (struct sockaddr *)&address, &length))
+		getnameinfo((struct sockaddr *)&address, length, client->peer, sizeof(client->peer),
+			    NULL, 0, NI_NUMERICHOST);
+	set_deadline(client, server->request_timeout_s);
+	return client;
+}
+
+static void on_connection(void *arg, struct MHD_Connection *conn, void **context,
+			  enum MHD_ConnectionNotificationCode event)
+{
+	struct gw_server *server = arg;
+	struct client *client = *context;
+
+	pthread_mutex_lock(&server->lock);
+	if (event == MHD_CONNECTION_NOTIFY_STARTED) {
+		*context = client = client_new(server, conn);
+		ash_list_push_back(&server->clients, &client->node);
+	} else if (client) {
+		ash_list_remove(&client->node);
+		ash_clean_close(&client->fd);
+		free(client);
+		*context = NULL;
+	}
+	pthread_mutex_unlock(&server->lock);
+}
+
+void gw_server_tick(struct gw_server *server)
+{
+	uint64_t now = ash_clock_ns();
+
+	pthread_mutex_lock(&server->lock);
+	ash_list_each(node, &server->clients) {
+		struct client *client = ash_container_of(node, struct client, node);
+
+		if (now > client->deadline_ns)
+			shutdown(client->fd, SHUT_RDWR);
+	}
+	pthread_mutex_unlock(&server->lock);
+}
+
+static const char *header(struct MHD_Connection *conn, const char *name)
+{
+	return MHD_lookup_connection_value(conn, MHD_HEADER_KIND, name);
+}
+
+static void route(struct MHD_Connection *conn, struct gw_request *r)
+{
+	const char *authorization = header(conn, "Authorization");
+	char *password = NULL, *user = MHD_basic_auth_get_username_password(conn, &password);
+
+	r->basic_user = user;
+	r->basic_password = password;
+	r->bearer = authorization ? gw_after(authorization, "Bearer ") : NULL;
+	r->cookie = MHD_lookup_connection_value(conn, MHD_COOKIE_KIND, GW_COOKIE);
+	r->csrf_header = header(conn, GW_CSRF_HEADER);
+	r->accept = header(conn, "Accept");
+	r->peer = client_of(conn)->peer;
+	gw_route(r);
+	MHD_free(user);
+	MHD_free(password);
+}
+
+/* Takes over @text. */
+static enum MHD_Result queue(struct MHD_Connection *conn, const struct gw_request *r, char *text,
+			     size_t bytes)
+{
+	struct MHD_Response *response =
+		MHD_create_response_from_buffer(bytes, text, MHD_RESPMEM_MUST_FREE);
+	enum MHD_Result result;
+
+	if (!response) {
+		free(text);
+		return MHD_NO;
+	}
+	MHD_add_response_header(response, "Content-Type",
+				r->content_type ? r->content_type : "application/json");
+	MHD_add_response_header(response, "Cache-Control", "no-store");
+	MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
+	MHD_add_response_header(response, "Content-Security-Policy",
+				"default-src 'self'; base-uri 'none'; frame-ancestors 'none'");
+	/* Never Basic: a browser would cache the password and send it with cross-site requests. */
+	if (r->status == 401)
+		MHD_add_response_header(response, "WWW-Authenticate", "Bearer");
+	if (*r->set_cookie)
+		MHD_add_response_header(response, "Set-Cookie", r->set_cookie);
+	result = MHD_queue_response(conn, r->status, response);
+	MHD_destroy_response(response);
+	return result;
+}
+
+static enum MHD_Result respond(struct gw_server *server, struct MHD_Connection *conn,
+			       const char *method, const char *path, struct exchange *x)
+{
+	struct gw_request r = {.gw = server->gw,
+			       .method = method,
+			       .path = path,
+			       .data = x->data,
+			       .data_bytes = x->data_bytes,
+			       .status = 200};
+	char *text = NULL;
+	size_t bytes = 0;
+
+	set_deadline(client_of(conn), RESPONSE_S);
+	r.out = open_memstream(&text, &bytes);
+	if (!r.out)
+		return MHD_NO;
+	if (x->too_large)
+		gw_fail(&r, 413, GW_E_SYNTAX, "The request body exceeds %zu KiB", BODY_BYTES >> 10);
+	else
+		route(conn, &r);
+	if (fclose(r.out) || (bytes > BODY_BYTES && server->unsent_bytes > UNSENT_BYTES))
+		gw_fail(&r, 503, GW_E_COMMUNICATION, "The gateway is overloaded; retry later");
+	if (r.error) {
+		free(text);
+		text = json_dumps(r.error, JSON_COMPACT);
+		bytes = text ? strlen(text) : 0;
+		r.content_type = NULL;
+		json_decref(r.error);
+	}
+	x->response_bytes += bytes;
+	server->unsent_bytes += bytes;
+	return queue(conn, &r, text, bytes);
+}
+
+static enum MHD_Result on_request(void *arg, struct MHD_Connection *conn, const char *path,
+				  const char *method, const char *version, const char *data,
+				  size_t *bytes, void **context)
+{
+	struct gw_server *server = arg;
+	struct exchange *x = *context;
+
+	if (!x) {
+		const char *length = header(conn, "Content-Length");
+
+		*context = x = ash_xcalloc(1, sizeof(*x));
+		set_deadline(client_of(conn), server->request_timeout_s);
+		/* A moderate excess is read and dropped: closing early could reset the 413. */
+		x->too_large = length && strtoull(length, NULL, 10) > 64 * BODY_BYTES;
+		return x->too_large ? respond(server, conn, method, path, x) : MHD_YES;
+	}
+	if (!*bytes)
+		return respond(server, conn, method, path, x);
+	x->too_large |= x->data_bytes + *bytes > BODY_BYTES;
+	if (!x->too_large) {
+		x->data = ash_xrealloc(x->data, x->data_bytes + *bytes);
+		memcpy(x->data + x->data_bytes, data, *bytes);
+		x->data_bytes += *bytes;
+	}
+	*bytes = 0;
+	return MHD_YES;
+}
+
+static void on_completed(void *arg, struct MHD_Connection *conn, void **context,
+			 enum MHD_RequestTerminationCode reason)
+{
+	struct gw_server *server = arg;
+	struct exchange *x = *context;
+
+	if (!x)
+		return;
+	if (reason == MHD_REQUEST_TERMINATED_COMPLETED_OK)
+		set_deadline(client_of(conn), KEEP_ALIVE_S);
+	server->unsent_bytes -= x->response_bytes;
+	free(x->data);
+	free(x);
+	*context = NULL;
+}
+
+/* Names may contain encoded slashes, so paths are decoded after routing. */
+static size_t keep_escapes(void *arg, struct MHD_Connection *conn, char *text)
+{
+	return strlen(text);
+}
+
+static char *read_pem(const char *path, struct ash_error *ret_err)
+{
+	char *text = ash_xcalloc(PEM_BYTES + 1, 1);
+	FILE *file = fopen(path, "re");
+
+	if (!file || !fread(text, 1, PEM_BYTES, file))
+		*ret_err = ash_error_make(ASH_E_USAGE, "cannot read %s: %s", path,
+					  file ? "no data" : strerror(errno));
+	if (file)
+		fclose(file);
+	return text;
+}
+
+static int open_listener(const struct ash_endpoint *ep, struct ash_error *ret_err)
+{
+	struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(ep->port)};
+	struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(ep->port)};
+	char text[64];
+	bool is_v4;
+	int fd;
+
+	memcpy(&v6.sin6_addr, ep->ip, 16);
+	memcpy(&v4.sin_addr, ep->ip + 12, 4);
+	is_v4 = IN6_IS_ADDR_V4MAPPED(&v6.sin6_addr);
+	fd = socket(is_v4 ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd >= 0 && !setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) &&
+	    !bind(fd, is_v4 ? (struct sockaddr *)&v4 : (struct sockaddr *)&v6,
+		  is_v4 ? sizeof(v4) : sizeof(v6)) &&
+	    !listen(fd, SOMAXCONN))
+		return fd;
+	*ret_err = ash_error_make(ASH_E_STATE, "cannot listen on %s: %s",
+				  ash_endpoint_text(ep, text, sizeof(text)), strerror(errno));
+	ash_clean_close(&fd);
+	return -1;
+}
+
+static struct MHD_Daemon *start_daemon(struct gw_server *server, int fd)
+{
+	struct MHD_OptionItem options[] = {
+		{MHD_OPTION_LISTEN_SOCKET, fd, NULL},
+		{MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX, NULL},
+		{MHD_OPTION_PER_IP_CONNECTION_LIMIT, CONNECTIONS_PER_ADDRESS, NULL},
+		{MHD_OPTION_CONNECTION_MEMORY_LIMIT, HEADER_BYTES, NULL},
+		{MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, NULL},
+		{MHD_OPTION_NOTIFY_CONNECTION, (intptr_t)on_connection, server},
+		{MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)on_completed, server},
+		{MHD_OPTION_UNESCAPE_CALLBACK, (intptr_t)keep_escapes, NULL},
+		{server->cert ? MHD_OPTION_HTTPS_MEM_CERT : MHD_OPTION_END, 0, server->cert},
+		{MHD_OPTION_HTTPS_MEM_KEY, 0, server->key},
+		{MHD_OPTION_HTTPS_PRIORITIES, 0, "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"},
+		{MHD_OPTION_END, 0, NULL},
+	};
+	unsigned flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC;
+
+	return MHD_start_daemon(flags | (server->cert ? MHD_USE_TLS : 0), 0, NULL, NULL, on_request,
+				server, MHD_OPTION_ARRAY, options, MHD_OPTION_END);
+}
+
+struct gw_server *gw_server_start(struct gateway *gw, const struct gw_server_opts *opts,
+				  struct ash_error *ret_err)
+{
+	struct gw_server *server = ash_xcalloc(1, sizeof(*server));
+	int fd;
+
+	server->gw = gw;
+	server->request_timeout_s = opts->request_timeout_s;
+	pthread_mutex_init(&server->lock, NULL);
+	ash_list_init(&server->clients);
+	*ret_err = ash_error_ok();
+	if (opts->cert_path) {
+		server->key = read_pem(opts->key_path, ret_err);
+		server->cert = read_pem(opts->cert_path, ret_err);
+	}
+	fd = ash_failed(ret_err) ? -1 : open_listener(&opts->listen, ret_err);
+	if (fd >= 0) {
+		server->daemon = start_daemon(server, fd);
+		if (server->daemon)
+			return server;
+		*ret_err = ash_error_make(
+			ASH_E_STATE, "cannot start the HTTP server%s",
+			server->cert ? "; --tls-cert and --tls-key must be a matching PEM pair"
+				     : "");
+	}
+	gw_server_stop(server);
+	return NULL;
+}
+
+void gw_server_stop(struct gw_server *server)
+{
+	if (server->daemon)
+		MHD_stop_daemon(server->daemon);
+	free(server->cert);
+	free(server->key);
+	free(server);
+}

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: MIT
+#include "gateway/request.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+
+bool gw_fail(struct gw_request *r, unsigned status, enum gw_code code, const char *fmt, ...)
+{
+	char message[ASH_ERROR_TEXT];
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(message, sizeof(message), fmt, ap);
+	va_end(ap);
+	json_decref(r->error);
+	r->status = status;
+	r->error = json_pack("{s:o, s:i, s:i}", "message", gw_json_text(message), "httpStatusCode",
+			     status, "errorCode", code);
+	return false;
+}
+
+static enum gw_code code_of(const struct ash_error *err)
+{
+	switch (err->code) {
+	case ASH_E_INVALID:
+	case ASH_E_EXISTS:
+		return GW_E_PARAMETERS;
+	case ASH_E_NOT_FOUND:
+		return GW_E_NOT_FOUND;
+	case ASH_E_CAPACITY:
+		return GW_E_NO_SPACE;
+	case ASH_E_UNREACHABLE:
+	case ASH_E_NOT_LEADER:
+		return GW_E_COMMUNICATION;
+	case ASH_E_UNSUPPORTED:
+		return GW_E_UNSUPPORTED;
+	default:
+		return GW_E_STATE;
+	}
+}
+
+bool gw_fail_mdm(struct gw_request *r, const struct ash_error *err)
+{
+	enum gw_code code = code_of(err);
+
+	return gw_fail(r, code == GW_E_COMMUNICATION ? 503 : 500, code, "%s", err->message);
+}
+
+bool gw_send(struct gw_request *r, json_t *value)
+{
+	/* Faster than json_dumpf(), which makes a stdio call per token. */
+	char *text = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
+
+	if (!text || fputs(text, r->out) < 0)
+		gw_fail(r, 500, GW_E_STATE, "Cannot encode the response");
+	free(text);
+	json_decref(value);
+	return true;
+}
+
+bool gw_load_cluster(struct gw_request *r)
+{
+	struct ash_error err;
+
+	r->view = gw_cache_view(&r->gw->cache, &err);
+	r->sample = r->view ? gw_cache_sample(&r->gw->cache, r->view, &err) : NULL;
+	return r->sample || gw_fail_mdm(r, &err);
+}
+
+json_t *gw_json_text(const char *text)
+{
+	json_t *value = json_string(text);
+	char *ascii;
+
+	if (value)
+		return value;
+	ascii = ash_xstrdup(text);
+	for (char *c = ascii; *c; c++)
+		if (*c & 0x80)
+			*c = '?';
+	value = json_string(ascii);
+	free(ascii);
+	return value;
+}
+
+json_t *gw_json_id(uint64_t id)
+{
+	char text[17];
+
+	snprintf(text, sizeof(text), "%016" PRIx64, id);
+	return id ? json_string_nocheck(text) : json_null();
+}
+
+void gw_set(json_t *object, const char *key, json_t *value)
+{
+	json_object_set_new_nocheck(object, key, value);
+}
+
+void gw_set_text(json_t *object, const char *key, const char *text)
+{
+	gw_set(object, key, gw_json_text(text));
+}
+
+void gw_set_number(json_t *object, const char *key, uint64_t number)
+{
+	gw_set(object, key, json_integer((json_int_t)number));
+}
+
+void gw_set_bool(json_t *object, const char *key, bool value)
+{
+	gw_set(object, key, json_boolean(value));
+}
+
+void gw_set_id(json_t *object, const char *key, uint64_t id)
+{
+	gw_set(object, key, gw_json_id(id));
+}
+
+const char *gw_after(const char *text, const char *prefix)
+{
+	size_t length = strlen(prefix);
+
+	return strncmp(text, prefix, length) ? NULL : text + length;
+}

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: MIT */
+/* One HTTP request and its response, independent of the HTTP library. Owned by one thread. */
+#ifndef ASHLAR_GATEWAY_REQUEST_H
+#define ASHLAR_GATEWAY_REQUEST_H
+
+#include <semaphore.h>
+#include <stdio.h>
+
+#include "gateway/auth.h"
+#include "gateway/cluster/cache.h"
+
+/* Values of errorCode, as ScaleIO clients know them. */
+enum gw_code {
+	GW_E_SYNTAX = 0,
+	GW_E_NOT_FOUND = 3,
+	GW_E_NO_SPACE = 61,
+	GW_E_PARAMETERS = 62,
+	GW_E_RANGE = 64,
+	GW_E_COMMUNICATION = 69,
+	GW_E_SDS_NOT_FOUND = 78,
+	GW_E_VOLUME_NOT_FOUND = 79,
+	GW_E_ALREADY_MAPPED = 81,
+	GW_E_NOT_MAPPED = 84,
+	GW_E_SDS_EXISTS = 98,
+	GW_E_VOLUME_EXISTS = 99,
+	GW_E_VOLUME_MAPPED = 104,
+	GW_E_STATE = 105,
+	GW_E_DEVICE_NOT_FOUND = 126,
+	GW_E_SHRINK = 133,
+	GW_E_DOMAIN_EXISTS = 141,
+	GW_E_DOMAIN_NOT_FOUND = 142,
+	GW_E_DOMAIN_HAS_SDS = 143,
+	GW_E_POOL_NOT_FOUND = 171,
+	GW_E_POOL_HAS_DEVICES = 172,
+	GW_E_POOL_EXISTS = 173,
+	GW_E_DOMAIN_HAS_POOLS = 176,
+	GW_E_SDC_HAS_MAPPINGS = 180,
+	GW_E_POOL_HAS_VOLUMES = 196,
+	GW_E_DEVICE_EXISTS = 206,
+	GW_E_LONG_NAME = 226,
+	GW_E_INVALID_NAME = 227,
+	GW_E_DENIED = 247,
+	GW_E_SESSION = 248,
+	GW_E_FAULT_SET_NOT_FOUND = 265,
+	GW_E_FAULT_SET_EXISTS = 266,
+	GW_E_FAULT_SET_HAS_SDS = 268,
+	GW_E_DOMAIN_HAS_FAULT_SETS = 269,
+	GW_E_DEVICE_PATH = 283,
+	GW_E_UNSUPPORTED = 288,
+	GW_E_SINGLE_MAPPING = 297,
+	GW_E_SDC_CONNECTED = 298,
+	GW_E_GUID = 348,
+};
+
+struct gateway {
+	struct gw_auth *auth;
+	struct gw_cache cache;
+	sem_t workers; /* bounds the requests that build responses */
+	const char *console_dir, *api_version;
+	uint64_t token_lifetime_s;
+	bool tls;
+};
+
+struct gw_request {
+	struct gateway *gw;
+	/* Input. Absent headers are NULL. */
+	const char *method, *path, *peer;
+	const char *basic_user, *basic_password, *bearer, *cookie, *accept;
+	bool csrf_header;
+	const char *data;
+	size_t data_bytes;
+	/* Set by the router, as far as the route needs them. */
+	const char *token;
+	struct gw_user user;
+	json_t *body;
+	struct gw_view *view;
+	struct gw_sample *sample;
+	/* Output. */
+	FILE *out;
+	unsigned status;
+	const char *content_type;
+	char set_cookie[256];
+	json_t *error; /* replaces what was written to @out */
+	bool audit;
+};
+
+/* Sets the error response, replacing an earlier one. Both return false. */
+bool gw_fail(struct gw_request *r, unsigned status, enum gw_code code, const char *fmt, ...)
+	__attribute__((format(printf, 4, 5)));
+bool gw_fail_mdm(struct gw_request *r, const struct ash_error *err);
+/* Writes @value to the response and frees it. Returns true. */
+bool gw_send(struct gw_request *r, json_t *value);
+/* Loads r->view and r->sample, or sets the error response. */
+bool gw_load_cluster(struct gw_request *r);
+
+/* Never NULL: bytes of a text that is not UTF-8 become question marks. */
+json_t *gw_json_text(const char *text);
+/* 16 hexadecimal digits; null for 0. */
+json_t *gw_json_id(uint64_t id);
+/* Setters of object members. gw_set() takes over @value. */
+void gw_set(json_t *object, const char *key, json_t *value);
+void gw_set_text(json_t *object, const char *key, const char *text);
+void gw_set_number(json_t *object, const char *key, uint64_t number);
+void gw_set_bool(json_t *object, const char *key, bool value);
+void gw_set_id(json_t *object, const char *key, uint64_t id);
+/* The rest of @text after @prefix, or NULL. */
+const char *gw_after(const char *text, const char *prefix);
+
+#endif

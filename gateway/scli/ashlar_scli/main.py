@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: MIT
+"""Argument parsing: one verb per call, anywhere among the options."""
+import getpass
+import sys
+
+from . import changes, properties, queries  # noqa: F401 (they register their verbs)
+from .client import Client, Failure, Refusal
+from .command import VERBS, Command, verb
+
+COMMON = "i_am_sure approve_certificate mdm_ip= mdm_port=".split()
+UNSUPPORTED = """
+    snapshot_volume remove_consistency_group_snapshots query_volume_tree set_password add_user delete_user
+    reset_password query_user create_mdm_cluster add_standby_mdm remove_standby_mdm modify_management_ip
+    switch_cluster_mode replace_cluster_mdm set_license query_license set_restricted_sdc_mode modify_sds_port
+    set_component_authentication_properties set_performance_parameters set_capacity_alerts_threshold
+    set_rfcache_usage set_rmcache_write_handling_mode enable_sds_rmcache disable_sds_rmcache set_sds_rmcache_size
+    add_sds_rfcache_device remove_sds_rfcache_device enable_sds_rfcache disable_sds_rfcache start_remote_syslog
+    stop_remote_syslog query_remote_syslog query_all_device_latency_meters""".split()
+
+
+@verb("username= password=")
+def login(c: Command) -> None:
+    administrator = c.api.login(c["username"], c.get("password") or getpass.getpass("Enter password: "))
+    print(f"Logged in. User role is {'SuperUser' if administrator else 'Monitor'}. System ID is {c.api.system()['id']}")
+
+
+@verb()
+def logout(c: Command) -> None:
+    c.api.logout()
+    print("Logged out")
+
+
+@verb()
+def version(_: Command) -> None:
+    print("Ashlar scli, compatible with EMC ScaleIO Version: R3_6.0.0")
+
+
+def parse(argv: list[str], name: str) -> dict[str, str]:
+    known = [name, *VERBS[name][1], *COMMON]
+    options: dict[str, str] = {}
+    words = iter(argv)
+    for word in words:
+        option, equals, value = word.removeprefix("--").partition("=")
+        if not word.startswith("--") or option in options:
+            raise Failure(f"Unexpected argument {word}")
+        if f"{option}=" in known:
+            value = value if equals else next(words, "")
+            if not value or (not equals and value.startswith("--")):
+                raise Failure(f"--{option} needs a value")
+        elif equals or option not in known:
+            raise Failure(f"Unknown option {word}; see scli --help --{name}")
+        options[option] = value
+    return options
+
+
+def check_target(c: Command) -> None:
+    """The gateway selects the cluster, so a script that means another one must not act on this one."""
+    cluster = c.api.system()["mdmCluster"]
+    own = {ip for member in queries.mdm_members(cluster) for ip in member["ips"] + member["managementIPs"]}
+    if own.isdisjoint(c["mdm_ip"].split(",")):
+        raise Failure(f"Failed to connect to MDM {c['mdm_ip']}: {c.api.url} serves another cluster")
+
+
+def print_help(name: str | None) -> None:
+    print(f"Usage: scli --{name or 'VERB'} [OPTIONS]\nConnects to the gateway at $ASHLAR_GATEWAY.\n")
+    for entry in VERBS[name][1] + COMMON if name else sorted(VERBS):
+        print(f"  --{entry.replace('=', ' VALUE')}")
+
+
+def run(argv: list[str]) -> None:
+    words = [word[2:] for word in argv if word.startswith("--")]
+    name = next((word for word in words if word in VERBS or word in UNSUPPORTED), None)
+    if name in UNSUPPORTED:
+        raise Refusal(f"Ashlar's scli does not support --{name}")
+    if "help" in words:
+        print_help(name)
+        return
+    if not name:
+        raise Failure("No known verb given; see scli --help")
+    command = Command(Client(), parse(argv, name))
+    if "mdm_ip" in command and name not in ("login", "logout", "version"):
+        check_target(command)
+    VERBS[name][0](command)
+
+
+def main(argv: list[str]) -> int:
+    try:
+        run(argv)
+    except (Failure, OSError, EOFError) as error:
+        print(f"Error: {str(error) or 'no input'}", file=sys.stderr)
+        return error.exit_code if isinstance(error, Failure) else 1
+    return 0

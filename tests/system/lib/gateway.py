@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: MIT
+"""A REST client for tests, and helper processes that end with their cluster."""
+import pathlib
+import socket
+import subprocess
+import types
+
+import requests
+
+from lib.cluster import wait_until
+from lib.ports import free_ports
+
+SMALL = ("--sds", "3", "--pgs", "64", "--device-size", "64GiB")
+
+
+class ApiError(Exception):
+    def __init__(self, response):
+        body = response.json()
+        super().__init__(body)
+        assert body["httpStatusCode"] == response.status_code
+        self.status, self.code, self.message = response.status_code, body["errorCode"], body["message"]
+
+
+class Api:
+    def __init__(self, cluster, url=None, login=None):
+        env = cluster.env
+        self.url = url or env["ASHLAR_GATEWAY"]
+        self.login = login or (env["ASHLAR_GATEWAY_USER"], env["ASHLAR_GATEWAY_PASSWORD"])
+        self.session = requests.Session()
+        self.session.trust_env = False
+        self.session.verify = env.get("ASHLAR_GATEWAY_CA", True)
+        self.token = self.raw("GET", "/api/login", auth=self.login).json()
+        assert self.token.isalnum()
+
+    def raw(self, method, path, **options):
+        if "auth" not in options:
+            options["auth"] = ("", self.token)
+        return self.session.request(method, self.url + path, timeout=60, **options)
+
+    def call(self, method, path, **options):
+        response = self.raw(method, path, **options)
+        if response.status_code != 200:
+            raise ApiError(response)
+        return response.json()
+
+    def get(self, path, **options):
+        return self.call("GET", path, **options)
+
+    def all(self, kind):
+        return self.get(f"/api/types/{kind}/instances")
+
+    def show(self, kind, ident):
+        return self.get(f"/api/instances/{kind}::{ident}")
+
+    def create(self, kind, **body):
+        return self.call("POST", f"/api/types/{kind}/instances", json=body)["id"]
+
+    def act(self, kind, ident, action, **body):
+        return self.call("POST", f"/api/instances/{kind}::{ident}/action/{action}", json=body or None)
+
+    def query(self, kind, action, **body):
+        return self.call("POST", f"/api/types/{kind}/instances/action/{action}", json=body)
+
+    def id_of(self, kind, name):
+        return self.query(kind, "queryIdByKey", name=name)
+
+    def volume(self, name, **body):
+        defaults = {"storagePoolId": self.id_of("StoragePool", "pool1"), "volumeType": "ThinProvisioned",
+                    "volumeSizeInKb": "8192"}
+        return self.create("Volume", name=name, **(defaults | body))
+
+
+def refusal(function, *args, **options):
+    """(HTTP status, errorCode) of a call that must fail."""
+    try:
+        result = function(*args, **options)
+    except ApiError as error:
+        return error.status, error.code
+    raise AssertionError(f"the call succeeded: {result}")
+
+
+def spawn(cluster, argv, port=None):
+    log = pathlib.Path(cluster.logs, f"{pathlib.Path(argv[0]).name}-{len(cluster.servers)}.log")
+    with log.open("wb") as file:
+        proc = subprocess.Popen(argv, env=cluster.env, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+    cluster.servers.append(types.SimpleNamespace(proc=proc))
+
+    def listens():
+        assert proc.poll() is None, log.read_text()
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", port)) == 0
+    if port:
+        wait_until(f"{argv[0]} to listen", 30, listens)
+    return proc
+
+
+def gateway_argv(cluster):
+    return [f"{cluster.bin}/ashlar-gateway", "--credentials", f"{cluster.dir}/gateway/gateway.json"]
+
+
+def second_gateway(cluster, *flags):
+    """Returns the process and its URL."""
+    port, = free_ports(1)
+    proc = spawn(cluster, [*gateway_argv(cluster), "--listen", f"127.0.0.1:{port}", *flags], port)
+    return proc, f"http://127.0.0.1:{port}"
+
+
+def fio_argv(uri, *options):
+    return ["fio", "--name=load", "--thread", "--ioengine=nbd", f"--uri={uri}", "--bs=4k", "--size=64M",
+            "--iodepth=8", "--output-format=json", *options]

@@ -21,7 +21,7 @@ void slow_sds_heartbeat(struct mdm_service *svc, uint64_t reporter, const Pb__He
 	uint64_t work = 0;
 
 	for (size_t i = 0; i < hb->n_devices; i++)
-		work += hb->devices[i]->work / hb->n_devices;
+		work += hb->devices[i]->work;
 	svc_sds(svc, reporter)->slow.work = work;
 	for (size_t i = 0; i < hb->n_latencies; i++) {
 		const Pb__PeerLatency *report = hb->latencies[i];

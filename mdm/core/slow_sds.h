@@ -22,7 +22,7 @@ struct slow_sds {
 	uint64_t first_reporter;
 	bool corroborated; /* a second peer has reported */
 	uint32_t best_us;
-	uint64_t work; /* mean transfers per device, from its latest heartbeat */
+	uint64_t work; /* transfers of all its devices, from its latest heartbeat */
 	uint64_t work_before;
 	/* The last interval's result. */
 	uint32_t rtt_us;

@@ -11,7 +11,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
-#include "mdm/core/state.h"
+#include "mdm/core/state/state.h"
 #include "simulate/simu_int.h"
 
 #define HEARTBEAT_NS (200 * MS)

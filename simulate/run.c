@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/size.h"
-#include "mdm/core/state.h"
+#include "mdm/core/state/state.h"
 #include "simulate/simu_int.h"
 
 #define STEPS_AT_MOST 3000000 /* looked at one by one: a few seconds */

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/state.h"
+#include "mdm/core/state/state.h"
 #include "simulate/simu_int.h"
 
 /* Ids only grow, and devices got theirs in order. */

@@ -1,14 +1,24 @@
 # SPDX-License-Identifier: MIT
-ashlar_library(ashlar_mdm_core
-  apply.c apply_device.c apply_domain.c apply_leave.c apply_loss.c apply_maintain.c apply_map.c apply_pg.c apply_pool.c apply_scrub.c apply_sds.c apply_system.c
-  apply_volume.c capacity.c health.c iostat.c map_for.c mapping_probe.c reasons.c rows.c slow_sds.c snapshot.c state.c table.c
-  placement.c plan_fill.c plan_primary.c plan_quota.c
-  service.c svc_admin.c svc_query.c svc_resolve.c svc_sdc.c svc_sds.c
-  ctl_balance.c ctl_detect.c ctl_groups.c ctl_leave.c ctl_links.c ctl_maintain.c ctl_place.c ctl_plan.c ctl_progress.c
-  ctl_rebuild.c ctl_repair.c ctl_room.c ctl_watch.c ctl_worn.c)
-target_sources(ashlar_mdm_core PRIVATE apply_address.c svc_paths.c)
-# Who the MDMs are, and what those of another version say.
-target_sources(ashlar_mdm_core PRIVATE ctl_members.c members.c pb_known.c svc_members.c svc_network_test.c
-  apply_recover.c recover.c svc_recover.c gate.c svc_upgrade.c apply_mdm_address.c svc_mdm_address.c)
-target_sources(ashlar_mdm_core PRIVATE apply_rollback.c rollback.c)
+ashlar_library(ashlar_mdm_core service.c)
+target_sources(ashlar_mdm_core PRIVATE
+  placement/placement.c placement/plan_fill.c placement/plan_primary.c placement/plan_quota.c)
+target_sources(ashlar_mdm_core PRIVATE
+  state/capacity.c state/gate.c state/map_for.c state/mapping_probe.c state/members.c state/pb_known.c
+  state/reasons.c state/recover.c state/rows.c state/snapshot.c state/state.c state/table.c)
+target_sources(ashlar_mdm_core PRIVATE
+  apply/apply.c apply/apply_address.c apply/apply_device.c apply/apply_domain.c apply/apply_leave.c
+  apply/apply_loss.c apply/apply_maintain.c apply/apply_map.c apply/apply_mdm_address.c apply/apply_pg.c
+  apply/apply_pool.c apply/apply_recover.c apply/apply_rollback.c apply/apply_scrub.c apply/apply_sds.c
+  apply/apply_system.c apply/apply_volume.c)
+target_sources(ashlar_mdm_core PRIVATE
+  leader/iostat.c leader/slow_sds.c)
+target_sources(ashlar_mdm_core PRIVATE
+  control/ctl_balance.c control/ctl_detect.c control/ctl_groups.c control/ctl_leave.c control/ctl_links.c
+  control/ctl_maintain.c control/ctl_members.c control/ctl_place.c control/ctl_plan.c control/ctl_progress.c
+  control/ctl_rebuild.c control/ctl_repair.c control/ctl_room.c control/ctl_watch.c control/ctl_worn.c
+  control/health.c control/rollback.c)
+target_sources(ashlar_mdm_core PRIVATE
+  request/svc_admin.c request/svc_mdm_address.c request/svc_members.c request/svc_network_test.c
+  request/svc_paths.c request/svc_query.c request/svc_recover.c request/svc_resolve.c request/svc_sdc.c
+  request/svc_sds.c request/svc_upgrade.c)
 target_link_libraries(ashlar_mdm_core PUBLIC ashlar_base ashlar_map ashlar_proto)

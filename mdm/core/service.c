@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/rollback.h"
+#include "mdm/core/control/rollback.h"
 #include "mdm/core/service_int.h"
 
 void svc_trace(struct mdm_service *svc, int level, const char *fmt, ...)

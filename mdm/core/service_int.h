@@ -12,10 +12,10 @@
 #include "common/base/htab.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
-#include "mdm/core/iostat.h"
-#include "mdm/core/placement.h"
-#include "mdm/core/slow_sds.h"
-#include "mdm/core/state.h"
+#include "mdm/core/leader/iostat.h"
+#include "mdm/core/leader/slow_sds.h"
+#include "mdm/core/placement/placement.h"
+#include "mdm/core/state/state.h"
 
 #define SVC_MS 1000000ull
 #define SVC_TICK_MS 50

@@ -2,9 +2,9 @@
 /*
  * Going on alone, the others being lost for good. It is tried on a copy of the log, under a new id:
  * the copy reads everything that is there, and listens to the data servers
- * (mdm/core/svc_recover.c). Only when they agree the identity is written anew, and with that one
- * step the copy is the log. Until then, whatever ends this process, it is what it was before; and
- * so it is after a refusal.
+ * (mdm/core/request/svc_recover.c). Only when they agree the identity is written anew, and with
+ * that one step the copy is the log. Until then, whatever ends this process, it is what it was
+ * before; and so it is after a refusal.
  */
 #include <dirent.h>
 #include <errno.h>

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/state.h"
+#include "mdm/core/state/state.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/mapcheck.h"
 #include "tests/fuzz/pbmutate.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mdm/core/state.h"
+#include "mdm/core/state/state.h"
 #include "tests/sim/policy.h"
 
 #define LOOK_EVERY (5 * SIM_MS)

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "mdm/core/state.h"
+#include "mdm/core/state/state.h"
 #include "tests/sim/room.h"
 
 #define LOOK_NS SIM_S

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_TESTS_SIM_MDM_INT_H
 #define ASHLAR_TESTS_SIM_MDM_INT_H
 
-#include "mdm/core/state.h"
+#include "mdm/core/state/state.h"
 #include "tests/sim/mdm.h"
 
 #define sim_container(ptr, type, member) ((type *)((char *)(ptr)-offsetof(type, member)))

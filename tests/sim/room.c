@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "tests/sim/room.h"
 
-#include "mdm/core/state.h"
+#include "mdm/core/state/state.h"
 
 /* Extents that other changes may have reserved at the moment. */
 #define UNDER_WAY 16

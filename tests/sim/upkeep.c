@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "mdm/core/state.h"
+#include "mdm/core/state/state.h"
 
 #define AGAIN (300 * SIM_MS)
 

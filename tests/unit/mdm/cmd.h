@@ -13,8 +13,8 @@
 
 #include <cmocka.h>
 
-#include "mdm/core/gate.h"
-#include "mdm/core/state.h"
+#include "mdm/core/state/gate.h"
+#include "mdm/core/state/state.h"
 
 /* COMMAND(cmd, c, PoolAdd, POOL_ADD, CMD_POOL_ADD, pool_add): a command with its body c. */
 #define COMMAND(cmd, body, Type, CASE, INIT, field)                                                \

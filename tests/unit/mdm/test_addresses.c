@@ -2,7 +2,7 @@
 /* SDS addresses in the replicated state. */
 #include "cmd.h"
 #include "common/base/address.h"
-#include "mdm/core/addresses.h"
+#include "mdm/core/state/addresses.h"
 
 #define EXTRA_PORT 9000
 

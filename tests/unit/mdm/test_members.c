@@ -2,7 +2,7 @@
 /* Members of the MDM cluster come, go and die, and at every moment a majority can decide. */
 #include "cmd.h"
 #include "common/base/prng.h"
-#include "mdm/core/members.h"
+#include "mdm/core/state/members.h"
 
 #define MACHINES 32
 

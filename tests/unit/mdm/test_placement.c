@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "common/base/prng.h"
-#include "mdm/core/placement.h"
+#include "mdm/core/placement/placement.h"
 
 #define DEVS_MAX 12000
 #define PGS_MAX 65536

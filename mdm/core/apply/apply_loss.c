@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The last current copy of some data is gone for good, and somebody says so: an older copy, which
+ * was out of service when the others went on, serves again. What was written since is lost, and the
+ * device that had it is void. So are all other copies of these groups, which may have some of it.
+ */
+#include "common/base/clean.h"
+#include "mdm/core/state/state.h"
+
+/* The one that was in sync last, of those that remain; -1 = none. @sds: goes with all its devices;
+ * 0 = none does. */
+static int older_copy(const struct mdm_state *st, const struct mdm_row *row, uint64_t lost,
+		      uint64_t sds)
+{
+	int best = -1;
+
+	for (int i = 0; i < row->replicas; i++) {
+		const struct mdm_replica *r = &row->replica[i];
+
+		if (r->device == lost || !r->left_gen || mdm_device(st, r->device)->sds == sds)
+			continue;
+		if (best < 0 || r->left_gen > row->replica[best].left_gen)
+			best = i;
+	}
+	return best;
+}
+
+/* Of those that were in sync when all were lost nobody is left without it. */
+static bool is_last(const struct mdm_row *row, uint64_t device)
+{
+	return !row->primary && row->last_count == 1 && row->last[0] == device;
+}
+
+struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
+		if (mdm_volume(st, m->volume)->pool == pool)
+			return ash_error_make(
+				ASH_E_IN_USE,
+				"volume \"%s\" is mapped to SDC \"%s\", whose caches would "
+				"be inconsistent after the rollback: stop using the "
+				"volumes of this pool and unmap them",
+				mdm_name(st, PB__KIND__KIND_VOLUME, m->volume),
+				mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
+	return ash_error_ok();
+}
+
+struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *dev, uint64_t sds)
+{
+	const struct mdm_rows *rows = mdm_rows(st, dev->pool);
+	uint32_t without = 0;
+	int older;
+
+	if (mdm_device_usable(st, dev))
+		return ash_error_make(ASH_E_STATE, "device \"%s\" is up: its data is not lost",
+				      dev->name);
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		const struct mdm_row *row = &rows->row[pg];
+		const Pb__Device *next;
+
+		if (!is_last(row, dev->id))
+			continue;
+		older = older_copy(st, row, dev->id, sds);
+		next = older < 0 ? NULL : mdm_device(st, row->replica[older].device);
+		if (next && !mdm_device_usable(st, next))
+			return ash_error_make(
+				ASH_E_STATE,
+				"device \"%s\" has the newest stale replicas and is not "
+				"up: restore it, or remove it first if it is also lost",
+				next->name);
+		without += !next;
+	}
+	if (without)
+		return ash_error_make(
+			ASH_E_STATE,
+			"device \"%s\" holds the only complete replica of %u PGs: it can "
+			"be removed only after deleting the volumes of its pool",
+			dev->name, without);
+	return mdm_check_unmapped(st, dev->pool);
+}
+
+static void serve_older(struct mdm_row *row, unsigned at)
+{
+	row->replica[0] = row->replica[at];
+	while (row->replicas > 1)
+		mdm_row_cut(row, row->replicas - 1u);
+	row->last[0] = row->replica[0].device;
+}
+
+void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds)
+{
+	struct mdm_rows *rows = mdm_rows(st, dev->pool);
+	uint32_t older = 0;
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		struct mdm_row *row = &rows->row[pg];
+		int at = is_last(row, dev->id) ? older_copy(st, row, dev->id, sds) : -1;
+		unsigned n = 0;
+
+		if (at >= 0) {
+			serve_older(row, (unsigned)at);
+			mdm_row_touch(st, rows, pg);
+			older++;
+			continue;
+		}
+		for (unsigned i = 0; i < row->last_count; i++)
+			if (row->last[i] != dev->id)
+				row->last[n++] = row->last[i];
+		row->last_count = (uint8_t)n; /* touched when its copy goes from the row */
+	}
+	mdm_event(st, PB__SEVERITY__SEV_CRITICAL, "DATA_GIVEN_UP", PB__KIND__KIND_DEVICE, dev->name,
+		  "device \"%s\" was declared lost: %u PGs rolled back to stale replicas and "
+		  "lost all later writes",
+		  dev->name, older);
+}

@@ -1,0 +1,487 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The state machine of a placement group. Each change names the gen it was decided at; a mismatch
+ * changes nothing and answers with the row as it is. Every change gives the row a new gen.
+ *
+ * Invariants: copies in sync are in different fault units; one that is built may be in the fault
+ * unit of a secondary, whose place it takes when it joins (also on another device of the same SDS),
+ * never in that of the primary; an SDS builds one copy of a group at a time; a copy in sync belongs
+ * to the present opening of a device that is up; somebody serves exactly when a copy is in sync; an
+ * accusation never empties an in-sync set.
+ */
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/switches.h"
+#include "mdm/core/state/state.h"
+
+/* One change on its way through the machine. */
+struct change {
+	struct mdm_state *st;
+	const Pb__PgChange *c;
+	const Pb__Pool *pool;
+	struct mdm_rows *rows;
+	struct mdm_row *row;
+	int at; /* of the subject in the row, -1 = not in it */
+	const Pb__Device *dev;
+};
+
+static struct mdm_replica *subject(const struct change *x)
+{
+	return &x->row->replica[x->at];
+}
+
+/* The subject is open as the change says, and can hold a copy. */
+static const char *check_open(const struct change *x)
+{
+	if (!x->dev || x->dev->pool != x->pool->id)
+		return "the device is not part of the pool";
+	if (!mdm_device_usable(x->st, x->dev))
+		return "the device is not up";
+	if (ASH_RULE(INCARNATION) && x->c->incarnation != x->dev->incarnation)
+		return "the device was reopened concurrently";
+	return NULL;
+}
+
+/* Another copy that is in the subject's fault unit and not absent; -1 = none. */
+static int beside(const struct change *x)
+{
+	uint64_t unit = mdm_unit_of(x->st, x->c->device);
+
+	for (int i = 0; i < x->row->replicas; i++) {
+		const struct mdm_replica *r = &x->row->replica[i];
+
+		if (i != x->at && r->state != ASH_REPLICA_ABSENT &&
+		    mdm_unit_of(x->st, r->device) == unit)
+			return i;
+	}
+	return -1;
+}
+
+/* Can the subject take the place of that one, which is in its fault unit, when it joins? */
+static bool can_follow(const struct change *x, int old)
+{
+	const struct mdm_row *row = x->row;
+
+	return row->replica[old].state == ASH_REPLICA_IN_SYNC && row->primary &&
+	       row->primary != old + 1 && row->handover != old + 1;
+}
+
+/* Messages to a copy that is built name the group and the SDS, not the device. */
+static bool builds_another(const struct change *x)
+{
+	for (int i = 0; i < x->row->replicas; i++) {
+		const struct mdm_replica *r = &x->row->replica[i];
+
+		if (i != x->at && r->state == ASH_REPLICA_BUILDING &&
+		    mdm_device(x->st, r->device)->sds == x->dev->sds)
+			return true;
+	}
+	return false;
+}
+
+/* ---------------------------------------------------------------- first placement */
+
+static const char *do_place(struct change *x)
+{
+	const Pb__PgChange *c = x->c;
+	size_t n = c->n_place_devices;
+
+	if (x->pool->had_volume)
+		return "the pool has had volumes; its PGs move by rebuilding only";
+	if (n < 2 || n > ASH_ROW_REPLICAS_MAX)
+		return "a placement names two to four devices";
+	for (size_t i = 0; i < n; i++) {
+		const Pb__Device *dev = mdm_device(x->st, c->place_devices[i]);
+
+		if (!dev || dev->pool != x->pool->id || !mdm_device_usable(x->st, dev))
+			return "a device of the placement is not up in this pool";
+		for (size_t k = 0; k < i; k++)
+			if (mdm_unit_of(x->st, c->place_devices[k]) == mdm_unit_of(x->st, dev->id))
+				return "two replicas would share a fault unit";
+	}
+	x->row->replicas = (uint8_t)n;
+	memset(x->row->replica, 0, sizeof(x->row->replica));
+	for (size_t i = 0; i < n; i++) {
+		struct mdm_replica *r = &x->row->replica[i];
+
+		r->device = c->place_devices[i];
+		r->state = ASH_REPLICA_IN_SYNC;
+		r->incarnation = mdm_device(x->st, r->device)->incarnation;
+	}
+	x->row->primary = 1;
+	x->row->handover = x->row->last_count = 0;
+	x->row->shrunk_at = x->row->cold_at = 0;
+	return NULL;
+}
+
+/* ---------------------------------------------------------------- leaving */
+
+static const char *do_drop(struct change *x)
+{
+	if (x->at < 0)
+		return "the device has no replica of this PG";
+	if (subject(x)->state == ASH_REPLICA_ABSENT)
+		return "the replica is already absent";
+	if (ASH_RULE(INCARNATION) && x->c->incarnation &&
+	    x->c->incarnation != subject(x)->incarnation)
+		return "the device was reopened concurrently";
+	if (subject(x)->state == ASH_REPLICA_IN_SYNC && mdm_row_in_sync(x->row) == 1)
+		return "the last in-sync replica cannot be removed on a peer's report";
+	mdm_row_lose(x->st, x->row, x->c->device);
+	return NULL;
+}
+
+static const char *do_forget(struct change *x)
+{
+	if (x->at < 0)
+		return "the device has no replica of this PG";
+	for (unsigned i = 0; i < x->row->last_count; i++)
+		if (x->row->last[i] == x->c->device)
+			return "it is one of the last in-sync replicas of an unavailable PG";
+	if (subject(x)->state == ASH_REPLICA_IN_SYNC) {
+		if (x->row->primary == x->at + 1)
+			return "the replica is the primary; hand over first";
+		if (mdm_row_in_sync(x->row) < 3)
+			return "two replicas in sync have to stay";
+	}
+	mdm_row_cut(x->row, (unsigned)x->at);
+	return NULL;
+}
+
+/* ---------------------------------------------------------------- coming back */
+
+static const char *do_build(struct change *x)
+{
+	const char *why = check_open(x);
+
+	if (why)
+		return why;
+	if (x->at < 0)
+		return "the device has no replica of this PG";
+	if (subject(x)->state != ASH_REPLICA_ABSENT)
+		return "the replica is not absent";
+	if (!x->row->primary)
+		return "the PG is unavailable, so there is no rebuild source";
+	if (beside(x) >= 0)
+		return "another replica is in the same fault unit";
+	if (mdm_is_away(x->st, x->c->device))
+		return "the device's server is in maintenance";
+	subject(x)->state = ASH_REPLICA_BUILDING;
+	subject(x)->incarnation = x->dev->incarnation;
+	return NULL;
+}
+
+/* A new building copy, known to hold nothing. */
+static const char *do_replace(struct change *x)
+{
+	const char *why = check_open(x);
+	struct mdm_replica *r;
+	int old;
+
+	if (why)
+		return why;
+	if (x->at >= 0)
+		return "the device has a replica of this PG already";
+	if (x->dev->leaving && (!x->c->though_leaving || mdm_row_in_sync(x->row) > 1))
+		return "the device is being removed";
+	if (mdm_is_away(x->st, x->c->device))
+		return "the device's server is in maintenance";
+	if (!x->row->primary)
+		return "the PG is unavailable, so there is no rebuild source";
+	if (x->row->replicas == ASH_ROW_REPLICAS_MAX)
+		return "the PG has four replicas already; drop one first";
+	if (builds_another(x))
+		return "the device's server is building another replica of this PG";
+	old = beside(x);
+	if (old >= 0 && !can_follow(x, old))
+		return "another replica is in the same fault unit";
+	r = &x->row->replica[x->row->replicas++];
+	memset(r, 0, sizeof(*r));
+	r->device = x->c->device;
+	r->state = ASH_REPLICA_BUILDING;
+	r->incarnation = x->dev->incarnation;
+	return NULL;
+}
+
+/* The proposer is the primary, in the opening that it says. */
+static const char *check_proposer(const struct change *x)
+{
+	const struct mdm_replica *p;
+	const Pb__Device *dev;
+
+	if (!x->row->primary)
+		return "the PG is unavailable";
+	p = &x->row->replica[x->row->primary - 1];
+	dev = mdm_device(x->st, p->device);
+	if (ASH_RULE(INCARNATION) &&
+	    (x->c->proposer_incarnation != p->incarnation || dev->incarnation != p->incarnation))
+		return "the primary was reopened concurrently";
+	return NULL;
+}
+
+static const char *check_building(const struct change *x)
+{
+	if (x->at < 0 || subject(x)->state != ASH_REPLICA_BUILDING)
+		return "the replica is not being built";
+	if (ASH_RULE(INCARNATION) && subject(x)->incarnation != x->c->incarnation)
+		return "the replica being built is of another opening";
+	return NULL;
+}
+
+static const char *do_join(struct change *x)
+{
+	const char *why = check_open(x);
+	int old;
+
+	if (!why)
+		why = check_proposer(x);
+	if (!why)
+		why = check_building(x);
+	if (why)
+		return why;
+	old = beside(x);
+	if (old >= 0 && !can_follow(x, old))
+		return "another replica in sync is in the same fault unit";
+	subject(x)->state = ASH_REPLICA_IN_SYNC;
+	subject(x)->left_gen = 0;
+	if (old >= 0)
+		mdm_row_cut(x->row, (unsigned)old);
+	return NULL;
+}
+
+/* A new copy goes from the row, so that another place can be found. One that was in sync stays: it
+ * may get room, and has most of what it needs. */
+static const char *do_no_room(struct change *x)
+{
+	const char *why = check_proposer(x);
+
+	if (!why)
+		why = check_building(x);
+	if (why)
+		return why;
+	if (subject(x)->left_gen)
+		subject(x)->state = ASH_REPLICA_ABSENT;
+	else
+		mdm_row_cut(x->row, (unsigned)x->at);
+	return NULL;
+}
+
+static bool in_last_set(const struct mdm_row *row, uint64_t device)
+{
+	for (unsigned i = 0; i < row->last_count; i++)
+		if (row->last[i] == device)
+			return true;
+	return false;
+}
+
+/* After an outage of the whole set: it narrows to the subject before anything is served. */
+static const char *do_activate(struct change *x)
+{
+	const char *why = check_open(x);
+
+	if (why)
+		return why;
+	if (x->row->primary)
+		return "the PG is served";
+	if (x->at < 0 || (ASH_RULE(LAST_SET) && !in_last_set(x->row, x->c->device)))
+		return "the device is not one of the last replicas in sync";
+	/* Clients that have unflushed writes there are to hear of it at their next flush. */
+	if (ASH_RULE(COLD_FLUSH) && mdm_device_cold(x->dev, subject(x)->incarnation))
+		x->row->cold_at = x->st->making;
+	subject(x)->state = ASH_REPLICA_IN_SYNC;
+	subject(x)->incarnation = x->dev->incarnation;
+	subject(x)->left_gen = 0;
+	x->row->primary = (uint8_t)(x->at + 1);
+	x->row->last_count = 0;
+	mdm_row_part_from_primary(x->st, x->row);
+	return NULL;
+}
+
+/* ---------------------------------------------------------------- roles */
+
+/* Ends all promises, so the hand-over too: it can be asked for again. */
+static const char *do_bump(struct change *x)
+{
+	x->row->handover = 0;
+	return x->row->gen ? NULL : "the PG is not placed";
+}
+
+static const char *do_handover(struct change *x)
+{
+	if (x->at < 0 || subject(x)->state != ASH_REPLICA_IN_SYNC)
+		return "only a replica in sync can become primary";
+	if (x->row->primary == x->at + 1)
+		return "the replica is already the primary";
+	if (x->row->handover == x->at + 1)
+		return "the handover is in progress";
+	if (beside(x) >= 0)
+		return "a replica that will take its place is being built";
+	if (mdm_is_away(x->st, x->c->device))
+		return "the device's server is in maintenance";
+	if (ASH_RULE(INCARNATION) && x->c->incarnation &&
+	    x->c->incarnation != subject(x)->incarnation)
+		return "the device was reopened concurrently";
+	x->row->handover = (uint8_t)(x->at + 1);
+	return NULL;
+}
+
+/* The old primary has stopped and drained, so it may stay, as a secondary in sync. */
+static const char *do_handed(struct change *x)
+{
+	const char *why = check_proposer(x);
+
+	if (why)
+		return why;
+	if (x->at < 0 || x->row->handover != x->at + 1)
+		return "no handover to this device is in progress";
+	if (ASH_RULE(INCARNATION) && x->c->incarnation &&
+	    x->c->incarnation != subject(x)->incarnation)
+		return "the device was reopened concurrently";
+	x->row->primary = x->row->handover;
+	x->row->handover = 0;
+	return NULL;
+}
+
+/* ---------------------------------------------------------------- batches */
+
+static const char *do_change(struct change *x)
+{
+	const Pb__PgChange *c = x->c;
+
+	if (!x->pool || c->pg >= x->rows->pg_count)
+		return "there is no such PG";
+	x->row = &x->rows->row[c->pg];
+	if (ASH_RULE(EXPECT_GEN) && c->expect_gen != x->row->gen)
+		return "the PG has another generation now";
+	x->at = mdm_row_find(x->row, c->device);
+	x->dev = mdm_device(x->st, c->device);
+	switch (c->action) {
+	case PB__PG_ACTION__PG_PLACE:
+		return do_place(x);
+	case PB__PG_ACTION__PG_DROP:
+		return do_drop(x);
+	case PB__PG_ACTION__PG_JOIN:
+		return do_join(x);
+	case PB__PG_ACTION__PG_BUMP:
+		return do_bump(x);
+	case PB__PG_ACTION__PG_BUILD:
+		return do_build(x);
+	case PB__PG_ACTION__PG_ACTIVATE:
+		return do_activate(x);
+	case PB__PG_ACTION__PG_REPLACE:
+		return do_replace(x);
+	case PB__PG_ACTION__PG_FORGET:
+		return do_forget(x);
+	case PB__PG_ACTION__PG_HANDOVER:
+		return do_handover(x);
+	case PB__PG_ACTION__PG_HANDED:
+		return do_handed(x);
+	case PB__PG_ACTION__PG_NO_ROOM:
+		return do_no_room(x);
+	default:
+		return "the action is unknown to this MDM";
+	}
+}
+
+static Pb__PgAnswer *answer(struct mdm_state *st, const Pb__PgChange *c)
+{
+	struct change x = {.st = st, .c = c, .pool = mdm_pool(st, c->pool), .at = -1};
+	Pb__PgAnswer *a = ash_xcalloc(1, sizeof(*a));
+	const char *why;
+
+	pb__pg_answer__init(a);
+	x.rows = x.pool ? mdm_rows(st, c->pool) : NULL;
+	why = do_change(&x);
+	a->action = c->action;
+	a->applied = !why;
+	mdm_set_string(&a->why, why);
+	if (!why)
+		mdm_row_touch(st, x.rows, c->pg);
+	/* Where nobody serves nobody is in sync, and the reverse. */
+	if (x.row)
+		assert(!x.row->primary == !mdm_row_in_sync(x.row));
+	if (x.row)
+		a->row = mdm_row_pb(x.rows, c->pg);
+	return a;
+}
+
+static struct ash_error batch_check(const struct mdm_state *st, const void *body)
+{
+	return ash_error_ok(); /* each change is judged alone, when it is applied */
+}
+
+struct tally {
+	unsigned dropped, activated, cold, replaced;
+	const Pb__PgChange *drop, *activate, *replace;
+};
+
+/* One line per batch, not per group. */
+static void tell(struct mdm_state *st, const struct tally *t)
+{
+	if (t->dropped)
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "COPIES_DROPPED", PB__KIND__KIND_DEVICE,
+			  mdm_name(st, PB__KIND__KIND_DEVICE, t->drop->device),
+			  "%u replicas were taken out of service, the first on device \"%s\": %s",
+			  t->dropped, mdm_name(st, PB__KIND__KIND_DEVICE, t->drop->device),
+			  *t->drop->reason ? t->drop->reason : "no reason given");
+	if (t->replaced)
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "COPIES_REPLACED", PB__KIND__KIND_POOL,
+			  mdm_name(st, PB__KIND__KIND_POOL, t->replace->pool),
+			  "rebuilding %u replicas, the first on device \"%s\"", t->replaced,
+			  mdm_name(st, PB__KIND__KIND_DEVICE, t->replace->device));
+	if (t->activated)
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "GROUPS_ACTIVATED", PB__KIND__KIND_POOL,
+			  mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
+			  "%u PGs are available again after an outage of all their replicas",
+			  t->activated);
+	if (t->cold)
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "CACHES_LOST", PB__KIND__KIND_POOL,
+			  mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
+			  "all replicas of %u PGs lost their volatile caches: unflushed "
+			  "writes may be lost, and affected clients get an error at their "
+			  "next flush",
+			  t->cold);
+}
+
+static unsigned in_sync(const Pb__PgAnswer *a)
+{
+	unsigned n = 0;
+
+	for (size_t i = 0; i < a->row->n_replicas; i++)
+		n += a->row->replicas[i]->state == PB__REPLICA_STATE__REPLICA_IN_SYNC;
+	return n;
+}
+
+static void batch_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdPgBatch *c = body;
+	struct tally t = {0};
+
+	res->answers_count = c->n_changes;
+	res->answers = ash_xcalloc(c->n_changes, sizeof(*res->answers));
+	for (size_t i = 0; i < c->n_changes; i++) {
+		const Pb__PgChange *change = c->changes[i];
+
+		res->answers[i] = answer(st, change);
+		if (!res->answers[i]->applied)
+			continue;
+		if (change->action == PB__PG_ACTION__PG_DROP && !mdm_is_away(st, change->device) &&
+		    !t.dropped++)
+			t.drop = change;
+		if (change->action == PB__PG_ACTION__PG_ACTIVATE && !t.activated++)
+			t.activate = change;
+		if (change->action == PB__PG_ACTION__PG_ACTIVATE &&
+		    res->answers[i]->row->cold_at == res->answers[i]->row->gen)
+			t.cold++;
+		/* A third copy only moves: the leader tells of that as a whole. */
+		if (change->action == PB__PG_ACTION__PG_REPLACE && in_sync(res->answers[i]) < 2 &&
+		    !t.replaced++)
+			t.replace = change;
+	}
+	tell(st, &t);
+}
+
+const struct mdm_verb mdm_verb_pg_batch = {batch_check, batch_apply};

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: MIT */
+/* The replicated part of rollback detection (rollback.h). */
+#include "mdm/core/state/gate.h"
+
+static struct ash_error seqs_check(const struct mdm_state *st, const void *body)
+{
+	return mdm_gate_require(st, ASH_GATE_ROLLBACK_DETECTION, "recording device labels");
+}
+
+/* Only MDMs use these numbers, so the map keeps its version and nothing is pushed. */
+static void seqs_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdLabelSeqs *c = body;
+
+	for (size_t i = 0; i < c->n_labels; i++) {
+		const Pb__LabelSeq *label = c->labels[i];
+		Pb__Device *dev = mdm_device(st, label->device);
+
+		if (dev && dev->incarnation == label->incarnation && label->seq > dev->label_seq)
+			dev->label_seq = label->seq;
+	}
+}
+
+const struct mdm_verb mdm_verb_label_seqs = {seqs_check, seqs_apply};
+
+/* The PG is unavailable, and waits for this device or another that went down with it. */
+static bool waits_for(const struct mdm_row *row, uint64_t device)
+{
+	for (unsigned i = 0; !row->primary && i < row->last_count; i++)
+		if (row->last[i] == device)
+			return true;
+	return false;
+}
+
+static struct ash_error accept_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdAcceptRollback *c = body;
+	const Pb__Device *dev = mdm_device(st, c->device);
+	struct ash_error err =
+		mdm_gate_require(st, ASH_GATE_ROLLBACK_DETECTION, "accepting a rollback");
+	const struct mdm_rows *rows;
+	uint32_t unavailable = 0;
+
+	if (ash_failed(&err))
+		return err;
+	if (!dev)
+		return mdm_no_such(PB__KIND__KIND_DEVICE, c->device);
+	if (dev->state != PB__DEVICE_STATE__DEVICE_DOWN &&
+	    dev->state != PB__DEVICE_STATE__DEVICE_FAILED)
+		return ash_error_make(ASH_E_STATE,
+				      "device \"%s\" is not down; there is no rollback to accept",
+				      dev->name);
+	rows = mdm_rows(st, dev->pool);
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+		unavailable += !rows->row[pg].primary && mdm_row_find(&rows->row[pg], dev->id) >= 0;
+	if (unavailable && !c->accept_loss)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"%u PGs of device \"%s\" have no replica to resync from; start "
+			"their other servers, or pass --accept-data-loss to go on "
+			"with the old data",
+			unavailable, dev->name);
+	return unavailable ? mdm_check_unmapped(st, dev->pool) : ash_error_ok();
+}
+
+static void accept_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdAcceptRollback *c = body;
+	Pb__Device *dev = mdm_device(st, c->device);
+	struct mdm_rows *rows = mdm_rows(st, dev->pool);
+	uint32_t reverted = 0;
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		struct mdm_row *row = &rows->row[pg];
+		int at = mdm_row_find(row, dev->id);
+		bool serves = waits_for(row, dev->id);
+
+		if (at < 0)
+			continue;
+		/* A replica that counts as never in sync is compared in full, and cannot serve. */
+		for (int i = 0; i < row->replicas; i++)
+			if (serves ? i != at : i == at)
+				row->replica[i].left_gen = 0;
+		if (serves) {
+			row->last[0] = dev->id;
+			row->last_count = 1;
+			reverted++;
+		}
+		mdm_row_touch(st, rows, pg);
+	}
+	res->id = dev->id;
+	dev->rollback_accepted = true;
+	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
+	mdm_event(st, reverted ? PB__SEVERITY__SEV_CRITICAL : PB__SEVERITY__SEV_WARNING,
+		  "ROLLBACK_ACCEPTED", PB__KIND__KIND_DEVICE, dev->name,
+		  "rollback of device \"%s\" accepted: %u PGs revert to its data, its other "
+		  "replicas are resynced in full",
+		  dev->name, reverted);
+}
+
+const struct mdm_verb mdm_verb_accept_rollback = {accept_check, accept_apply};

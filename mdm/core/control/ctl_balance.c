@@ -1,0 +1,370 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Rebalance: copies go to where the plan wants them, and the role of primary after them.
+ *
+ * A copy moves in three steps, each of which leaves two copies in sync: a third one is built, it
+ * joins, the old one is dropped (after it has handed over, if it was primary). What was begun is
+ * brought to its end whatever happens elsewhere; something new begins only while nothing is being
+ * rebuilt in the pool, on devices that have been steady for a while, and a few groups at a time.
+ */
+#include "mdm/core/control/repair_int.h"
+
+#define CALM_MS 2000	 /* devices mostly come in numbers, and so do plans */
+#define STEADY_MS 3000	 /* a device that just came may go again */
+#define FILLING_MAX 8u	 /* third copies that a device takes at a time */
+#define FEEDING_MAX 4u	 /* and that it is read for */
+#define HANDING_MAX 8u	 /* groups that change their primary at a time */
+#define ROLES_MS 250	 /* between two rounds of changes for the sake of balance alone */
+#define LAST_ROOM_PCT 1u /* of a device: rebalance leaves it free, for copies that are lost */
+
+static bool wanted(const struct mdm_place_row *target, uint64_t device)
+{
+	return target->device[0] == device || target->device[1] == device;
+}
+
+static uint64_t primary_of(const struct mdm_row *row)
+{
+	return row->replica[row->primary - 1].device;
+}
+
+static bool in_sync(const struct mdm_row *row, uint64_t device)
+{
+	int i = mdm_row_find(row, device);
+
+	return i >= 0 && row->replica[i].state == ASH_REPLICA_IN_SYNC;
+}
+
+/* Who leads brings the writes to all others: it would accuse one that it does not reach, and that
+ * copy be lost. @goes leaves the group soon (0 = nobody). */
+static bool can_lead(const struct repair *r, const struct mdm_row *row, uint64_t device,
+		     uint64_t goes)
+{
+	if (device == goes || !in_sync(row, device) || !links_known(r->svc, device))
+		return false;
+	for (unsigned i = 0; i < row->replicas; i++) {
+		const struct mdm_replica *c = &row->replica[i];
+
+		if (c->device != goes && c->device != device && c->state == ASH_REPLICA_IN_SYNC &&
+		    links_silent_ms(r->svc, device, c->device))
+			return false;
+	}
+	return true;
+}
+
+/* One that was accused has to behave for longer. */
+static bool steady(const struct repair *r, const struct svc_dev *d)
+{
+	return d->usable && r->now - d->usable_since_ns >= (STEADY_MS + d->readd_ms) * SVC_MS;
+}
+
+/* ---------------------------------------------------------------- roles */
+
+static void hand_to(struct repair *r, const struct mdm_rows *rows, uint32_t pg, uint64_t device)
+{
+	if (rows->row[pg].handover || r->handing >= HANDING_MAX)
+		return;
+	r->handing++;
+	repair_add(r, rows, pg, PB__PG_ACTION__PG_HANDOVER, device);
+}
+
+/* Each change is a short stop for the group's clients, so they are spread over time. */
+static void even_out_roles(struct repair *r, const struct mdm_rows *rows, uint32_t pg, uint64_t to)
+{
+	struct svc_pool *p = svc_pool(r->svc, r->pool->id);
+	const struct svc_dev *d = ash_htab_get(&r->svc->devs, to);
+
+	r->roles_off++;
+	if (!r->may_begin || !d || !steady(r, d) || r->now < p->roles_ns ||
+	    mdm_is_away(r->svc->st, to))
+		return;
+	r->roles_moved = true;
+	hand_to(r, rows, pg, to);
+}
+
+/* ---------------------------------------------------------------- copies */
+
+/* The one of three or more that goes: rather one that is in the way of what is still to come.
+ * @stays is not asked. */
+static uint64_t superfluous(const struct repair *r, const struct mdm_row *row,
+			    const struct mdm_place_row *target, uint64_t stays)
+{
+	const struct mdm_state *st = r->svc->st;
+	uint64_t found = 0;
+	unsigned best = 0;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		uint64_t device = row->replica[i].device;
+		unsigned worth = 1 + (row->primary != i + 1);
+
+		if (wanted(target, device) || device == stays)
+			continue;
+		for (unsigned k = 0; k < 2; k++)
+			if (mdm_row_find(row, target->device[k]) < 0 &&
+			    mdm_unit_of(st, target->device[k]) == mdm_unit_of(st, device))
+				worth += 2;
+		if (worth > best) {
+			best = worth;
+			found = device;
+		}
+	}
+	return found;
+}
+
+static uint64_t successor(const struct repair *r, const struct mdm_row *row,
+			  const struct mdm_place_row *target, uint64_t goes)
+{
+	for (unsigned k = 0; k < 2; k++)
+		if (can_lead(r, row, target->device[k], goes))
+			return target->device[k];
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (can_lead(r, row, row->replica[i].device, goes))
+			return row->replica[i].device;
+	return 0;
+}
+
+/* Of all that are in sync it is known whom they hear. */
+static bool all_told(const struct repair *r, const struct mdm_row *row)
+{
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].state == ASH_REPLICA_IN_SYNC &&
+		    !links_known(r->svc, row->replica[i].device))
+			return false;
+	return true;
+}
+
+static void drop_one(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
+		     const struct mdm_place_row *target)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	uint64_t goes = superfluous(r, row, target, 0), next;
+
+	r->off++;
+	next = primary_of(row) == goes ? successor(r, row, target, goes) : 0;
+	if (next) {
+		hand_to(r, rows, pg, next);
+		return;
+	}
+	/* The others do not hear each other: with one of them less the primary can go. */
+	if (primary_of(row) == goes)
+		goes = all_told(r, row) ? superfluous(r, row, target, goes) : 0;
+	if (goes)
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, goes);
+}
+
+/* What is kept from applications may be used: the device that the copy comes from gets room
+ * instead. Copies differ in size, and grow. */
+static bool has_room(const struct repair *r, const struct mdm_row *row, const struct svc_dev *d)
+{
+	uint64_t all = d->stats.free + d->stats.used;
+	uint64_t copies = d->filling * r->copy_bytes + room_of_copy(r, row);
+
+	return !d->reported || d->stats.free >= copies + copies / 4 + all / 100 * LAST_ROOM_PCT;
+}
+
+/* Another copy in the fault unit that @device is in; NULL = none. */
+static const struct mdm_replica *beside(const struct repair *r, const struct mdm_row *row,
+					uint64_t device)
+{
+	uint64_t unit = mdm_unit_of(r->svc->st, device);
+
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (mdm_unit_of(r->svc->st, row->replica[i].device) == unit)
+			return &row->replica[i];
+	return NULL;
+}
+
+/* From whom a copy on @to can be built that the primary cannot build: it is in the same fault unit,
+ * or does not reach it. 0 = nobody. */
+static uint64_t reader_for(const struct repair *r, const struct mdm_row *row, uint64_t to)
+{
+	uint64_t unit = mdm_unit_of(r->svc->st, to);
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		uint64_t device = row->replica[i].device;
+
+		if (device != primary_of(row) && mdm_unit_of(r->svc->st, device) != unit &&
+		    can_lead(r, row, device, 0) && !links_silent_ms(r->svc, device, to))
+			return device;
+	}
+	return 0;
+}
+
+/* The device, if it can take one more copy of the group now; else NULL. */
+static struct svc_dev *taker(const struct repair *r, const struct mdm_row *row, uint64_t to)
+{
+	struct svc_dev *d = plan_room_on(r, to, false, room_of_copy(r, row));
+
+	return d && steady(r, d) && has_room(r, row, d) && d->filling < FILLING_MAX &&
+			       !row->handover
+		       ? d
+		       : NULL;
+}
+
+/* Where the copies come from, if that can be read by one more; else NULL. */
+static struct svc_dev *giver(const struct repair *r, uint64_t device)
+{
+	struct svc_dev *d = device ? svc_dev(r->svc, device) : NULL;
+
+	return d && d->feeding < FEEDING_MAX ? d : NULL;
+}
+
+static bool primary_can_build(const struct repair *r, const struct mdm_row *row, uint64_t to)
+{
+	const struct mdm_replica *old = beside(r, row, to);
+	uint64_t lead = primary_of(row);
+
+	return !(old && old->device == lead) && !links_silent_ms(r->svc, lead, to);
+}
+
+/* Return: begun. */
+static bool begin_copy(struct repair *r, const struct mdm_rows *rows, uint32_t pg, uint64_t to)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	struct svc_dev *d = taker(r, row, to), *from = giver(r, primary_of(row));
+
+	if (!d || !from || !primary_can_build(r, row, to) || !repair_reaches(r, row, to))
+		return false;
+	d->copies++;
+	d->filling++;
+	from->feeding++;
+	r->began = true;
+	repair_add(r, rows, pg, PB__PG_ACTION__PG_REPLACE, to);
+	return true;
+}
+
+/* Makes another copy the primary, which can then build the one on @to. Return: begun. */
+static bool begin_by_another(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
+			     uint64_t to)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	uint64_t reader = reader_for(r, row, to);
+
+	if (primary_can_build(r, row, to) || !taker(r, row, to) || !giver(r, reader))
+		return false;
+	hand_to(r, rows, pg, reader);
+	return true;
+}
+
+/* One copy at a time. The primary changes only if there is nothing that the present one can do. */
+static void move(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
+		 const struct mdm_place_row *target)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	bool begun = !r->may_begin;
+
+	for (unsigned k = 0; k < 2; k++)
+		r->off += mdm_row_find(row, target->device[k]) < 0;
+	for (unsigned k = 0; k < 2 && !begun; k++)
+		if (mdm_row_find(row, target->device[k]) < 0)
+			begun = begin_copy(r, rows, pg, target->device[k]);
+	for (unsigned k = 0; k < 2 && !begun; k++)
+		if (mdm_row_find(row, target->device[k]) < 0)
+			begun = begin_by_another(r, rows, pg, target->device[k]);
+}
+
+/* ---------------------------------------------------------------- a group */
+
+static const struct mdm_replica *being_built(const struct mdm_row *row)
+{
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].state == ASH_REPLICA_BUILDING)
+			return &row->replica[i];
+	return NULL;
+}
+
+/* Should the third copy not be built on? The devices are others by now, or its has filled up. */
+static bool in_vain(const struct repair *r, const struct mdm_place_row *target, uint64_t device)
+{
+	const struct svc_dev *d = ash_htab_get(&r->svc->devs, device);
+	uint64_t all = d ? d->stats.free + d->stats.used : 0;
+
+	return !wanted(target, device) ||
+	       (d && d->reported && d->stats.free < all / 100 * LAST_ROOM_PCT / 2);
+}
+
+static bool has_both(const struct mdm_row *row, const struct mdm_place_row *target)
+{
+	return mdm_row_find(row, target->device[0]) >= 0 &&
+	       mdm_row_find(row, target->device[1]) >= 0;
+}
+
+static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
+		    const struct mdm_place_row *target)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	const struct mdm_replica *third = being_built(row);
+	bool apart = links_apart(r->svc, target->device[0], target->device[1]);
+
+	if (third) {
+		r->off++;
+		if (in_vain(r, target, third->device) || repair_parted(r, row, third->device))
+			repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, third->device);
+	} else if (row->replicas > 2 && !(apart && has_both(row, target))) {
+		drop_one(r, rows, pg, target);
+	} else if (apart) {
+		r->off++; /* there they could not be kept equal */
+	} else if (!wanted(target, row->replica[0].device) ||
+		   !wanted(target, row->replica[1].device)) {
+		move(r, rows, pg, target);
+	} else if (primary_of(row) != target->device[0]) {
+		even_out_roles(r, rows, pg, target->device[0]);
+	}
+}
+
+static bool as_planned(const struct mdm_row *row, const struct mdm_place_row *target)
+{
+	return row->replicas == 2 && mdm_row_in_sync(row) == 2 &&
+	       primary_of(row) == target->device[0] && wanted(target, row->replica[0].device) &&
+	       wanted(target, row->replica[1].device);
+}
+
+/* What is not in order in another way is repaired first. */
+static bool is_whole(const struct mdm_row *row)
+{
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < row->replicas; i++)
+		n += row->replica[i].state == ASH_REPLICA_ABSENT;
+	return row->primary && !n && mdm_row_in_sync(row) >= 2;
+}
+
+/* A server is away, or about to be: its copy stays in the row, and an extra one beside it. */
+static bool held_for_maintenance(const struct repair *r, const struct mdm_row *row)
+{
+	for (unsigned i = 0; i < row->replicas && r->maintenance; i++)
+		if (mdm_is_away(r->svc->st, row->replica[i].device))
+			return true;
+	return false;
+}
+
+void balance_pool(struct repair *r, const struct mdm_rows *rows)
+{
+	struct svc_pool *p = svc_pool(r->svc, r->pool->id);
+	uint32_t pg, others = 0;
+
+	r->off = r->roles_off = p->roles_off = 0;
+	r->roles_moved = r->began = false;
+	if (!plan_make(r, rows))
+		return;
+	r->may_begin = !r->rebuilding && r->now - p->planned_ns >= CALM_MS * SVC_MS;
+	for (pg = 0; pg < rows->pg_count && r->n < REPAIR_BATCH_MAX; pg++) {
+		if (as_planned(&rows->row[pg], &p->target[pg]))
+			continue;
+		others++;
+		if (!is_whole(&rows->row[pg]) || held_for_maintenance(r, &rows->row[pg]))
+			continue;
+		plan_count(r, rows);
+		look_at(r, rows, pg, &p->target[pg]);
+	}
+	if (r->began && !p->evening) {
+		p->evening = true;
+		ctl_pool_event(r->svc, r->pool, PB__SEVERITY__SEV_INFO, "REBALANCE_BEGUN",
+			       "rebalance started: %u replicas to move", r->off);
+	}
+	if (r->roles_moved)
+		p->roles_ns = r->now + ROLES_MS * SVC_MS;
+	r->waiting |= r->off || r->roles_off;
+	p->roles_off = r->roles_off;
+	if (!others && pg == rows->pg_count)
+		plan_fulfilled(r);
+}

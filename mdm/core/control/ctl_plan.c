@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Where the copies of a pool belong, and what its devices have and can take: the common ground of
+ * rebuild and rebalance. A plan is kept until the devices that may hold copies are others, so that
+ * nothing moves to and fro.
+ */
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "common/shared/chunk_pg.h"
+#include "mdm/core/control/repair_int.h"
+
+static bool may_hold(const struct repair *r, const Pb__Device *dev)
+{
+	return dev->pool == r->pool->id && dev->state != PB__DEVICE_STATE__DEVICE_ADDING &&
+	       !rebuild_lost(r, dev->id);
+}
+
+/* ---------------------------------------------------------------- rows as they are */
+
+static uint64_t fullness(const struct repair *r, uint64_t device)
+{
+	const Pb__Device *dev = mdm_device(r->svc->st, device);
+	const struct svc_dev *d = ash_htab_get(&r->svc->devs, device);
+
+	return d ? ((uint64_t)d->copies << 32) / ((dev->capacity >> 20) + 1) : 0;
+}
+
+/* A third copy is there to take the place of one of the others: of the one on the fuller device,
+ * as far as can be told. */
+static uint64_t on_its_way_out(const struct repair *r, const struct mdm_row *row)
+{
+	uint64_t there[ASH_ROW_REPLICAS_MAX];
+	unsigned n = 0;
+
+	/* The newest is there only until another one is back. */
+	for (unsigned i = 0; i + 1 < row->replicas && row->replicas > 2; i++)
+		if (mdm_is_maintained(r->svc->st, row->replica[i].device) ||
+		    (repair_may_save(r, row, &row->replica[i]) &&
+		     !rebuild_lost(r, row->replica[i].device)))
+			return row->replica[row->replicas - 1].device;
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].state != ASH_REPLICA_ABSENT)
+			there[n++] = row->replica[i].device;
+	if (n < 3)
+		return 0;
+	return fullness(r, there[0]) >= fullness(r, there[1]) ? there[0] : there[1];
+}
+
+/* The two copies that count; those on lost devices are the holes. */
+static void row_as_it_is(const struct repair *r, const struct mdm_row *row,
+			 struct mdm_place_row *to)
+{
+	static const uint8_t order[] = {ASH_REPLICA_IN_SYNC, ASH_REPLICA_BUILDING,
+					ASH_REPLICA_ABSENT};
+	uint64_t goes = on_its_way_out(r, row);
+	unsigned n = 0;
+
+	*to = (struct mdm_place_row){{0}};
+	if (row->primary && row->replica[row->primary - 1].device != goes)
+		to->device[n++] = row->replica[row->primary - 1].device;
+	for (unsigned k = 0; k < sizeof(order); k++)
+		for (unsigned i = 0; i < row->replicas && n < 2; i++)
+			if (row->replica[i].state == order[k] && i + 1 != row->primary &&
+			    row->replica[i].device != goes &&
+			    !rebuild_lost(r, row->replica[i].device))
+				to->device[n++] = row->replica[i].device;
+}
+
+/* ---------------------------------------------------------------- the plan */
+
+/* It is well, and stays away for so long after accusations, or is cut off for so long, that it
+ * counts as lost. That ends without a change of the map. */
+static bool will_be_back(const struct repair *r, const Pb__Device *dev)
+{
+	const struct svc_dev *d = ash_htab_get(&r->svc->devs, dev->id);
+
+	return dev->pool == r->pool->id && d && d->usable &&
+	       (d->readd_ns > r->now || links_cut_ns(r->svc, dev->id));
+}
+
+static void list_devices(struct repair *r, struct mdm_place_device *list, size_t *ret_count,
+			 uint64_t *ret_hash)
+{
+	const struct mdm_state *st = r->svc->st;
+	uint64_t hash = 2;
+	size_t n = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		r->waiting |= will_be_back(r, dev);
+		if (!may_hold(r, dev))
+			continue;
+		list[n] = (struct mdm_place_device){.id = dev->id,
+						    .unit = mdm_unit_of(st, dev->id),
+						    .capacity = dev->capacity,
+						    .leaving = dev->leaving};
+		hash = ash_mix64(hash ^ dev->id ^ (uint64_t)dev->leaving << 63) +
+		       ash_mix64(dev->capacity ^ list[n].unit) * 3;
+		n++;
+	}
+	*ret_count = n;
+	*ret_hash = hash;
+}
+
+bool plan_make(struct repair *r, const struct mdm_rows *rows)
+{
+	struct svc_pool *p = svc_pool(r->svc, r->pool->id);
+	struct mdm_place_device *list;
+	int64_t moves;
+	uint64_t hash;
+	size_t n;
+
+	if (r->listed)
+		return p->planned;
+	r->listed = true;
+	list = ash_xcalloc(r->svc->st->table[PB__KIND__KIND_DEVICE].count + 1, sizeof(*list));
+	list_devices(r, list, &n, &hash);
+	if (hash != p->devices_hash) {
+		plan_count(r, rows);
+		p->devices_hash = hash;
+		p->planned_ns = r->now;
+		p->pgs = rows->pg_count;
+		if (!p->target)
+			p->target = ash_xcalloc(p->pgs, sizeof(*p->target));
+		for (uint32_t pg = 0; pg < p->pgs; pg++)
+			row_as_it_is(r, &rows->row[pg], &p->target[pg]);
+		moves = mdm_placement_plan(list, n, p->target, p->pgs, r->pool->id);
+		p->planned = moves >= 0;
+		p->last_plan = moves <= 0;
+		svc_trace(r->svc, ASH_LOG_INFO, "event=plan pool=\"%s\" devices=%zu moves=%lld",
+			  r->pool->name, n, (long long)moves);
+	}
+	free(list);
+	return p->planned;
+}
+
+/* Some copies could not go where they should because of where others were: another look may help.
+ * It is over when a plan has nothing to move. */
+void plan_fulfilled(struct repair *r)
+{
+	struct svc_pool *p = svc_pool(r->svc, r->pool->id);
+
+	if (p->last_plan) {
+		if (p->evening)
+			ctl_pool_event(r->svc, r->pool, PB__SEVERITY__SEV_INFO, "REBALANCED",
+				       "rebalance complete");
+		p->evening = false;
+		return;
+	}
+	p->devices_hash = 0;
+	r->waiting = true;
+}
+
+/* ---------------------------------------------------------------- what devices have */
+
+void plan_count(struct repair *r, const struct mdm_rows *rows)
+{
+	bool known;
+
+	if (r->counted)
+		return;
+	r->counted = true;
+	r->handing = 0;
+	MDM_EACH(r->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == r->pool->id) {
+			struct svc_dev *d = svc_dev(r->svc, dev->id);
+
+			d->copies = d->filling = d->feeding = 0;
+		}
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		const struct mdm_row *row = &rows->row[pg];
+
+		r->handing += row->handover != 0;
+		for (unsigned i = 0; i < row->replicas; i++) {
+			const struct mdm_replica *c = &row->replica[i];
+			struct svc_dev *d = ash_htab_get(&r->svc->devs, c->device);
+
+			if (!d || c->state == ASH_REPLICA_ABSENT)
+				continue;
+			d->copies++;
+			if (c->state != ASH_REPLICA_BUILDING)
+				continue;
+			d->filling += !c->left_gen;
+			if (row->primary)
+				svc_dev(r->svc, row->replica[row->primary - 1].device)->feeding++;
+		}
+	}
+	r->copy_bytes = ctl_pool_used(r->svc, r->pool->id, &known) / rows->pg_count;
+}
+
+bool plan_unit_taken(const struct repair *r, const struct mdm_row *row, uint64_t device)
+{
+	uint64_t unit = mdm_unit_of(r->svc->st, device);
+
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].state != ASH_REPLICA_ABSENT &&
+		    mdm_unit_of(r->svc->st, row->replica[i].device) == unit)
+			return true;
+	return false;
+}
+
+struct svc_dev *plan_room_on(const struct repair *r, uint64_t device, bool leaving, uint64_t bytes)
+{
+	const Pb__Device *dev = mdm_device(r->svc->st, device);
+	struct svc_dev *d = ash_htab_get(&r->svc->devs, device);
+
+	if (!dev || !d || !d->usable || !may_hold(r, dev) || dev->leaving != leaving ||
+	    mdm_is_away(r->svc->st, device) || r->now < d->readd_ns)
+		return NULL;
+	if (d->reported && d->stats.free < d->filling * r->copy_bytes + bytes)
+		return NULL;
+	return d;
+}
+
+struct svc_dev *plan_taker(const struct repair *r, const struct mdm_row *row, uint64_t device,
+			   bool leaving)
+{
+	if (plan_unit_taken(r, row, device) || mdm_row_find(row, device) >= 0 ||
+	    !repair_reaches(r, row, device))
+		return NULL;
+	return plan_room_on(r, device, leaving, room_of_copy(r, row));
+}

@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Forward rebuild: a copy that does not come back is made again on another device. The placement
+ * planner says where each one belongs, so that what one device held is spread over all others;
+ * where that device cannot take it, another fault unit's emptiest does.
+ *
+ * The row keeps the lost copy until two are in sync: it may return, and be up to date sooner.
+ */
+#include "mdm/core/control/repair_int.h"
+
+static uint64_t grace_ns(const struct repair *r)
+{
+	return r->pool->rebuild_grace_ms * SVC_MS;
+}
+
+bool rebuild_gone(const struct repair *r, uint64_t device)
+{
+	const Pb__Device *dev = mdm_device(r->svc->st, device);
+	const struct svc_dev *known = ash_htab_get(&r->svc->devs, device);
+	uint64_t cut_ns = links_cut_ns(r->svc, device);
+
+	if (!dev || dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
+		return true;
+	if (!known || mdm_is_away(r->svc->st, device))
+		return false;
+	if (!known->usable)
+		return r->now - known->gone_ns >= grace_ns(r);
+	if (cut_ns && r->now - cut_ns >= grace_ns(r))
+		return true;
+	return known->readd_ns > r->now + grace_ns(r);
+}
+
+bool rebuild_lost(const struct repair *r, uint64_t device)
+{
+	const Pb__Device *dev = mdm_device(r->svc->st, device);
+	const struct svc_dev *known = ash_htab_get(&r->svc->devs, device);
+
+	if (dev && dev->leaving && known && !known->usable && !mdm_is_away(r->svc->st, device))
+		return true; /* no copy waits for its return */
+	return rebuild_gone(r, device);
+}
+
+/* ---------------------------------------------------------------- where */
+
+static struct svc_dev *emptiest(const struct repair *r, const struct mdm_row *row, bool leaving)
+{
+	struct svc_dev *best = NULL;
+	uint64_t best_capacity = 0;
+
+	MDM_EACH(r->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		struct svc_dev *d = dev->pool == r->pool->id && dev->leaving == leaving
+					    ? plan_taker(r, row, dev->id, leaving)
+					    : NULL;
+		uint64_t mib = (dev->capacity >> 20) + 1;
+
+		if (!d || (best && d->copies * best_capacity >= best->copies * mib))
+			continue;
+		best = d;
+		best_capacity = mib;
+	}
+	return best;
+}
+
+/* Only fault units that have a copy of the group can have room. */
+static bool finds_none(const struct repair *r, const struct mdm_row *row, const struct room_left *l)
+{
+	for (unsigned i = 0; i < l->n; i++)
+		if (!plan_unit_taken(r, row, l->in[i]))
+			return false;
+	return l->known;
+}
+
+static void found_none(const struct repair *r, const struct mdm_row *row, struct room_left *l)
+{
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < row->replicas && !l->known; i++)
+		if (row->replica[i].state != ASH_REPLICA_ABSENT)
+			l->in[l->n++] = row->replica[i].device;
+	for (unsigned i = 0; i < l->n; i++)
+		if (plan_unit_taken(r, row, l->in[i]))
+			l->in[n++] = l->in[i];
+	l->n = n;
+	l->known = true;
+}
+
+/*
+ * Room only shrinks within a round. Where a group finds none there can only be some in the fault
+ * units that it has copies in already; where another one finds none, too, only in those that both
+ * have. So it is soon known that there is none at all: then thousands of groups need not look
+ * through thousands of devices each, which would keep the MDM from its heartbeats.
+ */
+static struct svc_dev *any_taker(struct repair *r, const struct mdm_row *row, bool leaving)
+{
+	struct svc_dev *d;
+
+	if (finds_none(r, row, &r->left[leaving]))
+		return NULL;
+	d = emptiest(r, row, leaving);
+	/* One group may be larger than the others, or its primary reach fewer of them. */
+	if (!d && !r->cut && room_of_copy(r, row) == r->copy_bytes)
+		found_none(r, row, &r->left[leaving]);
+	return d;
+}
+
+static struct svc_dev *choose(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct svc_pool *p;
+	struct svc_dev *d = NULL;
+
+	plan_make(r, rows);
+	plan_count(r, rows);
+	p = svc_pool(r->svc, r->pool->id);
+	for (unsigned i = 0; i < 2 && p->planned && !d; i++)
+		d = plan_taker(r, &rows->row[pg], p->target[pg].device[i], false);
+	if (!d)
+		d = any_taker(r, &rows->row[pg], false);
+	/* Two copies are worth more than a removal that ends soon. */
+	return d || mdm_row_in_sync(&rows->row[pg]) > 1 ? d : any_taker(r, &rows->row[pg], true);
+}
+
+/* ---------------------------------------------------------------- proposals */
+
+/* The absent copy whose loss matters least: one that never was in sync, else the oldest. */
+static uint64_t worst_absent(const struct mdm_row *row)
+{
+	const struct mdm_replica *worst = NULL;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		const struct mdm_replica *c = &row->replica[i];
+
+		if (c->state == ASH_REPLICA_ABSENT && (!worst || c->left_gen < worst->left_gen))
+			worst = c;
+	}
+	return worst ? worst->device : 0;
+}
+
+void rebuild_replace(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+
+	/* One that never was in sync saves nothing by its return. */
+	for (unsigned i = 0; i < row->replicas; i++) {
+		const struct mdm_replica *c = &row->replica[i];
+
+		if (c->state == ASH_REPLICA_ABSENT && c->left_gen &&
+		    !plan_unit_taken(r, row, c->device) && !rebuild_lost(r, c->device) &&
+		    !repair_parted(r, row, c->device) && !repair_full(r, c->device) &&
+		    !maintain_protects(r->svc->st, c->device)) {
+			r->waiting = true;
+			if (mdm_is_away(r->svc->st, c->device))
+				r->resting++;
+			else
+				r->waits++;
+			return;
+		}
+	}
+	rebuild_extra(r, rows, pg);
+}
+
+void rebuild_extra(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	struct svc_dev *d = choose(r, rows, pg);
+
+	if (!d) {
+		if (mdm_row_in_sync(row) < 2)
+			r->stuck++;
+		else
+			r->no_extra++;
+		r->waiting = true; /* for room */
+	} else if (row->replicas == ASH_ROW_REPLICAS_MAX) {
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, worst_absent(row));
+	} else {
+		d->copies++;
+		d->filling++;
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_REPLACE, d->id);
+	}
+}
+
+/* By the last heartbeat of the primary. */
+static bool mostly_done(const struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	const Pb__Device *dev = mdm_device(r->svc->st, row->replica[row->primary - 1].device);
+	const struct svc_sds *sds = ash_htab_get(&r->svc->sdss, dev->sds);
+
+	for (size_t i = 0; sds && i < sds->resyncs; i++)
+		if (sds->resync[i]->pool == rows->pool && sds->resync[i]->pg == pg)
+			return sds->resync[i]->done > sds->resync[i]->left;
+	return false;
+}
+
+bool rebuild_yield(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	uint64_t fresh = 0;
+	bool back = false;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		const struct mdm_replica *c = &row->replica[i];
+		const struct svc_dev *d = repair_usable(r, c->device);
+
+		if (c->state == ASH_REPLICA_BUILDING && repair_parted(r, row, c->device)) {
+			repair_add(r, rows, pg, PB__PG_ACTION__PG_DROP, c->device);
+			r->list[r->n - 1]->reason = "its SDS is unreachable from the primary";
+			return true; /* then another place can be found */
+		}
+		if (c->state == ASH_REPLICA_BUILDING && !c->left_gen)
+			fresh = c->device;
+		/* One that was accused lately may soon be away again. For one that had no room
+		 * another place was found, which would be given up whenever it is tried again. */
+		back |= c->state == ASH_REPLICA_ABSENT && c->left_gen && d && !d->readd_ms &&
+			repair_reaches(r, row, c->device) && !d->full_ns &&
+			!mdm_is_away(r->svc->st, c->device) &&
+			repair_beside_primary(r, row, c->device);
+	}
+	/* What the primary cannot read the new one does not get: the other may have it. */
+	if (!fresh || !back ||
+	    (mostly_done(r, rows, pg) &&
+	     !health_is_damaged(r->svc, row->replica[row->primary - 1].device, pg)))
+		return false;
+	repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, fresh);
+	return true;
+}

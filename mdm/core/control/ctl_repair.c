@@ -1,0 +1,480 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Gets groups back to two copies in sync: absent copies whose device is up are built again, those
+ * that stay away are made anew elsewhere (ctl_rebuild.c), groups that nobody serves are activated,
+ * copies that are one too many are forgotten. What is whole is evened out (ctl_balance.c).
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/switches.h"
+#include "mdm/core/control/repair_int.h"
+
+#define ACTIVATE_WAIT_MS 5000 /* for the rest of a last set, once one of it is there */
+#define LOOK_MS 500	      /* delays run out without a change of the map */
+#define BALANCE_MS 1000
+#define SAVE_MS 3600000ull /* for a lost copy of what the others cannot read */
+#define READD_MS 1000
+#define READD_MAX_MS 300000
+#define READD_HALF_MS 3600000 /* an hour without accusation halves the delay */
+
+/* ---------------------------------------------------------------- delays */
+
+static void decay(struct svc_dev *dev, uint64_t now)
+{
+	while (dev->readd_ms && now - dev->accused_ns >= READD_HALF_MS * SVC_MS) {
+		dev->readd_ms /= 2;
+		dev->accused_ns += READD_HALF_MS * SVC_MS;
+		if (dev->readd_ms < READD_MS)
+			dev->readd_ms = 0;
+	}
+}
+
+void ctl_accused(struct mdm_service *svc, uint64_t device)
+{
+	struct svc_dev *dev = svc_dev(svc, device);
+	uint64_t now = svc_now(svc);
+
+	if (now < dev->readd_ns)
+		return; /* the same trouble, told by somebody else */
+	decay(dev, now);
+	dev->readd_ms = dev->readd_ms ? 2 * dev->readd_ms : READD_MS;
+	if (dev->readd_ms > READD_MAX_MS)
+		dev->readd_ms = READD_MAX_MS;
+	dev->accused_ns = now;
+	dev->readd_ns = now + dev->readd_ms * SVC_MS;
+	svc_trace(svc, ASH_LOG_WARN, "event=device_accused device=%s back_in_ms=%u",
+		  mdm_name(svc->st, PB__KIND__KIND_DEVICE, device), dev->readd_ms);
+}
+
+/* ---------------------------------------------------------------- what a row needs */
+
+void repair_add(struct repair *r, const struct mdm_rows *rows, uint32_t pg, Pb__PgAction action,
+		uint64_t device)
+{
+	Pb__PgChange *c = &r->change[r->n];
+	const Pb__Device *dev = mdm_device(r->svc->st, device);
+
+	pb__pg_change__init(c);
+	c->action = action;
+	c->pool = rows->pool;
+	c->pg = pg;
+	c->expect_gen = rows->row[pg].gen;
+	c->device = device;
+	c->incarnation = dev ? dev->incarnation : 0;
+	c->though_leaving = dev && dev->leaving;
+	r->list[r->n++] = c;
+}
+
+bool repair_part(struct repair *r, const struct mdm_rows *rows, uint32_t pg, uint64_t device,
+		 uint64_t to)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	bool leads = row->replica[row->primary - 1].device == device;
+
+	if (!leads)
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_DROP, device);
+	else if (!row->handover)
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_HANDOVER, to);
+	return !leads;
+}
+
+const struct svc_dev *repair_usable(const struct repair *r, uint64_t device)
+{
+	const struct svc_dev *dev = ash_htab_get(&r->svc->devs, device);
+
+	return dev && dev->usable ? dev : NULL;
+}
+
+bool repair_full(const struct repair *r, uint64_t device)
+{
+	const struct svc_dev *dev = ash_htab_get(&r->svc->devs, device);
+
+	return dev && r->now < dev->full_ns;
+}
+
+bool repair_beside_primary(const struct repair *r, const struct mdm_row *row, uint64_t device)
+{
+	const struct mdm_state *st = r->svc->st;
+
+	return mdm_unit_of(st, row->replica[row->primary - 1].device) != mdm_unit_of(st, device);
+}
+
+bool repair_reaches(const struct repair *r, const struct mdm_row *row, uint64_t device)
+{
+	uint64_t primary = row->replica[row->primary - 1].device;
+
+	return links_known(r->svc, primary) && !links_silent_ms(r->svc, primary, device) &&
+	       !links_cut_ns(r->svc, device) && !links_yields(r->svc, device, primary);
+}
+
+bool repair_parted(const struct repair *r, const struct mdm_row *row, uint64_t device)
+{
+	uint32_t ms = links_silent_ms(r->svc, row->replica[row->primary - 1].device, device);
+
+	return ms && ms >= r->pool->rebuild_grace_ms;
+}
+
+enum past { STAYED, RESTARTED, COLD };
+
+/* What became of the device since it was in sync. */
+static enum past past_of(const struct repair *r, const struct mdm_row *row, uint64_t device)
+{
+	int i = mdm_row_find(row, device);
+	const Pb__Device *dev = mdm_device(r->svc->st, device);
+
+	if (i < 0 || !dev || mdm_device_cold(dev, row->replica[i].incarnation))
+		return COLD;
+	return dev->incarnation == row->replica[i].incarnation ? STAYED : RESTARTED;
+}
+
+/* In maintenance a server may be away for long, and nobody misses it; but clients of this group
+ * have waited since @since. */
+static bool others_lost(const struct repair *r, const struct mdm_row *row, uint64_t since)
+{
+	bool late = r->now - since >= r->pool->rebuild_grace_ms * SVC_MS;
+
+	for (unsigned i = 0; i < row->last_count; i++)
+		if (!repair_usable(r, row->last[i]) && !rebuild_gone(r, row->last[i]) &&
+		    !(late && mdm_is_away(r->svc->st, row->last[i])))
+			return false;
+	return true;
+}
+
+/*
+ * One that lost least is best; of equals the old primary, which stands first. One whose volatile
+ * cache is gone may lack what was acknowledged, and a member that is missing may have it: that one
+ * is waited for until it counts as lost.
+ */
+static void activate(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	uint64_t best = 0, since = r->now;
+	enum past best_past = COLD, past;
+	bool all = true;
+
+	if (!ASH_RULE(LAST_SET)) {
+		for (unsigned i = 0; i < row->replicas; i++)
+			if (repair_usable(r, row->replica[i].device))
+				best = row->replica[i].device;
+		if (best)
+			repair_add(r, rows, pg, PB__PG_ACTION__PG_ACTIVATE, best);
+		return;
+	}
+	for (unsigned i = 0; i < row->last_count; i++) {
+		const struct svc_dev *dev = repair_usable(r, row->last[i]);
+
+		if (!dev) {
+			all = false;
+			continue;
+		}
+		past = past_of(r, row, row->last[i]);
+		if (!best || past < best_past) {
+			best = row->last[i];
+			best_past = past;
+		}
+		if (dev->usable_since_ns < since)
+			since = dev->usable_since_ns;
+	}
+	if (!best)
+		return;
+	if (all || (r->now - since >= ACTIVATE_WAIT_MS * SVC_MS &&
+		    (best_past != COLD || others_lost(r, row, since))))
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_ACTIVATE, best);
+	else
+		r->waiting = true;
+}
+
+/* Of the absent copies the one that has least to catch up with. */
+void repair_build(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	const struct mdm_replica *best = NULL;
+
+	if (!links_known(r->svc, row->replica[row->primary - 1].device)) {
+		r->waiting = true; /* for its next heartbeat: a new leader knows nothing yet */
+		return;
+	}
+	for (unsigned i = 0; i < row->replicas; i++) {
+		const struct mdm_replica *c = &row->replica[i];
+		const struct svc_dev *dev;
+
+		if (c->state != ASH_REPLICA_ABSENT || !(dev = repair_usable(r, c->device)) ||
+		    mdm_is_away(r->svc->st, c->device) || plan_unit_taken(r, row, c->device))
+			continue;
+		if (r->now < dev->readd_ns || repair_full(r, c->device) ||
+		    !repair_reaches(r, row, c->device))
+			r->waiting = true;
+		else if (!best || c->left_gen > best->left_gen)
+			best = c;
+	}
+	if (best)
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_BUILD, best->device);
+	else
+		rebuild_replace(r, rows, pg);
+}
+
+bool repair_may_save(const struct repair *r, const struct mdm_row *row, const struct mdm_replica *c)
+{
+	const struct svc_dev *d = ash_htab_get(&r->svc->devs, c->device);
+	uint32_t pg = (uint32_t)(row - mdm_rows(r->svc->st, r->pool->id)->row);
+
+	if (c->state != ASH_REPLICA_ABSENT || !c->left_gen || !d || d->full_ns || !row->primary ||
+	    !health_is_damaged(r->svc, row->replica[row->primary - 1].device, pg) ||
+	    mdm_device(r->svc->st, c->device)->state == PB__DEVICE_STATE__DEVICE_FAILED)
+		return false;
+	return d->usable ? !rebuild_lost(r, c->device) : r->now - d->gone_ns < SAVE_MS * SVC_MS;
+}
+
+/* It is to stay, nothing has taken its place meanwhile, and it was away for maintenance, or may
+ * have what the others have not. */
+static bool comes_back(const struct repair *r, const struct mdm_row *row,
+		       const struct mdm_replica *c)
+{
+	const struct mdm_state *st = r->svc->st;
+
+	if (!c->left_gen || mdm_device(st, c->device)->leaving ||
+	    plan_unit_taken(r, row, c->device))
+		return false;
+	return (mdm_is_maintained(st, c->device) && !rebuild_lost(r, c->device)) ||
+	       repair_may_save(r, row, c);
+}
+
+/* What the primary could not read for the newest copy it tells with its next heartbeat. */
+static bool has_told(const struct repair *r, const struct mdm_row *row)
+{
+	const Pb__Device *dev = mdm_device(r->svc->st, row->replica[row->primary - 1].device);
+
+	return svc_sds(r->svc, dev->sds)->version >= row->gen;
+}
+
+/* A copy comes back, though there are others. */
+static void fetch_back(struct repair *r, const struct mdm_rows *rows, uint32_t pg, uint64_t device)
+{
+	const struct svc_dev *d = repair_usable(r, device);
+
+	r->waiting = true;
+	if (d && r->now >= d->readd_ns && !repair_full(r, device) &&
+	    repair_reaches(r, &rows->row[pg], device) && !mdm_is_away(r->svc->st, device))
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_BUILD, device);
+}
+
+static void forget_surplus(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	uint64_t kept = 0;
+
+	if (!has_told(r, row)) {
+		r->waiting = true;
+		return;
+	}
+	for (unsigned i = 0; i < row->replicas; i++) {
+		uint64_t device = row->replica[i].device;
+
+		if (row->replica[i].state != ASH_REPLICA_ABSENT)
+			continue;
+		if (comes_back(r, row, &row->replica[i])) {
+			kept = device;
+			continue;
+		}
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, device);
+		return; /* one at a time: the gen moves on */
+	}
+	if (kept)
+		fetch_back(r, rows, pg, kept);
+}
+
+/* Another copy is as good, cannot be kept equal to it, and serves more clients. The primary keeps
+ * copies equal: two others need not hear each other. */
+static bool yields(struct repair *r, const struct mdm_row *row, unsigned i)
+{
+	for (unsigned j = 0; row->replica[i].state == ASH_REPLICA_IN_SYNC && j < row->replicas; j++)
+		if ((i + 1 == row->primary || j + 1 == row->primary) &&
+		    row->replica[j].state == ASH_REPLICA_IN_SYNC &&
+		    repair_usable(r, row->replica[j].device) &&
+		    links_yields(r->svc, row->replica[i].device, row->replica[j].device))
+			return true;
+	return false;
+}
+
+/*
+ * A copy that the others do not reach leaves before anybody has to find out by waiting for it; but
+ * not in trust of one that may be dead. Return: there is one.
+ */
+static bool part_from(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	unsigned good = 0, silent = 0;
+	uint64_t cut = 0;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		uint64_t device = row->replica[i].device;
+
+		if (row->replica[i].state == ASH_REPLICA_ABSENT)
+			continue;
+		if (links_cut_ns(r->svc, device) || yields(r, row, i))
+			cut = device;
+		else if (row->replica[i].state != ASH_REPLICA_IN_SYNC || !repair_usable(r, device))
+			continue;
+		else if (svc_is_silent(r->svc, mdm_device(r->svc->st, device)->sds))
+			silent++;
+		else
+			good++;
+	}
+	r->waiting |= cut && silent;
+	if (!cut || !good)
+		return false;
+	repair_add(r, rows, pg, PB__PG_ACTION__PG_DROP, cut);
+	r->list[r->n - 1]->reason = "its SDS is partitioned from its peers";
+	ctl_accused(r->svc, cut);
+	return true;
+}
+
+static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	unsigned in_sync = 0, building = 0;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		in_sync += row->replica[i].state == ASH_REPLICA_IN_SYNC;
+		building += row->replica[i].state == ASH_REPLICA_BUILDING;
+	}
+	r->degraded += row->gen && in_sync < 2;
+	r->rebuilding += row->primary && in_sync < 2 && building;
+	if (maintain_row(r, rows, pg) || (r->cut && part_from(r, rows, pg)))
+		return;
+	if (in_sync >= 2 && row->replicas > in_sync + building)
+		forget_surplus(r, rows, pg);
+	else if (!row->primary && row->last_count)
+		activate(r, rows, pg);
+	else if (row->primary && in_sync + building < 2)
+		repair_build(r, rows, pg);
+	else if (row->primary && in_sync < 2)
+		rebuild_yield(r, rows, pg);
+}
+
+/* ---------------------------------------------------------------- rounds */
+
+static void follow_devices(struct mdm_service *svc, uint64_t now)
+{
+	groups_count(svc);
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		struct svc_dev *d = svc_dev(svc, dev->id);
+		bool can = mdm_device_usable(svc->st, dev);
+
+		decay(d, now);
+		/* It may have gone and come back between two looks. */
+		if (can && (!d->usable || d->incarnation != dev->incarnation))
+			d->usable_since_ns = now;
+		if (d->incarnation != dev->incarnation || !d->groups[ASH_REPLICA_ABSENT])
+			d->full_ns = 0;
+		if (can)
+			d->gone_ns = 0;
+		else if (!d->gone_ns || mdm_is_away(svc->st, dev->id))
+			d->gone_ns = now; /* the grace begins when the maintenance ends */
+		if (!mdm_is_away(svc->st, dev->id))
+			d->away_ns = 0;
+		else if (!d->away_ns)
+			d->away_ns = now;
+		d->usable = can;
+		d->incarnation = dev->incarnation;
+	}
+}
+
+static void on_repaired(struct mdm_service *svc, void *arg, int result,
+			const struct mdm_result *res)
+{
+	size_t applied = 0;
+
+	svc->repairing = false;
+	for (size_t i = 0; !result && i < res->answers_count; i++)
+		applied += res->answers[i]->applied;
+	if (applied)
+		svc_backoff_clear(&svc->repair_backoff);
+	else
+		svc_backoff_more(svc, &svc->repair_backoff);
+	svc->repaired_version = UINT64_MAX; /* there may be more to do */
+}
+
+static void propose(struct repair *r)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdPgBatch batch = PB__CMD_PG_BATCH__INIT;
+
+	batch.n_changes = r->n;
+	batch.changes = r->list;
+	cmd.c_case = PB__COMMAND__C_PG_BATCH;
+	cmd.pg_batch = &batch;
+	r->svc->repairing = true;
+	svc_propose(r->svc, &cmd, on_repaired, NULL);
+}
+
+static void look_at_pool(struct repair *r, const Pb__Pool *pool)
+{
+	const struct mdm_rows *rows = mdm_rows(r->svc->st, pool->id);
+	struct svc_pool *p = svc_pool(r->svc, pool->id);
+
+	r->pool = pool;
+	r->counted = r->listed = false;
+	memset(r->left, 0, sizeof(r->left));
+	room_forget(p, r->now);
+	r->stuck = r->no_extra = r->waits = r->resting = r->rebuilding = r->degraded = 0;
+	for (uint32_t pg = 0; pg < rows->pg_count && r->n < REPAIR_BATCH_MAX; pg++)
+		look_at(r, rows, pg);
+	if (r->worn)
+		worn_look(r, rows);
+	/* Rounds follow each other quickly while much is rebuilt, and nothing new begins then. */
+	if (!r->rebuilding || r->now >= p->balance_ns) {
+		p->balance_ns = r->now + BALANCE_MS * SVC_MS;
+		balance_pool(r, rows);
+		progress_look(r->svc, &p->work[SVC_REBALANCE], r->off);
+	}
+	p->stuck = r->stuck;
+	p->no_extra = r->no_extra;
+	p->waits = r->waits;
+	p->resting = r->resting;
+	progress_look(r->svc, &p->work[SVC_REBUILD], r->degraded);
+}
+
+/* Its last volume may be gone, and with it all that was to be done. */
+static void forget_work(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct svc_pool *p = svc_pool(svc, pool->id);
+
+	p->stuck = p->no_extra = p->waits = p->resting = p->roles_off = 0;
+	for (unsigned i = 0; i < SVC_WORKS; i++)
+		progress_look(svc, &p->work[i], 0);
+}
+
+void ctl_repair(struct mdm_service *svc, uint64_t now)
+{
+	struct repair r = {.svc = svc, .now = now};
+
+	if (svc->repairing || now < svc->repair_backoff.until_ns ||
+	    (svc->repaired_version == svc->st->version && now < svc->repair_ns))
+		return;
+	svc->repaired_version = svc->st->version;
+	follow_devices(svc, now);
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		const struct svc_sds *known = svc_sds(svc, sds->id);
+
+		r.maintenance |= sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE;
+		r.cut |= known->torn_ns != 0;
+	}
+	r.waiting = r.cut;
+	r.worn = worn_any(svc);
+	r.change = ash_xcalloc(REPAIR_BATCH_MAX, sizeof(*r.change));
+	r.list = ash_xcalloc(REPAIR_BATCH_MAX, sizeof(*r.list));
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (pool->had_volume)
+			look_at_pool(&r, pool);
+		else
+			forget_work(svc, pool);
+	svc->repair_ns = r.waiting ? now + LOOK_MS * SVC_MS : ASH_TIME_NEVER;
+	if (r.n)
+		propose(&r);
+	free(r.change);
+	free(r.list);
+}

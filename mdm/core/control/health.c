@@ -1,0 +1,653 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Sick disks. A device whose errors or whose slowness exceed the budget of its pool is failed out
+ * as if it had been pulled: its copies are made anew elsewhere. It stays out until somebody
+ * readmits it.
+ *
+ * Slow is who takes many times as long as the others of its pool for a transfer, in most of the
+ * time for a whole period. That says something about the device only if nothing else explains it:
+ *   - it does no more work than the others, so it is not slow because everybody loads it;
+ *   - all that are slow are in one fault unit: else the pool is made of unequal disks, or the
+ *     network, or the load, is what is slow;
+ *   - nothing is missing from the pool. So a wrong verdict is followed by no other one before all
+ *     is whole again, and somebody has looked at the device.
+ * Errors speak for themselves. But what a controller or a cable does to all disks of a server must
+ * not take them out together: the next one goes only when the copies of the one before are made
+ * anew. And no copy is given up that could not be, nor the last one; the command itself sees to
+ * that, when it is applied.
+ *
+ * A slow SDS (slow_sds.h) makes all its devices slow, and they are evicted together. Timeouts count
+ * as errors only beyond what the other fault units have too.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/service_int.h"
+#include "mdm/core/state/reasons.h"
+
+#define LOOK_MS 5000u
+#define WORK_MIN 20u		 /* transfers in one look that say something */
+#define SLOW_MIN_NS (5 * SVC_MS) /* faster than that is not sick, whatever the others do */
+#define WORK_TIMES 2u		 /* so much more work than the others' explains any slowness */
+#define TELL_MS 3600000ull	 /* between two events about a device */
+#define TIMEOUT_ERRORS 10u	 /* weight of a timeout in DeviceStats.recent_errors */
+#define OTHERS_MIN 2u		 /* fault units to compare with, or to make copies anew in */
+
+/* Something that a device counts, and that is told when it grows. */
+struct svc_count {
+	uint64_t seen, told_ns;
+};
+
+struct svc_health {
+	uint64_t id, incarnation;
+	uint64_t work, wait_ns; /* as of the last look */
+	uint32_t slow_ms;	/* how long it has been slow; falls twice as fast */
+	uint32_t times; /* so many times slower than the others, at the last look; 0 = not */
+	bool known;
+	bool by_server;		   /* its SDS was rated slow during slow_ms */
+	uint64_t errors, repaired; /* as of the last event */
+	uint64_t told_ns, sick_told_ns;
+	uint64_t sick_ns; /* over its budget since; 0 = it is not */
+	struct svc_count differing, lost;
+};
+
+/* A fault unit in one look. @judged: its devices of which there is enough to say. @mean_ns, @work:
+ * what those of all others take and do, once somebody asked; 0 = not yet. */
+struct unit {
+	uint64_t id;
+	size_t judged;
+	uint64_t mean_ns, work;
+};
+
+/* One device in one look. */
+struct sample {
+	const Pb__Device *dev;
+	struct svc_health *h;
+	const Pb__DeviceStats *stats;
+	struct unit *unit;
+	uint64_t work, mean_ns; /* mean 0: too little to say */
+};
+
+struct look {
+	struct mdm_service *svc;
+	const Pb__Pool *pool;
+	struct sample *s;
+	size_t n;
+	uint64_t now;
+	struct unit *unit;
+	size_t units, judged_units;
+	/* Samples with a mean, in the order of that, and of their work. */
+	struct sample **by_mean, **by_work;
+	size_t judged;
+};
+
+static const Pb__Budget defaults = {.errors_per_hour = 50, .slow_times = 10, .slow_s = 60};
+
+const Pb__Budget *health_budget(const Pb__Pool *pool)
+{
+	return pool->budget ? pool->budget : &defaults;
+}
+
+static struct svc_health *health_of(struct mdm_service *svc, uint64_t id)
+{
+	struct svc_health *h = ash_htab_get(&svc->health, id);
+
+	if (!h) {
+		h = ash_xcalloc(1, sizeof(*h));
+		h->id = id;
+		if (ash_htab_put(&svc->health, id, h))
+			abort();
+	}
+	return h;
+}
+
+void health_forget(struct mdm_service *svc)
+{
+	struct svc_health *h;
+	size_t at = 0;
+
+	while ((h = ash_htab_next(&svc->health, &at, NULL)))
+		free(h);
+	ash_htab_done(&svc->health);
+	memset(&svc->health, 0, sizeof(svc->health));
+	svc->health_ns = 0;
+	svc->health_flying = false;
+}
+
+/* ---------------------------------------------------------------- samples */
+
+static uint64_t errors_of(const Pb__DeviceStats *s)
+{
+	return s->checksum_errors + s->medium_errors + s->write_errors + s->timeouts;
+}
+
+static void take(struct sample *x)
+{
+	struct svc_health *h = x->h;
+	const Pb__DeviceStats *s = x->stats;
+
+	if (!h->known) {
+		h->errors = errors_of(s);
+		h->repaired = s->repaired;
+		h->differing.seen = s->scrub_differing;
+		h->lost.seen = s->scrub_lost;
+	}
+	if (h->known && h->incarnation == x->dev->incarnation && s->work >= h->work) {
+		x->work = s->work - h->work;
+		if (x->work >= WORK_MIN)
+			x->mean_ns = (s->wait_ns - h->wait_ns) / x->work + 1;
+	}
+	if (h->incarnation != x->dev->incarnation)
+		h->slow_ms = h->times = 0; /* perhaps it was mended */
+	h->known = true;
+	h->incarnation = x->dev->incarnation;
+	h->work = s->work;
+	h->wait_ns = s->wait_ns;
+}
+
+static struct unit *unit_of(struct look *l, struct ash_htab *by_id, uint64_t id)
+{
+	struct unit *u = ash_htab_get(by_id, id);
+
+	if (u)
+		return u;
+	u = &l->unit[l->units++];
+	*u = (struct unit){.id = id};
+	if (ash_htab_put(by_id, id, u))
+		abort();
+	return u;
+}
+
+static int by_mean(const void *a, const void *b)
+{
+	uint64_t x = (*(struct sample *const *)a)->mean_ns,
+		 y = (*(struct sample *const *)b)->mean_ns;
+
+	return x < y ? -1 : x > y;
+}
+
+static int by_work(const void *a, const void *b)
+{
+	uint64_t x = (*(struct sample *const *)a)->work, y = (*(struct sample *const *)b)->work;
+
+	return x < y ? -1 : x > y;
+}
+
+static void sample(struct look *l)
+{
+	const struct mdm_state *st = l->svc->st;
+	struct ash_htab by_id = {0};
+
+	l->n = l->units = l->judged = l->judged_units = 0;
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = ash_htab_get(&l->svc->devs, dev->id);
+		struct sample *x = &l->s[l->n];
+
+		if (dev->pool != l->pool->id || dev->state != PB__DEVICE_STATE__DEVICE_UP || !d ||
+		    !d->reported)
+			continue;
+		l->n++;
+		*x = (struct sample){.dev = dev,
+				     .h = health_of(l->svc, dev->id),
+				     .stats = &d->stats,
+				     .unit = unit_of(l, &by_id, mdm_unit_of(st, dev->id))};
+		take(x);
+		if (!x->mean_ns)
+			continue;
+		l->judged_units += !x->unit->judged++;
+		l->by_mean[l->judged] = l->by_work[l->judged] = x;
+		l->judged++;
+	}
+	ash_htab_done(&by_id);
+	qsort(l->by_mean, l->judged, sizeof(*l->by_mean), by_mean);
+	qsort(l->by_work, l->judged, sizeof(*l->by_work), by_work);
+}
+
+/* ---------------------------------------------------------------- slow ones */
+
+/* The one in the middle, without those of that unit. There are others. */
+static const struct sample *median(struct sample *const *list, size_t n, const struct unit *without)
+{
+	size_t before = (n - without->judged) / 2;
+
+	for (;; list++)
+		if ((*list)->unit != without && !before--)
+			return *list;
+}
+
+/* What devices of other fault units take, and do. Return: from how many units they are. */
+static size_t others(const struct look *l, struct unit *u, uint64_t *ret_mean, uint64_t *ret_work)
+{
+	size_t units = l->judged_units - (u->judged != 0);
+
+	if (units && !u->mean_ns) {
+		u->mean_ns = median(l->by_mean, l->judged, u)->mean_ns;
+		u->work = median(l->by_work, l->judged, u)->work;
+	}
+	*ret_mean = u->mean_ns;
+	*ret_work = u->work;
+	return units;
+}
+
+static uint32_t times_slower(const struct look *l, const struct sample *x, uint32_t limit)
+{
+	uint64_t mean = 0, work = 0;
+
+	if (x->mean_ns < SLOW_MIN_NS || others(l, x->unit, &mean, &work) < OTHERS_MIN)
+		return 0;
+	if (x->work > WORK_TIMES * work || x->mean_ns / mean < limit)
+		return 0;
+	return x->mean_ns / mean < UINT32_MAX ? (uint32_t)(x->mean_ns / mean) : UINT32_MAX;
+}
+
+/* Devices that are slow in several fault units excuse each other. */
+static void weigh(struct look *l)
+{
+	uint32_t limit = health_budget(l->pool)->slow_times;
+	const struct unit *unit = NULL;
+	bool several = false;
+
+	for (size_t i = 0; i < l->n; i++) {
+		struct sample *x = &l->s[i];
+		const struct svc_sds *sds = ash_htab_get(&l->svc->sdss, x->dev->sds);
+		bool by_server = limit && sds && sds->slow.times >= limit;
+
+		x->h->times = by_server ? sds->slow.times : limit ? times_slower(l, x, limit) : 0;
+		/* A starved SDS makes its disks look slow too; the cause stays the SDS. */
+		if (by_server || !x->h->slow_ms)
+			x->h->by_server = by_server;
+		several |= x->h->times && unit && x->unit != unit;
+		if (x->h->times)
+			unit = x->unit;
+	}
+	for (size_t i = 0; i < l->n; i++) {
+		struct svc_health *h = l->s[i].h;
+
+		if (!l->s[i].mean_ns && !h->by_server)
+			continue; /* nothing new is known */
+		if (h->times && !several)
+			h->slow_ms += LOOK_MS;
+		else
+			h->slow_ms = h->slow_ms > 2 * LOOK_MS ? h->slow_ms - 2 * LOOK_MS : 0;
+	}
+}
+
+/* Ignores the devices of @except_sds, unless that is 0. */
+static bool all_up(const struct look *l, uint64_t except_sds)
+{
+	MDM_EACH(l->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == l->pool->id && dev->sds != except_sds &&
+		    dev->state != PB__DEVICE_STATE__DEVICE_UP)
+			return false;
+	return true;
+}
+
+/* Else one who has the other copy of something may be dead; that will be known soon. */
+static bool others_heard_since(const struct look *l, uint64_t device, uint64_t ns)
+{
+	const struct mdm_rows *rows = mdm_rows(l->svc->st, l->pool->id);
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		const struct mdm_row *row = &rows->row[pg];
+
+		if (mdm_row_find(row, device) < 0)
+			continue;
+		for (unsigned i = 0; i < row->replicas; i++) {
+			const struct mdm_replica *r = &row->replica[i];
+
+			if (r->device != device && r->state == ASH_REPLICA_IN_SYNC &&
+			    !svc_heard_since(l->svc, mdm_device(l->svc->st, r->device)->sds, ns))
+				return false;
+		}
+	}
+	return true;
+}
+
+static bool all_in_sync(const struct look *l)
+{
+	const struct mdm_rows *rows = mdm_rows(l->svc->st, l->pool->id);
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+		if (mdm_row_in_sync(&rows->row[pg]) < 2)
+			return false;
+	return true;
+}
+
+/* ---------------------------------------------------------------- verdicts */
+
+static void on_failed_out(struct mdm_service *svc, void *arg, int result,
+			  const struct mdm_result *res)
+{
+	svc->health_flying = false;
+	if (!result && ash_failed(&res->err))
+		svc_trace(svc, ASH_LOG_INFO, "event=not_failed_out why=\"%s\"", res->err.message);
+}
+
+static void fail_out(struct look *l, const struct sample *x, const char *reason)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdDeviceFailed c = PB__CMD_DEVICE_FAILED__INIT;
+
+	c.device = x->dev->id;
+	c.incarnation = x->dev->incarnation;
+	c.reason = (char *)reason;
+	c.out = true;
+	cmd.c_case = PB__COMMAND__C_DEVICE_FAILED;
+	cmd.device_failed = &c;
+	l->svc->health_flying = true;
+	svc_propose(l->svc, &cmd, on_failed_out, NULL);
+}
+
+static void ignore(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
+{
+}
+
+static void tell(struct look *l, const struct sample *x, Pb__Severity severity, const char *code,
+		 const char *text)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdEvent c = PB__CMD_EVENT__INIT;
+	Pb__Event e = PB__EVENT__INIT;
+	char object[80];
+
+	snprintf(object, sizeof(object), "device:%s", x->dev->name);
+	e.code = (char *)code;
+	e.severity = severity;
+	e.object = object;
+	e.message = (char *)text;
+	c.event = &e;
+	cmd.c_case = PB__COMMAND__C_EVENT;
+	cmd.event = &c;
+	svc_propose(l->svc, &cmd, ignore, NULL);
+}
+
+static bool is_named(const struct svc_dev *d, uint32_t pg)
+{
+	for (size_t i = 0; d && i < d->damaged_count; i++)
+		if (d->damaged[i] == pg)
+			return true;
+	return false;
+}
+
+bool health_is_damaged(const struct mdm_service *svc, uint64_t device, uint32_t pg)
+{
+	const struct svc_dev *d = ash_htab_get(&svc->devs, device);
+
+	return is_named(d, pg) || (d && d->stats.more_damaged);
+}
+
+/*
+ * All other copies of a group have blocks that are known not to be good, and this one has none: it
+ * may be the last that has their contents. Where it has some too they may be the same, which nobody
+ * can help. Copies whose servers are silent do not count: they may be dead.
+ */
+static void look_at_others(struct mdm_service *svc, const struct mdm_row *row, uint32_t pg,
+			   int kind, uint64_t id, uint64_t since_ns, struct health_others *ret)
+{
+	bool here = false, here_good = false, heard = false, good = false, unnamed = false;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		uint64_t device = row->replica[i].device;
+		const Pb__Device *dev = mdm_device(svc->st, device);
+		bool damaged = health_is_damaged(svc, device, pg);
+
+		if (row->replica[i].state != ASH_REPLICA_IN_SYNC)
+			continue;
+		if (mdm_belongs(svc->st, dev, kind, id)) {
+			here = true;
+			here_good |= !damaged;
+		} else if (links_known(svc, device) && svc_heard_since(svc, dev->sds, since_ns)) {
+			heard = true;
+			good |= !damaged;
+			unnamed |= !is_named(ash_htab_get(&svc->devs, device), pg);
+		}
+	}
+	ret->silent += here && !heard;
+	ret->damaged += here_good && heard && !good;
+	ret->named += here_good && heard && !unnamed;
+}
+
+void health_look_at_others(struct mdm_service *svc, int kind, uint64_t id, uint64_t since_ns,
+			   struct health_others *ret)
+{
+	*ret = (struct health_others){0};
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		const struct mdm_rows *rows = mdm_rows(svc->st, pool->id);
+
+		for (uint32_t pg = 0; pg < rows->pg_count && pool->had_volume; pg++)
+			look_at_others(svc, &rows->row[pg], pg, kind, id, since_ns, ret);
+		if (ret->damaged && !ret->pool)
+			ret->pool = pool;
+	}
+}
+
+static bool has_last_good_copy(const struct look *l, int kind, uint64_t id)
+{
+	struct health_others others;
+
+	health_look_at_others(l->svc, kind, id, 0, &others);
+	return others.damaged || others.silent;
+}
+
+/* What is kept for copies that are lost may be used. */
+static bool others_have_room(const struct look *l, int kind, uint64_t id)
+{
+	struct mdm_capacity cap;
+	bool known;
+
+	groups_capacity(l->svc, l->pool, 0, kind, id, &cap);
+	return ctl_pool_used(l->svc, l->pool->id, &known) <= cap.writable;
+}
+
+/* Why the device stays although it is over its budget; NULL: it has to go. */
+static const char *why_not(struct look *l, const struct sample *x, bool slow)
+{
+	int kind = slow && x->h->by_server ? PB__KIND__KIND_SDS : PB__KIND__KIND_DEVICE;
+	uint64_t id = kind == PB__KIND__KIND_SDS ? x->dev->sds : x->dev->id;
+
+	if (l->units - 1 < OTHERS_MIN)
+		return "its replicas cannot be rebuilt in another fault unit";
+	if (!others_have_room(l, kind, id))
+		return "the other devices lack space for its replicas (add devices or "
+		       "delete volumes)";
+	if (mdm_device_needed(l->svc->st, x->dev))
+		return "it holds the only current replica of some data";
+	if (!all_in_sync(l))
+		return "the pool is already degraded";
+	if (has_last_good_copy(l, kind, id))
+		return "the other replica of some of its data has damaged blocks (run "
+		       "`ashlar scrub start`) or is on an unresponsive SDS";
+	if (slow && !all_up(l, x->h->by_server ? id : 0))
+		return "another device of the pool is already missing";
+	return NULL;
+}
+
+/* An upper bound of the recent errors that are timeouts. */
+static uint64_t timeout_errors(const Pb__DeviceStats *s)
+{
+	return s->timeouts * TIMEOUT_ERRORS < s->recent_errors ? s->timeouts * TIMEOUT_ERRORS
+							       : s->recent_errors;
+}
+
+/* True if the device exceeds @budget only by timeouts that half the other units' devices share. */
+static bool timeouts_are_shared(const struct look *l, const struct sample *x, uint32_t budget)
+{
+	uint64_t excess = x->stats->recent_errors - budget + 1;
+	size_t peers = 0, sharing = 0;
+
+	if (timeout_errors(x->stats) < excess)
+		return false;
+	for (size_t i = 0; i < l->n; i++) {
+		peers += l->s[i].unit != x->unit;
+		sharing += l->s[i].unit != x->unit && timeout_errors(l->s[i].stats) >= excess;
+	}
+	return sharing && 2 * sharing >= peers;
+}
+
+/* Return: it is over its budget; @text says with what. */
+static bool is_sick(const struct look *l, const struct sample *x, bool *ret_slow, char *text,
+		    size_t room)
+{
+	const Pb__Budget *b = health_budget(l->pool);
+
+	*ret_slow = false;
+	if (b->errors_per_hour && x->stats->recent_errors >= b->errors_per_hour &&
+	    !timeouts_are_shared(l, x, b->errors_per_hour)) {
+		snprintf(text, room, "%u errors within an hour", x->stats->recent_errors);
+		return true;
+	}
+	if (!b->slow_times || !x->h->times || x->h->slow_ms / 1000 < b->slow_s)
+		return false;
+	*ret_slow = true;
+	if (x->h->by_server) {
+		snprintf(text, room, "its SDS responded %u times slower than its peers for %u s",
+			 x->h->times, x->h->slow_ms / 1000);
+		return true;
+	}
+	snprintf(text, room, "%u times slower than its peers for %u s", x->h->times,
+		 x->h->slow_ms / 1000);
+	return true;
+}
+
+static void judge(struct look *l, struct sample *x)
+{
+	char sick[100], text[400];
+	const char *why;
+	bool slow;
+
+	if (!is_sick(l, x, &slow, sick, sizeof(sick))) {
+		x->h->sick_ns = 0;
+		return;
+	}
+	if (!x->h->sick_ns)
+		x->h->sick_ns = l->now;
+	if (l->svc->health_flying || !others_heard_since(l, x->dev->id, x->h->sick_ns))
+		return;
+	why = why_not(l, x, slow);
+	if (!why) {
+		for (const struct sample *y = l->s; y < l->s + l->n; y++)
+			if (y == x || (slow && x->h->by_server && y->dev->sds == x->dev->sds))
+				fail_out(l, y, sick);
+		return;
+	}
+	if (x->h->sick_told_ns && l->now < x->h->sick_told_ns + TELL_MS * SVC_MS)
+		return;
+	x->h->sick_told_ns = l->now;
+	snprintf(text, sizeof(text),
+		 "device \"%s\" is failing (%s) but stays in use because %s; replace it",
+		 x->dev->name, sick, why);
+	tell(l, x, PB__SEVERITY__SEV_ERROR, "DEVICE_SICK", text);
+}
+
+/* What a scrub found and could not simply repair. */
+static void report_scrub(struct look *l, const struct sample *x, struct svc_count *c,
+			 uint64_t now_is, Pb__Severity severity, const char *code, const char *what)
+{
+	char text[300];
+
+	if (now_is < c->seen)
+		c->seen = 0; /* it was opened anew */
+	if (now_is == c->seen || (c->told_ns && l->now < c->told_ns + TELL_MS * SVC_MS))
+		return;
+	snprintf(text, sizeof(text), "scrubbing device \"%s\" of SDS \"%s\" found %llu blocks %s",
+		 x->dev->name, mdm_name(l->svc->st, PB__KIND__KIND_SDS, x->dev->sds),
+		 (unsigned long long)(now_is - c->seen), what);
+	c->seen = now_is;
+	c->told_ns = l->now;
+	tell(l, x, severity, code, text);
+}
+
+/* What was found and repaired since the last event about it. */
+static void report(struct look *l, struct sample *x)
+{
+	uint64_t errors = errors_of(x->stats), repaired = x->stats->repaired;
+	char text[300];
+
+	if (errors <= x->h->errors || (x->h->told_ns && l->now < x->h->told_ns + TELL_MS * SVC_MS))
+		return;
+	snprintf(text, sizeof(text),
+		 "device \"%s\" of SDS \"%s\": %llu new errors, %llu blocks repaired; see "
+		 "`ashlar device show`",
+		 x->dev->name, mdm_name(l->svc->st, PB__KIND__KIND_SDS, x->dev->sds),
+		 (unsigned long long)(errors - x->h->errors),
+		 (unsigned long long)(repaired > x->h->repaired ? repaired - x->h->repaired : 0));
+	x->h->errors = errors;
+	x->h->repaired = repaired;
+	x->h->told_ns = l->now;
+	tell(l, x, PB__SEVERITY__SEV_WARNING, "DEVICE_ERRORS", text);
+}
+
+/* ---------------------------------------------------------------- for others */
+
+void health_watch(struct mdm_service *svc, uint64_t now)
+{
+	struct look l = {.svc = svc, .now = now};
+	size_t most = svc->st->table[PB__KIND__KIND_DEVICE].count + 1;
+
+	if (now < svc->health_ns)
+		return;
+	svc->health_ns = now + LOOK_MS * SVC_MS;
+	slow_sds_rate(svc);
+	l.s = ash_xcalloc(most, sizeof(*l.s));
+	l.unit = ash_xcalloc(most, sizeof(*l.unit));
+	l.by_mean = ash_xcalloc(most, sizeof(struct sample *));
+	l.by_work = ash_xcalloc(most, sizeof(struct sample *));
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		l.pool = pool;
+		sample(&l);
+		weigh(&l);
+		for (size_t i = 0; i < l.n; i++) {
+			const struct sample *x = &l.s[i];
+
+			report(&l, &l.s[i]);
+			report_scrub(&l, x, &x->h->differing, x->stats->scrub_differing,
+				     PB__SEVERITY__SEV_CRITICAL, "COPIES_DIFFERED",
+				     "that differ between replicas despite valid checksums; the "
+				     "primary's were kept");
+			report_scrub(
+				&l, x, &x->h->lost, x->stats->scrub_lost, PB__SEVERITY__SEV_ERROR,
+				"BLOCKS_LOST",
+				"with no valid replica; reads fail until they are overwritten");
+			judge(&l, &l.s[i]);
+		}
+	}
+	free(l.s);
+	free(l.unit);
+	free(l.by_mean);
+	free(l.by_work);
+}
+
+void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		const struct svc_sds *known = ash_htab_get(&svc->sdss, sds->id);
+
+		if (sds->up && known && known->slow.times >= defaults.slow_times)
+			mdm_reason_add(
+				q, MDM_WARNING, "SDS_SLOW", "sds", sds->name,
+				"SDS \"%s\" responds in %u ms, %u times slower than its peers; "
+				"check its CPU load and network",
+				sds->name, known->slow.rtt_us / 1000, known->slow.times);
+	}
+}
+
+bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room)
+{
+	const struct svc_health *h = ash_htab_get(&svc->health, dev->id);
+	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+
+	if (*dev->out)
+		snprintf(text, room, "was evicted (%s): replace it, or run `ashlar device readmit`",
+			 dev->out);
+	else if (dev->state != PB__DEVICE_STATE__DEVICE_UP || !d || !d->reported)
+		return false;
+	else if (d->stats.recent_errors)
+		snprintf(text, room, "had %u errors within the last hour", d->stats.recent_errors);
+	else if (h && h->times && !h->by_server)
+		snprintf(text, room, "is %u times slower than its peers", h->times);
+	else
+		return false;
+	return true;
+}

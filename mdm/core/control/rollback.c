@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: MIT */
+#include "mdm/core/control/rollback.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/switches.h"
+#include "mdm/core/state/gate.h"
+#include "mdm/core/state/reasons.h"
+
+#define REPLICATE_MS 5000
+#define ADVICE "start the original server or disk, or see `ashlar device accept-rollback --help`"
+
+static void ignore(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
+{
+}
+
+/* A proposed event, unlike one raised in apply, is the same on MDMs of every release. */
+static void raise_event(struct mdm_service *svc, Pb__Severity severity, const char *code,
+			char *object, char *message)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdEvent body = PB__CMD_EVENT__INIT;
+	Pb__Event event = PB__EVENT__INIT;
+
+	event.code = (char *)code;
+	event.severity = severity;
+	event.object = object;
+	event.message = message;
+	body.event = &event;
+	cmd.c_case = PB__COMMAND__C_EVENT;
+	cmd.event = &body;
+	svc_propose(svc, &cmd, ignore, NULL);
+}
+
+/* ---------------------------------------------------------------- sequence numbers */
+
+/* What this leader has heard of the device's current incarnation. */
+static const struct svc_label *heard(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	static const struct svc_label nothing;
+	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+
+	return d && d->label.incarnation == dev->incarnation ? &d->label : &nothing;
+}
+
+static struct svc_label *heard_for_update(struct mdm_service *svc, const Pb__Device *dev)
+{
+	struct svc_label *label = &svc_dev(svc, dev->id)->label;
+
+	if (label->incarnation != dev->incarnation)
+		*label = (struct svc_label){.incarnation = dev->incarnation};
+	return label;
+}
+
+void rollback_heard(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *stats)
+{
+	struct svc_label *label = heard_for_update(svc, dev);
+
+	if (stats->incarnation != dev->incarnation || stats->label_seq <= label->seq)
+		return;
+	label->seq = stats->label_seq;
+	label->changed_seq = stats->changed_seq;
+}
+
+/* Idle devices rewrite their labels too. That causes no log entry until they go down. */
+static bool is_due(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	const struct svc_label *label = heard(svc, dev);
+	bool up = dev->state == PB__DEVICE_STATE__DEVICE_UP;
+
+	return (up ? label->changed_seq : label->seq) > dev->label_seq;
+}
+
+void rollback_tick(struct mdm_service *svc, uint64_t now)
+{
+	size_t most = svc->st->table[PB__KIND__KIND_DEVICE].count + 1;
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdLabelSeqs body = PB__CMD_LABEL_SEQS__INIT;
+	Pb__LabelSeq *entries;
+
+	if (now < svc->label_seqs_ns || !mdm_gate_enabled(svc->st, ASH_GATE_ROLLBACK_DETECTION))
+		return;
+	svc->label_seqs_ns = now + REPLICATE_MS * SVC_MS;
+	entries = ash_xcalloc(most, sizeof(*entries));
+	body.labels = ash_xcalloc(most, sizeof(Pb__LabelSeq *));
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		Pb__LabelSeq *entry = &entries[body.n_labels];
+
+		if (!is_due(svc, dev))
+			continue;
+		pb__label_seq__init(entry);
+		entry->device = dev->id;
+		entry->incarnation = dev->incarnation;
+		entry->seq = heard(svc, dev)->seq;
+		body.labels[body.n_labels++] = entry;
+	}
+	cmd.c_case = PB__COMMAND__C_LABEL_SEQS;
+	cmd.label_seqs = &body;
+	if (body.n_labels)
+		svc_propose(svc, &cmd, ignore, NULL);
+	free(body.labels);
+	free(entries);
+}
+
+/* ---------------------------------------------------------------- verdicts */
+
+static uint64_t last_seq(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	uint64_t seq = heard(svc, dev)->seq;
+
+	return seq > dev->label_seq ? seq : dev->label_seq;
+}
+
+static const Pb__Device *device_of(const struct mdm_service *svc, uint64_t sds,
+				   const Pb__FoundDevice *found)
+{
+	const Pb__Device *dev = mdm_device(svc->st, found->device);
+
+	return dev && dev->sds == sds && mdm_bytes_equal(&dev->uuid, &found->uuid) ? dev : NULL;
+}
+
+static bool is_behind(const struct mdm_service *svc, const Pb__Device *dev,
+		      const Pb__FoundDevice *found)
+{
+	if (!dev->incarnation || found->incarnation > dev->incarnation)
+		return false;
+	/* For an open device, CmdDeviceOpened judges the incarnation. */
+	if (found->incarnation < dev->incarnation || !mdm_bytes_equal(&dev->nonce, &found->nonce))
+		return !found->open && ASH_RULE(INCARNATION);
+	/* An open device is behind if its server was restored together with its memory. The report
+	 * of one that is up has only been overtaken by a heartbeat. */
+	if (found->open ? dev->state == PB__DEVICE_STATE__DEVICE_UP : dev->rollback_accepted)
+		return false;
+	/* An older SDS reports no number. */
+	return found->label_seq && found->label_seq < last_seq(svc, dev) && ASH_RULE(LABEL_SEQ);
+}
+
+/* The process that is registered for its SDS has shown an older image of it. */
+static bool is_refused(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	const Pb__Sds *sds = mdm_sds(svc->st, dev->sds);
+
+	return dev->state != PB__DEVICE_STATE__DEVICE_UP && sds->session.len == 16 &&
+	       !memcmp(heard(svc, dev)->refused_process, sds->session.data, 16);
+}
+
+struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *found)
+{
+	struct mdm_service *svc = s->svc;
+	const Pb__Device *dev = device_of(svc, s->sds, found);
+	struct svc_label *label;
+	char object[80], text[640];
+
+	if (!dev || !is_behind(svc, dev, found))
+		return ash_error_ok();
+	label = heard_for_update(svc, dev);
+	if (dev->state != PB__DEVICE_STATE__DEVICE_UP &&
+	    memcmp(label->refused_process, s->process, 16) != 0) {
+		memcpy(label->refused_process, s->process, 16);
+		snprintf(object, sizeof(object), "device:%s", dev->name);
+		snprintf(text, sizeof(text),
+			 "device \"%s\" refused: the disk on %s was rolled back or cloned "
+			 "(label %llu.%llu, last reported %llu.%llu); " ADVICE,
+			 dev->name, mdm_sds(svc->st, dev->sds)->control_address,
+			 (unsigned long long)found->incarnation,
+			 (unsigned long long)found->label_seq, (unsigned long long)dev->incarnation,
+			 (unsigned long long)last_seq(svc, dev));
+		raise_event(svc, PB__SEVERITY__SEV_ERROR, "DEVICE_ROLLED_BACK", object, text);
+	}
+	return ash_error_make(ASH_E_DENIED, "the disk was rolled back or cloned; " ADVICE);
+}
+
+bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->sds == sds->id && dev->state == PB__DEVICE_STATE__DEVICE_UP)
+			return false;
+	for (size_t i = 0; i < r->n_devices; i++) {
+		const Pb__Device *dev = device_of(svc, sds->id, r->devices[i]);
+
+		if (dev && is_refused(svc, dev) && !is_behind(svc, dev, r->devices[i]))
+			return true;
+	}
+	return false;
+}
+
+void rollback_note_address(struct mdm_service *svc, const Pb__Sds *sds, const char *before)
+{
+	char object[80], text[640];
+
+	if (!*before || !strcmp(before, sds->control_address))
+		return;
+	snprintf(object, sizeof(object), "sds:%s", sds->name);
+	snprintf(text, sizeof(text),
+		 "SDS \"%s\" registered at %s instead of %s; if it was not moved, look for a clone",
+		 sds->name, sds->control_address, before);
+	raise_event(svc, PB__SEVERITY__SEV_WARNING, "SDS_MOVED", object, text);
+}
+
+bool rollback_add_reason(const struct mdm_service *svc, const Pb__Device *dev, Pb__QueryReply *q)
+{
+	if (!is_refused(svc, dev))
+		return false;
+	mdm_reason_add(q, MDM_DEGRADED, "DEVICE_ROLLED_BACK", "device", dev->name,
+		       "device \"%s\" was rolled back or cloned; " ADVICE, dev->name);
+	return true;
+}

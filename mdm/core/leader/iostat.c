@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/leader/iostat.h"
+
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/service_int.h"
+
+#define SWEEP_NS (60000 * SVC_MS)
+
+static void add(struct ash_iostat *t, Pb__Kind kind, uint64_t id, const Pb__IoCounter *c,
+		uint32_t interval_ms)
+{
+	ash_iostat_add(ash_iostat_get(t, kind, id, c->op), c, interval_ms);
+}
+
+/* An SDS counts by mapping and by device; all other objects are sums of those. */
+static void aggregate(const struct mdm_state *st, struct ash_iostat *t, const Pb__IoReport *report,
+		      uint32_t interval_ms)
+{
+	for (size_t i = 0; i < report->n_counters; i++) {
+		const Pb__IoCounter *c = report->counters[i];
+		const Pb__Mapping *m = mdm_mapping(st, c->id);
+		const Pb__Device *dev = m ? NULL : mdm_device(st, c->id);
+
+		if ((unsigned)c->op >= ASH_IOSTAT_OPS)
+			continue;
+		if (m) {
+			add(t, PB__KIND__KIND_VOLUME, m->volume, c, interval_ms);
+			add(t, PB__KIND__KIND_SDC, m->sdc, c, interval_ms);
+		} else if (dev) {
+			add(t, PB__KIND__KIND_DEVICE, dev->id, c, interval_ms);
+			add(t, PB__KIND__KIND_SDS, dev->sds, c, interval_ms);
+			add(t, PB__KIND__KIND_POOL, dev->pool, c, interval_ms);
+			add(t, PB__KIND__KIND_NONE, 0, c, interval_ms);
+		}
+	}
+}
+
+static void drop_removed_objects(struct mdm_service *svc)
+{
+	size_t count;
+	Pb__IoCounter **list = ash_iostat_list(&svc->iostat.totals, &count);
+
+	for (size_t i = 0; i < count; i++)
+		if (list[i]->id && !mdm_find(svc->st, list[i]->kind, list[i]->id))
+			ash_iostat_remove(&svc->iostat.totals, list[i]);
+	free(list);
+	svc->iostat.sweep_ns = svc_now(svc) + SWEEP_NS;
+}
+
+void mdm_iostat_take(struct mdm_service *svc, uint64_t sds, const Pb__IoReport *report)
+{
+	struct mdm_iostat *io = &svc->iostat;
+	Pb__IoReport *previous;
+
+	if (!report || !report->interval_ms)
+		return;
+	previous = ash_htab_remove(&io->reports, sds);
+	if (previous)
+		mdm_pb_free(previous);
+	if (report->n_counters && ash_htab_put(&io->reports, sds, mdm_pb_clone(report)))
+		abort();
+	aggregate(svc->st, &io->totals, report, 1000);
+	if (svc_now(svc) >= io->sweep_ns)
+		drop_removed_objects(svc);
+}
+
+static void copy_to_reply(const struct ash_iostat *t, Pb__QueryReply *q)
+{
+	q->io = ash_iostat_list(t, &q->n_io);
+	for (size_t i = 0; i < q->n_io; i++)
+		q->io[i] = mdm_pb_clone(q->io[i]);
+}
+
+void mdm_iostat_rates(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	struct ash_iostat rates = {0};
+
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		const Pb__IoReport *report = ash_htab_get(&svc->iostat.reports, sds->id);
+
+		if (report && sds->up)
+			aggregate(svc->st, &rates, report, report->interval_ms);
+	}
+	copy_to_reply(&rates, q);
+	ash_iostat_done(&rates);
+}
+
+void mdm_iostat_totals(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	drop_removed_objects(svc);
+	copy_to_reply(&svc->iostat.totals, q);
+}
+
+void mdm_iostat_forget(struct mdm_iostat *io)
+{
+	Pb__IoReport *report;
+
+	for (size_t cursor = 0; (report = ash_htab_next(&io->reports, &cursor, NULL));)
+		mdm_pb_free(report);
+	ash_htab_done(&io->reports);
+	ash_iostat_done(&io->totals);
+	memset(io, 0, sizeof(*io));
+}

@@ -1,0 +1,559 @@
+/* SPDX-License-Identifier: MIT */
+/* Questions: state and health in numbers, events, the map. Answered by any MDM. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/size.h"
+#include "mdm/core/control/rollback.h"
+#include "mdm/core/service_int.h"
+#include "mdm/core/state/mapping_probe.h"
+#include "mdm/core/state/reasons.h"
+
+#define EVENTS_DEFAULT 100
+#define NAMED_FENCES 100 /* more would take long to name, and to read */
+
+struct report {
+	struct mdm_service *svc;
+	Pb__QueryReply *q;
+};
+
+/* ---------------------------------------------------------------- pools */
+
+/* What the leader's last look at the rows found. */
+static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s)
+{
+	const struct svc_pool *p = svc_pool(r->svc, pool->id);
+
+	if (p->waits)
+		mdm_reason_add_pool(r->q, MDM_WARNING, "REBUILD_DELAYED", s,
+				    "%u PGs degraded; rebuild starts after a grace period of %u s "
+				    "(`ashlar pool set --rebuild-grace`)",
+				    p->waits, pool->rebuild_grace_ms / 1000);
+	if (p->stuck)
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "REBUILD_BLOCKED", s,
+			"rebuild of %u PGs is blocked: no device in another fault unit is "
+			"up and has free space; restore the lost devices, add devices, or "
+			"delete volumes",
+			p->stuck);
+	if (p->no_extra)
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "MAINTENANCE_BLOCKED", s,
+			"%u PGs cannot get an extra replica for protected maintenance: no "
+			"device in a third fault unit is up and has free space; add "
+			"devices, or re-enter maintenance without --protected",
+			p->no_extra);
+}
+
+/* Its other copy comes back when the maintenance of that server ends, and nothing is done before.
+ */
+static bool waits_for_maintenance(const struct mdm_state *st, const struct mdm_row *row)
+{
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].state == ASH_REPLICA_ABSENT &&
+		    mdm_is_away(st, row->replica[i].device))
+			return !maintain_protects(st, row->replica[i].device);
+	return false;
+}
+
+/* Then ctl_place() does it, in a moment. */
+static bool can_be_placed(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	uint64_t first = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		uint64_t unit = mdm_unit_of(st, dev->id);
+
+		if (dev->pool != pool->id || !mdm_device_usable(st, dev))
+			continue;
+		if (first && unit != first)
+			return true;
+		first = unit;
+	}
+	return false;
+}
+
+static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s)
+{
+	const struct mdm_rows *rows = mdm_rows(r->svc->st, pool->id);
+	uint32_t unplaced = 0;
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		const struct mdm_row *row = &rows->row[pg];
+		bool building = false;
+
+		for (unsigned i = 0; i < row->replicas; i++)
+			building |= row->replica[i].state == ASH_REPLICA_BUILDING;
+		if (!row->replicas || (!row->primary && !pool->had_volume))
+			unplaced++;
+		else if (!row->primary)
+			s->failed_pgs++;
+		else if (mdm_row_in_sync(row) < 2 && waits_for_maintenance(r->svc->st, row))
+			s->maintenance_pgs++;
+		else if (mdm_row_in_sync(row) < 2)
+			s->degraded_pgs++;
+		s->building_pgs += building;
+	}
+	s->pgs = rows->pg_count;
+	if (unplaced)
+		mdm_reason_add_pool(r->q, MDM_WARNING, "PG_UNPLACED", s,
+				    "%u of %u PGs are not placed%s", unplaced, s->pgs,
+				    can_be_placed(r->svc->st, pool)
+					    ? " yet: placement is in progress"
+					    : ": devices in two fault units are needed");
+	if (s->failed_pgs)
+		mdm_reason_add(
+			r->q, MDM_FAILED, "PG_UNAVAILABLE", "pool", pool->name,
+			"storage pool \"%s\": %u PGs unavailable (no current copy available)",
+			pool->name, s->failed_pgs);
+	if (s->degraded_pgs) {
+		mdm_reason_add(r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
+			       "storage pool \"%s\": %u PGs degraded (one current copy only)",
+			       pool->name, s->degraded_pgs);
+	}
+	if (s->maintenance_pgs)
+		mdm_reason_add(r->q, MDM_WARNING, "PG_MAINTENANCE", "pool", pool->name,
+			       "storage pool \"%s\": %u PGs have one current copy while a server "
+			       "is in maintenance",
+			       pool->name, s->maintenance_pgs);
+	if (svc_serves(r->svc))
+		tell_rebuild(r, pool, s);
+	r->q->pgs += s->pgs;
+	r->q->degraded_pgs += s->degraded_pgs;
+	r->q->failed_pgs += s->failed_pgs;
+}
+
+static uint64_t percent_of(uint64_t part, uint64_t whole)
+{
+	return whole ? (part * 100 + whole - 1) / whole : 0;
+}
+
+static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct mdm_capacity *cap,
+			  Pb__PoolStatus *s)
+{
+	uint32_t closed = room_closed_groups(r->svc, pool);
+	char spare[24], unit[24];
+
+	if (cap->devices && cap->units < 2)
+		mdm_reason_add_pool(r->q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
+				    "all devices are in one fault unit; two replicas need two");
+	if (cap->units >= 3 && cap->spare < cap->largest_unit)
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "POOL_SPARE_LOW", s,
+			"spare of %s is below the largest fault unit, %s, so its loss may "
+			"not be fully rebuilt; run `ashlar pool set --pool %s --spare %llu%%`",
+			ash_size_format(cap->spare, spare, sizeof(spare)),
+			ash_size_format(cap->largest_unit, unit, sizeof(unit)), pool->name,
+			(unsigned long long)percent_of(cap->largest_unit, cap->raw));
+	if (cap->devices && 2ull * s->pgs / cap->devices < MDM_REPLICAS_GOOD)
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
+			"only %llu replicas per device (%d recommended): devices will fill "
+			"unevenly; use a pool with more PGs",
+			(unsigned long long)(2ull * s->pgs / cap->devices), MDM_REPLICAS_GOOD);
+	if (closed)
+		mdm_reason_add_pool(r->q, MDM_DEGRADED, "POOL_FULL", s,
+				    "%u of %u PGs are full: a device has only spare and reserved "
+				    "capacity left; add devices, discard, or delete volumes",
+				    closed, s->pgs);
+	if (s->capacity->usable && percent_of(s->capacity->used, s->capacity->usable) >= 90)
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "POOL_NEAR_FULL", s,
+			"%llu %% of the usable capacity is in use",
+			(unsigned long long)percent_of(s->capacity->used, s->capacity->usable));
+}
+
+static void add_capacity(Pb__CapacityUse *sum, const Pb__CapacityUse *c)
+{
+	sum->raw += c->raw;
+	sum->spare += c->spare;
+	sum->used += c->used;
+	sum->usable += c->usable;
+	sum->free += c->free;
+	sum->provisioned += c->provisioned;
+	sum->untold |= c->untold;
+}
+
+static void add_volume_use(struct report *r)
+{
+	struct ash_htab by_node = {0};
+
+	MDM_EACH(r->svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		Pb__VolumeUse *use = ash_xcalloc(1, sizeof(*use));
+
+		pb__volume_use__init(use);
+		use->volume = vol->id;
+		r->q->volumes = mdm_list_grow(r->q->volumes, r->q->n_volumes);
+		r->q->volumes[r->q->n_volumes++] = use;
+		if (ash_htab_put(&by_node, vol->node, &use->allocated))
+			abort();
+	}
+	room_allocated(r->svc, 0, &by_node);
+	ash_htab_done(&by_node);
+}
+
+/* raw and spare count every byte of the devices; the rest counts one copy of the data. Free is what
+ * thin volumes can still write: what data servers keep for others is not. */
+static void add_pool(struct report *r, const Pb__Pool *pool)
+{
+	Pb__PoolStatus *s = ash_xcalloc(1, sizeof(*s));
+	struct mdm_capacity cap;
+	uint64_t taken;
+	bool known;
+
+	pb__pool_status__init(s);
+	s->pool = pool->id;
+	mdm_set_string(&s->name, pool->name);
+	count_groups(r, pool, s);
+	groups_capacity(r->svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
+	s->capacity = ash_xcalloc(1, sizeof(*s->capacity));
+	pb__capacity_use__init(s->capacity);
+	s->capacity->raw = cap.raw;
+	s->capacity->spare = cap.spare;
+	s->capacity->usable = cap.writable;
+	s->capacity->used = ctl_pool_used(r->svc, pool->id, &known);
+	s->capacity->provisioned = cap.thick + cap.thin;
+	s->capacity->untold = !svc_serves(r->svc) || !groups_told(r->svc, pool);
+	taken = room_taken(r->svc, pool, &known);
+	s->capacity->free = cap.writable > taken ? cap.writable - taken : 0;
+	warn_capacity(r, pool, &cap, s);
+	if (svc_serves(r->svc))
+		progress_tell(r->svc, pool, r->q);
+	add_capacity(r->q->capacity, s->capacity);
+	r->q->pools = mdm_list_grow(r->q->pools, r->q->n_pools);
+	r->q->pools[r->q->n_pools++] = s;
+}
+
+/* ---------------------------------------------------------------- servers, devices, volumes */
+
+/* Nobody knows volumes by their nodes. One that was deleted has none left. */
+static const char *volume_of(const struct mdm_state *st, uint64_t node)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->node == node)
+			return vol->name;
+	return "(deleted)";
+}
+
+static void tell_fences(struct report *r)
+{
+	const struct mdm_state *st = r->svc->st;
+	size_t count = st->table[PB__KIND__KIND_FENCE].count;
+
+	if (count > NAMED_FENCES) {
+		mdm_reason_add(r->q, MDM_WARNING, "UNMAP_PENDING", NULL, NULL,
+			       "%zu unmaps are not confirmed by all SDSs yet", count);
+		return;
+	}
+	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
+		mdm_reason_add(r->q, MDM_WARNING, "UNMAP_PENDING", "volume", volume_of(st, f->node),
+			       "the unmap of volume \"%s\" from SDC \"%s\" is not confirmed by %zu "
+			       "SDSs yet",
+			       volume_of(st, f->node), mdm_name(st, PB__KIND__KIND_SDC, f->sdc),
+			       f->n_pending_sds);
+}
+
+static const char *device_code(struct mdm_service *svc, const Pb__Device *dev)
+{
+	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+
+	if (leave_held_up(svc, dev))
+		return "DEVICE_REMOVAL_BLOCKED";
+	if (*dev->out)
+		return "DEVICE_EVICTED";
+	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
+		return "DEVICE_FAILED";
+	if (dev->state == PB__DEVICE_STATE__DEVICE_DOWN)
+		return "DEVICE_DOWN";
+	return d && d->stats.recent_errors ? "DEVICE_ERRORS" : "DEVICE_SLOW";
+}
+
+static void add_servers(struct report *r)
+{
+	const struct mdm_state *st = r->svc->st;
+	const struct svc_sds *cut;
+
+	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		if (sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE)
+			mdm_reason_add(r->q, MDM_WARNING, "SDS_MAINTENANCE", "sds", sds->name,
+				       "SDS \"%s\" %s maintenance%s", sds->name,
+				       sds->maintenance_ends ? "is leaving" : "is in",
+				       sds->up ? "" : ", and is down");
+		cut = ash_htab_get(&r->svc->sdss, sds->id);
+		if (cut && cut->cut.ns) {
+			mdm_reason_add(r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
+				       "SDS \"%s\" is partitioned from %u peers but reachable "
+				       "from the MDM: check the network between the SDSs",
+				       sds->name, cut->cut_peers);
+		} else if (cut && cut->yields.ns) {
+			mdm_reason_add(r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
+				       "SDS \"%s\" is partitioned from %u peers that more clients "
+				       "can reach: check the network between the SDSs",
+				       sds->name, cut->cut_peers);
+		}
+		if (sds->up || mdm_sds_is_away(sds))
+			continue;
+		mdm_reason_add(r->q, MDM_DEGRADED,
+			       sds->session.len ? "SDS_DOWN" : "SDS_UNREGISTERED", "sds", sds->name,
+			       sds->session.len ? "SDS \"%s\" is down"
+						: "SDS \"%s\" has never registered",
+			       sds->name);
+	}
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const char *what = dev->state == PB__DEVICE_STATE__DEVICE_FAILED ? "has failed"
+				   : dev->state == PB__DEVICE_STATE__DEVICE_DOWN ? "is not open"
+										 : NULL;
+		char health[300];
+
+		if (rollback_add_reason(r->svc, dev, r->q))
+			continue;
+		if (leave_held_up(r->svc, dev))
+			what = "is drained, but thick volumes need its capacity: add "
+			       "devices, delete volumes, or run `ashlar device remove --cancel`";
+		else if (health_text(r->svc, dev, health, sizeof(health)))
+			what = health;
+		if (!what ||
+		    (dev->state == PB__DEVICE_STATE__DEVICE_DOWN && mdm_is_away(st, dev->id)))
+			continue;
+		mdm_reason_add(r->q,
+			       dev->state == PB__DEVICE_STATE__DEVICE_UP ? MDM_WARNING
+									 : MDM_DEGRADED,
+			       device_code(r->svc, dev), "device", dev->name,
+			       "device \"%s\" of SDS \"%s\" %s", dev->name,
+			       mdm_name(st, PB__KIND__KIND_SDS, dev->sds), what);
+	}
+	health_tell_slow_servers(r->svc, r->q);
+	tell_fences(r);
+	mdm_probe_warn(st, r->q);
+}
+
+static void count_row(const struct ash_htab *by_device, const struct mdm_row *row)
+{
+	for (unsigned i = 0; i < row->replicas; i++) {
+		Pb__DeviceStats *d = ash_htab_get(by_device, row->replica[i].device);
+
+		if (!d || row->replica[i].state == ASH_REPLICA_ABSENT)
+			continue;
+		d->copies++;
+		d->primaries += row->primary == i + 1;
+	}
+}
+
+/* Groups that the devices have a part in, in one pass over all rows. */
+static void count_copies(struct report *r)
+{
+	struct ash_htab by_device = {0};
+
+	for (size_t i = 0; i < r->q->n_devices; i++) {
+		r->q->devices[i]->copies = r->q->devices[i]->primaries = 0;
+		if (ash_htab_put(&by_device, r->q->devices[i]->device, r->q->devices[i]))
+			abort();
+	}
+	MDM_EACH(r->svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		const struct mdm_rows *rows = mdm_rows(r->svc->st, pool->id);
+
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+			count_row(&by_device, &rows->row[pg]);
+	}
+	ash_htab_done(&by_device);
+}
+
+static void add_device_stats(struct report *r)
+{
+	MDM_EACH(r->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = ash_htab_get(&r->svc->devs, dev->id);
+
+		if (!d || !d->reported)
+			continue;
+		r->q->devices = mdm_list_grow(r->q->devices, r->q->n_devices);
+		r->q->devices[r->q->n_devices++] = mdm_pb_clone(&d->stats);
+	}
+	count_copies(r);
+	MDM_EACH(r->svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		const struct svc_sds *known = ash_htab_get(&r->svc->sdss, sds->id);
+
+		for (size_t i = 0; known && i < known->resyncs; i++) {
+			r->q->resync = mdm_list_grow(r->q->resync, r->q->n_resync);
+			r->q->resync[r->q->n_resync++] = mdm_pb_clone(known->resync[i]);
+		}
+	}
+}
+
+static void add_sdc_sessions(struct report *r)
+{
+	struct mdm_port *port = r->svc->port;
+
+	ash_list_each(l, &r->svc->sessions) {
+		struct mdm_session *s = ash_container_of(l, struct mdm_session, node);
+		Pb__SdcSession *row;
+
+		if (s->role != SVC_SDC || !s->sdc)
+			continue;
+		row = ash_xcalloc(1, sizeof(*row));
+		pb__sdc_session__init(row);
+		row->sdc = s->sdc;
+		if (port->from)
+			mdm_set_string(&row->from, port->from(port, s));
+		r->q->sdc_sessions = mdm_list_grow(r->q->sdc_sessions, r->q->n_sdc_sessions);
+		r->q->sdc_sessions[r->q->n_sdc_sessions++] = row;
+	}
+}
+
+/* ---------------------------------------------------------------- MDMs, events */
+
+static void tell_mdm(struct report *r, const Pb__MdmStatus *s)
+{
+	if (!r->svc->leader)
+		return;
+	for (size_t i = 0; s->reachable && i < s->n_down_raft_addresses; i++)
+		mdm_reason_add(r->q, MDM_WARNING, "MDM_PATH_DOWN", "mdm", s->name,
+			       "the leader cannot reach MDM \"%s\" at %s", s->name,
+			       s->down_raft_addresses[i]);
+	if (!strcmp(s->state, "joining"))
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_JOINING", "mdm", s->name,
+			       "MDM \"%s\" is joining%s%s", s->name, *s->why ? ": " : "", s->why);
+	else if (!s->reachable)
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_UNREACHABLE", "mdm", s->name,
+			       "MDM \"%s\" is not reachable", s->name);
+}
+
+/* Of the cluster as a whole; @going: members of the log that are no longer listed. */
+static void tell_mdms(struct report *r, uint32_t going)
+{
+	size_t n = r->svc->st->table[PB__KIND__KIND_MDM].count, managers = 0;
+
+	MDM_EACH(r->svc->st, PB__KIND__KIND_MDM, Pb__MdmMember, m)
+		managers += m->role == PB__MDM_ROLE__MDM_MANAGER;
+	if (going)
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_LEAVING", NULL, NULL,
+			       "%u removed MDMs are still Raft members; do not stop them yet",
+			       going);
+	/* One more survives no loss more, and can be lost itself. */
+	if (n && n % 2 == 0)
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_EVEN_COUNT", NULL, NULL,
+			       "%zu MDMs tolerate no more failures than %zu; add or remove one", n,
+			       n - 1);
+	/* Tie-breakers vote, and serve nobody. */
+	if (n > 2 && managers == 1)
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_SINGLE_MANAGER", NULL, NULL,
+			       "only one of %zu MDMs is a manager, so there is no MDM failover; "
+			       "replace a tie-breaker with a manager",
+			       n);
+}
+
+static void add_mdms(struct report *r)
+{
+	uint32_t joining = 0;
+
+	r->q->mdms_left = ctl_members_left(r->svc);
+	MDM_EACH(r->svc->st, PB__KIND__KIND_MDM, Pb__MdmMember, m) {
+		Pb__MdmStatus *s = ash_xcalloc(1, sizeof(*s));
+		bool self = m->id == r->svc->own_id;
+
+		pb__mdm_status__init(s);
+		s->id = m->id;
+		s->role = m->role;
+		mdm_set_string(&s->name, m->name);
+		mdm_set_string(&s->client_address, m->client_address);
+		mdm_set_string(&s->raft_address, m->raft_address);
+		if (self) {
+			s->applied = r->svc->st->applied;
+			s->reachable = true;
+		}
+		if (r->svc->port->member_status)
+			r->svc->port->member_status(r->svc->port, s);
+		if (!*s->state)
+			mdm_set_string(&s->state, self && r->svc->leader ? "leader" : "member");
+		mdm_set_string(&s->why, ctl_members_why(r->svc, m->id));
+		tell_mdm(r, s);
+		joining += !strcmp(s->state, "joining");
+		r->q->mdms = mdm_list_grow(r->q->mdms, r->q->n_mdms);
+		r->q->mdms[r->q->n_mdms++] = s;
+	}
+	if (r->svc->leader)
+		tell_mdms(r, r->q->mdms_left > joining ? r->q->mdms_left - joining : 0);
+}
+
+/* Those with a number above @after; without it the newest. */
+static void add_events(struct report *r, uint64_t after, uint32_t limit)
+{
+	const struct mdm_state *st = r->svc->st;
+	size_t from = 0;
+
+	if (!limit)
+		limit = EVENTS_DEFAULT;
+	while (from < st->events_count && st->events[from]->seq <= after)
+		from++;
+	if (!after && st->events_count > limit)
+		from = st->events_count - limit;
+	for (size_t i = from; i < st->events_count && i - from < limit; i++) {
+		r->q->events = mdm_list_grow(r->q->events, r->q->n_events);
+		r->q->events[r->q->n_events++] = mdm_pb_clone(st->events[i]);
+	}
+}
+
+static void add_status(struct report *r)
+{
+	r->q->capacity = ash_xcalloc(1, sizeof(*r->q->capacity));
+	pb__capacity_use__init(r->q->capacity);
+	add_volume_use(r);
+	MDM_EACH(r->svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		add_pool(r, pool);
+	if (svc_serves(r->svc))
+		leave_tell(r->svc, r->q);
+	if (svc_serves(r->svc))
+		maintain_tell(r->svc, r->q);
+	add_servers(r);
+	svc_paths_health(r->svc, r->q);
+	add_device_stats(r);
+	add_sdc_sessions(r);
+	add_mdms(r);
+	if (!r->svc->leader)
+		mdm_reason_add(r->q, MDM_WARNING, "MDM_NOT_LEADER", NULL, NULL,
+			       "this MDM is not the leader and has no usage data%s%s",
+			       *r->svc->leader_address ? "; ask " : "", r->svc->leader_address);
+	if (r->svc->leader && r->svc->tie_breaker)
+		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_TIE_BREAKER_LEADER", NULL, NULL,
+			       "the tie-breaker is leader because no manager is up to date and "
+			       "reachable; changes are suspended");
+}
+
+void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
+{
+	struct mdm_service *svc = s->svc;
+	Pb__Reply reply = PB__REPLY__INIT;
+	struct report r = {.svc = svc, .q = ash_xcalloc(1, sizeof(*r.q))};
+	struct ash_error err;
+
+	pb__query_reply__init(r.q);
+	mdm_set_string(&r.q->leader, svc->leader_address);
+	if (!strcmp(query->what, "status") || !*query->what) {
+		add_status(&r);
+	} else if (!strcmp(query->what, "map")) {
+		r.q->map = mdm_map_for(svc->st, MDM_FOR_ADMIN, 0, 0);
+	} else if (!strcmp(query->what, "events")) {
+		add_events(&r, query->after, query->limit);
+	} else if (!strcmp(query->what, "paths")) {
+		svc_paths_list(svc, query->after, r.q);
+	} else if (!strcmp(query->what, "io-rates")) {
+		mdm_iostat_rates(svc, r.q);
+	} else if (!strcmp(query->what, "io-totals")) {
+		mdm_iostat_totals(svc, r.q);
+	} else if (!strcmp(query->what, "mdm")) {
+		add_mdms(&r);
+	} else {
+		err = ash_error_make(
+			ASH_E_INVALID,
+			"\"%s\" cannot be asked for; ask for status, map, events, paths or mdm",
+			query->what);
+		svc_reply_error(s, id, &err);
+		mdm_pb_free(r.q);
+		return;
+	}
+	reply.r_case = PB__REPLY__R_QUERY;
+	reply.query = r.q;
+	svc_reply(s, id, &reply);
+	mdm_pb_free(r.q);
+}

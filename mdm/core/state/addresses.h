@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/* The addresses of an SDS as one list: index 0 is the primary address, the extra ones follow. */
+#ifndef ASHLAR_MDM_CORE_ADDRESSES_H
+#define ASHLAR_MDM_CORE_ADDRESSES_H
+
+#include "common/shared/client/path.h"
+#include "mdm/core/state/state.h"
+
+MDM_VERB(sds_address);
+
+/* 0 until the SDS has registered. */
+size_t mdm_address_count(const Pb__Sds *sds);
+/* Its ip points into @sds. */
+Pb__SdsAddress mdm_address_at(const Pb__Sds *sds, size_t index);
+/* Return: the index, or -1. */
+int mdm_address_find(const Pb__Sds *sds, const ProtobufCBinaryData *ip, uint32_t port);
+/* The SDS with the extra address @text (IP:PORT), or NULL. */
+const Pb__Sds *mdm_extra_address_owner(const struct mdm_state *st, const char *text);
+/* After a registration: an extra address that became the primary one is no longer extra. */
+void mdm_addresses_registered(Pb__Sds *sds);
+/* For snapshots. */
+bool mdm_addresses_valid(const Pb__Sds *sds);
+
+#endif

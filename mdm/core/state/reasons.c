@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/state/reasons.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/state/state.h"
+
+#define MESSAGE_BYTES 400
+
+void mdm_reason_add(Pb__QueryReply *q, Pb__Health severity, const char *code, const char *kind,
+		    const char *name, const char *fmt, ...)
+{
+	Pb__ReasonDetail *detail = ash_xcalloc(1, sizeof(*detail));
+	char text[MESSAGE_BYTES];
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(text, sizeof(text), fmt, ap);
+	va_end(ap);
+	q->reasons = mdm_list_grow(q->reasons, q->n_reasons);
+	q->reasons[q->n_reasons++] = ash_xstrdup(text);
+
+	pb__reason_detail__init(detail);
+	detail->severity = severity;
+	mdm_set_string(&detail->code, code);
+	if (kind) {
+		snprintf(text, sizeof(text), "%s:%s", kind, name);
+		mdm_set_string(&detail->object, text);
+	}
+	q->reason_details = mdm_list_grow(q->reason_details, q->n_reason_details);
+	q->reason_details[q->n_reason_details++] = detail;
+	if (severity > q->health)
+		q->health = severity;
+}
+
+void mdm_reason_add_pool(Pb__QueryReply *q, Pb__Health severity, const char *code,
+			 Pb__PoolStatus *pool, const char *fmt, ...)
+{
+	char text[MESSAGE_BYTES];
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(text, sizeof(text), fmt, ap);
+	va_end(ap);
+	pool->warnings = mdm_list_grow(pool->warnings, pool->n_warnings);
+	pool->warnings[pool->n_warnings++] = ash_xstrdup(text);
+	mdm_reason_add(q, severity, code, "pool", pool->name, "storage pool \"%s\": %s", pool->name,
+		       text);
+}

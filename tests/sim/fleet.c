@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/placement/placement.h"
-#include "mdm/core/state/state.h"
 
 #define AGAIN (300 * SIM_MS)
 #define LOOK (50 * SIM_MS)

@@ -7,8 +7,8 @@
 #include "common/base/hash.h"
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/state/addresses.h"
-#include "mdm/core/state/state.h"
 
 #define CASE(CASE_NAME, verb) [PB__COMMAND__C_##CASE_NAME] = &mdm_verb_##verb
 

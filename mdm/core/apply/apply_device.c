@@ -5,7 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 /* ---------------------------------------------------------------- add */
 

@@ -5,7 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 static struct ash_error domain_check(const struct mdm_state *st, const void *body)
 {

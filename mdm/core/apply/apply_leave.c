@@ -10,24 +10,7 @@
 #include <string.h>
 
 #include "common/base/size.h"
-#include "mdm/core/state/state.h"
-
-bool mdm_belongs(const struct mdm_state *st, const Pb__Device *dev, int kind, uint64_t id)
-{
-	const Pb__Sds *sds;
-
-	switch (kind) {
-	case PB__KIND__KIND_DEVICE:
-		return dev->id == id;
-	case PB__KIND__KIND_SDS:
-		return dev->sds == id;
-	case PB__KIND__KIND_FAULT_SET:
-		sds = mdm_sds(st, dev->sds);
-		return sds && sds->fault_set == id;
-	default:
-		return false;
-	}
-}
+#include "mdm/core/apply/apply.h"
 
 /* ---------------------------------------------------------------- what would be left */
 

@@ -5,7 +5,7 @@
  * device that had it is void. So are all other copies of these groups, which may have some of it.
  */
 #include "common/base/clean.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 /* The one that was in sync last, of those that remain; -1 = none. @sds: goes with all its devices;
  * 0 = none does. */

@@ -6,27 +6,11 @@
  */
 #include <string.h>
 
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 static bool in_scope(const Pb__Sds *sds, int kind, uint64_t id)
 {
 	return kind == PB__KIND__KIND_SDS ? sds->id == id : id && sds->fault_set == id;
-}
-
-bool mdm_is_away(const struct mdm_state *st, uint64_t device)
-{
-	const Pb__Device *dev = mdm_device(st, device);
-	const Pb__Sds *sds = dev ? mdm_sds(st, dev->sds) : NULL;
-
-	return sds && mdm_sds_is_away(sds);
-}
-
-bool mdm_is_maintained(const struct mdm_state *st, uint64_t device)
-{
-	const Pb__Device *dev = mdm_device(st, device);
-	const Pb__Sds *sds = dev ? mdm_sds(st, dev->sds) : NULL;
-
-	return sds && sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE;
 }
 
 /* ---------------------------------------------------------------- may it? */

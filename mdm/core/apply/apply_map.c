@@ -9,8 +9,8 @@
 #include "common/base/switches.h"
 #include "common/base/uuid.h"
 #include "common/shared/limiter.h"
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/state/mapping_probe.h"
-#include "mdm/core/state/state.h"
 
 #define VOLUME_NAME(st, id) mdm_name(st, PB__KIND__KIND_VOLUME, id)
 #define SDC_NAME(st, id) mdm_name(st, PB__KIND__KIND_SDC, id)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
 
 static int find(char *const *list, size_t count, const char *address)

@@ -15,7 +15,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 /* One change on its way through the machine. */
 struct change {

@@ -5,7 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 #define SPARE_PCT_MAX 90
 #define REBUILD_GRACE_MS 60000

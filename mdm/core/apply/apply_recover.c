@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 bool mdm_is_foreign(const struct mdm_state *st, uint64_t version)
 {

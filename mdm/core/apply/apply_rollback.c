@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The replicated part of rollback detection (rollback.h). */
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
 
 static struct ash_error seqs_check(const struct mdm_state *st, const void *body)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* When and how fast the copies of a pool are compared in the background. */
 #include "common/base/clean.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 #define PERIOD_S (14u * 86400)
 #define PERIOD_MAX_S (366u * 86400)

@@ -7,8 +7,8 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/state/addresses.h"
-#include "mdm/core/state/state.h"
 
 #define SDS_PORT_DEFAULT 7072
 

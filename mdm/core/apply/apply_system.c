@@ -5,7 +5,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/base/name.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 #define LEASE_MS 600
 #define LEASE_MS_MIN 100

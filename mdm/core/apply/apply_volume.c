@@ -6,7 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/apply/apply.h"
 
 static struct ash_error check_size(const char *name, uint64_t size)
 {

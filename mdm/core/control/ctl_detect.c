@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 /* SDSs that die of one cause fall silent within one period of heartbeats. They have to fail in one
  * step: one after the other, the second would be made the only holder of what both have. */

@@ -6,7 +6,7 @@
  */
 #include <string.h>
 
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 /* It was in sync, and is to be again. One that is new on the device comes from elsewhere. */
 static bool comes_back(const struct mdm_replica *r)

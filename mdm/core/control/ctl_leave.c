@@ -7,7 +7,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 /* Who serves the group, or did so last and may just be restarting; 0 = nobody ever did. */
 static uint64_t server_of(const struct mdm_row *row)

@@ -14,7 +14,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define CUT_MS 300     /* for which it has to last; a peer is named when it was silent for 500 ms */
 #define TELL_MS 600    /* which servers have to count their clients: three heartbeats */

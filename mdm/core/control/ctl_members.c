@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 #include "mdm/core/state/members.h"
 
 #define HEAR_MS 500

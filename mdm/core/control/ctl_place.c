@@ -10,7 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define CALM_MS 200 /* devices mostly come in numbers */
 #define BATCH_MAX 4096

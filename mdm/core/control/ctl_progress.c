@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define SAMPLE_MS 1000
 

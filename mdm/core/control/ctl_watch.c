@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define WATCH_MS 2000
 #define HIGH_PCT 80

@@ -24,7 +24,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 #include "mdm/core/state/reasons.h"
 
 #define LOOK_MS 5000u

@@ -4,7 +4,7 @@
 #ifndef ASHLAR_MDM_CORE_REPAIR_INT_H
 #define ASHLAR_MDM_CORE_REPAIR_INT_H
 
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define REPAIR_BATCH_MAX 1024
 

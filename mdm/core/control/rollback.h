@@ -9,7 +9,7 @@
 #ifndef ASHLAR_MDM_CORE_ROLLBACK_H
 #define ASHLAR_MDM_CORE_ROLLBACK_H
 
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 void rollback_heard(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *stats);
 /* Replicates what was heard, when it is due. */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/leader/leader.h"
 
 #define SLOW_MIN_US 20000u /* above the round trip of a stretched cluster */
 #define BUSY_TIMES 2u	   /* this multiple of the others' load explains any latency */

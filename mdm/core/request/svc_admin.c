@@ -6,7 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 #include "mdm/core/state/mapping_probe.h"
 
 #define FENCE_WAIT_MS 1000

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 
 #define ADDRESS_BYTES 160 /* what is cut off here was no address */
 

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 #include "mdm/core/state/members.h"
 
 /**

@@ -2,7 +2,7 @@
 /* Forwards a network test to the SDS that runs it, and returns the result. Nothing is replicated.
  */
 #include "common/base/gate.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 #include "proto/wire/wire.h"
 
 #define DURATION_MAX_MS 10000u

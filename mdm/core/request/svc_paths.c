@@ -4,7 +4,7 @@
 
 #include "common/base/address.h"
 #include "common/base/clean.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/reasons.h"
 

@@ -7,7 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "mdm/core/control/rollback.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 #include "mdm/core/state/mapping_probe.h"
 #include "mdm/core/state/reasons.h"
 

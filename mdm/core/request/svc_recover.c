@@ -10,7 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 #include "mdm/core/state/recover.h"
 
 #define LISTEN_MS 12000 /* servers look for an MDM every three seconds at least */

@@ -3,7 +3,7 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 
 /* A field of a command's body that may be named instead of given. */
 struct field {

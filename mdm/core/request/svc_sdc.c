@@ -5,7 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 
 #define WHOLE_MS 5000 /* within which a whole map has come over a slow network */
 

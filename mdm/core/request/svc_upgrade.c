@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/request/request.h"
 #include "mdm/core/state/gate.h"
 
 /* One request. @queried: the MDMs at the start of report->components that were asked so far. */

@@ -6,8 +6,6 @@
 #include "common/shared/client/path.h"
 #include "mdm/core/state/state.h"
 
-MDM_VERB(sds_address);
-
 /* 0 until the SDS has registered. */
 size_t mdm_address_count(const Pb__Sds *sds);
 /* Its ip points into @sds. */
@@ -16,8 +14,7 @@ Pb__SdsAddress mdm_address_at(const Pb__Sds *sds, size_t index);
 int mdm_address_find(const Pb__Sds *sds, const ProtobufCBinaryData *ip, uint32_t port);
 /* The SDS with the extra address @text (IP:PORT), or NULL. */
 const Pb__Sds *mdm_extra_address_owner(const struct mdm_state *st, const char *text);
-/* After a registration: an extra address that became the primary one is no longer extra. */
-void mdm_addresses_registered(Pb__Sds *sds);
+bool mdm_address_valid(const Pb__SdsAddress *address);
 /* For snapshots. */
 bool mdm_addresses_valid(const Pb__Sds *sds);
 

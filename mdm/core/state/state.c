@@ -227,3 +227,36 @@ void mdm_event(struct mdm_state *st, Pb__Severity severity, const char *code, in
 	st->events = mdm_list_grow(st->events, st->events_count);
 	st->events[st->events_count++] = e;
 }
+
+bool mdm_belongs(const struct mdm_state *st, const Pb__Device *dev, int kind, uint64_t id)
+{
+	const Pb__Sds *sds;
+
+	switch (kind) {
+	case PB__KIND__KIND_DEVICE:
+		return dev->id == id;
+	case PB__KIND__KIND_SDS:
+		return dev->sds == id;
+	case PB__KIND__KIND_FAULT_SET:
+		sds = mdm_sds(st, dev->sds);
+		return sds && sds->fault_set == id;
+	default:
+		return false;
+	}
+}
+
+bool mdm_is_away(const struct mdm_state *st, uint64_t device)
+{
+	const Pb__Device *dev = mdm_device(st, device);
+	const Pb__Sds *sds = dev ? mdm_sds(st, dev->sds) : NULL;
+
+	return sds && mdm_sds_is_away(sds);
+}
+
+bool mdm_is_maintained(const struct mdm_state *st, uint64_t device)
+{
+	const Pb__Device *dev = mdm_device(st, device);
+	const Pb__Sds *sds = dev ? mdm_sds(st, dev->sds) : NULL;
+
+	return sds && sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE;
+}

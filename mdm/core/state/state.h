@@ -160,6 +160,27 @@ static inline bool mdm_device_cold(const Pb__Device *dev, uint64_t incarnation)
 	return dev->cold_incarnation > incarnation;
 }
 
+/* Deltas begin with the running command. */
+void mdm_forget_removals(struct mdm_state *st);
+/* Is the device that one, or of that SDS or fault set? */
+bool mdm_belongs(const struct mdm_state *st, const Pb__Device *dev, int kind, uint64_t id);
+/* Its server is in maintenance, and is to be away; or is on its way back, too. */
+bool mdm_is_away(const struct mdm_state *st, uint64_t device);
+static inline bool mdm_sds_is_away(const Pb__Sds *sds)
+{
+	return sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE && !sds->maintenance_ends;
+}
+
+bool mdm_is_maintained(const struct mdm_state *st, uint64_t device);
+
+#define MDM_ADDRESSES_MAX 4 /* networks of one MDM, the primary one included */
+/* Number of pairs in the member's extra_client_addresses and extra_raft_addresses. */
+static inline size_t mdm_extra_addresses(const Pb__MdmMember *m)
+{
+	return m->n_extra_client_addresses < m->n_extra_raft_addresses ? m->n_extra_client_addresses
+								       : m->n_extra_raft_addresses;
+}
+
 /* For apply only. */
 uint64_t mdm_new_id(struct mdm_state *st);
 void mdm_add(struct mdm_state *st, int kind, void *obj); /* takes obj; stamps version */
@@ -220,123 +241,5 @@ void mdm_capacity_without(const struct mdm_state *st, const Pb__Pool *pool, uint
 void mdm_capacity_but(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
 		      bool (*gone)(void *arg, const Pb__Device *dev), void *arg,
 		      struct mdm_capacity *ret_cap);
-
-/* ---------------------------------------------------------------- apply.c: one command */
-
-struct mdm_verb {
-	struct ash_error (*check)(const struct mdm_state *st, const void *body);
-	void (*apply)(struct mdm_state *st, const void *body, struct mdm_result *res);
-};
-#define MDM_VERB(name) extern const struct mdm_verb mdm_verb_##name
-MDM_VERB(system_create);
-MDM_VERB(upgrade);
-MDM_VERB(mdm_set);
-MDM_VERB(mdm_address);
-MDM_VERB(event);
-MDM_VERB(domain_add);
-MDM_VERB(fault_set_add);
-MDM_VERB(sds_add);
-MDM_VERB(sds_register);
-MDM_VERB(sds_state);
-MDM_VERB(device_add);
-MDM_VERB(device_opened);
-MDM_VERB(device_failed);
-MDM_VERB(device_readmit);
-MDM_VERB(label_seqs);
-MDM_VERB(accept_rollback);
-MDM_VERB(leave);
-MDM_VERB(maintain);
-MDM_VERB(pool_add);
-MDM_VERB(pool_set);
-MDM_VERB(scrub);
-MDM_VERB(volume_add);
-MDM_VERB(volume_set);
-MDM_VERB(sdc_add);
-MDM_VERB(map);
-MDM_VERB(map_set);
-MDM_VERB(unmap);
-MDM_VERB(open);
-MDM_VERB(fence_done);
-MDM_VERB(tombstone_done);
-MDM_VERB(remove);
-MDM_VERB(rename);
-MDM_VERB(pg_batch);
-MDM_VERB(recover);
-
-/* Shared checks. */
-struct ash_error mdm_check_name(const struct mdm_state *st, int kind, const char *name,
-				uint64_t domain, uint64_t self);
-struct ash_error mdm_no_such(int kind, uint64_t id);
-
-/* apply_recover.c: was it made by MDMs that have known more than this one, now or before a
- * recovery?
- */
-bool mdm_is_foreign(const struct mdm_state *st, uint64_t version);
-/* state.c: deltas begin with the running command. */
-void mdm_forget_removals(struct mdm_state *st);
-
-/* apply_mdm_address.c */
-#define MDM_ADDRESSES_MAX 4 /* networks of one MDM, the primary one included */
-/* Number of pairs in the member's extra_client_addresses and extra_raft_addresses. */
-static inline size_t mdm_extra_addresses(const Pb__MdmMember *m)
-{
-	return m->n_extra_client_addresses < m->n_extra_raft_addresses ? m->n_extra_client_addresses
-								       : m->n_extra_raft_addresses;
-}
-void mdm_add_extra_address(Pb__MdmMember *m, const char *client, const char *raft);
-
-/* apply_system.c */
-struct ash_error mdm_check_members(Pb__MdmMember **members, size_t count);
-void mdm_put_members(struct mdm_state *st, Pb__MdmMember **members, size_t count);
-/* apply_sds.c: they are down; what their devices held in sync is lost. */
-void mdm_close_sdss(struct mdm_state *st, Pb__Sds *const *sdss, size_t count);
-
-Pb__Scrub *mdm_scrub_new(void); /* what a new pool has */
-
-/* Is the SDS registered just so, and up? */
-bool mdm_sds_is_registered(const struct mdm_state *st, const Pb__CmdSdsRegister *c,
-			   uint64_t *ret_sds);
-
-/* apply_leave.c: is the device that one, or of that SDS or fault set? */
-bool mdm_belongs(const struct mdm_state *st, const Pb__Device *dev, int kind, uint64_t id);
-/* Would two copies of everything have a place without it? */
-struct ash_error mdm_check_leave(const struct mdm_state *st, int kind, uint64_t id);
-/* The same for one pool: fault units that are left, and the room that thick volumes were promised.
- */
-struct ash_error mdm_check_rest(const struct mdm_state *st, const Pb__Pool *pool, int kind,
-				uint64_t id);
-/* The end of a refusal to remove it. From what is down nothing moves away, so there is no reason to
- * wait for that; "" if it is not. */
-const char *mdm_or_force(const struct mdm_state *st, int kind, uint64_t id);
-void mdm_apply_leave(struct mdm_state *st, int kind, uint64_t id, bool leaves);
-
-/* apply_maintain.c: its server is in maintenance, and is to be away; or is on its way back, too. */
-bool mdm_is_away(const struct mdm_state *st, uint64_t device);
-static inline bool mdm_sds_is_away(const Pb__Sds *sds)
-{
-	return sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE && !sds->maintenance_ends;
-}
-bool mdm_is_maintained(const struct mdm_state *st, uint64_t device);
-
-/* Parts of removal, one per family. */
-/* Copies would be lost or have to move: it cannot go at once. */
-bool mdm_device_holds(const struct mdm_state *st, const Pb__Device *dev, const Pb__CmdRemove *c);
-/* Groups of which nobody else has all the data. */
-uint32_t mdm_device_needed(const struct mdm_state *st, const Pb__Device *dev);
-struct ash_error mdm_check_remove_device(const struct mdm_state *st, const Pb__CmdRemove *c);
-/* The device has the only current copies of something, and is not removed yet. @sds: see
- * older_copy(). */
-struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *dev, uint64_t sds);
-void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds);
-/* Data may revert only while no volume of the pool is mapped. */
-struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool);
-void mdm_apply_remove_device(struct mdm_state *st, Pb__Device *dev);
-struct ash_error mdm_check_remove_volume(const struct mdm_state *st, const Pb__CmdRemove *c);
-void mdm_apply_remove_volume(struct mdm_state *st, Pb__Volume *vol, bool force);
-void mdm_apply_unmap(struct mdm_state *st, Pb__Mapping *m, bool force);
-/* The SDS has no pending part in any fence any more (restarted, removed). */
-void mdm_fences_forget_sds(struct mdm_state *st, uint64_t sds);
-void mdm_fence_drop_sds(struct mdm_state *st, Pb__Fence *f, uint64_t sds);
-void mdm_tombstones_forget_device(struct mdm_state *st, uint64_t device);
 
 #endif

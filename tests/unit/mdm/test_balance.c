@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* Copies and primaries go to where they belong, and never fewer than two copies are in sync. */
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 #include "moves.h"
 
 #define SHORT_MS 1000 /* too short for rebalance to begin */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Sick disks: who is failed out, and who is not although it looks like it. */
 #include "desk.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define MS 1000000ull
 

@@ -5,7 +5,7 @@
  * device, or with each heartbeat, all of this would take longer than the tests may.
  */
 #include "desk.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define UNITS 40
 #define SDSS 400

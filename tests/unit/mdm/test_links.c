@@ -2,7 +2,7 @@
 /* Servers that the MDM hears, and that do not hear each other. */
 #include "moves.h"
 
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define GRACE_MS 60000
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* A server goes into maintenance, away, and comes back. */
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 #include "moves.h"
 
 #define LONG_MS 30000

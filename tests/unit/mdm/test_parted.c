@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* Where copies go while two servers do not hear each other and all others hear both. */
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 #include "moves.h"
 
 #define GRACE_MS 60000

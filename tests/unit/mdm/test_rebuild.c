@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Copies that do not come back are made anew elsewhere. */
 #include "desk.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define GRACE_MS 60000 /* of a new pool */
 #define GROUPS 16

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* One MDM goes on alone: when it may, and what its state is then. */
 #include "desk.h"
-#include "mdm/core/service_int.h"
+#include "mdm/core/control/control.h"
 
 #define EPOCH_1 (1ull << MDM_EPOCH_SHIFT)
 

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The leader's controllers: failure detection, placement, rebuild, rebalance and device health.
+ *
+ * They run from the tick or after a report, read the state and the leader's records, and act only
+ * by proposing commands. They never reply to a client.
+ */
+#ifndef ASHLAR_MDM_CORE_CONTROL_H
+#define ASHLAR_MDM_CORE_CONTROL_H
+
+#include "mdm/core/leader/leader.h"
+
+void ctl_start(struct mdm_service *svc); /* a new leader starts afresh */
+void ctl_detect(struct mdm_service *svc, uint64_t now);
+void ctl_place(struct mdm_service *svc, uint64_t now);
+/* The pool's groups are where they belong, and no device is on its way. */
+bool ctl_place_settled(struct mdm_service *svc, uint64_t pool);
+void ctl_repair(struct mdm_service *svc, uint64_t now);
+/* Copies on the device were dropped by an accusation: it waits before it is built again. */
+void ctl_accused(struct mdm_service *svc, uint64_t device);
+void ctl_watch(struct mdm_service *svc, uint64_t now);
+
+/* ctl_links.c: servers that do not hear each other, though the MDM hears both */
+/* It registers: what was said before is void. */
+void links_forget(struct svc_sds *known);
+void links_take(struct mdm_service *svc, struct svc_sds *known, const Pb__Heartbeat *r);
+void links_look(struct mdm_service *svc, uint64_t now);
+void links_refresh(struct mdm_service *svc); /* the same, unless that was just now */
+/* The first says that the second does not answer: is it the first that nobody reaches? As of the
+ * last look. */
+bool links_blame(struct mdm_service *svc, uint64_t accuser, uint64_t accused);
+/* Since when the device's server is cut off from the others; 0 = it is not. */
+uint64_t links_cut_ns(const struct mdm_service *svc, uint64_t device);
+/* The servers of two devices do not hear each other, and more clients reach that of @other. */
+bool links_yields(struct mdm_service *svc, uint64_t device, uint64_t other);
+/* The device's server is up and has told whom it hears, since it registered with this leader. */
+bool links_known(const struct mdm_service *svc, uint64_t device);
+/* For how long the server of @to has not heard that of @device though both were there, in ms; 0 =
+ * it does, as far as is known. What is built goes from the primary's server to the other one, so
+ * its word alone says whether that is possible. */
+uint32_t links_silent_ms(struct mdm_service *svc, uint64_t to, uint64_t device);
+/* One of the two does not hear the other: they cannot keep copies equal, whichever leads. */
+bool links_apart(struct mdm_service *svc, uint64_t device, uint64_t other);
+/* Is the server to count its clients? Some peer that is alive does not hear it, or the other way
+ * round. Else what it said before is void. */
+bool links_ask_clients(struct mdm_service *svc, uint64_t sds);
+
+/* An event about the pool, whose name begins the message. */
+void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity severity,
+		    const char *code, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
+void ctl_hand_on(struct mdm_service *svc, uint64_t now); /* a tie-breaker that leads */
+
+void worn_told(struct mdm_service *svc); /* ctl_worn.c: by a heartbeat */
+
+/* health.c: sick disks */
+void health_watch(struct mdm_service *svc, uint64_t now);
+void health_forget(struct mdm_service *svc);
+/* The copy of the group there has blocks that are known not to be good. */
+bool health_is_damaged(const struct mdm_service *svc, uint64_t device, uint32_t pg);
+/* What the copies of a device, a server or a fault set leave behind when they go at once: groups
+ * whose other copies are on servers that may be dead, and groups whose other copies have damaged
+ * blocks; @pool is the first with such. */
+struct health_others {
+	uint32_t silent, damaged;
+	uint32_t named; /* of the damaged: by their servers, which name some only when there are
+			   many */
+	const Pb__Pool *pool; /* of the first that is damaged */
+};
+/* @since_ns: whoever was not heard after that may be dead, too. */
+void health_look_at_others(struct mdm_service *svc, int kind, uint64_t id, uint64_t since_ns,
+			   struct health_others *ret);
+/* Adds a reason for each slow SDS. */
+void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q);
+const Pb__Budget *health_budget(const Pb__Pool *pool);
+/* What is wrong with the device, after its name; false: nothing. */
+bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room);
+
+/* ctl_members.c */
+void ctl_members(struct mdm_service *svc, uint64_t now);
+/* How many still have to join the cluster, or to go. */
+uint32_t ctl_members_left(struct mdm_service *svc);
+/* Why that one could not take its next step; "" = nothing is known against it. */
+const char *ctl_members_why(const struct mdm_service *svc, uint64_t id);
+
+/* ctl_room.c: room for copies, and for applications */
+/* A copy could not be built for want of room; already applied. */
+void room_refused(struct mdm_service *svc, const Pb__PgChange *c);
+void room_watch(struct mdm_service *svc, const Pb__Pool *pool);
+/* May the command promise a thick volume so much? OK also for other commands. */
+struct ash_error room_check_volume(struct mdm_service *svc, const Pb__Command *cmd);
+/* May the command raise a pool's spare so far? */
+struct ash_error room_check_spare(struct mdm_service *svc, const Pb__Command *cmd);
+/* All servers that are up have told this leader what they hold. */
+bool room_known(const struct mdm_service *svc);
+/* Adds what volumes have allocated to the numbers that @by_node has for their nodes (uint64_t,
+ * bytes): their extents on the devices of the pool, two of which make one chunk. @pool 0 = all. */
+void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node);
+/* What a pool holds and what thick volumes were promised of it, in bytes of one copy. @ret_known:
+ * some device has told how much that is. */
+uint64_t room_taken(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known);
+/* Groups that take no new data, because a device with a copy of theirs has only left what is kept.
+ */
+uint32_t room_closed_groups(const struct mdm_service *svc, const Pb__Pool *pool);
+
+/* ctl_groups.c. Counts what svc_dev has of the groups, if the map has changed since. */
+void groups_count(struct mdm_service *svc);
+/* Groups that name the device, whatever its copy is like; none of a pool that never had a volume.
+ */
+uint32_t groups_naming(struct mdm_service *svc, uint64_t device);
+/*
+ * How much each byte that a device last reported says of the use of its pool. One that is away: 0,
+ * because its copies are made anew elsewhere; the others stand for those that are not yet: above 1.
+ * Exactly 1 while no group lacks a copy.
+ */
+double groups_weight(struct mdm_service *svc, const Pb__Device *dev);
+/* All devices that hold something of the pool have said how full they are, since this MDM leads. */
+bool groups_told(struct mdm_service *svc, const Pb__Pool *pool);
+/* As mdm_capacity_without, and without devices that are away and whose copies are all made anew
+ * elsewhere: what was used there is used on the others now. */
+void groups_capacity(struct mdm_service *svc, const Pb__Pool *pool, uint32_t spare_pct, int kind,
+		     uint64_t id, struct mdm_capacity *ret_cap);
+
+/* ctl_leave.c */
+void ctl_leave(struct mdm_service *svc, uint64_t now);
+/* It is being removed, and empty; but something else was lost since that began, and now thick
+ * volumes were promised more than the rest can hold. */
+bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev);
+void leave_tell(struct mdm_service *svc, Pb__QueryReply *q);
+/* Does what the pools hold fit into the rest? */
+struct ash_error leave_check_room(struct mdm_service *svc, int kind, uint64_t id);
+
+struct ash_error maintain_check_room(struct mdm_service *svc, const Pb__CmdMaintain *c);
+
+/* ctl_maintain.c */
+void ctl_maintain(struct mdm_service *svc, uint64_t now);
+/* The device is away, and its groups are to have two copies meanwhile. */
+bool maintain_protects(const struct mdm_state *st, uint64_t device);
+void maintain_tell(struct mdm_service *svc, Pb__QueryReply *q);
+/* Copies that have not left yet, or are not up to date again. */
+uint32_t maintain_left(struct mdm_service *svc, int kind, uint64_t id);
+
+/* ctl_progress.c. @left: groups that still lack a copy, or have one that is to move. */
+void progress_look(struct mdm_service *svc, struct svc_work *w, uint32_t left);
+void progress_moved(struct mdm_service *svc, struct svc_work *w, uint64_t bytes);
+uint64_t progress_rate(const struct svc_work *w); /* bytes per second, over the last ten */
+/* By the bytes where there are any, else by the groups; 0 = not known yet. */
+uint64_t progress_seconds(struct mdm_service *svc, const struct svc_work *w, uint64_t bytes_left);
+void progress_tell(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q);
+
+/* Net bytes in use in a pool by the devices' reports: half of what is allocated. */
+uint64_t ctl_pool_used(struct mdm_service *svc, uint64_t pool, bool *ret_known);
+
+#endif

@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The leader's context: unreplicated records of SDSs, devices and pools, and log proposals.
+ *
+ * Nothing here decides what the map becomes: controllers and requests only propose commands, and
+ * every command is judged when it is applied. What is kept here (who was heard when, use of
+ * devices, delays) belongs to this process and starts afresh with each leadership.
+ */
+#ifndef ASHLAR_MDM_CORE_LEADER_H
+#define ASHLAR_MDM_CORE_LEADER_H
+
+#include "common/base/htab.h"
+#include "common/base/list.h"
+#include "common/base/log.h"
+#include "mdm/core/apply/apply.h"
+#include "mdm/core/leader/iostat.h"
+#include "mdm/core/leader/slow_sds.h"
+#include "mdm/core/placement/placement.h"
+
+#define SVC_MS 1000000ull
+#define SVC_TICK_MS 50
+#define SVC_PROPOSALS_MAX 4096 /* in flight, whoever asked for them */
+#define SVC_ADMIN_MS 10000     /* an administrator's request is answered by then */
+#define SVC_OPEN_MS 1000       /* an open is answered by then, also if an SDS lags */
+/* A whole map of a large pool takes a tenth of a second, and the other MDMs hear nothing meanwhile:
+ * after so long the rest waits until the log had its turn. */
+#define SVC_MAPS_MS 20
+#define SILENT_MS 400 /* two heartbeats are missing */
+#define SVC_BACKOFF_MS 500
+#define SVC_BACKOFF_MAX_MS 5000
+
+enum svc_role { SVC_NOBODY = 0, SVC_SDS, SVC_SDC, SVC_CLI };
+
+#define SVC_NUMBER_MS 1000 /* between versions that change nothing for an SDC but their number */
+
+struct mdm_session {
+	struct ash_list node;
+	struct mdm_service *svc; /* NULL: the service is gone */
+	void *shell;
+	enum svc_role role; /* SVC_NOBODY before HELLO */
+	uint8_t uuid[16], process[16];
+	char name[64];
+	uint64_t features;     /* that the process supports */
+	uint64_t sds, sdc;     /* once registered */
+	bool follows;	       /* gets the map pushed */
+	uint64_t sent_version; /* of the map that it has or will have */
+	uint64_t whole_ns;     /* when a whole map was pushed to it */
+	uint64_t told_ns;      /* when any was */
+	uint64_t sent_place;   /* place_version of that */
+	uint64_t seen_version; /* SDC: there is nothing for it up to this one, */
+	bool number_due;       /* but a new place_version */
+	Pb__PathReport *paths; /* the latest, or NULL */
+	uint64_t paths_ns;
+};
+
+/* Something that may pass. */
+struct svc_doubt {
+	bool now, sure;	       /* at the last look; nothing has to be heard first */
+	uint64_t since_ns, ns; /* since then, and since when it is certain; 0 = it is not */
+};
+
+struct svc_unheard {
+	uint64_t sds;
+	uint32_t ms; /* for so long */
+};
+
+#define SVC_SAMPLES 10
+
+struct svc_sample {
+	uint64_t ns, bytes;
+};
+
+/* Copies that are being made: lost ones anew, or others where they belong. */
+struct svc_work {
+	uint32_t left, done; /* groups */
+	uint64_t bytes, began_ns;
+	struct svc_sample sample[SVC_SAMPLES]; /* one per second */
+	unsigned samples;
+};
+
+/* What is known of an SDS by its heartbeats. */
+struct svc_sds {
+	uint64_t id, heard_ns, version;
+	bool heard;   /* since we lead */
+	bool silent;  /* for as long as one that fails, at the last look */
+	bool failing; /* a proposal is on its way */
+	uint64_t retry_ns;
+	unsigned stalls; /* of ours that were forgiven since it was heard */
+	uint32_t worst_turn_ms;
+	struct slow_sds slow;
+	Pb__PgProgress **resync;
+	size_t resyncs;
+	/* ctl_links.c: peers that it does not hear, and what comes of them for this one. */
+	struct svc_unheard *unheard;
+	size_t unheards;
+	bool alive; /* at the last look; */
+	uint64_t unit;
+	uint32_t cut_peers;   /* alive, and not heard by it or the other way round */
+	uint64_t cut_unit;    /* of the first of them; */
+	bool cut_wide;	      /* others are in another one */
+	struct svc_doubt cut; /* it is this one that is at fault */
+	uint64_t torn_ns;     /* since when there are such peers */
+	uint64_t told_ns; /* it first named those that it does not hear; 0 = not since it came */
+	/* Clients that reach it, and those that did before. */
+	uint64_t counted_ns; /* 0 = not since there are such peers */
+	bool told;	     /* or there was enough time to count them */
+	bool settled;	     /* it has been there for long enough to have some */
+	uint32_t clients, clients_lost;
+	struct svc_doubt yields; /* nobody can say, and more clients reach one of the others */
+	/* svc_sds.c: another process that says to be this SDS, and since when */
+	uint8_t twin[16];
+	uint64_t twin_ns;
+	char address_before[256]; /* of the registration that is under way */
+	/* ctl_maintain.c: its groups on the way into maintenance, or back from it */
+	struct svc_work upkeep;
+	bool comes_back;
+};
+
+struct svc_dev {
+	uint64_t id;
+	bool usable;
+	uint64_t usable_since_ns, incarnation; /* of the opening that has been usable since then */
+	uint64_t gone_ns; /* not usable since, as far as this leader knows; 0 = usable */
+	uint64_t away_ns; /* in maintenance since, as far as this leader knows; 0 = it is not */
+	/* Copies on it come back no sooner; the delay grows with each accusation. */
+	uint64_t readd_ns, accused_ns;
+	uint32_t readd_ms;
+	/* Of one round: copies that it has, of them new ones being filled, and copies of others
+	 * that are built from its own. */
+	uint32_t copies, filling, feeding;
+	bool reported;
+	struct svc_label { /* rollback.c */
+		uint64_t incarnation, seq, changed_seq;
+		uint8_t refused_process[16]; /* has shown an older image of the disk */
+	} label;
+	Pb__DeviceStats stats; /* scalars only */
+	uint64_t *nodes, *extents;
+	size_t node_count;
+	uint32_t *damaged; /* groups with blocks there that are known not to be good */
+	size_t damaged_count;
+	uint32_t
+		*worn; /* groups whose copy there has blocks that can neither be read nor written */
+	size_t worn_count;
+	uint64_t worn_ns; /* no copy leaves for that before */
+	uint64_t full_ns; /* it had no room for what returned to it: not tried before; 0 = it had */
+	/* ctl_groups.c: groups that name it, by the state of its copy; and whether one of them has
+	 * a copy that is not up to date there, or more than two that are. */
+	uint32_t groups[ASH_REPLICA_IN_SYNC + 1];
+	bool unsettled;
+	bool counts; /* what it holds is in use: it serves, or nobody of its pool does */
+	/* While it is being removed, or others stand in for it: groups that named it at first, as
+	 * far as this leader knows, and what it held. */
+	uint32_t had_groups;
+	uint64_t had_bytes;
+};
+
+enum { SVC_REBUILD, SVC_REBALANCE, SVC_WORKS };
+
+/* Where a pool's copies belong: first placement while it never had a volume, then rebuilding. */
+struct svc_pool {
+	uint64_t id;
+	uint64_t devices_hash, calm_ns, placed_ns;
+	bool dirty, flying, planned;
+	bool places_wanted;	      /* by the first volume */
+	bool last_plan;		      /* there was nothing to move in it */
+	bool evening;		      /* copies have begun to move, and it was told */
+	struct mdm_place_row *target; /* valid if planned; for devices_hash */
+	uint64_t planned_ns, roles_ns, balance_ns;
+	uint32_t pgs;
+	int level;	     /* of the fill warning */
+	uint64_t refused_ns; /* when applications were last refused room; 0 = never */
+	bool full_told;
+	/* Groups for which some device had no room lately: bytes of a copy, by number + 1. */
+	struct ash_htab sizes;
+	uint64_t sizes_ns;
+	uint64_t stuck_ns; /* since when there is no place for some copies; 0 = there is */
+	bool stuck_told;
+	uint32_t stuck;	    /* groups with one copy and no device that can take another */
+	uint32_t no_extra;  /* groups with two, and no device for the extra one of maintenance */
+	uint32_t waits;	    /* groups with one copy whose other one may still return */
+	uint32_t resting;   /* groups with one copy until a maintenance is over */
+	uint32_t roles_off; /* groups with the right copies and the wrong primary */
+	/* ctl_groups.c: copies that servers have which are up, and how many there would be if no
+	 * group lacked one. */
+	uint64_t copies_there, copies_due;
+	struct svc_work work[SVC_WORKS];
+};
+
+/**
+ * struct svc_call - a request that is answered later.
+ * @poll: called on each tick until answered, with @wait_sds on each heartbeat, too; NULL = waits
+ * for a proposal only.
+ * @give_up: called when @deadline_ns has passed.
+ */
+struct svc_call {
+	struct ash_list node;
+	struct mdm_service *svc;
+	struct mdm_session *session; /* NULL: gone */
+	uint64_t id, deadline_ns;
+	uint64_t asked_ns; /* when an administrator's request came */
+	bool answered;
+	bool made;	 /* what was asked for is done, and the call waits for what comes of it */
+	unsigned flying; /* proposals that will still call back */
+	void (*poll)(struct svc_call *call);
+	void (*give_up)(struct svc_call *call);
+	Pb__Command *cmd; /* owned; may be NULL */
+	uint64_t volume, epoch, fence;
+	bool read_only;
+	uint64_t *wait_sds; /* owned */
+	size_t wait_count, waited;
+	Pb__SdsRegister *reg;	/* owned */
+	Pb__PgAnswer **answers; /* owned */
+	size_t answers_count;
+	uint64_t result_id;
+	uint8_t result_uuid[16];
+};
+
+struct svc_backoff {
+	uint64_t until_ns;
+	uint32_t ms;
+};
+
+/* Somebody who was to join or go, and could not yet. */
+#define SVC_MEMBER_TRIES 8
+struct svc_member_try {
+	uint64_t id;
+	struct svc_backoff backoff;
+	char why[ASH_ERROR_TEXT];
+};
+
+struct mdm_service {
+	struct mdm_port *port;
+	struct mdm_state *st;
+	uint64_t own_id;
+	bool tie_breaker, leader, closing;
+	bool outdated; /* data servers know more: see svc_sds.c */
+	char leader_address[128];
+	struct mdm_recovery *recovery; /* not NULL: it only listens to data servers */
+	struct ash_list sessions, proposals, calls;
+	uint32_t flying; /* proposals */
+	struct ash_timer push_timer, tick_timer;
+	uint64_t maps_ns; /* that registrations have spent on maps since the last pushes */
+	struct ash_htab sdss, devs, pools;
+	struct mdm_iostat iostat;
+	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
+	uint32_t transfer_ms;
+	bool repairing, removing, maintaining;
+	bool taking_room; /* an administrator's command that needs room is under way */
+	uint64_t left_version, maintained_version; /* at which ctl_leave and ctl_maintain looked */
+	uint64_t linked_ns;			   /* when links_look() was there */
+	uint64_t groups_version;		   /* of what is counted in devs */
+	struct svc_backoff repair_backoff, place_backoff, remove_backoff, maintain_backoff;
+	struct ash_htab health; /* of devices, health.c */
+	uint64_t health_ns;
+	uint64_t label_seqs_ns; /* rollback.c: next replication */
+	bool health_flying;	/* a device is being failed out */
+	struct svc_member_try member_try[SVC_MEMBER_TRIES];
+	uint64_t member_flying;		     /* who is about to take a step */
+	uint64_t members_version, listed_ns; /* of the list of members, and since when we know it */
+};
+
+/* ---------------------------------------------------------------- leader.c, records.c */
+
+static inline uint64_t svc_now(struct mdm_service *svc)
+{
+	return svc->port->now_ns(svc->port);
+}
+/* Leads, and may: the tie-breaker serves nobody, nor does who is outdated. */
+static inline bool svc_serves(const struct mdm_service *svc)
+{
+	return svc->leader && !svc->tie_breaker && !svc->outdated;
+}
+void svc_trace(struct mdm_service *svc, int level, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
+
+typedef void (*svc_done)(struct mdm_service *svc, void *arg, int result,
+			 const struct mdm_result *res);
+/* Stamps and proposes. @done runs once, with -ECANCELED when the service ends first. */
+void svc_propose(struct mdm_service *svc, Pb__Command *cmd, svc_done done, void *arg);
+void svc_cancel_proposals(struct mdm_service *svc);
+struct ash_error svc_not_leader(const struct mdm_service *svc);
+/* It leads, and the system is elsewhere: from now on it says so to everybody. */
+void svc_outdated(struct mdm_service *svc, const char *why);
+/* What to tell whoever asked, after @done. */
+struct ash_error svc_outcome(struct mdm_service *svc, int result, const struct mdm_result *res);
+
+void svc_backoff_more(struct mdm_service *svc, struct svc_backoff *b);
+void svc_backoff_clear(struct svc_backoff *b);
+
+struct svc_sds *svc_sds(struct mdm_service *svc, uint64_t id); /* made if missing */
+/* It missed more than one heartbeat, and may be dead though nobody has said so yet: no copy is
+ * given up in trust of the one that it has. */
+bool svc_is_silent(struct mdm_service *svc, uint64_t id);
+/* It is not silent, and was alive after @ns. */
+bool svc_heard_since(struct mdm_service *svc, uint64_t id, uint64_t ns);
+/* Records a sign of life. */
+void svc_heard(struct mdm_service *svc, struct svc_sds *known);
+struct svc_dev *svc_dev(struct mdm_service *svc, uint64_t id);
+struct svc_pool *svc_pool(struct mdm_service *svc, uint64_t id);
+
+void svc_forget_records(struct mdm_service *svc);
+
+#endif

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: MIT
+/* The leader's records of SDSs, devices and pools. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/leader/leader.h"
+
+#define FINDER(Type, fn, table)                                                                    \
+	struct Type *fn(struct mdm_service *svc, uint64_t id)                                      \
+	{                                                                                          \
+		struct Type *x = ash_htab_get(&svc->table, id);                                    \
+                                                                                                   \
+		if (!x) {                                                                          \
+			x = ash_xcalloc(1, sizeof(*x));                                            \
+			x->id = id;                                                                \
+			if (ash_htab_put(&svc->table, id, x))                                      \
+				abort();                                                           \
+		}                                                                                  \
+		return x;                                                                          \
+	}
+static FINDER(svc_sds, known_sds, sdss) FINDER(svc_dev, svc_dev, devs)
+	FINDER(svc_pool, svc_pool, pools)
+
+		struct svc_sds *svc_sds(struct mdm_service *svc, uint64_t id)
+{
+	bool fresh = !ash_htab_get(&svc->sdss, id);
+	struct svc_sds *known = known_sds(svc, id);
+
+	/* Its silence counts from when we began to listen. */
+	if (fresh)
+		known->heard_ns = svc_now(svc);
+	return known;
+}
+
+void svc_forget_records(struct mdm_service *svc)
+{
+	struct svc_pool *pool;
+	struct svc_sds *sds;
+	struct svc_dev *dev;
+	size_t at;
+
+	for (at = 0; (sds = ash_htab_next(&svc->sdss, &at, NULL));) {
+		for (size_t i = 0; i < sds->resyncs; i++)
+			mdm_pb_free(sds->resync[i]);
+		free(sds->resync);
+		free(sds->unheard);
+		free(sds);
+	}
+	for (at = 0; (dev = ash_htab_next(&svc->devs, &at, NULL));) {
+		free(dev->nodes);
+		free(dev->extents);
+		free(dev->damaged);
+		free(dev->worn);
+		free(dev);
+	}
+	for (at = 0; (pool = ash_htab_next(&svc->pools, &at, NULL));) {
+		free(pool->target);
+		ash_htab_done(&pool->sizes);
+		free(pool);
+	}
+	ash_htab_done(&svc->sdss);
+	ash_htab_done(&svc->devs);
+	ash_htab_done(&svc->pools);
+	memset(&svc->sdss, 0, sizeof(svc->sdss));
+	memset(&svc->devs, 0, sizeof(svc->devs));
+	memset(&svc->pools, 0, sizeof(svc->pools));
+	mdm_iostat_forget(&svc->iostat);
+}
+
+void svc_heard(struct mdm_service *svc, struct svc_sds *known)
+{
+	known->heard_ns = svc_now(svc);
+	known->heard = true;
+	known->stalls = 0;
+}
+
+bool svc_is_silent(struct mdm_service *svc, uint64_t id)
+{
+	const struct svc_sds *known = svc_sds(svc, id);
+
+	return !known->heard || svc_now(svc) - known->heard_ns >= SILENT_MS * SVC_MS;
+}
+
+bool svc_heard_since(struct mdm_service *svc, uint64_t id, uint64_t ns)
+{
+	return !svc_is_silent(svc, id) && svc_sds(svc, id)->heard_ns > ns;
+}

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: MIT
+/* SDS heartbeats. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/control/rollback.h"
+#include "mdm/core/request/request.h"
+
+static void take_nodes(struct svc_dev *dev, const Pb__DeviceStats *from)
+{
+	/* The slow report has all nodes; without any a device in use sent the short one. */
+	if (!from->n_nodes && from->used)
+		return;
+	free(dev->nodes);
+	free(dev->extents);
+	dev->node_count = from->n_nodes;
+	dev->nodes = ash_xcalloc(from->n_nodes, sizeof(*dev->nodes));
+	dev->extents = ash_xcalloc(from->n_nodes, sizeof(*dev->extents));
+	for (size_t i = 0; i < from->n_nodes; i++) {
+		dev->nodes[i] = from->nodes[i]->node;
+		dev->extents[i] = from->nodes[i]->extents;
+	}
+}
+
+/* The counters begin anew with each process. */
+static uint64_t grown(uint64_t from, uint64_t to)
+{
+	return to >= from ? to - from : to;
+}
+
+static void take_moved(struct mdm_service *svc, uint64_t pool, const Pb__DeviceStats *old,
+		       const Pb__DeviceStats *now)
+{
+	struct svc_pool *p = svc_pool(svc, pool);
+
+	progress_moved(svc, &p->work[SVC_REBUILD], grown(old->rebuild_bytes, now->rebuild_bytes));
+	progress_moved(svc, &p->work[SVC_REBALANCE],
+		       grown(old->rebalance_bytes, now->rebalance_bytes));
+}
+
+static void take_groups(uint32_t **list, size_t *count, const uint32_t *from, size_t n)
+{
+	free(*list);
+	*list = n ? ash_xcalloc(n, sizeof(**list)) : NULL;
+	*count = n;
+	if (n)
+		memcpy(*list, from, n * sizeof(**list));
+}
+
+static void take_damaged(struct mdm_service *svc, struct svc_dev *dev, const Pb__DeviceStats *from)
+{
+	take_groups(&dev->damaged, &dev->damaged_count, from->damaged, from->n_damaged);
+	take_groups(&dev->worn, &dev->worn_count, from->worn, from->n_worn);
+	if (from->n_worn)
+		worn_told(svc);
+}
+
+static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t sds)
+{
+	struct svc_sds *known = svc_sds(svc, sds);
+
+	for (size_t i = 0; i < r->n_devices; i++) {
+		const Pb__DeviceStats *from = r->devices[i];
+		const Pb__Device *dev = mdm_device(svc->st, from->device);
+		struct svc_dev *d;
+
+		if (!dev || dev->sds != sds)
+			continue;
+		d = svc_dev(svc, dev->id);
+		rollback_heard(svc, dev, from);
+		take_nodes(d, from);
+		take_damaged(svc, d, from);
+		if (d->reported)
+			take_moved(svc, dev->pool, &d->stats, from);
+		if (d->reported && grown(d->stats.refused, from->refused))
+			svc_pool(svc, dev->pool)->refused_ns = svc_now(svc);
+		d->reported = true;
+		d->stats = *from;
+		d->stats.n_nodes = 0;
+		d->stats.nodes = NULL;
+		d->stats.n_damaged = 0;
+		d->stats.damaged = NULL;
+		d->stats.n_worn = 0;
+		d->stats.worn = NULL;
+	}
+	for (size_t i = 0; i < known->resyncs; i++)
+		mdm_pb_free(known->resync[i]);
+	known->resyncs = r->n_resync < MDM_PG_MAX ? r->n_resync : MDM_PG_MAX;
+	known->resync = ash_xrealloc(known->resync, (known->resyncs + 1) * sizeof(*known->resync));
+	for (size_t i = 0; i < known->resyncs; i++)
+		known->resync[i] = mdm_pb_clone(r->resync[i]);
+	known->worst_turn_ms = r->worst_turn_ms;
+	slow_sds_heartbeat(svc, sds, r);
+	links_take(svc, known, r);
+}
+
+static void take_beat(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t sds)
+{
+	struct svc_sds *known = svc_sds(svc, sds);
+
+	svc_heard(svc, known);
+	known->version = r->map_version;
+	take_stats(svc, r, sds);
+}
+
+/* A list may get lost, or come before the device is known to be there, and the next is far off. */
+static bool lacks_nodes(const struct mdm_service *svc, const Pb__Heartbeat *r)
+{
+	for (size_t i = 0; i < r->n_devices; i++) {
+		const struct svc_dev *dev = ash_htab_get(&svc->devs, r->devices[i]->device);
+
+		if (dev && dev->stats.used && !dev->node_count)
+			return true;
+	}
+	return false;
+}
+
+/* Answered at once, whatever waits for the log. */
+void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
+{
+	struct mdm_service *svc = s->svc;
+	const Pb__Sds *sds = mdm_sds(svc->st, r->sds ? r->sds : s->sds);
+	Pb__Reply reply = PB__REPLY__INIT;
+	Pb__HeartbeatReply hb = PB__HEARTBEAT_REPLY__INIT;
+
+	hb.map_version = svc->st->version;
+	/* A process that was replaced, or declared failed, has to register again. */
+	hb.registered = sds && sds->up && mdm_bytes_equal(&sds->session, &r->session);
+	if (hb.registered) {
+		take_beat(svc, r, sds->id);
+		mdm_iostat_take(svc, sds->id, r->io);
+		hb.count_clients = links_ask_clients(svc, sds->id);
+		hb.list_nodes = lacks_nodes(svc, r);
+	}
+	reply.r_case = PB__REPLY__R_HEARTBEAT;
+	reply.heartbeat = &hb;
+	svc_reply(s, id, &reply);
+	if (hb.registered)
+		svc_calls_hear(svc);
+}

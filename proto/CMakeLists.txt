@@ -1,12 +1,16 @@
 # SPDX-License-Identifier: MIT
 set(gen ${CMAKE_BINARY_DIR}/gen)
 file(MAKE_DIRECTORY ${gen})
+foreach(name objects commands session admin ashlar)
+  list(APPEND definitions ${CMAKE_CURRENT_SOURCE_DIR}/mgmt/${name}.proto)
+  list(APPEND generated ${gen}/proto/mgmt/${name}.pb-c.c ${gen}/proto/mgmt/${name}.pb-c.h)
+endforeach()
 add_custom_command(
-  OUTPUT ${gen}/proto/mgmt/ashlar.pb-c.c ${gen}/proto/mgmt/ashlar.pb-c.h
-  COMMAND ${PROTOC_C} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${gen} proto/mgmt/ashlar.proto
-  DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/mgmt/ashlar.proto
+  OUTPUT ${generated}
+  COMMAND ${PROTOC_C} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${gen} ${definitions}
+  DEPENDS ${definitions}
   VERBATIM)
-add_library(ashlar_proto STATIC ${gen}/proto/mgmt/ashlar.pb-c.c ${gen}/proto/mgmt/ashlar.pb-c.h)
+add_library(ashlar_proto STATIC ${generated})
 target_include_directories(ashlar_proto PUBLIC ${gen})
 target_link_libraries(ashlar_proto PUBLIC PkgConfig::PROTOBUFC)
 set_target_properties(ashlar_proto PROPERTIES POSITION_INDEPENDENT_CODE ON)

@@ -4,6 +4,8 @@ import itertools
 import json
 import os
 import re
+import shutil
+import tempfile
 
 import pytest
 from mixed import NEW, TOP, goes_on, run, wait_until
@@ -131,6 +133,7 @@ class Upgrade:
         system = c.ashlar("system", "show", build=NEW)
         assert system["features"] == report["added"] and system["created_features"] == []
         c.ashlar("mdm", "add-address", "--name", "mdm1", "--address", "127.0.0.2", build=NEW)
+        c.ashlar("sds-address", "add", "--sds", "sds1", "--address", "127.0.0.2", build=NEW)
         c.control("kill", "sds2")  # the old clients must follow maps with the new fields
         c.start("sds2")
         self.commit()
@@ -214,8 +217,12 @@ def test_old_daemons_are_refused_after_the_upgrade(cluster):
 def test_old_module_and_agent(release):
     module = run("/usr/bin/python3", "-c", "from lib import kmod; print(kmod.module())", cwd=release / "tests/vm",
                  timeout=1800).strip()
-    print(run(TOP / "tests/vm/run", "--timeout", 900, "--", "/usr/bin/python3", "-B", TOP / "tests/compat/in_guest.py",
-              release, module, timeout=1000))
+    with tempfile.TemporaryDirectory(dir=TOP / "build") as copy:  # the guest may not see the cache directory
+        for part in ("deploy", "build/bin"):
+            shutil.copytree(release / part, f"{copy}/{part}")
+        shutil.copy(next(release.glob("libraft/usr/lib/*/libraft.so.2")), copy)
+        print(run(TOP / "tests/vm/run", "--timeout", 900, "--", "env", f"LD_LIBRARY_PATH={copy}", "/usr/bin/python3",
+                  "-B", TOP / "tests/compat/in_guest.py", copy, shutil.copy(module, copy), timeout=1000))
 
 
 @pytest.mark.full

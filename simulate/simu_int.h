@@ -17,7 +17,7 @@
 #include "common/base/timers.h"
 #include "mdm/core/mdm.h"
 #include "proto/wire/wire.h"
-#include "sds/core/pace.h"
+#include "sds/core/base/pace.h"
 #include "simulate/simulate.h"
 
 #define US 1000ull

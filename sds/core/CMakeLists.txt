@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: MIT
-include(store.cmake)
+add_subdirectory(store)
 
 ashlar_library(ashlar_sds_core
-  damage.c dev_open.c dev_report.c devices.c equal.c fence.c handover.c iostat.c lease.c mdm_link.c mdm_pending.c mdm_report.c
-  network_test.c op.c op_discard.c op_flush.c op_pool.c op_read.c op_write.c pace.c peers.c pg.c range_lock.c relay.c repl.c
-  repl_in.c resync.c resync_in.c resync_lane.c resync_list.c resync_plan.c resync_set.c scrub.c scrub_plan.c sds.c
-  sessions.c settle.c space.c stray.c)
-target_sources(ashlar_sds_core PRIVATE addresses.c paths.c)
-target_sources(ashlar_sds_core PRIVATE dev_check.c)
+  base/pace.c base/range_lock.c base/scrub_plan.c
+  net/addresses.c net/lease.c net/paths.c net/peers.c net/sessions.c
+  device/dev_check.c device/dev_open.c device/dev_report.c device/devices.c device/space.c
+  pg/damage.c pg/handover.c pg/pg.c
+  op/fence.c op/iostat.c op/op.c op/op_discard.c op/op_flush.c op/op_pool.c op/op_read.c op/op_write.c
+  op/relay.c op/repl.c op/repl_in.c
+  repair/equal.c repair/resync.c repair/resync_in.c repair/resync_lane.c repair/resync_list.c
+  repair/resync_plan.c repair/resync_set.c repair/scrub.c repair/settle.c repair/stray.c
+  control/mdm_link.c control/mdm_pending.c control/mdm_report.c control/network_test.c
+  sds.c)
 target_link_libraries(ashlar_sds_core PUBLIC ashlar_sds_store ashlar_map ashlar_base)

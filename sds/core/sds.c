@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "sds/core/network_test.h"
+#include "sds/core/control/network_test.h"
 #include "sds/core/sds_int.h"
 
 const struct ash_ctl_events sds_ctl_events = {.on_session = mdm_session, .on_push = mdm_push};

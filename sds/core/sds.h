@@ -16,7 +16,7 @@
 #include "common/port/disk.h"
 #include "common/port/net.h"
 #include "common/port/port.h"
-#include "sds/core/store.h"
+#include "sds/core/store/store.h"
 
 struct sds;
 

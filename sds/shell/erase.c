@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 
 #define KIB 1024ull
 #define MIB (1ull << 20)

@@ -17,7 +17,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/io/aside.h"
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 #include "sds/shell/erase.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/scan.h"

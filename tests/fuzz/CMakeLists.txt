@@ -5,9 +5,9 @@
 # The decoders with their checksum checks off; linked in place of the libraries' own.
 add_library(ashlar_fuzzed OBJECT
   ${CMAKE_SOURCE_DIR}/common/shared/wire_codec.c
-  ${CMAKE_SOURCE_DIR}/sds/core/label.c
-  ${CMAKE_SOURCE_DIR}/sds/core/journal_codec.c
-  ${CMAKE_SOURCE_DIR}/sds/core/store_codec.c)
+  ${CMAKE_SOURCE_DIR}/sds/core/store/label.c
+  ${CMAKE_SOURCE_DIR}/sds/core/store/journal_codec.c
+  ${CMAKE_SOURCE_DIR}/sds/core/store/store_codec.c)
 target_compile_definitions(ashlar_fuzzed PRIVATE FUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION)
 target_link_libraries(ashlar_fuzzed PRIVATE ashlar_flags)
 

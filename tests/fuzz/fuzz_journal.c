@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Where values go that only had to be read. */

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 #include "tests/fuzz/fuzz.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

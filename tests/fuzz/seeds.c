@@ -12,7 +12,7 @@
 #include "common/base/crc.h"
 #include "common/shared/wire_codec.h"
 #include "proto/mgmt/frame.h"
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 #include "tests/unit/mdm/random.h"
 
 static const char *root;

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_TESTS_SIM_FAULTS_INT_H
 #define ASHLAR_TESTS_SIM_FAULTS_INT_H
 
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/medium.h"
 

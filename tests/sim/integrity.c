@@ -3,7 +3,7 @@
 #include "tests/sim/integrity.h"
 
 #include "common/base/gate.h"
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 #include "tests/sim/medium.h"
 #include "tests/sim/scrub.h"
 

@@ -6,7 +6,7 @@
 #ifndef ASHLAR_TESTS_SIM_POLICY_H
 #define ASHLAR_TESTS_SIM_POLICY_H
 
-#include "sds/core/pace.h"
+#include "sds/core/base/pace.h"
 #include "tests/sim/cluster.h"
 
 /* What was seen of each device at the last look. */

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/base/hash.h"
-#include "sds/core/store.h"
+#include "sds/core/store/store.h"
 
 #define DAMAGE_MOST 8
 #define ROUND_WITHIN (120 * SIM_S)

@@ -37,7 +37,7 @@ ROOMS = [
     ("sdc/nbd/", ["sdc/core/", "sdc/lib/", "proto/"] + COMMON),
     ("sdc/", ["sdc/core/", "sdc/lib/", "proto/"] + COMMON),
     ("sdc-kmod/", ["proto/wire/", "proto/uapi/", "common/shared/"]),
-    ("simulate/", ["mdm/core/", "sds/core/pace.h"] + CORE),
+    ("simulate/", ["mdm/core/", "sds/core/base/pace.h"] + CORE),
     ("cli/", ["proto/", "sdc/lib/ashlar.h", "sdc/nbd/nbd.h", "sdc/load/load.h",
               "simulate/simulate.h"] + COMMON),
     ("gateway/", ["proto/"] + COMMON),

@@ -9,7 +9,7 @@
 #include "common/base/prng.h"
 #include "common/port/disk.h"
 #include "common/port/port.h"
-#include "sds/core/store.h"
+#include "sds/core/store/store.h"
 
 struct filedisk {
 	struct ash_port port; /* first */

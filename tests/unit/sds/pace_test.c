@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "common/base/prng.h"
-#include "sds/core/pace.h"
+#include "sds/core/base/pace.h"
 
 #define MS 1000000ull
 #define SEC (1000 * MS)

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "sds/core/scrub_plan.h"
+#include "sds/core/base/scrub_plan.h"
 
 #define MS 1000000ull
 #define SEC (1000 * MS)

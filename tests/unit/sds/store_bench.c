@@ -13,7 +13,7 @@
 #include "common/base/crc.h"
 #include "common/base/prng.h"
 #include "filedisk.h"
-#include "sds/core/store_int.h"
+#include "sds/core/store/store_int.h"
 
 /* ------------------------------------------------------------ load */
 

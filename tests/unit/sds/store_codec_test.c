@@ -10,7 +10,7 @@
 
 #include "common/base/crc.h"
 #include "common/base/prng.h"
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 
 static _Alignas(4096) uint8_t block[ASH_BLOCK_BYTES];
 

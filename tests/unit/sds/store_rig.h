@@ -3,7 +3,7 @@
 #ifndef ASHLAR_TESTS_UNIT_SDS_STORE_RIG_H
 #define ASHLAR_TESTS_UNIT_SDS_STORE_RIG_H
 
-#include "sds/core/store_int.h"
+#include "sds/core/store/store_int.h"
 #include "tests/unit/sds/simdisk.h"
 
 struct rig {

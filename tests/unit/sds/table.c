@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "sds/core/store_int.h"
+#include "sds/core/store/store_int.h"
 
 struct sds_store *table_new(uint32_t extents)
 {

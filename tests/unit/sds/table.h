@@ -3,7 +3,7 @@
 #ifndef ASHLAR_TESTS_UNIT_SDS_TABLE_H
 #define ASHLAR_TESTS_UNIT_SDS_TABLE_H
 
-#include "sds/core/store.h"
+#include "sds/core/store/store.h"
 
 struct sds_store *table_new(uint32_t extents);
 void table_free(struct sds_store *s);

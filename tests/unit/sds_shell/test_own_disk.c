@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 #include "sds/shell/open_disk.h"
 
 #define MIB (1l << 20)

@@ -19,7 +19,7 @@
 
 #include "common/base/uuid.h"
 #include "common/io/endpoint.h"
-#include "sds/core/store_format.h"
+#include "sds/core/store/store_format.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/open_disk.h"
 #include "sds/shell/options.h"

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: MIT
+/* Policies of a pool, applied to one device. */
+#include <assert.h>
+#include <string.h>
+
+#include "sds/core/base/pace.h"
+
+#define SECOND 1000000000ull
+
+/* ------------------------------------------------------------ the application */
+
+/* Buckets that time has passed over are empty. */
+static void move_on(struct sds_pace *p, uint64_t now)
+{
+	uint64_t bucket = now / SDS_PACE_BUCKET_NS;
+
+	if (bucket <= p->bucket)
+		return;
+	if (bucket - p->bucket >= SDS_PACE_BUCKETS) {
+		memset(p->ios, 0, sizeof(p->ios));
+		memset(p->bytes, 0, sizeof(p->bytes));
+	}
+	for (uint64_t b = p->bucket + 1; b <= bucket && b - p->bucket < SDS_PACE_BUCKETS; b++) {
+		p->ios[b % SDS_PACE_BUCKETS] = 0;
+		p->bytes[b % SDS_PACE_BUCKETS] = 0;
+	}
+	p->bucket = bucket;
+}
+
+void sds_pace_app(struct sds_pace *p, uint64_t now, uint64_t bytes)
+{
+	move_on(p, now);
+	p->any = true;
+	p->last_ns = now;
+	p->ios[p->bucket % SDS_PACE_BUCKETS]++;
+	p->bytes[p->bucket % SDS_PACE_BUCKETS] += bytes;
+}
+
+/* All buckets together are one second, so their sums are rates. */
+void sds_pace_watch(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
+		    uint64_t now)
+{
+	uint64_t ios = 0, bytes = 0;
+
+	if (policy->kind != PB__POLICY_KIND__POLICY_DYNAMIC_BW)
+		return;
+	move_on(p, now);
+	for (unsigned i = 0; i < SDS_PACE_BUCKETS; i++) {
+		ios += p->ios[i];
+		bytes += p->bytes[i];
+	}
+	if ((policy->app_iops && ios >= policy->app_iops) ||
+	    (policy->app_bytes_per_s && bytes >= policy->app_bytes_per_s) ||
+	    (!policy->app_iops && !policy->app_bytes_per_s && ios)) {
+		p->why[why].was_loud = true;
+		p->why[why].loud_ns = now;
+	}
+}
+
+/* ------------------------------------------------------------ steps */
+
+bool sds_pace_active(const struct sds_pace *p, uint64_t now)
+{
+	return p->any && now - p->last_ns < SDS_PACE_ACTIVE_NS;
+}
+
+bool sds_pace_limits(const struct sds_pace *p, enum sds_pace_why why,
+		     const struct ash_policy *policy, uint64_t now)
+{
+	switch (policy->kind) {
+	case PB__POLICY_KIND__POLICY_UNLIMITED:
+		return false;
+	case PB__POLICY_KIND__POLICY_FAVOR_APP:
+		return sds_pace_active(p, now);
+	case PB__POLICY_KIND__POLICY_DYNAMIC_BW:
+		return p->why[why].was_loud && now - p->why[why].loud_ns <= policy->quiet_ns;
+	default:
+		return true;
+	}
+}
+
+/* 0 = without a limit. */
+static uint64_t bandwidth(const struct ash_policy *policy)
+{
+	if (policy->kind == PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT || !policy->bytes_per_s)
+		return 0;
+	return policy->bytes_per_s < SDS_PACE_FLOOR ? SDS_PACE_FLOOR : policy->bytes_per_s;
+}
+
+/* When what the last step took is paid for. */
+static uint64_t paid_at(uint64_t from_ns, uint64_t owed, uint64_t bytes_per_s)
+{
+	return from_ns + (owed * SECOND + bytes_per_s - 1) / bytes_per_s;
+}
+
+bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
+		    uint64_t now, uint32_t bytes)
+{
+	uint64_t rate = bandwidth(policy), from;
+
+	sds_pace_watch(p, why, policy, now);
+	if (!sds_pace_limits(p, why, policy, now)) {
+		if (p->why[why].steps >= SDS_PACE_UNLIMITED_STEPS)
+			return false;
+		p->why[why].steps++;
+		return true;
+	}
+	if (p->why[why].steps >= (policy->concurrent ? policy->concurrent : 1))
+		return false;
+	if (rate) {
+		from = paid_at(p->why[why].paid_ns, p->why[why].owed, rate);
+		if (from > now)
+			return false;
+		/* Time in which nothing was moved counts for a moment only. */
+		if (now - from > SDS_PACE_CREDIT_NS)
+			from = now - SDS_PACE_CREDIT_NS;
+		p->why[why].paid_ns = from;
+		p->why[why].owed = bytes;
+	}
+	p->why[why].steps++;
+	return true;
+}
+
+void sds_pace_end(struct sds_pace *p, enum sds_pace_why why)
+{
+	assert(p->why[why].steps > 0);
+	p->why[why].steps--;
+}
+
+unsigned sds_pace_groups(const struct sds_pace *p, enum sds_pace_why why,
+			 const struct ash_policy *policy, uint64_t now, unsigned devices)
+{
+	unsigned steps = sds_pace_limits(p, why, policy, now) ? policy->concurrent
+							      : SDS_PACE_UNLIMITED_STEPS;
+	unsigned groups = 2 * (steps / SYNC_LANES + (steps % SYNC_LANES != 0));
+	unsigned share = devices < SYNCS_MAX ? SYNCS_MAX / (devices ? devices : 1) : 1;
+
+	if (!groups)
+		groups = 2;
+	return groups < share ? groups : share;
+}

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/base/scrub_plan.h"
+
+#define SECOND 1000000000ull
+
+uint64_t sds_scrub_rate(const struct ash_scrub *pace, uint64_t bytes)
+{
+	uint64_t seconds = pace->period_ns / SECOND;
+
+	return bytes / (seconds ? seconds : 1) + 1;
+}
+
+bool sds_scrub_may(const struct sds_scrub_plan *p, uint64_t now, bool fast)
+{
+	return now >= p->free_ns && (fast || now >= p->due_ns);
+}
+
+static uint64_t later(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+void sds_scrub_took(struct sds_scrub_plan *p, const struct ash_scrub *pace, uint64_t now,
+		    uint64_t bytes, uint64_t total, bool active)
+{
+	uint64_t even = sds_scrub_rate(pace, total), most = pace->bytes_per_s;
+	uint64_t gentle = later(2 * even, SDS_SCRUB_FLOOR);
+
+	if (active && (!most || most > gentle))
+		most = gentle;
+	if (most)
+		p->free_ns = later(p->free_ns,
+				   now > SDS_SCRUB_CREDIT_NS ? now - SDS_SCRUB_CREDIT_NS : 0) +
+			     bytes * SECOND / most;
+	/* What could not be done in time is made up for, but not what was missed long ago. */
+	if (!p->due_ns || p->due_ns > now)
+		p->due_ns = now;
+	else if (now - p->due_ns > pace->period_ns / 2)
+		p->due_ns = now - pace->period_ns / 2;
+	p->due_ns += bytes * SECOND / even;
+}

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: MIT
+/* Latencies use the clock of the reactor turn, so counting reads no clock. */
+#include "sds/core/op/iostat.h"
+
+#include <stdlib.h>
+
+#include "sds/core/sds_int.h"
+
+/* Larger reports are sent less often, which bounds the MDM's work per SDS. */
+#define COUNTERS_PER_SECOND 2000
+#define REPORTS_PER_SWEEP 60
+
+static void count(Pb__IoCounter *c, bool ok, uint64_t bytes, uint64_t latency_ns)
+{
+	if (ok)
+		ash_iostat_record(c, bytes, latency_ns / 1000);
+	else
+		c->errors++;
+}
+
+static bool classify(unsigned wire_op, Pb__IoOp *ret_op)
+{
+	if (wire_op == ASH_OP_READ)
+		*ret_op = PB__IO_OP__IO_READ;
+	else if (wire_op == ASH_OP_WRITE)
+		*ret_op = PB__IO_OP__IO_WRITE;
+	else if (wire_op == ASH_OP_DISCARD || wire_op == ASH_OP_WRITE_ZEROES)
+		*ret_op = PB__IO_OP__IO_TRIM;
+	else
+		return false;
+	return true;
+}
+
+void sds_iostat_reply(const struct sds_op *op, uint16_t status)
+{
+	struct ash_iostat *t = &op->s->iostat.deltas;
+	uint64_t took_ns = op->s->port->turn_ns - op->arrived_ns;
+	const struct ash_map_mapping *m;
+	bool ok = status == ASH_ST_OK;
+	Pb__IoOp kind;
+
+	/* A relay has no device: the primary counts its requests. */
+	if (!op->dev || !op->pg || !classify(op->h.op, &kind))
+		return;
+	if (!ok && status != ASH_ST_NOSPACE && status != ASH_ST_MEDIUM)
+		return;
+	/* op->dev may have been closed by now, so the id comes from the row. */
+	if (op->pg->role != ROLE_NONE)
+		count(ash_iostat_get(t, PB__KIND__KIND_DEVICE,
+				     op->pg->row.replica[op->pg->me].device, kind),
+		      ok, op->h.length, took_ns);
+	m = ash_map_mapping(op->s->map, op->h.node, op->sender->id);
+	if (m)
+		count(ash_iostat_get(t, PB__KIND__KIND_MAPPING, m->id, kind), ok, op->h.length,
+		      took_ns);
+}
+
+void sds_iostat_stored(const struct sds_op *op, int status)
+{
+	bool is_read = op->sop.kind == SDS_STORE_READ;
+
+	if (op->left || (!is_read && op->sop.kind != SDS_STORE_WRITE))
+		return;
+	count(ash_iostat_get(&op->s->iostat.deltas, PB__KIND__KIND_DEVICE, op->dev->id,
+			     is_read ? PB__IO_OP__IO_DEVICE_READ : PB__IO_OP__IO_DEVICE_WRITE),
+	      !status, (uint64_t)op->sop.blocks * ASH_BLOCK_BYTES,
+	      op->s->port->turn_ns - op->submitted_ns);
+}
+
+Pb__IoReport *sds_iostat_report_begin(struct sds *s, uint64_t now)
+{
+	struct sds_iostat *io = &s->iostat;
+	Pb__IoReport *r = &io->report;
+	size_t total;
+
+	if (now < io->due_ns)
+		return NULL;
+	io->reports++;
+	pb__io_report__init(r);
+	r->interval_ms = (now - (io->reported_ns ? io->reported_ns : s->start_ns)) / MS;
+	r->counters = ash_iostat_list(&io->deltas, &total);
+	for (size_t i = 0; i < total; i++) {
+		Pb__IoCounter *c = r->counters[i];
+
+		if (c->ops || c->errors)
+			r->counters[r->n_counters++] = c;
+		else if (io->reports % REPORTS_PER_SWEEP == 0)
+			ash_iostat_remove(&io->deltas, c);
+	}
+	io->reported_ns = now;
+	io->due_ns = now + (1 + r->n_counters / COUNTERS_PER_SECOND) * SEC;
+	return r;
+}
+
+void sds_iostat_report_end(struct sds *s)
+{
+	Pb__IoReport *r = &s->iostat.report;
+
+	for (size_t i = 0; i < r->n_counters; i++)
+		ash_iostat_reset(r->counters[i]);
+	free(r->counters);
+	pb__io_report__init(r);
+}

@@ -1,0 +1,351 @@
+// SPDX-License-Identifier: MIT
+/* Work over many chunks: stamps, dropping a node, settling; and lists and counters for others. */
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "sds/core/store/store_int.h"
+
+#define DROPS_MAX 32u
+#define ENTRIES_PER_TURN 4096u
+#define SCAN_LOOKS 4096u
+#define BEHIND_BLOCKS 1024u
+
+static void job_durable(struct sds_store *s, struct sds_jwait *wait)
+{
+	struct sds_job *job = ash_container_of(wait, struct sds_job, wait);
+
+	job->waiting = false;
+	s->again = true;
+}
+
+static struct sds_job *job_add(struct sds_store *s, void (*done)(void *arg, int status), void *arg)
+{
+	struct sds_job *job = ash_xcalloc(1, sizeof(*job));
+
+	ash_list_init(&job->wait.link);
+	job->wait.fn = job_durable;
+	job->done = done;
+	job->arg = arg;
+	/* Those who gave it may not have heard yet that the store has failed. */
+	job->status = s->failed ? -ENODEV : 0;
+	*s->jobs_end = job;
+	s->jobs_end = &job->next;
+	sds_kick(s);
+	return job;
+}
+
+void sds_store_stamp(struct sds_store *s, const struct sds_chunk_info *list, unsigned count,
+		     uint64_t gen, void (*done)(void *arg, int status), void *arg)
+{
+	struct sds_job *job = job_add(s, done, arg);
+
+	job->list = list;
+	job->count = count;
+	job->gen = gen;
+}
+
+void sds_store_drop_node(struct sds_store *s, uint64_t node, void (*done)(void *arg, int status),
+			 void *arg)
+{
+	struct sds_job *job = job_add(s, done, arg);
+
+	job->drop = true;
+	job->node = node;
+	job->by_chunk = sds_store_chunks_end(s, node) <= s->extents;
+	job->end = job->by_chunk ? sds_store_chunks_end(s, node) : s->extents;
+}
+
+/* Returns whether the job has made all its records. */
+static bool stamp_some(struct sds_store *s, struct sds_job *job)
+{
+	for (; job->at < job->count; job->at++) {
+		uint32_t i = sds_index_find(s, job->list[job->at].node, job->list[job->at].chunk);
+
+		if (i == SDS_NONE)
+			continue;
+		if (s->ext[i].e.stamp >= job->gen) { /* but perhaps not durably yet */
+			if (s->ext[i].e.seq > job->last_seq)
+				job->last_seq = s->ext[i].e.seq;
+			continue;
+		}
+		if (!sds_journal_room(s, SDS_J_PEER, sds_jrec_entry_bytes(0)))
+			return false;
+		s->ext[i].e.stamp = job->gen;
+		/* neither opens nor closes an activity-log entry */
+		job->last_seq = sds_journal_entry(s, 0, i, 0, 0, NULL, NULL);
+		if (s->ext[i].slot != SDS_NONE)
+			s->al.slots[s->ext[i].slot].stamp_seq = job->last_seq;
+	}
+	return true;
+}
+
+static void drop_done(struct sds_store_op *op, int status)
+{
+	struct sds_job *job = op->owner;
+
+	job->inflight--;
+	if (status)
+		job->status = status;
+	free(op);
+}
+
+static void drop_chunk(struct sds_store *s, struct sds_job *job, const struct sds_entry *e)
+{
+	struct sds_store_op *op = ash_xcalloc(1, sizeof(*op));
+
+	op->kind = SDS_STORE_DROP;
+	op->node = e->node;
+	op->chunk = e->chunk;
+	op->buf_index = -1;
+	op->done = drop_done;
+	op->owner = job;
+	job->inflight++;
+	sds_store_submit(s, op);
+}
+
+/* The extent that the job has come to, if it is the node's. */
+static const struct sds_ext *drop_at(const struct sds_store *s, const struct sds_job *job)
+{
+	uint32_t i = job->by_chunk ? sds_index_find(s, job->node, job->at) : (uint32_t)job->at;
+	const struct sds_ext *ext = i == SDS_NONE ? NULL : &s->ext[i];
+
+	return ext && (ext->e.flags & SDS_EXT_USED) && ext->e.node == job->node ? ext : NULL;
+}
+
+/* As ordinary DROP operations, a few at a time, and not too many entries looked at per turn; no
+ * further than there can be any. What others have freed is theirs to wait for. */
+static bool drop_some(struct sds_store *s, struct sds_job *job)
+{
+	if (!sds_store_extents_of(s, job->node))
+		job->at = job->end;
+	for (unsigned looked = 0; job->at < job->end && job->status == 0; job->at++) {
+		const struct sds_ext *ext = drop_at(s, job);
+
+		if (looked++ >= ENTRIES_PER_TURN) {
+			sds_post(s);
+			return false;
+		}
+		if (!ext)
+			continue;
+		if (ext->io || job->inflight >= DROPS_MAX)
+			return false; /* until an operation ends: that is a turn */
+		drop_chunk(s, job, &ext->e);
+	}
+	return job->inflight == 0;
+}
+
+/* Return: nothing of the job is left to do or to wait for. */
+static bool job_over(struct sds_store *s, struct sds_job *job)
+{
+	if (job->drop)
+		return drop_some(s, job);
+	if (job->status)
+		return true;
+	if (!stamp_some(s, job))
+		return false;
+	if (sds_journal_durable(&s->j, job->last_seq))
+		return true;
+	job->waiting = true;
+	sds_journal_wait(s, &job->wait, job->last_seq);
+	return false;
+}
+
+/* Stamps wait for their records side by side, so that one block of the journal carries those of
+ * many chunks; nodes are dropped one after the other. */
+void sds_jobs_run(struct sds_store *s)
+{
+	struct sds_job **at = &s->jobs, *job;
+	bool dropping = false;
+
+	while (!s->dead && (job = *at)) {
+		if (job->waiting || (job->drop && dropping) || !job_over(s, job)) {
+			dropping |= job->drop;
+			at = &job->next;
+			continue;
+		}
+		*at = job->next;
+		if (!*at)
+			s->jobs_end = at;
+		s->again = true;
+		job->done(job->arg, job->status);
+		free(job);
+	}
+}
+
+void sds_jobs_fail(struct sds_store *s)
+{
+	for (struct sds_job *job = s->jobs; job; job = job->next) {
+		job->status = -ENODEV;
+		ash_list_remove(&job->wait.link);
+		job->waiting = false;
+	}
+}
+
+void sds_store_settle(struct sds_store *s, uint64_t node, uint64_t chunk)
+{
+	uint32_t i = sds_index_find(s, node, chunk);
+
+	if (i == SDS_NONE || s->failed || !(s->ext[i].e.flags & SDS_EXT_UNSETTLED))
+		return;
+	/* No journal record: until the table block is written the mark may come back, which only
+	 * costs a needless comparison. */
+	s->ext[i].e.flags &= ~SDS_EXT_UNSETTLED;
+	s->stats.unsettled--;
+	sds_table_dirty(s, i);
+}
+
+void sds_store_mark(struct sds_store *s, uint32_t mark)
+{
+	s->mark = mark;
+}
+
+bool sds_store_equal(struct sds_store *s, uint64_t node, uint64_t chunk, uint32_t mark)
+{
+	uint32_t i = sds_index_find(s, node, chunk);
+	struct sds_ext *ext = i == SDS_NONE ? NULL : &s->ext[i];
+
+	if (!ext || s->failed || (ext->changed >= mark && ASH_RULE(EQUAL_SINCE)))
+		return false;
+	if (ext->slot != SDS_NONE && s->al.slots[ext->slot].inflight)
+		return false;
+	ext->changed = 0;
+	sds_store_settle(s, node, chunk);
+	return true;
+}
+
+bool sds_store_behind(const struct sds_store *s)
+{
+	return s->ck.dirty >= BEHIND_BLOCKS;
+}
+
+/* ------------------------------------------------------------ lists and counters */
+
+static void info_of(const struct sds_ext *ext, struct sds_chunk_info *info)
+{
+	info->node = ext->e.node;
+	info->chunk = ext->e.chunk;
+	info->stamp = ext->e.stamp;
+	/* Where a write has failed, a block may be that can neither be read nor written: only
+	 * comparing moves the chunk to another place (repl_in.c). */
+	info->unsettled = (ext->e.flags & (SDS_EXT_UNSETTLED | SDS_EXT_RETIRED)) ||
+			  (ext->slot != SDS_NONE && ext->changed);
+}
+
+unsigned sds_store_scan(const struct sds_store *s, uint64_t cursor, struct sds_chunk_info *out,
+			unsigned room, uint64_t *ret_cursor)
+{
+	uint64_t end = s->extents - cursor > SCAN_LOOKS ? cursor + SCAN_LOOKS : s->extents;
+	unsigned n = 0;
+
+	for (; cursor < end && n < room; cursor++)
+		if (s->ext[cursor].e.flags & SDS_EXT_USED)
+			info_of(&s->ext[cursor], &out[n++]);
+	*ret_cursor = cursor < s->extents ? cursor : 0;
+	return n;
+}
+
+bool sds_store_lookup(const struct sds_store *s, uint64_t node, uint64_t chunk,
+		      struct sds_chunk_info *ret_info)
+{
+	uint32_t i = sds_index_find(s, node, chunk);
+
+	if (i == SDS_NONE)
+		return false;
+	info_of(&s->ext[i], ret_info);
+	return true;
+}
+
+void sds_store_stats(const struct sds_store *s, struct sds_store_stats *ret_stats)
+{
+	*ret_stats = s->stats;
+	ret_stats->extents = s->extents;
+	ret_stats->used = s->used;
+	ret_stats->pending_free = s->pending_free;
+	ret_stats->retired = s->retired;
+	ret_stats->al_hot = s->al.capacity - s->al.free_count;
+	ret_stats->tally = s->health.tally;
+	ret_stats->recent_errors = sds_health_recent(&s->health, s->port->turn_ns);
+	ret_stats->work = s->health.work;
+	ret_stats->wait_ns = s->health.wait_ns;
+	if (!ash_list_empty(&s->inflight))
+		ret_stats->oldest_op_ns =
+			ash_list_first(&s->inflight, struct sds_io, link)->d.submitted_ns;
+}
+
+bool sds_store_hangs(struct sds_store *s)
+{
+	if (ash_list_empty(&s->inflight) ||
+	    !sds_health_hangs(&s->health, s->port->turn_ns,
+			      ash_list_first(&s->inflight, struct sds_io, link)->d.submitted_ns))
+		return false;
+	sds_label_soon(s);
+	return true;
+}
+
+uint64_t sds_store_bad_blocks(const struct sds_store *s, uint64_t *cursor, unsigned look,
+			      void (*found)(void *arg, uint64_t node, uint64_t chunk), void *arg)
+{
+	uint64_t n = 0;
+
+	for (; *cursor < s->extents && look; ++*cursor, look--) {
+		const struct sds_entry *e = &s->ext[*cursor].e;
+		uint64_t before = n;
+
+		for (unsigned w = 0; w < SDS_BITMAP_WORDS && e->flags & SDS_EXT_USED; w++)
+			n += (unsigned)__builtin_popcountll(e->lo[w] & e->hi[w]);
+		if (n > before && found)
+			found(arg, e->node, e->chunk);
+	}
+	if (*cursor == s->extents)
+		*cursor = 0;
+	return n;
+}
+
+void sds_store_ill_blocks(const struct sds_store *s,
+			  void (*found)(void *arg, uint64_t node, uint64_t chunk), void *arg)
+{
+	for (uint32_t i = 0; i < SDS_HEALTH_PLACES && s->health.places; i++) {
+		uint64_t place = s->health.place[i];
+		const struct sds_entry *e;
+
+		if (!place || (place - 1) / ASH_CHUNK_BLOCKS >= s->extents)
+			continue;
+		e = &s->ext[(place - 1) / ASH_CHUNK_BLOCKS].e;
+		if (e->flags & SDS_EXT_USED)
+			found(arg, e->node, e->chunk);
+	}
+}
+
+void sds_store_note_scrub(struct sds_store *s, const struct sds_scrub_pos *pos, bool soon)
+{
+	s->label.label.scrub = *pos;
+	if (soon)
+		sds_label_soon(s);
+}
+
+bool sds_store_next(const struct sds_store *s, uint64_t *cursor, unsigned *look,
+		    struct sds_chunk_info *ret_info)
+{
+	for (; *cursor < s->extents; ++*cursor, --*look) {
+		if (!*look)
+			return false;
+		if (!(s->ext[*cursor].e.flags & SDS_EXT_USED))
+			continue;
+		info_of(&s->ext[(*cursor)++], ret_info);
+		--*look;
+		return true;
+	}
+	*cursor = 0;
+	return false;
+}
+
+void sds_store_node_use(const struct sds_store *s,
+			void (*fn)(void *arg, uint64_t node, uint64_t extents), void *arg)
+{
+	size_t cursor = 0;
+	uint64_t node;
+	const void *use;
+
+	while ((use = ash_htab_next(&s->nodes, &cursor, &node)))
+		fn(arg, node, sds_use_extents((uintptr_t)use));
+}

@@ -1,0 +1,767 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Opening a device: label, new incarnation, table, journal, and what the crash left behind.
+ *
+ * Everything up to the first journal block of the new incarnation is a function of what is on the
+ * disk: if the power goes meanwhile, the next opening reads the same journal and comes to the same
+ * end.
+ */
+#include <stdlib.h>
+
+#include "common/base/bitmap.h"
+#include "common/base/crc.h"
+#include "common/base/log.h"
+#include "sds/core/store/store_int.h"
+
+static void read_table(struct sds_store *s);
+static void read_ring(struct sds_store *s);
+static void mend_ring(struct sds_store *s);
+static void verify_next(struct sds_store *s);
+static void index_next(struct sds_store *s);
+static void write_next(struct sds_store *s);
+
+void sds_recovery_free(struct sds_recovery *r)
+{
+	if (!r)
+		return;
+	while (r->pends) {
+		struct sds_pend *p = r->pends;
+
+		r->pends = p->next;
+		free(p);
+	}
+	free(r->pend);
+	free(r->buf);
+	free(r->ring);
+	free(r->hot);
+	free(r->damaged);
+	free(r->lost);
+	free(r->changed);
+	free(r);
+}
+
+static void finish(struct sds_store *s, int result)
+{
+	struct sds_recovery *r = s->recovery;
+	void (*done)(void *, int, struct sds_store *) = r->done;
+	void *arg = r->arg;
+
+	if (result) {
+		sds_store_trace(s, ASH_LOG_ERROR, "event=open_failed errno=%d", -result);
+		/* whoever called this may still look at the store: freed from the loop */
+		s->dead = true;
+		sds_post(s);
+		done(arg, result, NULL);
+		return;
+	}
+	sds_recovery_free(r);
+	s->recovery = NULL;
+	s->started = true;
+	done(arg, 0, s);
+}
+
+static void submit(struct sds_store *s, unsigned kind, uint64_t offset, void *data, uint64_t bytes,
+		   void (*done)(struct ash_disk_op *op, int result))
+{
+	s->recovery->io.d.buf_index = -1;
+	sds_io_submit(s, &s->recovery->io, kind, offset, data, bytes, false, done);
+}
+
+/* Store behind a completion, or NULL if it is dead. */
+static struct sds_store *ended(struct ash_disk_op *d)
+{
+	struct sds_store *s = d->owner;
+
+	return sds_io_end(s, sds_io_of(d)) ? NULL : s;
+}
+
+/* ------------------------------------------------------------ label */
+
+static int set_up(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+	const struct sds_geo *g = &s->label.geo;
+
+	s->extents = (uint32_t)g->extents;
+	s->ext = calloc(s->extents, sizeof(*s->ext));
+	s->j.fw_end = calloc(g->journal_blocks, sizeof(*s->j.fw_end));
+	r->ring = sds_aligned(g->journal_blocks * ASH_BLOCK_BYTES);
+	r->pend = calloc(s->extents, sizeof(*r->pend));
+	r->hot = calloc(ASH_BITMAP_WORDS(s->extents), 8);
+	r->damaged = calloc(ASH_BITMAP_WORDS(s->extents), 8);
+	r->lost = calloc(ASH_BITMAP_WORDS(s->label.geo.journal_blocks), 8);
+	r->changed = calloc(ASH_BITMAP_WORDS(g->table_blocks), 8);
+	if (!s->ext || !s->j.fw_end || !r->ring || !r->pend || !r->hot || !r->damaged || !r->lost ||
+	    !r->changed)
+		return -ENOMEM;
+	r->left = s->extents;
+	for (unsigned i = 0; i < SDS_JBUFS; i++) {
+		s->j.b[i].buf = sds_aligned(ASH_BLOCK_BYTES);
+		if (!s->j.b[i].buf)
+			return -ENOMEM;
+	}
+	if (sds_index_init(s) || sds_al_init(s) || sds_pages_init(s) || sds_ckpt_init(s))
+		return -ENOMEM;
+	return 0;
+}
+
+static void label_written(struct sds_store *s)
+{
+	s->label_done = NULL;
+	if (s->failed) {
+		finish(s, s->failed);
+		return;
+	}
+	s->recovery->at = 0;
+	read_table(s);
+}
+
+static void label_known(struct sds_store *s)
+{
+	struct sds_label *l = &s->label.label;
+	int err = sds_geo_check(&s->label.geo, s->disk->bytes);
+
+	if (!err)
+		err = set_up(s);
+	if (err) {
+		finish(s, err);
+		return;
+	}
+	l->incarnation++;
+	l->clean = false;
+	memcpy(l->boot_id, s->recovery->boot_id, 16);
+	for (unsigned i = 0; i < 8; i++)
+		l->boot_id[8 + i] ^= (uint8_t)(s->label.cache_losses >> (8 * i));
+	for (unsigned i = 0; i < 16; i += 8) {
+		uint64_t v = s->port->rand64(s->port);
+
+		memcpy(l->nonce + i, &v, 8);
+	}
+	s->health.tally = l->tally;
+	s->label_done = label_written;
+	sds_label_write(s);
+}
+
+static void label_b_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d);
+	struct sds_recovery *r;
+	int err;
+
+	if (!s)
+		return;
+	r = s->recovery;
+	err = sds_label_choose(r->buf, r->label_result, r->buf + ASH_BLOCK_BYTES, result,
+			       &s->label);
+	if (err)
+		finish(s, err);
+	else
+		label_known(s);
+}
+
+static void label_a_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d);
+
+	if (!s)
+		return;
+	s->recovery->label_result = result;
+	submit(s, ASH_DISK_READ, SDS_LABEL_B_OFFSET, s->recovery->buf + ASH_BLOCK_BYTES,
+	       ASH_BLOCK_BYTES, label_b_done);
+}
+
+struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
+				 const uint8_t boot_id[16],
+				 void (*done)(void *arg, int result, struct sds_store *store),
+				 void *arg)
+{
+	struct sds_store *s = calloc(1, sizeof(*s));
+	struct sds_recovery *r = calloc(1, sizeof(*r));
+	uint8_t *buf = sds_aligned(ASH_CHUNK_BYTES), *label_buf = sds_aligned(ASH_BLOCK_BYTES);
+
+	assert(s && r && buf && label_buf); /* a few pages; nothing can go on without them */
+	s->mark = 1;
+	s->port = port;
+	s->disk = disk;
+	s->recovery = r;
+	s->label_buf = label_buf;
+	s->jobs_end = &s->jobs;
+	s->unflushed = true; /* perhaps, by whoever had it open before */
+	ash_list_init(&s->inflight);
+	s->j.room = SDS_JBLOCK_ROOM;
+	ash_list_init(&s->j.fw);
+	ash_list_init(&s->j.waits);
+	r->store = s;
+	r->slice = SDS_INDEX_SLICE;
+	r->buf = buf;
+	r->done = done;
+	r->arg = arg;
+	memcpy(r->boot_id, boot_id, 16);
+	submit(s, ASH_DISK_READ, SDS_LABEL_A_OFFSET, buf, ASH_BLOCK_BYTES, label_a_done);
+	return s;
+}
+
+/* ------------------------------------------------------------ table and journal */
+
+/* A block that cannot be read is no loss if the journal has all its entries, as it does when the
+ * disk did not take the block. */
+static void table_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d);
+	struct sds_recovery *r;
+	uint64_t ext;
+
+	if (!s)
+		return;
+	r = s->recovery;
+	if (result && result != -EIO) {
+		finish(s, result);
+		return;
+	}
+	if (result && r->at >= r->singly) {
+		r->singly = r->at + r->bytes;
+		read_table(s);
+		return;
+	}
+	r->unreadable += result != 0;
+	if (r->unreadable > sds_worn_max(s)) {
+		finish(s, result);
+		return;
+	}
+	ext = r->at / SDS_ENTRY_BYTES;
+	for (uint64_t i = 0; i < r->bytes && ext < s->extents; i += SDS_ENTRY_BYTES, ext++) {
+		s->ext[ext].slot = s->ext[ext].page = SDS_NONE;
+		if (result || sds_entry_decode(r->buf + i, &s->ext[ext].e))
+			ash_bit_set(r->damaged, ext);
+	}
+	r->at += r->bytes;
+	read_table(s);
+}
+
+static uint64_t piece(const struct sds_recovery *r, uint64_t end)
+{
+	return end - r->at < ASH_CHUNK_BYTES ? end - r->at : ASH_CHUNK_BYTES;
+}
+
+static void read_table(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	r->bytes = piece(r, s->label.geo.table_blocks * ASH_BLOCK_BYTES);
+	if (r->at < r->singly)
+		r->bytes = ASH_BLOCK_BYTES;
+	if (r->bytes) {
+		submit(s, ASH_DISK_READ, s->label.geo.table_offset + r->at, r->buf, r->bytes,
+		       table_done);
+		return;
+	}
+	r->at = r->singly = 0;
+	read_ring(s);
+}
+
+/* One block that cannot be read is no reason to give up all of them: replay sees whether it may be
+ * needed. */
+static void ring_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d);
+	struct sds_recovery *r;
+
+	if (!s)
+		return;
+	r = s->recovery;
+	if (result && result != -EIO) {
+		finish(s, result);
+		return;
+	}
+	if (result && r->at >= r->singly) {
+		r->singly = r->at + r->bytes;
+		read_ring(s);
+		return;
+	}
+	if (result) {
+		memset(r->ring + r->at, 0, r->bytes);
+		ash_bit_set(r->lost, r->at / ASH_BLOCK_BYTES);
+		r->any_lost = true;
+	}
+	r->at += r->bytes;
+	read_ring(s);
+}
+
+static void read_ring(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+	int err;
+
+	r->bytes = piece(r, s->label.geo.journal_blocks * ASH_BLOCK_BYTES);
+	if (r->at < r->singly)
+		r->bytes = ASH_BLOCK_BYTES;
+	if (r->bytes) {
+		submit(s, ASH_DISK_READ, s->label.geo.journal_offset + r->at, r->ring + r->at,
+		       r->bytes, ring_done);
+		return;
+	}
+	err = sds_replay(s, r);
+	if (err) {
+		finish(s, err);
+		return;
+	}
+	memset(r->buf, 0, ASH_BLOCK_BYTES);
+	r->at = 0;
+	mend_ring(s);
+}
+
+static void mended(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d);
+
+	/* Refused as well: the journal comes there when it has gone round, and meanwhile the data
+	 * can be copied. */
+	if (s && result && result != -EIO) {
+		finish(s, result);
+	} else if (s) {
+		if (!result)
+			ash_bit_clear(s->recovery->lost, s->recovery->at - 1);
+		mend_ring(s);
+	}
+}
+
+/* Blocks that cannot be read, and that nobody needs: one of them might become the next one to be
+ * written when the power goes, and be missed then. */
+static void mend_ring(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	while (r->any_lost && r->at < s->label.geo.journal_blocks)
+		if (ash_bit_get(r->lost, r->at++)) {
+			submit(s, ASH_DISK_WRITE,
+			       s->label.geo.journal_offset + (r->at - 1) * ASH_BLOCK_BYTES, r->buf,
+			       ASH_BLOCK_BYTES, mended);
+			return;
+		}
+	r->verify = r->pends;
+	verify_next(s);
+}
+
+/* ------------------------------------------------------------ unsealed first writes */
+
+static void roll_back(struct sds_store *s, const struct sds_pend *p, unsigned block)
+{
+	struct sds_recovery *r = s->recovery;
+
+	if (!ASH_RULE(ROLLBACK))
+		return;
+	sds_entry_set_state(&s->ext[p->ext].e, block, p->before[block]);
+	ash_bit_set(r->changed, p->ext / SDS_ENTRIES_PER_BLOCK);
+	r->rolled_back++;
+}
+
+/*
+ * A block that cannot be read may have been acknowledged, and so does not return to zeros. Nor is
+ * it believed when it can be read another time, for it may hold what its extent was used for
+ * before: only the journal could tell, and that is over soon. The other copy may have it.
+ */
+static void give_up_block(struct sds_store *s, const struct sds_pend *p, unsigned block)
+{
+	struct sds_recovery *r = s->recovery;
+
+	sds_entry_set_state(&s->ext[p->ext].e, block, ASH_BLK_BAD);
+	ash_bit_set(r->changed, p->ext / SDS_ENTRIES_PER_BLOCK);
+	r->unverified++;
+}
+
+static void verify_read(struct sds_store *s);
+
+static void verify_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d);
+	struct sds_recovery *r;
+	struct sds_pend *p;
+
+	if (!s)
+		return;
+	r = s->recovery;
+	p = r->verify;
+	if (result == -ENODEV) {
+		finish(s, result);
+		return;
+	}
+	if (result && !r->single) { /* to know which it is, and whether it lasts */
+		r->single = true;
+		r->count = 1;
+		verify_read(s);
+		return;
+	}
+	if (result && ash_bit_get(p->mask, r->first))
+		give_up_block(s, p, r->first);
+	for (unsigned i = 0; i < r->count && !result; i++) {
+		unsigned block = r->first + i;
+
+		if (ash_bit_get(p->mask, block) && ash_crc32c(r->buf + (size_t)i * ASH_BLOCK_BYTES,
+							      ASH_BLOCK_BYTES) != p->crc[block])
+			roll_back(s, p, block);
+	}
+	ash_bits_assign(p->mask, r->first, r->count, false);
+	verify_next(s);
+}
+
+static void verify_read(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	submit(s, ASH_DISK_READ, sds_data_offset(s, r->verify->ext, r->first), r->buf,
+	       (uint64_t)r->count * ASH_BLOCK_BYTES, verify_done);
+}
+
+/* An extent where nothing is left after rolling back is free again. */
+static void free_if_empty(struct sds_store *s, uint32_t ext)
+{
+	struct sds_entry *e = &s->ext[ext].e;
+
+	if ((e->flags & SDS_EXT_USED) && sds_entry_empty(e))
+		e->flags &= SDS_EXT_RETIRED;
+}
+
+static void verify_next(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	for (; r->verify; r->verify = r->verify->next, r->single = false) {
+		struct sds_pend *p = r->verify;
+		unsigned first = 0, end = ASH_CHUNK_BLOCKS;
+
+		while (first < end && !ash_bit_get(p->mask, first))
+			first++;
+		while (end > first && !ash_bit_get(p->mask, end - 1))
+			end--;
+		if (first < end) {
+			r->first = first;
+			r->count = r->single ? 1 : end - first;
+			verify_read(s);
+			return;
+		}
+		free_if_empty(s, p->ext);
+	}
+	index_next(s);
+}
+
+/* A large device takes seconds, in which leases of the others in this reactor would run out. */
+static void index_next(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+	int err = sds_replay_finish(s, r);
+
+	r->go_on = NULL;
+	if (err) {
+		finish(s, err);
+	} else if (r->left) {
+		r->go_on = index_next;
+		sds_post(s);
+	} else {
+		r->block = 0;
+		r->singly = 0;
+		write_next(s);
+	}
+}
+
+/* ------------------------------------------------------------ back to the table */
+
+static void begun(struct sds_store *s)
+{
+	s->label_done = NULL;
+	finish(s, s->failed);
+}
+
+/* The first number from @seq on whose place cannot be used; 0 = none in this round. */
+static uint64_t next_lost(const struct sds_store *s, const struct sds_recovery *r, uint64_t seq)
+{
+	for (uint64_t i = 0; r->any_lost && i < s->label.geo.journal_blocks; i++)
+		if (sds_journal_lost(s, r, seq + i))
+			return seq + i;
+	return 0;
+}
+
+/* Nothing is written to a place that may be unreadable afterwards: had the journal ended just
+ * before it, the next opening would miss the block there. */
+static void first_block_durable(struct sds_store *s, struct sds_jwait *wait)
+{
+	struct sds_recovery *r = s->recovery;
+
+	if (s->failed) {
+		finish(s, s->failed);
+		return;
+	}
+	r->begun = true;
+	s->j.worn = next_lost(s, r, r->next_seq + 1);
+	s->label.refused = s->j.worn;
+	s->label.refused_end = s->j.worn ? s->j.worn + 1 : 0;
+	s->label_done = begun;
+	sds_label_write(s);
+}
+
+static void start_journal(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	sds_journal_start(s, r->next_seq, r->fw_last);
+	for (uint32_t b = 0; b < s->label.geo.table_blocks && r->carried; b++)
+		if (s->ck.blocks[b].worn) {
+			sds_table_dirty(s, b * SDS_ENTRIES_PER_BLOCK);
+			s->ck.blocks[b].dirty_from = r->carried;
+		}
+	if (r->carried)
+		s->j.tail = s->j.durable_tail = r->carried;
+	r->wait.fn = first_block_durable;
+	sds_journal_wait(s, &r->wait, r->next_seq);
+	s->j.force = true;
+	sds_store_turn(s);
+}
+
+static void carry_next(struct sds_store *s);
+static void carry_worn(struct sds_store *s);
+
+static void skip_noted(struct sds_store *s)
+{
+	s->label_done = NULL;
+	if (s->failed)
+		finish(s, s->failed);
+	else
+		carry_worn(s);
+}
+
+/* How many numbers carry_worn() takes, with the first ordinary block. */
+static uint64_t numbers_wanted(const struct sds_store *s)
+{
+	uint64_t in_block = SDS_JBLOCK_ROOM / sds_jrec_entry_bytes(0);
+	uint64_t entries = (uint64_t)s->ck.worn * SDS_ENTRIES_PER_BLOCK;
+
+	return entries ? 2 + (entries + in_block - 1) / in_block : 1;
+}
+
+/* A number only has to be higher than all before. Those whose places still count are left out: each
+ * opening that ends before its first block takes some, and hundreds may do so in a row. */
+static bool find_places(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+	uint64_t blocks = s->label.geo.journal_blocks, wanted = numbers_wanted(s);
+	uint64_t at = (r->next_seq - r->tail) % blocks;
+
+	if (r->counted + wanted > blocks) {
+		sds_store_trace(s, ASH_LOG_ERROR,
+				"event=journal_too_full blocks=%llu used=%llu wanted=%llu",
+				(unsigned long long)blocks, (unsigned long long)r->counted,
+				(unsigned long long)wanted);
+		return false;
+	}
+	if (at < r->counted)
+		r->next_seq += r->counted - at;
+	else if (at + wanted > blocks)
+		r->next_seq += blocks - at + r->counted;
+	return true;
+}
+
+/* Before the first block of this opening is written, and each time that a place refuses it: what is
+ * there may be unreadable afterwards, and then only the label can tell that it never counted. */
+static void note_first(struct sds_store *s)
+{
+	if (!find_places(s)) {
+		finish(s, -EIO);
+		return;
+	}
+	s->label.refused = s->recovery->not_counted;
+	s->label.refused_end = s->recovery->next_seq + numbers_wanted(s);
+	s->label_done = skip_noted;
+	sds_label_write(s);
+}
+
+/* The block before next_seq was refused. */
+static void pass_by(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	ash_bit_set(r->lost, (r->next_seq - 1) % s->label.geo.journal_blocks);
+	r->any_lost = true;
+	note_first(s);
+}
+
+static void carried(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d);
+
+	if (!s)
+		return;
+	s->recovery->next_seq++;
+	if (!result)
+		carry_next(s);
+	else if (result == -EIO && s->recovery->skipped++ < SDS_SKIP_MAX)
+		pass_by(s);
+	else
+		finish(s, result);
+}
+
+/* Entries of worn blocks, as many as fit. Return: bytes. */
+static uint16_t carry_some(struct sds_store *s, uint8_t *at, uint16_t *ret_records)
+{
+	struct sds_recovery *r = s->recovery;
+	size_t used = 0, bytes = sds_jrec_entry_bytes(0);
+
+	while (r->carry < s->label.geo.table_blocks && used + bytes <= SDS_JBLOCK_ROOM) {
+		uint32_t ext = r->carry * SDS_ENTRIES_PER_BLOCK + r->carry_at;
+
+		if (!s->ck.blocks[r->carry].worn || r->carry_at == SDS_ENTRIES_PER_BLOCK ||
+		    ext >= s->extents) {
+			r->carry++;
+			r->carry_at = 0;
+			continue;
+		}
+		used += sds_jrec_put_entry(at + used, 0, ext, 0, 0, &s->ext[ext].e, NULL, NULL);
+		r->carry_at++;
+		++*ret_records;
+	}
+	return (uint16_t)used;
+}
+
+/*
+ * What the table does not take has to be in the new journal before the old one is over, and needs
+ * more than one block. Until the first ordinary block, which names the first of these as the tail,
+ * they must not count: they name the old tail, and before them a number is left out, at which a
+ * replay from there ends.
+ */
+static void carry_next(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+	struct sds_jhdr h = {.seq = r->next_seq,
+			     .incarnation = s->label.label.incarnation,
+			     .sealed = r->sealed,
+			     .tail = r->tail,
+			     .durable = r->durable,
+			     .fw_first = r->fw_last + 1};
+
+	h.bytes = carry_some(s, r->buf + SDS_JHDR_BYTES, &h.records);
+	if (!h.records) {
+		start_journal(s);
+		return;
+	}
+	memcpy(h.device_uuid, s->label.label.device_uuid, 16);
+	sds_jblock_encode(&h, r->buf);
+	r->io.d.buf_index = -1;
+	sds_io_submit(
+		s, &r->io, ASH_DISK_WRITE,
+		s->label.geo.journal_offset + h.seq % s->label.geo.journal_blocks * ASH_BLOCK_BYTES,
+		r->buf, ASH_BLOCK_BYTES, s->disk->write_back && ASH_RULE(ORDER_FLUSH), carried);
+}
+
+static void carry_worn(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	if (s->ck.worn) {
+		r->carried = ++r->next_seq;
+		r->carry = r->carry_at = 0;
+		carry_next(s);
+	} else {
+		start_journal(s);
+	}
+}
+
+bool sds_recovery_skip(struct sds_store *s, int result)
+{
+	struct sds_recovery *r = s->recovery;
+
+	if (!r || r->begun || result != -EIO || r->skipped++ >= SDS_SKIP_MAX)
+		return false;
+	sds_store_trace(s, ASH_LOG_WARN, "event=journal_place_skipped block=%llu",
+			(unsigned long long)r->next_seq);
+	ash_list_remove(&r->wait.link);
+	r->next_seq++;
+	pass_by(s);
+	return true;
+}
+
+static void start(struct sds_store *s)
+{
+	const struct sds_recovery *r = s->recovery;
+
+	sds_store_trace(s, ASH_LOG_NOTICE,
+			"event=device_open incarnation=%llu used=%u unsettled=%llu rolled_back=%u "
+			"unverified=%u",
+			(unsigned long long)s->label.label.incarnation, s->used,
+			(unsigned long long)s->stats.unsettled, r->rolled_back, r->unverified);
+	note_first(s);
+}
+
+static void flush_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d);
+
+	if (!s)
+		return;
+	if (!result) {
+		start(s);
+		return;
+	}
+	s->label_done = label_written;
+	sds_fail(s, result, "flush");
+	if (!s->label_step) /* else the label has to tell of it first */
+		finish(s, result);
+}
+
+static void write_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d);
+	struct sds_recovery *r;
+
+	if (!s)
+		return;
+	r = s->recovery;
+	if (result == -EIO && r->block >= r->singly) {
+		r->singly = r->block + r->count;
+		write_next(s);
+		return;
+	}
+	if (result && (result != -EIO || !sds_table_worn(s, r->block))) {
+		finish(s, result);
+		return;
+	}
+	r->block += r->count;
+	write_next(s);
+}
+
+static void encode_table(const struct sds_store *s, uint32_t block, uint8_t *out)
+{
+	uint32_t first = block * SDS_ENTRIES_PER_BLOCK;
+
+	memset(out, 0, ASH_BLOCK_BYTES);
+	for (uint32_t i = 0; i < SDS_ENTRIES_PER_BLOCK && first + i < s->extents; i++)
+		sds_entry_encode(&s->ext[first + i].e, out + (size_t)i * SDS_ENTRY_BYTES);
+}
+
+/*
+ * As much as fits into the buffer, from a changed block to a changed one: each write costs a disk a
+ * turn, and after a crash thousands of blocks may have changed. Those between them are written as
+ * they are, so that it does not matter which of their sectors a power cut leaves old.
+ */
+static void write_next(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	while (r->block < s->label.geo.table_blocks && r->block >= r->singly &&
+	       !ash_bit_get(r->changed, r->block))
+		r->block++;
+	if (r->block >= s->label.geo.table_blocks) {
+		if (s->disk->write_back && ASH_RULE(ORDER_FLUSH))
+			submit(s, ASH_DISK_FLUSH, 0, NULL, 0, flush_done);
+		else
+			start(s);
+		return;
+	}
+	r->count = 1;
+	for (uint32_t i = 1; i < ASH_CHUNK_BLOCKS && r->block + i < s->label.geo.table_blocks &&
+			     r->block >= r->singly;
+	     i++)
+		if (ash_bit_get(r->changed, r->block + i))
+			r->count = i + 1;
+	for (uint32_t i = 0; i < r->count; i++)
+		encode_table(s, r->block + i, r->buf + (size_t)i * ASH_BLOCK_BYTES);
+	submit(s, ASH_DISK_WRITE, s->label.geo.table_offset + (uint64_t)r->block * ASH_BLOCK_BYTES,
+	       r->buf, (uint64_t)r->count * ASH_BLOCK_BYTES, write_done);
+}

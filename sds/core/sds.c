@@ -2,34 +2,12 @@
 /* Life cycle of one SDS reactor, its turn and its tick. */
 #include <assert.h>
 #include <errno.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/clean.h"
 #include "sds/core/control/network_test.h"
-#include "sds/core/sds_int.h"
-
-const struct ash_ctl_events sds_ctl_events = {.on_session = mdm_session, .on_push = mdm_push};
-
-void sds_trace(struct sds *s, int level, const char *fmt, ...)
-{
-	char line[512];
-	va_list args;
-
-	va_start(args, fmt);
-	vsnprintf(line, sizeof(line), fmt, args);
-	va_end(args);
-	s->port->trace(s->port, level, line);
-}
-
-uint64_t sds_place_version(const struct sds *s)
-{
-	uint64_t version = ash_map_place_version(s->map);
-
-	return s->row_gen > version ? s->row_gen : version;
-}
+#include "sds/core/layers_int.h"
 
 static void stop_poll(struct sds *s);
 
@@ -69,13 +47,14 @@ static bool dev_rests(const struct sds_dev *dev)
 static bool at_rest(const struct sds *s, uint64_t now)
 {
 	if (now < s->busy_ns + REST_AFTER_MS * MS || !s->registered || s->stopping ||
-	    s->map_wanted || s->getting_map || s->peers_stale || s->devs_due || s->pending_due ||
-	    s->stamp_due || s->equal.peer || s->sync_over || s->stray.op ||
-	    !ash_list_empty(&s->wants) || !ash_list_empty(&s->pendings) ||
-	    !ash_list_empty(&s->restless) || !ash_list_empty(&s->handing))
+	    s->map_wanted || s->control->getting_map || s->peers_stale || s->devs_due ||
+	    s->control->pending_due || s->stamp_due || s->repair->equal.peer ||
+	    s->repair->sync_over || s->repair->stray.op || !ash_list_empty(&s->wants) ||
+	    !ash_list_empty(&s->control->pendings) || !ash_list_empty(&s->restless) ||
+	    !ash_list_empty(&s->handing))
 		return false;
 	for (unsigned i = 0; i < SYNCS_MAX; i++)
-		if (s->sync[i].pg)
+		if (s->repair->sync[i].pg)
 			return false;
 	ash_list_each(l, &s->devs) {
 		if (!dev_rests(ash_container_of(l, struct sds_dev, link)))
@@ -88,8 +67,8 @@ static uint64_t rest_ends(const struct sds *s, uint64_t now)
 {
 	uint64_t at = now + REST_TICK_MS * MS, lease = lease_due(s);
 
-	if (s->beat_ns < at)
-		at = s->beat_ns;
+	if (s->control->beat_ns < at)
+		at = s->control->beat_ns;
 	if (lease < at)
 		at = lease;
 	/* What is due and was not done has to wait for something. */
@@ -119,7 +98,7 @@ static void choose_tick(struct sds *s, uint64_t now)
 struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds_cfg *cfg,
 		    const struct sds_shell_ops *shell)
 {
-	struct sds *s = calloc(1, sizeof(*s));
+	struct sds *s = sds_alloc();
 
 	if (!s)
 		return NULL;
@@ -132,7 +111,7 @@ struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds
 	if (s->cfg.equal_ms == 0)
 		s->cfg.equal_ms = 60000;
 	memcpy(&s->session, cfg->session, sizeof(s->session));
-	s->start_ns = s->last_turn_ns = sds_now(s);
+	s->start_ns = s->control->last_turn_ns = sds_now(s);
 	ash_list_init(&s->devs);
 	ash_list_init(&s->local_pgs);
 	ash_list_init(&s->changed_pgs);
@@ -143,7 +122,7 @@ struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds
 	ash_list_init(&s->waiting[1]);
 	ash_list_init(&s->senders_idle);
 	ash_list_init(&s->wants);
-	ash_list_init(&s->pendings);
+	ash_list_init(&s->control->pendings);
 	s->map = ash_map_new();
 	s->sender_bucket = ash_xcalloc(SENDER_BUCKETS, sizeof(*s->sender_bucket));
 	for (unsigned i = 0; i < SENDER_BUCKETS; i++)
@@ -161,15 +140,25 @@ struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds
 	return s;
 }
 
+void sds_on_accept(struct ash_net *net, struct ash_conn *conn)
+{
+	session_accept(net, conn);
+}
+
+void sds_disk_found(struct sds *s, struct ash_disk *disk, const char *path)
+{
+	dev_disk_found(s, disk, path);
+}
+
 void sds_turn(struct sds *s)
 {
 	unsigned rounds = 0;
 	uint64_t now = sds_now(s);
 	bool more;
 
-	if (!s->resting && (now - s->last_turn_ns) / MS > s->worst_turn_ms)
-		s->worst_turn_ms = (uint32_t)((now - s->last_turn_ns) / MS);
-	s->last_turn_ns = now;
+	if (!s->resting && (now - s->control->last_turn_ns) / MS > s->control->worst_turn_ms)
+		s->control->worst_turn_ms = (uint32_t)((now - s->control->last_turn_ns) / MS);
+	s->control->last_turn_ns = now;
 	/* What one part does may be news for another; bounded, the rest comes in the next turn. */
 	do {
 		more = sds_locks_run(&s->locks);
@@ -303,4 +292,52 @@ bool sds_serves(const struct sds *s, uint64_t pool, uint32_t at, bool *ret_reads
 		return false;
 	*ret_reads = pg_leased(pg, sds_now(s));
 	return true;
+}
+
+const struct ash_policy *sds_policy(const struct sds *s, uint64_t pool, unsigned why)
+{
+	return sync_policy(s, pool, why);
+}
+
+unsigned sds_steps(const struct sds *s, uint64_t device, unsigned why)
+{
+	unsigned steps = 0;
+
+	for (const struct sds_sync *y = s->repair->sync;
+	     s->repair->syncs && y < s->repair->sync + SYNCS_MAX; y++)
+		for (unsigned i = 0; y->pg && i < SYNC_LANES; i++) {
+			const struct sds_lane *l = &y->lane[i];
+
+			steps += l->work && l->sub > LANE_READY && l->why == why &&
+				 l->work->dev->id == device;
+		}
+	return steps;
+}
+
+unsigned sds_idle_buffers(const struct sds *s)
+{
+	unsigned idle = 0;
+
+	for (const struct sds_sync *y = s->repair->sync;
+	     s->repair->syncs && y < s->repair->sync + SYNCS_MAX; y++)
+		for (unsigned i = 0; y->pg && !y->failed && i < SYNC_LANES; i++) {
+			const struct sds_lane *l = &y->lane[i];
+
+			idle += l->work && l->work->buf && l->sub <= LANE_READY;
+		}
+	return idle;
+}
+
+bool sds_scrubbed(const struct sds *s, uint64_t device, uint64_t run,
+		  struct sds_scrub_found *ret_found)
+{
+	const struct sds_dev *dev = dev_by_id(s, device);
+
+	if (ret_found)
+		*ret_found = (struct sds_scrub_found){0};
+	if (!dev)
+		return false;
+	if (ret_found)
+		*ret_found = (struct sds_scrub_found){dev->scrub.differing, dev->scrub.lost};
+	return dev->scrub.pos.run >= run && dev->scrub.pos.ended == dev->scrub.pos.run;
 }

@@ -16,38 +16,10 @@
 #include "common/port/disk.h"
 #include "common/port/net.h"
 #include "common/port/port.h"
+#include "sds/core/base/types.h"
 #include "sds/core/store/store.h"
 
 struct sds;
-
-/**
- * struct sds_shell_ops - what the core asks of its shell besides the port.
- * @open_disk: open @path (exclusive), answer with a disk or -errno: -EBUSY held by somebody,
- * -EEXIST foreign signature found and not @force (message says which), -ENOENT ... Exactly once.
- */
-struct sds_shell_ops {
-	void (*open_disk)(void *shell, const char *path, bool force,
-			  void (*done)(void *arg, int result, struct ash_disk *disk,
-				       const char *message),
-			  void *arg);
-	void *shell;
-};
-
-struct sds_cfg {
-	uint8_t uuid[16];    /* of the SDS, from its state directory */
-	uint8_t session[16]; /* random, of this process */
-	uint8_t boot_id[16];
-	struct ash_endpoint endpoint; /* where peers and clients reach this reactor */
-	uint16_t reactor;
-	uint32_t heartbeat_ms; /* 200 */
-	uint32_t equal_ms;     /* between two rounds with a peer (equal.c); 0 = a minute */
-	uint16_t paths_used;   /* of each peer from the start: for the simulator */
-	/* The host may stand still without its clock showing it, as a virtual machine does that is
-	 * paused: a read is answered only with leases that were asked for after it came. */
-	bool read_confirm;
-	enum ash_transport_mode transport; /* of connections to peers */
-	struct ash_endpoint listen;	   /* the listener behind @endpoint; port 0: the same */
-};
 
 struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds_cfg *cfg,
 		    const struct sds_shell_ops *shell);
@@ -73,13 +45,6 @@ void sds_stop(struct sds *sds, void (*done)(void *arg), void *arg);
 /* Frees without any I/O (after stop, or a simulated crash). */
 void sds_free(struct sds *sds);
 
-/* A snapshot for `ashlar` and for checks of the simulator. */
-struct sds_stats {
-	uint32_t devices, pgs_primary, pgs_secondary, pgs_building, sessions, peers;
-	uint64_t ops_in_flight, stale, fenced, not_mapped, resync_blocks_sent,
-		resync_blocks_skipped, strays_freed;
-	bool resting; /* nothing is going on, so it ticks seldom */
-};
 void sds_stats(const struct sds *sds, struct sds_stats *ret_stats);
 
 /* What scrubbing a device has found since it was opened. */

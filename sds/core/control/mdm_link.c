@@ -6,8 +6,8 @@
 
 #include "common/base/clean.h"
 #include "common/base/err.h"
+#include "sds/core/control/control.h"
 #include "sds/core/control/network_test.h"
-#include "sds/core/sds_int.h"
 
 /* A registration waits for the Raft log's disk: one that is given up while it is under way is
  * repeated and commits twice. */
@@ -20,18 +20,6 @@
 #define LIST_EACH_NS (LIST_NS / 20000)
 
 /* ------------------------------------------------------------ the map */
-
-static void on_object(void *arg, int kind, uint64_t id)
-{
-	if (kind == PB__KIND__KIND_POOL)
-		pg_pool_added(arg, id);
-}
-
-static void on_removed(void *arg, int kind, uint64_t id)
-{
-	if (kind == PB__KIND__KIND_POOL)
-		pg_pool_removed(arg, id);
-}
 
 /* Removed and added again it is another one to its clients and peers. These would take what comes
  * over the connections that are there as from a server that does not lead, and answer none of it.
@@ -53,7 +41,7 @@ static void map_moved(struct sds *s)
 		become(s, self->id);
 	peer_refresh(s);
 	lease_version_moved(s);
-	s->devs_due = s->pending_due = true;
+	s->devs_due = s->control->pending_due = true;
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
@@ -65,8 +53,7 @@ static void map_moved(struct sds *s)
 
 static void take_map(struct sds *s, const Pb__Map *map)
 {
-	struct ash_map_watch watch = {
-		.row = pg_on_row, .object = on_object, .removed = on_removed, .arg = s};
+	struct ash_map_watch watch = pg_map_watch(s);
 	uint64_t before = ash_map_version(s->map);
 	int err = ash_map_apply(s->map, map, &watch);
 
@@ -80,28 +67,12 @@ static void take_map(struct sds *s, const Pb__Map *map)
 		map_moved(s);
 }
 
-int mdm_take_row(struct sds *s, const struct ash_wire_row *row)
-{
-	struct ash_map_watch watch = {
-		.row = pg_on_row, .object = on_object, .removed = on_removed, .arg = s};
-	int taken = ash_map_apply_row(s->map, row, &watch);
-
-	if (taken)
-		mdm_want_map(s); /* there is more than this row, or it is of a pool unknown here */
-	return taken;
-}
-
-void mdm_want_map(struct sds *s)
-{
-	s->map_wanted = true;
-}
-
 static void got_map(void *arg, int result, const Pb__Reply *reply)
 {
 	struct sds *s = arg;
 
-	s->getting_map = false;
-	s->map_ns = sds_now(s) + (result ? 100 : 20) * MS;
+	s->control->getting_map = false;
+	s->control->map_ns = sds_now(s) + (result ? 100 : 20) * MS;
 	if (!result && reply->r_case == PB__REPLY__R_MAP)
 		take_map(s, reply->map);
 }
@@ -114,7 +85,7 @@ static void get_map(struct sds *s)
 	get.have_version = ash_map_version(s->map);
 	req.r_case = PB__REQUEST__R_GET_MAP;
 	req.get_map = &get;
-	s->getting_map = true;
+	s->control->getting_map = true;
 	s->map_wanted = false;
 	s->ctl->ops->call(s->ctl, &req, 1000, got_map, s);
 }
@@ -126,28 +97,29 @@ static void registered(void *arg, int result, const Pb__Reply *reply)
 	struct sds *s = arg;
 	uint64_t now = sds_now(s);
 
-	s->registering = false;
+	s->control->registering = false;
 	if (result || (reply->error && reply->error->code)) {
 		bool waits = !result && reply->error->code == ASH_E_NOT_FOUND;
 
-		s->register_ns = now + (waits ? 500 : 200) * MS;
-		if (!result && (!s->told_ns || now > s->told_ns + 10 * SEC)) {
-			s->told_ns = now;
+		s->control->register_ns = now + (waits ? 500 : 200) * MS;
+		if (!result && (!s->control->told_ns || now > s->control->told_ns + 10 * SEC)) {
+			s->control->told_ns = now;
 			sds_trace(s, ASH_LOG_WARN, "event=not_registered code=%d why=\"%s\"",
 				  reply->error->code, reply->error->message);
 		}
 		return;
 	}
-	s->told_ns = 0;
+	s->control->told_ns = 0;
 	if (reply->r_case == PB__REPLY__R_MAP)
 		take_map(s, reply->map);
 	if (!s->registered)
 		sds_trace(s, ASH_LOG_NOTICE, "event=registered sds=%llu map=%llu",
 			  (unsigned long long)s->self, (unsigned long long)ash_map_version(s->map));
-	s->registered = s->ctl_up;
-	s->devs_due = s->pending_due = true;
+	s->registered = s->control->ctl_up;
+	s->devs_due = s->control->pending_due = true;
 	/* A new leader knows nothing of what is told seldom. */
-	s->beat_ns = s->slow_beat_ns = s->clients_next_ns = s->clients_since_ns = 0;
+	s->control->beat_ns = s->control->slow_beat_ns = s->control->clients_next_ns =
+		s->control->clients_since_ns = 0;
 }
 
 static void register_now(struct sds *s)
@@ -194,7 +166,7 @@ static void register_now(struct sds *s)
 	reg.system.len = 16;
 	req.r_case = PB__REQUEST__R_SDS_REGISTER;
 	req.sds_register = &reg;
-	s->registering = true;
+	s->control->registering = true;
 	s->ctl->ops->call(s->ctl, &req, REGISTER_MS, registered, s);
 	free(found);
 	free(list);
@@ -204,9 +176,9 @@ void mdm_session(void *owner, bool up)
 {
 	struct sds *s = owner;
 
-	s->ctl_up = up;
+	s->control->ctl_up = up;
 	s->registered = false;
-	s->register_ns = 0;
+	s->control->register_ns = 0;
 }
 
 void mdm_push(void *owner, const Pb__Push *push)
@@ -228,29 +200,30 @@ static void ask_clients(struct sds *s, bool wanted)
 	uint64_t now = sds_now(s), pause, most;
 
 	if (!wanted) {
-		s->clients_asked_ns = s->clients_next_ns = s->clients_since_ns = 0;
+		s->control->clients_asked_ns = s->control->clients_next_ns =
+			s->control->clients_since_ns = 0;
 		return;
 	}
-	if (!s->clients_since_ns)
-		s->clients_since_ns = now;
-	if (s->clients_asked_ns || now < s->clients_next_ns)
+	if (!s->control->clients_since_ns)
+		s->control->clients_since_ns = now;
+	if (s->control->clients_asked_ns || now < s->control->clients_next_ns)
 		return;
 	pause = session_ask_clients(s) * MS;
-	most = (now - s->clients_since_ns) / 4;
-	s->clients_next_ns = now + (pause < most ? pause : most);
-	s->clients_asked_ns = s->busy_ns = sds_now(s); /* turns at rest are not measured */
+	most = (now - s->control->clients_since_ns) / 4;
+	s->control->clients_next_ns = now + (pause < most ? pause : most);
+	s->control->clients_asked_ns = s->busy_ns = sds_now(s); /* turns at rest are not measured */
 }
 
 /* The questions go out at the end of a turn. That may have taken long, and who is slow is not cut
  * off. */
 static void put_clients(struct sds *s, Pb__Heartbeat *hb, uint64_t now)
 {
-	uint64_t turn = now - s->last_turn_ns, worst = s->worst_turn_ms * MS;
+	uint64_t turn = now - s->control->last_turn_ns, worst = s->control->worst_turn_ms * MS;
 
-	if (!s->clients_asked_ns ||
-	    now < s->clients_asked_ns + CLIENTS_MS * MS + (turn > worst ? turn : worst))
+	if (!s->control->clients_asked_ns ||
+	    now < s->control->clients_asked_ns + CLIENTS_MS * MS + (turn > worst ? turn : worst))
 		return;
-	s->clients_asked_ns = 0;
+	s->control->clients_asked_ns = 0;
 	hb->clients_counted = true;
 	session_count_clients(s, &hb->clients, &hb->clients_lost);
 }
@@ -258,8 +231,8 @@ static void put_clients(struct sds *s, Pb__Heartbeat *hb, uint64_t now)
 /* The MDM lacks the list, or would count with numbers that are far from true. */
 static void list_soon(struct sds *s)
 {
-	if (s->slow_beat_ns > s->listed_ns + LIST_NS)
-		s->slow_beat_ns = s->listed_ns + LIST_NS;
+	if (s->control->slow_beat_ns > s->control->listed_ns + LIST_NS)
+		s->control->slow_beat_ns = s->control->listed_ns + LIST_NS;
 }
 
 static void listed(struct sds *s, uint64_t now, uint64_t entries)
@@ -267,8 +240,8 @@ static void listed(struct sds *s, uint64_t now, uint64_t entries)
 	uint64_t pause = entries * LIST_EACH_NS;
 
 	pause = pause > LIST_NS ? pause : LIST_NS;
-	s->listed_ns = now;
-	s->slow_beat_ns = now + (pause < LIST_MOST_NS ? pause : LIST_MOST_NS);
+	s->control->listed_ns = now;
+	s->control->slow_beat_ns = now + (pause < LIST_MOST_NS ? pause : LIST_MOST_NS);
 }
 
 /* A thousandth of the device is less than what is left free for errors like this. */
@@ -283,7 +256,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 {
 	struct sds *s = arg;
 
-	s->beating = false;
+	s->control->beating = false;
 	/* A list that was lost went with its session: the next one begins with another. */
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
@@ -292,15 +265,15 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 		list_soon(s);
 	if (!reply->heartbeat->registered && s->registered) {
 		s->registered = false;
-		s->register_ns = 0;
+		s->control->register_ns = 0;
 	}
 	/* A push may be on its way; if it is not here at the next beat, ask. */
 	if (reply->heartbeat->map_version > ash_map_version(s->map)) {
-		if (s->map_due)
+		if (s->control->map_due)
 			mdm_want_map(s);
-		s->map_due = !s->map_due;
+		s->control->map_due = !s->control->map_due;
 	} else {
-		s->map_due = false;
+		s->control->map_due = false;
 	}
 }
 
@@ -453,7 +426,7 @@ static void put_syncs(struct sds *s, struct beat *b)
 	b->sync = ash_xcalloc(SYNCS_MAX, sizeof(*b->sync));
 	b->syncs = ash_xcalloc(SYNCS_MAX, sizeof(*b->syncs));
 	for (unsigned i = 0; i < SYNCS_MAX; i++) {
-		const struct sds_sync *y = &s->sync[i];
+		const struct sds_sync *y = &s->repair->sync[i];
 		Pb__PgProgress *p = &b->sync[b->n_syncs];
 
 		if (!y->pg)
@@ -488,7 +461,7 @@ static void beat(struct sds *s, uint64_t now)
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Heartbeat hb = PB__HEARTBEAT__INIT;
 	struct beat b = {0};
-	bool slow = now >= s->slow_beat_ns;
+	bool slow = now >= s->control->slow_beat_ns;
 	Pb__NodeUse **nodes;
 
 	put_devices(s, &b, slow);
@@ -514,15 +487,15 @@ static void beat(struct sds *s, uint64_t now)
 	hb.n_resync = b.n_syncs;
 	hb.resync = b.syncs;
 	put_clients(s, &hb, now);
-	hb.worst_turn_ms = s->worst_turn_ms;
+	hb.worst_turn_ms = s->control->worst_turn_ms;
 	hb.session.data = s->cfg.session;
 	hb.session.len = 16;
 	hb.sds = s->self;
 	hb.io = sds_iostat_report_begin(s, now);
-	s->worst_turn_ms = 0;
+	s->control->worst_turn_ms = 0;
 	req.r_case = PB__REQUEST__R_HEARTBEAT;
 	req.heartbeat = &hb;
-	s->beating = true;
+	s->control->beating = true;
 	s->ctl->ops->call(s->ctl, &req, 1000, beaten, s);
 	sds_iostat_report_end(s);
 	free(nodes);
@@ -535,12 +508,12 @@ void mdm_turn(struct sds *s)
 {
 	uint64_t now;
 
-	if (!s->ctl_up || s->stopping)
+	if (!s->control->ctl_up || s->stopping)
 		return;
 	now = s->port->turn_ns;
-	if (!s->registered && !s->registering && now >= s->register_ns)
+	if (!s->registered && !s->control->registering && now >= s->control->register_ns)
 		register_now(s);
-	if (s->map_wanted && s->registered && !s->getting_map && now >= s->map_ns)
+	if (s->map_wanted && s->registered && !s->control->getting_map && now >= s->control->map_ns)
 		get_map(s);
 	mdm_report(s);
 }
@@ -548,9 +521,9 @@ void mdm_turn(struct sds *s)
 void mdm_tick(struct sds *s, uint64_t now)
 {
 	/* mdm_turn() follows in this turn for the rest. */
-	if (s->ctl_up && s->registered && !s->stopping && now >= s->beat_ns &&
-	    (!s->beating || now >= s->beat_ns + s->cfg.heartbeat_ms * MS)) {
-		s->beat_ns = now + s->cfg.heartbeat_ms * MS;
+	if (s->control->ctl_up && s->registered && !s->stopping && now >= s->control->beat_ns &&
+	    (!s->control->beating || now >= s->control->beat_ns + s->cfg.heartbeat_ms * MS)) {
+		s->control->beat_ns = now + s->cfg.heartbeat_ms * MS;
 		beat(s, now);
 	}
 }

@@ -8,14 +8,14 @@
 
 #include "common/base/clean.h"
 #include "common/shared/chunk_pg.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/control/control.h"
 
 /* Each becomes entries of the MDM's log, and all servers send theirs at the same time. */
 #define CONFIRMS_MAX 16
 #define DEVICES_MAX 32 /* of one node that are confirmed together */
 
 struct sds_pending {
-	struct ash_list link; /* s->pendings */
+	struct ash_list link; /* s->control->pendings */
 	struct sds *s;
 	uint64_t fence;	       /* or 0: */
 	uint64_t node, device; /* tombstone on a device */
@@ -35,7 +35,8 @@ static uint64_t key_of(uint64_t fence, uint64_t node, uint64_t device)
 
 static struct sds_pending *find(const struct sds *s, uint64_t fence, uint64_t node, uint64_t device)
 {
-	struct sds_pending *p = ash_htab_get(&s->pending_by_key, key_of(fence, node, device));
+	struct sds_pending *p =
+		ash_htab_get(&s->control->pending_by_key, key_of(fence, node, device));
 
 	return p && p->fence == fence && p->node == node && p->device == device ? p : NULL;
 }
@@ -54,10 +55,10 @@ static void need(struct sds *s, uint64_t fence, uint64_t node, uint64_t device)
 	p->seq = s->seq;
 	/* Somebody waits for a fence; nobody for the rest of a deletion. */
 	if (fence)
-		ash_list_push_front(&s->pendings, &p->link);
+		ash_list_push_front(&s->control->pendings, &p->link);
 	else
-		ash_list_push_back(&s->pendings, &p->link);
-	if (ash_htab_put(&s->pending_by_key, key_of(fence, node, device), p))
+		ash_list_push_back(&s->control->pendings, &p->link);
+	if (ash_htab_put(&s->control->pending_by_key, key_of(fence, node, device), p))
 		abort(); /* control plane: nothing sensible is left to do */
 }
 
@@ -65,8 +66,8 @@ static void forget(struct sds_pending *p)
 {
 	uint64_t key = key_of(p->fence, p->node, p->device);
 
-	if (ash_htab_get(&p->s->pending_by_key, key) == p)
-		ash_htab_remove(&p->s->pending_by_key, key);
+	if (ash_htab_get(&p->s->control->pending_by_key, key) == p)
+		ash_htab_remove(&p->s->control->pending_by_key, key);
 	ash_list_remove(&p->link);
 	free(p);
 }
@@ -113,7 +114,7 @@ static void confirmed(void *arg, int result, const Pb__Reply *reply)
 	struct sds *s = p->s;
 	bool done = !result && !(reply->error && reply->error->code);
 
-	s->confirms--;
+	s->control->confirms--;
 	for (; p; p = also) {
 		also = p->also;
 		p->also = NULL;
@@ -149,7 +150,7 @@ static void confirm(struct sds_pending *p, uint64_t now)
 	uint64_t devices[DEVICES_MAX];
 
 	p->confirming = true;
-	p->s->confirms++;
+	p->s->control->confirms++;
 	c.fence = p->fence;
 	c.node = p->fence ? 0 : p->node;
 	c.devices = devices;
@@ -194,7 +195,7 @@ static void go_on(struct sds_pending *p, uint64_t now)
 	if (!p->dropped && op_node_busy(s, p->node, p->seq))
 		return;
 	if (p->fence || p->dropped) {
-		if (p->fence || s->confirms < CONFIRMS_MAX)
+		if (p->fence || s->control->confirms < CONFIRMS_MAX)
 			confirm(p, now);
 	} else if (dev && !dev->left) { /* it may still write something of the node */
 		drop(p, dev);
@@ -205,21 +206,22 @@ static void go_on(struct sds_pending *p, uint64_t now)
  * to tell, or would do so once for each of many. */
 void pending_turn(struct sds *s)
 {
-	bool new_map = s->pending_due;
+	bool new_map = s->control->pending_due;
 	uint64_t now;
 
-	if ((!new_map && (!s->ticked || ash_list_empty(&s->pendings))) || !s->self || s->stopping)
+	if ((!new_map && (!s->ticked || ash_list_empty(&s->control->pendings))) || !s->self ||
+	    s->stopping)
 		return;
 	now = sds_now(s);
 	if (new_map)
 		take(s);
-	s->pending_due = false;
-	ash_list_each_safe(l, &s->pendings) {
+	s->control->pending_due = false;
+	ash_list_each_safe(l, &s->control->pendings) {
 		struct sds_pending *p = ash_container_of(l, struct sds_pending, link);
 
 		/* Thousands may be behind, and are not gone through before there are answers.
 		 * Fences, which somebody waits for, are in front. */
-		if (!new_map && !p->fence && s->confirms >= CONFIRMS_MAX)
+		if (!new_map && !p->fence && s->control->confirms >= CONFIRMS_MAX)
 			break;
 		if (p->confirming || p->dropping)
 			continue;
@@ -234,7 +236,7 @@ void pending_free(struct sds *s)
 {
 	struct ash_list *l;
 
-	while ((l = ash_list_pop(&s->pendings)))
+	while ((l = ash_list_pop(&s->control->pendings)))
 		free(ash_container_of(l, struct sds_pending, link));
-	ash_htab_done(&s->pending_by_key);
+	ash_htab_done(&s->control->pending_by_key);
 }

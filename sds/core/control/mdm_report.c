@@ -10,70 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/err.h"
-#include "sds/core/sds_int.h"
-
-/* It was made while the MDM could not be reached, and the copy has answered since. */
-static bool is_past(const struct sds_pg *pg)
-{
-	const struct sds_want *w = &pg->want;
-
-	return w->passing && !w->in_flight && pg->s->port->turn_ns > w->renewed_ns + ACCUSE_MS * MS;
-}
-
-/* Removing a copy goes before everything else, above all for good; a bump before a join. */
-static bool goes_before(const struct sds_want *w, Pb__PgAction action, bool passing)
-{
-	if (w->action == PB__PG_ACTION__PG_DROP)
-		return !w->passing || passing || action != PB__PG_ACTION__PG_DROP;
-	return w->action == PB__PG_ACTION__PG_BUMP && action != PB__PG_ACTION__PG_DROP;
-}
-
-static void want(struct sds_pg *pg, Pb__PgAction action, uint64_t device, uint64_t incarnation,
-		 const char *reason, bool passing)
-{
-	struct sds *s = pg->s;
-	struct sds_want *w = &pg->want;
-
-	if (w->action && w->gen == pg->row.gen && !is_past(pg)) {
-		if (w->action == action && w->device == device) {
-			w->passing &= passing;
-			w->renewed_ns = s->port->turn_ns;
-			return;
-		}
-		if (goes_before(w, action, passing))
-			return;
-	}
-	sds_trace(s, ASH_LOG_NOTICE,
-		  "event=pg_want pool=%llu pg=%u gen=%llu action=%d device=%llu why=\"%s\"",
-		  (unsigned long long)pg->pool->id, pg->pg, (unsigned long long)pg->row.gen, action,
-		  (unsigned long long)device, reason);
-	*w = (struct sds_want){.action = (uint8_t)action,
-			       .device = device,
-			       .incarnation = incarnation,
-			       .gen = pg->row.gen,
-			       .passing = passing,
-			       .renewed_ns = s->port->turn_ns,
-			       .reason = reason};
-	if (ash_list_empty(&pg->want_link))
-		ash_list_push_back(&s->wants, &pg->want_link);
-}
-
-void mdm_want(struct sds_pg *pg, Pb__PgAction action, uint64_t device, uint64_t incarnation,
-	      const char *reason)
-{
-	want(pg, action, device, incarnation, reason, false);
-}
-
-void mdm_accuse(struct sds_pg *pg, uint64_t device, uint64_t incarnation, const char *reason)
-{
-	want(pg, PB__PG_ACTION__PG_DROP, device, incarnation, reason, true);
-}
-
-void mdm_unwant(struct sds_pg *pg)
-{
-	pg->want.action = 0;
-	ash_list_remove(&pg->want_link);
-}
+#include "sds/core/control/control.h"
 
 /* ------------------------------------------------------------ answers */
 
@@ -131,7 +68,7 @@ static void refused(struct sds_pg *pg, const struct sds_want *w, const char *why
 		  (unsigned long long)pg->pool->id, pg->pg, (unsigned long long)w->gen, w->action,
 		  (unsigned long long)w->device, why);
 	mdm_unwant(pg);
-	s->report_ns = sds_now(s) + 100 * MS;
+	s->control->report_ns = sds_now(s) + 100 * MS;
 	/* A promise ends by a newer gen only. */
 	if (w->action == PB__PG_ACTION__PG_JOIN)
 		mdm_want(pg, PB__PG_ACTION__PG_BUMP, 0, 0, "the join was refused");
@@ -174,11 +111,11 @@ static void report_done(void *arg, int result, const Pb__Reply *reply)
 	struct sds *s = r->s;
 	const Pb__PgReportReply *pg = NULL;
 
-	s->reporting = false;
+	s->control->reporting = false;
 	if (!result && reply->r_case == PB__REPLY__R_PG_REPORT)
 		pg = reply->pg_report;
 	else
-		s->report_ns = sds_now(s) + 50 * MS;
+		s->control->report_ns = sds_now(s) + 50 * MS;
 	for (unsigned i = 0; i < r->count; i++) {
 		struct sds_pg *p = pg_at(s, r->asked[i].pool, r->asked[i].pg);
 
@@ -216,8 +153,8 @@ void mdm_report(struct sds *s)
 	struct report *r;
 	unsigned n = 0;
 
-	if (s->reporting || !s->registered || ash_list_empty(&s->wants) ||
-	    sds_now(s) < s->report_ns)
+	if (s->control->reporting || !s->registered || ash_list_empty(&s->wants) ||
+	    sds_now(s) < s->control->report_ns)
 		return;
 	r = ash_xcalloc(1, sizeof(*r) + REPORT_MAX * sizeof(r->asked[0]));
 	change = ash_xcalloc(REPORT_MAX, sizeof(*change));
@@ -227,7 +164,7 @@ void mdm_report(struct sds *s)
 
 		if (n == REPORT_MAX)
 			break;
-		if (is_past(pg)) {
+		if (mdm_want_is_past(pg)) {
 			mdm_unwant(pg);
 			continue;
 		}
@@ -248,9 +185,9 @@ void mdm_report(struct sds *s)
 		report.changes = list;
 		req.r_case = PB__REQUEST__R_PG_REPORT;
 		req.pg_report = &report;
-		s->reporting = true;
+		s->control->reporting = true;
 		s->ctl->ops->call(s->ctl, &req, 1000, report_done, r);
-		s->report_ns = sds_now(s) + 10 * MS;
+		s->control->report_ns = sds_now(s) + 10 * MS;
 	} else {
 		free(r);
 	}

@@ -7,7 +7,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/hist.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/control/control.h"
 
 #define REPLY_TIMEOUT_MS 3000u
 #define LATENCY_SAMPLES 200u
@@ -241,13 +241,13 @@ void network_test_start(struct sds *s, const Pb__NetworkTest *request)
 	if (s->stopping)
 		return;
 	result.id = request->id;
-	if (s->network.test || !find_endpoint(s, request, &to)) {
-		result.error = (char *)(s->network.test ? "another test is running on the SDS"
-							: "the address is not in the SDS's map");
+	if (s->network->test || !find_endpoint(s, request, &to)) {
+		result.error = (char *)(s->network->test ? "another test is running on the SDS"
+							 : "the address is not in the SDS's map");
 		report(s, &result);
 		return;
 	}
-	test = s->network.test = ash_xcalloc(1, sizeof(*test));
+	test = s->network->test = ash_xcalloc(1, sizeof(*test));
 	test->s = s;
 	test->peer = request->to;
 	test->duration_ns = request->duration_ms * MS;
@@ -260,14 +260,14 @@ void network_test_start(struct sds *s, const Pb__NetworkTest *request)
 
 void network_test_stop(struct sds *s)
 {
-	if (s->network.test)
-		finish(s->network.test, "the SDS is stopping");
+	if (s->network->test)
+		finish(s->network->test, "the SDS is stopping");
 }
 
 void network_test_free(struct sds *s)
 {
-	if (s->network.test)
-		ash_timer_cancel(s->port->timers, &s->network.test->timer);
-	free(s->network.test);
-	s->network.test = NULL;
+	if (s->network->test)
+		ash_timer_cancel(s->port->timers, &s->network->test->timer);
+	free(s->network->test);
+	s->network->test = NULL;
 }

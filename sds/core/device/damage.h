@@ -12,8 +12,6 @@
 
 #define DAMAGED_MAX 64u
 
-struct sds_dev;
-
 /* Groups of its pool that have such blocks on the device. */
 struct sds_damaged {
 	uint32_t pg[DAMAGED_MAX];
@@ -28,12 +26,5 @@ struct sds_damage {
 	uint64_t cursor, sum, begun_ns, next_ns;
 	bool worn; /* some group is, or was */
 };
-
-/* Looks at some more of the device's table. */
-void damage_tick(struct sds_dev *dev, uint64_t now);
-/* Those of now. */
-void damage_groups(const struct sds_dev *dev, struct sds_damaged *ret);
-/* Groups with blocks there that can neither be read nor written. */
-void damage_worn(struct sds_dev *dev, struct sds_damaged *ret);
 
 #endif

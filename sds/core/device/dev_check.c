@@ -8,7 +8,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/err.h"
-#include "sds/core/dev_int.h"
+#include "sds/core/device/device.h"
 
 #define CHECK_TIMEOUT_MS 2000
 #define CHECK_RETRY_MS 200

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "common/base/uuid.h"
-#include "sds/core/dev_int.h"
+#include "sds/core/device/device.h"
 
 static void nothing(void *arg)
 {
@@ -45,12 +45,14 @@ static void on_failed(void *owner, int err)
 	dev->state = DEV_FAILED;
 	dev->s->devs_due = true;
 	dev_say(dev, ASH_LOG_ERROR, "device_failed");
-	pg_device_changed(dev->s, dev->id);
+	dev->s->dev_events->changed(dev->s, dev->id);
 }
 
 static void on_space(void *owner)
 {
-	op_space_again(owner);
+	struct sds_dev *dev = owner;
+
+	dev->s->dev_events->space_freed(dev);
 }
 
 static const char *why_not_opened(const struct sds_dev *dev, int result)
@@ -97,7 +99,7 @@ static void opened(void *arg, int result, struct sds_store *store)
 	s->devs_due = true;
 	s->space_ns = 0;
 	stray_due(dev);
-	pg_device_changed(s, dev->id);
+	s->dev_events->changed(s, dev->id);
 }
 
 /* Its cache has kept power since an earlier opening only if this is what it was then: the host has
@@ -216,7 +218,7 @@ static void probed(void *arg, int result, const struct sds_label *label)
 	dev->s->devs_due = true;
 }
 
-void sds_disk_found(struct sds *s, struct ash_disk *disk, const char *path)
+void dev_disk_found(struct sds *s, struct ash_disk *disk, const char *path)
 {
 	struct sds_dev *dev = dev_new(s, path);
 

@@ -7,7 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/err.h"
 #include "common/base/uuid.h"
-#include "sds/core/dev_int.h"
+#include "sds/core/device/device.h"
 
 bool dev_failure_recorded(const struct sds_dev *dev)
 {

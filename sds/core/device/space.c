@@ -5,7 +5,7 @@
  * promised their size. A copy that is being built takes whatever there is. So does a thick volume:
  * all of them together fit beside the spare, but a device may get more than its share of them.
  */
-#include "sds/core/sds_int.h"
+#include "sds/core/device/device.h"
 
 #define LOOK_MS 1000
 
@@ -19,18 +19,6 @@ uint64_t space_unwritten(uint64_t chunks, uint32_t copies, uint32_t groups, uint
 	uint64_t share = chunks * copies / groups;
 
 	return share > written ? share - written : 0;
-}
-
-static bool is_thick(const struct sds *s, uint64_t node)
-{
-	const struct ash_map_volume *vol = ash_map_volume_by_node(s->map, node);
-
-	return vol && !vol->thin;
-}
-
-bool space_takes_all(const struct sds_op *op)
-{
-	return is_thick(op->s, op->h.node);
 }
 
 /* Adds what the volume was promised and has not taken on the devices of its pool. */

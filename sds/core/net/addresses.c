@@ -5,7 +5,7 @@
  */
 #include "common/base/address.h"
 #include "common/base/gate.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/net/net.h"
 
 #define LISTEN_INTERVAL_MS 1000U
 #define REPORT_GAP_MS 200U
@@ -25,8 +25,8 @@ static bool is_at(const struct ash_address *address, const struct ash_endpoint *
 
 static void close_removed(struct sds *s, const struct ash_map_sds *self)
 {
-	for (unsigned i = 1; i < s->network.listeners; i++) {
-		const struct ash_address *address = &s->network.listener[i].address;
+	for (unsigned i = 1; i < s->network->listeners; i++) {
+		const struct ash_address *address = &s->network->listener[i].address;
 		struct ash_endpoint at = endpoint_of(address);
 		bool kept = is_at(address, &s->cfg.listen);
 
@@ -52,7 +52,7 @@ static void log_listener(struct sds *s, const struct sds_listener *listener)
 
 static void update_listeners(struct sds *s, const struct ash_map_sds *self)
 {
-	struct sds_network *network = &s->network;
+	struct sds_network *network = s->network;
 	struct ash_net *net = s->port->net;
 
 	close_removed(s, self);
@@ -73,7 +73,7 @@ static void update_listeners(struct sds *s, const struct ash_map_sds *self)
 
 static void send_report(struct sds *s, uint64_t now)
 {
-	struct sds_network *network = &s->network;
+	struct sds_network *network = s->network;
 	Pb__PathReport *report = ash_path_report_new();
 
 	for (unsigned i = 0; i < network->listeners; i++)
@@ -88,7 +88,7 @@ static void send_report(struct sds *s, uint64_t now)
 void addresses_tick(struct sds *s, uint64_t now)
 {
 	const struct ash_map_sds *self = ash_map_sds(s->map, s->self);
-	struct sds_network *network = &s->network;
+	struct sds_network *network = s->network;
 
 	if (!self || s->stopping || !(ash_map_features(s->map) & ASH_GATE_MULTIPATH))
 		return;

@@ -16,7 +16,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/net/net.h"
 
 /* ------------------------------------------------------------ arithmetic */
 
@@ -99,7 +99,7 @@ static bool take_rows(struct sds *s, const uint8_t *data, uint32_t bytes)
 
 	for (; bytes >= sizeof(row); bytes -= sizeof(row), data += sizeof(row)) {
 		memcpy(&row, data, sizeof(row));
-		all &= mdm_take_row(s, &row) >= 0;
+		all &= s->net_events->row(s, &row) >= 0;
 	}
 	return all;
 }

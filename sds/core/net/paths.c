@@ -3,7 +3,7 @@
  * Multipath between SDSs: moves each link to the best path, and answers probes. A peer that
  * full-size messages cannot reach on any path is reported as silent, although leases still pass.
  */
-#include "sds/core/sds_int.h"
+#include "sds/core/net/net.h"
 
 #define SURVEY_INTERVAL_MS 10000U
 #define LINKS 3
@@ -26,9 +26,9 @@ static void identify(struct ash_monitor *monitor, struct ash_hello *hello)
 
 void paths_survey(struct sds *s)
 {
-	if (sds_now(s) < s->network.next_survey_ns)
+	if (sds_now(s) < s->network->next_survey_ns)
 		return;
-	s->network.next_survey_ns = sds_now(s) + SURVEY_INTERVAL_MS * MS;
+	s->network->next_survey_ns = sds_now(s) + SURVEY_INTERVAL_MS * MS;
 	for (struct sds_peer *peer = s->peers; peer; peer = peer->next)
 		if (peer->shared)
 			ash_monitor_suspect(&peer->monitor);
@@ -41,7 +41,7 @@ static void paths_changed(struct ash_monitor *monitor, bool news)
 	bool blocked = ash_paths_mtu_blocked(&monitor->paths);
 	bool unblocked = peer->mtu_blocked_ns && !blocked;
 
-	s->network.report_due |= news;
+	s->network->report_due |= news;
 	/* The peer is not silent while its links fail over. */
 	if (monitor->paths.count > 1 && monitor->passed_ns > peer->heard_ns)
 		peer->heard_ns = monitor->passed_ns;

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/net/net.h"
 
 static void on_up(struct ash_conn *conn);
 static void on_msg(struct ash_conn *conn, struct ash_msg *msg);
@@ -164,7 +164,6 @@ static bool new_sender(struct sds_link *link)
 static bool path_left(struct sds_link *link)
 {
 	struct sds *s = link->peer->s;
-	bool all = true;
 
 	if (link->path < UINT16_MAX)
 		return true;
@@ -173,18 +172,7 @@ static bool path_left(struct sds_link *link)
 		return new_sender(link);
 	if (!link->used_up_at)
 		link->used_up_at = sds_place_version(s);
-	ash_list_each(l, &s->local_pgs) {
-		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
-
-		if (pg->role != ROLE_PRIMARY || pg->row.gen > link->used_up_at)
-			continue;
-		for (unsigned i = 0; i < pg->row.replicas; i++)
-			if (pg->row.replica[i].sds == link->peer->sds) {
-				mdm_want(pg, PB__PG_ACTION__PG_BUMP, 0, 0, "path numbers used up");
-				all = false;
-			}
-	}
-	return all && new_sender(link);
+	return s->net_events->paths_used_up(link) && new_sender(link);
 }
 
 static void link_connect(struct sds_link *link)
@@ -287,11 +275,22 @@ static void on_hello(struct sds_link *link, struct ash_msg *msg)
 	link->failures = 0;
 	link->peer->features = link->peer->monitor.features = hello.features;
 	ash_monitor_heard(&link->peer->monitor, &link->use);
-	s->network.report_due = true;
+	s->network->report_due = true;
 	ash_timer_cancel(s->port->timers, &link->timer);
 	link->peer->heard_ns = sds_now(s);
 	while ((l = ash_list_pop(&link->waiting)))
 		preq_transmit(link, ash_container_of(l, struct sds_preq, link));
+}
+
+void flush_answer(struct sds_peer *peer, const struct ash_hdr *request)
+{
+	peer->unequal |= request->op <= ASH_OP_REPL_UNDO && request->op != ASH_OP_REPL_FLUSH;
+	if (request->op == ASH_OP_MARK || request->op == ASH_OP_EQUAL)
+		return;
+	/* Noted with the acknowledge: a change that a flush overtook was not covered by it. */
+	if (request->op != ASH_OP_REPL_FLUSH &&
+	    !(request->op == ASH_OP_REPL_WRITE && request->flags & ASH_F_FUA))
+		peer->unflushed = true;
 }
 
 static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
@@ -373,7 +372,7 @@ static void on_down(struct ash_conn *conn, int reason)
 	link->state = LINK_BACKOFF;
 	link->failures++;
 	if (!link->queue)
-		sync_link_down(peer);
+		s->net_events->link_down(peer);
 	end_requests(link);
 	if (s->stopping)
 		return;
@@ -406,7 +405,7 @@ struct sds_peer *peer_get(struct sds *s, uint64_t sds)
 	link_init(&peer->ctl, peer, CONTROL_QUEUE);
 	link_init(&peer->relay, peer, RELAY_QUEUE);
 	lease_init_peer(peer);
-	flush_init_peer(peer);
+	s->net_events->peer_added(peer);
 	peer->next = s->peers;
 	s->peers = peer;
 	paths_init_peer(peer);
@@ -417,33 +416,6 @@ struct sds_peer *peer_get(struct sds *s, uint64_t sds)
 bool peer_silent(const struct sds_peer *peer, uint64_t now)
 {
 	return peer->mtu_blocked_ns || now >= peer->heard_ns + peer->way_ns + SILENT_MS * MS;
-}
-
-/*
- * Whose answers are needed. One that fell silent is asked until it is heard again, though its
- * copies left meanwhile: the MDM waits for that before it has any built there.
- */
-static void mark_shared(struct sds *s)
-{
-	uint64_t now = sds_now(s);
-
-	for (struct sds_peer *p = s->peers; p; p = p->next)
-		p->shared &= peer_silent(p, now) && ash_map_sds(s->map, p->sds);
-	ash_list_each(l, &s->local_pgs) {
-		const struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
-
-		for (unsigned i = 0; i < pg->row.replicas; i++) {
-			struct sds_peer *p;
-
-			if (i == pg->me || pg->row.replica[i].state == ASH_REPLICA_ABSENT)
-				continue;
-			p = peer_get(s, pg->row.replica[i].sds);
-			if (p && !p->shared && peer_silent(p, now))
-				p->heard_ns = now; /* nobody asked it meanwhile */
-			if (p)
-				p->shared = true;
-		}
-	}
 }
 
 void peer_refresh(struct sds *s)
@@ -459,7 +431,7 @@ void peer_tick(struct sds *s, uint64_t now)
 
 	if (s->peers_stale) {
 		s->peers_stale = false;
-		mark_shared(s);
+		s->net_events->mark_shared(s);
 	}
 	/* A connection on which nothing moves: a new one, and what it holds comes back. */
 	for (struct sds_peer *p = s->peers; p; p = p->next) {

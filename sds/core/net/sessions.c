@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /*
- * Incoming connections: HELLO, who sends, and where messages go. The highest path of each sender's
+ * Incoming connections: HELLO, who sends, and the backlog. The highest path of each sender's
  * queue is kept beyond its connections, so that a late one cannot bring back what was superseded.
  */
 #include <errno.h>
@@ -9,7 +9,7 @@
 
 #include "common/base/clean.h"
 #include "common/shared/chunk_pg.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/net/net.h"
 
 static void on_msg(struct ash_conn *conn, struct ash_msg *msg);
 static void on_down(struct ash_conn *conn, int reason);
@@ -302,102 +302,6 @@ static void on_hello(struct sds_session *ses, struct ash_msg *msg)
 
 /* ------------------------------------------------------------ messages */
 
-static void of_client(struct sds_session *ses, struct ash_msg *msg, struct sds_sender *origin)
-{
-	struct sds_op *op = op_of_message(ses, msg, false);
-
-	if (!op) {
-		session_sender_put(ses->s, origin);
-		return; /* kept in the backlog */
-	}
-	if (origin)
-		op->sender = origin;
-	switch (op->h.op) {
-	case ASH_OP_READ:
-		op_read(op);
-		break;
-	case ASH_OP_STATUS:
-		op_status(op);
-		break;
-	case ASH_OP_WRITE:
-		op_write(op);
-		break;
-	case ASH_OP_FLUSH:
-		op_flush(op);
-		break;
-	case ASH_OP_DISCARD:
-	case ASH_OP_WRITE_ZEROES:
-		op_discard(op);
-		break;
-	default:
-		op_finish(op, ASH_ST_INVALID);
-		break;
-	}
-}
-
-static void of_peer(struct sds_session *ses, struct ash_msg *msg)
-{
-	struct sds *s = ses->s;
-
-	switch (msg->h.op) {
-	case ASH_OP_LEASE_ASK:
-		lease_on_ask(ses, msg);
-		break;
-	case ASH_OP_ROWS:
-		lease_on_rows(ses, msg);
-		break;
-	case ASH_OP_PING:
-		session_answer(ses, &msg->h, ASH_ST_OK, 0, 0, NULL, 0);
-		break;
-	case ASH_OP_SYNC_BEGIN:
-	case ASH_OP_INVENTORY:
-		sync_message(ses, msg);
-		break;
-	case ASH_OP_MARK:
-	case ASH_OP_EQUAL:
-		equal_message(ses, msg);
-		break;
-	default:
-		repl_message(ses, msg);
-		return;
-	}
-	ash_msg_free(s->port->net, msg);
-}
-
-/* Its path is that of the client's queue to the SDS it is for, and says nothing of this session. */
-static void by_relay(struct sds_session *ses, struct ash_msg *msg)
-{
-	struct sds_sender *origin;
-
-	if (ses->sender->kind == ASH_SENDER_SDC) {
-		relay_request(ses, msg);
-		return;
-	}
-	origin = relay_origin(ses, msg);
-	if (origin)
-		of_client(ses, msg, origin);
-	else
-		ash_msg_free(ses->s->port->net, msg);
-}
-
-void session_message(struct sds_session *ses, struct ash_msg *msg)
-{
-	if (msg->h.flags & ASH_F_RELAY && msg->h.op < ASH_OP_REPL_WRITE) {
-		by_relay(ses, msg);
-		return;
-	}
-	if (msg->h.path > ses->sender->path)
-		ses->sender->path = msg->h.path;
-	if (ses->sender->kind == ASH_SENDER_SDC && msg->h.op < ASH_OP_REPL_WRITE)
-		of_client(ses, msg, NULL);
-	else if (ses->sender->kind == ASH_SENDER_SDS && msg->h.op >= ASH_OP_REPL_WRITE)
-		of_peer(ses, msg);
-	else {
-		session_answer(ses, &msg->h, ASH_ST_INVALID, 0, 0, NULL, 0);
-		ash_msg_free(ses->s->port->net, msg);
-	}
-}
-
 static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 {
 	struct sds_session *ses = conn->owner;
@@ -425,7 +329,7 @@ static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 		ses->backlog_end = &msg->next;
 		return;
 	}
-	session_message(ses, msg);
+	ses->s->net_events->message(ses, msg);
 }
 
 /* Messages for which there was no operation left; in order. Return: one has got one. */
@@ -442,7 +346,7 @@ static bool take_backlog(struct sds_session *ses)
 			*ses->backlog_end = msg;
 			ses->backlog_end = &msg->next;
 		} else {
-			session_message(ses, msg);
+			ses->s->net_events->message(ses, msg);
 		}
 	}
 	return ses->backlog != first;
@@ -481,7 +385,7 @@ void session_turn(struct sds *s)
 
 /* ------------------------------------------------------------ life */
 
-void sds_on_accept(struct ash_net *net, struct ash_conn *conn)
+void session_accept(struct ash_net *net, struct ash_conn *conn)
 {
 	struct sds *s = net->owner;
 	struct sds_session *ses = ash_xcalloc(1, sizeof(*ses));
@@ -552,7 +456,7 @@ static void on_down(struct ash_conn *conn, int reason)
 	if (ses->is_probe && !ses->probed)
 		paths_survey(ses->s);
 	drop_backlog(ses);
-	op_session_gone(ses);
+	ses->s->net_events->session_gone(ses);
 	session_put(ses);
 }
 

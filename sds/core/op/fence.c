@@ -3,7 +3,7 @@
  * The one check that every operation passes when it begins, holding its range lock: generation of
  * its PG, open epoch of its client, path of its sender. What does not pass is dropped unexecuted.
  */
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 static bool path_passed(const struct sds_op *op)
 {

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 /* Larger reports are sent less often, which bounds the MDM's work per SDS. */
 #define COUNTERS_PER_SECOND 2000

@@ -8,13 +8,6 @@
 struct sds;
 struct sds_op;
 
-struct sds_iostat {
-	struct ash_iostat deltas;
-	uint64_t reported_ns, due_ns;
-	unsigned reports;
-	Pb__IoReport report;
-};
-
 /* Counts a client request when it is answered. Ignores all other operations. */
 void sds_iostat_reply(const struct sds_op *op, uint16_t status);
 /* Counts a completed read or write of the local device. */

@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 static void on_granted(struct sds_range *range);
 static void begin(struct sds_op *op);
@@ -511,7 +511,7 @@ void op_end(struct sds_op *op)
 	preq_cancel(&op->copy);
 	ash_list_remove(&op->begun);
 	if (op->pg && op->pg->sync)
-		op->pg->sync->kick = true; /* a barrier may be over */
+		op->s->sync_events->op_ended(op->pg); /* a barrier may be over */
 	sds_range_unlock(&op->s->locks, &op->range);
 	op->stage = OP_DONE;
 	op_maybe_free(op);

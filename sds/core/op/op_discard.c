@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/base/crc.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 static bool keeps_space(const struct sds_op *op)
 {

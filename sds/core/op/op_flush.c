@@ -7,7 +7,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 /* Clients hear of a new row sooner. */
 #define LED_MS 5000u
@@ -197,17 +197,6 @@ static void peers_over(struct sds *s)
 static bool peer_unflushed(const struct sds_peer *peer)
 {
 	return peer->unflushed || peer->rows_flushed != peer->s->rows_seen;
-}
-
-void flush_answer(struct sds_peer *peer, const struct ash_hdr *request)
-{
-	peer->unequal |= request->op <= ASH_OP_REPL_UNDO && request->op != ASH_OP_REPL_FLUSH;
-	if (request->op == ASH_OP_MARK || request->op == ASH_OP_EQUAL)
-		return;
-	/* Noted with the acknowledge: a change that a flush overtook was not covered by it. */
-	if (request->op != ASH_OP_REPL_FLUSH &&
-	    !(request->op == ASH_OP_REPL_WRITE && request->flags & ASH_F_FUA))
-		peer->unflushed = true;
 }
 
 /* @flushed: it said so. */

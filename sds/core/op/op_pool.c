@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 /* ------------------------------------------------------------ memory */
 

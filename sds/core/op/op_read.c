@@ -10,7 +10,7 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 /* ------------------------------------------------------------ repair */
 

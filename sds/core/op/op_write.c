@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "common/base/crc.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 /* ------------------------------------------------------------ steps */
 
@@ -125,7 +125,8 @@ static void missed_by_building(struct sds_op *op)
 	for (unsigned i = 0; i < op->slots; i++)
 		if (op->slot[i].state != SLOT_FREE && op->slot[i].state != SLOT_GONE &&
 		    op->slot[i].build)
-			sync_missed(op->pg, op->slot[i].device, "the primary's own write failed");
+			op->s->sync_events->missed(op->pg, op->slot[i].device,
+						   "the primary's own write failed");
 }
 
 /*
@@ -321,6 +322,18 @@ void op_role_lost(struct sds_pg *pg)
 }
 
 /* ------------------------------------------------------------ space */
+
+static bool is_thick(const struct sds *s, uint64_t node)
+{
+	const struct ash_map_volume *vol = ash_map_volume_by_node(s->map, node);
+
+	return vol && !vol->thin;
+}
+
+bool space_takes_all(const struct sds_op *op)
+{
+	return is_thick(op->s, op->h.node);
+}
 
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 {
@@ -523,7 +536,8 @@ static void tick_change(struct sds_op *op, uint64_t now)
 			pg_accuse(op->s, slot->peer->sds, slot->device,
 				  "write acknowledgement timed out");
 		else
-			sync_missed(op->pg, slot->device, "write acknowledgement timed out");
+			op->s->sync_events->missed(op->pg, slot->device,
+						   "write acknowledgement timed out");
 	}
 }
 

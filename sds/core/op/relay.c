@@ -11,7 +11,7 @@
  */
 #include <string.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 /* ------------------------------------------------------------ in the middle */
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "common/base/crc.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 static void slot_prepare(struct sds_preq *preq)
 {
@@ -46,7 +46,7 @@ static void lost(struct sds_slot *slot, uint16_t status, const char *why)
 	/* Only copies in sync can refuse room to an application. One that is about to join leaves
 	 * the row, and the change waits for that. */
 	if (slot->build && full) {
-		sync_no_room(pg, slot->device);
+		slot->op->s->sync_events->no_room(pg, slot->device);
 		status = ASH_ST_RETRY;
 	}
 	if (slot->build && (!slot->required || pg->promised != slot->device)) {
@@ -54,7 +54,7 @@ static void lost(struct sds_slot *slot, uint16_t status, const char *why)
 		/* The lane comes to that block again, and marks it. */
 		if (status == ASH_ST_MEDIUM && slot->op->step[slot->op->at].building_only)
 			return;
-		sync_missed(pg, slot->device, why);
+		slot->op->s->sync_events->missed(pg, slot->device, why);
 		return;
 	}
 	slot->state = SLOT_REFUSED;
@@ -170,7 +170,8 @@ void repl_send(struct sds_op *op)
 		    (op->step[op->at].building_only && !build))
 			continue;
 		/* One that began before the session is waited for by the session's barrier. */
-		if (build && (!sync_takes(pg, r->device) || op->seq <= pg->sync->barrier))
+		if (build && (!op->s->sync_events->takes(pg, r->device) ||
+			      op->seq <= op->s->sync_events->barrier(pg)))
 			continue;
 		peer = peer_get(op->s, r->sds);
 		slot = slot_for(op, r);
@@ -223,6 +224,6 @@ void repl_row_changed(struct sds_op *op, struct sds_slot *slot)
 	}
 	slot->build = pg->row.replica[i].state == ASH_REPLICA_BUILDING;
 	slot->required = pg_needs(pg, (unsigned)i) && (ASH_RULE(ACK_NEEDS_PEER) || slot->build);
-	if (slot->build && !sync_takes(pg, slot->device))
+	if (slot->build && !op->s->sync_events->takes(pg, slot->device))
 		repl_cancel(slot);
 }

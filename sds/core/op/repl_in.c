@@ -8,7 +8,7 @@
 
 #include "common/base/crc.h"
 #include "common/base/hash.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/op/op.h"
 
 static uint16_t status_of(int err)
 {

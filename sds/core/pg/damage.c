@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "sds/core/sds_int.h"
+#include "sds/core/pg/pg.h"
 
 #define LOOK_ENTRIES 4096u
 #define REST 10 /* times as long as the table took */

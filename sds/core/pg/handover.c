@@ -6,7 +6,7 @@
  * on as before: so it does when the MDM cannot be reached. If something begun does not end, a newer
  * generation is asked for, which takes the intent back.
  */
-#include "sds/core/sds_int.h"
+#include "sds/core/pg/pg.h"
 
 static bool may(const struct sds_pg *pg)
 {

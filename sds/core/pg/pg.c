@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/pg/pg.h"
 
 #define LEFT_LOOK_MS 100u /* whether a disk has answered at last */
 
@@ -161,7 +161,7 @@ void pg_touch(struct sds_pg *pg)
  * asked before it left, and has not answered, must not land on what is written from now on. */
 static bool may_serve(const struct sds_pg *pg)
 {
-	return !pg->dev->left || !op_left_in(pg);
+	return !pg->dev->left || !pg->s->pg_events->has_abandoned_io(pg);
 }
 
 static void on_ready(struct ash_timer *timer)
@@ -513,41 +513,6 @@ void pg_free_all(struct sds *s)
 }
 
 /* ------------------------------------------------------------ what follows */
-
-static void parked_again(struct sds_pg *pg)
-{
-	struct ash_list waiting, *l;
-
-	ash_list_init(&waiting);
-	while ((l = ash_list_pop(&pg->parked)))
-		ash_list_push_back(&waiting, l);
-	while ((l = ash_list_pop(&waiting))) {
-		struct sds_op *op = ash_container_of(l, struct sds_op, link);
-		bool reads = op->h.op == ASH_OP_READ || op->h.op == ASH_OP_STATUS;
-
-		op_lock(op, reads && !op->exclusive);
-	}
-}
-
-void pg_turn(struct sds *s)
-{
-	struct ash_list *l;
-
-	while ((l = ash_list_pop(&s->changed_pgs))) {
-		struct sds_pg *pg = ash_container_of(l, struct sds_pg, changed);
-
-		sync_row_changed(pg);
-		if (pg->lost)
-			op_role_lost(pg);
-		pg->lost = false;
-		if (pg->role == ROLE_PRIMARY)
-			op_row_changed(pg);
-		hand_look(pg);
-		if (!ash_list_empty(&pg->parked))
-			parked_again(pg);
-		s->lease_moved = true;
-	}
-}
 
 void pg_tick(struct sds *s, uint64_t now)
 {

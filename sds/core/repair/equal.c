@@ -13,7 +13,7 @@
  * Nothing has to be flushed for that. A copy that loses its cache may differ in what was in its own
  * activity log, and that log tells; what has left it is durable (al.c).
  */
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 #define LOOKS_PER_TICK 16384u /* entries of tables */
 #define GATHER_MS 100u	      /* groups that come meanwhile are looked after at once */
@@ -22,14 +22,14 @@
 
 static uint32_t take_mark(struct sds *s)
 {
-	s->mark++;
+	s->repair->mark++;
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
 		if (dev->state == DEV_OPEN)
-			sds_store_mark(dev->store, s->mark);
+			sds_store_mark(dev->store, s->repair->mark);
 	}
-	return s->mark;
+	return s->repair->mark;
 }
 
 /* Good for as long as the device is open: a newer row does not make what was equal differ. It only
@@ -153,7 +153,7 @@ static bool is_due(const struct sds *s, const struct sds_peer *peer, uint64_t no
 
 static void begin(struct sds *s, struct sds_peer *peer, uint64_t now)
 {
-	struct sds_equal *e = &s->equal;
+	struct sds_equal *e = &s->repair->equal;
 
 	peer->equal_ns = now + s->cfg.equal_ms * MS;
 	peer->equal_rows = s->rows_seen;
@@ -175,7 +175,7 @@ static void begin(struct sds *s, struct sds_peer *peer, uint64_t now)
 
 void equal_tick(struct sds *s, uint64_t now)
 {
-	struct sds_equal *e = &s->equal;
+	struct sds_equal *e = &s->repair->equal;
 	unsigned look = LOOKS_PER_TICK;
 
 	ash_list_each(l, &s->devs) {
@@ -198,9 +198,9 @@ void equal_tick(struct sds *s, uint64_t now)
 
 void equal_init(struct sds *s)
 {
-	struct sds_equal *e = &s->equal;
+	struct sds_equal *e = &s->repair->equal;
 
-	s->mark = 1;
+	s->repair->mark = 1;
 	ash_list_init(&e->pgs);
 	preq_init(s, &e->preq, e);
 	e->preq.once = true;

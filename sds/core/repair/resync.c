@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 #define BADSUMS_MAX 8 /* mismatches in flight, in one session */
 
@@ -267,7 +267,7 @@ static void all_settled(struct sds_sync *y)
 void sync_init(struct sds *s)
 {
 	for (unsigned i = 0; i < SYNCS_MAX; i++) {
-		struct sds_sync *y = &s->sync[i];
+		struct sds_sync *y = &s->repair->sync[i];
 
 		y->s = s;
 		preq_init(s, &y->preq, y);
@@ -299,8 +299,8 @@ static void release(struct sds_sync *y)
 	sync_list_done(&y->theirs);
 	sync_list_done(&y->set);
 	y->pg = NULL;
-	y->s->syncs--;
-	y->s->sync_over = true;
+	y->s->repair->syncs--;
+	y->s->repair->sync_over = true;
 	if (pg->sync == y)
 		pg->sync = NULL;
 }
@@ -353,8 +353,8 @@ bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r)
 	struct sds_sync *y = NULL;
 
 	for (unsigned i = 0; i < SYNCS_MAX; i++)
-		if (!s->sync[i].pg)
-			y = &s->sync[i];
+		if (!s->repair->sync[i].pg)
+			y = &s->repair->sync[i];
 	if (!y || !peer_get(s, r->sds))
 		return false;
 	y->pg = pg;
@@ -362,7 +362,7 @@ bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r)
 		y->pg = NULL;
 		return false;
 	}
-	s->syncs++;
+	s->repair->syncs++;
 	y->peer = peer_get(s, r->sds);
 	y->device = r->device;
 	y->incarnation = r->incarnation;
@@ -441,7 +441,7 @@ void sync_no_room(struct sds_pg *pg, uint64_t device)
 void sync_link_down(struct sds_peer *peer)
 {
 	for (unsigned i = 0; i < SYNCS_MAX; i++) {
-		struct sds_sync *y = &peer->s->sync[i];
+		struct sds_sync *y = &peer->s->repair->sync[i];
 
 		/* Once the join is out the copy counts: changes are sent again to it. */
 		if (y->pg && y->peer == peer && !y->failed && !y->pg->proposed)
@@ -454,6 +454,16 @@ bool sync_takes(const struct sds_pg *pg, uint64_t device)
 	const struct sds_sync *y = pg->sync;
 
 	return y && y->device == device && y->open && !y->failed;
+}
+
+uint64_t sync_barrier(const struct sds_pg *pg)
+{
+	return pg->sync->barrier;
+}
+
+void sync_op_ended(struct sds_pg *pg)
+{
+	pg->sync->kick = true;
 }
 
 static void go(struct sds_sync *y)
@@ -494,11 +504,11 @@ static void go(struct sds_sync *y)
 
 bool sync_turn(struct sds *s)
 {
-	bool step_ended = s->step_ended, more = false;
+	bool step_ended = s->repair->step_ended, more = false;
 
-	s->step_ended = false;
-	for (unsigned i = 0; s->syncs && i < SYNCS_MAX; i++) {
-		struct sds_sync *y = &s->sync[i];
+	s->repair->step_ended = false;
+	for (unsigned i = 0; s->repair->syncs && i < SYNCS_MAX; i++) {
+		struct sds_sync *y = &s->repair->sync[i];
 
 		if (y->pg && step_ended)
 			kick_lanes(y); /* another may take its place */
@@ -508,15 +518,15 @@ bool sync_turn(struct sds *s)
 		go(y);
 		more |= y->kick;
 	}
-	if (s->sync_over)
+	if (s->repair->sync_over)
 		sync_look(s, sds_now(s)); /* another takes its place */
-	return more || s->step_ended;
+	return more || s->repair->step_ended;
 }
 
 void sync_tick(struct sds *s, uint64_t now)
 {
-	for (unsigned i = 0; s->syncs && i < SYNCS_MAX; i++) {
-		struct sds_sync *y = &s->sync[i];
+	for (unsigned i = 0; s->repair->syncs && i < SYNCS_MAX; i++) {
+		struct sds_sync *y = &s->repair->sync[i];
 
 		/* Barriers, slices of a scan, memory that comes back, policies. */
 		if (y->pg)
@@ -528,11 +538,11 @@ void sync_tick(struct sds *s, uint64_t now)
 void sync_free_all(struct sds *s)
 {
 	for (unsigned i = 0; i < SYNCS_MAX; i++) {
-		ash_timer_cancel(s->port->timers, &s->sync[i].preq.timer);
+		ash_timer_cancel(s->port->timers, &s->repair->sync[i].preq.timer);
 		for (unsigned k = 0; k < SYNC_LANES; k++)
-			ash_timer_cancel(s->port->timers, &s->sync[i].lane[k].preq.timer);
-		sync_list_done(&s->sync[i].mine);
-		sync_list_done(&s->sync[i].theirs);
-		sync_list_done(&s->sync[i].set);
+			ash_timer_cancel(s->port->timers, &s->repair->sync[i].lane[k].preq.timer);
+		sync_list_done(&s->repair->sync[i].mine);
+		sync_list_done(&s->repair->sync[i].theirs);
+		sync_list_done(&s->repair->sync[i].set);
 	}
 }

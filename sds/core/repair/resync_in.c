@@ -2,7 +2,7 @@
 /* Copy being built: opening a session, and listing what is here. */
 #include <string.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 static void answer_stale(struct sds_session *ses, const struct ash_msg *msg,
 			 const struct sds_pg *pg)

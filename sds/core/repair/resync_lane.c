@@ -13,7 +13,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 #define SAVES_MAX 3 /* how often a block is asked for that the target has read before */
 
@@ -38,7 +38,7 @@ static void paced_end(struct sds_lane *l)
 		return;
 	l->paced = false;
 	sds_pace_end(&dev->pace, l->why);
-	l->y->s->step_ended = true;
+	l->y->s->repair->step_ended = true;
 	dev_op_ended(dev);
 }
 

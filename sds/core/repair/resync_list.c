@@ -5,7 +5,7 @@
  * goes through all its groups has looked about once at what its devices hold, not once per group.
  */
 #include "common/shared/chunk_pg.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 static bool next_volume(const struct sds *s, struct sync_pos *pos)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Which groups are built next, as the pool's policies have it, and what is under way. */
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 static const struct ash_replica *to_build(const struct sds_pg *pg)
 {
@@ -16,9 +16,9 @@ static unsigned sessions_left(const struct sds *s, enum sds_pace_why why)
 {
 	unsigned of[SDS_PACE_WHYS] = {0}, all;
 
-	for (unsigned i = 0; s->syncs && i < SYNCS_MAX; i++)
-		if (s->sync[i].pg)
-			of[sync_why(s->sync[i].pg)]++;
+	for (unsigned i = 0; s->repair->syncs && i < SYNCS_MAX; i++)
+		if (s->repair->sync[i].pg)
+			of[sync_why(s->repair->sync[i].pg)]++;
 	all = of[SDS_PACE_REBUILD] + of[SDS_PACE_REBALANCE];
 	if (why == SDS_PACE_REBUILD)
 		return SYNCS_MAX - all;
@@ -34,10 +34,10 @@ static unsigned count_syncs(struct sds *s, enum sds_pace_why why)
 		ash_container_of(l, struct sds_dev, link)->syncs = 0;
 		devices++;
 	}
-	for (unsigned i = 0; s->syncs && i < SYNCS_MAX; i++) {
-		const struct sds_pg *pg = s->sync[i].pg;
+	for (unsigned i = 0; s->repair->syncs && i < SYNCS_MAX; i++) {
+		const struct sds_pg *pg = s->repair->sync[i].pg;
 
-		if (pg && pg->dev && !s->sync[i].failed && sync_why(pg) == why)
+		if (pg && pg->dev && !s->repair->sync[i].failed && sync_why(pg) == why)
 			pg->dev->syncs++;
 	}
 	return devices;
@@ -75,7 +75,7 @@ static void look_for_work(struct sds *s, uint64_t now, enum sds_pace_why why)
 
 void sync_look(struct sds *s, uint64_t now)
 {
-	s->sync_over = false;
+	s->repair->sync_over = false;
 	look_for_work(s, now, SDS_PACE_REBUILD);
 	look_for_work(s, now, SDS_PACE_REBALANCE);
 }
@@ -87,36 +87,4 @@ const struct ash_policy *sync_policy(const struct sds *s, uint64_t pool, enum sd
 	if (!p)
 		return NULL;
 	return why == SDS_PACE_REBUILD ? &p->rebuild : &p->rebalance;
-}
-
-const struct ash_policy *sds_policy(const struct sds *s, uint64_t pool, unsigned why)
-{
-	return sync_policy(s, pool, why);
-}
-
-unsigned sds_steps(const struct sds *s, uint64_t device, unsigned why)
-{
-	unsigned steps = 0;
-
-	for (const struct sds_sync *y = s->sync; s->syncs && y < s->sync + SYNCS_MAX; y++)
-		for (unsigned i = 0; y->pg && i < SYNC_LANES; i++) {
-			const struct sds_lane *l = &y->lane[i];
-
-			steps += l->work && l->sub > LANE_READY && l->why == why &&
-				 l->work->dev->id == device;
-		}
-	return steps;
-}
-
-unsigned sds_idle_buffers(const struct sds *s)
-{
-	unsigned idle = 0;
-
-	for (const struct sds_sync *y = s->sync; s->syncs && y < s->sync + SYNCS_MAX; y++)
-		for (unsigned i = 0; y->pg && !y->failed && i < SYNC_LANES; i++) {
-			const struct sds_lane *l = &y->lane[i];
-
-			idle += l->work && l->work->buf && l->sub <= LANE_READY;
-		}
-	return idle;
 }

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 void sync_list_add(struct sync_list *list, const struct sds_chunk_info *info)
 {

@@ -17,7 +17,7 @@
 
 #include "common/base/crc.h"
 #include "common/base/hash.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 #define LOOK_CHUNKS 4096u /* entries of the table per turn */
 #define KEEP_MS 60000u	  /* between two notes on the disk of how far it is */
@@ -43,7 +43,7 @@ static void gone(struct sds_op *op)
 
 	op->scrub = NULL;
 	x->op = NULL;
-	x->kick = x->s->scrub_kick = true;
+	x->kick = x->s->repair->scrub_kick = true;
 }
 
 /* Ends the operation; the step goes on when its memory is back. */
@@ -446,8 +446,8 @@ static bool start(struct sds *s, struct sds_dev *dev)
 	struct sds_scrub *x = NULL;
 
 	for (unsigned i = 0; i < SCRUBS_MAX; i++)
-		if (!s->scrub[i].device && !preq_out(&s->scrub[i].preq))
-			x = &s->scrub[i];
+		if (!s->repair->scrub[i].device && !preq_out(&s->repair->scrub[i].preq))
+			x = &s->repair->scrub[i];
 	if (!x)
 		return false;
 	x->device = dev->id;
@@ -470,7 +470,7 @@ static bool start(struct sds *s, struct sds_dev *dev)
 static bool builds(const struct sds *s, const struct sds_dev *dev)
 {
 	for (unsigned i = 0; i < SYNCS_MAX; i++)
-		if (s->sync[i].pg && s->sync[i].pg->dev == dev)
+		if (s->repair->sync[i].pg && s->repair->sync[i].pg->dev == dev)
 			return true;
 	return dev->built;
 }
@@ -535,12 +535,12 @@ void scrub_turn(struct sds *s)
 {
 	uint64_t now;
 
-	if (!s->scrub_kick)
+	if (!s->repair->scrub_kick)
 		return;
-	s->scrub_kick = false;
+	s->repair->scrub_kick = false;
 	for (unsigned i = 0; i < SCRUBS_MAX; i++)
-		if (s->scrub[i].kick)
-			go_on(&s->scrub[i]);
+		if (s->repair->scrub[i].kick)
+			go_on(&s->repair->scrub[i]);
 	if (s->stopping || !s->registered)
 		return;
 	now = sds_now(s);
@@ -553,19 +553,19 @@ void scrub_turn(struct sds *s)
 void scrub_tick(struct sds *s)
 {
 	for (unsigned i = 0; i < SCRUBS_MAX; i++) {
-		struct sds_scrub *x = &s->scrub[i];
+		struct sds_scrub *x = &s->repair->scrub[i];
 
 		if (x->op && x->asks && !still_good(x))
 			give_up(x);
 		x->kick = true;
 	}
-	s->scrub_kick = true;
+	s->repair->scrub_kick = true;
 }
 
 void scrub_init(struct sds *s)
 {
 	for (unsigned i = 0; i < SCRUBS_MAX; i++) {
-		struct sds_scrub *x = &s->scrub[i];
+		struct sds_scrub *x = &s->repair->scrub[i];
 
 		x->s = s;
 		preq_init(s, &x->preq, x);
@@ -578,7 +578,7 @@ void scrub_init(struct sds *s)
 void scrub_free_all(struct sds *s)
 {
 	for (unsigned i = 0; i < SCRUBS_MAX; i++)
-		ash_timer_cancel(s->port->timers, &s->scrub[i].preq.timer);
+		ash_timer_cancel(s->port->timers, &s->repair->scrub[i].preq.timer);
 }
 
 void scrub_fill(const struct sds_dev *dev, Pb__DeviceStats *stats)
@@ -589,18 +589,4 @@ void scrub_fill(const struct sds_dev *dev, Pb__DeviceStats *stats)
 	stats->scrub_run = dev->scrub.pos.ended;
 	stats->scrub_differing = dev->scrub.differing;
 	stats->scrub_lost = dev->scrub.lost;
-}
-
-bool sds_scrubbed(const struct sds *s, uint64_t device, uint64_t run,
-		  struct sds_scrub_found *ret_found)
-{
-	const struct sds_dev *dev = dev_by_id(s, device);
-
-	if (ret_found)
-		*ret_found = (struct sds_scrub_found){0};
-	if (!dev)
-		return false;
-	if (ret_found)
-		*ret_found = (struct sds_scrub_found){dev->scrub.differing, dev->scrub.lost};
-	return dev->scrub.pos.run >= run && dev->scrub.pos.ended == dev->scrub.pos.run;
 }

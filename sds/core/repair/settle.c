@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 #define LOOKS_PER_TICK 32768u
 

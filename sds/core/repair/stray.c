@@ -7,7 +7,7 @@
  * so the row is no older than it, and two other copies are in sync. Should the device get a part in
  * the group again, what is left here is compared before it counts.
  */
-#include "sds/core/sds_int.h"
+#include "sds/core/repair/repair.h"
 
 #define SCAN_MS 50	/* between two looks at the table */
 #define AGAIN_MS 5000	/* strays that could not be freed yet are looked for again */
@@ -36,15 +36,15 @@ static enum verdict judge(const struct sds *s, const struct sds_dev *dev, uint64
 
 static void over(struct sds *s)
 {
-	struct sds_op *op = s->stray.op;
+	struct sds_op *op = s->repair->stray.op;
 
 	sds_range_unlock(&s->locks, &op->range);
 	op->stage = OP_NEW;
 	op->pg = NULL;
 	op->dev = NULL;
 	op_put(op);
-	s->stray.op = NULL;
-	s->stray.due_ns = 0; /* go on in this turn */
+	s->repair->stray.op = NULL;
+	s->repair->stray.due_ns = 0; /* go on in this turn */
 }
 
 static void freed(struct sds_op *op, int status)
@@ -62,7 +62,7 @@ static void begin(struct sds_op *op)
 {
 	struct sds *s = op->s;
 
-	op->dev = dev_by_id(s, s->stray.device);
+	op->dev = dev_by_id(s, s->repair->stray.device);
 	op->pg = op->dev ? pg_of(s, op->h.node, op->chunk) : NULL;
 	if (!op->dev || !dev_admitted(op->dev) || !dev_answers(op->dev) || s->stopping ||
 	    judge(s, op->dev, op->h.node, op->chunk) != FREE)
@@ -78,8 +78,8 @@ static bool free_chunk(struct sds *s, const struct sds_dev *dev, const struct sd
 
 	if (!op)
 		return true;
-	s->stray.op = op;
-	s->stray.device = dev->id;
+	s->repair->stray.op = op;
+	s->repair->stray.device = dev->id;
 	op->h = (struct ash_hdr){.op = ASH_OP_DROP_CHUNK, .node = e->node};
 	op->chunk = e->chunk;
 	op->first = 0;
@@ -126,27 +126,21 @@ static void look(struct sds *s, struct sds_dev *dev, uint64_t now)
 	dev->stray_ns = now + AGAIN_MS * MS;
 }
 
-void stray_due(struct sds_dev *dev)
-{
-	dev->strays_due = true;
-	dev->stray_cursor = 0;
-}
-
 void stray_turn(struct sds *s)
 {
 	uint64_t now;
 
-	if (s->stray.op || s->stopping || !s->registered)
+	if (s->repair->stray.op || s->stopping || !s->registered)
 		return;
 	now = s->port->turn_ns;
-	if (now < s->stray.due_ns)
+	if (now < s->repair->stray.due_ns)
 		return;
-	s->stray.due_ns = now + SCAN_MS * MS;
+	s->repair->stray.due_ns = now + SCAN_MS * MS;
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
 		if (dev->strays_due && dev->state == DEV_OPEN && dev_admitted(dev) &&
-		    dev_answers(dev) && !s->stray.op)
+		    dev_answers(dev) && !s->repair->stray.op)
 			look(s, dev, now);
 	}
 }

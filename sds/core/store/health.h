@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * What a device has been found to be like: errors, and how fast it answers. The MDM compares the
- * devices of a pool by it (mdm/core/health.c) and fails out the one that is sick.
+ * devices of a pool by it (mdm/core/control/health.c) and fails out the one that is sick.
  *
  * An error counts once for each block, however often the block is read before it is written anew,
  * or can be read again: a client that repeats a read must not make a disk look worse than it is.

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "common/base/prng.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/layers_int.h"
 #include "tests/unit/sds/table.h"
 
 /* ------------------------------------------------------------ range locks */
@@ -185,7 +185,7 @@ static void test_leases_are_asked_for_in_time(void **state)
 
 	ash_timers_init(&timers);
 	for (unsigned i = 0; i < 4; i++) {
-		struct sds *s = calloc(1, sizeof(*s));
+		struct sds *s = sds_alloc();
 		struct sds_peer p = {.s = s, .shared = true, .asked_ns = SEC};
 		Pb__System system = PB__SYSTEM__INIT;
 		Pb__Map pb = PB__MAP__INIT;
@@ -362,6 +362,7 @@ static int ask_to_begin(struct sds *s, const struct ash_row *row)
 static void test_what_was_begun_ends_before_a_copy_is_built(void **state)
 {
 	static struct sds s;
+	static struct sds_layers layers;
 	struct ash_timers timers;
 	struct ash_port port = {.timers = &timers};
 	struct sds_dev dev = {.id = 21}, other = {.id = 22};
@@ -369,6 +370,7 @@ static void test_what_was_begun_ends_before_a_copy_is_built(void **state)
 	struct sds_pool pool = {.id = 1, .pgs = 1, .pg = &pg};
 	struct sds_op *ops[2];
 
+	sds_wire(&s, &layers);
 	ash_timers_init(&timers);
 	s.port = &port;
 	s.map = ash_map_new();
@@ -403,12 +405,14 @@ static void test_what_was_begun_ends_before_a_copy_is_built(void **state)
 static void test_a_primary_waits_for_what_an_earlier_one_began(void **state)
 {
 	static struct sds s;
+	static struct sds_layers layers;
 	struct ash_timers timers;
 	struct ash_port port = {.timers = &timers};
 	struct sds_session ses = {.s = &s};
 	struct sds_pg pg = {.s = &s}, another = {.s = &s};
 	struct sds_op *op;
 
+	sds_wire(&s, &layers);
 	ash_timers_init(&timers);
 	s.port = &port;
 	op_init(&s);
@@ -431,10 +435,12 @@ static void test_a_primary_waits_for_what_an_earlier_one_began(void **state)
 static void test_operations_made_ahead_are_the_ones_used(void **state)
 {
 	static struct sds s;
+	static struct sds_layers layers;
 	struct ash_timers timers;
 	struct ash_port port = {.timers = &timers};
 	unsigned ops = 0;
 
+	sds_wire(&s, &layers);
 	ash_timers_init(&timers);
 	s.port = &port;
 	op_init(&s);
@@ -456,11 +462,13 @@ static void test_operations_made_ahead_are_the_ones_used(void **state)
 static void test_changes_that_have_their_data_get_on(void **state)
 {
 	static struct sds s;
+	static struct sds_layers layers;
 	struct ash_timers timers;
 	struct ash_port port = {.timers = &timers, .bufs = ash_bufs_new(1u << 20)};
 	struct ash_buf *data = NULL, *buf;
 	struct sds_op *op;
 
+	sds_wire(&s, &layers);
 	ash_timers_init(&timers);
 	s.port = &port;
 	op_init(&s);
@@ -542,7 +550,7 @@ static void test_clients_are_counted(void **state)
 	static const struct ash_net_ops ops = {.send = line_send, .arrived = line_arrived};
 	static const uint64_t id[] = {1, 1, 2, 3, 4, 9};
 	struct ash_net net = {.ops = &ops};
-	struct sds *s = calloc(1, sizeof(*s));
+	struct sds *s = sds_alloc();
 	struct sds_session *ses = calloc(6, sizeof(*ses));
 	struct sds_sender sender[6] = {0};
 	struct line line[6] = {0};
@@ -624,7 +632,7 @@ static void asker_init(struct asker *a, struct sds *s)
 	s->ctl = &a->ctl;
 	s->cfg.heartbeat_ms = 200;
 	s->map = ash_map_new();
-	s->ctl_up = s->registered = true;
+	s->control->ctl_up = s->registered = true;
 	ash_list_init(&s->sessions);
 	ash_list_init(&s->devs);
 }
@@ -633,8 +641,8 @@ static void asker_init(struct asker *a, struct sds *s)
 static bool next_beat(struct asker *a, struct sds *s, uint32_t turn_ms, uint32_t worst_ms)
 {
 	a->now += 200 * MS;
-	s->last_turn_ns = a->now - turn_ms * MS;
-	s->worst_turn_ms = worst_ms;
+	s->control->last_turn_ns = a->now - turn_ms * MS;
+	s->control->worst_turn_ms = worst_ms;
 	mdm_tick(s, a->now);
 	return a->counted;
 }
@@ -642,7 +650,7 @@ static bool next_beat(struct asker *a, struct sds *s, uint32_t turn_ms, uint32_t
 /* What is sent goes out when a turn ends: clients need the same time from then on. */
 static void test_long_turns_are_not_the_clients(void **state)
 {
-	struct sds *s = calloc(1, sizeof(*s));
+	struct sds *s = sds_alloc();
 	struct asker a;
 
 	asker_init(&a, s);
@@ -667,7 +675,7 @@ static void test_many_clients_are_asked_often_at_first(void **state)
 	struct line line = {.conn.net = &net};
 	struct sds_sender sender = {.id = 1, .kind = ASH_SENDER_SDC};
 	struct sds_session *ses = calloc(3000, sizeof(*ses));
-	struct sds *s = calloc(1, sizeof(*s));
+	struct sds *s = sds_alloc();
 	struct asker a;
 
 	asker_init(&a, s);
@@ -701,7 +709,7 @@ static unsigned lists_in(struct asker *a, struct sds *s, unsigned seconds)
 /* The MDM goes through each entry, of all servers. */
 static void test_long_lists_of_volumes_are_told_seldom(void **state)
 {
-	struct sds *s = calloc(1, sizeof(*s));
+	struct sds *s = sds_alloc();
 	struct sds_dev dev = {.s = s, .id = 1, .state = DEV_OPEN, .store = table_new(1 << 20)};
 	struct asker a;
 	uint64_t node = 1;

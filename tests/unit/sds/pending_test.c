@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/layers_int.h"
 #include "tests/unit/sds/table.h"
 
 #define NODES 20000u
@@ -21,6 +21,7 @@
 
 struct rig {
 	struct sds s;
+	struct sds_layers layers;
 	struct ash_ctl ctl;
 	struct ash_port port;
 	struct sds_dev dev[DEVICES];
@@ -89,7 +90,7 @@ static void new_map(struct rig *r, uint64_t version, unsigned first)
 	pb.version = version;
 	pb.tombstones = list;
 	assert_int_equal(ash_map_apply(r->s.map, &pb, NULL), 0);
-	r->s.pending_due = true;
+	r->s.control->pending_due = true;
 	free(t);
 	free(list);
 }
@@ -111,11 +112,12 @@ static struct rig *rig_new(void)
 	r->port.now_ns = rig_now;
 	r->now = SEC;
 	r->s.ctl = &r->ctl;
+	sds_wire(&r->s, &r->layers);
 	r->s.port = &r->port;
 	r->s.map = ash_map_new();
 	r->s.self = SELF;
 	r->s.registered = true;
-	ash_list_init(&r->s.pendings);
+	ash_list_init(&r->s.control->pendings);
 	ash_list_init(&r->s.devs);
 	for (unsigned i = 0; i < DEVICES; i++) {
 		r->dev[i] = (struct sds_dev){
@@ -146,11 +148,11 @@ static void many_nodes_are_dropped(void **state)
 	for (unsigned i = 0; i < NODES; i++)
 		assert_int_equal(r->confirmed[i], DEVICES);
 	for (unsigned i = 1; i <= MAPS; i++) {
-		assert_false(ash_list_empty(&r->s.pendings));
+		assert_false(ash_list_empty(&r->s.control->pendings));
 		new_map(r, 1 + i, NODES / MAPS * i);
 		turn(r, false);
 	}
-	assert_true(ash_list_empty(&r->s.pendings));
+	assert_true(ash_list_empty(&r->s.control->pendings));
 	rig_free(r);
 }
 
@@ -168,7 +170,7 @@ static void new_fence(struct rig *r, uint64_t version)
 	pb.fences = &list;
 	pb.n_fences = 1;
 	assert_int_equal(ash_map_apply(r->s.map, &pb, NULL), 0);
-	r->s.pending_due = true;
+	r->s.control->pending_due = true;
 }
 
 /* The MDM writes each into its log, and has other things to write as well. */

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "common/base/prng.h"
-#include "sds/core/sds_int.h"
+#include "sds/core/layers_int.h"
 #include "tests/unit/sds/table.h"
 
 #define POOL 5
@@ -19,6 +19,7 @@
 
 struct world {
 	struct sds s;
+	struct sds_layers layers;
 	struct sds_dev dev;
 	struct sds_pool pool;
 	struct ash_port port;
@@ -63,6 +64,7 @@ static struct world *begin(uint32_t pgs, uint32_t shift)
 	struct world *w = calloc(1, sizeof(*w));
 
 	w->s.map = ash_map_new();
+	sds_wire(&w->s, &w->layers);
 	w->s.port = &w->port;
 	fill_map(w->s.map, pgs, shift);
 	w->pool =

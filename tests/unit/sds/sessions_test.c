@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/layers_int.h"
 
 #define CLIENTS (CLIENT_OPS + 100)
 #define MESSAGES 3 /* of each client */
@@ -73,7 +73,7 @@ static struct crowd *crowd_new(void)
 	static const struct ash_net_ops ops = {
 		.send = wire_send, .pause = wire_pause, .msg_free = wire_free};
 	struct crowd *c = calloc(1, sizeof(*c));
-	struct sds *s = calloc(1, sizeof(*s));
+	struct sds *s = sds_alloc();
 
 	c->s = s;
 	c->port = (struct ash_port){.timers = &c->timers, .net = &c->w.net};
@@ -230,7 +230,7 @@ static void one_that_asks_for_another_is_refused(void **state)
 {
 	struct ash_port port = {
 		.bufs = ash_bufs_new(1 << 20), .now_ns = clock_stands, .trace = no_trace};
-	struct sds *s = calloc(1, sizeof(*s));
+	struct sds *s = sds_alloc();
 	struct caller early, other, late;
 
 	s->port = &port;

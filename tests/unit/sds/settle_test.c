@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "sds/core/sds_int.h"
+#include "sds/core/layers_int.h"
 #include "tests/unit/sds/one_volume_map.h"
 #include "tests/unit/sds/table.h"
 
@@ -21,6 +21,7 @@
 
 struct rig {
 	struct sds s;
+	struct sds_layers layers;
 	struct ash_port port;
 	struct sds_dev dev;
 	struct sds_pool pool;
@@ -33,6 +34,7 @@ static struct rig *begin(void)
 
 	r->s.map = ash_map_new();
 	map_one_volume(r->s.map, POOL, PGS, 2, NODE);
+	sds_wire(&r->s, &r->layers);
 	r->s.port = &r->port;
 	ash_list_init(&r->s.devs);
 	ash_list_init(&r->s.local_pgs);

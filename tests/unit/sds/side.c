@@ -81,6 +81,7 @@ struct side *side_new(uint8_t primary)
 	struct sds *s = &x->s;
 
 	open_disk(x);
+	sds_wire(s, &x->layers);
 	s->port = &x->w.port;
 	s->map = ash_map_new();
 	s->self = 1;

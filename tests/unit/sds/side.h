@@ -4,7 +4,7 @@
 #ifndef ASHLAR_TESTS_UNIT_SDS_SIDE_H
 #define ASHLAR_TESTS_UNIT_SDS_SIDE_H
 
-#include "sds/core/sds_int.h"
+#include "sds/core/layers_int.h"
 #include "tests/unit/sds/simdisk.h"
 
 #define POOL 1
@@ -22,6 +22,7 @@ struct side {
 	uint8_t *data; /* BLOCKS of them */
 	uint32_t crc[BLOCKS];
 	struct sds s;
+	struct sds_layers layers;
 	struct sds_dev dev;
 	struct sds_pg pg;
 	struct sds_pool pool;

@@ -107,7 +107,7 @@ static void an_accusation_passes_with_its_reason(void **state)
 	mdm_report(&x->s);
 	assert_non_null(asked.done);
 	refuse_it(x);
-	x->s.report_ns = 0;
+	x->s.control->report_ns = 0;
 	mdm_accuse(&x->pg, OTHER, 1, "of a test");
 	x->w.port.turn_ns += 300 * MS;
 	asked.done = NULL;

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Base layer: the context that all layers of one reactor share.
+ *
+ * A layer calls only those below it. It reaches higher ones through its table of events, which are
+ * synchronous. Callbacks of disks, connections and locks come from the loop, never from within a
+ * call.
+ */
+#ifndef ASHLAR_SDS_CORE_BASE_CONTEXT_H
+#define ASHLAR_SDS_CORE_BASE_CONTEXT_H
+
+#include "common/base/htab.h"
+#include "common/base/list.h"
+#include "common/base/log.h"
+#include "common/base/switches.h"
+#include "common/map/iostat.h"
+#include "common/map/map.h"
+#include "common/port/ctl.h"
+#include "common/port/port.h"
+#include "sds/core/base/range_lock.h"
+#include "sds/core/base/types.h"
+
+#define MS 1000000ull
+#define SEC (1000 * MS)
+#define TICK_MS 20u
+
+struct sds_iostat {
+	struct ash_iostat deltas;
+	uint64_t reported_ns, due_ns;
+	unsigned reports;
+	Pb__IoReport report;
+};
+
+/* State of the I/O path is inline, grouped by owner. The rest is opaque to lower layers. */
+struct sds {
+	struct ash_port *port;
+	struct ash_ctl *ctl;
+	struct sds_cfg cfg;
+	struct sds_shell_ops shell;
+	uint64_t session; /* of HELLO */
+	struct ash_map *map;
+	uint64_t self;	  /* SDS id, 0 = not admitted yet */
+	uint64_t row_gen; /* highest gen adopted; may be ahead of the map's place_version */
+	uint64_t start_ns;
+	struct ash_timer tick;
+	bool ticked, resting;	     /* in this turn; until something is going on again */
+	uint64_t busy_ns;	     /* when an operation was last under way */
+	bool registered, map_wanted; /* with the MDM; a newer map is to be fetched */
+	bool stopping;
+	void (*stopped)(void *arg);
+	void *stopped_arg;
+	struct sds_stats stats;
+
+	/* net/ */
+	const struct sds_net_events *net_events;
+	struct ash_list sessions;
+	struct ash_list waiting[2]; /* with a backlog: clients; peers. Who is served goes last */
+	struct ash_list *sender_bucket;
+	struct ash_list senders_idle;
+	uint32_t senders_idle_count;
+
+	struct sds_network *network;
+	struct sds_peer *peers;
+	struct ash_htab peer_by_id;
+	struct sds_preq **preq; /* by index */
+	uint32_t preqs, preq_room;
+	bool peers_stale;      /* who shares a PG with us must be looked up again */
+	uint64_t strangers_ns; /* when to look at sessions without HELLO again */
+
+	/* device/ */
+	const struct sds_dev_events *dev_events;
+	struct ash_list devs;
+	uint64_t space_ns; /* when to look at what is kept on devices */
+	bool devs_due;	   /* look at devices */
+
+	/* pg/ */
+	const struct sds_pg_events *pg_events;
+	struct ash_htab pool_by_id; /* struct sds_pool */
+	struct ash_list local_pgs, changed_pgs, handing;
+	/* The groups that time moves on; a tick looks at no others, for there are many. */
+	struct ash_list restless;
+	struct ash_list wants;
+	bool stamp_due;
+	uint64_t rows_seen; /* one more with each change of a row; from 1 */
+
+	/* op/ */
+	const struct sds_sync_events *sync_events;
+	uint64_t seq;
+	struct sds_locks locks;
+	struct sds_iostat iostat;
+	struct sds_op **client_ops, **peer_ops;
+	uint32_t clients_made, peers_made; /* of them: as many as were ever needed at a time */
+	struct ash_list client_free, peer_free;
+	struct ash_list left_ops;  /* over, but a disk may still use their memory */
+	struct ash_list spare_ops; /* made ahead; or were left, and came back */
+	struct ash_list buf_wait, lease_wait;
+	struct ash_buf_waiter buf_waiter;
+	bool buf_freed, lease_moved, backlog_due;
+	bool confirm_due; /* reads have come, or a question has ended: see lease_turn() */
+	uint32_t ops_in_flight;
+	uint32_t clients_ops; /* of all sessions */
+
+	struct ash_list relay_ops;
+	uint32_t relays;
+	uint64_t relay_bytes;
+
+	/* flush rounds: of own devices; of peers */
+	struct ash_list flush_next, flush_now, pflush_next, pflush_now;
+	uint32_t flush_busy, pflush_busy;
+	bool flush_failed, pflush_failed;
+	uint32_t flushes_said; /* peers with flush_said_ns */
+
+	struct sds_repair *repair;
+	struct sds_control *control;
+};
+
+static inline uint64_t sds_now(const struct sds *s)
+{
+	return s->port->now_ns(s->port);
+}
+
+void sds_trace(struct sds *s, int level, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
+/* What this SDS acts on: rows may have come from peers ahead of the map. */
+uint64_t sds_place_version(const struct sds *s);
+void mdm_want_map(struct sds *s);
+uint64_t dev_deadline_ns(const struct sds *s);
+
+#endif

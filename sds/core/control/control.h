@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Control layer: registers with the MDM, fetches the map, sends heartbeats and PG reports, and
+ * supervises devices. Lower layers never call it; they set flags and queue requests for its next
+ * turn.
+ */
+#ifndef ASHLAR_SDS_CORE_CONTROL_CONTROL_H
+#define ASHLAR_SDS_CORE_CONTROL_CONTROL_H
+
+#include "sds/core/repair/repair.h"
+
+#define REPORT_MAX 512u /* PG changes in one report */
+
+struct sds_control {
+	bool ctl_up, registering, getting_map, map_due, beating;
+	bool reporting;
+	uint64_t register_ns, map_ns, beat_ns, slow_beat_ns, report_ns, told_ns, last_turn_ns;
+	uint64_t listed_ns; /* the last slow beat */
+	uint32_t worst_turn_ms;
+	uint64_t clients_asked_ns; /* 0: the MDM does not want to know, or has been told */
+	uint64_t clients_next_ns;  /* not before then again */
+	uint64_t clients_since_ns; /* since when it wants to; 0 = it does not */
+	struct ash_list pendings;  /* struct sds_pending, mdm_pending.c */
+	struct ash_htab pending_by_key;
+	unsigned confirms; /* of them, under way to the MDM */
+	bool pending_due;  /* look at fences and tombstones */
+};
+
+/* mdm_link.c */
+void mdm_session(void *owner, bool up);
+void mdm_push(void *owner, const Pb__Push *push);
+void mdm_turn(struct sds *s);
+void mdm_tick(struct sds *s, uint64_t now);
+/* mdm_report.c */
+void mdm_report(struct sds *s);
+/* mdm_pending.c: fences and tombstones that wait for us */
+void pending_turn(struct sds *s);
+void pending_free(struct sds *s);
+
+/* dev_watch.c */
+void dev_turn(struct sds *s); /* orders of the map, reports due */
+void dev_tick(struct sds *s, uint64_t now);
+
+#endif

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: MIT
+/* Supervises devices: applies the map's orders and detects disks that hang. */
+#include "sds/core/control/control.h"
+
+/* The map has something against an open device. */
+static void check_open(struct sds_dev *dev)
+{
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
+	const char *why = dev_not_ours(dev->s, &dev->label);
+
+	if (!why && d->state == PB__DEVICE_STATE__DEVICE_FAILED &&
+	    d->incarnation == dev->label.incarnation)
+		why = "it was failed";
+	if (!why && d->incarnation > dev->label.incarnation)
+		why = "a newer incarnation exists";
+	if (why)
+		dev_close(dev, why);
+}
+
+void dev_turn(struct sds *s)
+{
+	uint64_t now;
+
+	if (!s->devs_due)
+		return;
+	now = sds_now(s);
+	s->devs_due = false;
+	dev_take_orders(s);
+	dev_find_missing(s);
+	ash_list_each_safe(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->state == DEV_FOUND)
+			dev_judge(dev);
+		else if (dev->state == DEV_OPEN && s->self && !s->stopping)
+			check_open(dev);
+		if (dev->hangs)
+			op_leave_behind(dev);
+		dev_report(dev, now);
+		dev_let_go(dev);
+	}
+}
+
+/* Its copies have to go, those that are the last ones excepted. */
+static void drop_copies(struct sds_dev *dev)
+{
+	ash_list_each(l, &dev->s->local_pgs) {
+		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
+
+		if ((pg->dev == dev || pg->built == dev) && pg_other_in_sync(pg) >= 0)
+			mdm_accuse(pg, dev->id, dev->label.incarnation, "disk I/O timed out");
+	}
+}
+
+/*
+ * A disk that hangs keeps its leases for ever while writes wait. Once its copies do not count any
+ * more nobody waits for it, and if it goes on like that it has failed. One that has the only
+ * current copy of something is waited for: nothing else can help.
+ */
+static void check_hang(struct sds_dev *dev, uint64_t now)
+{
+	struct sds_store_stats stats;
+	uint64_t late, limit = dev_deadline_ns(dev->s);
+
+	sds_store_stats(dev->store, &stats);
+	late = stats.oldest_op_ns && now > stats.oldest_op_ns ? now - stats.oldest_op_ns : 0;
+	/* After a moment in which we did not run ourselves the answer may be here, unread. */
+	dev->hangs = late >= limit && dev->late_ns == stats.oldest_op_ns;
+	dev->late_ns = late >= limit ? stats.oldest_op_ns : 0;
+	if (!dev->hangs)
+		return;
+	dev_look_at_copies(dev);
+	dev->s->devs_due = true;
+	if (dev->state != DEV_OPEN)
+		return;
+	if (sds_store_hangs(dev->store))
+		sds_trace(dev->s, ASH_LOG_WARN, "event=disk_hangs device=%llu path=%s ms=%llu",
+			  (unsigned long long)dev->id, dev->path, (unsigned long long)(late / MS));
+	drop_copies(dev);
+	if (late >= DEV_GIVE_UP * limit && !dev->current)
+		sds_store_give_up(dev->store);
+}
+
+/* Policies ask for the application's rates of the last second, also while nothing is moved. */
+static void watch_application(struct sds_dev *dev, uint64_t now)
+{
+	const struct ash_map_pool *pool = ash_map_pool(dev->s->map, dev->label.pool);
+
+	if (!pool)
+		return;
+	sds_pace_watch(&dev->pace, SDS_PACE_REBUILD, &pool->rebuild, now);
+	sds_pace_watch(&dev->pace, SDS_PACE_REBALANCE, &pool->rebalance, now);
+}
+
+void dev_tick(struct sds *s, uint64_t now)
+{
+	ash_list_each_safe(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->store && dev->state >= DEV_OPEN)
+			check_hang(dev, now);
+		if (dev->state == DEV_OPEN) {
+			watch_application(dev, now);
+			damage_tick(dev, now);
+			sds_store_pulse(dev->store);
+			if (!ash_list_empty(&dev->space_wait))
+				op_space_again(dev);
+		}
+		s->devs_due |= dev->state == DEV_FOUND; /* its check may have to be repeated */
+		if (dev->state == DEV_ASKED && dev->retry_ns && now >= dev->retry_ns) {
+			if (dev_order(dev))
+				dev_order_begin(dev);
+			else
+				dev_forget(dev);
+			continue;
+		}
+		dev_report(dev, now);
+	}
+}

@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Device layer: probes, formats, opens and closes disks, reports them to the MDM, and reserves
+ * space. A device keeps its store until every operation counted in sds_dev.ops has ended.
+ */
+#ifndef ASHLAR_SDS_CORE_DEVICE_DEVICE_H
+#define ASHLAR_SDS_CORE_DEVICE_DEVICE_H
+
+#include "sds/core/base/context.h"
+#include "sds/core/base/pace.h"
+#include "sds/core/base/scrub_plan.h"
+#include "sds/core/device/damage.h"
+#include "sds/core/store/store.h"
+
+enum dev_state {
+	DEV_ASKED,   /* the shell opens it */
+	DEV_PROBING, /* reading the label */
+	DEV_FOUND,   /* the label is known; the map has to say whose it is */
+	DEV_FORMATTING,
+	DEV_OPENING,
+	DEV_OPEN,
+	DEV_FAILED, /* waits until nothing is in flight, then it is let go */
+	DEV_CLOSING,
+};
+
+/* How far a device is with scrubbing (scrub.c). */
+struct sds_scrub_state {
+	struct sds_scrub_plan plan;
+	struct sds_scrub_pos pos;
+	bool known; /* @pos was taken from the label, then */
+	uint64_t known_ns;
+	bool busy;	      /* a piece is being looked at */
+	bool skipped;	      /* in this round: chunks of groups that were not whole */
+	uint64_t node, chunk; /* being looked at; node 0 = none */
+	uint16_t at;	      /* the next block of it */
+	unsigned tries;	      /* of that piece */
+	uint64_t kept_ns;
+	uint64_t differing, lost; /* blocks, since it was opened */
+};
+
+struct sds_dev {
+	struct ash_list link;
+	struct sds *s;
+	enum dev_state state;
+	struct ash_disk *disk; /* ours until the store has it */
+	struct sds_store *store;
+	uint64_t id; /* of the MDM; while it is being added: of the order */
+	struct sds_label label;
+	uint64_t prev_incarnation; /* what the label said before this opening */
+	uint8_t prev_nonce[16];
+	uint64_t newest_stamp; /* of its chunks, when it was opened */
+	char path[256];
+	uint64_t serve_ns;	   /* not before: leases that an earlier opening may have granted */
+	uint32_t ops;		   /* store operations of ours in flight */
+	struct sds_store_op flush; /* of a flush round */
+	bool write_back;
+	struct ash_list stamping; /* struct stamp_job */
+	/* equal.c: its table is gone through once from then on, as far as the cursor; 0 = it is not
+	 */
+	uint64_t equal_ns, equal_cursor;
+	bool equal_again; /* for groups that came when it had begun */
+	bool adding, force;
+	bool reporting, admitted, failure_told;
+	uint64_t check_id;  /* dev_check.c: of the request in flight; 0 = none */
+	bool checked;	    /* the MDM has compared its label; @why is set if it refused */
+	uint64_t report_ns; /* not before */
+	int error;
+	char why[160];
+	struct ash_list space_wait;   /* ops that wait for extents */
+	uint32_t parts, leads, built; /* groups: it has a part in, leads, takes a new copy of */
+	uint64_t keep;		      /* extents that are not for everybody (space.c) */
+	uint64_t refused;	      /* writes that found no room, since it was opened */
+	uint64_t listed;	      /* extents in use when the MDM was told of which volumes */
+	uint64_t found_ns, retry_ns;
+	unsigned tries;
+	bool strays_due, strays_later; /* stray.c: look for some; some cannot be freed yet */
+	uint64_t stray_cursor, stray_ns;
+	struct sds_pace pace;	/* moving data from and to it */
+	uint64_t resync_blocks; /* sent from it to other copies */
+	struct sds_damage damage;
+	struct sds_scrub_state scrub;
+	uint64_t late_ns; /* submit time of an operation that was late at the last tick */
+	bool hangs;	  /* that one is late still */
+	/* As of the last tick that it hung, or round of flushes without it: it has a copy that
+	 * counts; one beside another. */
+	bool current, shared;
+	bool unflushed; /* the present round of flushes is without it, though it is current */
+	uint32_t left;	/* operations whose memory its disk has, though they are over */
+	bool flushing; /* the present round of flushes waits for it; else @flush may still be out */
+	bool flush_out;
+	uint64_t moved_blocks[SDS_PACE_WHYS]; /* looked at to build copies from it */
+	unsigned syncs;			      /* resync.c: groups being built from it */
+};
+
+struct sds_dev_events {
+	/* It was opened, has failed or is closing. */
+	void (*changed)(struct sds *s, uint64_t device);
+	void (*space_freed)(struct sds_dev *dev);
+	/* The disk no longer uses the memory of abandoned operations (sds_dev.left). */
+	void (*disk_closed)(struct sds_dev *dev);
+	/* @dev is about to be freed. */
+	void (*freeing)(struct sds_dev *dev);
+};
+
+/* A disk is given up so many deadlines (dev_deadline_ns) after it was asked. */
+#define DEV_GIVE_UP 5
+
+/* devices.c */
+struct sds_dev *dev_new(struct sds *s, const char *path);
+void dev_forget(struct sds_dev *dev); /* frees it */
+/* Closes the disk, then forgets the device. Not for one with a store, which has the disk. */
+void dev_let_disk_go(struct sds_dev *dev);
+/* Lets go of an open device once its last operation has ended. No effect on others. */
+void dev_close(struct sds_dev *dev, const char *why);
+/* A line of the log with what is known of it; level is an ASH_LOG_*. */
+void dev_say(struct sds_dev *dev, int level, const char *event);
+/* Releases a closing or failed device once it is idle. May free @dev. */
+void dev_let_go(struct sds_dev *dev);
+void stray_due(struct sds_dev *dev); /* schedules a scan for stray chunks */
+struct sds_dev *dev_by_id(const struct sds *s, uint64_t device); /* NULL unless open */
+/* Nothing of ours is in flight on it any more? Lets go of a failed one. */
+void dev_op_ended(struct sds_dev *dev);
+void dev_stop_all(struct sds *s);
+void dev_free_all(struct sds *s);
+/* It can be given something new: whatever it was asked has ended, or is not late. */
+static inline bool dev_answers(const struct sds_dev *dev)
+{
+	return !dev->hangs && !dev->left && !(dev->flush_out && !dev->flushing);
+}
+
+/* dev_open.c */
+/* See sds_disk_found(). */
+void dev_disk_found(struct sds *s, struct ash_disk *disk, const char *path);
+void dev_judge(struct sds_dev *dev); /* one that was found: opens or ignores it */
+/* Why a disk with this label is not to be used here; NULL if it is. Needs the map. */
+const char *dev_not_ours(const struct sds *s, const struct sds_label *label);
+/* The map's order to add it; NULL if there is none, or none any more. */
+const struct ash_map_device *dev_order(const struct sds_dev *dev);
+void dev_order_begin(struct sds_dev *dev); /* or tries again */
+void dev_take_orders(struct sds *s);	   /* those of the map that are new */
+
+/* dev_check.c: asks the MDM, unless a request is in flight or not due. Sets dev->checked. */
+void dev_check(struct sds_dev *dev);
+
+/* dev_report.c */
+void dev_fill_found(const struct sds_dev *dev, Pb__FoundDevice *found);
+/* The map shows this very opening of the device as in use. */
+bool dev_admitted(const struct sds_dev *dev);
+void dev_report(struct sds_dev *dev, uint64_t now); /* if something is due */
+/* The map shows that this opening has failed, or shows another one. */
+bool dev_failure_recorded(const struct sds_dev *dev);
+void dev_find_missing(struct sds *s); /* the map has them as up, and they are not here */
+
+/* space.c: free extents that are not for everybody */
+void space_tick(struct sds *s, uint64_t now);
+/* Pure. Extents of a device that are the pool's spare; and those of a volume of so many chunks that
+ * it has still to write on a device with so many copies of the pool's groups. */
+uint64_t space_spare(uint64_t extents, uint32_t spare_pct);
+uint64_t space_unwritten(uint64_t chunks, uint32_t copies, uint32_t groups, uint64_t written);
+
+#endif

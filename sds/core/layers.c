@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+/* Every call from a lower layer to a higher one is bound here. */
+#include <stdlib.h>
+
+#include "sds/core/layers_int.h"
+
+const struct ash_ctl_events sds_ctl_events = {.on_session = mdm_session, .on_push = mdm_push};
+
+static const struct sds_net_events net_events = {
+	.message = session_message,
+	.session_gone = op_session_gone,
+	.row = mdm_take_row,
+	.peer_added = flush_init_peer,
+	.link_down = sync_link_down,
+	.mark_shared = pg_mark_shared,
+	.paths_used_up = pg_fence_link,
+};
+
+static const struct sds_dev_events dev_events = {
+	.changed = pg_device_changed,
+	.space_freed = op_space_again,
+	.disk_closed = op_left_back,
+	.freeing = settle_free,
+};
+
+static const struct sds_pg_events pg_events = {
+	.has_abandoned_io = op_left_in,
+};
+
+static const struct sds_sync_events sync_events = {
+	.takes = sync_takes,
+	.barrier = sync_barrier,
+	.missed = sync_missed,
+	.no_room = sync_no_room,
+	.op_ended = sync_op_ended,
+};
+
+void sds_wire(struct sds *s, struct sds_layers *layers)
+{
+	s->net_events = &net_events;
+	s->dev_events = &dev_events;
+	s->pg_events = &pg_events;
+	s->sync_events = &sync_events;
+	s->network = &layers->network;
+	s->repair = &layers->repair;
+	s->control = &layers->control;
+}
+
+struct sds *sds_alloc(void)
+{
+	struct {
+		struct sds s;
+		struct sds_layers layers;
+	} *block = calloc(1, sizeof(*block));
+
+	if (!block)
+		return NULL;
+	sds_wire(&block->s, &block->layers);
+	return &block->s;
+}

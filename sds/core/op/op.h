@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Operation layer: executes client and replication I/O.
+ *
+ *   session (incoming connection) --message--> sds_op --range lock, fence--> begun
+ *   begun op of a primary: local store operation, and one sds_slot per other copy --> peer's link
+ *
+ * Whatever has begun keeps its range lock until its own device I/O has ended; what it still needs
+ * from other copies is looked at again with each new row.
+ */
+#ifndef ASHLAR_SDS_CORE_OP_OP_H
+#define ASHLAR_SDS_CORE_OP_OP_H
+
+#include "sds/core/op/iostat.h"
+#include "sds/core/pg/pg.h"
+
+/* Replication and resync in, never behind clients, and a part for the lanes of resyncs out. */
+#define PEER_OPS (512u + SYNCS_MAX * SYNC_LANES)
+#define RETRY_MS 5u /* after BEHIND, RETRY, or a STALE that brought nothing new */
+#define OTHERS_MAX (ASH_ROW_REPLICAS_MAX - 1)
+#define RELAY_OPS 64u /* messages passed on at a time */
+#define RELAY_BYTES (8u << 20)
+#define RELAY_MS 3000u /* less than a client waits before it gives up the whole connection */
+
+enum slot_state { SLOT_FREE, SLOT_OUT, SLOT_ACKED, SLOT_REFUSED, SLOT_GONE };
+
+/* One other copy that a change goes to. */
+struct sds_slot {
+	struct sds_op *op;
+	struct sds_peer *peer;
+	uint64_t device, incarnation;
+	enum slot_state state;
+	bool required; /* in sync, or promised to be */
+	bool build;
+	bool undo;		   /* takes back what it acknowledged */
+	uint16_t refused, badsums; /* status; mismatches in flight */
+	struct sds_preq preq;
+};
+
+/* One change of blocks, on every copy; an operation has up to three, one after the other. */
+struct sds_step {
+	uint8_t kind;	    /* SDS_STORE_WRITE, DISCARD, ZERO */
+	bool others_only;   /* the local copy is so already */
+	bool building_only; /* and so are those in sync */
+	uint16_t first, blocks;
+	uint8_t *data;
+	uint32_t *crc;
+};
+
+/* A range that is read block by block, because neither copy has all of it. */
+struct sds_pieces {
+	uint16_t first, blocks, at;
+	int status; /* the first that was not 0 */
+	uint8_t *data;
+	uint32_t *crc;
+	void (*done)(struct sds_op *op, int status);
+};
+
+enum op_stage {
+	OP_FREE,
+	OP_NEW,
+	OP_BUFFER, /* in s->buf_wait */
+	OP_LOCK,   /* in the range lock's queue */
+	OP_PARKED, /* in pg->parked */
+	OP_BEGUN,
+	OP_SPACE, /* begun; in dev->space_wait */
+	OP_LEASE, /* begun; in s->lease_wait */
+	OP_RELAY, /* in s->relay_ops: another SDS does it */
+	OP_DONE,  /* answered; memory is still out */
+};
+
+struct sds_op {
+	struct ash_list link; /* free list or the queue of its stage */
+	struct sds *s;
+	bool of_peer;
+	uint32_t place; /* in the pool */
+	/* Its memory is with this one's disk, which does not answer; NULL = with nobody. */
+	struct sds_dev *left;
+	struct ash_buf *left_buf; /* that of @req, then */
+	enum op_stage stage;
+	struct sds_session *ses;   /* NULL: ours (resync) */
+	struct sds_sender *sender; /* who asks: the session's, or the client behind a relay */
+	struct ash_msg *req;	   /* holds the payload */
+	struct ash_hdr h;
+	uint64_t chunk;
+	uint16_t first, blocks;
+	void (*begin)(struct sds_op *op); /* with its range lock, past the fence */
+	bool fenced; /* has passed it in this very call, and not waited since */
+	struct sds_pg *pg;
+	struct sds_dev *dev;
+	struct ash_list begun; /* pg->inflight */
+	uint64_t seq;	       /* order of beginning, per SDS */
+	uint64_t begun_ns, step_ns;
+	uint64_t arrived_ns, submitted_ns; /* for statistics */
+	uint64_t held_ns; /* since when a read that is ready waits for leases; 0 = it does not */
+	struct sds_range range;
+	/* local device */
+	struct sds_store_op sop;
+	bool local_busy;
+	void (*stored)(struct sds_op *op, int status);
+	/* buffers: of whole blocks */
+	struct ash_buf *buf, *rmw;
+	uint8_t *data;
+	uint32_t *crc;
+	/* changes */
+	struct sds_step step[3];
+	uint8_t steps, at;
+	bool changing; /* the steps are complete, and under way */
+	bool reserved, local_ok, undone, replied, exclusive;
+	bool all; /* may take extents that are kept */
+	int local_status;
+	uint16_t failed; /* status to answer when all has ended, 0 = OK */
+	uint16_t lost;	 /* the same for what the last copy could not write */
+	struct sds_slot slot[OTHERS_MAX];
+	uint8_t slots; /* used so far; those behind are FREE, and of no interest */
+	/* reads and repair */
+	uint16_t rd_first, rd_blocks;
+	uint8_t *rd_data;
+	uint32_t *rd_crc;
+	int rd_status;
+	uint64_t rd_refused[OTHERS_MAX]; /* SDSs whose copies are damaged there as well */
+	uint8_t rd_refusals;
+	uint16_t fix_at;
+	void (*rd_done)(struct sds_op *op, int status);
+	struct sds_pieces pieces;
+	struct sds_preq copy;
+	/* flush */
+	uint8_t flush_left;
+	bool flush_failed;
+	struct sds_chunk_info stamp;
+	struct sds_lane *lane; /* whose work it is; ses is NULL */
+	struct sds_scrub *scrub;
+	void (*gone)(struct sds_op *op); /* it is over, and its memory is back; may be NULL */
+	/* answer */
+	struct ash_msg reply;
+	bool reply_out;
+	struct ash_wire_row row;
+	uint32_t crcs[ASH_PIECES_MAX];
+	uint8_t state[ASH_CHUNK_BLOCKS];
+};
+
+/* How writes cooperate with a resync of their PG. */
+struct sds_sync_events {
+	/* Whether new changes go to the replica being built on @device. */
+	bool (*takes)(const struct sds_pg *pg, uint64_t device);
+	/* Changes up to this sds_op.seq began without that replica. Needs pg->sync. */
+	uint64_t (*barrier)(const struct sds_pg *pg);
+	/* That replica missed a change. */
+	void (*missed)(struct sds_pg *pg, uint64_t device, const char *why);
+	void (*no_room)(struct sds_pg *pg, uint64_t device);
+	/* Needs pg->sync. */
+	void (*op_ended)(struct sds_pg *pg);
+};
+
+/* fence.c: 0, a status to answer with, or FENCE_PARK */
+#define FENCE_PARK 0xffffu
+uint16_t fence_client(struct sds_op *op);
+uint16_t fence_open(struct sds_op *op); /* epoch, mapping and path only */
+uint16_t fence_repl(struct sds_op *op);
+uint16_t fence_sync(struct sds_op *op);
+
+/* op_pool.c */
+void op_init(struct sds *s);
+void op_make_ahead(struct sds *s); /* see sds_reserve() */
+void op_free_all(struct sds *s);
+struct sds_op *op_get(struct sds *s, bool of_peer);
+void op_put(struct sds_op *op); /* when nothing of it is out */
+/* NULL: it has to wait, and is kept. */
+struct sds_op *op_of_message(struct sds_session *ses, struct ash_msg *msg, bool of_peer);
+/* The disk that @op was left to is done with its memory; with that of all that it had. */
+void op_memory_back(struct sds_op *op);
+void op_left_back(struct sds_dev *dev);
+
+/* op.c */
+void op_turn(struct sds *s);
+/* Ends, for everybody else, what waits for a disk that does not answer, in groups that go on
+ * without the device: with -ENODEV. The memory stays the disk's until the kernel is done. */
+void op_leave_behind(struct sds_dev *dev);
+/* Takes a buffer, or waits for one: then @again is called. Return: have it. */
+bool op_buffer(struct sds_op *op, struct ash_buf **ret_buf, size_t bytes,
+	       void (*again)(struct sds_op *op));
+/* Locks [first, first + blocks), then fence, then op->begin. */
+void op_lock(struct sds_op *op, bool shared);
+void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks, uint8_t *data,
+	      uint32_t *crc, void (*stored)(struct sds_op *op, int status));
+/* Journals @gen as the stamp of the chunk in op->stamp; else as op_store(). */
+void op_stamp(struct sds_op *op, uint64_t gen, void (*stored)(struct sds_op *op, int status));
+/* We lead its group, with the device that it began on. */
+static inline bool op_leads(const struct sds_op *op)
+{
+	return op->pg->role == ROLE_PRIMARY && op->pg->dev == op->dev;
+}
+/* Answers; the operation goes on until op_end(). */
+void op_reply(struct sds_op *op, uint16_t status);
+void op_reply_data(struct sds_op *op, uint8_t *data, uint32_t bytes, uint32_t *crc, uint32_t crcs);
+/* With what another SDS answered, its data in op->buf. */
+void op_reply_as(struct sds_op *op, const struct ash_msg *answer);
+/* Lets go of the range and everything else; the memory follows when it has come back. */
+void op_end(struct sds_op *op);
+void op_finish(struct sds_op *op, uint16_t status); /* op_reply(), op_end() */
+void op_maybe_free(struct sds_op *op);
+void op_session_gone(struct sds_session *ses);
+void op_mark_begun(struct sds_op *op); /* a change: others wait for it in barriers */
+/* Is any change begun before @seq still going on in the PG? */
+bool op_changing(const struct sds_pg *pg, uint64_t seq);
+/* Or anything that an earlier primary had asked of us? */
+bool op_barrier(const struct sds_pg *pg, uint64_t seq);
+/* Is any operation on the node that began before @seq still going on? */
+bool op_node_busy(const struct sds *s, uint64_t node, uint64_t seq);
+/* Has anything of the PG been given to that device, and is not done? */
+bool op_store_busy(const struct sds_pg *pg, const struct sds_dev *dev);
+/* Has its own device something of the PG still that nobody waits for any more? */
+bool op_left_in(const struct sds_pg *pg);
+void op_tick(struct sds *s, uint64_t now);
+
+/* op_read.c, op_write.c, op_discard.c, op_flush.c */
+void op_read(struct sds_op *op);
+void op_status(struct sds_op *op);
+void op_write(struct sds_op *op);
+void op_discard(struct sds_op *op);
+void op_flush(struct sds_op *op);
+void op_repl_flush(struct sds_op *op);
+/* Reads blocks of the local copy under an exclusive lock; takes bad ones from a peer. */
+void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data,
+		    uint32_t *crc, void (*done)(struct sds_op *op, int status));
+void op_lease_again(struct sds *s); /* held reads */
+void op_tick_read(struct sds_op *op);
+void op_tick_held(struct sds_op *op, uint64_t now); /* waits for leases */
+/* Makes sure of an extent for the chunk, then calls @then; else waits, or answers NOSPACE. */
+void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op));
+/* The operation's volume was promised its room. */
+bool space_takes_all(const struct sds_op *op);
+void op_space_again(struct sds_dev *dev);
+/* Runs op->step[] one after the other on every copy, then op_finish(). */
+void op_change(struct sds_op *op);
+void op_check(struct sds_op *op); /* something of a change ended */
+void op_row_changed(struct sds_pg *pg);
+void op_role_lost(struct sds_pg *pg);
+void flush_turn(struct sds *s);
+void flush_tick(struct sds *s, uint64_t now);
+void flush_init_peer(struct sds_peer *peer);
+
+/* repl.c: the primary's sending */
+void repl_send(struct sds_op *op); /* step op->at to every other copy */
+void repl_cancel(struct sds_slot *slot);
+void repl_undo(struct sds_op *op, struct sds_slot *slot);
+void repl_row_changed(struct sds_op *op, struct sds_slot *slot);
+/* repl_in.c: a copy's receiving */
+void repl_message(struct sds_session *ses, struct ash_msg *msg);
+
+/* relay.c: what a client sends by way of another SDS, because it cannot reach the one it is for */
+/* A client asks us to pass a message on. */
+void relay_request(struct sds_session *ses, struct ash_msg *msg);
+/* An SDS passes on what a client sent. Return: who that is, with a reference; NULL: answered. */
+struct sds_sender *relay_origin(struct sds_session *ses, const struct ash_msg *msg);
+void relay_tick(struct sds *s, uint64_t now);
+
+#endif

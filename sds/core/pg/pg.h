@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * PG layer: this SDS's role in each placement group, handover, and changes to request from the MDM.
+ *
+ * A row of the map takes effect at receipt. Higher layers react later in the same turn, to the PGs
+ * queued by pg_touch().
+ */
+#ifndef ASHLAR_SDS_CORE_PG_PG_H
+#define ASHLAR_SDS_CORE_PG_PG_H
+
+#include "sds/core/device/device.h"
+#include "sds/core/net/net.h"
+
+#define ACCUSE_MS 200u	    /* so long an accusation holds after the last time that it was made */
+#define BUMP_AFTER_MS 1000u /* a promise without a newer generation */
+
+/* In the chunks that a device has of a group; 0: the start, and the end (resync_list.c). */
+struct sync_pos {
+	uint64_t volume, chunk;
+};
+
+enum sds_role { ROLE_NONE, ROLE_PRIMARY, ROLE_SECONDARY, ROLE_BUILDING };
+
+/* What we ask the MDM for; one at a time per PG, repeated until it answers. */
+struct sds_want {
+	uint8_t action; /* Pb__PgAction, 0 = nothing */
+	bool in_flight;
+	bool passing;	     /* forgotten unless it is renewed, */
+	uint64_t renewed_ns; /* the last time then */
+	uint64_t device, incarnation, gen;
+	uint64_t chunks; /* NO_ROOM: of the group */
+	const char *reason;
+};
+
+struct sds_pool {
+	uint64_t id;
+	bool gone;
+	uint32_t pgs;
+	struct sds_pg *pg;
+};
+
+struct sds_pg {
+	struct sds *s;
+	struct sds_pool *pool;
+	uint32_t pg;
+	struct ash_row row; /* as adopted; gen 0 = never placed */
+	enum sds_role role;
+	uint8_t me;	     /* index in the row; role not NONE */
+	bool ready;	     /* primary: begins operations */
+	bool blocked;	     /* a local write failed: nothing begins before a newer gen */
+	bool worn;	     /* has a block that @dev can neither read nor write */
+	struct sds_dev *dev; /* role not NONE */
+	/* A copy is being built on it: ours (role BUILDING), or one that takes the place of ours,
+	 * which is on another of our devices, when it joins. NULL = neither. */
+	struct sds_dev *built;
+	struct ash_list local;	  /* s->local_pgs */
+	struct ash_list unrest;	  /* s->restless: we lead it, and its row asks for a change */
+	struct ash_list inflight; /* changes begun, oldest first */
+	struct ash_list parked;	  /* ops that wait until it is ready */
+	uint64_t ready_ns;
+	uint64_t led_since; /* gen by which we became primary */
+	uint64_t led_ns;    /* until when we were, before we became a secondary; 0 = never */
+	uint64_t leases_ns; /* end of what we granted to those who could be primary */
+	struct ash_timer timer;
+	/* From before a join is proposed until a newer gen is known: this copy counts as in sync.
+	 */
+	uint64_t promised; /* device, 0 = none */
+	uint64_t promised_ns;
+	bool proposed;		   /* the join is out: only a newer gen ends the promise */
+	struct ash_list want_link; /* s->wants */
+	struct sds_want want;
+	struct ash_list changed; /* s->changed_pgs: operations are looked at in this turn */
+	struct sds_sync *sync;	 /* primary: builds a copy */
+	uint64_t sync_ns;	 /* no new session before */
+	/* @built: the session it accepts changes from; 0 = none. */
+	uint64_t sync_from, sync_session;
+	struct sync_pos listed; /* in its inventory for that session, so many pages of it */
+	uint64_t pages;
+	/* Primary that shall hand over (handover.c): nothing begins while it is in s->handing. */
+	struct ash_list hand;
+	uint64_t hand_ns;   /* since when; then, since when it is said */
+	bool handed;	    /* said to the MDM: only a newer gen ends that promise */
+	bool lost;	    /* was primary until this row */
+	bool stamp_due;	    /* alone in sync since this row */
+	uint64_t stamp_gen; /* of it, once that is being seen to (settle.c) */
+	/* pg_distrust(): the device, and its opening; 0 = none. */
+	uint64_t failed_device, failed_incarnation;
+	struct ash_list round; /* s->repair->equal.pgs: since it began the row is the same */
+	uint32_t equal; /* what was changed on @dev before that mark is on every copy; 0 = not known
+			 */
+};
+
+static inline bool pg_is_placed(const struct sds_pg *pg)
+{
+	return pg->row.gen != 0;
+}
+
+struct sds_pg_events {
+	/* Whether pg->dev may still complete I/O of the PG that nobody waits for. */
+	bool (*has_abandoned_io)(const struct sds_pg *pg);
+};
+
+/* pg.c */
+struct sds_pool *pg_pool(const struct sds *s, uint64_t pool);
+struct sds_pg *pg_of(const struct sds *s, uint64_t node, uint64_t chunk);
+struct sds_pg *pg_at(const struct sds *s, uint64_t pool, uint32_t pg);
+void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const struct ash_row *old);
+/* Empty: never placed. */
+void pg_init(struct sds_pg *pg, struct sds *s, struct sds_pool *pool, uint32_t at);
+void pg_pool_added(struct sds *s, uint64_t pool);
+void pg_pool_removed(struct sds *s, uint64_t pool);
+/* Roles anew for every row that names the device: it was opened, failed, or is closed. */
+void pg_device_changed(struct sds *s, uint64_t device);
+void pg_tick(struct sds *s, uint64_t now);
+void pg_drop_all(struct sds *s); /* stopping */
+void pg_free_all(struct sds *s);
+/* Does the primary need this copy's acknowledges and lease? */
+bool pg_needs(const struct sds_pg *pg, unsigned replica);
+unsigned pg_in_sync(const struct ash_row *row);
+/* We lead it, another copy is in sync, and nothing is about to change that. */
+bool pg_is_calm(const struct sds_pg *pg);
+/* Another copy in sync than ours: its index in the row; -1 = none. */
+int pg_other_in_sync(const struct sds_pg *pg);
+/* Is it known which servers have them? */
+bool pg_knows_copies(struct sds_pg *pg);
+bool pg_leased(const struct sds_pg *pg, uint64_t now);
+/* May a read be answered that has had its range since @since? */
+bool pg_may_read(const struct sds_pg *pg, uint64_t now, uint64_t since);
+/* Sees to it that it soon may, where a lease does not count by the clock alone. */
+void pg_confirm(const struct sds_pg *pg, uint64_t since);
+/* Accuses those that keep such a read waiting. */
+void pg_accuse_lessors(struct sds_pg *pg, uint64_t now, uint64_t since);
+/* Operations, sessions and parked ones are looked at in this turn. */
+void pg_touch(struct sds_pg *pg);
+void pg_promise(struct sds_pg *pg, uint64_t device);
+/* Pure: is the one copy in sync of @row alone since @old, the row that we had before? Those between
+ * may be missing: a copy that joined and left again shows in shrunk_at only. */
+bool pg_was_left(const struct ash_row *row, const struct ash_row *old);
+/* Pure: shall the primary build a copy, or hand over? Ticks look after such groups only. */
+bool pg_asks_for_work(const struct ash_row *row);
+/* Pure: may the copy on @device have led since @old, the row that we had before @row? */
+bool pg_may_have_led(const struct ash_row *row, const struct ash_row *old, uint64_t device);
+/* A device of ours refused a write of the group, which seldom is the one bad place of a disk: all
+ * that it has of the group is looked at when the copy is next built there, in the same opening. */
+void pg_distrust(struct sds_pg *pg, const struct sds_dev *dev);
+/* Its device failed a change that others may have: asks to leave, begins nothing. */
+void pg_leave(struct sds_pg *pg);
+/* Accuses copies that @sds holds (of @device, or of any) in PGs that we lead. */
+void pg_accuse(struct sds *s, uint64_t sds, uint64_t device, const char *reason);
+int pg_replica_of(const struct ash_row *row, uint64_t device, uint64_t incarnation);
+
+/* handover.c: a primary that becomes a secondary, without a gap */
+/* The row, or what we may do, has changed: begins a hand-over, or gives it up. */
+void hand_look(struct sds_pg *pg);
+void hand_row_new(struct sds_pg *pg); /* a newer gen: all that was is over */
+void hand_said(struct sds_pg *pg);    /* the MDM is being told: from now on we serve nothing */
+void hand_turn(struct sds *s);
+void hand_tick(struct sds_pg *pg, uint64_t now);
+static inline bool hand_on(const struct sds_pg *pg)
+{
+	return !ash_list_empty(&pg->hand);
+}
+
+/* requests.c */
+void mdm_want(struct sds_pg *pg, Pb__PgAction action, uint64_t device, uint64_t incarnation,
+	      const char *reason);
+/* The copy has to go while that lasts: to be said again with each tick. */
+void mdm_accuse(struct sds_pg *pg, uint64_t device, uint64_t incarnation, const char *reason);
+void mdm_unwant(struct sds_pg *pg);
+/* A row heard from a peer. Return as ash_map_apply_row(). */
+int mdm_take_row(struct sds *s, const struct ash_wire_row *row);
+bool mdm_want_is_past(const struct sds_pg *pg); /* its accusation has expired */
+/* Applies changes of the map to pools and PGs. */
+struct ash_map_watch pg_map_watch(struct sds *s);
+
+/* scans.c */
+void pg_mark_shared(struct sds *s);
+/* Requests a generation above link->used_up_at for each PG that we lead with that peer. Return: all
+ * have one. */
+bool pg_fence_link(struct sds_link *link);
+/* Its copy is in sync; or nobody serves the group, and it may be the one that is to do so, as it
+ * is. From any other state a copy comes back only by being built. */
+bool dev_counts_in(const struct sds_dev *dev, const struct ash_row *row);
+/* Sets current and shared. */
+void dev_look_at_copies(struct sds_dev *dev);
+
+/* damage.c */
+/* Looks at some more of the device's table. */
+void damage_tick(struct sds_dev *dev, uint64_t now);
+/* Those of now. */
+void damage_groups(const struct sds_dev *dev, struct sds_damaged *ret);
+/* Groups with blocks there that can neither be read nor written. */
+void damage_worn(struct sds_dev *dev, struct sds_damaged *ret);
+
+#endif

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: MIT
+/* Scans of the PGs on behalf of a peer or a device. */
+#include "sds/core/pg/pg.h"
+
+/*
+ * Whose answers are needed. One that fell silent is asked until it is heard again, though its
+ * copies left meanwhile: the MDM waits for that before it has any built there.
+ */
+void pg_mark_shared(struct sds *s)
+{
+	uint64_t now = sds_now(s);
+
+	for (struct sds_peer *p = s->peers; p; p = p->next)
+		p->shared &= peer_silent(p, now) && ash_map_sds(s->map, p->sds);
+	ash_list_each(l, &s->local_pgs) {
+		const struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
+
+		for (unsigned i = 0; i < pg->row.replicas; i++) {
+			struct sds_peer *p;
+
+			if (i == pg->me || pg->row.replica[i].state == ASH_REPLICA_ABSENT)
+				continue;
+			p = peer_get(s, pg->row.replica[i].sds);
+			if (p && !p->shared && peer_silent(p, now))
+				p->heard_ns = now; /* nobody asked it meanwhile */
+			if (p)
+				p->shared = true;
+		}
+	}
+}
+
+bool pg_fence_link(struct sds_link *link)
+{
+	struct sds *s = link->peer->s;
+	bool all = true;
+
+	ash_list_each(l, &s->local_pgs) {
+		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
+
+		if (pg->role != ROLE_PRIMARY || pg->row.gen > link->used_up_at)
+			continue;
+		for (unsigned i = 0; i < pg->row.replicas; i++)
+			if (pg->row.replica[i].sds == link->peer->sds) {
+				mdm_want(pg, PB__PG_ACTION__PG_BUMP, 0, 0, "path numbers used up");
+				all = false;
+			}
+	}
+	return all;
+}
+
+bool dev_counts_in(const struct sds_dev *dev, const struct ash_row *row)
+{
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].device == dev->id)
+			return row->replica[i].state == ASH_REPLICA_IN_SYNC ||
+			       row->primary == ASH_NO_PRIMARY;
+	return false;
+}
+
+void dev_look_at_copies(struct sds_dev *dev)
+{
+	const struct sds_pool *pool = pg_pool(dev->s, dev->label.pool);
+
+	dev->current = dev->shared = false;
+	for (uint32_t i = 0; pool && i < pool->pgs && !dev->shared; i++)
+		if (dev_counts_in(dev, &pool->pg[i].row)) {
+			dev->current = true;
+			dev->shared = pg_in_sync(&pool->pg[i].row) > 1;
+		}
+}

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Repair layer: background work that restores and verifies redundancy. It resyncs and scrubs
+ * replicas, stamps a sole survivor's chunks, and removes obsolete marks and stray chunks. Range
+ * locks order its data transfers against client I/O.
+ */
+#ifndef ASHLAR_SDS_CORE_REPAIR_REPAIR_H
+#define ASHLAR_SDS_CORE_REPAIR_REPAIR_H
+
+#include "sds/core/op/op.h"
+
+#define SCRUBS_MAX 16u /* pieces being scrubbed at a time, each of another device */
+
+/* ------------------------------------------------------------ resync (resync.c, resync_lane.c) */
+
+enum sync_stage {
+	SYNC_BEGIN,   /* asking the target to open a session */
+	SYNC_BARRIER, /* changes begun before the session end */
+	SYNC_MINE,    /* own inventory */
+	SYNC_THEIRS,  /* the target's */
+	SYNC_CHUNKS,  /* comparing: lanes */
+	SYNC_FLUSH,   /* both sides durable */
+	SYNC_SETTLE,  /* stamps, and U marks go: lanes */
+	SYNC_PROMISE, /* changes begun so far end on the target */
+	SYNC_END,
+	SYNC_JOIN, /* the MDM decides */
+	SYNC_OVER, /* waits for memory and locks to come back */
+};
+
+struct sync_list {
+	struct sds_chunk_info *entry;
+	uint32_t count, room;
+};
+
+enum lane_sub {
+	LANE_IDLE,  /* nothing to do, or not yet asked what */
+	LANE_MEND,  /* blocks that it cannot read are fetched from another copy */
+	LANE_READY, /* has a piece; the next step of it waits for its turn */
+	LANE_LOCK,
+	LANE_COMPARE,
+	LANE_SAVE, /* asks the target for a block that we cannot read */
+	LANE_XFER,
+	LANE_DROP,
+	LANE_SETTLE,
+};
+
+/* One step after the other on a piece of a chunk. Lanes of a session work side by side. */
+struct sds_lane {
+	struct sds_sync *y;
+	enum lane_sub sub;
+	bool kick;  /* to be looked at in this turn */
+	bool paced; /* counts as under way on the device, for @why */
+	enum sds_pace_why why;
+	uint16_t at, end;   /* blocks of the chunk that are left */
+	bool lacking;	    /* the target did not list the chunk: perhaps nothing to compare */
+	bool suspect;	    /* only what the target cannot read is sent */
+	uint16_t step;	    /* blocks at a time */
+	uint16_t run, ends; /* XFER: blocks of the step being sent */
+	uint64_t stamp;
+	bool have_local, have_there;
+	int local_status;
+	struct ash_blockhash there[SYNC_STEP_BLOCKS];
+	struct sds_op *work;   /* node and chunk, range lock, store operation, buffer */
+	struct sds_op *mend;   /* LANE_MEND: its own lock, and buffer */
+	bool mended;	       /* the next step; what cannot be read still is lost */
+	bool there_unverified; /* some block of the target's hashes */
+	bool carried; /* but one that the target got from the other copy, with this hash: */
+	uint64_t carried_hash;
+	uint8_t saves; /* LANE_SAVE: in a row for one block */
+	struct sds_preq preq;
+	uint8_t request; /* op of preq */
+};
+
+/* The primary's side: one copy of one PG being brought up to date. */
+struct sds_sync {
+	struct sds *s;
+	struct sds_pg *pg; /* NULL: unused */
+	struct sds_peer *peer;
+	uint64_t device, incarnation, left_gen;
+	enum sync_stage stage;
+	bool kick;	     /* to be looked at in this turn */
+	bool open;	     /* the target takes part in new changes */
+	bool failed;	     /* over; begun anew later */
+	uint64_t barrier;    /* changes up to this one began without the target */
+	uint64_t promise;    /* changes up to this one have to end before the join */
+	struct sync_pos pos; /* in the own inventory */
+	uint64_t cursor;     /* in the target's */
+	struct sync_list mine, theirs, set;
+	uint32_t chunks; /* that we have of the group; 0 = not counted yet */
+	uint32_t at;	 /* in set: the next piece, */
+	uint16_t block;	 /* in its chunk */
+	struct sds_lane lane[SYNC_LANES];
+	/* the session's own request; its local flush is the first lane's */
+	struct sds_preq preq;
+	uint8_t request;
+	bool have_local, have_there;
+	int local_status;
+	uint64_t done_blocks, sent_blocks;
+	uint8_t badsums;
+};
+
+/* ------------------------------------------------------------ scrub (scrub.c) */
+
+/* One piece of a chunk, at most 128 KiB, being compared; then its suspect blocks, one by one. */
+struct sds_scrub {
+	struct sds *s;
+	uint64_t device; /* 0: unused */
+	uint64_t node, chunk;
+	uint16_t first;
+	uint32_t suspects; /* bit per block of the piece */
+	uint32_t confirms; /* blocks that the other replica is being told are equal */
+	bool there_unverified;
+	bool mending;	   /* the lowest of them */
+	bool over;	   /* the piece is worth nothing: again, later */
+	bool kick;	   /* to be looked at in this turn */
+	struct sds_op *op; /* that holds the lock */
+	bool asks;	   /* the other copy, for its hashes */
+	bool have_local, have_there;
+	int local_status;
+	struct ash_blockhash there[SYNC_STEP_BLOCKS];
+	struct sds_preq preq;
+};
+
+/* ------------------------------------------------------------ marks that go (equal.c) */
+
+/* A round with one peer, about groups that we lead and it has the other copy of. */
+struct sds_equal {
+	struct sds_peer *peer; /* NULL: none */
+	struct ash_list pgs;   /* that are left of it */
+	bool marked;	       /* both sides have their marks */
+	uint64_t barrier;      /* changes up to this one have to end */
+	uint32_t here, there;
+	struct sds_pg *pg; /* that the other side is being told of, */
+	uint64_t gen;	   /* at that generation */
+	struct sds_preq preq;
+};
+
+/* ------------------------------------------------------------ interface */
+
+struct sds_repair {
+	struct sds_sync sync[SYNCS_MAX];
+	unsigned syncs;	 /* of these, in use */
+	bool step_ended; /* lanes that wait for a policy are asked again */
+	bool sync_over;	 /* a session is free again */
+	struct sds_scrub scrub[SCRUBS_MAX];
+	bool scrub_kick;
+	uint32_t mark; /* of all stores: sds_store_mark() */
+	struct sds_equal equal;
+	struct {
+		struct sds_op *op; /* frees one chunk */
+		uint64_t device, due_ns;
+	} stray;
+};
+
+/* resync.c */
+void sync_init(struct sds *s);
+bool sync_turn(struct sds *s); /* return: there is more to do at once */
+void sync_tick(struct sds *s, uint64_t now);
+/* The PG has a new row, or lost its role. */
+void sync_row_changed(struct sds_pg *pg);
+/* The target missed a change: the session is worthless. */
+void sync_missed(struct sds_pg *pg, uint64_t device, const char *why);
+/* The device that the copy is built on is full: the MDM is to find another place. */
+void sync_no_room(struct sds_pg *pg, uint64_t device);
+void sync_link_down(struct sds_peer *peer);
+bool sync_takes(const struct sds_pg *pg, uint64_t device); /* new changes go to it */
+uint64_t sync_barrier(const struct sds_pg *pg);
+void sync_op_ended(struct sds_pg *pg);
+void sync_free_all(struct sds *s);
+/* While two copies are in sync a third one moves; else what was lost is made again. */
+enum sds_pace_why sync_why(const struct sds_pg *pg);
+/* For its lanes: what an answer other than OK means. */
+void sync_fail(struct sds_sync *y, const char *why, uint64_t pause_ms);
+void sync_refused(struct sds_sync *y, struct sds_preq *preq, const struct ash_msg *m);
+/* Begins to build a copy from ours. Return: false if there was no room for a session. */
+bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r);
+/* resync_plan.c */
+void sync_look(struct sds *s, uint64_t now); /* begins what may begin */
+const struct ash_policy *sync_policy(const struct sds *s, uint64_t pool, enum sds_pace_why why);
+/* resync_lane.c */
+void lane_init(struct sds_lane *lane, struct sds_sync *y);
+bool lane_start(struct sds_lane *lane); /* false: no operation is left for it */
+/* False: the policy lets no step begin now. */
+bool lane_turn(struct sds_lane *lane);
+void lane_cancel(struct sds_lane *lane);
+/* Lets go of what it has. False: some memory is still out. */
+bool lane_release(struct sds_lane *lane);
+/* resync_set.c */
+uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t left_gen,
+		  struct sync_list *ret_set);
+void sync_list_add(struct sync_list *list, const struct sds_chunk_info *info);
+void sync_list_done(struct sync_list *list);
+/* resync_list.c */
+/**
+ * sync_next() - the next chunk of the group on a device, by volume and chunk.
+ * @pos:  0 first; moves behind the chunk, 0 = the end.
+ * @look: at how many places one may be looked for; counts down.
+ * Return: found one. Chunks that come meanwhile may be missed, and all others are found.
+ */
+bool sync_next(const struct sds_pg *pg, const struct sds_store *store, struct sync_pos *pos,
+	       unsigned *look, struct sds_chunk_info *ret_info);
+#define SYNC_LOOKS 4096u /* in one turn */
+/* resync_in.c: the target's side */
+void sync_message(struct sds_session *ses, struct ash_msg *msg);
+
+/* equal.c: while all is well, marks of chunks that may differ go again */
+void equal_init(struct sds *s);
+void equal_tick(struct sds *s, uint64_t now);
+/* A peer that leads groups asks for a mark; or says that the copies of one are equal. */
+void equal_message(struct sds_session *ses, const struct ash_msg *msg);
+
+/* scrub.c: both copies of everything are read and compared, in the background */
+void scrub_init(struct sds *s);
+void scrub_turn(struct sds *s);
+void scrub_tick(struct sds *s);
+void scrub_free_all(struct sds *s);
+void scrub_fill(const struct sds_dev *dev, Pb__DeviceStats *stats);
+
+/* stray.c: chunks of groups that a device has no part in any more */
+void stray_turn(struct sds *s);
+
+/* settle.c: stamps of a sole survivor */
+void settle_turn(struct sds *s);
+void settle_free(struct sds_dev *dev);
+
+#endif

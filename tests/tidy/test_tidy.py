@@ -18,6 +18,9 @@ CLEAN = {
     "sds/core/store.h": MIT_H % "",
     "sds/core/store.c": MIT_C + '#include "common/base/err.h"\n#include "sds/core/store_int.h"\n'
                         "/* open(path) */\nint x(void)\n{\n\treturn s->read(1) + ash_read(2);\n}\n",
+    "mdm/core/control/control.h": MIT_H % "",
+    "mdm/core/control/ctl.c": MIT_C + "void ctl_tick(void)\n{\n}\n",
+    "mdm/core/request/svc.c": MIT_C + '#include "mdm/core/control/control.h"\nvoid *p = ctl_tick;\n',
     "sdc/core/sdc.h": MIT_H % "",
     "mdm/core/event.c": MIT_C + 'int x = mdm_event("SDS_DOWN");\n',
     "tests/unit/a.h": MIT_H % "",
@@ -39,6 +42,10 @@ CASES = [
     ("sds/core/a.c", MIT_C + '#include "store.h"\n', "not a path from the root"),
     ("sds/shell/a.c", MIT_C + '#include "sds/core/store_int.h"\n', "private"),
     ("elsewhere/a.c", MIT_C, "no room"),
+    # layers
+    ("mdm/core/state/a.c", MIT_C + '#include "mdm/core/control/control.h"\n', "higher layer"),
+    ("mdm/core/state/a.c", MIT_C + "void y(void)\n{\n\tctl_tick();\n}\n", "uses ctl_tick"),
+    ("sds/core/other/a.c", MIT_C, "no layer"),
     # calls
     ("sds/core/a.c", MIT_C + "int x(void)\n{\n\treturn open(p, 0);\n}\n", "pure room"),
     ("mdm/core/a.c", MIT_C + "int x(void)\n{\n\treturn time(NULL);\n}\n", "pure room"),

@@ -13,6 +13,8 @@ import shutil
 import subprocess
 import sys
 
+import layers
+
 # Room -> prefixes of what it may include besides itself. The first prefix that fits a path is its
 # room, so that longer ones stand first.
 COMMON = ["common/base/", "common/shared/", "common/port/", "common/map/", "common/io/",
@@ -127,6 +129,8 @@ class Tidy:
                 self.check_tests(path, text)
             if path == "docs/monitoring.md":
                 self.check_events(path, text)
+        for path, text in layers.check(self.files, self.read, strip_c):
+            self.say(path, 0, text)
         if with_format:
             self.check_format()
         return self.findings

@@ -2,7 +2,7 @@
 /*
  * Raft messages between libraft's core and its network I/O: contact tracking, compatibility with
  * peers that run libraft 0.15, and protection from valid input that libraft 0.22.1 mishandles.
- * tests/unit/mdm_shell/test_raft_rules.c has a case for each such input.
+ * tests/unit/mdm_shell/test_raft_rules.c scripts such input.
  */
 #include <string.h>
 

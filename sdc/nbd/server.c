@@ -185,8 +185,8 @@ void nbd_server_accept(struct nbd_server *srv, int fd)
 	if (srv->stopping || srv->stats.open >= CONNS_MAX) {
 		if (!srv->stopping && may_complain(srv, "full"))
 			ash_log(ASH_LOG_ERROR,
-				"event=nbd_connection_refused open=%u the limit is "
-				"note=\"%u; disconnect unused clients\"",
+				"event=nbd_connection_refused open=%u note=\"the limit is "
+				"%u; disconnect unused clients\"",
 				srv->stats.open, CONNS_MAX);
 		close(fd);
 		return;

@@ -50,6 +50,33 @@ static void log_listener(struct sds *s, const struct sds_listener *listener)
 			  ash_transport_text((unsigned)listener->result));
 }
 
+static bool wildcard_covers(const struct ash_endpoint *bound, const struct ash_endpoint *at)
+{
+	static const uint8_t any_v4[16] = {[10] = 0xff, [11] = 0xff};
+	static const uint8_t any_v6[16];
+
+	return bound->port == at->port &&
+	       (memcmp(bound->ip, any_v6, sizeof(any_v6)) == 0 ||
+		(memcmp(bound->ip, any_v4, sizeof(any_v4)) == 0 && ash_ip_is_v4(at->ip)));
+}
+
+/*
+ * The primary address may be advertised for another one. It offers RDMA only if an adapter has the
+ * advertised address: a wildcard listener opens on any host with an adapter, and NAT breaks RDMA.
+ */
+static int listen_primary(struct sds *s, const struct ash_address *address)
+{
+	struct ash_endpoint at = endpoint_of(address);
+	struct ash_net *net = s->port->net;
+	int result = ASH_TRANSPORT_TCP;
+
+	if (!s->cfg.listen.port || is_at(address, &s->cfg.listen))
+		return net->ops->listen(net, &at);
+	if (wildcard_covers(&s->cfg.listen, &at))
+		result = net->ops->listen(net, &at);
+	return result < 0 ? ASH_TRANSPORT_TCP : result;
+}
+
 static void update_listeners(struct sds *s, const struct ash_map_sds *self)
 {
 	struct sds_network *network = s->network;
@@ -59,7 +86,7 @@ static void update_listeners(struct sds *s, const struct ash_map_sds *self)
 	for (unsigned i = 0; i < self->addresses; i++) {
 		struct sds_listener *listener = &network->listener[i];
 		struct ash_endpoint at = endpoint_of(&self->address[i]);
-		int result = net->ops->listen(net, !i && s->cfg.listen.port ? &s->cfg.listen : &at);
+		int result = i ? net->ops->listen(net, &at) : listen_primary(s, &self->address[0]);
 
 		if (i < network->listeners && is_at(&listener->address, &at) &&
 		    listener->result == result)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 include(store.cmake)
 ashlar_unit_test(test_sds_core SOURCES core_test.c table.c LIBS ashlar_sds_core)
+ashlar_unit_test(test_sds_addresses SOURCES addresses_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_pace SOURCES pace_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_health SOURCES health_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_scrub SOURCES scrub_test.c LIBS ashlar_sds_core)

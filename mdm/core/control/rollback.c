@@ -11,7 +11,6 @@
 #include "mdm/core/state/reasons.h"
 
 #define REPLICATE_MS 5000
-#define ADVICE "start the original server or disk, or see `ashlar device accept-rollback --help`"
 
 static void ignore(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
@@ -147,6 +146,28 @@ static bool is_refused(const struct mdm_service *svc, const Pb__Device *dev)
 	       !memcmp(heard(svc, dev)->refused_process, sds->session.data, 16);
 }
 
+static const char *advice(const struct svc_label *label)
+{
+	if (label->acceptable)
+		return "start the original server or disk, or see `ashlar device accept-rollback --help`";
+	return "start the original server or disk, or remove the device and add it again";
+}
+
+struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	if (!is_refused(svc, dev))
+		return ash_error_make(
+			ASH_E_STATE,
+			"no disk of device \"%s\" was refused; start its SDS and wait "
+			"until `ashlar status` reports the rollback",
+			dev->name);
+	if (!heard(svc, dev)->acceptable)
+		return ash_error_make(ASH_E_STATE,
+				      "the image predates the last open of device \"%s\"; %s",
+				      dev->name, advice(heard(svc, dev)));
+	return ash_error_ok();
+}
+
 struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *found)
 {
 	struct mdm_service *svc = s->svc;
@@ -157,20 +178,23 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 	if (!dev || !is_behind(svc, dev, found))
 		return ash_error_ok();
 	label = heard_for_update(svc, dev);
+	label->acceptable = found->incarnation == dev->incarnation &&
+			    mdm_bytes_equal(&dev->nonce, &found->nonce);
 	if (dev->state != PB__DEVICE_STATE__DEVICE_UP &&
 	    memcmp(label->refused_process, s->process, 16) != 0) {
 		memcpy(label->refused_process, s->process, 16);
 		snprintf(object, sizeof(object), "device:%s", dev->name);
 		snprintf(text, sizeof(text),
 			 "device \"%s\" refused: the disk on %s was rolled back or cloned "
-			 "(label %llu.%llu, last reported %llu.%llu); " ADVICE,
+			 "(label %llu.%llu, last reported %llu.%llu); %s",
 			 dev->name, mdm_sds(svc->st, dev->sds)->control_address,
 			 (unsigned long long)found->incarnation,
 			 (unsigned long long)found->label_seq, (unsigned long long)dev->incarnation,
-			 (unsigned long long)last_seq(svc, dev));
+			 (unsigned long long)last_seq(svc, dev), advice(label));
 		raise_event(svc, PB__SEVERITY__SEV_ERROR, "DEVICE_ROLLED_BACK", object, text);
 	}
-	return ash_error_make(ASH_E_DENIED, "the disk was rolled back or cloned; " ADVICE);
+	return ash_error_make(ASH_E_DENIED, "the disk was rolled back or cloned; %s",
+			      advice(label));
 }
 
 bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r)
@@ -205,6 +229,7 @@ bool rollback_add_reason(const struct mdm_service *svc, const Pb__Device *dev, P
 	if (!is_refused(svc, dev))
 		return false;
 	mdm_reason_add(q, MDM_DEGRADED, "DEVICE_ROLLED_BACK", "device", dev->name,
-		       "device \"%s\" was rolled back or cloned; " ADVICE, dev->name);
+		       "device \"%s\" was rolled back or cloned; %s", dev->name,
+		       advice(heard(svc, dev)));
 	return true;
 }

@@ -17,6 +17,8 @@ void rollback_tick(struct mdm_service *svc, uint64_t now);
 
 /* ASH_E_DENIED, and an event, if the disk that the SDS of @s has found is an older image. */
 struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *found);
+/* Accepting gives up other replicas, so it needs a refused image that can then be opened. */
+struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__Device *dev);
 /* The registered process of @sds has only older images, and @r comes with a real disk. */
 bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r);
 /* Raises an event if @sds has registered at another address than @before, as a clone would. */

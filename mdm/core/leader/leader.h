@@ -132,6 +132,7 @@ struct svc_dev {
 	struct svc_label { /* rollback.c */
 		uint64_t incarnation, seq, changed_seq;
 		uint8_t refused_process[16]; /* has shown an older image of the disk */
+		bool acceptable;	     /* that image is of this incarnation */
 	} label;
 	Pb__DeviceStats stats; /* scalars only */
 	uint64_t *nodes, *extents;

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
+#include "mdm/core/control/rollback.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/mapping_probe.h"
 
@@ -331,6 +332,9 @@ static void check_and_propose(struct svc_call *call)
 	if (waits_for_room(call))
 		return;
 	err = mdm_check(call->svc->st, cmd);
+	if (!ash_failed(&err) && cmd->c_case == PB__COMMAND__C_ACCEPT_ROLLBACK)
+		err = rollback_check_accept(
+			call->svc, mdm_device(call->svc->st, cmd->accept_rollback->device));
 	if (!ash_failed(&err))
 		err = check_others(call, &silent);
 	/* Who misses some heartbeats is soon heard again, or known to be dead. */

@@ -103,6 +103,36 @@ static void numbers_of_another_incarnation_do_not_count(void **state)
 	desk_close(&d);
 }
 
+static void only_a_refused_image_that_can_be_opened_is_accepted(void **state)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__FoundDevice older = PB__FOUND_DEVICE__INIT;
+	struct desk_client *cli;
+	struct desk d;
+	COMMAND(cmd, body, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK, accept_rollback);
+	ADMIN(admin, cmd);
+
+	desk_cluster(&d, 3);
+	assert_int_equal(desk_open_device(&d, &desk_servers[0], d.c.dev[0], 2), 0);
+	report_label(&d, 2, SEQ, SEQ);
+	go_down_and_return(&d);
+	cli = desk_client(&d, "cli", 1, 1);
+	body.device = older.device = d.c.dev[0];
+	assert_int_equal(desk_admin(cli, &admin), ASH_E_STATE);
+	SAYS(cli, "no disk");
+	older.uuid = device(&d)->uuid;
+	older.incarnation = 1;
+	req.r_case = PB__REQUEST__R_DEVICE_CHECK;
+	req.device_check = &older;
+	assert_int_equal(desk_ask(desk_servers[0].c, &req), ASH_E_DENIED);
+	assert_int_equal(desk_admin(cli, &admin), ASH_E_STATE);
+	SAYS(cli, "remove the device");
+	assert_int_equal(show_label(&d, SEQ - 1, false), ASH_E_DENIED);
+	assert_int_equal(desk_admin(cli, &admin), 0);
+	assert_int_equal(show_label(&d, SEQ - 1, false), 0);
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -110,6 +140,7 @@ int main(void)
 		cmocka_unit_test(an_idle_device_causes_no_log_entries),
 		cmocka_unit_test(a_server_restored_with_its_memory_is_refused),
 		cmocka_unit_test(numbers_of_another_incarnation_do_not_count),
+		cmocka_unit_test(only_a_refused_image_that_can_be_opened_is_accepted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

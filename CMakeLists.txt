@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 cmake_minimum_required(VERSION 3.25)
-project(ashlar VERSION 0.1.0 LANGUAGES C)
+project(ashlar VERSION 0.2.0 LANGUAGES C)
 
 include(cmake/Options.cmake)
 include(cmake/Dependencies.cmake)
@@ -16,5 +16,7 @@ add_subdirectory(sdc)
 add_subdirectory(simulate)
 add_subdirectory(cli)
 add_subdirectory(gateway)
-add_subdirectory(tests)
+if(ASHLAR_TESTS)
+  add_subdirectory(tests)
+endif()
 include(cmake/Install.cmake)

@@ -10,8 +10,17 @@ install(TARGETS ashlar_program_cli RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(TARGETS ashlar-mdm ashlar-sds ashlar-sdc RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 install(TARGETS ashlar_shared LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR})
 install(FILES sdc/lib/ashlar.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+install(CODE "
+  set(VERSION ${PROJECT_VERSION})
+  set(INCLUDE_DIR ${CMAKE_INSTALL_INCLUDEDIR})
+  set(LIB_DIR ${CMAKE_INSTALL_LIBDIR})
+  configure_file(${CMAKE_SOURCE_DIR}/sdc/lib/ashlar.pc.in ${CMAKE_BINARY_DIR}/ashlar.pc @ONLY)
+")
+install(FILES ${CMAKE_BINARY_DIR}/ashlar.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 # Tools for tests; only where all was built.
-install(TARGETS ashlar-load ashlar-nbd-check RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} OPTIONAL)
+if(ASHLAR_TESTS)
+  install(TARGETS ashlar-load ashlar-nbd-check RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} OPTIONAL)
+endif()
 
 install(FILES deploy/bash-completion/ashlar DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 install(FILES README.md CONTRIBUTING.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # Build-wide switches and warning flags.
 option(ASHLAR_WERROR "Warnings are errors (CI)" OFF)
+option(ASHLAR_TESTS "Build the tests and their tools" ON)
 option(ASHLAR_TEST_SWITCHES "Test build: rules of the protocol can be left out at run time" OFF)
 option(ASHLAR_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 set(ASHLAR_SANITIZE "" CACHE STRING "address (with undefined), thread, or empty")

@@ -41,7 +41,9 @@ export function Alert({ message }: { message?: string }) {
   ) : null;
 }
 
-export function DataMovement({ work }: { work: Work[] }) {
+export function DataMovement(props: { work: Work[] }) {
+  // A rebalance that only reassigns primaries moves no data.
+  const work = props.work.filter((job) => job.pgsLeft || job.pgsWaiting);
   return (
     <Card title="Data movement">
       {!work.length && <p class="muted">No rebuild or rebalance is running.</p>}

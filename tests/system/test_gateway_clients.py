@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The gateway with Cinder, Prometheus and HAProxy (deploy/packages/integration.list). -s prints measurements."""
 import concurrent.futures
+import http.client
 import json
 import pathlib
 import statistics
@@ -10,7 +11,6 @@ import time
 from urllib.parse import urlsplit
 
 import pytest
-import requests
 
 from conftest import ROOT
 from lib.cluster import wait_until
@@ -98,11 +98,32 @@ def start_balancer(cluster, urls, directory):
     return f"http://127.0.0.1:{port}"
 
 
+class LeanApi(Api):
+    """Avoids the CPU cost of requests, which 32 threads would add to the measured latency."""
+
+    def __init__(self, cluster, url):
+        super().__init__(cluster, url)
+        self.connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=60)
+
+    def call(self, method, path, **options):
+        try:
+            self.connection.request(method, path, json.dumps(options.get("json")),
+                                    {"Authorization": f"Bearer {self.token}"})
+            response = self.connection.getresponse()
+            body = json.load(response)
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            self.connection.close()
+            raise ConnectionError from error
+        if response.status != 200:
+            raise ApiError(response.status, body)
+        return body
+
+
 class Workload:
     """Parallel clients that retry unknown outcomes, as an orchestrator does."""
 
     def __init__(self, cluster, url):
-        self.clients = [Api(cluster, url) for _ in range(CLIENTS)]
+        self.clients = [LeanApi(cluster, url) for _ in range(CLIENTS)]
         self.latencies, self.retries = [], []
 
     def call(self, function, *args, already_done=None, **body):
@@ -116,7 +137,7 @@ class Workload:
                 if retried and error.code == already_done:
                     return None
                 assert error.status == 503
-            except (requests.RequestException, ValueError):
+            except ConnectionError:
                 pass
             retried = True
             self.retries.append(args)

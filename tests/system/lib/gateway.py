@@ -14,11 +14,10 @@ SMALL = ("--sds", "3", "--pgs", "64", "--device-size", "64GiB")
 
 
 class ApiError(Exception):
-    def __init__(self, response):
-        body = response.json()
+    def __init__(self, status, body):
         super().__init__(body)
-        assert body["httpStatusCode"] == response.status_code
-        self.status, self.code, self.message = response.status_code, body["errorCode"], body["message"]
+        assert body["httpStatusCode"] == status
+        self.status, self.code, self.message = status, body["errorCode"], body["message"]
 
 
 class Api:
@@ -40,7 +39,7 @@ class Api:
     def call(self, method, path, **options):
         response = self.raw(method, path, **options)
         if response.status_code != 200:
-            raise ApiError(response)
+            raise ApiError(response.status_code, response.json())
         return response.json()
 
     def get(self, path, **options):

@@ -103,6 +103,8 @@ static bool may_park(const struct sds_op *op)
 		own += other->sender == op->sender;
 		if (other->req && other->req->buf)
 			bytes += other->req->buf->bytes;
+		if (other->buf) /* a read's */
+			bytes += other->buf->bytes;
 	}
 	return all < PARKED_OPS && own < PARKED_OPS_PER_SENDER && bytes < PARKED_BYTES;
 }

@@ -303,24 +303,23 @@ static void what_was_never_written_stays_zero_without_space(void **state)
 }
 
 /* Return: how many of more requests than the SDS has operations it keeps for an unavailable PG. */
-static unsigned flood_blocked_pg(uint32_t buffer_bytes)
+static unsigned flood_blocked_pg(uint8_t op, uint32_t buffer_bytes)
 {
 	struct side *x = side_new(0);
 	struct ash_buf buf = {.bytes = buffer_bytes};
-	struct ash_msg msg = {.h = {.op = ASH_OP_DISCARD,
-				    .node = NODE,
-				    .gen = 5,
-				    .length = ASH_BLOCK_BYTES,
-				    .mark = EPOCH},
-			      .buf = &buf};
+	struct ash_msg msg = {
+		.h = {.op = op, .node = NODE, .gen = 5, .length = ASH_CHUNK_BYTES, .mark = EPOCH},
+		.buf = &buf};
 	struct wire wire;
 	unsigned parked;
 
 	client_init(&wire, x);
+	ash_bufs_free(x->w.port.bufs);
+	x->w.port.bufs = ash_bufs_new(64 << 20);
 	new_row(x, 5);
 	x->pg.blocked = true;
 	for (unsigned i = 0; i < 2 * CLIENT_OPS; i++) {
-		op_discard(op_of_message(&wire.ses, &msg, false));
+		(op == ASH_OP_READ ? op_read : op_discard)(op_of_message(&wire.ses, &msg, false));
 		if (!wire.answer)
 			continue;
 		assert_int_equal(wire.answer->h.status, ASH_ST_RETRY);
@@ -337,8 +336,9 @@ static unsigned flood_blocked_pg(uint32_t buffer_bytes)
 
 static void an_unavailable_pg_does_not_pause_the_connection(void **state)
 {
-	assert_int_equal(flood_blocked_pg(ASH_BLOCK_BYTES), 32);
-	assert_int_equal(flood_blocked_pg(ASH_CHUNK_BYTES), 4);
+	assert_int_equal(flood_blocked_pg(ASH_OP_DISCARD, ASH_BLOCK_BYTES), 32);
+	assert_int_equal(flood_blocked_pg(ASH_OP_DISCARD, ASH_CHUNK_BYTES), 4);
+	assert_in_range(flood_blocked_pg(ASH_OP_READ, 0), 1, 4);
 }
 
 int main(void)

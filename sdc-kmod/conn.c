@@ -37,7 +37,7 @@ struct ask_conn *ask_conn_of(struct ask_worker *w, struct ask_pool *pool, const 
 	c->index = w->conn_count++;
 	c->sds = r->sds;
 	c->reactor = r->reactor;
-	c->used_at = jiffies;
+	c->used_at = c->probed_at = jiffies;
 	INIT_LIST_HEAD(&c->ready);
 	INIT_LIST_HEAD(&c->closing);
 	INIT_LIST_HEAD(&c->probes);
@@ -224,8 +224,10 @@ static bool cut_off(struct ask_conn *c, unsigned long since)
 static void check_progress(struct ask_conn *c, unsigned long since)
 {
 	u32 stall_ms = ash_paths_stall_ms(&c->paths);
+	u32 quiet_ms = jiffies_to_msecs(min(jiffies - since, jiffies - c->heard_at));
 
-	c->stalled = elapsed(since, stall_ms) && elapsed(c->heard_at, stall_ms);
+	/* The pauses double while a stall lasts: probes add to a busy SDS's load. */
+	c->stalled = quiet_ms >= stall_ms && elapsed(c->probed_at, quiet_ms / 2);
 	if (c->stalled)
 		ash_paths_suspect(&c->paths, c->worker->now_ms);
 	if (c->state != ASK_UP) {

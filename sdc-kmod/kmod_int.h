@@ -212,8 +212,9 @@ struct ask_conn {
 	struct ash_paths paths;
 	struct list_head probes;
 	u32 addresses_version;
-	bool stalled; /* at the last tick */
-	u32 spread;   /* the SDS's position in the address table, the same for all workers */
+	bool stalled; /* a stall calls for probes at this tick */
+	unsigned long probed_at;
+	u32 spread; /* the SDS's position in the address table, the same for all workers */
 	unsigned long used_at; /* last request */
 	/* The next message. Checksums start at ASH_HDR_MAX_BYTES and survive a full link. */
 	struct ask_req *prepared;

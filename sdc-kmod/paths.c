@@ -8,7 +8,8 @@
 
 #include "common/shared/crc32c.h"
 
-#define PROBE_IDLE_MS 60000u /* an unused connection stops probing */
+#define ROUTINE_PROBE_MS 60000u /* each probe costs the SDS a connection setup */
+#define PROBE_IDLE_MS 60000u	/* an unused connection stops probing */
 
 /* Spreads the workers of a host, its SDSs, and the hosts over equal paths. */
 static u32 spread_of(const struct ask_conn *c)
@@ -60,10 +61,12 @@ static void start_probe(struct ask_conn *c, u32 id)
 	struct ask_link *link;
 	int err = ask_link_open(c, ash_paths_get(&c->paths, id), true, &link);
 
-	if (err)
+	if (err) {
 		report_probe(c, id, err);
-	else
-		list_add_tail(&link->entry, &c->probes);
+		return;
+	}
+	c->probed_at = jiffies;
+	list_add_tail(&link->entry, &c->probes);
 }
 
 static int send_ping(struct ask_link *link)
@@ -164,8 +167,11 @@ static bool wants_probes(const struct ask_conn *c)
 	for (u32 i = 0; i < ASH_PATHS_MAX; i++)
 		if (c->paths.path[i].id && c->paths.path[i].state != ASH_PATH_UP)
 			return true;
+	if (c->stalled || !list_empty(&c->probes))
+		return true;
 	/* One worker is enough for the routine checks of healthy paths. */
-	return c->worker->queue == 0 || c->stalled || !list_empty(&c->probes);
+	return c->worker->queue == 0 &&
+	       time_after(jiffies, c->probed_at + msecs_to_jiffies(ROUTINE_PROBE_MS));
 }
 
 /* ------------------------------------------------------------ failover */

@@ -38,4 +38,4 @@ def test_libashlar(fio_engine, scenario):
 
 @pytest.mark.full
 def test_libashlar_and_servers_in_separate_guests(fio_engine):
-    guest("--peer", shlex.join([*SCENARIO, "server"]), "--", *SCENARIO, "client")
+    guest("--cpus", "1", "--peer", shlex.join([*SCENARIO, "server"]), "--", *SCENARIO, "client")

@@ -139,6 +139,13 @@ class Load:
         assert self.fio.poll() is None and not self.error
         return tcp_bytes() - before
 
+    @contextlib.contextmanager
+    def paused(self):
+        """An overloaded guest keeps degrading PGs, and killing an SDS then would take their last replica."""
+        self.fio.send_signal(signal.SIGSTOP)
+        yield
+        self.fio.send_signal(signal.SIGCONT)
+
     def __enter__(self):
         self.advance("start")
         return self
@@ -173,7 +180,8 @@ def faults():
     port = softroce.loopback()
     start_cluster("rdma")
     with Load() as load:
-        wait_in_sync()
+        with load.paused():
+            wait_in_sync()
         kill("sds2")
         load.advance("sds2 killed")
         check_discard()
@@ -229,6 +237,11 @@ def auto():
     assert "event=rdma_adapter_removed" in pathlib.Path("/tmp/vm/client.log").read_text(encoding="utf-8")
 
 
+def say_packets(port):
+    names = ("sent_pkts", "rcvd_pkts", "duplicate_request", "out_of_seq_request", "completer_retry_err", "rcvd_rnr_err")
+    say(f"{port.address}: " + " ".join(f"{name}={port.counter(name)}" for name in names))
+
+
 def server():
     """The peer guest of client(): sends it the cluster's environment, and kills an SDS when asked."""
     port = softroce.Port("eth1", "10.80.0.2")
@@ -236,8 +249,10 @@ def server():
     with socket.create_server((port.address, ENV_PORT)) as listener, listener.accept()[0] as connection:
         connection.sendall(json.dumps(exports).encode() + b"\n")
         while command := connection.recv(1):
-            if command == b"k":
+            say_packets(port)
+            if command == b"s":
                 wait_in_sync()
+            elif command == b"k":
                 kill("sds2")
             connection.sendall(b"%d\n" % tcp_bytes())
 
@@ -252,14 +267,17 @@ def client():
 
         def ask_server(command):
             """Return: the servers' TCP bytes."""
+            say_packets(port)
             connection.sendall(command)
             return int(replies.readline())
         with Load() as load:
+            with load.paused():
+                ask_server(b"s")
+            ask_server(b"k")
+            load.advance("sds2 killed")
             port.delete_device()
             port.add_device()
             load.advance("adapter added again")
-            ask_server(b"k")
-            load.advance("sds2 killed")
         check_discard()
         assert tcp_bytes() == ask_server(b"?") == 0
 

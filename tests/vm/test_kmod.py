@@ -26,6 +26,7 @@ def run(*scripts, options=()):
     assert p.stdout.count("\nOK") == len(scripts), p.stdout
 
 
+@pytest.mark.full
 def test_the_module_alone():
     """Its commands, data servers that lie, and the module and rules as DKMS and udev have them of an installation."""
     root = os.path.join(kmod.TOP, "build", "vm-root")  # the guest has another /tmp
@@ -35,10 +36,12 @@ def test_the_module_alone():
     shutil.rmtree(root, ignore_errors=True)
 
 
+@pytest.mark.full
 def test_volumes():
     run(("data.py", kmod.module()), ("semantics.py", kmod.module()))
 
 
+@pytest.mark.full
 def test_faults():
     run(("faults.py", kmod.module()))
 

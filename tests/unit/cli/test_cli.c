@@ -580,8 +580,9 @@ static void test_limits_are_shown_as_they_count(void **state)
 	assert_true(json_is_null(json_object_get(given, "bandwidth_bytes_per_gib")));
 	json_decref(value);
 	text = run("mapping list", 0);
-	assert_string_equal(text, "VOLUME  SDC   READ-ONLY  SHARED  IOPS-LIMIT  BANDWIDTH-LIMIT\n"
-				  "v1      sdc1  no         no             300           20 MiB\n");
+	assert_string_equal(
+		text, "VOLUME  SDC   READ-ONLY  SHARED  IOPS-LIMIT  BANDWIDTH-LIMIT  PROBE\n"
+		      "v1      sdc1  no         no             300           20 MiB  default-on\n");
 	free(text);
 	text = run("volume list", 0);
 	assert_non_null(strstr(text, " sdc1: 300 IOPS 20 MiB/s\n"));

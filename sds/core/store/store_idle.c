@@ -5,7 +5,8 @@
  * A crash invalidates the checksums of every chunk in the activity log. Idle chunks therefore leave
  * the log long before it is full, which makes their checksums durable and trusted. An eviction
  * costs a page write and a journal record, and the next write to the chunk waits for another
- * record, so a busy device evicts only one small batch per second.
+ * record, so a device that is being written evicts only one small batch per second. One that is
+ * only read, as by a scrub, evicts a full batch per second.
  */
 #include "sds/core/store/store_int.h"
 
@@ -19,11 +20,13 @@ void sds_idle_run(struct sds_store *s)
 {
 	uint64_t now = s->port->turn_ns, total = s->stats.reads + s->stats.writes;
 	uint64_t ops = total - s->idle_ops;
+	uint64_t batch = s->stats.writes == s->idle_writes ? QUIET_BATCH : BUSY_BATCH;
 
 	if (now < s->idle_ns + (ops ? BUSY_PERIOD_NS : QUIET_PERIOD_NS))
 		return;
 	s->idle_ns = now;
 	s->idle_ops = total;
+	s->idle_writes = s->stats.writes;
 	if (s->pages.restored_count) {
 		sds_restored_write(s, true);
 		sds_kick(s);
@@ -34,5 +37,5 @@ void sds_idle_run(struct sds_store *s)
 		sds_kick(s);
 	}
 	if (ASH_RULE(AL_IDLE))
-		sds_al_evict_idle(s, ops ? BUSY_BATCH + ops / BUSY_OPS_PER_EVICTION : QUIET_BATCH);
+		sds_al_evict_idle(s, batch + ops / BUSY_OPS_PER_EVICTION);
 }

@@ -482,6 +482,7 @@ struct sds_store {
 	struct sds_pages pages;
 	struct sds_ckpt ck;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */
+	uint64_t idle_writes;
 
 	uint64_t flush_started, flush_completed, flush_fw;
 	bool flush_want, flush_inflight;

@@ -53,6 +53,29 @@ static void idle_checksums_survive_a_crash(void **state)
 	rig_done(&r);
 }
 
+/* A scrub reads all the time. */
+static void reads_do_not_hold_back_idle_checksums(void **state)
+{
+	struct rig r;
+	const struct sds_format_params large_log = {
+		.al_capacity = 32, .journal_blocks = 256, .extents = 40};
+	const uint64_t chunks = 20;
+
+	rig_init(&r, 42, 4 * SMALL, true);
+	assert_int_equal(rig_probe(&r), -ENODATA);
+	assert_int_equal(rig_format(&r, &large_log), 0);
+	assert_int_equal(rig_open(&r), 0);
+	for (uint64_t chunk = 0; chunk < chunks; chunk++)
+		assert_int_equal(put(&r, chunk, 0, 1, 1), 0);
+	idle(&r, 4);
+	expect(&r, 0, 0, 1, 1);
+	idle(&r, 1);
+	reopen(&r);
+	for (uint64_t chunk = 0; chunk < chunks; chunk++)
+		expect_rot_detected(&r, chunk, 0);
+	rig_done(&r);
+}
+
 static void only_confirmed_checksums_survive_a_crash(void **state)
 {
 	struct rig r;
@@ -109,6 +132,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(idle_checksums_survive_a_crash),
+		cmocka_unit_test(reads_do_not_hold_back_idle_checksums),
 		cmocka_unit_test(only_confirmed_checksums_survive_a_crash),
 		cmocka_unit_test(a_stale_page_verifies_unchanged_blocks),
 		cmocka_unit_test(more_pages_are_restored_than_the_cache_holds),

@@ -18,9 +18,13 @@ UNSUPPORTED = """
     stop_remote_syslog query_remote_syslog query_all_device_latency_meters""".split()
 
 
+def read_password() -> str:
+    return getpass.getpass("Enter password: ") if sys.stdin.isatty() else sys.stdin.readline().rstrip("\n")
+
+
 @verb("username= password=")
 def login(c: Command) -> None:
-    administrator = c.api.login(c["username"], c.get("password") or getpass.getpass("Enter password: "))
+    administrator = c.api.login(c["username"], c.get("password") or read_password())
     print(f"Logged in. User role is {'SuperUser' if administrator else 'Monitor'}. System ID is {c.api.system()['id']}")
 
 

@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: MIT
+"""The Debian packages build, pass lintian, install, serve verified I/O, and keep their data when purged."""
+import os
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+pytestmark = pytest.mark.full
+
+# Runs $SCRIPT in a throwaway copy-on-write view of this host, with the packages in /mnt.
+SANDBOX = """
+mkdir -p scratch && mount -t tmpfs none scratch && mkdir scratch/upper scratch/work scratch/root
+mount -t overlay none -o lowerdir=/,upperdir=scratch/upper,workdir=scratch/work scratch/root
+mount --rbind /dev scratch/root/dev
+mount -t proc none scratch/root/proc
+mount --bind . scratch/root/mnt
+ip link set lo up
+chroot scratch/root sh -exc "$SCRIPT"
+"""
+LIFE_CYCLE = """
+dpkg -i /mnt/*.deb
+getent passwd ashlar
+dkms status ashlar-sdc | grep installed
+test "$(systemctl is-enabled ashlar-sds)" = disabled
+printf '#include <ashlar.h>\\nvoid *use = ash_connect; int main(void) { return 0; }' >/mnt/user.c
+cc /mnt/user.c $(pkg-config --cflags --libs ashlar) -o /mnt/user
+/mnt/user
+
+mkdir /mnt/bin
+ln -s /usr/bin/ashlar /usr/sbin/ashlar-* /mnt/bin
+/mnt/source/deploy/devcluster up --dir /mnt/cluster --bin /mnt/bin --mdm 1 --sds 2 --pgs 64
+eval "$(/mnt/source/deploy/devcluster env --dir /mnt/cluster)"
+ashlar volume create v1 --size 16MiB
+ashlar volume map v1 sdc1
+ashlar nbd --volume v1 --socket /mnt/v1.sock &
+uri='nbd+unix:///v1?socket=/mnt/v1.sock'
+timeout 60 sh -c "until nbdinfo --size '$uri'; do sleep 0.2; done"
+head -c 16M /dev/urandom >/mnt/image
+nbdcopy /mnt/image "$uri"
+nbdcopy "$uri" - | cmp - /mnt/image
+
+mkdir -p /var/lib/ashlar
+cp -a /mnt/cluster/mdm1/state /var/lib/ashlar/mdm
+dpkg --purge $(for deb in /mnt/*.deb; do dpkg-deb --field $deb Package; done)
+test ! -e /usr/sbin/ashlar-mdm
+test -s /var/lib/ashlar/mdm/identity
+"""
+
+
+@pytest.fixture(scope="module")
+def packages(tmp_path_factory):
+    out = tmp_path_factory.mktemp("packages")
+    (out / "source").mkdir()
+    subprocess.run([ROOT / "deploy/packages/install", "build", "debian",
+                    *([] if shutil.which("npm") else ["console"])], check=True)
+    subprocess.run(f"git ls-files -zco --exclude-standard | xargs -0 cp -P --parents -t '{out}/source'",
+                   shell=True, cwd=ROOT, check=True)
+    subprocess.run(["dpkg-buildpackage", "--build=binary", "--no-sign"], cwd=out / "source", check=True,
+                   env=dict(os.environ, DEB_BUILD_OPTIONS="noautodbgsym"), timeout=3600)
+    return out
+
+
+def test_lintian_reports_no_errors(packages):
+    assert subprocess.run(["lintian", "--fail-on", "error", *packages.glob("*.changes")], check=False).returncode == 0
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
+def test_install_use_and_purge(packages):
+    done = subprocess.run(["unshare", "--mount", "--net", "--pid", "--kill-child", "sh", "-ec", SANDBOX],
+                          cwd=packages, env=dict(os.environ, SCRIPT=LIFE_CYCLE), timeout=1800, check=False)
+    assert done.returncode == 0

@@ -118,7 +118,6 @@ struct asr_key *asr_key_register(struct asr_link *link, struct ask_xfer *xfer)
 				  ? IB_ACCESS_REMOTE_READ
 				  : IB_ACCESS_LOCAL_WRITE | IB_ACCESS_REMOTE_WRITE,
 	};
-	asr_send_queue(link, &key->registration.wr);
 	return key;
 }
 

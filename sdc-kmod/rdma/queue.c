@@ -197,6 +197,7 @@ static int handle_completion(struct asr_link *link, const struct ib_wc *wc)
 		link->keys[number].valid = false;
 		break;
 	case ASR_PROBE:
+		link->tx.completed = number;
 		link->tx.probing = false;
 		break;
 	}

@@ -102,7 +102,7 @@ struct asr_stream {
 struct asr_sender {
 	struct asr_buffer *ring;
 	u32 size;		       /* of @ring, a power of two */
-	u32 sealed, completed;	       /* SENDs so far; they wrap */
+	u32 sealed, posted, completed; /* SENDs so far; they wrap */
 	struct ash_rdma_envelope open; /* the fragment being filled, if its length is not 0 */
 	struct asr_stream stream;
 	struct ib_send_wr *first, *last; /* not yet posted */
@@ -216,7 +216,7 @@ int asr_poll(struct ask_link *base);
 int asr_keys_create(struct asr_link *link);
 /* Only after the queue pair has been destroyed. */
 void asr_keys_destroy(struct asr_link *link);
-/* Maps the pages and queues the registration. Return: NULL if the data has to be copied. */
+/* Maps the pages and prepares the registration. Return: NULL if the data has to be copied. */
 struct asr_key *asr_key_register(struct asr_link *link, struct ask_xfer *xfer);
 /* Keeps @message for asr_keys_deliver(), and invalidates the key unless the peer has. */
 void asr_key_answered(struct asr_link *link, struct asr_key *key, const struct asr_message *message,

@@ -104,6 +104,8 @@ static void seal_keyed(struct asr_link *link, const struct ask_xfer *xfer, struc
 	key->sequence = tx->sealed;
 	fragment_seal(link);
 	tx->last_keyed = tx->last;
+	key->registration.wr.next = tx->first;
+	tx->first = &key->registration.wr;
 }
 
 int asr_submit(struct ask_link *base, struct ask_xfer *xfer, const void *head, u32 head_bytes)
@@ -135,6 +137,41 @@ int asr_submit(struct ask_link *base, struct ask_xfer *xfer, const void *head, u
 	return 0;
 }
 
+/* The remote adapter acknowledges a zero-length RDMA WRITE without a credit or the SDS's help. */
+static void send_probe(struct asr_link *link)
+{
+	struct ib_rdma_wr probe = {
+		.wr.wr_id = asr_work_id(ASR_PROBE, link->tx.posted),
+		.wr.opcode = IB_WR_RDMA_WRITE,
+		.wr.send_flags = IB_SEND_SIGNALED,
+	};
+
+	link->tx.probing = true;
+	link->tx.waiting_since = jiffies;
+	if (ib_post_send(link->qp, &probe.wr, NULL))
+		asr_fail(link, -EIO, "cannot post to the send queue");
+}
+
+/*
+ * When Soft-RoCE retransmits, it runs every registration behind the lost packet again. That stalls
+ * the queue pair, or revives a key that the SDS has invalidated. So registrations lead their batch,
+ * and on Soft-RoCE the batch waits for an empty send queue.
+ * Return: true if it has to wait; a completion will follow.
+ */
+static bool await_empty_queue(struct asr_link *link)
+{
+	struct asr_sender *tx = &link->tx;
+	const struct ib_send_wr *newest = &tx->ring[(tx->posted - 1) & (tx->size - 1)].send;
+
+	if (link->device->ops.driver_id != RDMA_DRIVER_RXE)
+		return false;
+	if (tx->probing || tx->posted == tx->completed)
+		return tx->probing;
+	if (!(newest->send_flags & IB_SEND_SIGNALED))
+		send_probe(link);
+	return true;
+}
+
 int asr_commit(struct ask_link *base)
 {
 	struct asr_link *link = asr_link_of(base);
@@ -144,11 +181,12 @@ int asr_commit(struct ask_link *base)
 	stream_data(link);
 	if (tx->open.length || (ash_rdma_flow_update_due(&link->flow) && claim_buffer(link)))
 		fragment_seal(link);
-	if (!tx->first)
+	if (!tx->first || (tx->last_keyed && await_empty_queue(link)))
 		return 0;
 	if (tx->last_keyed) /* releasing the pages needs its completion */
 		tx->last_keyed->send_flags = IB_SEND_SIGNALED;
 	err = ib_post_send(link->qp, tx->first, NULL);
+	tx->posted = tx->sealed;
 	tx->first = NULL;
 	tx->last_keyed = NULL;
 	return err ? asr_error(link, -EIO, "cannot post to the send queue") : 0;
@@ -171,21 +209,6 @@ int asr_revoke(struct ask_link *base, struct ask_xfer *xfer)
 		link->rx.stream.xfer = NULL;
 	}
 	return 0;
-}
-
-/* The remote adapter acknowledges a zero-length RDMA WRITE without a credit or the SDS's help. */
-static void send_probe(struct asr_link *link)
-{
-	struct ib_rdma_wr probe = {
-		.wr.wr_id = asr_work_id(ASR_PROBE, 0),
-		.wr.opcode = IB_WR_RDMA_WRITE,
-		.wr.send_flags = IB_SEND_SIGNALED,
-	};
-
-	link->tx.probing = true;
-	link->tx.waiting_since = jiffies;
-	if (ib_post_send(link->qp, &probe.wr, NULL))
-		asr_fail(link, -EIO, "cannot post to the send queue");
 }
 
 bool asr_silent(struct ask_link *base, unsigned int ms)

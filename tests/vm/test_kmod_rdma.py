@@ -23,9 +23,15 @@ def test_quickstart_demo():
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("case", ["OneLink", "SmallLimits", "TwoLinks", "Fallback"])
+@pytest.mark.parametrize("case", ["OneLink", "SmallLimits", "Fallback"])
 def test_one_guest(case):
     run("kmod_rdma.py", case)
+
+
+@pytest.mark.full
+def test_two_links():
+    """With a counted clock, so that a busy host cannot make a replica time out."""
+    run("kmod_rdma.py", "TwoLinks", options=("--counted",))
 
 
 @pytest.mark.full

@@ -37,6 +37,7 @@ def put(path, **values):
 @functools.cache
 def roce_address():
     """Of the one Soft-RoCE device, which is created on first use."""
+    run("modprobe", "crc32_pclmul")  # as on real processors
     return softroce.loopback().address
 
 

@@ -2,6 +2,7 @@
 """In the guest: the kernel client over Soft-RoCE, with faults under load. Arguments: the module, one test class."""
 import concurrent.futures
 import contextlib
+import glob
 import mmap
 import os
 import random
@@ -91,10 +92,13 @@ class Case(unittest.TestCase):
     def tearDownClass(cls):
         subprocess.run(f"tail -n 1000 /tmp/dc/*/log >{client.OUT}/cluster.log 2>&1; dmesg >{client.OUT}/dmesg.log",
                        shell=True, check=False)
+        assert not glob.glob("/sys/block/ashlar*"), "a failed test left its volume mapped"
         cls.agent.end()
         rdma.unload_transport()
         client.unload_module()
         cls.cluster.down()
+        if os.path.exists("/proc/lockdep_stats"):
+            assert client.run("grep", "debug_locks:", "/proc/lockdep_stats").split()[1] == "1", "lockdep has turned off"
 
     @contextlib.contextmanager
     def volume(self, size):
@@ -104,6 +108,7 @@ class Case(unittest.TestCase):
         yield dev
         # A retry would hide data that the transport damaged.
         self.assertEqual(client.number(dev, "checksum_errors"), 0)
+        self.assertNotIn("rxe_reg_fast_mr", client.run("dmesg"), "a retransmission repeated a registration")
         if self.transport == "rdma":
             self.assertEqual((rdma.transferred("tcp"), rdma.tcp_connections_to_servers()), (0, 0))
         client.detach(name)
@@ -174,13 +179,6 @@ class OneLink(Case):
     def test_2_faults(self):
         self.check_faults(self.port)
 
-    def test_3_stopped_server_resumes_with_stale_keys(self):
-        with self.load() as load:
-            self.cluster.control("stop", "sds2")
-            load.progresses("while sds2 is stopped")
-            self.cluster.control("cont", "sds2")
-            load.progresses("after sds2 resumed")
-
 
 class SmallLimits(Case):
     parameters = ("buffers=4", "keys=2", "key_pages=32", "read_depth=1", "copy_bytes=512", "remote_invalidate=0")
@@ -188,7 +186,16 @@ class SmallLimits(Case):
     @classmethod
     def start_cluster(cls):
         os.environ.update(ASHLAR_RDMA_MAX_SGE="4", ASHLAR_RDMA_MAX_WR="16", ASHLAR_RDMA_CREDITS="4")
-        return super().start_cluster()
+        cls.network = softroce.Network(1)
+        cls.port, server_port = cls.network.ports
+        return client.Cluster(*CLUSTER, "--transport", "rdma", "--address", server_port.address)
+
+    def test_packet_loss(self):
+        with self.load() as load:
+            self.network.cut(percent=1)
+            wait_until("retransmissions", 30, lambda: self.port.counter("completer_retry_err") >= 20)
+            self.network.restore()
+            load.progresses("after packet loss")
 
     def test_faults(self):
         self.check_faults(self.port)
@@ -211,6 +218,8 @@ class TwoLinks(Case):
         for i in (1, 2, 3):
             for network in cls.networks:
                 client.ashlar("sds-address", "add", "--sds", f"sds{i}", "--address", network.ports[i].address)
+        wait_until("all addresses to listen", 30, lambda: client.ashlar("sds-address", "list").count("rdma") == 9)
+        for i in (1, 2, 3):
             client.ashlar("sds-address", "set", "--sds", f"sds{i}", "--address", cls.port.address, "--role", "none")
         return cluster
 
@@ -219,7 +228,11 @@ class TwoLinks(Case):
         wait_until(f"connections on exactly the networks {numbers}", 30,
                    lambda: {int(path.address.split(".")[2]) for path in rdma.active_paths()} == set(numbers))
 
+    def resyncs(self):
+        return client.run("cat", *glob.glob(f"{self.cluster.dir}/sds*/log")).count("event=in_sync")
+
     def test_each_link_cut(self):
+        resyncs = self.resyncs()
         with self.file_systems() as write:
             for number, network in enumerate(self.networks, 1):
                 with self.load() as load:
@@ -231,6 +244,7 @@ class TwoLinks(Case):
                 self.check_block_io()
                 network.restore()
                 rdma.wait_healthy()
+        self.assertEqual(self.resyncs(), resyncs, "a lost link degraded PGs")
 
 
 class Fallback(Case):
@@ -256,7 +270,19 @@ class Fallback(Case):
                 self.check_uses(load, "tcp")
                 port.add_device()
                 self.check_uses(load, "rdma")
+            rdma.unload_transport()
+            self.check_uses(load, "tcp")
+            rdma.load_transport()
+            self.check_uses(load, "rdma")
         self.assertRegex(client.run("dmesg"), r'event=path_down .* transport=rdma why="no .*device')
+
+    def test_stopped_server_resumes_with_stale_keys(self):
+        with self.load() as load:
+            self.check_uses(load, "rdma")
+            self.cluster.control("pause", "sds2")
+            load.progresses("while sds2 is stopped")
+            self.cluster.control("resume", "sds2")
+            load.progresses("after sds2 resumed")
 
 
 class SeparateGuests(Case):

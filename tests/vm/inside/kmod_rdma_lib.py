@@ -19,8 +19,6 @@ def load_transport(*parameters):
 
 
 def unload_transport():
-    references = pathlib.Path("/sys/module/ashlar_rdma/refcnt")
-    client.wait_until("all RDMA links to close", 30, lambda: int(references.read_text()) == 0)
     client.run("rmmod", "ashlar_rdma")
 
 

@@ -15,8 +15,7 @@ def batch(tool, *lines):
 
 def load_modules():
     if not os.path.exists("/sys/module/rdma_rxe"):
-        # Optional: computes the packet checksum three times as fast.
-        subprocess.run(["modprobe", "-q", "crc32_pclmul"], check=False)
+        # Keeps crc32_pclmul from being loaded for the packet checksum: QEMU emulates its instructions slowly.
         subprocess.run(["modprobe", "-q", "crc32_generic"], check=False)
         subprocess.run(["modprobe", "-a", "rdma_rxe", "rdma_ucm"], check=True)
 
@@ -82,9 +81,9 @@ class Network:
         batch("ip", *lines, f"rule add pref 20 iif lo lookup {first_table}")
         self.ports = [Port(netdev, address) for netdev, address, _ in hosts]
 
-    def cut(self):
-        """Drops every packet, TCP too. Soft-RoCE does not recover from `ip link set down` under load."""
-        batch("tc", *(f"qdisc add dev {port.netdev} root netem loss 100%" for port in self.ports))
+    def cut(self, percent=100):
+        """Drops packets, TCP too. Soft-RoCE does not recover from `ip link set down` under load."""
+        batch("tc", *(f"qdisc add dev {port.netdev} root netem loss {percent}%" for port in self.ports))
 
     def restore(self):
         batch("tc", *(f"qdisc del dev {port.netdev} root" for port in self.ports))

@@ -37,7 +37,7 @@ def test_two_links():
 @pytest.mark.full
 def test_separate_guests():
     servers = shlex.join(["/usr/bin/python3", os.path.join(guest.HERE, "inside", "kmod_rdma_servers.py")])
-    run("kmod_rdma.py", "SeparateGuests", options=("--cpus", "1", "--peer", servers))
+    run("kmod_rdma.py", "SeparateGuests", options=("--counted", "--peer", servers))
 
 
 @pytest.mark.full

@@ -21,21 +21,22 @@ from client import wait_until
 from kmod_rdma_lib import MIB
 
 CLUSTER = ("--mdm", "1", "--sds", "3", "--device-size", "512MiB")
-STRIPES, STRIPE_BYTES = 4, 5 * MIB
+STRIPES = 4
 SIZES = (512, 4096, 8192, 8704, 16384, 65536, 131072) * 4 + (MIB, 4 * MIB)
 
 
 class Load:
     """Threads that keep direct I/O in flight on a new volume and compare every read with a model."""
 
-    def __init__(self, dev):
+    def __init__(self, dev, largest):
+        self.sizes = [size for size in SIZES if size <= largest]
         self.dev, self.rounds, self.stop = dev, [0] * STRIPES, threading.Event()
         self.pool = concurrent.futures.ThreadPoolExecutor(STRIPES)
         self.threads = [self.pool.submit(self.work, stripe) for stripe in range(STRIPES)]
 
     def work(self, stripe):
-        rng, base = random.Random(stripe), stripe * STRIPE_BYTES
-        model, buffer = bytearray(STRIPE_BYTES), memoryview(mmap.mmap(-1, STRIPE_BYTES))
+        rng, base, span = random.Random(stripe), stripe * 5 * MIB, max(self.sizes) + MIB // 4
+        model, buffer = bytearray(span), memoryview(mmap.mmap(-1, span))
         fd = os.open(self.dev, os.O_RDWR | os.O_DIRECT)
 
         def check(at, size):
@@ -45,14 +46,14 @@ class Load:
 
         try:
             while not self.stop.is_set():
-                size = rng.choice(SIZES)
-                at = rng.randrange(0, STRIPE_BYTES - size, 512)
+                size = rng.choice(self.sizes)
+                at = rng.randrange(0, span - size, 512)
                 # A prime period makes misplaced sectors differ.
                 model[at:at + size] = buffer[:size] = (rng.randbytes(4099) * (size // 4099 + 1))[:size]
                 assert os.pwritev(fd, [buffer[:size]], base + at) == size
                 check(at, size)
                 self.rounds[stripe] += 1
-            check(0, STRIPE_BYTES)
+            check(0, span)
         finally:
             os.close(fd)
 
@@ -74,7 +75,7 @@ class Load:
 
 class Case(unittest.TestCase):
     """A cluster, both modules and the agent. `port` is the client's adapter."""
-    transport, parameters = "rdma", ()
+    transport, parameters, largest_io = "rdma", (), 4 * MIB
 
     @classmethod
     def start_cluster(cls):
@@ -116,7 +117,7 @@ class Case(unittest.TestCase):
     @contextlib.contextmanager
     def load(self):
         with self.volume(str(32 * MIB)) as dev:
-            load = Load(dev)
+            load = Load(dev, self.largest_io)
             try:
                 load.progresses("at the start")
                 yield load
@@ -157,6 +158,7 @@ class Case(unittest.TestCase):
     def check_faults(self, *ports):
         with self.file_systems() as write:
             with self.load() as load:
+                rdma.wait_healthy()  # or sds1 may hold the only replica of a PG
                 self.cluster.control("kill", "sds1")
                 write()
                 load.progresses("after sds1 was killed")
@@ -286,6 +288,8 @@ class Fallback(Case):
 
 
 class SeparateGuests(Case):
+    largest_io = 65536  # of the background load, which shares the host with two emulators
+
     @classmethod
     def start_cluster(cls):
         def listens():

@@ -28,6 +28,7 @@ def main():
     print(client.run(f"{client.BIN}/ashlar-sdc", "paths"), end="")
 
     say("killing sds1, writing more files, and reading all of them back")
+    rdma.wait_healthy()  # or sds1 may hold the only replica of a PG
     cluster.control("kill", "sds1")
     fs.write_files()
     fs.verify_and_unmount()

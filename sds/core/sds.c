@@ -221,7 +221,7 @@ void sds_free(struct sds *s)
 	session_free_all(s);
 	network_test_free(s);
 	peer_free_all(s);
-	pending_free(s);
+	pending_destroy(s);
 	pg_free_all(s);
 	dev_free_all(s);
 	ash_iostat_done(&s->iostat.deltas);

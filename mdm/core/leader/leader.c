@@ -116,7 +116,10 @@ void svc_backoff_clear(struct svc_backoff *b)
 
 void svc_cancel_proposals(struct mdm_service *svc)
 {
-	while (!ash_list_empty(&svc->proposals))
-		on_proposed(ash_list_first(&svc->proposals, struct proposal, node), -ECANCELED,
-			    NULL);
+	while (!ash_list_empty(&svc->proposals)) {
+		struct proposal *p = ash_list_first(&svc->proposals, struct proposal, node);
+
+		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): it unlinks @p before freeing it */
+		on_proposed(p, -ECANCELED, NULL);
+	}
 }

@@ -35,7 +35,7 @@ void mdm_tick(struct sds *s, uint64_t now);
 void mdm_report(struct sds *s);
 /* mdm_pending.c: fences and tombstones that wait for us */
 void pending_turn(struct sds *s);
-void pending_free(struct sds *s);
+void pending_destroy(struct sds *s);
 
 /* dev_watch.c */
 void dev_turn(struct sds *s); /* orders of the map, reports due */

@@ -232,7 +232,7 @@ void pending_turn(struct sds *s)
 	}
 }
 
-void pending_free(struct sds *s)
+void pending_destroy(struct sds *s)
 {
 	struct ash_list *l;
 

@@ -131,7 +131,7 @@ static void rig_free(struct rig *r)
 {
 	for (unsigned i = 0; i < DEVICES; i++)
 		table_free(r->dev[i].store);
-	pending_free(&r->s);
+	pending_destroy(&r->s);
 	ash_map_free(r->s.map);
 	free(r);
 }

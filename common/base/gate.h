@@ -16,8 +16,10 @@
 #define ASH_GATE_MULTIPATH (1ull << 0)
 #define ASH_GATE_ROLLBACK_DETECTION (1ull << 1)
 #define ASH_GATE_MAPPING_PROBE (1ull << 2)
+#define ASH_GATE_LATENCY_TARGET (1ull << 7)
 #define ASH_GATE_SUPPORTED                                                                         \
-	(ASH_GATE_MULTIPATH | ASH_GATE_ROLLBACK_DETECTION | ASH_GATE_MAPPING_PROBE)
+	(ASH_GATE_MULTIPATH | ASH_GATE_LATENCY_TARGET | ASH_GATE_ROLLBACK_DETECTION |              \
+	 ASH_GATE_MAPPING_PROBE)
 
 #define ASH_GATE_NAMES_BYTES 160
 

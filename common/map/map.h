@@ -45,7 +45,8 @@ struct ash_policy {
 	/* DYNAMIC_BW: limits hold from when the application reaches one of these, ... */
 	uint32_t app_iops;
 	uint64_t app_bytes_per_s;
-	uint64_t quiet_ns; /* ... until it was below both for so long */
+	uint64_t quiet_ns;		      /* ... until it was below both for so long */
+	uint64_t max_p99_ns, min_bytes_per_s; /* LATENCY_TARGET */
 };
 
 /* How the copies of a pool are compared in the background. */

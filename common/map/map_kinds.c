@@ -206,6 +206,8 @@ static void fill_policy(struct ash_policy *o, const Pb__Policy *pb)
 	o->app_iops = pb->app_iops_threshold;
 	o->app_bytes_per_s = (uint64_t)pb->app_bw_kib_per_s << 10;
 	o->quiet_ns = pb->quiet_ms * 1000000ull;
+	o->max_p99_ns = pb->max_p99_us * 1000ull;
+	o->min_bytes_per_s = (uint64_t)pb->min_kib_per_s << 10;
 }
 static void fill_scrub(struct ash_scrub *o, const Pb__Scrub *pb)
 {

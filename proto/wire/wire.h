@@ -77,6 +77,9 @@ enum ash_flag {
 	/* Reply to HASH or READ_COPY: some block has no trusted checksum. A further HASH can
 	 * confirm blocks: bit i of its epoch_or_mark says that block i is equal on the sender. */
 	ASH_F_UNVERIFIED = 1u << 12,
+	/* Reply of a replica being built: `offset` asks the session to pause (bits 0-31, in
+	 * microseconds) and to limit its steps in flight (bits 32-63). Older senders ignore it. */
+	ASH_F_THROTTLE = 1u << 15,
 };
 
 /* Reply status. Text and errno for each: common/shared/wire_codec.h. */

@@ -39,6 +39,9 @@ enum ash_op {
 	ASH_OP_DISCARD = 4,	 /* range reads as zeros afterwards, space may be freed */
 	ASH_OP_WRITE_ZEROES = 5, /* range reads as zeros; ASH_F_NO_UNMAP keeps it allocated */
 	ASH_OP_STATUS = 6, /* -> reply: one byte per block of the range, enum ash_block_state */
+	/* As STATUS, but INHERIT means "same as in the base". place_version carries the base's
+	 * node, which must be of the same vtree and mapped to the sender. */
+	ASH_OP_DIFF = 7,
 
 	ASH_OP_REPL_WRITE = 16,	  /* whole blocks, data */
 	ASH_OP_REPL_DISCARD = 17, /* whole blocks */
@@ -77,6 +80,9 @@ enum ash_flag {
 	/* Reply to HASH or READ_COPY: some block has no trusted checksum. A further HASH can
 	 * confirm blocks: bit i of its epoch_or_mark says that block i is equal on the sender. */
 	ASH_F_UNVERIFIED = 1u << 12,
+	/* A replicated change of a layer merge: it may use reserved space. REPL_ZEROES with status
+	 * ASH_BLK_BAD marks the blocks bad. */
+	ASH_F_MERGE = 1u << 14,
 	/* Reply of a replica being built: `offset` asks the session to pause (bits 0-31, in
 	 * microseconds) and to limit its steps in flight (bits 32-63). Older senders ignore it. */
 	ASH_F_THROTTLE = 1u << 15,
@@ -112,7 +118,7 @@ struct ash_wire_hdr {
 	ash_le16 status; /* 0 in requests (XFER: enum ash_block_state) */
 	ash_le64 tag;	 /* chosen by the requester, echoed */
 	ash_le64 gen;	 /* PG generation the sender knows */
-	ash_le64 node;	 /* vtree leaf node id (what a volume's data belongs to) */
+	ash_le64 node;	 /* from a client: a volume's handle; between SDSs: a layer */
 	ash_le64 offset; /* bytes in the node; 512-aligned (whole blocks between SDSs) */
 	ash_le32 length; /* bytes; a request never crosses a chunk border */
 	ash_le32 crc;	 /* crc32c of this header with crc = 0 */

@@ -19,6 +19,7 @@ ashlar_dependency(XXHASH libxxhash)
 ashlar_dependency(JANSSON jansson)
 ashlar_dependency(INIH inih)
 ashlar_dependency(BLKID blkid)
+ashlar_dependency(GNUTLS gnutls)
 
 # libev has no pkg-config file.
 find_path(EV_INCLUDE_DIR ev.h REQUIRED)

@@ -11,6 +11,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 "detection of cloned and rolled-back devices", ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_MAPPING_PROBE, "mapping-probe", "udev probing as a setting per mapping",
 	 ASH_GATE_MDM, ASH_GATE_SDC},
+	{ASH_GATE_SECURITY, "security", "authentication, roles and TLS",
+	 ASH_GATE_MDM | ASH_GATE_SDS, ASH_GATE_SDC},
 	{ASH_GATE_LATENCY_TARGET, "latency-target", "the latency-target policy",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},

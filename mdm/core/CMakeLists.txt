@@ -22,4 +22,6 @@ target_sources(ashlar_mdm_core PRIVATE
   request/svc_members.c request/svc_network_test.c request/svc_paths.c request/svc_query.c
   request/svc_recover.c request/svc_reports.c request/svc_resolve.c request/svc_sdc.c request/svc_sds.c
   request/svc_upgrade.c)
+target_sources(ashlar_mdm_core PRIVATE
+  state/security.c)
 target_link_libraries(ashlar_mdm_core PUBLIC ashlar_base ashlar_map ashlar_proto)

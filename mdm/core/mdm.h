@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/base/identity.h"
 #include "common/base/timers.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
@@ -165,6 +166,12 @@ struct mdm_port {
 			      const Pb__CmdMdmAddress *cmd, mdm_port_done done, void *arg);
 	/* Fills reachable/state/applied of members for status. May be NULL. */
 	void (*member_status)(struct mdm_port *port, Pb__MdmStatus *status);
+	/* Cryptography; NULL in the simulator. Free the messages with mdm_pb_free(). */
+	void (*random_bytes)(struct mdm_port *port, void *buf, size_t bytes);
+	void (*sha256)(const void *data, size_t bytes, uint8_t ret_digest[ASH_DIGEST_BYTES]);
+	Pb__Authority *(*new_authority)(struct mdm_port *port);
+	/* NULL if the cluster has no CA or the key is invalid. */
+	Pb__Grant *(*certify)(struct mdm_port *port, const struct ash_identity *identity);
 };
 
 /* @st is owned by the caller and shared with the apply loop (same thread). */
@@ -201,6 +208,8 @@ void mdm_service_applied(struct mdm_service *svc, const Pb__Command *cmd,
 			 const struct mdm_result *res);
 
 struct mdm_session *mdm_session_new(struct mdm_service *svc, void *shell);
+/* Before the first request: the verified identity of the peer. Sessions start anonymous. */
+void mdm_session_identify(struct mdm_session *s, const struct ash_identity *identity, bool tls);
 void *mdm_session_shell(const struct mdm_session *s);
 /* The connection is gone. */
 void mdm_session_free(struct mdm_session *s);

@@ -161,6 +161,12 @@ struct mdm_session *mdm_session_new(struct mdm_service *svc, void *shell)
 	return s;
 }
 
+void mdm_session_identify(struct mdm_session *s, const struct ash_identity *identity, bool tls)
+{
+	s->identity = *identity;
+	s->tls = tls;
+}
+
 void *mdm_session_shell(const struct mdm_session *s)
 {
 	return s->shell;

@@ -51,6 +51,8 @@ struct mdm_session {
 	bool number_due;       /* but a new place_version */
 	Pb__PathReport *paths; /* the latest, or NULL */
 	uint64_t paths_ns;
+	struct ash_identity identity; /* from its certificate */
+	bool tls;
 };
 
 /* Something that may pass. */
@@ -258,6 +260,7 @@ struct mdm_service {
 	struct svc_member_try member_try[SVC_MEMBER_TRIES];
 	uint64_t member_flying;		     /* who is about to take a step */
 	uint64_t members_version, listed_ns; /* of the list of members, and since when we know it */
+	uint64_t security_ns;		     /* ctl_security.c: next check */
 };
 
 /* ---------------------------------------------------------------- leader.c, records.c */

@@ -66,6 +66,7 @@ static void put_rows(const struct mdm_state *st, Pb__Map *map)
 uint8_t *mdm_snapshot(const struct mdm_state *st, size_t *ret_bytes)
 {
 	Pb__Map map = PB__MAP__INIT;
+	Pb__SnapshotTrailer trailer = PB__SNAPSHOT_TRAILER__INIT;
 	uint8_t *data;
 
 	map.version = st->version;
@@ -86,9 +87,12 @@ uint8_t *mdm_snapshot(const struct mdm_state *st, size_t *ret_bytes)
 	map.next_event = st->next_event;
 	map.removed_floor = st->removed_floor;
 	map.applied_index = st->applied;
-	*ret_bytes = pb__map__get_packed_size(&map);
+	if (pb__secrets__get_packed_size(st->secrets))
+		trailer.secrets = st->secrets;
+	*ret_bytes =
+		pb__map__get_packed_size(&map) + pb__snapshot_trailer__get_packed_size(&trailer);
 	data = ash_xcalloc(1, *ret_bytes + 1);
-	pb__map__pack(&map, data);
+	pb__snapshot_trailer__pack(&trailer, data + pb__map__pack(&map, data));
 	for (size_t i = 0; i < map.n_rows; i++)
 		mdm_pb_free(map.rows[i]);
 	free(map.rows);
@@ -221,6 +225,29 @@ static const char *take_all(struct mdm_state *st, Pb__Map *map)
 	return why;
 }
 
+/* The trailer decodes as an unknown field of the map, and stays one unless it is understood. */
+static void take_secrets(struct mdm_state *st, Pb__Map *map)
+{
+	const ProtobufCMessageUnknownField *field = map->base.unknown_fields;
+	Pb__Secrets *secrets;
+	size_t prefix = 1;
+
+	if (map->base.n_unknown_fields != 1 ||
+	    field->tag != pb__snapshot_trailer__descriptor.fields[0].id ||
+	    field->wire_type != PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED)
+		return;
+	while (field->data[prefix - 1] & 0x80)
+		prefix++;
+	secrets =
+		mdm_pb_unpack(&pb__secrets__descriptor, field->data + prefix, field->len - prefix);
+	if (!secrets)
+		return;
+	mdm_pb_free(st->secrets);
+	st->secrets = secrets;
+	free(field->data);
+	map->base.n_unknown_fields = 0;
+}
+
 struct mdm_state *mdm_restore(const uint8_t *data, size_t bytes, struct ash_error *ret_err)
 {
 	Pb__Map *map = mdm_pb_unpack(&pb__map__descriptor, data, bytes);
@@ -232,13 +259,16 @@ struct mdm_state *mdm_restore(const uint8_t *data, size_t bytes, struct ash_erro
 					  "the snapshot of %zu bytes cannot be decoded", bytes);
 		return NULL;
 	}
-	if (!mdm_pb_is_known(map) || (map->system && map->system->features & ~ASH_GATE_SUPPORTED)) {
+	st = mdm_state_new();
+	take_secrets(st, map);
+	if (!mdm_pb_is_known(map) || !mdm_pb_is_known(st->secrets) ||
+	    (map->system && map->system->features & ~ASH_GATE_SUPPORTED)) {
 		*ret_err = ash_error_make(ASH_E_UNSUPPORTED,
 					  "a newer version of ashlar-mdm made it; update this one");
 		pb__map__free_unpacked(map, NULL);
+		mdm_state_free(st);
 		return NULL;
 	}
-	st = mdm_state_new();
 	why = take_all(st, map);
 	pb__map__free_unpacked(map, NULL);
 	if (why) {

@@ -15,6 +15,8 @@ struct mdm_state *mdm_state_new(void)
 
 	st->next_id = 1;
 	st->next_event = 1;
+	st->secrets = ash_xcalloc(1, sizeof(*st->secrets));
+	pb__secrets__init(st->secrets);
 	return st;
 }
 
@@ -38,6 +40,7 @@ void mdm_state_free(struct mdm_state *st)
 	free(st->removed);
 	if (st->system)
 		mdm_pb_free(st->system);
+	mdm_pb_free(st->secrets);
 	free(st);
 }
 

@@ -70,6 +70,7 @@ struct mdm_state {
 	Pb__Removed **removed; /* by version */
 	size_t removed_count;
 	uint64_t removed_floor;
+	Pb__Secrets *secrets; /* never NULL */
 };
 
 /* ---------------------------------------------------------------- table.c: objects of any kind */

@@ -77,6 +77,9 @@ struct ash_conn {
 	void *owner;			      /* the core's */
 	enum ash_buf_class buf_class;	      /* receive buffers; CLIENT until the core says else */
 	bool up;
+	/* Set by the core during an incoming handshake. A message then takes pool memory only once
+	 * it has arrived whole, and one with data or a large payload ends the connection. */
+	bool unverified;
 	uint8_t transport;		     /* ASH_TRANSPORT_* */
 	uint64_t sent_bytes, received_bytes; /* of messages, headers included */
 	uint32_t

@@ -30,6 +30,7 @@ struct ash_bufs;
  * @now_ns: monotonic clock (CLOCK_BOOTTIME), read fresh at each call; costs a vDSO call.
  * @turn_ns: clock value at the start of this turn of the loop; use it where a batch may share one.
  * @rand64: random bits (seeded in the simulator).
+ * @random_bytes: unpredictable bytes for nonces (seeded in the simulator).
  * @trace:  one line for people, "event=... key=value ..."; level as in log.h. Rate limits are the
  *          caller's. The shell logs it, the simulator keeps it.
  * @bufs:   data buffers of this reactor.
@@ -50,6 +51,7 @@ struct ash_port {
 	void *shell;
 	uint64_t (*now_ns)(struct ash_port *port);
 	uint64_t (*rand64)(struct ash_port *port);
+	void (*random_bytes)(struct ash_port *port, void *to, size_t bytes);
 	void (*trace)(struct ash_port *port, int level, const char *line);
 	void (*post)(struct ash_port *port, struct ash_task *task);
 };

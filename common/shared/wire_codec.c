@@ -172,7 +172,8 @@ static bool carries_data(const struct ash_hdr *h)
 /* Requests other than data whose payload is `length` bytes. */
 static bool request_has_aux(uint8_t op)
 {
-	return op == ASH_OP_HELLO || op == ASH_OP_LEASE_ASK || op == ASH_OP_ROWS;
+	return op == ASH_OP_HELLO || op == ASH_OP_AUTH || op == ASH_OP_LEASE_ASK ||
+	       op == ASH_OP_ROWS;
 }
 
 static bool is_probe(const struct ash_hdr *h)
@@ -234,6 +235,7 @@ const char *ash_op_text(uint8_t op)
 		[ASH_OP_HELLO] = "HELLO",
 		[ASH_OP_ROWS] = "ROWS",
 		[ASH_OP_PING] = "PING",
+		[ASH_OP_AUTH] = "AUTH",
 	};
 
 	return op < sizeof(names) / sizeof(names[0]) && names[op] ? names[op] : "?";

@@ -64,6 +64,7 @@ enum ash_op {
 	ASH_OP_HELLO = 32, /* first message each way; payload struct ash_wire_hello */
 	ASH_OP_ROWS = 33,  /* ask: rows newer than place_version; reply: rows */
 	ASH_OP_PING = 34,  /* liveness of the reactor, echoed; clients get replies unasked */
+	ASH_OP_AUTH = 35,  /* follows a HELLO with a challenge; see auth.h */
 };
 
 /* Header flags. */

@@ -17,6 +17,7 @@
 #define ASH_GATE_ROLLBACK_DETECTION (1ull << 1)
 #define ASH_GATE_MAPPING_PROBE (1ull << 2)
 #define ASH_GATE_SECURITY (1ull << 3)
+#define ASH_GATE_SNAPSHOTS (1ull << 5)
 #define ASH_GATE_LATENCY_TARGET (1ull << 7)
 #define ASH_GATE_SUPPORTED                                                                         \
 	(ASH_GATE_MULTIPATH | ASH_GATE_SECURITY | ASH_GATE_LATENCY_TARGET |                        \

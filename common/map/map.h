@@ -99,8 +99,29 @@ struct ash_map_sds {
 };
 struct ash_map_volume {
 	uint64_t id, node, vtree, pool, size, first_pg;
+	uint64_t layer;	     /* holds its contents; @node in a vtree without layer objects */
+	uint64_t next_layer; /* prepared child of @layer that is not switched to yet, or 0 */
 	bool thin;
 	char name[64];
+	uint64_t version;
+};
+/* See pb.Layer. Only SDSs get layers, and only for vtrees that have had a snapshot. */
+struct ash_map_layer {
+	uint64_t id, pool, vtree, first_pg, size;
+	uint64_t parent_id; /* below @id; 0 = root */
+	const struct ash_map_layer *parent;
+	uint64_t merge_into, merge_since;
+	bool thick, frozen;
+	uint64_t version;
+};
+struct ash_map_cut_member {
+	uint64_t volume, layer; /* @layer is to be frozen */
+};
+struct ash_map_cut {
+	uint64_t id;
+	uint8_t phase; /* Pb__CutPhase */
+	uint32_t members;
+	struct ash_map_cut_member *member;
 	uint64_t version;
 };
 struct ash_map_mapping {
@@ -191,8 +212,10 @@ const struct ash_map_volume *ash_map_volume_by_name(const struct ash_map *map, c
 const struct ash_map_mapping *ash_map_mapping(const struct ash_map *map, uint64_t node,
 					      uint64_t sdc);
 const struct ash_map_tombstone *ash_map_tombstone(const struct ash_map *map, uint64_t node);
+const struct ash_map_layer *ash_map_layer(const struct ash_map *map, uint64_t layer);
+const struct ash_map_cut *ash_map_cut(const struct ash_map *map, uint64_t cut);
 
-/* The PG of a chunk of a known node. Return: 0, -ENOENT node or pool unknown. */
+/* The PG of a chunk of a volume's node or a layer. Return: 0, -ENOENT node or pool unknown. */
 int ash_map_locate(const struct ash_map *map, uint64_t node, uint64_t chunk,
 		   struct ash_map_pool **ret_pool, uint32_t *ret_pg);
 
@@ -204,5 +227,7 @@ const struct ash_map_volume *ash_map_next_volume(const struct ash_map *map, uint
 const struct ash_map_mapping *ash_map_next_mapping(const struct ash_map *map, uint64_t after);
 const struct ash_map_fence *ash_map_next_fence(const struct ash_map *map, uint64_t after);
 const struct ash_map_tombstone *ash_map_next_tombstone(const struct ash_map *map, uint64_t after);
+const struct ash_map_layer *ash_map_next_layer(const struct ash_map *map, uint64_t after);
+const struct ash_map_cut *ash_map_next_cut(const struct ash_map *map, uint64_t after);
 
 #endif

@@ -234,6 +234,7 @@ int ash_map_apply(struct ash_map *map, const Pb__Map *pb, const struct ash_map_w
 		err = check_all(map, pb, &listed);
 	if (!err) {
 		err = apply_contents(map, pb, &listed, &changes);
+		map_layers_link(map);
 		if (!err) {
 			map->version = pb->version;
 			map->mark = pb->mark;

@@ -21,6 +21,8 @@ enum map_kind {
 	MAP_MAPPING,
 	MAP_FENCE,
 	MAP_TOMBSTONE,
+	MAP_LAYER,
+	MAP_CUT,
 	MAP_KINDS,
 };
 
@@ -34,6 +36,7 @@ struct ash_map {
 	struct ash_htab volume_by_node;
 	struct ash_htab mapping_by_key; /* map_mapping_key() */
 	bool endpoints_dirty;		/* an SDS or device changed: rows must be looked through */
+	bool layers_dirty;		/* a layer changed: parent pointers must be renewed */
 };
 
 /* What one apply changed, kept until everything is in place and the watch may be told. */
@@ -89,6 +92,7 @@ void *map_next(const struct ash_map *map, enum map_kind kind, uint64_t after);
 int map_insert(struct ash_map *map, enum map_kind kind, void *obj);
 void map_remove(struct ash_map *map, enum map_kind kind, uint64_t id);
 uint64_t map_mapping_key(uint64_t node, uint64_t sdc);
+void map_layers_link(struct ash_map *map);
 
 /* rows */
 int map_row_check(const struct ash_map *map, const Pb__Map *all, const Pb__Row *pb);

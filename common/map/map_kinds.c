@@ -36,6 +36,8 @@ LISTING(volume, volumes)
 LISTING(mapping, mappings)
 LISTING(fence, fences)
 LISTING(tombstone, tombstones)
+LISTING(layer, layers)
+LISTING(cut, cuts)
 KEYS(sds, Pb__Sds, id)
 KEYS(device, Pb__Device, id)
 KEYS(pool, Pb__Pool, id)
@@ -43,6 +45,8 @@ KEYS(volume, Pb__Volume, id)
 KEYS(mapping, Pb__Mapping, id)
 KEYS(fence, Pb__Fence, id)
 KEYS(tombstone, Pb__Tombstone, node)
+KEYS(layer, Pb__Layer, id)
+KEYS(cut, Pb__Cut, id)
 
 /* Fixed-size bytes: exactly 16, or none (zeroes). */
 static bool bytes16_ok(const ProtobufCBinaryData *b)
@@ -272,6 +276,8 @@ static int volume_fill(struct ash_map *map, void *obj, const void *p)
 		volume_drop(map, o);
 	o->id = pb->id;
 	o->node = pb->node;
+	o->layer = pb->layer ? pb->layer : pb->node;
+	o->next_layer = pb->next_layer;
 	o->vtree = pb->vtree;
 	o->pool = pb->pool;
 	o->size = pb->size;
@@ -374,6 +380,76 @@ static void tombstone_drop(struct ash_map *map, void *obj)
 	free(((struct ash_map_tombstone *)obj)->pending_devices);
 }
 
+/* ---- layer, cut */
+static int layer_check(const struct ash_map *map, const void *p)
+{
+	const Pb__Layer *pb = p;
+
+	/* Ids fall towards the root, so no chain has a cycle. */
+	return pb->parent < pb->id && pb->merge_into <= pb->parent ? 0 : -EINVAL;
+}
+static int layer_fill(struct ash_map *map, void *obj, const void *p)
+{
+	const Pb__Layer *pb = p;
+
+	*(struct ash_map_layer *)obj = (struct ash_map_layer){
+		.id = pb->id,
+		.pool = pb->pool,
+		.vtree = pb->vtree,
+		.first_pg = pb->first_pg,
+		.size = pb->size,
+		.parent_id = pb->parent,
+		.merge_into = pb->merge_into,
+		.merge_since = pb->merge_since,
+		.thick = pb->thick,
+		.frozen = pb->frozen,
+	};
+	map->layers_dirty = true;
+	return 0;
+}
+static void layer_drop(struct ash_map *map, void *obj)
+{
+	map->layers_dirty = true;
+}
+void map_layers_link(struct ash_map *map)
+{
+	for (size_t i = 0; map->layers_dirty && i < map->table[MAP_LAYER].count; i++) {
+		struct ash_map_layer *layer = map->table[MAP_LAYER].obj[i];
+
+		layer->parent = map_find(map, MAP_LAYER, layer->parent_id);
+	}
+	map->layers_dirty = false;
+}
+static int cut_check(const struct ash_map *map, const void *p)
+{
+	const Pb__Cut *pb = p;
+
+	return pb->id && (unsigned)pb->phase <= PB__CUT_PHASE__CUT_RELEASE ? 0 : -EINVAL;
+}
+static int cut_fill(struct ash_map *map, void *obj, const void *p)
+{
+	const Pb__Cut *pb = p;
+	struct ash_map_cut *o = obj;
+	struct ash_map_cut_member *member = calloc(pb->n_members + 1, sizeof(*member));
+
+	if (!member)
+		return -ENOMEM;
+	for (size_t i = 0; i < pb->n_members; i++) {
+		member[i].volume = pb->members[i]->volume;
+		member[i].layer = pb->members[i]->layer;
+	}
+	free(o->member);
+	o->id = pb->id;
+	o->phase = (uint8_t)pb->phase;
+	o->members = (uint32_t)pb->n_members;
+	o->member = member;
+	return 0;
+}
+static void cut_drop(struct ash_map *map, void *obj)
+{
+	free(((struct ash_map_cut *)obj)->member);
+}
+
 const struct map_kind_ops map_kinds[MAP_KINDS] = {
 	[MAP_SDS] = OPS(sds, PB__KIND__KIND_SDS, struct ash_map_sds, id),
 	[MAP_DEVICE] = OPS(device, PB__KIND__KIND_DEVICE, struct ash_map_device, id),
@@ -382,4 +458,6 @@ const struct map_kind_ops map_kinds[MAP_KINDS] = {
 	[MAP_MAPPING] = OPS(mapping, PB__KIND__KIND_MAPPING, struct ash_map_mapping, id),
 	[MAP_FENCE] = OPS(fence, PB__KIND__KIND_FENCE, struct ash_map_fence, id),
 	[MAP_TOMBSTONE] = OPS(tombstone, PB__KIND__KIND_TOMBSTONE, struct ash_map_tombstone, node),
+	[MAP_LAYER] = OPS(layer, PB__KIND__KIND_LAYER, struct ash_map_layer, id),
+	[MAP_CUT] = OPS(cut, PB__KIND__KIND_CUT, struct ash_map_cut, id),
 };

@@ -125,3 +125,21 @@ const struct ash_map_tombstone *ash_map_next_tombstone(const struct ash_map *map
 {
 	return map_next(map, MAP_TOMBSTONE, after);
 }
+
+const struct ash_map_layer *ash_map_layer(const struct ash_map *map, uint64_t layer)
+{
+	return map_find(map, MAP_LAYER, layer);
+}
+const struct ash_map_layer *ash_map_next_layer(const struct ash_map *map, uint64_t after)
+{
+	return map_next(map, MAP_LAYER, after);
+}
+
+const struct ash_map_cut *ash_map_cut(const struct ash_map *map, uint64_t cut)
+{
+	return map_find(map, MAP_CUT, cut);
+}
+const struct ash_map_cut *ash_map_next_cut(const struct ash_map *map, uint64_t after)
+{
+	return map_next(map, MAP_CUT, after);
+}

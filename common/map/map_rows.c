@@ -179,11 +179,16 @@ int ash_map_locate(const struct ash_map *map, uint64_t node, uint64_t chunk,
 		   struct ash_map_pool **ret_pool, uint32_t *ret_pg)
 {
 	const struct ash_map_volume *v = ash_map_volume_by_node(map, node);
-	struct ash_map_pool *pool = v ? map_find(map, MAP_POOL, v->pool) : NULL;
+	const struct ash_map_layer *l = v ? NULL : ash_map_layer(map, node);
+	struct ash_map_pool *pool;
 
+	if (!v && !l)
+		return -ENOENT;
+	pool = map_find(map, MAP_POOL, v ? v->pool : l->pool);
 	if (!pool)
 		return -ENOENT;
 	*ret_pool = pool;
-	*ret_pg = ash_chunk_pg(v->first_pg, chunk, pool->pg_shift, pool->pg_count);
+	*ret_pg = ash_chunk_pg(v ? v->first_pg : l->first_pg, chunk, pool->pg_shift,
+			       pool->pg_count);
 	return 0;
 }

@@ -19,9 +19,10 @@
 #define ASH_GATE_SECURITY (1ull << 3)
 #define ASH_GATE_SNAPSHOTS (1ull << 5)
 #define ASH_GATE_LATENCY_TARGET (1ull << 7)
+#define ASH_GATE_RELOCATION (1ull << 6)
 #define ASH_GATE_SUPPORTED                                                                         \
 	(ASH_GATE_MULTIPATH | ASH_GATE_SECURITY | ASH_GATE_LATENCY_TARGET |                        \
-	 ASH_GATE_ROLLBACK_DETECTION | ASH_GATE_MAPPING_PROBE)
+	 ASH_GATE_ROLLBACK_DETECTION | ASH_GATE_MAPPING_PROBE | ASH_GATE_RELOCATION)
 
 #define ASH_GATE_NAMES_BYTES 160
 

@@ -21,6 +21,9 @@
 
 #define SDS_DEVICE_MIN_BYTES (256ull << 20)
 
+/* Incompatible label features: a release that does not know one refuses the device. */
+#define SDS_INCOMPAT_LAYERS (1ull << 1) /* holds snapshot layers */
+
 struct sds_store; /* private: store_int.h */
 
 /* Contents of the label that others see. All ids 0 on a disk without one. */
@@ -43,6 +46,7 @@ struct sds_label {
 	struct sds_scrub_pos scrub;   /* as of some minutes ago */
 	/* Sequence number of the newest durable label. It rises within a second of any change. */
 	uint64_t durable_seq;
+	uint64_t durable_map_version; /* map_version of that label; only in an open store */
 };
 
 /**
@@ -98,6 +102,8 @@ const struct sds_label *sds_store_label(const struct sds_store *store);
 /* Raises map_version (with its mark) and longest_lease_ms in the label: within seconds, or @now. */
 void sds_store_note_map(struct sds_store *store, uint64_t map_version, uint64_t map_mark,
 			uint32_t lease_ms, bool now);
+/* Sets SDS_INCOMPAT_* @bits; starts a label write if any is new. */
+void sds_store_note_incompat(struct sds_store *store, uint64_t bits);
 /* To be called now and then: writes the label when the disk has had nothing to do for 10 s. One
  * that has vanished, or hangs, would not be missed before somebody needs its copies.
  * Also writes back the checksums of idle chunks. */
@@ -209,6 +215,10 @@ unsigned sds_store_scan(const struct sds_store *store, uint64_t cursor, struct s
 			unsigned room, uint64_t *ret_cursor);
 bool sds_store_lookup(const struct sds_store *store, uint64_t node, uint64_t chunk,
 		      struct sds_chunk_info *ret_info);
+
+/* Fills in @count enum ash_block_state values from memory. Return: the chunk has an extent. */
+bool sds_store_states(const struct sds_store *store, uint64_t node, uint64_t chunk, unsigned first,
+		      unsigned count, uint8_t *ret_states);
 
 /**
  * sds_store_stamp() - journal stamp := gen for a list of chunks in one batch (sole survivor

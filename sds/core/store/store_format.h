@@ -27,8 +27,8 @@
 #define SDS_EXTENTS_MAX (1ull << 31)
 #define SDS_COUNTER_MAX (1ull << 62) /* no counter on disk ever comes near */
 
-/* Feature bits this code understands. None is defined yet. */
-#define SDS_INCOMPAT_KNOWN 0ull
+/* Feature bits this code understands. */
+#define SDS_INCOMPAT_KNOWN SDS_INCOMPAT_LAYERS
 #define SDS_RO_COMPAT_KNOWN 0ull
 
 /* Where things are. Offsets in bytes, multiples of 4 KiB. */

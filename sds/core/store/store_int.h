@@ -515,6 +515,7 @@ struct sds_store {
 	bool changed;		/* data, since the last label write began */
 	bool label_has_changes; /* the label in flight follows such a change */
 	uint64_t label_ns;	/* when it began */
+	uint64_t label_version; /* its map version */
 	void (*label_done)(struct sds_store *s);
 	struct sds_recovery *recovery; /* while opening */
 	void (*close_done)(void *arg, int result);

@@ -255,6 +255,18 @@ bool sds_store_lookup(const struct sds_store *s, uint64_t node, uint64_t chunk,
 	return true;
 }
 
+bool sds_store_states(const struct sds_store *s, uint64_t node, uint64_t chunk, unsigned first,
+		      unsigned count, uint8_t *ret_states)
+{
+	uint32_t ext = sds_index_find(s, node, chunk);
+
+	if (ext == SDS_NONE)
+		return false;
+	for (unsigned i = 0; i < count; i++)
+		ret_states[i] = (uint8_t)sds_entry_state(&s->ext[ext].e, first + i);
+	return true;
+}
+
 void sds_store_stats(const struct sds_store *s, struct sds_store_stats *ret_stats)
 {
 	*ret_stats = s->stats;

@@ -295,6 +295,7 @@ static void label_step_done(struct ash_disk_op *d, int result)
 	}
 	if (!s->failed) {
 		s->label.label.durable_seq = s->label.seq;
+		s->label.label.durable_map_version = s->label_version;
 		if (s->label_has_changes)
 			s->stats.changed_seq = s->label.seq;
 	}
@@ -319,6 +320,7 @@ void sds_label_write(struct sds_store *s)
 	s->label.seq++;
 	s->label_has_changes = s->changed;
 	s->changed = false;
+	s->label_version = s->label.label.map_version;
 	s->label_ns = s->port->turn_ns;
 	s->label.label.tally = s->health.tally;
 	sds_label_encode(&s->label, s->label_buf);
@@ -379,6 +381,15 @@ void sds_store_note_map(struct sds_store *s, uint64_t map_version, uint64_t map_
 	if (!(now || named) || s->failed || !ash_timer_is_set(&s->label_timer))
 		return;
 	ash_timer_cancel(s->port->timers, &s->label_timer);
+	sds_label_write(s);
+}
+
+void sds_store_note_incompat(struct sds_store *s, uint64_t bits)
+{
+	assert(!(bits & ~SDS_INCOMPAT_KNOWN));
+	if (!(bits & ~s->label.label.incompat) || s->failed || s->closing)
+		return;
+	s->label.label.incompat |= bits;
 	sds_label_write(s);
 }
 

@@ -114,6 +114,7 @@ extern const struct cli_verb cli_system_verbs[], cli_domain_verbs[], cli_fault_s
 	cli_event_verbs[], cli_status_verbs[], cli_nbd_verbs[], cli_network_verbs[],
 	cli_bench_verbs[], cli_simulate_verbs[], cli_scrub_verbs[], cli_rebuild_verbs[],
 	cli_drill_verbs[], cli_wait_verbs[], cli_top_verbs[];
+extern const struct cli_verb cli_support_bundle_verbs[];
 
 /* ---------------------------------------------------------------- args.c */
 

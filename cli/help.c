@@ -6,12 +6,31 @@
 #include "cli/cli.h"
 
 const struct cli_verb *const cli_nouns[] = {
-	cli_status_verbs,      cli_top_verbs,	   cli_wait_verbs,	cli_system_verbs,
-	cli_mdm_verbs,	       cli_domain_verbs,   cli_fault_set_verbs, cli_sds_verbs,
-	cli_sds_address_verbs, cli_path_verbs,	   cli_pool_verbs,	cli_device_verbs,
-	cli_volume_verbs,      cli_sdc_verbs,	   cli_mapping_verbs,	cli_nbd_verbs,
-	cli_event_verbs,       cli_rebuild_verbs,  cli_scrub_verbs,	cli_network_verbs,
-	cli_bench_verbs,       cli_simulate_verbs, cli_drill_verbs,	NULL,
+	cli_status_verbs,
+	cli_top_verbs,
+	cli_wait_verbs,
+	cli_system_verbs,
+	cli_mdm_verbs,
+	cli_domain_verbs,
+	cli_fault_set_verbs,
+	cli_sds_verbs,
+	cli_sds_address_verbs,
+	cli_path_verbs,
+	cli_pool_verbs,
+	cli_device_verbs,
+	cli_volume_verbs,
+	cli_sdc_verbs,
+	cli_mapping_verbs,
+	cli_nbd_verbs,
+	cli_event_verbs,
+	cli_rebuild_verbs,
+	cli_scrub_verbs,
+	cli_network_verbs,
+	cli_bench_verbs,
+	cli_simulate_verbs,
+	cli_drill_verbs,
+	cli_support_bundle_verbs,
+	NULL,
 };
 
 static const struct {

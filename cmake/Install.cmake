@@ -24,7 +24,7 @@ endif()
 
 install(FILES deploy/bash-completion/ashlar DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 install(FILES README.md CONTRIBUTING.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
-install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs FILES_MATCHING PATTERN "*.md" PATTERN "*.ini" PATTERN "*.svg" PATTERN "*.png")
+install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs FILES_MATCHING PATTERN "*.md" PATTERN "*.ini" PATTERN "*.xml" PATTERN "*.svg" PATTERN "*.png")
 install(FILES deploy/systemd/ashlar-sysusers.conf DESTINATION lib/sysusers.d RENAME ashlar.conf)
 
 # The kernel client as DKMS wants it: sources under src/, laid out as here. `dkms install ashlar-sdc/VERSION` builds it.
@@ -37,6 +37,14 @@ install(DIRECTORY proto/wire proto/uapi DESTINATION ${MODULE_SOURCE}/proto)
 install(DIRECTORY common/shared DESTINATION ${MODULE_SOURCE}/common)
 install(FILES deploy/udev/60-ashlar.rules DESTINATION lib/udev/rules.d)
 
+# Only a system prefix has its settings outside of itself. Under any other, units read both places.
+install(CODE "
+  set(SETTINGS_DIR ${ASHLAR_ENV_DIR})
+  if(SETTINGS_DIR MATCHES \"^/etc/\" AND NOT CMAKE_INSTALL_PREFIX MATCHES \"^(/usr|/usr/local)?/?$\")
+    get_filename_component(SETTINGS_DIR \"\${CMAKE_INSTALL_PREFIX}${ASHLAR_ENV_DIR}\" ABSOLUTE)
+  endif()
+")
+
 # Units name the programs by their whole path, which only the installation knows.
 install(CODE "
   set(BIN_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR})
@@ -45,6 +53,11 @@ install(CODE "
   set(ENV_DIR ${ASHLAR_ENV_DIR})
   foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service ashlar-gateway.service)
     configure_file(${CMAKE_SOURCE_DIR}/deploy/systemd/\${unit}.in ${CMAKE_BINARY_DIR}/systemd/\${unit} @ONLY)
+    if(NOT SETTINGS_DIR STREQUAL ENV_DIR)
+      file(READ ${CMAKE_BINARY_DIR}/systemd/\${unit} text)
+      string(REGEX REPLACE \"EnvironmentFile=-\${ENV_DIR}([^\\n]*\\n)\" \"EnvironmentFile=-\${SETTINGS_DIR}\\\\1\\\\0\" text \"\${text}\")
+      file(WRITE ${CMAKE_BINARY_DIR}/systemd/\${unit} \"\${text}\")
+    endif()
     file(INSTALL ${CMAKE_BINARY_DIR}/systemd/\${unit} DESTINATION \${CMAKE_INSTALL_PREFIX}/lib/systemd/system)
   endforeach()
 ")
@@ -52,10 +65,10 @@ install(CODE "
 # What an operator has written there is kept.
 install(CODE "
   foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-gateway)
-    if(EXISTS \"\$ENV{DESTDIR}${ASHLAR_ENV_DIR}/\${name}\")
-      message(STATUS \"Kept: \$ENV{DESTDIR}${ASHLAR_ENV_DIR}/\${name}\")
+    if(EXISTS \"\$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
+      message(STATUS \"Kept: \$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
     else()
-      file(INSTALL ${CMAKE_SOURCE_DIR}/deploy/systemd/\${name}.env DESTINATION ${ASHLAR_ENV_DIR} RENAME \${name})
+      file(INSTALL ${CMAKE_SOURCE_DIR}/deploy/systemd/\${name}.env DESTINATION \${SETTINGS_DIR} RENAME \${name})
     endif()
   endforeach()
 ")

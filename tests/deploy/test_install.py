@@ -95,6 +95,14 @@ class Files(unittest.TestCase):
                 self.assertTrue(os.access(root.path(program), os.X_OK), program)
                 self.assertIsNone(re.search(r"@[A-Z_]+@", text))
 
+    def test_nothing_is_installed_outside_a_private_prefix(self):
+        with Root("/opt/ashlar") as root:
+            self.assertEqual(os.listdir(root.dir), ["opt"])
+            unit = root.read("opt/ashlar/lib/systemd/system/ashlar-sds.service")
+            settings = re.findall(r"^EnvironmentFile=-(\S+)", unit, re.M)
+            self.assertEqual(settings, ["/opt/ashlar/etc/default/ashlar-sds", "/etc/default/ashlar-sds"])
+            self.assertTrue(os.path.isfile(root.path(settings[0])))
+
     def test_a_directory_has_one_owner(self):
         """systemd gives it to the unit's user at each start, also while another unit that shares it runs."""
         owner = {}

@@ -149,7 +149,7 @@ static void connect_now(struct ask_conn *c)
 
 static int poll_link(struct ask_conn *c)
 {
-	int err = c->link->transport->poll(c->link);
+	int err = ask_link_poll(c->link);
 
 	if (err)
 		return err == -EINPROGRESS ? 0 : err;
@@ -260,6 +260,8 @@ void ask_conn_tick(struct ask_conn *c)
 	c->stalled = false;
 	if (awaits_sds(c, &since))
 		check_progress(c, since);
+	if ((c->state == ASK_HELLO || c->state == ASK_UP) && ask_keys_outdated(c->link))
+		ask_conn_drop(c, "keys changed", 0);
 	ask_paths_tick(c);
 	if (c->dropped) {
 		c->dropped = false;

@@ -191,6 +191,20 @@ static int do_addresses(const void __user *arg)
 	return err;
 }
 
+static int do_keys(const void __user *arg)
+{
+	struct ash_ctl_keys in;
+	int err;
+
+	if (copy_from_user(&in, arg, sizeof(in)))
+		return -EFAULT;
+	lock_ctl();
+	err = ask_keys_set(&in);
+	unlock_ctl();
+	memzero_explicit(&in, sizeof(in));
+	return err;
+}
+
 static int do_commit(const void __user *arg)
 {
 	struct ash_ctl_commit commit;
@@ -332,6 +346,8 @@ static long agent_command(unsigned int cmd, void __user *arg)
 		return do_devices(arg);
 	case ASH_CTL_ADDRESSES:
 		return do_addresses(arg);
+	case ASH_CTL_KEYS:
+		return do_keys(arg);
 	case ASH_CTL_COMMIT:
 		return do_commit(arg);
 	case ASH_CTL_MAP:

@@ -395,11 +395,22 @@ void ask_flows_drained(struct ask_link *link);
 int ask_link_open(struct ask_conn *conn, const struct ash_path *path, bool probe,
 		  struct ask_link **ret_link);
 int ask_link_send_hello(struct ask_link *link, u16 queue, u16 path);
+int ask_link_poll(struct ask_link *link); /* as the transport's; also continues the handshake */
 int ask_link_check_hello(struct ask_link *link, const struct ask_reply *reply);
 bool ask_link_orphaned(const struct ask_link *link); /* its transport is unregistering */
 void ask_link_close(struct ask_link *link);
 void ask_links_reap(struct ask_conn *conn);
 void ask_path_sockaddr(const u8 ip[16], u16 port, struct sockaddr_storage *ret_address);
+
+/* keys.c */
+int ask_keys_set(const struct ash_ctl_keys *in);
+void ask_keys_get(struct ask_link *link, struct ash_auth_keys *ret_keys);
+bool ask_keys_outdated(struct ask_link *link); /* after it has sent HELLO; true only once */
+void ask_keys_exit(void);
+
+/* hmac.c */
+int ask_hmac_init(void);
+void ask_hmac_exit(void);
 
 /* tcp.c */
 int ask_tcp_init(void);

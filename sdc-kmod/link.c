@@ -5,7 +5,10 @@
 #include <linux/in.h>
 #include <linux/in6.h>
 #include <linux/module.h>
+#include <linux/random.h>
 #include <linux/slab.h>
+
+#define AUTH_TAG 2 /* HELLO has 0 and a probe's PING 1 */
 
 static DEFINE_SPINLOCK(transports_lock);
 static const struct ask_transport *transports[ASH_TRANSPORT_RDMA + 1];
@@ -106,50 +109,78 @@ int ask_link_open(struct ask_conn *c, const struct ash_path *path, bool probe,
 	return 0;
 }
 
-static struct ash_handshake handshake_of(const struct ask_conn *c)
+static int send_handshake(struct ask_link *link)
 {
-	const struct ash_ctl_system *sys = ask_system();
+	u8 message[ASH_HDR_BYTES + sizeof(struct ash_wire_auth_hello)];
+	struct ash_hdr h;
+	const void *payload = ash_handshake_request(&link->handshake, &h);
+	int err;
 
-	return (struct ash_handshake){
-		.system = sys->system,
-		.sdc = sys->sdc,
-		.session = c->worker->session,
-		.sds = c->sds,
-		.dr_epoch = READ_ONCE(sys->dr_epoch),
-		.reactor = c->reactor,
-	};
+	h.tag = h.op == ASH_OP_AUTH ? AUTH_TAG : 0;
+	ash_hdr_encode(&h, NULL, message);
+	memcpy(message + ASH_HDR_BYTES, payload, h.length);
+	link->control = (struct ask_xfer){.tag = h.tag};
+	err = link->transport->submit(link, &link->control, message, ASH_HDR_BYTES + h.length);
+	link->control_op = h.op;
+	return err ? err : link->transport->commit(link);
 }
 
 int ask_link_send_hello(struct ask_link *link, u16 queue, u16 path)
 {
-	struct ash_handshake handshake = handshake_of(link->owner);
-	struct {
-		u8 header[ASH_HDR_BYTES];
-		struct ash_wire_hello payload;
-	} message;
-	struct ash_hdr h;
-	int err;
+	const struct ash_ctl_system *sys = ask_system();
+	const struct ask_conn *c = link->owner;
+	u8 nonce[ASH_AUTH_NONCE_BYTES] = {0};
+	struct ash_hello self = {
+		.sender_kind = ASH_SENDER_SDC,
+		.dr_epoch = READ_ONCE(sys->dr_epoch),
+		.sender = sys->sdc,
+		.session = c->worker->session,
+		.queue = queue,
+		.reactor = c->reactor,
+		.path = path,
+	};
 
-	handshake.queue = queue;
-	handshake.path = path;
-	ash_handshake_request(&handshake, &h, &message.payload);
-	ash_hdr_encode(&h, NULL, message.header);
-	err = link->transport->submit(link, &link->control, &message, sizeof(message));
-	link->control_op = ASH_OP_HELLO;
-	return err ? err : link->transport->commit(link);
+	memcpy(self.system, sys->system, sizeof(self.system));
+	ask_keys_get(link, &link->handshake.keys);
+	if (link->handshake.keys.offer.generation[0])
+		get_random_bytes(nonce, sizeof(nonce));
+	ash_handshake_begin(&link->handshake, self, c->sds, nonce);
+	return send_handshake(link);
+}
+
+int ask_link_poll(struct ask_link *link)
+{
+	int err = link->transport->poll(link);
+
+	if (err || !link->proof_due)
+		return err;
+	link->proof_due = false;
+	return send_handshake(link);
 }
 
 int ask_link_check_hello(struct ask_link *link, const struct ask_reply *reply)
 {
-	struct ask_conn *c = link->owner;
-	struct ash_handshake handshake = handshake_of(c);
 	u32 bytes = min_t(u32, reply->bytes, ASK_AUX_BYTES);
-	enum ash_handshake_result result =
-		ash_handshake_check(&handshake, &reply->h, reply->body, bytes, &c->features);
 
-	if (result == ASH_HANDSHAKE_OK)
+	switch (ash_handshake_check(&link->handshake, &reply->h, reply->body, bytes)) {
+	case ASH_HANDSHAKE_OK:
+		link->owner->features = link->handshake.features;
+		link->control_replies++;
 		return 0;
-	link->error = result == ASH_HANDSHAKE_REFUSED ? "handshake refused" : "unexpected peer";
+	case ASH_HANDSHAKE_CONTINUE:
+		link->proof_due = true; /* an upcall must not enter the transport */
+		return 0;
+	case ASH_HANDSHAKE_REFUSED:
+		link->error = "handshake refused";
+		pr_warn_ratelimited("event=hello_failed sds=%llu why=\"%*pE\"\n", link->owner->sds,
+				    (int)bytes, reply->body);
+		break;
+	case ASH_HANDSHAKE_UNVERIFIED:
+		link->error = "the SDS failed to authenticate";
+		break;
+	default:
+		link->error = "unexpected peer";
+	}
 	ask_event(ASH_CTL_EV_WANT_MAP);
 	return -EPROTO;
 }
@@ -173,6 +204,7 @@ void ask_links_reap(struct ask_conn *c)
 		ask_flows_drained(link);
 		list_del(&link->entry);
 		kvfree(link->control.bounce);
+		memzero_explicit(&link->handshake, sizeof(link->handshake));
 		transport->destroy(link);
 		put_transport(transport->kind);
 		WRITE_ONCE(c->worker->links, c->worker->links - 1);

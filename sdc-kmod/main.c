@@ -20,15 +20,21 @@ static int __init ask_init(void)
 	}
 	if (!workers)
 		workers = min(DIV_ROUND_UP(num_online_cpus(), 2), DEFAULT_WORKERS_MAX);
-	err = ask_tcp_init();
+	err = ask_hmac_init();
 	if (err)
 		return err;
+	err = ask_tcp_init();
+	if (err) {
+		ask_hmac_exit();
+		return err;
+	}
 	err = ask_workers_start(workers);
 	if (!err)
 		err = ask_ctl_init();
 	if (err) {
 		ask_workers_stop();
 		ask_tcp_exit();
+		ask_hmac_exit();
 	}
 	return err;
 }
@@ -40,6 +46,7 @@ static void __exit ask_exit(void)
 	ask_workers_stop();
 	ask_map_exit();
 	ask_tcp_exit();
+	ask_hmac_exit();
 }
 
 module_init(ask_init);
@@ -47,4 +54,4 @@ module_exit(ask_exit);
 MODULE_LICENSE("GPL");
 MODULE_DESCRIPTION("Ashlar block storage: data client");
 MODULE_VERSION("0.2.0");
-MODULE_SOFTDEP("pre: libcrc32c");
+MODULE_SOFTDEP("pre: libcrc32c hmac sha256");

@@ -269,6 +269,7 @@ void ask_map_exit(void)
 	xa_for_each(&devices, id, d)
 		kfree(d);
 	xa_destroy(&devices);
+	ask_keys_exit();
 	ask_addresses_clear();
 	list_for_each_entry_safe(p, next, &pools, link) {
 		kvfree(p->row);

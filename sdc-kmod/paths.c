@@ -92,7 +92,7 @@ static int send_ping(struct ask_link *link)
 static int advance_probe(struct ask_link *link)
 {
 	struct ask_conn *c = link->owner;
-	int err = link->transport->poll(link);
+	int err = ask_link_poll(link);
 
 	if (err || link->control_op)
 		return err ?: -EINPROGRESS;

@@ -115,7 +115,7 @@ int ask_link_match(struct ask_link *link, const u8 header[ASH_HDR_BYTES], struct
 	    h->flags & ASH_F_RELAY)
 		return -EPROTO;
 	reply->xfer = NULL;
-	if (h->op == link->control_op && h->tag == link->control.tag) {
+	if (link->control_op && h->op == link->control_op && h->tag == link->control.tag) {
 		reply->xfer = &link->control;
 		return 0;
 	}
@@ -145,8 +145,10 @@ static bool sum_fits(const struct ask_reply *reply)
 static int control_reply(struct ask_link *link, const struct ask_reply *reply)
 {
 	link->control_op = 0;
+	if (!link->control_replies)
+		return ask_link_check_hello(link, reply);
 	link->control_replies++;
-	return reply->h.op == ASH_OP_HELLO ? ask_link_check_hello(link, reply) : 0;
+	return 0;
 }
 
 /* After a protocol error the request stays in flight, and is retried when the link has closed. */

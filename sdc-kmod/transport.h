@@ -33,7 +33,7 @@
 #include <linux/socket.h>
 #include <linux/types.h>
 
-#include "common/shared/wire_codec.h"
+#include "common/shared/client/hello.h"
 
 /* Allocations on the I/O path must not wait for I/O; a failure is retried later. */
 #define ASK_GFP (GFP_NOIO | __GFP_NOWARN)
@@ -69,10 +69,12 @@ struct ask_link {
 	/* Private to the engine. */
 	const struct ask_transport *transport;
 	struct list_head entry;	 /* among the owner's probes or closing links */
-	struct ask_xfer control; /* HELLO, then a probe's PING */
+	struct ask_xfer control; /* HELLO, AUTH, then a probe's PING */
 	u8 control_op;		 /* in flight; 0: none */
-	u8 control_replies;
-	u32 path_id;
+	u8 control_replies;	 /* the whole handshake counts as one */
+	bool proof_due;
+	u32 path_id, keys_version;
+	struct ash_handshake handshake;
 };
 
 struct ask_link_params {
@@ -80,7 +82,7 @@ struct ask_link_params {
 	struct sockaddr_storage remote;
 	struct sockaddr_storage local; /* port 0; AF_UNSPEC: routing chooses */
 	u16 queue;		       /* the worker's number, a hint for the completion vector */
-	bool probe;		       /* short-lived; carries one HELLO and one PING */
+	bool probe;		       /* short-lived; carries a handshake and one PING */
 };
 
 struct ask_transport {

@@ -33,4 +33,10 @@ uint32_t net_msg_fill(struct ash_msg *m, uint32_t at, const uint8_t *from, uint3
 /* Verifies and removes the checksum of a payload that has no checksum list. */
 bool net_msg_verify(struct ash_msg *m);
 
+/* Whether a connection that is still unverified may carry a message of this size. */
+static inline bool net_msg_fits_handshake(uint32_t crcs, uint32_t data_bytes)
+{
+	return !crcs && data_bytes <= sizeof(struct ash_wire_hello) + 4096;
+}
+
 #endif

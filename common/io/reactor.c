@@ -52,6 +52,12 @@ static uint64_t port_rand64(struct ash_port *port)
 	return ash_prng_next(&ash_container_of(port, struct ash_reactor, port)->rng);
 }
 
+static void port_random_bytes(struct ash_port *port, void *to, size_t bytes)
+{
+	if (getentropy(to, bytes))
+		abort(); /* a predictable nonce would allow replays */
+}
+
 static void port_trace(struct ash_port *port, int level, const char *line)
 {
 	ash_log(level, "%s", line);
@@ -414,6 +420,7 @@ static void init_port(struct ash_reactor *r)
 		.shell = r,
 		.now_ns = port_now_ns,
 		.rand64 = port_rand64,
+		.random_bytes = port_random_bytes,
 		.trace = port_trace,
 		.post = port_post,
 	};

@@ -42,6 +42,12 @@ static bool msg_begin(struct conn *c)
 		conn_end_bad(c, -EBADMSG, "a message has an impossible size");
 		return false;
 	}
+	if (c->c.unverified && !net_msg_fits_handshake(crcs, bytes)) {
+		conn_end_bad(c, -EBADMSG, "it sent data before the handshake");
+		return false;
+	}
+	if (c->c.unverified && have < head + payload)
+		return false;
 	m = net_msg_for_rx(c);
 	if (!m)
 		return false;
@@ -139,7 +145,7 @@ void conn_rx_arm(struct conn *c)
 	room = direct_room(c, &at);
 	c->receiving_direct = room > 0;
 	if (!room) {
-		/* What is left of the last round is less than a header. */
+		/* What is left of the last round is less than a header or a handshake message. */
 		c->rx_tail -= c->rx_head;
 		memmove(c->rx, c->rx + c->rx_head, c->rx_tail);
 		c->rx_head = 0;

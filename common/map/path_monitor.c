@@ -20,8 +20,8 @@ struct probe {
 	uint32_t path;
 	enum probe_state state;
 	bool ping_in_transport;
-	struct ash_msg hello, ping;
-	struct ash_wire_hello hello_wire;
+	struct ash_msg ping;
+	struct ash_greeting greeting;
 };
 
 uint8_t ash_probe_payload[ASH_PROBE_BYTES];
@@ -38,14 +38,11 @@ static void run_soon(struct ash_monitor *monitor)
 			      monitor->port->now_ns(monitor->port));
 }
 
-static struct ash_hello own_hello(struct ash_monitor *monitor)
+struct ash_hello ash_monitor_identity(struct ash_monitor *monitor)
 {
 	struct ash_hello hello = {
-		.version_min = ASH_WIRE_VERSION_MIN,
-		.version_max = ASH_WIRE_VERSION,
 		.sender_kind = monitor->ops->role == ASH_ROLE_SDS ? ASH_SENDER_SDS : ASH_SENDER_SDC,
 		.dr_epoch = ash_map_dr_epoch(monitor->map),
-		.features = ASH_FEATURES_KNOWN,
 	};
 
 	memcpy(hello.system, ash_map_system_uuid(monitor->map), sizeof(hello.system));
@@ -67,7 +64,8 @@ static bool same_subnet(const uint8_t a[16], const uint8_t b[16])
 static const struct ash_address *source_for(struct ash_monitor *monitor,
 					    const struct ash_endpoint *to)
 {
-	const struct ash_map_sds *self = ash_map_sds(monitor->map, own_hello(monitor).sender);
+	const struct ash_map_sds *self =
+		ash_map_sds(monitor->map, ash_monitor_identity(monitor).sender);
 	const struct ash_map_sds *peer = ash_map_sds(monitor->map, monitor->sds);
 
 	if (monitor->ops->role != ASH_ROLE_SDS || !self || !peer || self->addresses < 2)
@@ -131,8 +129,7 @@ static void probe_sent(struct ash_msg *msg)
 {
 	struct probe *probe = msg->owner;
 
-	if (msg == &probe->ping)
-		probe->ping_in_transport = false;
+	probe->ping_in_transport = false;
 }
 
 static void probe_send_ping(struct probe *probe)
@@ -150,33 +147,24 @@ static void probe_send_ping(struct probe *probe)
 static void probe_on_up(struct ash_conn *conn)
 {
 	struct probe *probe = conn->owner;
-	struct ash_hello hello = own_hello(probe->monitor);
+	struct ash_hello hello = ash_monitor_identity(probe->monitor);
 
 	if (probe->state != PROBE_HELLO)
 		return;
 	hello.queue = ash_path_probe_queue(hello.queue, probe->path);
-	ash_hello_encode(&hello, &probe->hello_wire);
-	probe->hello = (struct ash_msg){.h = {.op = ASH_OP_HELLO,
-					      .node = probe->monitor->sds,
-					      .length = sizeof(probe->hello_wire)},
-					.data = (uint8_t *)&probe->hello_wire,
-					.data_bytes = sizeof(probe->hello_wire),
-					.sent = probe_sent,
-					.owner = probe};
-	ash_conn_send(conn, &probe->hello);
+	ash_greeting_start(&probe->greeting, probe->monitor, conn, &hello);
 }
 
 static void probe_on_hello(struct probe *probe, const struct ash_msg *msg)
 {
 	struct ash_monitor *monitor = probe->monitor;
-	struct ash_hello hello;
-	bool valid = msg->h.op == ASH_OP_HELLO && msg->h.status == ASH_ST_OK &&
-		     !ash_hello_decode(msg->data, msg->data_bytes, &hello) &&
-		     hello.sender_kind == ASH_SENDER_SDS && hello.sender == monitor->sds &&
-		     memcmp(hello.system, ash_map_system_uuid(monitor->map), 16) == 0;
+	char why[ASH_GREETING_ERROR_BYTES];
+	int err = ash_greeting_receive(&probe->greeting, probe->conn, msg, why);
 
-	if (!valid || !(hello.features & ASH_FEATURE_PROBE)) {
-		probe_finish(probe, valid ? 0 : -EPROTO);
+	if (err == -EINPROGRESS)
+		return;
+	if (err || !(probe->greeting.handshake.features & ASH_FEATURE_PROBE)) {
+		probe_finish(probe, err);
 		probe_close(probe);
 		return;
 	}
@@ -394,7 +382,7 @@ void ash_monitor_count(struct ash_monitor *monitor, struct ash_path_use *use,
  * senders start at different paths. */
 static uint32_t spread_of(struct ash_monitor *monitor)
 {
-	struct ash_hello self = own_hello(monitor);
+	struct ash_hello self = ash_monitor_identity(monitor);
 	bool is_sds = monitor->ops->role == ASH_ROLE_SDS;
 	uint32_t spread = self.queue + (is_sds ? 0 : (uint16_t)self.session);
 

@@ -8,6 +8,7 @@
 #define ASHLAR_COMMON_MAP_PATH_MONITOR_H
 
 #include "common/base/list.h"
+#include "common/map/greeting.h"
 #include "common/map/map.h"
 #include "common/port/ctl.h"
 #include "common/port/port.h"
@@ -18,6 +19,8 @@ struct ash_monitor_ops {
 	enum ash_address_role role;
 	/* Fills in sender, session, queue and reactor. */
 	void (*identify)(struct ash_monitor *monitor, struct ash_hello *hello);
+	/* The sender's keys for the protection domain of the SDS. */
+	void (*keys)(struct ash_monitor *monitor, struct ash_auth_keys *ret_keys);
 	/* From a timer: queues may have to move. @news: a path failed or came back. */
 	void (*changed)(struct ash_monitor *monitor, bool news);
 };
@@ -62,6 +65,9 @@ void ash_monitor_done(struct ash_monitor *monitor);
 /* Reads the addresses from the map. @endpoint, unless NULL or the SDS's primary address there,
  * replaces them: a row from an SDS can be ahead of the map. */
 void ash_monitor_update(struct ash_monitor *monitor, const struct ash_endpoint *endpoint);
+
+/* The sender, for ash_greeting_start(). */
+struct ash_hello ash_monitor_identity(struct ash_monitor *monitor);
 
 /* Connects to one address of the SDS, from the source address that a queue would use. */
 struct ash_conn *ash_monitor_connect_to(struct ash_monitor *monitor, const struct ash_endpoint *to,

@@ -24,7 +24,7 @@ static bool all_zero(const uint8_t *bytes, size_t count)
 static bool op_known(uint8_t op)
 {
 	return (op >= ASH_OP_READ && op <= ASH_OP_DIFF) ||
-	       (op >= ASH_OP_REPL_WRITE && op <= ASH_OP_PING);
+	       (op >= ASH_OP_REPL_WRITE && op <= ASH_OP_AUTH);
 }
 
 size_t ash_hdr_encode(const struct ash_hdr *h, const struct ash_relay *relay, uint8_t *out)

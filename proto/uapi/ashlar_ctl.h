@@ -204,6 +204,23 @@ struct ash_ctl_paths {
 	__u32 count; /* out: how many there are, may be more than room */
 };
 
+#define ASH_CTL_KEYS_REQUIRED 1u /* refuse the SDS unless it authenticates */
+
+/*
+ * The keys for connections to one SDS (proto/wire/auth.h). They replace earlier ones, outlive the
+ * agent and cannot be read back. Send them before the rows and devices that name the SDS.
+ *
+ * ASH_CTL_VERSION does not reveal this command: a module without it returns -ENOTTY.
+ */
+struct ash_ctl_keys {
+	__u64 sds;	     /* not 0 */
+	__u64 generation[2]; /* descending; 0: no key */
+	__u64 credential;
+	__u8 key[2][32];
+	__u32 flags; /* ASH_CTL_KEYS_* */
+	__u32 reserved;
+};
+
 #define ASH_CTL_INFO _IOR(0xA5, 1, struct ash_ctl_info)
 #define ASH_CTL_SYSTEM _IOW(0xA5, 2, struct ash_ctl_system)
 #define ASH_CTL_POOL _IOW(0xA5, 3, struct ash_ctl_pool)
@@ -216,5 +233,6 @@ struct ash_ctl_paths {
 #define ASH_CTL_DEVICES _IOW(0xA5, 10, struct ash_ctl_devices)
 #define ASH_CTL_ADDRESSES _IOW(0xA5, 11, struct ash_ctl_addresses)
 #define ASH_CTL_PATHS _IOWR(0xA5, 12, struct ash_ctl_paths)
+#define ASH_CTL_KEYS _IOW(0xA5, 13, struct ash_ctl_keys)
 
 #endif

@@ -15,6 +15,7 @@
 #include "common/map/map.h"
 #include "proto/uapi/ashlar_ctl.h"
 #include "sdc/agent/devices.h"
+#include "sdc/agent/keys.h"
 #include "sdc/agent/paths.h"
 
 #define OPEN_MS 30000u
@@ -57,6 +58,7 @@ struct agent {
 	bool stranger;	   /* the module serves another system */
 	bool look;	   /* at what the module says of its devices */
 	uint64_t version;  /* of the map that was told */
+	struct agent_keys keys;
 	struct rows *rows;
 	struct ash_list volumes;
 	struct ash_ctl_row batch[ASH_CTL_ROWS_MAX];
@@ -211,7 +213,8 @@ static bool tell_map(struct agent *a, const struct ash_map *map)
 					.place_version = ash_map_place_version(map)};
 	const struct ash_map_pool *pool = NULL;
 
-	if (!tell_system(a, map) || !tell_addresses(a, map) || !tell_devices(a, map))
+	if (!tell_system(a, map) || !keys_send(&a->keys, a->ctl, a->sdc) ||
+	    !tell_addresses(a, map) || !tell_devices(a, map))
 		return false;
 	while ((pool = ash_map_next_pool(map, pool ? pool->id : 0)))
 		if (!tell_rows(a, map, pool))
@@ -527,7 +530,9 @@ void agent_turn(struct agent *a)
 {
 	const struct ash_map *map = sdc_map(a->sdc);
 
-	if (!sdc_id(a->sdc) || ash_map_version(map) == 0 || ash_map_version(map) == a->version)
+	if (!sdc_id(a->sdc) || ash_map_version(map) == 0)
+		return;
+	if (ash_map_version(map) == a->version && !keys_changed(&a->keys, a->sdc))
 		return;
 	if (!tell_map(a, map))
 		return;

@@ -179,6 +179,8 @@ static void on_push(void *owner, const Pb__Push *push)
 
 	if (push->p_case == PB__PUSH__P_MAP && !sdc->stopping)
 		take_map(sdc, push->map);
+	else if (push->p_case == PB__PUSH__P_DATA_KEYS && !sdc->stopping)
+		sdc_keys_update(sdc, push->data_keys);
 }
 
 /* ------------------------------------------------------------ registration */

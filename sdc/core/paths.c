@@ -15,6 +15,29 @@ static void identify(struct ash_monitor *monitor, struct ash_hello *hello)
 	hello->reactor = peer->reactor;
 }
 
+static uint64_t domain_of(const struct ash_map *map, uint64_t id)
+{
+	const struct ash_map_sds *sds = ash_map_sds(map, id);
+	const struct ash_map_pool *pool = NULL;
+
+	if (sds)
+		return sds->domain;
+	/* A row from an SDS can name a primary that is not in the map yet. */
+	while ((pool = ash_map_next_pool(map, pool ? pool->id : 0)))
+		for (const struct ash_row *row = pool->rows; row < pool->rows + pool->pg_count;
+		     row++)
+			if (row->primary < row->replicas && row->replica[row->primary].sds == id)
+				return pool->domain;
+	return 0;
+}
+
+static void keys(struct ash_monitor *monitor, struct ash_auth_keys *ret_keys)
+{
+	const struct sdc_peer *peer = ash_container_of(monitor, struct sdc_peer, monitor);
+
+	ash_keyring_get(&peer->sdc->keyring, domain_of(peer->sdc->map, peer->sds), ret_keys);
+}
+
 static void paths_changed(struct ash_monitor *monitor, bool news)
 {
 	struct sdc_peer *peer = ash_container_of(monitor, struct sdc_peer, monitor);
@@ -35,7 +58,7 @@ static void paths_changed(struct ash_monitor *monitor, bool news)
 void sdc_paths_init(struct sdc_peer *peer)
 {
 	static const struct ash_monitor_ops ops = {
-		.role = ASH_ROLE_SDC, .identify = identify, .changed = paths_changed};
+		.role = ASH_ROLE_SDC, .identify = identify, .keys = keys, .changed = paths_changed};
 	struct sdc *sdc = peer->sdc;
 
 	ash_monitor_init(&peer->monitor, &ops, sdc->port, sdc->map, peer->sds, sdc->cfg.transport);

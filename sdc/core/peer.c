@@ -345,31 +345,11 @@ void sdc_peer_enqueue(struct sdc_peer *peer, struct sdc_req *req)
 		sdc_peer_timer(peer);
 }
 
-static void hello_sent(struct ash_msg *msg)
-{
-}
-
-static struct ash_handshake handshake_of(const struct sdc_peer *peer)
-{
-	const struct sdc *sdc = peer->sdc;
-
-	return (struct ash_handshake){
-		.system = ash_map_system_uuid(sdc->map),
-		.sdc = sdc->id,
-		.session = sdc->session,
-		.sds = peer->sds,
-		.dr_epoch = ash_map_dr_epoch(sdc->map),
-		.queue = sdc->cfg.queue,
-		.reactor = peer->reactor,
-		.path = peer->path,
-	};
-}
-
 static void on_up(struct ash_conn *conn)
 {
 	struct sdc_peer *peer = conn->owner;
 	struct sdc *sdc = peer->sdc;
-	struct ash_handshake handshake;
+	struct ash_hello hello = ash_monitor_identity(&peer->monitor);
 
 	if (peer->state != PEER_CONNECTING)
 		return;
@@ -377,27 +357,21 @@ static void on_up(struct ash_conn *conn)
 		sdc_renew(sdc);
 		return;
 	}
-	handshake = handshake_of(peer);
+	hello.path = peer->path;
 	peer->raise = false;
 	peer->state = PEER_HELLO;
-	peer->hello = (struct ash_msg){
-		.data = (uint8_t *)&peer->hello_wire,
-		.data_bytes = sizeof(peer->hello_wire),
-		.sent = hello_sent,
-	};
-	ash_handshake_request(&handshake, &peer->hello.h, &peer->hello_wire);
-	ash_conn_send(conn, &peer->hello);
+	ash_greeting_start(&peer->greeting, &peer->monitor, conn, &hello);
 	sdc_peer_timer(peer);
 }
 
 /* ------------------------------------------------------------ receiving */
 
-static void refuse(struct sdc_peer *peer, const char *why, int bytes)
+static void refuse(struct sdc_peer *peer, const char *why)
 {
 	if (sdc_now(peer->sdc) - peer->told_ns > 10 * SEC || !peer->told_ns) {
 		peer->told_ns = sdc_now(peer->sdc);
-		sdc_trace(peer->sdc, ASH_LOG_WARN, "event=hello_failed sds=%llu why=\"%.*s\"",
-			  (unsigned long long)peer->sds, bytes, why);
+		sdc_trace(peer->sdc, ASH_LOG_WARN, "event=hello_failed sds=%llu why=\"%s\"",
+			  (unsigned long long)peer->sds, why);
 	}
 	ash_monitor_failed(&peer->monitor, &peer->use, -EPROTO);
 	if (peer->failures < ASH_HANDSHAKE_FAILURES)
@@ -409,23 +383,15 @@ static void refuse(struct sdc_peer *peer, const char *why, int bytes)
 static void on_hello(struct sdc_peer *peer, struct ash_msg *msg)
 {
 	struct sdc *sdc = peer->sdc;
-	struct ash_handshake handshake = handshake_of(peer);
+	char why[ASH_GREETING_ERROR_BYTES];
+	int err = ash_greeting_receive(&peer->greeting, peer->conn, msg, why);
 	struct ash_list *l;
 
-	switch (ash_handshake_check(&handshake, &msg->h, msg->data, msg->data_bytes,
-				    &peer->monitor.features)) {
-	case ASH_HANDSHAKE_OK:
-		break;
-	case ASH_HANDSHAKE_NOT_HELLO:
-		refuse(peer, "not a HELLO", 32);
+	if (err == -EPROTO)
+		refuse(peer, why);
+	if (err)
 		return;
-	case ASH_HANDSHAKE_REFUSED:
-		refuse(peer, (const char *)msg->data, (int)(msg->data_bytes & 255));
-		return;
-	case ASH_HANDSHAKE_WRONG_PEER:
-		refuse(peer, "a different SDS answers at this address", 64);
-		return;
-	}
+	peer->monitor.features = peer->greeting.handshake.features;
 	peer->state = PEER_UP;
 	ash_monitor_heard(&peer->monitor, &peer->use);
 	sdc_paths_report_soon(sdc);

@@ -239,6 +239,7 @@ void sdc_abandon(struct sdc *sdc)
 	while (!ash_list_empty(&sdc->vols))
 		sdc_vol_free(ash_list_first(&sdc->vols, struct sdc_vol, link));
 	ash_htab_done(&sdc->peer_by_key);
+	ash_keyring_done(&sdc->keyring);
 	ash_map_free(sdc->map);
 	free(sdc->req);
 	free(sdc->bucket);

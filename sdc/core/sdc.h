@@ -145,6 +145,8 @@ void sdc_block_status(struct sdc_vol *vol, uint64_t offset, uint64_t bytes,
  */
 struct ash_map;
 struct ash_row;
+struct ash_keyring;
+const struct ash_keyring *sdc_keyring(const struct sdc *sdc);
 const struct ash_map *sdc_map(const struct sdc *sdc);
 uint64_t sdc_id(const struct sdc *sdc);
 void sdc_fetch_map(struct sdc *sdc);

@@ -14,6 +14,7 @@
 
 #include "common/base/htab.h"
 #include "common/base/list.h"
+#include "common/map/keyring.h"
 #include "common/map/map.h"
 #include "common/map/path_monitor.h"
 #include "common/shared/client/flush_round.h"
@@ -141,8 +142,7 @@ struct sdc_peer {
 	uint64_t gone_ns;   /* since when there is no connection that works, 0 = there is or nobody
 			       tries */
 	uint64_t wanted_ns; /* last time that it was lost and a request was for it */
-	struct ash_msg hello;
-	struct ash_wire_hello hello_wire;
+	struct ash_greeting greeting;
 };
 
 /* One SDS in a flush round. */
@@ -208,6 +208,7 @@ struct sdc {
 	struct ash_ctl *ctl;
 	struct sdc_cfg cfg;
 	struct ash_map *map;
+	struct ash_keyring keyring;
 	uint64_t id;	    /* of this SDC, 0 until registered */
 	uint32_t older_ids; /* in a row, from MDMs */
 	uint64_t session;
@@ -404,5 +405,8 @@ bool sdc_flush_needed(const struct sdc *sdc, const struct ash_map_pool *pool);
 
 /* status.c */
 void sdc_status_reply(struct sdc_req *req, const uint8_t *states, uint32_t blocks);
+
+/* keys.c */
+void sdc_keys_update(struct sdc *sdc, const Pb__DataKeys *keys);
 
 #endif

@@ -42,6 +42,7 @@ void sds_wire(struct sds *s, struct sds_layers *layers)
 	s->pg_events = &pg_events;
 	s->sync_events = &sync_events;
 	s->network = &layers->network;
+	ash_list_init(&s->network->unverified);
 	s->repair = &layers->repair;
 	s->control = &layers->control;
 }

@@ -30,6 +30,7 @@ function(ashlar_fuzz_target name)
 endfunction()
 
 ashlar_fuzz_target(wire SOURCES mapcheck.c LIBS ashlar_map)
+ashlar_fuzz_target(auth SOURCES ../unit/sds/auth_rig.c LIBS ashlar_sds_core)
 ashlar_fuzz_target(rdma LIBS ashlar_io)
 ashlar_fuzz_target(mgmt FORMAT SOURCES mapcheck.c LIBS ashlar_map)
 ashlar_fuzz_target(mdm FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)

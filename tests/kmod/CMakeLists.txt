@@ -13,13 +13,13 @@ endforeach()
 add_library(ashlar_kmod_engine STATIC
   ${kmod}/engine.c ${kmod}/conn.c ${kmod}/detour.c ${kmod}/flush.c ${kmod}/limit.c ${kmod}/tcp.c ${kmod}/reply.c
   ${kmod}/map.c ${kmod}/data.c ${kmod}/address.c ${kmod}/flow.c ${kmod}/link.c ${kmod}/paths.c ${kmod}/volume.c
-  ${kmod}/worker.c)
+  ${kmod}/worker.c ${kmod}/keys.c)
 target_include_directories(ashlar_kmod_engine BEFORE PUBLIC ${headers} PUBLIC ${kmod})
 target_link_libraries(ashlar_kmod_engine PUBLIC ashlar_flags)
 
 ashlar_program(ashlar-kmodsim main.c run.c map.c store.c net.c sds.c sds_op.c kernel.c socket.c agent.c load.c
-  faults.c rdma.c)
-target_link_libraries(ashlar-kmodsim PRIVATE ashlar_kmod_engine ashlar_simworld ashlar_base)
+  faults.c rdma.c auth.c)
+target_link_libraries(ashlar-kmodsim PRIVATE ashlar_kmod_engine ashlar_simworld ashlar_map ashlar_base)
 
 # kmod_test(NAME arguments...)
 function(kmod_test name)

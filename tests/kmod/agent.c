@@ -132,6 +132,7 @@ void ask_event(u32 events)
 static void come_back(struct sim_event *event)
 {
 	away = false;
+	km_auth_rotate();
 	ask_event(ASH_CTL_EV_WANT_MAP | ASH_CTL_EV_VOLUME);
 }
 
@@ -189,6 +190,7 @@ void km_agent_start(void)
 		sim_fail(&km_world, "agent", "the module does not start");
 		return;
 	}
+	km_auth_start();
 	tell_devices();
 	tell_rows();
 	for (unsigned i = 0; i < km_plan.volumes; i++) {

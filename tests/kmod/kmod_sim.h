@@ -13,6 +13,7 @@
 #ifndef ASHLAR_TESTS_KMOD_SIM_H
 #define ASHLAR_TESTS_KMOD_SIM_H
 
+#include "common/shared/auth.h"
 #include "common/shared/wire_codec.h"
 #include "tests/sim/history.h"
 
@@ -201,6 +202,8 @@ void km_link_ask(const struct km_link *l, struct km_link_state *ret_state);
 
 /* The server's end. */
 struct km_end {
+	struct ash_hello hello;
+	struct ash_auth_proofs proofs;
 	uint8_t *in; /* what has come */
 	uint32_t have, room;
 	unsigned sds, route;
@@ -295,5 +298,12 @@ struct km_outcome {
 /* Once in a process: a module cannot be loaded twice. */
 void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, bool trace,
 	    struct km_outcome *ret_outcome);
+
+/* auth.c */
+void km_auth_start(void);
+void km_auth_rotate(void);
+/* Encodes the reply to @end->hello, and sets @end->proofs. Return: the reply's size. */
+uint32_t km_auth_challenge(struct km_end *end, const uint8_t *request, uint32_t bytes,
+			   struct ash_wire_auth_hello *ret_reply);
 
 #endif

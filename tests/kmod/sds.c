@@ -185,39 +185,57 @@ static void close_earlier(struct km_link *l, void *arg)
 	km_link_end_close(l, 0);
 }
 
-static void on_hello(struct km_link *l, const struct ash_hdr *h, const uint8_t *data,
-		     uint32_t bytes)
+static void answer_handshake(struct km_link *l, const struct ash_hdr *h, uint16_t status,
+			     const void *payload, uint32_t bytes)
+{
+	struct ash_hdr answer = {.op = h->op,
+				 .flags = ASH_F_REPLY,
+				 .status = status,
+				 .tag = h->tag,
+				 .length = bytes};
+	uint8_t out[ASH_HDR_BYTES + sizeof(struct ash_wire_auth_hello)];
+
+	ash_hdr_encode(&answer, NULL, out);
+	memcpy(out + ASH_HDR_BYTES, payload, bytes);
+	km_link_answer(l, out, ASH_HDR_BYTES + bytes);
+}
+
+static void admit(struct km_link *l, const struct ash_hdr *h, const void *reply, uint32_t bytes)
 {
 	struct km_end *end = km_link_end(l);
-	struct ash_hdr answer = {.op = ASH_OP_HELLO, .flags = ASH_F_REPLY, .tag = h->tag};
-	uint8_t out[ASH_HDR_BYTES + sizeof(struct ash_wire_hello)];
-	struct ash_hello hello;
+	struct ash_hello hello = end->hello;
 	uint16_t *path;
 
-	if (ash_hello_decode(data, bytes, &hello)) {
-		sim_fail(&km_world, "protocol", "a HELLO of %u bytes is none", bytes);
-		return;
-	}
 	if (km_plan.canary == KM_CANARY_QUEUE)
 		hello.queue += (uint16_t)(end->route << 8);
 	hello.session += hello.queue;
 	path = km_sds_path(end->sds, hello.session);
 	if (hello.path < *path) {
-		answer.status = ASH_ST_REFUSED;
-		ash_hdr_encode(&answer, NULL, out);
-		km_link_answer(l, out, ASH_HDR_BYTES);
+		answer_handshake(l, h, ASH_ST_REFUSED, "", 0);
 		return;
 	}
 	*path = hello.path;
 	end->session = hello.session;
 	end->greeted = true;
 	km_links_each(close_earlier, l);
-	hello.sender_kind = ASH_SENDER_SDS;
-	hello.sender = end->sds;
-	answer.length = sizeof(struct ash_wire_hello);
-	ash_hdr_encode(&answer, NULL, out);
-	ash_hello_encode(&hello, (struct ash_wire_hello *)(void *)(out + ASH_HDR_BYTES));
-	km_link_answer(l, out, sizeof(out));
+	answer_handshake(l, h, ASH_ST_OK, reply, bytes);
+}
+
+static void on_hello(struct km_link *l, const struct ash_hdr *h, const uint8_t *data,
+		     uint32_t bytes)
+{
+	struct km_end *end = km_link_end(l);
+	struct ash_wire_auth_hello reply;
+
+	if (ash_hello_decode(data, bytes, &end->hello)) {
+		sim_fail(&km_world, "protocol", "a HELLO of %u bytes is none", bytes);
+		return;
+	}
+	bytes = km_auth_challenge(end, data, bytes, &reply);
+	if (end->hello.auth_kind)
+		answer_handshake(l, h, ASH_ST_OK, &reply, bytes);
+	else
+		admit(l, h, &reply, bytes);
 }
 
 static void on_ping(struct km_link *l, struct ash_hdr h)
@@ -276,8 +294,10 @@ static uint32_t take_message(struct km_link *l, const struct km_end *end)
 	check_sums(&h, payload, crcs);
 	if (h.op == ASH_OP_HELLO)
 		on_hello(l, &h, payload, bytes);
+	else if (h.op == ASH_OP_AUTH && ash_auth_proof_matches(end->proofs.sender, payload, bytes))
+		admit(l, &h, end->proofs.server, sizeof(end->proofs.server));
 	else if (!end->greeted)
-		sim_fail(&km_world, "protocol", "a request came before HELLO");
+		sim_fail(&km_world, "protocol", "a request came before a valid handshake");
 	else if (h.op == ASH_OP_PING)
 		on_ping(l, h);
 	else

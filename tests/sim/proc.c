@@ -72,6 +72,12 @@ static uint64_t port_rand(struct ash_port *port)
 	return sim_rand(sim_container(port, struct sim_proc, port)->w);
 }
 
+static void port_random_bytes(struct ash_port *port, void *to, size_t bytes)
+{
+	for (size_t i = 0; i < bytes; i++)
+		((uint8_t *)to)[i] = (uint8_t)port_rand(port);
+}
+
 static void port_trace(struct ash_port *port, int level, const char *line)
 {
 	struct sim_proc *p = sim_container(port, struct sim_proc, port);
@@ -241,6 +247,7 @@ struct sim_proc *sim_proc_new(struct sim_host *host, const char *name, size_t bu
 	p->port.timers = &p->timers;
 	p->port.now_ns = port_now;
 	p->port.rand64 = port_rand;
+	p->port.random_bytes = port_random_bytes;
 	p->port.trace = port_trace;
 	p->port.post = port_post;
 	p->port.turn_ns = sim_host_clock(host);

@@ -126,6 +126,10 @@ static bool begin_message(struct qp *qp, const struct ash_rdma_envelope *env, co
 	}
 	m = net_msg_alloc(qp->c.net);
 	why = decode_head(body + rx->consumed, env->length - rx->consumed, m);
+	if (!why && qp->c.unverified &&
+	    (env->kind != ASH_RDMA_PLAIN || !net_msg_fits_handshake(m->crcs, m->data_bytes) ||
+	     net_msg_head_bytes(m) + m->data_bytes > env->length - rx->consumed))
+		why = "data or a fragmented message before the handshake";
 	if (why) {
 		net_msg_free(qp->c.net, m);
 		return violation(qp, why);

@@ -1,74 +1,114 @@
 /* SPDX-License-Identifier: GPL-2.0-only OR MIT */
-/* A client's handshake with an SDS, shared by libashlar and the kernel module. Pure. */
+/* The connecting side of a data connection's handshake, for user space and the module. Pure. */
 #ifndef ASHLAR_COMMON_SHARED_CLIENT_HELLO_H
 #define ASHLAR_COMMON_SHARED_CLIENT_HELLO_H
 
-#ifdef __KERNEL__
-#include <linux/string.h>
-#else
-#include <string.h>
-#endif
-
-#include "common/shared/wire_codec.h"
+#include "common/shared/auth.h"
 
 /* A failed handshake counts as this many connection failures, which selects the longest backoff. */
 #define ASH_HANDSHAKE_FAILURES 8U
 
 struct ash_handshake {
-	const uint8_t *system; /* UUID, 16 bytes */
-	uint64_t sdc, session, sds;
-	uint32_t dr_epoch;
-	uint16_t queue, reactor, path;
+	struct ash_auth_keys keys; /* set before ash_handshake_begin() */
+	uint64_t features;	   /* that both sides support */
+	uint64_t generation;	   /* that the SDS selected; 0: none */
+	/* Private. */
+	uint64_t sds;
+	struct ash_wire_auth_hello request;
+	struct ash_auth_proofs proofs;
 };
 
-static inline void ash_handshake_request(const struct ash_handshake *hs, struct ash_hdr *ret_h,
-					 struct ash_wire_hello *ret_payload)
+/*
+ * @self: the sender's identity; versions and features are filled in here.
+ * @nonce: fresh random bytes; unused without keys.
+ */
+static inline void ash_handshake_begin(struct ash_handshake *hs, struct ash_hello self,
+				       uint64_t sds, const uint8_t nonce[ASH_AUTH_NONCE_BYTES])
 {
-	struct ash_hello hello = {
-		.version_min = ASH_WIRE_VERSION_MIN,
-		.version_max = ASH_WIRE_VERSION,
-		.sender_kind = ASH_SENDER_SDC,
-		.dr_epoch = hs->dr_epoch,
-		.sender = hs->sdc,
-		.session = hs->session,
-		.features = ASH_FEATURES_KNOWN,
-		.queue = hs->queue,
-		.reactor = hs->reactor,
-		.path = hs->path,
-	};
+	self.version_min = ASH_WIRE_VERSION_MIN;
+	self.version_max = ASH_WIRE_VERSION;
+	self.features = ASH_FEATURES_KNOWN;
+	hs->sds = sds;
+	hs->generation = 0;
+	ash_auth_hello_encode(self, &hs->keys.offer, nonce, &hs->request);
+}
 
-	memcpy(hello.system, hs->system, sizeof(hello.system));
-	ash_hello_encode(&hello, ret_payload);
-	*ret_h = (struct ash_hdr){.op = ASH_OP_HELLO,
-				  .path = hs->path,
-				  .node = hs->sds,
-				  .length = sizeof(*ret_payload)};
+/* The message to send next. Return: its payload, which lies in @hs. */
+static inline void *ash_handshake_request(struct ash_handshake *hs, struct ash_hdr *ret_h)
+{
+	const struct ash_wire_hello *hello = &hs->request.hello;
+
+	*ret_h = (struct ash_hdr){.path = ash_get16(hello->path), .node = hs->sds};
+	if (hs->generation) {
+		ret_h->op = ASH_OP_AUTH;
+		ret_h->length = sizeof(hs->proofs.sender);
+		return hs->proofs.sender;
+	}
+	ret_h->op = ASH_OP_HELLO;
+	ret_h->length = (uint32_t)sizeof(*hello) + ash_get32(hello->auth_bytes);
+	return &hs->request;
 }
 
 enum ash_handshake_result {
 	ASH_HANDSHAKE_OK,
+	ASH_HANDSHAKE_CONTINUE, /* send ash_handshake_request() */
 	ASH_HANDSHAKE_NOT_HELLO,
 	ASH_HANDSHAKE_REFUSED,	  /* the payload is the reason, as unterminated text */
 	ASH_HANDSHAKE_WRONG_PEER, /* not the expected SDS of the expected system */
+	ASH_HANDSHAKE_UNVERIFIED, /* the peer did not prove that it has the domain's secret */
 };
 
-/* Checks the first message of a connection. @ret_features: those both sides support. */
-static inline enum ash_handshake_result ash_handshake_check(const struct ash_handshake *hs,
-							    const struct ash_hdr *h,
-							    const void *payload, size_t bytes,
-							    uint64_t *ret_features)
+static inline enum ash_handshake_result ash_handshake_check_hello(struct ash_handshake *hs,
+								  const void *payload, size_t bytes)
 {
+	struct ash_auth_offer selected;
 	struct ash_hello hello;
+	int key;
 
-	if (h->op != ASH_OP_HELLO || !(h->flags & ASH_F_REPLY))
+	if (ash_hello_decode(payload, bytes, &hello) || hello.sender_kind != ASH_SENDER_SDS ||
+	    hello.sender != hs->sds ||
+	    memcmp(hello.system, hs->request.hello.system, sizeof(hello.system)) != 0)
+		return ASH_HANDSHAKE_WRONG_PEER;
+	if (!ash_auth_offer_decode(&hello, payload, bytes, &selected))
+		return ASH_HANDSHAKE_UNVERIFIED;
+	hs->features = hello.features & ASH_FEATURES_KNOWN;
+	if (!selected.generation[0])
+		return hs->keys.required ? ASH_HANDSHAKE_UNVERIFIED : ASH_HANDSHAKE_OK;
+	key = ash_auth_offer_find(&hs->keys.offer, selected.generation[0]);
+	if (key < 0 || !ash_auth_prove(hs->keys.key[key], &hs->request, payload, &hs->proofs))
+		return ASH_HANDSHAKE_UNVERIFIED;
+	hs->generation = selected.generation[0];
+	return ASH_HANDSHAKE_CONTINUE;
+}
+
+/* Checks the reply to the last request. */
+static inline enum ash_handshake_result ash_handshake_check(struct ash_handshake *hs,
+							    const struct ash_hdr *h,
+							    const void *payload, size_t bytes)
+{
+	if (h->op != (hs->generation ? ASH_OP_AUTH : ASH_OP_HELLO) || !(h->flags & ASH_F_REPLY))
 		return ASH_HANDSHAKE_NOT_HELLO;
 	if (h->status != ASH_ST_OK)
 		return ASH_HANDSHAKE_REFUSED;
-	if (ash_hello_decode(payload, bytes, &hello) || hello.sender_kind != ASH_SENDER_SDS ||
-	    hello.sender != hs->sds || memcmp(hello.system, hs->system, sizeof(hello.system)) != 0)
-		return ASH_HANDSHAKE_WRONG_PEER;
-	*ret_features = hello.features & ASH_FEATURES_KNOWN;
-	return ASH_HANDSHAKE_OK;
+	if (!hs->generation)
+		return ash_handshake_check_hello(hs, payload, bytes);
+	return ash_auth_proof_matches(hs->proofs.server, payload, bytes) ? ASH_HANDSHAKE_OK
+									 : ASH_HANDSHAKE_UNVERIFIED;
+}
+
+/* Must a connection that has sent HELLO be replaced, now that the sender has @keys? */
+static inline bool ash_handshake_outdated(const struct ash_handshake *hs,
+					  const struct ash_auth_keys *keys)
+{
+	const struct ash_auth_offer *offered = &hs->keys.offer;
+
+	if (offered->generation[0] != keys->offer.generation[0] ||
+	    offered->credential != keys->offer.credential)
+		return true;
+	if (hs->generation)
+		return ash_auth_offer_find(&keys->offer, hs->generation) < 0;
+	return offered->generation[1] != keys->offer.generation[1] ||
+	       (keys->required && !hs->keys.required);
 }
 
 #endif

@@ -187,6 +187,8 @@ void mdm_push(void *owner, const Pb__Push *push)
 
 	if (push->p_case == PB__PUSH__P_MAP)
 		take_map(s, push->map);
+	else if (push->p_case == PB__PUSH__P_DATA_KEYS)
+		auth_update(s, push->data_keys);
 	else if (push->p_case == PB__PUSH__P_NETWORK_TEST)
 		network_test_start(s, push->network_test);
 }
@@ -491,6 +493,7 @@ static void beat(struct sds *s, uint64_t now)
 	hb.session.data = s->cfg.session;
 	hb.session.len = 16;
 	hb.sds = s->self;
+	hb.data_auth = auth_report(s);
 	hb.io = sds_iostat_report_begin(s, now);
 	s->control->worst_turn_ms = 0;
 	req.r_case = PB__REQUEST__R_HEARTBEAT;

@@ -3,6 +3,7 @@
 #include "sds/core/control/network_test.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/clean.h"
@@ -22,7 +23,8 @@ struct network_test {
 	enum stage stage;
 	uint64_t peer, duration_ns, stage_ns, ping_ns, echoed_bytes;
 	unsigned in_flight;
-	struct ash_wire_hello hello;
+	struct ash_greeting greeting;
+	char refusal[ASH_GREETING_ERROR_BYTES + 32];
 	struct ash_hist round_trips;
 	Pb__NetworkResult result;
 };
@@ -41,7 +43,7 @@ static void report(struct sds *s, Pb__NetworkResult *result)
 	s->ctl->ops->call(s->ctl, &request, REPLY_TIMEOUT_MS, on_reported, NULL);
 }
 
-/* @error: a static string; empty for success. */
+/* @error: lives as long as the test; empty for success. */
 static void finish(struct network_test *test, const char *error)
 {
 	if (test->stage == STAGE_CLOSING)
@@ -111,33 +113,30 @@ static void on_up(struct ash_conn *conn)
 {
 	struct network_test *test = conn->owner;
 	struct sds *s = test->s;
-	/* A session of its own, so that the peer closes none of the regular probe connections. */
-	struct ash_hello hello = {.version_min = ASH_WIRE_VERSION_MIN,
-				  .version_max = ASH_WIRE_VERSION,
-				  .sender_kind = ASH_SENDER_SDS,
-				  .dr_epoch = ash_map_dr_epoch(s->map),
-				  .sender = s->self,
-				  .session = s->port->rand64(s->port),
-				  .features = ASH_FEATURES_KNOWN,
-				  .queue = ASH_QUEUE_PROBE};
+	struct ash_monitor *monitor = &peer_get(s, test->peer)->monitor;
+	struct ash_hello hello = ash_monitor_identity(monitor);
 
+	/* A session of its own, so that the peer closes none of the regular probe connections. */
+	hello.session = s->port->rand64(s->port);
+	hello.queue = ASH_QUEUE_PROBE;
 	conn->buf_class = ASH_BUF_PEER;
-	memcpy(hello.system, ash_map_system_uuid(s->map), sizeof(hello.system));
-	ash_hello_encode(&hello, &test->hello);
-	send_request(test, ASH_OP_HELLO, &test->hello, sizeof(test->hello));
+	ash_greeting_start(&test->greeting, monitor, conn, &hello);
 }
 
 static void on_hello(struct network_test *test, const struct ash_msg *msg, uint64_t now)
 {
-	struct ash_hello hello;
+	char why[ASH_GREETING_ERROR_BYTES];
+	int err = ash_greeting_receive(&test->greeting, test->conn, msg, why);
 
-	if (msg->h.op != ASH_OP_HELLO || msg->h.status != ASH_ST_OK ||
-	    ash_hello_decode(msg->data, msg->data_bytes, &hello) || hello.sender != test->peer) {
-		finish(test, "handshake failed; another SDS may have this address");
+	if (err == -EINPROGRESS)
+		return;
+	if (err) {
+		snprintf(test->refusal, sizeof(test->refusal), "handshake failed; %s", why);
+		finish(test, test->refusal);
 		return;
 	}
 	test->result.reachable = true;
-	if (!(hello.features & ASH_FEATURE_PROBE)) {
+	if (!(test->greeting.handshake.features & ASH_FEATURE_PROBE)) {
 		finish(test, "the peer's release does not support network tests");
 		return;
 	}
@@ -184,7 +183,7 @@ static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 	uint64_t now = sds_now(test->s);
 
 	restart_timer(test);
-	test->in_flight--;
+	test->in_flight -= test->stage != STAGE_HELLO;
 	if (test->stage == STAGE_HELLO)
 		on_hello(test, msg, now);
 	else if (msg->h.op != ASH_OP_PING || msg->h.status != ASH_ST_OK)

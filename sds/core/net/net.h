@@ -47,8 +47,7 @@ struct sds_link {
 	uint64_t began_ns;
 	struct ash_list waiting, inflight; /* sds_preq */
 	struct ash_timer timer;
-	struct ash_msg hello;
-	struct ash_wire_hello hello_wire;
+	struct ash_greeting greeting;
 };
 
 enum preq_state { PREQ_IDLE, PREQ_DELAYED, PREQ_QUEUED, PREQ_RETURNING, PREQ_SENT };
@@ -144,6 +143,8 @@ struct sds_session {
 	struct ash_wire_lease grant_wire;
 	bool grant_out;
 	uint64_t arrived; /* of a client: ash_conn_arrived() when the clients were asked */
+	struct sds_claim claim;
+	struct ash_list unverified;
 };
 
 /* ------------------------------------------------------------ interface */
@@ -169,6 +170,9 @@ void session_accept(struct ash_net *net, struct ash_conn *conn); /* see sds_on_a
 void session_turn(struct sds *s);
 void session_tick(struct sds *s, uint64_t now);
 void session_put(struct sds_session *ses);
+void session_close(struct sds_session *ses);
+/* The handshake has succeeded: lifts the limits on unverified connections. */
+void session_verified(struct sds_session *ses);
 void session_close_all(struct sds *s);
 void session_free_all(struct sds *s);
 /* One reference more, of the sender that @h names. */
@@ -190,6 +194,8 @@ struct sds_peer *peer_get(struct sds *s, uint64_t sds);
 struct sds_peer *peer_find(const struct sds *s, uint64_t sds);
 void peer_tick(struct sds *s, uint64_t now);
 bool peer_silent(const struct sds_peer *peer, uint64_t now);
+/* Links that are waiting to reconnect try at once. */
+void peer_reset_backoff(struct sds_peer *peer);
 void peer_close_all(struct sds *s);
 void peer_free_all(struct sds *s);
 void peer_refresh(struct sds *s); /* endpoints and sharing, after the map moved */

@@ -24,6 +24,11 @@ static void identify(struct ash_monitor *monitor, struct ash_hello *hello)
 	hello->queue = s->cfg.reactor;
 }
 
+static void keys(struct ash_monitor *monitor, struct ash_auth_keys *ret_keys)
+{
+	auth_own_keys(ash_container_of(monitor, struct sds_peer, monitor)->s, ret_keys);
+}
+
 void paths_survey(struct sds *s)
 {
 	if (sds_now(s) < s->network->next_survey_ns)
@@ -66,7 +71,7 @@ static void paths_changed(struct ash_monitor *monitor, bool news)
 void paths_init_peer(struct sds_peer *peer)
 {
 	static const struct ash_monitor_ops ops = {
-		.role = ASH_ROLE_SDS, .identify = identify, .changed = paths_changed};
+		.role = ASH_ROLE_SDS, .identify = identify, .keys = keys, .changed = paths_changed};
 	struct sds *s = peer->s;
 
 	ash_monitor_init(&peer->monitor, &ops, s->port, s->map, peer->sds, s->cfg.transport);

@@ -4,6 +4,7 @@
 #define ASHLAR_SDS_CORE_PATHS_H
 
 #include "common/map/path_monitor.h"
+#include "sds/core/net/auth.h"
 
 struct sds;
 struct sds_peer;
@@ -21,6 +22,9 @@ struct sds_network {
 	uint64_t next_listen_ns, next_survey_ns, next_report_ns, reported_ns;
 	bool report_due;
 	struct network_test *test; /* NULL unless one is running */
+	struct sds_auth auth;
+	struct ash_list unverified; /* sessions, oldest first */
+	uint32_t unverified_count;
 };
 
 void paths_init_peer(struct sds_peer *peer);

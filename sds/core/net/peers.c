@@ -216,40 +216,19 @@ void link_close(struct sds_link *link)
 	ash_conn_close(link->conn);
 }
 
-static void hello_sent(struct ash_msg *msg)
-{
-}
-
 static void on_up(struct ash_conn *conn)
 {
 	struct sds_link *link = conn->owner;
-	struct sds *s = link->peer->s;
-	struct ash_hello hello = {
-		.version_min = ASH_WIRE_VERSION_MIN,
-		.version_max = ASH_WIRE_VERSION,
-		.sender_kind = ASH_SENDER_SDS,
-		.dr_epoch = ash_map_dr_epoch(s->map),
-		.sender = s->self,
-		.session = link->session,
-		.features = ASH_FEATURES_KNOWN,
-		.queue = (uint16_t)(s->cfg.reactor | link->queue),
-	};
+	struct ash_hello hello = ash_monitor_identity(&link->peer->monitor);
 
 	if (link->state != LINK_CONNECTING)
 		return;
 	conn->buf_class = ASH_BUF_PEER;
+	hello.session = link->session;
+	hello.queue |= link->queue;
 	hello.path = ++link->path;
-	memcpy(hello.system, ash_map_system_uuid(s->map), 16);
-	ash_hello_encode(&hello, &link->hello_wire);
 	link->state = LINK_HELLO;
-	link->hello = (struct ash_msg){.h = {.op = ASH_OP_HELLO,
-					     .path = link->path,
-					     .node = link->peer->sds,
-					     .length = sizeof(link->hello_wire)},
-				       .data = (uint8_t *)&link->hello_wire,
-				       .data_bytes = sizeof(link->hello_wire),
-				       .sent = hello_sent};
-	ash_conn_send(conn, &link->hello);
+	ash_greeting_start(&link->greeting, &link->peer->monitor, conn, &hello);
 }
 
 /* ------------------------------------------------------------ receiving */
@@ -257,15 +236,15 @@ static void on_up(struct ash_conn *conn)
 static void on_hello(struct sds_link *link, struct ash_msg *msg)
 {
 	struct sds *s = link->peer->s;
-	struct ash_hello hello;
+	char why[ASH_GREETING_ERROR_BYTES] = "its credentials were revoked";
+	int err = ash_greeting_receive(&link->greeting, link->conn, msg, why);
 	struct ash_list *l;
 
-	if (msg->h.op != ASH_OP_HELLO || !(msg->h.flags & ASH_F_REPLY) ||
-	    msg->h.status != ASH_ST_OK || ash_hello_decode(msg->data, msg->data_bytes, &hello) ||
-	    hello.sender_kind != ASH_SENDER_SDS || hello.sender != link->peer->sds ||
-	    memcmp(hello.system, ash_map_system_uuid(s->map), 16)) {
-		sds_trace(s, ASH_LOG_INFO, "event=peer_hello_failed peer=%llu status=%u",
-			  (unsigned long long)link->peer->sds, msg->h.status);
+	if (err == -EINPROGRESS)
+		return;
+	if (err || ash_keyring_is_revoked(&s->network->auth.keyring, link->peer->sds)) {
+		sds_trace(s, ASH_LOG_INFO, "event=peer_hello_failed peer=%llu status=%u why=\"%s\"",
+			  (unsigned long long)link->peer->sds, msg->h.status, why);
 		mdm_want_map(s);
 		ash_monitor_failed(&link->peer->monitor, &link->use, -EPROTO);
 		link_close(link);
@@ -273,7 +252,7 @@ static void on_hello(struct sds_link *link, struct ash_msg *msg)
 	}
 	link->state = LINK_UP;
 	link->failures = 0;
-	link->peer->features = link->peer->monitor.features = hello.features;
+	link->peer->features = link->peer->monitor.features = link->greeting.handshake.features;
 	ash_monitor_heard(&link->peer->monitor, &link->use);
 	s->network->report_due = true;
 	ash_timer_cancel(s->port->timers, &link->timer);
@@ -416,6 +395,22 @@ struct sds_peer *peer_get(struct sds *s, uint64_t sds)
 bool peer_silent(const struct sds_peer *peer, uint64_t now)
 {
 	return peer->mtu_blocked_ns || now >= peer->heard_ns + peer->way_ns + SILENT_MS * MS;
+}
+
+static void link_reset_backoff(struct sds_link *link)
+{
+	struct sds *s = link->peer->s;
+
+	link->failures = 0;
+	if (link->state == LINK_BACKOFF && !s->stopping)
+		ash_timer_set(s->port->timers, &link->timer, sds_now(s));
+}
+
+void peer_reset_backoff(struct sds_peer *peer)
+{
+	link_reset_backoff(&peer->data);
+	link_reset_backoff(&peer->ctl);
+	link_reset_backoff(&peer->relay);
 }
 
 void peer_refresh(struct sds *s)

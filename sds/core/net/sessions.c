@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /*
- * Incoming connections: HELLO, who sends, and the backlog. The highest path of each sender's
+ * Incoming connections: who sends, and the backlog. The highest path of each sender's
  * queue is kept beyond its connections, so that a late one cannot bring back what was superseded.
  */
 #include <errno.h>
@@ -189,133 +189,20 @@ void session_count_clients(struct sds *s, uint32_t *ret_reached, uint32_t *ret_l
 	*ret_lost = count[1];
 }
 
-/* ------------------------------------------------------------ HELLO */
-
-static const char *check_hello(struct sds *s, const struct ash_msg *msg, struct ash_hello *h)
-{
-	int err;
-
-	if (msg->h.op != ASH_OP_HELLO || (msg->h.flags & ASH_F_REPLY))
-		return "the first message has to be HELLO";
-	err = ash_hello_decode(msg->data, msg->data_bytes, h);
-	if (err)
-		return err == -EPROTONOSUPPORT ? "no common version of the protocol"
-					       : "malformed HELLO";
-	if (!s->self || s->stopping)
-		return s->stopping ? "this SDS is stopping"
-				   : "this SDS is not part of a system yet";
-	if (memcmp(h->system, ash_map_system_uuid(s->map), 16))
-		return "this SDS is part of another system";
-	/* Removed and added again it has another number, and its peers count their paths anew.
-	 * Those of the old one must not be taken for newer. */
-	if (msg->h.node && msg->h.node != s->self) {
-		mdm_want_map(s);
-		return "wrong SDS id";
-	}
-	if (h->auth_kind || h->auth_bytes)
-		return "this SDS does not support authentication";
-	if (h->sender_kind != ASH_SENDER_SDC && h->sender_kind != ASH_SENDER_SDS)
-		return "unknown kind of sender";
-	if (h->reactor != s->cfg.reactor)
-		return "wrong reactor";
-	if (h->sender_kind == ASH_SENDER_SDS && !ash_map_sds(s->map, h->sender)) {
-		mdm_want_map(s);
-		return "the sending SDS is not in our map";
-	}
-	return NULL;
-}
-
-static void refuse(struct sds_session *ses, struct ash_msg *msg, const char *why)
-{
-	struct sds *s = ses->s;
-	struct ash_buf *buf = ash_buf_get(s->port->bufs, 4096, ASH_BUF_PEER);
-
-	sds_trace(s, ASH_LOG_INFO, "event=hello_refused why=\"%s\"", why);
-	if (buf) {
-		memcpy(buf->base, why, strlen(why));
-		session_answer(ses, &msg->h, ASH_ST_REFUSED, 0, 0, buf, (uint32_t)strlen(why));
-	}
-	/* It reads the reason and closes; if it goes on instead, we do. */
-	ses->refused = true;
-}
-
-/* The sender has left them, perhaps without a word: what they keep is of its share. */
-static void close_earlier(const struct sds_session *ses)
-{
-	ash_list_each(l, &ses->s->sessions) {
-		struct sds_session *x = ash_container_of(l, struct sds_session, link);
-
-		if (x == ses || x->sender != ses->sender || !x->conn || x->closing)
-			continue;
-		x->closing = true;
-		ash_conn_close(x->conn);
-	}
-}
-
-static void on_hello(struct sds_session *ses, struct ash_msg *msg)
-{
-	struct sds *s = ses->s;
-	struct ash_hello h;
-	const char *why = check_hello(s, msg, &h);
-	struct ash_wire_hello wire;
-	struct ash_buf *buf;
-
-	if (why) {
-		refuse(ses, msg, why);
-		return;
-	}
-	ses->sender = session_sender_get(s, &h);
-	if (h.path < ses->sender->path) {
-		refuse(ses, msg, "a newer connection of this sender exists");
-		return;
-	}
-	ses->sender->path = h.path;
-	ses->features = h.features & ASH_FEATURES_KNOWN;
-	if (ASH_RULE(FENCE_PATH))
-		close_earlier(ses);
-	if (h.sender_kind == ASH_SENDER_SDS && !(h.queue & RELAY_QUEUE))
-		ses->conn->buf_class = ASH_BUF_COPIES;
-	ses->is_probe = (h.queue & ASH_QUEUE_PROBE) && (h.features & ASH_FEATURE_PROBE);
-	if (ses->is_probe) /* must not wait for the buffers that writes hold */
-		ses->conn->buf_class = ASH_BUF_PEER;
-	buf = ash_buf_get(s->port->bufs, 4096, ASH_BUF_PEER);
-	if (!buf) {
-		ses->closing = true;
-		ash_conn_close(ses->conn);
-		return;
-	}
-	h = (struct ash_hello){.version_min = ASH_WIRE_VERSION_MIN,
-			       .version_max = ASH_WIRE_VERSION,
-			       .sender_kind = ASH_SENDER_SDS,
-			       .dr_epoch = ash_map_dr_epoch(s->map),
-			       .sender = s->self,
-			       .session = s->session,
-			       .features = ses->features,
-			       .queue = s->cfg.reactor,
-			       .reactor = h.reactor,
-			       .path = h.path};
-	memcpy(h.system, ash_map_system_uuid(s->map), 16);
-	ash_hello_encode(&h, &wire);
-	memcpy(buf->base, &wire, sizeof(wire));
-	session_answer(ses, &msg->h, ASH_ST_OK, 0, 0, buf, sizeof(wire));
-}
-
 /* ------------------------------------------------------------ messages */
 
 static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 {
 	struct sds_session *ses = conn->owner;
 
-	if (ses->refused && !ses->closing) {
-		ses->closing = true;
-		ash_conn_close(conn);
-	}
+	if (ses->refused || (!ses->sender && (msg->h.flags & ASH_F_REPLY)))
+		session_close(ses);
 	if (ses->closing || (msg->h.flags & ASH_F_REPLY)) {
 		ash_msg_free(conn->net, msg);
 		return;
 	}
 	if (!ses->sender) {
-		on_hello(ses, msg);
+		handshake_message(ses, msg);
 		ash_msg_free(conn->net, msg);
 		return;
 	}
@@ -385,6 +272,30 @@ void session_turn(struct sds *s)
 
 /* ------------------------------------------------------------ life */
 
+static void leave_unverified(struct sds_session *ses)
+{
+	if (ash_list_empty(&ses->unverified))
+		return;
+	ash_list_remove(&ses->unverified);
+	ses->s->network->unverified_count--;
+}
+
+void session_verified(struct sds_session *ses)
+{
+	leave_unverified(ses);
+	ses->conn->unverified = false;
+	ses->s->network->auth.report_valid = false;
+}
+
+void session_close(struct sds_session *ses)
+{
+	if (!ses->conn || ses->closing)
+		return;
+	leave_unverified(ses);
+	ses->closing = true;
+	ash_conn_close(ses->conn);
+}
+
 void session_accept(struct ash_net *net, struct ash_conn *conn)
 {
 	struct sds *s = net->owner;
@@ -398,12 +309,15 @@ void session_accept(struct ash_net *net, struct ash_conn *conn)
 	ash_list_init(&ses->waits);
 	conn->events = &events;
 	conn->owner = ses;
-	conn->buf_class = ASH_BUF_SENT;
+	conn->buf_class = ASH_BUF_PEER; /* a handshake must not wait behind writes */
+	conn->unverified = true;
 	ash_list_push_back(&s->sessions, &ses->link);
-	if (s->stopping) {
-		ses->closing = true;
-		ash_conn_close(conn);
-	}
+	ash_list_push_back(&s->network->unverified, &ses->unverified);
+	if (++s->network->unverified_count > UNVERIFIED_MAX)
+		session_close(
+			ash_list_first(&s->network->unverified, struct sds_session, unverified));
+	if (s->stopping)
+		session_close(ses);
 }
 
 /* Each holds a descriptor. Without an end to that, whoever connects and says nothing would keep
@@ -413,14 +327,11 @@ void session_tick(struct sds *s, uint64_t now)
 	if (now < s->strangers_ns)
 		return;
 	s->strangers_ns = now + SEC;
-	ash_list_each(l, &s->sessions) {
-		struct sds_session *ses = ash_container_of(l, struct sds_session, link);
+	ash_list_each_safe(l, &s->network->unverified) {
+		struct sds_session *ses = ash_container_of(l, struct sds_session, unverified);
 
-		if ((ses->sender && !ses->refused) || ses->closing || !ses->conn ||
-		    now < ses->since_ns + STRANGER_MS * MS)
-			continue;
-		ses->closing = true;
-		ash_conn_close(ses->conn);
+		if (now >= ses->since_ns + STRANGER_MS * MS)
+			session_close(ses);
 	}
 }
 
@@ -453,6 +364,8 @@ static void on_down(struct ash_conn *conn, int reason)
 
 	ses->conn = NULL;
 	ses->closing = true;
+	leave_unverified(ses);
+	ses->s->network->auth.report_valid = false;
 	if (ses->is_probe && !ses->probed)
 		paths_survey(ses->s);
 	drop_backlog(ses);
@@ -462,20 +375,17 @@ static void on_down(struct ash_conn *conn, int reason)
 
 void session_close_all(struct sds *s)
 {
-	ash_list_each(l, &s->sessions) {
-		struct sds_session *ses = ash_container_of(l, struct sds_session, link);
-
-		if (ses->conn && !ses->closing) {
-			ses->closing = true;
-			ash_conn_close(ses->conn);
-		}
-	}
+	ash_list_each(l, &s->sessions)
+		session_close(ash_container_of(l, struct sds_session, link));
 }
 
 void session_free_all(struct sds *s)
 {
 	struct ash_list *l;
 
+	ash_list_init(&s->network->unverified);
+	s->network->unverified_count = 0;
+	ash_keyring_done(&s->network->auth.keyring);
 	while ((l = ash_list_pop(&s->sessions)))
 		free(ash_container_of(l, struct sds_session, link));
 	for (unsigned i = 0; s->sender_bucket && i < SENDER_BUCKETS; i++)

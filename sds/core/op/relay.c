@@ -134,6 +134,11 @@ struct sds_sender *relay_origin(struct sds_session *ses, const struct ash_msg *m
 		session_answer(ses, &msg->h, ASH_ST_NO_ROUTE, 0, msg->h.offset, NULL, 0);
 		return NULL;
 	}
+	/* The relaying SDS may not know of the revocation yet. */
+	if (ash_keyring_is_revoked(&s->network->auth.keyring, client.sender)) {
+		session_answer(ses, &msg->h, ASH_ST_RETRY, 0, msg->h.offset, NULL, 0);
+		return NULL;
+	}
 	origin = session_sender_get(s, &client);
 	if (msg->h.path > origin->path)
 		origin->path = msg->h.path;

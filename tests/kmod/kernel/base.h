@@ -54,6 +54,11 @@ void kernel_say(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
 u32 get_random_u32(void);
 u64 get_random_u64(void);
+static inline void get_random_bytes(void *to, size_t bytes)
+{
+	for (size_t i = 0; i < bytes; i++)
+		((u8 *)to)[i] = (u8)get_random_u32();
+}
 u32 crc32c(u32 crc, const void *data, size_t bytes);
 
 static inline bool is_power_of_2(u64 n)
@@ -87,6 +92,8 @@ void *kernel_alloc(size_t bytes, gfp_t flags); /* zeroed */
 #define kvcalloc(count, bytes, flags) kernel_alloc((count) * (bytes), flags)
 #define kvfree free
 #define kfree free
+#define kfree_sensitive free
+#define memzero_explicit explicit_bzero
 
 static inline void *kmemdup(const void *from, size_t bytes, gfp_t flags)
 {

@@ -376,6 +376,8 @@ int cli_show(const struct cli_args *a);
 int cli_remove(const struct cli_args *a);
 /* All of the verb's objects as a JSON array; or NULL and *ret_err. */
 json_t *cli_rows(const struct cli_args *a, struct ash_error *ret_err);
+/* Prints and frees such rows. Returns the exit code. */
+int cli_list_rows(const struct cli_args *a, json_t *rows);
 /* For objects with names: --names. */
 extern const struct cli_opt cli_list_opts[];
 

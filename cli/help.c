@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "cli/snapshot.h"
 
 const struct cli_verb *const cli_nouns[] = {
 	cli_status_verbs,
@@ -19,6 +20,8 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_pool_verbs,
 	cli_device_verbs,
 	cli_volume_verbs,
+	cli_snapshot_verbs,
+	cli_snapshot_policy_verbs,
 	cli_sdc_verbs,
 	cli_mapping_verbs,
 	cli_nbd_verbs,

@@ -72,12 +72,16 @@ static int show_names(const struct cli_args *a, json_t *rows)
 
 int cli_list(const struct cli_args *a)
 {
-	const struct cli_object *o = a->verb->object;
 	struct ash_error err;
 	json_t *rows = cli_rows(a, &err);
 
-	if (!rows)
-		return cli_fail(a, &err);
+	return rows ? cli_list_rows(a, rows) : cli_fail(a, &err);
+}
+
+int cli_list_rows(const struct cli_args *a, json_t *rows)
+{
+	const struct cli_object *o = a->verb->object;
+
 	if (cli_has(a, "names") && cli_given(a, "names"))
 		return show_names(a, rows);
 	return cli_show_list(a, o->key, rows, o->cols);

@@ -4,8 +4,10 @@
 
 #include "cli/cli.h"
 #include "cli/policy.h"
+#include "cli/snapshot.h"
 
 #define SPARE_PCT 10
+#define OVERPROVISION 10
 #define POLICIES "unlimited|limit-concurrent|favor-app|dynamic"
 
 static const struct cli_opt create_opts[] = {
@@ -79,6 +81,13 @@ static const struct cli_opt set_opts[] = {
 	 .min = 5,
 	 .max = 86400,
 	 .help = "how long a device must be slow before eviction"},
+	{CLI_DURATION("undelete-retention", 0, "keep deleted volumes this long (default 0)")},
+	{.name = "overprovision",
+	 .type = CLI_NUMBER,
+	 .arg = "N",
+	 .min = 1,
+	 .max = 1000,
+	 .help = "provision up to N times the usable capacity (default 10)"},
 	{0},
 };
 
@@ -122,6 +131,9 @@ static int send_set(const struct cli_args *a, const Pb__Pool *pool)
 	c.has_zero_padding = cli_given(a, "zero-padding");
 	c.zero_padding = cli_number(a, "zero-padding");
 	c.rebuild_grace_ms = (uint32_t)cli_number(a, "rebuild-grace") * 1000;
+	c.has_undelete = cli_given(a, "undelete-retention");
+	c.undelete_s = cli_number(a, "undelete-retention");
+	c.overprovision = (uint32_t)cli_number(a, "overprovision");
 	if (read_budget(a, pool, &budget))
 		c.budget = &budget;
 	return cli_command(a, PB__COMMAND__C_POOL_SET, &c, "storage pool \"%s\" changed",
@@ -230,8 +242,13 @@ static const struct cli_col show_cols[] = {
 	{"  spare", "spare_bytes", CLI_COL_SIZE},
 	{"Usable, 2 copies", "usable_bytes", CLI_COL_SIZE},
 	{"  used", "used_bytes", CLI_COL_SIZE},
+	{"    exclusive", "exclusive_bytes", CLI_COL_SIZE},
+	{"    shared", "shared_bytes", CLI_COL_SIZE},
+	{"    reclaimable", "reclaimable_bytes", CLI_COL_SIZE},
 	{"  free", "free_bytes", CLI_COL_SIZE},
 	{"  provisioned", "provisioned_bytes", CLI_COL_SIZE},
+	{"Overprovision limit", "overprovision", CLI_COL_NUMBER},
+	{"Undelete retention (s)", "undelete_retention_seconds", CLI_COL_NUMBER},
 	{"Zero padding (ignored)", "zero_padding", CLI_COL_FLAG},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
 	{"  degraded", "one_copy_pgs", CLI_COL_NUMBER},
@@ -264,6 +281,11 @@ static void add_use(json_t *row, const Pb__QueryReply *status, uint64_t pool)
 		json_object_set_new(row, "spare_bytes", cli_json_number(c->spare));
 		json_object_set_new(row, "usable_bytes", cli_json_number(c->usable));
 		json_object_set_new(row, "used_bytes", cli_json_known(!c->untold, c->used));
+		json_object_set_new(row, "exclusive_bytes",
+				    cli_json_known(!c->untold, c->exclusive));
+		json_object_set_new(row, "shared_bytes", cli_json_known(!c->untold, c->shared));
+		json_object_set_new(row, "reclaimable_bytes",
+				    cli_json_known(!c->untold, c->reclaimable));
 		json_object_set_new(row, "free_bytes", cli_json_known(!c->untold, c->free));
 		json_object_set_new(row, "provisioned_bytes", cli_json_number(c->provisioned));
 		json_object_set_new(row, "degraded_pgs", json_integer(s->degraded_pgs));
@@ -292,6 +314,9 @@ static json_t *row(const struct cli_facts *f, const void *object)
 					      (json_int_t)p->budget->errors_per_hour, "slow_times",
 					      (json_int_t)p->budget->slow_times, "slow_seconds",
 					      (json_int_t)p->budget->slow_s));
+	json_object_set_new(row, "undelete_retention_seconds", cli_json_number(p->undelete_s));
+	json_object_set_new(row, "overprovision",
+			    json_integer(p->overprovision ? p->overprovision : OVERPROVISION));
 	add_use(row, f->status, p->id);
 	return row;
 }

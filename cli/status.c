@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "cli/snapshot.h"
 #include "common/base/size.h"
 
 static const char *health_name(Pb__Health health)
@@ -39,6 +40,15 @@ static json_t *resync(const Pb__QueryReply *q)
 	}
 	return json_pack("{s:I, s:o, s:o}", "pgs", (json_int_t)q->n_resync, "done",
 			 cli_json_number(done), "left", cli_json_number(left));
+}
+
+static json_t *merges(const Pb__QueryReply *q)
+{
+	json_t *rows = json_array();
+
+	for (size_t i = 0; i < q->n_merges; i++)
+		json_array_append_new(rows, cli_merge_object.row(NULL, q->merges[i]));
+	return rows;
 }
 
 uint32_t cli_one_copy(const Pb__QueryReply *q)
@@ -130,6 +140,10 @@ static void for_people(const struct cli_args *a, const json_t *status)
 		fputs("Rebuild and rebalance:\n", a->out);
 		cli_table(a->out, json_object_get(status, "work"), cli_work_cols);
 	}
+	if (json_array_size(json_object_get(status, "merges"))) {
+		fputs("Snapshot merges:\n", a->out);
+		cli_table(a->out, json_object_get(status, "merges"), cli_merge_object.cols);
+	}
 	if (json_array_size(reasons))
 		fputs("Warnings:\n", a->out);
 	json_array_foreach(reasons, i, item) cli_line(a->out, "  - ", json_string_value(item));
@@ -149,6 +163,7 @@ static void as_known_without_leader(json_t *status, const struct ash_error *no_l
 		json_object_set_new(status, old[i], json_null());
 	json_object_del(status, "resync");
 	json_object_del(status, "work");
+	json_object_del(status, "merges");
 	if (!strcmp(json_string_value(json_object_get(status, "health")), "ok"))
 		json_object_set_new(status, "health", json_string("degraded"));
 	json_array_insert_new(
@@ -171,6 +186,7 @@ static int status(const struct cli_args *a)
 	if (!reply)
 		return cli_fail(a, &err);
 	value = to_json(reply->query);
+	json_object_set_new(value, "merges", merges(reply->query));
 	pb__reply__free_unpacked(reply, NULL);
 	if (ash_failed(&no_leader)) {
 		as_known_without_leader(value, &no_leader);

@@ -4,6 +4,7 @@
 
 #include "cli/cli.h"
 #include "cli/limits.h"
+#include "cli/snapshot.h"
 #include "common/base/size.h"
 
 #define VOLUME(text) CLI_NAME_OPT("volume", text), .required = true, .bare = true
@@ -40,6 +41,8 @@ static int create(const struct cli_args *a)
 static const struct cli_opt delete_opts[] = {
 	{CLI_SUBJECT("volume", "name to delete")},
 	{CLI_FORCE("unmap it first if it is mapped")},
+	{CLI_DELETE_MODE},
+	{CLI_PURGE},
 	{0},
 };
 
@@ -180,7 +183,10 @@ static const struct cli_col show_cols[] = {
 	{"Storage pool", "pool", CLI_COL_TEXT},
 	{"Size", "size_bytes", CLI_COL_SIZE},
 	{"Allocated", "allocated_bytes", CLI_COL_SIZE},
+	{"  exclusive", "exclusive_bytes", CLI_COL_SIZE},
+	{"  shared", "shared_bytes", CLI_COL_SIZE},
 	{"Type", "type", CLI_COL_TEXT},
+	{"Parent", "parent", CLI_COL_TEXT},
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
 	{"Limits", "limits", CLI_COL_LIST},
 	{0},
@@ -198,14 +204,15 @@ static json_t *allocated(const Pb__QueryReply *status, const Pb__Volume *v)
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__Volume *v = object;
+	json_t *fields = json_pack(
+		"{s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:o, s:o}", "id", cli_json_number(v->id),
+		"name", cli_json_text(v->name), "pool",
+		cli_json_text(cli_pool_name(f->map, v->pool)), "size_bytes",
+		cli_json_number(v->size), "allocated_bytes", allocated(f->status, v), "type",
+		v->thin ? "thin" : "thick", "mapped_to", cli_mapped(f, v->id), "limits",
+		cli_limits_of(f, v->id), "created_unix_s", cli_json_number(v->created_unix_s));
 
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:o, s:o}", "id",
-			 cli_json_number(v->id), "name", cli_json_text(v->name), "pool",
-			 cli_json_text(cli_pool_name(f->map, v->pool)), "size_bytes",
-			 cli_json_number(v->size), "allocated_bytes", allocated(f->status, v),
-			 "type", v->thin ? "thin" : "thick", "mapped_to", cli_mapped(f, v->id),
-			 "limits", cli_limits_of(f, v->id), "created_unix_s",
-			 cli_json_number(v->created_unix_s));
+	return cli_add_vtree_fields(fields, f, v);
 }
 
 static const struct cli_opt show_opts[] = {
@@ -223,6 +230,10 @@ const struct cli_verb cli_volume_verbs[] = {
 	{"volume", "create", "Create a volume",
 	 "Creating a pool's first volume waits a few seconds for its devices to come up.",
 	 "ashlar volume create v1 --pool pool1 --size 16GiB", create_opts, create, NULL},
+	{"volume", "clone", "Create a thin clone of a snapshot or volume",
+	 "The clone shares its source's data and pool. Either can be changed or deleted without\n"
+	 "affecting the other.",
+	 "ashlar volume clone s1 vm1", cli_clone_opts, cli_volume_clone, NULL},
 	{"volume", "list", "List volumes", NULL, "ashlar volume list", cli_list_opts, cli_list,
 	 &object},
 	{"volume", "show", "Show a volume", NULL, "ashlar volume show v1", show_opts, cli_show,
@@ -238,7 +249,16 @@ const struct cli_verb cli_volume_verbs[] = {
 	 "SDSs reported as pending have not yet confirmed the fence and may still accept I/O from\n"
 	 "the client.",
 	 "ashlar volume unmap v1 sdc1", unmap_opts, unmap, NULL},
-	{"volume", "delete", "Delete a volume and all its data", NULL, "ashlar volume delete v1",
-	 delete_opts, cli_remove, &object},
+	{"volume", "delete", "Delete a volume and all its data",
+	 "Its snapshots and clones remain, unless --mode includes them.", "ashlar volume delete v1",
+	 delete_opts, cli_volume_delete, &object},
+	{"volume", "list-deleted", "List the volumes that can be undeleted", NULL,
+	 "ashlar volume list-deleted", cli_list_opts, cli_list, &cli_deleted_object},
+	{"volume", "undelete", "Restore a deleted volume or snapshot",
+	 "Needs `ashlar pool set --undelete-retention` before the deletion. Mappings and policy\n"
+	 "membership are not restored.",
+	 "ashlar volume undelete v1", cli_undelete_opts, cli_volume_undelete, NULL},
+	{"volume", "purge", "Free a deleted volume before its retention ends", NULL,
+	 "ashlar volume purge v1", cli_purge_opts, cli_volume_undelete, NULL},
 	{0},
 };

@@ -46,6 +46,11 @@
 	X(EQUAL_SINCE,                                                                             \
 	  "a chunk counts as equal only if it was not changed since both sides took their marks")  \
 	X(PACE, "a step of a resync begins only when the policy of the pool lets it")              \
+	X(CUT_PREPARE, "a cut switches only after every SDS has the new heads")                    \
+	X(CUT_ALL_HOLD, "a cut is released only after every SDS holds its writes")                 \
+	X(CUT_PRIMARIES, "a cut needs the same primary in every PG from switch to publish")        \
+	X(RETIRE_DRAINED, "merged layers are retired only after every SDS has emptied them")       \
+	X(RETIRE_IN_SYNC, "merged layers are not retired while a replica is absent or building")   \
 	X(SEAL, "a first-written block is overwritten only after its seal is durable")             \
 	X(ROLLBACK, "recovery rolls back unsealed first writes whose data is missing")             \
 	X(REUSE, "a freed extent is reused only after its free record is durable")                 \

@@ -11,6 +11,10 @@ target_sources(ashlar_mdm_core PRIVATE
   apply/apply_pool.c apply/apply_recover.c apply/apply_rollback.c apply/apply_scrub.c apply/apply_sds.c
   apply/apply_system.c apply/apply_volume.c)
 target_sources(ashlar_mdm_core PRIVATE
+  state/vtree.c apply/apply_cut.c apply/apply_delete.c apply/apply_layer.c apply/apply_snapshot.c
+  apply/apply_snapshot_policy.c control/ctl_cut.c control/ctl_layer_use.c control/ctl_snapshots.c
+  request/svc_snapshot.c)
+target_sources(ashlar_mdm_core PRIVATE
   leader/iostat.c leader/leader.c leader/records.c leader/slow_sds.c)
 target_sources(ashlar_mdm_core PRIVATE
   control/ctl_balance.c control/ctl_detect.c control/ctl_groups.c control/ctl_leave.c control/ctl_links.c

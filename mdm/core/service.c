@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
 
 /* ---------------------------------------------------------------- life */
@@ -14,6 +15,7 @@ static void forget_all(struct mdm_service *svc)
 {
 	svc_forget_records(svc);
 	health_forget(svc);
+	snapshots_forget(svc);
 }
 
 static void on_tick(struct ash_timer *timer)
@@ -42,6 +44,7 @@ static void on_tick(struct ash_timer *timer)
 	ctl_repair(svc, now);
 	ctl_leave(svc, now);
 	ctl_maintain(svc, now);
+	snapshots_tick(svc, now);
 	ctl_watch(svc, now);
 	health_watch(svc, now);
 	rollback_tick(svc, now);

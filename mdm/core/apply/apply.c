@@ -8,6 +8,7 @@
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/addresses.h"
 
 #define CASE(CASE_NAME, verb) [PB__COMMAND__C_##CASE_NAME] = &mdm_verb_##verb
@@ -27,6 +28,16 @@ static const struct mdm_verb *const verbs[] = {
 	CASE(POOL_SET, pool_set),
 	CASE(VOLUME_ADD, volume_add),
 	CASE(VOLUME_SET, volume_set),
+	CASE(SNAPSHOT, snapshot),
+	CASE(REVERT, revert),
+	CASE(VOLUME_DELETE, volume_delete),
+	CASE(UNDELETE, undelete),
+	CASE(SNAPSHOT_SET, snapshot_set),
+	CASE(SNAPSHOT_POLICY, snapshot_policy),
+	CASE(CUT_STEP, cut_step),
+	CASE(LAYER_RETIRE, layer_retire),
+	CASE(SLOT_FAILED, slot_failed),
+	CASE(EXPIRE, expire),
 	CASE(SDC_ADD, sdc_add),
 	CASE(MAP, map),
 	CASE(MAP_SET, map_set),
@@ -109,6 +120,7 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 	res.err = mdm_check(st, cmd);
 	if (!ash_failed(&res.err)) {
 		verb_of(cmd)->apply(st, cmd->domain_add, &res);
+		mdm_cuts_revalidate(st);
 		if (st->changed) {
 			st->version = st->making;
 			st->mark = mark_of(cmd, index);

@@ -101,8 +101,6 @@ void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds);
 /* Data may revert only while no volume of the pool is mapped. */
 struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool);
 void mdm_apply_remove_device(struct mdm_state *st, Pb__Device *dev);
-struct ash_error mdm_check_remove_volume(const struct mdm_state *st, const Pb__CmdRemove *c);
-void mdm_apply_remove_volume(struct mdm_state *st, Pb__Volume *vol, bool force);
 void mdm_apply_unmap(struct mdm_state *st, Pb__Mapping *m, bool force);
 /* The SDS has no pending part in any fence any more (restarted, removed). */
 void mdm_fences_forget_sds(struct mdm_state *st, uint64_t sds);

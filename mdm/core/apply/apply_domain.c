@@ -5,7 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
-#include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/vtree.h"
 
 static struct ash_error domain_check(const struct mdm_state *st, const void *body)
 {
@@ -75,6 +75,7 @@ static const struct user users[] = {
 	{PB__KIND__KIND_FAULT_SET, PB__KIND__KIND_SDS, offsetof(Pb__Sds, fault_set)},
 	{PB__KIND__KIND_SDS, PB__KIND__KIND_DEVICE, offsetof(Pb__Device, sds)},
 	{PB__KIND__KIND_POOL, PB__KIND__KIND_VOLUME, offsetof(Pb__Volume, pool)},
+	{PB__KIND__KIND_POOL, PB__KIND__KIND_DELETED_VOLUME, offsetof(Pb__Volume, pool)},
 	{PB__KIND__KIND_POOL, PB__KIND__KIND_DEVICE, offsetof(Pb__Device, pool)},
 };
 
@@ -146,7 +147,7 @@ static struct ash_error remove_check(const struct mdm_state *st, const void *bod
 	const Pb__CmdRemove *c = body;
 
 	if (!mdm_kind_info((int)c->kind) || c->kind == PB__KIND__KIND_MDM ||
-	    c->kind == PB__KIND__KIND_TOMBSTONE)
+	    c->kind == PB__KIND__KIND_TOMBSTONE || c->kind >= PB__KIND__KIND_LAYER)
 		return ash_error_make(ASH_E_INVALID,
 				      "objects of kind %d cannot be removed this way",
 				      (int)c->kind);
@@ -162,7 +163,7 @@ static struct ash_error remove_check(const struct mdm_state *st, const void *bod
 	case PB__KIND__KIND_SDS:
 		return check_remove_sds(st, c);
 	case PB__KIND__KIND_VOLUME:
-		return mdm_check_remove_volume(st, c);
+		return mdm_check_delete(st, mdm_volume(st, c->id), c->force);
 	case PB__KIND__KIND_SDC:
 		return check_remove_sdc(st, c);
 	case PB__KIND__KIND_FENCE:
@@ -255,7 +256,7 @@ static void remove_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		remove_device(st, obj, c);
 		break;
 	case PB__KIND__KIND_VOLUME:
-		mdm_apply_remove_volume(st, obj, c->force);
+		mdm_volume_delete(st, obj, false);
 		break;
 	case PB__KIND__KIND_MAPPING:
 		mdm_apply_unmap(st, obj, c->force);

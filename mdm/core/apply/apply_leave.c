@@ -149,6 +149,11 @@ static struct ash_error check_no_volume(const struct mdm_state *st, uint64_t poo
 		if (vol->pool == pool)
 			return ash_error_make(ASH_E_IN_USE, "storage pool \"%s\" has volume \"%s\"",
 					      mdm_name(st, PB__KIND__KIND_POOL, pool), vol->name);
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->pool == pool)
+			return ash_error_make(ASH_E_IN_USE,
+					      "storage pool \"%s\" retains deleted volume \"%s\"",
+					      mdm_name(st, PB__KIND__KIND_POOL, pool), vol->name);
 	return ash_error_ok();
 }
 

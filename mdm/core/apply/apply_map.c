@@ -9,7 +9,7 @@
 #include "common/base/switches.h"
 #include "common/base/uuid.h"
 #include "common/shared/limiter.h"
-#include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/mapping_probe.h"
 
 #define VOLUME_NAME(st, id) mdm_name(st, PB__KIND__KIND_VOLUME, id)
@@ -132,6 +132,7 @@ static struct ash_error map_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdMap *c = body;
 	const Pb__Volume *vol = mdm_volume(st, c->volume);
+	struct ash_error err;
 
 	if (!vol)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, c->volume);
@@ -150,7 +151,8 @@ static struct ash_error map_check(const struct mdm_state *st, const void *body)
 				"needs --shared and software that coordinates access (live "
 				"migration, a cluster file system)",
 				vol->name, SDC_NAME(st, m->sdc));
-	return check_limits(vol->name, c->limits);
+	err = check_limits(vol->name, c->limits);
+	return ash_failed(&err) || c->read_only ? err : mdm_check_writable(st, vol);
 }
 
 /*
@@ -188,6 +190,8 @@ static void map_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	/* Above every epoch that an open from before an earlier unmap can have. */
 	m->epoch = st->making;
 	mdm_add(st, PB__KIND__KIND_MAPPING, m);
+	if (!c->read_only)
+		mdm_volume_make_writable(st, mdm_volume(st, c->volume));
 }
 
 const struct mdm_verb mdm_verb_map = {map_check, map_apply};

@@ -5,7 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
-#include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/vtree.h"
 
 #define SPARE_PCT_MAX 90
 #define REBUILD_GRACE_MS 60000
@@ -160,6 +160,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		err = check_policy(pool, "rebalance", c->rebalance);
 	if (!ash_failed(&err) && c->budget)
 		err = check_budget(pool, c->budget);
+	if (!ash_failed(&err))
+		err = mdm_check_pool_snapshots(c);
 	if (ash_failed(&err) || !c->has_zero_padding || c->zero_padding == pool->zero_padding)
 		return err;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
@@ -195,6 +197,10 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		mdm_set_string(&pool->name, c->name);
 	if (c->rebuild_grace_ms)
 		pool->rebuild_grace_ms = c->rebuild_grace_ms;
+	if (c->has_undelete)
+		pool->undelete_s = c->undelete_s;
+	if (c->overprovision)
+		pool->overprovision = c->overprovision;
 	set_policy(&pool->rebuild, c->rebuild);
 	set_policy(&pool->rebalance, c->rebalance);
 	if (c->budget) {

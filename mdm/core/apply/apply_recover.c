@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/vtree.h"
 
 bool mdm_is_foreign(const struct mdm_state *st, uint64_t version)
 {
@@ -145,6 +145,7 @@ static void recover_apply(struct mdm_state *st, const void *body, struct mdm_res
 	remember_others(st, member);
 	mdm_put_members(st, &member, 1);
 	give_up(st, c);
+	mdm_cuts_recover(st);
 	tell_all_anew(st);
 	res->id = member->id;
 	mdm_event(st, PB__SEVERITY__SEV_WARNING, "SYSTEM_RECOVERED", 0, sys->name,

@@ -6,7 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/vtree.h"
 
 static struct ash_error check_size(const char *name, uint64_t size)
 {
@@ -28,9 +28,10 @@ static struct ash_error check_size(const char *name, uint64_t size)
 }
 
 /* Is there room for @more bytes? Thick volumes reserve; thin ones may promise a multiple. */
-static struct ash_error check_room(const struct mdm_state *st, const Pb__Pool *pool,
-				   const char *name, bool thin, uint64_t more)
+struct ash_error mdm_check_room(const struct mdm_state *st, const Pb__Pool *pool, const char *name,
+				bool thin, uint64_t more)
 {
+	uint32_t ratio = pool->overprovision ? pool->overprovision : MDM_OVERPROVISION;
 	struct mdm_capacity cap;
 	char size[24], used[24], usable[24];
 	uint64_t limit;
@@ -47,15 +48,15 @@ static struct ash_error check_room(const struct mdm_state *st, const Pb__Pool *p
 			"devices, or create it thin",
 			name, size, pool->name, usable, pool->spare_pct, used);
 	}
-	limit = cap.usable * MDM_OVERPROVISION;
+	limit = cap.usable * ratio;
 	if (thin && (cap.thin + cap.thick > limit || more > limit - cap.thin - cap.thick)) {
 		ash_size_format(cap.thin + cap.thick, used, sizeof(used));
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"volume \"%s\": %s more would provision over %d times the capacity "
+			"volume \"%s\": %s more would provision over %u times the capacity "
 			"of storage pool \"%s\": %s usable, %s provisioned; add devices or "
-			"choose a smaller size",
-			name, size, MDM_OVERPROVISION, pool->name, usable, used);
+			"choose a smaller size, or raise `ashlar pool set --overprovision`",
+			name, size, ratio, pool->name, usable, used);
 	}
 	return ash_error_ok();
 }
@@ -111,7 +112,7 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (!ash_failed(&err))
 		err = check_pool_ready(st, pool, c->name);
 	if (!ash_failed(&err))
-		err = check_room(st, pool, c->name, c->thin, c->size);
+		err = mdm_check_room(st, pool, c->name, c->thin, c->size);
 	return err;
 }
 
@@ -166,7 +167,10 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 			"grow",
 			vol->name, ash_size_exact(vol->size, now, sizeof(now)),
 			ash_size_exact(c->size, then, sizeof(then)));
-	return check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin, c->size - vol->size);
+	if (vol->secure_until_unix_s)
+		return mdm_check_writable(st, vol);
+	return mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin,
+			      c->size - vol->size);
 }
 
 static void set_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -180,55 +184,28 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	if (c->size)
 		vol->size = c->size;
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+	mdm_vtree_settle(st, vol->vtree);
 }
 
 const struct mdm_verb mdm_verb_volume_set = {set_check, set_apply};
 
 /* ---------------------------------------------------------------- removal */
 
-struct ash_error mdm_check_remove_volume(const struct mdm_state *st, const Pb__CmdRemove *c)
-{
-	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
-		if (m->volume == c->id && !c->force)
-			return ash_error_make(
-				ASH_E_IN_USE,
-				"volume \"%s\" is mapped to SDC \"%s\"; unmap it first, or "
-				"use --force to unmap and remove it",
-				mdm_name(st, PB__KIND__KIND_VOLUME, c->id),
-				mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
-	return ash_error_ok();
-}
-
 /* Every device of the pool may hold data of the node, those that are away too. */
-static void add_tombstone(struct mdm_state *st, const Pb__Volume *vol)
+void mdm_add_tombstone(struct mdm_state *st, uint64_t pool, uint64_t node)
 {
 	Pb__Tombstone *stone = ash_xcalloc(1, sizeof(*stone));
 
 	pb__tombstone__init(stone);
-	stone->node = vol->node;
-	stone->pool = vol->pool;
+	stone->node = node;
+	stone->pool = pool;
 	stone->gen = st->making;
 	stone->pending_devices =
 		ash_xcalloc(st->table[PB__KIND__KIND_DEVICE].count + 1, sizeof(uint64_t));
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == vol->pool && dev->state != PB__DEVICE_STATE__DEVICE_ADDING)
+		if (dev->pool == pool && dev->state != PB__DEVICE_STATE__DEVICE_ADDING)
 			stone->pending_devices[stone->n_pending_devices++] = dev->id;
 	mdm_add(st, PB__KIND__KIND_TOMBSTONE, stone);
-}
-
-void mdm_apply_remove_volume(struct mdm_state *st, Pb__Volume *vol, bool force)
-{
-	struct mdm_table *t = &st->table[PB__KIND__KIND_MAPPING];
-
-	for (size_t i = t->count; i-- > 0;) {
-		Pb__Mapping *m = t->obj[i];
-
-		/* Never by the operator's word here: the fence waits, and costs nobody anything. */
-		if (m->volume == vol->id)
-			mdm_apply_unmap(st, m, false);
-	}
-	add_tombstone(st, vol);
-	mdm_remove(st, PB__KIND__KIND_VOLUME, vol->id);
 }
 
 static struct ash_error stone_check(const struct mdm_state *st, const void *body)

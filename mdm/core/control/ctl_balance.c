@@ -8,6 +8,7 @@
  * rebuilt in the pool, on devices that have been steady for a while, and a few groups at a time.
  */
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/state/vtree.h"
 
 #define CALM_MS 2000	 /* devices mostly come in numbers, and so do plans */
 #define STEADY_MS 3000	 /* a device that just came may go again */
@@ -61,7 +62,9 @@ static bool steady(const struct repair *r, const struct svc_dev *d)
 
 static void hand_to(struct repair *r, const struct mdm_rows *rows, uint32_t pg, uint64_t device)
 {
-	if (rows->row[pg].handover || r->handing >= HANDING_MAX)
+	/* A new primary would abandon a snapshot in progress. */
+	if (rows->row[pg].handover || r->handing >= HANDING_MAX ||
+	    mdm_pool_has_cut(r->svc->st, rows->pool))
 		return;
 	r->handing++;
 	repair_add(r, rows, pg, PB__PG_ACTION__PG_HANDOVER, device);

@@ -11,6 +11,7 @@
 #include "common/base/size.h"
 #include "common/map/map.h"
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/state/vtree.h"
 
 #define SIZES_MS 60000	 /* sizes are forgotten so long after the last one was told */
 #define FULL_MS 30000	 /* until a copy that returned is tried again where it had no room */
@@ -117,8 +118,8 @@ static uint64_t unwritten(struct mdm_service *svc, const Pb__Pool *pool)
 	uint64_t sum = 0;
 
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (vol->pool == pool->id && !vol->thin &&
-		    ash_htab_put(&by_node, vol->node, &used[vol_i]))
+		if (vol->pool == pool->id && !vol->thin && !mdm_volume_frozen(st, vol) &&
+		    ash_htab_put(&by_node, mdm_volume_layer(vol), &used[vol_i]))
 			abort();
 	if (by_node.count)
 		room_allocated(svc, pool->id, &by_node);

@@ -244,6 +244,7 @@ struct mdm_service {
 	struct ash_timer push_timer, tick_timer;
 	uint64_t maps_ns; /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
+	struct svc_snapshots *snapshots; /* control/snapshots.h; NULL until needed */
 	struct mdm_iostat iostat;
 	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
 	uint32_t transfer_ms;

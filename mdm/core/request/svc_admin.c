@@ -8,6 +8,7 @@
 #include "common/base/uuid.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/request/svc_snapshot.h"
 #include "mdm/core/state/mapping_probe.h"
 
 #define FENCE_WAIT_MS 1000
@@ -92,6 +93,8 @@ static bool takes_room(const Pb__Command *cmd)
 		return !cmd->volume_add->thin;
 	case PB__COMMAND__C_VOLUME_SET:
 		return cmd->volume_set->size > 0;
+	case PB__COMMAND__C_UNDELETE:
+		return !cmd->undelete->purge;
 	case PB__COMMAND__C_POOL_SET:
 		return cmd->pool_set->has_spare;
 	case PB__COMMAND__C_REMOVE:
@@ -352,6 +355,8 @@ static void check_and_propose(struct svc_call *call)
 		err = room_check_volume(call->svc, cmd);
 	if (!ash_failed(&err))
 		err = room_check_spare(call->svc, cmd);
+	if (!ash_failed(&err))
+		err = layer_use_check(call->svc, cmd);
 	call->poll = NULL;
 	call->give_up = svc_give_up;
 	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS; /* it may have waited */
@@ -368,6 +373,9 @@ static void check_and_propose(struct svc_call *call)
 static bool has_volume(const struct mdm_state *st, uint64_t pool)
 {
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->pool == pool)
+			return true;
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
 		if (vol->pool == pool)
 			return true;
 	return false;
@@ -543,11 +551,15 @@ void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r)
 	err = svc_resolve(svc, r, call->cmd);
 	if (!ash_failed(&err))
 		err = mdm_probe_check(svc->st, call->cmd);
+	if (!ash_failed(&err))
+		err = svc_snapshot_resolve(svc->st, r, call->cmd);
 	if (ash_failed(&err)) {
 		svc_call_error(call, &err);
 		return;
 	}
 	stamp(svc, call->cmd);
+	if (svc_snapshot_start(call))
+		return;
 	call->poll = poll_room;
 	call->give_up = room_is_unknown;
 	poll_room(call);

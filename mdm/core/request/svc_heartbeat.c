@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
 
 static void take_nodes(struct svc_dev *dev, const Pb__DeviceStats *from)
@@ -102,6 +103,7 @@ static void take_beat(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t 
 	svc_heard(svc, known);
 	known->version = r->map_version;
 	take_stats(svc, r, sds);
+	snapshots_heartbeat(svc, sds, r);
 }
 
 /* A list may get lost, or come before the device is known to be there, and the next is far off. */

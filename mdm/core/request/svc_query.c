@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/mapping_probe.h"
 #include "mdm/core/state/reasons.h"
@@ -501,6 +502,7 @@ static void add_status(struct report *r)
 	add_volume_use(r);
 	MDM_EACH(r->svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		add_pool(r, pool);
+	layer_use_report(r->svc, r->q);
 	if (svc_serves(r->svc))
 		leave_tell(r->svc, r->q);
 	if (svc_serves(r->svc))

@@ -5,7 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/map.h"
-#include "mdm/core/state/state.h"
+#include "mdm/core/state/vtree.h"
 
 struct unit {
 	uint64_t id, bytes;
@@ -86,7 +86,7 @@ void mdm_capacity_but(const struct mdm_state *st, const Pb__Pool *pool, uint32_t
 	cap.writable = mirrored(units, count, ash_kept_pct(spare_pct));
 	free(units);
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		if (vol->pool != pool->id)
+		if (vol->pool != pool->id || !mdm_volume_provisioned(vol))
 			continue;
 		if (vol->thin)
 			cap.thin += vol->size;

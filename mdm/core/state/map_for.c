@@ -167,6 +167,27 @@ static void put_pending(struct cut *cut)
 			PUT(cut, tombstones, t);
 }
 
+static void put_snapshots(struct cut *cut)
+{
+	const struct mdm_state *st = cut->st;
+
+	if (cut->audience == MDM_FOR_SDC)
+		return;
+	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+		if (layer->version > cut->have && pool_in_domain(cut, layer->pool))
+			PUT(cut, layers, layer);
+	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, c)
+		if (c->version > cut->have) /* a group can span domains */
+			PUT(cut, cuts, c);
+	/* SDSs keep these for an MDM restore. */
+	MDM_EACH(st, PB__KIND__KIND_SNAPSHOT_POLICY, Pb__SnapshotPolicy, policy)
+		if (policy->version > cut->have)
+			PUT(cut, snapshot_policies, policy);
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->version > cut->have && pool_in_domain(cut, vol->pool))
+			PUT(cut, deleted_volumes, vol);
+}
+
 static void put_rows(struct cut *cut)
 {
 	size_t n = 0;
@@ -201,7 +222,8 @@ static void put_removed(struct cut *cut)
 	while (from > 0 && st->removed[from - 1]->version > cut->have)
 		from--;
 	for (size_t i = from; cut->have && i < st->removed_count; i++)
-		PUT(cut, removed, st->removed[i]);
+		if (cut->audience != MDM_FOR_SDC || st->removed[i]->kind < PB__KIND__KIND_LAYER)
+			PUT(cut, removed, st->removed[i]);
 }
 
 Pb__Map *mdm_map_for(const struct mdm_state *st, enum mdm_audience audience, uint64_t id,
@@ -227,6 +249,7 @@ Pb__Map *mdm_map_for(const struct mdm_state *st, enum mdm_audience audience, uin
 	put_servers(&cut);
 	put_volumes(&cut);
 	put_pending(&cut);
+	put_snapshots(&cut);
 	put_rows(&cut);
 	put_removed(&cut);
 	cut.map->place_version = mdm_place_version(st, cut.domain);

@@ -8,6 +8,7 @@
 #include "common/base/gate.h"
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/state.h"
+#include "mdm/core/state/vtree.h"
 
 /* The repeated field of pb.Map that holds a kind. */
 struct list {
@@ -35,6 +36,10 @@ static struct list list_of(Pb__Map *map, int kind)
 		LIST(FENCE, fences);
 		LIST(TOMBSTONE, tombstones);
 		LIST(MDM, mdms);
+		LIST(LAYER, layers);
+		LIST(CUT, cuts);
+		LIST(SNAPSHOT_POLICY, snapshot_policies);
+		LIST(DELETED_VOLUME, deleted_volumes);
 	default:
 		abort();
 	}
@@ -145,7 +150,7 @@ static const char *check_links(const struct mdm_state *st)
 	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
 		if (!mdm_volume(st, m->volume) || !mdm_sdc(st, m->sdc))
 			return "a mapping has no volume or SDC";
-	return NULL;
+	return mdm_vtrees_verify(st);
 }
 
 static const char *take_row(struct mdm_state *st, const Pb__Row *r)

@@ -12,7 +12,7 @@
 #include "mdm/core/mdm.h"
 #include "proto/wire/wire.h"
 
-#define MDM_KINDS 12	     /* table index = Pb__Kind */
+#define MDM_KINDS 16	     /* table index = Pb__Kind */
 #define MDM_EVENTS_MAX 1000  /* kept in the state */
 #define MDM_REMOVED_MAX 4096 /* deltas reach back this many removals */
 #define MDM_VOLUME_MAX (1ull << 50)

@@ -34,6 +34,13 @@ static const struct mdm_kind_info kinds[MDM_KINDS] = {
 		KIND(Pb__Tombstone, pb__tombstone__descriptor, "tombstone", "tombstone", 0),
 	[PB__KIND__KIND_MDM] = KIND(Pb__MdmMember, pb__mdm_member__descriptor, "MDM", "mdm",
 				    offsetof(Pb__MdmMember, name)),
+	[PB__KIND__KIND_LAYER] = KIND(Pb__Layer, pb__layer__descriptor, "layer", "layer", 0),
+	[PB__KIND__KIND_CUT] = KIND(Pb__Cut, pb__cut__descriptor, "cut", "cut", 0),
+	[PB__KIND__KIND_SNAPSHOT_POLICY] =
+		KIND(Pb__SnapshotPolicy, pb__snapshot_policy__descriptor, "snapshot policy",
+		     "snapshot-policy", offsetof(Pb__SnapshotPolicy, name)),
+	[PB__KIND__KIND_DELETED_VOLUME] = KIND(Pb__Volume, pb__volume__descriptor, "deleted volume",
+					       "volume", offsetof(Pb__Volume, name)),
 };
 
 #define FIRST_IS_ID(Type, field)                                                                   \
@@ -48,6 +55,9 @@ FIRST_IS_ID(Pb__Mapping, id);
 FIRST_IS_ID(Pb__Fence, id);
 FIRST_IS_ID(Pb__Tombstone, node);
 FIRST_IS_ID(Pb__MdmMember, id);
+FIRST_IS_ID(Pb__Layer, id);
+FIRST_IS_ID(Pb__Cut, id);
+FIRST_IS_ID(Pb__SnapshotPolicy, id);
 
 const struct mdm_kind_info *mdm_kind_info(int kind)
 {

@@ -1,0 +1,297 @@
+// SPDX-License-Identifier: MIT
+/* Deleting volumes anywhere in a vtree, undelete, and expiry. */
+#include <stdio.h>
+
+#include "common/base/clean.h"
+#include "common/base/name.h"
+#include "mdm/core/apply/vtree.h"
+
+struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *vol, bool force)
+{
+	const Pb__Mapping *m = force ? NULL : mdm_volume_mapping(st, vol->id, false);
+
+	if (vol->secure_until_unix_s)
+		return ash_error_make(ASH_E_DENIED,
+				      "snapshot \"%s\" is secure and cannot be deleted yet; see "
+				      "`ashlar snapshot show %s`",
+				      vol->name, vol->name);
+	if (vol->locked)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"snapshot \"%s\" is locked; run `ashlar snapshot set %s --locked off` first",
+			vol->name, vol->name);
+	if (m)
+		return ash_error_make(ASH_E_IN_USE,
+				      "volume \"%s\" is mapped to SDC \"%s\"; unmap it first, or "
+				      "use --force to unmap and remove it",
+				      vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
+	return ash_error_ok();
+}
+
+/* Takes @vol. Its reference keeps its layers from being merged or freed. */
+static Pb__Volume *retain(struct mdm_state *st, Pb__Volume *vol)
+{
+	vol->next_layer = vol->policy = vol->policy_seq = 0;
+	vol->purge_unix_s = st->unix_ms / 1000 + mdm_pool(st, vol->pool)->undelete_s;
+	vol->deleted_version = st->making;
+	mdm_add(st, PB__KIND__KIND_DELETED_VOLUME, vol);
+	return vol;
+}
+
+void mdm_volume_retain_contents(struct mdm_state *st, const Pb__Volume *vol)
+{
+	char name[ASH_NAME_MAX + 1];
+	Pb__Volume *copy;
+
+	if (!mdm_pool(st, vol->pool)->undelete_s)
+		return;
+	copy = mdm_volume_derive(st, vol, vol->layer);
+	snprintf(name, sizeof(name), "%.49s-before-revert", vol->name);
+	mdm_set_string(&copy->name, name);
+	retain(st, copy);
+}
+
+static void remember_child(Pb__Volume *deleted, uint64_t child)
+{
+	deleted->former_children = ash_xrealloc(deleted->former_children,
+						(deleted->n_former_children + 1) * sizeof(child));
+	deleted->former_children[deleted->n_former_children++] = child;
+}
+
+/* The caller settles the vtree. */
+static void remove_volume(struct mdm_state *st, Pb__Volume *vol, bool purge)
+{
+	const struct mdm_table *mappings = &st->table[PB__KIND__KIND_MAPPING];
+	Pb__Volume *retained = NULL;
+
+	for (size_t i = mappings->count; i-- > 0;) {
+		Pb__Mapping *m = mappings->obj[i];
+
+		/* Not forced: a pending fence costs nothing here. */
+		if (m->volume == vol->id)
+			mdm_apply_unmap(st, m, false);
+	}
+	mdm_cut_abandon_for(st, vol->id, "a member was deleted");
+	if (vol->source_policy)
+		mdm_policy_remove_source(st, vol, false);
+	if (!purge && mdm_pool(st, vol->pool)->undelete_s) {
+		mdm_layer_ensure(st, vol);
+		retained = retain(st, mdm_pb_clone(vol));
+	}
+	if (!vol->layer)
+		mdm_add_tombstone(st, vol->pool, vol->node);
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, child) {
+		if (child->parent != vol->id)
+			continue;
+		child->parent = vol->parent;
+		mdm_touch(st, PB__KIND__KIND_VOLUME, child);
+		if (retained)
+			remember_child(retained, child->id);
+	}
+	mdm_remove(st, PB__KIND__KIND_VOLUME, vol->id);
+}
+
+void mdm_volume_delete(struct mdm_state *st, Pb__Volume *vol, bool purge)
+{
+	uint64_t vtree = vol->vtree;
+
+	remove_volume(st, vol, purge);
+	mdm_vtree_settle(st, vtree);
+}
+
+/* ---------------------------------------------------------------- removal modes */
+
+static bool is_selected(const struct mdm_state *st, const Pb__CmdVolumeDelete *c, uint64_t vtree,
+			const Pb__Volume *vol)
+{
+	if (c->group)
+		return vol->group == c->group;
+	if (vol->id == c->volume)
+		return c->mode != PB__DELETE_MODE__DELETE_DESCENDANTS_ONLY;
+	if (vol->vtree != vtree || c->mode == PB__DELETE_MODE__DELETE_ONLY_ME)
+		return false;
+	if (c->mode == PB__DELETE_MODE__DELETE_WHOLE_VTREE)
+		return true;
+	while (vol && vol->parent != c->volume)
+		vol = mdm_volume(st, vol->parent);
+	return vol;
+}
+
+static struct ash_error delete_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdVolumeDelete *c = body;
+	const Pb__Volume *named = mdm_volume(st, c->volume);
+	bool found = false;
+
+	if ((unsigned)c->mode > PB__DELETE_MODE__DELETE_WHOLE_VTREE ||
+	    (c->group && (c->mode || c->volume)))
+		return ash_error_make(ASH_E_INVALID,
+				      "give either a volume and a removal mode, or a group");
+	if (!c->group && !named)
+		return mdm_no_such(PB__KIND__KIND_VOLUME, c->volume);
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		struct ash_error err;
+
+		if (!is_selected(st, c, named ? named->vtree : 0, vol))
+			continue;
+		found = true;
+		err = mdm_check_delete(st, vol, c->force);
+		if (ash_failed(&err))
+			return err;
+	}
+	if (c->group && !found)
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"there is no consistency group %llu; see `ashlar snapshot list`",
+			(unsigned long long)c->group);
+	return ash_error_ok();
+}
+
+static void delete_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdVolumeDelete *c = body;
+	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
+	uint64_t vtree = c->group ? 0 : mdm_volume(st, c->volume)->vtree;
+
+	res->id = c->group ? c->group : c->volume;
+	/* Newest first, so that every volume's ancestors are still there when it is judged. */
+	for (size_t i = volumes->count; i-- > 0;) {
+		Pb__Volume *vol = volumes->obj[i];
+
+		if (!is_selected(st, c, vtree, vol))
+			continue;
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "REMOVED", PB__KIND__KIND_VOLUME, vol->name,
+			  "volume \"%s\" was removed", vol->name);
+		if (c->group)
+			mdm_volume_delete(st, vol, c->purge);
+		else
+			remove_volume(st, vol, c->purge);
+	}
+	mdm_vtree_settle(st, vtree);
+}
+
+const struct mdm_verb mdm_verb_volume_delete = {delete_check, delete_apply};
+
+/* ---------------------------------------------------------------- undelete */
+
+static void drop_deleted(struct mdm_state *st, const Pb__Volume *deleted)
+{
+	uint64_t vtree = deleted->vtree;
+
+	mdm_remove(st, PB__KIND__KIND_DELETED_VOLUME, deleted->id);
+	mdm_vtree_settle(st, vtree);
+}
+
+static struct ash_error undelete_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdUndelete *c = body;
+	const Pb__Volume *vol = mdm_deleted_volume(st, c->volume);
+	struct ash_error err;
+
+	if (!vol)
+		return mdm_no_such(PB__KIND__KIND_DELETED_VOLUME, c->volume);
+	if (c->purge)
+		return ash_error_ok();
+	err = mdm_check_name(st, PB__KIND__KIND_VOLUME, *c->name ? c->name : vol->name, 0, 0);
+	if (!ash_failed(&err) && mdm_volume_provisioned(vol))
+		err = mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin, vol->size);
+	return ash_failed(&err) ? err : mdm_check_vtree_room(st, vol, 1);
+}
+
+static void restore_ancestry(struct mdm_state *st, Pb__Volume *vol)
+{
+	Pb__Volume *ancestor;
+
+	while ((ancestor = mdm_deleted_volume(st, vol->parent))) {
+		remember_child(ancestor, vol->id);
+		mdm_touch(st, PB__KIND__KIND_DELETED_VOLUME, ancestor);
+		vol->parent = ancestor->parent;
+	}
+	if (!mdm_volume(st, vol->parent))
+		vol->parent = 0;
+	for (size_t i = 0; i < vol->n_former_children; i++) {
+		Pb__Volume *child = mdm_volume(st, vol->former_children[i]);
+
+		if (!child || child->parent > vol->id)
+			continue;
+		child->parent = vol->id;
+		mdm_touch(st, PB__KIND__KIND_VOLUME, child);
+	}
+	vol->n_former_children = 0;
+}
+
+static void undelete_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdUndelete *c = body;
+	const Pb__Volume *deleted = mdm_deleted_volume(st, c->volume);
+
+	res->id = deleted->id;
+	if (!c->purge) {
+		Pb__Volume *vol = mdm_pb_clone(deleted);
+
+		if (*c->name)
+			mdm_set_string(&vol->name, c->name);
+		vol->purge_unix_s = vol->deleted_version = 0;
+		restore_ancestry(st, vol);
+		mdm_add(st, PB__KIND__KIND_VOLUME, vol);
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_UNDELETED", PB__KIND__KIND_VOLUME,
+			  vol->name, "volume \"%s\" was undeleted", vol->name);
+	}
+	drop_deleted(st, deleted);
+}
+
+const struct mdm_verb mdm_verb_undelete = {undelete_check, undelete_apply};
+
+/* ---------------------------------------------------------------- expiry */
+
+static bool security_ended(const Pb__Volume *vol, uint64_t unix_s)
+{
+	return vol->secure_until_unix_s && vol->secure_until_unix_s < unix_s;
+}
+
+static bool expires(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	return mdm_snapshot_expired(st, vol) && mdm_volume_can_expire(st, vol);
+}
+
+bool mdm_expiry_due(const struct mdm_state *st, uint64_t unix_s)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (security_ended(vol, unix_s) || expires(st, vol))
+			return true;
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->purge_unix_s < unix_s)
+			return true;
+	return false;
+}
+
+static struct ash_error expire_check(const struct mdm_state *st, const void *body)
+{
+	return ash_error_ok();
+}
+
+static void expire_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
+	const struct mdm_table *deleted = &st->table[PB__KIND__KIND_DELETED_VOLUME];
+	uint64_t now = st->unix_ms / 1000;
+
+	for (size_t i = volumes->count; i-- > 0;) {
+		Pb__Volume *vol = volumes->obj[i];
+
+		if (security_ended(vol, now)) {
+			vol->secure_until_unix_s = 0;
+			mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+		}
+		if (expires(st, vol))
+			mdm_volume_delete(st, vol, true);
+	}
+	for (size_t i = deleted->count; i-- > 0;) {
+		const Pb__Volume *vol = deleted->obj[i];
+
+		if (vol->purge_unix_s < now)
+			drop_deleted(st, vol);
+	}
+}
+
+const struct mdm_verb mdm_verb_expire = {expire_check, expire_apply};

@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: MIT
+/* The life of layers: creation, garbage collection, marking runs for merge, and retiring them. */
+#include "common/base/clean.h"
+#include "common/base/switches.h"
+#include "mdm/core/apply/vtree.h"
+
+void mdm_layer_ensure(struct mdm_state *st, Pb__Volume *vol)
+{
+	Pb__Layer root = PB__LAYER__INIT;
+
+	if (vol->layer)
+		return;
+	root.id = vol->layer = vol->node;
+	root.pool = vol->pool;
+	root.vtree = vol->vtree;
+	root.first_pg = vol->first_pg;
+	root.size = vol->size;
+	root.thick = !vol->thin;
+	mdm_add(st, PB__KIND__KIND_LAYER, mdm_pb_clone(&root));
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+}
+
+uint64_t mdm_layer_add_child(struct mdm_state *st, uint64_t parent)
+{
+	Pb__Layer *child = mdm_pb_clone(mdm_layer(st, parent));
+
+	child->id = mdm_new_id(st);
+	child->parent = parent;
+	child->frozen = false;
+	child->merge_into = child->merge_since = 0;
+	mdm_add(st, PB__KIND__KIND_LAYER, child);
+	return child->id;
+}
+
+/* ---------------------------------------------------------------- settling */
+
+struct node {
+	uint64_t id;
+	uint32_t children;
+	bool referenced;
+};
+
+struct tree {
+	struct node *node; /* by id */
+	size_t count;
+	uint64_t size;
+};
+
+static int compare_node(const void *key, const void *node)
+{
+	uint64_t a = *(const uint64_t *)key, b = ((const struct node *)node)->id;
+
+	return a < b ? -1 : a > b;
+}
+
+static struct node *find_node(const struct tree *t, uint64_t id)
+{
+	return bsearch(&id, t->node, t->count, sizeof(*t->node), compare_node);
+}
+
+static void reference(const struct tree *t, uint64_t id)
+{
+	struct node *n = find_node(t, id);
+
+	if (n)
+		n->referenced = true;
+}
+
+static void find_references(const struct mdm_state *st, uint64_t vtree, struct tree *t)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		if (vol->vtree != vtree)
+			continue;
+		reference(t, vol->layer);
+		reference(t, vol->next_layer);
+		if (vol->size > t->size)
+			t->size = vol->size;
+	}
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		reference(t, vol->layer);
+	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, cut)
+		for (size_t i = 0; i < cut->n_members; i++)
+			reference(t, cut->members[i]->layer);
+}
+
+static void drop_layer(struct mdm_state *st, const Pb__Layer *layer)
+{
+	mdm_add_tombstone(st, layer->pool, layer->id);
+	mdm_remove(st, PB__KIND__KIND_LAYER, layer->id);
+}
+
+/* Nothing reads the layer except through its only child. It can never be referenced again. */
+static bool is_hidden(const struct node *n)
+{
+	return n && !n->referenced && n->children == 1;
+}
+
+static void update_layer(struct mdm_state *st, const struct tree *t, Pb__Layer *layer)
+{
+	const Pb__Layer *parent = mdm_layer(st, layer->parent);
+	bool hidden = is_hidden(find_node(t, layer->id));
+	uint64_t into = 0, since = 0;
+
+	if (is_hidden(find_node(t, layer->parent)))
+		into = parent->merge_into ? parent->merge_into : parent->id;
+	if (into && !hidden)
+		since = into == layer->merge_into ? layer->merge_since : st->making;
+	if (into == layer->merge_into && since == layer->merge_since && layer->size >= t->size &&
+	    !(hidden && layer->frozen))
+		return;
+	layer->merge_into = into;
+	layer->merge_since = since;
+	layer->frozen = layer->frozen && !hidden;
+	if (layer->size < t->size)
+		layer->size = t->size;
+	mdm_touch(st, PB__KIND__KIND_LAYER, layer);
+}
+
+void mdm_vtree_settle(struct mdm_state *st, uint64_t vtree)
+{
+	struct tree t = {0};
+
+	t.node = ash_xcalloc(st->table[PB__KIND__KIND_LAYER].count + 1, sizeof(*t.node));
+	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+		if (layer->vtree == vtree)
+			t.node[t.count++].id = layer->id;
+	if (t.count)
+		find_references(st, vtree, &t);
+	for (size_t i = t.count; i-- > 0;) {
+		const Pb__Layer *layer = mdm_layer(st, t.node[i].id);
+		struct node *parent = find_node(&t, layer->parent);
+
+		if (!t.node[i].referenced && !t.node[i].children)
+			drop_layer(st, layer);
+		else if (parent)
+			parent->children++;
+	}
+	for (size_t i = 0; i < t.count; i++)
+		if (t.node[i].referenced || t.node[i].children)
+			update_layer(st, &t, mdm_layer(st, t.node[i].id));
+	free(t.node);
+}
+
+/* ---------------------------------------------------------------- retiring a merged run */
+
+static struct ash_error retire_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdLayerRetire *c = body;
+	const Pb__Layer *newest = mdm_layer(st, c->layer);
+	const struct mdm_rows *rows;
+
+	if (!newest || !newest->merge_since || newest->merge_since > c->as_of)
+		return ash_error_make(ASH_E_STALE, "the run has changed");
+	rows = mdm_rows(st, newest->pool);
+	if (rows->newest == MDM_NO_ROW || rows->row[rows->newest].gen > c->as_of)
+		return ash_error_make(ASH_E_STALE, "a PG has changed");
+	/* A stale replica would obey the tombstones without having the merged data. */
+	if (ASH_RULE(RETIRE_IN_SYNC) && !mdm_pool_in_sync(st, newest->pool))
+		return ash_error_make(ASH_E_STATE, "a replica is absent or building");
+	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, cut)
+		for (size_t i = 0; i < cut->n_members; i++)
+			if (cut->members[i]->layer == newest->id)
+				return ash_error_make(ASH_E_STATE, "the layer is being frozen");
+	return ash_error_ok();
+}
+
+static void repoint_volumes(struct mdm_state *st, int kind, uint64_t from, uint64_t to)
+{
+	MDM_EACH(st, kind, Pb__Volume, vol) {
+		if (vol->layer != from)
+			continue;
+		vol->layer = to;
+		mdm_touch(st, kind, vol);
+	}
+}
+
+static void retire_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdLayerRetire *c = body;
+	const Pb__Layer *newest = mdm_layer(st, c->layer);
+	Pb__Layer *oldest = mdm_layer(st, newest->merge_into);
+
+	oldest->frozen = newest->frozen;
+	mdm_touch(st, PB__KIND__KIND_LAYER, oldest);
+	repoint_volumes(st, PB__KIND__KIND_VOLUME, newest->id, oldest->id);
+	repoint_volumes(st, PB__KIND__KIND_DELETED_VOLUME, newest->id, oldest->id);
+	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, child) {
+		if (child->parent != newest->id)
+			continue;
+		child->parent = oldest->id;
+		mdm_touch(st, PB__KIND__KIND_LAYER, child);
+	}
+	res->id = oldest->id;
+	mdm_vtree_settle(st, oldest->vtree);
+}
+
+const struct mdm_verb mdm_verb_layer_retire = {retire_check, retire_apply};

@@ -1,0 +1,293 @@
+// SPDX-License-Identifier: MIT
+/* What a cut publishes (snapshots, clones and reverts), and the settings of snapshots. */
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/name.h"
+#include "mdm/core/apply/vtree.h"
+
+#define ORIGIN_MAX 255
+#define OVERPROVISION_MAX 1000
+
+static struct ash_error check_duration(uint64_t seconds)
+{
+	if (seconds > MDM_DURATION_MAX_S)
+		return ash_error_make(ASH_E_INVALID,
+				      "the retention is above the limit of 10 years");
+	return ash_error_ok();
+}
+
+static struct ash_error check_request(const struct mdm_state *st, uint64_t request)
+{
+	if (mdm_request_done(st, request))
+		return ash_error_make(ASH_E_EXISTS, "this request has already been carried out");
+	return ash_error_ok();
+}
+
+struct ash_error mdm_check_vtree_room(const struct mdm_state *st, const Pb__Volume *vol,
+				      size_t more)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, other)
+		more += other->vtree == vol->vtree;
+	if (more <= MDM_VTREE_VOLUMES_MAX)
+		return ash_error_ok();
+	return ash_error_make(ASH_E_CAPACITY,
+			      "volume \"%s\" has reached the snapshot limit of %d volumes in one "
+			      "vtree; delete some, or start a new vtree with `ashlar volume copy`",
+			      vol->name, MDM_VTREE_VOLUMES_MAX);
+}
+
+static struct ash_error check_labels(const struct mdm_state *st, const char *name,
+				     const char *origin)
+{
+	if (strlen(origin) > ORIGIN_MAX)
+		return ash_error_make(ASH_E_INVALID, "the origin is longer than %d bytes",
+				      ORIGIN_MAX);
+	return *name ? mdm_check_name(st, PB__KIND__KIND_VOLUME, name, 0, 0) : ash_error_ok();
+}
+
+Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, uint64_t layer)
+{
+	Pb__Volume vol = PB__VOLUME__INIT;
+
+	vol.id = mdm_new_id(st);
+	vol.node = mdm_new_id(st);
+	vol.pool = source->pool;
+	vol.size = source->size;
+	vol.thin = true;
+	vol.vtree = source->vtree;
+	vol.first_pg = source->first_pg;
+	vol.created_unix_s = st->unix_ms / 1000;
+	vol.layer = layer;
+	vol.type = PB__VOLUME_TYPE__VOLUME_SNAPSHOT;
+	vol.parent = source->id;
+	return mdm_pb_clone(&vol);
+}
+
+/* ---------------------------------------------------------------- snapshots and clones */
+
+static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnapshot *c, size_t at)
+{
+	const Pb__SnapshotDef *def = c->defs[at];
+	const Pb__Volume *vol = mdm_volume(st, def->volume);
+	size_t in_vtree = 1;
+	struct ash_error err;
+
+	if (!vol)
+		return mdm_no_such(PB__KIND__KIND_VOLUME, def->volume);
+	if (c->policy && vol->source_policy != c->policy)
+		return ash_error_make(ASH_E_STALE, "volume \"%s\" has left the policy", vol->name);
+	for (size_t i = 0; i < at; i++) {
+		if (c->defs[i]->volume == def->volume)
+			return ash_error_make(ASH_E_INVALID, "volume \"%s\" is given twice",
+					      vol->name);
+		if (*def->name && !strcmp(c->defs[i]->name, def->name))
+			return ash_error_make(ASH_E_EXISTS, "the name \"%s\" is given twice",
+					      def->name);
+		in_vtree += mdm_volume(st, c->defs[i]->volume)->vtree == vol->vtree;
+	}
+	err = check_labels(st, def->name, def->origin);
+	return ash_failed(&err) ? err : mdm_check_vtree_room(st, vol, in_vtree);
+}
+
+struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSnapshot *c)
+{
+	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, c->policy);
+	struct ash_error err = check_request(st, c->request);
+
+	if (!c->n_defs || c->n_defs > MDM_GROUP_MAX)
+		return ash_error_make(ASH_E_INVALID, "a snapshot needs 1 to %d volumes, not %zu",
+				      MDM_GROUP_MAX, c->n_defs);
+	if (c->policy && (!policy || policy->paused || policy->slot_unix_s >= c->slot_unix_s))
+		return ash_error_make(ASH_E_STALE, "the policy no longer needs this snapshot");
+	if (!ash_failed(&err))
+		err = check_duration(c->secure_s);
+	for (size_t i = 0; i < c->n_defs && !ash_failed(&err); i++)
+		err = check_def(st, c, i);
+	return err;
+}
+
+static bool name_is_taken(const struct mdm_state *st, const Pb__CmdSnapshot *c, const char *name)
+{
+	for (size_t i = 0; i < c->n_defs; i++)
+		if (!strcmp(c->defs[i]->name, name))
+			return true;
+	return mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL);
+}
+
+static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Volume *snap)
+{
+	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, cut->snapshot->policy);
+	unsigned long long number = policy ? policy->published + 1 : cut->id;
+	char name[ASH_NAME_MAX + 1];
+
+	do {
+		snprintf(name, sizeof(name), "%.28s-%.13s-%llu", mdm_volume(st, snap->parent)->name,
+			 policy ? policy->name : "snap", number++);
+	} while (name_is_taken(st, cut->snapshot, name));
+	mdm_set_string(&snap->name, name);
+}
+
+void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
+{
+	const Pb__CmdSnapshot *c = cut->snapshot;
+	Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, c->policy);
+
+	for (size_t i = 0; i < c->n_defs; i++) {
+		Pb__Volume *snap = mdm_volume_derive(st, mdm_volume(st, c->defs[i]->volume),
+						     cut->members[i]->layer);
+
+		mdm_set_string(&snap->name, c->defs[i]->name);
+		if (!*snap->name)
+			generate_name(st, cut, snap);
+		mdm_set_string(&snap->origin, c->defs[i]->origin);
+		if (c->clone)
+			snap->type = PB__VOLUME_TYPE__VOLUME_CLONE;
+		snap->group = cut->id;
+		snap->request = c->request;
+		snap->read_only = c->read_only;
+		snap->secure_until_unix_s = c->secure_s ? snap->created_unix_s + c->secure_s : 0;
+		snap->policy = c->policy;
+		snap->policy_seq = policy ? policy->published : 0;
+		mdm_add(st, PB__KIND__KIND_VOLUME, snap);
+	}
+	if (!policy)
+		return;
+	policy->published++;
+	policy->published_unix_s = st->unix_ms / 1000;
+	policy->slot_unix_s = c->slot_unix_s;
+	mdm_set_string(&policy->error, "");
+	mdm_touch(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy);
+}
+
+/* ---------------------------------------------------------------- revert */
+
+/* A host that still has the volume would write cached metadata over the reverted contents. */
+static struct ash_error check_detached(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	const Pb__Mapping *m = mdm_volume_mapping(st, vol->id, false);
+
+	if (m)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"volume \"%s\" is mapped to SDC \"%s\"; unmap it before reverting it",
+			vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
+	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
+		if (f->node == vol->node)
+			return ash_error_make(
+				ASH_E_STATE,
+				"%zu SDSs have not confirmed the unmap of volume \"%s\"; if they "
+				"are known to be dead, run `ashlar volume unmap %s %s --force`",
+				f->n_pending_sds, vol->name, vol->name,
+				mdm_name(st, PB__KIND__KIND_SDC, f->sdc));
+	if (mdm_cut_of(st, vol->id))
+		return ash_error_make(ASH_E_STATE,
+				      "a snapshot of volume \"%s\" is in progress; try again",
+				      vol->name);
+	return ash_error_ok();
+}
+
+struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRevert *c)
+{
+	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
+	struct ash_error err = check_request(st, c->request);
+
+	if (!vol || !source)
+		return mdm_no_such(PB__KIND__KIND_VOLUME, source ? c->volume : c->source);
+	if (vol == source || vol->vtree != source->vtree)
+		return ash_error_make(ASH_E_INVALID,
+				      "volume \"%s\" cannot be reverted to \"%s\": the source must "
+				      "be another volume of its vtree; see `ashlar snapshot list`",
+				      vol->name, source->name);
+	if (!ash_failed(&err))
+		err = mdm_check_writable(st, vol);
+	if (!ash_failed(&err) && source->size > vol->size)
+		err = mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin,
+				     source->size - vol->size);
+	if (!ash_failed(&err))
+		err = check_labels(st, c->snapshot_name, c->snapshot_origin);
+	if (!ash_failed(&err))
+		err = c->delete_source ? mdm_check_delete(st, source, false)
+				       : mdm_check_vtree_room(st, vol, *c->snapshot_name != '\0');
+	return ash_failed(&err) ? err : check_detached(st, vol);
+}
+
+void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
+{
+	const Pb__CmdRevert *c = cut->revert;
+	Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
+
+	mdm_volume_retain_contents(st, vol);
+	vol->layer = cut->members[0]->layer;
+	vol->next_layer = 0;
+	vol->modified = vol->type != PB__VOLUME_TYPE__VOLUME_BASE;
+	vol->revert_request = c->request;
+	if (source->size > vol->size)
+		vol->size = source->size;
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_REVERTED", PB__KIND__KIND_VOLUME, vol->name,
+		  "volume \"%s\" was reverted to \"%s\"", vol->name, source->name);
+	if (*c->snapshot_name) {
+		Pb__Volume *snap = mdm_volume_derive(st, vol, vol->layer);
+
+		mdm_set_string(&snap->name, c->snapshot_name);
+		mdm_set_string(&snap->origin, c->snapshot_origin);
+		snap->size = source->size;
+		snap->read_only = c->snapshot_read_only;
+		snap->group = cut->id;
+		snap->request = c->request;
+		mdm_add(st, PB__KIND__KIND_VOLUME, snap);
+	}
+	if (c->delete_source)
+		mdm_volume_delete(st, source, true);
+}
+
+/* ---------------------------------------------------------------- settings */
+
+static struct ash_error set_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdSnapshotSet *c = body;
+	const Pb__Volume *vol = mdm_volume(st, c->volume);
+	const Pb__Mapping *writer = mdm_volume_mapping(st, c->volume, true);
+
+	if (!vol)
+		return mdm_no_such(PB__KIND__KIND_VOLUME, c->volume);
+	if (c->locked && !vol->policy)
+		return ash_error_make(ASH_E_INVALID,
+				      "\"%s\" belongs to no snapshot policy, so it has no lock",
+				      vol->name);
+	if (c->secure_s && vol->type == PB__VOLUME_TYPE__VOLUME_BASE)
+		return ash_error_make(ASH_E_INVALID, "\"%s\" is no snapshot and cannot be secured",
+				      vol->name);
+	if (writer && (c->secure_s || c->read_only == PB__TOGGLE__TOGGLE_ON))
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"volume \"%s\" is mapped writable to SDC \"%s\"; unmap it first", vol->name,
+			mdm_name(st, PB__KIND__KIND_SDC, writer->sdc));
+	return check_duration(c->secure_s);
+}
+
+static void set_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdSnapshotSet *c = body;
+	Pb__Volume *vol = mdm_volume(st, c->volume);
+	uint64_t until = st->unix_ms / 1000 + c->secure_s;
+
+	res->id = vol->id;
+	mdm_toggle(&vol->read_only, c->read_only);
+	mdm_toggle(&vol->locked, c->locked);
+	if (c->secure_s && until > vol->secure_until_unix_s)
+		vol->secure_until_unix_s = until;
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+}
+
+const struct mdm_verb mdm_verb_snapshot_set = {set_check, set_apply};
+
+struct ash_error mdm_check_pool_snapshots(const Pb__CmdPoolSet *c)
+{
+	if (c->overprovision > OVERPROVISION_MAX)
+		return ash_error_make(ASH_E_INVALID,
+				      "an overprovisioning ratio of %u is outside 1 to %d",
+				      c->overprovision, OVERPROVISION_MAX);
+	return check_duration(c->undelete_s);
+}

@@ -1,0 +1,351 @@
+// SPDX-License-Identifier: MIT
+/* Space by layer, from the SDSs' reports: admission of snapshots, and exclusive and shared use. */
+#include "common/base/clean.h"
+#include "common/base/size.h"
+#include "mdm/core/control/snapshots.h"
+#include "mdm/core/state/reasons.h"
+
+#define NEARLY_FULL_PCT 90
+#define SKEW_PCT 25 /* of the smallest device, taken by one chunk of all layers of a vtree */
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+/* ---------------------------------------------------------------- admission */
+
+static uint64_t head_bytes(struct mdm_service *svc, const Pb__Volume *vol)
+{
+	struct ash_htab by_layer = {0};
+	uint64_t bytes = 0;
+
+	if (mdm_volume_frozen(svc->st, vol))
+		return 0;
+	if (ash_htab_put(&by_layer, mdm_volume_layer(vol), &bytes))
+		abort();
+	room_allocated(svc, vol->pool, &by_layer);
+	ash_htab_done(&by_layer);
+	return smaller(bytes, vol->size);
+}
+
+static struct ash_error check_reservation(struct mdm_service *svc, const Pb__Volume *vol,
+					  uint64_t more)
+{
+	const Pb__Pool *pool = mdm_pool(svc->st, vol->pool);
+	char needed[24], available[24];
+	struct mdm_capacity cap;
+	uint64_t free_bytes;
+	bool known;
+
+	if (!more)
+		return ash_error_ok();
+	groups_capacity(svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
+	free_bytes = cap.writable - smaller(room_taken(svc, pool, &known), cap.writable);
+	if (more <= free_bytes)
+		return ash_error_ok();
+	return ash_error_make(ASH_E_CAPACITY,
+			      "thick volume \"%s\" must reserve its full size again: %s more are "
+			      "needed, but storage pool \"%s\" has %s free; add devices or delete "
+			      "volumes",
+			      vol->name, ash_size_format(more, needed, sizeof(needed)), pool->name,
+			      ash_size_format(free_bytes, available, sizeof(available)));
+}
+
+static struct ash_error check_not_full(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct mdm_capacity cap;
+	bool known;
+
+	if (!groups_told(svc, pool))
+		return ash_error_make(ASH_E_STATE,
+				      "not all SDSs have reported their usage yet; try again");
+	groups_capacity(svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
+	/* With one fault unit left nothing counts as writable, however empty the pool is. */
+	if (!cap.writable ||
+	    ctl_pool_used(svc, pool->id, &known) < cap.writable / 100 * NEARLY_FULL_PCT)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_CAPACITY,
+		"storage pool \"%s\" is over %d %% full, and every overwrite after a "
+		"snapshot needs new space; add devices, or delete volumes or snapshots",
+		pool->name, NEARLY_FULL_PCT);
+}
+
+/* What the thick members of @c will reserve in @pool once their heads are switched. */
+static uint64_t group_reservation(struct mdm_service *svc, const Pb__CmdSnapshot *c, uint64_t pool,
+				  const Pb__Volume **ret_thick)
+{
+	uint64_t more = 0;
+
+	for (size_t i = 0; i < c->n_defs; i++) {
+		const Pb__Volume *vol = mdm_volume(svc->st, c->defs[i]->volume);
+
+		if (!vol || vol->thin || vol->pool != pool)
+			continue;
+		more += head_bytes(svc, vol);
+		*ret_thick = vol;
+	}
+	return more;
+}
+
+static struct ash_error check_group(struct mdm_service *svc, const Pb__CmdSnapshot *c,
+				    const Pb__Pool *pool)
+{
+	const Pb__Volume *thick = NULL, *other;
+	uint64_t more = group_reservation(svc, c, pool->id, &thick);
+	struct ash_error err = check_not_full(svc, pool);
+
+	if (ash_failed(&err) || !thick)
+		return err;
+	/* Concurrent attempts must not be promised the same space. */
+	ash_list_each(it, &snapshots_of(svc)->jobs) {
+		const struct cut_job *job = ash_container_of(it, struct cut_job, node);
+
+		if ((job->in_flight || job->cut) && job->cmd->c_case == PB__COMMAND__C_SNAPSHOT)
+			more += group_reservation(svc, job->cmd->snapshot, pool->id, &other);
+	}
+	return check_reservation(svc, thick, more);
+}
+
+static struct ash_error check_snapshot(struct mdm_service *svc, const Pb__CmdSnapshot *c)
+{
+	struct ash_error err = ash_error_ok();
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		for (size_t i = 0; i < c->n_defs && !ash_failed(&err); i++) {
+			const Pb__Volume *vol = mdm_volume(svc->st, c->defs[i]->volume);
+
+			if (vol->pool != pool->id || mdm_volume_frozen(svc->st, vol))
+				continue;
+			err = check_group(svc, c, pool);
+			break;
+		}
+	return err;
+}
+
+static struct ash_error check_revert(struct mdm_service *svc, const Pb__CmdRevert *c)
+{
+	const Pb__Volume *vol = mdm_volume(svc->st, c->volume);
+	const Pb__Volume *source = mdm_volume(svc->st, c->source);
+	uint64_t more = source->size - smaller(vol->size, source->size);
+
+	if (!source->thin)
+		return check_reservation(svc, source, head_bytes(svc, source));
+	if (mdm_pool(svc->st, vol->pool)->undelete_s)
+		more += head_bytes(svc, vol);
+	return check_reservation(svc, vol, vol->thin ? 0 : more);
+}
+
+struct ash_error layer_use_check(struct mdm_service *svc, const Pb__Command *cmd)
+{
+	const Pb__Volume *vol;
+
+	if (cmd->c_case == PB__COMMAND__C_SNAPSHOT)
+		return check_snapshot(svc, cmd->snapshot);
+	if (cmd->c_case == PB__COMMAND__C_REVERT)
+		return check_revert(svc, cmd->revert);
+	if (cmd->c_case != PB__COMMAND__C_UNDELETE || cmd->undelete->purge)
+		return ash_error_ok();
+	vol = mdm_deleted_volume(svc->st, cmd->undelete->volume);
+	return check_reservation(svc, vol, vol->thin ? 0 : vol->size - head_bytes(svc, vol));
+}
+
+/* ---------------------------------------------------------------- status */
+
+struct use {
+	uint64_t bytes; /* first, for room_allocated() */
+	const Pb__Layer *layer;
+	struct use *parent, *child;   /* @child: any one */
+	const Pb__Volume *volume;     /* the oldest that reads it */
+	uint32_t references, readers; /* volumes: directly, and including descendants */
+	uint32_t children, descendants;
+	uint64_t exclusive, shared; /* of the chain from the root to here */
+	uint64_t merge_left;	    /* of its run up to here */
+	uint32_t merge_layers;
+};
+
+struct tally {
+	struct mdm_service *svc;
+	Pb__QueryReply *q;
+	struct use *use; /* as the table of layers */
+	size_t count;
+	struct ash_htab by_layer;
+};
+
+static Pb__CapacityUse *pool_capacity(const struct tally *t, uint64_t pool)
+{
+	size_t i = 0;
+
+	while (t->q->pools[i]->pool != pool)
+		i++;
+	return t->q->pools[i]->capacity;
+}
+
+static void add_reader(struct use *u, const Pb__Volume *vol, uint32_t count)
+{
+	u->readers += count;
+	if (vol && (!u->volume || vol->id < u->volume->id))
+		u->volume = vol;
+}
+
+static void collect(struct tally *t)
+{
+	const struct mdm_state *st = t->svc->st;
+
+	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer) {
+		struct use *u = &t->use[t->count++];
+
+		u->layer = layer;
+		u->parent = ash_htab_get(&t->by_layer, layer->parent);
+		if (ash_htab_put(&t->by_layer, layer->id, u))
+			abort();
+	}
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		struct use *u = ash_htab_get(&t->by_layer, vol->layer);
+
+		if (!u)
+			continue;
+		u->references++;
+		add_reader(u, vol, 1);
+	}
+	for (size_t i = t->count; i-- > 0;) {
+		struct use *u = &t->use[i];
+
+		if (!u->parent)
+			continue;
+		add_reader(u->parent, u->volume, u->readers);
+		u->parent->children++;
+		u->parent->child = u;
+		u->parent->descendants += u->descendants + 1;
+	}
+	if (t->count)
+		room_allocated(t->svc, 0, &t->by_layer);
+}
+
+/* How far the layers of a run overlap is unknown: all but the largest count as reclaimable. */
+static void count_layer(struct tally *t, struct use *u)
+{
+	Pb__CapacityUse *cap = pool_capacity(t, u->layer->pool);
+	uint64_t kept = u->bytes;
+
+	if (u->parent) {
+		u->exclusive = u->parent->exclusive;
+		u->shared = u->parent->shared;
+	}
+	if (u->parent && u->layer->merge_into) {
+		u->merge_left = u->parent->merge_left + u->bytes;
+		u->merge_layers = u->parent->merge_layers + 1;
+		kept -= smaller(u->bytes, u->parent->bytes);
+		cap->reclaimable += u->bytes - kept;
+		u->bytes = u->parent->bytes + kept;
+	}
+	if (u->readers > 1) {
+		u->shared += kept;
+		cap->shared += kept;
+	} else if (u->readers) {
+		u->exclusive += kept;
+	} else {
+		cap->reclaimable += kept;
+	}
+}
+
+static void report_volume(const struct tally *t, Pb__VolumeUse *v)
+{
+	const struct use *u = ash_htab_get(&t->by_layer, mdm_volume(t->svc->st, v->volume)->layer);
+
+	v->exclusive = v->reclaimable = u ? u->exclusive : v->allocated;
+	if (!u)
+		return;
+	v->shared = u->shared;
+	v->allocated = u->exclusive + u->shared;
+	if (u->readers > 1 && u->references == 1 && u->children == 1)
+		v->reclaimable = smaller(u->bytes, u->child->bytes);
+}
+
+static void report_merges(const struct tally *t)
+{
+	struct ash_htab *totals = &snapshots_of(t->svc)->merge_bytes, before = *totals;
+	uint64_t *total;
+
+	*totals = (struct ash_htab){0};
+	for (const struct use *u = t->use; u < t->use + t->count; u++) {
+		Pb__MergeStatus m = PB__MERGE_STATUS__INIT;
+
+		if (!u->layer->merge_since)
+			continue;
+		total = ash_htab_remove(&before, u->layer->id);
+		if (!total)
+			total = ash_xcalloc(1, sizeof(*total));
+		if (*total < u->merge_left)
+			*total = u->merge_left;
+		if (ash_htab_put(totals, u->layer->id, total))
+			abort();
+		m.pool = u->layer->pool;
+		m.vtree = u->layer->vtree;
+		m.volume = u->volume ? u->volume->name : (char *)"(deleted)";
+		m.layers = u->merge_layers;
+		m.bytes_left = u->merge_left;
+		m.bytes_total = *total;
+		m.waiting = !m.bytes_left && !mdm_pool_in_sync(t->svc->st, m.pool);
+		t->q->merges = mdm_list_grow(t->q->merges, t->q->n_merges);
+		t->q->merges[t->q->n_merges++] = mdm_pb_clone(&m);
+	}
+	for (size_t at = 0; (total = ash_htab_next(&before, &at, NULL));)
+		free(total);
+	ash_htab_done(&before);
+}
+
+static void warn_skew(const struct tally *t, const struct use *root)
+{
+	uint64_t bytes = (root->descendants + 1ull) * ASH_CHUNK_BYTES;
+
+	if (!root->volume || bytes < MDM_DEVICE_MIN / 100 * SKEW_PCT)
+		return;
+	MDM_EACH(t->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		if (dev->pool != root->layer->pool || !dev->capacity ||
+		    bytes < dev->capacity / 100 * SKEW_PCT)
+			continue;
+		mdm_reason_add(
+			t->q, MDM_WARNING, "VTREE_SKEW", "volume", root->volume->name,
+			"the %u layers of volume \"%s\" and its clones share their placement "
+			"and can fill devices unevenly; use `ashlar volume copy`",
+			root->descendants + 1, root->volume->name);
+		return;
+	}
+}
+
+void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	struct tally t = {.svc = svc, .q = q};
+
+	t.use = ash_xcalloc(svc->st->table[PB__KIND__KIND_LAYER].count + 1, sizeof(*t.use));
+	collect(&t);
+	for (size_t i = 0; i < t.count; i++) {
+		count_layer(&t, &t.use[i]);
+		if (!t.use[i].parent)
+			warn_skew(&t, &t.use[i]);
+	}
+	for (size_t i = 0; i < q->n_volumes; i++)
+		report_volume(&t, q->volumes[i]);
+	report_merges(&t);
+	/* Use by layer is reported less often than the total. */
+	for (size_t i = 0; i < q->n_pools; i++) {
+		Pb__CapacityUse *cap = q->pools[i]->capacity;
+
+		cap->shared = smaller(cap->shared, cap->used);
+		cap->reclaimable = smaller(cap->reclaimable, cap->used - cap->shared);
+		cap->exclusive = cap->used - cap->shared - cap->reclaimable;
+		q->capacity->exclusive += cap->exclusive;
+		q->capacity->shared += cap->shared;
+		q->capacity->reclaimable += cap->reclaimable;
+	}
+	MDM_EACH(svc->st, PB__KIND__KIND_SNAPSHOT_POLICY, Pb__SnapshotPolicy, policy)
+		if (*policy->error && !policy->paused)
+			mdm_reason_add(q, MDM_WARNING, "SNAPSHOT_POLICY_FAILING", "snapshot-policy",
+				       policy->name,
+				       "snapshot policy \"%s\" missed its last snapshot: %s",
+				       policy->name, policy->error);
+	ash_htab_done(&t.by_layer);
+	free(t.use);
+}

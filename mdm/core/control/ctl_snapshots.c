@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: MIT
+/* SDS reports about cuts and merges, and the periodic work: schedules, expiry, retiring layers. */
+#include "common/base/clean.h"
+#include "common/base/switches.h"
+#include "mdm/core/control/snapshots.h"
+#include "mdm/core/state/gate.h"
+
+#define EXPIRE_MS 500
+#define RETIRES_MAX 32 /* in flight */
+
+struct svc_snapshots *snapshots_of(struct mdm_service *svc)
+{
+	if (!svc->snapshots) {
+		svc->snapshots = ash_xcalloc(1, sizeof(*svc->snapshots));
+		ash_list_init(&svc->snapshots->jobs);
+	}
+	return svc->snapshots;
+}
+
+static void clear_table(struct ash_htab *table, void (*release)(void *value))
+{
+	void *value;
+
+	for (size_t at = 0; (value = ash_htab_next(table, &at, NULL));)
+		release(value);
+	ash_htab_done(table);
+}
+
+static void free_report(void *value)
+{
+	struct snapshot_report *report = value;
+
+	if (!report)
+		return;
+	clear_table(&report->cuts, mdm_pb_free);
+	clear_table(&report->merges, mdm_pb_free);
+	free(report);
+}
+
+void snapshots_forget(struct mdm_service *svc)
+{
+	struct svc_snapshots *s = snapshots_of(svc);
+
+	ash_list_each_safe(it, &s->jobs)
+		cut_job_free(ash_container_of(it, struct cut_job, node));
+	clear_table(&s->reports, free_report);
+	clear_table(&s->merge_bytes, free);
+	free(s);
+	svc->snapshots = NULL;
+}
+
+static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
+{
+	if (svc->snapshots && svc->snapshots->in_flight)
+		svc->snapshots->in_flight--;
+}
+
+void snapshots_propose(struct mdm_service *svc, Pb__Command__CCase c_case, void *body)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	struct ash_error err;
+
+	cmd.c_case = c_case;
+	cmd.expire = body; /* all bodies share one place */
+	err = mdm_check(svc->st, &cmd);
+	if (ash_failed(&err))
+		return;
+	snapshots_of(svc)->in_flight++;
+	svc_propose(svc, &cmd, on_applied, NULL);
+}
+
+/* ---------------------------------------------------------------- reports */
+
+const struct snapshot_report *snapshots_report(struct mdm_service *svc, uint64_t sds)
+{
+	static const struct snapshot_report none;
+	const struct snapshot_report *report = ash_htab_get(&snapshots_of(svc)->reports, sds);
+
+	return report ? report : &none;
+}
+
+static void put_copy(struct ash_htab *table, uint64_t key, const void *message)
+{
+	if (!ash_htab_get(table, key) && ash_htab_put(table, key, mdm_pb_clone(message)))
+		abort();
+}
+
+void snapshots_heartbeat(struct mdm_service *svc, uint64_t sds, const Pb__Heartbeat *hb)
+{
+	struct svc_snapshots *s = snapshots_of(svc);
+	struct snapshot_report *report;
+
+	free_report(ash_htab_remove(&s->reports, sds));
+	if (!hb->n_cuts && !hb->n_merges)
+		return;
+	report = ash_xcalloc(1, sizeof(*report));
+	for (size_t i = 0; i < hb->n_cuts; i++)
+		put_copy(&report->cuts, hb->cuts[i]->cut, hb->cuts[i]);
+	for (size_t i = 0; i < hb->n_merges; i++)
+		put_copy(&report->merges, hb->merges[i]->layer, hb->merges[i]);
+	if (ash_htab_put(&s->reports, sds, report))
+		abort();
+	/* Writes are paused between two phases, so these do not wait for the tick. */
+	ash_list_each(it, &s->jobs) {
+		struct cut_job *job = ash_container_of(it, struct cut_job, node);
+
+		if (ash_htab_get(&report->cuts, job->cut))
+			cut_job_run(svc, job);
+	}
+}
+
+/* ---------------------------------------------------------------- merges */
+
+/* The oldest map version as of which an SDS has finished the run; 0 if one has not. */
+static uint64_t merged_as_of(struct mdm_service *svc, const Pb__Layer *newest)
+{
+	uint64_t as_of = svc->st->version;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const Pb__MergeReport *report;
+
+		if (dev->pool != newest->pool || !mdm_sds(svc->st, dev->sds)->up)
+			continue;
+		report = ash_htab_get(&snapshots_report(svc, dev->sds)->merges, newest->id);
+		if (!report)
+			return 0;
+		if (report->done_as_of < as_of && ASH_RULE(RETIRE_DRAINED))
+			as_of = report->done_as_of;
+	}
+	return as_of;
+}
+
+static void retire_merged(struct mdm_service *svc)
+{
+	struct svc_snapshots *s = snapshots_of(svc);
+
+	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer) {
+		Pb__CmdLayerRetire c = PB__CMD_LAYER_RETIRE__INIT;
+
+		if (!layer->merge_since || s->in_flight >= RETIRES_MAX)
+			continue;
+		c.layer = layer->id;
+		c.as_of = merged_as_of(svc, layer);
+		if (c.as_of)
+			snapshots_propose(svc, PB__COMMAND__C_LAYER_RETIRE, &c);
+	}
+}
+
+/* ---------------------------------------------------------------- schedules */
+
+static uint64_t job_policy(const struct cut_job *job)
+{
+	return job->cmd->c_case == PB__COMMAND__C_SNAPSHOT ? job->cmd->snapshot->policy : 0;
+}
+
+static bool policy_has_job(struct mdm_service *svc, uint64_t policy)
+{
+	ash_list_each(it, &snapshots_of(svc)->jobs)
+		if (job_policy(ash_container_of(it, struct cut_job, node)) == policy)
+			return true;
+	return false;
+}
+
+static uint64_t secure_seconds(const Pb__SnapshotPolicy *policy)
+{
+	uint64_t seconds = mdm_snapshot_lifetime(policy, policy->published) * policy->interval_s;
+
+	return seconds < MDM_DURATION_MAX_S ? seconds : MDM_DURATION_MAX_S;
+}
+
+static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy, uint64_t unix_s)
+{
+	Pb__CmdSnapshot c = PB__CMD_SNAPSHOT__INIT;
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	c.slot_unix_s = unix_s - unix_s % policy->interval_s;
+	if (policy->paused || c.slot_unix_s <= policy->slot_unix_s ||
+	    policy_has_job(svc, policy->id))
+		return;
+	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		if (vol->source_policy != policy->id)
+			continue;
+		def.volume = vol->id;
+		c.defs = mdm_list_grow(c.defs, c.n_defs);
+		c.defs[c.n_defs++] = mdm_pb_clone(&def);
+	}
+	if (!c.n_defs)
+		return;
+	c.policy = policy->id;
+	c.read_only = policy->read_only;
+	c.secure_s = policy->secure ? secure_seconds(policy) : 0;
+	c.request = svc->port->rand64(svc->port) | 1;
+	cmd.c_case = PB__COMMAND__C_SNAPSHOT;
+	cmd.snapshot = &c;
+	cut_job_start(svc, &cmd, c.request);
+	for (size_t i = 0; i < c.n_defs; i++)
+		mdm_pb_free(c.defs[i]);
+	free(c.defs);
+}
+
+static void end_job(struct mdm_service *svc, struct cut_job *job)
+{
+	Pb__CmdSlotFailed c = PB__CMD_SLOT_FAILED__INIT;
+
+	/* If only the set of volumes changed, the slot is tried again with the new one. */
+	if (job_policy(job) && ash_failed(&job->err) && job->err.code != ASH_E_STALE &&
+	    job->err.code != ASH_E_NOT_FOUND) {
+		c.policy = job_policy(job);
+		c.slot_unix_s = job->cmd->snapshot->slot_unix_s;
+		c.error = job->err.message;
+		snapshots_propose(svc, PB__COMMAND__C_SLOT_FAILED, &c);
+	}
+	cut_job_free(job);
+}
+
+void snapshots_tick(struct mdm_service *svc, uint64_t now)
+{
+	struct svc_snapshots *s = snapshots_of(svc);
+	Pb__CmdExpire expire = PB__CMD_EXPIRE__INIT;
+	uint64_t unix_s;
+
+	ash_list_each_safe(it, &s->jobs) {
+		struct cut_job *job = ash_container_of(it, struct cut_job, node);
+
+		if (job->finished)
+			end_job(svc, job);
+		else
+			cut_job_run(svc, job);
+	}
+	if (s->in_flight || !mdm_gate_enabled(svc->st, ASH_GATE_SNAPSHOTS))
+		return;
+	cut_abandon_orphans(svc);
+	retire_merged(svc);
+	if (now < s->expire_ns)
+		return;
+	s->expire_ns = now + EXPIRE_MS * SVC_MS;
+	unix_s = svc->port->unix_ms(svc->port) / 1000;
+	if (mdm_expiry_due(svc->st, unix_s))
+		snapshots_propose(svc, PB__COMMAND__C_EXPIRE, &expire);
+	MDM_EACH(svc->st, PB__KIND__KIND_SNAPSHOT_POLICY, Pb__SnapshotPolicy, policy)
+		run_policy(svc, policy, unix_s);
+}

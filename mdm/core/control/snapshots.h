@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: MIT */
+/* The leader's side of snapshots: driving cuts, schedules, retiring merged layers, accounting. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_SNAPSHOTS_H
+#define ASHLAR_MDM_CORE_CONTROL_SNAPSHOTS_H
+
+#include "mdm/core/apply/vtree.h"
+#include "mdm/core/control/control.h"
+
+/* A CmdSnapshot or CmdRevert, attempted until it is published or its deadline passes. */
+struct cut_job {
+	struct ash_list node;
+	Pb__Command *cmd; /* owned */
+	uint64_t request;
+	uint64_t cut; /* of the current attempt, or 0 */
+	uint64_t deadline_ns, retry_ns, phase_ns;
+	unsigned attempts;
+	bool in_flight;	      /* a proposal is */
+	bool finished;	      /* it is freed on the next tick, after the calls were polled */
+	struct ash_error err; /* the outcome; until then, why the last attempt failed */
+};
+
+/* What an SDS reported in its last heartbeat. */
+struct snapshot_report {
+	struct ash_htab cuts;	/* Pb__CutReport by cut */
+	struct ash_htab merges; /* Pb__MergeReport by layer */
+};
+
+struct svc_snapshots {
+	struct ash_list jobs;
+	struct ash_htab reports;     /* struct snapshot_report by SDS */
+	struct ash_htab merge_bytes; /* uint64_t by the newest layer of a run: the most seen left */
+	unsigned in_flight;	     /* proposals of snapshots_propose() */
+	uint64_t expire_ns;
+};
+
+/* ---------------------------------------------------------------- ctl_snapshots.c */
+
+struct svc_snapshots *snapshots_of(struct mdm_service *svc);
+void snapshots_forget(struct mdm_service *svc);
+void snapshots_tick(struct mdm_service *svc, uint64_t now);
+void snapshots_heartbeat(struct mdm_service *svc, uint64_t sds, const Pb__Heartbeat *hb);
+const struct snapshot_report *snapshots_report(struct mdm_service *svc, uint64_t sds);
+/* Proposes housekeeping, which the tick repeats if it fails. */
+void snapshots_propose(struct mdm_service *svc, Pb__Command__CCase c_case, void *body);
+
+/* ---------------------------------------------------------------- ctl_cut.c */
+
+/* Copies @cmd, whose request number is @request, unless that request already has a job. */
+void cut_job_start(struct mdm_service *svc, const Pb__Command *cmd, uint64_t request);
+struct cut_job *cut_job_find(struct mdm_service *svc, uint64_t request);
+void cut_job_free(struct cut_job *job);
+/* Takes the next step, if one is possible. */
+void cut_job_run(struct mdm_service *svc, struct cut_job *job);
+/* Abandons the cuts that no job drives: those of earlier leaders. */
+void cut_abandon_orphans(struct mdm_service *svc);
+
+/* ---------------------------------------------------------------- ctl_layer_use.c */
+
+/* Checks a snapshot, revert or undelete against the space in use. OK for other commands. */
+struct ash_error layer_use_check(struct mdm_service *svc, const Pb__Command *cmd);
+/* Adds to a status that has its volumes and pools: shared space, merges and warnings. */
+void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q);
+
+#endif

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/state/vtree.h"
+
+bool mdm_volume_frozen(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	return vol->layer && mdm_layer(st, vol->layer)->frozen;
+}
+
+const Pb__Mapping *mdm_volume_mapping(const struct mdm_state *st, uint64_t volume, bool writable)
+{
+	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
+		if (m->volume == volume && !(writable && m->read_only))
+			return m;
+	return NULL;
+}
+
+bool mdm_volume_can_expire(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	return !vol->locked && !vol->secure_until_unix_s &&
+	       !mdm_volume_mapping(st, vol->id, false) && !mdm_cut_of(st, vol->id);
+}
+
+uint64_t mdm_snapshot_lifetime(const Pb__SnapshotPolicy *policy, uint64_t seq)
+{
+	uint64_t stride = 1;
+
+	for (size_t level = 0; level < policy->n_keep && stride && seq % stride == 0; level++)
+		stride *= policy->keep[level];
+	return stride;
+}
+
+bool mdm_snapshot_expired(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, vol->policy);
+
+	/* Age counts published successors, so failed slots expire nothing. */
+	return policy &&
+	       policy->published - vol->policy_seq > mdm_snapshot_lifetime(policy, vol->policy_seq);
+}
+
+Pb__Cut *mdm_cut_of(const struct mdm_state *st, uint64_t volume)
+{
+	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, cut)
+		for (size_t i = 0; i < cut->n_members; i++)
+			if (cut->members[i]->volume == volume)
+				return cut;
+	return NULL;
+}
+
+bool mdm_cut_has_pool(const Pb__Cut *cut, uint64_t pool)
+{
+	for (size_t i = 0; i < cut->n_pools; i++)
+		if (cut->pools[i] == pool)
+			return true;
+	return false;
+}
+
+bool mdm_pool_has_cut(const struct mdm_state *st, uint64_t pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, cut)
+		if (mdm_cut_has_pool(cut, pool))
+			return true;
+	return false;
+}
+
+bool mdm_request_done(const struct mdm_state *st, uint64_t request)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (request && (vol->request == request || vol->revert_request == request))
+			return true;
+	return false;
+}
+
+bool mdm_pool_in_sync(const struct mdm_state *st, uint64_t pool)
+{
+	const struct mdm_rows *rows = mdm_rows(st, pool);
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		const struct mdm_row *row = &rows->row[pg];
+
+		if (!row->primary || mdm_row_in_sync(row) != row->replicas)
+			return false;
+	}
+	return true;
+}
+
+static bool in_vtree(const struct mdm_state *st, uint64_t id, uint64_t vtree)
+{
+	const Pb__Layer *layer = mdm_layer(st, id);
+
+	return !id || (layer && layer->vtree == vtree);
+}
+
+static bool cut_is_valid(const struct mdm_state *st, const Pb__Cut *cut)
+{
+	for (size_t i = 0; i < cut->n_members; i++)
+		if (!mdm_volume(st, cut->members[i]->volume) ||
+		    !mdm_layer(st, cut->members[i]->layer))
+			return false;
+	for (size_t i = 0; i < cut->n_pools; i++)
+		if (!mdm_pool(st, cut->pools[i]))
+			return false;
+	if (cut->snapshot)
+		return cut->n_members && cut->n_members == cut->snapshot->n_defs;
+	return cut->revert && cut->n_members == 1;
+}
+
+const char *mdm_vtrees_verify(const struct mdm_state *st)
+{
+	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, l)
+		if (!mdm_pool(st, l->pool) || l->parent >= l->id ||
+		    !in_vtree(st, l->parent, l->vtree) || !in_vtree(st, l->merge_into, l->vtree) ||
+		    (l->merge_since && !l->merge_into))
+			return "a layer is malformed";
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (!in_vtree(st, vol->layer, vol->vtree) ||
+		    !in_vtree(st, vol->next_layer, vol->vtree) || vol->parent >= vol->id)
+			return "a volume has no layer or parent";
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (!vol->layer || !in_vtree(st, vol->layer, vol->vtree) ||
+		    !mdm_pool(st, vol->pool) || mdm_volume(st, vol->id))
+			return "a deleted volume is malformed";
+	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, cut)
+		if (!cut_is_valid(st, cut))
+			return "a cut is malformed";
+	MDM_EACH(st, PB__KIND__KIND_SNAPSHOT_POLICY, Pb__SnapshotPolicy, policy)
+		if (!policy->interval_s)
+			return "a snapshot policy has no interval";
+	return NULL;
+}

@@ -193,7 +193,8 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	json_object_set_new(r, "read_only", json_boolean(p->read_only));
 	json_object_set_new(r, "secure", json_boolean(p->secure));
 	json_object_set_new(r, "volumes", volumes);
-	json_object_set_new(r, "snapshots", json_integer(CLI_COUNT(f->map, volumes, policy, p->id)));
+	json_object_set_new(r, "snapshots",
+			    json_integer(CLI_COUNT(f->map, volumes, policy, p->id)));
 	json_object_set_new(r, "last", cli_json_unix_time(p->published_unix_s));
 	json_object_set_new(r, "next", cli_json_unix_time(next));
 	json_object_set_new(r, "failures", cli_json_number(p->failures));
@@ -203,15 +204,21 @@ static json_t *row(const struct cli_facts *f, const void *object)
 }
 
 static const struct cli_object object = {
-	CLI_IN_MAP(snapshot_policies), .noun = "snapshot policy", .option = "snapshot-policy",
-	.key = "snapshot_policies", .cols = cols, .field_cols = show_cols, .row = row,
+	CLI_IN_MAP(snapshot_policies),
+	.noun = "snapshot policy",
+	.option = "snapshot-policy",
+	.key = "snapshot_policies",
+	.cols = cols,
+	.field_cols = show_cols,
+	.row = row,
 };
 
 const struct cli_verb cli_snapshot_policy_verbs[] = {
 	{"snapshot-policy", "create", "Create a snapshot schedule",
 	 "The policy snapshots its volumes as one consistency group. --every 1h --keep 24,7,4 retains\n"
 	 "24 hourly, 7 daily and 4 weekly snapshots. Add volumes with `snapshot-policy add-volume`.",
-	 "ashlar snapshot-policy create hourly --every 1h --keep 24,7", create_opts, configure, NULL},
+	 "ashlar snapshot-policy create hourly --every 1h --keep 24,7", create_opts, configure,
+	 NULL},
 	{"snapshot-policy", "list", "List snapshot policies", NULL, "ashlar snapshot-policy list",
 	 cli_list_opts, cli_list, &object},
 	{"snapshot-policy", "show", "Show a snapshot policy", NULL,

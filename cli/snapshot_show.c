@@ -120,8 +120,8 @@ static json_t *snapshot_row(const struct cli_facts *f, const void *object)
 }
 
 const struct cli_object cli_snapshot_object = {
-	CLI_IN_MAP(volumes), .noun = "snapshot", .option = "snapshot", .key = "snapshots",
-	.with_status = true, .cols = cols, .field_cols = show_cols, .row = snapshot_row,
+	CLI_IN_MAP(volumes), .noun = "snapshot", .option = "snapshot",	  .key = "snapshots",
+	.with_status = true, .cols = cols,	 .field_cols = show_cols, .row = snapshot_row,
 };
 
 static struct ash_error check_volume_exists(const struct cli_args *a, const char *name)
@@ -160,12 +160,9 @@ int cli_snapshot_list(const struct cli_args *a)
 /* ---------------------------------------------------------------- merges */
 
 static const struct cli_col merge_cols[] = {
-	{"VOLUME", "volume", CLI_COL_TEXT},
-	{"LAYERS", "layers", CLI_COL_NUMBER},
-	{"DONE", "bytes_done", CLI_COL_SIZE},
-	{"LEFT", "bytes_left", CLI_COL_SIZE},
-	{"STATE", "state", CLI_COL_TEXT},
-	{0},
+	{"VOLUME", "volume", CLI_COL_TEXT},   {"LAYERS", "layers", CLI_COL_NUMBER},
+	{"DONE", "bytes_done", CLI_COL_SIZE}, {"LEFT", "bytes_left", CLI_COL_SIZE},
+	{"STATE", "state", CLI_COL_TEXT},     {0},
 };
 
 static json_t *merge_row(const struct cli_facts *f, const void *object)

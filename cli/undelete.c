@@ -21,8 +21,9 @@ int cli_volume_undelete(const struct cli_args *a)
 	Pb__CmdUndelete c = PB__CMD_UNDELETE__INIT;
 
 	if (cli_given(a, "volume") == cli_given(a, "id")) {
-		struct ash_error err = ash_error_make(
-			ASH_E_USAGE, "give either a volume or --id; example: `%s`", a->verb->example);
+		struct ash_error err =
+			ash_error_make(ASH_E_USAGE, "give either a volume or --id; example: `%s`",
+				       a->verb->example);
 
 		return cli_fail(a, &err);
 	}

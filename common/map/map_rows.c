@@ -188,7 +188,7 @@ int ash_map_locate(const struct ash_map *map, uint64_t node, uint64_t chunk,
 	if (!pool)
 		return -ENOENT;
 	*ret_pool = pool;
-	*ret_pg = ash_chunk_pg(v ? v->first_pg : l->first_pg, chunk, pool->pg_shift,
-			       pool->pg_count);
+	*ret_pg =
+		ash_chunk_pg(v ? v->first_pg : l->first_pg, chunk, pool->pg_shift, pool->pg_count);
 	return 0;
 }

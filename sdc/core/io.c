@@ -130,7 +130,7 @@ static uint8_t op_of(const struct sdc_io *io)
 	case SDC_WRITE_ZEROES:
 		return ASH_OP_WRITE_ZEROES;
 	default:
-		return ASH_OP_STATUS;
+		return sdc_status_base(io) ? ASH_OP_DIFF : ASH_OP_STATUS;
 	}
 }
 

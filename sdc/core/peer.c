@@ -315,6 +315,8 @@ static void send_req(struct sdc_peer *peer, struct sdc_req *req)
 	}
 	if (req->io && io_priv(req->io)->durable)
 		m->h.flags |= ASH_F_FUA;
+	if (req->op == ASH_OP_DIFF)
+		m->h.place_version = sdc_status_base(req->io)->node;
 	if (req->op == ASH_OP_WRITE_ZEROES && req->io->no_unmap)
 		m->h.flags |= ASH_F_NO_UNMAP;
 	if (data) {

@@ -71,7 +71,7 @@ static int succeeded(struct sdc_req *req, const struct ash_msg *msg)
 {
 	if (req->op == ASH_OP_READ)
 		return got_data(req, msg);
-	if (req->op == ASH_OP_STATUS) {
+	if (req->op == ASH_OP_STATUS || req->op == ASH_OP_DIFF) {
 		uint32_t blocks = ash_pieces(req->offset, req->length);
 
 		if (msg->data_bytes != blocks)
@@ -115,6 +115,8 @@ int sdc_reply_handle(struct sdc_req *req, struct ash_msg *msg)
 
 	if (msg->h.op != req->op)
 		return -EPROTO;
+	if (req->op == ASH_OP_DIFF && sdc_status_base(req->io)->dead)
+		return -ESHUTDOWN;
 	switch (ash_verdict_of(&msg->h)) {
 	case ASH_VERDICT_SUCCESS:
 		result = succeeded(req, msg);

@@ -131,11 +131,21 @@ void sdc_submit(struct sdc_vol *vol, struct sdc_io *io);
  */
 struct sdc_extent {
 	uint64_t bytes;
-	bool data; /* false: reads as zeros */
+	bool data;   /* false: reads as zeros */
+	bool zeroed; /* sdc_changed_blocks() only */
 };
 void sdc_block_status(struct sdc_vol *vol, uint64_t offset, uint64_t bytes,
 		      void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n),
 		      void *arg);
+/*
+ * Like sdc_block_status(), but an extent is @data or @zeroed only if it may differ from @base.
+ * @base is NULL (all zeros) or shares the vtree, and stays open until @done.
+ */
+void sdc_changed_blocks(
+	struct sdc_vol *vol, const struct sdc_vol *base, uint64_t offset, uint64_t bytes,
+	void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n), void *arg);
+/* Return: 0 if they share a vtree; -EXDEV if not; -ESHUTDOWN if one is dead. */
+int sdc_check_base(const struct sdc_vol *vol, const struct sdc_vol *base);
 
 /*
  * For the agent of the kernel client, which does the I/O elsewhere: the map at hand, valid until

@@ -404,6 +404,8 @@ void sdc_flush_fail(struct sdc_vol *vol, int status);
 bool sdc_flush_needed(const struct sdc *sdc, const struct ash_map_pool *pool);
 
 /* status.c */
+/* The other volume that a STATUS_INTERNAL I/O compares with, or NULL. */
+const struct sdc_vol *sdc_status_base(const struct sdc_io *io);
 void sdc_status_reply(struct sdc_req *req, const uint8_t *states, uint32_t blocks);
 
 /* keys.c */

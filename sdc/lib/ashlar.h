@@ -171,6 +171,22 @@ struct ash_extent {
 int ash_block_status(struct ash_volume *volume, uint64_t offset, uint64_t bytes,
 		     struct ash_extent **ret_extents, size_t *ret_count);
 
+enum ash_change_kind { ASH_UNCHANGED = 0, ASH_CHANGED_DATA = 1, ASH_CHANGED_ZERO = 2 };
+struct ash_change {
+	uint64_t bytes;
+	enum ash_change_kind kind;
+};
+/**
+ * ash_changed_blocks() - which 4 KiB blocks of a range may differ from another volume's.
+ * @base: any volume of the same snapshot tree, open on the same cluster; NULL = all zeros.
+ * @ret_changes: in order, together as long as the range; free() them.
+ *
+ * Reads no data, so a block rewritten with the same contents counts as changed.
+ * Return: 0; -EXDEV @base is of another tree; -errno as of an I/O.
+ */
+int ash_changed_blocks(struct ash_volume *volume, struct ash_volume *base, uint64_t offset,
+		       uint64_t bytes, struct ash_change **ret_changes, size_t *ret_count);
+
 /* Counters since ash_connect(). Return: 0 or -EDEADLK. */
 struct ash_client_stats {
 	uint64_t reads, writes, read_bytes, write_bytes, flushes, discards;

@@ -67,6 +67,18 @@
 	X(CSUM_COMPARE, "an unverified block is compared with its mirror before it is used")       \
 	X(AL_IDLE, "idle chunks leave the activity log, so their checksums survive a crash")       \
 	X(LABEL_SEQ, "a device whose label is behind the last reported one is refused")            \
+	X(CUT_HOLD, "an SDS holds new writes from the switch until the release")                   \
+	X(CUT_EXPIRY, "an expired hold fails the cut")                                             \
+	X(CUT_DRAIN, "a cut is confirmed after earlier writes have drained")                       \
+	X(CUT_FLUSH, "a cut is confirmed after a flush of all replicas")                           \
+	X(LAYER_DISCARD, "a discard writes zero marks over inherited data")                        \
+	X(LAYER_INVENTORY, "a resync covers all layers")                                           \
+	X(MERGE_LOCK, "a merge excludes client I/O from its chunk")                                \
+	X(MERGE_DURABLE, "merged blocks are durable before their sources are dropped")             \
+	X(MERGE_ORDER, "merged layers drop their blocks oldest first")                             \
+	X(MERGE_ZEROS, "a merge copies zero marks")                                                \
+	X(MERGE_ROUTE, "writes bypass a merging head, so that it stays empty")                     \
+	X(MERGE_SHADOW, "a write never goes below a layer that has one of its blocks")             \
 	X(FLUSH_PEERS, "a flush reaches every copy")                                               \
 	X(FLUSH_WHOLE, "a client that shares a volume flushes what others have written, too")      \
 	X(RELAY_PATH, "what was sent by way of another SDS is sent again only with a higher path") \

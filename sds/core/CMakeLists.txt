@@ -7,9 +7,10 @@ ashlar_library(ashlar_sds_core
   device/dev_check.c device/dev_open.c device/dev_report.c device/devices.c device/space.c
   pg/damage.c pg/handover.c pg/pg.c pg/requests.c pg/scans.c
   op/fence.c op/iostat.c op/op.c op/op_discard.c op/op_flush.c op/op_pool.c op/op_read.c op/op_write.c
-  op/relay.c op/repl.c op/repl_in.c
+  op/chain.c op/cut.c op/relay.c op/repl.c op/repl_in.c
   repair/equal.c repair/resync.c repair/resync_in.c repair/resync_lane.c repair/resync_list.c
   repair/resync_plan.c repair/resync_set.c repair/scrub.c repair/settle.c repair/stray.c
+  repair/merge.c repair/merge_step.c control/mdm_snapshots.c
   control/dev_watch.c control/mdm_link.c control/mdm_pending.c control/mdm_report.c control/network_test.c
   dispatch.c layers.c sds.c)
 target_link_libraries(ashlar_sds_core PUBLIC ashlar_sds_store ashlar_map ashlar_base)

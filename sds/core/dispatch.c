@@ -17,6 +17,7 @@ static void of_client(struct sds_session *ses, struct ash_msg *msg, struct sds_s
 		op_read(op);
 		break;
 	case ASH_OP_STATUS:
+	case ASH_OP_DIFF:
 		op_status(op);
 		break;
 	case ASH_OP_WRITE:
@@ -107,9 +108,8 @@ static void parked_again(struct sds_pg *pg)
 		ash_list_push_back(&waiting, l);
 	while ((l = ash_list_pop(&waiting))) {
 		struct sds_op *op = ash_container_of(l, struct sds_op, link);
-		bool reads = op->h.op == ASH_OP_READ || op->h.op == ASH_OP_STATUS;
 
-		op_lock(op, reads && !op->exclusive);
+		op_lock(op, op->range.shared);
 	}
 }
 

@@ -40,13 +40,13 @@ static bool dev_rests(const struct sds_dev *dev)
 {
 	return dev->state == DEV_OPEN && dev_admitted(dev) && !dev->ops && !dev->reporting &&
 	       ash_list_empty(&dev->stamping) && (!dev->equal_ns || sds_store_behind(dev->store)) &&
-	       !dev->strays_due && !dev->damage.cursor && dev_answers(dev);
+	       !dev->strays_due && !dev->damage.cursor && !dev->merge.cursor && dev_answers(dev);
 }
 
 /* Is there nothing for ticks to look after but what is due much later, or comes with a turn? */
 static bool at_rest(const struct sds *s, uint64_t now)
 {
-	if (now < s->busy_ns + REST_AFTER_MS * MS || !s->registered || s->stopping ||
+	if (now < s->busy_ns + REST_AFTER_MS * MS || !s->registered || s->stopping || s->cuts ||
 	    s->map_wanted || s->control->getting_map || s->peers_stale || s->devs_due ||
 	    s->control->pending_due || s->stamp_due || s->repair->equal.peer ||
 	    s->repair->sync_over || s->repair->stray.op || !ash_list_empty(&s->wants) ||
@@ -162,6 +162,7 @@ void sds_turn(struct sds *s)
 	/* What one part does may be news for another; bounded, the rest comes in the next turn. */
 	do {
 		more = sds_locks_run(&s->locks);
+		cut_turn(s);
 		pg_turn(s);
 		op_turn(s);
 		flush_turn(s);
@@ -172,6 +173,7 @@ void sds_turn(struct sds *s)
 	} while (more && ++rounds < 64);
 	lease_turn(s);
 	scrub_turn(s);
+	merge_turn(s);
 	settle_turn(s);
 	stray_turn(s);
 	dev_turn(s);
@@ -217,6 +219,8 @@ void sds_free(struct sds *s)
 		ash_bufs_unwait(s->port->bufs, &s->buf_waiter);
 	sync_free_all(s);
 	scrub_free_all(s);
+	merge_free_all(s);
+	cut_free_all(s);
 	op_free_all(s);
 	session_free_all(s);
 	network_test_free(s);

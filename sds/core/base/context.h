@@ -100,6 +100,10 @@ struct sds {
 	uint32_t ops_in_flight;
 	uint32_t clients_ops; /* of all sessions */
 
+	struct sds_cut *cuts;
+	bool layers_changed; /* by the map being applied */
+	bool report_due;     /* a cut has news: send a heartbeat now */
+
 	struct ash_list relay_ops;
 	uint32_t relays;
 	uint64_t relay_bytes;

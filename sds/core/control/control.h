@@ -15,7 +15,8 @@ struct sds_control {
 	bool ctl_up, registering, getting_map, map_due, beating;
 	bool reporting;
 	uint64_t register_ns, map_ns, beat_ns, slow_beat_ns, report_ns, told_ns, last_turn_ns;
-	uint64_t listed_ns; /* the last slow beat */
+	uint64_t listed_ns;	 /* the last slow beat */
+	uint64_t layers_version; /* of the last map that changed a layer or began a cut */
 	uint32_t worst_turn_ms;
 	uint64_t clients_asked_ns; /* 0: the MDM does not want to know, or has been told */
 	uint64_t clients_next_ns;  /* not before then again */
@@ -31,6 +32,12 @@ void mdm_session(void *owner, bool up);
 void mdm_push(void *owner, const Pb__Push *push);
 void mdm_turn(struct sds *s);
 void mdm_tick(struct sds *s, uint64_t now);
+/* mdm_snapshots.c */
+void snapshots_map_changed(struct sds *s);
+void snapshots_label(struct sds *s); /* also for devices opened since */
+/* Adds the cut and merge reports to a heartbeat; frees them. */
+void snapshots_report_begin(struct sds *s, Pb__Heartbeat *hb);
+void snapshots_report_end(Pb__Heartbeat *hb);
 /* mdm_report.c */
 void mdm_report(struct sds *s);
 /* mdm_pending.c: fences and tombstones that wait for us */

@@ -39,6 +39,7 @@ static void map_moved(struct sds *s)
 
 	if (self)
 		become(s, self->id);
+	snapshots_map_changed(s);
 	peer_refresh(s);
 	lease_version_moved(s);
 	s->devs_due = s->control->pending_due = true;
@@ -57,6 +58,11 @@ static void take_map(struct sds *s, const Pb__Map *map)
 	uint64_t before = ash_map_version(s->map);
 	int err = ash_map_apply(s->map, map, &watch);
 
+	/* Half a map could show a switch without its hold, or a layer without its parent. */
+	if (err == -ENOMEM && (s->cuts || map->n_layers || s->layers_changed)) {
+		sds_trace(s, ASH_LOG_ERROR, "event=map_not_taken why=\"out of memory\"");
+		abort();
+	}
 	if (err) {
 		sds_trace(s, ASH_LOG_WARN, "event=map_not_taken version=%llu base=%llu error=%d",
 			  (unsigned long long)map->version, (unsigned long long)map->base_version,
@@ -495,12 +501,14 @@ static void beat(struct sds *s, uint64_t now)
 	hb.sds = s->self;
 	hb.data_auth = auth_report(s);
 	hb.io = sds_iostat_report_begin(s, now);
+	snapshots_report_begin(s, &hb);
 	s->control->worst_turn_ms = 0;
 	req.r_case = PB__REQUEST__R_HEARTBEAT;
 	req.heartbeat = &hb;
 	s->control->beating = true;
 	s->ctl->ops->call(s->ctl, &req, 1000, beaten, s);
 	sds_iostat_report_end(s);
+	snapshots_report_end(&hb);
 	free(nodes);
 	beat_free(&b);
 }
@@ -519,10 +527,13 @@ void mdm_turn(struct sds *s)
 	if (s->map_wanted && s->registered && !s->control->getting_map && now >= s->control->map_ns)
 		get_map(s);
 	mdm_report(s);
+	if (s->report_due && s->registered)
+		beat(s, sds_now(s));
 }
 
 void mdm_tick(struct sds *s, uint64_t now)
 {
+	snapshots_label(s);
 	/* mdm_turn() follows in this turn for the rest. */
 	if (s->control->ctl_up && s->registered && !s->stopping && now >= s->control->beat_ns &&
 	    (!s->control->beating || now >= s->control->beat_ns + s->cfg.heartbeat_ms * MS)) {

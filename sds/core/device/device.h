@@ -38,6 +38,15 @@ struct sds_scrub_state {
 	uint64_t differing, lost; /* blocks, since it was opened */
 };
 
+/* How far a device is with merging layers (merge.c). */
+struct sds_merge_state {
+	uint64_t cursor, next_ns;  /* of the table scan */
+	uint64_t layer, chunk;	   /* being merged; layer 0 = none */
+	bool busy, advanced;	   /* a step is in flight; it has merged something */
+	uint16_t copied, blocks;   /* the step's prefix so far, and the piece after it */
+	uint16_t copies, failures; /* its changes so far; failed reads of that piece */
+};
+
 struct sds_dev {
 	struct ash_list link;
 	struct sds *s;
@@ -79,8 +88,10 @@ struct sds_dev {
 	uint64_t resync_blocks; /* sent from it to other copies */
 	struct sds_damage damage;
 	struct sds_scrub_state scrub;
-	uint64_t late_ns; /* submit time of an operation that was late at the last tick */
-	bool hangs;	  /* that one is late still */
+	struct sds_merge_state merge;
+	uint64_t layers_version; /* the last layer change passed to its label */
+	uint64_t late_ns;	 /* submit time of an operation that was late at the last tick */
+	bool hangs;		 /* that one is late still */
 	/* As of the last tick that it hung, or round of flushes without it: it has a copy that
 	 * counts; one beside another. */
 	bool current, shared;

@@ -21,18 +21,31 @@ uint64_t space_unwritten(uint64_t chunks, uint32_t copies, uint32_t groups, uint
 	return share > written ? share - written : 0;
 }
 
+/* The layer whose extents the volume overwrites in place; 0 if it will need a new head. */
+static uint64_t overwritten_layer(const struct sds *s, const struct ash_map_volume *vol)
+{
+	const struct ash_map_layer *layer = ash_map_layer(s->map, vol->layer);
+	const struct ash_map_volume *v = NULL;
+
+	while (layer && layer->frozen && (v = ash_map_next_volume(s->map, v ? v->id : 0)))
+		if (v != vol && v->vtree == vol->vtree)
+			return 0;
+	return layer && layer->merge_into ? layer->merge_into : vol->layer;
+}
+
 /* Adds what the volume was promised and has not taken on the devices of its pool. */
 static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 {
 	const struct ash_map_pool *pool = ash_map_pool(s->map, vol->pool);
+	uint64_t head = overwritten_layer(s, vol);
 
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
 		if (dev->state == DEV_OPEN && pool && dev->label.pool == pool->id)
-			dev->keep += space_unwritten(vol->size / ASH_CHUNK_BYTES, dev->parts,
-						     pool->pg_count,
-						     sds_store_extents_of(dev->store, vol->node));
+			dev->keep += space_unwritten(
+				vol->size / ASH_CHUNK_BYTES, dev->parts, pool->pg_count,
+				head ? sds_store_extents_of(dev->store, head) : 0);
 	}
 }
 

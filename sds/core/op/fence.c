@@ -16,14 +16,18 @@ static uint16_t behind(struct sds *s)
 	return ASH_ST_BEHIND;
 }
 
+static bool is_change(const struct sds_op *op)
+{
+	return op->h.op == ASH_OP_WRITE || op->h.op == ASH_OP_DISCARD ||
+	       op->h.op == ASH_OP_WRITE_ZEROES;
+}
+
 /* Mapping and epoch. */
 static uint16_t check_open(struct sds_op *op)
 {
 	struct sds *s = op->s;
 	const struct ash_map_mapping *m = ash_map_mapping(s->map, op->h.node, op->sender->id);
 	bool ahead = op->h.mark > ash_map_version(s->map);
-	bool change = op->h.op == ASH_OP_WRITE || op->h.op == ASH_OP_DISCARD ||
-		      op->h.op == ASH_OP_WRITE_ZEROES;
 
 	if (!m) {
 		if (ahead)
@@ -40,7 +44,7 @@ static uint16_t check_open(struct sds_op *op)
 		s->stats.fenced++;
 		return ASH_ST_FENCED;
 	}
-	if (change && m->read_only)
+	if (m->read_only && is_change(op))
 		return ASH_ST_READ_ONLY;
 	return 0;
 }
@@ -69,7 +73,7 @@ uint16_t fence_client(struct sds_op *op)
 		return status;
 	pg = op->pg = pg_of(s, op->h.node, op->chunk);
 	/* Beyond the end that we know: the client may have heard of a resize before us. */
-	if (!pg || !pg_is_placed(pg) || op->h.offset + op->h.length > vol->size)
+	if (!vol || !pg || !pg_is_placed(pg) || op->h.offset + op->h.length > vol->size)
 		return behind(s);
 	if (op->h.gen > pg->row.gen)
 		return behind(s);
@@ -83,6 +87,11 @@ uint16_t fence_client(struct sds_op *op)
 	if (pg->role == ROLE_PRIMARY && !pg_knows_copies(pg))
 		return behind(s);
 	op->dev = pg->dev;
+	op->lock_key = chain_volume_key(vol);
+	op->layered = vol->layer != vol->node || vol->next_layer;
+	op->layer = 0;
+	if (s->cuts && is_change(op) && cut_holds(s, vol->id))
+		return FENCE_PARK;
 	if (hand_on(pg) && ASH_RULE(HAND_STOP))
 		return FENCE_PARK;
 	return pg->ready && !pg->blocked ? 0 : FENCE_PARK;

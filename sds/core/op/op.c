@@ -61,7 +61,7 @@ static void buffers_again(struct sds *s)
 
 void op_lock(struct sds_op *op, bool shared)
 {
-	op->range.node = op->h.node;
+	op->range.node = op->lock_key ? op->lock_key : chain_lock_key(op->s, op->h.node);
 	op->range.chunk = op->chunk;
 	op->range.first = op->first;
 	op->range.end = (uint16_t)(op->first + op->blocks);
@@ -138,6 +138,8 @@ static void begin(struct sds_op *op)
 	if (!op->fenced && (ASH_RULE(FENCE_BEGIN) || !op->pg))
 		status = op->of_peer ? fence_repl(op) : fence_client(op);
 	op->fenced = false;
+	if (!status && !op->range.node) /* the layer was unknown, so this is not its lock */
+		status = ASH_ST_BEHIND;
 	if (op->s->stopping)
 		status = ASH_ST_RETRY;
 	if (status == FENCE_PARK)
@@ -181,7 +183,8 @@ static bool node_busy(struct sds_op *const *ops, unsigned n, uint64_t node, uint
 {
 	for (unsigned i = 0; i < n; i++)
 		if (ops[i]->stage >= OP_BEGUN && ops[i]->stage != OP_DONE &&
-		    ops[i]->h.node == node && ops[i]->seq && ops[i]->seq <= seq)
+		    (ops[i]->h.node == node || ops[i]->layer == node || ops[i]->target == node) &&
+		    ops[i]->seq && ops[i]->seq <= seq)
 			return true;
 	return false;
 }
@@ -190,6 +193,21 @@ bool op_node_busy(const struct sds *s, uint64_t node, uint64_t seq)
 {
 	return node_busy(s->client_ops, s->clients_made, node, seq) ||
 	       node_busy(s->peer_ops, s->peers_made, node, seq);
+}
+
+static bool vtree_busy(struct sds_op *const *ops, unsigned n, uint64_t vtree, uint64_t seq)
+{
+	for (unsigned i = 0; i < n; i++)
+		if ((ops[i]->stage == OP_BEGUN || ops[i]->stage == OP_SPACE) && ops[i]->seq &&
+		    ops[i]->seq <= seq && ops[i]->range.node == vtree && !ops[i]->range.shared)
+			return true;
+	return false;
+}
+
+bool op_vtree_busy(const struct sds *s, uint64_t vtree, uint64_t seq)
+{
+	return vtree_busy(s->client_ops, s->clients_made, vtree, seq) ||
+	       vtree_busy(s->peer_ops, s->peers_made, vtree, seq);
 }
 
 static bool store_busy(struct sds_op *const *ops, unsigned n, const struct sds_pg *pg,
@@ -329,6 +347,8 @@ void op_leave_behind(struct sds_dev *dev)
 /* What applications cause, here or at the primary; the rest moves data or repairs. */
 static bool of_application(const struct sds_op *op)
 {
+	if (op->of_peer && (op->h.flags & ASH_F_MERGE))
+		return false;
 	return op->ses && (!op->of_peer || op->h.op == ASH_OP_REPL_WRITE ||
 			   op->h.op == ASH_OP_REPL_DISCARD || op->h.op == ASH_OP_REPL_ZEROES);
 }
@@ -353,7 +373,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	op->sop = (struct sds_store_op){
 		.kind = (uint8_t)kind,
 		.fua = (op->h.flags & ASH_F_FUA) && kind != SDS_STORE_READ,
-		.node = op->h.node,
+		.node = op_layer(op),
 		.chunk = op->chunk,
 		.first_block = first,
 		.blocks = blocks,
@@ -367,7 +387,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 		.owner = op,
 	};
 	/* Also changes of applications, on a copy that is being built. */
-	op->sop.all = op->all || (op->of_peer && (op->h.flags & ASH_F_BUILD));
+	op->sop.all = op->all || (op->of_peer && (op->h.flags & (ASH_F_BUILD | ASH_F_MERGE)));
 	if (op->h.op == ASH_OP_XFER && op->of_peer) {
 		op->sop.rebuild = op->sop.stamp_exact = true;
 		op->sop.gen = op->h.mark;
@@ -504,7 +524,7 @@ void op_end(struct sds_op *op)
 {
 	assert(op->stage != OP_FREE && op->stage != OP_DONE && !op->local_busy);
 	if (op->reserved && op->dev && op->dev->store)
-		sds_store_unreserve(op->dev->store, op->h.node, op->chunk);
+		sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
 	op->reserved = false;
 	for (unsigned i = 0; i < op->slots; i++) {
 		preq_cancel(&op->slot[i].preq);

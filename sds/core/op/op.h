@@ -11,6 +11,8 @@
 #ifndef ASHLAR_SDS_CORE_OP_OP_H
 #define ASHLAR_SDS_CORE_OP_OP_H
 
+#include "sds/core/op/chain.h"
+#include "sds/core/op/cut.h"
 #include "sds/core/op/iostat.h"
 #include "sds/core/pg/pg.h"
 
@@ -39,7 +41,7 @@ struct sds_slot {
 
 /* One change of blocks, on every copy; an operation has up to three, one after the other. */
 struct sds_step {
-	uint8_t kind;	    /* SDS_STORE_WRITE, DISCARD, ZERO */
+	uint8_t kind;	    /* SDS_STORE_WRITE, DISCARD, ZERO; BAD in a merge */
 	bool others_only;   /* the local copy is so already */
 	bool building_only; /* and so are those in sync */
 	uint16_t first, blocks;
@@ -82,6 +84,10 @@ struct sds_op {
 	struct sds_sender *sender; /* who asks: the session's, or the client behind a relay */
 	struct ash_msg *req;	   /* holds the payload */
 	struct ash_hdr h;
+	uint64_t lock_key; /* a client's, set by the fence; else 0 */
+	uint64_t target;   /* the layer that it changes; 0 = h.node */
+	uint64_t layer;	   /* the layer of its current I/O; 0 = h.node */
+	bool layered;	   /* reads resolve a chain */
 	uint64_t chunk;
 	uint16_t first, blocks;
 	void (*begin)(struct sds_op *op); /* with its range lock, past the fence */
@@ -105,7 +111,9 @@ struct sds_op {
 	/* changes */
 	struct sds_step step[3];
 	uint8_t steps, at;
-	bool changing; /* the steps are complete, and under way */
+	void (*changed)(
+		struct sds_op *op); /* follows the steps instead of op_finish(); may be NULL */
+	bool changing;		    /* the steps are complete, and under way */
 	bool reserved, local_ok, undone, replied, exclusive;
 	bool all; /* may take extents that are kept */
 	int local_status;
@@ -123,6 +131,7 @@ struct sds_op {
 	uint16_t fix_at;
 	void (*rd_done)(struct sds_op *op, int status);
 	struct sds_pieces pieces;
+	struct sds_pieces chain; /* a read through several layers */
 	struct sds_preq copy;
 	/* flush */
 	uint8_t flush_left;
@@ -130,6 +139,7 @@ struct sds_op {
 	struct sds_chunk_info stamp;
 	struct sds_lane *lane; /* whose work it is; ses is NULL */
 	struct sds_scrub *scrub;
+	void *owner;			 /* a cut, or the device that merges */
 	void (*gone)(struct sds_op *op); /* it is over, and its memory is back; may be NULL */
 	/* answer */
 	struct ash_msg reply;
@@ -138,6 +148,11 @@ struct sds_op {
 	uint32_t crcs[ASH_PIECES_MAX];
 	uint8_t state[ASH_CHUNK_BLOCKS];
 };
+
+static inline uint64_t op_layer(const struct sds_op *op)
+{
+	return op->layer ? op->layer : op->h.node;
+}
 
 /* How writes cooperate with a resync of their PG. */
 struct sds_sync_events {
@@ -207,6 +222,8 @@ bool op_changing(const struct sds_pg *pg, uint64_t seq);
 bool op_barrier(const struct sds_pg *pg, uint64_t seq);
 /* Is any operation on the node that began before @seq still going on? */
 bool op_node_busy(const struct sds *s, uint64_t node, uint64_t seq);
+/* Or any change to the vtree? */
+bool op_vtree_busy(const struct sds *s, uint64_t vtree, uint64_t seq);
 /* Has anything of the PG been given to that device, and is not done? */
 bool op_store_busy(const struct sds_pg *pg, const struct sds_dev *dev);
 /* Has its own device something of the PG still that nobody waits for any more? */
@@ -219,10 +236,15 @@ void op_status(struct sds_op *op);
 void op_write(struct sds_op *op);
 void op_discard(struct sds_op *op);
 void op_flush(struct sds_op *op);
+/* Flushes our devices and our secondaries, then ends @op. Sets op->flush_failed. */
+void op_flush_all(struct sds_op *op);
 void op_repl_flush(struct sds_op *op);
 /* Reads blocks of the local copy under an exclusive lock; takes bad ones from a peer. */
 void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data,
 		    uint32_t *crc, void (*done)(struct sds_op *op, int status));
+/* The same through the chain of layers. Under a shared lock it stops instead of repairing. */
+void op_read_chain(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data, uint32_t *crc,
+		   void (*done)(struct sds_op *op, int status));
 void op_lease_again(struct sds *s); /* held reads */
 void op_tick_read(struct sds_op *op);
 void op_tick_held(struct sds_op *op, uint64_t now); /* waits for leases */

@@ -37,21 +37,39 @@ static void read_failed(struct sds_op *op, int status)
 		op_finish(op, status == -ENODEV ? ASH_ST_RETRY : ASH_ST_MEDIUM);
 }
 
+static bool needs_marks(const struct sds_op *op, unsigned first, unsigned blocks)
+{
+	return keeps_space(op) || (op->layered && chain_needs_zero_marks(op, first, blocks));
+}
+
+/* The block just read is a zero mark of the target itself, and not of an ancestor. */
+static bool has_own_mark(const struct sds_op *op)
+{
+	struct chain_span span = chain_span_of(op, op->rd_first, 1);
+
+	return chain_layer_has(&span, op_layer(op));
+}
+
 static void middle(struct sds_op *op)
 {
 	uint16_t first = (uint16_t)(op->first + has_head(op));
 	uint16_t end = (uint16_t)(op->first + op->blocks - has_tail(op));
 
+	if (!op_leads(op)) {
+		op_finish(op, ASH_ST_STALE);
+		return;
+	}
 	if (first < end)
 		op->step[op->steps++] = (struct sds_step){
-			.kind = keeps_space(op) ? SDS_STORE_ZERO : SDS_STORE_DISCARD,
+			.kind = needs_marks(op, first, (unsigned)(end - first)) ? SDS_STORE_ZERO
+										: SDS_STORE_DISCARD,
 			.first = first,
 			.blocks = (uint16_t)(end - first)};
 	/* Nothing is to be changed, as far as we know. The others have to confirm that we still
 	 * lead: they get the block just read as it is. */
 	if (!op->steps)
 		op->step[op->steps++] = (struct sds_step){
-			.kind = op->state[0] == ASH_BLK_ZERO ? SDS_STORE_ZERO : SDS_STORE_DISCARD,
+			.kind = has_own_mark(op) ? SDS_STORE_ZERO : SDS_STORE_DISCARD,
 			.others_only = true,
 			.first = op->rd_first,
 			.blocks = 1};
@@ -84,8 +102,8 @@ static void tail_read(struct sds_op *op, int status)
 static void read_tail(struct sds_op *op)
 {
 	if (has_tail(op))
-		op_read_blocks(op, (uint16_t)(op->first + op->blocks - 1), 1,
-			       op->rmw->base + ASH_BLOCK_BYTES, &op->crcs[1], tail_read);
+		op_read_chain(op, (uint16_t)(op->first + op->blocks - 1), 1,
+			      op->rmw->base + ASH_BLOCK_BYTES, &op->crcs[1], tail_read);
 	else
 		middle(op);
 }
@@ -107,7 +125,7 @@ static void discard_go(struct sds_op *op)
 {
 	op->steps = 0;
 	if (has_head(op))
-		op_read_blocks(op, op->first, 1, op->rmw->base, &op->crcs[0], head_read);
+		op_read_chain(op, op->first, 1, op->rmw->base, &op->crcs[0], head_read);
 	else
 		read_tail(op);
 }
@@ -115,7 +133,9 @@ static void discard_go(struct sds_op *op)
 static void discard_begin(struct sds_op *op)
 {
 	op_mark_begun(op);
-	if (keeps_space(op))
+	if (op->layered)
+		chain_choose_target(op);
+	if (needs_marks(op, op->first, op->blocks))
 		op_reserve(op, discard_go);
 	else
 		discard_go(op);

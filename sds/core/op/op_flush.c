@@ -63,7 +63,7 @@ static void flush_op_over(struct sds_op *op)
 		return;
 	}
 	/* Opened anew meanwhile: what the old open wrote may be gone with it. */
-	status = fence_open(op);
+	status = op->ses ? fence_open(op) : 0;
 	op->flush_failed |= any_untold(op->s, op->h.node);
 	op_finish(op, status ? status : op->flush_failed ? ASH_ST_RETRY : ASH_ST_OK);
 }
@@ -340,6 +340,13 @@ void op_flush(struct sds_op *op)
 		op_finish(op, status);
 		return;
 	}
+	op_flush_all(op);
+}
+
+void op_flush_all(struct sds_op *op)
+{
+	struct sds *s = op->s;
+
 	op->stage = OP_BEGUN;
 	op->flush_left = 2;
 	ash_list_push_back(&s->flush_next, &op->link);

@@ -132,7 +132,7 @@ void op_free_all(struct sds *s)
 /* What the answer to it takes; 0 = no buffer of ours. */
 static uint32_t answer_bytes(const struct ash_hdr *h)
 {
-	return h->op == ASH_OP_READ || h->op == ASH_OP_STATUS ? h->length : 0;
+	return h->op == ASH_OP_READ ? h->length : 0;
 }
 
 /*
@@ -198,6 +198,9 @@ struct sds_op *op_get(struct sds *s, bool of_peer)
 	op->seq = 0;
 	op->slots = 0;
 	op->held_ns = 0;
+	op->lock_key = op->target = op->layer = 0;
+	op->layered = false;
+	op->changed = NULL;
 	s->ops_in_flight++;
 	return op;
 }

@@ -65,7 +65,7 @@ static void fixed(struct sds_op *op, int status)
 		op->pg->worn = op->dev->damage.worn = true;
 	if (status)
 		sds_trace(op->s, ASH_LOG_WARN, "event=repair_failed node=%llu chunk=%llu error=%d",
-			  (unsigned long long)op->h.node, (unsigned long long)op->chunk, status);
+			  (unsigned long long)op_layer(op), (unsigned long long)op->chunk, status);
 	fix_next(op);
 }
 
@@ -94,7 +94,7 @@ static void copy_prepare(struct sds_preq *preq)
 
 	preq->msg.h.op = ASH_OP_READ_COPY;
 	preq->msg.h.gen = op->pg->row.gen;
-	preq->msg.h.node = op->h.node;
+	preq->msg.h.node = op_layer(op);
 	preq->msg.h.offset = op->chunk * ASH_CHUNK_BYTES + op->rd_first * ASH_BLOCK_BYTES;
 	preq->msg.h.length = op->rd_blocks * ASH_BLOCK_BYTES;
 }
@@ -108,7 +108,7 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 
 		if (!is_bad(op, i) && !is_contradicted(op, m, i)) {
 			if (ash_bit_get(op->sop.unverified, i))
-				sds_store_confirm(op->dev->store, op->h.node, op->chunk,
+				sds_store_confirm(op->dev->store, op_layer(op), op->chunk,
 						  op->rd_first + i, 1);
 			continue;
 		}
@@ -121,8 +121,8 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 		sds_trace(
 			op->s, ASH_LOG_WARN,
 			"event=blocks_repaired node=%llu chunk=%llu first=%u blocks=%u bad=%u error=%d",
-			(unsigned long long)op->h.node, (unsigned long long)op->chunk, op->rd_first,
-			op->rd_blocks, n, op->rd_status);
+			(unsigned long long)op_layer(op), (unsigned long long)op->chunk,
+			op->rd_first, op->rd_blocks, n, op->rd_status);
 	op->fix_at = 0;
 	fix_next(op);
 }
@@ -272,6 +272,48 @@ void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t 
 	op_store(op, SDS_STORE_READ, first, blocks, data, crc, blocks_read);
 }
 
+/* ------------------------------------------------------------ through layers */
+
+static void read_layer(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data,
+		       uint32_t *crc, void (*done)(struct sds_op *op, int status))
+{
+	if (op->range.shared)
+		op_store(op, SDS_STORE_READ, first, blocks, data, crc, done);
+	else
+		op_read_blocks(op, first, blocks, data, crc, done);
+}
+
+static void chain_next(struct sds_op *op, int status)
+{
+	struct sds_pieces *c = &op->chain;
+	uint16_t at = c->at, first = (uint16_t)(c->first + at), blocks = (uint16_t)(c->blocks - at);
+
+	if (!status && blocks && !(at && op->range.shared && needs_comparison(op))) {
+		op->layer = op_leads(op) ? chain_source(op, first, &blocks) : 0;
+		if (op->layer) {
+			c->at = (uint16_t)(at + blocks);
+			read_layer(op, first, blocks, c->data + (size_t)at * ASH_BLOCK_BYTES,
+				   c->crc + at, chain_next);
+			return;
+		}
+		status = -ESTALE;
+	}
+	op->layer = op->target;
+	c->done(op, status);
+}
+
+void op_read_chain(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data, uint32_t *crc,
+		   void (*done)(struct sds_op *op, int status))
+{
+	if (!op->layered) {
+		read_layer(op, first, blocks, data, crc, done);
+		return;
+	}
+	op->chain = (struct sds_pieces){
+		.first = first, .blocks = blocks, .data = data, .crc = crc, .done = done};
+	chain_next(op, 0);
+}
+
 /* ------------------------------------------------------------ answering */
 
 static void send_data(struct sds_op *op)
@@ -355,25 +397,18 @@ static void read_done(struct sds_op *op, int status)
 		op_finish(op, ASH_ST_MEDIUM);
 }
 
-static void read_exclusive(struct sds_op *op)
-{
-	note_begin(op);
-	op_read_blocks(op, op->first, op->blocks, op->buf->base, op->crcs, read_done);
-}
-
 /* A repair writes: alone in the range. */
 static void lock_again(struct sds_op *op)
 {
 	sds_range_unlock(&op->s->locks, &op->range);
 	op->exclusive = true;
-	op->begin = read_exclusive;
 	op_lock(op, false);
 }
 
 static void read_begin(struct sds_op *op)
 {
 	note_begin(op);
-	op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs, read_done);
+	op_read_chain(op, op->first, op->blocks, op->buf->base, op->crcs, read_done);
 }
 
 void op_read(struct sds_op *op)
@@ -393,27 +428,15 @@ void op_read(struct sds_op *op)
 
 /* ------------------------------------------------------------ block states */
 
-static void status_done(struct sds_op *op, int status)
-{
-	/* States are there even of blocks that cannot be read. */
-	if (status == -ENODEV)
-		op_finish(op, ASH_ST_RETRY);
-	else
-		answer(op);
-}
-
 static void status_begin(struct sds_op *op)
 {
-	struct sds_chunk_info info;
+	uint16_t status = chain_status(op);
 
 	note_begin(op);
-	if (sds_store_lookup(op->dev->store, op->h.node, op->chunk, &info)) {
-		op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs,
-			 status_done);
-		return;
-	}
-	memset(op->state, ASH_BLK_INHERIT, op->blocks);
-	answer(op);
+	if (status)
+		op_finish(op, status);
+	else
+		answer(op);
 }
 
 void op_status(struct sds_op *op)
@@ -425,8 +448,6 @@ void op_status(struct sds_op *op)
 		return;
 	}
 	op->fenced = !status;
-	if (!op->buf && !op_buffer(op, &op->buf, (size_t)op->blocks * ASH_BLOCK_BYTES, op_status))
-		return;
 	op->begin = status_begin;
 	op_lock(op, true);
 }

@@ -237,6 +237,13 @@ static void step_done(struct sds_op *op)
 		step_start(op);
 		return;
 	}
+	if (op->changed) {
+		if (building)
+			return;
+		op->changing = false;
+		op->changed(op);
+		return;
+	}
 	if (building)
 		op_reply(op, ASH_ST_OK);
 	else
@@ -332,7 +339,10 @@ static bool is_thick(const struct sds *s, uint64_t node)
 
 bool space_takes_all(const struct sds_op *op)
 {
-	return is_thick(op->s, op->h.node);
+	const struct ash_map_layer *layer =
+		op->of_peer ? ash_map_layer(op->s->map, op->h.node) : NULL;
+
+	return layer ? chain_is_thick(op->s, layer) : is_thick(op->s, op->h.node);
 }
 
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
@@ -343,9 +353,9 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 		op_finish(op, ASH_ST_STALE);
 		return;
 	}
-	r = sds_store_reserve(op->dev->store, op->h.node, op->chunk, false);
+	r = sds_store_reserve(op->dev->store, op_layer(op), op->chunk, false);
 	if (r == -ENOSPC && space_takes_all(op))
-		r = sds_store_reserve(op->dev->store, op->h.node, op->chunk, true);
+		r = sds_store_reserve(op->dev->store, op_layer(op), op->chunk, true);
 	if (r == -EAGAIN) {
 		op->stage = OP_SPACE;
 		op->begin = then;
@@ -435,8 +445,8 @@ static void read_tail(struct sds_op *op)
 	if (tail_bytes(op) == 0)
 		write_ready(op);
 	else
-		op_read_blocks(op, (uint16_t)(op->first + op->blocks - 1), 1, op->rmw->base,
-			       op->crcs, tail_read);
+		op_read_chain(op, (uint16_t)(op->first + op->blocks - 1), 1, op->rmw->base,
+			      op->crcs, tail_read);
 }
 
 static void head_read(struct sds_op *op, int status)
@@ -461,7 +471,7 @@ static void head_read(struct sds_op *op, int status)
 static void write_go(struct sds_op *op)
 {
 	if (head_bytes(op))
-		op_read_blocks(op, op->first, 1, op->rmw->base, op->crcs, head_read);
+		op_read_chain(op, op->first, 1, op->rmw->base, op->crcs, head_read);
 	else
 		read_tail(op);
 }
@@ -469,6 +479,8 @@ static void write_go(struct sds_op *op)
 static void write_begin(struct sds_op *op)
 {
 	op_mark_begun(op);
+	if (op->layered)
+		chain_choose_target(op);
 	op_reserve(op, write_go);
 }
 

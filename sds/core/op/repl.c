@@ -17,8 +17,10 @@ static void slot_prepare(struct sds_preq *preq)
 		m->h.flags |= ASH_F_BUILD;
 	if (op->h.flags & ASH_F_FUA)
 		m->h.flags |= ASH_F_FUA;
+	if (!op->ses && (op->h.flags & ASH_F_MERGE))
+		m->h.flags |= ASH_F_MERGE;
 	m->h.gen = op->pg->row.gen;
-	m->h.node = op->h.node;
+	m->h.node = op_layer(op);
 	m->h.offset = op->chunk * ASH_CHUNK_BYTES + (uint64_t)step->first * ASH_BLOCK_BYTES;
 	m->h.length = step->blocks * ASH_BLOCK_BYTES;
 	if (slot->undo) {
@@ -32,6 +34,9 @@ static void slot_prepare(struct sds_preq *preq)
 	} else if (step->kind == SDS_STORE_ZERO) {
 		m->h.op = ASH_OP_REPL_ZEROES;
 		m->h.flags |= ASH_F_NO_UNMAP;
+	} else if (step->kind == SDS_STORE_BAD) {
+		m->h.op = ASH_OP_REPL_ZEROES;
+		m->h.status = ASH_BLK_BAD;
 	} else {
 		m->h.op = ASH_OP_REPL_DISCARD;
 	}
@@ -79,7 +84,7 @@ static bool damaged_here(struct sds_slot *slot, uint16_t status)
 	sds_trace(op->s, ASH_LOG_ERROR,
 		  "event=damaged_in_memory node=%llu chunk=%llu why=\"data changed after "
 		  "it was received; this server's memory may be bad\"",
-		  (unsigned long long)op->h.node, (unsigned long long)op->chunk);
+		  (unsigned long long)op_layer(op), (unsigned long long)op->chunk);
 	slot->state = SLOT_REFUSED;
 	slot->refused = status;
 	pg_leave(op->pg);

@@ -72,6 +72,8 @@ static unsigned store_kind(const struct ash_hdr *h)
 	case ASH_OP_REPL_WRITE:
 		return SDS_STORE_WRITE;
 	case ASH_OP_REPL_ZEROES:
+		if ((h->flags & ASH_F_MERGE) && h->status == ASH_BLK_BAD)
+			return SDS_STORE_BAD;
 		return SDS_STORE_ZERO;
 	case ASH_OP_REPL_UNDO:
 		return SDS_STORE_UNDO;

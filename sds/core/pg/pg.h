@@ -17,6 +17,7 @@
 /* In the chunks that a device has of a group; 0: the start, and the end (resync_list.c). */
 struct sync_pos {
 	uint64_t volume, chunk;
+	bool in_layers; /* after the volumes: @volume is a layer */
 };
 
 enum sds_role { ROLE_NONE, ROLE_PRIMARY, ROLE_SECONDARY, ROLE_BUILDING };
@@ -175,6 +176,8 @@ struct ash_map_watch pg_map_watch(struct sds *s);
 
 /* scans.c */
 void pg_mark_shared(struct sds *s);
+/* Whether every primary replica that the map assigns to us is open and has failed no write. */
+bool pg_serves_assigned(const struct sds *s, uint64_t pool_id);
 /* Requests a generation above link->used_up_at for each PG that we lead with that peer. Return: all
  * have one. */
 bool pg_fence_link(struct sds_link *link);

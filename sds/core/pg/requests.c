@@ -72,12 +72,14 @@ static void on_object(void *arg, int kind, uint64_t id)
 {
 	if (kind == PB__KIND__KIND_POOL)
 		pg_pool_added(arg, id);
+	((struct sds *)arg)->layers_changed |= kind == PB__KIND__KIND_LAYER;
 }
 
 static void on_removed(void *arg, int kind, uint64_t id)
 {
 	if (kind == PB__KIND__KIND_POOL)
 		pg_pool_removed(arg, id);
+	((struct sds *)arg)->layers_changed |= kind == PB__KIND__KIND_LAYER;
 }
 
 struct ash_map_watch pg_map_watch(struct sds *s)

@@ -68,3 +68,20 @@ void dev_look_at_copies(struct sds_dev *dev)
 			dev->shared = pg_in_sync(&pool->pg[i].row) > 1;
 		}
 }
+
+bool pg_serves_assigned(const struct sds *s, uint64_t pool_id)
+{
+	const struct sds_pool *pool = pg_pool(s, pool_id);
+
+	for (uint32_t i = 0; pool && i < pool->pgs; i++) {
+		const struct sds_pg *pg = &pool->pg[i];
+		const struct ash_map_device *d;
+
+		if (pg->row.primary == ASH_NO_PRIMARY || (pg->role == ROLE_PRIMARY && !pg->blocked))
+			continue;
+		d = ash_map_device(s->map, pg->row.replica[pg->row.primary].device);
+		if (d && d->sds == s->self && d->reactor == s->cfg.reactor)
+			return false;
+	}
+	return true;
+}

@@ -8,6 +8,7 @@
 #define ASHLAR_SDS_CORE_REPAIR_REPAIR_H
 
 #include "sds/core/op/op.h"
+#include "sds/core/repair/merge.h"
 
 #define SCRUBS_MAX 16u /* pieces being scrubbed at a time, each of another device */
 
@@ -146,6 +147,7 @@ struct sds_repair {
 	bool scrub_kick;
 	uint32_t mark; /* of all stores: sds_store_mark() */
 	struct sds_equal equal;
+	struct sds_merges merges;
 	struct {
 		struct sds_op *op; /* frees one chunk */
 		uint64_t device, due_ns;

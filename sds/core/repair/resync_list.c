@@ -7,17 +7,45 @@
 #include "common/shared/chunk_pg.h"
 #include "sds/core/repair/repair.h"
 
+/* A layer, or a volume that has no layer objects. */
+struct holder {
+	uint64_t node, pool, first_pg;
+};
+
+/* Volumes come first: one that gets its root layer meanwhile is then listed twice, not missed. */
 static bool next_volume(const struct sds *s, struct sync_pos *pos)
 {
-	const struct ash_map_volume *v = ash_map_next_volume(s->map, pos->volume);
+	const struct ash_map_volume *v =
+		pos->in_layers ? NULL : ash_map_next_volume(s->map, pos->volume);
+	const struct ash_map_layer *l;
 
-	*pos = (struct sync_pos){.volume = v ? v->id : 0};
-	return v;
+	if (v) {
+		*pos = (struct sync_pos){.volume = v->id};
+		return true;
+	}
+	l = ash_map_next_layer(s->map, pos->in_layers ? pos->volume : 0);
+	*pos = (struct sync_pos){.volume = l ? l->id : 0, .in_layers = l};
+	return l;
+}
+
+static bool holder_at(const struct sds *s, const struct sync_pos *pos, struct holder *ret)
+{
+	const struct ash_map_volume *v =
+		pos->in_layers ? NULL : ash_map_volume(s->map, pos->volume);
+	const struct ash_map_layer *l = pos->in_layers ? ash_map_layer(s->map, pos->volume) : NULL;
+
+	if (l && (!l->frozen || ASH_RULE(LAYER_INVENTORY)))
+		*ret = (struct holder){l->id, l->pool, l->first_pg};
+	else if (v && !ash_map_layer(s->map, v->layer))
+		*ret = (struct holder){v->node, v->pool, v->first_pg};
+	else
+		return false;
+	return true;
 }
 
 /* Moves to the next place in the volume where the device may have a chunk. Return: there is one. */
 static bool next_place(const struct sds_pg *pg, const struct sds_store *store,
-		       const struct ash_map_volume *v, uint64_t *chunk)
+		       const struct holder *v, uint64_t *chunk)
 {
 	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
 	uint64_t end = pool && v->pool == pool->id ? sds_store_chunks_end(store, v->node) : 0;
@@ -36,10 +64,10 @@ bool sync_next(const struct sds_pg *pg, const struct sds_store *store, struct sy
 	if (!pos->volume && !next_volume(s, pos))
 		return false;
 	for (; *look; --*look) {
-		const struct ash_map_volume *v = ash_map_volume(s->map, pos->volume);
+		struct holder v;
 
-		if (v && next_place(pg, store, v, &pos->chunk)) {
-			if (sds_store_lookup(store, v->node, pos->chunk++, ret_info)) {
+		if (holder_at(s, pos, &v) && next_place(pg, store, &v, &pos->chunk)) {
+			if (sds_store_lookup(store, v.node, pos->chunk++, ret_info)) {
 				--*look;
 				return true;
 			}

@@ -62,6 +62,8 @@ static void look_for_work(struct sds *s, uint64_t now, enum sds_pace_why why)
 
 		if (!left)
 			return;
+		if (pg->led_since > ash_map_version(s->map))
+			continue; /* the target may have layers that our map lacks */
 		if (!pg->ready || pg->blocked || pg->sync || now < pg->sync_ns || s->stopping ||
 		    !(r = to_build(pg)) || !peer_get(s, r->sds) || sync_why(pg) != why ||
 		    !device_may(s, pg, why, now, devices))

@@ -158,6 +158,12 @@ static bool is_equal(const struct sds_scrub *x, unsigned i)
 
 	if (op->state[i] == ASH_BLK_BAD || x->there[i].state == ASH_BLK_BAD)
 		return op->state[i] == x->there[i].state;
+	if ((op->state[i] == ASH_BLK_INHERIT) != (x->there[i].state == ASH_BLK_INHERIT)) {
+		const struct ash_map_layer *layer = ash_map_layer(x->s->map, x->node);
+
+		if (layer && layer->parent_id) /* only a root inherits zeros */
+			return false;
+	}
 	return contents(op->state[i], hash) == contents(x->there[i].state, x->there[i].hash);
 }
 

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: MIT
+/* Passes the map's layers and cuts to the lower layers, and their progress to the heartbeat. */
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "sds/core/control/control.h"
+
+void snapshots_map_changed(struct sds *s)
+{
+	cut_map_changed(s);
+	if (!s->layers_changed)
+		return;
+	s->layers_changed = false;
+	s->control->layers_version = ash_map_version(s->map);
+	merge_layers_changed(s);
+	snapshots_label(s);
+}
+
+/* The label bars releases that would write into frozen layers, and MDMs that lack some layer. */
+void snapshots_label(struct sds *s)
+{
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->state != DEV_OPEN || dev->layers_version == s->control->layers_version)
+			continue;
+		dev->layers_version = s->control->layers_version;
+		sds_store_note_incompat(dev->store, SDS_INCOMPAT_LAYERS);
+		sds_store_note_map(dev->store, ash_map_version(s->map), ash_map_mark(s->map), 0,
+				   true);
+	}
+}
+
+static void report_cuts(const struct sds *s, Pb__Heartbeat *hb)
+{
+	for (const struct sds_cut *cut = s->cuts; cut; cut = cut->next) {
+		Pb__CutReport *r = ash_xcalloc(1, sizeof(*r));
+
+		pb__cut_report__init(r);
+		r->cut = cut->id;
+		r->phase = cut->done;
+		r->failed = cut->failed;
+		hb->cuts = ash_xrealloc(hb->cuts, (hb->n_cuts + 1) * sizeof(Pb__CutReport *));
+		hb->cuts[hb->n_cuts++] = r;
+	}
+}
+
+static void report_merges(const struct sds *s, Pb__Heartbeat *hb)
+{
+	const struct sds_merges *m = &s->repair->merges;
+
+	if (m->runs)
+		hb->merges = ash_xcalloc(m->runs, sizeof(Pb__MergeReport *));
+	for (size_t i = 0; i < m->runs; i++) {
+		const struct ash_map_layer *newest = ash_map_layer(s->map, m->run[i]);
+		Pb__MergeReport *r = ash_xcalloc(1, sizeof(*r));
+
+		pb__merge_report__init(r);
+		r->layer = m->run[i];
+		r->done_as_of = newest && merge_is_done(s, newest) ? ash_map_version(s->map) : 0;
+		hb->merges[hb->n_merges++] = r;
+	}
+}
+
+void snapshots_report_begin(struct sds *s, Pb__Heartbeat *hb)
+{
+	s->report_due = false;
+	report_cuts(s, hb);
+	report_merges(s, hb);
+}
+
+void snapshots_report_end(Pb__Heartbeat *hb)
+{
+	for (size_t i = 0; i < hb->n_cuts; i++)
+		free(hb->cuts[i]);
+	for (size_t i = 0; i < hb->n_merges; i++)
+		free(hb->merges[i]);
+	free(hb->cuts);
+	free(hb->merges);
+}

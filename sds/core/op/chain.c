@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/op/chain.h"
+
+#include <string.h>
+
+#include "sds/core/op/op.h"
+
+uint64_t chain_lock_key(const struct sds *s, uint64_t node)
+{
+	const struct ash_map_volume *vol = ash_map_volume_by_node(s->map, node);
+	const struct ash_map_layer *layer;
+
+	if (vol)
+		return chain_volume_key(vol);
+	layer = ash_map_layer(s->map, node);
+	return layer ? layer->vtree : 0;
+}
+
+static const struct ash_map_layer *volume_top(const struct sds *s, const struct ash_map_volume *vol)
+{
+	return vol ? ash_map_layer(s->map, vol->next_layer ? vol->next_layer : vol->layer) : NULL;
+}
+
+/* Clients name a handle, and a merge names a layer. */
+static const struct ash_map_layer *op_top(const struct sds_op *op)
+{
+	if (!op->ses)
+		return ash_map_layer(op->s->map, op->h.node);
+	return volume_top(op->s, ash_map_volume_by_node(op->s->map, op->h.node));
+}
+
+bool chain_is_thick(const struct sds *s, const struct ash_map_layer *layer)
+{
+	const struct ash_map_volume *vol = NULL;
+
+	while (layer->thick && (vol = ash_map_next_volume(s->map, vol ? vol->id : 0))) {
+		if (vol->thin || vol->vtree != layer->vtree)
+			continue;
+		for (const struct ash_map_layer *l = volume_top(s, vol); l; l = l->parent)
+			if (l == layer)
+				return true;
+	}
+	return false;
+}
+
+/* Otherwise an outdated MDM could pass recovery and bring back a snapshot that was overwritten. */
+bool chain_may_merge(const struct sds_dev *dev, uint64_t merge_since)
+{
+	return sds_store_label(dev->store)->durable_map_version >= merge_since;
+}
+
+/* ------------------------------------------------------------ block states */
+
+struct chain_span chain_span_of(const struct sds_op *op, unsigned first, unsigned blocks)
+{
+	return (struct chain_span){op->dev->store, op->chunk, first, blocks};
+}
+
+static bool get_states(const struct chain_span *span, uint64_t layer, uint8_t *ret_states)
+{
+	return sds_store_states(span->store, layer, span->chunk, span->first, span->blocks,
+				ret_states);
+}
+
+static bool reads_as_zeros(uint8_t state)
+{
+	return state == ASH_BLK_INHERIT || state == ASH_BLK_ZERO;
+}
+
+bool chain_layer_has(const struct chain_span *span, uint64_t layer)
+{
+	uint8_t states[ASH_CHUNK_BLOCKS];
+
+	if (!get_states(span, layer, states))
+		return false;
+	for (unsigned i = 0; i < span->blocks; i++)
+		if (states[i] != ASH_BLK_INHERIT)
+			return true;
+	return false;
+}
+
+void chain_resolve(const struct chain_span *span, const struct ash_map_layer *top, uint64_t stop,
+		   uint8_t *ret_states)
+{
+	uint8_t states[ASH_CHUNK_BLOCKS];
+
+	memset(ret_states, ASH_BLK_INHERIT, span->blocks);
+	for (const struct ash_map_layer *l = top; l && l->id > stop; l = l->parent) {
+		if (!get_states(span, l->id, states))
+			continue;
+		for (unsigned i = 0; i < span->blocks; i++)
+			if (ret_states[i] == ASH_BLK_INHERIT)
+				ret_states[i] = states[i];
+	}
+}
+
+uint64_t chain_source(const struct sds_op *op, uint16_t first, uint16_t *blocks)
+{
+	struct chain_span span = chain_span_of(op, first, *blocks);
+	const struct ash_map_layer *l = op_top(op);
+	uint8_t states[ASH_CHUNK_BLOCKS];
+
+	for (; l && l->parent_id; l = l->parent) {
+		unsigned same = 1;
+		bool inherits;
+
+		if (!get_states(&span, l->id, states))
+			continue;
+		inherits = states[0] == ASH_BLK_INHERIT;
+		while (same < span.blocks && (states[same] == ASH_BLK_INHERIT) == inherits)
+			same++;
+		span.blocks = same;
+		if (!inherits)
+			break;
+	}
+	*blocks = (uint16_t)span.blocks;
+	return l ? l->id : 0;
+}
+
+/* ------------------------------------------------------------ changes */
+
+/*
+ * A merging head must drain, so a change goes to the oldest layer of the run, unless a newer one
+ * would hide it or already has the extent that the oldest lacks.
+ */
+static uint64_t target_in_run(const struct sds_op *op, const struct ash_map_layer *head)
+{
+	struct chain_span span = chain_span_of(op, op->first, op->blocks);
+	struct sds_chunk_info info;
+	uint64_t allocated = 0;
+
+	for (const struct ash_map_layer *l = head; l && l->id > head->merge_into; l = l->parent) {
+		if (!sds_store_lookup(span.store, l->id, span.chunk, &info))
+			continue;
+		if (chain_layer_has(&span, l->id) && ASH_RULE(MERGE_SHADOW))
+			return l->id;
+		allocated = l->id;
+	}
+	if (allocated && !sds_store_lookup(span.store, head->merge_into, span.chunk, &info))
+		return allocated;
+	return head->merge_into;
+}
+
+void chain_choose_target(struct sds_op *op)
+{
+	const struct ash_map_volume *vol = ash_map_volume_by_node(op->s->map, op->h.node);
+	const struct ash_map_layer *head = vol ? ash_map_layer(op->s->map, vol->layer) : NULL;
+
+	if (head && head->merge_into && chain_may_merge(op->dev, head->merge_since) &&
+	    ASH_RULE(MERGE_ROUTE))
+		op->target = target_in_run(op, head);
+	else if (vol)
+		op->target = vol->layer;
+	op->layer = op->target;
+}
+
+bool chain_needs_zero_marks(const struct sds_op *op, unsigned first, unsigned blocks)
+{
+	const struct ash_map_layer *target = ash_map_layer(op->s->map, op->target);
+	struct chain_span span = chain_span_of(op, first, blocks);
+	uint8_t states[ASH_CHUNK_BLOCKS];
+
+	if (!target || !ASH_RULE(LAYER_DISCARD))
+		return false;
+	chain_resolve(&span, target->parent, 0, states);
+	for (unsigned i = 0; i < blocks; i++)
+		if (!reads_as_zeros(states[i]))
+			return true;
+	return false;
+}
+
+/* ------------------------------------------------------------ STATUS and DIFF */
+
+/* Ids fall towards the root. */
+static uint64_t common_ancestor(const struct ash_map_layer *a, const struct ash_map_layer *b)
+{
+	while (a && b && a != b) {
+		if (a->id > b->id)
+			a = a->parent;
+		else
+			b = b->parent;
+	}
+	return a && b ? a->id : 0;
+}
+
+/* Both paths from the common ancestor count: the base may have changes that a revert has undone. */
+static uint16_t diff(struct sds_op *op, const struct chain_span *span)
+{
+	struct sds *s = op->s;
+	uint64_t handle = op->h.place_version, ancestor;
+	const struct ash_map_layer *base = volume_top(s, ash_map_volume_by_node(s->map, handle));
+	const struct ash_map_layer *top = op_top(op);
+	uint8_t ours[ASH_CHUNK_BLOCKS], theirs[ASH_CHUNK_BLOCKS], shared[ASH_CHUNK_BLOCKS];
+
+	if (!ash_map_mapping(s->map, handle, op->sender->id)) {
+		mdm_want_map(s);
+		return ASH_ST_BEHIND;
+	}
+	ancestor = common_ancestor(top, base);
+	if (!ancestor)
+		return ASH_ST_INVALID;
+	chain_resolve(span, top, ancestor, ours);
+	chain_resolve(span, base, ancestor, theirs);
+	chain_resolve(span, ash_map_layer(s->map, ancestor), 0, shared);
+	for (unsigned i = 0; i < span->blocks; i++) {
+		uint8_t now = ours[i] == ASH_BLK_INHERIT ? shared[i] : ours[i];
+		uint8_t before = theirs[i] == ASH_BLK_INHERIT ? shared[i] : theirs[i];
+
+		if (reads_as_zeros(now))
+			op->state[i] = reads_as_zeros(before) ? ASH_BLK_INHERIT : ASH_BLK_ZERO;
+		else if (ours[i] == ASH_BLK_INHERIT && theirs[i] == ASH_BLK_INHERIT)
+			op->state[i] = ASH_BLK_INHERIT;
+		else
+			op->state[i] = now;
+	}
+	return ASH_ST_OK;
+}
+
+uint16_t chain_status(struct sds_op *op)
+{
+	struct chain_span span = chain_span_of(op, op->first, op->blocks);
+
+	if (op->h.op == ASH_OP_DIFF)
+		return diff(op, &span);
+	if (op->layered)
+		chain_resolve(&span, op_top(op), 0, op->state);
+	else if (!get_states(&span, op->h.node, op->state))
+		memset(op->state, ASH_BLK_INHERIT, op->blocks);
+	return ASH_ST_OK;
+}

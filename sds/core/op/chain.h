@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Snapshot chains: translates a volume's handle to layers. See docs/internals/snapshots.md.
+ *
+ * Block states come from the store's memory and are stable only under the range lock. A layer
+ * pointer is valid until the next map, so operations keep ids.
+ */
+#ifndef ASHLAR_SDS_CORE_OP_CHAIN_H
+#define ASHLAR_SDS_CORE_OP_CHAIN_H
+
+#include "sds/core/device/device.h"
+
+struct sds_op;
+
+/* Blocks of one chunk on one device. */
+struct chain_span {
+	const struct sds_store *store;
+	uint64_t chunk;
+	unsigned first, blocks;
+};
+
+static inline uint64_t chain_volume_key(const struct ash_map_volume *vol)
+{
+	return vol->vtree ? vol->vtree : vol->node;
+}
+/* The range-lock key that all handles and layers of a vtree share; 0 if @node is unknown. */
+uint64_t chain_lock_key(const struct sds *s, uint64_t node);
+/* Whether a thick volume reads through @layer. */
+bool chain_is_thick(const struct sds *s, const struct ash_map_layer *layer);
+/* Whether the device's label is new enough for it to change layers of a run. */
+bool chain_may_merge(const struct sds_dev *dev, uint64_t merge_since);
+
+/* Whether the layer itself has any of the blocks. */
+bool chain_layer_has(const struct chain_span *span, uint64_t layer);
+/* The states seen from @top (may be NULL) down to, but without, the layer @stop (0: all). */
+void chain_resolve(const struct chain_span *span, const struct ash_map_layer *top, uint64_t stop,
+		   uint8_t *ret_states);
+
+/* The following need an operation that holds its lock and leads its PG. */
+
+struct chain_span chain_span_of(const struct sds_op *op, unsigned first, unsigned blocks);
+/* Picks the layer that a client's change goes to. */
+void chain_choose_target(struct sds_op *op);
+/* Whether clearing these blocks in the target would expose data or bad blocks of an ancestor. */
+bool chain_needs_zero_marks(const struct sds_op *op, unsigned first, unsigned blocks);
+/* The layer that supplies block @first. Shortens *@blocks to what it supplies. 0: deleted. */
+uint64_t chain_source(const struct sds_op *op, uint16_t first, uint16_t *blocks);
+/* Fills op->state with the reply to STATUS or DIFF. Return: enum ash_status. */
+uint16_t chain_status(struct sds_op *op);
+
+#endif

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Each device scans its extent table for chunks of merging layers that it is primary for, and
+ * merges one at a time under the pool's rebalance policy. The extents are the only record of
+ * progress.
+ */
+#include "sds/core/repair/merge.h"
+
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "sds/core/repair/repair.h"
+
+#define SCAN_ENTRIES 16384U /* per device and turn */
+#define PASS_PAUSE_MS 500U
+#define FAILURE_PAUSE_MS 100U
+
+void merge_layers_changed(struct sds *s)
+{
+	struct sds_merges *m = &s->repair->merges;
+	const struct ash_map_layer *layer = NULL;
+
+	m->runs = 0;
+	m->since = 0;
+	m->step_ended = true;
+	while ((layer = ash_map_next_layer(s->map, layer ? layer->id : 0))) {
+		if (!layer->merge_since)
+			continue;
+		m->run = ash_xrealloc(m->run, (m->runs + 1) * sizeof(*m->run));
+		m->run[m->runs++] = layer->id;
+		if (layer->merge_since > m->since)
+			m->since = layer->merge_since;
+	}
+}
+
+static bool has_extents(const struct sds_dev *dev, const struct ash_map_layer *newest)
+{
+	for (const struct ash_map_layer *l = newest; l && l->merge_into; l = l->parent)
+		if (sds_store_extents_of(dev->store, l->id))
+			return true;
+	return false;
+}
+
+bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest)
+{
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->state == DEV_OPEN && dev->label.pool == newest->pool &&
+		    (has_extents(dev, newest) || !chain_may_merge(dev, newest->merge_since)))
+			return false;
+	}
+	for (const struct ash_map_layer *l = newest; l && l->merge_into; l = l->parent)
+		if (op_node_busy(s, l->id, UINT64_MAX))
+			return false;
+	/* A device that has just failed says nothing about its extents. */
+	return pg_serves_assigned(s, newest->pool);
+}
+
+static bool has_work(const struct sds_dev *dev)
+{
+	const struct sds_merges *m = &dev->s->repair->merges;
+
+	for (size_t i = 0; dev->leads && i < m->runs; i++)
+		if (has_extents(dev, ash_map_layer(dev->s->map, m->run[i])))
+			return true;
+	return false;
+}
+
+static const struct ash_map_layer *mergeable(const struct sds_dev *dev,
+					     const struct sds_chunk_info *info)
+{
+	const struct ash_map_layer *layer = ash_map_layer(dev->s->map, info->node);
+
+	return layer && layer->merge_into && merge_pg(dev, info->node, info->chunk) ? layer : NULL;
+}
+
+/* Stays with a chunk until it is merged, so that a device borrows at most one extent. */
+static const struct ash_map_layer *find_chunk(struct sds_dev *dev, uint64_t now)
+{
+	struct sds_merge_state *m = &dev->merge;
+	const struct ash_map_layer *layer = NULL;
+	unsigned budget = SCAN_ENTRIES;
+	struct sds_chunk_info info;
+
+	if (m->layer && sds_store_lookup(dev->store, m->layer, m->chunk, &info))
+		layer = mergeable(dev, &info);
+	if (m->cursor || has_work(dev))
+		while (!layer && sds_store_next(dev->store, &m->cursor, &budget, &info))
+			layer = mergeable(dev, &info);
+	m->layer = layer ? layer->id : 0;
+	if (layer)
+		m->chunk = info.chunk;
+	else if (!m->cursor)
+		m->next_ns = now + PASS_PAUSE_MS * MS;
+	return layer;
+}
+
+static void step_ended(struct sds_op *op)
+{
+	struct sds_dev *dev = op->owner;
+
+	if (!dev->merge.advanced) { /* the next pass tries again */
+		dev->merge.layer = 0;
+		dev->merge.next_ns = sds_now(dev->s) + FAILURE_PAUSE_MS * MS;
+	}
+	dev->merge.busy = false;
+	dev->s->repair->merges.step_ended = dev->s->repair->step_ended = true;
+	sds_pace_end(&dev->pace, SDS_PACE_REBALANCE);
+	dev_op_ended(dev);
+}
+
+static void try_step(struct sds *s, struct sds_dev *dev, uint64_t now)
+{
+	const struct ash_policy *policy = sync_policy(s, dev->label.pool, SDS_PACE_REBALANCE);
+	const struct ash_map_layer *layer = policy ? find_chunk(dev, now) : NULL;
+	struct sds_op *op = layer ? op_get(s, false) : NULL;
+
+	if (!op)
+		return;
+	op->buf = ash_buf_get(s->port->bufs, (size_t)MERGE_COPY_BLOCKS * ASH_BLOCK_BYTES,
+			      ASH_BUF_BUILD);
+	if (!op->buf || !sds_pace_begin(&dev->pace, SDS_PACE_REBALANCE, policy, now,
+					merge_step_bytes(dev, layer))) {
+		op_put(op);
+		return;
+	}
+	dev->ops++;
+	dev->merge.busy = true;
+	op->gone = step_ended;
+	merge_step_start(dev, op);
+}
+
+void merge_turn(struct sds *s)
+{
+	struct sds_merges *m = &s->repair->merges;
+
+	if ((!m->step_ended && !s->ticked) || s->stopping)
+		return;
+	m->step_ended = false;
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (!m->runs)
+			dev->merge.cursor = 0;
+		else if (dev->state == DEV_OPEN && !dev->merge.busy && dev_answers(dev) &&
+			 s->port->turn_ns >= dev->merge.next_ns && chain_may_merge(dev, m->since))
+			try_step(s, dev, sds_now(s));
+	}
+}
+
+void merge_free_all(struct sds *s)
+{
+	free(s->repair->merges.run);
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: MIT */
+/* Merges runs of layers into their oldest layer. See docs/internals/snapshots.md. */
+#ifndef ASHLAR_SDS_CORE_REPAIR_MERGE_H
+#define ASHLAR_SDS_CORE_REPAIR_MERGE_H
+
+#include "sds/core/op/op.h"
+
+#define MERGE_COPY_BLOCKS 64U /* in one replicated change */
+#define MERGE_COPIES 8U	      /* of those under one lock */
+
+struct sds_merges {
+	uint64_t *run; /* the newest layer of each run */
+	size_t runs;
+	uint64_t since; /* the highest merge_since among them */
+	bool step_ended;
+};
+
+/* merge.c: finds chunks and paces the steps */
+void merge_layers_changed(struct sds *s);
+void merge_turn(struct sds *s);
+/* Whether the newer layers of the run are empty on this SDS, and no write of ours will refill them.
+ */
+bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest);
+void merge_free_all(struct sds *s);
+
+/* merge_step.c: one step on the chunk in dev->merge, under one lock */
+/* The PG of the chunk, if the device may merge in it now. */
+struct sds_pg *merge_pg(const struct sds_dev *dev, uint64_t layer, uint64_t chunk);
+/* What the next step would copy. */
+uint32_t merge_step_bytes(const struct sds_dev *dev, const struct ash_map_layer *layer);
+/* @op has a buffer of MERGE_COPY_BLOCKS. Sets dev->merge.advanced if it succeeds. */
+void merge_step_start(struct sds_dev *dev, struct sds_op *op);
+
+#endif

@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: MIT
+/*
+ * One merge step locks a chunk, copies a prefix of the blocks visible through a layer into the
+ * oldest layer of its run, then clears that prefix in the layers between, oldest first. Each change
+ * is durable on all replicas before the next begins, so every intermediate state reads the same and
+ * a step may end anywhere.
+ */
+#include <errno.h>
+
+#include "sds/core/repair/repair.h"
+
+#define READ_TRIES 3U /* of a single block, before it counts as lost */
+
+struct piece {
+	uint16_t first, blocks; /* no blocks: the end of the chunk */
+	bool zero;
+};
+
+static void copy_next(struct sds_op *op);
+
+static struct sds_merge_state *state_of(const struct sds_op *op)
+{
+	return &((struct sds_dev *)op->owner)->merge;
+}
+
+struct sds_pg *merge_pg(const struct sds_dev *dev, uint64_t layer, uint64_t chunk)
+{
+	struct sds_pg *pg = pg_of(dev->s, layer, chunk);
+
+	if (!pg || pg->role != ROLE_PRIMARY || pg->dev != dev || !pg->ready || pg->blocked ||
+	    hand_on(pg) || pg->led_since > ash_map_version(dev->s->map))
+		return NULL;
+	return pg_knows_copies(pg) ? pg : NULL;
+}
+
+static struct piece next_piece(const uint8_t *states, uint16_t from)
+{
+	struct piece p = {.first = from};
+
+	while (p.first < ASH_CHUNK_BLOCKS && states[p.first] == ASH_BLK_INHERIT)
+		p.first++;
+	p.zero = p.first < ASH_CHUNK_BLOCKS && states[p.first] == ASH_BLK_ZERO;
+	while (p.first + p.blocks < (int)ASH_CHUNK_BLOCKS &&
+	       states[p.first + p.blocks] == states[p.first] &&
+	       (p.zero || p.blocks < MERGE_COPY_BLOCKS))
+		p.blocks++;
+	return p;
+}
+
+uint32_t merge_step_bytes(const struct sds_dev *dev, const struct ash_map_layer *layer)
+{
+	struct chain_span span = {dev->store, dev->merge.chunk, 0, ASH_CHUNK_BLOCKS};
+	uint32_t bytes = SYNC_SMALL_BYTES;
+	uint8_t states[ASH_CHUNK_BLOCKS];
+	struct piece p = {0};
+
+	chain_resolve(&span, layer, layer->merge_into, states);
+	for (unsigned i = 0; i < MERGE_COPIES; i++) {
+		p = next_piece(states, (uint16_t)(p.first + p.blocks));
+		bytes += p.zero ? SYNC_SMALL_BYTES : p.blocks * ASH_BLOCK_BYTES;
+	}
+	return bytes;
+}
+
+/* The layer being merged; NULL if the step has had to end. */
+static const struct ash_map_layer *source_or_end(struct sds_op *op)
+{
+	const struct ash_map_layer *layer = ash_map_layer(op->s->map, op->h.node);
+
+	if (layer && op_leads(op) && !op->pg->blocked && ash_map_layer(op->s->map, op->target))
+		return layer;
+	op_end(op);
+	return NULL;
+}
+
+static void change(struct sds_op *op, uint64_t layer, struct sds_step step,
+		   void (*then)(struct sds_op *op))
+{
+	op->layer = layer;
+	op->step[0] = step;
+	op->steps = 1;
+	op->changed = then;
+	op_change(op);
+}
+
+static void clear_next(struct sds_op *op)
+{
+	const struct ash_map_layer *l = source_or_end(op);
+	struct sds_merge_state *m;
+	struct chain_span span;
+	uint64_t oldest = 0;
+
+	if (!l)
+		return;
+	m = state_of(op);
+	span = chain_span_of(op, 0, m->copied);
+	for (; m->copied && l && l->id > op->target; l = l->parent)
+		if (chain_layer_has(&span, l->id) && (!oldest || ASH_RULE(MERGE_ORDER)))
+			oldest = l->id;
+	if (!oldest) {
+		m->advanced = m->copies > 0;
+		op_end(op);
+		return;
+	}
+	change(op, oldest, (struct sds_step){.kind = SDS_STORE_DISCARD, .blocks = m->copied},
+	       clear_next);
+}
+
+static void copy(struct sds_op *op, uint8_t kind)
+{
+	struct sds_merge_state *m = state_of(op);
+	struct sds_step step = {.kind = kind, .first = m->copied, .blocks = m->blocks};
+
+	if (kind == SDS_STORE_WRITE) {
+		step.data = op->buf->base;
+		step.crc = op->crcs;
+	}
+	m->copied = (uint16_t)(m->copied + m->blocks);
+	m->copies++;
+	m->failures = m->failures > 0; /* stay with single blocks */
+	if (kind == SDS_STORE_WRITE || ASH_RULE(MERGE_ZEROS))
+		change(op, op->target, step, copy_next);
+	else
+		clear_next(op);
+}
+
+/* Skipping the block would expose older data as valid. An absent replica may still have it. */
+static void block_lost(struct sds_op *op)
+{
+	const struct ash_row *row = &op->pg->row;
+
+	if (pg_in_sync(row) < row->replicas) {
+		clear_next(op);
+		return;
+	}
+	sds_trace(op->s, ASH_LOG_ERROR, "event=merge_block_lost node=%llu chunk=%llu block=%u",
+		  (unsigned long long)op->h.node, (unsigned long long)op->chunk,
+		  state_of(op)->copied);
+	copy(op, SDS_STORE_BAD);
+}
+
+static void piece_read(struct sds_op *op, int status)
+{
+	if (status == -ENODEV || status == -ESTALE)
+		op_end(op);
+	else if (!status)
+		copy(op, SDS_STORE_WRITE);
+	else if (++state_of(op)->failures <= READ_TRIES)
+		copy_next(op);
+	else
+		block_lost(op);
+}
+
+/* A connection that is closing may still be sending from it. */
+static bool buffer_in_use(const struct sds_op *op)
+{
+	for (unsigned i = 0; i < op->slots; i++)
+		if (op->slot[i].state != SLOT_ACKED && preq_out(&op->slot[i].preq))
+			return true;
+	return false;
+}
+
+static void copy_next(struct sds_op *op)
+{
+	const struct ash_map_layer *layer = source_or_end(op);
+	struct sds_merge_state *m;
+	struct chain_span span;
+	struct piece p;
+
+	if (!layer)
+		return;
+	m = state_of(op);
+	span = chain_span_of(op, 0, ASH_CHUNK_BLOCKS);
+	chain_resolve(&span, layer, op->target, op->state);
+	p = next_piece(op->state, m->copied);
+	m->copied = p.first;
+	m->blocks = m->failures && !p.zero ? 1 : p.blocks;
+	if (!p.blocks || m->copies == MERGE_COPIES || hand_on(op->pg) || buffer_in_use(op))
+		clear_next(op);
+	else if (!p.zero)
+		op_read_chain(op, p.first, m->blocks, op->buf->base, op->crcs, piece_read);
+	else if (layer->thick || chain_needs_zero_marks(op, p.first, p.blocks))
+		copy(op, SDS_STORE_ZERO);
+	else
+		copy(op, SDS_STORE_DISCARD);
+}
+
+static void step_begin(struct sds_op *op)
+{
+	const struct ash_map_layer *layer = ash_map_layer(op->s->map, op->h.node);
+	struct sds_dev *dev = op->owner;
+
+	op->pg = merge_pg(dev, op->h.node, op->chunk);
+	if (!op->pg || !layer || !layer->merge_into ||
+	    !chain_may_merge(dev, op->s->repair->merges.since)) {
+		op_end(op);
+		return;
+	}
+	op->dev = dev;
+	op->target = layer->merge_into;
+	op->begun_ns = sds_now(op->s);
+	op_mark_begun(op);
+	if (!ASH_RULE(MERGE_LOCK))
+		sds_range_unlock(&op->s->locks, &op->range);
+	copy_next(op);
+}
+
+void merge_step_start(struct sds_dev *dev, struct sds_op *op)
+{
+	struct sds_merge_state *m = &dev->merge;
+
+	m->copied = m->copies = m->failures = 0;
+	m->advanced = false;
+	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .flags = ASH_F_MERGE, .node = m->layer};
+	if (ASH_RULE(MERGE_DURABLE))
+		op->h.flags |= ASH_F_FUA;
+	op->owner = dev;
+	op->chunk = m->chunk;
+	op->first = 0;
+	op->blocks = ASH_CHUNK_BLOCKS;
+	op->exclusive = op->layered = op->all = true;
+	op->begin = step_begin;
+	op_lock(op, false);
+}

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "cli/access.h"
 #include "cli/cli.h"
 #include "cli/snapshot.h"
 
@@ -33,6 +34,11 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_simulate_verbs,
 	cli_drill_verbs,
 	cli_support_bundle_verbs,
+	cli_whoami_verbs,
+	cli_user_verbs,
+	cli_exception_verbs,
+	cli_audit_verbs,
+	cli_syslog_verbs,
 	NULL,
 };
 

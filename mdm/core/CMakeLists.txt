@@ -17,6 +17,9 @@ target_sources(ashlar_mdm_core PRIVATE
 target_sources(ashlar_mdm_core PRIVATE
   leader/iostat.c leader/leader.c leader/records.c leader/slow_sds.c)
 target_sources(ashlar_mdm_core PRIVATE
+  access/audit.c access/authorize.c access/describe.c access/password.c access/permissions.c access/principal.c
+  apply/apply_access.c request/svc_access.c request/svc_login.c state/access.c)
+target_sources(ashlar_mdm_core PRIVATE
   control/ctl_balance.c control/ctl_detect.c control/ctl_groups.c control/ctl_leave.c control/ctl_links.c
   control/ctl_maintain.c control/ctl_members.c control/ctl_place.c control/ctl_plan.c control/ctl_progress.c
   control/ctl_rebuild.c control/ctl_repair.c control/ctl_room.c control/ctl_watch.c control/ctl_worn.c

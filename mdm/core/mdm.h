@@ -169,6 +169,13 @@ struct mdm_port {
 	/* Cryptography; NULL in the simulator. Free the messages with mdm_pb_free(). */
 	void (*random_bytes)(struct mdm_port *port, void *buf, size_t bytes);
 	void (*sha256)(const void *data, size_t bytes, uint8_t ret_digest[ASH_DIGEST_BYTES]);
+	void (*hmac)(const void *key, size_t key_bytes, const void *data, size_t bytes,
+		     uint8_t ret_mac[ASH_DIGEST_BYTES]);
+	/* Argon2id, one call at a time. @done runs later with ASH_DIGEST_BYTES, or NULL on failure.
+	 */
+	void (*derive)(struct mdm_port *port, const uint8_t *password, size_t bytes,
+		       const Pb__PasswordHash *params,
+		       void (*done)(void *arg, const uint8_t *derived), void *arg);
 	Pb__Authority *(*new_authority)(struct mdm_port *port);
 	/* NULL if the cluster has no CA or the key is invalid. */
 	Pb__Grant *(*certify)(struct mdm_port *port, const struct ash_identity *identity);
@@ -213,6 +220,9 @@ void mdm_session_identify(struct mdm_session *s, const struct ash_identity *iden
 void *mdm_session_shell(const struct mdm_session *s);
 /* The connection is gone. */
 void mdm_session_free(struct mdm_session *s);
+/* Before anything acts on a request. False if it is denied, or answered within the caller's rights.
+ */
+bool mdm_service_authorize(struct mdm_service *svc, struct mdm_session *s, const Pb__Request *req);
 /* A decoded request; borrowed. Answers now or later through port->reply. */
 void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const Pb__Request *req);
 

@@ -8,6 +8,7 @@
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/request/svc_access.h"
 
 /* ---------------------------------------------------------------- life */
 
@@ -39,6 +40,7 @@ static void on_tick(struct ash_timer *timer)
 	svc_calls_poll(svc, now);
 	if (!svc->st->system || svc->outdated)
 		return;
+	access_tick(svc, now);
 	links_look(svc, now);
 	ctl_place(svc, now);
 	ctl_repair(svc, now);
@@ -63,6 +65,7 @@ struct mdm_service *mdm_service_new(struct mdm_port *port, struct mdm_state *st,
 	ash_list_init(&svc->sessions);
 	ash_list_init(&svc->proposals);
 	ash_list_init(&svc->calls);
+	svc_access_init(svc);
 	svc->push_timer.fn = on_push_timer;
 	svc->tick_timer.fn = on_tick;
 	return svc;
@@ -78,6 +81,7 @@ void mdm_service_free(struct mdm_service *svc)
 	ash_timer_cancel(svc->port->timers, &svc->push_timer);
 	ash_timer_cancel(svc->port->timers, &svc->tick_timer);
 	svc_cancel_proposals(svc);
+	svc_access_done(svc);
 	while (!ash_list_empty(&svc->calls))
 		call_free(ash_list_first(&svc->calls, struct svc_call, node));
 	while ((node = ash_list_pop(&svc->sessions)))
@@ -199,7 +203,25 @@ void mdm_session_free(struct mdm_session *s)
 static bool for_any(const Pb__Request *req)
 {
 	return req->r_case == PB__REQUEST__R_HELLO || req->r_case == PB__REQUEST__R_GET_MAP ||
+	       req->r_case == PB__REQUEST__R_LOGIN || req->r_case == PB__REQUEST__R_WHO_AM_I ||
 	       req->r_case == PB__REQUEST__R_QUERY || req->r_case == PB__REQUEST__R_PING;
+}
+
+static bool dispatch_access(struct mdm_session *s, const Pb__Request *req)
+{
+	if (req->r_case == PB__REQUEST__R_LOGIN)
+		svc_login(s, req->id, req->login);
+	else if (req->r_case == PB__REQUEST__R_LOGOUT)
+		svc_logout(s, req->id);
+	else if (req->r_case == PB__REQUEST__R_WHO_AM_I)
+		svc_who_am_i(s, req->id);
+	else if (req->r_case == PB__REQUEST__R_ACCESS)
+		svc_access_change(s, req->id, req->access);
+	else if (req->r_case == PB__REQUEST__R_ACCESS_QUERY)
+		svc_access_query(s, req->id, req->access_query);
+	else
+		return false;
+	return true;
 }
 
 static void dispatch(struct mdm_session *s, const Pb__Request *req)
@@ -306,7 +328,7 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 	}
 	/* An administrator means all that he says. Others say more than is needed. */
 	if ((req->r_case == PB__REQUEST__R_ADMIN || req->r_case == PB__REQUEST__R_MDM_CHANGE ||
-	     req->r_case == PB__REQUEST__R_UPGRADE) &&
+	     req->r_case == PB__REQUEST__R_UPGRADE || req->r_case == PB__REQUEST__R_ACCESS) &&
 	    !mdm_pb_is_known(req)) {
 		err = ash_error_make(ASH_E_UNSUPPORTED,
 				     "this MDM is older than the client and does not support "
@@ -315,5 +337,6 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 		return;
 	}
 	mdm_pb_forget_unknown((void *)req);
-	dispatch(s, req);
+	if (!dispatch_access(s, req))
+		dispatch(s, req);
 }

@@ -4,6 +4,10 @@ ashlar_library(ashlar_mdm_shell addresses.c greet.c identity.c join.c members.c
 target_link_libraries(ashlar_mdm_shell PUBLIC
   ashlar_mdm_core ashlar_mgmt PkgConfig::RAFT PkgConfig::LIBUV PkgConfig::LZ4)
 
+ashlar_dependency(ARGON2 libargon2)
+target_sources(ashlar_mdm_shell PRIVATE password.c syslog.c syslog_format.c)
+target_link_libraries(ashlar_mdm_shell PUBLIC PkgConfig::ARGON2 PkgConfig::GNUTLS Threads::Threads)
+
 ashlar_program(ashlar-mdm main.c)
 target_compile_definitions(ashlar-mdm PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 target_link_libraries(ashlar-mdm PRIVATE ashlar_mdm_shell)

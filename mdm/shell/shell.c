@@ -15,6 +15,7 @@
 #include "common/base/size.h"
 #include "common/io/endpoint.h"
 #include "common/io/sock.h"
+#include "mdm/shell/access.h"
 #include "mdm/shell/shell_int.h"
 
 #define DISK_S 1.0
@@ -348,6 +349,7 @@ void shell_stop_log(struct mdm_shell *sh)
 {
 	struct mdm_service *svc = sh->svc;
 
+	shell_syslog_flush(sh);
 	sh->svc = NULL;
 	sh->life++;
 	shell_greetings_end(sh);
@@ -379,6 +381,9 @@ static void handle(struct mdm_shell *sh, struct ash_ctl_peer *peer, const Pb__Re
 {
 	struct shell_peer *p = ash_ctl_peer_owner(peer);
 
+	if (!p->closing && sh->svc && p->session &&
+	    !mdm_service_authorize(sh->svc, p->session, req))
+		return;
 	if (p->closing || shell_recover(sh, p, req))
 		return;
 	if (!sh->svc) {
@@ -501,6 +506,8 @@ static void init(struct mdm_shell *sh, struct ev_loop *loop, const struct mdm_sh
 				     .transfer = shell_transfer,
 				     .member_status = shell_member_status};
 	ev_timer_init(&sh->timer, on_timer, 0., 0.);
+	shell_passwords_start(sh);
+	shell_syslog_start(sh);
 	ev_timer_init(&sh->disk, on_disk_timer, DISK_S, DISK_S);
 	ev_timer_init(&sh->term, NULL, 0., 0.);
 	ev_prepare_init(&sh->prepare, on_prepare);
@@ -592,6 +599,8 @@ void mdm_shell_free(struct mdm_shell *sh)
 
 	if (!sh)
 		return;
+	shell_syslog_stop(sh);
+	shell_passwords_stop(sh);
 	svc = sh->svc;
 	if (sh->srv)
 		ash_ctl_server_free(sh->srv);

@@ -34,6 +34,8 @@ struct mdm_shell {
 	ev_prepare prepare;
 	struct ash_ctl_server *srv;
 	struct ash_list peers;
+	struct shell_passwords *passwords;
+	struct shell_syslog *syslog;
 	/* From here on only once it belongs to a system. */
 	struct mdm_state *st;
 	struct mdm_service *svc;

@@ -4,7 +4,7 @@ import re
 
 # Core -> its subfolders, lowest first. Files directly in the core are above all of them.
 LAYERS = {
-    "mdm/core/": ["placement", "state", "apply", "leader", "control", "request"],
+    "mdm/core/": ["placement", "state", "apply", "leader", "access", "control", "request"],
     "sds/core/": ["store", "base", "net", "device", "pg", "op", "repair", "control"],
 }
 # Every layer may include this header for its types. Calls are checked separately.

@@ -9,6 +9,7 @@
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/access.h"
 #include "mdm/core/state/addresses.h"
 
 #define CASE(CASE_NAME, verb) [PB__COMMAND__C_##CASE_NAME] = &mdm_verb_##verb
@@ -51,6 +52,7 @@ static const struct mdm_verb *const verbs[] = {
 	CASE(MDM_SET, mdm_set),
 	CASE(MDM_ADDRESS, mdm_address),
 	CASE(EVENT, event),
+	CASE(ACCESS, access),
 	CASE(DEVICE_READMIT, device_readmit),
 	CASE(LABEL_SEQS, label_seqs),
 	CASE(ACCEPT_ROLLBACK, accept_rollback),
@@ -121,6 +123,8 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 	if (!ash_failed(&res.err)) {
 		verb_of(cmd)->apply(st, cmd->domain_add, &res);
 		mdm_cuts_revalidate(st);
+		if (cmd->audit)
+			mdm_audit_append(st, cmd->audit);
 		if (st->changed) {
 			st->version = st->making;
 			st->mark = mark_of(cmd, index);

@@ -411,6 +411,17 @@ static void propose(struct repair *r)
 	svc_propose(r->svc, &cmd, on_repaired, NULL);
 }
 
+static void report_completion(struct repair *r, struct svc_pool *p)
+{
+	p->was_degraded |= r->degraded > 0;
+	/* A full batch ends the scan early. */
+	if (r->degraded || !p->was_degraded || r->n >= REPAIR_BATCH_MAX)
+		return;
+	ctl_pool_event(r->svc, r->pool, PB__SEVERITY__SEV_INFO, "REBUILD_COMPLETED",
+		       "rebuild complete; every PG has two in-sync replicas");
+	p->was_degraded = false;
+}
+
 static void look_at_pool(struct repair *r, const Pb__Pool *pool)
 {
 	const struct mdm_rows *rows = mdm_rows(r->svc->st, pool->id);
@@ -436,6 +447,7 @@ static void look_at_pool(struct repair *r, const Pb__Pool *pool)
 	p->waits = r->waits;
 	p->resting = r->resting;
 	progress_look(r->svc, &p->work[SVC_REBUILD], r->degraded);
+	report_completion(r, p);
 }
 
 /* Its last volume may be gone, and with it all that was to be done. */
@@ -444,6 +456,7 @@ static void forget_work(struct mdm_service *svc, const Pb__Pool *pool)
 	struct svc_pool *p = svc_pool(svc, pool->id);
 
 	p->stuck = p->no_extra = p->waits = p->resting = p->roles_off = 0;
+	p->was_degraded = false;
 	for (unsigned i = 0; i < SVC_WORKS; i++)
 		progress_look(svc, &p->work[i], 0);
 }

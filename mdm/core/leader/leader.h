@@ -14,6 +14,7 @@
 #include "common/base/log.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/leader/iostat.h"
+#include "mdm/core/leader/principal.h"
 #include "mdm/core/leader/slow_sds.h"
 #include "mdm/core/placement/placement.h"
 
@@ -53,6 +54,7 @@ struct mdm_session {
 	uint64_t paths_ns;
 	struct ash_identity identity; /* from its certificate */
 	bool tls;
+	struct mdm_principal principal; /* of the current request */
 };
 
 /* Something that may pass. */
@@ -187,6 +189,7 @@ struct svc_pool {
 	 * group lacked one. */
 	uint64_t copies_there, copies_due;
 	struct svc_work work[SVC_WORKS];
+	bool was_degraded; /* the end of the rebuild is still to be reported */
 };
 
 /**
@@ -216,6 +219,7 @@ struct svc_call {
 	size_t answers_count;
 	uint64_t result_id;
 	uint8_t result_uuid[16];
+	struct mdm_principal principal;
 };
 
 struct svc_backoff {
@@ -246,6 +250,7 @@ struct mdm_service {
 	struct ash_htab sdss, devs, pools;
 	struct svc_snapshots *snapshots; /* control/snapshots.h; NULL until needed */
 	struct mdm_iostat iostat;
+	struct svc_access *access;
 	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
 	uint32_t transfer_ms;
 	bool repairing, removing, maintaining;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
 
 /* ---------------------------------------------------------------- replies */
@@ -43,6 +44,7 @@ struct svc_call *svc_call_new(struct mdm_session *s, uint64_t id)
 
 	call->svc = s->svc;
 	call->session = s;
+	call->principal = s->principal;
 	call->id = id;
 	call->deadline_ns = ASH_TIME_NEVER;
 	ash_list_push_back(&s->svc->calls, &call->node);
@@ -87,7 +89,7 @@ void svc_call_error(struct svc_call *call, const struct ash_error *err)
 void svc_call_propose(struct svc_call *call, Pb__Command *cmd, svc_done done)
 {
 	call->flying++;
-	svc_propose(call->svc, cmd, done, call);
+	audit_propose(call->svc, &call->principal, cmd, done, call);
 }
 
 bool svc_call_back(struct svc_call *call)

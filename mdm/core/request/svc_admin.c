@@ -447,6 +447,7 @@ static bool is_for_people(Pb__Command__CCase c)
 	case PB__COMMAND__C_PG_BATCH:
 	case PB__COMMAND__C_MDM_SET:
 	case PB__COMMAND__C_MDM_ADDRESS:
+	case PB__COMMAND__C_ACCESS:
 	case PB__COMMAND__C_EVENT:
 	case PB__COMMAND__C_LABEL_SEQS:
 	case PB__COMMAND__C_RECOVER:

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/members.h"
 
@@ -248,6 +249,16 @@ static void on_transfer(void *arg, const struct ash_error *err)
 		svc_call_error(call, err);
 }
 
+static void on_audited(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
+{
+	struct svc_call *call = arg;
+
+	if (!svc_call_passed(call, result, res))
+		return;
+	call->flying++;
+	svc->port->transfer(svc->port, call->result_id, on_transfer, call);
+}
+
 static void transfer(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r)
 {
 	struct mdm_service *svc = s->svc;
@@ -270,7 +281,10 @@ static void transfer(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r)
 	call->deadline_ns = svc_now(svc) + 3 * SVC_ADMIN_MS * SVC_MS;
 	call->give_up = svc_give_up;
 	call->flying++;
-	svc->port->transfer(svc->port, to ? to->id : 0, on_transfer, call);
+	call->result_id = to ? to->id : 0;
+	/* The record must commit first: the log takes no entries during a transfer. */
+	if (!audit_note(svc, &call->principal, "mdm_change.transfer", name, on_audited, call))
+		svc->port->transfer(svc->port, call->result_id, on_transfer, call);
 }
 
 /* The system went on without us; we lead only because a majority of what there was has come back.

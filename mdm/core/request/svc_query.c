@@ -9,6 +9,7 @@
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/request/svc_access.h"
 #include "mdm/core/state/mapping_probe.h"
 #include "mdm/core/state/reasons.h"
 
@@ -510,6 +511,7 @@ static void add_status(struct report *r)
 	add_servers(r);
 	svc_paths_health(r->svc, r->q);
 	add_device_stats(r);
+	svc_access_health(r->svc, r->q);
 	add_sdc_sessions(r);
 	add_mdms(r);
 	if (!r->svc->leader)

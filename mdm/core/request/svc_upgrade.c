@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/gate.h"
 
@@ -153,7 +154,7 @@ static void decide(struct upgrade *u)
 	cmd.c_case = PB__COMMAND__C_UPGRADE;
 	cmd.upgrade = &body;
 	u->call->flying++;
-	svc_propose(svc, &cmd, on_applied, u);
+	audit_propose(svc, &u->call->principal, &cmd, on_applied, u);
 }
 
 static void query_next_mdm(struct upgrade *u);

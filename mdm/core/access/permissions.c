@@ -1,0 +1,266 @@
+// SPDX-License-Identifier: MIT
+/* The permission table. In a secured cluster, a request without a row is refused. */
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "mdm/core/access/access.h"
+
+#define ALLOW(action, rights)                                                                      \
+	{                                                                                          \
+		action, rights, ACCESS_UNAUDITED                                                   \
+	}
+#define CHANGE(action, rights)                                                                     \
+	{                                                                                          \
+		action, rights, ACCESS_AUDIT_COMMANDS                                              \
+	}
+#define OPERATION(action, rights)                                                                  \
+	{                                                                                          \
+		action, rights, ACCESS_AUDIT_REQUEST                                               \
+	}
+#define LEADER_ONLY(action) ALLOW(action, 0)
+
+/* The first match counts. "a.*" matches "a" with any qualifier. Frequent requests come first. */
+static const struct access_permission table[] = {
+	ALLOW("heartbeat", MDM_AS_SDS),
+	ALLOW("pg_report", MDM_AS_SDS),
+	ALLOW("ping", MDM_ANYBODY),
+	ALLOW("hello", MDM_ANYBODY),
+	ALLOW("get_map", MDM_AS_SDS | MDM_AS_SDC | MDM_READ),
+	ALLOW("path_report", MDM_AS_SDS | MDM_AS_SDC),
+	ALLOW("sds_register", MDM_AS_SDS),
+	ALLOW("confirm", MDM_AS_SDS),
+	ALLOW("device_check", MDM_AS_SDS),
+	ALLOW("device_opened", MDM_AS_SDS),
+	ALLOW("device_failed", MDM_AS_SDS),
+	ALLOW("network_result", MDM_AS_SDS),
+	ALLOW("sdc_register", MDM_AS_SDC),
+	ALLOW("open_volume", MDM_AS_SDC),
+
+	ALLOW("query.map", MDM_READ | MDM_AS_SDC), /* an SDC gets its own part */
+	ALLOW("query.*", MDM_READ),
+	ALLOW("admin", MDM_READ), /* without a command, it tests for leadership */
+	ALLOW("upgrade.dry_run", MDM_READ),
+
+	ALLOW("who_am_i", MDM_ANYBODY),
+	ALLOW("login", MDM_ANYBODY),
+	ALLOW("logout", MDM_AUTHENTICATED),
+	CHANGE("enrol", MDM_ANYBODY),
+	ALLOW("renew", MDM_AUTHENTICATED),
+
+	CHANGE("admin.volume_add", MDM_FRONTEND),
+	CHANGE("admin.volume_set", MDM_FRONTEND),
+	CHANGE("admin.volume_delete", MDM_FRONTEND),
+	CHANGE("admin.undelete", MDM_FRONTEND),
+	CHANGE("admin.snapshot", MDM_FRONTEND),
+	CHANGE("admin.snapshot_set", MDM_FRONTEND),
+	CHANGE("admin.snapshot_policy", MDM_FRONTEND),
+	CHANGE("admin.revert", MDM_FRONTEND),
+	CHANGE("admin.sdc_add", MDM_FRONTEND),
+	CHANGE("admin.map", MDM_FRONTEND),
+	CHANGE("admin.map_set", MDM_FRONTEND),
+	CHANGE("admin.unmap", MDM_FRONTEND),
+	CHANGE("admin.remove.volume", MDM_FRONTEND),
+	CHANGE("admin.remove.sdc", MDM_FRONTEND),
+	CHANGE("admin.remove.mapping", MDM_FRONTEND),
+	CHANGE("admin.rename.volume", MDM_FRONTEND),
+	CHANGE("admin.rename.sdc", MDM_FRONTEND),
+	CHANGE("admin.rename.snapshot_policy", MDM_FRONTEND),
+
+	CHANGE("admin.system_create", MDM_BACKEND),
+	CHANGE("admin.domain_add", MDM_BACKEND),
+	CHANGE("admin.fault_set_add", MDM_BACKEND),
+	CHANGE("admin.sds_add", MDM_BACKEND),
+	CHANGE("admin.sds_reinstall", MDM_BACKEND),
+	CHANGE("admin.sds_fault_set", MDM_BACKEND),
+	CHANGE("admin.sds_address", MDM_BACKEND),
+	CHANGE("admin.device_add", MDM_BACKEND),
+	CHANGE("admin.device_move", MDM_BACKEND),
+	CHANGE("admin.device_failed", MDM_BACKEND),
+	CHANGE("admin.device_readmit", MDM_BACKEND),
+	CHANGE("admin.accept_rollback", MDM_BACKEND),
+	CHANGE("admin.pool_add", MDM_BACKEND),
+	CHANGE("admin.pool_set", MDM_BACKEND),
+	CHANGE("admin.scrub", MDM_BACKEND),
+	CHANGE("admin.leave.*", MDM_BACKEND),
+	CHANGE("admin.maintain.*", MDM_BACKEND),
+	CHANGE("admin.remove.domain", MDM_BACKEND),
+	CHANGE("admin.remove.fault_set", MDM_BACKEND),
+	CHANGE("admin.remove.sds", MDM_BACKEND),
+	CHANGE("admin.remove.device", MDM_BACKEND),
+	CHANGE("admin.remove.pool", MDM_BACKEND),
+	CHANGE("admin.rename.none", MDM_BACKEND), /* the system */
+	CHANGE("admin.rename.domain", MDM_BACKEND),
+	CHANGE("admin.rename.fault_set", MDM_BACKEND),
+	CHANGE("admin.rename.sds", MDM_BACKEND),
+	CHANGE("admin.rename.device", MDM_BACKEND),
+	CHANGE("admin.rename.pool", MDM_BACKEND),
+	CHANGE("admin.rename.mdm", MDM_BACKEND),
+	CHANGE("upgrade", MDM_BACKEND),
+	ALLOW("network_test", MDM_BACKEND),
+	CHANGE("mdm_change.transfer", MDM_BACKEND),
+	CHANGE("mdm_change.add-address", MDM_BACKEND),
+	CHANGE("mdm_change.remove-address", MDM_BACKEND),
+
+	CHANGE("mdm_change.add", MDM_ADMINISTER),
+	CHANGE("mdm_change.remove", MDM_ADMINISTER),
+	CHANGE("mdm_change.switch", MDM_ADMINISTER),
+	OPERATION("mdm_change.recover", MDM_SUPERUSER),
+	OPERATION("backup", MDM_SUPERUSER),
+	OPERATION("restore", MDM_SUPERUSER),
+	ALLOW("mdm_change.enter", MDM_AS_MDM),
+	ALLOW("mdm_change.outdated", MDM_AS_MDM),
+	ALLOW("mdm_change.check-address", MDM_AS_MDM),
+
+	/* Users and tokens are further limited by access_rights_to_grant(). */
+	ALLOW("access_query.users", MDM_ADMINISTER | MDM_SECURE),
+	ALLOW("access_query.audit", MDM_ADMINISTER | MDM_SECURE),
+	ALLOW("access_query.exceptions", MDM_ADMINISTER | MDM_SECURE),
+	ALLOW("access_query.syslog", MDM_READ),
+	CHANGE("access.user_create", MDM_ADMINISTER | MDM_SECURE),
+	CHANGE("access.user_set", MDM_ADMINISTER | MDM_SECURE),
+	CHANGE("access.user_delete", MDM_ADMINISTER | MDM_SECURE),
+	CHANGE("access.exception_add", MDM_SECURE),
+	CHANGE("access.exception_remove", MDM_SECURE),
+	CHANGE("access.syslog_add", MDM_SECURE),
+	CHANGE("access.syslog_remove", MDM_SECURE),
+	ALLOW("security_status", MDM_READ),
+	ALLOW("security.status", MDM_READ),
+	CHANGE("security.enable", MDM_SECURE),
+	CHANGE("security.set_mode", MDM_SECURE),
+	CHANGE("security.token_create", MDM_SECURE),
+	CHANGE("security.token_delete", MDM_SECURE),
+	CHANGE("security.revoke", MDM_SECURE),
+	CHANGE("security.rotate", MDM_SECURE),
+
+	LEADER_ONLY("security.enrol"),
+	LEADER_ONLY("security.confirm"),
+	LEADER_ONLY("security.advance"),
+	LEADER_ONLY("access.note"),
+	LEADER_ONLY("access.logout"),
+	LEADER_ONLY("access.syslog_sent"),
+	LEADER_ONLY("admin.remove.*"),
+	LEADER_ONLY("admin.rename.*"),
+	LEADER_ONLY("admin.security.*"),
+	LEADER_ONLY("admin.access.*"),
+	LEADER_ONLY("admin.data_secret.*"),
+	LEADER_ONLY("admin.sds_register"),
+	LEADER_ONLY("admin.sds_state"),
+	LEADER_ONLY("admin.device_opened"),
+	LEADER_ONLY("admin.open"),
+	LEADER_ONLY("admin.fence_done"),
+	LEADER_ONLY("admin.tombstone_done"),
+	LEADER_ONLY("admin.pg_batch"),
+	LEADER_ONLY("admin.mdm_set"),
+	LEADER_ONLY("admin.mdm_address"),
+	LEADER_ONLY("admin.event"),
+	LEADER_ONLY("admin.label_seqs"),
+	LEADER_ONLY("admin.recover"),
+	LEADER_ONLY("admin.upgrade"),
+	LEADER_ONLY("admin.cut_step"),
+	LEADER_ONLY("admin.layer_retire"),
+	LEADER_ONLY("admin.slot_failed"),
+	LEADER_ONLY("admin.expire"),
+};
+
+static bool matches(const char *pattern, const char *action)
+{
+	while (*pattern && *pattern == *action && strcmp(pattern, ".*")) {
+		pattern++;
+		action++;
+	}
+	return strcmp(pattern, ".*") ? *pattern == *action : !*action || *action == '.';
+}
+
+const struct access_permission *access_permission(const char *action)
+{
+	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++)
+		if (matches(table[i].action, action))
+			return &table[i];
+	return NULL;
+}
+
+unsigned access_role_rights(unsigned role)
+{
+	/* A role that can map volumes can open them too, as `ashlar bench` does. */
+	enum {
+		FRONTEND = MDM_READ | MDM_FRONTEND | MDM_AS_SDC,
+		CONFIGURE = FRONTEND | MDM_BACKEND
+	};
+	static const unsigned rights[ASH_USER_ROLES] = {
+		[ASH_USER_MONITOR] = MDM_READ,
+		[ASH_USER_FRONTEND_CONFIG] = FRONTEND,
+		[ASH_USER_BACKEND_CONFIG] = MDM_READ | MDM_BACKEND,
+		[ASH_USER_CONFIGURE] = CONFIGURE,
+		[ASH_USER_ADMINISTRATOR] = CONFIGURE | MDM_ADMINISTER,
+		[ASH_USER_SECURITY] = MDM_READ | MDM_SECURE,
+		[ASH_USER_SUPERUSER] = CONFIGURE | MDM_ADMINISTER | MDM_SECURE | MDM_SUPERUSER,
+	};
+
+	return role < ASH_USER_ROLES ? rights[role] : 0;
+}
+
+unsigned access_rights_to_grant(unsigned role)
+{
+	if (role <= ASH_USER_CONFIGURE)
+		return MDM_ADMINISTER | MDM_SECURE;
+	return role < ASH_USER_SUPERUSER ? MDM_SECURE : MDM_SUPERUSER;
+}
+
+/* ---------------------------------------------------------------- action names */
+
+static char *append(char *action, const char *part)
+{
+	size_t at = strlen(action);
+
+	snprintf(action + at, ACCESS_ACTION_TEXT - at, "%s%s", at ? "." : "", part);
+	return action + at;
+}
+
+/* A message whose first field is an op, kind, list or query name is qualified by its value. */
+static void qualify(char *action, const ProtobufCMessage *body)
+{
+	const ProtobufCFieldDescriptor *f =
+		protobuf_c_message_descriptor_get_field(body->descriptor, 1);
+	const ProtobufCEnumValue *known;
+	const void *value;
+
+	if (body->descriptor == &pb__upgrade__descriptor && ((const Pb__Upgrade *)body)->dry_run)
+		append(action, "dry_run");
+	if (!f || (strcmp(f->name, "op") && strcmp(f->name, "kind") && strcmp(f->name, "list") &&
+		   strcmp(f->name, "what")))
+		return;
+	value = (const char *)body + f->offset;
+	if (f->type == PROTOBUF_C_TYPE_STRING)
+		append(action, *(char *const *)value);
+	if (f->type != PROTOBUF_C_TYPE_ENUM)
+		return;
+	known = protobuf_c_enum_descriptor_get_value(f->descriptor, *(const int *)value);
+	for (char *c = append(action, known ? strchr(known->name, '_') + 1 : "unknown"); *c; c++)
+		*c = (char)tolower(*c);
+}
+
+static const ProtobufCMessage *choose(char *action, const ProtobufCMessage *m, unsigned number)
+{
+	const ProtobufCFieldDescriptor *f =
+		protobuf_c_message_descriptor_get_field(m->descriptor, number);
+
+	append(action, f ? f->name : "unknown");
+	return f ? *(ProtobufCMessage *const *)(const void *)((const char *)m + f->offset) : NULL;
+}
+
+const ProtobufCMessage *access_action(const void *message, char ret_action[ACCESS_ACTION_TEXT])
+{
+	const ProtobufCMessage *m = message;
+
+	*ret_action = '\0';
+	if (m->descriptor == &pb__request__descriptor)
+		m = choose(ret_action, m, ((const Pb__Request *)m)->r_case);
+	if (m && m->descriptor == &pb__admin__descriptor)
+		m = (const void *)((const Pb__Admin *)m)->command;
+	if (m && m->descriptor == &pb__command__descriptor)
+		m = choose(ret_action, m, ((const Pb__Command *)m)->c_case);
+	if (m)
+		qualify(ret_action, m);
+	return m;
+}

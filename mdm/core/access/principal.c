@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: MIT
+/* From a session's certificate, address and ticket to a principal and its rights. */
+#include <endian.h>
+#include <stdio.h>
+
+#include "mdm/core/access/access.h"
+
+/* Little-endian. A login certificate has the first two in its UUID. */
+struct ticket {
+	uint64_t user, generation, session, expires_unix_s;
+	uint8_t mac[ASH_DIGEST_BYTES];
+};
+_Static_assert(sizeof(struct ticket) == ASH_TICKET_BYTES, "tickets have a fixed size");
+
+static const char session_ended[] = "the session has expired or was ended; run `ashlar login`";
+
+bool access_digests_equal(const uint8_t *a, const uint8_t *b)
+{
+	volatile uint8_t difference = 0;
+
+	for (size_t i = 0; i < ASH_DIGEST_BYTES; i++)
+		difference |= a[i] ^ b[i];
+	return !difference;
+}
+
+static void sign(struct mdm_service *svc, const Pb__User *user, const struct ticket *t,
+		 uint8_t *ret_mac)
+{
+	svc->port->hmac(user->password->ticket_key.data, user->password->ticket_key.len, t,
+			offsetof(struct ticket, mac), ret_mac);
+}
+
+void access_issue_ticket(struct mdm_service *svc, const Pb__User *user, uint64_t expires_unix_s,
+			 uint8_t ret_ticket[ASH_TICKET_BYTES])
+{
+	struct ticket t = {.user = htole64(user->id),
+			   .generation = htole64(user->generation),
+			   .expires_unix_s = htole64(expires_unix_s)};
+
+	svc->port->random_bytes(svc->port, &t.session, sizeof(t.session));
+	sign(svc, user, &t, t.mac);
+	memcpy(ret_ticket, &t, sizeof(t));
+}
+
+void access_login_identity(const Pb__User *user, struct ash_identity *identity)
+{
+	struct ticket t = {.user = htole64(user->id), .generation = htole64(user->generation)};
+
+	identity->kind = ASH_ID_USER;
+	snprintf(identity->name, sizeof(identity->name), "%s", user->name);
+	memcpy(identity->uuid, &t, sizeof(identity->uuid));
+}
+
+/* @t is authentic. */
+static void identify_user(struct mdm_service *svc, const struct ticket *t, struct mdm_principal *p)
+{
+	const Pb__User *user = mdm_user(svc->st, le64toh(t->user));
+
+	if (!user || user->generation != le64toh(t->generation) ||
+	    le64toh(t->expires_unix_s) < svc->port->unix_ms(svc->port) / 1000 ||
+	    mdm_session_has_ended(user, le64toh(t->session))) {
+		p->problem = session_ended;
+		return;
+	}
+	p->user = user->id;
+	p->role = user->role;
+	p->session = le64toh(t->session);
+	p->expires_unix_s = le64toh(t->expires_unix_s);
+	p->rights |= MDM_AUTHENTICATED;
+	if (user->temporary)
+		p->problem =
+			"the temporary password must be changed first; run `ashlar user passwd`";
+}
+
+static void identify_login(const struct mdm_session *s, struct mdm_principal *p)
+{
+	struct ticket t = {.expires_unix_s = htole64(s->identity.expires_unix_s)};
+
+	memcpy(&t, s->identity.uuid, sizeof(s->identity.uuid));
+	memcpy(&t.session, s->identity.key, sizeof(t.session));
+	identify_user(s->svc, &t, p);
+}
+
+static void identify_ticket(struct mdm_service *svc, ProtobufCBinaryData ticket,
+			    struct mdm_principal *p)
+{
+	uint8_t mac[ASH_DIGEST_BYTES];
+	const Pb__User *user;
+	struct ticket t = {0};
+
+	p->kind = ASH_ID_USER;
+	*p->name = '\0';
+	p->problem = session_ended;
+	if (ticket.len == sizeof(t))
+		memcpy(&t, ticket.data, sizeof(t));
+	user = mdm_user(svc->st, le64toh(t.user));
+	if (!user || !user->password)
+		return;
+	sign(svc, user, &t, mac);
+	if (!access_digests_equal(mac, t.mac))
+		return;
+	p->problem = NULL;
+	snprintf(p->name, sizeof(p->name), "%s", user->name);
+	identify_user(svc, &t, p);
+}
+
+static void identify_anonymous(const struct mdm_state *st, struct mdm_principal *p)
+{
+	const Pb__Access *a = mdm_access(st);
+
+	if (mdm_security_mode(st) != PB__SECURITY_MODE__SECURITY_ENFORCED) {
+		p->role = ASH_USER_CONFIGURE;
+		p->rights |= MDM_AS_SDS;
+		return;
+	}
+	for (size_t i = 0; i < a->n_exceptions; i++) {
+		if (strcmp(a->exceptions[i]->address, p->source))
+			continue;
+		if (a->exceptions[i]->sdc)
+			p->rights |= MDM_AS_SDC;
+		else
+			p->role = a->exceptions[i]->role;
+	}
+}
+
+static void identify_enrolled(const struct mdm_session *s, struct mdm_principal *p)
+{
+	const Pb__Credential *c;
+
+	p->rights |= MDM_AUTHENTICATED;
+	switch (p->kind) {
+	case ASH_ID_MDM:
+		p->role = ASH_USER_SUPERUSER;
+		p->rights |= MDM_AS_MDM;
+		break;
+	case ASH_ID_SDS:
+		p->rights |= MDM_AS_SDS;
+		break;
+	case ASH_ID_SDC:
+		p->rights |= MDM_AS_SDC;
+		break;
+	case ASH_ID_GATEWAY:
+		p->role = ASH_USER_MONITOR;
+		break;
+	default:
+		c = mdm_credential_by_key(s->svc->st, s->identity.key);
+		p->role = c && !c->revoked ? c->role : ASH_USER_NO_ROLE;
+	}
+}
+
+/* Strips the port from "IP:PORT" and "[IP]:PORT". */
+static void set_source(struct mdm_principal *p, const char *address)
+{
+	size_t length = strlen(address);
+
+	if (*address == '[')
+		length = strcspn(++address, "]");
+	else if (strchr(address, ':') == strrchr(address, ':'))
+		length = strcspn(address, ":");
+	snprintf(p->source, sizeof(p->source), "%.*s", (int)length, address);
+}
+
+void access_identify(struct mdm_session *s, const Pb__Delegation *delegation,
+		     struct mdm_principal *ret_principal)
+{
+	struct mdm_principal p = {.kind = s->identity.kind, .rights = MDM_ANYBODY};
+	struct mdm_port *port = s->svc->port;
+	const char *from = port->from ? port->from(port, s) : NULL;
+
+	memcpy(p.name, s->identity.name, sizeof(p.name));
+	set_source(&p, from ? from : "");
+	if (delegation && p.kind == ASH_ID_GATEWAY) {
+		memcpy(p.via, p.name, sizeof(p.via));
+		set_source(&p, delegation->source);
+	}
+	if (delegation && p.kind != ASH_ID_GATEWAY)
+		p.problem = "only an enrolled gateway can act for a user";
+	else if (delegation && delegation->ticket.len)
+		identify_ticket(s->svc, delegation->ticket, &p);
+	else if (p.kind == ASH_ID_USER)
+		identify_login(s, &p);
+	else if (p.kind == ASH_ID_ANONYMOUS)
+		identify_anonymous(s->svc->st, &p);
+	else
+		identify_enrolled(s, &p);
+	if (!p.problem)
+		p.rights |= access_role_rights(p.role);
+	/* A registration would outlast the request on the gateway's shared connection. */
+	if (delegation)
+		p.rights &= ~(unsigned)MDM_AS_SDC;
+	*ret_principal = p;
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: MIT */
+/* Who sends a request. */
+#ifndef ASHLAR_MDM_CORE_PRINCIPAL_H
+#define ASHLAR_MDM_CORE_PRINCIPAL_H
+
+#include "common/base/identity.h"
+#include "mdm/core/state/access.h"
+
+/* A request needs any one of the rights in its row of the permission table. */
+enum mdm_right {
+	MDM_ANYBODY = 1 << 0,
+	MDM_AUTHENTICATED = 1 << 1,
+	MDM_AS_SDS = 1 << 2,
+	MDM_AS_SDC = 1 << 3,
+	MDM_AS_MDM = 1 << 4,
+	MDM_READ = 1 << 5,
+	MDM_FRONTEND = 1 << 6,
+	MDM_BACKEND = 1 << 7,
+	MDM_ADMINISTER = 1 << 8,
+	MDM_SECURE = 1 << 9,
+	MDM_SUPERUSER = 1 << 10,
+};
+
+/**
+ * struct mdm_principal - derived anew for each request, so that changes apply at once.
+ * @via: name of the gateway that acts for the user, or empty.
+ * @user, @session, @expires_unix_s: of a valid login, else 0.
+ * @problem: why its credentials give it no rights, or NULL.
+ * @audited: the commands proposed for this request are audited.
+ */
+struct mdm_principal {
+	enum ash_identity_kind kind;
+	enum ash_user_role role;
+	unsigned rights;
+	char name[64], via[64], source[MDM_IP_TEXT];
+	uint64_t user, session, expires_unix_s;
+	const char *problem;
+	bool audited;
+};
+
+#endif

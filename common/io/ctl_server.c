@@ -15,12 +15,14 @@
 #include "common/io/ctl_stream.h"
 #include "common/io/endpoint.h"
 #include "common/io/sock.h"
+#include "common/tls/credentials.h"
 
 /* The first request (HELLO) comes from somebody not known yet. */
 #define FIRST_MAX 65536u
 /* What large requests that are not complete may take together. */
 #define LARGE_MAX (256u << 20)
 #define FIRST_WITHIN_NS 30000000000ull
+#define RESTRICTED_PEERS_MAX 1024
 #define SWEEP_S 5.
 #define ACCEPT_PAUSE_S 0.2
 
@@ -34,11 +36,14 @@ struct ash_ctl_server {
 	struct ash_list peers;
 	struct ash_list large; /* those that sent much, the newest piece last */
 	struct ash_log_limit limit;
+	const struct ash_credentials *own;
+	struct ash_list restricted; /* oldest first */
+	unsigned restricted_count;
 };
 
 struct ash_ctl_peer {
 	struct ash_ctl_stream stream;
-	struct ash_list link, large;
+	struct ash_list link, large, restricted;
 	struct ash_ctl_server *srv;
 	void *owner;
 	uint64_t since_ns;
@@ -52,8 +57,34 @@ static struct ash_ctl_peer *peer_of(struct ash_ctl_stream *s)
 	return ash_container_of(s, struct ash_ctl_peer, stream);
 }
 
+static void lift_restriction(struct ash_ctl_peer *peer)
+{
+	peer->srv->restricted_count -= !ash_list_empty(&peer->restricted);
+	ash_list_remove(&peer->restricted);
+	peer->stream.rx_max = ASH_FRAME_REQUEST_MAX_BYTES;
+	peer->stream.queue_max = ASH_CTL_QUEUE_BYTES;
+}
+
+void ash_ctl_peer_restrict(struct ash_ctl_peer *peer, bool restricted)
+{
+	struct ash_ctl_server *srv = peer->srv;
+
+	if (!restricted)
+		lift_restriction(peer);
+	if (!restricted || !ash_list_empty(&peer->restricted))
+		return;
+	peer->stream.queue_max = peer->stream.rx_max = FIRST_MAX;
+	ash_list_push_back(&srv->restricted, &peer->restricted);
+	if (++srv->restricted_count <= RESTRICTED_PEERS_MAX || !srv->own || !srv->own->authorities)
+		return;
+	peer = ash_list_first(&srv->restricted, struct ash_ctl_peer, restricted);
+	lift_restriction(peer);
+	ash_ctl_stream_end(&peer->stream, -ENOBUFS, "too many unauthenticated connections");
+}
+
 static void peer_free(struct ash_ctl_peer *peer)
 {
+	lift_restriction(peer);
 	ash_ctl_stream_done(&peer->stream);
 	ash_list_remove(&peer->link);
 	ash_list_remove(&peer->large);
@@ -84,8 +115,9 @@ static void on_frame(struct ash_ctl_stream *s, int type, const uint8_t *body, si
 	struct ash_ctl_peer *peer = peer_of(s);
 	ProtobufCMessage *msg;
 
+	if (!peer->spoke)
+		lift_restriction(peer);
 	peer->spoke = true;
-	s->rx_max = ASH_FRAME_REQUEST_MAX_BYTES;
 	if (type != ASH_FRAME_REQUEST) {
 		s->bad = true;
 		ash_ctl_stream_end(s, -EBADMSG, "it sends something other than requests");
@@ -144,7 +176,9 @@ static void take(struct ash_ctl_server *srv, int fd, const struct sockaddr_stora
 	ash_sock_endpoint(from, &peer->from);
 	ash_endpoint_text(&peer->from, peer->name, sizeof(peer->name));
 	ash_ctl_stream_init(&peer->stream, srv->loop, fd, false, &stream_events);
-	peer->stream.rx_max = FIRST_MAX;
+	peer->stream.offer_tls = srv->own;
+	ash_list_init(&peer->restricted);
+	ash_ctl_peer_restrict(peer, true);
 	ash_list_push_back(&srv->peers, &peer->link);
 	ash_list_init(&peer->large);
 	peer->owner = srv->events->on_open(srv->arg, peer);
@@ -199,7 +233,8 @@ static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
 	ash_list_each(it, &srv->peers) {
 		struct ash_ctl_peer *peer = ash_container_of(it, struct ash_ctl_peer, link);
 
-		if (!peer->spoke && ash_clock_ns() - peer->since_ns > FIRST_WITHIN_NS)
+		if (!ash_list_empty(&peer->restricted) &&
+		    ash_clock_ns() - peer->since_ns > FIRST_WITHIN_NS)
 			ash_ctl_stream_end(&peer->stream, -ETIMEDOUT, "no request received");
 	}
 }
@@ -221,6 +256,7 @@ struct ash_ctl_server *ash_ctl_server_new(struct ev_loop *loop, const struct ash
 	srv->fd_max = ash_sock_fd_max();
 	ash_list_init(&srv->peers);
 	ash_list_init(&srv->large);
+	ash_list_init(&srv->restricted);
 	ev_io_init(&srv->accept, on_acceptable, fd, EV_READ);
 	ev_timer_init(&srv->resume, on_resume, ACCEPT_PAUSE_S, 0.);
 	ev_timer_init(&srv->sweep, on_sweep, SWEEP_S, SWEEP_S);
@@ -256,6 +292,16 @@ uint16_t ash_ctl_server_port(const struct ash_ctl_server *srv)
 		return 0;
 	ash_sock_endpoint(&addr, &ep);
 	return ep.port;
+}
+
+void ash_ctl_server_offer_tls(struct ash_ctl_server *srv, const struct ash_credentials *own)
+{
+	srv->own = own;
+}
+
+const struct ash_tls *ash_ctl_peer_tls(const struct ash_ctl_peer *peer)
+{
+	return peer->stream.tls;
 }
 
 void *ash_ctl_peer_owner(struct ash_ctl_peer *peer)

@@ -16,6 +16,8 @@
 struct ev_loop;
 struct ash_ctl_server;
 struct ash_ctl_peer;
+struct ash_credentials;
+struct ash_tls;
 
 struct ash_ctl_server_events {
 	/* Return what ash_ctl_peer_owner() shall give; NULL refuses the connection (no on_close
@@ -31,6 +33,13 @@ struct ash_ctl_server *ash_ctl_server_new(struct ev_loop *loop, const struct ash
 /* on_close is called for each peer that is left. Not from inside one of its events. */
 void ash_ctl_server_free(struct ash_ctl_server *srv);
 uint16_t ash_ctl_server_port(const struct ash_ctl_server *srv); /* when it was given port 0 */
+/* Also accepts TLS. @own outlives the server and may change in place. Once it trusts an authority,
+ * the number of silent and restricted peers is limited. */
+void ash_ctl_server_offer_tls(struct ash_ctl_server *srv, const struct ash_credentials *own);
+/* NULL for plaintext. Valid from the first request on. */
+const struct ash_tls *ash_ctl_peer_tls(const struct ash_ctl_peer *peer);
+/* A restricted peer gets small buffers, and is closed 30 s after it connected. */
+void ash_ctl_peer_restrict(struct ash_ctl_peer *peer, bool restricted);
 void *ash_ctl_peer_owner(struct ash_ctl_peer *peer);
 const char *ash_ctl_peer_name(const struct ash_ctl_peer *peer); /* "127.0.0.1:41234" */
 /* Packed at once. A peer that does not read gets at most 256 MiB queued, then it is closed. */

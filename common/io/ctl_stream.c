@@ -13,6 +13,7 @@
 #include "common/base/crc.h"
 #include "common/base/list.h"
 #include "common/io/sock.h"
+#include "common/tls/tls.h"
 
 #define RX_FIRST 4096u
 #define READ_MAX 262144u
@@ -47,7 +48,7 @@ void ash_ctl_stream_init(struct ash_ctl_stream *s, struct ev_loop *loop, int fd,
 	s->fd = fd;
 	s->connecting = connecting;
 	s->rx_max = ASH_FRAME_MAX_BYTES;
-	s->queue_max = 256u << 20;
+	s->queue_max = ASH_CTL_QUEUE_BYTES;
 	s->tx_end = &s->tx;
 	ash_sock_tune(fd, USER_TIMEOUT_MS);
 	ev_io_init(&s->rd, on_readable, fd, EV_READ);
@@ -102,7 +103,8 @@ static void end_bad(struct ash_ctl_stream *s, const char *why)
 
 static void end_errno(struct ash_ctl_stream *s, int err)
 {
-	ash_ctl_stream_end(s, -err, strerror(err));
+	ash_ctl_stream_end(s, -err,
+			   s->tls && err == EPROTO ? ash_tls_error(s->tls) : strerror(err));
 }
 
 void ash_ctl_stream_done(struct ash_ctl_stream *s)
@@ -113,6 +115,8 @@ void ash_ctl_stream_done(struct ash_ctl_stream *s)
 	ev_io_stop(s->loop, &s->wr);
 	ev_timer_stop(s->loop, &s->end);
 	ev_timer_stop(s->loop, &s->stopped);
+	ash_tls_free(s->tls);
+	s->tls = NULL;
 	if (s->fd >= 0)
 		close(s->fd);
 	s->fd = -1;
@@ -149,24 +153,33 @@ static void tx_advance(struct ash_ctl_stream *s, size_t n)
 	}
 }
 
-static void tx_write(struct ash_ctl_stream *s)
+/* Return: bytes sent or -errno. */
+static ssize_t tx_some(struct ash_ctl_stream *s)
 {
 	struct iovec vec[TX_VECS];
 	struct msghdr m = {.msg_iov = vec};
 	ssize_t n;
 
+	if (s->tls)
+		return ash_tls_send(s->tls, s->tx->data + s->tx->done, s->tx->bytes - s->tx->done);
+	for (struct ash_ctl_chunk *c = s->tx; c && m.msg_iovlen < TX_VECS; c = c->next)
+		vec[m.msg_iovlen++] = (struct iovec){c->data + c->done, c->bytes - c->done};
+	n = sendmsg(s->fd, &m, MSG_NOSIGNAL | MSG_DONTWAIT);
+	return n < 0 ? -errno : n;
+}
+
+static void tx_write(struct ash_ctl_stream *s)
+{
 	while (s->tx) {
-		m.msg_iovlen = 0;
-		for (struct ash_ctl_chunk *c = s->tx; c && m.msg_iovlen < TX_VECS; c = c->next)
-			vec[m.msg_iovlen++] = (struct iovec){c->data + c->done, c->bytes - c->done};
-		n = sendmsg(s->fd, &m, MSG_NOSIGNAL | MSG_DONTWAIT);
+		ssize_t n = tx_some(s);
+
 		if (n < 0) {
-			if (errno == EINTR)
+			if (n == -EINTR)
 				continue;
-			if (errno == EAGAIN)
+			if (n == -EAGAIN)
 				ev_io_start(s->loop, &s->wr);
 			else
-				end_errno(s, errno);
+				end_errno(s, (int)-n);
 			return;
 		}
 		tx_advance(s, (size_t)n);
@@ -206,7 +219,7 @@ static void chunk_queue(struct ash_ctl_stream *s, struct ash_ctl_chunk *c, int t
 	s->queued += c->bytes;
 	*s->tx_end = c;
 	s->tx_end = &c->next;
-	if (idle && !s->connecting)
+	if (idle && !s->connecting && !s->handshaking)
 		tx_write(s);
 }
 
@@ -234,6 +247,38 @@ int ash_ctl_stream_send_packed(struct ash_ctl_stream *s, int type, const void *b
 	return 0;
 }
 
+void ash_ctl_stream_start_tls(struct ash_ctl_stream *s, bool server,
+			      const struct ash_credentials *own)
+{
+	s->tls = ash_tls_new(s->fd, server, own);
+	s->handshaking = true;
+	if (!s->tls)
+		ash_ctl_stream_end(s, -EPROTO, "cannot set up TLS");
+}
+
+static void established(struct ash_ctl_stream *s)
+{
+	if (s->events->on_up)
+		s->events->on_up(s);
+	if (!s->ending)
+		tx_write(s);
+}
+
+static void handshake(struct ash_ctl_stream *s)
+{
+	int rv = ash_tls_handshake(s->tls);
+
+	ev_io_stop(s->loop, &s->wr);
+	if (!rv) {
+		s->handshaking = false;
+		established(s);
+	} else if (rv != -EAGAIN) {
+		end_errno(s, -rv);
+	} else if (ash_tls_wants_write(s->tls)) {
+		ev_io_start(s->loop, &s->wr);
+	}
+}
+
 static void on_writable(struct ev_loop *loop, ev_io *io, int events)
 {
 	struct ash_ctl_stream *s = ash_container_of(io, struct ash_ctl_stream, wr);
@@ -250,11 +295,15 @@ static void on_writable(struct ev_loop *loop, ev_io *io, int events)
 		s->connecting = false;
 		ev_io_stop(loop, &s->wr);
 		ev_io_start(loop, &s->rd);
-		s->events->on_up(s);
-		if (s->ending)
+		if (!s->tls) {
+			established(s);
 			return;
+		}
 	}
-	tx_write(s);
+	if (s->handshaking)
+		handshake(s);
+	else
+		tx_write(s);
 }
 
 /* ------------------------------------------------------------ receiving */
@@ -320,23 +369,47 @@ static void rx_make_room(struct ash_ctl_stream *s)
 		s->events->on_large(s);
 }
 
+/* Return: bytes received or -errno. */
+static ssize_t rx_some(struct ash_ctl_stream *s, size_t room)
+{
+	ssize_t n;
+
+	if (s->tls)
+		return ash_tls_recv(s->tls, s->rx + s->rx_bytes, room);
+	n = recv(s->fd, s->rx + s->rx_bytes, room, MSG_DONTWAIT);
+	return n < 0 ? -errno : n;
+}
+
+/* False until the first byte has shown whether the peer speaks TLS. */
+static bool detect_tls(struct ash_ctl_stream *s)
+{
+	uint8_t first = 0;
+
+	if (recv(s->fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) < 0 && errno == EAGAIN)
+		return false;
+	if (first == ASH_TLS_FIRST_BYTE)
+		ash_ctl_stream_start_tls(s, true, s->offer_tls);
+	s->offer_tls = NULL;
+	return !s->ending;
+}
+
 static void receive(struct ash_ctl_stream *s)
 {
 	size_t taken = 0;
 
-	while (taken < READ_MAX && !s->ending) {
+	while ((taken < READ_MAX || (s->tls && ash_tls_has_pending(s->tls))) && !s->ending) {
 		ssize_t n;
 		size_t asked;
 
 		rx_make_room(s);
 		asked = s->rx_room - s->rx_bytes;
-		n = recv(s->fd, s->rx + s->rx_bytes, asked, MSG_DONTWAIT);
-		if (n < 0 && errno == EINTR)
+		n = rx_some(s, asked);
+		if (n == -EINTR)
 			continue;
-		if (n < 0 && errno == EAGAIN)
+		if (n == -EAGAIN)
 			return;
 		if (n < 0) {
-			end_errno(s, errno);
+			end_errno(s, (int)-n);
 			return;
 		}
 		if (n == 0) {
@@ -346,7 +419,7 @@ static void receive(struct ash_ctl_stream *s)
 		s->rx_bytes += (size_t)n;
 		taken += (size_t)n;
 		s->rx_need = deliver(s);
-		if ((size_t)n < asked)
+		if ((size_t)n < asked && !s->tls)
 			return;
 	}
 }
@@ -365,7 +438,12 @@ static void on_readable(struct ev_loop *loop, ev_io *io, int events)
 {
 	struct ash_ctl_stream *s = ash_container_of(io, struct ash_ctl_stream, rd);
 
-	receive(s);
+	if (s->offer_tls && !detect_tls(s))
+		return;
+	if (s->handshaking)
+		handshake(s);
+	if (!s->handshaking)
+		receive(s);
 	if (s->ending)
 		return;
 	/* Who says nothing more must not keep the room of a large message. */

@@ -19,12 +19,15 @@
 
 struct ash_ctl_stream;
 struct ash_ctl_chunk;
+struct ash_credentials;
+struct ash_tls;
 
 /* So much room is kept between messages. */
 #define ASH_CTL_KEEP_BYTES 65536u
+#define ASH_CTL_QUEUE_BYTES (256u << 20)
 
 struct ash_ctl_stream_events {
-	void (*on_up)(struct ash_ctl_stream *s); /* connecting ends only */
+	void (*on_up)(struct ash_ctl_stream *s); /* connecting ends only; after TLS, if any */
 	void (*on_frame)(struct ash_ctl_stream *s, int type, const uint8_t *body, size_t bytes);
 	void (*on_end)(struct ash_ctl_stream *s);
 	/* May be NULL: what came of a message needs more room than ASH_CTL_KEEP_BYTES, again more
@@ -37,6 +40,8 @@ struct ash_ctl_stream_events {
  * @rx_max:    largest message accepted; 64 MiB unless the owner lowers it.
  * @queue_max: bytes that may wait for a peer that does not read.
  * @patience:  seconds that a peer may stop in the middle of a message; 10 unless changed.
+ * @offer_tls: an accepting end answers a TLS handshake with these; NULL after the first byte.
+ * @tls:       NULL for plaintext. The owner must verify the peer.
  * @why:       what ended it, for people; @bad: the peer broke the protocol.
  */
 struct ash_ctl_stream {
@@ -45,7 +50,9 @@ struct ash_ctl_stream {
 	ev_io rd, wr;
 	ev_timer end, stopped;
 	int fd;
-	bool connecting, ending, bad;
+	bool connecting, handshaking, ending, bad;
+	const struct ash_credentials *offer_tls;
+	struct ash_tls *tls;
 	uint32_t rx_max;
 	uint8_t *rx;
 	size_t rx_bytes, rx_room, rx_need;
@@ -63,6 +70,9 @@ void ash_ctl_stream_init(struct ash_ctl_stream *s, struct ev_loop *loop, int fd,
 int ash_ctl_stream_connect(struct ash_ctl_stream *s, struct ev_loop *loop,
 			   const struct ash_endpoint *to,
 			   const struct ash_ctl_stream_events *events);
+/* Before any data is exchanged. @own as for ash_tls_new(). */
+void ash_ctl_stream_start_tls(struct ash_ctl_stream *s, bool server,
+			      const struct ash_credentials *own);
 /* Packs now. Return: 0; -EMSGSIZE nothing was queued; -ESHUTDOWN it is ending. */
 int ash_ctl_stream_send(struct ash_ctl_stream *s, int type, const ProtobufCMessage *msg);
 /* The same for a message packed before. */

@@ -136,6 +136,7 @@ void mgmt_session_begin(struct mgmt_addr *a)
 	m->session = a;
 	a->state = ADDR_SESSION;
 	a->failures = 0;
+	a->denied = false;
 	m->suspect = false;
 	m->heard = mgmt_now();
 	ev_timer_stop(m->loop, &a->timer);
@@ -203,6 +204,8 @@ static void on_reply(struct ash_mgmt *m, const Pb__Reply *reply)
 {
 	if (reply->r_case == PB__REPLY__R_MAP)
 		mgmt_members_learn(m, reply->map);
+	if (reply->r_case == PB__REPLY__R_QUERY && reply->query->map && reply->query->map->system)
+		m->trust_epoch = reply->query->map->system->trust_epoch;
 	ash_list_each(it, &m->sent) {
 		struct mgmt_call *c = ash_container_of(it, struct mgmt_call, link);
 
@@ -283,6 +286,7 @@ static void on_watch(struct ev_loop *loop, ev_timer *timer, int events)
 	timer->repeat = m->session && ash_list_empty(&m->sent) ? CALM_S : WATCH_S;
 	ev_timer_again(loop, timer);
 	mgmt_memory_turn(m);
+	mgmt_auth_turn(m);
 	if (!m->session) {
 		complain(m);
 		return;
@@ -364,8 +368,11 @@ struct ash_mgmt *ash_mgmt_new(struct ev_loop *loop, const struct ash_mgmt_opts *
 		return NULL;
 	}
 	/* What was learned will do: who knows the names may need our disks to start. */
-	if (!given)
-		*ret_err = ash_error_ok();
+	*ret_err = mgmt_auth_open(m, opts);
+	if (ash_failed(ret_err)) {
+		ash_mgmt_free(m);
+		return NULL;
+	}
 	m->complain_at = mgmt_now() + COMPLAIN_FIRST_S;
 	ev_timer_start(loop, &m->watch);
 	/* From the loop, so that the caller can set events and owner first. */
@@ -383,6 +390,7 @@ void ash_mgmt_free(struct ash_mgmt *m)
 		return;
 	ev_timer_stop(m->loop, &m->watch);
 	ev_timer_stop(m->loop, &m->path_check);
+	mgmt_auth_close(m);
 	mgmt_memory_close(m);
 	m->session = NULL;
 	while (!ash_list_empty(&m->addrs))

@@ -10,10 +10,12 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/base/identity.h"
 #include "common/port/ctl.h"
 
 struct ev_loop;
 struct ash_mgmt;
+struct ash_credentials;
 
 /**
  * struct ash_mgmt_opts
@@ -23,6 +25,11 @@ struct ash_mgmt;
  * @any:       one that follows, or belongs to no system yet, will do: ash_mgmt_new() only.
  * @waits:     called once when none leads after some seconds, for people who wait: what each
  *             address said, and how long it may still take; may be NULL. ash_mgmt_call_sync() only.
+ * @kind:      what to enrol as, if @role does not say. Credentials are found, obtained and renewed
+ *             automatically (enrol.h), unless one of the following is set.
+ * @credentials: path of the file to use, or "none".
+ * @own:       credentials to use as they are; copied.
+ * @ca_fingerprint: connect anonymously over TLS, to an MDM of this CA.
  */
 struct ash_mgmt_opts {
 	const char *mdms; /* "host:port,host:port"; NULL: $ASHLAR_MDM, else 127.0.0.1:6611 */
@@ -32,6 +39,9 @@ struct ash_mgmt_opts {
 	const char *state_dir;
 	bool any;
 	void (*waits)(const char *said, uint32_t left_ms);
+	enum ash_identity_kind kind;
+	const char *credentials, *ca_fingerprint;
+	const struct ash_credentials *own;
 };
 
 /*

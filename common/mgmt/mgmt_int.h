@@ -36,6 +36,7 @@ struct mgmt_addr {
 	unsigned attempts;
 	bool hard, alone;
 	bool given;
+	bool denied; /* the last attempt failed authentication */
 	uint64_t member;
 	char text[80];
 	char said[320];
@@ -83,6 +84,10 @@ struct ash_mgmt {
 	char session_mdm[64]; /* name of the session's MDM */
 	ev_timer path_check;  /* runs while sent data is unacknowledged */
 	ev_tstamp unacked_since, pinged;
+	/* mgmt_auth.c */
+	struct mgmt_auth *auth;
+	uint64_t trust_epoch; /* last announced by an MDM */
+	bool one_call;
 };
 
 /* Seconds, for what has to have lasted for some time. */
@@ -105,7 +110,22 @@ void mgmt_hint(struct ash_mgmt *m, const char *address);
 /* Fills "10.0.0.1:6611: connection refused; 10.0.0.2:6611: follower". */
 void mgmt_said(const struct ash_mgmt *m, char *buf, size_t room);
 
+/* mgmt_auth.c */
+struct ash_error mgmt_auth_open(struct ash_mgmt *m, const struct ash_mgmt_opts *opts);
+void mgmt_auth_close(struct ash_mgmt *m);
+void mgmt_auth_connect(struct mgmt_addr *a);
+/* Ends the connection and returns false if its TLS peer is not a trusted MDM. */
+bool mgmt_auth_verify(struct mgmt_addr *a);
+/* One of the reachable MDMs if authentication failed with all of them, else NULL. */
+const struct mgmt_addr *mgmt_auth_refuser(const struct ash_mgmt *m);
+/* Adds to a refusal which credentials were used, or why none were. */
+void mgmt_auth_explain(const struct ash_mgmt *m, struct ash_error *err);
+void mgmt_auth_turn(struct ash_mgmt *m);
+void mgmt_auth_renew_now(struct ash_mgmt *m); /* if needed; blocks */
+
 /* mgmt_members.c */
+/* Detached, with all signals blocked. */
+bool mgmt_thread_start(void *(*run)(void *arg), void *arg, size_t stack_bytes);
 /* Takes over where the map, full or a delta, says that the MDMs are, and of which system. */
 void mgmt_members_learn(struct ash_mgmt *m, const Pb__Map *map);
 /* Reads what was kept, and keeps what is learned. @given: the addresses that we were started with;

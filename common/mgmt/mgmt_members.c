@@ -61,6 +61,8 @@ void mgmt_members_learn(struct ash_mgmt *m, const Pb__Map *map)
 
 	if (map->system && map->system->uuid.len == 16 && !memcmp(m->system, none, 16))
 		memcpy(m->system, map->system->uuid.data, 16);
+	if (map->system)
+		m->trust_epoch = map->system->trust_epoch;
 	if (!map->base_version && map->n_mdms)
 		forget_member(m, 0);
 	for (size_t i = 0; i < map->n_removed; i++)
@@ -111,25 +113,32 @@ static void *write_aside(void *arg)
 }
 
 /* With a small stack: programs that lock their memory have to find all of it at once. */
-static void start_writing(struct mgmt_memory *k)
+bool mgmt_thread_start(void *(*run)(void *arg), void *arg, size_t stack_bytes)
 {
 	pthread_attr_t small;
 	sigset_t all, old;
 	pthread_t thread;
+	bool started;
 
-	atomic_store(&k->busy, true);
-	atomic_fetch_add(&k->users, 1);
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &old);
 	pthread_attr_init(&small);
-	pthread_attr_setstacksize(&small, STACK_BYTES);
+	pthread_attr_setstacksize(&small, stack_bytes);
 	pthread_attr_setdetachstate(&small, PTHREAD_CREATE_DETACHED);
-	if (pthread_create(&thread, &small, write_aside, k)) {
+	started = !pthread_create(&thread, &small, run, arg);
+	pthread_attr_destroy(&small);
+	pthread_sigmask(SIG_SETMASK, &old, NULL);
+	return started;
+}
+
+static void start_writing(struct mgmt_memory *k)
+{
+	atomic_store(&k->busy, true);
+	atomic_fetch_add(&k->users, 1);
+	if (!mgmt_thread_start(write_aside, k, STACK_BYTES)) {
 		atomic_store(&k->busy, false);
 		leave(k);
 	}
-	pthread_attr_destroy(&small);
-	pthread_sigmask(SIG_SETMASK, &old, NULL);
 }
 
 void mgmt_memory_turn(struct ash_mgmt *m)

@@ -78,6 +78,8 @@ static void on_up(struct ash_ctl_stream *s)
 	Pb__Hello hello = PB__HELLO__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
 
+	if (!mgmt_auth_verify(a))
+		return;
 	hello.version_min = hello.version_max = 1;
 	hello.features = ASH_GATE_SUPPORTED;
 	hello.role = m->role;
@@ -150,7 +152,12 @@ static void on_hello(struct mgmt_addr *a, const Pb__Reply *reply)
 	const Pb__HelloReply *hello = reply->r_case == PB__REPLY__R_HELLO ? reply->hello : NULL;
 	bool refused = reply->error && reply->error->code != ASH_OK;
 
-	if (refused && reply->error->code != ASH_E_NOT_LEADER) {
+	if (hello && hello->trust_epoch)
+		a->m->trust_epoch = hello->trust_epoch;
+	if (refused && reply->error->code == ASH_E_DENIED &&
+	    (a->stream.tls || (hello && hello->trust_epoch))) {
+		ash_ctl_stream_end(&a->stream, -EKEYREJECTED, reply->error->message);
+	} else if (refused && reply->error->code != ASH_E_NOT_LEADER) {
 		refused_by(a, reply->error->message);
 	} else if (!hello && refused) {
 		if (reply->leader_address[0])
@@ -206,6 +213,7 @@ static void on_end(struct ash_ctl_stream *s)
 	char why[256];
 
 	snprintf(why, sizeof(why), "%s", s->why);
+	a->denied = s->reason == -EKEYREJECTED;
 	if (a->state == ADDR_SESSION)
 		mgmt_session_lost(a->m, why);
 	else
@@ -228,6 +236,7 @@ void mgmt_addr_try(struct mgmt_addr *a)
 	}
 	a->state = ADDR_CONNECTING;
 	a->alone = false;
+	mgmt_auth_connect(a);
 	start_timer(a, ATTEMPT_S);
 }
 

@@ -37,7 +37,9 @@ static void finish(struct sync *s, int result)
 static bool repeatable(const Pb__Request *req)
 {
 	return req->r_case == PB__REQUEST__R_QUERY || req->r_case == PB__REQUEST__R_GET_MAP ||
-	       req->r_case == PB__REQUEST__R_HELLO;
+	       req->r_case == PB__REQUEST__R_HELLO ||
+	       req->r_case == PB__REQUEST__R_SECURITY_STATUS ||
+	       req->r_case == PB__REQUEST__R_ENROL || req->r_case == PB__REQUEST__R_RENEW;
 }
 
 static void ask(struct sync *s);
@@ -103,7 +105,7 @@ static void on_check(struct ev_loop *loop, ev_timer *timer, int events)
 	ash_list_each(it, &s->m->addrs) {
 		struct mgmt_addr *a = ash_container_of(it, struct mgmt_addr, link);
 
-		if ((!a->hard && !a->alone) || a->attempts < GIVE_UP_ATTEMPTS)
+		if ((!a->hard && !a->alone && !a->denied) || a->attempts < GIVE_UP_ATTEMPTS)
 			return;
 	}
 	finish(s, -EHOSTUNREACH);
@@ -112,6 +114,7 @@ static void on_check(struct ev_loop *loop, ev_timer *timer, int events)
 static struct ash_error explain(struct sync *s, uint32_t timeout_ms)
 {
 	char said[ASH_ERROR_TEXT - 128];
+	const struct mgmt_addr *refuser = mgmt_auth_refuser(s->m);
 	bool sent = !ash_list_empty(&s->m->sent) || s->result == -ECONNRESET ||
 		    (s->m->session && s->result == -ETIMEDOUT);
 	const char *unknown = sent && !repeatable(s->req)
@@ -124,6 +127,8 @@ static struct ash_error explain(struct sync *s, uint32_t timeout_ms)
 	if (s->result == -ECONNRESET)
 		return ash_error_make(ASH_E_UNREACHABLE, "connection lost before the answer (%s)%s",
 				      said, unknown);
+	if (refuser)
+		return ash_error_make(ASH_E_DENIED, "%s: %s", refuser->text, refuser->said);
 	if (s->m->session)
 		return ash_error_make(ASH_E_UNREACHABLE, "%s (%s) did not answer within %u ms%s",
 				      s->m->session->text, s->m->session->said, timeout_ms,
@@ -149,7 +154,7 @@ Pb__Reply *ash_mgmt_call_sync(const struct ash_mgmt_opts *opts, Pb__Request *req
 		return NULL;
 	}
 	s.m->any = any;
-	s.m->quiet = true;
+	s.m->quiet = s.m->one_call = true;
 	s.m->ctl.events = &events;
 	s.m->ctl.owner = &s;
 	s.started = mgmt_now();
@@ -161,13 +166,16 @@ Pb__Reply *ash_mgmt_call_sync(const struct ash_mgmt_opts *opts, Pb__Request *req
 		ev_run(s.loop, EVRUN_ONCE);
 	if (s.result)
 		*ret_err = explain(&s, timeout_ms);
-	ash_mgmt_free(s.m);
-	ev_timer_stop(s.loop, &s.check);
-	ev_loop_destroy(s.loop);
 	if (s.reply && s.reply->error && s.reply->error->code != ASH_OK) {
 		*ret_err = ash_error_make(s.reply->error->code, "%s", s.reply->error->message);
 		pb__reply__free_unpacked(s.reply, NULL);
 		s.reply = NULL;
 	}
+	if (ret_err->code == ASH_E_DENIED)
+		mgmt_auth_explain(s.m, ret_err);
+	mgmt_auth_renew_now(s.m);
+	ash_mgmt_free(s.m);
+	ev_timer_stop(s.loop, &s.check);
+	ev_loop_destroy(s.loop);
 	return s.reply;
 }

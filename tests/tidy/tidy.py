@@ -18,7 +18,7 @@ import layers
 # Room -> prefixes of what it may include besides itself. The first prefix that fits a path is its
 # room, so that longer ones stand first.
 COMMON = ["common/base/", "common/shared/", "common/port/", "common/map/", "common/io/",
-          "common/mgmt/"]
+          "common/mgmt/", "common/tls/"]
 CORE = ["common/base/", "common/shared/", "common/port/", "common/map/", "proto/"]
 ROOMS = [
     ("proto/wire/", []),
@@ -28,8 +28,9 @@ ROOMS = [
     ("common/base/", ["common/shared/", "proto/wire/"]),
     ("common/port/", ["common/base/", "common/shared/", "proto/"]),
     ("common/map/", ["common/port/", "common/base/", "common/shared/", "proto/"]),
-    ("common/io/", ["common/port/", "common/base/", "common/shared/", "proto/"]),
-    ("common/mgmt/", ["common/io/", "common/port/", "common/base/", "common/shared/", "proto/"]),
+    ("common/tls/", ["common/base/", "proto/"]),
+    ("common/io/", ["common/tls/", "common/port/", "common/base/", "common/shared/", "proto/"]),
+    ("common/mgmt/", ["common/io/", "common/tls/", "common/port/", "common/base/", "common/shared/", "proto/"]),
     ("mdm/core/", CORE),
     ("sds/core/", CORE),
     ("sdc/core/", CORE),

@@ -42,7 +42,7 @@ struct ash_error ash_token_load(const char *path, struct ash_token *ret_token)
 	if (!ash_failed(&err) && ash_token_parse(text, ret_token))
 		err = ash_error_make(
 			ASH_E_INVALID,
-			"%.300s does not hold a join token; get one with `ashlar security token create`",
+			"%.300s does not hold a join token; get one with `ashlar token create`",
 			path);
 	return err;
 }

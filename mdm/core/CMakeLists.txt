@@ -30,5 +30,6 @@ target_sources(ashlar_mdm_core PRIVATE
   request/svc_recover.c request/svc_reports.c request/svc_resolve.c request/svc_sdc.c request/svc_sds.c
   request/svc_upgrade.c)
 target_sources(ashlar_mdm_core PRIVATE
-  state/security.c)
+  state/security.c apply/apply_security.c apply/apply_token.c control/ctl_security.c request/svc_enrol.c
+  request/svc_security.c)
 target_link_libraries(ashlar_mdm_core PUBLIC ashlar_base ashlar_map ashlar_proto)

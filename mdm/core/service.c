@@ -8,6 +8,7 @@
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/request/security.h"
 #include "mdm/core/request/svc_access.h"
 
 /* ---------------------------------------------------------------- life */
@@ -51,6 +52,7 @@ static void on_tick(struct ash_timer *timer)
 	health_watch(svc, now);
 	rollback_tick(svc, now);
 	ctl_members(svc, now);
+	ctl_security(svc, now);
 }
 
 struct mdm_service *mdm_service_new(struct mdm_port *port, struct mdm_state *st, uint64_t own_id,
@@ -280,6 +282,18 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 	case PB__REQUEST__R_PING:
 		svc_reply_ok(s, req->id);
 		break;
+	case PB__REQUEST__R_SECURITY:
+		svc_security(s, req->id, req->security);
+		break;
+	case PB__REQUEST__R_SECURITY_STATUS:
+		svc_security_status(s, req->id);
+		break;
+	case PB__REQUEST__R_ENROL:
+		svc_enrol(s, req->id, req->enrol);
+		break;
+	case PB__REQUEST__R_RENEW:
+		svc_renew(s, req->id, req->renew);
+		break;
 	case PB__REQUEST__R_UPGRADE:
 		svc_upgrade(s, req->id, req->upgrade);
 		break;
@@ -328,7 +342,8 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 	}
 	/* An administrator means all that he says. Others say more than is needed. */
 	if ((req->r_case == PB__REQUEST__R_ADMIN || req->r_case == PB__REQUEST__R_MDM_CHANGE ||
-	     req->r_case == PB__REQUEST__R_UPGRADE || req->r_case == PB__REQUEST__R_ACCESS) &&
+	     req->r_case == PB__REQUEST__R_ACCESS || req->r_case == PB__REQUEST__R_SECURITY ||
+	     req->r_case == PB__REQUEST__R_UPGRADE) &&
 	    !mdm_pb_is_known(req)) {
 		err = ash_error_make(ASH_E_UNSUPPORTED,
 				     "this MDM is older than the client and does not support "

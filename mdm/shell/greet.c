@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/io/endpoint.h"
 #include "common/mgmt/mgmt.h"
+#include "mdm/shell/security.h"
 #include "mdm/shell/shell_int.h"
 
 #define ANSWER_MS 2500
@@ -61,7 +62,12 @@ static void on_answer(void *arg, int result, const Pb__Reply *reply)
 {
 	struct greeting *g = arg;
 
-	if (result)
+	if (result && g->sh->security->own->epoch)
+		g->err = ash_error_make(
+			ASH_E_UNREACHABLE,
+			"no enrolled MDM answers at %s; start \"%s\" there with a token from `ashlar token create --kind mdm --name %s` in /etc/ashlar/mdm.token",
+			g->address, g->name, g->name);
+	else if (result)
 		g->err = ash_error_make(
 			ASH_E_UNREACHABLE,
 			"no MDM answers at %s; start \"%s\" there, or correct its address",
@@ -101,7 +107,8 @@ static void ask(struct greeting *g, const Pb__MdmMember *m, bool only_ask)
 static struct greeting *begin(struct mdm_shell *sh, const char *address, const Pb__MdmMember *m)
 {
 	char all[MDM_ADDRESSES_MAX * 64];
-	struct ash_mgmt_opts opts = {.mdms = all, .role = "cli", .any = true};
+	struct ash_mgmt_opts opts = {
+		.mdms = all, .role = "cli", .any = true, .own = sh->security->own};
 	struct greeting *g = ash_xcalloc(1, sizeof(*g));
 	struct ash_endpoint ep;
 
@@ -215,6 +222,25 @@ void shell_check_address(struct mdm_port *port, const Pb__MdmMember *m,
 	c.member = &asked;
 	if (g->mgmt)
 		send(g, &c);
+	else
+		over(g);
+}
+
+void shell_confirm_epoch(struct mdm_shell *sh, const Pb__MdmMember *leader, uint64_t epoch,
+			 mdm_port_done done, void *arg)
+{
+	struct greeting *g = begin(sh, leader->client_address, leader);
+	struct ash_ctl *ctl = g->mgmt ? ash_mgmt_ctl(g->mgmt) : NULL;
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Renew renew = PB__RENEW__INIT;
+
+	g->done = done;
+	g->arg = arg;
+	renew.epoch = epoch;
+	req.r_case = PB__REQUEST__R_RENEW;
+	req.renew = &renew;
+	if (ctl)
+		ctl->ops->call(ctl, &req, ANSWER_MS, on_answer, g);
 	else
 		over(g);
 }

@@ -16,6 +16,7 @@
 #include "common/io/endpoint.h"
 #include "common/io/sock.h"
 #include "mdm/shell/access.h"
+#include "mdm/shell/security.h"
 #include "mdm/shell/shell_int.h"
 
 #define DISK_S 1.0
@@ -58,7 +59,7 @@ static struct shell_peer *peer_of(struct mdm_session *s)
 
 static void reply(struct mdm_port *port, struct mdm_session *s, const Pb__Reply *r)
 {
-	ash_ctl_peer_reply(peer_of(s)->peer, r);
+	shell_reply(peer_of(s), r);
 }
 
 static void push(struct mdm_port *port, struct mdm_session *s, const Pb__Push *p)
@@ -342,6 +343,7 @@ struct ash_error shell_start_log(struct mdm_shell *sh)
 		sh->svc = NULL;
 		return err;
 	}
+	shell_security_set_links(sh);
 	return ash_error_ok();
 }
 
@@ -381,10 +383,11 @@ static void handle(struct mdm_shell *sh, struct ash_ctl_peer *peer, const Pb__Re
 {
 	struct shell_peer *p = ash_ctl_peer_owner(peer);
 
-	if (!p->closing && sh->svc && p->session &&
-	    !mdm_service_authorize(sh->svc, p->session, req))
+	if (p->closing || !shell_authenticate(sh, p, req))
 		return;
-	if (p->closing || shell_recover(sh, p, req))
+	if (sh->svc && p->session && !mdm_service_authorize(sh->svc, p->session, req))
+		return;
+	if (shell_recover(sh, p, req))
 		return;
 	if (!sh->svc) {
 		shell_unjoined_request(sh, p, req);
@@ -438,7 +441,11 @@ static const struct ash_ctl_server_events server_events = {on_open, on_request, 
 struct ash_ctl_server *shell_listen(struct mdm_shell *sh, const struct ash_endpoint *at,
 				    struct ash_error *ret_err)
 {
-	return ash_ctl_server_new(sh->loop, at, &server_events, sh, ret_err);
+	struct ash_ctl_server *srv = ash_ctl_server_new(sh->loop, at, &server_events, sh, ret_err);
+
+	if (srv)
+		ash_ctl_server_offer_tls(srv, sh->security->own);
+	return srv;
 }
 
 /* ------------------------------------------------------------ timers of the core */
@@ -459,6 +466,7 @@ static void on_prepare(struct ev_loop *loop, ev_prepare *w, int revents)
 	uint64_t now = now_ns(&sh->port), next = ash_timers_next(&sh->timers);
 
 	shell_addresses_update(sh);
+	shell_security_update(sh);
 	ev_timer_stop(loop, &sh->timer);
 	if (next == ASH_TIME_NEVER)
 		return;
@@ -569,6 +577,8 @@ static struct ash_error start(struct mdm_shell *sh)
 		return err;
 	shell_place_log(sh);
 	err = check_known(sh);
+	if (!ash_failed(&err))
+		err = shell_security_open(sh);
 	if (ash_failed(&err))
 		return err;
 	sh->srv = shell_listen(sh, &sh->opts.listen, &err);
@@ -610,6 +620,7 @@ void mdm_shell_free(struct mdm_shell *sh)
 	mdm_service_free(svc);
 	mdm_raft_free(sh->raft);
 	shell_recovery_free(sh);
+	shell_security_close(sh);
 	ev_timer_stop(sh->loop, &sh->timer);
 	ev_timer_stop(sh->loop, &sh->disk);
 	ev_timer_stop(sh->loop, &sh->term);

@@ -20,6 +20,10 @@ struct shell_peer {
 	struct ash_ctl_peer *peer;
 	struct mdm_session *session; /* NULL: came before this MDM belonged to a system */
 	bool closing;
+	/* authenticate.c */
+	struct ash_identity identity;
+	bool verified, untrusted;
+	uint64_t verified_epoch, checked_revision;
 };
 
 struct mdm_shell {
@@ -51,6 +55,7 @@ struct mdm_shell {
 	struct ash_list greetings; /* greet.c */
 	struct shell_recovery *recovery;
 	struct shell_addresses *addresses;
+	struct shell_security *security;
 };
 
 /* addresses.c */
@@ -75,6 +80,9 @@ void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64
 			   mdm_port_done done, void *arg);
 void shell_check_address(struct mdm_port *port, const Pb__MdmMember *m,
 			 const Pb__CmdMdmAddress *cmd, mdm_port_done done, void *arg);
+/* Tells the leader which trust epoch this MDM has stored. */
+void shell_confirm_epoch(struct mdm_shell *sh, const Pb__MdmMember *leader, uint64_t epoch,
+			 mdm_port_done done, void *arg);
 void shell_greetings_end(struct mdm_shell *sh);
 /* One of those that a recovery left behind, each time another one, in case that it leads again. */
 void shell_tell_former(struct mdm_shell *sh);

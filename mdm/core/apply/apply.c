@@ -8,6 +8,7 @@
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/security.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/addresses.h"
@@ -61,6 +62,7 @@ static const struct mdm_verb *const verbs[] = {
 	CASE(MAINTAIN, maintain),
 	CASE(RECOVER, recover),
 	CASE(UPGRADE, upgrade),
+	CASE(SECURITY, security),
 };
 
 static const struct mdm_verb *verb_of(const Pb__Command *cmd)

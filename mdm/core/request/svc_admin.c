@@ -452,6 +452,7 @@ static bool is_for_people(Pb__Command__CCase c)
 	case PB__COMMAND__C_LABEL_SEQS:
 	case PB__COMMAND__C_RECOVER:
 	case PB__COMMAND__C_UPGRADE:
+	case PB__COMMAND__C_SECURITY:
 		return false;
 	default:
 		return true;

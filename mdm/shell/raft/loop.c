@@ -1,18 +1,11 @@
 // SPDX-License-Identifier: MIT
-/* libuv's loop inside a libev loop, and what libraft's TCP transport leaves out. */
-#include <netinet/tcp.h>
+/* libuv's loop inside a libev loop. */
 #include <poll.h>
 #include <string.h>
 
 #include "mdm/shell/raft/raft_int.h"
 
 #define TUNE_NS 100000000ull
-/* So long a member may confirm nothing of what it was sent. */
-#define SILENT_MS 2000u
-/* A member says who it is as soon as it has connected, and needs no less than that for it: versions
- * that give their address only as well. It may have nothing else to say for days. */
-#define MUTE_MS 3000u
-#define MUTE_BYTES 40u
 #define BREATH_NS 30000000ull /* a leader's heartbeats are due every 100 ms */
 #define ANSWER_MS 2	      /* in which the others mostly answer them */
 
@@ -33,6 +26,10 @@ static void run_uv(struct mdm_raft *r)
 		return;
 	r->in_uv = true;
 	uv_run(&r->uv, UV_RUN_NOWAIT);
+	/* What a TLS link has decrypted reaches libraft one turn later. */
+	if (r->links_copied)
+		uv_run(&r->uv, UV_RUN_NOWAIT);
+	r->links_copied = false;
 	r->in_uv = false;
 	r->turned_ns = uv_hrtime();
 }
@@ -79,48 +76,6 @@ static void on_prepare(struct ev_loop *loop, ev_prepare *w, int revents)
 	}
 }
 
-/*
- * libraft makes its connections by itself and anew after each loss, and sets nothing. Nagle's delay
- * would cost 40 ms for each small batch of entries. And after a failure of the network TCP tries
- * again with ever longer pauses: members that can reach one another would elect nobody for as long
- * again as they were cut off.
- */
-static void tune(int fd)
-{
-	unsigned ms = 0;
-	socklen_t n = sizeof(ms);
-
-	if (getsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, &n) || ms != SILENT_MS)
-		ash_sock_tune(fd, SILENT_MS);
-}
-
-/* Who was asked for a connection has it at the port that it listens on; the listener itself has no
- * peer. */
-static bool came_to_us(const struct mdm_raft *r, int fd)
-{
-	struct sockaddr_storage addr;
-	socklen_t n = sizeof(addr), m = sizeof(addr);
-	struct ash_endpoint own;
-
-	if (getpeername(fd, (struct sockaddr *)&addr, &m) ||
-	    getsockname(fd, (struct sockaddr *)&addr, &n))
-		return false;
-	ash_sock_endpoint(&addr, &own);
-	return raft_paths_listens_on(r, own.port);
-}
-
-/* Whoever connects and says nothing would hold a descriptor for ever, and the log needs some. */
-static void look_at(uv_handle_t *h, void *arg)
-{
-	uv_os_fd_t fd;
-
-	if (h->type != UV_TCP || uv_is_closing(h) || uv_fileno(h, &fd))
-		return;
-	tune(fd);
-	if (came_to_us(arg, fd) && ash_sock_is_mute(fd, MUTE_BYTES, MUTE_MS))
-		shutdown(fd, SHUT_RDWR); /* libraft closes it then */
-}
-
 static void on_check(struct ev_loop *loop, ev_check *w, int revents)
 {
 	struct mdm_raft *r = w->data;
@@ -130,7 +85,7 @@ static void on_check(struct ev_loop *loop, ev_check *w, int revents)
 	/* Its heartbeats turn the loop often enough. */
 	if (r->turned_ns >= r->tune_ns) {
 		r->tune_ns = r->turned_ns + TUNE_NS;
-		uv_walk(&r->uv, look_at, r);
+		raft_transport_tick(r);
 	}
 }
 

@@ -93,13 +93,7 @@ static int prepare(struct mdm_raft *r, const char *dir, uint64_t id, const char 
 	}
 	r->id = id;
 	snprintf(r->address, sizeof(r->address), "%s", address);
-	r->transport.version = 1;
-	rv = raft_uv_tcp_init(&r->transport, &r->uv);
-	if (!rv)
-		rv = raft_uv_tcp_set_bind_address(&r->transport, address);
-	raft_hear_transport(r);
-	if (!rv)
-		rv = raft_uv_init(&r->io, &r->uv, dir, &r->transport);
+	rv = raft_uv_init(&r->io, &r->uv, dir, &r->transport);
 	if (rv) {
 		*ret_err = ash_error_make(ASH_E_INTERNAL, "log in %s: %s", dir, raft_strerror(rv));
 		return rv;
@@ -155,6 +149,7 @@ static struct mdm_raft *make(struct ev_loop *loop, const uint8_t system[16],
 	ash_list_init(&r->queue);
 	ash_list_init(&r->flying);
 	raft_init_fsm(r);
+	raft_transport_init(r);
 	if (!raft_loop_start(r))
 		return r;
 	*ret_err = ash_error_make(ASH_E_INTERNAL, "cannot create libuv's loop");
@@ -218,10 +213,8 @@ void mdm_raft_free(struct mdm_raft *r)
 		uv_run(&r->uv, UV_RUN_ONCE);
 	raft_end_queued(r);
 	raft_loop_stop(r);
-	if (r->closing) {
+	if (r->closing)
 		raft_uv_close(&r->io);
-		raft_uv_tcp_close(&r->transport);
-	}
 	uv_run(&r->uv, UV_RUN_NOWAIT);
 	if (uv_loop_close(&r->uv))
 		ash_log(ASH_LOG_WARN, "event=log_handles_left");

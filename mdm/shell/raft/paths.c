@@ -4,7 +4,7 @@
  * message goes to all addresses of a member. Losing a network needs no detection and no election.
  *
  * libraft's I/O keeps one connection per member id, and never transmits the recipient's id. Each
- * extra address therefore gets an alias id. Each extra local address gets a listening transport.
+ * extra address therefore gets an alias id. Each extra local address gets a listener.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -73,11 +73,11 @@ void raft_paths_send(struct mdm_raft *r, struct raft_io_send *req, const struct 
 			copy.server_id = FIRST_ALIAS + i;
 		copy.server_address = r->path[i].address;
 		f->copy[i].data = f;
-		f->pending += r->send_io(&r->io, &f->copy[i], &copy, on_sent) == 0;
+		f->pending += raft_transport_send(r, &f->copy[i], &copy, on_sent) == 0;
 	}
 	if (f)
 		fanout_put(f);
-	else if (r->send_io(&r->io, req, msg, cb))
+	else if (raft_transport_send(r, req, msg, cb))
 		cb(req, RAFT_NOCONNECTION);
 }
 
@@ -97,68 +97,14 @@ bool mdm_raft_path_is_down(const struct mdm_raft *r, const char *address)
 
 /* ------------------------------------------------------------ listening */
 
-static void on_accept(struct raft_uv_transport *t, raft_id id, const char *address,
-		      struct uv_stream_s *stream)
-{
-	raft_hear_accept(t->data, id, address, stream);
-}
-
-static void on_listener_closed(struct raft_uv_transport *t)
-{
-	raft_uv_tcp_close(t);
-	free(t);
-}
-
-/* libraft gives no reason for a failed bind, and frees handles that are still closing. */
-static struct ash_error try_bind(struct raft_path *path)
-{
-	struct ash_error err = ash_error_ok();
-	struct ash_endpoint at;
-	int fd;
-
-	if (ash_endpoint_parse_numeric(path->address, 0, &at, &err))
-		return err;
-	fd = ash_sock_listen(&at, &path->port, &err);
-	if (fd >= 0)
-		close(fd);
-	return err;
-}
-
-static struct ash_error listen_on(struct mdm_raft *r, struct raft_path *path)
-{
-	struct ash_error err = try_bind(path);
-	struct raft_uv_transport *t;
-	int rv;
-
-	if (ash_failed(&err))
-		return err;
-	t = ash_xcalloc(1, sizeof(*t));
-	t->version = 1;
-	t->data = r;
-	rv = raft_uv_tcp_init(t, &r->uv);
-	if (rv) {
-		free(t);
-		return ash_error_make(ASH_E_INTERNAL, "%s", raft_strerror(rv));
-	}
-	rv = t->init(t, r->id, path->address);
-	if (!rv)
-		rv = t->listen(t, on_accept);
-	if (rv) {
-		t->close(t, on_listener_closed);
-		return ash_error_make(ASH_E_STATE, "%s", raft_strerror(rv));
-	}
-	path->listener = t;
-	return ash_error_ok();
-}
-
 void mdm_raft_listen(struct mdm_raft *r)
 {
 	for (struct raft_path *path = r->path; path < r->path + r->paths; path++) {
-		struct ash_error err;
+		struct ash_error err = ash_error_ok();
 
 		if (path->member != r->id || path->listener || !strcmp(path->address, r->address))
 			continue;
-		err = listen_on(r, path);
+		path->listener = raft_listener_open(r, path->address, &err);
 		if (ash_failed(&err) && !path->down)
 			ash_log(ASH_LOG_WARN, "event=listen_failed address=%s why=\"%s\"",
 				path->address, err.message);
@@ -166,20 +112,11 @@ void mdm_raft_listen(struct mdm_raft *r)
 	}
 }
 
-bool raft_paths_listens_on(const struct mdm_raft *r, uint16_t port)
-{
-	for (size_t i = 0; i < r->paths; i++)
-		if (r->path[i].listener && r->path[i].port == port)
-			return true;
-	return port == r->port;
-}
-
 void mdm_raft_set_paths(struct mdm_raft *r, const struct mdm_raft_member *paths, size_t count)
 {
 	/* Established connections outlive their listener. */
 	for (size_t i = 0; i < r->paths; i++)
-		if (r->path[i].listener)
-			r->path[i].listener->close(r->path[i].listener, on_listener_closed);
+		raft_listener_close(r->path[i].listener);
 	r->path_generation++;
 	r->paths = count < MDM_RAFT_PATHS_MAX ? count : MDM_RAFT_PATHS_MAX;
 	for (size_t i = 0; i < r->paths; i++) {

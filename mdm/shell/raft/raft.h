@@ -15,6 +15,8 @@
 
 #include "common/base/err.h"
 
+struct ash_credentials;
+struct ash_identity;
 struct ev_loop;
 struct mdm_raft;
 
@@ -90,6 +92,19 @@ void mdm_raft_set_paths(struct mdm_raft *r, const struct mdm_raft_member *paths,
 void mdm_raft_listen(struct mdm_raft *r);
 /* The last message to this address of the table failed, or it is local and cannot be bound. */
 bool mdm_raft_path_is_down(const struct mdm_raft *r, const char *address);
+
+/**
+ * struct mdm_raft_tls
+ * @own: outlives the log. @dial: send over TLS only. @require: receive over TLS only.
+ * @admit: may the holder of this verified certificate be member @id?
+ */
+struct mdm_raft_tls {
+	const struct ash_credentials *own;
+	bool dial, require;
+	bool (*admit)(void *arg, const struct ash_identity *peer, uint64_t id);
+};
+/* Call it before the loop turns, and after each change. Closes the links that no longer qualify. */
+void mdm_raft_set_tls(struct mdm_raft *r, const struct mdm_raft_tls *tls);
 
 bool mdm_raft_leads(struct mdm_raft *r);
 uint64_t mdm_raft_leader(struct mdm_raft *r); /* 0 = unknown */

@@ -25,8 +25,7 @@ struct raft_path {
 	raft_id member;
 	char address[64];
 	bool down;
-	struct raft_uv_transport *listener; /* of an extra local address, on @port */
-	uint16_t port;
+	struct raft_listener *listener; /* of an extra local address */
 };
 
 struct raft_change_op {
@@ -50,14 +49,15 @@ struct mdm_raft {
 	ev_timer timer;
 	uint64_t tune_ns;   /* when to look at its connections next */
 	uint64_t turned_ns; /* when libuv's loop turned last */
-	/* hear.c: libraft's own functions, and who we are to those we connect to */
+	/* transport.c, link.c, hear.c */
 	uint8_t system[16];
 	char own[128];
-	uint16_t port; /* where the others connect */
-	int (*init_transport)(struct raft_uv_transport *t, raft_id id, const char *address);
-	int (*listen)(struct raft_uv_transport *t, raft_uv_accept_cb cb);
-	int (*connect)(struct raft_uv_transport *t, struct raft_uv_connect *req, raft_id id,
-		       const char *address, raft_uv_connect_cb cb);
+	struct raft_listener *listener;
+	struct ash_list links;
+	bool links_copied;
+	struct mdm_raft_tls tls;
+	uv_idle_t transport_closer;
+	raft_uv_transport_close_cb transport_closed;
 	raft_uv_accept_cb accept;
 	struct ash_log_limit refused;
 	/* paths.c */
@@ -112,11 +112,22 @@ struct mdm_raft {
 int raft_loop_start(struct mdm_raft *r);
 void raft_loop_stop(struct mdm_raft *r);
 void raft_loop_soon(struct mdm_raft *r);
-/* hear.c; before libraft uses the transport */
-void raft_hear_transport(struct mdm_raft *r);
-/* Hands an incoming connection to libraft, or closes it. */
-void raft_hear_accept(struct mdm_raft *r, raft_id id, const char *address,
-		      struct uv_stream_s *stream);
+/* transport.c */
+void raft_transport_init(struct mdm_raft *r);
+void raft_transport_tick(struct mdm_raft *r);
+/* As raft_io.send. A message without payload is repeated once if its link has closed. */
+int raft_transport_send(struct mdm_raft *r, struct raft_io_send *request,
+			const struct raft_message *msg, raft_io_send_cb cb);
+struct raft_listener *raft_listener_open(struct mdm_raft *r, const char *address,
+					 struct ash_error *ret_err);
+void raft_listener_close(struct raft_listener *l); /* NULL is allowed */
+/* link.c. Takes @fd, which is connecting to @id for @request, or was accepted if that is NULL. */
+int raft_link_open(struct mdm_raft *r, int fd, struct raft_uv_connect *request, raft_id id);
+/* Closes links whose set-up takes too long; all links if the log is closing. */
+void raft_links_expire(struct mdm_raft *r);
+/* hear.c. Checks a peer's greeting and cuts the system's UUID off @address. */
+bool raft_hear_admits(const struct mdm_raft *r, raft_id id, char *address);
+void raft_hear_refused(struct mdm_raft *r, int fd, const char *why);
 /* messages.c; before libraft uses the I/O */
 void raft_wrap_messages(struct mdm_raft *r);
 /* Member @id has answered this leader within @ms. */
@@ -126,7 +137,6 @@ void raft_paths_send(struct mdm_raft *r, struct raft_io_send *req, const struct 
 		     raft_io_send_cb cb);
 /* @id is the alias of an address that was removed. */
 bool raft_paths_is_retired(const struct mdm_raft *r, raft_id id, const char *address);
-bool raft_paths_listens_on(const struct mdm_raft *r, uint16_t port);
 /* disk.c; before libraft uses the I/O */
 void raft_watch_disk(struct mdm_raft *r);
 void raft_look_at_disk(struct mdm_raft *r);

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: MIT
+/* Join tokens, and which identities they admit. */
+#include "common/base/name.h"
+#include "common/base/role.h"
+#include "common/base/uuid.h"
+#include "mdm/core/apply/security.h"
+
+#define TOKENS_MAX 10000
+
+static bool has_uuid(unsigned kind)
+{
+	return kind == ASH_ID_SDS || kind == ASH_ID_SDC;
+}
+
+Pb__JoinToken *mdm_token_find(const struct mdm_state *st, const ProtobufCBinaryData *hash)
+{
+	const Pb__Security *sec = mdm_security(st);
+
+	for (size_t i = 0; i < sec->n_tokens && hash->len >= MDM_TOKEN_ID_BYTES; i++)
+		if (sec->tokens[i]->hash.len >= hash->len &&
+		    !memcmp(sec->tokens[i]->hash.data, hash->data, hash->len))
+			return sec->tokens[i];
+	return NULL;
+}
+
+struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinToken *token)
+{
+	if (!token || token->hash.len != ASH_DIGEST_BYTES || !token->kind ||
+	    token->kind > ASH_ID_SCRIPT || !token->uses_left || token->role >= ASH_USER_ROLES ||
+	    mdm_token_find(st, &token->hash))
+		return ash_error_make(ASH_E_INVALID, "the token is malformed");
+	if ((token->kind == ASH_ID_SCRIPT) != (token->role != 0))
+		return ash_error_make(ASH_E_INVALID,
+				      "a script token needs --role, and other kinds take none");
+	if (!*token->name && !has_uuid(token->kind))
+		return ash_error_make(ASH_E_INVALID, "a token of kind %s needs --name",
+				      ash_identity_kind_name(token->kind));
+	if (*token->name && (token->adopt || token->uses_left > 1))
+		return ash_error_make(
+			ASH_E_INVALID,
+			"a token with --name enrols one holder; omit --uses and --adopt");
+	if (token->adopt && mdm_security_mode(st) != PB__SECURITY_MODE__SECURITY_PERMISSIVE)
+		return ash_error_make(ASH_E_STATE,
+				      "--adopt works in permissive mode only; use --name");
+	return *token->name ? ash_name_check("holder", token->name) : ash_error_ok();
+}
+
+void mdm_token_delete(struct mdm_state *st, Pb__JoinToken *token)
+{
+	Pb__Security *sec = st->secrets->security;
+	size_t kept = 0;
+
+	for (size_t i = 0; i < sec->n_tokens; i++)
+		if (sec->tokens[i] != token)
+			sec->tokens[kept++] = sec->tokens[i];
+	sec->n_tokens = kept;
+	mdm_pb_free(token);
+}
+
+void mdm_token_add(struct mdm_state *st, const Pb__JoinToken *token)
+{
+	Pb__Security *sec = st->secrets->security;
+
+	for (size_t i = sec->n_tokens; i-- > 0;)
+		if (sec->tokens[i]->expires_unix_ms <= st->unix_ms ||
+		    (!i && sec->n_tokens >= TOKENS_MAX))
+			mdm_token_delete(st, sec->tokens[i]);
+	sec->tokens = mdm_list_grow(sec->tokens, sec->n_tokens);
+	sec->tokens[sec->n_tokens++] = mdm_pb_clone(token);
+}
+
+Pb__Credential *mdm_credential_previous(const struct mdm_state *st, const Pb__Credential *c)
+{
+	return has_uuid(c->kind) ? mdm_credential_of(st, c->kind, c->uuid.data)
+				 : mdm_credential_named(st, c->kind, c->name);
+}
+
+static struct ash_error check_claim(const struct mdm_state *st, const Pb__JoinToken *token,
+				    const Pb__Credential *c)
+{
+	const Pb__Sdc *named = c->kind == ASH_ID_SDC
+				       ? mdm_find_name(st, PB__KIND__KIND_SDC, token->name, 0, NULL)
+				       : NULL;
+	const Pb__Credential *previous = mdm_credential_previous(st, c);
+	const char *name = mdm_credential_name(st, previous ? previous : c);
+	const char *kind = ash_identity_kind_name(c->kind);
+	bool adopts =
+		token->adopt && mdm_security_mode(st) == PB__SECURITY_MODE__SECURITY_PERMISSIVE;
+	char guid[ASH_UUID_TEXT];
+
+	if (named && !mdm_bytes_equal(&named->guid, &c->uuid))
+		return ash_error_make(
+			ASH_E_DENIED,
+			"the token is for SDC \"%s\", whose GUID is not %s; see `ashlar sdc list`",
+			token->name, ash_uuid_format(c->uuid.data, guid));
+	if (*token->name ? !strcmp(token->name, name)
+			 : !previous && (adopts || !mdm_credential_object(st, c)))
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_DENIED,
+		"%s \"%s\" needs a token that names it: `ashlar token create --kind %s --name %s`",
+		kind, name, kind, name);
+}
+
+struct ash_error mdm_token_admits(const struct mdm_state *st, const Pb__Credential *c)
+{
+	const Pb__JoinToken *token = mdm_token_find(st, &c->token_hash);
+
+	if (!token || !token->uses_left)
+		return ash_error_make(
+			ASH_E_DENIED,
+			"the join token %s; get a new one with `ashlar token create`",
+			token ? "has already been used" : "is unknown, expired or deleted");
+	if (token->kind != c->kind)
+		return ash_error_make(
+			ASH_E_DENIED, "the join token is of kind %s; create one with --kind %s",
+			ash_identity_kind_name(token->kind), ash_identity_kind_name(c->kind));
+	if (has_uuid(c->kind) && ash_uuid_is_zero(c->uuid.data))
+		return ash_error_make(
+			ASH_E_INVALID,
+			"the node's GUID is unknown; give it, or add the node first and name it in the token");
+	return check_claim(st, token, c);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/* The pb.SecurityChange command. */
+#ifndef ASHLAR_MDM_CORE_APPLY_SECURITY_H
+#define ASHLAR_MDM_CORE_APPLY_SECURITY_H
+
+#include "mdm/core/apply/apply.h"
+#include "mdm/core/state/security.h"
+
+#define MDM_TOKEN_ID_BYTES 4
+
+MDM_VERB(security);
+
+/* apply_token.c */
+/* @hash: a whole hash or an id. NULL if unknown. */
+Pb__JoinToken *mdm_token_find(const struct mdm_state *st, const ProtobufCBinaryData *hash);
+struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinToken *token);
+/* May the token of @c enrol it? Expiry is for the leader to check. */
+struct ash_error mdm_token_admits(const struct mdm_state *st, const Pb__Credential *c);
+void mdm_token_add(struct mdm_state *st, const Pb__JoinToken *token);
+void mdm_token_delete(struct mdm_state *st, Pb__JoinToken *token);
+/* The last credential of the same holder, or NULL. */
+Pb__Credential *mdm_credential_previous(const struct mdm_state *st, const Pb__Credential *c);
+
+#endif

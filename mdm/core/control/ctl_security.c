@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/control/security.h"
+#include "mdm/core/state/members.h"
+
+#define IDLE_MS 500
+/* Logged-in users are not tracked. This gives a running command time to renew. */
+#define ACCEPT_MIN_MS 2000
+
+static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
+{
+	bool rotating = mdm_security_mode(svc->st) &&
+			mdm_security(svc->st)->phase == PB__TRUST_PHASE__TRUST_ACCEPT;
+	uint64_t wait_ms = result || ash_failed(&res->err) ? IDLE_MS : 0;
+
+	svc->security_ns = svc_now(svc) + (rotating ? ACCEPT_MIN_MS : wait_ms) * SVC_MS;
+}
+
+static void propose(struct mdm_service *svc, Pb__SecurityChange *change)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	cmd.c_case = PB__COMMAND__C_SECURITY;
+	cmd.security = change;
+	svc->security_ns = ASH_TIME_NEVER;
+	svc_propose(svc, &cmd, on_applied, NULL);
+}
+
+/* Even a forced rotation must not lock out an SDS that holds current replicas. */
+static bool is_awaited(const struct mdm_state *st, const Pb__Credential *c)
+{
+	const Pb__Security *sec = mdm_security(st);
+	const void *obj;
+
+	if (c->revoked || c->epoch == sec->epoch)
+		return false;
+	obj = mdm_credential_object(st, c);
+	if (c->kind == ASH_ID_MDM && (obj || !mdm_security_mode(st)))
+		return obj != NULL;
+	if (c->kind != ASH_ID_MDM && sec->phase != PB__TRUST_PHASE__TRUST_ACCEPT)
+		return false;
+	return sec->forced_rotation != sec->rotations ||
+	       (c->kind == ASH_ID_SDS && obj &&
+		((const Pb__Sds *)obj)->up);
+}
+
+size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *status)
+{
+	const Pb__Security *sec = mdm_security(svc->st);
+	size_t count = 0;
+
+	if (sec->phase == PB__TRUST_PHASE__TRUST_STABLE)
+		return 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_MDM, Pb__MdmMember, m) {
+		if (mdm_credential_named(svc->st, ASH_ID_MDM, m->name))
+			continue;
+		count++;
+		if (status)
+			mdm_security_note(&status->pending, &status->n_pending,
+					  "mdm \"%s\" is not enrolled", m->name);
+	}
+	for (size_t i = 0; i < sec->n_credentials; i++) {
+		const Pb__Credential *c = sec->credentials[i];
+
+		if (!is_awaited(svc->st, c))
+			continue;
+		count++;
+		if (status)
+			mdm_security_note(&status->pending, &status->n_pending,
+					  "%s \"%s\" has not renewed its credentials",
+					  ash_identity_kind_name(c->kind),
+					  mdm_credential_name(svc->st, c));
+	}
+	return count;
+}
+
+/* A removed MDM needs its credentials until Raft has let it go. */
+static bool has_departing_member(struct mdm_service *svc)
+{
+	struct mdm_peer peer[MEMBERS_PEERS_MAX];
+	size_t peers = svc->port->peers ? svc->port->peers(svc->port, peer, MEMBERS_PEERS_MAX) : 0;
+
+	for (size_t i = 0; i < peers; i++)
+		if (!mdm_find(svc->st, PB__KIND__KIND_MDM, peer[i].id))
+			return true;
+	return !mdm_find(svc->st, PB__KIND__KIND_MDM, svc->own_id);
+}
+
+/* True if it proposed a change. */
+static bool follow_membership(struct mdm_service *svc, const Pb__Credential *c)
+{
+	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
+	Pb__Credential which = PB__CREDENTIAL__INIT;
+
+	if (c->revoked || (c->kind != ASH_ID_MDM && c->kind != ASH_ID_SDS))
+		return false;
+	which.key = c->key;
+	which.attached = mdm_credential_object(svc->st, c) != NULL;
+	if (which.attached == c->attached ||
+	    (c->attached && c->kind == ASH_ID_MDM && has_departing_member(svc)))
+		return false;
+	change.op = which.attached ? PB__SECURITY_OP__SECURITY_CONFIRM
+				   : PB__SECURITY_OP__SECURITY_REVOKE;
+	change.credential = &which;
+	propose(svc, &change);
+	return true;
+}
+
+static void end_phase(struct mdm_service *svc)
+{
+	const Pb__Security *sec = mdm_security(svc->st);
+	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
+	Pb__Authority *ca = NULL;
+
+	if (sec->phase == PB__TRUST_PHASE__TRUST_STABLE ||
+	    sec->phase == PB__TRUST_PHASE__TRUST_LINK)
+		ca = svc->port->new_authority(svc->port);
+	change.op = PB__SECURITY_OP__SECURITY_ADVANCE;
+	change.epoch = sec->epoch;
+	change.authorities = &ca;
+	change.n_authorities = ca != NULL;
+	propose(svc, &change);
+	if (ca)
+		mdm_pb_free(ca);
+}
+
+void ctl_security(struct mdm_service *svc, uint64_t now)
+{
+	const Pb__Security *sec = mdm_security(svc->st);
+
+	if (!sec->epoch || !svc->port->new_authority || now < svc->security_ns)
+		return;
+	if (mdm_security_mode(svc->st)) {
+		svc->security_ns = now + IDLE_MS * SVC_MS;
+		for (size_t i = 0; i < sec->n_credentials; i++)
+			if (follow_membership(svc, sec->credentials[i]))
+				return;
+	}
+	if (sec->phase == PB__TRUST_PHASE__TRUST_STABLE ? sec->rotate_again
+							: !ctl_security_stragglers(svc, NULL))
+		end_phase(svc);
+}

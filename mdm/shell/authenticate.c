@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: MIT
+/* Establishes who a peer is. What it may do is the core's decision. */
+#include <errno.h>
+
+#include "common/tls/tls.h"
+#include "mdm/shell/security.h"
+
+#define VERIFICATIONS_PER_TICK 64
+
+static bool is_revoked_member(const struct ash_credentials *own, const struct ash_identity *peer)
+{
+	for (size_t i = 0; i < own->revoked_count; i++)
+		if (!memcmp(own->revoked[i], peer->key, ASH_KEY_BYTES))
+			return true;
+	return false;
+}
+
+/* A lagging follower may know neither the key nor the id of its new leader. */
+bool shell_admit_member(void *arg, const struct ash_identity *peer, uint64_t id)
+{
+	const struct mdm_shell *sh = arg;
+	const Pb__Credential *c = mdm_credential_by_key(sh->st, peer->key);
+	const Pb__MdmMember *m = mdm_find(sh->st, PB__KIND__KIND_MDM, id);
+
+	if (peer->kind != ASH_ID_MDM || is_revoked_member(sh->security->own, peer))
+		return false;
+	return !c || (!c->revoked && (!m || !strcmp(m->name, c->name)));
+}
+
+/* Repeated only when the authorities have changed. */
+static struct ash_error verify_certificate(struct shell_peer *p)
+{
+	const struct ash_credentials *own = p->sh->security->own;
+	const struct ash_tls *tls = ash_ctl_peer_tls(p->peer);
+
+	if (tls && (!p->verified || p->verified_epoch != own->epoch))
+		p->untrusted = ash_tls_verify(tls, own, &p->identity) == -EKEYREJECTED;
+	p->verified = true;
+	p->verified_epoch = own->epoch;
+	if (p->untrusted)
+		return ash_error_make(
+			ASH_E_DENIED,
+			"the certificate is not from this cluster's current CA; log in or enrol again");
+	return ash_error_ok();
+}
+
+static struct ash_error check_enrolled(const struct mdm_shell *sh, const struct ash_identity *peer)
+{
+	const Pb__Credential *c = mdm_credential_by_key(sh->st, peer->key);
+	const char *kind = ash_identity_kind_name(peer->kind);
+
+	if (!peer->kind || peer->kind == ASH_ID_USER)
+		return ash_error_ok();
+	if (peer->kind == ASH_ID_MDM ? shell_admit_member((void *)sh, peer, 0)
+				     : c && !c->revoked && c->kind == peer->kind)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_DENIED,
+		"the credentials of %s \"%s\" are %s; enrol again with a token from `ashlar token create --kind %s --name %s`",
+		kind, peer->name, c ? "revoked" : "unknown", kind, peer->name);
+}
+
+static struct ash_error check_peer(struct shell_peer *p)
+{
+	const struct mdm_shell *sh = p->sh;
+	uint64_t revision = mdm_security(sh->st)->revision;
+	struct ash_error err = verify_certificate(p);
+
+	if (ash_failed(&err))
+		return err;
+	/* Without the current mode, roles and revocations, only a certificate can be judged. */
+	if (p->identity.kind != ASH_ID_MDM && sh->security->own->epoch &&
+	    (!p->session || !shell_security_is_current(sh)))
+		return ash_error_make(
+			ASH_E_NOT_LEADER,
+			"MDM \"%s\" has not been in a quorum since it started, and until then serves only root on an MDM host",
+			sh->name);
+	if (revision && p->checked_revision == revision)
+		return err;
+	err = check_enrolled(sh, &p->identity);
+	if (!ash_failed(&err))
+		p->checked_revision = revision;
+	return err;
+}
+
+static bool has_exception(const struct shell_peer *p)
+{
+	const Pb__Access *access = p->sh->st->secrets->access;
+	const char *from = ash_ctl_peer_name(p->peer);
+	const char *ip = from + (*from == '[');
+	size_t length = strcspn(ip, ip == from ? ":" : "]");
+
+	for (size_t i = 0; access && i < access->n_exceptions; i++) {
+		const char *address = access->exceptions[i]->address;
+
+		if (!strncmp(address, ip, length) && !address[length])
+			return true;
+	}
+	return false;
+}
+
+static void set_limits(struct shell_peer *p)
+{
+	const struct mdm_shell *sh = p->sh;
+	bool enforced = mdm_security_mode(sh->st) == PB__SECURITY_MODE__SECURITY_ENFORCED;
+
+	ash_ctl_peer_restrict(p->peer, enforced && !p->identity.kind && !has_exception(p));
+}
+
+static void close_peer(struct shell_peer *p)
+{
+	p->closing = true;
+	ash_ctl_peer_close(p->peer);
+}
+
+bool shell_authenticate(struct mdm_shell *sh, struct shell_peer *p, const Pb__Request *req)
+{
+	bool first = !p->verified;
+	struct ash_error err = check_peer(p);
+
+	if (ash_failed(&err)) {
+		shell_reply_error(p, req->id, &err);
+		if (first)
+			close_peer(p);
+		return false;
+	}
+	if (first && p->session)
+		mdm_session_identify(p->session, &p->identity, ash_ctl_peer_tls(p->peer) != NULL);
+	if (first)
+		set_limits(p);
+	return true;
+}
+
+void shell_recheck_peers(struct mdm_shell *sh)
+{
+	unsigned verifications = 0;
+
+	if (!sh->security->own->epoch || sh->recovery)
+		return;
+	ash_list_each(it, &sh->peers) {
+		struct shell_peer *p = ash_container_of(it, struct shell_peer, node);
+
+		if (!p->verified || p->closing)
+			continue;
+		if (p->verified_epoch != sh->security->own->epoch &&
+		    ++verifications > VERIFICATIONS_PER_TICK)
+			return;
+		if (check_peer(p).code)
+			close_peer(p);
+		else
+			set_limits(p);
+	}
+}
+
+void shell_reply(struct shell_peer *p, const Pb__Reply *reply)
+{
+	const struct ash_credentials *own = p->sh->security->own;
+	const struct ash_der *cert = &own->own.certificate;
+	Pb__Reply extended = *reply;
+	Pb__HelloReply hello;
+
+	if (reply->r_case == PB__REPLY__R_HELLO) {
+		hello = *reply->hello;
+		hello.trust_epoch = own->epoch;
+		if (!mdm_security_mode(p->sh->st))
+			hello.certificate =
+				(ProtobufCBinaryData){cert->bytes, (uint8_t *)cert->data};
+		extended.hello = &hello;
+	}
+	ash_ctl_peer_reply(p->peer, &extended);
+}

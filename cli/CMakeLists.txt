@@ -6,6 +6,7 @@ target_sources(ashlar_cli PRIVATE snapshot.c snapshot_policy.c snapshot_show.c u
 target_sources(ashlar_cli PRIVATE access.c audit.c exception.c user.c)
 target_sources(ashlar_cli PRIVATE drill/act.c drill/chart.c drill/facts.c drill/means.c drill/plan.c drill/report.c
   drill/run.c drill/verbs.c drill/watch.c)
+target_sources(ashlar_cli PRIVATE security.c security_enable.c token.c)
 target_link_libraries(ashlar_cli PUBLIC ashlar_mgmt ashlar_proto ashlar_nbd ashlar_load ashlar_simulate PkgConfig::JANSSON)
 target_compile_definitions(ashlar_cli PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 # The library of the data client has the target name "ashlar", so the program is built under another.

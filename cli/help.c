@@ -5,6 +5,7 @@
 
 #include "cli/access.h"
 #include "cli/cli.h"
+#include "cli/security.h"
 #include "cli/snapshot.h"
 
 const struct cli_verb *const cli_nouns[] = {
@@ -13,6 +14,8 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_wait_verbs,
 	cli_system_verbs,
 	cli_mdm_verbs,
+	cli_security_verbs,
+	cli_token_verbs,
 	cli_domain_verbs,
 	cli_fault_set_verbs,
 	cli_sds_verbs,

@@ -149,6 +149,9 @@ static int run_noun(const struct cli_verb *verbs, int before, int argc, char **a
 	struct ash_error err;
 	int used = before + 1, n = 1;
 
+	/* "security token VERB" is another spelling of "token VERB". */
+	if (used < argc && !strcmp(verbs->noun, "security") && !strcmp(argv[used], "token"))
+		verbs = find_noun(argv[used++]);
 	if (!verb) {
 		if (used >= argc || is_help(argv[used])) {
 			cli_help_noun(used >= argc ? stderr : out, verbs);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "cli/security.h"
 #include "cli/snapshot.h"
 #include "common/base/size.h"
 
@@ -126,6 +127,15 @@ static const struct cli_col resync_cols[] = {
 	{0},
 };
 
+/* Not among the reasons: scripts expect those of a healthy cluster to be empty. */
+static void warn_unless_enforced(FILE *out, const char *mode)
+{
+	if (mode && strcmp(mode, "enforced") != 0)
+		fprintf(out,
+			"Security is %s: anyone who reaches the cluster can manage it and read its data;\nsee `ashlar security --help`.\n",
+			mode);
+}
+
 static void for_people(const struct cli_args *a, const json_t *status)
 {
 	const json_t *reasons = json_object_get(status, "reasons"), *item;
@@ -147,6 +157,7 @@ static void for_people(const struct cli_args *a, const json_t *status)
 	if (json_array_size(reasons))
 		fputs("Warnings:\n", a->out);
 	json_array_foreach(reasons, i, item) cli_line(a->out, "  - ", json_string_value(item));
+	warn_unless_enforced(a->out, json_string_value(json_object_get(status, "security")));
 }
 
 /* An MDM that does not lead hears nothing from the servers: what it has is the map. */
@@ -187,6 +198,10 @@ static int status(const struct cli_args *a)
 		return cli_fail(a, &err);
 	value = to_json(reply->query);
 	json_object_set_new(value, "merges", merges(reply->query));
+	if (reply->query->map && reply->query->map->system)
+		json_object_set_new(value, "security",
+				    json_string(cli_security_mode_name(
+					    reply->query->map->system->security_mode)));
 	pb__reply__free_unpacked(reply, NULL);
 	if (ash_failed(&no_leader)) {
 		as_known_without_leader(value, &no_leader);

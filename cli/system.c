@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "cli/cli.h"
+#include "cli/security.h"
 #include "cli/upgrade.h"
 #include "common/base/uuid.h"
 
@@ -39,6 +40,9 @@ static const struct cli_opt create_opts[] = {
 	 .min = 100,
 	 .max = 10000,
 	 .help = "read lease duration; cannot be changed later (default 600)"},
+	{.name = "secure",
+	 .type = CLI_FLAG,
+	 .help = "enforce authentication and TLS; run it as root on an MDM host"},
 	{0},
 };
 
@@ -324,6 +328,12 @@ static int create(const struct cli_args *a)
 	reply = wait_for_system(a, &c, &err);
 	if (!reply)
 		return cli_fail(a, &err);
+	if (cli_given(a, "secure"))
+		err = cli_security_bootstrap(a, c.all);
+	if (ash_failed(&err)) {
+		pb__reply__free_unpacked(reply, NULL);
+		return cli_fail(a, &err);
+	}
 	if (!a->json)
 		fprintf(a->out, "system \"%s\" created; set ASHLAR_MDM=%s\n", cli_text(a, "name"),
 			c.all);

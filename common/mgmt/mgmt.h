@@ -60,6 +60,7 @@ struct ash_mgmt *ash_mgmt_new(struct ev_loop *loop, const struct ash_mgmt_opts *
 void ash_mgmt_free(struct ash_mgmt *m);
 /* The channel for a core; the caller sets events and owner before the loop turns. */
 struct ash_ctl *ash_mgmt_ctl(struct ash_mgmt *m);
+bool ash_mgmt_has_credentials(const struct ash_mgmt *m);
 /**
  * ash_mgmt_call_sync() - one request, blocking, for the CLI and tools.
  * @timeout_ms: for everything, finding the leader included.

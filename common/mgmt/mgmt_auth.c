@@ -59,6 +59,11 @@ struct ash_error mgmt_auth_open(struct ash_mgmt *m, const struct ash_mgmt_opts *
 	return auth->last_err.code == ASH_E_NOT_FOUND ? ash_error_ok() : auth->last_err;
 }
 
+bool ash_mgmt_has_credentials(const struct ash_mgmt *m)
+{
+	return m->auth->own != NULL;
+}
+
 void mgmt_auth_close(struct ash_mgmt *m)
 {
 	if (!m->auth)

@@ -9,7 +9,7 @@ import socket
 import subprocess
 import time
 
-from . import disks, gateway, netns, process
+from . import disks, gateway, netns, process, security
 from .state import Refused
 
 
@@ -73,7 +73,7 @@ def start_node(cluster, name):
 
 def ashlar(cluster, *argv, timeout=60):
     """Runs the CLI; returns its JSON."""
-    env = dict(os.environ, ASHLAR_MDM=cluster.mdm_list())
+    env = dict(os.environ, ASHLAR_MDM=cluster.mdm_list(), **security.environment(cluster))
     p = subprocess.run([f"{cluster.data['bin']}/ashlar", *argv, "--json"], env=env, capture_output=True,
                        text=True, timeout=timeout)
     if p.returncode != 0:
@@ -108,6 +108,7 @@ def listening(node):
 
 
 def make_files(cluster):
+    security.admin_file(cluster).unlink(missing_ok=True)
     for node in cluster.nodes.values():
         os.makedirs(node["dir"], exist_ok=True)
         for part in ("state", "run"):  # of a cluster that ended and kept its files: this is a new one
@@ -127,20 +128,28 @@ def make_files(cluster):
                 cluster.save()
 
 
+def start_and_wait(cluster, names):
+    for name in names:
+        start_node(cluster, name)
+    wait_for("the daemons to listen", 120, lambda: all(listening(cluster.node(n)) for n in names), cluster)
+
+
 def bring_up(cluster, say):
     make_files(cluster)
     if cluster.data["netns"]:
         netns.create(cluster)
-    for name in cluster.nodes:
-        start_node(cluster, name)
+    secure = cluster.data.get("secure")
     mdms = {n: v for n, v in cluster.nodes.items() if v["kind"] == "mdm"}
     sdss = {n: v for n, v in cluster.nodes.items() if v["kind"] == "sds"}
+    start_and_wait(cluster, mdms if secure else cluster.nodes)
     say(f"started {len(mdms)} MDM and {len(sdss)} SDS daemons in {cluster.dir}")
-    wait_for("the daemons to listen", 120, lambda: all(listening(n) for n in cluster.nodes.values()), cluster)
     members = []
     for name, n in mdms.items():
         members += ["--tb" if n["tie_breaker"] else "--mdm", f"{name}={n['ip']}:{n['port']}/{n['ip']}:{n['raft_port']}"]
-    ashlar(cluster, "system", "create", "--name", "dev", *members)
+    ashlar(cluster, "system", "create", "--name", "dev", *members, *(["--secure", "--timeout", "55"] if secure else []))
+    if secure:
+        security.provision(cluster, ashlar)
+        start_and_wait(cluster, [name for name in cluster.nodes if name not in mdms])
     for name, n in mdms.items():
         n["extra_ips"] = netns.node_addresses(cluster, name)[1:]
         for ip in n["extra_ips"]:

@@ -6,7 +6,7 @@ import shutil
 import signal
 import sys
 
-from . import bringup, disks, drill, gateway, netns, process, transport
+from . import bringup, disks, drill, gateway, netns, process, security, transport
 from .state import Cluster, Refused, parse_size
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -44,13 +44,14 @@ def up(args):
     cluster = Cluster(args.dir)
     check_up(args, cluster)
     args.address = transport.choose(args.transport, args.address, args.netns)
-    if args.address != ["127.0.0.1"]:
+    if args.address != ["127.0.0.1"] and not args.secure:
         say(f"warning: the daemons listen on {', '.join(args.address)} without authentication")
     base = bringup.free_base_port(args.base_port, args, args.address)
     numbers = iter(range(11, 250))
     cluster.plan(args, base, (lambda name: netns.address(base, next(numbers))) if args.netns
                  else (lambda name: transport.address_of(name, args.address)))
     cluster.data["transport"] = args.transport
+    cluster.data["secure"] = args.secure
     cluster.data["networks"] = args.networks
     try:
         os.makedirs(cluster.dir, exist_ok=True)
@@ -88,6 +89,7 @@ def end(cluster, keep_files):
     if cluster.data["netns"]:
         netns.destroy(cluster)
     if not keep_files:
+        security.admin_file(cluster).unlink(missing_ok=True)
         for n in cluster.nodes.values():
             shutil.rmtree(n["dir"], ignore_errors=True)
 
@@ -127,7 +129,7 @@ def env(args):
     print(f"export ASHLAR_DRILL_COMMANDS={drill.path(cluster)}")
     if cluster.data.get("transport"):
         print(f"export ASHLAR_TRANSPORT={cluster.data['transport']}")
-    for key, value in gateway.environment(cluster).items():
+    for key, value in (security.environment(cluster) | gateway.environment(cluster)).items():
         print(f"export {key}={value}")
     print(f"export PATH={cluster.data['bin']}:$PATH")
 
@@ -254,6 +256,7 @@ def parser():
                    help="to listen on (default 127.0.0.1, with rdma the first adapter's); if repeated, SDSs take them in turn")
     u.add_argument("--breakable", action="append", default=[], metavar="NAME",
                    help="an SDS, or all: enable fault injection with 'disk' (root, FUSE); may be repeated")
+    u.add_argument("--secure", action="store_true", help="enforce authentication; 'env' selects the credentials")
     u.add_argument("--gateway", nargs="?", const="http", choices=("http", "https"),
                    help="also start the REST gateway and console; 'env' prints its URL and login")
     u.add_argument("--base-port", type=int, default=6600, help="MDMs at +11.., SDSs at +472.., Raft at +2411..")

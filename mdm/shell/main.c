@@ -151,11 +151,6 @@ static void greet(const struct mdm_shell_opts *o)
 		"event=started name=%s listen=%s raft=%s state_dir=%s tie_breaker=%d", o->name,
 		ash_endpoint_text(&o->listen, at, sizeof(at)),
 		ash_endpoint_text(&o->raft, raft, sizeof(raft)), o->state_dir, o->tie_breaker);
-	if (!ash_endpoint_is_loopback(&o->listen) || !ash_endpoint_is_loopback(&o->raft))
-		ash_log(ASH_LOG_WARN,
-			"event=no_authentication listen=%s raft=%s note=\"anyone who can "
-			"reach these addresses can manage the system: use an isolated network\"",
-			at, raft);
 }
 
 static int run(const struct ash_conf *conf, const struct mdm_shell_opts *opts)

@@ -9,6 +9,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
+#include "common/io/endpoint.h"
 
 #define TICK_S 0.25
 #define REFRESH_MS 1000
@@ -207,6 +208,20 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
 	shell_recheck_peers(sh);
 }
 
+static void log_open(const struct mdm_shell *sh)
+{
+	const struct ash_der *cert = &sh->security->own->own.certificate;
+	char text[ASH_FINGERPRINT_TEXT];
+
+	ash_log(ASH_LOG_NOTICE, "event=security_open fingerprint=%s",
+		ash_cert_fingerprint(cert->data, cert->bytes, text));
+	if (!ash_endpoint_is_loopback(&sh->opts.listen) ||
+	    !ash_endpoint_is_loopback(&sh->opts.raft))
+		ash_log(ASH_LOG_WARN,
+			"event=no_authentication listen=%s raft=%s note=\"anyone who can reach these addresses can manage the system until security is enforced\"",
+			sh->listen_text, sh->raft_text);
+}
+
 struct ash_error shell_security_open(struct mdm_shell *sh)
 {
 	struct ash_mgmt_opts opts = {.mdms = "", .kind = ASH_ID_MDM, .state_dir = sh->state_dir};
@@ -226,6 +241,8 @@ struct ash_error shell_security_open(struct mdm_shell *sh)
 	if (!s->own)
 		return err;
 	refresh_unjoined(sh);
+	if (!s->own->epoch)
+		log_open(sh);
 	ev_timer_init(&s->tick, on_tick, TICK_S, TICK_S);
 	s->tick.data = sh;
 	ev_timer_start(sh->loop, &s->tick);

@@ -196,7 +196,7 @@ static void greet(const struct shell *sh)
 		ash_uuid_format(sh->cfg.uuid, uuid), at,
 		ash_endpoint_text(&sh->cfg.endpoint, as, sizeof(as)), sh->opts.state_dir,
 		sh->opts.read_confirm);
-	if (!ash_endpoint_is_loopback(&sh->opts.listen))
+	if (!ash_endpoint_is_loopback(&sh->opts.listen) && !ash_mgmt_has_credentials(sh->mgmt))
 		ash_log(ASH_LOG_WARN,
 			"event=no_authentication listen=%s note=\"anyone who can reach "
 			"this address can read and change data: use an isolated network\"",

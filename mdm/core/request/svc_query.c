@@ -524,6 +524,15 @@ static void add_status(struct report *r)
 			       "reachable; changes are suspended");
 }
 
+/* A map with only the System, for the security mode and the trust epoch. */
+static void add_system(struct report *r)
+{
+	Pb__Map map = PB__MAP__INIT;
+
+	map.system = r->svc->st->system;
+	r->q->map = mdm_pb_clone(&map);
+}
+
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 {
 	struct mdm_service *svc = s->svc;
@@ -535,6 +544,7 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 	mdm_set_string(&r.q->leader, svc->leader_address);
 	if (!strcmp(query->what, "status") || !*query->what) {
 		add_status(&r);
+		add_system(&r);
 	} else if (!strcmp(query->what, "map")) {
 		r.q->map = mdm_map_for(svc->st, MDM_FOR_ADMIN, 0, 0);
 	} else if (!strcmp(query->what, "events")) {

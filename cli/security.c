@@ -47,10 +47,14 @@ struct ash_error cli_security_wait(const struct cli_args *a)
 		Pb__Reply *reply = cli_security_status(a, &err);
 
 		if (!reply)
-			return ash_failed(&pending) && err.code == ASH_E_UNREACHABLE ? pending : err;
+			return ash_failed(&pending) && err.code == ASH_E_UNREACHABLE ? pending
+										     : err;
 		pending = err;
 		if (reply->security->n_pending)
-			pending = ash_error_make(ASH_E_STATE, "not complete after %u s: %.300s. The cluster keeps trying; `ashlar security status` lists what it waits for", a->timeout_ms / 1000, reply->security->pending[0]);
+			pending = ash_error_make(
+				ASH_E_STATE,
+				"not complete after %u s: %.300s. The cluster keeps trying; `ashlar security status` lists what it waits for",
+				a->timeout_ms / 1000, reply->security->pending[0]);
 		pb__reply__free_unpacked(reply, NULL);
 	} while (ash_failed(&pending) && cli_pause(a));
 	return pending;
@@ -77,10 +81,13 @@ struct ash_error cli_security_bootstrap(const struct cli_args *a, const char *md
 	reply = ash_failed(&err) ? NULL : cli_query(&at, "map", &err);
 	/* Repeated on a cluster in service, it must not lock anybody out. */
 	if (reply)
-		err = set_mode(&at, PB__SECURITY_MODE__SECURITY_ENFORCED, !reply->query->map->n_sdss);
+		err = set_mode(&at, PB__SECURITY_MODE__SECURITY_ENFORCED,
+			       !reply->query->map->n_sdss);
 	pb__reply__free_unpacked(reply, NULL);
 	if (ash_failed(&err))
-		ash_error_wrap(&err, "the system exists, but security is not enforced; repeat the command as root on an MDM host: ");
+		ash_error_wrap(
+			&err,
+			"the system exists, but security is not enforced; repeat the command as root on an MDM host: ");
 	return err;
 }
 
@@ -119,11 +126,20 @@ static json_t *status_json(const Pb__SecurityStatus *s)
 		const Pb__Credential *c = s->credentials[i];
 		const char *state = c->epoch == s->epoch ? "current" : "renewal-due";
 
-		json_array_append_new(credentials, json_pack("{s:s, s:o, s:o, s:s?, s:s, s:o}", "kind", ash_identity_kind_name(c->kind), "name", cli_json_text(c->name),
-			"uuid", cli_json_uuid(&c->uuid), "role", c->role ? ash_role_name(c->role) : NULL, "state", c->revoked ? "revoked" : state, "enrolled_unix_ms", cli_json_number(c->enrolled_unix_ms)));
+		json_array_append_new(credentials,
+				      json_pack("{s:s, s:o, s:o, s:s?, s:s, s:o}", "kind",
+						ash_identity_kind_name(c->kind), "name",
+						cli_json_text(c->name), "uuid",
+						cli_json_uuid(&c->uuid), "role",
+						c->role ? ash_role_name(c->role) : NULL, "state",
+						c->revoked ? "revoked" : state, "enrolled_unix_ms",
+						cli_json_number(c->enrolled_unix_ms)));
 	}
-	return json_pack("{s:s, s:s?, s:o, s:o, s:o}", "mode", cli_security_mode_name(s->mode), "ca_fingerprint", ca->len ? ash_cert_fingerprint(ca->data, ca->len, text) : NULL,
-			 "credentials", credentials, "pending", lines_json(s->pending, s->n_pending), "blockers", lines_json(s->blockers, s->n_blockers));
+	return json_pack(
+		"{s:s, s:s?, s:o, s:o, s:o}", "mode", cli_security_mode_name(s->mode),
+		"ca_fingerprint", ca->len ? ash_cert_fingerprint(ca->data, ca->len, text) : NULL,
+		"credentials", credentials, "pending", lines_json(s->pending, s->n_pending),
+		"blockers", lines_json(s->blockers, s->n_blockers));
 }
 
 static void print_lines(FILE *out, const char *title, const json_t *lines)
@@ -150,7 +166,8 @@ static int report(const struct cli_args *a, struct ash_error err, bool with_hold
 	if (with_holders && json_array_size(json_object_get(value, "credentials")))
 		cli_table(a->out, json_object_get(value, "credentials"), credential_cols);
 	print_lines(a->out, "Pending:", json_object_get(value, "pending"));
-	print_lines(a->out, "Before `ashlar security enforce`:", json_object_get(value, "blockers"));
+	print_lines(a->out,
+		    "Before `ashlar security enforce`:", json_object_get(value, "blockers"));
 	json_decref(value);
 	return cli_written(a);
 }
@@ -169,7 +186,8 @@ static int enable(const struct cli_args *a)
 
 static int enforce(const struct cli_args *a)
 {
-	return report(a, set_mode(a, PB__SECURITY_MODE__SECURITY_ENFORCED, cli_given(a, "force")), false);
+	return report(a, set_mode(a, PB__SECURITY_MODE__SECURITY_ENFORCED, cli_given(a, "force")),
+		      false);
 }
 
 static int relax(const struct cli_args *a)
@@ -207,10 +225,15 @@ static int revoke_holder(const struct cli_args *a)
 	return change_and_wait(a, &change);
 }
 
-#define NO_WAIT .name = "no-wait", .type = CLI_FLAG, .help = "return before every node has confirmed"
+#define NO_WAIT                                                                                    \
+	.name = "no-wait", .type = CLI_FLAG, .help = "return before every node has confirmed"
 
 static const struct cli_opt enable_opts[] = {
-	{.name = "fingerprint", .type = CLI_TEXT, .arg = "SHA256", .many = true, .help = "expected certificate of an MDM, from its log; once per MDM"},
+	{.name = "fingerprint",
+	 .type = CLI_TEXT,
+	 .arg = "SHA256",
+	 .many = true,
+	 .help = "expected certificate of an MDM, from its log; once per MDM"},
 	{0},
 };
 
@@ -233,19 +256,28 @@ static const struct cli_opt revoke_opts[] = {
 };
 
 const struct cli_verb cli_security_verbs[] = {
-	{"security", "status", "Show the security mode and enrolled holders", NULL, "ashlar security status", NULL, status, NULL},
+	{"security", "status", "Show the security mode and enrolled holders", NULL,
+	 "ashlar security status", NULL, status, NULL},
 	{"security", "enable", "Create the cluster CA and enter permissive mode",
-	 "Every MDM must be running. Nodes without credentials keep working. Safe to repeat.", "ashlar security enable", enable_opts, enable, NULL},
+	 "Every MDM must be running. Nodes without credentials keep working. Safe to repeat.",
+	 "ashlar security enable", enable_opts, enable, NULL},
 	{"security", "enforce", "Refuse everybody without credentials",
-	 "Fails while that would lock out a node or a recent caller, and names them.", "ashlar security enforce", enforce_opts, enforce, NULL},
-	{"security", "relax", "Return from enforced to permissive mode", NULL, "ashlar security relax", NULL, relax, NULL},
+	 "Fails while that would lock out a node or a recent caller, and names them.",
+	 "ashlar security enforce", enforce_opts, enforce, NULL},
+	{"security", "relax", "Return from enforced to permissive mode", NULL,
+	 "ashlar security relax", NULL, relax, NULL},
 	{"security", "rotate", "Replace the CA and the data-path secrets",
-	 "I/O continues. Unused join tokens become invalid, and users must log in again.", "ashlar security rotate --timeout 5m", rotate_opts, rotate, NULL},
+	 "I/O continues. Unused join tokens become invalid, and users must log in again.",
+	 "ashlar security rotate --timeout 5m", rotate_opts, rotate, NULL},
 	{"security", "revoke", "Revoke the credentials of a node or script",
-	 "Its sessions end. To return, it needs a new token that names it.", "ashlar security revoke --kind sdc --name host5", revoke_opts, revoke_holder, NULL},
+	 "Its sessions end. To return, it needs a new token that names it.",
+	 "ashlar security revoke --kind sdc --name host5", revoke_opts, revoke_holder, NULL},
 	{"security", "join", "Enrol this host with a join token",
-	 "For clients that are not running yet, and for scripts. Daemons enrol themselves.", "ashlar security join --kind sdc", cli_join_opts, cli_security_join, NULL},
+	 "For clients that are not running yet, and for scripts. Daemons enrol themselves.",
+	 "ashlar security join --kind sdc", cli_join_opts, cli_security_join, NULL},
 	{"security", "issue", "Write a credentials file for a script",
-	 "Use it with ASHLAR_CREDENTIALS=FILE. Earlier credentials of that name are revoked.", "ashlar security issue --name nagios --role Monitor --out nagios.pem", cli_issue_opts, cli_security_issue, NULL},
+	 "Use it with ASHLAR_CREDENTIALS=FILE. Earlier credentials of that name are revoked.",
+	 "ashlar security issue --name nagios --role Monitor --out nagios.pem", cli_issue_opts,
+	 cli_security_issue, NULL},
 	{0},
 };

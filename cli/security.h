@@ -6,7 +6,8 @@
 #include "cli/cli.h"
 
 /* Choices in the order of enum ash_identity_kind, from ASH_ID_MDM. */
-#define CLI_KIND(text) .name = "kind", .type = CLI_CHOICE, .choices = "mdm|sds|sdc|gateway|script", .help = (text)
+#define CLI_KIND(text)                                                                             \
+	.name = "kind", .type = CLI_CHOICE, .choices = "mdm|sds|sdc|gateway|script", .help = (text)
 
 extern const struct cli_verb cli_security_verbs[], cli_token_verbs[];
 

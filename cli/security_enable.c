@@ -32,9 +32,14 @@ static struct ash_error fetch_pin(const struct cli_args *a, const Pb__MdmMember 
 		ash_error_wrap(&err, "MDM \"%s\" must be running: ", m->name);
 		return err;
 	}
-	if (reply->r_case != PB__REPLY__R_HELLO || ash_der_set(&pin->certificate, reply->hello->certificate.data, reply->hello->certificate.len) ||
+	if (reply->r_case != PB__REPLY__R_HELLO ||
+	    ash_der_set(&pin->certificate, reply->hello->certificate.data,
+			reply->hello->certificate.len) ||
 	    ash_cert_identity(&pin->certificate, &pin->identity))
-		err = ash_error_make(ASH_E_UNSUPPORTED, "MDM \"%s\" offers no certificate; update it, then run `ashlar system upgrade`", m->name);
+		err = ash_error_make(
+			ASH_E_UNSUPPORTED,
+			"MDM \"%s\" offers no certificate; update it, then run `ashlar system upgrade`",
+			m->name);
 	pb__reply__free_unpacked(reply, NULL);
 	pb__credential__init(&pin->credential);
 	pin->credential.kind = ASH_ID_MDM;
@@ -43,13 +48,15 @@ static struct ash_error fetch_pin(const struct cli_args *a, const Pb__MdmMember 
 	pin->credential.uuid = (ProtobufCBinaryData){16, pin->identity.uuid};
 	pin->credential.attached = true;
 	pb__authority__init(&pin->authority);
-	pin->authority.certificate = (ProtobufCBinaryData){pin->certificate.bytes, pin->certificate.data};
+	pin->authority.certificate =
+		(ProtobufCBinaryData){pin->certificate.bytes, pin->certificate.data};
 	return err;
 }
 
 static struct ash_error check_pin(const struct cli_args *a, const struct pin *pin)
 {
-	const struct cli_value *expected = cli_has(a, "fingerprint") ? cli_value(a, "fingerprint") : NULL;
+	const struct cli_value *expected =
+		cli_has(a, "fingerprint") ? cli_value(a, "fingerprint") : NULL;
 	char text[ASH_FINGERPRINT_TEXT];
 
 	if (!expected || !expected->count)
@@ -58,7 +65,10 @@ static struct ash_error check_pin(const struct cli_args *a, const struct pin *pi
 	for (size_t i = 0; i < expected->count; i++)
 		if (!strcasecmp(expected->list[i], text))
 			return ash_error_ok();
-	return ash_error_make(ASH_E_DENIED, "MDM \"%s\" presented %s, which no --fingerprint matches; compare the last event=security_open in its log", pin->credential.name, text);
+	return ash_error_make(
+		ASH_E_DENIED,
+		"MDM \"%s\" presented %s, which no --fingerprint matches; compare the last event=security_open in its log",
+		pin->credential.name, text);
 }
 
 static struct ash_error pin_members(const struct cli_args *a, const Pb__Map *map)

@@ -13,7 +13,8 @@
 #define ID_BYTES 4
 #define DAY_S 86400ull
 #define ISSUE_TTL_S 600
-#define ROLE .name = "role", .type = CLI_CHOICE, .choices = ASH_USER_ROLE_CHOICES, .help = "of a script"
+#define ROLE                                                                                       \
+	.name = "role", .type = CLI_CHOICE, .choices = ASH_USER_ROLE_CHOICES, .help = "of a script"
 
 static enum ash_identity_kind kind_of(const struct cli_args *a)
 {
@@ -21,7 +22,8 @@ static enum ash_identity_kind kind_of(const struct cli_args *a)
 }
 
 /* Completes @terms from --name and --role. Only the hash of the secret leaves this process. */
-static struct ash_error mint(const struct cli_args *a, Pb__JoinToken terms, uint64_t ttl_s, struct ash_token *token)
+static struct ash_error mint(const struct cli_args *a, Pb__JoinToken terms, uint64_t ttl_s,
+			     struct ash_token *token)
 {
 	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
 	uint8_t hash[ASH_DIGEST_BYTES];
@@ -35,9 +37,12 @@ static struct ash_error mint(const struct cli_args *a, Pb__JoinToken terms, uint
 	s = reply->security;
 	ash_cert_fingerprint(s->ca_certificate.data, s->ca_certificate.len, token->ca_fingerprint);
 	for (size_t i = 0; i < s->n_mdm_addresses; i++)
-		snprintf(token->mdms + strlen(token->mdms), sizeof(token->mdms) - strlen(token->mdms), "%s%s", i ? "," : "", s->mdm_addresses[i]);
+		snprintf(token->mdms + strlen(token->mdms),
+			 sizeof(token->mdms) - strlen(token->mdms), "%s%s", i ? "," : "",
+			 s->mdm_addresses[i]);
 	if (s->mode && s->phase == PB__TRUST_PHASE__TRUST_ACCEPT && cli_has(a, "ttl"))
-		cli_line(stderr, "ashlar: ", "a CA rotation is in progress; this token is valid only until it ends");
+		cli_line(stderr, "ashlar: ",
+			 "a CA rotation is in progress; this token is valid only until it ends");
 	pb__reply__free_unpacked(reply, NULL);
 	ash_crypto_random(token->secret, sizeof(token->secret));
 	ash_crypto_sha256(token->secret, sizeof(token->secret), hash);
@@ -67,7 +72,9 @@ static int create(const struct cli_args *a)
 	ash_token_format(&token, text);
 	ash_crypto_sha256(token.secret, sizeof(token.secret), hash);
 	if (a->json)
-		return cli_show_json(a, json_pack("{s:s, s:o}", "id", ash_hex_format(hash, ID_BYTES, id), "token", cli_json_text(text)));
+		return cli_show_json(a, json_pack("{s:s, s:o}", "id",
+						  ash_hex_format(hash, ID_BYTES, id), "token",
+						  cli_json_text(text)));
 	cli_line(a->out, "", text);
 	return cli_written(a);
 }
@@ -81,15 +88,20 @@ static json_t *token_json(const Pb__JoinToken *t)
 	if (gmtime_r(&when, &tm))
 		strftime(expires, sizeof(expires), "%Y-%m-%dT%H:%M:%SZ", &tm);
 	ash_hex_format(t->hash.data, t->hash.len < ID_BYTES ? 0 : ID_BYTES, id);
-	return json_pack("{s:s, s:s, s:o, s:s?, s:b, s:o, s:s}", "id", id, "kind", ash_identity_kind_name(t->kind), "name", *t->name ? cli_json_text(t->name) : json_null(),
-			 "role", t->role ? ash_role_name(t->role) : NULL, "adopt", t->adopt, "uses_left", cli_json_number(t->uses_left), "expires", expires);
+	return json_pack("{s:s, s:s, s:o, s:s?, s:b, s:o, s:s}", "id", id, "kind",
+			 ash_identity_kind_name(t->kind), "name",
+			 *t->name ? cli_json_text(t->name) : json_null(), "role",
+			 t->role ? ash_role_name(t->role) : NULL, "adopt", t->adopt, "uses_left",
+			 cli_json_number(t->uses_left), "expires", expires);
 }
 
 static int list(const struct cli_args *a)
 {
 	static const struct cli_col cols[] = {
-		{"ID", "id", CLI_COL_TEXT}, {"KIND", "kind", CLI_COL_TEXT}, {"NAME", "name", CLI_COL_TEXT}, {"ROLE", "role", CLI_COL_TEXT},
-		{"ADOPT", "adopt", CLI_COL_FLAG}, {"USES LEFT", "uses_left", CLI_COL_NUMBER}, {"EXPIRES", "expires", CLI_COL_TEXT}, {0},
+		{"ID", "id", CLI_COL_TEXT},	      {"KIND", "kind", CLI_COL_TEXT},
+		{"NAME", "name", CLI_COL_TEXT},	      {"ROLE", "role", CLI_COL_TEXT},
+		{"ADOPT", "adopt", CLI_COL_FLAG},     {"USES LEFT", "uses_left", CLI_COL_NUMBER},
+		{"EXPIRES", "expires", CLI_COL_TEXT}, {0},
 	};
 	struct ash_error err;
 	Pb__Reply *reply = cli_security_status(a, &err);
@@ -106,7 +118,8 @@ static int list(const struct cli_args *a)
 
 static int delete_token(const struct cli_args *a)
 {
-	struct ash_error err = ash_error_make(ASH_E_USAGE, "--id takes the 8 hexadecimal digits shown by `ashlar token list`");
+	struct ash_error err = ash_error_make(
+		ASH_E_USAGE, "--id takes the 8 hexadecimal digits shown by `ashlar token list`");
 	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
 	Pb__JoinToken which = PB__JOIN_TOKEN__INIT;
 	const Pb__Reply done = PB__REPLY__INIT;
@@ -133,10 +146,15 @@ static void init_holder(const struct cli_args *a, enum ash_identity_kind kind, s
 	snprintf(h->path, sizeof(h->path), "%s", cli_text(a, "out"));
 }
 
-static int enrol(const struct cli_args *a, const struct ash_holder *h, const struct ash_token *token)
+static int enrol(const struct cli_args *a, const struct ash_holder *h,
+		 const struct ash_token *token)
 {
 	static const struct cli_col cols[] = {
-		{"Kind", "kind", CLI_COL_TEXT}, {"Name", "name", CLI_COL_TEXT}, {"GUID", "guid", CLI_COL_TEXT}, {"Credentials", "path", CLI_COL_TEXT}, {0},
+		{"Kind", "kind", CLI_COL_TEXT},
+		{"Name", "name", CLI_COL_TEXT},
+		{"GUID", "guid", CLI_COL_TEXT},
+		{"Credentials", "path", CLI_COL_TEXT},
+		{0},
 	};
 	struct ash_error err = ash_error_ok();
 	char guid[ASH_UUID_TEXT];
@@ -150,8 +168,11 @@ static int enrol(const struct cli_args *a, const struct ash_holder *h, const str
 	c = ash_failed(&err) ? NULL : ash_holder_load(h, &err);
 	if (!c)
 		return cli_fail(a, &err);
-	value = json_pack("{s:s, s:o, s:s?, s:o}", "kind", ash_identity_kind_name(c->identity.kind), "name", cli_json_text(c->identity.name),
-			  "guid", c->identity.kind == ASH_ID_SDC ? ash_uuid_format(c->identity.uuid, guid) : NULL, "path", cli_json_text(h->path));
+	value = json_pack("{s:s, s:o, s:s?, s:o}", "kind", ash_identity_kind_name(c->identity.kind),
+			  "name", cli_json_text(c->identity.name), "guid",
+			  c->identity.kind == ASH_ID_SDC ? ash_uuid_format(c->identity.uuid, guid)
+							 : NULL,
+			  "path", cli_json_text(h->path));
 	ash_credentials_free(c);
 	return cli_show_object(a, value, cols);
 }
@@ -184,10 +205,13 @@ static struct ash_error find_guid(const struct cli_args *a, struct ash_holder *h
 	return ash_error_ok();
 }
 
-static struct ash_error prepare_join(const struct cli_args *a, struct ash_holder *h, struct ash_token *token)
+static struct ash_error prepare_join(const struct cli_args *a, struct ash_holder *h,
+				     struct ash_token *token)
 {
 	const char *file = cli_text(a, "token-file");
-	struct ash_error err = *file ? ash_token_load(strcmp(file, "-") != 0 ? file : "/dev/stdin", token) : ash_error_ok();
+	struct ash_error err =
+		*file ? ash_token_load(strcmp(file, "-") != 0 ? file : "/dev/stdin", token)
+		      : ash_error_ok();
 	enum ash_identity_kind kind = kind_of(a) ? kind_of(a) : token->kind;
 
 	if (ash_failed(&err))
@@ -195,12 +219,16 @@ static struct ash_error prepare_join(const struct cli_args *a, struct ash_holder
 	if (!kind)
 		return ash_error_make(ASH_E_USAGE, "give --token-file or --kind");
 	if (kind == ASH_ID_MDM || kind == ASH_ID_SDS)
-		return ash_error_make(ASH_E_USAGE, "this daemon enrols itself; put the token in /etc/ashlar/%s.token", ash_identity_kind_name(kind));
+		return ash_error_make(
+			ASH_E_USAGE,
+			"this daemon enrols itself; put the token in /etc/ashlar/%s.token",
+			ash_identity_kind_name(kind));
 	init_holder(a, kind, h);
 	if (cli_given(a, "state-dir"))
 		snprintf(h->state_dir, sizeof(h->state_dir), "%s", cli_text(a, "state-dir"));
 	else if (kind != ASH_ID_SCRIPT)
-		snprintf(h->state_dir, sizeof(h->state_dir), "/var/lib/ashlar/%s", ash_identity_kind_name(kind));
+		snprintf(h->state_dir, sizeof(h->state_dir), "/var/lib/ashlar/%s",
+			 ash_identity_kind_name(kind));
 	if (!*h->path && *h->state_dir)
 		snprintf(h->path, sizeof(h->path), "%.4000s/" ASH_CREDENTIALS_FILE, h->state_dir);
 	if (!*h->path && !ash_credentials_user_path(h->path, sizeof(h->path)))
@@ -220,18 +248,34 @@ int cli_security_join(const struct cli_args *a)
 }
 
 const struct cli_opt cli_join_opts[] = {
-	{.name = "token-file", .type = CLI_TEXT, .arg = "FILE", .help = "- for standard input (default: /etc/ashlar/KIND.token)"},
+	{.name = "token-file",
+	 .type = CLI_TEXT,
+	 .arg = "FILE",
+	 .help = "- for standard input (default: /etc/ashlar/KIND.token)"},
 	{CLI_KIND("default: the token's")},
-	{.name = "state-dir", .type = CLI_TEXT, .arg = "DIR", .help = "of the node (default: /var/lib/ashlar/KIND)"},
-	{.name = "guid", .type = CLI_GUID, .arg = "GUID", .help = "of an SDC (default: this host's, else the token's SDC)"},
-	{.name = "out", .type = CLI_TEXT, .arg = "FILE", .help = "write the credentials here instead"},
+	{.name = "state-dir",
+	 .type = CLI_TEXT,
+	 .arg = "DIR",
+	 .help = "of the node (default: /var/lib/ashlar/KIND)"},
+	{.name = "guid",
+	 .type = CLI_GUID,
+	 .arg = "GUID",
+	 .help = "of an SDC (default: this host's, else the token's SDC)"},
+	{.name = "out",
+	 .type = CLI_TEXT,
+	 .arg = "FILE",
+	 .help = "write the credentials here instead"},
 	{0},
 };
 
 const struct cli_opt cli_issue_opts[] = {
 	{CLI_NEW_NAME("of the script, as shown in the audit log")},
 	{ROLE, .required = true},
-	{.name = "out", .type = CLI_TEXT, .arg = "FILE", .help = "credentials file", .required = true},
+	{.name = "out",
+	 .type = CLI_TEXT,
+	 .arg = "FILE",
+	 .help = "credentials file",
+	 .required = true},
 	{0},
 };
 
@@ -239,22 +283,41 @@ static const struct cli_opt create_opts[] = {
 	{CLI_KIND("what it enrols"), .required = true},
 	{CLI_NAME_OPT("name", "the holder; without it, any new SDS or SDC")},
 	{ROLE},
-	{.name = "uses", .type = CLI_NUMBER, .arg = "N", .min = 1, .max = 65536, .help = "number of nodes that it enrols (default 1)"},
-	{.name = "ttl", .type = CLI_NUMBER, .arg = "SECONDS", .min = 1, .max = 366 * DAY_S, .help = "lifetime (default 24h)"},
-	{.name = "adopt", .type = CLI_FLAG, .help = "in permissive mode, also existing nodes that never enrolled"},
+	{.name = "uses",
+	 .type = CLI_NUMBER,
+	 .arg = "N",
+	 .min = 1,
+	 .max = 65536,
+	 .help = "number of nodes that it enrols (default 1)"},
+	{.name = "ttl",
+	 .type = CLI_NUMBER,
+	 .arg = "SECONDS",
+	 .min = 1,
+	 .max = 366 * DAY_S,
+	 .help = "lifetime (default 24h)"},
+	{.name = "adopt",
+	 .type = CLI_FLAG,
+	 .help = "in permissive mode, also existing nodes that never enrolled"},
 	{0},
 };
 
 static const struct cli_opt delete_opts[] = {
-	{.name = "id", .type = CLI_TEXT, .arg = "ID", .help = "from `ashlar token list`", .required = true, .bare = true},
+	{.name = "id",
+	 .type = CLI_TEXT,
+	 .arg = "ID",
+	 .help = "from `ashlar token list`",
+	 .required = true,
+	 .bare = true},
 	{0},
 };
 
 const struct cli_verb cli_token_verbs[] = {
 	{"token", "create", "Print a join token for a node or script",
 	 "Put it in /etc/ashlar/KIND.token on the node, readable only by the user ashlar.\n"
-	 "The daemon enrols itself, without a restart.", "ashlar token create --kind sds --name sds5", create_opts, create, NULL},
+	 "The daemon enrols itself, without a restart.",
+	 "ashlar token create --kind sds --name sds5", create_opts, create, NULL},
 	{"token", "list", "List usable join tokens", NULL, "ashlar token list", NULL, list, NULL},
-	{"token", "delete", "Invalidate a join token", NULL, "ashlar token delete --id 5f0c2a91", delete_opts, delete_token, NULL},
+	{"token", "delete", "Invalidate a join token", NULL, "ashlar token delete --id 5f0c2a91",
+	 delete_opts, delete_token, NULL},
 	{0},
 };

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <poll.h>
 #include <stdio.h>
 #include <sys/file.h>
 
@@ -125,7 +126,7 @@ static struct ash_error lock(const struct ash_holder *h, int *fd)
 		if (ms > h->timeout_ms)
 			return ash_error_make(ASH_E_IN_USE, "another process is updating %.300s",
 					      h->path);
-		usleep(LOCK_RETRY_MS * 1000);
+		poll(NULL, 0, LOCK_RETRY_MS);
 	}
 	return ash_error_ok();
 }

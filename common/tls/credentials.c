@@ -27,9 +27,9 @@ struct ash_credentials *ash_credentials_self_signed(const struct ash_identity *s
 
 struct ash_credentials *ash_credentials_generate(void)
 {
-	static const struct ash_identity placeholder = {.kind = ASH_ID_USER, .name = "pending"};
+	static const struct ash_identity provisional = {.kind = ASH_ID_USER, .name = "pending"};
 
-	return ash_credentials_self_signed(&placeholder);
+	return ash_credentials_self_signed(&provisional);
 }
 
 struct ash_credentials *ash_credentials_copy(const struct ash_credentials *c)

@@ -33,7 +33,7 @@ struct ash_credentials {
 	size_t revoked_count;
 };
 
-/* A new key that trusts nobody, self-signed as @subject or under a placeholder name. */
+/* A new key that trusts nobody, self-signed as @subject or under a provisional name. */
 struct ash_credentials *ash_credentials_self_signed(const struct ash_identity *subject);
 struct ash_credentials *ash_credentials_generate(void);
 struct ash_credentials *ash_credentials_copy(const struct ash_credentials *c);

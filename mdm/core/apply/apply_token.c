@@ -108,8 +108,7 @@ struct ash_error mdm_token_admits(const struct mdm_state *st, const Pb__Credenti
 
 	if (!token || !token->uses_left)
 		return ash_error_make(
-			ASH_E_DENIED,
-			"the join token %s; get a new one with `ashlar token create`",
+			ASH_E_DENIED, "the join token %s; get a new one with `ashlar token create`",
 			token ? "has already been used" : "is unknown, expired or deleted");
 	if (token->kind != c->kind)
 		return ash_error_make(

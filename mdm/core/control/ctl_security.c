@@ -39,8 +39,7 @@ static bool is_awaited(const struct mdm_state *st, const Pb__Credential *c)
 	if (c->kind != ASH_ID_MDM && sec->phase != PB__TRUST_PHASE__TRUST_ACCEPT)
 		return false;
 	return sec->forced_rotation != sec->rotations ||
-	       (c->kind == ASH_ID_SDS && obj &&
-		((const Pb__Sds *)obj)->up);
+	       (c->kind == ASH_ID_SDS && obj && ((const Pb__Sds *)obj)->up);
 }
 
 size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *status)

@@ -250,7 +250,7 @@ static void test_hints_in_a_ring(void **state)
 	world_init(&w);
 	lead(&w, -1);
 	for (int i = 0; i < MDMS; i++)
-		snprintf(w.mdm[i].hint, sizeof(w.mdm[i].hint), "%s", w.mdm[(i + 1) % MDMS].address);
+		memmove(w.mdm[i].hint, w.mdm[(i + 1) % MDMS].address, sizeof(w.mdm[i].address));
 	ask(&w, &a, 500);
 	UNTIL(&w, a.came);
 	assert_int_equal(a.result, -ETIMEDOUT);

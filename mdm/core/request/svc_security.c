@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/request/security.h"
 
 #define TOKEN_TTL_MAX_MS (366 * 86400000ull)
@@ -32,7 +33,8 @@ static void list_unenrolled(const struct mdm_state *st, Pb__SecurityStatus *stat
 			mdm_security_note(&status->blockers, &status->n_blockers,
 					  "sds \"%s\" is not enrolled", sds->name);
 	MDM_EACH(st, PB__KIND__KIND_SDC, Pb__Sdc, sdc)
-		if (!is_enrolled(st, ASH_ID_SDC, &sdc->guid) && is_mapped(st, sdc->id))
+		if (!is_enrolled(st, ASH_ID_SDC, &sdc->guid) && is_mapped(st, sdc->id) &&
+		    !mdm_sdc_is_excepted(st, sdc->id))
 			mdm_security_note(&status->blockers, &status->n_blockers,
 					  "sdc \"%s\" has mapped volumes and is not enrolled",
 					  sdc->name);
@@ -84,6 +86,7 @@ static Pb__SecurityStatus *collect_status(struct mdm_service *svc)
 				  "the new CA is being distributed");
 	if (status->mode == PB__SECURITY_MODE__SECURITY_PERMISSIVE)
 		list_unenrolled(svc->st, status);
+	access_security_status(svc, status);
 	return status;
 }
 

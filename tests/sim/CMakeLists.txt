@@ -17,6 +17,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
     load_io.c load_open.c change.c faults.c fault_sds.c fault_report.c fault_net.c fault_disk.c fault_meta.c
     fault_roles.c fleet.c loss.c multipath.c upkeep.c policy.c room.c checks.c)
   target_sources(ashlar-sim PRIVATE fault_rot.c integrity.c)
+  target_sources(ashlar-sim PRIVATE image.c snapshots.c snapshot_reader.c snapshot_restore.c)
   target_link_libraries(ashlar-sim PRIVATE
     ashlar_simworld ashlar_mdm_core ashlar_sds_core ashlar_sdc_core ashlar_map ashlar_proto)
 
@@ -35,6 +36,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_link_cut unit 600 --runs 6 --jobs 2 --scenario link_cut)
   # Clocks of data servers stand still: in each seed, with two clients at least that share volumes.
   sim_test(sim_vm_pause unit 600 --runs 30 --jobs 2 --scenario vm_pause)
+  sim_test(sim_snapshots unit 600 --runs 8 --jobs 2 --scenario snapshots,mdm_loss,all_power,sds_crash)
   sim_test(sim_deterministic unit 600 --runs 6 --jobs 2 --twice)
   sim_test(sim_long slow 3600 --runs 1000 --jobs 2 --all-hit)
   # What is planted must be found, and by the right check.

@@ -11,6 +11,7 @@
 
 enum step {
 	IDLE,
+	LOCKED,
 	UNMAP,	/* take it from the client */
 	FENCED, /* until the MDM says that nothing of that client can be on its way */
 	CLOSED, /* until the client has closed it */
@@ -321,6 +322,7 @@ static void on_next(struct sim_event *event)
 			x->step = IDLE;
 		break;
 	case IDLE:
+	case LOCKED:
 		break;
 	}
 	if (wait)
@@ -417,6 +419,19 @@ void change_twin(struct change *x)
 	load_twin_comes(x->load, x->v);
 	x->step = TWIN;
 	sim_in(w, &x->next, 50 * SIM_MS + sim_below(w, 4 * SIM_S));
+}
+
+bool change_lock(struct change *x)
+{
+	if (x->step != IDLE)
+		return false;
+	x->step = LOCKED;
+	return true;
+}
+
+void change_unlock(struct change *x)
+{
+	x->step = IDLE;
 }
 
 bool change_idle(const struct change *x)

@@ -20,6 +20,9 @@ void change_resize(struct change *x);
 void change_replace(struct change *x);
 /* A client is taken for dead, and started anew elsewhere, while it lives on. */
 void change_twin(struct change *x);
+/* Keeps these changes out while another module changes a volume. Return: false if one is active. */
+bool change_lock(struct change *x);
+void change_unlock(struct change *x);
 bool change_idle(const struct change *x);
 
 #endif

@@ -406,6 +406,7 @@ static void check_block(struct checks *k, unsigned v, uint64_t chunk, unsigned b
 	if (first->status && other->status)
 		return; /* neither can be read: what they hold does not matter */
 	if (!memcmp(a, o, 4096) &&
+	    (first->state[b] == ASH_BLK_INHERIT) == (other->state[b] == ASH_BLK_INHERIT) &&
 	    (first->state[b] == ASH_BLK_BAD) == (other->state[b] == ASH_BLK_BAD))
 		return;
 	/* Damage may make a replica unreadable, but never readable and different. */
@@ -454,8 +455,8 @@ static bool nowhere(struct sim_cluster *c, const struct ash_row *row, uint64_t n
 	return true;
 }
 
-static void compare_chunk(struct checks *k, unsigned v, uint64_t chunk, struct copy *copy,
-			  unsigned block, unsigned blocks)
+static void compare_chunk(struct checks *k, unsigned v, uint64_t layer, uint64_t chunk,
+			  struct copy *copy, unsigned block, unsigned blocks)
 {
 	struct sim_cluster *c = k->c;
 	struct ash_map_pool *pool;
@@ -467,7 +468,7 @@ static void compare_chunk(struct checks *k, unsigned v, uint64_t chunk, struct c
 	if (ash_map_locate(c->map, c->volume_node[v], chunk, &pool, &pg))
 		return;
 	row = &pool->rows[pg];
-	if (nowhere(c, row, c->volume_node[v], chunk))
+	if (nowhere(c, row, layer, chunk))
 		return;
 	for (unsigned i = 0; i < row->replicas; i++) {
 		struct sim_sds *s = sim_sds_of_device(c, row->replica[i].device, NULL);
@@ -476,7 +477,7 @@ static void compare_chunk(struct checks *k, unsigned v, uint64_t chunk, struct c
 			continue;
 		copy[n].left = &left;
 		device[n] = row->replica[i].device;
-		start_read(k, &copy[n], s, device[n], c->volume_node[v], chunk, block, blocks);
+		start_read(k, &copy[n], s, device[n], layer, chunk, block, blocks);
 		if (c->w->failed)
 			return;
 		n++;
@@ -487,7 +488,7 @@ static void compare_chunk(struct checks *k, unsigned v, uint64_t chunk, struct c
 		/* One bad block spoils the rest of an answer: ask for each block alone. */
 		if (copy[i].status && blocks > 1) {
 			for (unsigned b = block; b < block + blocks && !c->w->failed; b++)
-				compare_chunk(k, v, chunk, copy, b, 1);
+				compare_chunk(k, v, layer, chunk, copy, b, 1);
 			return;
 		}
 		if (copy[i].status && !load_is_damaged(k->load, v, chunk * 2048 + block * 8, 8))
@@ -501,6 +502,28 @@ static void compare_chunk(struct checks *k, unsigned v, uint64_t chunk, struct c
 			check_block(k, v, chunk, b, &copy[0], &copy[i], device[0], device[i]);
 }
 
+static void compare_layer(struct checks *k, unsigned v, uint64_t layer, struct copy *copy)
+{
+	for (uint64_t n = 0; n < k->c->shape.volume_bytes[v] >> 20 && !k->c->w->failed; n++)
+		compare_chunk(k, v, layer, n, copy, 0, ASH_CHUNK_BLOCKS);
+}
+
+static void compare_vtree(struct checks *k, unsigned v, struct copy *copy)
+{
+	const struct ash_map *map = k->c->map;
+	const struct ash_map_volume *vol = ash_map_volume_by_node(map, k->c->volume_node[v]);
+	uint64_t vtree = vol ? vol->vtree : 0, id = 0;
+	const struct ash_map_layer *layer;
+
+	if (vol && !ash_map_layer(map, vol->layer))
+		compare_layer(k, v, vol->node, copy);
+	while ((layer = ash_map_next_layer(map, id))) {
+		id = layer->id;
+		if (layer->vtree == vtree)
+			compare_layer(k, v, id, copy);
+	}
+}
+
 void checks_compare_copies(struct checks *k)
 {
 	struct sim_cluster *c = k->c;
@@ -509,8 +532,7 @@ void checks_compare_copies(struct checks *k)
 	for (unsigned i = 0; i < ASH_ROW_REPLICAS_MAX; i++)
 		copy[i].data = aligned_alloc(4096, ASH_CHUNK_BYTES);
 	for (unsigned v = 0; v < c->shape.volumes; v++)
-		for (uint64_t n = 0; n < c->shape.volume_bytes[v] >> 20 && !c->w->failed; n++)
-			compare_chunk(k, v, n, copy, 0, ASH_CHUNK_BLOCKS);
+		compare_vtree(k, v, copy);
 	for (unsigned i = 0; i < ASH_ROW_REPLICAS_MAX; i++)
 		free(copy[i].data);
 	free(copy);
@@ -538,7 +560,8 @@ static void check_store(struct checks *k, uint64_t device, const struct sds_stor
 		unsigned n = sds_store_scan(store, cursor, info, 64, &cursor);
 
 		for (unsigned i = 0; i < n; i++)
-			if (!ash_map_volume_by_node(k->c->map, info[i].node))
+			if (!ash_map_volume_by_node(k->c->map, info[i].node) &&
+			    !ash_map_layer(k->c->map, info[i].node))
 				sim_fail(k->c->w, "leftovers",
 					 "device %llu holds chunk %llu of node %llu, which was "
 					 "deleted",

@@ -64,6 +64,7 @@ static const struct {
 	[FAULT_SHRINK] = {"shrink", 10, 4},
 	[FAULT_MAINTAIN] = {"maintain", 14, 4},
 	[FAULT_TWIN] = {"twin", 10, 4},
+	[FAULT_SNAPSHOTS] = {"snapshots", 0, 0},
 	[FAULT_MDM_LOSS] = {"mdm_loss", 10, 14},
 };
 
@@ -555,6 +556,7 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 	f->checks = checks;
 	f->change = change;
 	f->opts = *opts;
+	f->opts.kinds &= ~(1ull << FAULT_SNAPSHOTS);
 	if (!has_sparse(f))
 		f->opts.kinds &= ~(1ull << FAULT_FULL_POOL | 1ull << FAULT_DRAIN_POOL);
 	if (!c->shape.vms)
@@ -607,6 +609,12 @@ void faults_free(struct faults *f)
 	f->c->row_watch[1] = (struct sim_row_watch){0};
 	free(f->revived);
 	free(f);
+}
+
+void faults_hasten(struct faults *f, uint64_t ns)
+{
+	if (f->left)
+		sim_in(f->c->w, &f->next, ns);
 }
 
 bool faults_over(const struct faults *f)

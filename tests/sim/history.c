@@ -599,6 +599,58 @@ void hist_end(struct history *h, struct hist_op *op, int status, const uint8_t *
 		hist_opened(h, op->client, op->volume); /* the client has been told */
 }
 
+/* ------------------------------------------------------------ snapshots */
+
+void hist_each_value(const struct history *h, unsigned volume,
+		     void (*fn)(void *arg, uint64_t lba, const struct hist_value *value), void *arg)
+{
+	const struct volume *vol = &h->volume[volume];
+
+	for (uint64_t k = 0; k < vol->sectors; k++)
+		for (const struct value *v = vol->sector[k]; v; v = v->next) {
+			struct hist_value value = {v->zero ? 0 : v->id, v->start, NEVER};
+
+			for (const struct value *o = vol->sector[k]; o; o = o->next)
+				if (o != v && in_place(v) < o->s && o->f < value.before)
+					value.before = o->f;
+			fn(arg, k, &value);
+		}
+}
+
+uint64_t hist_write_of(const struct history *h, unsigned volume, uint64_t lba, const uint8_t *data)
+{
+	const uint64_t *word = (const void *)data;
+
+	if (is_zero(word))
+		return 0;
+	return is_whole(h, volume, lba, word) ? word[1] : UINT64_MAX;
+}
+
+/* Like failed writes whose deadline has passed: the first read decides among them. */
+void hist_restore(struct history *h, unsigned volume, uint64_t lba, const struct hist_value *values,
+		  unsigned count)
+{
+	struct volume *vol = &h->volume[volume];
+	struct value *v;
+
+	while ((v = vol->sector[lba])) {
+		vol->sector[lba] = v->next;
+		value_free(h, v);
+	}
+	for (unsigned i = 0; i < count; i++) {
+		if (find(vol, lba, values[i].write))
+			continue;
+		v = value_new(h);
+		v->id = values[i].write;
+		v->zero = !v->id;
+		v->ended = v->fua = true;
+		v->f = v->seen = NEVER;
+		v->deadline = h->clock - 1;
+		v->next = vol->sector[lba];
+		vol->sector[lba] = v;
+	}
+}
+
 /* ------------------------------------------------------------ deaths */
 
 void hist_client_died(struct history *h, unsigned client)

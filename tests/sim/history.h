@@ -82,6 +82,21 @@ uint64_t hist_losses(const struct history *h, unsigned volume);
  * vouches for what its client had written before: it is not lost. */
 void hist_lose_caches(struct history *h, unsigned volume, uint64_t lba, uint64_t sectors);
 
+/* For snapshots (image.h): a value, and the open interval in which it may have been current. */
+struct hist_value {
+	uint64_t write; /* 0: zeros */
+	uint64_t after, before;
+};
+/* In sector order. Sectors that nobody has touched have none. */
+void hist_each_value(const struct history *h, unsigned volume,
+		     void (*fn)(void *arg, uint64_t lba, const struct hist_value *value),
+		     void *arg);
+/* The write that a sector holds; 0: zeros; UINT64_MAX: nothing that was written there. */
+uint64_t hist_write_of(const struct history *h, unsigned volume, uint64_t lba, const uint8_t *data);
+/* The sector now holds one of @values, durably. The volume must have no I/O in flight. */
+void hist_restore(struct history *h, unsigned volume, uint64_t lba, const struct hist_value *values,
+		  unsigned count);
+
 /* Does the page look like client data? Where does it belong? */
 bool hist_recognise(const struct history *h, const uint8_t *sector, unsigned *ret_volume,
 		    uint64_t *ret_lba);

@@ -10,6 +10,7 @@
 #include "tests/sim/policy.h"
 #include "tests/sim/room.h"
 #include "tests/sim/scrub.h"
+#include "tests/sim/snapshots.h"
 
 #define AT_REST_WITHIN (120 * SIM_S)
 #define BALANCED_WITHIN (300 * SIM_S) /* devices that were accused often wait longest */
@@ -24,6 +25,7 @@ struct run {
 	struct loss *loss;
 	struct fleet *fleet;
 	struct upkeep *upkeep;
+	struct snapshots *snapshots; /* NULL: none in this seed */
 	uint64_t ops, kinds, calm_ns;
 	unsigned stopped;
 };
@@ -98,7 +100,7 @@ static bool at_rest(struct sim_cluster *c)
 		if (!c->sdc[i].p)
 			return false;
 	if (!change_idle(the_run->change) || ash_map_next_fence(c->map, 0) ||
-	    ash_map_next_tombstone(c->map, 0))
+	    ash_map_next_tombstone(c->map, 0) || !snapshots_idle(the_run->snapshots))
 		return false;
 	return load_idle(the_run->load) && load_open(the_run->load) && devices_known(c) &&
 	       sim_all_in_sync(c);
@@ -118,6 +120,8 @@ static void explain(struct run *r)
 	int n = 0;
 
 	text[0] = 0;
+	if (!snapshots_idle(r->snapshots))
+		n = snprintf(text, sizeof(text), " snapshots are busy");
 	for (uint32_t pg = 0; pg < sim_groups(c) && n < 300; pg++) {
 		const struct ash_row *row = sim_row(c, pg);
 
@@ -439,7 +443,13 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	r->upkeep = faults.upkeep = upkeep_new(r->c, r->checks);
 	if (!w->failed && opts->kinds & 1ull << FAULT_POLICY && sim_chance(w, 700))
 		policy_change(r->c);
+	if (!w->failed && opts->kinds & 1ull << FAULT_SNAPSHOTS &&
+	    (few_kinds(opts->kinds) || sim_chance(w, 600)))
+		r->snapshots = snapshots_new(r->c, r->load, r->change,
+					     opts->kinds & 1ull << FAULT_MDM_LOSS);
 	r->faults = faults_new(r->c, r->load, r->checks, r->change, &faults);
+	if (r->snapshots)
+		snapshots_start(r->snapshots, r->faults);
 	r->c->fabric.canary_repl = opts->canary == SIM_CANARY_REPL;
 	r->c->fabric.canary_queue = opts->canary == SIM_CANARY_QUEUE;
 }
@@ -456,6 +466,7 @@ static void work(struct run *r)
 		sim_fail(&r->w, "liveness", "the full pool is not drained within 100 s");
 	if (r->w.failed)
 		return;
+	snapshots_stop(r->snapshots);
 	faults_heal(r->faults);
 	load_pause(r->load, true);
 	end_maintenance(r);
@@ -473,6 +484,30 @@ static void work(struct run *r)
 	no_strays(r);
 }
 
+/* Snapshots have survived everything; without them each volume is down to one layer. */
+static void end_snapshots(struct run *r)
+{
+	const struct ash_map_volume *vol = NULL;
+
+	if (!r->snapshots || r->w.failed)
+		return;
+	snapshots_verify_all(r->snapshots);
+	rest(r);
+	if (r->w.failed)
+		return;
+	checks_compare_copies(r->checks);
+	snapshots_delete_all(r->snapshots);
+	even_out(r);
+	no_strays(r);
+	while ((vol = ash_map_next_volume(r->c->map, vol ? vol->id : 0))) {
+		const struct ash_map_layer *layer = ash_map_layer(r->c->map, vol->layer);
+
+		if (layer && layer->parent)
+			sim_fail(&r->w, "leftovers", "%s has several layers and no snapshot",
+				 vol->name);
+	}
+}
+
 bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)
 {
 	struct run *r = calloc(1, sizeof(*r));
@@ -486,6 +521,7 @@ bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)
 	r->kinds = opts->kinds;
 	begin(r, opts);
 	work(r);
+	end_snapshots(r);
 	read_everything(r);
 	if (!r->w.failed)
 		checks_compare_copies(r->checks);
@@ -524,6 +560,7 @@ bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)
 		sim_sdc_kill(&r->c->sdc[i]);
 	load_free(r->load);
 	sim_cluster_free(r->c);
+	snapshots_free(r->snapshots);
 	sim_world_done(&r->w);
 	free(r);
 	return true;

@@ -114,6 +114,14 @@ struct sim_slot {
 	X(resized)                                                                                 \
 	X(twin)                                                                                    \
 	X(volume_replaced)                                                                         \
+	X(snapshots)                                                                               \
+	X(snapshots_failed)                                                                        \
+	X(snapshots_deleted)                                                                       \
+	X(snapshots_verified)                                                                      \
+	X(snapshot_diffs)                                                                          \
+	X(merges)                                                                                  \
+	X(clones)                                                                                  \
+	X(reverts)                                                                                 \
 	X(mdm_unreachable)                                                                         \
 	X(mdm_failover)                                                                            \
 	X(proposal_lost)                                                                           \

@@ -13,6 +13,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM, ASH_GATE_SDC},
 	{ASH_GATE_SECURITY, "security", "authentication, roles and TLS",
 	 ASH_GATE_MDM | ASH_GATE_SDS, ASH_GATE_SDC},
+	{ASH_GATE_SNAPSHOTS, "snapshots", "snapshots, clones and undelete",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_LATENCY_TARGET, "latency-target", "the latency-target policy",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_RELOCATION, "relocation",

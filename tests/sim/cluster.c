@@ -194,7 +194,11 @@ static uint16_t draw_paths(struct sim_world *w, unsigned of_1000)
 
 static void sds_on_turn(void *owner)
 {
-	sds_turn(((struct sim_sds *)owner)->core);
+	struct sim_sds *s = owner;
+
+	sds_turn(s->core);
+	if (s->c->after_turn)
+		s->c->after_turn(s->c->after_turn_arg, s);
 }
 
 void sim_sds_start(struct sim_sds *s)

@@ -97,7 +97,9 @@ struct sim_cluster {
 		void (*changed)(void *arg, struct ash_map_pool *pool, uint32_t pg,
 				const struct ash_row *old);
 		void *arg;
-	} row_watch[2]; /* of the checks, of the faults */
+	} row_watch[2];					  /* of the checks, of the faults */
+	void (*after_turn)(void *arg, struct sim_sds *s); /* may be NULL */
+	void *after_turn_arg;
 };
 
 static inline unsigned sim_pool_of_disk(const struct sim_shape *shape, unsigned sds, unsigned disk)

@@ -613,8 +613,10 @@ void faults_free(struct faults *f)
 
 void faults_hasten(struct faults *f, uint64_t ns)
 {
-	if (f->left)
-		sim_in(f->c->w, &f->next, ns);
+	if (!f->opts.kinds || f->healed)
+		return;
+	f->left += !f->left;
+	sim_in(f->c->w, &f->next, ns);
 }
 
 bool faults_over(const struct faults *f)

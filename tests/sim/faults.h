@@ -80,7 +80,7 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 			  struct change *change, const struct fault_opts *opts);
 void faults_free(struct faults *f);
 bool faults_over(const struct faults *f); /* the last one was started */
-/* The next fault, if any is left, happens in @ns. */
+/* The next fault happens in @ns; it is an extra one if none is left. */
 void faults_hasten(struct faults *f, uint64_t ns);
 /* Ends what still lasts: everything but a lost SDS is started, healed, fast again. */
 void faults_heal(struct faults *f);

@@ -3,9 +3,11 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "sds/core/repair/repair.h"
 #include "tests/sim/snapshots_int.h"
 
 #define KEPT_BYTES (80ULL << 20) /* so that snapshots alone never fill a pool */
+#define AIMED_MAX 6
 #define PIN_CLIENT (HIST_CLIENTS - 1)
 
 struct snapshot *snapshots_pick(struct snapshots *x)
@@ -190,6 +192,33 @@ static bool create(struct snapshots *x)
 /* ------------------------------------------------------------ timing */
 
 /* Cuts and merges take milliseconds, so faults and late maps are aimed at them. */
+static void aim_fault(struct snapshots *x, unsigned of_1000, uint64_t within_ns)
+{
+	if (x->stopped || x->aimed == AIMED_MAX || !sim_chance(x->c->w, of_1000))
+		return;
+	x->aimed++;
+	faults_hasten(x->faults, sim_below(x->c->w, within_ns));
+}
+
+/* When a merge step has just begun a change; most often where it clears several layers. */
+static void after_turn(void *arg, struct sim_sds *s)
+{
+	const struct sds *core = s->core;
+
+	for (unsigned i = 0; core->repair->merges.runs && i < core->clients_made; i++) {
+		const struct sds_op *op = core->client_ops[i];
+
+		if (op->stage != OP_BEGUN || !op->changed || op->step_ns != core->port->turn_ns)
+			continue;
+		if (op->layer == op->target)
+			aim_fault(arg, 2, SIM_MS);
+		else if (op->layer == op->h.node)
+			aim_fault(arg, 15, 2 * SIM_MS);
+		else
+			aim_fault(arg, 300, 200 * SIM_US);
+	}
+}
+
 static void disturb(struct snapshots *x)
 {
 	struct sim_world *w = x->c->w;
@@ -198,8 +227,7 @@ static void disturb(struct snapshots *x)
 	if (s->ctl && sim_chance(w, 200))
 		sim_ctl_deafen(s->ctl,
 			       w->now + sim_below(w, (sim_chance(w, 100) ? 900 : 60) * SIM_MS));
-	if (sim_chance(w, 40))
-		faults_hasten(x->faults, sim_below(w, (sim_chance(w, 500) ? 3 : 40) * SIM_MS));
+	aim_fault(x, 25, (sim_chance(w, 500) ? 3 : 40) * SIM_MS);
 }
 
 static void committed(void *arg)
@@ -285,6 +313,8 @@ struct snapshots *snapshots_new(struct sim_cluster *c, struct load *load, struct
 void snapshots_start(struct snapshots *x, struct faults *faults)
 {
 	x->faults = faults;
+	x->c->after_turn = after_turn;
+	x->c->after_turn_arg = x;
 	sim_mdm_watch(x->c->mdm, committed, x);
 	sim_in(x->c->w, &x->next, x->gap_ns);
 }

@@ -53,6 +53,7 @@ struct snapshots {
 	struct snapshot snapshot[SNAPSHOTS_MAX];
 	struct cut_window window[GROUPS_MAX];
 	unsigned groups;
+	unsigned aimed;	     /* faults */
 	struct hist_op *pin; /* keeps the history from forgetting while a group is requested */
 	struct reader reader;
 	struct restore restore;

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: MIT
+/* Cases of the merge, the cut and DIFF that the simulator seldom reaches. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/sds/side.h"
+
+#define HEAD 30
+#define VTREE 40
+#define CUT 50
+#define BASE 60 /* the handle of a snapshot of the root */
+
+static void apply(struct side *x, Pb__Map *pb)
+{
+	struct ash_map_watch watch = pg_map_watch(&x->s);
+
+	pb->base_version = ash_map_version(x->s.map);
+	pb->version = pb->base_version + 1;
+	assert_int_equal(ash_map_apply(x->s.map, pb, &watch), 0);
+	snapshots_map_changed(&x->s);
+}
+
+static void wait_for_label(struct side *x)
+{
+	while (sds_store_label(x->dev.store)->durable_map_version < ash_map_version(x->s.map))
+		assert_true(simworld_step(&x->w));
+}
+
+/* The volume has a head on its root. Either a snapshot references the root, or they merge. */
+static void set_layers(struct side *x, bool merging)
+{
+	Pb__Layer root = PB__LAYER__INIT, head, *layers[] = {&root, &head};
+	Pb__Volume vol = PB__VOLUME__INIT, base, *vols[] = {&vol, &base};
+	Pb__Map pb = PB__MAP__INIT;
+
+	root.id = vol.id = vol.node = vol.layer = NODE;
+	root.pool = vol.pool = POOL;
+	root.vtree = vol.vtree = VTREE;
+	root.size = vol.size = 1ULL << 30;
+	root.version = vol.version = ash_map_version(x->s.map) + 1;
+	base = vol;
+	base.id = base.node = BASE;
+	head = root;
+	head.id = vol.layer = HEAD;
+	head.parent = NODE;
+	head.merge_into = merging ? NODE : 0;
+	head.merge_since = merging ? head.version : 0;
+	pb.layers = layers;
+	pb.n_layers = 2;
+	pb.volumes = vols;
+	pb.n_volumes = merging ? 1 : 2;
+	apply(x, &pb);
+}
+
+static void set_cut(struct side *x, Pb__CutPhase phase)
+{
+	Pb__CutMember member = PB__CUT_MEMBER__INIT, *members = &member;
+	Pb__Cut cut = PB__CUT__INIT, *cuts = &cut;
+	Pb__Map pb = PB__MAP__INIT;
+
+	member.volume = member.layer = NODE;
+	cut.id = CUT;
+	cut.phase = phase;
+	cut.version = ash_map_version(x->s.map) + 1;
+	cut.members = &members;
+	pb.cuts = &cuts;
+	cut.n_members = pb.n_cuts = 1;
+	apply(x, &pb);
+	cut_turn(&x->s);
+	flush_turn(&x->s);
+}
+
+static void stored(struct sds_store_op *op, int status)
+{
+	on_end(op->owner, status);
+}
+
+static void store(struct side *x, uint8_t kind, uint64_t layer, uint16_t first, uint16_t blocks)
+{
+	struct sds_store_op op = {.kind = kind,
+				  .node = layer,
+				  .chunk = CHUNK,
+				  .first_block = first,
+				  .blocks = blocks,
+				  .data = x->data,
+				  .crc = x->crc,
+				  .buf_index = -1,
+				  .done = stored,
+				  .owner = x};
+
+	fill(x, (uint8_t)layer);
+	sds_store_submit(x->dev.store, &op);
+	assert_int_equal(wait_for(x), 0);
+}
+
+/* A primary whose secondary is absent. */
+static struct side *start(struct wire *wire)
+{
+	struct side *x = side_new(0);
+
+	client_init(wire, x);
+	x->row.replica[1].state = ASH_REPLICA_ABSENT;
+	new_row(x, EPOCH);
+	return x;
+}
+
+static void stop(struct side *x)
+{
+	merge_free_all(&x->s);
+	cut_free_all(&x->s);
+	ash_iostat_done(&x->s.iostat.deltas);
+	side_free(x);
+}
+
+static bool merge(struct side *x)
+{
+	wait_for_label(x);
+	x->s.ticked = true;
+	for (unsigned i = 0; i < 10; i++) {
+		x->dev.merge.next_ns = 0;
+		merge_turn(&x->s);
+		while (x->dev.merge.busy)
+			assert_true(simworld_step(&x->w));
+	}
+	return merge_is_done(&x->s, ash_map_layer(x->s.map, HEAD));
+}
+
+static void unreadable_block_waits_for_absent_replica_then_is_marked_bad(void **state)
+{
+	struct wire wire;
+	struct side *x = start(&wire);
+
+	store(x, SDS_STORE_WRITE, NODE, 0, BLOCKS);
+	store(x, SDS_STORE_WRITE, HEAD, 0, 4);
+	x->bad = x->at + 2ULL * ASH_BLOCK_BYTES;
+	x->error = -EIO;
+	x->dead = true;
+	set_layers(x, true);
+	assert_false(merge(x));
+	expect(x, 1, 0, HEAD);
+	expect(x, 2, 0, NODE);
+
+	x->row.replicas = 1;
+	new_row(x, EPOCH + 1);
+	assert_true(merge(x));
+	expect(x, 2, -ENODATA, 0);
+	expect(x, 3, 0, HEAD);
+	expect(x, 4, 0, NODE);
+	stop(x);
+}
+
+static void zero_marks_free_the_root(void **state)
+{
+	struct wire wire;
+	struct side *x = start(&wire);
+
+	store(x, SDS_STORE_WRITE, NODE, 0, BLOCKS);
+	store(x, SDS_STORE_ZERO, HEAD, 0, 100);
+	set_layers(x, true);
+	assert_true(merge(x));
+	assert_int_equal(sds_store_extents_of(x->dev.store, NODE), 0);
+	stop(x);
+}
+
+static void merge_waits_for_the_label_and_uses_reserved_space(void **state)
+{
+	struct wire wire;
+	struct side *x = start(&wire);
+
+	store(x, SDS_STORE_WRITE, HEAD, 0, BLOCKS);
+	sds_store_keep(x->dev.store, UINT32_MAX);
+	set_layers(x, true);
+	merge_turn(&x->s);
+	assert_false(x->dev.merge.busy);
+	assert_true(merge(x));
+	assert_true(sds_store_label(x->dev.store)->incompat & SDS_INCOMPAT_LAYERS);
+	expect(x, 0, 0, HEAD);
+	stop(x);
+}
+
+static void cut_fails_after_a_failed_write(void **state)
+{
+	for (int blocked = 0; blocked < 2; blocked++) {
+		struct wire wire;
+		struct side *x = start(&wire);
+
+		set_layers(x, false);
+		set_cut(x, PB__CUT_PHASE__CUT_PREPARE);
+		assert_int_equal(x->s.cuts->done, PB__CUT_PHASE__CUT_NONE);
+		wait_for_label(x);
+		cut_turn(&x->s);
+		assert_int_equal(x->s.cuts->done, PB__CUT_PHASE__CUT_PREPARE);
+		set_cut(x, PB__CUT_PHASE__CUT_SWITCH);
+		assert_true(cut_holds(&x->s, NODE));
+		assert_false(cut_holds(&x->s, BASE));
+		x->pg.blocked = blocked;
+		set_cut(x, PB__CUT_PHASE__CUT_RELEASE);
+		assert_false(cut_holds(&x->s, NODE));
+		assert_int_equal(x->s.cuts->failed, blocked);
+		assert_int_equal(x->s.cuts->done == PB__CUT_PHASE__CUT_RELEASE, !blocked);
+		stop(x);
+	}
+}
+
+static void diff_needs_a_mapping_of_the_base(void **state)
+{
+	static const uint8_t expected[] = {ASH_BLK_INHERIT, ASH_BLK_DATA, ASH_BLK_ZERO,
+					   ASH_BLK_INHERIT};
+	struct ash_msg msg = {.h = {.op = ASH_OP_DIFF,
+				    .gen = EPOCH,
+				    .node = NODE,
+				    .offset = CHUNK * (uint64_t)ASH_CHUNK_BYTES,
+				    .length = 4 * ASH_BLOCK_BYTES,
+				    .place_version = BASE,
+				    .mark = EPOCH}};
+	Pb__Mapping mapping = PB__MAPPING__INIT, *mappings = &mapping;
+	Pb__Map pb = PB__MAP__INIT;
+	struct wire wire;
+	struct side *x = start(&wire);
+
+	store(x, SDS_STORE_WRITE, NODE, 0, 3);
+	store(x, SDS_STORE_WRITE, HEAD, 1, 1);
+	store(x, SDS_STORE_ZERO, HEAD, 2, 2);
+	set_layers(x, false);
+	session_message(&wire.ses, &msg);
+	assert_int_equal(wire.answer->h.status, ASH_ST_BEHIND);
+	assert_int_equal(wire.answer->data_bytes, 0);
+	wire.answer->sent(wire.answer);
+
+	mapping.id = mapping.volume = mapping.node = BASE;
+	mapping.sdc = wire.sender.id;
+	mapping.version = ash_map_version(x->s.map) + 1;
+	pb.mappings = &mappings;
+	pb.n_mappings = 1;
+	apply(x, &pb);
+	session_message(&wire.ses, &msg);
+	assert_int_equal(wire.answer->data_bytes, sizeof(expected));
+	assert_memory_equal(wire.answer->data, expected, sizeof(expected));
+	wire.answer->sent(wire.answer);
+	stop(x);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(unreadable_block_waits_for_absent_replica_then_is_marked_bad),
+		cmocka_unit_test(zero_marks_free_the_root),
+		cmocka_unit_test(merge_waits_for_the_label_and_uses_reserved_space),
+		cmocka_unit_test(cut_fails_after_a_failed_write),
+		cmocka_unit_test(diff_needs_a_mapping_of_the_base),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

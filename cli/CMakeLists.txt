@@ -8,6 +8,8 @@ target_sources(ashlar_cli PRIVATE drill/act.c drill/chart.c drill/facts.c drill/
   drill/run.c drill/verbs.c drill/watch.c)
 target_sources(ashlar_cli PRIVATE security.c security_enable.c token.c)
 target_link_libraries(ashlar_cli PUBLIC ashlar_mgmt ashlar_proto ashlar_nbd ashlar_load ashlar_simulate PkgConfig::JANSSON)
+target_sources(ashlar_cli PRIVATE transfer/export.c transfer/import.c transfer/pump.c transfer/stream.c transfer/transfer.c)
+target_link_libraries(ashlar_cli PRIVATE PkgConfig::XXHASH)
 target_compile_definitions(ashlar_cli PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 # The library of the data client has the target name "ashlar", so the program is built under another.
 ashlar_program(ashlar_program_cli main.c)

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "cli/transfer/verbs.h"
 #include "common/base/clean.h"
 
 #define RESENDS 3
@@ -332,6 +333,17 @@ const struct cli_verb cli_snapshot_verbs[] = {
 	 "Other snapshots and clones keep their contents. Space returns in the background; see\n"
 	 "`ashlar snapshot merges`.",
 	 "ashlar snapshot delete s1", delete_opts, delete_snapshot, NULL},
+	{"snapshot", "diff", "List the ranges that changed between two snapshots",
+	 "Without --from, lists all ranges with data.", "ashlar snapshot diff s2 --from s1",
+	 cli_diff_opts, cli_snapshot_diff, NULL},
+	{"snapshot", "export", "Write a snapshot or an increment as a checksummed stream",
+	 "--timeout applies to each request to the MDM, not to the transfer.",
+	 "ashlar snapshot export s2 --from s1 --output s2.stream", cli_export_opts,
+	 cli_snapshot_export, NULL},
+	{"snapshot", "import", "Restore an exported stream",
+	 "A full stream creates the volume. An increment needs it unmapped, with the base snapshot.\n"
+	 "Nothing changes unless the whole stream is intact.",
+	 "ashlar snapshot import v1 --input s2.stream", cli_import_opts, cli_snapshot_import, NULL},
 	{"snapshot", "merges", "Show the progress of merges after deletions",
 	 "A merge in state waiting has freed its space, and ends once all replicas are in sync.",
 	 "ashlar snapshot merges", NULL, cli_list, &cli_merge_object},

@@ -5,6 +5,7 @@
 #include "cli/cli.h"
 #include "cli/limits.h"
 #include "cli/snapshot.h"
+#include "cli/transfer/verbs.h"
 #include "common/base/size.h"
 
 #define VOLUME(text) CLI_NAME_OPT("volume", text), .required = true, .bare = true
@@ -249,6 +250,9 @@ const struct cli_verb cli_volume_verbs[] = {
 	 "SDSs reported as pending have not yet confirmed the fence and may still accept I/O from\n"
 	 "the client.",
 	 "ashlar volume unmap v1 sdc1", unmap_opts, unmap, NULL},
+	{"volume", "copy", "Make an independent thin copy, in any pool",
+	 "A volume in use is copied from a temporary snapshot. The data passes through this host.",
+	 "ashlar volume copy v1 v2 --pool pool2", cli_copy_opts, cli_volume_copy, NULL},
 	{"volume", "delete", "Delete a volume and all its data",
 	 "Its snapshots and clones remain, unless --mode includes them.", "ashlar volume delete v1",
 	 delete_opts, cli_volume_delete, &object},

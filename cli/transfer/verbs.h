@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: MIT */
+/* ashlar snapshot diff, export and import; ashlar volume copy. */
+#ifndef ASHLAR_CLI_TRANSFER_VERBS_H
+#define ASHLAR_CLI_TRANSFER_VERBS_H
+
+#include "cli/cli.h"
+
+extern const struct cli_opt cli_diff_opts[], cli_export_opts[], cli_import_opts[], cli_copy_opts[];
+
+int cli_snapshot_diff(const struct cli_args *a);
+int cli_snapshot_export(const struct cli_args *a);
+int cli_snapshot_import(const struct cli_args *a);
+int cli_volume_copy(const struct cli_args *a);
+
+#endif

@@ -156,7 +156,6 @@ static void import_increment(struct cli_transfer *t, struct cli_stream *s)
 	check_increment(t, s, target);
 	c.volume = target ? target->id : 0;
 	c.source = t->side[CLI_SIDE_TARGET].id;
-	c.request = c.source; /* unique, so that a retry after failover is recognized */
 	c.snapshot_name = s->names.name;
 	c.snapshot_origin = s->names.id;
 	c.snapshot_read_only = c.delete_source = true;

@@ -51,8 +51,7 @@ static void account_init(struct account *a, const char *name, const json_t *entr
 
 	snprintf(a->user.name, sizeof(a->user.name), "%s", name);
 	snprintf(a->hash, sizeof(a->hash), "%s", json_string_value(json_object_get(entry, "hash")));
-	a->user.administrator =
-		!strcmp(json_string_value(json_object_get(entry, "role")), GW_ROLE_ADMINISTRATOR);
+	a->user.role = ash_role_parse(json_string_value(json_object_get(entry, "role")));
 	crypto_generichash((void *)digest, sizeof(digest), (const void *)name, strlen(name), NULL,
 			   0);
 	a->user.id = le64toh(digest[0]);
@@ -90,7 +89,7 @@ static bool file_changed(struct gw_auth *auth)
 	       now->st_ctim.tv_nsec != before.st_ctim.tv_nsec;
 }
 
-struct gw_auth *gw_auth_new(const char *path, struct ash_error *ret_err)
+struct gw_auth *gw_auth_new(const char *path, bool optional, struct ash_error *ret_err)
 {
 	struct gw_auth *auth = ash_xcalloc(1, sizeof(*auth));
 
@@ -99,7 +98,7 @@ struct gw_auth *gw_auth_new(const char *path, struct ash_error *ret_err)
 	pthread_mutex_init(&auth->lock, NULL);
 	pthread_mutex_init(&auth->hashing, NULL);
 	file_changed(auth);
-	if (load(auth, ret_err))
+	if ((optional && !auth->loaded.st_ino) || load(auth, ret_err))
 		return auth;
 	free(auth);
 	return NULL;
@@ -225,27 +224,38 @@ bool gw_auth_verify(struct gw_auth *auth, const char *token, struct gw_user *ret
 	for (size_t i = 0; i < auth->count && !ok; i++) {
 		const struct gw_user *user = &auth->accounts[i].user;
 
-		ok = user->id == le64toh(t.user) && !ash_htab_get(&auth->revoked, t.nonce[0]) &&
+		ok = user->id == le64toh(t.user) &&
 		     !crypto_auth_verify(t.mac, (const void *)&t, offsetof(struct token, mac),
 					 user->key);
-		if (ok)
-			*ret_user = *user;
+		if (!ok)
+			continue;
+		*ret_user = *user;
+		ret_user->session = t.nonce[0];
+		ret_user->expires_unix_s = le64toh(t.expires_unix_s);
 	}
 	pthread_mutex_unlock(&auth->lock);
 	return ok;
 }
 
-bool gw_auth_revoke(struct gw_auth *auth, const char *token)
+bool gw_auth_revoke(struct gw_auth *auth, const struct gw_user *user)
 {
-	struct token t;
 	bool ok;
 
 	pthread_mutex_lock(&auth->lock);
-	ok = decode(token, &t) && auth->revoked.count < REVOKED_MAX &&
-	     !ash_htab_put(&auth->revoked, t.nonce[0],
-			   (void *)(uintptr_t)le64toh(t.expires_unix_s));
+	ok = auth->revoked.count < REVOKED_MAX &&
+	     !ash_htab_put(&auth->revoked, user->session, (void *)(uintptr_t)user->expires_unix_s);
 	pthread_mutex_unlock(&auth->lock);
 	return ok;
+}
+
+bool gw_auth_is_revoked(struct gw_auth *auth, const struct gw_user *user)
+{
+	bool revoked;
+
+	pthread_mutex_lock(&auth->lock);
+	revoked = ash_htab_get(&auth->revoked, user->session);
+	pthread_mutex_unlock(&auth->lock);
+	return revoked;
 }
 
 bool gw_auth_user_at(struct gw_auth *auth, size_t index, struct gw_user *ret_user)

@@ -17,6 +17,7 @@
 
 #define DEFAULT_PORT 4443
 #define WORKERS 32
+#define DEFAULT_CREDENTIALS "/etc/ashlar/gateway.json"
 
 enum {
 	MDM,
@@ -45,8 +46,9 @@ static struct flag {
 	[TLS_CERT] = {"tls-cert", "FILE", "PEM certificate chain; required except on loopback",
 		      NULL},
 	[TLS_KEY] = {"tls-key", "FILE", "PEM private key", NULL},
-	[CREDENTIALS] = {"credentials", "FILE", "users and token key", "/etc/ashlar/gateway.json"},
-	[STATE_DIR] = {"state-dir", "DIR", "where to remember the MDM addresses", NULL},
+	[CREDENTIALS] = {"credentials", "FILE", "local users, for an open cluster",
+			 DEFAULT_CREDENTIALS},
+	[STATE_DIR] = {"state-dir", "DIR", "for the cluster credentials and MDM addresses", NULL},
 	[CONSOLE_DIR] = {"console-dir", "DIR",
 			 "console files (default PREFIX/share/ashlar/console)", NULL},
 	[API_VERSION] = {"api-version", "VERSION", "reported API version: 2.5, 3.6 or 4.5", "3.6"},
@@ -54,9 +56,9 @@ static struct flag {
 	[REQUEST_TIMEOUT] = {"request-timeout", "TIME", "time to send the headers, and the body",
 			     "10s"},
 	[SET_USER] = {"set-user", "NAME",
-		      "add or update a user and exit; reads the password from stdin", NULL},
+		      "add or update a local user and exit; reads the password from stdin", NULL},
 	[ROLE] = {"role", "ROLE", "for --set-user: Administrator (default) or Monitor", NULL},
-	[REMOVE_USER] = {"remove-user", "NAME", "remove a user and exit", NULL},
+	[REMOVE_USER] = {"remove-user", "NAME", "remove a local user and exit", NULL},
 	[HELP] = {"help", NULL, "show this help", NULL},
 	[VERSION] = {"version", NULL, "show the version", NULL},
 };
@@ -171,9 +173,11 @@ static struct ash_error serve(void)
 	struct gateway gw = {.cache.lock = PTHREAD_MUTEX_INITIALIZER};
 	struct gw_server_opts opts = {0};
 	struct ash_error err = configure(&gw, &opts);
+	const char *users = flags[CREDENTIALS].value;
 	sigset_t stop;
 
-	gw.auth = ash_failed(&err) ? NULL : gw_auth_new(flags[CREDENTIALS].value, &err);
+	gw.auth = ash_failed(&err) ? NULL
+				   : gw_auth_new(users, !strcmp(users, DEFAULT_CREDENTIALS), &err);
 	if (!gw.auth)
 		return err;
 	signal(SIGPIPE, SIG_IGN);

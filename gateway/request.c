@@ -6,6 +6,8 @@
 
 #include "common/base/clean.h"
 
+#define AUDIT_RECORDS_MAX 1000
+
 bool gw_fail(struct gw_request *r, unsigned status, enum gw_code code, const char *fmt, ...)
 {
 	char message[ASH_ERROR_TEXT];
@@ -44,8 +46,18 @@ static enum gw_code code_of(const struct ash_error *err)
 bool gw_fail_mdm(struct gw_request *r, const struct ash_error *err)
 {
 	enum gw_code code = code_of(err);
+	const char *denial = gw_after(err->message, "permission denied: ");
 
+	if (err->code == ASH_E_DENIED && denial)
+		return gw_fail(r, 403, GW_E_DENIED, "Permission denied: %s", denial);
 	return gw_fail(r, code == GW_E_COMMUNICATION ? 503 : 500, code, "%s", err->message);
+}
+
+void gw_clear_error(struct gw_request *r)
+{
+	json_decref(r->error);
+	r->error = NULL;
+	r->status = 200;
 }
 
 bool gw_send(struct gw_request *r, json_t *value)
@@ -64,9 +76,54 @@ bool gw_load_cluster(struct gw_request *r)
 {
 	struct ash_error err;
 
-	r->view = gw_cache_view(&r->gw->cache, &err);
+	/* Only the leader verifies a ticket. */
+	if (r->user.has_ticket || gw_link_confirm_leader(r->gw->cache.link, &err))
+		r->view = gw_cache_view(&r->gw->cache, &err);
 	r->sample = r->view ? gw_cache_sample(&r->gw->cache, r->view, &err) : NULL;
 	return r->sample || gw_fail_mdm(r, &err);
+}
+
+Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err)
+{
+	Pb__Delegation delegation = PB__DELEGATION__INIT;
+	Pb__Request delegated = *req;
+
+	delegation.source = (char *)r->peer;
+	if (r->user.has_ticket)
+		delegation.ticket = (ProtobufCBinaryData){sizeof(r->user.ticket), r->user.ticket};
+	if (r->user.has_ticket || req->r_case == PB__REQUEST__R_LOGIN)
+		delegated.delegation = &delegation;
+	return gw_link_call(r->gw->cache.link, &delegated, ret_err);
+}
+
+bool gw_change(struct gw_request *r, const Pb__Request *req)
+{
+	struct ash_error err;
+	Pb__Reply *reply = gw_call(r, req, &err);
+
+	if (!reply)
+		return gw_fail_mdm(r, &err);
+	gw_pb_free(reply);
+	return true;
+}
+
+Pb__Reply *gw_access_list(struct gw_request *r, Pb__AccessList list)
+{
+	struct ash_error err = ash_error_make(ASH_E_INTERNAL, "Incomplete reply from the MDM");
+	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Reply *reply;
+
+	query.list = list;
+	query.limit = AUDIT_RECORDS_MAX;
+	req.r_case = PB__REQUEST__R_ACCESS_QUERY;
+	req.access_query = &query;
+	reply = gw_call(r, &req, &err);
+	if (reply && reply->r_case == PB__REPLY__R_ACCESS)
+		return reply;
+	gw_pb_free(reply);
+	gw_fail_mdm(r, &err);
+	return NULL;
 }
 
 json_t *gw_json_text(const char *text)

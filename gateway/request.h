@@ -35,12 +35,19 @@ enum gw_code {
 	GW_E_POOL_EXISTS = 173,
 	GW_E_DOMAIN_HAS_POOLS = 176,
 	GW_E_SDC_HAS_MAPPINGS = 180,
+	GW_E_TOO_MANY_SNAPSHOTS = 182,
+	GW_E_EMPTY_GROUP = 185,
 	GW_E_POOL_HAS_VOLUMES = 196,
+	GW_E_VTREE_MISMATCH = 198,
 	GW_E_DEVICE_EXISTS = 206,
 	GW_E_LONG_NAME = 226,
 	GW_E_INVALID_NAME = 227,
+	GW_E_USER_NOT_FOUND = 234,
 	GW_E_DENIED = 247,
 	GW_E_SESSION = 248,
+	GW_E_PASSWORD_CHANGE = 249,
+	GW_E_USER_EXISTS = 250,
+	GW_E_OLD_PASSWORD = 253,
 	GW_E_FAULT_SET_NOT_FOUND = 265,
 	GW_E_FAULT_SET_EXISTS = 266,
 	GW_E_FAULT_SET_HAS_SDS = 268,
@@ -49,6 +56,7 @@ enum gw_code {
 	GW_E_UNSUPPORTED = 288,
 	GW_E_SINGLE_MAPPING = 297,
 	GW_E_SDC_CONNECTED = 298,
+	GW_E_SAME_VOLUME = 330,
 	GW_E_GUID = 348,
 };
 
@@ -59,6 +67,10 @@ struct gateway {
 	const char *console_dir, *api_version;
 	uint64_t token_lifetime_s;
 	bool tls;
+	/* As the MDM last reported them; see login.c. */
+	atomic_uint mode; /* pb.SecurityMode */
+	atomic_bool enrolled;
+	atomic_ullong standing_due_ns;
 };
 
 struct gw_request {
@@ -75,6 +87,9 @@ struct gw_request {
 	json_t *body;
 	struct gw_view *view;
 	struct gw_sample *sample;
+	/* Built on first use. */
+	struct gw_table users, vtrees;
+	const Pb__Volume **volumes_by_vtree;
 	/* Output. */
 	FILE *out;
 	unsigned status;
@@ -88,10 +103,16 @@ struct gw_request {
 bool gw_fail(struct gw_request *r, unsigned status, enum gw_code code, const char *fmt, ...)
 	__attribute__((format(printf, 4, 5)));
 bool gw_fail_mdm(struct gw_request *r, const struct ash_error *err);
+void gw_clear_error(struct gw_request *r);
 /* Writes @value to the response and frees it. Returns true. */
 bool gw_send(struct gw_request *r, json_t *value);
 /* Loads r->view and r->sample, or sets the error response. */
 bool gw_load_cluster(struct gw_request *r);
+/* gw_link_call() with the rights of r->user, who appears in the audit log. */
+Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err);
+/* These use gw_call() and set the error response. A list is in reply->access. */
+bool gw_change(struct gw_request *r, const Pb__Request *req);
+Pb__Reply *gw_access_list(struct gw_request *r, Pb__AccessList list);
 
 /* Never NULL: bytes of a text that is not UTF-8 become question marks. */
 json_t *gw_json_text(const char *text);

@@ -9,6 +9,7 @@
 
 #define API_GIB (1ull << 30)
 #define API_VOLUME_MAX_GIB (1ull << 20)
+#define API_ACCESS_MODES "ReadWrite|ReadOnly"
 
 enum api_value { API_TEXT, API_NAME, API_NUMBER, API_BOOL, API_CHOICE, API_ID, API_LIST };
 
@@ -16,10 +17,12 @@ struct api_param {
 	const char *key;
 	enum api_value type;
 	bool required;
-	uint64_t max;		   /* API_NUMBER; 0 means UINT32_MAX */
-	const char *choices;	   /* API_CHOICE: "a|b" */
-	const struct api_type *of; /* API_ID */
-	const char *only;	   /* any other value asks for a feature that Ashlar lacks */
+	uint64_t max;		       /* API_NUMBER; 0 means UINT32_MAX */
+	const char *choices;	       /* API_CHOICE: "a|b" */
+	const struct api_type *of;     /* API_ID */
+	const char *only;	       /* any other value asks for a feature that Ashlar lacks */
+	const struct api_param *each;  /* API_LIST of single values */
+	const struct api_param *items; /* API_LIST of objects with these members */
 };
 
 #define API_PARAMS(...) ((const struct api_param[]){__VA_ARGS__, {0}})
@@ -36,7 +39,7 @@ struct api_call {
 	uint64_t created;		/* id that the last command returned */
 };
 
-/* Actions named query* are open to the Monitor role. */
+/* Actions named query* are open to the Monitor role. The MDM authorizes the others. */
 struct api_action {
 	const char *name;
 	bool (*run)(struct api_call *c);
@@ -46,6 +49,8 @@ struct api_action {
 struct api_type {
 	const char *name, *noun;
 	Pb__Kind kind;
+	/* For objects that are not in the map. NULL after setting the error response. */
+	const struct gw_table *(*table)(struct gw_request *r);
 	enum gw_code not_found, exists;
 	void (*describe)(struct gw_request *r, const void *pb, json_t *json);
 	const char *const *children; /* relationships; ends with NULL */
@@ -56,7 +61,7 @@ struct api_type {
 #define API_CHILDREN(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 extern const struct api_type api_system, api_domain, api_fault_set, api_pool, api_sds, api_device,
-	api_sdc, api_volume, api_vtree;
+	api_sdc, api_volume, api_vtree, api_snapshot_policy, api_user, api_mdm;
 
 /* objects.c. Lookups return NULL after setting the error response. */
 extern const struct api_type *const api_types[];
@@ -65,6 +70,8 @@ extern const struct api_action api_type_actions[];
 extern json_t *api_catalog;
 bool api_catalog_lists(const char *list, const char *name);
 const struct api_type *api_type_named(const char *name);
+const struct gw_table *api_table(struct gw_request *r, const struct api_type *type);
+bool api_parse_id(struct gw_request *r, const char *text, uint64_t *ret_id);
 bool api_fail_not_found(struct gw_request *r, const struct api_type *type);
 const struct gw_object *api_by_id(struct gw_request *r, const struct api_type *type,
 				  const char *id);
@@ -82,8 +89,14 @@ bool api_has(const struct api_call *c, const char *key);
 char *api_text(const struct api_call *c, const char *key);
 /* Of API_NUMBER, API_BOOL and API_ID, and the index of API_CHOICE. */
 uint64_t api_number(const struct api_call *c, const char *key);
+/* Of API_BOOL, and of API_CHOICE with two values. */
+Pb__Toggle api_toggle(const struct api_call *c, const char *key);
+/* An element of a list with @items, for the getters. */
+struct api_call api_item(const struct api_call *c, const char *key, size_t index);
 
 /* commands.c */
+bool api_request(struct api_call *c, const Pb__Request *req);
+bool api_refusal_says(const struct api_call *c, const char *phrase);
 bool api_command(struct api_call *c, Pb__Command__CCase kind, void *body);
 /* Also puts the new id into the result. */
 bool api_create(struct api_call *c, Pb__Command__CCase kind, void *body);
@@ -108,6 +121,32 @@ bool api_exit_maintenance(struct api_call *c);
 const struct gw_object *api_sdc_by_guid(struct gw_request *r, const char *guid);
 const struct gw_object *api_sdc_by_ip(struct gw_request *r, const char *ip);
 bool api_approve_sdc(struct api_call *c);
+
+/* volume.c: translates the last refusal to ScaleIO's code. Returns false. */
+bool api_volume_refusal(struct api_call *c);
+
+/* vtree.c. Oldest first. */
+const Pb__Volume *const *api_vtree_members(struct gw_request *r, uint64_t vtree, size_t *ret_count);
+
+/* snapshot.c */
+extern const struct api_param api_snapshot_params[];
+bool api_snapshot(struct api_call *c);
+bool api_clone(struct api_call *c);
+bool api_remove_group(struct api_call *c);
+bool api_revert(struct api_call *c);
+bool api_set_snapshot(struct api_call *c);
+
+/* mdm.c */
+extern const struct api_param api_switch_params[];
+bool api_transfer_leadership(struct api_call *c);
+bool api_rename_mdm(struct api_call *c);
+bool api_switch_cluster_mode(struct api_call *c);
+
+/* user.c */
+extern const struct api_param api_syslog_params[];
+bool api_start_syslog(struct api_call *c);
+bool api_stop_syslog(struct api_call *c);
+bool api_query_syslog(struct api_call *c);
 
 /* statistics.c. All values if @properties is NULL. */
 json_t *api_statistics(struct gw_request *r, const struct api_type *type, const struct gw_object *o,

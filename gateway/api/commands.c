@@ -10,15 +10,32 @@ bool api_command(struct api_call *c, Pb__Command__CCase kind, void *body)
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Admin admin = PB__ADMIN__INIT;
-	struct ash_error err;
-	Pb__Reply *reply;
 
 	cmd.c_case = kind;
 	cmd.domain_add = body; /* any member of the union */
 	admin.command = &cmd;
 	req.r_case = PB__REQUEST__R_ADMIN;
 	req.admin = &admin;
-	reply = gw_link_call(c->r->gw->cache.link, &req, &err);
+	return api_request(c, &req);
+}
+
+static void read_result(struct api_call *c, const Pb__AdminReply *reply)
+{
+	c->created = reply->id;
+	if (*reply->note)
+		gw_set_text(c->result, "note", reply->note);
+	if (reply->n_ids)
+		gw_set(c->result, "volumeIdList", json_array());
+	for (size_t i = 0; i < reply->n_ids; i++)
+		json_array_append_new(json_object_get(c->result, "volumeIdList"),
+				      gw_json_id(reply->ids[i]));
+}
+
+bool api_request(struct api_call *c, const Pb__Request *req)
+{
+	struct ash_error err;
+	Pb__Reply *reply = gw_call(c->r, req, &err);
+
 	c->refusal = reply ? ASH_OK : err.code;
 	/* Volume changes come in bursts, and the status is costly for the MDM. */
 	if (c->type != &api_volume)
@@ -32,13 +49,15 @@ bool api_command(struct api_call *c, Pb__Command__CCase kind, void *body)
 			       err.message);
 	if (!reply)
 		return gw_fail_mdm(c->r, &err);
-	if (reply->r_case == PB__REPLY__R_ADMIN) {
-		c->created = reply->admin->id;
-		if (*reply->admin->note)
-			gw_set_text(c->result, "note", reply->admin->note);
-	}
+	if (reply->r_case == PB__REPLY__R_ADMIN)
+		read_result(c, reply->admin);
 	gw_pb_free(reply);
 	return true;
+}
+
+bool api_refusal_says(const struct api_call *c, const char *phrase)
+{
+	return strstr(json_string_value(json_object_get(c->r->error, "message")), phrase);
 }
 
 bool api_create(struct api_call *c, Pb__Command__CCase kind, void *body)

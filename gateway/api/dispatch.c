@@ -36,7 +36,8 @@ static bool run(struct gw_request *r, const struct api_type *type, const struct 
 	if (!require_method(r, "POST"))
 		return false;
 	r->audit = !gw_after(action->name, "query");
-	if (r->audit && !r->user.administrator)
+	if (r->audit && r->user.role == ASH_USER_MONITOR &&
+	    (!r->user.has_ticket || action->run == api_already_set))
 		return gw_fail(r, 403, GW_E_DENIED,
 			       "Permission denied: the Monitor role is read-only");
 	c.args = api_validate(r, action->params, r->body);
@@ -63,28 +64,14 @@ static bool run_named(struct gw_request *r, const struct api_type *type, const s
 	return gw_fail(r, 404, GW_E_SYNTAX, "Unknown action %.60s", name);
 }
 
-static bool send_users(struct gw_request *r)
-{
-	json_t *list = json_array();
-	struct gw_user user;
-
-	for (size_t i = 0; gw_auth_user_at(r->gw->auth, i, &user); i++)
-		json_array_append_new(list,
-				      json_pack("{s:o, s:s, s:o, s:s, s:b, s:[]}", "id",
-						gw_json_id(user.id), "name", user.name, "systemId",
-						gw_json_id(gw_view_system(r->view)->id), "userRole",
-						user.administrator ? "Administrator" : "Monitor",
-						"passwordChangeRequired", false, "links"));
-	return gw_send(r, list);
-}
-
 /* SpSds: the pairs of a pool and an SDS that contributes devices to it. */
 static bool send_pool_members(struct gw_request *r, uint64_t owner)
 {
 	struct ash_htab seen = {0};
 	json_t *list = json_array();
 
-	GW_EACH(r->view, GW_KIND(DEVICE), o) {
+	GW_EACH(r->view, GW_KIND(DEVICE), o)
+	{
 		const Pb__Device *d = o->pb;
 		uint64_t id = d->pool << 32 ^ d->sds;
 
@@ -100,20 +87,32 @@ static bool send_pool_members(struct gw_request *r, uint64_t owner)
 	return gw_send(r, list);
 }
 
+static bool is_related(const struct gw_request *r, const char *relationship,
+		       const struct api_type *type, const struct gw_object *o, uint64_t owner)
+{
+	if (!strcmp(relationship, "SourceVolume"))
+		return ((const Pb__Volume *)o->pb)->source_policy == owner;
+	if (!strcmp(relationship, "AutoSnapshotVolume"))
+		return ((const Pb__Volume *)o->pb)->policy == owner;
+	return gw_view_belongs(r->view, type->kind, o, owner);
+}
+
 static bool send_list(struct gw_request *r, const char *type_name, uint64_t owner)
 {
 	const struct api_type *type = api_type_named(type_name);
+	const struct gw_table *all = type ? api_table(r, type) : NULL;
 	size_t sent = 0;
 
-	if (!strcmp(type_name, "User"))
-		return send_users(r);
 	if (!strcmp(type_name, "SpSds"))
 		return send_pool_members(r, owner);
 	if (!type)
 		return gw_send(r, json_array());
+	if (!all)
+		return false;
 	fputc('[', r->out);
-	GW_EACH(r->view, type->kind, o) {
-		if (!gw_view_belongs(r->view, type->kind, o, owner))
+	GW_EACH_IN(all, o)
+	{
+		if (!is_related(r, type_name, type, o, owner))
 			continue;
 		fputs(sent++ ? "," : "", r->out);
 		gw_send(r, api_object_json(r, type, o));

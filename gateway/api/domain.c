@@ -67,8 +67,18 @@ static bool remove_fault_set(struct api_call *c)
 	       api_remove(c);
 }
 
+static bool clear_fault_set(struct api_call *c)
+{
+	Pb__CmdLeave cmd = PB__CMD_LEAVE__INIT;
+
+	cmd.kind = GW_KIND(FAULT_SET);
+	cmd.id = c->object->id;
+	return api_command(c, PB__COMMAND__C_LEAVE, &cmd);
+}
+
 static const struct api_action fault_set_actions[] = {
 	{"removeFaultSet", remove_fault_set, NULL},
+	{"clearFaultSet", clear_fault_set, NULL},
 	{"setFaultSetName", api_rename, API_NEW_NAME("newName")},
 	{"enterMaintenanceMode", api_enter_maintenance, api_maintenance_params},
 	{"exitMaintenanceMode", api_exit_maintenance, NULL},

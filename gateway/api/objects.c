@@ -17,9 +17,9 @@ extern const char api_catalog_text[] __attribute__((visibility("hidden")));
 
 json_t *api_catalog;
 
-const struct api_type *const api_types[] = {&api_system, &api_domain, &api_fault_set, &api_pool,
-					    &api_sds,	 &api_device, &api_sdc,	      &api_volume,
-					    &api_vtree,	 NULL};
+const struct api_type *const api_types[] = {
+	&api_system, &api_domain, &api_fault_set,	&api_pool, &api_sds, &api_device, &api_sdc,
+	&api_volume, &api_vtree,  &api_snapshot_policy, &api_user, NULL};
 
 void gw_api_init(void)
 {
@@ -54,16 +54,30 @@ bool api_fail_not_found(struct gw_request *r, const struct api_type *type)
 	return gw_fail(r, 500, type->not_found, "Could not find the %s", type->noun);
 }
 
+const struct gw_table *api_table(struct gw_request *r, const struct api_type *type)
+{
+	return type->table ? type->table(r) : &r->view->table[type->kind];
+}
+
+bool api_parse_id(struct gw_request *r, const char *text, uint64_t *ret_id)
+{
+	if (!text || !*text || strlen(text) > 16 || text[strspn(text, "0123456789abcdefABCDEF")])
+		return gw_fail(r, 400, GW_E_SYNTAX,
+			       "id (%.40s) must be a hexadecimal number (unsigned long)",
+			       text ? text : "");
+	*ret_id = strtoull(text, NULL, 16);
+	return true;
+}
+
 const struct gw_object *api_by_id(struct gw_request *r, const struct api_type *type, const char *id)
 {
+	const struct gw_table *all = api_table(r, type);
 	const struct gw_object *o;
+	uint64_t number = 0;
 
-	if (!id || !*id || strlen(id) > 16 || id[strspn(id, "0123456789abcdefABCDEF")]) {
-		gw_fail(r, 400, GW_E_SYNTAX,
-			"id (%.40s) must be a hexadecimal number (unsigned long)", id ? id : "");
+	if (!all || !api_parse_id(r, id, &number))
 		return NULL;
-	}
-	o = gw_view_find(r->view, type->kind, strtoull(id, NULL, 16));
+	o = gw_table_find(all, number);
 	if (!o)
 		api_fail_not_found(r, type);
 	return o;
@@ -73,13 +87,17 @@ const struct gw_object *api_by_name(struct gw_request *r, const struct api_type 
 				    const char *name, uint64_t owner)
 {
 	const struct gw_object *found = NULL;
+	const struct gw_table *all = api_table(r, type);
 	struct gw_name stored;
 
+	if (!all)
+		return NULL;
 	if (gw_name_is_valid(name)) {
 		stored = gw_name_to_cluster(name);
 		name = stored.text;
 	}
-	GW_EACH(r->view, type->kind, o) {
+	GW_EACH_IN(all, o)
+	{
 		if (strcmp(o->name, name) ||
 		    (owner && !gw_view_belongs(r->view, type->kind, o, owner)))
 			continue;
@@ -100,7 +118,7 @@ size_t api_count(const struct gw_view *view, Pb__Kind kind, uint64_t owner)
 	size_t count = 0;
 
 	GW_EACH(view, kind, o)
-		count += gw_view_belongs(view, kind, o, owner);
+	count += gw_view_belongs(view, kind, o, owner);
 	return count;
 }
 
@@ -198,9 +216,12 @@ static bool query_statistics(struct api_call *c)
 {
 	json_t *ids = json_object_get(c->args, "ids"),
 	       *names = json_object_get(c->args, "properties");
-	const struct gw_table *all = &c->r->view->table[c->type->kind];
-	size_t count = ids ? json_array_size(ids) : all->count;
+	const struct gw_table *all = api_table(c->r, c->type);
+	size_t count;
 
+	if (!all)
+		return false;
+	count = ids ? json_array_size(ids) : all->count;
 	if (c->object || c->type == &api_system)
 		return replace_result(c, api_statistics(c->r, c->type,
 							c->object ? c->object : all->objects[0],

@@ -18,6 +18,8 @@ static json_t *enum_schema(const char *choices)
 	return json_pack("{s:s, s:o}", "type", "string", "enum", values);
 }
 
+static json_t *object_schema(const struct api_param *params);
+
 static json_t *param_schema(const struct api_param *p)
 {
 	if (p->only || p->choices)
@@ -34,13 +36,16 @@ static json_t *param_schema(const struct api_param *p)
 		return json_pack("{s:s, s:s+}", "type", "string", "description", p->of->name,
 				 " id");
 	case API_LIST:
+		if (p->each || p->items)
+			return json_pack("{s:s, s:o}", "type", "array", "items",
+					 p->each ? param_schema(p->each) : object_schema(p->items));
 		return json_pack("{s:s, s:{}}", "type", "array", "items");
 	default:
 		return json_pack("{s:s}", "type", "string");
 	}
 }
 
-static void set_body(json_t *operation, const struct api_param *params)
+static json_t *object_schema(const struct api_param *params)
 {
 	json_t *properties = json_object();
 	json_t *schema = json_pack("{s:s, s:o}", "type", "object", "properties", properties);
@@ -53,8 +58,14 @@ static void set_body(json_t *operation, const struct api_param *params)
 	}
 	if (json_array_size(required))
 		json_object_set(schema, "required", required);
+	return schema;
+}
+
+static void set_body(json_t *operation, const struct api_param *params)
+{
 	gw_set(operation, "requestBody",
-	       json_pack("{s:{s:{s:o}}}", "content", "application/json", "schema", schema));
+	       json_pack("{s:{s:{s:o}}}", "content", "application/json", "schema",
+			 object_schema(params)));
 }
 
 static json_t *add_operation(json_t *paths, const char *method, const char *path, const char *tag,
@@ -118,6 +129,9 @@ static void add_route(json_t *paths, const struct gw_route *route)
 	json_t *operation =
 		add_operation(paths, post ? "post" : "get", route->path, "Gateway", route->summary);
 
+	if (route->handle == gw_serve_set_password)
+		set_body(operation, API_PARAMS({"oldPassword", .required = true},
+					       {"newPassword", .required = true}));
 	if (route->access != GW_PUBLIC || route->handle == gw_serve_login)
 		return;
 	gw_set(operation, "security", json_array());

@@ -78,6 +78,21 @@ static json_t *parse_scalar(struct gw_request *r, const struct api_param *p, con
 	}
 }
 
+static json_t *parse(struct gw_request *r, const struct api_param *p, json_t *value);
+
+static json_t *parse_list(struct gw_request *r, const struct api_param *p, const json_t *values)
+{
+	json_auto_t *list = json_array();
+	json_t *value;
+	size_t i;
+
+	json_array_foreach(values, i, value)
+		if (json_array_append_new(list, p->each ? parse(r, p->each, value)
+							: api_validate(r, p->items, value)))
+			return NULL;
+	return json_incref(list);
+}
+
 static json_t *parse(struct gw_request *r, const struct api_param *p, json_t *value)
 {
 	char literal[64] = "";
@@ -88,7 +103,7 @@ static json_t *parse(struct gw_request *r, const struct api_param *p, json_t *va
 		return NULL;
 	}
 	if (p->type == API_LIST)
-		return json_incref(value);
+		return p->each || p->items ? parse_list(r, p, value) : json_incref(value);
 	if (json_is_string(value))
 		return parse_scalar(r, p, json_string_value(value));
 	json_dumpb(value, literal, sizeof(literal) - 1, JSON_ENCODE_ANY);
@@ -129,4 +144,17 @@ char *api_text(const struct api_call *c, const char *key)
 uint64_t api_number(const struct api_call *c, const char *key)
 {
 	return (uint64_t)json_integer_value(json_object_get(c->args, key));
+}
+
+Pb__Toggle api_toggle(const struct api_call *c, const char *key)
+{
+	if (!api_has(c, key))
+		return PB__TOGGLE__TOGGLE_KEEP;
+	return api_number(c, key) ? PB__TOGGLE__TOGGLE_ON : PB__TOGGLE__TOGGLE_OFF;
+}
+
+struct api_call api_item(const struct api_call *c, const char *key, size_t index)
+{
+	return (struct api_call){.r = c->r,
+				 .args = json_array_get(json_object_get(c->args, key), index)};
 }

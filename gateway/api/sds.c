@@ -207,6 +207,8 @@ static const struct api_action actions[] = {
 		    {"newRole", API_CHOICE, .required = true, .choices = ROLES})},
 	{"enterMaintenanceMode", api_enter_maintenance, api_maintenance_params},
 	{"exitMaintenanceMode", api_exit_maintenance, NULL},
+	{"setSdsRmcacheEnabled", api_already_set,
+	 API_PARAMS({"rmcacheEnabled", API_BOOL, .required = true, .only = "false"})},
 	{"disableRfcache", api_already_set, NULL},
 	{0},
 };

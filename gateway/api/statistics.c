@@ -10,6 +10,7 @@ struct stats {
 	struct gw_request *r;
 	const struct gw_object *owner;
 	json_t *json;
+	bool usage_unknown; /* a new MDM leader has not heard from every device yet */
 	struct {
 		uint64_t ops, bytes, latency_us;
 	} io[ASH_IOSTAT_OPS];
@@ -28,6 +29,17 @@ static void add(struct stats *s, const char *key, uint64_t value)
 static void add_kib(struct stats *s, const char *key, uint64_t bytes)
 {
 	add(s, key, bytes >> 10);
+}
+
+/* Sets every statistic in a list of the catalog. */
+static void set_all(struct stats *s, const char *list, json_t *value)
+{
+	json_t *names = json_object_get(api_catalog, list), *name;
+	size_t i;
+
+	json_array_foreach(names, i, name)
+		json_object_set(s->json, json_string_value(name), value);
+	json_decref(value);
 }
 
 /* For latencies, the weight is in microseconds. */
@@ -60,20 +72,28 @@ static void set_mean_latency(struct stats *s, Pb__IoOp op, const char *key)
 	add(s, key, s->io[op].ops ? s->io[op].latency_us / s->io[op].ops : 0);
 }
 
-static void set_members(struct stats *s, Pb__Kind kind, const char *count, const char *list)
+static void set_ids(struct stats *s, const char *count, const char *list, json_t *ids)
+{
+	gw_set_number(s->json, count, json_array_size(ids));
+	gw_set(s->json, list, ids);
+}
+
+static void set_members(struct stats *s, const struct api_type *type, const char *count,
+			const char *list)
 {
 	json_t *ids = json_array();
 
-	GW_EACH(s->r->view, kind, o)
-		if (owns(s, kind, o))
-			json_array_append_new(ids, gw_json_id(o->id));
-	add(s, count, json_array_size(ids));
-	gw_set(s->json, list, ids);
+	GW_EACH_IN(api_table(s->r, type), o)
+	if (owns(s, type->kind, o))
+		json_array_append_new(ids, gw_json_id(o->id));
+	set_ids(s, count, list, ids);
 }
 
 static void add_devices(struct stats *s)
 {
-	GW_EACH(s->r->view, GW_KIND(DEVICE), o) {
+	set_all(s, "deviceSums", json_integer(0));
+	GW_EACH(s->r->view, GW_KIND(DEVICE), o)
+	{
 		const Pb__DeviceStats *d = gw_sample_device(s->r->sample, o->id);
 		const Pb__Device *device = o->pb;
 		bool up = device->state == PB__DEVICE_STATE__DEVICE_UP;
@@ -83,6 +103,7 @@ static void add_devices(struct stats *s)
 		add_io(s, o->id);
 		add_kib(s, "maxCapacityInKb", device->capacity);
 		add_kib(s, "capacityLimitInKb", device->capacity);
+		s->usage_unknown |= !d && (up || o == s->owner || device->sds == s->owner->id);
 		if (!d)
 			continue;
 		add_kib(s, "capacityInUseInKb", d->used);
@@ -92,7 +113,7 @@ static void add_devices(struct stats *s)
 		add(s, "BackgroundScannedInMB", d->scrub_done >> 20);
 		add(s, "backgroundScanCompareErrorCount", d->scrub_differing);
 	}
-	set_members(s, GW_KIND(DEVICE), "numOfDevices", "deviceIds");
+	set_members(s, &api_device, "numOfDevices", "deviceIds");
 	set_io(s, PB__IO_OP__IO_READ, "primaryReadBwc", "targetReadLatency");
 	set_io(s, PB__IO_OP__IO_WRITE, "primaryWriteBwc", "targetWriteLatency");
 	set_io(s, PB__IO_OP__IO_DEVICE_READ, "totalReadBwc", NULL);
@@ -108,13 +129,83 @@ static void add_volume(struct stats *s, const Pb__Volume *v)
 
 	gw_view_mappings(s->r->view, v->id, &mappings);
 	add(s, "numOfUnmappedVolumes", !mappings);
+	add_kib(s, "volumeAddressSpaceInKb", v->size);
+	if (v->type != PB__VOLUME_TYPE__VOLUME_BASE) {
+		uint64_t exclusive = gw_sample_exclusive_bytes(s->r->sample, v->id);
+
+		add(s, "numOfSnapshots", 1);
+		add_kib(s, "netSnapshotCapacityInKb", exclusive);
+		add_kib(s, "snapshotCapacityInKb", 2 * exclusive);
+		add_kib(s, "snapCapacityInUseInKb", 2 * exclusive);
+		add_kib(s, "snapCapacityInUseOccupiedInKb", 2 * exclusive);
+		add_kib(s, "netProvisionedAddressesInKb", exclusive);
+		return;
+	}
 	add(s, v->thin ? "numOfThinBaseVolumes" : "numOfThickBaseVolumes", 1);
 	add_kib(s, v->thin ? "thinCapacityAllocatedInKb" : "thickCapacityInUseInKb", 2 * v->size);
 	add_kib(s, "thinCapacityInUseInKb", v->thin ? 2 * allocated : 0);
-	add_kib(s, "volumeAddressSpaceInKb", v->size);
 	add_kib(s, "netProvisionedAddressesInKb", allocated);
 	add_kib(s, "netUserDataCapacityInKb", allocated);
 	add_kib(s, "userDataCapacityInKb", 2 * allocated);
+}
+
+static void add_vtree(struct stats *s)
+{
+	size_t count;
+	const Pb__Volume *const *members = api_vtree_members(s->r, s->owner->id, &count);
+	const Pb__PoolStatus *pool = gw_sample_pool(s->r->sample, members[0]->pool);
+	json_t *ids = json_array();
+
+	s->usage_unknown = !pool || !pool->capacity || pool->capacity->untold;
+	set_all(s, "volumeSums", json_integer(0));
+	for (size_t i = 0; i < count; i++) {
+		add_io(s, members[i]->id);
+		add_volume(s, members[i]);
+		json_array_append_new(ids, gw_json_id(members[i]->id));
+	}
+	set_ids(s, "numOfVolumes", "volumeIds", ids);
+}
+
+/* A volume is younger than its parent, so one pass finds all descendants. */
+static void set_descendants(struct stats *s, const Pb__Volume *volume)
+{
+	size_t count = 0;
+	const Pb__Volume *const *members =
+		volume->layer ? api_vtree_members(s->r, volume->vtree, &count) : NULL;
+	json_t *children = json_array(), *descendants = json_array();
+	struct ash_htab found = {0};
+
+	for (size_t i = 0; i < count; i++) {
+		const Pb__Volume *v = members[i];
+
+		if (v->parent == volume->id)
+			json_array_append_new(children, gw_json_id(v->id));
+		else if (!v->parent || !ash_htab_get(&found, v->parent))
+			continue;
+		json_array_append_new(descendants, gw_json_id(v->id));
+		if (ash_htab_put(&found, v->id, s))
+			abort();
+	}
+	ash_htab_done(&found);
+	set_ids(s, "numOfChildVolumes", "childVolumeIds", children);
+	set_ids(s, "numOfDescendantVolumes", "descendantVolumeIds", descendants);
+}
+
+static void set_policy_members(struct stats *s)
+{
+	json_t *sources = json_array(), *snapshots = json_array();
+
+	GW_EACH(s->r->view, GW_KIND(VOLUME), o)
+	{
+		const Pb__Volume *v = o->pb;
+
+		if (v->source_policy == s->owner->id)
+			json_array_append_new(sources, gw_json_id(v->id));
+		if (v->policy == s->owner->id)
+			json_array_append_new(snapshots, gw_json_id(v->id));
+	}
+	set_ids(s, "numOfSrcVols", "srcVolIds", sources);
+	set_ids(s, "numOfAutoSnapshots", "autoSnapshotVolIds", snapshots);
 }
 
 /* The bytes in each protection state are estimated from its share of the PGs. */
@@ -123,6 +214,7 @@ static void add_pool(struct stats *s, const Pb__PoolStatus *p)
 	const Pb__CapacityUse *c = p->capacity;
 	uint64_t per_pg = p->pgs ? 2 * c->used / p->pgs : 0;
 
+	s->usage_unknown |= c->untold;
 	add_kib(s, "spareCapacityInKb", c->spare);
 	add_kib(s, "netCapacityInUseInKb", c->usable - c->free);
 	add_kib(s, "netUnusedCapacityInKb", c->free);
@@ -136,12 +228,14 @@ static void add_pool(struct stats *s, const Pb__PoolStatus *p)
 	add_kib(s, "failedCapacityInKb", per_pg * p->failed_pgs);
 }
 
+/* Copies are measured in bytes only, so an operation here is one 1 MiB extent. */
 static void add_work(struct stats *s, const char *kind, const char *left, const char *reads,
 		     const char *writes)
 {
 	uint64_t bytes_per_s = 0;
 
-	GW_EACH(s->r->view, GW_KIND(POOL), o) {
+	GW_EACH(s->r->view, GW_KIND(POOL), o)
+	{
 		const Pb__Work *w = gw_sample_work(s->r->sample, o->id, kind);
 
 		if (!owns(s, GW_KIND(POOL), o))
@@ -150,25 +244,31 @@ static void add_work(struct stats *s, const char *kind, const char *left, const 
 		add_kib(s, left, w->bytes_left);
 		add_kib(s, "movingCapacityInKb", w->bytes_left);
 	}
-	gw_set(s->json, reads, bwc(0, bytes_per_s >> 10));
-	gw_set(s->json, writes, bwc(0, bytes_per_s >> 10));
+	gw_set(s->json, reads, bwc(bytes_per_s >> 20, bytes_per_s >> 10));
+	gw_set(s->json, writes, bwc(bytes_per_s >> 20, bytes_per_s >> 10));
 }
 
 static void add_pools(struct stats *s)
 {
-	GW_EACH(s->r->view, GW_KIND(POOL), o) {
+	set_all(s, "poolSums", json_integer(0));
+	set_all(s, "volumeSums", json_integer(0));
+	/* Resyncs are counted as forward rebuilds. */
+	gw_set(s->json, "bckRebuildReadBwc", bwc(0, 0));
+	gw_set(s->json, "bckRebuildWriteBwc", bwc(0, 0));
+	GW_EACH(s->r->view, GW_KIND(POOL), o)
+	{
 		const Pb__PoolStatus *p = gw_sample_pool(s->r->sample, o->id);
 
 		if (p && p->capacity && owns(s, GW_KIND(POOL), o))
 			add_pool(s, p);
 	}
 	GW_EACH(s->r->view, GW_KIND(VOLUME), o)
-		if (owns(s, GW_KIND(VOLUME), o))
-			add_volume(s, o->pb);
+	if (owns(s, GW_KIND(VOLUME), o))
+		add_volume(s, o->pb);
 	add_work(s, "rebuild", "fwdRebuildCapacityInKb", "fwdRebuildReadBwc", "fwdRebuildWriteBwc");
 	add_work(s, "rebalance", "rebalanceCapacityInKb", "rebalanceReadBwc", "rebalanceWriteBwc");
-	set_members(s, GW_KIND(VOLUME), "numOfVolumes", "volumeIds");
-	set_members(s, GW_KIND(VOLUME), "numOfVtrees", "vtreeIds");
+	set_members(s, &api_volume, "numOfVolumes", "volumeIds");
+	set_members(s, &api_vtree, "numOfVtrees", "vtreeIds");
 	/* Older clients use this misspelling. */
 	json_object_set(s->json, "thinCapacityAllocatedInKm",
 			json_object_get(s->json, "thinCapacityAllocatedInKb"));
@@ -182,13 +282,18 @@ static void set_mapped_sdcs(struct stats *s)
 
 	for (size_t i = 0; i < count; i++)
 		json_array_append_new(ids, gw_json_id(mappings[i]->sdc));
-	gw_set(s->json, "mappedSdcIds", ids);
-	add(s, "numOfMappedSdcs", count);
+	set_ids(s, "numOfMappedSdcs", "mappedSdcIds", ids);
 }
 
 static void collect(struct stats *s, const struct api_type *type)
 {
-	if (type->kind == GW_KIND(VOLUME) || type == &api_sdc)
+	if (type == &api_user)
+		return;
+	if (type == &api_snapshot_policy)
+		return set_policy_members(s);
+	if (type == &api_vtree)
+		add_vtree(s);
+	else if (type == &api_volume || type == &api_sdc)
 		add_io(s, s->owner->id);
 	else
 		add_devices(s);
@@ -197,29 +302,31 @@ static void collect(struct stats *s, const struct api_type *type)
 	set_io(s, PB__IO_OP__IO_TRIM, "userDataTrimBwc", "userDataSdcTrimLatency");
 	if (type == &api_volume) {
 		set_mapped_sdcs(s);
-	} else if (type == &api_vtree) {
-		add(s, "numOfVolumes", 1);
-		add_volume(s, s->owner->pb);
+		set_descendants(s, s->owner->pb);
 	} else if (type == &api_sdc) {
-		set_members(s, GW_KIND(VOLUME), "numOfMappedVolumes", "volumeIds");
+		set_members(s, &api_volume, "numOfMappedVolumes", "volumeIds");
 	} else if (type == &api_pool) {
 		add_pools(s);
 	} else if (type == &api_system || type == &api_domain) {
 		add_pools(s);
-		set_members(s, GW_KIND(DOMAIN), "numOfProtectionDomains", "protectionDomainIds");
-		set_members(s, GW_KIND(POOL), "numOfStoragePools", "storagePoolIds");
-		set_members(s, GW_KIND(FAULT_SET), "numOfFaultSets", "faultSetIds");
-		set_members(s, GW_KIND(SDS), "numOfSds", "sdsIds");
-		set_members(s, GW_KIND(SDC), "numOfSdc", "sdcIds");
+		set_members(s, &api_domain, "numOfProtectionDomains", "protectionDomainIds");
+		set_members(s, &api_pool, "numOfStoragePools", "storagePoolIds");
+		set_members(s, &api_fault_set, "numOfFaultSets", "faultSetIds");
+		set_members(s, &api_sds, "numOfSds", "sdsIds");
+		set_members(s, &api_sdc, "numOfSdc", "sdcIds");
 	}
 }
 
-/* Clients ask for hundreds of counters of features that Ashlar lacks, and decode them strictly. */
-static json_t *zero_of(const char *name)
+/* Clients ask for hundreds of statistics at once, so an unmeasured one cannot be an error. */
+static json_t *not_measured(const char *name)
 {
-	if (strstr(name, "Bwc") || (strstr(name, "Latency") && !strstr(name, "LatencyIn")))
-		return bwc(0, 0);
-	return strstr(name, "Ids") ? json_array() : json_integer(0);
+	json_t *empty;
+
+	if (!strstr(name, "Bwc") && (!strstr(name, "Latency") || strstr(name, "LatencyIn")))
+		return json_null();
+	empty = bwc(0, 0);
+	gw_set_number(empty, "numSeconds", 0);
+	return empty;
 }
 
 json_t *api_statistics(struct gw_request *r, const struct api_type *type, const struct gw_object *o,
@@ -230,10 +337,8 @@ json_t *api_statistics(struct gw_request *r, const struct api_type *type, const 
 	struct stats s = {.r = r, .owner = o, .json = all};
 
 	collect(&s, type);
-	if (!properties && type != &api_sdc)
-		properties =
-			json_object_get(api_catalog, type == &api_volume ? "volumeStatistics"
-									 : "capacityStatistics");
+	if (s.usage_unknown)
+		set_all(&s, "usageStatistics", json_null());
 	for (size_t i = 0; i < json_array_size(properties); i++) {
 		const char *name = json_string_value(json_array_get(properties, i));
 		json_t *value = json_object_get(all, name);
@@ -242,7 +347,7 @@ json_t *api_statistics(struct gw_request *r, const struct api_type *type, const 
 			gw_fail(r, 400, GW_E_SYNTAX, "properties must be a list of names");
 			return NULL;
 		}
-		gw_set(result, name, value ? json_incref(value) : zero_of(name));
+		gw_set(result, name, value ? json_incref(value) : not_measured(name));
 	}
 	return json_incref(result);
 }

@@ -51,7 +51,7 @@ static json_t *cluster_json(struct gw_request *r)
 	gw_set(json, "name", gw_json_name(gw_view_system(r->view)->name));
 	gw_set_text(json, "clusterMode", q->n_mdms - 1 < 5 ? modes[q->n_mdms - 1] : "Changing");
 	gw_set_text(json, "clusterState",
-		    good == q->n_mdms ? "ClusteredNormal" : "ClusteredDegraded");
+		    good == q->n_mdms && !q->mdms_left ? "ClusteredNormal" : "ClusteredDegraded");
 	gw_set_number(json, "goodNodesNum", good);
 	gw_set_number(json, "goodReplicasNum", replicas);
 	return json;
@@ -61,7 +61,8 @@ static json_t *manager_ips(const struct gw_view *view)
 {
 	json_t *ips = json_array();
 
-	GW_EACH(view, GW_KIND(MDM), o) {
+	GW_EACH(view, GW_KIND(MDM), o)
+	{
 		const Pb__MdmMember *m = o->pb;
 
 		if (m->role == PB__MDM_ROLE__MDM_MANAGER)
@@ -81,9 +82,13 @@ static json_t *member_ips(const json_t *members)
 
 static void describe(struct gw_request *r, const void *pb, json_t *json)
 {
+	bool enforced =
+		((const Pb__System *)pb)->security_mode == PB__SECURITY_MODE__SECURITY_ENFORCED;
 	json_t *cluster = cluster_json(r);
 
 	gw_set(json, "mdmCluster", cluster);
+	gw_set_bool(json, "managementClientSecureCommunicationEnabled", enforced);
+	gw_set_text(json, "mdmSecurityPolicy", enforced ? "Authentication" : "None");
 	gw_set(json, "systemVersionName", release_json(r, "Ashlar " ASHLAR_VERSION " Version: "));
 	gw_set_id(json, "installId", gw_view_system(r->view)->id);
 	gw_set_text(json, "mdmMode", r->sample->status->n_mdms > 1 ? "Cluster" : "Single");
@@ -118,36 +123,24 @@ static bool query_limits(struct api_call *c)
 	return true;
 }
 
-static bool transfer_leadership(struct api_call *c)
-{
-	Pb__MdmChange change = PB__MDM_CHANGE__INIT;
-	Pb__MdmMember member = PB__MDM_MEMBER__INIT;
-	Pb__Request req = PB__REQUEST__INIT;
-	struct ash_error err;
-	Pb__Reply *reply;
-
-	member.name = (char *)gw_view_name(c->r->view, GW_KIND(MDM), api_number(c, "id"));
-	change.op = "transfer";
-	change.member = &member;
-	req.r_case = PB__REQUEST__R_MDM_CHANGE;
-	req.mdm_change = &change;
-	reply = gw_link_call(c->r->gw->cache.link, &req, &err);
-	gw_cache_expire_sample(&c->r->gw->cache);
-	if (!reply)
-		return gw_fail_mdm(c->r, &err);
-	gw_pb_free(reply);
-	return true;
-}
-
-static const struct api_type mdm = {
-	.name = "Mdm", .noun = "MDM", .kind = GW_KIND(MDM), .not_found = GW_E_NOT_FOUND};
-
 static const struct api_action actions[] = {
 	{"queryMdmCluster", query_cluster, NULL},
 	{"querySystemLimits", query_limits, NULL},
 	{"setSystemName", api_rename, API_NEW_NAME("newName")},
-	{"changeMdmOwnership", transfer_leadership,
-	 API_PARAMS({"id", API_ID, .required = true, .of = &mdm})},
+	{"changeMdmOwnership", api_transfer_leadership,
+	 API_PARAMS({"id", API_ID, .required = true, .of = &api_mdm})},
+	{"renameMdm", api_rename_mdm,
+	 API_PARAMS({"id", API_ID, .required = true, .of = &api_mdm},
+		    {"newName", API_TEXT, .required = true})},
+	{"switchClusterMode", api_switch_cluster_mode, api_switch_params},
+	{"snapshotVolumes", api_snapshot, api_snapshot_params},
+	{"createSnapshot", api_snapshot, api_snapshot_params},
+	{"createThinClone", api_clone, api_snapshot_params},
+	{"removeConsistencyGroupSnapshots", api_remove_group,
+	 API_PARAMS({"snapGroupId", API_TEXT, .required = true})},
+	{"startRemoteSyslog", api_start_syslog, api_syslog_params},
+	{"stopRemoteSyslog", api_stop_syslog, api_syslog_params},
+	{"queryRemoteSyslog", api_query_syslog, NULL},
 	{"approveSdc", api_approve_sdc,
 	 API_PARAMS({"sdcGuid", API_TEXT, .required = true}, {"name", .type = API_NAME},
 		    {"sdcIp", .type = API_TEXT})},

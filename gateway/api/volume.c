@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: MIT
-/* Volume, its mappings, and VTree. Without snapshots a VTree is one volume, and has its id. */
+/* Volume and its mappings. Snapshots and clones are volumes too. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/gate.h"
 #include "common/shared/limiter.h"
 #include "gateway/api/api_int.h"
 
@@ -53,12 +54,21 @@ json_t *gw_mappings_json(struct gw_request *r, const Pb__Volume *volume)
 static void describe(struct gw_request *r, const void *pb, json_t *json)
 {
 	const Pb__Volume *volume = pb;
+	const char *provisioning = volume->thin ? "ThinProvisioned" : "ThickProvisioned";
 
 	gw_set_number(json, "creationTime", volume->created_unix_s);
 	gw_set_number(json, "sizeInKb", volume->size >> 10);
-	gw_set_text(json, "volumeType", volume->thin ? "ThinProvisioned" : "ThickProvisioned");
+	gw_set_text(json, "volumeType", volume->type ? "Snapshot" : provisioning);
 	gw_set_id(json, "storagePoolId", volume->pool);
-	gw_set_id(json, "vtreeId", volume->id);
+	gw_set_id(json, "vtreeId", volume->vtree);
+	gw_set_id(json, "ancestorVolumeId", volume->parent);
+	gw_set_id(json, "consistencyGroupId", volume->group);
+	gw_set_id(json, "snplIdOfSourceVolume", volume->source_policy);
+	gw_set_id(json, "snplIdOfAutoSnapshot", volume->policy);
+	gw_set_text(json, "accessModeLimit", volume->read_only ? "ReadOnly" : "ReadWrite");
+	gw_set_number(json, "secureSnapshotExpTime", volume->secure_until_unix_s);
+	gw_set_bool(json, "lockedAutoSnapshot", volume->locked);
+	gw_set_bool(json, "notGenuineSnapshot", volume->modified);
 	gw_set(json, "mappedSdcInfo", gw_mappings_json(r, volume));
 }
 
@@ -80,15 +90,25 @@ static bool create(struct api_call *c)
 	return api_create(c, PB__COMMAND__C_VOLUME_ADD, &cmd);
 }
 
+bool api_volume_refusal(struct api_call *c)
+{
+	if (c->refusal == ASH_E_IN_USE && api_refusal_says(c, "is mapped"))
+		return gw_fail(c->r, 500, GW_E_VOLUME_MAPPED, "Volume is mapped");
+	return c->refusal == ASH_E_NOT_FOUND && api_fail_not_found(c->r, &api_volume);
+}
+
+/* A cluster without the snapshot feature knows only the plain removal. */
 static bool remove_volume(struct api_call *c)
 {
-	enum { DESCENDANTS_ONLY = 3 };
+	const Pb__System *sys = gw_view_system(c->r->view)->pb;
+	Pb__CmdVolumeDelete cmd = PB__CMD_VOLUME_DELETE__INIT;
 
-	if (api_number(c, "removeMode") == DESCENDANTS_ONLY || api_remove(c))
-		return true;
-	if (c->refusal == ASH_E_IN_USE)
-		gw_fail(c->r, 500, GW_E_VOLUME_MAPPED, "Volume is mapped");
-	return false;
+	cmd.volume = c->object->id;
+	cmd.mode = (Pb__DeleteMode)api_number(c, "removeMode");
+	if (cmd.mode && (sys->features & ASH_GATE_SNAPSHOTS))
+		return api_command(c, PB__COMMAND__C_VOLUME_DELETE, &cmd) || api_volume_refusal(c);
+	return cmd.mode == PB__DELETE_MODE__DELETE_DESCENDANTS_ONLY || api_remove(c) ||
+	       api_volume_refusal(c);
 }
 
 static bool resize(struct api_call *c)
@@ -138,13 +158,6 @@ static bool fail_not_mapped(struct api_call *c)
 	return gw_fail(c->r, 500, GW_E_NOT_MAPPED, "The volume is not mapped to SDC");
 }
 
-static void clear_error(struct gw_request *r)
-{
-	json_decref(r->error);
-	r->error = NULL;
-	r->status = 200;
-}
-
 /* OpenStack always allows multiple mappings. Sharing makes flushes costlier, so try without. */
 static bool map(struct api_call *c)
 {
@@ -152,12 +165,13 @@ static bool map(struct api_call *c)
 
 	cmd.volume = c->object->id;
 	cmd.sdc = named_sdc(c);
-	cmd.read_only = api_number(c, "accessMode");
+	cmd.read_only = api_has(c, "accessMode") ? api_number(c, "accessMode") != 0
+						 : ((const Pb__Volume *)c->object->pb)->read_only;
 	if (!cmd.sdc)
 		return false;
 	api_command(c, PB__COMMAND__C_MAP, &cmd);
 	if (c->refusal == ASH_E_IN_USE && api_number(c, "allowMultipleMappings")) {
-		clear_error(c->r);
+		gw_clear_error(c->r);
 		cmd.shared = true;
 		api_command(c, PB__COMMAND__C_MAP, &cmd);
 	}
@@ -194,7 +208,7 @@ static bool unmap(struct api_call *c)
 	for (size_t i = 0; i < count; i++) {
 		if (!unmap_from(c, mappings[i]->sdc) && c->refusal != ASH_E_NOT_FOUND)
 			return false;
-		clear_error(c->r);
+		gw_clear_error(c->r);
 	}
 	return true;
 }
@@ -243,7 +257,7 @@ static const struct api_param map_params[] = {
 	{"sdcId", API_ID, .of = &api_sdc},
 	{"guid", .type = API_TEXT},
 	{"allowMultipleMappings", .type = API_BOOL},
-	{"accessMode", API_CHOICE, .choices = "ReadWrite|ReadOnly"},
+	{"accessMode", API_CHOICE, .choices = API_ACCESS_MODES},
 	{0},
 };
 
@@ -258,7 +272,7 @@ static const struct api_param limit_params[] = {
 static const struct api_action actions[] = {
 	{"removeVolume", remove_volume,
 	 API_PARAMS({"removeMode", API_CHOICE,
-		     .choices = "ONLY_ME|INCLUDING_DESCENDANTS|WHOLE_VTREE|DESCENDANTS_ONLY"})},
+		     .choices = "ONLY_ME|INCLUDING_DESCENDANTS|DESCENDANTS_ONLY|WHOLE_VTREE"})},
 	{"setVolumeSize", resize,
 	 API_PARAMS({"sizeInGB", API_NUMBER, .max = API_VOLUME_MAX_GIB},
 		    {"exactSizeInKb", API_NUMBER, .max = VOLUME_MAX_KIB})},
@@ -268,8 +282,15 @@ static const struct api_action actions[] = {
 	 API_PARAMS({"sdcId", API_ID, .of = &api_sdc}, {"guid", .type = API_TEXT},
 		    {"allSdcs", .type = API_BOOL})},
 	{"setMappedSdcLimits", set_limits, limit_params},
-	{"setVolumeAccessModeLimit", api_already_set,
-	 API_PARAMS({"accessModeLimit", .required = true, .only = "ReadWrite"})},
+	{"overwriteVolumeContent", api_revert,
+	 API_PARAMS({"srcVolumeId", API_ID, .required = true, .of = &api_volume})},
+	{"setVolumeAccessModeLimit", api_set_snapshot,
+	 API_PARAMS(
+		 {"accessModeLimit", API_CHOICE, .required = true, .choices = API_ACCESS_MODES})},
+	{"setSnapshotSecurity", api_set_snapshot,
+	 API_PARAMS({"retentionPeriodInMin", API_NUMBER, .required = true})},
+	{"lockAutoSnapshot", api_set_snapshot, NULL},
+	{"unlockAutoSnapshot", api_set_snapshot, NULL},
 	{"setVolumeUseRmcache", api_already_set,
 	 API_PARAMS({"useRmcache", API_BOOL, .required = true, .only = "false"})},
 	{0},
@@ -283,22 +304,4 @@ const struct api_type api_volume = {
 	.describe = describe,
 	.create = {"create", create, create_params},
 	.actions = actions,
-};
-
-static void describe_vtree(struct gw_request *r, const void *pb, json_t *json)
-{
-	const Pb__Volume *volume = pb;
-
-	gw_set_id(json, "storagePoolId", volume->pool);
-	gw_set_id(json, "baseVolumeId", volume->id);
-	gw_set(json, "rootVolumes", json_pack("[o]", gw_json_id(volume->id)));
-}
-
-const struct api_type api_vtree = {
-	.name = "VTree",
-	.noun = "VTree",
-	.kind = GW_KIND(VOLUME),
-	.not_found = GW_E_NOT_FOUND,
-	.describe = describe_vtree,
-	.children = API_CHILDREN("Volume"),
 };

@@ -40,8 +40,6 @@ struct gw_view *gw_cache_view(struct gw_cache *cache, struct ash_error *ret_err)
 	Pb__Reply *reply;
 	unsigned session;
 
-	if (!gw_link_confirm_leader(cache->link, ret_err))
-		return NULL;
 	session = gw_link_session(cache->link);
 	pthread_mutex_lock(&cache->lock);
 	base = gw_view_ref(cached_view(cache, session));
@@ -180,6 +178,13 @@ uint64_t gw_sample_allocated_bytes(const struct gw_sample *sample, uint64_t volu
 	const Pb__VolumeUse *use = lookup(sample, volume, &pb__volume_use__descriptor);
 
 	return use ? use->allocated : 0;
+}
+
+uint64_t gw_sample_exclusive_bytes(const struct gw_sample *sample, uint64_t volume)
+{
+	const Pb__VolumeUse *use = lookup(sample, volume, &pb__volume_use__descriptor);
+
+	return use ? use->exclusive : 0;
 }
 
 const Pb__Work *gw_sample_work(const struct gw_sample *sample, uint64_t pool, const char *kind)

@@ -29,7 +29,7 @@ struct gw_cache {
 	uint64_t sample_due_ns;
 };
 
-/* The leader's current map, so a change made through any gateway is visible at once. */
+/* The MDM's current map. Confirm that it leads, and changes through any gateway show at once. */
 struct gw_view *gw_cache_view(struct gw_cache *cache, struct ash_error *ret_err);
 /* About one second old at most. */
 struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *view,
@@ -45,6 +45,8 @@ const Pb__PoolStatus *gw_sample_pool(const struct gw_sample *sample, uint64_t id
 const Pb__DeviceStats *gw_sample_device(const struct gw_sample *sample, uint64_t id);
 const Pb__SdcSession *gw_sample_session(const struct gw_sample *sample, uint64_t sdc);
 uint64_t gw_sample_allocated_bytes(const struct gw_sample *sample, uint64_t volume);
+/* Of that, what no other volume shares. */
+uint64_t gw_sample_exclusive_bytes(const struct gw_sample *sample, uint64_t volume);
 /* Zeros if the pool has no work of that kind. */
 const Pb__Work *gw_sample_work(const struct gw_sample *sample, uint64_t pool, const char *kind);
 

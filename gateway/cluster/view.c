@@ -25,7 +25,7 @@ static uint64_t system_id(const Pb__System *sys)
 	return id;
 }
 
-static struct gw_object *object_new(const void *pb)
+struct gw_object *gw_object_new(const void *pb)
 {
 	struct gw_object *o = ash_xcalloc(1, sizeof(*o));
 	const uint64_t *id = field(pb, "id");
@@ -56,15 +56,50 @@ static int by_volume(const void *a, const void *b)
 	return x->volume == y->volume ? compare(x->id, y->id) : compare(x->volume, y->volume);
 }
 
+struct gw_table gw_table_new(size_t room)
+{
+	return (struct gw_table){.objects = ash_xcalloc(room + 1, sizeof(struct gw_object *))};
+}
+
+void gw_table_insert(struct gw_table *t, struct gw_object *o)
+{
+	size_t at = t->count++;
+
+	t->objects = ash_xrealloc(t->objects, (t->count + 1) * sizeof(*t->objects));
+	t->objects[t->count] = NULL;
+	for (; at && t->objects[at - 1]->id > o->id; at--)
+		t->objects[at] = t->objects[at - 1];
+	t->objects[at] = o;
+}
+
+const struct gw_object *gw_table_find(const struct gw_table *t, uint64_t id)
+{
+	const struct gw_object *key = &(struct gw_object){.id = id};
+	struct gw_object **found = bsearch(&key, t->objects, t->count, sizeof(*t->objects), by_id);
+
+	return found ? *found : NULL;
+}
+
+void gw_table_done(struct gw_table *t)
+{
+	for (size_t i = 0; i < t->count; i++) {
+		if (--t->objects[i]->refs)
+			continue;
+		gw_pb_free(t->objects[i]->pb);
+		free(t->objects[i]);
+	}
+	free(t->objects);
+}
+
 static struct gw_table merge(const struct gw_table *old, void *const *changed, size_t count,
 			     const struct ash_htab *removed)
 {
-	struct gw_table t = {.objects = ash_xcalloc(old->count + count + 1, sizeof(*t.objects))};
+	struct gw_table t = gw_table_new(old->count + count);
 	struct gw_object **fresh = ash_xcalloc(count + 1, sizeof(*fresh));
 	size_t next = 0;
 
 	for (size_t i = 0; i < count; i++)
-		fresh[i] = object_new(changed[i]);
+		fresh[i] = gw_object_new(changed[i]);
 	qsort(fresh, count, sizeof(*fresh), by_id);
 	for (size_t i = 0; i < old->count; i++) {
 		struct gw_object *o = old->objects[i];
@@ -109,6 +144,7 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 		[GW_KIND(SDC)] = {map->sdcs, map->n_sdcs},
 		[GW_KIND(MAPPING)] = {map->mappings, map->n_mappings},
 		[GW_KIND(MDM)] = {map->mdms, map->n_mdms},
+		[GW_KIND(SNAPSHOT_POLICY)] = {map->snapshot_policies, map->n_snapshot_policies},
 	};
 	struct gw_view *view = ash_xcalloc(1, sizeof(*view));
 
@@ -142,26 +178,15 @@ void gw_view_unref(struct gw_view *view)
 {
 	if (!view || --view->refs)
 		return;
-	for (unsigned kind = 0; kind < GW_KINDS; kind++) {
-		GW_EACH(view, kind, o) {
-			if (--o->refs)
-				continue;
-			gw_pb_free(o->pb);
-			free(o);
-		}
-		free(view->table[kind].objects);
-	}
+	for (unsigned kind = 0; kind < GW_KINDS; kind++)
+		gw_table_done(&view->table[kind]);
 	free(view->mappings_by_volume);
 	free(view);
 }
 
 const struct gw_object *gw_view_find(const struct gw_view *view, Pb__Kind kind, uint64_t id)
 {
-	const struct gw_object *key = &(struct gw_object){.id = id};
-	const struct gw_table *t = &view->table[kind];
-	struct gw_object **found = bsearch(&key, t->objects, t->count, sizeof(*t->objects), by_id);
-
-	return found ? *found : NULL;
+	return gw_table_find(&view->table[kind], id);
 }
 
 const struct gw_object *gw_view_system(const struct gw_view *view)
@@ -234,7 +259,8 @@ bool gw_view_belongs(const struct gw_view *view, Pb__Kind kind, const struct gw_
 		return device->pool == owner ||
 		       parent_belongs(view, GW_KIND(SDS), device->sds, owner);
 	case GW_KIND(VOLUME):
-		return parent_belongs(view, GW_KIND(POOL), volume->pool, owner) ||
+		return volume->vtree == owner ||
+		       parent_belongs(view, GW_KIND(POOL), volume->pool, owner) ||
 		       gw_view_mapping(view, o->id, owner);
 	default:
 		return false;

@@ -9,7 +9,7 @@
 #include "proto/mgmt/ashlar.pb-c.h"
 
 #define GW_KIND(name) PB__KIND__KIND_##name
-#define GW_KINDS (GW_KIND(MDM) + 1)
+#define GW_KINDS (GW_KIND(SNAPSHOT_POLICY) + 1)
 
 struct gw_object {
 	atomic_uint refs;
@@ -31,9 +31,19 @@ struct gw_view {
 	const Pb__Mapping **mappings_by_volume;
 };
 
-#define GW_EACH(view, kind, o)                                                                     \
-	for (struct gw_object **o##_at = (view)->table[kind].objects, *(o); ((o) = *o##_at);       \
-	     o##_at++)
+#define GW_EACH_IN(t, o)                                                                           \
+	for (struct gw_object **o##_at = (t)->objects, *(o); ((o) = *o##_at); o##_at++)
+#define GW_EACH(view, kind, o) GW_EACH_IN(&(view)->table[kind], o)
+
+/* Copies @pb. */
+struct gw_object *gw_object_new(const void *pb);
+/* Empty, with @room for objects. */
+struct gw_table gw_table_new(size_t room);
+/* Takes over @o. */
+void gw_table_insert(struct gw_table *t, struct gw_object *o);
+const struct gw_object *gw_table_find(const struct gw_table *t, uint64_t id);
+/* Accepts a zeroed table. */
+void gw_table_done(struct gw_table *t);
 
 /* Applies a full map, or a delta to @base (which may be NULL for a full map). */
 struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map);

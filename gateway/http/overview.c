@@ -103,7 +103,7 @@ static void describe_device(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_text(json, "path", device->path);
 	gw_set_text(json, "state", device_state(device));
 	gw_set_number(json, "capacity", device->capacity);
-	gw_set_number(json, "used", stats ? stats->used : 0);
+	gw_set(json, "used", stats ? json_integer((json_int_t)stats->used) : json_null());
 	gw_set_number(json, "recentErrors", stats ? stats->recent_errors : 0);
 	set_rates(r, json, device->id, true);
 }
@@ -118,6 +118,13 @@ static void describe_sdc(struct gw_request *r, const void *pb, json_t *json)
 	set_rates(r, json, sdc->id, false);
 }
 
+static const char *volume_type(const Pb__Volume *volume)
+{
+	if (volume->type == PB__VOLUME_TYPE__VOLUME_BASE)
+		return volume->thin ? "thin" : "thick";
+	return volume->type == PB__VOLUME_TYPE__VOLUME_CLONE ? "clone" : "snapshot";
+}
+
 static void describe_volume(struct gw_request *r, const void *pb, json_t *json)
 {
 	const Pb__Volume *volume = pb;
@@ -125,7 +132,12 @@ static void describe_volume(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_id(json, "pool", volume->pool);
 	gw_set_number(json, "size", volume->size);
 	gw_set_number(json, "allocated", gw_sample_allocated_bytes(r->sample, volume->id));
-	gw_set_bool(json, "thin", volume->thin);
+	gw_set_text(json, "type", volume_type(volume));
+	gw_set_number(json, "created", volume->created_unix_s);
+	gw_set_id(json, "parent", volume->parent);
+	gw_set_id(json, "group", volume->group);
+	gw_set_id(json, "sourcePolicy", volume->source_policy);
+	gw_set_bool(json, "readOnly", volume->read_only);
 	gw_set(json, "mappings", gw_mappings_json(r, volume));
 	set_rates(r, json, volume->id, false);
 }
@@ -145,7 +157,7 @@ static json_t *list_json(struct gw_request *r, Pb__Kind kind, describe_fn *descr
 	json_t *list = json_array();
 
 	GW_EACH(r->view, kind, o)
-		json_array_append_new(list, object_json(r, o, describe));
+	json_array_append_new(list, object_json(r, o, describe));
 	return list;
 }
 
@@ -216,7 +228,8 @@ static void describe_system(struct gw_request *r, const void *pb, json_t *json)
 	const Pb__QueryReply *q = r->sample->status;
 
 	gw_set_text(json, "user", r->user.name);
-	gw_set_bool(json, "administrator", r->user.administrator);
+	gw_set_text(json, "role", ash_role_name(r->user.role));
+	gw_set_bool(json, "clusterUser", r->user.has_ticket);
 	gw_set_text(json, "health", health_name(q->health));
 	gw_set(json, "reasons", reasons_json(q));
 	gw_set(json, "capacity", capacity_json(q->capacity));
@@ -248,7 +261,8 @@ bool gw_serve_volumes(struct gw_request *r)
 	if (!gw_load_cluster(r))
 		return false;
 	fputc('[', r->out);
-	GW_EACH(r->view, GW_KIND(VOLUME), o) {
+	GW_EACH(r->view, GW_KIND(VOLUME), o)
+	{
 		fputs(sent++ ? "," : "", r->out);
 		gw_send(r, object_json(r, o, describe_volume));
 	}
@@ -282,6 +296,35 @@ bool gw_serve_events(struct gw_request *r)
 		gw_set_text(json, "code", e->code);
 		gw_set_text(json, "object", e->object);
 		gw_set_text(json, "message", e->message);
+		json_array_append_new(list, json);
+	}
+	gw_pb_free(reply);
+	return gw_send(r, list);
+}
+
+bool gw_serve_audit(struct gw_request *r)
+{
+	Pb__Reply *reply;
+	json_t *list;
+
+	if (r->user.role < ASH_USER_ADMINISTRATOR)
+		return gw_fail(r, 403, GW_E_DENIED,
+			       "Permission denied: the role cannot read the audit log");
+	reply = gw_access_list(r, PB__ACCESS_LIST__LIST_AUDIT);
+	if (!reply)
+		return false;
+	list = json_array();
+	for (size_t i = 0; i < reply->access->n_audit; i++) {
+		const Pb__AuditRecord *record = reply->access->audit[i];
+		json_t *json = json_object();
+
+		gw_set_number(json, "unixMs", record->unix_ms);
+		gw_set_text(json, "actor", record->actor);
+		gw_set_text(json, "source", record->source);
+		gw_set_text(json, "via", record->via);
+		gw_set_text(json, "action", record->action);
+		gw_set_text(json, "detail", record->detail);
+		gw_set_bool(json, "denied", record->denied);
 		json_array_append_new(list, json);
 	}
 	gw_pb_free(reply);

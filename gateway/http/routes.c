@@ -26,22 +26,25 @@ static bool serve_health(struct gw_request *r)
 
 const struct gw_route gw_routes[] = {
 	{"GET", "/api/login", GW_PUBLIC, gw_serve_login, "Exchange Basic credentials for a token"},
-	{"GET", "/api/logout", GW_TOKEN, gw_serve_logout, "Revoke the token on this gateway"},
+	{"GET", "/api/logout", GW_ANY_TOKEN, gw_serve_logout, "Revoke the token on this gateway"},
 	{"GET", "/api/version", GW_PUBLIC, serve_version, "ScaleIO API version"},
 	{"GET", "/api/Configuration", GW_TOKEN, gw_serve_configuration,
 	 "System id and MDM addresses"},
 	{"POST", "/rest/auth/login", GW_PUBLIC, gw_serve_bearer_login,
 	 "Exchange username and password for a bearer token"},
-	{"POST", "/rest/auth/logout", GW_TOKEN, gw_serve_bearer_logout,
+	{"POST", "/rest/auth/logout", GW_ANY_TOKEN, gw_serve_bearer_logout,
 	 "Revoke the bearer token on this gateway"},
 	{"POST", "/ashlar/login", GW_PUBLIC, gw_serve_session_login,
 	 "Exchange username and password for a session cookie"},
-	{"POST", "/ashlar/logout", GW_TOKEN, gw_serve_logout, "End the session"},
+	{"POST", "/ashlar/logout", GW_ANY_TOKEN, gw_serve_session_logout, "End the session"},
+	{"POST", "/api/instances/User/action/setPassword", GW_ANY_TOKEN, gw_serve_set_password,
+	 "Change your own password"},
 	{"GET", "/ashlar/overview", GW_TOKEN_OR_PASSWORD, gw_serve_overview,
 	 "Health, capacity, topology and I/O rates"},
 	{"GET", "/ashlar/volumes", GW_TOKEN, gw_serve_volumes,
 	 "Volumes with mappings, usage and I/O rates"},
 	{"GET", "/ashlar/events", GW_TOKEN, gw_serve_events, "Event history"},
+	{"GET", "/ashlar/audit", GW_TOKEN, gw_serve_audit, "The newest audit records"},
 	{"GET", "/metrics", GW_TOKEN_OR_PASSWORD, gw_serve_metrics, "Prometheus metrics"},
 	{"GET", "/healthz", GW_PUBLIC, serve_health, "200 if this gateway reaches the MDM leader"},
 	{"GET", "/openapi.json", GW_PUBLIC, gw_serve_openapi, "This description"},
@@ -122,6 +125,9 @@ void gw_route(struct gw_request *r)
 	dispatch(r, find_route(r->path));
 	log_request(r);
 	json_decref(r->body);
+	gw_table_done(&r->users);
+	gw_table_done(&r->vtrees);
+	free(r->volumes_by_vtree);
 	gw_sample_unref(r->sample);
 	gw_view_unref(r->view);
 }

@@ -12,6 +12,7 @@
 enum gw_access {
 	GW_PUBLIC,
 	GW_TOKEN,
+	GW_ANY_TOKEN,	      /* also that of a temporary password */
 	GW_TOKEN_OR_PASSWORD, /* for monitoring systems, which cannot log in */
 };
 
@@ -34,6 +35,8 @@ bool gw_serve_logout(struct gw_request *r);
 bool gw_serve_bearer_login(struct gw_request *r);
 bool gw_serve_bearer_logout(struct gw_request *r);
 bool gw_serve_session_login(struct gw_request *r);
+bool gw_serve_session_logout(struct gw_request *r);
+bool gw_serve_set_password(struct gw_request *r);
 
 /* metrics.c */
 bool gw_serve_metrics(struct gw_request *r);
@@ -42,6 +45,7 @@ bool gw_serve_metrics(struct gw_request *r);
 bool gw_serve_overview(struct gw_request *r);
 bool gw_serve_volumes(struct gw_request *r);
 bool gw_serve_events(struct gw_request *r);
+bool gw_serve_audit(struct gw_request *r);
 
 /* files.c */
 bool gw_serve_file(struct gw_request *r);

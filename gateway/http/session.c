@@ -1,26 +1,23 @@
 // SPDX-License-Identifier: MIT
 /* Logins of the ScaleIO API, the PowerFlex 4 API, and interactive sessions. */
-#include <errno.h>
+#include <string.h>
 
 #include "gateway/http/routes.h"
+#include "gateway/login.h"
 
 #define SESSION_S (8 * 3600)
 
-static bool check_password(struct gw_request *r, const char *name, const char *password)
+static const char *posted(const struct gw_request *r, const char *key)
 {
-	int err = name && password ? gw_auth_login(r->gw->auth, name, password, &r->user) : -EACCES;
+	const char *text = json_string_value(json_object_get(r->body, key));
 
-	r->audit = err && name;
-	if (err == -EBUSY)
-		return gw_fail(r, 429, GW_E_COMMUNICATION, "Too many login attempts; retry later");
-	return !err ||
-	       gw_fail(r, 401, GW_E_DENIED, "Permission denied: wrong user name or password");
+	return text && *text ? text : NULL;
 }
 
-static bool check_posted_password(struct gw_request *r)
+static struct gw_login api_login(const struct gw_request *r, const char *name, const char *password)
 {
-	return check_password(r, json_string_value(json_object_get(r->body, "username")),
-			      json_string_value(json_object_get(r->body, "password")));
+	return (struct gw_login){
+		.name = name, .password = password, .lifetime_s = r->gw->token_lifetime_s};
 }
 
 static bool check_csrf(struct gw_request *r)
@@ -29,46 +26,53 @@ static bool check_csrf(struct gw_request *r)
 	       gw_fail(r, 403, GW_E_DENIED, "Session requests need the header " GW_CSRF_HEADER);
 }
 
-bool gw_authenticate(struct gw_request *r, enum gw_access access)
+static bool identify(struct gw_request *r, enum gw_access access)
 {
+	struct gw_login login = api_login(r, r->basic_user, r->basic_password);
+
 	r->token = r->bearer ? r->bearer : r->basic_password;
 	if (!r->token && r->cookie) {
 		if (!check_csrf(r))
 			return false;
 		r->token = r->cookie;
 	}
-	if (r->token && gw_auth_verify(r->gw->auth, r->token, &r->user))
+	if (gw_login_resume(r, r->token))
 		return true;
-	if (access == GW_TOKEN_OR_PASSWORD && r->basic_user)
-		return check_password(r, r->basic_user, r->basic_password);
-	return gw_fail(r, 401, GW_E_SESSION, "Invalid session. Please login and try again.");
+	if (access != GW_TOKEN_OR_PASSWORD || r->status != 401 || !r->basic_user || !*r->basic_user)
+		return false;
+	gw_clear_error(r);
+	return gw_login(r, &login);
+}
+
+bool gw_authenticate(struct gw_request *r, enum gw_access access)
+{
+	if (!identify(r, access))
+		return false;
+	return !r->user.temporary || access == GW_ANY_TOKEN ||
+	       gw_fail(r, 403, GW_E_PASSWORD_CHANGE,
+		       "The temporary password must be changed first");
 }
 
 bool gw_serve_login(struct gw_request *r)
 {
-	char token[GW_TOKEN_TEXT];
+	struct gw_login login = api_login(r, r->basic_user, r->basic_password);
 
-	if (!check_password(r, r->basic_user, r->basic_password))
-		return false;
-	gw_auth_issue(&r->user, r->gw->token_lifetime_s, token);
-	return gw_send(r, json_string(token));
+	return gw_login(r, &login) && gw_send(r, json_string(login.token));
 }
 
 /* goscaleio takes success here as proof of a 4.x gateway. */
 bool gw_serve_bearer_login(struct gw_request *r)
 {
-	json_int_t lifetime = r->gw->token_lifetime_s;
-	char token[GW_TOKEN_TEXT];
+	struct gw_login login = api_login(r, posted(r, "username"), posted(r, "password"));
+	json_int_t lifetime = login.lifetime_s;
 
 	if (r->gw->api_version[0] < '4')
 		return gw_fail(r, 404, GW_E_SYNTAX,
 			       "This login needs --api-version 4.5; use /api/login");
-	if (!check_posted_password(r))
-		return false;
-	gw_auth_issue(&r->user, lifetime, token);
-	return gw_send(r, json_pack("{s:s, s:s, s:s, s:I, s:I}", "access_token", token,
-				    "refresh_token", token, "token_type", "Bearer", "expires_in",
-				    lifetime, "refresh_expires_in", lifetime));
+	return gw_login(r, &login) &&
+	       gw_send(r, json_pack("{s:s, s:s, s:s, s:I, s:I}", "access_token", login.token,
+				    "refresh_token", login.token, "token_type", "Bearer",
+				    "expires_in", lifetime, "refresh_expires_in", lifetime));
 }
 
 static void set_cookie(struct gw_request *r, const char *token, unsigned lifetime_s)
@@ -80,31 +84,52 @@ static void set_cookie(struct gw_request *r, const char *token, unsigned lifetim
 
 bool gw_serve_session_login(struct gw_request *r)
 {
-	char token[GW_TOKEN_TEXT];
+	struct gw_login login = {.name = posted(r, "username"),
+				 .password = posted(r, "password"),
+				 .lifetime_s = SESSION_S,
+				 .interactive = true};
 
-	if (!check_csrf(r) || !check_posted_password(r))
+	if (!check_csrf(r) || !gw_login(r, &login) || !gw_load_cluster(r))
 		return false;
-	gw_auth_issue(&r->user, SESSION_S, token);
-	set_cookie(r, token, SESSION_S);
-	r->audit = true;
-	return gw_send(r, json_pack("{s:b}", "administrator", r->user.administrator));
+	set_cookie(r, login.token, SESSION_S);
+	return gw_send(r, json_pack("{s:s, s:o, s:b}", "role", ash_role_name(r->user.role),
+				    "systemId", gw_json_id(gw_view_system(r->view)->id),
+				    "passwordChangeRequired", r->user.temporary));
 }
 
-static bool revoke_token(struct gw_request *r)
+/* The change ends all of the user's sessions; an interactive client gets a new one. */
+bool gw_serve_set_password(struct gw_request *r)
 {
-	if (r->token == r->cookie)
-		set_cookie(r, "", 0);
-	return gw_auth_revoke(r->gw->auth, r->token) ||
-	       gw_fail(r, 429, GW_E_COMMUNICATION, "Too many logouts; the token remains valid");
+	struct gw_user user = r->user;
+	struct gw_login login = {.name = user.name,
+				 .password = posted(r, "oldPassword"),
+				 .new_password = posted(r, "newPassword"),
+				 .lifetime_s = SESSION_S,
+				 .interactive = true};
+
+	if (!login.password || !login.new_password)
+		return gw_fail(r, 400, GW_E_SYNTAX, "Missing parameter oldPassword or newPassword");
+	if (!gw_login(r, &login))
+		return r->status == 401 &&
+		       gw_fail(r, 500, GW_E_OLD_PASSWORD, "The old password is wrong");
+	if (r->csrf_header)
+		set_cookie(r, login.token, SESSION_S);
+	return gw_send(r, json_object());
 }
 
 bool gw_serve_logout(struct gw_request *r)
 {
-	return revoke_token(r) && gw_send(r, json_object());
+	return gw_logout(r, false) && gw_send(r, json_object());
 }
 
 bool gw_serve_bearer_logout(struct gw_request *r)
 {
 	r->status = 204;
-	return revoke_token(r);
+	return gw_logout(r, false);
+}
+
+bool gw_serve_session_logout(struct gw_request *r)
+{
+	set_cookie(r, "", 0);
+	return gw_logout(r, true) && gw_send(r, json_object());
 }

@@ -15,7 +15,8 @@ from conftest import DevCluster
 from lib.cluster import wait_until
 from lib.gateway import SMALL, Api, fio_argv, gateway_argv, refusal, second_gateway, spawn
 
-TYPES = ("System", "ProtectionDomain", "FaultSet", "StoragePool", "Sds", "Device", "Sdc", "Volume", "VTree")
+TYPES = ("System", "ProtectionDomain", "FaultSet", "StoragePool", "Sds", "Device", "Sdc", "Volume", "VTree", "User",
+         "SnapshotPolicy")
 VOLUMES = "/api/types/Volume/instances"
 
 
@@ -29,10 +30,6 @@ def cluster(tmp_path_factory):
 @pytest.fixture
 def api(cluster):
     return Api(cluster)
-
-
-def system_action(api, action, **body):
-    return api.call("POST", f"/api/instances/System/action/{action}", json=body)
 
 
 def test_login_and_logout(api):
@@ -88,6 +85,7 @@ def test_session_cookie_needs_the_csrf_header(api):
 
 def test_every_link_resolves_and_is_in_the_openapi_description(api):
     api.volume("linked")
+    api.create("SnapshotPolicy", autoSnapshotCreationCadenceInMin=5, numOfRetainedSnapshotsPerLevel=[1], paused=True)
     paths = api.get("/openapi.json")["paths"]
     for kind in TYPES:
         first = api.all(kind)[0]
@@ -129,7 +127,7 @@ def test_names_round_trip(api):
 
 def test_mappings_and_limits(api):
     volume, first, guid = api.volume("mapped"), api.id_of("Sdc", "sdc1"), str(uuid.uuid4())
-    second = system_action(api, "approveSdc", sdcGuid=guid, name="second", sdcIp="127.0.0.77")["id"]
+    second = api.system("approveSdc", sdcGuid=guid, name="second", sdcIp="127.0.0.77")["id"]
     assert api.get("/api/types/Client/instances/getByIp::127.0.0.77/") == second
     assert api.show("Sdc", second)["sdcGuid"] == guid.upper()
 
@@ -159,12 +157,12 @@ def test_mappings_and_limits(api):
 
 
 def test_missing_features_are_errors(api):
-    assert refusal(system_action, api, "snapshotVolumes", snapshotDefs=[{"volumeId": api.volume(None)}]) == (500, 288)
+    assert refusal(api.act, "Volume", api.volume(None), "migrateVTree") == (500, 288)
     assert refusal(api.volume, "packed", compressionMethod="Normal") == (500, 288)
-    assert refusal(api.create, "User", name="someone") == (500, 288)
+    assert refusal(api.create, "User", name="someone", userRole="Monitor", password="long enough") == (500, 288)
     assert refusal(api.act, "StoragePool", api.id_of("StoragePool", "pool1"), "setRebuildEnabled",
                    rebuildEnabled=False) == (500, 288)
-    assert refusal(system_action, api, "noSuchAction") == (404, 0)
+    assert refusal(api.system, "noSuchAction") == (404, 0)
 
 
 def test_topology_changes(api):
@@ -240,6 +238,12 @@ def test_statistics_match_fio(cluster, api):
     wait_until("the rate to return to zero", 20, lambda: writes() == 0)
 
 
+def test_unmeasured_statistics_have_no_value(api):
+    expected = {"secondaryWriteBwc": {"numSeconds": 0, "totalWeightInKb": 0, "numOccured": 0},
+                "protectedCapacityInKb": None, "metadataOverheadInKb": None, "numOfDevices": 1}
+    assert api.act("Sds", api.id_of("Sds", "sds2"), "querySelectedStatistics", properties=list(expected)) == expected
+
+
 def test_maintenance(api):
     sds = api.id_of("Sds", "sds2")
     for action, state in (("enterMaintenanceMode", "InMaintenance"), ("exitMaintenanceMode", "NoMaintenance")):
@@ -249,7 +253,7 @@ def test_maintenance(api):
 
 def test_gateway_follows_the_leader(api):
     target = api.call("POST", "/api/instances/System/queryMdmCluster")["slaves"][0]["id"]
-    system_action(api, "changeMdmOwnership", id=target)
+    api.system("changeMdmOwnership", id=target)
     wait_until("the new leader", 20, lambda: api.all("System")[0]["mdmCluster"].get("master", {}).get("id") == target)
 
 

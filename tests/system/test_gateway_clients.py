@@ -14,7 +14,7 @@ import pytest
 
 from conftest import ROOT
 from lib.cluster import wait_until
-from lib.gateway import SMALL, Api, ApiError, fio_argv, refusal, second_gateway, spawn
+from lib.gateway import SMALL, Api, ApiError, fio_argv, qemu_io, refusal, second_gateway, spawn
 from lib.ports import free_ports
 
 pytestmark = pytest.mark.full
@@ -23,8 +23,9 @@ CLIENTS = 32
 
 
 def test_cinder_driver(make_cluster, tmp_path):
-    cluster = make_cluster(*SMALL, "--gateway", "https")
-    api = Api(cluster)
+    cluster = make_cluster(*SMALL, "--secure", "--gateway", "https")
+    Api(cluster).create("User", name="cinder", userRole="FrontendConfig", password="cinder-password")
+    api = Api(cluster, login=("cinder", "cinder-password"))
     config = tmp_path / "cinder.conf"
     config.write_text(f"""[ashlar]
 san_ip = 127.0.0.1
@@ -35,9 +36,13 @@ powerflex_storage_pools = pd1:pool1
 driver_ssl_cert_verify = true
 driver_ssl_cert_path = {api.session.verify}
 """)
-    subprocess.run([sys.executable, f"{ROOT}/tests/system/lib/cinder_client.py", config], check=True, timeout=300,
-                   env=cluster.env | {"no_proxy": "127.0.0.1"})
-    assert api.all("Volume") == []
+    with subprocess.Popen([sys.executable, f"{ROOT}/tests/system/lib/cinder_client.py", config], text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          env=cluster.env | {"no_proxy": "127.0.0.1"}) as driver:
+        for line in driver.stdout:
+            qemu_io(cluster, api, *line.strip().split(" ", 1))
+            print(file=driver.stdin, flush=True)
+    assert driver.returncode == 0 and api.all("Volume") == []
 
 
 def start_prometheus(cluster, api, directory):
@@ -60,7 +65,7 @@ def start_prometheus(cluster, api, directory):
 
 
 def test_prometheus(make_cluster, tmp_path):
-    cluster = make_cluster(*SMALL, "--gateway")
+    cluster = make_cluster(*SMALL, "--secure", "--gateway")
     api = Api(cluster)
     query = start_prometheus(cluster, api, tmp_path)
     cluster.volume("v", "64MiB")
@@ -153,7 +158,7 @@ class Workload:
 
 @pytest.mark.parametrize("faults", [False, True])
 def test_parallel_clients(make_cluster, tmp_path, faults):
-    cluster = make_cluster(*SMALL, "--gateway")
+    cluster = make_cluster(*SMALL, "--secure", "--gateway")
     direct = Api(cluster)
     victim, url = second_gateway(cluster)
     load = Workload(cluster, start_balancer(cluster, [direct.url, url], tmp_path))

@@ -6,7 +6,9 @@ import subprocess
 import pytest
 
 from conftest import DevCluster
+from lib.cluster import Mdm, wait_until
 from lib.gateway import SMALL, Api
+from lib.ports import free_ports
 
 ID = "[0-9a-f]{16}"
 POOL = "--protection_domain_name pd1 --storage_pool_name pool1"
@@ -14,7 +16,7 @@ POOL = "--protection_domain_name pd1 --storage_pool_name pool1"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    made = DevCluster(tmp_path_factory.mktemp("scli") / "cluster", *SMALL, "--gateway", "https")
+    made = DevCluster(tmp_path_factory.mktemp("scli") / "cluster", *SMALL, "--secure", "--gateway", "https")
     yield made
     made.down()
 
@@ -26,6 +28,7 @@ def scli(cluster, tmp_path):
                               env=cluster.env | {"XDG_STATE_HOME": str(tmp_path)}, timeout=120)
         assert done.returncode == code, done.stderr
         assert re.search(expected, done.stderr if code else done.stdout), done.stdout + done.stderr
+        return done.stdout
     run(f"--login --username admin --password {cluster.env['ASHLAR_GATEWAY_PASSWORD']}",
         f"^Logged in. User role is SuperUser. System ID is {ID}$")
     return run
@@ -56,10 +59,45 @@ def test_policies(scli, cluster):
         "rebalanceIoPriorityPolicy": "unlimited"}.items()
 
 
+def test_users(scli, cluster):
+    temporary = scli("--add_user --username ops --user_role Monitor", r"password is '\w+'$").split("'")[1]
+    scli("--query_user --username ops", f"{ID} +Monitor +Yes +ops")
+    scli(f"--login --username ops --password {temporary}", "User role is Monitor")
+    scli("--query_all_sds", "must be changed", 7)
+    scli(f"--set_password --old_password {temporary} --new_password permanent", "^Password changed successfully$")
+    scli("--add_protection_domain --protection_domain_name no", "Permission denied", 7)
+    scli(f"--login --username admin --password {cluster.env['ASHLAR_GATEWAY_PASSWORD']}", "SuperUser")
+    scli("--modify_user --username ops --user_role Configure")
+    scli("--reset_password --username ops", r"password is '\w+'$")
+    scli("--delete_user --username ops")
+
+
+@pytest.mark.full
+def test_snapshots(scli, cluster):
+    for name in "ab":
+        Api(cluster).volume(name)
+    group = scli("--snapshot_volume --volume_name a,b --snapshot_name c,d",
+                 f"^Snapshots on 2 volumes created successfully.\nConsistency group ID: {ID}\n"
+                 f"   Source volume with ID {ID} => {ID} c\n").split()[9]
+    scli("--query_volume --volume_name c", f"Snapshot of Volume ID {ID}")
+    scli("--query_volume_tree --volume_name c", "\n>> Volume ID.* a .*\n  >> Volume ID.* c .* Snapshot")
+    scli("--overwrite_volume_content --source_vol_name c --destination_vol_name a --i_am_sure")
+    scli(f"--remove_consistency_group_snapshots --consistency_group_id {group} --i_am_sure", "2 snapshots were removed")
+    schedule = "--snapshot_creation_cadence 60 --number_of_snapshots_per_retention_level"
+    for line in (f"add_% {schedule} 3", f"modify_% {schedule} 24,7", "pause_%",
+                 "add_source_volume_to_% --source_volume_name a"):
+        scli("--" + line.replace("%", "snapshot_policy --snapshot_policy_name p"))
+    scli("--query_all_snapshot_policies", "Name: p State: Paused Cadence: 60 min Retention: 24,7 Source volumes: 1")
+    scli("--remove_source_volume_from_snapshot_policy --snapshot_policy_name p --source_volume_name a "
+         "--detach_auto_snapshots")
+    scli("--remove_snapshot_policy --snapshot_policy_name p")
+    scli("--remove_volume --volume_name a --remove_mode WHOLE_VTREE --i_am_sure")
+
+
 def test_errors(scli):
     scli("--query_all --no_such_option", "Unknown option", 1)
     scli(f"--add_volume {POOL} --size_gb -8", "whole number", 1)
-    scli("--snapshot_volume --volume_name v", "does not support", 7)
+    scli("--enable_sds_rmcache --sds_name sds1", "does not support", 7)
     scli("--logout", "Logged out")
     scli("--query_all", "Invalid session", 7)
 
@@ -72,7 +110,7 @@ def test_queries(scli):
     scli("--query_all_sdc", f"SDC ID: {ID} Name: sdc1 IP: N/A State: Disconnected GUID: [-0-9A-F]{{36}}")
     scli("--query_sds --sds_name sds1", r"Storage Pool: pool1, Capacity: 6\d GB, State: Normal")
     scli(f"--query_storage_pool {POOL}", "Zero padding is enabled")
-    scli("--query_users", f"-\n{ID} +Administrator +No +admin\n$")
+    scli("--query_users", f"-\n{ID} +SuperUser +No +admin\n$")
     for kind, line in {"SYSTEM": "CAPACITY_ALERT_HIGH_THRESHOLD +80%", "MDM": "ROLE +MDM_ROLE_TIE_BREAKER",
                        "PROTECTION_DOMAIN": "STATE +PROTECTION_DOMAIN_ACTIVE", "FAULT_SET": "NAME +fs1",
                        "STORAGE_POOL": "SPARE_PERCENT +10%", "SDS": "MDM_CONNECTION_STATE +MDM_CONNECTED",
@@ -100,3 +138,33 @@ def test_topology(scli, cluster):
     scli(f"--remove_storage_pool {domain} --storage_pool_name pool1")
     scli(f"--remove_fault_set {domain} --fault_set_name rack")
     scli(f"--remove_protection_domain {domain}")
+
+
+@pytest.mark.full
+def test_settings(scli):
+    port, = free_ports(1)
+    scli(f"--start_remote_syslog --remote_syslog_server_ip 127.0.0.1 --remote_syslog_server_port {port}")
+    scli("--query_remote_syslog", rf"1 clients configured:\n\[0] Host: 127.0.0.1 Port: {port} Facility: 16")
+    scli("--stop_remote_syslog --remote_syslog_server_ip 127.0.0.1")
+    scli("--query_license", "Unlimited")
+    scli("--disable_sds_rmcache --sds_name sds1")
+    scli(f"--set_rfcache_usage {POOL} --use_rfcache", "does not support", 7)
+    scli("--query_all_device_latency_meters --protection_domain_name pd1", r"Device: \S+ Path: \S+ Read: \d+ Write")
+
+
+@pytest.mark.full
+def test_mdms(scli, cluster, tmp_path):
+    def wait_for(text):
+        wait_until(text, 60, lambda: re.search(f"(?s)State: Normal.*{text}", scli("--query_cluster", "")))
+    new, token = Mdm(tmp_path, "tb2", tie_breaker=True), tmp_path / "tb2" / "join-token"
+    token.parent.mkdir()
+    token.touch(mode=0o600)
+    token.write_text(cluster.ashlar("token", "create", "--kind", "mdm", "--name", "tb2")["token"])
+    new.start()
+    cluster.servers.append(new)
+    scli("--switch_mdm_ownership --new_master_mdm_name mdm1")
+    scli(f"--replace_cluster_mdm --remove_tb_name tb1 --add_tb_name tb2 --add_tb_ip 127.0.0.1 "
+         f"--new_mdm_port {new.raft_port} --new_mdm_management_port {new.port}")
+    wait_for("Name: tb2")
+    scli("--switch_cluster_mode --cluster_mode 1_node --remove_slave_mdm_name mdm2 --remove_tb_name tb2")
+    wait_for("Active: 1/1")

@@ -132,6 +132,59 @@ def test_login_and_volume_lifecycle(make_cluster, page):
     page.shows("Sign in")
 
 
+def test_roles_and_snapshots(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
+    api = Api(cluster)
+    api.create("User", name="dana", userRole="FrontendConfig", password="temporary", passwordChangeRequired=True)
+    for name in ("db", "wal"):
+        api.volume(name)
+
+    def dialog(button, verb=None, **values):
+        page.press(button)
+        page.fill(**values)
+        page.capture(button.lower().replace(" ", "-"))
+        page.confirm(verb or button)
+
+    def capture(name):
+        for width in (390, 1280):
+            page.resize(width)
+            page.press("Theme")
+            page.capture(f"{name}-{width}")
+    page.driver.get(api.url)
+    page.fill(username="dana", password="temporary" + ENTER)
+    page.shows("must be changed")
+    page.capture("password")
+    page.fill(oldPassword="temporary", newPassword="permanent", repeated="permanent" + ENTER)
+    page.press("Policies")
+    page.find("//fieldset[@disabled]")
+    page.press("Snapshots")
+    dialog("Create policy", "Create", name="hourly")
+    dialog("Pause")
+    dialog("Take snapshots", names="db, wal")
+    page.shows("2 of 2 snapshots")
+    capture("snapshots")
+    page.press("db")
+    dialog("Take snapshot", name="before-upgrade")
+    dialog("Clone", name="db-test")
+    dialog("Add to policy")
+    dialog("Revert to before-upgrade", "Revert", confirmation="db")
+    page.shows("Scheduled by policy hourly")
+    capture("volume")
+    dialog("Leave policy")
+    page.press(api.all("Volume")[2]["name"], "//section[@aria-label='Snapshots and clones']")
+    dialog("Delete group")
+    page.shows("3 of 3 volumes")
+    page.press("db")
+    dialog("Delete", removeMode="This", confirmation="db")
+    assert [volume["name"] for volume in api.all("Volume")] == ["wal"]
+    page.press("Sign out")
+    page.shows("Sign in")
+    page.sign_in(api)
+    page.press("Audit")
+    page.find("//tr[td='user:dana' and td='revert']")
+    capture("audit")
+
+
 def test_policy_change_during_rebuild(make_cluster, page):
     cluster = make_cluster("--sds", "6", "--fault-sets", "3", "--pgs", "128", "--gateway", "--spare", "34%")
     api = Api(cluster)

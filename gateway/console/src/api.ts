@@ -45,7 +45,7 @@ export async function post(path: string, body: object = {}) {
 export const act = (type: string, id: string, action: string, body?: object) =>
   post(`/api/instances/${type}::${id}/action/${action}`, body);
 
-/** Keeps the last good response through errors. Stops at 401 until the next change, such as a login. */
+/** Keeps the last good response through errors. Stops at 401 and 403 until the next change, such as a login. */
 export function usePoll<T>(path: string, intervalMs: number) {
   const [state, setState] = useState<{ data?: T; error?: ApiError }>({});
   useEffect(() => {
@@ -56,7 +56,7 @@ export function usePoll<T>(path: string, intervalMs: number) {
       const finish = (result: typeof state) => {
         if (round !== latest) return;
         setState((previous) => ({ data: previous.data, ...result }));
-        if (result.error?.status !== 401) timer = setTimeout(poll, intervalMs);
+        if (result.error?.status !== 401 && result.error?.status !== 403) timer = setTimeout(poll, intervalMs);
       };
       clearTimeout(timer);
       request<T>(path).then(

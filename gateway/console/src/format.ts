@@ -12,3 +12,6 @@ export const micros = (value: number) => scaled(value, 1000, [" µs", " ms", " s
 export const duration = (seconds: number) => scaled(seconds, 60, [" s", " min", " h"]);
 export const count = (value: number) => value.toLocaleString("en-US");
 export const capitalize = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+
+const calendar = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" });
+export const dateTime = (unixMs: number) => calendar.format(unixMs);

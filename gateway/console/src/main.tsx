@@ -2,18 +2,20 @@
 import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { post, usePoll } from "./api";
-import { Field, Form } from "./forms";
-import type { Overview, Sample } from "./model";
+import { Field, Form, useDialog, type Prompt } from "./forms";
+import { may, type Overview, type Sample } from "./model";
+import { Audit } from "./pages/audit";
 import { Clients } from "./pages/clients";
 import { Dashboard } from "./pages/dashboard";
 import { Events } from "./pages/events";
 import { Policies } from "./pages/policies";
+import { Snapshots } from "./pages/snapshots";
 import { Topology } from "./pages/topology";
 import { Volumes } from "./pages/volumes";
 import "./style.css";
 import { Alert, Badge } from "./widgets";
 
-const PAGES = Object.entries({ Dashboard, Topology, Volumes, Clients, Policies, Events });
+const PAGES = Object.entries({ Dashboard, Topology, Volumes, Snapshots, Clients, Policies, Events, Audit });
 const HISTORY_S = 600;
 
 const brand = () => (
@@ -22,6 +24,22 @@ const brand = () => (
     Ashlar
   </div>
 );
+
+const changePassword = (): Prompt => ({
+  title: "Change password",
+  verb: "Change password",
+  submit: async ({ repeated, ...values }) => {
+    if (repeated !== values.newPassword) throw new Error("The new passwords differ.");
+    return await post("/api/instances/User/action/setPassword", values);
+  },
+  children: (
+    <>
+      <Field label="Current password" name="oldPassword" type="password" autocomplete="current-password" />
+      <Field label="New password" name="newPassword" type="password" autocomplete="new-password" minLength={8} />
+      <Field label="Repeat it" name="repeated" type="password" autocomplete="new-password" />
+    </>
+  ),
+});
 
 function applyTheme() {
   const preferred = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
@@ -58,7 +76,9 @@ function useHistory(cluster: Overview) {
 function Console({ cluster, error }: { cluster: Overview; error?: Error }) {
   const [route, id] = useRoute();
   const history = useHistory(cluster);
-  const [title, Page] = PAGES.find(([name]) => name.toLowerCase() === route) ?? PAGES[0]!;
+  const [dialog, ask] = useDialog();
+  const pages = PAGES.filter(([name]) => name !== "Audit" || may(cluster, "audit"));
+  const [title, Page] = pages.find(([name]) => name.toLowerCase() === route) ?? PAGES[0]!;
   const health = error ? "unknown" : cluster.health === "ok" ? "healthy" : cluster.health;
   useEffect(() => {
     document.title = `${cluster.name}: ${health} · Ashlar`;
@@ -68,7 +88,7 @@ function Console({ cluster, error }: { cluster: Overview; error?: Error }) {
       <aside>
         {brand()}
         <nav>
-          {PAGES.map(([name]) => (
+          {pages.map(([name]) => (
             <a key={name} href={`#${name.toLowerCase()}`} aria-current={name === title ? "page" : undefined}>
               {name}
             </a>
@@ -76,10 +96,10 @@ function Console({ cluster, error }: { cluster: Overview; error?: Error }) {
         </nav>
         <div class="account">
           <span>
-            {cluster.user}
-            {!cluster.administrator && " (read-only)"}
+            {cluster.user} ({cluster.role})
           </span>
           <button onClick={toggleTheme}>Theme</button>
+          {cluster.clusterUser && <button onClick={() => ask(changePassword())}>Password</button>}
           <button onClick={() => void post("/ashlar/logout")}>Sign out</button>
         </div>
       </aside>
@@ -92,6 +112,7 @@ function Console({ cluster, error }: { cluster: Overview; error?: Error }) {
         </header>
         <Alert message={error && `${error.message}. The data below is out of date.`} />
         <Page cluster={cluster} history={history} id={id} />
+        {dialog}
       </main>
     </div>
   );
@@ -100,7 +121,8 @@ function Console({ cluster, error }: { cluster: Overview; error?: Error }) {
 function App() {
   const { data, error } = usePoll<Overview>("/ashlar/overview", 1000);
   const signedOut = error?.status === 401;
-  if (data && !signedOut) return <Console cluster={data} error={error} />;
+  const temporaryPassword = error?.status === 403;
+  if (data && !signedOut && !temporaryPassword) return <Console cluster={data} error={error} />;
   return (
     <main class="login card">
       {brand()}
@@ -112,6 +134,8 @@ function App() {
       ) : (
         <p role="status">{error?.message ?? "Connecting…"}</p>
       )}
+      {temporaryPassword && <Form {...changePassword()} />}
+      {temporaryPassword && <button onClick={() => void post("/ashlar/logout")}>Sign out</button>}
     </main>
   );
 }

@@ -57,7 +57,7 @@ export interface Device extends Named, Io {
   path: string;
   state: string;
   capacity: number;
-  used: number;
+  used: number | null;
   recentErrors: number;
 }
 
@@ -79,8 +79,33 @@ export interface Volume extends Named, Io {
   pool: string;
   size: number;
   allocated: number;
-  thin: boolean;
+  type: "thin" | "thick" | "snapshot" | "clone";
+  created: number;
+  parent: string | null;
+  group: string | null;
+  sourcePolicy: string | null;
+  readOnly: boolean;
   mappings: Mapping[] | null;
+}
+
+export interface SnapshotPolicy extends Named {
+  snapshotPolicyState: "Active" | "Paused";
+  cadenceInSec: number;
+  autoSnapshotCreationCadenceInMin: number;
+  numOfRetainedSnapshotsPerLevel: number[];
+  numOfSourceVolumes: number;
+  numOfAutoSnapshots: number;
+  lastAutoSnapshotCreationFailureReason: string;
+}
+
+export interface AuditRecord {
+  unixMs: number;
+  actor: string;
+  source: string;
+  via: string;
+  action: string;
+  detail: string;
+  denied: boolean;
 }
 
 export interface Work {
@@ -106,7 +131,8 @@ export interface ClusterEvent {
 
 export interface Overview extends Named, Io {
   user: string;
-  administrator: boolean;
+  role: string;
+  clusterUser: boolean;
   health: "ok" | "degraded" | "failed";
   reasons: { code: string; severity: string; message: string }[];
   capacity: Capacity | null;
@@ -133,6 +159,14 @@ export interface PageProps {
   id?: string;
 }
 
+const ROLES = {
+  frontend: ["FrontendConfig", "Configure", "Administrator", "SuperUser"],
+  backend: ["BackendConfig", "Configure", "Administrator", "SuperUser"],
+  audit: ["Administrator", "Security", "SuperUser"],
+};
+
+/** Only hides controls; the MDM decides. */
+export const may = (cluster: Overview, right: keyof typeof ROLES) => ROLES[right].includes(cluster.role);
 export const nameOf = (list: Named[], id: string | null) => list.find((item) => item.id === id)?.name ?? "";
 export const iops = (io: Io) => io.read.iops + io.write.iops;
 export const bandwidth = (io: Io) => io.read.bytes + io.write.bytes;

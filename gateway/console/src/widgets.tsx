@@ -16,9 +16,9 @@ export function Card(props: { title: string; aside?: ComponentChildren; children
 }
 
 const TONES = {
-  good: ["healthy", "up", "connected", "leader"],
-  warn: ["degraded", "warning", "maintenance", "draining", "resyncing", "removing", "adding", "joining"],
-  bad: ["failed", "down", "error", "critical"],
+  good: ["healthy", "up", "connected", "leader", "active"],
+  warn: ["degraded", "warning", "maintenance", "draining", "resyncing", "removing", "adding", "joining", "paused"],
+  bad: ["failed", "down", "error", "critical", "denied"],
 };
 
 export function Badge({ state }: { state: string }) {

@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: MIT
 """Verbs that change the cluster. Clients match the success lines."""
-from .client import Failure, Refusal
+from .client import Failure
 from .command import DEVICE, DOMAIN, FAULT_SET, POOL, PREFIXES, SDC, SDS, VOLUME, Command, verb
-from .queries import mdm_members
 
 ROLES = {"all": "all", "sdc_only": "sdcOnly", "sds_only": "sdsOnly"}
 POLICIES = {"no_limit": "unlimited", "limit_concurrent_io": "limitNumOfConcurrentIos",
-            "favor_application_io": "favorAppIos", "dynamic_bandwidth_throttling": "dynamicBwThrottling"}
+            "favor_application_io": "favorAppIos", "dynamic_bandwidth_throttling": "dynamicBwThrottling",
+            "latency_target": "latencyTarget"}
 POLICY_SETTINGS = {"concurrent_io_limit": "numOfConcurrentIosPerDevice", "bandwidth_limit": "bwLimitPerDeviceInKbps",
                    "application_iops_threshold": "appIopsPerDeviceThreshold", "quiet_period": "quietPeriodInMsec",
-                   "application_bandwidth_threshold": "appBwPerDeviceThresholdInKbps"}
+                   "application_bandwidth_threshold": "appBwPerDeviceThresholdInKbps",
+                   "max_p99_usec": "maxP99InUsec", "min_bandwidth": "minBwPerDeviceInKbps"}
 
 
 def register_object(kind: str, noun: str, options: str, name_key: str) -> None:
@@ -23,7 +24,7 @@ def register_object(kind: str, noun: str, options: str, name_key: str) -> None:
     def remove(c: Command) -> None:
         target = c.find(kind)
         if kind == "Volume":
-            c.confirm(f"Removing volume {target['name']} erases all its data.")
+            c.confirm(f"Removing volume {target['name']} ({c.get('remove_mode') or 'ONLY_ME'}) erases data.")
         c.api.act(kind, target["id"], f"remove{kind}", removeMode=c.get("remove_mode"))
         print(f"Successfully {'started removing' if kind in ('Sds', 'Device') else 'removed'} {noun} ID {target['id']}")
 
@@ -74,15 +75,23 @@ def rename_system(c: Command) -> None:
     print(f"Successfully renamed system to {c['new_name']}")
 
 
-@verb("new_master_mdm_name= new_master_mdm_ip= new_master_mdm_id=")
-def switch_mdm_ownership(c: Command) -> None:
-    wanted = c[c.one_of("new_master_mdm_name", "new_master_mdm_ip", "new_master_mdm_id")]
-    system = c.api.system()
-    found = [m for m in mdm_members(system["mdmCluster"]) if wanted in (m["name"], m["id"], f"0x{m['id']}", *m["ips"])]
-    if len(found) != 1:
-        raise Refusal(f"{wanted} matches {len(found)} MDMs")
-    c.api.act("System", system["id"], "changeMdmOwnership", id=found[0]["id"])
-    print("Successfully switched MDM ownership")
+@verb(POOL + "use_rfcache dont_use_rfcache")
+def set_rfcache_usage(c: Command) -> None:
+    enable = c.one_of("use_rfcache", "dont_use_rfcache") == "use_rfcache"
+    c.act("StoragePool", "enableRfcache" if enable else "disableRfcache")
+    print("Successfully applied the setting")
+
+
+@verb(SDS)
+def disable_sds_rfcache(c: Command) -> None:
+    c.act("Sds", "disableRfcache")
+    print("Successfully applied the setting")
+
+
+@verb(SDS)
+def disable_sds_rmcache(c: Command) -> None:
+    c.act("Sds", "setSdsRmcacheEnabled", rmcacheEnabled=False)
+    print("Successfully applied the setting")
 
 
 @verb("protection_domain_name=")

@@ -64,14 +64,13 @@ class Client:
         self.cookies.load(response.getheader("Set-Cookie", ""))
         return result
 
-    def login(self, username: str, password: str) -> bool:
-        """True for an administrator."""
-        result = self.call("/ashlar/login", {"username": username, "password": password})
+    def start_session(self, path: str, **body: str) -> Object:
+        result = self.call(path, body)
         self.session.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.NamedTemporaryFile("w", dir=self.session.parent, delete=False) as file:
             file.write(self.cookies["ashlar_session"].value)
         os.replace(file.name, self.session)
-        return bool(result["administrator"])
+        return dict(result)
 
     def logout(self) -> None:
         try:
@@ -93,14 +92,17 @@ class Client:
     def statistics(self, kind: str, ident: str) -> Object:
         return self.get(kind, ident, "/relationships/Statistics")
 
-    def change(self, path: str, body: Object) -> str:
+    def change(self, path: str, body: Object) -> Object:
         result = self.call(path, body)
         if "note" in result:
             print(f"Note: {result['note']}")
-        return str(result.get("id", ""))
+        return dict(result)
 
     def create(self, kind: str, **body: object) -> str:
-        return self.change(f"/api/types/{kind}/instances", body)
+        return str(self.change(f"/api/types/{kind}/instances", body)["id"])
 
     def act(self, kind: str, ident: str, action: str, **body: object) -> str:
-        return self.change(f"/api/instances/{kind}::{ident}/action/{action}", body)
+        return str(self.change(f"/api/instances/{kind}::{ident}/action/{action}", body).get("id", ""))
+
+    def system_action(self, action: str, **body: object) -> Object:
+        return self.change(f"/api/instances/System/action/{action}", body)

@@ -1,37 +1,25 @@
 # SPDX-License-Identifier: MIT
 """Argument parsing: one verb per call, anywhere among the options."""
-import getpass
 import sys
 
-from . import changes, properties, queries  # noqa: F401 (they register their verbs)
+from . import changes, mdms, properties, queries, snapshots, users  # noqa: F401 (they register their verbs)
 from .client import Client, Failure, Refusal
 from .command import VERBS, Command, verb
 
 COMMON = "i_am_sure approve_certificate mdm_ip= mdm_port=".split()
-UNSUPPORTED = """
-    snapshot_volume remove_consistency_group_snapshots query_volume_tree set_password add_user delete_user
-    reset_password query_user create_mdm_cluster add_standby_mdm remove_standby_mdm modify_management_ip
-    switch_cluster_mode replace_cluster_mdm set_license query_license set_restricted_sdc_mode modify_sds_port
-    set_component_authentication_properties set_performance_parameters set_capacity_alerts_threshold
-    set_rfcache_usage set_rmcache_write_handling_mode enable_sds_rmcache disable_sds_rmcache set_sds_rmcache_size
-    add_sds_rfcache_device remove_sds_rfcache_device enable_sds_rfcache disable_sds_rfcache start_remote_syslog
-    stop_remote_syslog query_remote_syslog query_all_device_latency_meters""".split()
-
-
-def read_password() -> str:
-    return getpass.getpass("Enter password: ") if sys.stdin.isatty() else sys.stdin.readline().rstrip("\n")
-
-
-@verb("username= password=")
-def login(c: Command) -> None:
-    administrator = c.api.login(c["username"], c.get("password") or read_password())
-    print(f"Logged in. User role is {'SuperUser' if administrator else 'Monitor'}. System ID is {c.api.system()['id']}")
-
-
-@verb()
-def logout(c: Command) -> None:
-    c.api.logout()
-    print("Logged out")
+UNSUPPORTED = {name: advice for names, advice in {
+    "create_mdm_cluster": "use `ashlar system create`",
+    "add_standby_mdm remove_standby_mdm": "there are no standby MDMs; use --switch_cluster_mode",
+    "modify_management_ip": "use `ashlar mdm add-address` or --replace_cluster_mdm",
+    "modify_sds_port": "restart the SDS with another --listen",
+    "set_license": "no license key is needed",
+    "set_restricted_sdc_mode": "SDCs always need approval with --add_sdc",
+    "set_component_authentication_properties": "use `ashlar security`",
+    "set_performance_parameters": "there are no performance profiles",
+    "set_capacity_alerts_threshold": "the thresholds are fixed at 80% and 90%",
+    "set_rmcache_write_handling_mode enable_sds_rmcache set_sds_rmcache_size add_sds_rfcache_device "
+    "remove_sds_rfcache_device enable_sds_rfcache": "SDSs have no read cache",
+}.items() for name in names.split()}
 
 
 @verb()
@@ -74,15 +62,15 @@ def print_help(name: str | None) -> None:
 def run(argv: list[str]) -> None:
     words = [word[2:] for word in argv if word.startswith("--")]
     name = next((word for word in words if word in VERBS or word in UNSUPPORTED), None)
-    if name in UNSUPPORTED:
-        raise Refusal(f"Ashlar's scli does not support --{name}")
+    if name and name in UNSUPPORTED:
+        raise Refusal(f"Ashlar's scli does not support --{name}: {UNSUPPORTED[name]}")
     if "help" in words:
         print_help(name)
         return
     if not name:
         raise Failure("No known verb given; see scli --help")
     command = Command(Client(), parse(argv, name))
-    if "mdm_ip" in command and name not in ("login", "logout", "version"):
+    if "mdm_ip" in command and name not in ("login", "logout", "set_password", "version"):
         check_target(command)
     VERBS[name][0](command)
 

@@ -16,7 +16,9 @@ CAPACITIES = {
 TRAFFIC = {"Primary": "primary", "Forward-rebuild": "fwdRebuild", "Rebalance": "rebalance"}
 
 
-def size(kib: int) -> str:
+def size(kib: int | None) -> str:
+    if kib is None:
+        return "N/A"
     if not kib:
         return "0 Bytes"
     value = kib << 10
@@ -142,6 +144,10 @@ def query_all_volumes(c: Command) -> None:
 def query_volume(c: Command) -> None:
     volume = c.find("Volume")
     print(f">> Volume ID: {volume['id']} Name: {volume['name']}\n   Size: {size(volume['sizeInKb'])}")
+    if volume["ancestorVolumeId"]:
+        print(f"   Snapshot of Volume ID {volume['ancestorVolumeId']}")
+    if volume["consistencyGroupId"]:
+        print(f"   Consistency group ID: {volume['consistencyGroupId']}")
     print("   Mapped SDCs:" if volume["mappedSdcInfo"] else "   Volume is unmapped")
     for mapping in volume["mappedSdcInfo"] or []:
         print(f"      SDC ID: {mapping['sdcId']} IP: {mapping['sdcIp']} Name: {mapping['sdcName']}")
@@ -174,7 +180,7 @@ def print_summary(stats: Object) -> None:
         print(f"\t{label + '-reads':24} {bwc(stats[key + 'ReadBwc'])}")
         print(f"\t{label + '-writes':24} {bwc(stats[key + 'WriteBwc'])}")
     print(f"Volumes summary:\n\t{stats['numOfThickBaseVolumes']} thick-provisioned volumes\n"
-          f"\t{stats['numOfThinBaseVolumes']} thin-provisioned volumes")
+          f"\t{stats['numOfThinBaseVolumes']} thin-provisioned volumes\n\t{stats['numOfSnapshots']} snapshots")
 
 
 @verb(POOL)
@@ -203,8 +209,26 @@ def query_all(c: Command) -> None:
 
 
 @verb()
-def query_users(c: Command) -> None:
-    users = c.api.all("User")
-    print(f"System has {len(users)} users\n{'ID':18}{'Role':15}{'Need-New-Pass':15}User Name\n{'-' * 60}")
-    for user in users:
-        print(f"{user['id']:18}{user['userRole']:15}{'No':15}{user['name']}")
+def query_license(c: Command) -> None:
+    system = c.api.system()
+    print(f"Installation ID: {system['installId']}\nMaximum capacity: {system['maxCapacityInGb']}\n"
+          f"Usage time left: {system['capacityTimeLeftInDays']}")
+
+
+@verb(DOMAIN)
+def query_all_device_latency_meters(c: Command) -> None:
+    """Means over the last second. An SDS's row shows its slowest device."""
+    keys = ["avgReadLatencyInMicrosec", "avgWriteLatencyInMicrosec"]
+    servers = c.api.all("Sds", protectionDomainId=c.id("ProtectionDomain"))
+    devices = c.api.all("Device")
+    stats = c.api.call("/api/types/Device/instances/action/querySelectedStatistics",
+                       {"ids": [device["id"] for device in devices], "properties": keys})
+    print("Device latencies in microseconds (0: idle)")
+    for sds in servers:
+        rows = [(device, [stats[device["id"]][key] for key in keys]) for device in devices
+                if device["sdsId"] == sds["id"]]
+        if rows:
+            slowest, means = max(rows, key=lambda row: max(row[1]))
+            print(f" SDS: {sds['name']} Slowest: {slowest['deviceCurrentPathName']} Latency: {max(means)}")
+        for device, (read, write) in rows:
+            print(f"  Device: {device['name']} Path: {device['deviceCurrentPathName']} Read: {read} Write: {write}")

@@ -1,10 +1,37 @@
 # SPDX-License-Identifier: MIT
 """Drives the unmodified Cinder PowerFlex driver, configured by argv[1]. Cinder needs a process of its own."""
 import sys
+import uuid
 
-import pytest
-from cinder import context, exception, objects
+from cinder import context, objects
 from cinder.common import config
+
+
+def new_volume(size, ident=None):
+    return objects.Volume(id=ident or str(uuid.uuid4()), size=size, host="host@ashlar#pd1:pool1", volume_type_id=None,
+                          volume_type=None, snapshots=objects.SnapshotList(objects=[]))
+
+
+def access(volume, command):
+    """Asks the test to map the volume and run a qemu-io command on it."""
+    print(volume.provider_id, command, flush=True)
+    assert sys.stdin.readline()
+
+
+def snapshot_and_clone(driver, volume):
+    access(volume, "write -P 1 0 64k")
+    snapshot = objects.Snapshot(id=str(uuid.uuid4()), volume=volume, volume_id=volume.id, volume_size=volume.size)
+    snapshot.update(driver.create_snapshot(snapshot))
+    access(volume, "write -P 2 0 64k")
+    restored, clone = new_volume(24), new_volume(16)
+    restored.update(driver.create_volume_from_snapshot(restored, snapshot))
+    clone.update(driver.create_cloned_volume(clone, volume))
+    driver.revert_to_snapshot(None, volume, snapshot)
+    driver.delete_snapshot(snapshot)
+    access(restored, "read -P 0 23G 64k")
+    for target, pattern in ((volume, 1), (restored, 1), (clone, 2)):
+        access(target, f"read -P {pattern} 0 64k")
+        driver.delete_volume(target)
 
 
 def main():
@@ -19,8 +46,7 @@ def main():
     driver.check_for_setup_error()
 
     # This id becomes a name that starts with "+/".
-    volume = objects.Volume(id="fbffbf00-1111-4222-8333-444455556666", size=3, host="host@ashlar#pd1:pool1",
-                            volume_type_id=None, volume_type=None, snapshots=objects.SnapshotList(objects=[]))
+    volume = new_volume(3, "fbffbf00-1111-4222-8333-444455556666")
     volume.update(driver.create_volume(volume))
     assert volume.size == 8
     driver.extend_volume(volume, 9)
@@ -29,10 +55,9 @@ def main():
     assert pool["provisioned_capacity_gb"] == 16 and 64 < pool["free_capacity_gb"] <= pool["total_capacity_gb"] < 96
     connection = driver.initialize_connection(volume, {})["data"]
     assert driver.primary_client.query_volume(volume.provider_id)["name"] == connection["scaleIO_volname"]
-    with pytest.raises(exception.VolumeBackendAPIException, match="does not support snapshotVolumes"):
-        driver.create_snapshot(objects.Snapshot(id=volume.id, volume=volume))
-    for _ in range(2):
-        driver.delete_volume(volume)
+    volume.size = 16
+    snapshot_and_clone(driver, volume)
+    driver.delete_volume(volume)  # Deleting it again is no error.
 
 
 main()

@@ -57,6 +57,9 @@ class Api:
     def act(self, kind, ident, action, **body):
         return self.call("POST", f"/api/instances/{kind}::{ident}/action/{action}", json=body or None)
 
+    def system(self, action, **body):
+        return self.call("POST", f"/api/instances/System/action/{action}", json=body)
+
     def query(self, kind, action, **body):
         return self.call("POST", f"/api/types/{kind}/instances/action/{action}", json=body)
 
@@ -100,8 +103,26 @@ def gateway_argv(cluster):
 def second_gateway(cluster, *flags):
     """Returns the process and its URL."""
     port, = free_ports(1)
-    proc = spawn(cluster, [*gateway_argv(cluster), "--listen", f"127.0.0.1:{port}", *flags], port)
+    argv = gateway_argv(cluster)
+    if cluster.data().get("secure"):
+        token = pathlib.Path(cluster.logs, f"gateway{port}", "join-token")
+        token.parent.mkdir()
+        token.touch(mode=0o600)
+        token.write_text(cluster.ashlar("token", "create", "--kind", "gateway", "--name", token.parent.name)["token"])
+        argv = [argv[0], "--state-dir", str(token.parent)]
+    proc = spawn(cluster, [*argv, "--listen", f"127.0.0.1:{port}", *flags], port)
     return proc, f"http://127.0.0.1:{port}"
+
+
+def qemu_io(cluster, api, volume, command):
+    """Maps the volume with that id for one command."""
+    name, = (v["name"] for v in cluster.ashlar("volume", "list")["volumes"] if v["id"] == int(volume, 16))
+    api.act("Volume", volume, "addMappedSdc", sdcId=api.id_of("Sdc", "sdc1"))
+    server = cluster.nbd(name)
+    subprocess.run(["qemu-io", "-f", "raw", "-c", command, server.uri], check=True, timeout=60)
+    server.stop()
+    api.act("Volume", volume, "removeMappedSdc", allSdcs="")
+    wait_until("the fence", 30, lambda: "UNMAP_PENDING" not in str(cluster.status()))
 
 
 def fio_argv(uri, *options):

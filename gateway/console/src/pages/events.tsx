@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: MIT
 import { usePoll } from "../api";
-import { capitalize } from "../format";
+import { capitalize, dateTime } from "../format";
 import type { ClusterEvent } from "../model";
 import { Table, type Column } from "../table";
 import { Alert, Badge } from "../widgets";
 
-const time = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" });
-
 const COLUMNS: Column<ClusterEvent>[] = [
-  { title: "Time", value: (event) => event.seq, render: (event) => time.format(event.unixMs), class: "muted" },
+  { title: "Time", value: (event) => event.seq, render: (event) => dateTime(event.unixMs), class: "muted" },
   { title: "Severity", value: (event) => event.severity, render: (event) => <Badge state={event.severity} /> },
   { title: "Code", value: (event) => event.code },
   { title: "Message", value: (event) => capitalize(event.message), class: "prose" },

@@ -4,7 +4,7 @@ import { act } from "../api";
 import { Chart } from "../chart";
 import { capitalize, compact, micros, rate } from "../format";
 import { Field, Form, Select } from "../forms";
-import { poolLabel, type PageProps, type Pool, type Rate, type Sample } from "../model";
+import { may, poolLabel, type PageProps, type Pool, type Rate, type Sample } from "../model";
 import { Card, DataMovement } from "../widgets";
 
 const POLICIES: [string, string][] = [
@@ -86,7 +86,7 @@ export function Policies({ cluster, history, id }: PageProps) {
           onChange={(event) => (location.hash = `policies/${event.currentTarget.value}`)}
         />
         {(["rebuild", "rebalance"] as const).map((kind) => (
-          <PolicyEditor key={pool.id + kind} pool={pool} kind={kind} readOnly={!cluster.administrator} />
+          <PolicyEditor key={pool.id + kind} pool={pool} kind={kind} readOnly={!may(cluster, "backend")} />
         ))}
       </div>
       <div class="stack" key={pool.id}>

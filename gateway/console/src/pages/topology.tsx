@@ -2,7 +2,7 @@
 import { act } from "../api";
 import { bytes, compact, micros } from "../format";
 import { Select, useDialog, type Ask, type Prompt } from "../forms";
-import { iops, latency, nameOf, type Device, type Named, type Overview, type PageProps, type Sds } from "../model";
+import { may, iops, latency, nameOf, type Device, type Named, type Overview, type PageProps, type Sds } from "../model";
 import { Badge, Card, Usage } from "../widgets";
 
 interface Context {
@@ -44,7 +44,7 @@ function MaintenanceButton(props: Context & { type: string; target: Named; activ
   return (
     <button
       class="link"
-      hidden={!props.cluster.administrator}
+      hidden={!may(props.cluster, "backend")}
       aria-label={`${prompt.verb}: ${props.target.name}`}
       onClick={() => props.ask(prompt)}
     >
@@ -66,9 +66,9 @@ function DeviceRow({ device, pool }: { device: Device; pool: string }) {
           <Badge state={device.state} />
         )}
       </div>
-      <Usage used={device.used} total={device.capacity} />
+      <Usage used={device.used ?? 0} total={device.capacity} />
       <span class="muted">
-        {bytes(device.used)} of {bytes(device.capacity)} in {pool}
+        {device.used === null ? "Unknown usage" : bytes(device.used)} of {bytes(device.capacity)} in {pool}
       </span>
       {device.recentErrors > 0 && <span class="badge warn">{device.recentErrors} errors in the last hour</span>}
     </div>

@@ -5,7 +5,11 @@ import { Field, Select, type Prompt, type Values } from "../forms";
 import { poolLabel, type Mapping, type Overview, type Volume } from "../model";
 
 const GIB = 2 ** 30;
-const NAME_MAX = 31;
+export const NAME_MAX = 31;
+const ACCESS_MODES: [string, string][] = [
+  ["ReadWrite", "Read-write"],
+  ["ReadOnly", "Read-only"],
+];
 
 /** Rounded up to a whole MiB. */
 const size = (values: Values) => ({ exactSizeInKb: Math.ceil(Number(values.gib) * 1024) * 1024 });
@@ -54,19 +58,31 @@ export const resize = (volume: Volume): Prompt => ({
   ),
 });
 
-export const remove = (volume: Volume): Prompt => ({
+export const remove = (volume: Volume, related: boolean): Prompt => ({
   title: `Delete ${volume.name}?`,
   verb: "Delete",
   danger: true,
-  submit: async ({ confirmation }) => {
+  submit: async ({ confirmation, removeMode }) => {
     if (confirmation !== volume.name) throw new Error("The name does not match.");
-    const outcome = await act("Volume", volume.id, "removeVolume");
+    const outcome = await act("Volume", volume.id, "removeVolume", { removeMode });
     location.hash = "volumes";
     return outcome;
   },
   children: (
     <>
-      <p>All data on this volume will be destroyed. This cannot be undone.</p>
+      <p>The data will be destroyed. This cannot be undone unless the pool retains deleted volumes.</p>
+      {related && (
+        <Select
+          label="What to delete"
+          name="removeMode"
+          options={[
+            ["ONLY_ME", "Only this volume"],
+            ["INCLUDING_DESCENDANTS", "This volume, its snapshots and clones"],
+            ["DESCENDANTS_ONLY", "Only its snapshots and clones"],
+            ["WHOLE_VTREE", "The whole tree, including its sources"],
+          ]}
+        />
+      )}
       <Field label="Type the volume name to confirm" name="confirmation" />
     </>
   ),
@@ -91,14 +107,7 @@ export const map = (volume: Volume, cluster: Overview): Prompt => ({
           .filter((sdc) => !volume.mappings?.some((mapping) => mapping.sdcId === sdc.id))
           .map((sdc) => [sdc.id, sdc.name])}
       />
-      <Select
-        label="Access"
-        name="accessMode"
-        options={[
-          ["ReadWrite", "Read-write"],
-          ["ReadOnly", "Read-only"],
-        ]}
-      />
+      <Select label="Access" name="accessMode" options={ACCESS_MODES.slice(volume.readOnly ? 1 : 0)} />
     </>
   ),
 });

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: MIT
-import { usePoll } from "../api";
-import { bytes, count } from "../format";
+import { useMemo } from "preact/hooks";
+import { bytes, capitalize, count } from "../format";
 import { useDialog, type Ask } from "../forms";
-import { nameOf, type Mapping, type Overview, type PageProps, type Volume } from "../model";
+import { may, nameOf, type Mapping, type Overview, type PageProps, type Volume } from "../model";
 import { IO_COLUMNS, numeric, Table, type Column } from "../table";
 import { Alert, Card } from "../widgets";
+import { removeGroup } from "./snapshot-prompts";
+import { link, SnapshotsOf, useVolumes } from "./snapshots";
 import * as prompts from "./volume-prompts";
 
 const facts = (cluster: Overview): Column<Volume>[] => [
   { title: "Pool", value: (volume) => nameOf(cluster.pools, volume.pool) },
-  { title: "Type", value: (volume) => (volume.thin ? "Thin" : "Thick") },
+  { title: "Type", value: (volume) => capitalize(volume.type) },
   numeric("Size", (volume) => volume.size, bytes),
   numeric("Allocated", (volume) => volume.allocated, bytes),
   ...IO_COLUMNS,
@@ -22,8 +24,11 @@ const describe = (mapping: Mapping) =>
     mapping.limitBwInMbps ? `${count(mapping.limitBwInMbps)} MiB/s` : "unlimited bandwidth",
   ].join(", ");
 
-function Details({ volume, cluster, ask }: { volume: Volume; cluster: Overview; ask: Ask }) {
-  const readOnly = !cluster.administrator;
+function Details({ volume, all, cluster, ask }: { volume: Volume; all: Volume[]; cluster: Overview; ask: Ask }) {
+  const readOnly = !may(cluster, "frontend");
+  const source = all.find((each) => each.id === volume.parent);
+  const related = !!source || all.some((each) => each.parent === volume.id);
+  const group = volume.group ? all.filter((each) => each.group === volume.group) : [];
   const actions = (
     <span class="actions" hidden={readOnly}>
       <button onClick={() => ask(prompts.rename(volume))}>Rename</button>
@@ -31,10 +36,11 @@ function Details({ volume, cluster, ask }: { volume: Volume; cluster: Overview; 
       <button
         disabled={!!volume.mappings}
         title={volume.mappings ? "Unmap it first" : ""}
-        onClick={() => ask(prompts.remove(volume))}
+        onClick={() => ask(prompts.remove(volume, related))}
       >
         Delete
       </button>
+      {group.length > 1 && <button onClick={() => ask(removeGroup(group))}>Delete group</button>}
     </span>
   );
   const mapButton = (
@@ -53,6 +59,12 @@ function Details({ volume, cluster, ask }: { volume: Volume; cluster: Overview; 
               <dd>{(fact.render ?? fact.value)(volume)}</dd>
             </div>
           ))}
+          {source && (
+            <div>
+              <dt class="muted">Source</dt>
+              <dd>{link(source)}</dd>
+            </div>
+          )}
         </dl>
       </Card>
       <Card title="Mappings" aside={mapButton}>
@@ -70,24 +82,22 @@ function Details({ volume, cluster, ask }: { volume: Volume; cluster: Overview; 
           </div>
         ))}
       </Card>
+      <SnapshotsOf volume={volume} all={all} readOnly={readOnly} ask={ask} />
     </>
   );
 }
 
 export function Volumes({ cluster, id }: PageProps) {
-  const { data, error } = usePoll<Volume[]>("/ashlar/volumes", cluster.volumes > 1000 ? 10_000 : 2000);
+  const { data, error } = useVolumes(cluster);
+  const rows = useMemo(() => data?.filter((volume) => volume.type !== "snapshot" || volume.mappings), [data]);
   const [dialog, ask] = useDialog();
   const selected = data?.find((volume) => volume.id === id);
   const columns: Column<Volume>[] = [
-    {
-      title: "Name",
-      value: (volume) => volume.name,
-      render: (volume) => <a href={`#volumes/${volume.id}`}>{volume.name}</a>,
-    },
+    { title: "Name", value: (volume) => volume.name, render: link },
     { title: "Mapped to", value: (volume) => volume.mappings?.map((mapping) => mapping.sdcName).join(", ") ?? "–" },
     ...facts(cluster),
   ];
-  const create = cluster.administrator && (
+  const create = may(cluster, "frontend") && (
     <button class="primary" onClick={() => ask(prompts.create(cluster))}>
       Create volume
     </button>
@@ -95,9 +105,9 @@ export function Volumes({ cluster, id }: PageProps) {
   return (
     <>
       <Alert message={error?.message} />
-      {selected && <Details volume={selected} cluster={cluster} ask={ask} />}
+      {selected && <Details volume={selected} all={data ?? []} cluster={cluster} ask={ask} />}
       <div hidden={!!selected}>
-        <Table noun="volumes" rows={data} columns={columns} rowKey={(volume) => volume.id} action={create} />
+        <Table noun="volumes" rows={rows} columns={columns} rowKey={(volume) => volume.id} action={create} />
       </div>
       {dialog}
     </>

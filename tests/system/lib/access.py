@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: MIT
+"""Users of a secure dev cluster, and a client of the MDM's control protocol."""
+import functools
+import pathlib
+import socket
+import ssl
+import struct
+import subprocess
+
+from google.protobuf import descriptor_pb2, message_factory
+
+from lib.cluster import ROOT
+
+ROLES = ("Monitor", "FrontendConfig", "BackendConfig", "Configure", "Administrator", "Security", "SuperUser")
+PASSWORD = "correct horse"
+SECURE = ("--secure", "--sds", "2", "--pgs", "16")
+FRAME = struct.Struct("<4sHHII")
+REQUEST, REPLY = 1, 2
+
+
+class Shell:
+    """Runs `ashlar` with one credentials file; by default the administrator's."""
+
+    def __init__(self, cluster, credentials=None):
+        self.cluster = cluster
+        self.credentials = str(credentials or cluster.env["ASHLAR_CREDENTIALS"])
+
+    def __call__(self, *args, stdin="", fails=None):
+        env = self.cluster.env | {"ASHLAR_CREDENTIALS": self.credentials, "XDG_CONFIG_HOME": self.cluster.logs}
+        done = subprocess.run([f"{self.cluster.bin}/ashlar", *map(str, args)], input=stdin, env=env,
+                              capture_output=True, text=True, timeout=120)
+        assert bool(done.returncode) == bool(fails) and (fails or "") in done.stderr, done
+        return done.stdout
+
+
+def create_user(cluster, name, role, *options):
+    Shell(cluster)("user", "create", name, "--role", role, *options, stdin=PASSWORD)
+
+
+def new_session(cluster, name, role, *options):
+    create_user(cluster, name, role, *options)
+    shell = Shell(cluster, pathlib.Path(cluster.logs, f"{name}.session"))
+    shell("login", name, "--ca-fingerprint", cluster.ashlar("security", "status")["ca_fingerprint"], stdin=PASSWORD)
+    return shell
+
+
+def audit(cluster, **fields):
+    return [r for r in cluster.ashlar("audit", "list", "--limit", "10000")["audit"] if r.items() >= fields.items()]
+
+
+@functools.cache
+def messages():
+    packed = subprocess.check_output(["protoc", "--include_imports", "--descriptor_set_out=/dev/stdout",
+                                      "proto/mgmt/ashlar.proto"], cwd=ROOT)
+    return message_factory.GetMessages(descriptor_pb2.FileDescriptorSet.FromString(packed).file)
+
+
+def request(**fields):
+    return messages()["pb.Request"](**fields)
+
+
+def crc32c(data):
+    crc = 0xffffffff
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
+    return crc ^ 0xffffffff
+
+
+class Connection:
+    """To the leader. Credentials are a file, "" for anonymous TLS, or None for plaintext."""
+
+    def __init__(self, cluster, credentials, role="cli", uuid=b"", source="127.0.0.1"):
+        node = cluster.data()["nodes"][cluster.leader()]
+        self.socket = socket.create_connection((node["ip"], node["port"]), 60, (source, 0))
+        if credentials is not None:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
+            if credentials:
+                context.load_cert_chain(credentials)
+            self.socket = context.wrap_socket(self.socket)
+        self.reader = self.socket.makefile("rb")
+        self.hello = {"version_min": 1, "version_max": 1, "features": (1 << 64) - 1, "role": role, "uuid": uuid}
+        assert not self.call(hello=self.hello).error.code
+
+    def send(self, message):
+        data = message.SerializeToString()
+        self.socket.sendall(FRAME.pack(b"ASLM", 1, REQUEST, len(data), crc32c(data)) + data)
+
+    def receive(self):
+        """The next reply; None if the MDM closed the connection."""
+        while header := self.reader.read(FRAME.size):
+            _, _, kind, length, _ = FRAME.unpack(header)
+            data = self.reader.read(length)
+            if kind == REPLY:
+                return messages()["pb.Reply"].FromString(data)
+        return None
+
+    def call(self, **fields):
+        self.send(request(id=1, **fields))
+        return self.receive()
+
+    def login(self, name, password=PASSWORD):
+        return self.call(login={"name": name, "password": password.encode(), "key": bytes(range(32))})

@@ -3,7 +3,7 @@ ashlar_library(ashlar_cli args.c bench.c bench_show.c call.c device.c device_wai
   mdm_change.c member.c nbd.c network.c object.c policy.c pool.c rebuild.c run.c scratch.c scrub.c sdc.c sds.c sds_address.c show.c simulate.c status.c stop.c system.c upgrade.c volume.c)
 target_sources(ashlar_cli PRIVATE implied.c progress.c simulate_inputs.c support_bundle.c top.c value.c wait.c)
 target_sources(ashlar_cli PRIVATE snapshot.c snapshot_policy.c snapshot_show.c undelete.c)
-target_sources(ashlar_cli PRIVATE access.c audit.c exception.c user.c)
+target_sources(ashlar_cli PRIVATE access.c audit.c exception.c login.c user.c)
 target_sources(ashlar_cli PRIVATE drill/act.c drill/chart.c drill/facts.c drill/means.c drill/plan.c drill/report.c
   drill/run.c drill/verbs.c drill/watch.c)
 target_sources(ashlar_cli PRIVATE security.c security_enable.c token.c)

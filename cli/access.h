@@ -8,8 +8,13 @@
 #include "cli/cli.h"
 #include "common/base/role.h"
 
-extern const struct cli_verb cli_whoami_verbs[], cli_user_verbs[], cli_exception_verbs[],
-	cli_syslog_verbs[], cli_audit_verbs[];
+extern const struct cli_verb cli_login_verbs[], cli_logout_verbs[], cli_whoami_verbs[],
+	cli_user_verbs[], cli_exception_verbs[], cli_syslog_verbs[], cli_audit_verbs[];
+
+extern const struct cli_opt cli_login_opts[];
+int cli_passwd(const struct cli_args *a);
+/* Frees @reply. Returns the exit code. */
+int cli_show_principal(const struct cli_args *a, Pb__Reply *reply);
 
 struct cli_password {
 	char text[ASH_PASSWORD_MAX_BYTES + 3];

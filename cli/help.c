@@ -37,6 +37,8 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_simulate_verbs,
 	cli_drill_verbs,
 	cli_support_bundle_verbs,
+	cli_login_verbs,
+	cli_logout_verbs,
 	cli_whoami_verbs,
 	cli_user_verbs,
 	cli_exception_verbs,

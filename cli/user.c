@@ -125,6 +125,10 @@ const struct cli_verb cli_user_verbs[] = {
 	 list, NULL},
 	{"user", "set", "Change a user's role", "The change applies to existing sessions too.",
 	 "ashlar user set alice --role Monitor", set_opts, set, NULL},
+	{"user", "passwd", "Change your own password",
+	 "Prompts for the old and the new password, or reads two lines of standard input. Ends your\n"
+	 "other sessions.",
+	 "ashlar user passwd", cli_login_opts, cli_passwd, NULL},
 	{"user", "reset-password", "Set a user's password and end their sessions",
 	 PASSWORD_HELP "\nRoot on an MDM host can do this without a login.",
 	 "ashlar user reset-password alice --temporary", reset_opts, set, NULL},
@@ -133,7 +137,7 @@ const struct cli_verb cli_user_verbs[] = {
 	{0},
 };
 
-static int whoami(const struct cli_args *a)
+int cli_show_principal(const struct cli_args *a, Pb__Reply *reply)
 {
 	static const struct cli_col cols[] = {
 		{"Kind", "kind", CLI_COL_TEXT},
@@ -142,18 +146,21 @@ static int whoami(const struct cli_args *a)
 		{"Expires", "expires", CLI_COL_TEXT},
 		{0},
 	};
-	struct ash_error err;
-	Pb__Reply *reply = cli_who_am_i(a, &err);
-	json_t *json;
+	json_t *json = user_json(reply->principal->user);
 
-	if (!reply)
-		return cli_fail(a, &err);
-	json = user_json(reply->principal->user);
 	json_object_set_new(json, "kind",
 			    json_string(ash_identity_kind_name(reply->principal->kind)));
 	json_object_set_new(json, "expires", cli_access_time(reply->principal->expires_unix_s));
 	pb__reply__free_unpacked(reply, NULL);
 	return cli_show_object(a, json, cols);
+}
+
+static int whoami(const struct cli_args *a)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_who_am_i(a, &err);
+
+	return reply ? cli_show_principal(a, reply) : cli_fail(a, &err);
 }
 
 const struct cli_verb cli_whoami_verbs[] = {

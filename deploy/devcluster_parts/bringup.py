@@ -149,6 +149,7 @@ def bring_up(cluster, say):
     ashlar(cluster, "system", "create", "--name", "dev", *members, *(["--secure", "--timeout", "55"] if secure else []))
     if secure:
         security.provision(cluster, ashlar)
+        gateway.create_user(cluster)
         start_and_wait(cluster, [name for name in cluster.nodes if name not in mdms])
     for name, n in mdms.items():
         n["extra_ips"] = netns.node_addresses(cluster, name)[1:]

@@ -5,6 +5,7 @@ import pathlib
 import secrets
 import subprocess
 
+from . import security
 from .state import Cluster, Refused
 
 NAME = "gateway"
@@ -12,9 +13,9 @@ USER = "admin"
 PORT_OFFSET = 43
 
 
-def run(argv: list[str], stdin: str = "") -> None:
+def run(argv: list[str], stdin: str = "", **env: str) -> None:
     try:
-        subprocess.run(argv, input=stdin, capture_output=True, text=True, check=True, timeout=60)
+        subprocess.run(argv, input=stdin, capture_output=True, text=True, check=True, timeout=60, env=os.environ | env)
     except FileNotFoundError as error:
         raise Refused(f"--gateway needs {argv[0]}, which is missing") from error
     except subprocess.CalledProcessError as error:
@@ -26,7 +27,8 @@ def home(cluster: Cluster) -> pathlib.Path:
 
 
 def program(cluster: Cluster) -> list[str]:
-    return [os.path.join(cluster.data["bin"], "ashlar-gateway"), "--credentials", f"{home(cluster)}/gateway.json"]
+    users = [] if cluster.data.get("secure") else ["--credentials", f"{home(cluster)}/gateway.json"]
+    return [os.path.join(cluster.data["bin"], "ashlar-gateway"), "--state-dir", f"{home(cluster)}/state", *users]
 
 
 def add(cluster: Cluster, scheme: str) -> None:
@@ -35,13 +37,21 @@ def add(cluster: Cluster, scheme: str) -> None:
     directory.mkdir(mode=0o700, exist_ok=True)
     password = secrets.token_hex(8)
     (directory / "password").write_text(password)
-    run([*program(cluster), "--set-user", USER], password)
+    if not cluster.data.get("secure"):
+        run([*program(cluster), "--set-user", USER], password)
     if scheme == "https":
         run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
              "-days", "365", "-subj", "/CN=localhost", "-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost",
              "-keyout", f"{directory}/key.pem", "-out", f"{directory}/cert.pem"])
     cluster.nodes[NAME] = {"kind": NAME, "scheme": scheme, "ip": "127.0.0.1", "pid": 0, "dir": str(directory),
                            "port": cluster.data["base_port"] + PORT_OFFSET, "log": f"{directory}/log"}
+
+
+def create_user(cluster: Cluster) -> None:
+    """In a secure cluster, the gateway's login is a cluster user."""
+    if NAME in cluster.nodes:
+        run([os.path.join(cluster.data["bin"], "ashlar"), "user", "create", USER, "--role", "SuperUser", "--mdm",
+             cluster.mdm_list()], (home(cluster) / "password").read_text(), **security.environment(cluster))
 
 
 def command(cluster: Cluster) -> list[str]:

@@ -102,8 +102,11 @@ static void *run(void *loop)
 struct gw_link *gw_link_start(const char *mdms, const char *state_dir, struct ash_error *ret_err)
 {
 	static const struct ash_ctl_events events = {.on_session = on_session};
-	struct ash_mgmt_opts opts = {
-		.mdms = mdms, .role = "cli", .name = "ashlar-gateway", .state_dir = state_dir};
+	struct ash_mgmt_opts opts = {.mdms = mdms,
+				     .role = "cli",
+				     .name = "ashlar-gateway",
+				     .state_dir = state_dir,
+				     .kind = ASH_ID_GATEWAY};
 	struct gw_link *link = ash_xcalloc(1, sizeof(*link));
 
 	*ret_err = ash_error_make(ASH_E_INTERNAL, "cannot start the MDM connection thread");

@@ -85,9 +85,12 @@ def test_refusals(api):
 
 @pytest.mark.full
 def test_snapshot_limit(api):
-    body = {"snapshotDefs": [{"volumeId": small(api, "limit")}]}
-    responses = (api.raw("POST", "/api/instances/System/action/snapshotVolumes", json=body) for _ in range(5000))
-    assert next(response for response in responses if not response.ok).json()["details"][0]["rc"] == 182
+    members = [small(api, "limit")]
+    while (response := api.raw("POST", "/api/instances/System/action/snapshotVolumes",
+                               json={"snapshotDefs": [{"volumeId": member} for member in members[:128]]})).ok:
+        members += response.json()["volumeIdList"]
+    assert response.json()["details"][0]["rc"] == 182
+    api.act("Volume", members[0], "removeVolume", removeMode="WHOLE_VTREE")
 
 
 def test_policy(cluster, api):

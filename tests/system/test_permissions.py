@@ -1,0 +1,196 @@
+# SPDX-License-Identifier: MIT
+"""Sends every request of the protocol definition as every kind of principal to a real MDM."""
+import fnmatch
+import pathlib
+import re
+import uuid
+
+import pytest
+
+from conftest import ROOT, DevCluster
+from lib.access import PASSWORD, ROLES, SECURE, Connection, Shell, audit, messages, new_session
+
+SUPER = {"SuperUser", "mdm"}
+SECURITY, ADMIN = SUPER | {"Security"}, SUPER | {"Administrator"}
+FRONTEND, BACKEND = ADMIN | {"Configure", "FrontendConfig"}, ADMIN | {"Configure", "BackendConfig"}
+READERS = {*ROLES, "mdm", "gateway"}
+CERTIFIED = READERS | {"sds", "sdc"}
+CLIENT = "sdc_register open_volume path_report"
+
+# The specification, independent of the MDM's table. The first match counts.
+ALLOWED = {
+    "hello ping enrol login who_am_i": CERTIFIED | {"anonymous"},
+    "renew logout get_map": CERTIFIED,
+    "sds_register heartbeat pg_report confirm device_check device_opened device_failed network_result": {"sds"},
+    "sdc_register open_volume": FRONTEND | {"sdc"},
+    "path_report": FRONTEND | {"sds", "sdc"},
+    "query.map": READERS | {"sdc"},
+    "query.* security_status security.status access_query.syslog": READERS,
+    "mdm_change.enter mdm_change.outdated mdm_change.check-address": {"mdm"},
+    "mdm_change.recover backup restore": SUPER,
+    "mdm_change.add mdm_change.remove mdm_change.switch": ADMIN,
+    "access.user_* access_query.users access_query.audit access_query.exceptions": ADMIN | SECURITY,
+    "security.enable security.set_mode security.token_* security.revoke security.rotate access.exception_* "
+    "access.syslog_add access.syslog_remove": SECURITY,
+    "/volume_add /volume_set /volume_delete /undelete /snapshot /snapshot_set /snapshot_policy /revert /sdc_add /map "
+    "/map_set /unmap /re*.volume /re*.sdc /remove.mapping /rename.snapshot_policy": FRONTEND,
+    "/system_create /domain_add /fault_set_add /sds_add /sds_address /sds_reinstall /sds_fault_set /device_add "
+    "/device_move /device_failed /device_readmit /accept_rollback /pool_add /pool_set /scrub /leave.* /maintain.* "
+    "/re*.domain /re*.fault_set /re*.sds /re*.device /re*.pool /rename.none /rename.mdm upgrade network_test "
+    "mdm_change.transfer mdm_change.add-address mdm_change.remove-address": BACKEND,
+    "*": set(),
+}
+
+
+def allowed(action):
+    return next(who for patterns, who in ALLOWED.items()
+                if any(fnmatch.fnmatch(action, pattern) for pattern in patterns.split()))
+
+
+def compared_strings(field):
+    """The protocol names some operations by a string; these are the values that the MDM tests for."""
+    sources = "".join(path.read_text() for path in pathlib.Path(ROOT, "mdm").rglob("*.c"))
+    return sorted(set(re.findall(rf'strcmp\([\w>-]+->{field}, "([\w-]+)"\)', sources)))
+
+
+def variants(message):
+    """Yields (name, fields) for each member of the message's oneof, and each of its operations."""
+    for field in messages()[message].DESCRIPTOR.oneofs[0].fields:
+        first = field.message_type.fields_by_number.get(1)
+        if field.name == "admin":
+            yield from ((f"/{name}", {"admin": {"command": body}}) for name, body in variants("pb.Command"))
+        elif not first or first.name not in ("op", "kind", "list", "what"):
+            yield field.name, {field.name: {}}
+        elif first.enum_type:
+            for value in first.enum_type.values:
+                yield f"{field.name}.{value.name.partition('_')[2].lower()}", {field.name: {first.name: value.number}}
+        else:
+            yield from ((f"{field.name}.{v}", {field.name: {first.name: v}}) for v in compared_strings(first.name))
+
+
+def denied(reply):
+    assert "no permission rule" not in reply.error.message
+    return reply.error.message.startswith("permission denied")
+
+
+def harmless(action, fields, connection):
+    """Most empty requests fail validation after the permission check. These would not."""
+    node = connection.hello["uuid"] or uuid.uuid4().bytes
+    body, = fields.values()
+    body.update({"hello": connection.hello, "sds_register": {"uuid": node}, "sdc_register": {"guid": node},
+                 "security.rotate": {"mode": 99}, "security.set_mode": {"mode": 99}}.get(action, {}))
+    return fields
+
+
+def mistakes(connection, names, delegation=None):
+    wrong = []
+    # A logout ends the session, so it comes last.
+    for action, fields in sorted(variants("pb.Request"), key=lambda variant: variant[0] == "logout"):
+        expected = bool(allowed(action) & names) and not (delegation and action in CLIENT.split())
+        reply = connection.call(delegation=delegation, **harmless(action, fields, connection))
+        if denied(reply) == expected:
+            wrong.append((action, reply.error.message))
+    return wrong
+
+
+def enrol(cluster, kind, name, *options):
+    home = pathlib.Path(cluster.logs, name)
+    home.mkdir()
+    (home / "token").touch(mode=0o600)
+    (home / "token").write_text(cluster.ashlar("token", "create", "--kind", kind, "--name", name)["token"])
+    cluster.ashlar("security", "join", "--token-file", f"{home}/token", "--state-dir", str(home), *options)
+    return f"{home}/credentials"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    made = DevCluster(tmp_path_factory.mktemp("permissions") / "cluster", *SECURE, "--mdm", "1")
+    try:
+        made.ashlar("sdc", "add", "legacy", "--guid", str(uuid.uuid4()))
+        made.files = {"anonymous": None, "mdm": f"{made.dir}/mdm1/state/credentials",
+                      "sds": f"{made.dir}/sds1/state/credentials", "gateway": enrol(made, "gateway", "gw"),
+                      "sdc": enrol(made, "sdc", "sdc1", "--guid", made.env["ASHLAR_SDC_GUID"])}
+        made.map = Connection(made, made.files["mdm"]).call(get_map={}).map
+        yield made
+    finally:
+        made.down()
+
+
+def connect(cluster, kind):
+    node = {"sds": cluster.map.sdss[0].uuid, "sdc": cluster.map.sdcs[0].guid}.get(kind, b"")
+    return Connection(cluster, cluster.files[kind], kind if node else "cli", node)
+
+
+def test_the_specification_names_only_real_requests():
+    actions = [action for action, _ in variants("pb.Request")]
+    print(len(actions), "requests")
+    assert [pattern for pattern in " ".join(ALLOWED).split() if not fnmatch.filter(actions, pattern)] == []
+
+
+@pytest.mark.parametrize("kind", ["anonymous", "sds", "sdc", "gateway", "mdm"])
+def test_nodes(cluster, kind):
+    assert mistakes(connect(cluster, kind), {kind}) == []
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_roles_of_logins_scripts_and_gateway_sessions(cluster, role, tmp_path):
+    assert mistakes(Connection(cluster, new_session(cluster, role, role).credentials), {role}) == []
+    cluster.ashlar("security", "issue", "--name", role, "--role", role, "--out", f"{tmp_path}/script")
+    assert mistakes(Connection(cluster, f"{tmp_path}/script"), {role}) == []
+    gateway = connect(cluster, "gateway")
+    delegation = {"ticket": gateway.call(login={"name": role, "password": PASSWORD.encode()}).principal.ticket}
+    assert denied(connect(cluster, "sds").call(query={}, delegation=delegation))
+    assert mistakes(gateway, {role}, delegation) == []
+    assert mistakes(gateway, {"anonymous"}, delegation) == [], "the ticket outlived its logout"
+
+
+def test_nodes_act_only_as_themselves(cluster):
+    sds, sdc, other = connect(cluster, "sds"), connect(cluster, "sdc"), cluster.map.sdss[1]
+    own, legacy = cluster.map.sdcs
+    assert denied(sds.call(sds_register={"uuid": other.uuid, "session": other.session}))
+    assert denied(sds.call(heartbeat={"sds": other.id, "session": other.session}))
+    assert denied(sdc.call(sdc_register={"guid": legacy.guid}))
+    assert denied(Connection(cluster, cluster.files["sdc"], "sdc", legacy.guid).call(get_map={}))
+    assert denied(Connection(cluster, cluster.files["sdc"], "sds", other.uuid).call(get_map={}))
+    assert denied(Connection(cluster, cluster.files["sds"]).call(get_map={}))
+    assert denied(connect(cluster, "mdm").call(sdc_register={"guid": own.guid}))
+    assert sdc.call(sdc_register={"guid": own.guid}).sdc_register.sdc == own.id
+    assert denied(sdc.call(hello=sds.hello))
+    cluster.volume("own", "1MiB")
+    cluster.ashlar("volume", "create", "foreign", "--size", "1MiB")
+    tool = Connection(cluster, cluster.files["sdc"])
+    for seen in (tool.call(get_map={}).map, tool.call(query={"what": "map"}).query.map):
+        assert ([v.name for v in seen.volumes], [c.name for c in seen.sdcs]) == (["own"], ["sdc1"])
+
+
+def test_exceptions(cluster):
+    own, legacy = cluster.map.sdcs
+
+    def register(guid, source):
+        connection = Connection(cluster, None, "sdc", guid, source)
+        return not denied(connection.call(sdc_register={"guid": guid})) and connection
+    cluster.ashlar("exception", "add", "127.0.0.7", "--sdc", "legacy")
+    cluster.ashlar("exception", "add", "127.0.0.8", "--role", "BackendConfig")
+    assert not register(legacy.guid, "127.0.0.8") and not register(own.guid, "127.0.0.7")
+    admitted, script = register(legacy.guid, "127.0.0.7"), Connection(cluster, None, source="127.0.0.8")
+    assert denied(admitted.call(query={}))
+    assert [action for action, _ in mistakes(script, {"BackendConfig"})] == ["renew", "logout"]
+    script.call(admin={"command": {"domain_add": {"name": "old"}, "audit": {"actor": "user:other"}}})
+    assert audit(cluster, actor="anonymous", source="127.0.0.8", detail="name=old")
+    assert "SECURITY_EXCEPTIONS" in str(cluster.status())
+    cluster.ashlar("exception", "remove", "127.0.0.7", "--sdc", "legacy")
+    cluster.ashlar("exception", "remove", "127.0.0.8")
+    assert admitted.receive() is None and denied(script.call(query={}))
+
+
+def test_permissive_mode(cluster):
+    admin = Shell(cluster)
+    admin("security", "relax")
+    try:
+        wrong = mistakes(connect(cluster, "anonymous"), {"Configure", "sds"})
+        assert [action for action, _ in wrong] == ["renew", "logout"]
+        assert denied(connect(cluster, "anonymous").call(sds_register={"uuid": cluster.map.sdss[0].uuid}))
+        Shell(cluster, "none")("volume", "list")
+        admin("security", "enforce", fails='"ashlar" at 127.0.0.1 sent anonymous requests')
+    finally:
+        admin("security", "enforce", "--force")

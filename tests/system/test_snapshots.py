@@ -1,0 +1,214 @@
+# SPDX-License-Identifier: MIT
+"""Snapshots, clones, revert, policies, undelete and their space, through the CLI and NBD."""
+import random
+
+import nbd
+import pytest
+
+from conftest import DevCluster
+from lib.cluster import wait_until
+from lib.snapshots import (MIB, assert_contents, attached, delete_everything, refused, wait_merged, wait_space)
+
+SMALL = ("--sds", "3", "--pgs", "64", "--device-size", "256MiB")
+
+
+@pytest.fixture(scope="module")
+def small(tmp_path_factory):
+    cluster = DevCluster(tmp_path_factory.mktemp("snapshots") / "c", "--mdm", "1", *SMALL)
+    yield cluster
+    cluster.down()
+
+
+@pytest.fixture
+def c(small):
+    yield small
+    delete_everything(small)
+
+
+def scribble(disk, before, seed):
+    """Writes and zeroes sectors at random. Returns the new contents."""
+    rng, data = random.Random(seed), bytearray(before)
+    for i in range(12):
+        length = 512 * rng.choice((1, 8, 129, 4096))
+        at = rng.randrange(0, len(data) - length, 512)
+        if i % 4:
+            data[at:at + length] = rng.randbytes(length)
+            disk.pwrite(data[at:at + length], at)
+        else:
+            data[at:at + length] = bytes(length)
+            disk.zero(length, at)
+    return data
+
+
+def change(c, model, name, seed):
+    with attached(c, name) as disk:
+        model[name] = scribble(disk, model[name], seed)
+
+
+def fill(disk, byte, mib):
+    for at in range(mib):
+        disk.pwrite(byte * MIB, at * MIB)
+
+
+def chain(c, count):
+    """Volume v with the snapshots s0, s1, ..., taken while it is open. Returns the contents by name."""
+    c.ashlar("volume", "create", "v", "--size", "8MiB")
+    model = {"v": bytes(8 * MIB)}
+    with attached(c, "v") as disk:
+        for i in range(count):
+            model[f"s{i}"] = scribble(disk, model["v"], 2 * i)
+            c.ashlar("snapshot", "create", "--volume", "v", "--name", f"s{i}")
+            model["v"] = scribble(disk, model[f"s{i}"], 2 * i + 1)
+    return model
+
+
+def test_clone_revert_and_delete_anywhere(c):
+    model = chain(c, 3)
+    c.ashlar("volume", "clone", "--volume", "s1", "--name", "clone")
+    c.ashlar("volume", "resize", "clone", "--size", "12MiB")
+    model["clone"] = model["s1"] + bytes(4 * MIB)
+    change(c, model, "clone", 10)
+    change(c, model, "s2", 11)
+    assert c.ashlar("snapshot", "show", "s2")["flags"] == ["modified"]
+    assert c.ashlar("snapshot", "list", "v", "--names")["snapshots"] == ["s0", "s1", "s2"]
+    assert_contents(c, model)
+    c.ashlar("snapshot", "revert", "s0", "--volume", "v")
+    model["v"] = model["s0"]
+    change(c, model, "v", 12)
+    for noun, name in (("snapshot", "s1"), ("volume", "v"), ("snapshot", "s0"), ("snapshot", "s2")):
+        c.ashlar(noun, "delete", name)
+        del model[name]
+        wait_merged(c)
+        assert_contents(c, model)
+
+
+def test_mistakes_change_nothing(c):
+    for name in "ab":
+        c.volume(name, "1MiB")
+    group = c.ashlar("snapshot", "create", "g", "--volume", "a", "--volume", "b", "--read-only")["group"]
+    for command, message in {
+        "snapshot create x a-g --volume a --volume b": "already exists",
+        "snapshot create x --volume a --volume nope": 'no volume "nope"',
+        "snapshot create x --volume a --volume a": "twice",
+        "snapshot create x y --volume a": "one name",
+        "snapshot delete a": 'no snapshot "a"',
+        "snapshot delete a-g --mode whole-vtree": "is mapped",
+        "snapshot list nope": 'no volume "nope"',
+        "snapshot revert a-g --volume a": "unmap it",
+        "snapshot revert a-g --volume b": "vtree",
+        "snapshot set a-g --locked on": "no snapshot policy",
+        "volume map a-g sdc1": "--read-only",
+        "volume undelete a": "--undelete-retention",
+        "snapshot-policy create p --every 1h --keep 3,,4": "24,7,4",
+        "snapshot-policy create p --every 1h --keep 500": "at most 200",
+    }.items():
+        assert message in refused(c, *command.split()), command
+    assert c.ashlar("volume", "list", "--names")["volumes"] == ["a", "b", "a-g", "b-g"]
+    c.ashlar("snapshot", "delete", "--group", str(group))
+    assert c.ashlar("snapshot", "list")["snapshots"] == []
+
+
+def test_undelete(c):
+    model = chain(c, 1)
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "1h")
+    c.ashlar("snapshot", "revert", "s0", "--volume", "v")
+    c.ashlar("volume", "delete", "v", "--mode", "including-descendants")
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "0")
+    c.ashlar("volume", "create", "v", "--size", "1MiB")
+    assert "already exists" in refused(c, "volume", "undelete", "v")
+    c.ashlar("volume", "purge", "s0")
+    c.ashlar("volume", "undelete", "v", "--name", "old")
+    c.ashlar("volume", "undelete", "v-before-revert")
+    assert c.ashlar("volume", "list-deleted")["deleted_volumes"] == []
+    assert_contents(c, {"old": model["s0"], "v-before-revert": model["v"]})
+
+
+def test_policy(c):
+    def snapshots():
+        return c.ashlar("snapshot", "list", "--names")["snapshots"]
+    c.volume("v", "1MiB")
+    c.ashlar("snapshot-policy", "create", "p", "--every", "1s", "--keep", "2")
+    c.ashlar("snapshot-policy", "add-volume", "p", "v")
+    wait_until("the first snapshot to expire", 30, lambda: snapshots()[:1] not in ([], ["v-p-1"]))
+    c.ashlar("snapshot-policy", "set", "p", "--paused", "on")
+    wait_until("two snapshots to remain", 30, lambda: c.ashlar("snapshot-policy", "show", "p")["snapshots"] == 2)
+    kept = snapshots()[0]
+    c.ashlar("snapshot", "set", kept, "--locked", "on")
+    assert "still has volumes" in refused(c, "snapshot-policy", "delete", "p")
+    c.ashlar("snapshot-policy", "remove-volume", "p", "v", "--delete-snapshots")
+    c.ashlar("snapshot-policy", "delete", "p")
+    assert snapshots() == [kept]
+
+
+def test_space_is_exclusive_shared_or_reclaimable(c):
+    c.ashlar("volume", "create", "v", "--size", "16MiB")
+    with attached(c, "v") as disk:
+        fill(disk, b"a", 8)
+        c.ashlar("snapshot", "create", "s", "--volume", "v")
+        for chunk in range(3):
+            disk.pwrite(b"b" * 4096, chunk * MIB)
+    wait_space(c, "pool", "pool1", used=11, exclusive=3, shared=8, reclaimable=0, provisioned=16)
+    wait_space(c, "snapshot", "s", exclusive=0, shared=8, reclaimable=3)
+    c.ashlar("snapshot", "delete", "s")
+    wait_space(c, "pool", "pool1", used=8, exclusive=8, shared=0, reclaimable=0)
+
+
+@pytest.mark.full
+def test_full_pool_leaves_snapshots_intact(c):
+    c.ashlar("volume", "create", "v", "--size", "200MiB")
+    written = set()
+    with attached(c, "v") as disk:
+        fill(disk, b"a", 200)
+        c.ashlar("snapshot", "create", "s", "--volume", "v")
+        for chunk in range(200):
+            try:
+                disk.pwrite(b"b" * MIB, chunk * MIB)
+                written.add(chunk)
+            except nbd.Error as e:
+                assert e.errno == "ENOSPC"
+    assert len(written) < 200
+    wait_space(c, "pool", "pool1", used=200 + len(written))
+    assert "% full" in refused(c, "snapshot", "create", "t", "--volume", "v")
+    mixed = b"".join((b"b" if chunk in written else b"a") * MIB for chunk in range(200))
+    assert_contents(c, {"s": b"a" * 200 * MIB, "v": mixed})
+    c.ashlar("snapshot", "delete", "s")
+    assert c.status()["merges"][0]["volume"] == "v"
+    wait_merged(c)
+    wait_space(c, "pool", "pool1", used=200)
+    assert_contents(c, {"v": mixed})
+
+
+@pytest.mark.full
+def test_thick_volume_reserves_its_size_again(c):
+    c.ashlar("volume", "create", "v", "--size", "128MiB", "--thick")
+    c.ashlar("volume", "create", "filler", "--size", "200MiB")
+    with attached(c, "v") as disk:
+        fill(disk, b"a", 128)
+    c.ashlar("snapshot", "create", "s", "--volume", "v")
+    with attached(c, "filler") as disk, pytest.raises(nbd.Error, match="No space"):
+        fill(disk, b"f", 200)
+    c.ashlar("volume", "delete", "filler")
+    with attached(c, "v") as disk:
+        fill(disk, b"b", 128)
+    wait_space(c, "pool", "pool1", used=256)
+    wait_space(c, "volume", "v", exclusive=128)
+    assert "reserve its full size" in refused(c, "snapshot", "create", "t", "--volume", "v")
+    assert_contents(c, {"s": b"a" * 128 * MIB, "v": b"b" * 128 * MIB})
+
+
+@pytest.mark.full
+def test_snapshots_survive_quorum_recovery(make_cluster):
+    c = make_cluster(*SMALL)
+    model = chain(c, 3)
+    c.ashlar("snapshot", "delete", "s1")
+    del model["s1"]
+    leader = c.leader()
+    address = f"127.0.0.1:{c.data()['nodes'][leader]['port']}"
+    c.control("kill", *({"mdm1", "mdm2", "tb1"} - {leader}))
+    wait_until("the recovery", 60, lambda: c.run("mdm", "recover", "--address", address).returncode == 0)
+    c.ashlar("snapshot", "create", "after", "--volume", "v")
+    model["after"] = model["v"]
+    change(c, model, "v", 20)
+    wait_merged(c)
+    assert_contents(c, model)
+    delete_everything(c)

@@ -1,0 +1,396 @@
+// SPDX-License-Identifier: MIT
+/* The log commands of snapshots: limits, removal modes, retention, and a model of contents. */
+#include "cmd.h"
+#include "common/shared/chunk_pg.h"
+#include "mdm/core/apply/vtree.h"
+
+#define MIB (1ull << 20)
+#define COUNT(kind) (c.st->table[PB__KIND__KIND_##kind].count)
+#define PHASE(name) PB__CUT_PHASE__CUT_##name
+
+static struct cluster c;
+static uint64_t base, sdc;
+
+static int set_up(void **state)
+{
+	make_cluster(&c, 3, 1024);
+	assert_int_equal(add_volume(&c, "v", c.pool, 8 * MIB, true), 0);
+	base = c.res.id;
+	assert_int_equal(add_sdc(&c, "sdc", 1), 0);
+	sdc = c.res.id;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	free_cluster(&c);
+	return 0;
+}
+
+static int begin(uint64_t first, uint64_t second)
+{
+	Pb__SnapshotDef a = PB__SNAPSHOT_DEF__INIT, b = a, *defs[] = {&a, &b};
+	COMMAND(cmd, body, Snapshot, SNAPSHOT, CMD_SNAPSHOT, snapshot);
+
+	a.volume = first;
+	b.volume = second;
+	body.defs = defs;
+	body.n_defs = second ? 2 : 1;
+	return run(&c, &cmd);
+}
+
+static int step(uint64_t cut, Pb__CutPhase phase)
+{
+	COMMAND(cmd, body, CutStep, CUT_STEP, CMD_CUT_STEP, cut_step);
+
+	body.cut = cut;
+	body.phase = phase;
+	return run(&c, &cmd);
+}
+
+static uint64_t snapshot(uint64_t volume)
+{
+	assert_int_equal(begin(volume, 0), 0);
+	for (const Pb__Cut *cut; (cut = mdm_cut_of(c.st, volume));)
+		assert_int_equal(step(cut->id, cut->phase + 1), 0);
+	return mdm_obj_id(c.st->table[PB__KIND__KIND_VOLUME].obj[COUNT(VOLUME) - 1]);
+}
+
+static int delete_volume(uint64_t volume, Pb__DeleteMode mode, bool force)
+{
+	COMMAND(cmd, body, VolumeDelete, VOLUME_DELETE, CMD_VOLUME_DELETE, volume_delete);
+
+	body.volume = volume;
+	body.mode = mode;
+	body.force = force;
+	return run(&c, &cmd);
+}
+
+static int undelete(uint64_t volume, bool purge)
+{
+	COMMAND(cmd, body, Undelete, UNDELETE, CMD_UNDELETE, undelete);
+
+	body.volume = volume;
+	body.purge = purge;
+	return run(&c, &cmd);
+}
+
+static int revert(uint64_t volume, uint64_t source)
+{
+	COMMAND(cmd, body, Revert, REVERT, CMD_REVERT, revert);
+
+	body.volume = volume;
+	body.source = source;
+	return run(&c, &cmd);
+}
+
+static int retire(uint64_t layer, uint64_t as_of)
+{
+	COMMAND(cmd, body, LayerRetire, LAYER_RETIRE, CMD_LAYER_RETIRE, layer_retire);
+
+	body.layer = layer;
+	body.as_of = as_of;
+	return run(&c, &cmd);
+}
+
+static void expire(uint64_t unix_s)
+{
+	COMMAND(cmd, body, Expire, EXPIRE, CMD_EXPIRE, expire);
+
+	cmd.unix_ms = unix_s * 1000;
+	must(&c, &cmd);
+	assert_false(mdm_expiry_due(c.st, unix_s));
+}
+
+/* ---------------------------------------------------------------- single rules */
+
+static void removal_modes(void **state)
+{
+	/* base -> a -> b -> d, base -> e; bits of the survivors when a is named */
+	static const unsigned survivors[] = {0x1d, 0x11, 0x13, 0};
+
+	for (unsigned mode = 0; mode < 4; mode++) {
+		uint64_t v[5] = {base};
+
+		for (int i = 1; i < 5; i++)
+			v[i] = snapshot(i < 4 ? v[i - 1] : base);
+		assert_int_equal(map_volume(&c, v[mode ? 3 : 1], sdc, false), 0);
+		assert_int_equal(delete_volume(v[1], mode, false), ASH_E_IN_USE);
+		assert_int_equal(delete_volume(v[1], mode, true), 0);
+		for (int i = 0; i < 5; i++)
+			assert_int_equal(mdm_volume(c.st, v[i]) != NULL, survivors[mode] >> i & 1);
+		if (!mode)
+			assert_int_equal(mdm_volume(c.st, v[2])->parent, base);
+	}
+	assert_int_equal(COUNT(VOLUME) + COUNT(LAYER), 0);
+}
+
+static void limits(void **state)
+{
+	uint64_t frozen = snapshot(base);
+
+	assert_int_equal(map_volume(&c, base, sdc, false), 0);
+	while (COUNT(LAYER) < MDM_VTREE_DEPTH_MAX)
+		snapshot(base);
+	assert_int_equal(begin(base, 0), ASH_E_CAPACITY);
+	assert_non_null(strstr(c.res.err.message, "snapshot limit of 256"));
+	while (COUNT(VOLUME) < MDM_VTREE_VOLUMES_MAX)
+		snapshot(frozen);
+	assert_int_equal(COUNT(LAYER), MDM_VTREE_DEPTH_MAX);
+	assert_int_equal(begin(frozen, 0), ASH_E_CAPACITY);
+	assert_non_null(strstr(c.res.err.message, "snapshot limit of 4096"));
+}
+
+static void only_writable_snapshots_are_provisioned(void **state)
+{
+	uint64_t snap;
+
+	assert_int_equal(add_volume(&c, "big", c.pool, 10240 * MIB, true), 0);
+	snap = snapshot(c.res.id);
+	assert_int_equal(map_volume(&c, snap, sdc, false), ASH_E_CAPACITY);
+	mdm_pool(c.st, c.pool)->overprovision = 20;
+	assert_int_equal(map_volume(&c, snap, sdc, false), 0);
+}
+
+static void failover_abandons_the_cut_and_delays_retiring(void **state)
+{
+	uint64_t cut, head, before;
+
+	assert_int_equal(begin(base, 0), 0);
+	cut = c.res.id;
+	head = mdm_volume(c.st, base)->next_layer;
+	assert_int_equal(step(cut, PHASE(RELEASE)), ASH_E_STALE);
+	assert_int_equal(step(cut, PHASE(SWITCH)), 0);
+	assert_true(change_pg(&c, PB__PG_ACTION__PG_DROP, 0, row_of(&c, 0)->replica[1].device));
+	assert_int_equal(step(cut, PHASE(RELEASE)), 0);
+	before = c.st->version;
+	assert_true(change_pg(&c, PB__PG_ACTION__PG_DROP, 1, row_of(&c, 1)->replica[0].device));
+	assert_int_equal(step(cut, PHASE(PUBLISH)), ASH_E_STALE);
+	assert_int_equal(mdm_volume(c.st, base)->layer, head);
+	assert_int_equal(retire(head, before), ASH_E_STALE);
+	assert_int_equal(retire(head, c.st->version), ASH_E_STATE);
+}
+
+static void recovery_switches_prepared_heads(void **state)
+{
+	Pb__MdmMember member = *(Pb__MdmMember *)mdm_find(c.st, PB__KIND__KIND_MDM, 1);
+	uint64_t head;
+	COMMAND(cmd, body, Recover, RECOVER, CMD_RECOVER, recover);
+
+	assert_int_equal(begin(base, 0), 0);
+	head = mdm_volume(c.st, base)->next_layer;
+	member.id = 1ull << MDM_EPOCH_SHIFT | 1;
+	body.member = &member;
+	body.dr_epoch = 1;
+	must(&c, &cmd);
+	assert_int_equal(COUNT(CUT), 0);
+	assert_int_equal(mdm_volume(c.st, base)->layer, head);
+	assert_int_equal(mdm_layer(c.st, head)->merge_since, c.st->version);
+}
+
+static void revert_waits_for_unmap_and_fence(void **state)
+{
+	uint64_t snap = snapshot(base);
+
+	assert_int_equal(map_volume(&c, base, sdc, false), 0);
+	assert_int_equal(open_volume(&c, base, sdc), 0);
+	assert_int_equal(revert(base, snap), ASH_E_IN_USE);
+	assert_int_equal(unmap_volume(&c, base, sdc, false), 0);
+	assert_int_equal(revert(base, snap), ASH_E_STATE);
+	assert_int_equal(unmap_volume(&c, base, sdc, true), 0);
+	assert_int_equal(revert(base, snap), 0);
+	assert_int_equal(add_volume(&c, "other", c.pool, MIB, true), 0);
+	assert_int_equal(revert(c.res.id, snap), ASH_E_INVALID);
+}
+
+static void secure_and_retained_volumes_last_their_time(void **state)
+{
+	uint64_t snap = snapshot(base), root = mdm_volume(c.st, snap)->layer;
+	COMMAND(cmd, body, SnapshotSet, SNAPSHOT_SET, CMD_SNAPSHOT_SET, snapshot_set);
+
+	mdm_pool(c.st, c.pool)->undelete_s = 500;
+	body.volume = snap;
+	body.secure_s = 100;
+	must(&c, &cmd);
+	body.secure_s = 1;
+	must(&c, &cmd);
+	expire(100);
+	assert_int_equal(remove_object(&c, PB__KIND__KIND_VOLUME, snap, true), ASH_E_DENIED);
+	assert_int_equal(delete_volume(base, PB__DELETE_MODE__DELETE_WHOLE_VTREE, true),
+			 ASH_E_DENIED);
+	assert_int_equal(map_volume(&c, snap, sdc, false), ASH_E_DENIED);
+	assert_int_equal(revert(snap, base), ASH_E_DENIED);
+	assert_int_equal(remove_object(&c, PB__KIND__KIND_LAYER, root, true), ASH_E_INVALID);
+	expire(101);
+	assert_int_equal(delete_volume(base, PB__DELETE_MODE__DELETE_WHOLE_VTREE, false), 0);
+	expire(500);
+	assert_int_equal(undelete(snap, false), 0);
+	assert_int_equal(undelete(base, false), 0);
+	assert_int_equal(mdm_volume(c.st, snap)->parent, base);
+	assert_int_equal(delete_volume(base, PB__DELETE_MODE__DELETE_WHOLE_VTREE, false), 0);
+	assert_null(mdm_tombstone(c.st, root));
+	expire(501);
+	assert_int_equal(COUNT(DELETED_VOLUME) + COUNT(LAYER), 0);
+	assert_non_null(mdm_tombstone(c.st, root));
+}
+
+/* ---------------------------------------------------------------- random commands */
+
+#define BLOCKS 8
+#define IDS 4000
+
+struct blocks {
+	uint32_t at[BLOCKS]; /* 0: not written */
+};
+
+/* By id: what layers store, what volumes must read, and what they read at their last cut. */
+static struct blocks stored[IDS], expected[IDS], at_cut[IDS];
+static uint32_t draws;
+
+static uint32_t draw(size_t below)
+{
+	return (uint32_t)(ash_mix64(++draws) % below);
+}
+
+static void *pick(int kind)
+{
+	const struct mdm_table *t = &c.st->table[kind];
+
+	return t->count ? t->obj[draw(t->count)] : NULL;
+}
+
+static uint32_t read_block(uint64_t id, unsigned block)
+{
+	for (;;) {
+		const Pb__Layer *layer = mdm_layer(c.st, id);
+
+		assert_null(mdm_tombstone(c.st, id));
+		if (stored[id].at[block] || !layer || !layer->parent)
+			return stored[id].at[block];
+		id = layer->parent;
+	}
+}
+
+static void merge(const Pb__Layer *newest)
+{
+	for (unsigned b = 0; b < BLOCKS; b++)
+		stored[newest->merge_into].at[b] = read_block(newest->id, b);
+	for (const Pb__Layer *l = newest; l->merge_into; l = mdm_layer(c.st, l->parent))
+		stored[l->id] = (struct blocks){0};
+	if (draw(2))
+		retire(newest->id, c.st->version);
+}
+
+static void note_new_volumes(uint64_t first_id, uint64_t reverted, uint64_t source)
+{
+	MDM_EACH(c.st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->id >= first_id)
+			expected[vol->id] = at_cut[vol->parent];
+	MDM_EACH(c.st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->id >= first_id)
+			expected[vol->id] = expected[reverted];
+	if (reverted)
+		expected[reverted] = at_cut[source];
+}
+
+static void random_step(const Pb__Cut *cut)
+{
+	uint64_t first_id = c.st->next_id, source = cut->members[0]->volume;
+	uint64_t reverted = cut->revert ? cut->revert->volume : 0;
+	Pb__CutPhase phase = draw(8) ? cut->phase + 1 : PHASE(ABANDON);
+
+	if (!step(cut->id, phase) && phase == PHASE(PUBLISH))
+		note_new_volumes(first_id, reverted, source);
+}
+
+static void random_command(void)
+{
+	const Pb__Volume *vol = pick(PB__KIND__KIND_VOLUME), *other = pick(PB__KIND__KIND_VOLUME);
+	const Pb__Volume *deleted = pick(PB__KIND__KIND_DELETED_VOLUME);
+	const Pb__Layer *layer = pick(PB__KIND__KIND_LAYER);
+	uint64_t first_id = c.st->next_id;
+	unsigned what = draw(20), block = draw(BLOCKS);
+
+	if (what < 3 && COUNT(VOLUME) < 12 && !begin(vol->id, what ? 0 : other->id))
+		note_new_volumes(first_id, 0, 0);
+	else if (what == 3 && !revert(vol->id, other->id) && !mdm_cut(c.st, c.res.id))
+		note_new_volumes(first_id, vol->id, other->id);
+	else if (what == 4)
+		map_volume(&c, vol->id, sdc, false);
+	else if (what == 5)
+		unmap_volume(&c, vol->id, sdc, false);
+	else if (what > 5 && what < 9 && COUNT(VOLUME) > 8)
+		delete_volume(vol->id, PB__DELETE_MODE__DELETE_ONLY_ME, true);
+	else if (what < 11 && deleted)
+		undelete(deleted->id, draw(4));
+	else if (what < 14 && layer && layer->merge_since)
+		merge(layer);
+	else if (what < 16 && COUNT(CUT))
+		random_step(pick(PB__KIND__KIND_CUT));
+	else if (mdm_volume_mapping(c.st, vol->id, true))
+		stored[mdm_volume_layer(vol)].at[block] = expected[vol->id].at[block] = draws;
+}
+
+static void check_contents(int kind)
+{
+	MDM_EACH(c.st, kind, Pb__Volume, vol) {
+		const Pb__Cut *cut = mdm_cut_of(c.st, vol->id);
+
+		for (unsigned b = 0; b < BLOCKS; b++)
+			assert_int_equal(read_block(mdm_volume_layer(vol), b),
+					 expected[vol->id].at[b]);
+		if (!cut || cut->phase == PHASE(PREPARE))
+			at_cut[vol->id] = expected[vol->id];
+	}
+}
+
+static void reload(void)
+{
+	struct ash_error err;
+	size_t bytes;
+	uint8_t *data = mdm_snapshot(c.st, &bytes);
+
+	mdm_state_free(c.st);
+	c.st = mdm_restore(data, bytes, &err);
+	assert_non_null(c.st);
+	free(data);
+}
+
+static void random_commands_preserve_contents(void **state)
+{
+	for (unsigned i = 0; c.st->next_id < IDS - 10; i++) {
+		mdm_pool(c.st, c.pool)->undelete_s = draw(2);
+		random_command();
+		assert_null(mdm_vtrees_verify(c.st));
+		check_contents(PB__KIND__KIND_VOLUME);
+		check_contents(PB__KIND__KIND_DELETED_VOLUME);
+		if (i % 1000 == 0)
+			reload();
+	}
+	assert_int_equal(delete_volume(mdm_obj_id(pick(PB__KIND__KIND_VOLUME)),
+				       PB__DELETE_MODE__DELETE_WHOLE_VTREE, true),
+			 0);
+	expire(2);
+	assert_int_equal(COUNT(LAYER) + COUNT(CUT), 0);
+	for (uint64_t id = 1; id < IDS; id++)
+		if (memcmp(&stored[id], &stored[0], sizeof(*stored)))
+			assert_non_null(mdm_tombstone(c.st, id));
+}
+
+#define TEST(fn) cmocka_unit_test_setup_teardown(fn, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(removal_modes),
+		TEST(limits),
+		TEST(only_writable_snapshots_are_provisioned),
+		TEST(failover_abandons_the_cut_and_delays_retiring),
+		TEST(recovery_switches_prepared_heads),
+		TEST(revert_waits_for_unmap_and_fence),
+		TEST(secure_and_retained_volumes_last_their_time),
+		TEST(random_commands_preserve_contents),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -2,6 +2,7 @@
 /* Moves cuts through their phases as the SDSs confirm them, and retries abandoned ones. */
 #include "common/base/clean.h"
 #include "common/base/switches.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/control/snapshots.h"
 
 #define JOB_MS 8000	 /* no attempt begins later */
@@ -52,7 +53,10 @@ static void propose(struct mdm_service *svc, struct cut_job *job, Pb__Command *c
 
 	*request = job->request;
 	job->in_flight = true;
-	svc_propose(svc, cmd, on_applied, request);
+	if (cmd == job->cmd)
+		audit_propose(svc, &job->by, cmd, on_applied, request);
+	else
+		svc_propose(svc, cmd, on_applied, request);
 }
 
 /* ---------------------------------------------------------------- one attempt */
@@ -166,7 +170,8 @@ void cut_job_run(struct mdm_service *svc, struct cut_job *job)
 	}
 }
 
-void cut_job_start(struct mdm_service *svc, const Pb__Command *cmd, uint64_t request)
+void cut_job_start(struct mdm_service *svc, const struct mdm_principal *by, const Pb__Command *cmd,
+		   uint64_t request)
 {
 	struct cut_job *job;
 
@@ -174,6 +179,7 @@ void cut_job_start(struct mdm_service *svc, const Pb__Command *cmd, uint64_t req
 		return;
 	job = ash_xcalloc(1, sizeof(*job));
 	job->cmd = mdm_pb_clone(cmd);
+	job->by = *by;
 	job->request = request;
 	job->deadline_ns = svc_now(svc) + JOB_MS * SVC_MS;
 	ash_list_push_back(&snapshots_of(svc)->jobs, &job->node);

@@ -193,7 +193,7 @@ static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy
 	c.request = svc->port->rand64(svc->port) | 1;
 	cmd.c_case = PB__COMMAND__C_SNAPSHOT;
 	cmd.snapshot = &c;
-	cut_job_start(svc, &cmd, c.request);
+	cut_job_start(svc, &(struct mdm_principal){0}, &cmd, c.request);
 	for (size_t i = 0; i < c.n_defs; i++)
 		mdm_pb_free(c.defs[i]);
 	free(c.defs);

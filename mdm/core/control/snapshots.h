@@ -9,7 +9,8 @@
 /* A CmdSnapshot or CmdRevert, attempted until it is published or its deadline passes. */
 struct cut_job {
 	struct ash_list node;
-	Pb__Command *cmd; /* owned */
+	Pb__Command *cmd;	 /* owned */
+	struct mdm_principal by; /* for the audit log; zero for a policy */
 	uint64_t request;
 	uint64_t cut; /* of the current attempt, or 0 */
 	uint64_t deadline_ns, retry_ns, phase_ns;
@@ -46,7 +47,8 @@ void snapshots_propose(struct mdm_service *svc, Pb__Command__CCase c_case, void 
 /* ---------------------------------------------------------------- ctl_cut.c */
 
 /* Copies @cmd, whose request number is @request, unless that request already has a job. */
-void cut_job_start(struct mdm_service *svc, const Pb__Command *cmd, uint64_t request);
+void cut_job_start(struct mdm_service *svc, const struct mdm_principal *by, const Pb__Command *cmd,
+		   uint64_t request);
 struct cut_job *cut_job_find(struct mdm_service *svc, uint64_t request);
 void cut_job_free(struct cut_job *job);
 /* Takes the next step, if one is possible. */

@@ -183,7 +183,7 @@ bool svc_snapshot_start(struct svc_call *call)
 	call->deadline_ns = svc_now(svc) + ANSWER_MS * SVC_MS;
 	call->poll = poll_job;
 	call->give_up = outcome_unknown;
-	cut_job_start(svc, call->cmd, *request);
+	cut_job_start(svc, &call->principal, call->cmd, *request);
 	poll_job(call);
 	return true;
 }

@@ -2,8 +2,11 @@
 """Consistency groups over two clients with dependent writes, while SDSs and the MDM leader are killed."""
 import concurrent.futures
 import itertools
+import os
 import random
+import signal
 import threading
+import time
 import uuid
 
 import pytest
@@ -75,10 +78,16 @@ def test_groups_are_consistent_prefixes(make_cluster, groups):
             wait_until("the first writes", 30, lambda: writer.acked >= SLOTS)
             for kill in range(groups // 5):
                 victim = wait_until("a leader", 30, c.leader) if kill % 2 else f"sds{rng.randint(1, 3)}"
-                killing = threads.submit(c.control, "kill", victim)
-                for _ in range(4):
+                began = time.monotonic()
+                wait_until("a snapshot", 60, snapshot)
+                # Aims at a random moment of the next cut.
+                killing = threading.Timer(rng.uniform(0, time.monotonic() - began), os.kill,
+                                          (c.data()["nodes"][victim]["pid"], signal.SIGKILL))
+                killing.start()
+                for _ in range(3):
                     wait_until("a snapshot", 60, snapshot)
-                killing.result()
+                killing.join()
+                c.control("kill", victim)
                 c.control("start", victim)
                 wait_until("a snapshot", 60, snapshot)
                 c.ashlar("wait", "healthy", "--timeout", "170", timeout=180)

@@ -187,9 +187,9 @@ def test_thick_volume_reserves_its_size_again(c):
     c.ashlar("snapshot", "create", "s", "--volume", "v")
     with attached(c, "filler") as disk, pytest.raises(nbd.Error, match="No space"):
         fill(disk, b"f", 200)
-    c.ashlar("volume", "delete", "filler")
     with attached(c, "v") as disk:
         fill(disk, b"b", 128)
+    c.ashlar("volume", "delete", "filler")
     wait_space(c, "pool", "pool1", used=256)
     wait_space(c, "volume", "v", exclusive=128)
     assert "reserve its full size" in refused(c, "snapshot", "create", "t", "--volume", "v")

@@ -462,6 +462,8 @@ struct ash_reactor *ash_reactor_new(const struct ash_reactor_opts *opts, struct 
 	}
 	if (ring_init(r, opts->ring_entries ? opts->ring_entries : 1024, ret_err))
 		goto fail;
+	if (!opts->diskless)
+		ring_register_buffers(r);
 	r->timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
 	if (r->timer_fd < 0 || !make_loop(r)) {
 		*ret_err = ash_error_make(ASH_E_INTERNAL, "cannot create an event loop: %s",

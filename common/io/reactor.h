@@ -35,6 +35,7 @@ struct ash_reactor_opts {
 	/* For the buffers: large transfers take less time, and the start up to some tenths of a
 	 * second more, where the kernel has to make room for them. */
 	bool large_pages;
+	bool diskless; /* buffers are not registered, so they take memory only once used */
 	struct ash_transport_opts transport;
 };
 

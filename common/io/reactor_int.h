@@ -114,6 +114,7 @@ struct ash_reactor {
 bool turn_is_long(const struct ash_reactor *r);
 
 /* ring.c */
+void ring_register_buffers(struct ash_reactor *r);
 int ring_init(struct ash_reactor *r, uint32_t entries, struct ash_error *ret_err);
 void ring_enable(struct ash_reactor *r);
 void ring_done(struct ash_reactor *r);

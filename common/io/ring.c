@@ -74,7 +74,7 @@ static void register_files(struct ash_reactor *r)
 }
 
 /* Spares the kernel pinning pages at each disk operation; needs locked memory. */
-static void register_buffers(struct ash_reactor *r)
+void ring_register_buffers(struct ash_reactor *r)
 {
 	void *base;
 	size_t bytes;
@@ -120,7 +120,6 @@ int ring_init(struct ash_reactor *r, uint32_t entries, struct ash_error *ret_err
 	}
 	ring_alarm(r, false);
 	register_files(r);
-	register_buffers(r);
 	return 0;
 }
 

@@ -37,9 +37,12 @@ struct ash_msg *net_msg_alloc(struct ash_net *net)
 	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
 	struct ash_msg *m = r->msg_free;
 
-	if (!m)
+	if (!r->msg_free_count)
 		return NULL;
-	r->msg_free = m->next;
+	if (m)
+		r->msg_free = m->next;
+	else /* all used so far are out; the rest of the pool has never been touched */
+		m = &r->msgs[r->msg_count - r->msg_free_count];
 	r->msg_free_count--;
 	memset(m, 0, offsetof(struct ash_msg, backend));
 	return m;
@@ -608,10 +611,6 @@ int net_init(struct ash_reactor *r, uint32_t messages)
 	if (!r->msgs)
 		return -ENOMEM;
 	r->msg_count = r->msg_free_count = messages;
-	for (uint32_t i = messages; i-- > 0;) {
-		r->msgs[i].next = r->msg_free;
-		r->msg_free = &r->msgs[i];
-	}
 	return 0;
 }
 

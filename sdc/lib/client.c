@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "sdc/lib/client.h"
 
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -127,10 +128,19 @@ static void on_turn(void *arg)
 		c->on_turn(c->on_turn_arg);
 }
 
+static bool host_has_rdma(void)
+{
+	glob_t adapters = {0};
+	bool found = glob("/sys/class/infiniband/*", GLOB_NOSORT, NULL, &adapters) == 0;
+
+	globfree(&adapters);
+	return found;
+}
+
 struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_opts *opts)
 {
-	struct ash_reactor_opts ropts = {.spin_us = opts->spin_us,
-					 .buffer_bytes = opts->buffer_bytes};
+	struct ash_reactor_opts ropts = {
+		.spin_us = opts->spin_us, .buffer_bytes = opts->buffer_bytes, .diskless = true};
 	struct ash_mgmt_opts mopts = {.mdms = opts->mdms,
 				      .role = "sdc",
 				      .state_dir = opts->state_dir ? opts->state_dir
@@ -144,6 +154,10 @@ struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_o
 	if (ash_failed(&err))
 		return err;
 	cfg.transport = ropts.transport.mode;
+	if (cfg.transport == ASH_MODE_RDMA && !host_has_rdma())
+		ash_log(ASH_LOG_WARN,
+			"event=rdma_unavailable note=\"transport rdma was requested, but this host has "
+			"no usable RDMA adapter; using TCP until one appears\"");
 	c->reactor = ash_reactor_new(&ropts, &err);
 	if (!c->reactor)
 		return err;

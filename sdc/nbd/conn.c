@@ -42,6 +42,7 @@ static void conn_free(struct nbd_conn *c)
 	srv->stats.open--;
 	srv->stalled -= c->stalled;
 	nbd_srv_accept_again(srv);
+	nbd_tls_free(c->tls);
 	close(c->fd);
 	free(c->in);
 	free(c->text);
@@ -65,7 +66,7 @@ void nbd_conn_end(struct nbd_conn *c)
 }
 
 /* Nobody reads replies any more. */
-static void broken(struct nbd_conn *c)
+void nbd_conn_abort(struct nbd_conn *c)
 {
 	struct ash_list *l;
 
@@ -123,6 +124,32 @@ static void took(struct nbd_conn *c, size_t sent)
 	}
 }
 
+static void continue_handshake(struct nbd_conn *c)
+{
+	const char *why = "out of memory";
+
+	if (!c->tls)
+		c->tls = nbd_tls_new(c->srv->tls, c->fd);
+	switch (c->tls ? nbd_tls_handshake(c->tls, &why) : NBD_TLS_FAILED) {
+	case NBD_TLS_DONE:
+		c->state = CONN_OPTIONS;
+		ev_io_start(c->srv->loop, &c->rd);
+		break;
+	case NBD_TLS_WANT_READ:
+		ev_io_start(c->srv->loop, &c->rd);
+		break;
+	case NBD_TLS_WANT_WRITE:
+		ev_io_stop(c->srv->loop, &c->rd);
+		ev_io_start(c->srv->loop, &c->wr);
+		break;
+	case NBD_TLS_FAILED:
+		if (nbd_srv_may_complain(c->srv, "tls"))
+			ash_log(ASH_LOG_WARN, "event=nbd_tls_failed why=\"%s\"", why);
+		nbd_conn_abort(c);
+		break;
+	}
+}
+
 void nbd_conn_flush(struct nbd_conn *c)
 {
 	struct iovec iov[OUT_IOVS];
@@ -130,11 +157,12 @@ void nbd_conn_flush(struct nbd_conn *c)
 	ssize_t n;
 
 	while (!c->broken && (m.msg_iovlen = fill_iov(c, iov))) {
-		n = sendmsg(c->fd, &m, MSG_NOSIGNAL | MSG_DONTWAIT);
+		n = c->tls ? nbd_tls_writev(c->tls, iov, m.msg_iovlen)
+			   : sendmsg(c->fd, &m, MSG_NOSIGNAL | MSG_DONTWAIT);
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0 && errno != EAGAIN) {
-			broken(c);
+			nbd_conn_abort(c);
 			break;
 		}
 		if (n < 0) {
@@ -144,6 +172,8 @@ void nbd_conn_flush(struct nbd_conn *c)
 		took(c, (size_t)n);
 	}
 	ev_io_stop(c->srv->loop, &c->wr);
+	if (c->state == CONN_STARTTLS)
+		continue_handshake(c);
 	if (c->state == CONN_ENDING && c->reqs == 0)
 		conn_free(c);
 }
@@ -165,7 +195,7 @@ void nbd_conn_text(struct nbd_conn *c, const void *data, size_t bytes)
 	nbd_conn_dirty(c);
 	/* It asks and asks, and does not read the answers. */
 	if (c->text_end - c->text_at > TEXT_MAX)
-		broken(c);
+		nbd_conn_abort(c);
 }
 
 /* ------------------------------------------------------------ in */
@@ -228,7 +258,7 @@ static ssize_t receive(struct nbd_conn *c)
 		iov[cnt++] = (struct iovec){c->writing->mem + c->write_have, direct};
 	}
 	iov[cnt++] = (struct iovec){c->in + c->in_end, STAGING_BYTES - c->in_end};
-	n = readv(c->fd, iov, cnt);
+	n = c->tls ? nbd_tls_readv(c->tls, iov, (size_t)cnt) : readv(c->fd, iov, cnt);
 	if (n < 0)
 		return errno == EAGAIN || errno == EINTR ? 0 : -1;
 	if (n == 0)
@@ -258,9 +288,11 @@ static bool find_queued_disc(const struct nbd_conn *c)
 
 	if (c->state != CONN_TRANSMIT || ioctl(c->fd, FIONREAD, &unread))
 		return false;
+	unread += c->tls ? NBD_TLS_BUFFERED_BYTES : 0;
 	input = ash_xcalloc(1, bytes + (size_t)unread + 1);
 	memcpy(input, c->in + c->in_at, bytes);
-	peeked = recv(c->fd, input + bytes, (size_t)unread, MSG_PEEK | MSG_DONTWAIT);
+	peeked = c->tls ? nbd_tls_peek(c->tls, input + bytes, (size_t)unread)
+			: recv(c->fd, input + bytes, (size_t)unread, MSG_PEEK | MSG_DONTWAIT);
 	bytes += peeked > 0 ? (size_t)peeked : 0;
 	while (!found && at + NBD_REQUEST_BYTES <= bytes &&
 	       nbd_get32(input + at) == NBD_REQUEST_MAGIC) {
@@ -289,11 +321,15 @@ static bool is_gone(struct nbd_conn *c)
 	return !c->disc_queued;
 }
 
-static void on_readable(struct ev_loop *loop, ev_io *w, int revents)
+/* Decrypted input raises no event. */
+static bool has_buffered_input(const struct nbd_conn *c)
 {
-	struct nbd_conn *c = w->data;
+	return c->tls && nbd_tls_pending(c->tls);
+}
 
-	for (int i = 0; i < READS_PER_TURN; i++) {
+static void read_input(struct nbd_conn *c)
+{
+	for (int i = 0; i < READS_PER_TURN || has_buffered_input(c); i++) {
 		ssize_t n = c->behind && is_gone(c) ? -1 : receive(c);
 
 		if (n < 0) {
@@ -301,15 +337,25 @@ static void on_readable(struct ev_loop *loop, ev_io *w, int revents)
 			return;
 		}
 		take_all(c);
-		if (c->state == CONN_ENDING || c->stalled)
+		if (c->state == CONN_ENDING || c->state == CONN_STARTTLS || c->stalled)
 			return;
 		/* A short read has emptied the socket. */
-		if (n < (ssize_t)NBD_REQUEST_BYTES * 8) {
+		if (n < (ssize_t)NBD_REQUEST_BYTES * 8 && !has_buffered_input(c)) {
 			c->behind = false;
 			return;
 		}
 	}
 	c->behind = true;
+}
+
+static void on_readable(struct ev_loop *loop, ev_io *w, int revents)
+{
+	struct nbd_conn *c = w->data;
+
+	if (c->state == CONN_STARTTLS)
+		nbd_conn_flush(c);
+	else
+		read_input(c);
 }
 
 void nbd_conn_resume(struct nbd_conn *c)
@@ -324,13 +370,16 @@ void nbd_conn_resume(struct nbd_conn *c)
 		return;
 	}
 	take_all(c);
-	if (!c->stalled && c->state != CONN_ENDING)
-		ev_io_start(c->srv->loop, &c->rd);
+	if (c->stalled || c->state == CONN_ENDING)
+		return;
+	ev_io_start(c->srv->loop, &c->rd);
+	if (has_buffered_input(c))
+		read_input(c);
 }
 
 static void on_deadline(struct ev_loop *loop, ev_timer *w, int revents)
 {
-	broken(w->data);
+	nbd_conn_abort(w->data);
 	nbd_server_flush(((struct nbd_conn *)w->data)->srv);
 }
 
@@ -346,7 +395,7 @@ void nbd_conn_new(struct nbd_server *srv, int fd)
 	c->srv = srv;
 	c->fd = fd;
 	c->local = domain == AF_UNIX;
-	c->in = ash_xcalloc(1, STAGING_BYTES);
+	c->in = ash_xrealloc(NULL, STAGING_BYTES);
 	ash_list_init(&c->dirty);
 	ash_list_init(&c->out);
 	ash_list_init(&c->changes);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/base/clean.h"
@@ -17,6 +18,7 @@
 #include "common/io/endpoint.h"
 #include "common/io/memory.h"
 #include "common/io/notify.h"
+#include "common/map/keyring.h"
 #include "common/map/map.h"
 #include "sdc/lib/client.h"
 #include "sdc/nbd/binding.h"
@@ -24,8 +26,9 @@
 
 #define OPEN_MS 30000u
 #define REOPEN_MS 5000u
-#define GRACE_S 25. /* for I/O that does not end */
-#define LOOK_S 0.5  /* between two looks whether a lost volume can be had again */
+#define MODE_WAIT_S 5. /* for the security mode; after that, the opens report the delay */
+#define GRACE_S 25.    /* for I/O that does not end */
+#define LOOK_S 0.5     /* between two looks whether a lost volume can be had again */
 
 enum volume_state {
 	V_OPENING, /* also again */
@@ -57,7 +60,9 @@ struct app {
 	bool stopping, closing;
 	int code;
 	ev_signal term, intr;
-	ev_timer grace;
+	ev_timer grace, mode_wait;
+	struct nbd_tls_config *tls;
+	bool exposed; /* listens in plaintext beyond loopback */
 };
 
 static void fail(struct app *app, int code, const char *message)
@@ -381,7 +386,8 @@ static struct ash_error start_listening(struct app *app)
 		return err;
 	if (ash_endpoint_parse(app->opts->listen, 10809, &at, &err))
 		return err;
-	if (!ash_endpoint_is_loopback(&at))
+	app->exposed = !app->tls && !ash_endpoint_is_loopback(&at);
+	if (app->exposed)
 		ash_log(ASH_LOG_WARN,
 			"event=nbd_open_to_network listen=%s note=\"no authentication: "
 			"anyone who can reach this address can read and write the volumes\"",
@@ -389,9 +395,22 @@ static struct ash_error start_listening(struct app *app)
 	return nbd_server_listen_tcp(app->srv, &at);
 }
 
+static bool refuse_plaintext(struct app *app)
+{
+	const Pb__DataKeys *keys = sdc_keyring(app->client.sdc)->keys;
+
+	if (!app->exposed || app->opts->insecure || !keys || !keys->required)
+		return false;
+	fail(app, 2,
+	     "the cluster enforces security, but --listen would expose its volumes without "
+	     "authentication; add --tls-certificates DIR or --tls-psk FILE, or accept the risk "
+	     "with --insecure");
+	return true;
+}
+
 static void all_opened(struct app *app)
 {
-	if (app->code) {
+	if (app->code || refuse_plaintext(app)) {
 		stop(app);
 		return;
 	}
@@ -489,9 +508,34 @@ static void on_open(void *arg, int result, struct sdc_vol *vol, const char *mess
 		all_opened(app);
 }
 
+/* A server that is refused must not fence another one by opening its volumes. */
+static void open_volumes(struct app *app)
+{
+	const struct ash_nbd_opts *o = app->opts;
+
+	ev_timer_stop(ash_reactor_loop(app->client.reactor), &app->mode_wait);
+	if (refuse_plaintext(app)) {
+		sdc_client_stop(&app->client);
+		return;
+	}
+	for (size_t i = 0; i < o->volume_count; i++)
+		sdc_open(app->client.sdc, o->volumes[i], o->read_only,
+			 o->open_timeout_ms ? o->open_timeout_ms : OPEN_MS, on_open,
+			 &app->volume[i]);
+}
+
+static void on_mode_wait(struct ev_loop *loop, ev_timer *w, int revents)
+{
+	open_volumes(w->data);
+}
+
 static void on_turn(void *arg)
 {
-	nbd_server_flush(((struct app *)arg)->srv);
+	struct app *app = arg;
+
+	if (ev_is_active(&app->mode_wait) && sdc_id(app->client.sdc))
+		open_volumes(app);
+	nbd_server_flush(app->srv);
 }
 
 /* Opening a volume takes it from whoever has it open. So the addresses are taken first: one that is
@@ -503,6 +547,7 @@ static struct ash_error start(struct app *app)
 	struct ash_error err;
 
 	app->srv = nbd_server_new(loop);
+	nbd_server_use_tls(app->srv, app->tls);
 	app->client.on_turn = on_turn;
 	app->client.on_turn_arg = app;
 	ev_signal_init(&app->term, on_signal, SIGTERM);
@@ -526,10 +571,12 @@ static struct ash_error start(struct app *app)
 	err = start_listening(app);
 	if (ash_failed(&err))
 		return err;
-	for (size_t i = 0; i < o->volume_count; i++)
-		sdc_open(app->client.sdc, o->volumes[i], o->read_only,
-			 o->open_timeout_ms ? o->open_timeout_ms : OPEN_MS, on_open,
-			 &app->volume[i]);
+	ev_timer_init(&app->mode_wait, on_mode_wait, MODE_WAIT_S, 0.);
+	app->mode_wait.data = app;
+	if (app->exposed && !o->insecure)
+		ev_timer_start(loop, &app->mode_wait);
+	else
+		open_volumes(app);
 	return err;
 }
 
@@ -539,6 +586,8 @@ static const char *usage_error(const struct ash_nbd_opts *o)
 		return "give at least one --volume NAME";
 	if (!o->socket_path && !o->listen)
 		return "give --socket PATH or --listen IP:PORT";
+	if (!!o->tls_certificates + !!o->tls_psk + o->insecure > 1)
+		return "give only one of --tls-certificates, --tls-psk and --insecure";
 	for (size_t i = 0; i < o->volume_count; i++) {
 		if (strlen(o->volumes[i]) > 63)
 			return "a volume's name has at most 63 characters";
@@ -549,6 +598,17 @@ static const char *usage_error(const struct ash_nbd_opts *o)
 	return NULL;
 }
 
+/* The usual soft limit of 1,024 is too low for a connection to each of many exports. */
+static void raise_file_limit(void)
+{
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_NOFILE, &limit))
+		return;
+	limit.rlim_cur = limit.rlim_max;
+	setrlimit(RLIMIT_NOFILE, &limit);
+}
+
 int ash_nbd_main(const struct ash_nbd_opts *opts)
 {
 	struct app app = {.opts = opts};
@@ -556,7 +616,7 @@ int ash_nbd_main(const struct ash_nbd_opts *opts)
 					.state_dir = opts->state_dir,
 					.io_timeout_ms = opts->io_timeout_ms,
 					.spin_us = opts->spin_us};
-	struct ash_error err;
+	struct ash_error err = ash_error_ok();
 
 	if (usage_error(opts)) {
 		fail(&app, 2, usage_error(opts));
@@ -564,7 +624,12 @@ int ash_nbd_main(const struct ash_nbd_opts *opts)
 	}
 	signal(SIGPIPE, SIG_IGN);
 	ash_memory_secure(ASH_OOM_DAEMON);
-	err = sdc_identity_find(opts->guid, opts->sdc_name, opts->state_dir, opts->mdms, &copts.id);
+	raise_file_limit();
+	if (opts->tls_certificates || opts->tls_psk)
+		err = nbd_tls_config_load(opts->tls_certificates, opts->tls_psk, &app.tls);
+	if (!ash_failed(&err))
+		err = sdc_identity_find(opts->guid, opts->sdc_name, opts->state_dir, opts->mdms,
+					&copts.id);
 	if (!ash_failed(&err))
 		err = sdc_client_init(&app.client, &copts);
 	app.volume = ash_xcalloc(opts->volume_count, sizeof(*app.volume));
@@ -578,6 +643,7 @@ int ash_nbd_main(const struct ash_nbd_opts *opts)
 	sdc_client_done(&app.client);
 	for (size_t i = 0; i < opts->volume_count; i++)
 		nbd_binding_done(&app.volume[i].binding);
+	nbd_tls_config_free(app.tls);
 	free(app.volume);
 	return app.code;
 }

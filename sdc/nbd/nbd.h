@@ -11,7 +11,9 @@
  * struct ash_nbd_opts - zeroed members mean the default.
  * @volumes:     names; each is one export of that name, the first also the default export.
  * @socket_path: UNIX socket; a stale one is replaced, removed at the end. And/or
- * @listen:      "IP:port"; anybody who reaches it can read and write.
+ * @listen:      "IP:port"; without TLS, anybody who reaches it can read and write.
+ * @tls_certificates, tls_psk: at most one; see nbd_tls_config_load().
+ * @insecure:    allow plaintext beyond loopback although the cluster enforces security.
  * @mdms, guid, sdc_name, state_dir: as in struct ash_connect_opts.
  * @open_timeout_ms: 30000. @io_timeout_ms: 0 = for ever.
  */
@@ -20,7 +22,8 @@ struct ash_nbd_opts {
 	size_t volume_count;
 	const char *socket_path, *listen;
 	const char *mdms, *guid, *sdc_name, *state_dir;
-	bool read_only;
+	const char *tls_certificates, *tls_psk;
+	bool read_only, insecure;
 	uint32_t open_timeout_ms, io_timeout_ms, spin_us;
 };
 

@@ -224,9 +224,37 @@ static void opt_meta(struct nbd_conn *c, uint32_t opt, const uint8_t *data, uint
 	reply(c, opt, NBD_REP_ACK, NULL, 0);
 }
 
+static void opt_starttls(struct nbd_conn *c, uint32_t bytes)
+{
+	if (!c->srv->tls) {
+		refuse(c, NBD_OPT_STARTTLS, NBD_REP_ERR_UNSUP,
+		       "the server runs without --tls-certificates or --tls-psk");
+	} else if (bytes || c->tls) {
+		refuse(c, NBD_OPT_STARTTLS, NBD_REP_ERR_INVALID,
+		       bytes ? "STARTTLS has no data" : "TLS is already active");
+	} else if (c->in_at != c->in_end) {
+		nbd_conn_end(c); /* this plaintext would pass for authenticated input */
+	} else {
+		c->structured = c->meta = false;
+		c->state = CONN_STARTTLS;
+		ev_io_stop(c->srv->loop, &c->rd);
+		reply(c, NBD_OPT_STARTTLS, NBD_REP_ACK, NULL, 0);
+	}
+}
+
 static void option(struct nbd_conn *c, uint32_t opt, const uint8_t *data, uint32_t bytes)
 {
+	if (nbd_conn_lacks_tls(c) && opt != NBD_OPT_STARTTLS && opt != NBD_OPT_ABORT) {
+		if (opt == NBD_OPT_EXPORT_NAME)
+			nbd_conn_end(c);
+		else
+			refuse(c, opt, NBD_REP_ERR_TLS_REQD, "TLS is required");
+		return;
+	}
 	switch (opt) {
+	case NBD_OPT_STARTTLS:
+		opt_starttls(c, bytes);
+		return;
 	case NBD_OPT_EXPORT_NAME:
 		opt_export_name(c, data, bytes);
 		return;

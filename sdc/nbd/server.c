@@ -2,11 +2,13 @@
 /* Listening, exports, memory, the end. */
 #include <assert.h>
 #include <errno.h>
+#include <malloc.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -80,6 +82,34 @@ void nbd_srv_mem_put(struct nbd_req *req)
 	m->next = srv->cache[cls];
 	srv->cache[cls] = m;
 	srv->cached += 4096u << cls;
+	if (!ev_is_active(&srv->trim))
+		ev_timer_again(srv->loop, &srv->trim);
+}
+
+static void drop_cache(struct nbd_server *srv)
+{
+	ev_timer_stop(srv->loop, &srv->trim);
+	for (int i = 0; i < MEM_CLASSES; i++) {
+		struct nbd_mem *m;
+
+		while ((m = srv->cache[i])) {
+			srv->cache[i] = m->next;
+			free(m);
+		}
+	}
+	srv->cached = 0;
+}
+
+/* An idle server returns its buffers to the system. */
+static void on_trim(struct ev_loop *loop, ev_timer *w, int revents)
+{
+	struct nbd_server *srv = w->data;
+
+	if (srv->trim_requests == srv->stats.requests) {
+		drop_cache(srv);
+		malloc_trim(0);
+	}
+	srv->trim_requests = srv->stats.requests;
 }
 
 struct nbd_req *nbd_srv_req_get(struct nbd_conn *c)
@@ -157,8 +187,7 @@ void nbd_server_offer(struct nbd_server *srv, struct nbd_export *exp)
 
 /* ------------------------------------------------------------ listening */
 
-/* At most a line a minute of each kind. */
-static bool may_complain(struct nbd_server *srv, const char *kind)
+bool nbd_srv_may_complain(struct nbd_server *srv, const char *kind)
 {
 	uint8_t key[16] = {0};
 
@@ -180,14 +209,36 @@ static void notice_death(int fd)
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof(count));
 }
 
+void nbd_server_use_tls(struct nbd_server *srv, const struct nbd_tls_config *config)
+{
+	srv->tls = config;
+}
+
+/* Unauthenticated connections must not lock clients out: the oldest gives way. */
+static bool evict_unauthenticated(struct nbd_server *srv)
+{
+	ash_list_each(l, &srv->conns) {
+		struct nbd_conn *c = ash_container_of(l, struct nbd_conn, link);
+
+		if (nbd_conn_lacks_tls(c)) {
+			nbd_conn_abort(c);
+			nbd_conn_flush(c);
+			return true;
+		}
+	}
+	return false;
+}
+
 void nbd_server_accept(struct nbd_server *srv, int fd)
 {
-	if (srv->stopping || srv->stats.open >= CONNS_MAX) {
-		if (!srv->stopping && may_complain(srv, "full"))
+	uint32_t limit = MAX(CONNS_MAX, CONNS_EXPORT * srv->export_count);
+
+	if (srv->stopping || (srv->stats.open >= limit && !evict_unauthenticated(srv))) {
+		if (!srv->stopping && nbd_srv_may_complain(srv, "full"))
 			ash_log(ASH_LOG_ERROR,
 				"event=nbd_connection_refused open=%u note=\"the limit is "
 				"%u; disconnect unused clients\"",
-				srv->stats.open, CONNS_MAX);
+				srv->stats.open, limit);
 		close(fd);
 		return;
 	}
@@ -210,7 +261,7 @@ static void on_accept(struct ev_loop *loop, ev_io *w, int revents)
 		if (errno != EMFILE && errno != ENFILE && errno != ENOMEM && errno != ENOBUFS)
 			return;
 		/* The pending connection keeps the socket readable: do not spin on it. */
-		if (may_complain(srv, "accept"))
+		if (nbd_srv_may_complain(srv, "accept"))
 			ash_log(ASH_LOG_ERROR, "event=nbd_accept_failed open=%u why=\"%s\"",
 				srv->stats.open, strerror(errno));
 		ev_io_stop(loop, w);
@@ -304,7 +355,7 @@ struct ash_error nbd_server_listen_unix(struct nbd_server *srv, const char *path
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		return ash_error_make(ASH_E_INTERNAL, "no socket: %s", strerror(errno));
-	if (bind(fd, (struct sockaddr *)&sa, sizeof(sa)) || listen(fd, 64)) {
+	if (bind(fd, (struct sockaddr *)&sa, sizeof(sa)) || listen(fd, SOMAXCONN)) {
 		err = ash_error_make(
 			ASH_E_STATE,
 			"cannot listen on %s: %s; choose another --socket in a writable directory",
@@ -340,6 +391,8 @@ struct nbd_server *nbd_server_new(struct ev_loop *loop)
 	ash_list_init(&srv->free_reqs);
 	ev_timer_init(&srv->accept_again, on_accept_again, 0., 0.);
 	srv->accept_again.data = srv;
+	ev_timer_init(&srv->trim, on_trim, 0., TRIM_S);
+	srv->trim.data = srv;
 	return srv;
 }
 
@@ -405,14 +458,7 @@ void nbd_server_free(struct nbd_server *srv)
 	drop_listeners(srv);
 	while ((l = ash_list_pop(&srv->free_reqs)))
 		free(ash_container_of(l, struct nbd_req, link));
-	for (int i = 0; i < MEM_CLASSES; i++) {
-		struct nbd_mem *m;
-
-		while ((m = srv->cache[i])) {
-			srv->cache[i] = m->next;
-			free(m);
-		}
-	}
+	drop_cache(srv);
 	free(srv);
 }
 

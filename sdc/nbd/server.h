@@ -13,6 +13,7 @@
 #include "common/base/list.h"
 #include "common/port/net.h"
 #include "sdc/core/sdc.h"
+#include "sdc/nbd/tls.h"
 
 struct ev_loop;
 struct nbd_server;
@@ -59,6 +60,9 @@ void nbd_server_offer(struct nbd_server *srv, struct nbd_export *exp);
 
 /* True if a client has @exp open and has not disconnected. */
 bool nbd_server_in_use(struct nbd_server *srv, const struct nbd_export *exp);
+
+/* TLS becomes mandatory over TCP and optional on UNIX sockets. @config outlives the server. */
+void nbd_server_use_tls(struct nbd_server *srv, const struct nbd_tls_config *config);
 
 /* Replaces a socket that nobody listens on; refuses one in use. Removed by nbd_server_stop(). */
 struct ash_error nbd_server_listen_unix(struct nbd_server *srv, const char *path);

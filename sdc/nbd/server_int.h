@@ -14,9 +14,13 @@
 #define MEM_CLASSES 14		  /* 4 KiB .. 32 MiB */
 #define MEM_KEEP (64ull << 20)	  /* kept for reuse */
 #define MEM_SERVER (512ull << 20) /* in even shares: above its own an export stops reading */
+#define MEM_SPARE (128ull << 20)  /* while the server holds less, shares do not apply */
 #define MEM_CONN (64ull << 20)
 #define REQS_CONN 512u
-#define CONNS_MAX 256u
+#define CONNS_MAX 256u /* or CONNS_EXPORT for each export, if that is more */
+#define CONNS_EXPORT 4u
+#define TRIM_S 5.
+#define LOCAL_SNDBUF_BYTES (1 << 20)
 #define STAGING_BYTES (128u << 10)
 #define OPTION_MAX (64u << 10) /* longest data of an option */
 #define OPTIONS_MAX 1000u
@@ -33,6 +37,7 @@ struct nbd_mem {
 enum conn_state {
 	CONN_FLAGS,    /* the client's flags are due */
 	CONN_OPTIONS,  /* haggling */
+	CONN_STARTTLS, /* the acknowledgement is being sent, or the handshake runs */
 	CONN_TRANSMIT, /* serving */
 	CONN_ENDING,   /* reads nothing more; ends when nothing is in flight and all is sent */
 };
@@ -60,6 +65,7 @@ struct nbd_conn {
 	struct nbd_server *srv;
 	struct ash_list link, dirty;
 	int fd;
+	struct nbd_tls *tls; /* NULL: plaintext */
 	ev_io rd, wr;
 	ev_timer deadline;
 	enum conn_state state;
@@ -95,6 +101,9 @@ struct nbd_server {
 	struct ev_loop *loop;
 	struct nbd_export *exports, **exports_end;
 	uint32_t export_count;
+	const struct nbd_tls_config *tls;
+	ev_timer trim; /* runs while memory is cached */
+	uint64_t trim_requests;
 	struct nbd_listener *listeners;
 	char socket_path[108];
 	struct ash_list conns, dirty, free_reqs;
@@ -109,6 +118,11 @@ struct nbd_server {
 	struct nbd_server_stats stats;
 };
 
+static inline bool nbd_conn_lacks_tls(const struct nbd_conn *c)
+{
+	return c->srv->tls && !c->local && (!c->tls || c->state == CONN_STARTTLS);
+}
+
 /* server.c */
 struct nbd_export *nbd_srv_export(struct nbd_server *srv, const char *name, size_t bytes);
 /* Of a connection that serves its export. Return: false: there is none. */
@@ -116,6 +130,8 @@ bool nbd_srv_mem_get(struct nbd_req *req, uint32_t bytes);
 void nbd_srv_mem_put(struct nbd_req *req);
 struct nbd_req *nbd_srv_req_get(struct nbd_conn *c);
 void nbd_srv_req_put(struct nbd_req *req);
+/* At most a line a minute of each kind. */
+bool nbd_srv_may_complain(struct nbd_server *srv, const char *kind);
 /* A descriptor has become free, or may have. */
 void nbd_srv_accept_again(struct nbd_server *srv);
 
@@ -128,6 +144,8 @@ void nbd_conn_flush(struct nbd_conn *c);
 void nbd_conn_resume(struct nbd_conn *c);
 /* Reads no more. */
 void nbd_conn_end(struct nbd_conn *c);
+/* Also drops the replies. */
+void nbd_conn_abort(struct nbd_conn *c);
 void nbd_conn_text(struct nbd_conn *c, const void *data, size_t bytes);
 
 /* negotiate.c: takes one message out of the staging buffer. False: more bytes are needed. */

@@ -268,7 +268,8 @@ static bool must_wait(const struct nbd_conn *c, const struct nbd_req *cmd, uint3
 	if (c->reqs >= REQS_CONN || reads_too_early(c->exp, cmd))
 		return true;
 	return c->mem && (c->mem + bytes > MEM_CONN ||
-			  c->exp->mem + bytes > MEM_SERVER / c->srv->export_count);
+			  (c->srv->mem + bytes > MEM_SPARE &&
+			   c->exp->mem + bytes > MEM_SERVER / c->srv->export_count));
 }
 
 static void parse(const uint8_t *p, struct nbd_req *req)

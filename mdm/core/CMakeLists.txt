@@ -32,4 +32,6 @@ target_sources(ashlar_mdm_core PRIVATE
 target_sources(ashlar_mdm_core PRIVATE
   state/security.c apply/apply_security.c apply/apply_token.c control/ctl_security.c request/svc_enrol.c
   request/svc_security.c)
+target_sources(ashlar_mdm_core PRIVATE
+  state/data_keys.c apply/apply_data_keys.c control/ctl_data_keys.c control/data_keys_push.c)
 target_link_libraries(ashlar_mdm_core PUBLIC ashlar_base ashlar_map ashlar_proto)

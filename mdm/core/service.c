@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
@@ -51,6 +52,7 @@ static void on_tick(struct ash_timer *timer)
 	ctl_watch(svc, now);
 	health_watch(svc, now);
 	rollback_tick(svc, now);
+	ctl_data_keys(svc, now);
 	ctl_members(svc, now);
 	ctl_security(svc, now);
 }

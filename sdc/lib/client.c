@@ -157,7 +157,7 @@ struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_o
 	if (cfg.transport == ASH_MODE_RDMA && !host_has_rdma())
 		ash_log(ASH_LOG_WARN,
 			"event=rdma_unavailable note=\"transport rdma was requested, but this host has "
-			"no usable RDMA adapter; using TCP until one appears\"");
+			"no RDMA adapter; I/O waits for one; use transport auto to allow TCP\"");
 	c->reactor = ash_reactor_new(&ropts, &err);
 	if (!c->reactor)
 		return err;

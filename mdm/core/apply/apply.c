@@ -40,6 +40,7 @@ static const struct mdm_verb *const verbs[] = {
 	CASE(LAYER_RETIRE, layer_retire),
 	CASE(SLOT_FAILED, slot_failed),
 	CASE(EXPIRE, expire),
+	CASE(DATA_SECRET, data_secret),
 	CASE(SDC_ADD, sdc_add),
 	CASE(MAP, map),
 	CASE(MAP_SET, map_set),

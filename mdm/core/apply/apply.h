@@ -42,6 +42,7 @@ MDM_VERB(scrub);
 MDM_VERB(volume_add);
 MDM_VERB(volume_set);
 MDM_VERB(sdc_add);
+MDM_VERB(data_secret);
 MDM_VERB(map);
 MDM_VERB(map_set);
 MDM_VERB(unmap);

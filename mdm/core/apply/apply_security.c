@@ -3,6 +3,7 @@
 #include "common/base/clean.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/security.h"
+#include "mdm/core/state/data_keys.h"
 #include "mdm/core/state/gate.h"
 
 #define MODE(name) PB__SECURITY_MODE__SECURITY_##name
@@ -222,6 +223,7 @@ static void request_rotation(struct mdm_state *st, bool force)
 	}
 	if (force)
 		sec->forced_rotation = sec->rotations;
+	mdm_data_rotate(st, 0, force);
 }
 
 /* ---------------------------------------------------------------- credentials */
@@ -234,6 +236,7 @@ static void revoke_credential(struct mdm_state *st, Pb__Credential *c)
 	if (c->revoked)
 		return;
 	c->revoked = true;
+	mdm_data_revoke(st, c);
 	touch(st);
 	for (size_t i = sec->n_tokens; i-- > 0;)
 		if (sec->tokens[i]->uses_left && sec->tokens[i]->kind == c->kind &&
@@ -257,6 +260,7 @@ static void enrol(struct mdm_state *st, const Pb__Credential *c)
 	if (previous)
 		revoke_credential(st, previous);
 	add_credential(st, c);
+	mdm_data_readmit(st, c);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "CREDENTIAL_ENROLLED", 0, st->system->name,
 		  "%s \"%s\" enrolled", ash_identity_kind_name(c->kind),
 		  mdm_credential_name(st, c));
@@ -269,6 +273,8 @@ static void confirm(struct mdm_state *st, const Pb__Credential *reported)
 	if (reported->epoch > c->epoch && reported->epoch <= mdm_security(st)->epoch)
 		c->epoch = reported->epoch;
 	c->attached |= reported->attached;
+	if (!c->revoked) /* it may have enrolled before it took the place of a revoked SDS */
+		mdm_data_readmit(st, c);
 }
 
 static void security_apply(struct mdm_state *st, const void *body, struct mdm_result *res)

@@ -45,6 +45,7 @@ struct mdm_session {
 	uint64_t sds, sdc;     /* once registered */
 	bool follows;	       /* gets the map pushed */
 	uint64_t sent_version; /* of the map that it has or will have */
+	uint64_t keys_version; /* of the last DataKeys pushed to it */
 	uint64_t whole_ns;     /* when a whole map was pushed to it */
 	uint64_t told_ns;      /* when any was */
 	uint64_t sent_place;   /* place_version of that */
@@ -92,6 +93,7 @@ struct svc_sds {
 	unsigned stalls; /* of ours that were forgiven since it was heard */
 	uint32_t worst_turn_ms;
 	struct slow_sds slow;
+	Pb__DataAuthReport *data_auth; /* the latest, or NULL */
 	Pb__PgProgress **resync;
 	size_t resyncs;
 	/* ctl_links.c: peers that it does not hear, and what comes of them for this one. */
@@ -250,6 +252,8 @@ struct mdm_service {
 	struct ash_htab sdss, devs, pools;
 	struct svc_snapshots *snapshots; /* control/snapshots.h; NULL until needed */
 	struct mdm_iostat iostat;
+	uint64_t data_keys_step_ns;
+	bool data_keys_flying;
 	struct svc_access *access;
 	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
 	uint32_t transfer_ms;

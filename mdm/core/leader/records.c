@@ -45,6 +45,7 @@ void svc_forget_records(struct mdm_service *svc)
 			mdm_pb_free(sds->resync[i]);
 		free(sds->resync);
 		free(sds->unheard);
+		pb__data_auth_report__free_unpacked(sds->data_auth, NULL);
 		free(sds);
 	}
 	for (at = 0; (dev = ash_htab_next(&svc->devs, &at, NULL));) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Pushes map deltas and leader changes to sessions. */
+#include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/request.h"
 
 void svc_push_soon(struct mdm_service *svc)
@@ -90,6 +91,7 @@ void on_push_timer(struct ash_timer *timer)
 	bool later = false;
 
 	svc->maps_ns = 0;
+	data_keys_push_changes(svc);
 	ash_list_each_safe(it, &svc->sessions) {
 		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
 

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
+#include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/request.h"
 
 #define WHOLE_MS 5000 /* within which a whole map has come over a slow network */
@@ -33,6 +34,7 @@ void svc_sdc_register(struct mdm_session *s, uint64_t id, const Pb__SdcRegister 
 		return;
 	}
 	s->sdc = sdc->id;
+	data_keys_push(s);
 	body.sdc = sdc->id;
 	reply.r_case = PB__REPLY__R_SDC_REGISTER;
 	reply.sdc_register = &body;

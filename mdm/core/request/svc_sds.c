@@ -7,6 +7,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/gate.h"
+#include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/request/request.h"
 
@@ -131,6 +132,7 @@ static void register_over(struct mdm_session *s, uint64_t id, const Pb__SdsRegis
 	known->version = 0;
 	known->failing = false;
 	links_forget(known);
+	data_keys_push(s);
 	answer_register(s, id, r);
 	for (size_t i = 0; i < r->n_devices; i++)
 		found_open(s, r->devices[i]);

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/security.h"
 
 #define TOKEN_TTL_MAX_MS (366 * 86400000ull)
@@ -87,6 +88,7 @@ static Pb__SecurityStatus *collect_status(struct mdm_service *svc)
 	if (status->mode == PB__SECURITY_MODE__SECURITY_PERMISSIVE)
 		list_unenrolled(svc->st, status);
 	access_security_status(svc, status);
+	data_keys_status(svc, status);
 	return status;
 }
 

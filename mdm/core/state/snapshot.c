@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "mdm/core/state/addresses.h"
+#include "mdm/core/state/data_keys.h"
 #include "mdm/core/state/state.h"
 #include "mdm/core/state/vtree.h"
 
@@ -141,6 +142,8 @@ static const char *check_links(const struct mdm_state *st)
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		if (!mdm_addresses_valid(sds))
 			return "an SDS has malformed addresses";
+	if (!mdm_data_secrets_valid(st))
+		return "a domain's secrets are malformed";
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (!mdm_sds(st, dev->sds) || !mdm_pool(st, dev->pool))
 			return "a device is of no SDS or pool";

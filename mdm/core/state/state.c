@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/state/data_keys.h"
 
 struct mdm_state *mdm_state_new(void)
 {
@@ -198,6 +199,7 @@ void mdm_remove(struct mdm_state *st, int kind, uint64_t id)
 	void *obj = mdm_table_take(&st->table[kind], id);
 
 	assert(obj);
+	mdm_data_forget(st, kind, obj);
 	mdm_pb_free(obj);
 	record_removal(st, kind, id);
 	st->changed = true;

@@ -68,14 +68,14 @@ const char *auth_refusal(const struct sds *s, const struct sds_claim *claim)
 	if (ash_keyring_is_revoked(ring, claim->hello.sender) ||
 	    claim->offer.credential < credential)
 		return "the sender's credentials were revoked; enrol it again with a token from "
-		       "`ashlar security token create`";
+		       "`ashlar token create`";
 	if (claim->generation || !ring->keys || !ring->keys->required || is_exempt(s, claim))
 		return NULL;
 	if (claim->offer.generation[0])
 		return "no common key generation; the sender or this SDS needs current keys from "
 		       "the MDM";
 	return "authentication is required; update the client and its kernel module, and enrol "
-	       "it with a token from `ashlar security token create`";
+	       "it with a token from `ashlar token create`";
 }
 
 static void close_outdated_sessions(struct sds *s)

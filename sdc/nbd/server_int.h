@@ -20,7 +20,6 @@
 #define CONNS_MAX 256u /* or CONNS_EXPORT for each export, if that is more */
 #define CONNS_EXPORT 4u
 #define TRIM_S 5.
-#define LOCAL_SNDBUF_BYTES (1 << 20)
 #define STAGING_BYTES (128u << 10)
 #define OPTION_MAX (64u << 10) /* longest data of an option */
 #define OPTIONS_MAX 1000u

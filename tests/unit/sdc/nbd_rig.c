@@ -61,7 +61,7 @@ static void report_status(struct pending *p)
 		if (n && ext[n - 1].data == data)
 			ext[n - 1].bytes += to - at;
 		else
-			ext[n++] = (struct sdc_extent){to - at, data};
+			ext[n++] = (struct sdc_extent){.bytes = to - at, .data = data};
 		at = to;
 	}
 	p->status_done(p->arg, 0, ext, n);

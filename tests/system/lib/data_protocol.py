@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: MIT
+"""A minimal independent client: fetches its keys from the MDM and runs the handshake of proto/wire/auth.h."""
+import hmac
+import os
+import pathlib
+import socket
+import ssl
+import struct
+import uuid
+
+HELLO, AUTH, WRITE = 32, 35, 2
+OK, REFUSED = 0, 12
+
+
+def crc32c(data):
+    crc = 0xffffffff
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
+    return crc ^ 0xffffffff
+
+
+def varint(n):
+    return bytes([n]) if n < 128 else bytes([n & 127 | 128]) + varint(n >> 7)
+
+
+def encode(fields):
+    return b"".join(varint(n << 3) + varint(v) if isinstance(v, int) else varint(n << 3 | 2) + varint(len(v)) + v
+                    for n, v in fields.items())
+
+
+def decode(data):
+    """The first value of each field of a protobuf message."""
+    stream, fields = iter(data), {}
+
+    def number(byte):
+        return byte if byte < 128 else byte & 127 | number(next(stream)) << 7
+    for first in stream:
+        tag, value = number(first), number(next(stream))
+        fields.setdefault(tag >> 3, bytes(next(stream) for _ in range(value)) if tag & 7 else value)
+    return fields
+
+
+def fetch_keys(cluster, credentials, guid):
+    """Registers as an SDC, in plaintext if @credentials is None. Return: the fields of pb.DataKeys."""
+    link = socket.create_connection(("127.0.0.1", cluster.data()["nodes"]["mdm1"]["port"]), timeout=60)
+    if credentials:
+        ca = "".join(pathlib.Path(credentials).read_text().partition("-----BEGIN CERTIFICATE")[1:])
+        context = ssl.create_default_context(cadata=ca)
+        context.check_hostname, context.verify_flags = False, ssl.VERIFY_DEFAULT
+        context.load_cert_chain(credentials)
+        link = context.wrap_socket(link)
+    with link, link.makefile("rb") as stream:
+        for request in ({1: 1, 10: encode({1: 1, 2: 1, 3: 0xff, 4: b"sdc", 5: guid.bytes})},
+                        {1: 2, 17: encode({1: guid.bytes})}):
+            body = encode(request)
+            link.sendall(struct.pack("<4sHHII", b"ASLM", 1, 1, len(body), crc32c(body)) + body)
+            answer = decode(stream.read(struct.unpack("<8xI4x", stream.read(16))[0]))
+    if 140 not in answer:
+        raise PermissionError(decode(answer[2])[2].decode())
+    return decode(answer[140])
+
+
+class Client:
+    """Holds the newest key of the first domain."""
+
+    def __init__(self, cluster, credentials, guid):
+        keys = fetch_keys(cluster, credentials, guid)
+        newest = decode(decode(keys[4])[2])
+        self.id, self.generation, self.key = keys[2], newest[1], newest[2]
+        self.credential = decode(keys[5]).get(2, 0)
+        self.system = uuid.UUID(cluster.ashlar("system", "show")["uuid"]).bytes
+
+    def hello(self, sender=None, anonymous=False):
+        challenge = b"" if anonymous else struct.pack("<Q8xQ8x32s", self.generation, self.credential, os.urandom(32))
+        return struct.pack("<8sBBB5x16sQQ14xHI60x", b"\r\nAshlr1", 1, 1, 1, self.system, sender or self.id, 1,
+                           not anonymous, len(challenge)) + challenge
+
+    def proof(self, side, transcript):
+        return hmac.digest(self.key, b"ashlar %s 1\0" % side + transcript, "sha256")
+
+
+class Connection:
+    def __init__(self, cluster, sds="sds1"):
+        self.socket = socket.create_connection(("127.0.0.1", cluster.data()["nodes"][sds]["port"]), timeout=60)
+        self.sent = []
+
+    def __del__(self):
+        self.socket.close()
+
+    def send_header(self, op, length):
+        head = struct.pack("<BB38xI", op, 1, length)
+        self.socket.sendall(head + struct.pack("<I16x", crc32c(head + bytes(20))))
+
+    def call(self, op, payload):
+        self.sent.append((op, payload))
+        self.send_header(op, len(payload))
+        self.socket.sendall(payload)
+        with self.socket.makefile("rb") as stream:
+            status, length = struct.unpack("<6xH32xI20x", stream.read(64))
+            return status, stream.read(length)
+
+    def handshake(self, client, **claims):
+        """Return: the reason for a refusal, or "" once both sides are verified."""
+        request = client.hello(**claims)
+        status, reply = self.call(HELLO, request)
+        transcript = request + reply
+        if status == OK:
+            status, reply = self.call(AUTH, client.proof(b"sender", transcript))
+        assert status == REFUSED or reply == client.proof(b"server", transcript)
+        return reply.decode() if status else ""
+
+    def wait_closed(self):
+        try:
+            while self.socket.recv(65536):
+                pass
+        except ConnectionResetError:
+            pass

@@ -20,6 +20,7 @@
 #include "common/io/disk_int.h"
 
 #define RETRY_MS 10u
+#define ATTRIBUTE_BYTES 32
 
 static int refuse(struct ash_error *ret_err, int code, int err, const char *path, const char *why)
 {
@@ -72,24 +73,52 @@ static int open_locked(const char *path, bool block, uint32_t wait_ms, int *ret_
 }
 
 /* A partition's queue is its disk's. */
-enum disk_cache disk_cache_of(dev_t dev)
+static void queue_attribute(dev_t dev, const char *name, char word[ATTRIBUTE_BYTES])
 {
 	static const char *const places[] = {"queue", "../queue"};
-	char path[128], word[32] = "";
+	char path[128];
 
+	word[0] = '\0';
 	for (size_t i = 0; i < 2; i++) {
 		FILE *f;
 
-		snprintf(path, sizeof(path), "/sys/dev/block/%u:%u/%s/write_cache", major(dev),
-			 minor(dev), places[i]);
+		snprintf(path, sizeof(path), "/sys/dev/block/%u:%u/%s/%s", major(dev), minor(dev),
+			 places[i], name);
 		f = fopen(path, "re");
 		if (!f)
 			continue;
-		if (!fgets(word, sizeof(word), f))
+		if (!fgets(word, ATTRIBUTE_BYTES, f))
 			word[0] = '\0';
 		fclose(f);
 		break;
 	}
+}
+
+static bool queue_has(dev_t dev, const char *name)
+{
+	char word[ATTRIBUTE_BYTES];
+
+	queue_attribute(dev, name, word);
+	return strtoull(word, NULL, 10) != 0;
+}
+
+/* Virtual disks claim to rotate whatever is below them; unlike hard disks, most accept discards. */
+static void detect_medium(struct disk *k, const struct stat *st)
+{
+	dev_t dev = S_ISBLK(st->st_mode) ? st->st_rdev : st->st_dev;
+	bool discards = queue_has(dev, "discard_max_bytes");
+
+	k->block = S_ISBLK(st->st_mode);
+	k->d.rotational = queue_has(dev, "rotational") && !discards;
+	/* A preallocated file keeps its reservation. */
+	k->d.discards = k->block ? discards : st->st_blocks * 512 < st->st_size;
+}
+
+enum disk_cache disk_cache_of(dev_t dev)
+{
+	char word[ATTRIBUTE_BYTES];
+
+	queue_attribute(dev, "write_cache", word);
 	if (!strncmp(word, "write through", 13))
 		return DISK_CACHE_SAFE;
 	return strncmp(word, "write back", 10) ? DISK_CACHE_UNKNOWN : DISK_CACHE_VOLATILE;
@@ -209,6 +238,7 @@ int ash_reactor_disk_open(struct ash_reactor *r, const char *path, uint32_t lock
 			!S_ISBLK(st.st_mode) || disk_cache_of(st.st_rdev) != DISK_CACHE_SAFE;
 	k->cache_watched = write_back < 0 && !k->d.write_back;
 	k->d.appearance = S_ISBLK(st.st_mode) ? appearance_of(fd) : 0;
+	detect_medium(k, &st);
 	*ret_disk = &k->d;
 	return 0;
 }

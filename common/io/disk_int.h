@@ -17,6 +17,7 @@ struct disk {
 	int fd;
 	uint64_t serial; /* among the disks opened here */
 	bool plain, no_punch, closing;
+	bool block;	    /* a block device, not a file */
 	bool cache_watched; /* no flushes, as the kernel calls its cache safe */
 	bool gone;	    /* what was on it is not there any more, or not safe: all I/O fails */
 	bool deleted_told;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/io/aside.h"
 #include "common/io/disk_int.h"
 
 /* Passing shortage of kernel memory is not an error of the disk; one that lasts for about a second
@@ -88,6 +89,7 @@ static void finish(struct ash_disk_op *op, int result)
 
 	assert(k->d.inflight > 0);
 	k->d.inflight--;
+	k->d.completed++;
 	if (k->closing && k->d.inflight == 0)
 		ash_list_push_back(&k->r->closing, &k->closing_link);
 	op->done(op, result);
@@ -177,7 +179,7 @@ static bool settle(struct ash_disk_op *op, int res, int *ret_result)
 		*ret_result = map_error(op, res);
 		return true;
 	}
-	if (op->kind == ASH_DISK_FLUSH) {
+	if (op->kind == ASH_DISK_FLUSH || op->kind == ASH_DISK_ZERO) {
 		*ret_result = 0;
 		return true;
 	}
@@ -203,6 +205,60 @@ void disk_on_complete(struct ash_disk_op *op, int res)
 		finish(op, result);
 	else
 		go_on(op);
+}
+
+/* ------------------------------------------------------------ discards on block devices */
+
+/* The ring offers only write-zeroes, which many SSDs lack, and BLKDISCARD blocks. The duplicate
+ * descriptor keeps the device locked until the discard has completed. */
+struct discard {
+	struct ash_aside aside;
+	struct ash_disk_op *op;
+	uint64_t range[2];
+	int fd, result;
+};
+
+static void discard_work(struct ash_aside *a)
+{
+	struct discard *d = ash_container_of(a, struct discard, aside);
+
+	d->result = ioctl(d->fd, BLKDISCARD, d->range) ? -errno : 0;
+}
+
+static void discard_free(struct ash_aside *a)
+{
+	struct discard *d = ash_container_of(a, struct discard, aside);
+
+	if (d->fd >= 0)
+		close(d->fd);
+	free(d);
+}
+
+static void discard_done(struct ash_aside *a)
+{
+	const struct discard *d = ash_container_of(a, struct discard, aside);
+
+	disk_on_complete(d->op, d->result);
+	discard_free(a);
+}
+
+static void discard_start(struct disk *k, struct ash_disk_op *op)
+{
+	struct discard *d = malloc(sizeof(*d));
+
+	if (d) {
+		*d = (struct discard){
+			.aside = {.work = discard_work, .done = discard_done, .drop = discard_free},
+			.op = op,
+			.range = {op->offset, op->bytes},
+			.fd = fcntl(k->fd, F_DUPFD_CLOEXEC, 0),
+		};
+		if (d->fd >= 0 && !ash_aside_start(k->r, &d->aside))
+			return;
+		discard_free(&d->aside);
+	}
+	op->backend[B_RESULT] = 0; /* out of resources: the hint is dropped */
+	append(&k->r->inline_done_end, op);
 }
 
 /* ------------------------------------------------------------ through the ring */
@@ -270,7 +326,7 @@ static void prep(struct io_uring_sqe *sqe, struct disk *k, struct ash_disk_op *o
 		io_uring_prep_fsync(sqe, k->fd, IORING_FSYNC_DATASYNC);
 		break;
 	default:
-		assert(op->kind == ASH_DISK_PUNCH);
+		assert(op->kind == ASH_DISK_PUNCH || op->kind == ASH_DISK_ZERO);
 		io_uring_prep_fallocate(sqe, k->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
 					(off_t)op->offset, (off_t)op->bytes);
 		break;
@@ -290,6 +346,10 @@ void disk_flush(struct ash_reactor *r)
 			append(&r->inline_queue_end, pop(&r->disk_queue, &r->disk_queue_end));
 			continue;
 		}
+		if (op->kind == ASH_DISK_PUNCH && k->block) {
+			discard_start(k, pop(&r->disk_queue, &r->disk_queue_end));
+			continue;
+		}
 		sqe = ring_sqe(r);
 		if (!sqe)
 			return;
@@ -307,8 +367,8 @@ static int plain_call(struct disk *k, struct ash_disk_op *op)
 	off_t offset;
 	ssize_t n;
 
-	if (op->kind == ASH_DISK_PUNCH) {
-		if (k->no_punch)
+	if (op->kind == ASH_DISK_PUNCH || op->kind == ASH_DISK_ZERO) {
+		if (k->no_punch && op->kind == ASH_DISK_PUNCH)
 			return 0;
 		return fallocate(k->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
 				 (off_t)op->offset, (off_t)op->bytes)

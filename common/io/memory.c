@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/capability.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -56,6 +57,38 @@ static void give_up_privilege(void)
 	caps[CAP_TO_INDEX(CAP_SYS_RESOURCE)].permitted &= ~bit;
 	caps[CAP_TO_INDEX(CAP_SYS_RESOURCE)].inheritable &= ~bit;
 	syscall(SYS_capset, &head, caps);
+}
+
+/* @text is empty if the file cannot be read. */
+static void read_text(const char *path, char *text, size_t room)
+{
+	ash_auto_close int fd = open(path, O_RDONLY | O_CLOEXEC);
+	ssize_t n = fd < 0 ? 0 : read(fd, text, room - 1);
+
+	text[n > 0 ? n : 0] = '\0';
+}
+
+uint64_t ash_memory_limit(void)
+{
+	uint64_t limit = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+	char groups[PATH_MAX], path[PATH_MAX + 32], value[32], *group;
+
+	read_text("/proc/self/cgroup", groups, sizeof(groups));
+	group = strstr(groups, "0::/");
+	if (!group)
+		return limit;
+	group += strlen("0::");
+	for (char *end = strchrnul(group, '\n'); end; end = strrchr(group, '/')) {
+		uint64_t bytes;
+
+		*end = '\0';
+		snprintf(path, sizeof(path), "/sys/fs/cgroup%s/memory.max", group);
+		read_text(path, value, sizeof(value));
+		bytes = strtoull(value, NULL, 10); /* 0 for "max" */
+		if (bytes && bytes < limit)
+			limit = bytes;
+	}
+	return limit;
 }
 
 void ash_memory_secure(int oom_score)

@@ -6,6 +6,8 @@
 #ifndef ASHLAR_COMMON_IO_MEMORY_H
 #define ASHLAR_COMMON_IO_MEMORY_H
 
+#include <stdint.h>
+
 /* As the units have them, OOMScoreAdjust=. What a host can miss least has the lowest. */
 #define ASH_OOM_AGENT (-1000)
 #define ASH_OOM_SDS (-950)
@@ -21,5 +23,8 @@
  * without, with one line in the log.
  */
 void ash_memory_secure(int oom_score);
+
+/* Bytes of physical memory, or the lowest cgroup v2 limit on this process if that is less. */
+uint64_t ash_memory_limit(void);
 
 #endif

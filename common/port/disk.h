@@ -12,6 +12,7 @@ enum ash_disk_kind {
 	ASH_DISK_WRITE = 2,
 	ASH_DISK_FLUSH = 3, /* every write completed before this call is durable at done(0) */
 	ASH_DISK_PUNCH = 4, /* hint: the range is not needed; contents undefined until written */
+	ASH_DISK_ZERO = 5,  /* like a write of zeros, without a transfer; fails if unsupported */
 };
 
 struct ash_disk;
@@ -32,7 +33,7 @@ struct ash_disk_op {
 	uint16_t iovcnt;
 	int32_t buf_index;
 	uint64_t offset;
-	uint64_t bytes;	   /* PUNCH: length; READ and WRITE: sum of iov, set by the caller */
+	uint64_t bytes;	   /* PUNCH, ZERO: length; READ and WRITE: sum of iov, set by the caller */
 	struct iovec *iov; /* held until done */
 	struct iovec iov1; /* convenience: iov = &iov1 for one piece */
 	void (*done)(struct ash_disk_op *op, int result);
@@ -52,16 +53,20 @@ struct ash_disk_ops {
  * struct ash_disk - an open disk.
  * @bytes:      size.
  * @write_back: volatile cache: only FLUSH or FUA make a write durable.
+ * @rotational: a hard disk: seeks are expensive.
+ * @discards:   PUNCH and ZERO are worth trying.
  * @appearance: another number whenever the host sees the disk anew since its last boot, as when it
  *              was pulled out and plugged in again: its cache has lost power then. 0: a file.
  * @inflight:   operations submitted and not done (kept by the backend).
+ * @completed:  operations done, as a sign of progress; simulated disks leave it 0.
  */
 struct ash_disk {
 	const struct ash_disk_ops *ops;
 	uint64_t bytes;
-	bool write_back;
+	bool write_back, rotational, discards;
 	uint64_t appearance;
 	uint32_t inflight;
+	uint64_t completed;
 };
 
 static inline void ash_disk_submit(struct ash_disk *disk, struct ash_disk_op *op)

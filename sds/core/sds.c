@@ -39,8 +39,8 @@ static void on_tick(struct ash_timer *timer)
 static bool dev_rests(const struct sds_dev *dev)
 {
 	return dev->state == DEV_OPEN && dev_admitted(dev) && !dev->ops && !dev->reporting &&
-	       ash_list_empty(&dev->stamping) && (!dev->equal_ns || sds_store_behind(dev->store)) &&
-	       !dev->strays_due && !dev->damage.cursor && !dev->merge.cursor && dev_answers(dev);
+	       ash_list_empty(&dev->stamping) && !dev->equal_ns && !dev->strays_due &&
+	       !dev->damage.cursor && !dev->merge.cursor && dev_answers(dev);
 }
 
 /* Is there nothing for ticks to look after but what is due much later, or comes with a turn? */
@@ -109,7 +109,7 @@ struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds
 	if (s->cfg.heartbeat_ms == 0)
 		s->cfg.heartbeat_ms = 200;
 	if (s->cfg.equal_ms == 0)
-		s->cfg.equal_ms = 60000;
+		s->cfg.equal_ms = 20000;
 	memcpy(&s->session, cfg->session, sizeof(s->session));
 	s->start_ns = s->control->last_turn_ns = sds_now(s);
 	ash_list_init(&s->devs);
@@ -228,6 +228,7 @@ void sds_free(struct sds *s)
 	pending_destroy(s);
 	pg_free_all(s);
 	dev_free_all(s);
+	sds_cache_put(s->cache);
 	ash_iostat_done(&s->iostat.deltas);
 	sds_locks_done(&s->locks);
 	ash_htab_done(&s->pool_by_id);
@@ -246,8 +247,13 @@ void sds_stats(const struct sds *s, struct sds_stats *ret)
 	*ret = s->stats;
 	ret->ops_in_flight = s->ops_in_flight;
 	ret->resting = s->resting;
-	ash_list_each(l, &s->devs)
-		ret->devices += ash_container_of(l, struct sds_dev, link)->state == DEV_OPEN;
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		ret->devices += dev->state == DEV_OPEN;
+		if (dev->state == DEV_CLOSING && dev->disk)
+			ret->closing_ios += dev->disk->completed;
+	}
 	ash_list_each(l, &s->sessions)
 		ret->sessions++;
 	for (const struct sds_peer *p = s->peers; p; p = p->next)

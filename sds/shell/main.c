@@ -26,7 +26,8 @@
 #define SCAN_S 2.0
 #define SCAN_SOON_S 0.1
 #define SOON_TRIES 50u
-#define STOP_S 10.0
+#define STOP_S 10.0 /* then a stop continues only while a device makes progress */
+#define STOP_CHECK_S 2.0
 #define LOCK_WAIT_MS 2000u
 
 struct shell {
@@ -40,6 +41,8 @@ struct shell {
 	ev_signal term, intr;
 	ev_timer scan_timer, stop_timer;
 	unsigned soon_tries;
+	ev_tstamp stop_began;
+	uint64_t closing_ios;
 	bool stopping, gave_up;
 };
 
@@ -87,7 +90,16 @@ static void on_stopped(void *arg)
 static void on_stop_late(struct ev_loop *loop, ev_timer *w, int revents)
 {
 	struct shell *sh = w->data;
+	struct sds_stats stats;
 
+	sds_stats(sh->sds, &stats);
+	if (stats.closing_ios != sh->closing_ios) {
+		sh->closing_ios = stats.closing_ios;
+		ash_notify("EXTEND_TIMEOUT_USEC=30000000");
+		return;
+	}
+	if (ev_now(loop) < sh->stop_began + STOP_S - STOP_CHECK_S / 2)
+		return;
 	ash_log(ASH_LOG_ERROR,
 		"event=stop_gave_up note=\"a disk or peer timed out; nothing acknowledged "
 		"is lost, the next start recovers\"");
@@ -104,6 +116,7 @@ static void on_signal(struct ev_loop *loop, ev_signal *w, int revents)
 	ash_log(ASH_LOG_NOTICE, "event=stopping signal=%d", w->signum);
 	ash_notify("STOPPING=1");
 	sh->stopping = true;
+	sh->stop_began = ev_now(loop);
 	ev_timer_start(loop, &sh->stop_timer);
 	sds_stop(sh->sds, on_stopped, sh);
 }
@@ -125,7 +138,7 @@ static void start_watchers(struct shell *sh)
 	ev_signal_init(&sh->term, on_signal, SIGTERM);
 	ev_signal_init(&sh->intr, on_signal, SIGINT);
 	ev_timer_init(&sh->scan_timer, on_scan, 0, SCAN_S);
-	ev_timer_init(&sh->stop_timer, on_stop_late, STOP_S, 0);
+	ev_timer_init(&sh->stop_timer, on_stop_late, STOP_CHECK_S, STOP_CHECK_S);
 	sh->term.data = sh->intr.data = sh->scan_timer.data = sh->stop_timer.data = sh;
 	ev_signal_start(loop, &sh->term);
 	ev_signal_start(loop, &sh->intr);
@@ -181,6 +194,8 @@ static int open_outside(struct shell *sh, struct ash_error *ret_err)
 	sh->opts.listen.port = port;
 	sh->cfg.listen = sh->opts.listen;
 	sh->cfg.transport = sh->opts.transport.mode;
+	sh->cfg.cache_bytes = sh->opts.cache_bytes;
+	sh->cfg.no_discard = sh->opts.no_discard;
 	sh->cfg.heartbeat_ms = 200;
 	sh->cfg.read_confirm = sh->opts.read_confirm;
 	return 0;

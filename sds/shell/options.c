@@ -6,8 +6,11 @@
 #include <string.h>
 
 #include "common/base/name.h"
+#include "common/base/size.h"
 #include "common/io/endpoint.h"
+#include "common/io/memory.h"
 
+#define CACHE_DEFAULT_DIVISOR 8u
 #define PATH_ROOM 3000u /* leaves room for file names inside the directories */
 
 const char sds_options_help[] =
@@ -22,6 +25,9 @@ const char sds_options_help[] =
 	"  --devices GLOB       paths to scan, such as '/dev/disk/by-id/nvme-*'; repeatable. Only\n"
 	"                       disks labelled for this system are used. Paths given to\n"
 	"                       `ashlar device add` are remembered without this option.\n"
+	"  --checksum-cache SIZE  memory for the checksums of all devices; 1.2 GiB covers 1 TiB of\n"
+	"                       data (default: an eighth of the memory)\n"
+	"  --no-discard         do not pass freed space down to SSDs and sparse files\n"
 	"  --read-confirm       confirm each read with the other replica; prevents stale reads\n"
 	"                       if this SDS runs in a virtual machine that can be paused\n"
 	"  --transport MODE     to other SDSs: auto (RDMA, else TCP), rdma or tcp; tcp also disables\n"
@@ -48,8 +54,8 @@ const char sds_options_help[] =
 	"ASHLAR_LOG=error|warn|notice|info|debug sets the log level (stderr).\n";
 
 static const char *const known[] = {
-	"name", "state-dir", "run-dir",	     "listen",		 "advertise",
-	"mdm",	"devices",   "read-confirm", ASH_TRANSPORT_KEYS, NULL};
+	"name",	   "state-dir",	   "run-dir",	     "listen",	   "advertise",	       "mdm",
+	"devices", "read-confirm", "checksum-cache", "no-discard", ASH_TRANSPORT_KEYS, NULL};
 
 static const char *const lists[] = {"devices", NULL};
 
@@ -62,6 +68,8 @@ static const struct option options[] = {
 	{"advertise", required_argument, NULL, OPT_VALUE},
 	{"mdm", required_argument, NULL, OPT_VALUE},
 	{"devices", required_argument, NULL, OPT_VALUE},
+	{"checksum-cache", required_argument, NULL, OPT_VALUE},
+	{"no-discard", no_argument, NULL, OPT_VALUE},
 	{"read-confirm", no_argument, NULL, OPT_VALUE},
 	{"transport", required_argument, NULL, OPT_VALUE},
 	{"rdma-traffic-class", required_argument, NULL, OPT_VALUE},
@@ -150,6 +158,25 @@ static struct ash_error read_addresses(struct sds_options *opts)
 	return err;
 }
 
+static struct ash_error read_store_options(struct sds_options *opts)
+{
+	const char *size = ash_conf_get(&opts->conf, "checksum-cache", NULL);
+	uint64_t memory = ash_memory_limit();
+	char text[24];
+
+	if (!ash_conf_switch(&opts->conf, "no-discard", &opts->no_discard))
+		return ash_error_make(ASH_E_USAGE, "no-discard must be yes or no");
+	opts->cache_bytes = memory / CACHE_DEFAULT_DIVISOR;
+	if (size && ash_size_parse(size, &opts->cache_bytes))
+		return ash_error_make(ASH_E_USAGE,
+				      "--checksum-cache: \"%s\" is not a size such as 4GiB", size);
+	if (opts->cache_bytes > memory)
+		return ash_error_make(ASH_E_USAGE,
+				      "--checksum-cache exceeds the memory limit of %s",
+				      ash_size_format(memory, text, sizeof(text)));
+	return ash_error_ok();
+}
+
 struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret_opts)
 {
 	struct sds_options *opts = ret_opts;
@@ -169,6 +196,9 @@ struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret
 				      PATH_ROOM);
 	if (!ash_conf_switch(&opts->conf, "read-confirm", &opts->read_confirm))
 		return ash_error_make(ASH_E_USAGE, "read-confirm must be yes or no");
+	err = read_store_options(opts);
+	if (ash_failed(&err))
+		return err;
 	if (opts->name) {
 		err = ash_name_check("SDS", opts->name);
 		if (ash_failed(&err)) {

@@ -14,7 +14,8 @@ struct sds_options {
 	const char *state_dir, *run_dir, *mdms, *name;
 	struct ash_endpoint listen, advertise;
 	struct ash_transport_opts transport;
-	bool read_confirm;
+	uint64_t cache_bytes;
+	bool read_confirm, no_discard;
 	bool help, version;
 };
 

@@ -100,6 +100,19 @@ static void do_write(struct sim_disk *disk, struct io *io)
 	}
 }
 
+/* A discarded range holds anything: here zeros, at once and durably. */
+static void do_punch(struct sim_disk *disk, const struct io *io)
+{
+	static const uint8_t zeros[PAGE];
+	uint8_t page[PAGE];
+
+	disk->m.seq++;
+	for (uint64_t i = io->offset / PAGE; i < (io->offset + io->bytes) / PAGE; i++)
+		if (medium_read(&disk->m, i, 1, page) && memcmp(page, zeros, PAGE) != 0 &&
+		    !medium_is_worn(&disk->m, i, 1))
+			medium_write(&disk->m, i, zeros, true);
+}
+
 /* The disk says no, and nobody knows how far it came. Return: it does. */
 static bool refused(struct sim_disk *disk, struct io *io)
 {
@@ -223,6 +236,8 @@ static void on_io_event(struct sim_event *event)
 		do_write(disk, io);
 	else if (io->op->kind == ASH_DISK_FLUSH)
 		medium_flush(&disk->m, io->flush_mark);
+	else
+		do_punch(disk, io);
 	if (!io->handle) {
 		disk->zombies--;
 		io_free(io);
@@ -387,6 +402,8 @@ static void on_opener_poll(struct sim_event *event)
 		h->d.ops = &disk_ops;
 		h->d.bytes = disk->bytes;
 		h->d.write_back = disk->m.write_back;
+		h->d.rotational = disk->host->index % 3 == 0;
+		h->d.discards = !h->d.rotational;
 		h->d.appearance = disk->appearance;
 		h->disk = disk;
 		h->p = o->p;

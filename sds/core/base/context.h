@@ -36,6 +36,7 @@ struct sds {
 	struct ash_port *port;
 	struct ash_ctl *ctl;
 	struct sds_cfg cfg;
+	struct sds_cache *cache; /* of checksums; NULL until a device opens */
 	struct sds_shell_ops shell;
 	uint64_t session; /* of HELLO */
 	struct ash_map *map;

@@ -28,8 +28,10 @@ struct sds_cfg {
 	uint8_t boot_id[16];
 	struct ash_endpoint endpoint; /* where peers and clients reach this reactor */
 	uint16_t reactor;
+	uint64_t cache_bytes;  /* for the checksums of this reactor's devices */
+	bool no_discard;       /* freed extents are not passed down to the disks */
 	uint32_t heartbeat_ms; /* 200 */
-	uint32_t equal_ms;     /* between two rounds with a peer (equal.c); 0 = a minute */
+	uint32_t equal_ms;     /* between two rounds with a peer (equal.c); 0 = 20 s */
 	uint16_t paths_used;   /* of each peer from the start: for the simulator */
 	/* The host may stand still without its clock showing it, as a virtual machine does that is
 	 * paused: a read is answered only with leases that were asked for after it came. */
@@ -43,7 +45,8 @@ struct sds_stats {
 	uint32_t devices, pgs_primary, pgs_secondary, pgs_building, sessions, peers;
 	uint64_t ops_in_flight, stale, fenced, not_mapped, resync_blocks_sent,
 		resync_blocks_skipped, strays_freed;
-	bool resting; /* nothing is going on, so it ticks seldom */
+	uint64_t closing_ios; /* changes while closing devices make progress */
+	bool resting;	      /* nothing is going on, so it ticks seldom */
 };
 
 #endif

@@ -65,6 +65,15 @@ static const char *why_not_opened(const struct sds_dev *dev, int result)
 	return "its metadata is damaged; remove the device and add it again";
 }
 
+static void use_cache(struct sds *s, struct sds_store *store)
+{
+	/* Under an address-space limit, a smaller cache is better than none. */
+	for (uint64_t bytes = s->cfg.cache_bytes; bytes && !s->cache; bytes /= 4)
+		s->cache = sds_cache_new(bytes);
+	if (s->cache)
+		sds_store_use_cache(store, s->cache);
+}
+
 static void opened(void *arg, int result, struct sds_store *store)
 {
 	struct sds_dev *dev = arg;
@@ -94,6 +103,7 @@ static void opened(void *arg, int result, struct sds_store *store)
 	dev->id = dev->label.device;
 	dev->state = DEV_OPEN;
 	dev->adding = false;
+	use_cache(s, store);
 	sds_store_set_events(store, &events);
 	dev_say(dev, ASH_LOG_NOTICE, "device_open");
 	s->devs_due = true;
@@ -124,6 +134,7 @@ static void open_store(struct sds_dev *dev)
 	if (dev->label.incarnation)
 		dev->serve_ns = dev->found_ns + dev->label.longest_lease_ms * MS * 3 / 2;
 	dev->state = DEV_OPENING;
+	dev->disk->discards &= !s->cfg.no_discard;
 	power_of(dev, power);
 	dev->store = sds_store_open(s->port, dev->disk, power, opened, dev);
 }
@@ -274,6 +285,7 @@ static void format(struct sds_dev *dev, const struct ash_map_device *d)
 	memcpy(label.system, ash_map_system_uuid(s->map), 16);
 	memcpy(label.device_uuid, d->uuid, 16);
 	dev->state = DEV_FORMATTING;
+	dev->disk->discards &= !s->cfg.no_discard;
 	sds_store_format(s->port, dev->disk, &label, formatted, dev);
 }
 

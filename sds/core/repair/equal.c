@@ -49,15 +49,11 @@ static void go_through(struct sds *s, struct sds_dev *dev, unsigned *look)
 {
 	struct sds_chunk_info info;
 
-	if (sds_store_behind(dev->store))
-		return;
-	while (sds_store_next(dev->store, &dev->equal_cursor, look, &info)) {
-		const struct sds_pg *pg = info.unsettled ? pg_of(s, info.node, info.chunk) : NULL;
+	while (sds_store_next_unsettled(dev->store, &dev->equal_cursor, look, &info)) {
+		const struct sds_pg *pg = pg_of(s, info.node, info.chunk);
 
 		if (pg && pg->dev == dev && pg->equal)
 			sds_store_equal(dev->store, info.node, info.chunk, pg->equal);
-		if (sds_store_behind(dev->store))
-			break; /* the next checkpoint writes what has piled up */
 	}
 	if (dev->equal_cursor)
 		return;

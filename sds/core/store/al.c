@@ -5,25 +5,51 @@
  * by a journal record that sets the mark, never for anything that a peer would have to say (but
  * without the mark if it has been found equal since it was last changed). Before that its data and
  * its checksum page are made durable: what is not in the log cannot be lost with a cache.
+ *
+ * A full log evicts in batches and in extent order, so that page writes merge and a hard disk
+ * serves them in one pass.
  */
 #include <stdlib.h>
 
+#include "common/base/bitmap.h"
 #include "sds/core/store/store_int.h"
 
-#define LEAVE_MAX 64u	    /* chunks leaving at a time */
-#define CANDIDATES_MAX 128u /* looked at per turn */
+#define LEAVE_BATCH 64u
+#define LEAVE_MAX 512u	    /* chunks leaving at a time; on a hard disk, one batch */
+#define CANDIDATES_MAX 512u /* looked at per turn */
+#define SPARE_SLOTS_MAX 1024u
+#define RING_SPARE_BLOCKS 256u
+/* Regions of 64 extents with a hot chunk. Each costs a seek, so this bounds a clean stop. */
+#define HDD_REGIONS_MAX 16384u
+
+/*
+ * Recovery accepts any number of hot chunks, so an SSD may exceed the label's capacity. The limit
+ * is the last quarter of the ring, which must hold their records and a sixteenth for worn table
+ * blocks.
+ */
+static uint32_t capacity_of(const struct sds_store *s)
+{
+	const struct sds_geo *g = &s->label.geo;
+	uint64_t blocks = g->journal_blocks / 16 * 3, slots;
+
+	if (g->al_capacity < SDS_AL_MAX || s->disk->rotational || blocks < RING_SPARE_BLOCKS)
+		return g->al_capacity;
+	slots = (blocks - RING_SPARE_BLOCKS) * (SDS_JBLOCK_ROOM / SDS_JREC_HOT_BYTES);
+	return slots > g->al_capacity ? sds_min((uint32_t)slots, s->extents) : g->al_capacity;
+}
 
 int sds_al_init(struct sds_store *s)
 {
 	struct sds_al *al = &s->al;
 
-	al->capacity = s->label.geo.al_capacity;
+	al->capacity = capacity_of(s);
+	al->hot = calloc(ASH_BITMAP_WORDS(s->extents), sizeof(*al->hot));
 	al->slots = calloc(al->capacity, sizeof(*al->slots));
 	al->free = calloc(al->capacity, sizeof(*al->free));
 	ash_list_init(&al->lru);
 	ash_list_init(&al->leaving);
 	ash_list_init(&al->age);
-	if (!al->slots || !al->free)
+	if (!al->slots || !al->free || !al->hot)
 		return -ENOMEM;
 	for (uint32_t i = 0; i < al->capacity; i++)
 		al->free[i] = al->capacity - 1 - i;
@@ -35,6 +61,27 @@ void sds_al_done(struct sds_store *s)
 {
 	free(s->al.slots);
 	free(s->al.free);
+	free(s->al.hot);
+}
+
+void sds_al_set_streaming(struct sds_store *s, struct sds_slot *slot, bool streaming)
+{
+	s->al.streaming = s->al.streaming - slot->streaming + streaming;
+	slot->streaming = streaming;
+}
+
+static void set_hot(struct sds_store *s, struct sds_slot *slot)
+{
+	slot->state = SDS_SLOT_HOT;
+	s->al.regions += !s->al.hot[slot->ext / 64];
+	ash_bit_set(s->al.hot, slot->ext);
+}
+
+static void clear_hot(struct sds_store *s, struct sds_slot *slot)
+{
+	ash_bit_clear(s->al.hot, slot->ext);
+	s->al.regions -= !s->al.hot[slot->ext / 64];
+	sds_al_set_streaming(s, slot, false);
 }
 
 static void slot_free(struct sds_store *s, struct sds_slot *slot)
@@ -84,9 +131,12 @@ struct sds_slot *sds_al_get(struct sds_store *s, uint32_t ext, bool *ret_open)
 			*ret_open = true;
 		}
 	}
-	slot->state = SDS_SLOT_HOT;
+	if (slot->state != SDS_SLOT_HOT)
+		set_hot(s, slot);
+	ash_bit_set(s->unsettled, ext / SDS_ENTRIES_PER_BLOCK);
 	slot->inflight++;
-	slot->changed_ns = s->port->turn_ns;
+	al->draining = false;
+	slot->changed_ns = al->changed_ns = s->port->turn_ns;
 	ash_list_remove(&slot->lru);
 	ash_list_push_back(&al->lru, &slot->lru);
 	return slot;
@@ -121,6 +171,8 @@ void sds_al_drop(struct sds_store *s, uint32_t ext)
 	slot = &s->al.slots[s->ext[ext].slot];
 	if (slot->state != SDS_SLOT_HOT)
 		s->al.evicting--;
+	else
+		clear_hot(s, slot);
 	s->ext[ext].slot = SDS_NONE;
 	if (slot->inflight == 0) {
 		slot_free(s, slot);
@@ -173,20 +225,25 @@ static void left(struct sds_store *s, struct sds_jwait *wait)
 static void leave_record(struct sds_store *s, struct sds_slot *slot)
 {
 	struct sds_ext *ext = &s->ext[slot->ext];
+	uint64_t seq;
 
 	if (ASH_RULE(EVICT_U) && ext->changed && !(ext->e.flags & SDS_EXT_UNSETTLED)) {
 		ext->e.flags |= SDS_EXT_UNSETTLED;
 		s->stats.unsettled++;
+		seq = sds_journal_entry(s, SDS_JF_LEAVE, slot->ext, 0, 0, NULL, NULL);
+	} else {
+		seq = sds_journal_leave(s, slot->ext);
 	}
+	ash_list_remove(&slot->lru);
 	slot->state = SDS_SLOT_GONE;
 	slot->wait.fn = left;
-	sds_journal_wait(s, &slot->wait,
-			 sds_journal_entry(s, SDS_JF_LEAVE, slot->ext, 0, 0, NULL, NULL));
+	sds_journal_wait(s, &slot->wait, seq);
 }
 
 static void page_is_written(struct sds_store *s, struct sds_slot *slot)
 {
 	slot->state = sds_flush_passed(s, slot->flush_ticket) ? SDS_SLOT_READY : SDS_SLOT_FLUSH;
+	ash_list_push_back(&s->al.leaving, &slot->lru);
 	s->again = true;
 }
 
@@ -200,7 +257,7 @@ void sds_al_page_written(struct sds_store *s, uint32_t ext, bool dirty)
 	slot->flush_ticket = sds_flush_ticket(s);
 	if (slot->state == SDS_SLOT_PAGE) {
 		if (dirty)
-			sds_page_write(s, &s->pages.pages[s->ext[ext].page]);
+			sds_page_write(s, sds_page_of(s, ext));
 		else
 			page_is_written(s, slot);
 	}
@@ -208,85 +265,119 @@ void sds_al_page_written(struct sds_store *s, uint32_t ext, bool dirty)
 
 static void begin_leaving(struct sds_store *s, struct sds_slot *slot)
 {
-	uint32_t i = s->ext[slot->ext].page;
-	struct sds_page *page = i == SDS_NONE ? NULL : &s->pages.pages[i];
+	struct sds_page *page = sds_page_of(s, slot->ext);
 
 	ash_list_remove(&slot->lru);
-	ash_list_push_back(&s->al.leaving, &slot->lru);
+	clear_hot(s, slot);
 	s->al.evicting++;
 	/* A write of the page may be in flight from an earlier attempt to leave. */
 	if (page && page->dirty)
 		sds_page_write(s, page);
-	if (page && (page->writing || page->want_write) && ASH_RULE(LEAVE_CSUM))
+	if (page && (page->writing || !ash_list_empty(&page->write_queue)) && ASH_RULE(LEAVE_CSUM))
 		slot->state = SDS_SLOT_PAGE;
 	else
 		page_is_written(s, slot);
 }
 
-static uint32_t wanted_free(const struct sds_store *s)
+static bool try_leaving(struct sds_store *s, struct sds_slot *slot)
 {
-	const struct sds_al *al = &s->al;
-
-	if (s->closing)
-		return al->capacity;
-	if (al->capacity >= s->extents)
-		return 0;
-	return al->capacity / 16 + 1 + (s->q_al.head != NULL);
+	if (slot->inflight || !sds_journal_durable(&s->j, slot->open_seq))
+		return false;
+	if (slot->fw_no > s->j.sealed) { /* its unsealed blocks would be forgotten */
+		sds_want_seal(&s->j, slot->fw_no);
+		return false;
+	}
+	begin_leaving(s, slot);
+	return true;
 }
 
-static void choose_leavers(struct sds_store *s)
+/* How many chunks may stay hot. Each holds a dirty page, and reads need pages too. */
+static uint32_t hot_limit(const struct sds_store *s)
+{
+	uint32_t limit = s->al.capacity, pages = sds_cache_size(s);
+
+	if (limit < s->extents)
+		limit -= sds_min(limit,
+				 sds_min(limit / 16, SPARE_SLOTS_MAX) + 1 + (s->q_al.head != NULL));
+	return pages < s->extents ? sds_min(limit, pages - pages / 8 - 1) : limit;
+}
+
+/* How many chunks the sweep should evict now. */
+static uint32_t sweep_batch(const struct sds_store *s)
+{
+	const struct sds_al *al = &s->al;
+	uint32_t limit = hot_limit(s), hot = al->capacity - al->free_count - al->evicting;
+
+	if (s->closing || al->draining || al->streaming > SDS_AL_MAX ||
+	    (s->disk->rotational && al->regions > HDD_REGIONS_MAX))
+		return LEAVE_BATCH;
+	return hot > limit ? sds_min(hot - limit + limit / 16, LEAVE_BATCH) : 0;
+}
+
+/* The next hot extent from the cursor on, wrapping around. There must be one. */
+static uint32_t next_hot(struct sds_store *s)
+{
+	uint32_t words = ASH_BITMAP_WORDS(s->high), word = s->al.cursor / 64 % words, ext;
+	uint64_t bits = s->al.hot[word] & (~0ull << (s->al.cursor % 64));
+
+	while (!bits) {
+		word = word + 1 < words ? word + 1 : 0;
+		bits = s->al.hot[word];
+	}
+	ext = word * 64 + (uint32_t)__builtin_ctzll(bits);
+	s->al.cursor = ext + 1;
+	return ext;
+}
+
+static void sweep(struct sds_store *s, uint32_t batch)
 {
 	struct sds_al *al = &s->al;
-	uint32_t want = wanted_free(s);
-	unsigned looked = 0;
+	uint32_t looks = sds_min(al->capacity - al->free_count - al->evicting, CANDIDATES_MAX);
 
-	ash_list_each_safe(it, &al->lru) {
+	for (; batch && looks && al->regions; looks--) {
+		batch -= try_leaving(s, &al->slots[s->ext[next_hot(s)].slot]);
+		al->swept = true;
+	}
+}
+
+static void evict_older(struct sds_store *s, uint64_t before_ns, uint64_t most)
+{
+	ash_list_each_safe(it, &s->al.lru) {
 		struct sds_slot *slot = ash_container_of(it, struct sds_slot, lru);
 
-		if (al->free_count + al->evicting >= want || al->evicting >= LEAVE_MAX ||
-		    looked++ >= CANDIDATES_MAX)
+		if (!most-- || s->al.evicting >= LEAVE_MAX || slot->changed_ns >= before_ns)
 			break;
-		if (slot->inflight)
-			continue;
-		if (slot->fw_no > s->j.sealed)
-			sds_want_seal(&s->j,
-				      slot->fw_no); /* its unsealed blocks would be forgotten */
-		else if (sds_journal_durable(&s->j, slot->open_seq))
-			begin_leaving(s, slot);
+		try_leaving(s, slot);
 	}
 }
 
 void sds_al_evict_idle(struct sds_store *s, uint64_t most)
 {
-	ash_list_each_safe(it, &s->al.lru) {
-		struct sds_slot *slot = ash_container_of(it, struct sds_slot, lru);
-
-		if (!most-- || s->al.evicting >= LEAVE_MAX ||
-		    s->port->turn_ns < slot->changed_ns + SDS_IDLE_NS)
-			break;
-		if (slot->inflight || slot->fw_no > s->j.sealed ||
-		    !sds_journal_durable(&s->j, slot->open_seq))
-			continue;
-		begin_leaving(s, slot);
-		sds_kick(s);
-	}
+	if (s->port->turn_ns >= SDS_IDLE_NS)
+		evict_older(s, s->port->turn_ns - SDS_IDLE_NS + 1, most);
 }
 
 void sds_al_run(struct sds_store *s)
 {
 	struct sds_al *al = &s->al;
+	bool one_batch = s->disk->rotational && s->ops; /* clients get the head between batches */
 
-	if (al->free_count + al->evicting < wanted_free(s))
-		choose_leavers(s);
+	if (al->regions && al->evicting <= (one_batch ? 0 : LEAVE_MAX - LEAVE_BATCH)) {
+		uint32_t batch = sweep_batch(s);
+
+		if (batch)
+			sweep(s, batch);
+		else
+			evict_older(s, al->expired_ns, LEAVE_BATCH);
+	}
 	ash_list_each_safe(it, &al->leaving) {
 		struct sds_slot *slot = ash_container_of(it, struct sds_slot, lru);
 
-		if (slot->state == SDS_SLOT_FLUSH && sds_flush_passed(s, slot->flush_ticket))
-			slot->state = SDS_SLOT_READY;
-		if (slot->state == SDS_SLOT_READY) {
-			if (!sds_journal_room(s, SDS_J_PEER, sds_jrec_entry_bytes(0)))
-				break;
-			leave_record(s, slot);
-		}
+		if (slot->state == SDS_SLOT_FLUSH && !sds_flush_passed(s, slot->flush_ticket))
+			break;
+		slot->state = SDS_SLOT_READY;
+		if (!sds_journal_room(s, SDS_J_PEER, sds_jrec_entry_bytes(0)))
+			break;
+		leave_record(s, slot);
 	}
 }

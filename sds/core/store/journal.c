@@ -6,6 +6,8 @@
  */
 #include "sds/core/store/store_int.h"
 
+#define HOLD_COMPLETIONS 8u
+
 static struct sds_jbuf *building(struct sds_journal *j)
 {
 	return &j->b[j->next_seq % SDS_JBUFS];
@@ -99,6 +101,14 @@ uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, un
 		s->j.fw_last++;
 	sds_table_dirty(s, ext);
 	return e->seq;
+}
+
+uint64_t sds_journal_leave(struct sds_store *s, uint32_t ext)
+{
+	uint8_t *at = append_at(s, sds_jrec_entry_bytes(0));
+
+	sds_jrec_put_entry(at, SDS_JF_LEAVE, ext, 0, 0, &s->ext[ext].e, NULL, NULL);
+	return s->j.next_seq;
 }
 
 uint64_t sds_journal_hot(struct sds_store *s, uint32_t ext)
@@ -217,6 +227,10 @@ static void write_done(struct ash_disk_op *d, int result)
 	if (sds_recovery_skip(s, result))
 		return;
 	b->done = true;
+	/* On a busy hard disk, a block right behind this one would cost a revolution for few
+	 * records. */
+	if (s->disk->rotational)
+		j->hold = sds_min(s->inflight_count / 2, HOLD_COMPLETIONS);
 	if (result) {
 		sds_fail(s, result, "journal");
 	} else if (!s->failed) {
@@ -261,7 +275,7 @@ void sds_journal_run(struct sds_store *s)
 	seal_run(s);
 	if (s->failed)
 		return;
-	if ((j->records || j->force) && !j->inflight && j->submit_seq == j->next_seq &&
+	if ((j->records || j->force) && !j->inflight && !j->hold && j->submit_seq == j->next_seq &&
 	    j->next_seq - j->durable_tail < j->blocks) {
 		if (j->records == 0)
 			building(j)->h.fw_first = j->fw_last + 1;

@@ -4,8 +4,8 @@
  * an activity log. Knows nothing of PGs, peers, or the network.
  * docs/internals/formats.md has the layout.
  *
- * Context: core, the owning reactor's thread. All memory of the I/O path is taken at open. The
- * caller holds a range lock over the blocks of every operation: two operations on overlapping
+ * Context: core, the owning reactor's thread. All memory of the I/O path is reserved at open.
+ * The caller holds a range lock over the blocks of every operation: two operations on overlapping
  * blocks are never in flight together (sds/core/base/range_lock.h).
  */
 #ifndef ASHLAR_SDS_CORE_STORE_H
@@ -98,6 +98,13 @@ void sds_store_abandon(struct sds_store *store);
  * timer and no posted task of this store's world will ever be run. Also in place of abandon. */
 void sds_store_forget(struct sds_store *store);
 
+/* Checksum memory that the stores of one reactor share. Return: NULL if out of memory. */
+struct sds_cache *sds_cache_new(uint64_t bytes);
+/* Drops the creator's reference; the cache lives until its last store is freed. NULL is fine. */
+void sds_cache_put(struct sds_cache *cache);
+/* Once, after open. Without it a store caches the checksums of 2 GiB. */
+void sds_store_use_cache(struct sds_store *store, struct sds_cache *cache);
+
 const struct sds_label *sds_store_label(const struct sds_store *store);
 /* Raises map_version (with its mark) and longest_lease_ms in the label: within seconds, or @now. */
 void sds_store_note_map(struct sds_store *store, uint64_t map_version, uint64_t map_mark,
@@ -106,7 +113,7 @@ void sds_store_note_map(struct sds_store *store, uint64_t map_version, uint64_t 
 void sds_store_note_incompat(struct sds_store *store, uint64_t bits);
 /* To be called now and then: writes the label when the disk has had nothing to do for 10 s. One
  * that has vanished, or hangs, would not be missed before somebody needs its copies.
- * Also writes back the checksums of idle chunks. */
+ * Also drives write-back of idle chunks, idle checkpoints, discards and the cache quota. */
 void sds_store_pulse(struct sds_store *store);
 
 enum sds_store_kind {
@@ -241,9 +248,6 @@ void sds_store_mark(struct sds_store *store, uint32_t mark);
  * is so again if it was hot. Return: that is so.
  */
 bool sds_store_equal(struct sds_store *store, uint64_t node, uint64_t chunk, uint32_t mark);
-/* So much of the table is to be written that sds_store_equal() should wait: it costs the journal
- * nothing, and so would not be held up before the journal is. */
-bool sds_store_behind(const struct sds_store *store);
 /* Frees every chunk of a node, a bounded number per turn; done once all frees are durable. */
 void sds_store_drop_node(struct sds_store *store, uint64_t node,
 			 void (*done)(void *arg, int status), void *arg);
@@ -283,6 +287,9 @@ void sds_store_note_scrub(struct sds_store *store, const struct sds_scrub_pos *p
  */
 bool sds_store_next(const struct sds_store *store, uint64_t *cursor, unsigned *look,
 		    struct sds_chunk_info *ret_info);
+/* The same for unsettled chunks only; skips settled regions cheaply. */
+bool sds_store_next_unsettled(struct sds_store *store, uint64_t *cursor, unsigned *look,
+			      struct sds_chunk_info *ret_info);
 /* Per node extents: calls fn for each node with extents on this device, in no order. Costs as much
  * as there are nodes, however large the device is. */
 void sds_store_node_use(const struct sds_store *store,

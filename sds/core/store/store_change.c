@@ -270,6 +270,10 @@ static bool plan(struct sds_store *s, struct sds_store_op *op, struct plan *p)
 			sds_op_done(s, op, err);
 			return false;
 		}
+		if (s->discard.inflight && s->discard.done == s->free_count) {
+			sds_queue_add(&s->q_discard, op); /* the next extent is being discarded */
+			return false;
+		}
 		p->fresh = op->blocks;
 		p->open = p->all_inherit = true;
 	} else {
@@ -300,6 +304,8 @@ static void hold(struct sds_store *s, struct sds_store_op *op, const struct plan
 	x->slot = sds_al_get(s, x->ext, &open);
 	if (open)
 		x->slot->open_seq = 0;
+	if (fresh || p->valid)
+		sds_al_set_streaming(s, x->slot, fresh);
 	if (op->kind == SDS_STORE_WRITE)
 		x->page = sds_page_get(s, x->ext, fresh);
 	if (stamp_wanted(&s->ext[x->ext].e, op)) {

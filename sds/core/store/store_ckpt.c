@@ -5,22 +5,25 @@
  * whose last record lies before it are recorded again, and all first writes before it are sealed.
  * One write per table block at a time; an image is written only after the journal records that it
  * shows are durable. A block that the disk does not take lives on in the journal.
+ * Blocks are written in table order, neighbours in one request.
  */
 #include <stdlib.h>
 
 #include "common/base/log.h"
 #include "sds/core/store/store_int.h"
 
+#define SSD_GAP_BLOCKS 3u /* unchanged blocks that a write may include */
+
 int sds_ckpt_init(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
+	size_t span = sds_min(SDS_TSPAN_BLOCKS, (uint32_t)s->label.geo.table_blocks);
 
-	ck->first_dirty = ck->last_dirty = SDS_NONE;
 	ck->blocks = calloc(s->label.geo.table_blocks, sizeof(*ck->blocks));
 	if (!ck->blocks)
 		return -ENOMEM;
 	for (unsigned i = 0; i < SDS_TBUFS; i++) {
-		ck->bufs[i].buf = sds_aligned(ASH_BLOCK_BYTES);
+		ck->bufs[i].buf = sds_aligned(span * ASH_BLOCK_BYTES);
 		if (!ck->bufs[i].buf)
 			return -ENOMEM;
 		ash_list_init(&ck->bufs[i].wait.link);
@@ -47,12 +50,6 @@ void sds_table_dirty(struct sds_store *s, uint32_t ext)
 		return;
 	ck->dirty++;
 	b->dirty_from = s->j.next_seq;
-	b->next = SDS_NONE;
-	if (ck->last_dirty == SDS_NONE)
-		ck->first_dirty = block;
-	else
-		ck->blocks[ck->last_dirty].next = block;
-	ck->last_dirty = block;
 }
 
 /* ------------------------------------------------------------ table blocks */
@@ -76,9 +73,16 @@ bool sds_table_worn(struct sds_store *s, uint32_t block)
 	return ck->worn <= sds_worn_max(s);
 }
 
-static void block_over(struct sds_store *s, struct sds_tbuf *t)
+static void table_submit(struct sds_store *s, struct sds_jwait *wait);
+
+static void blocks_over(struct sds_store *s, struct sds_tbuf *t, uint32_t count)
 {
-	s->ck.blocks[t->block].writing = false;
+	while (count--)
+		s->ck.blocks[t->block++].writing = false;
+	if (t->block < t->end) {
+		table_submit(s, &t->wait);
+		return;
+	}
 	s->ck.writing--;
 	t->next = s->ck.free;
 	s->ck.free = t;
@@ -104,7 +108,7 @@ static void record_refused(struct sds_store *s)
 			sds_journal_entry(s, 0, first + t->recorded, 0, 0, NULL, NULL);
 		}
 		ck->refused = t->next;
-		block_over(s, t);
+		blocks_over(s, t, 1);
 		ck->carry_seq = 0; /* the tail waits for these records, too */
 	}
 }
@@ -113,10 +117,16 @@ static void table_written(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
 	struct sds_tbuf *t = ash_container_of(sds_io_of(d), struct sds_tbuf, io);
-	struct sds_tblock *b = &s->ck.blocks[t->block];
+	uint32_t count = (uint32_t)(d->bytes / ASH_BLOCK_BYTES);
 
 	if (sds_io_end(s, &t->io))
 		return;
+	if (result == -EIO && count > 1) {
+		t->singly = true;
+		table_submit(s, &t->wait);
+		sds_store_turn(s);
+		return;
+	}
 	if (result == -EIO) /* of no chunk: behind the last extent */
 		sds_ill(s, SDS_ILL_WRITE, s->extents + t->block, 0);
 	if (result == -EIO && !s->failed && sds_table_worn(s, t->block)) {
@@ -126,15 +136,17 @@ static void table_written(struct ash_disk_op *d, int result)
 		sds_store_turn(s);
 		return;
 	}
-	if (!result && b->worn) {
-		b->worn = false;
+	for (uint32_t block = t->block; !result && block < t->block + count; block++) {
+		if (!s->ck.blocks[block].worn)
+			continue;
+		s->ck.blocks[block].worn = false;
 		s->ck.worn--;
-		if (sds_health_written(&s->health, s->extents + t->block, 0, 1))
+		if (sds_health_written(&s->health, s->extents + block, 0, 1))
 			sds_label_soon(s);
 	}
-	block_over(s, t);
 	if (result)
 		sds_fail(s, result, "extent table");
+	blocks_over(s, t, count);
 	sds_store_turn(s);
 }
 
@@ -146,28 +158,57 @@ static void table_submit(struct sds_store *s, struct sds_jwait *wait)
 		return; /* the records it shows may never have reached the journal */
 	t->io.d.buf_index = -1;
 	sds_io_submit(s, &t->io, ASH_DISK_WRITE,
-		      s->label.geo.table_offset + (uint64_t)t->block * ASH_BLOCK_BYTES, t->buf,
-		      ASH_BLOCK_BYTES, false, table_written);
+		      s->label.geo.table_offset + (uint64_t)t->block * ASH_BLOCK_BYTES,
+		      t->buf + (size_t)(t->block - t->first) * ASH_BLOCK_BYTES,
+		      (uint64_t)(t->singly ? 1 : t->end - t->block) * ASH_BLOCK_BYTES, false,
+		      table_written);
+}
+
+static bool is_due(const struct sds_ckpt *ck, uint32_t block)
+{
+	return ck->blocks[block].dirty_from && ck->blocks[block].dirty_from <= ck->target;
+}
+
+static uint32_t blocks_in_use(const struct sds_store *s)
+{
+	return (s->high + SDS_ENTRIES_PER_BLOCK - 1) / SDS_ENTRIES_PER_BLOCK;
+}
+
+static uint32_t span_end(const struct sds_store *s, uint32_t first)
+{
+	uint32_t limit = sds_min(first + SDS_TSPAN_BLOCKS, blocks_in_use(s)), end = first + 1;
+	uint32_t gap = s->disk->rotational ? SDS_TSPAN_BLOCKS : SSD_GAP_BLOCKS;
+
+	if (s->ck.blocks[first].worn)
+		return end;
+	for (uint32_t block = end; block < limit && block - end <= gap; block++) {
+		if (s->ck.blocks[block].writing || s->ck.blocks[block].worn)
+			break;
+		if (is_due(&s->ck, block))
+			end = block + 1;
+	}
+	return end;
 }
 
 static void table_write(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
 	struct sds_tbuf *t = ck->free;
-	uint32_t block = ck->first_dirty, first = block * SDS_ENTRIES_PER_BLOCK;
+	uint32_t first = ck->cursor * SDS_ENTRIES_PER_BLOCK;
 	uint64_t wal = 0;
 
 	ck->free = t->next;
-	ck->first_dirty = ck->blocks[block].next;
-	if (ck->first_dirty == SDS_NONE)
-		ck->last_dirty = SDS_NONE;
-	ck->blocks[block].dirty_from = 0;
-	ck->dirty--;
-	ck->blocks[block].writing = true;
 	ck->writing++;
-	t->block = block;
-	memset(t->buf, 0, ASH_BLOCK_BYTES);
-	for (uint32_t i = 0; i < SDS_ENTRIES_PER_BLOCK && first + i < s->extents; i++) {
+	t->first = t->block = ck->cursor;
+	t->end = span_end(s, t->first);
+	t->singly = false;
+	for (; ck->cursor < t->end; ck->cursor++) {
+		ck->dirty -= ck->blocks[ck->cursor].dirty_from != 0;
+		ck->blocks[ck->cursor].dirty_from = 0;
+		ck->blocks[ck->cursor].writing = true;
+	}
+	memset(t->buf, 0, (size_t)(t->end - t->first) * ASH_BLOCK_BYTES);
+	for (uint32_t i = 0; first + i < sds_min(t->end * SDS_ENTRIES_PER_BLOCK, s->extents); i++) {
 		const struct sds_entry *e = &s->ext[first + i].e;
 
 		sds_entry_encode(e, t->buf + (size_t)i * SDS_ENTRY_BYTES);
@@ -187,8 +228,15 @@ static bool write_tables(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
 
-	while (ck->first_dirty != SDS_NONE && ck->blocks[ck->first_dirty].dirty_from < ck->target) {
-		if (!ck->free || ck->blocks[ck->first_dirty].writing)
+	/* One pass is enough: a block that changes behind the cursor does so after the target. */
+	while (ck->dirty && ck->cursor < blocks_in_use(s)) {
+		if (!is_due(ck, ck->cursor)) {
+			ck->cursor++;
+			continue;
+		}
+		/* On a hard disk a stream of table writes would starve clients. */
+		if (!ck->free || ck->blocks[ck->cursor].writing ||
+		    (s->disk->rotational && s->ops && ck->writing))
 			return false;
 		table_write(s);
 		ck->flushing = false;
@@ -251,6 +299,25 @@ static bool tables_flushed(struct sds_store *s)
 	return sds_flush_passed(s, ck->flush_ticket) || !ASH_RULE(TAIL_MOVE);
 }
 
+/* Recovery can ignore a block that the disk refused only if the tail lies before it. */
+static bool block_kept(struct sds_store *s)
+{
+	if (!s->ck.keep_block)
+		return true;
+	s->j.force |= s->j.next_seq == s->ck.target;
+	return s->j.durable >= s->ck.target;
+}
+
+void sds_ckpt_start(struct sds_store *s, uint64_t target)
+{
+	struct sds_ckpt *ck = &s->ck;
+
+	ck->target = target;
+	ck->moved = ck->flushing = ck->keep_block = false;
+	ck->carry_seq = 0;
+	ck->cursor = 0;
+}
+
 void sds_ckpt_run(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
@@ -266,13 +333,12 @@ void sds_ckpt_run(struct sds_store *s)
 	if (!ck->target) {
 		if (j->next_seq - j->durable_tail <= j->blocks / 2)
 			return;
-		ck->target = j->durable_tail + j->blocks / 4;
-		ck->moved = ck->flushing = false;
-		ck->carry_seq = 0;
+		sds_ckpt_start(s, j->durable_tail + j->blocks / 4);
 	}
 	if (ck->moved)
 		return;
 	ready = sealed(s);
+	ready &= block_kept(s);
 	ready &= carry_forward(s);
 	ready &= tables_flushed(s);
 	if (ready) {

@@ -13,16 +13,17 @@
 int sds_pages_init(struct sds_store *s)
 {
 	struct sds_pages *p = &s->pages;
-	uint64_t extra = s->extents / 4 + 2;
-	uint64_t count =
-		s->label.geo.al_capacity + (extra < SDS_PAGES_EXTRA ? extra : SDS_PAGES_EXTRA);
+	uint32_t count = s->al.capacity + s->extents / 4 + 2;
+	size_t span_bytes = (size_t)sds_min(SDS_SPAN_PAGES, s->extents) * ASH_BLOCK_BYTES;
+	uint8_t *span_memory;
 
 	ash_list_init(&p->lru);
 	ash_list_init(&p->queue);
+	ash_list_init(&p->write_queue);
 	ash_list_init(&p->restored);
 	if (count > s->extents)
-		count = (uint64_t)s->extents + 8; /* pages of freed extents may linger */
-	p->count = (uint32_t)count;
+		count = s->extents + 8; /* pages of freed extents may linger */
+	p->count = sds_min(count, SDS_PAGES_OWN);
 	p->pages = calloc(p->count, sizeof(*p->pages));
 	if (!p->pages)
 		return -ENOMEM;
@@ -33,19 +34,24 @@ int sds_pages_init(struct sds_store *s)
 		p->bufs[i].next = p->free;
 		p->free = &p->bufs[i];
 	}
+	span_memory = sds_aligned(SDS_SPANS * span_bytes);
+	if (!span_memory)
+		return -ENOMEM;
+	for (unsigned i = 0; i < SDS_SPANS; i++) {
+		p->spans[i].buf = span_memory + i * span_bytes;
+		p->spans[i].next = p->free_span;
+		p->free_span = &p->spans[i];
+	}
 	return 0;
 }
 
 void sds_pages_done(struct sds_store *s)
 {
+	sds_cache_leave(s);
+	free(s->pages.spans[0].buf);
 	for (unsigned i = 0; i < SDS_PBUFS; i++)
 		free(s->pages.bufs[i].buf);
 	free(s->pages.pages);
-}
-
-static uint32_t page_index(const struct sds_store *s, const struct sds_page *page)
-{
-	return (uint32_t)(page - s->pages.pages);
 }
 
 /* ------------------------------------------------------------ cache */
@@ -56,7 +62,8 @@ bool sds_page_can_get(struct sds_store *s, uint32_t ext)
 
 	if (ext != SDS_NONE && s->ext[ext].page != SDS_NONE)
 		return true;
-	return (p->used < p->count || !ash_list_empty(&p->lru)) && (!s->q_page.head || s->retrying);
+	return (sds_cache_unused(s) || !ash_list_empty(&p->lru)) &&
+	       (!s->q_page.head || s->retrying);
 }
 
 static struct sds_page *page_take(struct sds_store *s)
@@ -65,12 +72,12 @@ static struct sds_page *page_take(struct sds_store *s)
 	struct sds_page *page;
 	struct ash_list *l;
 
-	if (p->used < p->count) {
-		page = &p->pages[p->used++];
-		ash_list_init(&page->lru);
-		ash_list_init(&page->queue);
-		ash_list_init(&page->restored);
-		return page;
+	/* Pages of freed extents are at the front, and are reused before the cache grows. */
+	if (ash_list_empty(&p->lru) ||
+	    ash_list_first(&p->lru, struct sds_page, lru)->ext != SDS_NONE) {
+		page = sds_cache_take(s);
+		if (page)
+			return page;
 	}
 	l = ash_list_pop(&p->lru);
 	if (!l)
@@ -83,10 +90,9 @@ static struct sds_page *page_take(struct sds_store *s)
 
 struct sds_page *sds_page_get(struct sds_store *s, uint32_t ext, bool fresh)
 {
-	struct sds_page *page;
+	struct sds_page *page = sds_page_of(s, ext);
 
-	if (s->ext[ext].page != SDS_NONE) {
-		page = &s->pages.pages[s->ext[ext].page];
+	if (page) {
 		ash_list_remove(&page->lru);
 		page->pins++;
 		return page;
@@ -96,13 +102,13 @@ struct sds_page *sds_page_get(struct sds_store *s, uint32_t ext, bool fresh)
 		return NULL;
 	page->ext = ext;
 	page->state = fresh ? SDS_PAGE_LOADED : SDS_PAGE_EMPTY;
-	page->dirty = page->writing = page->want_write = page->want_load = false;
+	page->dirty = page->writing = page->single = false;
 	page->pins = 1;
 	page->readers = NULL;
 	memset(page->known, 0, sizeof(page->known));
 	memset(page->have, 0, sizeof(page->have));
 	memset(page->provisional, 0, sizeof(page->provisional));
-	s->ext[ext].page = page_index(s, page);
+	s->ext[ext].page = page->index;
 	return page;
 }
 
@@ -127,18 +133,14 @@ void sds_page_drop(struct sds_store *s, uint32_t ext)
 
 	if (s->ext[ext].page == SDS_NONE)
 		return;
-	page = &s->pages.pages[s->ext[ext].page];
+	page = sds_page_get(s, ext, false);
 	s->ext[ext].page = SDS_NONE;
 	page->ext = SDS_NONE;
-	page->dirty = page->want_write = page->want_load = false;
-	if (!ash_list_empty(&page->queue)) {
-		ash_list_remove(&page->queue);
-		sds_page_unpin(s, page); /* what it waited for */
-	} else if (page->pins == 0) {
-		ash_list_remove(&page->lru);
-		page->pins = 1;
-		sds_page_unpin(s, page);
-	}
+	page->dirty = false;
+	page->pins -= !ash_list_empty(&page->queue) + !ash_list_empty(&page->write_queue);
+	ash_list_remove(&page->queue);
+	ash_list_remove(&page->write_queue);
+	sds_page_unpin(s, page);
 }
 
 bool sds_page_covers(const struct sds_page *page, const struct sds_entry *e, unsigned first,
@@ -162,14 +164,6 @@ void sds_page_set(struct sds_page *page, unsigned block, uint32_t crc)
 
 /* ------------------------------------------------------------ reading and writing pages */
 
-static void pbuf_put(struct sds_store *s, struct sds_pbuf *b)
-{
-	b->next = s->pages.free;
-	s->pages.free = b;
-	if (!ash_list_empty(&s->pages.queue))
-		s->again = true;
-}
-
 static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *block, int result)
 {
 	const struct sds_entry *e = &s->ext[page->ext].e;
@@ -189,21 +183,13 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 	}
 }
 
-static void load_done(struct ash_disk_op *d, int result)
+void sds_page_loaded(struct sds_store *s, struct sds_page *page, const uint8_t *block, int result)
 {
-	struct sds_store *s = d->owner;
-	struct sds_pbuf *b = ash_container_of(sds_io_of(d), struct sds_pbuf, io);
-	struct sds_page *page = &s->pages.pages[b->page];
-	struct sds_store_op *op;
+	struct sds_store_op *op = page->readers;
 
-	if (sds_io_end(s, &b->io))
-		return;
-	s->stats.csum_page_reads++;
 	if (page->ext != SDS_NONE)
-		merge(s, page, b->buf, result);
+		merge(s, page, block, result);
 	page->state = SDS_PAGE_LOADED;
-	sds_ext_unpin(s, b->ext);
-	op = page->readers;
 	page->readers = NULL;
 	while (op) {
 		struct sds_store_op *next = op->next;
@@ -211,104 +197,63 @@ static void load_done(struct ash_disk_op *d, int result)
 		sds_read_page_ready(s, op);
 		op = next;
 	}
-	if (page->want_write) {
-		page->want_write = false;
-		sds_page_write(s, page);
-	}
-	sds_page_unpin(s, page);
-	pbuf_put(s, b);
-	sds_store_turn(s);
 }
 
-/*
- * The disk does not take the page, which is no reason to lose the copy: the record by which the
- * chunk leaves the activity log says that no page from this opening or before is to be believed.
- */
-static void page_refused(struct sds_store *s, uint32_t ext, int result)
+void sds_page_encode(const struct sds_store *s, const struct sds_page *page, uint8_t *block)
 {
-	s->ext[ext].e.distrust = s->label.label.incarnation + 1;
-	if (result != -ENOSPC)
-		sds_ill(s, SDS_ILL_WRITE, ext, 0);
+	const struct sds_entry *e = &s->ext[page->ext].e;
+	struct sds_csum c = {.node = e->node,
+			     .chunk = e->chunk,
+			     .birth = e->birth,
+			     .seq = s->j.next_seq,
+			     .incarnation = s->label.label.incarnation};
+
+	memcpy(c.known, page->known, sizeof(c.known));
+	/* On disk a provisional checksum would verify the data that it was taken from. */
+	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
+		c.crc[i] = ash_bit_get(page->provisional, i) ? 0 : page->crc[i];
+	sds_csum_encode(&c, block);
 }
 
-static bool is_hot(const struct sds_store *s, uint32_t ext)
-{
-	return s->ext[ext].slot != SDS_NONE && s->al.slots[s->ext[ext].slot].state <= SDS_SLOT_PAGE;
-}
-
-static void write_done(struct ash_disk_op *d, int result)
+static void load_done(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
 	struct sds_pbuf *b = ash_container_of(sds_io_of(d), struct sds_pbuf, io);
-	struct sds_page *page = &s->pages.pages[b->page];
 
 	if (sds_io_end(s, &b->io))
 		return;
-	page->writing = false;
+	s->stats.csum_page_reads++;
+	s->ext[b->ext].page_busy = false;
+	sds_page_loaded(s, b->page, b->buf, result);
 	sds_ext_unpin(s, b->ext);
-	if (result == -ENODEV)
-		sds_fail(s, result, "checksum page");
-	else if (result && page->ext == b->ext)
-		page_refused(s, b->ext, result);
-	if (!s->failed && page->ext == b->ext)
-		sds_al_page_written(s, page->ext, page->dirty);
-	/* No eviction will flush this page, or write what was restored meanwhile. */
-	if (!s->failed && page->ext == b->ext && !is_hot(s, b->ext)) {
-		s->pages.unflushed = true;
-		if (page->dirty)
-			sds_page_write(s, page);
-	}
-	sds_page_unpin(s, page);
-	pbuf_put(s, b);
+	sds_page_unpin(s, b->page);
+	b->next = s->pages.free;
+	s->pages.free = b;
 	sds_store_turn(s);
 }
 
-static void start(struct sds_store *s, struct sds_page *page, struct sds_pbuf *b)
+static void start_loads(struct sds_store *s)
 {
-	struct sds_ext *ext = &s->ext[page->ext];
-	bool load = page->want_load;
+	struct sds_pages *p = &s->pages;
 
-	b->page = page_index(s, page);
-	b->ext = page->ext;
-	ext->io++;
-	b->io.d.buf_index = -1;
-	if (load) {
-		page->want_load = false;
-	} else {
-		struct sds_csum c = {.node = ext->e.node,
-				     .chunk = ext->e.chunk,
-				     .birth = ext->e.birth,
-				     .seq = s->j.next_seq,
-				     .incarnation = s->label.label.incarnation};
+	ash_list_each_safe(it, &p->queue) {
+		struct sds_page *page = ash_container_of(it, struct sds_page, queue);
+		struct sds_pbuf *b = p->free;
 
-		memcpy(c.known, page->known, sizeof(c.known));
-		/* On disk a provisional checksum would verify the data that it was taken from. */
-		for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
-			c.crc[i] = ash_bit_get(page->provisional, i) ? 0 : page->crc[i];
-		sds_csum_encode(&c, b->buf);
-		page->writing = true;
-		page->want_write = page->dirty = false;
+		if (!b)
+			break;
+		if (s->ext[page->ext].page_busy)
+			continue;
+		ash_list_remove(&page->queue);
+		p->free = b->next;
+		b->page = page;
+		b->ext = page->ext;
+		s->ext[b->ext].io++;
+		s->ext[b->ext].page_busy = true;
+		b->io.d.buf_index = -1;
+		sds_io_submit(s, &b->io, ASH_DISK_READ, sds_csum_offset(s, b->ext), b->buf,
+			      ASH_BLOCK_BYTES, false, load_done);
 	}
-	sds_io_submit(s, &b->io, load ? ASH_DISK_READ : ASH_DISK_WRITE,
-		      sds_csum_offset(s, page->ext), b->buf, ASH_BLOCK_BYTES, false,
-		      load ? load_done : write_done);
-}
-
-/* Takes a pin for as long as the page waits or is on its way. */
-static void enqueue(struct sds_store *s, struct sds_page *page)
-{
-	struct sds_pbuf *b = s->pages.free;
-
-	if (!ash_list_empty(&page->queue))
-		return;
-	ash_list_remove(&page->lru);
-	page->pins++;
-	if (!b) {
-		ash_list_push_back(&s->pages.queue, &page->queue);
-		return;
-	}
-	s->pages.free = b->next;
-	start(s, page, b);
 }
 
 void sds_page_load(struct sds_store *s, struct sds_page *page, struct sds_store_op *reader)
@@ -317,38 +262,18 @@ void sds_page_load(struct sds_store *s, struct sds_page *page, struct sds_store_
 		reader->next = page->readers;
 		page->readers = reader;
 	}
-	if (page->state != SDS_PAGE_EMPTY)
+	if (page->state != SDS_PAGE_EMPTY || sds_span_read_ahead(s, page))
 		return;
 	page->state = SDS_PAGE_LOADING;
-	page->want_load = true;
-	enqueue(s, page);
-}
-
-void sds_page_write(struct sds_store *s, struct sds_page *page)
-{
-	if (page->state != SDS_PAGE_LOADED) {
-		page->want_write = true;
-		sds_page_load(s, page, NULL);
-		return;
-	}
-	if (page->writing || page->want_write)
-		return; /* its end looks whether the page is dirty again */
-	page->want_write = true;
-	enqueue(s, page);
+	sds_page_get(s, page->ext, false);
+	ash_list_push_back(&s->pages.queue, &page->queue);
+	start_loads(s);
 }
 
 void sds_pages_run(struct sds_store *s)
 {
-	struct sds_pages *p = &s->pages;
-
-	if (p->restored_count)
+	if (s->pages.restored_count)
 		sds_restored_write(s, s->closing || s->q_page.head);
-	while (p->free && !ash_list_empty(&p->queue)) {
-		struct sds_page *page =
-			ash_container_of(ash_list_pop(&p->queue), struct sds_page, queue);
-		struct sds_pbuf *b = p->free;
-
-		p->free = b->next;
-		start(s, page, b);
-	}
+	start_loads(s);
+	sds_spans_run(s);
 }

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 /*
- * Background write-back of checksums.
+ * Background write-back of checksums, and checkpoints.
  *
  * A crash invalidates the checksums of every chunk in the activity log. Idle chunks therefore leave
  * the log long before it is full, which makes their checksums durable and trusted. An eviction
  * costs a page write and a journal record, and the next write to the chunk waits for another
- * record, so a device that is being written evicts only one small batch per second. One that is
- * only read, as by a scrub, evicts a full batch per second.
+ * record, so a device that is being written evicts only one small batch per second, and
+ * chunks that have expired. One that is no longer written empties its log.
  */
 #include "sds/core/store/store_int.h"
 
@@ -15,6 +15,39 @@
 #define QUIET_BATCH 64u
 #define BUSY_BATCH 4u
 #define BUSY_OPS_PER_EVICTION 256u /* a fast device can afford a larger batch */
+#define SSD_EXPIRY_NS 120000000000ull
+#define HDD_EXPIRY_NS 1200000000000ull
+#define QUIET_CHECKPOINT_NS 2000000000ull
+#define BUSY_CHECKPOINT_NS 300000000000ull
+
+static void evict(struct sds_store *s, uint64_t now, uint64_t batch)
+{
+	uint64_t expiry = s->disk->rotational ? HDD_EXPIRY_NS : SSD_EXPIRY_NS;
+
+	s->al.draining = now >= s->al.changed_ns + SDS_IDLE_NS;
+	s->al.expired_ns = now > expiry ? now - expiry : 0;
+	if (!s->al.regions)
+		return;
+	if (!s->al.draining && !s->al.swept)
+		sds_al_evict_idle(s, batch);
+	s->al.swept = false;
+	sds_kick(s);
+}
+
+/* Cleared marks come back after a crash until the tail has passed the records that set them. */
+static void checkpoint(struct sds_store *s, uint64_t now)
+{
+	struct sds_ckpt *ck = &s->ck;
+	bool quiet = s->al.free_count == s->al.capacity;
+
+	if (ck->target || !ck->settled_ns ||
+	    now < ck->settled_ns + (quiet ? QUIET_CHECKPOINT_NS : BUSY_CHECKPOINT_NS))
+		return;
+	ck->settled_ns = 0;
+	sds_ckpt_start(s, s->j.next_seq);
+	ck->keep_block = true;
+	sds_kick(s);
+}
 
 void sds_idle_run(struct sds_store *s)
 {
@@ -37,5 +70,6 @@ void sds_idle_run(struct sds_store *s)
 		sds_kick(s);
 	}
 	if (ASH_RULE(AL_IDLE))
-		sds_al_evict_idle(s, batch + ops / BUSY_OPS_PER_EVICTION);
+		evict(s, now, batch + ops / BUSY_OPS_PER_EVICTION);
+	checkpoint(s, now);
 }

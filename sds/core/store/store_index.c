@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 
+#include "common/base/bitmap.h"
 #include "sds/core/store/store_int.h"
 
 static uint64_t mix(uint64_t node, uint64_t chunk)
@@ -26,9 +27,11 @@ int sds_index_init(struct sds_store *s)
 	s->index = calloc(room, sizeof(*s->index));
 	s->free = malloc((size_t)s->extents * sizeof(*s->free));
 	s->resv = calloc(SDS_RESV_PLACES, sizeof(*s->resv));
-	if (!s->index || !s->free || !s->resv)
+	s->unsettled = calloc(ASH_BITMAP_WORDS(s->extents / SDS_ENTRIES_PER_BLOCK + 1), 8);
+	if (!s->index || !s->free || !s->resv || !s->unsettled)
 		return -ENOMEM;
 	s->index_mask = room - 1;
+	sds_space_cover(s, 0);
 	return 0;
 }
 
@@ -37,6 +40,7 @@ void sds_index_done(struct sds_store *s)
 	free(s->index);
 	free(s->free);
 	free(s->resv);
+	free(s->unsettled);
 	ash_htab_done(&s->nodes);
 }
 
@@ -144,9 +148,9 @@ static int one_more(const struct sds_store *s, bool all)
 {
 	uint64_t not_ours = (uint64_t)s->held + (all ? 0 : s->keep);
 
-	if (s->free_count > not_ours)
+	if (sds_space_free(s) > not_ours)
 		return 0;
-	return (uint64_t)s->free_count + s->pending_free > not_ours ? -EAGAIN : -ENOSPC;
+	return (uint64_t)sds_space_free(s) + s->pending_free > not_ours ? -EAGAIN : -ENOSPC;
 }
 
 int sds_store_reserve(struct sds_store *s, uint64_t node, uint64_t chunk, bool all)
@@ -251,12 +255,31 @@ int sds_space_check(const struct sds_store *s, const struct sds_store_op *op)
 	bool all = op->all || op->rebuild;
 	int err;
 
-	if (s->resv_count && s->free_count > 0 && resv_place(s, op->node, op->chunk)->held)
+	if (s->resv_count && sds_space_free(s) > 0 && resv_place(s, op->node, op->chunk)->held)
 		return 0;
 	err = one_more(s, all);
 	if (!err && s->q_space.head && !s->retrying && !all)
 		return -EAGAIN; /* after those who wait already */
 	return err == -EAGAIN && op->rebuild ? -ENOSPC : err;
+}
+
+void sds_space_cover(struct sds_store *s, uint32_t ext)
+{
+	uint32_t end = sds_min(ext - ext % SDS_GROW_EXTENTS + SDS_GROW_EXTENTS, s->extents);
+
+	for (; s->high < end; s->high++)
+		s->ext[s->high].slot = s->ext[s->high].page = SDS_NONE;
+}
+
+/* Extents are first allocated in ascending order: recovery relies on it to find the table's end. */
+static void refill_stack(struct sds_store *s)
+{
+	uint32_t first = s->high;
+
+	sds_space_cover(s, first);
+	for (uint32_t ext = s->high; ext > first; ext--)
+		s->free[s->free_count++] = ext - 1;
+	s->discard.done = s->free_count;
 }
 
 uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op)
@@ -265,12 +288,15 @@ uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op)
 	struct sds_ext *ext;
 	uint32_t i;
 
+	if (!s->free_count)
+		refill_stack(s);
 	assert(s->free_count > 0);
 	if (r->count && r->held) {
 		r->held = false;
 		s->held--;
 	}
 	i = s->free[--s->free_count];
+	s->discard.done = sds_min(s->discard.done, s->free_count);
 	ext = &s->ext[i];
 	assert(ext->slot == SDS_NONE && ext->page == SDS_NONE);
 	assert(ext->io == 0 || !ASH_RULE(REUSE));

@@ -5,7 +5,8 @@
  *   store_io.c      disk operations, flushes, failure, the turn
  *   journal.c       the metadata journal: group commit, seals
  *   al.c            the activity log: which chunks are hot, eviction
- *   store_csum.c    cache of checksum pages
+ *   store_csum.c    cache of checksum pages; store_cache.c its memory; store_span.c batched I/O
+ *   store_discard.c passing freed extents down to the disk
  *   store_verify.c  restoring lost checksums; store_idle.c background write-back
  *   store_ckpt.c    extent table, moving the journal's tail
  *   store_index.c   (node, chunk) -> extent, free extents, reservations
@@ -30,18 +31,28 @@
 #include "sds/core/store/store_format.h"
 
 #define SDS_NONE UINT32_MAX
-#define SDS_JBUFS 8u		      /* journal blocks in memory */
-#define SDS_JFLY 4u		      /* of them in flight */
-#define SDS_PBUFS 64u		      /* checksum pages in flight */
-#define SDS_TBUFS 8u		      /* table blocks in flight */
+#define SDS_JBUFS 8u  /* journal blocks in memory */
+#define SDS_JFLY 4u   /* of them in flight */
+#define SDS_PBUFS 64u /* single checksum pages being read */
+#define SDS_SPANS 32u /* spans of checksum pages in flight */
+#define SDS_SPAN_PAGES 32u
+#define SDS_TSPAN_BLOCKS 64u	      /* table blocks per write */
+#define SDS_TBUFS 8u		      /* table writes in flight */
 #define SDS_SEAL_NS 1000000ull	      /* after the first unsealed write */
 #define SDS_SEAL_FLUSH_NS 10000000ull /* where a seal costs a flush */
 #define SDS_IDLE_NS 5000000000ull     /* unchanged for so long, a chunk leaves the activity log */
 #define SDS_CHANGED_LABEL_NS 1000000000ull /* between label writes while data changes */
 #define SDS_LABEL_NS 5000000000ull
-#define SDS_PULSE_NS 10000000000ull /* longest time without any operation on the disk */
-#define SDS_INDEX_SLICE 65536u	    /* extents indexed before others have their turn */
-#define SDS_PAGES_EXTRA 16384u	    /* most cached checksum pages beyond those of hot chunks */
+#define SDS_PULSE_NS 10000000000ull	/* longest time without any operation on the disk */
+#define SDS_INDEX_SLICE 65536u		/* extents indexed before others have their turn */
+#define SDS_PAGES_OWN 2048u		/* checksum pages outside the shared cache */
+#define SDS_GROW_EXTENTS 4096u		/* step of sds_store.high */
+#define SDS_TABLE_END_BYTES (16u << 20) /* so much of the table unused: the rest is too */
+
+static inline uint32_t sds_min(uint32_t a, uint32_t b)
+{
+	return a < b ? a : b;
+}
 
 /* A disk operation, on the list of those in flight. d.owner is the store. */
 struct sds_io {
@@ -64,9 +75,10 @@ struct sds_ext {
 	/* The store's mark when it was last changed; 0 = it has been found equal on every copy
 	 * since. What is in the activity log has another value until then. */
 	uint32_t changed;
-	uint16_t io;  /* operations in flight on data or checksum page */
-	bool freeing; /* free record appended, extent not yet reusable */
-	bool free_durable;
+	uint16_t io;	  /* operations in flight on data or checksum page */
+	bool freeing : 1; /* free record appended, extent not yet reusable */
+	bool free_durable : 1;
+	bool page_busy : 1; /* I/O to its checksum page is in flight */
 };
 
 /* ------------------------------------------------------------ journal */
@@ -94,6 +106,7 @@ struct sds_journal {
 	uint32_t used, records; /* of the block being built */
 	uint32_t room;		/* for records in a block; tests make it smaller */
 	uint32_t inflight;
+	uint32_t hold; /* disk completions to wait for before a partial block is written */
 	bool force;    /* write the block being built, empty or not */
 	uint64_t worn; /* never written: its place may be unreadable afterwards; 0 = none */
 	struct ash_timer seal_timer;
@@ -111,6 +124,8 @@ bool sds_journal_room(struct sds_store *s, enum sds_jclass cls, size_t bytes);
 /* Room was asked for before. Return: seq of the block the record is in. */
 uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, unsigned first,
 			   unsigned count, const uint32_t *crc, const struct sds_entry *before);
+/* The leave record of an entry that has not changed: the table needs no write. */
+uint64_t sds_journal_leave(struct sds_store *s, uint32_t ext);
 uint64_t sds_journal_hot(struct sds_store *s, uint32_t ext);
 /* Whether the record in block @seq is durable, and found by a replay. */
 static inline bool sds_journal_durable(const struct sds_journal *j, uint64_t seq)
@@ -156,6 +171,7 @@ struct sds_slot {
 	uint32_t ext;
 	uint16_t inflight;
 	uint8_t state;
+	bool streaming; /* allocated in this stay and not overwritten since */
 	uint64_t open_seq, age_seq, stamp_seq, fw_no, flush_ticket;
 	uint64_t older_no;
 	uint64_t changed_ns;
@@ -168,7 +184,16 @@ struct sds_al {
 	struct sds_slot *slots;
 	uint32_t capacity, free_count, evicting;
 	uint32_t *free;
-	struct ash_list lru, leaving, age;
+	struct ash_list lru, age;
+	struct ash_list leaving; /* in SDS_SLOT_FLUSH or SDS_SLOT_READY */
+	uint64_t *hot;		 /* bitmap of the extents in SDS_SLOT_HOT */
+	uint32_t regions;	 /* its nonzero words */
+	uint32_t streaming;	 /* slots with that flag */
+	uint32_t cursor;	 /* extent at which the eviction sweep continues */
+	uint64_t changed_ns;	 /* of the newest change */
+	uint64_t expired_ns;	 /* chunks last changed before this time leave */
+	bool draining;		 /* the device is idle: all chunks leave */
+	bool swept;		 /* since the last background pass */
 };
 
 int sds_al_init(struct sds_store *s);
@@ -179,6 +204,7 @@ struct sds_slot *sds_al_get(struct sds_store *s, uint32_t ext, bool *ret_open);
 bool sds_al_can_get(struct sds_store *s, uint32_t ext);
 /* A record that shows the slot open was appended to block @seq. */
 void sds_al_recorded(struct sds_store *s, struct sds_slot *slot, uint64_t seq, bool open);
+void sds_al_set_streaming(struct sds_store *s, struct sds_slot *slot, bool streaming);
 void sds_al_unpin(struct sds_store *s, struct sds_slot *slot);
 void sds_al_drop(struct sds_store *s, uint32_t ext); /* the chunk was freed */
 /* The first-write number that must be sealed before these blocks are overwritten, or 0. */
@@ -202,11 +228,15 @@ enum sds_page_state {
 struct sds_page {
 	uint32_t ext;
 	uint8_t state;
-	bool dirty, writing, want_write, want_load;
+	bool dirty, writing;
+	bool single; /* after an I/O error: not merged with its neighbours */
 	uint32_t pins;
-	struct ash_list lru;	      /* unpinned and clean ones, oldest first */
-	struct ash_list queue;	      /* waits for a buffer */
-	struct sds_store_op *readers; /* wait for the load */
+	uint32_t index;			  /* as in sds_ext.page */
+	const struct sds_store *borrower; /* of a page of the shared cache */
+	struct ash_list lru;		  /* unpinned and clean ones, oldest first */
+	struct ash_list queue;		  /* waits to be read; pinned */
+	struct ash_list write_queue;	  /* waits to be written; pinned */
+	struct sds_store_op *readers;	  /* wait for the load */
 	uint64_t known[SDS_BITMAP_WORDS], have[SDS_BITMAP_WORDS];
 	uint64_t provisional[SDS_BITMAP_WORDS]; /* not known: crc[] was taken from the data */
 	struct ash_list restored;
@@ -216,14 +246,34 @@ struct sds_page {
 struct sds_pbuf {
 	struct sds_io io;
 	uint8_t *buf;
-	uint32_t page, ext;
+	struct sds_page *page;
+	uint32_t ext;
 	struct sds_pbuf *next;
 };
 
-struct sds_pages {
+struct sds_span {
+	struct sds_io io;
+	uint8_t *buf;
+	uint32_t first, count;		       /* extents */
+	struct sds_page *page[SDS_SPAN_PAGES]; /* pinned; NULL in a gap */
+	struct sds_span *next;
+};
+
+struct sds_cache {
 	struct sds_page *pages;
+	uint32_t count, used, lent, refs;
+	uint64_t demand; /* sum over its stores */
+	struct ash_list returned;
+};
+
+struct sds_pages {
+	struct sds_page *pages; /* the store's own */
 	uint32_t count, used;
-	struct ash_list lru, queue;
+	struct sds_cache *cache; /* may be NULL */
+	uint32_t borrowed, quota, demand;
+	struct sds_span spans[SDS_SPANS];
+	struct sds_span *free_span;
+	struct ash_list lru, queue, write_queue;
 	struct ash_list restored; /* with restored checksums to write back; pinned */
 	uint32_t restored_count;
 	bool unflushed; /* a page of a chunk outside the activity log was written */
@@ -247,6 +297,19 @@ void sds_page_set(struct sds_page *page, unsigned block, uint32_t crc);
 void sds_page_write(struct sds_store *s, struct sds_page *page);
 void sds_page_drop(struct sds_store *s, uint32_t ext);
 void sds_pages_run(struct sds_store *s);
+/* Merges the page as it was read from the disk, and resumes its readers. */
+void sds_page_loaded(struct sds_store *s, struct sds_page *page, const uint8_t *block, int result);
+void sds_page_encode(const struct sds_store *s, const struct sds_page *page, uint8_t *block);
+/* Return: @wanted is being loaded, along with its neighbours. */
+bool sds_span_read_ahead(struct sds_store *s, const struct sds_page *wanted);
+void sds_spans_run(struct sds_store *s);
+/* Pages that the store may hold, and how many it can take without displacing one. */
+uint32_t sds_cache_size(const struct sds_store *s);
+uint32_t sds_cache_unused(const struct sds_store *s);
+struct sds_page *sds_cache_take(struct sds_store *s); /* an unused page, or NULL */
+/* Updates the store's quota and returns clean pages beyond it. */
+void sds_cache_balance(struct sds_store *s);
+void sds_cache_leave(struct sds_store *s);
 /* A block without a known checksum was read as @crc. Return: the stale page verifies it. */
 bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc);
 /* Writes pages with restored checksums: @all, or those over the limit. */
@@ -256,7 +319,6 @@ void sds_restored_write(struct sds_store *s, bool all);
 
 struct sds_tblock {
 	uint64_t dirty_from; /* journal block of the oldest change not in the table; 0 = clean */
-	uint32_t next;	     /* by dirty_from */
 	bool writing;
 	bool worn; /* the disk did not take it: its entries are in the journal */
 };
@@ -265,13 +327,17 @@ struct sds_tbuf {
 	struct sds_io io;
 	struct sds_jwait wait;
 	uint8_t *buf;
-	uint32_t block, recorded; /* after it was refused: so many of its entries */
+	uint32_t first, end; /* the table blocks in @buf */
+	uint32_t block;	     /* the first that is not written yet */
+	bool singly;	     /* after an error */
+	uint32_t recorded;   /* after it was refused: so many of its entries */
 	struct sds_tbuf *next;
 };
 
 struct sds_ckpt {
 	struct sds_tblock *blocks;
-	uint32_t first_dirty, last_dirty, dirty; /* how many */
+	uint32_t dirty;	 /* how many */
+	uint32_t cursor; /* the running checkpoint has passed the blocks before it */
 	struct sds_tbuf bufs[SDS_TBUFS];
 	struct sds_tbuf *free, *refused;
 	uint32_t writing, worn;
@@ -279,6 +345,8 @@ struct sds_ckpt {
 	uint64_t carry_seq; /* every hot chunk has a record from the target to here; 0 = not yet */
 	uint64_t flush_ticket;
 	bool flushing, moved;
+	bool keep_block;     /* the target block must be durable before it becomes the tail */
+	uint64_t settled_ns; /* since when a crash may bring cleared marks back; 0 = none */
 };
 
 int sds_ckpt_init(struct sds_store *s);
@@ -288,6 +356,8 @@ void sds_table_dirty(struct sds_store *s, uint32_t ext);
 uint32_t sds_worn_max(const struct sds_store *s);
 /* The disk does not take the block. Return: there are not too many of them. */
 bool sds_table_worn(struct sds_store *s, uint32_t block);
+/* No checkpoint may be running. */
+void sds_ckpt_start(struct sds_store *s, uint64_t target);
 void sds_ckpt_run(struct sds_store *s);
 
 /* ------------------------------------------------------------ index, space */
@@ -311,6 +381,17 @@ static inline uint64_t sds_use_end(uint64_t use)
 	return use >> 32;
 }
 
+struct sds_discard {
+	struct sds_io io;
+	uint32_t done; /* entries at the bottom of the free stack, including those in flight */
+	uint32_t requests_left, extents_left; /* in this period */
+	uint64_t next_ns, ops;
+	bool inflight;
+};
+
+void sds_discard_run(struct sds_store *s);
+/* Raises s->high above @ext. */
+void sds_space_cover(struct sds_store *s, uint32_t ext);
 int sds_index_init(struct sds_store *s);
 void sds_index_done(struct sds_store *s);
 uint32_t sds_index_find(const struct sds_store *s, uint64_t node, uint64_t chunk);
@@ -468,6 +549,10 @@ struct sds_store {
 	struct sds_label_full label;
 	struct sds_ext *ext;
 	uint32_t extents;
+	/* Extents from here on were never allocated. They are free, but not on the stack, and their
+	 * memory is untouched. */
+	uint32_t high;
+	uint64_t *unsettled; /* bitmap of table blocks that may hold an unsettled chunk */
 	uint32_t *free;
 	uint32_t free_count, held, used, pending_free, retired;
 	uint32_t keep; /* free extents that are not for everybody */
@@ -481,6 +566,7 @@ struct sds_store {
 	struct sds_al al;
 	struct sds_pages pages;
 	struct sds_ckpt ck;
+	struct sds_discard discard;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */
 	uint64_t idle_writes;
 
@@ -495,7 +581,7 @@ struct sds_store {
 	struct ash_list inflight; /* disk operations, oldest first */
 	uint64_t io_ns;		  /* when the newest began */
 	uint32_t inflight_count, ops;
-	struct sds_queue q_journal[2], q_al, q_page, q_space, q_seal, q_flush, q_done;
+	struct sds_queue q_journal[2], q_al, q_page, q_space, q_seal, q_flush, q_discard, q_done;
 	bool wake_journal, wake_al, wake_page, wake_space, wake_seal, wake_flush;
 	bool retrying;
 	struct sds_job *jobs, **jobs_end;
@@ -530,6 +616,22 @@ static inline void sds_ext_unpin(struct sds_store *s, uint32_t ext)
 	assert(s->ext[ext].io > 0);
 	if (--s->ext[ext].io == 0 && s->ext[ext].freeing)
 		sds_space_release(s, ext);
+}
+
+static inline uint32_t sds_space_free(const struct sds_store *s)
+{
+	return s->free_count + (s->extents - s->high);
+}
+
+/* The cached page of an extent, or NULL. */
+static inline struct sds_page *sds_page_of(const struct sds_store *s, uint32_t ext)
+{
+	const struct sds_pages *p = &s->pages;
+	uint32_t i = s->ext[ext].page;
+
+	if (i == SDS_NONE)
+		return NULL;
+	return i < p->count ? &p->pages[i] : &p->cache->pages[i - p->count];
 }
 
 /* store_io.c */

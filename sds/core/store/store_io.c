@@ -56,6 +56,7 @@ bool sds_io_end(struct sds_store *s, struct sds_io *io)
 
 	ash_list_remove(&io->link);
 	s->inflight_count--;
+	s->j.hold -= s->j.hold > 0;
 	s->unflushed |= d->kind == ASH_DISK_WRITE && !d->fua;
 	if (d->kind == ASH_DISK_READ || d->kind == ASH_DISK_WRITE)
 		sds_health_io(&s->health, d->bytes,
@@ -188,7 +189,7 @@ static void tell_events(struct sds_store *s)
 		if (s->events.failed)
 			s->events.failed(s->events.owner, s->failed);
 	}
-	if (!s->dead && s->space_asked && s->free_count > s->held + s->keep) {
+	if (!s->dead && s->space_asked && sds_space_free(s) > s->held + s->keep) {
 		s->space_asked = false;
 		if (s->events.space)
 			s->events.space(s->events.owner);

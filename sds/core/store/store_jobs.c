@@ -2,13 +2,13 @@
 /* Work over many chunks: stamps, dropping a node, settling; and lists and counters for others. */
 #include <stdlib.h>
 
+#include "common/base/bitmap.h"
 #include "common/base/clean.h"
 #include "sds/core/store/store_int.h"
 
 #define DROPS_MAX 32u
 #define ENTRIES_PER_TURN 4096u
 #define SCAN_LOOKS 4096u
-#define BEHIND_BLOCKS 1024u
 
 static void job_durable(struct sds_store *s, struct sds_jwait *wait)
 {
@@ -51,8 +51,8 @@ void sds_store_drop_node(struct sds_store *s, uint64_t node, void (*done)(void *
 
 	job->drop = true;
 	job->node = node;
-	job->by_chunk = sds_store_chunks_end(s, node) <= s->extents;
-	job->end = job->by_chunk ? sds_store_chunks_end(s, node) : s->extents;
+	job->by_chunk = sds_store_chunks_end(s, node) <= s->high;
+	job->end = job->by_chunk ? sds_store_chunks_end(s, node) : s->high;
 }
 
 /* Returns whether the job has made all its records. */
@@ -192,6 +192,8 @@ void sds_store_settle(struct sds_store *s, uint64_t node, uint64_t chunk)
 	s->ext[i].e.flags &= ~SDS_EXT_UNSETTLED;
 	s->stats.unsettled--;
 	sds_table_dirty(s, i);
+	if (!s->ck.settled_ns)
+		s->ck.settled_ns = s->port->turn_ns;
 }
 
 void sds_store_mark(struct sds_store *s, uint32_t mark)
@@ -213,11 +215,6 @@ bool sds_store_equal(struct sds_store *s, uint64_t node, uint64_t chunk, uint32_
 	return true;
 }
 
-bool sds_store_behind(const struct sds_store *s)
-{
-	return s->ck.dirty >= BEHIND_BLOCKS;
-}
-
 /* ------------------------------------------------------------ lists and counters */
 
 static void info_of(const struct sds_ext *ext, struct sds_chunk_info *info)
@@ -234,13 +231,13 @@ static void info_of(const struct sds_ext *ext, struct sds_chunk_info *info)
 unsigned sds_store_scan(const struct sds_store *s, uint64_t cursor, struct sds_chunk_info *out,
 			unsigned room, uint64_t *ret_cursor)
 {
-	uint64_t end = s->extents - cursor > SCAN_LOOKS ? cursor + SCAN_LOOKS : s->extents;
+	uint64_t end = cursor + SCAN_LOOKS < s->high ? cursor + SCAN_LOOKS : s->high;
 	unsigned n = 0;
 
 	for (; cursor < end && n < room; cursor++)
 		if (s->ext[cursor].e.flags & SDS_EXT_USED)
 			info_of(&s->ext[cursor], &out[n++]);
-	*ret_cursor = cursor < s->extents ? cursor : 0;
+	*ret_cursor = cursor < s->high ? cursor : 0;
 	return n;
 }
 
@@ -299,7 +296,7 @@ uint64_t sds_store_bad_blocks(const struct sds_store *s, uint64_t *cursor, unsig
 {
 	uint64_t n = 0;
 
-	for (; *cursor < s->extents && look; ++*cursor, look--) {
+	for (; *cursor < s->high && look; ++*cursor, look--) {
 		const struct sds_entry *e = &s->ext[*cursor].e;
 		uint64_t before = n;
 
@@ -308,7 +305,7 @@ uint64_t sds_store_bad_blocks(const struct sds_store *s, uint64_t *cursor, unsig
 		if (n > before && found)
 			found(arg, e->node, e->chunk);
 	}
-	if (*cursor == s->extents)
+	if (*cursor >= s->high)
 		*cursor = 0;
 	return n;
 }
@@ -338,7 +335,7 @@ void sds_store_note_scrub(struct sds_store *s, const struct sds_scrub_pos *pos, 
 bool sds_store_next(const struct sds_store *s, uint64_t *cursor, unsigned *look,
 		    struct sds_chunk_info *ret_info)
 {
-	for (; *cursor < s->extents; ++*cursor, --*look) {
+	for (; *cursor < s->high; ++*cursor, --*look) {
 		if (!*look)
 			return false;
 		if (!(s->ext[*cursor].e.flags & SDS_EXT_USED))
@@ -346,6 +343,36 @@ bool sds_store_next(const struct sds_store *s, uint64_t *cursor, unsigned *look,
 		info_of(&s->ext[(*cursor)++], ret_info);
 		--*look;
 		return true;
+	}
+	*cursor = 0;
+	return false;
+}
+
+static bool is_unsettled(const struct sds_store *s, uint64_t ext, struct sds_chunk_info *info)
+{
+	info_of(&s->ext[ext], info);
+	return (s->ext[ext].e.flags & SDS_EXT_USED) && info->unsettled;
+}
+
+bool sds_store_next_unsettled(struct sds_store *s, uint64_t *cursor, unsigned *look,
+			      struct sds_chunk_info *ret_info)
+{
+	while (*cursor < s->high) {
+		uint32_t block = (uint32_t)(*cursor / SDS_ENTRIES_PER_BLOCK);
+		uint32_t end = sds_min((block + 1) * SDS_ENTRIES_PER_BLOCK, s->high);
+		bool whole = *cursor % SDS_ENTRIES_PER_BLOCK == 0;
+
+		if (!*look)
+			return false;
+		--*look;
+		while (*cursor < end && ash_bit_get(s->unsettled, block)) {
+			if (is_unsettled(s, (*cursor)++, ret_info))
+				return true;
+			*look -= *look > 0;
+		}
+		if (whole)
+			ash_bit_clear(s->unsettled, block);
+		*cursor = end;
 	}
 	*cursor = 0;
 	return false;

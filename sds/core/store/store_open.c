@@ -106,6 +106,7 @@ struct formatter {
 	struct sds_label_full label;
 	uint8_t *buf;
 	unsigned step;
+	bool zero_failed;
 	uint64_t at;
 	int result;
 	void (*done)(void *arg, int result);
@@ -114,12 +115,26 @@ struct formatter {
 
 static void format_step(struct ash_disk_op *op, int result);
 
+static void format_zeroed(struct ash_disk_op *op, int result)
+{
+	struct formatter *f = ash_container_of(op, struct formatter, op);
+
+	f->zero_failed = result != 0;
+	f->step += !result;
+	format_step(op, 0);
+}
+
 static void format_table(struct formatter *f)
 {
 	const struct sds_geo *g = &f->label.geo;
 	uint64_t left = g->table_blocks * ASH_BLOCK_BYTES - f->at;
 	uint64_t bytes = left < ASH_CHUNK_BYTES ? left : ASH_CHUNK_BYTES;
 
+	if (f->at >= SDS_TABLE_END_BYTES && f->disk->discards && !f->zero_failed) {
+		simple_io(f->disk, &f->op, ASH_DISK_ZERO, g->table_offset + f->at, NULL, left,
+			  false, format_zeroed);
+		return;
+	}
 	memset(f->buf, 0, ASH_CHUNK_BYTES);
 	f->at += bytes;
 	if (bytes == left)
@@ -354,6 +369,8 @@ void sds_store_pulse(struct sds_store *s)
 {
 	if (s->failed || s->closing)
 		return;
+	sds_cache_balance(s);
+	sds_discard_run(s);
 	sds_idle_run(s);
 	if (s->port->turn_ns >= s->io_ns + SDS_PULSE_NS ||
 	    (s->changed && !s->label_step &&
@@ -434,9 +451,7 @@ static void close_table(struct sds_store *s)
 
 	if (ck->target || s->j.records || s->j.inflight || s->j.submit_seq != s->j.next_seq)
 		return;
-	ck->target = s->j.next_seq;
-	ck->moved = ck->flushing = false;
-	ck->carry_seq = 0;
+	sds_ckpt_start(s, s->j.next_seq);
 	s->close_step = CLOSE_MOVED;
 	s->again = true;
 }
@@ -454,7 +469,8 @@ void sds_close_run(struct sds_store *s)
 		break;
 	case CLOSE_COOL:
 		/* Restored checksums, too, must be written before the last flush. */
-		if (s->al.free_count == s->al.capacity && !s->inflight_count) {
+		if (s->al.free_count == s->al.capacity && !s->inflight_count &&
+		    ash_list_empty(&s->pages.write_queue)) {
 			s->close_step = CLOSE_TABLE;
 			s->again = true;
 		}

@@ -139,6 +139,8 @@ void sds_queues_run(struct sds_store *s)
 		retry(s, &s->q_al, false);
 	if (take(&s->wake_page, &s->q_page))
 		retry(s, &s->q_page, false);
+	if (s->q_discard.head && !s->discard.inflight)
+		retry(s, &s->q_discard, true);
 	if (take(&s->wake_space, &s->q_space))
 		retry(s, &s->q_space, true); /* some may take what others may not */
 	else if (s->q_space.head && !s->pending_free)
@@ -168,6 +170,7 @@ void sds_ops_fail(struct sds_store *s)
 	fail_queue(s, &s->q_al, -ENODEV);
 	fail_queue(s, &s->q_page, -ENODEV);
 	fail_queue(s, &s->q_space, -ENODEV);
+	fail_queue(s, &s->q_discard, -ENODEV);
 	fail_queue(s, &s->q_seal, -ENODEV);
 	fail_queue(s, &s->q_flush, -EIO);
 	while (!ash_list_empty(&s->j.waits)) {

@@ -94,7 +94,6 @@ static int set_up(struct sds_store *s)
 	if (!s->ext || !s->j.fw_end || !r->ring || !r->pend || !r->hot || !r->damaged || !r->lost ||
 	    !r->changed)
 		return -ENOMEM;
-	r->left = s->extents;
 	for (unsigned i = 0; i < SDS_JBUFS; i++) {
 		s->j.b[i].buf = sds_aligned(ASH_BLOCK_BYTES);
 		if (!s->j.b[i].buf)
@@ -207,6 +206,7 @@ struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
  * disk did not take the block. */
 static void table_done(struct ash_disk_op *d, int result)
 {
+	static const uint8_t unused[SDS_ENTRY_BYTES];
 	struct sds_store *s = ended(d);
 	struct sds_recovery *r;
 	uint64_t ext;
@@ -230,7 +230,9 @@ static void table_done(struct ash_disk_op *d, int result)
 	}
 	ext = r->at / SDS_ENTRY_BYTES;
 	for (uint64_t i = 0; i < r->bytes && ext < s->extents; i += SDS_ENTRY_BYTES, ext++) {
-		s->ext[ext].slot = s->ext[ext].page = SDS_NONE;
+		if (!result && !memcmp(r->buf + i, unused, sizeof(unused)))
+			continue;
+		sds_space_cover(s, (uint32_t)ext);
 		if (result || sds_entry_decode(r->buf + i, &s->ext[ext].e))
 			ash_bit_set(r->damaged, ext);
 	}
@@ -243,6 +245,10 @@ static uint64_t piece(const struct sds_recovery *r, uint64_t end)
 	return end - r->at < ASH_CHUNK_BYTES ? end - r->at : ASH_CHUNK_BYTES;
 }
 
+/*
+ * Extents are first allocated in ascending order, and a written entry is never all zeros again. So
+ * whatever follows a long run of zeros was allocated after the journal's tail, and is replayed.
+ */
 static void read_table(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
@@ -250,7 +256,7 @@ static void read_table(struct sds_store *s)
 	r->bytes = piece(r, s->label.geo.table_blocks * ASH_BLOCK_BYTES);
 	if (r->at < r->singly)
 		r->bytes = ASH_BLOCK_BYTES;
-	if (r->bytes) {
+	if (r->bytes && r->at < (uint64_t)s->high * SDS_ENTRY_BYTES + SDS_TABLE_END_BYTES) {
 		submit(s, ASH_DISK_READ, s->label.geo.table_offset + r->at, r->buf, r->bytes,
 		       table_done);
 		return;
@@ -305,6 +311,7 @@ static void read_ring(struct sds_store *s)
 		finish(s, err);
 		return;
 	}
+	r->left = s->high;
 	memset(r->buf, 0, ASH_BLOCK_BYTES);
 	r->at = 0;
 	mend_ring(s);

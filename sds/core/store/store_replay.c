@@ -145,6 +145,7 @@ static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_j
 {
 	if (rec->ext >= s->extents)
 		return -EBADMSG;
+	sds_space_cover(s, rec->ext);
 	if (rec->type == SDS_JREC_HOT) {
 		ash_bit_set(r->hot, rec->ext);
 		return 0;
@@ -229,6 +230,8 @@ static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 		sds_node_took(s, e->node);
 		if (e->flags & SDS_EXT_UNSETTLED)
 			s->stats.unsettled++;
+		if (e->flags & (SDS_EXT_UNSETTLED | SDS_EXT_RETIRED))
+			ash_bit_set(s->unsettled, i / SDS_ENTRIES_PER_BLOCK);
 		if (e->stamp > s->stats.newest_stamp)
 			s->stats.newest_stamp = e->stamp;
 		if (!sds_index_add(s, i))

@@ -49,7 +49,7 @@ void sds_store_confirm(struct sds_store *s, uint64_t node, uint64_t chunk, unsig
 
 	if (ext == SDS_NONE || s->ext[ext].page == SDS_NONE || s->failed)
 		return;
-	page = &s->pages.pages[s->ext[ext].page];
+	page = sds_page_of(s, ext);
 	for (unsigned block = first; block < first + count; block++)
 		if (ash_bit_get(page->provisional, block))
 			trust(s, page, block);

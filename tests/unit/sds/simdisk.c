@@ -246,6 +246,16 @@ static void do_write(struct simdisk *d, const struct ash_disk_op *op, bool torn)
 		}
 }
 
+/* Durable at once, which is the worst case for a discard that comes too early. */
+static void do_punch(struct simdisk *d, const struct ash_disk_op *op)
+{
+	static const uint8_t zeros[PAGE];
+
+	for (uint64_t i = op->offset / PAGE; i < (op->offset + op->bytes) / PAGE; i++)
+		if (d->pages[i].cur)
+			page_write(d, i, zeros, true);
+}
+
 static void complete_one(struct simdisk *d, unsigned i)
 {
 	struct flight f;
@@ -271,6 +281,8 @@ static void complete_one(struct simdisk *d, unsigned i)
 	} else if (op->kind == ASH_DISK_FLUSH && result == 0) {
 		flush_done(d, f.flush_mark);
 		d->n.flushes++;
+	} else if (op->kind >= ASH_DISK_PUNCH && result == 0) {
+		do_punch(d, op);
 	}
 	op->done(op, result);
 	if (d->close_done && !d->inflight && !d->close_task.fn)
@@ -283,7 +295,8 @@ static void check_overlap(const struct simdisk *d, const struct ash_disk_op *op)
 	for (unsigned i = 0; i < d->inflight; i++) {
 		const struct ash_disk_op *o = d->flight[i].op;
 
-		assert(!ASH_RULE(REUSE) || o->kind > ASH_DISK_WRITE || op->kind > ASH_DISK_WRITE ||
+		assert(!ASH_RULE(REUSE) || o->kind == ASH_DISK_FLUSH ||
+		       op->kind == ASH_DISK_FLUSH ||
 		       (o->kind == ASH_DISK_READ && op->kind == ASH_DISK_READ) ||
 		       o->offset + o->bytes <= op->offset || op->offset + op->bytes <= o->offset);
 	}

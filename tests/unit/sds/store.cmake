@@ -11,6 +11,12 @@ ashlar_unit_test(test_sds_store_verify SOURCES store_verify_test.c LIBS ashlar_s
 ashlar_unit_test(test_sds_store_worn SOURCES store_worn_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store SOURCES store_test.c LIBS ashlar_sds_simdisk)
 
+# Devices of real size, on a timing model that stores metadata only.
+ashlar_library(ashlar_sds_diskmodel diskmodel.c diskmodel_load.c)
+target_link_libraries(ashlar_sds_diskmodel PUBLIC ashlar_sds_simdisk m)
+ashlar_unit_test(test_sds_store_scale SOURCES store_scale_test.c LIBS ashlar_sds_diskmodel)
+ashlar_unit_test(test_sds_store_span SOURCES store_span_test.c LIBS ashlar_sds_simdisk)
+
 # Crash points: 10 000 here, as many as wanted by hand (--points).
 ashlar_program(ashlar-crashtest store_crash.c store_crash_check.c store_crash_work.c store_model.c)
 target_link_libraries(ashlar-crashtest PRIVATE ashlar_sds_simdisk)

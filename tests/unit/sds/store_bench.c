@@ -105,8 +105,12 @@ static void all_loads(struct filedisk *b, unsigned depth, double seconds)
 {
 	struct slot *slots = ash_xcalloc(depth, sizeof(*slots));
 	uint64_t blocks, chunks = b->store->extents - 8;
+	struct sds_cache *cache = sds_cache_new(1u << 30);
 	struct load l;
 
+	assert(cache);
+	sds_store_use_cache(b->store, cache);
+	sds_cache_put(cache);
 	for (unsigned i = 0; i < depth; i++) {
 		slots[i].data = sds_aligned(ASH_CHUNK_BYTES);
 		memset(slots[i].data, (int)i, ASH_CHUNK_BYTES);

@@ -58,6 +58,18 @@ static void scatter(struct crash *t)
 	}
 }
 
+/* Fewer pages than chunks, some of them borrowed: write-back has to read, and reads read ahead. */
+static void shrink_cache(struct crash *t)
+{
+	uint64_t pages = below(t, 2) ? below(t, 8) : EXTENTS_MANY;
+	struct sds_cache *cache = sds_cache_new(pages * sizeof(struct sds_page));
+
+	assert(cache);
+	t->r.store->pages.count = 3;
+	sds_store_use_cache(t->r.store, cache);
+	sds_cache_put(cache);
+}
+
 static void open_noted(void *arg, int result, struct sds_store *store)
 {
 	struct rig *r = arg;
@@ -108,6 +120,8 @@ static bool reopen(struct crash *t)
 	t->n->carried += r->store->ck.worn != 0;
 	if (t->small_blocks) /* so that several are in flight at once */
 		r->store->j.room = 600;
+	if (t->small_cache)
+		shrink_cache(t);
 	scatter(t);
 	return true;
 }
@@ -235,6 +249,9 @@ static bool run_seed(uint64_t seed, unsigned points, struct counts *n, bool verb
 	t->n = n;
 	rig_init(&t->r, seed, DISK_BYTES, seed & 1);
 	t->m.write_back = seed & 1;
+	t->small_cache = seed % 11 < 5;
+	simdisk_handle(t->r.disk)->rotational = seed % 13 < 4;
+	simdisk_handle(t->r.disk)->discards = seed % 13 > 5;
 	t->small_blocks = seed % 7 < 3;
 	for (unsigned i = 0; i < INFLIGHT; i++) {
 		t->f[i].data = sds_aligned(32 * ASH_BLOCK_BYTES);

@@ -50,7 +50,7 @@ struct crash {
 	bool worn_blind; /* nor can it be read */
 	uint64_t blind;	 /* not readable while the store was opened; 0 = all is */
 	unsigned weight_write, weight_clear; /* of this cycle */
-	bool stamping, small_blocks;
+	bool stamping, small_blocks, small_cache;
 	struct sds_chunk_info stamp_list[4];
 	unsigned stamp_count;
 	uint64_t stamp_gen, stamp_birth[4];

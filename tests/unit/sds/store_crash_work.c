@@ -450,6 +450,14 @@ void crash_plan_open_fault(struct crash *t)
 	}
 }
 
+/* Idle write-back, checkpoints and discards start in the midst of the load. */
+static void pass_time(struct crash *t)
+{
+	t->r.w.now_ns += (below(t, 3) ? 6 : 700) * 1000000000ull;
+	t->r.w.port.turn_ns = t->r.w.now_ns;
+	sds_store_pulse(t->r.store);
+}
+
 void crash_workload_step(struct crash *t)
 {
 	uint64_t v = below(t, 400);
@@ -473,5 +481,7 @@ void crash_workload_step(struct crash *t)
 		equal_one(t);
 	else if (v < 274)
 		t->first_place = (unsigned)below(t, MODEL_PLACES);
+	else if (v < 277)
+		pass_time(t);
 	simworld_step(&t->r.w);
 }

@@ -53,16 +53,12 @@ static void changed_table_blocks_are_written_together(void **state)
 }
 
 /* Blocks are counted from their first change until they are written. */
-static void a_table_with_much_to_write_is_behind(void **state)
+static void dirty_table_blocks_are_counted(void **state)
 {
 	struct rig r;
 
 	begin_many(&r);
 	assert_int_not_equal(r.store->ck.dirty, 0);
-	assert_false(sds_store_behind(r.store));
-	r.store->ck.dirty += 2000;
-	assert_true(sds_store_behind(r.store));
-	r.store->ck.dirty -= 2000;
 	for (unsigned i = 0; i < 600; i++) /* several checkpoints */
 		assert_int_equal(put(&r, i % CHUNKS, i / CHUNKS + 1, 1, 1), 0);
 	assert_in_range(r.store->ck.dirty, 0, 3);
@@ -137,7 +133,7 @@ int main(void)
 		cmocka_unit_test(a_disk_that_others_format_meanwhile),
 		cmocka_unit_test(a_large_device_is_indexed_in_slices),
 		cmocka_unit_test(changed_table_blocks_are_written_together),
-		cmocka_unit_test(a_table_with_much_to_write_is_behind),
+		cmocka_unit_test(dirty_table_blocks_are_counted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,8 +21,8 @@ struct sds_store *table_new(uint32_t extents)
 	s->jobs_end = &s->jobs;
 	s->in_turn = true; /* of those who use it: nothing is posted */
 	s->closing = true; /* there is no label to be written */
+	sds_space_cover(s, extents - 1);
 	while (s->free_count < extents) {
-		s->ext[s->free_count].slot = s->ext[s->free_count].page = SDS_NONE;
 		s->free[s->free_count] = s->free_count;
 		s->free_count++;
 	}

@@ -205,6 +205,22 @@ static void options_of_a_virtual_machine(void **state)
 	expect_usage(PARSE(&o, "--conf", (char *)conf), &o, "yes or no");
 }
 
+static void options_of_the_store(void **state)
+{
+	const char *conf = in_dir("store.conf");
+	struct sds_options o;
+
+	assert_int_equal(PARSE(&o, "--listen", "127.0.0.1").code, ASH_OK);
+	assert_true(o.cache_bytes > 0 && !o.no_discard);
+	sds_options_done(&o);
+	write_file(conf, "listen = 127.0.0.1\nchecksum-cache = 3MiB\nno-discard = yes\n");
+	assert_int_equal(PARSE(&o, "--conf", (char *)conf).code, ASH_OK);
+	assert_true(o.cache_bytes == 3 << 20 && o.no_discard);
+	sds_options_done(&o);
+	expect_usage(PARSE(&o, "--checksum-cache", "-1"), &o, "not a size");
+	expect_usage(PARSE(&o, "--checksum-cache", "9PiB"), &o, "memory limit");
+}
+
 static void options_any_address_with_another_to_tell(void **state)
 {
 	struct sds_options o;
@@ -685,6 +701,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(options_flags_win_over_the_file),
 		TEST(options_refuse_by_name),
+		TEST(options_of_the_store),
 		TEST(options_of_a_virtual_machine),
 		TEST(options_any_address_with_another_to_tell),
 		TEST(identity_stays),

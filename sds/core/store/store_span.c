@@ -1,0 +1,294 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Write-back and read-ahead of checksum pages, in spans of neighbouring pages.
+ *
+ * A span that has to be read before it is written may include gaps. The pages in a gap are written
+ * back as they were read, so a torn write cannot damage them. sds_ext.page_busy keeps other I/O off
+ * every page of a span, gaps included. After an error the pages are retried one by one.
+ */
+#include "sds/core/store/store_int.h"
+
+#define SSD_GAP_PAGES 3u /* more would trade requests for wear */
+
+static uint8_t *block_of(const struct sds_span *span, unsigned i)
+{
+	return span->buf + (size_t)i * ASH_BLOCK_BYTES;
+}
+
+static struct sds_span *span_take(struct sds_store *s, uint32_t first, uint32_t count)
+{
+	struct sds_span *span = s->pages.free_span;
+
+	s->pages.free_span = span->next;
+	span->first = first;
+	span->count = count;
+	for (unsigned i = 0; i < count; i++) {
+		span->page[i] = NULL;
+		s->ext[first + i].page_busy = true;
+	}
+	return span;
+}
+
+/* Takes over the caller's pin of @page. */
+static void span_add(struct sds_store *s, struct sds_span *span, struct sds_page *page)
+{
+	span->page[page->ext - span->first] = page;
+	s->ext[page->ext].io++;
+	if (page->state == SDS_PAGE_EMPTY)
+		page->state = SDS_PAGE_LOADING;
+}
+
+static void span_submit(struct sds_store *s, struct sds_span *span, unsigned kind,
+			void (*done)(struct ash_disk_op *op, int result))
+{
+	span->io.d.buf_index = -1;
+	sds_io_submit(s, &span->io, kind, sds_csum_offset(s, span->first), span->buf,
+		      (uint64_t)span->count * ASH_BLOCK_BYTES, false, done);
+}
+
+static void span_end(struct sds_store *s, struct sds_span *span)
+{
+	for (unsigned i = 0; i < span->count; i++) {
+		s->ext[span->first + i].page_busy = false;
+		if (!span->page[i])
+			continue;
+		sds_ext_unpin(s, span->first + i);
+		sds_page_unpin(s, span->page[i]);
+	}
+	span->next = s->pages.free_span;
+	s->pages.free_span = span;
+}
+
+/* Return: the read failed, and it is not known for which page. */
+static bool span_loaded(struct sds_store *s, struct sds_span *span, int result)
+{
+	bool retry = result && span->count > 1 && !s->failed;
+
+	s->stats.csum_page_reads++;
+	for (unsigned i = 0; i < span->count; i++) {
+		struct sds_page *page = span->page[i];
+
+		if (!page || page->state != SDS_PAGE_LOADING)
+			continue;
+		if (!retry || page->ext == SDS_NONE) {
+			sds_page_loaded(s, page, block_of(span, i), result);
+			continue;
+		}
+		page->state = SDS_PAGE_EMPTY;
+		page->single = true;
+		if (page->readers)
+			sds_page_load(s, page, NULL);
+	}
+	return retry;
+}
+
+/* ------------------------------------------------------------ read-ahead */
+
+static void read_ahead_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+	struct sds_span *span = ash_container_of(sds_io_of(d), struct sds_span, io);
+
+	if (sds_io_end(s, &span->io))
+		return;
+	span_loaded(s, span, result);
+	span_end(s, span);
+	sds_store_turn(s);
+}
+
+bool sds_span_read_ahead(struct sds_store *s, const struct sds_page *wanted)
+{
+	uint32_t first = wanted->ext - wanted->ext % SDS_SPAN_PAGES;
+	uint32_t count = sds_min(SDS_SPAN_PAGES, s->high - first);
+	struct sds_span *span;
+
+	/* It never displaces a page. A device that fits into its own pages warms up without it. */
+	if (wanted->single || !s->pages.free_span || s->pages.count >= s->extents ||
+	    sds_cache_unused(s) < count)
+		return false;
+	for (uint32_t ext = first; ext < first + count; ext++)
+		if (s->ext[ext].page_busy)
+			return false;
+	span = span_take(s, first, count);
+	for (uint32_t ext = first; ext < first + count; ext++) {
+		const struct sds_page *page = sds_page_of(s, ext);
+
+		if (page ? page->state == SDS_PAGE_EMPTY
+			 : (s->ext[ext].e.flags & SDS_EXT_USED) != 0)
+			span_add(s, span, sds_page_get(s, ext, false));
+	}
+	span_submit(s, span, ASH_DISK_READ, read_ahead_done);
+	return true;
+}
+
+/* ------------------------------------------------------------ write-back */
+
+void sds_page_write(struct sds_store *s, struct sds_page *page)
+{
+	if (page->writing || !ash_list_empty(&page->write_queue))
+		return; /* the completion checks whether the page is dirty again */
+	sds_page_get(s, page->ext, false);
+	ash_list_push_back(&s->pages.write_queue, &page->write_queue);
+	sds_kick(s);
+}
+
+static void retry_singly(struct sds_store *s, const struct sds_span *span)
+{
+	for (unsigned i = 0; i < span->count; i++) {
+		struct sds_page *page = span->page[i];
+
+		if (!page || page->ext == SDS_NONE)
+			continue;
+		page->writing = false;
+		page->dirty = page->single = true;
+		sds_page_write(s, page);
+	}
+}
+
+/* An unwritable page does not fail the replica: the chunk's leave record distrusts the page. */
+static void page_refused(struct sds_store *s, uint32_t ext, int result)
+{
+	s->ext[ext].e.distrust = s->label.label.incarnation + 1;
+	sds_table_dirty(s, ext);
+	if (result != -ENOSPC)
+		sds_ill(s, SDS_ILL_WRITE, ext, 0);
+}
+
+static bool is_hot(const struct sds_store *s, uint32_t ext)
+{
+	return s->ext[ext].slot != SDS_NONE && s->al.slots[s->ext[ext].slot].state <= SDS_SLOT_PAGE;
+}
+
+static void page_written(struct sds_store *s, struct sds_page *page, int result)
+{
+	page->writing = false;
+	page->single = result != 0;
+	if (result)
+		page_refused(s, page->ext, result);
+	sds_al_page_written(s, page->ext, page->dirty);
+	if (is_hot(s, page->ext))
+		return;
+	/* No eviction will flush this page, or write what was restored meanwhile. */
+	s->pages.unflushed = true;
+	if (page->dirty)
+		sds_page_write(s, page);
+}
+
+static void write_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+	struct sds_span *span = ash_container_of(sds_io_of(d), struct sds_span, io);
+
+	if (sds_io_end(s, &span->io))
+		return;
+	if (result == -ENODEV)
+		sds_fail(s, result, "checksum page");
+	if (result && span->count > 1) {
+		retry_singly(s, span);
+	} else {
+		for (unsigned i = 0; i < span->count && !s->failed; i++)
+			if (span->page[i] && span->page[i]->ext != SDS_NONE)
+				page_written(s, span->page[i], result);
+	}
+	span_end(s, span);
+	sds_store_turn(s);
+}
+
+static void write_start(struct sds_store *s, struct sds_span *span)
+{
+	bool any = false;
+
+	for (unsigned i = 0; i < span->count && !s->failed; i++) {
+		struct sds_page *page = span->page[i];
+
+		if (!page || page->ext == SDS_NONE)
+			continue;
+		sds_page_encode(s, page, block_of(span, i));
+		page->dirty = false;
+		any = true;
+	}
+	if (any)
+		span_submit(s, span, ASH_DISK_WRITE, write_done);
+	else
+		span_end(s, span);
+}
+
+static void read_for_write_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+	struct sds_span *span = ash_container_of(sds_io_of(d), struct sds_span, io);
+
+	if (sds_io_end(s, &span->io))
+		return;
+	if (span_loaded(s, span, result)) {
+		retry_singly(s, span);
+		span_end(s, span);
+	} else {
+		write_start(s, span);
+	}
+	sds_store_turn(s);
+}
+
+/* The extent's page if it waits to be written and no load is pending. */
+static struct sds_page *writable(const struct sds_store *s, uint32_t ext)
+{
+	struct sds_page *page = sds_page_of(s, ext);
+
+	if (!page || ash_list_empty(&page->write_queue) || page->state == SDS_PAGE_LOADING)
+		return NULL;
+	return page;
+}
+
+static uint32_t span_length(const struct sds_store *s, const struct sds_page *head, bool *ret_read)
+{
+	uint32_t most = head->single ? 1 : sds_min(SDS_SPAN_PAGES, s->high - head->ext);
+	uint32_t gap = s->disk->rotational ? SDS_SPAN_PAGES : SSD_GAP_PAGES, count = 1;
+	bool read = head->state == SDS_PAGE_EMPTY;
+
+	for (uint32_t i = 1; i < most && i - count <= (read ? gap : 0); i++) {
+		const struct sds_page *page = writable(s, head->ext + i);
+
+		if (s->ext[head->ext + i].page_busy || (page && page->single))
+			break;
+		if (!page)
+			continue;
+		read |= page->state == SDS_PAGE_EMPTY;
+		count = i + 1;
+	}
+	*ret_read = read;
+	return count;
+}
+
+static void write_back(struct sds_store *s, const struct sds_page *head)
+{
+	bool read;
+	struct sds_span *span = span_take(s, head->ext, span_length(s, head, &read));
+
+	for (unsigned i = 0; i < span->count; i++) {
+		struct sds_page *page = writable(s, span->first + i);
+
+		if (!page)
+			continue;
+		ash_list_remove(&page->write_queue);
+		page->writing = true;
+		span_add(s, span, page);
+	}
+	if (read)
+		span_submit(s, span, ASH_DISK_READ, read_for_write_done);
+	else
+		write_start(s, span);
+}
+
+void sds_spans_run(struct sds_store *s)
+{
+	struct sds_pages *p = &s->pages;
+
+	while (p->free_span && !ash_list_empty(&p->write_queue)) {
+		const struct sds_page *head =
+			ash_list_first(&p->write_queue, struct sds_page, write_queue);
+
+		if (s->ext[head->ext].page_busy || !writable(s, head->ext))
+			return; /* until that I/O completes */
+		write_back(s, head);
+	}
+}

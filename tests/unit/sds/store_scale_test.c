@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: MIT
+/* Costs on large devices, counted on the disk model. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/sds/diskmodel.h"
+
+#define GIB (1ull << 30)
+#define MIB (1ull << 20)
+
+static void open_with_pages(struct diskmodel *m, uint64_t pages)
+{
+	struct sds_cache *cache = sds_cache_new(pages * sizeof(struct sds_page));
+
+	diskmodel_open(m, cache);
+	sds_cache_put(cache);
+}
+
+static void write_in_order(struct diskmodel *m, uint64_t chunks)
+{
+	diskmodel_run(m, &(struct diskmodel_load){
+				 .ios = chunks, .depth = 32, .write_blocks = 1, .stride = 1});
+}
+
+static void run_random(struct diskmodel *m, uint64_t ios, unsigned read_percent)
+{
+	diskmodel_run(m, &(struct diskmodel_load){.ios = ios,
+						  .chunks = m->store->used,
+						  .depth = 32,
+						  .read_percent = read_percent,
+						  .read_blocks = 1,
+						  .write_blocks = 1});
+}
+
+static void open_cost_follows_allocation(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, 1024 * GIB, false, 0);
+	diskmodel_open(&m, NULL);
+	assert_in_range(m.counts.write_bytes, 0, 17 * MIB);
+	assert_in_range(m.counts.read_bytes, 0, 82 * MIB);
+	assert_int_equal(m.store->high, SDS_GROW_EXTENTS);
+	assert_int_equal(sds_space_free(m.store), m.geo.extents);
+	write_in_order(&m, 9000);
+	diskmodel_crash(&m); /* the table is still empty */
+	diskmodel_open(&m, NULL);
+	assert_int_equal(m.store->used, 9000);
+	assert_int_equal(sds_space_free(m.store), m.geo.extents - 9000);
+	diskmodel_done(&m);
+}
+
+static void every_extent_can_be_allocated(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, 9 * GIB, false, 0);
+	diskmodel_open(&m, NULL);
+	write_in_order(&m, m.geo.extents);
+	assert_int_equal(sds_store_reserve(m.store, 2, 0, true), -ENOSPC);
+	for (uint32_t chunk = 0; chunk < m.geo.extents; chunk++)
+		assert_int_equal(sds_index_find(m.store, 1, chunk), chunk);
+	diskmodel_done(&m);
+}
+
+static void freed_extents_are_discarded_and_do_not_end_the_table(void **state)
+{
+	const uint64_t freed = SDS_TABLE_END_BYTES / SDS_ENTRY_BYTES + 20000;
+	struct diskmodel m;
+
+	diskmodel_init(&m, 200 * GIB, false, freed + 5);
+	diskmodel_open(&m, NULL);
+	diskmodel_run(
+		&m,
+		&(struct diskmodel_load){
+			.ios = freed, .depth = 32, .write_blocks = 1, .stride = 1, .drop = true});
+	diskmodel_idle(&m, 10);
+	assert_in_range(m.counts.discard_bytes, 5 * GIB, 15 * GIB);
+	diskmodel_idle(&m, 200);
+	assert_int_equal(m.counts.discard_bytes, freed * MIB);
+	assert_in_range(m.counts.discards, 1, freed / 16);
+	diskmodel_close(&m);
+	diskmodel_open(&m, NULL);
+	assert_int_equal(m.store->used, 5);
+	diskmodel_done(&m);
+}
+
+static void a_cached_working_set_costs_one_request(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, 70 * GIB, false, UINT64_MAX);
+	open_with_pages(&m, m.geo.extents);
+	run_random(&m, 30000, 100);
+	assert_in_range(m.counts.requests, 30000, 33000);
+	write_in_order(&m, m.geo.extents);
+	run_random(&m, 30000, 0);
+	assert_in_range(m.counts.requests, 30000, 30300);
+	diskmodel_crash(&m);
+	diskmodel_open(&m, NULL);
+	assert_int_equal(m.store->stats.unsettled, m.geo.extents); /* more than SDS_AL_MAX */
+	diskmodel_done(&m);
+}
+
+static void a_small_cache_merges_write_back(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, 20 * GIB, false, UINT64_MAX);
+	diskmodel_open(&m, NULL);
+	run_random(&m, 20000, 0);
+	assert_in_range(m.counts.requests, 20000, 50000);
+	assert_int_not_equal(m.store->stats.unsettled, 0);
+	diskmodel_idle(&m, 60);
+	diskmodel_crash(&m);
+	diskmodel_open(&m, NULL);
+	assert_int_equal(m.store->stats.unsettled, 0);
+	diskmodel_done(&m);
+}
+
+static void marks_stay_without_a_peer_and_are_written_once(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, GIB, true, 500);
+	m.mirrored = false;
+	for (unsigned round = 0; round < 2; round++) {
+		diskmodel_open(&m, NULL);
+		assert_int_equal(m.store->stats.unsettled, round ? 500 : 0);
+		write_in_order(&m, 500);
+		diskmodel_idle(&m, 60);
+		diskmodel_close(&m);
+		assert_int_equal(m.counts.table_writes, round ? 0 : 1);
+	}
+	diskmodel_done(&m);
+}
+
+static void old_chunks_expire_while_writes_continue(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, 4 * GIB, false, 4000);
+	open_with_pages(&m, 4096);
+	write_in_order(&m, 4000);
+	for (unsigned second = 0; second < 125; second++) {
+		write_in_order(&m, 1);
+		diskmodel_idle(&m, 1);
+	}
+	assert_int_equal(m.store->al.capacity - m.store->al.free_count, 1);
+	diskmodel_done(&m);
+}
+
+static void devices_share_the_cache(void **state)
+{
+	struct sds_cache *cache = sds_cache_new(4000 * sizeof(struct sds_page));
+	struct diskmodel first, second;
+
+	diskmodel_init(&first, 8 * GIB, false, UINT64_MAX);
+	diskmodel_init(&second, 8 * GIB, false, UINT64_MAX);
+	diskmodel_open(&first, cache);
+	write_in_order(&first, 8000);
+	assert_int_equal(first.store->pages.borrowed, 4000);
+	diskmodel_open(&second, cache);
+	write_in_order(&second, 8000); /* with its own pages only */
+	diskmodel_idle(&first, 10);
+	run_random(&second, 8000, 50);
+	assert_int_equal(first.store->pages.borrowed, 2000);
+	assert_int_equal(second.store->pages.borrowed, 2000);
+	diskmodel_done(&first);
+	assert_int_equal(cache->lent, 2000);
+	sds_cache_put(cache);
+	diskmodel_done(&second);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(open_cost_follows_allocation),
+		cmocka_unit_test(every_extent_can_be_allocated),
+		cmocka_unit_test(freed_extents_are_discarded_and_do_not_end_the_table),
+		cmocka_unit_test(a_cached_working_set_costs_one_request),
+		cmocka_unit_test(a_small_cache_merges_write_back),
+		cmocka_unit_test(marks_stay_without_a_peer_and_are_written_once),
+		cmocka_unit_test(old_chunks_expire_while_writes_continue),
+		cmocka_unit_test(devices_share_the_cache),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -70,8 +70,7 @@ static bool send_pool_members(struct gw_request *r, uint64_t owner)
 	struct ash_htab seen = {0};
 	json_t *list = json_array();
 
-	GW_EACH(r->view, GW_KIND(DEVICE), o)
-	{
+	GW_EACH(r->view, GW_KIND(DEVICE), o) {
 		const Pb__Device *d = o->pb;
 		uint64_t id = d->pool << 32 ^ d->sds;
 
@@ -110,8 +109,7 @@ static bool send_list(struct gw_request *r, const char *type_name, uint64_t owne
 	if (!all)
 		return false;
 	fputc('[', r->out);
-	GW_EACH_IN(all, o)
-	{
+	GW_EACH_IN(all, o) {
 		if (!is_related(r, type_name, type, o, owner))
 			continue;
 		fputs(sent++ ? "," : "", r->out);

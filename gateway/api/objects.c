@@ -96,8 +96,7 @@ const struct gw_object *api_by_name(struct gw_request *r, const struct api_type 
 		stored = gw_name_to_cluster(name);
 		name = stored.text;
 	}
-	GW_EACH_IN(all, o)
-	{
+	GW_EACH_IN(all, o) {
 		if (strcmp(o->name, name) ||
 		    (owner && !gw_view_belongs(r->view, type->kind, o, owner)))
 			continue;
@@ -118,7 +117,7 @@ size_t api_count(const struct gw_view *view, Pb__Kind kind, uint64_t owner)
 	size_t count = 0;
 
 	GW_EACH(view, kind, o)
-	count += gw_view_belongs(view, kind, o, owner);
+		count += gw_view_belongs(view, kind, o, owner);
 	return count;
 }
 

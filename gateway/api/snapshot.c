@@ -74,7 +74,7 @@ bool api_remove_group(struct api_call *c)
 	if (!api_parse_id(c->r, api_text(c, "snapGroupId"), &cmd.group))
 		return false;
 	GW_EACH(c->r->view, GW_KIND(VOLUME), o)
-	count += cmd.group && ((const Pb__Volume *)o->pb)->group == cmd.group;
+		count += cmd.group && ((const Pb__Volume *)o->pb)->group == cmd.group;
 	if (!count)
 		return gw_fail(c->r, 500, GW_E_EMPTY_GROUP,
 			       "No volumes were found under the consistency group");

@@ -13,8 +13,7 @@ static void describe_members(struct gw_request *r, uint64_t policy, json_t *json
 {
 	size_t sources = 0, snapshots = 0, locked = 0;
 
-	GW_EACH(r->view, GW_KIND(VOLUME), o)
-	{
+	GW_EACH(r->view, GW_KIND(VOLUME), o) {
 		const Pb__Volume *v = o->pb;
 
 		sources += v->source_policy == policy;

@@ -84,16 +84,15 @@ static void set_members(struct stats *s, const struct api_type *type, const char
 	json_t *ids = json_array();
 
 	GW_EACH_IN(api_table(s->r, type), o)
-	if (owns(s, type->kind, o))
-		json_array_append_new(ids, gw_json_id(o->id));
+		if (owns(s, type->kind, o))
+			json_array_append_new(ids, gw_json_id(o->id));
 	set_ids(s, count, list, ids);
 }
 
 static void add_devices(struct stats *s)
 {
 	set_all(s, "deviceSums", json_integer(0));
-	GW_EACH(s->r->view, GW_KIND(DEVICE), o)
-	{
+	GW_EACH(s->r->view, GW_KIND(DEVICE), o) {
 		const Pb__DeviceStats *d = gw_sample_device(s->r->sample, o->id);
 		const Pb__Device *device = o->pb;
 		bool up = device->state == PB__DEVICE_STATE__DEVICE_UP;
@@ -195,8 +194,7 @@ static void set_policy_members(struct stats *s)
 {
 	json_t *sources = json_array(), *snapshots = json_array();
 
-	GW_EACH(s->r->view, GW_KIND(VOLUME), o)
-	{
+	GW_EACH(s->r->view, GW_KIND(VOLUME), o) {
 		const Pb__Volume *v = o->pb;
 
 		if (v->source_policy == s->owner->id)
@@ -234,8 +232,7 @@ static void add_work(struct stats *s, const char *kind, const char *left, const 
 {
 	uint64_t bytes_per_s = 0;
 
-	GW_EACH(s->r->view, GW_KIND(POOL), o)
-	{
+	GW_EACH(s->r->view, GW_KIND(POOL), o) {
 		const Pb__Work *w = gw_sample_work(s->r->sample, o->id, kind);
 
 		if (!owns(s, GW_KIND(POOL), o))
@@ -255,16 +252,15 @@ static void add_pools(struct stats *s)
 	/* Resyncs are counted as forward rebuilds. */
 	gw_set(s->json, "bckRebuildReadBwc", bwc(0, 0));
 	gw_set(s->json, "bckRebuildWriteBwc", bwc(0, 0));
-	GW_EACH(s->r->view, GW_KIND(POOL), o)
-	{
+	GW_EACH(s->r->view, GW_KIND(POOL), o) {
 		const Pb__PoolStatus *p = gw_sample_pool(s->r->sample, o->id);
 
 		if (p && p->capacity && owns(s, GW_KIND(POOL), o))
 			add_pool(s, p);
 	}
 	GW_EACH(s->r->view, GW_KIND(VOLUME), o)
-	if (owns(s, GW_KIND(VOLUME), o))
-		add_volume(s, o->pb);
+		if (owns(s, GW_KIND(VOLUME), o))
+			add_volume(s, o->pb);
 	add_work(s, "rebuild", "fwdRebuildCapacityInKb", "fwdRebuildReadBwc", "fwdRebuildWriteBwc");
 	add_work(s, "rebalance", "rebalanceCapacityInKb", "rebalanceReadBwc", "rebalanceWriteBwc");
 	set_members(s, &api_volume, "numOfVolumes", "volumeIds");

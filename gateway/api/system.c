@@ -61,8 +61,7 @@ static json_t *manager_ips(const struct gw_view *view)
 {
 	json_t *ips = json_array();
 
-	GW_EACH(view, GW_KIND(MDM), o)
-	{
+	GW_EACH(view, GW_KIND(MDM), o) {
 		const Pb__MdmMember *m = o->pb;
 
 		if (m->role == PB__MDM_ROLE__MDM_MANAGER)

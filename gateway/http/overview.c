@@ -157,7 +157,7 @@ static json_t *list_json(struct gw_request *r, Pb__Kind kind, describe_fn *descr
 	json_t *list = json_array();
 
 	GW_EACH(r->view, kind, o)
-	json_array_append_new(list, object_json(r, o, describe));
+		json_array_append_new(list, object_json(r, o, describe));
 	return list;
 }
 
@@ -261,8 +261,7 @@ bool gw_serve_volumes(struct gw_request *r)
 	if (!gw_load_cluster(r))
 		return false;
 	fputc('[', r->out);
-	GW_EACH(r->view, GW_KIND(VOLUME), o)
-	{
+	GW_EACH(r->view, GW_KIND(VOLUME), o) {
 		fputs(sent++ ? "," : "", r->out);
 		gw_send(r, object_json(r, o, describe_volume));
 	}

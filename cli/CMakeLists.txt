@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-ashlar_library(ashlar_cli args.c bench.c bench_show.c call.c device.c device_wait.c domain.c event.c fault_set.c find.c help.c limits.c maintain.c mapping.c mdm.c
+ashlar_library(ashlar_cli args.c backup.c bench.c bench_show.c call.c device.c device_wait.c domain.c event.c fault_set.c find.c help.c limits.c maintain.c mapping.c mdm.c
   mdm_change.c member.c nbd.c network.c object.c policy.c pool.c rebuild.c run.c scratch.c scrub.c sdc.c sds.c sds_address.c show.c simulate.c status.c stop.c system.c upgrade.c volume.c)
 target_sources(ashlar_cli PRIVATE implied.c progress.c simulate_inputs.c support_bundle.c top.c value.c wait.c)
 target_sources(ashlar_cli PRIVATE snapshot.c snapshot_policy.c snapshot_show.c undelete.c)

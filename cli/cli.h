@@ -281,6 +281,7 @@ int cli_mdm_replace(const struct cli_args *a);
 int cli_mdm_add(const struct cli_args *a);
 int cli_mdm_remove(const struct cli_args *a);
 int cli_mdm_address(const struct cli_args *a); /* add-address and remove-address */
+int cli_mdm_rename(const struct cli_args *a);
 int cli_mdm_transfer(const struct cli_args *a);
 int cli_mdm_recover(const struct cli_args *a);
 
@@ -374,6 +375,10 @@ struct cli_object {
 int cli_list(const struct cli_args *a);
 int cli_show(const struct cli_args *a);
 int cli_remove(const struct cli_args *a);
+/* Renames the verb's object, or the system if it has none. */
+int cli_rename(const struct cli_args *a);
+#define CLI_RENAME_FROM(option) CLI_NAME_OPT(option, "current name"), .required = true, .bare = true
+#define CLI_RENAME_TO CLI_NEW_NAME("new name"), .alias = "new-name"
 /* All of the verb's objects as a JSON array; or NULL and *ret_err. */
 json_t *cli_rows(const struct cli_args *a, struct ash_error *ret_err);
 /* Prints and frees such rows. Returns the exit code. */

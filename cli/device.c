@@ -240,6 +240,33 @@ static const struct cli_object object = {
 	.row = row,
 };
 
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("device")},
+	{CLI_RENAME_TO},
+	{0},
+};
+
+static const struct cli_opt move_opts[] = {
+	{CLI_SUBJECT("device", "device whose disk has moved")},
+	{CLI_NAME_OPT("sds", "SDS that has the disk now"), .required = true},
+	{.name = "path",
+	 .type = CLI_TEXT,
+	 .arg = "PATH",
+	 .help = "its path there (default: unchanged)"},
+	{0},
+};
+
+static int move(const struct cli_args *a)
+{
+	Pb__CmdDeviceMove c = PB__CMD_DEVICE_MOVE__INIT;
+
+	c.path = cli_text(a, "path");
+	return cli_command(
+		a, PB__COMMAND__C_DEVICE_MOVE, &c,
+		"device \"%s\" belongs to SDS \"%s\" and comes up when its disk is found there",
+		cli_text(a, "device"), cli_text(a, "sds"));
+}
+
 const struct cli_verb cli_device_verbs[] = {
 	{"device", "add", "Add a disk to a storage pool",
 	 "The disk is formatted and its contents are lost. A disk with a file system or another known\n"
@@ -262,5 +289,11 @@ const struct cli_verb cli_device_verbs[] = {
 	 "Its replicas first move to other devices, online. The remaining devices must have enough\n"
 	 "capacity, in at least two fault units.",
 	 "ashlar device remove sds1-d1", remove_opts, cli_remove, &object},
+	{"device", "rename", "Rename a device", NULL, "ashlar device rename sds1-d1 sds1-bay3",
+	 rename_opts, cli_rename, &object},
+	{"device", "move", "Reassign a disk, with its data, to another SDS or path",
+	 "The device must be down, and stays in its pool. Replicas whose mirror is in the new fault\n"
+	 "unit are rebuilt elsewhere. To use an enlarged disk, see `ashlar-sds --grow`.",
+	 "ashlar device move sds1-d1 --sds sds2", move_opts, move, NULL},
 	{0},
 };

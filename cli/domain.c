@@ -60,6 +60,12 @@ static const struct cli_object object = {
 	.field_cols = show_cols,       .row = row,
 };
 
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("protection-domain")},
+	{CLI_RENAME_TO},
+	{0},
+};
+
 const struct cli_verb cli_domain_verbs[] = {
 	{"protection-domain", "create", "Create a protection domain",
 	 "Data never leaves its protection domain; SDSs, fault sets and pools belong to one.",
@@ -70,5 +76,7 @@ const struct cli_verb cli_domain_verbs[] = {
 	 "ashlar protection-domain show pd1", show_opts, cli_show, &object},
 	{"protection-domain", "delete", "Delete an empty protection domain", NULL,
 	 "ashlar protection-domain delete pd1", delete_opts, cli_remove, &object},
+	{"protection-domain", "rename", "Rename a protection domain", NULL,
+	 "ashlar protection-domain rename pd1 hall-a", rename_opts, cli_rename, &object},
 	{0},
 };

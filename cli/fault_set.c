@@ -95,6 +95,13 @@ static const struct cli_object object = {
 	.field_cols = show_cols,	  .row = row,
 };
 
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("fault-set")},
+	{CLI_RENAME_TO},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{0},
+};
+
 const struct cli_verb cli_fault_set_verbs[] = {
 	{"fault-set", "create", "Create a fault set",
 	 "The SDSs of a fault set may fail together (a rack, a power feed). The two replicas of a PG\n"
@@ -113,5 +120,7 @@ const struct cli_verb cli_fault_set_verbs[] = {
 	 "ashlar fault-set clear rack1", clear_opts, clear, &object},
 	{"fault-set", "delete", "Delete an empty fault set", NULL, "ashlar fault-set delete rack1",
 	 delete_opts, cli_remove, &object},
+	{"fault-set", "rename", "Rename a fault set", NULL, "ashlar fault-set rename rack1 rack7",
+	 rename_opts, cli_rename, &object},
 	{0},
 };

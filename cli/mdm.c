@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar mdm */
+#include "cli/backup.h"
 #include "cli/cli.h"
 
 static const struct cli_col cols[] = {
@@ -163,6 +164,12 @@ static const struct cli_opt recover_opts[] = {
 	{0},
 };
 
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("member")},
+	{CLI_RENAME_TO},
+	{0},
+};
+
 const struct cli_verb cli_mdm_verbs[] = {
 	{"mdm", "list", "List MDMs with role and state", NULL, "ashlar mdm list", cli_list_opts,
 	 cli_list, &object},
@@ -176,7 +183,7 @@ const struct cli_verb cli_mdm_verbs[] = {
 	 switch_opts, cli_mdm_switch, NULL},
 	{"mdm", "replace", "Replace an MDM",
 	 "The old MDM may be down, provided the cluster has quorum. The new one may reuse its name\n"
-	 "and addresses.",
+	 "and addresses, and then inherits its extra addresses. See also `ashlar-mdm --readdress`.",
 	 "ashlar mdm replace mdm2 --with mdm4=10.0.0.4:6611/10.0.0.4:9011", replace_opts,
 	 cli_mdm_replace, NULL},
 	{"mdm", "add", "Add a running, uninitialized MDM", NULL,
@@ -199,5 +206,16 @@ const struct cli_verb cli_mdm_verbs[] = {
 	 "Recovery is refused if any SDS has seen changes that the survivor lacks. The lost MDMs are\n"
 	 "excluded for good; add new ones with `ashlar mdm switch`.",
 	 "ashlar mdm recover --address 10.0.0.3:6611", recover_opts, cli_mdm_recover, NULL},
+	{"mdm", "rename", "Rename an MDM", NULL, "ashlar mdm rename mdm1 meta1", rename_opts,
+	 cli_mdm_rename, NULL},
+	{"mdm", "backup", "Save the MDM state to a file",
+	 "Runs online. The backup of a secure cluster contains its keys.",
+	 "ashlar mdm backup /backup/prod.mdm", cli_backup_opts, cli_mdm_backup, NULL},
+	{"mdm", "restore", "Restore a backup after the loss of every MDM",
+	 "First run `ashlar-mdm --import-backup FILE` on an empty MDM that the SDSs can reach, and\n"
+	 "start it. It brings the backup up to date from the maps that the SDSs have saved. Without\n"
+	 "a backup, take one from an outdated MDM with `ashlar mdm backup --address`, or import the\n"
+	 "file \"map\" from an SDS's state directory.",
+	 "ashlar mdm restore --address 10.0.0.1:6611", cli_restore_opts, cli_mdm_restore, NULL},
 	{0},
 };

@@ -213,6 +213,22 @@ int cli_mdm_address(const struct cli_args *a)
 	return said(a, adds ? "address added; add it to ASHLAR_MDM too" : "address removed");
 }
 
+int cli_mdm_rename(const struct cli_args *a)
+{
+	Pb__MdmMember m = PB__MDM_MEMBER__INIT;
+	Pb__MdmChange c = PB__MDM_CHANGE__INIT;
+	char *old = cli_text(a, "member");
+	struct ash_error err;
+
+	m.name = cli_text(a, "name");
+	c.op = (char *)"rename";
+	c.member = &m;
+	c.remove = &old;
+	c.n_remove = 1;
+	err = ask_leader(a, &c);
+	return ash_failed(&err) ? cli_fail(a, &err) : said(a, "MDM renamed; update its --name too");
+}
+
 int cli_mdm_transfer(const struct cli_args *a)
 {
 	Pb__MdmMember m = PB__MDM_MEMBER__INIT;

@@ -164,3 +164,17 @@ int cli_remove(const struct cli_args *a)
 	c.force = c.accept_loss || (cli_has(a, "force") && cli_given(a, "force"));
 	return remove_now(a, &c);
 }
+
+int cli_rename(const struct cli_args *a)
+{
+	const struct cli_object *o = a->verb->object;
+	Pb__CmdRename c = PB__CMD_RENAME__INIT;
+
+	c.name = cli_text(a, "name");
+	if (!o)
+		return cli_command(a, PB__COMMAND__C_RENAME, &c, "system renamed to \"%s\"",
+				   c.name);
+	c.kind = o->kind;
+	return cli_command(a, PB__COMMAND__C_RENAME, &c, "%s \"%s\" renamed to \"%s\"", o->noun,
+			   cli_text(a, o->option), c.name);
+}

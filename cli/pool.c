@@ -335,6 +335,13 @@ static const struct cli_object object = {
 	"  dynamic           they apply once application load reaches --app-iops or --app-bandwidth,\n" \
 	"                    until it has stayed below that for --quiet-ms\n\n"
 
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("pool")},
+	{CLI_RENAME_TO},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{0},
+};
+
 const struct cli_verb cli_pool_verbs[] = {
 	{"pool", "create", "Create a storage pool",
 	 "A pool is divided into placement groups (PGs), each with two replicas in different fault\n"
@@ -356,5 +363,7 @@ const struct cli_verb cli_pool_verbs[] = {
 	 cli_policy_opts, set_policy, NULL},
 	{"pool", "delete", "Delete an empty storage pool", NULL, "ashlar pool delete pool1",
 	 delete_opts, cli_remove, &object},
+	{"pool", "rename", "Rename a storage pool", NULL, "ashlar pool rename pool1 flash",
+	 rename_opts, cli_rename, &object},
 	{0},
 };

@@ -87,6 +87,12 @@ static const struct cli_object object = {
 	.field_cols = show_cols,    .row = row,	   .with_status = true,
 };
 
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("sdc")},
+	{CLI_RENAME_TO},
+	{0},
+};
+
 const struct cli_verb cli_sdc_verbs[] = {
 	{"sdc", "add", "Register a client",
 	 "A client is identified by its GUID and can open only the volumes mapped to it.",
@@ -99,5 +105,7 @@ const struct cli_verb cli_sdc_verbs[] = {
 	 &object},
 	{"sdc", "remove", "Remove a client", NULL, "ashlar sdc remove sdc1", remove_opts,
 	 cli_remove, &object},
+	{"sdc", "rename", "Rename a client", NULL, "ashlar sdc rename sdc1 web1", rename_opts,
+	 cli_rename, &object},
 	{0},
 };

@@ -127,6 +127,56 @@ static const struct cli_object object = {
 	.key = "sds",	  .cols = cols,	 .field_cols = show_cols, .row = row,
 };
 
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("sds")},
+	{CLI_RENAME_TO},
+	{0},
+};
+
+static const struct cli_opt reinstall_opts[] = {
+	{CLI_SUBJECT("sds", "SDS that has lost its state directory")},
+	{.name = "address",
+	 .type = CLI_TEXT,
+	 .arg = "IP[:PORT]",
+	 .help = "its new address (default: unchanged)"},
+	{0},
+};
+
+static int reinstall(const struct cli_args *a)
+{
+	Pb__CmdSdsReinstall c = PB__CMD_SDS_REINSTALL__INIT;
+	struct ash_error err = ash_error_ok();
+	char address[64] = "";
+
+	if (cli_given(a, "address"))
+		err = read_address(a, address, sizeof(address));
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	c.address = address;
+	return cli_command(
+		a, PB__COMMAND__C_SDS_REINSTALL, &c,
+		"the next ashlar-sds at its address takes over SDS \"%s\" and its devices",
+		cli_text(a, "sds"));
+}
+
+static const struct cli_opt fault_set_opts[] = {
+	{CLI_SUBJECT("sds", "SDS to change")},
+	{CLI_NAME_OPT("fault-set", "its new fault set"), .bare = true},
+	{.name = "none", .type = CLI_FLAG, .help = "make the SDS its own fault unit"},
+	{0},
+};
+
+static int set_fault_set(const struct cli_args *a)
+{
+	Pb__CmdSdsFaultSet c = PB__CMD_SDS_FAULT_SET__INIT;
+	struct ash_error err = ash_error_make(ASH_E_USAGE, "give either --fault-set or --none");
+
+	if (cli_given(a, "none") == cli_given(a, "fault-set"))
+		return cli_fail(a, &err);
+	return cli_command(a, PB__COMMAND__C_SDS_FAULT_SET, &c, "fault set of SDS \"%s\" changed",
+			   cli_text(a, "sds"));
+}
+
 const struct cli_verb cli_sds_verbs[] = {
 	{"sds", "add", "Add a data server (SDS)",
 	 "Start ashlar-sds on the server; it waits until it has been added.",
@@ -142,5 +192,15 @@ const struct cli_verb cli_sds_verbs[] = {
 	{"sds", "remove", "Drain and remove an SDS with its devices",
 	 "Its replicas first move to other devices, online.", "ashlar sds remove sds1", remove_opts,
 	 cli_remove, &object},
+	{"sds", "rename", "Rename an SDS", NULL, "ashlar sds rename sds1 store1", rename_opts,
+	 cli_rename, &object},
+	{"sds", "reinstall", "Readmit a reinstalled server with its disks and data",
+	 "For an SDS that has lost its state directory. It gets a new identity and looks for its\n"
+	 "devices at their last paths; correct a path with `ashlar device move`.",
+	 "ashlar sds reinstall sds1", reinstall_opts, reinstall, NULL},
+	{"sds", "set-fault-set", "Move an SDS to another fault set",
+	 "If it mirrors data of that fault set, it must be in maintenance. Those replicas are\n"
+	 "rebuilt elsewhere.",
+	 "ashlar sds set-fault-set sds1 rack2", fault_set_opts, set_fault_set, NULL},
 	{0},
 };

@@ -361,6 +361,11 @@ static int show(const struct cli_args *a)
 	return code;
 }
 
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_TO},
+	{0},
+};
+
 const struct cli_verb cli_system_verbs[] = {
 	{"system", "create", "Create a system from running MDMs",
 	 "First start ashlar-mdm on 1, 3 or 5 servers (tie-breakers with --tie-breaker).\n"
@@ -374,5 +379,7 @@ const struct cli_verb cli_system_verbs[] = {
 	 "ashlar system upgrade --dry-run", cli_upgrade_opts, cli_upgrade, NULL},
 	{"system", "show", "Show system settings and object counts", NULL, "ashlar system show",
 	 NULL, show, NULL},
+	{"system", "rename", "Rename the system", NULL, "ashlar system rename prod", rename_opts,
+	 cli_rename, NULL},
 	{0},
 };

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # ashlar_ctl: addresses, the control protocol and files of state, for programs that need no reactor
 # (CLI, MDM).
-ashlar_library(ashlar_ctl ctl_server.c ctl_stream.c ctl_unpack.c endpoint.c memory.c notify.c sock.c state_file.c)
+ashlar_library(ashlar_ctl ctl_server.c ctl_stream.c ctl_unpack.c endpoint.c file.c memory.c notify.c sock.c state_file.c)
 target_link_libraries(ashlar_ctl PUBLIC ashlar_base ashlar_tls ashlar_proto ashlar_ev)
 
 # ashlar_io: the reactor, TCP, RDMA, disks.

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 ashlar_library(ashlar_mdm_core service.c)
 target_sources(ashlar_mdm_core PRIVATE
+  apply/apply_relocate.c request/restore_plan.c request/restore_security.c request/svc_restore.c state/reconcile.c)
+target_sources(ashlar_mdm_core PRIVATE
   placement/placement.c placement/plan_fill.c placement/plan_primary.c placement/plan_quota.c)
 target_sources(ashlar_mdm_core PRIVATE
   state/addresses.c state/capacity.c state/gate.c state/map_for.c state/mapping_probe.c state/members.c

@@ -9,6 +9,7 @@
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/request/restore.h"
 #include "mdm/core/request/security.h"
 #include "mdm/core/request/svc_access.h"
 
@@ -91,6 +92,7 @@ void mdm_service_free(struct mdm_service *svc)
 	while ((node = ash_list_pop(&svc->sessions)))
 		ash_container_of(node, struct mdm_session, node)->svc = NULL;
 	forget_all(svc);
+	restore_free(svc->restoration);
 	free(svc);
 }
 
@@ -207,8 +209,9 @@ void mdm_session_free(struct mdm_session *s)
 static bool for_any(const Pb__Request *req)
 {
 	return req->r_case == PB__REQUEST__R_HELLO || req->r_case == PB__REQUEST__R_GET_MAP ||
-	       req->r_case == PB__REQUEST__R_LOGIN || req->r_case == PB__REQUEST__R_WHO_AM_I ||
-	       req->r_case == PB__REQUEST__R_QUERY || req->r_case == PB__REQUEST__R_PING;
+	       req->r_case == PB__REQUEST__R_BACKUP || req->r_case == PB__REQUEST__R_LOGIN ||
+	       req->r_case == PB__REQUEST__R_WHO_AM_I || req->r_case == PB__REQUEST__R_QUERY ||
+	       req->r_case == PB__REQUEST__R_PING;
 }
 
 static bool dispatch_access(struct mdm_session *s, const Pb__Request *req)
@@ -223,6 +226,8 @@ static bool dispatch_access(struct mdm_session *s, const Pb__Request *req)
 		svc_access_change(s, req->id, req->access);
 	else if (req->r_case == PB__REQUEST__R_ACCESS_QUERY)
 		svc_access_query(s, req->id, req->access_query);
+	else if (req->r_case == PB__REQUEST__R_BACKUP)
+		svc_backup(s, req->id);
 	else
 		return false;
 	return true;
@@ -323,6 +328,11 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 	err = svc_admit(s, req);
 	if (ash_failed(&err)) {
 		svc_reply_error(s, req->id, &err);
+		return;
+	}
+	if (req->r_case == PB__REQUEST__R_RESTORE ||
+	    (svc->restoration && req->r_case != PB__REQUEST__R_HELLO)) {
+		restore_request(s, req);
 		return;
 	}
 	if (svc->recovery && req->r_case != PB__REQUEST__R_HELLO) {

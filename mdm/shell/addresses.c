@@ -38,7 +38,7 @@ struct shell_addresses {
 	struct listener listener[MDM_ADDRESSES_MAX - 1];
 };
 
-static bool is_wildcard(const struct ash_endpoint *ep)
+bool shell_is_wildcard(const struct ash_endpoint *ep)
 {
 	char text[ADDRESS_BYTES];
 
@@ -48,7 +48,7 @@ static bool is_wildcard(const struct ash_endpoint *ep)
 
 static bool main_listener_covers(const struct mdm_shell *sh, const struct ash_endpoint *at)
 {
-	return is_wildcard(&sh->opts.listen) && sh->opts.listen.port == at->port;
+	return shell_is_wildcard(&sh->opts.listen) && sh->opts.listen.port == at->port;
 }
 
 /* ------------------------------------------------------------ listeners */
@@ -237,11 +237,9 @@ static struct ash_error check_local(const struct mdm_shell *sh, const char *addr
 		return err;
 	if (strcmp(ash_endpoint_text(&at, text, sizeof(text)), address) != 0)
 		return ash_error_make(ASH_E_INVALID, "write %.80s as %s", address, text);
-	if (is_wildcard(&at))
+	if (shell_is_wildcard(&at))
 		return ash_error_make(ASH_E_INVALID, "%s is a wildcard; give one of its addresses",
 				      text);
-	if (raft && text[0] == '[')
-		return ash_error_make(ASH_E_INVALID, "the Raft address %s is not IPv4", text);
 	if (!raft && main_listener_covers(sh, &at))
 		at.port = 0;
 	fd = ash_sock_listen(&at, NULL, &err);

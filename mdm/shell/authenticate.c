@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "common/tls/tls.h"
+#include "mdm/core/leader/leader.h"
 #include "mdm/shell/security.h"
 
 #define VERIFICATIONS_PER_TICK 64
@@ -50,6 +51,10 @@ static struct ash_error check_enrolled(const struct mdm_shell *sh, const struct 
 	const char *kind = ash_identity_kind_name(peer->kind);
 
 	if (!peer->kind || peer->kind == ASH_ID_USER)
+		return ash_error_ok();
+	/* A backup lacks later enrolments. A restoring service only listens to these nodes. */
+	if (!c && sh->svc && sh->svc->restoration &&
+	    (peer->kind == ASH_ID_SDS || peer->kind == ASH_ID_SDC))
 		return ash_error_ok();
 	if (peer->kind == ASH_ID_MDM ? shell_admit_member((void *)sh, peer, 0)
 				     : c && !c->revoked && c->kind == peer->kind)

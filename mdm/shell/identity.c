@@ -4,9 +4,11 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <grp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -170,6 +172,26 @@ struct ash_error mdm_identity_save(const struct mdm_identity *who, const char *s
 	if (fclose(f))
 		return ash_error_make(ASH_E_INTERNAL, "no memory for the identity");
 	return ash_state_write(&dir, "identity", text);
+}
+
+struct mdm_first_member *mdm_identity_self(struct mdm_identity *who)
+{
+	for (size_t i = 0; i < who->members; i++)
+		if (who->member[i].id == who->id)
+			return &who->member[i];
+	return who->self.id ? &who->self : NULL;
+}
+
+struct ash_error mdm_become_owner(const char *state_dir)
+{
+	struct stat st;
+
+	if (geteuid() || stat(state_dir, &st) || !st.st_uid)
+		return ash_error_ok();
+	if (setgroups(0, NULL) || setgid(st.st_gid) || setuid(st.st_uid))
+		return ash_error_make(ASH_E_STATE, "cannot become the owner of %s: %s", state_dir,
+				      strerror(errno));
+	return ash_error_ok();
 }
 
 bool mdm_log_is_there(const char *log_dir)

@@ -46,6 +46,12 @@ struct ash_error mdm_identity_open(struct mdm_identity *who, const char *state_d
 /* Durable when it returns without an error. */
 struct ash_error mdm_identity_save(const struct mdm_identity *who, const char *state_dir);
 
+/* This MDM's entry; NULL if it belongs to no system. */
+struct mdm_first_member *mdm_identity_self(struct mdm_identity *who);
+/* For offline commands run as root: drops to the directory's owner, who must read what they write.
+ */
+struct ash_error mdm_become_owner(const char *state_dir);
+
 /* Does @log_dir hold a log: term and vote, and entries or a snapshot? */
 bool mdm_log_is_there(const char *log_dir);
 

@@ -82,13 +82,11 @@ static struct ash_error check_member(const Pb__MdmMember *m)
 		ash_endpoint_parse_numeric(m->client_address, 6611, &ep, &err);
 	if (!ash_failed(&err))
 		ash_endpoint_parse_numeric(m->raft_address, 9011, &ep, &err);
-	/* The log's transport knows IPv4 only. */
 	if (!ash_failed(&err) &&
-	    (ash_endpoint_text(&ep, text, sizeof(text))[0] == '[' || strcmp(text, m->raft_address)))
-		err = ash_error_make(
-			ASH_E_INVALID,
-			"MDM \"%s\": Raft address %.60s is not an IPv4 address with a port",
-			m->name, m->raft_address);
+	    strcmp(ash_endpoint_text(&ep, text, sizeof(text)), m->raft_address))
+		err = ash_error_make(ASH_E_INVALID,
+				     "MDM \"%s\": write the Raft address %.60s as %s", m->name,
+				     m->raft_address, text);
 	if (!ash_failed(&err) && strlen(m->client_address) > 63)
 		err = ash_error_make(ASH_E_INVALID, "MDM \"%s\": address too long", m->name);
 	return err;
@@ -341,7 +339,7 @@ void shell_unjoined_request(struct mdm_shell *sh, struct shell_peer *p, const Pb
 			ASH_E_STATE,
 			"MDM \"%s\" belongs to no system yet; create one with: ashlar "
 			"system create --name NAME --mdm %s=%s/%s; if it lost its state, "
-			"re-add it with: ashlar mdm replace",
+			"re-add it with: ashlar mdm replace; if all MDMs did, see: ashlar mdm restore --help",
 			sh->name, sh->name, sh->listen_text, sh->raft_text);
 		shell_reply_error(p, req->id, &err);
 	}

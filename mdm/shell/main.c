@@ -15,6 +15,8 @@
 #include "common/io/memory.h"
 #include "common/io/notify.h"
 #include "common/io/state_file.h"
+#include "mdm/shell/restore.h"
+#include "mdm/shell/roster.h"
 #include "mdm/shell/shell.h"
 
 #define LOCK_WAIT_MS 2000u
@@ -28,13 +30,21 @@ static const char help[] =
 	"\n"
 	"  --name NAME       member name, such as mdm1\n"
 	"  --listen IP:PORT  address for SDSs, SDCs and the CLI (port 6611)\n"
-	"  --raft IP:PORT    address for the other MDMs (IPv4, port 9011)\n"
+	"  --raft IP:PORT    address for the other MDMs (port 9011)\n"
 	"  --state-dir DIR   Raft log and identity (/var/lib/ashlar/mdm)\n"
 	"  --run-dir DIR     pid file directory (/run/ashlar)\n"
 	"  --tie-breaker     vote and store the log, but serve no clients\n"
 	"  --conf FILE       file of 'key = value' lines, keyed by option name\n"
 	"                    (/etc/ashlar/mdm.conf if present); options override it\n"
 	"  -h, --help, -V, --version\n"
+	"\n"
+	"With the MDM stopped, these change its state directory and exit:\n"
+	"  --import-backup FILE\n"
+	"                    prepare an empty MDM for `ashlar mdm restore`; - is standard input\n"
+	"  --without-keys    with --import-backup: restore with security off, if the backup's CA is\n"
+	"                    obsolete; delete the file \"credentials\" of every node and restart it\n"
+	"  --readdress NAME=IP:PORT/IP:RAFTPORT,...\n"
+	"                    record new addresses of members; give every MDM the same list\n"
 	"\n"
 	"A new MDM waits until a system is created:\n"
 	"  ashlar-mdm --name mdm1 --listen 10.0.0.1 --raft 10.0.0.1       (likewise on each host)\n"
@@ -48,7 +58,7 @@ static const char help[] =
 static const char *const known[] = {"name",    "listen",      "raft", "state-dir",
 				    "run-dir", "tie-breaker", NULL};
 
-enum { OPT_HELP = 'h', OPT_VERSION = 'V', OPT_CONF = 256, OPT_VALUE };
+enum { OPT_HELP = 'h', OPT_VERSION = 'V', OPT_CONF = 256, OPT_VALUE, OPT_OFFLINE };
 static const struct option options[] = {
 	{"name", required_argument, NULL, OPT_VALUE},
 	{"listen", required_argument, NULL, OPT_VALUE},
@@ -56,6 +66,9 @@ static const struct option options[] = {
 	{"state-dir", required_argument, NULL, OPT_VALUE},
 	{"run-dir", required_argument, NULL, OPT_VALUE},
 	{"tie-breaker", no_argument, NULL, OPT_VALUE},
+	{"import-backup", required_argument, NULL, OPT_OFFLINE},
+	{"without-keys", no_argument, NULL, OPT_VALUE},
+	{"readdress", required_argument, NULL, OPT_OFFLINE},
 	{"conf", required_argument, NULL, OPT_CONF},
 	{"help", no_argument, NULL, OPT_HELP},
 	{"version", no_argument, NULL, OPT_VERSION},
@@ -73,7 +86,7 @@ static int read_options(int argc, char **argv, struct ash_conf *conf)
 {
 	const char *file = NULL;
 	struct ash_error err = {0};
-	int opt, at;
+	int opt, at, offline = 0;
 
 	while ((opt = getopt_long(argc, argv, "hV", options, &at)) != -1) {
 		if (opt == OPT_HELP) {
@@ -86,7 +99,9 @@ static int read_options(int argc, char **argv, struct ash_conf *conf)
 		}
 		if (opt == OPT_CONF)
 			file = optarg;
-		else if (opt == OPT_VALUE)
+		else if (opt == OPT_OFFLINE && offline++)
+			return usage("give --import-backup or --readdress only once");
+		else if (opt == OPT_VALUE || opt == OPT_OFFLINE)
 			ash_conf_set_flag(conf, options[at].name, optarg ? optarg : "yes");
 		else
 			return usage("unknown option or missing value");
@@ -105,12 +120,32 @@ static int read_options(int argc, char **argv, struct ash_conf *conf)
 	return ash_failed(&err) ? usage(err.message) : -1;
 }
 
+/* -1: no offline command was given. */
+static int run_offline(const struct ash_conf *conf)
+{
+	const char *state_dir = ash_conf_get(conf, "state-dir", STATE_DIR);
+	const char *backup = ash_conf_get(conf, "import-backup", NULL);
+	const char *members = ash_conf_get(conf, "readdress", NULL);
+	bool without_keys = ash_conf_get(conf, "without-keys", NULL);
+	struct ash_error err;
+
+	if (without_keys && !backup)
+		return usage("--without-keys needs --import-backup");
+	if (!backup && !members)
+		return -1;
+	err = backup ? mdm_import_backup(state_dir, backup, without_keys)
+		     : mdm_readdress(state_dir, members);
+	if (err.code == ASH_E_USAGE)
+		return usage(err.message);
+	fprintf(ash_failed(&err) ? stderr : stdout, "ashlar-mdm: %s\n", err.message);
+	return ash_failed(&err);
+}
+
 static int read_settings(const struct ash_conf *conf, struct mdm_shell_opts *opts)
 {
 	const char *listen = ash_conf_get(conf, "listen", NULL);
 	const char *raft = ash_conf_get(conf, "raft", NULL);
 	struct ash_error err;
-	char text[64];
 
 	opts->name = ash_conf_get(conf, "name", NULL);
 	opts->state_dir = ash_conf_get(conf, "state-dir", STATE_DIR);
@@ -127,8 +162,6 @@ static int read_settings(const struct ash_conf *conf, struct mdm_shell_opts *opt
 		fprintf(stderr, "ashlar-mdm: %s\n", err.message);
 		return 1;
 	}
-	if (ash_endpoint_text(&opts->raft, text, sizeof(text))[0] == '[')
-		return usage("--raft must be an IPv4 address");
 	if (strlen(opts->state_dir) > 2900)
 		return usage("--state-dir is too long");
 	if (!ash_conf_switch(conf, "tie-breaker", &opts->tie_breaker))
@@ -200,6 +233,8 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	opterr = 1;
 	rv = read_options(argc, argv, &conf);
+	if (rv < 0)
+		rv = run_offline(&conf);
 	if (rv < 0)
 		rv = read_settings(&conf, &opts);
 	if (rv < 0)

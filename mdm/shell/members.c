@@ -29,7 +29,10 @@ static bool is_manager(struct mdm_shell *sh, uint64_t id)
 const char *shell_member_address(struct mdm_shell *sh, uint64_t id)
 {
 	const Pb__MdmMember *m = mdm_find(sh->st, PB__KIND__KIND_MDM, id);
+	const struct roster_entry *listed = roster_find(&sh->roster, id);
 
+	if (listed)
+		return listed->client;
 	if (m)
 		return m->client_address;
 	for (size_t i = 0; i < sh->who.members; i++)

@@ -17,6 +17,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
+#include "mdm/core/leader/leader.h"
 #include "mdm/shell/shell_int.h"
 
 /**
@@ -116,10 +117,11 @@ static void become_new(struct shell_recovery *r)
 {
 	struct mdm_identity *who = &r->sh->who;
 	struct mdm_first_member self = *known_as(&r->old);
+	const struct roster_entry *listed = roster_find(&r->sh->roster, who->id);
 
 	self.id = (((who->id >> MDM_EPOCH_SHIFT) + 1) << MDM_EPOCH_SHIFT) + 1;
 	self.tie_breaker = false; /* a system needs one that serves */
-	snprintf(self.name, sizeof(self.name), "%s", r->sh->name);
+	snprintf(self.name, sizeof(self.name), "%s", listed ? listed->name : r->sh->name);
 	snprintf(self.raft, sizeof(self.raft), "%s", r->sh->raft_text);
 	if (!*self.client)
 		snprintf(self.client, sizeof(self.client), "%s", r->sh->listen_text);
@@ -248,6 +250,8 @@ static struct ash_error check(const struct mdm_shell *sh, const Pb__MdmChange *c
 			"MDM \"%s\" belongs to no system; recover from one that was a "
 			"member of it",
 			sh->name);
+	if (sh->svc && sh->svc->outdated)
+		return ash_error_make(ASH_E_STATE, "%s", svc_not_leader(sh->svc).message);
 	if (sh->leads || sh->leader)
 		return ash_error_make(ASH_E_STATE,
 				      "the MDMs have a leader, so no recovery is needed; "

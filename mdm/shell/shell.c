@@ -16,6 +16,7 @@
 #include "common/io/endpoint.h"
 #include "common/io/sock.h"
 #include "mdm/shell/access.h"
+#include "mdm/shell/restore.h"
 #include "mdm/shell/security.h"
 #include "mdm/shell/shell_int.h"
 
@@ -252,7 +253,15 @@ static void on_fatal(void *arg, const char *why)
 	shell_fail(arg);
 }
 
-static const struct mdm_raft_events raft_events = {.apply = on_apply,
+static const char *current_address(void *arg, uint64_t id)
+{
+	const struct roster_entry *e = roster_find(&((struct mdm_shell *)arg)->roster, id);
+
+	return e ? e->raft : NULL;
+}
+
+static const struct mdm_raft_events raft_events = {.address = current_address,
+						   .apply = on_apply,
 						   .snapshot = on_snapshot,
 						   .restore = on_restore,
 						   .role = on_role,
@@ -465,6 +474,7 @@ static void on_prepare(struct ev_loop *loop, ev_prepare *w, int revents)
 	struct mdm_shell *sh = w->data;
 	uint64_t now = now_ns(&sh->port), next = ash_timers_next(&sh->timers);
 
+	shell_roster_update(sh);
 	shell_addresses_update(sh);
 	shell_security_update(sh);
 	ev_timer_stop(loop, &sh->timer);
@@ -527,18 +537,21 @@ static void init(struct mdm_shell *sh, struct ev_loop *loop, const struct mdm_sh
 /* The others know it by what it was when it came to them. */
 static struct ash_error check_known(struct mdm_shell *sh)
 {
-	const struct mdm_first_member *m = sh->who.self.id ? &sh->who.self : NULL;
+	const struct roster_entry *listed = roster_find(&sh->roster, sh->who.id);
+	struct mdm_first_member *m = mdm_identity_self(&sh->who);
 
-	for (size_t i = 0; i < sh->who.members; i++)
-		if (sh->who.member[i].id == sh->who.id)
-			m = &sh->who.member[i];
 	if (!m)
 		return ash_error_ok();
 	if (strcmp(m->raft, sh->raft_text))
 		return ash_error_make(ASH_E_INVALID,
 				      "this MDM is known to the others as %s; start it with "
-				      "--raft %s, not %s",
+				      "--raft %s, not %s, or move it with `ashlar-mdm --readdress`",
 				      m->raft, m->raft, sh->raft_text);
+	/* After a rename, the old name is accepted until the new one has been used. */
+	if (listed && !strcmp(listed->name, sh->name) && strcmp(m->name, sh->name)) {
+		memcpy(m->name, listed->name, sizeof(m->name));
+		mdm_identity_save(&sh->who, sh->state_dir);
+	}
 	if (strcmp(m->name, sh->name))
 		return ash_error_make(
 			ASH_E_INVALID,
@@ -576,9 +589,13 @@ static struct ash_error start(struct mdm_shell *sh)
 	if (ash_failed(&err))
 		return err;
 	shell_place_log(sh);
+	if (sh->who.has_log)
+		roster_load(&sh->roster, sh->state_dir, sh->who.id);
 	err = check_known(sh);
 	if (!ash_failed(&err))
 		err = shell_security_open(sh);
+	if (!ash_failed(&err))
+		err = shell_restore_start(sh);
 	if (ash_failed(&err))
 		return err;
 	sh->srv = shell_listen(sh, &sh->opts.listen, &err);

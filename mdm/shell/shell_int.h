@@ -11,6 +11,7 @@
 #include "mdm/core/state/state.h"
 #include "mdm/shell/identity.h"
 #include "mdm/shell/raft/raft.h"
+#include "mdm/shell/roster.h"
 #include "mdm/shell/shell.h"
 
 /* One client connection. */
@@ -53,12 +54,15 @@ struct mdm_shell {
 	unsigned pointed;	   /* how often somebody was sent on, after we were removed */
 	unsigned told;		   /* how often one that was left behind was told */
 	struct ash_list greetings; /* greet.c */
+	struct mdm_roster roster;
+	struct ash_timer restored; /* restore.c */
 	struct shell_recovery *recovery;
 	struct shell_addresses *addresses;
 	struct shell_security *security;
 };
 
 /* addresses.c */
+bool shell_is_wildcard(const struct ash_endpoint *ep);
 /* Follows the state. From the loop only: it may close listeners and their sessions. */
 void shell_addresses_update(struct mdm_shell *sh);
 /* Retries the addresses that could not be bound. */

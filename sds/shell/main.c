@@ -18,9 +18,12 @@
 #include "common/io/state_file.h"
 #include "common/mgmt/mgmt.h"
 #include "sds/core/sds.h"
+#include "sds/shell/grow.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/open_disk.h"
 #include "sds/shell/options.h"
+#include "sds/shell/relocated.h"
+#include "sds/shell/saved_map.h"
 #include "sds/shell/scan.h"
 
 #define SCAN_S 2.0
@@ -36,6 +39,7 @@ struct shell {
 	struct ash_mgmt *mgmt;
 	struct sds *sds;
 	struct sds_scan *scan;
+	struct sds_saved_map *saved_map;
 	struct sds_opener opener;
 	struct sds_cfg cfg;
 	ev_signal term, intr;
@@ -82,9 +86,25 @@ static void on_scan(struct ev_loop *loop, ev_timer *w, int revents)
 	ev_timer_again(loop, w);
 }
 
-static void on_stopped(void *arg)
+static void on_map(void *opener, const Pb__Map *map, uint64_t self)
+{
+	sds_saved_map_add(shell.saved_map, map);
+	sds_find_relocated(opener, map, self);
+}
+
+static void report_saved_map(void *opener, Pb__SdsRegister *reg)
+{
+	sds_saved_map_report(shell.saved_map, reg);
+}
+
+static void on_map_saved(void *arg)
 {
 	ash_reactor_stop(((struct shell *)arg)->reactor);
+}
+
+static void on_stopped(void *arg)
+{
+	sds_saved_map_drain(((struct shell *)arg)->saved_map, on_map_saved, arg);
 }
 
 static void on_stop_late(struct ev_loop *loop, ev_timer *w, int revents)
@@ -227,7 +247,10 @@ static void let_go(void)
 
 static int run(struct shell *sh)
 {
-	struct sds_shell_ops ops = {.open_disk = sds_open_disk, .shell = &sh->opener};
+	struct sds_shell_ops ops = {.open_disk = sds_open_disk,
+				    .map_applied = on_map,
+				    .report_saved_map = report_saved_map,
+				    .shell = &sh->opener};
 	struct ash_error err;
 	struct ash_ctl *ctl;
 	struct ash_net *net;
@@ -237,6 +260,7 @@ static int run(struct shell *sh)
 	if (ash_failed(&err) || open_outside(sh, &err))
 		return complain(&err);
 	sh->opener = (struct sds_opener){.r = sh->reactor, .state_dir = sh->opts.state_dir};
+	sh->saved_map = sds_saved_map_new(sh->reactor, sh->opts.state_dir);
 	ctl = ash_mgmt_ctl(sh->mgmt);
 	sh->sds = sds_new(ash_reactor_port(sh->reactor), ctl, &sh->cfg, &ops);
 	if (!sh->sds) {
@@ -263,6 +287,7 @@ static int run(struct shell *sh)
 	sds_free(sh->sds);
 	ash_mgmt_free(sh->mgmt);
 	sds_scan_free(sh->scan);
+	sds_saved_map_free(sh->saved_map);
 	ash_log(ASH_LOG_NOTICE, "event=ended");
 	let_go();
 	return 0;
@@ -283,6 +308,9 @@ int main(int argc, char **argv)
 	} else if (shell.opts.version) {
 		puts("ashlar-sds " ASHLAR_VERSION);
 		rv = 0;
+	} else if (shell.opts.grow) {
+		err = sds_grow(shell.opts.grow);
+		rv = ash_failed(&err) ? complain(&err) : puts(err.message) < 0;
 	} else {
 		rv = run(&shell);
 	}

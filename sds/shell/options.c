@@ -42,6 +42,8 @@ const char sds_options_help[] =
 	"  --name NAME          name in logs, in the pid file name and towards the MDM\n"
 	"  --conf FILE          file of 'key = value' lines, keyed by option name;\n"
 	"                       options override it\n"
+	"  --grow PATH          extend a device to the size of its enlarged disk, then exit;\n"
+	"                       its SDS must be stopped\n"
 	"  -h, --help, -V, --version\n"
 	"\n"
 	"A new SDS waits until it is added to the system:\n"
@@ -59,7 +61,7 @@ static const char *const known[] = {
 
 static const char *const lists[] = {"devices", NULL};
 
-enum { OPT_HELP = 'h', OPT_VERSION = 'V', OPT_VALUE = 256, OPT_CONF };
+enum { OPT_HELP = 'h', OPT_VERSION = 'V', OPT_VALUE = 256, OPT_CONF, OPT_GROW };
 static const struct option options[] = {
 	{"name", required_argument, NULL, OPT_VALUE},
 	{"state-dir", required_argument, NULL, OPT_VALUE},
@@ -79,6 +81,7 @@ static const struct option options[] = {
 	{"rdma-max-wr", required_argument, NULL, OPT_VALUE},
 	{"rdma-max-reads", required_argument, NULL, OPT_VALUE},
 	{"conf", required_argument, NULL, OPT_CONF},
+	{"grow", required_argument, NULL, OPT_GROW},
 	{"help", no_argument, NULL, OPT_HELP},
 	{"version", no_argument, NULL, OPT_VERSION},
 	{NULL, 0, NULL, 0},
@@ -97,6 +100,10 @@ static struct ash_error read_flags(int argc, char **argv, struct sds_options *op
 			opts->help = true;
 		else if (opt == OPT_VERSION)
 			opts->version = true;
+		else if (opt == OPT_GROW && opts->grow)
+			return ash_error_make(ASH_E_USAGE, "--grow takes one device at a time");
+		else if (opt == OPT_GROW)
+			opts->grow = optarg;
 		else if (opt == OPT_CONF)
 			file = optarg;
 		else if (opt == OPT_VALUE)
@@ -184,7 +191,7 @@ struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret
 
 	memset(opts, 0, sizeof(*opts));
 	err = read_flags(argc, argv, opts);
-	if (ash_failed(&err) || opts->help || opts->version)
+	if (ash_failed(&err) || opts->help || opts->version || opts->grow)
 		return err;
 	opts->name = ash_conf_get(&opts->conf, "name", NULL);
 	opts->state_dir = ash_conf_get(&opts->conf, "state-dir", "/var/lib/ashlar/sds");

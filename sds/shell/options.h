@@ -12,6 +12,7 @@
 struct sds_options {
 	struct ash_conf conf; /* owns the texts below; "devices" repeats */
 	const char *state_dir, *run_dir, *mdms, *name;
+	const char *grow; /* if set, nothing else was read */
 	struct ash_endpoint listen, advertise;
 	struct ash_transport_opts transport;
 	uint64_t cache_bytes;

@@ -240,3 +240,13 @@ unsigned sds_scan_running(const struct sds_scan *scan)
 {
 	return scan->running;
 }
+
+void sds_scan_reset_backoff(struct sds_scan *scan)
+{
+	ash_list_each(l, &scan->seen) {
+		struct seen *s = ash_container_of(l, struct seen, link);
+
+		s->next_ns = 0;
+		s->wait_ns = WAIT_MIN_NS;
+	}
+}

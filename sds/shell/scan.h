@@ -34,5 +34,7 @@ void sds_scan_add(struct sds_scan *scan, const char *pattern);
 unsigned sds_scan_run(struct sds_scan *scan, uint64_t now_ns);
 /* Paths that are being tried now. */
 unsigned sds_scan_running(const struct sds_scan *scan);
+/* The next run also tries the paths whose disks were refused. */
+void sds_scan_reset_backoff(struct sds_scan *scan);
 
 #endif

@@ -48,8 +48,9 @@ class Words(unittest.TestCase):
         self.assertEqual(complete("ashlar xyz"), [])
 
     def test_verbs(self):
-        self.assertEqual(complete("ashlar mdm "), ["add", "add-address", "list", "recover", "remove",
-                                                   "remove-address", "replace", "show", "switch", "transfer"])
+        self.assertEqual(complete("ashlar mdm "), [
+            "add", "add-address", "backup", "list", "recover", "remove", "remove-address", "rename", "replace",
+            "restore", "show", "switch", "transfer"])
         self.assertEqual(complete("ashlar volume re"), ["rename", "resize"])
         self.assertEqual(complete("ashlar --timeout 5 volume cr"), ["create"])
         self.assertEqual(complete("ashlar fault-set e"), ["enter-maintenance", "exit-maintenance"])  # the longest

@@ -112,6 +112,8 @@ bool audit_note(struct mdm_service *svc, const struct mdm_principal *by, const c
 		const char *detail, svc_done done, void *arg);
 /* Replicated if this MDM leads, otherwise local. */
 void audit_request(struct mdm_service *svc, const struct mdm_principal *by, const Pb__Request *req);
+/* Records @req in a state that is not replicated yet. */
+void audit_into(struct mdm_state *st, const struct mdm_principal *by, const Pb__Request *req);
 /* A rate-limited record that bypasses Raft. */
 void audit_local(struct mdm_service *svc, const struct mdm_principal *by, const char *action,
 		 bool denied, const char *detail);

@@ -61,6 +61,15 @@ void audit_propose(struct mdm_service *svc, const struct mdm_principal *by, cons
 	svc_propose(svc, &stamped, done, arg);
 }
 
+void audit_into(struct mdm_state *st, const struct mdm_principal *by, const Pb__Request *req)
+{
+	struct record r;
+
+	record_message(&r, st, by, req);
+	if (mdm_gate_enabled(st, ASH_GATE_SECURITY))
+		mdm_audit_append(st, &r.pb);
+}
+
 static void keep_local(struct mdm_service *svc, struct record *r)
 {
 	struct svc_access *a = svc->access;

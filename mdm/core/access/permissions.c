@@ -104,6 +104,7 @@ static const struct access_permission table[] = {
 
 	CHANGE("mdm_change.add", MDM_ADMINISTER),
 	CHANGE("mdm_change.remove", MDM_ADMINISTER),
+	CHANGE("mdm_change.rename", MDM_ADMINISTER),
 	CHANGE("mdm_change.switch", MDM_ADMINISTER),
 	OPERATION("mdm_change.recover", MDM_SUPERUSER),
 	OPERATION("backup", MDM_SUPERUSER),

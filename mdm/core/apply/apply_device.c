@@ -215,7 +215,7 @@ static struct ash_error opened_check(const struct mdm_state *st, const void *bod
 		return ash_error_make(
 			ASH_E_DENIED,
 			"device \"%s\" belongs to SDS \"%s\" and was opened by SDS \"%s\"; "
-			"put the disk back, or remove it and add it there",
+			"put the disk back, or run `ashlar device move`",
 			dev->name, sds->name, mdm_name(st, PB__KIND__KIND_SDS, c->sds));
 	if (!sds->up || (c->session.len && !mdm_bytes_equal(&sds->session, &c->session)))
 		return ash_error_make(ASH_E_STALE, "SDS \"%s\" is not registered with that session",
@@ -281,6 +281,7 @@ static void opened_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	if (reopened)
 		dev->label_seq = 0;
 	dev->rollback_accepted = false;
+	dev->relocated = false;
 	dev->incarnation = c->incarnation;
 	mdm_set_bytes(&dev->nonce, c->nonce.data, c->nonce.len);
 	mdm_set_bytes(&dev->boot_id, c->boot_id.data, c->boot_id.len == 16 ? 16 : 0);

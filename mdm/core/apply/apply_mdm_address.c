@@ -31,7 +31,7 @@ static struct ash_error check_removal(const Pb__MdmMember *m, const char *addres
 	if (!strcmp(m->client_address, address))
 		return ash_error_make(ASH_E_INVALID,
 				      "%s is the primary address of MDM \"%s\"; change it with "
-				      "`ashlar mdm replace`",
+				      "`ashlar mdm replace` or `ashlar-mdm --readdress`",
 				      address, m->name);
 	if (find(m->extra_client_addresses, mdm_extra_addresses(m), address) < 0)
 		return ash_error_make(ASH_E_NOT_FOUND,

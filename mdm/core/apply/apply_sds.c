@@ -9,6 +9,7 @@
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/addresses.h"
+#include "mdm/core/state/data_keys.h"
 
 #define SDS_PORT_DEFAULT 7072
 
@@ -94,8 +95,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		return ash_error_make(
 			ASH_E_EXISTS,
 			"SDS \"%s\": address %s belongs to SDS \"%s\"; remove that or use "
-			"another address",
-			c->name, address, other->name);
+			"another address; if that server was reinstalled, run `ashlar sds reinstall %s`",
+			c->name, address, other->name, other->name);
 	return mdm_check_name(st, PB__KIND__KIND_SDS, c->name, 0, 0);
 }
 
@@ -134,12 +135,27 @@ static Pb__Sds *who_registers(const struct mdm_state *st, const Pb__CmdSdsRegist
 	for (size_t i = 0; i < c->n_endpoints; i++) {
 		endpoint_text(c->endpoints[i], address, sizeof(address));
 		sds = find_by_address(st, address);
-		if (sds && !sds->uuid.len)
+		if (sds && (!sds->uuid.len || sds->reinstalling))
 			return sds;
 	}
 	full_address(c->control_address, address, sizeof(address));
 	sds = *address ? find_by_address(st, address) : NULL;
 	return sds && !sds->uuid.len ? sds : NULL;
+}
+
+static struct ash_error not_admitted(const struct mdm_state *st, const char *address)
+{
+	const Pb__Sds *former = find_by_address(st, address);
+
+	if (former)
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"the SDS at %s is not admitted: SDS %s has this address, but another UUID; if its state directory was lost, run `ashlar sds reinstall %s`",
+			address, former->name, former->name);
+	return ash_error_make(
+		ASH_E_NOT_FOUND,
+		"the SDS at %s is not admitted; run `ashlar sds add --name NAME --protection-domain PD --address %s`, or for a reinstalled server `ashlar sds reinstall NAME --address %s`",
+		address, address, address);
 }
 
 static struct ash_error register_check(const struct mdm_state *st, const void *body)
@@ -164,12 +180,7 @@ static struct ash_error register_check(const struct mdm_state *st, const void *b
 					      "address; set --advertise IP:PORT",
 					      i);
 	endpoint_text(c->endpoints[0], address, sizeof(address));
-	if (!who_registers(st, c))
-		return ash_error_make(ASH_E_NOT_FOUND,
-				      "the SDS at %s is not admitted; run `ashlar sds add --name "
-				      "NAME --protection-domain PD --address %s`",
-				      address, address);
-	return ash_error_ok();
+	return who_registers(st, c) ? ash_error_ok() : not_admitted(st, address);
 }
 
 static bool same_endpoints(const Pb__Sds *sds, const Pb__CmdSdsRegister *c)
@@ -245,6 +256,17 @@ bool mdm_sds_is_registered(const struct mdm_state *st, const Pb__CmdSdsRegister 
 	return true;
 }
 
+/* The former host knows the domain's secret. Its revocation must not extend to its successor. */
+static void change_identity(struct mdm_state *st, const Pb__Sds *sds)
+{
+	const Pb__Credential *former =
+		mdm_is_uuid(&sds->uuid) ? mdm_credential_of(st, ASH_ID_SDS, sds->uuid.data) : NULL;
+
+	if (former)
+		mdm_data_readmit(st, former);
+	mdm_data_rotate(st, sds->domain, false);
+}
+
 static void register_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdSdsRegister *c = body;
@@ -259,6 +281,8 @@ static void register_apply(struct mdm_state *st, const void *body, struct mdm_re
 		if (ASH_RULE(INCARNATION))
 			mdm_close_sdss(st, &sds, 1);
 		mdm_fences_forget_sds(st, sds->id);
+		if (sds->reinstalling && !mdm_bytes_equal(&sds->uuid, &c->uuid))
+			change_identity(st, sds);
 		mdm_set_bytes(&sds->uuid, c->uuid.data, c->uuid.len);
 		mdm_set_bytes(&sds->session, c->session.data, c->session.len);
 	}
@@ -266,6 +290,7 @@ static void register_apply(struct mdm_state *st, const void *body, struct mdm_re
 	set_endpoints(sds, c);
 	mdm_addresses_registered(sds);
 	sds->up = true;
+	sds->reinstalling = false;
 	mdm_touch(st, PB__KIND__KIND_SDS, sds);
 	if (restarted || !was_up)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "SDS_UP", PB__KIND__KIND_SDS, sds->name,

@@ -6,6 +6,7 @@
 #include "common/base/gate.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/state/security.h"
 
 #define LEASE_MS 600
 #define LEASE_MS_MIN 100
@@ -82,17 +83,37 @@ static struct ash_error create_check(const struct mdm_state *st, const void *bod
 	return mdm_check_members(c->mdms, c->n_mdms);
 }
 
-/* Extra addresses come from the state: one may have been added since the list was proposed. */
-static void put_member(struct mdm_state *st, const Pb__MdmMember *listed)
+/*
+ * Extra addresses come from the state: one may have been added since the list was proposed. A new
+ * member inherits those of the one whose Raft address it takes.
+ */
+static Pb__MdmMember *with_extra_addresses(const struct mdm_state *st, const Pb__MdmMember *listed)
 {
-	struct mdm_table *t = &st->table[PB__KIND__KIND_MDM];
-	Pb__MdmMember *old = mdm_table_find(t, listed->id), bare = *listed, *m;
+	const Pb__MdmMember *old = mdm_find(st, PB__KIND__KIND_MDM, listed->id);
+	Pb__MdmMember bare = *listed, *m;
 
+	MDM_EACH(st, PB__KIND__KIND_MDM, Pb__MdmMember, other)
+		if (!old && !strcmp(other->raft_address, listed->raft_address))
+			old = other;
 	bare.n_extra_client_addresses = bare.n_extra_raft_addresses = 0;
 	m = mdm_pb_clone(&bare);
 	for (size_t i = 0; old && i < mdm_extra_addresses(old); i++)
-		mdm_add_extra_address(m, old->extra_client_addresses[i],
-				      old->extra_raft_addresses[i]);
+		if (strcmp(old->extra_raft_addresses[i], m->raft_address) &&
+		    strcmp(old->extra_client_addresses[i], m->client_address))
+			mdm_add_extra_address(m, old->extra_client_addresses[i],
+					      old->extra_raft_addresses[i]);
+	return m;
+}
+
+/* Takes @m. */
+static void put_member(struct mdm_state *st, Pb__MdmMember *m)
+{
+	struct mdm_table *t = &st->table[PB__KIND__KIND_MDM];
+	Pb__MdmMember *old = mdm_table_find(t, m->id);
+	Pb__Credential *credential = old ? mdm_credential_named(st, ASH_ID_MDM, old->name) : NULL;
+
+	if (credential)
+		mdm_set_string(&credential->name, m->name);
 	if (old)
 		mdm_pb_free(mdm_table_take(t, old->id));
 	mdm_add(st, PB__KIND__KIND_MDM, m);
@@ -102,7 +123,10 @@ static void put_member(struct mdm_state *st, const Pb__MdmMember *listed)
 void mdm_put_members(struct mdm_state *st, Pb__MdmMember **members, size_t count)
 {
 	struct mdm_table *t = &st->table[PB__KIND__KIND_MDM];
+	Pb__MdmMember *complete[MEMBERS_MAX];
 
+	for (size_t i = 0; i < count; i++)
+		complete[i] = with_extra_addresses(st, members[i]);
 	for (size_t i = t->count; i-- > 0;) {
 		uint64_t id = mdm_obj_id(t->obj[i]);
 		bool stays = false;
@@ -113,7 +137,7 @@ void mdm_put_members(struct mdm_state *st, Pb__MdmMember **members, size_t count
 			mdm_remove(st, PB__KIND__KIND_MDM, id);
 	}
 	for (size_t i = 0; i < count; i++) {
-		put_member(st, members[i]);
+		put_member(st, complete[i]);
 		if (members[i]->id >= st->next_id)
 			st->next_id = members[i]->id + 1;
 	}

@@ -90,6 +90,7 @@ void room_watch(struct mdm_service *svc, const Pb__Pool *pool);
 struct ash_error room_check_volume(struct mdm_service *svc, const Pb__Command *cmd);
 /* May the command raise a pool's spare so far? */
 struct ash_error room_check_spare(struct mdm_service *svc, const Pb__Command *cmd);
+struct ash_error room_check_fault_set(struct mdm_service *svc, const Pb__CmdSdsFaultSet *c);
 /* All servers that are up have told this leader what they hold. */
 bool room_known(const struct mdm_service *svc);
 /* Adds what volumes have allocated to the numbers that @by_node has for their nodes (uint64_t,

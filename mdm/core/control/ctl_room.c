@@ -262,3 +262,24 @@ void room_watch(struct mdm_service *svc, const Pb__Pool *pool)
 	tell_full(svc, pool, p, now);
 	tell_stuck(svc, pool, p, now);
 }
+
+struct ash_error room_check_fault_set(struct mdm_service *svc, const Pb__CmdSdsFaultSet *c)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		struct mdm_capacity now, then;
+		char used[24], usable[24];
+		bool known;
+		uint64_t taken = room_taken(svc, pool, &known);
+
+		mdm_capacity(svc->st, pool, pool->spare_pct, &now);
+		mdm_capacity_moved(svc->st, pool, PB__KIND__KIND_SDS, c->sds,
+				   c->fault_set ? c->fault_set : c->sds, &then);
+		if (then.writable < now.writable && taken > then.writable)
+			return ash_error_make(
+				ASH_E_CAPACITY,
+				"storage pool \"%s\" holds %s, and only %s could be mirrored across the new fault units; add devices first",
+				pool->name, ash_size_format(taken, used, sizeof(used)),
+				ash_size_format(then.writable, usable, sizeof(usable)));
+	}
+	return ash_error_ok();
+}

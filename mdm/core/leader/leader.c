@@ -75,7 +75,7 @@ struct ash_error svc_not_leader(const struct mdm_service *svc)
 		return ash_error_make(
 			ASH_E_NOT_LEADER,
 			"this MDM is behind the SDSs: it was restored from an older state "
-			"or excluded by a recovery; start the current MDMs");
+			"or excluded by a recovery; start the current MDMs, or if they are lost see `ashlar mdm restore --help`");
 	if (svc->leader && svc->tie_breaker)
 		return ash_error_make(ASH_E_NOT_LEADER,
 				      "the tie-breaker is leader because no manager is up to "

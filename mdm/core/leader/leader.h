@@ -244,7 +244,8 @@ struct mdm_service {
 	bool tie_breaker, leader, closing;
 	bool outdated; /* data servers know more: see svc_sds.c */
 	char leader_address[128];
-	struct mdm_recovery *recovery; /* not NULL: it only listens to data servers */
+	struct mdm_recovery *recovery;	     /* not NULL: it only listens to data servers */
+	struct mdm_restoration *restoration; /* not NULL: the state is an imported backup */
 	struct ash_list sessions, proposals, calls;
 	uint32_t flying; /* proposals */
 	struct ash_timer push_timer, tick_timer;

@@ -102,6 +102,8 @@ static bool takes_room(const Pb__Command *cmd)
 					       cmd->remove->kind == PB__KIND__KIND_SDS);
 	case PB__COMMAND__C_LEAVE:
 		return !cmd->leave->stay;
+	case PB__COMMAND__C_SDS_FAULT_SET:
+		return true;
 	case PB__COMMAND__C_MAINTAIN:
 		return cmd->maintain->mode == PB__MAINTENANCE__MAINTENANCE_PROTECTED;
 	default:
@@ -326,11 +328,25 @@ static void on_applied(struct mdm_service *svc, void *arg, int result, const str
 		room_is_taken(svc);
 }
 
+/* The command needs an SDS to be down, and that may have been stopped a moment ago. */
+static bool awaits_failure(const struct svc_call *call)
+{
+	const struct mdm_state *st = call->svc->st;
+	const Pb__Command *cmd = call->cmd;
+	const Pb__Sds *sds = NULL;
+
+	if (cmd->c_case == PB__COMMAND__C_SDS_REINSTALL)
+		sds = mdm_sds(st, cmd->sds_reinstall->sds);
+	if (cmd->c_case == PB__COMMAND__C_DEVICE_MOVE && mdm_device(st, cmd->device_move->device))
+		sds = mdm_sds(st, mdm_device(st, cmd->device_move->device)->sds);
+	return sds && sds->up && !svc_heard_since(call->svc, sds->id, call->asked_ns);
+}
+
 static void check_and_propose(struct svc_call *call)
 {
 	const Pb__Command *cmd = call->cmd;
 	struct ash_error err;
-	bool silent = false;
+	bool silent = awaits_failure(call);
 
 	if (waits_for_room(call))
 		return;
@@ -357,6 +373,8 @@ static void check_and_propose(struct svc_call *call)
 		err = room_check_spare(call->svc, cmd);
 	if (!ash_failed(&err))
 		err = layer_use_check(call->svc, cmd);
+	if (!ash_failed(&err) && cmd->c_case == PB__COMMAND__C_SDS_FAULT_SET)
+		err = room_check_fault_set(call->svc, cmd->sds_fault_set);
 	call->poll = NULL;
 	call->give_up = svc_give_up;
 	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS; /* it may have waited */

@@ -12,7 +12,9 @@
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/members.h"
+#include "mdm/core/state/security.h"
 
 /**
  * struct change
@@ -239,6 +241,35 @@ static void change_members(struct mdm_session *s, uint64_t id, const Pb__MdmChan
 	ask_next(c);
 }
 
+static void rename_member(struct mdm_session *s, uint64_t id, const char *from, const char *to)
+{
+	const Pb__MdmChange unchanged = PB__MDM_CHANGE__INIT;
+	const struct mdm_state *st = s->svc->st;
+	struct ash_error err = check_removed(st, from);
+	struct change *c;
+
+	if (!ash_failed(&err))
+		err = mdm_gate_require(st, ASH_GATE_RELOCATION, "renaming an MDM");
+	if (!ash_failed(&err) && strcmp(from, to))
+		err = mdm_check_name(st, PB__KIND__KIND_MDM, to, 0, 0);
+	if (!ash_failed(&err) && strcmp(from, to) && mdm_credential_named(st, ASH_ID_MDM, to))
+		err = ash_error_make(ASH_E_EXISTS,
+				     "another MDM has enrolled as \"%s\"; choose another name", to);
+	if (ash_failed(&err)) {
+		svc_reply_error(s, id, &err);
+		return;
+	}
+	c = ash_xcalloc(1, sizeof(*c));
+	make_list(c, st, &unchanged);
+	for (size_t i = 0; i < c->set->n_members; i++)
+		if (!strcmp(c->set->members[i]->name, from))
+			mdm_set_string(&c->set->members[i]->name, to);
+	c->call = svc_call_new(s, id);
+	c->call->deadline_ns = svc_now(s->svc) + SVC_ADMIN_MS * SVC_MS;
+	c->call->give_up = svc_give_up;
+	propose_change(c);
+}
+
 /* ---------------------------------------------------------------- leadership */
 
 static void on_transfer(void *arg, const struct ash_error *err)
@@ -312,6 +343,8 @@ void svc_mdm_change(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r)
 		return change_members(s, id, r);
 	else if (r->member && (!strcmp(r->op, "add-address") || !strcmp(r->op, "remove-address")))
 		return svc_mdm_address(s, id, r->member, !strcmp(r->op, "remove-address"));
+	else if (r->member && r->n_remove == 1 && !strcmp(r->op, "rename"))
+		return rename_member(s, id, r->remove[0], r->member->name);
 	else if (!strcmp(r->op, "transfer"))
 		return transfer(s, id, r);
 	else

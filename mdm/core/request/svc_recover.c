@@ -215,13 +215,13 @@ static struct ash_error knows_more(const struct mdm_recovery *r, const struct he
 			ASH_E_STATE,
 			"%s \"%s\" was restarted and has seen map version %llu, which "
 			"cannot be verified against this MDM's log. Restore the state "
-			"directory of a lost MDM",
+			"directory of a lost MDM, or see `ashlar mdm restore --help`",
 			what, h->name, (unsigned long long)more);
 	return ash_error_make(
 		ASH_E_STATE,
 		"%s \"%s\" has seen map version %llu, which is not in the log of this MDM "
 		"(it ends at %llu): later writes depend on changes that would be lost. "
-		"Recover from another surviving MDM, or restore the state directory of a lost one",
+		"Recover from another surviving MDM, or see `ashlar mdm restore --help`",
 		what, h->name, (unsigned long long)more, (unsigned long long)r->svc->st->version);
 }
 

@@ -17,6 +17,12 @@ static const struct field fields[] = {
 	{PB__COMMAND__C_SDS_ADD, PB__KIND__KIND_DOMAIN, offsetof(Pb__CmdSdsAdd, domain)},
 	{PB__COMMAND__C_SDS_ADD, PB__KIND__KIND_FAULT_SET, offsetof(Pb__CmdSdsAdd, fault_set)},
 	{PB__COMMAND__C_SDS_ADDRESS, PB__KIND__KIND_SDS, offsetof(Pb__CmdSdsAddress, sds)},
+	{PB__COMMAND__C_SDS_REINSTALL, PB__KIND__KIND_SDS, offsetof(Pb__CmdSdsReinstall, sds)},
+	{PB__COMMAND__C_SDS_FAULT_SET, PB__KIND__KIND_SDS, offsetof(Pb__CmdSdsFaultSet, sds)},
+	{PB__COMMAND__C_SDS_FAULT_SET, PB__KIND__KIND_FAULT_SET,
+	 offsetof(Pb__CmdSdsFaultSet, fault_set)},
+	{PB__COMMAND__C_DEVICE_MOVE, PB__KIND__KIND_DEVICE, offsetof(Pb__CmdDeviceMove, device)},
+	{PB__COMMAND__C_DEVICE_MOVE, PB__KIND__KIND_SDS, offsetof(Pb__CmdDeviceMove, sds)},
 	{PB__COMMAND__C_DEVICE_ADD, PB__KIND__KIND_SDS, offsetof(Pb__CmdDeviceAdd, sds)},
 	{PB__COMMAND__C_DEVICE_ADD, PB__KIND__KIND_POOL, offsetof(Pb__CmdDeviceAdd, pool)},
 	{PB__COMMAND__C_DEVICE_FAILED, PB__KIND__KIND_DEVICE,
@@ -89,8 +95,8 @@ static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int
 		if (!domain)
 			return not_there(PB__KIND__KIND_DOMAIN, r->domain, NULL);
 		in = domain->id;
-	} else if (kind == PB__KIND__KIND_POOL && *r->sds) {
-		/* A device's pool is in the domain of its SDS. */
+	} else if ((kind == PB__KIND__KIND_POOL || kind == PB__KIND__KIND_FAULT_SET) && *r->sds) {
+		/* An SDS's pools and fault set are in its domain. */
 		sds = mdm_find_name(svc->st, PB__KIND__KIND_SDS, r->sds, 0, NULL);
 		in = sds ? sds->domain : 0;
 	}

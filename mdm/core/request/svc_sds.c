@@ -82,6 +82,10 @@ void svc_hello(struct mdm_session *s, uint64_t id, const Pb__Hello *r)
 			       : svc->leader	  ? "leader"
 			       : svc->tie_breaker ? "tie-breaker"
 						  : "follower");
+	if (svc->restoration) {
+		hello.leader = s->role != SVC_CLI;
+		hello.state = (char *)"waiting for `ashlar mdm restore`";
+	}
 	reply.r_case = PB__REPLY__R_HELLO;
 	reply.hello = &hello;
 	svc_reply(s, id, &reply);
@@ -202,6 +206,8 @@ static bool is_outdated(struct mdm_service *svc, const Pb__SdsRegister *r)
 	bool other =
 		r->map_version == st->version && r->map_mark && st->mark && r->map_mark != st->mark;
 
+	if (st->system && mdm_bytes_equal(&r->saved_system, &st->system->uuid))
+		other |= r->saved_version > st->version;
 	if ((r->map_version <= st->version && !other) || !mdm_find_sds_uuid(st, &r->uuid))
 		return false;
 	svc_outdated(svc, "SDSs know newer maps");

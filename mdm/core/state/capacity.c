@@ -53,9 +53,10 @@ void mdm_capacity_without(const struct mdm_state *st, const Pb__Pool *pool, uint
 	mdm_capacity_but(st, pool, spare_pct, belongs, &o, ret_cap);
 }
 
-void mdm_capacity_but(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
-		      bool (*gone)(void *arg, const Pb__Device *dev), void *arg,
-		      struct mdm_capacity *ret_cap)
+/* The devices that are @gone count in fault unit @to, or not at all if that is 0. */
+static void add_up(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
+		   bool (*gone)(void *arg, const Pb__Device *dev), void *arg, uint64_t to,
+		   struct mdm_capacity *ret_cap)
 {
 	struct mdm_capacity cap = {0};
 	struct unit *units = ash_xcalloc(st->table[PB__KIND__KIND_SDS].count + 1, sizeof(*units));
@@ -67,7 +68,11 @@ void mdm_capacity_but(const struct mdm_state *st, const Pb__Pool *pool, uint32_t
 
 		/* A device that is down for a while keeps counting: what it holds is promised. */
 		if (dev->pool != pool->id || dev->state == PB__DEVICE_STATE__DEVICE_ADDING ||
-		    dev->state == PB__DEVICE_STATE__DEVICE_FAILED || dev->leaving || gone(arg, dev))
+		    dev->state == PB__DEVICE_STATE__DEVICE_FAILED || dev->leaving)
+			continue;
+		if (gone(arg, dev))
+			unit = to;
+		if (!unit)
 			continue;
 		for (i = 0; i < count && units[i].id != unit; i++)
 			;
@@ -94,4 +99,19 @@ void mdm_capacity_but(const struct mdm_state *st, const Pb__Pool *pool, uint32_t
 			cap.thick += vol->size;
 	}
 	*ret_cap = cap;
+}
+
+void mdm_capacity_but(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
+		      bool (*gone)(void *arg, const Pb__Device *dev), void *arg,
+		      struct mdm_capacity *ret_cap)
+{
+	add_up(st, pool, spare_pct, gone, arg, 0, ret_cap);
+}
+
+void mdm_capacity_moved(const struct mdm_state *st, const Pb__Pool *pool, int kind, uint64_t id,
+			uint64_t unit, struct mdm_capacity *ret_cap)
+{
+	struct object o = {st, kind, id};
+
+	add_up(st, pool, pool->spare_pct, belongs, &o, unit, ret_cap);
 }

@@ -244,6 +244,8 @@ Pb__Map *mdm_map_for(const struct mdm_state *st, enum mdm_audience audience, uin
 	cut.map->base_version = cut.have;
 	if (audience == MDM_FOR_SDS)
 		cut.domain = sds ? sds->domain : NO_DOMAIN; /* removed meanwhile: nothing is its */
+	if (audience == MDM_FOR_SDS && mdm_domain(st, id))
+		cut.domain = id; /* what any SDS of this domain gets */
 	find_needs(&cut);
 	put_layout(&cut);
 	put_servers(&cut);

@@ -238,6 +238,9 @@ void mdm_capacity(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spa
 /* The same, as if that device, SDS or fault set were gone. */
 void mdm_capacity_without(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
 			  int kind, uint64_t id, struct mdm_capacity *ret_cap);
+/* As if that device or SDS were part of fault unit @unit. */
+void mdm_capacity_moved(const struct mdm_state *st, const Pb__Pool *pool, int kind, uint64_t id,
+			uint64_t unit, struct mdm_capacity *ret_cap);
 /* As if all devices were gone of which @gone says so. */
 void mdm_capacity_but(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
 		      bool (*gone)(void *arg, const Pb__Device *dev), void *arg,

@@ -229,6 +229,9 @@ static int send_io(struct raft_io *io, struct raft_io_send *req, const struct ra
 		r->stood += r->stood_in != msg->request_vote.term;
 		r->stood_in = msg->request_vote.term;
 	}
+	/* A reply goes to the address that its recipient has announced. */
+	if (msg->type != RAFT_APPEND_ENTRIES_RESULT && msg->type != RAFT_REQUEST_VOTE_RESULT)
+		out.server_address = raft_address_of(r, msg->server_id, msg->server_address);
 	clear_version(&out);
 	raft_paths_send(r, req, &out, cb);
 	return 0;

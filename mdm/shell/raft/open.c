@@ -201,6 +201,50 @@ struct ash_error mdm_raft_leave_alone(struct ev_loop *loop, const char *dir, uin
 	return err;
 }
 
+static void on_seeded(struct raft_io_snapshot_put *req, int status)
+{
+	*(int *)req->data = status;
+}
+
+/* As a follower installs one. */
+static int write_snapshot(struct mdm_raft *r, const struct raft_snapshot *snapshot)
+{
+	int status = -1, rv = r->io.set_term(&r->io, snapshot->term);
+	struct raft_io_snapshot_put req = {.data = &status};
+
+	if (!rv)
+		rv = r->io.snapshot_put(&r->io, 0, &req, snapshot, on_seeded);
+	while (!rv && status < 0 && !r->dead && uv_loop_alive(&r->uv))
+		uv_run(&r->uv, UV_RUN_ONCE);
+	return rv || status || r->dead ? RAFT_IOERR : 0;
+}
+
+struct ash_error mdm_raft_seed(struct ev_loop *loop, const char *dir, uint64_t id,
+			       const char *address, const uint8_t *data, size_t bytes,
+			       uint64_t index)
+{
+	static const uint8_t no_system[16];
+	struct raft_buffer buf = {.base = (void *)data, .len = bytes};
+	struct raft_snapshot snapshot = {
+		.index = index, .term = 1, .configuration_index = 1, .bufs = &buf, .n_bufs = 1};
+	struct ash_error err = ash_error_ok();
+	struct mdm_raft *r = make(loop, no_system, &err);
+
+	raft_configuration_init(&snapshot.configuration);
+	if (r && !prepare(r, dir, id, address, &err)) {
+		int rv = raft_configuration_add(&snapshot.configuration, id, address, RAFT_VOTER);
+
+		if (!rv)
+			rv = write_snapshot(r, &snapshot);
+		if (rv)
+			err = cannot_open(dir, address, r->why, rv);
+		begin_close(r);
+	}
+	mdm_raft_free(r);
+	raft_configuration_close(&snapshot.configuration);
+	return err;
+}
+
 void mdm_raft_free(struct mdm_raft *r)
 {
 	if (!r)

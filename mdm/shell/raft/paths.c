@@ -55,8 +55,11 @@ void raft_paths_send(struct mdm_raft *r, struct raft_io_send *req, const struct 
 		     raft_io_send_cb cb)
 {
 	struct fanout *f = NULL;
+	bool current = false; /* else the member has moved, and the table has yet to follow */
 
-	for (size_t i = 0; i < r->paths; i++) {
+	for (size_t i = 0; i < r->paths; i++)
+		current |= !strcmp(r->path[i].address, msg->server_address);
+	for (size_t i = 0; current && i < r->paths; i++) {
 		struct raft_message copy = *msg;
 
 		if (r->path[i].member != msg->server_id)

@@ -39,7 +39,8 @@ void raft_die(struct mdm_raft *r, const char *what, const char *why)
 		return;
 	r->dead = true;
 	snprintf(r->why, sizeof(r->why), "%s: %s", what, why);
-	r->events->fatal(r->arg, r->why);
+	if (r->events) /* none while a log is changed offline */
+		r->events->fatal(r->arg, r->why);
 }
 
 /* ------------------------------------------------------------ state machine */
@@ -300,7 +301,7 @@ bool mdm_raft_peer(const struct mdm_raft *r, uint64_t id, struct mdm_raft_peer *
 		if (raft->configuration.servers[i].id != id)
 			continue;
 		ret_peer->voter = raft->configuration.servers[i].role == RAFT_VOTER;
-		ret_peer->address = raft->configuration.servers[i].address;
+		ret_peer->address = raft_address_of(r, id, raft->configuration.servers[i].address);
 		ret_peer->follows = raft->configuration.servers[i].role != RAFT_SPARE;
 		ret_peer->fresh = id == r->id || raft_heard_within(r, id, 2 * RAFT_TICK_MS);
 		ret_peer->recent = id == r->id || raft_heard_within(r, id, RECENT_MS);

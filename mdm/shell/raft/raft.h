@@ -36,6 +36,7 @@ struct mdm_raft;
  * @role: leads (true only once everything committed before was applied here), or not; @leader is
  *        the member that leads, 0 = unknown.
  * @fatal: the log cannot go on; the owner ends the process soon, so that another member leads.
+ * @address: may be NULL. Where a member is now; NULL: at its address in the configuration.
  */
 struct mdm_raft_events {
 	const char *(*apply)(void *arg, const uint8_t *data, size_t bytes, uint64_t index);
@@ -43,11 +44,12 @@ struct mdm_raft_events {
 	struct ash_error (*restore)(void *arg, const uint8_t *data, size_t bytes);
 	void (*role)(void *arg, bool leads, uint64_t leader);
 	void (*fatal)(void *arg, const char *why);
+	const char *(*address)(void *arg, uint64_t id);
 };
 
 struct mdm_raft_member {
 	uint64_t id;
-	const char *address; /* IPv4 numbers and port */
+	const char *address; /* numeric, with the port */
 };
 
 /**
@@ -64,6 +66,10 @@ struct mdm_raft *mdm_raft_new(struct ev_loop *loop, const char *dir, const uint8
  * entry that is there, committed or not. Blocks. Code 0 or why not. */
 struct ash_error mdm_raft_leave_alone(struct ev_loop *loop, const char *dir, uint64_t id,
 				      const char *address);
+/* Starts a log in the empty @dir from a snapshot at @index, with @id as its only member. Blocks. */
+struct ash_error mdm_raft_seed(struct ev_loop *loop, const char *dir, uint64_t id,
+			       const char *address, const uint8_t *data, size_t bytes,
+			       uint64_t index);
 /* Ends all; proposals under way end with -EIO first. Runs libuv until its handles are closed. */
 void mdm_raft_free(struct mdm_raft *r);
 

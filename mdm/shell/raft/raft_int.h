@@ -151,4 +151,12 @@ void raft_turn(struct mdm_raft *r);
 void raft_init_fsm(struct mdm_raft *r);
 void raft_end_queued(struct mdm_raft *r);
 
+static inline const char *raft_address_of(const struct mdm_raft *r, raft_id id,
+					  const char *configured)
+{
+	const char *moved = r->events->address ? r->events->address(r->arg, id) : NULL;
+
+	return moved ? moved : configured;
+}
+
 #endif

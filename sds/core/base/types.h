@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/port/ctl.h"
 #include "common/port/disk.h"
 #include "common/port/net.h"
 
@@ -13,12 +14,16 @@
  * struct sds_shell_ops - what the core asks of its shell besides the port.
  * @open_disk: open @path (exclusive), answer with a disk or -errno: -EBUSY held by somebody,
  * -EEXIST foreign signature found and not @force (message says which), -ENOENT ... Exactly once.
+ * @map_applied: may be NULL. Each map or delta that raised the version; @self is 0 if unknown.
+ * @report_saved_map: may be NULL. Fills in the saved_* fields of a registration.
  */
 struct sds_shell_ops {
 	void (*open_disk)(void *shell, const char *path, bool force,
 			  void (*done)(void *arg, int result, struct ash_disk *disk,
 				       const char *message),
 			  void *arg);
+	void (*map_applied)(void *shell, const Pb__Map *map, uint64_t self);
+	void (*report_saved_map)(void *shell, Pb__SdsRegister *reg);
 	void *shell;
 };
 

@@ -14,6 +14,8 @@
 struct sds_control {
 	bool ctl_up, registering, getting_map, map_due, beating;
 	bool reporting;
+	bool upload_wanted; /* a restoring MDM has asked for the saved map from @upload_offset */
+	uint64_t upload_offset;
 	uint64_t register_ns, map_ns, beat_ns, slow_beat_ns, report_ns, told_ns, last_turn_ns;
 	uint64_t listed_ns;	 /* the last slow beat */
 	uint64_t layers_version; /* of the last map that changed a layer or began a cut */

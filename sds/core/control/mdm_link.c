@@ -71,6 +71,8 @@ static void take_map(struct sds *s, const Pb__Map *map)
 	}
 	if (ash_map_version(s->map) != before)
 		map_moved(s);
+	if (ash_map_version(s->map) != before && s->shell.map_applied)
+		s->shell.map_applied(s->shell.shell, map, s->self);
 }
 
 static void got_map(void *arg, int result, const Pb__Reply *reply)
@@ -104,6 +106,9 @@ static void registered(void *arg, int result, const Pb__Reply *reply)
 	uint64_t now = sds_now(s);
 
 	s->control->registering = false;
+	s->control->upload_wanted = !result && reply->r_case == PB__REPLY__R_SAVED_MAP;
+	if (s->control->upload_wanted)
+		s->control->upload_offset = reply->saved_map->offset;
 	if (result || (reply->error && reply->error->code)) {
 		bool waits = !result && reply->error->code == ASH_E_NOT_FOUND;
 
@@ -132,6 +137,7 @@ static void register_now(struct sds *s)
 {
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__SdsRegister reg = PB__SDS_REGISTER__INIT;
+	Pb__SavedMapPart part = PB__SAVED_MAP_PART__INIT;
 	Pb__Endpoint *endpoints[64], endpoint = PB__ENDPOINT__INIT;
 	Pb__FoundDevice *found;
 	Pb__FoundDevice **list;
@@ -170,6 +176,10 @@ static void register_now(struct sds *s)
 	reg.row_gen = s->row_gen;
 	reg.system.data = (uint8_t *)ash_map_system_uuid(s->map);
 	reg.system.len = 16;
+	part.offset = s->control->upload_offset;
+	reg.saved_map = s->control->upload_wanted ? &part : NULL;
+	if (s->shell.report_saved_map)
+		s->shell.report_saved_map(s->shell.shell, &reg);
 	req.r_case = PB__REQUEST__R_SDS_REGISTER;
 	req.sds_register = &reg;
 	s->control->registering = true;

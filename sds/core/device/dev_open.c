@@ -106,6 +106,11 @@ static void opened(void *arg, int result, struct sds_store *store)
 	use_cache(s, store);
 	sds_store_set_events(store, &events);
 	dev_say(dev, ASH_LOG_NOTICE, "device_open");
+	if (dev->disk->bytes > dev->label.disk_bytes + dev->label.disk_bytes / 50)
+		sds_trace(
+			s, ASH_LOG_NOTICE,
+			"event=disk_larger path=%s note=\"to use the added space, stop the SDS and run `ashlar-sds --grow PATH`\"",
+			dev->path);
 	s->devs_due = true;
 	s->space_ns = 0;
 	stray_due(dev);
@@ -150,7 +155,7 @@ const char *dev_not_ours(const struct sds *s, const struct sds_label *label)
 	if (!d)
 		return "its device was removed from the system";
 	if (d->sds != s->self)
-		return "its device belongs to another SDS";
+		return "its device belongs to another SDS; if the disk was moved, run `ashlar device move`";
 	if (!ash_uuid_equal(d->uuid, label->device_uuid))
 		return "its label has another UUID than the device";
 	if (d->out)

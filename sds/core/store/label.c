@@ -93,6 +93,27 @@ int sds_geo_compute(uint64_t disk_bytes, const struct sds_format_params *params,
 	return -EOVERFLOW;
 }
 
+static void lay_out_grown(uint64_t extents, struct sds_geo *geo)
+{
+	geo->extents = extents;
+	geo->table_offset = geo->data_offset + extents * ASH_CHUNK_BYTES;
+	geo->table_blocks = round_up(extents, SDS_ENTRIES_PER_BLOCK) / SDS_ENTRIES_PER_BLOCK;
+	geo->csum_offset = geo->table_offset + geo->table_blocks * ASH_BLOCK_BYTES;
+}
+
+int sds_geo_grow(const struct sds_geo *old, uint64_t old_bytes, uint64_t disk_bytes,
+		 struct sds_geo *ret_geo)
+{
+	uint64_t fixed = old->data_offset + END_KEPT_BYTES + ASH_BLOCK_BYTES, n;
+
+	if (disk_bytes < fixed)
+		return -EOVERFLOW;
+	n = (disk_bytes - fixed) / (ASH_CHUNK_BYTES + ASH_BLOCK_BYTES + SDS_ENTRY_BYTES);
+	*ret_geo = *old;
+	lay_out_grown(n < SDS_EXTENTS_MAX ? n : SDS_EXTENTS_MAX, ret_geo);
+	return ret_geo->table_offset >= old_bytes ? 0 : -EOVERFLOW;
+}
+
 int sds_geo_check(const struct sds_geo *g, uint64_t disk_bytes)
 {
 	struct sds_format_params params = {.al_capacity = g->al_capacity};
@@ -104,6 +125,15 @@ int sds_geo_check(const struct sds_geo *g, uint64_t disk_bytes)
 		return -EBADMSG;
 	params.journal_blocks = (uint32_t)g->journal_blocks;
 	lay_out(g->extents, &params, &want);
+	if (g->table_offset > g->data_offset) {
+		if (g->data_offset < want.table_offset || g->data_offset > want.data_offset ||
+		    g->data_offset % ASH_CHUNK_BYTES)
+			return -EBADMSG;
+		want.data_offset = g->data_offset;
+		lay_out_grown(g->extents, &want);
+		if (want.csum_offset + g->extents * ASH_BLOCK_BYTES > disk_bytes)
+			return -EBADMSG;
+	}
 	if (memcmp(&want.journal_offset, &g->journal_offset, offsetof(struct sds_geo, al_capacity)))
 		return -EBADMSG;
 	return g->data_offset + g->extents * ASH_CHUNK_BYTES <= disk_bytes ? 0 : -EBADMSG;

@@ -28,7 +28,8 @@
 #define SDS_COUNTER_MAX (1ull << 62) /* no counter on disk ever comes near */
 
 /* Feature bits this code understands. */
-#define SDS_INCOMPAT_KNOWN SDS_INCOMPAT_LAYERS
+#define SDS_INCOMPAT_GROWN (1ull << 8) /* table and checksum pages follow the data */
+#define SDS_INCOMPAT_KNOWN (SDS_INCOMPAT_LAYERS | SDS_INCOMPAT_GROWN)
 #define SDS_RO_COMPAT_KNOWN 0ull
 
 /* Where things are. Offsets in bytes, multiples of 4 KiB. */
@@ -53,6 +54,13 @@ struct sds_format_params {
  */
 int sds_geo_compute(uint64_t disk_bytes, const struct sds_format_params *params,
 		    struct sds_geo *ret_geo);
+/**
+ * sds_geo_grow() - lay out a disk that has grown from @old_bytes to @disk_bytes.
+ * Journal and data stay in place; table and checksum pages move beyond @old_bytes.
+ * Return: 0, or -EOVERFLOW if the added space is too small for that.
+ */
+int sds_geo_grow(const struct sds_geo *old, uint64_t old_bytes, uint64_t disk_bytes,
+		 struct sds_geo *ret_geo);
 /* Whether a geometry is consistent and fits in @disk_bytes: 0 or -EBADMSG. */
 int sds_geo_check(const struct sds_geo *geo, uint64_t disk_bytes);
 

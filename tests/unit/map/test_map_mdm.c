@@ -7,6 +7,7 @@
 #include "tests/unit/mdm/random.h"
 
 #include "common/map/map.h"
+#include "mdm/core/state/reconcile.h"
 
 /* All rows of @fresh are the same in @map. */
 static void assert_rows(const struct ash_map *map, const struct ash_map *fresh)
@@ -185,11 +186,97 @@ static void clients_follow(void **state)
 	assert_true(seen.deltas > 500 && seen.volumes > 50 && seen.mappings > 50);
 }
 
+static struct mdm_state *back_up(const struct mdm_state *st)
+{
+	struct ash_map_file file = {0};
+	struct mdm_state *backup;
+	struct ash_error err;
+	size_t bytes;
+	uint8_t *data = mdm_snapshot(st, &bytes);
+
+	ash_map_file_add_packed(&file, data, bytes);
+	backup = mdm_backup_read(&file, &err);
+	assert_non_null(backup);
+	free(file.data);
+	free(data);
+	return backup;
+}
+
+static void save_delta(struct mdm_domain_map *saved, const struct mdm_state *st)
+{
+	Pb__Map *delta = mdm_map_for(st, MDM_FOR_SDS, saved->domain, saved->version);
+
+	if (!delta->base_version)
+		saved->file.bytes = 0;
+	if (delta->version > saved->version)
+		ash_map_file_add(&saved->file, delta);
+	saved->version = delta->version;
+	mdm_pb_free(delta);
+}
+
+static void assert_same_objects(const struct mdm_state *a, const struct mdm_state *b)
+{
+	Pb__Map *maps[] = {mdm_map_for(a, MDM_FOR_ADMIN, 0, 0),
+			   mdm_map_for(b, MDM_FOR_ADMIN, 0, 0)};
+	struct ash_map_file files[2] = {0};
+
+	for (size_t i = 0; i < 2; i++) {
+		ash_map_file_add(&files[i], maps[i]);
+		mdm_pb_free(maps[i]);
+	}
+	assert_int_equal(files[0].bytes, files[1].bytes);
+	assert_memory_equal(files[0].data, files[1].data, files[0].bytes);
+	free(files[0].data);
+	free(files[1].data);
+}
+
+static void reconcile_after_random_commands(uint64_t seed)
+{
+	struct mdm_state *backup = NULL, *restored, *expected;
+	struct mdm_domain_map saved[64] = {0};
+	struct ash_error err;
+	struct random_run r;
+	size_t count = 0;
+
+	random_start(&r, seed);
+	place_all(&r.c);
+	for (int step = 1; step <= 600; step++) {
+		random_step(&r);
+		if (step == 200)
+			backup = back_up(r.c.st);
+		MDM_EACH(r.c.st, PB__KIND__KIND_DOMAIN, Pb__Domain, domain)
+			if (count < 64 && (!count || domain->id > saved[count - 1].domain))
+				saved[count++].domain = domain->id;
+		for (size_t i = 0; i < count && step % 3 == 0; i++)
+			save_delta(&saved[i], r.c.st);
+	}
+	ash_map_file_append(&saved[0].file, (const uint8_t *)"ASM1 and a torn record", 22);
+	restored = mdm_reconcile(backup, saved, count, &err);
+	assert_non_null(restored);
+	expected = back_up(r.c.st);
+	assert_same_objects(restored, expected);
+	while (count)
+		free(saved[--count].file.data);
+	mdm_state_free(expected);
+	mdm_state_free(restored);
+	mdm_state_free(backup);
+	free_cluster(&r.c);
+}
+
+static void saved_maps_update_a_backup(void **state)
+{
+	for (int kind = 1; kind < MDM_KINDS; kind++)
+		assert_non_null(ash_map_pb_field((Pb__Kind)kind));
+	for (uint64_t seed = 1; seed <= 40; seed++)
+		reconcile_after_random_commands(seed);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(data_servers_follow),
 		cmocka_unit_test(clients_follow),
+		cmocka_unit_test(saved_maps_update_a_backup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

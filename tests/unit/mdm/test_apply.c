@@ -631,7 +631,7 @@ static void admission_by_address(void **state)
 	assert_int_equal(c.res.id, sds);
 	assert_true(mdm_sds(c.st, sds)->up);
 	/* The address belongs to that UUID now. */
-	REFUSED(&c, register_sds(&c, 10, 1), ASH_E_NOT_FOUND, "sds add");
+	REFUSED(&c, register_sds(&c, 10, 1), ASH_E_NOT_FOUND, "sds reinstall sds1");
 	free_cluster(&c);
 }
 

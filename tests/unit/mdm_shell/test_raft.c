@@ -110,7 +110,8 @@ static void on_fatal(void *arg, const char *why)
 	fail_msg("%s", why);
 }
 
-static const struct mdm_raft_events events = {on_apply, on_snapshot, on_restore, on_role, on_fatal};
+static const struct mdm_raft_events events = {on_apply, on_snapshot, on_restore,
+					      on_role,	on_fatal,    NULL};
 
 static void on_done(void *arg, int result)
 {
@@ -369,8 +370,8 @@ static void on_refused(void *arg, const char *why)
 /* An MDM that goes on without an entry would be another one than the rest, and lead one day. */
 static void what_cannot_be_applied_ends_the_log(void **state)
 {
-	static const struct mdm_raft_events strict = {refuse, on_snapshot, on_restore, on_role,
-						      on_refused};
+	static const struct mdm_raft_events strict = {refuse,  on_snapshot, on_restore,
+						      on_role, on_refused,  NULL};
 	char dir[] = PLACE;
 	struct node n = {.count = 0};
 	char address[32];
@@ -416,8 +417,8 @@ static void on_known(void *arg, const char *why)
  * empty its directory. One that is alone applies what it has while it opens it. */
 static void a_log_that_is_too_new_is_not_called_damaged(void **state)
 {
-	static const struct mdm_raft_events older = {know_nothing, on_snapshot, on_restore, on_role,
-						     on_known};
+	static const struct mdm_raft_events older = {know_nothing, on_snapshot, on_restore,
+						     on_role,	   on_known,	NULL};
 	char dir[sizeof(PLACE)];
 	struct node *n = node_new(dir);
 	char address[32];
@@ -511,7 +512,8 @@ static struct ash_error find_damage(void *arg, const uint8_t *data, size_t bytes
 /* Who goes back to an older version has a sound log, and may not be told to empty its directory. */
 static void expect_refusals(struct node *n, const char *dir, const char *address)
 {
-	struct mdm_raft_events older = {ignore, on_snapshot, know_no_snapshot, on_role, on_known};
+	struct mdm_raft_events older = {ignore,	 on_snapshot, know_no_snapshot,
+					on_role, on_known,    NULL};
 	struct ash_error err = ash_error_ok();
 
 	assert_null(mdm_raft_new(n->loop, dir, a_system, 1, address, NULL, 0, &older, n, &err));
@@ -526,8 +528,8 @@ static void expect_refusals(struct node *n, const char *dir, const char *address
 /* libraft would look for its end for ever, and whoever asked that MDM would wait with it. */
 static void a_snapshot_that_was_cut_off_is_told(void **state)
 {
-	static const struct mdm_raft_events careless = {ignore, on_snapshot, on_restore, on_role,
-							on_fatal};
+	static const struct mdm_raft_events careless = {ignore,	 on_snapshot, on_restore,
+							on_role, on_fatal,    NULL};
 	char dir[sizeof(PLACE)];
 	char address[32], pattern[64];
 	struct mdm_raft_member self = {.id = 1, .address = address};
@@ -606,8 +608,8 @@ static void on_sick(void *arg, const char *why)
 
 static _Noreturn void write_with_a_sick_one(const char *dir, bool leader)
 {
-	static const struct mdm_raft_events lenient = {on_apply, on_snapshot, on_restore, on_role,
-						       on_sick};
+	static const struct mdm_raft_events lenient = {on_apply, on_snapshot, on_restore,
+						       on_role,	 on_sick,     NULL};
 	struct node *n = ash_xcalloc(NODES, sizeof(*n)), *first = n;
 	struct mdm_raft_member member[NODES];
 	char address[NODES][32], place[NODES][64];
@@ -682,8 +684,8 @@ static void on_elected(void *arg, bool leads, uint64_t leader)
 static void take_part(struct node *n, const char *dir, uint64_t id,
 		      const struct mdm_raft_member *members)
 {
-	static const struct mdm_raft_events voter = {ignore, on_snapshot, on_restore, on_elected,
-						     on_fatal};
+	static const struct mdm_raft_events voter = {ignore,	 on_snapshot, on_restore,
+						     on_elected, on_fatal,    NULL};
 	struct ash_error err;
 
 	n->loop = ev_loop_new(0);

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: MIT
+#include "sds/shell/relocated.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/list.h"
+#include "common/base/log.h"
+#include "common/io/aside.h"
+#include "common/io/state_file.h"
+#include "sds/shell/identity.h"
+#include "sds/shell/scan.h"
+
+struct note {
+	struct ash_aside aside;
+	char state_dir[ASH_STATE_PATH_BYTES], path[256];
+	int result;
+};
+
+static void remember(struct ash_aside *aside)
+{
+	struct note *note = ash_container_of(aside, struct note, aside);
+	char *link;
+
+	note->result = sds_paths_add(note->state_dir, note->path);
+	/* This fails if the disk is not attached yet. */
+	sds_paths_add_link(note->state_dir, note->path, "/dev/disk/by-id", &link);
+	free(link);
+}
+
+static void finish(struct ash_aside *aside)
+{
+	struct note *note = ash_container_of(aside, struct note, aside);
+
+	if (note->result)
+		ash_log(ASH_LOG_WARN,
+			"event=path_not_remembered path=%s why=\"%s\" note=\"add it to --devices\"",
+			note->path, strerror(-note->result));
+	free(note);
+}
+
+void sds_find_relocated(const struct sds_opener *opener, const Pb__Map *map, uint64_t self)
+{
+	for (size_t i = 0; i < map->n_devices; i++) {
+		const Pb__Device *dev = map->devices[i];
+		struct note *note;
+		int err;
+
+		if (!dev->relocated || dev->sds != self)
+			continue;
+		sds_scan_add(opener->scan, dev->path);
+		sds_scan_reset_backoff(opener->scan);
+		note = ash_xcalloc(1, sizeof(*note));
+		note->aside = (struct ash_aside){.work = remember, .done = finish, .drop = finish};
+		snprintf(note->state_dir, sizeof(note->state_dir), "%s", opener->state_dir);
+		snprintf(note->path, sizeof(note->path), "%s", dev->path);
+		err = ash_aside_start(opener->r, &note->aside);
+		if (err) {
+			note->result = err;
+			finish(&note->aside);
+		}
+	}
+}

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ASHLAR_SDS_SHELL_RELOCATED_H
+#define ASHLAR_SDS_SHELL_RELOCATED_H
+
+#include "proto/mgmt/ashlar.pb-c.h"
+#include "sds/shell/open_disk.h"
+
+/*
+ * Scans and remembers the paths of the devices that @map gives to SDS @self after `sds reinstall`
+ * or `device move`. Context: the reactor's thread.
+ */
+void sds_find_relocated(const struct sds_opener *opener, const Pb__Map *map, uint64_t self);
+
+#endif

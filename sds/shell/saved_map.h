@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Saves every map version in STATE_DIR/map, for `ashlar mdm restore`. The SDS never acts on the
+ * saved map, and never waits for the state directory: a thread appends and compacts. A copy in
+ * memory serves a restore even if the directory is unwritable. Context: the reactor's thread.
+ */
+#ifndef ASHLAR_SDS_SHELL_SAVED_MAP_H
+#define ASHLAR_SDS_SHELL_SAVED_MAP_H
+
+#include "common/io/reactor.h"
+#include "proto/mgmt/ashlar.pb-c.h"
+
+struct sds_saved_map;
+
+/* Blocks while it reads the file. */
+struct sds_saved_map *sds_saved_map_new(struct ash_reactor *reactor, const char *state_dir);
+/* After the reactor has stopped. */
+void sds_saved_map_free(struct sds_saved_map *saved);
+/* @map: a full map, or a delta to the previous one. */
+void sds_saved_map_add(struct sds_saved_map *saved, const Pb__Map *map);
+/* Calls @done, perhaps at once, when everything added so far is written or has failed. */
+void sds_saved_map_drain(struct sds_saved_map *saved, void (*done)(void *arg), void *arg);
+/* Lends @reg the saved version, and the data at reg->saved_map->offset if that part is set. */
+void sds_saved_map_report(struct sds_saved_map *saved, Pb__SdsRegister *reg);
+
+#endif

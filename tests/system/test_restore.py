@@ -1,0 +1,254 @@
+# SPDX-License-Identifier: MIT
+"""Every MDM is lost, and the backup is older than the cluster."""
+import json
+import shutil
+
+import pytest
+
+from lib.cluster import wait_until
+from lib.faults import Load
+from lib.site import MIB, Site
+
+MODES = [pytest.param((), id="open"), pytest.param(("--secure",), id="secure", marks=pytest.mark.full)]
+
+
+class Disaster(Site):
+    def __init__(self, *args, **options):
+        super().__init__(*args, **options)
+        self.backup = self.dir / "backup"
+        self.restore = ("mdm", "restore", "--address", self.address("mdm1"))
+        self.ashlar("mdm", "backup", str(self.backup))
+
+    def import_backup(self, path=None):
+        self.wipe("mdm1")
+        self.succeeds("ashlar-mdm", "--state-dir", self.state("mdm1"), "--import-backup", path or self.backup)
+        self.control("start", "mdm1")
+
+    def plan(self, *options, until=lambda plan: not plan["blockers"]):
+        def ask():
+            plan = json.loads(self.c.run(*self.restore, *options, "--json", "--timeout", "2").stdout)
+            if plan != asked[-1]:
+                print(plan)
+                asked.append(plan)
+            return "blockers" in plan and until(plan) and plan
+        asked = [None]
+        return wait_until("the restore plan", 20, ask)
+
+    def blocked(self, text, *options):
+        plan = self.plan(*options, until=lambda plan: plan["blockers"] and all(text in b for b in plan["blockers"]))
+        self.refused(text, *self.restore, *options, "--apply", "--timeout", "3")
+        return plan
+
+    def apply(self, *options):
+        plan = self.plan(*options)
+        assert not plan["applied"] and self.ashlar(*self.restore, *options, "--apply")["applied"]
+        wait_until("a leader", 20, self.c.leader)
+        return plan
+
+    def make_sds2_stale(self):
+        self.stop("sds2")
+        self.write()
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_old_backup_is_reconciled_after_a_power_cut(make_cluster, mode):
+    s = Disaster(make_cluster, *mode)
+    s.c.volume("doomed", "8MiB")
+    assert s.ashlar("mdm", "backup", str(s.backup))["secret"] == s.secure
+    assert s.backup.stat().st_mode & 0o777 == 0o600
+    s.ashlar("volume", "delete", "doomed", "--force")
+    s.ashlar("volume", "resize", "v", "--size", "+8MiB")
+    s.make_sds2_stale()
+    s.create("late")
+    last_id = s.ashlar("volume", "create", "brief", "--size", "8MiB")["id"]
+    s.ashlar("volume", "delete", "brief")
+    s.verify()
+    last_event = s.ashlar("event", "list")["events"][-1]["seq"]
+    s.control("kill", "all")
+
+    s.import_backup()
+    s.control("start", "sds2")  # alone, it agrees with the backup that its replicas are current
+    assert len(s.blocked("is not reporting")["blockers"]) == 2
+    s.control("start", "sds1", "sds3")
+    plan = s.apply()
+    assert {(c["name"], c["change"]) for c in plan["changes"] if c["kind"] == "volume"} == {
+        ("doomed", "deleted"), ("v", "resized"), ("late", "created")}
+    assert plan["changed_pgs"]
+    s.verify()
+    assert s.ashlar("volume", "create", "next", "--size", "8MiB")["id"] > last_id
+    assert s.ashlar("event", "list", "--after", str(last_event))["events"][0]["code"] == "SYSTEM_RESTORED"
+    s.refused("member of a system", *s.restore, "--apply")
+    s.verify_without("sds1")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("mode", MODES)
+def test_io_continues_through_two_restores_and_the_cluster_regrows(make_cluster, mode):
+    s = Disaster(make_cluster, *mode, mdms=3)
+    s.c.volume("busy", "16MiB")
+    s.ashlar("mdm", "add-address", "mdm1", "--address", "127.0.0.5")
+    load = Load(s.c, "busy", seed=1, qd="1")
+    s.wipe("mdm1", "mdm2", "tb1")
+    for volume in ("first", "second"):
+        s.import_backup()
+        s.apply()
+        s.create(volume)
+        if s.secure:
+            s.wait_rotated()
+            s.ashlar("mdm", "backup", str(s.backup))
+        load.progress("I/O after the restore")
+    load.end()
+    assert s.ashlar("mdm", "show", "mdm1")["extra_client_addresses"]
+    for name in ("mdm2", "tb1"):
+        s.give_token("mdm", name)
+    s.control("start", "mdm2", "tb1")
+    switch = ("mdm", "switch", "--to", "3", "--add-mdm", s.member("mdm2"), "--add-tb", s.member("tb1"))
+    wait_until("the new MDMs", 20, lambda: not s.c.run(*switch, "--dry-run").returncode)
+    s.ashlar(*switch, "--timeout", "50")
+    s.control("kill", "mdm1")
+    wait_until("failover", 20, lambda: s.c.leader() == "mdm2")
+    s.verify()
+
+
+@pytest.mark.full
+def test_lost_sds_and_reinstalled_sds_without_any_backup(make_cluster):
+    s = Disaster(make_cluster)
+    s.create("late")
+    s.control("kill", "all")
+    s.wipe("sds1")
+    s.import_backup(s.state("sds2") / "map")
+    s.control("start", "sds1", "sds2")
+    s.blocked("remove it from --lost-sds", "--lost-sds", "sds2", "--lost-sds", "sds3")
+    plan = s.apply("--lost-sds", "sds3")
+    assert [sds["state"] for sds in plan["sds"]] == ["labels-only", "reported", "lost"]
+    s.c.wait_down("sds1")
+    s.ashlar("sds", "reinstall", "sds1")
+    s.verify()
+    s.write()
+    s.control("start", "sds3")
+    s.verify_without("sds2")
+
+
+@pytest.mark.full
+def test_labels_newer_than_every_map_need_consent(make_cluster):
+    s = Disaster(make_cluster)
+    s.make_sds2_stale()
+    s.control("kill", "all")
+    (s.state("sds1") / "map").unlink()
+    (s.state("sds3") / "map").write_bytes(b"damaged")
+    s.import_backup()
+    s.control("start", "sds")
+    s.blocked("--accept-data-loss")
+    assert s.apply("--accept-data-loss")["warnings"]
+    s.verify()
+    s.verify_without("sds1")
+
+
+@pytest.mark.full
+def test_old_state_directory_is_refused_and_serves_as_the_backup(make_cluster, tmp_path):
+    s = Disaster(make_cluster)
+    s.control("stop", "mdm1")
+    shutil.copytree(s.state("mdm1"), tmp_path / "old")
+    s.refused("holds the state", "--state-dir", s.state("mdm1"), "--import-backup", s.backup, program="ashlar-mdm")
+    s.control("start", "mdm1")
+    wait_until("a leader", 20, s.c.leader)
+    s.create("late")
+    s.control("kill", "all")
+    s.wipe("mdm1")
+    (tmp_path / "old").rename(s.state("mdm1"))
+    s.control("start", "all")
+    s.wait_log("mdm1", "event=outdated")
+    s.refused("mdm restore", "mdm", "recover", "--address", s.address("mdm1"))
+    s.ashlar("mdm", "backup", str(s.backup), "--address", s.address("mdm1"))
+    whole = s.backup.read_bytes()
+    for damaged in (b"", whole[:-1], whole + b"\n", whole[:99] + bytes([whole[99] ^ 1]) + whole[100:]):
+        (tmp_path / "bad").write_bytes(damaged)
+        s.refused("damaged", "--state-dir", tmp_path / "new", "--import-backup", tmp_path / "bad",
+                  program="ashlar-mdm")
+    assert not (tmp_path / "new").exists()
+    s.import_backup()
+    s.apply()
+    s.verify()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("mode", MODES)
+def test_protection_domain_created_after_the_backup(make_cluster, mode):
+    s = Disaster(make_cluster, *mode, sdss=4)
+    s.ashlar("protection-domain", "create", "pd2")
+    s.ashlar("pool", "create", "pool2", "--protection-domain", "pd2", "--pgs", "16")
+    for sds in ("sds3", "sds4"):
+        s.ashlar("sds", "remove", sds, "--wait", timeout=180)
+        s.wipe(sds)
+        s.give_token("sds", sds)
+        s.control("start", sds)
+        s.ashlar("sds", "add", sds, "--protection-domain", "pd2", "--address", s.address(sds))
+        s.ashlar("device", "add", "--sds", sds, "--pool", "pool2", "--path", str(s.disk(sds)))
+        s.wait_up(f"{sds}-d1")
+    s.ashlar("volume", "create", "w", "--pool", "pool2", "--size", "16MiB")
+    s.ashlar("volume", "map", "w", "sdc1")
+    s.contents["w"] = [None] * 16
+    s.write("w")
+    s.stop("sds3", "sds4")  # their maps end before the other domain's
+    s.create("late")
+    s.control("kill", "all")
+    s.control("start", "sds")
+    s.import_backup()
+    s.plan(until=lambda plan: [sds["state"] for sds in plan["sds"]] == ["reported"] * 4)
+    s.apply()
+    s.verify()
+
+
+@pytest.mark.full
+def test_backup_with_an_obsolete_ca(make_cluster):
+    s = Disaster(make_cluster, "--secure")
+    s.wait_rotated()
+    s.create("late")
+    s.import_backup()
+    s.plan(until=lambda plan: plan["blockers"] and "--without-keys" in plan["warnings"][0])
+    s.control("stop", "all")
+    importing = ("--state-dir", s.state("mdm1"), "--import-backup")
+    s.refused("lacks the keys", *importing, s.state("sds1") / "map", program="ashlar-mdm")
+    s.succeeds("ashlar-mdm", *importing, s.backup, "--without-keys")
+    for path in (*s.dir.glob("sds*/state/credentials"), *s.dir.glob("sds*/state/join-token")):
+        path.unlink()
+    s.c.env["ASHLAR_CREDENTIALS"] = "none"
+    s.control("start", "all")
+    assert "security off" in s.apply()["warnings"][0]
+    s.verify()
+    s.act_as("mdm1")
+    s.ashlar("security", "enable")
+    assert s.ashlar("security", "status")["mode"] == "permissive"
+
+
+@pytest.mark.full
+def test_snapshots_taken_and_merged_after_the_backup(make_cluster):
+    s = Disaster(make_cluster, sdss=2)
+
+    def snapshot(name, step):
+        s.ashlar("snapshot", "create", name, "--volume", "v")
+        s.ashlar("volume", "map", name, "sdc1", "--read-only")
+        s.contents[name] = list(s.contents["v"])
+        s.write(step=step)
+
+    def used():
+        return s.c.status()["capacity"]["used"]
+
+    snapshot("old", 1)
+    s.ashlar("mdm", "backup", str(s.backup))
+    wait_until("two layers", 20, lambda: used() == 128 * MIB)
+    s.ashlar("snapshot", "delete", "old", "--force")
+    del s.contents["old"]
+    wait_until("the merge", 30, lambda: used() == 64 * MIB)
+    snapshot("new", 2)
+    snapshot("retained", 3)
+    s.ashlar("pool", "set", "pool1", "--undelete-retention", "1h")
+    s.ashlar("snapshot", "delete", "retained", "--force")
+    s.control("kill", "all")
+    s.import_backup()
+    s.control("start", "sds")
+    s.apply()
+    s.refused("there is no", "volume", "show", "old")
+    s.ashlar("volume", "undelete", "retained")
+    s.ashlar("volume", "map", "retained", "sdc1", "--read-only")
+    s.verify()

@@ -1,0 +1,169 @@
+# SPDX-License-Identifier: MIT
+"""The manual's procedures that follow a failure or a hardware change, as written, with the data compared afterwards."""
+import json
+import os
+import pathlib
+import random
+import re
+
+import pytest
+
+from conftest import ROOT
+from lib.cluster import wait_until
+from test_operations import rack  # noqa: F401 (a fixture)
+
+pytestmark = pytest.mark.full
+MIB = 1 << 20
+SIZE = 16 * MIB
+URI = "'nbd+unix:///v1?socket=/run/ashlar/nbd/v1.sock'"
+
+
+def page(name):
+    return pathlib.Path(ROOT, "docs", name).read_text()
+
+
+def section(title):
+    text = page("operations.md") + page("disaster-recovery.md")
+    return re.search(rf"^#+ {title}\n(.*?)(?=^#|\Z)", text, re.M | re.S)[1]
+
+
+class Manual:
+    """The example cluster, with fewer PGs and a smaller volume."""
+
+    def __init__(self, hosts):
+        self.hosts = hosts
+        install = page("install.md").replace("--name pool1", "--name pool1 --pgs 16")
+        self.run_blocks(install.replace("--size 1GiB", f"--size {SIZE}").replace("image 64M", "image 8M"))
+        self.write(1)
+
+    def run(self, host, command):
+        out, code = self.hosts[f"host{host}"].run(command)
+        print(f"host{host}# {command}\n{out}")
+        assert code == 0
+        return out
+
+    def run_blocks(self, text):
+        blocks = re.findall(r"^```(?:console|shell-session)\n(.*?)^```", text, re.M | re.S)
+        for line in "".join(blocks).replace("\\\n", " ").replace("--timeout 10m", "--timeout 2m").splitlines():
+            where, command = line.split("# ", 1)
+            for host in "1234" if where == "all" else where[-1]:
+                out = self.run(host, command)
+        return out
+
+    def follow(self, title):
+        return self.run_blocks(section(title))
+
+    def path(self, host, name):
+        return pathlib.Path(self.hosts[f"host{host}"].dir, name)
+
+    def write(self, seed):
+        self.data = random.Random(seed).randbytes(SIZE)
+        self.path(5, "run/data").write_bytes(self.data)
+        self.run(5, f"timeout 120 nbdcopy --flush /run/data {URI}")
+
+    def read(self):
+        self.run(5, f"systemctl restart ashlar-nbd@v1 && timeout 120 nbdcopy {URI} /run/read")
+        return self.path(5, "run/read").read_bytes()
+
+    def verify(self):
+        assert not differing(self.read(), self.data)
+
+    def wait_device(self, name, state):
+        wait_until(f"{name} to be {state}", 30, lambda: state == json.loads(
+            self.hosts["host1"].run(f"ashlar device show {name} --json")[0])["state"])
+
+    def stop_sds(self, host):
+        self.run(host, "systemctl stop ashlar-sds")
+        self.wait_device(f"sds{host}-d1", "down")
+
+    def destroy_mdms(self, *hosts):
+        for host in hosts:
+            self.run(host, "systemctl stop ashlar-mdm && rm -r /var/lib/ashlar/mdm/*")
+
+
+def differing(a, b):
+    return {at for at in range(0, SIZE, MIB) if a[at:at + MIB] != b[at:at + MIB]}
+
+
+@pytest.fixture(name="m")
+def fixture_manual(rack):  # noqa: F811
+    return Manual(rack.hosts)
+
+
+def test_hardware_changes(m):
+    m.follow("Reinstalling a server")
+    m.verify()
+    os.truncate(m.path(2, "disks/nvme-A"), 2048 * MIB)
+    m.follow("Growing a disk")
+    m.follow("Changing the fault set of a server")
+    m.stop_sds(4)
+    m.path(4, "disks/nvme-A").rename(m.path(3, "disks/nvme-C"))
+    m.run(4, "systemctl start ashlar-sds")
+    m.follow("Moving a disk")
+    m.verify()
+    for host in range(1, 6):
+        m.run(host, f"nft flush ruleset && ip addr add 10.2.0.{host}/24 dev eth0")
+    for line in re.search(r"```sh\n(.*?)```", section("Moving the MDMs to new addresses"), re.S)[1].splitlines():
+        for host in (1, 2, 3):
+            m.run(host, line)
+    for host in range(1, 6):
+        m.run(host, f"ip addr del 10.0.0.{host}/24 dev eth0 && sed -i s/10.0.0./10.2.0./g /etc/default/ashlar-*")
+    for host in range(1, 5):
+        m.run(host, "systemctl restart ashlar-sds")
+    m.run(1, "ashlar wait healthy --timeout 2m --mdm 10.2.0.1")
+    m.verify()
+
+
+def test_loss_of_every_mdm(m):
+    m.follow("Backing up the MDM state")
+    m.stop_sds(2)
+    m.write(2)
+    m.destroy_mdms(1, 2, 3)
+    m.run(2, "systemctl start ashlar-sds")
+    m.follow("Loss of every MDM")
+    m.verify()
+
+
+@pytest.mark.parametrize("lost", ["--lost-sds sds1", "--lost-device sds1-d1"])
+def test_loss_of_the_quorum_and_a_disk(m, lost):
+    m.destroy_mdms(2, 1)
+    m.run(1, "systemctl stop ashlar-sds && rm /dev/disk/by-id/nvme-A")
+    if "device" in lost:
+        m.run(1, "systemctl start ashlar-sds")
+    for host, flags in ((4, "--name mdm4"), (6, "--name tb2 --tie-breaker")):
+        m.path(host, "default/ashlar-mdm").write_text(
+            f'ASHLAR_MDM_FLAGS="{flags} --listen 10.0.0.{host} --raft 10.0.0.{host}"\n')
+        m.run(host, "systemctl start ashlar-mdm")
+    wait_until("the refusal", 30,
+               lambda: lost.split()[0] in m.hosts["host3"].run("ashlar mdm recover --address 10.0.0.3:6611")[0])
+    m.run_blocks(section("Loss of MDM quorum").replace("mdm recover", f"mdm recover {lost}"))
+    m.verify()
+
+
+def test_loss_of_both_replicas(m):
+    old = m.data
+    m.run(1, "ashlar pool set pool1 --rebuild-grace 1h")
+    m.stop_sds(2)
+    m.write(2)
+    m.stop_sds(1)
+    lost = {int(at) for at in re.findall(r"lost (\d+)", m.follow("Salvage and empty the pool"))}
+    assert 0 < len(lost) == json.loads(m.run(1, "ashlar status --json"))["failed_pgs"]  # one chunk per PG
+    assert differing(m.path(5, "lib/v1.img").read_bytes(), m.data) == lost
+
+    m.run(5, "sed -i /io-timeout/d /etc/default/ashlar-nbd")
+    m.run(1, "(cd /dev/disk/by-id && cp -p nvme-A clone && truncate -s +1G clone && mv clone nvme-A)")
+    m.run(1, "systemctl start ashlar-sds")
+    m.verify()
+
+    m.stop_sds(1)
+    m.run(2, "systemctl start ashlar-sds")
+    m.wait_device("sds2-d1", "up")
+    m.follow("Activate stale replicas")
+    m.run(1, "ashlar volume map v1 host5")
+    rolled_back = m.read()
+    assert differing(rolled_back, m.data) == lost and not differing(rolled_back, old) & lost
+
+    m.stop_sds(2)
+    m.stop_sds(3)
+    m.run(1, "ashlar volume unmap v1 host5 && ashlar volume delete v1")
+    m.run(1, "ashlar sds remove sds2 --force && ashlar device remove sds3-d1 --force")

@@ -96,7 +96,7 @@ function Console({ cluster, error }: { cluster: Overview; error?: Error }) {
         </nav>
         <div class="account">
           <span>
-            {cluster.user} ({cluster.role})
+            {cluster.user} <small>{cluster.role}</small>
           </span>
           <button onClick={toggleTheme}>Theme</button>
           {cluster.clusterUser && <button onClick={() => ask(changePassword())}>Password</button>}

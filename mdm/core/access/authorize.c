@@ -158,11 +158,12 @@ static void apply_permissive_mode(struct mdm_session *s, const Pb__Request *req,
 {
 	struct mdm_principal *p = &s->principal;
 	unsigned anonymous = MDM_READ | MDM_FRONTEND | MDM_BACKEND, own = p->kind ? p->rights : 0;
+	bool client_lookup = !*s->name && (needed & MDM_AS_SDC); /* libashlar finds its GUID */
 
 	if (p->problem || p->kind == ASH_ID_USER || p->kind == ASH_ID_SCRIPT)
 		return;
 	p->rights |= anonymous;
-	if ((needed & anonymous) && !(needed & own) && *s->name && s->role == SVC_CLI &&
+	if ((needed & anonymous) && !(needed & own) && !client_lookup && s->role == SVC_CLI &&
 	    req->r_case != PB__REQUEST__R_SECURITY_STATUS)
 		note_caller(s);
 }

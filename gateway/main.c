@@ -17,6 +17,7 @@
 
 #define DEFAULT_PORT 4443
 #define WORKERS 32
+#define MONITORS 8
 #define DEFAULT_CREDENTIALS "/etc/ashlar/gateway.json"
 
 enum {
@@ -24,6 +25,7 @@ enum {
 	LISTEN,
 	TLS_CERT,
 	TLS_KEY,
+	TRUSTED_PROXY,
 	CREDENTIALS,
 	STATE_DIR,
 	CONSOLE_DIR,
@@ -46,6 +48,8 @@ static struct flag {
 	[TLS_CERT] = {"tls-cert", "FILE", "PEM certificate chain; required except on loopback",
 		      NULL},
 	[TLS_KEY] = {"tls-key", "FILE", "PEM private key", NULL},
+	[TRUSTED_PROXY] = {"trusted-proxy", "LIST",
+			   "IP addresses whose X-Forwarded-For names the client", NULL},
 	[CREDENTIALS] = {"credentials", "FILE", "local users, for an open cluster",
 			 DEFAULT_CREDENTIALS},
 	[STATE_DIR] = {"state-dir", "DIR", "for the cluster credentials and MDM addresses", NULL},
@@ -120,6 +124,18 @@ static const char *default_console_dir(void)
 	return dir;
 }
 
+static bool parse_proxies(const char *list, struct gateway *gw)
+{
+	char *copy = list ? ash_xstrdup(list) : NULL, *rest = copy;
+	bool ok = true;
+
+	while (ok && rest)
+		ok = gw->proxy_count < GW_PROXIES_MAX &&
+		     gw_canonical_ip(strsep(&rest, ","), gw->proxies[gw->proxy_count++]);
+	free(copy);
+	return ok;
+}
+
 static struct ash_error configure(struct gateway *gw, struct gw_server_opts *opts)
 {
 	const char *version = flags[API_VERSION].value;
@@ -133,6 +149,11 @@ static struct ash_error configure(struct gateway *gw, struct gw_server_opts *opt
 		flags[CONSOLE_DIR].value ? flags[CONSOLE_DIR].value : default_console_dir();
 	if (ash_endpoint_parse(flags[LISTEN].value, DEFAULT_PORT, &opts->listen, &err))
 		return ash_error_make(ASH_E_USAGE, "--listen: %s", err.message);
+	if (!parse_proxies(flags[TRUSTED_PROXY].value, gw))
+		return ash_error_make(
+			ASH_E_USAGE,
+			"--trusted-proxy takes up to %d IP addresses, separated by commas",
+			GW_PROXIES_MAX);
 	if (!opts->cert_path != !opts->key_path)
 		return ash_error_make(ASH_E_USAGE,
 				      "--tls-cert and --tls-key must be used together");
@@ -186,6 +207,7 @@ static struct ash_error serve(void)
 	sigaddset(&stop, SIGTERM);
 	pthread_sigmask(SIG_BLOCK, &stop, NULL);
 	sem_init(&gw.workers, 0, WORKERS);
+	sem_init(&gw.monitors, 0, MONITORS);
 	gw_api_init();
 	gw.cache.link = gw_link_start(flags[MDM].value, flags[STATE_DIR].value, &err);
 	if (gw.cache.link) {

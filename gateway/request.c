@@ -175,6 +175,19 @@ void gw_set_id(json_t *object, const char *key, uint64_t id)
 	gw_set(object, key, gw_json_id(id));
 }
 
+bool gw_canonical_ip(const char *text, char ret_ip[INET6_ADDRSTRLEN])
+{
+	struct in6_addr ip;
+	uint8_t *v4 = ip.s6_addr + 12;
+	bool is_v6 = strchr(text, ':');
+
+	if (is_v6 ? inet_pton(AF_INET6, text, &ip) != 1 : inet_pton(AF_INET, text, v4) != 1)
+		return false;
+	if (is_v6 && !IN6_IS_ADDR_V4MAPPED(&ip))
+		return inet_ntop(AF_INET6, &ip, ret_ip, INET6_ADDRSTRLEN);
+	return inet_ntop(AF_INET, v4, ret_ip, INET6_ADDRSTRLEN);
+}
+
 const char *gw_after(const char *text, const char *prefix)
 {
 	size_t length = strlen(prefix);

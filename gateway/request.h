@@ -3,11 +3,14 @@
 #ifndef ASHLAR_GATEWAY_REQUEST_H
 #define ASHLAR_GATEWAY_REQUEST_H
 
+#include <arpa/inet.h>
 #include <semaphore.h>
 #include <stdio.h>
 
 #include "gateway/auth.h"
 #include "gateway/cluster/cache.h"
+
+#define GW_PROXIES_MAX 16
 
 /* Values of errorCode, as ScaleIO clients know them. */
 enum gw_code {
@@ -63,7 +66,10 @@ enum gw_code {
 struct gateway {
 	struct gw_auth *auth;
 	struct gw_cache cache;
-	sem_t workers; /* bounds the requests that build responses */
+	sem_t workers;	/* bounds the requests that build responses */
+	sem_t monitors; /* the same for monitoring, which slow changes must not starve */
+	char proxies[GW_PROXIES_MAX][INET6_ADDRSTRLEN];
+	size_t proxy_count;
 	const char *console_dir, *api_version;
 	uint64_t token_lifetime_s;
 	bool tls;
@@ -124,6 +130,8 @@ void gw_set_text(json_t *object, const char *key, const char *text);
 void gw_set_number(json_t *object, const char *key, uint64_t number);
 void gw_set_bool(json_t *object, const char *key, bool value);
 void gw_set_id(json_t *object, const char *key, uint64_t id);
+/* False unless @text is an IP address. An IPv4-mapped one becomes IPv4. May work in place. */
+bool gw_canonical_ip(const char *text, char ret_ip[INET6_ADDRSTRLEN]);
 /* The rest of @text after @prefix, or NULL. */
 const char *gw_after(const char *text, const char *prefix);
 

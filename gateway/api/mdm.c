@@ -58,14 +58,18 @@ bool api_transfer_leadership(struct api_call *c)
 
 bool api_rename_mdm(struct api_call *c)
 {
-	Pb__CmdRename cmd = PB__CMD_RENAME__INIT;
+	char *old = member_name(c, api_number(c, "id"));
+	Pb__MdmChange change = PB__MDM_CHANGE__INIT;
+	Pb__MdmMember member = PB__MDM_MEMBER__INIT;
 
-	cmd.kind = GW_KIND(MDM);
-	cmd.id = api_number(c, "id");
-	cmd.name = api_text(c, "newName");
-	if (!strcmp(cmd.name, member_name(c, cmd.id)))
+	member.name = api_text(c, "newName");
+	if (!strcmp(member.name, old))
 		return gw_fail(c->r, 500, GW_E_PARAMETERS, "The MDM name is already in use");
-	return api_command(c, PB__COMMAND__C_RENAME, &cmd);
+	change.member = &member;
+	change.remove = &old;
+	change.n_remove = 1;
+	gw_set_text(c->result, "note", "update the MDM's --name too");
+	return send_change(c, "rename", &change);
 }
 
 struct new_member {

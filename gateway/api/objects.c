@@ -8,6 +8,7 @@
 
 #define PROPERTIES_MAX 1000
 #define VALUES_MAX 500000
+#define EXTRA_IDS_MAX 1000 /* repeated or unknown ones */
 
 __asm__(".pushsection .rodata\n"
 	"api_catalog_text: .incbin \"" GW_CATALOG_PATH "\"\n"
@@ -196,8 +197,13 @@ static bool query_id(struct api_call *c)
 static bool query_selected(struct api_call *c)
 {
 	json_t *ids = json_object_get(c->args, "ids"), *id;
+	const struct gw_table *all = api_table(c->r, c->type);
 	size_t i;
 
+	if (!all)
+		return false;
+	if (json_array_size(ids) > all->count + EXTRA_IDS_MAX)
+		return gw_fail(c->r, 400, GW_E_SYNTAX, "Too many ids");
 	fputc('[', c->r->out);
 	json_array_foreach(ids, i, id) {
 		const struct gw_object *o = api_by_id(c->r, c->type, json_string_value(id));

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 /* User, and the system's syslog actions. */
-#include <arpa/inet.h>
 #include <string.h>
 
 #include "gateway/api/api_int.h"
@@ -132,12 +131,10 @@ static bool change_syslog(struct api_call *c, Pb__AccessOp op)
 	Pb__SyslogTarget target = PB__SYSLOG_TARGET__INIT;
 	Pb__AccessChange change = PB__ACCESS_CHANGE__INIT;
 	char ip[INET6_ADDRSTRLEN];
-	struct in6_addr ipv6;
 
-	target.address = api_text(c, "ip");
-	if (inet_pton(AF_INET6, target.address, &ipv6) == 1 &&
-	    inet_ntop(AF_INET6, &ipv6, ip, sizeof(ip)))
-		target.address = ip;
+	if (!gw_canonical_ip(api_text(c, "ip"), ip))
+		return gw_fail(c->r, 400, GW_E_SYNTAX, "ip must be an IP address");
+	target.address = ip;
 	target.port = api_has(c, "port") ? api_number(c, "port") : SYSLOG_PORT;
 	target.facility = api_has(c, "facility") ? api_number(c, "facility") : FACILITY_LOCAL0;
 	target.tcp = !api_number(c, "protocol");

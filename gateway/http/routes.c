@@ -85,6 +85,7 @@ static bool parse_body(struct gw_request *r)
 
 static bool dispatch(struct gw_request *r, const struct gw_route *route)
 {
+	sem_t *workers = route->access == GW_TOKEN_OR_PASSWORD ? &r->gw->monitors : &r->gw->workers;
 	bool ok;
 
 	if (route->method && strcmp(route->method, r->method))
@@ -96,12 +97,11 @@ static bool dispatch(struct gw_request *r, const struct gw_route *route)
 		return parse_body(r) && route->handle(r);
 	if (!gw_authenticate(r, route->access))
 		return false;
-	if (sem_timedwait(&r->gw->workers,
-			  &(struct timespec){.tv_sec = time(NULL) + WORKER_WAIT_S}))
+	if (sem_timedwait(workers, &(struct timespec){.tv_sec = time(NULL) + WORKER_WAIT_S}))
 		return gw_fail(r, 503, GW_E_COMMUNICATION,
 			       "The gateway is overloaded; retry later");
 	ok = parse_body(r) && route->handle(r);
-	sem_post(&r->gw->workers);
+	sem_post(workers);
 	return ok;
 }
 

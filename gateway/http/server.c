@@ -5,6 +5,7 @@
 #include <microhttpd.h>
 #include <netdb.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/base/clean.h"
 #include "common/base/clock.h"
@@ -69,6 +70,7 @@ static struct client *client_new(struct gw_server *server, struct MHD_Connection
 	if (!getpeername(fd, (struct sockaddr *)&address, &length))
 		getnameinfo((struct sockaddr *)&address, length, client->peer, sizeof(client->peer),
 			    NULL, 0, NI_NUMERICHOST);
+	gw_canonical_ip(client->peer, client->peer);
 	set_deadline(client, server->request_timeout_s);
 	return client;
 }
@@ -111,10 +113,32 @@ static const char *header(struct MHD_Connection *conn, const char *name)
 	return MHD_lookup_connection_value(conn, MHD_HEADER_KIND, name);
 }
 
+/* The proxy appends its peer, so only the last address of the last header is trustworthy. */
+static enum MHD_Result find_forwarded(void *last, enum MHD_ValueKind kind, const char *key,
+				      const char *value)
+{
+	if (value && !strcasecmp(key, "X-Forwarded-For"))
+		*(const char **)last = strchr(value, ',') ? strrchr(value, ',') + 1 : value;
+	return MHD_YES;
+}
+
+static const char *client_address(struct MHD_Connection *conn, const struct gateway *gw,
+				  char buf[INET6_ADDRSTRLEN])
+{
+	const char *peer = client_of(conn)->peer, *forwarded = "";
+
+	for (size_t i = 0; i < gw->proxy_count; i++)
+		if (!strcmp(gw->proxies[i], peer))
+			MHD_get_connection_values(conn, MHD_HEADER_KIND, find_forwarded,
+						  &forwarded);
+	return gw_canonical_ip(forwarded + strspn(forwarded, " \t"), buf) ? buf : peer;
+}
+
 static void route(struct MHD_Connection *conn, struct gw_request *r)
 {
 	const char *authorization = header(conn, "Authorization");
 	char *password = NULL, *user = MHD_basic_auth_get_username_password(conn, &password);
+	char address[INET6_ADDRSTRLEN];
 
 	r->basic_user = user;
 	r->basic_password = password;
@@ -122,8 +146,9 @@ static void route(struct MHD_Connection *conn, struct gw_request *r)
 	r->cookie = MHD_lookup_connection_value(conn, MHD_COOKIE_KIND, GW_COOKIE);
 	r->csrf_header = header(conn, GW_CSRF_HEADER);
 	r->accept = header(conn, "Accept");
-	r->peer = client_of(conn)->peer;
+	r->peer = client_address(conn, r->gw, address);
 	gw_route(r);
+	r->peer = NULL;
 	MHD_free(user);
 	MHD_free(password);
 }
@@ -310,6 +335,12 @@ struct gw_server *gw_server_start(struct gateway *gw, const struct gw_server_opt
 	ash_list_init(&server->clients);
 	*ret_err = ash_error_ok();
 	if (opts->cert_path) {
+		struct stat key;
+
+		if (!stat(opts->key_path, &key) && (key.st_mode & S_IROTH))
+			*ret_err = ash_error_make(ASH_E_USAGE,
+						  "%s is world-readable; run chmod o-r on it",
+						  opts->key_path);
 		server->key = read_pem(opts->key_path, ret_err);
 		server->cert = read_pem(opts->cert_path, ret_err);
 	}

@@ -269,6 +269,7 @@ def test_bad_requests(api):
     assert refusal(api.get, f"/api/instances/Volume::{api.volume('kept')}/action/removeVolume") == (405, 0)
     assert "must be a hexadecimal number" in api.raw("GET", "/api/instances/Volume::xyz").text
     assert refusal(api.query, "Volume", "querySelectedStatistics", properties=[1]) == (400, 0)
+    assert refusal(api.query, "Sdc", "queryBySelectedIds", ids=[api.id_of("Sdc", "sdc1")] * 2000) == (400, 0)
     for path in ("/api/", "/api/types", "/api/types/Volume", "/api/types/Nothing/instances", "/..%2findex.html"):
         assert refusal(api.get, path) == (404, 0)
     assert len(api.all("Volume")) == before + 1
@@ -293,6 +294,7 @@ def test_slow_clients_are_disconnected(cluster):
     (["--listen", "0.0.0.0"], "loopback only"),
     (["--tls-cert", "cert.pem"], "must be used together"),
     (["--token-lifetime", "0"], "from 1s to 24h"),
+    (["--trusted-proxy", "proxy"], "IP addresses"),
     (["--credentials", "missing.json"], "--set-user"),
 ])
 def test_bad_configuration(cluster, flags, message):

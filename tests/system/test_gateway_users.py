@@ -54,6 +54,14 @@ def test_tokens_work_on_all_gateways_and_leaders(cluster):
     assert refusal(third.get, VOLUMES) == (401, 248)
 
 
+def test_only_a_trusted_proxy_names_the_client(cluster):
+    for proxy, source in (("::1,127.0.0.1", "127.0.0.42"), ("127.0.0.2", "127.0.0.1")):
+        api = Api(cluster, second_gateway(cluster, "--trusted-proxy", proxy)[1])
+        api.session.headers["X-Forwarded-For"] = "127.0.0.41, 127.0.0.42"
+        api.create("ProtectionDomain", name=source)
+        assert audit(cluster, source=source, detail=f"name={source}")
+
+
 @pytest.mark.full
 def test_migration_from_local_users(make_cluster):
     cluster = make_cluster("--sds", "2", "--pgs", "16", "--mdm", "1", "--gateway")

@@ -192,5 +192,9 @@ def test_permissive_mode(cluster):
         assert denied(connect(cluster, "anonymous").call(sds_register={"uuid": cluster.map.sdss[0].uuid}))
         Shell(cluster, "none")("volume", "list")
         admin("security", "enforce", fails='"ashlar" at 127.0.0.1 sent anonymous requests')
+        sibling = connect(cluster, "anonymous")
+        assert not denied(sibling.call(sdc_register={"guid": cluster.map.sdcs[0].guid}))
+        assert 'acts as sdc "sdc1" without its credentials' in admin("security", "status")
     finally:
         admin("security", "enforce", "--force")
+    assert sibling.receive() is None

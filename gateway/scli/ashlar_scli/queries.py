@@ -225,7 +225,7 @@ def query_all_device_latency_meters(c: Command) -> None:
                        {"ids": [device["id"] for device in devices], "properties": keys})
     print("Device latencies in microseconds (0: idle)")
     for sds in servers:
-        rows = [(device, [stats[device["id"]][key] for key in keys]) for device in devices
+        rows = [(device, [int(stats[device["id"]][key]) for key in keys]) for device in devices
                 if device["sdsId"] == sds["id"]]
         if rows:
             slowest, means = max(rows, key=lambda row: max(row[1]))

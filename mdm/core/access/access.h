@@ -10,6 +10,7 @@
 #define ACCESS_LOCAL_RECORDS 1000
 #define ACCESS_CALLERS 32
 #define ACCESS_BUCKETS 1024
+#define ACCESS_REJECTED 256
 
 /* Unreplicated; lasts as long as the service. */
 struct svc_access {
@@ -32,6 +33,8 @@ struct svc_access {
 		uint64_t user;
 		uint8_t digest[ASH_DIGEST_BYTES];
 	} verified[MDM_USERS_MAX];
+	uint8_t rejected[ACCESS_REJECTED][ASH_DIGEST_BYTES]; /* a ring */
+	uint64_t rejections;
 	/* Set by the shell; indexed like pb.Access.syslog. */
 	char syslog_error[MDM_SYSLOG_MAX][80];
 };

@@ -67,12 +67,13 @@ static const char *check_claim(const struct mdm_session *s, const struct mdm_pri
 	enrolled = mdm_credential_of(st, claim.kind, claim.uuid.data);
 	if (enrolled && enrolled->revoked)
 		return "the node is revoked; enrol it again with a join token that names it";
+	/* Several processes share an SDC's GUID, and they do not all get credentials at once. */
+	sdc = claim.kind == ASH_ID_SDC ? mdm_find_sdc_guid(st, &claim.uuid) : NULL;
+	if (sdc && (!is_enforced(st) || mdm_exception(st, p->source, sdc->id)))
+		return NULL;
 	if (enrolled && (enrolled->epoch || p->kind))
 		return "the node is enrolled, so only its own credentials are accepted";
 	if (p->kind || !is_enforced(st))
-		return NULL;
-	sdc = mdm_find_sdc_guid(st, &claim.uuid);
-	if (sdc && mdm_exception(st, p->source, sdc->id))
 		return NULL;
 	return "the SDC has no credentials; enrol it with a join token, or see `ashlar exception add`";
 }
@@ -137,9 +138,29 @@ static void note_caller(struct mdm_session *s)
 	slot->seen_ns = svc_now(s->svc);
 }
 
+static void list_unenrolled_processes(struct mdm_service *svc, Pb__SecurityStatus *status)
+{
+	ash_list_each(it, &svc->sessions) {
+		const struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
+		const Pb__Sdc *sdc = mdm_sdc(svc->st, s->sdc);
+
+		if (sdc && s->identity.kind != ASH_ID_SDC &&
+		    !mdm_exception(svc->st, s->principal.source, sdc->id) &&
+		    (mdm_credential_of(svc->st, ASH_ID_SDC, sdc->guid.data) ||
+		     (!s->identity.kind && mdm_sdc_is_excepted(svc->st, sdc->id))))
+			mdm_security_note(
+				&status->blockers, &status->n_blockers,
+				"a process at %s acts as sdc \"%s\" without its credentials",
+				s->principal.source, sdc->name);
+	}
+}
+
 void access_security_status(struct mdm_service *svc, Pb__SecurityStatus *status)
 {
-	for (size_t i = 0; i < ACCESS_CALLERS && !is_enforced(svc->st); i++) {
+	if (is_enforced(svc->st))
+		return;
+	list_unenrolled_processes(svc, status);
+	for (size_t i = 0; i < ACCESS_CALLERS; i++) {
 		const struct access_caller *c = &svc->access->callers[i];
 		unsigned long long age_s = (svc_now(svc) - c->seen_ns) / (1000 * SVC_MS);
 

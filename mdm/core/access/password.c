@@ -103,8 +103,11 @@ static struct ash_error conclude(struct mdm_service *svc, struct job *job, const
 		return ash_error_ok();
 	}
 	if (!user || user->password->hash.len != ASH_DIGEST_BYTES ||
-	    !access_digests_equal(user->password->hash.data, derived))
+	    !access_digests_equal(user->password->hash.data, derived)) {
+		memcpy(svc->access->rejected[svc->access->rejections++ % ACCESS_REJECTED],
+		       job->digest, sizeof(job->digest));
 		return wrong_password();
+	}
 	refund(job->bucket);
 	entry = cache_entry(svc, user->id);
 	entry->user = user->id;
@@ -119,7 +122,7 @@ static void on_derived(void *arg, const uint8_t *derived)
 	struct mdm_service *svc = arg;
 	struct job *first = ash_list_first(&svc->access->jobs, struct job, node);
 	struct ash_error err = conclude(svc, first, derived);
-	struct ash_list finished, *node;
+	struct ash_list finished;
 
 	ash_list_init(&finished);
 	ash_list_each_safe(it, &svc->access->jobs) {
@@ -130,7 +133,7 @@ static void on_derived(void *arg, const uint8_t *derived)
 	}
 	if (!ash_list_empty(&svc->access->jobs))
 		start_first(svc);
-	while ((node = ash_list_pop(&finished)))
+	ash_list_each_safe(node, &finished)
 		finish(ash_container_of(node, struct job, node), &err);
 }
 
@@ -182,10 +185,10 @@ static bool has_room(struct mdm_service *svc, struct job *draft)
 void password_cancel_all(struct mdm_service *svc)
 {
 	struct ash_error err = ash_error_make(ASH_E_UNREACHABLE, "the MDM is stopping");
-	struct ash_list *node;
 
-	while ((node = ash_list_pop(&svc->access->jobs)))
+	ash_list_each_safe(node, &svc->access->jobs)
 		finish(ash_container_of(node, struct job, node), &err);
+	ash_list_init(&svc->access->jobs);
 }
 
 /* ---------------------------------------------------------------- requests */
@@ -234,6 +237,16 @@ static void classify(struct mdm_service *svc, struct job *job, const char *name,
 		mix(svc->port, job->digest, stored->salt.data, stored->salt.len);
 }
 
+/* Repeating a wrong password reveals nothing, and a stale script must not lock out its neighbours.
+ */
+static bool was_rejected(const struct svc_access *a, const struct job *job)
+{
+	for (size_t i = 0; i < ACCESS_REJECTED && i < a->rejections; i++)
+		if (!memcmp(a->rejected[i], job->digest, sizeof(job->digest)))
+			return true;
+	return false;
+}
+
 void password_verify(struct mdm_service *svc, const char *name, const char *source,
 		     ProtobufCBinaryData password, password_done done, void *arg)
 {
@@ -248,6 +261,8 @@ void password_verify(struct mdm_service *svc, const char *name, const char *sour
 		return fail(done, arg, wrong_password());
 	snprintf(job.source, sizeof(job.source), "%s", source);
 	classify(svc, &job, name, stored, password);
+	if (was_rejected(svc->access, &job))
+		return fail(done, arg, wrong_password());
 	room = has_room(svc, &job);
 	/* Charged before the cache is read, which would otherwise allow fast guessing. */
 	if (!job.original)

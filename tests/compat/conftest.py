@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: MIT
+import os
 import pathlib
+import shutil
+import subprocess
 
 import pytest
 from mixed import TOP, MixedCluster, run
@@ -16,3 +19,19 @@ def cluster(release, tmp_path):
     c = MixedCluster(release, tmp_path)
     yield c
     c.down()
+
+
+@pytest.fixture(scope="session")
+def packages(tmp_path_factory):
+    """The directory of this distribution's packages; ASHLAR_TEST_PACKAGES names one to reuse."""
+    if "ASHLAR_TEST_PACKAGES" in os.environ:
+        return pathlib.Path(os.environ["ASHLAR_TEST_PACKAGES"])
+    out = tmp_path_factory.mktemp("packages")
+    (out / "source").mkdir()
+    subprocess.run([TOP / "deploy/packages/install", "build", "debian",
+                    *([] if shutil.which("npm") else ["console"])], check=True)
+    subprocess.run(f"git ls-files -zco --exclude-standard | xargs -0 cp -P --parents -t '{out}/source'",
+                   shell=True, cwd=TOP, check=True)
+    subprocess.run(["dpkg-buildpackage", "--build=binary", "--no-sign"], cwd=out / "source", check=True,
+                   env=dict(os.environ, DEB_BUILD_OPTIONS="noautodbgsym"), timeout=3600)
+    return out

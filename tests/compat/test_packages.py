@@ -1,13 +1,10 @@
 # SPDX-License-Identifier: MIT
 """The Debian packages build, pass lintian, install, serve verified I/O, and keep their data when purged."""
 import os
-import pathlib
-import shutil
 import subprocess
 
 import pytest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
 pytestmark = pytest.mark.full
 
 # Runs $SCRIPT in a throwaway copy-on-write view of this host, with the packages in /mnt.
@@ -48,19 +45,6 @@ dpkg --purge $(for deb in /mnt/*.deb; do dpkg-deb --field $deb Package; done)
 test ! -e /usr/sbin/ashlar-mdm
 test -s /var/lib/ashlar/mdm/identity
 """
-
-
-@pytest.fixture(scope="module")
-def packages(tmp_path_factory):
-    out = tmp_path_factory.mktemp("packages")
-    (out / "source").mkdir()
-    subprocess.run([ROOT / "deploy/packages/install", "build", "debian",
-                    *([] if shutil.which("npm") else ["console"])], check=True)
-    subprocess.run(f"git ls-files -zco --exclude-standard | xargs -0 cp -P --parents -t '{out}/source'",
-                   shell=True, cwd=ROOT, check=True)
-    subprocess.run(["dpkg-buildpackage", "--build=binary", "--no-sign"], cwd=out / "source", check=True,
-                   env=dict(os.environ, DEB_BUILD_OPTIONS="noautodbgsym"), timeout=3600)
-    return out
 
 
 def test_lintian_reports_no_errors(packages):

@@ -1,0 +1,181 @@
+# SPDX-License-Identifier: MIT
+"""The ashlar_plan filter: validates the inventory and derives each host's services and the cluster's objects."""
+import ipaddress
+import re
+import uuid
+from collections.abc import Callable, Mapping
+from typing import Any
+
+Record = dict[str, Any]
+
+GROUPS = {"ashlar_managers": "mdm", "ashlar_tie_breakers": "mdm", "ashlar_sds": "sds",
+          "ashlar_kernel_clients": "sdc", "ashlar_nbd_clients": "nbd", "ashlar_gateways": "gateway"}
+STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway"}
+VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
+             "backports_mirror", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
+             *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
+CREATION_ORDER = ["protection-domain", "fault-set", "pool", "sds", "sdc", "device"]
+GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
+
+
+class Host:
+    def __init__(self, name: str, variables: Mapping[str, Any], groups: list[str]) -> None:
+        self.name, self.groups = name, groups
+        self.roles = [GROUPS[group] for group in groups]
+        self.values = {key.removeprefix("ashlar_"): variables[key] for key in variables if key.startswith("ashlar_")}
+        for key in sorted(self.values.keys() - VARIABLES):
+            raise ValueError(f"{name}: unknown variable ashlar_{key}")
+        if self.roles.count("mdm") > 1:
+            raise ValueError(f"{name} cannot be both a manager and a tie-breaker")
+
+    def get(self, key: str, default: Any = None) -> Any:
+        value = self.values.get(key, default)
+        if value is None:
+            raise ValueError(f"{self.name}: ashlar_{key} is not set")
+        return value
+
+    def object_name(self, key: str, default: str | None = None) -> str:
+        name = str(self.get(key, default))
+        if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]*", name):
+            raise ValueError(f"{self.name}: {name!r} is not a valid ashlar_{key}")
+        return name
+
+    def node_name(self, role: str) -> str:
+        return self.object_name(f"{role}_name", self.name + ("-nbd" if role == "nbd" else ""))
+
+    def guid(self, role: str) -> str:
+        derived = uuid.uuid5(GUID_NAMESPACE, f"{self.get('system')}/{self.node_name(role)}")
+        return str(self.get(f"{role}_guid", derived)).lower()
+
+    def endpoint(self, port: int) -> str:
+        address = ipaddress.ip_address(str(self.get("address")))
+        return f"[{address}]:{port}" if address.version == 6 else f"{address}:{port}"
+
+    def devices(self) -> list[tuple[str, str]]:
+        """Pairs of pool and path."""
+        pools = self.get("devices") if "sds" in self.roles else {}
+        if not isinstance(pools, Mapping) or not all(isinstance(paths, list) for paths in pools.values()):
+            raise ValueError(f"{self.name}: ashlar_devices must map pool names to lists of paths")
+        for pool in pools.keys() - self.pools().keys():
+            raise ValueError(f"{self.name}: pool {pool} is not in ashlar_pools")
+        devices = [(str(pool), str(path)) for pool, paths in pools.items() for path in paths]
+        require_unique(f"{self.name}: device", [path for _, path in devices])
+        return devices
+
+    def pools(self) -> Record:
+        pools = self.get("pools", {})
+        if not isinstance(pools, Mapping) or not all(isinstance(value or {}, Mapping) for value in pools.values()):
+            raise ValueError("ashlar_pools must map pool names to options of `ashlar pool create`")
+        return {name: options or {} for name, options in pools.items()}
+
+
+def require_unique(what: str, values: list[str]) -> None:
+    for value in values:
+        if values.count(value) > 1:
+            raise ValueError(f"{what} {value} appears twice")
+
+
+def service(host: Host, role: str, mdms: str) -> Record:
+    name, flags = host.node_name(role), ""
+    settings = {} if role == "mdm" else {"ASHLAR_MDM": mdms}
+    if role == "mdm":
+        flags = f"--name {name} --listen {host.endpoint(6611)} --raft {host.endpoint(9011)}"
+        flags += " --tie-breaker" if "ashlar_tie_breakers" in host.groups else ""
+    elif role == "sds":
+        flags = f"--name {name} --listen {host.endpoint(7072)}"
+    elif role != "gateway":
+        settings["ASHLAR_SDC_GUID"] = host.guid(role)
+    elif {"gateway_cert", "gateway_key"} & host.values.keys() and host.get("gateway_cert") and host.get("gateway_key"):
+        flags = "--listen 0.0.0.0:443 --tls-cert /etc/ashlar/gateway-cert.pem --tls-key /etc/ashlar/gateway-key.pem"
+    extra = host.get(f"{role}_flags", "")
+    if not isinstance(extra, str) or re.search(r'["\\]', extra):
+        raise ValueError(f"{host.name}: ashlar_{role}_flags must be a string without double quotes or backslashes")
+    settings[f"ASHLAR_{role.upper()}_FLAGS"] = " ".join(f"{flags} {extra}".split())
+    return {"role": role, "name": name, "kind": "sdc" if role == "nbd" else role,
+            "state_dir": f"/var/lib/ashlar/{STATE_DIRS[role]}",
+            "settings": "".join(f'{key}="{value}"\n' for key, value in settings.items())}
+
+
+def placement(host: Host) -> tuple[Record, Record]:
+    """The options that name an SDS's protection domain and its fault set, if any."""
+    return ({"protection_domain": host.object_name("protection_domain", "pd1")},
+            {"fault_set": host.object_name("fault_set")} if "fault_set" in host.values else {})
+
+
+def objects(host: Host) -> list[Record]:
+    """`key` identifies an object, `fixed` must match an existing one, and `initial` applies only at creation."""
+    found: list[Record] = [{"noun": "sdc", "key": {"name": host.node_name(role)}, "fixed": {"guid": host.guid(role)}}
+                           for role in host.roles if role in ("sdc", "nbd")]
+    if "sds" not in host.roles:
+        return found
+    sds, (domain, fault_set) = host.node_name("sds"), placement(host)
+    found.append({"noun": "protection-domain", "key": {"name": domain["protection_domain"]}})
+    found += [{"noun": "fault-set", "key": {"name": name, **domain}} for name in fault_set.values()]
+    found.append({"noun": "sds", "key": {"name": sds},
+                  "fixed": {"address": host.endpoint(7072), "fault_set": "", **domain, **fault_set}})
+    for pool, path in host.devices():
+        found.append({"noun": "pool", "key": {"name": pool, **domain}, "initial": host.pools()[pool]})
+        found.append({"noun": "device", "key": {"sds": sds, "path": path}, "fixed": {"pool": pool}})
+    return found
+
+
+def fault_units(servers: list[Host]) -> list[Record]:
+    units: dict[str, Record] = {}
+    for host in servers:
+        domain, fault_set = placement(host)
+        noun, target = "sds", host.node_name("sds")
+        if fault_set:
+            noun, target = "fault-set", f"{fault_set['fault_set']} --protection-domain {domain['protection_domain']}"
+        units.setdefault(target, {"noun": noun, "target": target, "hosts": []})["hosts"].append(host.name)
+    if len(units) < 2:
+        raise ValueError("mirroring needs SDSs in at least two fault sets")
+    return list(units.values())
+
+
+def members(mdms: list[Host]) -> list[Record]:
+    tie_breakers = [host for host in mdms if "ashlar_tie_breakers" in host.groups]
+    if (len(mdms), len(tie_breakers)) not in ((1, 0), (3, 1), (5, 2)):
+        raise ValueError("the MDM cluster needs 1 manager, 2 and a tie-breaker, or 3 and 2 tie-breakers")
+    return [{"host": host.name, "name": host.node_name("mdm"), "tie_breaker": host in tie_breakers,
+             "spec": f"{host.node_name('mdm')}={host.endpoint(6611)}/{host.endpoint(9011)}"} for host in mdms]
+
+
+def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Record:
+    for group in groups:
+        if group.startswith("ashlar_") and group not in GROUPS:
+            raise ValueError(f"unknown group {group}; the groups are {', '.join(GROUPS)}")
+    names = dict.fromkeys(name for group in GROUPS for name in groups.get(group, []))
+    hosts = [Host(name, hostvars[name], [g for g in GROUPS if name in groups.get(g, [])]) for name in names]
+    having = {role: [host for host in hosts if role in host.roles] for role in STATE_DIRS}
+    require_unique("address", [str(host.get("address")) for host in hosts if {"mdm", "sds"} & set(host.roles)])
+    require_unique("GUID", [host.guid(role) for role in ("sdc", "nbd") for host in having[role]])
+    for role in having:
+        require_unique(f"{role} name", [host.node_name(role) for host in having[role]])
+    mdms = ",".join(host.endpoint(6611) for host in having["mdm"])
+    return {
+        "members": members(having["mdm"]),
+        "system": hosts[0].object_name("system"),
+        "mdms": mdms,
+        "fault_units": fault_units(having["sds"]),
+        "objects": sorted((o for host in hosts for o in objects(host)), key=lambda o: CREATION_ORDER.index(o["noun"])),
+        "hosts": {host.name: {
+            "roles": host.roles,
+            "services": [service(host, role, mdms) for role in host.roles],
+            "devices": [path for _, path in host.devices()],
+            "package_dir": host.get("packages"),
+            "packages": ["ashlar-common", *(f"ashlar-{role}" for role in host.roles if role != "nbd"),
+                         *(["ashlar-sdc-dkms"] if "sdc" in host.roles else [])],
+        } for host in hosts},
+    }
+
+
+def ashlar_plan(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Record:
+    try:
+        return build(hostvars, groups)
+    except ValueError as error:
+        return {"error": str(error)}
+
+
+class FilterModule:
+    def filters(self) -> dict[str, Callable[..., Record]]:
+        return {"ashlar_plan": ashlar_plan}

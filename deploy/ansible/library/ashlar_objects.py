@@ -1,0 +1,46 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: MIT
+"""Ansible module: creates the planned objects that the cluster lacks. It never changes or removes one."""
+import json
+from typing import Any
+
+from ansible.module_utils.basic import AnsibleModule
+
+
+def ashlar(module: Any, *words: str) -> Any:
+    status, output, errors = module.run_command(["ashlar", *words, "--json", "--timeout", "5m"])
+    if status:
+        module.fail_json(msg=f"ashlar {' '.join(words)}: {errors.strip()}")
+    return json.loads(output)
+
+
+def options(values: dict[str, Any]) -> list[str]:
+    return [f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}")
+            for name, value in values.items() if value is not False and value != ""]
+
+
+def main() -> None:
+    module = AnsibleModule({"objects": {"type": "list", "required": True}}, supports_check_mode=True)
+    existing: dict[str, list[dict[str, Any]]] = {}
+    commands = []
+    for wanted in module.params["objects"]:
+        noun, key, fixed = wanted["noun"], wanted["key"], wanted.get("fixed", {})
+        if noun not in existing:
+            existing[noun] = next(rows for rows in ashlar(module, noun, "list").values() if isinstance(rows, list))
+        found = next((row for row in existing[noun] if key.items() <= row.items()), None)
+        if found is None:
+            existing[noun].append(key | fixed)
+            commands.append([noun, "add", *options(key | fixed | wanted.get("initial", {}))])
+            continue
+        for field, value in fixed.items():
+            if found[field] != value:
+                module.fail_json(msg=f"{noun} {' '.join(key.values())} has {field} {found[field]!r}, but the inventory "
+                                     f"says {value!r}; correct the inventory, or change the cluster with the CLI first")
+    if not module.check_mode:
+        for command in commands:
+            ashlar(module, *command)
+    module.exit_json(changed=bool(commands), commands=[" ".join(command) for command in commands])
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: MIT
+# Installs, expands or upgrades a cluster: ansible-playbook -i INVENTORY site.yml
+- name: Ashlar cluster
+  hosts: ashlar_*
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  vars:
+    node: "{{ plan.hosts[inventory_hostname] }}"
+    wait_timeout: "{{ ashlar_timeout | default('30m') }}"
+  environment:
+    ASHLAR_MDM: "{{ plan.mdms | default('') }}"
+  tasks:
+    - ansible.builtin.import_tasks: tasks/preflight.yml
+    - name: Stop after the preflight checks
+      ansible.builtin.meta: end_play
+      when: ansible_check_mode
+    - ansible.builtin.import_tasks: tasks/install.yml
+    - ansible.builtin.include_tasks: "tasks/{{ 'create' if new_cluster else 'upgrade' }}.yml"
+    - ansible.builtin.import_tasks: tasks/expand.yml

@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: MIT
+# Enrols and starts new nodes, and adds what the cluster lacks.
+- name: Read the security mode
+  ansible.builtin.command: ashlar security status --json
+  register: security
+  changed_when: false
+  delegate_to: "{{ admin }}"
+  run_once: true
+
+- name: Find nodes without credentials
+  ashlar_host:
+    node: "{{ node }}"
+  register: host_state
+
+- name: Enrol new nodes
+  when: (security.stdout | from_json).mode != 'open'
+  block:
+    - name: Create join tokens
+      ansible.builtin.command: ashlar token create --kind {{ item.kind }} --name {{ item.name }}
+      loop: "{{ node.services | rejectattr('role', 'in', host_state.enrolled) | list }}"
+      delegate_to: "{{ admin }}"
+      register: tokens
+      no_log: true
+
+    - name: Install the join tokens
+      ansible.builtin.shell:
+        cmd: |
+          set -e
+          install -d -o ashlar -g ashlar -m 750 {{ item.item.state_dir }}
+          install -o ashlar -g ashlar -m 600 /dev/stdin {{ item.item.state_dir }}/join-token
+        stdin: "{{ item.stdout }}"
+      loop: "{{ tokens.results | default([]) }}"
+      no_log: true
+
+- name: Start the daemons
+  ansible.builtin.systemd: {name: "ashlar-{{ item }}", state: started, enabled: true, no_block: "{{ item == 'sdc' }}"}
+  loop: "{{ node.roles | reject('==', 'nbd') | list }}"
+
+- name: Configure the cluster
+  when: inventory_hostname == admin
+  block:
+    - name: List the MDMs
+      ansible.builtin.command: ashlar mdm list --json
+      register: mdm_list
+      changed_when: false
+
+    - name: Add MDMs
+      vars:
+        known: "{{ (mdm_list.stdout | from_json).mdms | map(attribute='name') | list }}"
+        new: "{{ plan.members | rejectattr('name', 'in', known) | list }}"
+      ansible.builtin.command: >-
+        ashlar mdm switch --to {{ plan.members | length }} --timeout 5m
+        {% for member in new %} {{ '--add-tb' if member.tie_breaker else '--add-mdm' }} {{ member.spec }} {% endfor %}
+      when: new | length > 0
+
+    - name: Add pools, SDSs, devices and clients
+      ashlar_objects:
+        objects: "{{ plan.objects }}"
+
+    - name: Wait for a healthy cluster
+      ansible.builtin.command: ashlar wait healthy --timeout {{ wait_timeout }}
+      changed_when: false
+
+- name: Enrol NBD clients, which run no daemon yet
+  ansible.builtin.command:
+    cmd: ashlar security join --kind sdc --state-dir /var/lib/ashlar/sdc
+    creates: /var/lib/ashlar/sdc/credentials
+  when: "'nbd' in node.roles and (security.stdout | from_json).mode != 'open'"

@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: MIT
+# Installs packages and settings. Neither restarts a daemon.
+- name: Install the packages
+  vars:
+    files: "{{ query('fileglob', *(node.packages | map('regex_replace', '^(.+)$', node.package_dir ~ '/\\1_*.deb'))) }}"
+    copies: "{{ files | map('basename') | map('regex_replace', '^', '/var/cache/ashlar/') | list }}"
+  block:
+    - name: Copy the packages
+      ansible.builtin.copy:
+        src: "{{ item }}"
+        dest: /var/cache/ashlar/
+        mode: "0644"
+      loop: "{{ files }}"
+
+    - name: Add bookworm-backports for libraft
+      ansible.builtin.shell: |
+        set -e
+        if apt-get indextargets --no-release-info 'Release: bookworm-backports' | grep -q .; then exit; fi
+        echo deb {{ ashlar_backports_mirror | default('http://deb.debian.org/debian') | quote }} bookworm-backports main |
+          tee /etc/apt/sources.list.d/ashlar-backports.list
+      register: backports
+      changed_when: backports.stdout != ''
+      when: host_state.codename == 'bookworm' and 'mdm' in node.roles
+
+    # One transaction, because the packages depend on each other's exact version.
+    - name: Run apt
+      ansible.builtin.shell: |
+        set -e
+        export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 LC_ALL=C
+        apt='apt-get -qy -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold --no-install-recommends --no-remove'
+        set -- {{ (copies + (['linux-headers-' ~ host_state.kernel] if 'sdc' in node.roles else [])) | map('quote') | join(' ') }}
+        $apt install "$@" || { $apt update && $apt install "$@"; }
+      register: apt
+      changed_when: "'Setting up' in apt.stdout"
+
+- name: Write the settings
+  ansible.builtin.copy:
+    content: "# Managed by Ansible; change the inventory instead.\n{{ item.settings }}"
+    dest: /etc/default/ashlar-{{ item.role }}
+    mode: "0644"
+  loop: "{{ node.services }}"
+  loop_control:
+    label: "{{ item.role }}"
+
+- name: Point the CLI at the MDMs
+  ansible.builtin.copy:
+    content: "export ASHLAR_MDM='{{ plan.mdms }}'\n"
+    dest: /etc/profile.d/ashlar.sh
+    mode: "0644"
+
+- name: Install the gateway's certificate
+  when: "'gateway' in node.roles and ashlar_gateway_cert is defined"
+  block:
+    - name: Create /etc/ashlar
+      ansible.builtin.file: {path: /etc/ashlar, state: directory, mode: "0755"}
+
+    - name: Copy the certificate and key
+      ansible.builtin.copy:
+        src: "{{ lookup('vars', 'ashlar_gateway_' ~ item) }}"
+        dest: /etc/ashlar/gateway-{{ item }}.pem
+        owner: ashlar
+        mode: "0600"
+      loop: [cert, key]
+      diff: false
+      register: certificate
+
+- name: Hand file devices to the SDS
+  ansible.builtin.file: {path: "{{ item }}", owner: ashlar, mode: "0600"}
+  loop: "{{ node.devices | reject('match', '/dev/') | list }}"

@@ -1,0 +1,147 @@
+# SPDX-License-Identifier: MIT
+"""The playbook, run over SSH against fresh Debian containers."""
+import contextlib
+import json
+import os
+import platform
+import re
+import runpy
+import shutil
+
+import containers
+import pytest
+import yaml
+from containers import ROOT, sh
+
+PLAYBOOKS = ROOT / "deploy/ansible"
+FIO = ("fio --name=load --ioengine=nbd --uri='nbd+unix:///v1?socket=/run/ashlar/nbd/v1.sock' --rw=randwrite --bs=64k "
+       "--size=32M --verify=crc32c --verify_fatal=1")
+
+
+def example():
+    return yaml.safe_load((PLAYBOOKS / "inventory.example.yml").read_text())["all"]
+
+
+def plan(inventory):
+    hostvars = {name: inventory["vars"] | values for name, values in inventory["hosts"].items()}
+    groups = {name: list(group["hosts"]) for name, group in inventory["children"].items()}
+    return runpy.run_path(str(PLAYBOOKS / "filter_plugins/ashlar_plan.py"))["ashlar_plan"](hostvars, groups)
+
+
+def test_hosts_of_a_fault_set_restart_together():
+    inventory = example()
+    inventory["hosts"]["host3"]["ashlar_fault_set"] = "rack1"
+    assert [unit["hosts"] for unit in plan(inventory)["fault_units"]] == [["host1", "host3"], ["host2"]]
+
+
+@pytest.mark.parametrize("name, value, message", [
+    ("ashlar_faultset", "rack1", "unknown variable"), ("ashlar_fault_set", "rack 1", "not a valid"),
+    ("ashlar_address", "10.0.0.2", "appears twice"), ("ashlar_address", None, "not set"),
+    ("ashlar_devices", ["/dev/sdb"], "must map"), ("ashlar_devices", {"pool1": "/dev/sdb"}, "must map"),
+    ("ashlar_devices", {"ssd": ["/dev/sdb"]}, "not in ashlar_pools"), ("ashlar_sds_name", "host2", "appears twice")])
+def test_inventory_mistakes(name, value, message):
+    inventory = example()
+    inventory["hosts"]["host1"][name] = value
+    assert message in plan(inventory)["error"]
+
+
+class Site:
+    def __init__(self, network, debs):
+        self.network, self.shared, self.inventory = network, network.directory / "shared", example()
+        self.inventory["vars"].update(ashlar_devices={"pool1": ["/opt/disk"]}, ashlar_timeout="3m",
+                                      ansible_pipelining=True, ansible_python_interpreter="/usr/bin/python3")
+        self.inventory["vars"]["ashlar_pools"]["pool1"]["pg_count"] = 64
+        shutil.copytree(PLAYBOOKS, self.shared / "ansible")
+        (self.shared / "ashlar-packages").mkdir()
+        for deb in debs:
+            shutil.copy(deb, self.shared / "ashlar-packages")
+        self.first, *_ = (self.add_host() for _ in range(3))
+
+    def add_host(self):
+        host = self.network.add()
+        host.run("truncate -s 1G /opt/disk; ! command -v cc")
+        return host
+
+    def play(self, playbook="site.yml", check=True):
+        (self.shared / "inventory.yml").write_text(yaml.safe_dump({"all": self.inventory}))
+        return self.first.run(f"cd /srv; ansible-playbook -i inventory.yml ansible/{playbook}", check)
+
+    def ashlar(self, command):
+        return json.loads(self.first.run(f"ashlar {command} --json 2>/dev/null"))
+
+    def bump_package_versions(self):
+        sh(r"""for deb in *.deb; do
+            version=$(dpkg-deb --field $deb Version)
+            dpkg-deb -R $deb tree; rm $deb
+            sed -i -E "s/(^Version: |\(= )$version/&.1/g" tree/DEBIAN/control
+            dpkg-deb -Znone -b tree .; rm -r tree
+        done""", cwd=self.shared / "ashlar-packages")
+
+    @contextlib.contextmanager
+    def load(self):
+        (self.shared / "load").write_text(f"until [ -e /run/stop ]; do {FIO} --offset=32M --rate=4m "
+                                          "--randseed=$RANDOM || exit; done; touch /run/verified")
+        self.first.run("systemd-run --unit=load bash /srv/load")
+        yield
+        self.first.run("touch /run/stop; while systemctl -q is-active load; do sleep 1; done; journalctl -u load -n 30;"
+                       "test -e /run/verified")
+
+
+@pytest.fixture(params=["native", "trixie"])
+def site(request, tmp_path):
+    if request.param == "native":
+        suite, directory = platform.freedesktop_os_release()["VERSION_CODENAME"], request.getfixturevalue("packages")
+    else:
+        suite, directory = "trixie", ROOT / "build/debian13/packages"
+        if "ASHLAR_TEST_PACKAGES" not in os.environ or not directory.exists():
+            sh(f"{ROOT}/tests/compat/debian13 packages")
+    debs = [deb for role in ("common", "mdm", "sds", "gateway") for deb in directory.glob(f"ashlar-{role}_*.deb")]
+    with contextlib.closing(containers.Network(tmp_path, containers.image(suite, debs))) as network:
+        yield Site(network, debs)
+
+
+def changes(output):
+    return {int(count) for count in re.findall(r" changed=(\d+)", output)}
+
+
+@pytest.mark.full
+@pytest.mark.skipif(os.geteuid() != 0, reason="containers need root")
+def test_install_reboot_upgrade_and_expand(site):
+    first, hosts = site.first, site.network.hosts
+    hosts[2].run("mkswap /opt/disk")
+    refused = site.play(check=False)
+    assert "/opt/disk contains swap" in refused and changes(refused) == {0}, refused
+    hosts[2].run("wipefs --all /opt/disk")
+
+    site.play()
+    assert site.ashlar("security status")["mode"] == "enforced"
+    first.run("ashlar volume create v1 --size 64M; ashlar volume map v1 host1-nbd")
+    first.run(f"systemctl enable --now ashlar-nbd@v1; {FIO} --end_fsync=1")
+    again = site.play()
+    assert changes(again) == {0}, again
+
+    for host in hosts:
+        host.power_off()
+    for host in hosts:
+        host.boot()
+    first.run(f"ashlar wait healthy --timeout 3m; systemctl start ashlar-nbd@v1; {FIO} --verify_only")
+
+    def invocations():
+        return {word for host in hosts for word in host.run("systemctl show -P InvocationID ashlar-{mdm,sds}").split()}
+    before = invocations()
+    site.bump_package_versions()
+    site.add_host()
+    site.inventory["hosts"]["host4"] = {"ashlar_address": "10.0.0.4", "ashlar_fault_set": "rack4"}
+    site.inventory["children"]["ashlar_sds"]["hosts"]["host4"] = None
+    with site.load():
+        site.play()
+        site.ashlar("wait rebalanced --timeout 3m")
+    assert len(before) == 6 and not before & invocations()
+    assert [device["used_bytes"] > 0 for device in site.ashlar("device list")["devices"]] == [True] * 4
+    first.run(f"{FIO} --verify_only")
+    hosts[1].run("""python3 -c 'import urllib.request as u; u.urlopen("http://127.0.0.1:4443/healthz")'""")
+
+    site.play("support-bundle.yml")
+    text = sh("for bundle in ashlar-support/*; do tar -xzOf $bundle; done", cwd=site.shared, errors="replace")
+    secrets = re.findall(r"^[A-Za-z0-9+/]{60,}$", first.run("cat /var/lib/ashlar/*/credentials"), re.M)
+    assert "host4 ashlar-sds" in text and secrets and not any(secret in text for secret in secrets)

@@ -200,6 +200,8 @@ void mdm_service_role(struct mdm_service *svc, bool leader, const char *leader_a
  */
 struct mdm_recovery;
 struct mdm_recovery *mdm_recovery_new(void);
+/* Names the caller of the current request in the audit log. */
+void mdm_recovery_set_actor(struct mdm_recovery *r, const struct mdm_session *s);
 void mdm_recovery_free(struct mdm_recovery *r); /* after the service */
 /* @snapshot: the state comes from one, not from a command. */
 void mdm_recovery_note(struct mdm_recovery *r, const struct mdm_state *st, bool snapshot);

@@ -315,6 +315,8 @@ bool shell_recover(struct mdm_shell *sh, struct shell_peer *p, const Pb__Request
 	r = sh->recovery = ash_xcalloc(1, sizeof(*r));
 	r->sh = sh;
 	r->core = mdm_recovery_new();
+	if (p->session)
+		mdm_recovery_set_actor(r->core, p->session);
 	r->old = sh->who;
 	r->was_tie_breaker = sh->opts.tie_breaker;
 	r->asker = p;

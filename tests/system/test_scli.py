@@ -168,3 +168,5 @@ def test_mdms(scli, cluster, tmp_path):
     wait_for("Name: tb2")
     scli("--switch_cluster_mode --cluster_mode 1_node --remove_slave_mdm_name mdm2 --remove_tb_name tb2")
     wait_for("Active: 1/1")
+    scli("--rename_mdm --target_mdm_name mdm1 --new_name first")
+    wait_for("Name: first")

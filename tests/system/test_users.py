@@ -151,15 +151,16 @@ def test_rsyslog(cluster, tmp_path):
 
 
 @pytest.mark.full
-def test_restart_and_login_without_quorum(cluster):
-    dave = new_session(cluster, "dave", "Monitor")
+def test_restart_and_recovery_without_quorum(cluster):
+    dave = new_session(cluster, "dave", "SuperUser")
     changes = cluster.ashlar("audit", "list", "--after", "0")
     cluster.control("kill", "mdm1", "mdm2", "tb1")
     cluster.control("start", "mdm1", "mdm2", "tb1")
     dave("volume", "list")
     assert cluster.ashlar("audit", "list", "--after", "0") == changes
-    followers = {"mdm1", "mdm2", "tb1"} - {cluster.leader()}
-    cluster.control("kill", *followers)
+    survivor = cluster.leader()
+    cluster.control("kill", *{"mdm1", "mdm2", "tb1"} - {survivor})
     wait_until("the leader to step down", 20, lambda: not cluster.leader())
     dave("login", stdin=PASSWORD)
-    cluster.control("start", *followers)
+    dave("mdm", "recover", "--address", f"127.0.0.1:{cluster.data()['nodes'][survivor]['port']}")
+    assert audit(cluster, actor="user:dave", action="recover")[0]["seq"]

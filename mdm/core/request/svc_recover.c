@@ -10,6 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/recover.h"
 
@@ -36,6 +37,7 @@ struct mdm_recovery {
 	uint64_t until_ns;	/* 0: has not begun to listen */
 	struct ash_error wrong; /* with what was asked */
 	bool decided;
+	struct mdm_principal actor;
 	mdm_port_done done;
 	void *arg;
 };
@@ -43,6 +45,12 @@ struct mdm_recovery {
 struct mdm_recovery *mdm_recovery_new(void)
 {
 	return ash_xcalloc(1, sizeof(struct mdm_recovery));
+}
+
+void mdm_recovery_set_actor(struct mdm_recovery *r, const struct mdm_session *s)
+{
+	r->actor = s->principal;
+	r->actor.audited = true;
 }
 
 void mdm_recovery_free(struct mdm_recovery *r)
@@ -320,7 +328,7 @@ static void take_over(struct mdm_recovery *r)
 	c.lost_devices = r->lost_devices.id;
 	cmd.c_case = PB__COMMAND__C_RECOVER;
 	cmd.recover = &c;
-	svc_propose(r->svc, &cmd, on_recovered, NULL);
+	audit_propose(r->svc, &r->actor, &cmd, on_recovered, NULL);
 }
 
 /* ---------------------------------------------------------------- begin and end */

@@ -18,6 +18,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
     fault_roles.c fleet.c loss.c multipath.c upkeep.c policy.c room.c checks.c)
   target_sources(ashlar-sim PRIVATE fault_rot.c integrity.c)
   target_sources(ashlar-sim PRIVATE image.c snapshots.c snapshot_reader.c snapshot_restore.c)
+  target_sources(ashlar-sim PRIVATE security.c)
   target_link_libraries(ashlar-sim PRIVATE
     ashlar_simworld ashlar_mdm_core ashlar_sds_core ashlar_sdc_core ashlar_map ashlar_proto)
 

@@ -475,6 +475,18 @@ static void client_letter(struct sim_ctl *ctl, struct letter *m)
 	pb__reply__free_unpacked(reply, NULL);
 }
 
+/* As after a TLS handshake. The operator works on an MDM host. */
+static void open_session(struct link *l)
+{
+	struct ash_identity identity = {.kind = ash_identity_kind_parse(l->of->role)};
+
+	if (!identity.kind)
+		identity.kind = ASH_ID_MDM;
+	memcpy(identity.uuid, l->of->uuid, sizeof(identity.uuid));
+	l->session = mdm_session_new(l->member->svc, l);
+	mdm_session_identify(l->session, &identity, true);
+}
+
 static void member_letter(struct link *l, struct letter *m)
 {
 	Pb__Request *req;
@@ -484,7 +496,7 @@ static void member_letter(struct link *l, struct letter *m)
 		return;
 	}
 	if (!l->session)
-		l->session = mdm_session_new(l->member->svc, l);
+		open_session(l);
 	req = pb__request__unpack(NULL, m->bytes, m->data);
 	if (req)
 		mdm_service_request(l->member->svc, l->session, req);

@@ -135,6 +135,12 @@ static uint64_t port_rand(struct mdm_port *port)
 	return sim_rand(member_of(port)->mdm->w);
 }
 
+static void port_random_bytes(struct mdm_port *port, void *to, size_t bytes)
+{
+	for (size_t i = 0; i < bytes; i++)
+		((uint8_t *)to)[i] = (uint8_t)port_rand(port);
+}
+
 static void port_trace(struct mdm_port *port, int level, const char *line)
 {
 	sim_trace(member_of(port)->mdm->w, "%s: %s", member_of(port)->p->name, line);
@@ -253,6 +259,7 @@ void sim_mdm_member_start(struct sim_mdm *mdm, struct member *m, struct mdm_stat
 				    .now_ns = port_now,
 				    .unix_ms = port_unix_ms,
 				    .rand64 = port_rand,
+				    .random_bytes = port_random_bytes,
 				    .trace = port_trace,
 				    .propose = port_propose,
 				    .reply = port_reply,

@@ -10,6 +10,7 @@
 #include "tests/sim/policy.h"
 #include "tests/sim/room.h"
 #include "tests/sim/scrub.h"
+#include "tests/sim/security.h"
 #include "tests/sim/snapshots.h"
 
 #define AT_REST_WITHIN (120 * SIM_S)
@@ -18,6 +19,7 @@
 struct run {
 	struct sim_world w;
 	struct sim_cluster *c;
+	struct sim_security security;
 	struct load *load;
 	struct checks *checks;
 	struct faults *faults;
@@ -452,6 +454,8 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 		snapshots_start(r->snapshots, r->faults);
 	r->c->fabric.canary_repl = opts->canary == SIM_CANARY_REPL;
 	r->c->fabric.canary_queue = opts->canary == SIM_CANARY_QUEUE;
+	if (opts->seed % 3 == 0 && !opts->canary)
+		security_start(&r->security, r->c);
 }
 
 static void work(struct run *r)
@@ -469,6 +473,7 @@ static void work(struct run *r)
 	snapshots_stop(r->snapshots);
 	faults_heal(r->faults);
 	load_pause(r->load, true);
+	security_finish(&r->security);
 	end_maintenance(r);
 	without_lost(r);
 	even_out(r);

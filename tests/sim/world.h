@@ -92,6 +92,7 @@ struct sim_slot {
 	X(rot_while_down)                                                                          \
 	X(rollback)                                                                                \
 	X(full_pool)                                                                               \
+	X(key_rotations)                                                                           \
 	X(policy)                                                                                  \
 	X(scrub_healed)                                                                            \
 	X(worn)                                                                                    \

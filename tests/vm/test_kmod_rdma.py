@@ -43,3 +43,8 @@ def test_separate_guests():
 @pytest.mark.full
 def test_faulty_server():
     run("kmod_rdma_wire.py")
+
+
+@pytest.mark.full
+def test_secure_cluster():
+    run("kmod_secure.py", options=("--counted",))

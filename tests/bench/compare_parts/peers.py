@@ -93,7 +93,7 @@ class Ashlar(Peer):
     """Through libashlar, by fio's engine."""
     name, title = "ashlar", "Ashlar, libashlar in fio"
     polling, cache = f"client and servers poll {SPIN_US} us before they sleep", "none"
-    cluster = "ashlar"
+    cluster, port, options = "ashlar", ASHLAR_PORT, ()
     SERVERS = 3
 
     def __init__(self, place, args):
@@ -115,12 +115,12 @@ class Ashlar(Peer):
         self.engine = run(os.path.join(ROOT, "tests", "bench", "fio", "build"), os.path.dirname(self.bin), seconds=300).strip()
 
     def bring_up(self):
-        home = self.place.path("ashlar")
+        home = self.place.path(self.cluster)
         for i in range(self.SERVERS):
             os.makedirs(os.path.join(home, f"sds{i + 1}"))
-            os.symlink(self.place.disk(f"ashlar{i + 1}", self.disk_bytes()), os.path.join(home, f"sds{i + 1}", "dev1.img"))
+            os.symlink(self.place.disk(f"{self.cluster}{i + 1}", self.disk_bytes()), os.path.join(home, f"sds{i + 1}", "dev1.img"))
         run(DEVCLUSTER, "up", "--dir", home, "--bin", self.bin, "--mdm", "1", "--sds", str(self.SERVERS), "--pgs", "128",
-            "--spare", "10%", "--base-port", str(ASHLAR_PORT), seconds=300)
+            "--spare", "10%", "--base-port", str(self.port), *self.options, seconds=300)
         env = dict(line.removeprefix("export ").split("=", 1) for line in run(DEVCLUSTER, "env", "--dir", home).splitlines())
         env.pop("PATH")
         for i in range(self.volumes):
@@ -133,7 +133,7 @@ class Ashlar(Peer):
         return self.exports
 
     def daemons(self):
-        rows = run(DEVCLUSTER, "ps", "--dir", self.place.path("ashlar")).splitlines()[1:]
+        rows = run(DEVCLUSTER, "ps", "--dir", self.place.path(self.cluster)).splitlines()[1:]
         return [int(row.split()[3]) for row in rows]
 
     def job(self, volume):
@@ -146,6 +146,11 @@ class AshlarThread(Ashlar):
 
     def job(self, volume):
         return [*super().job(volume), "client_thread=1"]
+
+
+class AshlarSecure(Ashlar):
+    name, title = "ashlar-secure", "Ashlar, libashlar in fio, security enforced"
+    cluster, port, options = "secure", ASHLAR_PORT + 1000, ("--secure",)
 
 
 class AshlarNbd(Ashlar):
@@ -275,4 +280,4 @@ def new_uuid():
         return f.read().strip()
 
 
-ALL = {peer.name: peer for peer in (Raw, RawAio, Ceph, Ashlar, AshlarThread, AshlarNbd, Nbdkit)}
+ALL = {peer.name: peer for peer in (Raw, RawAio, Ceph, Ashlar, AshlarThread, AshlarSecure, AshlarNbd, Nbdkit)}

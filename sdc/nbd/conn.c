@@ -20,6 +20,7 @@
 #include "sdc/nbd/server_int.h"
 
 #define READS_PER_TURN 4 /* then others have theirs */
+#define LOCAL_SNDBUF_BYTES (1 << 20)
 #define OUT_IOVS 128
 #define TEXT_MAX (1u << 20)
 
@@ -395,6 +396,8 @@ void nbd_conn_new(struct nbd_server *srv, int fd)
 	c->srv = srv;
 	c->fd = fd;
 	c->local = domain == AF_UNIX;
+	if (c->local) /* UNIX sockets are not autotuned, and the default splits large replies */
+		setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &(int){LOCAL_SNDBUF_BYTES}, sizeof(int));
 	c->in = ash_xrealloc(NULL, STAGING_BYTES);
 	ash_list_init(&c->dirty);
 	ash_list_init(&c->out);

@@ -395,11 +395,16 @@ static struct ash_error start_listening(struct app *app)
 	return nbd_server_listen_tcp(app->srv, &at);
 }
 
-static bool refuse_plaintext(struct app *app)
+static bool violates_enforcement(const struct app *app)
 {
 	const Pb__DataKeys *keys = sdc_keyring(app->client.sdc)->keys;
 
-	if (!app->exposed || app->opts->insecure || !keys || !keys->required)
+	return app->exposed && !app->opts->insecure && keys && keys->required;
+}
+
+static bool refuse_plaintext(struct app *app)
+{
+	if (!violates_enforcement(app))
 		return false;
 	fail(app, 2,
 	     "the cluster enforces security, but --listen would expose its volumes without "
@@ -535,6 +540,13 @@ static void on_turn(void *arg)
 
 	if (ev_is_active(&app->mode_wait) && sdc_id(app->client.sdc))
 		open_volumes(app);
+	if (violates_enforcement(app) && app->opened == app->opts->volume_count && !app->code) {
+		app->exposed = false; /* logged once; stopping would fail the guests' I/O */
+		ash_log(ASH_LOG_ERROR,
+			"event=nbd_open_to_network listen=%s note=\"security is now enforced, but this "
+			"listener stays open to anybody; its next start needs TLS or --insecure\"",
+			app->opts->listen);
+	}
 	nbd_server_flush(app->srv);
 }
 

@@ -393,6 +393,7 @@ struct nbd_server *nbd_server_new(struct ev_loop *loop)
 	srv->accept_again.data = srv;
 	ev_timer_init(&srv->trim, on_trim, 0., TRIM_S);
 	srv->trim.data = srv;
+	nbd_batching_init(&srv->batching, loop);
 	return srv;
 }
 
@@ -459,6 +460,7 @@ void nbd_server_free(struct nbd_server *srv)
 	while ((l = ash_list_pop(&srv->free_reqs)))
 		free(ash_container_of(l, struct nbd_req, link));
 	drop_cache(srv);
+	nbd_batching_done(&srv->batching);
 	free(srv);
 }
 

@@ -8,6 +8,7 @@
 
 #include "common/base/list.h"
 #include "common/io/sock.h"
+#include "sdc/nbd/batching.h"
 #include "sdc/nbd/nbd_proto.h"
 #include "sdc/nbd/server.h"
 
@@ -103,6 +104,7 @@ struct nbd_server {
 	const struct nbd_tls_config *tls;
 	ev_timer trim; /* runs while memory is cached */
 	uint64_t trim_requests;
+	struct nbd_batching batching;
 	struct nbd_listener *listeners;
 	char socket_path[108];
 	struct ash_list conns, dirty, free_reqs;

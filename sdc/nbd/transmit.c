@@ -322,6 +322,7 @@ bool nbd_transmit_step(struct nbd_conn *c)
 	}
 	c->in_at += NBD_REQUEST_BYTES;
 	c->srv->stats.requests++;
+	nbd_batching_count(&c->srv->batching, c->reqs, bytes);
 	if (err) {
 		refuse(c, &cmd, err);
 		return true;

@@ -150,7 +150,7 @@ class AshlarThread(Ashlar):
 
 class AshlarSecure(Ashlar):
     name, title = "ashlar-secure", "Ashlar, libashlar in fio, security enforced"
-    cluster, port, options = "secure", ASHLAR_PORT + 1000, ("--secure",)
+    cluster, port, options = "secure", ASHLAR_PORT + 2000, ("--secure",)
 
 
 class AshlarNbd(Ashlar):

@@ -125,8 +125,9 @@ class Place:
 
     def clean(self):
         """Ends all that runs here, and removes its files."""
-        if os.path.exists(self.path("ashlar", "cluster.json")):
-            subprocess.run([DEVCLUSTER, "down", "--dir", self.path("ashlar")], capture_output=True, check=False)
+        for cluster in ("ashlar", "secure"):
+            if os.path.exists(self.path(cluster, "cluster.json")):
+                subprocess.run([DEVCLUSTER, "down", "--dir", self.path(cluster)], capture_output=True, check=False)
         self.signal(self.daemons, signal.SIGKILL)
         for daemon in self.daemons.values():
             process.wait_gone(daemon, 30)

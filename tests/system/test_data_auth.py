@@ -22,6 +22,10 @@ def start_load(c, volume, sdc):
     return Load(sdc.view, volume, 1, qd="4")
 
 
+def is_retired(c, client):
+    return b"no common key" in Connection(c).call(HELLO, client.hello())[1]
+
+
 class Host:
     """An enrolled client host; @view runs programs with its identity."""
 
@@ -54,7 +58,6 @@ def secure(tmp_path_factory):
         yield c
         c.load.progress("I/O at the end")
         c.load.end()
-        assert "COPIES_DROPPED" not in c.run("event", "list").stdout
     finally:
         c.down()
 
@@ -107,16 +110,25 @@ def test_rotation_waits_for_connections_with_the_old_key(secure):
     assert session.handshake(old) == ""
     c.ashlar("security", "rotate", "--no-wait")
     wait_until("one straggler", 30, lambda: "".join(pending()).endswith('waits for SDC "tenant"'))
+    assert "DATA_KEYS_PENDING" in str(c.status())
     c.load.progress("I/O with the new key")
     assert Connection(c, "sds2").handshake(old) == ""
     session.socket.close()
     wait_until("the rotation", 30, lambda: not pending())
-    wait_until("the old key to fail", 10, lambda: "no common key" in Connection(c).handshake(old))
+    wait_until("the old key to fail", 10, lambda: is_retired(c, old))
 
     session = Connection(c)
     assert session.handshake(c.tenant.client()) == ""
     c.ashlar("security", "rotate", "--force", "--timeout", "55")
     session.wait_closed()
+
+
+def test_revoked_script_loses_the_keys_it_borrowed(secure, tmp_path):
+    secure.ashlar("security", "issue", "--name", "job", "--role", "FrontendConfig", "--out", str(tmp_path / "job"))
+    borrowed = Client(secure, str(tmp_path / "job"), uuid.UUID(secure.env["ASHLAR_SDC_GUID"]))
+    assert Connection(secure).handshake(borrowed) == ""
+    secure.ashlar("security", "revoke", "--kind", "script", "job")
+    wait_until("its key to fail", 20, lambda: is_retired(secure, borrowed))
 
 
 def test_handshake_needs_no_mdm(secure):

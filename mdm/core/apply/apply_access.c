@@ -6,6 +6,7 @@
 #include "common/base/name.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/access.h"
+#include "mdm/core/state/data_keys.h"
 #include "mdm/core/state/security.h"
 
 #define FACILITY_MAX 23
@@ -86,8 +87,10 @@ static void set_user(struct mdm_state *st, const Pb__AccessChange *c, struct mdm
 	Pb__User *user = mdm_user_named(st, c->user->name);
 
 	res->id = user->id;
-	if (c->user->role)
+	if (c->user->role) {
+		mdm_data_change_role(st, user->role, c->user->role);
 		user->role = c->user->role;
+	}
 	if (!c->user->password)
 		return;
 	mdm_pb_free(user->password);
@@ -101,6 +104,7 @@ static void delete_user(struct mdm_state *st, const Pb__AccessChange *c, struct 
 	Pb__Access *a = mdm_access_modify(st);
 
 	res->id = c->user->id;
+	mdm_data_change_role(st, mdm_user_named(st, c->user->name)->role, 0);
 	remove_item(a->users, &a->n_users, mdm_user_named(st, c->user->name));
 }
 

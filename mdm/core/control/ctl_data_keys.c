@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "mdm/core/control/data_keys.h"
+#include "mdm/core/state/reasons.h"
 #include "proto/wire/auth.h"
 
 #define STEP_MS 1000 /* for new keys to reach idle clients, which no SDS reports */
@@ -183,4 +184,16 @@ void data_keys_status(struct mdm_service *svc, Pb__SecurityStatus *status)
 			note_revocation(svc, data->credentials[i], status);
 	if (mdm_security_mode(svc->st) == PB__SECURITY_MODE__SECURITY_PERMISSIVE)
 		note_unauthenticated(svc, status);
+}
+
+void data_keys_health(struct mdm_service *svc, Pb__QueryReply *reply)
+{
+	Pb__SecurityStatus *status = mdm_pb_clone(&(Pb__SecurityStatus)PB__SECURITY_STATUS__INIT);
+
+	if (svc_serves(svc))
+		data_keys_status(svc, status);
+	for (size_t i = 0; i < status->n_pending; i++)
+		mdm_reason_add(reply, MDM_WARNING, "DATA_KEYS_PENDING", NULL, NULL, "%s",
+			       status->pending[i]);
+	mdm_pb_free(status);
 }

@@ -12,6 +12,7 @@ void ctl_data_keys(struct mdm_service *svc, uint64_t now);
 void data_keys_heartbeat(struct svc_sds *known, const Pb__DataAuthReport *report);
 /* Adds what rotations and revocations wait for, and what enforcement would cut off. */
 void data_keys_status(struct mdm_service *svc, Pb__SecurityStatus *status);
+void data_keys_health(struct mdm_service *svc, Pb__QueryReply *reply);
 
 /* data_keys_push.c. A new session must get its keys before its first map: an SDS without keys
  * admits everybody. */

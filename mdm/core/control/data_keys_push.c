@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/map/keyring.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/state/access.h"
 
@@ -52,11 +53,15 @@ static void push_sds(struct mdm_session *s, const Pb__Sds *sds, Pb__DataKeys key
 	free(keys.exempt);
 }
 
-/* The permission table lets those who may map volumes register as an SDC. */
-static bool acts_for_sdc(const struct mdm_session *s)
+/* Checked at each push: the session of a deleted user must not get the key that replaces its own.
+ */
+static bool acts_for_sdc(struct mdm_session *s)
 {
-	return s->tls && (s->identity.kind == ASH_ID_USER || s->identity.kind == ASH_ID_SCRIPT ||
-			  s->identity.kind == ASH_ID_MDM);
+	struct mdm_principal now;
+
+	access_identify(s, NULL, &now);
+	return s->tls && now.kind != ASH_ID_ANONYMOUS && now.kind != ASH_ID_SDC &&
+	       (now.rights & MDM_AS_SDC);
 }
 
 static void push_sdc(struct mdm_session *s, const Pb__Sdc *sdc, Pb__DataKeys keys)

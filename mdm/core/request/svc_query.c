@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
@@ -509,6 +510,7 @@ static void add_status(struct report *r)
 	if (svc_serves(r->svc))
 		maintain_tell(r->svc, r->q);
 	add_servers(r);
+	data_keys_health(r->svc, r->q);
 	svc_paths_health(r->svc, r->q);
 	add_device_stats(r);
 	svc_access_health(r->svc, r->q);

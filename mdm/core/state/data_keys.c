@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/state/data_keys.h"
 
+#include "common/base/role.h"
 #include "common/map/keyring.h"
 
 const Pb__DataSecrets *mdm_data_secrets(const struct mdm_state *st)
@@ -69,6 +70,18 @@ void mdm_data_rotate(struct mdm_state *st, uint64_t domain, bool force)
 	}
 }
 
+static bool may_act_as_sdc(unsigned role)
+{
+	return role != ASH_USER_NO_ROLE && role != ASH_USER_MONITOR &&
+	       role != ASH_USER_BACKEND_CONFIG && role != ASH_USER_SECURITY;
+}
+
+void mdm_data_change_role(struct mdm_state *st, unsigned from, unsigned to)
+{
+	if (may_act_as_sdc(from) && !may_act_as_sdc(to))
+		mdm_data_rotate(st, 0, false);
+}
+
 static uint64_t holder_of(const struct mdm_state *st, const Pb__Credential *credential)
 {
 	const void *obj = mdm_credential_object(st, credential);
@@ -94,6 +107,8 @@ void mdm_data_revoke(struct mdm_state *st, const Pb__Credential *credential)
 	Pb__DataCredential *record = mdm_data_credential(st, node);
 	Pb__DataSecrets *data;
 
+	if (credential->kind == ASH_ID_SCRIPT)
+		mdm_data_change_role(st, credential->role, ASH_USER_NO_ROLE);
 	if (!node)
 		return;
 	data = mdm_data_touch(st);

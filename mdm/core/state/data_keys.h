@@ -18,6 +18,8 @@ Pb__DataSecrets *mdm_data_touch(struct mdm_state *st);
 void mdm_data_rotate(struct mdm_state *st, uint64_t domain, bool force);
 /* Invalidates the data keys of the holder of @credential, if it is an SDS or SDC in the map. */
 void mdm_data_revoke(struct mdm_state *st, const Pb__Credential *credential);
+/* A user or script changes its role, or loses it (@to is 0). It may hold the keys of SDCs. */
+void mdm_data_change_role(struct mdm_state *st, unsigned from, unsigned to);
 /* The holder has enrolled again. Its earlier keys stay invalid. */
 void mdm_data_readmit(struct mdm_state *st, const Pb__Credential *credential);
 /* @obj is being removed. */

@@ -98,7 +98,10 @@ class Connection:
         self.send_header(op, len(payload))
         self.socket.sendall(payload)
         with self.socket.makefile("rb") as stream:
-            status, length = struct.unpack("<6xH32xI20x", stream.read(64))
+            head = stream.read(64)
+            if not head:
+                raise ConnectionResetError("closed by the SDS")
+            status, length = struct.unpack("<6xH32xI20x", head)
             return status, stream.read(length)
 
     def handshake(self, client, **claims):

@@ -131,17 +131,6 @@ def test_revoked_script_loses_the_keys_it_borrowed(secure, tmp_path):
     wait_until("its key to fail", 20, lambda: is_retired(secure, borrowed))
 
 
-def test_handshake_needs_no_mdm(secure):
-    c, tenant = secure, secure.tenant.client()
-    c.control("kill", "mdm")
-    try:
-        assert Connection(c).handshake(tenant) == ""
-        assert "proof does not match" in Connection(c).handshake(tenant, sender=tenant.id + 1)
-        c.load.progress("I/O without an MDM")
-    finally:
-        c.control("start", "mdm")
-
-
 @pytest.mark.full
 def test_bench_and_network_test_need_no_extra_step(secure):
     secure.ashlar("network", "test", "--duration", "20ms", timeout=120)
@@ -164,3 +153,14 @@ def test_nbd_refuses_plaintext_beyond_loopback(secure):
                           stderr=subprocess.PIPE, text=True) as server:
         assert any("event=nbd_ready" in line for line in server.stderr)
         server.terminate()
+
+
+def test_handshake_needs_no_mdm(secure):
+    c, tenant = secure, secure.tenant.client()
+    c.control("kill", "mdm")
+    try:
+        assert Connection(c).handshake(tenant) == ""
+        assert "proof does not match" in Connection(c).handshake(tenant, sender=tenant.id + 1)
+        c.load.progress("I/O without an MDM")
+    finally:
+        c.control("start", "mdm")

@@ -15,7 +15,9 @@
 #include "sds/core/store/store_int.h"
 
 #define LEAVE_BATCH 64u
-#define LEAVE_MAX 512u	    /* chunks leaving at a time; on a hard disk, one batch */
+#define LEAVE_MAX 512u	    /* chunks leaving at a time */
+#define HDD_LEAVE_BATCH 32u /* both while clients wait for the same head */
+#define HDD_LEAVE_MAX 96u
 #define CANDIDATES_MAX 512u /* looked at per turn */
 #define SPARE_SLOTS_MAX 1024u
 #define RING_SPARE_BLOCKS 256u
@@ -302,13 +304,13 @@ static uint32_t hot_limit(const struct sds_store *s)
 	return pages < s->extents ? sds_min(limit, pages - pages / 8 - 1) : limit;
 }
 
-/* How many chunks the sweep should evict now. */
+/* How many chunks have to leave now. */
 static uint32_t sweep_batch(const struct sds_store *s)
 {
 	const struct sds_al *al = &s->al;
 	uint32_t limit = hot_limit(s), hot = al->capacity - al->free_count - al->evicting;
 
-	if (s->closing || al->draining || al->streaming > SDS_AL_MAX ||
+	if (s->closing || al->streaming > SDS_AL_MAX ||
 	    (s->disk->rotational && al->regions > HDD_REGIONS_MAX))
 		return LEAVE_BATCH;
 	return hot > limit ? sds_min(hot - limit + limit / 16, LEAVE_BATCH) : 0;
@@ -360,15 +362,15 @@ void sds_al_evict_idle(struct sds_store *s, uint64_t most)
 void sds_al_run(struct sds_store *s)
 {
 	struct sds_al *al = &s->al;
-	bool one_batch = s->disk->rotational && s->ops; /* clients get the head between batches */
+	bool shared_head = s->disk->rotational && s->ops;
+	uint32_t most = shared_head ? HDD_LEAVE_BATCH : LEAVE_BATCH, batch = sweep_batch(s);
 
-	if (al->regions && al->evicting <= (one_batch ? 0 : LEAVE_MAX - LEAVE_BATCH)) {
-		uint32_t batch = sweep_batch(s);
-
-		if (batch)
-			sweep(s, batch);
+	al->urgent = batch || (al->urgent && al->evicting && !al->draining);
+	if (al->regions && al->evicting + most <= (shared_head ? HDD_LEAVE_MAX : LEAVE_MAX)) {
+		if (batch || al->draining)
+			sweep(s, batch ? sds_min(batch, most) : most);
 		else
-			evict_older(s, al->expired_ns, LEAVE_BATCH);
+			evict_older(s, al->expired_ns, most);
 	}
 	ash_list_each_safe(it, &al->leaving) {
 		struct sds_slot *slot = ash_container_of(it, struct sds_slot, lru);

@@ -6,7 +6,7 @@
  */
 #include "sds/core/store/store_int.h"
 
-#define HOLD_COMPLETIONS 8u
+#define HOLD_COMPLETIONS 16u
 
 static struct sds_jbuf *building(struct sds_journal *j)
 {

@@ -34,6 +34,7 @@ int sds_pages_init(struct sds_store *s)
 		p->bufs[i].next = p->free;
 		p->free = &p->bufs[i];
 	}
+	p->span_window = 1;
 	span_memory = sds_aligned(SDS_SPANS * span_bytes);
 	if (!span_memory)
 		return -ENOMEM;

@@ -193,7 +193,8 @@ struct sds_al {
 	uint64_t changed_ns;	 /* of the newest change */
 	uint64_t expired_ns;	 /* chunks last changed before this time leave */
 	bool draining;		 /* the device is idle: all chunks leave */
-	bool swept;		 /* since the last background pass */
+	bool urgent; /* evictions are under way because the log is full or the store closes */
+	bool swept;  /* since the last background pass */
 };
 
 int sds_al_init(struct sds_store *s);
@@ -273,6 +274,8 @@ struct sds_pages {
 	uint32_t borrowed, quota, demand;
 	struct sds_span spans[SDS_SPANS];
 	struct sds_span *free_span;
+	uint32_t spans_busy;
+	uint32_t span_window; /* most spans in flight for background write-back */
 	struct ash_list lru, queue, write_queue;
 	struct ash_list restored; /* with restored checksums to write back; pinned */
 	uint32_t restored_count;

@@ -9,6 +9,7 @@
 #include "sds/core/store/store_int.h"
 
 #define SSD_GAP_PAGES 3u /* more would trade requests for wear */
+#define BACKGROUND_LATENCY_NS 100000000ull
 
 static uint8_t *block_of(const struct sds_span *span, unsigned i)
 {
@@ -20,6 +21,7 @@ static struct sds_span *span_take(struct sds_store *s, uint32_t first, uint32_t 
 	struct sds_span *span = s->pages.free_span;
 
 	s->pages.free_span = span->next;
+	s->pages.spans_busy++;
 	span->first = first;
 	span->count = count;
 	for (unsigned i = 0; i < count; i++) {
@@ -57,6 +59,7 @@ static void span_end(struct sds_store *s, struct sds_span *span)
 	}
 	span->next = s->pages.free_span;
 	s->pages.free_span = span;
+	s->pages.spans_busy--;
 }
 
 /* Return: the read failed, and it is not known for which page. */
@@ -174,6 +177,17 @@ static void page_written(struct sds_store *s, struct sds_page *page, int result)
 		sds_page_write(s, page);
 }
 
+/* A client request waits for the background writes before it, so a slow disk gets few of them. */
+static void adapt_window(struct sds_store *s, const struct ash_disk_op *d)
+{
+	struct sds_pages *p = &s->pages;
+
+	if (s->port->turn_ns > d->submitted_ns + BACKGROUND_LATENCY_NS)
+		p->span_window -= p->span_window > 1;
+	else if (p->spans_busy >= p->span_window)
+		p->span_window += p->span_window < SDS_SPANS;
+}
+
 static void write_done(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
@@ -181,6 +195,7 @@ static void write_done(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, &span->io))
 		return;
+	adapt_window(s, d);
 	if (result == -ENODEV)
 		sds_fail(s, result, "checksum page");
 	if (result && span->count > 1) {
@@ -282,8 +297,9 @@ static void write_back(struct sds_store *s, const struct sds_page *head)
 void sds_spans_run(struct sds_store *s)
 {
 	struct sds_pages *p = &s->pages;
+	uint32_t most = s->al.urgent || s->q_page.head ? SDS_SPANS : p->span_window;
 
-	while (p->free_span && !ash_list_empty(&p->write_queue)) {
+	while (p->spans_busy < most && !ash_list_empty(&p->write_queue)) {
 		const struct sds_page *head =
 			ash_list_first(&p->write_queue, struct sds_page, write_queue);
 

@@ -154,6 +154,23 @@ static void old_chunks_expire_while_writes_continue(void **state)
 	diskmodel_done(&m);
 }
 
+static void idle_write_back_queues_little_on_a_slow_disk(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, 64 * GIB, true, UINT64_MAX);
+	m.window = 1;
+	diskmodel_open(&m, NULL);
+	/* One page per track: each costs a revolution. */
+	diskmodel_run(&m, &(struct diskmodel_load){
+				  .ios = 200, .depth = 8, .write_blocks = 1, .stride = 320});
+	while (m.store->al.free_count < m.store->al.capacity) {
+		diskmodel_step(&m);
+		assert_in_range(m.queued, 0, 26);
+	}
+	diskmodel_done(&m);
+}
+
 static void devices_share_the_cache(void **state)
 {
 	struct sds_cache *cache = sds_cache_new(4000 * sizeof(struct sds_page));
@@ -186,6 +203,7 @@ int main(void)
 		cmocka_unit_test(a_small_cache_merges_write_back),
 		cmocka_unit_test(marks_stay_without_a_peer_and_are_written_once),
 		cmocka_unit_test(old_chunks_expire_while_writes_continue),
+		cmocka_unit_test(idle_write_back_queues_little_on_a_slow_disk),
 		cmocka_unit_test(devices_share_the_cache),
 	};
 

@@ -207,7 +207,7 @@ void disk_on_complete(struct ash_disk_op *op, int res)
 		go_on(op);
 }
 
-/* ------------------------------------------------------------ discards on block devices */
+/* ------------------------------------------------------------ in a thread */
 
 /* The ring offers only write-zeroes, which many SSDs lack, and BLKDISCARD blocks. The duplicate
  * descriptor keeps the device locked until the discard has completed. */
@@ -223,6 +223,16 @@ static void discard_work(struct ash_aside *a)
 	struct discard *d = ash_container_of(a, struct discard, aside);
 
 	d->result = ioctl(d->fd, BLKDISCARD, d->range) ? -errno : 0;
+}
+
+/* Punching would give up reserved space, so in a file ZERO succeeds only where no data is. */
+static void zero_work(struct ash_aside *a)
+{
+	struct discard *d = ash_container_of(a, struct discard, aside);
+	off_t data = lseek(d->fd, (off_t)d->range[0], SEEK_DATA);
+	bool empty = data < 0 ? errno == ENXIO : (uint64_t)data >= d->range[0] + d->range[1];
+
+	d->result = empty ? 0 : -EIO;
 }
 
 static void discard_free(struct ash_aside *a)
@@ -245,10 +255,13 @@ static void discard_done(struct ash_aside *a)
 static void discard_start(struct disk *k, struct ash_disk_op *op)
 {
 	struct discard *d = malloc(sizeof(*d));
+	bool zero = op->kind == ASH_DISK_ZERO;
 
 	if (d) {
 		*d = (struct discard){
-			.aside = {.work = discard_work, .done = discard_done, .drop = discard_free},
+			.aside = {.work = zero ? zero_work : discard_work,
+				  .done = discard_done,
+				  .drop = discard_free},
 			.op = op,
 			.range = {op->offset, op->bytes},
 			.fd = fcntl(k->fd, F_DUPFD_CLOEXEC, 0),
@@ -257,7 +270,7 @@ static void discard_start(struct disk *k, struct ash_disk_op *op)
 			return;
 		discard_free(&d->aside);
 	}
-	op->backend[B_RESULT] = 0; /* out of resources: the hint is dropped */
+	op->backend[B_RESULT] = zero ? (uint64_t)(int64_t)-EIO : 0; /* a hint may be dropped */
 	append(&k->r->inline_done_end, op);
 }
 
@@ -342,12 +355,13 @@ void disk_flush(struct ash_reactor *r)
 	while ((op = r->disk_queue)) {
 		struct disk *k = op_disk(op);
 
-		if (k->plain || (op->kind == ASH_DISK_PUNCH && k->no_punch)) {
-			append(&r->inline_queue_end, pop(&r->disk_queue, &r->disk_queue_end));
+		if (k->block ? op->kind == ASH_DISK_PUNCH && !k->no_punch
+			     : op->kind == ASH_DISK_ZERO) {
+			discard_start(k, pop(&r->disk_queue, &r->disk_queue_end));
 			continue;
 		}
-		if (op->kind == ASH_DISK_PUNCH && k->block) {
-			discard_start(k, pop(&r->disk_queue, &r->disk_queue_end));
+		if (k->plain || (op->kind == ASH_DISK_PUNCH && k->no_punch)) {
+			append(&r->inline_queue_end, pop(&r->disk_queue, &r->disk_queue_end));
 			continue;
 		}
 		sqe = ring_sqe(r);
@@ -367,8 +381,8 @@ static int plain_call(struct disk *k, struct ash_disk_op *op)
 	off_t offset;
 	ssize_t n;
 
-	if (op->kind == ASH_DISK_PUNCH || op->kind == ASH_DISK_ZERO) {
-		if (k->no_punch && op->kind == ASH_DISK_PUNCH)
+	if (op->kind == ASH_DISK_PUNCH) {
+		if (k->no_punch)
 			return 0;
 		return fallocate(k->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
 				 (off_t)op->offset, (off_t)op->bytes)

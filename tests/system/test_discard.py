@@ -36,7 +36,7 @@ def test_freed_space_is_returned(make_cluster, loop, tmp_path):
 
     cluster.ashlar("volume", "unmap", "--volume", "gone", "--sdc", "sdc1")
     cluster.ashlar("volume", "delete", "--volume", "gone")
-    wait_until("the discards", 60, lambda: max(allocated_mib(sparse), allocated_mib(backing)) < 20)
+    wait_until("the discards", 180, lambda: max(allocated_mib(sparse), allocated_mib(backing)) < 20)
     assert allocated_mib(preallocated) >= 256
     check = cluster.run("--volume", "kept", "--check", log, program="ashlar-load")
     assert check.returncode == 0, check.stderr

@@ -12,6 +12,8 @@
 
 #define PERIOD_NS 200000000ull
 #define DELAY_NS 1000000000ull /* lets neighbouring frees gather */
+#define SLOW_NS 50000000ull
+#define SLOW_PAUSE_FACTOR 20u
 #define SORT_EXTENTS 4096u
 #define REQUEST_EXTENTS 32u
 #define PERIOD_REQUESTS 32u
@@ -24,13 +26,16 @@ static void discard_done(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
 	struct sds_discard *dc = &s->discard;
+	uint64_t now = s->port->turn_ns;
 
 	if (sds_io_end(s, &dc->io))
 		return;
 	dc->inflight = false;
 	if (result == -ENODEV) /* any other error only loses a hint */
 		sds_fail(s, result, "discard");
-	if (!s->q_discard.head)
+	if (now > d->submitted_ns + SLOW_NS) /* such a disk may stall other I/O meanwhile */
+		dc->next_ns = now + SLOW_PAUSE_FACTOR * (now - d->submitted_ns);
+	else if (!s->q_discard.head)
 		submit_next(s);
 	sds_store_turn(s);
 }
@@ -74,7 +79,7 @@ void sds_discard_run(struct sds_store *s)
 
 	if (!s->disk->discards || dc->inflight)
 		return;
-	if (dc->done == s->free_count)
+	if (dc->done == s->free_count && dc->next_ns < now + DELAY_NS)
 		dc->next_ns = now + DELAY_NS;
 	if (now < dc->next_ns)
 		return;

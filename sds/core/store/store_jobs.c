@@ -264,6 +264,18 @@ bool sds_store_states(const struct sds_store *s, uint64_t node, uint64_t chunk, 
 	return true;
 }
 
+/* A slow discard is no sign of a hung disk, unless an allocation waits for it. 0 = none. */
+static uint64_t oldest_io_ns(const struct sds_store *s)
+{
+	ash_list_each(it, &s->inflight) {
+		const struct sds_io *io = ash_container_of(it, struct sds_io, link);
+
+		if (io != &s->discard.io || s->q_discard.head)
+			return io->d.submitted_ns;
+	}
+	return 0;
+}
+
 void sds_store_stats(const struct sds_store *s, struct sds_store_stats *ret_stats)
 {
 	*ret_stats = s->stats;
@@ -276,16 +288,14 @@ void sds_store_stats(const struct sds_store *s, struct sds_store_stats *ret_stat
 	ret_stats->recent_errors = sds_health_recent(&s->health, s->port->turn_ns);
 	ret_stats->work = s->health.work;
 	ret_stats->wait_ns = s->health.wait_ns;
-	if (!ash_list_empty(&s->inflight))
-		ret_stats->oldest_op_ns =
-			ash_list_first(&s->inflight, struct sds_io, link)->d.submitted_ns;
+	ret_stats->oldest_op_ns = oldest_io_ns(s);
 }
 
 bool sds_store_hangs(struct sds_store *s)
 {
-	if (ash_list_empty(&s->inflight) ||
-	    !sds_health_hangs(&s->health, s->port->turn_ns,
-			      ash_list_first(&s->inflight, struct sds_io, link)->d.submitted_ns))
+	uint64_t oldest = oldest_io_ns(s);
+
+	if (!oldest || !sds_health_hangs(&s->health, s->port->turn_ns, oldest))
 		return false;
 	sds_label_soon(s);
 	return true;

@@ -444,7 +444,9 @@ static void single_ops(const char *dir)
 	memset(buf->base, 7, 1 << 20);
 	assert_int_equal(single(&w, ASH_DISK_WRITE, 4096, buf, 1 << 20), 0);
 	assert_int_equal(single(&w, ASH_DISK_FLUSH, 0, NULL, 0), 0);
+	assert_int_equal(single(&w, ASH_DISK_ZERO, 1 << 20, NULL, 1 << 20), -EIO); /* holds data */
 	assert_int_equal(single(&w, ASH_DISK_PUNCH, 1 << 20, NULL, 1 << 20), 0);
+	assert_int_equal(single(&w, ASH_DISK_ZERO, 1 << 20, NULL, 1 << 20), 0);
 	assert_int_equal(single(&w, ASH_DISK_WRITE, 1 << 20, buf, 4096), 0);
 	memset(buf->base, 0, 4096);
 	assert_int_equal(single(&w, ASH_DISK_READ, 1 << 20, buf, 4096), 0);

@@ -138,6 +138,27 @@ static void allocation_waits_for_a_discard(void **state)
 	rig_done(&r);
 }
 
+static void a_slow_discard_is_no_hang_and_pauses_the_next(void **state)
+{
+	struct sds_store_stats stats;
+	struct rig r;
+
+	begin_cold(&r, 1);
+	simdisk_handle(r.disk)->discards = true;
+	assert_int_equal(rig_op(&r, SDS_STORE_DROP, 1, 5, 0, 0), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_DROP, 1, 7, 0, 0), 0);
+	sds_discard_run(r.store);
+	assert_true(r.store->discard.inflight);
+	sds_store_stats(r.store, &stats);
+	assert_int_equal(stats.oldest_op_ns, 0);
+	r.w.now_ns += SDS_IDLE_NS;
+	while (simworld_step(&r.w))
+		;
+	pulse_later(&r);
+	assert_int_equal(r.store->discard.done, 1);
+	rig_done(&r);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -146,6 +167,7 @@ int main(void)
 		cmocka_unit_test(failed_read_ahead_is_retried_per_page),
 		cmocka_unit_test(an_unwritable_page_is_distrusted_alone),
 		cmocka_unit_test(allocation_waits_for_a_discard),
+		cmocka_unit_test(a_slow_discard_is_no_hang_and_pauses_the_next),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """Every MDM is lost, and the backup is older than the cluster."""
+import ctypes
 import json
 import shutil
+import struct
 
 import pytest
 
@@ -10,6 +12,15 @@ from lib.faults import Load
 from lib.site import MIB, Site
 
 MODES = [pytest.param((), id="open"), pytest.param(("--secure",), id="secure", marks=pytest.mark.full)]
+
+
+def inflate(saved_map):
+    """Adds an unknown field of 10 MiB to the first record, so that the upload takes several requests."""
+    data = saved_map.read_bytes()
+    end = 12 + struct.unpack_from("<I", data, 4)[0]
+    record = data[12:end] + b"\xfa\x7f\x80\x80\x80\x05" + bytes(10 * MIB)
+    crc = ~ctypes.CDLL("libisal.so.2").crc32_iscsi(record, len(record), -1)
+    saved_map.write_bytes(data[:4] + struct.pack("<Ii", len(record), crc) + record + data[end:])
 
 
 class Disaster(Site):
@@ -87,7 +98,13 @@ def test_io_continues_through_two_restores_and_the_cluster_regrows(make_cluster,
     s = Disaster(make_cluster, *mode, mdms=3)
     s.c.volume("busy", "16MiB")
     s.ashlar("mdm", "add-address", "mdm1", "--address", "127.0.0.5")
+    if s.secure:  # a client that the backup does not know
+        s.state("sdc1").mkdir(parents=True)
+        s.give_token("sdc", "sdc1")
+        s.act_as("sdc1")
+        s.ashlar("security", "join", "--kind", "sdc", "--state-dir", str(s.state("sdc1")))
     load = Load(s.c, "busy", seed=1, qd="1")
+    s.act_as("mdm1")
     s.wipe("mdm1", "mdm2", "tb1")
     for volume in ("first", "second"):
         s.import_backup()
@@ -245,6 +262,8 @@ def test_snapshots_taken_and_merged_after_the_backup(make_cluster):
     s.ashlar("pool", "set", "pool1", "--undelete-retention", "1h")
     s.ashlar("snapshot", "delete", "retained", "--force")
     s.control("kill", "all")
+    inflate(s.state("sds1") / "map")
+    inflate(s.state("sds2") / "map")
     s.import_backup()
     s.control("start", "sds")
     s.apply()

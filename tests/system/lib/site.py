@@ -99,9 +99,9 @@ class Site:
             shutil.rmtree(self.state(name))
             self.state(name).mkdir()
 
-    def act_as(self, mdm):
-        """As root on that MDM's host."""
-        self.c.env["ASHLAR_CREDENTIALS"] = str(self.state(mdm) / "credentials") if self.secure else "none"
+    def act_as(self, node):
+        """As root on that node's host."""
+        self.c.env["ASHLAR_CREDENTIALS"] = str(self.state(node) / "credentials") if self.secure else "none"
 
     def wait_rotated(self):
         """Forced, because devcluster's own script credentials are offline."""

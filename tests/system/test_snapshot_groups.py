@@ -12,7 +12,8 @@ import uuid
 import pytest
 
 from lib.cluster import wait_until
-from lib.snapshots import MIB, attached, connect, delete_everything
+from lib.snapshots import MIB, attached, connect, delete_everything, wait_space
+from test_again import add, facts, remove
 
 CHUNKS = 4
 SLOTS = 2 * CHUNKS
@@ -47,10 +48,10 @@ def prefix_length(c, names):
     return last
 
 
-def open_as_new_client(c, name):
+def open_as_new_client(c, name, pool):
     guid, env = str(uuid.uuid4()), c.env
     c.ashlar("sdc", "add", f"host-{name}", "--guid", guid)
-    c.ashlar("volume", "create", name, "--size", f"{CHUNKS}MiB")
+    c.ashlar("volume", "create", name, "--pool", pool, "--size", f"{CHUNKS}MiB")
     c.ashlar("volume", "map", name, f"host-{name}")
     c.env = {**env, "ASHLAR_SDC_GUID": guid}
     uri = c.nbd(name).uri
@@ -58,10 +59,24 @@ def open_as_new_client(c, name):
     return connect(uri)
 
 
-@pytest.mark.parametrize("groups", [10, pytest.param(100, marks=pytest.mark.full)])
-def test_groups_are_consistent_prefixes(make_cluster, groups):
-    c = make_cluster("--sds", "3", "--pgs", "32", "--device-size", "4GiB")
-    writer = Writer([open_as_new_client(c, name) for name in "ab"])
+def add_pool(c, domain):
+    """Moves sds3 and sds4 to a second pool in this domain."""
+    if domain != "pd1":
+        c.ashlar("protection-domain", "create", domain)
+    c.ashlar("pool", "create", "pool2", "--protection-domain", domain, "--pg-count", "32", "--spare", "10%")
+    for name in ("sds3", "sds4"):
+        at = facts(c, name)
+        remove(c, name)
+        add(c, name, at, domain, "pool2")
+    return "pool2"
+
+
+@pytest.mark.parametrize("groups, second_pool_in", [
+    (10, None), *(pytest.param(*case, marks=pytest.mark.full) for case in [(100, None), (15, "pd1"), (15, "pd2")])])
+def test_groups_are_consistent_prefixes(make_cluster, groups, second_pool_in):
+    c = make_cluster("--sds", "4" if second_pool_in else "3", "--pgs", "32", "--device-size", "4GiB")
+    pool = add_pool(c, second_pool_in) if second_pool_in else "pool1"
+    writer = Writer([open_as_new_client(c, "a", "pool1"), open_as_new_client(c, "b", pool)])
     rng, stop, serial, bounds, errors = random.Random(1), threading.Event(), itertools.count(), {}, []
 
     def snapshot():
@@ -106,3 +121,4 @@ def test_groups_are_consistent_prefixes(make_cluster, groups):
     c.ashlar("snapshot", "create", "end", "--volume", "a", "--volume", "b")
     assert prefix_length(c, ("a-end", "b-end")) == writer.acked
     delete_everything(c)
+    wait_space(c, "pool", pool, used=0)

@@ -197,6 +197,18 @@ def test_thick_volume_reserves_its_size_again(c):
 
 
 @pytest.mark.full
+def test_export_of_an_unmapped_thick_volume_leaves_no_reservation(c, tmp_path):
+    c.ashlar("volume", "create", "v", "--size", "96MiB", "--thick")
+    with attached(c, "v") as disk:
+        fill(disk, b"a", 96)
+    assert c.run("snapshot", "export", "v", str(tmp_path / "stream")).returncode == 0
+    wait_until("the space to return", 30,
+               lambda: c.run("volume", "create", "w", "--size", "144MiB", "--thick").returncode == 0)
+    wait_merged(c)
+    assert_contents(c, {"v": b"a" * 96 * MIB})
+
+
+@pytest.mark.full
 def test_snapshots_survive_quorum_recovery(make_cluster):
     c = make_cluster(*SMALL)
     model = chain(c, 3)

@@ -54,8 +54,11 @@ static Pb__Cut *take_cut(struct mdm_state *st, const Pb__Cut *cut)
 
 static void finish(struct mdm_state *st, Pb__Cut *cut)
 {
+	struct ash_htab vtrees = {0};
+
 	for (size_t i = 0; i < cut->n_members; i++)
-		mdm_vtree_settle(st, mdm_layer(st, cut->members[i]->layer)->vtree);
+		mdm_count(&vtrees, mdm_layer(st, cut->members[i]->layer)->vtree);
+	mdm_vtrees_settle(st, &vtrees);
 	mdm_pb_free(cut);
 }
 

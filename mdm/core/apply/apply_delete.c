@@ -58,8 +58,40 @@ static void remember_child(Pb__Volume *deleted, uint64_t child)
 	deleted->former_children[deleted->n_former_children++] = child;
 }
 
-/* The caller settles the vtree. */
-static void remove_volume(struct mdm_state *st, Pb__Volume *vol, bool purge)
+/* The deletions of one command. */
+struct batch {
+	struct ash_htab parents; /* volumes that may have children */
+	struct ash_htab vtrees;	 /* to be settled */
+};
+
+static struct batch batch_begin(const struct mdm_state *st)
+{
+	struct batch batch = {0};
+
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		mdm_count(&batch.parents, vol->parent);
+	return batch;
+}
+
+static void batch_end(struct mdm_state *st, struct batch *batch)
+{
+	ash_htab_done(&batch->parents);
+	mdm_vtrees_settle(st, &batch->vtrees);
+}
+
+static void reparent_children(struct mdm_state *st, const Pb__Volume *vol, Pb__Volume *retained)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, child) {
+		if (child->parent != vol->id)
+			continue;
+		child->parent = vol->parent;
+		mdm_touch(st, PB__KIND__KIND_VOLUME, child);
+		if (retained)
+			remember_child(retained, child->id);
+	}
+}
+
+static void remove_volume(struct mdm_state *st, struct batch *batch, Pb__Volume *vol, bool purge)
 {
 	const struct mdm_table *mappings = &st->table[PB__KIND__KIND_MAPPING];
 	Pb__Volume *retained = NULL;
@@ -80,23 +112,18 @@ static void remove_volume(struct mdm_state *st, Pb__Volume *vol, bool purge)
 	}
 	if (!vol->layer)
 		mdm_add_tombstone(st, vol->pool, vol->node);
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, child) {
-		if (child->parent != vol->id)
-			continue;
-		child->parent = vol->parent;
-		mdm_touch(st, PB__KIND__KIND_VOLUME, child);
-		if (retained)
-			remember_child(retained, child->id);
-	}
+	if (ash_htab_get(&batch->parents, vol->id))
+		reparent_children(st, vol, retained);
+	mdm_count(&batch->vtrees, vol->vtree);
 	mdm_remove(st, PB__KIND__KIND_VOLUME, vol->id);
 }
 
 void mdm_volume_delete(struct mdm_state *st, Pb__Volume *vol, bool purge)
 {
-	uint64_t vtree = vol->vtree;
+	struct batch batch = batch_begin(st);
 
-	remove_volume(st, vol, purge);
-	mdm_vtree_settle(st, vtree);
+	remove_volume(st, &batch, vol, purge);
+	batch_end(st, &batch);
 }
 
 /* ---------------------------------------------------------------- removal modes */
@@ -152,6 +179,7 @@ static void delete_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	const Pb__CmdVolumeDelete *c = body;
 	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
 	uint64_t vtree = c->group ? 0 : mdm_volume(st, c->volume)->vtree;
+	struct batch batch = batch_begin(st);
 
 	res->id = c->group ? c->group : c->volume;
 	/* Newest first, so that every volume's ancestors are still there when it is judged. */
@@ -162,12 +190,9 @@ static void delete_apply(struct mdm_state *st, const void *body, struct mdm_resu
 			continue;
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "REMOVED", PB__KIND__KIND_VOLUME, vol->name,
 			  "volume \"%s\" was removed", vol->name);
-		if (c->group)
-			mdm_volume_delete(st, vol, c->purge);
-		else
-			remove_volume(st, vol, c->purge);
+		remove_volume(st, &batch, vol, c->purge);
 	}
-	mdm_vtree_settle(st, vtree);
+	batch_end(st, &batch);
 }
 
 const struct mdm_verb mdm_verb_volume_delete = {delete_check, delete_apply};
@@ -275,6 +300,7 @@ static void expire_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
 	const struct mdm_table *deleted = &st->table[PB__KIND__KIND_DELETED_VOLUME];
 	uint64_t now = st->unix_ms / 1000;
+	struct batch batch = batch_begin(st);
 
 	for (size_t i = volumes->count; i-- > 0;) {
 		Pb__Volume *vol = volumes->obj[i];
@@ -284,14 +310,17 @@ static void expire_apply(struct mdm_state *st, const void *body, struct mdm_resu
 			mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 		}
 		if (expires(st, vol))
-			mdm_volume_delete(st, vol, true);
+			remove_volume(st, &batch, vol, true);
 	}
 	for (size_t i = deleted->count; i-- > 0;) {
 		const Pb__Volume *vol = deleted->obj[i];
 
-		if (vol->purge_unix_s < now)
-			drop_deleted(st, vol);
+		if (vol->purge_unix_s >= now)
+			continue;
+		mdm_count(&batch.vtrees, vol->vtree);
+		mdm_remove(st, PB__KIND__KIND_DELETED_VOLUME, vol->id);
 	}
+	batch_end(st, &batch);
 }
 
 const struct mdm_verb mdm_verb_expire = {expire_check, expire_apply};

@@ -36,14 +36,15 @@ uint64_t mdm_layer_add_child(struct mdm_state *st, uint64_t parent)
 
 struct node {
 	uint64_t id;
-	uint32_t children;
-	bool referenced;
+	uint32_t children, references;
+	uint64_t size;
+	struct node *root; /* has the @size of the vtree's largest volume */
+	Pb__Volume *thick; /* references it */
 };
 
 struct tree {
 	struct node *node; /* by id */
 	size_t count;
-	uint64_t size;
 };
 
 static int compare_node(const void *key, const void *node)
@@ -63,18 +64,22 @@ static void reference(const struct tree *t, uint64_t id)
 	struct node *n = find_node(t, id);
 
 	if (n)
-		n->referenced = true;
+		n->references++;
 }
 
-static void find_references(const struct mdm_state *st, uint64_t vtree, struct tree *t)
+static void find_references(const struct mdm_state *st, struct tree *t)
 {
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		if (vol->vtree != vtree)
+		struct node *n = find_node(t, vol->layer);
+
+		if (!n)
 			continue;
-		reference(t, vol->layer);
+		n->references++;
 		reference(t, vol->next_layer);
-		if (vol->size > t->size)
-			t->size = vol->size;
+		if (!vol->thin)
+			n->thick = vol;
+		if (vol->size > n->root->size)
+			n->root->size = vol->size;
 	}
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
 		reference(t, vol->layer);
@@ -92,53 +97,90 @@ static void drop_layer(struct mdm_state *st, const Pb__Layer *layer)
 /* Nothing reads the layer except through its only child. It can never be referenced again. */
 static bool is_hidden(const struct node *n)
 {
-	return n && !n->referenced && n->children == 1;
+	return n && !n->references && n->children == 1;
 }
 
 static void update_layer(struct mdm_state *st, const struct tree *t, Pb__Layer *layer)
 {
 	const Pb__Layer *parent = mdm_layer(st, layer->parent);
-	bool hidden = is_hidden(find_node(t, layer->id));
-	uint64_t into = 0, since = 0;
+	const struct node *n = find_node(t, layer->id);
+	bool hidden = is_hidden(n);
+	uint64_t into = 0, since = 0, size = n->root->size;
 
 	if (is_hidden(find_node(t, layer->parent)))
 		into = parent->merge_into ? parent->merge_into : parent->id;
 	if (into && !hidden)
 		since = into == layer->merge_into ? layer->merge_since : st->making;
-	if (into == layer->merge_into && since == layer->merge_since && layer->size >= t->size &&
+	if (into == layer->merge_into && since == layer->merge_since && layer->size >= size &&
 	    !(hidden && layer->frozen))
 		return;
 	layer->merge_into = into;
 	layer->merge_since = since;
 	layer->frozen = layer->frozen && !hidden;
-	if (layer->size < t->size)
-		layer->size = t->size;
+	if (layer->size < size)
+		layer->size = size;
 	mdm_touch(st, PB__KIND__KIND_LAYER, layer);
 }
 
-void mdm_vtree_settle(struct mdm_state *st, uint64_t vtree)
+static struct node *add_node(struct tree *t, const Pb__Layer *layer)
 {
-	struct tree t = {0};
+	struct node *parent = find_node(t, layer->parent), *n = &t->node[t->count++];
 
-	t.node = ash_xcalloc(st->table[PB__KIND__KIND_LAYER].count + 1, sizeof(*t.node));
+	*n = (struct node){.id = layer->id, .root = parent ? parent->root : n};
+	return n;
+}
+
+/*
+ * A frozen thick volume reserves its size again. Once nothing else needs its layer, it gets an
+ * empty head, whose merge unfreezes the layer and so ends that reservation.
+ */
+static void thaw_thick(struct mdm_state *st, struct tree *t, struct node *n)
+{
+	if (!n->thick || n->references > 1 || n->children || !mdm_volume_frozen(st, n->thick))
+		return;
+	n->thick->layer = mdm_layer_add_child(st, n->id);
+	mdm_touch(st, PB__KIND__KIND_VOLUME, n->thick);
+	add_node(t, mdm_layer(st, n->thick->layer))->references = 1;
+	n->references = 0;
+	n->children = 1;
+}
+
+void mdm_vtrees_settle(struct mdm_state *st, struct ash_htab *vtrees)
+{
+	/* A vtree has at most one thick volume to thaw. */
+	size_t room = st->table[PB__KIND__KIND_LAYER].count + vtrees->count + 1;
+	struct tree t = {.node = ash_xrealloc(NULL, room * sizeof(*t.node))};
+
 	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
-		if (layer->vtree == vtree)
-			t.node[t.count++].id = layer->id;
+		if (ash_htab_get(vtrees, layer->vtree))
+			add_node(&t, layer);
 	if (t.count)
-		find_references(st, vtree, &t);
+		find_references(st, &t);
 	for (size_t i = t.count; i-- > 0;) {
 		const Pb__Layer *layer = mdm_layer(st, t.node[i].id);
 		struct node *parent = find_node(&t, layer->parent);
 
-		if (!t.node[i].referenced && !t.node[i].children)
+		if (!t.node[i].references && !t.node[i].children)
 			drop_layer(st, layer);
 		else if (parent)
 			parent->children++;
 	}
-	for (size_t i = 0; i < t.count; i++)
-		if (t.node[i].referenced || t.node[i].children)
+	for (size_t i = 0; i < t.count; i++) {
+		if (t.count < room)
+			thaw_thick(st, &t, &t.node[i]);
+		if (t.node[i].references || t.node[i].children)
 			update_layer(st, &t, mdm_layer(st, t.node[i].id));
+	}
 	free(t.node);
+	ash_htab_done(vtrees);
+}
+
+void mdm_vtree_settle(struct mdm_state *st, uint64_t vtree)
+{
+	struct ash_htab vtrees = {0};
+
+	mdm_count(&vtrees, vtree);
+	mdm_vtrees_settle(st, &vtrees);
 }
 
 /* ---------------------------------------------------------------- retiring a merged run */

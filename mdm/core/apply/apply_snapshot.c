@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/crc.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/vtree.h"
 
@@ -24,17 +25,22 @@ static struct ash_error check_request(const struct mdm_state *st, uint64_t reque
 	return ash_error_ok();
 }
 
-struct ash_error mdm_check_vtree_room(const struct mdm_state *st, const Pb__Volume *vol,
-				      size_t more)
+static struct ash_error check_vtree_count(const Pb__Volume *vol, size_t count)
 {
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, other)
-		more += other->vtree == vol->vtree;
-	if (more <= MDM_VTREE_VOLUMES_MAX)
+	if (count <= MDM_VTREE_VOLUMES_MAX)
 		return ash_error_ok();
 	return ash_error_make(ASH_E_CAPACITY,
 			      "volume \"%s\" has reached the snapshot limit of %d volumes in one "
 			      "vtree; delete some, or start a new vtree with `ashlar volume copy`",
 			      vol->name, MDM_VTREE_VOLUMES_MAX);
+}
+
+struct ash_error mdm_check_vtree_room(const struct mdm_state *st, const Pb__Volume *vol,
+				      size_t more)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, other)
+		more += other->vtree == vol->vtree;
+	return check_vtree_count(vol, more);
 }
 
 static struct ash_error check_labels(const struct mdm_state *st, const char *name,
@@ -66,11 +72,11 @@ Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, ui
 
 /* ---------------------------------------------------------------- snapshots and clones */
 
-static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnapshot *c, size_t at)
+static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnapshot *c, size_t at,
+				  struct ash_htab *by_vtree)
 {
 	const Pb__SnapshotDef *def = c->defs[at];
 	const Pb__Volume *vol = mdm_volume(st, def->volume);
-	size_t in_vtree = 1;
 	struct ash_error err;
 
 	if (!vol)
@@ -84,16 +90,16 @@ static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnaps
 		if (*def->name && !strcmp(c->defs[i]->name, def->name))
 			return ash_error_make(ASH_E_EXISTS, "the name \"%s\" is given twice",
 					      def->name);
-		in_vtree += mdm_volume(st, c->defs[i]->volume)->vtree == vol->vtree;
 	}
 	err = check_labels(st, def->name, def->origin);
-	return ash_failed(&err) ? err : mdm_check_vtree_room(st, vol, in_vtree);
+	return ash_failed(&err) ? err : check_vtree_count(vol, mdm_count(by_vtree, vol->vtree));
 }
 
 struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSnapshot *c)
 {
 	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, c->policy);
 	struct ash_error err = check_request(st, c->request);
+	struct ash_htab by_vtree = {0};
 
 	if (!c->n_defs || c->n_defs > MDM_GROUP_MAX)
 		return ash_error_make(ASH_E_INVALID, "a snapshot needs 1 to %d volumes, not %zu",
@@ -102,9 +108,18 @@ struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSna
 		return ash_error_make(ASH_E_STALE, "the policy no longer needs this snapshot");
 	if (!ash_failed(&err))
 		err = check_duration(c->secure_s);
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		mdm_count(&by_vtree, vol->vtree);
 	for (size_t i = 0; i < c->n_defs && !ash_failed(&err); i++)
-		err = check_def(st, c, i);
+		err = check_def(st, c, i, &by_vtree);
+	ash_htab_done(&by_vtree);
 	return err;
+}
+
+/* Adds @name to a set of hashes. Return: it may have been there before. */
+static bool note_name(struct ash_htab *names, const char *name)
+{
+	return mdm_count(names, ash_crc32c(name, strlen(name))) > 1;
 }
 
 static bool name_is_taken(const struct mdm_state *st, const Pb__CmdSnapshot *c, const char *name)
@@ -115,7 +130,8 @@ static bool name_is_taken(const struct mdm_state *st, const Pb__CmdSnapshot *c, 
 	return mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL);
 }
 
-static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Volume *snap)
+static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Volume *snap,
+			  struct ash_htab *names)
 {
 	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, cut->snapshot->policy);
 	unsigned long long number = policy ? policy->published + 1 : cut->id;
@@ -124,7 +140,7 @@ static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Vo
 	do {
 		snprintf(name, sizeof(name), "%.28s-%.13s-%llu", mdm_volume(st, snap->parent)->name,
 			 policy ? policy->name : "snap", number++);
-	} while (name_is_taken(st, cut->snapshot, name));
+	} while (note_name(names, name) && name_is_taken(st, cut->snapshot, name));
 	mdm_set_string(&snap->name, name);
 }
 
@@ -132,14 +148,19 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 {
 	const Pb__CmdSnapshot *c = cut->snapshot;
 	Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, c->policy);
+	struct ash_htab names = {0};
 
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		note_name(&names, vol->name);
+	for (size_t i = 0; i < c->n_defs; i++)
+		note_name(&names, c->defs[i]->name);
 	for (size_t i = 0; i < c->n_defs; i++) {
 		Pb__Volume *snap = mdm_volume_derive(st, mdm_volume(st, c->defs[i]->volume),
 						     cut->members[i]->layer);
 
 		mdm_set_string(&snap->name, c->defs[i]->name);
 		if (!*snap->name)
-			generate_name(st, cut, snap);
+			generate_name(st, cut, snap, &names);
 		mdm_set_string(&snap->origin, c->defs[i]->origin);
 		if (c->clone)
 			snap->type = PB__VOLUME_TYPE__VOLUME_CLONE;
@@ -151,6 +172,7 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 		snap->policy_seq = policy ? policy->published : 0;
 		mdm_add(st, PB__KIND__KIND_VOLUME, snap);
 	}
+	ash_htab_done(&names);
 	if (!policy)
 		return;
 	policy->published++;

@@ -3,6 +3,9 @@
 #ifndef ASHLAR_MDM_CORE_APPLY_VTREE_H
 #define ASHLAR_MDM_CORE_APPLY_VTREE_H
 
+#include <stdlib.h>
+
+#include "common/base/htab.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/vtree.h"
 
@@ -23,6 +26,16 @@ static inline void mdm_toggle(protobuf_c_boolean *field, Pb__Toggle value)
 		*field = value == PB__TOGGLE__TOGGLE_ON;
 }
 
+/* Counts keys, so that a command on a large group scans each table once. Return: the new count. */
+static inline size_t mdm_count(struct ash_htab *counts, uint64_t key)
+{
+	uintptr_t count = (uintptr_t)ash_htab_get(counts, key) + 1;
+
+	if (ash_htab_put(counts, key, (void *)count))
+		abort();
+	return count;
+}
+
 /* ---------------------------------------------------------------- apply_volume.c */
 
 struct ash_error mdm_check_room(const struct mdm_state *st, const Pb__Pool *pool, const char *name,
@@ -37,6 +50,8 @@ void mdm_layer_ensure(struct mdm_state *st, Pb__Volume *vol);
 uint64_t mdm_layer_add_child(struct mdm_state *st, uint64_t parent);
 /* Call after references or sizes changed: frees unreachable layers and marks runs for merging. */
 void mdm_vtree_settle(struct mdm_state *st, uint64_t vtree);
+/* The same for every key of @vtrees, which it frees. */
+void mdm_vtrees_settle(struct mdm_state *st, struct ash_htab *vtrees);
 
 /* ---------------------------------------------------------------- apply_cut.c */
 

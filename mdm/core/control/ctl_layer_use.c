@@ -35,15 +35,21 @@ static struct ash_error check_reservation(struct mdm_service *svc, const Pb__Vol
 	const Pb__Pool *pool = mdm_pool(svc->st, vol->pool);
 	char needed[24], available[24];
 	struct mdm_capacity cap;
-	uint64_t free_bytes;
+	uint64_t taken, free_bytes;
 	bool known;
 
-	if (!more)
-		return ash_error_ok();
+	if (svc->taking_room || !room_known(svc))
+		return ash_error_make(
+			ASH_E_STATE,
+			"the free space of storage pool \"%s\" is not known yet; try again",
+			pool->name);
 	groups_capacity(svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
-	free_bytes = cap.writable - smaller(room_taken(svc, pool, &known), cap.writable);
-	if (more <= free_bytes)
+	taken = room_taken(svc, pool, &known);
+	/* Also without @more: use by layer lags, and a new leader has none. The sum is right. */
+	if (taken + more <= cap.writable)
 		return ash_error_ok();
+	free_bytes = cap.writable - smaller(taken, cap.writable);
+	more += taken - smaller(taken, cap.writable);
 	return ash_error_make(ASH_E_CAPACITY,
 			      "thick volume \"%s\" must reserve its full size again: %s more are "
 			      "needed, but storage pool \"%s\" has %s free; add devices or delete "
@@ -76,36 +82,39 @@ static struct ash_error check_not_full(struct mdm_service *svc, const Pb__Pool *
 static uint64_t group_reservation(struct mdm_service *svc, const Pb__CmdSnapshot *c, uint64_t pool,
 				  const Pb__Volume **ret_thick)
 {
+	struct ash_htab by_layer = {0};
 	uint64_t more = 0;
 
 	for (size_t i = 0; i < c->n_defs; i++) {
 		const Pb__Volume *vol = mdm_volume(svc->st, c->defs[i]->volume);
 
-		if (!vol || vol->thin || vol->pool != pool)
+		if (!vol || vol->thin || vol->pool != pool || mdm_volume_frozen(svc->st, vol))
 			continue;
-		more += head_bytes(svc, vol);
+		if (ash_htab_put(&by_layer, mdm_volume_layer(vol), &more))
+			abort();
 		*ret_thick = vol;
 	}
+	if (by_layer.count)
+		room_allocated(svc, pool, &by_layer);
+	ash_htab_done(&by_layer);
 	return more;
+}
+
+/* The last step of a full import. Refusing it would discard a restore that has already fitted. */
+static bool ends_import(const struct mdm_state *st, const Pb__CmdSnapshot *c)
+{
+	return c->n_defs == 1 && *c->defs[0]->origin &&
+	       !mdm_volume_mapping(st, c->defs[0]->volume, true);
 }
 
 static struct ash_error check_group(struct mdm_service *svc, const Pb__CmdSnapshot *c,
 				    const Pb__Pool *pool)
 {
-	const Pb__Volume *thick = NULL, *other;
+	const Pb__Volume *thick = NULL;
 	uint64_t more = group_reservation(svc, c, pool->id, &thick);
-	struct ash_error err = check_not_full(svc, pool);
+	struct ash_error err = ends_import(svc->st, c) ? ash_error_ok() : check_not_full(svc, pool);
 
-	if (ash_failed(&err) || !thick)
-		return err;
-	/* Concurrent attempts must not be promised the same space. */
-	ash_list_each(it, &snapshots_of(svc)->jobs) {
-		const struct cut_job *job = ash_container_of(it, struct cut_job, node);
-
-		if ((job->in_flight || job->cut) && job->cmd->c_case == PB__COMMAND__C_SNAPSHOT)
-			more += group_reservation(svc, job->cmd->snapshot, pool->id, &other);
-	}
-	return check_reservation(svc, thick, more);
+	return ash_failed(&err) || !thick ? err : check_reservation(svc, thick, more);
 }
 
 static struct ash_error check_snapshot(struct mdm_service *svc, const Pb__CmdSnapshot *c)
@@ -124,22 +133,60 @@ static struct ash_error check_snapshot(struct mdm_service *svc, const Pb__CmdSna
 	return err;
 }
 
-static struct ash_error check_revert(struct mdm_service *svc, const Pb__CmdRevert *c)
+/* The same for a revert. *@ret_thick is set only if it can need space. */
+static uint64_t revert_reservation(struct mdm_service *svc, const Pb__CmdRevert *c,
+				   const Pb__Volume **ret_thick)
 {
 	const Pb__Volume *vol = mdm_volume(svc->st, c->volume);
 	const Pb__Volume *source = mdm_volume(svc->st, c->source);
-	uint64_t more = source->size - smaller(vol->size, source->size);
+	uint64_t growth;
+	bool retains;
 
-	if (!source->thin)
-		return check_reservation(svc, source, head_bytes(svc, source));
-	if (mdm_pool(svc->st, vol->pool)->undelete_s)
-		more += head_bytes(svc, vol);
-	return check_reservation(svc, vol, vol->thin ? 0 : more);
+	if (!vol || !source)
+		return 0;
+	if (!source->thin && !mdm_volume_frozen(svc->st, source)) {
+		*ret_thick = source;
+		return head_bytes(svc, source);
+	}
+	growth = source->size - smaller(vol->size, source->size);
+	retains = mdm_pool(svc->st, vol->pool)->undelete_s && !mdm_volume_frozen(svc->st, vol);
+	if (vol->thin || (!growth && !retains))
+		return 0;
+	*ret_thick = vol;
+	return growth + (retains ? head_bytes(svc, vol) : 0);
+}
+
+static struct ash_error check_revert(struct mdm_service *svc, const Pb__CmdRevert *c)
+{
+	const Pb__Volume *thick = NULL;
+	uint64_t more = revert_reservation(svc, c, &thick);
+
+	return thick ? check_reservation(svc, thick, more) : ash_error_ok();
+}
+
+uint64_t layer_use_promised(struct mdm_service *svc, uint64_t pool)
+{
+	uint64_t sum = 0;
+
+	ash_list_each(it, &snapshots_of(svc)->jobs) {
+		const struct cut_job *job = ash_container_of(it, struct cut_job, node);
+		const Pb__Volume *thick = NULL;
+		uint64_t more;
+
+		if (!job->in_flight && !mdm_cut(svc->st, job->cut))
+			continue;
+		more = job->cmd->c_case == PB__COMMAND__C_SNAPSHOT
+			       ? group_reservation(svc, job->cmd->snapshot, pool, &thick)
+			       : revert_reservation(svc, job->cmd->revert, &thick);
+		sum += thick && thick->pool == pool ? more : 0;
+	}
+	return sum;
 }
 
 struct ash_error layer_use_check(struct mdm_service *svc, const Pb__Command *cmd)
 {
 	const Pb__Volume *vol;
+	uint64_t more;
 
 	if (cmd->c_case == PB__COMMAND__C_SNAPSHOT)
 		return check_snapshot(svc, cmd->snapshot);
@@ -148,7 +195,8 @@ struct ash_error layer_use_check(struct mdm_service *svc, const Pb__Command *cmd
 	if (cmd->c_case != PB__COMMAND__C_UNDELETE || cmd->undelete->purge)
 		return ash_error_ok();
 	vol = mdm_deleted_volume(svc->st, cmd->undelete->volume);
-	return check_reservation(svc, vol, vol->thin ? 0 : vol->size - head_bytes(svc, vol));
+	more = vol->thin ? 0 : vol->size - head_bytes(svc, vol);
+	return more ? check_reservation(svc, vol, more) : ash_error_ok();
 }
 
 /* ---------------------------------------------------------------- status */
@@ -315,6 +363,21 @@ static void warn_skew(const struct tally *t, const struct use *root)
 	}
 }
 
+static void warn_policy(struct mdm_service *svc, Pb__QueryReply *q,
+			const Pb__SnapshotPolicy *policy)
+{
+	if (policy->slot_unix_s > svc->port->unix_ms(svc->port) / 1000 + policy->interval_s)
+		mdm_reason_add(q, MDM_WARNING, "SNAPSHOT_POLICY_FAILING", "snapshot-policy",
+			       policy->name,
+			       "snapshot policy \"%s\" last ran at a future time; check the MDMs' "
+			       "clocks, then run `ashlar snapshot-policy set %s --paused off`",
+			       policy->name, policy->name);
+	else if (*policy->error)
+		mdm_reason_add(q, MDM_WARNING, "SNAPSHOT_POLICY_FAILING", "snapshot-policy",
+			       policy->name, "snapshot policy \"%s\" missed its last snapshot: %s",
+			       policy->name, policy->error);
+}
+
 void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	struct tally t = {.svc = svc, .q = q};
@@ -341,11 +404,8 @@ void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q)
 		q->capacity->reclaimable += cap->reclaimable;
 	}
 	MDM_EACH(svc->st, PB__KIND__KIND_SNAPSHOT_POLICY, Pb__SnapshotPolicy, policy)
-		if (*policy->error && !policy->paused)
-			mdm_reason_add(q, MDM_WARNING, "SNAPSHOT_POLICY_FAILING", "snapshot-policy",
-				       policy->name,
-				       "snapshot policy \"%s\" missed its last snapshot: %s",
-				       policy->name, policy->error);
+		if (!policy->paused)
+			warn_policy(svc, q, policy);
 	ash_htab_done(&t.by_layer);
 	free(t.use);
 }

@@ -11,7 +11,7 @@
 #include "common/base/size.h"
 #include "common/map/map.h"
 #include "mdm/core/control/repair_int.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/control/snapshots.h"
 
 #define SIZES_MS 60000	 /* sizes are forgotten so long after the last one was told */
 #define FULL_MS 30000	 /* until a copy that returned is tried again where it had no room */
@@ -141,7 +141,8 @@ bool room_known(const struct mdm_service *svc)
 
 uint64_t room_taken(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
 {
-	return ctl_pool_used(svc, pool->id, ret_known) + unwritten(svc, pool);
+	return ctl_pool_used(svc, pool->id, ret_known) + unwritten(svc, pool) +
+	       layer_use_promised(svc, pool->id);
 }
 
 /*

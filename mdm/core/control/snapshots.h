@@ -60,6 +60,8 @@ void cut_abandon_orphans(struct mdm_service *svc);
 
 /* Checks a snapshot, revert or undelete against the space in use. OK for other commands. */
 struct ash_error layer_use_check(struct mdm_service *svc, const Pb__Command *cmd);
+/* What the snapshots and reverts in progress were promised in @pool. */
+uint64_t layer_use_promised(struct mdm_service *svc, uint64_t pool);
 /* Adds to a status that has its volumes and pools: shared space, merges and warnings. */
 void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q);
 

@@ -167,6 +167,15 @@ static void put_pending(struct cut *cut)
 			PUT(cut, tombstones, t);
 }
 
+/* A group can span domains. SDSs of the others would write their labels and flush for nothing. */
+static bool takes_part(const struct cut *cut, const Pb__Cut *c)
+{
+	for (size_t i = 0; i < c->n_pools; i++)
+		if (pool_in_domain(cut, c->pools[i]))
+			return true;
+	return false;
+}
+
 static void put_snapshots(struct cut *cut)
 {
 	const struct mdm_state *st = cut->st;
@@ -177,7 +186,7 @@ static void put_snapshots(struct cut *cut)
 		if (layer->version > cut->have && pool_in_domain(cut, layer->pool))
 			PUT(cut, layers, layer);
 	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, c)
-		if (c->version > cut->have) /* a group can span domains */
+		if (c->version > cut->have && takes_part(cut, c))
 			PUT(cut, cuts, c);
 	/* SDSs keep these for an MDM restore. */
 	MDM_EACH(st, PB__KIND__KIND_SNAPSHOT_POLICY, Pb__SnapshotPolicy, policy)

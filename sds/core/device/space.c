@@ -25,11 +25,9 @@ uint64_t space_unwritten(uint64_t chunks, uint32_t copies, uint32_t groups, uint
 static uint64_t overwritten_layer(const struct sds *s, const struct ash_map_volume *vol)
 {
 	const struct ash_map_layer *layer = ash_map_layer(s->map, vol->layer);
-	const struct ash_map_volume *v = NULL;
 
-	while (layer && layer->frozen && (v = ash_map_next_volume(s->map, v ? v->id : 0)))
-		if (v != vol && v->vtree == vol->vtree)
-			return 0;
+	if (layer && layer->frozen)
+		return 0;
 	return layer && layer->merge_into ? layer->merge_into : vol->layer;
 }
 

@@ -12,12 +12,17 @@ static Pb__Volume *vol;
 /* The first SDS confirms no phase beyond @stuck_at, and with @hold_fails reports a failure. */
 static Pb__CutPhase stuck_at;
 static bool hold_fails;
+/* Of the volume's root on each device. Without @use_by_layer only the total is reported. */
+static uint64_t extents;
+static bool use_by_layer;
+static const char *origin;
 
 static void heartbeat(unsigned i)
 {
 	const Pb__Cut *cut = mdm_cut_of(d.c.st, vol->id);
 	Pb__CutReport report = PB__CUT_REPORT__INIT, *reports = &report;
 	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT, *devices = &stats;
+	Pb__NodeUse use = PB__NODE_USE__INIT, *nodes = &use;
 	Pb__Heartbeat hb = PB__HEARTBEAT__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
 
@@ -29,7 +34,12 @@ static void heartbeat(unsigned i)
 		hb.n_cuts = 1;
 	}
 	stats.device = d.c.dev[i];
-	stats.free = 1 << 30;
+	stats.used = extents << 20;
+	stats.free = (1 << 30) - stats.used;
+	use.node = vol->node;
+	use.extents = extents;
+	stats.nodes = &nodes;
+	stats.n_nodes = use_by_layer;
 	hb.devices = &devices;
 	hb.n_devices = 1;
 	hb.session = mdm_sds(d.c.st, d.c.sds[i])->session;
@@ -55,7 +65,9 @@ static int set_up(void **state)
 	cli = desk_client(&d, "cli", 0, 0);
 	vol = d.c.st->table[PB__KIND__KIND_VOLUME].obj[0];
 	stuck_at = PHASE(RELEASE);
-	hold_fails = false;
+	hold_fails = use_by_layer = false;
+	extents = 0;
+	origin = "";
 	pass(100);
 	return 0;
 }
@@ -73,6 +85,7 @@ static int ask_snapshot(uint64_t request)
 	ADMIN(admin, cmd);
 
 	def.volume_name = vol->name;
+	def.origin = (char *)origin;
 	body.defs = &defs;
 	body.n_defs = 1;
 	body.request = request;
@@ -142,6 +155,76 @@ static void nothing_is_proposed_without_the_feature(void **state)
 	assert_int_equal(d.proposed, proposed);
 }
 
+static uint64_t pool_share(unsigned percent)
+{
+	const Pb__Pool *pool = mdm_pool(d.c.st, d.c.pool);
+	struct mdm_capacity cap;
+
+	mdm_capacity(d.c.st, pool, pool->spare_pct, &cap);
+	return (cap.writable * percent / 100) >> 20 << 20;
+}
+
+static void fill_volume(unsigned percent, bool thin)
+{
+	vol->thin = thin;
+	vol->size = pool_share(percent);
+	extents = (vol->size >> 20) * 2 / d.c.sdss;
+	pass(100);
+}
+
+static int ask_thick_volume(unsigned percent)
+{
+	COMMAND(cmd, body, VolumeAdd, VOLUME_ADD, CMD_VOLUME_ADD, volume_add);
+	ADMIN(admin, cmd);
+
+	body.name = (char *)"other";
+	body.pool = d.c.pool;
+	body.size = pool_share(percent);
+	return desk_admin(desk_client(&d, "cli", 0, 0), &admin);
+}
+
+static void thick_volume_cannot_take_the_space_of_a_running_snapshot(void **state)
+{
+	use_by_layer = true;
+	fill_volume(40, false);
+	assert_int_equal(ask_snapshot(0), -1);
+	assert_int_equal(ask_thick_volume(30), ASH_E_CAPACITY);
+	assert_int_equal(ask_thick_volume(10), 0);
+	pass(500);
+	assert_int_equal(COUNT(VOLUME), 3);
+}
+
+static void snapshot_cannot_take_the_space_of_an_uncommitted_volume(void **state)
+{
+	use_by_layer = true;
+	fill_volume(40, false);
+	d.hold = true;
+	assert_int_equal(ask_thick_volume(30), -1);
+	assert_int_equal(ask_snapshot(0), -1);
+	d.hold = false;
+	pass(500);
+	SAYS(cli, "reserve its full size");
+}
+
+static void thick_snapshot_is_checked_without_use_by_layer(void **state)
+{
+	fill_volume(60, false);
+	assert_int_equal(ask_snapshot(0), ASH_E_CAPACITY);
+}
+
+static void import_ends_in_a_nearly_full_pool(void **state)
+{
+	fill_volume(95, true);
+	assert_int_equal(
+		unmap_volume(&d.c, vol->id, mdm_volume_mapping(d.c.st, vol->id, true)->sdc, true),
+		0);
+	assert_int_equal(ask_snapshot(0), ASH_E_CAPACITY);
+	origin = "exported";
+	assert_int_equal(ask_snapshot(0), -1);
+	pass(500);
+	assert_int_equal(COUNT(VOLUME), 2);
+}
+
 /* One bit for each policy_seq that still exists. */
 static unsigned retained(void)
 {
@@ -187,6 +270,13 @@ static void policy_retains_levels_and_survives_failures(void **state)
 	pass(20000);
 	assert_int_equal(retained(), 0x3c0);
 	assert_false(desk_status_says(&d, "missed its last snapshot"));
+	mdm_snapshot_policy(d.c.st, body.policy)->slot_unix_s += 86400; /* a wrong clock */
+	assert_true(desk_status_says(&d, "future time"));
+	body.action = PB__SNAPSHOT_POLICY_ACTION__SNAPSHOT_POLICY_SET;
+	body.interval_s = 0;
+	body.paused = PB__TOGGLE__TOGGLE_OFF;
+	assert_int_equal(desk_admin(cli, &admin), 0);
+	assert_false(desk_status_says(&d, "future time"));
 }
 
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, set_up, tear_down)
@@ -198,6 +288,10 @@ int main(void)
 		TEST(failures_publish_nothing_and_name_the_sds),
 		TEST(a_request_takes_effect_once_across_failovers),
 		TEST(nothing_is_proposed_without_the_feature),
+		TEST(thick_volume_cannot_take_the_space_of_a_running_snapshot),
+		TEST(snapshot_cannot_take_the_space_of_an_uncommitted_volume),
+		TEST(thick_snapshot_is_checked_without_use_by_layer),
+		TEST(import_ends_in_a_nearly_full_pool),
 		TEST(policy_retains_levels_and_survives_failures),
 	};
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The log commands of snapshots: limits, removal modes, retention, and a model of contents. */
+#include <stdio.h>
+
 #include "cmd.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/vtree.h"
@@ -169,6 +171,71 @@ static void failover_abandons_the_cut_and_delays_retiring(void **state)
 	assert_int_equal(mdm_volume(c.st, base)->layer, head);
 	assert_int_equal(retire(head, before), ASH_E_STALE);
 	assert_int_equal(retire(head, c.st->version), ASH_E_STATE);
+}
+
+static void thick_volume_thaws_after_its_last_snapshot(void **state)
+{
+	Pb__Volume *vol = mdm_volume(c.st, base);
+	uint64_t snap;
+
+	vol->thin = false;
+	mdm_pool(c.st, c.pool)->undelete_s = 1;
+	snap = snapshot(base);
+	assert_int_equal(delete_volume(snap, PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	assert_true(mdm_volume_frozen(c.st, vol));
+	expire(2);
+	assert_int_equal(retire(vol->layer, c.st->version), 0);
+	assert_int_equal(vol->layer, vol->node);
+	assert_false(mdm_volume_frozen(c.st, vol));
+}
+
+static void cuts_reach_only_their_domains(void **state)
+{
+	assert_int_equal(begin(base, 0), 0);
+	for (unsigned elsewhere = 0; elsewhere < 2; elsewhere++) {
+		Pb__Map *map;
+
+		mdm_sds(c.st, c.sds[0])->domain += elsewhere;
+		map = mdm_map_for(c.st, MDM_FOR_SDS, c.sds[0], 0);
+		mdm_sds(c.st, c.sds[0])->domain -= elsewhere;
+		assert_int_equal(map->n_cuts, !elsewhere);
+		mdm_pb_free(map);
+	}
+}
+
+static void largest_groups_are_created_and_deleted(void **state)
+{
+	enum { GROUPS = 24 };
+	static Pb__SnapshotDef def[MDM_GROUP_MAX], *defs[MDM_GROUP_MAX];
+	size_t runs = 0;
+	char name[16];
+	COMMAND(cmd, body, Snapshot, SNAPSHOT, CMD_SNAPSHOT, snapshot);
+	COMMAND(drop, last, VolumeDelete, VOLUME_DELETE, CMD_VOLUME_DELETE, volume_delete);
+
+	for (unsigned i = 0; i < MDM_GROUP_MAX; i++) {
+		snprintf(name, sizeof(name), "v%u", i);
+		assert_int_equal(add_volume(&c, name, c.pool, (1 + i % 3) * MIB, true), 0);
+		defs[i] = &def[i];
+		pb__snapshot_def__init(defs[i]);
+		def[i].volume = c.res.id;
+		assert_int_equal(map_volume(&c, def[i].volume, sdc, false), 0);
+	}
+	body.defs = defs;
+	body.n_defs = MDM_GROUP_MAX;
+	for (unsigned i = 0; i < GROUPS; i++) {
+		last.group = must(&c, &cmd);
+		for (const Pb__Cut *cut; (cut = mdm_cut(c.st, last.group));)
+			assert_int_equal(step(cut->id, cut->phase + 1), 0);
+	}
+	must(&c, &drop);
+	assert_int_equal(COUNT(VOLUME), 1 + GROUPS * MDM_GROUP_MAX);
+	MDM_EACH(c.st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		if (!vol->layer)
+			continue;
+		assert_int_equal(mdm_layer(c.st, vol->layer)->size, vol->size);
+		runs += mdm_layer(c.st, vol->layer)->merge_since != 0;
+	}
+	assert_int_equal(runs, MDM_GROUP_MAX);
 }
 
 static void recovery_switches_prepared_heads(void **state)
@@ -386,6 +453,9 @@ int main(void)
 		TEST(limits),
 		TEST(only_writable_snapshots_are_provisioned),
 		TEST(failover_abandons_the_cut_and_delays_retiring),
+		TEST(thick_volume_thaws_after_its_last_snapshot),
+		TEST(cuts_reach_only_their_domains),
+		TEST(largest_groups_are_created_and_deleted),
 		TEST(recovery_switches_prepared_heads),
 		TEST(revert_waits_for_unmap_and_fence),
 		TEST(secure_and_retained_volumes_last_their_time),

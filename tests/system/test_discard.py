@@ -29,8 +29,8 @@ def test_freed_space_is_returned(make_cluster, loop, tmp_path):
     log = str(tmp_path / "acks")
     for name, size, options in (("gone", "96MiB", ()), ("kept", "8MiB", ("--ack-log", log))):
         cluster.volume(name, size)
-        load = cluster.run("--volume", name, "--fill", "--rw", "write", "--bs", "64k", "--qd", "8", "--runtime", "1", *options,
-                           program="ashlar-load")
+        load = cluster.run("--volume", name, "--fill", "--rw", "write", "--bs", "64k", "--qd", "8", "--runtime", "1",
+                           *options, program="ashlar-load")
         assert load.returncode == 0, load.stderr
     assert min(allocated_mib(sparse), allocated_mib(backing)) > 32
 

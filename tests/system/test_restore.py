@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: MIT
 """Every MDM is lost, and the backup is older than the cluster."""
+import copy
 import ctypes
 import json
 import shutil
 import struct
+import uuid
 
 import pytest
 
@@ -96,15 +98,18 @@ def test_old_backup_is_reconciled_after_a_power_cut(make_cluster, mode):
 @pytest.mark.parametrize("mode", MODES)
 def test_io_continues_through_two_restores_and_the_cluster_regrows(make_cluster, mode):
     s = Disaster(make_cluster, *mode, mdms=3)
-    s.c.volume("busy", "16MiB")
     s.ashlar("mdm", "add-address", "mdm1", "--address", "127.0.0.5")
-    if s.secure:  # a client that the backup does not know
-        s.state("sdc1").mkdir(parents=True)
-        s.give_token("sdc", "sdc1")
-        s.act_as("sdc1")
-        s.ashlar("security", "join", "--kind", "sdc", "--state-dir", str(s.state("sdc1")))
-    load = Load(s.c, "busy", seed=1, qd="1")
-    s.act_as("mdm1")
+    client = copy.copy(s.c)  # one that the backup does not know
+    client.env = dict(s.c.env, ASHLAR_SDC_GUID=str(uuid.uuid4()), ASHLAR_SDC_NAME="sdc2")
+    s.ashlar("sdc", "add", "sdc2", "--guid", client.env["ASHLAR_SDC_GUID"])
+    s.ashlar("volume", "create", "busy", "--size", "16MiB")
+    s.ashlar("volume", "map", "busy", "sdc2")
+    if s.secure:
+        s.state("sdc2").mkdir(parents=True)
+        s.give_token("sdc", "sdc2")
+        client.env["ASHLAR_CREDENTIALS"] = str(s.state("sdc2") / "credentials")
+        client.ashlar("security", "join", "--kind", "sdc", "--state-dir", str(s.state("sdc2")))
+    load = Load(client, "busy", seed=1, qd="1")
     s.wipe("mdm1", "mdm2", "tb1")
     for volume in ("first", "second"):
         s.import_backup()

@@ -111,7 +111,9 @@ static int collect_verb(struct bundle *b, const char *noun, const char *verb)
 		argv[count++] = b->args->mdms;
 	}
 	argv[count++] = noun;
-	argv[count] = verb;
+	argv[count++] = verb;
+	if (!strcmp(noun, "event"))
+		argv[count] = "--limit=1000";
 	return collect_command(b, file, argv);
 }
 
@@ -120,6 +122,7 @@ static void collect_cluster(struct bundle *b)
 	if (collect_verb(b, "status", NULL) == EXIT_NO_LEADER)
 		return;
 	collect_verb(b, "system", "show");
+	collect_verb(b, "security", "status");
 	for (size_t i = 0; cli_nouns[i]; i++)
 		for (const struct cli_verb *v = cli_nouns[i]; v->noun; v++)
 			if (!strcmp(v->verb, "list"))

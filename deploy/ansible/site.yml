@@ -7,6 +7,7 @@
   any_errors_fatal: true
   vars:
     node: "{{ plan.hosts[inventory_hostname] }}"
+    device_aliases: "{{ dict(ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars, ['host_state', 'aliases']))) }}"
     wait_timeout: "{{ ashlar_timeout | default('30m') }}"
   environment:
     ASHLAR_MDM: "{{ plan.mdms | default('') }}"

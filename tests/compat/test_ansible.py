@@ -141,6 +141,11 @@ def test_install_reboot_upgrade_and_expand(site):
     first.run(f"{FIO} --verify_only")
     hosts[1].run("""python3 -c 'import urllib.request as u; u.urlopen("http://127.0.0.1:4443/healthz")'""")
 
+    hosts[3].run("systemctl stop ashlar-sds; rm -r /var/lib/ashlar/sds")
+    stopped = site.play(check=False)
+    assert "`ashlar sds reinstall host4`" in stopped, stopped
+    first.run(f"ashlar sds reinstall host4; ashlar wait healthy --timeout 3m; {FIO} --verify_only")
+
     site.play("support-bundle.yml")
     text = sh("for bundle in ashlar-support/*; do tar -xzOf $bundle; done", cwd=site.shared, errors="replace")
     secrets = re.findall(r"^[A-Za-z0-9+/]{60,}$", first.run("cat /var/lib/ashlar/*/credentials"), re.M)

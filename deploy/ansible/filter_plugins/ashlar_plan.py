@@ -12,7 +12,7 @@ GROUPS = {"ashlar_managers": "mdm", "ashlar_tie_breakers": "mdm", "ashlar_sds": 
           "ashlar_kernel_clients": "sdc", "ashlar_nbd_clients": "nbd", "ashlar_gateways": "gateway"}
 STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway"}
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
-             "backports_mirror", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
+             "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["protection-domain", "fault-set", "pool", "sds", "sdc", "device"]
 GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
@@ -115,7 +115,7 @@ def objects(host: Host) -> list[Record]:
                   "fixed": {"address": host.endpoint(7072), "fault_set": "", **domain, **fault_set}})
     for pool, path in host.devices():
         found.append({"noun": "pool", "key": {"name": pool, **domain}, "initial": host.pools()[pool]})
-        found.append({"noun": "device", "key": {"sds": sds, "path": path}, "fixed": {"pool": pool}})
+        found.append({"noun": "device", "host": host.name, "key": {"sds": sds, "path": path}, "fixed": {"pool": pool}})
     return found
 
 

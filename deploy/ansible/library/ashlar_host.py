@@ -53,6 +53,17 @@ def device_problems(module: Any, path: str) -> Iterator[str]:
         yield f"{path} contains {', '.join(content.split())}; if it is the right disk, clear it with wipefs"
 
 
+def device_aliases(path: str) -> list[str]:
+    """An SDS may report a disk under any of its names."""
+    target = Path(path).resolve()
+    return [str(target), *(str(link) for link in Path("/dev/disk").glob("*/*") if link.resolve() == target)]
+
+
+def installed_packages(module: Any) -> list[str]:
+    text = module.run_command(["dpkg-query", "-Wf", "${Package} ${db:Status-Status}\n", "ashlar-*", "libashlar*"])[1]
+    return re.findall(r"^(\S+) installed$", text, re.M)
+
+
 def is_unmanaged(settings: Path) -> bool:
     text = settings.read_text() if settings.exists() else ""
     return not text.startswith("# Managed by Ansible") and re.search(r"^\s*\w+=", text, re.M) is not None
@@ -88,7 +99,11 @@ def main() -> None:
                              ("outdated", pid and is_outdated(pid, service["settings"]))):
             if holds:
                 states[state].append(role)
-    module.exit_json(changed=False, problems=problems, kernel=platform.release(),
+    flavour = re.sub(r"^[^-]*(-\d+)?-", "", platform.release())  # follows kernel updates
+    module.exit_json(changed=False, problems=problems,
+                     packages=sorted({*node["packages"], *installed_packages(module)}),
+                     headers=[f"linux-headers-{name}" for name in (platform.release(), flavour)],
+                     aliases={path: device_aliases(path) for path in node["devices"]},
                      codename=platform.freedesktop_os_release().get("VERSION_CODENAME"), **states)
 
 

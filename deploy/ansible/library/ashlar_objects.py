@@ -20,14 +20,19 @@ def options(values: dict[str, Any]) -> list[str]:
 
 
 def main() -> None:
-    module = AnsibleModule({"objects": {"type": "list", "required": True}}, supports_check_mode=True)
+    module = AnsibleModule({"objects": {"type": "list", "required": True},
+                            "aliases": {"type": "dict", "required": True}}, supports_check_mode=True)
     existing: dict[str, list[dict[str, Any]]] = {}
+    listed: dict[str, list[dict[str, Any]]] = {}
     commands = []
     for wanted in module.params["objects"]:
         noun, key, fixed = wanted["noun"], wanted["key"], wanted.get("fixed", {})
         if noun not in existing:
-            existing[noun] = next(rows for rows in ashlar(module, noun, "list").values() if isinstance(rows, list))
-        found = next((row for row in existing[noun] if key.items() <= row.items()), None)
+            listed[noun] = next(rows for rows in ashlar(module, noun, "list").values() if isinstance(rows, list))
+            existing[noun] = list(listed[noun])
+        aliases = module.params["aliases"][wanted["host"]][key["path"]] if noun == "device" else []
+        keys = [key, *(key | {"path": path} for path in aliases)]
+        found = next((row for row in existing[noun] if any(one.items() <= row.items() for one in keys)), None)
         if found is None:
             existing[noun].append(key | fixed)
             commands.append([noun, "add", *options(key | fixed | wanted.get("initial", {}))])
@@ -39,7 +44,8 @@ def main() -> None:
     if not module.check_mode:
         for command in commands:
             ashlar(module, *command)
-    module.exit_json(changed=bool(commands), commands=[" ".join(command) for command in commands])
+    module.exit_json(changed=bool(commands), existing=listed,
+                     commands=[" ".join(command) for command in commands])
 
 
 if __name__ == "__main__":

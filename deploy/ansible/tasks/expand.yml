@@ -44,6 +44,20 @@
       register: mdm_list
       changed_when: false
 
+    # Admitting a new identity in place of a member is the operator's decision.
+    - name: Stop at reinstalled servers
+      vars:
+        members:
+          sds: "{{ cluster.existing.sds | default([]) | selectattr('uuid') | map(attribute='name') | list }}"
+          mdm: "{{ (mdm_list.stdout | from_json).mdms | map(attribute='name') | list }}"
+      ansible.builtin.fail:
+        msg: >-
+          {{ item.role | upper }} {{ item.name }} was reinstalled and is running again. Admit it with
+          `ashlar {{ 'sds reinstall ' ~ item.name if item.role == 'sds' else 'mdm replace' }}`, then repeat the playbook.
+      loop: "{{ ansible_play_hosts | map('extract', hostvars, 'blank') | flatten }}"
+      loop_control: {label: "{{ item.role }} {{ item.name }}"}
+      when: item.name in members.get(item.role, [])
+
     - name: Add MDMs
       vars:
         known: "{{ (mdm_list.stdout | from_json).mdms | map(attribute='name') | list }}"
@@ -56,6 +70,7 @@
     - name: Add pools, SDSs, devices and clients
       ashlar_objects:
         objects: "{{ plan.objects }}"
+        aliases: "{{ device_aliases }}"
 
     - name: Wait for a healthy cluster
       ansible.builtin.command: ashlar wait healthy --timeout {{ wait_timeout }}

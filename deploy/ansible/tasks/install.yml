@@ -2,7 +2,7 @@
 # Installs packages and settings. Neither restarts a daemon.
 - name: Install the packages
   vars:
-    files: "{{ query('fileglob', *(node.packages | map('regex_replace', '^(.+)$', node.package_dir ~ '/\\1_*.deb'))) }}"
+    files: "{{ query('fileglob', *(host_state.packages | map('regex_replace', '^(.+)$', node.package_dir ~ '/\\1_*.deb'))) }}"
     copies: "{{ files | map('basename') | map('regex_replace', '^', '/var/cache/ashlar/') | list }}"
   block:
     - name: Copy the packages
@@ -28,7 +28,7 @@
         set -e
         export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 LC_ALL=C
         apt='apt-get -qy -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold --no-install-recommends --no-remove'
-        set -- {{ (copies + (['linux-headers-' ~ host_state.kernel] if 'sdc' in node.roles else [])) | map('quote') | join(' ') }}
+        set -- {{ (copies + (host_state.headers if 'sdc' in node.roles else [])) | map('quote') | join(' ') }}
         $apt install "$@" || { $apt update && $apt install "$@"; }
       register: apt
       changed_when: "'Setting up' in apt.stdout"

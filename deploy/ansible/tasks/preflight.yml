@@ -12,13 +12,6 @@
     quiet: true
   run_once: true
 
-- name: Check the packages
-  ansible.builtin.assert:
-    that: query('fileglob', node.package_dir ~ '/' ~ item ~ '_*.deb') | length == 1
-    fail_msg: "{{ node.package_dir }} must contain exactly one {{ item }}_*.deb"
-    quiet: true
-  loop: "{{ node.packages }}"
-
 - name: Check the host
   ashlar_host:
     node: "{{ node }}"
@@ -26,6 +19,13 @@
     adopt: "{{ ashlar_adopt | default(false) }}"
   register: host_state
   failed_when: host_state.problems is undefined or host_state.problems | length > 0
+
+- name: Check the packages
+  ansible.builtin.assert:
+    that: query('fileglob', node.package_dir ~ '/' ~ item ~ '_*.deb') | length == 1
+    fail_msg: "{{ node.package_dir }} must contain exactly one {{ item }}_*.deb"
+    quiet: true
+  loop: "{{ host_state.packages }}"
 
 # SDSs first start after the system is created, so an interrupted creation is repeated.
 - name: Look for an existing cluster
@@ -37,9 +37,15 @@
          | map(attribute='inventory_hostname') | first | default(plan.members[0].host) }}
   run_once: true
 
+- name: Note the daemons without state
+  ansible.builtin.set_fact:
+    blank: "{{ [] if new_cluster else node.services | rejectattr('role', 'in', host_state.initialized) | list }}"
+
 - name: Compare the inventory with the cluster
   ashlar_objects:
     objects: "{{ plan.objects }}"
+    aliases: "{{ device_aliases }}"
+  register: cluster
   check_mode: true
   changed_when: false
   when: inventory_hostname == admin and not new_cluster

@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: MIT
 # Restarts the daemons whose program or settings have changed.
+- name: Start servers that a failed run left stopped
+  ansible.builtin.systemd: {name: "ashlar-{{ item }}", state: started}
+  loop: "{{ host_state.initialized | select('in', ['mdm', 'sds']) | list }}"
+
 - name: Find outdated daemons
   ashlar_host:
     node: "{{ node }}"
@@ -33,6 +37,7 @@
       ansible.builtin.command: ashlar system upgrade --json
       register: features
       changed_when: features.rc == 0 and (features.stdout | from_json).added | length > 0
+      when: ashlar_enable_features | default(true) | bool
 
 - name: Restart agents and gateways
   ansible.builtin.command: systemctl try-restart ashlar-{{ item }}

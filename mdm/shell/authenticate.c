@@ -123,6 +123,12 @@ bool shell_authenticate(struct mdm_shell *sh, struct shell_peer *p, const Pb__Re
 	bool first = !p->verified;
 	struct ash_error err = check_peer(p);
 
+	/* The state holds the CA key shortly before the mode leaves "open". */
+	if (req->r_case == PB__REQUEST__R_BACKUP && mdm_security(sh->st)->epoch &&
+	    !mdm_security_mode(sh->st) && p->identity.kind != ASH_ID_MDM)
+		err = ash_error_make(
+			ASH_E_DENIED,
+			"security is being enabled; run the backup as root on an MDM host");
 	if (ash_failed(&err)) {
 		shell_reply_error(p, req->id, &err);
 		if (first)

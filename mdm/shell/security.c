@@ -10,9 +10,11 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/io/endpoint.h"
+#include "common/io/state_file.h"
 
 #define TICK_S 0.25
 #define REFRESH_MS 1000
+#define SECURED_FILE "secured"
 
 /* ------------------------------------------------------------ the port */
 
@@ -145,6 +147,25 @@ static void confirm_epoch(struct mdm_shell *sh)
 		shell_confirm_epoch(sh, leader, s->own->epoch, on_confirmed, s);
 }
 
+/* A second file, so that losing the credentials does not reopen the MDM. */
+static bool is_marked_secured(const struct mdm_shell *sh)
+{
+	const struct ash_state_dir dir = {.path = sh->state_dir, .flag = "--state-dir"};
+	char text[1];
+
+	return ash_state_read(&dir, SECURED_FILE, text, sizeof(text)).code != ASH_E_NOT_FOUND;
+}
+
+static struct ash_error store_credentials(const struct mdm_shell *sh)
+{
+	const struct ash_state_dir dir = {.path = sh->state_dir, .flag = "--state-dir"};
+	struct ash_error err = ash_credentials_save(sh->security->own, sh->security->holder.path);
+
+	if (ash_failed(&err) || !mdm_security_mode(sh->st) || is_marked_secured(sh))
+		return err;
+	return ash_state_write(&dir, SECURED_FILE, "");
+}
+
 void shell_security_update(struct mdm_shell *sh)
 {
 	uint64_t revision = mdm_security(sh->st)->revision;
@@ -162,7 +183,7 @@ void shell_security_update(struct mdm_shell *sh)
 			err.message);
 		return;
 	}
-	err = ash_credentials_save(s->own, s->holder.path);
+	err = store_credentials(sh);
 	if (ash_failed(&err)) {
 		ash_log(ASH_LOG_ERROR, "event=credentials_failed why=\"%s\" note=\"exiting\"",
 			err.message);
@@ -240,6 +261,12 @@ struct ash_error shell_security_open(struct mdm_shell *sh)
 		s->own = ash_credentials_self_signed(&s->holder.identity);
 	if (!s->own)
 		return err;
+	if (!s->own->epoch && sh->who.id && is_marked_secured(sh)) {
+		s->own->epoch = 1; /* requires TLS, and trusts nobody until the state has a CA */
+		ash_log(ASH_LOG_ERROR,
+			"event=credentials_failed why=\"%s\" note=\"restore the file, or use `ashlar mdm replace`\"",
+			err.message);
+	}
 	refresh_unjoined(sh);
 	if (!s->own->epoch)
 		log_open(sh);

@@ -233,3 +233,22 @@ def test_replacement_cold_start_and_recovery(mdms, tmp_path):
     c.ashlar(*recover)
     wait_until("the CA to rotate", 30, lambda: rotated(ca))
     assert c.ashlar("status")["security"] == "enforced"
+
+
+@pytest.mark.full
+def test_lost_credentials_do_not_reopen_an_mdm(mdms, tmp_path):
+    c = mdms(3)
+    wait_until("mdm1 to apply the mode", 20, (tmp_path / "mdm1" / "secured").exists)
+    c.end()
+    (tmp_path / "mdm1" / "credentials").unlink()
+    c.mdms[0].start()
+    assert "only root" in c.run("mdm", "recover", "--address", c.mdms[0].address, "--timeout", "3").stderr
+
+
+@pytest.mark.full
+def test_single_mdm_reissues_its_credentials(mdms, tmp_path):
+    c, path = mdms(1), tmp_path / "mdm1" / "credentials"
+    c.end()
+    path.unlink()
+    c.start()
+    wait_until("the new key to be enrolled", 30, lambda: path.exists() and states(c, "mdm1") == ["revoked", "current"])

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/control/security.h"
 #include "mdm/core/state/members.h"
+#include "mdm/core/state/reasons.h"
 
 #define IDLE_MS 500
 /* Logged-in users are not tracked. This gives a running command time to renew. */
@@ -70,6 +71,17 @@ size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *stat
 					  mdm_credential_name(svc->st, c));
 	}
 	return count;
+}
+
+void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	size_t count = ctl_security_stragglers(svc, NULL);
+
+	if (count)
+		mdm_reason_add(
+			q, MDM_WARNING, "CA_ROTATION_PENDING", NULL, NULL,
+			"the new CA is waiting for %zu node(s) or script(s); see `ashlar security status`",
+			count);
 }
 
 /* A removed MDM needs its credentials until Raft has let it go. */

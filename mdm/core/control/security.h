@@ -10,5 +10,7 @@
 void ctl_security(struct mdm_service *svc, uint64_t now);
 /* Counts the holders that the current phase waits for, and names them in @status unless NULL. */
 size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *status);
+/* Warns while a rotation waits: the old CA stays valid meanwhile. */
+void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

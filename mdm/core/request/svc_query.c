@@ -8,6 +8,7 @@
 #include "common/base/size.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/security.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/svc_access.h"
@@ -512,6 +513,7 @@ static void add_status(struct report *r)
 	add_servers(r);
 	data_keys_health(r->svc, r->q);
 	svc_paths_health(r->svc, r->q);
+	ctl_security_health(r->svc, r->q);
 	add_device_stats(r);
 	svc_access_health(r->svc, r->q);
 	add_sdc_sessions(r);

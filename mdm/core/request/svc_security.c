@@ -74,7 +74,7 @@ static Pb__SecurityStatus *collect_status(struct mdm_service *svc)
 
 	pb__security_status__init(status);
 	status->mode = mdm_security_mode(svc->st);
-	status->phase = sec->phase;
+	status->phase = sec->rotate_again ? PB__TRUST_PHASE__TRUST_ACCEPT : sec->phase;
 	status->epoch = sec->epoch;
 	if (ca)
 		mdm_set_bytes(&status->ca_certificate, ca->certificate.data, ca->certificate.len);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar token, and the verbs that turn a token into credentials. */
+#include <errno.h>
+#include <pwd.h>
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -12,6 +14,7 @@
 
 #define ID_BYTES 4
 #define DAY_S 86400ull
+#define ROTATION_WAIT_MS 8000
 #define ISSUE_TTL_S 600
 #define ROLE                                                                                       \
 	.name = "role", .type = CLI_CHOICE, .choices = ASH_USER_ROLE_CHOICES, .help = "of a script"
@@ -19,6 +22,22 @@
 static enum ash_identity_kind kind_of(const struct cli_args *a)
 {
 	return cli_given(a, "kind") ? ASH_ID_MDM + (int)cli_number(a, "kind") : ASH_ID_ANONYMOUS;
+}
+
+/* A token pins the CA, so let a rotation that is about to replace it finish first. */
+static Pb__Reply *settled_status(const struct cli_args *a, struct ash_error *ret_err)
+{
+	uint32_t half = cli_left_ms(a) / 2;
+	struct cli_args wait = cli_within(a, half < ROTATION_WAIT_MS ? half : ROTATION_WAIT_MS);
+
+	for (;;) {
+		Pb__Reply *reply = cli_security_status(a, ret_err);
+
+		if (!reply || reply->security->phase != PB__TRUST_PHASE__TRUST_ACCEPT ||
+		    !cli_pause(&wait))
+			return reply;
+		pb__reply__free_unpacked(reply, NULL);
+	}
 }
 
 /* Completes @terms from --name and --role. Only the hash of the secret leaves this process. */
@@ -29,7 +48,7 @@ static struct ash_error mint(const struct cli_args *a, Pb__JoinToken terms, uint
 	uint8_t hash[ASH_DIGEST_BYTES];
 	const Pb__SecurityStatus *s;
 	struct ash_error err;
-	Pb__Reply *reply = cli_security_status(a, &err);
+	Pb__Reply *reply = settled_status(a, &err);
 
 	*token = (struct ash_token){.kind = terms.kind};
 	if (!reply)
@@ -131,6 +150,32 @@ static int delete_token(const struct cli_args *a)
 	if (!ash_hex_parse(cli_text(a, "id"), id, sizeof(id)))
 		err = cli_security_change(a, &change);
 	return ash_failed(&err) ? cli_fail(a, &err) : cli_show_change(a, &done, "token deleted");
+}
+
+static int install(const struct cli_args *a)
+{
+	const struct passwd *account = getpwnam("ashlar");
+	const Pb__Reply done = PB__REPLY__INIT;
+	char text[ASH_TOKEN_TEXT], path[64];
+	struct ash_token token;
+	struct ash_error err;
+
+	if (isatty(STDIN_FILENO))
+		fputs("Token: ", stderr);
+	if (!fgets(text, sizeof(text), stdin) || ash_token_parse(text, &token)) {
+		err = ash_error_make(
+			ASH_E_INVALID,
+			"expected the output of `ashlar token create` on standard input");
+		return cli_fail(a, &err);
+	}
+	snprintf(path, sizeof(path), ASH_TOKEN_PATH_FORMAT, ash_identity_kind_name(token.kind));
+	err = ash_secret_file_write(path, text);
+	if (!ash_failed(&err) && account && token.kind != ASH_ID_SCRIPT &&
+	    lchown(path, account->pw_uid, account->pw_gid))
+		err = ash_error_make(ASH_E_STATE, "cannot give %s to the user ashlar: %s", path,
+				     strerror(errno));
+	snprintf(text, sizeof(text), "token stored in %s", path);
+	return ash_failed(&err) ? cli_fail(a, &err) : cli_show_change(a, &done, text);
 }
 
 /* ---------------------------------------------------------------- enrolling */
@@ -313,9 +358,12 @@ static const struct cli_opt delete_opts[] = {
 
 const struct cli_verb cli_token_verbs[] = {
 	{"token", "create", "Print a join token for a node or script",
-	 "Put it in /etc/ashlar/KIND.token on the node, readable only by the user ashlar.\n"
+	 "Pass it to `ashlar token install` on the node.\n"
 	 "The daemon enrols itself, without a restart.",
 	 "ashlar token create --kind sds --name sds5", create_opts, create, NULL},
+	{"token", "install", "Store a join token for this host's daemon",
+	 "Reads it from standard input and writes /etc/ashlar/KIND.token for the user ashlar.",
+	 "ashlar token install", NULL, install, NULL},
 	{"token", "list", "List usable join tokens", NULL, "ashlar token list", NULL, list, NULL},
 	{"token", "delete", "Invalidate a join token", NULL, "ashlar token delete --id 5f0c2a91",
 	 delete_opts, delete_token, NULL},

@@ -103,7 +103,7 @@ struct ash_error ash_holder_token(const struct ash_holder *h, struct ash_token *
 		return ash_error_make(ASH_E_NOT_FOUND, "no credentials; run `ashlar login`");
 	snprintf(path, sizeof(path), "%s/join-token", h->state_dir);
 	if (!*h->state_dir || access(path, F_OK))
-		snprintf(path, sizeof(path), "/etc/ashlar/%s.token", kind);
+		snprintf(path, sizeof(path), ASH_TOKEN_PATH_FORMAT, kind);
 	err = ash_token_load(path, ret_token);
 	if (err.code == ASH_E_NOT_FOUND)
 		return ash_error_make(

@@ -284,14 +284,21 @@ static int replace_file(const char *path, const char *text)
 	return rv;
 }
 
+struct ash_error ash_secret_file_write(const char *path, const char *text)
+{
+	int rv = replace_file(path, text);
+
+	return rv ? ash_error_make(ASH_E_STATE, "cannot write %.300s: %s", path, strerror(-rv))
+		  : ash_error_ok();
+}
+
 struct ash_error ash_credentials_save(const struct ash_credentials *c, const char *path)
 {
 	ash_auto_free char *text = ash_credentials_format(c);
-	int rv = replace_file(path, text);
+	struct ash_error err = ash_secret_file_write(path, text);
 
 	explicit_bzero(text, FILE_BYTES);
-	return rv ? ash_error_make(ASH_E_STATE, "cannot write %.300s: %s", path, strerror(-rv))
-		  : ash_error_ok();
+	return err;
 }
 
 const char *ash_credentials_user_path(char *path, size_t room)

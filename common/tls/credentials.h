@@ -60,5 +60,7 @@ const char *ash_credentials_user_path(char *path, size_t room);
 
 /* ASH_E_NOT_FOUND; ASH_E_DENIED: unreadable; ASH_E_INVALID: too long or world-readable. */
 struct ash_error ash_secret_file_read(const char *path, char *ret_text, size_t room);
+/* As ash_credentials_save(). */
+struct ash_error ash_secret_file_write(const char *path, const char *text);
 
 #endif

@@ -7,6 +7,7 @@
 #include "common/tls/cert.h"
 
 #define ASH_TOKEN_TEXT 768
+#define ASH_TOKEN_PATH_FORMAT "/etc/ashlar/%s.token" /* the kind */
 
 struct ash_token {
 	enum ash_identity_kind kind;

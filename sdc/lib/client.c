@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/uuid.h"
 #include "common/io/state_file.h"
+#include "common/mgmt/enrol.h"
 
 #define LOOKUP_MS 5000u /* longer than an election takes */
 
@@ -56,6 +57,26 @@ static Pb__Reply *find_map(const struct ash_mgmt_opts *opts, struct ash_error *r
 	if (!reply && ret_err->code == ASH_E_UNREACHABLE && ash_clock_ns() >= end)
 		reply = ask_map(opts, true, &err);
 	return reply;
+}
+
+/* An enrolled client may not list the SDCs, but its certificate holds its GUID. @name may be NULL.
+ */
+static bool find_enrolled(const char *name, const char *mdms, const char *state_dir,
+			  struct sdc_identity *id)
+{
+	const struct ash_mgmt_opts opts = {.mdms = mdms, .role = "sdc", .state_dir = state_dir};
+	struct ash_credentials *c;
+	struct ash_holder holder;
+	struct ash_error err;
+	bool found;
+
+	ash_holder_init(&holder, &opts);
+	c = name ? ash_holder_acquire(&holder, &err) : ash_holder_load(&holder, &err);
+	found = c && c->identity.kind == ASH_ID_SDC && (!name || !strcmp(name, c->identity.name));
+	if (found)
+		memcpy(id->guid, c->identity.uuid, 16);
+	ash_credentials_free(c);
+	return found;
 }
 
 static struct ash_error look_up(const char *name, const char *mdms, const char *state_dir,
@@ -107,6 +128,8 @@ struct ash_error sdc_identity_find(const char *guid, const char *name, const cha
 	snprintf(ret_id->name, sizeof(ret_id->name), "%s", name ? name : host);
 	if (guid)
 		return parse_guid(guid, "the SDC's GUID", ret_id->guid);
+	if (find_enrolled(name, mdms, dir.path, ret_id))
+		return ash_error_ok();
 	if (name)
 		return look_up(name, mdms, dir.path, ret_id);
 	return ash_state_uuid(

@@ -53,6 +53,7 @@ def test_every_command_of_the_page(rack):
     assert done > 80
     status, code = rack.hosts["host1"].run("ashlar status --json")
     assert code == 0 and '"failed_pgs": 0' in status, status
+    assert '"security": "enforced"' in status, status
     # A stranger is kept out by the firewall of the page.
     assert rack.hosts["host5"].run("ip addr add 10.0.1.5/24 dev eth0")[1] == 0
     assert rack.hosts["host1"].run("ip addr add 10.0.1.1/24 dev eth0")[1] == 0

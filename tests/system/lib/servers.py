@@ -28,7 +28,8 @@ class Server:
                      ("link", "set", "lo", "up")):
             sh("ip", "-n", self.space, *argv)
         mounts = []
-        for where, what in (("/etc/default", "default"), ("/var/lib", "lib"), ("/run", "run"), (DISKS, "disks")):
+        for where, what in (("/etc/default", "default"), ("/var/lib", "lib"), ("/run", "run"), (DISKS, "disks"),
+                            ("/etc/ashlar", "etc")):
             os.makedirs(os.path.join(self.dir, what))
             mounts.append(f"mount --bind {self.dir}/{what} {where}")
         for name_ in os.listdir(f"{rack.root}/etc/default"):
@@ -41,6 +42,8 @@ class Server:
         self.shell = subprocess.Popen(["ip", "netns", "exec", self.space, "unshare", "-m", "bash", "-c", script],
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                       text=True, env=env, cwd=rack.dir)
+        with open(os.path.join(self.dir, "shell.pid"), "w", encoding="utf-8") as f:
+            f.write(str(self.shell.pid))
 
     def disk(self, name, size):
         path = os.path.join(self.dir, "disks", name)
@@ -87,6 +90,8 @@ class Rack:
         os.makedirs(self.bin)
         for name in ("systemctl", "journalctl"):
             os.symlink(os.path.join(LIB, "systemctl"), os.path.join(self.bin, name))
+        os.symlink(os.path.join(LIB, "ssh"), os.path.join(self.bin, "ssh"))
+        os.makedirs("/etc/ashlar", exist_ok=True)
         os.makedirs(DISKS, exist_ok=True)
         self.switch = f"{self.prefix}sw"
         self.hosts = {}

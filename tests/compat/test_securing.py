@@ -60,4 +60,5 @@ def test_upgrade_enforce_and_rotate(cluster):
     assert load.wait(60) == 0
     report = json.loads((c.dir / "load.out").read_text())
     print(report)
+    assert (report["errors"], report["mismatches"]) == (0, 0) and report["ops"] > 100
     run(*client, "--check", c.dir / "acks", env=client_env)

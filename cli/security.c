@@ -39,7 +39,19 @@ struct ash_error cli_security_change(const struct cli_args *a, Pb__SecurityChang
 	return err;
 }
 
-struct ash_error cli_security_wait(const struct cli_args *a)
+static struct ash_error check_pending(const struct cli_args *a, const Pb__SecurityStatus *s,
+				      const char *topic)
+{
+	for (size_t i = 0; i < s->n_pending; i++)
+		if (!strncmp(s->pending[i], topic, strlen(topic)))
+			return ash_error_make(
+				ASH_E_STATE,
+				"not complete after %u s: %.300s. The cluster keeps trying; see `ashlar security status`",
+				a->timeout_ms / 1000, s->pending[i]);
+	return ash_error_ok();
+}
+
+struct ash_error cli_security_wait(const struct cli_args *a, const char *topic)
 {
 	struct ash_error err, pending = ash_error_ok();
 
@@ -49,12 +61,7 @@ struct ash_error cli_security_wait(const struct cli_args *a)
 		if (!reply)
 			return ash_failed(&pending) && err.code == ASH_E_UNREACHABLE ? pending
 										     : err;
-		pending = err;
-		if (reply->security->n_pending)
-			pending = ash_error_make(
-				ASH_E_STATE,
-				"not complete after %u s: %.300s. The cluster keeps trying; `ashlar security status` lists what it waits for",
-				a->timeout_ms / 1000, reply->security->pending[0]);
+		pending = check_pending(a, reply->security, topic);
 		pb__reply__free_unpacked(reply, NULL);
 	} while (ash_failed(&pending) && cli_pause(a));
 	return pending;
@@ -85,9 +92,8 @@ struct ash_error cli_security_bootstrap(const struct cli_args *a, const char *md
 			       !reply->query->map->n_sdss);
 	pb__reply__free_unpacked(reply, NULL);
 	if (ash_failed(&err))
-		ash_error_wrap(
-			&err,
-			"the system exists, but security is not enforced; repeat the command as root on an MDM host: ");
+		ash_error_wrap(&err, "the system exists, but security is not enforced; repeat the "
+				     "command as root on an MDM host: ");
 	return err;
 }
 
@@ -200,7 +206,7 @@ static int change_and_wait(const struct cli_args *a, Pb__SecurityChange *change)
 	struct ash_error err = cli_security_change(a, change);
 
 	if (!ash_failed(&err) && !cli_given(a, "no-wait"))
-		err = cli_security_wait(a);
+		err = cli_security_wait(a, change->credential ? "revocation" : "");
 	return report(a, err, change->credential != NULL);
 }
 

@@ -16,8 +16,8 @@ const char *cli_security_mode_name(Pb__SecurityMode mode);
 /* reply->security is set; or NULL and *ret_err. */
 Pb__Reply *cli_security_status(const struct cli_args *a, struct ash_error *ret_err);
 struct ash_error cli_security_change(const struct cli_args *a, Pb__SecurityChange *change);
-/* Until no enabling, rotation or revocation is pending. */
-struct ash_error cli_security_wait(const struct cli_args *a);
+/* Until no line of pb.SecurityStatus.pending starts with @topic; "" matches all. */
+struct ash_error cli_security_wait(const struct cli_args *a, const char *topic);
 /* Enables and enforces security on a new system. Safe to repeat. */
 struct ash_error cli_security_bootstrap(const struct cli_args *a, const char *mdms);
 

@@ -38,7 +38,8 @@ static struct ash_error fetch_pin(const struct cli_args *a, const Pb__MdmMember 
 	    ash_cert_identity(&pin->certificate, &pin->identity))
 		err = ash_error_make(
 			ASH_E_UNSUPPORTED,
-			"MDM \"%s\" offers no certificate; update it, then run `ashlar system upgrade`",
+			"MDM \"%s\" offers no certificate; update it, then run `ashlar "
+			"system upgrade`",
 			m->name);
 	pb__reply__free_unpacked(reply, NULL);
 	pb__credential__init(&pin->credential);
@@ -65,10 +66,10 @@ static struct ash_error check_pin(const struct cli_args *a, const struct pin *pi
 	for (size_t i = 0; i < expected->count; i++)
 		if (!strcasecmp(expected->list[i], text))
 			return ash_error_ok();
-	return ash_error_make(
-		ASH_E_DENIED,
-		"MDM \"%s\" presented %s, which no --fingerprint matches; compare the last event=security_open in its log",
-		pin->credential.name, text);
+	return ash_error_make(ASH_E_DENIED,
+			      "MDM \"%s\" presented %s, which no --fingerprint matches; compare "
+			      "the last event=security_open in its log",
+			      pin->credential.name, text);
 }
 
 static struct ash_error pin_members(const struct cli_args *a, const Pb__Map *map)
@@ -110,5 +111,5 @@ struct ash_error cli_security_enable(const struct cli_args *a)
 	if (is_open)
 		err = pin_members(a, reply->query->map);
 	pb__reply__free_unpacked(reply, NULL);
-	return is_open && !ash_failed(&err) ? cli_security_wait(a) : err;
+	return is_open && !ash_failed(&err) ? cli_security_wait(a, "") : err;
 }

@@ -108,7 +108,8 @@ struct ash_error ash_holder_token(const struct ash_holder *h, struct ash_token *
 	if (err.code == ASH_E_NOT_FOUND)
 		return ash_error_make(
 			ASH_E_NOT_FOUND,
-			"not enrolled; put the output of `ashlar token create --kind %s --name NAME` in %.200s",
+			"not enrolled; put the output of `ashlar token create --kind %s "
+			"--name NAME` in %.200s",
 			kind, path);
 	return err;
 }

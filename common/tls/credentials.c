@@ -230,7 +230,8 @@ struct ash_credentials *ash_credentials_load(const char *path, struct ash_error 
 	if (!c)
 		*ret_err = ash_error_make(
 			ASH_E_INVALID,
-			"%.300s is damaged or is not a credentials file; restore it, or remove it and enrol or log in again",
+			"%.300s is damaged or is not a credentials file; restore it, or "
+			"remove it and enrol or log in again",
 			path);
 	return c;
 }

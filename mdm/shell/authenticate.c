@@ -41,7 +41,8 @@ static struct ash_error verify_certificate(struct shell_peer *p)
 	if (p->untrusted)
 		return ash_error_make(
 			ASH_E_DENIED,
-			"the certificate is not from this cluster's current CA; log in or enrol again");
+			"the certificate is not from this cluster's current CA; log in or "
+			"enrol again");
 	return ash_error_ok();
 }
 
@@ -59,10 +60,10 @@ static struct ash_error check_enrolled(const struct mdm_shell *sh, const struct 
 	if (peer->kind == ASH_ID_MDM ? shell_admit_member((void *)sh, peer, 0)
 				     : c && !c->revoked && c->kind == peer->kind)
 		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_DENIED,
-		"the credentials of %s \"%s\" are %s; enrol again with a token from `ashlar token create --kind %s --name %s`",
-		kind, peer->name, c ? "revoked" : "unknown", kind, peer->name);
+	return ash_error_make(ASH_E_DENIED,
+			      "the credentials of %s \"%s\" are %s; enrol again with a token from"
+			      " `ashlar token create --kind %s --name %s`",
+			      kind, peer->name, c ? "revoked" : "unknown", kind, peer->name);
 }
 
 static struct ash_error check_peer(struct shell_peer *p)
@@ -78,7 +79,8 @@ static struct ash_error check_peer(struct shell_peer *p)
 	    (!p->session || !shell_security_is_current(sh)))
 		return ash_error_make(
 			ASH_E_NOT_LEADER,
-			"MDM \"%s\" has not been in a quorum since it started, and until then serves only root on an MDM host",
+			"MDM \"%s\" has not been in a quorum since it started, and until "
+			"then serves only root on an MDM host",
 			sh->name);
 	if (revision && p->checked_revision == revision)
 		return err;

@@ -179,7 +179,8 @@ void shell_security_update(struct mdm_shell *sh)
 	if (ash_failed(&err)) {
 		s->rejected_revision = revision;
 		ash_log(ASH_LOG_ERROR,
-			"event=credentials_failed why=\"%s\" note=\"run `ashlar security enable` again\"",
+			"event=credentials_failed why=\"%s\" note=\"run `ashlar security "
+			"enable` again\"",
 			err.message);
 		return;
 	}
@@ -239,7 +240,9 @@ static void log_open(const struct mdm_shell *sh)
 	if (!ash_endpoint_is_loopback(&sh->opts.listen) ||
 	    !ash_endpoint_is_loopback(&sh->opts.raft))
 		ash_log(ASH_LOG_WARN,
-			"event=no_authentication listen=%s raft=%s note=\"anyone who can reach these addresses can manage the system until security is enforced\"",
+			"event=no_authentication listen=%s raft=%s note=\"anyone who can "
+			"reach these addresses can manage the system until security is "
+			"enforced\"",
 			sh->listen_text, sh->raft_text);
 }
 
@@ -264,7 +267,8 @@ struct ash_error shell_security_open(struct mdm_shell *sh)
 	if (!s->own->epoch && sh->who.id && is_marked_secured(sh)) {
 		s->own->epoch = 1; /* requires TLS, and trusts nobody until the state has a CA */
 		ash_log(ASH_LOG_ERROR,
-			"event=credentials_failed why=\"%s\" note=\"restore the file, or use `ashlar mdm replace`\"",
+			"event=credentials_failed why=\"%s\" note=\"restore the file, or "
+			"use `ashlar mdm replace`\"",
 			err.message);
 	}
 	refresh_unjoined(sh);

@@ -161,10 +161,12 @@ def test_revoked_sds_returns_with_a_new_token(secure):
 
 def test_rotation_waits_for_stragglers(secure, tmp_path):
     c = secure
-    late, lost = issue(c, "late", tmp_path), issue(c, "lost", tmp_path)
+    late, lost, _ = (issue(c, name, tmp_path) for name in ("late", "lost", "unused"))
     before = c.ashlar("security", "rotate", "--no-wait")["ca_fingerprint"]
+    c.ashlar("security", "revoke", "--kind", "script", "unused")
     wait_until("the nodes to renew", 30, lambda: c.ashlar("security", "status")["pending"] == [
         f'script "{name}" has not renewed its credentials' for name in ("late", "lost")])
+    assert "CA_ROTATION_PENDING" in [reason["code"] for reason in c.status()["reason_details"]]
     assert run_as(c, late, "status").returncode == 0
     assert c.ashlar("security", "rotate", "--force", "--timeout", "55")["ca_fingerprint"] != before
     assert json.loads(run_as(c, late, "status", "--json").stdout)["security"] == "enforced"

@@ -79,10 +79,10 @@ static struct ash_error check_revoke(const struct mdm_state *st, const Pb__Crede
 				      "no %s \"%.63s\" is enrolled; see `ashlar security status`",
 				      ash_identity_kind_name(asked->kind), asked->name);
 	if (c->kind == ASH_ID_MDM && !c->revoked && mdm_credential_object(st, c))
-		return ash_error_make(
-			ASH_E_IN_USE,
-			"MDM \"%s\" is a member; `ashlar mdm replace` or `ashlar mdm remove` also revokes it",
-			c->name);
+		return ash_error_make(ASH_E_IN_USE,
+				      "MDM \"%s\" is a member; `ashlar mdm replace` or `ashlar mdm "
+				      "remove` also revokes it",
+				      c->name);
 	return ash_error_ok();
 }
 

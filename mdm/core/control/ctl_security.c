@@ -78,10 +78,10 @@ void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)
 	size_t count = ctl_security_stragglers(svc, NULL);
 
 	if (count)
-		mdm_reason_add(
-			q, MDM_WARNING, "CA_ROTATION_PENDING", NULL, NULL,
-			"the new CA is waiting for %zu node(s) or script(s); see `ashlar security status`",
-			count);
+		mdm_reason_add(q, MDM_WARNING, "CA_ROTATION_PENDING", NULL, NULL,
+			       "the new CA is waiting for %zu node(s) or script(s); see `ashlar "
+			       "security status`",
+			       count);
 }
 
 /* A removed MDM needs its credentials until Raft has let it go. */

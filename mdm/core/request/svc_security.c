@@ -115,10 +115,10 @@ static struct ash_error check_blockers(struct mdm_service *svc)
 	mdm_pb_free(status);
 	if (!count)
 		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_STATE,
-		"cannot enforce security: %s`ashlar security status` lists all %zu. Enrol them, or lock them out with --force",
-		list, count);
+	return ash_error_make(ASH_E_STATE,
+			      "cannot enforce security: %s`ashlar security status` lists all %zu."
+			      " Enrol them, or lock them out with --force",
+			      list, count);
 }
 
 void svc_security_propose(struct mdm_session *s, uint64_t id, Pb__SecurityChange *change,
@@ -150,7 +150,8 @@ static struct ash_error check_request(struct mdm_session *s, const Pb__SecurityC
 	if (mdm_security_mode(s->svc->st) && !s->identity.kind)
 		return ash_error_make(
 			ASH_E_DENIED,
-			"changing security needs credentials; run `ashlar login`, or run this as root on an MDM host");
+			"changing security needs credentials; run `ashlar login`, or run "
+			"this as root on an MDM host");
 	if (r->ttl_ms > TOKEN_TTL_MAX_MS)
 		return ash_error_make(ASH_E_INVALID, "a token is valid for at most 366 days");
 	if (r->mode == PB__SECURITY_MODE__SECURITY_ENFORCED && !r->force)

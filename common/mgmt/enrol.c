@@ -34,23 +34,40 @@ static bool try_administrator(struct ash_holder *h)
 	       try_path(h, "/var/lib/ashlar/mdm/" ASH_CREDENTIALS_FILE);
 }
 
-/* A client without credentials of its own acts as the administrator who runs it. */
+static void use_state_dir(struct ash_holder *h, const char *sibling)
+{
+	snprintf(h->path, sizeof(h->path), "%.4000s/%s" ASH_CREDENTIALS_FILE, h->state_dir,
+		 sibling);
+}
+
+/* Return: 0; ASH_E_EXISTS if the file is another SDC's; or why it cannot be loaded. */
+static int try_client(struct ash_holder *h, const char *sibling)
+{
+	struct ash_credentials *c;
+	struct ash_error err;
+
+	use_state_dir(h, sibling);
+	c = ash_holder_load(h, &err);
+	if (c && (*sibling || !ash_uuid_is_zero(h->identity.uuid)) &&
+	    !ash_uuid_equal(c->identity.uuid, h->identity.uuid))
+		err.code = ASH_E_EXISTS;
+	ash_credentials_free(c);
+	return err.code;
+}
+
+/* The packaged agent and NBD exports have adjacent state directories, and may share a GUID. */
 static void choose_for_client(struct ash_holder *h)
 {
-	struct ash_error err;
-	struct ash_credentials *c = ash_holder_load(h, &err);
-	struct ash_token token;
+	int code = try_client(h, "");
 
-	if (c && !ash_uuid_is_zero(h->identity.uuid) &&
-	    !ash_uuid_equal(c->identity.uuid, h->identity.uuid)) {
-		h->path[0] = '\0';
-		h->identity.kind = ASH_ID_ANONYMOUS;
-		try_administrator(h);
-	} else if (!c && err.code != ASH_E_INVALID && ash_holder_token(h, &token).code &&
-		   try_administrator(h)) {
-		h->identity.kind = ASH_ID_ANONYMOUS;
-	}
-	ash_credentials_free(c);
+	h->borrowed = false;
+	if (!code || code == ASH_E_INVALID || !try_client(h, "../agent/") ||
+	    !try_client(h, "../sdc/"))
+		return;
+	h->path[0] = '\0';
+	h->borrowed = try_administrator(h) || code == ASH_E_EXISTS;
+	if (!h->borrowed)
+		use_state_dir(h, "");
 }
 
 void ash_holder_init(struct ash_holder *h, const struct ash_mgmt_opts *opts)
@@ -75,9 +92,9 @@ void ash_holder_init(struct ash_holder *h, const struct ash_mgmt_opts *opts)
 		snprintf(h->state_dir, sizeof(h->state_dir), "%s", opts->state_dir);
 		snprintf(h->path, sizeof(h->path), "%s/" ASH_CREDENTIALS_FILE, opts->state_dir);
 	}
-	if (kind == ASH_ID_SDC)
+	if (h->identity.kind == ASH_ID_SDC)
 		choose_for_client(h);
-	else if (!kind)
+	else if (!kind || kind == ASH_ID_SDC)
 		try_administrator(h);
 }
 
@@ -252,7 +269,7 @@ struct ash_error ash_holder_refresh(const struct ash_holder *h)
 	struct ash_error err = ash_holder_renew(h), no_token;
 	struct ash_token token = {0};
 
-	if (err.code != ASH_E_NOT_FOUND && err.code != ASH_E_DENIED)
+	if (h->borrowed || (err.code != ASH_E_NOT_FOUND && err.code != ASH_E_DENIED))
 		return err;
 	no_token = ash_holder_token(h, &token);
 	if (!ash_failed(&no_token))
@@ -260,14 +277,30 @@ struct ash_error ash_holder_refresh(const struct ash_holder *h)
 	return err.code == ASH_E_DENIED && no_token.code == ASH_E_NOT_FOUND ? err : no_token;
 }
 
-struct ash_credentials *ash_holder_acquire(const struct ash_holder *h, struct ash_error *ret_err)
+struct ash_error ash_holder_reselect(struct ash_holder *h)
 {
-	struct ash_credentials *c = ash_holder_load(h, ret_err);
-	struct ash_error err;
+	struct ash_error err = ash_error_ok();
+	struct ash_token token = {0};
 
-	if (ret_err->code != ASH_E_NOT_FOUND || !h->identity.kind)
-		return c;
-	err = ash_holder_refresh(h);
+	if (h->identity.kind != ASH_ID_SDC)
+		return err;
+	choose_for_client(h);
+	if (!h->borrowed || ash_holder_token(h, &token).code)
+		return err;
+	if (try_client(h, "") == ASH_E_NOT_FOUND)
+		err = ash_holder_enrol(h, &token);
+	choose_for_client(h);
+	return err;
+}
+
+struct ash_credentials *ash_holder_acquire(struct ash_holder *h, struct ash_error *ret_err)
+{
+	struct ash_error err = ash_error_ok();
+
+	if (h->borrowed)
+		err = ash_holder_reselect(h);
+	else if (h->identity.kind && access(h->path, F_OK))
+		err = ash_holder_refresh(h);
 	if (ash_failed(&err) && err.code != ASH_E_NOT_FOUND)
 		ash_log(ASH_LOG_WARN, "event=credentials_failed why=\"%s\"", err.message);
 	return ash_holder_load(h, ret_err);

@@ -14,6 +14,7 @@
  * @identity: what to enrol as; its kind is ASH_ID_ANONYMOUS for a tool, which never enrols itself.
  * @path: the credentials file, existing or not; empty if there can be none.
  * @state_dir: may hold a join token; can be empty.
+ * @borrowed: a client without credentials of its own uses an administrator's, if there are any.
  * @mdms: addresses; if empty, enrolment uses those in the token.
  */
 struct ash_holder {
@@ -21,6 +22,7 @@ struct ash_holder {
 	char path[PATH_MAX], state_dir[PATH_MAX];
 	char mdms[2048];
 	uint32_t timeout_ms;
+	bool borrowed;
 };
 
 /* Chooses the file in the order given in docs/security.md. */
@@ -28,7 +30,9 @@ void ash_holder_init(struct ash_holder *h, const struct ash_mgmt_opts *opts);
 /* NULL and ASH_E_NOT_FOUND if the holder has no credentials yet. */
 struct ash_credentials *ash_holder_load(const struct ash_holder *h, struct ash_error *ret_err);
 /* The same, but first enrols if there is only a join token. A failure to enrol is logged. */
-struct ash_credentials *ash_holder_acquire(const struct ash_holder *h, struct ash_error *ret_err);
+struct ash_credentials *ash_holder_acquire(struct ash_holder *h, struct ash_error *ret_err);
+/* Chooses a client's file again. One that borrows first enrols, if it has a join token. */
+struct ash_error ash_holder_reselect(struct ash_holder *h);
 /* From STATE_DIR/join-token or /etc/ashlar/KIND.token; ASH_E_NOT_FOUND if neither exists. */
 struct ash_error ash_holder_token(const struct ash_holder *h, struct ash_token *ret_token);
 /* Enrols a new key, unless the file already came from @token. Safe to repeat after any failure. */

@@ -20,6 +20,7 @@
 /* Shared with the thread. Whichever side finishes last frees it. */
 struct refresh {
 	atomic_int users;
+	bool renew;
 	struct ash_holder holder;
 	struct ash_credentials *result;
 	struct ash_error err;
@@ -56,6 +57,9 @@ struct ash_error mgmt_auth_open(struct ash_mgmt *m, const struct ash_mgmt_opts *
 		ash_holder_init(&auth->holder, opts);
 		auth->own = ash_holder_acquire(&auth->holder, &auth->last_err);
 	}
+	if (auth->own && auth->own->identity.kind == ASH_ID_USER && !strcmp(m->role, "sdc"))
+		ash_log(ASH_LOG_WARN, "event=client_uses_login note=\"I/O stops when the login "
+				      "ends; enrol this host for lasting access\"");
 	return auth->last_err.code == ASH_E_NOT_FOUND ? ash_error_ok() : auth->last_err;
 }
 
@@ -190,7 +194,9 @@ static void *run_refresh(void *arg)
 	struct refresh *r = arg;
 	struct ash_error ignored;
 
-	r->err = ash_holder_refresh(&r->holder);
+	r->err = ash_holder_reselect(&r->holder);
+	if (r->renew)
+		r->err = ash_holder_refresh(&r->holder);
 	r->result = ash_holder_load(&r->holder, &ignored);
 	refresh_put(r);
 	return NULL;
@@ -201,6 +207,7 @@ static void start_refresh(struct ash_mgmt *m)
 	struct refresh *r = ash_xcalloc(1, sizeof(*r));
 
 	r->holder = m->auth->holder;
+	r->renew = is_outdated(m) || mgmt_auth_refuser(m);
 	use_known_addresses(m, &r->holder);
 	atomic_store(&r->users, 2);
 	if (mgmt_thread_start(run_refresh, r, STACK_BYTES))
@@ -217,8 +224,9 @@ static void finish_refresh(struct ash_mgmt *m)
 	if (ash_failed(&r->err) && strcmp(r->err.message, auth->last_err.message) != 0)
 		ash_log(ASH_LOG_WARN, "event=credentials_failed why=\"%s\"", r->err.message);
 	auth->last_err = r->err;
-	auth->retry_at = ash_failed(&r->err) ? mgmt_now() + RETRY_S : 0;
+	auth->retry_at = ash_failed(&r->err) || !r->renew ? mgmt_now() + RETRY_S : 0;
 	auth->refresh = NULL;
+	auth->holder = r->holder;
 	install(m, r->result);
 	free(r);
 }
@@ -236,7 +244,8 @@ void mgmt_auth_turn(struct ash_mgmt *m)
 	} else if (auth->refresh) {
 		if (atomic_load(&auth->refresh->users) == 1)
 			finish_refresh(m);
-	} else if (mgmt_now() >= auth->retry_at && (is_outdated(m) || mgmt_auth_refuser(m))) {
+	} else if (mgmt_now() >= auth->retry_at &&
+		   (auth->holder.borrowed || is_outdated(m) || mgmt_auth_refuser(m))) {
 		start_refresh(m);
 	}
 }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* Establishes who a peer is. What it may do is the core's decision. */
 #include <errno.h>
+#include <stdio.h>
 
 #include "common/tls/tls.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/leader/leader.h"
 #include "mdm/shell/security.h"
 
@@ -90,20 +92,35 @@ static struct ash_error check_peer(struct shell_peer *p)
 	return err;
 }
 
-static bool has_exception(const struct shell_peer *p)
+static void peer_ip(const struct shell_peer *p, char ret_ip[MDM_IP_TEXT])
 {
-	const Pb__Access *access = p->sh->st->secrets->access;
 	const char *from = ash_ctl_peer_name(p->peer);
 	const char *ip = from + (*from == '[');
-	size_t length = strcspn(ip, ip == from ? ":" : "]");
 
-	for (size_t i = 0; access && i < access->n_exceptions; i++) {
-		const char *address = access->exceptions[i]->address;
+	snprintf(ret_ip, MDM_IP_TEXT, "%.*s", (int)strcspn(ip, ip == from ? ":" : "]"), ip);
+}
 
-		if (!strncmp(address, ip, length) && !address[length])
+static bool has_exception(const struct shell_peer *p)
+{
+	const Pb__Access *access = mdm_access(p->sh->st);
+	char ip[MDM_IP_TEXT];
+
+	peer_ip(p, ip);
+	for (size_t i = 0; i < access->n_exceptions; i++)
+		if (!strcmp(access->exceptions[i]->address, ip))
 			return true;
-	}
 	return false;
+}
+
+static void audit_refusal(const struct shell_peer *p, const struct ash_error *err)
+{
+	struct mdm_principal by = {.kind = p->identity.kind};
+
+	if (!p->sh->svc || err->code != ASH_E_DENIED)
+		return;
+	snprintf(by.name, sizeof(by.name), "%s", p->identity.name);
+	peer_ip(p, by.source);
+	audit_local(p->sh->svc, &by, "authenticate", true, err->message);
 }
 
 static void set_limits(struct shell_peer *p)
@@ -132,6 +149,7 @@ bool shell_authenticate(struct mdm_shell *sh, struct shell_peer *p, const Pb__Re
 			ASH_E_DENIED,
 			"security is being enabled; run the backup as root on an MDM host");
 	if (ash_failed(&err)) {
+		audit_refusal(p, &err);
 		shell_reply_error(p, req->id, &err);
 		if (first)
 			close_peer(p);

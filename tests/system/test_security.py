@@ -102,6 +102,7 @@ def test_tokens(secure, tmp_path):
     for directory in ("a", "a", "lost-reply"):
         assert join(c, once, tmp_path / directory, guid).returncode == 0
     refused(join(c, once, tmp_path / "b"), "already been used")
+    assert "already been used" in str(c.ashlar("audit", "list"))
     wait_until("the token to expire", 10, lambda: not c.ashlar("token", "list")["tokens"])
     refused(join(c, short, tmp_path / "b"), "expired")
     refused(join(c, token(c, "sdc", "--name", "sdc1"), tmp_path / "b"), "whose GUID is not")
@@ -121,6 +122,7 @@ def test_another_cluster_is_refused(secure, mdms, tmp_path):
     # A client that trusts both CAs gets as far as the MDM's own check.
     ca = "".join(pathlib.Path(secure.env["ASHLAR_CREDENTIALS"]).read_text().rpartition("-----BEGIN")[1:])
     refused(run_as(secure, secret_file(tmp_path / "both", foreign.read_text() + ca), "status"), "not from this cluster")
+    assert "not from this cluster" in str(secure.ashlar("audit", "list"))
 
 
 def test_raft_port_admits_members_only(secure, mdms, tmp_path):
@@ -157,6 +159,31 @@ def test_revoked_sds_returns_with_a_new_token(secure):
     wait_until("the SDS to enrol", 20, lambda: states(c, "sds3") == ["revoked", "current"])
     c.ashlar("wait", "healthy", "--timeout", "120", timeout=150)
     refused(c.run("security", "revoke", "--kind", "mdm", "mdm2"), "is a member")
+
+
+def test_clients_move_to_their_own_credentials(secure, tmp_path):
+    """Two processes of one SDC start as the administrator, and then one of them gets a token."""
+    c, guid = secure, str(uuid.uuid4())
+    c.ashlar("sdc", "add", "--name", "host", "--guid", guid)
+    secret_file(tmp_path / "ashlar" / "credentials", pathlib.Path(c.env["ASHLAR_CREDENTIALS"]).read_text())
+    env = {**c.env, "ASHLAR_CREDENTIALS": "", "XDG_CONFIG_HOME": str(tmp_path), "ASHLAR_SDC_GUID": guid}
+    homes = [tmp_path / "sdc", tmp_path / "agent"]
+
+    def logged(text):
+        return all(text in (home / "log").read_text() for home in homes)
+    with contextlib.ExitStack() as stack:
+        for home in homes:
+            home.mkdir()
+            c.ashlar("volume", "create", "--name", home.name, "--size", "8MiB")
+            c.ashlar("volume", "map", "--volume", home.name, "--sdc", "host")
+            stack.callback(c.ashlar, "volume", "unmap", "--volume", home.name, "--sdc", "host")
+            argv = [f"{BIN}/ashlar", "nbd", "--volume", home.name, "--socket", home / "s", "--state-dir", home]
+            stack.callback(subprocess.Popen(argv, env=env, stderr=stack.enter_context(open(home / "log", "w"))).kill)
+        wait_until("the exports", 20, lambda: logged("event=nbd_ready"))
+        secret_file(homes[0] / "join-token", token(c, "sdc", "--name", "host"))
+        wait_until("both to switch", 20, lambda: logged("reconnecting with new credentials"))
+    c.ashlar("sdc", "remove", "--sdc", "host")
+    wait_until("the revocation", 20, lambda: states(c, "host") == ["revoked"])
 
 
 def test_rotation_waits_for_stragglers(secure, tmp_path):
@@ -254,3 +281,19 @@ def test_single_mdm_reissues_its_credentials(mdms, tmp_path):
     path.unlink()
     c.start()
     wait_until("the new key to be enrolled", 30, lambda: path.exists() and states(c, "mdm1") == ["revoked", "current"])
+
+
+@pytest.mark.full
+def test_replacement_under_the_same_name(mdms, tmp_path):
+    c = mdms(3)
+    (tmp_path / "new").mkdir()
+    twin = Mdm(tmp_path / "new", "mdm2")
+    secret_file(tmp_path / "new/mdm2/join-token", token(c, "mdm", "--name", "mdm2"))
+    twin.start()
+    c.mdms.append(twin)
+    wait_until("the refusal", 20, lambda: "a running member has this name" in twin.log())
+    c.mdms[1].stop()
+    wait_until("the MDM to enrol", 20, lambda: len(states(c, "mdm2")) == 2)
+    c.ashlar("mdm", "replace", "--name", "mdm2", "--with", twin.member)
+    wait_until("the CA to rotate", 30, lambda: not c.ashlar("security", "status")["pending"])
+    c.ashlar("mdm", "transfer", "--to", "mdm2")

@@ -177,6 +177,23 @@ static void enable(struct mdm_state *st, const Pb__SecurityChange *c)
 	enter_phase(st, PHASE(PIN));
 }
 
+/* An unknown key is refused too, except an MDM's. The last row keeps the identity reserved. */
+static void drop_superseded(struct mdm_state *st)
+{
+	Pb__Security *sec = st->secrets->security;
+
+	for (size_t i = sec->n_credentials; i-- > 0;) {
+		Pb__Credential *c = sec->credentials[i];
+
+		if (!c->revoked || c->kind == ASH_ID_MDM || !mdm_is_uuid(&c->uuid) ||
+		    mdm_credential_previous(st, c) == c)
+			continue;
+		mdm_pb_free(c);
+		memmove(sec->credentials + i, sec->credentials + i + 1,
+			(--sec->n_credentials - i) * sizeof(void *));
+	}
+}
+
 static void retire_authorities(struct mdm_state *st)
 {
 	Pb__Security *sec = st->secrets->security;
@@ -209,6 +226,7 @@ static void advance(struct mdm_state *st, const Pb__SecurityChange *c)
 		enter_phase(st, PHASE(USE));
 	} else {
 		retire_authorities(st);
+		drop_superseded(st);
 		enter_phase(st, PHASE(STABLE));
 	}
 }

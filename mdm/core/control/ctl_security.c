@@ -102,7 +102,7 @@ static bool follow_membership(struct mdm_service *svc, const Pb__Credential *c)
 	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
 	Pb__Credential which = PB__CREDENTIAL__INIT;
 
-	if (c->revoked || (c->kind != ASH_ID_MDM && c->kind != ASH_ID_SDS))
+	if (c->revoked || c->kind > ASH_ID_SDC)
 		return false;
 	which.key = c->key;
 	which.attached = mdm_credential_object(svc->st, c) != NULL;

@@ -4,12 +4,15 @@
 
 #include "common/base/name.h"
 #include "common/base/uuid.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/request/security.h"
+#include "mdm/core/state/members.h"
 
 static void refuse(struct mdm_session *s, uint64_t id, const char *why)
 {
 	struct ash_error err = ash_error_make(ASH_E_DENIED, "%s", why);
 
+	audit_local(s->svc, &s->principal, "enrol", true, why);
 	svc_reply_error(s, id, &err);
 }
 
@@ -82,6 +85,32 @@ static void apply_token(const struct mdm_state *st, const Pb__JoinToken *token, 
 		c->uuid = sdc->guid;
 }
 
+/* Enrolment would revoke that member, and could cost the quorum. */
+static bool names_running_member(struct mdm_service *svc, const Pb__Credential *c)
+{
+	const Pb__MdmMember *m = c->kind == ASH_ID_MDM ? mdm_credential_object(svc->st, c) : NULL;
+	struct mdm_peer peer[MEMBERS_PEERS_MAX];
+	size_t peers =
+		m && svc->port->peers ? svc->port->peers(svc->port, peer, MEMBERS_PEERS_MAX) : 0;
+
+	for (size_t i = 0; i < peers; i++)
+		if (peer[i].id == m->id && peer[i].recent)
+			return true;
+	return m && m->id == svc->own_id;
+}
+
+static void admit(struct mdm_session *s, uint64_t id, Pb__Credential *c)
+{
+	struct ash_error err = mdm_token_admits(s->svc->st, c);
+
+	if (err.code == ASH_E_DENIED)
+		refuse(s, id, err.message);
+	else if (names_running_member(s->svc, c))
+		refuse(s, id, "a running member has this name; stop it, or use another --name");
+	else
+		record(s, id, PB__SECURITY_OP__SECURITY_ENROL, c);
+}
+
 void svc_enrol(struct mdm_session *s, uint64_t id, const Pb__Enrol *r)
 {
 	struct mdm_port *port = s->svc->port;
@@ -118,7 +147,7 @@ void svc_enrol(struct mdm_session *s, uint64_t id, const Pb__Enrol *r)
 			 : r->name;
 	if (token)
 		apply_token(st, token, &c);
-	record(s, id, PB__SECURITY_OP__SECURITY_ENROL, &c);
+	admit(s, id, &c);
 }
 
 /* A leader restored from a backup has certified a new key for itself. */

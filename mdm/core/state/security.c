@@ -72,17 +72,6 @@ Pb__Credential *mdm_credential_named(const struct mdm_state *st, enum ash_identi
 	return found;
 }
 
-uint32_t mdm_credential_revocations(const struct mdm_state *st, enum ash_identity_kind kind,
-				    const uint8_t uuid[16])
-{
-	const Pb__Security *sec = mdm_security(st);
-	uint32_t count = 0;
-
-	for (size_t i = 0; i < sec->n_credentials; i++)
-		count += sec->credentials[i]->revoked && is_of(sec->credentials[i], kind, uuid);
-	return count;
-}
-
 const void *mdm_credential_object(const struct mdm_state *st, const Pb__Credential *c)
 {
 	if (c->kind == ASH_ID_MDM)

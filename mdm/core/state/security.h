@@ -24,9 +24,6 @@ Pb__Credential *mdm_credential_of(const struct mdm_state *st, enum ash_identity_
 /* The same by name. An SDS or SDC in the map goes by its name there. */
 Pb__Credential *mdm_credential_named(const struct mdm_state *st, enum ash_identity_kind kind,
 				     const char *name);
-/* How many credentials of this SDS or SDC have been revoked. Never decreases. */
-uint32_t mdm_credential_revocations(const struct mdm_state *st, enum ash_identity_kind kind,
-				    const uint8_t uuid[16]);
 /* The holder's MDM, SDS or SDC in the map, or NULL; and its name there or at enrolment. */
 const void *mdm_credential_object(const struct mdm_state *st, const Pb__Credential *c);
 const char *mdm_credential_name(const struct mdm_state *st, const Pb__Credential *c);

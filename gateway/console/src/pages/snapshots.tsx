@@ -66,8 +66,8 @@ function PolicyRow({ policy, readOnly, ask }: { policy: SnapshotPolicy; readOnly
       <div>
         <strong>{policy.name}</strong> <Badge state={policy.snapshotPolicyState.toLowerCase()} />
         <p class="muted">
-          Every {duration(policy.cadenceInSec)}, keeping {policy.numOfRetainedSnapshotsPerLevel.join(" + ")}.
-          Volumes: {count(policy.numOfSourceVolumes)}. Snapshots: {count(policy.numOfAutoSnapshots)}.
+          Every {duration(policy.cadenceInSec)}, keeping {policy.numOfRetainedSnapshotsPerLevel.join(" + ")}. Volumes:{" "}
+          {count(policy.numOfSourceVolumes)}. Snapshots: {count(policy.numOfAutoSnapshots)}.
         </p>
         {failure !== "NR" && <Alert message={`The last snapshot failed: ${failure}`} />}
       </div>
@@ -111,7 +111,9 @@ export function Snapshots({ cluster }: PageProps) {
       <Alert message={error?.message} />
       <Card title="Snapshot policies" aside={createPolicy}>
         {policies?.length === 0 && <p class="muted">No policies. Create one, then add volumes from their pages.</p>}
-        {policies?.map((policy) => <PolicyRow key={policy.id} policy={policy} readOnly={readOnly} ask={ask} />)}
+        {policies?.map((policy) => (
+          <PolicyRow key={policy.id} policy={policy} readOnly={readOnly} ask={ask} />
+        ))}
       </Card>
       <Table noun="snapshots" rows={rows} columns={columns} rowKey={(row) => row.id} action={take} descending />
       {dialog}

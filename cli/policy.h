@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Policies of a pool as options, and as JSON. Private to cli/pool.c. */
+/* Policies of a pool as options, and as JSON. */
 #ifndef ASHLAR_CLI_POLICY_H
 #define ASHLAR_CLI_POLICY_H
 
@@ -16,5 +16,14 @@ struct ash_error cli_policy_read(const struct cli_args *a, Pb__Policy *ret_polic
 /* NULL: unlimited, as an MDM that knows of no policy has it. Numbers that limit nothing are null.
  */
 json_t *cli_policy_json(const Pb__Policy *p);
+
+/* Reads --max-p99; a bare number means milliseconds. */
+struct ash_error cli_policy_max_p99(const struct cli_args *a, uint32_t *ret_us);
+
+#define CLI_POLICY_TEXT 160
+/* "favor-app,concurrent=1,bandwidth=10MiB", as --compare takes it. Both return @buf. */
+const char *cli_policy_text(const Pb__Policy *p, char buf[CLI_POLICY_TEXT]);
+/* "--policy favor-app --concurrent 1 --bandwidth 10MiB" */
+const char *cli_policy_options(const Pb__Policy *p, char buf[CLI_POLICY_TEXT]);
 
 #endif

@@ -230,6 +230,8 @@ static const struct cli_col cols[] = {
 		{"  bytes/s per device", key ".bandwidth_bytes", CLI_COL_SIZE},                    \
 		{"  app IOPS threshold", key ".app_iops", CLI_COL_NUMBER},                         \
 		{"  app bytes/s threshold", key ".app_bandwidth_bytes", CLI_COL_SIZE},             \
+		{"  p99 bound (us)", key ".max_p99_us", CLI_COL_NUMBER},                           \
+		{"  minimum bytes/s per device", key ".min_bandwidth_bytes", CLI_COL_SIZE},        \
 	{                                                                                          \
 		"  quiet period (ms)", key ".quiet_ms", CLI_COL_NUMBER                             \
 	}
@@ -333,7 +335,9 @@ static const struct cli_object object = {
 	"  limit-concurrent  at most --concurrent copy I/Os per device\n"                               \
 	"  favor-app         --concurrent and --bandwidth apply while applications use the device\n"    \
 	"  dynamic           they apply once application load reaches --app-iops or --app-bandwidth,\n" \
-	"                    until it has stayed below that for --quiet-ms\n\n"
+	"                    until it has stayed below that for --quiet-ms\n"                           \
+	"  latency-target    as fast as application p99 stays within --max-p99, and at least at\n"      \
+	"                    --min-bandwidth\n\n"
 
 static const struct cli_opt rename_opts[] = {
 	{CLI_RENAME_FROM("pool")},

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "cli/simulate_live.h"
 
 #define SETTING(option, what, text)                                                                \
 	{                                                                                          \
@@ -56,7 +57,11 @@ static const struct cli_opt opts[] = {
 	 .type = CLI_CHOICE,
 	 .choices = "auto|steps|flow",
 	 .help = "simulate each copy I/O or aggregate flows (default auto: by size)"},
-	{.name = "mdm", .type = CLI_ABSENT},
+	{.name = "live",
+	 .type = CLI_FLAG,
+	 .help = "read the layout, data, settings and load from the running cluster"},
+	{CLI_NAME_OPT("pool", "pool to read with --live (default: the only one)")},
+	{CLI_DOMAIN_IF_SEVERAL},
 	{.name = "timeout", .type = CLI_ABSENT},
 	{0},
 };
@@ -115,7 +120,29 @@ static json_t *row(const struct simulate_result *r)
 						 cli_json_number(r->app_got), "got_percent",
 						 percent((double)r->app_got / (double)r->app_asked))
 				     : json_null()));
+	json_object_set_new(o, "bottleneck",
+			    r->bottleneck
+				    ? json_sprintf("%s%s%s", r->bottleneck,
+						   *r->bottleneck_at ? " " : "", r->bottleneck_at)
+				    : json_null());
+	if (r->app_asked)
+		json_object_update_new(
+			json_object_get(o, "app"),
+			json_pack("{s:o, s:o}", "baseline_bytes", cli_json_number(r->app_baseline),
+				  "baseline_percent",
+				  percent((double)r->app_baseline / (double)r->app_asked)));
 	return o;
+}
+
+/* The first row of a comparison: the same event with nothing copied. */
+static json_t *baseline_row(const json_t *result)
+{
+	json_t *degraded = json_object_get(result, "one_copy_bytes");
+
+	return json_pack("{s:s, s:O, s:{s:O?}}", "policy",
+			 json_integer_value(degraded) ? "(no rebuild)" : "(no rebalance)",
+			 "one_copy_bytes", degraded, "app", "got_percent",
+			 json_object_get(json_object_get(result, "app"), "baseline_percent"));
 }
 
 static const struct cli_col cols[] = {
@@ -131,6 +158,7 @@ static const struct cli_col cols[] = {
 	{"BUSY %", "busiest_device_percent", CLI_COL_DECIMAL},
 	{"HEADROOM %", "device_time_left_percent", CLI_COL_DECIMAL},
 	{"APP THROUGHPUT %", "app.got_percent", CLI_COL_DECIMAL},
+	{"BOTTLENECK", "bottleneck", CLI_COL_TEXT},
 	{0},
 };
 
@@ -146,11 +174,13 @@ static const struct cli_col field_cols[] = {
 	{"Data rebuilt", "rebuilt_bytes", CLI_COL_SIZE},
 	{"Rebalance completes after", "balanced_seconds", CLI_COL_SECONDS},
 	{"Data rebalanced", "balanced_bytes", CLI_COL_SIZE},
+	{"Bottleneck", "bottleneck", CLI_COL_TEXT},
 	{"Busiest device", "busiest_device", CLI_COL_TEXT},
 	{"  recovery utilization (%)", "busiest_device_percent", CLI_COL_DECIMAL},
 	{"Device headroom (%)", "device_time_left_percent", CLI_COL_DECIMAL},
 	{"Application demand (/s)", "app.asked_bytes", CLI_COL_SIZE},
 	{"  achieved (/s)", "app.got_bytes", CLI_COL_SIZE},
+	{"  with nothing copied (/s)", "app.baseline_bytes", CLI_COL_SIZE},
 	{"Free on remaining devices", "free_bytes", CLI_COL_SIZE},
 	{"Spare", "spare_bytes", CLI_COL_SIZE},
 	{"Largest fault unit", "largest_fault_unit_bytes", CLI_COL_SIZE},
@@ -183,6 +213,7 @@ static int show(const struct cli_args *a, const struct simulate *s, json_t *resu
 	cli_simulate_inputs_print(a->out, s);
 	if (json_array_size(results) > 1) {
 		fprintf(a->out, "%s\n\n", json_string_value(json_object_get(first, "event")));
+		json_array_insert_new(results, 0, baseline_row(first));
 		return cli_show_list(a, "results", results, cols);
 	}
 	cli_fields(a->out, first, field_cols);
@@ -197,12 +228,19 @@ static struct ash_error take(const struct cli_args *a, struct simulate *s)
 {
 	struct ash_error err = ash_error_ok();
 
-	if (cli_given(a, "description"))
+	if (cli_given(a, "live"))
+		err = cli_simulate_read_cluster(a, s);
+	else if (a->mdms || cli_given(a, "pool") || cli_given(a, "protection-domain"))
+		err = ash_error_make(ASH_E_USAGE,
+				     "--mdm, --pool and --protection-domain need --live");
+	if (!ash_failed(&err) && cli_given(a, "description"))
 		err = simulate_load(s, cli_text(a, "description"));
-	for (const struct cli_opt *o = opts + 1; o->name && !ash_failed(&err); o++) {
-		const struct cli_value *v = o->type == CLI_ABSENT ? NULL : cli_value(a, o->name);
+	/* The options between --description and --live are settings. */
+	for (const struct cli_opt *o = opts + 1; strcmp(o->name, "live") && !ash_failed(&err);
+	     o++) {
+		const struct cli_value *v = cli_value(a, o->name);
 
-		if (!v || !v->text)
+		if (!v->text)
 			continue;
 		if (!o->many)
 			err = simulate_set(s, o->name, v->text);
@@ -239,7 +277,8 @@ static int simulate(const struct cli_args *a)
 
 const struct cli_verb cli_simulate_verbs[] = {
 	{"simulate", "", "Predict rebuild time and its impact on applications",
-	 "Runs the real placement and throttling code on a described cluster; no MDM is contacted.\n"
+	 "Runs the real placement and throttling code on a described cluster, or with --live on\n"
+	 "a model of the running one. Device and network speeds always come from the options.\n"
 	 "A policy takes its limits after commas: favor-app,concurrent=2,bandwidth=50MiB.",
 	 "ashlar simulate --sds 1000 --devices 10 --fault-sets 20 --pgs 65536 --event lose-device",
 	 opts, simulate, NULL},

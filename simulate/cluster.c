@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* Servers, devices and groups out of a description, if there can be such a cluster. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -81,6 +82,12 @@ static void make_servers(const struct simulate *s, struct simu_world *w)
 				sds->waiting[why].end = &sds->waiting[why].first;
 			if (s->fault_sets)
 				sds->fault_set = 1 + n % (uint32_t)s->fault_sets;
+			snprintf(sds->name, sizeof(sds->name), s->named ? "new-sds%u" : "sds%u",
+				 n + 1);
+			if (n < s->named) {
+				snprintf(sds->name, sizeof(sds->name), "%s", s->names[n].name);
+				sds->fault_set = s->names[n].fault_set;
+			}
 			for (uint64_t j = 0; j < kind->devices; j++, d++)
 				w->dev[d] = (struct simu_dev){.sds = n, .kind = kind};
 		}
@@ -134,7 +141,9 @@ static void take_policy(const Pb__Policy *pb, struct ash_policy *p)
 				 .bytes_per_s = (uint64_t)pb->bw_kib_per_s << 10,
 				 .app_iops = pb->app_iops_threshold,
 				 .app_bytes_per_s = (uint64_t)pb->app_bw_kib_per_s << 10,
-				 .quiet_ns = pb->quiet_ms * MS};
+				 .quiet_ns = pb->quiet_ms * MS,
+				 .max_p99_ns = pb->max_p99_us * US,
+				 .min_bytes_per_s = (uint64_t)pb->min_kib_per_s << 10};
 }
 
 struct ash_error simu_cluster_make(const struct simulate *s, struct simu_world *w)

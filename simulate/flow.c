@@ -7,6 +7,7 @@
  * Where many copies are under way, those that would end within the next hundredth of a copy's time
  * end together.
  */
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -34,17 +35,11 @@ struct flow {
 	double *app_rate;    /* bytes per ns, of each device */
 };
 
-/* Resources: three of each server, two of each device, what all share, then one of each copy. */
+/* Resources: three of each server, three of each device, what all share, then one of each copy. */
 enum { OF_SERVER, OF_OUT, OF_IN, PER_SERVER };
-enum { OF_DEVICE, OF_PACE, PER_DEVICE };
+enum { OF_DEVICE, OF_PACE, OF_PACE_IN, PER_DEVICE };
 
 /* ---------------------------------------------------------------- how long a step takes */
-
-static double io_ns(const struct simu_kind *k, uint64_t bytes, bool write)
-{
-	return (double)SEC / (double)k->iops +
-	       (double)bytes * SEC / (double)(write ? k->write : k->read);
-}
 
 static double per_s_ns(uint64_t bytes, uint64_t per_s)
 {
@@ -82,10 +77,10 @@ static double step_ns(const struct simu_world *w, const struct simu_copy *c)
 	const struct simu_kind *from = w->dev[c->from].kind, *to = w->dev[c->to].kind;
 	double trip = 2.0 * (double)w->s->latency_us * US, bytes = SIMU_STEP_BYTES;
 	double shared = per_s_ns(SIMU_STEP_BYTES, w->s->shared);
-	double read =
-		larger(io_ns(from, SIMU_STEP_BYTES, false), shared) + (double)from->latency_us * US;
+	double read = larger(simu_io_ns(from, SIMU_STEP_BYTES, false), shared) +
+		      (double)from->latency_us * US;
 	double write =
-		larger(io_ns(to, SIMU_STEP_BYTES, true), shared) + (double)to->latency_us * US;
+		larger(simu_io_ns(to, SIMU_STEP_BYTES, true), shared) + (double)to->latency_us * US;
 	double send =
 		bytes * SEC / (double)from->server +
 		larger(bytes * SEC / (double)from->network, bytes * SEC / (double)to->network) +
@@ -113,19 +108,61 @@ static double rounded(double x)
 	return (double)(uint64_t)(x / unit + 0.5) * unit;
 }
 
-/* Bytes per second that applications want of the device. */
-static double app_of(const struct simu_world *w, const struct simu_dev *dev)
+/*
+ * The depth that latency-target settles at: what the applications' own queueing (the tail of an
+ * M/D/1 queue) leaves of its aim, divided among the steps that the device sends and receives.
+ */
+static double target_depth(const struct simu_world *w, const struct simu_dev *dev,
+			   const struct ash_policy *policy)
 {
-	double reads = (double)w->s->app_reads * dev->primaries;
-	double writes = (double)(100 - w->s->app_reads) * dev->copies;
+	double load = simu_app_utilization(w, dev), own_ns, spare_ns;
 
-	return dev->lost ? 0 : (double)w->s->app * (reads + writes) / 100 / w->groups;
+	if (load <= 0)
+		return policy->concurrent;
+	if (load >= 1)
+		return 0;
+	own_ns = simu_app_io_ns(w, dev) * (1 + log(larger(100 * load, 1)) / (2 * (1 - load))) +
+		 (double)dev->kind->latency_us * US;
+	spare_ns = (double)policy->max_p99_ns * SDS_LATENCY_AIM_PERCENT / 100 - own_ns;
+	return fmin(larger(spare_ns, 0) / (2 * simu_io_ns(dev->kind, SIMU_STEP_BYTES, true)),
+		    policy->concurrent);
+}
+
+/* Steps in flight that the policy allows on @dev on average, if each takes @ns. */
+static double depth_of(const struct simu_world *w, const struct simu_dev *dev,
+		       const struct ash_policy *policy, double ns)
+{
+	if (policy->kind != PB__POLICY_KIND__POLICY_LATENCY_TARGET)
+		return policy->concurrent;
+	return larger(target_depth(w, dev, policy),
+		      fmin((double)policy->min_bytes_per_s / SEC * ns / SIMU_STEP_BYTES,
+			   policy->concurrent));
+}
+
+/* What the policy lets the target device receive from all senders; a rate of 0: no limit. */
+static struct simu_pace inbound_pace(const struct simu_world *w, const struct simu_copy *c)
+{
+	const struct ash_policy *policy = &w->policy[c->why];
+	const struct simu_dev *to = &w->dev[c->to];
+	double app = simu_app_demand(w, to), ns;
+	struct simu_pace pace = {0};
+
+	if (!simu_pace_limits(policy, app / (double)w->s->app_io, app))
+		return pace;
+	ns = larger(simu_io_ns(to->kind, SIMU_STEP_BYTES, true) + (double)to->kind->latency_us * US,
+		    journal_ns(to->kind)) +
+	     per_s_ns(SIMU_STEP_BYTES, to->kind->server) + small_ns(w, c) * SIMU_STEP_BYTES / MIB;
+	pace.steps = depth_of(w, to, policy, ns);
+	pace.rate = pace.steps * SIMU_STEP_BYTES / ns;
+	if (policy->bytes_per_s)
+		pace.rate = fmin(pace.rate, (double)policy->bytes_per_s / SEC);
+	return pace;
 }
 
 static struct simu_pace pace_of(struct simu_world *w, const struct simu_copy *c)
 {
 	struct flow *f = w->flow;
-	double app = rounded(app_of(w, &w->dev[c->from]));
+	double app = rounded(simu_app_demand(w, &w->dev[c->from]));
 	struct paced want = {.why = c->why,
 			     .step_ns = (uint64_t)step_ns(w, c),
 			     .small_ns = (uint64_t)small_ns(w, c),
@@ -133,6 +170,12 @@ static struct simu_pace pace_of(struct simu_world *w, const struct simu_copy *c)
 			     .ios = app / (double)w->s->app_io,
 			     .bytes = app};
 
+	if (w->policy[c->why].kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
+		double ns = (double)want.step_ns + (double)want.small_ns * SIMU_STEP_BYTES / MIB;
+		double steps = depth_of(w, &w->dev[c->from], &w->policy[c->why], ns);
+
+		return (struct simu_pace){.rate = steps * SIMU_STEP_BYTES / ns, .steps = steps};
+	}
 	for (size_t i = 0; i < f->paceds; i++) {
 		const struct paced *p = &f->paced[i];
 
@@ -174,7 +217,7 @@ static void describe_copy(struct simu_world *w, struct simu_copy *c, struct shar
 {
 	const struct simu_dev *from = &w->dev[c->from], *to = &w->dev[c->to];
 	uint32_t device = w->sdss * PER_SERVER, shared = device + w->devs * PER_DEVICE;
-	struct simu_pace pace = pace_of(w, c);
+	struct simu_pace pace = pace_of(w, c), inbound = inbound_pace(w, c);
 
 	*s = (struct share_flow){.weight = c->steps * SIMU_STEP_BYTES};
 	if (c->steps <= 0)
@@ -184,12 +227,17 @@ static void describe_copy(struct simu_world *w, struct simu_copy *c, struct shar
 	uses(s, from->sds * PER_SERVER + OF_OUT, per_s_ns(1, from->kind->network));
 	uses(s, to->sds * PER_SERVER + OF_IN, per_s_ns(1, to->kind->network));
 	uses(s, device + c->from * PER_DEVICE + OF_DEVICE,
-	     io_ns(from->kind, SIMU_STEP_BYTES, false) / SIMU_STEP_BYTES);
+	     simu_io_ns(from->kind, SIMU_STEP_BYTES, false) / SIMU_STEP_BYTES);
 	uses(s, device + c->to * PER_DEVICE + OF_DEVICE,
-	     io_ns(to->kind, SIMU_STEP_BYTES, true) / SIMU_STEP_BYTES);
+	     simu_io_ns(to->kind, SIMU_STEP_BYTES, true) / SIMU_STEP_BYTES);
 	uses(s, device + c->from * PER_DEVICE + OF_PACE, 1);
 	uses(s, shared, 2 * per_s_ns(1, w->s->shared));
 	uses(s, own, 1);
+	if (inbound.rate > 0) {
+		uses(s, device + c->to * PER_DEVICE + OF_PACE_IN, 1);
+		room[device + c->to * PER_DEVICE + OF_PACE_IN] = inbound.rate;
+		s->weight *= fmin(inbound.steps / w->flow->into[c->to], 1);
+	}
 	room[device + c->from * PER_DEVICE + OF_PACE] = pace.rate;
 	room[own] = c->steps * MIB / (SIMU_CHUNK_STEPS * step_ns(w, c) + small_ns(w, c));
 }
@@ -200,18 +248,13 @@ static void describe_app(struct simu_world *w, uint32_t d, struct share_flow *s,
 {
 	const struct simu_dev *dev = &w->dev[d];
 	uint32_t device = w->sdss * PER_SERVER, shared = device + w->devs * PER_DEVICE;
-	double reads = (double)w->s->app_reads * dev->primaries, bytes = (double)w->s->app_io;
-	double all = reads + (double)(100 - w->s->app_reads) * dev->copies;
-	double share_read = all > 0 ? reads / all : 0;
+	double bytes = (double)w->s->app_io;
 
 	*s = (struct share_flow){.weight = SIMU_APP_DEPTH * bytes};
-	uses(s, device + d * PER_DEVICE + OF_DEVICE,
-	     (share_read * io_ns(dev->kind, w->s->app_io, false) +
-	      (1 - share_read) * io_ns(dev->kind, w->s->app_io, true)) /
-		     bytes);
+	uses(s, device + d * PER_DEVICE + OF_DEVICE, simu_app_io_ns(w, dev) / bytes);
 	uses(s, shared, per_s_ns(1, w->s->shared));
 	uses(s, own, 1);
-	room[own] = app_of(w, dev) / SEC;
+	room[own] = simu_app_demand(w, dev) / SEC;
 }
 
 static void set_rates(struct simu_world *w)
@@ -263,11 +306,12 @@ static void move(struct simu_world *w, double ns)
 			bytes = c->left;
 		c->left -= bytes;
 		from->busy_ns +=
-			bytes / SIMU_STEP_BYTES * io_ns(from->kind, SIMU_STEP_BYTES, false);
-		to->busy_ns += bytes / SIMU_STEP_BYTES * io_ns(to->kind, SIMU_STEP_BYTES, true);
+			bytes / SIMU_STEP_BYTES * simu_io_ns(from->kind, SIMU_STEP_BYTES, false);
+		to->busy_ns +=
+			bytes / SIMU_STEP_BYTES * simu_io_ns(to->kind, SIMU_STEP_BYTES, true);
 	}
-	for (uint32_t d = 0; d < w->devs && w->s->app && w->first_ns; d++) {
-		w->dev[d].app_asked += app_of(w, &w->dev[d]) / SEC * ns;
+	for (uint32_t d = 0; d < w->devs && w->s->app && simu_subject_running(w); d++) {
+		w->dev[d].app_asked += simu_app_demand(w, &w->dev[d]) / SEC * ns;
 		w->dev[d].app_got += f->app_rate[d] * ns;
 	}
 }

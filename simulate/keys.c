@@ -175,20 +175,25 @@ static struct ash_error take_data(struct simulate *s, const char *value)
 
 /* ---------------------------------------------------------------- policies */
 
-static const char *const policy_names[] = {"unlimited", "limit-concurrent", "favor-app", "dynamic"};
+static const char *const policy_names[] = {"unlimited", "limit-concurrent", "favor-app", "dynamic",
+					   "latency-target"};
+#define POLICIES (sizeof(policy_names) / sizeof(policy_names[0]))
 
 static const struct {
 	struct setting s;
-	Pb__PolicyKind from; /* it means something from this one on */
-	unsigned shift;	     /* stored in KiB */
+	Pb__PolicyKind from, to; /* the policies that it applies to */
+	unsigned shift;		 /* stored in KiB */
 } limits[] = {
 	{{"concurrent", ASH_UNIT_COUNT, offsetof(Pb__Policy, concurrent_per_device), 1, 1024, {0}},
 	 PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT,
+	 PB__POLICY_KIND__POLICY_LATENCY_TARGET,
 	 0},
 	{{"bandwidth", ASH_UNIT_RATE, offsetof(Pb__Policy, bw_kib_per_s), 128 << 10, 3 * TIB, {0}},
 	 PB__POLICY_KIND__POLICY_FAVOR_APP,
+	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
 	 10},
 	{{"app-iops", ASH_UNIT_COUNT, offsetof(Pb__Policy, app_iops_threshold), 1, 100000000, {0}},
+	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
 	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
 	 0},
 	{{"app-bandwidth",
@@ -198,10 +203,21 @@ static const struct {
 	  3 * TIB,
 	  {0}},
 	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
+	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
 	 10},
 	{{"quiet-ms", ASH_UNIT_MS, offsetof(Pb__Policy, quiet_ms), 0, 86400000, {0}},
 	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
+	 PB__POLICY_KIND__POLICY_DYNAMIC_BW,
 	 0},
+	{{"min-bandwidth",
+	  ASH_UNIT_RATE,
+	  offsetof(Pb__Policy, min_kib_per_s),
+	  128 << 10,
+	  3 * TIB,
+	  {0}},
+	 PB__POLICY_KIND__POLICY_LATENCY_TARGET,
+	 PB__POLICY_KIND__POLICY_LATENCY_TARGET,
+	 10},
 };
 
 /* A key or a policy name in its canonical spelling, without surrounding blanks. In place. */
@@ -215,6 +231,21 @@ static char *fold(char *word)
 	return word + strspn(word, " \t");
 }
 
+struct ash_error simulate_max_p99(const char *text, uint32_t *ret_us)
+{
+	char duration[64];
+	struct ash_quantity us;
+	int length = snprintf(duration, sizeof(duration), "%s%s", text,
+			      text[strspn(text, "0123456789. ")] ? "" : "ms");
+
+	if (length >= (int)sizeof(duration) || ash_quantity_parse(duration, ASH_UNIT_US, &us) ||
+	    us.value < 10 || us.value > 10000000)
+		return refused("max-p99", text,
+			       "expected a latency from 10us to 10s, such as 10ms");
+	*ret_us = (uint32_t)us.value;
+	return ash_error_ok();
+}
+
 static struct ash_error take_limit(const char *text, char *pair, Pb__Policy *p)
 {
 	char *value = strchr(pair, '=');
@@ -223,13 +254,17 @@ static struct ash_error take_limit(const char *text, char *pair, Pb__Policy *p)
 	if (value)
 		*value++ = '\0';
 	pair = fold(pair);
+	if (value && !strcmp(pair, "max-p99"))
+		return p->kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET
+			       ? simulate_max_p99(value, &p->max_p99_us)
+			       : refused("policy", text, "max-p99 applies only to latency-target");
 	for (size_t i = 0; value && i < sizeof(limits) / sizeof(limits[0]); i++) {
 		struct setting s = limits[i].s;
 		struct ash_error err;
 
 		if (strcmp(s.key, pair))
 			continue;
-		if (p->kind < limits[i].from)
+		if (p->kind < limits[i].from || p->kind > limits[i].to)
 			return ash_error_make(ASH_E_USAGE,
 					      "policy \"%.100s\": %s does not apply to %s", text,
 					      pair, policy_names[p->kind]);
@@ -245,41 +280,47 @@ static struct ash_error take_limit(const char *text, char *pair, Pb__Policy *p)
 	return ash_error_make(ASH_E_USAGE,
 			      "policy \"%.100s\": unknown limit \"%.50s\"; expected "
 			      "concurrent=N, bandwidth=RATE, app-iops=N, "
-			      "app-bandwidth=RATE or quiet-ms=N",
+			      "app-bandwidth=RATE, quiet-ms=N, max-p99=MS or min-bandwidth=RATE",
 			      text, pair);
 }
 
-struct ash_error simu_policy(const char *text, Pb__Policy *ret)
+struct ash_error simulate_policy(const char *text, Pb__Policy *ret)
 {
 	ash_auto_free char *copy = ash_xstrdup(text);
 	char *rest = copy, *name = fold(strsep(&rest, ",")), *pair;
 	struct ash_error err = ash_error_ok();
 	unsigned kind = 0;
 
-	while (kind < 4 && strcmp(policy_names[kind], name))
+	while (kind < POLICIES && strcmp(policy_names[kind], name))
 		kind++;
-	if (kind == 4)
+	if (kind == POLICIES)
 		return ash_error_make(
 			ASH_E_USAGE,
-			"policy \"%.100s\": use unlimited, limit-concurrent, favor-app or "
-			"dynamic, with limits as in favor-app,bandwidth=50MiB",
+			"policy \"%.100s\": use unlimited, limit-concurrent, favor-app, dynamic or "
+			"latency-target, with limits as in favor-app,bandwidth=50MiB",
 			text);
 	pb__policy__init(ret);
 	ret->kind = (Pb__PolicyKind)kind;
 	ret->concurrent_per_device = 1;
-	if (kind >= PB__POLICY_KIND__POLICY_FAVOR_APP)
+	if (kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
+		ret->concurrent_per_device = SIMULATE_TARGET_CONCURRENT;
+		ret->min_kib_per_s = SIMULATE_TARGET_MIN_KIB_PER_S;
+	}
+	if (kind == PB__POLICY_KIND__POLICY_FAVOR_APP || kind == PB__POLICY_KIND__POLICY_DYNAMIC_BW)
 		ret->bw_kib_per_s = 10240;
 	if (kind == PB__POLICY_KIND__POLICY_DYNAMIC_BW)
 		ret->quiet_ms = 10000;
 	while (!ash_failed(&err) && (pair = strsep(&rest, ",")))
 		err = take_limit(text, pair, ret);
+	if (!ash_failed(&err) && kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET && !ret->max_p99_us)
+		return refused("policy", text, "needs a bound, as in latency-target,max-p99=10ms");
 	return err;
 }
 
 static struct ash_error take_policy(const char *key, const char *value, char **to)
 {
 	Pb__Policy p;
-	struct ash_error err = simu_policy(value, &p);
+	struct ash_error err = simulate_policy(value, &p);
 
 	if (ash_failed(&err)) {
 		ash_error_wrap(&err, "%s: ", key);
@@ -376,6 +417,8 @@ struct ash_error simulate_set(struct simulate *s, const char *key, const char *v
 {
 	const struct setting *setting = find(kind_settings, key);
 
+	if (!strcmp(key, "sds") || !strcmp(key, "fault-sets"))
+		s->named = 0;
 	if (setting)
 		return take(setting, value, &s->kind);
 	setting = find(settings, key);
@@ -395,6 +438,13 @@ struct ash_error simulate_set(struct simulate *s, const char *key, const char *v
 			      "unknown key \"%.100s\"; see `ashlar simulate --help` and "
 			      "docs/rebuild-planning.md",
 			      key);
+}
+
+void simulate_name_server(struct simulate *s, const char *name, uint32_t fault_set)
+{
+	s->names = ash_xrealloc(s->names, (s->named + 1) * sizeof(*s->names));
+	snprintf(s->names[s->named].name, sizeof(s->names->name), "%s", name);
+	s->names[s->named++].fault_set = fault_set;
 }
 
 struct simulate *simulate_new(void)
@@ -432,6 +482,7 @@ void simulate_free(struct simulate *s)
 		free(s->also[i]);
 	for (size_t i = 0; i < s->compares; i++)
 		free(s->compare[i]);
+	free(s->names);
 	free(s->rebuild);
 	free(s->rebalance);
 	free(s);

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/base/list.h"
 #include "mdm/core/state/state.h"
 #include "simulate/simu_int.h"
@@ -160,6 +161,7 @@ static void add_system(struct simu_manager *m)
 	member.raft_address = (char *)"192.0.2.1:9011";
 	c.uuid = uuid(&u, 'y', 1);
 	c.name = (char *)"simulated";
+	c.features = ASH_GATE_LATENCY_TARGET;
 	c.n_mdms = 1;
 	c.mdms = &list;
 	apply(m, &cmd);
@@ -437,6 +439,7 @@ static void hello(struct simu_manager *m)
 
 	h.version_min = h.version_max = 1;
 	h.role = (char *)"sds";
+	h.features = ASH_GATE_SUPPORTED;
 	req.r_case = PB__REQUEST__R_HELLO;
 	req.hello = &h;
 	mdm_service_request(m->svc, m->session, &req);

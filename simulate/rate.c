@@ -69,6 +69,16 @@ static void pass(struct trial *t, uint64_t until)
 		}
 }
 
+bool simu_pace_limits(const struct ash_policy *policy, double app_ios, double app_bytes)
+{
+	struct sds_pace pace = {.any = app_ios > 0,
+				.ios = {(uint32_t)(app_ios < UINT32_MAX ? app_ios : UINT32_MAX)},
+				.bytes = {(uint64_t)app_bytes}};
+
+	sds_pace_watch(&pace, SDS_PACE_REBUILD, policy, 0);
+	return sds_pace_limits(&pace, SDS_PACE_REBUILD, policy, 0);
+}
+
 struct simu_pace simu_pace_rate(const struct ash_policy *policy, enum sds_pace_why why,
 				uint64_t step_ns, uint64_t small_ns, unsigned lanes, double app_ios,
 				double app_bytes)

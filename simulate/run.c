@@ -58,7 +58,8 @@ static void lose(struct simu_world *w, char *text, size_t room)
 	enum simu_event event = (enum simu_event)w->s->event;
 	uint32_t which = fullest(w, of[event]), devices = 0;
 	uint64_t held = 0;
-	char size[24];
+	char size[24], name[80];
+	const char *member = "";
 
 	for (uint32_t d = 0; d < w->devs; d++)
 		if (of[event](w, d) == which) {
@@ -67,16 +68,22 @@ static void lose(struct simu_world *w, char *text, size_t room)
 				w->sds[w->dev[d].sds].lost = true;
 			held += w->dev[d].held;
 			devices++;
+			member = w->sds[w->dev[d].sds].name;
 		}
 	ash_size_format(held, size, sizeof(size));
 	if (event == LOSE_DEVICE)
-		snprintf(text, room, "device sds%u-d%u with %s of replicas is lost",
-			 w->dev[which].sds + 1, which - w->sds[w->dev[which].sds].first + 1, size);
+		simu_device_name(w, which, name, sizeof(name));
+	else if (event == LOSE_SDS)
+		snprintf(name, sizeof(name), "%s", w->sds[which].name);
+	else if (w->s->named)
+		snprintf(name, sizeof(name), "the fault set of %.60s", member);
 	else
-		snprintf(text, room, "%s%u with %u device%s and %s of replicas is lost",
-			 event == LOSE_SDS ? "sds" : "fault set fs",
-			 event == LOSE_SDS ? which + 1 : which, devices, devices == 1 ? "" : "s",
-			 size);
+		snprintf(name, sizeof(name), "fault set fs%u", which);
+	if (event == LOSE_DEVICE)
+		snprintf(text, room, "device %s with %s of replicas is lost", name, size);
+	else
+		snprintf(text, room, "%s with %u device%s and %s of replicas is lost", name,
+			 devices, devices == 1 ? "" : "s", size);
 	if (event == LOSE_DEVICE)
 		simu_manager_device_failed(w, which);
 }
@@ -98,8 +105,9 @@ static struct ash_error happen(struct simu_world *w, struct simulate_result *ret
 
 	w->event_ns = w->now;
 	if (w->s->event == ADD_SDS) {
-		snprintf(ret->event, sizeof(ret->event), "sds%u with %u device%s is added", w->sdss,
-			 w->sds[w->sdss - 1].devices, w->sds[w->sdss - 1].devices == 1 ? "" : "s");
+		snprintf(ret->event, sizeof(ret->event), "%s with %u device%s is added",
+			 w->sds[w->sdss - 1].name, w->sds[w->sdss - 1].devices,
+			 w->sds[w->sdss - 1].devices == 1 ? "" : "s");
 		err = simu_manager_add_sds(w, w->sdss - 1);
 	} else {
 		lose(w, ret->event, sizeof(ret->event));
@@ -190,8 +198,7 @@ static void tell_devices(const struct simu_world *w, struct simulate_result *ret
 	}
 	if (time <= 0 || !w->made)
 		return;
-	snprintf(ret->busiest, sizeof(ret->busiest), "sds%u-d%u", w->dev[most].sds + 1,
-		 most - w->sds[w->dev[most].sds].first + 1);
+	simu_device_name(w, most, ret->busiest, sizeof(ret->busiest));
 	ret->busiest_share = w->dev[most].busy_ns / time;
 	ret->busiest_bytes = w->dev[most].moved;
 	ret->device_left = 1 - busy / time / alive;
@@ -234,6 +241,7 @@ static void tell(const struct simu_world *w, struct simulate_result *ret)
 	ret->ends_s = since(w, w->last_ns[SDS_PACE_REBUILD]);
 	ret->balanced_s = since(w, w->last_ns[SDS_PACE_REBALANCE]);
 	tell_devices(w, ret);
+	simu_find_bottleneck(w, ret);
 }
 
 /* ---------------------------------------------------------------- one run */
@@ -249,8 +257,8 @@ static struct ash_error choose_policies(const struct simulate *s, size_t i, stru
 	else if (s->compares)
 		rebuild = s->compare[i];
 	snprintf(ret->policy, sizeof(ret->policy), "%s", s->event == ADD_SDS ? rebalance : rebuild);
-	err = simu_policy(rebuild, &w->rebuild_pb);
-	return ash_failed(&err) ? err : simu_policy(rebalance, &w->rebalance_pb);
+	err = simulate_policy(rebuild, &w->rebuild_pb);
+	return ash_failed(&err) ? err : simulate_policy(rebalance, &w->rebalance_pb);
 }
 
 static const struct simu_mover *choose_mover(const struct simu_world *w)
@@ -285,6 +293,7 @@ struct ash_error simulate_run(const struct simulate *s, size_t i, struct simulat
 		tell_spare(&w, ret);
 		err = happen(&w, ret);
 		if (!ash_failed(&err)) {
+			ret->app_baseline = simu_app_baseline(&w);
 			settle(&w);
 			tell(&w, ret);
 		}

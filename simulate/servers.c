@@ -162,6 +162,10 @@ void simu_copy_done(struct simu_world *w, struct simu_copy *c)
 	w->done = c;
 	w->done_count++;
 	w->made++;
+	if (c->why == simu_subject(w)) {
+		w->dev[c->from].sent += c->chunks * MIB;
+		w->dev[c->to].received += c->chunks * MIB;
+	}
 	w->copied[c->why] += c->chunks * MIB;
 	w->last_ns[c->why] = w->now;
 }

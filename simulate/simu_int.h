@@ -9,6 +9,7 @@
  * order steps.c          moves data step by step, each allowed by the data servers' own pacing
  *   flow.c, share.c  the same as flows with rates, for clusters with too many steps to look at
  *   rate.c           how fast the pacing lets one device go
+ *   bottleneck.c     application demand, and what limited the copying
  *   run.c            one event from beginning to end
  */
 #ifndef ASHLAR_SIMULATE_SIMU_INT_H
@@ -52,7 +53,14 @@ struct simu_kind {
 enum simu_event { LOSE_DEVICE, LOSE_SDS, LOSE_FAULT_SET, ADD_SDS };
 enum simu_method { METHOD_AUTO, METHOD_STEPS, METHOD_FLOW };
 
+struct simu_name {
+	char name[64];
+	uint32_t fault_set;
+};
+
 struct simulate {
+	struct simu_name *names; /* of the first servers */
+	size_t named;
 	struct simu_kind kind;
 	char *also[SIMU_ALSO_MAX]; /* other kinds: settings that differ from @kind */
 	size_t alsos;
@@ -70,8 +78,6 @@ struct simulate {
 	char *rebuild, *rebalance;
 };
 
-/* "favor-app,concurrent=2,bandwidth=50MiB" */
-struct ash_error simu_policy(const char *text, Pb__Policy *ret);
 /* "sds=20 device-size=8TiB": changes @kind. */
 struct ash_error simu_also(const char *text, struct simu_kind *kind);
 
@@ -96,10 +102,12 @@ struct simu_dev {
 	struct steps_app *app;
 	double busy_ns; /* with copies */
 	uint64_t moved;
+	uint64_t sent, received;   /* bytes, for simu_subject() */
 	double app_asked, app_got; /* bytes */
 };
 
 struct simu_sds {
+	char name[64];
 	uint64_t id;
 	const struct simu_kind *kind;
 	uint32_t fault_set; /* number, 0 = none */
@@ -195,6 +203,23 @@ void simu_copy_done(struct simu_world *w, struct simu_copy *c);
 /* Tells the MDM. */
 void simu_servers_report(struct simu_world *w);
 
+/* ---------------------------------------------------------------- bottleneck.c */
+
+/* The work whose policy is compared: the rebuild after a loss, else the rebalance. */
+enum sds_pace_why simu_subject(const struct simu_world *w);
+bool simu_subject_running(const struct simu_world *w);
+/* Device time of one I/O. */
+double simu_io_ns(const struct simu_kind *k, uint64_t bytes, bool write);
+/* Bytes per second that applications request of the device, and the mean time of one I/O. */
+double simu_app_demand(const struct simu_world *w, const struct simu_dev *dev);
+double simu_app_io_ns(const struct simu_world *w, const struct simu_dev *dev);
+/* Share of the device's time that they request; above 1 it is overloaded. */
+double simu_app_utilization(const struct simu_world *w, const struct simu_dev *dev);
+/* Bytes per second that all applications get with the current placement and no copying. */
+uint64_t simu_app_baseline(const struct simu_world *w);
+void simu_find_bottleneck(const struct simu_world *w, struct simulate_result *ret);
+void simu_device_name(const struct simu_world *w, uint32_t dev, char *buf, size_t room);
+
 /* ---------------------------------------------------------------- moving data */
 
 struct simu_mover {
@@ -214,6 +239,9 @@ struct simu_pace {
 	double rate;  /* bytes per ns of data moved */
 	double steps; /* under way, on average */
 };
+
+/* Whether @policy limits a device under that steady application load. */
+bool simu_pace_limits(const struct ash_policy *policy, double app_ios, double app_bytes);
 
 /**
  * simu_pace_rate() - of one device that is always asked for more.

@@ -16,6 +16,16 @@
 
 #include "common/base/err.h"
 #include "common/base/units.h"
+#include "proto/mgmt/ashlar.pb-c.h"
+
+/* Defaults of latency-target. */
+#define SIMULATE_TARGET_CONCURRENT 8
+#define SIMULATE_TARGET_MIN_KIB_PER_S 1024
+
+/* Parses "favor-app,concurrent=2,bandwidth=50MiB"; omitted limits get their defaults. */
+struct ash_error simulate_policy(const char *text, Pb__Policy *ret);
+/* Parses a latency bound; a bare number means milliseconds. */
+struct ash_error simulate_max_p99(const char *text, uint32_t *ret_us);
 
 /* A description; made of settings, each a key and a value as text. */
 struct simulate;
@@ -31,6 +41,11 @@ void simulate_free(struct simulate *s);
 struct ash_error simulate_set(struct simulate *s, const char *key, const char *value);
 /* An INI file of the keys, or a JSON object of them. */
 struct ash_error simulate_load(struct simulate *s, const char *path);
+/*
+ * Gives the next server, in the order of the groups, a name and a fault set (from 1 to
+ * "fault-sets"; 0 without any). Setting "sds" or "fault-sets" reverts to round-robin assignment.
+ */
+void simulate_name_server(struct simulate *s, const char *name, uint32_t fault_set);
 
 /* A numeric setting as it was understood, or its default. */
 struct simulate_input {
@@ -52,7 +67,7 @@ size_t simulate_count(const struct simulate *s);
 
 struct simulate_result {
 	char event[160]; /* "lose-sds: sds1, 10 devices in rack1 ..." */
-	char policy[96];
+	char policy[160];
 	const char *method; /* "steps" or "flow" */
 	/* seconds since the event; 0: there was none */
 	double begins_s;	/* the first copy is being made */
@@ -66,11 +81,16 @@ struct simulate_result {
 	uint64_t rebuilt_bytes, balanced_bytes; /* copied for the one and for the other */
 	uint32_t copies;			/* made, of both kinds */
 	uint32_t stuck;	      /* groups left with one copy, for want of room or fault units */
-	char busiest[64];     /* device that moved most, for its speed */
+	char busiest[80];     /* device that moved most, for its speed */
 	double busiest_share; /* of the time that it was busy with copies */
 	uint64_t busiest_bytes;
 	double device_left;	     /* share of all devices' time that copies left, on average */
 	uint64_t app_asked, app_got; /* bytes per second while copies were made; 0: no load given */
+	uint64_t app_baseline;	     /* bytes per second after the event if nothing were copied */
+	/* "device", "network", "server", "shared", "policy" or "parallelism"; NULL without copies
+	 */
+	const char *bottleneck;
+	char bottleneck_at[80];		    /* the device or server, if it is one */
 	uint64_t spare_needed, spare_there; /* bytes, both for copies of the largest fault unit */
 	uint64_t free_bytes;		    /* unused by data on the devices that are left */
 };

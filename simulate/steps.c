@@ -31,6 +31,8 @@ struct steps_lane {
 	struct steps_session *y;
 	bool busy;
 	enum sds_pace_why why; /* it is counted under */
+	uint32_t bytes;
+	uint64_t arrived_ns; /* at the target */
 };
 
 struct steps_session {
@@ -39,6 +41,8 @@ struct steps_session {
 	struct simu_copy *copy;
 	enum phase phase;
 	uint32_t left, under_way; /* steps of this phase */
+	uint64_t resume_ns;	  /* as the target asked */
+	uint32_t window;
 	struct steps_lane lane[SYNC_LANES];
 };
 
@@ -120,6 +124,17 @@ static uint64_t send(struct simu_world *w, struct simu_sds *from, struct simu_sd
 
 static void turn(struct steps_server *v);
 
+static void receive(struct steps_session *y, uint32_t bytes, uint64_t took)
+{
+	struct simu_world *w = y->server->w;
+	const struct simu_copy *c = y->copy;
+	struct sds_pace_hold hold = sds_pace_receive(&w->dev[c->to].pace, c->why,
+						     &w->policy[c->why], w->now, bytes, took);
+
+	y->resume_ns = w->now + hold.pause_ns;
+	y->window = hold.window;
+}
+
 static void step_over(struct ash_timer *timer)
 {
 	struct steps_lane *lane = ash_container_of(timer, struct steps_lane, timer);
@@ -127,6 +142,7 @@ static void step_over(struct ash_timer *timer)
 
 	lane->busy = false;
 	y->under_way--;
+	receive(y, lane->bytes, y->server->w->now - lane->arrived_ns);
 	sds_pace_end(&y->server->w->dev[y->copy->from].pace, lane->why);
 	turn(y->server);
 }
@@ -142,6 +158,7 @@ static void arrived(struct ash_timer *timer)
 	uint64_t written = device_io(w, to, checked, SIMU_STEP_BYTES, true, true);
 	uint64_t logged = journal(to, checked);
 
+	lane->arrived_ns = w->now;
 	timer->fn = step_over;
 	ash_timer_set(&w->timers, timer,
 		      (written > logged ? written : logged) + w->s->latency_us * US);
@@ -168,8 +185,11 @@ static bool step(struct steps_session *y, struct steps_lane *lane)
 	uint64_t trip = 2 * w->s->latency_us * US, read;
 	bool small = y->phase == SESSION_SETTLE;
 
-	if (!sds_pace_begin(&from->pace, c->why, &w->policy[c->why], w->now,
-			    small ? SYNC_SMALL_BYTES : SIMU_STEP_BYTES))
+	if (y->window && (y->under_way >= y->window || w->now < y->resume_ns))
+		return false;
+	lane->bytes = small ? SYNC_SMALL_BYTES : SIMU_STEP_BYTES;
+	lane->arrived_ns = w->now;
+	if (!sds_pace_begin(&from->pace, c->why, &w->policy[c->why], w->now, lane->bytes))
 		return false;
 	lane->why = c->why;
 	lane->busy = true;
@@ -208,6 +228,7 @@ static void phase_over(struct ash_timer *timer)
 	struct steps_session *y = ash_container_of(timer, struct steps_session, timer);
 
 	if (y->phase == SESSION_BEGIN) {
+		receive(y, 0, 0);
 		y->phase = SESSION_DATA;
 		y->left = y->copy->chunks * (uint32_t)SIMU_CHUNK_STEPS;
 	} else if (y->phase == SESSION_FLUSH) {
@@ -304,10 +325,11 @@ static void app_io(struct ash_timer *timer)
 	}
 	if (*oldest <= w->now) {
 		*oldest = device_io(w, dev, w->now, bytes, app_writes(app, reads, all), false);
+		sds_pace_latency(&dev->pace, *oldest - w->now);
 		app->next = (app->next + 1) % SIMU_APP_DEPTH;
-		dev->app_got += w->first_ns ? (double)bytes : 0;
+		dev->app_got += simu_subject_running(w) ? (double)bytes : 0;
 	}
-	dev->app_asked += w->first_ns ? (double)bytes : 0;
+	dev->app_asked += simu_subject_running(w) ? (double)bytes : 0;
 	sds_pace_app(&dev->pace, w->now, bytes);
 	ash_timer_set(&w->timers, timer,
 		      w->now + 1 +

@@ -18,21 +18,25 @@ static void set_if(json_t *json, const char *key, bool applies, uint32_t value)
 json_t *gw_policy_json(const Pb__Policy *policy)
 {
 	static const char *const names[] = {"unlimited", "limitNumOfConcurrentIos", "favorAppIos",
-					    "dynamicBwThrottling"};
+					    "dynamicBwThrottling", "latencyTarget"};
 	const Pb__Policy *p = policy ? policy : &no_policy;
 	bool dynamic = p->kind == PB__POLICY_KIND__POLICY_DYNAMIC_BW;
 	json_t *json = json_object();
 
 	gw_set_text(json, "policy",
-		    (unsigned)p->kind <= PB__POLICY_KIND__POLICY_DYNAMIC_BW ? names[p->kind]
-									    : "unknown");
+		    (unsigned)p->kind <= PB__POLICY_KIND__POLICY_LATENCY_TARGET ? names[p->kind]
+										: "unknown");
 	set_if(json, "numOfConcurrentIosPerDevice",
 	       p->kind >= PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT, p->concurrent_per_device);
-	set_if(json, "bwLimitPerDeviceInKbps", p->kind >= PB__POLICY_KIND__POLICY_FAVOR_APP,
-	       p->bw_kib_per_s);
+	set_if(json, "bwLimitPerDeviceInKbps",
+	       dynamic || p->kind == PB__POLICY_KIND__POLICY_FAVOR_APP, p->bw_kib_per_s);
 	set_if(json, "appIopsPerDeviceThreshold", dynamic, p->app_iops_threshold);
 	set_if(json, "appBwPerDeviceThresholdInKbps", dynamic, p->app_bw_kib_per_s);
 	set_if(json, "quietPeriodInMsec", dynamic, p->quiet_ms);
+	if (p->kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
+		gw_set(json, "maxP99InUsec", json_integer(p->max_p99_us));
+		gw_set(json, "minBwPerDeviceInKbps", json_integer(p->min_kib_per_s));
+	}
 	return json;
 }
 
@@ -110,6 +114,11 @@ static Pb__Policy read_policy(const struct api_call *c, const Pb__Policy *curren
 	p.concurrent_per_device =
 		number_or(c, "numOfConcurrentIosPerDevice",
 			  old->concurrent_per_device ? old->concurrent_per_device : 1);
+	if (p.kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
+		p.max_p99_us = number_or(c, "maxP99InUsec", old->max_p99_us);
+		p.min_kib_per_s = number_or(c, "minBwPerDeviceInKbps", old->min_kib_per_s);
+		return p;
+	}
 	if (p.kind >= PB__POLICY_KIND__POLICY_FAVOR_APP)
 		p.bw_kib_per_s =
 			number_or(c, "bwLimitPerDeviceInKbps",
@@ -181,12 +190,15 @@ static const struct api_param create_params[] = {
 
 static const struct api_param policy_params[] = {
 	{"policy", API_CHOICE, .required = true,
-	 .choices = "unlimited|limitNumOfConcurrentIos|favorAppIos|dynamicBwThrottling"},
+	 .choices =
+		 "unlimited|limitNumOfConcurrentIos|favorAppIos|dynamicBwThrottling|latencyTarget"},
 	{"numOfConcurrentIosPerDevice", API_NUMBER, .max = 1024},
 	{"bwLimitPerDeviceInKbps", .type = API_NUMBER},
 	{"appIopsPerDeviceThreshold", .type = API_NUMBER},
 	{"appBwPerDeviceThresholdInKbps", .type = API_NUMBER},
 	{"quietPeriodInMsec", API_NUMBER, .max = 86400000},
+	{"maxP99InUsec", API_NUMBER, .max = 10000000},
+	{"minBwPerDeviceInKbps", .type = API_NUMBER},
 	{0},
 };
 

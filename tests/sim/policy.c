@@ -3,9 +3,13 @@
 
 #include <string.h>
 
+#include "common/base/gate.h"
+
 /* Bandwidths are such that what a simulated device holds is moved well within the time to rest. */
-static void draw(struct sim_world *w, Pb__Policy *p)
+static void draw(struct sim_cluster *c, Pb__Policy *p)
 {
+	struct sim_world *w = c->w;
+
 	pb__policy__init(p);
 	p->kind = (Pb__PolicyKind)sim_below(w, 4);
 	p->concurrent_per_device = (uint32_t)sim_between(w, 1, 5);
@@ -13,6 +17,11 @@ static void draw(struct sim_world *w, Pb__Policy *p)
 	p->app_iops_threshold = sim_chance(w, 500) ? 0 : (uint32_t)sim_between(w, 1, 100);
 	p->app_bw_kib_per_s = sim_chance(w, 500) ? 0 : (uint32_t)sim_between(w, 1, 1000);
 	p->quiet_ms = (uint32_t)sim_below(w, 3000);
+	if (p->quiet_ms % 5 == 0 && (ash_map_features(c->map) & ASH_GATE_LATENCY_TARGET)) {
+		p->kind = PB__POLICY_KIND__POLICY_LATENCY_TARGET;
+		p->max_p99_us = 100 + 10 * p->quiet_ms;
+		p->min_kib_per_s = 2048;
+	}
 }
 
 /* All the time, or from time to time. */
@@ -49,8 +58,8 @@ void policy_change(struct sim_cluster *c)
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
 
-	draw(c->w, &rebuild);
-	draw(c->w, &rebalance);
+	draw(c, &rebuild);
+	draw(c, &rebalance);
 	set.pool = c->pool[sim_below(c->w, c->shape.pools)];
 	if (sim_chance(c->w, 300))
 		scrub(c, set.pool);

@@ -34,6 +34,8 @@ export interface Policy {
   appIopsPerDeviceThreshold: number | null;
   appBwPerDeviceThresholdInKbps: number | null;
   quietPeriodInMsec: number | null;
+  maxP99InUsec?: number;
+  minBwPerDeviceInKbps?: number;
 }
 
 export interface Pool extends Named, Io {

@@ -5,7 +5,9 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
 
 #define SPARE_PCT_MAX 90
 #define REBUILD_GRACE_MS 60000
@@ -94,9 +96,29 @@ const struct mdm_verb mdm_verb_pool_add = {add_check, add_apply};
 
 /* ---------------------------------------------------------------- set */
 
-static struct ash_error check_policy(const Pb__Pool *pool, const char *what, const Pb__Policy *p)
+static struct ash_error check_latency_target(const struct mdm_state *st, const Pb__Pool *pool,
+					     const char *what, const Pb__Policy *p)
 {
-	if (p->kind > PB__POLICY_KIND__POLICY_DYNAMIC_BW)
+	if (p->kind != PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
+		if (!p->max_p99_us && !p->min_kib_per_s)
+			return ash_error_ok();
+		return ash_error_make(ASH_E_INVALID,
+				      "storage pool \"%s\": only latency-target takes a p99 bound "
+				      "or a minimum rate",
+				      pool->name);
+	}
+	if (!p->max_p99_us || p->min_kib_per_s < POLICY_KIB_PER_S_MIN)
+		return ash_error_make(ASH_E_INVALID,
+				      "storage pool \"%s\": %s policy latency-target needs a p99 "
+				      "bound and a minimum rate of at least %d KiB/s",
+				      pool->name, what, POLICY_KIB_PER_S_MIN);
+	return mdm_gate_require(st, ASH_GATE_LATENCY_TARGET, "the latency-target policy");
+}
+
+static struct ash_error check_policy(const struct mdm_state *st, const Pb__Pool *pool,
+				     const char *what, const Pb__Policy *p)
+{
+	if (p->kind > PB__POLICY_KIND__POLICY_LATENCY_TARGET)
 		return ash_error_make(ASH_E_INVALID, "storage pool \"%s\": %s policy %d is unknown",
 				      pool->name, what, (int)p->kind);
 	if (p->kind != PB__POLICY_KIND__POLICY_UNLIMITED && !p->concurrent_per_device)
@@ -109,7 +131,7 @@ static struct ash_error check_policy(const Pb__Pool *pool, const char *what, con
 				      "storage pool \"%s\": %s policy with %u KiB/s per device "
 				      "is too slow; use at least %d, or 0 for no limit",
 				      pool->name, what, p->bw_kib_per_s, POLICY_KIB_PER_S_MIN);
-	return ash_error_ok();
+	return check_latency_target(st, pool, what, p);
 }
 
 static struct ash_error check_spare_fits(const struct mdm_state *st, const Pb__Pool *pool,
@@ -155,9 +177,9 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (!ash_failed(&err) && *c->name)
 		err = mdm_check_name(st, PB__KIND__KIND_POOL, c->name, pool->domain, pool->id);
 	if (!ash_failed(&err) && c->rebuild)
-		err = check_policy(pool, "rebuild", c->rebuild);
+		err = check_policy(st, pool, "rebuild", c->rebuild);
 	if (!ash_failed(&err) && c->rebalance)
-		err = check_policy(pool, "rebalance", c->rebalance);
+		err = check_policy(st, pool, "rebalance", c->rebalance);
 	if (!ash_failed(&err) && c->budget)
 		err = check_budget(pool, c->budget);
 	if (!ash_failed(&err))

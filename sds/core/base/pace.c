@@ -6,6 +6,8 @@
 #include "sds/core/base/pace.h"
 
 #define SECOND 1000000000ull
+#define CHARGE_MAX_NS                                                                              \
+	(SECOND / 2) /* a disk that stalled once must not pause its senders for long */
 
 /* ------------------------------------------------------------ the application */
 
@@ -36,12 +38,19 @@ void sds_pace_app(struct sds_pace *p, uint64_t now, uint64_t bytes)
 	p->bytes[p->bucket % SDS_PACE_BUCKETS] += bytes;
 }
 
+void sds_pace_latency(struct sds_pace *p, uint64_t latency_ns)
+{
+	for (unsigned why = 0; why < SDS_PACE_WHYS; why++)
+		sds_latency_sample(&p->why[why].target, latency_ns);
+}
+
 /* All buckets together are one second, so their sums are rates. */
 void sds_pace_watch(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
 		    uint64_t now)
 {
 	uint64_t ios = 0, bytes = 0;
 
+	sds_latency_update(&p->why[why].target, policy, now, p->why[why].steps);
 	if (policy->kind != PB__POLICY_KIND__POLICY_DYNAMIC_BW)
 		return;
 	move_on(p, now);
@@ -82,7 +91,8 @@ bool sds_pace_limits(const struct sds_pace *p, enum sds_pace_why why,
 /* 0 = without a limit. */
 static uint64_t bandwidth(const struct ash_policy *policy)
 {
-	if (policy->kind == PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT || !policy->bytes_per_s)
+	if (policy->kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET ||
+	    policy->kind == PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT || !policy->bytes_per_s)
 		return 0;
 	return policy->bytes_per_s < SDS_PACE_FLOOR ? SDS_PACE_FLOOR : policy->bytes_per_s;
 }
@@ -91,6 +101,14 @@ static uint64_t bandwidth(const struct ash_policy *policy)
 static uint64_t paid_at(uint64_t from_ns, uint64_t owed, uint64_t bytes_per_s)
 {
 	return from_ns + (owed * SECOND + bytes_per_s - 1) / bytes_per_s;
+}
+
+/* How long @bytes take at the minimum rate of latency-target. */
+static uint64_t minimum_ns(const struct ash_policy *policy, uint32_t bytes)
+{
+	return paid_at(0, bytes,
+		       policy->min_bytes_per_s > SDS_PACE_FLOOR ? policy->min_bytes_per_s
+								: SDS_PACE_FLOOR);
 }
 
 bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
@@ -106,6 +124,9 @@ bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_
 		return true;
 	}
 	if (p->why[why].steps >= (policy->concurrent ? policy->concurrent : 1))
+		return false;
+	if (policy->kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET &&
+	    !sds_latency_admit(&p->why[why].target, now, minimum_ns(policy, bytes)))
 		return false;
 	if (rate) {
 		from = paid_at(p->why[why].paid_ns, p->why[why].owed, rate);
@@ -125,6 +146,54 @@ void sds_pace_end(struct sds_pace *p, enum sds_pace_why why)
 {
 	assert(p->why[why].steps > 0);
 	p->why[why].steps--;
+}
+
+static bool same_limits(const struct ash_policy *a, const struct ash_policy *b)
+{
+	return a->kind == b->kind && a->concurrent == b->concurrent &&
+	       a->bytes_per_s == b->bytes_per_s && a->max_p99_ns == b->max_p99_ns &&
+	       a->min_bytes_per_s == b->min_bytes_per_s;
+}
+
+struct sds_pace_hold sds_pace_receive(struct sds_pace *p, enum sds_pace_why why,
+				      const struct ash_policy *policy, uint64_t now, uint32_t bytes,
+				      uint64_t took_ns)
+{
+	struct sds_pace_hold hold = {.window = policy->concurrent ? policy->concurrent : 1};
+	struct sds_latency_target *target = &p->why[why].target;
+	uint64_t *paid_ns = &p->why[why].in.paid_ns, rate = bandwidth(policy), cost_ns;
+
+	sds_pace_watch(p, why, policy, now);
+	if (!sds_pace_limits(p, why, policy, now)) {
+		*paid_ns = 0;
+		return (struct sds_pace_hold){0};
+	}
+	if (!same_limits(policy, &p->why[why].in.policy)) {
+		p->why[why].in.policy = *policy;
+		*paid_ns = 0;
+	}
+	if (took_ns > CHARGE_MAX_NS)
+		took_ns = CHARGE_MAX_NS;
+	/* By Little's law, this charge limits the average number of steps in flight. */
+	cost_ns = took_ns / hold.window;
+	if (policy->kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
+		target->used_ns = now;
+		cost_ns = took_ns * SDS_DEPTH_UNIT / target->depth;
+		if (cost_ns > minimum_ns(policy, bytes))
+			cost_ns = minimum_ns(policy, bytes);
+		hold.window = sds_latency_window(target);
+	} else if (rate && cost_ns < paid_at(0, bytes, rate)) {
+		cost_ns = paid_at(0, bytes, rate);
+	}
+	if (*paid_ns + took_ns < now)
+		*paid_ns = now - took_ns;
+	*paid_ns += cost_ns;
+	if (*paid_ns > now + SDS_PACE_PAUSE_MAX_NS)
+		*paid_ns = now + SDS_PACE_PAUSE_MAX_NS;
+	/* The sender resumes with its next tick. */
+	if (*paid_ns > now + SDS_PACE_CREDIT_NS)
+		hold.pause_ns = *paid_ns - now - SDS_PACE_CREDIT_NS;
+	return hold;
 }
 
 unsigned sds_pace_groups(const struct sds_pace *p, enum sds_pace_why why,

@@ -20,6 +20,7 @@
 #include <stdint.h>
 
 #include "common/map/map.h"
+#include "sds/core/base/latency_target.h"
 
 #define SDS_PACE_CREDIT_NS 20000000ull	/* unused time that counts later: one tick */
 #define SDS_PACE_FLOOR (128ull << 10)	/* bytes per second */
@@ -27,6 +28,7 @@
 #define SDS_PACE_BUCKETS 10u
 #define SDS_PACE_BUCKET_NS 100000000ull /* rates are of the last ten of these */
 #define SDS_PACE_UNLIMITED_STEPS 32u	/* more at a time would only wait in the disk's queue */
+#define SDS_PACE_PAUSE_MAX_NS 30000000000ull /* that a receiver asks of a sender */
 
 /* What a server has under way, whatever the policies allow. */
 #define SYNCS_MAX 32u	       /* groups being built from here at a time */
@@ -44,6 +46,11 @@ struct sds_pace {
 		uint64_t owed;	  /* its bytes */
 		bool was_loud;
 		uint64_t loud_ns; /* last moment above a threshold of its policy */
+		struct sds_latency_target target;
+		struct {
+			uint64_t paid_ns; /* received steps have used the budget until then */
+			struct ash_policy policy; /* that they were charged under */
+		} in;
 	} why[SDS_PACE_WHYS];
 	/* the application's I/O */
 	bool any;
@@ -55,6 +62,9 @@ struct sds_pace {
 
 /* One I/O of an application (of a client, or replicated from another copy) begins on the device. */
 void sds_pace_app(struct sds_pace *p, uint64_t now, uint64_t bytes);
+
+/* One I/O of an application has completed. */
+void sds_pace_latency(struct sds_pace *p, uint64_t latency_ns);
 
 /* To be called with every tick: notices when the application is above the policy's thresholds. */
 void sds_pace_watch(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
@@ -75,6 +85,23 @@ bool sds_pace_limits(const struct sds_pace *p, enum sds_pace_why why,
 bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
 		    uint64_t now, uint32_t bytes);
 void sds_pace_end(struct sds_pace *p, enum sds_pace_why why);
+
+/* What a receiving device asks of the sending session. */
+struct sds_pace_hold {
+	uint64_t pause_ns; /* before its next step */
+	uint32_t window;   /* steps in flight; 0: no limit applies */
+};
+
+/**
+ * sds_pace_receive() - charges a completed step to the device that received it.
+ * @took_ns: how long the step was in flight on this server.
+ *
+ * If all senders obey, the policy's bandwidth and concurrency hold on average however many there
+ * are. Receiving has a budget of its own, separate from sending.
+ */
+struct sds_pace_hold sds_pace_receive(struct sds_pace *p, enum sds_pace_why why,
+				      const struct ash_policy *policy, uint64_t now, uint32_t bytes,
+				      uint64_t took_ns);
 
 /**
  * sds_pace_groups() - how many groups may be built from the device at a time, for one reason?

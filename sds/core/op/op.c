@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "sds/core/op/op.h"
+#include "sds/core/op/throttle.h"
 
 static void on_granted(struct sds_range *range);
 static void begin(struct sds_op *op);
@@ -440,6 +441,7 @@ static bool reply_begin(struct sds_op *op, uint16_t status)
 					   .place_version = sds_place_version(s)},
 				     .sent = reply_sent,
 				     .owner = op};
+	sds_throttle_reply(op);
 	op->reply_out = true;
 	return true;
 }

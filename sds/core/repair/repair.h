@@ -8,6 +8,7 @@
 #define ASHLAR_SDS_CORE_REPAIR_REPAIR_H
 
 #include "sds/core/op/op.h"
+#include "sds/core/op/throttle.h"
 #include "sds/core/repair/merge.h"
 
 #define SCRUBS_MAX 16u /* pieces being scrubbed at a time, each of another device */
@@ -98,6 +99,7 @@ struct sds_sync {
 	int local_status;
 	uint64_t done_blocks, sent_blocks;
 	uint8_t badsums;
+	struct sds_throttle throttle;
 };
 
 /* ------------------------------------------------------------ scrub (scrub.c) */

@@ -54,6 +54,7 @@ static void took(struct sds_sync *y, const struct ash_msg *m)
 
 	switch (y->request) {
 	case ASH_OP_SYNC_BEGIN:
+		sds_throttle_update(&y->throttle, y->pg, &m->h);
 		y->open = true;
 		y->barrier = s->seq;
 		y->stage = SYNC_BARRIER;

@@ -109,6 +109,7 @@ static void inventory(struct sds_session *ses, struct ash_msg *msg, struct sds_p
 void sync_message(struct sds_session *ses, struct ash_msg *msg)
 {
 	struct sds_pg *pg = built_by(ses, msg);
+	uint64_t throttle;
 
 	if (!pg)
 		return;
@@ -130,5 +131,6 @@ void sync_message(struct sds_session *ses, struct ash_msg *msg)
 	}
 	pg->sync_from = ses->sender->id;
 	pg->sync_session = ses->sender->session;
-	session_answer(ses, &msg->h, ASH_ST_OK, 0, 0, NULL, 0);
+	throttle = sds_throttle_initial(pg);
+	session_answer(ses, &msg->h, ASH_ST_OK, throttle ? ASH_F_THROTTLE : 0, throttle, NULL, 0);
 }

@@ -78,8 +78,11 @@ static bool may_step(struct sds_lane *l, uint32_t bytes)
 	struct sds_pg *pg = l->y->pg;
 	enum sds_pace_why why = sync_why(pg);
 	const struct ash_policy *policy = sync_policy(l->y->s, pg->pool->id, why);
+	unsigned in_flight = 0;
 
-	if (!policy)
+	for (unsigned i = 0; i < SYNC_LANES; i++)
+		in_flight += l->y->lane[i].paced;
+	if (!policy || (ASH_RULE(PACE) && !sds_throttle_allows(&l->y->throttle, pg, in_flight)))
 		return false;
 	l->why = why;
 	l->paced = sds_pace_begin(&l->work->dev->pace, why, ASH_RULE(PACE) ? policy : &unlimited,
@@ -635,6 +638,7 @@ static void took(struct sds_lane *l, const struct ash_msg *m)
 {
 	struct sds_sync *y = l->y;
 
+	sds_throttle_update(&y->throttle, y->pg, &m->h);
 	switch (l->request) {
 	case ASH_OP_HASH:
 		took_hashes(l, m);

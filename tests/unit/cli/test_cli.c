@@ -54,6 +54,10 @@ static void test_wrong_usage_is_refused_before_anything_is_sent(void **state)
 		"bench --block-size 1000",
 		"bench --queue-depth 0",
 		"bench --baseline /x",
+		"pool set-rebuild-policy pool1 --policy latency-target",
+		"pool set-rebuild-policy pool1 --policy latency-target --max-p99 0",
+		"pool set-rebuild-policy pool1 --policy latency-target --max-p99 5 --bandwidth 1M",
+		"pool set-rebuild-policy pool1 --policy dynamic --max-p99 5",
 		"drill run",
 		"drill run frob --name sds1",
 		"drill run sds",
@@ -178,8 +182,9 @@ static void test_choices_are_shown_and_named(void **state)
 	while (strcmp(set->verb, "set-rebuild-policy"))
 		set++;
 	err = cli_parse(set, 3, argv, &args);
-	assert_non_null(strstr(err.message, "--policy fast: expected unlimited, "
-					    "limit-concurrent, favor-app or dynamic"));
+	assert_non_null(strstr(err.message,
+			       "--policy fast: expected unlimited, "
+			       "limit-concurrent, favor-app, dynamic or latency-target"));
 	text = run("pool set --help", 0);
 	assert_non_null(strstr(text, "--zero-padding off|on"));
 	free(text);

@@ -23,6 +23,7 @@ static void test_simulate_asks_no_system(void **state)
 		"simulate --sds 5 --data 20GiB --pgs 128 --compare unlimited --compare favor-app",
 		0);
 	assert_non_null(strstr(text, "REBUILT AFTER"));
+	assert_non_null(strstr(text, "\n(no rebuild) "));
 	assert_non_null(strstr(text, "\nfavor-app "));
 	free(text);
 	text = run("simulate --sds 5 --data 20GiB --pgs 128", 0);
@@ -43,7 +44,8 @@ static void test_simulate_asks_no_system(void **state)
 /* What can be said on the command line can be said in a file. */
 static void test_simulate_options_are_settings(void **state)
 {
-	for (const struct cli_opt *o = cli_simulate_verbs[0].opts + 1; o->name; o++) {
+	for (const struct cli_opt *o = cli_simulate_verbs[0].opts + 1; strcmp(o->name, "live");
+	     o++) {
 		bool found = o->type == CLI_ABSENT;
 
 		for (const struct simulate_key *k = simulate_keys; k->key; k++)

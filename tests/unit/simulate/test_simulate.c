@@ -71,6 +71,7 @@ static const char *const shapes[] = {
 	"sds=4 data=2GiB pgs=256 app=40MiB rebuild=favor-app",
 	"sds=4 data=2GiB pgs=256 app=40MiB rebuild=favor-app,concurrent=2,bandwidth=40MiB",
 	"sds=4 data=2GiB pgs=256 app=40MiB rebuild=dynamic,app-iops=100000,quiet-ms=100",
+	"sds=4 data=1GiB pgs=256 app=40MiB rebuild=latency-target,max-p99=50us,min-bandwidth=8MiB",
 	NULL,
 };
 
@@ -211,6 +212,46 @@ static void test_applications(void **state)
 	/* More than the devices can do beside a rebuild without limits. */
 	r = run("sds=4 data=40GiB pgs=256 app=1200MiB rebuild=unlimited app-io=8KiB", NULL);
 	assert_true((double)r.app_got < 0.8 * (double)r.app_asked);
+}
+
+static void test_bottleneck(void **state)
+{
+	static const char *const cases[][2] = {
+		{"rebuild=unlimited", "device"},
+		{"rebuild=unlimited network=20MiB", "network"},
+		{"rebuild=unlimited server=20MiB", "server"},
+		{"rebuild=unlimited shared=20MiB", "shared"},
+		{"rebuild=unlimited network-latency=100000", "parallelism"},
+		{"rebuild=favor-app app=10MiB", "policy"},
+		{"rebuild=favor-app app=10GiB", "policy"},
+	};
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+		assert_string_equal(
+			run("sds=4 data=40GiB pgs=256 method=flow", cases[i][0]).bottleneck,
+			cases[i][1]);
+}
+
+/* Three surviving devices of 1,000 IOPS serve half of 6,000 reads per second. */
+static void test_baseline(void **state)
+{
+	struct simulate_result r = run("sds=4 data=4GiB pgs=256 device-iops=1000 device-read=1TiB",
+				       "app=48000KiB app-reads=100");
+
+	assert_in_range(r.app_baseline >> 10, 23900, 24000);
+	assert_true(r.app_got < r.app_baseline);
+}
+
+/* Eight senders share the bandwidth of the one new device. */
+static void test_receiver_limit(void **state)
+{
+	for (int steps = 0; steps < 2; steps++) {
+		struct simulate_result r = run("sds=8 data=4GiB pgs=256 event=add-sds app=40MiB",
+					       steps ? "method=steps" : "method=flow");
+
+		assert_in_range((uint64_t)((double)r.balanced_bytes / (r.balanced_s - r.begins_s)),
+				8 << 20, 12 << 20);
+	}
 }
 
 /* The policies of a comparison are tried one by one. */
@@ -407,6 +448,9 @@ int main(void)
 		cmocka_unit_test(test_full_and_large),
 		cmocka_unit_test(test_growth),
 		cmocka_unit_test(test_applications),
+		cmocka_unit_test(test_bottleneck),
+		cmocka_unit_test(test_baseline),
+		cmocka_unit_test(test_receiver_limit),
 		cmocka_unit_test(test_compare),
 		cmocka_unit_test(test_large),
 		cmocka_unit_test(test_bad_settings),

@@ -12,15 +12,18 @@ const POLICIES: [string, string][] = [
   ["limitNumOfConcurrentIos", "Limit concurrent I/O"],
   ["favorAppIos", "Favor application I/O"],
   ["dynamicBwThrottling", "Dynamic throttling"],
+  ["latencyTarget", "Latency target"],
 ];
 
-// A setting applies from this index of POLICIES on.
+// A setting applies to this range of indexes of POLICIES.
 const SETTINGS = [
-  { from: 1, name: "numOfConcurrentIosPerDevice", label: "Concurrent I/Os per device", initial: 1 },
-  { from: 2, name: "bwLimitPerDeviceInKbps", label: "Bandwidth per device under load (KiB/s)", initial: 10240 },
-  { from: 3, name: "appIopsPerDeviceThreshold", label: "Application IOPS threshold", initial: 0 },
-  { from: 3, name: "appBwPerDeviceThresholdInKbps", label: "Application bandwidth threshold (KiB/s)", initial: 0 },
-  { from: 3, name: "quietPeriodInMsec", label: "Quiet period (ms)", initial: 10000 },
+  { from: 1, to: 4, name: "numOfConcurrentIosPerDevice", label: "Concurrent I/Os per device", initial: 1 },
+  { from: 2, to: 3, name: "bwLimitPerDeviceInKbps", label: "Bandwidth per device under load (KiB/s)", initial: 10240 },
+  { from: 3, to: 3, name: "appIopsPerDeviceThreshold", label: "Application IOPS threshold", initial: 0 },
+  { from: 3, to: 3, name: "appBwPerDeviceThresholdInKbps", label: "Application bandwidth threshold (KiB/s)", initial: 0 },
+  { from: 3, to: 3, name: "quietPeriodInMsec", label: "Quiet period (ms)", initial: 10000 },
+  { from: 4, to: 4, name: "maxP99InUsec", label: "Application p99 bound (µs)", initial: 10000 },
+  { from: 4, to: 4, name: "minBwPerDeviceInKbps", label: "Minimum rate per device (KiB/s)", initial: 1024 },
 ] as const;
 
 function PolicyEditor({ pool, kind, readOnly }: { pool: Pool; kind: "rebuild" | "rebalance"; readOnly: boolean }) {
@@ -32,6 +35,7 @@ function PolicyEditor({ pool, kind, readOnly }: { pool: Pool; kind: "rebuild" | 
     POLICIES.find(([value]) => value === active.policy)?.[1],
     active.numOfConcurrentIosPerDevice && `${active.numOfConcurrentIosPerDevice} at a time`,
     active.bwLimitPerDeviceInKbps && rate(active.bwLimitPerDeviceInKbps * 1024),
+    active.maxP99InUsec && `p99 within ${micros(active.maxP99InUsec)}`,
   ];
   return (
     <Card title={`${capitalize(kind)} policy`}>
@@ -50,7 +54,7 @@ function PolicyEditor({ pool, kind, readOnly }: { pool: Pool; kind: "rebuild" | 
             value={policy}
             onChange={(event) => setChoice(event.currentTarget.value)}
           />
-          {SETTINGS.filter(({ from }) => level >= from).map(({ name, label, initial }) => (
+          {SETTINGS.filter(({ from, to }) => level >= from && level <= to).map(({ name, label, initial }) => (
             <Field
               key={name}
               label={label}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/op/throttle.h"
+
+static enum sds_pace_why reason(const struct sds_pg *pg)
+{
+	return pg_in_sync(&pg->row) > 1 ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
+}
+
+/* Changes whenever the PG's policy may have changed. */
+static uint64_t policy_epoch(const struct sds_pg *pg)
+{
+	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
+
+	return (pool ? pool->version : 0) * SDS_PACE_WHYS + reason(pg);
+}
+
+static uint64_t charge(struct sds_pg *pg, uint32_t bytes, uint64_t took_ns)
+{
+	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
+	enum sds_pace_why why = reason(pg);
+	struct sds_pace_hold hold;
+
+	if (!pool)
+		return 0;
+	hold = sds_pace_receive(&pg->built->pace, why,
+				why == SDS_PACE_REBUILD ? &pool->rebuild : &pool->rebalance,
+				sds_now(pg->s), bytes, took_ns);
+	return (uint64_t)hold.window << 32 | hold.pause_ns / 1000;
+}
+
+static uint32_t device_bytes(const struct sds_op *op)
+{
+	uint32_t bytes = 0;
+
+	if (op->h.op == ASH_OP_XFER && op->h.status == ASH_BLK_DATA)
+		return op->h.length;
+	if (op->h.op != ASH_OP_HASH)
+		return SYNC_SMALL_BYTES;
+	for (unsigned i = 0; i < op->blocks; i++)
+		bytes += op->state[i] == ASH_BLK_DATA ? ASH_BLOCK_BYTES : 0;
+	return bytes;
+}
+
+void sds_throttle_reply(struct sds_op *op)
+{
+	uint64_t took_ns = op->s->port->turn_ns - op->arrived_ns, value;
+
+	/* A device that has left the PG may be gone. */
+	if (op->reply.h.status != ASH_ST_OK || !op->pg || !op->dev ||
+	    (op->dev != op->pg->dev && op->dev != op->pg->built))
+		return;
+	switch (op->h.op) {
+	case ASH_OP_READ:
+	case ASH_OP_WRITE:
+	case ASH_OP_REPL_WRITE:
+		sds_pace_latency(&op->dev->pace, took_ns);
+		break;
+	case ASH_OP_HASH:
+	case ASH_OP_XFER:
+	case ASH_OP_SETTLE:
+	case ASH_OP_DROP_CHUNK:
+		value = op->dev == op->pg->built ? charge(op->pg, device_bytes(op), took_ns) : 0;
+		if (value) {
+			op->reply.h.flags |= ASH_F_THROTTLE;
+			op->reply.h.offset = value;
+		}
+		break;
+	default:
+		break;
+	}
+}
+
+uint64_t sds_throttle_initial(struct sds_pg *pg)
+{
+	return charge(pg, 0, 0);
+}
+
+void sds_throttle_update(struct sds_throttle *t, const struct sds_pg *pg,
+			 const struct ash_hdr *reply)
+{
+	uint64_t value = reply->flags & ASH_F_THROTTLE ? reply->offset : 0;
+	uint64_t pause_ns = (value & UINT32_MAX) * 1000;
+
+	if (pause_ns > SDS_PACE_PAUSE_MAX_NS)
+		pause_ns = SDS_PACE_PAUSE_MAX_NS;
+	*t = (struct sds_throttle){.until_ns = sds_now(pg->s) + pause_ns,
+				   .epoch = policy_epoch(pg),
+				   .window = (uint32_t)(value >> 32)};
+}
+
+bool sds_throttle_allows(const struct sds_throttle *t, const struct sds_pg *pg, unsigned in_flight)
+{
+	return !t->window || (in_flight < t->window && sds_now(pg->s) >= t->until_ns) ||
+	       t->epoch != policy_epoch(pg);
+}

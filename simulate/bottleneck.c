@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: MIT
+/* Utilization: what applications request of each device, and what limited the copying. */
+#include <math.h>
+#include <stdio.h>
+
+#include "simulate/simu_int.h"
+
+/* A resource that is this busy on average counts as saturated; the ends of a rebuild are idle. */
+#define SATURATED 0.8
+
+enum sds_pace_why simu_subject(const struct simu_world *w)
+{
+	return w->s->event == ADD_SDS ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
+}
+
+bool simu_subject_running(const struct simu_world *w)
+{
+	return w->open_copies && (w->s->event == ADD_SDS || w->exposed);
+}
+
+double simu_io_ns(const struct simu_kind *k, uint64_t bytes, bool write)
+{
+	return (double)SEC / (double)k->iops +
+	       (double)bytes * SEC / (double)(write ? k->write : k->read);
+}
+
+/* Reads go to primaries and writes to every replica. */
+static double read_weight(const struct simu_world *w, const struct simu_dev *dev)
+{
+	return (double)w->s->app_reads * dev->primaries;
+}
+
+static double total_weight(const struct simu_world *w, const struct simu_dev *dev)
+{
+	return read_weight(w, dev) + (double)(100 - w->s->app_reads) * dev->copies;
+}
+
+double simu_app_demand(const struct simu_world *w, const struct simu_dev *dev)
+{
+	return dev->lost ? 0 : (double)w->s->app * total_weight(w, dev) / 100 / w->groups;
+}
+
+double simu_app_io_ns(const struct simu_world *w, const struct simu_dev *dev)
+{
+	double reads = read_weight(w, dev) / fmax(total_weight(w, dev), 1);
+
+	return reads * simu_io_ns(dev->kind, w->s->app_io, false) +
+	       (1 - reads) * simu_io_ns(dev->kind, w->s->app_io, true);
+}
+
+double simu_app_utilization(const struct simu_world *w, const struct simu_dev *dev)
+{
+	return simu_app_demand(w, dev) / (double)w->s->app_io * simu_app_io_ns(w, dev) / SEC;
+}
+
+uint64_t simu_app_baseline(const struct simu_world *w)
+{
+	double requested = 0, delivered = 0;
+
+	for (uint32_t d = 0; d < w->devs; d++) {
+		double demand = simu_app_demand(w, &w->dev[d]);
+
+		requested += demand;
+		delivered += demand / fmax(simu_app_utilization(w, &w->dev[d]), 1);
+	}
+	if (w->s->shared)
+		delivered = fmin(delivered, (double)w->s->shared);
+	return requested > 0 ? (uint64_t)((double)w->s->app * (delivered / requested)) : 0;
+}
+
+void simu_device_name(const struct simu_world *w, uint32_t dev, char *buf, size_t room)
+{
+	const struct simu_sds *sds = &w->sds[w->dev[dev].sds];
+
+	snprintf(buf, room, "%s-d%u", sds->name, dev - sds->first + 1);
+}
+
+struct search {
+	const struct simu_world *world;
+	const struct ash_policy *policy;
+	struct simulate_result *result;
+	double seconds, highest;
+	bool throttled;
+};
+
+static void consider(struct search *s, double utilization, const char *kind, const char *name)
+{
+	if (utilization <= s->highest)
+		return;
+	s->highest = utilization;
+	s->result->bottleneck = kind;
+	snprintf(s->result->bottleneck_at, sizeof(s->result->bottleneck_at), "%s", name);
+}
+
+/* Only copying counts: the time that applications use is the policy's to take. */
+static void consider_device(struct search *s, uint32_t index)
+{
+	const struct simu_world *w = s->world;
+	const struct simu_dev *dev = &w->dev[index];
+	double demand = simu_app_demand(w, dev);
+	double utilization =
+		((double)dev->sent * simu_io_ns(dev->kind, SIMU_STEP_BYTES, false) +
+		 (double)dev->received * simu_io_ns(dev->kind, SIMU_STEP_BYTES, true)) /
+		SIMU_STEP_BYTES / SEC / s->seconds;
+	char name[80];
+
+	if (utilization <= 0)
+		return;
+	if (simu_pace_limits(s->policy, demand / (double)w->s->app_io, demand))
+		s->throttled = true;
+	else if (dev->app_asked > 0) /* unless it has no limit left to raise */
+		utilization += simu_app_utilization(w, dev) * dev->app_got / dev->app_asked;
+	simu_device_name(w, index, name, sizeof(name));
+	consider(s, utilization, "device", name);
+}
+
+void simu_find_bottleneck(const struct simu_world *w, struct simulate_result *ret)
+{
+	enum sds_pace_why why = simu_subject(w);
+	struct search s = {
+		.world = w, .policy = &w->policy[why], .result = ret, .highest = SATURATED};
+
+	if (w->last_ns[why] <= w->first_ns)
+		return;
+	s.seconds = (double)(w->last_ns[why] - w->first_ns) / SEC;
+	for (uint32_t i = 0; i < w->sdss; i++) {
+		const struct simu_sds *sds = &w->sds[i];
+		double out = 0, in = 0;
+
+		for (uint32_t d = sds->first; d < sds->first + sds->devices; d++) {
+			consider_device(&s, d);
+			out += (double)w->dev[d].sent / s.seconds;
+			in += (double)w->dev[d].received / s.seconds;
+		}
+		consider(&s, fmax(out, in) / (double)sds->kind->network, "network", sds->name);
+		consider(&s, (out + in) / (double)sds->kind->server, "server", sds->name);
+	}
+	if (w->s->shared)
+		consider(&s, 2 * (double)w->copied[why] / s.seconds / (double)w->s->shared,
+			 "shared", "");
+	if (!ret->bottleneck)
+		ret->bottleneck = s.throttled ? "policy" : "parallelism";
+}

@@ -7,6 +7,7 @@ target_sources(ashlar_cli PRIVATE access.c audit.c exception.c login.c user.c)
 target_sources(ashlar_cli PRIVATE drill/act.c drill/chart.c drill/facts.c drill/means.c drill/plan.c drill/report.c
   drill/run.c drill/verbs.c drill/watch.c)
 target_sources(ashlar_cli PRIVATE security.c security_enable.c token.c)
+target_sources(ashlar_cli PRIVATE drill/phases.c drill/svg.c drill/tune.c drill/tune_report.c simulate_live.c)
 target_link_libraries(ashlar_cli PUBLIC ashlar_mgmt ashlar_proto ashlar_nbd ashlar_load ashlar_simulate PkgConfig::JANSSON)
 target_sources(ashlar_cli PRIVATE transfer/export.c transfer/import.c transfer/pump.c transfer/stream.c transfer/transfer.c)
 target_link_libraries(ashlar_cli PRIVATE PkgConfig::XXHASH)

@@ -96,8 +96,9 @@ struct ash_error drill_act(char *const *commands, size_t count)
 int drill_guard(char *const *commands, size_t count)
 {
 	static const char head[] =
+		"trap '' PIPE\n" /* its output may have gone with the drill */
 		"read -r over && exit 0\n"
-		"echo 'ashlar: the drill was killed; restarting what it stopped' >&2\n";
+		"echo 'ashlar: the drill did not finish; undoing its changes' >&2\n";
 	size_t room = sizeof(head) + 16;
 	ash_auto_free char *script = NULL;
 	int ends[2];
@@ -125,6 +126,34 @@ int drill_guard(char *const *commands, size_t count)
 	close(ends[1]);
 	fprintf(stderr, "ashlar: cannot start a shell: %s\n", strerror(-pid));
 	return -1;
+}
+
+static void put_quoted(FILE *out, const char *word)
+{
+	fputc('\'', out);
+	for (; *word; word++)
+		fprintf(out, *word == '\'' ? "'\\%c'" : "%c", *word);
+	fputc('\'', out);
+}
+
+char *drill_self_command(const struct cli_args *a, const char *arguments)
+{
+	ash_auto_free char *self = realpath("/proc/self/exe", NULL);
+	char *command = NULL;
+	size_t length;
+	FILE *out = open_memstream(&command, &length);
+
+	if (!out)
+		abort();
+	put_quoted(out, self ? self : "ashlar");
+	fprintf(out, " %s", arguments);
+	if (a->mdms) {
+		fputs(" --mdm ", out);
+		put_quoted(out, a->mdms);
+	}
+	if (fclose(out))
+		abort();
+	return command;
 }
 
 void drill_guard_over(int guard)

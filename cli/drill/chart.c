@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "cli/drill/drill.h"
+#include "cli/drill/svg.h"
 #include "common/base/size.h"
 
 #define WIDTH 1200
@@ -54,37 +55,7 @@ static double y_of(const struct panel *p, double v)
 	return p->bottom - fmin(fmax(share, 0), 1) * (p->bottom - p->top);
 }
 
-/* 1, 2 or 5 times a power of ten, so that about @count of them make @range. */
-static double step_of(double range, int count)
-{
-	double raw = range / count, power = pow(10, floor(log10(raw)));
-
-	return power *
-	       (raw / power <= 1 ? 1 : (raw / power <= 2 ? 2 : (raw / power <= 5 ? 5 : 10)));
-}
-
 /* ---------------------------------------------------------------- elements */
-
-static void put_text(FILE *out, double x, double y, int size, const char *colour, const char *more,
-		     const char *text)
-{
-	fprintf(out, "<text x=\"%.1f\" y=\"%.1f\" font-size=\"%d\" fill=\"%s\" %s>", x, y, size,
-		colour, more);
-	for (; *text; text++) {
-		if (*text == '<' || *text == '&')
-			fputs(*text == '<' ? "&lt;" : "&amp;", out);
-		else
-			fputc(*text, out);
-	}
-	fputs("</text>\n", out);
-}
-
-static void put_line(FILE *out, double x1, double y1, double x2, double y2, const char *colour,
-		     const char *more)
-{
-	fprintf(out, "<line x1=\"%.1f\" y1=\"%.1f\" x2=\"%.1f\" y2=\"%.1f\" stroke=\"%s\" %s/>\n",
-		x1, y1, x2, y2, colour, more);
-}
 
 /* "12 345" */
 static const char *grouped(double value, char buf[32])
@@ -121,21 +92,16 @@ static void put_head(const struct chart *c)
 	const char *colour = f->passed ? "#15803d" : (f->whys ? red : orange);
 	char text[400], title[200];
 
-	fprintf(c->out,
-		"<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
-		"<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" height=\"%d\" "
-		"viewBox=\"0 0 %d %d\" font-family=\"Helvetica, Arial, 'DejaVu Sans', sans-serif\">\n"
-		"<rect width=\"100%%\" height=\"100%%\" fill=\"#ffffff\"/>\n",
-		WIDTH, HEIGHT - (int)c->up, WIDTH, HEIGHT - (int)c->up);
+	svg_begin(c->out, WIDTH, HEIGHT - (int)c->up);
 	drill_title(c->s->plan, title, sizeof(title));
-	put_text(c->out, 32, 46, 26, dark, "font-weight=\"bold\"", title);
+	svg_text(c->out, 32, 46, 26, dark, "font-weight=\"bold\"", title);
 	fprintf(c->out,
 		"<rect x=\"1018\" y=\"20\" width=\"150\" height=\"34\" rx=\"17\" fill=\"%s\"/>\n",
 		colour);
-	put_text(c->out, 1093, 43, 16, "#ffffff", "font-weight=\"bold\" text-anchor=\"middle\"",
+	svg_text(c->out, 1093, 43, 16, "#ffffff", "font-weight=\"bold\" text-anchor=\"middle\"",
 		 word);
 	snprintf(text, sizeof(text), "Workload: %s; every read is verified.", c->s->workload);
-	put_text(c->out, 32, 72, 14, f->whys ? red : grey, "", f->whys ? f->why[0] : text);
+	svg_text(c->out, 32, 72, 14, f->whys ? red : grey, "", f->whys ? f->why[0] : text);
 }
 
 static void put_tile(const struct chart *c, int i, const char *value, const char *what, bool bad)
@@ -145,8 +111,8 @@ static void put_tile(const struct chart *c, int i, const char *value, const char
 	fprintf(c->out,
 		"<rect x=\"%.0f\" y=\"%d\" width=\"181\" height=\"62\" rx=\"6\" fill=\"%s\"/>\n", x,
 		TILE_Y, bad ? pink : "#f1f5f9");
-	put_text(c->out, x + 12, TILE_Y + 28, 21, bad ? red : dark, "font-weight=\"bold\"", value);
-	put_text(c->out, x + 12, TILE_Y + 49, 12, grey, "", what);
+	svg_text(c->out, x + 12, TILE_Y + 28, 21, bad ? red : dark, "font-weight=\"bold\"", value);
+	svg_text(c->out, x + 12, TILE_Y + 49, 12, grey, "", what);
 }
 
 static void put_tiles(const struct chart *c)
@@ -197,8 +163,8 @@ static void put_tick(const struct chart *c, const struct panel *p, double value,
 {
 	double y = y_of(p, value);
 
-	put_line(c->out, LEFT, y, RIGHT, y, light, "");
-	put_text(c->out, LEFT - 10, y + 4, 12, grey, "text-anchor=\"end\"", text);
+	svg_line(c->out, LEFT, y, RIGHT, y, light, "");
+	svg_text(c->out, LEFT - 10, y + 4, 12, grey, "text-anchor=\"end\"", text);
 }
 
 static void put_ticks(const struct chart *c, const struct panel *p)
@@ -210,21 +176,21 @@ static void put_ticks(const struct chart *c, const struct panel *p)
 			put_tick(c, p, v, duration(v, text));
 		return;
 	}
-	for (double v = 0, step = step_of(p->high, 4); v < p->high * 1.001; v += step)
+	for (double v = 0, step = svg_tick_step(p->high, 4); v < p->high * 1.001; v += step)
 		put_tick(c, p, v, grouped(v, text));
 }
 
 static void put_time(const struct chart *c, double y)
 {
-	double step = step_of(c->end - c->begin, 12);
+	double step = svg_tick_step(c->end - c->begin, 12);
 	char text[32];
 
 	for (double t = ceil(c->begin / step) * step; t <= c->end; t += step) {
-		put_line(c->out, x_of(c, t), y, x_of(c, t), y + 5, grey, "");
+		svg_line(c->out, x_of(c, t), y, x_of(c, t), y + 5, grey, "");
 		snprintf(text, sizeof(text), "%.4g", fabs(t) < step / 2 ? 0 : t);
-		put_text(c->out, x_of(c, t), y + 20, 12, grey, "text-anchor=\"middle\"", text);
+		svg_text(c->out, x_of(c, t), y + 20, 12, grey, "text-anchor=\"middle\"", text);
 	}
-	put_text(c->out, (LEFT + RIGHT) / 2, y + 40, 13, grey, "text-anchor=\"middle\"",
+	svg_text(c->out, (LEFT + RIGHT) / 2, y + 40, 13, grey, "text-anchor=\"middle\"",
 		 "seconds after the fault");
 }
 
@@ -298,7 +264,7 @@ static void put_name(const struct chart *c, double x, double y, const char *colo
 {
 	fprintf(c->out, "<rect x=\"%.1f\" y=\"%.1f\" width=\"14\" height=\"4\" fill=\"%s\"/>\n", x,
 		y - 6, colour);
-	put_text(c->out, x + 20, y, 13, dark, ON_WHITE, text);
+	svg_text(c->out, x + 20, y, 13, dark, ON_WHITE, text);
 }
 
 static void put_iops(const struct chart *c, struct panel p)
@@ -307,17 +273,17 @@ static void put_iops(const struct chart *c, struct panel p)
 	double y;
 	char text[64], number[32];
 
-	step = step_of(fmax(most, 4), 4);
+	step = svg_tick_step(fmax(most, 4), 4);
 	p.high = ceil(fmax(most, 4) / step) * step;
 	put_ticks(c, &p);
 	put_curve(c, &p, IOPS, blue, "stroke-width=\"1.8\"");
 	y = y_of(&p, c->f->normal_iops);
-	put_line(c->out, LEFT, y, RIGHT, y, blue,
+	svg_line(c->out, LEFT, y, RIGHT, y, blue,
 		 "stroke-dasharray=\"2 4\" stroke-opacity=\"0.8\"");
 	put_name(c, LEFT, p.top - 9, blue, "IOPS");
 	snprintf(text, sizeof(text), "dotted: before the fault, %s",
 		 grouped(c->f->normal_iops, number));
-	put_text(c->out, LEFT + 150, p.top - 9, 13, grey, ON_WHITE, text);
+	svg_text(c->out, LEFT + 150, p.top - 9, 13, grey, ON_WHITE, text);
 }
 
 static void put_latency(const struct chart *c, struct panel p)
@@ -353,7 +319,7 @@ static void put_copies(const struct chart *c, struct panel p)
 	fprintf(c->out, "H%.1fV%.1fZ\"/>\n", x, p.bottom);
 	put_name(c, LEFT, p.top - 9, red, "Degraded data");
 	snprintf(text, sizeof(text), "peak %.0f%%", r->pgs ? 100. * c->f->exposed_pgs / r->pgs : 0);
-	put_text(c->out, LEFT + 190, p.top - 9, 13, grey, ON_WHITE, text);
+	svg_text(c->out, LEFT + 190, p.top - 9, 13, grey, ON_WHITE, text);
 }
 
 /* ---------------------------------------------------------------- what happened when */
@@ -364,7 +330,7 @@ static void put_flag(const struct chart *c, double x, double y, int number)
 
 	fprintf(c->out, "<circle cx=\"%.1f\" cy=\"%.1f\" r=\"9.5\" fill=\"%s\"/>\n", x, y, dark);
 	snprintf(text, sizeof(text), "%d", number);
-	put_text(c->out, x, y + 4.2, 12, "#ffffff", "font-weight=\"bold\" text-anchor=\"middle\"",
+	svg_text(c->out, x, y + 4.2, 12, "#ffffff", "font-weight=\"bold\" text-anchor=\"middle\"",
 		 text);
 }
 
@@ -402,26 +368,27 @@ static void put_marks(const struct chart *c, const double x[MARKS], const int ro
 		if (row[i] < 0)
 			continue;
 		number++;
-		put_line(c->out, x[i], y, x[i], bottom, dark, "stroke-dasharray=\"5 3\"");
+		svg_line(c->out, x[i], y, x[i], bottom, dark, "stroke-dasharray=\"5 3\"");
 		put_flag(c, x[i], y, number);
 		put_flag(c, to_x, to_y, number);
 		snprintf(text, sizeof(text), "%s (%+.1f s)", drill_mark_text[i],
 			 drill_after_fault(c->s, c->s->rec->mark[i]));
-		put_text(c->out, to_x + 18, to_y + 5, 14, dark, "", text);
+		svg_text(c->out, to_x + 18, to_y + 5, 14, dark, "", text);
 	}
 }
 
 static void put_foot(const struct chart *c)
 {
 	time_t t = (time_t)c->s->unix_s;
-	char text[200], when[40] = "";
+	char text[400], policy[CLI_POLICY_TEXT], when[40] = "";
 	struct tm tm;
 
 	if (gmtime_r(&t, &tm))
 		strftime(when, sizeof(when), "%Y-%m-%d %H:%M UTC", &tm);
-	snprintf(text, sizeof(text), "System %s, pool %s, %s", c->s->system, c->s->plan->pool,
-		 when);
-	put_text(c->out, RIGHT, HEIGHT - 14, 12, grey, "text-anchor=\"end\"", text);
+	snprintf(text, sizeof(text), "System %s, pool %s, rebuild policy %s, grace period %u s, %s",
+		 c->s->system, c->s->plan->pool, cli_policy_text(&c->s->plan->rebuild, policy),
+		 c->s->plan->grace_s, when);
+	svg_text(c->out, RIGHT, HEIGHT - 14, 12, grey, "text-anchor=\"end\"", text);
 }
 
 void drill_chart(FILE *out, const struct drill_story *s, const struct drill_facts *f)

@@ -10,7 +10,9 @@
 #define ASHLAR_CLI_DRILL_DRILL_H
 
 #include "cli/bench.h"
+#include "cli/policy.h"
 #include "common/base/conf.h"
+#include "common/base/plural.h"
 
 enum drill_kind {
 	DRILL_SDS,
@@ -53,11 +55,15 @@ struct drill_plan {
 	uint32_t units;	   /* fault units left that work, in the worst pool that is hit */
 	uint32_t grace_s;  /* until lost copies are made anew elsewhere; 0: at once */
 	bool leads;	   /* of an MDM: another one has to take over */
+	/* settings of the pool */
+	uint64_t pool_id;
+	uint32_t pool_grace_ms;
+	Pb__Policy rebuild, rebalance;
 };
 
 /**
  * drill_plan_make() - @name: of the fault set, server, ...; "" with DRILL_MDM: the one that leads,
- * @leader (its address).
+ * @leader (its address). "" with DRILL_SDS: the first one with a device in @pool.
  * @pool: where the load shall run; NULL: the pool that loses most copies.
  * @domain: that the fault set and the pool are in; "": they have no namesakes elsewhere.
  */
@@ -107,6 +113,8 @@ struct ash_error drill_act(char *const *commands, size_t count);
  */
 int drill_guard(char *const *commands, size_t count);
 void drill_guard_over(int guard);
+/* A shell command that runs this program with @arguments against the same MDMs; free() it. */
+char *drill_self_command(const struct cli_args *a, const char *arguments);
 
 /* ---------------------------------------------------------------- watch.c */
 
@@ -120,6 +128,7 @@ enum drill_mark {
 	MARK_IN_SYNC, /* everything is as before */
 	MARKS
 };
+#define DRILL_PHASES (1 + MARKS) /* the baseline, then one from each mark */
 /* For people, and in JSON. */
 extern const char *const drill_mark_text[MARKS], *const drill_mark_key[MARKS];
 
@@ -128,12 +137,15 @@ struct drill_look {
 	uint64_t at_ns;
 	uint32_t degraded, failed, resyncs; /* placement groups */
 	uint32_t away;			    /* those whose other copy is in maintenance */
+	uint32_t building;
+	bool maintaining; /* entering or leaving maintenance */
 	bool answered;
 	uint64_t copied; /* bytes sent to other copies since the first look */
 };
 
 struct drill_record {
-	uint64_t mark[MARKS]; /* ns as load_now_ns(); 0: did not happen */
+	struct ash_hist latency[DRILL_PHASES]; /* written by the thread of the load */
+	_Atomic(uint64_t) mark[MARKS];	       /* ns as load_now_ns(); 0: did not happen */
 	struct drill_look *look;
 	size_t looks, room;
 	uint32_t pgs;
@@ -186,8 +198,15 @@ struct drill_story {
 	char trouble[ASH_ERROR_TEXT]; /* what else went wrong; "" = nothing */
 };
 
+struct drill_phase {
+	const char *name; /* NULL: it did not occur */
+	double seconds, iops, p99_ms;
+	uint64_t copied_bytes;
+};
+
 #define DRILL_WHYS 8
 struct drill_facts {
+	struct drill_phase phase[DRILL_PHASES];
 	double normal_iops, noise_percent; /* before the fault */
 	double longest_ms, longest_at_s;   /* one I/O; after the fault */
 	double silent_ms;		   /* no I/O ended at all */
@@ -204,6 +223,13 @@ struct drill_facts {
 void drill_facts_find(const struct drill_story *s, struct drill_facts *ret_facts);
 /* Seconds between the fault and @ns. */
 double drill_after_fault(const struct drill_story *s, uint64_t ns);
+
+/* ---------------------------------------------------------------- phases.c */
+
+/* For load.observe: counts an I/O in the phase of the drill_record in which it was submitted. */
+void drill_phase_observe(void *record, uint64_t begun_ns, uint64_t latency_ns);
+void drill_phases_find(const struct drill_story *s, struct drill_phase ret[DRILL_PHASES]);
+json_t *drill_phase_json(const struct drill_phase *p);
 
 /* ---------------------------------------------------------------- report.c, chart.c */
 

@@ -174,9 +174,10 @@ static bool broke_nothing(const struct drill_story *s)
 static void judge(const struct drill_story *s, struct drill_facts *f)
 {
 	if (s->wrong)
-		because(f, "%llu sectors failed verification", (unsigned long long)s->wrong);
+		because(f, "%llu sector%s failed verification",
+			ASH_PLURAL((unsigned long long)s->wrong));
 	if (s->errors)
-		because(f, "%llu I/Os failed", (unsigned long long)s->errors);
+		because(f, "%llu I/O%s failed", ASH_PLURAL((unsigned long long)s->errors));
 	if (!s->ios)
 		because(f, "no I/O succeeded");
 	if (*s->trouble)
@@ -207,6 +208,7 @@ void drill_facts_find(const struct drill_story *s, struct drill_facts *f)
 		find_stall(s, fault, f);
 		find_dip(s->series, fault, f);
 	}
+	drill_phases_find(s, f->phase);
 	find_exposure(s->rec, f);
 	judge(s, f);
 }

@@ -201,6 +201,27 @@ static struct ash_error nothing_there(const Pb__Map *map, const struct drill_pla
 			      info->noun, p->name);
 }
 
+static const char *first_server(const Pb__Map *map, const char *pool, const char *domain)
+{
+	for (size_t i = 0; i < map->n_devices; i++) {
+		const Pb__Sds *sds = sds_of(map, map->devices[i]->sds);
+
+		if (sds && is_in(map, sds->domain, domain) &&
+		    (!pool || !strcmp(cli_pool_name(map, map->devices[i]->pool), pool)))
+			return sds->name;
+	}
+	return "";
+}
+
+/* The copy outlives the map, so it must not point to the map's unknown fields. */
+static Pb__Policy copy_policy(const Pb__Policy *from)
+{
+	Pb__Policy empty = PB__POLICY__INIT, copy = from ? *from : empty;
+
+	copy.base = empty.base;
+	return copy;
+}
+
 struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const char *name,
 				 const char *pool, const char *domain, const char *leader,
 				 struct drill_plan *p)
@@ -209,6 +230,13 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 	const Pb__Pool *where;
 
 	*p = (struct drill_plan){.kind = kind};
+	if (kind == DRILL_SDS && !*name) {
+		name = first_server(map, pool, domain);
+		if (!*name)
+			return ash_error_make(
+				ASH_E_NOT_FOUND,
+				"no SDS has a device in that pool; see `ashlar pool list`");
+	}
 	snprintf(p->name, sizeof(p->name), "%s", name);
 	if (kind == DRILL_DEVICE)
 		find_device(map, p);
@@ -227,6 +255,10 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 				      pool ? pool : "");
 	snprintf(p->pool, sizeof(p->pool), "%s", where->name);
 	snprintf(p->domain, sizeof(p->domain), "%s", cli_domain_name(map, where->domain));
+	p->pool_id = where->id;
+	p->pool_grace_ms = where->rebuild_grace_ms;
+	p->rebuild = copy_policy(where->rebuild);
+	p->rebalance = copy_policy(where->rebalance);
 	p->grace_s = kind == DRILL_DEVICE ? 0 : (where->rebuild_grace_ms + 999) / 1000;
 	for (size_t i = 0; i < map->n_rows; i++)
 		count_row(map, map->rows[i], p);
@@ -306,15 +338,15 @@ struct ash_error drill_plan_check(const struct drill_plan *p, const Pb__Map *map
 			ASH_E_STATE,
 			"the target holds no replicas, so the drill would test nothing");
 	if (without)
-		return ash_error_make(
-			ASH_E_STATE,
-			"%u PGs are already degraded; a second failure could lose data", without);
+		return ash_error_make(ASH_E_STATE,
+				      "%u PG%s already degraded; a second failure could lose data",
+				      ASH_PLURAL(without));
 
 	if (p->lost_pgs)
 		return ash_error_make(
 			ASH_E_STATE,
-			"%u PGs have all their replicas on the target and would be unavailable",
-			p->lost_pgs);
+			"%u PG%s would be unavailable: the target holds all their replicas",
+			ASH_PLURAL(p->lost_pgs));
 	err = check_servers(map);
 	if (!ash_failed(&err))
 		err = check_mdms(p, mdms);

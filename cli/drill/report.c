@@ -42,6 +42,33 @@ static void text_marks(FILE *out, const struct drill_story *s)
 	fputc('\n', out);
 }
 
+static json_t *phases_json(const struct drill_facts *f)
+{
+	json_t *rows = json_array();
+
+	for (int i = 0; i < DRILL_PHASES; i++)
+		if (f->phase[i].name)
+			json_array_append_new(rows, drill_phase_json(&f->phase[i]));
+	return rows;
+}
+
+static void text_phases(FILE *out, const struct drill_facts *f)
+{
+	static const struct cli_col cols[] = {
+		{"PHASE", "phase", CLI_COL_TEXT},
+		{"SECONDS", "seconds", CLI_COL_DECIMAL},
+		{"IOPS", "iops", CLI_COL_NUMBER},
+		{"P99 ms", "p99_ms", CLI_COL_DECIMAL},
+		{"COPIED/s", "copy_bytes_per_s", CLI_COL_SIZE},
+		{0},
+	};
+	json_t *rows = phases_json(f);
+
+	cli_table(out, rows, cols);
+	fputc('\n', out);
+	json_decref(rows);
+}
+
 static void text_checked(FILE *out, const struct drill_story *s)
 {
 	char size[24];
@@ -49,22 +76,26 @@ static void text_checked(FILE *out, const struct drill_story *s)
 	fprintf(out, "%llu I/Os, ", (unsigned long long)s->ios);
 	fprintf(out, s->errors ? "%llu FAILED, " : "none failed, ", (unsigned long long)s->errors);
 	fprintf(out, "%s read back; ", ash_size_format(s->read_back, size, sizeof(size)));
-	fprintf(out, s->wrong ? "%llu sectors WRONG\n" : "no data lost or corrupted\n",
-		(unsigned long long)s->wrong);
+	fprintf(out, s->wrong ? "%llu sector%s WRONG\n" : "no data lost or corrupted\n",
+		ASH_PLURAL((unsigned long long)s->wrong));
 }
 
 void drill_report_text(FILE *out, const struct drill_story *s, const struct drill_facts *f)
 {
-	char title[200], time[40], size[24];
+	char title[200], time[40], size[24], policy[CLI_POLICY_TEXT];
 
 	drill_title(s->plan, title, sizeof(title));
 	when(s->unix_s, time, sizeof(time));
 	fprintf(out, "%s: %s\n", title, verdict(s, f));
 	for (size_t i = 0; i < f->whys; i++)
 		fprintf(out, "  - %s\n", f->why[i]);
-	fprintf(out, "System \"%s\", pool \"%s\", %s; verified load: %s\n\n", s->system,
+	fprintf(out, "System \"%s\", pool \"%s\", %s; verified load: %s\n", s->system,
 		s->plan->pool, time, s->workload);
+	fprintf(out, "Rebuild policy %s, grace period %u s\n",
+		cli_policy_text(&s->plan->rebuild, policy), s->plan->grace_s);
+	fprintf(out, "Rebalance policy %s\n\n", cli_policy_text(&s->plan->rebalance, policy));
 	text_marks(out, s);
+	text_phases(out, f);
 	fprintf(out, "Longest I/O       %.0f ms, started %.1f s after the fault\n", f->longest_ms,
 		f->longest_at_s);
 	fprintf(out, "Longest stall     %.1f s\n", f->silent_ms / 1e3);
@@ -163,6 +194,10 @@ json_t *drill_report_json(const struct drill_story *s, const struct drill_facts 
 					      cli_json_number(s->wrong), "read_back_bytes",
 					      cli_json_number(s->read_back), "marks", marks_json(s),
 					      "load", timeline_json(s), "copies", copies_json(s)));
+	json_object_update_new(all, json_pack("{s:o, s:o, s:i, s:o}", "rebuild",
+					      cli_policy_json(&s->plan->rebuild), "rebalance",
+					      cli_policy_json(&s->plan->rebalance), "grace_seconds",
+					      (int)s->plan->grace_s, "phases", phases_json(f)));
 	json_object_set_new(all, "events",
 			    s->rec->events ? json_incref(s->rec->events) : json_array());
 	return all;

@@ -41,6 +41,8 @@ struct drill {
 	atomic_bool load_stop, load_ended;
 	bool engine_open, running;
 	int guard;
+	bool tuning, timed_out;
+	bool rebalance; /* protected maintenance takes the place of the fault */
 	char system[64], workload[120];
 };
 
@@ -71,7 +73,8 @@ static void mark(struct drill *d, enum drill_mark m)
 	if (d->rec.mark[m])
 		return;
 	d->rec.mark[m] = load_now_ns();
-	say(d, drill_mark_text[m]);
+	if (!d->rebalance)
+		say(d, drill_mark_text[m]);
 }
 
 /* ---------------------------------------------------------------- what will happen */
@@ -137,11 +140,13 @@ static void tell_plan(const struct drill *d, FILE *out)
 
 	drill_title(&d->plan, title, sizeof(title));
 	fprintf(out, "Drill: %s\n", title);
+	if (!cli_given(d->a, "no-start-check"))
+		fputs("  0. check the start command by running it on the healthy target\n", out);
 	fprintf(out, "  1. load on a new volume of %s in pool \"%s\": %s\n",
 		ash_size_format(d->scratch.size_bytes, size, sizeof(size)), d->plan.pool,
 		d->workload);
 	for (size_t i = 0; i < d->plan.targets; i++)
-		fprintf(out, "  2. break: %s\n", d->stop[i]);
+		fprintf(out, "  2. stop: %s\n", d->stop[i]);
 	if (cli_given(d->a, "outage"))
 		fprintf(out, "  3. wait %u s\n", seconds_of(d->a, "outage", 0));
 	else if (d->plan.kind == DRILL_MDM)
@@ -156,13 +161,55 @@ static void tell_plan(const struct drill *d, FILE *out)
 		fprintf(out, "  3. wait %d s; too few fault units remain for a rebuild\n",
 			UNHEALABLE_S);
 	for (size_t i = 0; i < d->plan.targets; i++)
-		fprintf(out, "  4. mend: %s\n", d->start[i]);
+		fprintf(out, "  4. start: %s\n", d->start[i]);
 	fputs("  5. wait for the resync, verify all written data, delete the volume\n", out);
 	if (d->plan.pgs)
 		fprintf(out,
-			"Clients may stall for a few seconds. %u PGs will be degraded until recovery completes;\n"
+			"Clients may stall for a few seconds. %u PG%s will be degraded until recovery completes;\n"
 			"a second failure during that time can make them unavailable.\n",
-			d->plan.pgs);
+			ASH_PLURAL(d->plan.pgs));
+}
+
+static char **maintenance_command(const struct drill *d, const char *verb)
+{
+	char **list = ash_xcalloc(1, sizeof(*list)), arguments[160];
+
+	snprintf(arguments, sizeof(arguments), "sds %s --sds %s", verb, d->plan.name);
+	list[0] = drill_self_command(d->a, arguments);
+	return list;
+}
+
+static struct ash_error find_commands(struct drill *d)
+{
+	struct ash_error err;
+
+	if (d->rebalance) {
+		d->stop = maintenance_command(d, "enter-maintenance --protected");
+		d->start = maintenance_command(d, "exit-maintenance");
+		return ash_error_ok();
+	}
+	err = drill_means_load(d->a, &d->means);
+	if (!ash_failed(&err))
+		err = drill_means_commands(&d->means, &d->plan, "stop", &d->stop);
+	if (!ash_failed(&err))
+		err = drill_means_commands(&d->means, &d->plan, "start", &d->start);
+	return err;
+}
+
+/* Start commands are idempotent, so a typo or a missing SSH key shows before it can do harm. */
+static struct ash_error check_start(const struct drill *d)
+{
+	struct ash_error err;
+
+	if (d->rebalance || cli_given(d->a, "no-start-check"))
+		return ash_error_ok();
+	say(d, "checking the start command");
+	err = drill_act(d->start, d->plan.targets);
+	if (ash_failed(&err))
+		ash_error_wrap(
+			&err,
+			"nothing was stopped (--no-start-check overrides): the start command ");
+	return err;
 }
 
 static struct ash_error prepare(struct drill *d)
@@ -171,27 +218,30 @@ static struct ash_error prepare(struct drill *d)
 	const char *workload = cli_given(a, "workload") ? cli_text(a, "workload") : "randrw";
 	struct ash_error err;
 
-	if (!cli_given(a, "name") && cli_number(a, "kind") != DRILL_MDM)
+	if (d->rebalance && cli_number(a, "kind") != DRILL_SDS)
+		return ash_error_make(ASH_E_USAGE, "drill tune: --rebalance needs the kind sds");
+	if (!cli_given(a, "name") && cli_number(a, "kind") != (d->tuning ? DRILL_SDS : DRILL_MDM))
 		return ash_error_make(
 			ASH_E_USAGE,
-			"drill run: --name of the %s is missing; see `ashlar drill list`",
-			drill_kinds[cli_number(a, "kind")].noun);
+			"drill %s: --name of the %s is missing; see `ashlar drill list`",
+			a->verb->verb, drill_kinds[cli_number(a, "kind")].noun);
 	d->opts = (struct load_opts){.mdms = a->mdms,
 				     .verify = true,
 				     .flush_every = FLUSH_EVERY,
 				     .slice_ms = SLICE_MS,
 				     .runtime_s = 1u << 30};
 	bench_profile_use(bench_profile(workload), &d->opts);
+	if (cli_given(a, "queue-depth"))
+		d->opts.qd = (uint32_t)cli_number(a, "queue-depth");
 	snprintf(d->workload, sizeof(d->workload), "%s, queue depth %u",
 		 bench_profile(workload)->help, d->opts.qd);
 	d->scratch.size_bytes = cli_given(a, "size") ? cli_number(a, "size") : SIZE_BYTES;
 	err = make_plan(d);
 	if (!ash_failed(&err))
-		err = drill_means_load(a, &d->means);
-	if (!ash_failed(&err))
-		err = drill_means_commands(&d->means, &d->plan, "stop", &d->stop);
-	if (!ash_failed(&err))
-		err = drill_means_commands(&d->means, &d->plan, "start", &d->start);
+		err = find_commands(d);
+	if (!ash_failed(&err) && d->tuning && !can_heal(d))
+		err = ash_error_make(ASH_E_STATE,
+				     "too few fault units would remain to copy the data to");
 	if (!ash_failed(&err) && cli_given(a, "report") && !cli_given(a, "dry-run"))
 		err = drill_report_folder(cli_text(a, "report"));
 	return err;
@@ -230,6 +280,8 @@ static int load_begin(struct drill *d)
 		return code;
 	}
 	load_known(&d->load, last);
+	d->load.observe = drill_phase_observe;
+	d->load.observe_arg = &d->rec;
 	d->load.stop = &d->load_stop;
 	d->running = !pthread_create(&d->thread, NULL, load_thread, d);
 	return d->running ? 0 : 4;
@@ -328,8 +380,10 @@ static bool outage_over(struct drill *d, const struct drill_look *l)
 		return over(noticed, LEADERLESS_S);
 	if (!can_heal(d))
 		return over(fault, UNHEALABLE_S);
-	if (over(fault, d->plan.grace_s + seconds_of(d->a, "patience", 900))) {
-		trouble(d, "the rebuild timed out");
+	if (over(fault, d->plan.grace_s + seconds_of(d->a, "patience", DRILL_PATIENCE_S))) {
+		d->timed_out = true;
+		if (!d->tuning)
+			trouble(d, "the rebuild timed out");
 		return true;
 	}
 	return d->rec.mark[MARK_REBUILT] && l->answered;
@@ -342,7 +396,8 @@ static void outage(struct drill *d)
 
 		if (has_noticed(d, l))
 			mark(d, MARK_NOTICED);
-		if (l->resyncs && l->degraded && d->rec.mark[MARK_NOTICED])
+		if ((l->resyncs || l->building) && l->degraded && d->rec.mark[MARK_NOTICED] &&
+		    !d->rec.mark[MARK_REBUILT])
 			mark(d, MARK_REBUILD);
 		if (d->plan.kind != DRILL_MDM && d->rec.mark[MARK_NOTICED] && l->answered &&
 		    !l->degraded && !l->failed)
@@ -352,16 +407,33 @@ static void outage(struct drill *d)
 	}
 }
 
+/* The marks of a rebuild delimit the copying. */
+static void wait_moved(struct drill *d)
+{
+	mark(d, MARK_NOTICED);
+	mark(d, MARK_REBUILD);
+	while (!enough(d) && !d->timed_out) {
+		const struct drill_look *l = look(d);
+
+		if (l->answered && !l->maintaining) {
+			mark(d, MARK_REBUILT);
+			return;
+		}
+		d->timed_out = over(d->rec.mark[MARK_FAULT],
+				    seconds_of(d->a, "patience", DRILL_PATIENCE_S));
+	}
+}
+
 /* Also when the user wants an end: only a second wish ends this. */
 static void wait_in_sync(struct drill *d)
 {
 	uint64_t begun = load_now_ns();
 
-	while (!over(begun, seconds_of(d->a, "patience", 900)) &&
+	while (!over(begun, seconds_of(d->a, "patience", DRILL_PATIENCE_S)) &&
 	       !atomic_load(&cli_stopped_twice)) {
 		const struct drill_look *l = look(d);
 
-		if (l->resyncs && l->degraded)
+		if ((l->resyncs || l->building) && l->degraded)
 			mark(d, MARK_RESYNC);
 		/* What is still copied then is moved for balance only. */
 		if (l->answered && !l->degraded && !l->failed && drill_watch_all_up(&d->watch)) {
@@ -441,13 +513,15 @@ static void perform(struct drill *d)
 	if (enough(d) || !still_whole(d))
 		return;
 	broken = break_it(d);
-	if (broken)
+	if (broken && d->rebalance)
+		wait_moved(d);
+	else if (broken)
 		outage(d);
 	mend(d);
 	if (!d->story.mended)
 		return;
 	wait_in_sync(d);
-	if (broken)
+	if (broken && !d->tuning)
 		wait_seconds(d, AFTER_S);
 }
 
@@ -459,7 +533,6 @@ static int report(struct drill *d)
 	struct drill_facts facts;
 	struct ash_error err = ash_error_ok();
 
-	d->story.interrupted = atomic_load(&cli_stopped);
 	drill_facts_find(&d->story, &facts);
 	if (cli_given(a, "report"))
 		err = drill_report_save(cli_text(a, "report"), &d->story, &facts);
@@ -501,12 +574,18 @@ static int run(struct drill *d)
 	struct ash_error err;
 	int code;
 
-	err = drill_watch_begin(&d->watch, d->a, &d->rec);
+	err = check_start(d);
+	if (!ash_failed(&err))
+		err = drill_watch_begin(&d->watch, d->a, &d->rec);
 	if (!ash_failed(&err))
 		err = cli_scratch_make(d->a, "drill", NULL, d->plan.pool, d->plan.domain, bytes,
 				       false, &d->scratch);
 	if (!ash_failed(&err))
 		err = still_alone(d);
+	if (ash_failed(&err) && d->tuning) {
+		cli_line(stderr, "ashlar: ", err.message);
+		return 1;
+	}
 	if (ash_failed(&err))
 		return cli_fail(d->a, &err);
 	code = load_begin(d);
@@ -525,7 +604,8 @@ static int run(struct drill *d)
 	perform(d);
 	load_end(d);
 	drill_watch_events(&d->watch);
-	return d->rec.mark[MARK_FAULT] ? report(d) : 1;
+	d->story.interrupted = atomic_load(&cli_stopped);
+	return d->rec.mark[MARK_FAULT] ? 0 : 1;
 }
 
 static void clean_up(struct drill *d)
@@ -566,8 +646,78 @@ int drill_run(const struct cli_args *a)
 				       "waiting for the resync; interrupt again to skip the wait\n",
 				       false);
 			code = run(&d);
+			if (!code)
+				code = report(&d);
 		}
 	}
 	clean_up(&d);
 	return code;
+}
+
+/* ---------------------------------------------------------------- trials of `drill tune` */
+
+static struct drill *trial_new(const struct cli_args *a)
+{
+	struct drill *d = ash_xcalloc(1, sizeof(*d));
+
+	d->a = a;
+	d->guard = -1;
+	d->tuning = true;
+	d->rebalance = cli_given(a, "rebalance");
+	return d;
+}
+
+static void trial_free(struct drill *d)
+{
+	clean_up(d);
+	if (!d->running) /* else its hung I/O still refers to it */
+		free(d);
+}
+
+struct ash_error drill_plan_trial(const struct cli_args *a, struct drill_plan *ret_plan)
+{
+	struct drill *d = trial_new(a);
+	struct ash_error err = prepare(d);
+
+	for (size_t i = 0; !ash_failed(&err) && i < d->plan.targets; i++)
+		fprintf(stderr, "Stop command:  %s\nStart command: %s\n", d->stop[i], d->start[i]);
+	*ret_plan = d->plan;
+	ret_plan->target = NULL;
+	ret_plan->targets = 0;
+	trial_free(d);
+	return err;
+}
+
+static struct ash_error trial_report(struct drill *d, const char *dir, struct drill_trial *trial)
+{
+	struct drill_facts facts;
+	struct ash_error err;
+
+	drill_facts_find(&d->story, &facts);
+	for (size_t i = 0; i < facts.whys; i++)
+		cli_line(stderr, "ashlar: ", facts.why[i]);
+	*trial = (struct drill_trial){.valid = facts.passed,
+				      .finished = !d->timed_out,
+				      .baseline = facts.phase[0],
+				      .copy = facts.phase[1 + MARK_REBUILD]};
+	snprintf(trial->workload, sizeof(trial->workload), "%s", d->workload);
+	if (d->rebalance) {
+		trial->copy.name = trial->copy.name ? "rebalance" : NULL;
+		return ash_error_ok();
+	}
+	err = drill_report_folder(dir);
+	return ash_failed(&err) ? err : drill_report_save(dir, &d->story, &facts);
+}
+
+void drill_run_trial(const struct cli_args *a, const char *dir, struct drill_trial *ret_trial)
+{
+	struct drill *d = trial_new(a);
+	struct ash_error err = prepare(d);
+
+	*ret_trial = (struct drill_trial){0};
+	if (!ash_failed(&err) && !run(d))
+		err = trial_report(d, dir, ret_trial);
+	if (ash_failed(&err))
+		cli_line(stderr, "ashlar: ", err.message);
+	trial_free(d);
 }

@@ -8,4 +8,19 @@
  */
 int drill_run(const struct cli_args *a);
 
+#define DRILL_PATIENCE_S 900
+
+/* One drill of `ashlar drill tune`. */
+struct drill_trial {
+	bool valid;    /* it passed, except that it may have timed out */
+	bool finished; /* the copying */
+	struct drill_phase baseline, copy;
+	char workload[120];
+};
+
+/* Checks that trials are possible. @ret_plan has no targets and needs no cleanup. */
+struct ash_error drill_plan_trial(const struct cli_args *a, struct drill_plan *ret_plan);
+/* Reports failures on stderr, and saves the report of a rebuild in @dir. */
+void drill_run_trial(const struct cli_args *a, const char *dir, struct drill_trial *ret_trial);
+
 #endif

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
-/* ashlar drill list, ashlar drill run */
+/* ashlar drill list, ashlar drill run, ashlar drill tune */
 #include <string.h>
 
-#include "cli/drill/run.h"
+#include "cli/drill/tune.h"
 
 /* ---------------------------------------------------------------- list */
 
@@ -113,6 +113,57 @@ static int list(const struct cli_args *a)
 
 /* ---------------------------------------------------------------- run */
 
+/* clang-format off */
+#define DRILL_OPTS \
+	{.name = "workload", \
+	 .type = CLI_CHOICE, \
+	 .choices = BENCH_PROFILES, \
+	 .help = "`ashlar bench` profile to run (default randrw)"}, \
+	{.name = "queue-depth", .type = CLI_NUMBER, .arg = "COUNT", .min = 1, .max = 1024, \
+	 .help = "I/Os in flight (default: per profile)"}, \
+	{CLI_NAME_OPT("pool", "pool for the workload (default: the most affected)")}, \
+	{CLI_DOMAIN("needed if a name exists in several domains")}, \
+	{.name = "size", \
+	 .type = CLI_SIZE, \
+	 .arg = "SIZE", \
+	 .help = "temporary volume size (default 256MiB)"}, \
+	{.name = "before", \
+	 .type = CLI_NUMBER, \
+	 .arg = "SECONDS", \
+	 .min = 1, \
+	 .max = 3600, \
+	 .help = "baseline period before the fault (default 5)"}, \
+	{.name = "patience", \
+	 .type = CLI_NUMBER, \
+	 .arg = "SECONDS", \
+	 .min = 10, \
+	 .max = 604800, \
+	 .help = "timeout for each recovery phase (default 900)"}, \
+	{.name = "max-stall", \
+	 .type = CLI_NUMBER, \
+	 .arg = "SECONDS", \
+	 .min = 1, \
+	 .max = 3600, \
+	 .help = "fail the drill if an I/O takes longer (default 10)"}, \
+	{.name = "commands", \
+	 .type = CLI_TEXT, \
+	 .arg = "PATH", \
+	 .help = "file of commands (default $ASHLAR_DRILL_COMMANDS, /etc/ashlar/drill.conf)"}, \
+	{.name = "stop-command", \
+	 .type = CLI_TEXT, \
+	 .arg = "COMMAND", \
+	 .help = "injects the fault on each target; expands {name} {host} {address} {sds} " \
+		 "{device} {path}"}, \
+	{.name = "start-command", \
+	 .type = CLI_TEXT, \
+	 .arg = "COMMAND", \
+	 .help = "restores each target; must be idempotent"}, \
+	{.name = "no-start-check", .type = CLI_FLAG, \
+	 .help = "do not try the start command before the fault"}, \
+	{.name = "dry-run", .type = CLI_FLAG, .help = "print the plan and exit"}, \
+	{CLI_FORCE("run even if the system is unhealthy or data would be unavailable")}
+/* clang-format on */
+
 static const struct cli_opt run_opts[] = {
 	{.name = "kind",
 	 .type = CLI_CHOICE,
@@ -123,60 +174,50 @@ static const struct cli_opt run_opts[] = {
 	 .help = "fault to inject"},
 	{CLI_NAME_OPT("name", "target SDS, fault set, device or MDM (default for mdm: the leader)"),
 	 .bare = true, .alias = "sds|fault-set|device"},
-	{.name = "workload",
-	 .type = CLI_CHOICE,
-	 .choices = BENCH_PROFILES,
-	 .help = "`ashlar bench` profile to run (default randrw)"},
-	{CLI_NAME_OPT("pool", "pool for the workload (default: the most affected)")},
-	{CLI_DOMAIN("needed if a name exists in several domains")},
-	{.name = "size",
-	 .type = CLI_SIZE,
-	 .arg = "SIZE",
-	 .help = "temporary volume size (default 256MiB)"},
-	{.name = "before",
-	 .type = CLI_NUMBER,
-	 .arg = "SECONDS",
-	 .min = 1,
-	 .max = 3600,
-	 .help = "baseline period before the fault (default 5)"},
 	{.name = "outage",
 	 .type = CLI_NUMBER,
 	 .arg = "SECONDS",
 	 .min = 1,
 	 .max = 86400,
 	 .help = "outage duration (default: until the rebuild completes)"},
-	{.name = "patience",
-	 .type = CLI_NUMBER,
-	 .arg = "SECONDS",
-	 .min = 10,
-	 .max = 604800,
-	 .help = "timeout for each recovery phase (default 900)"},
-	{.name = "max-stall",
-	 .type = CLI_NUMBER,
-	 .arg = "SECONDS",
-	 .min = 1,
-	 .max = 3600,
-	 .help = "fail the drill if an I/O takes longer (default 10)"},
 	{.name = "report",
 	 .type = CLI_TEXT,
 	 .arg = "DIR",
 	 .help = "directory for report.txt, report.json and chart.svg"},
-	{.name = "commands",
-	 .type = CLI_TEXT,
-	 .arg = "PATH",
-	 .help = "file of commands (default $ASHLAR_DRILL_COMMANDS, /etc/ashlar/drill.conf)"},
-	{.name = "stop-command",
-	 .type = CLI_TEXT,
-	 .arg = "COMMAND",
-	 .help = "injects the fault on each target; expands {name} {host} {address} {sds} "
-		 "{device} {path}"},
-	{.name = "start-command",
-	 .type = CLI_TEXT,
-	 .arg = "COMMAND",
-	 .help = "restores each target; must be idempotent"},
-	{.name = "dry-run", .type = CLI_FLAG, .help = "print the plan and exit"},
-	{CLI_FORCE("run even if the system is unhealthy or data would be unavailable")},
+	DRILL_OPTS,
 	/* It takes as long as it takes; each request to an MDM has the usual 20 s. */
+	{.name = "timeout", .type = CLI_ABSENT},
+	{0},
+};
+
+static const struct cli_opt tune_opts[] = {
+	{.name = "kind",
+	 .type = CLI_CHOICE,
+	 .choices = "sds|sds-stuck|fault-set|device",
+	 .arg = "KIND",
+	 .bare = true,
+	 .help = "fault to inject (default sds)"},
+	{CLI_NAME_OPT("name", "target (default for sds: the first SDS of the pool)"), .bare = true,
+	 .alias = "sds|fault-set|device"},
+	{.name = "max-p99",
+	 .type = CLI_TEXT,
+	 .arg = "MS",
+	 .required = true,
+	 .help = "application p99 latency to stay within, such as 10ms or 500us"},
+	{.name = "compare",
+	 .type = CLI_TEXT,
+	 .arg = "POLICY",
+	 .many = true,
+	 .help = "policy to try, such as favor-app,bandwidth=50MiB (default: five policies)"},
+	{.name = "rebalance",
+	 .type = CLI_FLAG,
+	 .help = "tune the rebalance policy, using protected maintenance instead of a fault"},
+	{.name = "report",
+	 .type = CLI_TEXT,
+	 .arg = "DIR",
+	 .help = "directory for tune.txt, tune.json and tune.svg (default ashlar-tune)"},
+	DRILL_OPTS,
+	{.name = "outage", .type = CLI_ABSENT},
 	{.name = "timeout", .type = CLI_ABSENT},
 	{0},
 };
@@ -193,5 +234,10 @@ const struct cli_verb cli_drill_verbs[] = {
 	 "or a file with lines like  sds-stop = ssh root@{host} systemctl stop ashlar-sds\n"
 	 "See docs/drills.md.",
 	 "ashlar drill run fault-set fs1 --report /tmp/drill", run_opts, drill_run, NULL},
+	{"drill", "tune", "Find the fastest rebuild or rebalance policy within a latency bound",
+	 "Runs one drill per policy, plots the time to redundancy against application IOPS and p99,\n"
+	 "and prints the command that selects the best policy. The pool's settings are restored,\n"
+	 "also on Ctrl-C and if this program is killed. See docs/drills.md.",
+	 "ashlar drill tune --max-p99 10ms", tune_opts, drill_tune, NULL},
 	{0},
 };

@@ -98,6 +98,12 @@ static void take_status(struct drill_watch *w, const Pb__QueryReply *q, struct d
 	l->away = cli_one_copy(q) - q->degraded_pgs;
 	l->failed = q->failed_pgs;
 	l->resyncs = (uint32_t)q->n_resync;
+	l->building = 0;
+	l->maintaining = false;
+	for (size_t i = 0; i < q->n_pools; i++)
+		l->building += q->pools[i]->building_pgs;
+	for (size_t i = 0; i < q->n_work; i++)
+		l->maintaining |= !strcmp(q->work[i]->kind, "maintenance");
 	w->rec->pgs = q->pgs;
 	for (size_t i = 0; i < q->n_devices; i++)
 		count_copied(w, q->devices[i], first);

@@ -46,6 +46,12 @@ def plug(disk):
     os.symlink(_run("losetup", "--find", "--show", "--direct-io=on", disk["fuse"]), disk["path"])
 
 
+def insert(disk):
+    """Like plug, but leaves a disk that is present alone."""
+    if not os.path.islink(disk["path"]):
+        plug(disk)
+
+
 def _run(*argv):
     p = subprocess.run(argv, capture_output=True, text=True)
     if p.returncode != 0:
@@ -96,4 +102,5 @@ def well(disk):
             os.unlink(path)
 
 
-ACTIONS = {"pull": unplug, "plug": plug, "fail": fail, "stick": stick, "slow": slow, "truncate": truncate, "well": well}
+ACTIONS = {"pull": unplug, "plug": plug, "insert": insert,
+           "fail": fail, "stick": stick, "slow": slow, "truncate": truncate, "well": well}

@@ -15,9 +15,9 @@ def write(cluster):
         pairs["network"] = ("isolate", "rejoin")
     breakable = [name for name, n in cluster.nodes.items() if n.get("disks")]
     if breakable:
-        pairs["device"] = ("disk pull", "disk plug")
+        pairs["device"] = ("disk pull", "disk insert")
     with open(path(cluster), "w", encoding="utf-8") as f:
-        f.write("# Commands that `ashlar drill` breaks this dev cluster with, and mends it.\n")
+        f.write("# Stop and start commands of `ashlar drill` for this dev cluster.\n")
         for kind, verbs in pairs.items():
             for what, verb in zip(("stop", "start"), verbs):
                 f.write(f"{kind}-{what} = {DEVCLUSTER} {verb.split()[0]} --dir {cluster.dir} "

@@ -125,6 +125,9 @@ struct load {
 	int first_error;
 	struct load_side side[3];
 	struct load_series series;
+	/* Called for each successful I/O; may be NULL. */
+	void (*observe)(void *arg, uint64_t begun_ns, uint64_t latency_ns);
+	void *observe_arg;
 };
 
 uint64_t load_now_ns(void);

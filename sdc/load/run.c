@@ -331,6 +331,8 @@ static void account(struct load *l, const struct load_slot *s, int status, uint6
 		}
 		return;
 	}
+	if (l->observe)
+		l->observe(l->observe_arg, s->begun_ns, now - s->begun_ns);
 	side->ops++;
 	side->bytes += bytes_of(l, s);
 	ash_hist_add(&side->hist, now - s->begun_ns);

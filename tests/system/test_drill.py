@@ -51,6 +51,9 @@ def test_a_whole_drill(three, tmp_path):
     marks = said["marks"]
     assert 0 == marks["fault"] < marks["failed_over"] <= marks["in_sync"] and marks["brought_back"] < marks["in_sync"]
     assert 0 < said["one_copy_pgs"] < said["pgs"] and said["one_copy_seconds"] > 0 and said["longest_io_ms"] > 0
+    phases = {phase["phase"]: phase for phase in said["phases"]}
+    assert phases["baseline"]["iops"] > 0 and phases["baseline"]["p99_ms"] > 0 and "failover" in phases
+    assert said["rebuild"]["policy"] == "limit-concurrent" and said["grace_seconds"] == 60
     assert "SDS_DOWN" in [e["code"] for e in said["events"]]
     assert xml.parse(there / "chart.svg").getroot().tag.endswith("svg")
     assert nothing_left(three)
@@ -116,10 +119,17 @@ def test_what_a_killed_drill_broke_is_mended(three):
     three.ashlar("sdc", "remove", "--sdc", name)
 
 
+def test_a_bad_start_command_stops_nothing(three, tmp_path):
+    stopped = tmp_path / "stopped"
+    p = three.run("drill", "run", "sds", "sds1", "--stop-command", f"touch {stopped}", "--start-command", "exit 9")
+    assert p.returncode == 1 and "nothing was stopped" in p.stderr and "exit code 9" in p.stderr
+    assert not stopped.exists() and nothing_left(three)
+
+
 def test_commands_that_fail(three, tmp_path):
     began = tmp_path / "started"
     p = three.run("drill", "run", "sds", "--name", "sds1", "--size", "32MiB", "--before", "1", "--stop-command",
-                  "echo no {name} >&2; exit 7", "--start-command", f"touch {began}", timeout=120)
+                  "echo no {name} >&2; exit 7", "--start-command", f"touch {began}", "--no-start-check", timeout=120)
     assert p.returncode == 1 and "exit code 7" in p.stdout and "FAILED" in p.stdout and "no sds1" in p.stderr
     assert os.path.exists(began), "it may have broken something nevertheless"
     p = three.run("drill", "run", "device", "--name", "sds1-d1")

@@ -552,6 +552,26 @@ static void figures_follow_from_the_records(void **state)
 	assert_int_equal(f.copied_bytes, 5 << 20);
 }
 
+static void phases_count_io_by_submission(void **state)
+{
+	struct drill_facts f;
+
+	memset(rec.latency, 0, sizeof(rec.latency));
+	for (int i = 0; i < 500; i++)
+		drill_phase_observe(&rec, 2000 * MS, MS);
+	drill_phase_observe(&rec, 6500 * MS, 3000 * MS); /* completes three phases later */
+	rec.mark[MARK_REBUILT] = 17000 * MS;
+	rec.mark[MARK_RETURN] = rec.mark[MARK_RESYNC] = 0;
+	rec.mark[MARK_IN_SYNC] = 18000 * MS;
+	drill_facts_find(&story, &f);
+	assert_float_equal(f.phase[0].iops, 100, 0.01);
+	assert_float_equal(f.phase[0].p99_ms, 1, 0.01);
+	assert_float_equal(f.phase[1 + MARK_FAULT].p99_ms, 3000, 0.01);
+	assert_float_equal(f.phase[1 + MARK_REBUILD].seconds, 9, 0.01);
+	assert_int_equal(f.phase[1 + MARK_REBUILD].copied_bytes, 5 << 20);
+	assert_null(f.phase[1 + MARK_RESYNC].name);
+}
+
 static void check_fails(const char *why)
 {
 	struct drill_facts f;
@@ -568,7 +588,7 @@ static void each_thing_that_went_wrong_fails_it(void **state)
 	struct drill_facts f;
 
 	story.wrong = 1;
-	check_fails("1 sectors");
+	check_fails("1 sector failed");
 	story.errors = 2;
 	check_fails("2 I/Os failed");
 	story.mended = false;
@@ -700,6 +720,7 @@ int main(void)
 		S(disks_that_cannot_be_broken_are_refused),
 		S(what_a_shell_would_understand_is_refused),
 		T(figures_follow_from_the_records),
+		T(phases_count_io_by_submission),
 		T(each_thing_that_went_wrong_fails_it),
 		T(a_drill_that_broke_nothing_has_failed),
 		T(the_chart_has_all_marks_and_curves),

@@ -218,9 +218,11 @@ static void describe_copy(struct simu_world *w, struct simu_copy *c, struct shar
 	const struct simu_dev *from = &w->dev[c->from], *to = &w->dev[c->to];
 	uint32_t device = w->sdss * PER_SERVER, shared = device + w->devs * PER_DEVICE;
 	struct simu_pace pace = pace_of(w, c), inbound = inbound_pace(w, c);
+	/* Steps that a receiver refuses go to the source's later sessions. */
+	double usable = inbound.rate > 0 ? fmin(pace.steps, SYNC_LANES) : c->steps;
 
-	*s = (struct share_flow){.weight = c->steps * SIMU_STEP_BYTES};
-	if (c->steps <= 0)
+	*s = (struct share_flow){.weight = larger(c->steps, usable / 1000) * SIMU_STEP_BYTES};
+	if (usable <= 0)
 		return;
 	uses(s, from->sds * PER_SERVER + OF_SERVER, per_s_ns(1, from->kind->server));
 	uses(s, to->sds * PER_SERVER + OF_SERVER, per_s_ns(1, to->kind->server));
@@ -239,7 +241,7 @@ static void describe_copy(struct simu_world *w, struct simu_copy *c, struct shar
 		s->weight *= fmin(inbound.steps / w->flow->into[c->to], 1);
 	}
 	room[device + c->from * PER_DEVICE + OF_PACE] = pace.rate;
-	room[own] = c->steps * MIB / (SIMU_CHUNK_STEPS * step_ns(w, c) + small_ns(w, c));
+	room[own] = usable * MIB / (SIMU_CHUNK_STEPS * step_ns(w, c) + small_ns(w, c));
 }
 
 /* Applications wait at the device, too: as many I/Os as they keep under way. */

@@ -231,7 +231,7 @@ static const struct cli_col cols[] = {
 		{"  app IOPS threshold", key ".app_iops", CLI_COL_NUMBER},                         \
 		{"  app bytes/s threshold", key ".app_bandwidth_bytes", CLI_COL_SIZE},             \
 		{"  p99 bound (us)", key ".max_p99_us", CLI_COL_NUMBER},                           \
-		{"  minimum bytes/s per device", key ".min_bandwidth_bytes", CLI_COL_SIZE},        \
+		{"  minimum bytes/s", key ".min_bandwidth_bytes", CLI_COL_SIZE},                   \
 	{                                                                                          \
 		"  quiet period (ms)", key ".quiet_ms", CLI_COL_NUMBER                             \
 	}

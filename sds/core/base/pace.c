@@ -6,6 +6,7 @@
 #include "sds/core/base/pace.h"
 
 #define SECOND 1000000000ull
+#define OVERLOAD_NS (SECOND / 5)
 #define CHARGE_MAX_NS                                                                              \
 	(SECOND / 2) /* a disk that stalled once must not pause its senders for long */
 
@@ -148,6 +149,23 @@ void sds_pace_end(struct sds_pace *p, enum sds_pace_why why)
 	p->why[why].steps--;
 }
 
+/*
+ * Even without limits, senders must not queue so much that a slow disk times out and its rebuild
+ * starts over. A new session begins with one step, which measures the queue.
+ */
+static struct sds_pace_hold prevent_overload(uint32_t bytes, uint64_t took_ns)
+{
+	if (!bytes && !took_ns)
+		return (struct sds_pace_hold){.window = 1};
+	if (took_ns <= OVERLOAD_NS / SYNC_LANES)
+		return (struct sds_pace_hold){0};
+	if (took_ns <= OVERLOAD_NS)
+		return (struct sds_pace_hold){.window = (uint32_t)(OVERLOAD_NS / took_ns)};
+	return (struct sds_pace_hold){.window = 1,
+				      .pause_ns = took_ns < SECOND ? 4 * (took_ns - OVERLOAD_NS)
+								   : 4 * SECOND};
+}
+
 static bool same_limits(const struct ash_policy *a, const struct ash_policy *b)
 {
 	return a->kind == b->kind && a->concurrent == b->concurrent &&
@@ -166,7 +184,7 @@ struct sds_pace_hold sds_pace_receive(struct sds_pace *p, enum sds_pace_why why,
 	sds_pace_watch(p, why, policy, now);
 	if (!sds_pace_limits(p, why, policy, now)) {
 		*paid_ns = 0;
-		return (struct sds_pace_hold){0};
+		return prevent_overload(bytes, took_ns);
 	}
 	if (!same_limits(policy, &p->why[why].in.policy)) {
 		p->why[why].in.policy = *policy;

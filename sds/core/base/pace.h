@@ -94,7 +94,7 @@ struct sds_pace_hold {
 
 /**
  * sds_pace_receive() - charges a completed step to the device that received it.
- * @took_ns: how long the step was in flight on this server.
+ * @took_ns: how long the step was in flight on this server; 0 with @bytes 0 for a new session.
  *
  * If all senders obey, the policy's bandwidth and concurrency hold on average however many there
  * are. Receiving has a budget of its own, separate from sending.

@@ -93,7 +93,9 @@ static void test_holds_the_bound_and_uses_the_rest(void **state)
 			struct disk d = run(target(10 * MS), receiving, iops);
 
 			assert_in_range(d.slow_ios, 0, d.ios / 100);
-			assert_in_range(d.steps / SECONDS, (1000 - iops) * 7 / 10, 1000);
+			/* 32 independent senders arrive in bursts, which costs throughput. */
+			assert_in_range(d.steps / SECONDS, (1000 - iops) * (receiving ? 4 : 7) / 10,
+					1000);
 		}
 }
 
@@ -115,12 +117,25 @@ static void test_senders_share_the_limits_of_the_receiver(void **state)
 	assert_in_range(run(policy, true, 100).in_flight_ns / SECONDS, 1900 * MS, 2020 * MS);
 }
 
+static void test_unlimited_does_not_flood_a_slow_receiver(void **state)
+{
+	const struct ash_policy policy = {.kind = PB__POLICY_KIND__POLICY_UNLIMITED};
+	struct sds_pace pace = {0};
+	struct sds_pace_hold fast = sds_pace_receive(&pace, 0, &policy, 1000 * MS, STEP, 10 * MS);
+	struct sds_pace_hold slow = sds_pace_receive(&pace, 0, &policy, 1000 * MS, STEP, 500 * MS);
+
+	assert_int_equal(fast.window, 0);
+	assert_int_equal(slow.window, 1);
+	assert_true(slow.pause_ns > 500 * MS);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_holds_the_bound_and_uses_the_rest),
 		cmocka_unit_test(test_an_impossible_bound_gets_the_minimum_rate),
 		cmocka_unit_test(test_senders_share_the_limits_of_the_receiver),
+		cmocka_unit_test(test_unlimited_does_not_flood_a_slow_receiver),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

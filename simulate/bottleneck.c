@@ -7,6 +7,9 @@
 
 /* A resource that is this busy on average counts as saturated; the ends of a rebuild are idle. */
 #define SATURATED 0.8
+/* A hard disk also seeks for a write's journal record and, at times, its checksum page. */
+#define HARD_DISK_IOPS 1000
+#define HARD_DISK_WRITE_REQUESTS 2.25
 
 enum sds_pace_why simu_subject(const struct simu_world *w)
 {
@@ -20,7 +23,9 @@ bool simu_subject_running(const struct simu_world *w)
 
 double simu_io_ns(const struct simu_kind *k, uint64_t bytes, bool write)
 {
-	return (double)SEC / (double)k->iops +
+	double requests = write && k->iops < HARD_DISK_IOPS ? HARD_DISK_WRITE_REQUESTS : 1;
+
+	return requests * SEC / (double)k->iops +
 	       (double)bytes * SEC / (double)(write ? k->write : k->read);
 }
 

@@ -153,6 +153,8 @@ static struct simu_pace inbound_pace(const struct simu_world *w, const struct si
 		    journal_ns(to->kind)) +
 	     per_s_ns(SIMU_STEP_BYTES, to->kind->server) + small_ns(w, c) * SIMU_STEP_BYTES / MIB;
 	pace.steps = depth_of(w, to, policy, ns);
+	if (policy->kind != PB__POLICY_KIND__POLICY_LATENCY_TARGET)
+		pace.steps *= SDS_PACE_RECEIVE_FACTOR;
 	pace.rate = pace.steps * SIMU_STEP_BYTES / ns;
 	if (policy->bytes_per_s)
 		pace.rate = fmin(pace.rate, (double)policy->bytes_per_s / SEC);

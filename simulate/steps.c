@@ -79,8 +79,7 @@ static uint64_t use(uint64_t *free_ns, uint64_t from, uint64_t ns)
 static uint64_t device_io(struct simu_world *w, struct simu_dev *dev, uint64_t from, uint64_t bytes,
 			  bool write, bool copy)
 {
-	uint64_t ns =
-		SEC / dev->kind->iops + took_ns(bytes, write ? dev->kind->write : dev->kind->read);
+	uint64_t ns = (uint64_t)simu_io_ns(dev->kind, bytes, write);
 	uint64_t end = use(&dev->free_ns, from, ns), shared;
 
 	if (copy) {

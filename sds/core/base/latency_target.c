@@ -4,6 +4,8 @@
 #include "sds/core/base/pace.h"
 
 #define INTERVAL_NS 100000000ULL
+#define INTERVALS_MAX 10 /* spent waiting for SAMPLES_MIN */
+#define SAMPLES_MIN 100
 #define IDLE_NS 5000000000ULL /* without copying, after which the depth is stale */
 #define DEBT_MAX_NS 500000000LL
 #define LOW_PERCENT 45U /* of the bound: below it the depth grows quickly */
@@ -20,7 +22,7 @@ void sds_latency_sample(struct sds_latency_target *t, uint64_t latency_ns)
 	t->over_bound += latency_ns > t->bound_ns;
 }
 
-static uint32_t next_depth(const struct sds_latency_target *t)
+static uint32_t next_depth(const struct sds_latency_target *t, uint32_t intervals)
 {
 	uint32_t tolerated = t->ios / 100;
 
@@ -29,9 +31,15 @@ static uint32_t next_depth(const struct sds_latency_target *t)
 	if (t->over_aim > tolerated)
 		return t->depth - t->depth / 4;
 	if (t->over_low > tolerated)
-		return t->depth + t->depth / 128 + 1;
+		return t->depth + intervals * (t->depth / 256 + 1);
 	/* The constant term recovers quickly from a depth near zero. */
-	return t->depth + t->depth / 16 + SDS_DEPTH_UNIT / 64;
+	return t->depth + intervals * (t->depth / 64 + SDS_DEPTH_UNIT / 96);
+}
+
+/* One slow I/O is a reason to back off, but a few fast ones say little about p99. */
+static bool can_decide(const struct sds_latency_target *t, uint64_t intervals)
+{
+	return intervals >= INTERVALS_MAX || (intervals && (t->over_aim || t->ios >= SAMPLES_MIN));
 }
 
 static int64_t clamp(int64_t value, int64_t low, int64_t high)
@@ -45,6 +53,7 @@ void sds_latency_update(struct sds_latency_target *t, const struct ash_policy *p
 			uint32_t in_flight)
 {
 	int64_t elapsed_ns = clamp((int64_t)(now - t->accounted_ns), 0, IDLE_NS);
+	uint32_t intervals;
 
 	if (policy->kind != PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
 		t->bound_ns = 0;
@@ -57,9 +66,11 @@ void sds_latency_update(struct sds_latency_target *t, const struct ash_policy *p
 			-(int64_t)(t->depth * SDS_PACE_CREDIT_NS), DEBT_MAX_NS * SDS_DEPTH_UNIT);
 	t->accounted_ns = now;
 	t->in_flight = in_flight;
-	if (now < t->interval_ns + INTERVAL_NS)
+	intervals =
+		(uint32_t)clamp((int64_t)((now - t->interval_ns) / INTERVAL_NS), 0, INTERVALS_MAX);
+	if (!can_decide(t, intervals))
 		return;
-	t->depth = (uint32_t)clamp(next_depth(t), DEPTH_MIN,
+	t->depth = (uint32_t)clamp(next_depth(t, intervals), DEPTH_MIN,
 				   now > t->used_ns + IDLE_NS
 					   ? DEPTH_START
 					   : clamp(policy->concurrent, 1, 1024) * SDS_DEPTH_UNIT);

@@ -193,10 +193,21 @@ struct sds_pace_hold sds_pace_receive(struct sds_pace *p, enum sds_pace_why why,
 	if (took_ns > CHARGE_MAX_NS)
 		took_ns = CHARGE_MAX_NS;
 	/* By Little's law, this charge limits the average number of steps in flight. */
-	cost_ns = took_ns / hold.window;
+	cost_ns = took_ns / hold.window / SDS_PACE_RECEIVE_FACTOR;
 	if (policy->kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
+		uint64_t *mean_ns = &p->why[why].in.mean_ns;
+
+		/* Even spacing, also for new sessions, keeps many senders from arriving at once. */
+		if (!*mean_ns)
+			*mean_ns = (target->bound_ns < CHARGE_MAX_NS ? target->bound_ns
+								     : CHARGE_MAX_NS) /
+				   4;
+		if (took_ns)
+			*mean_ns = (*mean_ns * 15 + took_ns) / 16;
+		else if (!bytes)
+			bytes = SYNC_STEP_BLOCKS * SYNC_SMALL_BYTES;
 		target->used_ns = now;
-		cost_ns = took_ns * SDS_DEPTH_UNIT / target->depth;
+		cost_ns = *mean_ns * SDS_DEPTH_UNIT / target->depth;
 		if (cost_ns > minimum_ns(policy, bytes))
 			cost_ns = minimum_ns(policy, bytes);
 		hold.window = sds_latency_window(target);
@@ -208,6 +219,9 @@ struct sds_pace_hold sds_pace_receive(struct sds_pace *p, enum sds_pace_why why,
 	*paid_ns += cost_ns;
 	if (*paid_ns > now + SDS_PACE_PAUSE_MAX_NS)
 		*paid_ns = now + SDS_PACE_PAUSE_MAX_NS;
+	/* Fewer steps keep the device busy, where a pause of all senders would not. */
+	if (*paid_ns > now + SDS_PACE_CREDIT_NS / 2)
+		hold.window = (hold.window + 3) / 4;
 	/* The sender resumes with its next tick. */
 	if (*paid_ns > now + SDS_PACE_CREDIT_NS)
 		hold.pause_ns = *paid_ns - now - SDS_PACE_CREDIT_NS;

@@ -29,6 +29,8 @@
 #define SDS_PACE_BUCKET_NS 100000000ull /* rates are of the last ten of these */
 #define SDS_PACE_UNLIMITED_STEPS 32u	/* more at a time would only wait in the disk's queue */
 #define SDS_PACE_PAUSE_MAX_NS 30000000000ull /* that a receiver asks of a sender */
+/* Senders pick receivers independently, so equal concurrency limits would leave both idle. */
+#define SDS_PACE_RECEIVE_FACTOR 2u
 
 /* What a server has under way, whatever the policies allow. */
 #define SYNCS_MAX 32u	       /* groups being built from here at a time */
@@ -49,6 +51,7 @@ struct sds_pace {
 		struct sds_latency_target target;
 		struct {
 			uint64_t paid_ns; /* received steps have used the budget until then */
+			uint64_t mean_ns; /* that they were in flight, smoothed */
 			struct ash_policy policy; /* that they were charged under */
 		} in;
 	} why[SDS_PACE_WHYS];
@@ -96,8 +99,8 @@ struct sds_pace_hold {
  * sds_pace_receive() - charges a completed step to the device that received it.
  * @took_ns: how long the step was in flight on this server; 0 with @bytes 0 for a new session.
  *
- * If all senders obey, the policy's bandwidth and concurrency hold on average however many there
- * are. Receiving has a budget of its own, separate from sending.
+ * If all senders obey, the policy's bandwidth and SDS_PACE_RECEIVE_FACTOR times its concurrency
+ * hold on average however many there are. Receiving has a budget of its own, separate from sending.
  */
 struct sds_pace_hold sds_pace_receive(struct sds_pace *p, enum sds_pace_why why,
 				      const struct ash_policy *policy, uint64_t now, uint32_t bytes,

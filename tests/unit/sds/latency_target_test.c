@@ -62,6 +62,9 @@ static struct disk run(struct ash_policy policy, bool receiving, unsigned app_io
 	struct ash_prng rng;
 
 	ash_prng_seed(&rng, 1);
+	for (unsigned i = 0; i < LANES && receiving; i++) /* sessions begin */
+		d.lane[i].resume_ns =
+			sds_pace_receive(&d.pace, SDS_PACE_REBUILD, &policy, 0, 0, 0).pause_ns;
 	for (; d.now < SECONDS * 1000 * MS; d.now += MS) {
 		if (ash_prng_below(&rng, 1000) < app_iops) {
 			uint64_t latency_ns = submit(&d) - d.now;
@@ -114,7 +117,7 @@ static void test_senders_share_the_limits_of_the_receiver(void **state)
 	assert_in_range(run(policy, true, 100).steps / SECONDS, 78, 81);
 	assert_in_range(run(policy, true, 0).steps / SECONDS, 990, 1000);
 	policy.kind = PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT;
-	assert_in_range(run(policy, true, 100).in_flight_ns / SECONDS, 1900 * MS, 2020 * MS);
+	assert_in_range(run(policy, true, 100).in_flight_ns / SECONDS, 3800 * MS, 4040 * MS);
 }
 
 static void test_unlimited_does_not_flood_a_slow_receiver(void **state)

@@ -5,6 +5,7 @@
 
 #include "cli/cli.h"
 #include "cli/progress.h"
+#include "common/base/plural.h"
 
 #define POLL_MS 250
 #define QUERY_MS 20000
@@ -62,9 +63,9 @@ static void check_redundancy(struct wait *w, const Pb__QueryReply *status)
 					pool->warnings[k]);
 	}
 	if (status->failed_pgs)
-		PENDING(w, "%u PGs unavailable", status->failed_pgs);
+		PENDING(w, "%u PG%s unavailable", ASH_PLURAL(status->failed_pgs));
 	else if (cli_one_copy(status))
-		PENDING(w, "%u PGs degraded", cli_one_copy(status));
+		PENDING(w, "%u PG%s degraded", ASH_PLURAL(cli_one_copy(status)));
 }
 
 static void check_healthy(struct wait *w, const Pb__QueryReply *status)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
 
@@ -335,9 +336,9 @@ static struct ash_error out_check(const struct mdm_state *st, const Pb__Device *
 		return ash_error_make(ASH_E_STATE, "device \"%s\" is not up", dev->name);
 	if (needs)
 		return ash_error_make(ASH_E_IN_USE,
-				      "device \"%s\" holds the only current replica of %u PGs; "
+				      "device \"%s\" holds the only current replica of %u PG%s; "
 				      "it stays until they are in sync elsewhere",
-				      dev->name, needs);
+				      dev->name, ASH_PLURAL(needs));
 	return ash_error_ok();
 }
 
@@ -450,8 +451,8 @@ struct ash_error mdm_check_remove_device(const struct mdm_state *st, const Pb__C
 		return mdm_check_loss(st, dev, c->kind == PB__KIND__KIND_SDS ? dev->sds : 0);
 	if (needs)
 		return ash_error_make(
-			ASH_E_IN_USE, "device \"%s\" holds the only current replica of %u PGs; %s",
-			dev->name, needs,
+			ASH_E_IN_USE, "device \"%s\" holds the only current replica of %u PG%s; %s",
+			dev->name, ASH_PLURAL(needs),
 			mdm_device_usable(st, dev)
 				? "wait until they are in sync elsewhere (`ashlar status`)"
 				: "they become available when the disk returns; if it is "

@@ -5,6 +5,7 @@
  * device that had it is void. So are all other copies of these groups, which may have some of it.
  */
 #include "common/base/clean.h"
+#include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
 
 /* The one that was in sync last, of those that remain; -1 = none. @sds: goes with all its devices;
@@ -73,9 +74,9 @@ struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *de
 	if (without)
 		return ash_error_make(
 			ASH_E_STATE,
-			"device \"%s\" holds the only complete replica of %u PGs: it can "
+			"device \"%s\" holds the only complete replica of %u PG%s: it can "
 			"be removed only after deleting the volumes of its pool",
-			dev->name, without);
+			dev->name, ASH_PLURAL(without));
 	return mdm_check_unmapped(st, dev->pool);
 }
 
@@ -109,7 +110,7 @@ void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds)
 		row->last_count = (uint8_t)n; /* touched when its copy goes from the row */
 	}
 	mdm_event(st, PB__SEVERITY__SEV_CRITICAL, "DATA_GIVEN_UP", PB__KIND__KIND_DEVICE, dev->name,
-		  "device \"%s\" was declared lost: %u PGs rolled back to stale replicas and "
+		  "device \"%s\" was declared lost: %u PG%s rolled back to stale replicas and "
 		  "lost all later writes",
-		  dev->name, older);
+		  dev->name, ASH_PLURAL(older));
 }

@@ -6,6 +6,7 @@
  */
 #include <string.h>
 
+#include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
 
 static bool in_scope(const Pb__Sds *sds, int kind, uint64_t id)
@@ -97,9 +98,9 @@ static struct ash_error enter_check(const struct mdm_state *st, const Pb__CmdMai
 	if (only)
 		return ash_error_make(
 			ASH_E_IN_USE,
-			"%s \"%s\" holds the only current replica of %u PGs; wait until "
+			"%s \"%s\" holds the only current replica of %u PG%s; wait until "
 			"they are in sync elsewhere (`ashlar rebuild list`)",
-			noun, name, only);
+			noun, name, ASH_PLURAL(only));
 	pool = c->mode == PB__MAINTENANCE__MAINTENANCE_PROTECTED
 		       ? without_third_unit(st, (int)c->kind, c->id)
 		       : NULL;

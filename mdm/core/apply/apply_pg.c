@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
 
@@ -424,26 +425,28 @@ static void tell(struct mdm_state *st, const struct tally *t)
 	if (t->dropped)
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "COPIES_DROPPED", PB__KIND__KIND_DEVICE,
 			  mdm_name(st, PB__KIND__KIND_DEVICE, t->drop->device),
-			  "%u replicas were taken out of service, the first on device \"%s\": %s",
-			  t->dropped, mdm_name(st, PB__KIND__KIND_DEVICE, t->drop->device),
+			  "%u replica%s taken out of service, the first on device \"%s\": %s",
+			  ASH_PLURAL(t->dropped),
+			  mdm_name(st, PB__KIND__KIND_DEVICE, t->drop->device),
 			  *t->drop->reason ? t->drop->reason : "no reason given");
 	if (t->replaced)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "COPIES_REPLACED", PB__KIND__KIND_POOL,
 			  mdm_name(st, PB__KIND__KIND_POOL, t->replace->pool),
-			  "rebuilding %u replicas, the first on device \"%s\"", t->replaced,
+			  "rebuilding %u replica%s, the first on device \"%s\"",
+			  ASH_PLURAL(t->replaced),
 			  mdm_name(st, PB__KIND__KIND_DEVICE, t->replace->device));
 	if (t->activated)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "GROUPS_ACTIVATED", PB__KIND__KIND_POOL,
 			  mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
-			  "%u PGs are available again after an outage of all their replicas",
-			  t->activated);
+			  "%u PG%s available again after an outage of all replicas",
+			  ASH_PLURAL(t->activated));
 	if (t->cold)
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "CACHES_LOST", PB__KIND__KIND_POOL,
 			  mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
-			  "all replicas of %u PGs lost their volatile caches: unflushed "
+			  "all replicas of %u PG%s lost their volatile caches: unflushed "
 			  "writes may be lost, and affected clients get an error at their "
 			  "next flush",
-			  t->cold);
+			  ASH_PLURAL(t->cold));
 }
 
 static unsigned in_sync(const Pb__PgAnswer *a)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The replicated part of rollback detection (rollback.h). */
+#include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
 
@@ -94,9 +95,9 @@ static void accept_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 	mdm_event(st, reverted ? PB__SEVERITY__SEV_CRITICAL : PB__SEVERITY__SEV_WARNING,
 		  "ROLLBACK_ACCEPTED", PB__KIND__KIND_DEVICE, dev->name,
-		  "rollback of device \"%s\" accepted: %u PGs revert to its data, its other "
+		  "rollback of device \"%s\" accepted: %u PG%s will revert to its data, its other "
 		  "replicas are resynced in full",
-		  dev->name, reverted);
+		  dev->name, ASH_PLURAL(reverted));
 }
 
 const struct mdm_verb mdm_verb_accept_rollback = {accept_check, accept_apply};

@@ -7,6 +7,7 @@
  * brought to its end whatever happens elsewhere; something new begins only while nothing is being
  * rebuilt in the pool, on devices that have been steady for a while, and a few groups at a time.
  */
+#include "common/base/plural.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/vtree.h"
 
@@ -362,7 +363,7 @@ void balance_pool(struct repair *r, const struct mdm_rows *rows)
 	if (r->began && !p->evening) {
 		p->evening = true;
 		ctl_pool_event(r->svc, r->pool, PB__SEVERITY__SEV_INFO, "REBALANCE_BEGUN",
-			       "rebalance started: %u replicas to move", r->off);
+			       "rebalance started: %u replica%s to move", ASH_PLURAL(r->off));
 	}
 	if (r->roles_moved)
 		p->roles_ns = r->now + ROLES_MS * SVC_MS;

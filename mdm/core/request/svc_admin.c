@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/plural.h"
 #include "common/base/uuid.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/request/request.h"
@@ -195,9 +196,9 @@ static struct ash_error ends_others(const struct svc_call *call, int kind, uint6
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_IN_USE,
-		"%s \"%s\" holds the only current replica of %u PGs; wait until they are "
+		"%s \"%s\" holds the only current replica of %u PG%s; wait until they are "
 		"in sync elsewhere (`ashlar rebuild list`), or use --force if it is already down",
-		mdm_kind_info(kind)->noun, mdm_name(st, kind, id), groups);
+		mdm_kind_info(kind)->noun, mdm_name(st, kind, id), ASH_PLURAL(groups));
 }
 
 /* The other copies are trusted from then on, and what these are like only the leader knows. */
@@ -262,9 +263,9 @@ static void maintenance_goes_on(struct svc_call *call)
 	char note[200];
 
 	snprintf(note, sizeof(note),
-		 "%u replicas are still in use; do not stop it until its maintenance "
+		 "%u replica%s still in use; do not stop it until its maintenance "
 		 "disappears from `ashlar rebuild list`",
-		 copies_left(call));
+		 ASH_PLURAL(copies_left(call)));
 	answer(call, note);
 }
 

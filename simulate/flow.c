@@ -71,7 +71,22 @@ static double journal_wait_ns(const struct simu_world *w, const struct simu_copy
 	return one * (1 + (1 - idle) / 2);
 }
 
-/* One step with nobody else at the devices, as steps.c does it. */
+/*
+ * Waiting at devices that are not saturated: behind a step that the source receives (half of one,
+ * half of the time), and behind applications. Beyond half the device, share() accounts for those.
+ */
+static double queueing_ns(const struct simu_world *w, const struct simu_copy *c)
+{
+	const struct simu_dev *from = &w->dev[c->from];
+	double load = fmin(round(10 * simu_app_utilization(w, from)) / 10, 0.5);
+	double service = simu_io_ns(from->kind, SIMU_STEP_BYTES, false) +
+			 simu_io_ns(w->dev[c->to].kind, SIMU_STEP_BYTES, true);
+
+	return service * load / (1 - load) +
+	       (w->flow->into[c->from] > 0 ? simu_io_ns(from->kind, SIMU_STEP_BYTES, true) / 4 : 0);
+}
+
+/* One step, as steps.c does it. */
 static double step_ns(const struct simu_world *w, const struct simu_copy *c)
 {
 	const struct simu_kind *from = w->dev[c->from].kind, *to = w->dev[c->to].kind;
@@ -85,7 +100,7 @@ static double step_ns(const struct simu_world *w, const struct simu_copy *c)
 		bytes * SEC / (double)from->server +
 		larger(bytes * SEC / (double)from->network, bytes * SEC / (double)to->network) +
 		bytes * SEC / (double)to->server;
-	double before = larger(read, trip) + send + trip;
+	double before = larger(read, trip) + send + trip + queueing_ns(w, c);
 
 	return before +
 	       larger(write, journal_wait_ns(w, c, before + larger(write, journal_ns(to))));
@@ -220,8 +235,10 @@ static void describe_copy(struct simu_world *w, struct simu_copy *c, struct shar
 	const struct simu_dev *from = &w->dev[c->from], *to = &w->dev[c->to];
 	uint32_t device = w->sdss * PER_SERVER, shared = device + w->devs * PER_DEVICE;
 	struct simu_pace pace = pace_of(w, c), inbound = inbound_pace(w, c);
-	/* Steps that a receiver refuses go to the source's later sessions. */
-	double usable = inbound.rate > 0 ? fmin(pace.steps, SYNC_LANES) : c->steps;
+	/* While a receiver pauses one session, the source's later sessions get its steps. */
+	bool pauses = inbound.rate > 0 &&
+		      w->policy[c->why].kind != PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT;
+	double usable = pauses ? fmin(pace.steps, SYNC_LANES) : c->steps;
 
 	*s = (struct share_flow){.weight = larger(c->steps, usable / 1000) * SIMU_STEP_BYTES};
 	if (usable <= 0)

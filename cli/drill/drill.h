@@ -55,6 +55,7 @@ struct drill_plan {
 	uint32_t units;	   /* fault units left that work, in the worst pool that is hit */
 	uint32_t grace_s;  /* until lost copies are made anew elsewhere; 0: at once */
 	bool leads;	   /* of an MDM: another one has to take over */
+	bool other_pools;  /* the target has devices outside the pool */
 	/* settings of the pool */
 	uint64_t pool_id;
 	uint32_t pool_grace_ms;

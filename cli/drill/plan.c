@@ -255,6 +255,8 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 				      pool ? pool : "");
 	snprintf(p->pool, sizeof(p->pool), "%s", where->name);
 	snprintf(p->domain, sizeof(p->domain), "%s", cli_domain_name(map, where->domain));
+	for (size_t i = 0; i < map->n_devices; i++)
+		p->other_pools |= map->devices[i]->pool != where->id && is_hit(p, map->devices[i]);
 	p->pool_id = where->id;
 	p->pool_grace_ms = where->rebuild_grace_ms;
 	p->rebuild = copy_policy(where->rebuild);

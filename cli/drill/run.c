@@ -239,6 +239,12 @@ static struct ash_error prepare(struct drill *d)
 	err = make_plan(d);
 	if (!ash_failed(&err))
 		err = find_commands(d);
+	if (!ash_failed(&err) && d->tuning && d->plan.other_pools)
+		err = ash_error_make(
+			ASH_E_STATE,
+			"\"%s\" has devices outside pool \"%s\", whose copying would distort "
+			"the result; choose another target, or `drill tune device`",
+			d->plan.name, d->plan.pool);
 	if (!ash_failed(&err) && d->tuning && !can_heal(d))
 		err = ash_error_make(ASH_E_STATE,
 				     "too few fault units would remain to copy the data to");

@@ -81,21 +81,29 @@ static struct ash_error wait_balanced(const struct cli_args *a)
 	uint64_t patience_s =
 		cli_given(a, "patience") ? cli_number(a, "patience") : DRILL_PATIENCE_S;
 	uint64_t busy_ms = cli_now_ms(), end_ms = busy_ms + patience_s * 1000;
+	uint64_t fewest = UINT64_MAX;
 	struct ash_error err = ash_error_ok();
 
 	fputs("           waiting for a balanced cluster\n", stderr);
 	while (cli_now_ms() < busy_ms + QUIET_MS && !atomic_load(&cli_stopped)) {
 		Pb__Reply *status = drill_query(a, "status", 0, a->timeout_ms, &err);
+		uint64_t left = 0;
 
 		if (!status)
 			return err;
+		for (size_t i = 0; i < status->query->n_work; i++)
+			left += status->query->work[i]->groups_left;
+		if (left && left < fewest) {
+			fewest = left;
+			end_ms = cli_now_ms() + patience_s * 1000;
+		}
 		if (status->query->n_work || cli_one_copy(status->query))
 			busy_ms = cli_now_ms();
 		pb__reply__free_unpacked(status, NULL);
 		if (busy_ms > end_ms)
 			return ash_error_make(
 				ASH_E_STATE,
-				"data is still moving after %llu s; see `ashlar rebuild list`, "
+				"no PG has moved for %llu s; see `ashlar rebuild list`, "
 				"or raise --patience",
 				(unsigned long long)patience_s);
 		nanosleep(&pause, NULL);

@@ -184,7 +184,7 @@ static void put_level(const struct panel *p, double value, const char *colour, c
 	double y = y_of(p, value);
 
 	svg_line(p->out, p->left, y, p->left + PANEL_WIDTH, y, colour, "stroke-dasharray=\"5 4\"");
-	svg_text(p->out, p->left + indent, y - 5, 12, colour, "", label);
+	svg_text(p->out, p->left + indent, TOP - 18, 12, colour, "", label);
 }
 
 static double value_of(struct drill_phase phase, bool latency)
@@ -207,9 +207,9 @@ static void put_panel(FILE *out, const struct tune_result *r, double left, bool 
 	svg_text(out, left + PANEL_WIDTH / 2, BOTTOM + 44, 13, grey, CENTERED,
 		 r->rebalance ? "seconds to move the data"
 			      : "seconds to redundancy, after the grace period");
-	put_level(&p, before, grey, "baseline", 6);
+	put_level(&p, before, grey, "- - baseline", 410);
 	if (latency)
-		put_level(&p, bound_ms, red, "bound", 66);
+		put_level(&p, bound_ms, red, "- - bound", 330);
 	for (size_t i = 0; i < r->trials; i++)
 		put_point(out, r, i, x_of(&p, r->trial[i].copy.seconds),
 			  y_of(&p, value_of(r->trial[i].copy, latency)));

@@ -6,6 +6,8 @@
 
 #define DEFAULT_SPARE_PCT 10
 #define DEFAULT_KIB_PER_S 10240
+#define TARGET_MIN_KIB_PER_S 1024
+#define TARGET_CONCURRENT 8
 #define DEFAULT_QUIET_MS 10000
 
 static const Pb__Policy no_policy = PB__POLICY__INIT;
@@ -116,7 +118,12 @@ static Pb__Policy read_policy(const struct api_call *c, const Pb__Policy *curren
 			  old->concurrent_per_device ? old->concurrent_per_device : 1);
 	if (p.kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
 		p.max_p99_us = number_or(c, "maxP99InUsec", old->max_p99_us);
-		p.min_kib_per_s = number_or(c, "minBwPerDeviceInKbps", old->min_kib_per_s);
+		p.min_kib_per_s =
+			number_or(c, "minBwPerDeviceInKbps",
+				  old->kind == p.kind ? old->min_kib_per_s : TARGET_MIN_KIB_PER_S);
+		if (old->kind != p.kind)
+			p.concurrent_per_device =
+				number_or(c, "numOfConcurrentIosPerDevice", TARGET_CONCURRENT);
 		return p;
 	}
 	if (p.kind >= PB__POLICY_KIND__POLICY_FAVOR_APP)

@@ -61,14 +61,15 @@ export function SnapshotsOf(props: { volume: Volume; all: Volume[]; readOnly: bo
 function PolicyRow({ policy, readOnly, ask }: { policy: SnapshotPolicy; readOnly: boolean; ask: Ask }) {
   const toggle = policy.snapshotPolicyState === "Paused" ? "Resume" : "Pause";
   const failure = policy.lastAutoSnapshotCreationFailureReason;
+  const summary = [
+    `Every ${duration(policy.cadenceInSec)}, keeping ${policy.numOfRetainedSnapshotsPerLevel.join(" + ")}.`,
+    `Volumes: ${count(policy.numOfSourceVolumes)}. Snapshots: ${count(policy.numOfAutoSnapshots)}.`,
+  ];
   return (
     <div class="item row">
       <div>
         <strong>{policy.name}</strong> <Badge state={policy.snapshotPolicyState.toLowerCase()} />
-        <p class="muted">
-          Every {duration(policy.cadenceInSec)}, keeping {policy.numOfRetainedSnapshotsPerLevel.join(" + ")}. Volumes:{" "}
-          {count(policy.numOfSourceVolumes)}. Snapshots: {count(policy.numOfAutoSnapshots)}.
-        </p>
+        <p class="muted">{summary.join(" ")}</p>
         {failure !== "NR" && <Alert message={`The last snapshot failed: ${failure}`} />}
       </div>
       <span class="actions" hidden={readOnly}>

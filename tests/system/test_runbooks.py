@@ -136,7 +136,8 @@ def test_loss_of_the_quorum_and_a_disk(m, lost):
         m.run(host, "systemctl start ashlar-mdm")
     wait_until("the refusal", 30,
                lambda: lost.split()[0] in m.hosts["host3"].run("ashlar mdm recover --address 10.0.0.3:6611")[0])
-    m.run_blocks(section("Loss of MDM quorum").replace("mdm recover", f"mdm recover {lost}"))
+    text = section("Loss of MDM quorum").replace("mdm recover", f"mdm recover {lost}")
+    m.run_blocks(text.replace("rotate", "rotate --force") if "--lost-sds" in lost else text)
     m.verify()
 
 

@@ -206,7 +206,7 @@ static void retire_authorities(struct mdm_state *st)
 		set_mode(st, MODE(PERMISSIVE));
 	else
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "CA_ROTATED", 0, st->system->name,
-			  "the cluster CA was replaced");
+			  "the cluster CA was replaced; take a new `ashlar mdm backup`");
 }
 
 static void advance(struct mdm_state *st, const Pb__SecurityChange *c)

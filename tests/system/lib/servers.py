@@ -86,7 +86,8 @@ class Rack:
         self.dir, self.prefix = self.tmp.name, f"ashop{os.getpid() % 10000}"
         os.chmod(self.dir, 0o755)
         self.root, self.bin = os.path.join(self.dir, "root"), os.path.join(self.dir, "bin")
-        sh(cmake, "--install", build, "--prefix", "/usr", env={**os.environ, "DESTDIR": self.root})
+        # An install generates files in the build directory, so only one can run at a time.
+        sh("flock", build, cmake, "--install", build, "--prefix", "/usr", env={**os.environ, "DESTDIR": self.root})
         os.makedirs(self.bin)
         for name in ("systemctl", "journalctl"):
             os.symlink(os.path.join(LIB, "systemctl"), os.path.join(self.bin, name))

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/io/endpoint.h"
 #include "common/io/state_file.h"
@@ -13,7 +14,7 @@
 #include "mdm/shell/shell_int.h"
 
 #define ROSTER_FILE "members"
-#define ROSTER_BYTES (MDM_RAFT_PATHS_MAX * 256)
+#define ROSTER_BYTES (MDM_RAFT_PATHS_MAX * 288)
 
 const struct roster_entry *roster_find(const struct mdm_roster *roster, uint64_t id)
 {
@@ -23,7 +24,7 @@ const struct roster_entry *roster_find(const struct mdm_roster *roster, uint64_t
 	return NULL;
 }
 
-/* One line "OWNER VERSION", then "ID STATE NAME CLIENT-ADDRESS RAFT-ADDRESS" for each member. */
+/* One line "OWNER VERSION", then "ID STATE FROM NAME CLIENT-ADDRESS RAFT-ADDRESS" per member. */
 void roster_load(struct mdm_roster *roster, const char *state_dir, uint64_t owner)
 {
 	const struct ash_state_dir dir = {.path = state_dir, .flag = "--state-dir"};
@@ -39,6 +40,7 @@ void roster_load(struct mdm_roster *roster, const char *state_dir, uint64_t owne
 
 		e->id = strtoull(at, &at, 10);
 		e->state = strtoull(at, &at, 10);
+		e->from = strtoull(at, &at, 10);
 		if (!e->id ||
 		    sscanf(at, "%63s %63s %63s%n", e->name, e->client, e->raft, &used) != 3)
 			return;
@@ -54,16 +56,23 @@ static struct ash_error save(const struct mdm_roster *roster, const char *state_
 	snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 "\n", roster->owner, roster->version);
 	for (const struct roster_entry *e = roster->entry; e < roster->entry + roster->count; e++)
 		snprintf(text + strlen(text), sizeof(text) - strlen(text),
-			 "%" PRIu64 " %" PRIu64 " %s %s %s\n", e->id, e->state, e->name, e->client,
-			 e->raft);
+			 "%" PRIu64 " %" PRIu64 " %" PRIu64 " %s %s %s\n", e->id, e->state, e->from,
+			 e->name, e->client, e->raft);
 	return ash_state_write(&dir, ROSTER_FILE, text);
 }
 
 /* ------------------------------------------------------------ following the state */
 
+static uint64_t hash_addresses(const char *client, const char *raft)
+{
+	return 3 * ash_hash64(client, strlen(client)) + ash_hash64(raft, strlen(raft));
+}
+
+/* The first leader's list counts. A differing one must not take effect at a later failover. */
 static bool is_pending(const struct roster_entry *e, const Pb__MdmMember *m)
 {
 	return e && e->state == ROSTER_PENDING &&
+	       e->from == hash_addresses(m->client_address, m->raft_address) &&
 	       (strcmp(e->client, m->client_address) != 0 || strcmp(e->raft, m->raft_address) != 0);
 }
 
@@ -82,6 +91,7 @@ static bool follow(struct mdm_roster *roster, const struct mdm_state *st)
 
 		e->id = m->id;
 		e->state = pending ? ROSTER_PENDING : ROSTER_CURRENT;
+		e->from = pending ? before->from : 0;
 		snprintf(e->name, sizeof(e->name), "%s", m->name);
 		snprintf(e->client, sizeof(e->client), "%s",
 			 pending ? before->client : m->client_address);
@@ -192,6 +202,8 @@ static struct ash_error move_member(struct mdm_roster *roster, const struct mdm_
 		e++;
 	if (e == end)
 		return ash_error_make(ASH_E_NOT_FOUND, "there is no MDM \"%.63s\"", name);
+	if (e->state != ROSTER_PENDING)
+		e->from = hash_addresses(e->client, e->raft);
 	e->state = ROSTER_PENDING;
 	err = parse_address(client, 6611, e->client);
 	if (!ash_failed(&err))

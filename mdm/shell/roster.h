@@ -18,6 +18,7 @@ enum roster_state { ROSTER_CURRENT, ROSTER_PENDING, ROSTER_LEFT };
 struct roster_entry {
 	uint64_t id;
 	uint64_t state; /* enum roster_state */
+	uint64_t from;	/* ROSTER_PENDING: hash of the addresses that it moves from */
 	char name[64], client[64], raft[64];
 };
 

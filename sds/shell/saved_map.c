@@ -2,12 +2,14 @@
 #include "sds/shell/saved_map.h"
 
 #include <errno.h>
+#include <glob.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
+#include "common/base/uuid.h"
 #include "common/io/aside.h"
 #include "common/io/file.h"
 #include "common/io/state_file.h"
@@ -21,6 +23,7 @@ struct sds_saved_map {
 	char path[ASH_STATE_PATH_BYTES];
 	struct ash_map_file image;
 	uint8_t system[16];
+	char displaced[ASH_UUID_TEXT]; /* the file is of this other system; empty if not */
 	uint64_t version;
 	size_t base_bytes; /* of the image's first record */
 	size_t submitted;  /* prefix of the image given to the writer; 0 after a new full map */
@@ -36,6 +39,7 @@ struct write {
 	struct sds_saved_map *saved;
 	char path[ASH_STATE_PATH_BYTES];
 	struct ash_map_file records;
+	char displaced[ASH_UUID_TEXT];
 	bool rewrite;
 	int result;
 };
@@ -55,8 +59,13 @@ static void compact(struct ash_map_file *file)
 static void write_records(struct ash_aside *aside)
 {
 	struct write *w = ash_container_of(aside, struct write, aside);
+	char kept[ASH_STATE_PATH_BYTES + ASH_UUID_TEXT];
 
-	if (w->rewrite) {
+	/* A system created by mistake after the loss of the MDMs must not prevent the restore. */
+	snprintf(kept, sizeof(kept), "%s.%s", w->path, w->displaced);
+	if (*w->displaced && rename(w->path, kept) && errno != ENOENT) {
+		w->result = -errno;
+	} else if (w->rewrite) {
 		compact(&w->records);
 		w->result = ash_file_replace(w->path, w->records.data, w->records.bytes);
 	} else {
@@ -91,6 +100,8 @@ static void on_written(struct ash_aside *aside)
 	struct ash_map_file old = saved->image;
 
 	note_result(saved, w->result);
+	if (*w->displaced && !w->result)
+		*saved->displaced = '\0';
 	if (w->rewrite && saved->submitted) {
 		saved->image = w->records;
 		saved->base_bytes = w->records.bytes;
@@ -119,6 +130,7 @@ static void submit(struct sds_saved_map *saved)
 		(struct ash_aside){.work = write_records, .done = on_written, .drop = write_free};
 	w->saved = saved;
 	memcpy(w->path, saved->path, sizeof(w->path));
+	memcpy(w->displaced, saved->displaced, sizeof(w->displaced));
 	w->rewrite = !saved->submitted || saved->failed ||
 		     saved->image.bytes > 2 * saved->base_bytes + COMPACT_SLACK_BYTES;
 	from = w->rewrite ? 0 : saved->submitted;
@@ -143,6 +155,8 @@ void sds_saved_map_add(struct sds_saved_map *saved, const Pb__Map *map)
 	    (!full || !memcmp(saved->system, map->system->uuid.data, 16)))
 		return;
 	if (full) {
+		if (saved->version && !ash_uuid_equal(saved->system, map->system->uuid.data))
+			ash_uuid_format(saved->system, saved->displaced);
 		memcpy(saved->system, map->system->uuid.data, 16);
 		saved->image.bytes = saved->submitted = 0;
 		saved->follows = true;
@@ -161,6 +175,10 @@ void sds_saved_map_drain(struct sds_saved_map *saved, void (*done)(void *arg), v
 {
 	saved->drained = done;
 	saved->drained_arg = arg;
+	if (saved->failed && !saved->writing) {
+		saved->submitted = 0;
+		submit(saved);
+	}
 	if (!saved->writing)
 		done(arg);
 }
@@ -182,6 +200,20 @@ void sds_saved_map_report(struct sds_saved_map *saved, Pb__SdsRegister *reg)
 	part->data.len = left < PART_BYTES ? left : PART_BYTES;
 }
 
+/* Left by a crash during ash_file_replace(). */
+static void remove_temporaries(const char *path)
+{
+	char pattern[ASH_STATE_PATH_BYTES + 16];
+	glob_t found;
+
+	snprintf(pattern, sizeof(pattern), "%s.[0-9]*.tmp", path);
+	if (strpbrk(path, "*?[\\") || glob(pattern, GLOB_NOSORT, NULL, &found))
+		return;
+	for (size_t i = 0; i < found.gl_pathc; i++)
+		unlink(found.gl_pathv[i]);
+	globfree(&found);
+}
+
 struct sds_saved_map *sds_saved_map_new(struct ash_reactor *reactor, const char *state_dir)
 {
 	struct sds_saved_map *saved = ash_xcalloc(1, sizeof(*saved));
@@ -191,6 +223,7 @@ struct sds_saved_map *sds_saved_map_new(struct ash_reactor *reactor, const char 
 
 	saved->reactor = reactor;
 	snprintf(saved->path, sizeof(saved->path), "%s/map", state_dir);
+	remove_temporaries(saved->path);
 	err = ash_file_read(saved->path, ASH_MAP_FILE_MAX_BYTES, &saved->image.data,
 			    &saved->image.bytes);
 	map = ash_map_file_replay(&saved->image, &used);

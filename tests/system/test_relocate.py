@@ -59,6 +59,18 @@ def test_reinstall_at_a_new_address_shuts_the_old_identity_out(make_cluster, tmp
     s.wait_log("sds1", "but another UUID")
 
 
+@pytest.mark.full
+def test_only_current_disk_may_move_to_the_last_server(make_cluster):
+    s = Site(make_cluster, sdss=2)
+    s.stop("sds2")
+    s.refused("one fault unit", "device", "move", "sds2-d1", "--sds", "sds1")
+    s.write()
+    s.stop("sds1")
+    s.control("start", "sds2")
+    s.ashlar("device", "move", "sds1-d1", "--sds", "sds2")
+    s.verify()
+
+
 def test_grown_disks_keep_their_data_and_take_more(make_cluster):
     s = Site(make_cluster, sdss=2)
     s.refused("in use", "--grow", s.disk("sds1"), program="ashlar-sds")

@@ -204,6 +204,8 @@ static struct ash_error check_target(const struct mdm_state *st, const Pb__Devic
 				ASH_E_EXISTS,
 				"%s of SDS \"%s\" is device \"%s\"; give the disk's new --path",
 				path, to->name, other->name);
+	if (mdm_device_needed(st, dev))
+		return ash_error_ok(); /* unmirrored data is better than none */
 	return check_capacity(st, PB__KIND__KIND_DEVICE, dev->id, mdm_unit_of_sds(to));
 }
 

@@ -19,13 +19,13 @@
 
 static struct ash_reactor *reactor;
 static struct sds_saved_map *saved;
-static char dir[] = "/tmp/ashlar-saved-map-XXXXXX", path[64];
+static char dir[] = "/tmp/ashlar-saved-map-XXXXXX", path[128];
 static uint64_t version;
+static uint8_t uuid[16] = {1};
 
 /* Each version changes one volume and takes 4 KiB. */
 static void add_versions(unsigned count)
 {
-	static uint8_t uuid[16] = {1};
 	char name[4096] = "";
 	Pb__Volume volume = PB__VOLUME__INIT, *volumes[] = {&volume};
 	Pb__System system = PB__SYSTEM__INIT;
@@ -88,10 +88,9 @@ static void survives_compaction_write_errors_and_an_older_map(void **state)
 		expect_file(version);
 	}
 	assert_int_equal(unlink(path) || rmdir(dir), 0);
-	add_versions(5);
+	add_versions(10);
 	drain();
 	assert_int_equal(mkdir(dir, 0700), 0);
-	add_versions(5);
 	drain();
 	sds_saved_map_free(saved);
 
@@ -100,6 +99,15 @@ static void survives_compaction_write_errors_and_an_older_map(void **state)
 	add_versions(1000);
 	sds_saved_map_report(saved, &reg);
 	assert_int_equal(reg.saved_version, 810);
+	expect_file(810);
+
+	uuid[0] = 2;
+	version = 0;
+	add_versions(20);
+	drain();
+	expect_file(20);
+	assert_int_equal(unlink(path), 0);
+	snprintf(path, sizeof(path), "%s/map.01000000-0000-0000-0000-000000000000", dir);
 	expect_file(810);
 	sds_saved_map_free(saved);
 	ash_reactor_free(reactor);

@@ -16,6 +16,7 @@
 #define MEM_KEEP (64ull << 20)	  /* kept for reuse */
 #define MEM_SERVER (512ull << 20) /* in even shares: above its own an export stops reading */
 #define MEM_SPARE (128ull << 20)  /* while the server holds less, shares do not apply */
+#define MEM_SHARE_MIN (4ull << 20)
 #define MEM_CONN (64ull << 20)
 #define REQS_CONN 512u
 #define CONNS_MAX 256u /* or CONNS_EXPORT for each export, if that is more */

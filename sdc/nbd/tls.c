@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/base/clean.h"
+#include "common/base/log.h"
 
 #define RECORD_BYTES 16384
 #define PSK_MIN_DIGITS 32
@@ -240,6 +241,9 @@ static size_t receive(struct nbd_tls *tls, uint8_t *to, size_t room)
 
 		if (would_block(n))
 			break;
+		if (n < 0 && n != GNUTLS_E_PULL_ERROR) /* once per authenticated connection */
+			ash_log(ASH_LOG_WARN, "event=nbd_tls_failed why=\"%s\"",
+				gnutls_strerror((int)n));
 		if (n > 0)
 			got += (size_t)n;
 		else

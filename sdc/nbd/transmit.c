@@ -2,6 +2,7 @@
 /* Commands and their replies. */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "sdc/nbd/server_int.h"
 
@@ -265,11 +266,12 @@ static bool reads_too_early(const struct nbd_export *exp, const struct nbd_req *
  */
 static bool must_wait(const struct nbd_conn *c, const struct nbd_req *cmd, uint32_t bytes)
 {
+	uint64_t share = MAX(MEM_SERVER / c->srv->export_count, MEM_SHARE_MIN);
+
 	if (c->reqs >= REQS_CONN || reads_too_early(c->exp, cmd))
 		return true;
 	return c->mem && (c->mem + bytes > MEM_CONN ||
-			  (c->srv->mem + bytes > MEM_SPARE &&
-			   c->exp->mem + bytes > MEM_SERVER / c->srv->export_count));
+			  (c->srv->mem + bytes > MEM_SPARE && c->exp->mem + bytes > share));
 }
 
 static void parse(const uint8_t *p, struct nbd_req *req)

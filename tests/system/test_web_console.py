@@ -208,6 +208,10 @@ def test_policy_change_during_rebuild(make_cluster, page):
             page.find(f"//h1[.='{title}']")
             page.capture(f"{title.lower()}-{width}")
     assert cluster.status()["degraded_pgs"]
+    page.fill(policy="Latency target", maxP99InUsec="20000")
+    page.press("Apply")
+    page.shows("p99 within 20 ms")
+    page.capture("latency-target")
     page.fill(policy="Unlimited")
     page.press("Apply")
     page.shows("Active: Unlimited")

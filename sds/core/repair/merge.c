@@ -43,18 +43,20 @@ static bool has_extents(const struct sds_dev *dev, const struct ash_map_layer *n
 
 bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest)
 {
+	uint64_t pool = newest->pool, since = newest->merge_since;
+
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state == DEV_OPEN && dev->label.pool == newest->pool &&
-		    (has_extents(dev, newest) || !chain_may_merge(dev, newest->merge_since)))
+		if (dev->state == DEV_OPEN && dev->label.pool == pool &&
+		    (has_extents(dev, newest) || !chain_may_merge(dev, since)))
 			return false;
 	}
 	for (const struct ash_map_layer *l = newest; l && l->merge_into; l = l->parent)
 		if (op_node_busy(s, l->id, UINT64_MAX))
 			return false;
 	/* A device that has just failed says nothing about its extents. */
-	return pg_serves_assigned(s, newest->pool);
+	return pg_serves_assigned(s, pool);
 }
 
 static bool has_work(const struct sds_dev *dev)

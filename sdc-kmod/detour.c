@@ -15,7 +15,7 @@
 
 static bool can_pass_on(const struct ask_conn *via, const struct ask_conn *c)
 {
-	return via != c && via->state == ASK_UP && !via->lost;
+	return via->sds != c->sds && via->state == ASK_UP && !via->lost;
 }
 
 /* Each in turn: the one that was tried last may not reach it either. */

@@ -211,11 +211,11 @@ static int send_request(struct ask_conn *c, struct ask_req *req)
 {
 	struct ask_dev *dev = req->lane->dev;
 	struct ask_conn *to = req->target ? req->target : c;
-	struct ash_relay relay = {.target = to->sds};
+	struct ash_relay relay = {.target = to->sds, .reactor = (u8)to->reactor};
 	struct ash_hdr h = {
 		.op = req->op,
 		.flags = (req->fua ? ASH_F_FUA : 0) | (req->no_unmap ? ASH_F_NO_UNMAP : 0) |
-			 (req->target ? ASH_F_RELAY : 0),
+			 (req->target ? ASH_F_RELAY | ASH_F_REACTOR : 0),
 		.tag = ++c->worker->tags << ASK_TAG_SHIFT | dev->index,
 		.gen = req->gen,
 		.node = dev->node,

@@ -23,6 +23,9 @@ struct ash_replica {
 	uint64_t left_gen;
 	struct ash_endpoint endpoint; /* of the reactor that owns the device; port 0 = unknown */
 	uint8_t state;		      /* enum ash_replica_state */
+	/* Only in the rows of an SDS's PGs. Unsure: the row is of a later opening than the map. */
+	uint8_t reactor;
+	bool reactor_unsure;
 };
 
 /* Row of one PG; gen 0 = not placed. Memory is stable for the pool's life, contents change. */

@@ -43,6 +43,7 @@ struct ash_hello ash_monitor_identity(struct ash_monitor *monitor)
 	struct ash_hello hello = {
 		.sender_kind = monitor->ops->role == ASH_ROLE_SDS ? ASH_SENDER_SDS : ASH_SENDER_SDC,
 		.dr_epoch = ash_map_dr_epoch(monitor->map),
+		.reactor = monitor->reactor,
 	};
 
 	memcpy(hello.system, ash_map_system_uuid(monitor->map), sizeof(hello.system));
@@ -87,11 +88,13 @@ struct ash_conn *ash_monitor_connect_to(struct ash_monitor *monitor, const struc
 	const struct ash_address *source = source_for(monitor, to);
 	struct ash_endpoint from = {.transport = to->transport};
 	struct ash_net *net = monitor->port->net;
+	struct ash_endpoint at = *to;
 
+	at.port += monitor->reactor;
 	if (!source || !net->ops->connect_from)
-		return ash_net_connect(net, to, events, owner);
+		return ash_net_connect(net, &at, events, owner);
 	memcpy(from.ip, source->ip, sizeof(from.ip));
-	return net->ops->connect_from(net, &from, to, events, owner);
+	return net->ops->connect_from(net, &from, &at, events, owner);
 }
 
 static struct ash_conn *connect_path(struct ash_monitor *monitor, uint32_t id,
@@ -422,10 +425,11 @@ void ash_monitor_update(struct ash_monitor *monitor, const struct ash_endpoint *
 	const struct ash_map_sds *sds = ash_map_sds(monitor->map, monitor->sds);
 	bool in_map = sds && sds->addresses;
 	unsigned transports = transports_of(&monitor->paths);
+	uint16_t port = endpoint ? (uint16_t)(endpoint->port - monitor->reactor) : 0;
 
-	if (endpoint && (!in_map || endpoint->port != sds->address[0].port ||
+	if (endpoint && (!in_map || port != sds->address[0].port ||
 			 memcmp(endpoint->ip, sds->address[0].ip, sizeof(endpoint->ip)) != 0)) {
-		struct ash_address only = {.port = endpoint->port, .transports = ASH_TRANSPORT_TCP};
+		struct ash_address only = {.port = port, .transports = ASH_TRANSPORT_TCP};
 
 		memcpy(only.ip, endpoint->ip, sizeof(only.ip));
 		ash_paths_update(&monitor->paths, &only, 1, monitor->ops->role, monitor->mode);

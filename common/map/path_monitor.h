@@ -29,6 +29,7 @@ struct ash_monitor {
 	struct ash_paths paths;
 	uint64_t features;  /* of the SDS's last HELLO; set by the owner */
 	uint64_t passed_ns; /* when a probe last succeeded */
+	uint16_t reactor;   /* set by the owner; added to the port of each path when connecting */
 
 	/* Private. */
 	const struct ash_monitor_ops *ops;
@@ -86,6 +87,8 @@ void ash_monitor_count(struct ash_monitor *monitor, struct ash_path_use *use,
 
 /* path_report.c. A report is built, then sent, which frees it. */
 Pb__PathReport *ash_path_report_new(void);
+/* Merges the entries of several reactors for one path; the worst state wins. */
+void ash_path_report_combine(Pb__PathReport *report);
 /* @active: id of the path that carries data now, or ASH_PATH_NONE. */
 void ash_path_report_add(Pb__PathReport *report, uint64_t sds, const struct ash_paths *paths,
 			 uint32_t active);

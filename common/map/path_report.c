@@ -63,6 +63,34 @@ void ash_path_report_add_listener(Pb__PathReport *report, const struct ash_addre
 	report->listeners[report->n_listeners++] = copy_of(&status, sizeof(status));
 }
 
+static bool same_path(const Pb__PathStatus *a, const Pb__PathStatus *b)
+{
+	return a->sds == b->sds && a->endpoint->port == b->endpoint->port &&
+	       a->endpoint->transport == b->endpoint->transport &&
+	       memcmp(a->endpoint->ip.data, b->endpoint->ip.data, 16) == 0;
+}
+
+void ash_path_report_combine(Pb__PathReport *report)
+{
+	for (size_t i = 0; i < report->n_paths; i++)
+		for (size_t k = report->n_paths - 1; k > i; k--) {
+			Pb__PathStatus *to = report->paths[i];
+			Pb__PathStatus *twin = report->paths[k];
+
+			if (!same_path(to, twin))
+				continue;
+			to->sent_bytes += twin->sent_bytes;
+			to->received_bytes += twin->received_bytes;
+			to->active |= twin->active;
+			if (twin->state > to->state) {
+				to->state = twin->state;
+				to->fault = twin->fault;
+			}
+			report->paths[k] = report->paths[--report->n_paths];
+			pb__path_status__free_unpacked(twin, NULL);
+		}
+}
+
 static void ignore_reply(void *arg, int result, const Pb__Reply *reply)
 {
 }
@@ -72,6 +100,7 @@ uint64_t ash_path_report_send(Pb__PathReport *report, struct ash_ctl *ctl)
 	uint64_t interval_ns = INTERVAL_NS + report->n_paths * INTERVAL_PER_PATH_NS;
 	Pb__Request request = PB__REQUEST__INIT;
 
+	ash_path_report_combine(report);
 	request.r_case = PB__REQUEST__R_PATH_REPORT;
 	request.path_report = report;
 	ctl->ops->call(ctl, &request, TIMEOUT_MS, ignore_reply, NULL);

@@ -55,6 +55,7 @@ size_t ash_hdr_encode(const struct ash_hdr *h, const struct ash_relay *relay, ui
 	r.target = ash_put64(relay->target);
 	r.queue = ash_put16(relay->queue);
 	r.hops = relay->hops;
+	r.reactor = relay->reactor;
 	r.crc = ash_put32(ash_crc32c(&r, offsetof(struct ash_wire_relay, crc)));
 	memcpy(out + sizeof(w), &r, sizeof(r));
 	return sizeof(w) + sizeof(r);
@@ -99,8 +100,6 @@ int ash_relay_decode(const uint8_t in[ASH_RELAY_BYTES], struct ash_relay *ret_re
 	struct ash_wire_relay r;
 
 	memcpy(&r, in, sizeof(r));
-	if (r.reserved)
-		return -EBADMSG;
 #ifndef FUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION
 	if (ash_get32(r.crc) != ash_crc32c(&r, offsetof(struct ash_wire_relay, crc)))
 		return -EBADMSG;
@@ -109,7 +108,8 @@ int ash_relay_decode(const uint8_t in[ASH_RELAY_BYTES], struct ash_relay *ret_re
 					.session = ash_get64(r.session),
 					.target = ash_get64(r.target),
 					.queue = ash_get16(r.queue),
-					.hops = r.hops};
+					.hops = r.hops,
+					.reactor = r.reactor};
 	return 0;
 }
 

@@ -35,7 +35,7 @@ struct ash_hdr {
 struct ash_relay {
 	uint64_t sdc, session, target;
 	uint16_t queue;
-	uint8_t hops;
+	uint8_t hops, reactor;
 };
 
 struct ash_hello {

@@ -81,6 +81,7 @@ enum ash_flag {
 	/* Reply to HASH or READ_COPY: some block has no trusted checksum. A further HASH can
 	 * confirm blocks: bit i of its epoch_or_mark says that block i is equal on the sender. */
 	ASH_F_UNVERIFIED = 1u << 12,
+	ASH_F_REACTOR = 1u << 13, /* the relay extension names the reactor */
 	/* A replicated change of a layer merge: it may use reserved space. REPL_ZEROES with status
 	 * ASH_BLK_BAD marks the blocks bad. */
 	ASH_F_MERGE = 1u << 14,
@@ -134,9 +135,9 @@ struct ash_wire_relay {
 	ash_le64 session;
 	ash_le64 target; /* SDS */
 	ash_le16 queue;
-	uint8_t hops; /* 0 from the SDC, 1 when passed on; never more */
-	uint8_t reserved;
-	ash_le32 crc; /* crc32c of the 28 bytes before */
+	uint8_t hops;	 /* 0 from the SDC, 1 when passed on; never more */
+	uint8_t reactor; /* of the target; 0 without ASH_F_REACTOR */
+	ash_le32 crc;	 /* crc32c of the 28 bytes before */
 };
 
 enum ash_sender_kind {

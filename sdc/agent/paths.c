@@ -25,10 +25,9 @@ bool paths_supported(int ctl)
 
 static void describe(const struct ash_map_sds *sds, struct ash_ctl_addresses *to)
 {
-	/* The map lists additional addresses for the first reactor only. */
-	for (unsigned i = 0; to->reactor == 0 && i < sds->addresses; i++) {
+	for (unsigned i = 0; i < sds->addresses; i++) {
 		const struct ash_address *from = &sds->address[i];
-		struct ash_ctl_address address = {.port = from->port,
+		struct ash_ctl_address address = {.port = from->port + to->reactor,
 						  .role = from->role,
 						  .transports =
 							  from->transports & ASH_TRANSPORTS_ALL};
@@ -163,7 +162,7 @@ static void add_to_report(Pb__PathReport *report, const struct ash_ctl_path *p)
 	struct ash_paths set = {.count = 1};
 
 	set.path[0] = (struct ash_path){.id = ASH_PATHS_MAX,
-					.port = p->port,
+					.port = p->port - p->reactor,
 					.transport = p->transport,
 					.state = p->state,
 					.fault = p->fault,
@@ -189,9 +188,12 @@ void paths_report(struct paths_reporter *reporter, int ctl, const struct ash_map
 	if (count && (digest != reporter->digest || now_ns >= reporter->due_ns)) {
 		Pb__PathReport *report = ash_path_report_new();
 
-		for (uint32_t i = 0; i < count; i++)
-			if (ash_map_sds(map, paths[i].sds))
+		for (uint32_t i = 0; i < count; i++) {
+			const struct ash_map_sds *sds = ash_map_sds(map, paths[i].sds);
+
+			if (sds && paths[i].reactor < sds->endpoints)
 				add_to_report(report, &paths[i]);
+		}
 		reporter->digest = digest;
 		reporter->due_ns = now_ns + ash_path_report_send(report, mdm);
 	}

@@ -21,7 +21,7 @@ static bool may_know(const struct sdc *sdc, uint64_t via, uint64_t sds)
 
 static bool can_pass_on(const struct sdc_peer *via, const struct sdc_peer *for_peer)
 {
-	return via != for_peer && via->state == PEER_UP && !via->lost &&
+	return via->sds != for_peer->sds && via->state == PEER_UP && !via->lost &&
 	       may_know(via->sdc, via->sds, for_peer->sds);
 }
 

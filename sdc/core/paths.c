@@ -12,7 +12,6 @@ static void identify(struct ash_monitor *monitor, struct ash_hello *hello)
 	hello->sender = peer->sdc->id;
 	hello->session = peer->sdc->session;
 	hello->queue = peer->sdc->cfg.queue;
-	hello->reactor = peer->reactor;
 }
 
 static uint64_t domain_of(const struct ash_map *map, uint64_t id)
@@ -62,13 +61,13 @@ void sdc_paths_init(struct sdc_peer *peer)
 	struct sdc *sdc = peer->sdc;
 
 	ash_monitor_init(&peer->monitor, &ops, sdc->port, sdc->map, peer->sds, sdc->cfg.transport);
+	peer->monitor.reactor = peer->reactor;
 }
 
 void sdc_paths_map_changed(struct sdc *sdc)
 {
 	for (struct sdc_peer *peer = sdc->peers; peer; peer = peer->next)
-		if (!peer->reactor)
-			ash_monitor_update(&peer->monitor, NULL);
+		ash_monitor_update(&peer->monitor, NULL);
 	if (!ash_timer_is_set(&sdc->report_timer))
 		sdc_paths_report_soon(sdc);
 }
@@ -106,8 +105,10 @@ static void send_report(struct ash_timer *timer)
 	if (sdc->session_up && sdc->id && !sdc->registering) {
 		report = ash_path_report_new();
 		for (struct sdc_peer *peer = sdc->peers; peer; peer = peer->next) {
+			const struct ash_map_sds *sds = ash_map_sds(sdc->map, peer->sds);
+
 			ash_monitor_count(&peer->monitor, &peer->use, peer->conn);
-			if (ash_map_sds(sdc->map, peer->sds))
+			if (sds && peer->reactor < sds->endpoints)
 				ash_path_report_add(report, peer->sds, &peer->monitor.paths,
 						    peer->state == PEER_UP ? peer->use.id
 									   : ASH_PATH_NONE);

@@ -310,7 +310,8 @@ static void send_req(struct sdc_peer *peer, struct sdc_req *req)
 		.owner = req,
 	};
 	if (req->target) {
-		m->h.flags |= ASH_F_RELAY;
+		m->h.flags |= ASH_F_RELAY | ASH_F_REACTOR;
+		m->relay.reactor = (uint8_t)to->reactor;
 		m->relay.target = to->sds;
 	}
 	if (req->io && io_priv(req->io)->durable)

@@ -20,6 +20,7 @@ bool sdc_row_where(const struct ash_map *map, const struct ash_row *row,
 		   struct sdc_where *ret_where)
 {
 	const struct ash_map_device *device;
+	const struct ash_map_sds *s;
 	const struct ash_replica *r;
 	struct sdc_where w = {0};
 
@@ -34,9 +35,13 @@ bool sdc_row_where(const struct ash_map *map, const struct ash_row *row,
 		if (!w.sds)
 			w.sds = device->sds;
 	}
+	s = ash_map_sds(map, w.sds);
+	/* A row from an SDS may be newer than the device in our map. */
+	for (unsigned i = 0; s && s->endpoints > 1 && i < s->endpoints; i++)
+		if (s->endpoint[i].port == w.endpoint.port &&
+		    s->endpoint[w.reactor % s->endpoints].port != w.endpoint.port)
+			w.reactor = (uint16_t)i;
 	if (w.endpoint.port == 0) {
-		const struct ash_map_sds *s = w.sds ? ash_map_sds(map, w.sds) : NULL;
-
 		if (!s || w.reactor >= s->endpoints)
 			return false;
 		w.endpoint = s->endpoint[w.reactor];

@@ -12,5 +12,5 @@ ashlar_library(ashlar_sds_core
   repair/resync_plan.c repair/resync_set.c repair/scrub.c repair/settle.c repair/stray.c
   repair/merge.c repair/merge_step.c control/mdm_snapshots.c
   control/dev_watch.c control/mdm_link.c control/mdm_pending.c control/mdm_report.c control/network_test.c
-  dispatch.c layers.c sds.c)
+  device/dev_owner.c dispatch.c group.c group_merge.c layers.c sds.c)
 target_link_libraries(ashlar_sds_core PUBLIC ashlar_sds_store ashlar_map ashlar_base)

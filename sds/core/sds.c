@@ -233,6 +233,7 @@ void sds_free(struct sds *s)
 	sds_locks_done(&s->locks);
 	ash_htab_done(&s->pool_by_id);
 	ash_htab_done(&s->peer_by_id);
+	free(s->owner);
 	free(s->preq);
 	free(s->sender_bucket);
 	if (s->map)

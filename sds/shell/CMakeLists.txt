@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
 # What can be tested without the core is a library.
-ashlar_library(ashlar_sds_shell erase.c grow.c identity.c open_disk.c options.c relocated.c saved_map.c scan.c)
+ashlar_library(ashlar_sds_shell erase.c grow.c identity.c open_disk.c options.c options_reactors.c
+  relocated.c saved_map.c scan.c)
 target_link_libraries(ashlar_sds_shell PUBLIC ashlar_io ashlar_map ashlar_sds_store PkgConfig::BLKID Threads::Threads)
 
-ashlar_program(ashlar-sds main.c)
+ashlar_program(ashlar-sds main.c workers.c)
 target_link_libraries(ashlar-sds PRIVATE ashlar_sds_shell ashlar_sds_core ashlar_mgmt)
 target_compile_definitions(ashlar-sds PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")

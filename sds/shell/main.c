@@ -20,15 +20,11 @@
 #include "sds/core/sds.h"
 #include "sds/shell/grow.h"
 #include "sds/shell/identity.h"
-#include "sds/shell/open_disk.h"
 #include "sds/shell/options.h"
 #include "sds/shell/relocated.h"
 #include "sds/shell/saved_map.h"
-#include "sds/shell/scan.h"
+#include "sds/shell/workers.h"
 
-#define SCAN_S 2.0
-#define SCAN_SOON_S 0.1
-#define SOON_TRIES 50u
 #define STOP_S 10.0 /* then a stop continues only while a device makes progress */
 #define STOP_CHECK_S 2.0
 #define LOCK_WAIT_MS 2000u
@@ -37,14 +33,11 @@ struct shell {
 	struct sds_options opts;
 	struct ash_reactor *reactor;
 	struct ash_mgmt *mgmt;
-	struct sds *sds;
-	struct sds_scan *scan;
+	struct sds_workers *workers;
 	struct sds_saved_map *saved_map;
-	struct sds_opener opener;
 	struct sds_cfg cfg;
 	ev_signal term, intr;
-	ev_timer scan_timer, stop_timer;
-	unsigned soon_tries;
+	ev_timer stop_timer;
 	ev_tstamp stop_began;
 	uint64_t closing_ios;
 	bool stopping, gave_up;
@@ -59,31 +52,6 @@ static int complain(const struct ash_error *err)
 	if (err->code == ASH_E_USAGE)
 		fputs("See 'ashlar-sds --help'.\n", stderr);
 	return err->code == ASH_E_USAGE ? 2 : 1;
-}
-
-static void on_turn(void *arg)
-{
-	sds_turn(((struct shell *)arg)->sds);
-}
-
-static void on_found(void *arg, struct ash_disk *disk, const char *path)
-{
-	sds_disk_found(((struct shell *)arg)->sds, disk, path);
-}
-
-static void on_scan(struct ev_loop *loop, ev_timer *w, int revents)
-{
-	struct shell *sh = w->data;
-	struct ash_port *port = ash_reactor_port(sh->reactor);
-	bool busy;
-
-	if (sh->stopping)
-		return;
-	ash_reactor_watch_disks(sh->reactor);
-	busy = sds_scan_run(sh->scan, port->now_ns(port)) != 0;
-	/* A predecessor that was killed may hold its disks for a moment. */
-	w->repeat = busy && sh->soon_tries++ < SOON_TRIES ? SCAN_SOON_S : SCAN_S;
-	ev_timer_again(loop, w);
 }
 
 static void on_map(void *opener, const Pb__Map *map, uint64_t self)
@@ -110,11 +78,10 @@ static void on_stopped(void *arg)
 static void on_stop_late(struct ev_loop *loop, ev_timer *w, int revents)
 {
 	struct shell *sh = w->data;
-	struct sds_stats stats;
+	uint64_t closing_ios = sds_workers_closing_ios(sh->workers);
 
-	sds_stats(sh->sds, &stats);
-	if (stats.closing_ios != sh->closing_ios) {
-		sh->closing_ios = stats.closing_ios;
+	if (closing_ios != sh->closing_ios) {
+		sh->closing_ios = closing_ios;
 		ash_notify("EXTEND_TIMEOUT_USEC=30000000");
 		return;
 	}
@@ -138,31 +105,19 @@ static void on_signal(struct ev_loop *loop, ev_signal *w, int revents)
 	sh->stopping = true;
 	sh->stop_began = ev_now(loop);
 	ev_timer_start(loop, &sh->stop_timer);
-	sds_stop(sh->sds, on_stopped, sh);
-}
-
-static void remembered(void *arg, const char *path)
-{
-	sds_scan_add(arg, path);
+	sds_workers_stop(sh->workers, on_stopped, sh);
 }
 
 static void start_watchers(struct shell *sh)
 {
 	struct ev_loop *loop = ash_reactor_loop(sh->reactor);
-	const char *pattern;
 
-	sh->scan = sh->opener.scan = sds_scan_new(sh->reactor, on_found, sh);
-	for (size_t i = 0; (pattern = ash_conf_nth(&sh->opts.conf, "devices", i)); i++)
-		sds_scan_add(sh->scan, pattern);
-	sds_paths_each(sh->opts.state_dir, remembered, sh->scan);
 	ev_signal_init(&sh->term, on_signal, SIGTERM);
 	ev_signal_init(&sh->intr, on_signal, SIGINT);
-	ev_timer_init(&sh->scan_timer, on_scan, 0, SCAN_S);
 	ev_timer_init(&sh->stop_timer, on_stop_late, STOP_CHECK_S, STOP_CHECK_S);
-	sh->term.data = sh->intr.data = sh->scan_timer.data = sh->stop_timer.data = sh;
+	sh->term.data = sh->intr.data = sh->stop_timer.data = sh;
 	ev_signal_start(loop, &sh->term);
 	ev_signal_start(loop, &sh->intr);
-	ev_timer_start(loop, &sh->scan_timer);
 }
 
 /* Locks and identity, before anything can be seen from outside. */
@@ -191,27 +146,20 @@ static struct ash_error prepare(struct shell *sh)
 
 static int open_outside(struct shell *sh, struct ash_error *ret_err)
 {
-	struct ash_reactor_opts ro = {.buffer_bytes = 64u << 20,
-				      .spin_us = 50,
-				      .large_pages = true,
-				      .transport = sh->opts.transport};
 	struct ash_mgmt_opts mo = {
 		.mdms = sh->opts.mdms, .role = "sds", .state_dir = sh->opts.state_dir};
-	uint16_t port = 0;
 
-	sh->reactor = ash_reactor_new(&ro, ret_err);
-	if (!sh->reactor)
+	sh->workers = sds_workers_new(&sh->opts, ret_err);
+	if (!sh->workers)
 		return -1;
+	sh->reactor = sds_workers_first(sh->workers);
 	memcpy(mo.uuid, sh->cfg.uuid, 16);
 	memcpy(mo.session, sh->cfg.session, 16);
 	snprintf(mo.name, sizeof(mo.name), "%s", sh->opts.name ? sh->opts.name : "");
 	sh->mgmt = ash_mgmt_new(ash_reactor_loop(sh->reactor), &mo, ret_err);
-	if (!sh->mgmt || ash_reactor_listen(sh->reactor, &sh->opts.listen, &port, ret_err))
+	if (!sh->mgmt)
 		return -1;
 	sh->cfg.endpoint = sh->opts.advertise;
-	if (sh->cfg.endpoint.port == 0)
-		sh->cfg.endpoint.port = port;
-	sh->opts.listen.port = port;
 	sh->cfg.listen = sh->opts.listen;
 	sh->cfg.transport = sh->opts.transport.mode;
 	sh->cfg.cache_bytes = sh->opts.cache_bytes;
@@ -247,34 +195,19 @@ static void let_go(void)
 
 static int run(struct shell *sh)
 {
-	struct sds_shell_ops ops = {.open_disk = sds_open_disk,
-				    .map_applied = on_map,
-				    .report_saved_map = report_saved_map,
-				    .shell = &sh->opener};
+	const struct sds_shell_ops hooks = {.map_applied = on_map,
+					    .report_saved_map = report_saved_map};
 	struct ash_error err;
-	struct ash_ctl *ctl;
-	struct ash_net *net;
 
 	ash_memory_secure(ASH_OOM_SDS);
 	err = prepare(sh);
 	if (ash_failed(&err) || open_outside(sh, &err))
 		return complain(&err);
-	sh->opener = (struct sds_opener){.r = sh->reactor, .state_dir = sh->opts.state_dir};
 	sh->saved_map = sds_saved_map_new(sh->reactor, sh->opts.state_dir);
-	ctl = ash_mgmt_ctl(sh->mgmt);
-	sh->sds = sds_new(ash_reactor_port(sh->reactor), ctl, &sh->cfg, &ops);
-	if (!sh->sds) {
-		err = ash_error_make(ASH_E_INTERNAL, "not enough memory to start");
-		return complain(&err);
-	}
-	sds_reserve(sh->sds);
-	ctl->events = &sds_ctl_events;
-	ctl->owner = sh->sds;
-	net = ash_reactor_port(sh->reactor)->net;
-	net->on_accept = sds_on_accept;
-	net->owner = sh->sds;
-	ash_reactor_on_turn(sh->reactor, on_turn, sh);
 	start_watchers(sh);
+	err = sds_workers_start(sh->workers, ash_mgmt_ctl(sh->mgmt), &sh->cfg, &hooks);
+	if (ash_failed(&err))
+		_exit(complain(&err)); /* some threads may be running */
 	greet(sh);
 	ash_notify("READY=1");
 	ash_reactor_run(sh->reactor);
@@ -284,9 +217,8 @@ static int run(struct shell *sh)
 		let_go();
 		_exit(1);
 	}
-	sds_free(sh->sds);
+	sds_workers_end(sh->workers);
 	ash_mgmt_free(sh->mgmt);
-	sds_scan_free(sh->scan);
 	sds_saved_map_free(sh->saved_map);
 	ash_log(ASH_LOG_NOTICE, "event=ended");
 	let_go();

@@ -25,6 +25,8 @@ const char sds_options_help[] =
 	"  --devices GLOB       paths to scan, such as '/dev/disk/by-id/nvme-*'; repeatable. Only\n"
 	"                       disks labelled for this system are used. Paths given to\n"
 	"                       `ashlar device add` are remembered without this option.\n"
+	"  --reactors N|auto    I/O threads, which share the devices and use N consecutive ports (1)\n"
+	"  --cpus LIST          pin the reactors to these CPUs, such as 2,3\n"
 	"  --checksum-cache SIZE  memory for the checksums of all devices; 1.2 GiB covers 1 TiB of\n"
 	"                       data (default: an eighth of the memory)\n"
 	"  --no-discard         do not pass freed space down to SSDs and sparse files\n"
@@ -55,9 +57,20 @@ const char sds_options_help[] =
 	"SIGTERM stops it cleanly. Exit codes: 0 stopped, 1 failure, 2 usage.\n"
 	"ASHLAR_LOG=error|warn|notice|info|debug sets the log level (stderr).\n";
 
-static const char *const known[] = {
-	"name",	   "state-dir",	   "run-dir",	     "listen",	   "advertise",	       "mdm",
-	"devices", "read-confirm", "checksum-cache", "no-discard", ASH_TRANSPORT_KEYS, NULL};
+static const char *const known[] = {"name",
+				    "state-dir",
+				    "run-dir",
+				    "listen",
+				    "advertise",
+				    "mdm",
+				    "devices",
+				    "read-confirm",
+				    "checksum-cache",
+				    "no-discard",
+				    "reactors",
+				    "cpus",
+				    ASH_TRANSPORT_KEYS,
+				    NULL};
 
 static const char *const lists[] = {"devices", NULL};
 
@@ -70,6 +83,8 @@ static const struct option options[] = {
 	{"advertise", required_argument, NULL, OPT_VALUE},
 	{"mdm", required_argument, NULL, OPT_VALUE},
 	{"devices", required_argument, NULL, OPT_VALUE},
+	{"reactors", required_argument, NULL, OPT_VALUE},
+	{"cpus", required_argument, NULL, OPT_VALUE},
 	{"checksum-cache", required_argument, NULL, OPT_VALUE},
 	{"no-discard", no_argument, NULL, OPT_VALUE},
 	{"read-confirm", no_argument, NULL, OPT_VALUE},
@@ -214,7 +229,9 @@ struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret
 		}
 	}
 	err = ash_transport_opts_read(&opts->conf, &opts->transport);
-	return ash_failed(&err) ? err : read_addresses(opts);
+	if (!ash_failed(&err))
+		err = read_addresses(opts);
+	return ash_failed(&err) ? err : sds_options_read_reactors(opts);
 }
 
 void sds_options_done(struct sds_options *opts)

@@ -8,6 +8,7 @@
 #include "common/base/conf.h"
 #include "common/base/err.h"
 #include "common/io/reactor.h"
+#include "sds/core/base/types.h"
 
 struct sds_options {
 	struct ash_conf conf; /* owns the texts below; "devices" repeats */
@@ -16,6 +17,8 @@ struct sds_options {
 	struct ash_endpoint listen, advertise;
 	struct ash_transport_opts transport;
 	uint64_t cache_bytes;
+	unsigned reactors;
+	unsigned cpus, cpu[SDS_REACTORS_MAX]; /* 0 cpus: not pinned */
 	bool read_confirm, no_discard;
 	bool help, version;
 };
@@ -27,6 +30,8 @@ struct sds_options {
  */
 struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret_opts);
 void sds_options_done(struct sds_options *opts);
+/* The last step of sds_options_read(). */
+struct ash_error sds_options_read_reactors(struct sds_options *opts);
 extern const char sds_options_help[];
 
 #endif

@@ -16,7 +16,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   ashlar_program(ashlar-sim main.c run.c scrub.c cut_off.c cluster.c setup.c operator.c mdm.c mdm_loss.c ctl.c load.c
     load_io.c load_open.c change.c faults.c fault_sds.c fault_report.c fault_net.c fault_disk.c fault_meta.c
     fault_roles.c fleet.c loss.c multipath.c upkeep.c policy.c room.c checks.c)
-  target_sources(ashlar-sim PRIVATE fault_rot.c integrity.c)
+  target_sources(ashlar-sim PRIVATE fault_rot.c integrity.c reactors.c)
   target_sources(ashlar-sim PRIVATE image.c snapshots.c snapshot_reader.c snapshot_restore.c)
   target_sources(ashlar-sim PRIVATE security.c)
   target_link_libraries(ashlar-sim PRIVATE

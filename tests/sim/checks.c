@@ -279,16 +279,17 @@ static void check_readers(struct checks *k, const struct ash_row *row, uint32_t 
 
 	if (row->primary != ASH_NO_PRIMARY)
 		chosen = sim_sds_of_device(c, row->replica[row->primary].device, NULL);
-	for (unsigned i = 0; i < c->shape.sdss; i++) {
-		const struct sim_sds *s = &c->sds[i];
+	for (unsigned i = 0; i < c->shape.sdss * SIM_REACTORS_MAX; i++) {
+		const struct sim_sds *s = &c->sds[i / SIM_REACTORS_MAX];
+		const struct sim_reactor *reactor = &s->reactor[i % SIM_REACTORS_MAX];
 		bool reads = false, serves;
 
-		if (!s->p || s->p->paused)
+		if (!reactor->p || reactor->p->paused)
 			continue;
-		serves = sds_serves(s->core, sim_pool_of_group(c, pg), pg % c->shape.pg_count,
+		serves = sds_serves(reactor->core, sim_pool_of_group(c, pg), pg % c->shape.pg_count,
 				    &reads);
 		if (s == chosen)
-			chosen_serves = serves;
+			chosen_serves |= serves;
 		if (!serves || !reads)
 			continue;
 		if (reader)
@@ -319,10 +320,11 @@ static void check_servers(struct checks *k)
 	look_for_volumes(k);
 	memset(k->servers, 0, sim_groups(c));
 	for (unsigned i = 0; i < c->shape.sdss; i++)
-		for (unsigned p = 0; p < c->shape.pools; p++)
-			if (c->sds[i].p && !c->sds[i].p->paused)
-				sds_count_served(c->sds[i].core, c->pool[p], k->servers + p * pgs,
-						 pgs);
+		for (unsigned r = 0; r < c->sds[i].reactors; r++)
+			for (unsigned p = 0; p < c->shape.pools && !c->sds[i].reactor[r].p->paused;
+			     p++)
+				sds_count_served(c->sds[i].reactor[r].core, c->pool[p],
+						 k->servers + p * pgs, pgs);
 	for (uint32_t g = 0; g < sim_groups(c); g++)
 		if (k->servers[g] > 1 && k->had_volume[g / pgs])
 			check_readers(k, sim_row(c, g), g);
@@ -374,7 +376,7 @@ static void start_read(struct checks *k, struct copy *copy, struct sim_sds *s, u
 		       uint64_t node, uint64_t chunk, unsigned block, unsigned blocks)
 {
 	memset(&copy->op, 0, sizeof(copy->op));
-	copy->store = s->core ? sds_device_store(s->core, device) : NULL;
+	copy->store = sim_store(s, device);
 	if (!copy->store) {
 		sim_fail(k->c->w, "copies", "device %llu of %s is in sync but not open",
 			 (unsigned long long)device, s->host.name);
@@ -392,7 +394,7 @@ static void start_read(struct checks *k, struct copy *copy, struct sim_sds *s, u
 	copy->op.done = copy_read;
 	copy->item = (struct sim_item){.run = copy_run, .drop = copy_drop};
 	(*copy->left)++;
-	sim_proc_push(s->p, &copy->item);
+	sim_proc_push(sim_owner(s, device)->p, &copy->item);
 }
 
 static void check_block(struct checks *k, unsigned v, uint64_t chunk, unsigned b,
@@ -448,7 +450,7 @@ static bool nowhere(struct sim_cluster *c, const struct ash_row *row, uint64_t n
 
 		if (row->replica[i].state != ASH_REPLICA_IN_SYNC || !s)
 			continue;
-		store = s->core ? sds_device_store(s->core, row->replica[i].device) : NULL;
+		store = sim_store(s, row->replica[i].device);
 		if (!store || sds_store_lookup(store, node, chunk, &info))
 			return false;
 	}
@@ -578,7 +580,7 @@ void checks_leftovers(struct checks *k)
 			uint64_t device = k->c->sds[i].device[d];
 
 			if (device)
-				check_store(k, device, sds_device_store(k->c->sds[i].core, device));
+				check_store(k, device, sim_store(&k->c->sds[i], device));
 		}
 }
 

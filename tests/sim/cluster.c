@@ -108,6 +108,7 @@ void sim_draw_shape(struct sim_world *w, struct sim_shape *s, bool full)
 	draw_late(w, s);
 	s->twin = sim_chance(w, 300);
 	s->vms = sim_chance(w, 250);
+	s->reactors = sim_chance(w, s->disks > 1 ? 700 : 100);
 }
 
 static int64_t draw_drift(const struct sim_cluster *c)
@@ -119,70 +120,6 @@ static int64_t draw_drift(const struct sim_cluster *c)
 
 /* ------------------------------------------------------------ SDS processes */
 
-struct scan {
-	struct sim_sds *s;
-	unsigned disk;
-};
-
-static void scanned(void *arg, int result, struct ash_disk *disk)
-{
-	struct scan *k = arg;
-
-	if (!result)
-		sds_disk_found(k->s->core, disk, sim_disk_path(k->s->disk[k->disk]));
-	free(k);
-}
-
-void sim_sds_scan_disk(struct sim_sds *s, unsigned d)
-{
-	struct scan *k = calloc(1, sizeof(*k));
-
-	if (!k)
-		abort();
-	k->s = s;
-	k->disk = d;
-	sim_disk_open(s->p, s->disk[d], scanned, free, k);
-}
-
-void sim_sds_scan(struct sim_sds *s)
-{
-	for (unsigned d = 0; d < s->c->shape.disks; d++)
-		sim_sds_scan_disk(s, d);
-}
-
-struct opening {
-	void (*done)(void *arg, int result, struct ash_disk *disk, const char *message);
-	void *arg;
-};
-
-static void opened(void *arg, int result, struct ash_disk *disk)
-{
-	struct opening o = *(struct opening *)arg;
-
-	free(arg);
-	o.done(o.arg, result, disk, result ? "the simulator says no" : NULL);
-}
-
-static void shell_open_disk(void *shell, const char *path, bool force,
-			    void (*done)(void *arg, int result, struct ash_disk *disk,
-					 const char *message),
-			    void *arg)
-{
-	struct sim_sds *s = shell;
-	struct sim_disk *disk = sim_disk_find(s->disk, s->c->shape.disks, path);
-	struct opening *o = calloc(1, sizeof(*o));
-
-	if (!o)
-		abort();
-	o->done = done;
-	o->arg = arg;
-	if (!disk) {
-		sim_fail(s->c->w, "sds", "%s opens %s, which it does not have", s->host.name, path);
-		disk = s->disk[0];
-	}
-	sim_disk_open(s->p, disk, opened, free, o);
-}
-
 /* Some have connected so often that the numbers of their paths run out soon. */
 static uint16_t draw_paths(struct sim_world *w, unsigned of_1000)
 {
@@ -192,19 +129,9 @@ static uint16_t draw_paths(struct sim_world *w, unsigned of_1000)
 	return (uint16_t)(UINT16_MAX - sim_below(w, 6));
 }
 
-static void sds_on_turn(void *owner)
-{
-	struct sim_sds *s = owner;
-
-	sds_turn(s->core);
-	if (s->c->after_turn)
-		s->c->after_turn(s->c->after_turn_arg, s);
-}
-
 void sim_sds_start(struct sim_sds *s)
 {
 	struct sim_world *w = s->c->w;
-	struct sds_shell_ops ops = {.open_disk = shell_open_disk, .shell = s};
 	static const uint32_t equal_ms[] = {50, 300, 2000, 60000};
 	struct sds_cfg cfg = {.heartbeat_ms = 200, .read_confirm = s->c->shape.vms};
 	struct sim_ctl_id id = {.role = "sds", .name = s->host.name};
@@ -216,8 +143,6 @@ void sim_sds_start(struct sim_sds *s)
 		sim_draw_bytes(w, s->boot_id, 16);
 	}
 	sim_trace(w, "event=sds_start sds=%s", s->host.name);
-	s->p = sim_proc_new(&s->host, s->host.name, 4u << 20);
-	sim_net_attach(&s->c->fabric, s->p);
 	memcpy(cfg.uuid, s->uuid, 16);
 	memcpy(cfg.boot_id, s->boot_id, 16);
 	sim_draw_bytes(w, cfg.session, 16);
@@ -226,32 +151,15 @@ void sim_sds_start(struct sim_sds *s)
 	cfg.endpoint = sim_endpoint(&s->host);
 	memcpy(id.uuid, s->uuid, 16);
 	memcpy(id.session, cfg.session, 16);
-	s->ctl = sim_ctl_new(s->c->mdm, s->p, &id);
-	s->core = sds_new(&s->p->port, sim_ctl_port(s->ctl), &cfg, &ops);
-	if (!s->core)
-		abort();
-	sim_ctl_port(s->ctl)->events = &sds_ctl_events;
-	sim_ctl_port(s->ctl)->owner = s->core;
-	sim_net_listen(s->p, sds_on_accept, s->core);
-	s->p->on_turn = sds_on_turn;
-	s->p->owner = s;
+	sim_reactors_start(s, &cfg, &id);
 	sim_sds_scan(s);
-	sim_proc_kick(s->p);
 }
 
 void sim_sds_kill(struct sim_sds *s, bool power)
 {
 	if (s->p) {
 		sim_trace(s->c->w, "event=sds_kill sds=%s power=%d", s->host.name, power);
-		sim_proc_kill(s->p);
-		sim_disks_kill(s->p);
-		sds_free(s->core);
-		sim_ctl_kill(s->ctl);
-		sim_net_kill(s->p, power);
-		sim_proc_free(s->p);
-		s->core = NULL;
-		s->ctl = NULL;
-		s->p = NULL;
+		sim_reactors_kill(s, power);
 	}
 	if (power) {
 		s->host.powered = false;

@@ -45,8 +45,16 @@ struct sim_shape {
 	unsigned pools, pool_of[SIM_VOLUMES_MAX];
 	unsigned domains, domain_of[SIM_SDS_MAX];
 	unsigned units; /* fault sets of each domain */
+	bool reactors;	/* most SDS processes have two */
 	bool vms;	/* data servers are in virtual machines that may be paused */
 	bool twin;	/* one more process runs with the GUID of the first client */
+};
+
+struct sim_reactor {
+	struct sim_sds *sds;
+	struct sim_proc *p;
+	struct sds *core;
+	struct sim_item stop;
 };
 
 struct sim_sds {
@@ -57,8 +65,12 @@ struct sim_sds {
 	uint8_t uuid[16], boot_id[16];
 	struct sim_disk *disk[SIM_DISKS_MAX];
 	uint64_t device[SIM_DISKS_MAX]; /* 0 = not part of the system yet */
-	struct sim_proc *p;		/* NULL: not running */
-	struct sds *core;
+	struct sim_proc *p;		/* of reactor 0; NULL: not running */
+	struct sim_reactor reactor[SIM_REACTORS_MAX];
+	unsigned reactors, stopping;
+	struct sds_group *group;
+	void (*stopped)(void *arg);
+	void *stopped_arg;
 	struct sim_ctl *ctl;
 	struct sim_event start_event;
 };
@@ -97,8 +109,8 @@ struct sim_cluster {
 		void (*changed)(void *arg, struct ash_map_pool *pool, uint32_t pg,
 				const struct ash_row *old);
 		void *arg;
-	} row_watch[2];					  /* of the checks, of the faults */
-	void (*after_turn)(void *arg, struct sim_sds *s); /* may be NULL */
+	} row_watch[2];					       /* of the checks, of the faults */
+	void (*after_turn)(void *arg, const struct sds *core); /* may be NULL */
 	void *after_turn_arg;
 };
 
@@ -175,5 +187,16 @@ void sim_cluster_follow(struct sim_cluster *c);
 /* Every PG is served and has two copies in sync. */
 bool sim_all_in_sync(struct sim_cluster *c);
 struct sim_sds *sim_sds_of_device(struct sim_cluster *c, uint64_t device, unsigned *ret_disk);
+
+/* reactors.c */
+void sim_reactors_start(struct sim_sds *s, struct sds_cfg *cfg, const struct sim_ctl_id *id);
+void sim_reactors_kill(struct sim_sds *s, bool power);
+void sim_sds_stop(struct sim_sds *s, void (*done)(void *arg), void *arg);
+/* Pauses the process, or at random only one of its reactors. */
+void sim_sds_pause(struct sim_sds *s, uint64_t for_ns);
+/* The reactor that has @device open, else the first. */
+const struct sim_reactor *sim_owner(const struct sim_sds *s, uint64_t device);
+/* NULL unless @device is open. */
+struct sds_store *sim_store(const struct sim_sds *s, uint64_t device);
 
 #endif

@@ -167,8 +167,8 @@ static bool is_missed(const struct sim_sds *s, unsigned d)
 {
 	const struct ash_map_device *dev = ash_map_device(s->c->map, s->device[d]);
 
-	return s->p && !s->p->paused && dev && !dev->out &&
-	       !sds_device_store(s->core, s->device[d]) && !sim_disk_is_open(s->disk[d]);
+	return s->p && !s->p->paused && dev && !dev->out && !sim_store(s, s->device[d]) &&
+	       !sim_disk_is_open(s->disk[d]);
 }
 
 /* A device that failed is let go, and one that was pulled out comes back: both are found again. */

@@ -73,17 +73,6 @@ static void on_stopped(void *arg)
 	sim_in(x->f->c->w, &x->ended, 1); /* not from inside of its turn */
 }
 
-static void stop_run(struct sim_item *item)
-{
-	struct stopping *x = sim_container(item, struct stopping, item);
-
-	sds_stop(x->s->core, on_stopped, x);
-}
-
-static void stop_drop(struct sim_item *item)
-{
-}
-
 static void end_stopped(struct stopping *x)
 {
 	struct sim_world *w = x->f->c->w;
@@ -123,7 +112,7 @@ void fault_stop(struct faults *f, struct sim_sds *s)
 	sim_trace(f->c->w, "event=stop sds=%s", s->host.name);
 	x->s = s;
 	x->serial = s->p->serial;
-	sim_proc_push(s->p, &x->item);
+	sim_sds_stop(s, on_stopped, x);
 	sim_in(f->c->w, &x->late, STOP_NS);
 }
 
@@ -245,7 +234,7 @@ void fault_pause(struct faults *f, struct sim_sds *s)
 		return;
 	w->n.sds_pause++;
 	sim_trace(w, "event=pause sds=%s ms=%llu", s->host.name, (unsigned long long)(ns / SIM_MS));
-	sim_proc_pause(s->p, ns);
+	sim_sds_pause(s, ns);
 }
 
 /*
@@ -268,7 +257,7 @@ void fault_vm_pause(struct faults *f, struct sim_sds *s)
 	sim_trace(w, "event=vm_pause sds=%s ms=%llu", s->host.name,
 		  (unsigned long long)(ns / SIM_MS));
 	sim_host_stand(&s->host, ns);
-	sim_proc_pause(s->p, ns);
+	sim_sds_pause(s, ns);
 	sim_ctl_deafen(s->ctl, end + sim_below(w, ns));
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		sim_net_hold(&c->fabric, &c->sds[i].host, &s->host, end + sim_below(w, ns));
@@ -354,10 +343,7 @@ void fault_sds_init(struct faults *f)
 {
 	f->sdc_return.fn = on_sdc_return;
 	f->sdc_death.fn = on_sdc_death;
-	f->stopping = (struct stopping){.item = {.run = stop_run, .drop = stop_drop},
-					.ended = {.fn = on_ended},
-					.late = {.fn = on_late},
-					.f = f};
+	f->stopping = (struct stopping){.ended = {.fn = on_ended}, .late = {.fn = on_late}, .f = f};
 	for (unsigned i = 0; i < 2; i++) {
 		f->doomed[i].f = f;
 		f->doomed[i].event.fn = on_doomed;

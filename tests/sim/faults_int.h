@@ -34,7 +34,6 @@ struct doomed {
 
 /* One that was told to end, and is started again when it has. */
 struct stopping {
-	struct sim_item item;
 	struct sim_event ended, late;
 	struct faults *f;
 	struct sim_sds *s; /* NULL: none */

@@ -154,7 +154,7 @@ void integrity_rollback(const struct integrity *t)
 	pass(t, WINDOW_NS);
 	/* The image of a disk without later writes may have been admitted; it is the disk now. */
 	for (unsigned d = 0; d < c->shape.disks && !c->w->failed; d++)
-		if (sds_device_store(s->core, s->device[d])) {
+		if (sim_store(s, s->device[d])) {
 			struct sim_disk *real = image[d];
 
 			image[d] = s->disk[d];

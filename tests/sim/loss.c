@@ -275,9 +275,7 @@ bool loss_no_strays(struct sim_cluster *c)
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		for (unsigned d = 0; d < c->shape.disks; d++) {
 			uint64_t device = c->sds[i].device[d];
-			struct sds_store *store = c->sds[i].p && device
-							  ? sds_device_store(c->sds[i].core, device)
-							  : NULL;
+			struct sds_store *store = sim_store(&c->sds[i], device);
 
 			if (store && !store_clean(c, device, store))
 				return false;

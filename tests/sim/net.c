@@ -384,12 +384,12 @@ void sim_net_listen(struct sim_proc *p, void (*on_accept)(struct ash_net *, stru
 {
 	p->net->n.on_accept = on_accept;
 	p->net->n.owner = owner;
-	p->net->f->listener[p->host->index] = p;
+	p->net->f->listener[p->host->index][p->reactor] = p;
 }
 
 struct ash_endpoint sim_endpoint(const struct sim_host *host)
 {
-	struct ash_endpoint ep = {.port = 7072, .transport = ASH_TRANSPORT_TCP};
+	struct ash_endpoint ep = {.port = SIM_PORT, .transport = ASH_TRANSPORT_TCP};
 
 	ep.ip[10] = ep.ip[11] = 0xff;
 	ep.ip[12] = 10;
@@ -403,8 +403,8 @@ void sim_net_kill(struct sim_proc *p, bool power)
 	struct sim_fabric *f = n->f;
 	struct sim_conn *c;
 
-	if (f->listener[p->host->index] == p)
-		f->listener[p->host->index] = NULL;
+	if (f->listener[p->host->index][p->reactor] == p)
+		f->listener[p->host->index][p->reactor] = NULL;
 	while ((c = p->conns)) {
 		if (c->peer) {
 			uint64_t delay = sim_travel_ns(c, 0);

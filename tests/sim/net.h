@@ -14,6 +14,8 @@
 #include "tests/sim/proc.h"
 
 #define SIM_HOSTS_MAX 32
+#define SIM_PORT 7072U
+#define SIM_REACTORS_MAX 2U
 #define SIM_NETWORKS 2
 #define SIM_NETWORK_BYTE 14 /* of an IP address: 10.0.NETWORK.HOST */
 
@@ -26,7 +28,7 @@ struct sim_link {
 /* What connects all hosts. */
 struct sim_fabric {
 	struct sim_world *w;
-	struct sim_proc *listener[SIM_HOSTS_MAX]; /* by host index; one port per host */
+	struct sim_proc *listener[SIM_HOSTS_MAX][SIM_REACTORS_MAX];
 	struct sim_host *host[SIM_HOSTS_MAX];
 	bool cut[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* [from][to]: nothing passes */
 	uint64_t slow_until[SIM_HOSTS_MAX];	/* traffic of that host is slow until then */

@@ -28,7 +28,7 @@ struct sim_conn {
 	struct sim_conn *all_next, **all_prev;
 	struct sim_event connect_event, rx_event, tx_event, death_event;
 	enum conn_state state;
-	unsigned network;
+	unsigned network, reactor;
 	bool accept_due, up_due, paused, running;
 	int reason;
 	struct ash_msg *sent, **sent_end;

@@ -217,7 +217,7 @@ static void on_connect_event(struct sim_event *event)
 {
 	struct sim_conn *c = sim_container(event, struct sim_conn, connect_event), *other;
 	struct sim_fabric *f = c->f;
-	struct sim_proc *there = f->listener[c->to->index];
+	struct sim_proc *there = f->listener[c->to->index][c->reactor];
 	bool cut = f->cut[c->from->index][c->to->index] || f->cut[c->to->index][c->from->index];
 
 	if (c->state != CONNECTING)
@@ -263,6 +263,7 @@ static struct ash_conn *net_connect(struct ash_net *net, const struct ash_endpoi
 	c->c.owner = owner;
 	c->c.transport = to->transport;
 	c->network = to->ip[SIM_NETWORK_BYTE] % SIM_NETWORKS;
+	c->reactor = to->port == SIM_PORT + 1;
 	c->state = CONNECTING;
 	c->connect_event.fn = on_connect_event;
 	if (!host || !host->powered || sim_host_stands(host) || blocked_until(c, 0) > f->w->now ||

@@ -82,8 +82,10 @@ static bool same(const struct ash_policy *a, const struct ash_policy *b)
 static void look_at_memory(struct sim_cluster *c)
 {
 	for (unsigned i = 0; i < c->shape.sdss; i++) {
-		unsigned idle = c->sds[i].p ? sds_idle_buffers(c->sds[i].core) : 0;
+		unsigned idle = 0;
 
+		for (unsigned r = 0; r < c->sds[i].reactors; r++)
+			idle += sds_idle_buffers(c->sds[i].reactor[r].core);
 		if (idle)
 			sim_fail(c->w, "policy", "%s has %u buffers for steps that do not begin",
 				 c->sds[i].host.name, idle);
@@ -93,7 +95,7 @@ static void look_at_memory(struct sim_cluster *c)
 static void look_at_device(struct sim_cluster *c, struct policy_watch *watch, unsigned i,
 			   unsigned d, unsigned why, const struct ash_policy *p)
 {
-	const struct sds *core = c->sds[i].core;
+	const struct sds *core = sim_owner(&c->sds[i], c->sds[i].device[d])->core;
 	struct policy_seen *seen = &watch->dev[i][d][why];
 	unsigned has = sds_steps(core, c->sds[i].device[d], why);
 
@@ -112,7 +114,8 @@ static void look_at_server(struct sim_cluster *c, struct policy_watch *watch, un
 	for (unsigned why = 0; why < SDS_PACE_WHYS; why++) {
 		for (unsigned d = 0; d < c->shape.disks; d++) {
 			uint64_t pool = c->pool[sim_pool_of_disk(&c->shape, i, d)];
-			const struct ash_policy *p = sds_policy(c->sds[i].core, pool, why);
+			const struct ash_policy *p = sds_policy(
+				sim_owner(&c->sds[i], c->sds[i].device[d])->core, pool, why);
 
 			if (p)
 				look_at_device(c, watch, i, d, why, p);

@@ -62,6 +62,7 @@ struct sim_proc {
 	void (*on_turn)(void *owner); /* may be NULL */
 	void *owner;
 	/* of the network */
+	unsigned reactor; /* it listens on SIM_PORT + reactor */
 	struct sim_net *net;
 	struct sim_conn *conns;
 	uint32_t msgs_out, msgs_max;

@@ -17,8 +17,7 @@ struct room {
 static bool look_at(const struct sim_cluster *c, unsigned sds, unsigned disk, struct room *ret)
 {
 	const struct sim_sds *s = &c->sds[sds];
-	struct sds_store *store =
-		s->core && s->device[disk] ? sds_device_store(s->core, s->device[disk]) : NULL;
+	struct sds_store *store = sim_store(s, s->device[disk]);
 	struct sds_store_stats st;
 
 	if (!store)

@@ -60,13 +60,14 @@ static bool drained(struct sim_cluster *c)
 static bool devices_known(struct sim_cluster *c)
 {
 	for (unsigned i = 0; i < c->shape.sdss; i++)
-		if (c->sds[i].p && sim_disks_gone(c->sds[i].p))
-			return false;
+		for (unsigned r = 0; r < c->sds[i].reactors; r++)
+			if (sim_disks_gone(c->sds[i].reactor[r].p))
+				return false;
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		for (unsigned d = 0; d < c->shape.disks; d++) {
 			uint64_t id = c->sds[i].device[d];
 			const struct ash_map_device *dev = ash_map_device(c->map, id);
-			const struct sds_store *store = sds_device_store(c->sds[i].core, id);
+			const struct sds_store *store = sim_store(&c->sds[i], id);
 
 			if (id && (!dev || !store || dev->state != PB__DEVICE_STATE__DEVICE_UP ||
 				   sds_store_label(store)->incarnation != dev->incarnation))
@@ -85,18 +86,20 @@ static bool all_asleep(struct sim_cluster *c)
 {
 	struct sds_stats stats;
 
-	for (unsigned i = 0; i < c->shape.sdss; i++) {
-		sds_stats(c->sds[i].core, &stats);
-		if (!stats.resting)
-			return false;
-	}
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		for (unsigned r = 0; r < c->sds[i].reactors; r++) {
+			sds_stats(c->sds[i].reactor[r].core, &stats);
+			if (!stats.resting)
+				return false;
+		}
 	return true;
 }
 
 static bool at_rest(struct sim_cluster *c)
 {
 	for (unsigned i = 0; i < c->shape.sdss; i++)
-		if (!c->sds[i].p || c->sds[i].p->paused)
+		if (!c->sds[i].p || c->sds[i].p->paused ||
+		    c->sds[i].reactor[c->sds[i].reactors - 1].p->paused)
 			return false;
 	for (unsigned i = 0; i < c->shape.sdcs; i++)
 		if (!c->sdc[i].p)
@@ -322,7 +325,6 @@ static void on_stopped(void *arg)
 struct stop_item {
 	struct sim_item item;
 	struct run *r;
-	struct sds *sds; /* one of the two */
 	struct sdc *sdc;
 };
 
@@ -330,10 +332,7 @@ static void stop_run(struct sim_item *item)
 {
 	struct stop_item *s = sim_container(item, struct stop_item, item);
 
-	if (s->sds)
-		sds_stop(s->sds, on_stopped, s->r);
-	else
-		sdc_stop(s->sdc, on_stopped, s->r);
+	sdc_stop(s->sdc, on_stopped, s->r);
 	free(s);
 }
 
@@ -342,13 +341,12 @@ static void stop_drop(struct sim_item *item)
 	free(sim_container(item, struct stop_item, item));
 }
 
-static void stop(struct run *r, struct sim_proc *p, struct sds *sds, struct sdc *sdc)
+static void stop(struct run *r, struct sim_proc *p, struct sdc *sdc)
 {
 	struct stop_item *s = calloc(1, sizeof(*s));
 
 	s->item = (struct sim_item){.run = stop_run, .drop = stop_drop};
 	s->r = r;
-	s->sds = sds;
 	s->sdc = sdc;
 	sim_proc_push(p, &s->item);
 }
@@ -369,9 +367,9 @@ static void wind_up(struct run *r)
 	if (!sim_run_until(c, idle, 60 * SIM_S) && !r->w.failed)
 		sim_fail(&r->w, "liveness", "volumes do not close within 60 s");
 	for (unsigned i = 0; i < sim_sdcs(c) && !r->w.failed; i++)
-		stop(r, c->sdc[i].p, NULL, c->sdc[i].core);
+		stop(r, c->sdc[i].p, c->sdc[i].core);
 	for (unsigned i = 0; i < c->shape.sdss && !r->w.failed; i++)
-		stop(r, c->sds[i].p, c->sds[i].core, NULL);
+		sim_sds_stop(&c->sds[i], on_stopped, r);
 	if (!r->w.failed && !sim_run_until(c, all_stopped, 60 * SIM_S) && !r->w.failed)
 		sim_fail(&r->w, "liveness", "processes do not stop within 60 s");
 }

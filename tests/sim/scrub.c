@@ -80,7 +80,8 @@ static bool ended(struct sim_cluster *c)
 			uint64_t run = ash_map_pool(c->map, pool)->scrub.run;
 
 			if (c->sds[i].device[d] && /* it may have been taken out meanwhile */
-			    !sds_scrubbed(c->sds[i].core, c->sds[i].device[d], run, NULL))
+			    !sds_scrubbed(sim_owner(&c->sds[i], c->sds[i].device[d])->core,
+					  c->sds[i].device[d], run, NULL))
 				return false;
 		}
 	return true;
@@ -93,7 +94,8 @@ static uint64_t differing(struct sim_cluster *c)
 
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		for (unsigned d = 0; d < c->shape.disks; d++) {
-			sds_scrubbed(c->sds[i].core, c->sds[i].device[d], 0, &found);
+			sds_scrubbed(sim_owner(&c->sds[i], c->sds[i].device[d])->core,
+				     c->sds[i].device[d], 0, &found);
 			n += found.differing;
 		}
 	return n;
@@ -219,7 +221,7 @@ static void found_ill(void *arg, uint64_t node, uint64_t chunk)
 /* Some block of the device is lost on all copies, as far as is known. */
 static bool has_lost(const struct sim_sds *s, unsigned disk)
 {
-	const struct sds_store *store = sds_device_store(s->core, s->device[disk]);
+	const struct sds_store *store = sim_store(s, s->device[disk]);
 	uint64_t cursor = 0;
 	bool ill = false;
 
@@ -455,10 +457,7 @@ static uint32_t most_errors(const struct sim_cluster *c)
 
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		for (unsigned d = 0; d < c->shape.disks; d++) {
-			const struct sds_store *store =
-				c->sds[i].core && c->sds[i].device[d]
-					? sds_device_store(c->sds[i].core, c->sds[i].device[d])
-					: NULL;
+			const struct sds_store *store = sim_store(&c->sds[i], c->sds[i].device[d]);
 
 			if (!store)
 				continue;

@@ -201,10 +201,8 @@ static void aim_fault(struct snapshots *x, unsigned of_1000, uint64_t within_ns)
 }
 
 /* When a merge step has just begun a change; most often where it clears several layers. */
-static void after_turn(void *arg, struct sim_sds *s)
+static void after_turn(void *arg, const struct sds *core)
 {
-	const struct sds *core = s->core;
-
 	for (unsigned i = 0; core->repair->merges.runs && i < core->clients_made; i++) {
 		const struct sds_op *op = core->client_ops[i];
 

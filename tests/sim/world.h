@@ -66,6 +66,8 @@ struct sim_slot {
 	X(sdc_late)                                                                                \
 	X(conn_reset)                                                                              \
 	X(half_open)                                                                               \
+	X(disk_passed)                                                                             \
+	X(reactor_stalled)                                                                         \
 	X(old_paths)                                                                               \
 	X(late_messages)                                                                           \
 	X(net_stall)                                                                               \

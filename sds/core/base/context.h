@@ -63,6 +63,10 @@ struct sds {
 	struct sds_network *network;
 	struct sds_peer *peers;
 	struct ash_htab peer_by_id;
+	unsigned peer_reactors;	 /* above the reactor number of every peer */
+	struct sds_owner *owner; /* dev_owner.c */
+	size_t owners;
+	bool owners_changed;	/* the map has news of a device or an SDS */
 	struct sds_preq **preq; /* by index */
 	uint32_t preqs, preq_room;
 	bool peers_stale;      /* who shares a PG with us must be looked up again */

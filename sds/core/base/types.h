@@ -10,6 +10,8 @@
 #include "common/port/disk.h"
 #include "common/port/net.h"
 
+#define SDS_REACTORS_MAX 16U
+
 /**
  * struct sds_shell_ops - what the core asks of its shell besides the port.
  * @open_disk: open @path (exclusive), answer with a disk or -errno: -EBUSY held by somebody,
@@ -24,6 +26,8 @@ struct sds_shell_ops {
 			  void *arg);
 	void (*map_applied)(void *shell, const Pb__Map *map, uint64_t self);
 	void (*report_saved_map)(void *shell, Pb__SdsRegister *reg);
+	/* Has @reactor open the disk at @path, which the caller has closed. */
+	void (*pass_disk)(void *shell, unsigned reactor, const char *path);
 	void *shell;
 };
 
@@ -31,13 +35,13 @@ struct sds_cfg {
 	uint8_t uuid[16];    /* of the SDS, from its state directory */
 	uint8_t session[16]; /* random, of this process */
 	uint8_t boot_id[16];
-	struct ash_endpoint endpoint; /* where peers and clients reach this reactor */
-	uint16_t reactor;
-	uint64_t cache_bytes;  /* for the checksums of this reactor's devices */
-	bool no_discard;       /* freed extents are not passed down to the disks */
-	uint32_t heartbeat_ms; /* 200 */
-	uint32_t equal_ms;     /* between two rounds with a peer (equal.c); 0 = 20 s */
-	uint16_t paths_used;   /* of each peer from the start: for the simulator */
+	struct ash_endpoint endpoint; /* of reactor 0; the others use the following ports */
+	uint16_t reactor, reactors;   /* 0 reactors means 1 */
+	uint64_t cache_bytes;	      /* for the checksums of this reactor's devices */
+	bool no_discard;	      /* freed extents are not passed down to the disks */
+	uint32_t heartbeat_ms;	      /* 200 */
+	uint32_t equal_ms;	      /* between two rounds with a peer (equal.c); 0 = 20 s */
+	uint16_t paths_used;	      /* of each peer from the start: for the simulator */
 	/* The host may stand still without its clock showing it, as a virtual machine does that is
 	 * paused: a read is answered only with leases that were asked for after it came. */
 	bool read_confirm;

@@ -39,6 +39,11 @@ static void map_moved(struct sds *s)
 
 	if (self)
 		become(s, self->id);
+	if (s->owners_changed) {
+		s->owners_changed = false;
+		dev_assign_owners(s);
+		pg_locate_all(s);
+	}
 	snapshots_map_changed(s);
 	peer_refresh(s);
 	lease_version_moved(s);
@@ -162,7 +167,7 @@ static void register_now(struct sds *s)
 	reg.uuid.len = reg.session.len = 16;
 	endpoint.ip.data = s->cfg.endpoint.ip;
 	endpoint.ip.len = 16;
-	endpoint.port = s->cfg.endpoint.port;
+	endpoint.port = (uint32_t)s->cfg.endpoint.port + s->cfg.reactor;
 	endpoint.transport = s->cfg.endpoint.transport;
 	endpoints[0] = &endpoint;
 	reg.n_endpoints = 1;
@@ -392,6 +397,14 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 	b->first_node[b->n_devs] = b->n_nodes;
 }
 
+static bool lists_silent(const struct beat *b, uint64_t sds)
+{
+	for (size_t i = 0; i < b->n_silent; i++)
+		if (b->silent[i].sds == sds)
+			return true;
+	return false;
+}
+
 static void put_silent(struct sds *s, struct beat *b, uint64_t now)
 {
 	size_t count = 0;
@@ -401,7 +414,7 @@ static void put_silent(struct sds *s, struct beat *b, uint64_t now)
 	b->silent = ash_xcalloc(count + 1, sizeof(*b->silent));
 	b->silents = ash_xcalloc(count + 1, sizeof(*b->silents));
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
-		if (!p->shared || !peer_silent(p, now))
+		if (!p->shared || !peer_silent(p, now) || lists_silent(b, p->sds))
 			continue;
 		pb__peer_silent__init(&b->silent[b->n_silent]);
 		b->silent[b->n_silent].sds = p->sds;

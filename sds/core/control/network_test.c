@@ -113,7 +113,7 @@ static void on_up(struct ash_conn *conn)
 {
 	struct network_test *test = conn->owner;
 	struct sds *s = test->s;
-	struct ash_monitor *monitor = &peer_get(s, test->peer)->monitor;
+	struct ash_monitor *monitor = &peer_get(s, test->peer, 0)->monitor;
 	struct ash_hello hello = ash_monitor_identity(monitor);
 
 	/* A session of its own, so that the peer closes none of the regular probe connections. */
@@ -253,7 +253,8 @@ void network_test_start(struct sds *s, const Pb__NetworkTest *request)
 	test->result = result;
 	test->timer.fn = on_timeout;
 	ash_hist_init(&test->round_trips);
-	test->conn = ash_monitor_connect_to(&peer_get(s, request->to)->monitor, &to, &events, test);
+	test->conn =
+		ash_monitor_connect_to(&peer_get(s, request->to, 0)->monitor, &to, &events, test);
 	restart_timer(test);
 }
 

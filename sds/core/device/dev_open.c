@@ -195,6 +195,10 @@ void dev_judge(struct sds_dev *dev)
 	if (!s->self && !s->stopping)
 		return;
 	why = s->stopping ? "the SDS is stopping" : dev_not_ours(s, &dev->label);
+	if (!why && dev_owner(s, dev->id) != s->cfg.reactor) {
+		dev_pass_to_owner(dev);
+		return;
+	}
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *other = ash_container_of(l, struct sds_dev, link);
 		/* What a path that failed still has under way would land on what is new. */
@@ -381,7 +385,7 @@ void dev_take_orders(struct sds *s)
 		bool known = false;
 
 		if (d->sds != s->self || d->state != PB__DEVICE_STATE__DEVICE_ADDING ||
-		    d->reactor != s->cfg.reactor)
+		    dev_owner(s, d->id) != s->cfg.reactor)
 			continue;
 		ash_list_each(l, &s->devs)
 			known |= ash_container_of(l, struct sds_dev, link)->id == d->id;

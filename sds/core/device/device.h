@@ -139,6 +139,14 @@ static inline bool dev_answers(const struct sds_dev *dev)
 	return !dev->hangs && !dev->left && !(dev->flush_out && !dev->flushing);
 }
 
+/* dev_owner.c */
+void dev_assign_owners(struct sds *s);
+unsigned dev_owner(const struct sds *s, uint64_t device);
+/* Whether reactors other than 0 may own devices. */
+bool dev_owners_differ(const struct sds *s);
+/* Closes a disk that was only probed, and frees @dev. */
+void dev_pass_to_owner(struct sds_dev *dev);
+
 /* dev_open.c */
 /* See sds_disk_found(). */
 void dev_disk_found(struct sds *s, struct ash_disk *disk, const char *path);

@@ -3,6 +3,8 @@
  * Listens on the addresses that the map gives this SDS, and reports listeners and paths to the MDM.
  * Listeners are polled, because an interface or RDMA device can appear at any time.
  */
+#include <errno.h>
+
 #include "common/base/address.h"
 #include "common/base/gate.h"
 #include "sds/core/net/net.h"
@@ -23,6 +25,14 @@ static bool is_at(const struct ash_address *address, const struct ash_endpoint *
 	return address->port == at->port && memcmp(address->ip, at->ip, sizeof(at->ip)) == 0;
 }
 
+static int listen_at(struct sds *s, struct ash_endpoint at)
+{
+	if (at.port > UINT16_MAX - s->cfg.reactor)
+		return -ERANGE;
+	at.port += s->cfg.reactor;
+	return s->port->net->ops->listen(s->port->net, &at);
+}
+
 static void close_removed(struct sds *s, const struct ash_map_sds *self)
 {
 	for (unsigned i = 1; i < s->network->listeners; i++) {
@@ -32,6 +42,7 @@ static void close_removed(struct sds *s, const struct ash_map_sds *self)
 
 		for (unsigned k = 0; k < self->addresses; k++)
 			kept |= is_at(&self->address[k], &at);
+		at.port += s->cfg.reactor;
 		if (!kept)
 			s->port->net->ops->unlisten(s->port->net, &at);
 	}
@@ -41,7 +52,7 @@ static void log_listener(struct sds *s, const struct sds_listener *listener)
 {
 	char text[ASH_ADDRESS_TEXT];
 
-	ash_address_text(listener->address.ip, listener->address.port, text);
+	ash_address_text(listener->address.ip, listener->address.port + s->cfg.reactor, text);
 	if (listener->result < 0)
 		sds_trace(s, ASH_LOG_WARN, "event=listen_failed address=%s why=\"%s\"", text,
 			  strerror(-listener->result));
@@ -67,26 +78,24 @@ static bool wildcard_covers(const struct ash_endpoint *bound, const struct ash_e
 static int listen_primary(struct sds *s, const struct ash_address *address)
 {
 	struct ash_endpoint at = endpoint_of(address);
-	struct ash_net *net = s->port->net;
 	int result = ASH_TRANSPORT_TCP;
 
 	if (!s->cfg.listen.port || is_at(address, &s->cfg.listen))
-		return net->ops->listen(net, &at);
+		return listen_at(s, at);
 	if (wildcard_covers(&s->cfg.listen, &at))
-		result = net->ops->listen(net, &at);
+		result = listen_at(s, at);
 	return result < 0 ? ASH_TRANSPORT_TCP : result;
 }
 
 static void update_listeners(struct sds *s, const struct ash_map_sds *self)
 {
 	struct sds_network *network = s->network;
-	struct ash_net *net = s->port->net;
 
 	close_removed(s, self);
 	for (unsigned i = 0; i < self->addresses; i++) {
 		struct sds_listener *listener = &network->listener[i];
 		struct ash_endpoint at = endpoint_of(&self->address[i]);
-		int result = i ? net->ops->listen(net, &at) : listen_primary(s, &self->address[0]);
+		int result = i ? listen_at(s, at) : listen_primary(s, &self->address[0]);
 
 		if (i < network->listeners && is_at(&listener->address, &at) &&
 		    listener->result == result)

@@ -98,7 +98,8 @@ static void admit(struct sds_session *ses, const struct ash_msg *request, const 
 {
 	const struct ash_hello *h = &ses->claim.hello;
 	bool from_sds = h->sender_kind == ASH_SENDER_SDS;
-	struct sds_peer *peer = from_sds ? peer_find(ses->s, h->sender) : NULL;
+	struct sds_peer *peer =
+		from_sds ? peer_find(ses->s, h->sender, h->queue & REACTOR_MASK) : NULL;
 
 	ses->sender = session_sender_get(ses->s, h);
 	if (h->path < ses->sender->path) {

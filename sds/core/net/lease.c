@@ -235,9 +235,9 @@ uint64_t lease_due(const struct sds *s)
 
 /* ------------------------------------------------------------ granting */
 
-void lease_by_ack(struct sds *s, uint64_t sds)
+void lease_by_ack(struct sds *s, const struct sds_sender *sender)
 {
-	struct sds_peer *peer = peer_get(s, sds);
+	struct sds_peer *peer = peer_of_sender(s, sender);
 
 	if (peer)
 		lease_book(&peer->lease, sds_now(s), duration_ns(s));
@@ -271,7 +271,7 @@ static uint32_t put_rows(struct sds *s, uint64_t have, uint8_t *out, uint32_t ro
 void lease_on_ask(struct sds_session *ses, struct ash_msg *msg)
 {
 	struct sds *s = ses->s;
-	struct sds_peer *peer = peer_get(s, ses->sender->id);
+	struct sds_peer *peer = peer_of_sender(s, ses->sender);
 	struct ash_wire_lease wire;
 	struct ash_lease asked;
 	struct ash_buf *buf;

@@ -21,6 +21,7 @@
 #define LEASE_EARLY_PART 5u /* at rest those that are due so soon, a fifth, are asked together */
 #define HELLO_MS 2000u	    /* connection and HELLO */
 #define STRANGER_MS 10000u  /* who has connected has to say HELLO by then */
+#define REACTOR_MASK 63U    /* in the queue number of an SDS */
 #define CONTROL_QUEUE                                                                              \
 	0x8000u /* HELLO's queue number of an SDS's lease and heartbeat connection                 \
 		 */
@@ -79,6 +80,7 @@ struct sds_peer {
 	struct sds *s;
 	struct sds_peer *next;
 	uint64_t sds;
+	uint8_t reactor;
 	struct ash_monitor monitor;
 	uint64_t mtu_blocked_ns; /* since when no path carries full-size messages; 0 = one does */
 	struct sds_link data, ctl, relay;
@@ -190,8 +192,13 @@ unsigned session_ask_clients(struct sds *s);
 void session_count_clients(struct sds *s, uint32_t *ret_reached, uint32_t *ret_lost);
 
 /* peers.c */
-struct sds_peer *peer_get(struct sds *s, uint64_t sds);
-struct sds_peer *peer_find(const struct sds *s, uint64_t sds);
+/* A peer is one reactor of another SDS. */
+struct sds_peer *peer_get(struct sds *s, uint64_t sds, unsigned reactor);
+struct sds_peer *peer_find(const struct sds *s, uint64_t sds, unsigned reactor);
+struct sds_peer *peer_of_replica(struct sds *s, const struct ash_replica *replica);
+struct sds_peer *peer_of_sender(struct sds *s, const struct sds_sender *sender);
+bool peer_is_in_map(const struct sds_peer *peer);
+bool peer_holds(const struct sds_peer *peer, const struct ash_replica *replica);
 void peer_tick(struct sds *s, uint64_t now);
 bool peer_silent(const struct sds_peer *peer, uint64_t now);
 /* Links that are waiting to reconnect try at once. */
@@ -222,7 +229,7 @@ void lease_init_peer(struct sds_peer *peer);
 /* A replication acknowledge with ASH_F_LEASE; @sent_ns is when its request was sent. */
 void lease_from_ack(struct sds_peer *peer, uint64_t sent_ns, uint64_t version);
 /* We acknowledge with ASH_F_LEASE. */
-void lease_by_ack(struct sds *s, uint64_t sds);
+void lease_by_ack(struct sds *s, const struct sds_sender *sender);
 void lease_version_moved(struct sds *s);
 /* A read that began at @since waits for a lease of that peer that is asked for after it. */
 void lease_want(struct sds_peer *peer, uint64_t since);

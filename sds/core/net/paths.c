@@ -75,6 +75,7 @@ void paths_init_peer(struct sds_peer *peer)
 	struct sds *s = peer->s;
 
 	ash_monitor_init(&peer->monitor, &ops, s->port, s->map, peer->sds, s->cfg.transport);
+	peer->monitor.reactor = peer->reactor;
 	peer->ctl.use.offset = 1; /* one lost network then stalls leases or data, not both */
 }
 
@@ -103,7 +104,7 @@ void paths_fill_report(struct sds *s, Pb__PathReport *report)
 		for (unsigned i = 0; i < LINKS; i++)
 			ash_monitor_count(&peer->monitor, &link_at(peer, i)->use,
 					  link_at(peer, i)->conn);
-		if (ash_map_sds(s->map, peer->sds))
+		if (peer_is_in_map(peer))
 			ash_path_report_add(report, peer->sds, &peer->monitor.paths,
 					    peer->data.state == LINK_UP ? peer->data.use.id
 									: ASH_PATH_NONE);

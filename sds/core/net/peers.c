@@ -363,22 +363,30 @@ static void on_down(struct ash_conn *conn, int reason)
 
 /* ------------------------------------------------------------ peers */
 
-struct sds_peer *peer_find(const struct sds *s, uint64_t sds)
+static uint64_t peer_key(uint64_t sds, unsigned reactor)
 {
-	return ash_htab_get(&s->peer_by_id, sds);
+	return sds * (REACTOR_MASK + 1) + reactor;
 }
 
-struct sds_peer *peer_get(struct sds *s, uint64_t sds)
+struct sds_peer *peer_find(const struct sds *s, uint64_t sds, unsigned reactor)
 {
-	struct sds_peer *peer = peer_find(s, sds);
+	return ash_htab_get(&s->peer_by_id, peer_key(sds, reactor));
+}
+
+struct sds_peer *peer_get(struct sds *s, uint64_t sds, unsigned reactor)
+{
+	struct sds_peer *peer = peer_find(s, sds, reactor);
 
 	if (peer || !sds || sds == s->self)
 		return peer;
 	peer = ash_xcalloc(1, sizeof(*peer));
-	if (ash_htab_put(&s->peer_by_id, sds, peer))
+	if (ash_htab_put(&s->peer_by_id, peer_key(sds, reactor), peer))
 		abort(); /* one per SDS, not per I/O */
 	peer->s = s;
 	peer->sds = sds;
+	peer->reactor = (uint8_t)reactor;
+	if (reactor >= s->peer_reactors)
+		s->peer_reactors = reactor + 1;
 	peer->heard_ns = sds_now(s);
 	link_init(&peer->data, peer, 0);
 	link_init(&peer->ctl, peer, CONTROL_QUEUE);
@@ -390,6 +398,28 @@ struct sds_peer *peer_get(struct sds *s, uint64_t sds)
 	paths_init_peer(peer);
 	ash_monitor_update(&peer->monitor, NULL);
 	return peer;
+}
+
+struct sds_peer *peer_of_replica(struct sds *s, const struct ash_replica *replica)
+{
+	return peer_get(s, replica->sds, replica->reactor);
+}
+
+struct sds_peer *peer_of_sender(struct sds *s, const struct sds_sender *sender)
+{
+	return peer_get(s, sender->id, sender->queue & REACTOR_MASK);
+}
+
+bool peer_is_in_map(const struct sds_peer *peer)
+{
+	const struct ash_map_sds *sds = ash_map_sds(peer->s->map, peer->sds);
+
+	return sds && (!peer->reactor || peer->reactor < sds->endpoints);
+}
+
+bool peer_holds(const struct sds_peer *peer, const struct ash_replica *replica)
+{
+	return replica->sds == peer->sds && replica->reactor == peer->reactor;
 }
 
 bool peer_silent(const struct sds_peer *peer, uint64_t now)

@@ -108,7 +108,8 @@ static uint16_t check_copy(struct sds_op *op)
 		return behind(s);
 	row = &pg->row;
 	if (op->h.gen > row->gen) {
-		struct sds_peer *peer = peer_find(s, op->ses->sender->id);
+		struct sds_peer *peer =
+			peer_find(s, op->ses->sender->id, op->ses->sender->queue & REACTOR_MASK);
 
 		if (peer)
 			lease_ask_rows(peer);

@@ -470,7 +470,7 @@ void op_reply(struct sds_op *op, uint16_t status)
 		attach_row(op);
 	if (op->of_peer && status == ASH_ST_OK && (op->h.flags & ASH_F_LEASE)) {
 		/* The end is booked before the other can count. */
-		lease_by_ack(op->s, op->ses->sender->id);
+		lease_by_ack(op->s, op->ses->sender);
 		op->reply.h.flags |= ASH_F_LEASE;
 	}
 	ash_conn_send(op->ses->conn, &op->reply);

@@ -174,8 +174,9 @@ static bool peer_needed(const struct sds *s, const struct sds_peer *peer, uint64
 		const struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 
 		for (unsigned i = 0; leads(pg, now) && i < pg->row.replicas; i++)
-			if (i != pg->me && pg->row.replica[i].sds == peer->sds && pg_needs(pg, i) &&
-			    is_write_back(s, pg->row.replica[i].device) && may_hold_data(s, pg))
+			if (i != pg->me && peer_holds(peer, &pg->row.replica[i]) &&
+			    pg_needs(pg, i) && is_write_back(s, pg->row.replica[i].device) &&
+			    may_hold_data(s, pg))
 				return true;
 	}
 	return false;

@@ -224,7 +224,7 @@ static void ask_copy(struct sds_op *op)
 {
 	struct sds_pg *pg = op->pg;
 	int i = op_leads(op) ? copy_to_ask(op) : -1;
-	struct sds_peer *peer = i >= 0 ? peer_get(op->s, pg->row.replica[i].sds) : NULL;
+	struct sds_peer *peer = i >= 0 ? peer_of_replica(op->s, &pg->row.replica[i]) : NULL;
 
 	if (!peer) {
 		op->rd_done(op, op_leads(op) ? op->rd_status : -ESTALE);
@@ -241,7 +241,7 @@ static void copy_tick(struct sds_op *op)
 {
 	int i = copy_to_ask(op);
 
-	if (op_leads(op) && i >= 0 && op->pg->row.replica[i].sds == op->copy.on->peer->sds)
+	if (op_leads(op) && i >= 0 && peer_holds(op->copy.on->peer, &op->pg->row.replica[i]))
 		return;
 	preq_cancel(&op->copy);
 	if (op->copy.in_transport)

@@ -52,6 +52,7 @@ static void relay_prepare(struct sds_preq *preq)
 				      .session = client->session,
 				      .target = op->req->relay.target,
 				      .queue = client->queue,
+				      .reactor = op->req->relay.reactor,
 				      .hops = 1};
 	m->data = op->req->data;
 	m->data_bytes = op->req->data_bytes;
@@ -77,7 +78,8 @@ static void relay_answered(struct sds_preq *preq, struct ash_msg *reply)
 void relay_request(struct sds_session *ses, struct ash_msg *msg)
 {
 	struct sds *s = ses->s;
-	bool known = msg->relay.target != s->self && ash_map_sds(s->map, msg->relay.target);
+	const struct ash_map_sds *target = ash_map_sds(s->map, msg->relay.target);
+	bool known = target && target->id != s->self && msg->relay.reactor < target->endpoints;
 	uint16_t status = 0;
 	struct sds_op *op;
 
@@ -102,7 +104,7 @@ void relay_request(struct sds_session *ses, struct ash_msg *msg)
 	op->copy.once = true;
 	op->copy.prepare = relay_prepare;
 	op->copy.answered = relay_answered;
-	preq_send(&peer_get(s, msg->relay.target)->relay, &op->copy);
+	preq_send(&peer_get(s, msg->relay.target, msg->relay.reactor)->relay, &op->copy);
 }
 
 void relay_tick(struct sds *s, uint64_t now)
@@ -120,6 +122,13 @@ void relay_tick(struct sds *s, uint64_t now)
 
 /* ------------------------------------------------------------ at the end of the way */
 
+/* An older client names no reactor, and its flush could be meant for another one's devices. */
+static bool is_for_us(const struct sds *s, const struct ash_msg *msg)
+{
+	return msg->relay.target == s->self && msg->relay.reactor == s->cfg.reactor &&
+	       ((msg->h.flags & ASH_F_REACTOR) || !dev_owners_differ(s));
+}
+
 struct sds_sender *relay_origin(struct sds_session *ses, const struct ash_msg *msg)
 {
 	struct sds *s = ses->s;
@@ -130,7 +139,7 @@ struct sds_sender *relay_origin(struct sds_session *ses, const struct ash_msg *m
 	struct sds_sender *origin;
 
 	if (ses->sender->kind != ASH_SENDER_SDS || !(ses->sender->queue & RELAY_QUEUE) ||
-	    msg->relay.hops != 1 || msg->relay.target != s->self) {
+	    msg->relay.hops != 1 || !is_for_us(s, msg)) {
 		session_answer(ses, &msg->h, ASH_ST_NO_ROUTE, 0, msg->h.offset, NULL, 0);
 		return NULL;
 	}

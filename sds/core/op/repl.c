@@ -178,7 +178,7 @@ void repl_send(struct sds_op *op)
 		if (build && (!op->s->sync_events->takes(pg, r->device) ||
 			      op->seq <= op->s->sync_events->barrier(pg)))
 			continue;
-		peer = peer_get(op->s, r->sds);
+		peer = peer_of_replica(op->s, r);
 		slot = slot_for(op, r);
 		if (!slot || !peer)
 			continue;

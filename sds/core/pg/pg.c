@@ -84,6 +84,8 @@ bool pg_knows_copies(struct sds_pg *pg)
 		struct ash_replica *r = &pg->row.replica[i];
 		const struct ash_map_device *d;
 
+		if (r->reactor_unsure && i != pg->me && pg_needs(pg, i))
+			return false;
 		if (r->sds)
 			continue;
 		d = ash_map_device(pg->s->map, r->device);
@@ -109,8 +111,8 @@ static bool lets_read(const struct sds_pg *pg, unsigned i, uint64_t now, uint64_
 
 	if (i == pg->me || !pg_needs(pg, i))
 		return true;
-	peer = peer_find(pg->s, pg->row.replica[i].sds);
-	if (!peer)
+	peer = peer_find(pg->s, pg->row.replica[i].sds, pg->row.replica[i].reactor);
+	if (!peer || pg->row.replica[i].reactor_unsure)
 		return false;
 	return lease_confirms(&peer->lease, since) ||
 	       (lease_holds(&peer->lease, now) && !needs_new_leases(pg->s));
@@ -137,7 +139,7 @@ void pg_confirm(const struct sds_pg *pg, uint64_t since)
 
 		if (i == pg->me || !pg_needs(pg, i))
 			continue;
-		peer = peer_get(pg->s, pg->row.replica[i].sds);
+		peer = peer_of_replica(pg->s, &pg->row.replica[i]);
 		if (peer)
 			lease_want(peer, since);
 	}
@@ -199,12 +201,15 @@ static uint64_t leases_end(const struct sds_pg *pg, const struct ash_row *of,
 	uint64_t end = pg->leases_ns;
 
 	for (unsigned i = 0; i < of->replicas; i++) {
-		const struct sds_peer *peer = peer_find(pg->s, of->replica[i].sds);
-
 		if (old->gen && !pg_may_have_led(&pg->row, old, of->replica[i].device))
 			continue;
-		if (peer && peer->lease.granted_ns > end)
-			end = peer->lease.granted_ns;
+		/* Our map may not show yet which reactor had the device. */
+		for (unsigned reactor = 0; reactor < pg->s->peer_reactors; reactor++) {
+			const struct sds_peer *peer = peer_find(pg->s, of->replica[i].sds, reactor);
+
+			if (peer && peer->lease.granted_ns > end)
+				end = peer->lease.granted_ns;
+		}
 	}
 	return end;
 }
@@ -328,6 +333,8 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	count_part(pg, -1);
 	find_role(pg);
 	count_part(pg, 1);
+	if (pg->role != ROLE_NONE)
+		pg_locate(pg);
 	dev = pg->dev;
 	pg->worn &= dev == old_dev && pg->role != ROLE_BUILDING;
 	if (dev && dev == old_built && pg->role != ROLE_BUILDING && pg->failed_device == dev->id)
@@ -545,9 +552,8 @@ void pg_leave(struct sds_pg *pg)
 }
 
 /* Hundreds of operations may wait for the same copy, on a server that has too much to do anyway. */
-static bool is_accused_already(struct sds *s, uint64_t sds, uint64_t device)
+static bool is_accused_already(struct sds *s, struct sds_peer *peer, uint64_t device)
 {
-	struct sds_peer *peer = peer_find(s, sds);
 	uint64_t turn = s->port->turn_ns;
 
 	if (!peer || (peer->accused_ns == turn && peer->accused == device))
@@ -558,17 +564,19 @@ static bool is_accused_already(struct sds *s, uint64_t sds, uint64_t device)
 }
 
 /* The faulty port may be ours: the MDM needs the survey of all peers to drop the right replica. */
-static bool awaits_mtu_verdict(const struct sds *s, uint64_t sds)
+static bool awaits_mtu_verdict(const struct sds *s, const struct sds_peer *peer)
 {
-	const struct sds_peer *peer = peer_find(s, sds);
-
 	return peer && peer->mtu_blocked_ns && sds_now(s) < peer->mtu_blocked_ns + 2 * SEC;
 }
 
 void pg_accuse(struct sds *s, uint64_t sds, uint64_t device, const char *reason)
 {
-	if (awaits_mtu_verdict(s, sds) || is_accused_already(s, sds, device))
-		return;
+	for (unsigned reactor = 0; reactor < s->peer_reactors; reactor++)
+		if (awaits_mtu_verdict(s, peer_find(s, sds, reactor)))
+			return;
+	for (unsigned reactor = 0; reactor < s->peer_reactors; reactor++)
+		if (is_accused_already(s, peer_find(s, sds, reactor), device))
+			return;
 	ash_list_each(l, &s->local_pgs) {
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 
@@ -588,7 +596,8 @@ void pg_accuse(struct sds *s, uint64_t sds, uint64_t device, const char *reason)
 /* It does answer, and its grant will count as soon as we have the map that it has. */
 static bool is_ahead(const struct sds_pg *pg, unsigned i, uint64_t now)
 {
-	const struct sds_peer *peer = peer_find(pg->s, pg->row.replica[i].sds);
+	const struct sds_peer *peer =
+		peer_find(pg->s, pg->row.replica[i].sds, pg->row.replica[i].reactor);
 
 	return peer && now < peer->lease.pending_ns;
 }

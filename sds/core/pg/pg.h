@@ -175,6 +175,9 @@ bool mdm_want_is_past(const struct sds_pg *pg); /* its accusation has expired */
 struct ash_map_watch pg_map_watch(struct sds *s);
 
 /* scans.c */
+/* Sets the reactor of each replica from the map. Return: whether one changed. */
+bool pg_locate(struct sds_pg *pg);
+void pg_locate_all(struct sds *s);
 void pg_mark_shared(struct sds *s);
 /* Whether every primary replica that the map assigns to us is open and has failed no write. */
 bool pg_serves_assigned(const struct sds *s, uint64_t pool_id);

@@ -72,6 +72,8 @@ static void on_object(void *arg, int kind, uint64_t id)
 {
 	if (kind == PB__KIND__KIND_POOL)
 		pg_pool_added(arg, id);
+	((struct sds *)arg)->owners_changed |=
+		kind == PB__KIND__KIND_DEVICE || kind == PB__KIND__KIND_SDS;
 	((struct sds *)arg)->layers_changed |= kind == PB__KIND__KIND_LAYER;
 }
 

@@ -2,6 +2,33 @@
 /* Scans of the PGs on behalf of a peer or a device. */
 #include "sds/core/pg/pg.h"
 
+bool pg_locate(struct sds_pg *pg)
+{
+	bool changed = false;
+
+	for (struct ash_replica *r = pg->row.replica; r < pg->row.replica + pg->row.replicas; r++) {
+		const struct ash_map_device *d = ash_map_device(pg->s->map, r->device);
+		const struct ash_map_sds *sds = d ? ash_map_sds(pg->s->map, d->sds) : NULL;
+		uint8_t reactor = sds && d->reactor < sds->endpoints ? (uint8_t)d->reactor : 0;
+		bool unsure = sds && sds->endpoints > 1 && d->incarnation < r->incarnation;
+
+		changed |= reactor != r->reactor || unsure != r->reactor_unsure;
+		r->reactor = reactor;
+		r->reactor_unsure = unsure;
+	}
+	return changed;
+}
+
+void pg_locate_all(struct sds *s)
+{
+	ash_list_each(l, &s->local_pgs) {
+		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
+
+		if (pg_locate(pg))
+			pg_touch(pg);
+	}
+}
+
 /*
  * Whose answers are needed. One that fell silent is asked until it is heard again, though its
  * copies left meanwhile: the MDM waits for that before it has any built there.
@@ -11,7 +38,7 @@ void pg_mark_shared(struct sds *s)
 	uint64_t now = sds_now(s);
 
 	for (struct sds_peer *p = s->peers; p; p = p->next)
-		p->shared &= peer_silent(p, now) && ash_map_sds(s->map, p->sds);
+		p->shared &= peer_silent(p, now) && peer_is_in_map(p);
 	ash_list_each(l, &s->local_pgs) {
 		const struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 
@@ -20,7 +47,7 @@ void pg_mark_shared(struct sds *s)
 
 			if (i == pg->me || pg->row.replica[i].state == ASH_REPLICA_ABSENT)
 				continue;
-			p = peer_get(s, pg->row.replica[i].sds);
+			p = peer_of_replica(s, &pg->row.replica[i]);
 			if (p && !p->shared && peer_silent(p, now))
 				p->heard_ns = now; /* nobody asked it meanwhile */
 			if (p)

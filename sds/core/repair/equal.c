@@ -86,7 +86,7 @@ static void prepare(struct sds_preq *preq)
 static bool is_whole(const struct sds_pg *pg, const struct sds_peer *peer)
 {
 	return pg_is_calm(pg) && pg->row.replicas == 2 &&
-	       pg->row.replica[pg_other_in_sync(pg)].sds == peer->sds;
+	       peer_holds(peer, &pg->row.replica[pg_other_in_sync(pg)]);
 }
 
 /* The next group in which nothing is under way any more that began before the marks. */

@@ -356,7 +356,7 @@ bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r)
 	for (unsigned i = 0; i < SYNCS_MAX; i++)
 		if (!s->repair->sync[i].pg)
 			y = &s->repair->sync[i];
-	if (!y || !peer_get(s, r->sds))
+	if (!y || !peer_of_replica(s, r))
 		return false;
 	y->pg = pg;
 	if (!start_lanes(y)) {
@@ -364,7 +364,7 @@ bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r)
 		return false;
 	}
 	s->repair->syncs++;
-	y->peer = peer_get(s, r->sds);
+	y->peer = peer_of_replica(s, r);
 	y->device = r->device;
 	y->incarnation = r->incarnation;
 	y->left_gen = r->left_gen;
@@ -393,7 +393,8 @@ void sync_row_changed(struct sds_pg *pg)
 		return;
 	i = pg_replica_of(&pg->row, y->device, y->incarnation);
 	if (pg->role != ROLE_PRIMARY || pg->dev != y->lane[0].work->dev || i < 0 ||
-	    pg->row.replica[i].state == ASH_REPLICA_ABSENT) {
+	    pg->row.replica[i].state == ASH_REPLICA_ABSENT ||
+	    !peer_holds(y->peer, &pg->row.replica[i])) {
 		sync_fail(y, "the PG map entry changed", 0);
 		return;
 	}

@@ -26,7 +26,8 @@ static struct sds_pg *built_by(struct sds_session *ses, struct ash_msg *msg)
 	struct sds_pg *pg = pg_at(s, msg->h.node, (uint32_t)msg->h.mark);
 
 	if (!pg || !pg_is_placed(pg) || msg->h.gen > pg->row.gen) {
-		struct sds_peer *peer = peer_find(s, ses->sender->id);
+		struct sds_peer *peer =
+			peer_find(s, ses->sender->id, ses->sender->queue & REACTOR_MASK);
 
 		if (peer)
 			lease_ask_rows(peer);

@@ -65,7 +65,7 @@ static void look_for_work(struct sds *s, uint64_t now, enum sds_pace_why why)
 		if (pg->led_since > ash_map_version(s->map))
 			continue; /* the target may have layers that our map lacks */
 		if (!pg->ready || pg->blocked || pg->sync || now < pg->sync_ns || s->stopping ||
-		    !(r = to_build(pg)) || !peer_get(s, r->sds) || sync_why(pg) != why ||
+		    !(r = to_build(pg)) || !peer_of_replica(s, r) || sync_why(pg) != why ||
 		    !device_may(s, pg, why, now, devices))
 			continue;
 		if (!sync_start(s, pg, r))

@@ -109,7 +109,7 @@ static bool begun(struct sds_scrub *x)
 static void ask(struct sds_scrub *x)
 {
 	const struct sds_pg *pg = x->op->pg;
-	struct sds_peer *peer = peer_get(x->s, pg->row.replica[pg_other_in_sync(pg)].sds);
+	struct sds_peer *peer = peer_of_replica(x->s, &pg->row.replica[pg_other_in_sync(pg)]);
 
 	if (!peer) {
 		give_up(x);
@@ -138,7 +138,7 @@ static void prepare(struct sds_preq *preq)
 /* What a block reads as: cleared ones as zeros, whatever they are called. */
 static uint64_t contents(uint8_t state, uint64_t hash)
 {
-	static uint64_t zeros;
+	static _Thread_local uint64_t zeros;
 
 	if (state == ASH_BLK_DATA)
 		return hash;

@@ -102,7 +102,7 @@ static void a_flush_waits_for_the_map_that_others_have(void **state)
 
 	client_init(&wire, x);
 	new_row(x, 5);
-	peer = peer_get(&x->s, 2);
+	peer = peer_get(&x->s, 2, 0);
 	peer->unflushed = true;
 	op_flush(op_of_message(&wire.ses, &msg, false));
 	flush_turn(&x->s);
@@ -134,7 +134,7 @@ static void a_flush_covers_what_was_handed_over_just_now(void **state)
 
 	client_init(&wire, x);
 	new_row(x, 5);
-	peer = peer_get(&x->s, 2);
+	peer = peer_get(&x->s, 2, 0);
 	x->row.primary = 1;
 	new_row(x, 6);
 	assert_int_equal(x->pg.role, ROLE_SECONDARY);

@@ -24,7 +24,7 @@ static struct side *begin(uint8_t primary)
 	x->s.cfg.equal_ms = 1000;
 	new_row(x, 5);
 	x->pg.ready = true;
-	peer_get(&x->s, 2)->features = ASH_FEATURE_EQUAL;
+	peer_get(&x->s, 2, 0)->features = ASH_FEATURE_EQUAL;
 	return x;
 }
 

@@ -36,7 +36,7 @@ static void rig_init(struct rig *r, bool confirm)
 	x->s.cfg.read_confirm = confirm;
 	new_row(x, 5);
 	x->pg.ready = true;
-	r->peer = peer_get(&x->s, 2);
+	r->peer = peer_get(&x->s, 2, 0);
 	r->peer->ctl.state = LINK_UP;
 	r->peer->ctl.conn = &r->other.conn;
 	lease_granted(&r->peer->lease, sds_now(&x->s), 100 * SEC, 0, 0);

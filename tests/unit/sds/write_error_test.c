@@ -186,7 +186,7 @@ static void who_damages_a_change_leaves(void **state)
 static void who_only_knows_more_stays(void **state)
 {
 	struct side *x = side_new(0);
-	struct sds_peer *peer = peer_get(&x->s, 2);
+	struct sds_peer *peer = peer_get(&x->s, 2, 0);
 	const uint64_t now = sds_now(&x->s);
 
 	new_row(x, 5);

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: MIT
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "sds/core/group_int.h"
+
+static void *append(void *to, size_t *count, const void *from, size_t *moved, size_t size)
+{
+	if (!*moved)
+		return to;
+	to = ash_xrealloc(to, (*count + *moved) * size);
+	memcpy((char *)to + *count * size, from, *moved * size);
+	*count += *moved;
+	*moved = 0;
+	return to;
+}
+
+/* Moves the elements of a repeated field. */
+#define MOVE(to, from, field)                                                                      \
+	((to)->field = append((to)->field, &(to)->n_##field, (from)->field, &(from)->n_##field,    \
+			      sizeof(__typeof__(*(to)->field))))
+
+/* The MDM must hear of the newest map. A reactor that is behind has the rest in its queue. */
+void group_merge_register(Pb__SdsRegister *to, Pb__SdsRegister *from)
+{
+	MOVE(to, from, endpoints);
+	MOVE(to, from, devices);
+	to->row_gen = MAX(to->row_gen, from->row_gen);
+	if (to->map_version && (!from->map_version || from->map_version > to->map_version)) {
+		to->map_version = from->map_version;
+		to->map_mark = from->map_mark;
+	}
+}
+
+static void merge_cut(Pb__CutReport *to, const Pb__Heartbeat *from)
+{
+	Pb__CutPhase phase = PB__CUT_PHASE__CUT_NONE;
+
+	for (size_t i = 0; i < from->n_cuts; i++)
+		if (from->cuts[i]->cut == to->cut) {
+			phase = from->cuts[i]->phase;
+			to->failed |= from->cuts[i]->failed;
+		}
+	to->phase = MIN(to->phase, phase);
+}
+
+static void merge_run(Pb__MergeReport *to, const Pb__Heartbeat *from)
+{
+	uint64_t done_as_of = 0;
+
+	for (size_t i = 0; i < from->n_merges; i++)
+		if (from->merges[i]->layer == to->layer)
+			done_as_of = from->merges[i]->done_as_of;
+	to->done_as_of = MIN(to->done_as_of, done_as_of);
+}
+
+static void merge_auth(Pb__DataAuthReport *to, Pb__DataAuthReport *from)
+{
+	to->version = from ? MIN(to->version, from->version) : 0;
+	if (!from)
+		return;
+	MOVE(to, from, anonymous);
+	MOVE(to, from, outdated);
+}
+
+static void merge_silent(Pb__Heartbeat *to, Pb__Heartbeat *from)
+{
+	for (size_t i = 0; i < to->n_silent; i++)
+		for (size_t k = from->n_silent; k-- > 0;) {
+			Pb__PeerSilent *twin = from->silent[k];
+
+			if (twin->sds != to->silent[i]->sds)
+				continue;
+			to->silent[i]->silent_ms = MAX(to->silent[i]->silent_ms, twin->silent_ms);
+			from->silent[k] = from->silent[--from->n_silent];
+			pb__peer_silent__free_unpacked(twin, NULL);
+		}
+	MOVE(to, from, silent);
+}
+
+/* Whatever the MDM waits for counts as done only when the slowest reactor has done it. */
+void group_merge_heartbeat(Pb__Heartbeat *to, Pb__Heartbeat *from)
+{
+	to->map_version = MIN(to->map_version, from->map_version);
+	to->worst_turn_ms = MAX(to->worst_turn_ms, from->worst_turn_ms);
+	MOVE(to, from, devices);
+	MOVE(to, from, resync);
+	MOVE(to, from, latencies);
+	merge_silent(to, from);
+	for (size_t i = 0; i < to->n_cuts; i++)
+		merge_cut(to->cuts[i], from);
+	for (size_t i = 0; i < to->n_merges; i++)
+		merge_run(to->merges[i], from);
+	if (to->data_auth)
+		merge_auth(to->data_auth, from->data_auth);
+}
+
+/* An address offers what all reactors offer on it. */
+void group_merge_paths(Pb__PathReport *to, Pb__PathReport *from)
+{
+	MOVE(to, from, paths);
+	for (size_t i = 0; i < to->n_listeners && i < from->n_listeners; i++) {
+		Pb__ListenerStatus *ours = to->listeners[i], *other = from->listeners[i];
+		char *error = ours->error;
+
+		ours->address->transports &= other->address->transports;
+		if (*error)
+			continue;
+		ours->error = other->error;
+		other->error = error;
+	}
+}
+
+/* Most clients are connected to every reactor, so counts are not added. */
+void group_tally_add(struct group_tally *tally, unsigned reactor, Pb__Heartbeat *from)
+{
+	if (from->clients_counted) {
+		if (!tally->counted || (tally->counted & 1U << reactor))
+			tally->counted = tally->clients = tally->clients_lost = 0;
+		tally->counted |= 1U << reactor;
+		tally->clients = MAX(tally->clients, from->clients);
+		tally->clients_lost = MAX(tally->clients_lost, from->clients_lost);
+	}
+	if (!from->io)
+		return;
+	if (!tally->io) {
+		tally->io = ash_xcalloc(1, sizeof(*tally->io));
+		pb__io_report__init(tally->io);
+	}
+	MOVE(tally->io, from->io, counters);
+	tally->io->interval_ms += reactor ? 0 : from->io->interval_ms;
+	pb__io_report__free_unpacked(from->io, NULL);
+	from->io = NULL;
+}
+
+void group_tally_emit(struct group_tally *tally, unsigned reactors, Pb__Heartbeat *to)
+{
+	to->clients_counted = tally->counted == (1U << reactors) - 1;
+	to->clients = tally->clients;
+	to->clients_lost = tally->clients_lost;
+	if (to->clients_counted)
+		tally->counted = 0;
+	if (tally->io && tally->io->interval_ms) {
+		to->io = tally->io;
+		tally->io = NULL;
+	}
+}

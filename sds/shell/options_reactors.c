@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: MIT
+/* --reactors and --cpus. */
+#include <ctype.h>
+#include <sched.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "sds/shell/identity.h"
+#include "sds/shell/options.h"
+
+#define AUTO_MAX 4U /* connections between SDSs grow with the square */
+
+static bool read_number(const char **text, unsigned long limit, unsigned *ret_value)
+{
+	char *end;
+	unsigned long value = strtoul(*text, &end, 10);
+
+	if (!isdigit((unsigned char)**text) || value > limit)
+		return false;
+	*text = end;
+	*ret_value = (unsigned)value;
+	return true;
+}
+
+static bool read_cpus(const char *text, cpu_set_t allowed, struct sds_options *opts)
+{
+	do {
+		unsigned cpu;
+
+		if (opts->cpus == SDS_REACTORS_MAX || !read_number(&text, CPU_SETSIZE - 1, &cpu) ||
+		    !CPU_ISSET(cpu, &allowed))
+			return false;
+		CPU_CLR(cpu, &allowed);
+		opts->cpu[opts->cpus++] = cpu;
+	} while (*text++ == ',');
+	return text[-1] == '\0';
+}
+
+/* A disk is remembered under the name given, and under its stable name if it has one. */
+static void count_path(void *arg, const char *path)
+{
+	static const char stable[] = "/dev/disk/by-id/";
+
+	((unsigned *)arg)[strncmp(path, stable, strlen(stable)) == 0]++;
+}
+
+/* Half of the CPUs are left to the kernel and to applications. A new SDS has no devices to count.
+ */
+static unsigned auto_count(const struct sds_options *opts, unsigned cpus)
+{
+	unsigned count = MIN(MAX(cpus / 2, 1), AUTO_MAX), paths[2] = {0}, devices;
+
+	sds_paths_each(opts->state_dir, count_path, paths);
+	devices = MAX(paths[0], paths[1]);
+	return devices ? MIN(count, devices) : count;
+}
+
+struct ash_error sds_options_read_reactors(struct sds_options *opts)
+{
+	const char *count = ash_conf_get(&opts->conf, "reactors", NULL);
+	const char *cpus = ash_conf_get(&opts->conf, "cpus", NULL);
+	cpu_set_t allowed;
+
+	if (sched_getaffinity(0, sizeof(allowed), &allowed)) /* more CPUs than the set holds */
+		memset(&allowed, 0xff, sizeof(allowed));
+	if (cpus && !read_cpus(cpus, allowed, opts))
+		return ash_error_make(
+			ASH_E_USAGE,
+			"--cpus must list up to %u different CPUs that this process may use, such as 2,3",
+			SDS_REACTORS_MAX);
+	if (!count)
+		opts->reactors = MAX(opts->cpus, 1);
+	else if (strcmp(count, "auto") == 0)
+		opts->reactors =
+			cpus ? opts->cpus : auto_count(opts, (unsigned)CPU_COUNT(&allowed));
+	else if (!read_number(&count, SDS_REACTORS_MAX, &opts->reactors) || *count ||
+		 !opts->reactors)
+		return ash_error_make(ASH_E_USAGE, "--reactors must be auto or 1 to %u",
+				      SDS_REACTORS_MAX);
+	if (cpus && opts->cpus != opts->reactors)
+		return ash_error_make(ASH_E_USAGE,
+				      "--cpus must list one CPU for each of the %u reactors",
+				      opts->reactors);
+	if (opts->reactors > 1 &&
+	    (!opts->listen.port ||
+	     MAX(opts->listen.port, opts->advertise.port) + opts->reactors - 1 > UINT16_MAX))
+		return ash_error_make(
+			ASH_E_USAGE,
+			"%u reactors need consecutive ports; choose a port from 1 to %u",
+			opts->reactors, UINT16_MAX + 1 - opts->reactors);
+	return ash_error_ok();
+}

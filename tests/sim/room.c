@@ -54,7 +54,7 @@ bool room_refusal_is_right(struct sim_cluster *c, struct room_watch *w, unsigned
 
 	room_look(c, w);
 	if (ash_map_locate(c->map, c->volume_node[volume], chunk, &pool, &pg))
-		return false;
+		return room_is_short(c); /* the volume has just been deleted */
 	row = &pool->rows[pg];
 	for (unsigned i = 0; i < row->replicas; i++) {
 		unsigned d;

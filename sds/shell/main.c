@@ -214,6 +214,7 @@ static int run(struct shell *sh)
 	/* Connections may still be closing, and a disk under examination may never answer: the
 	 * reactor ends with the process. The locks of the disks do too. */
 	if (sh->gave_up) {
+		sds_workers_abandon(sh->workers);
 		let_go();
 		_exit(1);
 	}

@@ -279,6 +279,18 @@ uint64_t sds_workers_closing_ios(struct sds_workers *all)
 	return sum;
 }
 
+void sds_workers_abandon(struct sds_workers *all)
+{
+	struct timespec deadline;
+
+	clock_gettime(CLOCK_REALTIME, &deadline);
+	deadline.tv_sec++;
+	for (unsigned i = 1; i < all->count; i++)
+		ash_reactor_stop(all->worker[i].opener.r);
+	for (unsigned i = 1; i < all->count; i++)
+		pthread_timedjoin_np(all->worker[i].thread, NULL, &deadline);
+}
+
 void sds_workers_end(struct sds_workers *all)
 {
 	for (unsigned i = 1; i < all->count; i++) {

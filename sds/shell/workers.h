@@ -20,6 +20,8 @@ struct ash_error sds_workers_start(struct sds_workers *all, struct ash_ctl *mdm,
 void sds_workers_stop(struct sds_workers *all, void (*done)(void *arg), void *arg);
 /* Changes while a stop makes progress. */
 uint64_t sds_workers_closing_ios(struct sds_workers *all);
+/* If the stop timed out: halts the threads, waiting up to a second. */
+void sds_workers_abandon(struct sds_workers *all);
 /* After the stop is done: joins the threads and frees the cores. Reactors end with the process. */
 void sds_workers_end(struct sds_workers *all);
 

@@ -95,7 +95,7 @@ static void usage(FILE *to)
 	fprintf(to,
 		"usage: ashlar-sim [--seed N] [--runs M] [--ops N] [--jobs J] [--scenario NAME]\n"
 		"                  [--leave-out RULE] [--trace] [--twice] [--all-hit] [--keep-going]\n"
-		"                  [--canary lie|repl|queue]\n"
+		"                  [--canary lie|repl|queue] [--reactors]\n"
 		"  --seed N         first seed (1)\n"
 		"  --runs M         how many seeds (1)\n"
 		"  --ops N          client operations per seed (2000)\n"
@@ -105,6 +105,7 @@ static void usage(FILE *to)
 		"  --twice          run each seed twice and compare the traces' hashes\n"
 		"  --all-hit        fail if a kind of fault never happened\n"
 		"  --keep-going     do not stop at the first seed that fails\n"
+		"  --reactors       only clusters whose SDSs have two reactors and two disks\n"
 		"  --canary KIND    plant an error that must be found\n"
 		"scenarios, or a list of faults:\n");
 	for (size_t i = 0; i < sizeof(scenarios) / sizeof(scenarios[0]); i++)
@@ -375,6 +376,7 @@ static int parse(int argc, char **argv, struct opts *o)
 		{"twice", no_argument, NULL, '2'},
 		{"all-hit", no_argument, NULL, 'a'},
 		{"keep-going", no_argument, NULL, 'g'},
+		{"reactors", no_argument, NULL, 'R'},
 		{"help", no_argument, NULL, 'h'},
 		{0},
 	};
@@ -419,6 +421,9 @@ static int parse(int argc, char **argv, struct opts *o)
 			break;
 		case 'a':
 			o->all_hit = true;
+			break;
+		case 'R':
+			o->run.reactors = true;
 			break;
 		case 'g':
 			o->keep_going = true;

@@ -409,7 +409,10 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	struct load_opts load = {.ops = opts->ops};
 	struct fault_opts faults;
 
-	sim_draw_shape(w, &shape, opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds));
+	do
+		sim_draw_shape(w, &shape,
+			       opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds));
+	while (opts->reactors && (!shape.reactors || shape.disks < 2));
 	shape.twin |= opts->kinds & 1ull << FAULT_TWIN && few_kinds(opts->kinds);
 	if (opts->kinds & 1ull << FAULT_VM_PAUSE && few_kinds(opts->kinds))
 		make_vms(&shape);

@@ -280,7 +280,9 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	struct sds *s = arg;
 
 	s->control->beating = false;
-	/* A list that was lost went with its session: the next one begins with another. */
+	if (result && s->cfg.reactors > 1)
+		list_soon(s); /* the hub may have dropped it */
+	/* Any other lost list went with its session: the next one begins with another. */
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
 	ask_clients(s, reply->heartbeat->count_clients);

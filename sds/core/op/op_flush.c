@@ -264,7 +264,7 @@ static void peers_begin(struct sds *s)
 
 	while ((l = ash_list_pop(&s->pflush_next)))
 		ash_list_push_back(&s->pflush_now, l);
-	s->pflush_failed = false;
+	s->pflush_failed = s->reactors_unsure;
 	s->pflush_busy = 1;
 	for (struct sds_peer *p = s->peers; p && ASH_RULE(FLUSH_PEERS); p = p->next) {
 		if (!peer_unflushed(p) || !peer_needed(s, p, now))

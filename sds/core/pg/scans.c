@@ -10,22 +10,30 @@ bool pg_locate(struct sds_pg *pg)
 		const struct ash_map_device *d = ash_map_device(pg->s->map, r->device);
 		const struct ash_map_sds *sds = d ? ash_map_sds(pg->s->map, d->sds) : NULL;
 		uint8_t reactor = sds && d->reactor < sds->endpoints ? (uint8_t)d->reactor : 0;
-		bool unsure = sds && sds->endpoints > 1 && d->incarnation < r->incarnation;
+		bool unsure = sds && d->incarnation < r->incarnation &&
+			      (sds->endpoints > 1 || r->endpoint.port != sds->endpoint[0].port);
 
 		changed |= reactor != r->reactor || unsure != r->reactor_unsure;
 		r->reactor = reactor;
 		r->reactor_unsure = unsure;
+		pg->s->reactors_unsure |=
+			unsure && pg->role == ROLE_PRIMARY && r->state == ASH_REPLICA_IN_SYNC;
 	}
 	return changed;
 }
 
 void pg_locate_all(struct sds *s)
 {
+	s->reactors_unsure = false;
 	ash_list_each(l, &s->local_pgs) {
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 
-		if (pg_locate(pg))
-			pg_touch(pg);
+		if (!pg_locate(pg))
+			continue;
+		/* A flush in progress may have gone to the wrong reactor. */
+		s->pflush_failed = true;
+		s->rows_seen++;
+		pg_touch(pg);
 	}
 }
 

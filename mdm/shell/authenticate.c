@@ -148,10 +148,13 @@ bool shell_authenticate(struct mdm_shell *sh, struct shell_peer *p, const Pb__Re
 		err = ash_error_make(
 			ASH_E_DENIED,
 			"security is being enabled; run the backup as root on an MDM host");
+	/* A CA was retired since the handshake: the peer reconnects, reloads and resends. */
+	if (p->untrusted && !first)
+		err.code = ASH_E_NOT_LEADER;
 	if (ash_failed(&err)) {
 		audit_refusal(p, &err);
 		shell_reply_error(p, req->id, &err);
-		if (first)
+		if (first || p->untrusted)
 			close_peer(p);
 		return false;
 	}

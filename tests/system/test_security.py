@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """TLS, enrolment, revocation and CA rotation on real daemons."""
+import concurrent.futures
 import contextlib
 import json
 import pathlib
@@ -92,6 +93,17 @@ def mdms(tmp_path, monkeypatch):
             assert c.ashlar("security", "enforce", "--force")["mode"] == "enforced"
             return c
         yield make
+
+
+@pytest.mark.full
+def test_commands_survive_the_retirement_of_a_ca(mdms):
+    c = mdms(1)
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        rotations = pool.submit(lambda: [c.ashlar("security", "rotate") for _ in range(20)])
+        while not rotations.done():
+            for done in pool.map(c.run, ["status"] * 12):
+                assert done.returncode == 0, done.stderr
+        rotations.result()
 
 
 def test_tokens(secure, tmp_path):

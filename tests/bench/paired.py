@@ -25,7 +25,8 @@ class Cluster:
     def __init__(self, stack, args, binaries, port, *shape):
         self.bin, self.args, self.env = pathlib.Path(binaries).resolve(), args, dict(os.environ)
         self.dir = stack.enter_context(tempfile.TemporaryDirectory(dir=args.dir, prefix="ashlar-bench-"))
-        self.devcluster("up", "--bin", self.bin, "--mdm", 1, "--pgs", 128, "--spare", "10%", "--base-port", port, *shape)
+        self.devcluster("up", "--bin", self.bin, "--mdm", 1, "--pgs", 128, "--spare", "10%",
+                        "--base-port", port, *shape)
         stack.callback(self.devcluster, "down")
         exports = (line.removeprefix("export ").split("=", 1) for line in self.devcluster("env").splitlines())
         self.env.update((key, value) for key, value in exports if key != "PATH")

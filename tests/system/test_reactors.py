@@ -27,10 +27,11 @@ def start_with(c, name, reactors):
 
 @pytest.mark.parametrize("options", [(), pytest.param(("--secure",), marks=pytest.mark.full)])
 def test_devices_change_owners_under_load(make_cluster, options):
-    c = make_cluster("--mdm", "1", "--sds", "2", "--devices", "3", "--reactors", "3", "--pgs", "64",
+    c = make_cluster("--mdm", "1", "--sds", "2", "--devices", "3", "--reactors", "3", "--pgs", "32",
                      "--device-size", "256MiB", *options)
     assert sorted(re.findall(r"event=device_assigned .*reactor=(\d)", log_of(c, "sds1"))) == ["0", "1", "2"]
-    c.volume("v", "64MiB")
+    c.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
+    c.volume("v", "24MiB")
     load = Load(c, "v", 1)
     c.ashlar("snapshot", "create", "s", "--volume", "v")
     for verb, name, reactors in (("kill", "sds1", 2), ("stop", "sds2", 1), ("kill", "sds2", 3)):

@@ -206,6 +206,10 @@ static void on_reply(struct ash_mgmt *m, const Pb__Reply *reply)
 		mgmt_members_learn(m, reply->map);
 	if (reply->r_case == PB__REPLY__R_QUERY && reply->query->map && reply->query->map->system)
 		m->trust_epoch = reply->query->map->system->trust_epoch;
+	/* Security was enabled after HELLO. Any epoch starts enrolment. */
+	if (!m->trust_epoch && reply->r_case == PB__REPLY__R_PRINCIPAL &&
+	    reply->principal->mode >= PB__SECURITY_MODE__SECURITY_PERMISSIVE)
+		m->trust_epoch = 1;
 	ash_list_each(it, &m->sent) {
 		struct mgmt_call *c = ash_container_of(it, struct mgmt_call, link);
 

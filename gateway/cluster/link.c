@@ -13,11 +13,13 @@
 #define READ_TIMEOUT_MS 8000
 #define CHANGE_TIMEOUT_MS 25000 /* the MDM gives up first and says why */
 #define READ_ATTEMPTS 3
+#define TRUST_POLL_S 5.0
 
 struct gw_link {
 	struct ev_loop *loop;
 	struct ash_mgmt *mgmt;
 	ev_async wake, stop;
+	ev_timer trust_poll;
 	pthread_t thread;
 	pthread_mutex_t lock;
 	struct ash_list queue;
@@ -83,6 +85,26 @@ static void on_wake(struct ev_loop *loop, ev_async *watcher, int events)
 	pthread_mutex_unlock(&link->lock);
 }
 
+static void ignore_reply(void *arg, int result, const Pb__Reply *reply)
+{
+}
+
+/* The gateway receives no map updates, so only a reply tells it to renew for a CA rotation. */
+static void on_trust_poll(struct ev_loop *loop, ev_timer *timer, int events)
+{
+	struct gw_link *link = ash_container_of(timer, struct gw_link, trust_poll);
+	struct ash_ctl *ctl = ash_mgmt_ctl(link->mgmt);
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Query query = PB__QUERY__INIT;
+
+	if (!ash_mgmt_has_credentials(link->mgmt))
+		return;
+	query.what = (char *)"status";
+	req.r_case = PB__REQUEST__R_QUERY;
+	req.query = &query;
+	ctl->ops->call(ctl, &req, READ_TIMEOUT_MS, ignore_reply, NULL);
+}
+
 static void on_stop(struct ev_loop *loop, ev_async *watcher, int events)
 {
 	ev_break(loop, EVBREAK_ALL);
@@ -124,6 +146,8 @@ struct gw_link *gw_link_start(const char *mdms, const char *state_dir, struct as
 	ev_async_init(&link->stop, on_stop);
 	ev_async_start(link->loop, &link->wake);
 	ev_async_start(link->loop, &link->stop);
+	ev_timer_init(&link->trust_poll, on_trust_poll, TRUST_POLL_S, TRUST_POLL_S);
+	ev_timer_start(link->loop, &link->trust_poll);
 	if (!pthread_create(&link->thread, NULL, run, link->loop))
 		return link;
 	ash_mgmt_free(link->mgmt);

@@ -20,6 +20,14 @@ def cluster(tmp_path_factory):
     made.down()
 
 
+def test_idle_gateway_renews_for_a_rotation(cluster):
+    before = cluster.ashlar("security", "status")["ca_fingerprint"]
+    assert cluster.ashlar("security", "rotate", "--timeout", "55")["ca_fingerprint"] != before
+    wait_until("the renewal", 30,
+               lambda: all(row["state"] == "current" for row in cluster.ashlar("security", "status")["credentials"]))
+    assert Api(cluster).all("StoragePool")
+
+
 def test_roles_and_audit(cluster):
     admin = Api(cluster)
     user = admin.create("User", name="cinder", userRole="FrontendConfig", password=PASSWORD)
@@ -86,3 +94,19 @@ def test_migration_from_local_users(make_cluster):
     wait_until("local users to be refused", 10, lambda: local.raw("GET", VOLUMES).status_code == 401)
     assert refusal(local.get, "/api/login", auth=local.login) == (401, 247)
     Api(cluster, login=("new", PASSWORD)).create("ProtectionDomain", name="enforced")
+
+
+@pytest.mark.full
+def test_idle_gateway_enrols_after_enforcement(make_cluster):
+    cluster = make_cluster("--sds", "2", "--pgs", "16", "--mdm", "1", "--gateway")
+    api = Api(cluster)
+    cluster.env["ASHLAR_CREDENTIALS"] = f"{cluster.dir}/mdm1/state/credentials"
+    assert cluster.run("security", "enable").returncode == 0
+    cluster.ashlar("security", "enforce", "--force")
+    token = pathlib.Path(cluster.dir, "gateway/state/join-token")
+    token.parent.mkdir(exist_ok=True)
+    token.touch(mode=0o600)
+    token.write_text(cluster.ashlar("token", "create", "--kind", "gateway", "--name", "gw")["token"])
+    subprocess.run(["ashlar", "user", "create", "new", "--role", "Monitor"], input=PASSWORD, text=True,
+                   env=cluster.env, check=True)
+    wait_until("the gateway to enrol", 20, lambda: api.raw("GET", "/api/login", auth=("new", PASSWORD)).ok)

@@ -125,10 +125,21 @@ static void say_lost(struct volume *v, const char *what)
 	say_why(v, why);
 }
 
+/* A revocation fences the client's opens, so in the map it looks like a takeover. */
+static bool is_revoked(const struct app *app)
+{
+	return ash_keyring_is_revoked(sdc_keyring(app->client.sdc), sdc_id(app->client.sdc));
+}
+
 static void say_taken(struct volume *v)
 {
 	char why[300];
 
+	if (is_revoked(v->app)) {
+		say_why(v, "the credentials of this SDC were revoked; enrol it again with a token "
+			   "from `ashlar token create`");
+		return;
+	}
 	snprintf(why, sizeof(why),
 		 "another open by this client (same GUID) has taken volume \"%s\"; stop "
 		 "one of the two, or give the other a GUID of its own and a mapping with --shared",
@@ -241,7 +252,7 @@ static void give_up(struct volume *v)
 		left += app->volume[i].state != V_TAKEN;
 	if (left)
 		return;
-	fail(app, 5, v->why);
+	fail(app, is_revoked(app) ? 1 : 5, v->why);
 	stop(app);
 }
 

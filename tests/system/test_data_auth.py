@@ -7,7 +7,7 @@ import uuid
 
 import pytest
 
-from conftest import DevCluster
+from conftest import BIN, DevCluster
 from lib.cluster import wait_until
 from lib.data_protocol import HELLO, OK, REFUSED, WRITE, Client, Connection, fetch_keys
 from lib.faults import Load
@@ -100,6 +100,22 @@ def test_revocation_under_load(secure):
     host.enrol()
     assert host.view.run("--volume", "w", "--check", load.acks, program="ashlar-load").returncode == 0
     assert "revoked" in Connection(c).handshake(old)
+
+
+def test_nbd_server_reports_revocation(secure, tmp_path):
+    host, log = Host(secure, "exporter"), tmp_path / "log"
+    secure.ashlar("volume", "create", "exported", "--size", "1MiB")
+    secure.ashlar("volume", "map", "exported", host.name)
+    with log.open("w") as stderr:
+        server = subprocess.Popen([f"{BIN}/ashlar", "nbd", "--volume", "exported", "--socket", "sock"],
+                                  env=host.view.env, cwd=tmp_path, stderr=stderr)
+    try:
+        wait_until("the export", 30, lambda: "nbd_ready" in log.read_text())
+        secure.ashlar("security", "revoke", "--kind", "sdc", host.name)
+        assert server.wait(timeout=60) == 1
+    finally:
+        server.kill()
+    assert "ashlar nbd: the credentials of this SDC were revoked" in log.read_text()
 
 
 def test_rotation_waits_for_connections_with_the_old_key(secure):

@@ -19,6 +19,7 @@ struct cli_scratch {
 	char volume[64], pool[64], domain[64], sdc[64], guid[40];
 	uint64_t size_bytes, pool_id;
 	bool made_sdc, made_volume, mapped;
+	bool purge; /* the pool has an undelete retention, which implies the snapshots feature */
 };
 
 /**

@@ -96,6 +96,7 @@ static struct ash_error find_pool(const Pb__Map *map, const char *pool, const ch
 	if (ash_failed(&err))
 		return err;
 	s->pool_id = found->id;
+	s->purge = found->undelete_s > 0;
 	snprintf(s->pool, sizeof(s->pool), "%s", found->name);
 	snprintf(s->domain, sizeof(s->domain), "%s", cli_domain_name(map, found->domain));
 	return err;
@@ -206,12 +207,16 @@ struct ash_error cli_scratch_make(const struct cli_args *a, const char *prefix, 
 static bool removed(const struct cli_args *a, struct cli_scratch *s, Pb__Kind kind)
 {
 	Pb__CmdRemove c = PB__CMD_REMOVE__INIT;
+	Pb__CmdVolumeDelete purge = PB__CMD_VOLUME_DELETE__INIT;
 	bool volume = kind == PB__KIND__KIND_VOLUME;
 	struct ash_error err;
 
 	c.kind = kind;
-	c.force = true;
-	err = change(a, PB__COMMAND__C_REMOVE, &c, s, NULL);
+	c.force = purge.force = purge.purge = true;
+	if (volume && s->purge)
+		err = change(a, PB__COMMAND__C_VOLUME_DELETE, &purge, s, NULL);
+	else
+		err = change(a, PB__COMMAND__C_REMOVE, &c, s, NULL);
 	if (!ash_failed(&err) || err.code == ASH_E_NOT_FOUND)
 		return true;
 	fprintf(stderr,

@@ -186,19 +186,59 @@ int cli_volume_clone(const struct cli_args *a)
 
 /* ---------------------------------------------------------------- revert, set */
 
+static struct ash_error find_snapshot(const struct cli_args *a, const char *name, uint64_t *ret_id)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+
+	if (!reply)
+		return err;
+	err = ash_error_make(ASH_E_NOT_FOUND,
+			     "there is no snapshot \"%s\"; see `ashlar snapshot list`", name);
+	for (size_t i = 0; i < reply->query->map->n_volumes; i++) {
+		const Pb__Volume *v = reply->query->map->volumes[i];
+
+		if (v->type != PB__VOLUME_TYPE__VOLUME_SNAPSHOT || strcmp(v->name, name))
+			continue;
+		*ret_id = v->id;
+		err = ash_error_ok();
+	}
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
 static const struct cli_opt revert_opts[] = {
 	{CLI_SUBJECT("snapshot", "contents to restore")},
 	{CLI_NAME_OPT("volume", "volume to overwrite"), .required = true},
+	{CLI_FORCE("allow --volume to be a snapshot")},
 	{0},
 };
+
+/* Swapped arguments must not destroy the snapshot that was to be restored. */
+static struct ash_error check_revert_target(const struct cli_args *a)
+{
+	const char *target = cli_text(a, "volume");
+	uint64_t id;
+	struct ash_error err = find_snapshot(a, target, &id);
+
+	if (ash_failed(&err))
+		return err.code == ASH_E_NOT_FOUND ? ash_error_ok() : err;
+	return ash_error_make(ASH_E_STATE,
+			      "this would overwrite snapshot \"%s\"; swap the names to restore "
+			      "it, or add --force",
+			      target);
+}
 
 static int revert(const struct cli_args *a)
 {
 	Pb__CmdRevert c = PB__CMD_REVERT__INIT;
 	char *name = cli_text(a, "snapshot");
-	struct ash_error err;
-	Pb__Reply *reply = change_once(a, PB__COMMAND__C_REVERT, &c, &c.request, name, &err);
+	struct ash_error err = cli_given(a, "force") ? ash_error_ok() : check_revert_target(a);
+	Pb__Reply *reply;
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	reply = change_once(a, PB__COMMAND__C_REVERT, &c, &c.request, name, &err);
 	return cli_show_outcome(a, reply, &err, "volume \"%s\" reverted to \"%s\"",
 				cli_text(a, "volume"), name);
 }
@@ -265,27 +305,6 @@ int cli_volume_delete(const struct cli_args *a)
 }
 
 /* `snapshot delete` with the name of the source must not destroy the source. */
-static struct ash_error find_snapshot(const struct cli_args *a, const char *name, uint64_t *ret_id)
-{
-	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
-
-	if (!reply)
-		return err;
-	err = ash_error_make(ASH_E_NOT_FOUND,
-			     "there is no snapshot \"%s\"; see `ashlar snapshot list`", name);
-	for (size_t i = 0; i < reply->query->map->n_volumes; i++) {
-		const Pb__Volume *v = reply->query->map->volumes[i];
-
-		if (v->type != PB__VOLUME_TYPE__VOLUME_SNAPSHOT || strcmp(v->name, name))
-			continue;
-		*ret_id = v->id;
-		err = ash_error_ok();
-	}
-	pb__reply__free_unpacked(reply, NULL);
-	return err;
-}
-
 static int delete_snapshot(const struct cli_args *a)
 {
 	Pb__CmdVolumeDelete c = PB__CMD_VOLUME_DELETE__INIT;

@@ -96,6 +96,8 @@ def test_mistakes_change_nothing(c):
         "snapshot list nope": 'no volume "nope"',
         "snapshot revert a-g --volume a": "unmap it",
         "snapshot revert a-g --volume b": "vtree",
+        "snapshot revert a --volume a-g": "swap the names",
+        "snapshot revert a --volume a-g --force": "read-only",
         "snapshot set a-g --locked on": "no snapshot policy",
         "volume map a-g sdc1": "--read-only",
         "volume undelete a": "--undelete-retention",
@@ -111,6 +113,8 @@ def test_mistakes_change_nothing(c):
 def test_undelete(c):
     model = chain(c, 1)
     c.ashlar("pool", "set", "pool1", "--undelete-retention", "1h")
+    c.ashlar("bench", "--size", "16MiB", "--runtime", "1")
+    assert c.ashlar("volume", "list-deleted")["deleted_volumes"] == []
     c.ashlar("snapshot", "revert", "s0", "--volume", "v")
     c.ashlar("volume", "delete", "v", "--mode", "including-descendants")
     c.ashlar("pool", "set", "pool1", "--undelete-retention", "0")

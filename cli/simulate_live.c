@@ -212,7 +212,7 @@ struct ash_error cli_simulate_read_cluster(const struct cli_args *a, struct simu
 	}
 	pb__reply__free_unpacked(reply, NULL);
 	if (!ash_failed(&r.err) && !cli_given(a, "description") && !cli_given(a, "device-iops"))
-		fputs("ashlar: hardware speeds are not read from the cluster; set --device-read, "
+		fputs("ashlar: note: assuming default hardware speeds; set --device-read, "
 		      "--device-write, --device-iops and --network\n",
 		      stderr);
 	return r.err;

@@ -137,7 +137,7 @@ static void describe_volume(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_id(json, "parent", volume->parent);
 	gw_set_id(json, "group", volume->group);
 	gw_set_id(json, "sourcePolicy", volume->source_policy);
-	gw_set_bool(json, "readOnly", volume->read_only);
+	gw_set_bool(json, "readOnly", volume->read_only || volume->secure_until_unix_s);
 	gw_set(json, "mappings", gw_mappings_json(r, volume));
 	set_rates(r, json, volume->id, false);
 }

@@ -146,6 +146,10 @@ bool upkeep_end(struct upkeep *u)
 	struct sim_world *w = u->c->w;
 
 	sim_cancel(w, &u->next);
+	/* Maintenance may have stopped SDSs after the other faults were healed. */
+	for (unsigned i = 0; u->step == STEP_AWAY && i < u->c->shape.sdss; i++)
+		if (u->went[i] && !u->c->sds[i].p && !sim_scheduled(&u->c->sds[i].start_event))
+			sim_sds_start_in(&u->c->sds[i], 1);
 	u->step = STEP_IDLE;
 	if (!u->end_ns)
 		u->end_ns = w->now;

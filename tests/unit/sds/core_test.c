@@ -372,6 +372,7 @@ static void test_what_was_begun_ends_before_a_copy_is_built(void **state)
 
 	sds_wire(&s, &layers);
 	ash_timers_init(&timers);
+	pg.pool = &pool;
 	s.port = &port;
 	s.map = ash_map_new();
 	op_init(&s);

@@ -25,6 +25,11 @@ struct world {
 	struct ash_port port;
 };
 
+static uint64_t fixed_clock(struct ash_port *port)
+{
+	return 0;
+}
+
 static uint64_t node_of(unsigned volume)
 {
 	return 60 + volume;
@@ -65,6 +70,7 @@ static struct world *begin(uint32_t pgs, uint32_t shift)
 
 	w->s.map = ash_map_new();
 	sds_wire(&w->s, &w->layers);
+	w->port.now_ns = fixed_clock;
 	w->s.port = &w->port;
 	fill_map(w->s.map, pgs, shift);
 	w->pool =

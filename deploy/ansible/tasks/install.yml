@@ -16,7 +16,11 @@
       ansible.builtin.shell: |
         set -e
         if apt-get indextargets --no-release-info 'Release: bookworm-backports' | grep -q .; then exit; fi
-        echo deb {{ ashlar_backports_mirror | default('http://deb.debian.org/debian') | quote }} bookworm-backports main |
+        mirror={{ ashlar_backports_mirror | default('') | quote }}
+        [ -n "$mirror" ] ||
+          mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Codename: bookworm' | head -1)
+        [ -n "$mirror" ] || { echo 'apt knows no Debian mirror; run apt update or set ashlar_backports_mirror' >&2; exit 1; }
+        echo deb "$mirror" bookworm-backports main |
           tee /etc/apt/sources.list.d/ashlar-backports.list
       register: backports
       changed_when: backports.stdout != ''

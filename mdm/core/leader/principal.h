@@ -22,7 +22,7 @@ enum mdm_right {
 };
 
 /**
- * struct mdm_principal - derived anew for each request, so that changes apply at once.
+ * struct mdm_principal - recomputed for each request, so that changes apply at once.
  * @via: name of the gateway that acts for the user, or empty.
  * @user, @session, @expires_unix_s: of a valid login, else 0.
  * @problem: why its credentials give it no rights, or NULL.

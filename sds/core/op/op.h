@@ -113,7 +113,7 @@ struct sds_op {
 	uint8_t steps, at;
 	void (*changed)(
 		struct sds_op *op); /* follows the steps instead of op_finish(); may be NULL */
-	bool changing;		    /* the steps are complete, and under way */
+	bool changing;		    /* the steps are complete and running */
 	bool reserved, local_ok, undone, replied, exclusive;
 	bool all; /* may take extents that are kept */
 	int local_status;

@@ -193,7 +193,7 @@ struct sds_al {
 	uint64_t changed_ns;	 /* of the newest change */
 	uint64_t expired_ns;	 /* chunks last changed before this time leave */
 	bool draining;		 /* the device is idle: all chunks leave */
-	bool urgent; /* evictions are under way because the log is full or the store closes */
+	bool urgent; /* evictions are running because the log is full or the store closes */
 	bool swept;  /* since the last background pass */
 };
 

@@ -8,6 +8,7 @@ function(ashlar_dependency name module)
 endfunction()
 
 ashlar_dependency(LIBURING liburing)
+ashlar_dependency(URCU liburcu)
 ashlar_dependency(IBVERBS libibverbs)
 ashlar_dependency(RDMACM librdmacm)
 ashlar_dependency(PROTOBUFC libprotobuf-c)

@@ -20,8 +20,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_RELOCATION, "relocation",
 	 "reinstalling SDSs, moving devices and MDMs, changing fault sets",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
-	{ASH_GATE_REACTORS, "reactors", "several reactors per SDS", ASH_GATE_MDM | ASH_GATE_SDS,
-	 ASH_GATE_SDC},
+	{ASH_GATE_REACTORS, "reactors", "several reactors per SDS, on consecutive ports",
+	 ASH_GATE_MDM | ASH_GATE_SDS, ASH_GATE_SDC},
 	{0},
 };
 

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
 
@@ -17,6 +18,7 @@ struct aside_door {
 	pthread_mutex_t lock;
 	struct ash_reactor *r;
 	unsigned users;
+	cpu_set_t cpus; /* from before the reactor was pinned; empty if unknown */
 };
 
 struct aside_door *aside_door_new(struct ash_reactor *r)
@@ -26,6 +28,7 @@ struct aside_door *aside_door_new(struct ash_reactor *r)
 	if (!door)
 		return NULL;
 	pthread_mutex_init(&door->lock, NULL);
+	sched_getaffinity(0, sizeof(door->cpus), &door->cpus);
 	door->r = r;
 	door->users = 1;
 	return door;
@@ -77,6 +80,7 @@ static void *thread_main(void *arg)
 	struct aside_door *door = a->door;
 	bool late;
 
+	sched_setaffinity(0, sizeof(door->cpus), &door->cpus);
 	a->work(a);
 	pthread_mutex_lock(&door->lock);
 	late = !door->r;

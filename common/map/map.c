@@ -12,20 +12,34 @@ struct ash_map *ash_map_new(void)
 	return calloc(1, sizeof(struct ash_map));
 }
 
+void map_object_free(enum map_kind kind, void *obj)
+{
+	if (map_kinds[kind].release)
+		map_kinds[kind].release(obj);
+	free(obj);
+}
+
+void map_table_done(struct map_table *table)
+{
+	free(table->obj);
+	ash_htab_done(&table->by_id);
+	ash_htab_done(&table->by_key);
+}
+
+void map_kind_free(struct ash_map *map, enum map_kind kind)
+{
+	for (size_t i = 0; i < map->table[kind].count; i++)
+		map_object_free(kind, map->table[kind].obj[i]);
+	map_table_done(&map->table[kind]);
+}
+
 void ash_map_free(struct ash_map *map)
 {
 	if (!map)
 		return;
-	for (enum map_kind k = 0; k < MAP_KINDS; k++) {
-		for (size_t i = 0; i < map->table[k].count; i++) {
-			map_kinds[k].drop(map, map->table[k].obj[i]);
-			free(map->table[k].obj[i]);
-		}
-		free(map->table[k].obj);
-		ash_htab_done(&map->table[k].by_id);
-	}
-	ash_htab_done(&map->volume_by_node);
-	ash_htab_done(&map->mapping_by_key);
+	for (enum map_kind k = 0; k < MAP_KINDS; k++)
+		if (!map->is_view || k == MAP_POOL)
+			map_kind_free(map, k);
 	free(map);
 }
 
@@ -81,6 +95,26 @@ int map_insert(struct ash_map *map, enum map_kind kind, void *obj)
 	return 0;
 }
 
+void map_discard(struct ash_map *map, enum map_kind kind, void *obj)
+{
+	if (map_kinds[kind].drop)
+		map_kinds[kind].drop(map, obj);
+	if (map->base)
+		map_retire(map, kind, obj);
+	else
+		map_object_free(kind, obj);
+}
+
+void map_replace(struct ash_map *map, enum map_kind kind, void *obj)
+{
+	uint64_t id = map_obj_id(kind, obj);
+	void **slot = &map->table[kind].obj[lower_bound(map, kind, id)];
+
+	map_discard(map, kind, *slot);
+	*slot = obj;
+	(void)ash_htab_put(&map->table[kind].by_id, id, obj); /* replacing cannot fail */
+}
+
 void map_remove(struct ash_map *map, enum map_kind kind, uint64_t id)
 {
 	struct map_table *t = &map->table[kind];
@@ -89,8 +123,7 @@ void map_remove(struct ash_map *map, enum map_kind kind, uint64_t id)
 
 	if (!obj)
 		return;
-	map_kinds[kind].drop(map, obj);
-	free(obj);
+	map_discard(map, kind, obj);
 	t->count--;
 	memmove(&t->obj[i], &t->obj[i + 1], (t->count - i) * sizeof(*t->obj));
 }

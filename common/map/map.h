@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The cluster map as SDSs and SDCs hold it: built from full maps and deltas (pb.Map), looked up per
- * I/O without allocation. One owner thread; every reactor has its own. Pure: no I/O, no clock.
+ * I/O without allocation. One owner thread; reactors share objects through map_revision.h.
+ * Pure: no I/O, no clock.
  */
 #ifndef ASHLAR_COMMON_MAP_MAP_H
 #define ASHLAR_COMMON_MAP_MAP_H
@@ -131,7 +132,7 @@ struct ash_map_mapping {
 	uint64_t id, volume, node, sdc, epoch;
 	uint64_t created; /* map version; epochs of opens from before it are lower */
 	uint64_t renewed; /* epoch that this open had before; 0: it is a new one */
-	bool read_only, shared, no_probe;
+	bool read_only, shared, no_probe, legacy_client;
 	struct ash_limits limits;
 	uint64_t version;
 };

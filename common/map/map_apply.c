@@ -3,6 +3,7 @@
  * Taking over a full map or a delta: check all of it, then change, then tell. What can fail for
  * lack of memory comes first as far as possible.
  */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -87,7 +88,7 @@ static int changes_init(struct map_changes *c, const struct ash_map *map, const 
 	return c->object && c->row ? 0 : -ENOMEM;
 }
 
-static void changes_done(struct map_changes *c)
+void map_changes_done(struct map_changes *c)
 {
 	free(c->object);
 	free(c->row);
@@ -100,7 +101,7 @@ static void changed(struct map_changes *c, int pb_kind, uint64_t id, bool remove
 			(struct map_change){.pb_kind = pb_kind, .removed = removed, .id = id};
 }
 
-static void tell(const struct map_changes *c)
+void map_changes_tell(const struct map_changes *c)
 {
 	const struct ash_map_watch *w = c->watch;
 
@@ -118,27 +119,28 @@ static void tell(const struct map_changes *c)
 
 /* ---- objects */
 
-static int apply_object(struct ash_map *map, enum map_kind k, const void *pb,
-			struct map_changes *changes)
+int map_object_apply(struct ash_map *map, enum map_kind k, const void *pb,
+		     struct map_changes *changes)
 {
 	const struct map_kind_ops *ops = &map_kinds[k];
 	uint64_t id = ops->pb_id(pb);
 	void *obj = map_find(map, k, id);
-	bool fresh = !obj;
+	bool replaces = obj && map->base, fresh = !obj || replaces;
 	int err;
 
 	if (obj && *map_obj_version(k, obj) >= ops->pb_version(pb))
 		return 0;
 	if (fresh && !(obj = calloc(1, ops->bytes)))
 		return -ENOMEM;
+	map_unshare(map, k);
 	err = ops->fill(map, obj, pb);
-	if (!err && fresh)
+	if (!err && replaces)
+		map_replace(map, k, obj);
+	else if (!err && fresh)
 		err = map_insert(map, k, obj);
 	if (err) {
-		if (fresh) {
-			ops->drop(map, obj);
-			free(obj);
-		}
+		if (fresh)
+			map_discard(map, k, obj);
 		return err;
 	}
 	*map_obj_version(k, obj) = ops->pb_version(pb);
@@ -149,6 +151,7 @@ static int apply_object(struct ash_map *map, enum map_kind k, const void *pb,
 static void remove_one(struct ash_map *map, enum map_kind k, uint64_t id,
 		       struct map_changes *changes)
 {
+	map_unshare(map, k);
 	map_remove(map, k, id);
 	changed(changes, map_kinds[k].pb_kind, id, true);
 }
@@ -208,20 +211,17 @@ static int apply_contents(struct ash_map *map, const Pb__Map *pb, const struct l
 		size_t n = map_kinds[k].list(pb, &list);
 
 		for (size_t i = 0; i < n; i++)
-			if (apply_object(map, k, list[i], changes))
+			if (map_object_apply(map, k, list[i], changes))
 				return -ENOMEM;
 	}
-	if (map->endpoints_dirty)
-		map_rows_refresh_endpoints(map);
-	for (size_t i = 0; i < pb->n_rows; i++)
-		map_row_apply(map, pb->rows[i], changes);
+	if (!map->base)
+		map_rows_apply(map, pb, changes);
 	return 0;
 }
 
-int ash_map_apply(struct ash_map *map, const Pb__Map *pb, const struct ash_map_watch *watch)
+int map_update(struct ash_map *map, const Pb__Map *pb, struct map_changes *changes)
 {
 	struct listed listed = {0};
-	struct map_changes changes;
 	int err;
 
 	if (pb->base_version != 0 && pb->base_version > map->version)
@@ -229,22 +229,32 @@ int ash_map_apply(struct ash_map *map, const Pb__Map *pb, const struct ash_map_w
 	/* Late or repeated. It may name objects that were removed since: nothing of it counts. */
 	if (pb->version < map->version || (pb->version == map->version && map->version > 0))
 		return 0;
-	err = changes_init(&changes, map, pb, watch);
+	err = changes_init(changes, map, pb, changes->watch);
 	if (!err)
 		err = check_all(map, pb, &listed);
 	if (!err) {
-		err = apply_contents(map, pb, &listed, &changes);
+		err = apply_contents(map, pb, &listed, changes);
 		map_layers_link(map);
 		if (!err) {
 			map->version = pb->version;
 			map->mark = pb->mark;
 			ash_map_raise_place_version(map, pb->place_version);
 		}
-		tell(&changes);
 	}
-	changes_done(&changes);
 	listed_done(&listed);
-	return err;
+	return err ? err : 1;
+}
+
+int ash_map_apply(struct ash_map *map, const Pb__Map *pb, const struct ash_map_watch *watch)
+{
+	struct map_changes changes = {.watch = watch};
+	int result;
+
+	assert(!map->is_view);
+	result = map_update(map, pb, &changes);
+	map_changes_tell(&changes);
+	map_changes_done(&changes);
+	return result < 0 ? result : 0;
 }
 
 void ash_map_raise_place_version(struct ash_map *map, uint64_t place_version)

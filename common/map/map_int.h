@@ -11,6 +11,7 @@ struct map_table {
 	void **obj;
 	size_t count, room;
 	struct ash_htab by_id;
+	struct ash_htab by_key; /* volumes: the node; mappings: map_mapping_key() */
 };
 
 enum map_kind {
@@ -33,10 +34,11 @@ struct ash_map {
 	uint64_t features, created_features;
 	uint64_t system_version;
 	struct map_table table[MAP_KINDS];
-	struct ash_htab volume_by_node;
-	struct ash_htab mapping_by_key; /* map_mapping_key() */
-	bool endpoints_dirty;		/* an SDS or device changed: rows must be looked through */
-	bool layers_dirty;		/* a layer changed: parent pointers must be renewed */
+	/* Set while a revision is made. Tables and objects are then copied before they change. */
+	struct ash_map_revision *base;
+	bool is_view;	      /* owns only its pools */
+	bool endpoints_dirty; /* an SDS or device changed: rows must be looked through */
+	bool layers_dirty;    /* a layer changed: parent pointers must be renewed */
 };
 
 /* What one apply changed, kept until everything is in place and the watch may be told. */
@@ -67,8 +69,10 @@ struct map_kind_ops {
 	int (*check)(const struct ash_map *map, const void *pb);
 	/* Fills @obj (zeroed, or the older state) from @pb. Return 0 or -ENOMEM. */
 	int (*fill)(struct ash_map *map, void *obj, const void *pb);
-	/* Frees what @obj owns and takes it out of the indexes. */
+	/* Takes @obj out of the indexes; may be NULL. */
 	void (*drop)(struct ash_map *map, void *obj);
+	/* Frees what @obj owns; may be NULL. */
+	void (*release)(void *obj);
 	/* The list of this kind in a map, and an entry's id and version. */
 	size_t (*list)(const Pb__Map *pb, void *const **ret_list);
 	uint64_t (*pb_id)(const void *pb);
@@ -93,10 +97,31 @@ int map_insert(struct ash_map *map, enum map_kind kind, void *obj);
 void map_remove(struct ash_map *map, enum map_kind kind, uint64_t id);
 uint64_t map_mapping_key(uint64_t node, uint64_t sdc);
 void map_layers_link(struct ash_map *map);
+/* Puts @obj in the place of the object with its id. */
+void map_replace(struct ash_map *map, enum map_kind kind, void *obj);
+/* Unindexes an object that is not in its table, and frees or retires it. */
+void map_discard(struct ash_map *map, enum map_kind kind, void *obj);
+void map_object_free(enum map_kind kind, void *obj);
+void map_table_done(struct map_table *table);
+/* Frees a table and its objects. */
+void map_kind_free(struct ash_map *map, enum map_kind kind);
+
+/* map_apply.c */
+/* As ash_map_apply(), but only records the changes. Returns 1 if @pb was applied. */
+int map_update(struct ash_map *map, const Pb__Map *pb, struct map_changes *changes);
+int map_object_apply(struct ash_map *map, enum map_kind kind, const void *pb,
+		     struct map_changes *changes);
+void map_changes_tell(const struct map_changes *changes);
+void map_changes_done(struct map_changes *changes);
+
+/* map_revision.c */
+/* Call before changing a table. */
+void map_unshare(struct ash_map *map, enum map_kind kind);
+/* Leaves @obj to be freed with the base revision. */
+void map_retire(struct ash_map *map, enum map_kind kind, void *obj);
 
 /* rows */
 int map_row_check(const struct ash_map *map, const Pb__Map *all, const Pb__Row *pb);
-void map_row_apply(struct ash_map *map, const Pb__Row *pb, struct map_changes *changes);
-void map_rows_refresh_endpoints(struct ash_map *map);
+void map_rows_apply(struct ash_map *map, const Pb__Map *pb, struct map_changes *changes);
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/clean.h"
 #include "common/map/map_int.h"
 #include "common/shared/chunk_pg.h"
 
@@ -22,10 +23,10 @@
 	{                                                                                          \
 		return ((const type *)p)->version;                                                 \
 	}
-#define OPS(kind, pbk, type, id_field)                                                             \
+#define OPS(kind, pbk, type, id_field, drop, release)                                              \
 	{                                                                                          \
 		pbk, sizeof(type), offsetof(type, id_field), offsetof(type, version),              \
-			kind##_check, kind##_fill, kind##_drop, kind##_list, kind##_id,            \
+			kind##_check, kind##_fill, drop, release, kind##_list, kind##_id,          \
 			kind##_version                                                             \
 	}
 
@@ -229,7 +230,7 @@ static int pool_fill(struct ash_map *map, void *obj, const void *p)
 	const Pb__Pool *pb = p;
 	struct ash_map_pool *o = obj;
 
-	if (!o->rows) {
+	if (!o->rows && !map->base) { /* a revision has no rows */
 		o->rows = calloc(pb->pg_count, sizeof(*o->rows));
 		if (!o->rows)
 			return -ENOMEM;
@@ -248,7 +249,7 @@ static int pool_fill(struct ash_map *map, void *obj, const void *p)
 	fill_scrub(&o->scrub, pb->scrub);
 	return 0;
 }
-static void pool_drop(struct ash_map *map, void *obj)
+static void pool_release(void *obj)
 {
 	free(((struct ash_map_pool *)obj)->rows);
 }
@@ -264,8 +265,8 @@ static void volume_drop(struct ash_map *map, void *obj)
 {
 	const struct ash_map_volume *o = obj;
 
-	if (ash_htab_get(&map->volume_by_node, o->node) == obj)
-		ash_htab_remove(&map->volume_by_node, o->node);
+	if (ash_htab_get(&map->table[MAP_VOLUME].by_key, o->node) == obj)
+		ash_htab_remove(&map->table[MAP_VOLUME].by_key, o->node);
 }
 static int volume_fill(struct ash_map *map, void *obj, const void *p)
 {
@@ -284,7 +285,7 @@ static int volume_fill(struct ash_map *map, void *obj, const void *p)
 	o->first_pg = pb->first_pg;
 	o->thin = pb->thin;
 	take_text(o->name, sizeof(o->name), pb->name);
-	return ash_htab_put(&map->volume_by_node, o->node, o);
+	return ash_htab_put(&map->table[MAP_VOLUME].by_key, o->node, o);
 }
 
 /* ---- mapping */
@@ -299,8 +300,8 @@ static void mapping_unindex(struct ash_map *map, const struct ash_map_mapping *o
 {
 	uint64_t key = map_mapping_key(o->node, o->sdc);
 
-	if (ash_htab_get(&map->mapping_by_key, key) == o)
-		ash_htab_remove(&map->mapping_by_key, key);
+	if (ash_htab_get(&map->table[MAP_MAPPING].by_key, key) == o)
+		ash_htab_remove(&map->table[MAP_MAPPING].by_key, key);
 }
 static int mapping_check(const struct ash_map *map, const void *p)
 {
@@ -326,6 +327,7 @@ static int mapping_fill(struct ash_map *map, void *obj, const void *p)
 	o->read_only = pb->read_only;
 	o->shared = pb->shared;
 	o->no_probe = pb->probe == PB__MAPPING_PROBE__PROBE_OFF;
+	o->legacy_client = pb->legacy_client;
 	o->limits = (struct ash_limits){0};
 	if (pb->limits)
 		o->limits = (struct ash_limits){
@@ -334,7 +336,7 @@ static int mapping_fill(struct ash_map *map, void *obj, const void *p)
 			.iops_per_gib = pb->limits->iops_per_gib,
 			.bytes_per_s_per_gib = pb->limits->bytes_per_s_per_gib,
 		};
-	return ash_htab_put(&map->mapping_by_key, map_mapping_key(o->node, o->sdc), o);
+	return ash_htab_put(&map->table[MAP_MAPPING].by_key, map_mapping_key(o->node, o->sdc), o);
 }
 static void mapping_drop(struct ash_map *map, void *obj)
 {
@@ -356,7 +358,7 @@ static int fence_fill(struct ash_map *map, void *obj, const void *p)
 	o->sdc = pb->sdc;
 	return take_list(&o->pending_sds, &o->pending, pb->pending_sds, pb->n_pending_sds);
 }
-static void fence_drop(struct ash_map *map, void *obj)
+static void fence_release(void *obj)
 {
 	free(((struct ash_map_fence *)obj)->pending_sds);
 }
@@ -375,7 +377,7 @@ static int tombstone_fill(struct ash_map *map, void *obj, const void *p)
 	return take_list(&o->pending_devices, &o->pending, pb->pending_devices,
 			 pb->n_pending_devices);
 }
-static void tombstone_drop(struct ash_map *map, void *obj)
+static void tombstone_release(void *obj)
 {
 	free(((struct ash_map_tombstone *)obj)->pending_devices);
 }
@@ -415,8 +417,15 @@ void map_layers_link(struct ash_map *map)
 {
 	for (size_t i = 0; map->layers_dirty && i < map->table[MAP_LAYER].count; i++) {
 		struct ash_map_layer *layer = map->table[MAP_LAYER].obj[i];
+		const struct ash_map_layer *parent = map_find(map, MAP_LAYER, layer->parent_id);
 
-		layer->parent = map_find(map, MAP_LAYER, layer->parent_id);
+		/* Parents come first, so a copy propagates to all descendants in this pass. */
+		if (map->base && layer->parent != parent) {
+			layer = memcpy(ash_xcalloc(1, sizeof(*layer)), layer, sizeof(*layer));
+			map_replace(map, MAP_LAYER, layer);
+		}
+		if (layer->parent != parent)
+			layer->parent = parent;
 	}
 	map->layers_dirty = false;
 }
@@ -445,19 +454,24 @@ static int cut_fill(struct ash_map *map, void *obj, const void *p)
 	o->member = member;
 	return 0;
 }
-static void cut_drop(struct ash_map *map, void *obj)
+static void cut_release(void *obj)
 {
 	free(((struct ash_map_cut *)obj)->member);
 }
 
 const struct map_kind_ops map_kinds[MAP_KINDS] = {
-	[MAP_SDS] = OPS(sds, PB__KIND__KIND_SDS, struct ash_map_sds, id),
-	[MAP_DEVICE] = OPS(device, PB__KIND__KIND_DEVICE, struct ash_map_device, id),
-	[MAP_POOL] = OPS(pool, PB__KIND__KIND_POOL, struct ash_map_pool, id),
-	[MAP_VOLUME] = OPS(volume, PB__KIND__KIND_VOLUME, struct ash_map_volume, id),
-	[MAP_MAPPING] = OPS(mapping, PB__KIND__KIND_MAPPING, struct ash_map_mapping, id),
-	[MAP_FENCE] = OPS(fence, PB__KIND__KIND_FENCE, struct ash_map_fence, id),
-	[MAP_TOMBSTONE] = OPS(tombstone, PB__KIND__KIND_TOMBSTONE, struct ash_map_tombstone, node),
-	[MAP_LAYER] = OPS(layer, PB__KIND__KIND_LAYER, struct ash_map_layer, id),
-	[MAP_CUT] = OPS(cut, PB__KIND__KIND_CUT, struct ash_map_cut, id),
+	[MAP_SDS] = OPS(sds, PB__KIND__KIND_SDS, struct ash_map_sds, id, sds_drop, NULL),
+	[MAP_DEVICE] =
+		OPS(device, PB__KIND__KIND_DEVICE, struct ash_map_device, id, device_drop, NULL),
+	[MAP_POOL] = OPS(pool, PB__KIND__KIND_POOL, struct ash_map_pool, id, NULL, pool_release),
+	[MAP_VOLUME] =
+		OPS(volume, PB__KIND__KIND_VOLUME, struct ash_map_volume, id, volume_drop, NULL),
+	[MAP_MAPPING] = OPS(mapping, PB__KIND__KIND_MAPPING, struct ash_map_mapping, id,
+			    mapping_drop, NULL),
+	[MAP_FENCE] =
+		OPS(fence, PB__KIND__KIND_FENCE, struct ash_map_fence, id, NULL, fence_release),
+	[MAP_TOMBSTONE] = OPS(tombstone, PB__KIND__KIND_TOMBSTONE, struct ash_map_tombstone, node,
+			      NULL, tombstone_release),
+	[MAP_LAYER] = OPS(layer, PB__KIND__KIND_LAYER, struct ash_map_layer, id, layer_drop, NULL),
+	[MAP_CUT] = OPS(cut, PB__KIND__KIND_CUT, struct ash_map_cut, id, NULL, cut_release),
 };

@@ -75,7 +75,7 @@ const struct ash_map_sds *ash_map_sds_by_uuid(const struct ash_map *map, const u
 
 const struct ash_map_volume *ash_map_volume_by_node(const struct ash_map *map, uint64_t node)
 {
-	return ash_htab_get(&map->volume_by_node, node);
+	return ash_htab_get(&map->table[MAP_VOLUME].by_key, node);
 }
 
 const struct ash_map_volume *ash_map_volume_by_name(const struct ash_map *map, const char *name)
@@ -92,7 +92,7 @@ const struct ash_map_mapping *ash_map_mapping(const struct ash_map *map, uint64_
 					      uint64_t sdc)
 {
 	const struct ash_map_mapping *m =
-		ash_htab_get(&map->mapping_by_key, map_mapping_key(node, sdc));
+		ash_htab_get(&map->table[MAP_MAPPING].by_key, map_mapping_key(node, sdc));
 
 	return m && m->node == node && m->sdc == sdc ? m : NULL;
 }

@@ -52,7 +52,7 @@ static void resolve(const struct ash_map *map, struct ash_replica *r)
 		r->endpoint = s->endpoint[d->reactor];
 }
 
-void map_row_apply(struct ash_map *map, const Pb__Row *pb, struct map_changes *changes)
+static void map_row_apply(struct ash_map *map, const Pb__Row *pb, struct map_changes *changes)
 {
 	struct ash_map_pool *pool = map_find(map, MAP_POOL, pb->pool);
 	struct ash_row row = {.gen = pb->gen,
@@ -79,7 +79,7 @@ void map_row_apply(struct ash_map *map, const Pb__Row *pb, struct map_changes *c
 	pool->rows[pb->pg] = row;
 }
 
-void map_rows_refresh_endpoints(struct ash_map *map)
+static void map_rows_refresh_endpoints(struct ash_map *map)
 {
 	struct ash_map_pool *pool = NULL;
 
@@ -88,6 +88,14 @@ void map_rows_refresh_endpoints(struct ash_map *map)
 		for (uint32_t pg = 0; pg < pool->pg_count; pg++)
 			for (unsigned i = 0; i < pool->rows[pg].replicas; i++)
 				resolve(map, &pool->rows[pg].replica[i]);
+}
+
+void map_rows_apply(struct ash_map *map, const Pb__Map *pb, struct map_changes *changes)
+{
+	if (map->endpoints_dirty)
+		map_rows_refresh_endpoints(map);
+	for (size_t i = 0; i < pb->n_rows; i++)
+		map_row_apply(map, pb->rows[i], changes);
 }
 
 static int decode_replica(const struct ash_wire_replica *w, struct ash_replica *r)

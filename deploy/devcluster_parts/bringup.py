@@ -38,7 +38,7 @@ def free_base_port(wanted, args, addresses=("127.0.0.1",)):
     """The first base whose ports are all free (a second dev cluster may run beside this one)."""
     for base in range(wanted, wanted + 2000, 100):
         ports = [base + 11 + i for i in range(args.mdm)] + [base + 2411 + i for i in range(args.mdm)]
-        ports += [base + 472 + i for i in range(args.sds * args.reactors)]
+        ports += [base + 472 + i for i in range(args.sds * (args.reactors or 1))]
         ports += [base + gateway.PORT_OFFSET] if args.gateway else []
         if all(port_is_free(p, ip) for p in ports for ip in addresses) and not netns.is_taken(base):
             return base
@@ -62,7 +62,9 @@ def command_of(cluster, name):
             "--mdm", cluster.mdm_list()]
     if cluster.data.get("transport"):
         argv += ["--transport", cluster.data["transport"]]
-    if cluster.data.get("reactors", 1) > 1:
+    if "sds_options" in cluster.data:
+        argv += cluster.data["sds_options"]
+    elif cluster.data.get("reactors"):
         argv += ["--reactors", str(cluster.data["reactors"])]
     return argv + ["--devices", os.path.join(node["dir"], "*.img")]
 

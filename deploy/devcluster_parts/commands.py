@@ -246,7 +246,7 @@ def parser():
     u.add_argument("--sds", type=int, default=4, choices=range(1, 65), metavar="N", help="data servers (default 4)")
     u.add_argument("--fault-sets", type=int, default=None, metavar="F", help="default: one for each SDS")
     u.add_argument("--devices", type=int, default=1, choices=range(1, 33), metavar="D", help="files per SDS (default 1)")
-    u.add_argument("--reactors", type=int, default=1, choices=range(1, 17), metavar="R", help="threads per SDS (default 1)")
+    u.add_argument("--reactors", type=int, choices=range(1, 17), metavar="R", help="threads per SDS (default: automatic)")
     u.add_argument("--device-size", default="2GiB", metavar="S",
                    help="sparse, at least 256MiB (default 2GiB); existing links at DIR/sds1/dev1.img etc. are used instead")
     u.add_argument("--pgs", type=int, default=1024, help="placement groups of pool1 (default 1024)")

@@ -91,7 +91,7 @@ class Cluster:
                            "raft_port": base_port + 2411 + i, "ip": addresses(name)}
         for i in range(args.sds):
             name = f"sds{i + 1}"
-            nodes[name] = {"kind": "sds", "port": base_port + 472 + i * args.reactors, "ip": addresses(name),
+            nodes[name] = {"kind": "sds", "port": base_port + 472 + i * (args.reactors or 1), "ip": addresses(name),
                            "fault_set": f"fs{i % args.fault_sets + 1}",
                            "devices": [os.path.join(self.dir, name, f"dev{d + 1}.img")
                                        for d in range(args.devices)]}

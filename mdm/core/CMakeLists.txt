@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 ashlar_library(ashlar_mdm_core service.c)
 target_sources(ashlar_mdm_core PRIVATE
-  apply/apply_relocate.c request/restore_plan.c request/restore_security.c request/svc_restore.c state/reconcile.c)
+  apply/apply_reactors.c apply/apply_relocate.c request/restore_plan.c request/restore_security.c request/svc_restore.c state/reconcile.c)
 target_sources(ashlar_mdm_core PRIVATE
   placement/placement.c placement/plan_fill.c placement/plan_primary.c placement/plan_quota.c)
 target_sources(ashlar_mdm_core PRIVATE

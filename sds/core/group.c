@@ -12,6 +12,7 @@ struct member {
 	struct ash_ctl ctl;
 	struct sds_group *group;
 	unsigned reactor;
+	struct group_map *map; /* the revision that its core uses */
 };
 
 /* A call on its way to the hub and back, or an event for a core. One thread owns it at a time. */
@@ -21,7 +22,8 @@ struct letter {
 	Pb__Request *request;
 	Pb__Reply *reply;
 	Pb__Push *push;
-	int result; /* of a session event: whether it is up */
+	int result;   /* of a session event: whether it is up */
+	bool reached; /* of a call: another SDS has connected to the caller */
 	uint32_t timeout_ms;
 	void (*done)(void *arg, int result, const Pb__Reply *reply);
 	void *arg;
@@ -49,11 +51,14 @@ struct sds_group {
 	struct ash_ctl *mdm;
 	bool up;
 	struct ash_list gathering, sent;
+	struct group_map *newest;
+	struct group_spread spread;
+	bool spread_decided;
 	struct group_tally tally;
 	Pb__PathReport *paths[SDS_REACTORS_MAX];
 };
 
-static void *clone_message(const void *message)
+void *group_clone(const void *message)
 {
 	const ProtobufCMessage *from = message;
 	size_t bytes = protobuf_c_message_get_packed_size(from);
@@ -112,6 +117,22 @@ static void join_heartbeat(struct ash_task *task)
 	sds_group_drop(task);
 }
 
+static void adopt_map(struct ash_task *task)
+{
+	struct member *member = ash_container_of(task, struct letter, task)->member;
+
+	group_map_advance(&member->map, member->ctl.owner);
+	sds_group_drop(task);
+}
+
+static void set_spread(struct ash_task *task)
+{
+	const struct letter *letter = ash_container_of(task, struct letter, task);
+
+	dev_set_spread(letter->member->ctl.owner, (enum sds_spread)letter->result);
+	sds_group_drop(task);
+}
+
 static void hub_receive(struct ash_task *task);
 
 static void member_call(struct ash_ctl *ctl, const Pb__Request *req, uint32_t timeout_ms,
@@ -121,7 +142,8 @@ static void member_call(struct ash_ctl *ctl, const Pb__Request *req, uint32_t ti
 	struct letter *call = letter_new(member);
 
 	call->task.fn = hub_receive;
-	call->request = clone_message(req);
+	call->request = group_clone(req);
+	call->reached = ((struct sds *)ctl->owner)->network->probe.reached;
 	call->timeout_ms = timeout_ms;
 	call->done = done;
 	call->arg = arg;
@@ -138,10 +160,20 @@ static void post(struct letter *letter, void (*fn)(struct ash_task *task))
 	group->send(group->shell, letter->member->reactor, &letter->task);
 }
 
+static void post_all(struct sds_group *group, void (*fn)(struct ash_task *task), int result)
+{
+	for (unsigned i = 0; i < group->reactors; i++) {
+		struct letter *letter = letter_new(&group->member[i]);
+
+		letter->result = result;
+		post(letter, fn);
+	}
+}
+
 static void answer(struct letter *call, int result, const Pb__Reply *reply)
 {
 	call->result = result;
-	call->reply = result ? NULL : clone_message(reply);
+	call->reply = result ? NULL : group_clone(reply);
 	post(call, deliver);
 }
 
@@ -149,7 +181,7 @@ static void post_push(struct member *member, const Pb__Push *push)
 {
 	struct letter *letter = letter_new(member);
 
-	letter->push = clone_message(push);
+	letter->push = group_clone(push);
 	post(letter, deliver);
 }
 
@@ -161,19 +193,30 @@ static void batch_free(struct batch *batch)
 }
 
 /* A map goes to every core, whichever asked: device ownership follows from the sequence of maps. */
+static void publish_map(struct sds_group *group, const Pb__Map *map)
+{
+	int result = group_map_publish(&group->newest, map);
+
+	if (result < 0)
+		mdm_map_refused(group->member[0].ctl.owner, map, result);
+	else if (result)
+		post_all(group, adopt_map, 0);
+}
+
 static void batch_done(void *arg, int result, const Pb__Reply *reply)
 {
 	struct batch *batch = arg;
-	Pb__Push push = PB__PUSH__INIT;
+	Pb__Reply without_map;
 
-	push.p_case = PB__PUSH__P_MAP;
-	push.map = !result && reply->r_case == PB__REPLY__R_MAP ? reply->map : NULL;
-	for (unsigned i = 0; i < batch->group->reactors; i++) {
+	if (!result && reply->r_case == PB__REPLY__R_MAP) {
+		publish_map(batch->group, reply->map);
+		without_map = *reply;
+		without_map.r_case = PB__REPLY__R__NOT_SET;
+		reply = &without_map;
+	}
+	for (unsigned i = 0; i < batch->group->reactors; i++)
 		if (batch->call[i])
 			answer(batch->call[i], result, reply);
-		else if (push.map)
-			post_push(&batch->group->member[i], &push);
-	}
 	batch_free(batch);
 }
 
@@ -184,12 +227,7 @@ static void hub_session(void *owner, bool up)
 	group->up = up;
 	ash_list_each_safe(l, &group->gathering)
 		batch_done(ash_container_of(l, struct batch, link), -ECONNRESET, NULL);
-	for (unsigned i = 0; i < group->reactors; i++) {
-		struct letter *letter = letter_new(&group->member[i]);
-
-		letter->result = up;
-		post(letter, deliver);
-	}
+	post_all(group, deliver, up);
 }
 
 static void hub_push(void *owner, const Pb__Push *push)
@@ -197,6 +235,10 @@ static void hub_push(void *owner, const Pb__Push *push)
 	struct sds_group *group = owner;
 	unsigned count = push->p_case == PB__PUSH__P_NETWORK_TEST ? 1 : group->reactors;
 
+	if (push->p_case == PB__PUSH__P_MAP) {
+		publish_map(group, push->map);
+		return;
+	}
 	for (unsigned i = 0; i < count; i++)
 		post_push(&group->member[i], push);
 }
@@ -299,17 +341,29 @@ static void gather(struct sds_group *group, struct letter *call)
 static void complete_paths(struct sds_group *group, unsigned reactor, Pb__PathReport *report)
 {
 	pb__path_report__free_unpacked(group->paths[reactor], NULL);
-	group->paths[reactor] = clone_message(report);
+	group->paths[reactor] = group_clone(report);
 	for (unsigned i = 0; i < group->reactors; i++) {
 		Pb__PathReport *other;
 
 		if (i == reactor || !group->paths[i])
 			continue;
-		other = clone_message(group->paths[i]);
+		other = group_clone(group->paths[i]);
 		group_merge_paths(report, other);
 		pb__path_report__free_unpacked(other, NULL);
 	}
 	ash_path_report_combine(report);
+}
+
+/* The decision reaches every core between the same two maps. */
+static void decide_spread(struct sds_group *group, const struct letter *call)
+{
+	enum sds_spread spread;
+
+	group->spread.reached |= (uint32_t)call->reached << call->member->reactor;
+	spread = group_spread_decide(&group->spread, group->member[0].ctl.owner);
+	group->spread_decided = spread != SDS_SPREAD_PENDING;
+	if (group->spread_decided)
+		post_all(group, set_spread, (int)spread);
 }
 
 static void hub_receive(struct ash_task *task)
@@ -320,6 +374,8 @@ static void hub_receive(struct ash_task *task)
 	Pb__Request *req = call->request;
 	struct batch *batch;
 
+	if (!group->spread_decided)
+		decide_spread(group, call);
 	if (req->r_case == PB__REQUEST__R_HEARTBEAT)
 		group_tally_add(&group->tally, reactor, req->heartbeat);
 	if (req->r_case == PB__REQUEST__R_HEARTBEAT || req->r_case == PB__REQUEST__R_SDS_REGISTER ||
@@ -348,8 +404,12 @@ struct sds_group *sds_group_new(struct ash_port *port, struct ash_ctl *mdm, unsi
 		.send = send, .shell = shell, .reactors = reactors, .port = port, .mdm = mdm};
 	ash_list_init(&group->gathering);
 	ash_list_init(&group->sent);
+	group->newest = group_map_new();
 	for (unsigned i = 0; i < reactors; i++)
-		group->member[i] = (struct member){.ctl.ops = &ops, .group = group, .reactor = i};
+		group->member[i] = (struct member){.ctl.ops = &ops,
+						   .group = group,
+						   .reactor = i,
+						   .map = group_map_get(group->newest)};
 	mdm->events = &events;
 	mdm->owner = group;
 	return group;
@@ -378,8 +438,11 @@ void sds_group_free(struct sds_group *group)
 		return;
 	forget_batches(&group->gathering);
 	forget_batches(&group->sent);
-	for (unsigned i = 0; i < group->reactors; i++)
+	for (unsigned i = 0; i < group->reactors; i++) {
 		pb__path_report__free_unpacked(group->paths[i], NULL);
+		group_map_put(group->member[i].map);
+	}
+	group_map_put(group->newest);
 	pb__io_report__free_unpacked(group->tally.io, NULL);
 	free(group);
 }

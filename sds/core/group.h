@@ -4,7 +4,7 @@
  * 0, which owns the real one. The hub gives all cores the same maps in the same order, and sends
  * registrations, heartbeats and fence confirmations only when it has one from every core.
  *
- * Reactors share nothing but messages. See docs/internals/reactors.md.
+ * Reactors share only messages and immutable maps. See docs/internals/reactors.md.
  */
 #ifndef ASHLAR_SDS_CORE_GROUP_H
 #define ASHLAR_SDS_CORE_GROUP_H
@@ -23,7 +23,7 @@ struct sds_group *sds_group_new(struct ash_port *port, struct ash_ctl *mdm, unsi
 struct ash_ctl *sds_group_ctl(struct sds_group *group, unsigned reactor);
 /* Frees a task that will never run. */
 void sds_group_drop(struct ash_task *task);
-/* After all reactors have stopped. Unanswered calls are forgotten. Accepts NULL. */
+/* After all cores are freed. Unanswered calls are forgotten. Accepts NULL. */
 void sds_group_free(struct sds_group *group);
 
 #endif

@@ -1,9 +1,34 @@
 /* SPDX-License-Identifier: MIT */
-/* Combines the reactors' reports (group_merge.c). Each moves what it needs out of @from. */
+/* The parts of the hub. */
 #ifndef ASHLAR_SDS_CORE_GROUP_INT_H
 #define ASHLAR_SDS_CORE_GROUP_INT_H
 
 #include "sds/core/group.h"
+
+/* A deep copy of a protobuf message. */
+void *group_clone(const void *message);
+
+/* group_map.c: a counted reference to one revision of the map. */
+struct group_map;
+
+struct group_map *group_map_new(void);
+struct group_map *group_map_get(struct group_map *map);
+void group_map_put(struct group_map *map);
+/* Hub only. Returns as ash_map_revision_next(). */
+int group_map_publish(struct group_map **newest, const Pb__Map *update);
+/* In the thread of @core, once for each revision published. */
+void group_map_advance(struct group_map **current, struct sds *core);
+
+/* group_spread.c */
+struct group_spread {
+	uint32_t reached; /* bit per reactor that another SDS has connected to */
+	uint64_t deadline_ns;
+};
+
+/* Call until it returns a decision. @first: the core of reactor 0. */
+enum sds_spread group_spread_decide(struct group_spread *spread, struct sds *first);
+
+/* group_merge.c combines the reactors' reports. Each function moves what it needs out of @from. */
 
 /* Parts that the reactors put into different heartbeats. */
 struct group_tally {

@@ -26,6 +26,7 @@ static void on_tick(struct ash_timer *timer)
 	session_tick(s, now);
 	peer_tick(s, now);
 	addresses_tick(s, now);
+	port_probe_tick(s, now);
 	lease_tick(s, now);
 	op_tick(s, now);
 	relay_tick(s, now);
@@ -106,6 +107,7 @@ struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds
 	s->ctl = ctl;
 	s->cfg = *cfg;
 	s->shell = *shell;
+	s->cache_bytes = cfg->cache_bytes;
 	if (s->cfg.heartbeat_ms == 0)
 		s->cfg.heartbeat_ms = 200;
 	if (s->cfg.equal_ms == 0)

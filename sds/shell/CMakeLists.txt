@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # What can be tested without the core is a library.
 ashlar_library(ashlar_sds_shell erase.c grow.c identity.c open_disk.c options.c options_reactors.c
-  relocated.c saved_map.c scan.c)
+  reactor_plan.c relocated.c saved_map.c scan.c)
 target_link_libraries(ashlar_sds_shell PUBLIC ashlar_io ashlar_map ashlar_sds_store PkgConfig::BLKID Threads::Threads)
 
 ashlar_program(ashlar-sds main.c workers.c)

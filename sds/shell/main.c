@@ -21,6 +21,7 @@
 #include "sds/shell/grow.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/options.h"
+#include "sds/shell/reactor_plan.h"
 #include "sds/shell/relocated.h"
 #include "sds/shell/saved_map.h"
 #include "sds/shell/workers.h"
@@ -144,11 +145,26 @@ static struct ash_error prepare(struct shell *sh)
 	return err;
 }
 
+static void choose_reactors(struct shell *sh)
+{
+	Pb__Map *saved = sds_saved_map_read(sh->opts.state_dir);
+	struct sds_reactor_plan plan = sds_reactor_plan(saved, sh->cfg.uuid, sh->opts.reactors);
+
+	pb__map__free_unpacked(saved, NULL);
+	sh->opts.reactors = plan.reactors;
+	sh->cfg.auto_reactors = true;
+	sh->cfg.ports_proven = plan.ports_proven;
+	ash_log(ASH_LOG_NOTICE, "event=reactors_chosen reactors=%u limited_by=\"%s\"",
+		plan.reactors, plan.limited_by);
+}
+
 static int open_outside(struct shell *sh, struct ash_error *ret_err)
 {
 	struct ash_mgmt_opts mo = {
 		.mdms = sh->opts.mdms, .role = "sds", .state_dir = sh->opts.state_dir};
 
+	if (sh->opts.auto_reactors)
+		choose_reactors(sh);
 	sh->workers = sds_workers_new(&sh->opts, ret_err);
 	if (!sh->workers)
 		return -1;

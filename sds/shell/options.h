@@ -17,7 +17,8 @@ struct sds_options {
 	struct ash_endpoint listen, advertise;
 	struct ash_transport_opts transport;
 	uint64_t cache_bytes;
-	unsigned reactors;
+	unsigned reactors; /* with @auto_reactors, an upper limit */
+	bool auto_reactors;
 	unsigned cpus, cpu[SDS_REACTORS_MAX]; /* 0 cpus: not pinned */
 	bool read_confirm, no_discard;
 	bool help, version;

@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "sds/shell/identity.h"
 #include "sds/shell/options.h"
 
 #define AUTO_MAX 4U /* connections between SDSs grow with the square */
@@ -37,23 +36,12 @@ static bool read_cpus(const char *text, cpu_set_t allowed, struct sds_options *o
 	return text[-1] == '\0';
 }
 
-/* A disk is remembered under the name given, and under its stable name if it has one. */
-static void count_path(void *arg, const char *path)
+/* Half of the CPUs are left to the kernel and to applications. */
+static unsigned auto_limit(const struct sds_options *opts, unsigned cpus)
 {
-	static const char stable[] = "/dev/disk/by-id/";
+	unsigned ports = UINT16_MAX + 1U - MAX(opts->listen.port, opts->advertise.port);
 
-	((unsigned *)arg)[strncmp(path, stable, strlen(stable)) == 0]++;
-}
-
-/* Half of the CPUs are left to the kernel and to applications. A new SDS has no devices to count.
- */
-static unsigned auto_count(const struct sds_options *opts, unsigned cpus)
-{
-	unsigned count = MIN(MAX(cpus / 2, 1), AUTO_MAX), paths[2] = {0}, devices;
-
-	sds_paths_each(opts->state_dir, count_path, paths);
-	devices = MAX(paths[0], paths[1]);
-	return devices ? MIN(count, devices) : count;
+	return opts->listen.port ? MIN(MIN(MAX(cpus / 2, 1), AUTO_MAX), ports) : 1;
 }
 
 struct ash_error sds_options_read_reactors(struct sds_options *opts)
@@ -69,11 +57,10 @@ struct ash_error sds_options_read_reactors(struct sds_options *opts)
 			ASH_E_USAGE,
 			"--cpus must list up to %u different CPUs that this process may use, such as 2,3",
 			SDS_REACTORS_MAX);
-	if (!count)
-		opts->reactors = MAX(opts->cpus, 1);
-	else if (strcmp(count, "auto") == 0)
+	opts->auto_reactors = count ? strcmp(count, "auto") == 0 : !cpus;
+	if (!count || opts->auto_reactors)
 		opts->reactors =
-			cpus ? opts->cpus : auto_count(opts, (unsigned)CPU_COUNT(&allowed));
+			cpus ? opts->cpus : auto_limit(opts, (unsigned)CPU_COUNT(&allowed));
 	else if (!read_number(&count, SDS_REACTORS_MAX, &opts->reactors) || *count ||
 		 !opts->reactors)
 		return ash_error_make(ASH_E_USAGE, "--reactors must be auto or 1 to %u",

@@ -214,6 +214,21 @@ static void remove_temporaries(const char *path)
 	globfree(&found);
 }
 
+Pb__Map *sds_saved_map_read(const char *state_dir)
+{
+	char path[ASH_STATE_PATH_BYTES];
+	struct ash_map_file file = {0};
+	size_t used;
+	Pb__Map *map;
+
+	snprintf(path, sizeof(path), "%s/map", state_dir);
+	if (ash_file_read(path, ASH_MAP_FILE_MAX_BYTES, &file.data, &file.bytes))
+		return NULL;
+	map = ash_map_file_replay(&file, &used);
+	free(file.data);
+	return map;
+}
+
 struct sds_saved_map *sds_saved_map_new(struct ash_reactor *reactor, const char *state_dir)
 {
 	struct sds_saved_map *saved = ash_xcalloc(1, sizeof(*saved));

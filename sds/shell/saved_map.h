@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Saves every map version in STATE_DIR/map, for `ashlar mdm restore`. The SDS never acts on the
- * saved map, and never waits for the state directory: a thread appends and compacts. A copy in
- * memory serves a restore even if the directory is unwritable. Context: the reactor's thread.
+ * Saves every map version in STATE_DIR/map, for `ashlar mdm restore` and the automatic reactor
+ * count. The SDS never serves from the saved map, and never waits for the state directory: a thread
+ * appends and compacts. A copy in memory serves a restore even if the directory is unwritable.
+ * Context: the reactor's thread.
  */
 #ifndef ASHLAR_SDS_SHELL_SAVED_MAP_H
 #define ASHLAR_SDS_SHELL_SAVED_MAP_H
@@ -12,6 +13,8 @@
 
 struct sds_saved_map;
 
+/* The map in the file, for pb__map__free_unpacked(); NULL if there is none. Blocks. */
+Pb__Map *sds_saved_map_read(const char *state_dir);
 /* Blocks while it reads the file. */
 struct sds_saved_map *sds_saved_map_new(struct ash_reactor *reactor, const char *state_dir);
 /* After the reactor has stopped. */

@@ -241,6 +241,11 @@ unsigned sds_scan_running(const struct sds_scan *scan)
 	return scan->running;
 }
 
+void sds_scan_retry(struct sds_scan *scan, const char *path)
+{
+	seen_of(scan, path)->next_ns = 0;
+}
+
 void sds_scan_reset_backoff(struct sds_scan *scan)
 {
 	ash_list_each(l, &scan->seen) {

@@ -36,5 +36,7 @@ unsigned sds_scan_run(struct sds_scan *scan, uint64_t now_ns);
 unsigned sds_scan_running(const struct sds_scan *scan);
 /* The next run also tries the paths whose disks were refused. */
 void sds_scan_reset_backoff(struct sds_scan *scan);
+/* The next run tries @path, however recently it was refused. */
+void sds_scan_retry(struct sds_scan *scan, const char *path);
 
 #endif

@@ -10,6 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
+#include "common/base/log.h"
 #include "sds/core/group.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/open_disk.h"
@@ -91,7 +92,7 @@ static void take_disk(struct ash_task *task)
 	struct worker *w = disk->to;
 
 	sds_scan_add(w->opener.scan, disk->path);
-	sds_scan_reset_backoff(w->opener.scan);
+	sds_scan_retry(w->opener.scan, disk->path);
 	on_scan(ash_reactor_loop(w->opener.r), &w->scan_timer, 0);
 	free(disk->path);
 	free(disk);
@@ -145,6 +146,13 @@ struct sds_workers *sds_workers_new(struct sds_options *opts, struct ash_error *
 		all.worker[i].all = &all;
 		if (!open_reactor(&all.worker[i], opts, i, ret_err))
 			continue;
+		if (i && opts->auto_reactors) {
+			ash_log(ASH_LOG_WARN, "event=reactors_unused reactors=%u why=\"%s\"",
+				all.count - i, ret_err->message);
+			ash_reactor_free(all.worker[i].opener.r);
+			all.count = all.running = i;
+			break;
+		}
 		if (i)
 			ash_error_wrap(ret_err, "reactor %u of --reactors %u: ", i, all.count);
 		return NULL;
@@ -218,7 +226,6 @@ struct ash_error sds_workers_start(struct sds_workers *all, struct ash_ctl *mdm,
 		all->group = sds_group_new(ash_reactor_port(first->opener.r), mdm, all->count,
 					   send_task, all);
 	own.reactors = (uint16_t)all->count;
-	own.cache_bytes /= all->count;
 	for (uint16_t i = 0; i < own.reactors; i++) {
 		own.reactor = i;
 		if (!start_core(&all->worker[i], all->group ? sds_group_ctl(all->group, i) : mdm,

@@ -52,9 +52,9 @@ class MixedCluster:
         self.env, self.nodes, self.build, self.clients = dict(os.environ), {}, {}, []
         self.ports, self.base_port = claim_base()
 
-    def up(self, mdms, sdss):
+    def up(self, mdms, sdss, devices=1):
         self.control("up", "--bin", self.old, "--base-port", self.base_port, "--mdm", mdms, "--sds", sdss,
-                     "--pgs", 32, "--device-size", "512MiB", "--spare", "10%")
+                     "--devices", devices, "--pgs", 32, "--device-size", "512MiB", "--spare", "10%")
         self.env.update(re.findall(r"export (ASHLAR_\w+)=(.*)", self.control("env")))
         self.nodes = json.loads(self.plan.read_text())["nodes"]
         self.build = dict.fromkeys(self.nodes, self.old)

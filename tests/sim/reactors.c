@@ -149,6 +149,7 @@ static void start_core(struct sim_reactor *reactor, struct ash_ctl *ctl, const s
 void sim_reactors_start(struct sim_sds *s, struct sds_cfg *cfg, const struct sim_ctl_id *id)
 {
 	s->reactors = cfg->reactors = s->c->shape.reactors && sim_chance(s->c->w, 800) ? 2 : 1;
+	cfg->auto_reactors = cfg->session[0] % 4 == 0;
 	for (unsigned i = 0; i < s->reactors; i++) {
 		char name[sizeof(s->host.name) + 2];
 

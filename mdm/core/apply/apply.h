@@ -115,4 +115,9 @@ void mdm_tombstones_forget_device(struct mdm_state *st, uint64_t device);
 /* After a registration: an extra address that became the primary one is no longer extra. */
 void mdm_addresses_registered(Pb__Sds *sds);
 
+/* apply_reactors.c */
+void mdm_reactors_enable(struct mdm_state *st, const Pb__CmdUpgrade *upgrade);
+/* Updates port_room of @sds and of the other SDSs on its host. */
+void mdm_reactors_note_ports(struct mdm_state *st, Pb__Sds *sds);
+
 #endif

@@ -273,6 +273,7 @@ static void open_apply(struct mdm_state *st, const void *body, struct mdm_result
 	res->id = m->id;
 	res->epoch = m->epoch = st->making;
 	m->renewed = c->renews;
+	m->legacy_client = c->legacy_client;
 	mdm_touch(st, PB__KIND__KIND_MAPPING, m);
 }
 

@@ -289,6 +289,7 @@ static void register_apply(struct mdm_state *st, const void *body, struct mdm_re
 	follow(st, sds, c);
 	set_endpoints(sds, c);
 	mdm_addresses_registered(sds);
+	mdm_reactors_note_ports(st, sds);
 	sds->up = true;
 	sds->reinstalling = false;
 	mdm_touch(st, PB__KIND__KIND_SDS, sds);

@@ -187,6 +187,8 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 	if (!added)
 		return;
 	st->system->features |= added;
+	if (added & ASH_GATE_REACTORS)
+		mdm_reactors_enable(st, body);
 	st->system->version = st->making;
 	st->changed = true;
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "SYSTEM_UPGRADED", 0, st->system->name,

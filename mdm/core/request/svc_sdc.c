@@ -7,6 +7,7 @@
 #include "common/base/uuid.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/state/gate.h"
 
 #define WHOLE_MS 5000 /* within which a whole map has come over a slow network */
 
@@ -202,6 +203,7 @@ void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r
 	c.volume = vol ? vol->id : 0;
 	c.sdc = s->sdc;
 	c.renews = r->renews;
+	c.legacy_client = (mdm_gate_features(svc->st) & ~s->features & ASH_GATE_REACTORS) != 0;
 	cmd.c_case = PB__COMMAND__C_OPEN;
 	cmd.open = &c;
 	if (!ash_failed(&err))

@@ -66,6 +66,8 @@ struct sds {
 	unsigned peer_reactors;	 /* above the reactor number of every peer */
 	struct sds_owner *owner; /* dev_owner.c */
 	size_t owners;
+	enum sds_spread spread;
+	uint64_t cache_bytes;	/* this reactor's share */
 	bool reactors_unsure;	/* about an in-sync replica of a PG that we lead */
 	bool owners_changed;	/* the map has news of a device or an SDS */
 	struct sds_preq **preq; /* by index */

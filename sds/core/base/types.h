@@ -12,6 +12,9 @@
 
 #define SDS_REACTORS_MAX 16U
 
+/* Which reactors of a multi-reactor SDS get devices: not decided, only the first, or all. */
+enum sds_spread { SDS_SPREAD_PENDING, SDS_SPREAD_NONE, SDS_SPREAD_ALL };
+
 /**
  * struct sds_shell_ops - what the core asks of its shell besides the port.
  * @open_disk: open @path (exclusive), answer with a disk or -errno: -EBUSY held by somebody,
@@ -37,7 +40,9 @@ struct sds_cfg {
 	uint8_t boot_id[16];
 	struct ash_endpoint endpoint; /* of reactor 0; the others use the following ports */
 	uint16_t reactor, reactors;   /* 0 reactors means 1 */
-	uint64_t cache_bytes;	      /* for the checksums of this reactor's devices */
+	bool auto_reactors;	      /* the administrator has not chosen the count */
+	bool ports_proven;	      /* the reactors' ports have been in use before */
+	uint64_t cache_bytes;	      /* for checksums, of the whole SDS */
 	bool no_discard;	      /* freed extents are not passed down to the disks */
 	uint32_t heartbeat_ms;	      /* 200 */
 	uint32_t equal_ms;	      /* between two rounds with a peer (equal.c); 0 = 20 s */

@@ -7,6 +7,7 @@
 #ifndef ASHLAR_SDS_CORE_CONTROL_CONTROL_H
 #define ASHLAR_SDS_CORE_CONTROL_CONTROL_H
 
+#include "common/map/map_revision.h"
 #include "sds/core/repair/repair.h"
 
 #define REPORT_MAX 512u /* PG changes in one report */
@@ -32,6 +33,9 @@ struct sds_control {
 /* mdm_link.c */
 void mdm_session(void *owner, bool up);
 void mdm_push(void *owner, const Pb__Push *push);
+/* With several reactors, maps arrive here instead of in replies and pushes. */
+void mdm_adopt_map(struct sds *s, const struct ash_map_revision *next, const Pb__Map *update);
+void mdm_map_refused(struct sds *s, const Pb__Map *map, int err);
 void mdm_turn(struct sds *s);
 void mdm_tick(struct sds *s, uint64_t now);
 /* mdm_snapshots.c */

@@ -21,7 +21,7 @@ void dev_turn(struct sds *s)
 {
 	uint64_t now;
 
-	if (!s->devs_due)
+	if (!s->devs_due || (dev_owners_pending(s) && !s->stopping))
 		return;
 	now = sds_now(s);
 	s->devs_due = false;

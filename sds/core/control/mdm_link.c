@@ -33,7 +33,7 @@ static void become(struct sds *s, uint64_t id)
 	s->self = id;
 }
 
-static void map_moved(struct sds *s)
+static void map_moved(struct sds *s, const Pb__Map *update)
 {
 	const struct ash_map_sds *self = ash_map_sds_by_uuid(s->map, s->cfg.uuid);
 
@@ -55,6 +55,17 @@ static void map_moved(struct sds *s)
 			sds_store_note_map(dev->store, ash_map_version(s->map),
 					   ash_map_mark(s->map), ash_map_lease_ms(s->map), false);
 	}
+	if (update->n_sdss)
+		port_probe_start(s);
+	if (s->shell.map_applied)
+		s->shell.map_applied(s->shell.shell, update, s->self);
+}
+
+void mdm_map_refused(struct sds *s, const Pb__Map *map, int err)
+{
+	sds_trace(s, ASH_LOG_WARN, "event=map_not_taken version=%llu base=%llu error=%d",
+		  (unsigned long long)map->version, (unsigned long long)map->base_version, err);
+	mdm_want_map(s);
 }
 
 static void take_map(struct sds *s, const Pb__Map *map)
@@ -68,16 +79,18 @@ static void take_map(struct sds *s, const Pb__Map *map)
 		sds_trace(s, ASH_LOG_ERROR, "event=map_not_taken why=\"out of memory\"");
 		abort();
 	}
-	if (err) {
-		sds_trace(s, ASH_LOG_WARN, "event=map_not_taken version=%llu base=%llu error=%d",
-			  (unsigned long long)map->version, (unsigned long long)map->base_version,
-			  err);
-		mdm_want_map(s);
-	}
+	if (err)
+		mdm_map_refused(s, map, err);
 	if (ash_map_version(s->map) != before)
-		map_moved(s);
-	if (ash_map_version(s->map) != before && s->shell.map_applied)
-		s->shell.map_applied(s->shell.shell, map, s->self);
+		map_moved(s, map);
+}
+
+void mdm_adopt_map(struct sds *s, const struct ash_map_revision *next, const Pb__Map *update)
+{
+	struct ash_map_watch watch = pg_map_watch(s);
+
+	ash_map_adopt(s->map, next, update, &watch);
+	map_moved(s, update);
 }
 
 static void got_map(void *arg, int result, const Pb__Reply *reply)

@@ -68,7 +68,7 @@ static const char *why_not_opened(const struct sds_dev *dev, int result)
 static void use_cache(struct sds *s, struct sds_store *store)
 {
 	/* Under an address-space limit, a smaller cache is better than none. */
-	for (uint64_t bytes = s->cfg.cache_bytes; bytes && !s->cache; bytes /= 4)
+	for (uint64_t bytes = s->cache_bytes; bytes && !s->cache; bytes /= 4)
 		s->cache = sds_cache_new(bytes);
 	if (s->cache)
 		sds_store_use_cache(store, s->cache);

@@ -4,7 +4,6 @@
  * same table. An owner never changes while the process runs.
  */
 #include "common/base/clean.h"
-#include "common/base/gate.h"
 #include "sds/core/device/device.h"
 
 struct sds_owner {
@@ -29,7 +28,12 @@ unsigned dev_owner(const struct sds *s, uint64_t device)
 
 bool dev_owners_differ(const struct sds *s)
 {
-	return s->cfg.reactors > 1 && (ash_map_features(s->map) & ASH_GATE_REACTORS);
+	return s->cfg.reactors > 1 && s->spread != SDS_SPREAD_NONE;
+}
+
+bool dev_owners_pending(const struct sds *s)
+{
+	return s->cfg.reactors > 1 && s->spread == SDS_SPREAD_PENDING;
 }
 
 /* Spreads each pool first, so that one reactor does not get all the fast devices. */
@@ -54,7 +58,8 @@ void dev_assign_owners(struct sds *s)
 {
 	const struct ash_map_device *d = NULL;
 
-	while (s->cfg.reactors > 1 && (d = ash_map_next_device(s->map, d ? d->id : 0))) {
+	while (s->spread != SDS_SPREAD_PENDING &&
+	       (d = ash_map_next_device(s->map, d ? d->id : 0))) {
 		unsigned reactor;
 
 		if (d->sds != s->self || find(s, d->id))
@@ -63,13 +68,34 @@ void dev_assign_owners(struct sds *s)
 		s->owner = ash_xrealloc(s->owner, (s->owners + 1) * sizeof(*s->owner));
 		s->owner[s->owners++] = (struct sds_owner){d->id, reactor};
 		if (reactor == s->cfg.reactor)
-			sds_trace(
-				s, ASH_LOG_NOTICE, "event=device_assigned device=%llu reactor=%u%s",
-				(unsigned long long)d->id, reactor,
-				dev_owners_differ(s)
-					? ""
-					: " note=\"to use all reactors, run `ashlar system upgrade` and restart this SDS\"");
+			sds_trace(s, ASH_LOG_NOTICE, "event=device_assigned device=%llu reactor=%u",
+				  (unsigned long long)d->id, reactor);
 	}
+}
+
+/* By capacity. A reactor without devices may get some later; then the shares are equal. */
+static uint64_t cache_share(const struct sds *s)
+{
+	double capacity[SDS_REACTORS_MAX] = {0}, total = 0;
+
+	for (size_t i = 0; i < s->owners; i++)
+		capacity[s->owner[i].reactor] +=
+			(double)ash_map_device(s->map, s->owner[i].device)->capacity;
+	for (unsigned i = 0; i < s->cfg.reactors; i++) {
+		if (capacity[i] < 1)
+			return s->cfg.cache_bytes / s->cfg.reactors;
+		total += capacity[i];
+	}
+	return (uint64_t)((double)s->cfg.cache_bytes * capacity[s->cfg.reactor] / total);
+}
+
+void dev_set_spread(struct sds *s, enum sds_spread spread)
+{
+	s->spread = spread;
+	s->devs_due = true;
+	dev_assign_owners(s);
+	if (spread == SDS_SPREAD_ALL)
+		s->cache_bytes = cache_share(s);
 }
 
 static void released(void *arg)

@@ -140,6 +140,9 @@ static inline bool dev_answers(const struct sds_dev *dev)
 }
 
 /* dev_owner.c */
+void dev_set_spread(struct sds *s, enum sds_spread spread);
+/* While true, no device may be opened. */
+bool dev_owners_pending(const struct sds *s);
 void dev_assign_owners(struct sds *s);
 unsigned dev_owner(const struct sds *s, uint64_t device);
 /* Whether reactors other than 0 may own devices. */

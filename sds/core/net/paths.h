@@ -16,6 +16,11 @@ struct sds_listener {
 };
 
 struct sds_network {
+	struct sds_port_probe {
+		uint64_t until_ns, next_ns;
+		uint64_t done_version; /* SDSs unchanged since this map need no probe */
+		bool reached;	       /* another SDS has connected to this reactor */
+	} probe;
 	struct sds_listener listener[ASH_ADDRESSES_MAX];
 	unsigned listeners;
 	uint64_t version; /* of this SDS in the map, when the listeners were updated */
@@ -35,6 +40,11 @@ bool paths_any_mtu_blocked(const struct sds *s);
 void paths_fill_report(struct sds *s, Pb__PathReport *report);
 /* Takes a message from a probe connection. */
 void paths_answer_probe(struct sds_session *ses, struct ash_msg *msg);
+
+/* port_probe.c */
+#define PORT_PROBE_MS 3000U
+void port_probe_start(struct sds *s); /* the map has news of an SDS */
+void port_probe_tick(struct sds *s, uint64_t now);
 
 void addresses_tick(struct sds *s, uint64_t now);
 

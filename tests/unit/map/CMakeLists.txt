@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 ashlar_unit_test(test_map SOURCES test_map.c LIBS ashlar_map)
+ashlar_unit_test(test_map_revision SOURCES test_map_revision.c LIBS ashlar_map)
 ashlar_unit_test(test_map_watch SOURCES test_map_watch.c LIBS ashlar_map)
 
 ashlar_unit_test(test_map_mdm SOURCES test_map_mdm.c ../mdm/random.c ../mdm/cmd.c

@@ -6,7 +6,7 @@
  */
 #include "tests/unit/mdm/random.h"
 
-#include "common/map/map.h"
+#include "common/map/map_revision.h"
 #include "mdm/core/state/reconcile.h"
 
 /* All rows of @fresh are the same in @map. */
@@ -87,7 +87,8 @@ static void assert_same(const struct ash_map *map, const struct ash_map *fresh, 
 struct follower {
 	enum mdm_audience audience;
 	uint64_t id;
-	struct ash_map *map;
+	struct ash_map *map, *view;
+	struct ash_map_revision *revision;
 };
 
 /* What the runs have seen, so that an empty run does not pass. */
@@ -103,11 +104,27 @@ static void look(const struct ash_map *map)
 	seen.tombstones += ash_map_next_tombstone(map, 0) != NULL;
 }
 
+/* Before f->map takes @pb. */
+static void advance_view(struct follower *f, const Pb__Map *pb)
+{
+	struct ash_map_revision *next;
+	int result = ash_map_revision_next(f->revision, pb, &next);
+
+	assert_int_equal(result, pb->version > ash_map_version(f->view));
+	assert_same(f->view, f->map, true);
+	if (!result)
+		return;
+	ash_map_adopt(f->view, next, pb, NULL);
+	ash_map_revision_free(f->revision);
+	f->revision = next;
+}
+
 static void catch_up(struct follower *f, const struct mdm_state *st)
 {
 	Pb__Map *pb = mdm_map_for(st, f->audience, f->id, ash_map_version(f->map));
 
 	seen.deltas += pb->base_version != 0;
+	advance_view(f, pb);
 	assert_int_equal(ash_map_apply(f->map, pb, NULL), 0);
 	/* The same again changes nothing. */
 	assert_int_equal(ash_map_apply(f->map, pb, NULL), 0);
@@ -143,7 +160,10 @@ static void place_all(struct cluster *c)
 static void follow(uint64_t seed, enum mdm_audience audience, int kind)
 {
 	struct random_run r;
-	struct follower f = {.audience = audience, .map = ash_map_new()};
+	struct follower f = {.audience = audience,
+			     .map = ash_map_new(),
+			     .view = ash_map_new(),
+			     .revision = ash_map_revision_first()};
 	const struct mdm_table *t;
 
 	random_start(&r, seed);
@@ -162,6 +182,8 @@ static void follow(uint64_t seed, enum mdm_audience audience, int kind)
 		compare(&f, r.c.st);
 	}
 	ash_map_free(f.map);
+	ash_map_free(f.view);
+	ash_map_revision_free(f.revision);
 	free_cluster(&r.c);
 }
 

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: MIT
+/* The automatic reactor count. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/base/gate.h"
+#include "sds/shell/reactor_plan.h"
+
+static uint8_t uuid[16] = {1};
+
+static void assert_plan(const Pb__Map *map, unsigned by_cpus, unsigned reactors, const char *reason)
+{
+	struct sds_reactor_plan plan = sds_reactor_plan(map, uuid, by_cpus);
+
+	assert_int_equal(plan.reactors, reactors);
+	assert_non_null(strstr(plan.limited_by, reason));
+}
+
+static void the_tightest_limit_applies(void **state)
+{
+	Pb__Mapping mapping = {0}, *mappings = &mapping;
+	Pb__Sds self = {.id = 7, .uuid = {16, uuid}}, *sdss = &self;
+	Pb__Device own = {.sds = 7}, other = {.sds = 8, .reactor = 3};
+	Pb__Device *devices[] = {&own, &other, &own, &own};
+	Pb__System system = {.features = ASH_GATE_REACTORS};
+	Pb__Map map = {.system = &system, .sdss = &sdss, .devices = devices, .mappings = &mappings};
+
+	assert_plan(NULL, 4, 1, "first start");
+	assert_plan(&map, 4, 1, "first start");
+	map.n_sdss = map.n_mappings = 1;
+	assert_plan(&map, 4, 1, "devices");
+	map.n_devices = 4;
+	assert_plan(&map, 4, 3, "devices");
+	assert_plan(&map, 2, 2, "CPUs");
+
+	assert_false(sds_reactor_plan(&map, uuid, 2).ports_proven);
+	own.reactor = 1;
+	assert_true(sds_reactor_plan(&map, uuid, 2).ports_proven);
+	assert_false(sds_reactor_plan(&map, uuid, 3).ports_proven);
+
+	self.port_room = 2;
+	assert_plan(&map, 4, 2, "another SDS");
+	mapping.legacy_client = true;
+	assert_plan(&map, 4, 1, "client");
+	system.features = 0;
+	assert_plan(&map, 4, 1, "system upgrade");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {cmocka_unit_test(the_tightest_limit_applies)};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

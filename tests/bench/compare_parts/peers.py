@@ -153,6 +153,17 @@ class AshlarSecure(Ashlar):
     cluster, port, options = "secure", ASHLAR_PORT + 2000, ("--secure",)
 
 
+class AshlarBaseline(Ashlar):
+    name, title = "ashlar-baseline", "another build of Ashlar (--baseline), libashlar in fio"
+    cluster, port = "baseline", ASHLAR_PORT + 4000
+
+    def __init__(self, place, args):
+        super().__init__(place, args)
+        if not args.baseline:
+            raise Refused("--peer ashlar-baseline needs --baseline")
+        self.bin = os.path.abspath(args.baseline)
+
+
 class AshlarNbd(Ashlar):
     name, title = "ashlar-nbd", "Ashlar, `ashlar nbd`"
 
@@ -280,4 +291,4 @@ def new_uuid():
         return f.read().strip()
 
 
-ALL = {peer.name: peer for peer in (Raw, RawAio, Ceph, Ashlar, AshlarThread, AshlarSecure, AshlarNbd, Nbdkit)}
+ALL = {peer.name: peer for peer in (Raw, RawAio, Ceph, Ashlar, AshlarThread, AshlarSecure, AshlarBaseline, AshlarNbd, Nbdkit)}

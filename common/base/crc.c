@@ -38,12 +38,17 @@ static uint32_t piece_bytes(uint64_t offset, uint32_t left)
 	return left < room ? left : room;
 }
 
+static uint32_t piece_crc(const uint8_t *data, uint32_t bytes, uint32_t left)
+{
+	return bytes == BLOCK ? ash_crc32c_block(data, left >= 2 * BLOCK) : ash_crc32c(data, bytes);
+}
+
 void ash_crc32c_pieces(const uint8_t *data, uint64_t offset, uint32_t bytes, uint32_t *ret_crc)
 {
 	while (bytes > 0) {
 		uint32_t n = piece_bytes(offset, bytes);
 
-		*ret_crc++ = ash_crc32c(data, n);
+		*ret_crc++ = piece_crc(data, n, bytes);
 		data += n;
 		offset += n;
 		bytes -= n;
@@ -55,7 +60,7 @@ int ash_crc32c_check(const uint8_t *data, uint64_t offset, uint32_t bytes, const
 	for (int i = 0; bytes > 0; i++) {
 		uint32_t n = piece_bytes(offset, bytes);
 
-		if (ash_crc32c(data, n) != crc[i])
+		if (piece_crc(data, n, bytes) != crc[i])
 			return i;
 		data += n;
 		offset += n;

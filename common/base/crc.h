@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: MIT */
-/* crc32c (Castagnoli, init ~0, final xor ~0) through ISA-L. Pure; any thread. */
+/* crc32c (Castagnoli, init ~0, final xor ~0). Pure; any thread. */
 #ifndef ASHLAR_COMMON_BASE_CRC_H
 #define ASHLAR_COMMON_BASE_CRC_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "common/shared/crc32c.h" /* ash_crc32c() */
 
+/* crc32c of 4096 bytes. @more: the caller continues with a whole block right behind them. */
+uint32_t ash_crc32c_block(const uint8_t *block, bool more);
 /* crc32c of 4096 zero bytes. */
 uint32_t ash_crc32c_zero_block(void);
 

@@ -81,6 +81,22 @@ static void crc_vectors(void **state)
 	assert_int_equal(ash_crc32c_check(data, 4096 - 512, 9000, crc), 2);
 }
 
+/* The CRC is affine, so agreement on every single-bit change covers all blocks. */
+static void block_crc_matches_the_general_one(void **state)
+{
+	static uint8_t data[3 * 4096];
+
+	for (uint32_t i = 0; i < sizeof(data); i++)
+		data[i] = (uint8_t)ash_crc32c(&i, sizeof(i));
+	for (unsigned shift = 0; shift < 64; shift++)
+		assert_int_equal(ash_crc32c_block(data + shift, true),
+				 ash_crc32c(data + shift, 4096));
+	for (unsigned bit = 0; bit < 8 * 4096; bit++) {
+		data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+		assert_int_equal(ash_crc32c_block(data, false), ash_crc32c(data, 4096));
+	}
+}
+
 static void names(void **state)
 {
 	assert_int_equal(ash_name_check("volume", "v1").code, 0);
@@ -328,6 +344,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(sizes),
 		cmocka_unit_test(crc_vectors),
+		cmocka_unit_test(block_crc_matches_the_general_one),
 		cmocka_unit_test(names),
 		cmocka_unit_test(uuids),
 		cmocka_unit_test(htab_model),

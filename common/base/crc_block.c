@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: MIT
+/*
+ * CRC32C of a 4 KiB block. Without AVX-512, ISA-L reads a block as three short streams, which
+ * defeats the hardware prefetcher on data that a disk or another core has written. This version
+ * prefetches the next block, and runs the CRC and carry-less multiply units in parallel.
+ */
+#include <string.h>
+
+#include "common/base/crc.h"
+
+#define BLOCK_BYTES ((size_t)4096)
+
+#ifdef __x86_64__
+#include <immintrin.h>
+
+#define VECTOR __attribute__((target("avx2,pclmul,vpclmulqdq")))
+#define UNROLL _Pragma("GCC unroll 4")
+#define LANES ((size_t)4)
+#define LANE_BYTES (BLOCK_BYTES / 2 / LANES)
+#define STEP_BYTES sizeof(__m256i)
+#define CACHE_LINE_BYTES 64
+
+/* Bit-reflected powers of x modulo the polynomial. A fold over n bits uses n + 31 and n - 33. */
+#define FOLD_1024 _mm256_setr_epi64x(0x6992cea2, 0x0d3b6092, 0x6992cea2, 0x0d3b6092)
+#define FOLD_256 _mm256_setr_epi64x(0x3da6d0cb, 0xba4fc28e, 0x3da6d0cb, 0xba4fc28e)
+/* Power n - 33, for the n bits that follow each scalar lane. */
+static const uint32_t lane_shift[LANES] = {0x96a1f19b, 0x359674f7, 0x22c3799f, 0xa51b6135};
+
+VECTOR static inline __m256i fold(__m256i sum, __m256i by, __m256i data)
+{
+	return _mm256_clmulepi64_epi128(sum, by, 0x00) ^ _mm256_clmulepi64_epi128(sum, by, 0x11) ^
+	       data;
+}
+
+VECTOR static inline uint64_t multiply(uint64_t crc, uint32_t by)
+{
+	return (uint64_t)_mm_clmulepi64_si128((__m128i){(long long)crc}, (__m128i){by}, 0)[0];
+}
+
+VECTOR static inline uint64_t scalar_step(uint64_t crc, const uint8_t *data)
+{
+	UNROLL
+	for (size_t at = 0; at < STEP_BYTES; at += sizeof(uint64_t)) {
+		uint64_t word;
+
+		memcpy(&word, data + at, sizeof(word));
+		crc = _mm_crc32_u64(crc, word);
+	}
+	return crc;
+}
+
+/* The first half goes through four scalar lanes, the second through four vector lanes. */
+VECTOR static uint32_t crc_avx2(const uint8_t *block, const uint8_t *ahead)
+{
+	const __m256i_u *second_half = (const void *)(block + BLOCK_BYTES / 2);
+	uint64_t scalar[LANES] = {UINT32_MAX}, shifted = 0, crc = 0;
+	__m256i vector[LANES] = {0}, sum = {0};
+
+	for (size_t at = 0; at < LANE_BYTES; at += STEP_BYTES) {
+		UNROLL
+		for (size_t i = 0; i < LANES; i++) {
+			__builtin_prefetch(ahead);
+			ahead += CACHE_LINE_BYTES;
+			vector[i] = fold(vector[i], FOLD_1024, _mm256_loadu_si256(second_half++));
+			scalar[i] = scalar_step(scalar[i], block + i * LANE_BYTES + at);
+		}
+	}
+	UNROLL
+	for (size_t i = 0; i < LANES; i++) {
+		sum = fold(sum, FOLD_256, vector[i]);
+		shifted ^= multiply(scalar[i], lane_shift[i]);
+	}
+	UNROLL
+	for (size_t i = 0; i < 3; i++)
+		crc = _mm_crc32_u64(crc, (uint64_t)sum[i]);
+	return ~(uint32_t)_mm_crc32_u64(crc, (uint64_t)sum[3] ^ shifted);
+}
+#endif
+
+uint32_t ash_crc32c_block(const uint8_t *block, bool more)
+{
+#ifdef __x86_64__
+	if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("vpclmulqdq") &&
+	    !__builtin_cpu_supports("avx512f"))
+		return crc_avx2(block, more ? block + BLOCK_BYTES : block);
+#endif
+	return ash_crc32c(block, BLOCK_BYTES);
+}

@@ -16,8 +16,7 @@
 
 #define LEAVE_BATCH 64u
 #define LEAVE_MAX 512u	    /* chunks leaving at a time */
-#define HDD_LEAVE_BATCH 32u /* both while clients wait for the same head */
-#define HDD_LEAVE_MAX 96u
+#define HDD_LEAVE_MAX 96u   /* the same, while clients wait for the disk head */
 #define CANDIDATES_MAX 512u /* looked at per turn */
 #define SPARE_SLOTS_MAX 1024u
 #define RING_SPARE_BLOCKS 256u
@@ -363,14 +362,14 @@ void sds_al_run(struct sds_store *s)
 {
 	struct sds_al *al = &s->al;
 	bool shared_head = s->disk->rotational && s->ops;
-	uint32_t most = shared_head ? HDD_LEAVE_BATCH : LEAVE_BATCH, batch = sweep_batch(s);
+	uint32_t most = shared_head ? HDD_LEAVE_MAX : LEAVE_MAX, batch = sweep_batch(s);
 
 	al->urgent = batch || (al->urgent && al->evicting && !al->draining);
-	if (al->regions && al->evicting + most <= (shared_head ? HDD_LEAVE_MAX : LEAVE_MAX)) {
+	if (al->regions && al->evicting + LEAVE_BATCH <= most) {
 		if (batch || al->draining)
-			sweep(s, batch ? sds_min(batch, most) : most);
+			sweep(s, batch ? batch : LEAVE_BATCH);
 		else
-			evict_older(s, al->expired_ns, most);
+			evict_older(s, al->expired_ns, LEAVE_BATCH);
 	}
 	ash_list_each_safe(it, &al->leaving) {
 		struct sds_slot *slot = ash_container_of(it, struct sds_slot, lru);

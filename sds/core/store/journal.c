@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: MIT
 /*
  * The metadata journal at run time. Records gather in the block being built; it is written when no
- * other block is in flight (so the batch is what came meanwhile) or when it is full. Blocks count
- * as durable in order only, because replay stops at the first one that is missing.
+ * other block is in flight (so the batch is what came meanwhile), when it is full, or when it can
+ * share a seek with the previous block. Blocks count as durable in order only, because replay stops
+ * at the first one that is missing.
  */
 #include "sds/core/store/store_int.h"
 
 #define HOLD_COMPLETIONS 16u
+#define HDD_QUEUE_DEPTH 32u /* requests that a disk is assumed to reorder */
 
 static struct sds_jbuf *building(struct sds_journal *j)
 {
@@ -265,6 +267,24 @@ static void submit_block(struct sds_store *s)
 	sds_io_submit(s, &b->io, ASH_DISK_WRITE,
 		      s->label.geo.journal_offset + b->h.seq % j->blocks * ASH_BLOCK_BYTES, b->buf,
 		      ASH_BLOCK_BYTES, fua, write_done);
+	j->submitted_ns = b->io.d.submitted_ns;
+	j->overtaken = false;
+}
+
+/*
+ * A hard disk that reorders requests postpones the long seek to the journal. Blocks queued in the
+ * meantime are adjacent and share that seek, so their records need not wait for the next one.
+ * An extra block would cost a seek on a disk that works in order or has a full queue, and possibly
+ * a flush on one with a volatile cache.
+ */
+static bool partial_block_due(const struct sds_store *s)
+{
+	const struct sds_journal *j = &s->j;
+
+	if (!j->inflight)
+		return !j->hold;
+	return s->disk->rotational && !s->disk->write_back && j->records &&
+	       j->inflight < SDS_JFLY && j->overtaken && s->inflight_count < HDD_QUEUE_DEPTH;
 }
 
 void sds_journal_run(struct sds_store *s)
@@ -275,7 +295,7 @@ void sds_journal_run(struct sds_store *s)
 	seal_run(s);
 	if (s->failed)
 		return;
-	if ((j->records || j->force) && !j->inflight && !j->hold && j->submit_seq == j->next_seq &&
+	if ((j->records || j->force) && partial_block_due(s) && j->submit_seq == j->next_seq &&
 	    j->next_seq - j->durable_tail < j->blocks) {
 		if (j->records == 0)
 			building(j)->h.fw_first = j->fw_last + 1;

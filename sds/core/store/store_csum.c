@@ -10,6 +10,8 @@
 #include "common/base/bitmap.h"
 #include "sds/core/store/store_int.h"
 
+#define HDD_BUSY_REQUESTS 16u
+
 int sds_pages_init(struct sds_store *s)
 {
 	struct sds_pages *p = &s->pages;
@@ -230,6 +232,7 @@ static void load_done(struct ash_disk_op *d, int result)
 	sds_page_unpin(s, b->page);
 	b->next = s->pages.free;
 	s->pages.free = b;
+	s->pages.bufs_busy--;
 	sds_store_turn(s);
 }
 
@@ -237,6 +240,10 @@ static void start_loads(struct sds_store *s)
 {
 	struct sds_pages *p = &s->pages;
 
+	/* A busy hard disk gets one batch at a time. Interleaved with the data reads, the loads
+	 * would double its queue and could each cost a seek to the checksum area and back. */
+	if (s->disk->rotational && p->bufs_busy && s->inflight_count >= HDD_BUSY_REQUESTS)
+		return;
 	ash_list_each_safe(it, &p->queue) {
 		struct sds_page *page = ash_container_of(it, struct sds_page, queue);
 		struct sds_pbuf *b = p->free;
@@ -247,6 +254,7 @@ static void start_loads(struct sds_store *s)
 			continue;
 		ash_list_remove(&page->queue);
 		p->free = b->next;
+		p->bufs_busy++;
 		b->page = page;
 		b->ext = page->ext;
 		s->ext[b->ext].io++;

@@ -106,9 +106,11 @@ struct sds_journal {
 	uint32_t used, records; /* of the block being built */
 	uint32_t room;		/* for records in a block; tests make it smaller */
 	uint32_t inflight;
-	uint32_t hold; /* disk completions to wait for before a partial block is written */
-	bool force;    /* write the block being built, empty or not */
-	uint64_t worn; /* never written: its place may be unreadable afterwards; 0 = none */
+	uint32_t hold;	       /* disk completions to wait for before a partial block is written */
+	bool force;	       /* write the block being built, empty or not */
+	uint64_t worn;	       /* never written: its place may be unreadable afterwards; 0 = none */
+	uint64_t submitted_ns; /* of the newest block */
+	bool overtaken;	       /* a request submitted after that block has completed */
 	struct ash_timer seal_timer;
 };
 
@@ -282,6 +284,7 @@ struct sds_pages {
 	bool unflushed; /* a page of a chunk outside the activity log was written */
 	struct sds_pbuf bufs[SDS_PBUFS];
 	struct sds_pbuf *free;
+	uint32_t bufs_busy;
 };
 
 int sds_pages_init(struct sds_store *s);

@@ -57,6 +57,7 @@ bool sds_io_end(struct sds_store *s, struct sds_io *io)
 	ash_list_remove(&io->link);
 	s->inflight_count--;
 	s->j.hold -= s->j.hold > 0;
+	s->j.overtaken |= d->submitted_ns > s->j.submitted_ns;
 	s->unflushed |= d->kind == ASH_DISK_WRITE && !d->fua;
 	if (d->kind == ASH_DISK_READ || d->kind == ASH_DISK_WRITE)
 		sds_health_io(&s->health, d->bytes,

@@ -171,6 +171,56 @@ static void idle_write_back_queues_little_on_a_slow_disk(void **state)
 	diskmodel_done(&m);
 }
 
+/* Throughput of 64k reads and 32k writes, in percent of the bare model. */
+static unsigned percent_of_bare(struct diskmodel *m, unsigned depth, unsigned read_percent)
+{
+	struct diskmodel_load load = {.ios = 5000,
+				      .chunks = m->store->used,
+				      .depth = depth,
+				      .read_percent = read_percent,
+				      .read_blocks = 16,
+				      .write_blocks = 8,
+				      .bare = true};
+	double bare_iops = diskmodel_run(m, &load);
+
+	load.bare = false;
+	return (unsigned)(100 * diskmodel_run(m, &load) / bare_iops);
+}
+
+static void checksum_misses_share_seeks(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, 64 * GIB, true, UINT64_MAX);
+	diskmodel_open(&m, NULL);
+	m.window = 4;
+	assert_in_range(percent_of_bare(&m, 32, 100), 60, 100);
+	diskmodel_done(&m);
+}
+
+static void journal_blocks_share_seeks(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, 64 * GIB, true, UINT64_MAX);
+	open_with_pages(&m, m.geo.extents);
+	run_random(&m, 10000, 100); /* fills the cache */
+	assert_in_range(percent_of_bare(&m, 16, 45), 78, 100);
+	diskmodel_done(&m);
+}
+
+static void an_in_order_disk_gets_no_extra_journal_blocks(void **state)
+{
+	struct diskmodel m;
+
+	diskmodel_init(&m, 64 * GIB, true, UINT64_MAX);
+	m.window = 1;
+	open_with_pages(&m, m.geo.extents);
+	run_random(&m, 5000, 45);
+	assert_in_range(m.store->stats.journal_blocks, 1, 240);
+	diskmodel_done(&m);
+}
+
 static void devices_share_the_cache(void **state)
 {
 	struct sds_cache *cache = sds_cache_new(4000 * sizeof(struct sds_page));
@@ -204,6 +254,9 @@ int main(void)
 		cmocka_unit_test(marks_stay_without_a_peer_and_are_written_once),
 		cmocka_unit_test(old_chunks_expire_while_writes_continue),
 		cmocka_unit_test(idle_write_back_queues_little_on_a_slow_disk),
+		cmocka_unit_test(checksum_misses_share_seeks),
+		cmocka_unit_test(journal_blocks_share_seeks),
+		cmocka_unit_test(an_in_order_disk_gets_no_extra_journal_blocks),
 		cmocka_unit_test(devices_share_the_cache),
 	};
 

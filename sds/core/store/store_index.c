@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: MIT
 /*
- * From (node, chunk) to extent, the stack of free extents, and reservations. Open addressing with
- * linear probing, at most half full, no tombstones. A place holds the extent + 1; 0 is free, so
- * that nothing has to be written for what is not in use.
+ * From (node, chunk) to extent, the stack of free extents, and reservations.
+ *
+ * The index uses linear hashing with chained buckets. There is one bucket per extent below s->high,
+ * so its arrays become resident only as the device fills, and it grows without a full rehash.
  */
 #include <stdlib.h>
 
@@ -20,48 +21,74 @@ static uint64_t mix(uint64_t node, uint64_t chunk)
 
 int sds_index_init(struct sds_store *s)
 {
-	uint32_t room = 16;
-
-	while (room < 2 * (uint64_t)s->extents && room < 1u << 31)
-		room *= 2;
-	s->index = calloc(room, sizeof(*s->index));
+	s->buckets = malloc((size_t)s->extents * sizeof(*s->buckets));
+	s->chain = malloc((size_t)s->extents * sizeof(*s->chain));
 	s->free = malloc((size_t)s->extents * sizeof(*s->free));
 	s->resv = calloc(SDS_RESV_PLACES, sizeof(*s->resv));
 	s->unsettled = calloc(ASH_BITMAP_WORDS(s->extents / SDS_ENTRIES_PER_BLOCK + 1), 8);
-	if (!s->index || !s->free || !s->resv || !s->unsettled)
+	if (!s->buckets || !s->chain || !s->free || !s->resv || !s->unsettled)
 		return -ENOMEM;
-	s->index_mask = room - 1;
 	sds_space_cover(s, 0);
 	return 0;
 }
 
 void sds_index_done(struct sds_store *s)
 {
-	free(s->index);
+	free(s->buckets);
+	free(s->chain);
 	free(s->free);
 	free(s->resv);
 	free(s->unsettled);
 	ash_htab_done(&s->nodes);
 }
 
-/* Place of the chunk, or the free place where its search ended. */
-static uint32_t place(const struct sds_store *s, uint64_t node, uint64_t chunk)
+static uint32_t bucket_of(const struct sds_store *s, uint64_t node, uint64_t chunk)
 {
-	uint32_t at = (uint32_t)mix(node, chunk) & s->index_mask;
+	uint32_t bucket = (uint32_t)mix(node, chunk) & s->bucket_mask;
 
-	while (s->index[at]) {
-		const struct sds_entry *e = &s->ext[s->index[at] - 1].e;
+	return bucket < s->high ? bucket : bucket & (s->bucket_mask >> 1);
+}
+
+/* Fills the bucket just added, s->high - 1, from the one that held its chunks so far. */
+static void split_bucket(struct sds_store *s)
+{
+	uint32_t added = s->high - 1, *link;
+
+	if (added > s->bucket_mask)
+		s->bucket_mask = s->bucket_mask * 2 + 1;
+	s->buckets[added] = SDS_NONE;
+	link = &s->buckets[added & (s->bucket_mask >> 1)];
+	while (*link != SDS_NONE) {
+		uint32_t ext = *link;
+
+		if (bucket_of(s, s->ext[ext].e.node, s->ext[ext].e.chunk) != added) {
+			link = &s->chain[ext];
+			continue;
+		}
+		*link = s->chain[ext];
+		s->chain[ext] = s->buckets[added];
+		s->buckets[added] = ext;
+	}
+}
+
+/* The link that holds the chunk's extent, or the SDS_NONE that ends its bucket. */
+static uint32_t *link_of(const struct sds_store *s, uint64_t node, uint64_t chunk)
+{
+	uint32_t *link = &s->buckets[bucket_of(s, node, chunk)];
+
+	while (*link != SDS_NONE) {
+		const struct sds_entry *e = &s->ext[*link].e;
 
 		if (e->chunk == chunk && e->node == node)
 			break;
-		at = (at + 1) & s->index_mask;
+		link = &s->chain[*link];
 	}
-	return at;
+	return link;
 }
 
 uint32_t sds_index_find(const struct sds_store *s, uint64_t node, uint64_t chunk)
 {
-	return s->index[place(s, node, chunk)] - 1; /* SDS_NONE is what comes before 0 */
+	return *link_of(s, node, chunk);
 }
 
 /* How far the node's chunks go. That does not fall before its last one is freed: who looks for them
@@ -78,39 +105,27 @@ static void reach(struct sds_store *s, const struct sds_entry *e)
 
 bool sds_index_add(struct sds_store *s, uint32_t ext)
 {
-	uint32_t at = place(s, s->ext[ext].e.node, s->ext[ext].e.chunk);
+	uint32_t *link = link_of(s, s->ext[ext].e.node, s->ext[ext].e.chunk);
 
-	if (s->index[at])
+	if (*link != SDS_NONE)
 		return false;
-	s->index[at] = ext + 1;
+	*link = ext;
+	s->chain[ext] = SDS_NONE;
 	reach(s, &s->ext[ext].e);
 	return true;
 }
 
 void sds_index_remove(struct sds_store *s, uint32_t ext)
 {
-	uint32_t hole = place(s, s->ext[ext].e.node, s->ext[ext].e.chunk), at = hole;
+	uint32_t *link = link_of(s, s->ext[ext].e.node, s->ext[ext].e.chunk);
 
-	assert(s->index[hole] == ext + 1);
-	for (;;) {
-		const struct sds_entry *e;
-		uint32_t home;
-
-		at = (at + 1) & s->index_mask;
-		if (!s->index[at])
-			break;
-		e = &s->ext[s->index[at] - 1].e;
-		home = (uint32_t)mix(e->node, e->chunk) & s->index_mask;
-		if (((at - home) & s->index_mask) >= ((at - hole) & s->index_mask)) {
-			s->index[hole] = s->index[at];
-			hole = at;
-		}
-	}
-	s->index[hole] = 0;
+	assert(*link == ext);
+	*link = s->chain[ext];
 }
 
 /* ------------------------------------------------------------ reservations */
 
+/* Open addressing with linear probing, at most half full, no tombstones. */
 #define RESV_MASK (SDS_RESV_PLACES - 1)
 
 static struct sds_resv *resv_place(const struct sds_store *s, uint64_t node, uint64_t chunk)
@@ -267,8 +282,11 @@ void sds_space_cover(struct sds_store *s, uint32_t ext)
 {
 	uint32_t end = sds_min(ext - ext % SDS_GROW_EXTENTS + SDS_GROW_EXTENTS, s->extents);
 
-	for (; s->high < end; s->high++)
+	while (s->high < end) {
 		s->ext[s->high].slot = s->ext[s->high].page = SDS_NONE;
+		s->high++;
+		split_bucket(s);
+	}
 }
 
 /* Extents are first allocated in ascending order: recovery relies on it to find the table's end. */

@@ -396,7 +396,7 @@ struct sds_discard {
 };
 
 void sds_discard_run(struct sds_store *s);
-/* Raises s->high above @ext. */
+/* Raises s->high above @ext, and grows the index with it. */
 void sds_space_cover(struct sds_store *s, uint32_t ext);
 int sds_index_init(struct sds_store *s);
 void sds_index_done(struct sds_store *s);
@@ -561,9 +561,10 @@ struct sds_store {
 	uint64_t *unsettled; /* bitmap of table blocks that may hold an unsettled chunk */
 	uint32_t *free;
 	uint32_t free_count, held, used, pending_free, retired;
-	uint32_t keep; /* free extents that are not for everybody */
-	uint32_t *index;
-	uint32_t index_mask;
+	uint32_t keep;	      /* free extents that are not for everybody */
+	uint32_t *buckets;    /* of the index: the first extent of each, or SDS_NONE */
+	uint32_t *chain;      /* per indexed extent: the next in its bucket, or SDS_NONE */
+	uint32_t bucket_mask; /* `high` rounded up to a power of two, minus one */
 	struct sds_resv *resv;
 	uint32_t resv_count;
 	uint32_t mark;	       /* see sds_store_mark(); never 0 */

@@ -67,6 +67,26 @@ static void every_extent_can_be_allocated(void **state)
 	diskmodel_done(&m);
 }
 
+static void the_index_grows_with_allocation(void **state)
+{
+	const uint32_t chunks = 5 * SDS_GROW_EXTENTS;
+	const struct diskmodel_load drop_even = {
+		.ios = chunks / 2, .depth = 32, .write_blocks = 1, .stride = 2, .drop = true};
+	struct diskmodel m;
+
+	diskmodel_init(&m, 256 * GIB, false, 5000);
+	diskmodel_open(&m, NULL);
+	for (uint32_t i = chunks; i < m.geo.extents; i++)
+		m.store->buckets[i] = m.store->chain[i] = i;
+	write_in_order(&m, chunks);
+	diskmodel_run(&m, &drop_even);
+	for (uint32_t chunk = 0; chunk < chunks; chunk++)
+		assert_int_equal(sds_index_find(m.store, 1, chunk), chunk % 2 ? chunk : SDS_NONE);
+	for (uint32_t i = chunks; i < m.geo.extents; i++) /* untouched */
+		assert_true(m.store->buckets[i] == i && m.store->chain[i] == i);
+	diskmodel_done(&m);
+}
+
 static void freed_extents_are_discarded_and_do_not_end_the_table(void **state)
 {
 	const uint64_t freed = SDS_TABLE_END_BYTES / SDS_ENTRY_BYTES + 20000;
@@ -248,6 +268,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(open_cost_follows_allocation),
 		cmocka_unit_test(every_extent_can_be_allocated),
+		cmocka_unit_test(the_index_grows_with_allocation),
 		cmocka_unit_test(freed_extents_are_discarded_and_do_not_end_the_table),
 		cmocka_unit_test(a_cached_working_set_costs_one_request),
 		cmocka_unit_test(a_small_cache_merges_write_back),

@@ -119,5 +119,7 @@ void mdm_addresses_registered(Pb__Sds *sds);
 void mdm_reactors_enable(struct mdm_state *st, const Pb__CmdUpgrade *upgrade);
 /* Updates port_room of @sds and of the other SDSs on its host. */
 void mdm_reactors_note_ports(struct mdm_state *st, Pb__Sds *sds);
+/* After an SDS was removed or has moved. */
+void mdm_reactors_release_ports(struct mdm_state *st);
 
 #endif

@@ -227,6 +227,7 @@ static void remove_sds(struct mdm_state *st, uint64_t sds, const Pb__CmdRemove *
 	}
 	mdm_fences_forget_sds(st, sds);
 	mdm_remove(st, PB__KIND__KIND_SDS, sds);
+	mdm_reactors_release_ports(st);
 }
 
 /* Something has to move away first. */

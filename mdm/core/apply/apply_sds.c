@@ -272,6 +272,7 @@ static void register_apply(struct mdm_state *st, const void *body, struct mdm_re
 	const Pb__CmdSdsRegister *c = body;
 	Pb__Sds *sds = who_registers(st, c);
 	bool restarted = !mdm_bytes_equal(&sds->session, &c->session), was_up = sds->up;
+	bool moved = sds->n_endpoints && !same_endpoints(sds, c);
 
 	res->id = sds->id;
 	if (mdm_sds_is_registered(st, c, &res->id))
@@ -290,6 +291,8 @@ static void register_apply(struct mdm_state *st, const void *body, struct mdm_re
 	set_endpoints(sds, c);
 	mdm_addresses_registered(sds);
 	mdm_reactors_note_ports(st, sds);
+	if (moved)
+		mdm_reactors_release_ports(st);
 	sds->up = true;
 	sds->reinstalling = false;
 	mdm_touch(st, PB__KIND__KIND_SDS, sds);

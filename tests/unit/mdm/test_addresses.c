@@ -73,12 +73,30 @@ static void a_new_sds_cannot_take_it(void **state)
 	free_cluster(&c);
 }
 
+static void port_room_follows_the_neighbour(void **state)
+{
+	struct cluster c = {0};
+	uint64_t id = start(&c), neighbour = add_sds(&c, "sds2", c.domain, 0, 2);
+	const Pb__Sds *sds = mdm_sds(c.st, id);
+	uint32_t port = sds->endpoints[0]->port;
+
+	assert_int_equal(register_sds_at(&c, 2, 1, port + 1), 0);
+	assert_int_equal(sds->port_room, 1);
+	assert_int_equal(register_sds_at(&c, 2, 2, port + 4), 0);
+	assert_int_equal(sds->port_room, 4);
+	assert_int_equal(remove_object(&c, PB__KIND__KIND_SDS, neighbour, true), 0);
+	assert_int_equal(sds->port_room, 0);
+	assert_int_equal(sds->version, c.st->version);
+	free_cluster(&c);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(refused_if_malformed_or_before_the_upgrade),
 		cmocka_unit_test(survives_a_restart_and_can_become_primary),
 		cmocka_unit_test(a_new_sds_cannot_take_it),
+		cmocka_unit_test(port_room_follows_the_neighbour),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -262,7 +262,7 @@ static void log_change(struct ash_monitor *monitor, const struct ash_path *path)
 			 ash_transport_text(next->state == ASH_PATH_DOWN ? 0 : next->transport));
 	snprintf(line, sizeof(line), "event=%s sds=%llu address=%s transport=%s%s",
 		 up ? "path_up" : "path_down", (unsigned long long)monitor->sds,
-		 ash_address_text(path->ip, path->port, address),
+		 ash_address_text(path->ip, path->port + monitor->reactor, address),
 		 ash_transport_text(path->transport), detail);
 	if (monitor->port->trace)
 		monitor->port->trace(monitor->port, level, line);

@@ -98,13 +98,20 @@ void paths_check_stall(struct sds_peer *peer, uint64_t now)
 			ash_monitor_suspect(&peer->monitor);
 }
 
+/* The port probe also creates peers, for reactors that may be blocked and stay unused. */
+static bool is_reported(const struct sds_peer *peer)
+{
+	return peer_is_in_map(peer) &&
+	       (!peer->reactor || peer->shared || peer->relay.state == LINK_UP);
+}
+
 void paths_fill_report(struct sds *s, Pb__PathReport *report)
 {
 	for (struct sds_peer *peer = s->peers; peer; peer = peer->next) {
 		for (unsigned i = 0; i < LINKS; i++)
 			ash_monitor_count(&peer->monitor, &link_at(peer, i)->use,
 					  link_at(peer, i)->conn);
-		if (peer_is_in_map(peer))
+		if (is_reported(peer))
 			ash_path_report_add(report, peer->sds, &peer->monitor.paths,
 					    peer->data.state == LINK_UP ? peer->data.use.id
 									: ASH_PATH_NONE);

@@ -37,6 +37,19 @@ void pg_locate_all(struct sds *s)
 	}
 }
 
+/* An SDS that falls back to one reactor still publishes the ports of the others. */
+static bool is_unused_reactor(const struct sds_peer *peer)
+{
+	const struct ash_map_device *d = NULL;
+
+	if (!peer->reactor)
+		return false;
+	while ((d = ash_map_next_device(peer->s->map, d ? d->id : 0)))
+		if (d->sds == peer->sds && d->reactor == peer->reactor)
+			return false;
+	return true;
+}
+
 /*
  * Whose answers are needed. One that fell silent is asked until it is heard again, though its
  * copies left meanwhile: the MDM waits for that before it has any built there.
@@ -46,7 +59,8 @@ void pg_mark_shared(struct sds *s)
 	uint64_t now = sds_now(s);
 
 	for (struct sds_peer *p = s->peers; p; p = p->next)
-		p->shared &= peer_silent(p, now) && peer_is_in_map(p);
+		p->shared = p->shared && peer_silent(p, now) && peer_is_in_map(p) &&
+			    !is_unused_reactor(p);
 	ash_list_each(l, &s->local_pgs) {
 		const struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 

@@ -6,7 +6,7 @@
 
 static enum sds_spread decline(struct sds *first, const char *why)
 {
-	sds_trace(first, ASH_LOG_WARN, "event=reactors_unused reactors=%u why=\"%s\"",
+	sds_trace(first, ASH_LOG_WARN, "event=reactors_unused unused=%u why=\"%s\"",
 		  first->cfg.reactors - 1U, why);
 	return SDS_SPREAD_NONE;
 }

@@ -148,7 +148,8 @@ static struct ash_error prepare(struct shell *sh)
 static void choose_reactors(struct shell *sh)
 {
 	Pb__Map *saved = sds_saved_map_read(sh->opts.state_dir);
-	struct sds_reactor_plan plan = sds_reactor_plan(saved, sh->cfg.uuid, sh->opts.reactors);
+	struct sds_reactor_plan plan =
+		sds_reactor_plan(saved, sh->cfg.uuid, &sh->opts.advertise, sh->opts.reactors);
 
 	pb__map__free_unpacked(saved, NULL);
 	sh->opts.reactors = plan.reactors;
@@ -156,6 +157,11 @@ static void choose_reactors(struct shell *sh)
 	sh->cfg.ports_proven = plan.ports_proven;
 	ash_log(ASH_LOG_NOTICE, "event=reactors_chosen reactors=%u limited_by=\"%s\"",
 		plan.reactors, plan.limited_by);
+	if (plan.legacy_sdc)
+		ash_log(ASH_LOG_NOTICE,
+			"event=legacy_mapping sdc=%llu volume=%llu note=\"open it with a current client or unmap it, then restart this SDS\"",
+			(unsigned long long)plan.legacy_sdc,
+			(unsigned long long)plan.legacy_volume);
 }
 
 static int open_outside(struct shell *sh, struct ash_error *ret_err)

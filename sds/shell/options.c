@@ -26,7 +26,7 @@ const char sds_options_help[] =
 	"                       disks labelled for this system are used. Paths given to\n"
 	"                       `ashlar device add` are remembered without this option.\n"
 	"  --reactors N|auto    I/O threads, which share the devices and use N consecutive ports\n"
-	"                       (auto: up to 4, by CPUs and devices)\n"
+	"                       (default auto: up to 4, by the CPUs and devices at start)\n"
 	"  --cpus LIST          pin the reactors to these CPUs, such as 2,3\n"
 	"  --checksum-cache SIZE  memory for the checksums of all devices; 1.2 GiB covers 1 TiB of\n"
 	"                       data (default: an eighth of the memory)\n"

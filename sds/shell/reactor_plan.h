@@ -6,16 +6,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/port/net.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
 struct sds_reactor_plan {
 	unsigned reactors;
 	const char *limited_by;
-	bool ports_proven; /* as many reactors have served devices before */
+	uint64_t legacy_sdc, legacy_volume; /* of a mapping that limits it, or 0 */
+	bool ports_proven; /* the last of these ports had an in-sync replica behind it */
 };
 
-/* @saved: may be NULL. @uuid: of this SDS. @by_cpus: the most that the CPUs allow. */
+/* @saved: may be NULL. @uuid, @at: of this SDS. @by_cpus: the most that the CPUs allow. */
 struct sds_reactor_plan sds_reactor_plan(const Pb__Map *saved, const uint8_t uuid[16],
-					 unsigned by_cpus);
+					 const struct ash_endpoint *at, unsigned by_cpus);
 
 #endif

@@ -147,7 +147,7 @@ struct sds_workers *sds_workers_new(struct sds_options *opts, struct ash_error *
 		if (!open_reactor(&all.worker[i], opts, i, ret_err))
 			continue;
 		if (i && opts->auto_reactors) {
-			ash_log(ASH_LOG_WARN, "event=reactors_unused reactors=%u why=\"%s\"",
+			ash_log(ASH_LOG_WARN, "event=reactors_unused unused=%u why=\"%s\"",
 				all.count - i, ret_err->message);
 			ash_reactor_free(all.worker[i].opener.r);
 			all.count = all.running = i;

@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+from lib.cluster import wait_until
 from lib.faults import Load
 from lib.reactors import auto_options, needs_two_cpus, owners, restart_with
 
@@ -17,17 +18,26 @@ def restart(c, name):
     return restart_with(c.dir, name, auto_options(), c.wait_in_sync)
 
 
+def alerts(c):
+    return {r["code"] for r in c.status()["reason_details"]}
+
+
+def paths_are_up(c):
+    states = {p["state"] for p in c.ashlar("path", "list")["paths"] if p["from"] == "sds2"}
+    return states == {"up"} and not alerts(c) & {"PATH_DOWN", "SDS_PARTITIONED"}
+
+
 def test_ports_of_others_are_left_alone(make_cluster):
     c = make_cluster(*SHAPE)
     assert 'reactors=1 limited_by="the port of another SDS' in restart(c, "sds1")
     with socket.create_server(("127.0.0.1", c.data()["nodes"]["sds2"]["port"] + 1)):
-        assert 'event=reactors_unused reactors=1 why="cannot listen' in restart(c, "sds2")
+        assert 'event=reactors_unused unused=1 why="cannot listen' in restart(c, "sds2")
     assert owners(restart(c, "sds2")) == [0, 1]
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="creates network namespaces")
 def test_devices_stay_on_the_first_port_behind_a_firewall(make_cluster):
-    c = make_cluster(*SHAPE, "--netns")
+    c = make_cluster(*SHAPE, "--netns", "--networks", "2")
     c.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
     c.volume("v", "16MiB")
     load = Load(c, "v", 1)
@@ -39,6 +49,13 @@ def test_devices_stay_on_the_first_port_behind_a_firewall(make_cluster):
     assert owners(log) == [0, 0] and "check the firewall" in log
     load.progress("I/O with a blocked port")
     assert c.status()["degraded_pgs"] == 0
+    wait_until("the unused port to raise no alert", 15, lambda: paths_are_up(c))
+
+    # An explicit count is obeyed, but does not prove that the port is open.
+    restart_with(c.dir, "sds1", ["--reactors", "2"],
+                 lambda: wait_until("the blocked port to show", 30, lambda: "SDS_PARTITIONED" in alerts(c)))
+    assert owners(restart(c, "sds1")) == [0, 0]
+    wait_until("the alerts to clear", 15, lambda: paths_are_up(c))
 
     subprocess.run([*nft, "delete table inet wall"], check=True)
     assert owners(restart(c, "sds1")) == [0, 1]

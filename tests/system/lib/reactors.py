@@ -31,7 +31,7 @@ def restart_with(directory, name, options, wait_in_sync, while_stopped=None):
     log = pathlib.Path(plan["nodes"][name]["log"])
     start = len(log.read_text())
     subprocess.run([DEVCLUSTER, "start", "--dir", directory, name], check=True)
-    wait_until("both devices to open", 60, lambda: log.read_text()[start:].count("event=device_open") >= 2)
+    wait_until("both devices to open", 60, lambda: log.read_text()[start:].count("event=device_open path=") >= 2)
     wait_in_sync()
     return log.read_text()[start:]
 

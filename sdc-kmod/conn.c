@@ -22,15 +22,31 @@ void ask_conn_address(struct ask_conn *c, const struct ask_route *r)
 	ask_addresses_apply(c);
 }
 
+static struct list_head *conn_bucket(struct ask_worker *w, u64 sds)
+{
+	return &w->conn_bucket[ash_mix64(sds) % ASK_CONN_BUCKETS];
+}
+
+bool ask_conn_any_lost(struct ask_worker *w, u64 sds)
+{
+	struct list_head *bucket = conn_bucket(w, sds);
+	struct ask_conn *c;
+
+	list_for_each_entry(c, bucket, bucket)
+		if (c->sds == sds && c->lost)
+			return true;
+	return false;
+}
+
 struct ask_conn *ask_conn_of(struct ask_worker *w, struct ask_pool *pool, const struct ask_route *r)
 {
-	struct list_head *bucket = &w->conn_bucket[ash_mix64(r->sds) % ASK_CONN_BUCKETS];
+	struct list_head *bucket = conn_bucket(w, r->sds);
 	struct ask_conn *c;
 
 	list_for_each_entry(c, bucket, bucket)
 		if (c->sds == r->sds && c->reactor == r->reactor)
 			goto found;
-	c = kvzalloc(sizeof(*c), ASK_GFP); /* one per SDS, not per I/O */
+	c = kvzalloc(sizeof(*c), ASK_GFP); /* one per reactor, not per I/O */
 	if (!c)
 		return NULL;
 	c->worker = w;
@@ -91,8 +107,8 @@ void ask_conn_drop(struct ask_conn *c, const char *why, int err)
 
 	if (c->state == ASK_UP || (c->link->error && !c->failures))
 		pr_info_ratelimited(
-			"event=session_down sds=%llu queue=%u path=%u why=\"%s\" error=%d\n",
-			c->sds, w->queue, c->path, c->link->error ?: why, err);
+			"event=session_down sds=%llu queue=%u reactor=%u path=%u why=\"%s\" error=%d\n",
+			c->sds, w->queue, c->reactor, c->path, c->link->error ?: why, err);
 	list_for_each_entry(lane, &w->lanes, link)
 		if (c->state == ASK_UP && c->index < lane->flows && lane->flow[c->index])
 			lane->count.reconnects++;

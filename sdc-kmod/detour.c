@@ -13,6 +13,13 @@
 
 #include <linux/jiffies.h>
 
+/*
+ * Each unreachable relay candidate costs ASH_SDC_DETOUR_MS, and the reactors of an SDS usually fail
+ * together. The first laps over the devices therefore try one reactor per SDS. There are two
+ * because the first may start in the middle.
+ */
+#define QUICK_LAPS 2
+
 static bool can_pass_on(const struct ask_conn *via, const struct ask_conn *c)
 {
 	return via->sds != c->sds && via->state == ASK_UP && !via->lost;
@@ -40,8 +47,13 @@ static struct ask_conn *next_after(struct ask_conn *c, unsigned long device)
 	struct ask_route r = {};
 
 	while (ask_map_next_server(c->pool, &device, &r)) {
-		struct ask_conn *p = r.sds == c->sds ? NULL : ask_conn_of(c->worker, c->pool, &r);
+		struct ask_conn *p;
 
+		if (r.sds == c->sds)
+			continue;
+		if (c->laps < QUICK_LAPS && ask_conn_any_lost(c->worker, r.sds))
+			continue;
+		p = ask_conn_of(c->worker, c->pool, &r);
 		if (p && !p->lost) {
 			c->asked = device;
 			return p;
@@ -59,6 +71,10 @@ static struct ask_conn *another(struct ask_conn *c)
 {
 	struct ask_conn *p = next_after(c, c->asked ? c->asked - 1 : 0);
 
+	while (!p && c->laps < QUICK_LAPS) {
+		c->laps++;
+		p = next_after(c, 0);
+	}
 	return p ? p : next_after(c, 0);
 }
 
@@ -84,9 +100,11 @@ bool ask_detour_wants(struct ask_conn *c)
 
 void ask_detour_silent(struct ask_conn *c)
 {
-	if (!c->lost)
-		pr_warn("event=sds_not_reached sds=%llu queue=%u note=\"its requests go by way of other SDSs\"\n",
-			c->sds, c->worker->queue);
+	if (!c->lost) {
+		pr_warn("event=sds_not_reached sds=%llu queue=%u reactor=%u note=\"its requests go by way of other SDSs\"\n",
+			c->sds, c->worker->queue, c->reactor);
+		c->laps = 0;
+	}
 	c->lost = true;
 	c->wanted_at = jiffies;
 }
@@ -112,7 +130,8 @@ void ask_detour_over(struct ask_conn *c)
 		return;
 	c->lost = false;
 	c->via = c->tried = NULL;
-	pr_info("event=sds_reached_again sds=%llu queue=%u\n", c->sds, c->worker->queue);
+	pr_info("event=sds_reached_again sds=%llu queue=%u reactor=%u\n", c->sds, c->worker->queue,
+		c->reactor);
 }
 
 void ask_detour_unknown(struct ask_conn *c)

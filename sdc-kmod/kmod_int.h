@@ -2,7 +2,7 @@
 /*
  * Private to the module.
  *
- *   request --> lane (volume x worker) --> flow (lane x conn) --> conn (worker x SDS) --> link
+ *   request --> lane (volume x worker) --> flow (lane x conn) --> conn (worker x reactor) --> link
  *
  * A few worker threads serve all volumes. Each is one queue in the SDSs' path fence. A chunk of a
  * volume always belongs to the same worker, so overlapping writes and all their retries share a
@@ -199,6 +199,7 @@ struct ask_conn {
 	unsigned long asked;	 /* device whose server was connected to last for that; 0: none */
 	unsigned long gone_at;	 /* since when there is no connection, if @gone */
 	unsigned long wanted_at; /* last request for it while it was lost */
+	u8 laps;		 /* times that @asked has wrapped around since it was lost */
 	bool gone, lost;
 	bool raise;		  /* the path, before anything more is sent to it */
 	struct ask_link *link;	  /* NULL while IDLE or BACKOFF */
@@ -419,6 +420,7 @@ void ask_tcp_exit(void);
 /* conn.c */
 struct ask_conn *ask_conn_of(struct ask_worker *w, struct ask_pool *pool,
 			     const struct ask_route *r);
+bool ask_conn_any_lost(struct ask_worker *w, u64 sds); /* of the SDS's reactors */
 void ask_conn_address(struct ask_conn *conn, const struct ask_route *r);
 void ask_conn_poll(struct ask_conn *conn);
 void ask_conn_service(struct ask_conn *conn); /* connects and sends */

@@ -4,6 +4,8 @@ import concurrent.futures
 import errno
 import fcntl
 import os
+import re
+import socket
 import struct
 import sys
 import threading
@@ -78,6 +80,31 @@ class Sharing(wire.Module):
         wait_until("the repaired path to carry load", 30,
                    lambda: self.write_every_chunk(fd, b"c") or self.server.requests)
         second.close()
+
+    def relay_search(self, *candidates):
+        """Reads from an unreachable SDS. Of the (SDS, reactor) candidates, only the last accepts connections.
+        Returns the SDS of each connection that the module gave up, in order."""
+        relay = Server(wire.SYSTEM, candidates[-1][0])
+        relay.data = self.server.data
+        self.addCleanup(relay.close)
+        refusing = self.enterContext(socket.socket())
+        refusing.bind(("127.0.0.1", 0))
+        for device, (sds, reactor) in enumerate(candidates, 20):
+            port = relay.port if (sds, reactor) == candidates[-1] else refusing.getsockname()[1]
+            address, _keep = ctl.array(ctl.DEVICE_F, (device, sds, ctl.IP, port, reactor, 5))
+            ctl.tell(self.ctl, ctl.DEVICES, ctl.MANY_F, address, 1, 0)
+        wire.run("dmesg", "--clear")
+        self.server.out_of_reach()
+        self.map(flags=NO_PROBE)
+        self.assertEqual(self.threads.submit(read, self.open(), 0).result(150), self.server.data[:BLOCK])
+        return [int(sds) for sds in re.findall(r"event=sds_not_reached sds=(\d+)", wire.run("dmesg"))]
+
+    def test_relay_search_tries_one_reactor_per_sds_first(self):
+        lost = self.relay_search((11, 0), (11, 1), (11, 2), (11, 3), (12, 0))
+        self.assertIn(lost[:3], ([9, 11], [9, 11, 12]))  # a slow guest may also give up on the relay once
+
+    def test_relay_search_falls_back_to_the_other_reactors(self):
+        self.relay_search((11, 1), (11, 0))
 
     def test_only_auto_falls_back_to_tcp(self):
         self.addresses(self.server.port, transports=TCP | RDMA, mode=MODE_RDMA)

@@ -40,6 +40,13 @@ class Port:
         """Like unplugging the adapter, except that TCP keeps working. Waits until all users have let go."""
         batch("rdma", f"link delete {self.device}")
 
+    def cut(self):
+        """Drops all packets that a port of a Network sends."""
+        batch("tc", f"qdisc add dev {self.netdev} root netem loss 100%")
+
+    def restore(self):
+        batch("tc", f"qdisc del dev {self.netdev} root")
+
     def counter(self, name):
         """A counter of the device, such as sent_pkts."""
         folder = f"/sys/class/infiniband/{self.device}/ports/1/hw_counters"

@@ -8,6 +8,11 @@
 #define RX_BYTES 65536u
 /* From here on the rest of a payload is received where it belongs, without a copy. */
 #define RX_DIRECT_MIN 16384u
+/* Covers a header with the longest checksum list. */
+#define RX_LOOKAHEAD_BYTES 1280u
+/* Per connection and turn, so that a busy connection does not delay the others. */
+#define RX_DRAIN_CALLS 16u
+#define RX_DRAIN_BYTES (512u << 10)
 #define TX_VECS 384
 #define TX_BYTES_MAX (2u << 20)
 
@@ -28,6 +33,7 @@ struct conn {
 	bool paused, ending, end_begun;
 	bool receiving, receiving_direct, sending, connect_sent;
 	bool sock_nonempty;
+	bool bulk;	/* the last payload received was large */
 	bool asks_host; /* whether it is still there, when nothing is to be sent */
 	int reason;
 	struct ash_timer timer;

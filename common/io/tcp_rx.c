@@ -2,10 +2,14 @@
 /*
  * Receiving. Small messages come many at a time into the connection's own buffer and are copied
  * from there; of large payloads only the start takes that way, the rest is received in place.
+ *
+ * The ring completes one receive per connection and turn. What else is in the socket is read at
+ * once, so that several large messages share a turn, and their replies one send.
  */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/io/tcp_int.h"
 
@@ -62,6 +66,8 @@ static bool msg_begin(struct conn *c)
 	}
 	ash_bufs_unwait(c->r->port.bufs, &c->waiter);
 	c->rx_head += head;
+	if (bytes)
+		c->bulk = bytes >= RX_DIRECT_MIN;
 	c->cur = m;
 	c->cur_got = 0;
 	c->cur_bytes = (uint32_t)payload;
@@ -78,7 +84,8 @@ static void msg_fill(struct conn *c)
 	c->rx_head += n;
 }
 
-void conn_parse(struct conn *c)
+/* Returns whether the connection needs more bytes and waits for nothing else. */
+static bool parse(struct conn *c)
 {
 	struct ash_msg *m;
 
@@ -99,10 +106,13 @@ void conn_parse(struct conn *c)
 		c->r->stats.messages_in++;
 		c->c.events->on_msg(&c->c, m);
 	}
-	if (c->ending || c->paused || c->waiter.queued)
-		return;
-	/* On the list of the starved, or already on one? */
-	conn_list(&c->r->rx, &c->rx_link);
+	return !c->ending && !c->paused && !c->waiter.queued && ash_list_empty(&c->rx_link);
+}
+
+void conn_parse(struct conn *c)
+{
+	if (parse(c))
+		conn_list(&c->r->rx, &c->rx_link);
 }
 
 void conn_rx_drop(struct conn *c)
@@ -114,8 +124,8 @@ void conn_rx_drop(struct conn *c)
 
 /* ------------------------------------------------------------ the kernel's side */
 
-/* The rest of a large payload, if it is that. */
-static uint32_t direct_room(struct conn *c, uint8_t **ret_at)
+/* The rest of the current payload, if that is at least @least bytes. */
+static uint32_t direct_room(struct conn *c, uint32_t least, uint8_t **ret_at)
 {
 	uint32_t list, left;
 
@@ -123,10 +133,22 @@ static uint32_t direct_room(struct conn *c, uint8_t **ret_at)
 		return 0;
 	list = c->cur->crcs * 4;
 	left = c->cur_bytes - c->cur_got;
-	if (c->cur_got < list || left < RX_DIRECT_MIN)
+	if (c->cur_got < list || left < least)
 		return 0;
 	*ret_at = c->cur->data + (c->cur_got - list);
 	return left;
+}
+
+/* After a large payload another is likely: read only far enough ahead to see its header. */
+static struct iovec staging_room(struct conn *c)
+{
+	uint32_t most = c->bulk ? RX_LOOKAHEAD_BYTES : RX_BYTES;
+
+	/* What is left of the last round is less than a header or a handshake message. */
+	c->rx_tail -= c->rx_head;
+	memmove(c->rx, c->rx + c->rx_head, c->rx_tail);
+	c->rx_head = 0;
+	return (struct iovec){c->rx + c->rx_tail, MIN(most, RX_BYTES - c->rx_tail)};
 }
 
 void conn_rx_arm(struct conn *c)
@@ -142,15 +164,13 @@ void conn_rx_arm(struct conn *c)
 		conn_list(&c->r->rx, &c->rx_link);
 		return;
 	}
-	room = direct_room(c, &at);
+	room = direct_room(c, RX_DIRECT_MIN, &at);
 	c->receiving_direct = room > 0;
 	if (!room) {
-		/* What is left of the last round is less than a header or a handshake message. */
-		c->rx_tail -= c->rx_head;
-		memmove(c->rx, c->rx + c->rx_head, c->rx_tail);
-		c->rx_head = 0;
-		at = c->rx + c->rx_tail;
-		room = RX_BYTES - c->rx_tail;
+		struct iovec staging = staging_room(c);
+
+		at = staging.iov_base;
+		room = (uint32_t)staging.iov_len;
 	}
 	io_uring_prep_recv(sqe, c->fd, at, room, c->receiving_direct ? MSG_WAITALL : 0);
 	if (!c->sock_nonempty)
@@ -159,6 +179,56 @@ void conn_rx_arm(struct conn *c)
 	ring_sqe_data(sqe, c, RING_RECV);
 	c->r->patient++;
 	c->receiving = true;
+}
+
+/* Accounts for a receive whose first @direct bytes went to the payload. False: none arrived. */
+static bool received(struct conn *c, int res, uint32_t direct)
+{
+	if (res == -EAGAIN || res == -EINTR || res == -ENOBUFS || res == -ENOMEM) {
+		conn_list(&c->r->rx, &c->rx_link);
+		return false;
+	}
+	if (res <= 0) {
+		conn_end(c, res ? res : -ECONNRESET);
+		return false;
+	}
+	direct = MIN(direct, (uint32_t)res);
+	c->r->stats.bytes_in += (uint64_t)res;
+	c->c.received_bytes += (uint64_t)res;
+	c->cur_got += direct;
+	c->rx_tail += (uint32_t)res - direct;
+	return true;
+}
+
+/* Reads the rest of the payload and what follows it, without blocking. */
+static bool receive_now(struct conn *c)
+{
+	uint8_t *at = NULL;
+	uint32_t direct = direct_room(c, 0, &at);
+	struct iovec vec[] = {{at, direct}, staging_room(c)};
+	struct msghdr header = {.msg_iov = vec, .msg_iovlen = 2};
+	ssize_t n = recvmsg(c->fd, &header, MSG_DONTWAIT);
+
+	c->sock_nonempty = n == (ssize_t)(direct + vec[1].iov_len);
+	return received(c, n < 0 ? -errno : (int)n, direct);
+}
+
+static void drain(struct conn *c)
+{
+	uint64_t limit = c->c.received_bytes + RX_DRAIN_BYTES;
+	bool bulk = c->bulk;
+
+	for (unsigned calls = 0; parse(c); calls++) {
+		/* A full staging buffer of small messages is enough for one turn. */
+		if (!c->sock_nonempty || !(bulk || c->bulk) || calls == RX_DRAIN_CALLS ||
+		    c->c.received_bytes >= limit) {
+			conn_list(&c->r->rx, &c->rx_link);
+			return;
+		}
+		bulk = c->bulk;
+		if (!receive_now(c))
+			return;
+	}
 }
 
 void net_on_recv(void *conn, int res, unsigned flags)
@@ -171,19 +241,6 @@ void net_on_recv(void *conn, int res, unsigned flags)
 		return;
 	}
 	c->sock_nonempty = flags & IORING_CQE_F_SOCK_NONEMPTY;
-	if (res == -EAGAIN || res == -EINTR || res == -ENOBUFS || res == -ENOMEM) {
-		conn_list(&c->r->rx, &c->rx_link);
-		return;
-	}
-	if (res <= 0) {
-		conn_end(c, res ? res : -ECONNRESET);
-		return;
-	}
-	c->r->stats.bytes_in += (uint64_t)res;
-	c->c.received_bytes += (uint64_t)res;
-	if (c->receiving_direct)
-		c->cur_got += (uint32_t)res;
-	else
-		c->rx_tail += (uint32_t)res;
-	conn_parse(c);
+	if (received(c, res, c->receiving_direct ? UINT32_MAX : 0))
+		drain(c);
 }

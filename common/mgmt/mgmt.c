@@ -361,6 +361,7 @@ struct ash_mgmt *ash_mgmt_new(struct ev_loop *loop, const struct ash_mgmt_opts *
 	m->any = opts->any;
 	memcpy(m->uuid, opts->uuid, 16);
 	memcpy(m->session_id, opts->session, 16);
+	m->missing_features = opts->missing_features;
 	memcpy(m->system, opts->system, 16);
 	ev_timer_init(&m->watch, on_watch, WATCH_S, WATCH_S);
 	given = add_given(m, list, ret_err);

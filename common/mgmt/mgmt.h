@@ -42,6 +42,7 @@ struct ash_mgmt_opts {
 	enum ash_identity_kind kind;
 	const char *credentials, *ca_fingerprint;
 	const struct ash_credentials *own;
+	uint64_t missing_features; /* left out of HELLO although this build has them */
 };
 
 /*

@@ -79,6 +79,7 @@ struct ash_mgmt {
 	struct ash_prng rng;
 	char role[16], name[64];
 	uint8_t uuid[16], session_id[16], system[16];
+	uint64_t missing_features;
 	struct mgmt_memory *memory;
 	/* mgmt_failover.c */
 	char session_mdm[64]; /* name of the session's MDM */

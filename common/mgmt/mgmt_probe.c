@@ -81,7 +81,7 @@ static void on_up(struct ash_ctl_stream *s)
 	if (!mgmt_auth_verify(a))
 		return;
 	hello.version_min = hello.version_max = 1;
-	hello.features = ASH_GATE_SUPPORTED;
+	hello.features = ASH_GATE_SUPPORTED & ~m->missing_features;
 	hello.role = m->role;
 	hello.name = m->name;
 	hello.uuid = (ProtobufCBinaryData){16, m->uuid};

@@ -11,6 +11,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "common/base/gate.h"
 #include "common/base/log.h"
 #include "common/base/units.h"
 #include "common/io/memory.h"
@@ -202,6 +203,8 @@ int main(int argc, char **argv)
 	}
 	signal(SIGPIPE, SIG_IGN);
 	ash_memory_secure(ASH_OOM_AGENT);
+	if (!paths_supported(ctl)) /* a 0.1.0 module is still loaded */
+		copts.missing_features = ASH_GATE_REACTORS;
 	copts.mdms = o.mdms;
 	copts.state_dir = o.state_dir;
 	err = sdc_identity_find(o.guid, o.name, o.state_dir, o.mdms, &copts.id);

@@ -166,6 +166,7 @@ struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_o
 		.spin_us = opts->spin_us, .buffer_bytes = opts->buffer_bytes, .diskless = true};
 	struct ash_mgmt_opts mopts = {.mdms = opts->mdms,
 				      .role = "sdc",
+				      .missing_features = opts->missing_features,
 				      .state_dir = opts->state_dir ? opts->state_dir
 								   : SDC_DEFAULT_STATE_DIR};
 	struct sdc_cfg cfg = {.requests = opts->requests, .io_timeout_ms = opts->io_timeout_ms};

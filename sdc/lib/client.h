@@ -30,7 +30,8 @@ struct sdc_client_opts {
 	struct sdc_identity id;
 	const char *mdms, *state_dir; /* as for sdc_identity_find() */
 	uint32_t io_timeout_ms, requests, spin_us;
-	size_t buffer_bytes; /* of the reactor; 0 = its default */
+	size_t buffer_bytes;	   /* of the reactor; 0 = its default */
+	uint64_t missing_features; /* as in struct ash_mgmt_opts */
 };
 
 struct sdc_client {

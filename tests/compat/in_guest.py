@@ -43,9 +43,15 @@ def main(release, module):
     c.start("sds1")
     agent.terminate()
     agent.wait(120)
-    c.spawn("agent", c.old / "ashlar-sdc")
+    agent = c.spawn("agent", c.old / "ashlar-sdc")
     c.volume("late")
     run(*job, "--file", f"/dev/{disk_of('late')}", "--runtime", 2)
+    agent.terminate()
+    agent.wait(120)
+    c.spawn("agent", NEW / "ashlar-sdc")
+    wait_until("the new agent to report its old module", 120, lambda: any(
+        part["missing_features"] == ["reactors"]
+        for part in c.ashlar("system", "upgrade", "--dry-run", build=NEW)["components"]))
     progresses()
     load.terminate()
     assert load.wait(120) == 0

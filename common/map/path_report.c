@@ -86,7 +86,9 @@ void ash_path_report_combine(Pb__PathReport *report)
 				to->state = twin->state;
 				to->fault = twin->fault;
 			}
-			report->paths[k] = report->paths[--report->n_paths];
+			report->n_paths--;
+			memmove(&report->paths[k], &report->paths[k + 1],
+				(report->n_paths - k) * sizeof(void *));
 			pb__path_status__free_unpacked(twin, NULL);
 		}
 }
@@ -97,10 +99,11 @@ static void ignore_reply(void *arg, int result, const Pb__Reply *reply)
 
 uint64_t ash_path_report_send(Pb__PathReport *report, struct ash_ctl *ctl)
 {
-	uint64_t interval_ns = INTERVAL_NS + report->n_paths * INTERVAL_PER_PATH_NS;
+	uint64_t interval_ns;
 	Pb__Request request = PB__REQUEST__INIT;
 
 	ash_path_report_combine(report);
+	interval_ns = INTERVAL_NS + report->n_paths * INTERVAL_PER_PATH_NS;
 	request.r_case = PB__REQUEST__R_PATH_REPORT;
 	request.path_report = report;
 	ctl->ops->call(ctl, &request, TIMEOUT_MS, ignore_reply, NULL);

@@ -70,8 +70,8 @@ static void free_sent(struct ash_msg *m)
 	on_sent(m);
 }
 
-/* A pool far too small for what is asked, and a server that holds on to what it got. */
-static void release_held(struct world *w)
+/* Alternates between 64 KiB and @odd_bytes. */
+static void keep_writing(struct world *w, uint32_t odd_bytes)
 {
 	struct end *c = &w->client;
 
@@ -83,7 +83,7 @@ static void release_held(struct world *w)
 			break;
 		m->h = (struct ash_hdr){.op = ASH_OP_WRITE,
 					.tag = ++w->next_tag,
-					.length = w->next_tag % 2 ? ASH_CHUNK_BYTES : 65536};
+					.length = w->next_tag % 2 ? odd_bytes : 65536};
 		m->crcs = ash_pieces(0, m->h.length);
 		m->data_bytes = m->h.length;
 		m->data = malloc(m->h.length + m->crcs * 4);
@@ -95,6 +95,39 @@ static void release_held(struct world *w)
 		ash_conn_send(c->conn, m);
 		w->done++;
 	}
+}
+
+static unsigned received_before, most_per_turn;
+
+static void count_per_turn(struct world *w)
+{
+	if (w->served[0].received - received_before > most_per_turn)
+		most_per_turn = w->served[0].received - received_before;
+	received_before = w->served[0].received;
+	keep_writing(w, 65536);
+	if (w->client.received == w->goal && w->client.owed == 0)
+		ash_reactor_stop(w->r);
+}
+
+static void test_large_messages_share_a_bounded_turn(void **state)
+{
+	struct world w;
+
+	world_init(&w, 64u << 20, 1024);
+	w.goal = 500;
+	w.each_turn = count_per_turn;
+	world_connect(&w);
+	ash_reactor_run(w.r);
+	assert_in_range(most_per_turn, 2, RX_DRAIN_BYTES / 65536 + 2);
+	world_done(&w);
+}
+
+/* A pool far too small for what is asked, and a server that holds on to what it got. */
+static void release_held(struct world *w)
+{
+	struct end *c = &w->client;
+
+	keep_writing(w, ASH_CHUNK_BYTES);
 	w->waits += w->accepted && conn_of(w->served[0].conn)->waiter.queued;
 	if (w->r->port.turn_ns % 3 == 0 || w->held_count == w->hold) {
 		struct ash_msg *m = w->held;
@@ -397,6 +430,7 @@ int main(void)
 		cmocka_unit_test(test_echo),
 		cmocka_unit_test(test_echo_tiny_socket_buffers),
 		cmocka_unit_test(test_echo_placed),
+		cmocka_unit_test(test_large_messages_share_a_bounded_turn),
 		cmocka_unit_test(test_backpressure),
 		cmocka_unit_test(test_pause),
 		cmocka_unit_test(test_refused),

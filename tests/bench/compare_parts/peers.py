@@ -154,13 +154,13 @@ class AshlarSecure(Ashlar):
 
 
 class AshlarBaseline(Ashlar):
-    name, title = "ashlar-baseline", "another build of Ashlar (--baseline), libashlar in fio"
+    name, title = "baseline", "another build of Ashlar (--baseline), libashlar in fio"
     cluster, port = "baseline", ASHLAR_PORT + 4000
 
     def __init__(self, place, args):
         super().__init__(place, args)
         if not args.baseline:
-            raise Refused("--peer ashlar-baseline needs --baseline")
+            raise Refused("--peer baseline needs --baseline")
         self.bin = os.path.abspath(args.baseline)
 
 

@@ -100,6 +100,7 @@ static const struct cli_col show_cols[] = {
 	{"SDS", "sds", CLI_COL_TEXT},
 	{"Storage pool", "pool", CLI_COL_TEXT},
 	{"Path", "path", CLI_COL_TEXT},
+	{"Reactor", "reactor", CLI_COL_NUMBER},
 	{"UUID", "uuid", CLI_COL_TEXT},
 	{"Size", "size_bytes", CLI_COL_SIZE},
 	{"  for data", "capacity_bytes", CLI_COL_SIZE},
@@ -230,6 +231,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 
 	if (*d->out)
 		json_object_set_new(row, "failed_out", cli_json_text(d->out));
+	json_object_set_new(row, "reactor", cli_json_number(d->reactor));
 	add_counts(row, s);
 	return row;
 }

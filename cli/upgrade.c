@@ -106,6 +106,10 @@ static int show(const struct cli_args *a, const Pb__UpgradeReply *r, bool ready)
 			 ash_gate_names(pending, names));
 	else
 		cli_line(a->out, "", "all features are already enabled");
+	if ((r->added | pending) & ASH_GATE_REACTORS)
+		cli_line(
+			a->out, "note: ",
+			"with reactors, a restarted SDS may also listen on the three ports after its own; extend its firewall rules to them");
 	if (cli_given(a, "dry-run"))
 		return cli_show_list(a, "components", components(r), cols);
 	return cli_written(a);

@@ -6,6 +6,9 @@
 
 #include "common/base/gate.h"
 
+/* Of one SDS with all others. Each pair has several connections, which lock memory over RDMA. */
+#define REACTOR_PAIRS_MAX 256U
+
 static const Pb__Sds *find_self(const Pb__Map *map, const uint8_t uuid[16])
 {
 	for (size_t i = 0; map && i < map->n_sdss; i++)
@@ -63,6 +66,9 @@ struct sds_reactor_plan sds_reactor_plan(const Pb__Map *saved, const uint8_t uui
 			last_owner = MAX(last_owner, saved->devices[i]->reactor);
 	}
 	limit(&plan, devices, "the number of devices");
+	while (plan.reactors > 1 &&
+	       (saved->n_sdss - 1) * plan.reactors * plan.reactors > REACTOR_PAIRS_MAX)
+		limit(&plan, plan.reactors - 1, "the size of the protection domain");
 	if (self->port_room)
 		limit(&plan, self->port_room, "the port of another SDS on this host");
 	if (!(saved->system->features & ASH_GATE_REACTORS))

@@ -30,6 +30,7 @@ def test_devices_change_owners_under_load(make_cluster, options):
     c = make_cluster("--mdm", "1", "--sds", "2", "--devices", "3", "--reactors", "3", "--pgs", "32",
                      "--device-size", "256MiB", *options)
     assert sorted(re.findall(r"event=device_assigned .*reactor=(\d)", log_of(c, "sds1"))) == ["0", "1", "2"]
+    assert sorted(d["reactor"] for d in c.ashlar("device", "list")["devices"]) == [0, 0, 1, 1, 2, 2]
     c.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
     c.volume("v", "24MiB")
     load = Load(c, "v", 1)

@@ -25,12 +25,14 @@ static void assert_plan(const Pb__Map *map, unsigned by_cpus, unsigned reactors,
 static void the_tightest_limit_applies(void **state)
 {
 	Pb__Mapping mapping = {.sdc = 9}, *mappings = &mapping;
-	Pb__Sds self = {.id = 7, .uuid = {16, uuid}}, *sdss = &self;
+	Pb__Sds self = {.id = 7, .uuid = {16, uuid}}, *sdss[66];
 	Pb__Device own = {.sds = 7}, other = {.sds = 8, .reactor = 3};
 	Pb__Device *devices[] = {&own, &other, &own, &own};
 	Pb__System system = {.features = ASH_GATE_REACTORS};
-	Pb__Map map = {.system = &system, .sdss = &sdss, .devices = devices, .mappings = &mappings};
+	Pb__Map map = {.system = &system, .sdss = sdss, .devices = devices, .mappings = &mappings};
 
+	for (size_t i = 0; i < 66; i++)
+		sdss[i] = &self;
 	assert_plan(NULL, 4, 1, "first start");
 	assert_plan(&map, 4, 1, "first start");
 	map.n_sdss = map.n_mappings = 1;
@@ -38,6 +40,12 @@ static void the_tightest_limit_applies(void **state)
 	map.n_devices = 4;
 	assert_plan(&map, 4, 3, "devices");
 	assert_plan(&map, 2, 2, "CPUs");
+
+	map.n_sdss = 65;
+	assert_plan(&map, 4, 2, "protection domain");
+	map.n_sdss = 66;
+	assert_plan(&map, 4, 1, "protection domain");
+	map.n_sdss = 1;
 
 	self.port_room = 2;
 	assert_plan(&map, 4, 2, "another SDS");

@@ -208,6 +208,9 @@ static void batch_done(void *arg, int result, const Pb__Reply *reply)
 	struct batch *batch = arg;
 	Pb__Reply without_map;
 
+	/* A partial count must not carry over to the next partition. */
+	if (!result && reply->r_case == PB__REPLY__R_HEARTBEAT && !reply->heartbeat->count_clients)
+		batch->group->tally.counted = 0;
 	if (!result && reply->r_case == PB__REPLY__R_MAP) {
 		publish_map(batch->group, reply->map);
 		without_map = *reply;

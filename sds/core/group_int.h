@@ -34,7 +34,7 @@ enum sds_spread group_spread_decide(struct group_spread *spread, struct sds *fir
 struct group_tally {
 	Pb__IoReport *io;
 	uint32_t counted; /* bit per reactor */
-	uint32_t clients, clients_lost;
+	uint32_t clients[SDS_REACTORS_MAX], clients_lost[SDS_REACTORS_MAX];
 };
 
 void group_merge_register(Pb__SdsRegister *to, Pb__SdsRegister *from);

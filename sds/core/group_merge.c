@@ -112,15 +112,12 @@ void group_merge_paths(Pb__PathReport *to, Pb__PathReport *from)
 	}
 }
 
-/* Most clients are connected to every reactor, so counts are not added. */
 void group_tally_add(struct group_tally *tally, unsigned reactor, Pb__Heartbeat *from)
 {
 	if (from->clients_counted) {
-		if (!tally->counted || (tally->counted & 1U << reactor))
-			tally->counted = tally->clients = tally->clients_lost = 0;
 		tally->counted |= 1U << reactor;
-		tally->clients = MAX(tally->clients, from->clients);
-		tally->clients_lost = MAX(tally->clients_lost, from->clients_lost);
+		tally->clients[reactor] = from->clients;
+		tally->clients_lost[reactor] = from->clients_lost;
 	}
 	if (!from->io)
 		return;
@@ -137,8 +134,12 @@ void group_tally_add(struct group_tally *tally, unsigned reactor, Pb__Heartbeat 
 void group_tally_emit(struct group_tally *tally, unsigned reactors, Pb__Heartbeat *to)
 {
 	to->clients_counted = tally->counted == (1U << reactors) - 1;
-	to->clients = tally->clients;
-	to->clients_lost = tally->clients_lost;
+	to->clients = to->clients_lost = 0;
+	/* Most clients are connected to every reactor, so counts are not added. */
+	for (unsigned i = 0; to->clients_counted && i < reactors; i++) {
+		to->clients = MAX(to->clients, tally->clients[i]);
+		to->clients_lost = MAX(to->clients_lost, tally->clients_lost[i]);
+	}
 	if (to->clients_counted)
 		tally->counted = 0;
 	if (tally->io && tally->io->interval_ms) {

@@ -18,3 +18,4 @@ ashlar_unit_test(test_sds_read_confirm SOURCES read_confirm_test.c side.c LIBS a
 ashlar_unit_test(test_sds_resync_lane SOURCES resync_lane_test.c side.c table.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_snapshot SOURCES snapshot_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_saved_map SOURCES saved_map_test.c LIBS ashlar_sds_shell)
+ashlar_unit_test(test_sds_group_tally SOURCES group_tally_test.c LIBS ashlar_sds_core)

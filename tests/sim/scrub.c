@@ -404,6 +404,9 @@ static void lose_neighbours(struct sim_cluster *c, struct load *load, const stru
 
 		if (volume >= c->shape.volumes || (block + 1) % ASH_CHUNK_BLOCKS == 0)
 			continue;
+		/* Its slot has a new volume; the loss could not be recorded for its snapshots. */
+		if (c->volume_history[volume] != volume)
+			continue;
 		load_expect_errors(load, volume, block * 8, 8);
 		for (unsigned k = 0; k < c->shape.sdss * c->shape.disks; k++) {
 			struct sim_disk *disk = c->sds[k / c->shape.disks].disk[k % c->shape.disks];

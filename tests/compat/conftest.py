@@ -8,15 +8,26 @@ import pytest
 from mixed import TOP, MixedCluster, run
 
 
+def build_release(version):
+    return pathlib.Path(run(TOP / "tests" / "compat" / "build-release", version, timeout=1800).strip())
+
+
 @pytest.fixture(scope="session")
 def release():
-    """The directory of the last release's build."""
-    return pathlib.Path(run(TOP / "tests" / "compat" / "build-release", timeout=1800).strip())
+    """The directory of the 0.1.0 build."""
+    return build_release("0.1.0")
 
 
 @pytest.fixture
 def cluster(release, tmp_path):
     c = MixedCluster(release, tmp_path)
+    yield c
+    c.down()
+
+
+@pytest.fixture
+def cluster_0_2(tmp_path):
+    c = MixedCluster(build_release("0.2.0"), tmp_path)
     yield c
     c.down()
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A dev cluster created by the last release, whose daemons can each run the old or the new build."""
+"""A dev cluster created by an earlier release, whose daemons can each run the old or the new build."""
 import json
 import os
 import pathlib
@@ -23,6 +23,14 @@ def run(*argv, timeout=300, **how):
     p = subprocess.run([str(word) for word in argv], capture_output=True, text=True, timeout=timeout, **how)
     assert p.returncode == 0, f"{p.args}: exit status {p.returncode}\n{p.stdout[-3000:]}{p.stderr[-3000:]}"
     return p.stdout
+
+
+def json_paths(value, path=()):
+    if isinstance(value, dict):
+        return {path}.union(*(json_paths(v, (*path, key)) for key, v in value.items()))
+    if isinstance(value, list):
+        return {path}.union(*(json_paths(v, path) for v in value))
+    return {path}
 
 
 def varint(n):
@@ -52,9 +60,10 @@ class MixedCluster:
         self.env, self.nodes, self.build, self.clients = dict(os.environ), {}, {}, []
         self.ports, self.base_port = claim_base()
 
-    def up(self, mdms, sdss, devices=1):
+    def up(self, mdms, sdss, devices=1, secure=False):
         self.control("up", "--bin", self.old, "--base-port", self.base_port, "--mdm", mdms, "--sds", sdss,
-                     "--devices", devices, "--pgs", 32, "--device-size", "512MiB", "--spare", "10%")
+                     "--devices", devices, "--pgs", 32, "--device-size", "512MiB", "--spare", "10%",
+                     *(["--secure"] if secure else []))
         self.env.update(re.findall(r"export (ASHLAR_\w+)=(.*)", self.control("env")))
         self.nodes = json.loads(self.plan.read_text())["nodes"]
         self.build = dict.fromkeys(self.nodes, self.old)
@@ -76,14 +85,17 @@ class MixedCluster:
             self.clients.append(subprocess.Popen([str(word) for word in argv], env=self.env, stdout=out, stderr=log))
         return self.clients[-1]
 
-    def attempt(self, *args, build=None):
-        return subprocess.run([(build or self.old) / "ashlar", *args, "--timeout", "60"], env=self.env,
-                              capture_output=True, text=True, timeout=120)
+    def attempt(self, *args, build=None, stdin="", credentials=None):
+        env = dict(self.env, XDG_CONFIG_HOME=str(self.dir))
+        if credentials:
+            env["ASHLAR_CREDENTIALS"] = str(credentials)
+        return subprocess.run([(build or self.old) / "ashlar", *map(str, args), "--timeout", "60"], env=env,
+                              input=stdin, capture_output=True, text=True, timeout=120)
 
-    def ashlar(self, *args, build=None):
+    def ashlar(self, *args, **how):
         """With the old CLI unless another build is named."""
-        p = self.attempt(*args, "--json", build=build)
-        assert p.returncode == 0, f"ashlar {' '.join(args)}: {p.stderr}"
+        p = self.attempt(*args, "--json", **how)
+        assert p.returncode == 0, f"{p.args}: {p.stderr}"
         return json.loads(p.stdout)
 
     def volume(self, name):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""By default an SDS uses one reactor while a client of the last release is mapped."""
+"""By default an SDS uses one reactor while a 0.1.0 client is mapped."""
 from mixed import NEW, wait_until
 
 from lib.reactors import auto_options, needs_two_cpus, owners, restart_with

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A cluster of the last release is upgraded, secured and rotated under verified load."""
+"""A cluster of 0.1.0 is upgraded, secured and rotated under verified load."""
 import json
 import pathlib
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Snapshots of data that the last release wrote, used through that release's clients."""
+"""Snapshots of data that 0.1.0 wrote, used through that release's clients."""
 import nbd
 import pytest
 from mixed import NEW, wait_until

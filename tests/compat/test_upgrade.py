@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Rolling upgrade from the last release under verified load."""
+"""Rolling upgrade from 0.1.0 under verified load."""
 import itertools
 import json
 import os
@@ -8,7 +8,7 @@ import shutil
 import tempfile
 
 import pytest
-from mixed import NEW, TOP, goes_on, run, wait_until
+from mixed import NEW, TOP, goes_on, json_paths, run, wait_until
 
 OBJECTS = ("protection-domain", "fault-set", "sds", "device", "pool", "volume", "sdc", "mapping", "mdm")
 # Fields that only an operator's command changes.
@@ -24,14 +24,6 @@ def rows(c, kind, build=None):
 def inventory(c, build=None):
     return {(kind, json.dumps({key: row.get(key) for key in STABLE}))
             for kind in OBJECTS for row in rows(c, kind, build)}
-
-
-def json_paths(value, path=()):
-    if isinstance(value, dict):
-        return {path}.union(*(json_paths(v, (*path, key)) for key, v in value.items()))
-    if isinstance(value, list):
-        return {path}.union(*(json_paths(v, path) for v in value))
-    return {path}
 
 
 class Upgrade:

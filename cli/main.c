@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include <signal.h>
 
-#include "cli/cli.h"
+#include "cli/core/cli.h"
 #include "common/base/log.h"
 
 int main(int argc, char **argv)

@@ -1,5 +1,12 @@
 # SPDX-License-Identifier: MIT
 
+# ashlar_folder_sources(VARIABLE folders...): the C files directly in these folders. A new file reruns CMake.
+function(ashlar_folder_sources variable)
+  list(TRANSFORM ARGN APPEND /*.c OUTPUT_VARIABLE patterns)
+  file(GLOB found CONFIGURE_DEPENDS ${patterns})
+  set(${variable} ${found} PARENT_SCOPE)
+endfunction()
+
 # ashlar_library(NAME sources... ): a static library with the project's flags.
 function(ashlar_library name)
   add_library(${name} STATIC ${ARGN})

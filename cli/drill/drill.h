@@ -9,8 +9,8 @@
 #ifndef ASHLAR_CLI_DRILL_DRILL_H
 #define ASHLAR_CLI_DRILL_DRILL_H
 
-#include "cli/bench.h"
-#include "cli/policy.h"
+#include "cli/bench/bench.h"
+#include "cli/objects/policy.h"
 #include "common/base/conf.h"
 #include "common/base/plural.h"
 

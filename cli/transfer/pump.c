@@ -8,7 +8,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "cli/load.h"
+#include "cli/bench/load.h"
 #include "common/base/clean.h"
 #include "common/base/size.h"
 

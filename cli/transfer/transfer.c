@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "cli/progress.h"
+#include "cli/core/progress.h"
 #include "common/base/gate.h"
 #include "common/base/uuid.h"
 

@@ -8,7 +8,7 @@
 #ifndef ASHLAR_CLI_TRANSFER_TRANSFER_H
 #define ASHLAR_CLI_TRANSFER_TRANSFER_H
 
-#include "cli/load.h"
+#include "cli/bench/load.h"
 #include "cli/transfer/pump.h"
 
 enum cli_side { CLI_SIDE_SOURCE, CLI_SIDE_BASE, CLI_SIDE_TARGET, CLI_SIDES };

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_CLI_TRANSFER_VERBS_H
 #define ASHLAR_CLI_TRANSFER_VERBS_H
 
-#include "cli/cli.h"
+#include "cli/core/cli.h"
 
 extern const struct cli_opt cli_diff_opts[], cli_export_opts[], cli_import_opts[], cli_copy_opts[];
 

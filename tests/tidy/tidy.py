@@ -210,7 +210,7 @@ class Tidy:
 
     def check_events(self, path, text):
         """Events and health reasons that the system can have are explained, and no others."""
-        sources = "".join(self.read(name) for name in self.files if re.match(r"(mdm/core/.+|cli/status)\.c$", name))
+        sources = "".join(self.read(name) for name in self.files if re.match(r"(mdm/core/.+|cli/ops/status)\.c$", name))
         code = r"[A-Z]+(?:_[A-Z]+)+"
         tables = "".join(re.findall(r"^\| (?:event|Code) \|.*?\n\n", text + "\n\n", re.M | re.S))
         explained = set(re.findall(f"`({code})`", "".join(

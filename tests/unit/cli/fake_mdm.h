@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "cli/cli.h"
+#include "cli/core/cli.h"
 #include "common/base/clean.h"
 
 #define MAX_SENT 32

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "cli/cli.h"
+#include "cli/core/cli.h"
 #include "common/base/clean.h"
 
 #define VOLUMES 30000u

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Objects of an answer by their ids. A system has ten thousands of some kinds: a list in which each
+ * row looks through all others takes minutes.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/core/cli.h"
+#include "common/base/clean.h"
+
+/* The number that comes first in every message that is looked for. */
+static uint64_t id_of(const void *message)
+{
+	return ((const Pb__Domain *)message)->id;
+}
+
+#define ID_COMES_FIRST(Type, field)                                                                \
+	_Static_assert(offsetof(Type, field) == offsetof(Pb__Domain, id), "the id comes first")
+ID_COMES_FIRST(Pb__FaultSet, id);
+ID_COMES_FIRST(Pb__Sds, id);
+ID_COMES_FIRST(Pb__Device, id);
+ID_COMES_FIRST(Pb__Pool, id);
+ID_COMES_FIRST(Pb__Volume, id);
+ID_COMES_FIRST(Pb__Sdc, id);
+ID_COMES_FIRST(Pb__VolumeUse, volume);
+ID_COMES_FIRST(Pb__DeviceStats, device);
+
+static int by_id(const void *a, const void *b)
+{
+	uint64_t x = id_of(*(void *const *)a), y = id_of(*(void *const *)b);
+
+	return x < y ? -1 : x > y;
+}
+
+static void sort(void *list, size_t count)
+{
+	if (count)
+		qsort(list, count, sizeof(void *), by_id);
+}
+
+void cli_order(Pb__QueryReply *q)
+{
+	Pb__Map *map = q->map;
+
+	sort(q->volumes, q->n_volumes);
+	sort(q->devices, q->n_devices);
+	if (!map)
+		return;
+	sort(map->domains, map->n_domains);
+	sort(map->fault_sets, map->n_fault_sets);
+	sort(map->sdss, map->n_sdss);
+	sort(map->devices, map->n_devices);
+	sort(map->pools, map->n_pools);
+	sort(map->volumes, map->n_volumes);
+	sort(map->sdcs, map->n_sdcs);
+}
+
+void *cli_find(void *list, size_t count, uint64_t id)
+{
+	void *const *obj = list;
+	size_t from = 0, to = count;
+
+	while (from < to) {
+		size_t mid = from + (to - from) / 2;
+
+		if (id_of(obj[mid]) < id)
+			from = mid + 1;
+		else
+			to = mid;
+	}
+	return from < count && id_of(obj[from]) == id ? obj[from] : NULL;
+}
+
+bool cli_told(const Pb__QueryReply *status, uint64_t pool)
+{
+	for (size_t i = 0; i < status->n_pools; i++)
+		if (status->pools[i]->pool == pool && status->pools[i]->capacity)
+			return !status->pools[i]->capacity->untold;
+	return true;
+}
+
+/* ---------------------------------------------------------------- names */
+
+#define NAME_OF(fn, Type, list)                                                                    \
+	const char *fn(const Pb__Map *map, uint64_t id)                                            \
+	{                                                                                          \
+		const Type *found = cli_find(map->list, map->n_##list, id);                        \
+                                                                                                   \
+		return found ? found->name : "";                                                   \
+	}
+
+NAME_OF(cli_domain_name, Pb__Domain, domains)
+NAME_OF(cli_fault_set_name, Pb__FaultSet, fault_sets)
+NAME_OF(cli_sds_name, Pb__Sds, sdss)
+NAME_OF(cli_pool_name, Pb__Pool, pools)
+NAME_OF(cli_volume_name, Pb__Volume, volumes)
+NAME_OF(cli_sdc_name, Pb__Sdc, sdcs)
+
+struct ash_error cli_find_pool(const Pb__Map *map, const char *name, const char *domain,
+			       const Pb__Pool **ret_pool)
+{
+	*ret_pool = NULL;
+	for (size_t i = 0; i < map->n_pools; i++) {
+		const Pb__Pool *p = map->pools[i];
+
+		if (strcmp(p->name, name) ||
+		    (*domain && strcmp(cli_domain_name(map, p->domain), domain)))
+			continue;
+		if (*ret_pool)
+			return ash_error_make(ASH_E_INVALID,
+					      "storage pool \"%s\" exists in several protection "
+					      "domains; specify --protection-domain",
+					      name);
+		*ret_pool = p;
+	}
+	if (!*ret_pool)
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"there is no storage pool \"%s\"%s%s%s; see `ashlar pool list`", name,
+			*domain ? " in protection domain \"" : "", domain, *domain ? "\"" : "");
+	return ash_error_ok();
+}
+
+/* ---------------------------------------------------------------- mappings */
+
+static int by_volume(const void *a, const void *b)
+{
+	const Pb__Mapping *x = *(Pb__Mapping *const *)a, *y = *(Pb__Mapping *const *)b;
+
+	if (x->volume != y->volume)
+		return x->volume < y->volume ? -1 : 1;
+	return x->id < y->id ? -1 : x->id > y->id;
+}
+
+static int by_sdc(const void *a, const void *b)
+{
+	const Pb__Mapping *x = *(Pb__Mapping *const *)a, *y = *(Pb__Mapping *const *)b;
+
+	if (x->sdc != y->sdc)
+		return x->sdc < y->sdc ? -1 : 1;
+	return x->id < y->id ? -1 : x->id > y->id;
+}
+
+void cli_mappings_order(const Pb__Map *map, bool of_sdc, struct cli_mappings *ret)
+{
+	size_t count = map ? map->n_mappings : 0;
+
+	*ret = (struct cli_mappings){.of_sdc = of_sdc, .count = count};
+	if (!count)
+		return;
+	ret->list = ash_xcalloc(count, sizeof(*ret->list));
+	memcpy(ret->list, map->mappings, count * sizeof(*ret->list));
+	qsort(ret->list, count, sizeof(*ret->list), of_sdc ? by_sdc : by_volume);
+}
+
+static uint64_t whose(const struct cli_mappings *m, size_t i)
+{
+	return m->of_sdc ? m->list[i]->sdc : m->list[i]->volume;
+}
+
+Pb__Mapping *const *cli_mappings_of(const struct cli_mappings *m, uint64_t id, size_t *ret_count)
+{
+	size_t from = 0, to = m->count;
+
+	while (from < to) {
+		size_t mid = from + (to - from) / 2;
+
+		if (whose(m, mid) < id)
+			from = mid + 1;
+		else
+			to = mid;
+	}
+	while (to < m->count && whose(m, to) == id)
+		to++;
+	*ret_count = to - from;
+	return m->list + from;
+}
+
+json_t *cli_mapped(const struct cli_facts *f, uint64_t id)
+{
+	const struct cli_mappings *m = &f->mappings;
+	json_t *names = json_array();
+	size_t count;
+	Pb__Mapping *const *list = cli_mappings_of(m, id, &count);
+
+	for (size_t i = 0; i < count; i++)
+		json_array_append_new(
+			names, cli_json_text(m->of_sdc ? cli_volume_name(f->map, list[i]->volume)
+						       : cli_sdc_name(f->map, list[i]->sdc)));
+	return names;
+}

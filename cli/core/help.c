@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: MIT
+/* Help out of the verbs' tables. */
+#include <ctype.h>
+#include <string.h>
+
+#include "cli/core/cli.h"
+#include "cli/security/access.h"
+#include "cli/security/security.h"
+#include "cli/snapshot/snapshot.h"
+
+const struct cli_verb *const cli_nouns[] = {
+	cli_status_verbs,
+	cli_top_verbs,
+	cli_wait_verbs,
+	cli_system_verbs,
+	cli_mdm_verbs,
+	cli_security_verbs,
+	cli_token_verbs,
+	cli_domain_verbs,
+	cli_fault_set_verbs,
+	cli_sds_verbs,
+	cli_sds_address_verbs,
+	cli_path_verbs,
+	cli_pool_verbs,
+	cli_device_verbs,
+	cli_volume_verbs,
+	cli_snapshot_verbs,
+	cli_snapshot_policy_verbs,
+	cli_sdc_verbs,
+	cli_mapping_verbs,
+	cli_nbd_verbs,
+	cli_event_verbs,
+	cli_rebuild_verbs,
+	cli_scrub_verbs,
+	cli_network_verbs,
+	cli_bench_verbs,
+	cli_simulate_verbs,
+	cli_drill_verbs,
+	cli_support_bundle_verbs,
+	cli_login_verbs,
+	cli_logout_verbs,
+	cli_whoami_verbs,
+	cli_user_verbs,
+	cli_exception_verbs,
+	cli_audit_verbs,
+	cli_syslog_verbs,
+	NULL,
+};
+
+static const struct {
+	const char *name, *text;
+} general_opts[] = {
+	{"mdm", "--mdm HOST:PORT[,...]  MDM addresses (default: $ASHLAR_MDM, then 127.0.0.1:6611)"},
+	{"timeout", "--timeout SECONDS      time limit, such as 90 or 10m (default 20; "
+		    "none for waits)"},
+	{"json", "--json                 JSON output; sizes in bytes"},
+	{"help", "--help                 show this help"},
+};
+
+static bool has_own(const struct cli_verb *v, const char *name)
+{
+	for (const struct cli_opt *o = v ? v->opts : NULL; o && o->name; o++)
+		if (!strcmp(o->name, name))
+			return true;
+	return false;
+}
+
+/* What most commands take; with @v only what this one does. */
+static void general(FILE *out, const struct cli_verb *v)
+{
+	fputs(v ? "\nGeneral options:\n"
+		: "\n"
+		  "General options:\n",
+	      out);
+	for (size_t i = 0; i < sizeof(general_opts) / sizeof(general_opts[0]); i++)
+		if (!has_own(v, general_opts[i].name))
+			fprintf(out, "  %s\n", general_opts[i].text);
+}
+
+/* Two blanks at least: by them the completion knows where the verb ends. */
+static void one_line(FILE *out, const char *noun, const char *verb, const char *help)
+{
+	char name[64];
+
+	snprintf(name, sizeof(name), "%s%s%s", noun, *verb ? " " : "", verb);
+	fprintf(out, "  %-27s  %s\n", name, help);
+}
+
+void cli_help_all(FILE *out)
+{
+	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...]\n\n"
+	      "Manage an Ashlar block storage cluster. Data servers (SDS) contribute devices to storage\n"
+	      "pools. A pool is divided into placement groups (PG), each with two replicas in different\n"
+	      "fault sets. Volumes are mapped to clients (SDC). Metadata managers (MDM) hold the cluster map.\n\n",
+	      out);
+	for (size_t i = 0; cli_nouns[i]; i++)
+		for (const struct cli_verb *v = cli_nouns[i]; v->noun; v++)
+			one_line(out, v->noun, v->verb, v->help);
+	one_line(out, "version", "", "Show the version");
+	one_line(out, "help", "[OBJECT [VERB]]", "Show help");
+	general(out, NULL);
+	fputs("\n"
+	      "Aliases: ls = list, info = show, rm = remove = delete, add = create.\n"
+	      "Sizes are binary (16G = 16GB = 16GiB). Rates: 50MiB/s, 10Gbit. Durations: 500ms, 90s, 1h30m.\n"
+	      "Exit codes: 0 success, 1 refused, 2 usage error, 3 no MDM leader or timeout, 4 internal error,\n"
+	      "5 (`ashlar nbd`) another open by this client took over the volume.\n"
+	      "`ashlar OBJECT VERB --help` shows options and an example.\n",
+	      out);
+}
+
+void cli_help_noun(FILE *out, const struct cli_verb *verbs)
+{
+	fprintf(out, "Usage: ashlar %s VERB [--option value ...]\n\n", verbs->noun);
+	for (const struct cli_verb *v = verbs; v->noun; v++)
+		one_line(out, v->noun, v->verb, v->help);
+	fprintf(out, "\n`ashlar %s VERB --help` shows options and an example.\n", verbs->noun);
+}
+
+static void one_option(FILE *out, const struct cli_opt *o)
+{
+	const char *arg = o->choices ? o->choices : o->arg;
+	char left[96];
+
+	snprintf(left, sizeof(left), "--%s%s%s%s", o->name, arg ? " " : "", arg ? arg : "",
+		 o->many ? " ..." : "");
+	if (strlen(left) > 30)
+		fprintf(out, "  %s\n  %-30s ", left, "");
+	else
+		fprintf(out, "  %-30s ", left);
+	fprintf(out, "%s%s%s\n", o->help, o->required ? " (required)" : "",
+		o->implied ? " (default: the only one)" : "");
+}
+
+/* Positional arguments, by their options' names in capitals: the completion relies on that. */
+static void positionals(FILE *out, const struct cli_verb *v)
+{
+	for (const struct cli_opt *o = v->opts; o && o->name; o++) {
+		if (!o->bare)
+			continue;
+		fputs(o->required ? " " : " [", out);
+		for (const char *c = o->name; *c; c++)
+			fputc(toupper((unsigned char)*c), out);
+		fprintf(out, "%s%s", o->many ? "..." : "", o->required ? "" : "]");
+	}
+}
+
+void cli_help_verb(FILE *out, const struct cli_verb *v)
+{
+	fprintf(out, "Usage: ashlar %s%s%s", v->noun, *v->verb ? " " : "", v->verb);
+	positionals(out, v);
+	fprintf(out, "%s\n\n%s.\n", v->opts ? " [--option value ...]" : "", v->help);
+	if (v->more)
+		fprintf(out, "\n%s\n", v->more);
+	if (v->opts)
+		fputs("\nOptions:\n", out);
+	for (const struct cli_opt *o = v->opts; o && o->name; o++)
+		if (o->type != CLI_ABSENT)
+			one_option(out, o);
+	general(out, v);
+	if (v->example)
+		fprintf(out, "\nExample:\n  %s\n", v->example);
+}

@@ -1,0 +1,301 @@
+// SPDX-License-Identifier: MIT
+/* ashlar device */
+#include <unistd.h>
+
+#include "cli/core/cli.h"
+
+static const struct cli_opt add_opts[] = {
+	{CLI_NAME_OPT("sds", "SDS that has the disk"), .required = true},
+	{CLI_NAME_OPT("pool", "where to add it"), .implied = true},
+	{.name = "path",
+	 .type = CLI_TEXT,
+	 .arg = "PATH",
+	 .help = "block device or file on that server",
+	 .required = true},
+	{CLI_NAME_OPT("name", "default: SDS-d1, SDS-d2, ...")},
+	{CLI_DOMAIN("domain of the pool")},
+	{CLI_FORCE("overwrite an existing file system or other signature")},
+	{.name = "no-wait", .type = CLI_FLAG, .help = "do not wait for the SDS to format it"},
+	{CLI_WAIT(CLI_GOAL_REBALANCED, "also wait for the rebalance")},
+	{0},
+};
+
+/* A note says that the SDS is not up: people should know what takes so long. */
+static struct ash_error wait_for(const struct cli_args *a, const Pb__AdminReply *added)
+{
+	if (*added->note && isatty(STDERR_FILENO))
+		fprintf(stderr, "ashlar: %s; waiting up to %u s\n", added->note,
+			cli_left_ms(a) / 1000 + 1);
+	return cli_device_wait(a, added->id);
+}
+
+/* The MDM has chosen it when none was given. Commands about the device need it. "" = not known. */
+static void find_name(const struct cli_args *a, const Pb__Reply *added, char *buf, size_t room)
+{
+	struct ash_error err;
+	Pb__Reply *reply;
+
+	snprintf(buf, room, "%s", "");
+	if (a->json || added->r_case != PB__REPLY__R_ADMIN)
+		return;
+	reply = cli_query(a, "map", &err);
+	if (!reply)
+		return;
+	for (size_t i = 0; i < reply->query->map->n_devices; i++)
+		if (reply->query->map->devices[i]->id == added->admin->id)
+			snprintf(buf, room, "\"%s\" ", reply->query->map->devices[i]->name);
+	pb__reply__free_unpacked(reply, NULL);
+}
+
+/* The device is formatted by its SDS after the MDM has answered. */
+static int add(const struct cli_args *a)
+{
+	Pb__CmdDeviceAdd c = PB__CMD_DEVICE_ADD__INIT;
+	struct ash_error err;
+	Pb__Reply *reply;
+	char text[500], name[80] = "";
+	int code;
+
+	c.name = cli_text(a, "name");
+	c.path = cli_text(a, "path");
+	c.force = cli_given(a, "force");
+	reply = cli_change(a, PB__COMMAND__C_DEVICE_ADD, &c, &err);
+	if (reply && reply->r_case == PB__REPLY__R_ADMIN && !cli_given(a, "no-wait"))
+		err = wait_for(a, reply->admin);
+	if (!ash_failed(&err))
+		find_name(a, reply, name, sizeof(name));
+	snprintf(text, sizeof(text), "device %s(%s of SDS \"%s\") added to storage pool \"%s\"",
+		 name, c.path, cli_text(a, "sds"), cli_text(a, "pool"));
+	code = ash_failed(&err) ? cli_fail(a, &err) : cli_show_change(a, reply, text);
+	if (reply)
+		pb__reply__free_unpacked(reply, NULL);
+	return code;
+}
+
+static const struct cli_opt remove_opts[] = {
+	{CLI_SUBJECT("device", "device to remove")},
+	{CLI_FORCE("remove without draining; its PGs become degraded")},
+	{CLI_ACCEPT_LOSS},
+	{CLI_CANCEL},
+	{CLI_WAIT_REMOVED},
+	{0},
+};
+
+static const struct cli_col cols[] = {
+	{"NAME", "name", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},
+	{"SDS", "sds", CLI_COL_TEXT},
+	{"POOL", "pool", CLI_COL_TEXT},
+	{"CAPACITY", "capacity_bytes", CLI_COL_SIZE},
+	{"USED", "used_bytes", CLI_COL_SIZE},
+	{"ERRORS", "errors", CLI_COL_NUMBER},
+	{"PATH", "path", CLI_COL_TEXT},
+	{0},
+};
+
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"State", "state", CLI_COL_TEXT},
+	{"Evicted", "failed_out", CLI_COL_TEXT},
+	{"SDS", "sds", CLI_COL_TEXT},
+	{"Storage pool", "pool", CLI_COL_TEXT},
+	{"Path", "path", CLI_COL_TEXT},
+	{"Reactor", "reactor", CLI_COL_NUMBER},
+	{"UUID", "uuid", CLI_COL_TEXT},
+	{"Size", "size_bytes", CLI_COL_SIZE},
+	{"  for data", "capacity_bytes", CLI_COL_SIZE},
+	{"  used", "used_bytes", CLI_COL_SIZE},
+	{"Placement groups", "copies", CLI_COL_NUMBER},
+	{"  as primary", "primaries", CLI_COL_NUMBER},
+	{"Resync data sent", "resync_sent_bytes", CLI_COL_SIZE},
+	{"Volatile cache", "write_back", CLI_COL_FLAG},
+	{"Lifetime errors", "errors", CLI_COL_NUMBER},
+	{"  checksum errors", "checksum_errors", CLI_COL_NUMBER},
+	{"  unreadable blocks", "medium_errors", CLI_COL_NUMBER},
+	{"  failed writes", "write_errors", CLI_COL_NUMBER},
+	{"  timeouts", "timeouts", CLI_COL_NUMBER},
+	{"Errors in the last hour", "recent_errors", CLI_COL_NUMBER},
+	{"Blocks repaired", "repaired_blocks", CLI_COL_NUMBER},
+	{"Blocks marked bad", "bad_blocks", CLI_COL_NUMBER},
+	{"Mean I/O wait (us)", "wait_us", CLI_COL_NUMBER},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("device", "name to look up")},
+	{0},
+};
+
+static const struct cli_opt readmit_opts[] = {
+	{CLI_SUBJECT("device", "evicted device")},
+	{0},
+};
+
+static int readmit(const struct cli_args *a)
+{
+	Pb__CmdDeviceReadmit c = PB__CMD_DEVICE_READMIT__INIT;
+
+	return cli_command(a, PB__COMMAND__C_DEVICE_READMIT, &c,
+			   "device \"%s\" readmitted; its SDS reopens it within a minute",
+			   cli_text(a, "device"));
+}
+
+static const struct cli_opt accept_rollback_opts[] = {
+	{CLI_SUBJECT("device", "whose disk was refused as rolled back")},
+	{.name = "accept-data-loss",
+	 .type = CLI_FLAG,
+	 .help = "revert PGs that have no other replica up to the disk's old data"},
+	{0},
+};
+
+static int accept_rollback(const struct cli_args *a)
+{
+	Pb__CmdAcceptRollback c = PB__CMD_ACCEPT_ROLLBACK__INIT;
+
+	c.accept_loss = cli_given(a, "accept-data-loss");
+	return cli_command(a, PB__COMMAND__C_ACCEPT_ROLLBACK, &c,
+			   "rollback of device \"%s\" accepted; its SDS opens it within a minute",
+			   cli_text(a, "device"));
+}
+
+static const char *state_of(const Pb__Device *d)
+{
+	if (d->leaving)
+		return "removing";
+	switch (d->state) {
+	case PB__DEVICE_STATE__DEVICE_ADDING:
+		return "adding";
+	case PB__DEVICE_STATE__DEVICE_UP:
+		return "up";
+	case PB__DEVICE_STATE__DEVICE_DOWN:
+		return "down";
+	case PB__DEVICE_STATE__DEVICE_FAILED:
+		return "failed";
+	case PB__DEVICE_STATE__DEVICE_REMOVING:
+		return "removing";
+	default:
+		return "unknown";
+	}
+}
+
+static const Pb__DeviceStats *stats_of(const Pb__QueryReply *status, uint64_t device)
+{
+	static const Pb__DeviceStats none = PB__DEVICE_STATS__INIT;
+
+	const Pb__DeviceStats *stats = cli_find(status->devices, status->n_devices, device);
+
+	return stats ? stats : &none;
+}
+
+static void add_counts(json_t *row, const Pb__DeviceStats *s)
+{
+	const struct {
+		const char *key;
+		uint64_t value;
+	} counts[] = {
+		{"checksum_errors", s->checksum_errors},
+		{"medium_errors", s->medium_errors},
+		{"write_errors", s->write_errors},
+		{"timeouts", s->timeouts},
+		{"recent_errors", s->recent_errors},
+		{"repaired_blocks", s->repaired},
+		{"bad_blocks", s->bad_blocks},
+		{"copies", s->copies},
+		{"primaries", s->primaries},
+		{"resync_sent_bytes", s->resync_bytes},
+		{"resync_compared_bytes", s->rebuild_bytes + s->rebalance_bytes},
+	};
+
+	for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++)
+		json_object_set_new(row, counts[i].key, cli_json_number(counts[i].value));
+	if (s->work)
+		json_object_set_new(row, "wait_us", cli_json_number(s->wait_ns / s->work / 1000));
+}
+
+static json_t *row(const struct cli_facts *f, const void *object)
+{
+	const Pb__Device *d = object;
+	const Pb__DeviceStats *s = stats_of(f->status, d->id);
+	bool told = s->device; /* by its server, to the MDM that leads now */
+
+	json_t *row = json_pack(
+		"{s:o, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "id",
+		cli_json_number(d->id), "name", cli_json_text(d->name), "state", state_of(d), "sds",
+		cli_json_text(cli_sds_name(f->map, d->sds)), "pool",
+		cli_json_text(cli_pool_name(f->map, d->pool)), "path", cli_json_text(d->path),
+		"capacity_bytes", cli_json_number(d->capacity), "used_bytes",
+		cli_json_known(told, s->used), "size_bytes", cli_json_number(d->size), "errors",
+		cli_json_known(told, s->checksum_errors + s->medium_errors + s->write_errors +
+					     s->timeouts),
+		"write_back", d->write_back, "uuid", cli_json_uuid(&d->uuid));
+
+	if (*d->out)
+		json_object_set_new(row, "failed_out", cli_json_text(d->out));
+	json_object_set_new(row, "reactor", cli_json_number(d->reactor));
+	add_counts(row, s);
+	return row;
+}
+
+static const struct cli_object object = {
+	CLI_IN_MAP(devices), .noun = "device",	  .option = "device", .kind = PB__KIND__KIND_DEVICE,
+	.key = "devices",    .with_status = true, .cols = cols,	      .field_cols = show_cols,
+	.row = row,
+};
+
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("device")},
+	{CLI_RENAME_TO},
+	{0},
+};
+
+static const struct cli_opt move_opts[] = {
+	{CLI_SUBJECT("device", "device whose disk has moved")},
+	{CLI_NAME_OPT("sds", "SDS that has the disk now"), .required = true},
+	{.name = "path",
+	 .type = CLI_TEXT,
+	 .arg = "PATH",
+	 .help = "its path there (default: unchanged)"},
+	{0},
+};
+
+static int move(const struct cli_args *a)
+{
+	Pb__CmdDeviceMove c = PB__CMD_DEVICE_MOVE__INIT;
+
+	c.path = cli_text(a, "path");
+	return cli_command(
+		a, PB__COMMAND__C_DEVICE_MOVE, &c,
+		"device \"%s\" belongs to SDS \"%s\" and comes up when its disk is found there",
+		cli_text(a, "device"), cli_text(a, "sds"));
+}
+
+const struct cli_verb cli_device_verbs[] = {
+	{"device", "add", "Add a disk to a storage pool",
+	 "The disk is formatted and its contents are lost. A disk with a file system or another known\n"
+	 "signature is refused without --force.",
+	 "ashlar device add --sds sds1 --pool pool1 --path /dev/nvme0n1", add_opts, add, NULL},
+	{"device", "list", "List devices with state and usage", NULL, "ashlar device list --json",
+	 cli_list_opts, cli_list, &object},
+	{"device", "show", "Show a device with error counts and latency", NULL,
+	 "ashlar device show sds1-d1", show_opts, cli_show, &object},
+	{"device", "readmit", "Return an evicted device to service",
+	 "A device with too many errors, or much slower than its peers, is evicted automatically\n"
+	 "(`ashlar pool set --max-errors`, `--slow-times`) and stays closed until it is readmitted.",
+	 "ashlar device readmit sds1-d1", readmit_opts, readmit, NULL},
+	{"device", "accept-rollback", "Use a disk that was restored from a snapshot",
+	 "The disk is resynced in full from its mirrors, and the original disk is refused from then\n"
+	 "on. An image taken before the device was last opened cannot be accepted: remove the device\n"
+	 "and add it again.",
+	 "ashlar device accept-rollback sds1-d1", accept_rollback_opts, accept_rollback, NULL},
+	{"device", "remove", "Drain and remove a device",
+	 "Its replicas first move to other devices, online. The remaining devices must have enough\n"
+	 "capacity, in at least two fault units.",
+	 "ashlar device remove sds1-d1", remove_opts, cli_remove, &object},
+	{"device", "rename", "Rename a device", NULL, "ashlar device rename sds1-d1 sds1-bay3",
+	 rename_opts, cli_rename, &object},
+	{"device", "move", "Reassign a disk, with its data, to another SDS or path",
+	 "The device must be down, and stays in its pool. Replicas whose mirror is in the new fault\n"
+	 "unit are rebuilt elsewhere. To use an enlarged disk, see `ashlar-sds --grow`.",
+	 "ashlar device move sds1-d1 --sds sds2", move_opts, move, NULL},
+	{0},
+};

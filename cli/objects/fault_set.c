@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: MIT
+/* ashlar fault-set */
+#include "cli/core/cli.h"
+
+static const struct cli_opt create_opts[] = {
+	{CLI_NEW_NAME("name of the new fault set")},
+	{CLI_DOMAIN("parent domain"), .implied = true},
+	{0},
+};
+
+static int create(const struct cli_args *a)
+{
+	Pb__CmdFaultSetAdd c = PB__CMD_FAULT_SET_ADD__INIT;
+
+	c.name = cli_text(a, "name");
+	return cli_command(a, PB__COMMAND__C_FAULT_SET_ADD, &c, "fault set \"%s\" created", c.name);
+}
+
+static const struct cli_opt delete_opts[] = {
+	{CLI_SUBJECT("fault-set", "name to delete")},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{0},
+};
+
+static const struct cli_col cols[] = {
+	{"NAME", "name", CLI_COL_TEXT},
+	{"PROTECTION DOMAIN", "protection_domain", CLI_COL_TEXT},
+	{"SDS", "sds", CLI_COL_LIST},
+	{0},
+};
+
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"Id", "id", CLI_COL_NUMBER},
+	{"Protection domain", "protection_domain", CLI_COL_TEXT},
+	{"SDSs", "sds", CLI_COL_LIST},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("fault-set", "fault set to show")},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{0},
+};
+
+static json_t *row(const struct cli_facts *f, const void *object)
+{
+	const Pb__FaultSet *fs = object;
+
+	return json_pack("{s:o, s:o, s:o, s:o}", "id", cli_json_number(fs->id), "name",
+			 cli_json_text(fs->name), "protection_domain",
+			 cli_json_text(cli_domain_name(f->map, fs->domain)), "sds",
+			 CLI_NAMES(f->map, sdss, fault_set, fs->id, cli_sds_name, id));
+}
+
+static const struct cli_opt clear_opts[] = {
+	{CLI_SUBJECT("fault-set", "fault set to empty")},
+	{CLI_DOMAIN("parent domain")},
+	{CLI_CANCEL},
+	{CLI_WAIT_REMOVED},
+	{0},
+};
+
+static const struct cli_opt enter_opts[] = {
+	{CLI_SUBJECT("fault-set", "fault set to take out of service")},
+	{CLI_DOMAIN("parent domain")},
+	CLI_ENTER_OPTS,
+	{CLI_WAIT_STOPPABLE},
+	{0},
+};
+
+static const struct cli_opt exit_opts[] = {
+	{CLI_SUBJECT("fault-set", "fault set to return to service")},
+	{CLI_DOMAIN("parent domain")},
+	{CLI_WAIT_RESYNCED},
+	{0},
+};
+
+static int clear(const struct cli_args *a)
+{
+	Pb__CmdLeave c = PB__CMD_LEAVE__INIT;
+
+	c.kind = PB__KIND__KIND_FAULT_SET;
+	c.stay = cli_given(a, "cancel");
+	return cli_command(a, PB__COMMAND__C_LEAVE, &c,
+			   c.stay ? "removal of the SDSs in fault set \"%s\" cancelled"
+				  : "removing the SDSs of fault set \"%s\"; see `ashlar "
+				    "rebuild list` for progress",
+			   cli_text(a, "fault-set"));
+}
+
+static const struct cli_object object = {
+	CLI_IN_MAP(fault_sets),		  .noun = "fault set", .option = "fault-set",
+	.kind = PB__KIND__KIND_FAULT_SET, .key = "fault_sets", .cols = cols,
+	.field_cols = show_cols,	  .row = row,
+};
+
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("fault-set")},
+	{CLI_RENAME_TO},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{0},
+};
+
+const struct cli_verb cli_fault_set_verbs[] = {
+	{"fault-set", "create", "Create a fault set",
+	 "The SDSs of a fault set may fail together (a rack, a power feed). The two replicas of a PG\n"
+	 "are always in different fault sets.",
+	 "ashlar fault-set create rack1 --protection-domain pd1", create_opts, create, NULL},
+	{"fault-set", "enter-maintenance", "Put a fault set into maintenance mode", CLI_ENTER_MORE,
+	 "ashlar fault-set enter-maintenance rack1", enter_opts, cli_enter_maintenance, &object},
+	{"fault-set", "exit-maintenance", "Take a fault set out of maintenance mode", NULL,
+	 "ashlar fault-set exit-maintenance rack1", exit_opts, cli_exit_maintenance, &object},
+	{"fault-set", "list", "List fault sets and their SDSs", NULL, "ashlar fault-set list",
+	 cli_list_opts, cli_list, &object},
+	{"fault-set", "show", "Show a fault set", NULL, "ashlar fault-set show rack1", show_opts,
+	 cli_show, &object},
+	{"fault-set", "clear", "Drain and remove all SDSs of a fault set",
+	 "Their replicas first move to other devices, online. The empty fault set remains.",
+	 "ashlar fault-set clear rack1", clear_opts, clear, &object},
+	{"fault-set", "delete", "Delete an empty fault set", NULL, "ashlar fault-set delete rack1",
+	 delete_opts, cli_remove, &object},
+	{"fault-set", "rename", "Rename a fault set", NULL, "ashlar fault-set rename rack1 rack7",
+	 rename_opts, cli_rename, &object},
+	{0},
+};

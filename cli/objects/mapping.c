@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: MIT
+/* ashlar mapping */
+#include <string.h>
+
+#include "cli/core/cli.h"
+#include "cli/objects/limits.h"
+
+static const struct cli_col cols[] = {
+	{"VOLUME", "volume", CLI_COL_TEXT},
+	{"SDC", "sdc", CLI_COL_TEXT},
+	{"READ-ONLY", "read_only", CLI_COL_FLAG},
+	{"SHARED", "shared", CLI_COL_FLAG},
+	{"IOPS-LIMIT", "iops_limit", CLI_COL_NUMBER},
+	{"BANDWIDTH-LIMIT", "bandwidth_limit_bytes", CLI_COL_SIZE},
+	{"PROBE", "probe", CLI_COL_TEXT},
+	{0},
+};
+
+static const struct cli_col show_cols[] = {
+	{"Volume", "volume", CLI_COL_TEXT},
+	{"SDC", "sdc", CLI_COL_TEXT},
+	{"Read-only", "read_only", CLI_COL_FLAG},
+	{"Shared", "shared", CLI_COL_FLAG},
+	{"Probe", "probe", CLI_COL_TEXT},
+	{"IOPS limit", "iops_limit", CLI_COL_NUMBER},
+	{"  per GiB", "limits_given.iops_per_gib", CLI_COL_NUMBER},
+	{"Bandwidth limit (/s)", "bandwidth_limit_bytes", CLI_COL_SIZE},
+	{"  per GiB", "limits_given.bandwidth_bytes_per_gib", CLI_COL_SIZE},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("volume", "mapped volume")},
+	{CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true},
+	{0},
+};
+
+static json_t *row(const struct cli_facts *f, const void *object)
+{
+	const Pb__Mapping *m = object;
+	json_t *shown = json_pack("{s:o, s:o, s:o, s:b, s:b}", "id", cli_json_number(m->id),
+				  "volume", cli_json_text(cli_volume_name(f->map, m->volume)),
+				  "sdc", cli_json_text(cli_sdc_name(f->map, m->sdc)), "read_only",
+				  m->read_only, "shared", m->shared);
+
+	json_object_set_new(shown, "probe",
+			    json_string(m->probe == PB__MAPPING_PROBE__PROBE_OFF ? "off"
+					: m->probe				 ? "on"
+										 : "default-on"));
+	cli_limits_add(shown, f->map, m);
+	return shown;
+}
+
+static const struct cli_object object = {CLI_IN_MAP(mappings),	  .noun = "mapping",
+					 .key = "mappings",	  .cols = cols,
+					 .field_cols = show_cols, .row = row};
+
+static bool matches(const struct cli_args *a, const json_t *row, const char *key)
+{
+	return !strcmp(json_string_value(json_object_get(row, key)), cli_text(a, key));
+}
+
+static int show(const struct cli_args *a)
+{
+	struct ash_error err;
+	json_t *rows = cli_rows(a, &err), *found = NULL;
+
+	if (!rows)
+		return cli_fail(a, &err);
+	for (size_t i = 0; i < json_array_size(rows) && !found; i++) {
+		json_t *one = json_array_get(rows, i);
+
+		if (matches(a, one, "volume") && matches(a, one, "sdc"))
+			found = json_incref(one);
+	}
+	json_decref(rows);
+	if (found)
+		return cli_show_object(a, found, show_cols);
+	err = ash_error_make(ASH_E_NOT_FOUND,
+			     "volume \"%s\" is not mapped to SDC \"%s\"; see `ashlar mapping list`",
+			     cli_text(a, "volume"), cli_text(a, "sdc"));
+	return cli_fail(a, &err);
+}
+
+static const struct cli_opt set_opts[] = {
+	{CLI_NAME_OPT("volume", "mapped volume"), .required = true, .bare = true},
+	{CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true},
+	CLI_PROBE_OPT,
+	CLI_LIMIT_OPTS,
+	{0},
+};
+
+static int set(const struct cli_args *a)
+{
+	Pb__CmdMapSet c = PB__CMD_MAP_SET__INIT;
+	Pb__Limits limits;
+
+	cli_limits_read(a, &limits);
+	c.limits = &limits;
+	c.has_iops = cli_given(a, "iops-limit");
+	c.has_bytes_per_s = cli_given(a, "bandwidth-limit");
+	c.has_iops_per_gib = cli_given(a, "iops-per-gib");
+	c.has_bytes_per_s_per_gib = cli_given(a, "bandwidth-per-gib");
+	c.probe = cli_probe_read(a);
+	if (!c.probe && !c.has_iops && !c.has_bytes_per_s && !c.has_iops_per_gib &&
+	    !c.has_bytes_per_s_per_gib) {
+		struct ash_error err = ash_error_make(
+			ASH_E_USAGE,
+			"mapping set: nothing to change; use --iops-limit, "
+			"--bandwidth-limit, --iops-per-gib, --bandwidth-per-gib or --probe");
+
+		return cli_fail(a, &err);
+	}
+	return cli_command(a, PB__COMMAND__C_MAP_SET, &c,
+			   "mapping of volume \"%s\" to SDC \"%s\" changed", cli_text(a, "volume"),
+			   cli_text(a, "sdc"));
+}
+
+const struct cli_verb cli_mapping_verbs[] = {
+	{"mapping", "list", "List volume mappings", NULL, "ashlar mapping list", NULL, cli_list,
+	 &object},
+	{"mapping", "show", "Show a mapping", NULL, "ashlar mapping show v1 sdc1", show_opts, show,
+	 &object},
+	{"mapping", "set", "Change the settings of a mapping",
+	 "Limits take effect immediately. Omitted limits are unchanged. If both an absolute and a\n"
+	 "per-GiB limit are set, the lower one applies.",
+	 "ashlar mapping set v1 sdc1 --iops-limit 500 --bandwidth-limit 20MiB", set_opts, set,
+	 NULL},
+	{0},
+};

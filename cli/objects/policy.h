@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT */
+/* Policies of a pool as options, and as JSON. */
+#ifndef ASHLAR_CLI_POLICY_H
+#define ASHLAR_CLI_POLICY_H
+
+#include "cli/core/cli.h"
+
+extern const struct cli_opt cli_policy_opts[];
+
+/*
+ * The policy that the options make: one as a whole, what is not given has the policy's default.
+ * Return: code 0 or ASH_E_USAGE, when an option means nothing with that policy or is out of range.
+ */
+struct ash_error cli_policy_read(const struct cli_args *a, Pb__Policy *ret_policy);
+
+/* NULL: unlimited, as an MDM that knows of no policy has it. Numbers that limit nothing are null.
+ */
+json_t *cli_policy_json(const Pb__Policy *p);
+
+/* Reads --max-p99; a bare number means milliseconds. */
+struct ash_error cli_policy_max_p99(const struct cli_args *a, uint32_t *ret_us);
+
+#define CLI_POLICY_TEXT 160
+/* "favor-app,concurrent=1,bandwidth=10MiB", as --compare takes it. Both return @buf. */
+const char *cli_policy_text(const Pb__Policy *p, char buf[CLI_POLICY_TEXT]);
+/* "--policy favor-app --concurrent 1 --bandwidth 10MiB" */
+const char *cli_policy_options(const Pb__Policy *p, char buf[CLI_POLICY_TEXT]);
+
+#endif

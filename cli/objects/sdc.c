@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: MIT
+/* ashlar sdc */
+#include "cli/core/cli.h"
+#include "cli/objects/limits.h"
+
+static const struct cli_opt add_opts[] = {
+	{CLI_NEW_NAME("client name")},
+	{.name = "guid",
+	 .type = CLI_GUID,
+	 .arg = "GUID",
+	 .help = "GUID that the client prints at startup",
+	 .required = true},
+	{.name = "address",
+	 .type = CLI_TEXT,
+	 .arg = "TEXT",
+	 .help = "free-form location, for display only"},
+	{0},
+};
+
+static int add(const struct cli_args *a)
+{
+	Pb__CmdSdcAdd c = PB__CMD_SDC_ADD__INIT;
+
+	c.name = cli_text(a, "name");
+	c.address = cli_text(a, "address");
+	c.guid.data = (uint8_t *)cli_value(a, "guid")->guid;
+	c.guid.len = 16;
+	return cli_command(a, PB__COMMAND__C_SDC_ADD, &c, "SDC \"%s\" added", c.name);
+}
+
+static const struct cli_opt remove_opts[] = {
+	{CLI_SUBJECT("sdc", "name to remove")},
+	{CLI_FORCE("remove even if volumes are mapped to it")},
+	{0},
+};
+
+static const struct cli_col cols[] = {
+	{"NAME", "name", CLI_COL_TEXT},
+	{"GUID", "guid", CLI_COL_TEXT},
+	{"VOLUMES", "volumes", CLI_COL_LIST},
+	{"CONNECTED-FROM", "connected_from", CLI_COL_LIST},
+	{"ADDRESS", "address", CLI_COL_TEXT},
+	{"LIMITS", "limits", CLI_COL_LIST},
+	{0},
+};
+
+/* Where its processes talk to the leading MDM from. */
+static json_t *sessions_of(const Pb__QueryReply *status, uint64_t sdc)
+{
+	json_t *from = json_array();
+
+	for (size_t i = 0; i < status->n_sdc_sessions; i++)
+		if (status->sdc_sessions[i]->sdc == sdc)
+			json_array_append_new(from, cli_json_text(status->sdc_sessions[i]->from));
+	return from;
+}
+
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"Id", "id", CLI_COL_NUMBER},
+	{"GUID", "guid", CLI_COL_TEXT},
+	{"Address", "address", CLI_COL_TEXT},
+	{"Connected from", "connected_from", CLI_COL_LIST},
+	{"Volumes", "volumes", CLI_COL_LIST},
+	{"Limits", "limits", CLI_COL_LIST},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("sdc", "client to show")},
+	{0},
+};
+
+static json_t *row(const struct cli_facts *f, const void *object)
+{
+	const Pb__Sdc *c = object;
+
+	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id", cli_json_number(c->id),
+			 "name", cli_json_text(c->name), "guid", cli_json_uuid(&c->guid), "address",
+			 cli_json_text(c->address), "connected_from", sessions_of(f->status, c->id),
+			 "volumes", cli_mapped(f, c->id), "limits", cli_limits_of(f, c->id));
+}
+
+static const struct cli_object object = {
+	CLI_IN_MAP(sdcs),	    .noun = "SDC", .option = "sdc",
+	.kind = PB__KIND__KIND_SDC, .key = "sdcs", .cols = cols,
+	.field_cols = show_cols,    .row = row,	   .with_status = true,
+};
+
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("sdc")},
+	{CLI_RENAME_TO},
+	{0},
+};
+
+const struct cli_verb cli_sdc_verbs[] = {
+	{"sdc", "add", "Register a client",
+	 "A client is identified by its GUID and can open only the volumes mapped to it.",
+	 "ashlar sdc add sdc1 --guid 6ba7b810-9dad-41d1-80b4-00c04fd430c8", add_opts, add, NULL},
+	{"sdc", "list", "List clients and their volumes",
+	 "CONNECTED-FROM lists the client's connections to the MDM leader. ADDRESS is the text from\n"
+	 "`ashlar sdc add --address`.",
+	 "ashlar sdc list", cli_list_opts, cli_list, &object},
+	{"sdc", "show", "Show a client", NULL, "ashlar sdc show sdc1", show_opts, cli_show,
+	 &object},
+	{"sdc", "remove", "Remove a client", NULL, "ashlar sdc remove sdc1", remove_opts,
+	 cli_remove, &object},
+	{"sdc", "rename", "Rename a client", NULL, "ashlar sdc rename sdc1 web1", rename_opts,
+	 cli_rename, &object},
+	{0},
+};

@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: MIT
+/* ashlar volume */
+#include <string.h>
+
+#include "cli/core/cli.h"
+#include "cli/objects/limits.h"
+#include "cli/snapshot/snapshot.h"
+#include "cli/transfer/verbs.h"
+#include "common/base/size.h"
+
+#define VOLUME(text) CLI_NAME_OPT("volume", text), .required = true, .bare = true
+#define SDC CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true
+
+/* ---------------------------------------------------------------- create, delete */
+
+static const struct cli_opt create_opts[] = {
+	{CLI_NEW_NAME("name of the new volume")},
+	{CLI_NAME_OPT("pool", "storage pool"), .implied = true},
+	{.name = "size",
+	 .type = CLI_SIZE,
+	 .arg = "SIZE",
+	 .help = "a multiple of 1 MiB",
+	 .required = true},
+	{.name = "thick", .type = CLI_FLAG, .help = "reserve the full capacity (default: thin)"},
+	{CLI_DOMAIN("domain of the pool")},
+	{0},
+};
+
+static int create(const struct cli_args *a)
+{
+	Pb__CmdVolumeAdd c = PB__CMD_VOLUME_ADD__INIT;
+	char size[24];
+
+	c.name = cli_text(a, "name");
+	c.size = cli_number(a, "size");
+	c.thin = !cli_given(a, "thick");
+	return cli_command(a, PB__COMMAND__C_VOLUME_ADD, &c, "volume \"%s\" created, %s, %s",
+			   c.name, ash_size_exact(c.size, size, sizeof(size)),
+			   c.thin ? "thin" : "thick");
+}
+
+static const struct cli_opt delete_opts[] = {
+	{CLI_SUBJECT("volume", "name to delete")},
+	{CLI_FORCE("unmap it first if it is mapped")},
+	{CLI_DELETE_MODE},
+	{CLI_PURGE},
+	{0},
+};
+
+/* ---------------------------------------------------------------- resize, rename */
+
+static const struct cli_opt resize_opts[] = {
+	{VOLUME("volume to grow")},
+	{.name = "size",
+	 .type = CLI_SIZE,
+	 .arg = "SIZE",
+	 .required = true,
+	 .relative = true,
+	 .help = "new size, or +SIZE to add; a multiple of 1 MiB"},
+	{0},
+};
+
+static int change(const struct cli_args *a, Pb__CmdVolumeSet *c, const char *text)
+{
+	return cli_command(a, PB__COMMAND__C_VOLUME_SET, c, "volume \"%s\" %s",
+			   cli_text(a, "volume"), text);
+}
+
+/* For --size +SIZE. */
+static struct ash_error add_current_size(const struct cli_args *a, uint64_t *size)
+{
+	const char *name = cli_text(a, "volume");
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+
+	if (!reply)
+		return err;
+	err = ash_error_make(ASH_E_NOT_FOUND, "volume \"%s\" not found; see `ashlar volume list`",
+			     name);
+	for (size_t i = 0; i < reply->query->map->n_volumes; i++)
+		if (!strcmp(reply->query->map->volumes[i]->name, name)) {
+			*size += reply->query->map->volumes[i]->size;
+			err = ash_error_ok();
+		}
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
+static int resize(const struct cli_args *a)
+{
+	Pb__CmdVolumeSet c = PB__CMD_VOLUME_SET__INIT;
+	char size[24], text[64];
+
+	c.size = cli_number(a, "size");
+	if (*cli_text(a, "size") == '+') {
+		struct ash_error err = add_current_size(a, &c.size);
+
+		if (ash_failed(&err))
+			return cli_fail(a, &err);
+	}
+	if (!c.size) { /* the MDM takes 0 for "as it is" */
+		struct ash_error err =
+			ash_error_make(ASH_E_USAGE, "--size %s: a volume must be at least 1 MiB",
+				       cli_text(a, "size"));
+
+		return cli_fail(a, &err);
+	}
+	snprintf(text, sizeof(text), "resized to %s", ash_size_exact(c.size, size, sizeof(size)));
+	return change(a, &c, text);
+}
+
+static const struct cli_opt rename_opts[] = {
+	{VOLUME("current name")},
+	{CLI_NEW_NAME("new name"), .alias = "new-name"},
+	{0},
+};
+
+static int rename_volume(const struct cli_args *a)
+{
+	Pb__CmdVolumeSet c = PB__CMD_VOLUME_SET__INIT;
+	char text[96];
+
+	c.name = cli_text(a, "name");
+	snprintf(text, sizeof(text), "renamed to \"%s\"", c.name);
+	return change(a, &c, text);
+}
+
+/* ---------------------------------------------------------------- map, unmap */
+
+static const struct cli_opt map_opts[] = {
+	{VOLUME("volume to map")},
+	{SDC},
+	{.name = "read-only", .type = CLI_FLAG, .help = "map read-only"},
+	{.name = "shared",
+	 .type = CLI_FLAG,
+	 .help = "allow several clients (cluster file system, live migration)"},
+	CLI_PROBE_OPT,
+	CLI_LIMIT_OPTS,
+	{0},
+};
+
+static int map(const struct cli_args *a)
+{
+	Pb__CmdMap c = PB__CMD_MAP__INIT;
+	Pb__Limits limits;
+
+	cli_limits_read(a, &limits);
+	c.limits = &limits;
+	c.read_only = cli_given(a, "read-only");
+	c.probe = cli_probe_read(a);
+	c.shared = cli_given(a, "shared");
+	return cli_command(a, PB__COMMAND__C_MAP, &c, "volume \"%s\" mapped to SDC \"%s\"",
+			   cli_text(a, "volume"), cli_text(a, "sdc"));
+}
+
+static const struct cli_opt unmap_opts[] = {
+	{VOLUME("volume to unmap")},
+	{SDC},
+	{CLI_FORCE("do not wait for unreachable SDSs to fence; only if they are known to be dead")},
+	{0},
+};
+
+static int unmap(const struct cli_args *a)
+{
+	Pb__CmdUnmap c = PB__CMD_UNMAP__INIT;
+
+	c.force = cli_given(a, "force");
+	return cli_command(a, PB__COMMAND__C_UNMAP, &c, "volume \"%s\" unmapped from SDC \"%s\"",
+			   cli_text(a, "volume"), cli_text(a, "sdc"));
+}
+
+/* ---------------------------------------------------------------- list, show */
+
+static const struct cli_col cols[] = {
+	{"NAME", "name", CLI_COL_TEXT},	      {"POOL", "pool", CLI_COL_TEXT},
+	{"SIZE", "size_bytes", CLI_COL_SIZE}, {"ALLOCATED", "allocated_bytes", CLI_COL_SIZE},
+	{"TYPE", "type", CLI_COL_TEXT},	      {"MAPPED TO", "mapped_to", CLI_COL_LIST},
+	{"LIMITS", "limits", CLI_COL_LIST},   {0},
+};
+
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"Id", "id", CLI_COL_NUMBER},
+	{"Storage pool", "pool", CLI_COL_TEXT},
+	{"Size", "size_bytes", CLI_COL_SIZE},
+	{"Allocated", "allocated_bytes", CLI_COL_SIZE},
+	{"  exclusive", "exclusive_bytes", CLI_COL_SIZE},
+	{"  shared", "shared_bytes", CLI_COL_SIZE},
+	{"Type", "type", CLI_COL_TEXT},
+	{"Parent", "parent", CLI_COL_TEXT},
+	{"Mapped to", "mapped_to", CLI_COL_LIST},
+	{"Limits", "limits", CLI_COL_LIST},
+	{0},
+};
+
+/* More than its size is a third copy for a while, or the MDM's guess for a server that is away. */
+static json_t *allocated(const Pb__QueryReply *status, const Pb__Volume *v)
+{
+	const Pb__VolumeUse *use = cli_find(status->volumes, status->n_volumes, v->id);
+
+	return cli_json_known(cli_told(status, v->pool),
+			      use ? (use->allocated < v->size ? use->allocated : v->size) : 0);
+}
+
+static json_t *row(const struct cli_facts *f, const void *object)
+{
+	const Pb__Volume *v = object;
+	json_t *fields = json_pack(
+		"{s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:o, s:o}", "id", cli_json_number(v->id),
+		"name", cli_json_text(v->name), "pool",
+		cli_json_text(cli_pool_name(f->map, v->pool)), "size_bytes",
+		cli_json_number(v->size), "allocated_bytes", allocated(f->status, v), "type",
+		v->thin ? "thin" : "thick", "mapped_to", cli_mapped(f, v->id), "limits",
+		cli_limits_of(f, v->id), "created_unix_s", cli_json_number(v->created_unix_s));
+
+	return cli_add_vtree_fields(fields, f, v);
+}
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("volume", "name to look up")},
+	{0},
+};
+
+static const struct cli_object object = {
+	CLI_IN_MAP(volumes), .noun = "volume",	  .option = "volume", .kind = PB__KIND__KIND_VOLUME,
+	.key = "volumes",    .with_status = true, .cols = cols,	      .field_cols = show_cols,
+	.row = row,
+};
+
+const struct cli_verb cli_volume_verbs[] = {
+	{"volume", "create", "Create a volume",
+	 "Creating a pool's first volume waits a few seconds for its devices to come up.",
+	 "ashlar volume create v1 --pool pool1 --size 16GiB", create_opts, create, NULL},
+	{"volume", "clone", "Create a thin clone of a snapshot or volume",
+	 "The clone shares its source's data and pool. Either can be changed or deleted without\n"
+	 "affecting the other.",
+	 "ashlar volume clone s1 vm1", cli_clone_opts, cli_volume_clone, NULL},
+	{"volume", "list", "List volumes", NULL, "ashlar volume list", cli_list_opts, cli_list,
+	 &object},
+	{"volume", "show", "Show a volume", NULL, "ashlar volume show v1", show_opts, cli_show,
+	 &object},
+	{"volume", "resize", "Grow a volume", NULL, "ashlar volume resize v1 --size 32GiB",
+	 resize_opts, resize, NULL},
+	{"volume", "rename", "Rename a volume", NULL, "ashlar volume rename v1 database",
+	 rename_opts, rename_volume, NULL},
+	{"volume", "map", "Map a volume to a client",
+	 "Limits can be changed later: `ashlar mapping set`.", "ashlar volume map v1 sdc1",
+	 map_opts, map, NULL},
+	{"volume", "unmap", "Unmap a volume from a client",
+	 "SDSs reported as pending have not yet confirmed the fence and may still accept I/O from\n"
+	 "the client.",
+	 "ashlar volume unmap v1 sdc1", unmap_opts, unmap, NULL},
+	{"volume", "copy", "Make an independent thin copy, in any pool",
+	 "A volume in use is copied from a temporary snapshot. The data passes through this host.",
+	 "ashlar volume copy v1 v2 --pool pool2", cli_copy_opts, cli_volume_copy, NULL},
+	{"volume", "delete", "Delete a volume and all its data",
+	 "Its snapshots and clones remain, unless --mode includes them.", "ashlar volume delete v1",
+	 delete_opts, cli_volume_delete, &object},
+	{"volume", "list-deleted", "List the volumes that can be undeleted", NULL,
+	 "ashlar volume list-deleted", cli_list_opts, cli_list, &cli_deleted_object},
+	{"volume", "undelete", "Restore a deleted volume or snapshot",
+	 "Needs `ashlar pool set --undelete-retention` before the deletion. Mappings and policy\n"
+	 "membership are not restored.",
+	 "ashlar volume undelete v1", cli_undelete_opts, cli_volume_undelete, NULL},
+	{"volume", "purge", "Free a deleted volume before its retention ends", NULL,
+	 "ashlar volume purge v1", cli_purge_opts, cli_volume_undelete, NULL},
+	{0},
+};

@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: MIT
+#include "cli/ops/backup.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/io/file.h"
+#include "common/map/map_file.h"
+
+const struct cli_opt cli_backup_opts[] = {
+	{.name = "out",
+	 .type = CLI_TEXT,
+	 .arg = "FILE",
+	 .help = "file to write or replace; - for standard output",
+	 .required = true,
+	 .bare = true},
+	{.name = "address",
+	 .type = CLI_TEXT,
+	 .arg = "IP:PORT",
+	 .help = "ask this MDM, even without a quorum (default: the leader)"},
+	{0},
+};
+
+const struct cli_opt cli_restore_opts[] = {
+	{.name = "address",
+	 .type = CLI_TEXT,
+	 .arg = "IP:PORT",
+	 .help = "--listen address of the MDM that imported the backup",
+	 .required = true},
+	{.name = "apply", .type = CLI_FLAG, .help = "carry out the plan (default: only show it)"},
+	{CLI_NAME_OPT("lost-sds", "SDS that is also permanently lost"), .many = true},
+	{CLI_NAME_OPT("lost-device", "lost device of a surviving SDS"), .many = true},
+	{.name = "accept-data-loss",
+	 .type = CLI_FLAG,
+	 .help = "proceed although the newest map is not available"},
+	{0},
+};
+
+static Pb__Reply *ask(const struct cli_args *a, Pb__Request *req, Pb__Reply__RCase expected,
+		      struct ash_error *ret_err)
+{
+	bool direct = cli_given(a, "address");
+	Pb__Reply *reply = cli_ask(a, direct ? cli_text(a, "address") : NULL, req, direct, ret_err);
+
+	if (!reply || reply->r_case == expected)
+		return reply;
+	pb__reply__free_unpacked(reply, NULL);
+	*ret_err = ash_error_make(ASH_E_INTERNAL,
+				  "incomplete reply; check that the MDM and CLI versions match");
+	return NULL;
+}
+
+/* ---------------------------------------------------------------- backup */
+
+static int write_backup(const struct cli_args *a, const Pb__BackupReply *backup,
+			const struct ash_map_file *file)
+{
+	const char *path = cli_text(a, "out");
+	struct ash_error err;
+	int rv;
+
+	if (!strcmp(path, "-")) {
+		fwrite(file->data, 1, file->bytes, a->out);
+		return cli_written(a);
+	}
+	rv = ash_file_replace(path, file->data, file->bytes);
+	if (rv) {
+		err = ash_error_make(ASH_E_STATE, "cannot write %.300s: %s", path,
+				     rv == -EINVAL ? "not a regular file" : strerror(-rv));
+		return cli_fail(a, &err);
+	}
+	if (a->json)
+		return cli_show_json(
+			a, json_pack("{s:o, s:o, s:o, s:b}", "file", cli_json_text(path), "bytes",
+				     cli_json_number(file->bytes), "map_version",
+				     cli_json_number(backup->version), "secret", backup->secret));
+	fprintf(a->out, "map version %" PRIu64 " saved to %s%s\n", backup->version, path,
+		backup->secret ? "; keep it secret, it contains the cluster's keys" : "");
+	return cli_written(a);
+}
+
+int cli_mdm_backup(const struct cli_args *a)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Backup body = PB__BACKUP__INIT;
+	struct ash_map_file file = {0};
+	struct ash_error err;
+	Pb__Reply *reply;
+	int code;
+
+	if (!strcmp(cli_text(a, "out"), "-") && (a->json || isatty(fileno(a->out)))) {
+		err = ash_error_make(
+			ASH_E_USAGE,
+			"a backup is binary; redirect standard output and omit --json");
+		return cli_fail(a, &err);
+	}
+	req.r_case = PB__REQUEST__R_BACKUP;
+	req.backup = &body;
+	reply = ask(a, &req, PB__REPLY__R_BACKUP, &err);
+	if (!reply)
+		return cli_fail(a, &err);
+	ash_map_file_add_packed(&file, reply->backup->state.data, reply->backup->state.len);
+	code = write_backup(a, reply->backup, &file);
+	free(file.data);
+	pb__reply__free_unpacked(reply, NULL);
+	return code;
+}
+
+/* ---------------------------------------------------------------- restore */
+
+static const struct cli_col plan_cols[] = {
+	{"System", "system", CLI_COL_TEXT},
+	{"Backup map version", "backup_version", CLI_COL_NUMBER},
+	{"Restored map version", "version", CLI_COL_NUMBER},
+	{"PGs changed since the backup", "changed_pgs", CLI_COL_NUMBER},
+	{0},
+};
+
+static const struct cli_col source_cols[] = {
+	{"SDS", "name", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},
+	{"SAVED MAP", "saved_version", CLI_COL_NUMBER},
+	{"NEWEST SEEN", "seen_version", CLI_COL_NUMBER},
+	{0},
+};
+
+static const struct cli_col change_cols[] = {
+	{"KIND", "kind", CLI_COL_TEXT},
+	{"NAME", "name", CLI_COL_TEXT},
+	{"CHANGE", "change", CLI_COL_TEXT},
+	{0},
+};
+
+static json_t *texts_json(char *const *texts, size_t count)
+{
+	json_t *array = json_array();
+
+	for (size_t i = 0; i < count; i++)
+		json_array_append_new(array, cli_json_text(texts[i]));
+	return array;
+}
+
+static json_t *plan_json(const Pb__RestorePlan *plan)
+{
+	json_t *sources = json_array(), *changes = json_array();
+
+	for (size_t i = 0; i < plan->n_sources; i++) {
+		const Pb__RestoreSource *s = plan->sources[i];
+
+		json_array_append_new(
+			sources, json_pack("{s:o, s:o, s:o, s:o}", "name", cli_json_text(s->name),
+					   "state", cli_json_text(s->state), "saved_version",
+					   cli_json_known(s->saved_version, s->saved_version),
+					   "seen_version",
+					   cli_json_known(s->seen_version, s->seen_version)));
+	}
+	for (size_t i = 0; i < plan->n_changes; i++) {
+		const Pb__RestoreChange *c = plan->changes[i];
+
+		json_array_append_new(changes,
+				      json_pack("{s:o, s:o, s:o}", "kind", cli_json_text(c->kind),
+						"name", cli_json_text(c->name), "change",
+						cli_json_text(c->change)));
+	}
+	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b}", "system",
+			 cli_json_text(plan->system), "backup_version",
+			 cli_json_number(plan->backup_version), "version",
+			 cli_json_number(plan->version), "changed_pgs",
+			 cli_json_number(plan->changed_pgs), "sds", sources, "changes", changes,
+			 "warnings", texts_json(plan->warnings, plan->n_warnings), "blockers",
+			 texts_json(plan->blockers, plan->n_blockers), "applied", plan->applied);
+}
+
+static int show_plan(const struct cli_args *a, const Pb__RestorePlan *plan)
+{
+	json_t *json = plan_json(plan);
+
+	if (a->json)
+		return cli_show_json(a, json);
+	cli_fields(a->out, json, plan_cols);
+	fputc('\n', a->out);
+	cli_table(a->out, json_object_get(json, "sds"), source_cols);
+	if (plan->n_changes) {
+		fputs("\nChanges since the backup, which the restore keeps:\n", a->out);
+		cli_table(a->out, json_object_get(json, "changes"), change_cols);
+	}
+	json_decref(json);
+	fputc('\n', a->out);
+	for (size_t i = 0; i < plan->n_warnings; i++)
+		cli_line(a->out, "warning: ", plan->warnings[i]);
+	for (size_t i = 0; i < plan->n_blockers; i++)
+		cli_line(a->out, "blocked: ", plan->blockers[i]);
+	if (plan->applied)
+		fprintf(a->out,
+			"restored with 1 MDM; set ASHLAR_MDM=%s and add more with `ashlar mdm switch`\n",
+			cli_text(a, "address"));
+	else if (!plan->n_blockers)
+		fputs("nothing changed; if every SDS is listed above, repeat with --apply\n",
+		      a->out);
+	return cli_written(a);
+}
+
+int cli_mdm_restore(const struct cli_args *a)
+{
+	Pb__Restore body = PB__RESTORE__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Reply *reply = NULL;
+	struct ash_error err;
+	int code;
+
+	body.apply = cli_given(a, "apply");
+	body.accept_loss = cli_given(a, "accept-data-loss");
+	body.lost_sds = cli_value(a, "lost-sds")->list;
+	body.n_lost_sds = cli_value(a, "lost-sds")->count;
+	body.lost_devices = cli_value(a, "lost-device")->list;
+	body.n_lost_devices = cli_value(a, "lost-device")->count;
+	req.r_case = PB__REQUEST__R_RESTORE;
+	req.restore = &body;
+	do {
+		pb__reply__free_unpacked(reply, NULL);
+		reply = ask(a, &req, PB__REPLY__R_RESTORE, &err);
+		if (!reply)
+			return cli_fail(a, &err);
+	} while (reply->restore->waiting && cli_pause(a));
+	code = show_plan(a, reply->restore);
+	if (!code && reply->restore->n_blockers) {
+		fputs("ashlar: the restore is blocked; nothing changed\n", stderr);
+		code = ash_code_exit(ASH_E_STATE);
+	}
+	pb__reply__free_unpacked(reply, NULL);
+	return code;
+}

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: MIT
+/* ashlar scrub: reading and comparing all copies in the background. */
+#include "cli/core/cli.h"
+
+#define DAY_S 86400u
+#define MIN_BANDWIDTH (1u << 20)
+
+static const struct cli_opt pool_opts[] = {
+	{CLI_SUBJECT("pool", "storage pool")},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{0},
+};
+
+static int send_change(const struct cli_args *a, Pb__CmdScrub *c, const char *what)
+{
+	return cli_command(a, PB__COMMAND__C_SCRUB, c, "storage pool \"%s\": scrub %s",
+			   cli_text(a, "pool"), what);
+}
+
+static int start(const struct cli_args *a)
+{
+	Pb__CmdScrub c = PB__CMD_SCRUB__INIT;
+
+	c.start = true;
+	return send_change(a, &c, "started");
+}
+
+static int stop(const struct cli_args *a)
+{
+	Pb__CmdScrub c = PB__CMD_SCRUB__INIT;
+
+	c.pause = PB__SCRUB_PAUSE__SCRUB_PAUSE;
+	return send_change(a, &c, "paused");
+}
+
+static int resume(const struct cli_args *a)
+{
+	Pb__CmdScrub c = PB__CMD_SCRUB__INIT;
+
+	c.pause = PB__SCRUB_PAUSE__SCRUB_RESUME;
+	return send_change(a, &c, "resumed");
+}
+
+/* ---------------------------------------------------------------- set */
+
+static const struct cli_opt set_opts[] = {
+	{CLI_SUBJECT("pool", "pool to change")},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{.name = "days",
+	 .type = CLI_NUMBER,
+	 .arg = "DAYS",
+	 .min = 1,
+	 .max = 365,
+	 .help = "scrub interval (initially 14 days)"},
+	{.name = "bandwidth",
+	 .type = CLI_RATE,
+	 .arg = "RATE",
+	 .help = "bandwidth limit per device (initially 20MiB/s)"},
+	{0},
+};
+
+static int set(const struct cli_args *a)
+{
+	Pb__CmdScrub c = PB__CMD_SCRUB__INIT;
+	struct ash_error err;
+
+	if (!cli_given(a, "days") && !cli_given(a, "bandwidth")) {
+		err = ash_error_make(ASH_E_USAGE,
+				     "scrub set: nothing to change; use --days or --bandwidth");
+		return cli_fail(a, &err);
+	}
+	if (cli_given(a, "bandwidth") && (cli_number(a, "bandwidth") < MIN_BANDWIDTH ||
+					  cli_number(a, "bandwidth") >> 10 > UINT32_MAX)) {
+		err = ash_error_make(ASH_E_USAGE,
+				     "scrub set: --bandwidth %s is out of range: 1MiB/s to 3TiB/s",
+				     cli_text(a, "bandwidth"));
+		return cli_fail(a, &err);
+	}
+	c.period_s = (uint32_t)cli_number(a, "days") * DAY_S;
+	c.bw_kib_per_s = (uint32_t)(cli_number(a, "bandwidth") >> 10);
+	return send_change(a, &c, "settings changed");
+}
+
+/* ---------------------------------------------------------------- list, show */
+
+static const struct cli_col cols[] = {
+	{"POOL", "name", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},
+	{"DONE", "done_bytes", CLI_COL_SIZE},
+	{"OF", "total_bytes", CLI_COL_SIZE},
+	{"ROUNDS", "rounds", CLI_COL_NUMBER},
+	{"DAYS", "days", CLI_COL_NUMBER},
+	{"BANDWIDTH", "bandwidth_bytes", CLI_COL_SIZE},
+	{"DIFFERENT", "different_blocks", CLI_COL_NUMBER},
+	{"LOST", "lost_blocks", CLI_COL_NUMBER},
+	{0},
+};
+
+static const struct cli_col show_cols[] = {
+	{"Storage pool", "name", CLI_COL_TEXT},
+	{"State", "state", CLI_COL_TEXT},
+	{"Scrubbed this round", "done_bytes", CLI_COL_SIZE},
+	{"  estimated total", "total_bytes", CLI_COL_SIZE},
+	{"Rounds completed", "rounds", CLI_COL_NUMBER},
+	{"Interval (days)", "days", CLI_COL_NUMBER},
+	{"Bytes/s per device", "bandwidth_bytes", CLI_COL_SIZE},
+	{"Mismatched blocks", "different_blocks", CLI_COL_NUMBER},
+	{"Unrecoverable blocks", "lost_blocks", CLI_COL_NUMBER},
+	{0},
+};
+
+struct sum {
+	uint64_t done, total, rounds, differing, lost;
+	bool asked; /* a start is not carried out everywhere yet */
+};
+
+static struct sum sum_of(const struct cli_facts *f, const Pb__Pool *pool)
+{
+	struct sum sum = {.rounds = UINT64_MAX};
+
+	for (size_t i = 0; i < f->status->n_devices; i++) {
+		const Pb__DeviceStats *s = f->status->devices[i];
+		uint64_t of = 0;
+
+		for (size_t k = 0; k < f->map->n_devices; k++)
+			if (f->map->devices[k]->id == s->device)
+				of = f->map->devices[k]->pool;
+		if (of != pool->id)
+			continue;
+		sum.done += s->scrub_done < s->scrub_total ? s->scrub_done : s->scrub_total;
+		sum.total += s->scrub_total;
+		sum.differing += s->scrub_differing;
+		sum.lost += s->scrub_lost;
+		if (s->scrub_rounds < sum.rounds)
+			sum.rounds = s->scrub_rounds;
+		sum.asked |= s->scrub_total && pool->scrub && s->scrub_run != pool->scrub->run;
+	}
+	if (sum.rounds == UINT64_MAX)
+		sum.rounds = 0;
+	return sum;
+}
+
+static json_t *row(const struct cli_facts *f, const void *object)
+{
+	const Pb__Pool *p = object;
+	struct sum sum = sum_of(f, p);
+	const char *state = !p->scrub	       ? "unknown"
+			    : p->scrub->paused ? "paused"
+			    : sum.asked	       ? "running"
+					       : "scheduled";
+	bool told = cli_told(f->status, p->id);
+	json_t *row = json_pack(
+		"{s:o, s:o, s:o, s:s, s:o, s:o, s:o, s:o, s:o}", "id", cli_json_number(p->id),
+		"name", cli_json_text(p->name), "protection_domain",
+		cli_json_text(cli_domain_name(f->map, p->domain)), "state", state, "done_bytes",
+		cli_json_known(told, sum.done), "total_bytes", cli_json_known(told, sum.total),
+		"rounds", cli_json_known(told, sum.rounds), "different_blocks",
+		cli_json_known(told, sum.differing), "lost_blocks", cli_json_known(told, sum.lost));
+
+	if (p->scrub) {
+		json_object_set_new(row, "days", cli_json_number(p->scrub->period_s / DAY_S));
+		json_object_set_new(row, "bandwidth_bytes",
+				    cli_json_number((uint64_t)p->scrub->bw_kib_per_s << 10));
+	}
+	return row;
+}
+
+static const struct cli_object object = {
+	CLI_IN_MAP(pools), .noun = "storage pool", .option = "pool", .kind = PB__KIND__KIND_POOL,
+	.key = "pools",	   .with_status = true,	   .cols = cols,     .field_cols = show_cols,
+	.row = row,
+};
+
+const struct cli_verb cli_scrub_verbs[] = {
+	{"scrub", "list", "Show scrub progress for all pools",
+	 "Scrub verifies and compares both replicas of every block and repairs damage. It runs\n"
+	 "continuously in the background and yields to application and rebuild I/O.",
+	 "ashlar scrub list", NULL, cli_list, &object},
+	{"scrub", "show", "Show scrub progress for one pool", NULL, "ashlar scrub show pool1",
+	 pool_opts, cli_show, &object},
+	{"scrub", "start", "Start a full scrub now, at the bandwidth limit",
+	 "Also resumes a paused scrub. A round in progress restarts from the beginning.",
+	 "ashlar scrub start pool1", pool_opts, start, NULL},
+	{"scrub", "pause", "Pause scrubbing", NULL, "ashlar scrub pause pool1", pool_opts, stop,
+	 NULL},
+	{"scrub", "resume", "Resume scrubbing", NULL, "ashlar scrub resume pool1", pool_opts,
+	 resume, NULL},
+	{"scrub", "set", "Set the scrub interval and bandwidth limit", NULL,
+	 "ashlar scrub set pool1 --days 7 --bandwidth 50MiB", set_opts, set, NULL},
+	{0},
+};

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: MIT
+#include "cli/ops/upgrade.h"
+
+#include <string.h>
+
+#include "common/base/gate.h"
+
+#define BLOCKERS_NAMED 3
+
+const struct cli_opt cli_upgrade_opts[] = {
+	{.name = "dry-run",
+	 .type = CLI_FLAG,
+	 .help = "list what each daemon and client supports; change nothing"},
+	{CLI_FORCE("ignore SDSs that are down; each must be updated before it can rejoin")},
+	{0},
+};
+
+static const struct cli_col cols[] = {
+	{"TYPE", "type", CLI_COL_TEXT},
+	{"NAME", "name", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},
+	{"BLOCKS UPGRADE", "blocks_upgrade", CLI_COL_FLAG},
+	{"MISSING FEATURES", "missing_features", CLI_COL_LIST},
+	{0},
+};
+
+json_t *cli_json_features(uint64_t features)
+{
+	json_t *list = json_array();
+	char name[ASH_GATE_NAMES_BYTES];
+
+	for (uint64_t bit = 1; bit; bit <<= 1)
+		if (features & bit)
+			json_array_append_new(list, cli_json_text(ash_gate_names(bit, name)));
+	return list;
+}
+
+static const char *type_of(const Pb__Component *c)
+{
+	if (c->kind == PB__KIND__KIND_MDM)
+		return "MDM";
+	return c->kind == PB__KIND__KIND_SDS ? "SDS" : "SDC";
+}
+
+static const char *state_of(const Pb__Component *c)
+{
+	if (!c->connected)
+		return "offline";
+	return c->missing ? "outdated" : "current";
+}
+
+static struct ash_error check_blockers(const Pb__UpgradeReply *r)
+{
+	char list[300] = "", more[40] = "";
+	size_t count = 0;
+
+	for (size_t i = 0; i < r->n_components; i++) {
+		const Pb__Component *c = r->components[i];
+		size_t at = strlen(list);
+
+		if (c->blocks && count++ < BLOCKERS_NAMED)
+			snprintf(list + at, sizeof(list) - at, "%s%s \"%s\" is %s", at ? ", " : "",
+				 type_of(c), c->name, state_of(c));
+	}
+	if (!count)
+		return ash_error_ok();
+	if (count > BLOCKERS_NAMED)
+		snprintf(more, sizeof(more), " (and %zu more)", count - BLOCKERS_NAMED);
+	return ash_error_make(ASH_E_STATE,
+			      "cannot enable new features: %s%s; update and start every MDM and "
+			      "SDS first (`ashlar system upgrade --dry-run` lists them)",
+			      list, more);
+}
+
+static json_t *components(const Pb__UpgradeReply *r)
+{
+	json_t *rows = json_array();
+
+	for (size_t i = 0; i < r->n_components; i++) {
+		const Pb__Component *c = r->components[i];
+
+		json_array_append_new(rows,
+				      json_pack("{s:s, s:o, s:s, s:b, s:o}", "type", type_of(c),
+						"name", cli_json_text(c->name), "state",
+						state_of(c), "blocks_upgrade", c->blocks,
+						"missing_features", cli_json_features(c->missing)));
+	}
+	return rows;
+}
+
+static int show(const struct cli_args *a, const Pb__UpgradeReply *r, bool ready)
+{
+	uint64_t pending = r->supported & ~r->enabled;
+	char names[ASH_GATE_NAMES_BYTES];
+
+	if (a->json)
+		return cli_show_json(a, json_pack("{s:b, s:o, s:o, s:o, s:o}", "ready", ready,
+						  "features", cli_json_features(r->enabled),
+						  "added", cli_json_features(r->added), "pending",
+						  cli_json_features(pending), "components",
+						  components(r)));
+	if (r->added)
+		cli_line(a->out, "enabled: ", ash_gate_names(r->added, names));
+	else if (pending)
+		cli_line(a->out, ready ? "ready to enable: " : "not ready to enable: ",
+			 ash_gate_names(pending, names));
+	else
+		cli_line(a->out, "", "all features are already enabled");
+	if ((r->added | pending) & ASH_GATE_REACTORS)
+		cli_line(
+			a->out, "note: ",
+			"with reactors, a restarted SDS may also listen on the three ports after its own; extend its firewall rules to them");
+	if (cli_given(a, "dry-run"))
+		return cli_show_list(a, "components", components(r), cols);
+	return cli_written(a);
+}
+
+int cli_upgrade(const struct cli_args *a)
+{
+	Pb__Upgrade upgrade = PB__UPGRADE__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	struct ash_error err;
+	Pb__Reply *reply;
+	int code;
+
+	upgrade.dry_run = cli_given(a, "dry-run");
+	upgrade.force = cli_given(a, "force");
+	req.r_case = PB__REQUEST__R_UPGRADE;
+	req.upgrade = &upgrade;
+	reply = cli_ask(a, NULL, &req, false, &err);
+	if (!reply && err.code == ASH_E_UNSUPPORTED)
+		err = ash_error_make(ASH_E_UNSUPPORTED,
+				     "the leading MDM is outdated; update every MDM and SDS first");
+	if (!reply)
+		return cli_fail(a, &err);
+	if (reply->r_case == PB__REPLY__R_UPGRADE) {
+		err = check_blockers(reply->upgrade);
+		code = ash_failed(&err) && !upgrade.dry_run
+			       ? cli_fail(a, &err)
+			       : show(a, reply->upgrade, !ash_failed(&err));
+	} else {
+		err = ash_error_make(ASH_E_INTERNAL, "the MDM's reply has no upgrade report");
+		code = cli_fail(a, &err);
+	}
+	pb__reply__free_unpacked(reply, NULL);
+	return code;
+}

@@ -1,0 +1,295 @@
+// SPDX-License-Identifier: MIT
+/* ashlar wait, and the --wait option of commands that start background work. */
+#include <string.h>
+#include <time.h>
+
+#include "cli/core/cli.h"
+#include "cli/core/progress.h"
+#include "common/base/plural.h"
+
+#define POLL_MS 250
+#define QUERY_MS 20000
+#define NO_LEADER_MS 60000 /* ends a wait that has no --timeout */
+#define SETTLE_MIN_MS 2000
+
+struct wait {
+	const struct cli_args *args;
+	enum cli_goal goal;
+	uint64_t settle_ms;	      /* how long the goal must hold */
+	struct cli_progress progress; /* of the last poll */
+};
+
+#define PENDING(w, ...) snprintf((w)->progress.pending, sizeof((w)->progress.pending), __VA_ARGS__)
+
+/* Adds the work of @kind on @object to the progress; NULL matches any. True if there is some. */
+static bool count_work(struct wait *w, const Pb__QueryReply *status, const char *kind,
+		       const char *object)
+{
+	struct cli_progress *p = &w->progress;
+	bool found = false;
+
+	for (size_t i = 0; i < status->n_work; i++) {
+		const Pb__Work *work = status->work[i];
+		const char *colon = strchr(work->object, ':');
+
+		if ((kind && strcmp(work->kind, kind) != 0) ||
+		    (object && (!colon || strcmp(colon + 1, object) != 0)))
+			continue;
+		found = true;
+		p->pgs_done += work->groups_done;
+		p->pgs_left += work->groups_left + work->primaries_left;
+		p->bytes_per_s += work->bytes_per_s;
+		if (work->seconds_left > p->seconds_left)
+			p->seconds_left = work->seconds_left;
+	}
+	return found;
+}
+
+/* ---------------------------------------------------------------- goals of the whole system */
+
+static void check_redundancy(struct wait *w, const Pb__QueryReply *status)
+{
+	bool any_device = status->capacity && status->capacity->raw;
+
+	for (size_t i = 0; i < status->n_pools; i++) {
+		const Pb__PoolStatus *pool = status->pools[i];
+
+		if (any_device && pool->capacity && !pool->capacity->raw)
+			continue; /* an unused pool must not block work on the others */
+		/* By text: during an upgrade the leader may send no reason codes. */
+		for (size_t k = 0; k < pool->n_warnings; k++)
+			if (strstr(pool->warnings[k], "not placed"))
+				PENDING(w, "storage pool \"%s\": %s", pool->name,
+					pool->warnings[k]);
+	}
+	if (status->failed_pgs)
+		PENDING(w, "%u PG%s unavailable", ASH_PLURAL(status->failed_pgs));
+	else if (cli_one_copy(status))
+		PENDING(w, "%u PG%s degraded", ASH_PLURAL(cli_one_copy(status)));
+}
+
+static void check_healthy(struct wait *w, const Pb__QueryReply *status)
+{
+	count_work(w, status, "rebuild", NULL);
+	check_redundancy(w, status);
+	if (status->health == PB__HEALTH__HEALTH_OK)
+		return;
+	PENDING(w, "health is not ok");
+	/* The last reason wins: causes (an SDS is down) follow their effects (degraded PGs). */
+	for (size_t i = 0; i < status->n_reasons; i++)
+		if (i >= status->n_reason_details ||
+		    status->reason_details[i]->severity != PB__HEALTH__HEALTH_OK)
+			PENDING(w, "%s", status->reasons[i]);
+}
+
+static void check_rebalanced(struct wait *w, const Pb__QueryReply *status)
+{
+	/* A removal's PGs are among those of the rebalance. */
+	count_work(w, status, "rebuild", NULL);
+	count_work(w, status, "rebalance", NULL);
+	if (status->n_work)
+		PENDING(w, "%s in progress", status->work[0]->kind);
+	check_redundancy(w, status);
+}
+
+/* ---------------------------------------------------------------- goals of one object */
+
+static bool is_subject(const struct cli_args *a, const Pb__Map *map, const Pb__Sds *sds)
+{
+	if (cli_has(a, "sds"))
+		return !strcmp(sds->name, cli_text(a, "sds"));
+	return !strcmp(cli_fault_set_name(map, sds->fault_set), cli_text(a, "fault-set")) &&
+	       (!cli_given(a, "protection-domain") ||
+		!strcmp(cli_domain_name(map, sds->domain), cli_text(a, "protection-domain")));
+}
+
+static struct ash_error check_removal(struct wait *w, const Pb__QueryReply *status,
+				      const char *name, bool leaving)
+{
+	count_work(w, status, "removal", name);
+	PENDING(w, "draining %s", name);
+	return leaving ? ash_error_ok()
+		       : ash_error_make(ASH_E_STATE, "the removal of \"%s\" was cancelled", name);
+}
+
+static struct ash_error check_sds(struct wait *w, const Pb__QueryReply *status, const Pb__Sds *sds)
+{
+	bool in_maintenance = sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE, busy;
+
+	if (w->goal == CLI_GOAL_REMOVED)
+		return check_removal(w, status, sds->name, sds->leaving);
+	busy = count_work(w, status, "maintenance", sds->name);
+	if ((in_maintenance && !sds->maintenance_ends) != (w->goal == CLI_GOAL_STOPPABLE))
+		return ash_error_make(ASH_E_STATE,
+				      "another command changed the maintenance mode of SDS \"%s\"",
+				      sds->name);
+	if (w->goal == CLI_GOAL_STOPPABLE && busy)
+		PENDING(w, "moving I/O off %s", sds->name);
+	else if (w->goal == CLI_GOAL_RESYNCED && in_maintenance)
+		PENDING(w, "resynchronizing %s", sds->name);
+	return ash_error_ok();
+}
+
+static struct ash_error check_object(struct wait *w, const Pb__QueryReply *status,
+				     const Pb__Map *map)
+{
+	struct ash_error err = ash_error_ok();
+
+	if (cli_has(w->args, "device")) {
+		for (size_t i = 0; i < map->n_devices; i++)
+			if (!strcmp(map->devices[i]->name, cli_text(w->args, "device")))
+				err = check_removal(w, status, map->devices[i]->name,
+						    map->devices[i]->leaving);
+		return err;
+	}
+	for (size_t i = 0; i < map->n_sdss && !ash_failed(&err); i++)
+		if (is_subject(w->args, map, map->sdss[i]))
+			err = check_sds(w, status, map->sdss[i]);
+	/* Maintenance also ends when a device stays down or is full; the next server must wait. */
+	if (w->goal == CLI_GOAL_RESYNCED && !*w->progress.pending &&
+	    (status->degraded_pgs || status->failed_pgs)) {
+		count_work(w, status, "rebuild", NULL);
+		check_redundancy(w, status);
+	}
+	return err;
+}
+
+/* ---------------------------------------------------------------- polling */
+
+/* A daemon that has just stopped still counts as up until the MDM's failure detector fires. */
+static uint64_t settle_ms(const Pb__Map *map)
+{
+	uint64_t detect_ms = map->system ? 2ULL * map->system->fail_after_ms : 0;
+
+	return detect_ms > SETTLE_MIN_MS ? detect_ms : SETTLE_MIN_MS;
+}
+
+static struct ash_error poll_once(struct wait *w)
+{
+	bool of_system = w->goal == CLI_GOAL_HEALTHY || w->goal == CLI_GOAL_REBALANCED;
+	struct cli_args step = cli_within(w->args, QUERY_MS);
+	struct ash_error err;
+	Pb__Reply *status = cli_query(&step, "status", &err), *map = NULL;
+
+	if (!status)
+		return err;
+	if (!of_system || !w->settle_ms) {
+		map = cli_query(&step, "map", &err);
+		if (!map) {
+			pb__reply__free_unpacked(status, NULL);
+			return err;
+		}
+		w->settle_ms = of_system ? settle_ms(map->query->map) : 0;
+	}
+	w->progress = (struct cli_progress){0};
+	if (!of_system)
+		err = check_object(w, status->query, map->query->map);
+	else if (w->goal == CLI_GOAL_HEALTHY)
+		check_healthy(w, status->query);
+	else
+		check_rebalanced(w, status->query);
+	/* A new leader, or a tie-breaker, lists no work because it knows of none. */
+	if (!*w->progress.pending && status->query->capacity && status->query->capacity->untold)
+		PENDING(w, "not all SDSs have reported to the MDM leader");
+	pb__reply__free_unpacked(status, NULL);
+	pb__reply__free_unpacked(map, NULL);
+	return err;
+}
+
+static struct ash_error wait_for(const struct cli_args *a, enum cli_goal goal)
+{
+	const struct timespec interval = {.tv_nsec = POLL_MS * 1000000L};
+	uint64_t answered_ms = cli_now_ms(), met_ms = UINT64_MAX, next_line_ms = 0;
+	struct cli_args args = *a;
+	struct wait w = {.args = &args, .goal = goal};
+
+	do {
+		struct ash_error err;
+
+		if (!a->timeout_given)
+			args.deadline_ms = cli_now_ms() + NO_LEADER_MS;
+		err = poll_once(&w);
+		if (!ash_failed(&err))
+			answered_ms = cli_now_ms();
+		else if (err.code != ASH_E_UNREACHABLE ||
+			 (!a->timeout_given && cli_now_ms() - answered_ms >= NO_LEADER_MS))
+			return err;
+		else
+			PENDING(&w, "%s", err.message);
+		if (*w.progress.pending)
+			met_ms = UINT64_MAX;
+		else if (met_ms == UINT64_MAX)
+			met_ms = answered_ms;
+		if (met_ms != UINT64_MAX && answered_ms - met_ms >= w.settle_ms)
+			return err;
+		cli_progress_show(&w.progress, &next_line_ms);
+		nanosleep(&interval, NULL);
+	} while (cli_left_ms(&args) > POLL_MS);
+	if (!*w.progress.pending)
+		PENDING(&w, "the condition is met, but must hold for %.1f s",
+			(double)w.settle_ms / 1000);
+	return ash_error_make(ASH_E_UNREACHABLE, "timed out after %u s: %s", a->timeout_ms / 1000,
+			      w.progress.pending);
+}
+
+static const char *const reached[] = {
+	[CLI_GOAL_HEALTHY] = "healthy",		[CLI_GOAL_REBALANCED] = "rebalanced",
+	[CLI_GOAL_REMOVED] = "removed",		[CLI_GOAL_STOPPABLE] = "safe to stop",
+	[CLI_GOAL_RESYNCED] = "resynchronized",
+};
+
+int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)
+{
+	static const char *const conflicts[] = {"cancel", "no-wait"};
+	struct ash_error err;
+	int code;
+
+	for (size_t i = 0; i < sizeof(conflicts) / sizeof(conflicts[0]); i++)
+		if (cli_has(a, conflicts[i]) && cli_given(a, conflicts[i])) {
+			err = ash_error_make(ASH_E_USAGE, "--wait and --%s are mutually exclusive",
+					     conflicts[i]);
+			return cli_fail(a, &err);
+		}
+	code = a->verb->run(a);
+	if (code)
+		return code;
+	fflush(a->out);
+	err = wait_for(a, goal);
+	cli_progress_clear();
+	/* With --json, the command has already printed its one document. */
+	if (ash_failed(&err)) {
+		cli_line(stderr,
+			 "ashlar: the command was accepted, but --wait failed: ", err.message);
+		return ash_code_exit(err.code);
+	}
+	if (!a->json)
+		cli_line(a->out, "", reached[goal]);
+	return cli_written(a);
+}
+
+static int wait_verb(const struct cli_args *a)
+{
+	enum cli_goal goal =
+		!strcmp(a->verb->verb, "healthy") ? CLI_GOAL_HEALTHY : CLI_GOAL_REBALANCED;
+	struct ash_error err = wait_for(a, goal);
+
+	cli_progress_clear();
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	if (a->json)
+		return cli_show_json(a, json_pack("{s:s}", "reached", reached[goal]));
+	cli_line(a->out, "", reached[goal]);
+	return cli_written(a);
+}
+
+#define WAIT_HELP                                                                                  \
+	"The condition must hold for at least 2 s. Exits with 3 when --timeout expires or,\n"      \
+	"without --timeout, after 60 s with no MDM leader."
+
+const struct cli_verb cli_wait_verbs[] = {
+	{"wait", "healthy", "Wait until health is ok and all PGs have two replicas", WAIT_HELP,
+	 "ashlar wait healthy --timeout 10m", NULL, wait_verb, NULL},
+	{"wait", "rebalanced", "Wait until no rebuild, rebalance or removal is pending", WAIT_HELP,
+	 "ashlar wait rebalanced --timeout 2h", NULL, wait_verb, NULL},
+	{0},
+};

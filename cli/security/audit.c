@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: MIT
+/* ashlar audit, ashlar syslog */
+#include "cli/security/access.h"
+
+#define SYSLOG_PORT 514
+#define FACILITY_LOCAL0 16
+
+static const struct cli_opt audit_opts[] = {
+	{.name = "after",
+	 .type = CLI_NUMBER,
+	 .arg = "NUMBER",
+	 .help = "only changes after this sequence number"},
+	{.name = "limit",
+	 .type = CLI_NUMBER,
+	 .arg = "COUNT",
+	 .help = "maximum number of records (default 100)",
+	 .min = 1,
+	 .max = 100000},
+	{0},
+};
+
+static void add_records(json_t *rows, const Pb__Access *access)
+{
+	for (size_t i = 0; i < access->n_audit; i++) {
+		const Pb__AuditRecord *r = access->audit[i];
+
+		json_array_append_new(
+			rows,
+			json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:o}", "seq",
+				  cli_json_known(r->seq, r->seq), "time",
+				  cli_access_time(r->unix_ms / 1000), "unix_ms",
+				  cli_json_number(r->unix_ms), "actor", cli_json_text(r->actor),
+				  "source", cli_json_text(r->source), "via",
+				  *r->via ? cli_json_text(r->via) : json_null(), "action",
+				  cli_json_text(r->action), "result", r->denied ? "denied" : "ok",
+				  "detail", cli_json_text(r->detail)));
+	}
+}
+
+static int list_records(const struct cli_args *a)
+{
+	static const struct cli_col cols[] = {
+		{"NUMBER", "seq", CLI_COL_NUMBER},
+		{"TIME", "time", CLI_COL_TEXT},
+		{"ACTOR", "actor", CLI_COL_TEXT},
+		{"SOURCE", "source", CLI_COL_TEXT},
+		{"VIA", "via", CLI_COL_TEXT},
+		{"ACTION", "action", CLI_COL_TEXT},
+		{"RESULT", "result", CLI_COL_TEXT},
+		{"DETAIL", "detail", CLI_COL_TEXT},
+		{0},
+	};
+
+	return cli_access_list(a, PB__ACCESS_LIST__LIST_AUDIT, "audit", add_records, cols);
+}
+
+const struct cli_verb cli_audit_verbs[] = {
+	{"audit", "list", "List changes, logins and denials, oldest first",
+	 "Changes are numbered and replicated. Logins and denials are those that the leader has seen\n"
+	 "since it started; forward them with `ashlar syslog add` to keep them.",
+	 "ashlar audit list --limit 20", audit_opts, list_records, NULL},
+	{0},
+};
+
+#define SERVER                                                                                     \
+	.name = "address", .type = CLI_TEXT, .arg = "HOST[:PORT]", .required = true, .bare = true, \
+	.help = "syslog server (default port 514)"
+
+static const struct cli_opt add_opts[] = {
+	{SERVER},
+	{.name = "protocol",
+	 .type = CLI_CHOICE,
+	 .choices = "tcp|udp",
+	 .help = "transport (default tcp)"},
+	{.name = "facility",
+	 .type = CLI_NUMBER,
+	 .arg = "NUMBER",
+	 .min = 1,
+	 .max = 23,
+	 .help = "syslog facility (default 16, local0)"},
+	{0},
+};
+
+static const struct cli_opt remove_opts[] = {
+	{SERVER},
+	{0},
+};
+
+static int change_server(const struct cli_args *a)
+{
+	Pb__SyslogTarget target = PB__SYSLOG_TARGET__INIT;
+	Pb__AccessChange change = PB__ACCESS_CHANGE__INIT;
+	bool add = a->verb->opts == add_opts;
+	char ip[INET6_ADDRSTRLEN];
+	struct ash_error err;
+
+	target.address = ip;
+	target.port = SYSLOG_PORT;
+	err = cli_access_address(a, ip, &target.port);
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	if (add) {
+		target.tcp = !cli_number(a, "protocol");
+		target.facility = cli_given(a, "facility") ? (uint32_t)cli_number(a, "facility")
+							   : FACILITY_LOCAL0;
+	}
+	change.op = add ? PB__ACCESS_OP__ACCESS_SYSLOG_ADD : PB__ACCESS_OP__ACCESS_SYSLOG_REMOVE;
+	change.syslog = &target;
+	return cli_access_change(a, &change, "syslog server %s port %u %s", ip, target.port,
+				 add ? "added" : "removed");
+}
+
+static void add_servers(json_t *rows, const Pb__Access *access)
+{
+	for (size_t i = 0; i < access->n_syslog; i++) {
+		const Pb__SyslogTarget *t = access->syslog[i];
+
+		json_array_append_new(
+			rows,
+			json_pack("{s:o, s:o, s:s, s:o, s:o}", "address", cli_json_text(t->address),
+				  "port", cli_json_number(t->port), "protocol",
+				  t->tcp ? "tcp" : "udp", "facility", cli_json_number(t->facility),
+				  "error", *t->error ? cli_json_text(t->error) : json_null()));
+	}
+}
+
+static int list_servers(const struct cli_args *a)
+{
+	static const struct cli_col cols[] = {
+		{"ADDRESS", "address", CLI_COL_TEXT},	{"PORT", "port", CLI_COL_NUMBER},
+		{"PROTOCOL", "protocol", CLI_COL_TEXT}, {"FACILITY", "facility", CLI_COL_NUMBER},
+		{"ERROR", "error", CLI_COL_TEXT},	{0},
+	};
+
+	return cli_access_list(a, PB__ACCESS_LIST__LIST_SYSLOG, "servers", add_servers, cols);
+}
+
+const struct cli_verb cli_syslog_verbs[] = {
+	{"syslog", "add", "Forward events and audit records to a syslog server",
+	 "The format is RFC 5424, unencrypted. A host name is resolved once, by this command.",
+	 "ashlar syslog add 10.0.0.9:514", add_opts, change_server, NULL},
+	{"syslog", "list", "List syslog servers", NULL, "ashlar syslog list", NULL, list_servers,
+	 NULL},
+	{"syslog", "remove", "Stop forwarding to a syslog server", NULL,
+	 "ashlar syslog remove 10.0.0.9:514", remove_opts, change_server, NULL},
+	{0},
+};

@@ -1,0 +1,289 @@
+// SPDX-License-Identifier: MIT
+/* ashlar security: mode, status, rotation and revocation. */
+#include "cli/security/security.h"
+
+#include "common/base/role.h"
+#include "common/tls/cert.h"
+
+const char *cli_security_mode_name(Pb__SecurityMode mode)
+{
+	if (mode == PB__SECURITY_MODE__SECURITY_OPEN)
+		return "open";
+	return mode == PB__SECURITY_MODE__SECURITY_PERMISSIVE ? "permissive" : "enforced";
+}
+
+Pb__Reply *cli_security_status(const struct cli_args *a, struct ash_error *ret_err)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Ping body = PB__PING__INIT;
+	Pb__Reply *reply;
+
+	req.r_case = PB__REQUEST__R_SECURITY_STATUS;
+	req.security_status = &body;
+	reply = cli_ask(a, NULL, &req, false, ret_err);
+	if (!reply || reply->r_case == PB__REPLY__R_SECURITY)
+		return reply;
+	pb__reply__free_unpacked(reply, NULL);
+	*ret_err = ash_error_make(ASH_E_INTERNAL, "the MDM's reply has no security status");
+	return NULL;
+}
+
+struct ash_error cli_security_change(const struct cli_args *a, Pb__SecurityChange *change)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	struct ash_error err;
+
+	req.r_case = PB__REQUEST__R_SECURITY;
+	req.security = change;
+	pb__reply__free_unpacked(cli_ask(a, NULL, &req, false, &err), NULL);
+	return err;
+}
+
+static struct ash_error check_pending(const struct cli_args *a, const Pb__SecurityStatus *s,
+				      const char *topic)
+{
+	for (size_t i = 0; i < s->n_pending; i++)
+		if (!strncmp(s->pending[i], topic, strlen(topic)))
+			return ash_error_make(
+				ASH_E_STATE,
+				"not complete after %u s: %.300s. The cluster keeps trying; see `ashlar security status`",
+				a->timeout_ms / 1000, s->pending[i]);
+	return ash_error_ok();
+}
+
+struct ash_error cli_security_wait(const struct cli_args *a, const char *topic)
+{
+	struct ash_error err, pending = ash_error_ok();
+
+	do {
+		Pb__Reply *reply = cli_security_status(a, &err);
+
+		if (!reply)
+			return ash_failed(&pending) && err.code == ASH_E_UNREACHABLE ? pending
+										     : err;
+		pending = check_pending(a, reply->security, topic);
+		pb__reply__free_unpacked(reply, NULL);
+	} while (ash_failed(&pending) && cli_pause(a));
+	return pending;
+}
+
+static struct ash_error set_mode(const struct cli_args *a, Pb__SecurityMode mode, bool force)
+{
+	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
+
+	change.op = PB__SECURITY_OP__SECURITY_SET_MODE;
+	change.mode = mode;
+	change.force = force;
+	return cli_security_change(a, &change);
+}
+
+struct ash_error cli_security_bootstrap(const struct cli_args *a, const char *mdms)
+{
+	struct cli_args at = *a;
+	struct ash_error err;
+	Pb__Reply *reply;
+
+	at.mdms = mdms;
+	err = cli_security_enable(&at);
+	reply = ash_failed(&err) ? NULL : cli_query(&at, "map", &err);
+	/* Repeated on a cluster in service, it must not lock anybody out. */
+	if (reply)
+		err = set_mode(&at, PB__SECURITY_MODE__SECURITY_ENFORCED,
+			       !reply->query->map->n_sdss);
+	pb__reply__free_unpacked(reply, NULL);
+	if (ash_failed(&err))
+		ash_error_wrap(&err, "the system exists, but security is not enforced; repeat the "
+				     "command as root on an MDM host: ");
+	return err;
+}
+
+/* ---------------------------------------------------------------- status */
+
+static const struct cli_col summary_cols[] = {
+	{"Security", "mode", CLI_COL_TEXT},
+	{"CA fingerprint", "ca_fingerprint", CLI_COL_TEXT},
+	{0},
+};
+
+static const struct cli_col credential_cols[] = {
+	{"KIND", "kind", CLI_COL_TEXT},
+	{"NAME", "name", CLI_COL_TEXT},
+	{"ROLE", "role", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},
+	{0},
+};
+
+static json_t *lines_json(char **lines, size_t count)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < count; i++)
+		json_array_append_new(list, cli_json_text(lines[i]));
+	return list;
+}
+
+static json_t *status_json(const Pb__SecurityStatus *s)
+{
+	const ProtobufCBinaryData *ca = &s->ca_certificate;
+	json_t *credentials = json_array();
+	char text[ASH_FINGERPRINT_TEXT];
+
+	for (size_t i = 0; i < s->n_credentials; i++) {
+		const Pb__Credential *c = s->credentials[i];
+		const char *state = c->epoch == s->epoch ? "current" : "renewal-due";
+
+		json_array_append_new(credentials,
+				      json_pack("{s:s, s:o, s:o, s:s?, s:s, s:o}", "kind",
+						ash_identity_kind_name(c->kind), "name",
+						cli_json_text(c->name), "uuid",
+						cli_json_uuid(&c->uuid), "role",
+						c->role ? ash_role_name(c->role) : NULL, "state",
+						c->revoked ? "revoked" : state, "enrolled_unix_ms",
+						cli_json_number(c->enrolled_unix_ms)));
+	}
+	return json_pack(
+		"{s:s, s:s?, s:o, s:o, s:o}", "mode", cli_security_mode_name(s->mode),
+		"ca_fingerprint", ca->len ? ash_cert_fingerprint(ca->data, ca->len, text) : NULL,
+		"credentials", credentials, "pending", lines_json(s->pending, s->n_pending),
+		"blockers", lines_json(s->blockers, s->n_blockers));
+}
+
+static void print_lines(FILE *out, const char *title, const json_t *lines)
+{
+	if (json_array_size(lines))
+		cli_line(out, "", title);
+	for (size_t i = 0; i < json_array_size(lines); i++)
+		cli_line(out, "  - ", json_string_value(json_array_get(lines, i)));
+}
+
+/* Ends a verb: with @err, or with the resulting status. */
+static int report(const struct cli_args *a, struct ash_error err, bool with_holders)
+{
+	Pb__Reply *reply = ash_failed(&err) ? NULL : cli_security_status(a, &err);
+	json_t *value;
+
+	if (!reply)
+		return cli_fail(a, &err);
+	value = status_json(reply->security);
+	pb__reply__free_unpacked(reply, NULL);
+	if (a->json)
+		return cli_show_json(a, value);
+	cli_fields(a->out, value, summary_cols);
+	if (with_holders && json_array_size(json_object_get(value, "credentials")))
+		cli_table(a->out, json_object_get(value, "credentials"), credential_cols);
+	print_lines(a->out, "Pending:", json_object_get(value, "pending"));
+	print_lines(a->out,
+		    "Before `ashlar security enforce`:", json_object_get(value, "blockers"));
+	json_decref(value);
+	return cli_written(a);
+}
+
+/* ---------------------------------------------------------------- verbs */
+
+static int status(const struct cli_args *a)
+{
+	return report(a, ash_error_ok(), true);
+}
+
+static int enable(const struct cli_args *a)
+{
+	return report(a, cli_security_enable(a), false);
+}
+
+static int enforce(const struct cli_args *a)
+{
+	return report(a, set_mode(a, PB__SECURITY_MODE__SECURITY_ENFORCED, cli_given(a, "force")),
+		      false);
+}
+
+static int relax(const struct cli_args *a)
+{
+	return report(a, set_mode(a, PB__SECURITY_MODE__SECURITY_PERMISSIVE, false), false);
+}
+
+static int change_and_wait(const struct cli_args *a, Pb__SecurityChange *change)
+{
+	struct ash_error err = cli_security_change(a, change);
+
+	if (!ash_failed(&err) && !cli_given(a, "no-wait"))
+		err = cli_security_wait(a, change->credential ? "revocation" : "");
+	return report(a, err, change->credential != NULL);
+}
+
+static int rotate(const struct cli_args *a)
+{
+	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
+
+	change.op = PB__SECURITY_OP__SECURITY_ROTATE;
+	change.force = cli_given(a, "force");
+	return change_and_wait(a, &change);
+}
+
+static int revoke_holder(const struct cli_args *a)
+{
+	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
+	Pb__Credential which = PB__CREDENTIAL__INIT;
+
+	which.kind = ASH_ID_MDM + (uint32_t)cli_number(a, "kind");
+	which.name = cli_text(a, "name");
+	change.op = PB__SECURITY_OP__SECURITY_REVOKE;
+	change.credential = &which;
+	return change_and_wait(a, &change);
+}
+
+#define NO_WAIT                                                                                    \
+	.name = "no-wait", .type = CLI_FLAG, .help = "return before every node has confirmed"
+
+static const struct cli_opt enable_opts[] = {
+	{.name = "fingerprint",
+	 .type = CLI_TEXT,
+	 .arg = "SHA256",
+	 .many = true,
+	 .help = "expected certificate of an MDM, from its log; once per MDM"},
+	{0},
+};
+
+static const struct cli_opt enforce_opts[] = {
+	{CLI_FORCE("even if that locks out nodes or callers")},
+	{0},
+};
+
+static const struct cli_opt rotate_opts[] = {
+	{CLI_FORCE("do not wait for absent holders, who must then enrol again")},
+	{NO_WAIT},
+	{0},
+};
+
+static const struct cli_opt revoke_opts[] = {
+	{CLI_KIND("kind of holder"), .required = true},
+	{CLI_NEW_NAME("as listed by `ashlar security status`")},
+	{NO_WAIT},
+	{0},
+};
+
+const struct cli_verb cli_security_verbs[] = {
+	{"security", "status", "Show the security mode and enrolled holders", NULL,
+	 "ashlar security status", NULL, status, NULL},
+	{"security", "enable", "Create the cluster CA and enter permissive mode",
+	 "Every MDM must be running. Nodes without credentials keep working. Safe to repeat.",
+	 "ashlar security enable", enable_opts, enable, NULL},
+	{"security", "enforce", "Refuse everybody without credentials",
+	 "Fails while that would lock out a node or a recent caller, and names them.",
+	 "ashlar security enforce", enforce_opts, enforce, NULL},
+	{"security", "relax", "Return from enforced to permissive mode", NULL,
+	 "ashlar security relax", NULL, relax, NULL},
+	{"security", "rotate", "Replace the CA and the data-path secrets",
+	 "I/O continues. Unused join tokens become invalid, and users must log in again.",
+	 "ashlar security rotate --timeout 5m", rotate_opts, rotate, NULL},
+	{"security", "revoke", "Revoke the credentials of a node or script",
+	 "Its sessions end. To return, it needs a new token that names it.",
+	 "ashlar security revoke --kind sdc --name host5", revoke_opts, revoke_holder, NULL},
+	{"security", "join", "Enrol this host with a join token",
+	 "For clients that are not running yet, and for scripts. Daemons enrol themselves.",
+	 "ashlar security join --kind sdc", cli_join_opts, cli_security_join, NULL},
+	{"security", "issue", "Write a credentials file for a script",
+	 "Use it with ASHLAR_CREDENTIALS=FILE. Earlier credentials of that name are revoked.",
+	 "ashlar security issue --name nagios --role Monitor --out nagios.pem", cli_issue_opts,
+	 cli_security_issue, NULL},
+	{0},
+};

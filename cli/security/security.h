@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/* `ashlar security` and `ashlar token`. */
+#ifndef ASHLAR_CLI_SECURITY_H
+#define ASHLAR_CLI_SECURITY_H
+
+#include "cli/core/cli.h"
+
+/* Choices in the order of enum ash_identity_kind, from ASH_ID_MDM. */
+#define CLI_KIND(text)                                                                             \
+	.name = "kind", .type = CLI_CHOICE, .choices = "mdm|sds|sdc|gateway|script", .help = (text)
+
+extern const struct cli_verb cli_security_verbs[], cli_token_verbs[];
+
+/* security.c */
+const char *cli_security_mode_name(Pb__SecurityMode mode);
+/* reply->security is set; or NULL and *ret_err. */
+Pb__Reply *cli_security_status(const struct cli_args *a, struct ash_error *ret_err);
+struct ash_error cli_security_change(const struct cli_args *a, Pb__SecurityChange *change);
+/* Until no line of pb.SecurityStatus.pending starts with @topic; "" matches all. */
+struct ash_error cli_security_wait(const struct cli_args *a, const char *topic);
+/* Enables and enforces security on a new system. Safe to repeat. */
+struct ash_error cli_security_bootstrap(const struct cli_args *a, const char *mdms);
+
+/* security_enable.c. Checks the verb's --fingerprint values, if it has any. */
+struct ash_error cli_security_enable(const struct cli_args *a);
+
+/* token.c */
+extern const struct cli_opt cli_join_opts[], cli_issue_opts[];
+int cli_security_join(const struct cli_args *a);
+int cli_security_issue(const struct cli_args *a);
+
+#endif

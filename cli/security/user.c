@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: MIT
+/* ashlar user, ashlar whoami */
+#include "cli/security/access.h"
+#include "common/base/identity.h"
+
+#define ROLE                                                                                       \
+	.name = "role", .type = CLI_CHOICE, .arg = "ROLE", .choices = ASH_USER_ROLE_CHOICES,       \
+	.required = true, .help = "what the user may do"
+#define TEMPORARY                                                                                  \
+	.name = "temporary", .type = CLI_FLAG, .help = "the user must change the password first"
+#define PASSWORD_HELP "Prompts for the password, or reads one line of standard input."
+
+static const struct cli_opt create_opts[] = {
+	{CLI_SUBJECT("user", "name of the new user")},
+	{ROLE},
+	{TEMPORARY},
+	{0},
+};
+
+static const struct cli_opt set_opts[] = {
+	{CLI_SUBJECT("user", "user to change")},
+	{ROLE},
+	{0},
+};
+
+static const struct cli_opt reset_opts[] = {
+	{CLI_SUBJECT("user", "user to change")},
+	{TEMPORARY},
+	{0},
+};
+
+static const struct cli_opt delete_opts[] = {
+	{CLI_SUBJECT("user", "user to delete")},
+	{0},
+};
+
+/* Without credentials the connection is plaintext, and the password must not be sent. */
+static struct ash_error check_authenticated(const struct cli_args *a)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_who_am_i(a, &err);
+
+	if (!reply)
+		return err;
+	if (reply->principal->mode == PB__SECURITY_MODE__SECURITY_OPEN)
+		err = ash_error_make(ASH_E_STATE,
+				     "the cluster is open; run `ashlar security enable` first");
+	else if (!reply->principal->kind)
+		err = ash_error_make(ASH_E_DENIED,
+				     "permission denied: run `ashlar login` first, or run "
+				     "this command as root on an MDM host");
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
+static int change_user(const struct cli_args *a, Pb__AccessOp op, const char *done)
+{
+	Pb__AccessChange change = PB__ACCESS_CHANGE__INIT;
+	Pb__User user = PB__USER__INIT;
+	struct cli_password password;
+	struct cli_args step = *a;
+
+	if (cli_has(a, "temporary")) {
+		struct ash_error err = check_authenticated(a);
+
+		if (!ash_failed(&err))
+			err = cli_password_read(&password, true);
+		if (ash_failed(&err))
+			return cli_fail(a, &err);
+		change.password = password.bytes;
+		user.temporary = cli_given(a, "temporary");
+		step = cli_restart_timeout(a);
+	}
+	user.name = cli_text(a, "user");
+	user.role = cli_role(a);
+	change.op = op;
+	change.user = &user;
+	return cli_access_change(&step, &change, "user \"%s\" %s", user.name, done);
+}
+
+static int create(const struct cli_args *a)
+{
+	return change_user(a, PB__ACCESS_OP__ACCESS_USER_CREATE, "created");
+}
+
+static int set(const struct cli_args *a)
+{
+	return change_user(a, PB__ACCESS_OP__ACCESS_USER_SET, "changed");
+}
+
+static int delete_user(const struct cli_args *a)
+{
+	return change_user(a, PB__ACCESS_OP__ACCESS_USER_DELETE, "deleted");
+}
+
+static json_t *user_json(const Pb__User *user)
+{
+	return json_pack("{s:o, s:o, s:s, s:b}", "id", cli_json_known(user->id, user->id), "name",
+			 cli_json_text(user->name), "role", ash_role_name(user->role),
+			 "temporary_password", user->temporary);
+}
+
+static void add_rows(json_t *rows, const Pb__Access *access)
+{
+	for (size_t i = 0; i < access->n_users; i++)
+		json_array_append_new(rows, user_json(access->users[i]));
+}
+
+static int list(const struct cli_args *a)
+{
+	static const struct cli_col cols[] = {
+		{"NAME", "name", CLI_COL_TEXT},
+		{"ROLE", "role", CLI_COL_TEXT},
+		{"TEMPORARY PASSWORD", "temporary_password", CLI_COL_FLAG},
+		{0},
+	};
+
+	return cli_access_list(a, PB__ACCESS_LIST__LIST_USERS, "users", add_rows, cols);
+}
+
+const struct cli_verb cli_user_verbs[] = {
+	{"user", "create", "Create a user", PASSWORD_HELP,
+	 "ashlar user create alice --role Configure", create_opts, create, NULL},
+	{"user", "list", "List users and their roles", NULL, "ashlar user list", cli_list_opts,
+	 list, NULL},
+	{"user", "set", "Change a user's role", "The change applies to existing sessions too.",
+	 "ashlar user set alice --role Monitor", set_opts, set, NULL},
+	{"user", "passwd", "Change your own password",
+	 "Prompts for the old and the new password, or reads two lines of standard input. Ends your\n"
+	 "other sessions.",
+	 "ashlar user passwd", cli_login_opts, cli_passwd, NULL},
+	{"user", "reset-password", "Set a user's password and end their sessions",
+	 PASSWORD_HELP "\nRoot on an MDM host can do this without a login.",
+	 "ashlar user reset-password alice --temporary", reset_opts, set, NULL},
+	{"user", "delete", "Delete a user and end their sessions", NULL, "ashlar user delete alice",
+	 delete_opts, delete_user, NULL},
+	{0},
+};
+
+int cli_show_principal(const struct cli_args *a, Pb__Reply *reply)
+{
+	static const struct cli_col cols[] = {
+		{"Kind", "kind", CLI_COL_TEXT},
+		{"Name", "name", CLI_COL_TEXT},
+		{"Role", "role", CLI_COL_TEXT},
+		{"Expires", "expires", CLI_COL_TEXT},
+		{0},
+	};
+	json_t *json = user_json(reply->principal->user);
+
+	json_object_set_new(json, "kind",
+			    json_string(ash_identity_kind_name(reply->principal->kind)));
+	json_object_set_new(json, "expires", cli_access_time(reply->principal->expires_unix_s));
+	pb__reply__free_unpacked(reply, NULL);
+	return cli_show_object(a, json, cols);
+}
+
+static int whoami(const struct cli_args *a)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_who_am_i(a, &err);
+
+	return reply ? cli_show_principal(a, reply) : cli_fail(a, &err);
+}
+
+const struct cli_verb cli_whoami_verbs[] = {
+	{"whoami", "", "Show the identity and role that the MDM sees", NULL, "ashlar whoami", NULL,
+	 whoami, NULL},
+	{0},
+};

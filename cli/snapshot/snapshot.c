@@ -1,0 +1,370 @@
+// SPDX-License-Identifier: MIT
+/* ashlar snapshot, volume clone and volume delete */
+#include "cli/snapshot/snapshot.h"
+
+#include <stdarg.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "cli/transfer/verbs.h"
+#include "common/base/clean.h"
+
+#define RESENDS 3
+
+Pb__Toggle cli_toggle(const struct cli_args *a, const char *option)
+{
+	if (!cli_has(a, option) || !cli_given(a, option))
+		return PB__TOGGLE__TOGGLE_KEEP;
+	return strcasecmp(cli_text(a, option), "off") ? PB__TOGGLE__TOGGLE_ON
+						      : PB__TOGGLE__TOGGLE_OFF;
+}
+
+Pb__Reply *cli_change_named(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
+			    char *volume, char *name, struct ash_error *ret_err)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__Admin admin = PB__ADMIN__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+
+	cmd.c_case = c_case;
+	cmd.snapshot = body; /* bodies share one place */
+	admin.command = &cmd;
+	admin.volume = volume;
+	admin.name = name;
+	req.r_case = PB__REQUEST__R_ADMIN;
+	req.admin = &admin;
+	return cli_ask(a, NULL, &req, false, ret_err);
+}
+
+int cli_show_outcome(const struct cli_args *a, Pb__Reply *reply, const struct ash_error *err,
+		     const char *fmt, ...)
+{
+	char text[400];
+	va_list ap;
+	int code;
+
+	if (!reply)
+		return cli_fail(a, err);
+	va_start(ap, fmt);
+	vsnprintf(text, sizeof(text), fmt, ap);
+	va_end(ap);
+	code = cli_show_change(a, reply, text);
+	pb__reply__free_unpacked(reply, NULL);
+	return code;
+}
+
+/* The request number in @body makes it safe to send again after an MDM failover. */
+static Pb__Reply *change_once(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
+			      uint64_t *request, char *name, struct ash_error *ret_err)
+{
+	int resends = getentropy(request, sizeof(*request)) ? 0 : RESENDS;
+	char *volume = cli_text(a, "volume");
+	Pb__Reply *reply = cli_change_named(a, c_case, body, volume, name, ret_err);
+
+	while (!reply && ret_err->code == ASH_E_UNREACHABLE && resends-- && cli_pause(a)) {
+		struct ash_error err;
+
+		reply = cli_change_named(a, c_case, body, volume, name, &err);
+		if (err.code != ASH_E_UNREACHABLE) /* the first says whether it was sent */
+			*ret_err = err;
+	}
+	return reply;
+}
+
+static int usage(const struct cli_args *a, const char *problem)
+{
+	struct ash_error err =
+		ash_error_make(ASH_E_USAGE, "%s; example: `%s`", problem, a->verb->example);
+
+	return cli_fail(a, &err);
+}
+
+/* ---------------------------------------------------------------- create, clone */
+
+static const struct cli_opt create_opts[] = {
+	{CLI_NEW_NAME("name of the snapshot; for a group one per volume, or a suffix"),
+	 .many = true},
+	{CLI_NAME_OPT("volume", "source; repeat it for a consistency group"), .required = true,
+	 .many = true},
+	{.name = "read-only", .type = CLI_FLAG, .help = "allow only read-only mappings"},
+	{CLI_DURATION("secure-for", 1, "forbid deletion and changes for this long; irrevocable")},
+	{0},
+};
+
+static int show_created(const struct cli_args *a, const Pb__CmdSnapshot *c, const Pb__AdminReply *r)
+{
+	json_t *list;
+
+	if (!a->json) {
+		for (size_t i = 0; i < c->n_defs; i++)
+			fprintf(a->out, "%s \"%s\" of \"%s\" created\n",
+				c->clone ? "clone" : "snapshot", c->defs[i]->name,
+				c->defs[i]->volume_name);
+		if (c->n_defs > 1)
+			fprintf(a->out, "consistency group %llu\n", (unsigned long long)r->id);
+		return cli_written(a);
+	}
+	list = json_array();
+	for (size_t i = 0; i < c->n_defs; i++)
+		json_array_append_new(
+			list, json_pack("{s:o, s:s, s:s}", "id", cli_json_number(r->ids[i]), "name",
+					c->defs[i]->name, "parent", c->defs[i]->volume_name));
+	return cli_show_json(a, json_pack("{s:o, s:s, s:o, s:o}", "id", cli_json_number(r->ids[0]),
+					  "note", "", "group", cli_json_number(r->id), "volumes",
+					  list));
+}
+
+static int send_snapshot(const struct cli_args *a, Pb__CmdSnapshot *c)
+{
+	struct ash_error err;
+	Pb__Reply *reply =
+		change_once(a, PB__COMMAND__C_SNAPSHOT, c, &c->request, (char *)"", &err);
+	int code;
+
+	if (!reply)
+		return cli_fail(a, &err);
+	if (reply->r_case == PB__REPLY__R_ADMIN && reply->admin->n_ids == c->n_defs) {
+		code = show_created(a, c, reply->admin);
+	} else {
+		err = ash_error_make(ASH_E_NOT_FOUND,
+				     "a new snapshot was deleted right after its creation");
+		code = cli_fail(a, &err);
+	}
+	pb__reply__free_unpacked(reply, NULL);
+	return code;
+}
+
+struct member {
+	Pb__SnapshotDef def;
+	char name[2 * (ASH_NAME_MAX + 1)];
+};
+
+static int create(const struct cli_args *a)
+{
+	const struct cli_value *volumes = cli_value(a, "volume"), *names = cli_value(a, "name");
+	ash_auto_free struct member *members = ash_xcalloc(volumes->count, sizeof(*members));
+	ash_auto_free Pb__SnapshotDef **defs = ash_xcalloc(volumes->count, sizeof(*defs));
+	Pb__CmdSnapshot c = PB__CMD_SNAPSHOT__INIT;
+
+	if (names->count != 1 && names->count != volumes->count)
+		return usage(a, "give one name, or one for each --volume");
+	for (size_t i = 0; i < volumes->count; i++) {
+		struct member *m = &members[i];
+
+		snprintf(m->name, sizeof(m->name), "%s-%s", volumes->list[i], names->text);
+		pb__snapshot_def__init(&m->def);
+		m->def.volume_name = volumes->list[i];
+		m->def.name = names->count == volumes->count ? names->list[i] : m->name;
+		defs[i] = &m->def;
+	}
+	c.defs = defs;
+	c.n_defs = volumes->count;
+	c.read_only = cli_given(a, "read-only");
+	c.secure_s = cli_number(a, "secure-for");
+	return send_snapshot(a, &c);
+}
+
+const struct cli_opt cli_clone_opts[] = {
+	{CLI_NAME_OPT("volume", "source snapshot or volume"), .alias = "snapshot", .required = true,
+	 .bare = true},
+	{CLI_NEW_NAME("name of the clone")},
+	{0},
+};
+
+int cli_volume_clone(const struct cli_args *a)
+{
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
+	Pb__CmdSnapshot c = PB__CMD_SNAPSHOT__INIT;
+
+	def.volume_name = cli_text(a, "volume");
+	def.name = cli_text(a, "name");
+	c.defs = &defs;
+	c.n_defs = 1;
+	c.clone = true;
+	return send_snapshot(a, &c);
+}
+
+/* ---------------------------------------------------------------- revert, set */
+
+static struct ash_error find_snapshot(const struct cli_args *a, const char *name, uint64_t *ret_id)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+
+	if (!reply)
+		return err;
+	err = ash_error_make(ASH_E_NOT_FOUND,
+			     "there is no snapshot \"%s\"; see `ashlar snapshot list`", name);
+	for (size_t i = 0; i < reply->query->map->n_volumes; i++) {
+		const Pb__Volume *v = reply->query->map->volumes[i];
+
+		if (v->type != PB__VOLUME_TYPE__VOLUME_SNAPSHOT || strcmp(v->name, name))
+			continue;
+		*ret_id = v->id;
+		err = ash_error_ok();
+	}
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
+static const struct cli_opt revert_opts[] = {
+	{CLI_SUBJECT("snapshot", "contents to restore")},
+	{CLI_NAME_OPT("volume", "volume to overwrite"), .required = true},
+	{CLI_FORCE("allow --volume to be a snapshot")},
+	{0},
+};
+
+/* Swapped arguments must not destroy the snapshot that was to be restored. */
+static struct ash_error check_revert_target(const struct cli_args *a)
+{
+	const char *target = cli_text(a, "volume");
+	uint64_t id;
+	struct ash_error err = find_snapshot(a, target, &id);
+
+	if (ash_failed(&err))
+		return err.code == ASH_E_NOT_FOUND ? ash_error_ok() : err;
+	return ash_error_make(ASH_E_STATE,
+			      "this would overwrite snapshot \"%s\"; swap the names to restore "
+			      "it, or add --force",
+			      target);
+}
+
+static int revert(const struct cli_args *a)
+{
+	Pb__CmdRevert c = PB__CMD_REVERT__INIT;
+	char *name = cli_text(a, "snapshot");
+	struct ash_error err = cli_given(a, "force") ? ash_error_ok() : check_revert_target(a);
+	Pb__Reply *reply;
+
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	reply = change_once(a, PB__COMMAND__C_REVERT, &c, &c.request, name, &err);
+	return cli_show_outcome(a, reply, &err, "volume \"%s\" reverted to \"%s\"",
+				cli_text(a, "volume"), name);
+}
+
+static const struct cli_opt set_opts[] = {
+	{CLI_SUBJECT("snapshot", "snapshot to change")},
+	{CLI_TOGGLE("read-only", "allow only read-only mappings")},
+	{CLI_TOGGLE("locked", "exempt a policy's snapshot from expiry")},
+	{CLI_DURATION("secure-for", 1, "forbid deletion and changes for at least this long")},
+	{0},
+};
+
+static int set(const struct cli_args *a)
+{
+	Pb__CmdSnapshotSet c = PB__CMD_SNAPSHOT_SET__INIT;
+	char *name = cli_text(a, "snapshot");
+	struct ash_error err;
+	Pb__Reply *reply;
+
+	c.read_only = cli_toggle(a, "read-only");
+	c.locked = cli_toggle(a, "locked");
+	c.secure_s = cli_number(a, "secure-for");
+	if (!c.read_only && !c.locked && !c.secure_s)
+		return usage(a, "nothing to change");
+	reply = cli_change_named(a, PB__COMMAND__C_SNAPSHOT_SET, &c, name, name, &err);
+	return cli_show_outcome(a, reply, &err, "snapshot \"%s\" changed", name);
+}
+
+/* ---------------------------------------------------------------- delete */
+
+static const struct cli_opt delete_opts[] = {
+	{CLI_NAME_OPT("snapshot", "name to delete"), .alias = "name", .bare = true},
+	{.name = "group",
+	 .type = CLI_NUMBER,
+	 .arg = "ID",
+	 .min = 1,
+	 .help = "delete this consistency group instead"},
+	{CLI_DELETE_MODE},
+	{CLI_FORCE("unmap it first if it is mapped")},
+	{CLI_PURGE},
+	{0},
+};
+
+static int send_delete(const struct cli_args *a, Pb__CmdVolumeDelete *c, const char *name)
+{
+	static const char *const scopes[] = {" deleted", " and its descendants deleted",
+					     ": descendants deleted", " and its vtree deleted"};
+
+	c->mode = (Pb__DeleteMode)cli_number(a, "mode");
+	c->force = cli_given(a, "force");
+	c->purge = cli_given(a, "purge");
+	return cli_command(a, PB__COMMAND__C_VOLUME_DELETE, c, "%s \"%s\"%s",
+			   c->group ? "consistency group" : a->verb->noun, name, scopes[c->mode]);
+}
+
+int cli_volume_delete(const struct cli_args *a)
+{
+	Pb__CmdVolumeDelete c = PB__CMD_VOLUME_DELETE__INIT;
+
+	/* The plain form works without the snapshots feature. */
+	if (!cli_number(a, "mode") && !cli_given(a, "purge"))
+		return cli_remove(a);
+	return send_delete(a, &c, cli_text(a, "volume"));
+}
+
+/* `snapshot delete` with the name of the source must not destroy the source. */
+static int delete_snapshot(const struct cli_args *a)
+{
+	Pb__CmdVolumeDelete c = PB__CMD_VOLUME_DELETE__INIT;
+	const char *name = cli_text(a, "snapshot");
+	struct ash_error err;
+
+	if (cli_given(a, "snapshot") == cli_given(a, "group"))
+		return usage(a, "give either a snapshot or --group");
+	c.group = cli_number(a, "group");
+	if (c.group)
+		return send_delete(a, &c, cli_text(a, "group"));
+	err = find_snapshot(a, name, &c.volume);
+	return ash_failed(&err) ? cli_fail(a, &err) : send_delete(a, &c, name);
+}
+
+static const struct cli_opt list_opts[] = {
+	{CLI_NAME_OPT("volume", "only the snapshots of this volume"), .bare = true},
+	{.name = "names", .type = CLI_FLAG, .help = "print only the names, one per line"},
+	{0},
+};
+
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("snapshot", "name to look up")},
+	{0},
+};
+
+const struct cli_verb cli_snapshot_verbs[] = {
+	{"snapshot", "create", "Snapshot a volume or a consistency group",
+	 "A snapshot is crash-consistent and copies no data. It is a volume: `ashlar volume` maps,\n"
+	 "clones, renames and resizes it. A writable mapping changes it; --read-only prevents that.\n"
+	 "With several volumes and one name, the snapshots are called VOLUME-NAME.",
+	 "ashlar snapshot create --volume v1 --name s1", create_opts, create, NULL},
+	{"snapshot", "list", "List snapshots",
+	 "RECLAIMABLE is the most that deleting only this snapshot can free.",
+	 "ashlar snapshot list", list_opts, cli_snapshot_list, &cli_snapshot_object},
+	{"snapshot", "show", "Show a snapshot", NULL, "ashlar snapshot show s1", show_opts,
+	 cli_show, &cli_snapshot_object},
+	{"snapshot", "set", "Protect a snapshot", NULL, "ashlar snapshot set s1 --read-only on",
+	 set_opts, set, NULL},
+	{"snapshot", "revert", "Replace a volume's contents with a snapshot's",
+	 "The volume must be unmapped. All snapshots remain, including newer ones. The present\n"
+	 "contents are lost unless the pool has an undelete retention.",
+	 "ashlar snapshot revert s1 --volume v1", revert_opts, revert, NULL},
+	{"snapshot", "delete", "Delete a snapshot or a consistency group",
+	 "Other snapshots and clones keep their contents. Space returns in the background; see\n"
+	 "`ashlar snapshot merges`.",
+	 "ashlar snapshot delete s1", delete_opts, delete_snapshot, NULL},
+	{"snapshot", "diff", "List the ranges that changed between two snapshots",
+	 "Without --from, lists all ranges with data.", "ashlar snapshot diff s2 --from s1",
+	 cli_diff_opts, cli_snapshot_diff, NULL},
+	{"snapshot", "export", "Write a snapshot or an increment as a checksummed stream",
+	 "--timeout applies to each request to the MDM, not to the transfer.",
+	 "ashlar snapshot export s2 --from s1 --output s2.stream", cli_export_opts,
+	 cli_snapshot_export, NULL},
+	{"snapshot", "import", "Restore an exported stream",
+	 "A full stream creates the volume. An increment needs it unmapped, with the base snapshot.\n"
+	 "Nothing changes unless the whole stream is intact.",
+	 "ashlar snapshot import v1 --input s2.stream", cli_import_opts, cli_snapshot_import, NULL},
+	{"snapshot", "merges", "Show the progress of merges after deletions",
+	 "A merge in state waiting has freed its space, and ends once all replicas are in sync.",
+	 "ashlar snapshot merges", NULL, cli_list, &cli_merge_object},
+	{0},
+};

@@ -8,14 +8,14 @@
  *                        agent.c <------------ map.c (the truth) ---------+
  *
  * There is one world at a time: a kernel has no room for a pointer to it. Times are those of the
- * simulator's world (tests/sim/world.h), whose checker of histories judges every answer.
+ * simulator's world (tests/sim/world/world.h), whose checker of histories judges every answer.
  */
 #ifndef ASHLAR_TESTS_KMOD_SIM_H
 #define ASHLAR_TESTS_KMOD_SIM_H
 
 #include "common/shared/auth.h"
 #include "common/shared/wire_codec.h"
-#include "tests/sim/history.h"
+#include "tests/sim/checks/history.h"
 
 #define KM_SERVERS 4   /* with copies of the volume */
 #define KM_AWAY_MAX 12 /* others that stand before them in the map, and cannot be reached */

@@ -41,7 +41,7 @@ static void make_safe(uint64_t sector, unsigned copies)
 	sectors_of[sector].owes &= (uint8_t)~copies;
 }
 
-/* Each write has its number in the second word of every sector (tests/sim/history.c). */
+/* Each write has its number in the second word of every sector (tests/sim/checks/history.c). */
 static void check_order(uint64_t sector, const uint8_t *data)
 {
 	uint64_t *writes = sectors_of[sector].writes, number = 0;

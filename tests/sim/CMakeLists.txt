@@ -1,24 +1,21 @@
 # SPDX-License-Identifier: MIT
-ashlar_library(ashlar_simworld world.c proc.c net.c net_send.c net_faults.c disk.c
-  medium.c history.c)
+ashlar_folder_sources(sources world)
+ashlar_library(ashlar_simworld ${sources} checks/history.c)
 target_link_libraries(ashlar_simworld PUBLIC ashlar_base)
-ashlar_unit_test(test_sim_history SOURCES test_history.c LIBS ashlar_simworld)
-ashlar_unit_test(test_sim_disk SOURCES test_disk.c LIBS ashlar_simworld)
-ashlar_unit_test(test_sim_net SOURCES test_net.c LIBS ashlar_simworld)
+ashlar_unit_test(test_sim_history SOURCES selftest/test_history.c LIBS ashlar_simworld)
+ashlar_unit_test(test_sim_disk SOURCES selftest/test_disk.c LIBS ashlar_simworld)
+ashlar_unit_test(test_sim_net SOURCES selftest/test_net.c LIBS ashlar_simworld)
 
 if(TARGET ashlar_sds_core)
-  ashlar_unit_test(test_sim_device SOURCES test_device.c
+  ashlar_unit_test(test_sim_device SOURCES selftest/test_device.c
     LIBS ashlar_simworld ashlar_sds_core ashlar_map ashlar_proto)
 endif()
 
 # The whole system needs all cores.
 if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
-  ashlar_program(ashlar-sim main.c run.c scrub.c cut_off.c cluster.c setup.c operator.c mdm.c mdm_loss.c ctl.c load.c
-    load_io.c load_open.c change.c faults.c fault_sds.c fault_report.c fault_net.c fault_disk.c fault_meta.c
-    fault_roles.c fleet.c loss.c multipath.c upkeep.c policy.c room.c checks.c)
-  target_sources(ashlar-sim PRIVATE fault_rot.c integrity.c reactors.c)
-  target_sources(ashlar-sim PRIVATE image.c snapshots.c snapshot_reader.c snapshot_restore.c)
-  target_sources(ashlar-sim PRIVATE security.c)
+  ashlar_folder_sources(sources cluster load admin faults checks)
+  list(FILTER sources EXCLUDE REGEX /checks/history.c$)
+  ashlar_program(ashlar-sim main.c run.c ${sources})
   target_link_libraries(ashlar-sim PRIVATE
     ashlar_simworld ashlar_mdm_core ashlar_sds_core ashlar_sdc_core ashlar_map ashlar_proto)
 

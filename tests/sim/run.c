@@ -4,14 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/cut_off.h"
-#include "tests/sim/integrity.h"
-#include "tests/sim/multipath.h"
-#include "tests/sim/policy.h"
-#include "tests/sim/room.h"
-#include "tests/sim/scrub.h"
-#include "tests/sim/security.h"
-#include "tests/sim/snapshots.h"
+#include "tests/sim/admin/policy.h"
+#include "tests/sim/admin/security.h"
+#include "tests/sim/admin/snapshots.h"
+#include "tests/sim/checks/room.h"
+#include "tests/sim/faults/cut_off.h"
+#include "tests/sim/faults/integrity.h"
+#include "tests/sim/faults/multipath.h"
+#include "tests/sim/faults/scrub.h"
 
 #define AT_REST_WITHIN (120 * SIM_S)
 #define BALANCED_WITHIN (300 * SIM_S) /* devices that were accused often wait longest */

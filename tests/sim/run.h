@@ -3,7 +3,7 @@
 #ifndef ASHLAR_TESTS_SIM_RUN_H
 #define ASHLAR_TESTS_SIM_RUN_H
 
-#include "tests/sim/faults.h"
+#include "tests/sim/faults/faults.h"
 
 enum sim_canary {
 	SIM_CANARY_NONE,

@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Takes a volume from its clients and gives them a snapshot's contents instead: by a revert, or by
+ * deleting the volume and mapping a clone. The history then continues from the snapshot's image.
+ */
+#include <string.h>
+
+#include "common/base/err.h"
+#include "tests/sim/admin/snapshots_int.h"
+
+static const struct ash_map_volume *volume_of(const struct snapshots *x)
+{
+	return ash_map_volume_by_node(x->c->map, x->c->volume_node[x->restore.from->slot]);
+}
+
+static bool is_user(const struct snapshots *x, unsigned sdc)
+{
+	unsigned slot = x->restore.from->slot;
+
+	return x->c->shape.shared[slot] || x->c->shape.mapped_to[slot] == sdc;
+}
+
+static void again(void *arg, int code, uint64_t id)
+{
+	struct snapshots *x = arg;
+
+	sim_in(x->c->w, &x->restore.next, (code ? 50 : 2) * SIM_MS);
+}
+
+static void end(struct snapshots *x)
+{
+	x->restore.from->users--;
+	x->restore.step = RESTORE_IDLE;
+	change_unlock(x->change);
+}
+
+/* Only a lack of space ends the attempt. The request id makes repeating it safe. */
+static void answered(void *arg, int code, uint64_t id)
+{
+	struct snapshots *x = arg;
+	struct restore *r = &x->restore;
+
+	sim_trace(x->c->w, "event=restore from=%s step=%d code=%d", r->from->name, r->step, code);
+	if (r->step == CLONE && code == ASH_E_CAPACITY) {
+		end(x);
+		return;
+	}
+	if (r->step == REVERT && !code) {
+		image_restore(r->from->image);
+		x->c->w->n.reverts++;
+	}
+	if (!code || code == ASH_E_CAPACITY)
+		r->step = r->step == CLONE ? DETACH : ATTACH;
+	again(x, code, 0);
+}
+
+static void ask_clone(struct snapshots *x)
+{
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
+	Pb__CmdSnapshot body = PB__CMD_SNAPSHOT__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	def.volume = x->restore.from->id;
+	def.name = x->restore.clone;
+	body.n_defs = 1;
+	body.defs = &defs;
+	body.clone = true;
+	body.request = x->restore.request;
+	cmd.c_case = PB__COMMAND__C_SNAPSHOT;
+	cmd.snapshot = &body;
+	sim_admin_ask(x->c, &cmd, answered, x);
+}
+
+static void ask_revert(struct snapshots *x)
+{
+	Pb__CmdRevert body = PB__CMD_REVERT__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	body.volume = volume_of(x)->id;
+	body.source = x->restore.from->id;
+	body.request = x->restore.request;
+	cmd.c_case = PB__COMMAND__C_REVERT;
+	cmd.revert = &body;
+	sim_admin_ask(x->c, &cmd, answered, x);
+}
+
+/* Return: a command is in flight. */
+static bool unmap_next(struct snapshots *x, const struct ash_map_volume *vol)
+{
+	Pb__CmdUnmap body = PB__CMD_UNMAP__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	for (unsigned i = 0; i < x->c->shape.sdcs; i++)
+		if (ash_map_mapping(x->c->map, vol->node, x->c->sdc[i].id))
+			body.sdc = x->c->sdc[i].id;
+	if (!body.sdc)
+		return false;
+	body.volume = vol->id;
+	body.force = sim_chance(x->c->w, 500);
+	cmd.c_case = PB__COMMAND__C_UNMAP;
+	cmd.unmap = &body;
+	sim_admin_ask(x->c, &cmd, again, x);
+	return true;
+}
+
+static void adopt_clone(struct snapshots *x)
+{
+	struct restore *r = &x->restore;
+	struct sim_cluster *c = x->c;
+	unsigned slot = r->from->slot;
+
+	memcpy(c->volume_name[slot], r->clone, sizeof(r->clone));
+	c->volume_node[slot] = ash_map_volume_by_name(c->map, r->clone)->node;
+	c->shape.thick[slot] = false;
+	image_restore(r->from->image);
+	c->w->n.clones++;
+}
+
+static void detach(struct snapshots *x)
+{
+	const struct ash_map_volume *vol = volume_of(x);
+	struct restore *r = &x->restore;
+	bool closed = true;
+
+	for (unsigned i = 0; i < x->c->shape.sdcs; i++)
+		load_revoke(x->load, i, r->from->slot);
+	if (vol && r->clone[0]) {
+		snapshots_ask_remove(x, vol->id, again);
+		return;
+	}
+	if (vol && unmap_next(x, vol))
+		return;
+	for (unsigned i = 0; i < x->c->shape.sdcs; i++)
+		closed &= load_revoked(x->load, i, r->from->slot);
+	if (closed && r->clone[0])
+		adopt_clone(x);
+	if (closed)
+		r->step = r->clone[0] ? ATTACH : REVERT;
+	again(x, 0, 0);
+}
+
+static void attach(struct snapshots *x)
+{
+	const struct ash_map_volume *vol = volume_of(x);
+	Pb__CmdMap map = PB__CMD_MAP__INIT;
+
+	for (unsigned i = 0; i < x->c->shape.sdcs; i++) {
+		if (!is_user(x, i) || ash_map_mapping(x->c->map, vol->node, x->c->sdc[i].id))
+			continue;
+		map.volume = vol->id;
+		map.sdc = x->c->sdc[i].id;
+		map.shared = x->c->shape.shared[x->restore.from->slot];
+		snapshots_ask_map(x, &map, again);
+		return;
+	}
+	for (unsigned i = 0; i < x->c->shape.sdcs; i++)
+		if (is_user(x, i))
+			load_grant(x->load, i, x->restore.from->slot);
+	end(x);
+}
+
+static void on_next(struct sim_event *event)
+{
+	struct snapshots *x = sim_container(event, struct snapshots, restore.next);
+
+	if (x->restore.step == CLONE)
+		ask_clone(x);
+	else if (x->restore.step == DETACH)
+		detach(x);
+	else if (x->restore.step == REVERT)
+		ask_revert(x);
+	else
+		attach(x);
+}
+
+void restore_start(struct snapshots *x, struct snapshot *from)
+{
+	struct restore *r = &x->restore;
+	struct sim_world *w = x->c->w;
+
+	if (x->c->volume_history[from->slot] != from->history || !change_lock(x->change))
+		return;
+	from->users++;
+	*r = (struct restore){
+		.step = sim_chance(w, 500) ? CLONE : DETACH, .next.fn = on_next, .from = from};
+	r->request = sim_rand(w) | 1;
+	if (r->step == CLONE)
+		snprintf(r->clone, sizeof(r->clone), "clone%u", (unsigned)w->n.clones + 1);
+	again(x, 0, 0);
+}

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT */
+/* Shared by snapshots.c (create, delete), snapshot_reader.c and snapshot_restore.c. */
+#ifndef ASHLAR_TESTS_SIM_SNAPSHOTS_INT_H
+#define ASHLAR_TESTS_SIM_SNAPSHOTS_INT_H
+
+#include "tests/sim/admin/snapshots.h"
+#include "tests/sim/checks/image.h"
+
+#define SNAPSHOTS_MAX 8
+#define GROUPS_MAX 48 /* attempts per seed */
+
+struct snapshot {
+	char name[24]; /* empty: unused */
+	uint64_t id;
+	unsigned slot, history; /* of its source */
+	struct image *image;	/* NULL until it is published */
+	unsigned users;
+	bool verify;
+};
+
+/* Lists a snapshot's blocks, or its changes from another, and reads those with data. */
+struct reader {
+	struct sim_sdc sdc;
+	struct sim_event next;
+	struct sim_item item;
+	struct snapshot *snapshot[2]; /* the second is the base, or NULL */
+	struct sdc_vol *vol[2];
+	struct sdc_extent *extent;
+	unsigned extents, at;
+	uint64_t extent_offset, offset, size;
+	struct sdc_io io;
+	uint8_t *data;
+	bool closing;
+};
+
+/* Reverts a volume, or replaces it by a clone. */
+struct restore {
+	enum { RESTORE_IDLE, CLONE, DETACH, REVERT, ATTACH } step;
+	struct sim_event next;
+	struct snapshot *from;
+	uint64_t request;
+	char clone[16]; /* empty: a revert */
+};
+
+struct snapshots {
+	struct sim_cluster *c;
+	struct load *load;
+	struct change *change;
+	struct faults *faults;
+	bool lossy_log, stopped, asking;
+	uint64_t gap_ns, event_version;
+	struct sim_event next;
+	struct snapshot snapshot[SNAPSHOTS_MAX];
+	struct cut_window window[GROUPS_MAX];
+	unsigned groups;
+	unsigned aimed;	     /* faults */
+	struct hist_op *pin; /* keeps the history from forgetting while a group is requested */
+	struct reader reader;
+	struct restore restore;
+};
+
+/* A published one, or NULL. */
+struct snapshot *snapshots_pick(struct snapshots *x);
+void snapshots_ask_remove(struct snapshots *x, uint64_t volume,
+			  void (*done)(void *arg, int code, uint64_t id));
+void snapshots_ask_map(struct snapshots *x, Pb__CmdMap *map,
+		       void (*done)(void *arg, int code, uint64_t id));
+
+void reader_init(struct snapshots *x);
+void reader_kick(struct snapshots *x);
+void reader_done(struct snapshots *x);
+
+/* Does nothing if the source is gone or being changed. */
+void restore_start(struct snapshots *x, struct snapshot *from);
+
+#endif

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: MIT */
+/* Disks: damaged, slow, stuck, pulled out. */
+#include "tests/sim/faults/faults_int.h"
+
+/* From the history's volume to the one in use; false: that one is deleted. */
+static bool place_of(const struct faults *f, unsigned *volume)
+{
+	for (unsigned v = 0; v < f->c->shape.volumes; v++)
+		if (f->c->volume_history[v] == *volume) {
+			*volume = v;
+			return true;
+		}
+	return false;
+}
+
+static bool is_client_data(void *arg, const uint8_t page[4096])
+{
+	struct faults *f = arg;
+	unsigned volume;
+	uint64_t lba;
+
+	for (unsigned s = 0; s < 8; s++)
+		if (hist_recognise(f->c->history, page + s * 512, &volume, &lba) &&
+		    place_of(f, &volume))
+			return true;
+	return false;
+}
+
+static void identify(struct faults *f, struct sim_disk *disk, uint64_t at, unsigned *ret_volume,
+		     uint64_t *ret_lba)
+{
+	uint8_t page[4096];
+
+	sim_disk_peek(disk, at, page);
+	for (unsigned s = 0; s < 8; s++)
+		if (hist_recognise(f->c->history, page + s * 512, ret_volume, ret_lba) &&
+		    place_of(f, ret_volume))
+			break;
+}
+
+static uint64_t pick_block(struct faults *f, struct sim_disk *disk)
+{
+	uint64_t at = sim_disk_pick_page(disk, is_client_data, f), lba = 0;
+	unsigned volume = 0;
+
+	if (at == UINT64_MAX)
+		return at;
+	identify(f, disk, at, &volume, &lba);
+	sim_trace(f->c->w, "event=damage disk=%s offset=%llu volume=%u lba=%llu",
+		  sim_disk_path(disk), (unsigned long long)at, volume, (unsigned long long)lba);
+	load_note_damage(f->load, volume, lba);
+	return at;
+}
+
+void fault_medium_error(struct faults *f)
+{
+	struct sim_disk *disk = fault_any_disk(f);
+	unsigned n = (unsigned)sim_between(f->c->w, 1, 4);
+
+	while (n--) {
+		uint64_t at = pick_block(f, disk);
+
+		if (at == UINT64_MAX)
+			return;
+		f->c->w->n.medium_error++;
+		sim_disk_medium_error(disk, at);
+	}
+}
+
+/* Was it forced to the medium, and the disk takes it when it is not, then the cache is gone. */
+static void may_lose_cache(struct faults *f, const struct sim_disk *disk)
+{
+	for (unsigned i = 0; i < f->c->shape.sdss; i++)
+		for (unsigned d = 0; d < f->c->shape.disks; d++)
+			if (f->c->sds[i].disk[d] == disk)
+				checks_disk_going(f->checks, &f->c->sds[i], d);
+}
+
+/* Whoever wrote what @op brings may hear of it, where there is no other copy. */
+static void expect_refusals(void *arg, const struct ash_disk_op *op)
+{
+	struct faults *f = arg;
+	unsigned volume;
+	uint64_t lba;
+
+	for (unsigned i = 0; i < op->iovcnt; i++)
+		for (size_t at = 0; at < op->iov[i].iov_len; at += SIM_SECTOR)
+			if (hist_recognise(f->c->history, (const uint8_t *)op->iov[i].iov_base + at,
+					   &volume, &lba) &&
+			    place_of(f, &volume))
+				load_expect_refusal(f->load, volume, lba);
+}
+
+/* Of what clients write. */
+static bool refuses(void *arg, const struct sim_disk *disk, const struct ash_disk_op *op)
+{
+	const uint8_t *data = op->iov[0].iov_base;
+	struct faults *f = arg;
+
+	if (!f->refusals || !is_client_data(f, data) || !sim_chance(f->c->w, 300))
+		return false;
+	f->refusals--;
+	f->c->w->n.write_error++;
+	if (op->fua)
+		may_lose_cache(f, disk);
+	expect_refusals(f, op);
+	return true;
+}
+
+void fault_write_error(struct faults *f, struct sim_disk *disk)
+{
+	struct sim_world *w = f->c->w;
+
+	if (sim_chance(w, 500)) {
+		uint64_t at = pick_block(f, disk);
+
+		w->n.write_error += at != UINT64_MAX;
+		if (at != UINT64_MAX)
+			sim_disk_wear(disk, at);
+		sim_disk_watch_worn(disk, expect_refusals, f); /* the place may be used anew */
+		if (at != UINT64_MAX && sim_chance(w, 500))
+			sim_disk_medium_error(disk, at);
+		return;
+	}
+	f->refusals += (unsigned)sim_between(w, 1, 4);
+	sim_disk_refuse(disk, w->now + 100 * SIM_MS + sim_below(w, 3 * SIM_S), refuses, f);
+}
+
+void fault_bitrot(struct faults *f)
+{
+	struct sim_sds *s = &f->c->sds[f->rot_sds];
+	struct sim_disk *disk = s->disk[sim_below(f->c->w, f->c->shape.disks)];
+	unsigned n = (unsigned)sim_between(f->c->w, 1, 4);
+
+	while (n--) {
+		uint64_t at = pick_block(f, disk), lba = 0;
+		unsigned volume = 0;
+
+		if (at == UINT64_MAX)
+			return;
+		identify(f, disk, at, &volume, &lba);
+		fault_rot_block(f, disk, at, volume, lba);
+	}
+}
+
+void fault_slow_disk(struct faults *f, struct sim_disk *disk)
+{
+	struct sim_world *w = f->c->w;
+
+	w->n.slow_disk++;
+	sim_disk_slow(disk, w->now + sim_below(w, 2 * SIM_S), (unsigned)sim_between(w, 10, 200));
+}
+
+void fault_stuck_disk(struct faults *f, struct sim_disk *disk)
+{
+	struct sim_world *w = f->c->w;
+
+	w->n.stuck_disk++;
+	sim_disk_stick(disk, w->now + 200 * SIM_MS + sim_below(w, 4 * SIM_S));
+}
+
+/* ------------------------------------------------------------ away, and back */
+
+#define SCAN_NS (2 * SIM_S) /* as the shell of an SDS looks for disks */
+
+static bool is_missed(const struct sim_sds *s, unsigned d)
+{
+	const struct ash_map_device *dev = ash_map_device(s->c->map, s->device[d]);
+
+	return s->p && !s->p->paused && dev && !dev->out && !sim_store(s, s->device[d]) &&
+	       !sim_disk_is_open(s->disk[d]);
+}
+
+/* A device that failed is let go, and one that was pulled out comes back: both are found again. */
+static void on_look(struct sim_event *event)
+{
+	struct faults *f = sim_container(event, struct faults, look);
+	struct sim_cluster *c = f->c;
+
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		for (unsigned d = 0; d < c->shape.disks; d++)
+			if (is_missed(&c->sds[i], d))
+				sim_sds_scan_disk(&c->sds[i], d);
+	sim_in(c->w, &f->look, SCAN_NS);
+}
+
+static void on_plug(struct sim_event *event)
+{
+	struct faults *f = sim_container(event, struct faults, plug);
+
+	sim_disk_pull(f->pulled->disk[f->pulled_disk], false);
+}
+
+/* One disk in each seed. */
+void fault_pull_disk(struct faults *f, struct sim_sds *s)
+{
+	struct sim_world *w = f->c->w;
+	unsigned d = (unsigned)sim_below(w, f->c->shape.disks);
+
+	if (f->pulled)
+		return;
+	w->n.pulled_disk++;
+	sim_trace(w, "event=pull disk=%s", sim_disk_path(s->disk[d]));
+	checks_disk_going(f->checks, s, d);
+	sim_disk_pull(s->disk[d], true);
+	f->pulled = s;
+	f->pulled_disk = d;
+	/* Its process may die of something else before it can tell anybody. */
+	if (sim_chance(w, 250))
+		fault_crash(f, s, false, true);
+	sim_in(w, &f->plug, 10 * SIM_MS + sim_below(w, sim_chance(w, 500) ? SIM_S : 12 * SIM_S));
+}
+
+void fault_disk_init(struct faults *f)
+{
+	const uint64_t kinds =
+		1ull << FAULT_PULL_DISK | 1ull << FAULT_META_ERROR | 1ull << FAULT_WRITE_ERROR;
+
+	f->plug.fn = on_plug;
+	f->look.fn = on_look;
+	if (f->opts.kinds & kinds)
+		sim_in(f->c->w, &f->look, SCAN_NS);
+}
+
+void fault_disk_heal(struct faults *f)
+{
+	f->refusals = 0;
+	if (f->pulled)
+		sim_in(f->c->w, &f->plug, 1);
+}

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: MIT */
+/* What goes wrong, when, and for how long: drawn from the seed. */
+#ifndef ASHLAR_TESTS_SIM_FAULTS_H
+#define ASHLAR_TESTS_SIM_FAULTS_H
+
+#include "tests/sim/admin/change.h"
+#include "tests/sim/admin/fleet.h"
+#include "tests/sim/admin/upkeep.h"
+#include "tests/sim/checks/checks.h"
+#include "tests/sim/faults/loss.h"
+
+enum fault_kind {
+	FAULT_SDS_CRASH,
+	FAULT_SDS_POWER,
+	FAULT_SDS_STOP,
+	FAULT_LOSS,
+	FAULT_ALL_CRASH,
+	FAULT_ALL_POWER,
+	FAULT_PAIR_CRASH,
+	FAULT_HALF_WRITE,
+	FAULT_SLOW_DEATH,
+	FAULT_PAUSE,
+	FAULT_VM_PAUSE,
+	FAULT_CONN_RESET,
+	FAULT_HALF_OPEN,
+	FAULT_NET_SLOW,
+	FAULT_FAR,
+	FAULT_HOLD,
+	FAULT_SLOW_DISK,
+	FAULT_STUCK_DISK,
+	FAULT_PULL_DISK,
+	FAULT_MEDIUM_ERROR,
+	FAULT_WRITE_ERROR,
+	FAULT_META_ERROR,
+	FAULT_BITROT,
+	FAULT_MDM_UNREACHABLE,
+	FAULT_MDM_STALL,
+	FAULT_MDM_FAILOVER,
+	FAULT_MDM_SNAPSHOT,
+	FAULT_ROWS_LATE,
+	FAULT_REPORTS_LATE,
+	FAULT_OLD_REPORT,
+	FAULT_WALL_STEP,
+	FAULT_SDC_CRASH,
+	FAULT_SDC_PAUSE,
+	FAULT_PARTITION,
+	FAULT_SPLIT,
+	FAULT_CUT_OFF,
+	FAULT_LINK_CUT,
+	FAULT_MTU,
+	FAULT_ADDRESS,
+	FAULT_FULL_POOL,
+	FAULT_DRAIN_POOL,
+	FAULT_HAND_OVER,
+	FAULT_REPLACE,
+	FAULT_RESIZE,
+	FAULT_MOVE_ROLES,
+	FAULT_POLICY,
+	FAULT_GROW,
+	FAULT_SHRINK,
+	FAULT_MAINTAIN,
+	FAULT_TWIN,
+	FAULT_SNAPSHOTS, /* never drawn: runs beside the others (snapshots.h) */
+	FAULT_MDM_LOSS,
+	FAULT_KINDS,
+};
+
+struct faults;
+
+struct fault_opts {
+	unsigned count;	   /* how many happen */
+	uint64_t gap_ns;   /* typical pause between two */
+	uint64_t kinds;	   /* bit per fault_kind */
+	struct loss *loss; /* of FAULT_LOSS; NULL = none in this seed */
+	struct fleet *fleet;
+	struct upkeep *upkeep;
+};
+
+struct faults *faults_new(struct sim_cluster *c, struct load *load, struct checks *checks,
+			  struct change *change, const struct fault_opts *opts);
+void faults_free(struct faults *f);
+bool faults_over(const struct faults *f); /* the last one was started */
+/* The next fault happens in @ns; it is an extra one if none is left. */
+void faults_hasten(struct faults *f, uint64_t ns);
+/* Ends what still lasts: everything but a lost SDS is started, healed, fast again. */
+void faults_heal(struct faults *f);
+
+/* "sds_crash" and so on; -1 unknown. */
+int fault_find(const char *name);
+const char *fault_name(enum fault_kind kind);
+
+#endif

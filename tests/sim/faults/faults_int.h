@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: MIT */
+/* Shared by faults.c (what happens when) and fault_*.c (how). */
+#ifndef ASHLAR_TESTS_SIM_FAULTS_INT_H
+#define ASHLAR_TESTS_SIM_FAULTS_INT_H
+
+#include "sds/core/store/store_format.h"
+#include "tests/sim/faults/faults.h"
+#include "tests/sim/world/medium.h"
+
+/* What happens to the row of a placement group, and may be a bad moment for something else. */
+enum row_event {
+	ROW_JOINED,   /* a copy that was built is in sync */
+	ROW_PROMOTED, /* another copy leads */
+	ROW_LEFT,     /* a copy has left those in sync, the primary goes on */
+	ROW_BUILDS,   /* a copy is to be built */
+	ROW_HANDING,  /* the primary is to hand over to another copy */
+	ROW_EVENTS,
+	ROW_NOTHING = ROW_EVENTS,
+};
+
+/* Whom a fault hits: the SDS of a group's primary, and that of another copy (may be NULL). */
+struct subject {
+	struct sim_sds *p, *o;
+};
+
+/* One that is going to die. */
+struct doomed {
+	struct sim_event event;
+	struct faults *f;
+	struct sim_sds *s;
+	bool power;
+	uint64_t away; /* ns until it is started again */
+};
+
+/* One that was told to end, and is started again when it has. */
+struct stopping {
+	struct sim_event ended, late;
+	struct faults *f;
+	struct sim_sds *s; /* NULL: none */
+	uint64_t serial;   /* of its process */
+};
+
+/* A report that is under way for so long that what it is about has ended, and begun anew. */
+struct old_report {
+	enum { REPORT_NONE, REPORT_CAUGHT, REPORT_JOINED, REPORT_AWAY } step;
+	struct subject x; /* whose report it is, and the copy that it is about */
+	struct sim_event next;
+};
+
+/* A disk that does not do what the store asks for its own sake. */
+struct meta_fault {
+	struct faults *f;
+	struct sim_sds *s; /* whose; NULL: none yet */
+	unsigned disk, left;
+	struct sds_geo geo;
+	uint64_t place, until; /* fails so long; UINT64_MAX: there is none */
+	bool writing;	       /* it was found by a write */
+	bool label_late;       /* it may not have been written, or not be read */
+	struct sim_event death;
+};
+
+#define ROTS_MAX 32u
+
+struct rot {
+	struct sim_disk *disk;
+	uint32_t group;
+	struct medium_flip flip;
+};
+
+struct faults {
+	struct sim_cluster *c;
+	struct load *load;
+	struct checks *checks;
+	struct change *change;
+	struct fault_opts opts;
+	unsigned left;
+	bool healed;
+	unsigned rot_sds; /* its disks corrupt data silently, but keep their checksum pages */
+	struct rot rot[ROTS_MAX];
+	unsigned rots;
+	bool *revived; /* per group: that SDS serves it alone, after all replicas were down */
+	struct sim_event next, heal_cut;
+	/* A client that dies, and returns. */
+	struct sim_event sdc_death, sdc_return;
+	struct sim_sdc *away;
+	struct doomed doomed[2];
+	struct stopping stopping;
+	/* A disk that is pulled out, and back later. */
+	struct sim_event plug, look;
+	struct sim_sds *pulled; /* whose; NULL: none was */
+	unsigned pulled_disk;
+	struct meta_fault meta;
+	unsigned refusals; /* writes that disks still refuse */
+	struct old_report report;
+	/* A second fault that waits for what the system makes of the first. */
+	enum row_event waits_for; /* ROW_NOTHING: there is none */
+	enum fault_kind second;
+	struct subject subject;
+	struct sim_event second_event, second_over;
+	/* Primaries are moved to and fro, until then. */
+	struct sim_event roles;
+	uint64_t roles_until;
+	/* One that was handed the role and loses it again at once. */
+	struct {
+		struct sim_event end;
+		uint32_t group;
+		uint64_t device;
+	} reign;
+};
+
+/* faults.c */
+bool fault_has_rot(const struct faults *f);
+struct sim_sds *fault_any_sds(struct faults *f);
+struct sim_disk *fault_any_disk(struct faults *f);
+
+/* fault_sds.c: processes and hosts. @quick: back at once. */
+void fault_sds_init(struct faults *f);
+void fault_sds_cancel(struct faults *f);
+void fault_sds_free(struct faults *f);
+void fault_crash(struct faults *f, struct sim_sds *s, bool power, bool quick);
+void fault_stop(struct faults *f, struct sim_sds *s); /* as `systemctl restart` does */
+void fault_all_crash(struct faults *f, bool power);
+void fault_pair_crash(struct faults *f, const struct subject *x);
+void fault_half_write(struct faults *f, const struct subject *x);
+void fault_slow_death(struct faults *f, const struct subject *x);
+void fault_pause(struct faults *f, struct sim_sds *s);
+void fault_vm_pause(struct faults *f, struct sim_sds *s); /* its clock stands still, too */
+void fault_sdc_crash(struct faults *f);
+void fault_sdc_pause(struct faults *f);
+
+/* fault_net.c */
+void fault_net_init(struct faults *f);
+void fault_net_heal(struct faults *f);
+void fault_partition(struct faults *f);
+void fault_split(struct faults *f, const struct subject *x);
+void fault_cut_off(struct faults *f, const struct sim_sds *s);
+void fault_slow_network(struct faults *f);
+void fault_far(struct faults *f);
+void fault_hold(struct faults *f, const struct subject *x);
+void fault_rows_late(struct faults *f, struct sim_sds *s);
+void fault_miss_rows(struct faults *f, struct sim_sds *s);
+void fault_reports_late(struct faults *f, struct sim_sds *s);
+
+/* fault_report.c */
+void fault_report_init(struct faults *f);
+void fault_report_cancel(struct faults *f);
+void fault_old_report(struct faults *f, const struct subject *x);
+/* Every change of a row. */
+void fault_report_row(struct faults *f, enum row_event event, const struct subject *x);
+
+/* fault_roles.c: primaries hand over to other copies, again and again for a while */
+void fault_roles_init(struct faults *f);
+void fault_roles_cancel(struct faults *f);
+void fault_move_roles(struct faults *f);
+void fault_roles_row(struct faults *f, uint32_t group, const struct ash_row *row,
+		     const struct ash_row *old);
+
+/* fault_meta.c */
+void fault_meta_init(struct faults *f);
+void fault_meta_cancel(struct faults *f);
+void fault_meta_error(struct faults *f, struct sim_sds *s);
+
+/* fault_disk.c */
+void fault_disk_init(struct faults *f);
+void fault_disk_heal(struct faults *f); /* what was pulled out is back */
+void fault_pull_disk(struct faults *f, struct sim_sds *s);
+void fault_medium_error(struct faults *f);
+void fault_write_error(struct faults *f, struct sim_disk *disk);
+void fault_bitrot(struct faults *f);
+/* fault_rot.c */
+void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, unsigned volume,
+		     uint64_t lba);
+void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
+		   const struct ash_row *old);
+void fault_slow_disk(struct faults *f, struct sim_disk *disk);
+void fault_stuck_disk(struct faults *f, struct sim_disk *disk);
+
+#endif

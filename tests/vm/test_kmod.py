@@ -11,7 +11,7 @@ import pytest
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from lib import checks, kmod  # noqa: E402
+from lib.vm import checks, kmod  # noqa: E402
 
 LONG = os.environ.get("ASHLAR_TEST_LONG") == "1"
 # A machine that has nothing else to do needs a fifth of it.

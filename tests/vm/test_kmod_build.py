@@ -9,7 +9,7 @@ import unittest
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from lib import kmod  # noqa: E402
+from lib.vm import kmod  # noqa: E402
 
 
 class Build(unittest.TestCase):

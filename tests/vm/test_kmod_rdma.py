@@ -9,7 +9,7 @@ import pytest
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from lib import guest, kmod  # noqa: E402
+from lib.vm import guest, kmod  # noqa: E402
 
 
 def run(script, *args, options=()):

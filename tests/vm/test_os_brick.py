@@ -2,7 +2,7 @@
 """OpenStack's os-brick attaches a volume through the gateway and the kernel client."""
 import pytest
 
-from lib import kmod
+from lib.vm import kmod
 
 
 @pytest.mark.full

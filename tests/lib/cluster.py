@@ -10,7 +10,7 @@ import time
 
 from lib.ports import free_ports
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
 BIN = os.environ.get("ASHLAR_BIN", os.path.join(ROOT, "build", "bin"))
 
 

@@ -12,7 +12,7 @@ import socket
 import subprocess
 import tempfile
 
-HERE = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+HERE = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__)))), "vm")
 BASE_MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "9pnet_virtio", "9p", "virtio_rng")
 TOP = os.path.dirname(os.path.dirname(HERE))
 # The guest mounts its own file systems here: see init.

@@ -36,7 +36,7 @@ powerflex_storage_pools = pd1:pool1
 driver_ssl_cert_verify = true
 driver_ssl_cert_path = {api.session.verify}
 """)
-    with subprocess.Popen([sys.executable, f"{ROOT}/tests/system/lib/cinder_client.py", config], text=True,
+    with subprocess.Popen([sys.executable, f"{ROOT}/tests/lib/cinder_client.py", config], text=True,
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                           env=cluster.env | {"no_proxy": "127.0.0.1"}) as driver:
         for line in driver.stdout:

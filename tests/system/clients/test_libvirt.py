@@ -11,7 +11,7 @@ import pytest
 
 from lib.cluster import wait_until
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 MIB = 1 << 20
 pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
 

@@ -4,13 +4,10 @@ import os
 import select
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system"))
-
-from lib.ports import free_ports  # noqa: E402
+from lib.ports import free_ports
 
 BIN = os.environ["ASHLAR_BIN"]
 

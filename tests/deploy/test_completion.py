@@ -6,9 +6,8 @@ import sys
 import unittest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from one_mdm import BIN, OneMdm  # noqa: E402
+from one_mdm import BIN, OneMdm
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 SCRIPT = os.path.join(ROOT, "deploy", "bash-completion", "ashlar")

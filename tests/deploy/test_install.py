@@ -14,9 +14,8 @@ import time
 import unittest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system"))
 
-from lib.ports import free_ports  # noqa: E402
+from lib.ports import free_ports
 
 BUILD, CMAKE = os.environ["ASHLAR_BUILD"], os.environ["ASHLAR_CMAKE"]
 UNITS = ("ashlar-mdm.service", "ashlar-sds.service", "ashlar-sdc.service", "ashlar-nbd@.service", "ashlar-gateway.service")

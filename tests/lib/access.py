@@ -9,7 +9,8 @@ import subprocess
 
 from google.protobuf import descriptor_pb2, message_factory
 
-from lib.cluster import ROOT
+from lib.crc import crc32c
+from lib.env import ROOT
 
 ROLES = ("Monitor", "FrontendConfig", "BackendConfig", "Configure", "Administrator", "Security", "SuperUser")
 PASSWORD = "correct horse"
@@ -57,15 +58,6 @@ def messages():
 
 def request(**fields):
     return messages()["pb.Request"](**fields)
-
-
-def crc32c(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
-    return crc ^ 0xffffffff
 
 
 class Connection:

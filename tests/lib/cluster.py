@@ -1,128 +1,99 @@
 # SPDX-License-Identifier: MIT
-"""MDM daemons on loopback ports that nobody uses, started and ended by pid, with bounded waits."""
+"""A cluster of real daemons on loopback, run by deploy/devcluster."""
 import json
 import os
-import signal
-import select
-import socket
 import subprocess
-import time
 
-from lib.ports import free_ports
-
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
-BIN = os.environ.get("ASHLAR_BIN", os.path.join(ROOT, "build", "bin"))
-
-
-def wait_until(what, seconds, test):
-    """Asks again until test() is true. What is waited for lives in other processes, which have nothing to wait on: a
-    short pause lies between two questions. The seconds are those of a quiet machine; a busy one gets five times as many, and
-    longer than three minutes nothing has to take."""
-    seconds = max(seconds, min(5 * seconds, 180))
-    end = time.monotonic() + seconds
-    while not (last := test()):
-        left = end - time.monotonic()
-        if left <= 0:
-            raise AssertionError(f"waited {seconds} s for {what}; last answer: {last!r}")
-        select.select([], [], [], min(0.02, left))
-    return last
+from lib.env import BIN, DEVCLUSTER
+from lib.nbd_server import Nbd
+from lib.ports import claim_base
+from lib.wait import goes_on, wait_until  # noqa: F401
 
 
-def goes_on(proc, seconds):
-    """The process runs for that long: it fails the moment it ends."""
-    try:
-        code = proc.wait(seconds)
-    except subprocess.TimeoutExpired:
-        return
-    raise AssertionError(f"{proc.args[0]} ended with {code}: {proc.communicate()}")
+class DevCluster:
+    bin = BIN
 
+    def __init__(self, directory, *options):
+        self.dir = str(directory)
+        self.logs = os.path.join(self.dir, "..", "logs")
+        os.makedirs(self.logs, exist_ok=True)
+        self.servers = []  # whoever has a @proc that is to end with the cluster
+        self.ports, base = claim_base()
+        # The small disks of tests are for data.
+        self.control("up", "--bin", BIN, "--base-port", str(base), "--spare", "10%", *options)
+        out = self.control("env")
+        self.env = dict(os.environ)
+        for line in out.splitlines():
+            key, value = line.removeprefix("export ").split("=", 1)
+            self.env[key] = value if key != "PATH" else f"{BIN}:{os.environ['PATH']}"
 
-class Mdm:
-    def __init__(self, directory, name, tie_breaker=False):
-        self.name, self.tie_breaker = name, tie_breaker
-        self.state_dir = os.path.join(str(directory), name)
-        self.run_dir = os.path.join(str(directory), "run")
-        self.log_path = os.path.join(str(directory), name + ".log")
-        self.port, self.raft_port = free_ports(2)
-        self.proc = None
+    def control(self, verb, *args, timeout=240):
+        p = subprocess.run([DEVCLUSTER, verb, "--dir", self.dir, *args], capture_output=True, text=True,
+                           timeout=timeout)
+        assert p.returncode == 0, f"devcluster {verb} {' '.join(args)}: {p.stderr}"
+        return p.stdout
 
-    @property
-    def address(self):
-        return f"127.0.0.1:{self.port}"
+    def run(self, *args, timeout=60, program="ashlar"):
+        return subprocess.run([f"{BIN}/{program}", *args], env=self.env, capture_output=True, text=True,
+                              timeout=timeout)
 
-    @property
-    def member(self):
-        return f"{self.name}={self.address}/127.0.0.1:{self.raft_port}"
-
-    def start(self, wait=True):
-        argv = [f"{BIN}/ashlar-mdm", "--name", self.name, "--state-dir", self.state_dir, "--run-dir", self.run_dir,
-                "--listen", self.address, "--raft", f"127.0.0.1:{self.raft_port}"]
-        with open(self.log_path, "ab") as log:
-            self.proc = subprocess.Popen(argv + (["--tie-breaker"] if self.tie_breaker else []),
-                                         stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        if wait:
-            wait_until(f"{self.name} to listen", 20, self.listens)
-
-    def listens(self):
-        assert self.proc.poll() is None, f"{self.name} ended with {self.proc.returncode}: {self.log()}"
-        with socket.socket() as s:
-            return s.connect_ex(("127.0.0.1", self.port)) == 0
-
-    def log(self):
-        with open(self.log_path, encoding="utf-8", errors="replace") as f:
-            return f.read()[-3000:]
-
-    def running(self):
-        return self.proc is not None and self.proc.poll() is None
-
-    def kill(self):
-        if self.running():
-            self.proc.kill()
-        self.proc.wait(60)
-
-    def stop(self, seconds=60):
-        """Gracefully; returns the exit code."""
-        if self.running():
-            self.proc.send_signal(signal.SIGTERM)
-        return self.proc.wait(seconds)
-
-
-class Cluster:
-    """1, 3 or 5 MDMs; of three the last is a tie-breaker."""
-
-    def __init__(self, directory, count):
-        self.mdms = [Mdm(directory, f"mdm{i + 1}", count > 1 and i >= count // 2 + 1) for i in range(count)]
-
-    def start(self):
-        for m in self.mdms:
-            m.start(wait=False)
-        for m in self.mdms:
-            wait_until(f"{m.name} to listen", 20, m.listens)
-
-    def create(self):
-        argv = ["system", "create", "--name", "sys1"]
-        for m in self.mdms:
-            argv += ["--tb" if m.tie_breaker else "--mdm", m.member]
-        return self.ashlar(*argv)
-
-    def run(self, *argv, mdms=None, timeout=60):
-        env = dict(os.environ, ASHLAR_MDM=mdms or ",".join(m.address for m in self.mdms))
-        return subprocess.run([f"{BIN}/ashlar", *argv], env=env, capture_output=True, text=True, timeout=timeout)
-
-    def ashlar(self, *argv, **how):
-        p = self.run(*argv, "--json", **how)
-        assert p.returncode == 0, f"ashlar {' '.join(argv)}: {p.returncode}: {p.stderr}"
+    def ashlar(self, *args, timeout=60):
+        p = self.run(*args, "--json", timeout=timeout)
+        assert p.returncode == 0, f"ashlar {' '.join(args)}: {p.stderr}{p.stdout}"
         return json.loads(p.stdout) if p.stdout.strip() else {}
 
-    def leader(self):
-        """The MDM that leads, once one does."""
-        def find():
-            p = self.run("mdm", "list", "--json", "--timeout", "3")
-            lead = [m["name"] for m in json.loads(p.stdout)["mdms"] if m["state"] == "leader"] if p.returncode == 0 else []
-            return next((m for m in self.mdms if lead and m.name == lead[0]), None)
-        return wait_until("a leader", 20, find)
+    def status(self):
+        return self.ashlar("status")
 
-    def end(self):
-        for m in self.mdms:
-            if m.running():
-                m.kill()
+    def leader(self):
+        """Name of the leading MDM; None while there is none."""
+        p = self.run("mdm", "list", "--json", "--timeout", "3")
+        lead = [m["name"] for m in json.loads(p.stdout)["mdms"] if m["state"] == "leader"] if p.returncode == 0 else []
+        return lead[0] if lead else None
+
+    def volume(self, name, size, *options):
+        self.ashlar("volume", "create", "--pool", "pool1", "--name", name, "--size", size, *options)
+        self.ashlar("volume", "map", "--volume", name, "--sdc", "sdc1")
+
+    def allocated(self, name):
+        for v in self.ashlar("volume", "list")["volumes"]:
+            if v["name"] == name:
+                return v["allocated_bytes"]
+        raise AssertionError(f"volume {name} is not listed")
+
+    def nbd(self, volume):
+        s = Nbd(self, volume, os.path.join(self.logs, f"{volume}.sock"), os.path.join(self.logs, f"nbd-{volume}.log"))
+        self.servers.append(s)
+        return s
+
+    def data(self):
+        with open(os.path.join(self.dir, "cluster.json"), encoding="utf-8") as f:
+            return json.load(f)
+
+    def wait_down(self, name):
+        """A server that is dead is known to be. That groups have one copy may be over before anybody looks."""
+        wait_until(f"the loss of {name} to be noticed", 20, lambda: any(
+            s["name"] == name and s["state"] == "down" for s in self.ashlar("sds", "list")["sds"]))
+
+    def wait_in_sync(self, seconds=120):
+        def healthy():
+            s = self.status()
+            return s["degraded_pgs"] == 0 and s["failed_pgs"] == 0 and s["pgs"] > 0
+        wait_until("every PG to be in sync", seconds, healthy)
+
+    def wait_balanced(self, seconds=120):
+        """Nothing is being made anew or moved, nor was a moment ago."""
+        calm = []
+
+        def looked():
+            calm.append(not self.ashlar("rebuild", "list")["work"])
+            return len(calm) > 5 and all(calm[-5:])
+        wait_until("every copy to be where it belongs", seconds, looked)
+
+    def down(self):
+        for s in self.servers:
+            if s.proc.poll() is None:
+                s.proc.kill()
+                s.proc.wait(10)
+        self.control("down", "--keep")
+        self.ports.close()

@@ -8,17 +8,10 @@ import ssl
 import struct
 import uuid
 
+from lib.crc import crc32c
+
 HELLO, AUTH, WRITE = 32, 35, 2
 OK, REFUSED = 0, 12
-
-
-def crc32c(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
-    return crc ^ 0xffffffff
 
 
 def varint(n):

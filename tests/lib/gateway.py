@@ -7,8 +7,8 @@ import types
 
 import requests
 
-from lib.cluster import wait_until
 from lib.ports import free_ports
+from lib.wait import wait_until
 
 SMALL = ("--sds", "3", "--pgs", "64", "--device-size", "64GiB")
 

@@ -8,9 +8,9 @@ import subprocess
 
 import pytest
 
-from lib.cluster import wait_until
+from lib.env import DEVCLUSTER
+from lib.wait import wait_until
 
-DEVCLUSTER = pathlib.Path(__file__).resolve().parents[2] / "deploy" / "devcluster"
 CPUS = sorted(os.sched_getaffinity(0))[:2]
 needs_two_cpus = pytest.mark.skipif(len(CPUS) < 2, reason="needs two CPUs")
 

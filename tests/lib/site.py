@@ -8,7 +8,7 @@ import shutil
 
 import nbd
 
-from lib.cluster import wait_until
+from lib.wait import wait_until
 
 MIB = 1 << 20
 PIECE = 8192

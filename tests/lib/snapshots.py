@@ -4,7 +4,7 @@ import contextlib
 
 import nbd
 
-from lib.cluster import wait_until
+from lib.wait import wait_until
 
 KIB, MIB = 1 << 10, 1 << 20
 

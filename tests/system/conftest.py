@@ -1,25 +1,20 @@
 # SPDX-License-Identifier: MIT
-"""Fixtures: a dev cluster of real daemons, NBD servers, and bounded waits."""
-import json
+"""Fixtures: clusters of real daemons, and loop devices."""
 import os
-import signal
-import socket
+import shutil
 import statistics
 import subprocess
-import time
 
 import pytest
 
-from lib.cluster import wait_until
-from lib.ports import claim_base
+from lib.cluster import DevCluster
+from lib.env import BIN, ROOT
+from lib.mdms import MdmCluster
+from lib.servers import Rack
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BIN = os.environ.get("ASHLAR_BIN", os.path.join(ROOT, "build", "bin"))
-DEVCLUSTER = os.path.join(ROOT, "deploy", "devcluster")
-# The full lengths that the documents quote; the default is what a test command can afford.
-LONG = os.environ.get("ASHLAR_TEST_LONG") == "1"
 # Longest I/O of each fault that was survived, in ms: kind -> list. Printed when all tests have ended.
 stalls = {}
+RACK_DISKS = {"host1": "AB", "host2": "AB", "host3": "AB", "host4": "AB", "host6": "A"}
 
 
 def mark_full(items):
@@ -55,120 +50,6 @@ def pytest_terminal_summary(terminalreporter):
         terminalreporter.write_line(f"\n{'longest I/O during':22} {'median ms':>9} {'worst ms':>9} {'of':>4}")
     for kind, ms in stalls.items():
         terminalreporter.write_line(f"{kind:22} {statistics.median(ms):9.0f} {max(ms):9.0f} {len(ms):4}")
-
-
-class Nbd:
-    """One `ashlar nbd` in the foreground of a process of its own."""
-
-    def __init__(self, cluster, volume, socket_path, log):
-        self.volume, self.socket = volume, socket_path
-        self.log = open(log, "ab")
-        self.proc = subprocess.Popen([f"{BIN}/ashlar", "nbd", "--volume", volume, "--socket", socket_path,
-                                      "--state-dir", cluster.logs],
-                                     env=cluster.env, stdout=self.log, stderr=self.log)
-        wait_until(f"the NBD socket of {volume}", 30, self.ready)
-
-    def ready(self):
-        assert self.proc.poll() is None, f"ashlar nbd ended with {self.proc.returncode}; log: {self.log.name}"
-        with socket.socket(socket.AF_UNIX) as s:
-            return s.connect_ex(self.socket) == 0
-
-    @property
-    def uri(self):
-        return f"nbd+unix:///{self.volume}?socket={self.socket}"
-
-    def stop(self):
-        if self.proc.poll() is None:
-            self.proc.send_signal(signal.SIGTERM)
-        assert self.proc.wait(60) == 0
-        self.log.close()
-
-
-class DevCluster:
-    bin = BIN
-
-    def __init__(self, directory, *options):
-        self.dir = str(directory)
-        self.logs = os.path.join(self.dir, "..", "logs")
-        os.makedirs(self.logs, exist_ok=True)
-        self.servers = []  # whoever has a @proc that is to end with the cluster
-        self.ports, base = claim_base()
-        # The small disks of tests are for data.
-        self.control("up", "--bin", BIN, "--base-port", str(base), "--spare", "10%", *options)
-        out = self.control("env")
-        self.env = dict(os.environ)
-        for line in out.splitlines():
-            key, value = line.removeprefix("export ").split("=", 1)
-            self.env[key] = value if key != "PATH" else f"{BIN}:{os.environ['PATH']}"
-
-    def control(self, verb, *args, timeout=240):
-        p = subprocess.run([DEVCLUSTER, verb, "--dir", self.dir, *args], capture_output=True, text=True, timeout=timeout)
-        assert p.returncode == 0, f"devcluster {verb} {' '.join(args)}: {p.stderr}"
-        return p.stdout
-
-    def run(self, *args, timeout=60, program="ashlar"):
-        return subprocess.run([f"{BIN}/{program}", *args], env=self.env, capture_output=True, text=True, timeout=timeout)
-
-    def ashlar(self, *args, timeout=60):
-        p = self.run(*args, "--json", timeout=timeout)
-        assert p.returncode == 0, f"ashlar {' '.join(args)}: {p.stderr}{p.stdout}"
-        return json.loads(p.stdout) if p.stdout.strip() else {}
-
-    def status(self):
-        return self.ashlar("status")
-
-    def leader(self):
-        """Name of the leading MDM; None while there is none."""
-        p = self.run("mdm", "list", "--json", "--timeout", "3")
-        lead = [m["name"] for m in json.loads(p.stdout)["mdms"] if m["state"] == "leader"] if p.returncode == 0 else []
-        return lead[0] if lead else None
-
-    def volume(self, name, size, *options):
-        self.ashlar("volume", "create", "--pool", "pool1", "--name", name, "--size", size, *options)
-        self.ashlar("volume", "map", "--volume", name, "--sdc", "sdc1")
-
-    def allocated(self, name):
-        for v in self.ashlar("volume", "list")["volumes"]:
-            if v["name"] == name:
-                return v["allocated_bytes"]
-        pytest.fail(f"volume {name} is not listed")
-
-    def nbd(self, volume):
-        s = Nbd(self, volume, os.path.join(self.logs, f"{volume}.sock"), os.path.join(self.logs, f"nbd-{volume}.log"))
-        self.servers.append(s)
-        return s
-
-    def data(self):
-        with open(os.path.join(self.dir, "cluster.json"), encoding="utf-8") as f:
-            return json.load(f)
-
-    def wait_down(self, name):
-        """A server that is dead is known to be. That groups have one copy may be over before anybody looks."""
-        wait_until(f"the loss of {name} to be noticed", 20, lambda: any(
-            s["name"] == name and s["state"] == "down" for s in self.ashlar("sds", "list")["sds"]))
-
-    def wait_in_sync(self, seconds=120):
-        def healthy():
-            s = self.status()
-            return s["degraded_pgs"] == 0 and s["failed_pgs"] == 0 and s["pgs"] > 0
-        wait_until("every PG to be in sync", seconds, healthy)
-
-    def wait_balanced(self, seconds=120):
-        """Nothing is being made anew or moved, nor was a moment ago."""
-        calm = []
-
-        def looked():
-            calm.append(not self.ashlar("rebuild", "list")["work"])
-            return len(calm) > 5 and all(calm[-5:])
-        wait_until("every copy to be where it belongs", seconds, looked)
-
-    def down(self):
-        for s in self.servers:
-            if s.proc.poll() is None:
-                s.proc.kill()
-                s.proc.wait(10)
-        self.control("down", "--keep")
-        self.ports.close()
 
 
 @pytest.fixture
@@ -207,3 +88,34 @@ def fixture_loop():
     yield make
     for name in made:
         subprocess.run(["losetup", "--detach", name], check=True, timeout=60)
+
+
+@pytest.fixture
+def make(tmp_path):
+    """Function that starts clusters of MDMs alone; they end with the test."""
+    made = []
+
+    def cluster(count, create=True):
+        c = MdmCluster(tmp_path, count)
+        made.append(c)
+        c.start()
+        if create:
+            c.create()
+        return c
+    yield cluster
+    for c in made:
+        c.end()
+
+
+@pytest.fixture
+def rack():
+    if os.geteuid() != 0 or not shutil.which("nft"):
+        pytest.skip("servers out of namespaces need root, iproute2 and nftables")
+    r = Rack(os.path.dirname(BIN), "cmake", 6)
+    try:
+        for host, disks in RACK_DISKS.items():
+            for d in disks:
+                r.hosts[host].disk(f"nvme-{d}", 1 << 30)
+        yield r
+    finally:
+        r.down()

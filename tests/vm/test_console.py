@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: MIT
 """What in a guest's kernel messages makes a run fail, and what does not."""
-import os
 import sys
 import unittest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from lib.vm import console  # noqa: E402
+from lib.vm import console
 
 BAD = (
     "[    5.1] WARNING: CPU: 1 PID: 77 at block/blk-mq.c:1 blk_mq_x+0x1/0x2",

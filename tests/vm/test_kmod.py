@@ -9,21 +9,12 @@ import sys
 import pytest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from lib.vm import checks, kmod  # noqa: E402
+from lib.env import LONG
+from lib.vm import checks, kmod
+from lib.vm.kmod import run
 
-LONG = os.environ.get("ASHLAR_TEST_LONG") == "1"
-# A machine that has nothing else to do needs a fifth of it.
-TIMEOUT = 14400 if LONG else 900
 CHECKS = checks.wanted()
-
-
-def run(*scripts, options=()):
-    p = kmod.run_inside(*scripts, timeout=TIMEOUT, options=options)
-    print(p.stdout)
-    assert p.returncode == 0, p.stdout
-    assert p.stdout.count("\nOK") == len(scripts), p.stdout
 
 
 @pytest.mark.full

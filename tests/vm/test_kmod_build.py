@@ -7,9 +7,8 @@ import sys
 import unittest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from lib.vm import kmod  # noqa: E402
+from lib.vm import kmod
 
 
 class Build(unittest.TestCase):

@@ -7,9 +7,8 @@ import sys
 import pytest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from lib.vm import guest, kmod  # noqa: E402
+from lib.vm import guest, kmod
 
 
 def run(script, *args, options=()):

@@ -2,7 +2,8 @@
 """The per-mapping probe setting, with Debian's udev, LVM and mdadm rules."""
 import pytest
 
-from test_kmod import kmod, run
+from lib.vm import kmod
+from lib.vm.kmod import run
 
 
 @pytest.mark.full

@@ -6,12 +6,15 @@ import os
 import shlex
 import subprocess
 
+from ..env import LONG
 from . import checks, guest
 
 TOP = os.path.dirname(os.path.dirname(guest.HERE))
 RUN = os.path.join(guest.HERE, "run")
 # Extra warnings and sparse; what either has to say is an error, so that nothing is left of what was not clean.
 STRICT = ("W=1", "C=1", "KCFLAGS=-Werror", "CF=-Wsparse-error")
+# Five times what an idle machine needs.
+TIMEOUT = 14400 if LONG else 900
 
 
 def kernels():
@@ -66,3 +69,11 @@ def run_inside(*scripts, timeout=600, options=()):
     argv = [RUN, "--timeout", str(timeout), *options, "--", "sh", "-c", " && ".join(lines)]
     return subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
                           timeout=timeout + 60)
+
+
+def run(*scripts, options=()):
+    """Like run_inside(), for unittest scripts that must all pass."""
+    p = run_inside(*scripts, timeout=TIMEOUT, options=options)
+    print(p.stdout)
+    assert p.returncode == 0, p.stdout
+    assert p.stdout.count("\nOK") == len(scripts), p.stdout

@@ -10,9 +10,10 @@ import subprocess
 import nbd
 import pytest
 
-from conftest import BIN, ROOT
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
+from lib.env import BIN, ROOT
 from lib.ports import free_ports
+from lib.wait import wait_until
 
 MIB = 1 << 20
 
@@ -20,7 +21,6 @@ MIB = 1 << 20
 @pytest.fixture(scope="module")
 def plain(tmp_path_factory):
     """1 MDM, 2 SDSs; nothing in this file breaks it."""
-    from conftest import DevCluster
     c = DevCluster(tmp_path_factory.mktemp("bad") / "cluster", "--mdm", "1", "--sds", "2", "--device-size", "512MiB",
                    "--pgs", "64")
     c.volume("taken", "16MiB")

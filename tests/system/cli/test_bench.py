@@ -6,8 +6,8 @@ import os
 import signal
 import subprocess
 
-from conftest import BIN
-from lib.cluster import wait_until
+from lib.env import BIN
+from lib.wait import wait_until
 
 
 def nothing_left(cluster):

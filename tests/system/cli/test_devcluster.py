@@ -8,7 +8,7 @@ import types
 
 import pytest
 
-from conftest import BIN, DEVCLUSTER
+from lib.env import BIN, DEVCLUSTER
 from lib.ports import claim_base
 
 SMALL = ["--mdm", "1", "--sds", "2", "--device-size", "256MiB", "--pgs", "16"]

@@ -9,8 +9,9 @@ import xml.etree.ElementTree as xml
 
 import pytest
 
-from conftest import BIN, ROOT, DevCluster
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
+from lib.env import BIN, ROOT
+from lib.wait import wait_until
 
 
 @pytest.fixture(scope="module")

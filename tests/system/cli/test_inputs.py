@@ -5,9 +5,10 @@ import subprocess
 
 import pytest
 
-from conftest import BIN, DevCluster
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
+from lib.env import BIN
 from lib.ports import free_ports
+from lib.wait import wait_until
 
 MIB, GIB, TIB = 1 << 20, 1 << 30, 1 << 40
 

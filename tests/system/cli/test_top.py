@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """`ashlar top` under load."""
-from lib.cluster import wait_until
 from lib.gateway import fio_argv, spawn
+from lib.wait import wait_until
 
 
 def test_top_ranks_active_volumes(make_cluster):

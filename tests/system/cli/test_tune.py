@@ -7,8 +7,8 @@ import xml.etree.ElementTree as xml
 
 import pytest
 
-from conftest import BIN
-from lib.cluster import wait_until
+from lib.env import BIN
+from lib.wait import wait_until
 
 TUNE = ("drill", "tune", "--size", "32MiB", "--before", "1", "--queue-depth", "1", "--max-stall", "60", "--json")
 

@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from conftest import BIN
-from lib.cluster import wait_until
+from lib.env import BIN
+from lib.wait import wait_until
 
 
 @pytest.fixture(name="c")

@@ -9,8 +9,10 @@ import time
 import nbd
 import pytest
 
-from conftest import BIN, LONG, DevCluster
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
+from lib.env import BIN, LONG
+from lib.nbd_server import Server
+from lib.wait import wait_until
 
 MIB = 1 << 20
 
@@ -22,43 +24,6 @@ def small(tmp_path_factory):
                    "--pgs", "64")
     yield c
     c.down()
-
-
-class Server:
-    """`ashlar nbd` in the foreground, with options of its own."""
-
-    def __init__(self, cluster, name, volumes, *options):
-        self.socket = os.path.join(cluster.logs, f"{name}.sock")
-        self.path = os.path.join(cluster.logs, f"{name}.log")
-        argv = [f"{BIN}/ashlar", "nbd", "--socket", self.socket, *options]
-        for v in volumes:
-            argv += ["--volume", v]
-        with open(self.path, "wb") as log:
-            self.proc = subprocess.Popen(argv, env=cluster.env, stdout=log, stderr=log)
-        cluster.servers.append(self)
-        self.wait_log("event=nbd_ready")
-
-    def log(self):
-        with open(self.path, encoding="utf-8") as f:
-            return f.read()
-
-    def wait_log(self, text, count=1, seconds=30):
-        wait_until(f"{count} times {text!r} in {self.path}", seconds, lambda: self.log().count(text) >= count)
-
-    def connect(self, volume):
-        h = nbd.NBD()
-        h.connect_uri(f"nbd+unix:///{volume}?socket={self.socket}")
-        return h
-
-    def refused(self, volume):
-        """What a new connection is told; "" when it is served."""
-        p = subprocess.run(["qemu-img", "info", f"nbd+unix:///{volume}?socket={self.socket}"], capture_output=True,
-                           text=True, timeout=60)
-        return "" if p.returncode == 0 else p.stderr
-
-    def end(self):
-        self.proc.terminate()
-        return self.proc.wait(60)
 
 
 def must_fail(operation):

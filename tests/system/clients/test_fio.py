@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
-from conftest import BIN, ROOT
-from lib.cluster import wait_until
+from lib.env import BIN, ROOT
+from lib.wait import wait_until
 
 
 @pytest.fixture(name="fio", scope="module")

@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from conftest import LONG
-from lib.cluster import wait_until
+from lib.env import LONG
+from lib.wait import wait_until
 
 SOURCE = "/usr/lib" if LONG else "/usr/include"
 

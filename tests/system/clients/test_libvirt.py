@@ -9,7 +9,7 @@ import uuid
 
 import pytest
 
-from lib.cluster import wait_until
+from lib.wait import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 MIB = 1 << 20

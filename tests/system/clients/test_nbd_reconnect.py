@@ -7,9 +7,9 @@ import signal
 import nbd
 import pytest
 
-from conftest import DevCluster
+from lib.cluster import DevCluster
+from lib.nbd_server import Server
 from lib.ports import free_ports
-from test_exports import Server
 
 
 @pytest.fixture(scope="module")

@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from lib.cluster import BIN
-from test_bad_start import Sds, refused
+from lib.env import BIN
+from lib.startup import Sds, refused
 
 # Linux 5.15 knows the seven lowest io_uring setup flags and rejects the others.
 OLD_KERNEL = """

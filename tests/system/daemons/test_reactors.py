@@ -8,11 +8,11 @@ import subprocess
 
 import pytest
 
-from conftest import BIN
-from lib.cluster import wait_until
-from lib.faults import Load
+from lib.env import BIN
+from lib.load import Load
 from lib.ports import claim_base
 from lib.snapshots import wait_merged
+from lib.wait import wait_until
 
 
 def log_of(c, name):

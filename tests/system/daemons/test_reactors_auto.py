@@ -6,9 +6,9 @@ import subprocess
 
 import pytest
 
-from lib.cluster import wait_until
-from lib.faults import Load
+from lib.load import Load
 from lib.reactors import auto_options, needs_two_cpus, owners, restart_with
+from lib.wait import wait_until
 
 SHAPE = ("--mdm", "1", "--sds", "2", "--devices", "2", "--pgs", "32", "--device-size", "256MiB")
 pytestmark = needs_two_cpus

@@ -5,8 +5,8 @@ import subprocess
 
 import nbd
 
-from conftest import BIN, LONG
-from lib.cluster import goes_on, wait_until
+from lib.env import BIN, LONG
+from lib.wait import goes_on, wait_until
 
 MIB = 1 << 20
 

@@ -7,8 +7,9 @@ import subprocess
 import nbd
 import pytest
 
-from conftest import BIN, LONG
-from lib.cluster import Mdm, goes_on, wait_until
+from lib.env import BIN, LONG
+from lib.mdms import Mdm
+from lib.wait import goes_on, wait_until
 
 MIB = 1 << 20
 

@@ -8,7 +8,7 @@ import struct
 import nbd
 import pytest
 
-from lib.cluster import wait_until
+from lib.wait import wait_until
 
 CHUNKS = 16
 LABEL_CSUM_OFFSET = 200  # followed by the offset of the data

@@ -2,7 +2,7 @@
 """Freed extents reach the disks as discards."""
 import os
 
-from lib.cluster import wait_until
+from lib.wait import wait_until
 
 MIB = 1 << 20
 

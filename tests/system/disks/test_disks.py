@@ -6,9 +6,8 @@ import struct
 import subprocess
 
 import nbd
-import pytest
 
-from lib.cluster import wait_until
+from lib.wait import wait_until
 
 MIB = 1 << 20
 TIB = 1 << 40

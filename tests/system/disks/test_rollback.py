@@ -8,8 +8,8 @@ import types
 import nbd
 import pytest
 
-from lib.cluster import wait_until
 from lib.ports import free_ports
+from lib.wait import wait_until
 
 MIB = 1 << 20
 CHUNKS = 16

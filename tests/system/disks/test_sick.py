@@ -7,9 +7,9 @@ import signal
 import nbd
 import pytest
 
-from conftest import DevCluster
-from lib.cluster import wait_until
-from lib.faults import Load
+from lib.cluster import DevCluster
+from lib.load import Load
+from lib.wait import wait_until
 
 MIB = 1 << 20
 

@@ -6,8 +6,8 @@ import random
 import nbd
 import pytest
 
-from lib.cluster import wait_until
-from test_crash import compare_copies
+from lib.replicas import compare_copies
+from lib.wait import wait_until
 
 MIB = 1 << 20
 

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from conftest import DevCluster
+from lib.cluster import DevCluster
 
 # name: (command that creates it on $1, command that succeeds if it finds a remnant)
 EXT4 = "e2fsck -n $1 | grep 'Pass 1' || dumpe2fs -h -o superblock=98304 -o blocksize=4096 $1 | grep 0xEF53"

@@ -9,9 +9,11 @@ import time
 
 import pytest
 
-from conftest import DevCluster, LONG
-from lib.cluster import goes_on, wait_until
-from lib.faults import DISK_KINDS, KINDS, Load, strike
+from lib.cluster import DevCluster
+from lib.env import LONG
+from lib.faults import DISK_KINDS, KINDS, strike
+from lib.load import Load
+from lib.wait import goes_on, wait_until
 
 TURNS = 10 if LONG else 1
 RANDOM = 30 if LONG else 2

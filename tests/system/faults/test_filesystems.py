@@ -10,7 +10,7 @@ import threading
 
 import pytest
 
-from lib.cluster import wait_until
+from lib.wait import wait_until
 
 KINDS = {"ext4": ("128MiB", ["mkfs.ext4", "-q"], ["e2fsck", "-f", "-n"]),
          "xfs": ("320MiB", ["mkfs.xfs", "-q"], ["xfs_repair", "-n"])}  # less is no XFS

@@ -4,7 +4,7 @@ import os
 
 import nbd
 
-from lib.cluster import wait_until
+from lib.wait import wait_until
 
 MIB = 1 << 20
 SIZE = 64 * MIB

@@ -7,9 +7,9 @@ import subprocess
 import threading
 import time
 
-from conftest import BIN, LONG
-from lib.cluster import wait_until
-from test_crash import compare_copies
+from lib.env import BIN, LONG
+from lib.replicas import compare_copies
+from lib.wait import wait_until
 
 
 def used(cluster, fault_set=None):

@@ -7,8 +7,8 @@ import threading
 
 import pytest
 
-from lib.cluster import goes_on, wait_until
-from lib.faults import Load
+from lib.load import Load
+from lib.wait import goes_on, wait_until
 
 pytestmark = pytest.mark.full
 

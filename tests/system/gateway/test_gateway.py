@@ -11,9 +11,9 @@ from urllib.parse import quote, urlsplit
 
 import pytest
 
-from conftest import DevCluster
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
 from lib.gateway import SMALL, Api, fio_argv, gateway_argv, refusal, second_gateway, spawn
+from lib.wait import wait_until
 
 TYPES = ("System", "ProtectionDomain", "FaultSet", "StoragePool", "Sds", "Device", "Sdc", "Volume", "VTree", "User",
          "SnapshotPolicy")

@@ -12,10 +12,10 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from conftest import ROOT
-from lib.cluster import wait_until
+from lib.env import ROOT
 from lib.gateway import SMALL, Api, ApiError, fio_argv, qemu_io, refusal, second_gateway, spawn
 from lib.ports import free_ports
+from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
 MONITORING = pathlib.Path(ROOT, "deploy", "monitoring")

@@ -2,9 +2,9 @@
 """Snapshots, clones, groups and policies through the REST API."""
 import pytest
 
-from conftest import DevCluster
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
 from lib.gateway import SMALL, Api, qemu_io, refusal
+from lib.wait import wait_until
 
 
 @pytest.fixture(scope="module")

@@ -5,10 +5,10 @@ import subprocess
 
 import pytest
 
-from conftest import DevCluster
 from lib.access import PASSWORD, SECURE, audit
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
 from lib.gateway import Api, refusal, second_gateway
+from lib.wait import wait_until
 
 VOLUMES = "/api/types/Volume/instances"
 

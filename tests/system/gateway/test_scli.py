@@ -5,10 +5,11 @@ import subprocess
 
 import pytest
 
-from conftest import DevCluster
-from lib.cluster import Mdm, wait_until
+from lib.cluster import DevCluster
 from lib.gateway import SMALL, Api
+from lib.mdms import Mdm
 from lib.ports import free_ports
+from lib.wait import wait_until
 
 ID = "[0-9a-f]{16}"
 POOL = "--protection_domain_name pd1 --storage_pool_name pool1"

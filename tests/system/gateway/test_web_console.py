@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from conftest import BIN, ROOT
-from lib.cluster import wait_until
+from lib.env import BIN, ROOT
 from lib.gateway import SMALL, Api, fio_argv, spawn
+from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
 BUILD = pathlib.Path(BIN).parent

@@ -2,18 +2,13 @@
 """The manual, word for word: every command of its console blocks, on servers that are namespaces."""
 import os
 import re
-import shutil
 import socket
 import subprocess
 
-import pytest
-
-from conftest import BIN, ROOT
-from lib.servers import Rack
+from lib.env import BIN, ROOT
 
 # Each page continues on the cluster that the previous one leaves.
 PAGES = ("install.md", "rebuild-planning.md", "operations.md", "disaster-recovery.md", "monitoring.md")
-DISKS = {"host1": "AB", "host2": "AB", "host3": "AB", "host4": "AB", "host6": "A"}
 
 
 def commands():
@@ -27,20 +22,6 @@ def commands():
             where, command = line.split("# ", 1)
             for host in ("host1", "host2", "host3", "host4") if where == "all" else (where,):
                 yield host, command
-
-
-@pytest.fixture
-def rack():
-    if os.geteuid() != 0 or not shutil.which("nft"):
-        pytest.skip("servers out of namespaces need root, iproute2 and nftables")
-    r = Rack(os.path.dirname(BIN), "cmake", 6)
-    try:
-        for host, disks in DISKS.items():
-            for d in disks:
-                r.hosts[host].disk(f"nvme-{d}", 1 << 30)
-        yield r
-    finally:
-        r.down()
 
 
 def test_every_command_of_the_page(rack):

@@ -8,9 +8,8 @@ import re
 
 import pytest
 
-from conftest import ROOT
-from lib.cluster import wait_until
-from test_operations import rack  # noqa: F401 (a fixture)
+from lib.env import ROOT
+from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
 MIB = 1 << 20
@@ -86,7 +85,7 @@ def differing(a, b):
 
 
 @pytest.fixture(name="m")
-def fixture_manual(rack):  # noqa: F811
+def fixture_manual(rack):
     return Manual(rack.hosts)
 
 

@@ -6,42 +6,13 @@ import random
 import shutil
 import socket
 import subprocess
-import sys
 
 import pytest
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from conftest import LONG  # noqa: E402
-from lib.cluster import BIN, Cluster, Mdm, free_ports, wait_until  # noqa: E402
-
-
-@pytest.fixture
-def make(tmp_path):
-    made = []
-
-    def cluster(count, create=True):
-        c = Cluster(tmp_path, count)
-        made.append(c)
-        c.start()
-        if create:
-            c.create()
-        return c
-    yield cluster
-    for c in made:
-        c.end()
-
-
-def domains(cluster):
-    return [d["name"] for d in cluster.ashlar("protection-domain", "list")["protection_domains"]]
-
-
-def add_objects(cluster):
-    cluster.ashlar("protection-domain", "create", "--name", "pd1")
-    cluster.ashlar("fault-set", "create", "--protection-domain", "pd1", "--name", "fs1")
-    cluster.ashlar("sds", "add", "--name", "sds1", "--protection-domain", "pd1", "--fault-set", "fs1",
-                   "--address", "127.0.0.1:7072")
-    cluster.ashlar("pool", "create", "--protection-domain", "pd1", "--name", "pool1", "--pg-count", "64")
-    cluster.ashlar("sdc", "add", "--name", "sdc1", "--guid", "5b0e7b3e-9f3c-4c59-9d6e-0d1f6a4b8c21")
+from lib.env import BIN, LONG
+from lib.mdms import Mdm, MdmCluster, add_objects, domains
+from lib.ports import free_ports
+from lib.wait import wait_until
 
 
 @pytest.mark.parametrize("count", [1, 3])
@@ -300,7 +271,7 @@ def test_a_disk_that_fills_ends_the_mdm_before_its_log(tmp_path):
     disk = tmp_path / "mdm1"  # its state directory
     disk.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=100M", "ashlar-test", str(disk)], check=True)
-    c = Cluster(tmp_path, 3)
+    c = MdmCluster(tmp_path, 3)
     try:
         c.start()
         c.create()

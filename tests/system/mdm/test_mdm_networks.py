@@ -5,8 +5,7 @@ import pathlib
 import socket
 
 import pytest
-from lib.cluster import wait_until
-from test_mdm import make  # noqa: F401
+from lib.wait import wait_until
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")
 
@@ -16,7 +15,7 @@ def listens(ip, port):
         return s.connect_ex((ip, port)) == 0
 
 
-def test_addresses_are_checked_added_and_removed(make):  # noqa: F811
+def test_addresses_are_checked_added_and_removed(make):
     c = make(1)
     m = c.mdms[0]
     second = f"127.0.0.2:{m.port}"

@@ -8,11 +8,11 @@ import socket
 import struct
 
 import pytest
-from lib.cluster import Cluster, wait_until
-from test_mdm import add_objects, domains, make  # noqa: F401  pylint: disable=unused-import
+from lib.mdms import MdmCluster, add_objects, domains
+from lib.wait import wait_until
 
 
-def test_an_entry_of_a_dead_leader_does_not_stop_the_cluster(make):  # noqa: F811
+def test_an_entry_of_a_dead_leader_does_not_stop_the_cluster(make):
     """Power fails while a change is under way. Those that come back first elect a leader without it, and the MDM that has
     it comes later."""
     c = make(3)
@@ -29,7 +29,7 @@ def test_an_entry_of_a_dead_leader_does_not_stop_the_cluster(make):  # noqa: F81
         wait_until("all to have it", 20, lambda: all(m["reachable"] for m in c.ashlar("mdm", "list")["mdms"]))
 
 
-def test_creation_given_again_admits_nobody_who_forgot(make):  # noqa: F811
+def test_creation_given_again_admits_nobody_who_forgot(make):
     """Two of three have lost their disks. What the third has is not overwritten."""
     c = make(3)
     add_objects(c)
@@ -46,7 +46,7 @@ def test_creation_given_again_admits_nobody_who_forgot(make):  # noqa: F811
     assert p.returncode == 1 and "mdm recover" in p.stderr, p.stderr
 
 
-def test_an_mdm_that_was_given_to_another_system(make, tmp_path):  # noqa: F811
+def test_an_mdm_that_was_given_to_another_system(make, tmp_path):
     """The others still know its address. Neither system is disturbed, and commands go where they were meant to."""
     c = make(3)
     for turn in range(3):
@@ -58,7 +58,7 @@ def test_an_mdm_that_was_given_to_another_system(make, tmp_path):  # noqa: F811
     gone.kill()
     shutil.rmtree(gone.state_dir)
     gone.start()
-    other = Cluster(tmp_path, 0)
+    other = MdmCluster(tmp_path, 0)
     other.mdms = [gone]
     p = other.run("system", "create", "--name", "lab", "--mdm", gone.member)
     assert p.returncode == 0, p.stderr
@@ -81,7 +81,7 @@ def introduce(m, number, address):
     return s
 
 
-def test_a_stranger_at_the_log_s_port(make):  # noqa: F811
+def test_a_stranger_at_the_log_s_port(make):
     """It introduces itself as a member, and then sends what makes no sense."""
     m = make(1).mdms[0]
     with introduce(m, 9, "127.0.0.1:1") as s:
@@ -92,7 +92,7 @@ def test_a_stranger_at_the_log_s_port(make):  # noqa: F811
     assert m.running() and "event=raft_peer_refused" in m.log(), m.log()
 
 
-def test_members_that_are_not_upgraded_yet_are_heard(make):  # noqa: F811
+def test_members_that_are_not_upgraded_yet_are_heard(make):
     """Those that the log names so; the others are refused, who come after them."""
     c = make(3)
     m = c.mdms[0]
@@ -109,7 +109,7 @@ def test_members_that_are_not_upgraded_yet_are_heard(make):  # noqa: F811
         s.close()
 
 
-def test_clients_leave_descriptors_for_the_log(make):  # noqa: F811
+def test_clients_leave_descriptors_for_the_log(make):
     """They may have all but a few."""
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (64, before[1]))

@@ -3,14 +3,14 @@
 import os
 import shutil
 import subprocess
-import sys
 import time
 
 import pytest
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from lib.cluster import BIN, Cluster, wait_until  # noqa: E402
-from lib.faults import Load  # noqa: E402
+from lib.env import BIN
+from lib.load import Load
+from lib.mdms import MdmCluster
+from lib.wait import wait_until
 
 
 def domains(c, **how):
@@ -32,7 +32,7 @@ def dies_half_way(c, one):
 @pytest.mark.parametrize("count,left", [(3, "mdm3"), (5, "mdm2")])
 def test_one_goes_on_and_the_others_count_no_more(tmp_path, count, left):
     """Of three the tie-breaker is left: it has all that the others had, and serves from now on. Of five two are left."""
-    c = Cluster(tmp_path, count)
+    c = MdmCluster(tmp_path, count)
     try:
         c.start()
         c.create()

@@ -7,9 +7,9 @@ import subprocess
 
 import pytest
 
-from conftest import DevCluster
-from lib.cluster import goes_on, wait_until
-from lib.faults import Load
+from lib.cluster import DevCluster
+from lib.load import Load
+from lib.wait import goes_on, wait_until
 
 SMALL = ("--device-size", "1GiB", "--pgs", "64")
 SUBNET = {1: "198.18.", 2: "198.19."}

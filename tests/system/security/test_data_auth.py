@@ -7,11 +7,12 @@ import uuid
 
 import pytest
 
-from conftest import BIN, DevCluster
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
 from lib.data_protocol import HELLO, OK, REFUSED, WRITE, Client, Connection, fetch_keys
-from lib.faults import Load
+from lib.env import BIN
+from lib.load import Load
 from lib.ports import free_ports
+from lib.wait import wait_until
 
 SMALL = ("--mdm", "1", "--sds", "3", "--pgs", "32", "--device-size", "512MiB")
 

@@ -7,8 +7,9 @@ import uuid
 
 import pytest
 
-from conftest import ROOT, DevCluster
 from lib.access import PASSWORD, ROLES, SECURE, Connection, Shell, audit, messages, new_session
+from lib.cluster import DevCluster
+from lib.env import ROOT
 
 SUPER = {"SuperUser", "mdm"}
 SECURITY, ADMIN = SUPER | {"Security"}, SUPER | {"Administrator"}

@@ -15,8 +15,10 @@ import uuid
 
 import pytest
 
-from conftest import DevCluster
-from lib.cluster import BIN, Cluster, Mdm, goes_on, wait_until
+from lib.cluster import DevCluster
+from lib.env import BIN
+from lib.mdms import Mdm, MdmCluster
+from lib.wait import goes_on, wait_until
 
 
 def secret_file(path, text):
@@ -80,7 +82,7 @@ def mdms(tmp_path, monkeypatch):
     """Makes a secure cluster of MDMs only, managed with the credentials of mdm1."""
     with contextlib.ExitStack() as stack:
         def make(count):
-            c = Cluster(tmp_path, count)
+            c = MdmCluster(tmp_path, count)
             stack.callback(c.end)
             monkeypatch.setenv("ASHLAR_CREDENTIALS", str(tmp_path / "mdm1" / "credentials"))
             c.start()

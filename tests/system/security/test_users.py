@@ -6,11 +6,11 @@ import shutil
 
 import pytest
 
-from conftest import DevCluster
 from lib.access import PASSWORD, SECURE, Connection, Shell, audit, create_user, new_session, request
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
 from lib.gateway import spawn
 from lib.ports import free_ports
+from lib.wait import wait_until
 
 ENDED = "session has expired or was ended"
 

@@ -8,8 +8,8 @@ import subprocess
 
 import pytest
 
-from conftest import DevCluster
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
+from lib.wait import wait_until
 
 KIB, MIB = 1 << 10, 1 << 20
 

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from conftest import ROOT
+from lib.env import ROOT
 from lib.snapshots import MIB, contents, delete_everything, exported
 
 INITRD_INIT = """#!/busybox sh

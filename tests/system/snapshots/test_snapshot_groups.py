@@ -11,9 +11,9 @@ import uuid
 
 import pytest
 
-from lib.cluster import wait_until
 from lib.snapshots import MIB, attached, connect, delete_everything, wait_space
-from test_again import add, facts, remove
+from lib.topology import add, facts, remove
+from lib.wait import wait_until
 
 CHUNKS = 4
 SLOTS = 2 * CHUNKS

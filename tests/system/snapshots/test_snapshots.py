@@ -5,8 +5,8 @@ import random
 import nbd
 import pytest
 
-from conftest import DevCluster
-from lib.cluster import wait_until
+from lib.cluster import DevCluster
+from lib.wait import wait_until
 from lib.snapshots import (MIB, assert_contents, attached, delete_everything, refused, wait_merged, wait_space)
 
 SMALL = ("--sds", "3", "--pgs", "64", "--device-size", "256MiB")

@@ -5,9 +5,9 @@ import os
 import subprocess
 import threading
 
-from conftest import BIN
-from lib.cluster import wait_until
-from test_crash import compare_copies
+from lib.env import BIN
+from lib.replicas import compare_copies
+from lib.wait import wait_until
 
 MIB = 1 << 20
 

@@ -5,9 +5,9 @@ import subprocess
 
 import pytest
 
-from lib.cluster import wait_until
-from lib.faults import Load
+from lib.load import Load
 from lib.site import MIB, Site
+from lib.wait import wait_until
 
 MODES = [pytest.param((), id="open"), pytest.param(("--secure",), id="secure", marks=pytest.mark.full)]
 

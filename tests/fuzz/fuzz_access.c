@@ -131,13 +131,14 @@ static void settle(void)
 static void handle(struct mdm_session *s, const Pb__Request *req)
 {
 	char action[ACCESS_ACTION_TEXT], detail[200];
+	struct access_permission row;
 
 	access_describe(w.st, access_action(req, action), detail, sizeof(detail));
 	w.unanswered++;
 	if (!mdm_service_authorize(s->svc, s, req))
 		return;
 	FUZZ_CHECK(s->identity.kind || mdm_access(w.st)->n_exceptions ||
-		   access_permission(action)->rights == MDM_ANYBODY);
+		   (access_permission(req, action, &row) && row.rights == MDM_ANYBODY));
 	if (req->r_case >= PB__REQUEST__R_LOGIN && req->r_case <= PB__REQUEST__R_ACCESS_QUERY)
 		mdm_service_request(s->svc, s, req);
 	else

@@ -8,7 +8,9 @@ LAYERS = {
     "sds/core/": ["store", "base", "net", "device", "pg", "op", "repair", "control"],
 }
 # Every layer may include this header for its types. Calls are checked separately.
-PUBLIC = {"mdm/core/mdm.h"}
+PUBLIC = {"mdm/core/mdm.h", "mdm/core/command.h"}
+# Lookups in a dispatch table that the top level fills. Every layer may call them.
+DISPATCH = {"mdm_command_of"}
 DEFINITION = re.compile(r"^(?!static|typedef|extern)\w[\w *]*?\b(\w+)(?:\([^;{]*\)\n\{|(?:\[\w*\])? =)", re.M)
 STATIC = re.compile(r"^static [\w *]*?\b(\w+)[(\[]", re.M)
 NAME = re.compile(r"(?<![\w.])(?<!->)(?<!struct )(?<!\(\*)[A-Za-z_]\w*")
@@ -30,7 +32,7 @@ def check_core(core, texts, strip_c):
         for header in re.findall(r'^#\s*include "(.+)"', texts[path], re.M):
             if header not in PUBLIC and rank.get(header, 0) > rank[path]:
                 yield path, f"includes {header} from a higher layer"
-        for name in sorted(set(NAME.findall(code[path])) - set(STATIC.findall(code[path]))):
+        for name in sorted(set(NAME.findall(code[path])) - set(STATIC.findall(code[path])) - DISPATCH):
             if name in defined and rank[defined[name]] > rank[path]:
                 yield path, f"uses {name} from a higher layer ({defined[name]})"
 

@@ -76,8 +76,9 @@ struct access_permission {
 
 /* Names a pb.Request or pb.Command, like "admin.remove.volume". Returns its innermost body. */
 const ProtobufCMessage *access_action(const void *message, char ret_action[ACCESS_ACTION_TEXT]);
-/* NULL if the table has no row for @action. */
-const struct access_permission *access_permission(const char *action);
+/* @action: the name of @req. False if it has neither a row nor a command descriptor. */
+bool access_permission(const Pb__Request *req, const char *action,
+		       struct access_permission *ret_row);
 unsigned access_role_rights(unsigned role);
 /* The rights needed to grant @role, or to change a user who has it. */
 unsigned access_rights_to_grant(unsigned role);

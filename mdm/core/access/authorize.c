@@ -256,13 +256,14 @@ static struct ash_error check(struct mdm_session *s, const Pb__Request *req, uns
 
 struct ash_error access_authorize(struct mdm_session *s, const Pb__Request *req)
 {
+	struct access_permission found;
 	const struct access_permission *row;
 	char action[ACCESS_ACTION_TEXT];
 	struct ash_error err;
 
 	access_identify(s, req->delegation, &s->principal);
 	access_action(req, action);
-	row = access_permission(action);
+	row = access_permission(req, action, &found) ? &found : NULL;
 	if (row && !row->rights && access_is_open(s->svc))
 		return ash_error_make(ASH_E_INVALID, "not an administrative command");
 	if (!row && !access_is_open(s->svc))

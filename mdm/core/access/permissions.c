@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: MIT
-/* The permission table. In a secured cluster, a request without a row is refused. */
+/*
+ * The permission table. In a secured cluster, a request without a row is refused. The commands of
+ * pb.Admin have their rights in their descriptors (mdm/core/commands.c).
+ */
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "mdm/core/access/access.h"
+#include "mdm/core/command.h"
 
 #define ALLOW(action, rights)                                                                      \
 	{                                                                                          \
@@ -48,54 +52,6 @@ static const struct access_permission table[] = {
 	CHANGE("enrol", MDM_ANYBODY),
 	ALLOW("renew", MDM_AUTHENTICATED),
 
-	CHANGE("admin.volume_add", MDM_FRONTEND),
-	CHANGE("admin.volume_set", MDM_FRONTEND),
-	CHANGE("admin.volume_delete", MDM_FRONTEND),
-	CHANGE("admin.undelete", MDM_FRONTEND),
-	CHANGE("admin.snapshot", MDM_FRONTEND),
-	CHANGE("admin.snapshot_set", MDM_FRONTEND),
-	CHANGE("admin.snapshot_policy", MDM_FRONTEND),
-	CHANGE("admin.revert", MDM_FRONTEND),
-	CHANGE("admin.sdc_add", MDM_FRONTEND),
-	CHANGE("admin.map", MDM_FRONTEND),
-	CHANGE("admin.map_set", MDM_FRONTEND),
-	CHANGE("admin.unmap", MDM_FRONTEND),
-	CHANGE("admin.remove.volume", MDM_FRONTEND),
-	CHANGE("admin.remove.sdc", MDM_FRONTEND),
-	CHANGE("admin.remove.mapping", MDM_FRONTEND),
-	CHANGE("admin.rename.volume", MDM_FRONTEND),
-	CHANGE("admin.rename.sdc", MDM_FRONTEND),
-	CHANGE("admin.rename.snapshot_policy", MDM_FRONTEND),
-
-	CHANGE("admin.system_create", MDM_BACKEND),
-	CHANGE("admin.domain_add", MDM_BACKEND),
-	CHANGE("admin.fault_set_add", MDM_BACKEND),
-	CHANGE("admin.sds_add", MDM_BACKEND),
-	CHANGE("admin.sds_reinstall", MDM_BACKEND),
-	CHANGE("admin.sds_fault_set", MDM_BACKEND),
-	CHANGE("admin.sds_address", MDM_BACKEND),
-	CHANGE("admin.device_add", MDM_BACKEND),
-	CHANGE("admin.device_move", MDM_BACKEND),
-	CHANGE("admin.device_failed", MDM_BACKEND),
-	CHANGE("admin.device_readmit", MDM_BACKEND),
-	CHANGE("admin.accept_rollback", MDM_BACKEND),
-	CHANGE("admin.pool_add", MDM_BACKEND),
-	CHANGE("admin.pool_set", MDM_BACKEND),
-	CHANGE("admin.scrub", MDM_BACKEND),
-	CHANGE("admin.leave.*", MDM_BACKEND),
-	CHANGE("admin.maintain.*", MDM_BACKEND),
-	CHANGE("admin.remove.domain", MDM_BACKEND),
-	CHANGE("admin.remove.fault_set", MDM_BACKEND),
-	CHANGE("admin.remove.sds", MDM_BACKEND),
-	CHANGE("admin.remove.device", MDM_BACKEND),
-	CHANGE("admin.remove.pool", MDM_BACKEND),
-	CHANGE("admin.rename.none", MDM_BACKEND), /* the system */
-	CHANGE("admin.rename.domain", MDM_BACKEND),
-	CHANGE("admin.rename.fault_set", MDM_BACKEND),
-	CHANGE("admin.rename.sds", MDM_BACKEND),
-	CHANGE("admin.rename.device", MDM_BACKEND),
-	CHANGE("admin.rename.pool", MDM_BACKEND),
-	CHANGE("admin.rename.mdm", MDM_BACKEND),
 	CHANGE("upgrade", MDM_BACKEND),
 	ALLOW("network_test", MDM_BACKEND),
 	CHANGE("mdm_change.transfer", MDM_BACKEND),
@@ -140,28 +96,6 @@ static const struct access_permission table[] = {
 	LEADER_ONLY("access.note"),
 	LEADER_ONLY("access.logout"),
 	LEADER_ONLY("access.syslog_sent"),
-	LEADER_ONLY("admin.remove.*"),
-	LEADER_ONLY("admin.rename.*"),
-	LEADER_ONLY("admin.security.*"),
-	LEADER_ONLY("admin.access.*"),
-	LEADER_ONLY("admin.data_secret.*"),
-	LEADER_ONLY("admin.sds_register"),
-	LEADER_ONLY("admin.sds_state"),
-	LEADER_ONLY("admin.device_opened"),
-	LEADER_ONLY("admin.open"),
-	LEADER_ONLY("admin.fence_done"),
-	LEADER_ONLY("admin.tombstone_done"),
-	LEADER_ONLY("admin.pg_batch"),
-	LEADER_ONLY("admin.mdm_set"),
-	LEADER_ONLY("admin.mdm_address"),
-	LEADER_ONLY("admin.event"),
-	LEADER_ONLY("admin.label_seqs"),
-	LEADER_ONLY("admin.recover"),
-	LEADER_ONLY("admin.upgrade"),
-	LEADER_ONLY("admin.cut_step"),
-	LEADER_ONLY("admin.layer_retire"),
-	LEADER_ONLY("admin.slot_failed"),
-	LEADER_ONLY("admin.expire"),
 };
 
 static bool matches(const char *pattern, const char *action)
@@ -173,12 +107,25 @@ static bool matches(const char *pattern, const char *action)
 	return strcmp(pattern, ".*") ? *pattern == *action : !*action || *action == '.';
 }
 
-const struct access_permission *access_permission(const char *action)
+bool access_permission(const Pb__Request *req, const char *action,
+		       struct access_permission *ret_row)
 {
-	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++)
-		if (matches(table[i].action, action))
-			return &table[i];
-	return NULL;
+	const Pb__Command *cmd = req->r_case == PB__REQUEST__R_ADMIN ? req->admin->command : NULL;
+	const struct mdm_command *command = cmd ? mdm_command_of(cmd) : NULL;
+
+	if (command) {
+		unsigned rights = command->rights_for ? command->rights_for(cmd) : command->rights;
+
+		*ret_row = (struct access_permission)CHANGE(action, command->internal ? 0 : rights);
+		return true;
+	}
+	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
+		if (matches(table[i].action, action)) {
+			*ret_row = table[i];
+			return true;
+		}
+	}
+	return false;
 }
 
 unsigned access_role_rights(unsigned role)

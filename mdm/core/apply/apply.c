@@ -8,89 +8,32 @@
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/security.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/addresses.h"
+#include "mdm/core/state/gate.h"
 
-#define CASE(CASE_NAME, verb) [PB__COMMAND__C_##CASE_NAME] = &mdm_verb_##verb
-
-static const struct mdm_verb *const verbs[] = {
-	CASE(SYSTEM_CREATE, system_create),
-	CASE(DOMAIN_ADD, domain_add),
-	CASE(FAULT_SET_ADD, fault_set_add),
-	CASE(SDS_ADD, sds_add),
-	CASE(SDS_REGISTER, sds_register),
-	CASE(SDS_STATE, sds_state),
-	CASE(SDS_ADDRESS, sds_address),
-	CASE(SDS_REINSTALL, sds_reinstall),
-	CASE(SDS_FAULT_SET, sds_fault_set),
-	CASE(DEVICE_MOVE, device_move),
-	CASE(DEVICE_ADD, device_add),
-	CASE(DEVICE_OPENED, device_opened),
-	CASE(DEVICE_FAILED, device_failed),
-	CASE(POOL_ADD, pool_add),
-	CASE(POOL_SET, pool_set),
-	CASE(VOLUME_ADD, volume_add),
-	CASE(VOLUME_SET, volume_set),
-	CASE(SNAPSHOT, snapshot),
-	CASE(REVERT, revert),
-	CASE(VOLUME_DELETE, volume_delete),
-	CASE(UNDELETE, undelete),
-	CASE(SNAPSHOT_SET, snapshot_set),
-	CASE(SNAPSHOT_POLICY, snapshot_policy),
-	CASE(CUT_STEP, cut_step),
-	CASE(LAYER_RETIRE, layer_retire),
-	CASE(SLOT_FAILED, slot_failed),
-	CASE(EXPIRE, expire),
-	CASE(DATA_SECRET, data_secret),
-	CASE(SDC_ADD, sdc_add),
-	CASE(MAP, map),
-	CASE(MAP_SET, map_set),
-	CASE(UNMAP, unmap),
-	CASE(OPEN, open),
-	CASE(FENCE_DONE, fence_done),
-	CASE(TOMBSTONE_DONE, tombstone_done),
-	CASE(REMOVE, remove),
-	CASE(RENAME, rename),
-	CASE(PG_BATCH, pg_batch),
-	CASE(MDM_SET, mdm_set),
-	CASE(MDM_ADDRESS, mdm_address),
-	CASE(EVENT, event),
-	CASE(ACCESS, access),
-	CASE(DEVICE_READMIT, device_readmit),
-	CASE(LABEL_SEQS, label_seqs),
-	CASE(ACCEPT_ROLLBACK, accept_rollback),
-	CASE(SCRUB, scrub),
-	CASE(LEAVE, leave),
-	CASE(MAINTAIN, maintain),
-	CASE(RECOVER, recover),
-	CASE(UPGRADE, upgrade),
-	CASE(SECURITY, security),
-};
-
-static const struct mdm_verb *verb_of(const Pb__Command *cmd)
+struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command)
 {
-	unsigned c = (unsigned)cmd->c_case;
-
-	/* All members of the oneof are pointers at the same place. */
-	if (c >= sizeof(verbs) / sizeof(verbs[0]) || !cmd->domain_add)
-		return NULL;
-	return verbs[c];
+	if (!st->system && command->verb != &mdm_verb_system_create)
+		return ash_error_make(ASH_E_STATE, "there is no system here yet; run `ashlar "
+						   "system create` first");
+	return mdm_gate_require(st, command->feature, command->what ?: "this command");
 }
 
 struct ash_error mdm_check(const struct mdm_state *st, const Pb__Command *cmd)
 {
-	const struct mdm_verb *verb = verb_of(cmd);
+	const struct mdm_command *command = mdm_command_of(cmd);
+	struct ash_error err;
 
-	if (!verb)
+	if (!command)
 		return ash_error_make(ASH_E_UNSUPPORTED,
 				      "command %d is unknown to this MDM; update the MDMs first",
 				      (int)cmd->c_case);
-	if (!st->system && cmd->c_case != PB__COMMAND__C_SYSTEM_CREATE)
-		return ash_error_make(ASH_E_STATE, "there is no system here yet; run `ashlar "
-						   "system create` first");
-	return verb->check(st, cmd->domain_add);
+	err = mdm_check_feature(st, command);
+	if (ash_failed(&err) || !command->verb->check)
+		return err;
+	return command->verb->check(st, cmd->domain_add);
 }
 
 /*
@@ -127,7 +70,7 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 	st->making = st->version + 1;
 	res.err = mdm_check(st, cmd);
 	if (!ash_failed(&res.err)) {
-		verb_of(cmd)->apply(st, cmd->domain_add, &res);
+		mdm_command_of(cmd)->verb->apply(st, cmd->domain_add, &res);
 		mdm_cuts_revalidate(st);
 		if (cmd->audit)
 			mdm_audit_append(st, cmd->audit);

@@ -9,8 +9,10 @@
 #ifndef ASHLAR_MDM_CORE_APPLY_H
 #define ASHLAR_MDM_CORE_APPLY_H
 
+#include "mdm/core/command.h"
 #include "mdm/core/state/state.h"
 
+/* @check may be NULL. */
 struct mdm_verb {
 	struct ash_error (*check)(const struct mdm_state *st, const void *body);
 	void (*apply)(struct mdm_state *st, const void *body, struct mdm_result *res);
@@ -56,6 +58,9 @@ MDM_VERB(remove);
 MDM_VERB(rename);
 MDM_VERB(pg_batch);
 MDM_VERB(recover);
+
+/* Refuses @command while there is no system or its feature is not enabled. */
+struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command);
 
 /* Shared checks. */
 struct ash_error mdm_check_name(const struct mdm_state *st, int kind, const char *name,

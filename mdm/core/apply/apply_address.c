@@ -4,7 +4,6 @@
 #include "common/base/clean.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/addresses.h"
-#include "mdm/core/state/gate.h"
 
 static void remove_extra(Pb__Sds *sds, size_t i)
 {
@@ -95,13 +94,10 @@ static struct ash_error check_roles(const struct subject *s, unsigned role)
 
 static struct ash_error address_check(const struct mdm_state *st, const void *body)
 {
-	struct ash_error err = mdm_gate_require(st, ASH_GATE_MULTIPATH, "changing SDS addresses");
 	const Pb__CmdSdsAddress *c = body;
 	const Pb__Sds *sds = mdm_sds(st, c->sds);
 	struct subject s;
 
-	if (ash_failed(&err))
-		return err;
 	if (!sds)
 		return mdm_no_such(PB__KIND__KIND_SDS, c->sds);
 	if (!mdm_address_valid(c->address) ||

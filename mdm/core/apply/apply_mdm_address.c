@@ -5,7 +5,6 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/state/gate.h"
 
 static int find(char *const *list, size_t count, const char *address)
 {
@@ -44,10 +43,8 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdMdmAddress *c = body;
 	const Pb__MdmMember *m = mdm_find(st, PB__KIND__KIND_MDM, c->mdm);
-	struct ash_error err = mdm_gate_require(st, ASH_GATE_MULTIPATH, "an extra MDM address");
+	struct ash_error err;
 
-	if (ash_failed(&err))
-		return err;
 	if (!m)
 		return mdm_no_such(PB__KIND__KIND_MDM, c->mdm);
 	if (c->remove)

@@ -8,7 +8,6 @@
 
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/addresses.h"
-#include "mdm/core/state/gate.h"
 
 /* @kind and @id, a device or an SDS, are to become part of fault unit @unit. */
 static struct ash_error check_capacity(const struct mdm_state *st, int kind, uint64_t id,
@@ -39,10 +38,8 @@ static struct ash_error reinstall_check(const struct mdm_state *st, const void *
 {
 	const Pb__CmdSdsReinstall *c = body;
 	const Pb__Sds *sds = mdm_sds(st, c->sds);
-	struct ash_error err = mdm_gate_require(st, ASH_GATE_RELOCATION, "reinstalling an SDS");
+	struct ash_error err = ash_error_ok();
 
-	if (ash_failed(&err))
-		return err;
 	if (!sds)
 		return mdm_no_such(PB__KIND__KIND_SDS, c->sds);
 	if (sds->up)
@@ -128,10 +125,8 @@ static struct ash_error fault_set_check(const struct mdm_state *st, const void *
 	const Pb__CmdSdsFaultSet *c = body;
 	const Pb__Sds *sds = mdm_sds(st, c->sds);
 	const Pb__FaultSet *to = mdm_fault_set(st, c->fault_set);
-	struct ash_error err = mdm_gate_require(st, ASH_GATE_RELOCATION, "changing a fault set");
+	struct ash_error err;
 
-	if (ash_failed(&err))
-		return err;
 	if (!sds)
 		return mdm_no_such(PB__KIND__KIND_SDS, c->sds);
 	if (!c->fault_set || c->fault_set == sds->fault_set)
@@ -214,10 +209,7 @@ static struct ash_error move_check(const struct mdm_state *st, const void *body)
 	const Pb__CmdDeviceMove *c = body;
 	const Pb__Device *dev = mdm_device(st, c->device);
 	const Pb__Sds *to = mdm_sds(st, c->sds);
-	struct ash_error err = mdm_gate_require(st, ASH_GATE_RELOCATION, "moving a device");
 
-	if (ash_failed(&err))
-		return err;
 	if (!dev)
 		return mdm_no_such(PB__KIND__KIND_DEVICE, c->device);
 	if (!to)

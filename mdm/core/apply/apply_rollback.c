@@ -2,12 +2,6 @@
 /* The replicated part of rollback detection (rollback.h). */
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/state/gate.h"
-
-static struct ash_error seqs_check(const struct mdm_state *st, const void *body)
-{
-	return mdm_gate_require(st, ASH_GATE_ROLLBACK_DETECTION, "recording device labels");
-}
 
 /* Only MDMs use these numbers, so the map keeps its version and nothing is pushed. */
 static void seqs_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -23,7 +17,7 @@ static void seqs_apply(struct mdm_state *st, const void *body, struct mdm_result
 	}
 }
 
-const struct mdm_verb mdm_verb_label_seqs = {seqs_check, seqs_apply};
+const struct mdm_verb mdm_verb_label_seqs = {NULL, seqs_apply};
 
 /* The PG is unavailable, and waits for this device or another that went down with it. */
 static bool waits_for(const struct mdm_row *row, uint64_t device)
@@ -38,13 +32,9 @@ static struct ash_error accept_check(const struct mdm_state *st, const void *bod
 {
 	const Pb__CmdAcceptRollback *c = body;
 	const Pb__Device *dev = mdm_device(st, c->device);
-	struct ash_error err =
-		mdm_gate_require(st, ASH_GATE_ROLLBACK_DETECTION, "accepting a rollback");
 	const struct mdm_rows *rows;
 	uint32_t unavailable = 0;
 
-	if (ash_failed(&err))
-		return err;
 	if (!dev)
 		return mdm_no_such(PB__KIND__KIND_DEVICE, c->device);
 	if (dev->state != PB__DEVICE_STATE__DEVICE_DOWN &&

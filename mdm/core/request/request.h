@@ -73,8 +73,6 @@ void svc_hello_addresses(const struct mdm_service *svc, Pb__HelloReply *hello);
 void svc_upgrade(struct mdm_session *s, uint64_t id, const Pb__Upgrade *r);
 /* Refuses every request of a process that lacks an enabled feature which its role requires. */
 struct ash_error svc_admit(const struct mdm_session *s, const Pb__Request *req);
-/* Names to ids, in a command that is the caller's. */
-struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
 
 /* svc_recover.c, while svc->recovery is there: any request but HELLO; and each tick. */
 void recovery_request(struct mdm_session *s, const Pb__Request *req);

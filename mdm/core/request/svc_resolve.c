@@ -3,46 +3,8 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "mdm/core/request/request.h"
-
-/* A field of a command's body that may be named instead of given. */
-struct field {
-	Pb__Command__CCase c_case;
-	int kind;
-	size_t at;
-};
-
-static const struct field fields[] = {
-	{PB__COMMAND__C_FAULT_SET_ADD, PB__KIND__KIND_DOMAIN, offsetof(Pb__CmdFaultSetAdd, domain)},
-	{PB__COMMAND__C_SDS_ADD, PB__KIND__KIND_DOMAIN, offsetof(Pb__CmdSdsAdd, domain)},
-	{PB__COMMAND__C_SDS_ADD, PB__KIND__KIND_FAULT_SET, offsetof(Pb__CmdSdsAdd, fault_set)},
-	{PB__COMMAND__C_SDS_ADDRESS, PB__KIND__KIND_SDS, offsetof(Pb__CmdSdsAddress, sds)},
-	{PB__COMMAND__C_SDS_REINSTALL, PB__KIND__KIND_SDS, offsetof(Pb__CmdSdsReinstall, sds)},
-	{PB__COMMAND__C_SDS_FAULT_SET, PB__KIND__KIND_SDS, offsetof(Pb__CmdSdsFaultSet, sds)},
-	{PB__COMMAND__C_SDS_FAULT_SET, PB__KIND__KIND_FAULT_SET,
-	 offsetof(Pb__CmdSdsFaultSet, fault_set)},
-	{PB__COMMAND__C_DEVICE_MOVE, PB__KIND__KIND_DEVICE, offsetof(Pb__CmdDeviceMove, device)},
-	{PB__COMMAND__C_DEVICE_MOVE, PB__KIND__KIND_SDS, offsetof(Pb__CmdDeviceMove, sds)},
-	{PB__COMMAND__C_DEVICE_ADD, PB__KIND__KIND_SDS, offsetof(Pb__CmdDeviceAdd, sds)},
-	{PB__COMMAND__C_DEVICE_ADD, PB__KIND__KIND_POOL, offsetof(Pb__CmdDeviceAdd, pool)},
-	{PB__COMMAND__C_DEVICE_FAILED, PB__KIND__KIND_DEVICE,
-	 offsetof(Pb__CmdDeviceFailed, device)},
-	{PB__COMMAND__C_DEVICE_READMIT, PB__KIND__KIND_DEVICE,
-	 offsetof(Pb__CmdDeviceReadmit, device)},
-	{PB__COMMAND__C_ACCEPT_ROLLBACK, PB__KIND__KIND_DEVICE,
-	 offsetof(Pb__CmdAcceptRollback, device)},
-	{PB__COMMAND__C_POOL_ADD, PB__KIND__KIND_DOMAIN, offsetof(Pb__CmdPoolAdd, domain)},
-	{PB__COMMAND__C_SCRUB, PB__KIND__KIND_POOL, offsetof(Pb__CmdScrub, pool)},
-	{PB__COMMAND__C_POOL_SET, PB__KIND__KIND_POOL, offsetof(Pb__CmdPoolSet, pool)},
-	{PB__COMMAND__C_VOLUME_ADD, PB__KIND__KIND_POOL, offsetof(Pb__CmdVolumeAdd, pool)},
-	{PB__COMMAND__C_VOLUME_SET, PB__KIND__KIND_VOLUME, offsetof(Pb__CmdVolumeSet, volume)},
-	{PB__COMMAND__C_MAP, PB__KIND__KIND_VOLUME, offsetof(Pb__CmdMap, volume)},
-	{PB__COMMAND__C_MAP, PB__KIND__KIND_SDC, offsetof(Pb__CmdMap, sdc)},
-	{PB__COMMAND__C_UNMAP, PB__KIND__KIND_VOLUME, offsetof(Pb__CmdUnmap, volume)},
-	{PB__COMMAND__C_UNMAP, PB__KIND__KIND_SDC, offsetof(Pb__CmdUnmap, sdc)},
-	{PB__COMMAND__C_OPEN, PB__KIND__KIND_VOLUME, offsetof(Pb__CmdOpen, volume)},
-	{PB__COMMAND__C_OPEN, PB__KIND__KIND_SDC, offsetof(Pb__CmdOpen, sdc)},
-};
+#include "mdm/core/apply/apply.h"
+#include "mdm/core/request/admin.h"
 
 static const char *name_given(const Pb__Admin *r, int kind)
 {
@@ -112,7 +74,7 @@ static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int
 	return ash_error_ok();
 }
 
-static struct ash_error resolve_mapping(struct mdm_service *svc, const Pb__Admin *r, uint64_t *id)
+struct ash_error svc_resolve_mapping(struct mdm_service *svc, const Pb__Admin *r, uint64_t *id)
 {
 	uint64_t volume = 0, sdc = 0;
 	struct ash_error err;
@@ -135,16 +97,15 @@ static struct ash_error resolve_mapping(struct mdm_service *svc, const Pb__Admin
 	return ash_error_ok();
 }
 
-/* Objects of remove and rename: by the name for their kind, or the general one. */
-static struct ash_error resolve_object(struct mdm_service *svc, const Pb__Admin *r, int kind,
-				       uint64_t *id)
+struct ash_error svc_resolve_object(struct mdm_service *svc, const Pb__Admin *r, int kind,
+				    uint64_t *id)
 {
 	const char *name = name_given(r, kind);
 
 	if (*id || !mdm_kind_info(kind))
 		return ash_error_ok();
 	if (kind == PB__KIND__KIND_MAPPING)
-		return resolve_mapping(svc, r, id);
+		return svc_resolve_mapping(svc, r, id);
 	if (!mdm_kind_info(kind)->name_at)
 		return ash_error_ok();
 	if (!*name)
@@ -154,32 +115,26 @@ static struct ash_error resolve_object(struct mdm_service *svc, const Pb__Admin 
 	return look_up(svc, r, kind, name, id);
 }
 
+struct ash_error svc_resolve_name(struct mdm_service *svc, const Pb__Admin *r, int kind,
+				  const char *name, uint64_t *id)
+{
+	return *id || !*name ? ash_error_ok() : look_up(svc, r, kind, name, id);
+}
+
 struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
+	const struct mdm_command *command = mdm_command_of(cmd);
 	struct ash_error err = ash_error_ok();
 
-	if (!cmd->domain_add) /* any member of the oneof: no body */
-		return ash_error_make(ASH_E_INVALID, "the request has no command");
-	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
-		const struct field *f = &fields[i];
-		uint64_t *id = (uint64_t *)(void *)((char *)cmd->domain_add + f->at);
-		const char *name = name_given(r, f->kind);
+	for (size_t i = 0; i < MDM_COMMAND_NAMES && command->names[i].kind; i++) {
+		const struct mdm_command_name *f = &command->names[i];
+		uint64_t *id = (uint64_t *)(void *)((char *)cmd->domain_add + f->offset);
 
-		if (f->c_case != cmd->c_case || *id || !*name)
-			continue;
-		err = look_up(svc, r, f->kind, name, id);
+		err = svc_resolve_name(svc, r, f->kind, name_given(r, f->kind), id);
 		if (ash_failed(&err))
 			return err;
 	}
-	if (cmd->c_case == PB__COMMAND__C_REMOVE)
-		return resolve_object(svc, r, (int)cmd->remove->kind, &cmd->remove->id);
-	if (cmd->c_case == PB__COMMAND__C_LEAVE)
-		return resolve_object(svc, r, (int)cmd->leave->kind, &cmd->leave->id);
-	if (cmd->c_case == PB__COMMAND__C_MAINTAIN)
-		return resolve_object(svc, r, (int)cmd->maintain->kind, &cmd->maintain->id);
-	if (cmd->c_case == PB__COMMAND__C_RENAME)
-		return resolve_object(svc, r, (int)cmd->rename->kind, &cmd->rename->id);
-	if (cmd->c_case == PB__COMMAND__C_MAP_SET && !cmd->map_set->mapping)
-		return resolve_mapping(svc, r, &cmd->map_set->mapping);
-	return err;
+	if (command->feature)
+		err = mdm_check_feature(svc->st, command);
+	return ash_failed(&err) || !command->resolve ? err : command->resolve(svc, r, cmd);
 }

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/state/gate.h"
 
 #define ANSWER_MS 15000
 
@@ -72,48 +71,55 @@ static struct ash_error resolve_deleted(const struct mdm_state *st, const char *
 			      name);
 }
 
-static bool needs_feature(const Pb__Command *cmd)
+struct ash_error admin_snapshot_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					Pb__Command *cmd)
 {
-	if (cmd->c_case == PB__COMMAND__C_POOL_SET)
-		return cmd->pool_set->has_undelete || cmd->pool_set->undelete_s ||
-		       cmd->pool_set->overprovision;
-	return cmd->c_case >= PB__COMMAND__C_SNAPSHOT && cmd->c_case <= PB__COMMAND__C_EXPIRE;
+	return resolve_snapshot(svc->st, cmd->snapshot);
 }
 
-struct ash_error svc_snapshot_resolve(const struct mdm_state *st, const Pb__Admin *r,
-				      Pb__Command *cmd)
+struct ash_error admin_revert_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
-	struct ash_error err = ash_error_ok();
+	return resolve_revert(svc->st, r, cmd->revert);
+}
 
-	if (st->system && needs_feature(cmd))
-		err = mdm_gate_require(st, ASH_GATE_SNAPSHOTS, "this command");
-	if (ash_failed(&err))
-		return err;
-	switch (cmd->c_case) {
-	case PB__COMMAND__C_SNAPSHOT:
-		return resolve_snapshot(st, cmd->snapshot);
-	case PB__COMMAND__C_REVERT:
-		return resolve_revert(st, r, cmd->revert);
-	case PB__COMMAND__C_VOLUME_DELETE:
-		return look_up_volume(st, r->volume, &cmd->volume_delete->volume);
-	case PB__COMMAND__C_SNAPSHOT_SET:
-		return look_up_volume(st, r->volume, &cmd->snapshot_set->volume);
-	case PB__COMMAND__C_UNDELETE:
-		return resolve_deleted(st, r->volume, &cmd->undelete->volume);
-	case PB__COMMAND__C_SNAPSHOT_POLICY:
-		err = look_up(st, PB__KIND__KIND_SNAPSHOT_POLICY, r->name,
-			      &cmd->snapshot_policy->policy);
-		return ash_failed(&err)
-			       ? err
-			       : look_up_volume(st, r->volume, &cmd->snapshot_policy->volume);
-	case PB__COMMAND__C_CUT_STEP:
-	case PB__COMMAND__C_LAYER_RETIRE:
-	case PB__COMMAND__C_SLOT_FAILED:
-	case PB__COMMAND__C_EXPIRE:
-		return ash_error_make(ASH_E_INVALID, "not an administrative command");
-	default:
-		return err;
-	}
+struct ash_error admin_volume_delete_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					     Pb__Command *cmd)
+{
+	return look_up_volume(svc->st, r->volume, &cmd->volume_delete->volume);
+}
+
+struct ash_error admin_snapshot_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					    Pb__Command *cmd)
+{
+	return look_up_volume(svc->st, r->volume, &cmd->snapshot_set->volume);
+}
+
+struct ash_error admin_snapshot_policy_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					       Pb__Command *cmd)
+{
+	Pb__CmdSnapshotPolicy *c = cmd->snapshot_policy;
+	struct ash_error err =
+		look_up(svc->st, PB__KIND__KIND_SNAPSHOT_POLICY, r->name, &c->policy);
+
+	return ash_failed(&err) ? err : look_up_volume(svc->st, r->volume, &c->volume);
+}
+
+struct ash_error admin_undelete_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					Pb__Command *cmd)
+{
+	return resolve_deleted(svc->st, r->volume, &cmd->undelete->volume);
+}
+
+/* ---------------------------------------------------------------- capacity */
+
+bool admin_undelete_takes_room(const Pb__Command *cmd)
+{
+	return !cmd->undelete->purge;
+}
+
+struct ash_error admin_undelete_check(const struct svc_call *call, bool *ret_wait)
+{
+	return layer_use_check(call->svc, call->cmd);
 }
 
 /* ---------------------------------------------------------------- waiting for the cut */
@@ -167,15 +173,11 @@ static void poll_job(struct svc_call *call)
 		answer(call, job->request);
 }
 
-bool svc_snapshot_start(struct svc_call *call)
+void admin_cut_start(struct svc_call *call)
 {
 	struct mdm_service *svc = call->svc;
-	uint64_t *request;
+	uint64_t *request = request_of(call->cmd);
 
-	if (!svc->st->system || (call->cmd->c_case != PB__COMMAND__C_SNAPSHOT &&
-				 call->cmd->c_case != PB__COMMAND__C_REVERT))
-		return false;
-	request = request_of(call->cmd);
 	/* Only a request with its own number can safely be redirected to the next leader. */
 	call->made = !*request;
 	if (!*request)
@@ -185,5 +187,4 @@ bool svc_snapshot_start(struct svc_call *call)
 	call->give_up = outcome_unknown;
 	cut_job_start(svc, &call->principal, call->cmd, *request);
 	poll_job(call);
-	return true;
 }

@@ -6,10 +6,21 @@
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
 
-/* Checks the feature gate and resolves names. OK for commands of other features. */
-struct ash_error svc_snapshot_resolve(const struct mdm_state *st, const Pb__Admin *r,
+/* Members of struct mdm_command. */
+struct ash_error admin_snapshot_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					Pb__Command *cmd);
+struct ash_error admin_revert_resolve(struct mdm_service *svc, const Pb__Admin *r,
 				      Pb__Command *cmd);
-/* Return: true if the call's command is a snapshot or revert, which this function answers. */
-bool svc_snapshot_start(struct svc_call *call);
+struct ash_error admin_volume_delete_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					     Pb__Command *cmd);
+struct ash_error admin_snapshot_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					    Pb__Command *cmd);
+struct ash_error admin_snapshot_policy_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					       Pb__Command *cmd);
+struct ash_error admin_undelete_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					Pb__Command *cmd);
+bool admin_undelete_takes_room(const Pb__Command *cmd);
+struct ash_error admin_undelete_check(const struct svc_call *call, bool *ret_wait);
+void admin_cut_start(struct svc_call *call);
 
 #endif

@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: MIT
+/* One descriptor per log command. A command without one is refused. */
+#include "common/base/gate.h"
+#include "mdm/core/apply/security.h"
+#include "mdm/core/apply/vtree.h"
+#include "mdm/core/command.h"
+#include "mdm/core/request/admin.h"
+#include "mdm/core/request/svc_snapshot.h"
+
+static bool always(const Pb__Command *cmd)
+{
+	return true;
+}
+
+static unsigned rights_over(Pb__Kind kind)
+{
+	switch (kind) {
+	case PB__KIND__KIND_VOLUME:
+	case PB__KIND__KIND_SDC:
+		return MDM_FRONTEND;
+	case PB__KIND__KIND_DOMAIN:
+	case PB__KIND__KIND_FAULT_SET:
+	case PB__KIND__KIND_SDS:
+	case PB__KIND__KIND_DEVICE:
+	case PB__KIND__KIND_POOL:
+		return MDM_BACKEND;
+	default:
+		return 0;
+	}
+}
+
+static unsigned remove_rights(const Pb__Command *cmd)
+{
+	Pb__Kind kind = cmd->remove->kind;
+
+	return kind == PB__KIND__KIND_MAPPING ? MDM_FRONTEND : rights_over(kind);
+}
+
+static unsigned rename_rights(const Pb__Command *cmd)
+{
+	Pb__Kind kind = cmd->rename->kind;
+
+	if (kind == PB__KIND__KIND_NONE /* the system */ || kind == PB__KIND__KIND_MDM)
+		return MDM_BACKEND;
+	return kind == PB__KIND__KIND_SNAPSHOT_POLICY ? MDM_FRONTEND : rights_over(kind);
+}
+
+/* clang-format off */
+#define COMMAND(CASE, name, ...) \
+	[PB__COMMAND__C_##CASE] = &(const struct mdm_command){.verb = &mdm_verb_##name, __VA_ARGS__}
+#define NAME(Body, field, KIND) {PB__KIND__KIND_##KIND, offsetof(Pb__Cmd##Body, field)}
+
+static const struct mdm_command *const commands[] = {
+	/* System and topology */
+	COMMAND(SYSTEM_CREATE, system_create, .rights = MDM_BACKEND,
+		.resolve = admin_system_create_resolve),
+	COMMAND(DOMAIN_ADD, domain_add, .rights = MDM_BACKEND),
+	COMMAND(FAULT_SET_ADD, fault_set_add, .rights = MDM_BACKEND,
+		.names = {NAME(FaultSetAdd, domain, DOMAIN)}),
+	COMMAND(SDS_ADD, sds_add, .rights = MDM_BACKEND,
+		.names = {NAME(SdsAdd, domain, DOMAIN), NAME(SdsAdd, fault_set, FAULT_SET)}),
+	COMMAND(SDS_ADDRESS, sds_address, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_MULTIPATH,
+		.what = "changing SDS addresses",
+		.names = {NAME(SdsAddress, sds, SDS)}),
+	COMMAND(SDS_REINSTALL, sds_reinstall, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_RELOCATION,
+		.what = "reinstalling an SDS",
+		.names = {NAME(SdsReinstall, sds, SDS)},
+		.must_wait = admin_sds_reinstall_must_wait),
+	COMMAND(SDS_FAULT_SET, sds_fault_set, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_RELOCATION,
+		.what = "changing a fault set",
+		.names = {NAME(SdsFaultSet, sds, SDS), NAME(SdsFaultSet, fault_set, FAULT_SET)},
+		.takes_room = always,
+		.check_leader = admin_sds_fault_set_check),
+	COMMAND(DEVICE_ADD, device_add, .rights = MDM_BACKEND,
+		.names = {NAME(DeviceAdd, sds, SDS), NAME(DeviceAdd, pool, POOL)},
+		.resolve = admin_device_add_resolve,
+		.applied = admin_device_add_applied),
+	COMMAND(DEVICE_MOVE, device_move, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_RELOCATION,
+		.what = "moving a device",
+		.names = {NAME(DeviceMove, device, DEVICE), NAME(DeviceMove, sds, SDS)},
+		.must_wait = admin_device_move_must_wait),
+	COMMAND(DEVICE_FAILED, device_failed, .rights = MDM_BACKEND,
+		.names = {NAME(DeviceFailed, device, DEVICE)},
+		.resolve = admin_device_failed_resolve),
+	COMMAND(DEVICE_READMIT, device_readmit, .rights = MDM_BACKEND,
+		.names = {NAME(DeviceReadmit, device, DEVICE)}),
+	COMMAND(ACCEPT_ROLLBACK, accept_rollback, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_ROLLBACK_DETECTION,
+		.what = "accepting a rollback",
+		.names = {NAME(AcceptRollback, device, DEVICE)},
+		.check_leader = admin_accept_rollback_check),
+	COMMAND(LEAVE, leave, .rights = MDM_BACKEND,
+		.resolve = admin_leave_resolve,
+		.takes_room = admin_leave_takes_room,
+		.prepare = admin_forget_idle_pools,
+		.check_leader = admin_leave_check),
+	COMMAND(MAINTAIN, maintain, .rights = MDM_BACKEND,
+		.resolve = admin_maintain_resolve,
+		.takes_room = admin_maintain_takes_room,
+		.check_leader = admin_maintain_check,
+		.applied = admin_maintain_applied),
+	COMMAND(REMOVE, remove,
+		.rights_for = remove_rights,
+		.resolve = admin_remove_resolve,
+		.takes_room = admin_remove_takes_room,
+		.prepare = admin_forget_idle_pools,
+		.check_leader = admin_remove_check,
+		.applied = admin_remove_applied),
+	COMMAND(RENAME, rename,
+		.rights_for = rename_rights,
+		.resolve = admin_rename_resolve),
+
+	/* Pools */
+	COMMAND(POOL_ADD, pool_add, .rights = MDM_BACKEND,
+		.names = {NAME(PoolAdd, domain, DOMAIN)}),
+	COMMAND(POOL_SET, pool_set, .rights = MDM_BACKEND,
+		.names = {NAME(PoolSet, pool, POOL)},
+		.resolve = admin_pool_set_resolve,
+		.takes_room = admin_pool_set_takes_room,
+		.check_leader = admin_pool_set_check),
+	COMMAND(SCRUB, scrub, .rights = MDM_BACKEND,
+		.names = {NAME(Scrub, pool, POOL)}),
+
+	/* Volumes and mappings */
+	COMMAND(VOLUME_ADD, volume_add, .rights = MDM_FRONTEND,
+		.names = {NAME(VolumeAdd, pool, POOL)},
+		.resolve = admin_volume_add_resolve,
+		.takes_room = admin_volume_add_takes_room,
+		.prepare = admin_volume_add_prepare,
+		.check_leader = admin_volume_check),
+	COMMAND(VOLUME_SET, volume_set, .rights = MDM_FRONTEND,
+		.names = {NAME(VolumeSet, volume, VOLUME)},
+		.takes_room = admin_volume_set_takes_room,
+		.check_leader = admin_volume_check),
+	COMMAND(SDC_ADD, sdc_add, .rights = MDM_FRONTEND),
+	COMMAND(MAP, map, .rights = MDM_FRONTEND,
+		.names = {NAME(Map, volume, VOLUME), NAME(Map, sdc, SDC)},
+		.resolve = admin_map_resolve),
+	COMMAND(MAP_SET, map_set, .rights = MDM_FRONTEND,
+		.resolve = admin_map_set_resolve),
+	COMMAND(UNMAP, unmap, .rights = MDM_FRONTEND,
+		.names = {NAME(Unmap, volume, VOLUME), NAME(Unmap, sdc, SDC)},
+		.applied = admin_unmap_applied),
+
+	/* Snapshots */
+	COMMAND(SNAPSHOT, snapshot, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_SNAPSHOTS,
+		.resolve = admin_snapshot_resolve,
+		.start = admin_cut_start),
+	COMMAND(REVERT, revert, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_SNAPSHOTS,
+		.resolve = admin_revert_resolve,
+		.start = admin_cut_start),
+	COMMAND(VOLUME_DELETE, volume_delete, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_SNAPSHOTS,
+		.resolve = admin_volume_delete_resolve),
+	COMMAND(UNDELETE, undelete, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_SNAPSHOTS,
+		.resolve = admin_undelete_resolve,
+		.takes_room = admin_undelete_takes_room,
+		.check_leader = admin_undelete_check),
+	COMMAND(SNAPSHOT_SET, snapshot_set, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_SNAPSHOTS,
+		.resolve = admin_snapshot_set_resolve),
+	COMMAND(SNAPSHOT_POLICY, snapshot_policy, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_SNAPSHOTS,
+		.resolve = admin_snapshot_policy_resolve),
+
+	/* Internal */
+	COMMAND(SDS_REGISTER, sds_register, .internal = true),
+	COMMAND(SDS_STATE, sds_state, .internal = true),
+	COMMAND(DEVICE_OPENED, device_opened, .internal = true),
+	COMMAND(OPEN, open, .internal = true),
+	COMMAND(FENCE_DONE, fence_done, .internal = true),
+	COMMAND(TOMBSTONE_DONE, tombstone_done, .internal = true),
+	COMMAND(PG_BATCH, pg_batch, .internal = true),
+	COMMAND(MDM_SET, mdm_set, .internal = true),
+	COMMAND(EVENT, event, .internal = true),
+	COMMAND(RECOVER, recover, .internal = true),
+	COMMAND(UPGRADE, upgrade, .internal = true),
+	COMMAND(MDM_ADDRESS, mdm_address, .internal = true,
+		.feature = ASH_GATE_MULTIPATH,
+		.what = "an extra MDM address"),
+	COMMAND(LABEL_SEQS, label_seqs, .internal = true,
+		.feature = ASH_GATE_ROLLBACK_DETECTION,
+		.what = "recording device labels"),
+	COMMAND(SECURITY, security, .internal = true,
+		.feature = ASH_GATE_SECURITY,
+		.what = "enabling security"),
+	COMMAND(ACCESS, access, .internal = true,
+		.feature = ASH_GATE_SECURITY),
+	COMMAND(DATA_SECRET, data_secret, .internal = true,
+		.feature = ASH_GATE_SECURITY),
+	COMMAND(CUT_STEP, cut_step, .internal = true,
+		.feature = ASH_GATE_SNAPSHOTS),
+	COMMAND(LAYER_RETIRE, layer_retire, .internal = true,
+		.feature = ASH_GATE_SNAPSHOTS),
+	COMMAND(SLOT_FAILED, slot_failed, .internal = true,
+		.feature = ASH_GATE_SNAPSHOTS),
+	COMMAND(EXPIRE, expire, .internal = true,
+		.feature = ASH_GATE_SNAPSHOTS),
+};
+/* clang-format on */
+
+const struct mdm_command *mdm_command_of(const Pb__Command *cmd)
+{
+	unsigned c = (unsigned)cmd->c_case;
+
+	/* All members of the oneof are pointers at the same offset. */
+	if (c >= sizeof(commands) / sizeof(commands[0]) || !cmd->domain_add)
+		return NULL;
+	return commands[c];
+}

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT */
+/* The leader's handling of pb.Admin requests, and the functions that command descriptors name. */
+#ifndef ASHLAR_MDM_CORE_REQUEST_ADMIN_H
+#define ASHLAR_MDM_CORE_REQUEST_ADMIN_H
+
+#include "mdm/core/command.h"
+#include "mdm/core/request/request.h"
+
+/* svc_admin.c */
+/* Checks call->cmd, then proposes it or answers with the refusal. */
+void svc_admin_propose(struct svc_call *call);
+/* Reports success. The CLI prints @note unless it is empty. */
+void svc_admin_answer(struct svc_call *call, const char *note);
+
+/* svc_resolve.c */
+/* Runs the descriptor's names, feature check and resolve function on the caller's copy @cmd. */
+struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
+/* Sets *@id from @name, unless *@id is already set or @name is empty. */
+struct ash_error svc_resolve_name(struct mdm_service *svc, const Pb__Admin *r, int kind,
+				  const char *name, uint64_t *id);
+/* Sets *@id, unless it is already set, from @r's name for @kind or else from r->name. */
+struct ash_error svc_resolve_object(struct mdm_service *svc, const Pb__Admin *r, int kind,
+				    uint64_t *id);
+/* Finds the mapping of r->volume to r->sdc. */
+struct ash_error svc_resolve_mapping(struct mdm_service *svc, const Pb__Admin *r, uint64_t *id);
+
+/* The rest are members of struct mdm_command. */
+
+/* admin_topology.c */
+struct ash_error admin_system_create_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					     Pb__Command *cmd);
+struct ash_error admin_rename_resolve(struct mdm_service *svc, const Pb__Admin *r,
+				      Pb__Command *cmd);
+struct ash_error admin_device_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					  Pb__Command *cmd);
+void admin_device_add_applied(struct svc_call *call);
+struct ash_error admin_device_failed_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					     Pb__Command *cmd);
+struct ash_error admin_accept_rollback_check(const struct svc_call *call, bool *ret_wait);
+struct ash_error admin_sds_fault_set_check(const struct svc_call *call, bool *ret_wait);
+bool admin_sds_reinstall_must_wait(const struct svc_call *call);
+bool admin_device_move_must_wait(const struct svc_call *call);
+
+/* admin_remove.c */
+struct ash_error admin_maintain_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					Pb__Command *cmd);
+bool admin_maintain_takes_room(const Pb__Command *cmd);
+struct ash_error admin_maintain_check(const struct svc_call *call, bool *ret_wait);
+void admin_maintain_applied(struct svc_call *call);
+struct ash_error admin_remove_resolve(struct mdm_service *svc, const Pb__Admin *r,
+				      Pb__Command *cmd);
+bool admin_remove_takes_room(const Pb__Command *cmd);
+struct ash_error admin_remove_check(const struct svc_call *call, bool *ret_wait);
+void admin_remove_applied(struct svc_call *call);
+struct ash_error admin_leave_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
+bool admin_leave_takes_room(const Pb__Command *cmd);
+struct ash_error admin_leave_check(const struct svc_call *call, bool *ret_wait);
+void admin_forget_idle_pools(struct svc_call *call);
+
+/* admin_volume.c */
+struct ash_error admin_pool_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					Pb__Command *cmd);
+bool admin_pool_set_takes_room(const Pb__Command *cmd);
+struct ash_error admin_pool_set_check(const struct svc_call *call, bool *ret_wait);
+struct ash_error admin_volume_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					  Pb__Command *cmd);
+bool admin_volume_add_takes_room(const Pb__Command *cmd);
+bool admin_volume_set_takes_room(const Pb__Command *cmd);
+struct ash_error admin_volume_check(const struct svc_call *call, bool *ret_wait);
+void admin_volume_add_prepare(struct svc_call *call);
+struct ash_error admin_map_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
+struct ash_error admin_map_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
+				       Pb__Command *cmd);
+void admin_unmap_applied(struct svc_call *call);
+
+#endif

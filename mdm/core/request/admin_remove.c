@@ -1,0 +1,271 @@
+// SPDX-License-Identifier: MIT
+/* The leader's part of removal, draining and maintenance. */
+#include <stdio.h>
+
+#include "common/base/plural.h"
+#include "mdm/core/request/admin.h"
+
+#define MAINTAIN_WAIT_MS 8000
+
+/* ---------------------------------------------------------------- copies that go at once */
+
+/* Whose copies are gone, or away, as soon as the command is applied; KIND_NONE = nobody's. */
+static int parts_at_once(const Pb__Command *cmd, uint64_t *ret_id)
+{
+	if (cmd->c_case == PB__COMMAND__C_REMOVE && cmd->remove->force &&
+	    (cmd->remove->kind == PB__KIND__KIND_DEVICE ||
+	     cmd->remove->kind == PB__KIND__KIND_SDS)) {
+		*ret_id = cmd->remove->id;
+		return (int)cmd->remove->kind;
+	}
+	if (cmd->c_case == PB__COMMAND__C_MAINTAIN &&
+	    cmd->maintain->mode != PB__MAINTENANCE__MAINTENANCE_NONE) {
+		*ret_id = cmd->maintain->id;
+		return (int)cmd->maintain->kind;
+	}
+	return PB__KIND__KIND_NONE;
+}
+
+/* Copies that are away come back, and those that are not named may be fine. What is removed is
+ * gone. */
+static struct ash_error trusts_damaged(const struct svc_call *call, int kind, uint64_t id,
+				       const struct health_others *others)
+{
+	bool removes = call->cmd->c_case == PB__COMMAND__C_REMOVE;
+	uint32_t groups = removes ? others->damaged : others->named;
+
+	if (!groups || (!removes && call->cmd->maintain->force))
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_IN_USE,
+		"%s \"%s\" is needed: the other replicas of %u of its PGs have damaged "
+		"blocks; `ashlar scrub start --pool %s` repairs them, then try again; or %s",
+		mdm_kind_info(kind)->noun, mdm_name(call->svc->st, kind, id), groups,
+		others->pool->name,
+		removes ? "remove it without --force: its data moves first"
+			: "use --force: these blocks are unreadable while it is down");
+}
+
+/* While its server restarts a copy that is the only current one is not in sync, and the command
+ * itself does not see it (apply_maintain.c). */
+static struct ash_error ends_others(const struct svc_call *call, int kind, uint64_t id)
+{
+	const struct mdm_state *st = call->svc->st;
+	uint32_t groups = 0;
+
+	if (call->cmd->c_case != PB__COMMAND__C_MAINTAIN || call->cmd->maintain->force)
+		return ash_error_ok();
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (mdm_belongs(st, dev, kind, id) && dev->state != PB__DEVICE_STATE__DEVICE_FAILED)
+			groups += mdm_device_needed(st, dev);
+	if (!groups)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_IN_USE,
+		"%s \"%s\" holds the only current replica of %u PG%s; wait until they are "
+		"in sync elsewhere (`ashlar rebuild list`), or use --force if it is already down",
+		mdm_kind_info(kind)->noun, mdm_name(st, kind, id), ASH_PLURAL(groups));
+}
+
+/* The other copies are trusted from then on, and what these are like only the leader knows. */
+static struct ash_error check_others(const struct svc_call *call, bool *ret_silent)
+{
+	uint64_t id = 0;
+	int kind = parts_at_once(call->cmd, &id);
+	struct health_others others;
+	struct ash_error err;
+
+	if (kind == PB__KIND__KIND_NONE)
+		return ash_error_ok();
+	err = ends_others(call, kind, id);
+	if (ash_failed(&err))
+		return err;
+	/* What is removed is gone, and who has the rest may have died a moment ago. Maintenance
+	 * looks again before any copy leaves. */
+	health_look_at_others(call->svc, kind, id,
+			      call->cmd->c_case == PB__COMMAND__C_REMOVE ? call->asked_ns : 0,
+			      &others);
+	*ret_silent = others.silent != 0;
+	if (others.silent)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"%s \"%s\" is needed: the other replicas of %u of its PGs are on "
+			"unresponsive SDSs; retry shortly",
+			mdm_kind_info(kind)->noun, mdm_name(call->svc->st, kind, id),
+			others.silent);
+	return others.damaged ? trusts_damaged(call, kind, id, &others) : ash_error_ok();
+}
+
+/* ---------------------------------------------------------------- the way into maintenance */
+
+static uint32_t copies_left(const struct svc_call *call)
+{
+	const Pb__CmdMaintain *c = call->cmd->maintain;
+
+	return maintain_left(call->svc, (int)c->kind, c->id);
+}
+
+static void poll_maintenance(struct svc_call *call)
+{
+	if (!copies_left(call))
+		svc_admin_answer(call, "");
+}
+
+static void maintenance_goes_on(struct svc_call *call)
+{
+	char note[200];
+
+	snprintf(note, sizeof(note),
+		 "%u replica%s still in use; do not stop it until its maintenance "
+		 "disappears from `ashlar rebuild list`",
+		 ASH_PLURAL(copies_left(call)));
+	svc_admin_answer(call, note);
+}
+
+/* Whoever ends the maintenance before the server runs is told what that means. */
+static const char *return_note(struct mdm_service *svc, const Pb__CmdMaintain *c)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		if (!sds->up && (c->kind == PB__KIND__KIND_SDS ? sds->id : sds->fault_set) == c->id)
+			return "it is not fully up: start `ashlar-sds`, or its replicas "
+			       "are rebuilt elsewhere after the grace period";
+	return "";
+}
+
+struct ash_error admin_maintain_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					Pb__Command *cmd)
+{
+	return svc_resolve_object(svc, r, (int)cmd->maintain->kind, &cmd->maintain->id);
+}
+
+bool admin_maintain_takes_room(const Pb__Command *cmd)
+{
+	return cmd->maintain->mode == PB__MAINTENANCE__MAINTENANCE_PROTECTED;
+}
+
+struct ash_error admin_maintain_check(const struct svc_call *call, bool *ret_wait)
+{
+	struct ash_error err = check_others(call, ret_wait);
+
+	return ash_failed(&err) ? err : maintain_check_room(call->svc, call->cmd->maintain);
+}
+
+void admin_maintain_applied(struct svc_call *call)
+{
+	if (call->cmd->maintain->mode == PB__MAINTENANCE__MAINTENANCE_NONE) {
+		svc_admin_answer(call, return_note(call->svc, call->cmd->maintain));
+		return;
+	}
+	call->deadline_ns = svc_now(call->svc) + MAINTAIN_WAIT_MS * SVC_MS;
+	call->poll = poll_maintenance;
+	call->give_up = maintenance_goes_on;
+}
+
+/* ---------------------------------------------------------------- removal and draining */
+
+static bool holds_replicas(const Pb__CmdRemove *c)
+{
+	return c->kind == PB__KIND__KIND_DEVICE || c->kind == PB__KIND__KIND_SDS;
+}
+
+struct ash_error admin_remove_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
+{
+	cmd->remove->at_once = true;
+	return svc_resolve_object(svc, r, (int)cmd->remove->kind, &cmd->remove->id);
+}
+
+bool admin_remove_takes_room(const Pb__Command *cmd)
+{
+	return !cmd->remove->force && holds_replicas(cmd->remove);
+}
+
+struct ash_error admin_remove_check(const struct svc_call *call, bool *ret_wait)
+{
+	const Pb__CmdRemove *c = call->cmd->remove;
+
+	return c->force ? check_others(call, ret_wait)
+			: leave_check_room(call->svc, (int)c->kind, c->id);
+}
+
+void admin_remove_applied(struct svc_call *call)
+{
+	const Pb__CmdRemove *c = call->cmd->remove;
+	const char *note = "";
+
+	if (holds_replicas(c) && mdm_find(call->svc->st, (int)c->kind, c->id))
+		note = "draining its replicas first; see `ashlar rebuild list` for "
+		       "progress, or stop with --cancel";
+	svc_admin_answer(call, note);
+}
+
+struct ash_error admin_leave_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
+{
+	return svc_resolve_object(svc, r, (int)cmd->leave->kind, &cmd->leave->id);
+}
+
+bool admin_leave_takes_room(const Pb__Command *cmd)
+{
+	return !cmd->leave->stay;
+}
+
+struct ash_error admin_leave_check(const struct svc_call *call, bool *ret_wait)
+{
+	const Pb__CmdLeave *c = call->cmd->leave;
+
+	return c->stay ? ash_error_ok() : leave_check_room(call->svc, (int)c->kind, c->id);
+}
+
+/* ---------------------------------------------------------------- pools without volumes */
+
+static bool has_volume(const struct mdm_state *st, uint64_t pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->pool == pool)
+			return true;
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->pool == pool)
+			return true;
+	return false;
+}
+
+/* A pool that the command takes a device from, and whose groups seem to hold something though the
+ * last volume is gone. 0 = none. */
+static uint64_t idle_pool(const struct mdm_state *st, const Pb__Command *cmd)
+{
+	const Pb__CmdRemove *r = cmd->c_case == PB__COMMAND__C_REMOVE ? cmd->remove : NULL;
+	const Pb__CmdLeave *l = cmd->c_case == PB__COMMAND__C_LEAVE ? cmd->leave : NULL;
+
+	if (!r && (!l || l->stay))
+		return 0;
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (mdm_pool(st, dev->pool)->had_volume &&
+		    mdm_belongs(st, dev, (int)(r ? r->kind : l->kind), r ? r->id : l->id) &&
+		    !has_volume(st, dev->pool))
+			return dev->pool;
+	return 0;
+}
+
+static void on_forgotten(struct mdm_service *svc, void *arg, int result,
+			 const struct mdm_result *res)
+{
+	if (svc_call_passed(arg, result, res))
+		admin_forget_idle_pools(arg);
+}
+
+/* Else the last two fault sets could never go: two copies of nothing would need them. */
+void admin_forget_idle_pools(struct svc_call *call)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdLeave c = PB__CMD_LEAVE__INIT;
+
+	c.kind = PB__KIND__KIND_POOL;
+	c.id = idle_pool(call->svc->st, call->cmd);
+	if (!c.id) {
+		svc_admin_propose(call);
+		return;
+	}
+	cmd.c_case = PB__COMMAND__C_LEAVE;
+	cmd.leave = &c;
+	call->give_up = svc_give_up;
+	svc_call_propose(call, &cmd, on_forgotten);
+}

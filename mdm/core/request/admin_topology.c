@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: MIT
+/* The leader's part of the commands that add, move and rename the system, SDSs and devices. */
+#include <stdio.h>
+
+#include "common/base/uuid.h"
+#include "mdm/core/control/rollback.h"
+#include "mdm/core/request/admin.h"
+
+static void set_random_uuid(struct mdm_service *svc, ProtobufCBinaryData *field)
+{
+	uint8_t uuid[16];
+
+	if (field->len)
+		return;
+	ash_uuid_from_random(svc->port->rand64(svc->port), svc->port->rand64(svc->port), uuid);
+	mdm_set_bytes(field, uuid, 16);
+}
+
+struct ash_error admin_system_create_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					     Pb__Command *cmd)
+{
+	set_random_uuid(svc, &cmd->system_create->uuid);
+	return ash_error_ok();
+}
+
+struct ash_error admin_rename_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
+{
+	return svc_resolve_object(svc, r, (int)cmd->rename->kind, &cmd->rename->id);
+}
+
+struct ash_error admin_device_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					  Pb__Command *cmd)
+{
+	set_random_uuid(svc, &cmd->device_add->uuid);
+	return ash_error_ok();
+}
+
+void admin_device_add_applied(struct svc_call *call)
+{
+	const Pb__Sds *sds = mdm_sds(call->svc->st, call->cmd->device_add->sds);
+	char note[160] = "";
+
+	if (sds && !sds->up)
+		snprintf(note, sizeof(note),
+			 "SDS \"%s\" is not up; the device is formatted when it is", sds->name);
+	svc_admin_answer(call, note);
+}
+
+struct ash_error admin_device_failed_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					     Pb__Command *cmd)
+{
+	const Pb__Device *dev = mdm_device(svc->st, cmd->device_failed->device);
+
+	/* An operator means the current incarnation. */
+	if (dev && !cmd->device_failed->incarnation)
+		cmd->device_failed->incarnation = dev->incarnation;
+	return ash_error_ok();
+}
+
+struct ash_error admin_accept_rollback_check(const struct svc_call *call, bool *ret_wait)
+{
+	return rollback_check_accept(call->svc,
+				     mdm_device(call->svc->st, call->cmd->accept_rollback->device));
+}
+
+struct ash_error admin_sds_fault_set_check(const struct svc_call *call, bool *ret_wait)
+{
+	return room_check_fault_set(call->svc, call->cmd->sds_fault_set);
+}
+
+/* The command needs the SDS to be down, and it may have been stopped a moment ago. */
+static bool awaits_failure(const struct svc_call *call, uint64_t id)
+{
+	const Pb__Sds *sds = mdm_sds(call->svc->st, id);
+
+	return sds && sds->up && !svc_heard_since(call->svc, sds->id, call->asked_ns);
+}
+
+bool admin_sds_reinstall_must_wait(const struct svc_call *call)
+{
+	return awaits_failure(call, call->cmd->sds_reinstall->sds);
+}
+
+bool admin_device_move_must_wait(const struct svc_call *call)
+{
+	const Pb__Device *dev = mdm_device(call->svc->st, call->cmd->device_move->device);
+
+	return dev && awaits_failure(call, dev->sds);
+}

@@ -13,7 +13,8 @@
 #define DENOMINATOR_MAX 1000000000000000000ULL
 #define SECOND_US 1000000ULL
 #define DAY_US (86400 * SECOND_US)
-#define NOT_A_DURATION "is not a duration; examples: 500ms, 90s, 5m, 1h30m"
+#define MONTH_US (30 * DAY_US)
+#define NOT_A_DURATION "is not a duration; examples: 500ms, 90s, 5m, 1h30m, 7d, 2w, 3mo, 1y"
 
 static const struct {
 	const char *invalid, *symbol;
@@ -167,6 +168,8 @@ static uint64_t suffix_us(const char *suffix)
 		{"h|hr|hour|hours", 3600 * SECOND_US},
 		{"d|day|days", DAY_US},
 		{"w|week|weeks", 7 * DAY_US},
+		{"mo|month|months", MONTH_US},
+		{"y|yr|year|years", 365 * DAY_US},
 	};
 
 	for (size_t i = 0; i < sizeof(suffixes) / sizeof(suffixes[0]); i++)
@@ -175,16 +178,27 @@ static uint64_t suffix_us(const char *suffix)
 	return 0;
 }
 
+static int add_duration(const struct term *t, struct ash_quantity *q)
+{
+	uint64_t us = suffix_us(t->suffix);
+
+	q->capital_m |= !strcmp(t->suffix, "M");
+	q->ambiguous |= q->capital_m || us >= MONTH_US;
+	return add_term(t, us, q);
+}
+
 /* @t is the first term, @rest holds any others. */
 static int parse_duration(struct term *t, const char *rest, uint64_t unit_us,
 			  struct ash_quantity *q)
 {
-	int err = add_term(t, *t->suffix || *rest ? suffix_us(t->suffix) : unit_us, q);
+	bool bare = !*t->suffix && !*rest;
+	int err = bare ? add_term(t, unit_us, q) : add_duration(t, q);
 
+	q->unitless = bare && q->value;
 	while (!err && *rest) {
 		err = read_term(&rest, t);
 		if (!err)
-			err = add_term(t, suffix_us(t->suffix), q);
+			err = add_duration(t, q);
 	}
 	q->rounded |= q->value % unit_us != 0;
 	q->value = q->value / unit_us + (q->value % unit_us != 0);
@@ -249,5 +263,26 @@ const char *ash_quantity_format(uint64_t value, enum ash_unit unit, char buf[ASH
 	else
 		snprintf(buf, ASH_QUANTITY_TEXT, "%llu%s", (unsigned long long)value,
 			 units[unit].symbol);
+	return buf;
+}
+
+const char *ash_duration_format(uint64_t seconds, char buf[ASH_QUANTITY_TEXT])
+{
+	static const struct {
+		const char *word;
+		uint64_t seconds;
+	} steps[] = {{"day", 86400}, {"hour", 3600}, {"minute", 60}, {"second", 1}};
+	size_t at = 0;
+
+	snprintf(buf, ASH_QUANTITY_TEXT, "0 seconds");
+	for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]) && at < ASH_QUANTITY_TEXT; i++) {
+		unsigned long long count = seconds / steps[i].seconds;
+
+		seconds %= steps[i].seconds;
+		if (count)
+			at += (size_t)snprintf(buf + at, ASH_QUANTITY_TEXT - at, "%s%llu %s%s",
+					       at ? " " : "", count, steps[i].word,
+					       count == 1 ? "" : "s");
+	}
 	return buf;
 }

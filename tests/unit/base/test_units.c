@@ -62,6 +62,10 @@ static const struct {
 	{"2s", 2000, ASH_UNIT_MS, EXACT},
 	{"0.5ms", 500, ASH_UNIT_US, EXACT},
 	{"2w", 14, ASH_UNIT_DAYS, EXACT},
+	{"3M", 180, ASH_UNIT_SECONDS, AMBIGUOUS},
+	{"1h3M", 3780, ASH_UNIT_SECONDS, AMBIGUOUS},
+	{"3 months", 90, ASH_UNIT_DAYS, AMBIGUOUS},
+	{"1y6mo", 545, ASH_UNIT_DAYS, AMBIGUOUS},
 };
 
 static const struct {
@@ -116,11 +120,23 @@ static void test_refused_with_the_cause(void **state)
 	}
 }
 
+static void test_durations_in_words(void **state)
+{
+	char text[ASH_QUANTITY_TEXT];
+
+	assert_string_equal(ash_duration_format(0, text), "0 seconds");
+	assert_string_equal(ash_duration_format(180, text), "3 minutes");
+	assert_string_equal(ash_duration_format(90001, text), "1 day 1 hour 1 second");
+	assert_string_equal(ash_duration_format(3650 * 86400 - 1, text),
+			    "3649 days 23 hours 59 minutes 59 seconds");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_accepted),
 		cmocka_unit_test(test_refused_with_the_cause),
+		cmocka_unit_test(test_durations_in_words),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

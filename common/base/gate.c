@@ -22,6 +22,10 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_REACTORS, "reactors", "several reactors per SDS, on consecutive ports",
 	 ASH_GATE_MDM | ASH_GATE_SDS, ASH_GATE_SDC},
+	{ASH_GATE_DEVICE_DETAILS, "device-details",
+	 "a disk's model, serial number and last failure", ASH_GATE_MDM, 0},
+	{ASH_GATE_SCHEDULES, "schedules", "snapshot policies with a time of day and zone",
+	 ASH_GATE_MDM, 0},
 	{0},
 };
 

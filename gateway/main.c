@@ -10,7 +10,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/units.h"
-#include "common/io/notify.h"
+#include "common/io/host/notify.h"
 #include "gateway/api/api.h"
 #include "gateway/credentials.h"
 #include "gateway/http/server.h"

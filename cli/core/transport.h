@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "cli/core/cli.h"
-#include "common/io/transport_opts.h"
+#include "common/io/transport/opts.h"
 
 /* In the order of enum ash_transport_mode. */
 #define CLI_TRANSPORT                                                                              \

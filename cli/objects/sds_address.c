@@ -3,7 +3,7 @@
 #include "cli/core/cli.h"
 #include "common/base/address.h"
 #include "common/base/gate.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 
 #define SDS_OPT CLI_NAME_OPT("sds", "the SDS"), .required = true
 #define ADDRESS_OPT                                                                                \

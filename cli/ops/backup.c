@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/io/file.h"
+#include "common/io/host/file.h"
 #include "common/map/map_file.h"
 
 const struct cli_opt cli_backup_opts[] = {

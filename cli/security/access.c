@@ -7,8 +7,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/io/endpoint.h"
-#include "common/io/sock.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
 
 static void read_line(struct cli_password *p, const char *prompt)
 {

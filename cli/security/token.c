@@ -9,7 +9,7 @@
 #include "cli/security/security.h"
 #include "common/base/role.h"
 #include "common/base/uuid.h"
-#include "common/io/state_file.h"
+#include "common/io/host/state_file.h"
 #include "common/mgmt/enrol.h"
 
 #define ID_BYTES 4

@@ -18,8 +18,8 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
-#include "common/io/endpoint.h"
-#include "common/io/transport_opts.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/transport/opts.h"
 #include "common/port/disk.h"
 #include "common/port/net.h"
 #include "common/port/port.h"

@@ -9,8 +9,8 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "common/io/endpoint.h"
-#include "common/io/sock.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
 #include "common/mgmt/mgmt_int.h"
 
 #define WATCH_S 0.25

@@ -9,7 +9,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "common/mgmt/enrol.h"
 #include "common/mgmt/mgmt_int.h"
 #include "common/tls/tls.h"

@@ -8,7 +8,7 @@
  */
 #include <string.h>
 
-#include "common/io/sock.h"
+#include "common/io/host/sock.h"
 #include "common/mgmt/mgmt_int.h"
 
 #define CHECK_S 0.05

@@ -9,7 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/prng.h"
-#include "common/io/ctl_stream.h"
+#include "common/io/control/ctl_stream.h"
 #include "common/mgmt/mgmt.h"
 
 #define MGMT_PORT 6611

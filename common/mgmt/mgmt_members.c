@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "common/base/clean.h"
-#include "common/io/endpoint.h"
-#include "common/io/state_file.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/state_file.h"
 #include "common/mgmt/mgmt_int.h"
 
 #define FILE_BYTES 8192

@@ -7,8 +7,8 @@
 
 #include "common/base/clean.h"
 #include "common/base/gate.h"
-#include "common/io/endpoint.h"
-#include "common/io/sock.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
 #include "common/mgmt/mgmt_int.h"
 
 #define ATTEMPT_S 2.0

@@ -2,7 +2,7 @@
 /* Sds. */
 #include <string.h>
 
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "gateway/api/api_int.h"
 
 #define DEFAULT_PORT 7072

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_GATEWAY_HTTP_SERVER_H
 #define ASHLAR_GATEWAY_HTTP_SERVER_H
 
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "gateway/request.h"
 
 struct gw_server;

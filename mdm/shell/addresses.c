@@ -15,9 +15,9 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "common/io/endpoint.h"
-#include "common/io/sock.h"
-#include "common/io/state_file.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
+#include "common/io/host/state_file.h"
 #include "mdm/shell/shell_int.h"
 
 #define CACHE_FILE "addresses"

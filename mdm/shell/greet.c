@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "common/mgmt/mgmt.h"
 #include "mdm/shell/security.h"
 #include "mdm/shell/shell_int.h"

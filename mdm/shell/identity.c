@@ -16,7 +16,7 @@
 #include "common/base/conf.h"
 #include "common/base/size.h"
 #include "common/base/uuid.h"
-#include "common/io/state_file.h"
+#include "common/io/host/state_file.h"
 
 #define LOCK_WAIT_MS 3000u
 #define DIR_MODE 0750u

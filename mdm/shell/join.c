@@ -17,8 +17,8 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/name.h"
-#include "common/io/endpoint.h"
-#include "common/io/sock.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
 #include "mdm/shell/shell_int.h"
 
 void shell_reply_error(struct shell_peer *p, uint64_t id, const struct ash_error *err)

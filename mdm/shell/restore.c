@@ -9,9 +9,9 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "common/io/endpoint.h"
-#include "common/io/file.h"
-#include "common/io/state_file.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/file.h"
+#include "common/io/host/state_file.h"
 #include "mdm/core/request/restore.h"
 #include "mdm/shell/shell_int.h"
 

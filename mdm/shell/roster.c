@@ -8,8 +8,8 @@
 #include "common/base/clean.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
-#include "common/io/endpoint.h"
-#include "common/io/state_file.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/state_file.h"
 #include "mdm/core/leader/leader.h"
 #include "mdm/shell/shell_int.h"
 

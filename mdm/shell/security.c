@@ -9,8 +9,8 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "common/io/endpoint.h"
-#include "common/io/state_file.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/state_file.h"
 
 #define TICK_S 0.25
 #define REFRESH_MS 1000

@@ -6,7 +6,7 @@
 
 #include "common/base/list.h"
 #include "common/base/prng.h"
-#include "common/io/ctl_server.h"
+#include "common/io/control/ctl_server.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/state.h"
 #include "mdm/shell/identity.h"

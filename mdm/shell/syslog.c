@@ -10,8 +10,8 @@
 #include <sys/ioctl.h>
 
 #include "common/base/clean.h"
-#include "common/io/endpoint.h"
-#include "common/io/sock.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
 #include "mdm/core/access/access.h"
 #include "mdm/shell/access.h"
 

@@ -11,7 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
-#include "common/io/notify.h"
+#include "common/io/host/notify.h"
 #include "common/map/map.h"
 #include "proto/uapi/ashlar_ctl.h"
 #include "sdc/agent/devices.h"

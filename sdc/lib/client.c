@@ -11,7 +11,7 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
-#include "common/io/state_file.h"
+#include "common/io/host/state_file.h"
 #include "common/mgmt/enrol.h"
 
 #define LOOKUP_MS 5000u /* longer than an election takes */

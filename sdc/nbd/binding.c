@@ -10,7 +10,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
-#include "common/io/state_file.h"
+#include "common/io/host/state_file.h"
 #include "sdc/lib/client.h"
 
 #define IDENTITY_BYTES 96

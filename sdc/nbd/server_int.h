@@ -7,7 +7,7 @@
 #include <stddef.h>
 
 #include "common/base/list.h"
-#include "common/io/sock.h"
+#include "common/io/host/sock.h"
 #include "sdc/nbd/batching.h"
 #include "sdc/nbd/nbd_proto.h"
 #include "sdc/nbd/server.h"

@@ -13,7 +13,7 @@
 #include <sys/ioctl.h>
 
 #include "common/base/uuid.h"
-#include "common/io/notify.h"
+#include "common/io/host/notify.h"
 #include "sdc/lib/client.h"
 
 #define SCINI_RESCAN _IO('a', 10)

@@ -12,7 +12,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
-#include "common/io/state_file.h"
+#include "common/io/host/state_file.h"
 
 struct ash_error sds_identity_open(const char *state_dir, uint8_t ret_uuid[16])
 {

@@ -16,7 +16,7 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
-#include "common/io/aside.h"
+#include "common/io/reactor/aside.h"
 #include "sds/core/store/store_format.h"
 #include "sds/shell/erase.h"
 #include "sds/shell/identity.h"

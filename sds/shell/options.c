@@ -7,8 +7,8 @@
 
 #include "common/base/name.h"
 #include "common/base/size.h"
-#include "common/io/endpoint.h"
-#include "common/io/memory.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/memory.h"
 
 #define CACHE_DEFAULT_DIVISOR 8u
 #define PATH_ROOM 3000u /* leaves room for file names inside the directories */

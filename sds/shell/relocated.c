@@ -7,8 +7,8 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
-#include "common/io/aside.h"
-#include "common/io/state_file.h"
+#include "common/io/host/state_file.h"
+#include "common/io/reactor/aside.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/scan.h"
 

@@ -10,9 +10,9 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
-#include "common/io/aside.h"
-#include "common/io/file.h"
-#include "common/io/state_file.h"
+#include "common/io/host/file.h"
+#include "common/io/host/state_file.h"
+#include "common/io/reactor/aside.h"
 #include "common/map/map_file.h"
 
 #define COMPACT_SLACK_BYTES ((size_t)1 << 20)

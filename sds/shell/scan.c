@@ -11,7 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
-#include "common/io/aside.h"
+#include "common/io/reactor/aside.h"
 #include "sds/shell/open_disk.h"
 
 #define SEC_NS 1000000000ull

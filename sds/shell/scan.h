@@ -18,7 +18,7 @@ struct sds_scan;
 struct sds_scan *sds_scan_new(struct ash_reactor *r,
 			      void (*found)(void *arg, struct ash_disk *disk, const char *path),
 			      void *arg);
-/* The reactor runs no more. Paths may still be under way: see common/io/aside.h. */
+/* The reactor runs no more. Paths may still be under way: see common/io/reactor/aside.h. */
 void sds_scan_free(struct sds_scan *scan);
 /* Pattern as of glob(3); plain paths are patterns too. */
 void sds_scan_add(struct sds_scan *scan, const char *pattern);

@@ -18,7 +18,7 @@
 #include "common/base/list.h"
 #include "common/base/prng.h"
 #include "common/base/size.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "common/io/reactor.h"
 
 #define QD_MAX 128

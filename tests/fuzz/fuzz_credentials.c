@@ -4,7 +4,7 @@
 #include <sys/socket.h>
 
 #include "common/base/clean.h"
-#include "common/io/ctl_stream.h"
+#include "common/io/control/ctl_stream.h"
 #include "common/tls/tls.h"
 #include "common/tls/token.h"
 #include "tests/fuzz/fuzz.h"

@@ -15,9 +15,9 @@
 #include <rdma/rdma_cma.h>
 #include <sys/param.h>
 
-#include "common/io/msg_int.h"
 #include "common/io/rdma/backend.h"
 #include "common/io/rdma/keys.h"
+#include "common/io/transport/msg.h"
 #include "common/shared/rdma_codec.h"
 
 #define NS_PER_MS 1000000ull

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "mdm/shell/raft/raft_int.h"
 
 /* Early versions give their address only. While MDMs are upgraded one by one, those that

@@ -13,7 +13,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "mdm/shell/raft/raft_int.h"
 
 #define FIRST_ALIAS (UINT64_MAX - MDM_RAFT_PATHS_MAX)

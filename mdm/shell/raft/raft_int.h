@@ -8,7 +8,7 @@
 #include <uv.h>
 
 #include "common/base/list.h"
-#include "common/io/sock.h"
+#include "common/io/host/sock.h"
 #include "mdm/shell/raft/raft.h"
 
 #define RAFT_ELECTION_MS 300 /* as long as votes come in time */

@@ -5,7 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "mdm/shell/raft/raft_int.h"
 
 #define ACCEPTS_PER_TURN 8

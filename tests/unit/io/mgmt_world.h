@@ -6,8 +6,8 @@
 #include <ev.h>
 #include <stdbool.h>
 
-#include "common/io/ctl_server.h"
-#include "common/io/endpoint.h"
+#include "common/io/control/ctl_server.h"
+#include "common/io/host/endpoint.h"
 #include "common/mgmt/mgmt_int.h"
 
 #define MDMS 3

@@ -5,8 +5,8 @@
 #define ASHLAR_TESTS_UNIT_IO_TCP_WORLD_H
 
 #include "common/base/prng.h"
-#include "common/io/endpoint.h"
-#include "common/io/tcp_int.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/tcp/tcp_int.h"
 
 #define SERVED_MAX 256
 

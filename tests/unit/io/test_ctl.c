@@ -16,10 +16,10 @@
 #include "common/base/crc.h"
 #include "common/base/list.h"
 #include "common/base/prng.h"
-#include "common/io/ctl_server.h"
-#include "common/io/ctl_stream.h"
-#include "common/io/endpoint.h"
-#include "common/io/sock.h"
+#include "common/io/control/ctl_server.h"
+#include "common/io/control/ctl_stream.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
 
 /* ------------------------------------------------------------ a server that echoes */
 

@@ -27,10 +27,10 @@
 
 #include "common/base/list.h"
 #include "common/base/prng.h"
-#include "common/io/disk_int.h"
-#include "common/io/endpoint.h"
+#include "common/io/disk/disk_int.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
 #include "common/io/reactor.h"
-#include "common/io/sock.h"
 #include "tests/unit/io/temp_disk.h"
 
 #define DISK_BYTES (8u << 20)

@@ -15,7 +15,7 @@
 #include <dlfcn.h>
 
 #include "common/base/list.h"
-#include "common/io/reactor_int.h"
+#include "common/io/reactor/loop.h"
 #include "tests/unit/io/temp_disk.h"
 
 #define DISK_BYTES (1u << 20)

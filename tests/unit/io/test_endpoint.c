@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "common/io/endpoint.h"
-#include "common/io/sock.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
 
 static void test_parse_and_text(void **state)
 {

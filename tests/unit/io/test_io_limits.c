@@ -17,8 +17,8 @@
 
 #include <cmocka.h>
 
-#include "common/io/endpoint.h"
-#include "common/io/tcp_int.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/tcp/tcp_int.h"
 
 #define CLIENTS_MAX 32
 

@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-#include "common/io/memory.h"
+#include "common/io/host/memory.h"
 
 #define MIB (1u << 20)
 #define NOBODY 65534

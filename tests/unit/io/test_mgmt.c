@@ -19,8 +19,8 @@
 #include <cmocka.h>
 
 #include "common/base/err.h"
-#include "common/io/sock.h"
-#include "common/io/state_file.h"
+#include "common/io/host/sock.h"
+#include "common/io/host/state_file.h"
 #include "tests/unit/io/mgmt_world.h"
 
 /* The calendar is set back by so much: libev asks this function for the time. */

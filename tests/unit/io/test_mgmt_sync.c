@@ -15,7 +15,7 @@
 
 #include "common/base/err.h"
 #include "common/base/list.h"
-#include "common/io/sock.h"
+#include "common/io/host/sock.h"
 #include "tests/unit/io/mgmt_world.h"
 
 struct threaded {

@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "common/io/ctl_server.h"
-#include "common/io/endpoint.h"
+#include "common/io/control/ctl_server.h"
+#include "common/io/host/endpoint.h"
 #include "common/mgmt/mgmt_int.h"
 
 static struct {

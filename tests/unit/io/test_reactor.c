@@ -18,8 +18,8 @@
 
 #include "common/base/list.h"
 #include "common/base/timers.h"
-#include "common/io/aside.h"
 #include "common/io/reactor.h"
+#include "common/io/reactor/aside.h"
 
 struct world {
 	struct ash_reactor *r;

@@ -19,7 +19,7 @@
 #include <cmocka.h>
 
 #include "common/base/uuid.h"
-#include "common/io/state_file.h"
+#include "common/io/host/state_file.h"
 
 #define PROCESSES 8
 #define ROUNDS 20

@@ -21,7 +21,7 @@
 
 #include <cmocka.h>
 
-#include "common/io/disk_int.h"
+#include "common/io/disk/disk_int.h"
 
 /* Less than the longest sleep of libev (a minute), after which it would look by itself. */
 #define DEADLINE_S 30

@@ -22,7 +22,7 @@
 #include <cmocka.h>
 
 #include "common/base/uuid.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "common/mgmt/mgmt.h"
 #include "mdm/shell/shell.h"
 #include "tests/unit/mdm_shell/free_port.h"

@@ -13,8 +13,8 @@
 
 #include <cmocka.h>
 
-#include "common/io/ctl_server.h"
-#include "common/io/endpoint.h"
+#include "common/io/control/ctl_server.h"
+#include "common/io/host/endpoint.h"
 #include "sdc/lib/client.h"
 
 /* On a host that never had anything of Ashlar's the folders above are missing too. */

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/io/file.h"
+#include "common/io/host/file.h"
 #include "common/map/map_file.h"
 #include "sds/shell/saved_map.h"
 

@@ -18,7 +18,7 @@
 #include <cmocka.h>
 
 #include "common/base/uuid.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 #include "sds/core/store/store_format.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/open_disk.h"

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: MIT
+#include "common/io/host/sock.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <linux/tcp.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "common/io/host/endpoint.h"
+
+#define SPARE_FDS_PART 8
+#define SPARE_FDS_MIN 32
+
+/* BBR, where a host has it for its traffic to the internet, paces what it sends by timers, and all
+ * but stops every ten seconds to measure the path. Between servers of one network that only costs.
+ */
+static void leave_bbr(int fd)
+{
+	static const char *const others[] = {"cubic", "reno"};
+	char name[16] = "";
+	socklen_t n = sizeof(name) - 1;
+
+	if (getsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, name, &n) || strncmp(name, "bbr", 3))
+		return;
+	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
+		if (!setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, others[i],
+				(socklen_t)strlen(others[i])))
+			return;
+}
+
+void ash_sock_tune(int fd, unsigned user_timeout_ms)
+{
+	int on = 1, idle = 5, interval = 2, count = 3;
+
+	/* None of these can fail on a TCP socket; should one, the connection still works. */
+	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof(idle));
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval, sizeof(interval));
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof(count));
+	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &user_timeout_ms, sizeof(user_timeout_ms));
+	leave_bbr(fd);
+}
+
+bool ash_sock_is_mute(int fd, uint64_t bytes, unsigned ms)
+{
+	struct tcp_info info = {0};
+	socklen_t n = sizeof(info);
+
+	return !getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) &&
+	       info.tcpi_bytes_received < bytes && info.tcpi_last_data_recv >= ms;
+}
+
+bool ash_sock_awaits_ack(int fd, unsigned ms)
+{
+	struct tcp_info info = {0};
+	socklen_t n = sizeof(info);
+
+	return !getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) &&
+	       (info.tcpi_unacked || info.tcpi_notsent_bytes) && info.tcpi_last_ack_recv >= ms;
+}
+
+void ash_sock_discard_on_close(int fd)
+{
+	const struct linger none = {.l_onoff = 1};
+
+	setsockopt(fd, SOL_SOCKET, SO_LINGER, &none, sizeof(none));
+}
+
+int ash_sock_bind_source(int fd, const struct ash_endpoint *from)
+{
+	struct ash_endpoint any_port = *from;
+	struct sockaddr_storage addr;
+	socklen_t bytes;
+	int on = 1;
+
+	any_port.port = 0;
+	bytes = ash_sock_address(&any_port, &addr);
+	/* Leaves the port to connect(), which can share it among destinations. */
+	setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
+	return bind(fd, (struct sockaddr *)&addr, bytes) ? -errno : 0;
+}
+
+int ash_sock_check_local(const struct ash_endpoint *at)
+{
+	struct sockaddr_storage addr;
+	int fd, err;
+
+	ash_sock_address(at, &addr);
+	fd = socket(addr.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return -errno;
+	err = ash_sock_bind_source(fd, at);
+	close(fd);
+	return err;
+}
+
+static int listen_failed(int fd, const struct ash_endpoint *at, int err, struct ash_error *ret_err)
+{
+	char text[64];
+
+	if (fd >= 0)
+		close(fd);
+	*ret_err = ash_error_make(
+		err == EADDRINUSE ? ASH_E_IN_USE : ASH_E_STATE, "cannot listen on %s: %s%s",
+		ash_endpoint_text(at, text, sizeof(text)), strerror(err),
+		err == EADDRINUSE      ? "; stop the process that uses it or choose another port"
+		: err == EADDRNOTAVAIL ? "; use an address of this host"
+				       : "");
+	return -err;
+}
+
+int ash_sock_listen(const struct ash_endpoint *at, uint16_t *ret_port, struct ash_error *ret_err)
+{
+	struct sockaddr_storage addr;
+	socklen_t bytes = ash_sock_address(at, &addr);
+	struct ash_endpoint bound;
+	int on = 1;
+	int fd = socket(addr.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+	if (fd < 0)
+		return listen_failed(fd, at, errno, ret_err);
+	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+	if (bind(fd, (struct sockaddr *)&addr, bytes) || listen(fd, 1024))
+		return listen_failed(fd, at, errno, ret_err);
+	bytes = sizeof(addr);
+	if (getsockname(fd, (struct sockaddr *)&addr, &bytes))
+		return listen_failed(fd, at, errno, ret_err);
+	ash_sock_endpoint(&addr, &bound);
+	if (ret_port)
+		*ret_port = bound.port;
+	return fd;
+}
+
+int ash_sock_fd_max(void)
+{
+	struct rlimit lim;
+	int all, part;
+
+	if (getrlimit(RLIMIT_NOFILE, &lim) || lim.rlim_cur > INT_MAX)
+		return INT_MAX;
+	all = (int)lim.rlim_cur;
+	part = all / SPARE_FDS_PART;
+	return all - (part > SPARE_FDS_MIN ? part : SPARE_FDS_MIN);
+}
+
+bool ash_log_limit_pass(struct ash_log_limit *limit, const uint8_t key[16], uint64_t now_ns)
+{
+	size_t free_slot = 0;
+
+	for (size_t i = 0; i < sizeof(limit->slot) / sizeof(limit->slot[0]); i++) {
+		if (limit->slot[i].until_ns > now_ns && memcmp(limit->slot[i].key, key, 16) == 0)
+			return false;
+		if (limit->slot[i].until_ns < limit->slot[free_slot].until_ns)
+			free_slot = i;
+	}
+	/* Many strangers at once: only so many lines a minute in all. */
+	if (limit->slot[free_slot].until_ns > now_ns)
+		return false;
+	memcpy(limit->slot[free_slot].key, key, 16);
+	limit->slot[free_slot].until_ns = now_ns + 60000000000ull;
+	return true;
+}

@@ -1,9 +1,17 @@
 # SPDX-License-Identifier: MIT
 """Where the source tree and the programs under test are, and how long tests may run."""
 import os
+import re
+import subprocess
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
 BIN = os.environ.get("ASHLAR_BIN", os.path.join(ROOT, "build", "bin"))
 DEVCLUSTER = os.path.join(ROOT, "deploy", "devcluster")
 # Run for the full durations that the manual quotes.
 LONG = os.environ.get("ASHLAR_TEST_LONG") == "1"
+
+
+def preload(*libraries):
+    """A value for LD_PRELOAD. In a sanitized build, ASan's runtime must come first."""
+    linked = subprocess.check_output(["ldd", os.path.join(BIN, "ashlar")], text=True)
+    return " ".join([*re.findall(r"=> (\S*/libasan\S*)", linked), *map(str, libraries)])

@@ -4,6 +4,7 @@
 import os
 import tempfile
 import unittest
+import unittest.mock
 
 from tidy import Tidy
 
@@ -92,6 +93,12 @@ def findings(extra):
 class TidyTest(unittest.TestCase):
     def test_clean_tree(self):
         self.assertEqual(findings({}), [])
+
+    def test_a_missing_formatter_is_a_finding(self):
+        with tempfile.TemporaryDirectory() as root:
+            tidy = Tidy(root)
+            with unittest.mock.patch.dict(os.environ, PATH=root):
+                self.assertRegex("".join(tidy.run()), "clang-format.* not installed")
 
     def test_finds(self):
         for name, text, says in CASES:

@@ -283,7 +283,7 @@ class Tidy:
     def check_format(self):
         tool = shutil.which("clang-format")
         if not tool:
-            print("clang-format is not installed: format not checked")
+            self.say("clang-format", 0, "not installed; run deploy/packages/install test, or pass --no-format")
             return
         sources = [p for p in self.files
                    if p.endswith((".c", ".h"))]

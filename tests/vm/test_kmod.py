@@ -10,7 +10,6 @@ import pytest
 
 sys.dont_write_bytecode = True
 
-from lib.env import LONG
 from lib.vm import checks, kmod
 from lib.vm.kmod import run
 
@@ -28,11 +27,13 @@ def test_the_module_alone():
 
 
 @pytest.mark.full
+@pytest.mark.long
 def test_volumes():
     run(("data.py", kmod.module()), ("semantics.py", kmod.module()))
 
 
 @pytest.mark.full
+@pytest.mark.long
 def test_faults():
     run(("faults.py", kmod.module()))
 
@@ -46,23 +47,24 @@ def test_200_volumes():
     run(("hypervisor.py", kmod.module()))
 
 
-@pytest.mark.skipif(not CHECKS, reason="only the kernel of tests/vm/checks can be told to run out of memory")
+@pytest.mark.kasan_only
 def test_without_memory():
     run(("memory.py", kmod.module()), options=("--append", "kmemleak=on"))
 
 
-@pytest.mark.skipif(not CHECKS, reason="test_volumes has it, too")
+@pytest.mark.kasan_only
 def test_data():
+    """The part of test_volumes that works on one CPU."""
     run(("data.py", kmod.module()))
 
 
-@pytest.mark.skipif(not LONG, reason="takes minutes: ASHLAR_TEST_LONG=1")
+@pytest.mark.long_only
 def test_servers_and_client_on_one_host():
     """More dirty data than there is room."""
     run(("pressure.py", kmod.module()), options=("--memory", "512M", "--disk", "1G", "--disk", "1G"))
 
 
-@pytest.mark.skipif(not LONG, reason="takes minutes: ASHLAR_TEST_LONG=1")
+@pytest.mark.long_only
 def test_servers_and_client_on_one_host_for_long(monkeypatch):
     """2 GiB of dirty data on a host with 1 GiB, and the kernel's own source."""
     tar = os.path.join(kmod.TOP, "build", "linux-source.tar")
@@ -74,6 +76,6 @@ def test_servers_and_client_on_one_host_for_long(monkeypatch):
     os.unlink(tar)
 
 
-@pytest.mark.skipif(not LONG, reason="takes minutes: ASHLAR_TEST_LONG=1")
+@pytest.mark.long_only
 def test_limits_of_many_devices():
     run(("limits.py", kmod.module()))  # pytest -rP shows its figures

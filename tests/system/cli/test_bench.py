@@ -86,12 +86,16 @@ def test_a_pool_without_room_is_not_filled(cluster):
 
 
 def test_an_interrupted_run_cleans_up(cluster):
-    p = subprocess.Popen([f"{BIN}/ashlar", "bench", "--size", "64MiB", "--runtime", "3600", "--json"], env=cluster.env,
-                         stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-    wait_until("the load to begin", 30, lambda: p.poll() is not None or any(
-        v["allocated_bytes"] for v in cluster.ashlar("volume", "list")["volumes"]))
+    """It also reports what it has measured so far."""
+    def reads():
+        return cluster.ashlar("top")["system"][0]["read_iops"]
+    wait_until("earlier reads to age out", 30, lambda: not reads())
+    p = subprocess.Popen([f"{BIN}/ashlar", "bench", "--size", "64MiB", "--runtime", "3600", "--profile", "randread",
+                          "--json"], env=cluster.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    wait_until("the measurement to begin", 30, lambda: p.poll() is not None or reads())
     p.send_signal(signal.SIGINT)
     out, err = p.communicate(timeout=60)
-    assert p.returncode == 1, err
-    assert not out or json.loads(out)["results"] is not None
+    assert p.returncode == 1 and "stopping" in err, err
+    item, = json.loads(out)["results"]
+    assert item["profile"] == "randread" and item["run"]["iops"] > 0 and item["run"]["errors"] == 0
     assert nothing_left(cluster)

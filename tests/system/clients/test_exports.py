@@ -10,7 +10,7 @@ import nbd
 import pytest
 
 from lib.cluster import DevCluster
-from lib.env import BIN, LONG
+from lib.env import BIN
 from lib.nbd_server import Server
 from lib.wait import wait_until
 
@@ -212,7 +212,7 @@ def test_limits_are_kept_changed_and_felt_by_nobody_else(small):
     assert server.proc.wait(60) == 0  # a second signal would end it at once
 
 
-@pytest.mark.skipif(not LONG, reason="takes minutes; ASHLAR_TEST_LONG=1")
+@pytest.mark.long_only
 def test_each_of_thirty_gets_its_limit(small):
     names = [f"m{i}" for i in range(30)]
     for name in [*names, "free"]:

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from lib.env import BIN, ROOT
+from lib.env import BIN, ROOT, preload
 from lib.wait import wait_until
 
 
@@ -15,7 +15,9 @@ def fio_fixture():
     p = subprocess.run([os.path.join(ROOT, "tests", "bench", "fio", "build"), os.path.dirname(BIN)], capture_output=True, text=True,
                        timeout=900, check=False)
     assert p.returncode == 0, p.stderr
-    return ["fio", "--name=j", f"--ioengine=external:{p.stdout.strip()}"]
+    # fio is not sanitized, and does not free everything.
+    return ["env", f"LD_PRELOAD={preload()}", "LSAN_OPTIONS=detect_leaks=0",
+            "fio", "--name=j", f"--ioengine=external:{p.stdout.strip()}"]
 
 
 @pytest.fixture(name="volume")

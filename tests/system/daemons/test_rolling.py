@@ -132,7 +132,7 @@ def test_everything_is_replaced_and_restarted(make_cluster, tmp_path):
         mdms.end()
 
 
-@pytest.mark.skipif(not LONG, reason="the checker above does the same")
+@pytest.mark.full
 def test_qemu_waits_for_its_server(make_cluster):
     c = make_cluster("--mdm", "1", "--sds", "2", "--device-size", "512MiB", "--pgs", "64")
     c.volume("v", "64MiB")

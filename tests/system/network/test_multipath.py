@@ -117,6 +117,10 @@ def enable_jumbo_frames(cluster, network):
 def test_mtu_mismatch_on_only_network(make_cluster, servers, depth, record_property):
     cluster = make_cluster("--netns", "--mdm", "1", "--sds", str(servers), *SMALL)
     port = enable_jumbo_frames(cluster, 1)
+    # PGs are placed on the first devices that open, and a mismatch shows only on a path that carries data.
+    wait_until("every SDS to lead PGs", 60,
+               lambda: all(d["primaries"] for d in cluster.ashlar("device", "list")["devices"]))
+    cluster.wait_balanced()
     cluster.volume("v", "64MiB")
     load = Load(cluster, "v", 1, bs="8k", qd=str(depth))
     ip("link", "set", port, "mtu", "1500")

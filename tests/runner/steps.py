@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: MIT
+"""What a stage can do: build, and run ctest, pytest or a command."""
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+
+import results
+
+PYTHON = "/usr/bin/python3"
+# Left to the log: ninja's progress except every hundredth step, and ctest's announcements.
+NOISE = re.compile(r"\[(?!\d+00/)\d+/\d+\] | *Start +\d+: ")
+
+
+class Abort(Exception):
+    """The rest of the stage cannot run."""
+
+
+def build_directory(preset):
+    return "build" if preset == "release" else f"build-{preset}"
+
+
+class Steps:
+    """Runs one stage's commands. In the background they have the lowest priority and print only to the log."""
+
+    def __init__(self, log, background=False):
+        self.log, self.background = log, background
+        self.results = results.Results()
+        self.process = None
+        self.cancelled = False
+        log.write_text("")
+
+    def execute(self, argv, env=None):
+        if self.cancelled:
+            raise Abort("interrupted")
+        argv = ["nice", "-n", "19", *argv] if self.background else argv
+        with self.log.open("a", buffering=1) as log, subprocess.Popen(
+                argv, env=os.environ | (env or {}), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT, text=True, errors="replace",
+                process_group=0 if self.background else None) as self.process:
+            for line in self.process.stdout:
+                log.write(line)
+                if not self.background and not NOISE.match(line):
+                    print(line, end="", flush=True)
+        return self.process.returncode
+
+    def cancel(self):
+        """For a background stage, which the terminal's Ctrl-C does not reach."""
+        self.cancelled = True
+        if self.process and self.process.poll() is None:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(self.process.pid, signal.SIGTERM)
+
+    def require(self, *argv):
+        """A preparation: it is counted only if it fails."""
+        if status := self.execute(argv):
+            raise Abort(f"{' '.join(argv[:4])}: exit status {status}")
+
+    def build(self, preset, *targets):
+        self.require("cmake", "--preset", preset, "-DASHLAR_WERROR=ON", "--log-level=WARNING")
+        self.require("cmake", "--build", build_directory(preset), *(["--target", *targets] if targets else []))
+
+    def command(self, *argv):
+        """Counts as one test."""
+        self.results.add(results.of_status(" ".join(argv), self.execute(argv)))
+
+    def with_report(self, name, argv, option, env=None):
+        with tempfile.TemporaryDirectory() as directory:
+            report = pathlib.Path(directory, "report.xml")
+            status = self.execute([*argv, option, str(report)], env)
+            self.results.add(results.of_report(name, report, status))
+
+    def ctest(self, preset, *selection):
+        whole_output = ("--test-output-size-passed", str(1 << 24), "--test-output-size-failed", str(1 << 24))
+        argv = ["ctest", "--test-dir", build_directory(preset), "--output-on-failure", *whole_output,
+                "-j", str(len(os.sched_getaffinity(0))), *selection]
+        self.with_report("ctest", argv, "--output-junit")
+
+    def pytest(self, *selection, env=None, program=(PYTHON, "-u", "-m", "pytest")):
+        argv = [*program, *selection, "-q", "-rfEs", "--tb=short", "--durations=5", "--maxfail=20",
+                "-o", "junit_logging=system-out", "-o", "console_output_style=count"]
+        self.with_report("pytest", argv, "--junitxml", env)
+
+    @contextlib.contextmanager
+    def sanitizer_reports(self):
+        """Yields the environment that collects them. Each is a failure, even if no test noticed its process die."""
+        with tempfile.TemporaryDirectory(prefix="ashlar-reports-") as directory:
+            os.chmod(directory, 0o1777)  # some daemons run as nobody
+            # gcc's UBSan writes only to stderr. It aborts, like a failed assertion, and ASan reports the abort.
+            to_file = f"log_path={directory}/report:log_exe_name=1"
+            yield {"ASAN_OPTIONS": f"{to_file}:handle_abort=1", "UBSAN_OPTIONS": f"{to_file}:abort_on_error=1"}
+            for report in sorted(pathlib.Path(directory).iterdir()):
+                text = report.read_text(errors="replace")
+                with self.log.open("a") as log:
+                    for out in (log, sys.stdout):
+                        print(f"-- {report.name}\n{text}", file=out)
+                if found := re.search(r"SUMMARY: .*", text):
+                    self.results.failed.append(f"{report.name}: {found[0]}")

@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: MIT
+"""./run-tests counts what real runs of ctest, cmocka, unittest and pytest did, and leaves no stage out."""
+import subprocess
+
+import pytest
+
+import main
+from stages import STAGES, Stage
+from steps import Steps
+
+CMOCKA = """
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <cmocka.h>
+static void talks(void **state) { printf("%9000s\\n", "beyond ctest's default limit"); }
+static void absent(void **state) { skip(); }
+int main(void) {
+    const struct CMUnitTest tests[] = {cmocka_unit_test(talks), cmocka_unit_test(absent)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
+"""
+UNITTEST = """
+import unittest
+class T(unittest.TestCase):
+    def test_a(self): self.skipTest("no")
+    def test_b(self): self.skipTest("no")
+unittest.main()
+"""
+PYTEST = """
+import pytest
+@pytest.fixture
+def broken(): raise OSError
+def test_good(): pass
+def test_bad(): assert 0
+def test_error(broken): pass
+def test_absent(): pytest.skip("no such device")
+"""
+
+
+@pytest.fixture
+def steps(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    return Steps(tmp_path / "log")
+
+
+def compile_c(source, *options):
+    subprocess.run(["cc", "-xc", "-", *options], input=source, text=True, check=True)
+
+
+def test_ctest_with_skips_inside_programs(steps, tmp_path):
+    build = tmp_path / "build"
+    build.mkdir()
+    compile_c(CMOCKA, "-lcmocka", "-o", build / "program")
+    (build / "script.py").write_text(UNITTEST)
+    (build / "CTestTestfile.cmake").write_text(f"""
+        add_test(c {build}/program)
+        add_test(python /usr/bin/python3 script.py)
+        add_test(bad false)
+        add_test(unbuilt {build}/missing)""")
+    steps.ctest("release")
+    assert str(steps.results) == "2 passed, 2 failed, 3 skipped"
+    assert "c: absent" in steps.results.skipped
+
+
+def test_pytest(steps, tmp_path):
+    (tmp_path / "test_x.py").write_text(PYTEST)
+    steps.pytest("test_x.py")
+    assert str(steps.results) == "1 passed, 2 failed, 1 skipped"
+    assert steps.results.skipped == ["test_x::test_absent: no such device"]
+
+
+def test_running_nothing_fails(steps, tmp_path):
+    (tmp_path / "build").mkdir()
+    steps.ctest("release")
+    steps.pytest(".")
+    assert str(steps.results) == "0 passed, 2 failed, 0 skipped"
+
+
+@pytest.mark.parametrize("body", ["char *p = malloc(1); free(p); return *p;", "return 0x7fffffff + argc;"])
+def test_an_unnoticed_sanitizer_report_fails(steps, body):
+    compile_c(f"#include <stdlib.h>\nint main(int argc, char **argv) {{ {body} }}", "-fsanitize=address,undefined",
+              "-fno-sanitize-recover=undefined", "-o", "daemon")
+    with steps.sanitizer_reports() as env:
+        steps.execute(["./daemon"], env)
+    assert len(steps.results.failed) == 1
+
+
+def test_a_background_stage_overlaps_and_counts(tmp_path, capsys):
+    fifo = tmp_path / "fifo"
+    subprocess.run(["mkfifo", fifo], check=True)
+    run = main.Run(tmp_path)
+    run.stages([Stage("back", lambda steps: steps.command("timeout", "60", "grep", "x", str(fifo)), "", beside="a"),
+                Stage("a", lambda steps: steps.command("timeout", "60", "tee", str(fifo)), "")])
+    assert run.report() == 1
+    assert capsys.readouterr().out.endswith("\n1 passed, 1 failed, 0 skipped\n")
+
+
+def test_selection():
+    def selected(*argv):
+        return [stage.name for stage in main.select(main.parse(argv))]
+    assert selected("--full") == list(STAGES)
+    assert selected("--quick", "--san") == ["unit", "asan", "tsan"]
+    assert selected("--stage", "fuzz", "--stage", "lint") == ["lint", "fuzz"]
+    assert set(selected()) < set(selected("--full", "--no-san")) < set(STAGES) - {"asan", "system-asan"}

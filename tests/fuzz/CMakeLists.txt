@@ -36,6 +36,7 @@ ashlar_fuzz_target(mgmt FORMAT SOURCES mapcheck.c LIBS ashlar_map)
 ashlar_fuzz_target(mdm FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
 ashlar_fuzz_target(access FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
 ashlar_fuzz_target(snapshot FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
+ashlar_fuzz_target(saved_map FORMAT SOURCES mapcheck.c ../../sds/shell/reactor_plan.c LIBS ashlar_io ashlar_map)
 ashlar_fuzz_target(conf LIBS ashlar_base)
 ashlar_fuzz_target(credentials LIBS ashlar_ctl)
 ashlar_fuzz_target(label LIBS ashlar_base)
@@ -44,4 +45,4 @@ ashlar_fuzz_target(store LIBS ashlar_sds_simdisk)
 
 # Writes the first corpus out of valid messages, blocks and commands.
 add_executable(fuzz_seeds seeds.c ../unit/mdm/random.c ../unit/mdm/cmd.c)
-target_link_libraries(fuzz_seeds PRIVATE ashlar_mdm_core ashlar_sds_store ashlar_base cmocka)
+target_link_libraries(fuzz_seeds PRIVATE ashlar_mdm_core ashlar_map ashlar_sds_store ashlar_base cmocka)

@@ -10,6 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/crc.h"
+#include "common/map/map_file.h"
 #include "common/shared/wire_codec.h"
 #include "proto/mgmt/frame.h"
 #include "sds/core/store/store_format.h"
@@ -280,6 +281,29 @@ static void mdm_seeds(void)
 	free_cluster(&run.c);
 }
 
+static void saved_map_seed(void)
+{
+	struct random_run run = {.next_uuid = 1};
+	struct ash_map_file file = {0};
+	struct bytes log = {0};
+	uint64_t have = 0;
+
+	ash_prng_seed(&run.rng, 5);
+	start(&run.c, &log);
+	for (unsigned i = 0; i < 12; i++) {
+		Pb__Map *map = mdm_map_for(run.c.st, MDM_FOR_ADMIN, 0, have);
+
+		ash_map_file_add(&file, map);
+		pb__map__free_unpacked(map, NULL);
+		have = mdm_state_version(run.c.st);
+		while (mdm_state_version(run.c.st) < have + 3)
+			random_step(&run);
+	}
+	keep(&(struct bytes){file.data, file.bytes}, "saved_map", "deltas");
+	free(log.data);
+	free_cluster(&run.c);
+}
+
 /* ---- disk */
 
 static void label_seed(void)
@@ -387,6 +411,7 @@ int main(int argc, char **argv)
 	}
 	wire_seeds();
 	mdm_seeds();
+	saved_map_seed();
 	label_seed();
 	journal_seeds();
 	store_seeds();

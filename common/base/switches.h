@@ -50,7 +50,13 @@
 	X(CUT_ALL_HOLD, "a cut is released only after every SDS holds its writes")                 \
 	X(CUT_PRIMARIES, "a cut needs the same primary in every PG from switch to publish")        \
 	X(RETIRE_DRAINED, "merged layers are retired only after every SDS has emptied them")       \
-	X(RETIRE_IN_SYNC, "merged layers are not retired while a replica is absent or building")   \
+	X(RETIRE_IN_SYNC, "a merged layer is kept while a stale replica may have data in it")      \
+	X(SPLICE_EMPTY, "a layer leaves a run only after every SDS has reported it empty")         \
+	X(PRUNE_ALL_PATHS, "a fork drops a chunk only if it is hidden from every reader")          \
+	X(PRUNE_FLUSH, "the blocks that hide a fork's chunk are durable before it is dropped")     \
+	X(UNDO_MARKS, "a write that is refused for space puts the zero marks back")                \
+	X(MARK_TABLE_ZERO, "a mark table is durably zeroed before the journal names it")           \
+	X(MARK_MOVE, "an entry moves to or from a mark table within one journal block")            \
 	X(SEAL, "a first-written block is overwritten only after its seal is durable")             \
 	X(ROLLBACK, "recovery rolls back unsealed first writes whose data is missing")             \
 	X(REUSE, "a freed extent is reused only after its free record is durable")                 \

@@ -5,6 +5,9 @@
  * One block in three layers on two replicas. Layers 1 and 2 (the head) merge into layer 0 while a
  * client makes durable writes of rising values. Power fails, replicas leave and resync, and the
  * primary learns of the merge late.
+ *
+ * The run is retired as a whole, or layer 1 is spliced out first. The search may start with one
+ * replica already absent; the layers from `first_new` on were created after it left.
  */
 #ifndef WRITES
 #define WRITES 2
@@ -18,10 +21,12 @@ byte newest;
 byte leader;
 bool absent; /* the other replica */
 bool knows, reported, retired;
+bool inner_reported, spliced; /* of layer 1 */
+byte first_new = 3;
 
 #define VIEW(r) (retired -> block[AT(r, 0)] : (block[AT(r, 2)] -> block[AT(r, 2)] : \
-	(block[AT(r, 1)] -> block[AT(r, 1)] : block[AT(r, 0)])))
-#define TOP (block[AT(leader, 2)] -> 2 : (block[AT(leader, 1)] -> 1 : 0))
+	(block[AT(r, 1)] && !spliced -> block[AT(r, 1)] : block[AT(r, 0)])))
+#define TOP (block[AT(leader, 2)] -> 2 : (block[AT(leader, 1)] && !spliced -> 1 : 0))
 #define REPLICAS (absent -> 1 << leader : 3)
 
 /* The client's write, and the replicas that still lack it. */
@@ -56,15 +61,21 @@ byte step, step_to, copied;
 #define DRAINED (!step && !(writing && write_layer))
 #endif
 #ifdef NO_RETIRE_IN_SYNC
-#define IN_SYNC true
+#define PINNED(layer) false
 #else
-#define IN_SYNC !absent
+#define PINNED(layer) (absent && (layer) < first_new)
+#endif
+#ifdef NO_SPLICE_EMPTY
+#define INNER_EMPTY true
+#else
+#define INNER_EMPTY (!block[AT(leader, 1)] && (absent || !block[AT(1 - leader, 1)]) && \
+	!(writing && write_layer == 1))
 #endif
 
 /* A new generation ends the operations in flight and outdates the report. */
 inline serve_alone(r)
 {
-	leader = r; absent = 1; knows = 1; reported = 0;
+	leader = r; absent = 1; knows = 1; reported = 0; inner_reported = 0;
 	writing = 0; write_layer = 0; write_to = 0; step = 0; step_to = 0; copied = 0
 }
 
@@ -103,7 +114,9 @@ end:	do
 		on_disk[leader] = on_disk[r];
 		floor[r] = floor[leader];
 		absent = 0;
-		reported = 0
+		first_new = 3;
+		reported = 0;
+		inner_reported = 0
 	   }
 	/* This includes an absent replica, which an operator may force into service. */
 	:: d_step { assert(VIEW(r) >= floor[r]) }
@@ -122,7 +135,12 @@ init
 		:: block[2] = 3; block[5] = 3
 		:: skip
 		fi;
-		floor[0] = VIEW(0); floor[1] = floor[0]; newest = 3;
+		if
+		:: skip
+		:: absent = 1; first_new = 2; block[5] = 0
+		:: absent = 1; first_new = 1; block[5] = 0; block[4] = 0
+		fi;
+		floor[0] = VIEW(0); floor[1] = VIEW(1); newest = 3;
 		run replica(0);
 		run replica(1)
 	}
@@ -151,6 +169,8 @@ end:	do
 		step_to = (step -> REPLICAS : 0)
 	   }
 	:: d_step { knows && !reported && !TOP && DRAINED -> reported = 1 }
-	:: d_step { reported && !retired && IN_SYNC -> retired = 1 }
+	:: d_step { reported && !retired && !PINNED((spliced -> 2 : 1)) -> retired = 1 }
+	:: d_step { knows && !inner_reported && INNER_EMPTY -> inner_reported = 1 }
+	:: d_step { inner_reported && !spliced && !retired && !PINNED(1) -> spliced = 1 }
 	od
 }

@@ -26,6 +26,11 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 "a disk's model, serial number and last failure", ASH_GATE_MDM, 0},
 	{ASH_GATE_SCHEDULES, "schedules", "snapshot policies with a time of day and zone",
 	 ASH_GATE_MDM, 0},
+	{ASH_GATE_LAYER_RECLAIM, "layer-reclaim",
+	 "merges that finish in a degraded pool, discards that take no space",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_TRANSFERS, "transfers", "automatic cleanup after exports, imports and copies",
+	 ASH_GATE_MDM, 0},
 	{0},
 };
 

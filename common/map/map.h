@@ -116,6 +116,7 @@ struct ash_map_layer {
 	const struct ash_map_layer *parent;
 	uint64_t merge_into, merge_since;
 	bool thick, frozen;
+	bool fork; /* read only through its children, of which it has several */
 	uint64_t version;
 };
 struct ash_map_cut_member {

@@ -405,6 +405,7 @@ static int layer_fill(struct ash_map *map, void *obj, const void *p)
 		.merge_since = pb->merge_since,
 		.thick = pb->thick,
 		.frozen = pb->frozen,
+		.fork = pb->fork,
 	};
 	map->layers_dirty = true;
 	return 0;

@@ -78,6 +78,10 @@ enum ash_flag {
 	ASH_F_MORE = 1u << 6,	  /* reply of a paged answer: ask again from the cursor */
 	ASH_F_RANDOM = 1u << 7,	  /* reserved for hints; ignored when unknown */
 	ASH_F_SUM = 1u << 8, /* the payload has no checksum list: epoch_or_mark is its crc32c */
+	/* REPL_ZEROES, or XFER of zero blocks: the marks need no data extent. */
+	ASH_F_NO_EXTENT = 1u << 9,
+	/* REPL_DISCARD: earlier changes must be durable before the blocks are cleared. */
+	ASH_F_FLUSH_FIRST = 1u << 10,
 	/* Reply to HASH or READ_COPY: some block has no trusted checksum. A further HASH can
 	 * confirm blocks: bit i of its epoch_or_mark says that block i is equal on the sender. */
 	ASH_F_UNVERIFIED = 1u << 12,

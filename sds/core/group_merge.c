@@ -55,6 +55,18 @@ static void merge_run(Pb__MergeReport *to, const Pb__Heartbeat *from)
 	to->done_as_of = MIN(to->done_as_of, done_as_of);
 }
 
+static void merge_drain(Pb__DrainReport *to, Pb__Heartbeat *from)
+{
+	uint64_t as_of = 0;
+
+	for (size_t i = 0; i < from->n_drains; i++)
+		if (from->drains[i]->pool == to->pool) {
+			as_of = from->drains[i]->as_of;
+			MOVE(to, from->drains[i], occupied);
+		}
+	to->as_of = MIN(to->as_of, as_of);
+}
+
 static void merge_auth(Pb__DataAuthReport *to, Pb__DataAuthReport *from)
 {
 	to->version = from ? MIN(to->version, from->version) : 0;
@@ -92,6 +104,8 @@ void group_merge_heartbeat(Pb__Heartbeat *to, Pb__Heartbeat *from)
 		merge_cut(to->cuts[i], from);
 	for (size_t i = 0; i < to->n_merges; i++)
 		merge_run(to->merges[i], from);
+	for (size_t i = 0; i < to->n_drains; i++)
+		merge_drain(to->drains[i], from);
 	if (to->data_auth)
 		merge_auth(to->data_auth, from->data_auth);
 }

@@ -8,6 +8,7 @@
 #include "common/base/switches.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
 
 static struct ash_error check_available(const struct mdm_state *st, uint64_t pool)
 {
@@ -118,9 +119,48 @@ void mdm_cuts_revalidate(struct mdm_state *st)
 
 /* ---------------------------------------------------------------- prepare */
 
-static struct ash_error check_member(const struct mdm_state *st, const Pb__Volume *vol)
+static unsigned temporary_volumes(const struct mdm_state *st, uint64_t vtree)
 {
-	unsigned depth = 0;
+	unsigned count = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		count += vol->owner && vol->vtree == vtree;
+	return count;
+}
+
+/* Transfers are exempt from the snapshot limit, and each of their volumes raises it by a layer. */
+static struct ash_error check_depth(const struct mdm_state *st, const Pb__Volume *vol,
+				    bool temporary)
+{
+	bool counts_merging = !mdm_gate_enabled(st, ASH_GATE_LAYER_RECLAIM);
+	unsigned depth = 0, chain = 0;
+
+	for (const Pb__Layer *l = mdm_layer(st, vol->layer); l; l = mdm_layer(st, l->parent)) {
+		chain++;
+		depth += counts_merging || !l->merge_into;
+	}
+	if (depth >= MDM_VTREE_DEPTH_MAX && !temporary &&
+	    depth >= MDM_VTREE_DEPTH_MAX + temporary_volumes(st, vol->vtree))
+		return ash_error_make(
+			ASH_E_CAPACITY,
+			"volume \"%s\" has reached the snapshot limit of %d layers; %s", vol->name,
+			MDM_VTREE_DEPTH_MAX,
+			counts_merging ? "delete snapshots and run `ashlar system upgrade`, after "
+					 "which deleted ones no longer count"
+				       : "delete snapshots");
+	if (chain >= MDM_VTREE_CHAIN_MAX)
+		return ash_error_make(
+			ASH_E_STATE,
+			"volume \"%s\" has %u layers of deleted snapshots that are not merged yet; "
+			"see `ashlar snapshot merges`, and wait or relax the pool's rebalance policy",
+			vol->name, chain - depth);
+	return ash_error_ok();
+}
+
+static struct ash_error check_member(const struct mdm_state *st, const Pb__Volume *vol,
+				     bool temporary)
+{
+	struct ash_error err;
 
 	if (mdm_cut_of(st, vol->id))
 		return ash_error_make(ASH_E_STATE,
@@ -128,15 +168,8 @@ static struct ash_error check_member(const struct mdm_state *st, const Pb__Volum
 				      vol->name);
 	if (mdm_volume_frozen(st, vol))
 		return ash_error_ok();
-	for (uint64_t id = vol->layer; id; id = mdm_layer(st, id)->parent)
-		depth++;
-	if (depth >= MDM_VTREE_DEPTH_MAX)
-		return ash_error_make(
-			ASH_E_CAPACITY,
-			"volume \"%s\" has reached the snapshot limit of %d layers; delete "
-			"snapshots and wait for the merge (`ashlar snapshot merges`)",
-			vol->name, MDM_VTREE_DEPTH_MAX);
-	return check_available(st, vol->pool);
+	err = check_depth(st, vol, temporary);
+	return ash_failed(&err) ? err : check_available(st, vol->pool);
 }
 
 static Pb__Cut *new_cut(struct mdm_state *st)
@@ -187,7 +220,7 @@ static struct ash_error snapshot_check(const struct mdm_state *st, const void *b
 	struct ash_error err = mdm_check_snapshot(st, c);
 
 	for (size_t i = 0; i < c->n_defs && !ash_failed(&err); i++)
-		err = check_member(st, mdm_volume(st, c->defs[i]->volume));
+		err = check_member(st, mdm_volume(st, c->defs[i]->volume), c->owner != 0);
 	return err;
 }
 
@@ -209,7 +242,7 @@ static struct ash_error revert_check(const struct mdm_state *st, const void *bod
 	const Pb__CmdRevert *c = body;
 	struct ash_error err = mdm_check_revert(st, c);
 
-	return ash_failed(&err) ? err : check_member(st, mdm_volume(st, c->source));
+	return ash_failed(&err) ? err : check_member(st, mdm_volume(st, c->source), false);
 }
 
 static void revert_apply(struct mdm_state *st, const void *body, struct mdm_result *res)

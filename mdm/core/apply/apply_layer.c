@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: MIT
 /* The life of layers: creation, garbage collection, marking runs for merge, and retiring them. */
 #include "common/base/clean.h"
-#include "common/base/switches.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
+
+static bool reclaims(const struct mdm_state *st)
+{
+	return mdm_gate_enabled(st, ASH_GATE_LAYER_RECLAIM);
+}
 
 void mdm_layer_ensure(struct mdm_state *st, Pb__Volume *vol)
 {
@@ -26,7 +31,8 @@ uint64_t mdm_layer_add_child(struct mdm_state *st, uint64_t parent)
 
 	child->id = mdm_new_id(st);
 	child->parent = parent;
-	child->frozen = false;
+	child->created = reclaims(st) ? st->making : 0;
+	child->frozen = child->fork = false;
 	child->merge_into = child->merge_since = 0;
 	mdm_add(st, PB__KIND__KIND_LAYER, child);
 	return child->id;
@@ -88,9 +94,26 @@ static void find_references(const struct mdm_state *st, struct tree *t)
 			reference(t, cut->members[i]->layer);
 }
 
+/* Otherwise an outage would keep one tombstone in the map for every snapshot taken during it. */
+static void excuse_absent_devices(struct mdm_state *st, const Pb__Layer *layer)
+{
+	Pb__Tombstone *stone = mdm_tombstone(st, layer->id);
+	size_t kept = 0;
+
+	for (size_t i = 0; i < stone->n_pending_devices; i++) {
+		const Pb__Sds *sds = mdm_sds(st, mdm_device(st, stone->pending_devices[i])->sds);
+
+		if (sds->up || sds->version >= layer->created)
+			stone->pending_devices[kept++] = stone->pending_devices[i];
+	}
+	if (kept) /* an empty tombstone would never be confirmed */
+		stone->n_pending_devices = kept;
+}
+
 static void drop_layer(struct mdm_state *st, const Pb__Layer *layer)
 {
 	mdm_add_tombstone(st, layer->pool, layer->id);
+	excuse_absent_devices(st, layer);
 	mdm_remove(st, PB__KIND__KIND_LAYER, layer->id);
 }
 
@@ -104,7 +127,7 @@ static void update_layer(struct mdm_state *st, const struct tree *t, Pb__Layer *
 {
 	const Pb__Layer *parent = mdm_layer(st, layer->parent);
 	const struct node *n = find_node(t, layer->id);
-	bool hidden = is_hidden(n);
+	bool hidden = is_hidden(n), fork = reclaims(st) && !n->references && n->children > 1;
 	uint64_t into = 0, since = 0, size = n->root->size;
 
 	if (is_hidden(find_node(t, layer->parent)))
@@ -112,8 +135,9 @@ static void update_layer(struct mdm_state *st, const struct tree *t, Pb__Layer *
 	if (into && !hidden)
 		since = into == layer->merge_into ? layer->merge_since : st->making;
 	if (into == layer->merge_into && since == layer->merge_since && layer->size >= size &&
-	    !(hidden && layer->frozen))
+	    !(hidden && layer->frozen) && fork == layer->fork)
 		return;
+	layer->fork = fork;
 	layer->merge_into = into;
 	layer->merge_since = since;
 	layer->frozen = layer->frozen && !hidden;
@@ -185,19 +209,25 @@ void mdm_vtree_settle(struct mdm_state *st, uint64_t vtree)
 
 /* ---------------------------------------------------------------- retiring a merged run */
 
+/* A replica that changed its device after one report may be missing from all of them. */
+static bool rows_changed(const struct mdm_state *st, uint64_t pool, uint64_t as_of)
+{
+	const struct mdm_rows *rows = mdm_rows(st, pool);
+
+	return rows->newest == MDM_NO_ROW || rows->row[rows->newest].gen > as_of;
+}
+
 static struct ash_error retire_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdLayerRetire *c = body;
 	const Pb__Layer *newest = mdm_layer(st, c->layer);
-	const struct mdm_rows *rows;
 
 	if (!newest || !newest->merge_since || newest->merge_since > c->as_of)
 		return ash_error_make(ASH_E_STALE, "the run has changed");
-	rows = mdm_rows(st, newest->pool);
-	if (rows->newest == MDM_NO_ROW || rows->row[rows->newest].gen > c->as_of)
+	if (rows_changed(st, newest->pool, c->as_of))
 		return ash_error_make(ASH_E_STALE, "a PG has changed");
 	/* A stale replica would obey the tombstones without having the merged data. */
-	if (ASH_RULE(RETIRE_IN_SYNC) && !mdm_pool_in_sync(st, newest->pool))
+	if (mdm_run_waits(st, newest))
 		return ash_error_make(ASH_E_STATE, "a replica is absent or building");
 	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, cut)
 		for (size_t i = 0; i < cut->n_members; i++)
@@ -237,3 +267,50 @@ static void retire_apply(struct mdm_state *st, const void *body, struct mdm_resu
 }
 
 const struct mdm_verb mdm_verb_layer_retire = {retire_check, retire_apply};
+
+/* ---------------------------------------------------------------- splicing out empty layers */
+
+static struct ash_error splice_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdLayerSplice *c = body;
+	uint64_t stale_since;
+
+	if (!mdm_pool(st, c->pool))
+		return mdm_no_such(PB__KIND__KIND_POOL, c->pool);
+	if (rows_changed(st, c->pool, c->as_of) || !mdm_pool_available(st, c->pool))
+		return ash_error_make(ASH_E_STALE, "a PG has changed");
+	stale_since = mdm_pool_stale_since(st, c->pool);
+	for (size_t i = 0; i < c->n_layers; i++) {
+		const Pb__Layer *layer = mdm_layer(st, c->layers[i]);
+
+		if (!layer || layer->pool != c->pool || !mdm_layer_is_inner(layer) ||
+		    layer->version > c->as_of)
+			return ash_error_make(ASH_E_STALE, "the run has changed");
+		if (mdm_layer_pinned(layer, stale_since))
+			return ash_error_make(ASH_E_STATE, "a stale replica needs the layer");
+	}
+	return ash_error_ok();
+}
+
+static void splice_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdLayerSplice *c = body;
+	struct ash_htab spliced = {0};
+
+	for (size_t i = 0; i < c->n_layers; i++)
+		mdm_count(&spliced, c->layers[i]);
+	/* Parents come first, so a spliced parent already points to a layer that stays. */
+	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, child) {
+		if (!ash_htab_get(&spliced, child->parent))
+			continue;
+		child->parent = mdm_layer(st, child->parent)->parent;
+		mdm_touch(st, PB__KIND__KIND_LAYER, child);
+	}
+	for (size_t i = 0; i < c->n_layers; i++)
+		if (mdm_layer(st, c->layers[i]))
+			drop_layer(st, mdm_layer(st, c->layers[i]));
+	ash_htab_done(&spliced);
+	res->id = c->pool;
+}
+
+const struct mdm_verb mdm_verb_layer_splice = {splice_check, splice_apply};

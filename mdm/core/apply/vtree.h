@@ -17,6 +17,7 @@ MDM_VERB(snapshot_set);
 MDM_VERB(snapshot_policy);
 MDM_VERB(cut_step);
 MDM_VERB(layer_retire);
+MDM_VERB(layer_splice);
 MDM_VERB(slot_failed);
 MDM_VERB(expire);
 

@@ -335,7 +335,7 @@ static void report_merges(const struct tally *t)
 		m.layers = u->merge_layers;
 		m.bytes_left = u->merge_left;
 		m.bytes_total = *total;
-		m.waiting = !m.bytes_left && !mdm_pool_in_sync(t->svc->st, m.pool);
+		m.waiting = !m.bytes_left && mdm_run_waits(t->svc->st, u->layer);
 		t->q->merges = mdm_list_grow(t->q->merges, t->q->n_merges);
 		t->q->merges[t->q->n_merges++] = mdm_pb_clone(&m);
 	}

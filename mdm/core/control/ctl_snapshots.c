@@ -34,6 +34,7 @@ static void free_report(void *value)
 		return;
 	clear_table(&report->cuts, mdm_pb_free);
 	clear_table(&report->merges, mdm_pb_free);
+	clear_table(&report->drains, mdm_pb_free);
 	free(report);
 }
 
@@ -98,6 +99,8 @@ void snapshots_heartbeat(struct mdm_service *svc, uint64_t sds, const Pb__Heartb
 		put_copy(&report->cuts, hb->cuts[i]->cut, hb->cuts[i]);
 	for (size_t i = 0; i < hb->n_merges; i++)
 		put_copy(&report->merges, hb->merges[i]->layer, hb->merges[i]);
+	for (size_t i = 0; i < hb->n_drains; i++)
+		put_copy(&report->drains, hb->drains[i]->pool, hb->drains[i]);
 	if (ash_htab_put(&s->reports, sds, report))
 		abort();
 	/* Writes are paused between two phases, so these do not wait for the tick. */
@@ -232,6 +235,7 @@ void snapshots_tick(struct mdm_service *svc, uint64_t now)
 		return;
 	cut_abandon_orphans(svc);
 	retire_merged(svc);
+	splice_drained(svc);
 	if (now < s->expire_ns)
 		return;
 	s->expire_ns = now + EXPIRE_MS * SVC_MS;

@@ -24,6 +24,7 @@ struct cut_job {
 struct snapshot_report {
 	struct ash_htab cuts;	/* Pb__CutReport by cut */
 	struct ash_htab merges; /* Pb__MergeReport by layer */
+	struct ash_htab drains; /* Pb__DrainReport by pool */
 };
 
 struct svc_snapshots {
@@ -43,6 +44,11 @@ void snapshots_heartbeat(struct mdm_service *svc, uint64_t sds, const Pb__Heartb
 const struct snapshot_report *snapshots_report(struct mdm_service *svc, uint64_t sds);
 /* Proposes housekeeping, which the tick repeats if it fails. */
 void snapshots_propose(struct mdm_service *svc, Pb__Command__CCase c_case, void *body);
+
+/* ---------------------------------------------------------------- ctl_splice.c */
+
+/* Proposes to remove the inner layers of runs that every SDS has reported empty. */
+void splice_drained(struct mdm_service *svc);
 
 /* ---------------------------------------------------------------- ctl_cut.c */
 

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/state/vtree.h"
 
+#include "common/base/switches.h"
+#include "mdm/core/state/gate.h"
+
 bool mdm_volume_frozen(const struct mdm_state *st, const Pb__Volume *vol)
 {
 	return vol->layer && mdm_layer(st, vol->layer)->frozen;
@@ -82,6 +85,46 @@ bool mdm_pool_in_sync(const struct mdm_state *st, uint64_t pool)
 			return false;
 	}
 	return true;
+}
+
+bool mdm_pool_available(const struct mdm_state *st, uint64_t pool)
+{
+	const struct mdm_rows *rows = mdm_rows(st, pool);
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+		if (!rows->row[pg].primary)
+			return false;
+	return true;
+}
+
+uint64_t mdm_pool_stale_since(const struct mdm_state *st, uint64_t pool)
+{
+	const struct mdm_rows *rows = mdm_rows(st, pool);
+	uint64_t newest = 0;
+
+	for (const struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
+		for (unsigned i = 0; i < row->replicas; i++)
+			if (row->replica[i].state != ASH_REPLICA_IN_SYNC &&
+			    row->replica[i].left_gen > newest)
+				newest = row->replica[i].left_gen;
+	return newest;
+}
+
+bool mdm_layer_pinned(const Pb__Layer *layer, uint64_t stale_since)
+{
+	return stale_since && layer->created <= stale_since && ASH_RULE(RETIRE_IN_SYNC);
+}
+
+bool mdm_run_waits(const struct mdm_state *st, const Pb__Layer *newest)
+{
+	const Pb__Layer *first = newest;
+
+	if (!mdm_gate_enabled(st, ASH_GATE_LAYER_RECLAIM))
+		return ASH_RULE(RETIRE_IN_SYNC) && !mdm_pool_in_sync(st, newest->pool);
+	while (first->parent > newest->merge_into)
+		first = mdm_layer(st, first->parent);
+	return !mdm_pool_available(st, newest->pool) ||
+	       mdm_layer_pinned(first, mdm_pool_stale_since(st, newest->pool));
 }
 
 static bool in_vtree(const struct mdm_state *st, uint64_t id, uint64_t vtree)

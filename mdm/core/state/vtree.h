@@ -11,6 +11,7 @@
 #include "mdm/core/state/state.h"
 
 #define MDM_VTREE_DEPTH_MAX 256
+#define MDM_VTREE_CHAIN_MAX 1024 /* with the layers that await their merge or retirement */
 #define MDM_VTREE_VOLUMES_MAX 4096
 #define MDM_GROUP_MAX 1024 /* volumes in one consistency group */
 #define MDM_DURATION_MAX_S (3650 * 86400ull)
@@ -50,6 +51,22 @@ bool mdm_pool_has_cut(const struct mdm_state *st, uint64_t pool);
 bool mdm_request_done(const struct mdm_state *st, uint64_t request);
 /* Every PG of the pool has a primary, and no replica is absent or building. */
 bool mdm_pool_in_sync(const struct mdm_state *st, uint64_t pool);
+/* Every PG of the pool has a primary. */
+bool mdm_pool_available(const struct mdm_state *st, uint64_t pool);
+/* The newest map version at which a stale replica of the pool was last in sync; 0: none exists. */
+uint64_t mdm_pool_stale_since(const struct mdm_state *st, uint64_t pool);
+/*
+ * Whether a stale replica may have data in @layer. It has missed the merge, so it needs the layer
+ * if it is ever activated. @stale_since: from mdm_pool_stale_since().
+ */
+bool mdm_layer_pinned(const Pb__Layer *layer, uint64_t stale_since);
+/* Whether a replica that is not in sync keeps the run of @newest from being retired. */
+bool mdm_run_waits(const struct mdm_state *st, const Pb__Layer *newest);
+/* In the middle of a run: it has no reference, and one child. */
+static inline bool mdm_layer_is_inner(const Pb__Layer *layer)
+{
+	return layer->merge_into && !layer->merge_since;
+}
 
 /* For a restored state: describes a broken reference, or returns NULL. */
 const char *mdm_vtrees_verify(const struct mdm_state *st);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "sds/core/control/control.h"
 
 void snapshots_map_changed(struct sds *s)
@@ -62,11 +63,53 @@ static void report_merges(const struct sds *s, Pb__Heartbeat *hb)
 	}
 }
 
+static Pb__DrainReport *drain_report(const struct sds *s, Pb__Heartbeat *hb, uint64_t pool)
+{
+	Pb__DrainReport *r;
+
+	for (size_t i = 0; i < hb->n_drains; i++)
+		if (hb->drains[i]->pool == pool)
+			return hb->drains[i];
+	r = ash_xcalloc(1, sizeof(*r));
+	pb__drain_report__init(r);
+	r->pool = pool;
+	/* A device that has just failed says nothing about its extents. */
+	r->as_of = pg_serves_assigned(s, pool) ? ash_map_version(s->map) : 0;
+	hb->drains = ash_xrealloc(hb->drains, (hb->n_drains + 1) * sizeof(Pb__DrainReport *));
+	hb->drains[hb->n_drains++] = r;
+	return r;
+}
+
+static void report_drain(const struct sds *s, Pb__Heartbeat *hb, const struct ash_map_layer *newest)
+{
+	Pb__DrainReport *r = NULL;
+
+	for (const struct ash_map_layer *l = newest->parent; l && l->merge_into; l = l->parent) {
+		r = r ? r : drain_report(s, hb, newest->pool);
+		if (merge_layer_is_empty(s, l))
+			continue;
+		r->occupied = ash_xrealloc(r->occupied, (r->n_occupied + 1) * sizeof(uint64_t));
+		r->occupied[r->n_occupied++] = l->id;
+	}
+}
+
+static void report_drains(const struct sds *s, Pb__Heartbeat *hb)
+{
+	const struct sds_merges *m = &s->repair->merges;
+
+	/* A layer that is left out counts as empty, so the runs must be those of this map. */
+	if (!(ash_map_features(s->map) & ASH_GATE_LAYER_RECLAIM) || s->layers_changed)
+		return;
+	for (size_t i = 0; i < m->runs; i++)
+		report_drain(s, hb, ash_map_layer(s->map, m->run[i]));
+}
+
 void snapshots_report_begin(struct sds *s, Pb__Heartbeat *hb)
 {
 	s->report_due = false;
 	report_cuts(s, hb);
 	report_merges(s, hb);
+	report_drains(s, hb);
 }
 
 void snapshots_report_end(Pb__Heartbeat *hb)
@@ -75,6 +118,11 @@ void snapshots_report_end(Pb__Heartbeat *hb)
 		free(hb->cuts[i]);
 	for (size_t i = 0; i < hb->n_merges; i++)
 		free(hb->merges[i]);
+	for (size_t i = 0; i < hb->n_drains; i++) {
+		free(hb->drains[i]->occupied);
+		free(hb->drains[i]);
+	}
+	free(hb->drains);
 	free(hb->cuts);
 	free(hb->merges);
 }

@@ -59,6 +59,17 @@ bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest)
 	return pg_serves_assigned(s, pool);
 }
 
+bool merge_layer_is_empty(const struct sds *s, const struct ash_map_layer *layer)
+{
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->state == DEV_OPEN && sds_store_extents_of(dev->store, layer->id))
+			return false;
+	}
+	return !op_node_busy(s, layer->id, UINT64_MAX);
+}
+
 static bool has_work(const struct sds_dev *dev)
 {
 	const struct sds_merges *m = &dev->s->repair->merges;

@@ -21,6 +21,8 @@ void merge_turn(struct sds *s);
 /* Whether the newer layers of the run are empty on this SDS, and no write of ours will refill them.
  */
 bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest);
+/* Whether @layer has no extent on this SDS, and no operation here that could give it one. */
+bool merge_layer_is_empty(const struct sds *s, const struct ash_map_layer *layer);
 void merge_free_all(struct sds *s);
 
 /* merge_step.c: one step on the chunk in dev->merge, under one lock */

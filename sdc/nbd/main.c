@@ -21,7 +21,7 @@
 #include "common/map/keyring.h"
 #include "common/map/map.h"
 #include "sdc/lib/client.h"
-#include "sdc/nbd/binding.h"
+#include "sdc/export/binding.h"
 #include "sdc/nbd/server.h"
 
 #define OPEN_MS 30000u

@@ -7,8 +7,8 @@
  * state directory for a TCP listener. The file is removed only if no client can be waiting to
  * reconnect. These functions block on file I/O; they run when a volume is opened or closed.
  */
-#ifndef ASHLAR_SDC_NBD_BINDING_H
-#define ASHLAR_SDC_NBD_BINDING_H
+#ifndef ASHLAR_SDC_EXPORT_BINDING_H
+#define ASHLAR_SDC_EXPORT_BINDING_H
 
 #include "common/base/err.h"
 #include "sdc/nbd/nbd.h"

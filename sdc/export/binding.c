@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "sdc/nbd/binding.h"
+#include "sdc/export/binding.h"
 
 #include <libgen.h>
 #include <stdio.h>

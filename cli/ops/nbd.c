@@ -2,8 +2,7 @@
 /* ashlar nbd */
 #include "sdc/nbd/nbd.h"
 
-#include "cli/core/cli.h"
-#include "cli/core/transport.h"
+#include "cli/ops/front_end.h"
 
 static const struct cli_opt opts[] = {
 	{.name = "volume",
@@ -29,28 +28,12 @@ static const struct cli_opt opts[] = {
 	{.name = "insecure",
 	 .type = CLI_FLAG,
 	 .help = "allow plaintext beyond loopback on a secure cluster"},
-	{.name = "sdc-name", .type = CLI_NAME, .arg = "NAME", .help = "identity of this client"},
-	{.name = "guid", .type = CLI_GUID, .arg = "GUID", .help = "identity of this client"},
-	{.name = "state-dir",
-	 .type = CLI_TEXT,
-	 .arg = "DIR",
-	 .help = "directory that stores the client GUID"},
-	{.name = "read-only", .type = CLI_FLAG, .help = "export read-only"},
-	{.name = "io-timeout",
-	 .type = CLI_NUMBER,
-	 .arg = "MS",
-	 .min = 1,
-	 .max = UINT32_MAX,
-	 .help = "fail all I/O once a request has waited this long (default: never)"},
-	{CLI_TRANSPORT},
+	CLI_FRONT_END_OPTS,
 	{.name = "spin",
 	 .type = CLI_NUMBER,
 	 .arg = "US",
 	 .max = 1000000,
 	 .help = "busy-poll time before sleeping"},
-	/* It serves until it is ended, and answers nothing. */
-	{.name = "timeout", .type = CLI_ABSENT},
-	{.name = "json", .type = CLI_ABSENT},
 	{0},
 };
 
@@ -61,25 +44,16 @@ static const char *text_or_null(const struct cli_args *a, const char *name)
 
 static int nbd(const struct cli_args *a)
 {
-	const struct cli_value *volumes = cli_value(a, "volume");
 	struct ash_nbd_opts o = {
-		.volumes = (const char *const *)volumes->list,
-		.volume_count = volumes->count,
+		.service = cli_front_end_opts(a),
 		.socket_path = text_or_null(a, "socket"),
 		.listen = text_or_null(a, "listen"),
 		.tls_certificates = text_or_null(a, "tls-certificates"),
 		.tls_psk = text_or_null(a, "tls-psk"),
-		.insecure = cli_given(a, "insecure"),
-		.mdms = a->mdms,
-		.guid = text_or_null(a, "guid"),
-		.sdc_name = text_or_null(a, "sdc-name"),
-		.state_dir = text_or_null(a, "state-dir"),
-		.read_only = cli_given(a, "read-only"),
-		.io_timeout_ms = (uint32_t)cli_number(a, "io-timeout"),
-		.spin_us = (uint32_t)cli_number(a, "spin"),
 	};
 	struct ash_error err = cli_transport_apply(a);
 
+	o.service.insecure = cli_given(a, "insecure");
 	return ash_failed(&err) ? cli_fail(a, &err) : ash_nbd_main(&o);
 }
 

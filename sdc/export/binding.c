@@ -15,27 +15,30 @@
 
 #define IDENTITY_BYTES 96
 
-void nbd_binding_init(struct nbd_binding *b, const struct ash_nbd_opts *opts, const char *export)
+void sdc_binding_init_socket(struct sdc_binding *b, const char *socket_path, const char *export)
 {
+	ash_auto_free char *path = ash_xstrdup(socket_path);
 	char file[ASH_STATE_PATH_BYTES];
 
-	*b = (struct nbd_binding){.export = export};
-	if (opts->listen) {
-		/* Remote clients outlive a reboot of this host, so the file must too. */
-		snprintf(file, sizeof(file), "nbd-%s.%s.binding", opts->listen, export);
-		b->dir = ash_xstrdup(opts->state_dir ? opts->state_dir : SDC_DEFAULT_STATE_DIR);
-	} else {
-		char *path = ash_xstrdup(opts->socket_path);
+	snprintf(file, sizeof(file), "%s.%s.binding", basename(path), export);
+	*b = (struct sdc_binding){
+		.export = export, .dir = ash_xstrdup(dirname(path)), .file = ash_xstrdup(file)};
+}
 
-		snprintf(file, sizeof(file), "%s.%s.binding", basename(path), export);
-		b->dir = ash_xstrdup(dirname(path));
-		free(path);
-	}
-	b->file = ash_xstrdup(file);
+/* Remote clients outlive a reboot of this host, so the file must too. */
+void sdc_binding_init_network(struct sdc_binding *b, const char *state_dir, const char *protocol,
+			      const char *address, const char *export)
+{
+	const char *dir = state_dir ? state_dir : SDC_DEFAULT_STATE_DIR;
+	char file[ASH_STATE_PATH_BYTES];
+
+	snprintf(file, sizeof(file), "%s-%s.%s.binding", protocol, address, export);
+	*b = (struct sdc_binding){
+		.export = export, .dir = ash_xstrdup(dir), .file = ash_xstrdup(file)};
 }
 
 /* A read-only or full directory must not keep a volume from being served. */
-static void record(struct nbd_binding *b, const struct ash_state_dir *dir, const char *identity)
+static void record(struct sdc_binding *b, const struct ash_state_dir *dir, const char *identity)
 {
 	struct ash_error err = ash_state_open(dir);
 
@@ -49,7 +52,7 @@ static void record(struct nbd_binding *b, const struct ash_state_dir *dir, const
 	b->releasable = true;
 }
 
-struct ash_error nbd_binding_acquire(struct nbd_binding *b, const uint8_t system[16],
+struct ash_error sdc_binding_acquire(struct sdc_binding *b, const uint8_t system[16],
 				     uint64_t volume)
 {
 	const struct ash_state_dir dir = {.path = b->dir, .flag = "--state-dir"};
@@ -72,7 +75,7 @@ struct ash_error nbd_binding_acquire(struct nbd_binding *b, const uint8_t system
 	return ash_error_ok();
 }
 
-void nbd_binding_done(struct nbd_binding *b)
+void sdc_binding_done(struct sdc_binding *b)
 {
 	char path[ASH_STATE_PATH_BYTES];
 

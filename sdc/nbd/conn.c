@@ -34,7 +34,7 @@ static void conn_free(struct nbd_conn *c)
 {
 	struct nbd_server *srv = c->srv;
 
-	assert(c->reqs == 0 && c->mem == 0);
+	assert(c->reqs == 0 && c->session.buffer_bytes == 0);
 	ev_io_stop(srv->loop, &c->rd);
 	ev_io_stop(srv->loop, &c->wr);
 	ev_timer_stop(srv->loop, &c->deadline);
@@ -53,10 +53,8 @@ static void conn_free(struct nbd_conn *c)
 void nbd_conn_end(struct nbd_conn *c)
 {
 	struct nbd_req *half = c->writing;
-	struct ash_list *l;
 
-	while ((l = ash_list_pop(&c->changes)))
-		ash_list_push_back(&c->exp->orphans, l);
+	sdc_session_end(&c->session);
 	c->state = CONN_ENDING;
 	c->writing = NULL;
 	ev_io_stop(c->srv->loop, &c->rd);
@@ -96,7 +94,7 @@ static unsigned fill_iov(struct nbd_conn *c, struct iovec *iov)
 			iov[n++] = (struct iovec){r->head + skip, r->head_bytes - skip};
 		skip = skip < r->head_bytes ? 0 : skip - r->head_bytes;
 		if (r->data_bytes)
-			iov[n++] = (struct iovec){r->mem + skip, r->data_bytes - skip};
+			iov[n++] = (struct iovec){r->buf.data + skip, r->data_bytes - skip};
 		skip = 0;
 	}
 	return n;
@@ -207,7 +205,7 @@ static bool take_payload(struct nbd_conn *c)
 	uint32_t have = c->in_end - c->in_at, n = c->writing->length - c->write_have;
 
 	n = n < have ? n : have;
-	memcpy(c->writing->mem + c->write_have, c->in + c->in_at, n);
+	memcpy(c->writing->buf.data + c->write_have, c->in + c->in_at, n);
 	c->in_at += n;
 	c->write_have += n;
 	if (c->write_have < c->writing->length)
@@ -256,7 +254,7 @@ static ssize_t receive(struct nbd_conn *c)
 
 	if (c->writing) {
 		direct = c->writing->length - c->write_have;
-		iov[cnt++] = (struct iovec){c->writing->mem + c->write_have, direct};
+		iov[cnt++] = (struct iovec){c->writing->buf.data + c->write_have, direct};
 	}
 	iov[cnt++] = (struct iovec){c->in + c->in_end, STAGING_BYTES - c->in_end};
 	n = c->tls ? nbd_tls_readv(c->tls, iov, (size_t)cnt) : readv(c->fd, iov, cnt);
@@ -401,7 +399,6 @@ void nbd_conn_new(struct nbd_server *srv, int fd)
 	c->in = ash_xrealloc(NULL, STAGING_BYTES);
 	ash_list_init(&c->dirty);
 	ash_list_init(&c->out);
-	ash_list_init(&c->changes);
 	ash_list_push_back(&srv->conns, &c->link);
 	srv->stats.open++;
 	srv->stats.connections++;

@@ -26,7 +26,7 @@ static void refuse(struct nbd_conn *c, uint32_t opt, uint32_t type, const char *
 	reply(c, opt, type, why, (uint32_t)strlen(why));
 }
 
-uint16_t nbd_export_flags(const struct nbd_conn *c, const struct nbd_export *exp)
+uint16_t nbd_export_flags(const struct nbd_conn *c, const struct sdc_export *exp)
 {
 	uint16_t flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_FLUSH | NBD_FLAG_SEND_FUA |
 			 NBD_FLAG_SEND_TRIM | NBD_FLAG_SEND_WRITE_ZEROES | NBD_FLAG_SEND_FAST_ZERO |
@@ -41,12 +41,18 @@ uint16_t nbd_export_flags(const struct nbd_conn *c, const struct nbd_export *exp
 	return flags;
 }
 
-static void begin_serving(struct nbd_conn *c, struct nbd_export *exp)
+static void on_withdrawn(struct sdc_session *session)
+{
+	nbd_conn_end(ash_container_of(session, struct nbd_conn, session));
+}
+
+static const struct sdc_session_ops session_ops = {.withdrawn = on_withdrawn};
+
+static void begin_serving(struct nbd_conn *c, struct sdc_export *exp)
 {
 	if (c->state == CONN_ENDING)
 		return; /* it did not read our answers */
-	c->exp = exp;
-	c->losses = exp->losses;
+	sdc_session_begin(&c->session, exp, &session_ops);
 	/* A context chosen for one export says nothing about another. */
 	c->meta = c->meta && !strcmp(c->meta_export, exp->name);
 	c->state = CONN_TRANSMIT;
@@ -55,7 +61,7 @@ static void begin_serving(struct nbd_conn *c, struct nbd_export *exp)
 
 static void opt_export_name(struct nbd_conn *c, const uint8_t *data, uint32_t bytes)
 {
-	struct nbd_export *exp = nbd_srv_export(c->srv, (const char *)data, bytes);
+	struct sdc_export *exp = nbd_srv_export(c->srv, (const char *)data, bytes);
 	uint8_t out[10 + 124] = {0};
 
 	if (!exp || exp->withdrawn) {
@@ -69,10 +75,10 @@ static void opt_export_name(struct nbd_conn *c, const uint8_t *data, uint32_t by
 }
 
 /* NULL: the client was told why it cannot have it. */
-static struct nbd_export *wanted(struct nbd_conn *c, uint32_t opt, const uint8_t *name,
+static struct sdc_export *wanted(struct nbd_conn *c, uint32_t opt, const uint8_t *name,
 				 uint32_t bytes)
 {
-	struct nbd_export *exp = nbd_srv_export(c->srv, (const char *)name, bytes);
+	struct sdc_export *exp = nbd_srv_export(c->srv, (const char *)name, bytes);
 
 	if (exp && !exp->withdrawn)
 		return exp;
@@ -87,7 +93,8 @@ static void opt_list(struct nbd_conn *c, uint32_t bytes)
 		refuse(c, NBD_OPT_LIST, NBD_REP_ERR_INVALID, "LIST has no data");
 		return;
 	}
-	for (struct nbd_export *e = c->srv->exports; e; e = e->next) {
+	for (uint32_t i = 0; i < c->srv->export_count; i++) {
+		const struct sdc_export *e = c->srv->exports[i];
 		uint8_t out[4 + sizeof(e->name)];
 		uint32_t n = (uint32_t)strlen(e->name);
 
@@ -108,7 +115,7 @@ static void info_text(struct nbd_conn *c, uint32_t opt, uint16_t kind, const cha
 	reply(c, opt, NBD_REP_INFO, out, (uint32_t)(2 + n));
 }
 
-static void send_infos(struct nbd_conn *c, uint32_t opt, struct nbd_export *exp,
+static void send_infos(struct nbd_conn *c, uint32_t opt, struct sdc_export *exp,
 		       const uint8_t *kinds, uint16_t count)
 {
 	uint8_t out[14], *p = out;
@@ -136,7 +143,7 @@ static void send_infos(struct nbd_conn *c, uint32_t opt, struct nbd_export *exp,
 
 static void opt_info(struct nbd_conn *c, uint32_t opt, const uint8_t *data, uint32_t bytes)
 {
-	struct nbd_export *exp;
+	struct sdc_export *exp;
 	uint32_t name;
 	uint16_t count;
 
@@ -193,7 +200,7 @@ static int match_queries(uint32_t opt, const uint8_t *p, uint32_t left)
 static void opt_meta(struct nbd_conn *c, uint32_t opt, const uint8_t *data, uint32_t bytes)
 {
 	bool set = opt == NBD_OPT_SET_META_CONTEXT;
-	struct nbd_export *exp;
+	struct sdc_export *exp;
 	uint8_t out[4 + sizeof(BASE_ALLOCATION) - 1];
 	uint32_t name;
 	int found;

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: MIT
-/* Listening, exports, memory, the end. */
+/* Listening, exports, requests, the end. */
 #include <assert.h>
 #include <errno.h>
-#include <malloc.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
@@ -19,98 +18,7 @@
 #include "common/base/log.h"
 #include "sdc/nbd/server_int.h"
 
-/* ------------------------------------------------------------ memory */
-
-static int class_of(uint32_t bytes)
-{
-	int cls = 0;
-
-	while ((4096u << cls) < bytes)
-		cls++;
-	return cls;
-}
-
-static void hold(struct nbd_conn *c, uint32_t bytes)
-{
-	c->mem += bytes;
-	c->exp->mem += bytes;
-	c->srv->mem += bytes;
-}
-
-static void release(struct nbd_conn *c, uint32_t bytes)
-{
-	c->mem -= bytes;
-	c->exp->mem -= bytes;
-	c->srv->mem -= bytes;
-}
-
-bool nbd_srv_mem_get(struct nbd_req *req, uint32_t bytes)
-{
-	struct nbd_server *srv = req->conn->srv;
-	int cls = class_of(bytes);
-	struct nbd_mem *m = srv->cache[cls];
-
-	assert(cls < MEM_CLASSES);
-	if (m) {
-		srv->cache[cls] = m->next;
-		srv->cached -= 4096u << cls;
-	} else {
-		m = aligned_alloc(4096, 4096u << cls);
-	}
-	if (!m)
-		return false;
-	hold(req->conn, 4096u << cls);
-	req->mem = (uint8_t *)m;
-	req->mem_class = cls;
-	return true;
-}
-
-void nbd_srv_mem_put(struct nbd_req *req)
-{
-	struct nbd_server *srv = req->conn->srv;
-	struct nbd_mem *m = (struct nbd_mem *)(void *)req->mem;
-	int cls = req->mem_class;
-
-	if (!m)
-		return;
-	req->mem = NULL;
-	release(req->conn, 4096u << cls);
-	if (srv->cached + (4096u << cls) > MEM_KEEP) {
-		free(m);
-		return;
-	}
-	m->next = srv->cache[cls];
-	srv->cache[cls] = m;
-	srv->cached += 4096u << cls;
-	if (!ev_is_active(&srv->trim))
-		ev_timer_again(srv->loop, &srv->trim);
-}
-
-static void drop_cache(struct nbd_server *srv)
-{
-	ev_timer_stop(srv->loop, &srv->trim);
-	for (int i = 0; i < MEM_CLASSES; i++) {
-		struct nbd_mem *m;
-
-		while ((m = srv->cache[i])) {
-			srv->cache[i] = m->next;
-			free(m);
-		}
-	}
-	srv->cached = 0;
-}
-
-/* An idle server returns its buffers to the system. */
-static void on_trim(struct ev_loop *loop, ev_timer *w, int revents)
-{
-	struct nbd_server *srv = w->data;
-
-	if (srv->trim_requests == srv->stats.requests) {
-		drop_cache(srv);
-		malloc_trim(0);
-	}
-	srv->trim_requests = srv->stats.requests;
-}
+/* ------------------------------------------------------------ requests */
 
 struct nbd_req *nbd_srv_req_get(struct nbd_conn *c)
 {
@@ -122,8 +30,7 @@ struct nbd_req *nbd_srv_req_get(struct nbd_conn *c)
 	/* At most REQS_CONN per connection are ever made. */
 	ash_list_init(&req->link);
 	req->conn = c;
-	req->mem = NULL;
-	req->mem_bytes = req->data_bytes = req->head_bytes = 0;
+	req->data_bytes = req->head_bytes = 0;
 	c->reqs++;
 	return req;
 }
@@ -133,56 +40,28 @@ void nbd_srv_req_put(struct nbd_req *req)
 	struct nbd_conn *c = req->conn;
 
 	c->reqs--;
-	nbd_srv_mem_put(req);
+	sdc_buffers_put(&c->srv->buffers, &c->session, &req->buf);
 	ash_list_push_front(&c->srv->free_reqs, &req->link);
 }
 
 /* ------------------------------------------------------------ exports */
 
-void nbd_server_add(struct nbd_server *srv, struct nbd_export *exp)
+void nbd_server_add(struct nbd_server *srv, struct sdc_export *exp)
 {
-	exp->next = NULL;
-	ash_list_init(&exp->orphans);
-	*srv->exports_end = exp;
-	srv->exports_end = &exp->next;
-	srv->export_count++;
+	srv->exports = ash_xrealloc(srv->exports, (srv->export_count + 1) * sizeof(*srv->exports));
+	srv->exports[srv->export_count++] = exp;
+	srv->buffers.export_count++;
 }
 
-struct nbd_export *nbd_srv_export(struct nbd_server *srv, const char *name, size_t bytes)
+struct sdc_export *nbd_srv_export(struct nbd_server *srv, const char *name, size_t bytes)
 {
-	if (!bytes)
-		return srv->exports;
-	for (struct nbd_export *e = srv->exports; e; e = e->next)
-		if (strlen(e->name) == bytes && !memcmp(e->name, name, bytes))
+	for (uint32_t i = 0; i < srv->export_count; i++) {
+		struct sdc_export *e = srv->exports[i];
+
+		if (!bytes || (strlen(e->name) == bytes && !memcmp(e->name, name, bytes)))
 			return e;
+	}
 	return NULL;
-}
-
-void nbd_server_withdraw(struct nbd_server *srv, struct nbd_export *exp, const char *why)
-{
-	exp->withdrawn = why;
-	ash_list_each(l, &srv->conns) {
-		struct nbd_conn *c = ash_container_of(l, struct nbd_conn, link);
-
-		if (c->exp == exp && c->state == CONN_TRANSMIT)
-			nbd_conn_end(c);
-	}
-}
-
-bool nbd_server_in_use(struct nbd_server *srv, const struct nbd_export *exp)
-{
-	ash_list_each(l, &srv->conns) {
-		const struct nbd_conn *c = ash_container_of(l, struct nbd_conn, link);
-
-		if (c->exp == exp && c->state == CONN_TRANSMIT)
-			return true;
-	}
-	return false;
-}
-
-void nbd_server_offer(struct nbd_server *srv, struct nbd_export *exp)
-{
-	exp->withdrawn = NULL;
 }
 
 /* ------------------------------------------------------------ listening */
@@ -385,14 +264,12 @@ struct nbd_server *nbd_server_new(struct ev_loop *loop)
 	struct nbd_server *srv = ash_xcalloc(1, sizeof(*srv));
 
 	srv->loop = loop;
-	srv->exports_end = &srv->exports;
 	ash_list_init(&srv->conns);
 	ash_list_init(&srv->dirty);
 	ash_list_init(&srv->free_reqs);
 	ev_timer_init(&srv->accept_again, on_accept_again, 0., 0.);
 	srv->accept_again.data = srv;
-	ev_timer_init(&srv->trim, on_trim, 0., TRIM_S);
-	srv->trim.data = srv;
+	sdc_buffers_init(&srv->buffers, loop);
 	nbd_batching_init(&srv->batching, loop);
 	return srv;
 }
@@ -459,7 +336,8 @@ void nbd_server_free(struct nbd_server *srv)
 	drop_listeners(srv);
 	while ((l = ash_list_pop(&srv->free_reqs)))
 		free(ash_container_of(l, struct nbd_req, link));
-	drop_cache(srv);
+	sdc_buffers_done(&srv->buffers);
+	free(srv->exports);
 	nbd_batching_done(&srv->batching);
 	free(srv);
 }
@@ -467,5 +345,5 @@ void nbd_server_free(struct nbd_server *srv)
 void nbd_server_stats(const struct nbd_server *srv, struct nbd_server_stats *ret_stats)
 {
 	*ret_stats = srv->stats;
-	ret_stats->bytes_held = srv->mem;
+	ret_stats->bytes_held = srv->buffers.used_bytes;
 }

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * NBD server on a libev loop: any number of exports and connections, one thread. Where the data
- * comes from is behind struct nbd_backend_ops (the data client, or memory in tests).
- */
+/* NBD server on a libev loop: any number of exports and connections, one thread. */
 #ifndef ASHLAR_SDC_NBD_SERVER_H
 #define ASHLAR_SDC_NBD_SERVER_H
 
@@ -10,56 +7,21 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
-#include "common/base/list.h"
 #include "common/port/net.h"
-#include "sdc/core/sdc.h"
+#include "sdc/export/export.h"
 #include "sdc/nbd/tls.h"
 
 struct ev_loop;
 struct nbd_server;
 
-/* Callbacks come later, from the loop, exactly once. */
-struct nbd_backend_ops {
-	void (*submit)(void *backend, struct sdc_io *io);
-	void (*block_status)(void *backend, uint64_t offset, uint64_t bytes,
-			     void (*done)(void *arg, int status, const struct sdc_extent *ext,
-					  unsigned n),
-			     void *arg);
-};
-
-/* The owner's memory, until nbd_server_free(). Size is looked at by each new connection. */
-struct nbd_export {
-	char name[64];
-	char description[128];
-	uint64_t size_bytes;
-	bool read_only;
-	const char *withdrawn; /* NULL: served; else why it is not */
-	const struct nbd_backend_ops *ops;
-	void *backend;
-	/* the server's */
-	uint64_t mem;		 /* held by its commands */
-	struct ash_list orphans; /* changes at the backend whose connection has ended */
-	uint32_t losses;	 /* that flushes told of */
-	struct nbd_export *next;
-};
-
 struct nbd_server *nbd_server_new(struct ev_loop *loop);
 /* After nbd_server_stop() is done. */
 void nbd_server_free(struct nbd_server *srv);
-/* The first one is the default export too. */
-void nbd_server_add(struct nbd_server *srv, struct nbd_export *exp);
-
 /*
- * Serves @exp no more: its connections are answered what is in flight and end, new ones are told
- * @why (a sentence for people, kept by the caller). nbd_server_offer() serves it again, with the
- * size it has then. Nothing goes on over the gap: a client that has cached what it read or wrote
- * has to connect again, and notices.
+ * The first one is the default export too. @exp outlives the server. Each connection is a session:
+ * a withdrawal ends it once its requests are answered, and only new ones see a new size.
  */
-void nbd_server_withdraw(struct nbd_server *srv, struct nbd_export *exp, const char *why);
-void nbd_server_offer(struct nbd_server *srv, struct nbd_export *exp);
-
-/* True if a client has @exp open and has not disconnected. */
-bool nbd_server_in_use(struct nbd_server *srv, const struct nbd_export *exp);
+void nbd_server_add(struct nbd_server *srv, struct sdc_export *exp);
 
 /* TLS becomes mandatory over TCP and optional on UNIX sockets. @config outlives the server. */
 void nbd_server_use_tls(struct nbd_server *srv, const struct nbd_tls_config *config);

@@ -8,20 +8,14 @@
 
 #include "common/base/list.h"
 #include "common/io/host/sock.h"
+#include "sdc/export/buffers.h"
 #include "sdc/nbd/batching.h"
 #include "sdc/nbd/nbd_proto.h"
 #include "sdc/nbd/server.h"
 
-#define MEM_CLASSES 14		  /* 4 KiB .. 32 MiB */
-#define MEM_KEEP (64ull << 20)	  /* kept for reuse */
-#define MEM_SERVER (512ull << 20) /* in even shares: above its own an export stops reading */
-#define MEM_SPARE (128ull << 20)  /* while the server holds less, shares do not apply */
-#define MEM_SHARE_MIN (4ull << 20)
-#define MEM_CONN (64ull << 20)
 #define REQS_CONN 512u
 #define CONNS_MAX 256u /* or CONNS_EXPORT for each export, if that is more */
 #define CONNS_EXPORT 4u
-#define TRIM_S 5.
 #define STAGING_BYTES (128u << 10)
 #define OPTION_MAX (64u << 10) /* longest data of an option */
 #define OPTIONS_MAX 1000u
@@ -30,10 +24,6 @@
 #define STATUS_MAX_BYTES (64ull << 20) /* longest range of one block status answer */
 #define STATUS_MAX_EXTENTS 4096u
 #define META_ID 1u
-
-struct nbd_mem {
-	struct nbd_mem *next;
-};
 
 enum conn_state {
 	CONN_FLAGS,    /* the client's flags are due */
@@ -47,18 +37,15 @@ struct nbd_conn;
 
 /* One command. Freed when its reply is sent. */
 struct nbd_req {
-	struct sdc_io io;
-	struct ash_list link; /* conn->changes or ->out, exp->orphans, or the server's free list */
+	struct sdc_request request;
+	struct ash_list link; /* conn->out, or the server's free list */
 	struct nbd_conn *conn;
 	uint64_t cookie;
 	uint16_t type, flags;
 	uint32_t length;
 	uint64_t offset;
-	uint32_t losses; /* the export's when it was begun */
-	uint8_t *mem;	 /* payload, or extents of a status */
-	uint32_t mem_bytes;
-	int mem_class;
-	uint8_t head[48]; /* reply */
+	struct sdc_buffer buf; /* payload, or extents of a status */
+	uint8_t head[48];      /* reply */
 	uint32_t head_bytes, data_bytes;
 };
 
@@ -75,8 +62,7 @@ struct nbd_conn {
 	bool behind;	  /* more came than was read at once */
 	bool disc_queued; /* the unread input ends with NBD_CMD_DISC */
 	char meta_export[64];
-	struct nbd_export *exp;
-	uint32_t losses; /* the export's that the client knows of, or that were before it */
+	struct sdc_session session;
 	uint32_t options;
 	uint8_t *in; /* STAGING_BYTES */
 	uint32_t in_at, in_end;
@@ -86,10 +72,8 @@ struct nbd_conn {
 	uint8_t *text; /* haggling replies not yet sent */
 	size_t text_at, text_end, text_room;
 	struct ash_list out;
-	size_t out_sent;	 /* of the first reply */
-	struct ash_list changes; /* at the backend */
-	uint32_t reqs;		 /* all commands there, and replies not yet sent */
-	uint64_t mem;
+	size_t out_sent; /* of the first reply */
+	uint32_t reqs;	 /* commands in flight, and replies not yet sent */
 };
 
 struct nbd_listener {
@@ -100,17 +84,14 @@ struct nbd_listener {
 
 struct nbd_server {
 	struct ev_loop *loop;
-	struct nbd_export *exports, **exports_end;
+	struct sdc_export **exports;
 	uint32_t export_count;
 	const struct nbd_tls_config *tls;
-	ev_timer trim; /* runs while memory is cached */
-	uint64_t trim_requests;
+	struct sdc_buffers buffers;
 	struct nbd_batching batching;
 	struct nbd_listener *listeners;
 	char socket_path[108];
 	struct ash_list conns, dirty, free_reqs;
-	struct nbd_mem *cache[MEM_CLASSES];
-	uint64_t cached, mem;
 	uint32_t stalled; /* connections that wait for memory */
 	bool stopping, paused, accept_paused;
 	ev_timer accept_again; /* descriptors may be others' that come free */
@@ -126,10 +107,7 @@ static inline bool nbd_conn_lacks_tls(const struct nbd_conn *c)
 }
 
 /* server.c */
-struct nbd_export *nbd_srv_export(struct nbd_server *srv, const char *name, size_t bytes);
-/* Of a connection that serves its export. Return: false: there is none. */
-bool nbd_srv_mem_get(struct nbd_req *req, uint32_t bytes);
-void nbd_srv_mem_put(struct nbd_req *req);
+struct sdc_export *nbd_srv_export(struct nbd_server *srv, const char *name, size_t bytes);
 struct nbd_req *nbd_srv_req_get(struct nbd_conn *c);
 void nbd_srv_req_put(struct nbd_req *req);
 /* At most a line a minute of each kind. */
@@ -152,7 +130,7 @@ void nbd_conn_text(struct nbd_conn *c, const void *data, size_t bytes);
 
 /* negotiate.c: takes one message out of the staging buffer. False: more bytes are needed. */
 bool nbd_negotiate_step(struct nbd_conn *c);
-uint16_t nbd_export_flags(const struct nbd_conn *c, const struct nbd_export *exp);
+uint16_t nbd_export_flags(const struct nbd_conn *c, const struct sdc_export *exp);
 
 /* transmit.c: the same. */
 bool nbd_transmit_step(struct nbd_conn *c);

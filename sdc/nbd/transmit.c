@@ -2,7 +2,6 @@
 /* Commands and their replies. */
 #include <errno.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "sdc/nbd/server_int.h"
 
@@ -67,7 +66,7 @@ static void send_reply(struct nbd_req *req)
 	} else {
 		/* A payload that was received is not needed any more. */
 		if (!req->data_bytes)
-			nbd_srv_mem_put(req);
+			sdc_buffers_put(&c->srv->buffers, &c->session, &req->buf);
 		ash_list_push_back(&c->out, &req->link);
 	}
 	nbd_conn_dirty(c);
@@ -98,57 +97,13 @@ static void send_result(struct nbd_req *req, int status)
 	send_reply(req);
 }
 
-static bool changes(const struct nbd_req *req)
+static void send_extents(struct nbd_req *req)
 {
-	return req->type == NBD_CMD_WRITE || req->type == NBD_CMD_TRIM ||
-	       req->type == NBD_CMD_WRITE_ZEROES;
-}
-
-static void back(struct nbd_req *req)
-{
-	req->conn->srv->stats.in_flight--;
-	ash_list_remove(&req->link);
-}
-
-/*
- * The backend tells of a loss of unflushed writes once, to all flushes that wait then. They may
- * have been any client's: each connection is to hear of it at its next flush.
- */
-static int flushed(struct nbd_req *req, int status)
-{
-	struct nbd_conn *c = req->conn;
-	struct nbd_export *exp = c->exp;
-
-	if (status && req->losses == exp->losses)
-		exp->losses++;
-	else if (!status && c->losses != exp->losses)
-		status = -EIO;
-	c->losses = exp->losses;
-	return status;
-}
-
-static void io_done(struct sdc_io *io, int status)
-{
-	struct nbd_req *req = ash_container_of(io, struct nbd_req, io);
-
-	back(req);
-	if (req->type == NBD_CMD_FLUSH)
-		status = flushed(req, status);
-	send_result(req, status);
-}
-
-static void status_done(void *arg, int status, const struct sdc_extent *ext, unsigned n)
-{
-	struct nbd_req *req = arg;
+	const struct sdc_extent *ext = req->request.extents;
 	uint32_t most = req->flags & NBD_CMD_FLAG_REQ_ONE ? 1 : STATUS_MAX_EXTENTS;
-	uint8_t *p = req->mem;
+	unsigned n = req->request.extent_count < most ? req->request.extent_count : most;
+	uint8_t *p = req->buf.data;
 
-	back(req);
-	if (status || !n) {
-		send_result(req, status ? status : -EIO);
-		return;
-	}
-	n = n < most ? n : most;
 	for (unsigned i = 0; i < n; i++) {
 		p = nbd_put32(p, (uint32_t)ext[i].bytes);
 		p = nbd_put32(p, ext[i].data ? 0 : NBD_STATE_HOLE | NBD_STATE_ZERO);
@@ -158,37 +113,45 @@ static void status_done(void *arg, int status, const struct sdc_extent *ext, uns
 	send_reply(req);
 }
 
+static void on_done(struct sdc_request *request, int status)
+{
+	struct nbd_req *req = ash_container_of(request, struct nbd_req, request);
+
+	req->conn->srv->stats.in_flight--;
+	if (req->type == NBD_CMD_BLOCK_STATUS && !status)
+		send_extents(req);
+	else
+		send_result(req, status);
+}
+
 /* ------------------------------------------------------------ commands */
+
+/* 0: not supported. */
+static const uint8_t kinds[] = {
+	[NBD_CMD_READ] = SDC_READ,
+	[NBD_CMD_WRITE] = SDC_WRITE,
+	[NBD_CMD_FLUSH] = SDC_FLUSH,
+	[NBD_CMD_TRIM] = SDC_DISCARD,
+	[NBD_CMD_WRITE_ZEROES] = SDC_WRITE_ZEROES,
+	[NBD_CMD_BLOCK_STATUS] = SDC_BLOCK_STATUS,
+};
 
 static void submit(struct nbd_req *req)
 {
 	struct nbd_conn *c = req->conn;
-	struct sdc_io *io = &req->io;
-	static const uint8_t kinds[] = {[NBD_CMD_READ] = SDC_READ,
-					[NBD_CMD_WRITE] = SDC_WRITE,
-					[NBD_CMD_FLUSH] = SDC_FLUSH,
-					[NBD_CMD_TRIM] = SDC_DISCARD,
-					[NBD_CMD_WRITE_ZEROES] = SDC_WRITE_ZEROES};
+	struct sdc_io *io = &req->request.io;
 
-	req->losses = c->exp->losses;
-	if (changes(req))
-		ash_list_push_back(&c->changes, &req->link);
 	c->srv->stats.in_flight++;
-	if (req->type == NBD_CMD_BLOCK_STATUS) {
-		c->exp->ops->block_status(c->exp->backend, req->offset, req->length, status_done,
-					  req);
-		return;
-	}
 	io->kind = kinds[req->type];
 	io->fua = req->flags & NBD_CMD_FLAG_FUA;
 	io->no_unmap = req->flags & NBD_CMD_FLAG_NO_HOLE;
-	io->offset = req->type == NBD_CMD_FLUSH ? 0 : req->offset;
-	io->bytes = req->type == NBD_CMD_FLUSH ? 0 : req->length;
-	io->iov1 = (struct iovec){req->mem, req->length};
+	io->offset = req->offset;
+	io->bytes = req->length;
+	io->iov1 = (struct iovec){req->buf.data, req->length};
 	io->iov = &io->iov1;
-	io->iovcnt = req->mem ? 1 : 0;
-	io->done = io_done;
-	c->exp->ops->submit(c->exp->backend, io);
+	io->iovcnt = req->buf.data ? 1 : 0;
+	req->request.done = on_done;
+	sdc_session_submit(&c->session, &req->request);
 }
 
 void nbd_transmit_payload_done(struct nbd_conn *c)
@@ -215,20 +178,16 @@ static int check_flags(const struct nbd_req *req)
 /* What can be refused without the backend. */
 static int check(const struct nbd_conn *c, const struct nbd_req *req)
 {
-	const struct nbd_export *exp = c->exp;
-	bool write = changes(req);
+	int err;
 
-	if (req->type > NBD_CMD_BLOCK_STATUS || req->type == NBD_CMD_DISC ||
-	    req->type == 5 /* CACHE */ || check_flags(req))
+	if (req->type > NBD_CMD_BLOCK_STATUS || !kinds[req->type] || check_flags(req))
 		return -EINVAL;
-	if (write && exp->read_only)
-		return -EPERM;
-	if (req->type == NBD_CMD_FLUSH)
-		return 0;
-	if (!req->length || req->length % NBD_BLOCK_MIN || req->offset % NBD_BLOCK_MIN)
-		return -EINVAL;
-	if (req->offset > exp->size_bytes || req->length > exp->size_bytes - req->offset)
-		return write && req->type != NBD_CMD_TRIM ? -ENOSPC : -EINVAL;
+	err = sdc_export_check(c->session.exp, kinds[req->type], req->offset, req->length);
+	if (err == -ERANGE)
+		return req->type == NBD_CMD_WRITE || req->type == NBD_CMD_WRITE_ZEROES ? -ENOSPC
+										       : -EINVAL;
+	if (err)
+		return err;
 	if (req->type == NBD_CMD_BLOCK_STATUS && !c->meta)
 		return -EINVAL;
 	if ((req->type == NBD_CMD_READ || req->type == NBD_CMD_WRITE) &&
@@ -242,36 +201,6 @@ static uint32_t memory_of(const struct nbd_req *req)
 	if (req->type == NBD_CMD_READ || req->type == NBD_CMD_WRITE)
 		return req->length;
 	return req->type == NBD_CMD_BLOCK_STATUS ? 8 * STATUS_MAX_EXTENTS : 0;
-}
-
-/* A write that a client had begun when it died may still land: the next one must not read what was
- * there before. Other changes of the same place stay behind it anyway. */
-static bool reads_too_early(const struct nbd_export *exp, const struct nbd_req *cmd)
-{
-	if (cmd->type != NBD_CMD_READ && cmd->type != NBD_CMD_BLOCK_STATUS)
-		return false;
-	ash_list_each(l, &exp->orphans) {
-		const struct nbd_req *w = ash_container_of(l, struct nbd_req, link);
-
-		if (cmd->offset < w->offset + w->length && w->offset < cmd->offset + cmd->length)
-			return true;
-	}
-	return false;
-}
-
-/*
- * A connection alone may always have one request, so that everybody gets on. What an export cannot
- * have done at once, because of its limits or because its servers are away, takes nothing from the
- * others.
- */
-static bool must_wait(const struct nbd_conn *c, const struct nbd_req *cmd, uint32_t bytes)
-{
-	uint64_t share = MAX(MEM_SERVER / c->srv->export_count, MEM_SHARE_MIN);
-
-	if (c->reqs >= REQS_CONN || reads_too_early(c->exp, cmd))
-		return true;
-	return c->mem && (c->mem + bytes > MEM_CONN ||
-			  (c->srv->mem + bytes > MEM_SPARE && c->exp->mem + bytes > share));
 }
 
 static void parse(const uint8_t *p, struct nbd_req *req)
@@ -316,7 +245,7 @@ bool nbd_transmit_step(struct nbd_conn *c)
 	}
 	err = check(c, &cmd);
 	bytes = err ? 0 : memory_of(&cmd);
-	if (must_wait(c, &cmd, bytes)) {
+	if (c->reqs >= REQS_CONN || sdc_buffers_must_wait(&c->srv->buffers, &c->session, bytes)) {
 		c->stalled = true;
 		c->srv->stalled++;
 		ev_io_stop(c->srv->loop, &c->rd);
@@ -331,7 +260,7 @@ bool nbd_transmit_step(struct nbd_conn *c)
 	}
 	req = nbd_srv_req_get(c);
 	parse(p, req);
-	if (bytes && !nbd_srv_mem_get(req, bytes)) {
+	if (bytes && sdc_buffers_get(&c->srv->buffers, &c->session, bytes, &req->buf)) {
 		nbd_srv_req_put(req);
 		refuse(c, &cmd, -ENOMEM);
 		return true;

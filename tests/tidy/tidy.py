@@ -20,6 +20,9 @@ import layers
 COMMON = ["common/base/", "common/shared/", "common/port/", "common/map/", "common/io/",
           "common/mgmt/", "common/tls/"]
 CORE = ["common/base/", "common/shared/", "common/port/", "common/map/", "proto/"]
+# Front ends reach volumes only through sdc/export. The CLI sees sdc/NAME/NAME.h of each.
+FRONT_ENDS = ["nbd"]
+FRONT_END = ["sdc/export/", "common/base/", "common/shared/", "common/port/", "common/io/", "proto/wire/"]
 ROOMS = [
     ("proto/wire/", []),
     ("proto/uapi/", ["proto/wire/"]),
@@ -37,12 +40,13 @@ ROOMS = [
     ("mdm/", ["mdm/core/", "proto/"] + COMMON),
     ("sds/", ["sds/core/", "proto/"] + COMMON),
     ("sdc/load/", ["sdc/lib/ashlar.h", "common/base/", "common/shared/"]),
-    ("sdc/nbd/", ["sdc/core/", "sdc/lib/", "proto/"] + COMMON),
+    *((f"sdc/{name}/", FRONT_END) for name in FRONT_ENDS),
+    ("sdc/export/", ["sdc/core/", "sdc/lib/", "proto/"] + COMMON),
     ("sdc/", ["sdc/core/", "sdc/lib/", "proto/"] + COMMON),
     ("sdc-kmod/", ["proto/wire/", "proto/uapi/", "common/shared/"]),
     ("simulate/", ["mdm/core/", "sds/core/base/pace.h"] + CORE),
-    ("cli/", ["proto/", "sdc/lib/ashlar.h", "sdc/nbd/nbd.h", "sdc/load/load.h",
-              "simulate/simulate.h"] + COMMON),
+    ("cli/", ["proto/", "sdc/lib/ashlar.h", "sdc/export/options.h", "sdc/load/load.h",
+              "simulate/simulate.h"] + [f"sdc/{name}/{name}.h" for name in FRONT_ENDS] + COMMON),
     ("gateway/", ["proto/"] + COMMON),
     ("tests/", [""]),
 ]

@@ -125,7 +125,7 @@ mem_status(void *backend, uint64_t offset, uint64_t bytes,
 	w.count++;
 }
 
-static const struct nbd_backend_ops ops = {mem_submit, mem_status};
+static const struct sdc_export_ops ops = {mem_submit, mem_status};
 
 /* ------------------------------------------------------------ the server's thread */
 
@@ -186,11 +186,10 @@ int nbd_rig_setup(void **state)
 	w.written = calloc(1, SIZE / 4096);
 	w.srv = nbd_server_new(w.loop);
 	for (int i = 0; i < 3; i++) {
-		w.exp[i] = (struct nbd_export){.size_bytes = SIZE, .ops = &ops};
-		snprintf(w.exp[i].name, 64, "v%d", i + 1);
+		sdc_export_init(&w.exp[i], (char[]){'v', (char)('1' + i), 0}, &ops, NULL);
+		sdc_export_update(&w.exp[i], SIZE, i == 2);
 		nbd_server_add(w.srv, &w.exp[i]);
 	}
-	w.exp[2].read_only = true;
 	snprintf(w.exp[0].description, 128, "the first");
 	ev_timer_init(&w.tick, on_tick, 0.0002, 0.0002);
 	ev_timer_start(w.loop, &w.tick);

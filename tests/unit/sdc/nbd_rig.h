@@ -28,7 +28,7 @@ struct pending;
 struct world {
 	struct ev_loop *loop;
 	struct nbd_server *srv;
-	struct nbd_export exp[3];
+	struct sdc_export exp[3];
 	ev_timer tick;
 	ev_prepare prepare;
 	ev_async command;

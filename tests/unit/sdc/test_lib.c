@@ -754,12 +754,12 @@ static void *read_log(void *arg)
 static void start_nbd(struct program *p, uint32_t io_timeout_ms)
 {
 	const char *volumes[] = {"v1"};
-	struct ash_nbd_opts opts = {.volumes = volumes,
-				    .volume_count = 1,
-				    .socket_path = p->path,
-				    .mdms = mdms,
-				    .guid = TOY_GUID,
-				    .io_timeout_ms = io_timeout_ms};
+	struct ash_nbd_opts opts = {.service = {.volumes = volumes,
+						.volume_count = 1,
+						.mdms = mdms,
+						.guid = TOY_GUID,
+						.io_timeout_ms = io_timeout_ms},
+				    .socket_path = p->path};
 	int fd[2];
 
 	snprintf(p->path, sizeof(p->path), "/tmp/ashlar-test-%d.sock", (int)getpid());

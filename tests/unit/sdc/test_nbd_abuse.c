@@ -83,7 +83,7 @@ static bool all_are_held_back(const struct nbd_server_stats *s, unsigned n)
 
 static bool second_has_bytes(const struct nbd_server_stats *s, unsigned n)
 {
-	return w.exp[1].mem == n;
+	return w.exp[1].buffer_bytes == n;
 }
 
 /* As one is whose volume has a low limit: it keeps to its share of the memory. */
@@ -145,6 +145,16 @@ static bool are_in_flight(const struct nbd_server_stats *s, unsigned n)
 	return s->in_flight == n;
 }
 
+static bool are_at_the_backend(const struct nbd_server_stats *s, unsigned n)
+{
+	return w.count == n;
+}
+
+static bool a_read_is_held(const struct nbd_server_stats *s, unsigned writes)
+{
+	return s->in_flight == writes + 1 && w.count == writes;
+}
+
 /* What it had begun goes on: the next client sees all of it, and does not read before it. */
 static void test_the_next_client_waits_for_what_a_killed_one_had_begun(void **state)
 {
@@ -160,10 +170,10 @@ static void test_the_next_client_waits_for_what_a_killed_one_had_begun(void **st
 	close(killed);
 	raw_go(next = raw_client(), "v1");
 	raw_request(next, NBD_CMD_READ, 2, 0, 512);
-	await_server(all_are_held_back, 1, "it reads beside the write");
+	await_server(a_read_is_held, 1, "it reads beside the write");
 	raw_go(other = raw_client(), "v1");
 	raw_request(other, NBD_CMD_READ, 3, 1 << 20, 512);
-	await_server(are_in_flight, 2, "who reads elsewhere is held back, too");
+	await_server(are_at_the_backend, 2, "who reads elsewhere is held back, too");
 	__atomic_store_n(&w.hold, false, __ATOMIC_RELEASE);
 	get(next, in, sizeof(in));
 	assert_int_equal(in[16], 'x');

@@ -79,7 +79,7 @@ static bool are_in_flight(const struct nbd_server_stats *s, unsigned n)
 
 static void do_withdraw(void *arg)
 {
-	nbd_server_withdraw(w.srv, &w.exp[0], arg);
+	sdc_export_withdraw(&w.exp[0], arg);
 }
 
 static void do_hold(void *arg)
@@ -89,7 +89,7 @@ static void do_hold(void *arg)
 
 static void do_offer(void *arg)
 {
-	nbd_server_offer(w.srv, &w.exp[0]);
+	sdc_export_offer(&w.exp[0]);
 }
 
 /* The answer to INFO for an export. */

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: MIT
+#include "sdc/export/export.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+
+#include "proto/wire/wire.h"
+
+/* ------------------------------------------------------------ exports */
+
+void sdc_export_init(struct sdc_export *exp, const char *name, const struct sdc_export_ops *ops,
+		     void *backend)
+{
+	*exp = (struct sdc_export){.ops = ops, .backend = backend};
+	snprintf(exp->name, sizeof(exp->name), "%s", name);
+	snprintf(exp->description, sizeof(exp->description), "Ashlar volume %s", name);
+	ash_list_init(&exp->sessions);
+	ash_list_init(&exp->orphans);
+	ash_list_init(&exp->held);
+}
+
+void sdc_export_update(struct sdc_export *exp, uint64_t size_bytes, bool read_only)
+{
+	if (exp->size_bytes == size_bytes && exp->read_only == read_only)
+		return;
+	exp->size_bytes = size_bytes;
+	exp->read_only = read_only;
+	ash_list_each_safe(l, &exp->sessions) {
+		struct sdc_session *session = ash_container_of(l, struct sdc_session, link);
+
+		if (session->ops->changed)
+			session->ops->changed(session);
+	}
+}
+
+void sdc_export_withdraw(struct sdc_export *exp, const char *why)
+{
+	exp->withdrawn = why;
+	while (sdc_export_in_use(exp)) {
+		struct sdc_session *session =
+			ash_list_first(&exp->sessions, struct sdc_session, link);
+
+		sdc_session_end(session);
+		session->ops->withdrawn(session);
+	}
+}
+
+void sdc_export_offer(struct sdc_export *exp)
+{
+	exp->withdrawn = NULL;
+}
+
+int sdc_export_check(const struct sdc_export *exp, uint8_t kind, uint64_t offset, uint64_t bytes)
+{
+	if (exp->read_only && sdc_kind_is_change(kind))
+		return -EROFS;
+	if (kind == SDC_FLUSH)
+		return 0;
+	if (!bytes || (offset | bytes) % ASH_SECTOR_BYTES)
+		return -EINVAL;
+	return offset > exp->size_bytes || bytes > exp->size_bytes - offset ? -ERANGE : 0;
+}
+
+/* ------------------------------------------------------------ sessions */
+
+void sdc_session_begin(struct sdc_session *session, struct sdc_export *exp,
+		       const struct sdc_session_ops *ops)
+{
+	assert(!exp->withdrawn && !session->active && !session->in_flight);
+	session->exp = exp;
+	session->ops = ops;
+	session->losses = exp->losses;
+	session->active = true;
+	ash_list_init(&session->changes);
+	ash_list_push_back(&exp->sessions, &session->link);
+}
+
+void sdc_session_end(struct sdc_session *session)
+{
+	struct ash_list *l;
+
+	if (!session->active)
+		return;
+	session->active = false;
+	ash_list_remove(&session->link);
+	while ((l = ash_list_pop(&session->changes)))
+		ash_list_push_back(&session->exp->orphans, l);
+}
+
+/* ------------------------------------------------------------ requests */
+
+/*
+ * A write of a dead client may still land, and its successor must not read the older data first.
+ * Changes need no such rule: the data client orders overlapping changes.
+ */
+static bool overlaps_orphan(const struct sdc_export *exp, const struct sdc_io *io)
+{
+	ash_list_each(l, &exp->orphans) {
+		const struct sdc_io *w = &ash_container_of(l, struct sdc_request, link)->io;
+
+		if (io->offset < w->offset + w->bytes && w->offset < io->offset + io->bytes)
+			return true;
+	}
+	return false;
+}
+
+static void on_extents(void *arg, int status, const struct sdc_extent *ext, unsigned n)
+{
+	struct sdc_request *req = arg;
+
+	req->session->in_flight--;
+	req->extents = ext;
+	req->extent_count = n;
+	req->done(req, status || n ? status : -EIO);
+}
+
+static void start(struct sdc_export *exp, struct sdc_request *req)
+{
+	if (req->io.kind == SDC_BLOCK_STATUS)
+		exp->ops->block_status(exp->backend, req->io.offset, req->io.bytes, on_extents,
+				       req);
+	else
+		exp->ops->submit(exp->backend, &req->io);
+}
+
+static void release_reads(struct sdc_export *exp)
+{
+	ash_list_each_safe(l, &exp->held) {
+		struct sdc_request *req = ash_container_of(l, struct sdc_request, link);
+
+		if (overlaps_orphan(exp, &req->io))
+			continue;
+		ash_list_remove(l);
+		start(exp, req);
+	}
+}
+
+/*
+ * The data client reports a loss once, to the flushes that are waiting then. The lost writes may
+ * have been any session's.
+ */
+static int flush_status(struct sdc_request *req, int status)
+{
+	struct sdc_session *session = req->session;
+	struct sdc_export *exp = session->exp;
+
+	if (status && req->losses == exp->losses)
+		exp->losses++;
+	else if (!status && session->losses != exp->losses)
+		status = -EIO;
+	session->losses = exp->losses;
+	return status;
+}
+
+static void on_io(struct sdc_io *io, int status)
+{
+	struct sdc_request *req = ash_container_of(io, struct sdc_request, io);
+	struct sdc_session *session = req->session;
+
+	session->in_flight--;
+	if (io->kind == SDC_FLUSH) {
+		status = flush_status(req, status);
+	} else if (io->kind != SDC_READ) {
+		ash_list_remove(&req->link);
+		if (!session->active)
+			release_reads(session->exp);
+	}
+	req->done(req, status);
+}
+
+void sdc_session_submit(struct sdc_session *session, struct sdc_request *req)
+{
+	struct sdc_export *exp = session->exp;
+	struct sdc_io *io = &req->io;
+
+	assert(session->active);
+	session->in_flight++;
+	req->session = session;
+	io->done = on_io;
+	if (io->kind == SDC_FLUSH) {
+		io->offset = io->bytes = 0;
+		req->losses = exp->losses;
+	} else if (sdc_kind_is_change(io->kind)) {
+		ash_list_push_back(&session->changes, &req->link);
+	} else if (overlaps_orphan(exp, io)) {
+		ash_list_push_back(&exp->held, &req->link);
+		return;
+	}
+	start(exp, req);
+}

@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The data-path rules that every block protocol needs, so that a front end only translates:
+ *
+ * - Lost unflushed writes are reported to every session of the export, at its next flush.
+ * - A read waits for overlapping writes that an ended session left in flight.
+ * - When an export loses its volume, its sessions end, because their caches may be stale.
+ *
+ * An export is a volume as clients see it. A session is one client's use of it: an NBD connection,
+ * a vhost-user device, an iSCSI nexus, an NVMe controller. The front end owns all three structures,
+ * and the data memory of a request may be anybody's: a buffer (buffers.h) or a guest's RAM.
+ *
+ * Context: one reactor. Nothing here allocates or performs I/O.
+ */
+#ifndef ASHLAR_SDC_EXPORT_EXPORT_H
+#define ASHLAR_SDC_EXPORT_EXPORT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/list.h"
+#include "sdc/core/sdc.h"
+
+/* A request kind beside those of enum sdc_io_kind. */
+#define SDC_BLOCK_STATUS 0x80
+
+/* The data client, or memory in tests. Each callback comes exactly once, from a later turn. */
+struct sdc_export_ops {
+	void (*submit)(void *backend, struct sdc_io *io);
+	void (*block_status)(void *backend, uint64_t offset, uint64_t bytes,
+			     void (*done)(void *arg, int status, const struct sdc_extent *ext,
+					  unsigned n),
+			     void *arg);
+};
+
+/* Read-only for front ends. */
+struct sdc_export {
+	char name[64];
+	char description[128];
+	uint64_t size_bytes;
+	bool read_only;
+	const char *withdrawn; /* NULL while served; else the reason, a sentence for people */
+	const struct sdc_export_ops *ops;
+	void *backend;
+
+	struct ash_list sessions;
+	struct ash_list orphans; /* changes in flight whose session has ended */
+	struct ash_list held;	 /* reads that wait for an orphan */
+	uint32_t losses;	 /* of unflushed writes, as reported by flushes */
+	uint64_t buffer_bytes;	 /* held by its sessions */
+};
+
+struct sdc_session;
+
+struct sdc_session_ops {
+	/* The export lost its volume and the session has been ended. */
+	void (*withdrawn)(struct sdc_session *session);
+	/* The size or the read-only state changed. May be NULL. */
+	void (*changed)(struct sdc_session *session);
+};
+
+/* Read-only for front ends. Must stay allocated until it has ended and @in_flight is 0. */
+struct sdc_session {
+	struct sdc_export *exp;
+	const struct sdc_session_ops *ops;
+	struct ash_list link;
+	struct ash_list changes; /* in flight */
+	uint32_t in_flight;
+	uint32_t losses; /* the export's that the client was told of, or that preceded it */
+	uint64_t buffer_bytes;
+	bool active; /* begun and not ended */
+};
+
+/**
+ * struct sdc_request - one command. It cannot be cancelled: an abort, a reset or the removal of
+ * its memory must wait for @done.
+ * @io: the front end sets kind, fua, no_unmap, offset, bytes, iov and iovcnt; see struct sdc_io.
+ * @done: 0 or -errno. May submit and may free the request.
+ * @extents, extent_count: the result of SDC_BLOCK_STATUS, valid during @done.
+ */
+struct sdc_request {
+	struct sdc_io io;
+	void (*done)(struct sdc_request *req, int status);
+	const struct sdc_extent *extents;
+	unsigned extent_count;
+
+	uint32_t losses; /* the export's at submission */
+	struct sdc_session *session;
+	struct ash_list link;
+};
+
+/* For the owner of an export, which is attachment.c outside tests. */
+void sdc_export_init(struct sdc_export *exp, const char *name, const struct sdc_export_ops *ops,
+		     void *backend);
+/* Tells the sessions if either value differs. */
+void sdc_export_update(struct sdc_export *exp, uint64_t size_bytes, bool read_only);
+/* Ends all sessions and admits none until sdc_export_offer(). The caller keeps @why valid. */
+void sdc_export_withdraw(struct sdc_export *exp, const char *why);
+void sdc_export_offer(struct sdc_export *exp);
+
+static inline bool sdc_export_in_use(const struct sdc_export *exp)
+{
+	return !ash_list_empty(&exp->sessions);
+}
+
+static inline bool sdc_kind_is_change(uint8_t kind)
+{
+	return kind == SDC_WRITE || kind == SDC_DISCARD || kind == SDC_WRITE_ZEROES;
+}
+
+/*
+ * Validates a request before the front end commits memory to it.
+ * Return: 0; -EROFS; -EINVAL if empty or not sector-aligned; -ERANGE if beyond the end.
+ */
+int sdc_export_check(const struct sdc_export *exp, uint8_t kind, uint64_t offset, uint64_t bytes);
+
+/* @exp must not be withdrawn. A session may begin again once it has nothing in flight. */
+void sdc_session_begin(struct sdc_session *session, struct sdc_export *exp,
+		       const struct sdc_session_ops *ops);
+/* Requests in flight still complete. Accepts an ended or zeroed session. */
+void sdc_session_end(struct sdc_session *session);
+/* @session must be active. @req->done is never called before this returns. */
+void sdc_session_submit(struct sdc_session *session, struct sdc_request *req);
+
+#endif

@@ -225,6 +225,23 @@ static double since(const struct simu_world *w, uint64_t ns)
 	return ns ? (double)(ns - w->event_ns) / SEC : 0;
 }
 
+static bool has_two_fault_units(const struct simu_world *w)
+{
+	const struct simu_sds *first = NULL;
+
+	for (uint32_t d = 0; d < w->devs; d++) {
+		const struct simu_sds *sds = &w->sds[w->dev[d].sds];
+
+		if (w->dev[d].lost)
+			continue;
+		if (!first)
+			first = sds;
+		if (sds != first && (!sds->fault_set || sds->fault_set != first->fault_set))
+			return true;
+	}
+	return false;
+}
+
 static void tell(const struct simu_world *w, struct simulate_result *ret)
 {
 	ret->method = w->mover->name;
@@ -242,6 +259,10 @@ static void tell(const struct simu_world *w, struct simulate_result *ret)
 	ret->balanced_s = since(w, w->last_ns[SDS_PACE_REBALANCE]);
 	tell_devices(w, ret);
 	simu_find_bottleneck(w, ret);
+	if (ret->stuck) {
+		ret->bottleneck = has_two_fault_units(w) ? "out of space" : "too few fault units";
+		*ret->bottleneck_at = '\0';
+	}
 }
 
 /* ---------------------------------------------------------------- one run */

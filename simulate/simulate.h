@@ -87,8 +87,8 @@ struct simulate_result {
 	double device_left;	     /* share of all devices' time that copies left, on average */
 	uint64_t app_asked, app_got; /* bytes per second while copies were made; 0: no load given */
 	uint64_t app_baseline;	     /* bytes per second after the event if nothing were copied */
-	/* "device", "network", "server", "shared", "policy" or "parallelism"; NULL without copies
-	 */
+	/* "device", "network", "server", "shared", "policy" or "parallelism"; NULL without copies.
+	 * Unless @complete: "out of space" or "too few fault units". */
 	const char *bottleneck;
 	char bottleneck_at[80];		    /* the device or server, if it is one */
 	uint64_t spare_needed, spare_there; /* bytes, both for copies of the largest fault unit */

@@ -96,10 +96,10 @@ static json_t *row(const struct simulate_result *r)
 		"{s:s, s:s, s:s, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:i}", "event", r->event,
 		"policy", r->policy, "method", r->method, "complete", r->complete, "begins_seconds",
 		r->copies ? seconds(r->begins_s) : json_null(), "ends_seconds",
-		r->rebuilt_bytes ? seconds(r->ends_s) : json_null(), "one_copy_bytes",
-		cli_json_number(r->exposed_bytes), "one_copy_percent", percent(r->exposed_share),
-		"one_copy_until", exposure(r), "rebuilt_bytes", cli_json_number(r->rebuilt_bytes),
-		"groups_left_with_one_copy", (int)r->stuck);
+		r->rebuilt_bytes && r->complete ? seconds(r->ends_s) : json_null(),
+		"one_copy_bytes", cli_json_number(r->exposed_bytes), "one_copy_percent",
+		percent(r->exposed_share), "one_copy_until", exposure(r), "rebuilt_bytes",
+		cli_json_number(r->rebuilt_bytes), "groups_left_with_one_copy", (int)r->stuck);
 
 	json_object_update_new(
 		o, json_pack("{s:o, s:o, s:i, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o}",
@@ -224,6 +224,20 @@ static int show(const struct cli_args *a, const struct simulate *s, json_t *resu
 
 /* ---------------------------------------------------------------- the verb */
 
+/* The settings are parsed as text, for files too; this gives them the other commands' notes. */
+static void note_unit(const struct cli_opt *o, const char *text)
+{
+	static const enum cli_type types[] = {CLI_SIZE, CLI_RATE, CLI_NUMBER};
+	int type = o->arg ? cli_word_index("SIZE|RATE|SECONDS", o->arg, strlen(o->arg)) : -1;
+	struct cli_opt quantity = *o;
+	struct cli_value ignored;
+
+	if (type < 0)
+		return;
+	quantity.type = types[type];
+	cli_value_parse(&quantity, text, &ignored);
+}
+
 static struct ash_error take(const struct cli_args *a, struct simulate *s)
 {
 	struct ash_error err = ash_error_ok();
@@ -244,6 +258,8 @@ static struct ash_error take(const struct cli_args *a, struct simulate *s)
 			continue;
 		if (!o->many)
 			err = simulate_set(s, o->name, v->text);
+		if (!o->many && !ash_failed(&err))
+			note_unit(o, v->text);
 		for (size_t i = 0; i < v->count && !ash_failed(&err); i++)
 			err = simulate_set(s, o->name, v->list[i]);
 	}

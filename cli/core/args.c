@@ -94,6 +94,68 @@ static struct ash_error unexpected(const struct cli_verb *verb, const char *what
 			      verb->verb);
 }
 
+/* "favor-app,concurrent=2" stands for --policy favor-app --concurrent 2. Cuts @text up. */
+static struct ash_error take_with_settings(struct cli_args *a, const struct cli_opt *o, char *text)
+{
+	struct ash_error err = take(a, o, strsep(&text, ","));
+
+	while (text && !ash_failed(&err)) {
+		char *value = strsep(&text, ","), *key = strsep(&value, "=");
+		int i = place(a->verb, key + strspn(key, " "));
+
+		/* The settings are the options that follow @o in the table. */
+		if (!value || i <= o - a->verb->opts)
+			return ash_error_make(
+				ASH_E_USAGE,
+				"--%s: \"%.100s\" is not OPTION=VALUE; see `ashlar %s %s --help`",
+				o->name, key, a->verb->noun, a->verb->verb);
+		err = take(a, &a->verb->opts[i], value);
+	}
+	return err;
+}
+
+static const struct cli_opt *missing_positional(const struct cli_args *a)
+{
+	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++)
+		if (o->bare && o->required && !cli_given(a, o->name))
+			return o;
+	return NULL;
+}
+
+/* An option whose value, on or off, may be left out. @text: what follows its "=", or NULL. */
+static struct ash_error take_switch(struct cli_args *a, const struct cli_opt *o, char *text,
+				    int argc, char **argv, int *at)
+{
+	char *next = *at + 1 < argc && argv[*at + 1][0] != '-' ? argv[*at + 1] : NULL;
+
+	if (!text && next &&
+	    (cli_switch_value(next) >= 0 || (!o->valued && !missing_positional(a)))) {
+		text = argv[++*at];
+		if (o->valued)
+			a->value[o - a->verb->opts].word = text;
+	}
+	if (!o->valued)
+		return take(a, o, text ? text : (char *)"on");
+	if (text && cli_switch_value(text) < 0)
+		return ash_error_make(ASH_E_USAGE, "--%s %.100s: expected off or on", o->name,
+				      text);
+	return text && !cli_switch_value(text) ? ash_error_ok() : take(a, o, (char *)"yes");
+}
+
+/* `snapshot create --read-only on --volume v` creates a read-only snapshot that is named "on". */
+static struct ash_error return_switch_words(struct cli_args *a)
+{
+	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++) {
+		struct cli_value *v = &a->value[o - a->verb->opts];
+
+		if (v->word && missing_positional(a)) {
+			v->text = (char *)"yes";
+			return take(a, missing_positional(a), v->word);
+		}
+	}
+	return ash_error_ok();
+}
+
 /* Takes argv[*at] and its value. A verb's own option wins over the general one of that name. */
 static struct ash_error take_option(struct cli_args *a, int argc, char **argv, int *at)
 {
@@ -104,6 +166,8 @@ static struct ash_error take_option(struct cli_args *a, int argc, char **argv, i
 
 	if (!o || o->type == CLI_ABSENT)
 		return unexpected(a->verb, "unknown option", word);
+	if (o->valued || (o->choices && !strcmp(o->choices, CLI_SWITCH)))
+		return take_switch(a, o, text ? text + 1 : NULL, argc, argv, at);
 	if (o->type == CLI_FLAG && text)
 		return ash_error_make(ASH_E_USAGE, "--%s takes no value", o->name);
 	if (o->type == CLI_FLAG)
@@ -114,6 +178,8 @@ static struct ash_error take_option(struct cli_args *a, int argc, char **argv, i
 		text = argv[*at];
 	else
 		return ash_error_make(ASH_E_USAGE, "%s needs a value", word);
+	if (o->settings && strchr(text, ','))
+		return take_with_settings(a, o, text);
 	return own ? take(a, o, text) : take_global(a, o, text);
 }
 
@@ -156,6 +222,8 @@ struct ash_error cli_parse(const struct cli_verb *verb, int argc, char **argv,
 	ret_args->deadline_ms = cli_now_ms() + ret_args->timeout_ms;
 	if (ret_args->help)
 		return ash_error_ok();
+	if (!ash_failed(&err))
+		err = return_switch_words(ret_args);
 	return ash_failed(&err) ? err : check_required(ret_args);
 }
 

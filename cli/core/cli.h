@@ -31,7 +31,8 @@ enum cli_type {
 	CLI_PERCENT,
 	CLI_NUMBER, /* in [min, max]; a duration if @arg is US, MS, SECONDS or DAYS */
 	CLI_GUID,
-	CLI_CHOICE, /* one of @choices */
+	CLI_CHOICE, /* one of @choices; CLI_SWITCH also takes yes and no, and alone means on */
+	CLI_TIME,   /* a date or time in UTC, or a duration before now; gives Unix seconds */
 	CLI_ABSENT, /* a general option, like --json, that this verb does not take */
 };
 
@@ -45,6 +46,15 @@ enum cli_goal {
 	CLI_GOAL_RESYNCED,
 };
 
+#define CLI_SWITCH "off|on"
+
+/* Durations that are usually long, so that a bare number or "3M" is probably a mistake. */
+enum cli_period {
+	CLI_PERIOD_NONE,
+	CLI_PERIOD_INTERVAL,   /* also takes hourly, daily and weekly */
+	CLI_PERIOD_PROTECTION, /* too short a period loses data: "M" is refused */
+};
+
 struct cli_opt {
 	const char *name;
 	enum cli_type type;
@@ -54,6 +64,11 @@ struct cli_opt {
 	bool bare;     /* its value may stand without its name: `drill run sds` */
 	bool implied;  /* --pool, --protection-domain: defaults to the only one; once per verb */
 	bool relative; /* the value may start with + */
+	bool valued;   /* a flag that also takes on or off, like its counterpart in `set` */
+	bool settings; /* other options may follow the value: favor-app,concurrent=2 */
+	bool ends;     /* CLI_TIME: a future time; a date means the end of that day */
+	const char *filter; /* cli_list() keeps the rows that have the value in this field */
+	enum cli_period period;
 	enum cli_goal goal; /* of --wait */
 	uint64_t min, max;
 	const char *alias;   /* other spellings: "sds|device" */
@@ -72,6 +87,12 @@ struct cli_opt {
 #define CLI_WAIT_REMOVED CLI_WAIT(CLI_GOAL_REMOVED, "wait until the removal is complete")
 #define CLI_WAIT_STOPPABLE CLI_WAIT(CLI_GOAL_STOPPABLE, "wait until it is safe to stop")
 #define CLI_WAIT_RESYNCED CLI_WAIT(CLI_GOAL_RESYNCED, "wait until its replicas are resynchronized")
+#define CLI_NAMES_ONLY                                                                             \
+	.name = "names", .type = CLI_FLAG, .help = "print only the names, one per line"
+#define CLI_FILTER(option, key, text) CLI_NAME_OPT(option, text), .filter = (key)
+#define CLI_FILTER_DOMAIN                                                                          \
+	CLI_FILTER("protection-domain", "protection_domain", "only in this domain")
+#define CLI_FILTER_POOL CLI_FILTER("pool", "pool", "only in this pool")
 #define CLI_CANCEL .name = "cancel", .type = CLI_FLAG, .help = "cancel a removal in progress"
 #define CLI_ACCEPT_LOSS                                                                            \
 	.name = "accept-data-loss", .type = CLI_FLAG,                                              \
@@ -81,6 +102,7 @@ struct cli_opt {
 struct cli_value {
 	char *text;	 /* NULL: not given; the last one when given several times */
 	uint64_t number; /* also: index into choices */
+	char *word;	 /* the argument after a valued flag, if it was taken for its value */
 	uint8_t guid[16];
 	char **list;
 	size_t count;
@@ -141,6 +163,8 @@ const struct cli_value *cli_value(const struct cli_args *a, const char *name);
 struct ash_error cli_value_parse(const struct cli_opt *o, const char *text, struct cli_value *v);
 /* Index of @text among @words ("on|off"; may be NULL), ignoring case; or -1. */
 int cli_word_index(const char *words, const char *text, size_t length);
+/* 1 for on, yes or true; 0 for off, no or false; else -1. */
+int cli_switch_value(const char *text);
 /* Asks the MDM for the value of the verb's implied option, unless it was given. */
 struct ash_error cli_imply(struct cli_args *a);
 
@@ -157,11 +181,26 @@ void cli_simulate_inputs_print(FILE *out, const struct simulate *s);
 
 /* ---------------------------------------------------------------- help.c */
 
-void cli_help_all(FILE *out);
+void cli_help_all(FILE *out);	   /* objects by group, with their verbs */
+void cli_help_commands(FILE *out); /* one line per command */
 void cli_help_noun(FILE *out, const struct cli_verb *verbs);
 void cli_help_verb(FILE *out, const struct cli_verb *verb);
 /* Verb tables of all nouns, the end NULL. */
 extern const struct cli_verb *const cli_nouns[];
+/* The title of the group of nouns that starts with @verbs, or NULL. */
+const char *cli_group_title(const struct cli_verb *verbs);
+/* "ashlar volume map VOLUME SDC", without a newline. */
+void cli_help_synopsis(FILE *out, const struct cli_verb *verb);
+
+/* ---------------------------------------------------------------- reference.c */
+
+/* The command reference, docs/commands.md. */
+void cli_help_markdown(FILE *out);
+
+/* ---------------------------------------------------------------- filter.c */
+
+/* Drops the rows that the verb's filter options exclude. Fails if one names no existing object. */
+struct ash_error cli_filter_rows(const struct cli_args *a, json_t *rows);
 
 /* ---------------------------------------------------------------- show.c */
 
@@ -255,6 +294,7 @@ int cli_command(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
 /* Placement groups with one copy, also those whose other copy is in maintenance: that is no fault,
  * but no safer. */
 uint32_t cli_one_copy(const Pb__QueryReply *status);
+const char *cli_health_name(Pb__Health health);
 
 /* ---------------------------------------------------------------- rebuild.c */
 
@@ -408,6 +448,8 @@ extern const struct cli_opt cli_list_opts[];
 
 /* ---------------------------------------------------------------- main */
 
+/* The command by its words, or NULL. @verb is ignored for a noun that stands alone. */
+const struct cli_verb *cli_find_command(const char *noun, const char *verb);
 /* The whole program; returns the exit code. */
 int cli_run(int argc, char **argv, FILE *out);
 

@@ -6,7 +6,7 @@
 #include "cli/core/cli.h"
 
 const struct cli_opt cli_list_opts[] = {
-	{.name = "names", .type = CLI_FLAG, .help = "print only the names, one per line"},
+	{CLI_NAMES_ONLY},
 	{0},
 };
 
@@ -81,7 +81,12 @@ int cli_list(const struct cli_args *a)
 int cli_list_rows(const struct cli_args *a, json_t *rows)
 {
 	const struct cli_object *o = a->verb->object;
+	struct ash_error err = cli_filter_rows(a, rows);
 
+	if (ash_failed(&err)) {
+		json_decref(rows);
+		return cli_fail(a, &err);
+	}
 	if (cli_has(a, "names") && cli_given(a, "names"))
 		return show_names(a, rows);
 	return cli_show_list(a, o->key, rows, o->cols);

@@ -2,6 +2,7 @@
 /* Converts and checks the value of one option. */
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 
 #include "cli/core/cli.h"
 #include "common/base/name.h"
@@ -9,6 +10,7 @@
 #include "common/base/uuid.h"
 
 #define MIB (1ULL << 20)
+#define DAY_S 86400
 
 static struct ash_error bad_value(const struct cli_opt *o, const char *text, const char *why)
 {
@@ -27,9 +29,18 @@ int cli_word_index(const char *words, const char *text, size_t length)
 	return -1;
 }
 
+int cli_switch_value(const char *text)
+{
+	int index = cli_word_index("off|on|no|yes|false|true", text, strlen(text));
+
+	return index < 0 ? -1 : index % 2;
+}
+
 static struct ash_error parse_choice(const struct cli_opt *o, const char *text, struct cli_value *v)
 {
-	int index = cli_word_index(o->choices, text, strlen(text));
+	int index = strcmp(o->choices, CLI_SWITCH) != 0
+			    ? cli_word_index(o->choices, text, strlen(text))
+			    : cli_switch_value(text);
 	char list[200] = "";
 	size_t at = 0;
 
@@ -78,6 +89,72 @@ static struct ash_error check_range(const struct cli_opt *o, const char *text, u
 			      ash_quantity_format(o->max ? o->max : UINT64_MAX, unit_of(o), max));
 }
 
+/* 2026-12-31, 2026-12-31T18:30 or "2026-12-31 18:30:00", in UTC or with an offset. */
+static bool read_time(const char *text, bool end_of_day, uint64_t *ret_unix_s)
+{
+	struct tm tm = {0}, normal;
+	const char *rest = strptime(text, "%Y-%m-%d", &tm), *more;
+	long extra_s = rest && !*rest && end_of_day ? DAY_S - 1 : 0;
+	time_t unix_s;
+
+	if (rest && (*rest == 'T' || *rest == ' '))
+		rest = strptime(rest + 1, "%H:%M", &tm);
+	if (rest && (more = strptime(rest, ":%S", &tm)))
+		rest = more;
+	if (rest && *rest)
+		rest = strptime(rest, "%z", &tm);
+	normal = tm;
+	unix_s = timegm(&normal) - tm.tm_gmtoff + extra_s;
+	*ret_unix_s = (uint64_t)unix_s;
+	return rest && !*rest && unix_s >= 0 && normal.tm_mday == tm.tm_mday;
+}
+
+static struct ash_error parse_time(const struct cli_opt *o, const char *text, struct cli_value *v)
+{
+	uint64_t now = (uint64_t)time(NULL);
+	struct ash_quantity q;
+
+	if (read_time(text, o->ends, &v->number))
+		return o->ends && v->number <= now ? bad_value(o, text, "is in the past")
+						   : ash_error_ok();
+	if (o->ends)
+		return bad_value(o, text, "is not a date; examples: 2031-12-31, 2031-12-31T18:00Z");
+	if (ash_quantity_parse(text, ASH_UNIT_SECONDS, &q) || q.unitless || q.capital_m)
+		return bad_value(o, text,
+				 "is not a time; examples: 30m, 2h or 7d (ago), 2026-12-31T18:00Z");
+	v->number = q.value < now ? now - q.value : 0;
+	return ash_error_ok();
+}
+
+static struct ash_error parse_period(const struct cli_opt *o, const char *text, struct cli_value *v)
+{
+	static const char *const intervals[] = {"1h", "1d", "1w"};
+	int named = cli_word_index("hourly|daily|weekly", text, strlen(text));
+	bool protects = o->period == CLI_PERIOD_PROTECTION;
+	char shown[ASH_QUANTITY_TEXT];
+	struct ash_quantity q;
+	struct ash_error err;
+
+	if (!strcmp(o->name, "secure-for") && read_time(text, true, &v->number))
+		return bad_value(o, text, "is a date; use --secure-until");
+	if (ash_quantity_parse(named >= 0 && !protects ? intervals[named] : text, ASH_UNIT_SECONDS,
+			       &q))
+		return bad_value(o, text, q.why);
+	if (protects && q.capital_m)
+		return bad_value(o, text,
+				 "is ambiguous; write \"min\" for minutes or \"mo\" for months");
+	v->number = q.value;
+	err = check_range(o, text, q.value);
+	if (!ash_failed(&err) && (q.unitless || q.rounded || q.ambiguous))
+		fprintf(stderr, "ashlar: %s: --%s %s %s %s\n", q.unitless ? "warning" : "note",
+			o->name, text,
+			q.unitless  ? "has no unit and means"
+			: q.rounded ? "rounded up to"
+				    : "read as",
+			ash_duration_format(q.value, shown));
+	return err;
+}
+
 static struct ash_error parse_quantity(const struct cli_opt *o, const char *text,
 				       struct cli_value *v)
 {
@@ -114,7 +191,9 @@ struct ash_error cli_value_parse(const struct cli_opt *o, const char *text, stru
 	case CLI_RATE:
 	case CLI_PERCENT:
 	case CLI_NUMBER:
-		return parse_quantity(o, text, v);
+		return o->period ? parse_period(o, text, v) : parse_quantity(o, text, v);
+	case CLI_TIME:
+		return parse_time(o, text, v);
 	case CLI_GUID:
 		if (ash_uuid_parse(text, v->guid) || ash_uuid_is_zero(v->guid))
 			return bad_value(

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "cli/core/cli.h"
+#include "cli/snapshot/snapshot.h"
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NAME_OPT("sds", "SDS that has the disk"), .required = true},
@@ -97,9 +98,13 @@ static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"State", "state", CLI_COL_TEXT},
 	{"Evicted", "failed_out", CLI_COL_TEXT},
+	{"Last failure", "failed_at", CLI_COL_TEXT},
+	{"  cause", "failure", CLI_COL_TEXT},
 	{"SDS", "sds", CLI_COL_TEXT},
 	{"Storage pool", "pool", CLI_COL_TEXT},
 	{"Path", "path", CLI_COL_TEXT},
+	{"Model", "model", CLI_COL_TEXT},
+	{"Serial number", "serial", CLI_COL_TEXT},
 	{"Reactor", "reactor", CLI_COL_NUMBER},
 	{"UUID", "uuid", CLI_COL_TEXT},
 	{"Size", "size_bytes", CLI_COL_SIZE},
@@ -212,6 +217,11 @@ static void add_counts(json_t *row, const Pb__DeviceStats *s)
 		json_object_set_new(row, "wait_us", cli_json_number(s->wait_ns / s->work / 1000));
 }
 
+static json_t *text_or_null(const char *text)
+{
+	return *text ? cli_json_text(text) : json_null();
+}
+
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__Device *d = object;
@@ -232,6 +242,10 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	if (*d->out)
 		json_object_set_new(row, "failed_out", cli_json_text(d->out));
 	json_object_set_new(row, "reactor", cli_json_number(d->reactor));
+	json_object_set_new(row, "model", text_or_null(d->model));
+	json_object_set_new(row, "serial", text_or_null(d->serial));
+	json_object_set_new(row, "failure", text_or_null(d->failure));
+	json_object_set_new(row, "failed_at", cli_json_unix_time(d->failed_unix_s));
 	add_counts(row, s);
 	return row;
 }
@@ -269,14 +283,26 @@ static int move(const struct cli_args *a)
 		cli_text(a, "device"), cli_text(a, "sds"));
 }
 
+static const struct cli_opt list_opts[] = {
+	{CLI_FILTER("sds", "sds", "only of this SDS")},
+	{CLI_FILTER_POOL},
+	{.name = "state",
+	 .type = CLI_CHOICE,
+	 .choices = "adding|up|down|failed|removing",
+	 .filter = "state",
+	 .help = "only in this state"},
+	{CLI_NAMES_ONLY},
+	{0},
+};
+
 const struct cli_verb cli_device_verbs[] = {
 	{"device", "add", "Add a disk to a storage pool",
 	 "The disk is formatted and its contents are lost. A disk with a file system or another known\n"
 	 "signature is refused without --force.",
 	 "ashlar device add --sds sds1 --pool pool1 --path /dev/nvme0n1", add_opts, add, NULL},
 	{"device", "list", "List devices with state and usage", NULL, "ashlar device list --json",
-	 cli_list_opts, cli_list, &object},
-	{"device", "show", "Show a device with error counts and latency", NULL,
+	 list_opts, cli_list, &object},
+	{"device", "show", "Show a device with its serial number, errors and last failure", NULL,
 	 "ashlar device show sds1-d1", show_opts, cli_show, &object},
 	{"device", "readmit", "Return an evicted device to service",
 	 "A device with too many errors, or much slower than its peers, is evicted automatically\n"

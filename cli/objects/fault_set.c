@@ -102,6 +102,12 @@ static const struct cli_opt rename_opts[] = {
 	{0},
 };
 
+static const struct cli_opt list_opts[] = {
+	{CLI_FILTER_DOMAIN},
+	{CLI_NAMES_ONLY},
+	{0},
+};
+
 const struct cli_verb cli_fault_set_verbs[] = {
 	{"fault-set", "create", "Create a fault set",
 	 "The SDSs of a fault set may fail together (a rack, a power feed). The two replicas of a PG\n"
@@ -112,7 +118,7 @@ const struct cli_verb cli_fault_set_verbs[] = {
 	{"fault-set", "exit-maintenance", "Take a fault set out of maintenance mode", NULL,
 	 "ashlar fault-set exit-maintenance rack1", exit_opts, cli_exit_maintenance, &object},
 	{"fault-set", "list", "List fault sets and their SDSs", NULL, "ashlar fault-set list",
-	 cli_list_opts, cli_list, &object},
+	 list_opts, cli_list, &object},
 	{"fault-set", "show", "Show a fault set", NULL, "ashlar fault-set show rack1", show_opts,
 	 cli_show, &object},
 	{"fault-set", "clear", "Drain and remove all SDSs of a fault set",

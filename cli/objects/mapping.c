@@ -116,9 +116,15 @@ static int set(const struct cli_args *a)
 			   cli_text(a, "sdc"));
 }
 
+static const struct cli_opt list_opts[] = {
+	{CLI_FILTER("volume", "volume", "only of this volume")},
+	{CLI_FILTER("sdc", "sdc", "only to this client")},
+	{0},
+};
+
 const struct cli_verb cli_mapping_verbs[] = {
-	{"mapping", "list", "List volume mappings", NULL, "ashlar mapping list", NULL, cli_list,
-	 &object},
+	{"mapping", "list", "List volume mappings", NULL, "ashlar mapping list", list_opts,
+	 cli_list, &object},
 	{"mapping", "show", "Show a mapping", NULL, "ashlar mapping show v1 sdc1", show_opts, show,
 	 &object},
 	{"mapping", "set", "Change the settings of a mapping",

@@ -6,7 +6,7 @@
 #include "cli/objects/policy.h"
 #include "simulate/simulate.h"
 
-#define POLICY_HELP "throttling policy"
+#define POLICY_HELP "throttling policy; limits may follow, as in favor-app,concurrent=2"
 #define MIN_BANDWIDTH (128u << 10)
 #define DEFAULT_KIB_PER_S 10240
 #define DEFAULT_QUIET_MS 10000
@@ -21,6 +21,7 @@ const struct cli_opt cli_policy_opts[] = {
 	 .type = CLI_CHOICE,
 	 .arg = "POLICY",
 	 .choices = "unlimited|limit-concurrent|favor-app|dynamic|latency-target",
+	 .settings = true,
 	 .help = POLICY_HELP,
 	 .required = true},
 	{.name = "concurrent",

@@ -5,6 +5,7 @@
 #include "cli/core/cli.h"
 #include "cli/objects/policy.h"
 #include "cli/snapshot/snapshot.h"
+#include "common/base/units.h"
 
 #define SPARE_PCT 10
 #define OVERPROVISION 10
@@ -81,7 +82,8 @@ static const struct cli_opt set_opts[] = {
 	 .min = 5,
 	 .max = 86400,
 	 .help = "how long a device must be slow before eviction"},
-	{CLI_DURATION("undelete-retention", 0, "keep deleted volumes this long (default 0)")},
+	{CLI_PROTECTION("undelete-retention", 0,
+			"keep deleted volumes this long, such as 7d (default 0)")},
 	{.name = "overprovision",
 	 .type = CLI_NUMBER,
 	 .arg = "N",
@@ -122,6 +124,7 @@ static bool read_budget(const struct cli_args *a, const Pb__Pool *pool, Pb__Budg
 static int send_set(const struct cli_args *a, const Pb__Pool *pool)
 {
 	Pb__CmdPoolSet c = PB__CMD_POOL_SET__INIT;
+	char period[ASH_QUANTITY_TEXT], retention[120] = "";
 	Pb__Budget budget;
 
 	c.pool = pool->id;
@@ -136,8 +139,13 @@ static int send_set(const struct cli_args *a, const Pb__Pool *pool)
 	c.overprovision = (uint32_t)cli_number(a, "overprovision");
 	if (read_budget(a, pool, &budget))
 		c.budget = &budget;
-	return cli_command(a, PB__COMMAND__C_POOL_SET, &c, "storage pool \"%s\" changed",
-			   cli_text(a, "pool"));
+	if (c.undelete_s)
+		snprintf(retention, sizeof(retention), "; deleted volumes are retained for %s",
+			 ash_duration_format(c.undelete_s, period));
+	else if (c.has_undelete)
+		snprintf(retention, sizeof(retention), "; deleted volumes are not retained");
+	return cli_command(a, PB__COMMAND__C_POOL_SET, &c, "storage pool \"%s\" changed%s",
+			   cli_text(a, "pool"), retention);
 }
 
 static int set(const struct cli_args *a)
@@ -253,7 +261,8 @@ static const struct cli_col show_cols[] = {
 	{"Undelete retention (s)", "undelete_retention_seconds", CLI_COL_NUMBER},
 	{"Zero padding (ignored)", "zero_padding", CLI_COL_FLAG},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
-	{"  degraded", "one_copy_pgs", CLI_COL_NUMBER},
+	{"  degraded", "degraded_pgs", CLI_COL_NUMBER},
+	{"  in maintenance", "maintenance_pgs", CLI_COL_NUMBER},
 	{"  unavailable", "failed_pgs", CLI_COL_NUMBER},
 	{"  resynchronizing", "building_pgs", CLI_COL_NUMBER},
 	{"Rebuild grace (s)", "rebuild_grace_seconds", CLI_COL_NUMBER},
@@ -293,6 +302,7 @@ static void add_use(json_t *row, const Pb__QueryReply *status, uint64_t pool)
 		json_object_set_new(row, "degraded_pgs", json_integer(s->degraded_pgs));
 		json_object_set_new(row, "one_copy_pgs",
 				    json_integer((json_int_t)s->degraded_pgs + s->maintenance_pgs));
+		json_object_set_new(row, "maintenance_pgs", json_integer(s->maintenance_pgs));
 		json_object_set_new(row, "failed_pgs", json_integer(s->failed_pgs));
 		json_object_set_new(row, "building_pgs", json_integer(s->building_pgs));
 	}
@@ -346,13 +356,19 @@ static const struct cli_opt rename_opts[] = {
 	{0},
 };
 
+static const struct cli_opt list_opts[] = {
+	{CLI_FILTER_DOMAIN},
+	{CLI_NAMES_ONLY},
+	{0},
+};
+
 const struct cli_verb cli_pool_verbs[] = {
 	{"pool", "create", "Create a storage pool",
 	 "A pool is divided into placement groups (PGs), each with two replicas in different fault\n"
 	 "sets. The spare should be at least the capacity share of the largest fault set.",
 	 "ashlar pool create pool1 --protection-domain pd1 --spare 25%", create_opts, create, NULL},
 	{"pool", "list", "List storage pools and their capacity", NULL, "ashlar pool list",
-	 cli_list_opts, cli_list, &object},
+	 list_opts, cli_list, &object},
 	{"pool", "show", "Show a storage pool", NULL, "ashlar pool show pool1", show_opts, cli_show,
 	 &object},
 	{"pool", "set", "Change a storage pool", NULL,

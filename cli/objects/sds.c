@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar sds */
 #include "cli/core/cli.h"
-#include "common/io/endpoint.h"
+#include "common/io/host/endpoint.h"
 
 #define PORT 7072
 
@@ -177,6 +177,13 @@ static int set_fault_set(const struct cli_args *a)
 			   cli_text(a, "sds"));
 }
 
+static const struct cli_opt list_opts[] = {
+	{CLI_FILTER_DOMAIN},
+	{CLI_FILTER("fault-set", "fault_set", "only in this fault set")},
+	{CLI_NAMES_ONLY},
+	{0},
+};
+
 const struct cli_verb cli_sds_verbs[] = {
 	{"sds", "add", "Add a data server (SDS)",
 	 "Start ashlar-sds on the server; it waits until it has been added.",
@@ -186,8 +193,8 @@ const struct cli_verb cli_sds_verbs[] = {
 	 "ashlar sds enter-maintenance sds1", enter_opts, cli_enter_maintenance, &object},
 	{"sds", "exit-maintenance", "Take an SDS out of maintenance mode", NULL,
 	 "ashlar sds exit-maintenance sds1", exit_opts, cli_exit_maintenance, &object},
-	{"sds", "list", "List SDSs and their state", NULL, "ashlar sds list", cli_list_opts,
-	 cli_list, &object},
+	{"sds", "list", "List SDSs and their state", NULL, "ashlar sds list", list_opts, cli_list,
+	 &object},
 	{"sds", "show", "Show an SDS", NULL, "ashlar sds show sds1", show_opts, cli_show, &object},
 	{"sds", "remove", "Drain and remove an SDS with its devices",
 	 "Its replicas first move to other devices, online.", "ashlar sds remove sds1", remove_opts,

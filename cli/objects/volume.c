@@ -227,6 +227,18 @@ static const struct cli_object object = {
 	.row = row,
 };
 
+static const struct cli_opt list_opts[] = {
+	{CLI_FILTER_POOL},
+	{CLI_FILTER("sdc", "mapped_to", "only those mapped to this client")},
+	{.name = "type",
+	 .type = CLI_CHOICE,
+	 .choices = "thin|thick|snapshot|clone",
+	 .filter = "type",
+	 .help = "only of this type"},
+	{CLI_NAMES_ONLY},
+	{0},
+};
+
 const struct cli_verb cli_volume_verbs[] = {
 	{"volume", "create", "Create a volume",
 	 "Creating a pool's first volume waits a few seconds for its devices to come up.",
@@ -235,7 +247,7 @@ const struct cli_verb cli_volume_verbs[] = {
 	 "The clone shares its source's data and pool. Either can be changed or deleted without\n"
 	 "affecting the other.",
 	 "ashlar volume clone s1 vm1", cli_clone_opts, cli_volume_clone, NULL},
-	{"volume", "list", "List volumes", NULL, "ashlar volume list", cli_list_opts, cli_list,
+	{"volume", "list", "List volumes", NULL, "ashlar volume list", list_opts, cli_list,
 	 &object},
 	{"volume", "show", "Show a volume", NULL, "ashlar volume show v1", show_opts, cli_show,
 	 &object},

@@ -4,6 +4,10 @@
 
 #include "cli/core/cli.h"
 
+#define SEVERITIES "info|warning|error|critical"
+#define DEFAULT_LIMIT 100
+#define MAX_LIMIT 100000
+
 static const struct cli_opt list_opts[] = {
 	{.name = "after",
 	 .type = CLI_NUMBER,
@@ -14,7 +18,25 @@ static const struct cli_opt list_opts[] = {
 	 .arg = "COUNT",
 	 .help = "maximum number of events (default 100)",
 	 .min = 1,
-	 .max = 100000},
+	 .max = MAX_LIMIT},
+	{.name = "since",
+	 .type = CLI_TIME,
+	 .arg = "TIME",
+	 .help = "only since then: 2h (ago), 2026-12-31 or 2026-12-31T18:00, in UTC"},
+	{.name = "severity",
+	 .type = CLI_CHOICE,
+	 .choices = SEVERITIES,
+	 .help = "only of this severity or worse"},
+	{.name = "code",
+	 .type = CLI_TEXT,
+	 .arg = "CODE",
+	 .filter = "code",
+	 .help = "only with this code, such as SDS_DOWN"},
+	{.name = "object",
+	 .type = CLI_TEXT,
+	 .arg = "KIND:NAME",
+	 .filter = "object",
+	 .help = "only about this object, such as device:sds1-d1"},
 	{0},
 };
 
@@ -62,8 +84,47 @@ static json_t *row(const struct cli_facts *f, const void *object)
 static const struct cli_object object = {CLI_IN_REPLY("events", events), .noun = "event",
 					 .key = "events", .cols = cols, .row = row};
 
+static bool is_wanted(const struct cli_args *a, const Pb__Event *e)
+{
+	return e->unix_ms / 1000 >= cli_number(a, "since") &&
+	       (uint64_t)e->severity >= cli_number(a, "severity");
+}
+
+/* The MDM does not filter, so its whole history is read and --limit applies to what is left. */
+static int list_filtered(const struct cli_args *a)
+{
+	size_t limit = cli_given(a, "limit") ? cli_number(a, "limit") : DEFAULT_LIMIT;
+	struct cli_args all = *a;
+	struct ash_error err;
+	Pb__Reply *reply;
+	json_t *rows;
+
+	all.value[cli_value(a, "limit") - a->value].number = MAX_LIMIT;
+	reply = cli_query(&all, "events", &err);
+	if (!reply)
+		return cli_fail(a, &err);
+	rows = json_array();
+	for (size_t i = 0; i < reply->query->n_events; i++)
+		if (is_wanted(a, reply->query->events[i]))
+			json_array_append_new(rows, row(NULL, reply->query->events[i]));
+	pb__reply__free_unpacked(reply, NULL);
+	cli_filter_rows(a, rows);
+	while (json_array_size(rows) > limit)
+		json_array_remove(rows, cli_number(a, "after") ? limit : 0);
+	return cli_list_rows(a, rows);
+}
+
+static int list(const struct cli_args *a)
+{
+	bool filtered = cli_given(a, "since") || cli_given(a, "severity") || cli_given(a, "code") ||
+			cli_given(a, "object");
+
+	return filtered ? list_filtered(a) : cli_list(a);
+}
+
 const struct cli_verb cli_event_verbs[] = {
-	{"event", "list", "List events, oldest first", NULL, "ashlar event list --after 120 --json",
-	 list_opts, cli_list, &object},
+	{"event", "list", "List events, oldest first",
+	 "Shows the newest events, or with --after the next ones.",
+	 "ashlar event list --since 2h --severity error", list_opts, list, &object},
 	{0},
 };

@@ -7,7 +7,7 @@
 #include "cli/snapshot/snapshot.h"
 #include "common/base/size.h"
 
-static const char *health_name(Pb__Health health)
+const char *cli_health_name(Pb__Health health)
 {
 	switch (health) {
 	case PB__HEALTH__HEALTH_OK:
@@ -65,7 +65,7 @@ static json_t *reason_detail(const char *code, Pb__Health severity, const char *
 			     const char *message)
 {
 	return json_pack("{s:o, s:s, s:o, s:o}", "code", cli_json_text(code), "severity",
-			 severity == PB__HEALTH__HEALTH_OK ? "warning" : health_name(severity),
+			 severity == PB__HEALTH__HEALTH_OK ? "warning" : cli_health_name(severity),
 			 "object", *object ? cli_json_text(object) : json_null(), "message",
 			 cli_json_text(message));
 }
@@ -91,20 +91,22 @@ static json_t *to_json(const Pb__QueryReply *q)
 
 	for (size_t i = 0; i < q->n_reasons; i++)
 		json_array_append_new(reasons, cli_json_text(q->reasons[i]));
-	return json_pack("{s:s, s:o, s:o, s:I, s:I, s:o, s:I, s:o, s:o, s:o, s:o}", "health",
-			 health_name(q->health), "reasons", reasons, "reason_details",
+	return json_pack("{s:s, s:o, s:o, s:I, s:I, s:o, s:o, s:I, s:o, s:o, s:o, s:o}", "health",
+			 cli_health_name(q->health), "reasons", reasons, "reason_details",
 			 reason_details(q), "pgs", (json_int_t)q->pgs, "degraded_pgs",
 			 (json_int_t)q->degraded_pgs, "one_copy_pgs",
-			 cli_json_number(cli_one_copy(q)), "failed_pgs", (json_int_t)q->failed_pgs,
-			 "capacity", capacity(q->capacity), "resync", resync(q), "work",
-			 cli_work(q), "leader", cli_json_text(q->leader));
+			 cli_json_number(cli_one_copy(q)), "maintenance_pgs",
+			 cli_json_number(cli_one_copy(q) - q->degraded_pgs), "failed_pgs",
+			 (json_int_t)q->failed_pgs, "capacity", capacity(q->capacity), "resync",
+			 resync(q), "work", cli_work(q), "leader", cli_json_text(q->leader));
 }
 
 static const struct cli_col cols[] = {
 	{"Health", "health", CLI_COL_TEXT},
 	{"MDM leader", "leader", CLI_COL_TEXT},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
-	{"  degraded", "one_copy_pgs", CLI_COL_NUMBER},
+	{"  degraded", "degraded_pgs", CLI_COL_NUMBER},
+	{"  in maintenance", "maintenance_pgs", CLI_COL_NUMBER},
 	{"  unavailable", "failed_pgs", CLI_COL_NUMBER},
 	{0},
 };
@@ -165,7 +167,8 @@ static void as_known_without_leader(json_t *status, const struct ash_error *no_l
 {
 	static const char *const unknown[] = {"used", "free"};
 	/* Its map may be old: who waits for a 0 before the next restart must not find one here. */
-	static const char *const old[] = {"degraded_pgs", "one_copy_pgs", "failed_pgs"};
+	static const char *const old[] = {"degraded_pgs", "one_copy_pgs", "maintenance_pgs",
+					  "failed_pgs"};
 	json_t *reasons = json_object_get(status, "reasons");
 
 	for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++)

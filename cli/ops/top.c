@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: MIT
 /* ashlar top */
-#include <time.h>
+#include <unistd.h>
 
 #include "cli/core/cli.h"
+#include "cli/core/terminal.h"
 #include "common/base/clean.h"
 #include "common/map/iostat.h"
 
 #define DEFAULT_ROWS 10
+#define SAMPLE_MS 1000
 
 static const struct cli_opt opts[] = {
 	{.name = "limit",
@@ -111,21 +113,64 @@ static void print_section(FILE *out, const char *title, const json_t *rows)
 	cli_table(out, rows, cols);
 }
 
-static int show_sample(const struct cli_args *a, const Pb__Map *map, bool live)
+static json_t *health_json(const Pb__QueryReply *status)
 {
+	return json_pack("{s:s, s:o, s:o, s:o, s:o}", "health", cli_health_name(status->health),
+			 "degraded_pgs", cli_json_number(status->degraded_pgs), "maintenance_pgs",
+			 cli_json_number(cli_one_copy(status) - status->degraded_pgs), "failed_pgs",
+			 cli_json_number(status->failed_pgs), "work", cli_work(status));
+}
+
+static void print_health(FILE *out, const Pb__QueryReply *status, const json_t *work)
+{
+	fprintf(out, "Health %s; PGs: %u degraded, %u in maintenance, %u unavailable\n",
+		cli_health_name(status->health), status->degraded_pgs,
+		cli_one_copy(status) - status->degraded_pgs, status->failed_pgs);
+	if (json_array_size(work))
+		cli_table(out, work, cli_work_cols);
+	fputc('\n', out);
+}
+
+/* The map and the status are costly for the MDM, so a live view reloads them only now and then. */
+#define SAMPLES_PER_MAP 10
+#define SAMPLES_PER_STATUS 2
+
+struct view {
+	Pb__Reply *map, *status;
+	unsigned samples;
+	bool live;
+};
+
+static bool reload(const struct cli_args *a, const char *what, Pb__Reply **reply,
+		   struct ash_error *ret_err)
+{
+	if (*reply)
+		pb__reply__free_unpacked(*reply, NULL);
+	*reply = cli_query(a, what, ret_err);
+	return *reply;
+}
+
+static int show_sample(const struct cli_args *a, struct view *view)
+{
+	Pb__Reply *rates = NULL;
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "io-rates", &err);
 	json_t *value;
 
-	if (!reply)
+	if ((view->samples % SAMPLES_PER_MAP == 0 && !reload(a, "map", &view->map, &err)) ||
+	    (view->samples % SAMPLES_PER_STATUS == 0 &&
+	     !reload(a, "status", &view->status, &err)) ||
+	    !reload(a, "io-rates", &rates, &err))
 		return cli_fail(a, &err);
-	value = to_json(map, reply->query,
+	view->samples++;
+	value = to_json(view->map->query->map, rates->query,
 			cli_given(a, "limit") ? cli_number(a, "limit") : DEFAULT_ROWS);
-	pb__reply__free_unpacked(reply, NULL);
+	pb__reply__free_unpacked(rates, NULL);
+	json_object_update_new(value, health_json(view->status->query));
 	if (a->json)
 		return cli_show_json(a, value);
-	if (live)
+	if (view->live)
 		fputs("\033[H\033[J", a->out);
+	print_health(a->out, view->status->query, json_object_get(value, "work"));
 	cli_table(a->out, json_object_get(value, "system"), cols);
 	print_section(a->out, "Busiest volumes", json_object_get(value, "volumes"));
 	print_section(a->out, "Busiest SDCs", json_object_get(value, "sdcs"));
@@ -134,35 +179,27 @@ static int show_sample(const struct cli_args *a, const Pb__Map *map, bool live)
 	return cli_written(a);
 }
 
-/* The whole map is costly for the MDM, so a live view reloads the names only now and then. */
-#define SAMPLES_PER_MAP 10
-
 static int top(const struct cli_args *a)
 {
-	bool live = !a->json && !cli_given(a, "once") && isatty(fileno(a->out));
+	struct view view = {.live = !a->json && !cli_given(a, "once") && isatty(fileno(a->out))};
 	struct cli_args step = *a;
-	struct ash_error err;
 	int code;
 
-	do {
-		Pb__Reply *names = cli_query(&step, "map", &err);
-
-		if (!names)
-			return cli_fail(a, &err);
-		code = show_sample(&step, names->query->map, live);
-		for (unsigned i = 0; live && !code && i < SAMPLES_PER_MAP; i++) {
-			nanosleep(&(struct timespec){.tv_sec = 1}, NULL);
-			step.deadline_ms = cli_now_ms() + a->timeout_ms;
-			code = show_sample(&step, names->query->map, live);
-		}
-		pb__reply__free_unpacked(names, NULL);
-	} while (live && !code);
+	if (view.live)
+		cli_keys_begin();
+	while (!(code = show_sample(&step, &view)) && view.live && !cli_keys_wait('q', SAMPLE_MS))
+		step.deadline_ms = cli_now_ms() + a->timeout_ms;
+	cli_keys_end();
+	if (view.map)
+		pb__reply__free_unpacked(view.map, NULL);
+	if (view.status)
+		pb__reply__free_unpacked(view.status, NULL);
 	return code;
 }
 
 const struct cli_verb cli_top_verbs[] = {
-	{"top", "", "Show the busiest volumes and the slowest devices",
-	 "On a terminal the view refreshes every second until Ctrl-C. Latency is measured on the SDSs.",
+	{"top", "", "Show health, the busiest volumes and the slowest devices",
+	 "On a terminal the view refreshes every second until you press q. Latency is measured on the SDSs.",
 	 "ashlar top --limit 5 --once", opts, top, NULL},
 	{0},
 };

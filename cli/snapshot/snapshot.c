@@ -5,9 +5,11 @@
 #include <stdarg.h>
 #include <string.h>
 #include <sys/random.h>
+#include <time.h>
 
 #include "cli/transfer/verbs.h"
 #include "common/base/clean.h"
+#include "common/base/units.h"
 
 #define RESENDS 3
 
@@ -15,8 +17,8 @@ Pb__Toggle cli_toggle(const struct cli_args *a, const char *option)
 {
 	if (!cli_has(a, option) || !cli_given(a, option))
 		return PB__TOGGLE__TOGGLE_KEEP;
-	return strcasecmp(cli_text(a, option), "off") ? PB__TOGGLE__TOGGLE_ON
-						      : PB__TOGGLE__TOGGLE_OFF;
+	return cli_switch_value(cli_text(a, option)) ? PB__TOGGLE__TOGGLE_ON
+						     : PB__TOGGLE__TOGGLE_OFF;
 }
 
 Pb__Reply *cli_change_named(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
@@ -79,6 +81,50 @@ static int usage(const struct cli_args *a, const char *problem)
 	return cli_fail(a, &err);
 }
 
+/* ---------------------------------------------------------------- secure snapshots */
+
+#define SECURE_UNTIL                                                                               \
+	.name = "secure-until", .type = CLI_TIME, .arg = "DATE", .ends = true,                     \
+	.help = "the same until a time or the end of a day, in UTC"
+
+static struct ash_error read_secure_period(const struct cli_args *a, uint64_t *ret_s)
+{
+	uint64_t until = cli_number(a, "secure-until"), now = (uint64_t)time(NULL);
+
+	if (until && cli_given(a, "secure-for"))
+		return ash_error_make(ASH_E_USAGE, "give either --secure-for or --secure-until");
+	*ret_s = until ? (until > now ? until - now : 1) : cli_number(a, "secure-for");
+	return ash_error_ok();
+}
+
+/* The end of the protection as the MDM has recorded it; null if it cannot be asked. */
+static json_t *secure_until(const struct cli_args *a, const char *name)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+	uint64_t until = 0;
+
+	if (!reply)
+		return json_null();
+	for (size_t i = 0; i < reply->query->map->n_volumes; i++)
+		if (!strcmp(reply->query->map->volumes[i]->name, name))
+			until = reply->query->map->volumes[i]->secure_until_unix_s;
+	pb__reply__free_unpacked(reply, NULL);
+	return cli_json_unix_time(until);
+}
+
+static void print_secure(const struct cli_args *a, const char *name, uint64_t seconds)
+{
+	json_t *until = secure_until(a, name);
+	char period[ASH_QUANTITY_TEXT];
+
+	fprintf(a->out, "secure for %s", ash_duration_format(seconds, period));
+	if (json_is_string(until))
+		fprintf(a->out, ", until %s", json_string_value(until));
+	fputc('\n', a->out);
+	json_decref(until);
+}
+
 /* ---------------------------------------------------------------- create, clone */
 
 static const struct cli_opt create_opts[] = {
@@ -86,8 +132,13 @@ static const struct cli_opt create_opts[] = {
 	 .many = true},
 	{CLI_NAME_OPT("volume", "source; repeat it for a consistency group"), .required = true,
 	 .many = true},
-	{.name = "read-only", .type = CLI_FLAG, .help = "allow only read-only mappings"},
-	{CLI_DURATION("secure-for", 1, "forbid deletion and changes for this long; irrevocable")},
+	{.name = "read-only",
+	 .type = CLI_FLAG,
+	 .valued = true,
+	 .help = "allow only read-only mappings"},
+	{CLI_PROTECTION("secure-for", 1,
+			"forbid deletion and changes for this long, such as 30d; irrevocable")},
+	{SECURE_UNTIL},
 	{0},
 };
 
@@ -102,6 +153,8 @@ static int show_created(const struct cli_args *a, const Pb__CmdSnapshot *c, cons
 				c->defs[i]->volume_name);
 		if (c->n_defs > 1)
 			fprintf(a->out, "consistency group %llu\n", (unsigned long long)r->id);
+		if (c->secure_s)
+			print_secure(a, c->defs[0]->name, c->secure_s);
 		return cli_written(a);
 	}
 	list = json_array();
@@ -109,9 +162,10 @@ static int show_created(const struct cli_args *a, const Pb__CmdSnapshot *c, cons
 		json_array_append_new(
 			list, json_pack("{s:o, s:s, s:s}", "id", cli_json_number(r->ids[i]), "name",
 					c->defs[i]->name, "parent", c->defs[i]->volume_name));
-	return cli_show_json(a, json_pack("{s:o, s:s, s:o, s:o}", "id", cli_json_number(r->ids[0]),
-					  "note", "", "group", cli_json_number(r->id), "volumes",
-					  list));
+	return cli_show_json(a, json_pack("{s:o, s:s, s:o, s:o, s:o*}", "id",
+					  cli_json_number(r->ids[0]), "note", "", "group",
+					  cli_json_number(r->id), "volumes", list, "secure_until",
+					  c->secure_s ? secure_until(a, c->defs[0]->name) : NULL));
 }
 
 static int send_snapshot(const struct cli_args *a, Pb__CmdSnapshot *c)
@@ -145,7 +199,10 @@ static int create(const struct cli_args *a)
 	ash_auto_free struct member *members = ash_xcalloc(volumes->count, sizeof(*members));
 	ash_auto_free Pb__SnapshotDef **defs = ash_xcalloc(volumes->count, sizeof(*defs));
 	Pb__CmdSnapshot c = PB__CMD_SNAPSHOT__INIT;
+	struct ash_error err = read_secure_period(a, &c.secure_s);
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	if (names->count != 1 && names->count != volumes->count)
 		return usage(a, "give one name, or one for each --volume");
 	for (size_t i = 0; i < volumes->count; i++) {
@@ -160,7 +217,6 @@ static int create(const struct cli_args *a)
 	c.defs = defs;
 	c.n_defs = volumes->count;
 	c.read_only = cli_given(a, "read-only");
-	c.secure_s = cli_number(a, "secure-for");
 	return send_snapshot(a, &c);
 }
 
@@ -247,7 +303,8 @@ static const struct cli_opt set_opts[] = {
 	{CLI_SUBJECT("snapshot", "snapshot to change")},
 	{CLI_TOGGLE("read-only", "allow only read-only mappings")},
 	{CLI_TOGGLE("locked", "exempt a policy's snapshot from expiry")},
-	{CLI_DURATION("secure-for", 1, "forbid deletion and changes for at least this long")},
+	{CLI_PROTECTION("secure-for", 1, "forbid deletion and changes for at least this long")},
+	{SECURE_UNTIL},
 	{0},
 };
 
@@ -255,16 +312,40 @@ static int set(const struct cli_args *a)
 {
 	Pb__CmdSnapshotSet c = PB__CMD_SNAPSHOT_SET__INIT;
 	char *name = cli_text(a, "snapshot");
-	struct ash_error err;
+	struct ash_error err = read_secure_period(a, &c.secure_s);
 	Pb__Reply *reply;
+	int code;
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	c.read_only = cli_toggle(a, "read-only");
 	c.locked = cli_toggle(a, "locked");
-	c.secure_s = cli_number(a, "secure-for");
 	if (!c.read_only && !c.locked && !c.secure_s)
 		return usage(a, "nothing to change");
 	reply = cli_change_named(a, PB__COMMAND__C_SNAPSHOT_SET, &c, name, name, &err);
-	return cli_show_outcome(a, reply, &err, "snapshot \"%s\" changed", name);
+	code = cli_show_outcome(a, reply, &err, "snapshot \"%s\" changed", name);
+	if (!code && c.secure_s && !a->json)
+		print_secure(a, name, c.secure_s);
+	return code;
+}
+
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("snapshot")},
+	{CLI_RENAME_TO},
+	{0},
+};
+
+static int rename_snapshot(const struct cli_args *a)
+{
+	Pb__CmdVolumeSet c = PB__CMD_VOLUME_SET__INIT;
+	const char *name = cli_text(a, "snapshot");
+	struct ash_error err = find_snapshot(a, name, &c.volume);
+
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	c.name = cli_text(a, "name");
+	return cli_command(a, PB__COMMAND__C_VOLUME_SET, &c, "snapshot \"%s\" renamed to \"%s\"",
+			   name, c.name);
 }
 
 /* ---------------------------------------------------------------- delete */
@@ -321,8 +402,9 @@ static int delete_snapshot(const struct cli_args *a)
 }
 
 static const struct cli_opt list_opts[] = {
-	{CLI_NAME_OPT("volume", "only the snapshots of this volume"), .bare = true},
-	{.name = "names", .type = CLI_FLAG, .help = "print only the names, one per line"},
+	{CLI_FILTER("volume", "parent", "only the snapshots of this volume"), .bare = true},
+	{CLI_FILTER_POOL},
+	{CLI_NAMES_ONLY},
 	{0},
 };
 
@@ -333,17 +415,22 @@ static const struct cli_opt show_opts[] = {
 
 const struct cli_verb cli_snapshot_verbs[] = {
 	{"snapshot", "create", "Snapshot a volume or a consistency group",
-	 "A snapshot is crash-consistent and copies no data. It is a volume: `ashlar volume` maps,\n"
-	 "clones, renames and resizes it. A writable mapping changes it; --read-only prevents that.\n"
+	 "A snapshot is crash-consistent and copies no data. It is a volume: `ashlar volume` maps\n"
+	 "and resizes it. A writable mapping changes it; --read-only prevents that.\n"
 	 "With several volumes and one name, the snapshots are called VOLUME-NAME.",
 	 "ashlar snapshot create --volume v1 --name s1", create_opts, create, NULL},
 	{"snapshot", "list", "List snapshots",
 	 "RECLAIMABLE is the most that deleting only this snapshot can free.",
-	 "ashlar snapshot list", list_opts, cli_snapshot_list, &cli_snapshot_object},
+	 "ashlar snapshot list", list_opts, cli_list, &cli_snapshot_object},
 	{"snapshot", "show", "Show a snapshot", NULL, "ashlar snapshot show s1", show_opts,
 	 cli_show, &cli_snapshot_object},
 	{"snapshot", "set", "Protect a snapshot", NULL, "ashlar snapshot set s1 --read-only on",
 	 set_opts, set, NULL},
+	{"snapshot", "rename", "Rename a snapshot", NULL,
+	 "ashlar snapshot rename s1 before-upgrade", rename_opts, rename_snapshot, NULL},
+	{"snapshot", "clone", "Create a thin, writable clone of a snapshot",
+	 "The same as `ashlar volume clone`.", "ashlar snapshot clone s1 vm1", cli_clone_opts,
+	 cli_volume_clone, NULL},
 	{"snapshot", "revert", "Replace a volume's contents with a snapshot's",
 	 "The volume must be unmapped. All snapshots remain, including newer ones. The present\n"
 	 "contents are lost unless the pool has an undelete retention.",

@@ -8,8 +8,10 @@
 #define CLI_DURATION(option, least, text)                                                          \
 	.name = (option), .type = CLI_NUMBER, .arg = "SECONDS", .min = (least),                    \
 	.max = 3650 * 86400ull, .help = (text)
+#define CLI_PROTECTION(option, least, text)                                                        \
+	CLI_DURATION(option, least, text), .period = CLI_PERIOD_PROTECTION
 #define CLI_TOGGLE(option, text)                                                                   \
-	.name = (option), .type = CLI_CHOICE, .choices = "off|on", .help = (text)
+	.name = (option), .type = CLI_CHOICE, .choices = CLI_SWITCH, .help = (text)
 #define CLI_DELETE_MODE                                                                            \
 	.name = "mode", .type = CLI_CHOICE,                                                        \
 	.choices = "only-me|including-descendants|descendants-only|whole-vtree",                   \
@@ -36,11 +38,23 @@ int cli_volume_delete(const struct cli_args *a);
 /* ---------------------------------------------------------------- snapshot_show.c */
 
 extern const struct cli_object cli_snapshot_object, cli_merge_object;
-int cli_snapshot_list(const struct cli_args *a);
 /* Adds ancestry, protection and shared space to a volume's row. Returns @row. */
 json_t *cli_add_vtree_fields(json_t *row, const struct cli_facts *f, const Pb__Volume *v);
 /* ISO 8601 in UTC; null for 0. */
 json_t *cli_json_unix_time(uint64_t unix_s);
+
+/* ---------------------------------------------------------------- schedule.c */
+
+/* A Pb__Schedule with room for its strings. */
+struct cli_schedule {
+	Pb__Schedule pb;
+	char rule[64];
+};
+/* Reads --at and --zone. @current (may be NULL) supplies the one that is not given. */
+struct ash_error cli_schedule_read(const struct cli_args *a, const Pb__Schedule *current,
+				   struct cli_schedule *ret_schedule);
+/* "02:00" or "Sun 02:00"; null without a schedule. */
+json_t *cli_schedule_json(const Pb__Schedule *schedule);
 
 /* ---------------------------------------------------------------- undelete.c */
 

@@ -1,15 +1,28 @@
 // SPDX-License-Identifier: MIT
 /* ashlar snapshot-policy */
 #include <stdlib.h>
+#include <string.h>
 
+#include "cli/core/terminal.h"
 #include "cli/snapshot/snapshot.h"
+#include "common/base/plural.h"
+#include "common/base/units.h"
+#include "common/map/schedule.h"
 
 #define LEVELS_MAX 6
 #define ACTION(name) PB__SNAPSHOT_POLICY_ACTION__SNAPSHOT_POLICY_##name
 #define POLICY                                                                                     \
 	CLI_NAME_OPT("snapshot-policy", "name of the policy"), .alias = "policy|name",             \
 							       .required = true, .bare = true
-#define EVERY CLI_DURATION("every", 1, "interval, such as 15m or 1h"), .alias = "interval"
+#define EVERY                                                                                      \
+	CLI_DURATION("every", 1, "interval, such as 15m, 4h, hourly, daily or weekly"),            \
+		.alias = "interval", .period = CLI_PERIOD_INTERVAL
+#define AT(text)                                                                                   \
+	.name = "at", .type = CLI_TEXT, .arg = "TIME",                                             \
+	.help = "time of day, such as 02:00 or \"sun 02:00\"" text
+#define ZONE                                                                                       \
+	.name = "zone", .type = CLI_TEXT, .arg = "ZONE", .alias = "time-zone|timezone",            \
+	.help = "time zone of --at, such as Europe/Berlin (default UTC)"
 #define KEEP                                                                                       \
 	.name = "keep", .type = CLI_TEXT, .arg = "N[,N...]",                                       \
 	.help = "snapshots to retain, per level"
@@ -20,8 +33,10 @@ static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("name of the new policy")},
 	{EVERY, .required = true},
 	{KEEP, .required = true},
-	{.name = "read-only", .type = CLI_FLAG, .help = READ_ONLY_HELP},
-	{.name = "secure", .type = CLI_FLAG, .help = SECURE_HELP},
+	{AT("")},
+	{ZONE},
+	{.name = "read-only", .type = CLI_FLAG, .valued = true, .help = READ_ONLY_HELP},
+	{.name = "secure", .type = CLI_FLAG, .valued = true, .help = SECURE_HELP},
 	{0},
 };
 
@@ -30,9 +45,18 @@ static const struct cli_opt set_opts[] = {
 	{CLI_NAME_OPT("new-name", "rename the policy")},
 	{EVERY},
 	{KEEP},
+	{AT("; or none")},
+	{ZONE},
 	{CLI_TOGGLE("paused", "take no snapshots")},
 	{CLI_TOGGLE("read-only", READ_ONLY_HELP)},
 	{CLI_TOGGLE("secure", SECURE_HELP)},
+	{.name = "yes", .type = CLI_FLAG, .help = "do not ask before --keep deletes snapshots"},
+	{0},
+};
+
+static const struct cli_opt rename_opts[] = {
+	{CLI_RENAME_FROM("snapshot-policy"), .alias = "policy"},
+	{CLI_RENAME_TO},
 	{0},
 };
 
@@ -83,6 +107,106 @@ static bool parse_keep(const char *text, Pb__CmdSnapshotPolicy *c)
 	return true;
 }
 
+static const Pb__SnapshotPolicy *find_policy(const Pb__Map *map, const char *name)
+{
+	for (size_t i = 0; i < map->n_snapshot_policies; i++)
+		if (!strcmp(map->snapshot_policies[i]->name, name))
+			return map->snapshot_policies[i];
+	return NULL;
+}
+
+/* How many of its snapshots @policy would delete with the retention of @c. */
+static size_t count_expiring(const Pb__Map *map, const Pb__SnapshotPolicy *policy,
+			     const Pb__CmdSnapshotPolicy *c)
+{
+	struct cli_mappings mappings;
+	size_t count = 0, mapped;
+
+	cli_mappings_order(map, false, &mappings);
+	for (size_t i = 0; i < map->n_volumes; i++) {
+		const Pb__Volume *v = map->volumes[i];
+
+		if (v->policy != policy->id || v->locked || v->secure_until_unix_s)
+			continue;
+		cli_mappings_of(&mappings, v->id, &mapped);
+		count +=
+			!mapped && policy->published - v->policy_seq >
+					   ash_schedule_lifetime(c->keep, c->n_keep, v->policy_seq);
+	}
+	free(mappings.list);
+	return count;
+}
+
+/* ": every 1 day at 02:00 Europe/Berlin" */
+static void describe_timing(uint64_t interval_s, const Pb__Schedule *schedule, char *text,
+			    size_t room)
+{
+	json_t *at = cli_schedule_json(schedule);
+	char every[ASH_QUANTITY_TEXT];
+
+	ash_duration_format(interval_s, every);
+	if (schedule)
+		snprintf(text, room, ": every %s at %s %s", every, json_string_value(at),
+			 schedule->zone);
+	else
+		snprintf(text, room, ": every %s", every);
+	json_decref(at);
+}
+
+/* @policy: the present settings, in @map; NULL for a new policy. */
+static int send_settings(const struct cli_args *a, Pb__CmdSnapshotPolicy c, const Pb__Map *map,
+			 const Pb__SnapshotPolicy *policy)
+{
+	const Pb__Schedule *schedule = policy ? policy->schedule : NULL;
+	size_t expiring = policy && c.n_keep ? count_expiring(map, policy, &c) : 0;
+	struct ash_error err = ash_error_ok();
+	char timing[200] = "", text[300];
+	struct cli_schedule given;
+	struct cli_args step = *a;
+	int code;
+
+	if (cli_given(a, "at") || cli_given(a, "zone")) {
+		err = cli_schedule_read(a, schedule, &given);
+		c.schedule = &given.pb;
+		schedule = *given.pb.zone_rule ? &given.pb : NULL;
+	}
+	snprintf(text, sizeof(text), "--keep %.100s deletes %zu snapshot%s for good. Continue?",
+		 cli_text(a, "keep"), ASH_PLURAL(expiring));
+	if (!ash_failed(&err) && expiring && !cli_confirm(&step, text))
+		err = ash_error_make(ASH_E_STATE, "cancelled; the policy is unchanged");
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	if (c.interval_s || (policy && c.schedule))
+		describe_timing(c.interval_s ? c.interval_s : policy->interval_s, schedule, timing,
+				sizeof(timing));
+	snprintf(text, sizeof(text), "%s%s", c.action == ACTION(CREATE) ? "created" : "changed",
+		 timing);
+	code = send_policy(&step, &c, text);
+	if (!code && expiring)
+		fprintf(stderr, "ashlar: note: the new --keep deletes %zu snapshot%s\n",
+			ASH_PLURAL(expiring));
+	return code;
+}
+
+static int change_settings(const struct cli_args *a, const Pb__CmdSnapshotPolicy *c)
+{
+	const char *name = cli_text(a, "snapshot-policy");
+	const Pb__SnapshotPolicy *policy;
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+	int code;
+
+	if (!reply)
+		return cli_fail(a, &err);
+	policy = find_policy(reply->query->map, name);
+	err = ash_error_make(
+		ASH_E_NOT_FOUND,
+		"there is no snapshot policy \"%s\"; see `ashlar snapshot-policy list`", name);
+	code = policy ? send_settings(a, *c, reply->query->map, policy) : cli_fail(a, &err);
+	pb__reply__free_unpacked(reply, NULL);
+	return code;
+}
+
 static int configure(const struct cli_args *a)
 {
 	Pb__CmdSnapshotPolicy c = PB__CMD_SNAPSHOT_POLICY__INIT;
@@ -101,12 +225,24 @@ static int configure(const struct cli_args *a)
 		err = ash_error_make(ASH_E_USAGE,
 				     "--keep %.100s: expected 1 to %d counts, such as 24 or 24,7,4",
 				     cli_text(a, "keep"), LEVELS_MAX);
-	else if (!*c.name && !c.interval_s && !c.n_keep && !c.paused && !c.read_only && !c.secure)
+	else if (!*c.name && !c.interval_s && !c.n_keep && !c.paused && !c.read_only && !c.secure &&
+		 !cli_given(a, "at") && !cli_given(a, "zone"))
 		err = ash_error_make(ASH_E_USAGE, "nothing to change; example: `%s`",
 				     a->verb->example);
 	else
-		return send_policy(a, &c, create ? "created" : "changed");
+		return create ? send_settings(a, c, NULL, NULL) : change_settings(a, &c);
 	return cli_fail(a, &err);
+}
+
+static int rename_policy(const struct cli_args *a)
+{
+	Pb__CmdSnapshotPolicy c = PB__CMD_SNAPSHOT_POLICY__INIT;
+	char done[100];
+
+	c.action = ACTION(SET);
+	c.name = cli_text(a, "name");
+	snprintf(done, sizeof(done), "renamed to \"%s\"", c.name);
+	return send_policy(a, &c, done);
 }
 
 static int add_volume(const struct cli_args *a)
@@ -144,6 +280,8 @@ static const struct cli_col cols[] = {
 	{"SNAPSHOTS", "snapshots", CLI_COL_NUMBER},
 	{"NEXT", "next", CLI_COL_TEXT},
 	{"VOLUMES", "volumes", CLI_COL_LIST},
+	{"AT", "at", CLI_COL_TEXT},
+	{"ZONE", "zone", CLI_COL_TEXT},
 	{0},
 };
 
@@ -151,6 +289,8 @@ static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"State", "state", CLI_COL_TEXT},
 	{"Every", "every_seconds", CLI_COL_SECONDS},
+	{"  at", "at", CLI_COL_TEXT},
+	{"  time zone", "zone", CLI_COL_TEXT},
 	{"Keep", "keep", CLI_COL_TEXT},
 	{"Read-only", "read_only", CLI_COL_FLAG},
 	{"Secure", "secure", CLI_COL_FLAG},
@@ -184,11 +324,14 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	uint64_t next = 0;
 
 	if (!p->paused && p->interval_s && json_array_size(volumes))
-		next = (p->slot_unix_s / p->interval_s + 1) * p->interval_s;
+		next = ash_schedule_next(p->schedule, p->interval_s, p->slot_unix_s);
 	json_object_set_new(r, "id", cli_json_number(p->id));
 	json_object_set_new(r, "name", cli_json_text(p->name));
 	json_object_set_new(r, "state", json_string(p->paused ? "paused" : state));
 	json_object_set_new(r, "every_seconds", cli_json_number(p->interval_s));
+	json_object_set_new(r, "at", cli_schedule_json(p->schedule));
+	json_object_set_new(r, "zone",
+			    p->schedule ? cli_json_text(p->schedule->zone) : json_null());
 	json_object_set_new(r, "keep", keep_text(p));
 	json_object_set_new(r, "read_only", json_boolean(p->read_only));
 	json_object_set_new(r, "secure", json_boolean(p->secure));
@@ -216,7 +359,8 @@ static const struct cli_object object = {
 const struct cli_verb cli_snapshot_policy_verbs[] = {
 	{"snapshot-policy", "create", "Create a snapshot schedule",
 	 "The policy snapshots its volumes as one consistency group. --every 1h --keep 24,7,4 retains\n"
-	 "24 hourly, 7 daily and 4 weekly snapshots. Add volumes with `snapshot-policy add-volume`.",
+	 "24 hourly, 7 daily and 4 weekly snapshots. Add volumes with `snapshot-policy add-volume`.\n"
+	 "--every daily --at 02:00 --zone Europe/Berlin follows local time.",
 	 "ashlar snapshot-policy create hourly --every 1h --keep 24,7", create_opts, configure,
 	 NULL},
 	{"snapshot-policy", "list", "List snapshot policies", NULL, "ashlar snapshot-policy list",
@@ -224,8 +368,11 @@ const struct cli_verb cli_snapshot_policy_verbs[] = {
 	{"snapshot-policy", "show", "Show a snapshot policy", NULL,
 	 "ashlar snapshot-policy show hourly", name_opts, cli_show, &object},
 	{"snapshot-policy", "set", "Change, pause or resume a snapshot policy",
-	 "A new --keep applies to existing snapshots at once.",
+	 "A smaller --keep deletes existing snapshots at once, and they cannot be undeleted. On a terminal\n"
+	 "the command asks first.",
 	 "ashlar snapshot-policy set hourly --paused on", set_opts, configure, NULL},
+	{"snapshot-policy", "rename", "Rename a snapshot policy", NULL,
+	 "ashlar snapshot-policy rename hourly databases", rename_opts, rename_policy, NULL},
 	{"snapshot-policy", "add-volume", "Add a volume to a snapshot policy", NULL,
 	 "ashlar snapshot-policy add-volume hourly v1", add_opts, add_volume, NULL},
 	{"snapshot-policy", "remove-volume", "Take a volume out of a snapshot policy",

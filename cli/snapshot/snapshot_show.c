@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 /* Rows and tables of snapshots and merges. */
-#include <string.h>
 #include <time.h>
 
 #include "cli/snapshot/snapshot.h"
@@ -123,39 +122,6 @@ const struct cli_object cli_snapshot_object = {
 	CLI_IN_MAP(volumes), .noun = "snapshot", .option = "snapshot",	  .key = "snapshots",
 	.with_status = true, .cols = cols,	 .field_cols = show_cols, .row = snapshot_row,
 };
-
-static struct ash_error check_volume_exists(const struct cli_args *a, const char *name)
-{
-	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
-
-	if (!reply)
-		return err;
-	err = ash_error_make(ASH_E_NOT_FOUND, "there is no volume \"%s\"; see `ashlar volume list`",
-			     name);
-	for (size_t i = 0; i < reply->query->map->n_volumes; i++)
-		if (!strcmp(reply->query->map->volumes[i]->name, name))
-			err = ash_error_ok();
-	pb__reply__free_unpacked(reply, NULL);
-	return err;
-}
-
-int cli_snapshot_list(const struct cli_args *a)
-{
-	const char *volume = cli_text(a, "volume");
-	struct ash_error err = *volume ? check_volume_exists(a, volume) : ash_error_ok();
-	json_t *rows = ash_failed(&err) ? NULL : cli_rows(a, &err);
-
-	if (!rows)
-		return cli_fail(a, &err);
-	for (size_t i = json_array_size(rows); *volume && i-- > 0;) {
-		const json_t *parent = json_object_get(json_array_get(rows, i), "parent");
-
-		if (!json_is_string(parent) || strcmp(json_string_value(parent), volume))
-			json_array_remove(rows, i);
-	}
-	return cli_list_rows(a, rows);
-}
 
 /* ---------------------------------------------------------------- merges */
 

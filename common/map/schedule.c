@@ -227,3 +227,12 @@ uint64_t ash_schedule_next(const Pb__Schedule *schedule, uint64_t interval_s, ui
 
 	return (uint64_t)slot_unix_s(&s, n + 1);
 }
+
+uint64_t ash_schedule_lifetime(const uint32_t *keep, size_t levels, uint64_t seq)
+{
+	uint64_t stride = 1;
+
+	for (size_t level = 0; level < levels && stride && seq % stride == 0; level++)
+		stride *= keep[level];
+	return stride;
+}

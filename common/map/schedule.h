@@ -24,4 +24,7 @@ const char *ash_schedule_check(const Pb__Schedule *schedule, uint64_t interval_s
 uint64_t ash_schedule_last(const Pb__Schedule *schedule, uint64_t interval_s, uint64_t unix_s);
 uint64_t ash_schedule_next(const Pb__Schedule *schedule, uint64_t interval_s, uint64_t unix_s);
 
+/* For how many slots the retention levels @keep retain the group number @seq. */
+uint64_t ash_schedule_lifetime(const uint32_t *keep, size_t levels, uint64_t seq);
+
 #endif

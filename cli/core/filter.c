@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: MIT
+/* Filter options of lists: `device list --sds sds1`. */
+#include <string.h>
+#include <strings.h>
+
+#include "cli/core/cli.h"
+
+/* Names are case-sensitive; states and codes are not. */
+static bool is_value(const struct cli_opt *o, const json_t *field, const char *text)
+{
+	const char *value = json_string_value(field);
+
+	return value && !(o->type == CLI_NAME ? strcmp(value, text) : strcasecmp(value, text));
+}
+
+static bool matches(const struct cli_opt *o, const json_t *row, const char *text)
+{
+	const json_t *field = json_object_get(row, o->filter);
+
+	for (size_t i = 0; i < json_array_size(field); i++)
+		if (is_value(o, json_array_get(field, i), text))
+			return true;
+	return is_value(o, field, text);
+}
+
+#define HAS_NAME(map, list, text)                                                                  \
+	({                                                                                         \
+		bool found_ = false;                                                               \
+		for (size_t i_ = 0; i_ < (map)->n_##list; i_++)                                    \
+			found_ |= !strcmp((map)->list[i_]->name, text);                            \
+		found_;                                                                            \
+	})
+
+static bool exists(const Pb__Map *map, const char *noun, const char *name)
+{
+	if (!strcmp(noun, "protection-domain"))
+		return HAS_NAME(map, domains, name);
+	if (!strcmp(noun, "fault-set"))
+		return HAS_NAME(map, fault_sets, name);
+	if (!strcmp(noun, "sds"))
+		return HAS_NAME(map, sdss, name);
+	if (!strcmp(noun, "pool"))
+		return HAS_NAME(map, pools, name);
+	if (!strcmp(noun, "sdc"))
+		return HAS_NAME(map, sdcs, name);
+	return strcmp(noun, "volume") != 0 || HAS_NAME(map, volumes, name);
+}
+
+/* A mistyped name must not look like an empty list. */
+static struct ash_error check_exists(const struct cli_args *a, const char *noun)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+
+	if (!reply)
+		return err;
+	if (!exists(reply->query->map, noun, cli_text(a, noun)))
+		err = ash_error_make(ASH_E_NOT_FOUND, "there is no %s \"%s\"; see `ashlar %s list`",
+				     noun, cli_text(a, noun), noun);
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
+struct ash_error cli_filter_rows(const struct cli_args *a, json_t *rows)
+{
+	struct ash_error err = ash_error_ok();
+
+	for (const struct cli_opt *o = a->verb->opts; o && o->name && !ash_failed(&err); o++) {
+		if (!o->filter || !cli_given(a, o->name))
+			continue;
+		for (size_t i = json_array_size(rows); i-- > 0;)
+			if (!matches(o, json_array_get(rows, i), cli_text(a, o->name)))
+				json_array_remove(rows, i);
+		if (o->type == CLI_NAME && !json_array_size(rows))
+			err = check_exists(a, o->name);
+	}
+	return err;
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: MIT
+/* --at and --zone of snapshot policies. */
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <time.h>
+
+#include "cli/snapshot/snapshot.h"
+#include "common/map/schedule.h"
+
+#define ZONE_DIRECTORY "/usr/share/zoneinfo"
+
+/* "02:00" or "sun 02:00" */
+static bool read_at(const char *text, Pb__Schedule *s)
+{
+	struct tm tm = {0};
+	const char *rest = strptime(text, "%a", &tm);
+
+	s->weekday = !rest ? 0 : tm.tm_wday ? (uint32_t)tm.tm_wday : 7;
+	rest = strptime(rest ? rest + strspn(rest, " ,") : text, "%H:%M", &tm);
+	s->at_s = (uint32_t)(tm.tm_hour * 3600 + tm.tm_min * 60);
+	return rest && !*rest;
+}
+
+/* A zone file ends with a line that has the rule for the present and future (RFC 8536). */
+static bool read_rule(const char *zone, char *rule, size_t room)
+{
+	char path[256], tail[128];
+	const char *start;
+	int32_t offset_s;
+	size_t bytes = 0;
+	FILE *file;
+
+	snprintf(path, sizeof(path), ZONE_DIRECTORY "/%s", zone);
+	file = fopen(path, "re");
+	if (!file)
+		return false;
+	if (fseek(file, -(long)sizeof(tail), SEEK_END))
+		fseek(file, 0, SEEK_SET);
+	bytes = fread(tail, 1, sizeof(tail), file);
+	fclose(file);
+	start = bytes && tail[bytes - 1] == '\n' ? memrchr(tail, '\n', bytes - 1) : NULL;
+	if (!start)
+		return false;
+	snprintf(rule, room, "%.*s", (int)(tail + bytes - start - 2), start + 1);
+	return ash_zone_offset(rule, 0, &offset_s);
+}
+
+struct ash_error cli_schedule_read(const struct cli_args *a, const Pb__Schedule *current,
+				   struct cli_schedule *ret_schedule)
+{
+	Pb__Schedule *s = &ret_schedule->pb;
+	char *at = cli_text(a, "at"), *zone = cli_text(a, "zone");
+
+	pb__schedule__init(s);
+	if (!strcasecmp(at, "none") && !*zone)
+		return ash_error_ok();
+	s->zone = (char *)"UTC";
+	s->zone_rule = (char *)"UTC0";
+	if (current)
+		*s = *current;
+	if (!*at && !current)
+		return ash_error_make(ASH_E_USAGE, "--zone needs --at, such as --at 02:00");
+	if (*at && !read_at(at, s))
+		return ash_error_make(
+			ASH_E_USAGE,
+			"--at %.100s is not a time of day; examples: 02:00, \"sun 23:30\"", at);
+	if (!*zone)
+		return ash_error_ok();
+	s->zone = zone;
+	s->zone_rule = ret_schedule->rule;
+	snprintf(ret_schedule->rule, sizeof(ret_schedule->rule), "UTC0");
+	if (!strcasecmp(zone, "UTC") ||
+	    read_rule(zone, ret_schedule->rule, sizeof(ret_schedule->rule)))
+		return ash_error_ok();
+	return ash_error_make(ASH_E_USAGE,
+			      "--zone %.100s is not a time zone in " ZONE_DIRECTORY
+			      " (package tzdata); examples: UTC, Europe/Berlin, America/New_York",
+			      zone);
+}
+
+json_t *cli_schedule_json(const Pb__Schedule *schedule)
+{
+	static const char *const days[] = {"",	   "Mon ", "Tue ", "Wed ",
+					   "Thu ", "Fri ", "Sat ", "Sun "};
+
+	if (!schedule)
+		return json_null();
+	return json_sprintf("%s%02u:%02u", days[schedule->weekday % 8], schedule->at_s / 3600,
+			    schedule->at_s / 60 % 60);
+}

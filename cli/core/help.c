@@ -8,44 +8,41 @@
 #include "cli/security/security.h"
 #include "cli/snapshot/snapshot.h"
 
+#define VERBS_COLUMN 20
+#define LINE_WIDTH 100
+
+/* In the order of the help. A noun belongs to the group that starts before it. */
 const struct cli_verb *const cli_nouns[] = {
-	cli_status_verbs,
-	cli_top_verbs,
-	cli_wait_verbs,
-	cli_system_verbs,
-	cli_mdm_verbs,
-	cli_security_verbs,
-	cli_token_verbs,
-	cli_domain_verbs,
-	cli_fault_set_verbs,
-	cli_sds_verbs,
-	cli_sds_address_verbs,
-	cli_path_verbs,
-	cli_pool_verbs,
-	cli_device_verbs,
-	cli_volume_verbs,
-	cli_snapshot_verbs,
-	cli_snapshot_policy_verbs,
-	cli_sdc_verbs,
-	cli_mapping_verbs,
-	cli_nbd_verbs,
-	cli_event_verbs,
-	cli_rebuild_verbs,
-	cli_scrub_verbs,
-	cli_network_verbs,
-	cli_bench_verbs,
-	cli_simulate_verbs,
-	cli_drill_verbs,
-	cli_support_bundle_verbs,
-	cli_login_verbs,
-	cli_logout_verbs,
-	cli_whoami_verbs,
-	cli_user_verbs,
-	cli_exception_verbs,
-	cli_audit_verbs,
-	cli_syslog_verbs,
-	NULL,
+	cli_status_verbs,   cli_top_verbs,	 cli_wait_verbs,
+	cli_event_verbs,    cli_rebuild_verbs,	 cli_support_bundle_verbs,
+	cli_volume_verbs,   cli_snapshot_verbs,	 cli_snapshot_policy_verbs,
+	cli_sdc_verbs,	    cli_mapping_verbs,	 cli_nbd_verbs,
+	cli_domain_verbs,   cli_fault_set_verbs, cli_sds_verbs,
+	cli_pool_verbs,	    cli_device_verbs,	 cli_scrub_verbs,
+	cli_system_verbs,   cli_mdm_verbs,	 cli_sds_address_verbs,
+	cli_path_verbs,	    cli_network_verbs,	 cli_login_verbs,
+	cli_logout_verbs,   cli_whoami_verbs,	 cli_user_verbs,
+	cli_security_verbs, cli_token_verbs,	 cli_exception_verbs,
+	cli_audit_verbs,    cli_syslog_verbs,	 cli_bench_verbs,
+	cli_simulate_verbs, cli_drill_verbs,	 NULL,
 };
+
+const char *cli_group_title(const struct cli_verb *verbs)
+{
+	static const struct {
+		const struct cli_verb *first;
+		const char *title;
+	} groups[] = {
+		{cli_status_verbs, "Monitoring"}, {cli_volume_verbs, "Volumes and hosts"},
+		{cli_domain_verbs, "Storage"},	  {cli_system_verbs, "Cluster and network"},
+		{cli_login_verbs, "Security"},	  {cli_bench_verbs, "Planning and testing"},
+	};
+
+	for (size_t i = 0; i < sizeof(groups) / sizeof(groups[0]); i++)
+		if (groups[i].first == verbs)
+			return groups[i].title;
+	return NULL;
+}
 
 static const struct {
 	const char *name, *text;
@@ -59,19 +56,16 @@ static const struct {
 
 static bool has_own(const struct cli_verb *v, const char *name)
 {
-	for (const struct cli_opt *o = v ? v->opts : NULL; o && o->name; o++)
+	for (const struct cli_opt *o = v->opts; o && o->name; o++)
 		if (!strcmp(o->name, name))
 			return true;
 	return false;
 }
 
-/* What most commands take; with @v only what this one does. */
+/* The general options that @v takes. */
 static void general(FILE *out, const struct cli_verb *v)
 {
-	fputs(v ? "\nGeneral options:\n"
-		: "\n"
-		  "General options:\n",
-	      out);
+	fputs("\nGeneral options:\n", out);
 	for (size_t i = 0; i < sizeof(general_opts) / sizeof(general_opts[0]); i++)
 		if (!has_own(v, general_opts[i].name))
 			fprintf(out, "  %s\n", general_opts[i].text);
@@ -86,25 +80,46 @@ static void one_line(FILE *out, const char *noun, const char *verb, const char *
 	fprintf(out, "  %-27s  %s\n", name, help);
 }
 
-void cli_help_all(FILE *out)
+void cli_help_commands(FILE *out)
 {
-	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...]\n\n"
-	      "Manage an Ashlar block storage cluster. Data servers (SDS) contribute devices to storage\n"
-	      "pools. A pool is divided into placement groups (PG), each with two replicas in different\n"
-	      "fault sets. Volumes are mapped to clients (SDC). Metadata managers (MDM) hold the cluster map.\n\n",
-	      out);
 	for (size_t i = 0; cli_nouns[i]; i++)
 		for (const struct cli_verb *v = cli_nouns[i]; v->noun; v++)
 			one_line(out, v->noun, v->verb, v->help);
 	one_line(out, "version", "", "Show the version");
 	one_line(out, "help", "[OBJECT [VERB]]", "Show help");
-	general(out, NULL);
+}
+
+/* The noun with its verbs, or with its purpose if it has none. */
+static void one_noun(FILE *out, const struct cli_verb *verbs)
+{
+	int column = fprintf(out, "  %-*s", VERBS_COLUMN - 2, verbs->noun);
+
+	for (const struct cli_verb *v = verbs; v->noun; v++) {
+		const char *text = *v->verb ? v->verb : v->help;
+
+		if (v != verbs && column + (int)strlen(text) + 2 > LINE_WIDTH)
+			column = fprintf(out, "\n%*s", VERBS_COLUMN, "") - 1;
+		column += fprintf(out, " %s%s", text, v[1].noun ? "," : "");
+	}
+	fputc('\n', out);
+}
+
+void cli_help_all(FILE *out)
+{
+	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...] [--json] [--mdm HOST:PORT,...]\n\n",
+	      out);
+	for (size_t i = 0; cli_nouns[i]; i++) {
+		const char *title = cli_group_title(cli_nouns[i]);
+
+		if (title)
+			fprintf(out, "%s:\n", title);
+		one_noun(out, cli_nouns[i]);
+	}
 	fputs("\n"
-	      "Aliases: ls = list, info = show, rm = remove = delete, add = create.\n"
-	      "Sizes are binary (16G = 16GB = 16GiB). Rates: 50MiB/s, 10Gbit. Durations: 500ms, 90s, 1h30m.\n"
-	      "Exit codes: 0 success, 1 refused, 2 usage error, 3 no MDM leader or timeout, 4 internal error,\n"
-	      "5 (`ashlar nbd`) another open by this client took over the volume.\n"
-	      "`ashlar OBJECT VERB --help` shows options and an example.\n",
+	      "SDS: data server. SDC: client host. MDM: metadata manager. `ashlar version` shows the version.\n"
+	      "Sizes are binary (16G = 16GB = 16GiB). Rates: 50MiB/s, 10Gbit. Durations: 90s, 1h30m, 7d.\n"
+	      "Exit codes: 0 success, 1 refused, 2 usage error, 3 no MDM leader or timeout, 4 internal error.\n"
+	      "`ashlar OBJECT VERB --help` shows options and an example; `ashlar help --all` lists every command.\n",
 	      out);
 }
 
@@ -132,8 +147,9 @@ static void one_option(FILE *out, const struct cli_opt *o)
 }
 
 /* Positional arguments, by their options' names in capitals: the completion relies on that. */
-static void positionals(FILE *out, const struct cli_verb *v)
+void cli_help_synopsis(FILE *out, const struct cli_verb *v)
 {
+	fprintf(out, "ashlar %s%s%s", v->noun, *v->verb ? " " : "", v->verb);
 	for (const struct cli_opt *o = v->opts; o && o->name; o++) {
 		if (!o->bare)
 			continue;
@@ -146,8 +162,8 @@ static void positionals(FILE *out, const struct cli_verb *v)
 
 void cli_help_verb(FILE *out, const struct cli_verb *v)
 {
-	fprintf(out, "Usage: ashlar %s%s%s", v->noun, *v->verb ? " " : "", v->verb);
-	positionals(out, v);
+	fputs("Usage: ", out);
+	cli_help_synopsis(out, v);
 	fprintf(out, "%s\n\n%s.\n", v->opts ? " [--option value ...]" : "", v->help);
 	if (v->more)
 		fprintf(out, "\n%s\n", v->more);

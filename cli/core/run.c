@@ -41,9 +41,16 @@ static const struct cli_verb *find_verb(const struct cli_verb *verbs, const char
 	return NULL;
 }
 
+const struct cli_verb *cli_find_command(const char *noun, const char *verb)
+{
+	const struct cli_verb *verbs = find_noun(noun);
+
+	return verbs && *verbs->verb ? find_verb(verbs, verb) : verbs;
+}
+
 static struct ash_error no_verb(const struct cli_verb *verbs, const char *verb)
 {
-	char list[200] = "";
+	char list[300] = "";
 	size_t at = 0;
 
 	for (const struct cli_verb *v = verbs; v->noun && at < sizeof(list); v++)
@@ -66,6 +73,14 @@ static int help(int argc, char **argv, FILE *out)
 
 	if (argc < 1) {
 		cli_help_all(out);
+		return 0;
+	}
+	if (!strcmp(argv[0], "--all")) {
+		cli_help_commands(out);
+		return 0;
+	}
+	if (!strcmp(argv[0], "--markdown")) {
+		cli_help_markdown(out);
 		return 0;
 	}
 	if (!verbs) {

@@ -2,7 +2,7 @@
 # ashlar_ctl: addresses, the control protocol and files of state, for programs that need no reactor
 # (CLI, MDM).
 ashlar_library(ashlar_ctl control/ctl_server.c control/ctl_stream.c control/ctl_unpack.c host/endpoint.c host/file.c
-  host/memory.c host/notify.c host/sock.c host/state_file.c)
+  host/acceptor.c host/memory.c host/notify.c host/sock.c host/state_file.c)
 target_link_libraries(ashlar_ctl PUBLIC ashlar_base ashlar_tls ashlar_proto ashlar_ev)
 
 # ashlar_io: the reactor, TCP, RDMA, disks.

@@ -13,6 +13,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/io/control/ctl_stream.h"
+#include "common/io/host/acceptor.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
 #include "common/tls/credentials.h"
@@ -24,15 +25,13 @@
 #define FIRST_WITHIN_NS 30000000000ull
 #define RESTRICTED_PEERS_MAX 1024
 #define SWEEP_S 5.
-#define ACCEPT_PAUSE_S 0.2
 
 struct ash_ctl_server {
 	struct ev_loop *loop;
 	const struct ash_ctl_server_events *events;
 	void *arg;
-	ev_io accept;
-	ev_timer resume, sweep;
-	int fd, fd_max;
+	struct ash_acceptor acceptor;
+	ev_timer sweep;
 	struct ash_list peers;
 	struct ash_list large; /* those that sent much, the newest piece last */
 	struct ash_log_limit limit;
@@ -167,8 +166,9 @@ static void on_large(struct ash_ctl_stream *s)
 static const struct ash_ctl_stream_events stream_events = {
 	.on_frame = on_frame, .on_end = on_end, .on_large = on_large};
 
-static void take(struct ash_ctl_server *srv, int fd, const struct sockaddr_storage *from)
+static void take(struct ash_acceptor *acceptor, int fd, const struct sockaddr_storage *from)
 {
+	struct ash_ctl_server *srv = ash_container_of(acceptor, struct ash_ctl_server, acceptor);
 	struct ash_ctl_peer *peer = ash_xcalloc(1, sizeof(*peer));
 
 	peer->srv = srv;
@@ -184,45 +184,6 @@ static void take(struct ash_ctl_server *srv, int fd, const struct sockaddr_stora
 	peer->owner = srv->events->on_open(srv->arg, peer);
 	if (!peer->owner)
 		peer_free(peer);
-}
-
-static void on_acceptable(struct ev_loop *loop, ev_io *io, int events)
-{
-	struct ash_ctl_server *srv = ash_container_of(io, struct ash_ctl_server, accept);
-	static const uint8_t nobody[16];
-
-	for (int i = 0; i < 64; i++) {
-		struct sockaddr_storage from = {0};
-		socklen_t n = sizeof(from);
-		int fd = accept4(srv->fd, (struct sockaddr *)&from, &n,
-				 SOCK_NONBLOCK | SOCK_CLOEXEC);
-
-		if (fd >= 0 && fd < srv->fd_max) {
-			take(srv, fd, &from);
-			continue;
-		}
-		if (fd >= 0) {
-			close(fd);
-			errno = EMFILE;
-		}
-		if (errno != EMFILE && errno != ENFILE && errno != ENOMEM && errno != ENOBUFS)
-			return; /* nothing there, or one that gave up: the loop calls again */
-		/* The pending connection keeps the socket readable: do not spin on it. */
-		if (ash_log_limit_pass(&srv->limit, nobody, ash_clock_ns()))
-			ash_log(ASH_LOG_ERROR, "event=control_accept_failed why=\"%s\"",
-				strerror(errno));
-		ev_io_stop(loop, &srv->accept);
-		ev_timer_set(&srv->resume, ACCEPT_PAUSE_S, 0.);
-		ev_timer_start(loop, &srv->resume);
-		return;
-	}
-}
-
-static void on_resume(struct ev_loop *loop, ev_timer *timer, int events)
-{
-	struct ash_ctl_server *srv = ash_container_of(timer, struct ash_ctl_server, resume);
-
-	ev_io_start(loop, &srv->accept);
 }
 
 /* Who connects and says nothing must not hold a descriptor for ever. */
@@ -252,15 +213,13 @@ struct ash_ctl_server *ash_ctl_server_new(struct ev_loop *loop, const struct ash
 	srv->loop = loop;
 	srv->events = events;
 	srv->arg = arg;
-	srv->fd = fd;
-	srv->fd_max = ash_sock_fd_max();
+	srv->acceptor =
+		(struct ash_acceptor){.name = "control", .on_accept = take, .reserve_fds = true};
 	ash_list_init(&srv->peers);
 	ash_list_init(&srv->large);
 	ash_list_init(&srv->restricted);
-	ev_io_init(&srv->accept, on_acceptable, fd, EV_READ);
-	ev_timer_init(&srv->resume, on_resume, ACCEPT_PAUSE_S, 0.);
 	ev_timer_init(&srv->sweep, on_sweep, SWEEP_S, SWEEP_S);
-	ev_io_start(loop, &srv->accept);
+	ash_acceptor_start(&srv->acceptor, loop, fd);
 	ev_timer_start(loop, &srv->sweep);
 	return srv;
 }
@@ -275,10 +234,8 @@ void ash_ctl_server_free(struct ash_ctl_server *srv)
 		srv->events->on_close(srv->arg, peer);
 		peer_free(peer);
 	}
-	ev_io_stop(srv->loop, &srv->accept);
-	ev_timer_stop(srv->loop, &srv->resume);
+	ash_acceptor_close(&srv->acceptor);
 	ev_timer_stop(srv->loop, &srv->sweep);
-	close(srv->fd);
 	free(srv);
 }
 
@@ -288,7 +245,7 @@ uint16_t ash_ctl_server_port(const struct ash_ctl_server *srv)
 	socklen_t n = sizeof(addr);
 	struct ash_endpoint ep;
 
-	if (getsockname(srv->fd, (struct sockaddr *)&addr, &n))
+	if (getsockname(srv->acceptor.fd, (struct sockaddr *)&addr, &n))
 		return 0;
 	ash_sock_endpoint(&addr, &ep);
 	return ep.port;

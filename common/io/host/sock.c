@@ -6,6 +6,8 @@
 #include <linux/tcp.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "common/io/host/endpoint.h"
@@ -131,6 +133,67 @@ int ash_sock_listen(const struct ash_endpoint *at, uint16_t *ret_port, struct as
 	ash_sock_endpoint(&addr, &bound);
 	if (ret_port)
 		*ret_port = bound.port;
+	return fd;
+}
+
+static int remove_stale_socket(const struct sockaddr_un *sa, struct ash_error *ret_err)
+{
+	struct stat st;
+	int fd, err;
+
+	if (lstat(sa->sun_path, &st))
+		return 0;
+	if (!S_ISSOCK(st.st_mode)) {
+		*ret_err =
+			ash_error_make(ASH_E_EXISTS, "%s exists and is not a socket", sa->sun_path);
+		return -EEXIST;
+	}
+	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	err = fd < 0 || connect(fd, (const struct sockaddr *)sa, sizeof(*sa)) ? errno : 0;
+	if (fd >= 0)
+		close(fd);
+	if (err != ECONNREFUSED) {
+		*ret_err =
+			ash_error_make(ASH_E_EXISTS,
+				       "%s is in use by another server; stop it, or choose another "
+				       "--socket",
+				       sa->sun_path);
+		return -EADDRINUSE;
+	}
+	unlink(sa->sun_path);
+	return 0;
+}
+
+int ash_sock_listen_unix(const char *path, struct ash_error *ret_err)
+{
+	struct sockaddr_un sa = {.sun_family = AF_UNIX};
+	int fd, err;
+
+	if (strlen(path) >= sizeof(sa.sun_path)) {
+		*ret_err =
+			ash_error_make(ASH_E_INVALID, "%s: a socket's path has at most %zu bytes",
+				       path, sizeof(sa.sun_path) - 1);
+		return -ENAMETOOLONG;
+	}
+	memcpy(sa.sun_path, path, strlen(path) + 1);
+	err = remove_stale_socket(&sa, ret_err);
+	if (err)
+		return err;
+	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd < 0) {
+		err = errno;
+		*ret_err = ash_error_make(ASH_E_INTERNAL, "no socket: %s", strerror(err));
+		return -err;
+	}
+	if (bind(fd, (struct sockaddr *)&sa, sizeof(sa)) || listen(fd, SOMAXCONN)) {
+		err = errno;
+		*ret_err = ash_error_make(
+			ASH_E_STATE,
+			"cannot listen on %s: %s; choose another --socket in a writable directory",
+			path, strerror(err));
+		close(fd);
+		return -err;
+	}
 	return fd;
 }
 

@@ -37,6 +37,12 @@ void ash_sock_discard_on_close(int fd);
 int ash_sock_listen(const struct ash_endpoint *at, uint16_t *ret_port, struct ash_error *ret_err);
 
 /*
+ * The same for a UNIX socket, which the caller unlinks at the end. Replaces the socket of a server
+ * that has died, but not one in use. The messages refer to the option --socket.
+ */
+int ash_sock_listen_unix(const char *path, struct ash_error *ret_err);
+
+/*
  * Descriptors from this number on are left for what the process opens by itself: files, disks,
  * connections to others. Who accepts connections gives up one that gets such a number. Numbers are
  * given out from below, so it tells that few are left.

@@ -9,5 +9,5 @@ target_link_libraries(ashlar_ctl PUBLIC ashlar_base ashlar_tls ashlar_proto ashl
 ashlar_library(ashlar_io reactor/aside.c disk/disk.c disk/disk_io.c disk/disk_watch.c transport/msg.c
   reactor/loop.c reactor/ring.c tcp/tcp.c tcp/tcp_rx.c tcp/tcp_tx.c
   transport/opts.c rdma/adapter.c rdma/backend.c rdma/cm.c rdma/keys.c rdma/qp.c rdma/rx.c rdma/tx.c
-  ../shared/rdma_codec.c)
+  stack.c ../shared/rdma_codec.c)
 target_link_libraries(ashlar_io PUBLIC ashlar_ctl PkgConfig::LIBURING PkgConfig::RDMACM PkgConfig::IBVERBS)

@@ -19,13 +19,11 @@
 
 #include "common/base/err.h"
 #include "common/io/host/endpoint.h"
+#include "common/io/reactor/run.h"
 #include "common/io/transport/opts.h"
 #include "common/port/disk.h"
 #include "common/port/net.h"
 #include "common/port/port.h"
-
-struct ev_loop;
-struct ash_reactor;
 
 struct ash_reactor_opts {
 	size_t buffer_bytes;   /* 0 = 64 MiB */
@@ -48,24 +46,6 @@ struct ash_reactor *ash_reactor_new(const struct ash_reactor_opts *opts, struct 
  */
 void ash_reactor_free(struct ash_reactor *r);
 
-struct ash_port *ash_reactor_port(struct ash_reactor *r); /* port->net, bufs, timers are set */
-struct ev_loop *ash_reactor_loop(struct ash_reactor *r);
-
-/* Called once per turn after completions, messages and timers were delivered. */
-void ash_reactor_on_turn(struct ash_reactor *r, void (*fn)(void *arg), void *arg);
-
-void ash_reactor_run(struct ash_reactor *r); /* until stopped */
-/**
- * ash_reactor_step() - one turn, for a thread that has other work, too.
- * @wait: if there is nothing to do, first wait until there is (a timer counts).
- * Always from the same thread, and not with ash_reactor_run(). What is sent meanwhile waits for the
- * next step. Return: false when it was stopped; the next call goes on.
- */
-bool ash_reactor_step(struct ash_reactor *r, bool wait);
-void ash_reactor_stop(struct ash_reactor *r); /* any thread, and signal-safe */
-/* Any thread: run the task in the reactor. The task's memory is the caller's until it ran. */
-void ash_reactor_send(struct ash_reactor *r, struct ash_task *task);
-
 /* Accept data connections here; they arrive at port->net->on_accept. port 0 = any; *ret_port. */
 int ash_reactor_listen(struct ash_reactor *r, const struct ash_endpoint *at, uint16_t *ret_port,
 		       struct ash_error *ret_err);
@@ -86,13 +66,5 @@ bool ash_reactor_disk_is_open(const struct ash_reactor *r, const char *path);
  * I/O on one that was, or that a read found to be, ends with -ENODEV from then on. Returns at once.
  */
 void ash_reactor_watch_disks(struct ash_reactor *r);
-
-struct ash_reactor_stats {
-	uint64_t turns, sleeps, naps, spins, sqes, completions, messages_in, messages_out, bytes_in,
-		bytes_out;
-	uint64_t worst_turn_ns; /* since last asked */
-	uint64_t last_turn_ns;	/* clock at the start of the last turn; any thread may read */
-};
-void ash_reactor_stats(struct ash_reactor *r, struct ash_reactor_stats *ret_stats);
 
 #endif

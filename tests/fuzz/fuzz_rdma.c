@@ -9,6 +9,7 @@
 
 #include "common/base/log.h"
 #include "common/io/rdma/rdma_int.h"
+#include "common/io/stack_int.h"
 #include "tests/fuzz/fuzz.h"
 
 #define CREDITS 8u
@@ -94,7 +95,7 @@ static void open_target(const struct ash_rdma_offer *peer)
 	const char *why;
 
 	adapter.max_sge = 1 + peer->credits % 4;
-	qp = qp_new(reactor->rdma);
+	qp = qp_new(io_stack_of(reactor)->rdma);
 	qp->c.events = &events;
 	qp->c.up = true;
 	qp->id = &id;
@@ -125,7 +126,7 @@ static void receive(const uint8_t *data, uint32_t bytes)
 	qp_rx_complete(qp, buffer, bytes);
 	for (;;) {
 		qp_rx_run(qp);
-		ash_rdma_flush(qp->rdma);
+		qp->rdma->poller.submit(&qp->rdma->poller);
 		if (qp->ending || (control & DELAY_COMPLETIONS) ||
 		    qp->tx.completed == qp->tx.posted)
 			return;
@@ -162,6 +163,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	qp->adapter = NULL;
 	qp_destroy(qp);
 	FUZZ_CHECK(!ash_bufs_in_use(reactor->port.bufs));
-	FUZZ_CHECK(reactor->msg_free_count == reactor->msg_count);
+	FUZZ_CHECK(io_stack_of(reactor)->messages.free_count ==
+		   io_stack_of(reactor)->messages.count);
 	return 0;
 }

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""Enforces one-way dependencies between the subfolders of each core."""
+"""Enforces one-way dependencies between the subfolders of each core and of common/io."""
 import re
 
 # Core -> its subfolders, lowest first. Files directly in the core are above all of them.
 LAYERS = {
     "mdm/core/": ["placement", "state", "apply", "leader", "access", "control", "request"],
     "sds/core/": ["store", "base", "net", "device", "pg", "op", "repair", "control"],
+    "common/io/": ["host", "control", "reactor", "disk", "transport", "tcp", "rdma"],
 }
 # Every layer may include this header for its types. Calls are checked separately.
 PUBLIC = {"mdm/core/mdm.h", "mdm/core/command.h"}

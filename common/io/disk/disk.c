@@ -179,23 +179,23 @@ static bool in_memory(int fd)
 	return fstatfs(fd, &fs) == 0 && (fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC);
 }
 
-static struct disk *disk_new(struct ash_reactor *r, const char *path, int fd, bool plain)
+static struct disk *disk_new(struct ash_disks *disks, const char *path, int fd, bool plain)
 {
 	struct disk *k = ash_xcalloc(1, sizeof(*k));
 
 	k->d.ops = &disk_ops;
-	k->r = r;
+	k->set = disks;
 	k->fd = fd;
 	k->plain = plain;
 	k->path = ash_xstrdup(path);
-	k->serial = ++r->disk_serial;
+	k->serial = ++disks->serial;
 	ash_list_init(&k->closing_link);
-	ash_list_push_back(&r->disks, &k->link);
+	ash_list_push_back(&disks->open, &k->link);
 	return k;
 }
 
-int ash_reactor_disk_open(struct ash_reactor *r, const char *path, uint32_t lock_wait_ms,
-			  int write_back, struct ash_disk **ret_disk, struct ash_error *ret_err)
+int ash_disks_open(struct ash_disks *disks, const char *path, uint32_t lock_wait_ms, int write_back,
+		   struct ash_disk **ret_disk, struct ash_error *ret_err)
 {
 	struct stat st;
 	uint64_t bytes;
@@ -229,7 +229,7 @@ int ash_reactor_disk_open(struct ash_reactor *r, const char *path, uint32_t lock
 		ash_log(ASH_LOG_NOTICE, "event=disk_buffered path=%s why=\"%s\"", path,
 			plain ? "its file system is in memory; nothing there survives a power loss"
 			      : "its file system does not support O_DIRECT");
-	k = disk_new(r, path, fd, plain);
+	k = disk_new(disks, path, fd, plain);
 	k->d.bytes = bytes & ~(uint64_t)(ASH_BLOCK_BYTES - 1);
 	if (write_back >= 0)
 		k->d.write_back = write_back != 0;
@@ -243,9 +243,9 @@ int ash_reactor_disk_open(struct ash_reactor *r, const char *path, uint32_t lock
 	return 0;
 }
 
-bool ash_reactor_disk_is_open(const struct ash_reactor *r, const char *path)
+bool ash_disks_is_open(const struct ash_disks *disks, const char *path)
 {
-	ash_list_each(l, &r->disks)
+	ash_list_each(l, &disks->open)
 		if (!strcmp(ash_container_of(l, struct disk, link)->path, path))
 			return true;
 	return false;

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_COMMON_IO_DISK_DISK_INT_H
 #define ASHLAR_COMMON_IO_DISK_DISK_INT_H
 
-#include "common/io/reactor/loop.h"
+#include "common/io/disk/disks.h"
 
 /**
  * struct disk - an open disk.
@@ -12,7 +12,7 @@
  */
 struct disk {
 	struct ash_disk d;
-	struct ash_reactor *r;
+	struct ash_disks *set;
 	struct ash_list link, closing_link;
 	int fd;
 	uint64_t serial; /* among the disks opened here */
@@ -32,6 +32,9 @@ static inline struct disk *disk_of(struct ash_disk *d)
 }
 
 extern const struct ash_disk_ops disk_ops;
+
+/* Takes the result of one system call for @op. */
+void disk_on_complete(struct ash_disk_op *op, int res);
 
 enum disk_cache { DISK_CACHE_UNKNOWN, DISK_CACHE_SAFE, DISK_CACHE_VOLATILE };
 

@@ -22,7 +22,7 @@
 #define PLAIN_AT_LEAST 8 /* also in a turn that is long already */
 
 /* op->backend[]; B_RETRIES counts those since the operation last got on. */
-enum { B_DONE = 0, B_DISK = 1, B_RETRIES = 2, B_RESULT = 3 };
+enum { B_DONE = 0, B_DISK = 1, B_RETRIES = 2, B_RESULT = 3, B_COMPLETION = 4 };
 
 static struct disk *op_disk(const struct ash_disk_op *op)
 {
@@ -55,16 +55,16 @@ static void disk_submit(struct ash_disk *d, struct ash_disk_op *op)
 
 	assert(!k->closing);
 	d->inflight++;
-	op->submitted_ns = k->r->port.turn_ns;
+	op->submitted_ns = k->set->r->port.turn_ns;
 	op->backend[B_DONE] = 0;
 	op->backend[B_DISK] = (uintptr_t)k;
 	op->backend[B_RETRIES] = 0;
 	if (k->gone) {
 		op->backend[B_RESULT] = (uint64_t)(int64_t)-ENODEV;
-		append(&k->r->inline_done_end, op);
+		append(&k->set->inline_done_end, op);
 		return;
 	}
-	append(&k->r->disk_queue_end, op);
+	append(&k->set->queue_end, op);
 }
 
 static void disk_close(struct ash_disk *d, void (*done)(void *arg), void *arg)
@@ -76,7 +76,7 @@ static void disk_close(struct ash_disk *d, void (*done)(void *arg), void *arg)
 	k->closed = done;
 	k->closed_arg = arg;
 	if (d->inflight == 0)
-		ash_list_push_back(&k->r->closing, &k->closing_link);
+		ash_list_push_back(&k->set->closing, &k->closing_link);
 }
 
 const struct ash_disk_ops disk_ops = {.submit = disk_submit, .close = disk_close};
@@ -91,7 +91,7 @@ static void finish(struct ash_disk_op *op, int result)
 	k->d.inflight--;
 	k->d.completed++;
 	if (k->closing && k->d.inflight == 0)
-		ash_list_push_back(&k->r->closing, &k->closing_link);
+		ash_list_push_back(&k->set->closing, &k->closing_link);
 	op->done(op, result);
 }
 
@@ -140,25 +140,25 @@ static bool passing(const struct ash_disk_op *op, int err)
 
 static void on_again(struct ash_timer *timer)
 {
-	struct ash_reactor *r = ash_container_of(timer, struct ash_reactor, disk_again);
+	struct ash_disks *disks = ash_container_of(timer, struct ash_disks, again);
 	struct ash_disk_op *op;
 
-	while ((op = pop(&r->disk_short, &r->disk_short_end)))
-		append(&r->disk_queue_end, op);
+	while ((op = pop(&disks->deferred, &disks->deferred_end)))
+		append(&disks->queue_end, op);
 }
 
 /* What is not over yet: the rest of it at once, the same again after a pause. */
 static void go_on(struct ash_disk_op *op)
 {
-	struct ash_reactor *r = op_disk(op)->r;
+	struct ash_disks *disks = op_disk(op)->set;
 
 	if (!op->backend[B_RETRIES]) {
-		append(&r->disk_queue_end, op);
+		append(&disks->queue_end, op);
 		return;
 	}
-	append(&r->disk_short_end, op);
-	if (!ash_timer_is_set(&r->disk_again))
-		ash_timer_set(&r->own, &r->disk_again, r->port.turn_ns + RETRY_NS);
+	append(&disks->deferred_end, op);
+	if (!ash_timer_is_set(&disks->again))
+		ash_timer_set(&disks->r->own, &disks->again, disks->r->port.turn_ns + RETRY_NS);
 }
 
 /* Result of one system call for the operation. True: over, *ret_result says how. */
@@ -266,12 +266,12 @@ static void discard_start(struct disk *k, struct ash_disk_op *op)
 			.range = {op->offset, op->bytes},
 			.fd = fcntl(k->fd, F_DUPFD_CLOEXEC, 0),
 		};
-		if (d->fd >= 0 && !ash_aside_start(k->r, &d->aside))
+		if (d->fd >= 0 && !ash_aside_start(k->set->r, &d->aside))
 			return;
 		discard_free(&d->aside);
 	}
 	op->backend[B_RESULT] = zero ? (uint64_t)(int64_t)-EIO : 0; /* a hint may be dropped */
-	append(&k->r->inline_done_end, op);
+	append(&k->set->inline_done_end, op);
 }
 
 /* ------------------------------------------------------------ through the ring */
@@ -312,7 +312,7 @@ static void prep_transfer(struct io_uring_sqe *sqe, struct disk *k, struct ash_d
 	if (!whole) {
 		(write ? io_uring_prep_writev : io_uring_prep_readv)(sqe, k->fd, op->iov + from,
 								     op->iovcnt - from, offset);
-	} else if (registered(k->r, op, &piece)) {
+	} else if (registered(k->set->r, op, &piece)) {
 		if (write)
 			io_uring_prep_write_fixed(sqe, k->fd, piece.iov_base,
 						  (unsigned)piece.iov_len, offset, op->buf_index);
@@ -328,8 +328,17 @@ static void prep_transfer(struct io_uring_sqe *sqe, struct disk *k, struct ash_d
 		sqe->rw_flags = RWF_DSYNC;
 }
 
+static void on_ring_completion(struct ring_completion *completion, int res, unsigned flags)
+{
+	size_t offset = offsetof(struct ash_disk_op, backend[B_COMPLETION]);
+
+	disk_on_complete((void *)((char *)completion - offset), res);
+}
+
 static void prep(struct io_uring_sqe *sqe, struct disk *k, struct ash_disk_op *op)
 {
+	struct ring_completion *completion = (void *)&op->backend[B_COMPLETION];
+
 	switch (op->kind) {
 	case ASH_DISK_READ:
 	case ASH_DISK_WRITE:
@@ -344,30 +353,32 @@ static void prep(struct io_uring_sqe *sqe, struct disk *k, struct ash_disk_op *o
 					(off_t)op->offset, (off_t)op->bytes);
 		break;
 	}
-	ring_sqe_data(sqe, op, RING_DISK);
+	completion->fn = on_ring_completion;
+	ring_sqe_completion(sqe, completion);
 }
 
-void disk_flush(struct ash_reactor *r)
+static void disk_flush(struct reactor_poller *poller)
 {
+	struct ash_disks *disks = ash_container_of(poller, struct ash_disks, poller);
 	struct ash_disk_op *op;
 	struct io_uring_sqe *sqe;
 
-	while ((op = r->disk_queue)) {
+	while ((op = disks->queue)) {
 		struct disk *k = op_disk(op);
 
 		if (k->block ? op->kind == ASH_DISK_PUNCH && !k->no_punch
 			     : op->kind == ASH_DISK_ZERO) {
-			discard_start(k, pop(&r->disk_queue, &r->disk_queue_end));
+			discard_start(k, pop(&disks->queue, &disks->queue_end));
 			continue;
 		}
 		if (k->plain || (op->kind == ASH_DISK_PUNCH && k->no_punch)) {
-			append(&r->inline_queue_end, pop(&r->disk_queue, &r->disk_queue_end));
+			append(&disks->inline_queue_end, pop(&disks->queue, &disks->queue_end));
 			continue;
 		}
-		sqe = ring_sqe(r);
+		sqe = ring_sqe(disks->r);
 		if (!sqe)
 			return;
-		pop(&r->disk_queue, &r->disk_queue_end);
+		pop(&disks->queue, &disks->queue_end);
 		prep(sqe, k, op);
 	}
 }
@@ -405,37 +416,39 @@ static int plain_call(struct disk *k, struct ash_disk_op *op)
 }
 
 /* After the ring was told: peers work on what was sent meanwhile. */
-void disk_run_inline(struct ash_reactor *r)
+static void disk_run_inline(struct reactor_poller *poller)
 {
+	struct ash_disks *disks = ash_container_of(poller, struct ash_disks, poller);
 	struct ash_disk_op *op;
 	int result;
 
-	for (int i = 0; i < PLAIN_PER_TURN && (i < PLAIN_AT_LEAST || !turn_is_long(r)) &&
-			(op = pop(&r->inline_queue, &r->inline_queue_end)) != NULL;
+	for (int i = 0; i < PLAIN_PER_TURN && (i < PLAIN_AT_LEAST || !turn_is_long(disks->r)) &&
+			(op = pop(&disks->inline_queue, &disks->inline_queue_end)) != NULL;
 	     i++) {
 		if (!settle(op, plain_call(op_disk(op), op), &result)) {
 			go_on(op);
 			continue;
 		}
 		op->backend[B_RESULT] = (uint64_t)(int64_t)result;
-		append(&r->inline_done_end, op);
+		append(&disks->inline_done_end, op);
 	}
 }
 
-unsigned disk_reap(struct ash_reactor *r)
+static unsigned disk_reap(struct reactor_poller *poller)
 {
-	struct ash_disk_op *op = r->inline_done, *next;
+	struct ash_disks *disks = ash_container_of(poller, struct ash_disks, poller);
+	struct ash_disk_op *op = disks->inline_done, *next;
 	struct ash_list *l;
 	unsigned n = 0;
 
-	r->inline_done = NULL;
-	r->inline_done_end = &r->inline_done;
+	disks->inline_done = NULL;
+	disks->inline_done_end = &disks->inline_done;
 	for (; op; op = next, n++) {
 		next = op->next;
 		op->next = NULL;
 		finish(op, (int)(int64_t)op->backend[B_RESULT]);
 	}
-	for (; (l = ash_list_pop(&r->closing)); n++) {
+	for (; (l = ash_list_pop(&disks->closing)); n++) {
 		struct disk *k = ash_container_of(l, struct disk, closing_link);
 		void (*closed)(void *arg) = k->closed;
 		void *arg = k->closed_arg;
@@ -450,27 +463,35 @@ unsigned disk_reap(struct ash_reactor *r)
 	return n;
 }
 
-bool disk_has_work(const struct ash_reactor *r)
+static bool disk_has_work(struct reactor_poller *poller)
 {
-	return r->disk_queue || r->inline_queue || r->inline_done || !ash_list_empty(&r->closing);
+	struct ash_disks *disks = ash_container_of(poller, struct ash_disks, poller);
+
+	return disks->queue || disks->inline_queue || disks->inline_done ||
+	       !ash_list_empty(&disks->closing);
 }
 
-void disk_init(struct ash_reactor *r)
+void ash_disks_init(struct ash_disks *disks, struct ash_reactor *r)
 {
-	ash_list_init(&r->disks);
-	ash_list_init(&r->closing);
-	r->disk_again.fn = on_again;
-	r->disk_short_end = &r->disk_short;
-	r->disk_queue_end = &r->disk_queue;
-	r->inline_queue_end = &r->inline_queue;
-	r->inline_done_end = &r->inline_done;
+	disks->r = r;
+	disks->poller = (struct reactor_poller){.poll = disk_reap,
+						.submit = disk_flush,
+						.submitted = disk_run_inline,
+						.has_work = disk_has_work};
+	ash_list_init(&disks->open);
+	ash_list_init(&disks->closing);
+	disks->again.fn = on_again;
+	disks->deferred_end = &disks->deferred;
+	disks->queue_end = &disks->queue;
+	disks->inline_queue_end = &disks->inline_queue;
+	disks->inline_done_end = &disks->inline_done;
 }
 
-void disk_forget_all(struct ash_reactor *r)
+void ash_disks_done(struct ash_disks *disks)
 {
 	struct ash_list *l;
 
-	while ((l = ash_list_pop(&r->disks))) {
+	while ((l = ash_list_pop(&disks->open))) {
 		struct disk *k = ash_container_of(l, struct disk, link);
 
 		close(k->fd);

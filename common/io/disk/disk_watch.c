@@ -27,14 +27,14 @@ struct watched {
 
 struct round {
 	struct ash_aside aside;
-	struct ash_reactor *r;
+	struct ash_disks *set;
 	unsigned count;
 	struct watched w[];
 };
 
-static void mark(struct ash_reactor *r, const struct watched *w)
+static void mark(struct ash_disks *disks, const struct watched *w)
 {
-	ash_list_each(l, &r->disks) {
+	ash_list_each(l, &disks->open) {
 		struct disk *k = ash_container_of(l, struct disk, link);
 
 		if (k->serial != w->serial || k->gone)
@@ -79,9 +79,9 @@ static void look(struct ash_aside *a)
 	}
 }
 
-static void tell_deleted(struct ash_reactor *r, const struct watched *w)
+static void tell_deleted(struct ash_disks *disks, const struct watched *w)
 {
-	ash_list_each(l, &r->disks) {
+	ash_list_each(l, &disks->open) {
 		struct disk *k = ash_container_of(l, struct disk, link);
 
 		if (k->serial != w->serial || k->deleted_told)
@@ -107,29 +107,29 @@ static void looked(struct ash_aside *a)
 {
 	struct round *x = ash_container_of(a, struct round, aside);
 
-	x->r->disks_watched = false;
+	x->set->watched = false;
 	for (unsigned i = 0; i < x->count; i++) {
 		if (x->w[i].wrong)
-			mark(x->r, &x->w[i]);
+			mark(x->set, &x->w[i]);
 		if (x->w[i].deleted)
-			tell_deleted(x->r, &x->w[i]);
+			tell_deleted(x->set, &x->w[i]);
 	}
 	drop(a);
 }
 
-void ash_reactor_watch_disks(struct ash_reactor *r)
+void ash_disks_watch(struct ash_disks *disks)
 {
 	unsigned count = 0;
 	struct round *x;
 
-	if (r->disks_watched)
+	if (disks->watched)
 		return; /* the last round has no answer yet */
-	ash_list_each(l, &r->disks)
+	ash_list_each(l, &disks->open)
 		count++;
 	x = ash_xcalloc(1, sizeof(*x) + count * sizeof(x->w[0]));
 	x->aside = (struct ash_aside){.work = look, .done = looked, .drop = drop};
-	x->r = r;
-	ash_list_each(l, &r->disks) {
+	x->set = disks;
+	ash_list_each(l, &disks->open) {
 		const struct disk *k = ash_container_of(l, struct disk, link);
 		struct watched *w = &x->w[x->count];
 
@@ -139,7 +139,7 @@ void ash_reactor_watch_disks(struct ash_reactor *r)
 				      .cache = k->cache_watched};
 		x->count += w->fd >= 0;
 	}
-	r->disks_watched = !ash_aside_start(r, &x->aside);
-	if (!r->disks_watched)
+	disks->watched = !ash_aside_start(disks->r, &x->aside);
+	if (!disks->watched)
 		drop(&x->aside); /* the next round tries again */
 }

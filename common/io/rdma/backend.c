@@ -131,7 +131,7 @@ static void wake_starved(struct ash_rdma *rdma)
 	ash_list_each_safe(it, &rdma->starved) {
 		struct qp *qp = ash_container_of(it, struct qp, rx_link);
 
-		if (net_msg_available(rdma->r, &qp->c))
+		if (net_msg_available(&qp->c))
 			qp_mark_ready(qp);
 	}
 }
@@ -142,8 +142,9 @@ static struct ash_list *next_in_turn(struct ash_rdma *rdma, struct ash_list *lis
 	return ash_list_empty(list) || (done && turn_is_long(rdma->r)) ? NULL : ash_list_pop(list);
 }
 
-unsigned ash_rdma_poll(struct ash_rdma *rdma)
+static unsigned poller_poll(struct reactor_poller *poller)
 {
+	struct ash_rdma *rdma = ash_container_of(poller, struct ash_rdma, poller);
 	unsigned completions = 0, received = 0, ended = 0;
 	struct ash_list *link;
 
@@ -160,8 +161,10 @@ unsigned ash_rdma_poll(struct ash_rdma *rdma)
 	return completions + received + ended;
 }
 
-void ash_rdma_flush(struct ash_rdma *rdma)
+/* One batch per connection. */
+static void poller_submit(struct reactor_poller *poller)
 {
+	struct ash_rdma *rdma = ash_container_of(poller, struct ash_rdma, poller);
 	struct ash_list *link;
 
 	while ((link = ash_list_pop(&rdma->dirty))) {
@@ -173,8 +176,10 @@ void ash_rdma_flush(struct ash_rdma *rdma)
 	}
 }
 
-bool ash_rdma_has_work(struct ash_rdma *rdma)
+static bool poller_has_work(struct reactor_poller *poller)
 {
+	struct ash_rdma *rdma = ash_container_of(poller, struct ash_rdma, poller);
+
 	ash_list_each(it, &rdma->cqs) {
 		if (cq_peek(ash_container_of(it, struct shared_cq, link)))
 			return true;
@@ -184,8 +189,9 @@ bool ash_rdma_has_work(struct ash_rdma *rdma)
 	       !ash_list_empty(&rdma->ending) || rdma->adapter_removed;
 }
 
-bool ash_rdma_arm(struct ash_rdma *rdma)
+static bool poller_arm(struct reactor_poller *poller)
 {
+	struct ash_rdma *rdma = ash_container_of(poller, struct ash_rdma, poller);
 	bool any = false;
 
 	ash_list_each(it, &rdma->cqs) {
@@ -199,22 +205,25 @@ bool ash_rdma_arm(struct ash_rdma *rdma)
 	return any;
 }
 
-struct ash_rdma *ash_rdma_new(struct ash_reactor *r, const struct ash_transport_opts *opts)
+struct ash_rdma *ash_rdma_new(const struct transport *base, const struct ash_transport_opts *opts)
 {
 	struct ash_rdma *rdma = calloc(1, sizeof(*rdma));
 
 	if (!rdma)
 		return NULL;
-	/* Operations on the network as a whole stay the reactor's. */
-	rdma->ops = *r->net.n.ops;
-	rdma->ops.send = op_send;
-	rdma->ops.close = op_close;
-	rdma->ops.pause = op_pause;
-	rdma->ops.silent = op_silent;
-	rdma->ops.arrived = op_arrived;
-	rdma->ops.mtu = op_mtu;
-	rdma->net = (struct ash_net_impl){.n = {.ops = &rdma->ops}, .r = r};
-	rdma->r = r;
+	rdma->net = *base;
+	rdma->net.n.ops = &rdma->net.ops;
+	rdma->net.ops.send = op_send;
+	rdma->net.ops.close = op_close;
+	rdma->net.ops.pause = op_pause;
+	rdma->net.ops.silent = op_silent;
+	rdma->net.ops.arrived = op_arrived;
+	rdma->net.ops.mtu = op_mtu;
+	rdma->poller = (struct reactor_poller){.poll = poller_poll,
+					       .submit = poller_submit,
+					       .has_work = poller_has_work,
+					       .arm = poller_arm};
+	rdma->r = base->r;
 	rdma->opts = ash_transport_opts_complete(opts);
 	rdma->sweep.fn = on_sweep;
 	ash_list_init(&rdma->adapters);
@@ -226,6 +235,11 @@ struct ash_rdma *ash_rdma_new(struct ash_reactor *r, const struct ash_transport_
 	ash_list_init(&rdma->dirty);
 	ash_list_init(&rdma->ending);
 	return rdma;
+}
+
+struct reactor_poller *ash_rdma_poller(struct ash_rdma *rdma)
+{
+	return &rdma->poller;
 }
 
 void ash_rdma_shutdown(struct ash_rdma *rdma)

@@ -6,12 +6,14 @@
 #ifndef ASHLAR_COMMON_IO_RDMA_BACKEND_H
 #define ASHLAR_COMMON_IO_RDMA_BACKEND_H
 
-#include "common/io/reactor.h"
+#include "common/io/transport/msg.h"
+#include "common/io/transport/opts.h"
 
 struct ash_rdma;
 
-/* Return: NULL without memory. */
-struct ash_rdma *ash_rdma_new(struct ash_reactor *r, const struct ash_transport_opts *opts);
+/* @base: as for ash_tcp_init(). Return: NULL without memory. */
+struct ash_rdma *ash_rdma_new(const struct transport *base, const struct ash_transport_opts *opts);
+struct reactor_poller *ash_rdma_poller(struct ash_rdma *rdma);
 /* Closes everything without calling owners. Accepts NULL. */
 void ash_rdma_shutdown(struct ash_rdma *rdma);
 void ash_rdma_free(struct ash_rdma *rdma);
@@ -27,14 +29,5 @@ void ash_rdma_listen(struct ash_rdma *rdma, const struct ash_endpoint *at);
 void ash_rdma_unlisten(struct ash_rdma *rdma, const struct ash_endpoint *at);
 /* Whether a listener accepts connections to @at now. */
 bool ash_rdma_accepts(struct ash_rdma *rdma, const struct ash_endpoint *at);
-
-/* Handles completions and runs callbacks. Return: the number of events handled. */
-unsigned ash_rdma_poll(struct ash_rdma *rdma);
-/* Posts what this turn queued, in one batch per connection. Runs no callbacks. */
-void ash_rdma_flush(struct ash_rdma *rdma);
-bool ash_rdma_has_work(struct ash_rdma *rdma);
-/* Requests completion events before a sleep; check ash_rdma_has_work() afterwards.
- * Return: true if there are queue pairs, whose events only the libev loop receives. */
-bool ash_rdma_arm(struct ash_rdma *rdma);
 
 #endif

@@ -15,6 +15,7 @@
 #include <rdma/rdma_cma.h>
 #include <sys/param.h>
 
+#include "common/io/host/endpoint.h"
 #include "common/io/rdma/backend.h"
 #include "common/io/rdma/keys.h"
 #include "common/io/transport/msg.h"
@@ -32,14 +33,13 @@
 
 /**
  * struct ash_rdma - the transport of one reactor.
- * @net:     what its connections point to, so that their operations need no dispatch.
  * @ready:   connections with fragments to parse or messages to deliver.
  * @starved: connections waiting for a free struct ash_msg.
  * @dirty:   connections with something to post.
  */
 struct ash_rdma {
-	struct ash_net_impl net;
-	struct ash_net_ops ops;
+	struct transport net;
+	struct reactor_poller poller;
 	struct ash_reactor *r;
 	struct ash_transport_opts opts;
 	struct rdma_event_channel *channel;

@@ -119,7 +119,7 @@ static bool begin_message(struct qp *qp, const struct ash_rdma_envelope *env, co
 	if (rx->pending_tail - rx->pending_head == PENDING_MAX ||
 	    rx->pending_bytes >= PENDING_MAX_BYTES)
 		return false;
-	if (!net_msg_available(r, &qp->c)) {
+	if (!net_msg_available(&qp->c)) {
 		ash_list_remove(&qp->rx_link);
 		ash_list_push_back(&qp->rdma->starved, &qp->rx_link);
 		return false;

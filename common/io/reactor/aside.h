@@ -7,7 +7,7 @@
 #ifndef ASHLAR_COMMON_IO_REACTOR_ASIDE_H
 #define ASHLAR_COMMON_IO_REACTOR_ASIDE_H
 
-#include "common/io/reactor.h"
+#include "common/io/reactor/run.h"
 
 struct aside_door;
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "common/io/reactor.h"
+#include "common/io/reactor/loop.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -13,8 +13,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
-#include "common/io/rdma/backend.h"
-#include "common/io/reactor/loop.h"
 
 #define US 1000ull
 #define MS 1000000ull
@@ -221,9 +219,24 @@ static void arm_timer_fd(struct ash_reactor *r)
 
 static bool has_work(struct ash_reactor *r)
 {
-	return ring_has_work(r) || r->posted || __atomic_load_n(&r->remote, __ATOMIC_ACQUIRE) ||
-	       net_has_work(r) || disk_has_work(r) || io_uring_sq_ready(&r->ring) > 0 ||
-	       ash_rdma_has_work(r->rdma) || stopped(r);
+	if (ring_has_work(r) || r->posted || __atomic_load_n(&r->remote, __ATOMIC_ACQUIRE) ||
+	    io_uring_sq_ready(&r->ring) > 0 || stopped(r))
+		return true;
+	for (struct reactor_poller *p = r->pollers; p; p = p->next)
+		if (p->has_work && p->has_work(p))
+			return true;
+	return false;
+}
+
+/* Return: true if a poller's events arrive only through the libev loop. */
+static bool arm_pollers(struct ash_reactor *r)
+{
+	bool needs_loop = false;
+
+	for (struct reactor_poller *p = r->pollers; p; p = p->next)
+		if (p->arm && p->arm(p))
+			needs_loop = true;
+	return needs_loop;
 }
 
 static void contended(struct ash_reactor *r, uint64_t now)
@@ -294,10 +307,9 @@ static unsigned turn(struct ash_reactor *r)
 	if (ev_due(r, now))
 		did += run_ev(r, EVRUN_NOWAIT);
 	did += ring_reap(r);
-	did += ash_rdma_poll(r->rdma);
-	did += disk_reap(r);
-	did += net_resume(r);
-	did += net_reap_ended(r);
+	for (struct reactor_poller *p = r->pollers; p; p = p->next)
+		if (p->poll)
+			did += p->poll(p);
 	did += run_posted(r);
 	did += run_remote(r);
 	outside = did;
@@ -305,15 +317,15 @@ static unsigned turn(struct ash_reactor *r)
 	did += ash_timers_run(r->port.timers, now);
 	if (r->on_turn)
 		r->on_turn(r->on_turn_arg);
-	/* What is sent sets others to work, and the kernel does one after the other. */
-	ash_rdma_flush(r->rdma);
-	net_send(r);
-	disk_flush(r);
-	net_receive(r);
+	for (struct reactor_poller *p = r->pollers; p; p = p->next)
+		if (p->submit)
+			p->submit(p);
 	/* Who has just heard of an end soon sends something: receives go along with that. */
 	if (!r->stepped || !did || io_uring_sq_ready(&r->ring) != r->patient)
 		ring_submit(r);
-	disk_run_inline(r);
+	for (struct reactor_poller *p = r->pollers; p; p = p->next)
+		if (p->submitted)
+			p->submitted(p);
 	spent = ash_clock_ns() - now;
 	if (spent > r->stats.worst_turn_ns)
 		r->stats.worst_turn_ns = spent;
@@ -345,7 +357,7 @@ static bool nap(struct ash_reactor *r)
 static void sleep_until_something(struct ash_reactor *r)
 {
 	r->stats.sleeps++;
-	if (!ash_rdma_arm(r->rdma) && nap(r))
+	if (!arm_pollers(r) && nap(r))
 		return;
 	arm_timer_fd(r);
 	ring_alarm(r, true);
@@ -416,7 +428,6 @@ static void init_port(struct ash_reactor *r)
 		.timers = &r->timers,
 		.turn_ns = ash_clock_ns(),
 		.bufs = r->port.bufs,
-		.net = &r->net.n,
 		.shell = r,
 		.now_ns = port_now_ns,
 		.rand64 = port_rand64,
@@ -435,49 +446,58 @@ static void on_large_pages(void *slab, size_t bytes)
 	(void)madvise(slab, bytes / ASH_BLOCK_BYTES * ASH_BLOCK_BYTES, MADV_HUGEPAGE);
 }
 
-struct ash_reactor *ash_reactor_new(const struct ash_reactor_opts *opts, struct ash_error *ret_err)
+int reactor_init(struct ash_reactor *r, const struct reactor_config *config,
+		 struct ash_error *ret_err)
 {
-	struct ash_reactor *r = calloc(1, sizeof(*r));
-
-	if (!r) {
-		*ret_err = ash_error_make(ASH_E_INTERNAL, "no memory for a reactor");
-		return NULL;
-	}
 	r->timer_fd = r->ring_event_fd = -1;
-	r->spin_ns = opts->spin_us * (uint32_t)US;
-	r->port.bufs = ash_bufs_new_prepared(opts->buffer_bytes ? opts->buffer_bytes : 64u << 20,
-					     opts->large_pages ? on_large_pages : NULL);
+	r->spin_ns = config->spin_us * (uint32_t)US;
+	r->port.bufs = ash_bufs_new_prepared(config->buffer_bytes,
+					     config->large_pages ? on_large_pages : NULL);
 	r->door = aside_door_new(r);
 	init_port(r);
-	disk_init(r);
-	if (!net_init(r, opts->messages ? opts->messages : 8192))
-		r->rdma = ash_rdma_new(r, &opts->transport);
-	if (!r->rdma || !r->port.bufs || !r->door) {
-		*ret_err = ash_error_make(
-			ASH_E_CAPACITY,
-			"no memory for buffers of %u MiB and the connections; free "
-			"some, or raise the limit that the process has (ulimit -v)",
-			(unsigned)((opts->buffer_bytes ? opts->buffer_bytes : 64u << 20) >> 20));
-		goto fail;
+	if (!r->port.bufs || !r->door) {
+		*ret_err = reactor_no_memory(config);
+		return -1;
 	}
-	if (ring_init(r, opts->ring_entries ? opts->ring_entries : 1024, ret_err))
-		goto fail;
-	if (!opts->diskless)
+	if (ring_init(r, config->ring_entries, ret_err))
+		return -1;
+	if (config->register_buffers)
 		ring_register_buffers(r);
 	r->timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
 	if (r->timer_fd < 0 || !make_loop(r)) {
 		*ret_err = ash_error_make(ASH_E_INTERNAL, "cannot create an event loop: %s",
 					  strerror(errno));
-		goto fail;
+		return -1;
 	}
-	return r;
-fail:
-	ash_reactor_free(r);
-	return NULL;
+	return 0;
+}
+
+struct ash_error reactor_no_memory(const struct reactor_config *config)
+{
+	return ash_error_make(ASH_E_CAPACITY,
+			      "no memory for buffers of %u MiB and the connections; free "
+			      "some, or raise the limit that the process has (ulimit -v)",
+			      (unsigned)(config->buffer_bytes >> 20));
+}
+
+void reactor_add_poller(struct ash_reactor *r, struct reactor_poller *poller)
+{
+	struct reactor_poller **end = &r->pollers;
+
+	while (*end)
+		end = &(*end)->next;
+	poller->next = NULL;
+	*end = poller;
+}
+
+void reactor_disown(struct ash_reactor *r)
+{
+	r->on_turn = NULL;
+	aside_door_shut(r->door);
 }
 
 /* The kernel may still write into buffers: nothing is freed before it has let go of them. */
-static bool let_go(struct ash_reactor *r)
+bool reactor_drain(struct ash_reactor *r)
 {
 	uint64_t until = ash_clock_ns() + FREE_WAIT_NS;
 
@@ -492,20 +512,8 @@ static bool let_go(struct ash_reactor *r)
 	return r->inflight == 0;
 }
 
-void ash_reactor_free(struct ash_reactor *r)
+void reactor_done(struct ash_reactor *r)
 {
-	bool clean;
-
-	if (!r)
-		return;
-	r->on_turn = NULL;
-	aside_door_shut(r->door);
-	net_done(r);
-	ash_rdma_shutdown(r->rdma);
-	clean = let_go(r);
-	net_reap_ended(r);
-	ash_rdma_free(r->rdma);
-	disk_forget_all(r);
 	if (r->loop) {
 		ev_async_stop(r->loop, &r->wake);
 		ev_io_stop(r->loop, &r->ring_io);
@@ -517,14 +525,6 @@ void ash_reactor_free(struct ash_reactor *r)
 		close(r->timer_fd);
 	ash_timers_done(&r->own);
 	ash_timers_done(&r->timers);
-	if (!clean) {
-		ash_log(ASH_LOG_ERROR, "event=reactor_leaked operations=%llu",
-			(unsigned long long)r->inflight);
-		return;
-	}
-	free(r->msgs);
-	ash_bufs_free(r->port.bufs);
-	free(r);
 }
 
 struct ash_port *ash_reactor_port(struct ash_reactor *r)

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Inside the reactor. One turn: control sockets (libev), completions of the ring, messages that had
- * to wait, tasks, timers, the owner's on_turn; then everything that was asked for meanwhile goes to
- * the kernel in one call: one send per connection first, then disks, then receives.
+ * The reactor as transports and disks use it. It knows them only as pollers and ring completions.
+ *
+ * One turn: control sockets (libev), completions of the ring, each poller's poll(), tasks, timers,
+ * the owner's on_turn, each poller's submit(), and one system call for all that they queued.
  *
  * Cores only ever append to lists here. Submission queue entries are written in the last step, by
  * the thread that runs the reactor.
@@ -18,24 +19,32 @@
 #include "common/base/prng.h"
 #include "common/base/timers.h"
 #include "common/io/host/sock.h"
-#include "common/io/reactor.h"
-
-/* What an operation of the ring was: low bits of its user_data, beside a pointer. */
-enum ring_tag {
-	RING_NONE = 0, /* nobody waits for the result */
-	RING_DISK = 1,
-	RING_RECV = 2,
-	RING_SEND = 3,
-	RING_CONNECT = 4,
-	RING_TAG_MASK = 7,
-};
+#include "common/io/reactor/run.h"
+#include "common/port/buf.h"
 
 #define RING_FILES 4096
 #define SLABS_MAX 8
 
-struct ash_net_impl {
-	struct ash_net n;
-	struct ash_reactor *r;
+/* Embedded in whatever waits for a ring operation. It may lie in an array of scratch words. */
+struct ring_completion {
+	void (*fn)(struct ring_completion *completion, int res, unsigned flags);
+};
+
+/**
+ * struct reactor_poller - a source of work. Every function is optional.
+ * @poll:      runs the callbacks of what has finished. Returns how many events it handled.
+ * @submit:    starts what this turn queued. Runs no callbacks.
+ * @submitted: runs after the system call that submits the ring. Runs no callbacks.
+ * @has_work:  whether the next turn has something to do, so the reactor must not sleep.
+ * @arm:       prepares for a sleep. Returns true if only the libev loop receives its events.
+ */
+struct reactor_poller {
+	unsigned (*poll)(struct reactor_poller *poller);
+	void (*submit)(struct reactor_poller *poller);
+	void (*submitted)(struct reactor_poller *poller);
+	bool (*has_work)(struct reactor_poller *poller);
+	bool (*arm)(struct reactor_poller *poller);
+	struct reactor_poller *next;
 };
 
 /**
@@ -44,16 +53,11 @@ struct ash_net_impl {
  * @remote:  tasks from other threads, newest first. @door: where those of aside.h come in.
  * @ev_hot_until_ns: control sockets had events lately, so they are looked at every turn.
  * @ev_warm_until_ns: they, or other threads, may soon want something, so sleep where they wake us.
- * @ending:  connections that end. @resume: those that may go on delivering. @rx, @tx: those that
- *           want to receive or send. @starved: those that wait for a message.
- * @disk_queue: operations to start. @inline_queue, @inline_done: those done by plain calls.
- * @disk_short: operations for which the kernel had no memory; @disk_again starts them anew.
  * @inflight: operations that the kernel has.
  */
 struct ash_reactor {
 	struct ash_port port;
-	struct ash_net_impl net;
-	struct ash_rdma *rdma;
+	struct reactor_poller *pollers;
 	struct ash_timers timers, own;
 	struct ash_prng rng;
 
@@ -88,28 +92,33 @@ struct ash_reactor {
 	struct aside_door *door;
 	bool stop;
 
-	struct ash_list conns, ending, resume, rx, tx, starved;
-	struct ash_list listeners;
-	struct ash_timer sweep, accept_again;
 	struct ash_log_limit limit;
-	struct ash_msg *msgs, *msg_free;
-	uint32_t msg_count, msg_free_count;
-
-	struct ash_list disks, closing;
-	struct ash_disk_op *disk_queue, **disk_queue_end;
-	struct ash_disk_op *inline_queue, **inline_queue_end;
-	struct ash_disk_op *inline_done, **inline_done_end;
-	struct ash_disk_op *disk_short, **disk_short_end;
-	struct ash_timer disk_again;
-	uint64_t disk_serial;
-	bool disks_watched; /* a thread looks at them */
 
 	void (*on_turn)(void *arg);
 	void *on_turn_arg;
 	struct ash_reactor_stats stats;
 };
 
-/* reactor.c */
+/* The fields of struct ash_reactor_opts that concern the loop, with their defaults applied. */
+struct reactor_config {
+	size_t buffer_bytes;
+	uint32_t spin_us, ring_entries;
+	bool large_pages, register_buffers;
+};
+
+/* loop.c */
+/* @r is zeroed. Return: 0, or -1 and *ret_err; call reactor_done() in either case. */
+int reactor_init(struct ash_reactor *r, const struct reactor_config *config,
+		 struct ash_error *ret_err);
+struct ash_error reactor_no_memory(const struct reactor_config *config);
+/* Pollers run in the order of registration, and must last until reactor_done(). */
+void reactor_add_poller(struct ash_reactor *r, struct reactor_poller *poller);
+/* Stops calling the owner: on_turn and the ends of work aside. */
+void reactor_disown(struct ash_reactor *r);
+/* Runs turns for up to 2 s. Return: whether the kernel has finished every ring operation. */
+bool reactor_drain(struct ash_reactor *r);
+/* Releases everything but port.bufs, which the kernel may still write to. */
+void reactor_done(struct ash_reactor *r);
 /* Time to let timers run: whose heartbeats wait behind a flood of data is taken for dead. */
 bool turn_is_long(const struct ash_reactor *r);
 
@@ -144,38 +153,14 @@ static inline void ring_sqe_file(struct io_uring_sqe *sqe, int fd, int slot)
 		sqe->fd = fd;
 	}
 }
-static inline void ring_sqe_data(struct io_uring_sqe *sqe, void *p, enum ring_tag tag)
+/* @completion: NULL if nobody waits for the result. */
+static inline void ring_sqe_completion(struct io_uring_sqe *sqe, struct ring_completion *completion)
 {
-	sqe->user_data = (uint64_t)(uintptr_t)p | tag;
+	sqe->user_data = (uintptr_t)completion;
 }
-
-/* tcp.c, tcp_rx.c, tcp_tx.c */
-int net_init(struct ash_reactor *r, uint32_t messages);
-void net_done(struct ash_reactor *r);
-bool net_has_work(const struct ash_reactor *r);
-/* Messages of connections that had to wait. Returns how many connections went on. */
-unsigned net_resume(struct ash_reactor *r);
-void net_send(struct ash_reactor *r);
-void net_receive(struct ash_reactor *r);
-/* Ends of connections: callbacks, so not in the middle of a flush. */
-unsigned net_reap_ended(struct ash_reactor *r);
-void net_on_recv(void *conn, int res, unsigned flags);
-void net_on_send(void *conn, int res);
-void net_on_connect(void *conn, int res);
 
 /* aside.c */
 struct aside_door *aside_door_new(struct ash_reactor *r);
 void aside_door_shut(struct aside_door *door); /* NULL is fine */
-
-/* disk_io.c */
-void disk_init(struct ash_reactor *r);
-bool disk_has_work(const struct ash_reactor *r);
-/* Starts queued operations; those for plain calls are kept until disk_run_inline(). */
-void disk_flush(struct ash_reactor *r);
-void disk_run_inline(struct ash_reactor *r);
-/* Ends of plain calls and closes. Returns how many callbacks ran. */
-unsigned disk_reap(struct ash_reactor *r);
-void disk_on_complete(struct ash_disk_op *op, int res);
-void disk_forget_all(struct ash_reactor *r); /* at free */
 
 #endif

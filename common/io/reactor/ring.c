@@ -238,26 +238,12 @@ bool ring_has_work(struct ash_reactor *r)
 	return io_uring_cq_ready(&r->ring) || events_wait(r);
 }
 
-static void complete(uint64_t data, int res, unsigned flags)
+static void complete(const struct io_uring_cqe *cqe)
 {
-	void *p = (void *)(uintptr_t)(data & ~(uint64_t)RING_TAG_MASK);
+	struct ring_completion *completion = (void *)(uintptr_t)cqe->user_data;
 
-	switch ((enum ring_tag)(data & RING_TAG_MASK)) {
-	case RING_DISK:
-		disk_on_complete(p, res);
-		break;
-	case RING_RECV:
-		net_on_recv(p, res, flags);
-		break;
-	case RING_SEND:
-		net_on_send(p, res);
-		break;
-	case RING_CONNECT:
-		net_on_connect(p, res);
-		break;
-	default:
-		break;
-	}
+	if (completion)
+		completion->fn(completion, cqe->res, cqe->flags);
 }
 
 unsigned ring_reap(struct ash_reactor *r)
@@ -275,7 +261,7 @@ unsigned ring_reap(struct ash_reactor *r)
 	while (total < REAP_MAX && (!total || !turn_is_long(r)) &&
 	       (n = io_uring_peek_batch_cqe(&r->ring, cqe, REAP_BATCH)) > 0) {
 		for (unsigned i = 0; i < n; i++)
-			complete(cqe[i]->user_data, cqe[i]->res, cqe[i]->flags);
+			complete(cqe[i]);
 		io_uring_cq_advance(&r->ring, n);
 		assert(r->inflight >= n);
 		r->inflight -= n;

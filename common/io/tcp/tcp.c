@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/io/host/acceptor.h"
 #include "common/io/host/endpoint.h"
-#include "common/io/rdma/backend.h"
 #include "common/io/tcp/tcp_int.h"
 
 #define MS 1000000ull
@@ -18,61 +18,37 @@
 #define SWEEP_NS (1000 * MS)
 /* So long a peer may say nothing in the middle of a message, which holds a buffer. */
 #define MESSAGE_MS 10000u
-#define ACCEPT_AGAIN_NS (200 * MS)
 #define USER_TIMEOUT_MS 15000
 #define ASKED_MS 1700 /* asked each second, and no answer */
 
 struct listener {
 	struct ash_list link;
-	struct ash_reactor *r;
-	ev_io io;
+	struct ash_tcp *tcp;
+	struct ash_acceptor acceptor;
 	struct ash_endpoint at;
-	int fd, fd_max;
 };
 
 /* ------------------------------------------------------------ messages */
 
-struct ash_msg *net_msg_alloc(struct ash_net *net)
-{
-	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
-	struct ash_msg *m = r->msg_free;
-
-	if (!r->msg_free_count)
-		return NULL;
-	if (m)
-		r->msg_free = m->next;
-	else /* all used so far are out; the rest of the pool has never been touched */
-		m = &r->msgs[r->msg_count - r->msg_free_count];
-	r->msg_free_count--;
-	memset(m, 0, offsetof(struct ash_msg, backend));
-	return m;
-}
-
-void net_msg_free(struct ash_net *net, struct ash_msg *msg)
-{
-	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
-	struct ash_list *l;
-
-	if (!msg)
-		return;
-	ash_buf_put(msg->buf);
-	msg->buf = NULL;
-	msg->next = r->msg_free;
-	r->msg_free = msg;
-	r->msg_free_count++;
-	while ((l = ash_list_pop(&r->starved)))
-		ash_list_push_back(&r->resume, l);
-}
-
 struct ash_msg *net_msg_for_rx(struct conn *c)
 {
-	struct ash_reactor *r = c->r;
+	struct ash_tcp *tcp = c->tcp;
 
-	if (net_msg_available(r, &c->c))
+	if (net_msg_available(&c->c))
 		return net_msg_alloc(c->c.net);
 	ash_list_remove(&c->rx_link);
-	ash_list_push_back(&r->starved, &c->rx_link);
+	ash_list_push_back(&tcp->starved, &c->rx_link);
+	tcp->net.pool->waiter = &tcp->message_freed;
 	return NULL;
+}
+
+static void on_message_freed(struct ash_task *task)
+{
+	struct ash_tcp *tcp = ash_container_of(task, struct ash_tcp, message_freed);
+	struct ash_list *l;
+
+	while ((l = ash_list_pop(&tcp->starved)))
+		ash_list_push_back(&tcp->resume, l);
 }
 
 /* ------------------------------------------------------------ connections */
@@ -82,11 +58,14 @@ static void on_buffer(struct ash_buf_waiter *waiter)
 	struct conn *c = ash_container_of(waiter, struct conn, waiter);
 
 	ash_list_remove(&c->rx_link);
-	ash_list_push_back(&c->r->resume, &c->rx_link);
+	ash_list_push_back(&c->tcp->resume, &c->rx_link);
 }
 
-static struct conn *conn_new(struct ash_reactor *r, int fd)
+static void on_connected(struct ring_completion *completion, int res, unsigned flags);
+
+static struct conn *conn_new(struct ash_tcp *tcp, int fd)
 {
+	struct ash_reactor *r = tcp->net.r;
 	struct conn *c = calloc(1, sizeof(*c));
 
 	if (!c)
@@ -96,9 +75,13 @@ static struct conn *conn_new(struct ash_reactor *r, int fd)
 		free(c);
 		return NULL;
 	}
-	c->c.net = &r->net.n;
+	c->c.net = &tcp->net.n;
 	c->c.transport = ASH_TRANSPORT_TCP;
 	c->r = r;
+	c->tcp = tcp;
+	c->received.fn = conn_on_received;
+	c->sent.fn = conn_on_sent;
+	c->connected.fn = on_connected;
 	c->fd = fd;
 	c->slot = fd >= 0 ? ring_file_add(r, fd) : -1;
 	c->waiter.fn = on_buffer;
@@ -106,11 +89,11 @@ static struct conn *conn_new(struct ash_reactor *r, int fd)
 	ash_list_init(&c->rx_link);
 	ash_list_init(&c->tx_link);
 	ash_list_init(&c->end_link);
-	ash_list_push_back(&r->conns, &c->link);
+	ash_list_push_back(&tcp->conns, &c->link);
 	if (fd >= 0)
 		ash_sock_tune(fd, USER_TIMEOUT_MS);
-	if (!ash_timer_is_set(&r->sweep))
-		ash_timer_set(&r->own, &r->sweep, r->port.turn_ns + SWEEP_NS);
+	if (!ash_timer_is_set(&tcp->sweep))
+		ash_timer_set(&r->own, &tcp->sweep, r->port.turn_ns + SWEEP_NS);
 	return c;
 }
 
@@ -120,7 +103,7 @@ void conn_end(struct conn *c, int reason)
 		return;
 	c->ending = true;
 	c->reason = reason;
-	conn_list(&c->r->ending, &c->end_link);
+	conn_list(&c->tcp->ending, &c->end_link);
 }
 
 void conn_end_bad(struct conn *c, int reason, const char *why)
@@ -154,11 +137,11 @@ static void end_begin(struct conn *c)
 		/* A shutdown would let the pending connect start anew. */
 		sqe = ring_sqe(c->r);
 		if (!sqe) {
-			conn_list(&c->r->ending, &c->end_link);
+			conn_list(&c->tcp->ending, &c->end_link);
 			return;
 		}
-		io_uring_prep_cancel64(sqe, (uint64_t)(uintptr_t)c | RING_CONNECT, 0);
-		ring_sqe_data(sqe, NULL, RING_NONE);
+		io_uring_prep_cancel64(sqe, (uintptr_t)&c->connected, 0);
+		ring_sqe_completion(sqe, NULL);
 	} else if (c->fd >= 0) {
 		if (c->reason == 0)
 			conn_tx_last(c);
@@ -190,13 +173,13 @@ static void end_finish(struct conn *c)
 	free(c);
 }
 
-unsigned net_reap_ended(struct ash_reactor *r)
+unsigned ash_tcp_reap(struct ash_tcp *tcp)
 {
 	struct ash_list now, *l;
 	unsigned n = 0;
 
 	ash_list_init(&now);
-	while ((l = ash_list_pop(&r->ending)))
+	while ((l = ash_list_pop(&tcp->ending)))
 		ash_list_push_back(&now, l);
 	for (; (l = ash_list_pop(&now)); n++) {
 		struct conn *c = ash_container_of(l, struct conn, end_link);
@@ -218,17 +201,17 @@ static void on_connect_timeout(struct ash_timer *timer)
 }
 
 /* Room for the connection itself is the one thing that cannot be reported later. */
-static struct ash_conn *tcp_connect(struct ash_net *net, const struct ash_endpoint *from,
-				    const struct ash_endpoint *to,
-				    const struct ash_conn_events *events, void *owner)
+struct ash_conn *ash_tcp_connect(struct ash_tcp *tcp, const struct ash_endpoint *to,
+				 const struct ash_endpoint *from,
+				 const struct ash_conn_events *events, void *owner)
 {
-	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
+	struct ash_reactor *r = tcp->net.r;
 	struct sockaddr_storage addr;
 	socklen_t bytes = ash_sock_address(to, &addr);
 	/* Blocking: the ring waits for a socket only if it may. */
 	int fd = socket(addr.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	int err = fd < 0 ? -errno : 0;
-	struct conn *c = conn_new(r, fd);
+	struct conn *c = conn_new(tcp, fd);
 
 	if (!c) {
 		ash_log(ASH_LOG_ERROR, "event=no_memory what=connection");
@@ -249,25 +232,8 @@ static struct ash_conn *tcp_connect(struct ash_net *net, const struct ash_endpoi
 	c->timer.fn = on_connect_timeout;
 	/* The reactor may not run yet, so that the turn's clock is old. */
 	ash_timer_set(&r->own, &c->timer, r->port.now_ns(&r->port) + CONNECT_NS);
-	conn_list(&r->tx, &c->tx_link);
+	conn_list(&tcp->tx, &c->tx_link);
 	return &c->c;
-}
-
-static struct ash_conn *net_connect_from(struct ash_net *net, const struct ash_endpoint *from,
-					 const struct ash_endpoint *to,
-					 const struct ash_conn_events *events, void *owner)
-{
-	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
-
-	if (to->transport == ASH_TRANSPORT_RDMA)
-		return ash_rdma_connect(r->rdma, to, from, events, owner);
-	return tcp_connect(net, from, to, events, owner);
-}
-
-static struct ash_conn *net_connect(struct ash_net *net, const struct ash_endpoint *to,
-				    const struct ash_conn_events *events, void *owner)
-{
-	return net_connect_from(net, NULL, to, events, owner);
 }
 
 static void start_connect(struct conn *c)
@@ -275,24 +241,24 @@ static void start_connect(struct conn *c)
 	struct io_uring_sqe *sqe = ring_sqe(c->r);
 
 	if (!sqe) {
-		conn_list(&c->r->tx, &c->tx_link);
+		conn_list(&c->tcp->tx, &c->tx_link);
 		return;
 	}
 	io_uring_prep_connect(sqe, c->fd, (struct sockaddr *)&c->addr, c->addr_bytes);
 	ring_sqe_file(sqe, c->fd, c->slot);
-	ring_sqe_data(sqe, c, RING_CONNECT);
+	ring_sqe_completion(sqe, &c->connected);
 	c->connect_sent = true;
 }
 
-void net_on_connect(void *conn, int res)
+static void on_connected(struct ring_completion *completion, int res, unsigned flags)
 {
-	struct conn *c = conn;
+	struct conn *c = ash_container_of(completion, struct conn, connected);
 	struct sockaddr_storage addr = {0};
 	socklen_t n = sizeof(addr);
 
 	c->connect_sent = false;
 	if (c->ending) {
-		conn_list(&c->r->ending, &c->end_link);
+		conn_list(&c->tcp->ending, &c->end_link);
 		return;
 	}
 	ash_timer_cancel(&c->r->own, &c->timer);
@@ -306,71 +272,35 @@ void net_on_connect(void *conn, int res)
 	}
 	c->connecting = false;
 	c->c.up = true;
-	conn_list(&c->r->rx, &c->rx_link);
+	conn_list(&c->tcp->rx, &c->rx_link);
 	if (c->c.events->on_up)
 		c->c.events->on_up(&c->c);
 	if (c->tx)
-		conn_list(&c->r->tx, &c->tx_link);
+		conn_list(&c->tcp->tx, &c->tx_link);
 }
 
 /* ------------------------------------------------------------ accepting */
 
-static void take(struct ash_reactor *r, int fd)
+static void take(struct ash_acceptor *acceptor, int fd, const struct sockaddr_storage *from)
 {
-	struct conn *c = conn_new(r, fd);
+	struct ash_tcp *tcp = ash_container_of(acceptor, struct listener, acceptor)->tcp;
+	struct ash_net *net = tcp->net.r->port.net;
+	struct conn *c = conn_new(tcp, fd);
 
 	if (!c) {
 		close(fd);
 		return;
 	}
 	c->c.up = true;
-	conn_list(&r->rx, &c->rx_link);
-	if (r->net.n.on_accept)
-		r->net.n.on_accept(&r->net.n, &c->c);
+	conn_list(&tcp->rx, &c->rx_link);
+	if (net->on_accept)
+		net->on_accept(net, &c->c);
 	if (!c->c.events)
 		conn_end(c, 0);
 }
 
-static void on_acceptable(struct ev_loop *loop, ev_io *io, int events)
-{
-	struct listener *l = ash_container_of(io, struct listener, io);
-	struct ash_reactor *r = l->r;
-	static const uint8_t nobody[16];
-
-	for (int i = 0; i < 64; i++) {
-		int fd = accept4(l->fd, NULL, NULL, SOCK_CLOEXEC);
-
-		if (fd >= 0 && fd < l->fd_max) {
-			take(r, fd);
-			continue;
-		}
-		if (fd >= 0) {
-			close(fd);
-			errno = EMFILE;
-		}
-		if (errno != EMFILE && errno != ENFILE && errno != ENOMEM && errno != ENOBUFS)
-			return;
-		/* The pending connection keeps the socket readable: do not spin on it. */
-		if (ash_log_limit_pass(&r->limit, nobody, r->port.turn_ns))
-			ash_log(ASH_LOG_ERROR, "event=data_accept_failed why=\"%s\"",
-				strerror(errno));
-		ev_io_stop(loop, &l->io);
-		ash_timer_set(&r->own, &r->accept_again, r->port.turn_ns + ACCEPT_AGAIN_NS);
-		return;
-	}
-}
-
-static void on_accept_again(struct ash_timer *timer)
-{
-	struct ash_reactor *r = ash_container_of(timer, struct ash_reactor, accept_again);
-
-	ash_list_each(it, &r->listeners) {
-		ev_io_start(r->loop, &ash_container_of(it, struct listener, link)->io);
-	}
-}
-
-int ash_reactor_listen(struct ash_reactor *r, const struct ash_endpoint *at, uint16_t *ret_port,
-		       struct ash_error *ret_err)
+int ash_tcp_listen(struct ash_tcp *tcp, const struct ash_endpoint *at, uint16_t *ret_port,
+		   struct ash_error *ret_err)
 {
 	struct listener *l;
 	uint16_t port = 0;
@@ -384,23 +314,19 @@ int ash_reactor_listen(struct ash_reactor *r, const struct ash_endpoint *at, uin
 		*ret_err = ash_error_make(ASH_E_INTERNAL, "no memory for a listener");
 		return -ENOMEM;
 	}
-	l->r = r;
+	l->tcp = tcp;
 	l->at = *at;
-	l->at.port = port;
-	if (ret_port)
-		*ret_port = port;
-	l->fd = fd;
-	l->fd_max = ash_sock_fd_max();
-	ash_list_push_back(&r->listeners, &l->link);
-	ev_io_init(&l->io, on_acceptable, fd, EV_READ);
-	ev_io_start(r->loop, &l->io);
-	ash_rdma_listen(r->rdma, &l->at);
+	l->at.port = *ret_port = port;
+	l->acceptor = (struct ash_acceptor){
+		.name = "data", .on_accept = take, .blocking = true, .reserve_fds = true};
+	ash_list_push_back(&tcp->listeners, &l->link);
+	ash_acceptor_start(&l->acceptor, tcp->net.r->loop, fd);
 	return 0;
 }
 
-static struct listener *find_listener(struct ash_reactor *r, const uint8_t ip[16], uint16_t port)
+static struct listener *find_listener(struct ash_tcp *tcp, const uint8_t ip[16], uint16_t port)
 {
-	ash_list_each(it, &r->listeners) {
+	ash_list_each(it, &tcp->listeners) {
 		struct listener *l = ash_container_of(it, struct listener, link);
 
 		if (l->at.port == port && !memcmp(l->at.ip, ip, sizeof(l->at.ip)))
@@ -409,40 +335,29 @@ static struct listener *find_listener(struct ash_reactor *r, const uint8_t ip[16
 	return NULL;
 }
 
-static bool wildcard_covers(struct ash_reactor *r, const struct ash_endpoint *at)
+bool ash_tcp_listens(struct ash_tcp *tcp, const struct ash_endpoint *at)
+{
+	return find_listener(tcp, at->ip, at->port);
+}
+
+bool ash_tcp_wildcard_covers(struct ash_tcp *tcp, const struct ash_endpoint *at)
 {
 	static const uint8_t any_v4[16] = {[10] = 0xff, [11] = 0xff}, any_v6[16];
 
-	return find_listener(r, any_v6, at->port) ||
-	       (!memcmp(at->ip, any_v4, 12) && find_listener(r, any_v4, at->port));
-}
-
-static int net_listen(struct ash_net *net, const struct ash_endpoint *at)
-{
-	struct ash_reactor *r = ((struct ash_net_impl *)net)->r;
-	struct ash_error unused;
-	int err = 0;
-
-	if (!find_listener(r, at->ip, at->port))
-		err = wildcard_covers(r, at) ? ash_sock_check_local(at)
-					     : ash_reactor_listen(r, at, NULL, &unused);
-	if (err)
-		return err;
-	return ash_rdma_accepts(r->rdma, at) ? ASH_TRANSPORTS_ALL : ASH_TRANSPORT_TCP;
+	return find_listener(tcp, any_v6, at->port) ||
+	       (!memcmp(at->ip, any_v4, 12) && find_listener(tcp, any_v4, at->port));
 }
 
 static void listener_free(struct listener *l)
 {
-	ash_rdma_unlisten(l->r->rdma, &l->at);
 	ash_list_remove(&l->link);
-	ev_io_stop(l->r->loop, &l->io);
-	close(l->fd);
+	ash_acceptor_close(&l->acceptor);
 	free(l);
 }
 
-static void net_unlisten(struct ash_net *net, const struct ash_endpoint *at)
+void ash_tcp_unlisten(struct ash_tcp *tcp, const struct ash_endpoint *at)
 {
-	struct listener *l = find_listener(((struct ash_net_impl *)net)->r, at->ip, at->port);
+	struct listener *l = find_listener(tcp, at->ip, at->port);
 
 	if (l)
 		listener_free(l);
@@ -466,7 +381,7 @@ static void net_pause(struct ash_conn *conn, bool paused)
 	if (paused || c->ending || c->connecting)
 		return;
 	ash_list_remove(&c->rx_link);
-	ash_list_push_back(&c->r->resume, &c->rx_link);
+	ash_list_push_back(&c->tcp->resume, &c->rx_link);
 }
 
 static bool net_silent(struct ash_conn *conn)
@@ -509,35 +424,22 @@ static uint32_t net_mtu(struct ash_conn *conn)
 	return getsockopt(conn_of(conn)->fd, IPPROTO_TCP, TCP_INFO, &info, &n) ? 0 : info.tcpi_pmtu;
 }
 
-static const struct ash_net_ops tcp_ops = {
-	.connect = net_connect,
-	.connect_from = net_connect_from,
-	.listen = net_listen,
-	.unlisten = net_unlisten,
-	.send = conn_send,
-	.close = net_close,
-	.pause = net_pause,
-	.silent = net_silent,
-	.arrived = net_arrived,
-	.mtu = net_mtu,
-	.msg_alloc = net_msg_alloc,
-	.msg_free = net_msg_free,
-};
-
-bool net_has_work(const struct ash_reactor *r)
+static bool net_has_work(struct reactor_poller *poller)
 {
-	return !ash_list_empty(&r->resume) || !ash_list_empty(&r->ending) ||
-	       !ash_list_empty(&r->rx) || !ash_list_empty(&r->tx);
+	const struct ash_tcp *tcp = ash_container_of(poller, struct ash_tcp, receiver);
+
+	return !ash_list_empty(&tcp->resume) || !ash_list_empty(&tcp->ending) ||
+	       !ash_list_empty(&tcp->rx) || !ash_list_empty(&tcp->tx);
 }
 
-unsigned net_resume(struct ash_reactor *r)
+static unsigned net_resume(struct ash_tcp *tcp)
 {
 	struct ash_list now, *l;
 	unsigned n = 0;
 
 	/* Those that come back to the list while this runs wait for the next turn. */
 	ash_list_init(&now);
-	while ((l = ash_list_pop(&r->resume)))
+	while ((l = ash_list_pop(&tcp->resume)))
 		ash_list_push_back(&now, l);
 	for (; (l = ash_list_pop(&now)); n++) {
 		struct conn *c = ash_container_of(l, struct conn, rx_link);
@@ -549,23 +451,33 @@ unsigned net_resume(struct ash_reactor *r)
 	return n;
 }
 
-void net_receive(struct ash_reactor *r)
+static unsigned net_poll(struct reactor_poller *poller)
 {
+	struct ash_tcp *tcp = ash_container_of(poller, struct ash_tcp, receiver);
+	unsigned resumed = ash_list_empty(&tcp->resume) ? 0 : net_resume(tcp);
+
+	return resumed + (ash_list_empty(&tcp->ending) ? 0 : ash_tcp_reap(tcp));
+}
+
+static void net_receive(struct reactor_poller *poller)
+{
+	struct ash_tcp *tcp = ash_container_of(poller, struct ash_tcp, receiver);
 	struct ash_list now, *l;
 
 	ash_list_init(&now);
-	while ((l = ash_list_pop(&r->rx)))
+	while ((l = ash_list_pop(&tcp->rx)))
 		ash_list_push_back(&now, l);
 	while ((l = ash_list_pop(&now)))
 		conn_rx_arm(ash_container_of(l, struct conn, rx_link));
 }
 
-void net_send(struct ash_reactor *r)
+static void net_send(struct reactor_poller *poller)
 {
+	struct ash_tcp *tcp = ash_container_of(poller, struct ash_tcp, sender);
 	struct ash_list now, *l;
 
 	ash_list_init(&now);
-	while ((l = ash_list_pop(&r->tx)))
+	while ((l = ash_list_pop(&tcp->tx)))
 		ash_list_push_back(&now, l);
 	while ((l = ash_list_pop(&now))) {
 		struct conn *c = ash_container_of(l, struct conn, tx_link);
@@ -582,9 +494,10 @@ void net_send(struct ash_reactor *r)
 /* A peer that stops in the middle of a message must not keep its buffer. */
 static void on_sweep(struct ash_timer *timer)
 {
-	struct ash_reactor *r = ash_container_of(timer, struct ash_reactor, sweep);
+	struct ash_tcp *tcp = ash_container_of(timer, struct ash_tcp, sweep);
+	struct ash_reactor *r = tcp->net.r;
 
-	ash_list_each(it, &r->conns) {
+	ash_list_each(it, &tcp->conns) {
 		struct conn *c = ash_container_of(it, struct conn, link);
 
 		/* A slow network may take longer than that for all of it. */
@@ -593,39 +506,41 @@ static void on_sweep(struct ash_timer *timer)
 		    ash_sock_is_mute(c->fd, UINT64_MAX, MESSAGE_MS))
 			conn_end_bad(c, -ETIMEDOUT, "a message did not come to its end");
 	}
-	if (!ash_list_empty(&r->conns))
+	if (!ash_list_empty(&tcp->conns))
 		ash_timer_set(&r->own, timer, r->port.turn_ns + SWEEP_NS);
 }
 
-int net_init(struct ash_reactor *r, uint32_t messages)
+void ash_tcp_init(struct ash_tcp *tcp, const struct transport *base)
 {
-	struct ash_list *lists[] = {&r->conns, &r->ending,  &r->resume,	  &r->rx,
-				    &r->tx,    &r->starved, &r->listeners};
+	struct ash_list *lists[] = {&tcp->conns, &tcp->ending,	&tcp->resume,	&tcp->rx,
+				    &tcp->tx,	 &tcp->starved, &tcp->listeners};
 
 	for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++)
 		ash_list_init(lists[i]);
-	r->net = (struct ash_net_impl){.n = {.ops = &tcp_ops}, .r = r};
-	r->sweep.fn = on_sweep;
-	r->accept_again.fn = on_accept_again;
-	r->msgs = calloc(messages, sizeof(*r->msgs));
-	if (!r->msgs)
-		return -ENOMEM;
-	r->msg_count = r->msg_free_count = messages;
-	return 0;
+	tcp->net = *base;
+	tcp->net.n.ops = &tcp->net.ops;
+	tcp->net.ops.send = conn_send;
+	tcp->net.ops.close = net_close;
+	tcp->net.ops.pause = net_pause;
+	tcp->net.ops.silent = net_silent;
+	tcp->net.ops.arrived = net_arrived;
+	tcp->net.ops.mtu = net_mtu;
+	tcp->sender = (struct reactor_poller){.submit = net_send};
+	tcp->receiver = (struct reactor_poller){
+		.poll = net_poll, .submit = net_receive, .has_work = net_has_work};
+	tcp->message_freed.fn = on_message_freed;
+	tcp->sweep.fn = on_sweep;
 }
 
 /* At free: the owners are gone, so nobody is told. */
-void net_done(struct ash_reactor *r)
+void ash_tcp_shutdown(struct ash_tcp *tcp)
 {
 	struct ash_list *l;
 
-	ash_timer_cancel(&r->own, &r->sweep);
-	ash_timer_cancel(&r->own, &r->accept_again);
-	while (r->listeners.next && (l = ash_list_pop(&r->listeners)))
+	ash_timer_cancel(&tcp->net.r->own, &tcp->sweep);
+	while ((l = ash_list_pop(&tcp->listeners)))
 		listener_free(ash_container_of(l, struct listener, link));
-	if (!r->conns.next)
-		return;
-	ash_list_each(it, &r->conns) {
+	ash_list_each(it, &tcp->conns) {
 		struct conn *c = ash_container_of(it, struct conn, link);
 
 		c->c.events = NULL;

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_COMMON_IO_TCP_TCP_INT_H
 #define ASHLAR_COMMON_IO_TCP_TCP_INT_H
 
-#include "common/io/transport/msg.h"
+#include "common/io/tcp/tcp.h"
 
 #define RX_BYTES 65536u
 /* From here on the rest of a payload is received where it belongs, without a copy. */
@@ -18,7 +18,7 @@
 
 /**
  * struct conn - one connection.
- * @link:    all of them. @rx_link, @tx_link, @end_link: see struct ash_reactor.
+ * @link:    all of them. @rx_link, @tx_link, @end_link: see struct ash_tcp.
  * @rx:      bytes received ahead, from rx_head to rx_tail.
  * @cur:     message whose payload is coming, cur_got of cur_bytes bytes so far.
  * @sending: messages given to the kernel are the first of tx; tx_done bytes of the first one are
@@ -27,6 +27,8 @@
 struct conn {
 	struct ash_conn c;
 	struct ash_reactor *r;
+	struct ash_tcp *tcp;
+	struct ring_completion received, sent, connected;
 	struct ash_list link, rx_link, tx_link, end_link;
 	int fd, slot;
 	bool outgoing, connecting, accept_due;
@@ -73,10 +75,12 @@ void conn_end_bad(struct conn *c, int reason, const char *why);
 /* Takes apart what has come and delivers whole messages, until it lacks something. */
 void conn_parse(struct conn *c);
 void conn_rx_arm(struct conn *c);
+void conn_on_received(struct ring_completion *completion, int res, unsigned flags);
 void conn_rx_drop(struct conn *c);
 
 void conn_send(struct ash_conn *conn, struct ash_msg *msg);
 void conn_tx_start(struct conn *c);
+void conn_on_sent(struct ring_completion *completion, int res, unsigned flags);
 /* A last try without waiting, for what was queued before the owner closed. */
 void conn_tx_last(struct conn *c);
 /* Gives all messages back. */

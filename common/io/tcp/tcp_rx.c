@@ -112,7 +112,7 @@ static bool parse(struct conn *c)
 void conn_parse(struct conn *c)
 {
 	if (parse(c))
-		conn_list(&c->r->rx, &c->rx_link);
+		conn_list(&c->tcp->rx, &c->rx_link);
 }
 
 void conn_rx_drop(struct conn *c)
@@ -161,7 +161,7 @@ void conn_rx_arm(struct conn *c)
 		return;
 	sqe = ring_sqe(c->r);
 	if (!sqe) {
-		conn_list(&c->r->rx, &c->rx_link);
+		conn_list(&c->tcp->rx, &c->rx_link);
 		return;
 	}
 	room = direct_room(c, RX_DIRECT_MIN, &at);
@@ -176,7 +176,7 @@ void conn_rx_arm(struct conn *c)
 	if (!c->sock_nonempty)
 		sqe->ioprio |= IORING_RECVSEND_POLL_FIRST;
 	ring_sqe_file(sqe, c->fd, c->slot);
-	ring_sqe_data(sqe, c, RING_RECV);
+	ring_sqe_completion(sqe, &c->received);
 	c->r->patient++;
 	c->receiving = true;
 }
@@ -185,7 +185,7 @@ void conn_rx_arm(struct conn *c)
 static bool received(struct conn *c, int res, uint32_t direct)
 {
 	if (res == -EAGAIN || res == -EINTR || res == -ENOBUFS || res == -ENOMEM) {
-		conn_list(&c->r->rx, &c->rx_link);
+		conn_list(&c->tcp->rx, &c->rx_link);
 		return false;
 	}
 	if (res <= 0) {
@@ -222,7 +222,7 @@ static void drain(struct conn *c)
 		/* A full staging buffer of small messages is enough for one turn. */
 		if (!c->sock_nonempty || !(bulk || c->bulk) || calls == RX_DRAIN_CALLS ||
 		    c->c.received_bytes >= limit) {
-			conn_list(&c->r->rx, &c->rx_link);
+			conn_list(&c->tcp->rx, &c->rx_link);
 			return;
 		}
 		bulk = c->bulk;
@@ -231,13 +231,13 @@ static void drain(struct conn *c)
 	}
 }
 
-void net_on_recv(void *conn, int res, unsigned flags)
+void conn_on_received(struct ring_completion *completion, int res, unsigned flags)
 {
-	struct conn *c = conn;
+	struct conn *c = ash_container_of(completion, struct conn, received);
 
 	c->receiving = false;
 	if (c->ending) {
-		conn_list(&c->r->ending, &c->end_link);
+		conn_list(&c->tcp->ending, &c->end_link);
 		return;
 	}
 	c->sock_nonempty = flags & IORING_CQE_F_SOCK_NONEMPTY;

@@ -30,7 +30,7 @@ void conn_send(struct ash_conn *conn, struct ash_msg *msg)
 	c->tx_end = &msg->next;
 	c->c.queued_bytes += net_msg_bytes(msg);
 	if (!c->sending && !c->ending && !c->connecting)
-		conn_list(&c->r->tx, &c->tx_link);
+		conn_list(&c->tcp->tx, &c->tx_link);
 }
 
 /* Adds one piece, less what is out already. */
@@ -75,13 +75,13 @@ void conn_tx_start(struct conn *c)
 		return;
 	sqe = ring_sqe(c->r);
 	if (!sqe) {
-		conn_list(&c->r->tx, &c->tx_link);
+		conn_list(&c->tcp->tx, &c->tx_link);
 		return;
 	}
 	fill_vec(c);
 	io_uring_prep_sendmsg(sqe, c->fd, &c->tx_head, MSG_NOSIGNAL | MSG_WAITALL);
 	ring_sqe_file(sqe, c->fd, c->slot);
-	ring_sqe_data(sqe, c, RING_SEND);
+	ring_sqe_completion(sqe, &c->sent);
 	c->sending = true;
 }
 
@@ -107,13 +107,13 @@ static void tx_advance(struct conn *c, size_t n)
 	assert(c->tx || n == 0);
 }
 
-void net_on_send(void *conn, int res)
+void conn_on_sent(struct ring_completion *completion, int res, unsigned flags)
 {
-	struct conn *c = conn;
+	struct conn *c = ash_container_of(completion, struct conn, sent);
 
 	c->sending = false;
 	if (c->ending)
-		conn_list(&c->r->ending, &c->end_link);
+		conn_list(&c->tcp->ending, &c->end_link);
 	if (res > 0) {
 		tx_advance(c, (size_t)res);
 	} else if (res != -EAGAIN && res != -EINTR && res != -ENOBUFS && res != -ENOMEM) {
@@ -121,7 +121,7 @@ void net_on_send(void *conn, int res)
 		return;
 	}
 	if (c->tx && !c->ending)
-		conn_list(&c->r->tx, &c->tx_link);
+		conn_list(&c->tcp->tx, &c->tx_link);
 }
 
 void conn_tx_last(struct conn *c)

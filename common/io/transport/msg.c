@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -10,11 +12,61 @@
 #error "checksum lists are used in wire byte order: little-endian hosts only"
 #endif
 
-bool net_msg_available(const struct ash_reactor *r, const struct ash_conn *conn)
+int msg_pool_init(struct msg_pool *pool, uint32_t count)
 {
+	pool->all = calloc(count, sizeof(*pool->all));
+	if (!pool->all)
+		return -ENOMEM;
+	pool->count = pool->free_count = count;
+	return 0;
+}
+
+void msg_pool_done(struct msg_pool *pool)
+{
+	free(pool->all);
+}
+
+struct ash_msg *net_msg_alloc(struct ash_net *net)
+{
+	struct msg_pool *pool = transport_of(net)->pool;
+	struct ash_msg *m = pool->free;
+
+	if (!pool->free_count)
+		return NULL;
+	if (m)
+		pool->free = m->next;
+	else
+		m = &pool->all[pool->count - pool->free_count];
+	pool->free_count--;
+	memset(m, 0, offsetof(struct ash_msg, backend));
+	return m;
+}
+
+void net_msg_free(struct ash_net *net, struct ash_msg *msg)
+{
+	struct msg_pool *pool = transport_of(net)->pool;
+	struct ash_task *waiter;
+
+	if (!msg)
+		return;
+	ash_buf_put(msg->buf);
+	msg->buf = NULL;
+	msg->next = pool->free;
+	pool->free = msg;
+	pool->free_count++;
+	waiter = pool->waiter;
+	if (waiter) {
+		pool->waiter = NULL;
+		waiter->fn(waiter);
+	}
+}
+
+bool net_msg_available(const struct ash_conn *conn)
+{
+	const struct msg_pool *pool = transport_of(conn->net)->pool;
 	bool peer = conn->buf_class == ASH_BUF_PEER || conn->buf_class == ASH_BUF_COPIES;
 
-	return r->msg_free_count > (peer ? r->msg_count / 8 : r->msg_count / 4);
+	return pool->free_count > (peer ? pool->count / 8 : pool->count / 4);
 }
 
 void net_msg_encode(struct ash_msg *m)

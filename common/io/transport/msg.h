@@ -4,11 +4,40 @@
 #define ASHLAR_COMMON_IO_TRANSPORT_MSG_H
 
 #include "common/io/reactor/loop.h"
+#include "common/port/net.h"
+
+/**
+ * struct msg_pool - the messages of one reactor, which its transports share.
+ * @free:   those that were used and returned; the rest of @free_count has never been touched.
+ * @waiter: if set, is cleared and called when the next message is returned.
+ */
+struct msg_pool {
+	struct ash_msg *all, *free;
+	uint32_t count, free_count;
+	struct ash_task *waiter;
+};
+
+/* What a transport's connections point to, so that their operations need no dispatch. */
+struct transport {
+	struct ash_net n;
+	struct ash_net_ops ops;
+	struct ash_reactor *r;
+	struct msg_pool *pool;
+};
+
+static inline struct transport *transport_of(struct ash_net *net)
+{
+	return ash_container_of(net, struct transport, n);
+}
+
+/* Return: 0 or -ENOMEM. */
+int msg_pool_init(struct msg_pool *pool, uint32_t count);
+void msg_pool_done(struct msg_pool *pool);
 
 struct ash_msg *net_msg_alloc(struct ash_net *net);
 void net_msg_free(struct ash_net *net, struct ash_msg *msg);
 /* Receiving leaves some messages for replies, and some of the rest for peers. */
-bool net_msg_available(const struct ash_reactor *r, const struct ash_conn *conn);
+bool net_msg_available(const struct ash_conn *conn);
 
 static inline uint32_t net_msg_head_bytes(const struct ash_msg *m)
 {

@@ -113,7 +113,7 @@ void on_sent(struct ash_msg *m)
 	assert_false(e->down);
 	e->owed--;
 	e->sent++;
-	ash_msg_free(&e->w->r->net.n, m);
+	ash_msg_free(e->w->r->port.net, m);
 }
 
 /* Payload as the header asks for, in a buffer or in memory of the pool. */
@@ -138,7 +138,7 @@ static bool load(struct world *w, struct ash_msg *m)
 static bool send_msg(struct end *e, struct ash_msg *m)
 {
 	if (!load(e->w, m)) {
-		ash_msg_free(&e->w->r->net.n, m);
+		ash_msg_free(e->w->r->port.net, m);
 		return false;
 	}
 	m->sent = on_sent;
@@ -150,7 +150,7 @@ static bool send_msg(struct end *e, struct ash_msg *m)
 
 bool send_random(struct world *w)
 {
-	struct ash_msg *m = ash_msg_alloc(&w->r->net.n);
+	struct ash_msg *m = ash_msg_alloc(w->r->port.net);
 
 	if (!m)
 		return false;
@@ -174,7 +174,7 @@ static void set_buffers(struct world *w, struct ash_conn *conn)
 
 void answer(struct end *e, struct ash_msg *m)
 {
-	struct ash_msg *a = ash_msg_alloc(&e->w->r->net.n);
+	struct ash_msg *a = ash_msg_alloc(e->w->r->port.net);
 
 	assert_non_null(a);
 	a->h = m->h;
@@ -183,7 +183,7 @@ void answer(struct end *e, struct ash_msg *m)
 	a->h.status = ASH_ST_OK;
 	if (m->h.op != ASH_OP_READ && m->h.op != ASH_OP_READ_COPY)
 		a->h.length = (uint32_t)(m->h.tag % 3 ? 0 : m->h.tag % 60000);
-	ash_msg_free(&e->w->r->net.n, m);
+	ash_msg_free(e->w->r->port.net, m);
 	if (!send_msg(e, a))
 		fail_msg("no buffer for an answer");
 }
@@ -261,7 +261,7 @@ static void client_msg(struct ash_conn *conn, struct ash_msg *m)
 	}
 	check(m);
 	e->received++;
-	ash_msg_free(&e->w->r->net.n, m);
+	ash_msg_free(e->w->r->port.net, m);
 }
 
 static bool client_place(struct ash_conn *conn, const struct ash_hdr *h, uint8_t **ret_data,
@@ -358,7 +358,7 @@ void world_done(struct world *w)
 	close_all(w);
 	ash_reactor_run(w->r);
 	assert_int_equal(ash_bufs_in_use(w->port->bufs), 0);
-	assert_int_equal(w->r->msg_free_count, w->r->msg_count);
+	assert_int_equal(io_stack_of(w->r)->messages.free_count, io_stack_of(w->r)->messages.count);
 	ash_reactor_free(w->r);
 	free(w->place_data);
 }

@@ -6,6 +6,7 @@
 
 #include "common/base/prng.h"
 #include "common/io/host/endpoint.h"
+#include "common/io/stack_int.h"
 #include "common/io/tcp/tcp_int.h"
 
 #define SERVED_MAX 256

@@ -31,6 +31,7 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
 #include "common/io/reactor.h"
+#include "common/io/stack_int.h"
 #include "tests/unit/io/temp_disk.h"
 
 #define DISK_BYTES (8u << 20)
@@ -480,8 +481,8 @@ static void test_a_flush_that_failed_is_not_repeated(void **state)
 
 		w.result = 1;
 		ash_disk_submit(w.disk, &o);
-		w.r->disk_queue = NULL;
-		w.r->disk_queue_end = &w.r->disk_queue;
+		io_stack_of(w.r)->disks.queue = NULL;
+		io_stack_of(w.r)->disks.queue_end = &io_stack_of(w.r)->disks.queue;
 		disk_on_complete(&o, errors[i]);
 		assert_int_equal(w.result, -EIO);
 	}

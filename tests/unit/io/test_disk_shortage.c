@@ -15,7 +15,7 @@
 #include <dlfcn.h>
 
 #include "common/base/list.h"
-#include "common/io/reactor/loop.h"
+#include "common/io/stack_int.h"
 #include "tests/unit/io/temp_disk.h"
 
 #define DISK_BYTES (1u << 20)
@@ -34,7 +34,7 @@ unsigned io_uring_peek_batch_cqe(struct io_uring *ring, struct io_uring_cqe **cq
 	*(void **)&real = dlsym(RTLD_NEXT, "io_uring_peek_batch_cqe");
 	n = real(ring, cqes, count);
 	for (unsigned i = 0; i < n; i++) {
-		if (!shortage || (cqes[i]->user_data & RING_TAG_MASK) != RING_DISK)
+		if (!shortage) /* only the disk uses the ring here */
 			continue;
 		cqes[i]->res = -EAGAIN;
 		tries++;

@@ -18,6 +18,7 @@
 #include <cmocka.h>
 
 #include "common/io/host/endpoint.h"
+#include "common/io/stack_int.h"
 #include "common/io/tcp/tcp_int.h"
 
 #define CLIENTS_MAX 32
@@ -138,7 +139,7 @@ static void world_done(struct world *w)
 	again(w);
 	ash_reactor_run(w->r);
 	assert_int_equal(ash_bufs_in_use(w->port->bufs), 0);
-	assert_int_equal(w->r->msg_free_count, w->r->msg_count);
+	assert_int_equal(io_stack_of(w->r)->messages.free_count, io_stack_of(w->r)->messages.count);
 	ash_reactor_free(w->r);
 }
 
@@ -198,7 +199,7 @@ static void flood(void *arg)
 
 static bool for_messages(const struct world *w)
 {
-	return !ash_list_empty(&w->r->starved);
+	return !ash_list_empty(&io_stack_of(w->r)->tcp.starved);
 }
 
 static bool for_buffers(const struct world *w)

@@ -77,7 +77,7 @@ static void keep_writing(struct world *w, uint32_t odd_bytes)
 
 	while (c->up && w->done < w->goal && w->done - c->received < WINDOW) {
 		/* Memory of the test, so that the asking side needs no buffers. */
-		struct ash_msg *m = ash_msg_alloc(&w->r->net.n);
+		struct ash_msg *m = ash_msg_alloc(w->r->port.net);
 
 		if (!m)
 			break;
@@ -165,7 +165,7 @@ static void test_backpressure(void **state)
 static void pause_now_and_then(struct world *w)
 {
 	if (w->accepted && !w->served[0].down)
-		w->r->net.n.ops->pause(w->served[0].conn, ash_prng_below(&w->rng, 2));
+		w->r->port.net->ops->pause(w->served[0].conn, ash_prng_below(&w->rng, 2));
 	keep_asking(w);
 	if (w->client.received < w->goal)
 		again(w);
@@ -326,7 +326,7 @@ static void until_both_are_told(struct world *w)
 	bool late = now > since_ns + 300000000;
 
 	if (w->client.up && w->accepted && !w->done) {
-		w->r->net.n.ops->pause(w->served[0].conn, true);
+		w->r->port.net->ops->pause(w->served[0].conn, true);
 		arrived = ash_conn_arrived(w->client.conn);
 		w->done = send_random(w);
 	} else if (w->done == 1 && ash_conn_arrived(w->client.conn) > arrived) {

@@ -192,7 +192,7 @@ static void trickle_msg(struct ash_conn *conn, struct ash_msg *m)
 
 	check(m);
 	e->received++;
-	ash_msg_free(&e->w->r->net.n, m);
+	ash_msg_free(e->w->r->port.net, m);
 }
 
 static const struct ash_conn_events trickle_events = {.on_msg = trickle_msg,

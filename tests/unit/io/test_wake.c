@@ -22,6 +22,7 @@
 #include <cmocka.h>
 
 #include "common/io/disk/disk_int.h"
+#include "common/io/stack_int.h"
 
 /* Less than the longest sleep of libev (a minute), after which it would look by itself. */
 #define DEADLINE_S 30
@@ -147,8 +148,10 @@ static void world_init(struct world *w)
 		fail_msg("%s", err.message);
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, pair), 0);
 	w->other_end = pair[1];
-	w->disk = (struct disk){
-		.d = {.ops = &disk_ops}, .r = w->r, .fd = pair[0], .path = (char *)"pair"};
+	w->disk = (struct disk){.d = {.ops = &disk_ops},
+				.set = &io_stack_of(w->r)->disks,
+				.fd = pair[0],
+				.path = (char *)"pair"};
 	w->op = (struct ash_disk_op){.kind = ASH_DISK_READ,
 				     .iovcnt = 1,
 				     .buf_index = -1,

@@ -40,7 +40,7 @@ void rdma_world_init(struct world *w, const struct ash_transport_opts *opts, uin
 	world_init(w, 24u << 20, messages);
 	deadline_ns = ash_clock_ns() + DEADLINE_NS;
 	w->each_turn = check_deadline;
-	w->r->rdma->opts = ash_transport_opts_complete(opts);
+	io_stack_of(w->r)->rdma->opts = ash_transport_opts_complete(opts);
 	w->at = address;
 	assert_int_equal(ash_reactor_listen(w->r, &w->at, &w->at.port, &err), 0);
 	world_connect(w);

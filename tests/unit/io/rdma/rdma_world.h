@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/io/rdma/rdma_int.h"
+#include "common/io/stack_int.h"
 #include "tests/unit/io/tcp_world.h"
 
 extern const struct ash_transport_opts default_limits, small_limits;

@@ -47,7 +47,7 @@ static void test_small_messages_share_a_send(void **state)
 	rdma_world_init(&w, &default_limits, 256);
 	for (unsigned i = 0; i < 16; i++)
 		send_write(&w, 512);
-	ash_rdma_flush(w.r->rdma);
+	io_stack_of(w.r)->rdma->poller.submit(&io_stack_of(w.r)->rdma->poller);
 	assert_int_equal(qp_of_end(&w.client)->tx.posted, 1);
 	STEP_UNTIL(&w, w.client.received == 16);
 	world_done(&w);
@@ -89,7 +89,7 @@ static void test_receiver_waits_for_messages_and_buffers(void **state)
 		m++;
 	while ((buffers[b] = ash_buf_get(w.port->bufs, 262144, ASH_BUF_PEER)))
 		b++;
-	STEP_UNTIL(&w, !ash_list_empty(&w.r->rdma->starved) && !w.client.owed);
+	STEP_UNTIL(&w, !ash_list_empty(&io_stack_of(w.r)->rdma->starved) && !w.client.owed);
 	while (m)
 		ash_msg_free(w.port->net, messages[--m]);
 	STEP_UNTIL(&w, qp_of_end(&w.served[0])->rx.waiter.queued);

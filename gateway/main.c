@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 /* ashlar-gateway */
-#include <getopt.h>
 #include <libgen.h>
 #include <limits.h>
 #include <signal.h>
@@ -9,6 +8,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
+#include "common/base/options.h"
 #include "common/base/units.h"
 #include "common/io/host/notify.h"
 #include "gateway/api/api.h"
@@ -20,94 +20,61 @@
 #define MONITORS 8
 #define DEFAULT_CREDENTIALS "/etc/ashlar/gateway.json"
 
-enum {
-	MDM,
-	LISTEN,
-	TLS_CERT,
-	TLS_KEY,
-	TRUSTED_PROXY,
-	CREDENTIALS,
-	STATE_DIR,
-	CONSOLE_DIR,
-	API_VERSION,
-	TOKEN_LIFETIME,
-	REQUEST_TIMEOUT,
-	SET_USER,
-	ROLE,
-	REMOVE_USER,
-	HELP,
-	VERSION,
-	FLAGS
+static const struct ash_option options[] = {
+	{"mdm", "LIST", .help = "MDM addresses (default $ASHLAR_MDM)"},
+	{"listen", "IP[:PORT]", .help = "address to serve", .fallback = "127.0.0.1:4443"},
+	{"tls-cert", "FILE", .help = "PEM certificate chain; required except on loopback"},
+	{"tls-key", "FILE", .help = "PEM private key"},
+	{"trusted-proxy", "LIST", .help = "IP addresses whose X-Forwarded-For names the client"},
+	{"credentials", "FILE", .help = "local users, for an open cluster",
+	 .fallback = DEFAULT_CREDENTIALS},
+	{"state-dir", "DIR", .help = "for the cluster credentials and MDM addresses"},
+	{"console-dir", "DIR", .help = "console files (default PREFIX/share/ashlar/console)"},
+	{"api-version", "VERSION", .help = "reported API version: 2.5, 3.6 or 4.5",
+	 .fallback = "3.6"},
+	{"token-lifetime", "TIME", .help = "validity of API tokens", .fallback = "10m"},
+	{"request-timeout", "TIME", .help = "time to send the headers, and the body",
+	 .fallback = "10s"},
+	{"set-user", "NAME",
+	 .help = "add or update a local user and exit; reads the password from stdin",
+	 .kind = ASH_OPTION_FLAG},
+	{"role", "ROLE", .help = "for --set-user: Administrator (default) or Monitor",
+	 .kind = ASH_OPTION_FLAG},
+	{"remove-user", "NAME", .help = "remove a local user and exit", .kind = ASH_OPTION_FLAG},
+	{0},
 };
 
-static struct flag {
-	const char *name, *argument, *help, *value;
-} flags[FLAGS] = {
-	[MDM] = {"mdm", "LIST", "MDM addresses (default $ASHLAR_MDM)", NULL},
-	[LISTEN] = {"listen", "IP[:PORT]", "address to serve", "127.0.0.1:4443"},
-	[TLS_CERT] = {"tls-cert", "FILE", "PEM certificate chain; required except on loopback",
-		      NULL},
-	[TLS_KEY] = {"tls-key", "FILE", "PEM private key", NULL},
-	[TRUSTED_PROXY] = {"trusted-proxy", "LIST",
-			   "IP addresses whose X-Forwarded-For names the client", NULL},
-	[CREDENTIALS] = {"credentials", "FILE", "local users, for an open cluster",
-			 DEFAULT_CREDENTIALS},
-	[STATE_DIR] = {"state-dir", "DIR", "for the cluster credentials and MDM addresses", NULL},
-	[CONSOLE_DIR] = {"console-dir", "DIR",
-			 "console files (default PREFIX/share/ashlar/console)", NULL},
-	[API_VERSION] = {"api-version", "VERSION", "reported API version: 2.5, 3.6 or 4.5", "3.6"},
-	[TOKEN_LIFETIME] = {"token-lifetime", "TIME", "validity of API tokens", "10m"},
-	[REQUEST_TIMEOUT] = {"request-timeout", "TIME", "time to send the headers, and the body",
-			     "10s"},
-	[SET_USER] = {"set-user", "NAME",
-		      "add or update a local user and exit; reads the password from stdin", NULL},
-	[ROLE] = {"role", "ROLE", "for --set-user: Administrator (default) or Monitor", NULL},
-	[REMOVE_USER] = {"remove-user", "NAME", "remove a local user and exit", NULL},
-	[HELP] = {"help", NULL, "show this help", NULL},
-	[VERSION] = {"version", NULL, "show the version", NULL},
-};
+static const struct ash_program gateway_program = {
+	"ashlar-gateway",
+	"usage: ashlar-gateway [OPTIONS]\n\n"
+	"Serves the ScaleIO REST API, Prometheus metrics and the console.\n",
+	NULL, .options = options};
 
-static void print_help(void)
+static struct ash_conf conf;
+
+static const char *setting(const char *name)
 {
-	puts("usage: ashlar-gateway [OPTIONS]\n\nServes the ScaleIO REST API, Prometheus metrics and the console.\n");
-	for (const struct flag *f = flags; f < flags + FLAGS; f++) {
-		printf("  --%s %-*s %s", f->name, 20 - (int)strlen(f->name),
-		       f->argument ? f->argument : "", f->help);
-		if (f->argument && f->value)
-			printf(" (default %s)", f->value);
-		putchar('\n');
-	}
+	return ash_conf_get(&conf, name, NULL);
 }
 
 static struct ash_error parse_flags(int argc, char **argv)
 {
-	struct option options[FLAGS + 1] = {0};
-	int index;
+	struct ash_error err = ash_options_read(&gateway_program, argc, argv, &conf);
 
-	for (int i = 0; i < FLAGS; i++)
-		options[i] = (struct option){flags[i].name, flags[i].argument != NULL, NULL, i};
-	while ((index = getopt_long(argc, argv, "h", options, NULL)) >= 0) {
-		if (index == 'h')
-			index = HELP;
-		if (index >= FLAGS)
-			return ash_error_make(ASH_E_USAGE, "see --help");
-		flags[index].value = optarg ? optarg : "";
-	}
-	if (optind < argc)
-		return ash_error_make(ASH_E_USAGE, "unexpected argument \"%s\"; see --help",
-				      argv[optind]);
-	if (flags[ROLE].value && !flags[SET_USER].value)
+	if (ash_failed(&err))
+		return ash_error_make(ASH_E_USAGE, "%s; see 'ashlar-gateway --help'", err.message);
+	if (setting("role") && !setting("set-user"))
 		return ash_error_make(ASH_E_USAGE, "--role needs --set-user");
 	return ash_error_ok();
 }
 
-static struct ash_error parse_seconds(const struct flag *f, uint64_t *ret_seconds)
+static struct ash_error parse_seconds(const char *name, uint64_t *ret_seconds)
 {
 	struct ash_quantity q;
 
-	if (ash_quantity_parse(f->value, ASH_UNIT_SECONDS, &q) || !q.value || q.value > 86400)
-		return ash_error_make(ASH_E_USAGE, "--%s %s: expected a time from 1s to 24h",
-				      f->name, f->value);
+	if (ash_quantity_parse(setting(name), ASH_UNIT_SECONDS, &q) || !q.value || q.value > 86400)
+		return ash_error_make(ASH_E_USAGE, "--%s %s: expected a time from 1s to 24h", name,
+				      setting(name));
 	*ret_seconds = q.value;
 	return ash_error_ok();
 }
@@ -138,18 +105,17 @@ static bool parse_proxies(const char *list, struct gateway *gw)
 
 static struct ash_error configure(struct gateway *gw, struct gw_server_opts *opts)
 {
-	const char *version = flags[API_VERSION].value;
+	const char *version = setting("api-version");
 	struct ash_error err;
 
-	opts->cert_path = flags[TLS_CERT].value;
-	opts->key_path = flags[TLS_KEY].value;
+	opts->cert_path = setting("tls-cert");
+	opts->key_path = setting("tls-key");
 	gw->tls = opts->cert_path;
 	gw->api_version = version;
-	gw->console_dir =
-		flags[CONSOLE_DIR].value ? flags[CONSOLE_DIR].value : default_console_dir();
-	if (ash_endpoint_parse(flags[LISTEN].value, DEFAULT_PORT, &opts->listen, &err))
+	gw->console_dir = setting("console-dir") ? setting("console-dir") : default_console_dir();
+	if (ash_endpoint_parse(setting("listen"), DEFAULT_PORT, &opts->listen, &err))
 		return ash_error_make(ASH_E_USAGE, "--listen: %s", err.message);
-	if (!parse_proxies(flags[TRUSTED_PROXY].value, gw))
+	if (!parse_proxies(setting("trusted-proxy"), gw))
 		return ash_error_make(
 			ASH_E_USAGE,
 			"--trusted-proxy takes up to %d IP addresses, separated by commas",
@@ -163,9 +129,8 @@ static struct ash_error configure(struct gateway *gw, struct gw_server_opts *opt
 			"plain HTTP is allowed on loopback only; use --tls-cert and --tls-key");
 	if (strcmp(version, "2.5") && strcmp(version, "3.6") && strcmp(version, "4.5"))
 		return ash_error_make(ASH_E_USAGE, "--api-version must be 2.5, 3.6 or 4.5");
-	err = parse_seconds(&flags[TOKEN_LIFETIME], &gw->token_lifetime_s);
-	return ash_failed(&err) ? err
-				: parse_seconds(&flags[REQUEST_TIMEOUT], &opts->request_timeout_s);
+	err = parse_seconds("token-lifetime", &gw->token_lifetime_s);
+	return ash_failed(&err) ? err : parse_seconds("request-timeout", &opts->request_timeout_s);
 }
 
 static struct ash_error serve_until(struct gateway *gw, const struct gw_server_opts *opts,
@@ -194,7 +159,7 @@ static struct ash_error serve(void)
 	struct gateway gw = {.cache.lock = PTHREAD_MUTEX_INITIALIZER};
 	struct gw_server_opts opts = {0};
 	struct ash_error err = configure(&gw, &opts);
-	const char *users = flags[CREDENTIALS].value;
+	const char *users = setting("credentials");
 	sigset_t stop;
 
 	gw.auth = ash_failed(&err) ? NULL
@@ -209,7 +174,7 @@ static struct ash_error serve(void)
 	sem_init(&gw.workers, 0, WORKERS);
 	sem_init(&gw.monitors, 0, MONITORS);
 	gw_api_init();
-	gw.cache.link = gw_link_start(flags[MDM].value, flags[STATE_DIR].value, &err);
+	gw.cache.link = gw_link_start(setting("mdm"), setting("state-dir"), &err);
 	if (gw.cache.link) {
 		err = serve_until(&gw, &opts, &stop);
 		gw_link_stop(gw.cache.link);
@@ -228,26 +193,21 @@ static struct ash_error set_user(void)
 	if (!password)
 		return ash_error_make(ASH_E_USAGE, "no password on standard input");
 	password[strcspn(password, "\r\n")] = '\0';
-	return gw_credentials_set_user(flags[CREDENTIALS].value, flags[SET_USER].value,
-				       flags[ROLE].value, password);
+	return gw_credentials_set_user(setting("credentials"), setting("set-user"), setting("role"),
+				       password);
 }
 
 static struct ash_error run(void)
 {
-	if (flags[HELP].value)
-		print_help();
-	else if (flags[VERSION].value)
-		puts("ashlar-gateway " ASHLAR_VERSION);
-	else if (sodium_init() < 0)
+	if (ash_options_inform(&gateway_program, &conf))
+		return ash_error_ok();
+	if (sodium_init() < 0)
 		return ash_error_make(ASH_E_INTERNAL, "cannot initialize libsodium");
-	else if (flags[SET_USER].value)
+	if (setting("set-user"))
 		return set_user();
-	else if (flags[REMOVE_USER].value)
-		return gw_credentials_remove_user(flags[CREDENTIALS].value,
-						  flags[REMOVE_USER].value);
-	else
-		return serve();
-	return ash_error_ok();
+	if (setting("remove-user"))
+		return gw_credentials_remove_user(setting("credentials"), setting("remove-user"));
+	return serve();
 }
 
 /* Ends the process when memory runs out, so that a response never silently lacks a member. */
@@ -258,9 +218,10 @@ static void *json_allocate(size_t bytes)
 
 int main(int argc, char **argv)
 {
-	struct ash_error err = parse_flags(argc, argv);
+	struct ash_error err;
 
 	ash_log_init("ashlar-gateway");
+	err = parse_flags(argc, argv);
 	json_set_alloc_funcs(json_allocate, free);
 	if (!ash_failed(&err))
 		err = run();

@@ -10,5 +10,4 @@ target_sources(ashlar_mdm_shell PRIVATE password.c syslog.c syslog_format.c)
 target_link_libraries(ashlar_mdm_shell PUBLIC PkgConfig::ARGON2 PkgConfig::GNUTLS Threads::Threads)
 
 ashlar_program(ashlar-mdm main.c)
-target_compile_definitions(ashlar-mdm PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 target_link_libraries(ashlar-mdm PRIVATE ashlar_mdm_shell)

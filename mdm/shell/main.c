@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: MIT
 /* ashlar-mdm: options, signals, pid file. */
 #include <ev.h>
-#include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/conf.h"
 #include "common/base/log.h"
 #include "common/base/name.h"
+#include "common/base/options.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
@@ -22,29 +21,34 @@
 #define LOCK_WAIT_MS 2000u
 #define STATE_DIR "/var/lib/ashlar/mdm"
 
-static const char help[] =
+static const struct ash_option options[] = {
+	{"name", "NAME", .help = "member name, such as mdm1"},
+	{"listen", "IP:PORT", .help = "address for SDSs, SDCs and the CLI (port 6611)"},
+	{"raft", "IP:PORT", .help = "address for the other MDMs (port 9011)"},
+	{"state-dir", "DIR", .help = "Raft log and identity", .fallback = STATE_DIR},
+	{"run-dir", "DIR", .help = "pid file directory", .fallback = "/run/ashlar"},
+	{"tie-breaker", NULL, .help = "vote and store the log, but serve no clients"},
+	{"import-backup", "FILE",
+	 .help = "prepare an empty MDM for `ashlar mdm restore`; - is standard input",
+	 .kind = ASH_OPTION_ACTION},
+	{"without-keys", NULL,
+	 .help = "with --import-backup: restore with security off, if the backup's CA is obsolete; "
+		 "delete the file \"credentials\" of every node and restart it",
+	 .kind = ASH_OPTION_FLAG},
+	{"readdress", "NAME=IP:PORT/IP:RAFTPORT,...",
+	 .help = "record new addresses of members; give every MDM the same list",
+	 .kind = ASH_OPTION_ACTION},
+	{0},
+};
+
+static const char usage_text[] =
 	"Usage: ashlar-mdm --name NAME --listen IP[:PORT] --raft IP[:PORT] [OPTION...]\n"
 	"\n"
 	"Ashlar metadata manager (MDM): replicates the cluster map with Raft and controls failover.\n"
-	"Three members (two managers and a tie-breaker) tolerate one failure; five tolerate two.\n"
-	"\n"
-	"  --name NAME       member name, such as mdm1\n"
-	"  --listen IP:PORT  address for SDSs, SDCs and the CLI (port 6611)\n"
-	"  --raft IP:PORT    address for the other MDMs (port 9011)\n"
-	"  --state-dir DIR   Raft log and identity (/var/lib/ashlar/mdm)\n"
-	"  --run-dir DIR     pid file directory (/run/ashlar)\n"
-	"  --tie-breaker     vote and store the log, but serve no clients\n"
-	"  --conf FILE       file of 'key = value' lines, keyed by option name\n"
-	"                    (/etc/ashlar/mdm.conf if present); options override it\n"
-	"  -h, --help, -V, --version\n"
-	"\n"
-	"With the MDM stopped, these change its state directory and exit:\n"
-	"  --import-backup FILE\n"
-	"                    prepare an empty MDM for `ashlar mdm restore`; - is standard input\n"
-	"  --without-keys    with --import-backup: restore with security off, if the backup's CA is\n"
-	"                    obsolete; delete the file \"credentials\" of every node and restart it\n"
-	"  --readdress NAME=IP:PORT/IP:RAFTPORT,...\n"
-	"                    record new addresses of members; give every MDM the same list\n"
+	"Three members (two managers and a tie-breaker) tolerate one failure; five tolerate two.\n";
+
+static const char notes[] =
+	"--import-backup and --readdress change the state directory of a stopped MDM and exit.\n"
 	"\n"
 	"A new MDM waits until a system is created:\n"
 	"  ashlar-mdm --name mdm1 --listen 10.0.0.1 --raft 10.0.0.1       (likewise on each host)\n"
@@ -55,25 +59,8 @@ static const char help[] =
 	"SIGTERM stops it cleanly. Exit codes: 0 stopped, 1 cannot start, 2 usage, 4 log failure.\n"
 	"ASHLAR_LOG=error|warn|notice|info|debug sets the log level (stderr).\n";
 
-static const char *const known[] = {"name",    "listen",      "raft", "state-dir",
-				    "run-dir", "tie-breaker", NULL};
-
-enum { OPT_HELP = 'h', OPT_VERSION = 'V', OPT_CONF = 256, OPT_VALUE, OPT_OFFLINE };
-static const struct option options[] = {
-	{"name", required_argument, NULL, OPT_VALUE},
-	{"listen", required_argument, NULL, OPT_VALUE},
-	{"raft", required_argument, NULL, OPT_VALUE},
-	{"state-dir", required_argument, NULL, OPT_VALUE},
-	{"run-dir", required_argument, NULL, OPT_VALUE},
-	{"tie-breaker", no_argument, NULL, OPT_VALUE},
-	{"import-backup", required_argument, NULL, OPT_OFFLINE},
-	{"without-keys", no_argument, NULL, OPT_VALUE},
-	{"readdress", required_argument, NULL, OPT_OFFLINE},
-	{"conf", required_argument, NULL, OPT_CONF},
-	{"help", no_argument, NULL, OPT_HELP},
-	{"version", no_argument, NULL, OPT_VERSION},
-	{NULL, 0, NULL, 0},
-};
+static const struct ash_program program = {"ashlar-mdm", usage_text, notes, .options = options,
+					   .default_conf = "/etc/ashlar/mdm.conf"};
 
 static int usage(const char *message)
 {
@@ -84,46 +71,22 @@ static int usage(const char *message)
 /* Flags win over the file, whatever their order. -1: go on; else exit with it. */
 static int read_options(int argc, char **argv, struct ash_conf *conf)
 {
-	const char *file = NULL;
-	struct ash_error err = {0};
-	int opt, at, offline = 0;
+	struct ash_error err = ash_options_read(&program, argc, argv, conf);
 
-	while ((opt = getopt_long(argc, argv, "hV", options, &at)) != -1) {
-		if (opt == OPT_HELP) {
-			fputs(help, stdout);
-			return 0;
-		}
-		if (opt == OPT_VERSION) {
-			puts("ashlar-mdm " ASHLAR_VERSION);
-			return 0;
-		}
-		if (opt == OPT_CONF)
-			file = optarg;
-		else if (opt == OPT_OFFLINE && offline++)
-			return usage("give --import-backup or --readdress only once");
-		else if (opt == OPT_VALUE || opt == OPT_OFFLINE)
-			ash_conf_set_flag(conf, options[at].name, optarg ? optarg : "yes");
-		else
-			return usage("unknown option or missing value");
-	}
-	if (optind < argc) {
-		snprintf(err.message, sizeof(err.message), "unexpected argument \"%s\"",
-			 argv[optind]);
+	if (ash_failed(&err))
 		return usage(err.message);
-	}
-	if (!file && !access("/etc/ashlar/mdm.conf", R_OK))
-		file = "/etc/ashlar/mdm.conf";
-	if (file)
-		err = ash_conf_load(conf, file, known);
-	if (file && !ash_failed(&err))
-		ash_conf_keep_state_dir(conf, file, STATE_DIR, "identity");
-	return ash_failed(&err) ? usage(err.message) : -1;
+	if (ash_options_inform(&program, conf))
+		return 0;
+	if (ash_conf_is_flag(conf, "import-backup") && ash_conf_is_flag(conf, "readdress"))
+		return usage("give --import-backup or --readdress only once");
+	ash_conf_keep_state_dir(conf, ash_conf_get(conf, "conf", NULL), STATE_DIR, "identity");
+	return -1;
 }
 
 /* -1: no offline command was given. */
 static int run_offline(const struct ash_conf *conf)
 {
-	const char *state_dir = ash_conf_get(conf, "state-dir", STATE_DIR);
+	const char *state_dir = ash_conf_get(conf, "state-dir", NULL);
 	const char *backup = ash_conf_get(conf, "import-backup", NULL);
 	const char *members = ash_conf_get(conf, "readdress", NULL);
 	bool without_keys = ash_conf_get(conf, "without-keys", NULL);
@@ -148,7 +111,7 @@ static int read_settings(const struct ash_conf *conf, struct mdm_shell_opts *opt
 	struct ash_error err;
 
 	opts->name = ash_conf_get(conf, "name", NULL);
-	opts->state_dir = ash_conf_get(conf, "state-dir", STATE_DIR);
+	opts->state_dir = ash_conf_get(conf, "state-dir", NULL);
 	if (!opts->name)
 		return usage("--name is missing");
 	if (!listen || !raft)
@@ -189,7 +152,7 @@ static void greet(const struct mdm_shell_opts *o)
 static int run(const struct ash_conf *conf, const struct mdm_shell_opts *opts)
 {
 	struct ev_loop *loop = ev_default_loop(0);
-	const struct ash_state_dir run_dir = {.path = ash_conf_get(conf, "run-dir", "/run/ashlar"),
+	const struct ash_state_dir run_dir = {.path = ash_conf_get(conf, "run-dir", NULL),
 					      .flag = "--run-dir"};
 	struct mdm_shell *sh;
 	struct ash_error err;
@@ -231,7 +194,6 @@ int main(int argc, char **argv)
 
 	ash_log_init("ashlar-mdm");
 	signal(SIGPIPE, SIG_IGN);
-	opterr = 1;
 	rv = read_options(argc, argv, &conf);
 	if (rv < 0)
 		rv = run_offline(&conf);

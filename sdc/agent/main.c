@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <ev.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,13 +20,13 @@
 #include "sdc/agent/devices.h"
 #include "sdc/agent/local.h"
 #include "sdc/agent/paths.h"
+#include "sdc/lib/agent_options.h"
 #include "sdc/lib/client.h"
 
 #define TICK_S 1.
 
 static const char usage[] =
-	"usage: ashlar-sdc [--mdm HOST:PORT,...] [--guid GUID | --sdc-name NAME] [--state-dir DIR]\n"
-	"                  [--io-timeout MS] [--transport auto|rdma|tcp]\n"
+	"usage: ashlar-sdc [OPTION...]\n"
 	"       ashlar-sdc list\n"
 	"       ashlar-sdc paths\n"
 	"       ashlar-sdc unmap /dev/ashlarN [--force]\n"
@@ -35,8 +34,10 @@ static const char usage[] =
 	"updates to the ashlar_sdc module. The devices keep working after SIGTERM.\n"
 	"list shows this host's devices. unmap removes one until its volume is remapped or the agent\n"
 	"restarts; an open device needs --force, which fails its I/O.\n"
-	"paths shows the transport, state and byte counts of each network path to an SDS.\n"
-	"--transport defaults to $ASHLAR_TRANSPORT, else auto: RDMA where it works, otherwise TCP.\n";
+	"paths shows the transport, state and byte counts of each network path to an SDS.\n";
+
+static const struct ash_program program = {"ashlar-sdc", usage, NULL, .options = sdc_agent_options,
+					   .ignores_arguments = true};
 
 struct opts {
 	const char *mdms, *guid, *name, *state_dir;
@@ -49,52 +50,29 @@ static struct agent *agent;
 
 static int parse(int argc, char **argv, struct opts *o)
 {
-	static const struct option known[] = {
-		{"mdm", 1, NULL, 'm'},	      {"guid", 1, NULL, 'g'},
-		{"sdc-name", 1, NULL, 'n'},   {"state-dir", 1, NULL, 's'},
-		{"io-timeout", 1, NULL, 't'}, {"transport", 1, NULL, 'T'},
-		{"help", 0, NULL, 'h'},	      {0}};
-	struct ash_quantity ms;
+	static struct ash_conf conf; /* owns the strings of @o */
+	struct ash_error err = ash_options_read(&program, argc, argv, &conf);
+	const char *timeout = ash_conf_get(&conf, "io-timeout", NULL);
 	const char *transport = getenv("ASHLAR_TRANSPORT");
-	int c;
+	struct ash_quantity ms = {0};
 
-	if (transport && !*transport)
-		transport = NULL;
-	while ((c = getopt_long(argc, argv, "h", known, NULL)) != -1) {
-		switch (c) {
-		case 'm':
-			o->mdms = optarg;
-			break;
-		case 'g':
-			o->guid = optarg;
-			break;
-		case 'n':
-			o->name = optarg;
-			break;
-		case 's':
-			o->state_dir = optarg;
-			break;
-		case 't':
-			if (ash_quantity_parse(optarg, ASH_UNIT_MS, &ms) || !ms.value ||
-			    ms.value > UINT32_MAX) {
-				fprintf(stderr,
-					"ashlar-sdc: --io-timeout %s: expected 1ms to 49d\n",
-					optarg);
-				return 2;
-			}
-			o->io_timeout_ms = (uint32_t)ms.value;
-			break;
-		case 'T':
-			transport = optarg;
-			break;
-		case 'h':
-			fputs(usage, stdout);
-			exit(0);
-		default:
-			fputs(usage, stderr);
-			return 2;
-		}
+	if (ash_failed(&err)) {
+		fprintf(stderr, "ashlar-sdc: %s; see 'ashlar-sdc --help'\n", err.message);
+		return 2;
 	}
+	if (ash_options_inform(&program, &conf))
+		exit(0);
+	o->mdms = ash_conf_get(&conf, "mdm", NULL);
+	o->guid = ash_conf_get(&conf, "guid", NULL);
+	o->name = ash_conf_get(&conf, "sdc-name", NULL);
+	o->state_dir = ash_conf_get(&conf, "state-dir", NULL);
+	if (timeout &&
+	    (ash_quantity_parse(timeout, ASH_UNIT_MS, &ms) || !ms.value || ms.value > UINT32_MAX)) {
+		fprintf(stderr, "ashlar-sdc: --io-timeout %s: expected 1ms to 49d\n", timeout);
+		return 2;
+	}
+	o->io_timeout_ms = (uint32_t)ms.value;
+	transport = ash_conf_get(&conf, "transport", transport && *transport ? transport : NULL);
 	if (transport && ash_transport_mode_parse(transport, &o->transport)) {
 		fprintf(stderr, "ashlar-sdc: invalid transport \"%s\"; use auto, rdma or tcp\n",
 			transport);

@@ -6,7 +6,6 @@
 #include <cuse_lowlevel.h>
 #include <endian.h>
 #include <errno.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -14,6 +13,7 @@
 
 #include "common/base/uuid.h"
 #include "common/io/host/notify.h"
+#include "sdc/lib/agent_options.h"
 #include "sdc/lib/client.h"
 
 #define SCINI_RESCAN _IO('a', 10)
@@ -131,32 +131,26 @@ static int serve(char *program, struct sdc_identity *identity)
 
 int main(int argc, char **argv)
 {
-	enum { MDM, GUID, NAME, STATE_DIR, HELP };
-	static const struct option options[] = {
-		{"mdm", 1, NULL, MDM},	     {"guid", 1, NULL, GUID},
-		{"sdc-name", 1, NULL, NAME}, {"state-dir", 1, NULL, STATE_DIR},
-		{"help", 0, NULL, HELP},     {0},
-	};
-	const char *value[HELP] = {0};
+	static const struct ash_program program = {
+		"ashlar-scini",
+		"usage: ashlar-scini [FLAGS OF ashlar-sdc]\n"
+		"Uses --mdm, --guid, --sdc-name, --state-dir and --conf, and ignores the others.\n",
+		NULL, .options = sdc_agent_options, .ignores_unknown = true};
+	static struct ash_conf conf;
+	struct ash_error err = ash_options_read(&program, argc, argv, &conf);
+	const struct ash_mgmt_opts opts = {.mdms = ash_conf_get(&conf, "mdm", NULL),
+					   .role = "cli",
+					   .state_dir = ash_conf_get(&conf, "state-dir", NULL)};
 	struct sdc_identity identity;
-	struct ash_error err;
-	int option;
 
-	opterr = 0;
-	while ((option = getopt_long(argc, argv, "", options, NULL)) >= 0) {
-		if (option < HELP)
-			value[option] = optarg;
-		if (option == HELP)
-			return puts("usage: ashlar-scini [FLAGS OF ashlar-sdc]\n"
-				    "Uses --mdm, --guid, --sdc-name and --state-dir, and ignores the others.") <
-			       0;
-	}
-	err = sdc_identity_find(value[GUID], value[NAME], value[STATE_DIR], value[MDM], &identity);
+	if (ash_options_inform(&program, &conf))
+		return 0;
 	if (!ash_failed(&err))
-		err = publish_identity(&(struct ash_mgmt_opts){.mdms = value[MDM],
-							       .role = "cli",
-							       .state_dir = value[STATE_DIR]},
-				       &identity);
+		err = sdc_identity_find(ash_conf_get(&conf, "guid", NULL),
+					ash_conf_get(&conf, "sdc-name", NULL), opts.state_dir,
+					opts.mdms, &identity);
+	if (!ash_failed(&err))
+		err = publish_identity(&opts, &identity);
 	if (!ash_failed(&err))
 		return serve(argv[0], &identity);
 	fprintf(stderr, "ashlar-scini: %s\n", err.message);

@@ -6,4 +6,3 @@ target_link_libraries(ashlar_sds_shell PUBLIC ashlar_io ashlar_map ashlar_sds_st
 
 ashlar_program(ashlar-sds main.c workers.c)
 target_link_libraries(ashlar-sds PRIVATE ashlar_sds_shell ashlar_sds_core ashlar_mgmt)
-target_compile_definitions(ashlar-sds PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")

@@ -250,18 +250,15 @@ static int run(struct shell *sh)
 
 int main(int argc, char **argv)
 {
-	struct ash_error err = sds_options_read(argc, argv, &shell.opts);
+	struct ash_error err;
 	int rv;
 
 	ash_log_init("ashlar-sds");
 	signal(SIGPIPE, SIG_IGN);
+	err = sds_options_read(argc, argv, &shell.opts);
 	if (ash_failed(&err)) {
 		rv = complain(&err);
-	} else if (shell.opts.help) {
-		fputs(sds_options_help, stdout);
-		rv = 0;
-	} else if (shell.opts.version) {
-		puts("ashlar-sds " ASHLAR_VERSION);
+	} else if (ash_options_inform(&sds_program, &shell.opts.conf)) {
 		rv = 0;
 	} else if (shell.opts.grow) {
 		err = sds_grow(shell.opts.grow);

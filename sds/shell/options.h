@@ -5,8 +5,8 @@
 
 #include <stdbool.h>
 
-#include "common/base/conf.h"
 #include "common/base/err.h"
+#include "common/base/options.h"
 #include "common/io/reactor.h"
 #include "sds/core/base/types.h"
 
@@ -33,6 +33,6 @@ struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret
 void sds_options_done(struct sds_options *opts);
 /* The last step of sds_options_read(). */
 struct ash_error sds_options_read_reactors(struct sds_options *opts);
-extern const char sds_options_help[];
+extern const struct ash_program sds_program;
 
 #endif

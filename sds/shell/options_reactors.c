@@ -4,10 +4,12 @@
 #include <sched.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "sds/shell/options.h"
 
+#define BLANKS " \t"
 #define AUTO_MAX 4U /* connections between SDSs grow with the square */
 
 static bool read_number(const char **text, unsigned long limit, unsigned *ret_value)
@@ -22,18 +24,40 @@ static bool read_number(const char **text, unsigned long limit, unsigned *ret_va
 	return true;
 }
 
+/* Reads "2" or "2-5", and the blanks around it. */
+static bool read_range(const char **text, unsigned *ret_first, unsigned *ret_last)
+{
+	*text += strspn(*text, BLANKS);
+	if (!read_number(text, CPU_SETSIZE - 1, ret_first))
+		return false;
+	*ret_last = *ret_first;
+	if (**text == '-') {
+		++*text;
+		if (!read_number(text, CPU_SETSIZE - 1, ret_last))
+			return false;
+	}
+	*text += strspn(*text, BLANKS);
+	return *ret_first <= *ret_last;
+}
+
+/* The list syntax of taskset and of systemd's CPUAffinity: commas or blanks separate the ranges. */
 static bool read_cpus(const char *text, cpu_set_t allowed, struct sds_options *opts)
 {
-	do {
-		unsigned cpu;
+	for (;;) {
+		unsigned cpu, last;
 
-		if (opts->cpus == SDS_REACTORS_MAX || !read_number(&text, CPU_SETSIZE - 1, &cpu) ||
-		    !CPU_ISSET(cpu, &allowed))
+		if (!read_range(&text, &cpu, &last))
 			return false;
-		CPU_CLR(cpu, &allowed);
-		opts->cpu[opts->cpus++] = cpu;
-	} while (*text++ == ',');
-	return text[-1] == '\0';
+		for (; cpu <= last; cpu++) {
+			if (opts->cpus == SDS_REACTORS_MAX || !CPU_ISSET(cpu, &allowed))
+				return false;
+			CPU_CLR(cpu, &allowed);
+			opts->cpu[opts->cpus++] = cpu;
+		}
+		if (!*text)
+			return true;
+		text += *text == ',';
+	}
 }
 
 /* Half of the CPUs are left to the kernel and to applications. */
@@ -55,9 +79,9 @@ struct ash_error sds_options_read_reactors(struct sds_options *opts)
 	if (cpus && !read_cpus(cpus, allowed, opts))
 		return ash_error_make(
 			ASH_E_USAGE,
-			"--cpus must list up to %u different CPUs that this process may use, such as 2,3",
+			"--cpus must list up to %u different CPUs that this process may use, such as 2,3 or 4-7",
 			SDS_REACTORS_MAX);
-	opts->auto_reactors = count ? strcmp(count, "auto") == 0 : !cpus;
+	opts->auto_reactors = count ? strcasecmp(count, "auto") == 0 : !cpus;
 	if (!count || opts->auto_reactors)
 		opts->reactors =
 			cpus ? opts->cpus : auto_limit(opts, (unsigned)CPU_COUNT(&allowed));

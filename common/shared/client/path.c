@@ -7,6 +7,7 @@
 #else
 #include <errno.h>
 #include <string.h>
+#include <strings.h>
 #endif
 
 #include "common/shared/sdc_times.h"
@@ -546,7 +547,7 @@ const char *ash_transport_mode_text(unsigned int mode)
 int ash_transport_mode_parse(const char *text, enum ash_transport_mode *ret_mode)
 {
 	for (unsigned int mode = 0; mode <= ASH_MODE_RDMA; mode++)
-		if (strcmp(text, ash_transport_mode_text(mode)) == 0) {
+		if (strcasecmp(text, ash_transport_mode_text(mode)) == 0) {
 			*ret_mode = (enum ash_transport_mode)mode;
 			return 0;
 		}

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -219,6 +220,28 @@ static void options_of_the_store(void **state)
 	sds_options_done(&o);
 	expect_usage(PARSE(&o, "--checksum-cache", "-1"), &o, "not a size");
 	expect_usage(PARSE(&o, "--checksum-cache", "9PiB"), &o, "memory limit");
+}
+
+static void options_accept_cpu_ranges_and_capitals(void **state)
+{
+	const char *conf = in_dir("cpus.conf");
+	struct sds_options o;
+	cpu_set_t allowed;
+
+	write_file(conf, "listen = 127.0.0.1\ntransport = TCP\nreactors = Auto\n");
+	assert_int_equal(PARSE(&o, "--conf", (char *)conf).code, ASH_OK);
+	assert_true(o.transport.mode == ASH_MODE_TCP && o.auto_reactors);
+	sds_options_done(&o);
+	assert_int_equal(sched_getaffinity(0, sizeof(allowed), &allowed), 0);
+	if (!CPU_ISSET(0, &allowed) || !CPU_ISSET(1, &allowed))
+		skip();
+	for (char **list = (char *[]){"0-1", "0, 1", "0 1", "0-0,1", NULL}; *list; list++) {
+		assert_int_equal(PARSE(&o, "--conf", (char *)conf, "--cpus", *list).code, ASH_OK);
+		assert_true(o.cpus == 2 && o.cpu[0] == 0 && o.cpu[1] == 1);
+		sds_options_done(&o);
+	}
+	for (char **list = (char *[]){"1-0", "0-", "-1", "0-1,1", "0,,1", "", NULL}; *list; list++)
+		expect_usage(PARSE(&o, "--conf", (char *)conf, "--cpus", *list), &o, "--cpus");
 }
 
 static void options_any_address_with_another_to_tell(void **state)
@@ -702,6 +725,7 @@ int main(void)
 		TEST(options_flags_win_over_the_file),
 		TEST(options_refuse_by_name),
 		TEST(options_of_the_store),
+		TEST(options_accept_cpu_ranges_and_capitals),
 		TEST(options_of_a_virtual_machine),
 		TEST(options_any_address_with_another_to_tell),
 		TEST(identity_stays),

@@ -1,0 +1,42 @@
+# SPDX-License-Identifier: MIT
+"""Wrong wall clocks for daemons, through libfaketime. The host's clock is never set."""
+import contextlib
+import glob
+import os
+import pathlib
+from unittest import mock
+
+DAY = 86400
+YEAR = 365 * DAY
+
+
+class FakeClock:
+    """A wall clock for the processes started within `active()`. `set()` steps it while they run."""
+
+    def __init__(self, path, offset_s=0):
+        self.path = pathlib.Path(path)
+        self.set(offset_s)
+
+    def set(self, offset_s):
+        staged = self.path.with_suffix(".new")
+        staged.write_text(f"{offset_s:+d}\n")
+        staged.replace(self.path)
+
+    @contextlib.contextmanager
+    def active(self):
+        library, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+        env = {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip(),
+               "FAKETIME_TIMESTAMP_FILE": str(self.path), "FAKETIME_CACHE_DURATION": "1",
+               "FAKETIME_DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1", "FAKETIME_DISABLE_SHM": "1",
+               "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
+        with mock.patch.dict(os.environ, env):
+            yield env
+
+
+def restart_with_clock(cluster, *names, offset_s=0):
+    """Restarts daemons of a dev cluster under one FakeClock. They notice a step within two seconds."""
+    clock = FakeClock(pathlib.Path(cluster.logs, f"clock-{names[0]}"), offset_s)
+    cluster.control("stop", *names)
+    with clock.active():
+        cluster.control("start", *names)
+    return clock

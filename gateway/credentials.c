@@ -12,6 +12,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "common/base/password.h"
 
 #define KEY_DIGITS (2 * crypto_auth_KEYBYTES)
 
@@ -129,8 +130,10 @@ static struct ash_error update(const char *path, const char *name, const char *r
 }
 
 struct ash_error gw_credentials_set_user(const char *path, const char *name, const char *role,
-					 const char *password)
+					 const char *line)
 {
+	const char *password = line + ash_bom_bytes(line);
+	json_auto_t *utf8 = json_string(password);
 	struct ash_error err = ash_name_check("user", name);
 	char hash[crypto_pwhash_STRBYTES];
 	size_t length = strlen(password);
@@ -142,6 +145,10 @@ struct ash_error gw_credentials_set_user(const char *path, const char *name, con
 	if (length < GW_PASSWORD_MIN || length > GW_PASSWORD_MAX)
 		return ash_error_make(ASH_E_INVALID, "the password must have %d to %d characters",
 				      GW_PASSWORD_MIN, GW_PASSWORD_MAX);
+	if (!utf8)
+		return ash_error_make(ASH_E_INVALID, "the password is not UTF-8");
+	if (ash_password_has_outer_space(password, length))
+		fputs("ashlar-gateway: warning: " ASH_PASSWORD_SPACE_WARNING "\n", stderr);
 	if (crypto_pwhash_str_alg(hash, password, length, crypto_pwhash_OPSLIMIT_INTERACTIVE,
 				  crypto_pwhash_MEMLIMIT_INTERACTIVE, crypto_pwhash_ALG_ARGON2ID13))
 		return ash_error_make(ASH_E_INTERNAL, "not enough memory to hash the password");

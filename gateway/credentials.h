@@ -16,7 +16,7 @@
 json_t *gw_credentials_load(const char *path, struct ash_error *ret_err);
 /* Both replace the file atomically. A NULL @role keeps the user's role, or means administrator. */
 struct ash_error gw_credentials_set_user(const char *path, const char *name, const char *role,
-					 const char *password);
+					 const char *line);
 struct ash_error gw_credentials_remove_user(const char *path, const char *name);
 
 #endif

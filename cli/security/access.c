@@ -7,12 +7,14 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/password.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
 
 static void read_line(struct cli_password *p, const char *prompt)
 {
 	char *typed = isatty(STDIN_FILENO) ? getpass(prompt) : NULL;
+	size_t bom;
 
 	if (typed) {
 		snprintf(p->text, sizeof(p->text), "%s", typed);
@@ -20,12 +22,30 @@ static void read_line(struct cli_password *p, const char *prompt)
 	} else if (isatty(STDIN_FILENO) || !fgets(p->text, sizeof(p->text), stdin)) {
 		*p->text = '\0';
 	}
-	p->bytes = (ProtobufCBinaryData){strcspn(p->text, "\r\n"), (uint8_t *)p->text};
+	bom = ash_bom_bytes(p->text);
+	p->raw = (ProtobufCBinaryData){strcspn(p->text, "\r\n"), (uint8_t *)p->text};
+	p->bytes = (ProtobufCBinaryData){p->raw.len - bom, p->raw.data + bom};
+}
+
+/* The REST API, scli and the console send passwords as JSON. */
+static struct ash_error check_new(const struct cli_password *p)
+{
+	const char *text = (const char *)p->bytes.data;
+	json_auto_t *utf8 = json_stringn(text, p->bytes.len);
+
+	if (!utf8)
+		return ash_error_make(ASH_E_USAGE,
+				      "the password is not UTF-8; save the file as UTF-8, or check "
+				      "the terminal's encoding");
+	if (ash_password_has_outer_space(text, p->bytes.len))
+		fputs("ashlar: warning: " ASH_PASSWORD_SPACE_WARNING "\n", stderr);
+	return ash_error_ok();
 }
 
 struct ash_error cli_password_read(struct cli_password *ret_password, bool is_new)
 {
 	struct cli_password again;
+	struct ash_error err;
 
 	read_line(ret_password, is_new ? "New password: " : "Password: ");
 	if (!ret_password->bytes.len)
@@ -35,8 +55,9 @@ struct ash_error cli_password_read(struct cli_password *ret_password, bool is_ne
 	    (is_new && ret_password->bytes.len < ASH_PASSWORD_MIN_BYTES))
 		return ash_error_make(ASH_E_USAGE, "a password has %d to %d bytes",
 				      ASH_PASSWORD_MIN_BYTES, ASH_PASSWORD_MAX_BYTES);
-	if (!is_new || !isatty(STDIN_FILENO))
-		return ash_error_ok();
+	err = is_new ? check_new(ret_password) : ash_error_ok();
+	if (ash_failed(&err) || !is_new || !isatty(STDIN_FILENO))
+		return err;
 	read_line(&again, "Repeat it: ");
 	return strcmp(again.text, ret_password->text)
 		       ? ash_error_make(ASH_E_USAGE, "the passwords differ")

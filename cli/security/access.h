@@ -17,8 +17,8 @@ int cli_passwd(const struct cli_args *a);
 int cli_show_principal(const struct cli_args *a, Pb__Reply *reply);
 
 struct cli_password {
-	char text[ASH_PASSWORD_MAX_BYTES + 3];
-	ProtobufCBinaryData bytes;
+	char text[ASH_PASSWORD_MAX_BYTES + 6]; /* with a byte order mark and the line's end */
+	ProtobufCBinaryData bytes, raw;	       /* without and with a byte order mark */
 };
 
 /* Prompts on a terminal, twice if @is_new. Otherwise reads one line of standard input. */

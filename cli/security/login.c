@@ -11,10 +11,10 @@
 
 struct session {
 	char path[PATH_MAX];
-	char pin_path[PATH_MAX + 4]; /* keeps the CA fingerprint after a logout */
-	char user[64];		     /* of the previous login */
-	char fingerprint[ASH_FINGERPRINT_TEXT];
-	bool shadowed; /* ASHLAR_CREDENTIALS selects other credentials */
+	char pin_path[PATH_MAX + 4];		 /* keeps the CA fingerprint after a logout */
+	char user[64];				 /* of the previous login */
+	char fingerprint[ASH_FINGERPRINTS_TEXT]; /* two CAs during a rotation */
+	bool shadowed;				 /* ASHLAR_CREDENTIALS selects other credentials */
 };
 
 /* Other credentials cannot be recreated from a password, so they are never overwritten. */
@@ -63,11 +63,12 @@ static void recall_fingerprint(struct session *s)
 	c = ash_holder_load(&holder, &err);
 	pin = c ? NULL : fopen(s->pin_path, "re");
 	if (c)
-		ash_credentials_ca_fingerprint(c, s->fingerprint);
+		ash_credentials_ca_fingerprints(c, s->fingerprint);
 	if (pin && !fgets(s->fingerprint, sizeof(s->fingerprint), pin))
 		*s->fingerprint = '\0';
 	if (pin)
 		fclose(pin);
+	s->fingerprint[strcspn(s->fingerprint, "\n")] = '\0';
 	ash_credentials_free(c);
 }
 
@@ -85,9 +86,9 @@ static struct ash_error prepare(const struct cli_args *a, struct session *s)
 				      a->verb->example);
 	if (!*given)
 		recall_fingerprint(s);
-	else if (strlen(given) == sizeof(s->fingerprint) - 1)
-		memcpy(s->fingerprint, given, sizeof(s->fingerprint));
-	if (strspn(s->fingerprint, "0123456789abcdefABCDEF") != sizeof(s->fingerprint) - 1)
+	else if (strlen(given) == ASH_FINGERPRINT_TEXT - 1)
+		memcpy(s->fingerprint, given, ASH_FINGERPRINT_TEXT);
+	if (strspn(s->fingerprint, "0123456789abcdefABCDEF") != ASH_FINGERPRINT_TEXT - 1)
 		return ash_error_make(
 			ASH_E_USAGE, "the first login needs --ca-fingerprint: the 64 hexadecimal "
 				     "digits that `ashlar security status` shows an administrator");
@@ -117,6 +118,7 @@ static Pb__Reply *ask(const struct cli_args *a, const struct session *s, Pb__Log
 static struct ash_error store(const struct session *s, struct ash_credentials *c,
 			      const Pb__Reply *reply)
 {
+	char trusted[ASH_FINGERPRINTS_TEXT];
 	struct ash_error err;
 	FILE *pin;
 
@@ -128,7 +130,7 @@ static struct ash_error store(const struct session *s, struct ash_credentials *c
 		err = ash_credentials_save(c, s->path);
 	pin = ash_failed(&err) ? NULL : fopen(s->pin_path, "we");
 	if (pin) {
-		fprintf(pin, "%s\n", s->fingerprint);
+		fprintf(pin, "%s\n", ash_credentials_ca_fingerprints(c, trusted));
 		fclose(pin);
 	}
 	return err;
@@ -156,6 +158,11 @@ static int log_in(const struct cli_args *a, bool change_password)
 	body.key = (ProtobufCBinaryData){ASH_KEY_BYTES, c->identity.key};
 	body.lifetime_s = (uint32_t)cli_number(a, "lifetime");
 	reply = ask(a, &s, &body, &err);
+	/* Earlier releases stored a byte order mark as part of the password. */
+	if (!reply && err.code == ASH_E_DENIED && password.raw.len != password.bytes.len) {
+		body.password = password.raw;
+		reply = ask(a, &s, &body, &err);
+	}
 	if (reply)
 		err = store(&s, c, reply);
 	ash_credentials_free(c);

@@ -266,9 +266,14 @@ struct ash_error ash_holder_enrol(const struct ash_holder *h, const struct ash_t
 
 struct ash_error ash_holder_refresh(const struct ash_holder *h)
 {
-	struct ash_error err = ash_holder_renew(h), no_token;
+	struct ash_error err = ash_error_ok(), no_token;
 	struct ash_token token = {0};
 
+	if (h->identity.kind == ASH_ID_SDS)
+		err = ash_holder_replace_copy(h, "uuid");
+	if (ash_failed(&err))
+		return err;
+	err = ash_holder_renew(h);
 	if (h->borrowed || (err.code != ASH_E_NOT_FOUND && err.code != ASH_E_DENIED))
 		return err;
 	no_token = ash_holder_token(h, &token);
@@ -290,6 +295,38 @@ struct ash_error ash_holder_reselect(struct ash_holder *h)
 	if (try_client(h, "") == ASH_E_NOT_FOUND)
 		err = ash_holder_enrol(h, &token);
 	choose_for_client(h);
+	return err;
+}
+
+bool ash_holder_is_other_node(const struct ash_holder *h, const struct ash_credentials *c)
+{
+	return c->identity.kind == h->identity.kind && !ash_uuid_is_zero(h->identity.uuid) &&
+	       !ash_uuid_equal(c->identity.uuid, h->identity.uuid);
+}
+
+struct ash_error ash_holder_replace_copy(const struct ash_holder *h, const char *id_file)
+{
+	char own[ASH_UUID_TEXT], other[ASH_UUID_TEXT];
+	uint8_t hash[ASH_DIGEST_BYTES];
+	struct ash_token token = {0};
+	struct ash_error err;
+	struct ash_credentials *c = ash_holder_load(h, &err);
+	bool copied = c && ash_holder_is_other_node(h, c);
+
+	err = copied ? ash_holder_token(h, &token) : ash_error_ok();
+	ash_crypto_sha256(token.secret, sizeof(token.secret), hash);
+	if (copied && (ash_failed(&err) || !memcmp(hash, c->token, sizeof(hash))))
+		err = ash_error_make(ASH_E_NOT_FOUND, "there is no unused join token");
+	else if (copied)
+		err = ash_holder_enrol(h, &token);
+	if (ash_failed(&err))
+		ash_error_wrap(&err,
+			       "%.100s is for %s, but the file \"%s\" names %s; on a clone, delete "
+			       "the credentials and install a new join token, otherwise delete "
+			       "\"%s\": ",
+			       h->path, ash_uuid_format(c->identity.uuid, other), id_file,
+			       ash_uuid_format(h->identity.uuid, own), id_file);
+	ash_credentials_free(c);
 	return err;
 }
 

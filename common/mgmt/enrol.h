@@ -41,5 +41,11 @@ struct ash_error ash_holder_enrol(const struct ash_holder *h, const struct ash_t
 struct ash_error ash_holder_renew(const struct ash_holder *h);
 /* Renews, or enrols with a join token if the credentials are missing or refused. */
 struct ash_error ash_holder_refresh(const struct ash_holder *h);
+bool ash_holder_is_other_node(const struct ash_holder *h, const struct ash_credentials *c);
+/*
+ * For a cloned host: if the credentials belong to another UUID than the one from @id_file, enrols
+ * anew and replaces them. ASH_E_NOT_FOUND if there is no unused join token for that.
+ */
+struct ash_error ash_holder_replace_copy(const struct ash_holder *h, const char *id_file);
 
 #endif

@@ -29,7 +29,8 @@ struct ash_credentials;
  *             automatically (enrol.h), unless one of the following is set.
  * @credentials: path of the file to use, or "none".
  * @own:       credentials to use as they are; copied.
- * @ca_fingerprint: connect anonymously over TLS, to an MDM of this CA.
+ * @ca_fingerprint: connect anonymously over TLS, to an MDM of this CA, or of one in a list
+ *             separated by spaces.
  */
 struct ash_mgmt_opts {
 	const char *mdms; /* "host:port,host:port"; NULL: $ASHLAR_MDM, else 127.0.0.1:6611 */
@@ -62,6 +63,8 @@ void ash_mgmt_free(struct ash_mgmt *m);
 /* The channel for a core; the caller sets events and owner before the loop turns. */
 struct ash_ctl *ash_mgmt_ctl(struct ash_mgmt *m);
 bool ash_mgmt_has_credentials(const struct ash_mgmt *m);
+/* ASH_E_DENIED and the reason if authentication failed with every reachable MDM, else 0. */
+struct ash_error ash_mgmt_refusal(const struct ash_mgmt *m);
 /**
  * ash_mgmt_call_sync() - one request, blocking, for the CLI and tools.
  * @timeout_ms: for everything, finding the leader included.

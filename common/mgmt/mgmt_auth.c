@@ -29,7 +29,7 @@ struct refresh {
 struct mgmt_auth {
 	struct ash_holder holder;
 	struct ash_credentials *own;
-	char ca_fingerprint[ASH_FINGERPRINT_TEXT + 1];
+	char ca_fingerprint[ASH_FINGERPRINTS_TEXT + 1];
 	struct refresh *refresh;
 	ev_tstamp retry_at;
 	struct ash_error last_err;
@@ -124,6 +124,14 @@ const struct mgmt_addr *mgmt_auth_refuser(const struct ash_mgmt *m)
 	return m->session ? NULL : found;
 }
 
+struct ash_error ash_mgmt_refusal(const struct ash_mgmt *m)
+{
+	const struct mgmt_addr *refuser = mgmt_auth_refuser(m);
+
+	return refuser ? ash_error_make(ASH_E_DENIED, "%s: %s", refuser->text, refuser->said)
+		       : ash_error_ok();
+}
+
 void mgmt_auth_explain(const struct ash_mgmt *m, struct ash_error *err)
 {
 	const struct mgmt_auth *auth = m->auth;
@@ -147,6 +155,9 @@ static bool is_outdated(const struct ash_mgmt *m)
 
 	if (!own)
 		return m->trust_epoch != 0;
+	if (m->auth->holder.identity.kind == ASH_ID_SDS &&
+	    ash_holder_is_other_node(&m->auth->holder, own))
+		return true; /* copied from another server */
 	return own->epoch < m->trust_epoch || (own->confirmed != own->epoch && !own->revision &&
 					       own->identity.kind != ASH_ID_USER);
 }

@@ -86,11 +86,18 @@ bool ash_credentials_same_trust(const struct ash_credentials *a, const struct as
 	return same;
 }
 
-const char *ash_credentials_ca_fingerprint(const struct ash_credentials *c,
-					   char text[ASH_FINGERPRINT_TEXT])
+const char *ash_credentials_ca_fingerprints(const struct ash_credentials *c,
+					    char text[ASH_FINGERPRINTS_TEXT])
 {
-	return ash_cert_fingerprint(c->authority[c->issuer].data, c->authority[c->issuer].bytes,
-				    text);
+	*text = '\0';
+	for (size_t i = 0; i < c->authorities; i++) {
+		char *at = text + i * ASH_FINGERPRINT_TEXT;
+
+		if (i)
+			at[-1] = ' ';
+		ash_cert_fingerprint(c->authority[i].data, c->authority[i].bytes, at);
+	}
+	return text;
 }
 
 /* ------------------------------------------------------------ text */

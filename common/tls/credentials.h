@@ -12,6 +12,7 @@
 
 #define ASH_CREDENTIALS_FILE "credentials" /* in a state directory */
 #define ASH_AUTHORITIES_MAX 8
+#define ASH_FINGERPRINTS_TEXT (ASH_AUTHORITIES_MAX * ASH_FINGERPRINT_TEXT)
 #define ASH_REVOKED_MAX 32
 
 /**
@@ -43,8 +44,9 @@ void ash_credentials_free(struct ash_credentials *c);
 /* Takes over a certificate for this key and the authorities. Changes nothing on error. */
 struct ash_error ash_credentials_accept(struct ash_credentials *c, const Pb__Grant *grant);
 bool ash_credentials_same_trust(const struct ash_credentials *a, const struct ash_credentials *b);
-const char *ash_credentials_ca_fingerprint(const struct ash_credentials *c,
-					   char text[ASH_FINGERPRINT_TEXT]);
+/* Of all trusted authorities, oldest first, separated by spaces. Returns @text. */
+const char *ash_credentials_ca_fingerprints(const struct ash_credentials *c,
+					    char text[ASH_FINGERPRINTS_TEXT]);
 
 /* NULL if @text is malformed or inconsistent. */
 struct ash_credentials *ash_credentials_parse(const char *text);

@@ -160,10 +160,28 @@ static int verify(const struct ash_tls *tls, const struct ash_der *anchors, size
 	return -EKEYREJECTED;
 }
 
+int ash_tls_peer_claim(const struct ash_tls *tls, struct ash_identity *ret_peer)
+{
+	struct ash_der cert;
+	int rv = peer_certificate(tls, 0, &cert);
+
+	return rv ? rv : ash_cert_identity(&cert, ret_peer);
+}
+
 int ash_tls_verify(const struct ash_tls *tls, const struct ash_credentials *trust,
 		   struct ash_identity *ret_peer)
 {
 	return verify(tls, trust->authority, trust->authorities, ret_peer);
+}
+
+static bool is_listed(const char *list, const char *word)
+{
+	for (size_t length; *list; list += length + (list[length] == ' ')) {
+		length = strcspn(list, " ");
+		if (length == strlen(word) && !strncasecmp(list, word, length))
+			return true;
+	}
+	return false;
 }
 
 int ash_tls_verify_pinned(const struct ash_tls *tls, const char *ca_fingerprint,
@@ -173,7 +191,7 @@ int ash_tls_verify_pinned(const struct ash_tls *tls, const char *ca_fingerprint,
 	struct ash_der ca;
 
 	if (peer_certificate(tls, 1, &ca) ||
-	    strcasecmp(ash_cert_fingerprint(ca.data, ca.bytes, text), ca_fingerprint) != 0)
+	    !is_listed(ca_fingerprint, ash_cert_fingerprint(ca.data, ca.bytes, text)))
 		return -EKEYREJECTED;
 	return verify(tls, &ca, 1, ret_peer);
 }

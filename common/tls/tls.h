@@ -39,5 +39,7 @@ int ash_tls_verify(const struct ash_tls *tls, const struct ash_credentials *trus
 /* The same for a client that knows only the fingerprint of the CA. */
 int ash_tls_verify_pinned(const struct ash_tls *tls, const char *ca_fingerprint,
 			  struct ash_identity *ret_peer);
+/* The peer's certificate, unverified: the handshake proves only that the peer holds its key. */
+int ash_tls_peer_claim(const struct ash_tls *tls, struct ash_identity *ret_peer);
 
 #endif

@@ -79,6 +79,32 @@ static bool find_enrolled(const char *name, const char *mdms, const char *state_
 	return found;
 }
 
+/*
+ * Credentials override the file "guid", but a new GUID together with a new join token means a
+ * clone. It must not act as its template.
+ */
+static struct ash_error leave_template(const struct ash_state_dir *dir, const char *mdms,
+				       const char *name)
+{
+	const struct ash_mgmt_opts opts = {.mdms = mdms, .role = "sdc", .state_dir = dir->path};
+	struct ash_holder holder;
+	struct ash_error err;
+	char text[64];
+
+	if (ash_state_read(dir, "guid", text, sizeof(text)).code)
+		return ash_error_ok();
+	ash_holder_init(&holder, &opts);
+	snprintf(holder.identity.name, sizeof(holder.identity.name), "%s", name);
+	if (holder.borrowed || holder.identity.kind != ASH_ID_SDC ||
+	    ash_state_uuid(dir, "guid", "", holder.identity.uuid).code)
+		return ash_error_ok();
+	err = ash_holder_replace_copy(&holder, "guid");
+	if (err.code != ASH_E_NOT_FOUND)
+		return err;
+	ash_log(ASH_LOG_WARN, "event=guid_ignored why=\"%s\"", err.message);
+	return ash_error_ok();
+}
+
 static struct ash_error look_up(const char *name, const char *mdms, const char *state_dir,
 				struct sdc_identity *id)
 {
@@ -115,6 +141,7 @@ struct ash_error sdc_identity_find(const char *guid, const char *name, const cha
 	const struct ash_state_dir dir = {.path = state_dir ? state_dir : SDC_DEFAULT_STATE_DIR,
 					  .flag = "--state-dir (or use --guid)"};
 	char host[64] = "sdc";
+	struct ash_error err;
 
 	memset(ret_id, 0, sizeof(*ret_id));
 	gethostname(host, sizeof(host) - 1);
@@ -128,6 +155,9 @@ struct ash_error sdc_identity_find(const char *guid, const char *name, const cha
 	snprintf(ret_id->name, sizeof(ret_id->name), "%s", name ? name : host);
 	if (guid)
 		return parse_guid(guid, "the SDC's GUID", ret_id->guid);
+	err = leave_template(&dir, mdms, ret_id->name);
+	if (ash_failed(&err))
+		return err;
 	if (find_enrolled(name, mdms, dir.path, ret_id))
 		return ash_error_ok();
 	if (name)

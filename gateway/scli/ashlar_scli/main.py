@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: MIT
 """Argument parsing: one verb per call, anywhere among the options."""
+import contextlib
 import sys
 
 from . import changes, mdms, properties, queries, snapshots, users  # noqa: F401 (they register their verbs)
 from .client import Client, Failure, Refusal
 from .command import VERBS, Command, verb
+from .output import Escaping, escape
 
 COMMON = "i_am_sure approve_certificate mdm_ip= mdm_port=".split()
+PASSWORD_OPTIONS = ("--password", "--old_password", "--new_password")
 UNSUPPORTED = {name: advice for names, advice in {
     "create_mdm_cluster": "use `ashlar system create`",
     "add_standby_mdm remove_standby_mdm": "there are no standby MDMs; use --switch_cluster_mode",
@@ -27,6 +30,12 @@ def version(_: Command) -> None:
     print("Ashlar scli, compatible with EMC ScaleIO Version: R3_6.0.0")
 
 
+def is_next_option(option: str, word: str, known: list[str]) -> bool:
+    """A password may begin with two dashes, unless it is one of the verb's options."""
+    name = word.removeprefix("--").partition("=")[0]
+    return word.startswith("--") and (f"--{option}" not in PASSWORD_OPTIONS or name in known or f"{name}=" in known)
+
+
 def parse(argv: list[str], name: str) -> dict[str, str]:
     known = [name, *VERBS[name][1], *COMMON]
     options: dict[str, str] = {}
@@ -37,7 +46,7 @@ def parse(argv: list[str], name: str) -> dict[str, str]:
             raise Failure(f"Unexpected argument {word}")
         if f"{option}=" in known:
             value = value if equals else next(words, "")
-            if not value or (not equals and value.startswith("--")):
+            if not value or (not equals and is_next_option(option, value, known)):
                 raise Failure(f"--{option} needs a value")
         elif equals or option not in known:
             raise Failure(f"Unknown option {word}; see scli --help --{name}")
@@ -60,7 +69,8 @@ def print_help(name: str | None) -> None:
 
 
 def run(argv: list[str]) -> None:
-    words = [word[2:] for word in argv if word.startswith("--")]
+    words = [word[2:] for before, word in zip(["", *argv], argv)
+             if word.startswith("--") and before not in PASSWORD_OPTIONS]
     name = next((word for word in words if word in VERBS or word in UNSUPPORTED), None)
     if name and name in UNSUPPORTED:
         raise Refusal(f"Ashlar's scli does not support --{name}: {UNSUPPORTED[name]}")
@@ -77,8 +87,9 @@ def run(argv: list[str]) -> None:
 
 def main(argv: list[str]) -> int:
     try:
-        run(argv)
+        with contextlib.redirect_stdout(Escaping()):
+            run(argv)
     except (Failure, OSError, EOFError) as error:
-        print(f"Error: {str(error) or 'no input'}", file=sys.stderr)
+        print(f"Error: {escape(str(error)) or 'no input'}", file=sys.stderr)
         return error.exit_code if isinstance(error, Failure) else 1
     return 0

@@ -1,27 +1,41 @@
 # SPDX-License-Identifier: MIT
 """Sessions, users and remote syslog."""
+import contextlib
 import getpass
 import secrets
 import socket
 import sys
 
-from .client import Object, Refusal
+from .client import Failure, Object, Refusal
 from .command import Command, verb
 
 USER = "username= user_id= "
 
 
-def password(c: Command, option: str) -> str:
+def passwords(c: Command, option: str) -> list[str]:
+    """The password as `ashlar` reads it, then the forms in which earlier releases stored the same line."""
     if option in c:
-        return c[option]
+        return [c[option]]
     if sys.stdin.isatty():
-        return getpass.getpass(f"Enter {option.replace('_', ' ')}: ")
-    return sys.stdin.readline().rstrip("\n")
+        return [getpass.getpass(f"Enter {option.replace('_', ' ')}: ")]
+    try:
+        line = sys.stdin.buffer.readline().decode().rstrip("\n")
+    except UnicodeDecodeError as error:
+        raise Failure("The password is not UTF-8; change it with `ashlar user passwd`") from error
+    bare = line.partition("\r")[0]
+    return list(dict.fromkeys([bare.removeprefix("\ufeff"), bare, line]))
+
+
+def start_session(c: Command, path: str, key: str, candidates: list[str], **body: str) -> Object:
+    for candidate in candidates[:-1]:
+        with contextlib.suppress(Refusal):
+            return c.api.start_session(path, **body, **{key: candidate})
+    return c.api.start_session(path, **body, **{key: candidates[-1]})
 
 
 @verb("username= password=")
 def login(c: Command) -> None:
-    session = c.api.start_session("/ashlar/login", username=c["username"], password=password(c, "password"))
+    session = start_session(c, "/ashlar/login", "password", passwords(c, "password"), username=c["username"])
     print(f"Logged in. User role is {session['role']}. System ID is {session['systemId']}")
     if session["passwordChangeRequired"]:
         print("The password is temporary; change it with --set_password")
@@ -35,8 +49,8 @@ def logout(c: Command) -> None:
 
 @verb("old_password= new_password=")
 def set_password(c: Command) -> None:
-    c.api.start_session("/api/instances/User/action/setPassword", oldPassword=password(c, "old_password"),
-                        newPassword=password(c, "new_password"))
+    start_session(c, "/api/instances/User/action/setPassword", "oldPassword", passwords(c, "old_password"),
+                  newPassword=passwords(c, "new_password")[0])
     print("Password changed successfully")
 
 

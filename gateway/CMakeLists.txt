@@ -8,7 +8,7 @@ ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c reques
   api/mdm.c api/sdc.c api/sds.c api/snapshot.c api/snapshot_policy.c api/statistics.c api/system.c api/user.c
   api/volume.c api/vtree.c
   cluster/cache.c cluster/link.c cluster/view.c
-  http/files.c http/metrics.c http/overview.c http/routes.c http/server.c http/session.c)
+  http/certificate.c http/files.c http/metrics.c http/overview.c http/routes.c http/server.c http/session.c)
 target_link_libraries(ashlar-gateway PRIVATE ashlar_mgmt ashlar_map PkgConfig::JANSSON PkgConfig::MICROHTTPD
   PkgConfig::SODIUM Threads::Threads)
 target_compile_definitions(ashlar-gateway PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")

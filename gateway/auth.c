@@ -10,17 +10,22 @@
 #include <time.h>
 
 #include "common/base/clean.h"
+#include "common/base/clock.h"
 #include "common/base/htab.h"
+#include "common/base/identity.h"
 #include "common/base/log.h"
 #include "gateway/credentials.h"
+#include "gateway/deadline.h"
 
 #define LOGIN_WAIT_S 5
 #define REVOKED_MAX 500000
 #define SWEEP_S 60
+#define CLOCK_SLACK_S 300 /* between gateways */
 
+/* Little-endian. The issuing process judges expiry by its monotonic clock, others by the date. */
 struct token {
-	uint64_t user, expires_unix_s; /* little-endian */
-	uint64_t nonce[2];
+	uint64_t user, expires_unix_s, session;
+	uint32_t issuer, expires_uptime_s;
 	unsigned char mac[crypto_auth_BYTES];
 };
 _Static_assert(2 * sizeof(struct token) + 1 == GW_TOKEN_TEXT, "a token is sent in hexadecimal");
@@ -32,17 +37,28 @@ struct account {
 	unsigned char verified[crypto_auth_BYTES];
 };
 
+/* Kept until both clocks agree that the token has expired. */
+struct logout {
+	uint64_t expires_unix_s, expires_uptime_s;
+};
+
 struct gw_auth {
 	const char *path;
 	struct stat loaded;
-	time_t swept;
+	uint64_t swept_s;
+	uint32_t issuer; /* random */
 	unsigned char cache_key[crypto_auth_KEYBYTES];
 	pthread_mutex_t hashing; /* one Argon2 computation (64 MiB) at a time */
 	pthread_mutex_t lock;	 /* protects the rest */
 	struct account *accounts;
 	size_t count;
-	struct ash_htab revoked; /* nonce to expiry time */
+	struct ash_htab revoked; /* session to struct logout */
 };
+
+static uint64_t uptime_s(void)
+{
+	return ash_clock_ns() / 1000000000;
+}
 
 static void account_init(struct account *a, const char *name, const json_t *entry,
 			 const unsigned char *key)
@@ -94,6 +110,7 @@ struct gw_auth *gw_auth_new(const char *path, bool optional, struct ash_error *r
 	struct gw_auth *auth = ash_xcalloc(1, sizeof(*auth));
 
 	auth->path = path;
+	auth->issuer = randombytes_random();
 	crypto_auth_keygen(auth->cache_key);
 	pthread_mutex_init(&auth->lock, NULL);
 	pthread_mutex_init(&auth->hashing, NULL);
@@ -106,6 +123,10 @@ struct gw_auth *gw_auth_new(const char *path, bool optional, struct ash_error *r
 
 void gw_auth_free(struct gw_auth *auth)
 {
+	void *logout;
+
+	for (size_t cursor = 0; (logout = ash_htab_next(&auth->revoked, &cursor, NULL));)
+		free(logout);
 	ash_htab_done(&auth->revoked);
 	free(auth->accounts);
 	free(auth);
@@ -114,15 +135,17 @@ void gw_auth_free(struct gw_auth *auth)
 static void sweep_revoked(struct gw_auth *auth)
 {
 	struct ash_htab kept = {0};
-	uint64_t nonce;
-	void *expires;
+	uint64_t session, unix_s = time(NULL);
+	struct logout *l;
 
-	auth->swept = time(NULL);
+	auth->swept_s = uptime_s();
 	pthread_mutex_lock(&auth->lock);
-	for (size_t cursor = 0; (expires = ash_htab_next(&auth->revoked, &cursor, &nonce));)
-		if ((time_t)(uintptr_t)expires >= auth->swept &&
-		    ash_htab_put(&kept, nonce, expires))
+	for (size_t cursor = 0; (l = ash_htab_next(&auth->revoked, &cursor, &session));) {
+		if (l->expires_unix_s < unix_s && l->expires_uptime_s < auth->swept_s)
+			free(l);
+		else if (ash_htab_put(&kept, session, l))
 			abort();
+	}
 	ash_htab_done(&auth->revoked);
 	auth->revoked = kept;
 	pthread_mutex_unlock(&auth->lock);
@@ -132,7 +155,7 @@ void gw_auth_tick(struct gw_auth *auth)
 {
 	struct ash_error err;
 
-	if (labs(time(NULL) - auth->swept) >= SWEEP_S)
+	if (uptime_s() - auth->swept_s >= SWEEP_S)
 		sweep_revoked(auth);
 	if (!file_changed(auth))
 		return;
@@ -177,7 +200,7 @@ static bool verify_password(struct gw_auth *auth, const char *name, const char *
 int gw_auth_login(struct gw_auth *auth, const char *name, const char *password,
 		  struct gw_user *ret_user)
 {
-	struct timespec deadline = {.tv_sec = time(NULL) + LOGIN_WAIT_S};
+	struct timespec deadline = gw_deadline(LOGIN_WAIT_S);
 	unsigned char mac[crypto_auth_BYTES];
 	struct account account;
 	bool ok;
@@ -185,7 +208,7 @@ int gw_auth_login(struct gw_auth *auth, const char *name, const char *password,
 	crypto_auth(mac, (const void *)password, strlen(password), auth->cache_key);
 	ok = copy_account(auth, name, &account) && !crypto_verify_32(mac, account.verified);
 	if (!ok) {
-		if (pthread_mutex_timedlock(&auth->hashing, &deadline))
+		if (pthread_mutex_clocklock(&auth->hashing, CLOCK_MONOTONIC, &deadline))
 			return -EBUSY;
 		ok = verify_password(auth, name, password, mac, &account);
 		pthread_mutex_unlock(&auth->hashing);
@@ -196,12 +219,15 @@ int gw_auth_login(struct gw_auth *auth, const char *name, const char *password,
 	return 0;
 }
 
-void gw_auth_issue(const struct gw_user *user, uint64_t lifetime_s, char ret_token[GW_TOKEN_TEXT])
+void gw_auth_issue(const struct gw_auth *auth, const struct gw_user *user, uint64_t lifetime_s,
+		   char ret_token[GW_TOKEN_TEXT])
 {
 	struct token t = {.user = htole64(user->id),
-			  .expires_unix_s = htole64(time(NULL) + lifetime_s)};
+			  .expires_unix_s = htole64(time(NULL) + lifetime_s),
+			  .issuer = htole32(auth->issuer),
+			  .expires_uptime_s = htole32(uptime_s() + lifetime_s)};
 
-	randombytes_buf(t.nonce, sizeof(t.nonce));
+	randombytes_buf(&t.session, sizeof(t.session));
 	crypto_auth(t.mac, (const void *)&t, offsetof(struct token, mac), user->key);
 	sodium_bin2hex(ret_token, GW_TOKEN_TEXT, (const void *)&t, sizeof(t));
 }
@@ -213,12 +239,26 @@ static bool decode(const char *text, struct token *ret_token)
 			       NULL, NULL);
 }
 
+/* False also for a date that no token issued under a correct clock can have. */
+static bool is_current(uint64_t expires_unix_s, uint64_t unix_s)
+{
+	return expires_unix_s >= unix_s &&
+	       expires_unix_s - unix_s <= ASH_SESSION_MAX_S + CLOCK_SLACK_S;
+}
+
+static bool has_expired(const struct gw_auth *auth, const struct token *t)
+{
+	if (le32toh(t->issuer) == auth->issuer)
+		return le32toh(t->expires_uptime_s) < uptime_s();
+	return !is_current(le64toh(t->expires_unix_s), time(NULL));
+}
+
 bool gw_auth_verify(struct gw_auth *auth, const char *token, struct gw_user *ret_user)
 {
 	struct token t;
 	bool ok = false;
 
-	if (!decode(token, &t) || le64toh(t.expires_unix_s) < (uint64_t)time(NULL))
+	if (!decode(token, &t) || has_expired(auth, &t))
 		return false;
 	pthread_mutex_lock(&auth->lock);
 	for (size_t i = 0; i < auth->count && !ok; i++) {
@@ -230,21 +270,29 @@ bool gw_auth_verify(struct gw_auth *auth, const char *token, struct gw_user *ret
 		if (!ok)
 			continue;
 		*ret_user = *user;
-		ret_user->session = t.nonce[0];
+		ret_user->session = t.session;
 		ret_user->expires_unix_s = le64toh(t.expires_unix_s);
 	}
 	pthread_mutex_unlock(&auth->lock);
 	return ok;
 }
 
-bool gw_auth_revoke(struct gw_auth *auth, const struct gw_user *user)
+bool gw_auth_revoke(struct gw_auth *auth, const struct gw_user *user, uint64_t lifetime_s)
 {
+	struct logout *l = ash_xcalloc(1, sizeof(*l));
+	uint64_t unix_s = time(NULL), left_s = ASH_SESSION_MAX_S;
 	bool ok;
 
+	if (is_current(user->expires_unix_s, unix_s))
+		left_s = user->expires_unix_s - unix_s;
+	l->expires_unix_s = user->expires_unix_s;
+	l->expires_uptime_s = uptime_s() + (left_s > lifetime_s ? left_s : lifetime_s);
 	pthread_mutex_lock(&auth->lock);
-	ok = auth->revoked.count < REVOKED_MAX &&
-	     !ash_htab_put(&auth->revoked, user->session, (void *)(uintptr_t)user->expires_unix_s);
+	free(ash_htab_remove(&auth->revoked, user->session));
+	ok = auth->revoked.count < REVOKED_MAX && !ash_htab_put(&auth->revoked, user->session, l);
 	pthread_mutex_unlock(&auth->lock);
+	if (!ok)
+		free(l);
 	return ok;
 }
 

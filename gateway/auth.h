@@ -34,10 +34,11 @@ void gw_auth_tick(struct gw_auth *auth);
 /* Return: 0; -EACCES; -EBUSY if too many other logins are waiting. */
 int gw_auth_login(struct gw_auth *auth, const char *name, const char *password,
 		  struct gw_user *ret_user);
-void gw_auth_issue(const struct gw_user *user, uint64_t lifetime_s, char ret_token[GW_TOKEN_TEXT]);
+void gw_auth_issue(const struct gw_auth *auth, const struct gw_user *user, uint64_t lifetime_s,
+		   char ret_token[GW_TOKEN_TEXT]);
 bool gw_auth_verify(struct gw_auth *auth, const char *token, struct gw_user *ret_user);
-/* Revokes a verified token on this gateway. False if the revocation list is full. */
-bool gw_auth_revoke(struct gw_auth *auth, const struct gw_user *user);
+/* Revokes a verified token on this gateway, for at least @lifetime_s. False if the list is full. */
+bool gw_auth_revoke(struct gw_auth *auth, const struct gw_user *user, uint64_t lifetime_s);
 bool gw_auth_is_revoked(struct gw_auth *auth, const struct gw_user *user);
 /* Iterates over the users; false after the last. */
 bool gw_auth_user_at(struct gw_auth *auth, size_t index, struct gw_user *ret_user);

@@ -137,7 +137,7 @@ static bool local_login(struct gw_request *r, struct gw_login *login)
 	if (login->new_password)
 		return gw_fail(r, 500, GW_E_UNSUPPORTED,
 			       "Change a gateway-local password with `ashlar-gateway --set-user`");
-	gw_auth_issue(&r->user, login->lifetime_s, login->token);
+	gw_auth_issue(r->gw->auth, &r->user, login->lifetime_s, login->token);
 	return true;
 }
 
@@ -208,6 +208,7 @@ bool gw_logout(struct gw_request *r, bool everywhere)
 	req.logout = &body;
 	if (everywhere && r->user.has_ticket)
 		return gw_change(r, &req);
-	return gw_auth_revoke(r->gw->auth, &r->user) ||
+	return gw_auth_revoke(r->gw->auth, &r->user,
+			      everywhere ? GW_SESSION_S : r->gw->token_lifetime_s) ||
 	       gw_fail(r, 429, GW_E_COMMUNICATION, "Too many logouts; the token remains valid");
 }

@@ -20,6 +20,31 @@ bool gw_name_is_valid(const char *name)
 	return utf8 && *name && strlen(name) <= GW_NAME_MAX;
 }
 
+bool gw_name_is_printable(const char *name)
+{
+	/* In UTF-8: the bytes before the last, and the range of the last. */
+	static const struct {
+		const char *lead;
+		unsigned char first, last;
+	} controls[] = {
+		{"\xc2", 0x80, 0x9f},	  /* C1 controls */
+		{"\xd8", 0x9c, 0x9c},	  /* U+061C, a direction mark */
+		{"\xe2\x80", 0x8e, 0x8f}, /* direction marks */
+		{"\xe2\x80", 0xa8, 0xae}, /* line separators, embeddings and overrides */
+		{"\xe2\x81", 0xa6, 0xa9}, /* isolates */
+	};
+
+	for (const char *c = name; *c; c++) {
+		for (size_t i = 0; i < sizeof(controls) / sizeof(controls[0]); i++) {
+			const unsigned char *end = (const void *)gw_after(c, controls[i].lead);
+
+			if (end && *end >= controls[i].first && *end <= controls[i].last)
+				return false;
+		}
+	}
+	return gw_name_is_valid(name);
+}
+
 /* Only what gw_name_to_cluster() produces is decoded, which keeps the mapping one-to-one. */
 static bool decode(const char *stored, struct gw_name *ret_name)
 {

@@ -9,8 +9,10 @@
 
 #include "gateway/auth.h"
 #include "gateway/cluster/cache.h"
+#include "gateway/http/certificate.h"
 
 #define GW_PROXIES_MAX 16
+#define GW_SESSION_S (8 * 3600ull) /* of the console and scli */
 
 /* Values of errorCode, as ScaleIO clients know them. */
 enum gw_code {
@@ -73,6 +75,7 @@ struct gateway {
 	const char *console_dir, *api_version;
 	uint64_t token_lifetime_s;
 	bool tls;
+	struct gw_certificate certificate; /* if @tls */
 	/* As the MDM last reported them; see login.c. */
 	atomic_uint mode; /* pb.SecurityMode */
 	atomic_bool enrolled;
@@ -85,6 +88,7 @@ struct gw_request {
 	const char *method, *path, *peer;
 	const char *basic_user, *basic_password, *bearer, *cookie, *accept;
 	bool csrf_header;
+	bool https; /* the client uses TLS, to this gateway or to a trusted proxy */
 	const char *data;
 	size_t data_bytes;
 	/* Set by the router, as far as the route needs them. */

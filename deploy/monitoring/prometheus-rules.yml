@@ -8,6 +8,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "No gateway answers, or the MDM quorum is lost"}
+      - alert: AshlarGatewayCertificateExpiring
+        expr: ashlar_gateway_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations: {summary: "The certificate of gateway {{ $labels.instance }} has less than 30 days left"}
       - alert: AshlarDataUnavailable
         expr: max without (instance) (ashlar_pool_pgs{state="unavailable"}) > 0
         labels: {severity: critical}

@@ -28,8 +28,10 @@ struct gw_link {
 
 struct call {
 	struct ash_list node;
+	struct gw_link *link;
 	const Pb__Request *req;
 	Pb__Reply *reply;
+	struct ash_error refusal;
 	int result;
 	sem_t done;
 };
@@ -65,6 +67,7 @@ static void on_reply(void *arg, int result, const Pb__Reply *reply)
 
 	call->result = result;
 	call->reply = result ? NULL : gw_pb_clone(reply);
+	call->refusal = ash_mgmt_refusal(call->link->mgmt);
 	sem_post(&call->done);
 }
 
@@ -182,11 +185,20 @@ static void submit_and_wait(struct gw_link *link, struct call *call)
 Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash_error *ret_err)
 {
 	unsigned attempts = is_change(req) ? 1 : READ_ATTEMPTS;
-	struct call call = {.req = req};
+	struct call call = {.link = link, .req = req};
 
 	do {
 		submit_and_wait(link, &call);
 	} while (call.result == -ECONNRESET && --attempts);
+	if (!call.reply && ash_failed(&call.refusal)) {
+		*ret_err = ash_error_make(
+			ASH_E_UNREACHABLE,
+			"This gateway's credentials are not accepted; put the output of `ashlar token "
+			"create --kind gateway --name NAME` in the file join-token of its --state-dir "
+			"(%.300s)",
+			call.refusal.message);
+		return NULL;
+	}
 	if (!call.reply) {
 		*ret_err = ash_error_make(
 			ASH_E_UNREACHABLE, "No answer from the MDM leader%s",

@@ -117,6 +117,17 @@ static void write_health(struct writer *w, const Pb__QueryReply *q)
 		sample(w, NULL, "mdm", q->mdms[i]->name, !strcmp(q->mdms[i]->state, "leader"));
 }
 
+static void write_certificate(struct writer *w)
+{
+	const char *name = "ashlar_gateway_certificate_expiry_timestamp_seconds";
+
+	if (w->r->gw->tls)
+		fprintf(w->out,
+			"# HELP %s End of the HTTPS certificate chain's validity.\n"
+			"# TYPE %s gauge\n%s %" PRId64 "\n",
+			name, name, name, w->r->gw->certificate.expires_unix_s);
+}
+
 static void write_objects(struct writer *w, const struct gw_view *view)
 {
 	const Pb__CapacityUse *capacity = w->r->sample->status->capacity;
@@ -311,6 +322,7 @@ bool gw_serve_metrics(struct gw_request *r)
 		return gw_fail_mdm(r, &err);
 	r->content_type = "text/plain; version=0.0.4; charset=utf-8";
 	write_health(&w, r->sample->status);
+	write_certificate(&w);
 	write_objects(&w, r->view);
 	write_pools(&w, r->view);
 	write_devices(&w, r->view);

@@ -6,6 +6,7 @@
 
 #include "common/base/log.h"
 #include "gateway/api/api.h"
+#include "gateway/deadline.h"
 
 #define ANONYMOUS_BODY_BYTES 4096
 #define WORKER_WAIT_S 10
@@ -86,6 +87,7 @@ static bool parse_body(struct gw_request *r)
 static bool dispatch(struct gw_request *r, const struct gw_route *route)
 {
 	sem_t *workers = route->access == GW_TOKEN_OR_PASSWORD ? &r->gw->monitors : &r->gw->workers;
+	struct timespec deadline;
 	bool ok;
 
 	if (route->method && strcmp(route->method, r->method))
@@ -97,7 +99,8 @@ static bool dispatch(struct gw_request *r, const struct gw_route *route)
 		return parse_body(r) && route->handle(r);
 	if (!gw_authenticate(r, route->access))
 		return false;
-	if (sem_timedwait(workers, &(struct timespec){.tv_sec = time(NULL) + WORKER_WAIT_S}))
+	deadline = gw_deadline(WORKER_WAIT_S);
+	if (sem_clockwait(workers, CLOCK_MONOTONIC, &deadline))
 		return gw_fail(r, 503, GW_E_COMMUNICATION,
 			       "The gateway is overloaded; retry later");
 	ok = parse_body(r) && route->handle(r);

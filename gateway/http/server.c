@@ -16,6 +16,8 @@
 #define CONNECTIONS_MAX 400u /* each takes two descriptors */
 #define CONNECTIONS_PER_ADDRESS 256u
 #define HEADER_BYTES ((size_t)32 << 10)
+/* The library builds the response's headers in what the request leaves of this. */
+#define CONNECTION_BYTES (4 * HEADER_BYTES)
 #define BODY_BYTES ((size_t)256 << 10)
 #define STACK_BYTES ((size_t)2 << 20)
 #define PEM_BYTES ((size_t)128 << 10)
@@ -98,6 +100,7 @@ void gw_server_tick(struct gw_server *server)
 {
 	uint64_t now = ash_clock_ns();
 
+	gw_certificate_check(&server->gw->certificate);
 	pthread_mutex_lock(&server->lock);
 	ash_list_each(node, &server->clients) {
 		struct client *client = ash_container_of(node, struct client, node);
@@ -122,16 +125,55 @@ static enum MHD_Result find_forwarded(void *last, enum MHD_ValueKind kind, const
 	return MHD_YES;
 }
 
+static bool is_from_proxy(struct MHD_Connection *conn, const struct gateway *gw)
+{
+	for (size_t i = 0; i < gw->proxy_count; i++)
+		if (!strcmp(gw->proxies[i], client_of(conn)->peer))
+			return true;
+	return false;
+}
+
+/* Accepts IP, IPv4:PORT, [IPv6] and [IPv6]:PORT. */
+static bool parse_forwarded(const char *text, char ret_ip[INET6_ADDRSTRLEN])
+{
+	size_t length;
+
+	text += strspn(text, " \t");
+	if (*text == '[')
+		length = strcspn(++text, "]");
+	else
+		length = strcspn(text, strchr(text, ':') == strrchr(text, ':') ? ": \t" : " \t");
+	if (length >= INET6_ADDRSTRLEN)
+		return false;
+	snprintf(ret_ip, INET6_ADDRSTRLEN, "%.*s", (int)length, text);
+	return gw_canonical_ip(ret_ip, ret_ip);
+}
+
 static const char *client_address(struct MHD_Connection *conn, const struct gateway *gw,
 				  char buf[INET6_ADDRSTRLEN])
 {
-	const char *peer = client_of(conn)->peer, *forwarded = "";
+	const char *forwarded = "";
 
-	for (size_t i = 0; i < gw->proxy_count; i++)
-		if (!strcmp(gw->proxies[i], peer))
-			MHD_get_connection_values(conn, MHD_HEADER_KIND, find_forwarded,
-						  &forwarded);
-	return gw_canonical_ip(forwarded + strspn(forwarded, " \t"), buf) ? buf : peer;
+	if (is_from_proxy(conn, gw))
+		MHD_get_connection_values(conn, MHD_HEADER_KIND, find_forwarded, &forwarded);
+	return parse_forwarded(forwarded, buf) ? buf : client_of(conn)->peer;
+}
+
+/* A browser's Origin shows the scheme even if the proxy does not report it. */
+static bool proxy_uses_tls(struct MHD_Connection *conn)
+{
+	const char *scheme = header(conn, "X-Forwarded-Proto"), *origin = header(conn, "Origin");
+
+	return (scheme && !strncasecmp(scheme, "https", 5)) ||
+	       (origin && gw_after(origin, "https://"));
+}
+
+static bool has_long_header(struct MHD_Connection *conn)
+{
+	const union MHD_ConnectionInfo *info =
+		MHD_get_connection_info(conn, MHD_CONNECTION_INFO_REQUEST_HEADER_SIZE);
+
+	return info && info->header_size > HEADER_BYTES;
 }
 
 static void route(struct MHD_Connection *conn, struct gw_request *r)
@@ -147,6 +189,7 @@ static void route(struct MHD_Connection *conn, struct gw_request *r)
 	r->csrf_header = header(conn, GW_CSRF_HEADER);
 	r->accept = header(conn, "Accept");
 	r->peer = client_address(conn, r->gw, address);
+	r->https = r->gw->tls || (is_from_proxy(conn, r->gw) && proxy_uses_tls(conn));
 	gw_route(r);
 	r->peer = NULL;
 	MHD_free(user);
@@ -197,7 +240,10 @@ static enum MHD_Result respond(struct gw_server *server, struct MHD_Connection *
 	r.out = open_memstream(&text, &bytes);
 	if (!r.out)
 		return MHD_NO;
-	if (x->too_large)
+	if (has_long_header(conn))
+		gw_fail(&r, strlen(path) > HEADER_BYTES ? 414 : 431, GW_E_SYNTAX,
+			"The request line and headers exceed %zu KiB", HEADER_BYTES >> 10);
+	else if (x->too_large)
 		gw_fail(&r, 413, GW_E_SYNTAX, "The request body exceeds %zu KiB", BODY_BYTES >> 10);
 	else
 		route(conn, &r);
@@ -307,7 +353,7 @@ static struct MHD_Daemon *start_daemon(struct gw_server *server, int fd)
 		{MHD_OPTION_LISTEN_SOCKET, fd, NULL},
 		{MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX, NULL},
 		{MHD_OPTION_PER_IP_CONNECTION_LIMIT, CONNECTIONS_PER_ADDRESS, NULL},
-		{MHD_OPTION_CONNECTION_MEMORY_LIMIT, HEADER_BYTES, NULL},
+		{MHD_OPTION_CONNECTION_MEMORY_LIMIT, CONNECTION_BYTES, NULL},
 		{MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, NULL},
 		{MHD_OPTION_NOTIFY_CONNECTION, (intptr_t)on_connection, server},
 		{MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)on_completed, server},
@@ -343,6 +389,8 @@ struct gw_server *gw_server_start(struct gateway *gw, const struct gw_server_opt
 						  opts->key_path);
 		server->key = read_pem(opts->key_path, ret_err);
 		server->cert = read_pem(opts->cert_path, ret_err);
+		gw_certificate_init(&gw->certificate, opts->cert_path, server->cert);
+		gw_certificate_check(&gw->certificate);
 	}
 	fd = ash_failed(ret_err) ? -1 : open_listener(&opts->listen, ret_err);
 	if (fd >= 0) {

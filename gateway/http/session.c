@@ -5,8 +5,6 @@
 #include "gateway/http/routes.h"
 #include "gateway/login.h"
 
-#define SESSION_S (8 * 3600)
-
 static const char *posted(const struct gw_request *r, const char *key)
 {
 	const char *text = json_string_value(json_object_get(r->body, key));
@@ -79,19 +77,19 @@ static void set_cookie(struct gw_request *r, const char *token, unsigned lifetim
 {
 	snprintf(r->set_cookie, sizeof(r->set_cookie),
 		 GW_COOKIE "=%s; Max-Age=%u; Path=/; HttpOnly; SameSite=Strict%s", token,
-		 lifetime_s, r->gw->tls ? "; Secure" : "");
+		 lifetime_s, r->https ? "; Secure" : "");
 }
 
 bool gw_serve_session_login(struct gw_request *r)
 {
 	struct gw_login login = {.name = posted(r, "username"),
 				 .password = posted(r, "password"),
-				 .lifetime_s = SESSION_S,
+				 .lifetime_s = GW_SESSION_S,
 				 .interactive = true};
 
 	if (!check_csrf(r) || !gw_login(r, &login) || !gw_load_cluster(r))
 		return false;
-	set_cookie(r, login.token, SESSION_S);
+	set_cookie(r, login.token, GW_SESSION_S);
 	return gw_send(r, json_pack("{s:s, s:o, s:b}", "role", ash_role_name(r->user.role),
 				    "systemId", gw_json_id(gw_view_system(r->view)->id),
 				    "passwordChangeRequired", r->user.temporary));
@@ -104,7 +102,7 @@ bool gw_serve_set_password(struct gw_request *r)
 	struct gw_login login = {.name = user.name,
 				 .password = posted(r, "oldPassword"),
 				 .new_password = posted(r, "newPassword"),
-				 .lifetime_s = SESSION_S,
+				 .lifetime_s = GW_SESSION_S,
 				 .interactive = true};
 
 	if (!login.password || !login.new_password)
@@ -113,7 +111,7 @@ bool gw_serve_set_password(struct gw_request *r)
 		return r->status == 401 &&
 		       gw_fail(r, 500, GW_E_OLD_PASSWORD, "The old password is wrong");
 	if (r->csrf_header)
-		set_cookie(r, login.token, SESSION_S);
+		set_cookie(r, login.token, GW_SESSION_S);
 	return gw_send(r, json_object());
 }
 

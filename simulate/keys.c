@@ -461,6 +461,7 @@ struct simulate *simulate_new(void)
 				     .latency_us = 100,
 				     .network = 1100 * MIB,
 				     .server = 2048 * MIB};
+	s->replicas = ASH_REPLICAS_DEFAULT;
 	s->pgs = 4096;
 	s->spare = 10;
 	s->used = 50;

@@ -236,8 +236,8 @@ static void take_row(struct simu_world *w, const struct mdm_row *row, uint32_t p
 		in_sync += r->state == ASH_REPLICA_IN_SYNC;
 	}
 	count(w, g, pg, 1);
-	why = in_sync > 1 ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
-	expose(w, g, pg, in_sync < 2);
+	why = in_sync >= w->s->replicas ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
+	expose(w, g, pg, in_sync < w->s->replicas);
 	if (g->copy && (building == w->devs || !g->primary || g->copy->to != building ||
 			g->copy->from != g->dev[g->primary - 1]))
 		drop(w, g->copy);

@@ -16,6 +16,7 @@
 #define ASHLAR_SIMULATE_SIMU_INT_H
 
 #include "common/base/timers.h"
+#include "common/map/replicas.h"
 #include "mdm/core/mdm.h"
 #include "proto/wire/wire.h"
 #include "sds/core/base/pace.h"
@@ -67,7 +68,7 @@ struct simulate {
 	char *compare[SIMU_COMPARE_MAX];
 	size_t compares;
 	uint64_t fault_sets; /* 0: each SDS is a fault unit */
-	uint64_t pgs, spare, grace_s;
+	uint64_t replicas, pgs, spare, grace_s;
 	uint64_t data;		/* bytes of data, one copy counted; or */
 	uint64_t used;		/* percent of all devices, both copies counted */
 	uint64_t latency_us;	/* of the network, one way */

@@ -6,6 +6,7 @@
 
 #include "cli/objects/policy.h"
 #include "common/base/clean.h"
+#include "common/map/replicas.h"
 #include "simulate/simulate.h"
 
 #define MIB (1ULL << 20)
@@ -153,7 +154,7 @@ static void read_data(struct reader *r, const Pb__QueryReply *status)
 	if (cli_one_copy(status) || status->n_work)
 		fputs("ashlar: the cluster is degraded or moving data; check the amount of data below\n",
 		      stderr);
-	set_number(r, "data", at_least(used / 2, MIB));
+	set_number(r, "data", at_least(used / ash_pool_replicas(r->pool), MIB));
 }
 
 static void read_load(struct reader *r, const Pb__QueryReply *rates)

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
-/* ScaleIO statistics. Capacities count both replicas unless their name starts with "net". */
+/* ScaleIO statistics. Capacities count all replicas unless their name starts with "net". */
 #include <string.h>
 
+#include "common/map/replicas.h"
 #include "gateway/api/api_int.h"
 
 #define PROPERTY_NAME_MAX 80
@@ -121,9 +122,17 @@ static void add_devices(struct stats *s)
 	set_mean_latency(s, PB__IO_OP__IO_DEVICE_WRITE, "avgWriteLatencyInMicrosec");
 }
 
+static uint64_t replicas_of(const struct stats *s, uint64_t pool)
+{
+	const struct gw_object *o = gw_view_find(s->r->view, GW_KIND(POOL), pool);
+
+	return o ? ash_pool_replicas(o->pb) : ASH_REPLICAS_DEFAULT;
+}
+
 static void add_volume(struct stats *s, const Pb__Volume *v)
 {
 	uint64_t allocated = gw_sample_allocated_bytes(s->r->sample, v->id);
+	uint64_t replicas = replicas_of(s, v->pool);
 	size_t mappings;
 
 	gw_view_mappings(s->r->view, v->id, &mappings);
@@ -134,18 +143,19 @@ static void add_volume(struct stats *s, const Pb__Volume *v)
 
 		add(s, "numOfSnapshots", 1);
 		add_kib(s, "netSnapshotCapacityInKb", exclusive);
-		add_kib(s, "snapshotCapacityInKb", 2 * exclusive);
-		add_kib(s, "snapCapacityInUseInKb", 2 * exclusive);
-		add_kib(s, "snapCapacityInUseOccupiedInKb", 2 * exclusive);
+		add_kib(s, "snapshotCapacityInKb", replicas * exclusive);
+		add_kib(s, "snapCapacityInUseInKb", replicas * exclusive);
+		add_kib(s, "snapCapacityInUseOccupiedInKb", replicas * exclusive);
 		add_kib(s, "netProvisionedAddressesInKb", exclusive);
 		return;
 	}
 	add(s, v->thin ? "numOfThinBaseVolumes" : "numOfThickBaseVolumes", 1);
-	add_kib(s, v->thin ? "thinCapacityAllocatedInKb" : "thickCapacityInUseInKb", 2 * v->size);
-	add_kib(s, "thinCapacityInUseInKb", v->thin ? 2 * allocated : 0);
+	add_kib(s, v->thin ? "thinCapacityAllocatedInKb" : "thickCapacityInUseInKb",
+		replicas * v->size);
+	add_kib(s, "thinCapacityInUseInKb", v->thin ? replicas * allocated : 0);
 	add_kib(s, "netProvisionedAddressesInKb", allocated);
 	add_kib(s, "netUserDataCapacityInKb", allocated);
-	add_kib(s, "userDataCapacityInKb", 2 * allocated);
+	add_kib(s, "userDataCapacityInKb", replicas * allocated);
 }
 
 static void add_vtree(struct stats *s)
@@ -210,7 +220,8 @@ static void set_policy_members(struct stats *s)
 static void add_pool(struct stats *s, const Pb__PoolStatus *p)
 {
 	const Pb__CapacityUse *c = p->capacity;
-	uint64_t per_pg = p->pgs ? 2 * c->used / p->pgs : 0;
+	uint64_t replicas = replicas_of(s, p->pool);
+	uint64_t per_pg = p->pgs ? replicas * c->used / p->pgs : 0;
 
 	s->usage_unknown |= c->untold;
 	add_kib(s, "spareCapacityInKb", c->spare);
@@ -220,8 +231,9 @@ static void add_pool(struct stats *s, const Pb__PoolStatus *p)
 	add_kib(s, "volumeAllocationLimitInKb", c->free);
 	add_kib(s, "protectedCapacityInKb",
 		per_pg * (p->pgs - p->degraded_pgs - p->failed_pgs - p->maintenance_pgs));
-	add_kib(s, "degradedHealthyCapacityInKb", per_pg * p->degraded_pgs / 2);
-	add_kib(s, "degradedFailedCapacityInKb", per_pg * p->degraded_pgs / 2);
+	add_kib(s, "degradedHealthyCapacityInKb",
+		per_pg * p->degraded_pgs * (replicas - 1) / replicas);
+	add_kib(s, "degradedFailedCapacityInKb", per_pg * p->degraded_pgs / replicas);
 	add_kib(s, "inMaintenanceCapacityInKb", per_pg * p->maintenance_pgs);
 	add_kib(s, "failedCapacityInKb", per_pg * p->failed_pgs);
 }

@@ -10,6 +10,7 @@
 #define ASHLAR_MDM_CORE_APPLY_H
 
 #include "mdm/core/command.h"
+#include "mdm/core/state/redundancy.h"
 #include "mdm/core/state/state.h"
 
 /* @check may be NULL. */

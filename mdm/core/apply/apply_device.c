@@ -310,7 +310,7 @@ static bool row_needs(const struct mdm_row *row, uint64_t device)
 	if (i < 0)
 		return false;
 	if (row->replica[i].state == ASH_REPLICA_IN_SYNC)
-		return mdm_row_in_sync(row) == 1;
+		return mdm_row_is_last_replica(row);
 	for (unsigned k = 0; k < row->last_count; k++)
 		if (row->last[k] == device)
 			return true;

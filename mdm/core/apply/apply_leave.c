@@ -72,12 +72,13 @@ struct ash_error mdm_check_rest(const struct mdm_state *st, const Pb__Pool *pool
 	unsigned units = units_left(st, pool, kind, id);
 	const char *noun = mdm_kind_info(kind)->noun, *name = mdm_name(st, kind, id);
 
-	if (units < 2)
+	if (units < ash_pool_replicas(pool))
 		return ash_error_make(ASH_E_CAPACITY,
 				      "%s \"%s\" cannot be removed: storage pool \"%s\" would "
-				      "be left with devices in %u fault unit%s, and two "
-				      "replicas need two; add devices in another fault set first%s",
+				      "be left with devices in %u fault unit%s, and %s "
+				      "replicas need %s; add devices in another fault set first%s",
 				      noun, name, pool->name, units, units == 1 ? "" : "s",
+				      mdm_replicas_word(pool), mdm_replicas_word(pool),
 				      mdm_or_force(st, kind, id));
 	return check_promised(st, pool, kind, id);
 }

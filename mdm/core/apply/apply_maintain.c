@@ -47,7 +47,8 @@ static const Pb__Pool *without_third_unit(const struct mdm_state *st, int kind, 
 
 		mdm_capacity(st, pool, 0, &all);
 		mdm_capacity_without(st, pool, 0, kind, id, &rest);
-		if (pool->had_volume && rest.devices < all.devices && rest.units < 2)
+		if (pool->had_volume && rest.devices < all.devices &&
+		    rest.units < ash_pool_replicas(pool))
 			return pool;
 	}
 	return NULL;

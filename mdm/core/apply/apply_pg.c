@@ -92,7 +92,7 @@ static const char *do_place(struct change *x)
 
 	if (x->pool->had_volume)
 		return "the pool has had volumes; its PGs move by rebuilding only";
-	if (n < 2 || n > ASH_ROW_REPLICAS_MAX)
+	if (n < ash_pool_replicas(x->pool) || n > ASH_ROW_REPLICAS_MAX)
 		return "a placement names two to four devices";
 	for (size_t i = 0; i < n; i++) {
 		const Pb__Device *dev = mdm_device(x->st, c->place_devices[i]);
@@ -129,7 +129,7 @@ static const char *do_drop(struct change *x)
 	if (ASH_RULE(INCARNATION) && x->c->incarnation &&
 	    x->c->incarnation != subject(x)->incarnation)
 		return "the device was reopened concurrently";
-	if (subject(x)->state == ASH_REPLICA_IN_SYNC && mdm_row_in_sync(x->row) == 1)
+	if (subject(x)->state == ASH_REPLICA_IN_SYNC && mdm_row_is_last_replica(x->row))
 		return "the last in-sync replica cannot be removed on a peer's report";
 	mdm_row_lose(x->st, x->row, x->c->device);
 	return NULL;
@@ -145,7 +145,7 @@ static const char *do_forget(struct change *x)
 	if (subject(x)->state == ASH_REPLICA_IN_SYNC) {
 		if (x->row->primary == x->at + 1)
 			return "the replica is the primary; hand over first";
-		if (mdm_row_in_sync(x->row) < 3)
+		if (!mdm_row_has_surplus(x->pool, x->row))
 			return "two replicas in sync have to stay";
 	}
 	mdm_row_cut(x->row, (unsigned)x->at);
@@ -186,7 +186,7 @@ static const char *do_replace(struct change *x)
 		return why;
 	if (x->at >= 0)
 		return "the device has a replica of this PG already";
-	if (x->dev->leaving && (!x->c->though_leaving || mdm_row_in_sync(x->row) > 1))
+	if (x->dev->leaving && (!x->c->though_leaving || mdm_row_is_protected(x->pool, x->row)))
 		return "the device is being removed";
 	if (mdm_is_away(x->st, x->c->device))
 		return "the device's server is in maintenance";
@@ -449,13 +449,9 @@ static void tell(struct mdm_state *st, const struct tally *t)
 			  ASH_PLURAL(t->cold));
 }
 
-static unsigned in_sync(const Pb__PgAnswer *a)
+static bool is_degraded(const struct mdm_state *st, const Pb__PgChange *c)
 {
-	unsigned n = 0;
-
-	for (size_t i = 0; i < a->row->n_replicas; i++)
-		n += a->row->replicas[i]->state == PB__REPLICA_STATE__REPLICA_IN_SYNC;
-	return n;
+	return !mdm_row_is_protected(mdm_pool(st, c->pool), &mdm_rows(st, c->pool)->row[c->pg]);
 }
 
 static void batch_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -480,7 +476,7 @@ static void batch_apply(struct mdm_state *st, const void *body, struct mdm_resul
 		    res->answers[i]->row->cold_at == res->answers[i]->row->gen)
 			t.cold++;
 		/* A third copy only moves: the leader tells of that as a whole. */
-		if (change->action == PB__PG_ACTION__PG_REPLACE && in_sync(res->answers[i]) < 2 &&
+		if (change->action == PB__PG_ACTION__PG_REPLACE && is_degraded(st, change) &&
 		    !t.replaced++)
 			t.replace = change;
 	}

@@ -20,13 +20,14 @@ static struct ash_error check_capacity(const struct mdm_state *st, int kind, uin
 		mdm_capacity_moved(st, pool, kind, id, unit, &then);
 		if (!pool->had_volume || then.usable >= now.usable)
 			continue;
-		if (then.units < 2 || then.thick > then.usable)
+		if (then.units < ash_pool_replicas(pool) || then.thick > then.usable)
 			return ash_error_make(
 				ASH_E_CAPACITY,
 				"storage pool \"%s\" would be left with %s; add devices in another fault unit first",
 				pool->name,
-				then.units < 2
-					? "one fault unit"
+				then.units == 1 ? "one fault unit"
+				: then.units < ash_pool_replicas(pool)
+					? "fewer fault units than replicas"
 					: "too little mirrored capacity for its thick volumes");
 	}
 	return ash_error_ok();

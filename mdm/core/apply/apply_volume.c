@@ -61,12 +61,12 @@ struct ash_error mdm_check_room(const struct mdm_state *st, const Pb__Pool *pool
 	return ash_error_ok();
 }
 
-static uint32_t unplaced(const struct mdm_rows *rows)
+static uint32_t unplaced(const Pb__Pool *pool, const struct mdm_rows *rows)
 {
 	uint32_t n = 0;
 
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
-		n += !rows->row[pg].primary || mdm_row_in_sync(&rows->row[pg]) < 2;
+		n += !rows->row[pg].primary || !mdm_row_is_protected(pool, &rows->row[pg]);
 	return n;
 }
 
@@ -79,16 +79,17 @@ static struct ash_error check_pool_ready(const struct mdm_state *st, const Pb__P
 	uint32_t missing;
 
 	mdm_capacity(st, pool, pool->spare_pct, &cap);
-	if (cap.units < 2)
+	if (cap.units < ash_pool_replicas(pool))
 		return ash_error_make(
 			ASH_E_CAPACITY,
 			"volume \"%s\": storage pool \"%s\" has devices in %u fault "
-			"unit%s, but two replicas need two; add devices of another SDS or "
+			"unit%s, but %s replicas need %s; add devices of another SDS or "
 			"fault set",
-			name, pool->name, cap.units, cap.units == 1 ? "" : "s");
+			name, pool->name, cap.units, cap.units == 1 ? "" : "s",
+			mdm_replicas_word(pool), mdm_replicas_word(pool));
 	if (pool->had_volume)
 		return ash_error_ok();
-	missing = unplaced(mdm_rows(st, pool->id));
+	missing = unplaced(pool, mdm_rows(st, pool->id));
 	if (missing)
 		return ash_error_make(
 			ASH_E_STATE,

@@ -9,6 +9,7 @@
 #define ASHLAR_MDM_CORE_CONTROL_H
 
 #include "mdm/core/leader/leader.h"
+#include "mdm/core/state/redundancy.h"
 
 void ctl_start(struct mdm_service *svc); /* a new leader starts afresh */
 void ctl_detect(struct mdm_service *svc, uint64_t now);

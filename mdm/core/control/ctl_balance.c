@@ -21,7 +21,21 @@
 
 static bool wanted(const struct mdm_place_row *target, uint64_t device)
 {
-	return target->device[0] == device || target->device[1] == device;
+	for (unsigned k = 0; k < ASH_REPLICAS_MAX; k++)
+		if (target->device[k] == device)
+			return true;
+	return false;
+}
+
+/* The number of planned replicas that the PG does not have yet. */
+static unsigned missing(const struct repair *r, const struct mdm_row *row,
+			const struct mdm_place_row *target)
+{
+	unsigned n = 0;
+
+	for (unsigned k = 0; k < r->replicas; k++)
+		n += mdm_row_find(row, target->device[k]) < 0;
+	return n;
 }
 
 static uint64_t primary_of(const struct mdm_row *row)
@@ -102,7 +116,7 @@ static uint64_t superfluous(const struct repair *r, const struct mdm_row *row,
 
 		if (wanted(target, device) || device == stays)
 			continue;
-		for (unsigned k = 0; k < 2; k++)
+		for (unsigned k = 0; k < r->replicas; k++)
 			if (mdm_row_find(row, target->device[k]) < 0 &&
 			    mdm_unit_of(st, target->device[k]) == mdm_unit_of(st, device))
 				worth += 2;
@@ -117,7 +131,7 @@ static uint64_t superfluous(const struct repair *r, const struct mdm_row *row,
 static uint64_t successor(const struct repair *r, const struct mdm_row *row,
 			  const struct mdm_place_row *target, uint64_t goes)
 {
-	for (unsigned k = 0; k < 2; k++)
+	for (unsigned k = 0; k < r->replicas; k++)
 		if (can_lead(r, row, target->device[k], goes))
 			return target->device[k];
 	for (unsigned i = 0; i < row->replicas; i++)
@@ -256,12 +270,11 @@ static void move(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 	const struct mdm_row *row = &rows->row[pg];
 	bool begun = !r->may_begin;
 
-	for (unsigned k = 0; k < 2; k++)
-		r->off += mdm_row_find(row, target->device[k]) < 0;
-	for (unsigned k = 0; k < 2 && !begun; k++)
+	r->off += missing(r, row, target);
+	for (unsigned k = 0; k < r->replicas && !begun; k++)
 		if (mdm_row_find(row, target->device[k]) < 0)
 			begun = begin_copy(r, rows, pg, target->device[k]);
-	for (unsigned k = 0; k < 2 && !begun; k++)
+	for (unsigned k = 0; k < r->replicas && !begun; k++)
 		if (mdm_row_find(row, target->device[k]) < 0)
 			begun = begin_by_another(r, rows, pg, target->device[k]);
 }
@@ -286,10 +299,13 @@ static bool in_vain(const struct repair *r, const struct mdm_place_row *target, 
 	       (d && d->reported && d->stats.free < all / 100 * LAST_ROOM_PCT / 2);
 }
 
-static bool has_both(const struct mdm_row *row, const struct mdm_place_row *target)
+/* The planned primary and one of its secondaries cannot reach each other. */
+static bool is_partitioned(const struct repair *r, const struct mdm_place_row *target)
 {
-	return mdm_row_find(row, target->device[0]) >= 0 &&
-	       mdm_row_find(row, target->device[1]) >= 0;
+	for (unsigned k = 1; k < r->replicas; k++)
+		if (links_apart(r->svc, target->device[0], target->device[k]))
+			return true;
+	return false;
 }
 
 static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
@@ -297,39 +313,38 @@ static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 {
 	const struct mdm_row *row = &rows->row[pg];
 	const struct mdm_replica *third = being_built(row);
-	bool apart = links_apart(r->svc, target->device[0], target->device[1]);
+	bool apart = is_partitioned(r, target);
 
 	if (third) {
 		r->off++;
 		if (in_vain(r, target, third->device) || repair_parted(r, row, third->device))
 			repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, third->device);
-	} else if (row->replicas > 2 && !(apart && has_both(row, target))) {
+	} else if (mdm_row_has_surplus(r->pool, row) && (!apart || missing(r, row, target))) {
 		drop_one(r, rows, pg, target);
 	} else if (apart) {
 		r->off++; /* there they could not be kept equal */
-	} else if (!wanted(target, row->replica[0].device) ||
-		   !wanted(target, row->replica[1].device)) {
+	} else if (missing(r, row, target)) {
 		move(r, rows, pg, target);
 	} else if (primary_of(row) != target->device[0]) {
 		even_out_roles(r, rows, pg, target->device[0]);
 	}
 }
 
-static bool as_planned(const struct mdm_row *row, const struct mdm_place_row *target)
+static bool as_planned(const struct repair *r, const struct mdm_row *row,
+		       const struct mdm_place_row *target)
 {
-	return row->replicas == 2 && mdm_row_in_sync(row) == 2 &&
-	       primary_of(row) == target->device[0] && wanted(target, row->replica[0].device) &&
-	       wanted(target, row->replica[1].device);
+	return row->replicas == r->replicas && mdm_row_in_sync(row) == r->replicas &&
+	       primary_of(row) == target->device[0] && !missing(r, row, target);
 }
 
 /* What is not in order in another way is repaired first. */
-static bool is_whole(const struct mdm_row *row)
+static bool is_whole(const struct repair *r, const struct mdm_row *row)
 {
 	unsigned n = 0;
 
 	for (unsigned i = 0; i < row->replicas; i++)
 		n += row->replica[i].state == ASH_REPLICA_ABSENT;
-	return row->primary && !n && mdm_row_in_sync(row) >= 2;
+	return row->primary && !n && mdm_row_is_protected(r->pool, row);
 }
 
 /* A server is away, or about to be: its copy stays in the row, and an extra one beside it. */
@@ -352,10 +367,10 @@ void balance_pool(struct repair *r, const struct mdm_rows *rows)
 		return;
 	r->may_begin = !r->rebuilding && r->now - p->planned_ns >= CALM_MS * SVC_MS;
 	for (pg = 0; pg < rows->pg_count && r->n < REPAIR_BATCH_MAX; pg++) {
-		if (as_planned(&rows->row[pg], &p->target[pg]))
+		if (as_planned(r, &rows->row[pg], &p->target[pg]))
 			continue;
 		others++;
-		if (!is_whole(&rows->row[pg]) || held_for_maintenance(r, &rows->row[pg]))
+		if (!is_whole(r, &rows->row[pg]) || held_for_maintenance(r, &rows->row[pg]))
 			continue;
 		plan_count(r, rows);
 		look_at(r, rows, pg, &p->target[pg]);

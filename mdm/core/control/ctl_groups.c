@@ -16,10 +16,11 @@ static bool comes_back(const struct mdm_replica *r)
 }
 
 /* A new copy in the place of one that is away begins empty; all others take room. */
-static void count_row(struct mdm_service *svc, const struct mdm_row *row, struct svc_pool *p)
+static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struct mdm_row *row,
+		      struct svc_pool *p)
 {
-	unsigned there = 0, filling = 0, away = 0;
-	bool extra = mdm_row_in_sync(row) > 2;
+	unsigned there = 0, filling = 0, away = 0, required = mdm_row_required(pool, row);
+	bool extra = mdm_row_has_surplus(pool, row);
 
 	for (unsigned i = 0; i < row->replicas; i++) {
 		struct svc_dev *d = ash_htab_get(&svc->devs, row->replica[i].device);
@@ -35,7 +36,7 @@ static void count_row(struct mdm_service *svc, const struct mdm_row *row, struct
 	}
 	there += away ? 0 : filling;
 	p->copies_there += there;
-	p->copies_due += there > 2 ? there : 2;
+	p->copies_due += there > required ? there : required;
 }
 
 static uint32_t naming(const struct svc_dev *d)
@@ -72,7 +73,7 @@ void groups_count(struct mdm_service *svc)
 
 		p->copies_there = p->copies_due = 0;
 		for (uint32_t pg = 0; pg < rows->pg_count && pool->had_volume; pg++)
-			count_row(svc, &rows->row[pg], p);
+			count_row(svc, pool, &rows->row[pg], p);
 	}
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = svc_dev(svc, dev->id);

@@ -29,7 +29,7 @@ static bool may_be_needed(const struct mdm_state *st, const Pb__Device *dev)
 		uint64_t serves = server_of(row);
 		bool away = false;
 
-		if (!serves || mdm_row_in_sync(row) > 1)
+		if (!serves || mdm_row_is_protected(mdm_pool(st, dev->pool), row))
 			continue;
 		for (unsigned i = 0; i < row->replicas; i++)
 			away |= row->replica[i].device != serves &&

@@ -80,7 +80,8 @@ bool maintain_row(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 	r->waiting = true;
 	stay = others(r, row, &to);
 	if (c->state == ASH_REPLICA_IN_SYNC &&
-	    stay < (maintain_protects(r->svc->st, c->device) ? 2 : 1)) {
+	    stay < (maintain_protects(r->svc->st, c->device) ? mdm_row_required(r->pool, row)
+							     : 1)) {
 		/* An extra copy first, or another failure has to be mended. */
 		if (!builds(r, row))
 			repair_build(r, rows, pg);

@@ -49,11 +49,14 @@ static bool make_plan(struct mdm_service *svc, struct svc_pool *p, const Pb__Poo
 	return p->planned;
 }
 
-static bool as_planned(const struct mdm_row *row, const struct mdm_place_row *target)
+static bool as_planned(const struct mdm_row *row, const struct mdm_place_row *target,
+		       unsigned replicas)
 {
-	return row->replicas == 2 && row->primary == 1 && !row->handover &&
-	       row->replica[0].device == target->device[0] &&
-	       row->replica[1].device == target->device[1] && mdm_row_in_sync(row) == 2;
+	for (unsigned k = 0; k < replicas; k++)
+		if (row->replica[k].device != target->device[k])
+			return false;
+	return row->replicas == replicas && row->primary == 1 && !row->handover &&
+	       mdm_row_in_sync(row) == replicas;
 }
 
 static void on_placed(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
@@ -82,14 +85,14 @@ static bool propose_batch(struct mdm_service *svc, struct svc_pool *p, const Pb_
 	size_t n = 0;
 
 	for (uint32_t pg = 0; pg < rows->pg_count && n < BATCH_MAX; pg++) {
-		if (as_planned(&rows->row[pg], &p->target[pg]))
+		if (as_planned(&rows->row[pg], &p->target[pg], ash_pool_replicas(pool)))
 			continue;
 		pb__pg_change__init(&change[n]);
 		change[n].action = PB__PG_ACTION__PG_PLACE;
 		change[n].pool = pool->id;
 		change[n].pg = pg;
 		change[n].expect_gen = rows->row[pg].gen;
-		change[n].n_place_devices = 2;
+		change[n].n_place_devices = ash_pool_replicas(pool);
 		change[n].place_devices = p->target[pg].device;
 		list[n] = &change[n];
 		n++;

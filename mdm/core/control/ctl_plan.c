@@ -30,11 +30,11 @@ static uint64_t fullness(const struct repair *r, uint64_t device)
  * as far as can be told. */
 static uint64_t on_its_way_out(const struct repair *r, const struct mdm_row *row)
 {
-	uint64_t there[ASH_ROW_REPLICAS_MAX];
+	uint64_t there[ASH_ROW_REPLICAS_MAX], fullest;
 	unsigned n = 0;
 
 	/* The newest is there only until another one is back. */
-	for (unsigned i = 0; i + 1 < row->replicas && row->replicas > 2; i++)
+	for (unsigned i = 0; i + 1 < row->replicas && row->replicas > r->replicas; i++)
 		if (mdm_is_maintained(r->svc->st, row->replica[i].device) ||
 		    (repair_may_save(r, row, &row->replica[i]) &&
 		     !rebuild_lost(r, row->replica[i].device)))
@@ -42,9 +42,13 @@ static uint64_t on_its_way_out(const struct repair *r, const struct mdm_row *row
 	for (unsigned i = 0; i < row->replicas; i++)
 		if (row->replica[i].state != ASH_REPLICA_ABSENT)
 			there[n++] = row->replica[i].device;
-	if (n < 3)
+	if (n <= r->replicas)
 		return 0;
-	return fullness(r, there[0]) >= fullness(r, there[1]) ? there[0] : there[1];
+	fullest = there[0];
+	for (unsigned i = 1; i < r->replicas; i++)
+		if (fullness(r, there[i]) > fullness(r, fullest))
+			fullest = there[i];
+	return fullest;
 }
 
 /* The two copies that count; those on lost devices are the holes. */
@@ -60,7 +64,7 @@ static void row_as_it_is(const struct repair *r, const struct mdm_row *row,
 	if (row->primary && row->replica[row->primary - 1].device != goes)
 		to->device[n++] = row->replica[row->primary - 1].device;
 	for (unsigned k = 0; k < sizeof(order); k++)
-		for (unsigned i = 0; i < row->replicas && n < 2; i++)
+		for (unsigned i = 0; i < row->replicas && n < r->replicas; i++)
 			if (row->replica[i].state == order[k] && i + 1 != row->primary &&
 			    row->replica[i].device != goes &&
 			    !rebuild_lost(r, row->replica[i].device))

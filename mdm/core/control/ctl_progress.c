@@ -83,7 +83,7 @@ static uint64_t bytes_left(struct mdm_service *svc, const Pb__Pool *pool, uint32
 
 		for (size_t i = 0; s && i < s->resyncs; i++)
 			if (s->resync[i]->pool == pool->id && s->resync[i]->pg < rows->pg_count &&
-			    (mdm_row_in_sync(&rows->row[s->resync[i]->pg]) < 2) == rebuild)
+			    mdm_row_is_protected(pool, &rows->row[s->resync[i]->pg]) != rebuild)
 				done += s->resync[i]->done;
 	}
 	return all > done ? all - done : 0;

@@ -111,12 +111,14 @@ static struct svc_dev *choose(struct repair *r, const struct mdm_rows *rows, uin
 	plan_make(r, rows);
 	plan_count(r, rows);
 	p = svc_pool(r->svc, r->pool->id);
-	for (unsigned i = 0; i < 2 && p->planned && !d; i++)
+	for (unsigned i = 0; i < r->replicas && p->planned && !d; i++)
 		d = plan_taker(r, &rows->row[pg], p->target[pg].device[i], false);
 	if (!d)
 		d = any_taker(r, &rows->row[pg], false);
 	/* Two copies are worth more than a removal that ends soon. */
-	return d || mdm_row_in_sync(&rows->row[pg]) > 1 ? d : any_taker(r, &rows->row[pg], true);
+	return d || mdm_row_is_protected(r->pool, &rows->row[pg])
+		       ? d
+		       : any_taker(r, &rows->row[pg], true);
 }
 
 /* ---------------------------------------------------------------- proposals */
@@ -164,7 +166,7 @@ void rebuild_extra(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 	struct svc_dev *d = choose(r, rows, pg);
 
 	if (!d) {
-		if (mdm_row_in_sync(row) < 2)
+		if (!mdm_row_is_protected(r->pool, row))
 			r->stuck++;
 		else
 			r->no_extra++;

@@ -335,23 +335,23 @@ static bool part_from(struct repair *r, const struct mdm_rows *rows, uint32_t pg
 static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 {
 	const struct mdm_row *row = &rows->row[pg];
-	unsigned in_sync = 0, building = 0;
+	unsigned in_sync = 0, building = 0, required = mdm_row_required(r->pool, row);
 
 	for (unsigned i = 0; i < row->replicas; i++) {
 		in_sync += row->replica[i].state == ASH_REPLICA_IN_SYNC;
 		building += row->replica[i].state == ASH_REPLICA_BUILDING;
 	}
-	r->degraded += row->gen && in_sync < 2;
-	r->rebuilding += row->primary && in_sync < 2 && building;
+	r->degraded += row->gen && in_sync < required;
+	r->rebuilding += row->primary && in_sync < required && building;
 	if (maintain_row(r, rows, pg) || (r->cut && part_from(r, rows, pg)))
 		return;
-	if (in_sync >= 2 && row->replicas > in_sync + building)
+	if (in_sync >= required && row->replicas > in_sync + building)
 		forget_surplus(r, rows, pg);
 	else if (!row->primary && row->last_count)
 		activate(r, rows, pg);
-	else if (row->primary && in_sync + building < 2)
+	else if (row->primary && in_sync + building < required)
 		repair_build(r, rows, pg);
-	else if (row->primary && in_sync < 2)
+	else if (row->primary && in_sync < required)
 		rebuild_yield(r, rows, pg);
 }
 
@@ -418,7 +418,8 @@ static void report_completion(struct repair *r, struct svc_pool *p)
 	if (r->degraded || !p->was_degraded || r->n >= REPAIR_BATCH_MAX)
 		return;
 	ctl_pool_event(r->svc, r->pool, PB__SEVERITY__SEV_INFO, "REBUILD_COMPLETED",
-		       "rebuild complete; every PG has two in-sync replicas");
+		       "rebuild complete; every PG has %s in-sync replicas",
+		       mdm_replicas_word(r->pool));
 	p->was_degraded = false;
 }
 
@@ -428,6 +429,7 @@ static void look_at_pool(struct repair *r, const Pb__Pool *pool)
 	struct svc_pool *p = svc_pool(r->svc, pool->id);
 
 	r->pool = pool;
+	r->replicas = ash_pool_replicas(pool);
 	r->counted = r->listed = false;
 	memset(r->left, 0, sizeof(r->left));
 	room_forget(p, r->now);

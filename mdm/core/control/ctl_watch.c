@@ -27,7 +27,7 @@ uint64_t ctl_pool_used(struct mdm_service *svc, uint64_t pool, bool *ret_known)
 		*ret_known = true;
 		used += (uint64_t)(groups_weight(svc, dev) * (double)d->stats.used);
 	}
-	return used / 2;
+	return *ret_known ? used / ash_pool_replicas(mdm_pool(svc->st, pool)) : 0;
 }
 
 static void ignore(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)

@@ -310,7 +310,7 @@ static bool all_in_sync(const struct look *l)
 	const struct mdm_rows *rows = mdm_rows(l->svc->st, l->pool->id);
 
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
-		if (mdm_row_in_sync(&rows->row[pg]) < 2)
+		if (!mdm_row_is_protected(l->pool, &rows->row[pg]))
 			return false;
 	return true;
 }

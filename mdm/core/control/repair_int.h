@@ -28,6 +28,7 @@ struct repair {
 	bool waiting;	  /* something will be due without a change of the map */
 	/* Of the pool being looked at: */
 	const Pb__Pool *pool;
+	unsigned replicas;   /* its replica count */
 	bool listed;	     /* its devices were looked at for the plan (plan_make) */
 	bool counted;	     /* what its devices have (plan_count) */
 	uint64_t copy_bytes; /* what one copy of a group takes on average */

@@ -21,6 +21,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/map/replicas.h"
+
 struct mdm_place_device {
 	uint64_t id, unit; /* not 0; ids are unique */
 	uint64_t capacity; /* bytes; counted in MiB, at least one */
@@ -28,7 +30,8 @@ struct mdm_place_device {
 };
 
 struct mdm_place_row {
-	uint64_t device[2]; /* [0] is the primary; 0 = no copy, also any device that is not given */
+	/* [0] is the primary; 0 = no copy, also any device that is not given */
+	uint64_t device[ASH_REPLICAS_MAX];
 };
 
 /**

@@ -94,9 +94,9 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 			unplaced++;
 		else if (!row->primary)
 			s->failed_pgs++;
-		else if (mdm_row_in_sync(row) < 2 && waits_for_maintenance(r->svc->st, row))
+		else if (!mdm_row_is_protected(pool, row) && waits_for_maintenance(r->svc->st, row))
 			s->maintenance_pgs++;
-		else if (mdm_row_in_sync(row) < 2)
+		else if (!mdm_row_is_protected(pool, row))
 			s->degraded_pgs++;
 		s->building_pgs += building;
 	}
@@ -138,12 +138,15 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 			  Pb__PoolStatus *s)
 {
 	uint32_t closed = room_closed_groups(r->svc, pool);
+	unsigned replicas = ash_pool_replicas(pool);
+	unsigned long long per_device = cap->devices ? replicas * s->pgs / cap->devices : 0;
 	char spare[24], unit[24];
 
-	if (cap->devices && cap->units < 2)
+	if (cap->devices && cap->units == 1)
 		mdm_reason_add_pool(r->q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
-				    "all devices are in one fault unit; two replicas need two");
-	if (cap->units >= 3 && cap->spare < cap->largest_unit)
+				    "all devices are in one fault unit; %s replicas need %s",
+				    mdm_replicas_word(pool), mdm_replicas_word(pool));
+	if (cap->units > replicas && cap->spare < cap->largest_unit)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_SPARE_LOW", s,
 			"spare of %s is below the largest fault unit, %s, so its loss may "
@@ -151,12 +154,12 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 			ash_size_format(cap->spare, spare, sizeof(spare)),
 			ash_size_format(cap->largest_unit, unit, sizeof(unit)), pool->name,
 			(unsigned long long)percent_of(cap->largest_unit, cap->raw));
-	if (cap->devices && 2ull * s->pgs / cap->devices < MDM_REPLICAS_GOOD)
+	if (cap->devices && per_device < MDM_REPLICAS_GOOD)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
 			"only %llu replicas per device (%d recommended): devices will fill "
 			"unevenly; use a pool with more PGs",
-			(unsigned long long)(2ull * s->pgs / cap->devices), MDM_REPLICAS_GOOD);
+			per_device, MDM_REPLICAS_GOOD);
 	if (closed)
 		mdm_reason_add_pool(r->q, MDM_DEGRADED, "POOL_FULL", s,
 				    "%u of %u PGs are full: a device has only spare and reserved "

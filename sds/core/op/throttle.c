@@ -1,23 +1,18 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/op/throttle.h"
 
-static enum sds_pace_why reason(const struct sds_pg *pg)
-{
-	return pg_in_sync(&pg->row) > 1 ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
-}
-
 /* Changes whenever the PG's policy may have changed. */
 static uint64_t policy_epoch(const struct sds_pg *pg)
 {
 	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
 
-	return (pool ? pool->version : 0) * SDS_PACE_WHYS + reason(pg);
+	return (pool ? pool->version : 0) * SDS_PACE_WHYS + pg_pace(pg);
 }
 
 static uint64_t charge(struct sds_pg *pg, uint32_t bytes, uint64_t took_ns)
 {
 	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
-	enum sds_pace_why why = reason(pg);
+	enum sds_pace_why why = pg_pace(pg);
 	struct sds_pace_hold hold;
 
 	if (!pool)

@@ -63,6 +63,16 @@ unsigned pg_in_sync(const struct ash_row *row)
 	return n;
 }
 
+unsigned pg_replicas(const struct sds_pg *pg)
+{
+	return ASH_REPLICAS_DEFAULT;
+}
+
+enum sds_pace_why pg_pace(const struct sds_pg *pg)
+{
+	return pg_in_sync(&pg->row) >= pg_replicas(pg) ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
+}
+
 int pg_other_in_sync(const struct sds_pg *pg)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++)
@@ -222,7 +232,7 @@ static uint64_t leases_end(const struct sds_pg *pg, const struct ash_row *of,
  */
 static bool was_handed(const struct sds_pg *pg, const struct ash_row *old)
 {
-	return old->gen && pg->row.gen != old->gen && pg_in_sync(&pg->row) > 1;
+	return old->gen && pg->row.gen != old->gen && pg_is_redundant(&pg->row);
 }
 
 /* Neither reads nor writes before what we granted to earlier primaries has run out. */
@@ -298,7 +308,8 @@ static bool same_primary(const struct ash_row *a, const struct ash_row *b)
 
 bool pg_was_left(const struct ash_row *row, const struct ash_row *old)
 {
-	return pg_in_sync(row) == 1 && (pg_in_sync(old) > 1 || row->shrunk_at != old->shrunk_at);
+	return pg_is_last_replica(row) &&
+	       (pg_is_redundant(old) || row->shrunk_at != old->shrunk_at);
 }
 
 static void count_part(struct sds_pg *pg, int step)
@@ -359,7 +370,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	if (pg->role == ROLE_PRIMARY && (anew || dev != old_dev))
 		promoted(pg, old);
 	if (pg->role == ROLE_PRIMARY &&
-	    (pg_was_left(&pg->row, old) || (was != ROLE_PRIMARY && pg_in_sync(&pg->row) == 1)))
+	    (pg_was_left(&pg->row, old) || (was != ROLE_PRIMARY && pg_is_last_replica(&pg->row))))
 		pg->stamp_due = s->stamp_due = true;
 	if (!pg->built || !same_primary(&pg->row, old) || pg->built != old_built)
 		pg->sync_from = pg->sync_session = 0;
@@ -385,7 +396,8 @@ static void out_of_row(const struct sds_pg *pg, const struct ash_row *old)
 /* A change that it could not make may be on the others: no other change of the row mends that. */
 static bool has_to_leave(const struct sds_pg *pg, const struct sds_dev *failed)
 {
-	return failed && pg->dev == failed && pg->role != ROLE_BUILDING && pg_in_sync(&pg->row) > 1;
+	return failed && pg->dev == failed && pg->role != ROLE_BUILDING &&
+	       pg_is_redundant(&pg->row);
 }
 
 void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t at, const struct ash_row *unused)

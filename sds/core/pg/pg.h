@@ -8,6 +8,7 @@
 #ifndef ASHLAR_SDS_CORE_PG_PG_H
 #define ASHLAR_SDS_CORE_PG_PG_H
 
+#include "common/map/replicas.h"
 #include "sds/core/device/device.h"
 #include "sds/core/net/net.h"
 
@@ -118,6 +119,18 @@ void pg_free_all(struct sds *s);
 /* Does the primary need this copy's acknowledges and lease? */
 bool pg_needs(const struct sds_pg *pg, unsigned replica);
 unsigned pg_in_sync(const struct ash_row *row);
+static inline bool pg_is_last_replica(const struct ash_row *row)
+{
+	return ash_is_last_replica(pg_in_sync(row));
+}
+static inline bool pg_is_redundant(const struct ash_row *row)
+{
+	return ash_is_redundant(pg_in_sync(row));
+}
+/* The replica count of the PG's pool. */
+unsigned pg_replicas(const struct sds_pg *pg);
+/* The pace for building a replica: a rebuild if the PG is degraded, otherwise a rebalance. */
+enum sds_pace_why pg_pace(const struct sds_pg *pg);
 /* We lead it, another copy is in sync, and nothing is about to change that. */
 bool pg_is_calm(const struct sds_pg *pg);
 /* Another copy in sync than ours: its index in the row; -1 = none. */

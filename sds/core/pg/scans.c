@@ -114,7 +114,7 @@ void dev_look_at_copies(struct sds_dev *dev)
 	for (uint32_t i = 0; pool && i < pool->pgs && !dev->shared; i++)
 		if (dev_counts_in(dev, &pool->pg[i].row)) {
 			dev->current = true;
-			dev->shared = pg_in_sync(&pool->pg[i].row) > 1;
+			dev->shared = pg_is_redundant(&pool->pg[i].row);
 		}
 }
 

@@ -85,7 +85,7 @@ static void prepare(struct sds_preq *preq)
 /* The peer has the one other copy, and both count. */
 static bool is_whole(const struct sds_pg *pg, const struct sds_peer *peer)
 {
-	return pg_is_calm(pg) && pg->row.replicas == 2 &&
+	return pg_is_calm(pg) && pg->row.replicas == pg_replicas(pg) &&
 	       peer_holds(peer, &pg->row.replica[pg_other_in_sync(pg)]);
 }
 

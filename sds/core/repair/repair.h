@@ -171,8 +171,6 @@ bool sync_takes(const struct sds_pg *pg, uint64_t device); /* new changes go to 
 uint64_t sync_barrier(const struct sds_pg *pg);
 void sync_op_ended(struct sds_pg *pg);
 void sync_free_all(struct sds *s);
-/* While two copies are in sync a third one moves; else what was lost is made again. */
-enum sds_pace_why sync_why(const struct sds_pg *pg);
 /* For its lanes: what an answer other than OK means. */
 void sync_fail(struct sds_sync *y, const char *why, uint64_t pause_ms);
 void sync_refused(struct sds_sync *y, struct sds_preq *preq, const struct ash_msg *m);

@@ -67,16 +67,11 @@ static void piece_over(struct sds_lane *l)
 	step_over(l);
 }
 
-enum sds_pace_why sync_why(const struct sds_pg *pg)
-{
-	return pg_in_sync(&pg->row) > 1 ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
-}
-
 static bool may_step(struct sds_lane *l, uint32_t bytes)
 {
 	static const struct ash_policy unlimited = {.kind = PB__POLICY_KIND__POLICY_UNLIMITED};
 	struct sds_pg *pg = l->y->pg;
-	enum sds_pace_why why = sync_why(pg);
+	enum sds_pace_why why = pg_pace(pg);
 	const struct ash_policy *policy = sync_policy(l->y->s, pg->pool->id, why);
 	unsigned in_flight = 0;
 

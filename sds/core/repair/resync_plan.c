@@ -18,7 +18,7 @@ static unsigned sessions_left(const struct sds *s, enum sds_pace_why why)
 
 	for (unsigned i = 0; s->repair->syncs && i < SYNCS_MAX; i++)
 		if (s->repair->sync[i].pg)
-			of[sync_why(s->repair->sync[i].pg)]++;
+			of[pg_pace(s->repair->sync[i].pg)]++;
 	all = of[SDS_PACE_REBUILD] + of[SDS_PACE_REBALANCE];
 	if (why == SDS_PACE_REBUILD)
 		return SYNCS_MAX - all;
@@ -37,7 +37,7 @@ static unsigned count_syncs(struct sds *s, enum sds_pace_why why)
 	for (unsigned i = 0; s->repair->syncs && i < SYNCS_MAX; i++) {
 		const struct sds_pg *pg = s->repair->sync[i].pg;
 
-		if (pg && pg->dev && !s->repair->sync[i].failed && sync_why(pg) == why)
+		if (pg && pg->dev && !s->repair->sync[i].failed && pg_pace(pg) == why)
 			pg->dev->syncs++;
 	}
 	return devices;
@@ -65,7 +65,7 @@ static void look_for_work(struct sds *s, uint64_t now, enum sds_pace_why why)
 		if (pg->led_since > ash_map_version(s->map))
 			continue; /* the target may have layers that our map lacks */
 		if (!pg->ready || pg->blocked || pg->sync || now < pg->sync_ns || s->stopping ||
-		    !(r = to_build(pg)) || !peer_of_replica(s, r) || sync_why(pg) != why ||
+		    !(r = to_build(pg)) || !peer_of_replica(s, r) || pg_pace(pg) != why ||
 		    !device_may(s, pg, why, now, devices))
 			continue;
 		if (!sync_start(s, pg, r))

@@ -31,7 +31,7 @@ static enum verdict judge(const struct sds *s, const struct sds_dev *dev, uint64
 	/* Without a group the node is deleted, or news: not for us to say. */
 	if (!pg || !pg_is_placed(pg) || has_part(&pg->row, dev->id))
 		return KEEP;
-	return pg_in_sync(&pg->row) >= 2 && pg->row.primary != ASH_NO_PRIMARY ? FREE : LATER;
+	return pg_is_redundant(&pg->row) && pg->row.primary != ASH_NO_PRIMARY ? FREE : LATER;
 }
 
 static void over(struct sds *s)

@@ -142,13 +142,13 @@ static bool serves_all(const struct sds *s, const struct ash_map_cut *def)
 
 static void flushed(struct sds_op *op)
 {
-	struct sds_cut *cut = op->owner;
+	struct sds_cut *cut = op->owner.context;
 	const struct ash_map_cut *def = ash_map_cut(op->s->map, cut->id);
 
 	cut->flushing = false;
 	if (!def)
 		return;
-	if (op->flush_failed)
+	if (op->flush.failed)
 		fail(op->s, cut, "flush failed");
 	else if (!serves_all(op->s, def))
 		fail(op->s, cut, "a primary replica is failing over");
@@ -178,8 +178,7 @@ static void start_flush(struct sds *s, struct sds_cut *cut, const struct ash_map
 	if (!op)
 		return;
 	op->h = (struct ash_hdr){.op = ASH_OP_FLUSH, .node = flush_scope(s, def)};
-	op->owner = cut;
-	op->gone = flushed;
+	op->owner = (struct sds_op_owner){cut, flushed};
 	cut->flushing = true;
 	if (ASH_RULE(CUT_FLUSH))
 		op_flush_all(op);

@@ -509,8 +509,8 @@ void op_reply_data(struct sds_op *op, uint8_t *data, uint32_t bytes, uint32_t *c
 
 static bool slots_out(const struct sds_op *op)
 {
-	for (unsigned i = 0; i < op->slots; i++)
-		if (preq_out(&op->slot[i].preq))
+	for (unsigned i = 0; i < op->change.slots; i++)
+		if (preq_out(&op->change.slot[i].preq))
 			return true;
 	return preq_out(&op->copy);
 }
@@ -525,12 +525,12 @@ void op_maybe_free(struct sds_op *op)
 void op_end(struct sds_op *op)
 {
 	assert(op->stage != OP_FREE && op->stage != OP_DONE && !op->local_busy);
-	if (op->reserved && op->dev && op->dev->store)
+	if (op->change.reserved && op->dev && op->dev->store)
 		sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
-	op->reserved = false;
-	for (unsigned i = 0; i < op->slots; i++) {
-		preq_cancel(&op->slot[i].preq);
-		op->slot[i].state = SLOT_FREE;
+	op->change.reserved = false;
+	for (unsigned i = 0; i < op->change.slots; i++) {
+		preq_cancel(&op->change.slot[i].preq);
+		op->change.slot[i].state = SLOT_FREE;
 	}
 	preq_cancel(&op->copy);
 	ash_list_remove(&op->begun);

@@ -71,79 +71,100 @@ enum op_stage {
 	OP_DONE,  /* answered; memory is still out */
 };
 
+/* State of a replicated change. A partial write uses the read state first. */
+struct sds_op_change {
+	struct sds_step step[3];
+	uint8_t steps, at;
+	uint8_t slots; /* used so far; those behind are FREE, and of no interest */
+	bool running;  /* the steps are complete and running */
+	bool reserved, local_ok, undone;
+	int local_status;
+	uint16_t failed;    /* status to answer when all has ended, 0 = OK */
+	uint16_t lost;	    /* the same for what the last copy could not write */
+	uint16_t single_at; /* next block when the last replica retries one by one */
+	uint64_t step_ns;
+	/* Follows the steps instead of op_finish(); may be NULL. */
+	void (*done)(struct sds_op *op);
+	struct sds_slot slot[OTHERS_MAX];
+};
+
+/* State of a read, and of the repair of blocks that it finds damaged. */
+struct sds_op_read {
+	uint64_t held_ns; /* since when a read that is ready waits for leases; 0 = it does not */
+	uint16_t first, blocks, fix_at;
+	uint8_t refusals;
+	int status;
+	uint8_t *data;
+	uint32_t *crc;
+	void (*done)(struct sds_op *op, int status);
+	uint64_t refused[OTHERS_MAX]; /* SDSs whose copies are damaged there as well */
+	struct sds_pieces pieces;
+	struct sds_pieces chain; /* a read through several layers */
+};
+
+struct sds_op_flush {
+	uint8_t left; /* rounds that have yet to complete */
+	bool failed;
+};
+
+/* The background job that runs an operation without a session: a resync, scrub, merge or cut. */
+struct sds_op_owner {
+	void *context;
+	/* The operation has ended and its memory is back; may be NULL. */
+	void (*released)(struct sds_op *op);
+};
+
 struct sds_op {
+	/* life cycle */
 	struct ash_list link; /* free list or the queue of its stage */
 	struct sds *s;
 	bool of_peer;
 	uint32_t place; /* in the pool */
-	/* Its memory is with this one's disk, which does not answer; NULL = with nobody. */
-	struct sds_dev *left;
-	struct ash_buf *left_buf; /* that of @req, then */
 	enum op_stage stage;
-	struct sds_session *ses;   /* NULL: ours (resync) */
+	struct ash_list begun; /* pg->inflight */
+	uint64_t seq;	       /* order of beginning, per SDS */
+	uint64_t begun_ns;
+	uint64_t arrived_ns, submitted_ns; /* for statistics */
+	/* requester */
+	struct sds_session *ses;   /* NULL: @owner runs it */
 	struct sds_sender *sender; /* who asks: the session's, or the client behind a relay */
 	struct ash_msg *req;	   /* holds the payload */
 	struct ash_hdr h;
+	struct sds_op_owner owner;
+	/* range and lock */
 	uint64_t lock_key; /* a client's, set by the fence; else 0 */
 	uint64_t target;   /* the layer that it changes; 0 = h.node */
 	uint64_t layer;	   /* the layer of its current I/O; 0 = h.node */
-	bool layered;	   /* reads resolve a chain */
 	uint64_t chunk;
 	uint16_t first, blocks;
+	bool layered; /* reads resolve a chain */
+	bool exclusive;
+	bool fenced; /* has passed the fence in this very call, and not waited since */
 	void (*begin)(struct sds_op *op); /* with its range lock, past the fence */
-	bool fenced; /* has passed it in this very call, and not waited since */
 	struct sds_pg *pg;
-	struct sds_dev *dev;
-	struct ash_list begun; /* pg->inflight */
-	uint64_t seq;	       /* order of beginning, per SDS */
-	uint64_t begun_ns, step_ns;
-	uint64_t arrived_ns, submitted_ns; /* for statistics */
-	uint64_t held_ns; /* since when a read that is ready waits for leases; 0 = it does not */
 	struct sds_range range;
 	/* local device */
+	struct sds_dev *dev;
 	struct sds_store_op sop;
+	struct sds_chunk_info stamp;
 	bool local_busy;
+	bool all; /* may take extents that are kept */
 	void (*stored)(struct sds_op *op, int status);
+	/* Its memory is with this one's disk, which does not answer; NULL = with nobody. */
+	struct sds_dev *left;
+	struct ash_buf *left_buf; /* that of @req, then */
 	/* buffers: of whole blocks */
 	struct ash_buf *buf, *rmw;
 	uint8_t *data;
 	uint32_t *crc;
-	/* changes */
-	struct sds_step step[3];
-	uint8_t steps, at;
-	void (*changed)(
-		struct sds_op *op); /* follows the steps instead of op_finish(); may be NULL */
-	bool changing;		    /* the steps are complete and running */
-	bool reserved, local_ok, undone, replied, exclusive;
-	bool all; /* may take extents that are kept */
-	int local_status;
-	uint16_t failed; /* status to answer when all has ended, 0 = OK */
-	uint16_t lost;	 /* the same for what the last copy could not write */
-	struct sds_slot slot[OTHERS_MAX];
-	uint8_t slots; /* used so far; those behind are FREE, and of no interest */
-	/* reads and repair */
-	uint16_t rd_first, rd_blocks;
-	uint8_t *rd_data;
-	uint32_t *rd_crc;
-	int rd_status;
-	uint64_t rd_refused[OTHERS_MAX]; /* SDSs whose copies are damaged there as well */
-	uint8_t rd_refusals;
-	uint16_t fix_at;
-	void (*rd_done)(struct sds_op *op, int status);
-	struct sds_pieces pieces;
-	struct sds_pieces chain; /* a read through several layers */
-	struct sds_preq copy;
-	/* flush */
-	uint8_t flush_left;
-	bool flush_failed;
-	struct sds_chunk_info stamp;
-	struct sds_lane *lane; /* whose work it is; ses is NULL */
-	struct sds_scrub *scrub;
-	void *owner;			 /* a cut, or the device that merges */
-	void (*gone)(struct sds_op *op); /* it is over, and its memory is back; may be NULL */
+	/* by kind */
+	struct sds_op_flush flush;
+	struct sds_op_read read;
+	struct sds_op_change change;
+	struct sds_preq copy; /* a read's request to another replica, or a relayed request */
 	/* answer */
 	struct ash_msg reply;
-	bool reply_out;
+	bool replied, reply_out;
 	struct ash_wire_row row;
 	uint32_t crcs[ASH_PIECES_MAX];
 	uint8_t state[ASH_CHUNK_BLOCKS];
@@ -236,7 +257,7 @@ void op_status(struct sds_op *op);
 void op_write(struct sds_op *op);
 void op_discard(struct sds_op *op);
 void op_flush(struct sds_op *op);
-/* Flushes our devices and our secondaries, then ends @op. Sets op->flush_failed. */
+/* Flushes our devices and our secondaries, then ends @op. Sets op->flush.failed. */
 void op_flush_all(struct sds_op *op);
 void op_repl_flush(struct sds_op *op);
 /* Reads blocks of the local copy under an exclusive lock; takes bad ones from a peer. */
@@ -253,7 +274,7 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op));
 /* The operation's volume was promised its room. */
 bool space_takes_all(const struct sds_op *op);
 void op_space_again(struct sds_dev *dev);
-/* Runs op->step[] one after the other on every copy, then op_finish(). */
+/* Runs op->change.step[] one after the other on every copy, then op_finish(). */
 void op_change(struct sds_op *op);
 void op_check(struct sds_op *op); /* something of a change ended */
 void op_row_changed(struct sds_pg *pg);
@@ -263,7 +284,7 @@ void flush_tick(struct sds *s, uint64_t now);
 void flush_init_peer(struct sds_peer *peer);
 
 /* repl.c: the primary's sending */
-void repl_send(struct sds_op *op); /* step op->at to every other copy */
+void repl_send(struct sds_op *op); /* step op->change.at to every other copy */
 void repl_cancel(struct sds_slot *slot);
 void repl_undo(struct sds_op *op, struct sds_slot *slot);
 void repl_row_changed(struct sds_op *op, struct sds_slot *slot);

@@ -45,7 +45,7 @@ static bool needs_marks(const struct sds_op *op, unsigned first, unsigned blocks
 /* The block just read is a zero mark of the target itself, and not of an ancestor. */
 static bool has_own_mark(const struct sds_op *op)
 {
-	struct chain_span span = chain_span_of(op, op->rd_first, 1);
+	struct chain_span span = chain_span_of(op, op->read.first, 1);
 
 	return chain_layer_has(&span, op_layer(op));
 }
@@ -60,18 +60,18 @@ static void middle(struct sds_op *op)
 		return;
 	}
 	if (first < end)
-		op->step[op->steps++] = (struct sds_step){
+		op->change.step[op->change.steps++] = (struct sds_step){
 			.kind = needs_marks(op, first, (unsigned)(end - first)) ? SDS_STORE_ZERO
 										: SDS_STORE_DISCARD,
 			.first = first,
 			.blocks = (uint16_t)(end - first)};
 	/* Nothing is to be changed, as far as we know. The others have to confirm that we still
 	 * lead: they get the block just read as it is. */
-	if (!op->steps)
-		op->step[op->steps++] = (struct sds_step){
+	if (!op->change.steps)
+		op->change.step[op->change.steps++] = (struct sds_step){
 			.kind = has_own_mark(op) ? SDS_STORE_ZERO : SDS_STORE_DISCARD,
 			.others_only = true,
-			.first = op->rd_first,
+			.first = op->read.first,
 			.blocks = 1};
 	op_change(op);
 }
@@ -84,7 +84,7 @@ static void zero_part(struct sds_op *op, uint16_t block, uint8_t *data, uint32_t
 		return;
 	memset(data + from, 0, to - from);
 	*crc = ash_crc32c(data, ASH_BLOCK_BYTES);
-	op->step[op->steps++] = (struct sds_step){
+	op->change.step[op->change.steps++] = (struct sds_step){
 		.kind = SDS_STORE_WRITE, .first = block, .blocks = 1, .data = data, .crc = crc};
 }
 
@@ -123,7 +123,7 @@ static void head_read(struct sds_op *op, int status)
 
 static void discard_go(struct sds_op *op)
 {
-	op->steps = 0;
+	op->change.steps = 0;
 	if (has_head(op))
 		op_read_chain(op, op->first, 1, op->rmw->base, &op->crcs[0], head_read);
 	else

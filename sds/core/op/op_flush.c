@@ -59,19 +59,19 @@ static void flush_op_over(struct sds_op *op)
 	uint16_t status;
 
 	if (op->of_peer) {
-		op_finish(op, op->flush_failed ? ASH_ST_MEDIUM : ASH_ST_OK);
+		op_finish(op, op->flush.failed ? ASH_ST_MEDIUM : ASH_ST_OK);
 		return;
 	}
 	/* Opened anew meanwhile: what the old open wrote may be gone with it. */
 	status = op->ses ? fence_open(op) : 0;
-	op->flush_failed |= any_untold(op->s, op->h.node);
-	op_finish(op, status ? status : op->flush_failed ? ASH_ST_RETRY : ASH_ST_OK);
+	op->flush.failed |= any_untold(op->s, op->h.node);
+	op_finish(op, status ? status : op->flush.failed ? ASH_ST_RETRY : ASH_ST_OK);
 }
 
 static void part_over(struct sds_op *op, bool failed)
 {
-	op->flush_failed |= failed;
-	if (--op->flush_left == 0)
+	op->flush.failed |= failed;
+	if (--op->flush.left == 0)
 		flush_op_over(op);
 }
 
@@ -349,7 +349,7 @@ void op_flush_all(struct sds_op *op)
 	struct sds *s = op->s;
 
 	op->stage = OP_BEGUN;
-	op->flush_left = 2;
+	op->flush.left = 2;
 	ash_list_push_back(&s->flush_next, &op->link);
 	ash_list_push_back(&s->pflush_next, &op->begun);
 }
@@ -361,6 +361,6 @@ void op_repl_flush(struct sds_op *op)
 		return;
 	}
 	op->stage = OP_BEGUN;
-	op->flush_left = 1;
+	op->flush.left = 1;
 	ash_list_push_back(&op->s->flush_next, &op->link);
 }

@@ -32,9 +32,9 @@ static struct sds_op *op_new(struct sds *s)
 	preq_init(s, &op->copy, op);
 	op->copy.idle = preq_memory_back;
 	for (unsigned k = 0; k < OTHERS_MAX; k++) {
-		preq_init(s, &op->slot[k].preq, &op->slot[k]);
-		op->slot[k].op = op;
-		op->slot[k].preq.idle = slot_memory_back;
+		preq_init(s, &op->change.slot[k].preq, &op->change.slot[k]);
+		op->change.slot[k].op = op;
+		op->change.slot[k].preq.idle = slot_memory_back;
 	}
 	return op;
 }
@@ -103,7 +103,7 @@ static void op_free(struct sds_op *op)
 
 	ash_timer_cancel(timers, &op->copy.timer);
 	for (unsigned k = 0; k < OTHERS_MAX; k++)
-		ash_timer_cancel(timers, &op->slot[k].preq.timer);
+		ash_timer_cancel(timers, &op->change.slot[k].preq.timer);
 	free(op);
 }
 
@@ -180,27 +180,28 @@ struct sds_op *op_get(struct sds *s, bool of_peer)
 	op->ses = NULL;
 	op->sender = NULL;
 	op->req = NULL;
-	op->gone = NULL;
+	op->owner = (struct sds_op_owner){0};
 	op->pg = NULL;
 	op->dev = NULL;
 	op->begin = NULL;
 	op->buf = op->rmw = NULL;
 	op->data = NULL;
 	op->crc = NULL;
-	op->steps = op->at = 0;
-	op->changing = op->fenced = false;
+	op->change.steps = op->change.at = 0;
+	op->change.running = op->fenced = false;
 	op->copy.once = false;
-	op->local_busy = op->reserved = op->local_ok = op->undone = op->replied = false;
-	op->exclusive = op->flush_failed = op->reply_out = op->all = false;
-	op->local_status = 0;
-	op->failed = 0;
-	op->flush_left = 0;
+	op->local_busy = op->change.reserved = op->change.local_ok = op->change.undone =
+		op->replied = false;
+	op->exclusive = op->flush.failed = op->reply_out = op->all = false;
+	op->change.local_status = 0;
+	op->change.failed = 0;
+	op->flush.left = 0;
 	op->seq = 0;
-	op->slots = 0;
-	op->held_ns = 0;
+	op->change.slots = 0;
+	op->read.held_ns = 0;
 	op->lock_key = op->target = op->layer = 0;
 	op->layered = false;
-	op->changed = NULL;
+	op->change.done = NULL;
 	s->ops_in_flight++;
 	return op;
 }
@@ -239,7 +240,7 @@ static void put_aside(struct sds_op *op)
 void op_put(struct sds_op *op)
 {
 	struct sds *s = op->s;
-	void (*gone)(struct sds_op * op) = op->gone;
+	void (*gone)(struct sds_op * op) = op->owner.released;
 
 	assert(op->stage != OP_FREE && !op->local_busy);
 	op->stage = OP_FREE;

@@ -22,10 +22,10 @@ static bool is_bad(const struct sds_op *op, unsigned i)
 		return true;
 	if (op->state[i] != ASH_BLK_DATA)
 		return false;
-	if (op->rd_status == -EIO && op->rd_first + i >= op->sop.bad_block)
+	if (op->read.status == -EIO && op->read.first + i >= op->sop.bad_block)
 		return true;
-	return ash_crc32c(op->rd_data + (size_t)i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES) !=
-	       op->rd_crc[i];
+	return ash_crc32c(op->read.data + (size_t)i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES) !=
+	       op->read.crc[i];
 }
 
 static bool needs_comparison(const struct sds_op *op)
@@ -39,16 +39,16 @@ static bool is_contradicted(const struct sds_op *op, const struct ash_msg *m, un
 	size_t at = (size_t)i * ASH_BLOCK_BYTES;
 
 	return ash_bit_get(op->sop.unverified, i) &&
-	       memcmp(op->rd_data + at, m->data + at, ASH_BLOCK_BYTES) != 0;
+	       memcmp(op->read.data + at, m->data + at, ASH_BLOCK_BYTES) != 0;
 }
 
 /* Unverified data repairs nothing that the local data or checksum speaks against. */
 static bool is_disputed(const struct sds_op *op, const struct ash_msg *m)
 {
-	for (unsigned i = 0; (m->h.flags & ASH_F_UNVERIFIED) && i < op->rd_blocks; i++) {
-		bool has_checksum = op->state[i] == ASH_BLK_DATA && op->rd_crc[i];
+	for (unsigned i = 0; (m->h.flags & ASH_F_UNVERIFIED) && i < op->read.blocks; i++) {
+		bool has_checksum = op->state[i] == ASH_BLK_DATA && op->read.crc[i];
 
-		if (is_bad(op, i) ? has_checksum && op->rd_crc[i] != m->crc[i]
+		if (is_bad(op, i) ? has_checksum && op->read.crc[i] != m->crc[i]
 				  : is_contradicted(op, m, i))
 			return true;
 	}
@@ -71,19 +71,19 @@ static void fixed(struct sds_op *op, int status)
 
 static void fix_next(struct sds_op *op)
 {
-	uint16_t i = op->fix_at, end;
+	uint16_t i = op->read.fix_at, end;
 
-	while (i < op->rd_blocks && op->state[i] != TO_FIX)
+	while (i < op->read.blocks && op->state[i] != TO_FIX)
 		i++;
-	if (i == op->rd_blocks || !op_leads(op)) {
-		op->rd_done(op, op_leads(op) ? 0 : -ESTALE);
+	if (i == op->read.blocks || !op_leads(op)) {
+		op->read.done(op, op_leads(op) ? 0 : -ESTALE);
 		return;
 	}
-	for (end = i; end < op->rd_blocks && op->state[end] == TO_FIX; end++)
+	for (end = i; end < op->read.blocks && op->state[end] == TO_FIX; end++)
 		op->state[end] = ASH_BLK_DATA;
-	op->fix_at = end;
-	op_store(op, SDS_STORE_WRITE, (uint16_t)(op->rd_first + i), (uint16_t)(end - i),
-		 op->rd_data + (size_t)i * ASH_BLOCK_BYTES, op->rd_crc + i, fixed);
+	op->read.fix_at = end;
+	op_store(op, SDS_STORE_WRITE, (uint16_t)(op->read.first + i), (uint16_t)(end - i),
+		 op->read.data + (size_t)i * ASH_BLOCK_BYTES, op->read.crc + i, fixed);
 }
 
 static void ask_copy(struct sds_op *op);
@@ -95,25 +95,25 @@ static void copy_prepare(struct sds_preq *preq)
 	preq->msg.h.op = ASH_OP_READ_COPY;
 	preq->msg.h.gen = op->pg->row.gen;
 	preq->msg.h.node = op_layer(op);
-	preq->msg.h.offset = op->chunk * ASH_CHUNK_BYTES + op->rd_first * ASH_BLOCK_BYTES;
-	preq->msg.h.length = op->rd_blocks * ASH_BLOCK_BYTES;
+	preq->msg.h.offset = op->chunk * ASH_CHUNK_BYTES + op->read.first * ASH_BLOCK_BYTES;
+	preq->msg.h.length = op->read.blocks * ASH_BLOCK_BYTES;
 }
 
 static void take_copy(struct sds_op *op, const struct ash_msg *m)
 {
 	unsigned n = 0;
 
-	for (unsigned i = 0; i < op->rd_blocks; i++) {
+	for (unsigned i = 0; i < op->read.blocks; i++) {
 		size_t at = (size_t)i * ASH_BLOCK_BYTES;
 
 		if (!is_bad(op, i) && !is_contradicted(op, m, i)) {
 			if (ash_bit_get(op->sop.unverified, i))
 				sds_store_confirm(op->dev->store, op_layer(op), op->chunk,
-						  op->rd_first + i, 1);
+						  op->read.first + i, 1);
 			continue;
 		}
-		memcpy(op->rd_data + at, m->data + at, ASH_BLOCK_BYTES);
-		op->rd_crc[i] = m->crc[i];
+		memcpy(op->read.data + at, m->data + at, ASH_BLOCK_BYTES);
+		op->read.crc[i] = m->crc[i];
 		op->state[i] = TO_FIX;
 		n++;
 	}
@@ -122,8 +122,8 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 			op->s, ASH_LOG_WARN,
 			"event=blocks_repaired node=%llu chunk=%llu first=%u blocks=%u bad=%u error=%d",
 			(unsigned long long)op_layer(op), (unsigned long long)op->chunk,
-			op->rd_first, op->rd_blocks, n, op->rd_status);
-	op->fix_at = 0;
+			op->read.first, op->read.blocks, n, op->read.status);
+	op->read.fix_at = 0;
 	fix_next(op);
 }
 
@@ -133,7 +133,7 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
  */
 static void piece_read(struct sds_op *op, int status)
 {
-	struct sds_pieces *p = &op->pieces;
+	struct sds_pieces *p = &op->read.pieces;
 
 	if (!p->status)
 		p->status = status;
@@ -148,12 +148,12 @@ static void piece_read(struct sds_op *op, int status)
 
 static void one_by_one(struct sds_op *op)
 {
-	op->pieces = (struct sds_pieces){.first = op->rd_first,
-					 .blocks = op->rd_blocks,
-					 .data = op->rd_data,
-					 .crc = op->rd_crc,
-					 .done = op->rd_done};
-	op_read_blocks(op, op->rd_first, 1, op->rd_data, op->rd_crc, piece_read);
+	op->read.pieces = (struct sds_pieces){.first = op->read.first,
+					      .blocks = op->read.blocks,
+					      .data = op->read.data,
+					      .crc = op->read.crc,
+					      .done = op->read.done};
+	op_read_blocks(op, op->read.first, 1, op->read.data, op->read.crc, piece_read);
 }
 
 /* One in sync that has not said that it cannot read the blocks either; -1 = none. While a copy
@@ -165,8 +165,8 @@ static int copy_to_ask(const struct sds_op *op)
 	for (unsigned i = 0; i < row->replicas; i++) {
 		bool may = i != op->pg->me && row->replica[i].state == ASH_REPLICA_IN_SYNC;
 
-		for (unsigned k = 0; k < op->rd_refusals; k++)
-			may &= row->replica[i].sds != op->rd_refused[k];
+		for (unsigned k = 0; k < op->read.refusals; k++)
+			may &= row->replica[i].sds != op->read.refused[k];
 		if (may)
 			return (int)i;
 	}
@@ -181,36 +181,36 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 
 	/* Nothing of it was on the own device meanwhile, which may have been let go. */
 	if (!op_leads(op)) {
-		op->rd_done(op, -ESTALE);
+		op->read.done(op, -ESTALE);
 		return;
 	}
-	if (m->h.status == ASH_ST_OK && m->data_bytes == op->rd_blocks * ASH_BLOCK_BYTES &&
-	    m->crcs == op->rd_blocks && ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0) {
+	if (m->h.status == ASH_ST_OK && m->data_bytes == op->read.blocks * ASH_BLOCK_BYTES &&
+	    m->crcs == op->read.blocks && ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0) {
 		disputed = is_disputed(op, m);
 		if (!disputed) {
 			take_copy(op, m);
 			return;
 		}
-		if (!op->rd_status)
-			op->rd_status = -EBADMSG;
+		if (!op->read.status)
+			op->read.status = -EBADMSG;
 	}
 	/* The volume was deleted, which we have not heard of. Nothing of it will ever be sent, and
 	 * its space here is not freed before this ends. */
 	if (m->h.status == ASH_ST_NOT_MAPPED) {
-		op->rd_done(op, -ESTALE);
+		op->read.done(op, -ESTALE);
 		return;
 	}
 	if (m->h.status == ASH_ST_MEDIUM || disputed) {
-		if (op->rd_blocks > 1) {
+		if (op->read.blocks > 1) {
 			one_by_one(op);
 			return;
 		}
-		if (op->rd_refusals < OTHERS_MAX)
-			op->rd_refused[op->rd_refusals++] = op->copy.on->peer->sds;
+		if (op->read.refusals < OTHERS_MAX)
+			op->read.refused[op->read.refusals++] = op->copy.on->peer->sds;
 		if (copy_to_ask(op) >= 0)
 			ask_copy(op);
 		else
-			op->rd_done(op, op->rd_status);
+			op->read.done(op, op->read.status);
 		return;
 	}
 	if (m->h.status == ASH_ST_STALE && m->data_bytes >= sizeof(row)) {
@@ -227,7 +227,7 @@ static void ask_copy(struct sds_op *op)
 	struct sds_peer *peer = i >= 0 ? peer_of_replica(op->s, &pg->row.replica[i]) : NULL;
 
 	if (!peer) {
-		op->rd_done(op, op_leads(op) ? op->rd_status : -ESTALE);
+		op->read.done(op, op_leads(op) ? op->read.status : -ESTALE);
 		return;
 	}
 	op->copy.prepare = copy_prepare;
@@ -253,22 +253,22 @@ static void blocks_read(struct sds_op *op, int status)
 {
 	if ((!status && !needs_comparison(op)) || status == -ENODEV ||
 	    pg_other_in_sync(op->pg) < 0) {
-		op->rd_done(op, status);
+		op->read.done(op, status);
 		return;
 	}
-	op->rd_status = status;
+	op->read.status = status;
 	ask_copy(op);
 }
 
 void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data,
 		    uint32_t *crc, void (*done)(struct sds_op *op, int status))
 {
-	op->rd_first = first;
-	op->rd_blocks = blocks;
-	op->rd_data = data;
-	op->rd_crc = crc;
-	op->rd_done = done;
-	op->rd_refusals = 0;
+	op->read.first = first;
+	op->read.blocks = blocks;
+	op->read.data = data;
+	op->read.crc = crc;
+	op->read.done = done;
+	op->read.refusals = 0;
 	op_store(op, SDS_STORE_READ, first, blocks, data, crc, blocks_read);
 }
 
@@ -285,7 +285,7 @@ static void read_layer(struct sds_op *op, uint16_t first, uint16_t blocks, uint8
 
 static void chain_next(struct sds_op *op, int status)
 {
-	struct sds_pieces *c = &op->chain;
+	struct sds_pieces *c = &op->read.chain;
 	uint16_t at = c->at, first = (uint16_t)(c->first + at), blocks = (uint16_t)(c->blocks - at);
 
 	if (!status && blocks && !(at && op->range.shared && needs_comparison(op))) {
@@ -309,7 +309,7 @@ void op_read_chain(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *
 		read_layer(op, first, blocks, data, crc, done);
 		return;
 	}
-	op->chain = (struct sds_pieces){
+	op->read.chain = (struct sds_pieces){
 		.first = first, .blocks = blocks, .data = data, .crc = crc, .done = done};
 	chain_next(op, 0);
 }
@@ -350,8 +350,8 @@ static void answer(struct sds_op *op)
 		return;
 	}
 	if (!pg_may_read(op->pg, sds_now(s), op->begun_ns)) {
-		if (!op->held_ns)
-			op->held_ns = sds_now(s);
+		if (!op->read.held_ns)
+			op->read.held_ns = sds_now(s);
 		pg_confirm(op->pg, op->begun_ns); /* the row may name others by now */
 		op->stage = OP_LEASE;
 		ash_list_push_back(&s->lease_wait, &op->link);
@@ -456,7 +456,7 @@ void op_status(struct sds_op *op)
 
 void op_tick_held(struct sds_op *op, uint64_t now)
 {
-	if (now > op->held_ns + dev_deadline_ns(op->s))
+	if (now > op->read.held_ns + dev_deadline_ns(op->s))
 		pg_accuse_lessors(op->pg, now, op->begun_ns);
 }
 

@@ -15,22 +15,22 @@
 
 static void local_done(struct sds_op *op, int status)
 {
-	op->local_status = status;
-	op->local_ok = status == 0;
+	op->change.local_status = status;
+	op->change.local_ok = status == 0;
 	op_check(op);
 }
 
 static void step_start(struct sds_op *op)
 {
-	const struct sds_step *step = &op->step[op->at];
+	const struct sds_step *step = &op->change.step[op->change.at];
 
-	for (unsigned i = 0; i < op->slots; i++) {
-		op->slot[i].state = SLOT_FREE;
-		op->slot[i].undo = false;
+	for (unsigned i = 0; i < op->change.slots; i++) {
+		op->change.slot[i].state = SLOT_FREE;
+		op->change.slot[i].undo = false;
 	}
-	op->step_ns = op->s->port->turn_ns;
-	op->local_ok = op->undone = step->others_only;
-	op->local_status = 0;
+	op->change.step_ns = op->s->port->turn_ns;
+	op->change.local_ok = op->change.undone = step->others_only;
+	op->change.local_status = 0;
 	repl_send(op);
 	if (step->others_only) {
 		op->sop.first_only = false;
@@ -38,19 +38,19 @@ static void step_start(struct sds_op *op)
 		return;
 	}
 	if (step->kind == SDS_STORE_WRITE || step->kind == SDS_STORE_ZERO)
-		op->reserved = false; /* used up by this */
+		op->change.reserved = false; /* used up by this */
 	op_store(op, step->kind, step->first, step->blocks, step->data, step->crc, local_done);
 }
 
 void op_change(struct sds_op *op)
 {
-	op->at = 0;
+	op->change.at = 0;
 	if (!op_leads(op))
 		op_finish(op, ASH_ST_STALE);
-	else if (op->steps == 0)
+	else if (op->change.steps == 0)
 		op_finish(op, ASH_ST_OK);
 	else {
-		op->changing = true;
+		op->change.running = true;
 		step_start(op);
 	}
 }
@@ -66,29 +66,29 @@ static void singly_marked(struct sds_op *op, int status)
 
 static void singly_written(struct sds_op *op, int status)
 {
-	const struct sds_step *step = &op->step[op->at];
-	uint16_t at = op->fix_at, blocks = 1;
+	const struct sds_step *step = &op->change.step[op->change.at];
+	uint16_t at = op->change.single_at, blocks = 1;
 
 	if (status == -ENODEV) {
 		op_finish(op, ASH_ST_RETRY);
 		return;
 	}
 	if (!status || !op_leads(op)) {
-		op->fix_at++;
+		op->change.single_at++;
 		write_singly(op);
 		return;
 	}
 	if (status == -ENOSPC) { /* it is what it was */
-		op->lost = op->lost ? op->lost : ASH_ST_NOSPACE;
-		op->fix_at++;
+		op->change.lost = op->change.lost ? op->change.lost : ASH_ST_NOSPACE;
+		op->change.single_at++;
 		write_singly(op);
 		return;
 	}
 	/* Some disks try for seconds. */
-	if (sds_now(op->s) > op->step_ns + dev_deadline_ns(op->s))
+	if (sds_now(op->s) > op->change.step_ns + dev_deadline_ns(op->s))
 		blocks = (uint16_t)(step->blocks - at);
-	op->lost = ASH_ST_MEDIUM;
-	op->fix_at = (uint16_t)(at + blocks);
+	op->change.lost = ASH_ST_MEDIUM;
+	op->change.single_at = (uint16_t)(at + blocks);
 	op_store(op, SDS_STORE_BAD, (uint16_t)(step->first + at), blocks, NULL, NULL,
 		 singly_marked);
 }
@@ -99,8 +99,8 @@ static void singly_written(struct sds_op *op, int status)
  */
 static void write_singly(struct sds_op *op)
 {
-	const struct sds_step *step = &op->step[op->at];
-	uint16_t at = op->fix_at;
+	const struct sds_step *step = &op->change.step[op->change.at];
+	uint16_t at = op->change.single_at;
 
 	if (!op_leads(op)) {
 		op_finish(op, ASH_ST_STALE);
@@ -108,12 +108,12 @@ static void write_singly(struct sds_op *op)
 		op_store(op, step->kind, (uint16_t)(step->first + at), 1,
 			 step->data ? step->data + (size_t)at * ASH_BLOCK_BYTES : NULL,
 			 step->data ? step->crc + at : NULL, singly_written);
-	} else if (op->lost) {
-		op_finish(op, op->lost);
+	} else if (op->change.lost) {
+		op_finish(op, op->change.lost);
 	} else {
-		op->failed = 0;
-		op->local_status = 0;
-		op->local_ok = true;
+		op->change.failed = 0;
+		op->change.local_status = 0;
+		op->change.local_ok = true;
 		op->sop.first_only = false; /* that was true of the last block at most */
 		repl_send(op);		    /* a copy may have joined */
 		op_check(op);
@@ -122,10 +122,10 @@ static void write_singly(struct sds_op *op)
 
 static void missed_by_building(struct sds_op *op)
 {
-	for (unsigned i = 0; i < op->slots; i++)
-		if (op->slot[i].state != SLOT_FREE && op->slot[i].state != SLOT_GONE &&
-		    op->slot[i].build)
-			op->s->sync_events->missed(op->pg, op->slot[i].device,
+	for (unsigned i = 0; i < op->change.slots; i++)
+		if (op->change.slot[i].state != SLOT_FREE &&
+		    op->change.slot[i].state != SLOT_GONE && op->change.slot[i].build)
+			op->s->sync_events->missed(op->pg, op->change.slot[i].device,
 						   "the primary's own write failed");
 }
 
@@ -136,7 +136,7 @@ static void missed_by_building(struct sds_op *op)
  */
 static void local_failed(struct sds_op *op)
 {
-	bool leaves = op->local_status == -ENODEV || pg_other_in_sync(op->pg) >= 0;
+	bool leaves = op->change.local_status == -ENODEV || pg_other_in_sync(op->pg) >= 0;
 
 	if (!leaves && op->pg->proposed)
 		return;
@@ -146,18 +146,18 @@ static void local_failed(struct sds_op *op)
 		op_finish(op, ASH_ST_RETRY);
 		return;
 	}
-	for (unsigned i = 0; i < op->slots; i++)
-		repl_cancel(&op->slot[i]);
-	op->failed = ASH_ST_MEDIUM;
-	op->lost = 0;
-	op->fix_at = 0;
+	for (unsigned i = 0; i < op->change.slots; i++)
+		repl_cancel(&op->change.slot[i]);
+	op->change.failed = ASH_ST_MEDIUM;
+	op->change.lost = 0;
+	op->change.single_at = 0;
 	write_singly(op);
 }
 
 static void local_undone(struct sds_op *op, int status)
 {
 	if (status && op_leads(op)) {
-		op->local_status = status;
+		op->change.local_status = status;
 		local_failed(op);
 		return;
 	}
@@ -170,25 +170,25 @@ static void local_undone(struct sds_op *op, int status)
  */
 static void no_space(struct sds_op *op)
 {
-	const struct sds_step *step = &op->step[op->at];
+	const struct sds_step *step = &op->change.step[op->change.at];
 
-	op->failed = ASH_ST_NOSPACE;
-	for (unsigned i = 0; i < op->slots; i++) {
-		struct sds_slot *slot = &op->slot[i];
+	op->change.failed = ASH_ST_NOSPACE;
+	for (unsigned i = 0; i < op->change.slots; i++) {
+		struct sds_slot *slot = &op->change.slot[i];
 
 		if (slot->state == SLOT_ACKED && !slot->undo)
 			repl_undo(op, slot);
 	}
-	if (op->local_ok && !op->undone) {
-		op->undone = true;
+	if (op->change.local_ok && !op->change.undone) {
+		op->change.undone = true;
 		op_store(op, SDS_STORE_UNDO, step->first, step->blocks, NULL, NULL, local_undone);
 	}
 }
 
 static bool waits_for_slots(const struct sds_op *op, bool required)
 {
-	for (unsigned i = 0; i < op->slots; i++) {
-		const struct sds_slot *slot = &op->slot[i];
+	for (unsigned i = 0; i < op->change.slots; i++) {
+		const struct sds_slot *slot = &op->change.slot[i];
 
 		if (slot->state == SLOT_OUT && (slot->required || !required))
 			return true;
@@ -202,9 +202,9 @@ static bool waits_for_slots(const struct sds_op *op, bool required)
 
 static bool refused_space(const struct sds_op *op)
 {
-	for (unsigned i = 0; i < op->slots; i++)
-		if (op->slot[i].state == SLOT_REFUSED && op->slot[i].required &&
-		    op->slot[i].refused == ASH_ST_NOSPACE)
+	for (unsigned i = 0; i < op->change.slots; i++)
+		if (op->change.slot[i].state == SLOT_REFUSED && op->change.slot[i].required &&
+		    op->change.slot[i].refused == ASH_ST_NOSPACE)
 			return true;
 	return false;
 }
@@ -212,8 +212,8 @@ static bool refused_space(const struct sds_op *op)
 /* The local copy has overwritten what was there: no way back, the copy without room has to go. */
 static void accuse_refusing(struct sds_op *op)
 {
-	for (unsigned i = 0; i < op->slots; i++) {
-		struct sds_slot *slot = &op->slot[i];
+	for (unsigned i = 0; i < op->change.slots; i++) {
+		struct sds_slot *slot = &op->change.slot[i];
 
 		if (slot->state != SLOT_REFUSED || !slot->required)
 			continue;
@@ -230,18 +230,18 @@ static void step_done(struct sds_op *op)
 {
 	bool building = waits_for_slots(op, false);
 
-	if (op->at + 1 < op->steps) {
+	if (op->change.at + 1 < op->change.steps) {
 		if (building)
 			return;
-		op->at++;
+		op->change.at++;
 		step_start(op);
 		return;
 	}
-	if (op->changed) {
+	if (op->change.done) {
 		if (building)
 			return;
-		op->changing = false;
-		op->changed(op);
+		op->change.running = false;
+		op->change.done(op);
 		return;
 	}
 	if (building)
@@ -252,7 +252,8 @@ static void step_done(struct sds_op *op)
 
 void op_check(struct sds_op *op)
 {
-	if (op->stage != OP_BEGUN || op->local_busy || !op->changing || op->failed == ASH_ST_MEDIUM)
+	if (op->stage != OP_BEGUN || op->local_busy || !op->change.running ||
+	    op->change.failed == ASH_ST_MEDIUM)
 		return;
 	if (!op_leads(op)) {
 		op_finish(op, ASH_ST_STALE);
@@ -262,31 +263,31 @@ void op_check(struct sds_op *op)
 	 * may count now, and lack this. op_row_changed() does that, and comes back. */
 	if (!ash_list_empty(&op->pg->changed))
 		return;
-	if (op->local_status == -ENOSPC && (!op->sop.existed || op->sop.first_only)) {
-		op->failed = ASH_ST_NOSPACE; /* nothing was changed here */
-	} else if (op->local_status) {
+	if (op->change.local_status == -ENOSPC && (!op->sop.existed || op->sop.first_only)) {
+		op->change.failed = ASH_ST_NOSPACE; /* nothing was changed here */
+	} else if (op->change.local_status) {
 		local_failed(op);
 		return;
 	}
 	if (waits_for_slots(op, true))
 		return;
-	if (!op->failed && refused_space(op)) {
-		if (op->local_ok && !op->sop.first_only) {
+	if (!op->change.failed && refused_space(op)) {
+		if (op->change.local_ok && !op->sop.first_only) {
 			accuse_refusing(op);
 			return;
 		}
-		op->failed = ASH_ST_NOSPACE;
+		op->change.failed = ASH_ST_NOSPACE;
 	}
-	if (!op->failed) {
+	if (!op->change.failed) {
 		if (!pg_knows_copies(op->pg))
 			op_finish(op, ASH_ST_RETRY); /* one of them was not even asked */
-		else if (ASH_RULE(ACK_NEEDS_PEER) || op->local_ok)
+		else if (ASH_RULE(ACK_NEEDS_PEER) || op->change.local_ok)
 			step_done(op);
 		return;
 	}
 	no_space(op);
 	if (!op->local_busy && !waits_for_slots(op, false))
-		op_finish(op, op->failed);
+		op_finish(op, op->change.failed);
 }
 
 void op_row_changed(struct sds_pg *pg)
@@ -299,11 +300,11 @@ void op_row_changed(struct sds_pg *pg)
 			op->sop.gen = pg->row.gen;
 			op->sop.shrunk_at = pg->row.shrunk_at;
 		}
-		if (!op->changing || op->stage != OP_BEGUN)
+		if (!op->change.running || op->stage != OP_BEGUN)
 			continue;
-		for (unsigned i = 0; i < op->slots; i++)
-			repl_row_changed(op, &op->slot[i]);
-		if (!op->failed && ASH_RULE(RESEND))
+		for (unsigned i = 0; i < op->change.slots; i++)
+			repl_row_changed(op, &op->change.slot[i]);
+		if (!op->change.failed && ASH_RULE(RESEND))
 			repl_send(op);
 		op_check(op);
 	}
@@ -314,10 +315,10 @@ void op_role_lost(struct sds_pg *pg)
 	ash_list_each_safe(l, &pg->inflight) {
 		struct sds_op *op = ash_container_of(l, struct sds_op, begun);
 
-		if (op->changing && op_leads(op))
+		if (op->change.running && op_leads(op))
 			continue; /* again, before we came to look */
-		for (unsigned i = 0; i < op->slots; i++)
-			repl_cancel(&op->slot[i]);
+		for (unsigned i = 0; i < op->change.slots; i++)
+			repl_cancel(&op->change.slot[i]);
 		if (op->stage == OP_SPACE) {
 			ash_list_remove(&op->link);
 			op->stage = OP_BEGUN;
@@ -367,7 +368,7 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 		op_finish(op, ASH_ST_NOSPACE);
 		return;
 	}
-	op->reserved = r == 0;
+	op->change.reserved = r == 0;
 	then(op);
 }
 
@@ -412,12 +413,12 @@ static void read_failed(struct sds_op *op, int status)
 
 static void write_ready(struct sds_op *op)
 {
-	op->step[0] = (struct sds_step){.kind = SDS_STORE_WRITE,
-					.first = op->first,
-					.blocks = op->blocks,
-					.data = op->data,
-					.crc = op->crc};
-	op->steps = 1;
+	op->change.step[0] = (struct sds_step){.kind = SDS_STORE_WRITE,
+					       .first = op->first,
+					       .blocks = op->blocks,
+					       .data = op->data,
+					       .crc = op->crc};
+	op->change.steps = 1;
 	op_change(op);
 }
 
@@ -533,10 +534,10 @@ static void tick_change(struct sds_op *op, uint64_t now)
 {
 	uint64_t limit = dev_deadline_ns(op->s);
 
-	if (now < op->step_ns + limit)
+	if (now < op->change.step_ns + limit)
 		return;
-	for (unsigned i = 0; i < op->slots; i++) {
-		struct sds_slot *slot = &op->slot[i];
+	for (unsigned i = 0; i < op->change.slots; i++) {
+		struct sds_slot *slot = &op->change.slot[i];
 
 		if (slot->state == SLOT_REFUSED && slot->required &&
 		    slot->refused != ASH_ST_NOSPACE)
@@ -563,7 +564,7 @@ void op_tick(struct sds *s, uint64_t now)
 		if (op->stage != OP_BEGUN)
 			continue;
 		op_tick_read(op);
-		if (op->stage == OP_BEGUN && op->changing)
+		if (op->stage == OP_BEGUN && op->change.running)
 			tick_change(op, now);
 	}
 	s->lease_moved |= !ash_list_empty(&s->lease_wait);

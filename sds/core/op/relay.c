@@ -100,7 +100,7 @@ void relay_request(struct sds_session *ses, struct ash_msg *msg)
 	ash_list_push_back(&s->relay_ops, &op->link);
 	s->relays++;
 	s->relay_bytes += op->h.length;
-	op->gone = relay_gone;
+	op->owner.released = relay_gone;
 	op->copy.once = true;
 	op->copy.prepare = relay_prepare;
 	op->copy.answered = relay_answered;

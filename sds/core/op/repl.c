@@ -9,7 +9,7 @@ static void slot_prepare(struct sds_preq *preq)
 {
 	struct sds_slot *slot = preq->owner;
 	struct sds_op *op = slot->op;
-	const struct sds_step *step = &op->step[op->at];
+	const struct sds_step *step = &op->change.step[op->change.at];
 	struct ash_msg *m = &preq->msg;
 
 	m->h.flags = ASH_F_LEASE;
@@ -57,7 +57,8 @@ static void lost(struct sds_slot *slot, uint16_t status, const char *why)
 	if (slot->build && (!slot->required || pg->promised != slot->device)) {
 		slot->state = SLOT_GONE;
 		/* The lane comes to that block again, and marks it. */
-		if (status == ASH_ST_MEDIUM && slot->op->step[slot->op->at].building_only)
+		if (status == ASH_ST_MEDIUM &&
+		    slot->op->change.step[slot->op->change.at].building_only)
 			return;
 		slot->op->s->sync_events->missed(pg, slot->device, why);
 		return;
@@ -76,7 +77,7 @@ static void lost(struct sds_slot *slot, uint16_t status, const char *why)
 static bool damaged_here(struct sds_slot *slot, uint16_t status)
 {
 	const struct sds_op *op = slot->op;
-	const struct sds_step *step = &op->step[op->at];
+	const struct sds_step *step = &op->change.step[op->change.at];
 
 	if (!slot->required || pg_other_in_sync(op->pg) < 0 || step->kind != SDS_STORE_WRITE ||
 	    ash_crc32c_check(step->data, 0, step->blocks * ASH_BLOCK_BYTES, step->crc) < 0)
@@ -148,8 +149,8 @@ static struct sds_slot *slot_for(struct sds_op *op, const struct ash_replica *r)
 {
 	struct sds_slot *unused = NULL;
 
-	for (unsigned i = 0; i < op->slots; i++) {
-		struct sds_slot *slot = &op->slot[i];
+	for (unsigned i = 0; i < op->change.slots; i++) {
+		struct sds_slot *slot = &op->change.slot[i];
 
 		if (slot->state == SLOT_FREE || slot->state == SLOT_GONE) {
 			if (!unused)
@@ -158,7 +159,8 @@ static struct sds_slot *slot_for(struct sds_op *op, const struct ash_replica *r)
 			return NULL; /* has it */
 		}
 	}
-	return unused || op->slots == OTHERS_MAX ? unused : &op->slot[op->slots++];
+	return unused || op->change.slots == OTHERS_MAX ? unused
+							: &op->change.slot[op->change.slots++];
 }
 
 void repl_send(struct sds_op *op)
@@ -172,7 +174,7 @@ void repl_send(struct sds_op *op)
 		struct sds_peer *peer;
 
 		if (i == pg->me || r->state == ASH_REPLICA_ABSENT ||
-		    (op->step[op->at].building_only && !build))
+		    (op->change.step[op->change.at].building_only && !build))
 			continue;
 		/* One that began before the session is waited for by the session's barrier. */
 		if (build && (!op->s->sync_events->takes(pg, r->device) ||

@@ -111,7 +111,7 @@ static const struct ash_map_layer *find_chunk(struct sds_dev *dev, uint64_t now)
 
 static void step_ended(struct sds_op *op)
 {
-	struct sds_dev *dev = op->owner;
+	struct sds_dev *dev = op->owner.context;
 
 	if (!dev->merge.advanced) { /* the next pass tries again */
 		dev->merge.layer = 0;
@@ -140,7 +140,7 @@ static void try_step(struct sds *s, struct sds_dev *dev, uint64_t now)
 	}
 	dev->ops++;
 	dev->merge.busy = true;
-	op->gone = step_ended;
+	op->owner.released = step_ended;
 	merge_step_start(dev, op);
 }
 

@@ -20,7 +20,7 @@ static void copy_next(struct sds_op *op);
 
 static struct sds_merge_state *state_of(const struct sds_op *op)
 {
-	return &((struct sds_dev *)op->owner)->merge;
+	return &((struct sds_dev *)op->owner.context)->merge;
 }
 
 struct sds_pg *merge_pg(const struct sds_dev *dev, uint64_t layer, uint64_t chunk)
@@ -77,9 +77,9 @@ static void change(struct sds_op *op, uint64_t layer, struct sds_step step,
 		   void (*then)(struct sds_op *op))
 {
 	op->layer = layer;
-	op->step[0] = step;
-	op->steps = 1;
-	op->changed = then;
+	op->change.step[0] = step;
+	op->change.steps = 1;
+	op->change.done = then;
 	op_change(op);
 }
 
@@ -154,8 +154,8 @@ static void piece_read(struct sds_op *op, int status)
 /* A connection that is closing may still be sending from it. */
 static bool buffer_in_use(const struct sds_op *op)
 {
-	for (unsigned i = 0; i < op->slots; i++)
-		if (op->slot[i].state != SLOT_ACKED && preq_out(&op->slot[i].preq))
+	for (unsigned i = 0; i < op->change.slots; i++)
+		if (op->change.slot[i].state != SLOT_ACKED && preq_out(&op->change.slot[i].preq))
 			return true;
 	return false;
 }
@@ -188,7 +188,7 @@ static void copy_next(struct sds_op *op)
 static void step_begin(struct sds_op *op)
 {
 	const struct ash_map_layer *layer = ash_map_layer(op->s->map, op->h.node);
-	struct sds_dev *dev = op->owner;
+	struct sds_dev *dev = op->owner.context;
 
 	op->pg = merge_pg(dev, op->h.node, op->chunk);
 	if (!op->pg || !layer || !layer->merge_into ||
@@ -214,7 +214,7 @@ void merge_step_start(struct sds_dev *dev, struct sds_op *op)
 	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .flags = ASH_F_MERGE, .node = m->layer};
 	if (ASH_RULE(MERGE_DURABLE))
 		op->h.flags |= ASH_F_FUA;
-	op->owner = dev;
+	op->owner.context = dev;
 	op->chunk = m->chunk;
 	op->first = 0;
 	op->blocks = ASH_CHUNK_BLOCKS;

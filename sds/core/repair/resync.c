@@ -215,7 +215,7 @@ static void flushed(struct sds_sync *y)
 
 static void own_flushed(struct sds_op *op, int status)
 {
-	struct sds_sync *y = op->lane->y;
+	struct sds_sync *y = ((struct sds_lane *)op->owner.context)->y;
 
 	y->local_status = status;
 	y->have_local = true;

@@ -189,7 +189,7 @@ static void xfer_next(struct sds_lane *l)
 
 static void mend_gone(struct sds_op *op)
 {
-	struct sds_lane *l = op->lane;
+	struct sds_lane *l = op->owner.context;
 
 	if (l->mend != op)
 		return; /* the session is over */
@@ -201,7 +201,7 @@ static void mend_gone(struct sds_op *op)
 /* The target gets the block at once: our disk may not take it again. */
 static void mend_read(struct sds_op *op, int status)
 {
-	struct sds_lane *l = op->lane;
+	struct sds_lane *l = op->owner.context;
 
 	if (status || op->blocks != 1 || l->mend != op || op->state[0] != ASH_BLK_DATA ||
 	    op->sop.unknown) {
@@ -210,14 +210,14 @@ static void mend_read(struct sds_op *op, int status)
 	}
 	l->carried = true;
 	l->carried_hash = ash_hash64(op->buf->base, ASH_BLOCK_BYTES);
-	op->step[0] = (struct sds_step){.kind = SDS_STORE_WRITE,
-					.others_only = true,
-					.building_only = true,
-					.first = op->first,
-					.blocks = 1,
-					.data = op->buf->base,
-					.crc = op->crcs};
-	op->steps = 1;
+	op->change.step[0] = (struct sds_step){.kind = SDS_STORE_WRITE,
+					       .others_only = true,
+					       .building_only = true,
+					       .first = op->first,
+					       .blocks = 1,
+					       .data = op->buf->base,
+					       .crc = op->crcs};
+	op->change.steps = 1;
 	op_change(op);
 }
 
@@ -263,8 +263,7 @@ static bool mend(struct sds_lane *l)
 	op->blocks = work->blocks;
 	op->exclusive = true;
 	op->begin = mend_begin;
-	op->lane = l;
-	op->gone = mend_gone;
+	op->owner = (struct sds_op_owner){l, mend_gone};
 	step_over(l);
 	l->mended = true;
 	l->mend = op;
@@ -417,7 +416,7 @@ static void ask_if_needed(struct sds_lane *l)
 
 static void local_read(struct sds_op *op, int status)
 {
-	struct sds_lane *l = op->lane;
+	struct sds_lane *l = op->owner.context;
 
 	l->local_status = status;
 	l->have_local = true;
@@ -453,7 +452,7 @@ static void took_hashes(struct sds_lane *l, const struct ash_msg *m)
 
 static void compare_begin(struct sds_op *op)
 {
-	struct sds_lane *l = op->lane;
+	struct sds_lane *l = op->owner.context;
 
 	if (l->y->failed || !look_up(l)) {
 		step_over(l);
@@ -468,7 +467,7 @@ static void compare_begin(struct sds_op *op)
 
 static void drop_begin(struct sds_op *op)
 {
-	struct sds_lane *l = op->lane;
+	struct sds_lane *l = op->owner.context;
 
 	if (l->y->failed || look_up(l)) {
 		step_over(l); /* written meanwhile: compare it after all */
@@ -488,7 +487,7 @@ static void drop_begin(struct sds_op *op)
  */
 static void settle_begin(struct sds_op *op)
 {
-	struct sds_lane *l = op->lane;
+	struct sds_lane *l = op->owner.context;
 
 	if (l->y->failed || !look_up(l)) {
 		piece_over(l);
@@ -686,7 +685,7 @@ bool lane_start(struct sds_lane *l)
 	l->work = op_get(l->y->s, true);
 	if (!l->work)
 		return false;
-	l->work->lane = l;
+	l->work->owner.context = l;
 	l->work->pg = pg;
 	l->work->dev = pg->dev;
 	memset(&l->work->h, 0, sizeof(l->work->h));
@@ -720,7 +719,6 @@ bool lane_release(struct sds_lane *l)
 	if (preq_out(&l->preq) || l->work->local_busy)
 		return false;
 	assert(!l->paced);
-	l->work->lane = NULL;
 	op_put(l->work);
 	l->work = NULL;
 	return true;

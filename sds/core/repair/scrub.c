@@ -39,9 +39,8 @@ static bool still_good(const struct sds_scrub *x)
 
 static void gone(struct sds_op *op)
 {
-	struct sds_scrub *x = op->scrub;
+	struct sds_scrub *x = op->owner.context;
 
-	op->scrub = NULL;
 	x->op = NULL;
 	x->kick = x->s->repair->scrub_kick = true;
 }
@@ -78,8 +77,7 @@ static bool begin(struct sds_scrub *x, uint16_t first, uint16_t blocks, bool sha
 		return false;
 	}
 	x->op = op;
-	op->scrub = x;
-	op->gone = gone;
+	op->owner = (struct sds_op_owner){x, gone};
 	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .node = x->node};
 	op->chunk = x->chunk;
 	op->first = first;
@@ -214,7 +212,7 @@ static void compared(struct sds_scrub *x)
 
 static void local_read(struct sds_op *op, int status)
 {
-	struct sds_scrub *x = op->scrub;
+	struct sds_scrub *x = op->owner.context;
 
 	x->local_status = status;
 	x->have_local = true;
@@ -226,7 +224,7 @@ static void local_read(struct sds_op *op, int status)
 
 static void compare(struct sds_op *op)
 {
-	struct sds_scrub *x = op->scrub;
+	struct sds_scrub *x = op->owner.context;
 
 	if (!begun(x))
 		return;
@@ -243,7 +241,7 @@ static void compare(struct sds_op *op)
 static void write_again(struct sds_scrub *x)
 {
 	struct sds_op *op = x->op;
-	struct sds_step *step = &op->step[0];
+	struct sds_step *step = &op->change.step[0];
 
 	*step = (struct sds_step){
 		.kind = SDS_STORE_DISCARD, .others_only = true, .first = op->first, .blocks = 1};
@@ -254,7 +252,7 @@ static void write_again(struct sds_scrub *x)
 	} else if (op->state[0] == ASH_BLK_ZERO) {
 		step->kind = SDS_STORE_ZERO;
 	}
-	op->steps = 1;
+	op->change.steps = 1;
 	x->asks = false;
 	op_change(op);
 }
@@ -295,7 +293,7 @@ static void judge(struct sds_scrub *x)
 
 static void mended(struct sds_op *op, int status)
 {
-	struct sds_scrub *x = op->scrub;
+	struct sds_scrub *x = op->owner.context;
 
 	if (x->over || status == -ENODEV || status == -ESTALE || !still_good(x)) {
 		give_up(x);
@@ -311,7 +309,7 @@ static void mended(struct sds_op *op, int status)
 
 static void mend(struct sds_op *op)
 {
-	struct sds_scrub *x = op->scrub;
+	struct sds_scrub *x = op->owner.context;
 
 	if (!begun(x))
 		return;

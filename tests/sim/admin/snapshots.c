@@ -206,7 +206,8 @@ static void after_turn(void *arg, const struct sds *core)
 	for (unsigned i = 0; core->repair->merges.runs && i < core->clients_made; i++) {
 		const struct sds_op *op = core->client_ops[i];
 
-		if (op->stage != OP_BEGUN || !op->changed || op->step_ns != core->port->turn_ns)
+		if (op->stage != OP_BEGUN || !op->change.done ||
+		    op->change.step_ns != core->port->turn_ns)
 			continue;
 		if (op->layer == op->target)
 			aim_fault(arg, 2, SIM_MS);

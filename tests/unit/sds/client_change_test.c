@@ -178,12 +178,12 @@ static void zeros_over_nothing_are_confirmed_by_others(void **state)
 	x->pg.ready = true;
 	op = op_of_message(&wire.ses, &msg, false);
 	op_discard(op);
-	while (op->slot[0].state != SLOT_OUT) {
+	while (op->change.slot[0].state != SLOT_OUT) {
 		sds_locks_run(&x->s.locks);
 		simworld_step(&x->w);
 		assert_null(wire.answer);
 	}
-	preq = &op->slot[0].preq;
+	preq = &op->change.slot[0].preq;
 	preq_cancel(preq);
 	preq->answered(preq, &answer);
 	assert_non_null(wire.answer);
@@ -263,8 +263,8 @@ static void a_write_is_on_the_copy_that_joins(void **state)
 	pg_promise(&x->pg, OTHER);
 	x->pg.proposed = true;
 	op = begin_change(x, 0, 10);
-	preq = &op->slot[0].preq;
-	assert_int_equal(op->slot[0].device, OTHER);
+	preq = &op->change.slot[0].preq;
+	assert_int_equal(op->change.slot[0].device, OTHER);
 	while (op->local_busy)
 		assert_true(simworld_step(&x->w));
 	x->row.replica[1].state = ASH_REPLICA_IN_SYNC;
@@ -275,7 +275,7 @@ static void a_write_is_on_the_copy_that_joins(void **state)
 	assert_false(x->over);
 	pg_turn(&x->s);
 	assert_false(x->over);
-	assert_int_equal(op->slot[0].state, SLOT_OUT);
+	assert_int_equal(op->change.slot[0].state, SLOT_OUT);
 	answer.h.status = ASH_ST_OK;
 	preq_cancel(preq);
 	preq->answered(preq, &answer);

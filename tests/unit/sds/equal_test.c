@@ -32,10 +32,10 @@ static struct side *begin(uint8_t primary)
 static void acknowledge(struct sds_op *op)
 {
 	struct ash_msg answer = {.h.status = ASH_ST_OK};
-	struct sds_preq *preq = &op->slot[0].preq;
+	struct sds_preq *preq = &op->change.slot[0].preq;
 
 	preq_cancel(preq);
-	flush_answer(op->slot[0].peer, &(struct ash_hdr){.op = ASH_OP_REPL_WRITE});
+	flush_answer(op->change.slot[0].peer, &(struct ash_hdr){.op = ASH_OP_REPL_WRITE});
 	preq->answered(preq, &answer);
 }
 

@@ -166,17 +166,17 @@ static void others_answer(struct play *p, struct sds_op *op)
 
 	if (op->copy.state != PREQ_IDLE) {
 		assert_int_equal(op->copy.on->peer->sds, 2);
-		answer_read(p, &op->copy, p->other + op->rd_first, op->rd_blocks);
+		answer_read(p, &op->copy, p->other + op->read.first, op->read.blocks);
 		return;
 	}
-	for (unsigned i = 0; i < op->slots && p->l->mend == op; i++) {
-		const struct sds_step *step = &op->step[op->at];
+	for (unsigned i = 0; i < op->change.slots && p->l->mend == op; i++) {
+		const struct sds_step *step = &op->change.step[op->change.at];
 
-		if (op->slot[i].state != SLOT_OUT)
+		if (op->change.slot[i].state != SLOT_OUT)
 			continue;
-		take((op->slot[i].device == THIRD ? p->target : p->other) + step->first,
+		take((op->change.slot[i].device == THIRD ? p->target : p->other) + step->first,
 		     ASH_BLK_DATA, step->data, step->blocks);
-		answer(&op->slot[i].preq, &ok);
+		answer(&op->change.slot[i].preq, &ok);
 	}
 }
 

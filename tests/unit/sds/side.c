@@ -229,7 +229,7 @@ static void op_over(struct sds_op *op)
 {
 	struct side *x = ash_container_of(op->s, struct side, s);
 
-	x->result = op->failed ? op->lost : 0;
+	x->result = op->change.failed ? op->change.lost : 0;
 	x->over = true;
 }
 
@@ -243,15 +243,15 @@ struct sds_op *begin_change(struct side *x, uint16_t first, uint8_t with)
 	op->pg = &x->pg;
 	op->dev = &x->dev;
 	op->stage = OP_BEGUN;
-	op->gone = op_over;
+	op->owner.released = op_over;
 	op->seq = ++x->s.seq;
 	op_mark_begun(op);
-	op->step[0] = (struct sds_step){.kind = SDS_STORE_WRITE,
-					.first = first,
-					.blocks = BLOCKS,
-					.data = x->data,
-					.crc = x->crc};
-	op->steps = 1;
+	op->change.step[0] = (struct sds_step){.kind = SDS_STORE_WRITE,
+					       .first = first,
+					       .blocks = BLOCKS,
+					       .data = x->data,
+					       .crc = x->crc};
+	op->change.steps = 1;
 	op_change(op);
 	return op;
 }

@@ -131,9 +131,9 @@ static void only_that_group_loses_the_copy(void **state)
 	ash_list_push_back(&x->s.local_pgs, &another.local);
 	op->pg = &x->pg;
 	repl_send(op);
-	assert_int_equal(op->slot[0].device, OTHER);
-	preq_cancel(&op->slot[0].preq);
-	op->slot[0].preq.answered(&op->slot[0].preq, &answer);
+	assert_int_equal(op->change.slot[0].device, OTHER);
+	preq_cancel(&op->change.slot[0].preq);
+	op->change.slot[0].preq.answered(&op->change.slot[0].preq, &answer);
 	assert_int_equal(x->pg.want.action, PB__PG_ACTION__PG_DROP);
 	assert_int_equal(x->pg.want.device, OTHER);
 	assert_int_equal(another.want.action, 0);
@@ -151,10 +151,10 @@ static struct side *send_damaged(bool by_us)
 	x->pg.ready = true;
 	op = begin_change(x, 0, 10);
 	x->data[17] ^= by_us;
-	while (op->slot[0].state == SLOT_OUT) {
+	while (op->change.slot[0].state == SLOT_OUT) {
 		assert_int_equal(x->pg.want.action, 0);
-		preq_cancel(&op->slot[0].preq);
-		op->slot[0].preq.answered(&op->slot[0].preq, &answer);
+		preq_cancel(&op->change.slot[0].preq);
+		op->change.slot[0].preq.answered(&op->change.slot[0].preq, &answer);
 	}
 	while (op->local_busy)
 		assert_true(simworld_step(&x->w));

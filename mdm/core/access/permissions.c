@@ -93,6 +93,7 @@ static const struct access_permission table[] = {
 	LEADER_ONLY("security.enrol"),
 	LEADER_ONLY("security.confirm"),
 	LEADER_ONLY("security.advance"),
+	LEADER_ONLY("security.backed_up"),
 	LEADER_ONLY("access.note"),
 	LEADER_ONLY("access.logout"),
 	LEADER_ONLY("access.syslog_sent"),

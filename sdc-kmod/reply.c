@@ -93,6 +93,9 @@ static int decide(struct ask_req *req, const struct ask_reply *reply)
 	case ASH_VERDICT_CHECKSUM:
 		return bad_sum(req);
 	case ASH_VERDICT_FAILURE:
+		if (ash_read_only_is_stale(&reply->h, !get_disk_ro(req->lane->dev->disk),
+					   ask_map_version()))
+			return ASH_RETRY_LATER;
 		pr_err_ratelimited(
 			"%s: event=failed op=%s status=%s offset=%llu length=%u sds=%llu\n",
 			req->lane->dev->disk->disk_name, ash_op_text(req->op),

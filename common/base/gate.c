@@ -31,6 +31,9 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_TRANSFERS, "transfers", "automatic cleanup after exports, imports and copies",
 	 ASH_GATE_MDM, 0},
+	{ASH_GATE_ATTACHMENTS, "attachments",
+	 "volume labels, moving mappings and changing their mode", ASH_GATE_MDM | ASH_GATE_SDS,
+	 ASH_GATE_SDC},
 	{0},
 };
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* One descriptor per log command. A command without one is refused. */
 #include "common/base/gate.h"
+#include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/security.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/command.h"
@@ -136,12 +137,25 @@ static const struct mdm_command *const commands[] = {
 		.names = {NAME(VolumeSet, volume, VOLUME)},
 		.takes_room = admin_volume_set_takes_room,
 		.check_leader = admin_volume_check),
+	COMMAND(VOLUME_LABEL, volume_label, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_ATTACHMENTS,
+		.what = "a volume label",
+		.names = {NAME(VolumeLabel, volume, VOLUME)},
+		.resolve = admin_volume_label_resolve),
 	COMMAND(SDC_ADD, sdc_add, .rights = MDM_FRONTEND),
 	COMMAND(MAP, map, .rights = MDM_FRONTEND,
 		.names = {NAME(Map, volume, VOLUME), NAME(Map, sdc, SDC)},
 		.resolve = admin_map_resolve),
 	COMMAND(MAP_SET, map_set, .rights = MDM_FRONTEND,
-		.resolve = admin_map_set_resolve),
+		.resolve = admin_map_set_resolve,
+		.check_leader = admin_map_set_check,
+		.applied = admin_map_set_applied),
+	COMMAND(MAP_MOVE, map_move, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_ATTACHMENTS,
+		.what = "moving a mapping",
+		.names = {NAME(MapMove, volume, VOLUME), NAME(MapMove, sdc, SDC)},
+		.resolve = admin_map_move_resolve,
+		.applied = admin_map_move_applied),
 	COMMAND(UNMAP, unmap, .rights = MDM_FRONTEND,
 		.names = {NAME(Unmap, volume, VOLUME), NAME(Unmap, sdc, SDC)},
 		.applied = admin_unmap_applied),

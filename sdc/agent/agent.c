@@ -392,7 +392,7 @@ static void open_volume(struct agent *a, const struct ash_map_volume *mv,
 	if (device)
 		adopt_device(v, &device->v);
 	else
-		sdc_open_id(a->sdc, v->id, v->name, m->read_only, OPEN_MS, opened, v);
+		sdc_open_id(a->sdc, v->id, v->name, false, OPEN_MS, opened, v);
 	free(s);
 }
 

@@ -342,7 +342,7 @@ static void opening_later(struct sdc_opening *o)
 }
 
 static struct sdc_vol *vol_opened(struct sdc *sdc, const struct ash_map_volume *v, uint64_t size,
-				  uint64_t epoch, bool read_only)
+				  uint64_t epoch, bool read_only, bool mapped_read_only)
 {
 	struct sdc_vol *vol = sdc_vol_new(sdc, v->name);
 
@@ -353,6 +353,7 @@ static struct sdc_vol *vol_opened(struct sdc *sdc, const struct ash_map_volume *
 	vol->size = size;
 	vol->epoch = epoch;
 	vol->asked_read_only = read_only;
+	vol->mapped_read_only = mapped_read_only;
 	sdc_vol_refresh(vol);
 	/* What it is like now is no news, but that it is over: who opened it has to hear of that.
 	 */
@@ -373,7 +374,7 @@ struct sdc_vol *sdc_resume(struct sdc *sdc, uint64_t volume, uint64_t epoch)
 	/* Whoever had it may have ended before he heard of its new epoch. */
 	if (m && m->renewed == epoch)
 		epoch = m->epoch;
-	return vol_opened(sdc, v, v->size, epoch, false);
+	return vol_opened(sdc, v, v->size, epoch, false, m && m->read_only);
 }
 
 /* The volume can be used once the map at hand knows where it lies. */
@@ -389,7 +390,7 @@ static void opening_try_end(struct sdc_opening *o)
 		sdc_want_map(sdc);
 		return;
 	}
-	vol = vol_opened(sdc, v, o->size, o->epoch, o->read_only || o->answer_read_only);
+	vol = vol_opened(sdc, v, o->size, o->epoch, o->read_only, o->answer_read_only);
 	opening_end(o, vol ? 0 : -ENOMEM, vol, vol ? NULL : "out of memory");
 }
 

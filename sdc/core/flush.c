@@ -57,6 +57,13 @@ void sdc_flush_resize(struct sdc_vol *vol)
 	f->whole = true;
 }
 
+/* The volume may have been shared meanwhile, even if no map that arrived here said so. */
+void sdc_flush_mapping_changed(struct sdc_vol *vol)
+{
+	vol->flush.complete_once = false;
+	vol->flush.mapping_changed = true;
+}
+
 void sdc_flush_done_vol(struct sdc_vol *vol)
 {
 	free(vol->flush.dirty);
@@ -253,7 +260,7 @@ static void round_end(struct sdc_vol *vol, int status)
 		f->dirty[i] |= status ? f->flushing[i] : 0;
 		f->flushing[i] = 0;
 	}
-	if (!status && f->whole)
+	if (!status && f->whole && !f->mapping_changed)
 		f->complete_once = true;
 	f->active = f->starved = false;
 	while ((io = queue_pop(&f->now)))
@@ -320,6 +327,7 @@ static void round_begin(struct sdc_vol *vol)
 	f->active = true;
 	f->slots = 0;
 	f->need_version = 0;
+	f->mapping_changed = false;
 	f->whole = (vol->shared && ASH_RULE(FLUSH_WHOLE)) || !f->complete_once;
 	for (uint32_t i = 0; i < ASH_BITMAP_WORDS(f->pgs); i++) {
 		f->flushing[i] |= f->dirty[i];

@@ -137,6 +137,11 @@ int sdc_reply_handle(struct sdc_req *req, struct ash_msg *msg)
 		result = bad_sum(req, "write");
 		break;
 	case ASH_VERDICT_FAILURE:
+		if (ash_read_only_is_stale(&msg->h, !req->vol->read_only,
+					   ash_map_version(req->sdc->map))) {
+			result = REQ_LATER;
+			break;
+		}
 		result = ash_status_errno(msg->h.status);
 		if (msg->h.status == ASH_ST_INVALID)
 			sdc_trace(req->sdc, ASH_LOG_ERROR,

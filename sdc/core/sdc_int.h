@@ -158,7 +158,8 @@ struct flush {
 	unsigned slots, room;
 	bool active, starved; /* starved: no request was left for a slot */
 	bool whole;	      /* every PG counts, not only `flushing` */
-	bool complete_once;   /* one whole round has succeeded since the open */
+	bool complete_once;   /* one whole round has succeeded since the mapping last changed */
+	bool mapping_changed; /* since this round began */
 	struct ash_cache_loss loss;
 	uint64_t need_version;
 	bool changed;		    /* something was begun since the last flush was submitted */
@@ -174,7 +175,8 @@ struct sdc_vol {
 	struct ash_list ready;
 	uint64_t volume, node, size, epoch, mapping;
 	char name[64];
-	bool read_only, asked_read_only, shared, needs_flush;
+	bool read_only, asked_read_only, mapped_read_only, shared, needs_flush;
+	uint64_t mapping_version;
 	uint64_t write_back_at;	   /* older maps cannot tell that no flush is needed */
 	struct ash_map_pool *pool; /* stable; NULL when the map has lost it */
 	uint64_t first_pg;
@@ -390,6 +392,7 @@ void sdc_flush_submit(struct sdc_vol *vol, struct sdc_io *io);
 bool sdc_flush_before(struct sdc_vol *vol, const struct sdc_io *io);
 /* Room for the pool's PGs. */
 void sdc_flush_resize(struct sdc_vol *vol);
+void sdc_flush_mapping_changed(struct sdc_vol *vol);
 /* A write-like request is over; @status 0 = it has been acknowledged. */
 void sdc_flush_wrote(struct sdc_req *req, int status);
 /* A row changed. @old: borrowed. */

@@ -78,8 +78,12 @@ void sdc_vol_refresh(struct sdc_vol *vol)
 		}
 		vol->size = v->size;
 		vol->mapping = m->id;
+		vol->mapped_read_only = m->read_only;
+		if (m->version > vol->epoch && m->version != vol->mapping_version)
+			sdc_flush_mapping_changed(vol);
+		vol->mapping_version = m->version;
 	}
-	vol->read_only = vol->asked_read_only || (m && m->read_only);
+	vol->read_only = vol->asked_read_only || vol->mapped_read_only;
 	vol->shared = !m || m->shared;
 	if (m) {
 		ash_limits_for(&m->limits, vol->size, &iops, &bytes_per_s);

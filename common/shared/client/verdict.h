@@ -56,6 +56,18 @@ static inline enum ash_verdict ash_verdict_of(const struct ash_hdr *reply)
 	}
 }
 
+/*
+ * A READ_ONLY reply carries the SDS's map version. If that is older than the map in which the
+ * client sees a writable mapping, the SDS has yet to learn of the change, and the request is
+ * retried.
+ */
+static inline bool ash_read_only_is_stale(const struct ash_hdr *reply, bool writable,
+					  uint64_t map_version)
+{
+	return reply->status == ASH_ST_READ_ONLY && writable && reply->mark &&
+	       reply->mark < map_version;
+}
+
 /* @mismatches: checksum errors of this request, including the latest. */
 static inline int ash_retry_after_mismatch(unsigned int mismatches)
 {

@@ -9,6 +9,7 @@
 #include "common/base/switches.h"
 #include "common/base/uuid.h"
 #include "common/shared/limiter.h"
+#include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/mapping_probe.h"
 
@@ -141,7 +142,7 @@ static struct ash_error map_check(const struct mdm_state *st, const void *body)
 	if (mdm_find_mapping(st, c->volume, c->sdc))
 		return ash_error_make(ASH_E_EXISTS,
 				      "volume \"%s\" is already mapped to SDC \"%s\"; run "
-				      "`ashlar volume unmap` first to change the mode",
+				      "`ashlar mapping set` to change the mode",
 				      vol->name, SDC_NAME(st, c->sdc));
 	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
 		if (m->volume == c->volume && !c->shared)
@@ -200,10 +201,12 @@ static struct ash_error map_set_check(const struct mdm_state *st, const void *bo
 {
 	const Pb__CmdMapSet *c = body;
 	const Pb__Mapping *m = mdm_mapping(st, c->mapping);
+	struct ash_error err;
 
 	if (!m)
 		return mdm_no_such(PB__KIND__KIND_MAPPING, c->mapping);
-	return check_limits(VOLUME_NAME(st, m->volume), c->limits);
+	err = check_limits(VOLUME_NAME(st, m->volume), c->limits);
+	return ash_failed(&err) ? err : mdm_map_mode_check(st, m, c);
 }
 
 static void map_set_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -228,6 +231,7 @@ static void map_set_apply(struct mdm_state *st, const void *body, struct mdm_res
 	}
 	if (set_limits(&m->limits, &now))
 		mdm_touch(st, PB__KIND__KIND_MAPPING, m);
+	mdm_map_mode_apply(st, m, c);
 }
 
 const struct mdm_verb mdm_verb_map_set = {map_set_check, map_set_apply};
@@ -308,6 +312,12 @@ static void add_fence(struct mdm_state *st, const Pb__Mapping *m)
 		mdm_pb_free(f);
 }
 
+void mdm_mapping_fence(struct mdm_state *st, const Pb__Mapping *m)
+{
+	if (m->epoch > m->created) /* was opened: I/O may be on its way */
+		add_fence(st, m);
+}
+
 void mdm_apply_unmap(struct mdm_state *st, Pb__Mapping *m, bool force)
 {
 	if (force)
@@ -316,8 +326,8 @@ void mdm_apply_unmap(struct mdm_state *st, Pb__Mapping *m, bool force)
 			  "volume \"%s\" was force-unmapped from SDC \"%s\" without "
 			  "confirmed fencing",
 			  VOLUME_NAME(st, m->volume), SDC_NAME(st, m->sdc));
-	else if (m->epoch > m->created) /* was opened: I/O may be on its way */
-		add_fence(st, m);
+	else
+		mdm_mapping_fence(st, m);
 	mdm_remove(st, PB__KIND__KIND_MAPPING, m->id);
 }
 

@@ -5,6 +5,7 @@
 
 #include "common/base/crc.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/vtree.h"
 
 #define ORIGIN_MAX 255
@@ -162,6 +163,7 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 		if (!*snap->name)
 			generate_name(st, cut, snap, &names);
 		mdm_set_string(&snap->origin, c->defs[i]->origin);
+		mdm_labels_set(snap, c->defs[i]->labels, c->defs[i]->n_labels);
 		if (c->clone)
 			snap->type = PB__VOLUME_TYPE__VOLUME_CLONE;
 		snap->group = cut->id;

@@ -24,6 +24,11 @@ struct ash_error svc_resolve_object(struct mdm_service *svc, const Pb__Admin *r,
 /* Finds the mapping of r->volume to r->sdc. */
 struct ash_error svc_resolve_mapping(struct mdm_service *svc, const Pb__Admin *r, uint64_t *id);
 
+/* admin_volume.c */
+/* Checks new labels. *@total_bytes starts at 0, and accumulates over the calls for one command. */
+struct ash_error svc_check_labels(const struct mdm_state *st, Pb__VolumeLabel *const *labels,
+				  size_t count, size_t *total_bytes);
+
 /* The rest are members of struct mdm_command. */
 
 /* admin_topology.c */
@@ -62,15 +67,24 @@ struct ash_error admin_pool_set_resolve(struct mdm_service *svc, const Pb__Admin
 					Pb__Command *cmd);
 bool admin_pool_set_takes_room(const Pb__Command *cmd);
 struct ash_error admin_pool_set_check(const struct svc_call *call, bool *ret_wait);
+struct ash_error admin_volume_label_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					    Pb__Command *cmd);
 struct ash_error admin_volume_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					  Pb__Command *cmd);
 bool admin_volume_add_takes_room(const Pb__Command *cmd);
 bool admin_volume_set_takes_room(const Pb__Command *cmd);
 struct ash_error admin_volume_check(const struct svc_call *call, bool *ret_wait);
 void admin_volume_add_prepare(struct svc_call *call);
+
+/* admin_mapping.c */
 struct ash_error admin_map_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
+void admin_unmap_applied(struct svc_call *call);
+struct ash_error admin_map_move_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					Pb__Command *cmd);
+void admin_map_move_applied(struct svc_call *call);
 struct ash_error admin_map_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
 				       Pb__Command *cmd);
-void admin_unmap_applied(struct svc_call *call);
+struct ash_error admin_map_set_check(const struct svc_call *call, bool *ret_wait);
+void admin_map_set_applied(struct svc_call *call);
 
 #endif

@@ -1,12 +1,8 @@
 // SPDX-License-Identifier: MIT
-/* The leader's part of the commands on pools, volumes and mappings. */
-#include <stdio.h>
-
+/* The leader's part of the commands on pools and volumes. */
+#include "mdm/core/apply/attachments.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/state/gate.h"
-#include "mdm/core/state/mapping_probe.h"
-
-#define FENCE_WAIT_MS 1000
 
 /* ---------------------------------------------------------------- pools */
 
@@ -30,6 +26,42 @@ struct ash_error admin_pool_set_check(const struct svc_call *call, bool *ret_wai
 	return room_check_spare(call->svc, call->cmd);
 }
 
+/* ---------------------------------------------------------------- labels */
+
+struct ash_error svc_check_labels(const struct mdm_state *st, Pb__VolumeLabel *const *labels,
+				  size_t count, size_t *total_bytes)
+{
+	struct ash_error err;
+
+	if (!count)
+		return ash_error_ok();
+	err = mdm_gate_require(st, ASH_GATE_ATTACHMENTS, "a volume label");
+	if (!ash_failed(&err))
+		err = mdm_labels_check(labels, count);
+	if (ash_failed(&err))
+		return err;
+	if (!*total_bytes) {
+		MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+			*total_bytes += mdm_labels_bytes(vol->labels, vol->n_labels);
+		MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+			*total_bytes += mdm_labels_bytes(vol->labels, vol->n_labels);
+	}
+	*total_bytes += mdm_labels_bytes(labels, count);
+	if (*total_bytes <= MDM_LABELS_TOTAL_BYTES)
+		return err;
+	return ash_error_make(ASH_E_CAPACITY,
+			      "the labels of all volumes would exceed %u MiB; remove some with "
+			      "`ashlar volume label --remove`",
+			      MDM_LABELS_TOTAL_BYTES >> 20);
+}
+
+struct ash_error admin_volume_label_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					    Pb__Command *cmd)
+{
+	return svc_check_labels(svc->st, cmd->volume_label->set, cmd->volume_label->n_set,
+				&(size_t){0});
+}
+
 /* ---------------------------------------------------------------- volumes */
 
 struct ash_error admin_volume_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
@@ -37,7 +69,8 @@ struct ash_error admin_volume_add_resolve(struct mdm_service *svc, const Pb__Adm
 {
 	if (!cmd->volume_add->unix_s)
 		cmd->volume_add->unix_s = svc->port->unix_ms(svc->port) / 1000;
-	return ash_error_ok();
+	return svc_check_labels(svc->st, cmd->volume_add->labels, cmd->volume_add->n_labels,
+				&(size_t){0});
 }
 
 bool admin_volume_add_takes_room(const Pb__Command *cmd)
@@ -74,74 +107,4 @@ void admin_volume_add_prepare(struct svc_call *call)
 		return;
 	}
 	svc_admin_propose(call);
-}
-
-/* ---------------------------------------------------------------- mappings */
-
-struct ash_error admin_map_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
-{
-	return mdm_probe_check(svc->st, cmd);
-}
-
-struct ash_error admin_map_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
-				       Pb__Command *cmd)
-{
-	struct ash_error err = ash_error_ok();
-
-	if (!cmd->map_set->mapping)
-		err = svc_resolve_mapping(svc, r, &cmd->map_set->mapping);
-	return ash_failed(&err) ? err : mdm_probe_check(svc->st, cmd);
-}
-
-static const Pb__Fence *fence_of(const struct svc_call *call)
-{
-	return mdm_fence(call->svc->st, call->fence);
-}
-
-static void poll_fence(struct svc_call *call)
-{
-	if (!fence_of(call))
-		svc_admin_answer(call, "");
-}
-
-static void fence_is_late(struct svc_call *call)
-{
-	const Pb__Fence *f = fence_of(call);
-	char note[400];
-	size_t at;
-
-	if (!f) {
-		svc_admin_answer(call, ""); /* over since the last look */
-		return;
-	}
-	at = (size_t)snprintf(note, sizeof(note), "pending:");
-	for (size_t i = 0; i < f->n_pending_sds && at + 70 < sizeof(note); i++)
-		at += (size_t)snprintf(
-			note + at, sizeof(note) - at, " %s",
-			mdm_name(call->svc->st, PB__KIND__KIND_SDS, f->pending_sds[i]));
-	svc_admin_answer(call, note);
-}
-
-/* The newest fence of that volume and SDC. */
-static uint64_t find_fence(const struct mdm_state *st, const Pb__CmdUnmap *c)
-{
-	const Pb__Volume *vol = mdm_volume(st, c->volume);
-	uint64_t found = 0;
-
-	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
-		if (vol && f->node == vol->node && f->sdc == c->sdc)
-			found = f->id;
-	return found;
-}
-
-void admin_unmap_applied(struct svc_call *call)
-{
-	call->fence = find_fence(call->svc->st, call->cmd->unmap);
-	if (!call->fence) {
-		svc_admin_answer(call, "");
-		return;
-	}
-	call->deadline_ns = svc_now(call->svc) + FENCE_WAIT_MS * SVC_MS;
-	call->poll = poll_fence;
-	call->give_up = fence_is_late;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/request/admin.h"
 
 #define ANSWER_MS 15000
 
@@ -34,10 +35,16 @@ static struct ash_error look_up_volume(const struct mdm_state *st, const char *n
 static struct ash_error resolve_snapshot(const struct mdm_state *st, Pb__CmdSnapshot *c)
 {
 	struct ash_error err = ash_error_ok();
+	size_t label_bytes = 0;
 
 	c->policy = c->slot_unix_s = 0;
-	for (size_t i = 0; i < c->n_defs && i < MDM_GROUP_MAX && !ash_failed(&err); i++)
-		err = look_up_volume(st, c->defs[i]->volume_name, &c->defs[i]->volume);
+	for (size_t i = 0; i < c->n_defs && i < MDM_GROUP_MAX && !ash_failed(&err); i++) {
+		Pb__SnapshotDef *def = c->defs[i];
+
+		err = look_up_volume(st, def->volume_name, &def->volume);
+		if (!ash_failed(&err))
+			err = svc_check_labels(st, def->labels, def->n_labels, &label_bytes);
+	}
 	return err;
 }
 

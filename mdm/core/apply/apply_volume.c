@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/shared/chunk_pg.h"
+#include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/vtree.h"
 
 static struct ash_error check_size(const char *name, uint64_t size)
@@ -134,6 +135,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	/* Volumes start at different PGs, or the first chunks of all would share a device. */
 	vol->first_pg = ash_mix64(vol->vtree) & (pool->pg_count - 1);
 	vol->created_unix_s = c->unix_s ? c->unix_s : st->unix_ms / 1000;
+	mdm_labels_set(vol, c->labels, c->n_labels);
 	mdm_add(st, PB__KIND__KIND_VOLUME, vol);
 	if (!pool->had_volume) {
 		pool->had_volume = true;

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/data_keys.h"
+#include "mdm/core/control/outage.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
@@ -55,6 +56,7 @@ static void on_tick(struct ash_timer *timer)
 	rollback_tick(svc, now);
 	ctl_data_keys(svc, now);
 	ctl_members(svc, now);
+	outage_tick(svc, now);
 	ctl_security(svc, now);
 }
 
@@ -71,6 +73,7 @@ struct mdm_service *mdm_service_new(struct mdm_port *port, struct mdm_state *st,
 	ash_list_init(&svc->proposals);
 	ash_list_init(&svc->calls);
 	svc_access_init(svc);
+	outage_init(svc);
 	svc->push_timer.fn = on_push_timer;
 	svc->tick_timer.fn = on_tick;
 	return svc;
@@ -87,6 +90,7 @@ void mdm_service_free(struct mdm_service *svc)
 	ash_timer_cancel(svc->port->timers, &svc->tick_timer);
 	svc_cancel_proposals(svc);
 	svc_access_done(svc);
+	outage_done(svc);
 	while (!ash_list_empty(&svc->calls))
 		call_free(ash_list_first(&svc->calls, struct svc_call, node));
 	while ((node = ash_list_pop(&svc->sessions)))
@@ -130,6 +134,7 @@ void mdm_service_role(struct mdm_service *svc, bool leader, const char *leader_a
 		svc->outdated = false; /* it may just not have heard that another one leads */
 	snprintf(svc->leader_address, sizeof(svc->leader_address), "%s",
 		 leader_address ? leader_address : "");
+	outage_role(svc, was);
 	if (leader && !was) {
 		forget_all(svc);
 		ctl_start(svc);

@@ -13,6 +13,7 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/control/outage.h"
 #include "mdm/shell/access.h"
 
 #define TICK_S 0.1
@@ -22,7 +23,7 @@
 #define TCP_TIMEOUT_MS 10000
 
 struct cursor {
-	uint64_t event_seq, audit_seq, local;
+	uint64_t event_seq, audit_seq, local, notice;
 };
 
 struct link {
@@ -62,9 +63,13 @@ static size_t next_message(struct mdm_shell *sh, struct link *l, char *message)
 	const Pb__Event *event = event_after(sh->st, l->queued.event_seq);
 	size_t next = mdm_audit_after(sh->st, l->queued.audit_seq);
 	const Pb__Access *a = mdm_access(sh->st);
+	const Pb__Event *notice;
 
 	if (local)
 		return syslog_format_audit(&origin, local, message);
+	notice = outage_next_notice(sh->svc, &l->queued.notice);
+	if (notice)
+		return syslog_format_event(&origin, notice, message);
 	if (!sh->leads)
 		return 0;
 	if (next < a->n_audit && (!event || a->audit[next]->unix_ms <= event->unix_ms)) {

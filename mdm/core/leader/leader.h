@@ -256,6 +256,7 @@ struct mdm_service {
 	uint64_t data_keys_step_ns;
 	bool data_keys_flying;
 	struct svc_access *access;
+	struct svc_outage *outage; /* control/outage.c */
 	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
 	uint32_t transfer_ms;
 	bool repairing, removing, maintaining;

@@ -2,6 +2,7 @@
 /* SnapshotPolicy. */
 #include <string.h>
 
+#include "common/map/schedule.h"
 #include "gateway/api/api_int.h"
 
 #define LEVELS_MAX 16
@@ -46,7 +47,9 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_number(json, "numOfCreationFailures", p->failures);
 	gw_set_number(json, "timeOfLastAutoSnapshot", p->published_unix_s);
 	gw_set_number(json, "nextAutoSnapshotCreationTime",
-		      p->paused || !p->interval_s ? 0 : (now / p->interval_s + 1) * p->interval_s);
+		      p->paused || !p->interval_s
+			      ? 0
+			      : ash_schedule_next(p->schedule, p->interval_s, now));
 	gw_set_number(json, "timeOfLastAutoSnapshotCreationFailure", p->failed_unix_s);
 	gw_set_text(json, "lastAutoSnapshotCreationFailureReason", *p->error ? p->error : "NR");
 	describe_members(r, p->id, json);

@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/schedule.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
 
 #define LEVELS_MAX 6
 #define KEEP_MAX 200 /* leaves depth for manual snapshots and pending merges */
@@ -18,13 +20,44 @@ static size_t count_sources(const struct mdm_state *st, uint64_t policy)
 	return count;
 }
 
+/* The schedule that @policy (NULL if it is new) has after @c, or NULL. */
+static const Pb__Schedule *new_schedule(const Pb__SnapshotPolicy *policy,
+					const Pb__CmdSnapshotPolicy *c)
+{
+	if (c->schedule)
+		return *c->schedule->zone_rule ? c->schedule : NULL;
+	return policy ? policy->schedule : NULL;
+}
+
+static struct ash_error check_schedule(const struct mdm_state *st, const Pb__CmdSnapshotPolicy *c)
+{
+	const Pb__SnapshotPolicy *policy =
+		c->action == ACTION(CREATE) ? NULL : mdm_snapshot_policy(st, c->policy);
+	const char *why =
+		ash_schedule_check(new_schedule(policy, c),
+				   c->interval_s || !policy ? c->interval_s : policy->interval_s);
+
+	if (!why)
+		return c->schedule ? mdm_gate_require(st, ASH_GATE_SCHEDULES, "a time of day")
+				   : ash_error_ok();
+	if (c->schedule || !policy)
+		return ash_error_make(ASH_E_INVALID, "%s", why);
+	return ash_error_make(ASH_E_INVALID,
+			      "%s; first run `ashlar snapshot-policy set %s --at none`", why,
+			      policy->name);
+}
+
 static struct ash_error check_settings(const struct mdm_state *st, const Pb__CmdSnapshotPolicy *c)
 {
 	bool create = c->action == ACTION(CREATE), valid = c->n_keep || !create;
 	uint64_t total = 0;
+	struct ash_error err;
 
 	if ((create && !c->interval_s) || c->interval_s > MDM_DURATION_MAX_S)
 		return ash_error_make(ASH_E_INVALID, "the interval must be 1 s to 10 years");
+	err = check_schedule(st, c);
+	if (ash_failed(&err))
+		return err;
 	for (size_t i = 0; i < c->n_keep; i++) {
 		valid = valid && c->keep[i];
 		total += c->keep[i];
@@ -127,7 +160,11 @@ static void take_settings(struct mdm_state *st, Pb__SnapshotPolicy *policy,
 		mdm_set_string(&policy->name, c->name);
 	if (c->interval_s)
 		policy->interval_s = c->interval_s;
-	if (c->interval_s || c->paused)
+	if (c->schedule) {
+		mdm_pb_free(policy->schedule);
+		policy->schedule = *c->schedule->zone_rule ? mdm_pb_clone(c->schedule) : NULL;
+	}
+	if (c->interval_s || c->paused || c->schedule)
 		policy->slot_unix_s = st->unix_ms / 1000;
 	if (c->n_keep) {
 		policy->keep = ash_xrealloc(policy->keep, c->n_keep * sizeof(*c->keep));

@@ -2,6 +2,7 @@
 /* SDS reports about cuts and merges, and the periodic work: schedules, expiry, retiring layers. */
 #include "common/base/clean.h"
 #include "common/base/switches.h"
+#include "common/map/schedule.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
 
@@ -177,7 +178,7 @@ static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy
 	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
 
-	c.slot_unix_s = unix_s - unix_s % policy->interval_s;
+	c.slot_unix_s = ash_schedule_last(policy->schedule, policy->interval_s, unix_s);
 	if (policy->paused || c.slot_unix_s <= policy->slot_unix_s ||
 	    policy_has_job(svc, policy->id))
 		return;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/state/vtree.h"
 
+#include "common/map/schedule.h"
+
 #include "common/base/switches.h"
 #include "mdm/core/state/gate.h"
 
@@ -25,11 +27,7 @@ bool mdm_volume_can_expire(const struct mdm_state *st, const Pb__Volume *vol)
 
 uint64_t mdm_snapshot_lifetime(const Pb__SnapshotPolicy *policy, uint64_t seq)
 {
-	uint64_t stride = 1;
-
-	for (size_t level = 0; level < policy->n_keep && stride && seq % stride == 0; level++)
-		stride *= policy->keep[level];
-	return stride;
+	return ash_schedule_lifetime(policy->keep, policy->n_keep, seq);
 }
 
 bool mdm_snapshot_expired(const struct mdm_state *st, const Pb__Volume *vol)

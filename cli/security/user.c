@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar user, ashlar whoami */
+#include <string.h>
+
 #include "cli/security/access.h"
 #include "common/base/identity.h"
 
@@ -106,6 +108,42 @@ static void add_rows(json_t *rows, const Pb__Access *access)
 		json_array_append_new(rows, user_json(access->users[i]));
 }
 
+static const struct cli_opt show_opts[] = {
+	{CLI_SUBJECT("user", "name to look up")},
+	{0},
+};
+
+static int show(const struct cli_args *a)
+{
+	static const struct cli_col cols[] = {
+		{"Name", "name", CLI_COL_TEXT},
+		{"Role", "role", CLI_COL_TEXT},
+		{"Temporary password", "temporary_password", CLI_COL_FLAG},
+		{0},
+	};
+	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	struct ash_error err;
+	json_t *user = NULL;
+	Pb__Reply *reply;
+
+	query.list = PB__ACCESS_LIST__LIST_USERS;
+	req.r_case = PB__REQUEST__R_ACCESS_QUERY;
+	req.access_query = &query;
+	reply = cli_access_ask(a, &req, PB__REPLY__R_ACCESS, &err);
+	if (!reply)
+		return cli_fail(a, &err);
+	for (size_t i = 0; i < reply->access->n_users && !user; i++)
+		if (!strcmp(reply->access->users[i]->name, cli_text(a, "user")))
+			user = user_json(reply->access->users[i]);
+	pb__reply__free_unpacked(reply, NULL);
+	if (user)
+		return cli_show_object(a, user, cols);
+	err = ash_error_make(ASH_E_NOT_FOUND, "there is no user \"%s\"; see `ashlar user list`",
+			     cli_text(a, "user"));
+	return cli_fail(a, &err);
+}
+
 static int list(const struct cli_args *a)
 {
 	static const struct cli_col cols[] = {
@@ -123,6 +161,7 @@ const struct cli_verb cli_user_verbs[] = {
 	 "ashlar user create alice --role Configure", create_opts, create, NULL},
 	{"user", "list", "List users and their roles", NULL, "ashlar user list", cli_list_opts,
 	 list, NULL},
+	{"user", "show", "Show a user", NULL, "ashlar user show alice", show_opts, show, NULL},
 	{"user", "set", "Change a user's role", "The change applies to existing sessions too.",
 	 "ashlar user set alice --role Monitor", set_opts, set, NULL},
 	{"user", "passwd", "Change your own password",

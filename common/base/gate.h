@@ -21,6 +21,7 @@
 #define ASH_GATE_LATENCY_TARGET (1ull << 7)
 #define ASH_GATE_RELOCATION (1ull << 6)
 #define ASH_GATE_REACTORS (1ull << 8)
+#define ASH_GATE_REPLICAS (1ull << 12)
 #define ASH_GATE_ATTACHMENTS (1ull << 9)
 #define ASH_GATE_DEVICE_DETAILS (1ull << 20)
 #define ASH_GATE_SCHEDULES (1ull << 21)

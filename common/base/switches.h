@@ -22,6 +22,18 @@
 	  "where the clock may stand still, a read needs a lease asked for after it came")         \
 	X(HAND_STOP, "a primary that hands over has stopped before it says so")                    \
 	X(HAND_DRAIN, "a primary hands over when the changes that it began have ended")            \
+	X(FAILOVER_WAIT, "a new primary beside in-sync peers tells a failover from a handover")    \
+	X(KEEP_SURVIVORS, "a failover in a three-replica pool keeps every survivor in sync")       \
+	X(RECONCILE, "after a failover the survivors are made equal")                              \
+	X(RECONCILE_WAIT, "a new primary serves only after it has made the survivors equal")       \
+	X(LOG_OURS, "reconciliation covers changes that only the new primary has")                 \
+	X(LOG_THEIRS, "reconciliation covers changes that only a secondary has")                   \
+	X(LOG_DRAIN, "a change log is read after the old primary's changes have completed")        \
+	X(LOG_STABLE, "a change stays in the log while it is in flight")                           \
+	X(LOG_FAILED, "a primary that has given up a change sends no watermark")                   \
+	X(SITE_SPREAD, "a rebuild leaves a place for a replica at every site")                     \
+	X(SITE_KEEP, "a move keeps the last in-sync replica at a site")                            \
+	X(SITE_SPLIT, "when the MDM hears both sides of a site split, one whole site yields")      \
 	X(START_WAIT, "a starting device waits for leases it may have granted before")             \
 	X(FENCE_BEGIN, "generation, epoch and path are checked when an operation begins")          \
 	X(FENCE_PATH, "an operation from an older path is refused")                                \

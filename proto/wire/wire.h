@@ -65,6 +65,8 @@ enum ash_op {
 	ASH_OP_ROWS = 33,  /* ask: rows newer than place_version; reply: rows */
 	ASH_OP_PING = 34,  /* liveness of the reactor, echoed; clients get replies unasked */
 	ASH_OP_AUTH = 35,  /* follows a HELLO with a challenge; see auth.h */
+
+	ASH_OP_CHANGES = 36, /* a new primary fetches a secondary's change log of a PG */
 };
 
 /* Header flags. */
@@ -237,6 +239,23 @@ struct ash_wire_inv {
 #define ASH_INV_UNSETTLED 1u /* may differ from a peer (U mark or hot) */
 #define ASH_INV_SUSPECT 2u   /* may be damaged: its disk refused a write of the group */
 
+/*
+ * REPL_WRITE, REPL_DISCARD, REPL_ZEROES and REPL_UNDO carry the change's number within its PG in
+ * bits 32-63 of epoch_or_mark. Bits 0-31 give the watermark as a distance below that number: all
+ * lower numbers are complete on every in-sync replica. CHANGES is addressed like INVENTORY. One
+ * entry of its answer:
+ */
+struct ash_wire_change {
+	ash_le64 node;
+	ash_le64 chunk;
+	ash_le64 gen;
+	ash_le32 number;
+	ash_le16 blocks; /* 0: the log has overflowed */
+	uint8_t first;
+	uint8_t applied; /* 0: failed, or an undo */
+};
+#define ASH_NO_WATERMARK 0xffffffffu
+
 /* State of a block, on disk (two bitmaps) and in HASH and XFER payloads. */
 enum ash_block_state {
 	ASH_BLK_INHERIT = 0, /* not in this extent: zeros, or the ancestor's */
@@ -261,6 +280,7 @@ ASH_WIRE_ASSERT(sizeof(struct ash_wire_replica) == 56, "replica is 56 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_row) == 40 + 4 * 56, "row is 264 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_lease) == 16, "lease is 16 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_inv) == 32, "inventory entry is 32 bytes");
+ASH_WIRE_ASSERT(sizeof(struct ash_wire_change) == 32, "change is 32 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_blockhash) == 16, "block hash is 16 bytes");
 
 #endif

@@ -44,6 +44,7 @@ MDM_VERB(leave);
 MDM_VERB(maintain);
 MDM_VERB(pool_add);
 MDM_VERB(pool_set);
+MDM_VERB(site);
 MDM_VERB(scrub);
 MDM_VERB(volume_add);
 MDM_VERB(volume_set);
@@ -75,6 +76,9 @@ bool mdm_is_foreign(const struct mdm_state *st, uint64_t version);
 
 /* apply_mdm_address.c */
 void mdm_add_extra_address(Pb__MdmMember *m, const char *client, const char *raft);
+
+/* apply_site.c */
+struct ash_error mdm_check_site_name(const char *site);
 
 /* apply_system.c */
 struct ash_error mdm_check_members(Pb__MdmMember **members, size_t count);

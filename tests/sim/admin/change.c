@@ -20,7 +20,13 @@ enum step {
 	ADD,
 	KNOWN, /* until the new volume is in the map */
 	MAP,
-	TWIN, /* two processes of one client use it */
+	MOVE,	    /* move the mapping; the new holder opens without waiting for the fence */
+	EXCLUSIVE,  /* the last client of a shared volume has it alone for a while */
+	READ_ONLY,  /* make the client's mapping read-only */
+	ENFORCED,   /* until every SDS has confirmed that */
+	READ_WRITE, /* and writable again */
+	TOLD,	    /* until the client knows */
+	TWIN,	    /* two processes of one client use it */
 	TWIN_LEAVES,
 	TWIN_OVER, /* until the client has it again */
 };
@@ -33,7 +39,9 @@ struct change {
 	unsigned v, sdc; /* volume; client that it is taken from, or given to */
 	uint64_t id;	 /* of the volume */
 	bool forced;	 /* without waiting for the servers: the client is dead */
-	unsigned made;	 /* volumes, for their names */
+	unsigned to;	 /* client that a mapping moves to, or that keeps the volume */
+	bool moved;
+	unsigned made; /* volumes, for their names */
 };
 
 static void go(struct change *x, enum step step)
@@ -52,6 +60,8 @@ static const struct ash_map_volume *volume_of(const struct change *x)
 static bool later(enum step step, int code)
 {
 	if (step == ADD && code == ASH_E_CAPACITY)
+		return true;
+	if (step == EXCLUSIVE && code == ASH_E_STATE)
 		return true;
 	return code == ASH_E_UNREACHABLE || code == ASH_E_NOT_LEADER || code == ASH_E_INTERNAL ||
 	       code == ASH_E_STALE;
@@ -88,6 +98,21 @@ static void on_answer(void *arg, int code, uint64_t id)
 	switch (x->step) {
 	case UNMAP:
 		go(x, FENCED);
+		break;
+	case MOVE:
+		x->c->shape.mapped_to[x->v] = x->to;
+		load_grant(x->load, x->to, x->v);
+		go(x, FENCED);
+		break;
+	case EXCLUSIVE:
+		x->step = MAP;
+		sim_in(w, &x->next, sim_below(w, 2 * SIM_S));
+		break;
+	case READ_ONLY:
+		go(x, ENFORCED);
+		break;
+	case READ_WRITE:
+		go(x, TOLD);
 		break;
 	case REMOVE:
 		go(x, ALL_CLOSED);
@@ -144,6 +169,38 @@ static void map(struct change *x)
 	ask(x, &cmd);
 }
 
+static const struct ash_map_mapping *mapping_of(const struct change *x, unsigned sdc)
+{
+	return ash_map_mapping(x->c->map, x->c->volume_node[x->v], x->c->sdc[sdc].id);
+}
+
+static void move(struct change *x)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdMapMove move = PB__CMD_MAP_MOVE__INIT;
+
+	move.volume = x->id;
+	move.from_sdc = x->c->sdc[x->sdc].id;
+	move.sdc = x->c->sdc[x->to].id;
+	x->forced = false;
+	cmd.c_case = PB__COMMAND__C_MAP_MOVE;
+	cmd.map_move = &move;
+	ask(x, &cmd);
+}
+
+static void set_mode(struct change *x, unsigned sdc, Pb__Toggle read_only, bool exclusive)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdMapSet set = PB__CMD_MAP_SET__INIT;
+
+	set.mapping = mapping_of(x, sdc)->id;
+	set.read_only = read_only;
+	set.exclusive = exclusive;
+	cmd.c_case = PB__COMMAND__C_MAP_SET;
+	cmd.map_set = &set;
+	ask(x, &cmd);
+}
+
 static void remove_volume(struct change *x)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -174,18 +231,21 @@ static void add(struct change *x)
 
 /* ------------------------------------------------------------ what is waited for */
 
+static bool fence_pending(const struct change *x)
+{
+	const struct ash_map_fence *f = NULL;
+
+	while ((f = ash_map_next_fence(x->c->map, f ? f->id : 0)))
+		if (f->node == x->c->volume_node[x->v] && f->sdc == x->c->sdc[x->sdc].id)
+			return true;
+	return false;
+}
+
 /* Nothing that the client has begun can have an effect from here on. */
 static bool fenced(const struct change *x)
 {
-	const struct ash_map *m = x->c->map;
-	uint64_t node = x->c->volume_node[x->v], sdc = x->c->sdc[x->sdc].id;
-	const struct ash_map_fence *f = NULL;
-
-	if (ash_map_mapping(m, node, sdc))
+	if (mapping_of(x, x->sdc) || fence_pending(x))
 		return false;
-	while ((f = ash_map_next_fence(m, f ? f->id : 0)))
-		if (f->node == node && f->sdc == sdc)
-			return false;
 	/* Its last words may still arrive, until a server hears of the next client's open, or of
 	 * the unmap. Only those see that who had the volume before, too. */
 	if (!x->forced || !x->c->shape.shared[x->v])
@@ -243,6 +303,16 @@ static void new_owner(struct change *x)
 {
 	struct sim_cluster *c = x->c;
 
+	if (x->moved) {
+		x->step = IDLE;
+		return;
+	}
+	if (c->shape.shared[x->v] && c->shape.sdcs == 2 && sim_chance(c->w, 500)) {
+		c->w->n.made_exclusive++;
+		x->to = 1 - x->sdc;
+		go(x, EXCLUSIVE);
+		return;
+	}
 	if (!c->shape.shared[x->v]) {
 		x->sdc = (unsigned)sim_below(c->w, c->shape.sdcs);
 		c->shape.mapped_to[x->v] = x->sdc;
@@ -274,6 +344,38 @@ static void twin(struct change *x)
 	if (sim_chance(w, 500))
 		load_twin_loses(x->load, x->v);
 	sim_in(w, &x->next, sim_below(w, 2 * SIM_S));
+}
+
+/* An SDS that learns of a change later than the client. */
+static void delay_map(struct change *x)
+{
+	struct sim_world *w = x->c->w;
+	struct sim_sds *s = &x->c->sds[sim_below(w, x->c->shape.sdss)];
+
+	if (s->p && sim_chance(w, 500))
+		sim_ctl_deafen(s->ctl, w->now + sim_below(w, 300 * SIM_MS));
+}
+
+static bool enforced(struct change *x)
+{
+	if (!mapping_of(x, x->sdc)->read_only || fence_pending(x))
+		return false;
+	load_set_access(x->load, x->sdc, x->v, LOAD_READ_ONLY);
+	x->step = READ_WRITE;
+	sim_in(x->c->w, &x->next, sim_below(x->c->w, 300 * SIM_MS));
+	return true;
+}
+
+static bool told(struct change *x)
+{
+	const struct ash_map_mapping *m = mapping_of(x, x->sdc);
+	const struct sim_sdc *s = &x->c->sdc[x->sdc];
+
+	if (m->read_only || (s->p && ash_map_version(sdc_map(s->core)) < m->version))
+		return false;
+	load_set_access(x->load, x->sdc, x->v, LOAD_WRITABLE);
+	x->step = IDLE;
+	return true;
 }
 
 static void on_next(struct sim_event *event)
@@ -309,6 +411,26 @@ static void on_next(struct sim_event *event)
 		break;
 	case MAP:
 		map(x);
+		break;
+	case MOVE:
+		move(x);
+		break;
+	case EXCLUSIVE:
+		set_mode(x, x->to, PB__TOGGLE__TOGGLE_KEEP, true);
+		break;
+	case READ_ONLY:
+		set_mode(x, x->sdc, PB__TOGGLE__TOGGLE_ON, false);
+		break;
+	case ENFORCED:
+		wait = !enforced(x);
+		break;
+	case READ_WRITE:
+		load_set_access(x->load, x->sdc, x->v, LOAD_CHANGING);
+		delay_map(x);
+		set_mode(x, x->sdc, PB__TOGGLE__TOGGLE_OFF, false);
+		break;
+	case TOLD:
+		wait = !told(x);
 		break;
 	case TWIN:
 		twin(x);
@@ -346,6 +468,22 @@ static bool draw_volume(struct change *x)
 	return true;
 }
 
+static enum step draw_hand_over(struct change *x)
+{
+	struct sim_world *w = x->c->w;
+	unsigned sdcs = x->c->shape.sdcs;
+
+	if (sim_chance(w, 250)) {
+		w->n.made_read_only++;
+		return READ_ONLY;
+	}
+	if (x->c->shape.shared[x->v] || sdcs < 2 || sim_chance(w, 500))
+		return UNMAP;
+	w->n.mapping_moved++;
+	x->to = (x->sdc + 1 + (unsigned)sim_below(w, sdcs - 1)) % sdcs;
+	return MOVE;
+}
+
 void change_hand_over(struct change *x)
 {
 	struct sim_world *w = x->c->w;
@@ -359,8 +497,12 @@ void change_hand_over(struct change *x)
 	if (sim_chance(w, 600))
 		sim_net_hold(&x->c->fabric, &x->c->sdc[x->sdc].host, NULL,
 			     w->now + sim_below(w, 3 * SIM_S));
-	load_revoke(x->load, x->sdc, x->v);
-	x->step = UNMAP;
+	x->step = draw_hand_over(x);
+	x->moved = x->step == MOVE;
+	if (x->step == READ_ONLY)
+		load_set_access(x->load, x->sdc, x->v, LOAD_CHANGING);
+	else
+		load_revoke(x->load, x->sdc, x->v);
 	sim_in(w, &x->next, sim_below(w, 60 * SIM_MS));
 }
 

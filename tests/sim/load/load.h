@@ -31,6 +31,9 @@ void load_revoke(struct load *load, unsigned sdc, unsigned volume);
 bool load_revoked(struct load *load, unsigned sdc, unsigned volume);
 /* It is mapped, perhaps again: opens it. */
 void load_grant(struct load *load, unsigned sdc, unsigned volume);
+/* Whether the client's writes must succeed, may fail with EROFS, or must fail. */
+enum load_access { LOAD_WRITABLE, LOAD_CHANGING, LOAD_READ_ONLY };
+void load_set_access(struct load *load, unsigned sdc, unsigned volume, enum load_access access);
 /* Another volume has taken its place. */
 void load_renew(struct load *load, unsigned volume);
 

@@ -41,6 +41,8 @@ struct handle {
 	bool opening, closing, queued;
 	bool revoked; /* the operator takes it away: errors are right */
 	bool over;    /* and this end knows it */
+	enum load_access access;
+	uint64_t access_ns; /* since when */
 	/* Another process with the same GUID has it open, or had: the newer open wins. */
 	struct handle *rival;
 	uint64_t epoch;		     /* at the open */

@@ -196,6 +196,8 @@ static bool error_is_right(struct slot *s, int status)
 		return true;
 	if (status == -ESHUTDOWN)
 		return s->handle->revoked || s->handle->rival;
+	if (status == -EROFS)
+		return s->handle->access != LOAD_WRITABLE || s->began_ns <= s->handle->access_ns;
 	if (status == -ENOSPC)
 		return refusal_is_right(s);
 	if (status != -EIO)
@@ -232,6 +234,10 @@ static void io_done(struct sdc_io *io, int status)
 				 (unsigned long long)s->op->id, h->volume,
 				 (unsigned long long)s->op->lba, s->op->sectors, status);
 	}
+	if (!status && h->access == LOAD_READ_ONLY && s->began_ns > h->access_ns &&
+	    (s->op->kind == HIST_WRITE || s->op->kind == HIST_ZERO))
+		sim_fail(w, "errors", "%s: #%llu changed volume %u through a read-only mapping",
+			 h->sdc->host.name, (unsigned long long)s->op->id, h->volume);
 	if (!status && h->rival)
 		load_served(s);
 	hist_end(load->c->history, s->op, status, s->data, status == -ESHUTDOWN || late);

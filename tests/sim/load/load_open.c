@@ -160,6 +160,12 @@ bool load_revoked(struct load *load, unsigned sdc, unsigned volume)
 	return !h->vol && !h->opening && !h->closing && !h->queued;
 }
 
+void load_set_access(struct load *load, unsigned sdc, unsigned volume, enum load_access access)
+{
+	load->handle[sdc][volume].access = access;
+	load->handle[sdc][volume].access_ns = load->c->w->now;
+}
+
 void load_grant(struct load *load, unsigned sdc, unsigned volume)
 {
 	struct handle *h = &load->handle[sdc][volume];

@@ -101,6 +101,9 @@ struct sim_slot {
 	X(slow_out)                                                                                \
 	X(erring_out)                                                                              \
 	X(moved_damaged)                                                                           \
+	X(mapping_moved)                                                                           \
+	X(made_read_only)                                                                          \
+	X(made_exclusive)                                                                          \
 	X(hand_over)                                                                               \
 	X(grown)                                                                                   \
 	X(shrunk)                                                                                  \

@@ -211,6 +211,7 @@ enum cli_col_type {
 	CLI_COL_SIZE,
 	CLI_COL_FLAG,
 	CLI_COL_LIST,
+	CLI_COL_PAIRS,	 /* an object of strings, as a=1,b=2 */
 	CLI_COL_DECIMAL, /* one decimal */
 	CLI_COL_SECONDS, /* "3 h 20 min" */
 };

@@ -98,6 +98,23 @@ static void copy_seconds(char *buf, size_t room, double s)
 		snprintf(buf, room, "%llu d %llu h", whole / 86400, whole / 3600 % 24);
 }
 
+static void copy_pairs(char *buf, size_t room, const json_t *pairs)
+{
+	const json_t *value;
+	const char *key;
+	size_t at = 0;
+
+	copy_clean(buf, room, NULL);
+	json_object_foreach((json_t *)pairs, key, value)
+	{
+		if (at < room)
+			at += (size_t)snprintf(buf + at, room - at, "%s%s=%s", at ? "," : "", key,
+					       json_string_value(value));
+	}
+	if (at >= room)
+		memcpy(buf + room - sizeof("..."), "...", sizeof("..."));
+}
+
 static void cell(const json_t *row, const struct cli_col *col, char *buf, size_t room)
 {
 	const json_t *value = value_of(row, col->key);
@@ -116,6 +133,8 @@ static void cell(const json_t *row, const struct cli_col *col, char *buf, size_t
 		copy_seconds(buf, room, json_number_value(value));
 	} else if (col->type == CLI_COL_FLAG) {
 		snprintf(buf, room, "%s", json_is_true(value) ? "yes" : "no");
+	} else if (col->type == CLI_COL_PAIRS) {
+		copy_pairs(buf, room, value);
 	} else if (col->type == CLI_COL_LIST) {
 		copy_clean(buf, room, NULL);
 		json_array_foreach(value, i, item)

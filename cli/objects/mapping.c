@@ -4,6 +4,7 @@
 
 #include "cli/core/cli.h"
 #include "cli/objects/limits.h"
+#include "cli/snapshot/snapshot.h"
 
 static const struct cli_col cols[] = {
 	{"VOLUME", "volume", CLI_COL_TEXT},
@@ -85,6 +86,8 @@ static int show(const struct cli_args *a)
 static const struct cli_opt set_opts[] = {
 	{CLI_NAME_OPT("volume", "mapped volume"), .required = true, .bare = true},
 	{CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true},
+	{CLI_TOGGLE("read-only", "refuse writes, also those of a client that has it open")},
+	{.name = "exclusive", .type = CLI_FLAG, .help = "end sharing; it must be the only mapping"},
 	CLI_PROBE_OPT,
 	CLI_LIMIT_OPTS,
 	{0},
@@ -102,11 +105,13 @@ static int set(const struct cli_args *a)
 	c.has_iops_per_gib = cli_given(a, "iops-per-gib");
 	c.has_bytes_per_s_per_gib = cli_given(a, "bandwidth-per-gib");
 	c.probe = cli_probe_read(a);
-	if (!c.probe && !c.has_iops && !c.has_bytes_per_s && !c.has_iops_per_gib &&
-	    !c.has_bytes_per_s_per_gib) {
+	c.read_only = cli_toggle(a, "read-only");
+	c.exclusive = cli_given(a, "exclusive");
+	if (!c.probe && !c.read_only && !c.exclusive && !c.has_iops && !c.has_bytes_per_s &&
+	    !c.has_iops_per_gib && !c.has_bytes_per_s_per_gib) {
 		struct ash_error err = ash_error_make(
 			ASH_E_USAGE,
-			"mapping set: nothing to change; use --iops-limit, "
+			"mapping set: nothing to change; use --read-only, --exclusive, --iops-limit, "
 			"--bandwidth-limit, --iops-per-gib, --bandwidth-per-gib or --probe");
 
 		return cli_fail(a, &err);
@@ -114,6 +119,34 @@ static int set(const struct cli_args *a)
 	return cli_command(a, PB__COMMAND__C_MAP_SET, &c,
 			   "mapping of volume \"%s\" to SDC \"%s\" changed", cli_text(a, "volume"),
 			   cli_text(a, "sdc"));
+}
+
+static const struct cli_opt move_opts[] = {
+	{CLI_SUBJECT("volume", "mapped volume")},
+	{CLI_NAME_OPT("from", "client that must hold its only mapping"), .required = true},
+	{CLI_NAME_OPT("to", "client that gets it"), .required = true},
+	{0},
+};
+
+static int move(const struct cli_args *a)
+{
+	Pb__CmdMapMove c = PB__CMD_MAP_MOVE__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__Admin admin = PB__ADMIN__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	struct ash_error err;
+
+	cmd.c_case = PB__COMMAND__C_MAP_MOVE;
+	cmd.map_move = &c;
+	admin.command = &cmd;
+	admin.volume = cli_text(a, "volume");
+	admin.name = cli_text(a, "from");
+	admin.sdc = cli_text(a, "to");
+	req.r_case = PB__REQUEST__R_ADMIN;
+	req.admin = &admin;
+	return cli_show_outcome(a, cli_ask(a, NULL, &req, false, &err), &err,
+				"volume \"%s\" moved from SDC \"%s\" to SDC \"%s\"", admin.volume,
+				admin.name, admin.sdc);
 }
 
 static const struct cli_opt list_opts[] = {
@@ -132,5 +165,9 @@ const struct cli_verb cli_mapping_verbs[] = {
 	 "per-GiB limit are set, the lower one applies.",
 	 "ashlar mapping set v1 sdc1 --iops-limit 500 --bandwidth-limit 20MiB", set_opts, set,
 	 NULL},
+	{"mapping", "move", "Move a volume to another client and fence the old one",
+	 "The move is atomic, keeps the mapping's settings, and fails if another client holds the\n"
+	 "volume. It can be repeated safely. The new mapping is exclusive.",
+	 "ashlar mapping move v1 --from sdc1 --to sdc2", move_opts, move, NULL},
 	{0},
 };

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/core/cli.h"
+#include "cli/objects/labels.h"
 #include "cli/objects/limits.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/transfer/verbs.h"
@@ -23,14 +24,21 @@ static const struct cli_opt create_opts[] = {
 	 .required = true},
 	{.name = "thick", .type = CLI_FLAG, .help = "reserve the full capacity (default: thin)"},
 	{CLI_DOMAIN("domain of the pool")},
+	{CLI_LABEL_OPT},
 	{0},
 };
 
 static int create(const struct cli_args *a)
 {
 	Pb__CmdVolumeAdd c = PB__CMD_VOLUME_ADD__INIT;
+	cli_auto_labels struct cli_labels labels = {0};
+	struct ash_error err = cli_labels_read(a, "label", &labels);
 	char size[24];
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	c.labels = labels.list;
+	c.n_labels = labels.count;
 	c.name = cli_text(a, "name");
 	c.size = cli_number(a, "size");
 	c.thin = !cli_given(a, "thick");
@@ -190,6 +198,7 @@ static const struct cli_col show_cols[] = {
 	{"Parent", "parent", CLI_COL_TEXT},
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
 	{"Limits", "limits", CLI_COL_LIST},
+	{"Labels", "labels", CLI_COL_PAIRS},
 	{0},
 };
 
@@ -236,6 +245,7 @@ static const struct cli_opt list_opts[] = {
 	 .filter = "type",
 	 .help = "only of this type"},
 	{CLI_NAMES_ONLY},
+	{CLI_FILTER_LABEL},
 	{0},
 };
 
@@ -247,7 +257,7 @@ const struct cli_verb cli_volume_verbs[] = {
 	 "The clone shares its source's data and pool. Either can be changed or deleted without\n"
 	 "affecting the other.",
 	 "ashlar volume clone s1 vm1", cli_clone_opts, cli_volume_clone, NULL},
-	{"volume", "list", "List volumes", NULL, "ashlar volume list", list_opts, cli_list,
+	{"volume", "list", "List volumes", NULL, "ashlar volume list", list_opts, cli_list_labelled,
 	 &object},
 	{"volume", "show", "Show a volume", NULL, "ashlar volume show v1", show_opts, cli_show,
 	 &object},
@@ -255,6 +265,10 @@ const struct cli_verb cli_volume_verbs[] = {
 	 resize_opts, resize, NULL},
 	{"volume", "rename", "Rename a volume", NULL, "ashlar volume rename v1 database",
 	 rename_opts, rename_volume, NULL},
+	{"volume", "label", "Set or remove labels of a volume or snapshot",
+	 "Ashlar only stores labels. Snapshots and clones do not inherit them.",
+	 "ashlar volume label v1 --set owner=web --remove stage", cli_label_opts, cli_volume_label,
+	 NULL},
 	{"volume", "map", "Map a volume to a client",
 	 "Limits can be changed later: `ashlar mapping set`.", "ashlar volume map v1 sdc1",
 	 map_opts, map, NULL},

@@ -7,6 +7,7 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "cli/objects/labels.h"
 #include "cli/transfer/verbs.h"
 #include "common/base/clean.h"
 #include "common/base/units.h"
@@ -139,6 +140,7 @@ static const struct cli_opt create_opts[] = {
 	{CLI_PROTECTION("secure-for", 1,
 			"forbid deletion and changes for this long, such as 30d; irrevocable")},
 	{SECURE_UNTIL},
+	{CLI_LABEL_OPT},
 	{0},
 };
 
@@ -170,11 +172,17 @@ static int show_created(const struct cli_args *a, const Pb__CmdSnapshot *c, cons
 
 static int send_snapshot(const struct cli_args *a, Pb__CmdSnapshot *c)
 {
-	struct ash_error err;
-	Pb__Reply *reply =
-		change_once(a, PB__COMMAND__C_SNAPSHOT, c, &c->request, (char *)"", &err);
+	cli_auto_labels struct cli_labels labels = {0};
+	struct ash_error err = cli_labels_read(a, "label", &labels);
+	Pb__Reply *reply = NULL;
 	int code;
 
+	for (size_t i = 0; i < c->n_defs; i++) {
+		c->defs[i]->labels = labels.list;
+		c->defs[i]->n_labels = labels.count;
+	}
+	if (!ash_failed(&err))
+		reply = change_once(a, PB__COMMAND__C_SNAPSHOT, c, &c->request, (char *)"", &err);
 	if (!reply)
 		return cli_fail(a, &err);
 	if (reply->r_case == PB__REPLY__R_ADMIN && reply->admin->n_ids == c->n_defs) {
@@ -224,6 +232,7 @@ const struct cli_opt cli_clone_opts[] = {
 	{CLI_NAME_OPT("volume", "source snapshot or volume"), .alias = "snapshot", .required = true,
 	 .bare = true},
 	{CLI_NEW_NAME("name of the clone")},
+	{CLI_LABEL_OPT},
 	{0},
 };
 
@@ -405,6 +414,7 @@ static const struct cli_opt list_opts[] = {
 	{CLI_FILTER("volume", "parent", "only the snapshots of this volume"), .bare = true},
 	{CLI_FILTER_POOL},
 	{CLI_NAMES_ONLY},
+	{CLI_FILTER_LABEL},
 	{0},
 };
 
@@ -421,7 +431,7 @@ const struct cli_verb cli_snapshot_verbs[] = {
 	 "ashlar snapshot create --volume v1 --name s1", create_opts, create, NULL},
 	{"snapshot", "list", "List snapshots",
 	 "RECLAIMABLE is the most that deleting only this snapshot can free.",
-	 "ashlar snapshot list", list_opts, cli_list, &cli_snapshot_object},
+	 "ashlar snapshot list", list_opts, cli_list_labelled, &cli_snapshot_object},
 	{"snapshot", "show", "Show a snapshot", NULL, "ashlar snapshot show s1", show_opts,
 	 cli_show, &cli_snapshot_object},
 	{"snapshot", "set", "Protect a snapshot", NULL, "ashlar snapshot set s1 --read-only on",

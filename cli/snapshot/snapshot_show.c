@@ -2,6 +2,7 @@
 /* Rows and tables of snapshots and merges. */
 #include <time.h>
 
+#include "cli/objects/labels.h"
 #include "cli/snapshot/snapshot.h"
 
 json_t *cli_json_unix_time(uint64_t unix_s)
@@ -52,6 +53,7 @@ json_t *cli_add_vtree_fields(json_t *row, const struct cli_facts *f, const Pb__V
 	json_object_set_new(row, "parent",
 			    v->parent ? cli_json_text(cli_volume_name(f->map, v->parent))
 				      : json_null());
+	json_object_set_new(row, "labels", cli_labels_json(v));
 	json_object_set_new(row, "flags", flags(v));
 	json_object_set_new(row, "snapshot_policy",
 			    policy_name(f->map, v->policy ? v->policy : v->source_policy));
@@ -92,6 +94,7 @@ static const struct cli_col show_cols[] = {
 	{"Policy", "snapshot_policy", CLI_COL_TEXT},
 	{"Origin", "origin", CLI_COL_TEXT},
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
+	{"Labels", "labels", CLI_COL_PAIRS},
 	{0},
 };
 

@@ -8,7 +8,8 @@
 #include "mdm/core/access/access.h"
 
 /* Field names, each between spaces. */
-#define OBJECT_FIELDS " id domain fault_set sds device pool volume sdc mapping source policy "
+#define OBJECT_FIELDS                                                                              \
+	" id domain fault_set sds device pool volume sdc from_sdc mapping source policy "
 #define INTERNAL_FIELDS                                                                            \
 	" op unix_s at_once request generation previous_role ended authorities before "
 

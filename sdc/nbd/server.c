@@ -9,8 +9,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "common/base/clean.h"
@@ -125,61 +123,22 @@ void nbd_server_accept(struct nbd_server *srv, int fd)
 	nbd_conn_new(srv, fd);
 }
 
-static void on_accept(struct ev_loop *loop, ev_io *w, int revents)
+static void on_accept(struct ash_acceptor *acceptor, int fd, const struct sockaddr_storage *from)
 {
-	struct nbd_listener *l = ash_container_of(w, struct nbd_listener, io);
-	struct nbd_server *srv = w->data;
-
-	for (;;) {
-		int fd = accept4(l->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-
-		if (fd >= 0) {
-			nbd_server_accept(srv, fd);
-			continue;
-		}
-		if (errno != EMFILE && errno != ENFILE && errno != ENOMEM && errno != ENOBUFS)
-			return;
-		/* The pending connection keeps the socket readable: do not spin on it. */
-		if (nbd_srv_may_complain(srv, "accept"))
-			ash_log(ASH_LOG_ERROR, "event=nbd_accept_failed open=%u why=\"%s\"",
-				srv->stats.open, strerror(errno));
-		ev_io_stop(loop, w);
-		srv->accept_paused = true;
-		srv->stats.accept_pauses++;
-		ev_timer_set(&srv->accept_again, ACCEPT_PAUSE_S, 0.);
-		ev_timer_start(loop, &srv->accept_again);
-		return;
-	}
-}
-
-static void watch_listeners(struct nbd_server *srv)
-{
-	for (struct nbd_listener *l = srv->listeners; l; l = l->next) {
-		if (srv->paused)
-			ev_io_stop(srv->loop, &l->io);
-		else
-			ev_io_start(srv->loop, &l->io);
-	}
+	nbd_server_accept(ash_container_of(acceptor, struct nbd_listener, acceptor)->srv, fd);
 }
 
 void nbd_server_pause(struct nbd_server *srv, bool paused)
 {
 	srv->paused = paused;
-	watch_listeners(srv);
+	for (struct nbd_listener *l = srv->listeners; l; l = l->next)
+		ash_acceptor_pause(&l->acceptor, paused);
 }
 
 void nbd_srv_accept_again(struct nbd_server *srv)
 {
-	if (!srv->accept_paused)
-		return;
-	srv->accept_paused = false;
-	ev_timer_stop(srv->loop, &srv->accept_again);
-	watch_listeners(srv);
-}
-
-static void on_accept_again(struct ev_loop *loop, ev_timer *w, int revents)
-{
-	nbd_srv_accept_again(w->data);
+	for (struct nbd_listener *l = srv->listeners; l; l = l->next)
+		ash_acceptor_retry(&l->acceptor);
 }
 
 /* Takes the listening socket over. */
@@ -187,61 +146,21 @@ static void listen_on(struct nbd_server *srv, int fd)
 {
 	struct nbd_listener *l = ash_xcalloc(1, sizeof(*l));
 
-	l->fd = fd;
+	l->acceptor = (struct ash_acceptor){.name = "nbd", .on_accept = on_accept};
+	l->srv = srv;
 	l->next = srv->listeners;
 	srv->listeners = l;
-	ev_io_init(&l->io, on_accept, fd, EV_READ);
-	l->io.data = srv;
-	watch_listeners(srv);
-}
-
-/* A socket whose server was killed is in the way of the next one; one in use is not to be taken. */
-static struct ash_error clear_path(const struct sockaddr_un *sa)
-{
-	struct stat st;
-	int fd, err;
-
-	if (lstat(sa->sun_path, &st))
-		return ash_error_ok();
-	if (!S_ISSOCK(st.st_mode))
-		return ash_error_make(ASH_E_EXISTS, "%s exists and is not a socket", sa->sun_path);
-	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	err = fd < 0 || connect(fd, (const struct sockaddr *)sa, sizeof(*sa)) ? errno : 0;
-	if (fd >= 0)
-		close(fd);
-	if (err != ECONNREFUSED)
-		return ash_error_make(ASH_E_EXISTS,
-				      "%s is in use by another server; stop it, or choose another "
-				      "--socket",
-				      sa->sun_path);
-	unlink(sa->sun_path);
-	return ash_error_ok();
+	ash_acceptor_start(&l->acceptor, srv->loop, fd);
+	ash_acceptor_pause(&l->acceptor, srv->paused);
 }
 
 struct ash_error nbd_server_listen_unix(struct nbd_server *srv, const char *path)
 {
-	struct sockaddr_un sa = {.sun_family = AF_UNIX};
-	struct ash_error err;
-	int fd;
+	struct ash_error err = ash_error_ok();
+	int fd = ash_sock_listen_unix(path, &err);
 
-	if (strlen(path) >= sizeof(sa.sun_path))
-		return ash_error_make(ASH_E_INVALID, "%s: a socket's path has at most %zu bytes",
-				      path, sizeof(sa.sun_path) - 1);
-	memcpy(sa.sun_path, path, strlen(path) + 1);
-	err = clear_path(&sa);
-	if (ash_failed(&err))
-		return err;
-	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
-		return ash_error_make(ASH_E_INTERNAL, "no socket: %s", strerror(errno));
-	if (bind(fd, (struct sockaddr *)&sa, sizeof(sa)) || listen(fd, SOMAXCONN)) {
-		err = ash_error_make(
-			ASH_E_STATE,
-			"cannot listen on %s: %s; choose another --socket in a writable directory",
-			path, strerror(errno));
-		close(fd);
 		return err;
-	}
 	listen_on(srv, fd);
 	memcpy(srv->socket_path, path, strlen(path) + 1);
 	return ash_error_ok();
@@ -267,8 +186,6 @@ struct nbd_server *nbd_server_new(struct ev_loop *loop)
 	ash_list_init(&srv->conns);
 	ash_list_init(&srv->dirty);
 	ash_list_init(&srv->free_reqs);
-	ev_timer_init(&srv->accept_again, on_accept_again, 0., 0.);
-	srv->accept_again.data = srv;
 	sdc_buffers_init(&srv->buffers, loop);
 	nbd_batching_init(&srv->batching, loop);
 	return srv;
@@ -278,11 +195,9 @@ static void drop_listeners(struct nbd_server *srv)
 {
 	struct nbd_listener *l;
 
-	ev_timer_stop(srv->loop, &srv->accept_again);
 	while ((l = srv->listeners)) {
 		srv->listeners = l->next;
-		ev_io_stop(srv->loop, &l->io);
-		close(l->fd);
+		ash_acceptor_close(&l->acceptor);
 		free(l);
 	}
 	if (srv->socket_path[0])
@@ -346,4 +261,6 @@ void nbd_server_stats(const struct nbd_server *srv, struct nbd_server_stats *ret
 {
 	*ret_stats = srv->stats;
 	ret_stats->bytes_held = srv->buffers.used_bytes;
+	for (const struct nbd_listener *l = srv->listeners; l; l = l->next)
+		ret_stats->accept_pauses += l->acceptor.backoffs;
 }

@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include "common/base/list.h"
+#include "common/io/host/acceptor.h"
 #include "common/io/host/sock.h"
 #include "sdc/export/buffers.h"
 #include "sdc/nbd/batching.h"
@@ -20,7 +21,6 @@
 #define OPTION_MAX (64u << 10) /* longest data of an option */
 #define OPTIONS_MAX 1000u
 #define NEGOTIATION_S 30.
-#define ACCEPT_PAUSE_S 0.2
 #define STATUS_MAX_BYTES (64ull << 20) /* longest range of one block status answer */
 #define STATUS_MAX_EXTENTS 4096u
 #define META_ID 1u
@@ -77,8 +77,8 @@ struct nbd_conn {
 };
 
 struct nbd_listener {
-	ev_io io;
-	int fd;
+	struct ash_acceptor acceptor;
+	struct nbd_server *srv;
 	struct nbd_listener *next;
 };
 
@@ -93,8 +93,7 @@ struct nbd_server {
 	char socket_path[108];
 	struct ash_list conns, dirty, free_reqs;
 	uint32_t stalled; /* connections that wait for memory */
-	bool stopping, paused, accept_paused;
-	ev_timer accept_again; /* descriptors may be others' that come free */
+	bool stopping, paused;
 	struct ash_log_limit limit;
 	void (*stopped)(void *arg);
 	void *stopped_arg;

@@ -13,6 +13,7 @@
 #include "common/base/gate.h"
 #include "common/base/log.h"
 #include "common/base/units.h"
+#include "common/io/host/ipoib.h"
 #include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
 #include "proto/uapi/ashlar_ctl.h"
@@ -181,6 +182,8 @@ int main(int argc, char **argv)
 	}
 	signal(SIGPIPE, SIG_IGN);
 	ash_memory_secure(ASH_OOM_AGENT);
+	if (o.transport != ASH_MODE_TCP)
+		ash_ipoib_check("");
 	if (!paths_supported(ctl)) /* a 0.1.0 module is still loaded */
 		copts.missing_features = ASH_GATE_REACTORS;
 	copts.mdms = o.mdms;

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 ashlar_unit_test(test_endpoint SOURCES test_endpoint.c LIBS ashlar_ctl)
+ashlar_unit_test(test_ipoib SOURCES test_ipoib.c LIBS ashlar_ctl)
 ashlar_unit_test(test_state_file SOURCES test_state_file.c LIBS ashlar_ctl)
 ashlar_unit_test(test_memory SOURCES test_memory.c LIBS ashlar_ctl Threads::Threads)
 ashlar_unit_test(test_ctl SOURCES test_ctl.c LIBS ashlar_ctl)

@@ -15,6 +15,7 @@ DEFAULT, FULL = ("-m", f"not full and {SHORT}"), ("-m", f"full and {SHORT}")
 LONG = {"ASHLAR_TEST_LONG": "1"}
 # System tests mostly wait for timeouts and rebuilds. Guests run one at a time, because emulation uses every CPU.
 PARALLEL = ("-n", "3", "--dist", "loadgroup")
+SYSTEM = ("tests/soak", "tests/system")
 GUESTS = ("tests/vm", "--ignore", "tests/vm/test_console.py", "--ignore", "tests/vm/test_kmod_build.py")  # ctest's
 DAEMONS = ("ashlar_program_cli", "ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway", "ashlar_shared")
 
@@ -61,8 +62,8 @@ def lint(steps):
 
 @stage("default")
 def system(steps):
-    """System tests on real daemons"""
-    steps.pytest("tests/system", *DEFAULT, *PARALLEL)
+    """System tests on real daemons, and a minute of the soak test"""
+    steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL)
 
 
 @stage("default")
@@ -85,8 +86,8 @@ def unit_slow(steps):
 
 @stage("full", packages=("integration",))
 def system_full(steps):
-    """The whole fault matrix, runbooks, third-party clients, the console"""
-    steps.pytest("tests/system", *FULL, *PARALLEL)
+    """The fault matrix, runbooks, third-party clients, the console, planted soak faults"""
+    steps.pytest(*SYSTEM, *FULL, *PARALLEL)
 
 
 @stage("full", packages=("integration",))
@@ -130,7 +131,7 @@ def system_asan(steps):
     """The default system tests against daemons with ASan and UBSan"""
     steps.build("asan")
     with steps.sanitizer_reports() as env:
-        steps.pytest("tests/system", *DEFAULT, *PARALLEL, env=env | {"ASHLAR_BIN": os.path.abspath("build-asan/bin")})
+        steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, env=env | {"ASHLAR_BIN": os.path.abspath("build-asan/bin")})
 
 
 @stage("full", sanitizer=True, packages=("kernel",))
@@ -156,6 +157,12 @@ def switches(steps):
 def models_large(steps):
     """Protocol models with large bounds (6 GB of memory)"""
     steps.command("tests/model/check", "--large")
+
+
+@stage("full")
+def soak(steps):
+    """30 minutes of random administration, I/O and faults, with a new seed"""
+    steps.command("tests/soak/run", "--seconds", "1800", "--every-action")
 
 
 @stage("full")

@@ -7,6 +7,8 @@
 #include <stdint.h>
 #include <sys/uio.h>
 
+#define ASH_DISK_IDENTITY_BYTES 64
+
 enum ash_disk_kind {
 	ASH_DISK_READ = 1,
 	ASH_DISK_WRITE = 2,
@@ -57,6 +59,7 @@ struct ash_disk_ops {
  * @discards:   PUNCH and ZERO are worth trying.
  * @appearance: another number whenever the host sees the disk anew since its last boot, as when it
  *              was pulled out and plugged in again: its cache has lost power then. 0: a file.
+ * @model, @serial: of the disk, or of the one below a file; empty if unknown.
  * @inflight:   operations submitted and not done (kept by the backend).
  * @completed:  operations done, as a sign of progress; simulated disks leave it 0.
  */
@@ -67,6 +70,7 @@ struct ash_disk {
 	uint64_t appearance;
 	uint32_t inflight;
 	uint64_t completed;
+	char model[ASH_DISK_IDENTITY_BYTES], serial[ASH_DISK_IDENTITY_BYTES];
 };
 
 static inline void ash_disk_submit(struct ash_disk *disk, struct ash_disk_op *op)

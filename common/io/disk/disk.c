@@ -18,6 +18,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/io/disk/disk_int.h"
+#include "common/io/disk/identity.h"
 
 #define RETRY_MS 10u
 #define ATTRIBUTE_BYTES 32
@@ -107,7 +108,10 @@ static void detect_medium(struct disk *k, const struct stat *st)
 {
 	dev_t dev = S_ISBLK(st->st_mode) ? st->st_rdev : st->st_dev;
 	bool discards = queue_has(dev, "discard_max_bytes");
+	char sysfs_dir[64];
 
+	snprintf(sysfs_dir, sizeof(sysfs_dir), "/sys/dev/block/%u:%u", major(dev), minor(dev));
+	ash_disk_read_identity(sysfs_dir, &k->d);
 	k->block = S_ISBLK(st->st_mode);
 	k->d.rotational = queue_has(dev, "rotational") && !discards;
 	/* A preallocated file keeps its reservation. */

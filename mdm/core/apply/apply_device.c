@@ -7,6 +7,7 @@
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/state/gate.h"
 
 /* ---------------------------------------------------------------- add */
 
@@ -152,9 +153,10 @@ static struct ash_error check_opening(const struct mdm_state *st, const Pb__Devi
 				      "disk, add it as a new device",
 				      dev->name);
 	if (*dev->out)
-		return ash_error_make(ASH_E_DENIED,
-				      "device \"%s\" was evicted (%s); see `ashlar device readmit`",
-				      dev->name, dev->out);
+		return ash_error_make(
+			ASH_E_DENIED,
+			"device \"%s\" was evicted (%s); replace it, or run `ashlar device readmit %s`",
+			dev->name, dev->out, dev->name);
 	if (!ASH_RULE(INCARNATION))
 		return ash_error_ok();
 	if (c->incarnation < dev->incarnation)
@@ -216,8 +218,9 @@ static struct ash_error opened_check(const struct mdm_state *st, const void *bod
 		return ash_error_make(
 			ASH_E_DENIED,
 			"device \"%s\" belongs to SDS \"%s\" and was opened by SDS \"%s\"; "
-			"put the disk back, or run `ashlar device move`",
-			dev->name, sds->name, mdm_name(st, PB__KIND__KIND_SDS, c->sds));
+			"put the disk back, or run `ashlar device move %s --sds %s`",
+			dev->name, sds->name, mdm_name(st, PB__KIND__KIND_SDS, c->sds), dev->name,
+			mdm_name(st, PB__KIND__KIND_SDS, c->sds));
 	if (!sds->up || (c->session.len && !mdm_bytes_equal(&sds->session, &c->session)))
 		return ash_error_make(ASH_E_STALE, "SDS \"%s\" is not registered with that session",
 				      sds->name);
@@ -370,6 +373,10 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	dev->state = PB__DEVICE_STATE__DEVICE_FAILED;
 	if (c->out)
 		mdm_set_string(&dev->out, *c->reason ? c->reason : "no reason given");
+	if (mdm_gate_enabled(st, ASH_GATE_DEVICE_DETAILS)) {
+		mdm_set_string(&dev->failure, *c->reason ? c->reason : "no reason given");
+		dev->failed_unix_s = st->unix_ms / 1000;
+	}
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 	mdm_event(st, PB__SEVERITY__SEV_ERROR, c->out ? "DEVICE_FAILED_OUT" : "DEVICE_FAILED",
 		  PB__KIND__KIND_DEVICE, dev->name, "device \"%s\" (%s of SDS \"%s\") %s: %s",

@@ -84,6 +84,10 @@ void dev_fill_found(const struct sds_dev *dev, Pb__FoundDevice *f)
 	f->prev_nonce = (ProtobufCBinaryData){16, (uint8_t *)dev->prev_nonce};
 	f->path = (char *)dev->path;
 	f->open = dev->state == DEV_OPEN;
+	if (f->open && dev->disk) {
+		f->model = dev->disk->model;
+		f->serial = dev->disk->serial;
+	}
 	fill_newest(dev, f);
 	f->capacity = dev->label.extents * ASH_CHUNK_BYTES;
 	f->size = dev->label.disk_bytes;

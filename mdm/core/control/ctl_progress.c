@@ -97,22 +97,25 @@ void progress_tell(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply
 
 	for (unsigned why = 0; why < SVC_WORKS; why++) {
 		const struct svc_work *w = &p->work[why];
+		/* PGs that only wait for the end of a maintenance are not being rebuilt. */
+		uint32_t resting = why == SVC_REBUILD ? p->resting : 0;
+		uint32_t left = w->left > resting ? w->left - resting : 0;
 		Pb__Work *out;
 
-		if (!w->left && !(why == SVC_REBALANCE && p->roles_off))
+		if (!left && !(why == SVC_REBALANCE && p->roles_off))
 			continue;
 		out = ash_xcalloc(1, sizeof(*out));
 		pb__work__init(out);
 		out->pool = pool->id;
 		mdm_set_string(&out->pool_name, pool->name);
 		mdm_set_string(&out->kind, kinds[why]);
-		out->groups_left = w->left;
+		out->groups_left = left;
 		out->groups_done = w->done;
-		out->bytes_left = bytes_left(svc, pool, w->left, why == SVC_REBUILD);
+		out->bytes_left = bytes_left(svc, pool, left, why == SVC_REBUILD);
 		out->bytes_done = w->bytes;
 		out->bytes_per_s = progress_rate(w);
 		out->seconds_left = progress_seconds(svc, w, out->bytes_left);
-		out->waiting = why == SVC_REBUILD ? p->waits + p->resting + p->stuck : 0;
+		out->waiting = why == SVC_REBUILD ? p->waits + p->stuck : 0;
 		out->primaries_left = why == SVC_REBALANCE ? p->roles_off : 0;
 		q->work = mdm_list_grow(q->work, q->n_work);
 		q->work[q->n_work++] = out;

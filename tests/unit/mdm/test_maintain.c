@@ -74,8 +74,8 @@ static void instant(void **state)
 	assert_int_equal(state_on(&d, d.c.dev[0], ASH_REPLICA_ABSENT), held);
 	stop(&d, 0);
 	assert_int_equal(work(&d, 200000), 0);
-	assert_int_equal(ask_work(&d, "rebuild").groups_left, held);
-	assert_int_equal(ask_work(&d, "rebuild").waiting, held);
+	assert_int_equal(ask_work(&d, "rebuild").groups_left, 0);
+	assert_true(desk_status_says(&d, "one current copy while a server is in maintenance"));
 	assert_int_equal(maintain(&d, d.c.sds[0], PB__MAINTENANCE__MAINTENANCE_INSTANT, false),
 			 ASH_E_STATE);
 	assert_non_null(strstr(d.c.res.err.message, "exit-maintenance"));

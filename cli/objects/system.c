@@ -353,8 +353,9 @@ static int show(const struct cli_args *a)
 	if (reply->query->map->system) {
 		code = cli_show_object(a, to_json(reply->query->map), cols);
 	} else {
-		err = ash_error_make(ASH_E_STATE, "there is no system here yet; run `ashlar system "
-						  "create` first");
+		err = ash_error_make(
+			ASH_E_STATE,
+			"there is no system here yet; see `ashlar system create --help`");
 		code = cli_fail(a, &err);
 	}
 	pb__reply__free_unpacked(reply, NULL);

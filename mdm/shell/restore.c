@@ -54,10 +54,11 @@ static struct ash_error store(const char *state_dir, const struct mdm_state *st)
 	free(data);
 	if (rv)
 		return ash_error_make(ASH_E_STATE, "cannot write %s: %s", path, strerror(-rv));
-	return ash_error_make(ASH_OK,
-			      "imported map version %" PRIu64
-			      " of system \"%s\"; start this MDM, then run `ashlar mdm restore`",
-			      st->version, st->system->name);
+	return ash_error_make(
+		ASH_OK,
+		"imported map version %" PRIu64
+		" of system \"%s\"; start this MDM, then run `ashlar mdm restore --address IP:PORT` with its client address",
+		st->version, st->system->name);
 }
 
 struct ash_error mdm_import_backup(const char *state_dir, const char *path, bool without_keys)

@@ -149,7 +149,7 @@ static const char *why_waiting(const struct sdc_vol *vol, const struct sdc_io *i
 		*ret_sds = r->peer ? r->peer->sds : 0;
 		switch (r->state) {
 		case REQ_PARKED:
-			return "its PG is unavailable; see ashlar status";
+			return "its PG is unavailable; see `ashlar status`";
 		case REQ_WAITING:
 			return "the server cannot be reached";
 		case REQ_SENT:

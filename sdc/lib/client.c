@@ -128,8 +128,8 @@ static struct ash_error look_up(const char *name, const char *mdms, const char *
 	if (!found)
 		return ash_error_make(
 			ASH_E_NOT_FOUND,
-			"no SDC \"%s\" is known; add it with: ashlar sdc add --name %s "
-			"--guid GUID",
+			"no SDC \"%s\" is known; add it with `ashlar sdc add --name %s "
+			"--guid GUID`",
 			name, name);
 	return ash_error_ok();
 }

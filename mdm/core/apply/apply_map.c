@@ -141,8 +141,8 @@ static struct ash_error map_check(const struct mdm_state *st, const void *body)
 		return mdm_no_such(PB__KIND__KIND_SDC, c->sdc);
 	if (mdm_find_mapping(st, c->volume, c->sdc))
 		return ash_error_make(ASH_E_EXISTS,
-				      "volume \"%s\" is already mapped to SDC \"%s\"; run "
-				      "`ashlar mapping set` to change the mode",
+				      "volume \"%s\" is already mapped to SDC \"%s\"; to change "
+				      "the mapping, see `ashlar mapping set --help`",
 				      vol->name, SDC_NAME(st, c->sdc));
 	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
 		if (m->volume == c->volume && !c->shared)

@@ -116,12 +116,14 @@ static struct ash_error policy_check(const struct mdm_state *st, const void *bod
 	case ACTION(REMOVE_VOLUME):
 		return check_source(st, c, policy);
 	case ACTION(DELETE):
-		if (!count_sources(st, policy->id))
-			return ash_error_ok();
-		return ash_error_make(ASH_E_IN_USE,
-				      "snapshot policy \"%s\" still has volumes; run `ashlar "
-				      "snapshot-policy remove-volume` first",
-				      policy->name);
+		MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+			if (vol->source_policy == policy->id)
+				return ash_error_make(
+					ASH_E_IN_USE,
+					"snapshot policy \"%s\" still has volumes; first run `ashlar "
+					"snapshot-policy remove-volume %s %s`",
+					policy->name, policy->name, vol->name);
+		return ash_error_ok();
 	default:
 		return ash_error_make(ASH_E_INVALID, "unknown policy action %d", (int)c->action);
 	}

@@ -106,7 +106,7 @@ static struct ash_error check_some_left(const struct change *c, const struct mdm
 			 m->name);
 	return ash_error_make(ASH_E_INVALID,
 			      "no MDM would be left without %s: to replace it, first let another "
-			      "join (ashlar mdm add)",
+			      "join (`ashlar mdm add`)",
 			      all);
 }
 

@@ -155,11 +155,11 @@ const char *dev_not_ours(const struct sds *s, const struct sds_label *label)
 	if (!d)
 		return "its device was removed from the system";
 	if (d->sds != s->self)
-		return "its device belongs to another SDS; if the disk was moved, run `ashlar device move`";
+		return "its device belongs to another SDS; if the disk was moved, see `ashlar device move --help`";
 	if (!ash_uuid_equal(d->uuid, label->device_uuid))
 		return "its label has another UUID than the device";
 	if (d->out)
-		return "it was evicted; see `ashlar device readmit`";
+		return "it was evicted; see `ashlar device readmit --help`";
 	return NULL;
 }
 

@@ -21,7 +21,7 @@ COMMON = ["common/base/", "common/shared/", "common/port/", "common/map/", "comm
           "common/mgmt/", "common/tls/"]
 CORE = ["common/base/", "common/shared/", "common/port/", "common/map/", "proto/"]
 # Front ends reach volumes only through sdc/export. The CLI sees sdc/NAME/NAME.h of each.
-FRONT_ENDS = ["nbd"]
+FRONT_ENDS = ["nbd", "vhost"]
 FRONT_END = ["sdc/export/", "common/base/", "common/shared/", "common/port/", "common/io/", "proto/wire/"]
 ROOMS = [
     ("proto/wire/", []),

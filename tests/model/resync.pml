@@ -16,6 +16,9 @@
 #ifndef START
 #define START 3
 #endif
+#ifndef KEEP
+#define KEEP 0 /* 1: a failover keeps every survivor in sync */
+#endif
 #define NOBODY COPIES
 #define BIT(r) (1 << (r))
 #define ALL (BIT(COPIES) - 1)
@@ -133,6 +136,18 @@ inline leave(set)
 	insync = insync & ~(set) /* last: the set may be made of it */
 }
 
+/* What failover.pml shows, in one step: survivors that differ get the new primary's data. */
+inline reconcile(r)
+{
+	if
+	:: insync & BIT(r) && data[r] != data[primary] ->
+		data[r] = data[primary];
+		marked = marked | BIT(r);
+		missed[r] = ALL & ~insync
+	:: else
+	fi
+}
+
 inline lose(r)
 {
 	newer();
@@ -151,7 +166,13 @@ inline lose(r)
 		if
 		:: primary == r ->
 			lead((insync & 1 -> 0 : (insync & 2 -> 1 : (insync & 4 -> 2 : 3))));
+#if KEEP
+			reconcile(1);
+			reconcile(2);
+			reconcile(COPIES - 1)
+#else
 			leave(insync & ~BIT(primary))
+#endif
 		:: else
 		fi
 	:: !(insync & BIT(r))
@@ -232,9 +253,9 @@ end:	do
 		assert(data[primary] > seen);
 		seen = data[primary]
 	   }
-	/* who is alone stamps what may differ from the copies that left */
+	/* the primary stamps what may differ from the copies that left */
 #ifndef NO_STAMP
-	:: d_step { primary != NOBODY && ONE(insync) && marked & BIT(primary) && missed[primary] != (ALL & ~insync) ->
+	:: d_step { primary != NOBODY && marked & BIT(primary) && missed[primary] != (ALL & ~insync) ->
 		missed[primary] = ALL & ~insync
 	   }
 #endif

@@ -16,6 +16,9 @@
 #ifndef CRASHES
 #define CRASHES 0
 #endif
+#ifndef KEEP
+#define KEEP 0 /* 1: a three-replica pool, whose failover keeps every survivor in sync */
+#endif
 #define NOBODY COPIES
 #define BIT(r) (1 << (r))
 #define ALL (BIT(COPIES) - 1)
@@ -26,6 +29,7 @@ typedef Row {
 	byte handover;	   /* who shall be primary next */
 	byte insync;	   /* sets have one bit for each copy */
 	byte building;
+	byte shrunk;	   /* gen at which a copy last ceased to be in sync; only with KEEP */
 	byte left[COPIES]; /* gen at which a copy ceased to be in sync; 0 = it is, or never was */
 }
 Row mdm;	  /* as committed */
@@ -95,6 +99,7 @@ inline leave(set)
 #if COPIES == 3
 	mdm.left[2] = ((set) & 4 -> mdm.gen + 1 : mdm.left[2]);
 #endif
+	mdm.shrunk = (KEEP -> mdm.gen + 1 : 0);
 	mdm.insync = mdm.insync & ~(set) /* last: the set may be made of it */
 }
 
@@ -109,10 +114,10 @@ inline lose(r)
 	:: mdm.insync & BIT(r) && mdm.insync != BIT(r) ->
 		leave(BIT(r));
 		if
-		:: mdm.primary == r -> /* the new one is alone in sync */
+		:: mdm.primary == r ->
 			mdm.primary = FIRST(mdm.insync);
 			mdm.handover = NOBODY;
-			leave(mdm.insync & ~BIT(mdm.primary))
+			leave((KEEP -> 0 : mdm.insync & ~BIT(mdm.primary)))
 		:: else -> mdm.handover = (mdm.handover == r -> NOBODY : mdm.handover)
 		fi
 	:: !(mdm.insync & BIT(r))
@@ -135,6 +140,12 @@ inline lose(r)
 #define LED(r) (see[r].primary == r && !handed[r])
 #endif
 
+#ifdef NO_FAILOVER_WAIT
+#define HANDED(r, row) (see[r].gen && !ONE(row.insync))
+#else
+#define HANDED(r, row) (see[r].gen && !ONE(row.insync) && row.shrunk == see[r].shrunk)
+#endif
+
 inline hear(r, row)
 {
 #ifndef NO_LEASE_WAIT
@@ -142,8 +153,7 @@ inline hear(r, row)
 #endif
 	if
 	:: row.primary == r && !LED(r) ->
-		/* Beside others in sync a new primary was handed the role. */
-		waits[r] = (see[r].gen && !ONE(row.insync) -> 0 : noted[r]);
+		waits[r] = (HANDED(r, row) -> 0 : noted[r]);
 		ready[r] = waits[r] == 0
 	:: row.primary != r ->
 		waits[r] = 0;
@@ -155,6 +165,7 @@ inline hear(r, row)
 	see[r].handover = row.handover;
 	see[r].insync = row.insync;
 	see[r].building = row.building;
+	see[r].shrunk = row.shrunk;
 	see[r].left[0] = row.left[0];
 	see[r].left[1] = row.left[1];
 #if COPIES == 3
@@ -236,6 +247,7 @@ end:	do
 		see[r].handover = NOBODY;
 		see[r].insync = 0;
 		see[r].building = 0;
+		see[r].shrunk = 0;
 		promised[r] = 0;
 		handed[r] = 0;
 		ready[r] = 0;
@@ -287,14 +299,15 @@ end:	do
 	od
 }
 
-/* Copy 1 leads, copy 0 is in sync, copy 2 is being built. */
+/* Copy 1 leads, copy 0 is in sync, copy 2 is being built; with KEEP it is in sync too. */
+#define START (KEEP -> ALL : 3)
 inline begin(r)
 {
 	see[r].gen = 1;
 	see[r].primary = 1;
 	see[r].handover = NOBODY;
-	see[r].insync = 3;
-	see[r].building = ALL & ~3;
+	see[r].insync = START;
+	see[r].building = ALL & ~START;
 	up[r] = 1;
 	known[r] = 1
 }
@@ -311,8 +324,8 @@ init
 		mdm.gen = 1;
 		mdm.primary = 1;
 		mdm.handover = NOBODY;
-		mdm.insync = 3;
-		mdm.building = ALL & ~3
+		mdm.insync = START;
+		mdm.building = ALL & ~START
 	}
 	atomic {
 #if COPIES == 3

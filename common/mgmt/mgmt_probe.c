@@ -82,6 +82,7 @@ static void on_up(struct ash_ctl_stream *s)
 		return;
 	hello.version_min = hello.version_max = 1;
 	hello.features = ASH_GATE_SUPPORTED & ~m->missing_features;
+	hello.unix_ms = (uint64_t)(ev_time() * 1000);
 	hello.role = m->role;
 	hello.name = m->name;
 	hello.uuid = (ProtobufCBinaryData){16, m->uuid};

@@ -50,6 +50,15 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "MDM {{ $labels.mdm }} is unreachable"}
+      - alert: AshlarClockSkew
+        expr: max without (instance) (abs(ashlar_system_clock_offset_seconds)) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The MDM leader's clock is off by {{ $value | humanizeDuration }}; see ashlar clock show"}
+      - alert: AshlarBackupOutdated
+        expr: max without (instance) (ashlar_system_health_reasons{code="BACKUP_OUTDATED"}) > 0
+        labels: {severity: warning}
+        annotations: {summary: "The last MDM backup predates a CA rotation; run ashlar mdm backup"}
       - alert: AshlarPoolNearFull
         expr: max without (instance) (ashlar_pool_free_bytes / ashlar_pool_usable_bytes) < 0.2
         for: 5m

@@ -29,7 +29,8 @@ static void describe_members(struct gw_request *r, uint64_t policy, json_t *json
 static void describe(struct gw_request *r, const void *pb, json_t *json)
 {
 	const Pb__SnapshotPolicy *p = pb;
-	uint64_t kept = 0, now = time(NULL);
+	const Pb__ClockStatus *clock = r->sample->status->clock;
+	uint64_t kept = 0, now = clock ? clock->unix_ms / 1000 : (uint64_t)time(NULL);
 	json_t *levels = json_array();
 
 	for (size_t i = 0; i < p->n_keep; i++) {

@@ -117,6 +117,14 @@ static void write_health(struct writer *w, const Pb__QueryReply *q)
 		sample(w, NULL, "mdm", q->mdms[i]->name, !strcmp(q->mdms[i]->state, "leader"));
 }
 
+static void write_clock(struct writer *w, const Pb__ClockStatus *clock)
+{
+	if (!clock)
+		return;
+	family(w, GW_KIND(NONE), "clock_offset_seconds", "MDM leader's clock minus cluster time.");
+	fprintf(w->out, "%s %.3f\n", w->name, clock->offset_ms / 1e3);
+}
+
 static void write_certificate(struct writer *w)
 {
 	const char *name = "ashlar_gateway_certificate_expiry_timestamp_seconds";
@@ -322,6 +330,7 @@ bool gw_serve_metrics(struct gw_request *r)
 		return gw_fail_mdm(r, &err);
 	r->content_type = "text/plain; version=0.0.4; charset=utf-8";
 	write_health(&w, r->sample->status);
+	write_clock(&w, r->sample->status->clock);
 	write_certificate(&w);
 	write_objects(&w, r->view);
 	write_pools(&w, r->view);

@@ -5,6 +5,7 @@
 #include "mdm/core/apply/security.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/command.h"
+#include "mdm/core/control/clock.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/svc_snapshot.h"
 
@@ -55,6 +56,10 @@ static const struct mdm_command *const commands[] = {
 	/* System and topology */
 	COMMAND(SYSTEM_CREATE, system_create, .rights = MDM_BACKEND,
 		.resolve = admin_system_create_resolve),
+	COMMAND(CLOCK, clock, .rights = MDM_SUPERUSER,
+		.feature = ASH_GATE_CLUSTER_TIME,
+		.what = "accepting a clock",
+		.resolve = ctl_clock_resolve),
 	COMMAND(DOMAIN_ADD, domain_add, .rights = MDM_BACKEND),
 	COMMAND(FAULT_SET_ADD, fault_set_add, .rights = MDM_BACKEND,
 		.names = {NAME(FaultSetAdd, domain, DOMAIN)}),

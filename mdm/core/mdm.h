@@ -133,7 +133,7 @@ struct mdm_port {
 	 * there is no entry yet, or no shell (simulator). */
 	const uint8_t *system;
 	uint64_t (*now_ns)(struct mdm_port *port);
-	uint64_t (*unix_ms)(struct mdm_port *port);
+	uint64_t (*unix_ms)(struct mdm_port *port); /* may be wrong: use svc_unix_ms() */
 	uint64_t (*rand64)(struct mdm_port *port);
 	void (*trace)(struct mdm_port *port, int level, const char *line);
 	void (*propose)(struct mdm_port *port, const uint8_t *cmd, size_t bytes,

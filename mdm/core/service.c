@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/outage.h"
 #include "mdm/core/control/rollback.h"
@@ -21,6 +22,7 @@ static void forget_all(struct mdm_service *svc)
 	svc_forget_records(svc);
 	health_forget(svc);
 	snapshots_forget(svc);
+	svc->trust_epoch = 0;
 }
 
 static void on_tick(struct ash_timer *timer)
@@ -44,6 +46,7 @@ static void on_tick(struct ash_timer *timer)
 	svc_calls_poll(svc, now);
 	if (!svc->st->system || svc->outdated)
 		return;
+	ctl_clock(svc, now);
 	access_tick(svc, now);
 	links_look(svc, now);
 	ctl_place(svc, now);
@@ -73,6 +76,7 @@ struct mdm_service *mdm_service_new(struct mdm_port *port, struct mdm_state *st,
 	ash_list_init(&svc->proposals);
 	ash_list_init(&svc->calls);
 	svc_access_init(svc);
+	svc_clock_load(svc);
 	outage_init(svc);
 	svc->push_timer.fn = on_push_timer;
 	svc->tick_timer.fn = on_tick;
@@ -103,6 +107,7 @@ void mdm_service_free(struct mdm_service *svc)
 void mdm_service_set_state(struct mdm_service *svc, struct mdm_state *st)
 {
 	svc->st = st;
+	svc_clock_load(svc);
 	svc_push_soon(svc);
 }
 
@@ -163,6 +168,7 @@ void mdm_service_recovered(struct mdm_service *svc)
 void mdm_service_applied(struct mdm_service *svc, const Pb__Command *cmd,
 			 const struct mdm_result *res)
 {
+	svc_clock_applied(svc, cmd);
 	if (res && !ash_failed(&res->err))
 		svc_push_soon(svc);
 }
@@ -244,6 +250,7 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 
 	switch (req->r_case) {
 	case PB__REQUEST__R_HELLO:
+		ctl_clock_note_peer(s, req->hello->unix_ms);
 		svc_hello(s, req->id, req->hello);
 		break;
 	case PB__REQUEST__R_SDS_REGISTER:

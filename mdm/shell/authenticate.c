@@ -6,6 +6,7 @@
 #include "common/tls/tls.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/leader/leader.h"
+#include "mdm/core/request/restore.h"
 #include "mdm/shell/security.h"
 
 #define VERIFICATIONS_PER_TICK 64
@@ -30,6 +31,34 @@ bool shell_admit_member(void *arg, const struct ash_identity *peer, uint64_t id)
 	return !c || (!c->revoked && (!m || !strcmp(m->name, c->name)));
 }
 
+/* Takes the identity from the enrolment; of the certificate, only the key is authentic. */
+static bool identify_by_key(struct shell_peer *p, const struct ash_tls *tls)
+{
+	const struct mdm_shell *sh = p->sh;
+	struct ash_identity claim;
+	const Pb__Credential *c =
+		ash_tls_peer_claim(tls, &claim) ? NULL : mdm_credential_by_key(sh->st, claim.key);
+
+	if (!c || !mdm_credential_can_recertify(sh->st, c) ||
+	    !(c->recertify || (sh->svc && sh->svc->restoration)))
+		return false;
+	mdm_credential_identity(sh->st, c, &p->identity);
+	return true;
+}
+
+/* A node that distrusts this MDM hangs up right after the handshake, without a request. */
+void shell_note_closed(const struct shell_peer *p)
+{
+	struct mdm_restoration *r = p->sh->svc ? p->sh->svc->restoration : NULL;
+	const struct ash_tls *tls = r ? ash_ctl_peer_tls(p->peer) : NULL;
+	struct ash_identity claim;
+
+	if (tls && (!p->verified || p->untrusted) &&
+	    ash_tls_verify(tls, p->sh->security->own, &claim) == -EKEYREJECTED &&
+	    !ash_tls_peer_claim(tls, &claim))
+		restore_note_refused(r, &claim);
+}
+
 /* Repeated only when the authorities have changed. */
 static struct ash_error verify_certificate(struct shell_peer *p)
 {
@@ -37,7 +66,8 @@ static struct ash_error verify_certificate(struct shell_peer *p)
 	const struct ash_tls *tls = ash_ctl_peer_tls(p->peer);
 
 	if (tls && (!p->verified || p->verified_epoch != own->epoch))
-		p->untrusted = ash_tls_verify(tls, own, &p->identity) == -EKEYREJECTED;
+		p->untrusted = ash_tls_verify(tls, own, &p->identity) == -EKEYREJECTED &&
+			       !identify_by_key(p, tls);
 	p->verified = true;
 	p->verified_epoch = own->epoch;
 	if (p->untrusted)

@@ -39,5 +39,7 @@ void shell_recheck_peers(struct mdm_shell *sh);
 bool shell_admit_member(void *arg, const struct ash_identity *peer, uint64_t id);
 /* Sends @reply, with the security fields if it answers HELLO. */
 void shell_reply(struct shell_peer *p, const Pb__Reply *reply);
+/* Tells a pending restore about a peer whose certificate is from an unknown CA. */
+void shell_note_closed(const struct shell_peer *p);
 
 #endif

@@ -425,6 +425,7 @@ static void on_close(void *arg, struct ash_ctl_peer *peer)
 {
 	struct shell_peer *p = ash_ctl_peer_owner(peer);
 
+	shell_note_closed(p);
 	shell_recovery_hung_up(p->sh, p);
 	ash_list_remove(&p->node);
 	mdm_session_free(p->session);

@@ -89,6 +89,8 @@ unsigned access_rights_to_grant(unsigned role);
 void access_identify(struct mdm_session *s, const Pb__Delegation *delegation,
 		     struct mdm_principal *ret_principal);
 /* Both prove a login: the identity in a certificate, the ticket through a gateway. */
+/* May the login or script that received an SDC's keys still act as one? */
+bool access_loan_is_valid(struct mdm_service *svc, const Pb__DataLoan *loan);
 void access_login_identity(const Pb__User *user, struct ash_identity *identity);
 void access_issue_ticket(struct mdm_service *svc, const Pb__User *user, uint64_t expires_unix_s,
 			 uint8_t ret_ticket[ASH_TICKET_BYTES]);

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* Checks a request against the permission table, and binds nodes to their own identity. */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "mdm/core/access/access.h"
+#include "mdm/core/apply/security.h"
 
 #define RECENT_S 300
 #define SWEEP_MS 500
@@ -191,16 +193,56 @@ static void apply_permissive_mode(struct mdm_session *s, const Pb__Request *req,
 
 /* ---------------------------------------------------------------- requests */
 
+static unsigned holder_role(const struct mdm_state *st, unsigned kind, const char *name,
+			    unsigned granted)
+{
+	return kind == ASH_ID_MDM ? ASH_USER_SUPERUSER
+				  : MAX(granted, mdm_holder_role(st, kind, name));
+}
+
+static unsigned highest_script_role(const struct mdm_state *st)
+{
+	const Pb__Security *sec = mdm_security(st);
+	unsigned role = ASH_USER_NO_ROLE;
+
+	for (size_t i = 0; i < sec->n_credentials; i++)
+		if (!sec->credentials[i]->revoked)
+			role = MAX(role, sec->credentials[i]->role);
+	return role;
+}
+
+static unsigned security_role_at_stake(const struct mdm_state *st, const Pb__SecurityChange *r)
+{
+	const Pb__Credential *c = r->credential;
+	const Pb__JoinToken *t = r->token;
+
+	switch (r->op) {
+	case PB__SECURITY_OP__SECURITY_TOKEN_CREATE:
+		return t ? holder_role(st, t->kind, t->name, t->role) : ASH_USER_NO_ROLE;
+	case PB__SECURITY_OP__SECURITY_TOKEN_DELETE:
+		t = t ? mdm_token_find(st, &t->hash) : NULL;
+		if (!t)
+			return ASH_USER_NO_ROLE;
+		return t->kind == ASH_ID_MDM ? ASH_USER_SUPERUSER : t->role;
+	case PB__SECURITY_OP__SECURITY_REVOKE:
+		if (c && c->key.len == ASH_KEY_BYTES)
+			c = mdm_credential_by_key(st, c->key.data);
+		return c ? holder_role(st, c->kind, c->name, ASH_USER_NO_ROLE) : ASH_USER_NO_ROLE;
+	case PB__SECURITY_OP__SECURITY_ROTATE: /* forcing it drops idle scripts */
+		return r->force ? highest_script_role(st) : ASH_USER_NO_ROLE;
+	default:
+		return ASH_USER_NO_ROLE;
+	}
+}
+
 /* The highest role that @req grants or affects. */
 static unsigned role_at_stake(const struct mdm_state *st, const Pb__Request *req)
 {
-	const Pb__JoinToken *token =
-		req->r_case == PB__REQUEST__R_SECURITY ? req->security->token : NULL;
 	const Pb__User *user = req->r_case == PB__REQUEST__R_ACCESS ? req->access->user : NULL;
 	const Pb__User *old = user ? mdm_user_named(st, user->name) : NULL;
 
-	if (token)
-		return token->kind == ASH_ID_MDM ? ASH_USER_SUPERUSER : token->role;
+	if (req->r_case == PB__REQUEST__R_SECURITY)
+		return security_role_at_stake(st, req->security);
 	if (old && old->role > user->role)
 		return old->role;
 	return user ? user->role : ASH_USER_NO_ROLE;

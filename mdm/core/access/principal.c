@@ -51,13 +51,20 @@ void access_login_identity(const Pb__User *user, struct ash_identity *identity)
 	memcpy(identity->uuid, &t, sizeof(identity->uuid));
 }
 
+/* False also for a date that only a wrong clock can have given a login. */
+static bool is_current(uint64_t expires_unix_s, uint64_t unix_s)
+{
+	return expires_unix_s >= unix_s &&
+	       expires_unix_s - unix_s <= ASH_SESSION_MAX_S + MDM_CLOCK_TOLERANCE_S;
+}
+
 /* @t is authentic. */
 static void identify_user(struct mdm_service *svc, const struct ticket *t, struct mdm_principal *p)
 {
 	const Pb__User *user = mdm_user(svc->st, le64toh(t->user));
 
 	if (!user || user->generation != le64toh(t->generation) ||
-	    le64toh(t->expires_unix_s) < svc->port->unix_ms(svc->port) / 1000 ||
+	    !is_current(le64toh(t->expires_unix_s), svc_unix_ms(svc) / 1000) ||
 	    mdm_session_has_ended(user, le64toh(t->session))) {
 		p->problem = session_ended;
 		return;
@@ -72,13 +79,14 @@ static void identify_user(struct mdm_service *svc, const struct ticket *t, struc
 			"the temporary password must be changed first; run `ashlar user passwd`";
 }
 
-static void identify_login(const struct mdm_session *s, struct mdm_principal *p)
+static void identify_login(struct mdm_service *svc, const struct ash_identity *identity,
+			   struct mdm_principal *p)
 {
-	struct ticket t = {.expires_unix_s = htole64(s->identity.expires_unix_s)};
+	struct ticket t = {.expires_unix_s = htole64(identity->expires_unix_s)};
 
-	memcpy(&t, s->identity.uuid, sizeof(s->identity.uuid));
-	memcpy(&t.session, s->identity.key, sizeof(t.session));
-	identify_user(s->svc, &t, p);
+	memcpy(&t, identity->uuid, sizeof(identity->uuid));
+	memcpy(&t.session, identity->key, sizeof(t.session));
+	identify_user(svc, &t, p);
 }
 
 static void identify_ticket(struct mdm_service *svc, ProtobufCBinaryData ticket,
@@ -123,7 +131,8 @@ static void identify_anonymous(const struct mdm_state *st, struct mdm_principal 
 	}
 }
 
-static void identify_enrolled(const struct mdm_session *s, struct mdm_principal *p)
+static void identify_enrolled(const struct mdm_state *st, const struct ash_identity *identity,
+			      struct mdm_principal *p)
 {
 	const Pb__Credential *c;
 
@@ -143,9 +152,25 @@ static void identify_enrolled(const struct mdm_session *s, struct mdm_principal 
 		p->role = ASH_USER_MONITOR;
 		break;
 	default:
-		c = mdm_credential_by_key(s->svc->st, s->identity.key);
+		c = mdm_credential_by_key(st, identity->key);
 		p->role = c && !c->revoked ? c->role : ASH_USER_NO_ROLE;
 	}
+}
+
+bool access_loan_is_valid(struct mdm_service *svc, const Pb__DataLoan *loan)
+{
+	struct ash_identity identity = {.kind = loan->kind, .expires_unix_s = loan->expires_unix_s};
+	struct mdm_principal p = {.kind = loan->kind};
+
+	if (loan->key.len != ASH_KEY_BYTES || !mdm_is_uuid(&loan->uuid))
+		return false;
+	memcpy(identity.key, loan->key.data, loan->key.len);
+	memcpy(identity.uuid, loan->uuid.data, loan->uuid.len);
+	if (loan->kind == ASH_ID_USER)
+		identify_login(svc, &identity, &p);
+	else
+		identify_enrolled(svc->st, &identity, &p);
+	return !p.problem && (access_role_rights(p.role) & MDM_AS_SDC);
 }
 
 /* Strips the port from "IP:PORT" and "[IP]:PORT". */
@@ -178,11 +203,11 @@ void access_identify(struct mdm_session *s, const Pb__Delegation *delegation,
 	else if (delegation && delegation->ticket.len)
 		identify_ticket(s->svc, delegation->ticket, &p);
 	else if (p.kind == ASH_ID_USER)
-		identify_login(s, &p);
+		identify_login(s->svc, &s->identity, &p);
 	else if (p.kind == ASH_ID_ANONYMOUS)
 		identify_anonymous(s->svc->st, &p);
 	else
-		identify_enrolled(s, &p);
+		identify_enrolled(s->svc->st, &s->identity, &p);
 	if (!p.problem)
 		p.rights |= access_role_rights(p.role);
 	/* A registration would outlast the request on the gateway's shared connection. */

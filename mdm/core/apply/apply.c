@@ -11,6 +11,7 @@
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/addresses.h"
+#include "mdm/core/state/clock.h"
 #include "mdm/core/state/gate.h"
 
 struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command)
@@ -65,7 +66,7 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 	}
 	if (index)
 		st->applied = index;
-	st->unix_ms = cmd->unix_ms;
+	st->unix_ms = mdm_command_unix_ms(st, cmd);
 	st->changed = false;
 	st->making = st->version + 1;
 	res.err = mdm_check(st, cmd);

@@ -60,6 +60,7 @@ MDM_VERB(remove);
 MDM_VERB(rename);
 MDM_VERB(pg_batch);
 MDM_VERB(recover);
+MDM_VERB(clock);
 
 /* Refuses @command while there is no system or its feature is not enabled. */
 struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command);

@@ -6,7 +6,9 @@
 #include "common/base/name.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/access.h"
+#include "mdm/core/state/clock.h"
 #include "mdm/core/state/data_keys.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/security.h"
 
 #define FACILITY_MAX 23
@@ -75,13 +77,6 @@ static void create_user(struct mdm_state *st, const Pb__AccessChange *c, struct 
 	APPEND_COPY(a, users, c->user)->id = res->id = mdm_new_id(st);
 }
 
-static void end_all_sessions(Pb__User *user)
-{
-	user->generation++;
-	while (user->n_ended)
-		mdm_pb_free(user->ended[--user->n_ended]);
-}
-
 static void set_user(struct mdm_state *st, const Pb__AccessChange *c, struct mdm_result *res)
 {
 	Pb__User *user = mdm_user_named(st, c->user->name);
@@ -96,7 +91,7 @@ static void set_user(struct mdm_state *st, const Pb__AccessChange *c, struct mdm
 	mdm_pb_free(user->password);
 	user->password = mdm_pb_clone(c->user->password);
 	user->temporary = c->user->temporary;
-	end_all_sessions(user);
+	mdm_user_end_sessions(user);
 }
 
 static void delete_user(struct mdm_state *st, const Pb__AccessChange *c, struct mdm_result *res)
@@ -111,14 +106,16 @@ static void delete_user(struct mdm_state *st, const Pb__AccessChange *c, struct 
 static void log_out(struct mdm_state *st, const Pb__AccessChange *c, struct mdm_result *res)
 {
 	Pb__User *user = mdm_user_named(st, c->user->name);
+	/* The next leader's cluster time may lag slightly. */
+	uint64_t margin_s = mdm_gate_enabled(st, ASH_GATE_CLUSTER_TIME) ? MDM_CLOCK_TOLERANCE_S : 0;
 
 	for (size_t i = user->n_ended; i-- > 0;)
-		if (user->ended[i]->expires_unix_s < st->unix_ms / 1000)
+		if (user->ended[i]->expires_unix_s + margin_s < st->unix_ms / 1000)
 			remove_item(user->ended, &user->n_ended, user->ended[i]);
 	for (size_t i = 0; i < c->user->n_ended; i++)
 		APPEND_COPY(user, ended, c->user->ended[i]);
 	if (user->n_ended > MDM_ENDED_SESSIONS_MAX)
-		end_all_sessions(user);
+		mdm_user_end_sessions(user);
 }
 
 /* ---------------------------------------------------------------- exceptions */

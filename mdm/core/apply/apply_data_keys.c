@@ -3,6 +3,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/data_keys.h"
+#include "mdm/core/state/gate.h"
 #include "proto/wire/auth.h"
 
 static bool is_next_step(const Pb__DomainKeys *ring, const Pb__CmdDataSecret *c)
@@ -19,6 +20,12 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 
 	if (mdm_security_mode(st) == PB__SECURITY_MODE__SECURITY_OPEN)
 		return ash_error_make(ASH_E_STATE, "security is not enabled");
+	if (c->lend && (!st->secrets->data || mdm_data_loan(st, c->lend)))
+		return ash_error_make(ASH_E_STALE, "there is no new loan to record");
+	if (c->recall && !mdm_data_loan(st, c->recall))
+		return ash_error_make(ASH_E_STALE, "the loan has already ended");
+	if (c->lend || c->recall)
+		return mdm_gate_require(st, ASH_GATE_CREDENTIAL_TRACKING, "lending keys");
 	if (c->domain && !mdm_domain(st, c->domain))
 		return mdm_no_such(PB__KIND__KIND_DOMAIN, c->domain);
 	if (c->domain && !is_next_step(mdm_data_domain(st, c->domain), c))
@@ -71,11 +78,43 @@ static void confirm_revocations(struct mdm_state *st, uint64_t version)
 	}
 }
 
+static void lend(struct mdm_state *st, const Pb__DataLoan *loan)
+{
+	Pb__DataSecrets *data = st->secrets->data;
+
+	data->loans = mdm_list_grow(data->loans, data->n_loans);
+	data->loans[data->n_loans++] = mdm_pb_clone(loan);
+}
+
+static void recall(struct mdm_state *st, Pb__DataLoan *loan)
+{
+	Pb__DataSecrets *data = st->secrets->data;
+	size_t kept = 0;
+
+	if (mdm_sdc(st, loan->sdc)) {
+		const char *name = mdm_name(st, PB__KIND__KIND_SDC, loan->sdc);
+
+		mdm_data_rekey(st, loan->sdc);
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "SDC_REKEYED", PB__KIND__KIND_SDC, name,
+			  "a %s that acted as SDC \"%s\" has lost access; its I/O is refused",
+			  loan->kind == ASH_ID_USER ? "login" : "script", name);
+	}
+	for (size_t i = 0; i < data->n_loans; i++)
+		if (data->loans[i] != loan)
+			data->loans[kept++] = data->loans[i];
+	data->n_loans = kept;
+	mdm_pb_free(loan);
+}
+
 static void apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdDataSecret *c = body;
 
-	if (!c->domain)
+	if (c->lend)
+		lend(st, c->lend);
+	else if (c->recall)
+		recall(st, mdm_data_loan(st, c->recall));
+	else if (!c->domain)
 		confirm_revocations(st, c->confirm);
 	else if (c->retire)
 		retire_secret(st, c->domain);

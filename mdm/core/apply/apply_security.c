@@ -117,6 +117,10 @@ static struct ash_error security_check(const struct mdm_state *st, const void *b
 		return check_revoke(st, c->credential);
 	case OP(ROTATE):
 		return ash_error_ok();
+	case OP(BACKED_UP):
+		return c->n_authorities == 1 && mdm_gate_enabled(st, ASH_GATE_CREDENTIAL_TRACKING)
+			       ? ash_error_ok()
+			       : malformed();
 	default:
 		return malformed();
 	}
@@ -209,6 +213,25 @@ static void retire_authorities(struct mdm_state *st)
 			  "the cluster CA was replaced; take a new `ashlar mdm backup`");
 }
 
+static void end_acceptance(struct mdm_state *st)
+{
+	Pb__Security *sec = st->secrets->security;
+
+	if (!mdm_gate_enabled(st, ASH_GATE_CREDENTIAL_TRACKING))
+		return;
+	for (size_t i = 0; i < sec->n_credentials; i++) {
+		Pb__Credential *c = sec->credentials[i];
+
+		c->recertify = false;
+		if (!c->revoked && c->epoch != sec->epoch && !mdm_credential_is_dropped(st, c))
+			mdm_event(st, PB__SEVERITY__SEV_WARNING, "CREDENTIAL_DROPPED", 0,
+				  st->system->name,
+				  "the forced CA rotation went ahead without %s \"%s\"",
+				  ash_identity_kind_name(c->kind), mdm_credential_name(st, c));
+	}
+	sec->accepted_epoch = sec->epoch;
+}
+
 static void advance(struct mdm_state *st, const Pb__SecurityChange *c)
 {
 	Pb__Security *sec = st->secrets->security;
@@ -223,6 +246,7 @@ static void advance(struct mdm_state *st, const Pb__SecurityChange *c)
 		/* They pin the old CA. */
 		while (sec->n_tokens)
 			mdm_pb_free(sec->tokens[--sec->n_tokens]);
+		end_acceptance(st);
 		enter_phase(st, PHASE(USE));
 	} else {
 		retire_authorities(st);
@@ -290,6 +314,8 @@ static void confirm(struct mdm_state *st, const Pb__Credential *reported)
 
 	if (reported->epoch > c->epoch && reported->epoch <= mdm_security(st)->epoch)
 		c->epoch = reported->epoch;
+	if (c->epoch == mdm_security(st)->epoch)
+		c->recertify = false;
 	c->attached |= reported->attached;
 	if (!c->revoked) /* it may have enrolled before it took the place of a revoked SDS */
 		mdm_data_readmit(st, c);
@@ -323,6 +349,11 @@ static void security_apply(struct mdm_state *st, const void *body, struct mdm_re
 		break;
 	case OP(REVOKE):
 		revoke_credential(st, find_credential(st, c->credential));
+		break;
+	case OP(BACKED_UP):
+		mdm_set_bytes(&st->secrets->security->backup_ca,
+			      c->authorities[0]->certificate.data,
+			      c->authorities[0]->certificate.len);
 		break;
 	default:
 		request_rotation(st, c->force);

@@ -4,6 +4,7 @@
 #include "common/base/role.h"
 #include "common/base/uuid.h"
 #include "mdm/core/apply/security.h"
+#include "mdm/core/state/clock.h"
 
 #define TOKENS_MAX 10000
 
@@ -21,6 +22,12 @@ Pb__JoinToken *mdm_token_find(const struct mdm_state *st, const ProtobufCBinaryD
 		    !memcmp(sec->tokens[i]->hash.data, hash->data, hash->len))
 			return sec->tokens[i];
 	return NULL;
+}
+
+bool mdm_token_is_current(const Pb__JoinToken *token, uint64_t unix_ms)
+{
+	return token->expires_unix_ms > unix_ms &&
+	       token->expires_unix_ms - unix_ms <= MDM_TOKEN_TTL_MAX_MS + MDM_CLOCK_TOLERANCE_MS;
 }
 
 struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinToken *token)

@@ -6,6 +6,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/security.h"
 
+#define MDM_TOKEN_TTL_MAX_MS (366 * 86400000ull)
 #define MDM_TOKEN_ID_BYTES 4
 
 MDM_VERB(security);
@@ -20,5 +21,7 @@ void mdm_token_add(struct mdm_state *st, const Pb__JoinToken *token);
 void mdm_token_delete(struct mdm_state *st, Pb__JoinToken *token);
 /* The last credential of the same holder, or NULL. */
 Pb__Credential *mdm_credential_previous(const struct mdm_state *st, const Pb__Credential *c);
+/* False once it has expired, and for a date that only a wrong clock can have given it. */
+bool mdm_token_is_current(const Pb__JoinToken *token, uint64_t unix_ms);
 
 #endif

@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "mdm/core/access/access.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/state/reasons.h"
 #include "proto/wire/auth.h"
@@ -88,6 +89,13 @@ static bool next_step(struct mdm_service *svc, uint64_t now, Pb__CmdDataSecret *
 {
 	const Pb__DataSecrets *data = mdm_data_secrets(svc->st);
 
+	for (size_t i = 0; i < data->n_loans; i++) {
+		if (mdm_sdc(svc->st, data->loans[i]->sdc) &&
+		    access_loan_is_valid(svc, data->loans[i]))
+			continue;
+		step->recall = data->loans[i];
+		return true;
+	}
 	MDM_EACH(svc->st, PB__KIND__KIND_DOMAIN, Pb__Domain, domain) {
 		const Pb__DomainKeys *ring = mdm_data_domain(svc->st, domain->id);
 

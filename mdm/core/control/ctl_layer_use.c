@@ -366,7 +366,7 @@ static void warn_skew(const struct tally *t, const struct use *root)
 static void warn_policy(struct mdm_service *svc, Pb__QueryReply *q,
 			const Pb__SnapshotPolicy *policy)
 {
-	if (policy->slot_unix_s > svc->port->unix_ms(svc->port) / 1000 + policy->interval_s)
+	if (policy->slot_unix_s > svc_unix_ms(svc) / 1000 + policy->interval_s)
 		mdm_reason_add(q, MDM_WARNING, "SNAPSHOT_POLICY_FAILING", "snapshot-policy",
 			       policy->name,
 			       "snapshot policy \"%s\" last ran at a future time; check the MDMs' "

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/control/security.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/members.h"
 #include "mdm/core/state/reasons.h"
 
 #define IDLE_MS 500
 /* Logged-in users are not tracked. This gives a running command time to renew. */
 #define ACCEPT_MIN_MS 2000
+/* A gateway polls every 5 s, possibly at a follower, and a client may be between two leaders. */
+#define ABSENT_MS 8000
 
 static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
@@ -26,9 +29,33 @@ static void propose(struct mdm_service *svc, Pb__SecurityChange *change)
 	svc_propose(svc, &cmd, on_applied, NULL);
 }
 
-/* Even a forced rotation must not lock out an SDS that holds current replicas. */
-static bool is_awaited(const struct mdm_state *st, const Pb__Credential *c)
+static bool is_connected(struct mdm_service *svc, const Pb__Credential *c)
 {
+	ash_list_each(it, &svc->sessions) {
+		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
+
+		if (mdm_bytes_equal(&c->key,
+				    &(ProtobufCBinaryData){ASH_KEY_BYTES, s->identity.key}))
+			return true;
+	}
+	return false;
+}
+
+/* Even a forced rotation must not lock out a holder that is running. */
+static bool may_be_running(struct mdm_service *svc, const Pb__Credential *c)
+{
+	const Pb__Sds *sds = c->kind == ASH_ID_SDS ? mdm_credential_object(svc->st, c) : NULL;
+	bool early = svc->trust_epoch != mdm_security(svc->st)->epoch ||
+		     svc_now(svc) < svc->trust_epoch_ns + ABSENT_MS * SVC_MS;
+
+	if (sds)
+		return sds->up;
+	return (early && c->kind != ASH_ID_SCRIPT) || is_connected(svc, c);
+}
+
+static bool is_awaited(struct mdm_service *svc, const Pb__Credential *c)
+{
+	const struct mdm_state *st = svc->st;
 	const Pb__Security *sec = mdm_security(st);
 	const void *obj;
 
@@ -39,8 +66,8 @@ static bool is_awaited(const struct mdm_state *st, const Pb__Credential *c)
 		return obj != NULL;
 	if (c->kind != ASH_ID_MDM && sec->phase != PB__TRUST_PHASE__TRUST_ACCEPT)
 		return false;
-	return sec->forced_rotation != sec->rotations ||
-	       (c->kind == ASH_ID_SDS && obj && ((const Pb__Sds *)obj)->up);
+	return !mdm_credential_is_dropped(st, c) &&
+	       (sec->forced_rotation != sec->rotations || may_be_running(svc, c));
 }
 
 size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *status)
@@ -61,16 +88,68 @@ size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *stat
 	for (size_t i = 0; i < sec->n_credentials; i++) {
 		const Pb__Credential *c = sec->credentials[i];
 
-		if (!is_awaited(svc->st, c))
+		if (!is_awaited(svc, c))
 			continue;
 		count++;
 		if (status)
 			mdm_security_note(&status->pending, &status->n_pending,
-					  "%s \"%s\" has not renewed its credentials",
+					  "%s \"%s\" has not renewed its credentials%s",
 					  ash_identity_kind_name(c->kind),
-					  mdm_credential_name(svc->st, c));
+					  mdm_credential_name(svc->st, c),
+					  is_connected(svc, c) ? "; it is connected, so check its "
+								 "log or revoke it"
+							       : "");
 	}
 	return count;
+}
+
+static void warn_dropped(const struct mdm_state *st, Pb__QueryReply *q)
+{
+	const Pb__Security *sec = mdm_security(st);
+
+	for (size_t i = 0; i < sec->n_credentials; i++) {
+		const Pb__Credential *c = sec->credentials[i];
+		const char *kind = ash_identity_kind_name(c->kind), *name;
+
+		if (!mdm_credential_is_dropped(st, c))
+			continue;
+		name = mdm_credential_name(st, c);
+		mdm_reason_add(q, MDM_WARNING, "CREDENTIAL_DROPPED", kind, name,
+			       "%s \"%s\" missed a forced CA rotation; enrol it again, or run "
+			       "`ashlar security revoke --kind %s --name %s`",
+			       kind, name, kind, name);
+	}
+}
+
+/* The CA that a backup taken now would restore, if the last backup has another. */
+static const Pb__Authority *ca_missing_from_backup(const struct mdm_state *st)
+{
+	const Pb__Authority *ca = mdm_security_signer(st, ASH_ID_MDM);
+
+	return ca && !mdm_bytes_equal(&ca->certificate, &mdm_security(st)->backup_ca) ? ca : NULL;
+}
+
+static void on_recorded(struct mdm_service *svc, void *arg, int result,
+			const struct mdm_result *res)
+{
+}
+
+void ctl_security_backed_up(struct mdm_service *svc)
+{
+	const Pb__Authority *ca = ca_missing_from_backup(svc->st);
+	Pb__Authority public = PB__AUTHORITY__INIT, *list = &public;
+	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	if (!ca || !svc_serves(svc) || !mdm_gate_enabled(svc->st, ASH_GATE_CREDENTIAL_TRACKING))
+		return;
+	public.certificate = ca->certificate;
+	change.op = PB__SECURITY_OP__SECURITY_BACKED_UP;
+	change.authorities = &list;
+	change.n_authorities = 1;
+	cmd.c_case = PB__COMMAND__C_SECURITY;
+	cmd.security = &change;
+	svc_propose(svc, &cmd, on_recorded, NULL);
 }
 
 void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)
@@ -82,6 +161,11 @@ void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)
 			       "the new CA is waiting for %zu node(s) or script(s); see `ashlar "
 			       "security status`",
 			       count);
+	warn_dropped(svc->st, q);
+	if (mdm_security(svc->st)->backup_ca.len && ca_missing_from_backup(svc->st))
+		mdm_reason_add(q, MDM_WARNING, "BACKUP_OUTDATED", NULL, NULL,
+			       "the last MDM backup predates the current CA, and would restore "
+			       "only with security off; run `ashlar mdm backup FILE`");
 }
 
 /* A removed MDM needs its credentials until Raft has let it go. */
@@ -138,6 +222,10 @@ void ctl_security(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Security *sec = mdm_security(svc->st);
 
+	if (svc->trust_epoch != sec->epoch) {
+		svc->trust_epoch = sec->epoch;
+		svc->trust_epoch_ns = now;
+	}
 	if (!sec->epoch || !svc->port->new_authority || now < svc->security_ns)
 		return;
 	if (mdm_security_mode(svc->st)) {

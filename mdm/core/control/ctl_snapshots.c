@@ -240,7 +240,7 @@ void snapshots_tick(struct mdm_service *svc, uint64_t now)
 	if (now < s->expire_ns)
 		return;
 	s->expire_ns = now + EXPIRE_MS * SVC_MS;
-	unix_s = svc->port->unix_ms(svc->port) / 1000;
+	unix_s = svc_unix_ms(svc) / 1000;
 	if (mdm_expiry_due(svc->st, unix_s))
 		snapshots_propose(svc, PB__COMMAND__C_EXPIRE, &expire);
 	MDM_EACH(svc->st, PB__KIND__KIND_SNAPSHOT_POLICY, Pb__SnapshotPolicy, policy)

@@ -9,6 +9,7 @@
 #include "mdm/core/access/access.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/state/access.h"
+#include "mdm/core/state/gate.h"
 
 /* A session outlives the revocation of its certificate for a moment, even if the node re-enrols. */
 static bool is_revoked(const struct mdm_session *s, uint64_t node)
@@ -64,6 +65,32 @@ static bool acts_for_sdc(struct mdm_session *s)
 	       (now.rights & MDM_AS_SDC);
 }
 
+static void on_lent(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
+{
+}
+
+/* Keys do not expire, so any later leader must know whose access ending invalidates them. */
+static void record_loan(struct mdm_session *s)
+{
+	Pb__CmdDataSecret step = PB__CMD_DATA_SECRET__INIT;
+	Pb__DataLoan loan = PB__DATA_LOAN__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	loan.sdc = s->sdc;
+	loan.kind = s->identity.kind;
+	loan.key = (ProtobufCBinaryData){ASH_KEY_BYTES, s->identity.key};
+	loan.uuid = (ProtobufCBinaryData){sizeof(s->identity.uuid), s->identity.uuid};
+	loan.expires_unix_s = s->identity.expires_unix_s;
+	if ((loan.kind != ASH_ID_USER && loan.kind != ASH_ID_SCRIPT) || !svc_serves(s->svc) ||
+	    !mdm_gate_enabled(s->svc->st, ASH_GATE_CREDENTIAL_TRACKING) ||
+	    mdm_data_loan(s->svc->st, &loan))
+		return;
+	step.lend = &loan;
+	cmd.c_case = PB__COMMAND__C_DATA_SECRET;
+	cmd.data_secret = &step;
+	svc_propose(s->svc, &cmd, on_lent, NULL);
+}
+
 static void push_sdc(struct mdm_session *s, const Pb__Sdc *sdc, Pb__DataKeys keys)
 {
 	const struct mdm_state *st = s->svc->st;
@@ -87,6 +114,8 @@ static void push_sdc(struct mdm_session *s, const Pb__Sdc *sdc, Pb__DataKeys key
 	} else if (mdm_sdc_is_excepted(st, sdc->id)) {
 		keys.required = false;
 	}
+	if (keys.n_domains)
+		record_loan(s);
 	derived = mdm_pb_clone(&keys);
 	for (size_t i = 0; i < derived->n_domains; i++)
 		for (size_t k = 0; k < derived->domains[i]->n_keys; k++)

@@ -10,7 +10,9 @@
 void ctl_security(struct mdm_service *svc, uint64_t now);
 /* Counts the holders that the current phase waits for, and names them in @status unless NULL. */
 size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *status);
-/* Warns while a rotation waits: the old CA stays valid meanwhile. */
+/* Records which CA the backup that was just taken depends on. Only the leader can. */
+void ctl_security_backed_up(struct mdm_service *svc);
+/* Warns while a rotation waits, and about the holders and the backup that one left behind. */
 void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

@@ -56,7 +56,8 @@ void svc_propose(struct mdm_service *svc, Pb__Command *cmd, svc_done done, void 
 	uint8_t *data;
 	size_t bytes;
 
-	cmd->unix_ms = svc->port->unix_ms(svc->port);
+	cmd->unix_ms = svc_unix_ms(svc);
+	cmd->clock_shift_ms = mdm_clock(svc->st)->shift_ms;
 	bytes = pb__command__get_packed_size(cmd);
 	data = ash_xcalloc(1, bytes + 1);
 	pb__command__pack(cmd, data);

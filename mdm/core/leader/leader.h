@@ -13,6 +13,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/leader/clock.h"
 #include "mdm/core/leader/iostat.h"
 #include "mdm/core/leader/principal.h"
 #include "mdm/core/leader/slow_sds.h"
@@ -55,6 +56,8 @@ struct mdm_session {
 	uint64_t paths_ns;
 	struct ash_identity identity; /* from its certificate */
 	bool tls;
+	bool has_clock;
+	uint64_t clock_origin_ms;	/* its wall clock minus our monotonic clock, at HELLO */
 	struct mdm_principal principal; /* of the current request */
 };
 
@@ -273,6 +276,8 @@ struct mdm_service {
 	uint64_t member_flying;		     /* who is about to take a step */
 	uint64_t members_version, listed_ns; /* of the list of members, and since when we know it */
 	uint64_t security_ns;		     /* ctl_security.c: next check */
+	uint64_t trust_epoch, trust_epoch_ns; /* and since when this leader has seen that epoch */
+	struct svc_clock clock;
 };
 
 /* ---------------------------------------------------------------- leader.c, records.c */

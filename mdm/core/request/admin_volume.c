@@ -68,7 +68,7 @@ struct ash_error admin_volume_add_resolve(struct mdm_service *svc, const Pb__Adm
 					  Pb__Command *cmd)
 {
 	if (!cmd->volume_add->unix_s)
-		cmd->volume_add->unix_s = svc->port->unix_ms(svc->port) / 1000;
+		cmd->volume_add->unix_s = svc_unix_ms(svc) / 1000;
 	return svc_check_labels(svc->st, cmd->volume_add->labels, cmd->volume_add->n_labels,
 				&(size_t){0});
 }

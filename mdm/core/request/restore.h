@@ -34,6 +34,8 @@ struct mdm_restoration {
 	uint64_t client_version;    /* the newest that a client has */
 	Pb__Credential **newcomers; /* nodes with a valid certificate that the backup lacks */
 	size_t newcomer_count;
+	struct ash_identity *refused; /* unverified: their CA is not in the backup */
+	size_t refused_count;
 	bool committed;
 };
 
@@ -48,6 +50,9 @@ void restore_request(struct mdm_session *s, const Pb__Request *req);
 
 /* restore_security.c */
 void restore_note_identity(struct mdm_session *s);
+void restore_note_refused(struct mdm_restoration *r, const struct ash_identity *claim);
+bool restore_was_refused(const struct mdm_restoration *r, enum ash_identity_kind kind,
+			 const ProtobufCBinaryData *uuid);
 void restore_security_plan(const struct mdm_restoration *r, const struct mdm_state *backup,
 			   const struct mdm_state *st, Pb__RestorePlan *plan);
 /* @st has just entered its new recovery epoch. */

@@ -159,7 +159,11 @@ static const char *judge_sds(struct planner *p, const Pb__Sds *sds, const struct
 		       sds->name, sds->name);
 		return "labels-only";
 	}
-	if (sds->uuid.len)
+	if (restore_was_refused(p->r, ASH_ID_SDS, &sds->uuid))
+		report(p, BLOCKER,
+		       "SDS \"%s\" is running, but its certificate is from a CA that the backup lacks; import a newer backup, or this one with --without-keys",
+		       sds->name);
+	else if (sds->uuid.len)
 		report(p, BLOCKER,
 		       "SDS \"%s\" is not reporting; start it with this MDM in its --mdm list, or pass --lost-sds %s",
 		       sds->name, sds->name);
@@ -295,6 +299,7 @@ static struct ash_error start_epoch(struct planner *p, uint64_t unix_ms)
 	recover.lost_devices = p->lost_devices.id;
 	recover.n_lost_devices = p->lost_devices.count;
 	cmd.unix_ms = st->unix_ms = unix_ms;
+	cmd.clock_shift_ms = mdm_clock(st)->shift_ms;
 	cmd.c_case = PB__COMMAND__C_RECOVER;
 	cmd.recover = &recover;
 	st->next_event += recover.dr_epoch * EVENT_SEQ_GAP;

@@ -6,8 +6,10 @@
 #include "mdm/core/apply/security.h"
 #include "mdm/core/request/restore.h"
 #include "mdm/core/state/data_keys.h"
+#include "mdm/core/state/gate.h"
 
 #define NEWCOMERS_MAX 16384
+#define REFUSED_MAX 4096
 
 void restore_note_identity(struct mdm_session *s)
 {
@@ -29,10 +31,35 @@ void restore_note_identity(struct mdm_session *s)
 	r->newcomers[r->newcomer_count++] = mdm_pb_clone(&c);
 }
 
+bool restore_was_refused(const struct mdm_restoration *r, enum ash_identity_kind kind,
+			 const ProtobufCBinaryData *uuid)
+{
+	for (size_t i = 0; i < r->refused_count && mdm_is_uuid(uuid); i++)
+		if (r->refused[i].kind == kind && !memcmp(r->refused[i].uuid, uuid->data, 16))
+			return true;
+	return false;
+}
+
+void restore_note_refused(struct mdm_restoration *r, const struct ash_identity *claim)
+{
+	const ProtobufCBinaryData uuid = {sizeof(claim->uuid), (uint8_t *)claim->uuid};
+
+	if (r->refused_count == REFUSED_MAX || restore_was_refused(r, claim->kind, &uuid))
+		return;
+	r->refused = ash_xrealloc(r->refused, (r->refused_count + 1) * sizeof(*claim));
+	r->refused[r->refused_count++] = *claim;
+}
+
 void restore_security_plan(const struct mdm_restoration *r, const struct mdm_state *backup,
 			   const struct mdm_state *st, Pb__RestorePlan *plan)
 {
-	if (mdm_security_mode(backup) && !r->witness_count)
+	MDM_EACH(st, PB__KIND__KIND_SDC, Pb__Sdc, sdc)
+		if (restore_was_refused(r, ASH_ID_SDC, &sdc->guid))
+			mdm_security_note(
+				&plan->warnings, &plan->n_warnings,
+				"sdc \"%s\" has a certificate from a CA that the backup lacks; enrol it again afterwards",
+				sdc->name);
+	if (mdm_security_mode(backup) && (!r->witness_count || r->refused_count))
 		mdm_security_note(
 			&plan->warnings, &plan->n_warnings,
 			"if the CA was rotated after the backup, SDSs do not trust this MDM; import a newer backup, or see --without-keys in `ashlar-mdm --help`");
@@ -62,14 +89,26 @@ static void enrol(struct mdm_state *st, Pb__Credential *credential)
 	change.op = PB__SECURITY_OP__SECURITY_ENROL;
 	change.credential = credential;
 	cmd.unix_ms = st->unix_ms;
+	cmd.clock_shift_ms = mdm_clock(st)->shift_ms;
 	cmd.c_case = PB__COMMAND__C_SECURITY;
 	cmd.security = &change;
 	mdm_apply(st, &cmd, 0, &result);
 }
 
+/* A rotation began after the backup. The keys are the same, but the new CA is lost. */
+static void recertify_holders(struct mdm_state *st)
+{
+	const Pb__Security *sec = mdm_security(st);
+
+	for (size_t i = 0; i < sec->n_credentials; i++)
+		sec->credentials[i]->recertify =
+			mdm_credential_can_recertify(st, sec->credentials[i]);
+}
+
 void restore_security_apply(const struct mdm_restoration *r, const struct mdm_state *backup,
 			    struct mdm_state *st)
 {
+	const Pb__Authority *ca = mdm_security_signer(st, ASH_ID_MDM);
 	Pb__Security *sec = st->secrets->security;
 
 	if (!sec || !mdm_security_mode(backup)) {
@@ -79,8 +118,12 @@ void restore_security_apply(const struct mdm_restoration *r, const struct mdm_st
 	if (!mdm_security_mode(st))
 		st->system->security_mode = mdm_security_mode(backup);
 	/* Nodes ignore a trust epoch below the one that they have. */
-	if (st->system->trust_epoch != sec->epoch)
+	if (st->system->trust_epoch != sec->epoch) {
 		st->system->trust_epoch = sec->epoch = sec->revision = st->version;
+		recertify_holders(st);
+	}
+	if (ca && mdm_gate_enabled(st, ASH_GATE_CREDENTIAL_TRACKING))
+		mdm_set_bytes(&sec->backup_ca, ca->certificate.data, ca->certificate.len);
 	MDM_EACH(backup, PB__KIND__KIND_DOMAIN, Pb__Domain, domain)
 		if (!mdm_domain(st, domain->id))
 			mdm_data_forget(st, PB__KIND__KIND_DOMAIN, domain);

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* Issues certificates: for a join token, or to the holder of a valid certificate. */
-#include <stdio.h>
-
 #include "common/base/name.h"
 #include "common/base/uuid.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/security.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/members.h"
 
 static void refuse(struct mdm_session *s, uint64_t id, const char *why)
@@ -26,12 +25,9 @@ static void certify(struct mdm_service *svc, const struct ash_identity *identity
 
 static struct ash_identity identity_of(const struct mdm_state *st, const Pb__Credential *c)
 {
-	struct ash_identity identity = {.kind = c->kind};
+	struct ash_identity identity;
 
-	snprintf(identity.name, sizeof(identity.name), "%s", mdm_credential_name(st, c));
-	memcpy(identity.key, c->key.data, ASH_KEY_BYTES);
-	if (mdm_is_uuid(&c->uuid))
-		memcpy(identity.uuid, c->uuid.data, 16);
+	mdm_credential_identity(st, c, &identity);
 	return identity;
 }
 
@@ -99,6 +95,17 @@ static bool names_running_member(struct mdm_service *svc, const Pb__Credential *
 	return m && m->id == svc->own_id;
 }
 
+/* The token's author was checked only against a script that existed then. */
+static bool outranks_token(const struct mdm_state *st, const Pb__Credential *c)
+{
+	const Pb__JoinToken *token = mdm_token_find(st, &c->token_hash);
+	const Pb__Credential *previous = mdm_credential_previous(st, c);
+
+	return mdm_gate_enabled(st, ASH_GATE_CREDENTIAL_TRACKING) && token && previous &&
+	       !previous->revoked && previous->role == ASH_USER_SUPERUSER &&
+	       token->role != previous->role && token->replaces_role != previous->role;
+}
+
 static void admit(struct mdm_session *s, uint64_t id, Pb__Credential *c)
 {
 	struct ash_error err = mdm_token_admits(s->svc->st, c);
@@ -107,6 +114,10 @@ static void admit(struct mdm_session *s, uint64_t id, Pb__Credential *c)
 		refuse(s, id, err.message);
 	else if (names_running_member(s->svc, c))
 		refuse(s, id, "a running member has this name; stop it, or use another --name");
+	else if (outranks_token(s->svc->st, c))
+		refuse(s, id,
+		       "a SuperUser script has taken this name since the token was created; get a "
+		       "new one with `ashlar token create`");
 	else
 		record(s, id, PB__SECURITY_OP__SECURITY_ENROL, c);
 }
@@ -134,7 +145,7 @@ void svc_enrol(struct mdm_session *s, uint64_t id, const Pb__Enrol *r)
 		return;
 	}
 	token = mdm_token_find(st, &c.token_hash);
-	if (token && token->expires_unix_ms <= port->unix_ms(port)) {
+	if (token && !mdm_token_is_current(token, svc_unix_ms(s->svc))) {
 		refuse(s, id,
 		       "the join token has expired; get a new one with `ashlar token create`");
 		return;

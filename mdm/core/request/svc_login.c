@@ -58,8 +58,8 @@ static void grant(struct login *l, bool record)
 	body.kind = ASH_ID_USER;
 	body.user = &shown;
 	body.mode = mdm_security_mode(svc->st);
-	body.expires_unix_s = svc->port->unix_ms(svc->port) / 1000 +
-			      (r->lifetime_s ? r->lifetime_s : SESSION_DEFAULT_S);
+	body.expires_unix_s =
+		svc_unix_ms(svc) / 1000 + (r->lifetime_s ? r->lifetime_s : SESSION_DEFAULT_S);
 	if (r->key.len) {
 		struct ash_identity identity = {.expires_unix_s = body.expires_unix_s};
 

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/security.h"
@@ -519,6 +520,7 @@ static void add_status(struct report *r)
 	ctl_security_health(r->svc, r->q);
 	add_device_stats(r);
 	svc_access_health(r->svc, r->q);
+	ctl_clock_health(r->svc, r->q);
 	add_sdc_sessions(r);
 	add_mdms(r);
 	if (!r->svc->leader)

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/control/security.h"
 #include "mdm/core/request/restore.h"
 
 #define WITNESSES_MAX 4096
@@ -30,6 +31,7 @@ void svc_backup(struct mdm_session *s, uint64_t id)
 	reply.backup = &body;
 	svc_reply(s, id, &reply);
 	free(body.state.data);
+	ctl_security_backed_up(s->svc);
 }
 
 void restore_begin(struct mdm_service *svc, const Pb__MdmMember *self, restore_commit commit,
@@ -55,6 +57,7 @@ void restore_free(struct mdm_restoration *r)
 	for (size_t i = 0; i < r->newcomer_count; i++)
 		mdm_pb_free(r->newcomers[i]);
 	free(r->newcomers);
+	free(r->refused);
 	free(r->witnesses);
 	free(r->maps);
 	mdm_pb_free(r->self);

@@ -6,8 +6,8 @@
 #include "mdm/core/access/access.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/security.h"
+#include "mdm/core/state/gate.h"
 
-#define TOKEN_TTL_MAX_MS (366 * 86400000ull)
 #define BLOCKERS_NAMED 4
 
 static bool is_enrolled(const struct mdm_state *st, enum ash_identity_kind kind,
@@ -58,7 +58,7 @@ static void list_holders(struct mdm_service *svc, Pb__SecurityStatus *status)
 		Pb__JoinToken token = *sec->tokens[i];
 
 		if (!token.uses_left || token.hash.len != ASH_DIGEST_BYTES ||
-		    token.expires_unix_ms <= svc->port->unix_ms(svc->port))
+		    !mdm_token_is_current(&token, svc_unix_ms(svc)))
 			continue;
 		token.hash.len = MDM_TOKEN_ID_BYTES;
 		status->tokens[status->n_tokens++] = mdm_pb_clone(&token);
@@ -142,6 +142,15 @@ void svc_security_propose(struct mdm_session *s, uint64_t id, Pb__SecurityChange
 	svc_call_propose(call, &cmd, done);
 }
 
+/* They are gated, and only the leader sets them. */
+static bool has_leader_fields(const Pb__SecurityChange *r)
+{
+	for (size_t i = 0; i < r->n_credentials; i++)
+		if (r->credentials[i]->recertify)
+			return true;
+	return (r->token && r->token->replaces_role) || (r->credential && r->credential->recertify);
+}
+
 static struct ash_error check_request(struct mdm_session *s, const Pb__SecurityChange *r)
 {
 	if (r->op > PB__SECURITY_OP__SECURITY_ROTATE)
@@ -152,7 +161,9 @@ static struct ash_error check_request(struct mdm_session *s, const Pb__SecurityC
 			ASH_E_DENIED,
 			"changing security needs credentials; run `ashlar login`, or run "
 			"this as root on an MDM host");
-	if (r->ttl_ms > TOKEN_TTL_MAX_MS)
+	if (has_leader_fields(r))
+		return ash_error_make(ASH_E_INVALID, "the security request is malformed");
+	if (r->ttl_ms > MDM_TOKEN_TTL_MAX_MS)
 		return ash_error_make(ASH_E_INVALID, "a token is valid for at most 366 days");
 	if (r->mode == PB__SECURITY_MODE__SECURITY_ENFORCED && !r->force)
 		return check_blockers(s->svc);
@@ -171,7 +182,9 @@ void svc_security(struct mdm_session *s, uint64_t id, const Pb__SecurityChange *
 	}
 	if (r->token && r->op == PB__SECURITY_OP__SECURITY_TOKEN_CREATE) {
 		token = *r->token;
-		token.expires_unix_ms = s->svc->port->unix_ms(s->svc->port) + r->ttl_ms;
+		token.expires_unix_ms = svc_unix_ms(s->svc) + r->ttl_ms;
+		if (mdm_gate_enabled(s->svc->st, ASH_GATE_CREDENTIAL_TRACKING))
+			token.replaces_role = mdm_holder_role(s->svc->st, token.kind, token.name);
 		change.token = &token;
 	}
 	svc_security_propose(s, id, &change, svc_call_done);

@@ -75,6 +75,13 @@ bool mdm_session_has_ended(const Pb__User *user, uint64_t session)
 	return false;
 }
 
+void mdm_user_end_sessions(Pb__User *user)
+{
+	user->generation++;
+	while (user->n_ended)
+		mdm_pb_free(user->ended[--user->n_ended]);
+}
+
 uint64_t mdm_audit_last(const struct mdm_state *st)
 {
 	const Pb__Access *a = mdm_access(st);

@@ -28,6 +28,8 @@ Pb__SyslogTarget *mdm_syslog_target(const struct mdm_state *st, const char *addr
 /* May the SDC work without credentials in an enforced cluster? */
 bool mdm_sdc_is_excepted(const struct mdm_state *st, uint64_t sdc);
 bool mdm_session_has_ended(const Pb__User *user, uint64_t session);
+/* For apply only. */
+void mdm_user_end_sessions(Pb__User *user);
 
 /* Sequence number of the newest audit record; 0 if there is none. */
 uint64_t mdm_audit_last(const struct mdm_state *st);

@@ -101,17 +101,22 @@ static void fence_opens(struct mdm_state *st, uint64_t sdc)
 	}
 }
 
-void mdm_data_revoke(struct mdm_state *st, const Pb__Credential *credential)
+Pb__DataLoan *mdm_data_loan(const struct mdm_state *st, const Pb__DataLoan *like)
 {
-	uint64_t node = holder_of(st, credential);
-	Pb__DataCredential *record = mdm_data_credential(st, node);
-	Pb__DataSecrets *data;
+	const Pb__DataSecrets *data = mdm_data_secrets(st);
 
-	if (credential->kind == ASH_ID_SCRIPT)
-		mdm_data_change_role(st, credential->role, ASH_USER_NO_ROLE);
-	if (!node)
-		return;
-	data = mdm_data_touch(st);
+	for (size_t i = 0; i < data->n_loans; i++)
+		if (data->loans[i]->sdc == like->sdc &&
+		    mdm_bytes_equal(&data->loans[i]->key, &like->key))
+			return data->loans[i];
+	return NULL;
+}
+
+Pb__DataCredential *mdm_data_rekey(struct mdm_state *st, uint64_t node)
+{
+	Pb__DataCredential *record = mdm_data_credential(st, node);
+	Pb__DataSecrets *data = mdm_data_touch(st);
+
 	if (!record) {
 		record = mdm_pb_clone(&(Pb__DataCredential)PB__DATA_CREDENTIAL__INIT);
 		data->credentials = mdm_list_grow(data->credentials, data->n_credentials);
@@ -119,8 +124,19 @@ void mdm_data_revoke(struct mdm_state *st, const Pb__Credential *credential)
 	}
 	record->node = node;
 	record->generation = st->making;
-	record->revoked = true;
 	record->confirmed = false;
+	return record;
+}
+
+void mdm_data_revoke(struct mdm_state *st, const Pb__Credential *credential)
+{
+	uint64_t node = holder_of(st, credential);
+
+	if (credential->kind == ASH_ID_SCRIPT)
+		mdm_data_change_role(st, credential->role, ASH_USER_NO_ROLE);
+	if (!node)
+		return;
+	mdm_data_rekey(st, node)->revoked = true;
 	if (credential->kind == ASH_ID_SDS) /* it can derive the key of every other sender */
 		mdm_data_rotate(st, mdm_sds(st, node)->domain, false);
 	else

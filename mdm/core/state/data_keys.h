@@ -24,5 +24,9 @@ void mdm_data_change_role(struct mdm_state *st, unsigned from, unsigned to);
 void mdm_data_readmit(struct mdm_state *st, const Pb__Credential *credential);
 /* @obj is being removed. */
 void mdm_data_forget(struct mdm_state *st, int kind, const void *obj);
+/* The recorded loan with the same SDC and key, or NULL. */
+Pb__DataLoan *mdm_data_loan(const struct mdm_state *st, const Pb__DataLoan *like);
+/* For apply only. Invalidates the node's keys; sessions that are still entitled get new ones. */
+Pb__DataCredential *mdm_data_rekey(struct mdm_state *st, uint64_t node);
 
 #endif

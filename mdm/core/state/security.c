@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/state/gate.h"
 
 const Pb__Security *mdm_security(const struct mdm_state *st)
 {
@@ -88,6 +89,42 @@ const char *mdm_credential_name(const struct mdm_state *st, const Pb__Credential
 	if (!obj || c->kind == ASH_ID_MDM)
 		return c->name;
 	return mdm_obj_name(c->kind == ASH_ID_SDS ? PB__KIND__KIND_SDS : PB__KIND__KIND_SDC, obj);
+}
+
+void mdm_credential_identity(const struct mdm_state *st, const Pb__Credential *c,
+			     struct ash_identity *ret_identity)
+{
+	*ret_identity = (struct ash_identity){.kind = c->kind};
+	snprintf(ret_identity->name, sizeof(ret_identity->name), "%s", mdm_credential_name(st, c));
+	memcpy(ret_identity->key, c->key.data, ASH_KEY_BYTES);
+	if (mdm_is_uuid(&c->uuid))
+		memcpy(ret_identity->uuid, c->uuid.data, 16);
+}
+
+bool mdm_credential_is_dropped(const struct mdm_state *st, const Pb__Credential *c)
+{
+	return !c->revoked && c->epoch && c->epoch < mdm_security(st)->accepted_epoch;
+}
+
+bool mdm_credential_can_recertify(const struct mdm_state *st, const Pb__Credential *c)
+{
+	return mdm_gate_enabled(st, ASH_GATE_CREDENTIAL_TRACKING) && !c->revoked &&
+	       c->kind != ASH_ID_MDM && !mdm_credential_is_dropped(st, c);
+}
+
+unsigned mdm_holder_role(const struct mdm_state *st, enum ash_identity_kind kind, const char *name)
+{
+	const Pb__Credential *c = mdm_credential_named(st, kind, name);
+	const Pb__Security *sec = mdm_security(st);
+	unsigned role = c && !c->revoked ? c->role : 0;
+
+	for (size_t i = 0; i < sec->n_tokens; i++) {
+		const Pb__JoinToken *t = sec->tokens[i];
+
+		if (t->uses_left && t->kind == kind && t->role > role && !strcmp(t->name, name))
+			role = t->role;
+	}
+	return role;
 }
 
 void mdm_security_note(char ***lines, size_t *count, const char *fmt, ...)

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "tests/sim/cluster/mdm.h"
+#include "mdm/core/state/clock.h"
+#include "mdm/core/state/gate.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -61,6 +63,24 @@ static void on_apply(struct sim_event *event)
 	}
 }
 
+static uint64_t true_unix_ms(const struct sim_mdm *mdm)
+{
+	return 1750000000000ull + mdm->w->now / SIM_MS;
+}
+
+/* Each step of a wall clock may pull cluster time along by the tolerance, and no further. */
+static void check_cluster_time(struct sim_mdm *mdm, const struct mdm_state *st)
+{
+	int64_t error_ms = (int64_t)(st->unix_ms - true_unix_ms(mdm));
+
+	if (st->unix_ms && mdm_gate_since_creation(st, ASH_GATE_CLUSTER_TIME) &&
+	    error_ms > (int64_t)(mdm->w->n.wall_steps + 1) * MDM_CLOCK_TOLERANCE_MS)
+		sim_fail(mdm->w, "mdm", "cluster time is %lld ms ahead", (long long)error_ms);
+	if (st->unix_ms && mdm_gate_since_creation(st, ASH_GATE_CLUSTER_TIME) &&
+	    st->unix_ms + MDM_CLOCK_TOLERANCE_MS < mdm_clock(st)->unix_ms)
+		sim_fail(mdm->w, "mdm", "cluster time went back");
+}
+
 static void apply_one(struct sim_mdm *mdm, struct member *m, uint64_t index)
 {
 	struct log_entry *e = entry_at(mdm, index);
@@ -74,6 +94,7 @@ static void apply_one(struct sim_mdm *mdm, struct member *m, uint64_t index)
 	}
 	memset(&res, 0, sizeof(res));
 	mdm_apply(m->st, cmd, index, &res);
+	check_cluster_time(mdm, m->st);
 	m->applied = index;
 	mdm_service_applied(m->svc, cmd, &res);
 	if (e->done && e->proposer == m->serial) {
@@ -127,7 +148,7 @@ static uint64_t port_unix_ms(struct mdm_port *port)
 {
 	struct member *m = member_of(port);
 
-	return (uint64_t)((int64_t)(1750000000000ull + m->mdm->w->now / SIM_MS) + m->wall_step_ms);
+	return (uint64_t)((int64_t)true_unix_ms(m->mdm) + m->wall_step_ms);
 }
 
 static uint64_t port_rand(struct mdm_port *port)

@@ -28,7 +28,7 @@ ALLOWED = {
     "query.map": READERS | {"sdc"},
     "query.* security_status security.status access_query.syslog": READERS,
     "mdm_change.enter mdm_change.outdated mdm_change.check-address": {"mdm"},
-    "mdm_change.recover backup restore": SUPER,
+    "mdm_change.recover backup restore /clock": SUPER,
     "mdm_change.add mdm_change.remove mdm_change.switch mdm_change.rename": ADMIN,
     "access.user_* access_query.users access_query.audit access_query.exceptions": ADMIN | SECURITY,
     "security.enable security.set_mode security.token_* security.revoke security.rotate access.exception_* "

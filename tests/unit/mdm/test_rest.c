@@ -218,6 +218,12 @@ static void heal(struct chaos *x)
 	}
 }
 
+/* Events and the periodic record of cluster time change no map. */
+static unsigned changes_proposed(const struct desk *d)
+{
+	return d->proposed - d->of_case[PB__COMMAND__C_EVENT] - d->of_case[PB__COMMAND__C_CLOCK];
+}
+
 static void assert_rest(struct chaos *x, uint64_t seed)
 {
 	unsigned before, proposed;
@@ -232,9 +238,9 @@ static void assert_rest(struct chaos *x, uint64_t seed)
 	MDM_EACH(x->d.c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->leaving)
 			what = "a device leaves";
-	before = x->d.proposed - x->d.of_case[PB__COMMAND__C_EVENT];
+	before = changes_proposed(&x->d);
 	pass(x, 20000);
-	proposed = x->d.proposed - x->d.of_case[PB__COMMAND__C_EVENT] - before;
+	proposed = changes_proposed(&x->d) - before;
 	if (proposed)
 		what = "something is still proposed";
 	if (what)

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: MIT */
+/* Replicates cluster time, resumes it after an outage, and reports skew. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_CLOCK_H
+#define ASHLAR_MDM_CORE_CONTROL_CLOCK_H
+
+#include "mdm/core/leader/leader.h"
+
+void ctl_clock(struct mdm_service *svc, uint64_t now);
+/* Sets @q->clock, and warns about skew. */
+void ctl_clock_health(struct mdm_service *svc, Pb__QueryReply *q);
+/* Remembers the wall clock that a peer reported in its HELLO; 0 if it did not. */
+void ctl_clock_note_peer(struct mdm_session *s, uint64_t unix_ms);
+/* The descriptor's resolve function, for `ashlar clock accept`. */
+struct ash_error ctl_clock_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
+
+#endif

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Cluster time: the only date by which the MDM sets and judges deadlines.
+ *
+ * It starts at the time of the last log entry and advances with the monotonic clock, so it cannot
+ * overtake real time. The leader steers it toward its wall clock while the two agree, by at most
+ * the tolerance at once and 1% of the elapsed time in the long run. It never steps back. A larger
+ * offset is skew: the wall clock is ignored until it returns or a pb.CmdClock accepts it.
+ */
+#ifndef ASHLAR_MDM_CORE_LEADER_CLOCK_H
+#define ASHLAR_MDM_CORE_LEADER_CLOCK_H
+
+#include "mdm/core/state/clock.h"
+
+struct svc_clock {
+	int64_t base_us; /* cluster time at @base_ns, without pb.Clock.shift_ms */
+	uint64_t base_ns;
+	bool known;
+	int64_t spent_us;      /* of the allowance for forward steps */
+	bool continuous;       /* no outage can explain an offset that appears now */
+	int64_t offset_ms;     /* the leader's wall clock minus cluster time */
+	uint64_t skewed_since; /* map version; 0 while the clocks agree */
+	uint64_t skewed_ns;
+	uint64_t next_ns; /* ctl_clock.c: no proposal before */
+};
+
+/* Cluster time; the wall clock until feature cluster-time is enabled. */
+uint64_t svc_unix_ms(struct mdm_service *svc);
+/* Starts from the time recorded in a state that came from a snapshot. */
+void svc_clock_load(struct mdm_service *svc);
+void svc_clock_applied(struct mdm_service *svc, const Pb__Command *cmd);
+/* Sets the leader's fields of @c from its current reading. */
+void svc_clock_describe(struct mdm_service *svc, Pb__CmdClock *c);
+
+#endif

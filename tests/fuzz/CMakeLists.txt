@@ -37,6 +37,7 @@ ashlar_fuzz_target(mdm FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map
 ashlar_fuzz_target(access FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
 ashlar_fuzz_target(snapshot FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
 ashlar_fuzz_target(saved_map FORMAT SOURCES mapcheck.c ../../sds/shell/reactor_plan.c LIBS ashlar_io ashlar_map)
+ashlar_fuzz_target(backup FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
 ashlar_fuzz_target(conf LIBS ashlar_base)
 ashlar_fuzz_target(credentials LIBS ashlar_ctl)
 ashlar_fuzz_target(label LIBS ashlar_base)

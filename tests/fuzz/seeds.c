@@ -229,6 +229,8 @@ static void snapshot_seed(const struct mdm_state *st, const char *name)
 
 	b.data = mdm_snapshot(st, &b.size);
 	keep(&b, "snapshot", name);
+	b.data = mdm_snapshot(st, &b.size);
+	keep(&b, "backup", name);
 }
 
 /* The target itself creates the system. */

@@ -99,6 +99,12 @@ struct gendisk {
 	char disk_name[32];
 };
 
+/* Simulated volumes are all writable. */
+static inline bool get_disk_ro(const struct gendisk *disk)
+{
+	return false;
+}
+
 struct blk_mq_tag_set {
 	char none;
 };

@@ -457,8 +457,8 @@ static const char *why_not(struct look *l, const struct sample *x, bool slow)
 	if (!all_in_sync(l))
 		return "the pool is already degraded";
 	if (has_last_good_copy(l, kind, id))
-		return "the other replica of some of its data has damaged blocks (run "
-		       "`ashlar scrub start`) or is on an unresponsive SDS";
+		return "the other replica of some of its data has damaged blocks (see "
+		       "`ashlar scrub start --help`) or is on an unresponsive SDS";
 	if (slow && !all_up(l, x->h->by_server ? id : 0))
 		return "another device of the pool is already missing";
 	return NULL;
@@ -569,10 +569,11 @@ static void report(struct look *l, struct sample *x)
 		return;
 	snprintf(text, sizeof(text),
 		 "device \"%s\" of SDS \"%s\": %llu new errors, %llu blocks repaired; see "
-		 "`ashlar device show`",
+		 "`ashlar device show %s`",
 		 x->dev->name, mdm_name(l->svc->st, PB__KIND__KIND_SDS, x->dev->sds),
 		 (unsigned long long)(errors - x->h->errors),
-		 (unsigned long long)(repaired > x->h->repaired ? repaired - x->h->repaired : 0));
+		 (unsigned long long)(repaired > x->h->repaired ? repaired - x->h->repaired : 0),
+		 x->dev->name);
 	x->h->errors = errors;
 	x->h->repaired = repaired;
 	x->h->told_ns = l->now;
@@ -639,8 +640,9 @@ bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *tex
 	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
 
 	if (*dev->out)
-		snprintf(text, room, "was evicted (%s): replace it, or run `ashlar device readmit`",
-			 dev->out);
+		snprintf(text, room,
+			 "was evicted (%s): replace it, or run `ashlar device readmit %s`",
+			 dev->out, dev->name);
 	else if (dev->state != PB__DEVICE_STATE__DEVICE_UP || !d || !d->reported)
 		return false;
 	else if (d->stats.recent_errors)

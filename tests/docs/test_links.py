@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Relative links and anchors in the manual resolve, and the README lists every page."""
+"""Relative links and anchors in the manual resolve, and its index lists every page."""
 import re
 import tempfile
 import unittest
@@ -39,9 +39,10 @@ class Links(unittest.TestCase):
             with self.subTest(page=str(page.relative_to(ROOT))):
                 self.assertEqual(broken_links(page), [])
 
-    def test_readme_lists_every_page(self):
-        listed = {target for _, target, _ in links(ROOT / "README.md")}
-        self.assertEqual(set(ROOT.glob("docs/**/*.md")) - listed, set())
+    def test_index_lists_every_page(self):
+        index = ROOT / "docs" / "README.md"
+        listed = {target for _, target, _ in links(index)}
+        self.assertEqual(set(ROOT.glob("docs/**/*.md")) - listed, {index})
 
     def test_broken_links_are_detected(self):
         with tempfile.TemporaryDirectory() as folder:

@@ -8,7 +8,8 @@ import subprocess
 from lib.env import BIN, ROOT
 
 # Each page continues on the cluster that the previous one leaves.
-PAGES = ("install.md", "rebuild-planning.md", "operations.md", "disaster-recovery.md", "monitoring.md")
+PAGES = ("install.md", "sizing.md", "snapshots.md", "rebuild-planning.md", "operations.md", "upgrade.md",
+         "troubleshooting.md", "disaster-recovery.md", "monitoring.md")
 
 
 def commands():
@@ -16,10 +17,10 @@ def commands():
     blocks = []
     for page in PAGES:
         with open(os.path.join(ROOT, "docs", page), encoding="utf-8") as f:
-            blocks += re.findall(r"^```console\n(.*?)^```", f.read(), re.M | re.S)
+            blocks += re.findall(r"^ *```console\n(.*?)^ *```", f.read(), re.M | re.S)
     for block in blocks:
         for line in block.replace("\\\n", " ").splitlines():
-            where, command = line.split("# ", 1)
+            where, command = line.lstrip().split("# ", 1)
             for host in ("host1", "host2", "host3", "host4") if where == "all" else (where,):
                 yield host, command
 

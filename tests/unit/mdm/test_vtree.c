@@ -240,16 +240,17 @@ static void largest_groups_are_created_and_deleted(void **state)
 
 static void recovery_switches_prepared_heads(void **state)
 {
-	Pb__MdmMember member = *(Pb__MdmMember *)mdm_find(c.st, PB__KIND__KIND_MDM, 1);
+	Pb__MdmMember *member = mdm_pb_clone(mdm_find(c.st, PB__KIND__KIND_MDM, 1));
 	uint64_t head;
 	COMMAND(cmd, body, Recover, RECOVER, CMD_RECOVER, recover);
 
 	assert_int_equal(begin(base, 0), 0);
 	head = mdm_volume(c.st, base)->next_layer;
-	member.id = 1ull << MDM_EPOCH_SHIFT | 1;
-	body.member = &member;
+	member->id = 1ull << MDM_EPOCH_SHIFT | 1;
+	body.member = member;
 	body.dr_epoch = 1;
 	must(&c, &cmd);
+	pb__mdm_member__free_unpacked(member, NULL);
 	assert_int_equal(COUNT(CUT), 0);
 	assert_int_equal(mdm_volume(c.st, base)->layer, head);
 	assert_int_equal(mdm_layer(c.st, head)->merge_since, c.st->version);

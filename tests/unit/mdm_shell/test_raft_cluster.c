@@ -18,6 +18,13 @@
 #include "mdm/shell/raft/raft_int.h"
 #include "tests/unit/mdm_shell/free_port.h"
 
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/lsan_interface.h>
+#else
+#define __lsan_disable()
+#define __lsan_enable()
+#endif
+
 #define NODES 3
 #define DEADLINE_NS 60000000000ull
 #define SNAPSHOT_AFTER 64
@@ -242,7 +249,10 @@ static void damaged_snapshot_is_refused_even_with_an_older_one(void **state)
 	assert_int_equal(pwrite(fd, "x", 1, lseek(fd, -9, SEEK_END)), 1);
 	close(fd);
 	globfree(&found);
+	/* libraft 0.22 leaks the configuration of a snapshot that it skips. */
+	__lsan_disable();
 	err = try_start(&nodes[0]);
+	__lsan_enable();
 	assert_non_null(strstr(err.message, "damaged"));
 }
 

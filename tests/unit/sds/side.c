@@ -121,6 +121,7 @@ void side_free(struct side *x)
 	ash_timer_cancel(x->s.port->timers, &x->pg.timer);
 	op_free_all(&x->s);
 	sds_locks_done(&x->s.locks);
+	ash_iostat_done(&x->s.iostat.deltas);
 	ash_htab_done(&x->s.pool_by_id);
 	ash_map_free(x->s.map);
 	free(x->s.preq);

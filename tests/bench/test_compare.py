@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: MIT
 """What tests/bench/compare makes of the figures of its rounds."""
-import os
 import sys
 import tempfile
 import unittest
 from xml.etree import ElementTree
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 sys.dont_write_bytecode = True
 
 from compare_parts import chart, load, report, search  # noqa: E402

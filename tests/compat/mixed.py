@@ -9,12 +9,13 @@ import struct
 import subprocess
 import sys
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TOP / "tests" / "system"))
+from lib.crc import crc32c
+from lib.devcluster import Cluster
+from lib.env import BIN, ROOT
+from lib.ports import claim_base
+from lib.wait import goes_on, wait_until  # noqa: F401
 
-from lib.cluster import BIN, goes_on, wait_until  # noqa: E402, F401
-from lib.ports import claim_base  # noqa: E402
-
+TOP = pathlib.Path(ROOT)
 NEW = pathlib.Path(BIN)
 SNAPSHOT_TRAILING = 4096  # entries that a leader keeps behind its snapshot
 
@@ -45,27 +46,23 @@ def field(number, value):
 
 
 def request_frame(body):
-    crc = 0xffffffff
-    for byte in body:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
-    return struct.pack("<4sHHII", b"ASLM", 1, 1, len(body), crc ^ 0xffffffff) + body
+    return struct.pack("<4sHHII", b"ASLM", 1, 1, len(body), crc32c(body)) + body
 
 
 class MixedCluster:
     def __init__(self, release, directory):
         self.release, self.old, self.dir = release, release / "build" / "bin", directory
         self.plan = directory / "cluster" / "cluster.json"
-        self.env, self.nodes, self.build, self.clients = dict(os.environ), {}, {}, []
+        # The release's own script, so the new daemons get the old command lines.
+        self.dev = Cluster(self.plan.parent, self.old, (sys.executable, "-B", release / "deploy" / "devcluster"), 300)
+        self.env, self.control = self.dev.env, self.dev.control
+        self.nodes, self.build, self.clients = {}, {}, []
         self.ports, self.base_port = claim_base()
 
     def up(self, mdms, sdss, devices=1, secure=False):
-        self.control("up", "--bin", self.old, "--base-port", self.base_port, "--mdm", mdms, "--sds", sdss,
-                     "--devices", devices, "--pgs", 32, "--device-size", "512MiB", "--spare", "10%",
-                     *(["--secure"] if secure else []))
-        self.env.update(re.findall(r"export (ASHLAR_\w+)=(.*)", self.control("env")))
-        self.nodes = json.loads(self.plan.read_text())["nodes"]
+        self.dev.up("--base-port", self.base_port, "--mdm", mdms, "--sds", sdss, "--devices", devices, "--pgs", 32,
+                    "--device-size", "512MiB", *(["--secure"] if secure else []))
+        self.nodes = self.dev.data()["nodes"]
         self.build = dict.fromkeys(self.nodes, self.old)
         self.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
 
@@ -75,10 +72,6 @@ class MixedCluster:
             proc.wait(60)
         self.control("down", "--keep")
         self.ports.close()
-
-    def control(self, verb, *args):
-        """The release's own script, so the new daemons get the old command lines."""
-        return run(sys.executable, "-B", self.release / "deploy" / "devcluster", verb, "--dir", self.plan.parent, *args)
 
     def spawn(self, name, *argv):
         with open(self.dir / f"{name}.out", "ab") as out, open(self.dir / f"{name}.log", "ab") as log:

@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: MIT
 """A system of one MDM on loopback, for tests of what only asks."""
 import os
-import select
 import socket
 import subprocess
 import tempfile
-import time
 
 from lib.ports import free_ports
+from lib.wait import wait_until
 
 BIN = os.environ["ASHLAR_BIN"]
 
@@ -24,7 +23,7 @@ class OneMdm:
              "--state-dir", self.dir.name, "--run-dir", self.dir.name, "--conf", os.devnull],
             stderr=subprocess.DEVNULL)
         try:
-            self._wait_listening(port, 60)
+            wait_until("the MDM to listen", 20, lambda: self._listens(port))
             self.ashlar("system", "create", "--name", "test", "--mdm", f"mdm1={self.address}/127.0.0.1:{raft}")
         except BaseException:
             self.__exit__()
@@ -40,18 +39,10 @@ class OneMdm:
             self.proc.wait()
         self.dir.cleanup()
 
-    def _wait_listening(self, port, seconds):
-        end = time.monotonic() + seconds
-        gone = os.pidfd_open(self.proc.pid)
-        try:
-            while True:
-                with socket.socket() as s:
-                    if s.connect_ex(("127.0.0.1", port)) == 0:
-                        return
-                if time.monotonic() > end or select.select([gone], [], [], 0.05)[0]:
-                    raise AssertionError("ashlar-mdm does not listen")
-        finally:
-            os.close(gone)
+    def _listens(self, port):
+        assert self.proc.poll() is None, "ashlar-mdm has exited"
+        with socket.socket() as s:
+            return s.connect_ex(("127.0.0.1", port)) == 0
 
     def ashlar(self, *argv):
         p = subprocess.run([f"{BIN}/ashlar", *argv], capture_output=True, text=True, timeout=120,

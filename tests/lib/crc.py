@@ -1,18 +1,10 @@
 # SPDX-License-Identifier: MIT
-"""CRC32C, independent of the implementation under test."""
+"""CRC32C from ISA-L, which is fast enough for volume data in an emulated guest."""
+import ctypes
 
-
-def _entry(crc):
-    for _ in range(8):
-        crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
-    return crc
-
-
-_TABLE = [_entry(byte) for byte in range(256)]
+_isal = ctypes.CDLL("libisal.so.2")
 
 
 def crc32c(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc = _TABLE[(crc ^ byte) & 0xff] ^ crc >> 8
-    return crc ^ 0xffffffff
+    data = bytes(data)
+    return ~_isal.crc32_iscsi(data, len(data), 0xffffffff) & 0xffffffff

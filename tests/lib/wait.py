@@ -4,19 +4,28 @@ import subprocess
 import time
 
 
-def wait_until(what, seconds, test):
-    """Polls test() and returns its first true result.
-
-    `seconds` suits an idle machine. The deadline is five times that, but is not stretched beyond three minutes.
-    """
-    seconds = max(seconds, min(5 * seconds, 180))
+def poll(seconds, test, pause=0.02):
+    """Returns the first true result of test(), or its last one after `seconds`."""
     end = time.monotonic() + seconds
-    while not (last := test()):
-        left = end - time.monotonic()
-        if left <= 0:
-            raise AssertionError(f"waited {seconds} s for {what}; last answer: {last!r}")
-        time.sleep(min(0.02, left))
+    while not (last := test()) and time.monotonic() < end:
+        time.sleep(pause)
     return last
+
+
+def wait_until(what, seconds, test, pause=0.02, longest=180):
+    """Returns the first true result of test(), or fails.
+
+    `seconds` suits an idle machine. The deadline is five times that, but is not stretched beyond `longest`.
+    """
+    seconds = max(seconds, min(5 * seconds, longest))
+    if not (last := poll(seconds, test, pause)):
+        raise AssertionError(f"waited {seconds} s for {what}; last answer: {last!r}")
+    return last
+
+
+def wait_in_guest(what, seconds, test):
+    """Under emulation, polling is expensive and everything is slow."""
+    return wait_until(what, seconds, test, pause=0.05, longest=5 * seconds)
 
 
 def goes_on(proc, seconds):

@@ -19,6 +19,7 @@ import threading
 import time
 
 from lib.cluster import DevCluster
+from lib.wait import poll
 from model import Model
 
 SHAPE = ("--secure", "--sds", "4", "--pgs", "64", "--device-size", "256MiB", "--spare", "26%")
@@ -177,10 +178,8 @@ class Soak:
             raise Violation(check, text)
 
     def wait(self, what, test, check="hang"):
-        end = time.monotonic() + self.hang_s
-        while not (last := test()):
-            self.expect(time.monotonic() < end, check, f"waited {self.hang_s} s for {what}")
-            time.sleep(0.05)
+        last = poll(self.hang_s, test, pause=0.05)
+        self.expect(last, check, f"waited {self.hang_s} s for {what}")
         return last
 
     def wait_equal(self, what, look, expected, check):

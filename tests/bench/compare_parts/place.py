@@ -8,7 +8,8 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
+
+from lib.wait import poll
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 sys.path.insert(0, os.path.join(ROOT, "deploy"))
@@ -47,11 +48,8 @@ def run(*argv, env=None, seconds=120):
 
 
 def wait_for(what, seconds, test):
-    end = time.monotonic() + seconds
-    while not test():
-        if time.monotonic() > end:
-            raise Refused(f"gave up waiting {seconds} s for {what}")
-        time.sleep(0.1)
+    if not poll(seconds, test, pause=0.1):
+        raise Refused(f"gave up waiting {seconds} s for {what}")
 
 
 class Place:

@@ -5,7 +5,8 @@ import os
 import subprocess
 import time
 
-from compare_parts.place import DEVCLUSTER, Refused, run
+from compare_parts.place import Refused, run
+from lib import devcluster
 
 TICKS = os.sysconf("SC_CLK_TCK")
 PORT = 25600
@@ -39,37 +40,31 @@ def resident_bytes(pid):
         return next(int(line.split()[1]) * 1024 for line in f if line.startswith("VmRSS"))
 
 
-class Cluster:
+class Cluster(devcluster.Cluster):
     """With `with`: it is taken down at the end. @disks: paths for the servers' devices; else files of @device."""
 
     def __init__(self, place, args, sds, *, mdm=1, devices=1, device="1GiB", pgs=1024, disks=()):
-        self.bin, self.dir = args.bin, place.path("ashlar")
+        super().__init__(place.path("ashlar"), args.bin)
         for i, disk in enumerate(disks):
             os.makedirs(os.path.join(self.dir, f"sds{i + 1}"))
             os.symlink(disk, os.path.join(self.dir, f"sds{i + 1}", "dev1.img"))
-        run(DEVCLUSTER, "up", "--dir", self.dir, "--bin", self.bin, "--mdm", str(mdm), "--sds", str(sds), "--devices", str(devices),
-            "--device-size", device, "--spare", "10%", "--pgs", str(pgs), "--base-port", str(PORT), seconds=180)
-        lines = run(DEVCLUSTER, "env", "--dir", self.dir).splitlines()
-        self.env = {**os.environ, **dict(line.removeprefix("export ").split("=", 1) for line in lines if "PATH=" not in line)}
-        rows = [row.split() for row in run(DEVCLUSTER, "ps", "--dir", self.dir).splitlines()[1:]]
-        self.pids = {row[0]: int(row[3]) for row in rows}
+        try:
+            self.up("--mdm", mdm, "--sds", sds, "--devices", devices, "--device-size", device, "--pgs", pgs, "--base-port", PORT)
+        except AssertionError as e:
+            raise Refused(str(e)) from e
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
-        run(DEVCLUSTER, "down", "--dir", self.dir)
-
-    def ashlar(self, *argv):
-        return run(f"{self.bin}/ashlar", *argv, env=self.env)
+        self.down()
 
     def servers(self):
-        return {name: pid for name, pid in self.pids.items() if name.startswith("sds")}
+        return {name: pid for name, pid in self.pids().items() if name.startswith("sds")}
 
-    def volume(self, mib):
+    def fill(self, mib):
         """The one that is under load, written in full: what is there has to be read."""
-        self.ashlar("volume", "create", "--pool", "pool1", "--name", "load", "--size", f"{mib}MiB")
-        self.ashlar("volume", "map", "--volume", "load", "--sdc", "sdc1")
+        self.volume("load", f"{mib}MiB")
         self.load("write", "1MiB", 8, 1, "--fill")
 
     def more_volumes(self, first, end):
@@ -80,7 +75,7 @@ class Cluster:
         """How many I/Os, IOPS, MB/s, and the processor seconds of the client and all servers."""
         argv = [f"{self.bin}/ashlar-load", "--volume", "load", "--rw", kind, "--bs", block, "--qd", str(depth), "--runtime", str(seconds),
                 "--spin", SPIN_US, "--json", *more]
-        before = sum(map(cpu_seconds, self.pids.values())), os.times()
+        before = sum(map(cpu_seconds, self.pids().values())), os.times()
         try:
             p = subprocess.run(argv, env=self.env, capture_output=True, text=True, timeout=120 + seconds, check=False)
         except FileNotFoundError as e:
@@ -89,20 +84,20 @@ class Cluster:
             raise Refused(f"a load ({kind}, {block}) did not end") from e
         if p.returncode or (seconds and not json.loads(p.stdout)["ops"]):
             raise Refused(f"a load ({kind}, {block}) failed: {p.stderr.strip()[-600:]}")
-        after = sum(map(cpu_seconds, self.pids.values())), os.times()
+        after = sum(map(cpu_seconds, self.pids().values())), os.times()
         found = json.loads(p.stdout)
         client = sum(getattr(after[1], key) - getattr(before[1], key) for key in ("children_user", "children_system"))
         return {"ops": found["ops"], "iops": found["iops"], "mb_per_s": found["iops"] * found["bs"] / 1e6,
                 "cpu_s": after[0] - before[0] + client}
 
     def resident(self):
-        return {name: resident_bytes(pid) for name, pid in self.pids.items()}
+        return {name: resident_bytes(pid) for name, pid in self.pids().items()}
 
     def usage(self, seconds):
         """Share of one processor in percent, and wake-ups a second, of each daemon, while nothing is asked of it."""
-        before, begin = {name: thread_usage(pid) for name, pid in self.pids.items()}, time.monotonic()
+        before, begin = {name: thread_usage(pid) for name, pid in self.pids().items()}, time.monotonic()
         time.sleep(seconds)
-        after, spent = {name: thread_usage(pid) for name, pid in self.pids.items()}, time.monotonic() - begin
+        after, spent = {name: thread_usage(pid) for name, pid in self.pids().items()}, time.monotonic() - begin
         found = {}
         for name, threads in after.items():
             grown = [[end - start for end, start in zip(use, before[name].get(thread, (0, 0)))] for thread, use in threads.items()]

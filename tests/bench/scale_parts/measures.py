@@ -4,7 +4,7 @@ import os
 import statistics
 import time
 
-from compare_parts.place import Refused, say
+from compare_parts.place import Refused, say, run
 
 from .cluster import Cluster
 
@@ -55,7 +55,7 @@ def with_servers(place, args, count):
     try:
         with Cluster(place, args, count, pgs=256, disks=disks) as c:
             limits = Limits(disks, c.servers().values())
-            c.volume(VOLUME_MIB)
+            c.fill(VOLUME_MIB)
             for what, value, block, depth in (("iops", DISK_IOPS, "4k", DEPTH), ("bps", DISK_BPS, "1MiB", 4)):
                 limits.set(what, value)
                 for side, kind in COSTS.items():
@@ -106,7 +106,7 @@ def volumes(place, args):
     """One cluster that gets more and more volumes, all mapped to the client; one of them is under load."""
     rows, there = [], 1
     with Cluster(place, args, 2, device="4GiB") as c:  # volumes may be promised ten times what the pool can hold
-        c.volume(VOLUME_MIB)
+        c.fill(VOLUME_MIB)
         for count in (1, 100) if args.quick else (1, 1000, 10000):
             before, begin = c.resident(), time.monotonic()
             if count > there:
@@ -114,7 +114,7 @@ def volumes(place, args):
             grown = {name: size - before[name] for name, size in c.resident().items()}
             made = {"added": count - there, "seconds": time.monotonic() - begin, "mdm_bytes": grown["mdm1"], "sds_bytes": grown["sds1"]}
             begin = time.monotonic()
-            c.ashlar("volume", "list")
+            run(f"{c.bin}/ashlar", "volume", "list", env=c.env)
             made["list_seconds"] = time.monotonic() - begin
             there = count
             rows.append(told("volumes", count, {"value": count, "made": made, **cost(c, args)}))
@@ -125,7 +125,7 @@ def groups(place, args):
     rows = []
     for count in (16, 1024) if args.quick else (16, 1024, 65536):
         with Cluster(place, args, 2, pgs=count) as c:
-            c.volume(VOLUME_MIB)
+            c.fill(VOLUME_MIB)
             rows.append(told("placement groups", count, {"value": count, **cost(c, args)}))
     return {"rows": rows}
 
@@ -134,7 +134,7 @@ def devices(place, args):
     rows = []
     for size in ("1GiB", "64GiB") if args.quick else ("1GiB", "10TiB"):
         with Cluster(place, args, 2, device=size) as c:
-            c.volume(VOLUME_MIB)
+            c.fill(VOLUME_MIB)
             rows.append(told("devices", size, {"value": size, "sds_rss_bytes": c.resident()["sds1"], **cost(c, args)}))
     return {"rows": rows}
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Every MDM is lost, and the backup is older than the cluster."""
 import copy
-import ctypes
 import json
 import shutil
 import struct
@@ -10,6 +9,7 @@ import uuid
 import pytest
 
 from lib.load import Load
+from lib.crc import crc32c
 from lib.site import MIB, Site
 from lib.wait import wait_until
 
@@ -21,8 +21,7 @@ def inflate(saved_map):
     data = saved_map.read_bytes()
     end = 12 + struct.unpack_from("<I", data, 4)[0]
     record = data[12:end] + b"\xfa\x7f\x80\x80\x80\x05" + bytes(10 * MIB)
-    crc = ~ctypes.CDLL("libisal.so.2").crc32_iscsi(record, len(record), -1)
-    saved_map.write_bytes(data[:4] + struct.pack("<Ii", len(record), crc) + record + data[end:])
+    saved_map.write_bytes(data[:4] + struct.pack("<II", len(record), crc32c(record)) + record + data[end:])
 
 
 class Disaster(Site):

@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: MIT
 """Servers come to others that are in use, and go, under load: a new one gets its share of the data and no more than that moves;
 one that is removed is emptied before it goes."""
-import os
 import subprocess
-import threading
 
 from lib.env import BIN
+from lib.load import Load
 from lib.replicas import compare_copies
 from lib.wait import wait_until
 
@@ -20,26 +19,6 @@ def used(cluster):
     return sums
 
 
-class Load:
-    """Verified writes until it is told to end."""
-
-    def __init__(self, cluster, volume, acks):
-        self.cluster, self.volume, self.acks, self.out = cluster, volume, str(acks), []
-        self.proc = subprocess.Popen([f"{BIN}/ashlar-load", "--volume", volume, "--rw", "randrw", "--bs", "16k", "--qd", "4",
-                                      "--runtime", "600", "--verify", "--ack-log", self.acks],
-                                     env=cluster.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        self.reader = threading.Thread(target=lambda: self.out.append(self.proc.communicate()[0]))
-        self.reader.start()
-        wait_until("some acknowledged writes", 30, lambda: os.path.exists(self.acks) and os.path.getsize(self.acks) > 4096)
-
-    def end(self):
-        self.proc.terminate()
-        self.reader.join(60)
-        assert self.proc.returncode == 0, self.out
-        p = self.cluster.run("--volume", self.volume, "--check", self.acks, program="ashlar-load", timeout=300)
-        assert p.returncode == 0, p.stdout + p.stderr
-
-
 def test_a_new_server_gets_its_share(make_cluster, tmp_path):
     c = make_cluster("--sds", "5", "--device-size", "1GiB", "--pgs", "128")
     device = next(d for d in c.ashlar("device", "list")["devices"] if d["sds"] == "sds5")
@@ -49,7 +28,7 @@ def test_a_new_server_gets_its_share(make_cluster, tmp_path):
     subprocess.run([f"{BIN}/ashlar-load", "--volume", "grow", "--rw", "write", "--bs", "1m", "--fill", "--runtime", "1"],
                    env=c.env, check=True, capture_output=True, timeout=120)
     wait_until("both copies of all data to be counted", 20, lambda: sum(used(c).values()) == 512 * MIB)
-    load = Load(c, "grow", tmp_path / "acks")
+    load = Load(c, "grow", 1, bs="16k", qd="4")
     c.ashlar("device", "add", "--sds", "sds5", "--pool", "pool1", "--path", device["path"], "--force")
     work = wait_until("the work to be listed", 20, lambda: c.ashlar("rebuild", "list")["work"])[0]
     assert (work["pool"], work["kind"]) == ("pool1", "rebalance")
@@ -73,7 +52,7 @@ def test_a_server_is_emptied_before_it_goes(make_cluster, tmp_path):
     c.volume("shrink", "128MiB")
     subprocess.run([f"{BIN}/ashlar-load", "--volume", "shrink", "--rw", "write", "--bs", "1m", "--fill", "--runtime", "1"],
                    env=c.env, check=True, capture_output=True, timeout=120)
-    load = Load(c, "shrink", tmp_path / "acks")
+    load = Load(c, "shrink", 1, bs="16k", qd="4")
 
     def going():
         return [w for w in c.ashlar("rebuild", "list")["work"] if w["kind"] == "removal"]
@@ -100,7 +79,7 @@ def test_maintenance(make_cluster, tmp_path):
     c.volume("upkeep", "128MiB")
     subprocess.run([f"{BIN}/ashlar-load", "--volume", "upkeep", "--rw", "write", "--bs", "1m", "--fill", "--runtime", "1"],
                    env=c.env, check=True, capture_output=True, timeout=120)
-    load = Load(c, "upkeep", tmp_path / "acks")
+    load = Load(c, "upkeep", 1, bs="16k", qd="4")
     for number, options in enumerate(((), ("--protected",))):
         c.ashlar("sds", "enter-maintenance", "--sds", "sds1", *options)
         wait_until("it to be ready", 60, lambda: not [w for w in c.ashlar("rebuild", "list")["work"] if w["kind"] == "maintenance"])

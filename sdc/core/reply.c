@@ -55,6 +55,16 @@ static int bad_sum(struct sdc_req *req, const char *where)
 	return ash_retry_after_mismatch(req->badsums);
 }
 
+/* A guest may modify a page while it is being written. That is no fault of the network. */
+static int write_rejected(struct sdc_req *req)
+{
+	if (req->bounce || !req->data ||
+	    ash_crc32c_check(req->data, req->offset, req->length, req->crc) < 0)
+		return bad_sum(req, "write");
+	req->prepared = false;
+	return ash_retry_after_mismatch(++req->badsums);
+}
+
 static int got_data(struct sdc_req *req, const struct ash_msg *msg)
 {
 	if (msg->h.length != req->length || msg->h.offset != req->offset ||
@@ -134,7 +144,7 @@ int sdc_reply_handle(struct sdc_req *req, struct ash_msg *msg)
 	case ASH_VERDICT_FENCED:
 		return gone(req, msg->h.status);
 	case ASH_VERDICT_CHECKSUM:
-		result = bad_sum(req, "write");
+		result = write_rejected(req);
 		break;
 	case ASH_VERDICT_FAILURE:
 		if (ash_read_only_is_stale(&msg->h, !req->vol->read_only,

@@ -310,7 +310,8 @@ static void test_memory_that_changes_is_sent_from_a_copy(void **state)
 	f.on_transmit = scribble;
 	assert_int_equal(wr(0, a, 4096), 0);
 	f.on_transmit = NULL;
-	assert_int_equal(stats().checksum_errors, 2);
+	assert_int_equal(stats().retries, 2);
+	assert_int_equal(stats().checksum_errors, 0);
 	assert_memory_equal(f.store + 200, a + 200, 4096 - 200);
 }
 

@@ -51,7 +51,8 @@ install(CODE "
   set(SBIN_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_SBINDIR})
   set(DOC_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_DOCDIR}/docs)
   set(ENV_DIR ${ASHLAR_ENV_DIR})
-  foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service ashlar-gateway.service)
+  foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service ashlar-vhost@.service
+      ashlar-gateway.service)
     configure_file(${CMAKE_SOURCE_DIR}/deploy/systemd/\${unit}.in ${CMAKE_BINARY_DIR}/systemd/\${unit} @ONLY)
     if(NOT SETTINGS_DIR STREQUAL ENV_DIR)
       file(READ ${CMAKE_BINARY_DIR}/systemd/\${unit} text)
@@ -64,7 +65,7 @@ install(CODE "
 
 # What an operator has written there is kept.
 install(CODE "
-  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-gateway)
+  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-vhost ashlar-gateway)
     if(EXISTS \"\$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
       message(STATUS \"Kept: \$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
     else()

@@ -5,6 +5,7 @@
 
 #include "cli/core/cli.h"
 #include "cli/ops/clock.h"
+#include "cli/ops/front_end.h"
 #include "cli/security/access.h"
 #include "cli/security/security.h"
 #include "cli/snapshot/snapshot.h"
@@ -26,6 +27,7 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_sdc_verbs,
 	cli_mapping_verbs,
 	cli_nbd_verbs,
+	cli_vhost_verbs,
 	cli_domain_verbs,
 	cli_fault_set_verbs,
 	cli_sds_verbs,

@@ -7,6 +7,8 @@
 #include "cli/core/transport.h"
 #include "sdc/export/options.h"
 
+extern const struct cli_verb cli_vhost_verbs[];
+
 /* Rows of an option table. A front end serves until it is stopped, so it has no JSON reply. */
 /* clang-format off */
 #define CLI_FRONT_END_OPTS                                                                         \

@@ -18,7 +18,8 @@ sys.dont_write_bytecode = True
 from lib.ports import free_ports
 
 BUILD, CMAKE = os.environ["ASHLAR_BUILD"], os.environ["ASHLAR_CMAKE"]
-UNITS = ("ashlar-mdm.service", "ashlar-sds.service", "ashlar-sdc.service", "ashlar-nbd@.service", "ashlar-gateway.service")
+UNITS = ("ashlar-mdm.service", "ashlar-sds.service", "ashlar-sdc.service", "ashlar-nbd@.service", "ashlar-vhost@.service",
+         "ashlar-gateway.service")
 NOBODY = 65534
 
 
@@ -65,7 +66,7 @@ class Files(unittest.TestCase):
             for name in ("usr/include/ashlar.h", "usr/share/doc/ashlar/README.md", "usr/share/doc/ashlar/LICENSE",
                          "usr/share/doc/ashlar/docs/cli.md", "usr/lib/sysusers.d/ashlar.conf",
                          "etc/default/ashlar-mdm", "etc/default/ashlar-sds", "etc/default/ashlar-sdc",
-                         "etc/default/ashlar-nbd", "usr/lib/udev/rules.d/60-ashlar.rules"):
+                         "etc/default/ashlar-nbd", "etc/default/ashlar-vhost", "usr/lib/udev/rules.d/60-ashlar.rules"):
                 self.assertTrue(os.path.isfile(root.path(name)), name)
             completed = run("bash", "--norc", "-c", """source "$1"; COMP_LINE="$2 volume cr" COMP_POINT=${#COMP_LINE}
                 COMP_WORDS=($COMP_LINE) COMP_CWORD=2; _ashlar; echo "${COMPREPLY[*]}" """, "bash",
@@ -165,7 +166,7 @@ class Service:
         self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.sock.bind(notify)
         for name in ("state/ashlar/mdm", "state/ashlar/sds", "state/ashlar/sdc", "state/ashlar/agent", "run/ashlar/mdm", "run/ashlar/sds",
-                     "run/ashlar/nbd"):
+                     "run/ashlar/nbd", "run/ashlar/vhost"):
             os.makedirs(os.path.join(where, name))
         text = root.read("usr/lib/systemd/system", unit)
         line = re.search(r"^ExecStart=(.*)$", text, re.M).group(1)
@@ -267,10 +268,18 @@ class Running(unittest.TestCase):
         with socket.socket(socket.AF_UNIX) as s:
             s.connect(os.path.join(nbd.where, "run/ashlar/nbd/v1.sock"))
             self.assertEqual(s.recv(8), b"NBDMAGIC")
+        self.ashlar("volume", "create", "v2", "--size", "8MiB")
+        self.ashlar("volume", "map", "v2", "host1")
+        vhost = self.service("ashlar-vhost@.service", "vhost", {"ASHLAR_MDM": self.mdm, "ASHLAR_SDC_GUID": guid}, "v2")
+        vhost.told("READY=1")
+        with socket.socket(socket.AF_UNIX) as s:
+            s.connect(os.path.join(vhost.where, "run/ashlar/vhost/v2.sock"))
+            s.sendall(b"\1\0\0\0\1\0\0\0\0\0\0\0")  # GET_FEATURES
+            self.assertEqual(len(s.recv(64)), 20)
         if may_use_resources():
-            for service in (nbd, *servers, mdm):
+            for service in (vhost, nbd, *servers, mdm):
                 self.has_its_memory(service)
-        for service in (nbd, *servers, mdm):
+        for service in (vhost, nbd, *servers, mdm):
             self.assertEqual(service.end(), 0, service.log())
 
     def has_its_memory(self, service):

@@ -1,0 +1,258 @@
+# SPDX-License-Identifier: MIT
+"""`ashlar vhost` against a hypervisor written in Python, which can also misbehave."""
+import os
+import pathlib
+import random
+import signal
+import socket
+import struct
+
+import pytest
+
+from lib import vhost
+from lib.vhost import DISCARD, FLUSH, GET_ID, IOERR, NEXT, OK, READ, UNSUPP, WRITABLE, WRITE, WRITE_ZEROES
+from lib.wait import goes_on, wait_until
+
+MIB = 1 << 20
+
+
+def serve(cluster, *volumes, options=(), size="16MiB"):
+    for name in volumes:
+        cluster.volume(name, size)
+    return vhost.Server(cluster, volumes[0], volumes, *options)
+
+
+def throttled_server(cluster, volume):
+    cluster.ashlar("volume", "create", volume, "--pool", "pool1", "--size", "32MiB")
+    cluster.ashlar("volume", "map", volume, "sdc1", "--bandwidth-limit", "1MiB")
+    return vhost.Server(cluster, volume, [volume])
+
+
+def release(cluster, volume):
+    cluster.ashlar("mapping", "set", volume, "sdc1", "--bandwidth-limit", "0")
+
+
+def test_commands(cluster):
+    server = serve(cluster, "commands")
+    client = vhost.Client(server.socket("commands"), queues=4)
+    model, rng = bytearray(16 * MIB), random.Random(1)
+    assert client.size() == len(model)
+    for step in range(120):
+        length = rng.choice((512, 4096, 5120, 126 * 4096, 2 * MIB))
+        offset = rng.randrange(0, len(model) - length + 1, 512)
+        how = {"queue": step % 4, "segment": None if length == 2 * MIB else rng.choice((None, 4096, 4099))}
+        kind = rng.choice((READ, READ, WRITE, WRITE, DISCARD, WRITE_ZEROES))
+        if kind == READ:
+            assert client.read(offset, length, **how) == model[offset:offset + length]
+        elif kind == WRITE:
+            model[offset:offset + length] = data = rng.randbytes(length)
+            client.write(offset, data, **how)
+        else:
+            model[offset:offset + length] = bytes(length)
+            client.check(client.submit_range(kind, offset, length, flags=step % 2 if kind == WRITE_ZEROES else 0))
+    client.check(client.submit(FLUSH))
+    assert client.read(0, len(model)) == model
+    assert client.check(client.submit(GET_ID, length=20, segment=7)) == b"commands".ljust(20, b"\0")
+    client.check(client.submit_range(DISCARD, 0, len(model)))
+    wait_until("the discard to free the space", 30, lambda: cluster.allocated("commands") == 0)
+    assert server.end() == 0 and not os.path.exists(server.socket("commands"))
+
+
+def test_bad_requests_fail_alone(cluster):
+    server = serve(cluster, "requests")
+    client = vhost.Client(server.socket("requests"))
+    for request, status in ((client.submit(READ, 16 * MIB, length=512), IOERR),
+                            (client.submit(WRITE, 16 * MIB - 512, b"x" * 1024), IOERR),
+                            (client.submit(WRITE, 1 << 64, b"x" * 512), IOERR),  # would wrap around to 0
+                            (client.submit(WRITE, 0, b"x" * 100), IOERR),
+                            (client.submit(DISCARD), IOERR),
+                            (client.submit_range(DISCARD, 0, 4096, flags=1), UNSUPP),
+                            (client.submit(DISCARD, data=bytes(32)), UNSUPP),
+                            (client.submit(99), UNSUPP)):
+        assert client.wait(request)[0] == status
+    assert client.read(0, 16 * MIB) == bytes(16 * MIB)
+
+
+BAD_RINGS = {
+    "loops": [(0, 16, NEXT, 0)],
+    "outside the guest's shared memory": [(1 << 40, 16, 0)],
+    "links outside its table": [(0, 16, NEXT, vhost.RING)],
+    "no room for its status": [(0, 16, 0)],
+    "readable buffer follows": [(0, 1, WRITABLE | NEXT, 1), (0, 16, 0)],
+    "indirect descriptor is malformed": [(0, 17, vhost.INDIRECT)],
+    "nested": [(vhost.Driver.RINGS_AT, 16, vhost.INDIRECT)],
+}
+
+
+def test_a_bad_ring_stops_only_its_device_until_a_reset(cluster):
+    server = serve(cluster, "hostile", "neighbour")
+    hostile, neighbour = (vhost.Client(server.socket(name)) for name in ("hostile", "neighbour"))
+    for reason, descriptors in BAD_RINGS.items():
+        for index, descriptor in enumerate(descriptors):
+            hostile.descriptor(0, index, *descriptor)
+        hostile.offer(0, 0)
+        server.wait_log(reason)
+        ignored = hostile.submit(WRITE, 0, b"x" * 512)
+        neighbour.write(0, reason.encode().ljust(512))
+        assert hostile.stop() == [0] and not hostile.done(ignored)
+        hostile.reset()
+        assert hostile.read(0, 512) == bytes(512)
+        hostile.reset()
+    assert server.log().count("event=vhost_device_stopped volume=hostile") == len(BAD_RINGS)
+
+
+def test_bad_messages_and_second_clients_close_only_their_connection(cluster):
+    server = serve(cluster, "messages")
+    path = server.socket("messages")
+    for message in (b"GET / HTTP/1.1\r\n\r\n", struct.pack("<III", 200, 1, 0), struct.pack("<III", vhost.SET_FEATURES, 1, 0),
+                    struct.pack("<IIIQ", vhost.SET_VRING_KICK, 1, 8, 0)):
+        count = server.log().count("event=vhost_disconnected")
+        with socket.socket(socket.AF_UNIX) as s:
+            s.connect(path)
+            s.sendall(message)
+            server.wait_log("event=vhost_disconnected", count + 1)
+    assert server.log().count("event=vhost_protocol_error") == 4
+    client = vhost.Client(path)
+    with pytest.raises(ConnectionError):
+        vhost.Client(path)
+    server.wait_log("another hypervisor is connected")
+    client.write(0, bytes(512))
+    with pytest.raises(ConnectionError):  # longer than its file
+        client.message(vhost.ADD_MEM_REG, struct.pack("<5Q", 0, 1 << 40, 1 << 30, 1 << 40, 0), [client.ram_fd])
+    client.connect()
+    client.write(0, bytes(512))
+
+
+@pytest.mark.parametrize("how", ["kill", "terminate", "reconnect"])
+def test_requests_in_flight_complete_once_and_in_order(cluster, how):
+    server = throttled_server(cluster, how)
+    client = vhost.Client(server.socket(how))
+    client.read(0, 32 * MIB)  # later requests wait 32 s for the limit
+    writes = [client.submit(WRITE, 0, bytes([i]) * 4096) for i in range(16)]  # on descending heads
+    client.check(client.submit(GET_ID, length=20))  # overtakes them
+    if how == "kill":
+        server.kill()
+        release(cluster, how)
+        server.start()
+    elif how == "terminate":
+        assert server.end() == 0 and client.reap() == 0
+        release(cluster, how)
+        server.start()
+    else:
+        client.socket.close()
+        release(cluster, how)
+    client.connect()
+    assert [client.wait(write)[0] for write in writes] == [OK] * 16
+    assert client.read(0, 4096) == bytes([15]) * 4096
+    assert ("event=vhost_replay" in server.log()) == (how != "terminate")
+    assert client.stop() == client.avail and client.reap() == 0
+
+
+def test_requests_wait_while_memory_is_remapped(cluster):
+    server = serve(cluster, "remap")
+    client = vhost.Client(server.socket("remap"))
+    before = client.submit(WRITE, 0, b"a" * MIB)
+    client.check(client.submit(GET_ID, length=20))
+    client.message(vhost.REM_MEM_REG, client.region())
+    assert client.done(before)
+    during = client.submit(READ, 0, length=MIB)
+    client.message(vhost.ADD_MEM_REG, client.region(), [client.ram_fd])
+    assert client.check(during) == b"a" * MIB
+
+
+def test_a_fenced_guest_fails_until_it_restarts(cluster):
+    server = serve(cluster, "fenced", "other")
+    client, other = (vhost.Client(server.socket(name)) for name in ("fenced", "other"))
+    client.write(0, b"a" * 512)
+    cluster.ashlar("volume", "unmap", "fenced", "sdc1")
+    server.wait_log("event=vhost_device_fenced volume=fenced")
+    assert client.wait(client.submit(WRITE, 0, b"b" * 512))[0] == IOERR
+    other.write(0, b"c" * 512)
+    cluster.ashlar("volume", "map", "fenced", "sdc1")
+    server.wait_log("event=export_back volume=fenced")
+    client.stop()  # a pause of the guest is no restart
+    client.start()
+    assert client.wait(client.submit(WRITE, 0, b"b" * 512))[0] == IOERR
+    client.reset()
+    assert client.read(0, 512) == b"a" * 512
+
+
+def test_read_only(cluster):
+    client = vhost.Client(serve(cluster, "readonly", options=["--read-only"]).socket("readonly"))
+    assert client.offered & vhost.F_RO
+    assert client.wait(client.submit(WRITE, 0, b"x" * 512))[0] == IOERR
+    assert client.wait(client.submit_range(DISCARD, 0, 4096))[0] == IOERR
+    assert client.read(0, 512) == bytes(512)
+
+
+def test_long_names_give_distinct_serial_numbers(cluster):
+    names = [f"a-guest-with-a-long-name-disk{i}" for i in (1, 2)]
+    for name in names:
+        cluster.volume(name, "16MiB")
+    server = vhost.Server(cluster, "s", names)
+    clients = [vhost.Client(server.socket(name)) for name in names]
+    first, second = (client.check(client.submit(GET_ID, length=20)) for client in clients)
+    assert first != second and first[:12] == second[:12] == b"a-guest-wit-"
+
+
+def test_usage(cluster):
+    for words, text in ((["v"], "--socket-dir"), (["v", "w", "--socket", "s"], "one --socket for each"),
+                        (["v", "--socket", "s", "--socket-dir", "."], "either")):
+        done = cluster.run("vhost", *words)
+        assert done.returncode == 2 and text in done.stderr
+
+
+def test_a_second_server_on_the_socket_fences_nothing(cluster):
+    server = serve(cluster, "twice")
+    client = vhost.Client(server.socket("twice"))
+    done = cluster.run("vhost", "twice", "--socket", server.socket("twice"))
+    assert done.returncode == 1 and "in use" in done.stderr
+    client.write(0, bytes(512))
+
+
+@pytest.mark.full
+def test_an_idle_server_sleeps(cluster):
+    server = serve(cluster, "idle")
+    client = vhost.Client(server.socket("idle"), queues=4)
+    for step in range(2000):
+        client.write(step * 4096, bytes(4096), queue=step % 4)
+    proc = pathlib.Path(f"/proc/{server.proc.pid}")
+    before = int((proc / "schedstat").read_text().split()[0])
+    goes_on(server.proc, 10)
+    share = (int((proc / "schedstat").read_text().split()[0]) - before) / 10e9
+    status = dict(line.split(":") for line in (proc / "status").read_text().splitlines())
+    own_kib = sum(int(status[key].split()[0]) for key in ("RssAnon", "RssFile"))  # RssShmem is the guest's
+    print(f"idle: {share:.3%} of a core, {own_kib} KiB")
+    assert share < 0.01
+    assert own_kib < 16 << 10 or "asan" in (proc / "maps").read_text()
+
+
+@pytest.mark.full
+def test_writes_wait_for_space(make_cluster):
+    cluster = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "64", "--device-size", "256MiB")
+    server = serve(cluster, "filler", "waiter", size="512MiB")
+    filler, waiter = (vhost.Client(server.socket(name)) for name in ("filler", "waiter"))
+
+    def fill(client, volume):
+        for offset in range(0, 512 * MIB, 4 * MIB):
+            request = client.submit(WRITE, offset, b"x" * 4 * MIB)
+            wait_until("a write", 30, lambda: client.done(request) or f"vhost_waits_for_space volume={volume}" in server.log())
+            if not client.done(request):
+                return offset, request
+            client.check(request)
+        raise AssertionError("the pool did not fill up")
+    _, refused = fill(filler, "filler")
+    offset, held = fill(waiter, "waiter")
+    assert filler.read(0, 512) == b"x" * 512
+    filler.stop()
+    assert filler.wait(refused)[0] == IOERR
+    filler.start()
+
+    server.proc.send_signal(signal.SIGTERM)  # leaves the held write to the next process
+    assert server.proc.wait(60) == 0 and not waiter.done(held)
+    server.start()
+    for client in (filler, waiter):
+        client.connect()
+    filler.check(filler.submit_range(DISCARD, 0, 512 * MIB))
+    waiter.check(held)
+    assert waiter.read(offset, 4 * MIB) == b"x" * 4 * MIB

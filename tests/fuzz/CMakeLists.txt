@@ -40,6 +40,7 @@ ashlar_fuzz_target(saved_map FORMAT SOURCES mapcheck.c ../../sds/shell/reactor_p
 ashlar_fuzz_target(backup FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
 ashlar_fuzz_target(conf LIBS ashlar_base)
 ashlar_fuzz_target(credentials LIBS ashlar_ctl)
+ashlar_fuzz_target(vhost LIBS ashlar_vhost_device)
 ashlar_fuzz_target(label LIBS ashlar_base)
 ashlar_fuzz_target(journal LIBS ashlar_base)
 ashlar_fuzz_target(store LIBS ashlar_sds_simdisk)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The recipe of docs/libvirt.md: a guest migrates between two libvirt hosts under verified I/O, then discards."""
+"""The recipes of docs/libvirt.md: a guest migrates between two libvirt hosts under verified I/O, then discards."""
 import os
 import pathlib
 import re
@@ -15,7 +15,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 MIB = 1 << 20
 pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
 
-# Rewrites 16 MiB in turn, checking each MiB first, until the volume's last MiB says "stop".
+# Rewrites 16 MiB in turn, checking each MiB first, until the volume's last MiB says "stop" or the volume grows.
 INIT = """#!/bin/busybox sh
 /bin/busybox --install -s /bin
 set -e
@@ -23,7 +23,7 @@ mount -t devtmpfs none /dev
 for module in /*.ko; do insmod $module; done
 get() { dd if=/dev/vda bs=1M skip=$1 count=1 iflag=direct status=none; }
 round=0
-until [ "$(get 31 | head -c 4)" = stop ]; do
+until [ "$(get 31 | head -c 4)" = stop ] || [ $(blockdev --getsz /dev/vda) != 65536 ]; do
     slot=$((round % 16))
     [ ! -e /$slot ] || get $slot | cmp - /$slot
     head -c 1048576 /dev/urandom >/$slot
@@ -36,7 +36,7 @@ blkdiscard /dev/vda
 echo discarded
 sleep 600
 """
-DOMAIN = """<domain type='qemu'><name>vm1</name><memory unit='MiB'>256</memory>
+DOMAIN = """<domain type='qemu'><name>vm1</name><memory unit='MiB'>256</memory>{memory}
 <os><type arch='x86_64'>hvm</type><kernel>{kernel}</kernel><initrd>{initrd}</initrd>
 <cmdline>console=ttyS0 quiet no_timer_check</cmdline></os><features><acpi/></features>
 <devices>{disk}<serial type='file'><source path='/run/console'/></serial></devices></domain>"""
@@ -56,17 +56,17 @@ mount -n --bind run /run
 printf 'root:x:0:0::/:\\nlibvirt-qemu:x:1:1::/:\\n' >passwd
 printf 'root:x:0:\\nlibvirt-qemu:x:1:\\n' >group
 for file in passwd group; do mount -n --bind $file /etc/$file; done
-ashlar nbd --volume v1 --socket /run/ashlar/nbd/v1.sock &
+ashlar $FRONT_END --volume v1 --socket /run/ashlar/$FRONT_END/v1.sock &
 /usr/sbin/libvirtd &
 wait
 """
 
 
 class Hypervisor:
-    def __init__(self, cluster, directory):
+    def __init__(self, cluster, directory, front_end):
         self.run = directory / "run"
         self.uri = f"qemu+unix:///system?socket={self.run}/libvirt/libvirt-sock"
-        (self.run / "ashlar/nbd").mkdir(parents=True)
+        (self.run / "ashlar" / front_end).mkdir(parents=True)
         (directory / "etc").mkdir()
         (directory / "etc/qemu.conf").write_text(QEMU_CONF)
         (directory / "etc/libvirtd.conf").write_text(f'host_uuid = "{uuid.uuid4()}"\nauth_unix_rw = "none"\n')
@@ -75,9 +75,9 @@ class Hypervisor:
         cluster.ashlar("volume", "map", "v1", directory.name, *(["--shared"] if directory.name == "hv2" else []))
         self.proc = subprocess.Popen(
             ["unshare", "--mount-proc", "--uts", "--pid", "--kill-child", "sh", "-ec", HOST], cwd=directory,
-            env=dict(cluster.env, ASHLAR_SDC_NAME=directory.name, ASHLAR_SDC_GUID=guid))
+            env=dict(cluster.env, ASHLAR_SDC_NAME=directory.name, ASHLAR_SDC_GUID=guid, FRONT_END=front_end))
         cluster.servers.append(self)
-        for name in ("ashlar/nbd/v1.sock", "libvirt/libvirt-sock"):
+        for name in (f"ashlar/{front_end}/v1.sock", "libvirt/libvirt-sock"):
             wait_until(name, 120, (self.run / name).exists)
 
     def virsh(self, *args):
@@ -105,25 +105,31 @@ def guest_image(directory):
     return {"kernel": kernel, "initrd": directory.parent / "initrd"}
 
 
-def test_migration(make_cluster, tmp_path):
+@pytest.mark.parametrize("front_end", ["nbd", "vhost"])
+def test_migration(make_cluster, tmp_path, front_end):
     cluster = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "64")
     cluster.ashlar("volume", "create", "v1", "--size", "32MiB")
-    disk = re.search(r"```xml\n(.*?)```", (ROOT / "docs/libvirt.md").read_text(), re.S).group(1)
-    (tmp_path / "vm1.xml").write_text(DOMAIN.format(disk=disk, **guest_image(tmp_path / "image")))
-    source = Hypervisor(cluster, tmp_path / "hv1")
+    memory, vhost_disk, nbd_disk = re.findall(r"```xml\n(.*?)```", (ROOT / "docs/libvirt.md").read_text(), re.S)
+    recipe = {"memory": memory, "disk": vhost_disk} if front_end == "vhost" else {"memory": "", "disk": nbd_disk}
+    (tmp_path / "vm1.xml").write_text(DOMAIN.format(**recipe, **guest_image(tmp_path / "image")))
+    source = Hypervisor(cluster, tmp_path / "hv1", front_end)
     source.virsh("define", tmp_path / "vm1.xml")
     source.virsh("start", "vm1")
     source.wait_for("verified", 17)
 
-    target = Hypervisor(cluster, tmp_path / "hv2")
+    target = Hypervisor(cluster, tmp_path / "hv2", front_end)
     source.virsh("migrate", "--live", "--persistent", "--undefinesource", "vm1", target.uri,
                  f"unix://{tmp_path}/migration")
     cluster.ashlar("volume", "unmap", "v1", "hv1")
+    cluster.ashlar("mapping", "set", "v1", "hv2", "--exclusive")
     target.wait_for("verified", 17)
     wait_until("the usage report", 60, lambda: cluster.allocated("v1") == 16 * MIB)
 
-    (tmp_path / "stop").write_text("stop")
-    subprocess.run(["qemu-io", "-f", "raw", "-c", f"write -s {tmp_path}/stop 31M 4k",
-                    f"nbd+unix:///v1?socket={target.run}/ashlar/nbd/v1.sock"], check=True, timeout=60)
+    if front_end == "vhost":
+        cluster.ashlar("volume", "resize", "v1", "--size", "40MiB")
+    else:
+        (tmp_path / "stop").write_text("stop")
+        subprocess.run(["qemu-io", "-f", "raw", "-c", f"write -s {tmp_path}/stop 31M 4k",
+                        f"nbd+unix:///v1?socket={target.run}/ashlar/nbd/v1.sock"], check=True, timeout=60)
     target.wait_for("discarded", 1)
     wait_until("the discard to free the space", 60, lambda: cluster.allocated("v1") == 0)

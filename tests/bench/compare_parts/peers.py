@@ -187,6 +187,30 @@ class AshlarNbd(Ashlar):
         return ["ioengine=nbd", f"uri=nbd+unix:///v{volume}?socket={self.place.path('ashlar.sock')}"]
 
 
+class AshlarVhost(AshlarNbd):
+    name, title = "ashlar-vhost", "Ashlar, `ashlar vhost`"
+    polling = f"`ashlar vhost` and servers poll {SPIN_US} us before they sleep; fio sleeps"
+
+    def start(self):
+        Ashlar.start(self)
+
+    def begin(self):
+        names = [f"v{i}" for i in range(self.volumes)]
+        self.place.start(self.name, f"{self.bin}/ashlar", "vhost", *names, "--socket-dir", self.place.dir, "--spin", str(SPIN_US),
+                         env=self.exports)
+        wait_for("ashlar vhost", 30, lambda: self.place.alive(self.name) and os.path.exists(self.place.path(f"{names[-1]}.sock")))
+
+    def job(self, volume):
+        return [f"ioengine=external:{os.path.dirname(self.engine)}/vhost.so", f"socket={self.place.path(f'v{volume}.sock')}"]
+
+
+class AshlarVhostPages(AshlarVhost):
+    name, title = "vhost-pages", "the same; buffers are scattered pages"
+
+    def job(self, volume):
+        return [*super().job(volume), "scatter=1"]
+
+
 class Ceph(Peer):
     """1 mon, 1 mgr, 3 OSDs, two copies, as Debian's packages make them but for what is said in conf()."""
     name, title = "ceph", "Ceph RBD, librbd in fio"
@@ -291,4 +315,5 @@ def new_uuid():
         return f.read().strip()
 
 
-ALL = {peer.name: peer for peer in (Raw, RawAio, Ceph, Ashlar, AshlarThread, AshlarSecure, AshlarBaseline, AshlarNbd, Nbdkit)}
+ALL = {peer.name: peer for peer in (Raw, RawAio, Ceph, Ashlar, AshlarThread, AshlarSecure, AshlarBaseline, AshlarNbd,
+                                    AshlarVhost, AshlarVhostPages, Nbdkit)}

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What the cluster should contain."""
 import dataclasses
+import fnmatch
 import itertools
 
 MIB = 1 << 20
@@ -29,11 +30,14 @@ class Model:
     def __init__(self):
         self.volumes = []
         self.retained = []  # deleted, and still available to undelete
-        self.private = set()  # names of volumes that one feature manages and verifies by itself
+        self.private = set()  # names or glob patterns of volumes and SDCs that one feature manages by itself
         self.serial = itertools.count(1)
 
     def new_name(self, prefix):
         return f"{prefix}{next(self.serial)}"
+
+    def is_private(self, name):
+        return any(fnmatch.fnmatchcase(name, pattern) for pattern in self.private)
 
     def has_room(self, count=1):
         return len(self.volumes) + count <= MAX_VOLUMES

@@ -47,7 +47,7 @@ def jump(soak):
 def secure_snapshot(soak):
     name = soak.model.new_name("secure")
     soak.ashlar("snapshot", "create", name, "--volume", VAULT, "--secure-for", "30d",
-                refusals={"clock": "clock", "full": "% full"})
+                refusals={"full": "% full"})
     soak.model.private.add(name)
     soak.state["secured"].append(name)
 

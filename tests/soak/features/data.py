@@ -37,15 +37,20 @@ def verify_all(soak):
         disk.verify(soak, volume)
 
 
+def limit_background_load(soak, iops):
+    soak.ashlar("mapping", "set", BACKGROUND, "sdc1", "--iops-limit", iops)
+
+
 @action(50, when=lambda soak: BACKGROUND not in soak.state and not soak.faults)
 def start_background_load(soak):
     """The volume is allocated first, so that a full pool refuses none of its writes."""
     if BACKGROUND not in soak.model.private:
         soak.model.private.add(BACKGROUND)
         soak.ashlar("volume", "create", BACKGROUND, "--size", "32MiB")
-        soak.ashlar("volume", "map", BACKGROUND, "sdc1", "--iops-limit", "300")
+        soak.ashlar("volume", "map", BACKGROUND, "sdc1")
     done = soak.cluster.run("--volume", BACKGROUND, "--fill", "--bs", "1m", "--runtime", "1", program="ashlar-load")
     soak.expect(done.returncode == 0, "refusal", done.stderr)
+    limit_background_load(soak, 300)
     soak.state[BACKGROUND] = Load(soak.cluster, BACKGROUND, soak.steps, qd="4")
 
 
@@ -53,9 +58,10 @@ def start_background_load(soak):
 def end_background_load(soak):
     """Also reads back every acknowledged write."""
     if load := soak.state.pop(BACKGROUND, None):
+        limit_background_load(soak, 0)
         try:
-            load.progress("the background load")
-            load.progress("the background load")
+            for _ in range(3):  # end() requires some hundred I/Os
+                load.progress("the background load")
             soak.log(f"  longest I/O: {load.end()['max_ms']:.0f} ms")
         except AssertionError as error:
             raise Violation("data", f"background load: {error}") from None

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Drains a device and adds it again, so that other actions meet a rebalance. The fault is named "drain"."""
+"""Device replacement (the fault "drain"), so that other actions meet a rebalance, and SDS maintenance."""
 from engine import action
 
 
@@ -18,3 +18,18 @@ def replace_device(soak):
         soak.ashlar("device", "add", "--sds", device["sds"], "--pool", "pool1", "--path", device["path"], "--force")
     soak.ashlar("device", "remove", device["name"])
     soak.begin("drain", end)
+
+
+@action(0.5, when=lambda soak: not {"drain", "full", "sds"} & soak.faults.keys(), fault=True)
+def maintain_sds(soak):
+    soak.wait_in_sync()
+    name = soak.rng.choice(soak.daemons("sds"))
+
+    def end():
+        soak.start(name)
+        soak.wait(f"{name} to return", lambda: soak.query("sds", "show", name)["state"] != "down")
+        soak.ashlar("sds", "exit-maintenance", name)
+    soak.ashlar("sds", "enter-maintenance", name, "--wait", *soak.rng.choice(([], ["--protected"])))
+    soak.down.add(name)
+    soak.cluster.control("stop", name)
+    soak.begin("sds", end)

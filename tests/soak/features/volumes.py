@@ -9,7 +9,8 @@ MAX_MAPPED = 4
 
 @setup
 def configure_pool(soak):
-    soak.ashlar("pool", "set", "pool1", "--undelete-retention", "7d")
+    soak.ashlar("pool", "set", "pool1", "--undelete-retention", "7d", "--rebuild-grace", "5")
+    soak.ashlar("pool", "set", "pool1", "--slow-times", "0")  # the disks are files on a shared machine
     for work in ("rebuild", "rebalance"):
         soak.ashlar("pool", f"set-{work}-policy", "pool1", "--policy", "unlimited")
 
@@ -21,7 +22,7 @@ def unmapped(soak):
 def delete_volumes(soak, volumes, *args):
     """Runs a deletion command that removes `volumes`. They are retained if the model has room for them."""
     keep = soak.rng.random() < 0.5 and len(soak.model.retained) + len(volumes) <= MAX_RETAINED
-    soak.ashlar(*args, *([] if keep else ["--purge"]), refusals={"clock": "clock"})
+    soak.ashlar(*args, *([] if keep else ["--purge"]))
     for volume in volumes:
         soak.model.volumes.remove(volume)
     soak.model.retained += volumes if keep else []
@@ -104,13 +105,14 @@ def inventory(soak):
     """Nothing is missing, and no command has left a temporary object behind."""
     model = soak.model
     listed = {v["name"]: v["size_bytes"] for v in soak.query("volume", "list")["volumes"]
-              if v["name"] not in model.private}
+              if not model.is_private(v["name"])}
     expected = {v.name: len(v.data) for v in model.volumes}
     soak.expect(listed == expected, "state", f"volumes differ: {listed.items() ^ expected.items()}")
-    listed = {v["name"] for v in soak.query("volume", "list-deleted")["deleted_volumes"]} - model.private
+    listed = {v["name"] for v in soak.query("volume", "list-deleted")["deleted_volumes"]
+              if not model.is_private(v["name"])}
     expected = {v.name for v in model.retained}
     soak.expect(listed == expected, "state", f"retained volumes differ: {listed ^ expected}")
-    listed = [name for name in soak.query("sdc", "list", "--names")["sdcs"] if name not in model.private]
+    listed = [name for name in soak.query("sdc", "list", "--names")["sdcs"] if not model.is_private(name)]
     soak.expect(listed == ["sdc1"], "state", f"SDCs: {listed}")
 
 

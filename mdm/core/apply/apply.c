@@ -17,8 +17,8 @@
 struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command)
 {
 	if (!st->system && command->verb != &mdm_verb_system_create)
-		return ash_error_make(ASH_E_STATE, "there is no system here yet; run `ashlar "
-						   "system create` first");
+		return ash_error_make(ASH_E_STATE, "there is no system here yet; see `ashlar "
+						   "system create --help`");
 	return mdm_gate_require(st, command->feature, command->what ?: "this command");
 }
 

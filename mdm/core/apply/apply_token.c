@@ -124,7 +124,7 @@ struct ash_error mdm_token_admits(const struct mdm_state *st, const Pb__Credenti
 	if (has_uuid(c->kind) && ash_uuid_is_zero(c->uuid.data))
 		return ash_error_make(
 			ASH_E_INVALID,
-			"the node's GUID is unknown; pass --guid, or run `ashlar sdc add` first and "
+			"the node's GUID is unknown; pass --guid, or run `ashlar sdc add NAME --guid GUID` first and "
 			"name that SDC in the token");
 	return check_claim(st, token, c);
 }

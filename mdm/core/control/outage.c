@@ -144,7 +144,7 @@ static void raise_notice(struct svc_outage *o)
 		 "MDM \"%s\" has found no leader for %d s; changes and SDS failover need a "
 		 "majority of the MDMs, including a manager; see `ashlar status`",
 		 own_name(svc), NO_LEADER_MS / 1000);
-	e.unix_ms = svc->port->unix_ms(svc->port);
+	e.unix_ms = svc_unix_ms(svc);
 	e.severity = PB__SEVERITY__SEV_CRITICAL;
 	e.code = (char *)"MDM_QUORUM_LOST";
 	e.object = object;

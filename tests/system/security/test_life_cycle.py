@@ -60,7 +60,7 @@ def export(c, shell, volume, guid):
     as_user.env = c.env | {"ASHLAR_CREDENTIALS": shell.credentials}
     c.ashlar("volume", "create", volume, "--pool", "pool1", "--size", "8MiB")
     c.ashlar("volume", "map", volume, "--sdc", guid[:8])
-    server = Server(as_user, volume, [volume], "--guid", guid, "--io-timeout", "3", "--state-dir", c.logs)
+    server = Server(as_user, volume, [volume], "--guid", guid, "--io-timeout", "3s", "--state-dir", c.logs)
     handle = server.connect(volume)
     handle.pwrite(bytes(BLOCK), 0)
     return handle
@@ -178,5 +178,6 @@ def test_backup_that_predates_a_rotation_is_named(make_cluster):
     wait_until("the SDSs to drop the old CA", 20, lambda: all(
         row["state"] == "current" for row in c.ashlar("security", "status")["credentials"] if row["kind"] == "sds"))
     restore = lose_mdms(s, old)
-    wait_until("the plan to name the certificates", 30, lambda: (found := blockers(c, restore)) and all(
-        "from a CA that the backup lacks" in b and "--lost-sds" not in b for b in found))
+    wait_until("the plan to name the certificates", 10,
+               lambda: sum("from a CA that the backup lacks" in b for b in blockers(c, restore)) == 3)
+    assert "is not reporting" not in str(blockers(c, restore))

@@ -12,6 +12,8 @@
 #include <linux/slab.h>
 
 #define BUSY_MS (ASH_SDC_BUSY_TIMES * ASH_SDC_PATH_MS)
+/* Then full probes start anyway: acknowledgements pass where large replies exceed the MTU. */
+#define CONFIRMED_STALLS 3
 
 void ask_conn_address(struct ask_conn *c, const struct ask_route *r)
 {
@@ -244,6 +246,10 @@ static void check_progress(struct ask_conn *c, unsigned long since)
 
 	/* The pauses double while a stall lasts: probes add to a busy SDS's load. */
 	c->stalled = quiet_ms >= stall_ms && elapsed(c->probed_at, quiet_ms / 2);
+	/* Asked early, so that the answer is known by the time of the stall. */
+	if (quiet_ms >= stall_ms / 2 && ask_paths_confirm(c) &&
+	    quiet_ms < CONFIRMED_STALLS * stall_ms)
+		c->stalled = false;
 	if (c->stalled)
 		ash_paths_suspect(&c->paths, c->worker->now_ms);
 	if (c->state != ASK_UP) {

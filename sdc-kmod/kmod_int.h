@@ -434,6 +434,8 @@ void ask_conn_reset(struct ask_conn *conn); /* closes all links and forgets fail
 /* paths.c */
 const struct ash_path *ask_paths_choose(struct ask_conn *conn);
 void ask_paths_tick(struct ask_conn *conn); /* probes, logs, and moves the connection */
+/* Probes an RDMA link on its own queue pair. Return: the path works, as far as is known. */
+bool ask_paths_confirm(struct ask_conn *conn);
 void ask_paths_count(struct ask_conn *conn, u32 sent_bytes, u32 received_bytes);
 void ask_probes_poll(struct ask_conn *conn);
 void ask_probes_cancel(struct ask_conn *conn);

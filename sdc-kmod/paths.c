@@ -44,8 +44,25 @@ void ask_paths_count(struct ask_conn *c, u32 sent_bytes, u32 received_bytes)
 
 /* ------------------------------------------------------------ probes */
 
+/*
+ * The remote adapter acknowledges without the SDS or the subnet manager. A probe connection needs
+ * both, and would burden an SDS that is slow already.
+ */
+bool ask_paths_confirm(struct ask_conn *c)
+{
+	struct ask_link *link = c->link;
+
+	if (!link || c->state != ASK_UP || link->transport->kind != ASH_TRANSPORT_RDMA ||
+	    link->transport->silent(link, ash_paths_stall_ms(&c->paths) / 3))
+		return false;
+	ash_paths_confirmed(&c->paths, link->path_id, c->worker->now_ms);
+	return true;
+}
+
 static void report_probe(struct ask_conn *c, u32 id, int err)
 {
+	if (err && err != -ECANCELED)
+		ask_paths_confirm(c);
 	ash_paths_probe_done(&c->paths, id, err == -ENOMEM ? -ECANCELED : err, c->worker->now_ms);
 }
 
@@ -135,6 +152,8 @@ static void run_probes(struct ask_conn *c)
 	struct ask_link *link, *next;
 	u32 id;
 
+	if (ash_paths_deadline_ms(&c->paths) <= now_ms)
+		ask_paths_confirm(c);
 	do {
 		id = ash_paths_expired_probe(&c->paths, now_ms);
 		list_for_each_entry_safe(link, next, &c->probes, entry)

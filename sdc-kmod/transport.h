@@ -125,8 +125,8 @@ struct ask_transport {
 
 	/*
 	 * Has the remote host left data or a probe unacknowledged for @ms? Called at least every
-	 * 250 ms while a reply is overdue; the transport sends probes as needed. A
-	 * stopped SDS process or a lack of credits is not silence.
+	 * 250 ms while a reply is overdue, and now and then on an idle RDMA link; the transport
+	 * sends probes as needed. A stopped SDS process or a lack of credits is not silence.
 	 */
 	bool (*silent)(struct ask_link *link, unsigned int ms);
 

@@ -302,6 +302,14 @@ void ash_paths_heard(struct ash_paths *set, uint32_t id, uint64_t now_ms)
 		schedule_probe(set, path, now_ms);
 }
 
+void ash_paths_confirmed(struct ash_paths *set, uint32_t id, uint64_t now_ms)
+{
+	struct ash_path *path = ash_paths_get(set, id);
+
+	if (path)
+		path->confirmed_ms = now_ms;
+}
+
 void ash_paths_failed(struct ash_paths *set, uint32_t id, int error, uint64_t now_ms)
 {
 	struct ash_path *path = ash_paths_get(set, id);
@@ -425,6 +433,28 @@ static void probe_failed(struct ash_paths *set, struct ash_path *path, enum ash_
 	mark_down(set, path, fault, now_ms);
 }
 
+/* Small acknowledgements excuse a probe that cannot connect, but not a lost full-size echo. */
+static uint64_t alive_ms(const struct ash_path *path)
+{
+	bool connecting = path->probe_stage == STAGE_CONNECT;
+
+	return connecting && path->confirmed_ms > path->heard_ms ? path->confirmed_ms
+								 : path->heard_ms;
+}
+
+static bool heard_within(const struct ash_path *path, uint32_t ms, uint64_t now_ms)
+{
+	return is_usable(path) && now_ms < alive_ms(path) + ms;
+}
+
+/* After a stall, only a reply since the probe began shows that the path works. */
+static bool only_setup_failed(const struct ash_path *path, int error, uint64_t now_ms)
+{
+	return path->probe_stage == STAGE_CONNECT && error != -EPROTO &&
+	       heard_within(path, RETRY_INTERVAL_MS, now_ms) &&
+	       (!path->urgent || alive_ms(path) >= path->probe_began_ms);
+}
+
 void ash_paths_probe_done(struct ash_paths *set, uint32_t id, int error, uint64_t now_ms)
 {
 	struct ash_path *path = ash_paths_get(set, id);
@@ -434,7 +464,7 @@ void ash_paths_probe_done(struct ash_paths *set, uint32_t id, int error, uint64_
 	path->lost_echoes = 0;
 	if (!error)
 		probe_passed(set, path, now_ms);
-	else if (error != -ECANCELED)
+	else if (error != -ECANCELED && !only_setup_failed(path, error, now_ms))
 		probe_failed(set, path, fault_of(error), now_ms);
 	end_probe(set, path, now_ms);
 }
@@ -442,7 +472,7 @@ void ash_paths_probe_done(struct ash_paths *set, uint32_t id, int error, uint64_
 static uint64_t probe_expiry_ms(const struct ash_path *path)
 {
 	uint64_t since_ms =
-		path->heard_ms > path->overtaken_ms ? path->heard_ms : path->overtaken_ms;
+		alive_ms(path) > path->overtaken_ms ? alive_ms(path) : path->overtaken_ms;
 
 	if (path->probe_stage == STAGE_RESTART)
 		return 0;
@@ -454,7 +484,9 @@ static uint64_t probe_expiry_ms(const struct ash_path *path)
 static void probe_expired(struct ash_paths *set, struct ash_path *path, uint64_t now_ms)
 {
 	bool echo_lost = path->probe_stage == STAGE_ECHO && now_ms >= path->probe_timeout_ms;
-	bool carries_replies = is_usable(path) && now_ms < path->heard_ms + RETRY_INTERVAL_MS;
+	bool carries_replies = heard_within(path, RETRY_INTERVAL_MS, now_ms);
+	bool overtaken = path->grace_ms && (path->probe_stage == STAGE_ECHO ||
+					    !heard_within(path, path->grace_ms, now_ms));
 
 	if (!echo_lost)
 		path->lost_echoes = 0;
@@ -462,7 +494,7 @@ static void probe_expired(struct ash_paths *set, struct ash_path *path, uint64_t
 		path->lost_echoes++;
 	if (path->lost_echoes == LOST_ECHOES_MTU)
 		probe_failed(set, path, ASH_FAULT_MTU, now_ms);
-	else if (path->grace_ms || (!echo_lost && !carries_replies))
+	else if (overtaken || (!echo_lost && !carries_replies))
 		probe_failed(set, path, ASH_FAULT_TIMEOUT, now_ms);
 	end_probe(set, path, now_ms);
 }

@@ -11,7 +11,8 @@
  * ash_path_probe_queue(), path number 0) and then, if the SDS has ASH_FEATURE_PROBE, a PING with
  * ASH_PROBE_BYTES of payload, which is answered with as many. When a queue stalls, all paths are
  * probed at once and those that lag behind a successful one fail. A slow or stopped SDS delays all
- * probes alike and so causes no failover.
+ * probes alike and so causes no failover. A probe that cannot connect does not fail a path that
+ * still carries replies: connection setup has failures of its own, such as a subnet manager outage.
  *
  * The caller's part:
  *   map changed              ash_paths_update()
@@ -94,7 +95,7 @@ struct ash_path {
 	bool urgent; /* the probe was started for a stalled queue */
 	bool changed;
 	uint32_t grace_ms;
-	uint64_t heard_ms, failed_ms, up_ms;
+	uint64_t heard_ms, confirmed_ms, failed_ms, up_ms;
 	uint64_t probe_due_ms, probe_began_ms, probe_timeout_ms, overtaken_ms;
 };
 
@@ -161,6 +162,8 @@ uint32_t ash_paths_backoff_ms(const struct ash_paths *set, uint32_t failures);
 
 /* A queue received a reply on the path. Cheap enough to call for each. */
 void ash_paths_heard(struct ash_paths *set, uint32_t id, uint64_t now_ms);
+/* The remote adapter acknowledges on a queue's connection, although the SDS may not reply. */
+void ash_paths_confirmed(struct ash_paths *set, uint32_t id, uint64_t now_ms);
 /* A queue's connection failed with @error (-errno; -EPROTO for a failed HELLO). */
 void ash_paths_failed(struct ash_paths *set, uint32_t id, int error, uint64_t now_ms);
 /* How long a queue may wait without any reply before it calls ash_paths_suspect(). */

@@ -177,6 +177,54 @@ static void updates_keep_paths_and_retire_ids(void **state)
 	assert_false(ash_paths_should_move(&r.set, kept, 0)); /* not to an untested path */
 }
 
+static void reply_every_10_ms(struct rig *r, uint32_t id, unsigned ms)
+{
+	for (unsigned i = 0; i < ms / 10; i++) {
+		ash_paths_heard(&r->set, id, r->now);
+		advance(r, 10);
+	}
+}
+
+static void a_failed_setup_spares_a_path_that_carries_replies(void **state)
+{
+	struct rig r;
+	uint32_t rdma;
+
+	start(&r, 1, ASH_TRANSPORTS_ALL, ASH_MODE_AUTO);
+	rdma = chosen(&r, 0)->id;
+	r.link[ash_path_slot(rdma)] = SILENT;
+	reply_every_10_ms(&r, rdma, 5100);
+	ash_paths_probe_done(&r.set, rdma, -EHOSTUNREACH, r.now); /* a routine probe */
+	assert_false(ash_paths_should_move(&r.set, rdma, 0));
+
+	stall(&r, 50); /* this probe hangs, and that of TCP passes */
+	reply_every_10_ms(&r, rdma, 3000);
+	assert_false(ash_paths_should_move(&r.set, rdma, 0));
+	assert_null(ash_paths_next_change(&r.set));
+
+	advance(&r, 120);
+	stall(&r, 1);
+	ash_paths_probe_done(&r.set, rdma, -EHOSTUNREACH, r.now); /* no reply since the stall */
+	assert_true(ash_paths_should_move(&r.set, rdma, 0));
+}
+
+static void acknowledgements_excuse_a_setup_but_no_lost_echo(void **state)
+{
+	for (enum link link = SILENT; link <= SMALL_MTU; link++) {
+		struct rig r;
+		uint32_t rdma;
+
+		start(&r, 1, ASH_TRANSPORTS_ALL, ASH_MODE_AUTO);
+		rdma = chosen(&r, 0)->id;
+		r.link[ash_path_slot(rdma)] = link;
+		for (unsigned i = 0; i < (link == SILENT ? 100 : 9); i++) {
+			ash_paths_confirmed(&r.set, rdma, r.now);
+			stall(&r, 50);
+		}
+		assert_int_equal(ash_paths_should_move(&r.set, rdma, 0), link == SMALL_MTU);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -186,6 +234,8 @@ int main(void)
 		cmocka_unit_test(rdma_gets_extra_time_only_against_tcp),
 		cmocka_unit_test(a_stopped_sds_causes_no_failover),
 		cmocka_unit_test(only_a_full_size_probe_clears_an_mtu_mismatch),
+		cmocka_unit_test(a_failed_setup_spares_a_path_that_carries_replies),
+		cmocka_unit_test(acknowledgements_excuse_a_setup_but_no_lost_echo),
 		cmocka_unit_test(updates_keep_paths_and_retire_ids),
 	};
 

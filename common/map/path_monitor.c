@@ -235,6 +235,7 @@ static void probe_start(struct ash_monitor *monitor, uint32_t path)
 	ash_list_push_back(&monitor->probes, &probe->link);
 	probe->conn = connect_path(monitor, path, &events, probe);
 	probe->conn->buf_class = ASH_BUF_PEER;
+	probe->conn->probe = true;
 }
 
 /* ------------------------------------------------------------ the timer */

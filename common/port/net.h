@@ -80,7 +80,8 @@ struct ash_conn {
 	/* Set by the core during an incoming handshake. A message then takes pool memory only once
 	 * it has arrived whole, and one with data or a large payload ends the connection. */
 	bool unverified;
-	uint8_t transport;		     /* ASH_TRANSPORT_* */
+	bool probe;	   /* set by the core right after connect: it needs only minimal buffers */
+	uint8_t transport; /* ASH_TRANSPORT_* */
 	uint64_t sent_bytes, received_bytes; /* of messages, headers included */
 	uint32_t
 		queued_bytes; /* not yet handed to the network; cores may hold back above a limit */

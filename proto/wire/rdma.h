@@ -42,9 +42,9 @@
  * outstanding key at any time, so revoking one can break the queue pair.
  *
  * Remote invalidation. If both sides offered ASH_RDMA_INVALIDATE, the last fragment of each reply
- * to a keyed request, whatever its status, is a SEND WITH INVALIDATE of that request's key. The
- * initiator checks which key was invalidated, and invalidates locally if none was, before it
- * verifies or releases the memory.
+ * to a keyed request, whatever its status, is a SEND WITH INVALIDATE of that request's key, unless
+ * the target's driver refuses it. The initiator checks which key was invalidated, and invalidates
+ * locally if none was, before it verifies or releases the memory.
  *
  * Probes. Either side may post a zero-length RDMA WRITE with key and address 0. It needs no credit,
  * and its completion shows that the remote adapter is reachable.

@@ -44,7 +44,7 @@ static int post_recv(struct ibv_qp *verbs, struct ibv_recv_wr *wr, struct ibv_re
 static int post_send(struct ibv_qp *verbs, struct ibv_send_wr *wr, struct ibv_send_wr **bad)
 {
 	FUZZ_CHECK(qp->tx.posted - qp->tx.completed <= qp->tx.depth);
-	FUZZ_CHECK(qp->tx.staging_tail - qp->tx.staging_head <= STAGING_BYTES);
+	FUZZ_CHECK(qp->tx.staging_tail - qp->tx.staging_head <= qp->tx.staging_bytes);
 	FUZZ_CHECK(qp->flow.credits <= qp->flow.peer.credits);
 	FUZZ_CHECK(posted_count >= qp->flow.peer_credits + ASH_RDMA_UPDATE_BUFFERS);
 	for (; wr; wr = wr->next) {
@@ -108,7 +108,7 @@ static void open_target(const struct ash_rdma_offer *peer)
 	posted_count = 0;
 	FUZZ_CHECK(!qp_alloc(qp) && !qp_rx_repost(qp));
 	FUZZ_CHECK(!ash_rdma_flow_init(&qp->flow, &qp->offer, peer, true, &why));
-	staging = (struct ibv_mr){.addr = qp->tx.staging, .length = STAGING_BYTES};
+	staging = (struct ibv_mr){.addr = qp->tx.staging, .length = qp->tx.staging_bytes};
 }
 
 static void receive(const uint8_t *data, uint32_t bytes)

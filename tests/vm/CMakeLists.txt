@@ -8,4 +8,6 @@ set_tests_properties(test_kmod_build PROPERTIES LABELS unit TIMEOUT 1800)
 
 add_library(raw_target MODULE raw_target.c)
 target_link_libraries(raw_target PRIVATE PkgConfig::RDMACM PkgConfig::IBVERBS)
-set_target_properties(raw_target PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
+add_library(strict_verbs MODULE strict_verbs.c)
+target_link_libraries(strict_verbs PRIVATE ${CMAKE_DL_LIBS})
+set_target_properties(raw_target strict_verbs PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)

@@ -25,6 +25,7 @@ def fio_engine():
 
 def test_transport_and_misbehaving_peers():
     log = guest("--", "sh", "-ec", "/usr/bin/python3 tests/vm/inside/softroce.py; "
+                "export LD_PRELOAD=$PWD/build/bin/libstrict_verbs.so; "
                 "build/bin/test_rdma_backend 10.77.0.1; build/bin/test_rdma_target 10.77.0.1")
     for reason in ("envelope length differs", "without a credit", "key is invalid", "too many outstanding keys"):
         assert reason in log

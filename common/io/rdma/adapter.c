@@ -9,6 +9,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
+#include "common/io/host/ipoib.h"
 #include "common/io/rdma/rdma_int.h"
 
 #define CQ_ENTRIES 8191u
@@ -180,6 +181,15 @@ static int query_limits(struct adapter *adapter)
 	return 0;
 }
 
+void adapter_cannot_invalidate(struct adapter *adapter)
+{
+	adapter->can_invalidate = false;
+	ash_log(ASH_LOG_NOTICE,
+		"event=rdma_no_remote_invalidation adapter=%s note=\"the driver refuses SEND WITH "
+		"INVALIDATE; clients invalidate their own keys\"",
+		name_of(adapter));
+}
+
 static void deregister_slabs(struct adapter *adapter)
 {
 	for (unsigned i = 0; i < ASH_BUF_SIZES; i++) {
@@ -232,8 +242,14 @@ static int bind_anchor(struct adapter *adapter, struct rdma_cm_id *id)
 	return adapter->anchor->verbs == adapter->verbs ? 0 : -ENODEV;
 }
 
+static void check_host(void)
+{
+	ash_ipoib_check("");
+}
+
 static int adapter_open(struct adapter *adapter, struct rdma_cm_id *id)
 {
+	static pthread_once_t host_checked = PTHREAD_ONCE_INIT;
 	int err = query_limits(adapter);
 
 	if (!err)
@@ -249,6 +265,7 @@ static int adapter_open(struct adapter *adapter, struct rdma_cm_id *id)
 	ev_io_init(&adapter->channel_io, on_completion_event, adapter->channel->fd, EV_READ);
 	ev_io_start(adapter->rdma->r->loop, &adapter->channel_io);
 	register_slabs(adapter);
+	pthread_once(&host_checked, check_host);
 	ash_log(ASH_LOG_INFO,
 		"event=rdma_adapter_opened adapter=%s max_sge=%u max_wr=%u max_reads=%u",
 		name_of(adapter), adapter->max_sge, adapter->max_wr, adapter->max_reads);
@@ -325,6 +342,7 @@ int adapter_get(struct ash_rdma *rdma, struct rdma_cm_id *id, struct adapter **r
 	if (!adapter) {
 		int err;
 
+		ash_rdma_start_polling(rdma);
 		adapter = ash_xcalloc(1, sizeof(*adapter));
 		adapter->rdma = rdma;
 		adapter->verbs = id->verbs;

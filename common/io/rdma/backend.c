@@ -205,6 +205,14 @@ static bool poller_arm(struct reactor_poller *poller)
 	return any;
 }
 
+void ash_rdma_start_polling(struct ash_rdma *rdma)
+{
+	rdma->poller.poll = poller_poll;
+	rdma->poller.submit = poller_submit;
+	rdma->poller.has_work = poller_has_work;
+	rdma->poller.arm = poller_arm;
+}
+
 struct ash_rdma *ash_rdma_new(const struct transport *base, const struct ash_transport_opts *opts)
 {
 	struct ash_rdma *rdma = calloc(1, sizeof(*rdma));
@@ -219,16 +227,13 @@ struct ash_rdma *ash_rdma_new(const struct transport *base, const struct ash_tra
 	rdma->net.ops.silent = op_silent;
 	rdma->net.ops.arrived = op_arrived;
 	rdma->net.ops.mtu = op_mtu;
-	rdma->poller = (struct reactor_poller){.poll = poller_poll,
-					       .submit = poller_submit,
-					       .has_work = poller_has_work,
-					       .arm = poller_arm};
 	rdma->r = base->r;
 	rdma->opts = ash_transport_opts_complete(opts);
 	rdma->sweep.fn = on_sweep;
 	ash_list_init(&rdma->adapters);
 	ash_list_init(&rdma->cqs);
 	ash_list_init(&rdma->listeners);
+	ash_list_init(&rdma->lookups);
 	ash_list_init(&rdma->qps);
 	ash_list_init(&rdma->ready);
 	ash_list_init(&rdma->starved);
@@ -250,6 +255,7 @@ void ash_rdma_shutdown(struct ash_rdma *rdma)
 	ash_list_each_safe(it, &rdma->qps) {
 		struct qp *qp = ash_container_of(it, struct qp, link);
 
+		qp->lookup = NULL; /* its thread may have freed it: the reactor is disowned */
 		qp->c.events = NULL;
 		qp->tx.first = NULL;
 		qp_destroy(qp);

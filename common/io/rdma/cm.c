@@ -11,23 +11,11 @@
 #include "common/io/rdma/rdma_int.h"
 
 #define CM_DEVICE "/dev/infiniband/rdma_cm"
-#define CONNECT_MS 3000
 #define BACKLOG 1024
 /* Accepting registers memory: a burst of connections must not delay heartbeats. */
 #define EVENTS_NS (5 * NS_PER_MS)
 /* 7 means forever for RNR retries, and on rxe for transport retries too. */
 #define RETRIES 6
-
-/* An address to listen on. @id is NULL while no adapter has it, and @error says why. */
-struct cm_listener {
-	struct ash_list link;
-	struct ash_rdma *rdma;
-	struct cm_handler handler;
-	struct ash_endpoint at;
-	struct rdma_cm_id *id;
-	struct adapter *adapter; /* NULL for a wildcard address */
-	int error;
-};
 
 /* Acknowledges first: destroying an id blocks while it has unacknowledged events. */
 static void dispatch(struct rdma_cm_event *original)
@@ -113,16 +101,24 @@ static struct rdma_conn_param conn_param(const struct qp *qp, struct ash_wire_rd
 					.rnr_retry_count = RETRIES};
 }
 
-static void on_route_resolved(struct qp *qp)
+void cm_route_resolved(struct qp *qp)
 {
 	struct ash_wire_rdma_offer wire;
 	struct rdma_conn_param param;
 
-	if (qp_setup(qp, 0))
+	if (qp_setup(qp, NULL))
 		return;
 	param = conn_param(qp, &wire);
 	if (rdma_connect(qp->id, &param))
 		qp_end(qp, verbs_error());
+}
+
+static void on_address_resolved(struct qp *qp)
+{
+	int err = route_lookup_start(qp);
+
+	if (err)
+		qp_end(qp, err);
 }
 
 static void on_established(struct qp *qp, const struct rdma_conn_param *param)
@@ -163,11 +159,7 @@ static void on_qp_event(struct cm_handler *handler, const struct rdma_cm_event *
 		return;
 	switch (event->event) {
 	case RDMA_CM_EVENT_ADDR_RESOLVED:
-		if (rdma_resolve_route(qp->id, CONNECT_MS))
-			qp_end(qp, verbs_error());
-		break;
-	case RDMA_CM_EVENT_ROUTE_RESOLVED:
-		on_route_resolved(qp);
+		on_address_resolved(qp);
 		break;
 	case RDMA_CM_EVENT_ESTABLISHED:
 		if (!qp->c.up)
@@ -236,7 +228,7 @@ static int accept_request(struct qp *qp, const struct rdma_conn_param *request)
 	/* The event states the depths from the receiver's point of view. */
 	if (!err && peer.keys && !request->initiator_depth)
 		err = -EBADMSG;
-	if (!err && qp_setup(qp, peer.keys))
+	if (!err && qp_setup(qp, &peer))
 		return ASH_RDMA_REJECT_RESOURCES;
 	if (!err)
 		err = ash_rdma_flow_init(&qp->flow, &qp->offer, &peer, true, &why);
@@ -288,14 +280,20 @@ static void listener_close(struct cm_listener *listener)
 	listener->adapter = NULL;
 }
 
+static void listener_try(struct cm_listener *listener);
+
 static void on_listener_event(struct cm_handler *handler, const struct rdma_cm_event *event)
 {
 	struct cm_listener *listener = ash_container_of(handler, struct cm_listener, handler);
 
-	if (event->event == RDMA_CM_EVENT_CONNECT_REQUEST)
+	if (event->event == RDMA_CM_EVENT_CONNECT_REQUEST) {
 		on_request(listener->rdma, event);
-	else /* device removal or bond failover; the sweep listens again */
-		listener_close(listener);
+		return;
+	}
+	listener_close(listener);
+	/* After a bond failover every peer reconnects at once. Otherwise the sweep retries. */
+	if (event->event == RDMA_CM_EVENT_ADDR_CHANGE)
+		listener_try(listener);
 }
 
 static int listener_open(struct cm_listener *listener)

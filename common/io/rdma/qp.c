@@ -38,6 +38,7 @@ struct qp *qp_new(struct ash_rdma *rdma)
 	ash_list_init(&qp->tx_link);
 	ash_list_init(&qp->end_link);
 	ash_list_push_back(&rdma->qps, &qp->link);
+	ash_rdma_start_polling(rdma);
 	ash_rdma_start_sweep(rdma);
 	return qp;
 }
@@ -45,15 +46,18 @@ struct qp *qp_new(struct ash_rdma *rdma)
 int qp_alloc(struct qp *qp)
 {
 	struct qp_rx *rx = &qp->rx;
+	bool small = qp->offer.credits == ASH_RDMA_CREDITS_MIN && !qp->offer.keys;
 	uint8_t *memory;
 
-	qp->tx.depth = MIN(SEND_DEPTH, qp->adapter->max_wr);
+	qp->tx.depth = MIN(small ? SMALL_SEND_DEPTH : SEND_DEPTH, qp->adapter->max_wr);
+	qp->tx.staging_bytes = small ? SMALL_STAGING_BYTES : STAGING_BYTES;
 	rx->buffer_count = qp->offer.credits + ASH_RDMA_UPDATE_BUFFERS;
 	rx->held = calloc(rx->buffer_count, sizeof(*rx->held));
 	rx->repost = calloc(rx->buffer_count, sizeof(*rx->repost));
 	if (!rx->held || !rx->repost || key_table_init(&qp->keys, qp->offer.keys))
 		return -ENOMEM;
-	qp->memory_bytes = STAGING_BYTES + (size_t)rx->buffer_count * qp->offer.fragment_bytes;
+	qp->memory_bytes =
+		qp->tx.staging_bytes + (size_t)rx->buffer_count * qp->offer.fragment_bytes;
 	memory = mmap(NULL, qp->memory_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS,
 		      -1, 0);
 	if (memory == MAP_FAILED)
@@ -61,17 +65,24 @@ int qp_alloc(struct qp *qp)
 	/* Otherwise a fork in the application copies every pinned page. */
 	(void)madvise(memory, qp->memory_bytes, MADV_DONTFORK);
 	qp->tx.staging = memory;
-	rx->buffers = memory + STAGING_BYTES;
+	rx->buffers = memory + qp->tx.staging_bytes;
 	for (; rx->repost_count < rx->buffer_count; rx->repost_count++)
 		rx->repost[rx->repost_count] = (uint16_t)rx->repost_count;
 	return 0;
 }
 
-static struct ash_rdma_offer choose_offer(const struct qp *qp, uint16_t keys)
+/* Probes make the smallest offer, and a stalled SDS may get hundreds of them at once. */
+static bool is_probe(const struct qp *qp, const struct ash_rdma_offer *peer)
 {
+	return peer ? peer->credits == ASH_RDMA_CREDITS_MIN && !peer->keys : qp->c.probe;
+}
+
+static struct ash_rdma_offer choose_offer(const struct qp *qp, const struct ash_rdma_offer *peer)
+{
+	uint16_t keys = peer ? peer->keys : 0;
 	struct ash_rdma_offer offer = {
 		.fragment_bytes = FRAGMENT_BYTES, .features = ASH_RDMA_PACKED, .keys = keys};
-	uint32_t credits = qp->rdma->opts.credits;
+	uint32_t credits = is_probe(qp, peer) ? ASH_RDMA_CREDITS_MIN : qp->rdma->opts.credits;
 
 	if (keys && qp->adapter->can_invalidate)
 		offer.features |= ASH_RDMA_INVALIDATE;
@@ -102,7 +113,7 @@ static int setup_failed(struct qp *qp, int err, const char *why)
 	return err;
 }
 
-int qp_setup(struct qp *qp, uint16_t keys)
+int qp_setup(struct qp *qp, const struct ash_rdma_offer *peer)
 {
 	uint8_t timeout = (uint8_t)qp->rdma->opts.ack_timeout;
 	int err = adapter_get(qp->rdma, qp->id, &qp->adapter);
@@ -111,7 +122,7 @@ int qp_setup(struct qp *qp, uint16_t keys)
 		return setup_failed(qp, err, "cannot open the adapter");
 	if (rdma_set_option(qp->id, RDMA_OPTION_ID, RDMA_OPTION_ID_ACK_TIMEOUT, &timeout, 1))
 		return setup_failed(qp, verbs_error(), "cannot set the ACK timeout");
-	qp->offer = choose_offer(qp, keys);
+	qp->offer = choose_offer(qp, peer);
 	if (qp_alloc(qp))
 		return setup_failed(qp, -ENOMEM, "cannot allocate connection buffers");
 	qp->mr = ibv_reg_mr(qp->adapter->pd, qp->tx.staging, qp->memory_bytes,
@@ -231,6 +242,7 @@ static void release_verbs(struct qp *qp)
 
 void qp_destroy(struct qp *qp)
 {
+	route_lookup_abandon(qp);
 	release_verbs(qp);
 	qp_rx_drop(qp);
 	qp_tx_drop(qp);

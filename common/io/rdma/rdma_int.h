@@ -4,6 +4,7 @@
  *
  *   backend.c  the reactor's hooks and the ash_net operations
  *   cm.c       RDMA CM: connect, listen, accept, device removal
+ *   route.c    route resolution, off the reactor
  *   adapter.c  per-device resources: limits, registered slabs, completion queues
  *   qp.c       per-connection resources and teardown
  *   rx.c, tx.c fragments to messages, and messages to work requests
@@ -24,8 +25,11 @@
 #define NS_PER_MS 1000000ull
 
 #define FRAGMENT_BYTES (16384u + 256u) /* a whole 16 KiB write */
-#define STAGING_BYTES ((size_t)256 * 1024)
+#define STAGING_BYTES (256u << 10)
+#define SMALL_STAGING_BYTES (64u << 10)
 #define SEND_DEPTH 128u
+#define SMALL_SEND_DEPTH 16u
+#define CONNECT_MS 3000
 #define PENDING_MAX 32u
 #define CQ_SLOTS 64u
 #define CQ_BATCH 32
@@ -44,7 +48,7 @@ struct ash_rdma {
 	struct ash_transport_opts opts;
 	struct rdma_event_channel *channel;
 	ev_io channel_io;
-	struct ash_list adapters, cqs, listeners;
+	struct ash_list adapters, cqs, listeners, lookups;
 	struct ash_list qps, ready, starved, dirty, ending;
 	struct ash_timer sweep;
 	uint32_t serial;
@@ -54,6 +58,17 @@ struct ash_rdma {
 /* The context of every rdma_cm_id. The event is a copy that has already been acknowledged. */
 struct cm_handler {
 	void (*on_event)(struct cm_handler *handler, const struct rdma_cm_event *event);
+};
+
+/* An address to listen on. @id is NULL while no adapter has it, and @error says why. */
+struct cm_listener {
+	struct ash_list link;
+	struct ash_rdma *rdma;
+	struct cm_handler handler;
+	struct ash_endpoint at;
+	struct rdma_cm_id *id;
+	struct adapter *adapter; /* NULL for a wildcard address */
+	int error;
 };
 
 /**
@@ -165,6 +180,7 @@ struct qp_tx {
 	uint64_t staging_head, staging_tail;
 	struct work work[SEND_DEPTH];
 	uint64_t posted, completed;
+	uint32_t staging_bytes; /* a power of two */
 	uint32_t depth, inline_bytes;
 	uint64_t progress_ns, blocked_ns;
 };
@@ -175,7 +191,8 @@ struct qp {
 	struct ash_rdma *rdma;
 	struct ash_list link, rx_link, tx_link, end_link;
 	struct cm_handler handler;
-	struct rdma_cm_id *id;
+	struct rdma_cm_id *id; /* NULL while @lookup has it */
+	struct route_lookup *lookup;
 	struct ash_endpoint peer;
 	struct adapter *adapter;
 	struct shared_cq *cq;
@@ -235,15 +252,25 @@ static inline void qp_mark_ready(struct qp *qp)
 }
 
 /* backend.c */
+/* Called for each connection and adapter, so that a TCP-only reactor does not poll. */
+void ash_rdma_start_polling(struct ash_rdma *rdma);
 void ash_rdma_start_sweep(struct ash_rdma *rdma);
 
 /* cm.c */
 void cm_retry_listeners(struct ash_rdma *rdma);
+void cm_route_resolved(struct qp *qp);
+
+/* route.c */
+/* Return: 0, and cm_route_resolved() or qp_end() follows; or -errno. */
+int route_lookup_start(struct qp *qp);
+void route_lookup_abandon(struct qp *qp);
 
 /* adapter.c */
 /* Takes a reference to the adapter that @id is bound to. Return: 0 or -errno. */
 int adapter_get(struct ash_rdma *rdma, struct rdma_cm_id *id, struct adapter **ret_adapter);
 void adapter_put(struct adapter *adapter);
+/* Records that the provider has refused SEND WITH INVALIDATE. */
+void adapter_cannot_invalidate(struct adapter *adapter);
 /* Frees unused adapters that were removed, or with @all every unused one. */
 void adapter_reap(struct ash_rdma *rdma, bool all);
 /* Return: the registered slab that contains the range, or NULL. */
@@ -259,8 +286,9 @@ unsigned cq_poll(struct shared_cq *cq);
 struct qp *qp_new(struct ash_rdma *rdma);
 /* Allocates the buffers and queues that qp->offer describes. Return: 0 or -ENOMEM. */
 int qp_alloc(struct qp *qp);
-/* Chooses qp->offer, creates the queue pair on qp->id and posts its receives. 0 or -errno. */
-int qp_setup(struct qp *qp, uint16_t keys);
+/* Chooses qp->offer, creates the queue pair on qp->id and posts its receives.
+ * @peer: the initiator's offer; NULL on the initiator. Return: 0 or -errno. */
+int qp_setup(struct qp *qp, const struct ash_rdma_offer *peer);
 void qp_complete(struct qp *qp, const struct ibv_wc *wc);
 /* Schedules qp_destroy(). The first reason counts. */
 void qp_end(struct qp *qp, int reason);

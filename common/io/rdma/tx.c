@@ -12,7 +12,7 @@
 
 #define BATCH_MAX 32u
 /* Ends a batch early, so that the staging ring is refilled while the rest is on the wire. */
-#define BATCH_STAGING_BYTES (STAGING_BYTES / 4)
+#define BATCHES_PER_RING 4u
 #define BOUNCE_BYTES 32768u
 /* Below this, a copy is cheaper than a scatter entry. */
 #define GATHER_MIN_BYTES 2048u
@@ -38,17 +38,17 @@ struct send {
  */
 static uint8_t *staging_reserve(struct qp_tx *tx, uint32_t bytes)
 {
-	uint64_t tail;
+	uint64_t mask = tx->staging_bytes - 1, tail;
 
 	if (tx->posted == tx->completed)
 		tx->staging_head = tx->staging_tail = 0; /* reuse memory that is in the cache */
 	tail = tx->staging_tail;
-	if (tail % STAGING_BYTES + bytes > STAGING_BYTES)
-		tail = roundup(tail, STAGING_BYTES);
-	if (tail + bytes - tx->staging_head > STAGING_BYTES)
+	if ((tail & mask) + bytes > tx->staging_bytes)
+		tail = (tail + mask) & ~mask;
+	if (tail + bytes - tx->staging_head > tx->staging_bytes)
 		return NULL;
 	tx->staging_tail = tail;
-	return tx->staging + tail % STAGING_BYTES;
+	return tx->staging + (tail & mask);
 }
 
 static struct ibv_send_wr *work_begin(struct batch *batch, enum ibv_wr_opcode opcode)
@@ -245,7 +245,8 @@ static bool append_message(struct qp *qp, struct send *send)
 	}
 	if (tx->cur_bytes + tx->placed_bytes < net_msg_bytes(m))
 		return false;
-	if (tx->keyed && (qp->offer.features & qp->flow.peer.features & ASH_RDMA_INVALIDATE)) {
+	if (tx->keyed && qp->adapter->can_invalidate &&
+	    (qp->offer.features & qp->flow.peer.features & ASH_RDMA_INVALIDATE)) {
 		send->wr->opcode = IBV_WR_SEND_WITH_INV;
 		send->wr->invalidate_rkey = tx->key.key;
 	}
@@ -318,20 +319,42 @@ static bool add_work(struct batch *batch)
 	}
 	if (!tx->probe_due || tx->posted != tx->completed)
 		return false;
-	work_begin(batch, IBV_WR_RDMA_WRITE);
+	/* irdma sends the first entry of a scatter list even if num_sge is 0. */
+	work_begin(batch, IBV_WR_RDMA_WRITE)->sg_list = NULL;
 	work_end(batch, 0);
 	return true;
+}
+
+/*
+ * bnxt_re before rdma-core 47 reports the capability but refuses SEND WITH INVALIDATE. The reply
+ * then goes as a plain SEND, and the initiator invalidates the key itself.
+ */
+static int post(struct qp *qp, struct ibv_send_wr *first)
+{
+	struct ibv_send_wr *bad = NULL;
+
+	if (!ibv_post_send(qp->id->qp, first, &bad))
+		return 0;
+	if (!bad || bad->opcode != IBV_WR_SEND_WITH_INV)
+		return -EIO;
+	for (struct ibv_send_wr *wr = bad; wr; wr = wr->next)
+		if (wr->opcode == IBV_WR_SEND_WITH_INV)
+			wr->opcode = IBV_WR_SEND;
+	if (ibv_post_send(qp->id->qp, bad, &bad))
+		return -EIO;
+	adapter_cannot_invalidate(qp->adapter);
+	return 0;
 }
 
 int qp_tx_post(struct qp *qp)
 {
 	struct qp_tx *tx = &qp->tx;
-	struct ibv_send_wr *bad;
 	struct batch batch;
 
 	batch.qp = qp;
 	for (;;) {
-		uint64_t limit = tx->staging_tail - tx->staging_head + BATCH_STAGING_BYTES;
+		uint64_t limit =
+			tx->staging_tail - tx->staging_head + tx->staging_bytes / BATCHES_PER_RING;
 
 		batch.count = 0;
 		while (batch.count < BATCH_MAX && tx->staging_tail - tx->staging_head < limit)
@@ -341,7 +364,7 @@ int qp_tx_post(struct qp *qp)
 			return 0;
 		batch.wr[batch.count - 1].next = NULL;
 		batch.wr[batch.count - 1].send_flags |= IBV_SEND_SIGNALED;
-		if (ibv_post_send(qp->id->qp, batch.wr, &bad))
+		if (post(qp, batch.wr))
 			return -EIO;
 	}
 }

@@ -464,6 +464,8 @@ static void net_receive(struct reactor_poller *poller)
 	struct ash_tcp *tcp = ash_container_of(poller, struct ash_tcp, receiver);
 	struct ash_list now, *l;
 
+	if (ash_list_empty(&tcp->rx))
+		return;
 	ash_list_init(&now);
 	while ((l = ash_list_pop(&tcp->rx)))
 		ash_list_push_back(&now, l);
@@ -476,6 +478,8 @@ static void net_send(struct reactor_poller *poller)
 	struct ash_tcp *tcp = ash_container_of(poller, struct ash_tcp, sender);
 	struct ash_list now, *l;
 
+	if (ash_list_empty(&tcp->tx))
+		return;
 	ash_list_init(&now);
 	while ((l = ash_list_pop(&tcp->tx)))
 		ash_list_push_back(&now, l);

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """In the guest, for ./quickstart --rdma: a file system over RDMA survives the loss of an SDS. Argument: the module."""
+import os
+
 import client
 import kmod_rdma_lib as rdma
 import softroce
@@ -11,6 +13,7 @@ def say(text):
 
 def main():
     say("creating a Soft-RoCE device and starting one MDM and three SDSs with transport rdma")
+    os.environ["ASHLAR_STRICT_VERBS"] = "no_invalidate"  # the least capable driver
     port = softroce.loopback()
     cluster = client.Cluster("--mdm", "1", "--sds", "3", "--device-size", "512MiB", "--transport", "rdma")
 
@@ -41,6 +44,7 @@ def main():
     print(f"TCP connections to SDSs: {sockets}\nRoCE packets:            {port.counter('sent_pkts')}")
     assert over_rdma > 16 * rdma.MIB and not over_tcp and not sockets, "data did not travel over RDMA alone"
     assert rdma.counter("registered") and not client.number(dev, "checksum_errors")
+    assert rdma.counter("local_invalidations")
     print("\nOK")
 
 

@@ -3,8 +3,10 @@
 
 As a program, `softroce.py` creates one device with the address 10.77.0.1."""
 import os
+import pathlib
 import subprocess
 
+STRICT_VERBS = pathlib.Path(__file__).resolve().parents[3] / "build/bin/libstrict_verbs.so"
 MTU = 9000  # allows RoCE's largest path MTU, 4096
 
 
@@ -14,6 +16,9 @@ def batch(tool, *lines):
 
 
 def load_modules():
+    """Also subjects the programs started from now on to the rules of tests/vm/strict_verbs.c."""
+    assert STRICT_VERBS.exists(), f"{STRICT_VERBS} is not built"
+    os.environ["LD_PRELOAD"] = str(STRICT_VERBS)
     if not os.path.exists("/sys/module/rdma_rxe"):
         # Keeps crc32_pclmul from being loaded for the packet checksum: QEMU emulates its instructions slowly.
         subprocess.run(["modprobe", "-q", "crc32_generic"], check=False)
@@ -94,6 +99,15 @@ class Network:
 
     def restore(self):
         batch("tc", *(f"qdisc del dev {port.netdev} root" for port in self.ports))
+
+    def block_setup(self):
+        """Drops the packets for queue pair 1. As in a subnet manager outage, only new connections fail."""
+        for port in self.ports:
+            batch("tc", f"qdisc add dev {port.netdev} root handle 1: prio",
+                  f"qdisc add dev {port.netdev} parent 1:3 netem loss 100%",
+                  f"filter add dev {port.netdev} parent 1: protocol ip prio 1 u32 match ip protocol 17 0xff "
+                  "match ip dport 4791 0xffff match u32 1 0xffffff at 32 flowid 1:3",
+                  f"filter add dev {port.netdev} parent 1: protocol all prio 2 u32 match u32 0 0 flowid 1:1")
 
 
 if __name__ == "__main__":

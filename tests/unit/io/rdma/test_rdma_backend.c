@@ -128,6 +128,65 @@ static void test_listener_comes_and_goes(void **state)
 	world_done(&w);
 }
 
+static void test_listener_returns_at_once_after_a_bond_failover(void **state)
+{
+	const struct rdma_cm_event event = {.event = RDMA_CM_EVENT_ADDR_CHANGE};
+	struct cm_listener *listener;
+	struct world w;
+
+	rdma_world_init(&w, &default_limits, 256);
+	listener = ash_list_first(&io_stack_of(w.r)->rdma->listeners, struct cm_listener, link);
+	listener->handler.on_event(&listener->handler, &event);
+	assert_true(ash_rdma_accepts(io_stack_of(w.r)->rdma, &w.at));
+	rdma_world_echo(&w, 3);
+	world_done(&w);
+}
+
+static void reconnect(struct world *w)
+{
+	ash_conn_close(w->client.conn);
+	STEP_UNTIL(w, w->client.down && w->served_down == w->accepted);
+	world_connect(w);
+}
+
+static void test_probe_connections_are_small(void **state)
+{
+	struct world w;
+
+	rdma_world_init(&w, &default_limits, 256);
+	assert_true(qp_of_end(&w.served[0])->memory_bytes > 800 << 10);
+	reconnect(&w);
+	w.client.conn->probe = true;
+	rdma_world_echo(&w, 30);
+	assert_true(qp_of_end(&w.client)->memory_bytes < 200 << 10);
+	assert_true(qp_of_end(&w.served[1])->memory_bytes < 200 << 10);
+	world_done(&w);
+}
+
+/* Needs tests/vm/strict_verbs.c. A reactor that waited for the lookup could not time it out. */
+static void test_slow_route_lookup_does_not_block_the_reactor(void **state)
+{
+	struct ash_list *lookups;
+	struct world w;
+
+	rdma_world_init(&w, &default_limits, 256);
+	lookups = &io_stack_of(w.r)->rdma->lookups;
+	setenv("ASHLAR_STRICT_VERBS", "slow_route", 1);
+	reconnect(&w);
+	STEP_UNTIL(&w, w.client.down || w.client.up);
+	assert_int_equal(w.client.reason, -ETIMEDOUT);
+	assert_false(ash_list_empty(lookups));
+
+	world_connect(&w); /* does not queue behind the overdue lookup */
+	STEP_UNTIL(&w, w.client.down || w.client.up);
+	assert_int_equal(w.client.reason, -EHOSTUNREACH);
+	STEP_UNTIL(&w, ash_list_empty(lookups));
+	unsetenv("ASHLAR_STRICT_VERBS");
+	world_connect(&w);
+	rdma_world_echo(&w, 3);
+	world_done(&w);
+}
+
 /* The world's callbacks check that every message and buffer comes back exactly once. */
 static void test_close_under_load(void **state)
 {
@@ -179,6 +238,9 @@ int main(int argc, char **argv)
 		cmocka_unit_test(test_paused_peer_withholds_credits_but_is_reachable),
 		cmocka_unit_test(test_receiver_waits_for_messages_and_buffers),
 		cmocka_unit_test(test_listener_comes_and_goes),
+		cmocka_unit_test(test_listener_returns_at_once_after_a_bond_failover),
+		cmocka_unit_test(test_probe_connections_are_small),
+		cmocka_unit_test(test_slow_route_lookup_does_not_block_the_reactor),
 		cmocka_unit_test(test_close_under_load),
 		cmocka_unit_test(test_fork_leaves_the_adapter_to_the_parent),
 	};

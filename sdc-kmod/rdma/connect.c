@@ -262,6 +262,7 @@ int asr_connect(const struct ask_link_params *params, struct ask_link **ret_link
 	if (params->probe) {
 		link->config.buffers = ASH_RDMA_CREDITS_MIN;
 		link->config.keys = 0;
+		asr_count(ASR_PROBE_CONNECTIONS);
 	}
 	link->flags = BIT(ASR_CQ_EVENT);
 	spin_lock_init(&link->lock);

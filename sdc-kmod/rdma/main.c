@@ -7,10 +7,11 @@
 struct asr_config asr_config = {
 	.buffers = 16,
 	.keys = 32,
-	.key_pages = ASR_KEY_PAGES_MAX,
+	/* One more would fit an unaligned chunk, but double the translation entries on mlx4. */
+	.key_pages = ASH_CHUNK_BYTES / ASR_KEY_PAGE_BYTES,
 	.read_depth = 16,
 	.copy_bytes = ASH_RDMA_INLINE_BYTES,
-	/* 134 ms: a lost packet is resent before the engine gives up on the path. */
+	/* 134 ms. Some adapters wait about 500 ms regardless, which the engine tolerates. */
 	.ack_timeout = 15,
 	.remote_invalidate = 1,
 };
@@ -53,7 +54,8 @@ static const struct kernel_param_ops bounded_ops = {.set = bounded_set, .get = b
 PARAMETER(buffers, ASH_RDMA_CREDITS_MIN, ASH_RDMA_CREDITS_MAX,
 	  "16 KiB buffers per connection and direction (default 16)");
 PARAMETER(keys, 0, ASH_RDMA_KEYS_MAX, "Memory regions per connection (default 32)");
-PARAMETER(key_pages, 1, ASR_KEY_PAGES_MAX, "4 KiB pages per memory region (default 257)");
+PARAMETER(adapter_keys, 0, U32_MAX, "Memory regions per adapter (default 0: by RAM and adapter)");
+PARAMETER(key_pages, 1, ASR_KEY_PAGES_MAX, "4 KiB pages per memory region (default 256)");
 PARAMETER(read_depth, 1, 128, "Concurrent RDMA READs per connection (default 16)");
 PARAMETER(copy_bytes, 0, ASH_CHUNK_BYTES, "Copy requests up to this size (default 8192)");
 PARAMETER(tos, 0, 255, "IP type of service, DSCP * 4 (default 0: the port's setting)");
@@ -88,6 +90,8 @@ COUNTER(registered, ASR_REGISTERED, "requests transferred without a copy");
 COUNTER(copied_small, ASR_COPIED_SMALL, "requests of at most copy_bytes");
 COUNTER(copied_large, ASR_COPIED_LARGE, "larger requests that could not be registered");
 COUNTER(local_invalidations, ASR_LOCAL_INVALIDATIONS, "keys that the SDS did not invalidate");
+COUNTER(probe_connections, ASR_PROBE_CONNECTIONS, "connections opened to test a path");
+COUNTER(keys_held, ASR_KEYS_HELD, "memory regions of the open connections");
 
 static const struct ask_transport transport = {
 	.kind = ASH_TRANSPORT_RDMA,

@@ -147,6 +147,8 @@ int asr_queue_create(struct asr_link *link)
 	u32 i;
 
 	if (!err)
+		err = asr_budget_take(link);
+	if (!err)
 		err = queue_pair_create(link);
 	if (!err)
 		err = asr_keys_create(link);
@@ -174,6 +176,7 @@ void asr_queue_destroy(struct asr_link *link)
 	if (link->cq)
 		ib_destroy_cq(link->cq);
 	asr_keys_destroy(link);
+	asr_budget_return(link);
 	buffers_destroy(link, link->tx.ring, link->tx.size, DMA_TO_DEVICE);
 	buffers_destroy(link, link->rx.buffers, link->rx.size, DMA_FROM_DEVICE);
 	if (link->pd)

@@ -32,7 +32,7 @@
 
 /* Module parameters. Each link takes a copy and lowers it to the limits of its adapter. */
 struct asr_config {
-	u32 buffers, keys, key_pages, read_depth, copy_bytes;
+	u32 buffers, keys, adapter_keys, key_pages, read_depth, copy_bytes;
 	u32 tos, ack_timeout, remote_invalidate;
 };
 
@@ -43,6 +43,8 @@ enum asr_counter {
 	ASR_COPIED_SMALL,
 	ASR_COPIED_LARGE,
 	ASR_LOCAL_INVALIDATIONS,
+	ASR_PROBE_CONNECTIONS,
+	ASR_KEYS_HELD,
 	ASR_COUNTERS,
 };
 
@@ -151,6 +153,8 @@ struct asr_link {
 	struct ash_rdma_flow flow;
 	struct asr_sender tx;
 	struct asr_receiver rx;
+	struct asr_budget *budget;
+	u32 budget_keys;
 	struct asr_key *keys;
 	struct list_head free_keys, answered_keys;
 	struct ib_wc completions[ASR_POLL_BATCH];
@@ -211,6 +215,11 @@ int asr_state(struct asr_link *link);
 int asr_queue_create(struct asr_link *link);
 void asr_queue_destroy(struct asr_link *link);
 int asr_poll(struct ask_link *base);
+
+/* budget.c */
+/* Lowers config.keys to the link's share of the adapter. Return: 0 or -ENOMEM. */
+int asr_budget_take(struct asr_link *link);
+void asr_budget_return(struct asr_link *link);
 
 /* keys.c */
 int asr_keys_create(struct asr_link *link);

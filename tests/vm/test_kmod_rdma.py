@@ -34,6 +34,11 @@ def test_two_links():
 
 
 @pytest.mark.full
+def test_connection_setup_outage():
+    run("kmod_rdma.py", "SetupOutage", options=("--counted",))
+
+
+@pytest.mark.full
 def test_separate_guests():
     servers = shlex.join(["/usr/bin/python3", os.path.join(guest.HERE, "inside", "kmod_rdma_servers.py")])
     run("kmod_rdma.py", "SeparateGuests", options=("--counted", "--peer", servers))

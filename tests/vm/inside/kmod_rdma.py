@@ -3,9 +3,11 @@
 import concurrent.futures
 import contextlib
 import glob
+import json
 import mmap
 import os
 import random
+import signal
 import socket
 import subprocess
 import threading
@@ -285,6 +287,52 @@ class Fallback(Case):
             load.progresses("while sds2 is stopped")
             self.cluster.control("resume", "sds2")
             load.progresses("after sds2 resumed")
+
+
+class SetupOutage(Case):
+    """New connections fail while established ones work. Needs a counted clock."""
+    transport, parameters = "auto", ("adapter_keys=40",)
+
+    @classmethod
+    def start_cluster(cls):
+        cls.network = softroce.Network(1)
+        return client.Cluster(*CLUSTER, "--address", cls.network.ports[1].address)
+
+    @staticmethod
+    def read_every_chunk(dev):
+        fd, buffer = os.open(dev, os.O_RDONLY | os.O_DIRECT), mmap.mmap(-1, 4096)
+        for chunk in range(32):
+            assert os.preadv(fd, [buffer], chunk * MIB) == len(buffer)
+        os.close(fd)
+
+    def stall(self, dev, seconds):
+        """Stops an SDS while a read waits for it. Return: the number of probe connections that this caused."""
+        probes, began = rdma.counter("probe_connections"), time.monotonic()
+        with open(f"{self.cluster.dir}/cluster.json", encoding="utf-8") as f:
+            pid = json.load(f)["nodes"]["sds1"]["pid"]
+        os.kill(pid, signal.SIGSTOP)
+        threading.Timer(seconds, os.kill, (pid, signal.SIGCONT)).start()
+        self.read_every_chunk(dev)
+        self.assertGreater(time.monotonic() - began, seconds)
+        return rdma.counter("probe_connections") - probes
+
+    def test_established_connections_stay(self):
+        with self.volume(str(32 * MIB)) as dev:
+            self.read_every_chunk(dev)
+            wait_until("the first probes to pass", 10, lambda: {path.state for path in rdma.paths()} == {"up"})
+            self.assertEqual({path.transport for path in rdma.active_paths()}, {"rdma"})
+            self.assertTrue(0 < rdma.counter("keys_held") <= 40)
+            self.network.block_setup()
+            over_tcp = rdma.transferred("tcp")
+            self.assertEqual(self.stall(dev, 0.25), 0)
+            self.assertGreater(self.stall(dev, 0.55), 0)
+            time.sleep(3)  # those probes time out after 2 s
+            self.read_every_chunk(dev)
+            self.assertEqual(rdma.transferred("tcp"), over_tcp)
+            self.assertEqual({path.state for path in rdma.paths() if path.transport == "rdma"}, {"up"})
+            dropped = client.run("tc", "-s", "qdisc", "show", "dev", self.network.ports[0].netdev)
+            self.assertRegex(dropped, r"dropped [1-9]", "no connection request was lost")
+            self.network.restore()
 
 
 class SeparateGuests(Case):

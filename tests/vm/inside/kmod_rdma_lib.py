@@ -31,9 +31,12 @@ def transferred(transport):
     return int((CONTROL / f"{transport}_bytes").read_text())
 
 
+def paths():
+    return [Path(*line.split()) for line in (CONTROL / "paths").read_text().splitlines() if line[0] != "#"]
+
+
 def active_paths():
-    paths = [Path(*line.split()) for line in (CONTROL / "paths").read_text().splitlines() if line[0] != "#"]
-    return [path for path in paths if path.active == "1"]
+    return [path for path in paths() if path.active == "1"]
 
 
 def tcp_connections_to_servers():

@@ -18,6 +18,7 @@
 #define LEASE_ASK_MS 150u   /* or a third of a lease */
 #define LEASE_REST_MS 200u  /* the same while nothing is going on */
 #define SILENT_MS 500u	    /* a peer that answered nothing for so long is told to the MDM */
+#define RDMA_RESEND_MS 550u /* added to it: some adapters never retransmit sooner than 500 ms */
 #define LEASE_EARLY_PART 5u /* at rest those that are due so soon, a fifth, are asked together */
 #define HELLO_MS 2000u	    /* connection and HELLO */
 #define STRANGER_MS 10000u  /* who has connected has to say HELLO by then */

@@ -424,7 +424,11 @@ bool peer_holds(const struct sds_peer *peer, const struct ash_replica *replica)
 
 bool peer_silent(const struct sds_peer *peer, uint64_t now)
 {
-	return peer->mtu_blocked_ns || now >= peer->heard_ns + peer->way_ns + SILENT_MS * MS;
+	const struct sds_link *link = &peer->ctl;
+	bool rdma = link->state == LINK_UP && link->conn->transport == ASH_TRANSPORT_RDMA;
+	uint64_t limit_ms = SILENT_MS + (rdma ? RDMA_RESEND_MS : 0);
+
+	return peer->mtu_blocked_ns || now >= peer->heard_ns + peer->way_ns + limit_ms * MS;
 }
 
 static void link_reset_backoff(struct sds_link *link)

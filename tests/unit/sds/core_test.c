@@ -586,6 +586,20 @@ static void test_clients_are_counted(void **state)
 	free(s);
 }
 
+static void test_peer_silence_covers_an_rdma_retransmission(void **state)
+{
+	const uint64_t resent_ns = (LEASE_REST_MS + 537) * MS;
+	struct ash_conn conn = {.transport = ASH_TRANSPORT_TCP};
+	struct sds_peer peer = {.ctl = {.state = LINK_UP, .conn = &conn}};
+
+	assert_true(peer_silent(&peer, SILENT_MS * MS));
+	conn.transport = ASH_TRANSPORT_RDMA;
+	assert_false(peer_silent(&peer, resent_ns));
+	assert_true(peer_silent(&peer, 1100 * MS));
+	peer.ctl.state = LINK_BACKOFF;
+	assert_true(peer_silent(&peer, SILENT_MS * MS));
+}
+
 /* The MDM, which always wants to know; and a clock. */
 struct asker {
 	struct ash_ctl ctl;
@@ -758,6 +772,7 @@ int main(void)
 		cmocka_unit_test(test_what_is_kept),
 		cmocka_unit_test(test_who_asks_for_work),
 		cmocka_unit_test(test_clients_are_counted),
+		cmocka_unit_test(test_peer_silence_covers_an_rdma_retransmission),
 		cmocka_unit_test(test_long_turns_are_not_the_clients),
 		cmocka_unit_test(test_many_clients_are_asked_often_at_first),
 		cmocka_unit_test(test_long_lists_of_volumes_are_told_seldom),

@@ -37,7 +37,8 @@ def image(suite, packages):
             touch {root}/complete""")
     if packages:
         sh(f"""cp {' '.join(map(str, packages))} {root}/tmp; cp /etc/resolv.conf /etc/hosts {root}/etc
-            chroot {root} sh -ec 'apt-get -qq update; apt-get -qq install -d --no-install-recommends /tmp/*.deb'
+            chroot {root} sh -ec 'apt-get -qq update; apt-get -qq install -d --no-install-recommends /tmp/*.deb \\
+                ibverbs-providers rdma-core'
             rm {root}/tmp/*.deb""")
     return root
 

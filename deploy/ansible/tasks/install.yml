@@ -4,6 +4,8 @@
   vars:
     files: "{{ query('fileglob', *(host_state.packages | map('regex_replace', '^(.+)$', node.package_dir ~ '/\\1_*.deb'))) }}"
     copies: "{{ files | map('basename') | map('regex_replace', '^', '/var/cache/ashlar/') | list }}"
+    # The packages only recommend these: the adapters' user-space drivers, and the loader of their modules.
+    rdma: "{{ ['ibverbs-providers', 'rdma-core'] if node.roles | difference(['mdm', 'gateway']) else [] }}"
   block:
     - name: Copy the packages
       ansible.builtin.copy:
@@ -32,7 +34,7 @@
         set -e
         export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 LC_ALL=C
         apt='apt-get -qy -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold --no-install-recommends --no-remove'
-        set -- {{ (copies + (host_state.headers if 'sdc' in node.roles else [])) | map('quote') | join(' ') }}
+        set -- {{ (copies + rdma + (host_state.headers if 'sdc' in node.roles else [])) | map('quote') | join(' ') }}
         $apt install "$@" || { $apt update && $apt install "$@"; }
       register: apt
       changed_when: "'Setting up' in apt.stdout"

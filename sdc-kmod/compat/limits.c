@@ -17,7 +17,22 @@
  * time, and what lies on top of ours (LVM, RAID) asks only once whether there is one.
  */
 
-#ifdef ASK_HAS_LIMIT_FEATURES
+#ifndef ASK_HAS_LIMIT_FEATURES
+
+static struct gendisk *set_features(struct gendisk *disk)
+{
+	if (IS_ERR(disk))
+		return disk;
+	blk_queue_flag_set(QUEUE_FLAG_NONROT, disk->queue);
+	blk_queue_flag_clear(QUEUE_FLAG_ADD_RANDOM, disk->queue);
+	blk_queue_flag_set(QUEUE_FLAG_STABLE_WRITES, disk->queue);
+	blk_queue_write_cache(disk->queue, true, true);
+	return disk;
+}
+
+#endif
+
+#ifdef ASK_HAS_LIMIT_ARGUMENT
 
 struct gendisk *ask_disk_alloc(struct blk_mq_tag_set *set, void *queuedata)
 {
@@ -34,11 +49,15 @@ struct gendisk *ask_disk_alloc(struct blk_mq_tag_set *set, void *queuedata)
 		.discard_granularity = ASH_CHUNK_BYTES,
 		.max_hw_discard_sectors = ZERO_SECTORS,
 		.max_write_zeroes_sectors = ZERO_SECTORS,
-		/* Checksums are made before the data is copied into the socket. */
-		.features = BLK_FEAT_STABLE_WRITES | BLK_FEAT_WRITE_CACHE | BLK_FEAT_FUA,
 	};
 
+#ifdef ASK_HAS_LIMIT_FEATURES
+	/* Checksums are made before the data is copied into the socket. */
+	limits.features = BLK_FEAT_STABLE_WRITES | BLK_FEAT_WRITE_CACHE | BLK_FEAT_FUA;
 	return blk_mq_alloc_disk(set, &limits, queuedata);
+#else
+	return set_features(blk_mq_alloc_disk(set, &limits, queuedata));
+#endif
 }
 
 #else
@@ -62,11 +81,7 @@ struct gendisk *ask_disk_alloc(struct blk_mq_tag_set *set, void *queuedata)
 	q->limits.discard_granularity = ASH_CHUNK_BYTES;
 	blk_queue_max_discard_sectors(q, ZERO_SECTORS);
 	blk_queue_max_write_zeroes_sectors(q, ZERO_SECTORS);
-	blk_queue_flag_set(QUEUE_FLAG_NONROT, q);
-	blk_queue_flag_clear(QUEUE_FLAG_ADD_RANDOM, q);
-	blk_queue_flag_set(QUEUE_FLAG_STABLE_WRITES, q);
-	blk_queue_write_cache(q, true, true);
-	return disk;
+	return set_features(disk);
 }
 
 #endif

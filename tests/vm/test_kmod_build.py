@@ -17,6 +17,17 @@ class Build(unittest.TestCase):
             with self.subTest(kernel=kernel):
                 self.assertTrue(os.path.exists(kmod.module(kernel)))
 
+    def test_dkms_skips_kernels_that_are_too_old(self):
+        def builds(kernel):
+            script = '. "$1"; [[ $2 =~ $BUILD_EXCLUSIVE_KERNEL ]]'
+            conf = os.path.join(kmod.TOP, "deploy/dkms/dkms.conf.in")
+            return subprocess.run(["bash", "-c", script, "bash", conf, kernel], check=False).returncode == 0
+
+        for kernel in ("6.1.0-37-amd64", "6.10.11+bpo-amd64", "6.14.8-2-pve", "7.0.1", "5.14.0-570.el9.x86_64"):
+            self.assertTrue(builds(kernel), kernel)
+        for kernel in ("4.18.0-553.el8.x86_64", "5.14.21", "5.15.0-139-generic", "6.0.19"):
+            self.assertFalse(builds(kernel), kernel)
+
     def test_the_kernels_style(self):
         p = subprocess.run([os.path.join(kmod.TOP, "sdc-kmod", "checkpatch")], capture_output=True, text=True,
                            timeout=1700, check=False)

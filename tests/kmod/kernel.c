@@ -41,7 +41,8 @@ void kernel_say(const char *fmt, ...)
 {
 	va_list ap;
 
-	if (strstr(fmt, "%pI")) { /* would print a pointer, which differs between runs */
+	/* The kernel's own formats would print a pointer here, which differs between runs. */
+	if (strstr(fmt, "%pI") || strstr(fmt, "%*pE")) {
 		sim_trace(&km_world, "log: %.*s", (int)strcspn(fmt, "%"), fmt);
 		return;
 	}

@@ -3,6 +3,7 @@
 import contextlib
 import glob
 import gzip
+import lzma
 import os
 import re
 import shlex
@@ -18,6 +19,10 @@ TOP = os.path.dirname(os.path.dirname(HERE))
 # The guest mounts its own file systems here: see init.
 HIDDEN = ("/tmp", "/run", "/var/tmp", "/var/lib", "/mnt", "/media", "/root")
 ENV_KEPT = re.compile(r"^(ASHLAR_\w+|VM_\w+|LANG|LC_\w+|PYTEST_\w+)$")
+
+# Kernels that tests/compat/debian13 unpacks, named by their Debian suite.
+SUITES = ("trixie", "trixie-backports")
+DEBIAN13 = os.path.join(TOP, "build", "debian13")
 
 
 class Refused(Exception):
@@ -38,12 +43,28 @@ def default_kernel():
     return max(plain or found, key=version_key)
 
 
-def module_files(kernel, names):
+def wanted_suite(kernel=None):
+    """The suite whose kernel shall run, if any. @kernel: as given by the user, if at all."""
+    name = kernel or os.environ.get("ASHLAR_VM_KERNEL")
+    return name if name in SUITES else None
+
+
+def unpacked_kernel(suite):
+    """Return: the version of a suite's kernel, and the folder that holds its packages' files."""
+    root = os.path.join(DEBIAN13, f"kernel-{suite}")
+    try:
+        with open(os.path.join(root, "version"), encoding="ascii") as f:
+            return f.read().strip(), root
+    except FileNotFoundError:
+        raise Refused(f"the kernel of {suite} is not unpacked; run: tests/compat/debian13 kernels") from None
+
+
+def module_files(kernel, names, root="/"):
     """Paths of the modules and what they need, in the order to load them."""
     files = []
     for name in names:
-        p = subprocess.run(["modprobe", "-S", kernel, "--show-depends", name], capture_output=True, text=True,
-                           check=False)
+        p = subprocess.run(["modprobe", "-d", root, "-S", kernel, "--show-depends", name], capture_output=True,
+                           text=True, check=False)
         if p.returncode:
             raise Refused(f"kernel {kernel} has no module {name}: {p.stderr.strip()}")
         for line in p.stdout.splitlines():
@@ -71,7 +92,7 @@ def link(first, second):
     first.link_host, second.link_host = 1, 2
 
 
-def build_initrd(modules, path):
+def build_initrd(modules, path, root="/"):
     busybox = shutil.which("busybox")
     if not busybox:
         raise Refused("busybox is missing; run: deploy/packages/install vm")
@@ -81,10 +102,16 @@ def build_initrd(modules, path):
         shutil.copy(busybox, os.path.join(top, "bin", "busybox"))
         shutil.copy(os.path.join(HERE, "init"), os.path.join(top, "init"))
         os.chmod(os.path.join(top, "init"), 0o755)
-        for file in modules:
-            shutil.copy(file, os.path.join(top, "modules"))
+        names = [os.path.basename(file).removesuffix(".xz") for file in modules]
+        for file, name in zip(modules, names):
+            with (lzma.open if file.endswith(".xz") else open)(file, "rb") as source, \
+                    open(os.path.join(top, "modules", name), "wb") as target:
+                shutil.copyfileobj(source, target)
+        if root != "/":
+            with open(os.path.join(top, "modules", "directory"), "w", encoding="utf-8") as f:
+                f.write(os.path.realpath(os.path.join(root, "lib", "modules")))
         with open(os.path.join(top, "modules", "order"), "w", encoding="utf-8") as f:
-            f.writelines(os.path.basename(file) + "\n" for file in modules)
+            f.writelines(name + "\n" for name in names)
         with open(os.path.join(top, "visible"), "w", encoding="utf-8") as f:
             f.writelines(directory + "\n" for directory in visible_directories())
         names = subprocess.run(["find", ".", "-print0"], cwd=top, capture_output=True, check=True).stdout
@@ -112,6 +139,7 @@ class Guest:
 
     def __init__(self, out, kernel=None, memory_mib=2048, cpus=2, disks=(), append="", counted=False):
         self.out = out
+        self.root = "/"  # holds lib/modules
         self.find_kernel(kernel)
         self.memory_mib, self.cpus, self.disks, self.append = memory_mib, cpus, disks, append
         self.counted = counted
@@ -119,9 +147,13 @@ class Guest:
         self.console_path = os.path.join(out, "console.log")
 
     def find_kernel(self, kernel):
-        self.kernel = kernel or default_kernel()
-        self.image = f"/boot/vmlinuz-{self.kernel}"
-        if not os.path.exists(self.image) or not os.path.isdir(f"/lib/modules/{self.kernel}"):
+        suite = wanted_suite(kernel)
+        self.kernel, self.root = unpacked_kernel(suite) if suite else (kernel or default_kernel(), "/")
+        modules = os.path.join(self.root, "lib", "modules", self.kernel)
+        self.image = os.path.join(self.root, "boot", f"vmlinuz-{self.kernel}")
+        if not os.path.exists(self.image):
+            self.image = os.path.join(modules, "vmlinuz")
+        if not os.path.exists(self.image) or not os.path.isdir(modules):
             have = ", ".join(sorted(os.path.basename(p) for p in glob.glob("/lib/modules/*"))) or "none"
             raise Refused(f"kernel {self.kernel} is not installed; there are: {have}")
         if not shutil.which("qemu-system-x86_64"):
@@ -129,7 +161,7 @@ class Guest:
 
     def modules(self):
         """Files of what has to be loaded before the host's tree can be mounted, in this order."""
-        return module_files(self.kernel, BASE_MODULES)
+        return module_files(self.kernel, BASE_MODULES, self.root)
 
     def argv(self, initrd, disk_files):
         # On a busy host the timer is late while the kernel looks whether there is one: it need not look.
@@ -164,7 +196,7 @@ class Guest:
         """Boots the guest and yields its process, which is killed on leaving the block."""
         with tempfile.TemporaryDirectory(prefix="ashlar-vm-") as work:
             initrd = os.path.join(work, "initrd")
-            build_initrd(self.modules(), initrd)
+            build_initrd(self.modules(), initrd, self.root)
             files = []
             for i, size in enumerate(self.disks):
                 files.append(os.path.join(work, f"disk{i}"))

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Builds the kernel client, and runs its tests in a guest."""
 import fcntl
+import functools
 import glob
 import os
 import shlex
@@ -26,9 +27,21 @@ def kernels():
     return found
 
 
+@functools.cache
+def debian13_module(suite):
+    """These kernels need Debian 13's compiler, so the module is built in a chroot."""
+    p = subprocess.run([os.path.join(TOP, "tests", "compat", "debian13"), "kernels", "module"], stdout=subprocess.PIPE,
+                       stderr=subprocess.STDOUT, text=True, check=False, timeout=3600)
+    if p.returncode:
+        raise RuntimeError(f"sdc-kmod does not compile on Debian 13:\n{p.stdout}")
+    return os.path.join(guest.DEBIAN13, f"kmod-{guest.unpacked_kernel(suite)[0]}", "ashlar_sdc.ko")
+
+
 def module(kernel=None):
     """Builds the module for a kernel (default: the guest's). Return: its path, which is the same in the guest (whose
     /tmp is another). Only what has changed is compiled."""
+    if suite := guest.wanted_suite(kernel):
+        return debian13_module(suite)
     kernel = kernel or (checks.NAME if checks.wanted() else guest.default_kernel())
     how = [kernel, *STRICT]
     if kernel == checks.NAME:

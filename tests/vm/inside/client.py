@@ -59,7 +59,7 @@ def loaded():
 
 
 def load_module():
-    run("modprobe", "libcrc32c")
+    subprocess.run(["modprobe", "-q", "libcrc32c"], check=False)  # merged into the kernel in Linux 6.14
     run("insmod", MODULE)
 
 

@@ -67,6 +67,12 @@ static void close_block(struct sds_store *s)
 	j->used = j->records = 0;
 }
 
+void sds_journal_together(struct sds_store *s, size_t bytes)
+{
+	if (s->j.used + bytes > s->j.room && ASH_RULE(MARK_MOVE))
+		close_block(s);
+}
+
 /* Where the next @bytes go. The first-write number of a block's records starts after all that were
  * numbered before; a block's header therefore is begun with its first record. */
 static uint8_t *append_at(struct sds_store *s, size_t bytes)
@@ -98,7 +104,7 @@ uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, un
 	e->seq = s->j.next_seq;
 	if (e->birth == 0)
 		e->birth = e->seq;
-	sds_jrec_put_entry(at, flags, ext, first, count, e, crc, before);
+	sds_jrec_put_entry(at, flags, sds_jrec_number(s, ext), first, count, e, crc, before);
 	if (flags & SDS_JF_FIRST)
 		s->j.fw_last++;
 	sds_table_dirty(s, ext);

@@ -23,6 +23,7 @@
 
 /* Incompatible label features: a release that does not know one refuses the device. */
 #define SDS_INCOMPAT_LAYERS (1ull << 1) /* holds snapshot layers */
+#define SDS_INCOMPAT_MARKS (1ull << 2)	/* has mark tables */
 
 struct sds_store; /* private: store_int.h */
 
@@ -126,6 +127,10 @@ enum sds_store_kind {
 	SDS_STORE_BAD = 6,  /* blocks -> bad (rebuild copies bad marks; last copy unreadable) */
 	SDS_STORE_DROP = 7, /* whole chunk freed whatever it holds (resync, tombstones) */
 	SDS_STORE_FLUSH = 8, /* everything done so far on this store is durable at done(0) */
+	/* As ZERO, but a chunk without data or bad blocks gets no extent, or gives its extent back.
+	 * Equal to ZERO if no mark table can be added. */
+	SDS_STORE_MASK = 9,
+	SDS_STORE_PRUNE = 10, /* a DISCARD that begins once everything done before it is durable */
 };
 
 /**
@@ -162,6 +167,7 @@ struct sds_store_op {
 	bool unknown;
 	bool existed;	 /* out: the chunk had an extent before this operation */
 	bool first_only; /* out: WRITE/ZERO: all blocks were INHERIT before */
+	bool zero_only;	 /* out: WRITE/ZERO: all blocks were ZERO before */
 	uint64_t node, chunk;
 	uint16_t first_block, blocks;
 	uint16_t bad_block;
@@ -197,7 +203,8 @@ void sds_store_unreserve(struct sds_store *store, uint64_t node, uint64_t chunk)
 /* So many free extents are left to operations with @all. May be more than there are. */
 void sds_store_keep(struct sds_store *store, uint64_t extents);
 uint64_t sds_store_kept(const struct sds_store *store);
-/* Extents of one node. */
+/* Chunks of one node, and those among them that have an extent. */
+uint64_t sds_store_chunks_of(const struct sds_store *store, uint64_t node);
 uint64_t sds_store_extents_of(const struct sds_store *store, uint64_t node);
 /* All its chunks here have lower numbers; 0 = there are none. */
 uint64_t sds_store_chunks_end(const struct sds_store *store, uint64_t node);
@@ -206,6 +213,7 @@ uint64_t sds_store_chunks_end(const struct sds_store *store, uint64_t node);
 struct sds_chunk_info {
 	uint64_t node, chunk, stamp;
 	bool unsettled; /* may differ from a peer: U mark, or hot in the activity log */
+	bool no_extent; /* has only zero marks, in a mark table */
 	/* In inventories and what sync_set() makes of them only. */
 	bool lacking; /* the copy being built did not list it */
 	bool suspect; /* unchanged, but may be damaged there: ASH_INV_SUSPECT */
@@ -223,7 +231,7 @@ unsigned sds_store_scan(const struct sds_store *store, uint64_t cursor, struct s
 bool sds_store_lookup(const struct sds_store *store, uint64_t node, uint64_t chunk,
 		      struct sds_chunk_info *ret_info);
 
-/* Fills in @count enum ash_block_state values from memory. Return: the chunk has an extent. */
+/* Fills in @count enum ash_block_state values from memory. Return: the chunk is here. */
 bool sds_store_states(const struct sds_store *store, uint64_t node, uint64_t chunk, unsigned first,
 		      unsigned count, uint8_t *ret_states);
 
@@ -254,6 +262,7 @@ void sds_store_drop_node(struct sds_store *store, uint64_t node,
 
 struct sds_store_stats {
 	uint64_t extents, used, pending_free, retired;
+	uint64_t mark_tables; /* extents, which are neither used nor free */
 	uint64_t reads, writes, read_bytes, write_bytes;
 	uint64_t csum_page_reads;
 	uint64_t changed_seq;	/* of the newest durable label that followed a change of data */
@@ -277,6 +286,9 @@ uint64_t sds_store_bad_blocks(const struct sds_store *store, uint64_t *cursor, u
  * been written anew since: as many as are remembered (health.h). */
 void sds_store_ill_blocks(const struct sds_store *store,
 			  void (*found)(void *arg, uint64_t node, uint64_t chunk), void *arg);
+/* Whether the block is marked bad, or one of those. */
+bool sds_store_block_ill(const struct sds_store *store, uint64_t node, uint64_t chunk,
+			 unsigned block);
 /* For the label. @soon: to be written within some seconds; else with whatever comes next. */
 void sds_store_note_scrub(struct sds_store *store, const struct sds_scrub_pos *pos, bool soon);
 /**

@@ -7,6 +7,7 @@
  * record; data over valid blocks only when the chunk's activity-log record is durable and the
  * blocks are sealed.
  */
+#include "common/base/bitmap.h"
 #include "sds/core/store/store_int.h"
 
 static void data_start(struct sds_store *s, struct sds_store_op *op);
@@ -75,7 +76,8 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 	}
 	if ((x->flags & SDS_X_FREE) && !s->failed && s->ext[x->ext].freeing)
 		s->ext[x->ext].free_durable = true;
-	if (x->status == 0 && s->health.places && op->kind != SDS_STORE_BAD)
+	if (x->status == 0 && s->health.places && op->kind != SDS_STORE_BAD &&
+	    !sds_is_mark(s, x->ext))
 		healed(s, op);
 	unpin_all(s, x);
 	sds_op_done(s, op, x->status);
@@ -154,9 +156,8 @@ static void drop_memory(struct sds_store *s, uint32_t ext)
 		s->stats.unsettled--;
 	e->e.flags &= SDS_EXT_RETIRED;
 	e->freeing = true;
-	s->used--;
-	sds_node_gave(s, e->e.node);
-	s->pending_free++;
+	sds_node_gave(s, ext);
+	s->pending_free += !sds_is_mark(s, ext);
 	if (!ASH_RULE(REUSE)) {
 		e->free_durable = true;
 		sds_space_release(s, ext);
@@ -225,7 +226,7 @@ void sds_change_undo(struct sds_store *s, struct sds_store_op *op)
 
 struct plan {
 	uint32_t ext; /* SDS_NONE: allocate */
-	unsigned fresh, valid;
+	unsigned fresh, valid, zero;
 	bool open, stamp, all_inherit;
 };
 
@@ -238,6 +239,7 @@ static void plan_blocks(const struct sds_store *s, const struct sds_store_op *op
 		unsigned state = sds_entry_state(e, b);
 
 		p->valid += state == ASH_BLK_DATA;
+		p->zero += state == ASH_BLK_ZERO;
 		p->all_inherit &= state == ASH_BLK_INHERIT;
 	}
 	p->fresh = op->blocks - p->valid;
@@ -249,31 +251,105 @@ static void use_reservation(struct sds_store *s, const struct sds_store_op *op)
 		sds_space_used(s, op->node, op->chunk);
 }
 
+/* False if the operation ended or waits. */
+static bool can_allocate(struct sds_store *s, struct sds_store_op *op)
+{
+	int err = sds_space_check(s, op);
+
+	if (err == -EAGAIN) {
+		sds_queue_add(&s->q_space, op);
+		sds_kick(s);
+		return false;
+	}
+	if (err) {
+		/* Another write had the extent, which was freed since: its place is left. */
+		use_reservation(s, op);
+		sds_op_done(s, op, err);
+		return false;
+	}
+	if (s->discard.inflight && s->discard.done == s->free_count) {
+		sds_queue_add(&s->q_discard, op); /* the next extent is being discarded */
+		return false;
+	}
+	return true;
+}
+
+/* For an entry outside the activity log. */
+static void set_unsettled(struct sds_store *s, uint32_t ext)
+{
+	s->stats.unsettled += !(s->ext[ext].e.flags & SDS_EXT_UNSETTLED);
+	s->ext[ext].e.flags |= SDS_EXT_UNSETTLED;
+	s->ext[ext].changed = s->mark;
+	ash_bit_set(s->unsettled, ext / SDS_ENTRIES_PER_BLOCK);
+}
+
+#define MOVE_BYTES (2 * sds_jrec_entry_bytes(0))
+
+static void move_freed(struct sds_store *s, struct sds_jwait *wait)
+{
+	struct sds_opx *x = ash_container_of(wait, struct sds_opx, wait);
+
+	if (!s->failed && s->ext[x->moved].freeing)
+		s->ext[x->moved].free_durable = true;
+	sds_ext_unpin(s, x->moved);
+	record_durable(s, wait);
+}
+
+/*
+ * Frees the entry @from, and gives its block states to a new one of the other kind. The caller
+ * appends the record of that one next, which then is in the same journal block.
+ */
+static uint32_t move_entry(struct sds_store *s, struct sds_store_op *op, uint32_t from)
+{
+	struct sds_entry before = s->ext[from].e, *e;
+	uint32_t to;
+
+	sds_journal_together(s, MOVE_BYTES);
+	s->ext[from].io++;
+	drop_memory(s, from);
+	sds_journal_entry(s, SDS_JF_FREE, from, 0, ASH_CHUNK_BLOCKS, NULL, NULL);
+	to = sds_is_mark(s, from) ? sds_space_take(s, op) : sds_marks_take(s, op->node, op->chunk);
+	e = &s->ext[to].e;
+	e->stamp = before.stamp;
+	memcpy(e->hi, before.hi, sizeof(e->hi)); /* the caller turns all data into zero marks */
+	set_unsettled(s, to);
+	return to;
+}
+
+/*
+ * Gives a chunk of a mark table an extent. A refused write is undone by clearing its blocks or by
+ * zeroing them, so one that covers both kinds may use the reserve instead.
+ */
+static bool give_extent(struct sds_store *s, struct sds_store_op *op, uint32_t mark)
+{
+	struct plan p = {.ext = mark};
+
+	plan_blocks(s, op, &p);
+	op->zero_only = p.zero == op->blocks;
+	op->existed = !p.all_inherit && !op->zero_only;
+	op->all |= op->existed;
+	if (!can_allocate(s, op) || !room(s, op, MOVE_BYTES))
+		return false;
+	sds_journal_entry(s, 0, move_entry(s, op, mark), 0, 0, NULL, NULL);
+	s->ext[mark].free_durable = true; /* it holds no data, and a reuse is journalled later */
+	sds_ext_unpin(s, mark);
+	return true;
+}
+
 /* Looks up or checks for space; false if the operation ended or waits. */
 static bool plan(struct sds_store *s, struct sds_store_op *op, struct plan *p)
 {
 	memset(p, 0, sizeof(*p));
 	p->ext = sds_index_find(s, op->node, op->chunk);
+	if (sds_is_mark(s, p->ext)) {
+		if (!give_extent(s, op, p->ext))
+			return false;
+		p->ext = sds_index_find(s, op->node, op->chunk);
+	}
 	op->existed = p->ext != SDS_NONE;
 	if (p->ext == SDS_NONE) {
-		int err = sds_space_check(s, op);
-
-		if (err == -EAGAIN) {
-			sds_queue_add(&s->q_space, op);
-			sds_kick(s);
+		if (!can_allocate(s, op))
 			return false;
-		}
-		if (err) {
-			/* Another write had the extent, which was freed since: its place is left.
-			 */
-			use_reservation(s, op);
-			sds_op_done(s, op, err);
-			return false;
-		}
-		if (s->discard.inflight && s->discard.done == s->free_count) {
-			sds_queue_add(&s->q_discard, op); /* the next extent is being discarded */
-			return false;
-		}
 		p->fresh = op->blocks;
 		p->open = p->all_inherit = true;
 	} else {
@@ -283,6 +359,7 @@ static bool plan(struct sds_store *s, struct sds_store_op *op, struct plan *p)
 		p->stamp = stamp_wanted(&s->ext[p->ext].e, op);
 	}
 	op->first_only = p->all_inherit;
+	op->zero_only = p->zero == op->blocks;
 	if (!sds_al_can_get(s, p->ext)) {
 		sds_queue_add(&s->q_al, op);
 		sds_kick(s);
@@ -422,6 +499,25 @@ static void write_begin(struct sds_store *s, struct sds_store_op *op)
 
 /* ------------------------------------------------------------ changes without data */
 
+static void set_states(struct sds_entry *e, const struct sds_store_op *op, unsigned state)
+{
+	for (unsigned b = op->first_block; b < (unsigned)op->first_block + op->blocks; b++)
+		sds_entry_set_state(e, b, state);
+}
+
+static void change_mark(struct sds_store *s, struct sds_store_op *op, uint32_t ext, unsigned state)
+{
+	struct sds_entry *e = &s->ext[ext].e;
+
+	sds_opx(op)->ext = ext;
+	s->ext[ext].io++;
+	set_unsettled(s, ext);
+	if (stamp_wanted(e, op))
+		e->stamp = op->gen;
+	set_states(e, op, state);
+	record(s, op, 0, NULL);
+}
+
 static void set_begin(struct sds_store *s, struct sds_store_op *op, unsigned state)
 {
 	struct sds_opx *x = sds_opx(op);
@@ -430,17 +526,60 @@ static void set_begin(struct sds_store *s, struct sds_store_op *op, unsigned sta
 	if (!plan(s, op, &p) || !room(s, op, sds_jrec_entry_bytes(0)))
 		return;
 	hold(s, op, &p);
-	for (unsigned b = op->first_block; b < (unsigned)op->first_block + op->blocks; b++)
-		sds_entry_set_state(&s->ext[x->ext].e, b, state);
+	set_states(&s->ext[x->ext].e, op, state);
 	record(s, op, SDS_JF_OPEN, NULL);
+}
+
+static bool keeps_extent(const struct sds_entry *entry, const struct sds_store_op *op)
+{
+	struct sds_entry e = *entry;
+
+	set_states(&e, op, ASH_BLK_ZERO);
+	return sds_entry_needs_extent(&e);
+}
+
+static void mask_begin(struct sds_store *s, struct sds_store_op *op)
+{
+	uint32_t ext = sds_index_find(s, op->node, op->chunk);
+	bool has_extent = ext != SDS_NONE && !sds_is_mark(s, ext);
+	struct sds_opx *x = sds_opx(op);
+	struct plan p = {.ext = ext, .all_inherit = true};
+	int err = 0;
+
+	if (has_extent && keeps_extent(&s->ext[ext].e, op))
+		err = -ENOSPC;
+	else if (!sds_is_mark(s, ext))
+		err = sds_marks_check(s);
+	if (err == -EAGAIN) {
+		sds_queue_add(&s->q_marks, op);
+		return;
+	}
+	if (err) {
+		set_begin(s, op, ASH_BLK_ZERO);
+		return;
+	}
+	if (!room(s, op, has_extent ? MOVE_BYTES : sds_jrec_entry_bytes(0)))
+		return;
+	if (ext != SDS_NONE)
+		plan_blocks(s, op, &p);
+	op->existed = has_extent;
+	op->first_only = p.all_inherit;
+	op->zero_only = p.zero == op->blocks;
+	if (has_extent) {
+		x->moved = ext;
+		change_mark(s, op, move_entry(s, op, ext), ASH_BLK_ZERO);
+		x->wait.fn = move_freed;
+	} else {
+		change_mark(s, op, ext == SDS_NONE ? sds_marks_take(s, op->node, op->chunk) : ext,
+			    ASH_BLK_ZERO);
+	}
 }
 
 static bool empty_without(const struct sds_entry *entry, const struct sds_store_op *op)
 {
 	struct sds_entry e = *entry;
 
-	for (unsigned b = op->first_block; b < (unsigned)op->first_block + op->blocks; b++)
-		sds_entry_set_state(&e, b, ASH_BLK_INHERIT);
+	set_states(&e, op, ASH_BLK_INHERIT);
 	return sds_entry_empty(&e);
 }
 
@@ -459,7 +598,7 @@ static void clear_begin(struct sds_store *s, struct sds_store_op *op)
 		return;
 	}
 	frees = op->kind == SDS_STORE_DROP || empty_without(&s->ext[ext].e, op);
-	if (!frees && !sds_al_can_get(s, ext)) {
+	if (!frees && !sds_is_mark(s, ext) && !sds_al_can_get(s, ext)) {
 		sds_queue_add(&s->q_al, op);
 		sds_kick(s);
 		return;
@@ -472,9 +611,12 @@ static void clear_begin(struct sds_store *s, struct sds_store_op *op)
 		free_extent(s, op);
 		return;
 	}
+	if (sds_is_mark(s, ext)) {
+		change_mark(s, op, ext, ASH_BLK_INHERIT);
+		return;
+	}
 	hold(s, op, &p);
-	for (unsigned b = op->first_block; b < (unsigned)op->first_block + op->blocks; b++)
-		sds_entry_set_state(&s->ext[ext].e, b, ASH_BLK_INHERIT);
+	set_states(&s->ext[ext].e, op, ASH_BLK_INHERIT);
 	record(s, op, SDS_JF_OPEN, NULL);
 }
 
@@ -487,10 +629,13 @@ void sds_change_begin(struct sds_store *s, struct sds_store_op *op)
 	case SDS_STORE_ZERO:
 		set_begin(s, op, ASH_BLK_ZERO);
 		break;
+	case SDS_STORE_MASK:
+		mask_begin(s, op);
+		break;
 	case SDS_STORE_BAD:
 		set_begin(s, op, ASH_BLK_BAD);
 		break;
-	default: /* DISCARD, UNDO, DROP */
+	default: /* DISCARD, PRUNE, UNDO, DROP */
 		clear_begin(s, op);
 		break;
 	}

@@ -14,12 +14,17 @@
 
 #define SSD_GAP_BLOCKS 3u /* unchanged blocks that a write may include */
 
+static uint32_t span_blocks(const struct sds_store *s)
+{
+	return sds_min(SDS_TSPAN_BLOCKS, (uint32_t)s->label.geo.table_blocks);
+}
+
 int sds_ckpt_init(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
-	size_t span = sds_min(SDS_TSPAN_BLOCKS, (uint32_t)s->label.geo.table_blocks);
+	size_t span = span_blocks(s);
 
-	ck->blocks = calloc(s->label.geo.table_blocks, sizeof(*ck->blocks));
+	ck->blocks = calloc(sds_entries_max(s) / SDS_ENTRIES_PER_BLOCK, sizeof(*ck->blocks));
 	if (!ck->blocks)
 		return -ENOMEM;
 	for (unsigned i = 0; i < SDS_TBUFS; i++) {
@@ -101,7 +106,8 @@ static void record_refused(struct sds_store *s)
 		struct sds_tbuf *t = ck->refused;
 		uint32_t first = t->block * SDS_ENTRIES_PER_BLOCK;
 
-		for (; t->recorded < SDS_ENTRIES_PER_BLOCK && first + t->recorded < s->extents;
+		for (; t->recorded < SDS_ENTRIES_PER_BLOCK &&
+		       sds_entry_exists(s, first + t->recorded);
 		     t->recorded++) {
 			if (!sds_journal_room(s, SDS_J_INTERNAL, sds_jrec_entry_bytes(0)))
 				return;
@@ -157,8 +163,7 @@ static void table_submit(struct sds_store *s, struct sds_jwait *wait)
 	if (s->failed)
 		return; /* the records it shows may never have reached the journal */
 	t->io.d.buf_index = -1;
-	sds_io_submit(s, &t->io, ASH_DISK_WRITE,
-		      s->label.geo.table_offset + (uint64_t)t->block * ASH_BLOCK_BYTES,
+	sds_io_submit(s, &t->io, ASH_DISK_WRITE, sds_table_offset(s, t->block),
 		      t->buf + (size_t)(t->block - t->first) * ASH_BLOCK_BYTES,
 		      (uint64_t)(t->singly ? 1 : t->end - t->block) * ASH_BLOCK_BYTES, false,
 		      table_written);
@@ -176,7 +181,8 @@ static uint32_t blocks_in_use(const struct sds_store *s)
 
 static uint32_t span_end(const struct sds_store *s, uint32_t first)
 {
-	uint32_t limit = sds_min(first + SDS_TSPAN_BLOCKS, blocks_in_use(s)), end = first + 1;
+	uint32_t last = first < blocks_in_use(s) ? blocks_in_use(s) : sds_table_run_end(s, first);
+	uint32_t limit = sds_min(first + span_blocks(s), last), end = first + 1;
 	uint32_t gap = s->disk->rotational ? SDS_TSPAN_BLOCKS : SSD_GAP_BLOCKS;
 
 	if (s->ck.blocks[first].worn)
@@ -208,7 +214,8 @@ static void table_write(struct sds_store *s)
 		ck->blocks[ck->cursor].writing = true;
 	}
 	memset(t->buf, 0, (size_t)(t->end - t->first) * ASH_BLOCK_BYTES);
-	for (uint32_t i = 0; first + i < sds_min(t->end * SDS_ENTRIES_PER_BLOCK, s->extents); i++) {
+	for (uint32_t i = 0;
+	     first + i < t->end * SDS_ENTRIES_PER_BLOCK && sds_entry_exists(s, first + i); i++) {
 		const struct sds_entry *e = &s->ext[first + i].e;
 
 		sds_entry_encode(e, t->buf + (size_t)i * SDS_ENTRY_BYTES);
@@ -229,7 +236,12 @@ static bool write_tables(struct sds_store *s)
 	struct sds_ckpt *ck = &s->ck;
 
 	/* One pass is enough: a block that changes behind the cursor does so after the target. */
-	while (ck->dirty && ck->cursor < blocks_in_use(s)) {
+	while (ck->dirty && ck->cursor < sds_table_end(s)) {
+		if (ck->cursor >= blocks_in_use(s) && ck->cursor < s->label.geo.table_blocks) {
+			ck->cursor =
+				(uint32_t)s->label.geo.table_blocks; /* on to the mark tables */
+			continue;
+		}
 		if (!is_due(ck, ck->cursor)) {
 			ck->cursor++;
 			continue;

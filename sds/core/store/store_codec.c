@@ -83,7 +83,8 @@ int sds_entry_decode(const uint8_t in[SDS_ENTRY_BYTES], struct sds_entry *e)
 		e->lo[i] = ash_get64(d.lo[i]);
 		e->hi[i] = ash_get64(d.hi[i]);
 	}
-	if (e->flags & ~(SDS_EXT_USED | SDS_EXT_UNSETTLED | SDS_EXT_RETIRED))
+	if (e->flags != SDS_EXT_MARK_TABLE &&
+	    (e->flags & ~(SDS_EXT_USED | SDS_EXT_UNSETTLED | SDS_EXT_RETIRED)))
 		return -EBADMSG;
 	return 0;
 }

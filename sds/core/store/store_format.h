@@ -29,7 +29,7 @@
 
 /* Feature bits this code understands. */
 #define SDS_INCOMPAT_GROWN (1ull << 8) /* table and checksum pages follow the data */
-#define SDS_INCOMPAT_KNOWN (SDS_INCOMPAT_LAYERS | SDS_INCOMPAT_GROWN)
+#define SDS_INCOMPAT_KNOWN (SDS_INCOMPAT_LAYERS | SDS_INCOMPAT_MARKS | SDS_INCOMPAT_GROWN)
 #define SDS_RO_COMPAT_KNOWN 0ull
 
 /* Where things are. Offsets in bytes, multiples of 4 KiB. */
@@ -85,8 +85,14 @@ int sds_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_label_full *r
 
 /* Flags of an extent entry. */
 #define SDS_EXT_USED 1u
-#define SDS_EXT_UNSETTLED 2u /* may differ from a peer's copy */
-#define SDS_EXT_RETIRED 4u   /* a write failed here; never allocated again once freed */
+#define SDS_EXT_UNSETTLED 2u  /* may differ from a peer's copy */
+#define SDS_EXT_RETIRED 4u    /* a write failed here; never allocated again once freed */
+#define SDS_EXT_MARK_TABLE 8u /* the extent holds the mark table number `chunk`; no other flag */
+
+/* A mark table is an extent full of entries for chunks that have only zero marks. */
+#define SDS_MARK_TABLE_ENTRIES (ASH_CHUNK_BYTES / SDS_ENTRY_BYTES)
+#define SDS_MARK_TABLE_BLOCKS (ASH_CHUNK_BYTES / ASH_BLOCK_BYTES)
+#define SDS_JREC_MARK (1u << 31) /* in sds_jrec.ext: the rest counts entries of the mark tables */
 
 /*
  * struct sds_entry - who owns an extent, and the state of its blocks (bit pair lo, hi = enum
@@ -124,6 +130,16 @@ static inline void sds_entry_set_state(struct sds_entry *e, unsigned block, unsi
 	else
 		e->hi[block / 64] &= ~bit;
 }
+/* Whether a block is DATA or BAD; both states have the low bit. */
+static inline bool sds_entry_needs_extent(const struct sds_entry *e)
+{
+	uint64_t any = 0;
+
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		any |= e->lo[i];
+	return any != 0;
+}
+_Static_assert((ASH_BLK_DATA & ASH_BLK_BAD & 1) && !(ASH_BLK_ZERO & 1), "states are format");
 static inline bool sds_entry_empty(const struct sds_entry *e)
 {
 	uint64_t any = 0;

@@ -22,10 +22,10 @@ static uint64_t mix(uint64_t node, uint64_t chunk)
 int sds_index_init(struct sds_store *s)
 {
 	s->buckets = malloc((size_t)s->extents * sizeof(*s->buckets));
-	s->chain = malloc((size_t)s->extents * sizeof(*s->chain));
+	s->chain = malloc((size_t)sds_entries_max(s) * sizeof(*s->chain));
 	s->free = malloc((size_t)s->extents * sizeof(*s->free));
 	s->resv = calloc(SDS_RESV_PLACES, sizeof(*s->resv));
-	s->unsettled = calloc(ASH_BITMAP_WORDS(s->extents / SDS_ENTRIES_PER_BLOCK + 1), 8);
+	s->unsettled = calloc(ASH_BITMAP_WORDS(sds_entries_max(s) / SDS_ENTRIES_PER_BLOCK + 1), 8);
 	if (!s->buckets || !s->chain || !s->free || !s->resv || !s->unsettled)
 		return -ENOMEM;
 	sds_space_cover(s, 0);
@@ -170,10 +170,11 @@ static int one_more(const struct sds_store *s, bool all)
 
 int sds_store_reserve(struct sds_store *s, uint64_t node, uint64_t chunk, bool all)
 {
+	uint32_t ext = sds_index_find(s, node, chunk);
 	struct sds_resv *r;
 	int err;
 
-	if (sds_index_find(s, node, chunk) != SDS_NONE)
+	if (ext != SDS_NONE && !sds_is_mark(s, ext))
 		return 1;
 	r = resv_place(s, node, chunk);
 	if (r->count && r->held) {
@@ -236,28 +237,51 @@ uint64_t sds_store_kept(const struct sds_store *s)
 /* ------------------------------------------------------------ space */
 
 /* Takes memory only when the device holds more nodes than ever before. */
-void sds_node_took(struct sds_store *s, uint64_t node)
+static void count_up(struct ash_htab *counts, uint64_t node)
 {
-	uint64_t use = (uintptr_t)ash_htab_get(&s->nodes, node);
+	uint64_t use = (uintptr_t)ash_htab_get(counts, node);
 
-	if (ash_htab_put(&s->nodes, node, (void *)(use + 1)))
+	if (ash_htab_put(counts, node, (void *)(use + 1)))
 		abort();
 }
 
-void sds_node_gave(struct sds_store *s, uint64_t node)
+static void count_down(struct ash_htab *counts, uint64_t node)
 {
-	uint64_t use = (uintptr_t)ash_htab_get(&s->nodes, node);
+	uint64_t use = (uintptr_t)ash_htab_get(counts, node);
 
 	assert(sds_use_extents(use));
 	if (sds_use_extents(use) == 1)
-		ash_htab_remove(&s->nodes, node);
+		ash_htab_remove(counts, node);
 	else
-		ash_htab_put(&s->nodes, node, (void *)(use - 1)); /* it is there: no growth */
+		ash_htab_put(counts, node, (void *)(use - 1)); /* it is there: no growth */
+}
+
+void sds_node_took(struct sds_store *s, uint32_t ext)
+{
+	count_up(&s->nodes, s->ext[ext].e.node);
+	if (sds_is_mark(s, ext))
+		count_up(&s->marks.nodes, s->ext[ext].e.node);
+	else
+		s->used++;
+}
+
+void sds_node_gave(struct sds_store *s, uint32_t ext)
+{
+	count_down(&s->nodes, s->ext[ext].e.node);
+	if (sds_is_mark(s, ext))
+		count_down(&s->marks.nodes, s->ext[ext].e.node);
+	else
+		s->used--;
+}
+
+uint64_t sds_store_chunks_of(const struct sds_store *s, uint64_t node)
+{
+	return sds_use_extents((uintptr_t)ash_htab_get(&s->nodes, node));
 }
 
 uint64_t sds_store_extents_of(const struct sds_store *s, uint64_t node)
 {
-	return sds_use_extents((uintptr_t)ash_htab_get(&s->nodes, node));
+	return sds_store_chunks_of(s, node) - (uintptr_t)ash_htab_get(&s->marks.nodes, node);
 }
 
 uint64_t sds_store_chunks_end(const struct sds_store *s, uint64_t node)
@@ -300,21 +324,31 @@ static void refill_stack(struct sds_store *s)
 	s->discard.done = s->free_count;
 }
 
-uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op)
+bool sds_space_has_any(const struct sds_store *s)
 {
-	struct sds_resv *r = resv_place(s, op->node, op->chunk);
-	struct sds_ext *ext;
-	uint32_t i;
+	return !one_more(s, true);
+}
 
+uint32_t sds_space_pop(struct sds_store *s)
+{
 	if (!s->free_count)
 		refill_stack(s);
 	assert(s->free_count > 0);
+	s->free_count--;
+	s->discard.done = sds_min(s->discard.done, s->free_count);
+	return s->free[s->free_count];
+}
+
+uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op)
+{
+	struct sds_resv *r = resv_place(s, op->node, op->chunk);
+	uint32_t i = sds_space_pop(s);
+	struct sds_ext *ext;
+
 	if (r->count && r->held) {
 		r->held = false;
 		s->held--;
 	}
-	i = s->free[--s->free_count];
-	s->discard.done = sds_min(s->discard.done, s->free_count);
 	ext = &s->ext[i];
 	assert(ext->slot == SDS_NONE && ext->page == SDS_NONE);
 	assert(ext->io == 0 || !ASH_RULE(REUSE));
@@ -322,8 +356,7 @@ uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op)
 	ext->e.node = op->node;
 	ext->e.chunk = op->chunk;
 	ext->e.flags = SDS_EXT_USED;
-	s->used++;
-	sds_node_took(s, op->node);
+	sds_node_took(s, i);
 	sds_index_add(s, i);
 	return i;
 }
@@ -337,6 +370,10 @@ void sds_space_release(struct sds_store *s, uint32_t i)
 	if (ext->io && ASH_RULE(REUSE))
 		return;
 	ext->freeing = ext->free_durable = false;
+	if (sds_is_mark(s, i)) {
+		s->marks.free[s->marks.free_count++] = i;
+		return;
+	}
 	s->pending_free--;
 	if (ext->e.flags & SDS_EXT_RETIRED) {
 		s->retired++;

@@ -10,6 +10,7 @@
  *   store_verify.c  restoring lost checksums; store_idle.c background write-back
  *   store_ckpt.c    extent table, moving the journal's tail
  *   store_index.c   (node, chunk) -> extent, free extents, reservations
+ *   store_marks.c   mark tables: entries for chunks without an extent
  *   store_ops.c     operations from submit to done; store_change.c, store_read.c the kinds
  *   store_open.c    label, format, open, close; store_recover.c replay
  *   store_jobs.c    stamps, drops, lists, counters
@@ -123,6 +124,8 @@ enum sds_jclass {
 
 void sds_journal_start(struct sds_store *s, uint64_t seq, uint64_t fw_last);
 bool sds_journal_room(struct sds_store *s, enum sds_jclass cls, size_t bytes);
+/* Puts the next @bytes of records into one block, so that a crash keeps all of them or none. */
+void sds_journal_together(struct sds_store *s, size_t bytes);
 /* Room was asked for before. Return: seq of the block the record is in. */
 uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, unsigned first,
 			   unsigned count, const uint32_t *crc, const struct sds_entry *before);
@@ -406,26 +409,65 @@ bool sds_index_add(struct sds_store *s, uint32_t ext);
 void sds_index_remove(struct sds_store *s, uint32_t ext);
 /* 0: sds_space_take() will succeed; -EAGAIN frees are pending; -ENOSPC. */
 int sds_space_check(const struct sds_store *s, const struct sds_store_op *op);
+/* Whether an extent can be taken now, from the reserve if need be; sds_space_pop() then does. */
+bool sds_space_has_any(const struct sds_store *s);
+uint32_t sds_space_pop(struct sds_store *s);
 uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op);
 void sds_space_used(struct sds_store *s, uint64_t node, uint64_t chunk); /* a reservation */
-/* An extent was taken for the node, or given back. */
-void sds_node_took(struct sds_store *s, uint64_t node);
-void sds_node_gave(struct sds_store *s, uint64_t node);
+/* Counts the entry @ext as in use by its node, or no longer. */
+void sds_node_took(struct sds_store *s, uint32_t ext);
+void sds_node_gave(struct sds_store *s, uint32_t ext);
 /* Makes an extent reusable if nothing holds it any longer. */
 void sds_space_release(struct sds_store *s, uint32_t ext);
 static inline void sds_ext_unpin(struct sds_store *s, uint32_t ext);
 
+/* ------------------------------------------------------------ mark tables */
+
+/*
+ * In memory the entries of the mark tables follow those of the extent table in s->ext[], from
+ * @base on, and their table blocks follow its blocks. They have no data, checksum page or
+ * activity-log slot; every change sets SDS_EXT_UNSETTLED instead.
+ */
+struct sds_marks {
+	uint32_t base, capacity;
+	uint32_t high;		 /* entries from @base + @high on were never used */
+	uint32_t *table, tables; /* the extent of each */
+	uint32_t *free, free_count;
+	struct ash_htab nodes; /* entries in use by node: the number itself is the value */
+	uint32_t adding;       /* the extent that becomes the next table, or SDS_NONE */
+	uint8_t *zeros;	       /* while they are written to it */
+	struct sds_io io;
+	uint64_t retry_ns; /* after that has failed */
+};
+
+int sds_marks_init(struct sds_store *s);
+void sds_marks_done(struct sds_store *s);
+/* 0: sds_marks_take() will succeed; -EAGAIN a table is being added; -ENOSPC. */
+int sds_marks_check(struct sds_store *s);
+uint32_t sds_marks_take(struct sds_store *s, uint64_t node, uint64_t chunk);
+void sds_marks_run(struct sds_store *s);
+/* Initialises the entries up to @ext, which may be of either kind. */
+void sds_entry_cover(struct sds_store *s, uint32_t ext);
+/* Recovery: notes the table, if that is what the entry @ext describes. */
+void sds_marks_note_table(struct sds_store *s, uint32_t ext);
+/* Recovery: whether the tables are numbered without a gap, and hold all entries seen. */
+bool sds_marks_complete(const struct sds_store *s);
+/* Where a table block is on the disk, and the end of the blocks that follow it there. */
+uint64_t sds_table_offset(const struct sds_store *s, uint32_t block);
+uint32_t sds_table_run_end(const struct sds_store *s, uint32_t block);
+
 /* ------------------------------------------------------------ operations */
 
-#define SDS_X_DATA 1u	  /* data in flight */
-#define SDS_X_JOURNAL 2u  /* record in flight */
-#define SDS_X_DEFERRED 4u /* data starts when the record is durable */
-#define SDS_X_FAILED 8u	  /* data could not be written: take the change back */
-#define SDS_X_PAGE 16u	  /* checksum page on its way */
-#define SDS_X_FREE 32u	  /* frees its extent */
-#define SDS_X_FIRST 64u	  /* has a first-write record */
-#define SDS_X_STAMP 256u  /* raised the chunk's stamp */
-#define SDS_X_SINGLE 128u /* read block by block after an error */
+#define SDS_X_DATA 1u	   /* data in flight */
+#define SDS_X_JOURNAL 2u   /* record in flight */
+#define SDS_X_DEFERRED 4u  /* data starts when the record is durable */
+#define SDS_X_FAILED 8u	   /* data could not be written: take the change back */
+#define SDS_X_PAGE 16u	   /* checksum page on its way */
+#define SDS_X_FREE 32u	   /* frees its extent */
+#define SDS_X_FIRST 64u	   /* has a first-write record */
+#define SDS_X_STAMP 256u   /* raised the chunk's stamp */
+#define SDS_X_FLUSHED 512U /* PRUNE: has waited for its flush */
+#define SDS_X_SINGLE 128u  /* read block by block after an error */
 
 /* What an operation keeps in its priv[]. */
 struct sds_opx {
@@ -436,6 +478,7 @@ struct sds_opx {
 	struct sds_slot *slot;
 	struct sds_page *page;
 	uint32_t ext;
+	uint32_t moved; /* MASK: the extent that it frees; pinned */
 	int32_t status;
 	uint32_t flags;
 	uint16_t lo, hi; /* READ: blocks read from the disk */
@@ -521,6 +564,8 @@ struct sds_recovery {
 	struct sds_pend **pend;		   /* per extent */
 	struct sds_pend *pends, *verify;   /* all of them; the one being verified */
 	uint64_t *hot, *damaged, *changed; /* bitmaps: extents, extents, table blocks */
+	uint64_t *replayed;		   /* bitmap: entries that the journal has */
+	uint32_t first_entry;		   /* of the table being read */
 	uint64_t next_seq, fw_last, sealed;
 	uint64_t not_counted;	/* no block from there to next_seq did */
 	bool begun;		/* the journal has its first block */
@@ -574,6 +619,7 @@ struct sds_store {
 	struct sds_pages pages;
 	struct sds_ckpt ck;
 	struct sds_discard discard;
+	struct sds_marks marks;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */
 	uint64_t idle_writes;
 
@@ -588,7 +634,8 @@ struct sds_store {
 	struct ash_list inflight; /* disk operations, oldest first */
 	uint64_t io_ns;		  /* when the newest began */
 	uint32_t inflight_count, ops;
-	struct sds_queue q_journal[2], q_al, q_page, q_space, q_seal, q_flush, q_discard, q_done;
+	struct sds_queue q_journal[2], q_al, q_page, q_space, q_seal, q_flush, q_discard, q_marks,
+		q_done;
 	bool wake_journal, wake_al, wake_page, wake_space, wake_seal, wake_flush;
 	bool retrying;
 	struct sds_job *jobs, **jobs_end;
@@ -623,6 +670,47 @@ static inline void sds_ext_unpin(struct sds_store *s, uint32_t ext)
 	assert(s->ext[ext].io > 0);
 	if (--s->ext[ext].io == 0 && s->ext[ext].freeing)
 		sds_space_release(s, ext);
+}
+
+static inline bool sds_is_mark(const struct sds_store *s, uint32_t ext)
+{
+	return ext != SDS_NONE && ext >= s->marks.base;
+}
+
+/* The size of arrays by entry. */
+static inline uint32_t sds_entries_max(const struct sds_store *s)
+{
+	return s->marks.base + s->marks.capacity;
+}
+
+/* No entry from here on was ever used. */
+static inline uint32_t sds_entries_end(const struct sds_store *s)
+{
+	return s->marks.high ? s->marks.base + s->marks.high : s->high;
+}
+
+/* For scans: @cursor, or the first entry after it that may be in use. */
+static inline uint64_t sds_entry_from(const struct sds_store *s, uint64_t cursor)
+{
+	return cursor >= s->high && cursor < s->marks.base ? s->marks.base : cursor;
+}
+
+/* The last block of the extent table is padded. */
+static inline bool sds_entry_exists(const struct sds_store *s, uint64_t ext)
+{
+	return ext < s->extents || (ext >= s->marks.base && ext < sds_entries_max(s));
+}
+
+/* The end of the table blocks, with those of the mark tables that have been used. */
+static inline uint32_t sds_table_end(const struct sds_store *s)
+{
+	return (s->marks.base + s->marks.high) / SDS_ENTRIES_PER_BLOCK;
+}
+
+/* sds_jrec.ext for an entry. */
+static inline uint32_t sds_jrec_number(const struct sds_store *s, uint32_t ext)
+{
+	return sds_is_mark(s, ext) ? SDS_JREC_MARK | (ext - s->marks.base) : ext;
 }
 
 static inline uint32_t sds_space_free(const struct sds_store *s)

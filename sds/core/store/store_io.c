@@ -203,6 +203,7 @@ static void work(struct sds_store *s)
 		sds_jobs_run(s);
 		return;
 	}
+	sds_marks_run(s);
 	sds_queues_run(s);
 	sds_pages_run(s);
 	sds_al_run(s);

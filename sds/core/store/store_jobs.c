@@ -52,7 +52,7 @@ void sds_store_drop_node(struct sds_store *s, uint64_t node, void (*done)(void *
 	job->drop = true;
 	job->node = node;
 	job->by_chunk = sds_store_chunks_end(s, node) <= s->high;
-	job->end = job->by_chunk ? sds_store_chunks_end(s, node) : s->high;
+	job->end = job->by_chunk ? sds_store_chunks_end(s, node) : sds_entries_end(s);
 }
 
 /* Returns whether the job has made all its records. */
@@ -116,9 +116,10 @@ static const struct sds_ext *drop_at(const struct sds_store *s, const struct sds
  * further than there can be any. What others have freed is theirs to wait for. */
 static bool drop_some(struct sds_store *s, struct sds_job *job)
 {
-	if (!sds_store_extents_of(s, job->node))
+	if (!sds_store_chunks_of(s, job->node))
 		job->at = job->end;
-	for (unsigned looked = 0; job->at < job->end && job->status == 0; job->at++) {
+	for (unsigned looked = 0; job->at < job->end && job->status == 0;
+	     job->at = job->by_chunk ? job->at + 1 : sds_entry_from(s, job->at + 1)) {
 		const struct sds_ext *ext = drop_at(s, job);
 
 		if (looked++ >= ENTRIES_PER_TURN) {
@@ -208,7 +209,7 @@ bool sds_store_equal(struct sds_store *s, uint64_t node, uint64_t chunk, uint32_
 
 	if (!ext || s->failed || (ext->changed >= mark && ASH_RULE(EQUAL_SINCE)))
 		return false;
-	if (ext->slot != SDS_NONE && s->al.slots[ext->slot].inflight)
+	if (sds_is_mark(s, i) ? ext->io : ext->slot != SDS_NONE && s->al.slots[ext->slot].inflight)
 		return false;
 	ext->changed = 0;
 	sds_store_settle(s, node, chunk);
@@ -217,8 +218,11 @@ bool sds_store_equal(struct sds_store *s, uint64_t node, uint64_t chunk, uint32_
 
 /* ------------------------------------------------------------ lists and counters */
 
-static void info_of(const struct sds_ext *ext, struct sds_chunk_info *info)
+static void info_of(const struct sds_store *s, uint64_t i, struct sds_chunk_info *info)
 {
+	const struct sds_ext *ext = &s->ext[i];
+
+	info->no_extent = sds_is_mark(s, (uint32_t)i);
 	info->node = ext->e.node;
 	info->chunk = ext->e.chunk;
 	info->stamp = ext->e.stamp;
@@ -231,13 +235,15 @@ static void info_of(const struct sds_ext *ext, struct sds_chunk_info *info)
 unsigned sds_store_scan(const struct sds_store *s, uint64_t cursor, struct sds_chunk_info *out,
 			unsigned room, uint64_t *ret_cursor)
 {
-	uint64_t end = cursor + SCAN_LOOKS < s->high ? cursor + SCAN_LOOKS : s->high;
 	unsigned n = 0;
 
-	for (; cursor < end && n < room; cursor++)
+	cursor = sds_entry_from(s, cursor);
+	for (unsigned look = SCAN_LOOKS; look && cursor < sds_entries_end(s) && n < room; look--) {
 		if (s->ext[cursor].e.flags & SDS_EXT_USED)
-			info_of(&s->ext[cursor], &out[n++]);
-	*ret_cursor = cursor < s->high ? cursor : 0;
+			info_of(s, cursor, &out[n++]);
+		cursor = sds_entry_from(s, cursor + 1);
+	}
+	*ret_cursor = cursor < sds_entries_end(s) ? cursor : 0;
 	return n;
 }
 
@@ -248,7 +254,7 @@ bool sds_store_lookup(const struct sds_store *s, uint64_t node, uint64_t chunk,
 
 	if (i == SDS_NONE)
 		return false;
-	info_of(&s->ext[i], ret_info);
+	info_of(s, i, ret_info);
 	return true;
 }
 
@@ -283,6 +289,7 @@ void sds_store_stats(const struct sds_store *s, struct sds_store_stats *ret_stat
 	ret_stats->used = s->used;
 	ret_stats->pending_free = s->pending_free;
 	ret_stats->retired = s->retired;
+	ret_stats->mark_tables = s->marks.tables;
 	ret_stats->al_hot = s->al.capacity - s->al.free_count;
 	ret_stats->tally = s->health.tally;
 	ret_stats->recent_errors = sds_health_recent(&s->health, s->port->turn_ns);
@@ -335,6 +342,17 @@ void sds_store_ill_blocks(const struct sds_store *s,
 	}
 }
 
+bool sds_store_block_ill(const struct sds_store *s, uint64_t node, uint64_t chunk, unsigned block)
+{
+	uint32_t ext = sds_index_find(s, node, chunk);
+	unsigned state = ext == SDS_NONE ? ASH_BLK_INHERIT : sds_entry_state(&s->ext[ext].e, block);
+
+	for (uint32_t i = 0; i < SDS_HEALTH_PLACES && state == ASH_BLK_DATA; i++)
+		if (s->health.place[i] == (uint64_t)ext * ASH_CHUNK_BLOCKS + block + 1)
+			return true;
+	return state == ASH_BLK_BAD;
+}
+
 void sds_store_note_scrub(struct sds_store *s, const struct sds_scrub_pos *pos, bool soon)
 {
 	s->label.label.scrub = *pos;
@@ -345,12 +363,12 @@ void sds_store_note_scrub(struct sds_store *s, const struct sds_scrub_pos *pos, 
 bool sds_store_next(const struct sds_store *s, uint64_t *cursor, unsigned *look,
 		    struct sds_chunk_info *ret_info)
 {
-	for (; *cursor < s->high; ++*cursor, --*look) {
+	for (; (*cursor = sds_entry_from(s, *cursor)) < sds_entries_end(s); ++*cursor, --*look) {
 		if (!*look)
 			return false;
 		if (!(s->ext[*cursor].e.flags & SDS_EXT_USED))
 			continue;
-		info_of(&s->ext[(*cursor)++], ret_info);
+		info_of(s, (*cursor)++, ret_info);
 		--*look;
 		return true;
 	}
@@ -360,16 +378,17 @@ bool sds_store_next(const struct sds_store *s, uint64_t *cursor, unsigned *look,
 
 static bool is_unsettled(const struct sds_store *s, uint64_t ext, struct sds_chunk_info *info)
 {
-	info_of(&s->ext[ext], info);
+	info_of(s, ext, info);
 	return (s->ext[ext].e.flags & SDS_EXT_USED) && info->unsettled;
 }
 
 bool sds_store_next_unsettled(struct sds_store *s, uint64_t *cursor, unsigned *look,
 			      struct sds_chunk_info *ret_info)
 {
-	while (*cursor < s->high) {
+	while ((*cursor = sds_entry_from(s, *cursor)) < sds_entries_end(s)) {
 		uint32_t block = (uint32_t)(*cursor / SDS_ENTRIES_PER_BLOCK);
-		uint32_t end = sds_min((block + 1) * SDS_ENTRIES_PER_BLOCK, s->high);
+		uint32_t end = sds_min((block + 1) * SDS_ENTRIES_PER_BLOCK,
+				       *cursor < s->high ? s->high : sds_entries_end(s));
 		bool whole = *cursor % SDS_ENTRIES_PER_BLOCK == 0;
 
 		if (!*look)
@@ -393,8 +412,11 @@ void sds_store_node_use(const struct sds_store *s,
 {
 	size_t cursor = 0;
 	uint64_t node;
-	const void *use;
 
-	while ((use = ash_htab_next(&s->nodes, &cursor, &node)))
-		fn(arg, node, sds_use_extents((uintptr_t)use));
+	while (ash_htab_next(&s->nodes, &cursor, &node)) {
+		uint64_t extents = sds_store_extents_of(s, node);
+
+		if (extents)
+			fn(arg, node, extents);
+	}
 }

@@ -526,6 +526,7 @@ void sds_store_free(struct sds_store *s)
 	sds_pages_done(s);
 	sds_ckpt_done(s);
 	sds_index_done(s);
+	sds_marks_done(s);
 	for (unsigned i = 0; i < SDS_JBUFS; i++)
 		free(s->j.b[i].buf);
 	free(s->j.fw_end);

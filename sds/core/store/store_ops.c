@@ -18,17 +18,26 @@ void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status)
 	sds_kick(s);
 }
 
+static void flushed(struct sds_store *s, struct sds_store_op *op)
+{
+	sds_opx(op)->flags |= SDS_X_FLUSHED;
+	if (op->kind == SDS_STORE_FLUSH)
+		sds_op_done(s, op, 0);
+	else
+		sds_op_begin(s, op);
+}
+
 static void begin_flush(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
 
 	if (!s->unflushed && !s->flush_inflight) {
-		sds_op_done(s, op, 0);
+		flushed(s, op);
 		return;
 	}
 	x->ticket = sds_flush_ticket(s);
 	if (sds_flush_passed(s, x->ticket)) {
-		sds_op_done(s, op, 0);
+		flushed(s, op);
 		return;
 	}
 	sds_queue_add(&s->q_flush, op);
@@ -47,7 +56,8 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 		sds_change_undo(s, op);
 	else if (op->kind == SDS_STORE_READ)
 		sds_read_begin(s, op);
-	else if (op->kind == SDS_STORE_FLUSH)
+	else if (op->kind == SDS_STORE_FLUSH ||
+		 (op->kind == SDS_STORE_PRUNE && !(x->flags & SDS_X_FLUSHED)))
 		begin_flush(s, op);
 	else
 		sds_change_begin(s, op);
@@ -57,7 +67,7 @@ void sds_store_submit(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
 
-	assert(op->kind >= SDS_STORE_READ && op->kind <= SDS_STORE_FLUSH);
+	assert(op->kind >= SDS_STORE_READ && op->kind <= SDS_STORE_PRUNE);
 	assert(op->kind == SDS_STORE_FLUSH || op->kind == SDS_STORE_DROP ||
 	       (op->blocks > 0 && op->first_block + op->blocks <= ASH_CHUNK_BLOCKS));
 	memset(x, 0, sizeof(*x));
@@ -66,7 +76,7 @@ void sds_store_submit(struct sds_store *s, struct sds_store_op *op)
 	ash_list_init(&x->fw);
 	x->ext = SDS_NONE;
 	x->io.d.buf_index = op->buf_index;
-	op->unknown = op->existed = op->first_only = false;
+	op->unknown = op->existed = op->first_only = op->zero_only = false;
 	op->bad_block = 0;
 	memset(op->unverified, 0, sizeof(op->unverified));
 	s->ops++;
@@ -108,7 +118,7 @@ static void flushes_run(struct sds_store *s)
 		struct sds_store_op *next = op->next;
 
 		if (sds_flush_passed(s, sds_opx(op)->ticket))
-			sds_op_done(s, op, 0);
+			flushed(s, op);
 		else
 			sds_queue_add(&s->q_flush, op);
 		op = next;
@@ -141,6 +151,8 @@ void sds_queues_run(struct sds_store *s)
 		retry(s, &s->q_page, false);
 	if (s->q_discard.head && !s->discard.inflight)
 		retry(s, &s->q_discard, true);
+	if (s->q_marks.head && s->marks.adding == SDS_NONE)
+		retry(s, &s->q_marks, true);
 	if (take(&s->wake_space, &s->q_space))
 		retry(s, &s->q_space, true); /* some may take what others may not */
 	else if (s->q_space.head && !s->pending_free)
@@ -171,6 +183,7 @@ void sds_ops_fail(struct sds_store *s)
 	fail_queue(s, &s->q_page, -ENODEV);
 	fail_queue(s, &s->q_space, -ENODEV);
 	fail_queue(s, &s->q_discard, -ENODEV);
+	fail_queue(s, &s->q_marks, -ENODEV);
 	fail_queue(s, &s->q_seal, -ENODEV);
 	fail_queue(s, &s->q_flush, -EIO);
 	while (!ash_list_empty(&s->j.waits)) {

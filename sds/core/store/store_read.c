@@ -165,7 +165,7 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 	else
 		check_blocks(s, op);
 	/* An error that passed. Nobody writes there, so that nothing else would end it. */
-	if (!x->status && !op->unknown && x->ext != SDS_NONE && s->health.places)
+	if (!x->status && !op->unknown && x->ext < s->extents && s->health.places)
 		sds_health_reads(&s->health, x->ext, op->first_block, op->blocks);
 	if (x->page)
 		sds_page_unpin(s, x->page);

@@ -35,6 +35,7 @@ void sds_recovery_free(struct sds_recovery *r)
 	free(r->ring);
 	free(r->hot);
 	free(r->damaged);
+	free(r->replayed);
 	free(r->lost);
 	free(r->changed);
 	free(r);
@@ -83,16 +84,19 @@ static int set_up(struct sds_store *s)
 	const struct sds_geo *g = &s->label.geo;
 
 	s->extents = (uint32_t)g->extents;
-	s->ext = calloc(s->extents, sizeof(*s->ext));
+	if (sds_marks_init(s))
+		return -ENOMEM;
+	s->ext = calloc(sds_entries_max(s), sizeof(*s->ext));
 	s->j.fw_end = calloc(g->journal_blocks, sizeof(*s->j.fw_end));
 	r->ring = sds_aligned(g->journal_blocks * ASH_BLOCK_BYTES);
 	r->pend = calloc(s->extents, sizeof(*r->pend));
-	r->hot = calloc(ASH_BITMAP_WORDS(s->extents), 8);
-	r->damaged = calloc(ASH_BITMAP_WORDS(s->extents), 8);
+	r->hot = calloc(ASH_BITMAP_WORDS(sds_entries_max(s)), 8);
+	r->damaged = calloc(ASH_BITMAP_WORDS(sds_entries_max(s)), 8);
+	r->replayed = calloc(ASH_BITMAP_WORDS(sds_entries_max(s)), 8);
 	r->lost = calloc(ASH_BITMAP_WORDS(s->label.geo.journal_blocks), 8);
-	r->changed = calloc(ASH_BITMAP_WORDS(g->table_blocks), 8);
+	r->changed = calloc(ASH_BITMAP_WORDS(sds_entries_max(s) / SDS_ENTRIES_PER_BLOCK), 8);
 	if (!s->ext || !s->j.fw_end || !r->ring || !r->pend || !r->hot || !r->damaged || !r->lost ||
-	    !r->changed)
+	    !r->changed || !r->replayed)
 		return -ENOMEM;
 	for (unsigned i = 0; i < SDS_JBUFS; i++) {
 		s->j.b[i].buf = sds_aligned(ASH_BLOCK_BYTES);
@@ -228,13 +232,17 @@ static void table_done(struct ash_disk_op *d, int result)
 		finish(s, result);
 		return;
 	}
-	ext = r->at / SDS_ENTRY_BYTES;
-	for (uint64_t i = 0; i < r->bytes && ext < s->extents; i += SDS_ENTRY_BYTES, ext++) {
-		if (!result && !memcmp(r->buf + i, unused, sizeof(unused)))
+	ext = r->first_entry + r->at / SDS_ENTRY_BYTES;
+	for (uint64_t i = 0; i < r->bytes && sds_entry_exists(s, ext);
+	     i += SDS_ENTRY_BYTES, ext++) {
+		if ((!result && !memcmp(r->buf + i, unused, sizeof(unused))) ||
+		    ash_bit_get(r->replayed, ext))
 			continue;
-		sds_space_cover(s, (uint32_t)ext);
+		sds_entry_cover(s, (uint32_t)ext);
 		if (result || sds_entry_decode(r->buf + i, &s->ext[ext].e))
 			ash_bit_set(r->damaged, ext);
+		else
+			sds_marks_note_table(s, (uint32_t)ext);
 	}
 	r->at += r->bytes;
 	read_table(s);
@@ -245,6 +253,25 @@ static uint64_t piece(const struct sds_recovery *r, uint64_t end)
 	return end - r->at < ASH_CHUNK_BYTES ? end - r->at : ASH_CHUNK_BYTES;
 }
 
+/* After the replay, because the journal may be all that names a mark table. */
+static void read_mark_tables(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	r->bytes = r->at < r->singly ? ASH_BLOCK_BYTES : ASH_CHUNK_BYTES;
+	if (r->at < (uint64_t)s->marks.tables * ASH_CHUNK_BYTES) {
+		submit(s, ASH_DISK_READ,
+		       sds_table_offset(
+			       s, (uint32_t)(s->label.geo.table_blocks + r->at / ASH_BLOCK_BYTES)),
+		       r->buf, r->bytes, table_done);
+		return;
+	}
+	r->left = s->high + s->marks.high;
+	memset(r->buf, 0, ASH_BLOCK_BYTES);
+	r->at = 0;
+	mend_ring(s);
+}
+
 /*
  * Extents are first allocated in ascending order, and a written entry is never all zeros again. So
  * whatever follows a long run of zeros was allocated after the journal's tail, and is replayed.
@@ -253,6 +280,10 @@ static void read_table(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
 
+	if (r->first_entry) {
+		read_mark_tables(s);
+		return;
+	}
 	r->bytes = piece(r, s->label.geo.table_blocks * ASH_BLOCK_BYTES);
 	if (r->at < r->singly)
 		r->bytes = ASH_BLOCK_BYTES;
@@ -311,10 +342,9 @@ static void read_ring(struct sds_store *s)
 		finish(s, err);
 		return;
 	}
-	r->left = s->high;
-	memset(r->buf, 0, ASH_BLOCK_BYTES);
-	r->at = 0;
-	mend_ring(s);
+	r->first_entry = s->marks.base;
+	r->at = r->singly = 0;
+	read_mark_tables(s);
 }
 
 static void mended(struct ash_disk_op *d, int result)
@@ -510,7 +540,7 @@ static void start_journal(struct sds_store *s)
 	struct sds_recovery *r = s->recovery;
 
 	sds_journal_start(s, r->next_seq, r->fw_last);
-	for (uint32_t b = 0; b < s->label.geo.table_blocks && r->carried; b++)
+	for (uint32_t b = 0; b < sds_table_end(s) && r->carried; b++)
 		if (s->ck.blocks[b].worn) {
 			sds_table_dirty(s, b * SDS_ENTRIES_PER_BLOCK);
 			s->ck.blocks[b].dirty_from = r->carried;
@@ -611,16 +641,17 @@ static uint16_t carry_some(struct sds_store *s, uint8_t *at, uint16_t *ret_recor
 	struct sds_recovery *r = s->recovery;
 	size_t used = 0, bytes = sds_jrec_entry_bytes(0);
 
-	while (r->carry < s->label.geo.table_blocks && used + bytes <= SDS_JBLOCK_ROOM) {
+	while (r->carry < sds_table_end(s) && used + bytes <= SDS_JBLOCK_ROOM) {
 		uint32_t ext = r->carry * SDS_ENTRIES_PER_BLOCK + r->carry_at;
 
 		if (!s->ck.blocks[r->carry].worn || r->carry_at == SDS_ENTRIES_PER_BLOCK ||
-		    ext >= s->extents) {
+		    !sds_entry_exists(s, ext)) {
 			r->carry++;
 			r->carry_at = 0;
 			continue;
 		}
-		used += sds_jrec_put_entry(at + used, 0, ext, 0, 0, &s->ext[ext].e, NULL, NULL);
+		used += sds_jrec_put_entry(at + used, 0, sds_jrec_number(s, ext), 0, 0,
+					   &s->ext[ext].e, NULL, NULL);
 		r->carry_at++;
 		++*ret_records;
 	}
@@ -738,7 +769,7 @@ static void encode_table(const struct sds_store *s, uint32_t block, uint8_t *out
 	uint32_t first = block * SDS_ENTRIES_PER_BLOCK;
 
 	memset(out, 0, ASH_BLOCK_BYTES);
-	for (uint32_t i = 0; i < SDS_ENTRIES_PER_BLOCK && first + i < s->extents; i++)
+	for (uint32_t i = 0; i < SDS_ENTRIES_PER_BLOCK && sds_entry_exists(s, first + i); i++)
 		sds_entry_encode(&s->ext[first + i].e, out + (size_t)i * SDS_ENTRY_BYTES);
 }
 
@@ -751,10 +782,10 @@ static void write_next(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
 
-	while (r->block < s->label.geo.table_blocks && r->block >= r->singly &&
+	while (r->block < sds_table_end(s) && r->block >= r->singly &&
 	       !ash_bit_get(r->changed, r->block))
 		r->block++;
-	if (r->block >= s->label.geo.table_blocks) {
+	if (r->block >= sds_table_end(s)) {
 		if (s->disk->write_back && ASH_RULE(ORDER_FLUSH))
 			submit(s, ASH_DISK_FLUSH, 0, NULL, 0, flush_done);
 		else
@@ -762,13 +793,13 @@ static void write_next(struct sds_store *s)
 		return;
 	}
 	r->count = 1;
-	for (uint32_t i = 1; i < ASH_CHUNK_BLOCKS && r->block + i < s->label.geo.table_blocks &&
-			     r->block >= r->singly;
+	for (uint32_t i = 1; i < ASH_CHUNK_BLOCKS &&
+			     r->block + i < sds_table_run_end(s, r->block) && r->block >= r->singly;
 	     i++)
 		if (ash_bit_get(r->changed, r->block + i))
 			r->count = i + 1;
 	for (uint32_t i = 0; i < r->count; i++)
 		encode_table(s, r->block + i, r->buf + (size_t)i * ASH_BLOCK_BYTES);
-	submit(s, ASH_DISK_WRITE, s->label.geo.table_offset + (uint64_t)r->block * ASH_BLOCK_BYTES,
-	       r->buf, (uint64_t)r->count * ASH_BLOCK_BYTES, write_done);
+	submit(s, ASH_DISK_WRITE, sds_table_offset(s, r->block), r->buf,
+	       (uint64_t)r->count * ASH_BLOCK_BYTES, write_done);
 }

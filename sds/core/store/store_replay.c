@@ -140,9 +140,33 @@ static int pend_add(struct sds_recovery *r, const struct sds_jrec *rec)
 	return 0;
 }
 
+static void take_entry(struct sds_store *s, struct sds_recovery *r, uint32_t ext,
+		       const struct sds_entry *entry)
+{
+	s->ext[ext].e = *entry;
+	sds_marks_note_table(s, ext);
+	ash_bit_clear(r->damaged, ext);
+	ash_bit_set(r->replayed, ext);
+	ash_bit_set(r->changed, ext / SDS_ENTRIES_PER_BLOCK);
+}
+
+static int apply_mark(struct sds_store *s, struct sds_recovery *r, const struct sds_jrec *rec)
+{
+	uint32_t number = rec->ext & ~SDS_JREC_MARK;
+
+	if (number >= s->marks.capacity || rec->type != SDS_JREC_ENTRY ||
+	    (rec->flags & ~SDS_JF_FREE))
+		return -EBADMSG;
+	sds_entry_cover(s, s->marks.base + number);
+	take_entry(s, r, s->marks.base + number, &rec->entry);
+	return 0;
+}
+
 static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_jrec *rec,
 		 uint64_t fw_no)
 {
+	if (rec->ext & SDS_JREC_MARK)
+		return apply_mark(s, r, rec);
 	if (rec->ext >= s->extents)
 		return -EBADMSG;
 	sds_space_cover(s, rec->ext);
@@ -150,9 +174,7 @@ static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_j
 		ash_bit_set(r->hot, rec->ext);
 		return 0;
 	}
-	s->ext[rec->ext].e = rec->entry;
-	ash_bit_clear(r->damaged, rec->ext);
-	ash_bit_set(r->changed, rec->ext / SDS_ENTRIES_PER_BLOCK);
+	take_entry(s, r, rec->ext, &rec->entry);
 	if (rec->flags & (SDS_JF_LEAVE | SDS_JF_FREE))
 		ash_bit_clear(r->hot, rec->ext);
 	else if (rec->flags & SDS_JF_OPEN)
@@ -200,7 +222,10 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 	}
 	sds_store_trace(s, ASH_LOG_INFO, "event=journal_replayed blocks=%llu",
 			(unsigned long long)(last - first + 1));
-	return 0;
+	if (sds_marks_complete(s))
+		return 0;
+	sds_store_trace(s, ASH_LOG_ERROR, "event=mark_table_missing");
+	return r->unreadable ? -EIO : -EBADMSG;
 }
 
 static void mark_hot(struct sds_store *s, struct sds_recovery *r, uint32_t i)
@@ -215,19 +240,30 @@ static void mark_hot(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 	ash_bit_set(r->changed, i / SDS_ENTRIES_PER_BLOCK);
 }
 
+static bool fits_its_table(const struct sds_store *s, uint32_t i)
+{
+	const struct sds_entry *e = &s->ext[i].e;
+
+	if (sds_is_mark(s, i))
+		return !(e->flags & ~(SDS_EXT_USED | SDS_EXT_UNSETTLED)) &&
+		       !sds_entry_needs_extent(e);
+	return e->flags != SDS_EXT_MARK_TABLE ||
+	       (e->chunk < s->marks.tables && s->marks.table[e->chunk] == i);
+}
+
 static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 {
 	const struct sds_entry *e = &s->ext[i].e;
 
 	/* nothing reaches the table before the journal */
-	if (ash_bit_get(r->damaged, i) || e->seq >= r->next_seq || e->birth > e->seq) {
+	if (ash_bit_get(r->damaged, i) || e->seq >= r->next_seq || e->birth > e->seq ||
+	    !fits_its_table(s, i)) {
 		sds_store_trace(s, ASH_LOG_ERROR, "event=table_damaged extent=%u", i);
 		return r->unreadable ? -EIO : -EBADMSG;
 	}
 	mark_hot(s, r, i);
 	if (e->flags & SDS_EXT_USED) {
-		s->used++;
-		sds_node_took(s, e->node);
+		sds_node_took(s, i);
 		if (e->flags & SDS_EXT_UNSETTLED)
 			s->stats.unsettled++;
 		if (e->flags & (SDS_EXT_UNSETTLED | SDS_EXT_RETIRED))
@@ -238,7 +274,9 @@ static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 			return -EBADMSG; /* two extents for one chunk */
 	} else if (e->flags & SDS_EXT_RETIRED) {
 		s->retired++;
-	} else {
+	} else if (sds_is_mark(s, i)) {
+		s->marks.free[s->marks.free_count++] = i;
+	} else if (e->flags != SDS_EXT_MARK_TABLE) {
 		s->free[s->free_count++] = i;
 	}
 	return 0;
@@ -248,7 +286,10 @@ int sds_replay_finish(struct sds_store *s, struct sds_recovery *r)
 {
 	int err = 0;
 
-	for (uint32_t n = r->slice; n > 0 && r->left > 0 && !err; n--)
-		err = index_one(s, r, --r->left); /* low extents on top of the stack */
+	for (uint32_t n = r->slice; n > 0 && r->left > 0 && !err; n--) {
+		uint32_t at = --r->left; /* low extents on top of the stack */
+
+		err = index_one(s, r, at < s->high ? at : s->marks.base + (at - s->high));
+	}
 	return err;
 }

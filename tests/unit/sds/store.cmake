@@ -5,6 +5,7 @@ target_link_libraries(ashlar_sds_simdisk PUBLIC ashlar_sds_store ashlar_base)
 
 ashlar_unit_test(test_sds_store_codec SOURCES store_codec_test.c LIBS ashlar_sds_store)
 ashlar_unit_test(test_sds_store_damage SOURCES store_damage_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_marks SOURCES store_marks_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_open SOURCES store_open_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_order SOURCES store_order_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_verify SOURCES store_verify_test.c LIBS ashlar_sds_simdisk)

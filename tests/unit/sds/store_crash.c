@@ -198,6 +198,8 @@ static void one_point(struct crash *t)
 
 	t->depth = 1 + (unsigned)below(t, below(t, 4) ? 12 : INFLIGHT);
 	t->first_place = (unsigned)below(t, MODEL_PLACES);
+	t->masks |=
+		below(t, POINTS_PER_SEED / 2) == 0; /* late, so that the table is a used extent */
 	crash_plan_fault(t);
 	t->places = 1 + (unsigned)below(t, MODEL_PLACES);
 	t->weight_write = 30 + (unsigned)below(t, 50);
@@ -300,9 +302,10 @@ static bool leave_out(const char *name)
 }
 
 static const char *const rules[] = {
-	"SEAL",	      "ROLLBACK",    "REUSE",	       "ORDER_FLUSH",  "TAIL_MOVE", "TAIL_SEAL",
-	"AL_COVER",   "AL_CARRY",    "AL_RECOVER_U",   "EVICT_U",      "STAMP",	    "TABLE_WAL",
-	"LEAVE_CSUM", "CSUM_VERIFY", "JOURNAL_PREFIX", "CSUM_DISTRUST"};
+	"SEAL",		 "ROLLBACK",	    "REUSE",	  "ORDER_FLUSH",  "TAIL_MOVE",
+	"TAIL_SEAL",	 "AL_COVER",	    "AL_CARRY",	  "AL_RECOVER_U", "EVICT_U",
+	"STAMP",	 "TABLE_WAL",	    "LEAVE_CSUM", "CSUM_VERIFY",  "JOURNAL_PREFIX",
+	"CSUM_DISTRUST", "MARK_TABLE_ZERO", "MARK_MOVE"};
 
 /* Each rule in a process of its own. Return: rules whose absence went unnoticed. */
 static int all_rules(uint64_t seed, uint64_t points)
@@ -342,7 +345,7 @@ static void print_counts(const struct counts *n, double seconds)
 	       "blocks_changed_by_cut=%llu torn=%llu cuts_while_recovering=%llu clean_closes=%llu "
 	       "rots_noticed=%llu no_space=%llu unknown_checksums=%llu checkpoints=%llu "
 	       "evictions=%llu pages_lost=%llu failed_data=%llu failed_store=%llu kills=%llu unreadable=%llu "
-	       "worn=%llu failed_openings=%llu unverified=%llu carried=%llu equal=%llu\n",
+	       "worn=%llu failed_openings=%llu unverified=%llu carried=%llu equal=%llu masks=%llu\n",
 	       (unsigned long long)n->points, seconds, (unsigned long long)n->ops,
 	       (unsigned long long)n->reads, (unsigned long long)n->inflight,
 	       (unsigned long long)n->changed, (unsigned long long)n->torn,
@@ -354,7 +357,7 @@ static void print_counts(const struct counts *n, double seconds)
 	       (unsigned long long)n->kills, (unsigned long long)n->unreadable,
 	       (unsigned long long)n->worn, (unsigned long long)n->open_failed,
 	       (unsigned long long)n->unverified, (unsigned long long)n->carried,
-	       (unsigned long long)n->equal);
+	       (unsigned long long)n->equal, (unsigned long long)n->masks);
 }
 
 /* A run that met none of something has not tested it. */
@@ -363,7 +366,7 @@ static bool met_everything(const struct counts *n)
 	return n->inflight && n->changed && n->torn && n->second && n->closes && n->rots &&
 	       n->nospace && n->unknown && n->checkpoints && n->evictions && n->lost_pages &&
 	       n->failed_data && n->failed_store && n->kills && n->unreadable && n->worn &&
-	       n->open_failed && n->unverified && n->carried && n->equal;
+	       n->open_failed && n->unverified && n->carried && n->equal && n->masks;
 }
 
 static double now_seconds(void)

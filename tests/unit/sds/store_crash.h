@@ -23,6 +23,7 @@ struct flight {
 	uint64_t mark;
 	uint32_t was_data; /* bit per block: had data when this began */
 	bool used;
+	uint64_t begun; /* by the clock of the model */
 };
 
 /* FORCED: a write of data that is forced to the medium fails for what the cache held. */
@@ -32,7 +33,7 @@ struct counts {
 	uint64_t failed_data, failed_store, kills, points, ops, reads, inflight, changed, torn,
 		second, closes, rots, nospace;
 	uint64_t unknown, checkpoints, evictions, lost_pages, unreadable, worn, open_failed,
-		unverified, carried, equal;
+		unverified, carried, equal, masks;
 };
 
 struct crash {
@@ -50,7 +51,7 @@ struct crash {
 	bool worn_blind; /* nor can it be read */
 	uint64_t blind;	 /* not readable while the store was opened; 0 = all is */
 	unsigned weight_write, weight_clear; /* of this cycle */
-	bool stamping, small_blocks, small_cache;
+	bool stamping, small_blocks, small_cache, masks;
 	struct sds_chunk_info stamp_list[4];
 	unsigned stamp_count;
 	uint64_t stamp_gen, stamp_birth[4];
@@ -75,6 +76,12 @@ void crash_keep_worn(struct crash *t);
 void crash_renew(struct crash *t);
 /* The chunk, with promises that were for another extent forgotten. */
 struct model_chunk *crash_promised(struct crash *t, unsigned place);
+/* A zero mark reads like an inherited block, but only the latter shows a snapshot's data. */
+static inline void crash_note_mark(uint8_t state, uint32_t ver[8])
+{
+	for (unsigned s = 0; s < 8 && state == ASH_BLK_ZERO && !ver[s]; s++)
+		ver[s] = MODEL_ZERO;
+}
 /* Reads everything and compares; @twice: it must be what was read before. */
 void crash_check_all(struct crash *t, bool twice);
 void crash_rot_one(struct crash *t);

@@ -17,6 +17,7 @@ static void observe(struct crash *t, unsigned place, unsigned i, const uint8_t *
 {
 	struct model_block *b = &t->m.c[place].b[i];
 	struct sds_chunk_info info;
+	uint8_t state = ASH_BLK_INHERIT;
 	uint32_t got[8];
 	bool changed;
 
@@ -36,6 +37,9 @@ static void observe(struct crash *t, unsigned place, unsigned i, const uint8_t *
 	} else if (!model_parse(&t->m, data, place, i, got)) {
 		return;
 	}
+	sds_store_states(t->r.store, model_node(place), model_chunk_of(place), model_block_no(i), 1,
+			 &state);
+	crash_note_mark(state, got);
 	if (!first) {
 		if (!b->hurt && memcmp(got, b->base, sizeof(got)))
 			model_violation(&t->m, "place %u block %u: two reads differ", place, i);
@@ -101,9 +105,16 @@ static void check_space(struct crash *t)
 	struct sds_store_stats st;
 	uint64_t cursor;
 	unsigned n = sds_store_scan(s, 0, list, EXTENTS_MANY + 1, &cursor);
+	unsigned marks = 0;
 
 	sds_store_stats(s, &st);
-	if (n != st.used || s->free_count + st.used + st.retired + st.pending_free != s->extents)
+	for (unsigned i = 0; i < n; i++)
+		marks += list[i].no_extent;
+	if (marks + s->marks.free_count != s->marks.high)
+		model_violation(&t->m, "space: %u marks, %u of %u free", marks, s->marks.free_count,
+				s->marks.high);
+	if (n - marks != st.used ||
+	    s->free_count + st.used + st.retired + st.pending_free + st.mark_tables != s->extents)
 		model_violation(&t->m, "space: %u listed, %llu used, %u free, %llu pending", n,
 				(unsigned long long)st.used, s->free_count,
 				(unsigned long long)st.pending_free);

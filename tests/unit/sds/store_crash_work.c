@@ -28,6 +28,7 @@ static void compare_read(struct crash *t, struct flight *f, int status)
 		if (!model_parse(m, f->data + (size_t)i * ASH_BLOCK_BYTES, f->place, f->first + i,
 				 got))
 			return;
+		crash_note_mark(f->state[i], got);
 		if (memcmp(want, got, sizeof(want)) && !(b->hurt && model_may_be(b, got)))
 			model_violation(m, "place %u block %u: read version %u, want %u", f->place,
 					f->first + i, got[0], want[0]);
@@ -116,6 +117,9 @@ static void op_done(struct sds_store_op *op, int status)
 		else
 			model_ack(&t->m, b, durable);
 	}
+	if (op->kind == SDS_STORE_PRUNE && !status)
+		model_flushed(&t->m, f->begun);
+	t->n->masks += op->kind == SDS_STORE_MASK && sds_is_mark(t->r.store, sds_opx(op)->ext);
 	if (op->kind != SDS_STORE_READ && !status && f->mark)
 		chunk_changed(t, f);
 }
@@ -147,8 +151,11 @@ static void launch(struct crash *t, struct flight *f, unsigned kind)
 	op->state = f->state;
 	op->buf_index = -1;
 	op->fua = below(t, 6) == 0;
+	if (t->masks && kind == SDS_STORE_DISCARD && below(t, 8) == 0)
+		op->kind = SDS_STORE_PRUNE;
 	op->rebuild = below(t, 8) == 0;
 	op->done = op_done;
+	f->begun = t->m.clock;
 	f->t = t;
 	f->used = true;
 	t->inflight++;
@@ -178,13 +185,16 @@ static unsigned choose_kind(struct crash *t)
 		       : below(t, 3) == 0 ? SDS_STORE_UNDO
 					  : SDS_STORE_DISCARD;
 	v = below(t, 10);
+	if (t->masks && below(t, 2))
+		return SDS_STORE_MASK;
 	return v < 6 ? SDS_STORE_READ : v < 9 ? SDS_STORE_ZERO : SDS_STORE_BAD;
 }
 
 /* Whole chunks go beyond the blocks of the model; that is fine for what leaves no data. */
 static void widen(struct crash *t, struct flight *f, unsigned kind)
 {
-	if (kind == SDS_STORE_DROP || (kind == SDS_STORE_DISCARD && below(t, 3) == 0)) {
+	if (kind == SDS_STORE_DROP ||
+	    ((kind == SDS_STORE_DISCARD || kind == SDS_STORE_MASK) && below(t, 3) == 0)) {
 		f->first = 0;
 		f->count = MODEL_BLOCKS;
 	}
@@ -224,7 +234,8 @@ static void start_op(struct crash *t)
 		return;
 	f->ver = ++t->m.version;
 	f->was_data = data_mask(t, f);
-	real = kind == SDS_STORE_WRITE || kind == SDS_STORE_ZERO || kind == SDS_STORE_BAD;
+	real = kind == SDS_STORE_WRITE || kind == SDS_STORE_ZERO || kind == SDS_STORE_BAD ||
+	       kind == SDS_STORE_MASK;
 	for (unsigned i = 0; i < f->count; i++) {
 		struct model_block *b = &c->b[f->first + i];
 		uint8_t *data = f->data + (size_t)i * ASH_BLOCK_BYTES;
@@ -234,9 +245,10 @@ static void start_op(struct crash *t)
 			b->busy = true;
 			continue;
 		}
-		model_begin(b, kind == SDS_STORE_WRITE ? f->ver
-			       : kind == SDS_STORE_BAD ? MODEL_BAD
-						       : 0);
+		model_begin(b, kind == SDS_STORE_WRITE				  ? f->ver
+			       : kind == SDS_STORE_BAD				  ? MODEL_BAD
+			       : kind == SDS_STORE_ZERO || kind == SDS_STORE_MASK ? MODEL_ZERO
+										  : 0);
 		if (kind != SDS_STORE_WRITE)
 			continue;
 		model_fill(data, f->place, f->first + i, f->ver);
@@ -349,10 +361,18 @@ static bool labels_differ(const struct crash *t)
 	return memcmp(a, b, sizeof(a)) != 0;
 }
 
+static bool in_mark_table(const struct crash *t, uint64_t offset)
+{
+	const struct sds_store *s = t->r.store;
+
+	return s && s->marks.tables &&
+	       (offset - t->geo.data_offset) / ASH_CHUNK_BYTES == s->marks.table[0];
+}
+
 static bool fault_fits(const struct crash *t, const struct ash_disk_op *op)
 {
 	bool write = op->kind == ASH_DISK_WRITE;
-	bool data = op->offset >= t->geo.data_offset;
+	bool data = op->offset >= t->geo.data_offset && !in_mark_table(t, op->offset);
 
 	switch (t->fault) {
 	case FAULT_DATA:
@@ -420,7 +440,8 @@ static void plan(struct crash *t, unsigned within)
 
 void crash_renew(struct crash *t)
 {
-	if (t->worn < t->geo.table_offset || t->worn >= t->geo.csum_offset || below(t, 8) == 0)
+	if (t->worn < t->geo.table_offset ||
+	    (t->worn >= t->geo.csum_offset && t->worn < t->geo.data_offset) || below(t, 8) == 0)
 		t->worn = 0;
 }
 

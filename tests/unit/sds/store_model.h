@@ -3,8 +3,9 @@
  * What a store may hold: for each block the contents that are certain, and those that may be there
  * as well because an operation was not acknowledged, or not flushed on a volatile cache.
  *
- * A block's contents are eight sector versions: 0 is zeros, MODEL_BAD a block marked bad. Each
- * written sector names its node, chunk, block, sector and version, so that foreign data is seen.
+ * A block's contents are eight sector versions: 0 is inherited, MODEL_ZERO and MODEL_BAD are marks.
+ * Each written sector names its node, chunk, block, sector and version, so that foreign data is
+ * seen.
  */
 #ifndef ASHLAR_TESTS_UNIT_SDS_STORE_MODEL_H
 #define ASHLAR_TESTS_UNIT_SDS_STORE_MODEL_H
@@ -19,6 +20,7 @@
 #define MODEL_BLOCKS 24u /* of a chunk that are used: 0..15 and 248..255 */
 #define MODEL_CANDS 8u
 #define MODEL_BAD 0xffffffffu
+#define MODEL_ZERO 0xfffffffeu
 
 struct model_block {
 	uint32_t base[8];

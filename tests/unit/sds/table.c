@@ -14,7 +14,7 @@ struct sds_store *table_new(uint32_t extents)
 
 	s->port = &port;
 	ash_list_init(&s->inflight);
-	s->extents = extents;
+	s->extents = s->marks.base = extents; /* it has no mark tables */
 	s->ext = ash_xcalloc(extents, sizeof(*s->ext));
 	if (sds_index_init(s))
 		abort();
@@ -51,10 +51,9 @@ void table_drop(struct sds_store *s, uint64_t node, uint64_t chunk)
 	uint32_t i = sds_index_find(s, node, chunk);
 
 	sds_index_remove(s, i);
-	sds_node_gave(s, node);
+	sds_node_gave(s, i);
 	s->ext[i].e.flags = 0;
 	s->free[s->free_count++] = i;
-	s->used--;
 }
 
 void table_mark(struct sds_store *s, uint64_t node, uint64_t chunk)

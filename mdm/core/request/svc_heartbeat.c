@@ -85,6 +85,8 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		d->stats.damaged = NULL;
 		d->stats.n_worn = 0;
 		d->stats.worn = NULL;
+		d->stats.n_lost = 0;
+		d->stats.lost = NULL;
 	}
 	for (size_t i = 0; i < known->resyncs; i++)
 		mdm_pb_free(known->resync[i]);

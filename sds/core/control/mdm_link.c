@@ -318,11 +318,16 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 /* What one heartbeat points into. */
 #define RTT_SAMPLES 20u /* heartbeats per latency report; the MDM needs one every 5 s */
 
+struct beat_lost {
+	Pb__LostBlock block[LOST_MAX], *list[LOST_MAX];
+};
+
 struct beat {
 	Pb__PeerLatency *latency, **latencies;
 	size_t n_latencies;
 	Pb__DeviceStats *dev;
 	struct sds_damaged *damaged, *worn;
+	struct beat_lost *lost;
 	Pb__DeviceStats **devs;
 	Pb__NodeUse *node;
 	size_t n_devs, n_nodes, room_nodes;
@@ -348,6 +353,22 @@ static void put_node(void *arg, uint64_t node, uint64_t extents)
 	b->node[b->n_nodes++].extents = extents;
 }
 
+static void put_lost(struct sds_dev *dev, struct beat_lost *room, Pb__DeviceStats *d)
+{
+	damage_review_lost(dev);
+	d->lost = room->list;
+	d->n_lost = dev->damage.lost_count;
+	for (size_t i = 0; i < d->n_lost; i++) {
+		const struct sds_lost *lost = &dev->damage.lost[i];
+
+		d->lost[i] = &room->block[i];
+		pb__lost_block__init(d->lost[i]);
+		d->lost[i]->node = lost->node;
+		d->lost[i]->offset =
+			lost->chunk * ASH_CHUNK_BYTES + (uint64_t)lost->block * ASH_BLOCK_BYTES;
+	}
+}
+
 static void put_devices(struct sds *s, struct beat *b, bool slow)
 {
 	size_t count = 0;
@@ -358,6 +379,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 	b->devs = ash_xcalloc(count + 1, sizeof(*b->devs));
 	b->damaged = ash_xcalloc(count + 1, sizeof(*b->damaged));
 	b->worn = ash_xcalloc(count + 1, sizeof(*b->worn));
+	b->lost = ash_xcalloc(count + 1, sizeof(*b->lost));
 	b->first_node = ash_xcalloc(count + 2, sizeof(*b->first_node));
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
@@ -370,7 +392,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		pb__device_stats__init(d);
 		d->device = dev->id;
 		d->used = st.used * ASH_CHUNK_BYTES;
-		d->free = (st.extents - st.used - st.retired) * ASH_CHUNK_BYTES;
+		d->free = (st.extents - st.used - st.retired - st.mark_tables) * ASH_CHUNK_BYTES;
 		d->kept = sds_store_kept(dev->store) * ASH_CHUNK_BYTES;
 		d->refused = dev->refused;
 		d->incarnation = dev->label.incarnation;
@@ -397,6 +419,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		damage_worn(dev, &b->worn[b->n_devs]);
 		d->worn = b->worn[b->n_devs].pg;
 		d->n_worn = b->worn[b->n_devs].count;
+		put_lost(dev, &b->lost[b->n_devs], d);
 		scrub_fill(dev, d);
 		d->rebuild_bytes = dev->moved_blocks[SDS_PACE_REBUILD] * ASH_BLOCK_BYTES;
 		d->rebalance_bytes = dev->moved_blocks[SDS_PACE_REBALANCE] * ASH_BLOCK_BYTES;
@@ -492,6 +515,7 @@ static void beat_free(struct beat *b)
 	free(b->devs);
 	free(b->damaged);
 	free(b->worn);
+	free(b->lost);
 	free(b->node);
 	free(b->first_node);
 	free(b->latency);

@@ -47,6 +47,13 @@ struct sds_merge_state {
 	uint16_t copies, failures; /* its changes so far; failed reads of that piece */
 };
 
+/* How far a device is with pruning forks (prune.c). */
+struct sds_prune_state {
+	uint64_t cursor, begun_ns, next_ns; /* of the table scan */
+	uint64_t layer, chunk;		    /* found, and waiting for the policy; layer 0 = none */
+	bool busy;
+};
+
 struct sds_dev {
 	struct ash_list link;
 	struct sds *s;
@@ -89,6 +96,7 @@ struct sds_dev {
 	struct sds_damage damage;
 	struct sds_scrub_state scrub;
 	struct sds_merge_state merge;
+	struct sds_prune_state prune;
 	uint64_t layers_version; /* the last layer change passed to its label */
 	uint64_t late_ns;	 /* submit time of an operation that was late at the last tick */
 	bool hangs;		 /* that one is late still */

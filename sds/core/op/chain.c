@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/base/gate.h"
 #include "sds/core/op/op.h"
 
 uint64_t chain_lock_key(const struct sds *s, uint64_t node)
@@ -41,6 +42,11 @@ bool chain_is_thick(const struct sds *s, const struct ash_map_layer *layer)
 				return true;
 	}
 	return false;
+}
+
+uint8_t chain_marks_kind(const struct sds *s)
+{
+	return ash_map_features(s->map) & ASH_GATE_LAYER_RECLAIM ? SDS_STORE_MASK : SDS_STORE_ZERO;
 }
 
 /* Otherwise an outdated MDM could pass recovery and bring back a snapshot that was overwritten. */
@@ -134,9 +140,11 @@ static uint64_t target_in_run(const struct sds_op *op, const struct ash_map_laye
 			continue;
 		if (chain_layer_has(&span, l->id) && ASH_RULE(MERGE_SHADOW))
 			return l->id;
-		allocated = l->id;
+		if (!info.no_extent)
+			allocated = l->id;
 	}
-	if (allocated && !sds_store_lookup(span.store, head->merge_into, span.chunk, &info))
+	if (allocated &&
+	    (!sds_store_lookup(span.store, head->merge_into, span.chunk, &info) || info.no_extent))
 		return allocated;
 	return head->merge_into;
 }

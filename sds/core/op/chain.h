@@ -27,6 +27,8 @@ static inline uint64_t chain_volume_key(const struct ash_map_volume *vol)
 uint64_t chain_lock_key(const struct sds *s, uint64_t node);
 /* Whether a thick volume reads through @layer. */
 bool chain_is_thick(const struct sds *s, const struct ash_map_layer *layer);
+/* The sds_store_kind that writes zero marks: without an extent, once the cluster allows it. */
+uint8_t chain_marks_kind(const struct sds *s);
 /* Whether the device's label is new enough for it to change layers of a run. */
 bool chain_may_merge(const struct sds_dev *dev, uint64_t merge_since);
 

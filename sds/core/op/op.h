@@ -41,8 +41,8 @@ struct sds_slot {
 
 /* One change of blocks, on every copy; an operation has up to three, one after the other. */
 struct sds_step {
-	uint8_t kind;	    /* SDS_STORE_WRITE, DISCARD, ZERO; BAD in a merge */
-	bool others_only;   /* the local copy is so already */
+	uint8_t kind;	  /* SDS_STORE_WRITE, DISCARD, ZERO, MASK; BAD or PRUNE in the background */
+	bool others_only; /* the local copy is so already */
 	bool building_only; /* and so are those in sync */
 	uint16_t first, blocks;
 	uint8_t *data;
@@ -78,6 +78,7 @@ struct sds_op_change {
 	uint8_t slots; /* used so far; those behind are FREE, and of no interest */
 	bool running;  /* the steps are complete and running */
 	bool reserved, local_ok, undone;
+	bool over_marks; /* the step has replaced zero marks, which an undo restores */
 	int local_status;
 	uint16_t failed;    /* status to answer when all has ended, 0 = OK */
 	uint16_t lost;	    /* the same for what the last copy could not write */
@@ -173,6 +174,12 @@ struct sds_op {
 static inline uint64_t op_layer(const struct sds_op *op)
 {
 	return op->layer ? op->layer : op->h.node;
+}
+
+/* The sds_store_kind that takes a refused step back. */
+static inline uint8_t op_undo_kind(const struct sds_op *op)
+{
+	return op->change.over_marks && ASH_RULE(UNDO_MARKS) ? SDS_STORE_MASK : SDS_STORE_UNDO;
 }
 
 /* How writes cooperate with a resync of their PG. */

@@ -42,6 +42,20 @@ static bool needs_marks(const struct sds_op *op, unsigned first, unsigned blocks
 	return keeps_space(op) || (op->layered && chain_needs_zero_marks(op, first, blocks));
 }
 
+static uint8_t marks_kind(const struct sds_op *op)
+{
+	return keeps_space(op) ? SDS_STORE_ZERO : chain_marks_kind(op->s);
+}
+
+/* Zeroing a part of an inherited block copies the rest of it into the target. */
+static bool needs_extent(const struct sds_op *op)
+{
+	if (marks_kind(op) == SDS_STORE_ZERO)
+		return needs_marks(op, op->first, op->blocks);
+	return (has_head(op) && needs_marks(op, op->first, 1)) ||
+	       (has_tail(op) && needs_marks(op, op->first + op->blocks - 1U, 1));
+}
+
 /* The block just read is a zero mark of the target itself, and not of an ancestor. */
 static bool has_own_mark(const struct sds_op *op)
 {
@@ -61,7 +75,7 @@ static void middle(struct sds_op *op)
 	}
 	if (first < end)
 		op->change.step[op->change.steps++] = (struct sds_step){
-			.kind = needs_marks(op, first, (unsigned)(end - first)) ? SDS_STORE_ZERO
+			.kind = needs_marks(op, first, (unsigned)(end - first)) ? marks_kind(op)
 										: SDS_STORE_DISCARD,
 			.first = first,
 			.blocks = (uint16_t)(end - first)};
@@ -69,7 +83,7 @@ static void middle(struct sds_op *op)
 	 * lead: they get the block just read as it is. */
 	if (!op->change.steps)
 		op->change.step[op->change.steps++] = (struct sds_step){
-			.kind = has_own_mark(op) ? SDS_STORE_ZERO : SDS_STORE_DISCARD,
+			.kind = has_own_mark(op) ? marks_kind(op) : SDS_STORE_DISCARD,
 			.others_only = true,
 			.first = op->read.first,
 			.blocks = 1};
@@ -135,7 +149,7 @@ static void discard_begin(struct sds_op *op)
 	op_mark_begun(op);
 	if (op->layered)
 		chain_choose_target(op);
-	if (needs_marks(op, op->first, op->blocks))
+	if (needs_extent(op))
 		op_reserve(op, discard_go);
 	else
 		discard_go(op);

@@ -207,10 +207,14 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 		}
 		if (op->read.refusals < OTHERS_MAX)
 			op->read.refused[op->read.refusals++] = op->copy.on->peer->sds;
-		if (copy_to_ask(op) >= 0)
+		if (copy_to_ask(op) >= 0) {
 			ask_copy(op);
-		else
-			op->read.done(op, op->read.status);
+			return;
+		}
+		if (op->read.status)
+			damage_note_lost(op->dev, (struct sds_lost){op_layer(op), op->chunk,
+								    op->read.first});
+		op->read.done(op, op->read.status);
 		return;
 	}
 	if (m->h.status == ASH_ST_STALE && m->data_bytes >= sizeof(row)) {

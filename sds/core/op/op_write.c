@@ -17,6 +17,7 @@ static void local_done(struct sds_op *op, int status)
 {
 	op->change.local_status = status;
 	op->change.local_ok = status == 0;
+	op->change.over_marks = op->sop.zero_only && chain_marks_kind(op->s) == SDS_STORE_MASK;
 	op_check(op);
 }
 
@@ -33,7 +34,7 @@ static void step_start(struct sds_op *op)
 	op->change.local_status = 0;
 	repl_send(op);
 	if (step->others_only) {
-		op->sop.first_only = false;
+		op->sop.first_only = op->change.over_marks = false;
 		op_check(op);
 		return;
 	}
@@ -114,8 +115,9 @@ static void write_singly(struct sds_op *op)
 		op->change.failed = 0;
 		op->change.local_status = 0;
 		op->change.local_ok = true;
-		op->sop.first_only = false; /* that was true of the last block at most */
-		repl_send(op);		    /* a copy may have joined */
+		/* Those were true of the last block at most. */
+		op->sop.first_only = op->change.over_marks = false;
+		repl_send(op); /* a copy may have joined */
 		op_check(op);
 	}
 }
@@ -181,7 +183,7 @@ static void no_space(struct sds_op *op)
 	}
 	if (op->change.local_ok && !op->change.undone) {
 		op->change.undone = true;
-		op_store(op, SDS_STORE_UNDO, step->first, step->blocks, NULL, NULL, local_undone);
+		op_store(op, op_undo_kind(op), step->first, step->blocks, NULL, NULL, local_undone);
 	}
 }
 
@@ -272,7 +274,7 @@ void op_check(struct sds_op *op)
 	if (waits_for_slots(op, true))
 		return;
 	if (!op->change.failed && refused_space(op)) {
-		if (op->change.local_ok && !op->sop.first_only) {
+		if (op->change.local_ok && !op->sop.first_only && !op->change.over_marks) {
 			accuse_refusing(op);
 			return;
 		}

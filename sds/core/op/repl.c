@@ -10,6 +10,7 @@ static void slot_prepare(struct sds_preq *preq)
 	struct sds_slot *slot = preq->owner;
 	struct sds_op *op = slot->op;
 	const struct sds_step *step = &op->change.step[op->change.at];
+	uint8_t kind = slot->undo ? op_undo_kind(op) : step->kind;
 	struct ash_msg *m = &preq->msg;
 
 	m->h.flags = ASH_F_LEASE;
@@ -17,28 +18,32 @@ static void slot_prepare(struct sds_preq *preq)
 		m->h.flags |= ASH_F_BUILD;
 	if (op->h.flags & ASH_F_FUA)
 		m->h.flags |= ASH_F_FUA;
-	if (!op->ses && (op->h.flags & ASH_F_MERGE))
-		m->h.flags |= ASH_F_MERGE;
+	if (!op->ses)
+		m->h.flags |= op->h.flags & ASH_F_MERGE;
 	m->h.gen = op->pg->row.gen;
 	m->h.node = op_layer(op);
 	m->h.offset = op->chunk * ASH_CHUNK_BYTES + (uint64_t)step->first * ASH_BLOCK_BYTES;
 	m->h.length = step->blocks * ASH_BLOCK_BYTES;
-	if (slot->undo) {
+	if (kind == SDS_STORE_UNDO) {
 		m->h.op = ASH_OP_REPL_UNDO;
-	} else if (step->kind == SDS_STORE_WRITE) {
+	} else if (kind == SDS_STORE_WRITE) {
 		m->h.op = ASH_OP_REPL_WRITE;
 		m->data = step->data;
 		m->data_bytes = m->h.length;
 		m->crc = step->crc;
 		m->crcs = step->blocks;
-	} else if (step->kind == SDS_STORE_ZERO) {
+	} else if (kind == SDS_STORE_ZERO) {
 		m->h.op = ASH_OP_REPL_ZEROES;
 		m->h.flags |= ASH_F_NO_UNMAP;
-	} else if (step->kind == SDS_STORE_BAD) {
+	} else if (kind == SDS_STORE_MASK) {
+		m->h.op = ASH_OP_REPL_ZEROES;
+		m->h.flags |= ASH_F_NO_EXTENT;
+	} else if (kind == SDS_STORE_BAD) {
 		m->h.op = ASH_OP_REPL_ZEROES;
 		m->h.status = ASH_BLK_BAD;
 	} else {
 		m->h.op = ASH_OP_REPL_DISCARD;
+		m->h.flags |= kind == SDS_STORE_PRUNE ? ASH_F_FLUSH_FIRST : 0;
 	}
 }
 

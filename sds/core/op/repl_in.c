@@ -68,13 +68,15 @@ static void changed(struct sds_op *op, int err)
 
 static unsigned store_kind(const struct ash_hdr *h)
 {
+	unsigned zero = h->flags & ASH_F_NO_EXTENT ? SDS_STORE_MASK : SDS_STORE_ZERO;
+
 	switch (h->op) {
 	case ASH_OP_REPL_WRITE:
 		return SDS_STORE_WRITE;
 	case ASH_OP_REPL_ZEROES:
 		if ((h->flags & ASH_F_MERGE) && h->status == ASH_BLK_BAD)
 			return SDS_STORE_BAD;
-		return SDS_STORE_ZERO;
+		return zero;
 	case ASH_OP_REPL_UNDO:
 		return SDS_STORE_UNDO;
 	case ASH_OP_DROP_CHUNK:
@@ -83,10 +85,10 @@ static unsigned store_kind(const struct ash_hdr *h)
 		if (h->status == ASH_BLK_DATA)
 			return SDS_STORE_WRITE;
 		if (h->status == ASH_BLK_ZERO)
-			return SDS_STORE_ZERO;
+			return zero;
 		return h->status == ASH_BLK_BAD ? SDS_STORE_BAD : SDS_STORE_DISCARD;
 	default:
-		return SDS_STORE_DISCARD;
+		return h->flags & ASH_F_FLUSH_FIRST ? SDS_STORE_PRUNE : SDS_STORE_DISCARD;
 	}
 }
 

@@ -23,6 +23,7 @@ void merge_layers_changed(struct sds *s)
 	m->runs = 0;
 	m->since = 0;
 	m->step_ended = true;
+	prune_layers_changed(s);
 	while ((layer = ash_map_next_layer(s->map, layer ? layer->id : 0))) {
 		if (!layer->merge_since)
 			continue;
@@ -36,7 +37,7 @@ void merge_layers_changed(struct sds *s)
 static bool has_extents(const struct sds_dev *dev, const struct ash_map_layer *newest)
 {
 	for (const struct ash_map_layer *l = newest; l && l->merge_into; l = l->parent)
-		if (sds_store_extents_of(dev->store, l->id))
+		if (sds_store_chunks_of(dev->store, l->id))
 			return true;
 	return false;
 }
@@ -64,7 +65,7 @@ bool merge_layer_is_empty(const struct sds *s, const struct ash_map_layer *layer
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state == DEV_OPEN && sds_store_extents_of(dev->store, layer->id))
+		if (dev->state == DEV_OPEN && sds_store_chunks_of(dev->store, layer->id))
 			return false;
 	}
 	return !op_node_busy(s, layer->id, UINT64_MAX);
@@ -154,6 +155,8 @@ void merge_turn(struct sds *s)
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
+		if (m->branches)
+			prune_turn(dev);
 		if (!m->runs)
 			dev->merge.cursor = 0;
 		else if (dev->state == DEV_OPEN && !dev->merge.busy && dev_answers(dev) &&
@@ -165,4 +168,5 @@ void merge_turn(struct sds *s)
 void merge_free_all(struct sds *s)
 {
 	free(s->repair->merges.run);
+	free(s->repair->merges.branch);
 }

@@ -8,11 +8,19 @@
 #define MERGE_COPY_BLOCKS 64U /* in one replicated change */
 #define MERGE_COPIES 8U	      /* of those under one lock */
 
+/* A child of a fork. */
+struct sds_branch {
+	uint64_t fork, child;
+};
+
 struct sds_merges {
 	uint64_t *run; /* the newest layer of each run */
 	size_t runs;
 	uint64_t since; /* the highest merge_since among them */
 	bool step_ended;
+	struct sds_branch *branch; /* sorted by fork */
+	size_t branches;
+	uint64_t layers_version; /* the map version of the last change of any layer */
 };
 
 /* merge.c: finds chunks and paces the steps */
@@ -24,6 +32,10 @@ bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest);
 /* Whether @layer has no extent on this SDS, and no operation here that could give it one. */
 bool merge_layer_is_empty(const struct sds *s, const struct ash_map_layer *layer);
 void merge_free_all(struct sds *s);
+
+/* prune.c: frees the chunks of forks that no volume reads any more */
+void prune_layers_changed(struct sds *s);
+void prune_turn(struct sds_dev *dev);
 
 /* merge_step.c: one step on the chunk in dev->merge, under one lock */
 /* The PG of the chunk, if the device may merge in it now. */

@@ -136,6 +136,7 @@ static void block_lost(struct sds_op *op)
 	sds_trace(op->s, ASH_LOG_ERROR, "event=merge_block_lost node=%llu chunk=%llu block=%u",
 		  (unsigned long long)op->h.node, (unsigned long long)op->chunk,
 		  state_of(op)->copied);
+	damage_note_lost(op->dev, (struct sds_lost){op->target, op->chunk, state_of(op)->copied});
 	copy(op, SDS_STORE_BAD);
 }
 
@@ -179,8 +180,10 @@ static void copy_next(struct sds_op *op)
 		clear_next(op);
 	else if (!p.zero)
 		op_read_chain(op, p.first, m->blocks, op->buf->base, op->crcs, piece_read);
-	else if (layer->thick || chain_needs_zero_marks(op, p.first, p.blocks))
+	else if (chain_is_thick(op->s, layer))
 		copy(op, SDS_STORE_ZERO);
+	else if (chain_needs_zero_marks(op, p.first, p.blocks))
+		copy(op, chain_marks_kind(op->s));
 	else
 		copy(op, SDS_STORE_DISCARD);
 }

@@ -56,6 +56,7 @@ struct sds_lane {
 	uint16_t at, end;   /* blocks of the chunk that are left */
 	bool lacking;	    /* the target did not list the chunk: perhaps nothing to compare */
 	bool suspect;	    /* only what the target cannot read is sent */
+	bool no_extent;	    /* the chunk has only zero marks here */
 	uint16_t step;	    /* blocks at a time */
 	uint16_t run, ends; /* XFER: blocks of the step being sent */
 	uint64_t stamp;

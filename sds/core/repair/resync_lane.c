@@ -116,6 +116,7 @@ static bool look_up(struct sds_lane *l)
 	bool found = sds_store_lookup(l->work->dev->store, l->work->h.node, l->work->chunk, &info);
 
 	l->stamp = found ? info.stamp : 0;
+	l->no_extent = found && info.no_extent;
 	if (found && info.unsettled && others_behind(y) && ASH_RULE(STAMP))
 		l->stamp = y->pg->row.gen;
 	return found;
@@ -614,6 +615,7 @@ static void prepare(struct sds_preq *preq)
 		m->h.offset += (uint64_t)(work->first + l->run) * ASH_BLOCK_BYTES;
 		m->h.length = (uint32_t)(l->ends - l->run) * ASH_BLOCK_BYTES;
 		m->h.status = work->state[l->run];
+		m->h.flags |= l->no_extent ? ASH_F_NO_EXTENT : 0;
 		m->h.mark = l->stamp;
 		if (m->h.status == ASH_BLK_DATA) {
 			m->data = work->buf->base + (size_t)l->run * ASH_BLOCK_BYTES;

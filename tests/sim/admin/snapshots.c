@@ -200,16 +200,25 @@ static void aim_fault(struct snapshots *x, unsigned of_1000, uint64_t within_ns)
 	faults_hasten(x->faults, sim_below(x->c->w, within_ns));
 }
 
-/* When a merge step has just begun a change; most often where it clears several layers. */
+/* When a merge or prune step has just begun a change; most often where it clears layers. */
 static void after_turn(void *arg, const struct sds *core)
 {
-	for (unsigned i = 0; core->repair->merges.runs && i < core->clients_made; i++) {
+	const struct sds_merges *merges = &core->repair->merges;
+	struct snapshots *x = arg;
+
+	for (unsigned i = 0; (merges->runs || merges->branches) && i < core->clients_made; i++) {
 		const struct sds_op *op = core->client_ops[i];
 
-		if (op->stage != OP_BEGUN || !op->change.done ||
+		if (op->stage != OP_BEGUN || !op->change.running ||
 		    op->change.step_ns != core->port->turn_ns)
 			continue;
-		if (op->layer == op->target)
+		x->c->w->n.zero_marks += op->change.step[op->change.at].kind == SDS_STORE_MASK;
+		if (op->ses || !(op->h.flags & ASH_F_MERGE))
+			continue;
+		x->c->w->n.prunes += !op->change.done;
+		if (!op->change.done)
+			aim_fault(arg, 300, 3 * SIM_MS);
+		else if (op->layer == op->target)
 			aim_fault(arg, 2, SIM_MS);
 		else if (op->layer == op->h.node)
 			aim_fault(arg, 15, 2 * SIM_MS);

@@ -25,7 +25,7 @@ static bool look_at(const struct sim_cluster *c, unsigned sds, unsigned disk, st
 	sds_store_stats(store, &st);
 	*ret = (struct room){.all = st.extents,
 			     .used = st.used,
-			     .free = st.extents - st.used - st.retired,
+			     .free = st.extents - st.used - st.retired - st.mark_tables,
 			     .kept = sds_store_kept(store)};
 	return true;
 }

@@ -126,6 +126,8 @@ struct sim_slot {
 	X(snapshots_verified)                                                                      \
 	X(snapshot_diffs)                                                                          \
 	X(merges)                                                                                  \
+	X(zero_marks)                                                                              \
+	X(prunes)                                                                                  \
 	X(clones)                                                                                  \
 	X(reverts)                                                                                 \
 	X(mdm_unreachable)                                                                         \

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: MIT
+/*
+ * A fork, such as the deleted base of two clones, cannot be merged. Each device scans for the
+ * chunks of forks that every descendant has overwritten or discarded, and frees them under the
+ * pool's rebalance policy. See docs/internals/snapshots.md.
+ */
+#include <stdlib.h>
+
+#include "common/base/bitmap.h"
+#include "common/base/clean.h"
+#include "sds/core/repair/repair.h"
+
+#define SCAN_ENTRIES 1024U /* per device and turn */
+#define PASS_PAUSE_MS 1000U
+#define REST 10 /* times as long as a pass has taken: forks can last for years */
+
+struct blocks {
+	uint64_t word[ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)];
+};
+
+static int compare_branches(const void *a, const void *b)
+{
+	const struct sds_branch *x = a, *y = b;
+
+	if (x->fork != y->fork)
+		return x->fork < y->fork ? -1 : 1;
+	return (x->child > y->child) - (x->child < y->child);
+}
+
+void prune_layers_changed(struct sds *s)
+{
+	struct sds_merges *m = &s->repair->merges;
+	const struct ash_map_layer *layer = NULL;
+
+	m->branches = 0;
+	m->layers_version = ash_map_version(s->map);
+	while ((layer = ash_map_next_layer(s->map, layer ? layer->id : 0))) {
+		if (!layer->parent || !layer->parent->fork)
+			continue;
+		m->branch = ash_xrealloc(m->branch, (m->branches + 1) * sizeof(*m->branch));
+		m->branch[m->branches++] = (struct sds_branch){layer->parent_id, layer->id};
+	}
+	if (m->branches)
+		qsort(m->branch, m->branches, sizeof(*m->branch), compare_branches);
+}
+
+static size_t first_branch(const struct sds_merges *m, uint64_t fork)
+{
+	size_t low = 0, high = m->branches;
+
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+
+		if (m->branch[middle].fork < fork)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static struct blocks own_blocks(const struct sds_dev *dev, uint64_t layer, uint64_t chunk)
+{
+	uint8_t states[ASH_CHUNK_BLOCKS];
+	struct blocks own = {0};
+
+	if (sds_store_states(dev->store, layer, chunk, 0, ASH_CHUNK_BLOCKS, states))
+		for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
+			if (states[i] != ASH_BLK_INHERIT)
+				ash_bit_set(own.word, i);
+	return own;
+}
+
+/* Whether no volume sees any of the blocks @visible through @fork. Any other layer may be read. */
+// NOLINTNEXTLINE(misc-no-recursion): as deep as a chain, which the MDM limits
+static bool is_hidden(const struct sds_dev *dev, uint64_t fork, uint64_t chunk,
+		      struct blocks visible)
+{
+	const struct sds_merges *m = &dev->s->repair->merges;
+	size_t first = first_branch(m, fork), i;
+
+	for (i = first; i < m->branches && m->branch[i].fork == fork; i++) {
+		struct blocks left = own_blocks(dev, m->branch[i].child, chunk);
+		uint64_t any = 0;
+
+		for (unsigned w = 0; w < ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS); w++)
+			any |= left.word[w] = visible.word[w] & ~left.word[w];
+		if (any && !is_hidden(dev, m->branch[i].child, chunk, left))
+			return false;
+		if (!ASH_RULE(PRUNE_ALL_PATHS))
+			return true;
+	}
+	return i > first;
+}
+
+/* The label keeps an outdated MDM from bringing back a descendant that needs the chunk. */
+static bool may_prune(const struct sds_dev *dev, uint64_t id, uint64_t chunk)
+{
+	const struct ash_map_layer *layer = ash_map_layer(dev->s->map, id);
+
+	return layer && layer->fork && !layer->merge_into && !dev->s->layers_changed &&
+	       chain_may_merge(dev, dev->s->repair->merges.layers_version) &&
+	       merge_pg(dev, id, chunk) && is_hidden(dev, id, chunk, own_blocks(dev, id, chunk));
+}
+
+static void find_chunk(struct sds_dev *dev, uint64_t now)
+{
+	struct sds_prune_state *p = &dev->prune;
+	unsigned budget = SCAN_ENTRIES;
+	struct sds_chunk_info info;
+
+	if (!p->cursor)
+		p->begun_ns = now;
+	while (sds_store_next(dev->store, &p->cursor, &budget, &info)) {
+		if (!may_prune(dev, info.node, info.chunk))
+			continue;
+		p->layer = info.node;
+		p->chunk = info.chunk;
+		p->begun_ns = now; /* the rest is for scans that find nothing */
+		return;
+	}
+	if (!p->cursor)
+		p->next_ns = now + PASS_PAUSE_MS * MS + REST * (now - p->begun_ns);
+}
+
+/* Each replica flushes first, or a power failure could take the hiding blocks away again. */
+static void step_begin(struct sds_op *op)
+{
+	struct sds_dev *dev = op->owner.context;
+
+	op->pg = merge_pg(dev, op->h.node, op->chunk);
+	if (!op->pg || !may_prune(dev, op->h.node, op->chunk)) {
+		op_end(op);
+		return;
+	}
+	op->dev = dev;
+	op->begun_ns = sds_now(op->s);
+	op_mark_begun(op);
+	op->change.step[0] = (struct sds_step){.kind = ASH_RULE(PRUNE_FLUSH) ? SDS_STORE_PRUNE
+									     : SDS_STORE_DISCARD,
+					       .blocks = ASH_CHUNK_BLOCKS};
+	op->change.steps = 1;
+	op_change(op);
+}
+
+static void step_ended(struct sds_op *op)
+{
+	struct sds_dev *dev = op->owner.context;
+
+	dev->prune.busy = false;
+	dev->s->repair->merges.step_ended = dev->s->repair->step_ended = true;
+	sds_pace_end(&dev->pace, SDS_PACE_REBALANCE);
+	dev_op_ended(dev);
+}
+
+static void try_step(struct sds_dev *dev, uint64_t now)
+{
+	const struct ash_policy *policy = sync_policy(dev->s, dev->label.pool, SDS_PACE_REBALANCE);
+	struct sds_op *op = policy ? op_get(dev->s, false) : NULL;
+
+	if (!op)
+		return;
+	if (!sds_pace_begin(&dev->pace, SDS_PACE_REBALANCE, policy, now, SYNC_SMALL_BYTES)) {
+		op_put(op);
+		return;
+	}
+	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .flags = ASH_F_MERGE, .node = dev->prune.layer};
+	op->owner = (struct sds_op_owner){dev, step_ended};
+	op->chunk = dev->prune.chunk;
+	op->first = 0;
+	op->blocks = ASH_CHUNK_BLOCKS;
+	op->exclusive = true;
+	op->begin = step_begin;
+	dev->ops++;
+	dev->prune.busy = true;
+	dev->prune.layer = 0;
+	op_lock(op, false);
+}
+
+void prune_turn(struct sds_dev *dev)
+{
+	struct sds *s = dev->s;
+
+	if (dev->state != DEV_OPEN || dev->prune.busy || !dev->leads || !dev_answers(dev) ||
+	    s->port->turn_ns < dev->prune.next_ns)
+		return;
+	if (!dev->prune.layer)
+		find_chunk(dev, sds_now(s));
+	if (dev->prune.layer)
+		try_step(dev, sds_now(s));
+}

@@ -35,7 +35,7 @@ bool ask_conn_any_lost(struct ask_worker *w, u64 sds)
 	struct ask_conn *c;
 
 	list_for_each_entry(c, bucket, bucket)
-		if (c->sds == sds && c->lost)
+		if (c->sds == sds && c->detour.lost)
 			return true;
 	return false;
 }
@@ -72,12 +72,12 @@ found:
 
 bool ask_conn_raise_path(struct ask_conn *c)
 {
-	c->raise = !ash_path_number_raise(&c->path);
-	if (c->raise) {
+	c->detour.raise = !ash_path_number_raise(&c->path);
+	if (c->detour.raise) {
 		c->worker->paths_exhausted = true;
 		ask_worker_timer(c->worker, jiffies);
 	}
-	return !c->raise;
+	return !c->detour.raise;
 }
 
 /* ------------------------------------------------------------ the end of a connection */
@@ -130,7 +130,7 @@ void ask_conn_reset(struct ask_conn *c)
 	ask_probes_cancel(c);
 	c->state = ASK_IDLE;
 	c->failures = c->slow = 0;
-	c->gone = c->lost = false;
+	c->gone = c->detour.lost = false;
 }
 
 /* ------------------------------------------------------------ connecting */

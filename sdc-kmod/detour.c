@@ -1,14 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-/*
- * The way round: an SDS that leads groups and that this host cannot reach, though its peers can, is
- * sent requests by way of another SDS. No role changes for that. Meanwhile it is tried straight.
- *
- * What was sent, straight or not, may arrive late, also after it was sent again. So whenever we do
- * not know what became of a request, the path to its SDS is raised before anything more is sent
- * there, by whichever way: the SDS then refuses what still has the old one.
- *
- * Connections live as long as their worker, so they may be pointed at.
- */
+/* Relaying in the kernel client. The rules are in common/shared/client/detour.h. */
 #include "kmod_int.h"
 
 #include <linux/jiffies.h>
@@ -20,25 +11,27 @@
  */
 #define QUICK_LAPS 2
 
-static bool can_pass_on(const struct ask_conn *via, const struct ask_conn *c)
+static struct ask_conn *conn_of(struct ash_detour *detour)
 {
-	return via->sds != c->sds && via->state == ASK_UP && !via->lost;
+	return container_of(detour, struct ask_conn, detour);
 }
 
-/* Each in turn: the one that was tried last may not reach it either. */
-static struct ask_conn *choose(struct ask_conn *c)
+static bool can_relay(struct ash_detour *target, struct ash_detour *via)
 {
+	return conn_of(via)->sds != conn_of(target)->sds && conn_of(via)->state == ASK_UP;
+}
+
+/* Skips the SDSs of other pools, which may be in another protection domain. */
+static struct ash_detour *next_candidate(struct ash_detour *target, struct ash_detour *after)
+{
+	struct ask_conn *c = conn_of(target), *p = conn_of(after ?: target);
 	struct list_head *conns = &c->worker->conns;
-	struct ask_conn *end = c->tried ? c->tried : c, *p = end;
 
 	do {
 		p = list_is_last(&p->all, conns) ? list_first_entry(conns, struct ask_conn, all)
 						 : list_next_entry(p, all);
-		/* SDSs of another pool may be in another protection domain. */
-		if (p->pool == c->pool && can_pass_on(p, c))
-			return p;
-	} while (p != end);
-	return NULL;
+	} while (p->pool != c->pool);
+	return &p->detour;
 }
 
 /* The server of the next device after that one, if it may be reached. */
@@ -54,7 +47,7 @@ static struct ask_conn *next_after(struct ask_conn *c, unsigned long device)
 		if (c->laps < QUICK_LAPS && ask_conn_any_lost(c->worker, r.sds))
 			continue;
 		p = ask_conn_of(c->worker, c->pool, &r);
-		if (p && !p->lost) {
+		if (p && !p->detour.lost) {
 			c->asked = device;
 			return p;
 		}
@@ -67,46 +60,45 @@ static struct ask_conn *next_after(struct ask_conn *c, unsigned long device)
  * which all of a pool belong. Each in turn here, too: a whole rack may be as far away, and its
  * first servers are tried anew before the last ones have been.
  */
-static struct ask_conn *another(struct ask_conn *c)
+static struct ash_detour *another(struct ash_detour *target)
 {
+	struct ask_conn *c = conn_of(target);
 	struct ask_conn *p = next_after(c, c->asked ? c->asked - 1 : 0);
 
 	while (!p && c->laps < QUICK_LAPS) {
 		c->laps++;
 		p = next_after(c, 0);
 	}
-	return p ? p : next_after(c, 0);
+	p = p ?: next_after(c, 0);
+	return p ? &p->detour : NULL;
 }
 
 struct ask_conn *ask_detour(struct ask_conn *c)
 {
-	if (likely(!c->lost))
+	static const struct ash_detour_ops ops = {
+		.next = next_candidate, .can_relay = can_relay, .connect = another};
+
+	if (likely(!c->detour.lost))
 		return c;
-	c->wanted_at = jiffies;
-	if (!c->via || !can_pass_on(c->via, c)) {
-		c->via = choose(c);
-		if (!c->via)
-			c->via = another(c);
-	}
-	return c->via ? c->via : c;
+	return conn_of(ash_detour_route(&c->detour, &ops, get_jiffies_64()));
 }
 
 bool ask_detour_wants(struct ask_conn *c)
 {
-	if (c->lost && time_after(jiffies, c->wanted_at + msecs_to_jiffies(ASH_SDC_DETOUR_IDLE_MS)))
+	if (c->detour.lost && ash_detour_is_idle(&c->detour, get_jiffies_64(),
+						 msecs_to_jiffies(ASH_SDC_DETOUR_IDLE_MS)))
 		ask_detour_over(c);
-	return c->lost || !list_empty(&c->flows);
+	return c->detour.lost || !list_empty(&c->flows);
 }
 
 void ask_detour_silent(struct ask_conn *c)
 {
-	if (!c->lost) {
+	if (!c->detour.lost) {
 		pr_warn("event=sds_not_reached sds=%llu queue=%u reactor=%u note=\"its requests go by way of other SDSs\"\n",
 			c->sds, c->worker->queue, c->reactor);
 		c->laps = 0;
 	}
-	c->lost = true;
-	c->wanted_at = jiffies;
+	ash_detour_begin(&c->detour, get_jiffies_64());
 }
 
 void ask_detour_check(struct ask_conn *c)
@@ -115,7 +107,7 @@ void ask_detour_check(struct ask_conn *c)
 
 	if (c->state == ASK_UP || !c->gone || list_empty(&c->flows))
 		return;
-	if (!c->lost && time_before(jiffies, due)) {
+	if (!c->detour.lost && time_before(jiffies, due)) {
 		ask_worker_timer(c->worker, due);
 		return;
 	}
@@ -126,17 +118,15 @@ void ask_detour_check(struct ask_conn *c)
 void ask_detour_over(struct ask_conn *c)
 {
 	c->gone = false;
-	if (!c->lost)
+	if (!ash_detour_end(&c->detour))
 		return;
-	c->lost = false;
-	c->via = c->tried = NULL;
 	pr_info("event=sds_reached_again sds=%llu queue=%u reactor=%u\n", c->sds, c->worker->queue,
 		c->reactor);
 }
 
 void ask_detour_unknown(struct ask_conn *c)
 {
-	c->raise = true;
+	ash_detour_fence(&c->detour);
 }
 
 void ask_detour_failed(struct ask_req *req, bool passed_on)
@@ -147,8 +137,5 @@ void ask_detour_failed(struct ask_req *req, bool passed_on)
 		return;
 	if (passed_on)
 		ask_detour_unknown(to);
-	if (to->via == req->conn) {
-		to->tried = to->via;
-		to->via = NULL;
-	}
+	ash_detour_relay_failed(&to->detour, &req->conn->detour);
 }

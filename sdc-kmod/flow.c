@@ -228,7 +228,7 @@ static int send_request(struct ask_conn *c, struct ask_req *req)
 	u32 data_bytes = req->op == ASH_OP_WRITE ? req->length : 0, head_bytes;
 	int err;
 
-	if (to->raise && !ask_conn_raise_path(to))
+	if (to->detour.raise && !ask_conn_raise_path(to))
 		return -EAGAIN;
 	h.path = to->path;
 	if (c->prepared != req)

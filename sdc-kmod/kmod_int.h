@@ -27,6 +27,7 @@
 #include <linux/wait.h>
 
 #include "common/shared/chunk_pg.h"
+#include "common/shared/client/detour.h"
 #include "common/shared/client/flush_round.h"
 #include "common/shared/client/hello.h"
 #include "common/shared/client/path.h"
@@ -194,14 +195,11 @@ struct ask_conn {
 	unsigned long due;	/* end of BACKOFF; deadline of CONNECTING and HELLO */
 	unsigned long heard_at; /* last answer */
 	/* detour.c: its SDS cannot be reached, and others pass on what is for it */
-	struct ask_conn *via;	 /* by whom; NULL: to be chosen */
-	struct ask_conn *tried;	 /* who failed last */
-	unsigned long asked;	 /* device whose server was connected to last for that; 0: none */
-	unsigned long gone_at;	 /* since when there is no connection, if @gone */
-	unsigned long wanted_at; /* last request for it while it was lost */
-	u8 laps;		 /* times that @asked has wrapped around since it was lost */
-	bool gone, lost;
-	bool raise;		  /* the path, before anything more is sent to it */
+	struct ash_detour detour;
+	unsigned long asked;   /* device whose server was connected to last for that; 0: none */
+	unsigned long gone_at; /* since when there is no connection, if @gone */
+	u8 laps;	       /* times that @asked has wrapped around since it was lost */
+	bool gone;
 	struct ask_link *link;	  /* NULL while IDLE or BACKOFF */
 	struct list_head closing; /* links that have not drained yet */
 	struct list_head flows, inflight, revoking;

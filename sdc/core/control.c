@@ -611,8 +611,7 @@ void sdc_renew_check(struct sdc *sdc)
 	sdc->renewing = false;
 	for (peer = sdc->peers; peer; peer = peer->next) {
 		peer->path = 0;
-		peer->raise = peer->lost = false;
-		peer->via = peer->tried = NULL;
+		peer->detour = (struct ash_detour){0};
 		peer->gone_ns = 0;
 	}
 	for (peer = sdc->peers; peer; peer = peer->next)

@@ -1,12 +1,5 @@
 // SPDX-License-Identifier: MIT
-/*
- * The way round: an SDS that leads PGs and that we cannot reach, though the MDM and its peers can,
- * is sent requests by way of another SDS. No role changes for that. Meanwhile it is tried straight.
- *
- * What was sent, straight or not, may arrive late, also after we have sent it again. So whenever we
- * do not know what became of a request, the path to its SDS is raised before anything more is sent
- * there, by whichever way: the SDS then refuses what still has the old one.
- */
+/* Relaying in libashlar. The rules are in common/shared/client/detour.h. */
 #include "common/base/log.h"
 #include "sdc/core/sdc_int.h"
 
@@ -19,26 +12,24 @@ static bool may_know(const struct sdc *sdc, uint64_t via, uint64_t sds)
 	return !a || !b || a->domain == b->domain;
 }
 
-static bool can_pass_on(const struct sdc_peer *via, const struct sdc_peer *for_peer)
+static struct sdc_peer *peer_of(struct ash_detour *detour)
 {
-	return via->sds != for_peer->sds && via->state == PEER_UP && !via->lost &&
-	       may_know(via->sdc, via->sds, for_peer->sds);
+	return ash_container_of(detour, struct sdc_peer, detour);
 }
 
-/* Each in turn: the one that was tried last may not reach it either. */
-static struct sdc_peer *choose(struct sdc_peer *peer)
+static bool can_relay(struct ash_detour *target, struct ash_detour *candidate)
 {
-	struct sdc *sdc = peer->sdc;
-	struct sdc_peer *p = peer->tried ? peer->tried->next : NULL, *end;
+	const struct sdc_peer *peer = peer_of(target), *via = peer_of(candidate);
 
-	p = p ? p : sdc->peers;
-	end = p;
-	do {
-		if (can_pass_on(p, peer))
-			return p;
-		p = p->next ? p->next : sdc->peers;
-	} while (p != end);
-	return NULL;
+	return via->sds != peer->sds && via->state == PEER_UP &&
+	       may_know(via->sdc, via->sds, peer->sds);
+}
+
+static struct ash_detour *next_candidate(struct ash_detour *target, struct ash_detour *after)
+{
+	struct sdc_peer *next = after ? peer_of(after)->next : NULL;
+
+	return next ? &next->detour : &peer_of(target)->sdc->peers->detour;
 }
 
 /* The first such SDS after that one in the map. */
@@ -54,7 +45,7 @@ static struct sdc_peer *next_after(struct sdc_peer *peer, uint64_t sds)
 		if (s->id == peer->sds || !s->endpoints || !may_know(sdc, s->id, peer->sds))
 			continue;
 		p = sdc_peer_of(sdc, s->id, 0, &s->endpoint[0]);
-		if (!p->lost)
+		if (!p->detour.lost)
 			return p;
 	}
 	return NULL;
@@ -62,26 +53,24 @@ static struct sdc_peer *next_after(struct sdc_peer *peer, uint64_t sds)
 
 /* No connection to any that could: make one. Each in turn here, too: a whole rack may be as far
  * away, and its first SDSs are tried anew before the last ones have been. */
-static struct sdc_peer *another(struct sdc_peer *peer)
+static struct ash_detour *another(struct ash_detour *target)
 {
+	struct sdc_peer *peer = peer_of(target);
 	struct sdc_peer *p = next_after(peer, peer->asked ? peer->asked - 1 : 0);
 
 	p = p ? p : next_after(peer, 0);
 	peer->asked = p ? p->sds : 0;
-	return p;
+	return p ? &p->detour : NULL;
 }
 
 struct sdc_peer *sdc_detour(struct sdc_peer *peer)
 {
-	if (!peer->lost || peer->sdc->renewing)
+	static const struct ash_detour_ops ops = {
+		.next = next_candidate, .can_relay = can_relay, .connect = another};
+
+	if (!peer->detour.lost || peer->sdc->renewing)
 		return peer;
-	peer->wanted_ns = sdc_now(peer->sdc);
-	if (!peer->via || !can_pass_on(peer->via, peer)) {
-		peer->via = choose(peer);
-		if (!peer->via)
-			peer->via = another(peer);
-	}
-	return peer->via ? peer->via : peer;
+	return peer_of(ash_detour_route(&peer->detour, &ops, sdc_now(peer->sdc)));
 }
 
 /* What waits for a connection to it goes out, or waits on if nobody can pass it on. */
@@ -100,11 +89,9 @@ static void lose(struct sdc_peer *peer)
 {
 	struct sdc *sdc = peer->sdc;
 
-	if (peer->lost)
+	if (peer->detour.lost)
 		return;
-	peer->lost = true;
-	peer->via = peer->tried = NULL;
-	peer->wanted_ns = sdc_now(sdc);
+	ash_detour_begin(&peer->detour, sdc_now(sdc));
 	sdc_trace(sdc, ASH_LOG_WARN,
 		  "event=sds_not_reached sds=%llu note=\"its requests go by way of other SDSs\"",
 		  (unsigned long long)peer->sds);
@@ -113,7 +100,7 @@ static void lose(struct sdc_peer *peer)
 void sdc_detour_check(struct sdc_peer *peer, uint64_t now)
 {
 	if (ash_list_empty(&peer->waiting) ||
-	    (!peer->lost && now < peer->gone_ns + ASH_SDC_DETOUR_MS * MS))
+	    (!peer->detour.lost && now < peer->gone_ns + ASH_SDC_DETOUR_MS * MS))
 		return;
 	lose(peer);
 	go_round(peer);
@@ -127,10 +114,8 @@ void sdc_detour_silent(struct sdc_peer *peer)
 
 void sdc_detour_over(struct sdc_peer *peer)
 {
-	if (!peer->lost)
+	if (!ash_detour_end(&peer->detour))
 		return;
-	peer->lost = false;
-	peer->via = peer->tried = NULL;
 	sdc_trace(peer->sdc, ASH_LOG_NOTICE, "event=sds_reached_again sds=%llu",
 		  (unsigned long long)peer->sds);
 }
@@ -140,7 +125,7 @@ void sdc_detour_unknown(struct sdc_peer *to)
 	if (to->path == UINT16_MAX)
 		sdc_renew(to->sdc);
 	else
-		to->raise = true;
+		ash_detour_fence(&to->detour);
 }
 
 void sdc_detour_failed(struct sdc_req *req, bool passed_on)
@@ -151,10 +136,7 @@ void sdc_detour_failed(struct sdc_req *req, bool passed_on)
 		return;
 	if (passed_on)
 		sdc_detour_unknown(to);
-	if (to->via == req->peer) {
-		to->tried = to->via;
-		to->via = NULL;
-	}
+	ash_detour_relay_failed(&to->detour, &req->peer->detour);
 }
 
 /* Those of a list that were to be passed on. */

@@ -98,7 +98,7 @@ void sdc_peer_timer(struct sdc_peer *peer)
 	case PEER_CONNECTING:
 	case PEER_HELLO:
 		at = peer->began_ns + ASH_SDC_CONNECT_MS * MS;
-		if (!peer->lost && !ash_list_empty(&peer->waiting) &&
+		if (!peer->detour.lost && !ash_list_empty(&peer->waiting) &&
 		    peer->gone_ns + ASH_SDC_DETOUR_MS * MS < at)
 			at = peer->gone_ns + ASH_SDC_DETOUR_MS * MS;
 		break;
@@ -129,9 +129,11 @@ static bool wanted(struct sdc_peer *peer)
 {
 	const struct sdc *sdc = peer->sdc;
 
-	if (peer->lost && sdc_now(peer->sdc) > peer->wanted_ns + ASH_SDC_DETOUR_IDLE_MS * MS)
+	if (peer->detour.lost &&
+	    ash_detour_is_idle(&peer->detour, sdc_now(peer->sdc), ASH_SDC_DETOUR_IDLE_MS * MS))
 		sdc_detour_over(peer);
-	return !sdc->renewing && !sdc->stopping && (peer->lost || !ash_list_empty(&peer->waiting));
+	return !sdc->renewing && !sdc->stopping &&
+	       (peer->detour.lost || !ash_list_empty(&peer->waiting));
 }
 
 static void peer_connect(struct sdc_peer *peer)
@@ -287,8 +289,8 @@ static void send_req(struct sdc_peer *peer, struct sdc_req *req)
 	assert(!req->in_transport && !req->placed && !req->vol->dead);
 	if (!sdc_req_prepare(req))
 		return; /* it comes again */
-	if (to->raise) {
-		to->raise = false;
+	if (to->detour.raise) {
+		to->detour.raise = false;
 		to->path += ASH_RULE(RELAY_PATH);
 	}
 	req->tag = (uint64_t)++req->seq << 24 | (req->index + 1);
@@ -361,7 +363,7 @@ static void on_up(struct ash_conn *conn)
 		return;
 	}
 	hello.path = peer->path;
-	peer->raise = false;
+	peer->detour.raise = false;
 	peer->state = PEER_HELLO;
 	ash_greeting_start(&peer->greeting, &peer->monitor, conn, &hello);
 	sdc_peer_timer(peer);

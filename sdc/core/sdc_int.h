@@ -17,6 +17,7 @@
 #include "common/map/keyring.h"
 #include "common/map/map.h"
 #include "common/map/path_monitor.h"
+#include "common/shared/client/detour.h"
 #include "common/shared/client/flush_round.h"
 #include "common/shared/client/verdict.h"
 #include "common/shared/limiter.h"
@@ -134,14 +135,10 @@ struct sdc_peer {
 	uint8_t slow;	   /* new paths since it had last answered everything */
 	/* An SDS that we cannot reach though it leads PGs: others pass our requests on (detour.c).
 	 */
-	struct sdc_peer *via;	/* by whom; NULL: to be chosen */
-	struct sdc_peer *tried; /* who failed last */
-	uint64_t asked;		/* SDS that was connected to last for that; 0: none */
-	bool lost;
-	bool raise;	    /* the path, before anything more is sent to it */
-	uint64_t gone_ns;   /* since when there is no connection that works, 0 = there is or nobody
-			       tries */
-	uint64_t wanted_ns; /* last time that it was lost and a request was for it */
+	struct ash_detour detour;
+	uint64_t asked;	  /* SDS that was connected to last for that; 0: none */
+	uint64_t gone_ns; /* since when there is no connection that works, 0 = there is or nobody
+			     tries */
 	struct ash_greeting greeting;
 };
 

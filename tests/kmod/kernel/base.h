@@ -107,6 +107,7 @@ static inline void *kmemdup(const void *from, size_t bytes, gfp_t flags)
 #define HZ 250
 #define MAX_SCHEDULE_TIMEOUT LONG_MAX
 #define jiffies kernel_jiffies()
+#define get_jiffies_64() ((u64)kernel_jiffies())
 
 unsigned long kernel_jiffies(void);
 u64 ktime_get_ns(void);

@@ -32,12 +32,13 @@ static bool any_queue(const struct vhost_device *dev, enum vhost_queue_state sta
 static void announce_size(struct vhost_device *dev)
 {
 	static const struct vhost_header change = {VHOST_BACKEND_CONFIG_CHANGE, VHOST_VERSION, 0};
+	uint64_t size = dev->exp->size_bytes;
 
-	if (dev->known_size_bytes == dev->exp->size_bytes || dev->backend_fd < 0 ||
-	    !any_queue(dev, VHOST_QUEUE_RUNNING))
+	if (size == dev->known_size_bytes || size == dev->announced_size_bytes ||
+	    dev->backend_fd < 0 || !any_queue(dev, VHOST_QUEUE_RUNNING))
 		return;
 	if (send(dev->backend_fd, &change, sizeof(change), MSG_DONTWAIT | MSG_NOSIGNAL) > 0)
-		dev->known_size_bytes = dev->exp->size_bytes;
+		dev->announced_size_bytes = size;
 }
 
 static void on_changed(struct sdc_session *session)
@@ -135,6 +136,7 @@ void vhost_device_stop_queue(struct vhost_queue *q)
 	q->ring.desc = NULL;
 	q->ring.journal = NULL;
 	q->state = VHOST_QUEUE_STOPPED;
+	dev->announced_size_bytes = 0; /* the announcement may arrive after this stop */
 	if (!any_queue(dev, VHOST_QUEUE_RUNNING) && !any_queue(dev, VHOST_QUEUE_STARTING))
 		dev->broken = dev->mem.log_overflow = false;
 }

@@ -83,7 +83,8 @@ struct vhost_device {
 	struct vhost_queue *queue[VHOST_QUEUES_MAX]; /* allocated on first mention */
 	unsigned queue_end;
 	int backend_fd;
-	uint64_t known_size_bytes; /* what the hypervisor has read or been told to read */
+	/* The size that the hypervisor last read, and the one that it was last told to read. */
+	uint64_t known_size_bytes, announced_size_bytes;
 
 	bool broken;   /* by the guest; until its queues have stopped */
 	bool detached; /* the hypervisor is gone, so completions are dropped */

@@ -80,7 +80,7 @@ int vhost_memory_remove(struct vhost_memory *mem, const struct vhost_region_desc
 			continue;
 		vhost_unmap(&r->map);
 		*r = mem->region[--mem->count];
-		mem->recent = 0;
+		mem->recent = (struct vhost_region){0};
 		return 0;
 	}
 	return -ENOENT;
@@ -92,22 +92,18 @@ void vhost_memory_clear(struct vhost_memory *mem)
 		vhost_unmap(&mem->region[--mem->count].map);
 	free(mem->region);
 	mem->region = NULL;
-	mem->recent = 0;
+	mem->recent = (struct vhost_region){0};
 }
 
-uint8_t *vhost_memory_guest(struct vhost_memory *mem, uint64_t address, uint64_t *ret_bytes)
+bool vhost_memory_find(struct vhost_memory *mem, uint64_t address)
 {
-	for (unsigned left = mem->count; left; left--) {
-		const struct vhost_region *r = &mem->region[mem->recent];
-		uint64_t at = address - r->guest_address;
-
-		if (at < r->map.size) {
-			*ret_bytes = r->map.size - at;
-			return r->map.data + at;
+	for (unsigned i = 0; i < mem->count; i++) {
+		if (address - mem->region[i].guest_address < mem->region[i].map.size) {
+			mem->recent = mem->region[i];
+			return true;
 		}
-		mem->recent = (mem->recent + 1) % mem->count;
 	}
-	return NULL;
+	return false;
 }
 
 void *vhost_memory_user(const struct vhost_memory *mem, uint64_t address, uint64_t bytes)

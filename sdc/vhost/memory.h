@@ -32,8 +32,8 @@ struct vhost_region {
 struct vhost_memory {
 	struct vhost_region *region;
 	unsigned count;
-	unsigned recent;	  /* the region of the last lookup */
-	struct vhost_mapping log; /* one bit per guest page */
+	struct vhost_region recent; /* a copy of the one last used, or zeroed */
+	struct vhost_mapping log;   /* one bit per guest page */
 	bool logging;
 	bool log_overflow; /* a dirty page lay beyond the log */
 };
@@ -45,8 +45,21 @@ int vhost_memory_remove(struct vhost_memory *mem, const struct vhost_region_desc
 /* Removes all regions, and keeps the log. */
 void vhost_memory_clear(struct vhost_memory *mem);
 
+/* Makes the region that holds @address the recent one. Return: false if there is none. */
+bool vhost_memory_find(struct vhost_memory *mem, uint64_t address);
+
 /* Translates a guest-physical address, and sets how much follows in its region. NULL: not RAM. */
-uint8_t *vhost_memory_guest(struct vhost_memory *mem, uint64_t address, uint64_t *ret_bytes);
+static inline uint8_t *vhost_memory_guest(struct vhost_memory *mem, uint64_t address,
+					  uint64_t *ret_bytes)
+{
+	const struct vhost_region *r = &mem->recent;
+
+	if (address - r->guest_address >= r->map.size && !vhost_memory_find(mem, address))
+		return NULL;
+	*ret_bytes = r->map.size - (address - r->guest_address);
+	return r->map.data + (address - r->guest_address);
+}
+
 /* Translates a range of the hypervisor's address space. NULL unless one region holds all of it. */
 void *vhost_memory_user(const struct vhost_memory *mem, uint64_t address, uint64_t bytes);
 

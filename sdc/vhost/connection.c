@@ -319,8 +319,9 @@ void vhost_context_init(struct vhost_context *ctx, struct ash_reactor *reactor, 
 
 void vhost_context_turn(struct vhost_context *ctx)
 {
-	struct ash_list *l;
+	struct ash_list finished, *l;
 
+	ash_list_init(&finished);
 	vhost_poll_set_publish(&ctx->set);
 	while ((l = ash_list_pop(&ctx->drained))) {
 		struct vhost_connection *conn =
@@ -332,7 +333,10 @@ void vhost_context_turn(struct vhost_context *ctx)
 		if (conn->ending && !conn->waiting &&
 		    vhost_device_drain(&conn->dev, VHOST_DRAIN_EXIT)) {
 			ash_list_remove(&conn->drained);
-			destroy(conn);
+			ash_list_push_back(&finished, &conn->drained);
 		}
+	}
+	ash_list_each_safe(at, &finished) {
+		destroy(ash_container_of(at, struct vhost_connection, drained));
 	}
 }

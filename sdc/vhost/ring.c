@@ -96,12 +96,12 @@ const char *vhost_ring_start(struct vhost_ring *ring, uint16_t ret_heads[VHOST_R
 	fault = repair_journal(ring);
 	if (fault)
 		return fault;
-	for (uint16_t head = 0; head < ring->size; head++) {
+	for (uint32_t head = 0; head < ring->size; head++) {
 		if (!journal->entry[head].in_flight)
 			continue;
 		orders[head] = journal->entry[head].order;
 		ring->order = MAX(ring->order, orders[head]);
-		ret_heads[count++] = head;
+		ret_heads[count++] = (uint16_t)head;
 	}
 	qsort_r(ret_heads, count, sizeof(*ret_heads), by_order, orders);
 	/* The hypervisor cannot know this: requests complete out of order. */

@@ -34,8 +34,10 @@ class Qemu:
         for i, path in enumerate(sockets):
             argv += ["-chardev", f"socket,id=disk{i},path={path},reconnect=1",
                      "-device", f"vhost-user-blk-pci,chardev=disk{i},addr={4 + i},num-queues={queues}"]
+        if incoming:
+            argv += ["-incoming", self.migration]
         with open(directory / "log", "wb") as log:
-            self.proc = subprocess.Popen(argv + (["-incoming", self.migration] if incoming else []), stdout=log, stderr=log)
+            self.proc = subprocess.Popen(argv, stdout=log, stderr=log)
         cluster.servers.append(self)
         self.monitor = connect(directory / "qmp")
         self.monitor.readline()
@@ -68,8 +70,8 @@ class Qemu:
 class Machine(vhost.Driver):
     """QEMU whose firmware only halts. The test drives the disk's legacy registers through the qtest protocol."""
     BAR = 0xc000
-    FEATURES, RING_PAGE, SELECT, NOTIFY, STATUS, ISR, CAPACITY = (BAR + 4, BAR + 8, BAR + 14, BAR + 16, BAR + 18, BAR + 19,
-                                                                  BAR + 20)
+    FEATURES, RING_PAGE, SELECT, NOTIFY = BAR + 4, BAR + 8, BAR + 14, BAR + 16
+    STATUS, ISR, CAPACITY = BAR + 18, BAR + 19, BAR + 20
 
     def __init__(self, cluster, directory, path):
         self.cluster = cluster

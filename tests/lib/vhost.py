@@ -44,7 +44,8 @@ class Server:
         self.dir = os.path.join(cluster.logs, name)
         os.makedirs(self.dir, exist_ok=True)
         self.path = os.path.join(cluster.logs, f"{name}.log")
-        self.argv = [f"{cluster.bin}/ashlar", "vhost", *volumes, "--socket-dir", self.dir, "--state-dir", self.dir, *options]
+        self.argv = [f"{cluster.bin}/ashlar", "vhost", *volumes, "--socket-dir", self.dir, "--state-dir", self.dir,
+                     *options]
         self.env = cluster.env | (sdc or {})
         self.proc = None
         cluster.servers.append(self)
@@ -150,7 +151,8 @@ class Driver:
                 self.seen[queue] = (self.seen[queue] + 1) & 0xffff
                 request = self.flying.pop((queue, head))
                 self.free[queue].append(head)
-                self.results[request] = self.ram[request.status], b"".join(self.ram[at:at + n] for at, n, _ in request.buffers)
+                data = b"".join(self.ram[at:at + size] for at, size, _ in request.buffers)
+                self.results[request] = self.ram[request.status], data
         return len(self.flying)
 
     def done(self, request):

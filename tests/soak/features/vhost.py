@@ -48,7 +48,8 @@ class Guest:
             offset = queue * half + rng.randrange(0, half - length + 1, 512)
             data = f"step {self.soak.steps} write {index};".encode().ljust(32, b"#") * (length // 32)
             self.data[offset:offset + length] = data
-            self.writes.append(self.client.submit(vhost.WRITE, offset, data, queue=queue, segment=rng.choice((None, 4096))))
+            segment = rng.choice((None, 4096))
+            self.writes.append(self.client.submit(vhost.WRITE, offset, data, queue=queue, segment=segment))
 
     def verify(self):
         self.drain()

@@ -104,8 +104,8 @@ def test_a_bad_ring_stops_only_its_device_until_a_reset(cluster):
 def test_bad_messages_and_second_clients_close_only_their_connection(cluster):
     server = serve(cluster, "messages")
     path = server.socket("messages")
-    for message in (b"GET / HTTP/1.1\r\n\r\n", struct.pack("<III", 200, 1, 0), struct.pack("<III", vhost.SET_FEATURES, 1, 0),
-                    struct.pack("<IIIQ", vhost.SET_VRING_KICK, 1, 8, 0)):
+    for message in (b"GET / HTTP/1.1\r\n\r\n", struct.pack("<III", 200, 1, 0),
+                    struct.pack("<III", vhost.SET_FEATURES, 1, 0), struct.pack("<IIIQ", vhost.SET_VRING_KICK, 1, 8, 0)):
         count = server.log().count("event=vhost_disconnected")
         with socket.socket(socket.AF_UNIX) as s:
             s.connect(path)
@@ -146,6 +146,22 @@ def test_requests_in_flight_complete_once_and_in_order(cluster, how):
     assert client.read(0, 4096) == bytes([15]) * 4096
     assert ("event=vhost_replay" in server.log()) == (how != "terminate")
     assert client.stop() == client.avail and client.reap() == 0
+
+
+def test_a_published_request_is_not_replayed(cluster):
+    """The server dies after the guest can see a completion, and before it has cleared the journal."""
+    server = serve(cluster, "published")
+    client = vhost.Client(server.socket("published"))
+    write = client.submit(WRITE, 0, b"a" * 512)
+    client.check(write)
+    server.kill()
+    journal = client.journal[1][0]
+    os.pwrite(journal, struct.pack("<H", 0), 14)  # used_index
+    os.pwrite(journal, b"\1", 16 + 16 * write.head)  # in_flight
+    server.start()
+    client.connect()
+    assert client.read(0, 512) == b"a" * 512
+    assert client.stop() == [2] and "event=vhost_replay" not in server.log()
 
 
 def test_requests_wait_while_memory_is_remapped(cluster):
@@ -228,6 +244,25 @@ def test_an_idle_server_sleeps(cluster):
 
 
 @pytest.mark.full
+def test_an_io_timeout_fails_requests_and_unblocks_a_stop(make_cluster):
+    cluster = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "64")
+    server = serve(cluster, "v", options=["--io-timeout", "3000"])
+    client = vhost.Client(server.socket("v"))
+    client.write(0, b"a" * 512)
+    for name in ("sds1", "sds2", "sds3"):
+        cluster.control("kill", name)
+    read = client.submit(READ, 0, length=512)
+    client.check(client.submit(GET_ID, length=20))
+    assert client.stop() == [3] and client.wait(read)[0] == IOERR
+    for name in ("sds1", "sds2", "sds3"):
+        cluster.control("start", name)
+    cluster.wait_in_sync()
+    server.wait_log("event=export_back")
+    client.reset()
+    assert client.read(0, 512) == b"a" * 512
+
+
+@pytest.mark.full
 def test_writes_wait_for_space(make_cluster):
     cluster = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "64", "--device-size", "256MiB")
     server = serve(cluster, "filler", "waiter", size="512MiB")
@@ -236,7 +271,7 @@ def test_writes_wait_for_space(make_cluster):
     def fill(client, volume):
         for offset in range(0, 512 * MIB, 4 * MIB):
             request = client.submit(WRITE, offset, b"x" * 4 * MIB)
-            wait_until("a write", 30, lambda: client.done(request) or f"vhost_waits_for_space volume={volume}" in server.log())
+            wait_until("a write", 30, lambda: client.done(request) or f"for_space volume={volume}" in server.log())
             if not client.done(request):
                 return offset, request
             client.check(request)

@@ -45,7 +45,7 @@ def test_restart_and_resize(cluster, tmp_path):
 
 
 def migrate_with_reads_in_flight(cluster, tmp_path, name, logging):
-    """A rate limit holds reads back until QEMU has copied all memory and stops the rings. Returns the machine and reads."""
+    """A rate limit holds reads back until QEMU has copied all memory and stops the rings."""
     def edit(request, payload):
         if request == vhost.GET_VRING_BASE:
             cluster.ashlar("mapping", "set", name, "sdc1", "--iops-limit", "0")

@@ -43,6 +43,11 @@ static struct ash_error check_counts(const struct simulate *s, const struct simu
 		return ash_error_make(ASH_E_USAGE,
 				      "fault-sets: two replicas need at least 2; use 0 to make "
 				      "each SDS a fault unit");
+	if ((s->fault_sets ? s->fault_sets : w->sdss) < s->replicas)
+		return ash_error_make(
+			ASH_E_USAGE,
+			"replicas: three replicas need at least 3 fault units; raise --%s",
+			s->fault_sets ? "fault-sets" : "sds");
 	if (s->fault_sets > w->sdss)
 		return ash_error_make(ASH_E_USAGE,
 				      "fault-sets: %llu is more than the %u SDSs; use fewer "
@@ -96,10 +101,10 @@ static void make_servers(const struct simulate *s, struct simu_world *w)
 	w->devs = d;
 }
 
-/* What devices can hold when no two copies share a fault unit; both copies counted. */
+/* What devices can hold when no two copies share a fault unit; all copies counted. */
 static uint64_t room(const struct simulate *s, const struct simu_world *w)
 {
-	uint64_t units = s->fault_sets ? s->fault_sets : w->sdss, all = 0, largest = 0;
+	uint64_t units = s->fault_sets ? s->fault_sets : w->sdss, all = 0, data;
 	uint64_t *unit = ash_xcalloc(units, sizeof(*unit));
 
 	for (uint32_t i = 0; i < w->sdss; i++) {
@@ -110,22 +115,36 @@ static uint64_t room(const struct simulate *s, const struct simu_world *w)
 			continue;
 		*u += sds->kind->size * sds->devices;
 		all += sds->kind->size * sds->devices;
-		largest = *u > largest ? *u : largest;
+	}
+	/* A unit that is larger than the data holds one replica; the others share the rest. */
+	data = all / s->replicas;
+	for (uint64_t left = s->replicas; left > 1; left--) {
+		uint64_t *largest = unit;
+
+		for (uint64_t *u = unit; u < unit + units; u++)
+			largest = *u > *largest ? u : largest;
+		if (*largest <= data)
+			break;
+		all -= *largest;
+		*largest = 0;
+		data = all / (left - 1);
 	}
 	free(unit);
-	return largest > all - largest ? 2 * (all - largest) : all;
+	return data * s->replicas;
 }
 
 static struct ash_error make_data(const struct simulate *s, struct simu_world *w)
 {
-	uint64_t there = room(s, w), bytes = s->data ? s->data : there / 200 * s->used;
+	uint64_t there = room(s, w),
+		 bytes = s->data ? s->data : there / (100 * s->replicas) * s->used;
 	char need[24], have[24];
 
-	if (bytes > there / 2)
+	if (bytes > there / s->replicas)
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"data: two replicas of %s do not fit on devices that can hold %s "
+			"data: %s replicas of %s do not fit on devices that can hold %s "
 			"of them; use less data, or more or larger devices",
+			s->replicas == ASH_REPLICAS_DEFAULT ? "two" : "three",
 			ash_size_format(bytes, need, sizeof(need)),
 			ash_size_format(there, have, sizeof(have)));
 	w->groups = (uint32_t)s->pgs;

@@ -161,7 +161,7 @@ static void add_system(struct simu_manager *m)
 	member.raft_address = (char *)"192.0.2.1:9011";
 	c.uuid = uuid(&u, 'y', 1);
 	c.name = (char *)"simulated";
-	c.features = ASH_GATE_LATENCY_TARGET;
+	c.features = ASH_GATE_LATENCY_TARGET | ASH_GATE_REPLICAS;
 	c.n_mdms = 1;
 	c.mdms = &list;
 	apply(m, &cmd);
@@ -177,6 +177,7 @@ static void add_domain(struct simu_manager *m)
 
 static void add_pool(struct simu_manager *m, const struct simu_world *w)
 {
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
 	COMMAND(c, PoolAdd, POOL_ADD, CMD_POOL_ADD, pool_add);
 
 	c.name = (char *)"pool1";
@@ -184,6 +185,8 @@ static void add_pool(struct simu_manager *m, const struct simu_world *w)
 	c.pg_count = w->groups;
 	c.spare_pct = (uint32_t)w->s->spare;
 	c.zero_padding = true;
+	layout.replicas = (uint32_t)w->s->replicas;
+	c.layout = &layout;
 	m->pool = apply(m, &cmd);
 }
 

@@ -291,8 +291,9 @@ static const struct simu_mover *choose_mover(const struct simu_world *w)
 	if (w->s->method != METHOD_AUTO)
 		return w->s->method == METHOD_STEPS ? &simu_steps : &simu_flow;
 	/* With applications each of their I/Os counts as well, and there is no end to them. */
-	return w->chunks * 2 / units * SIMU_CHUNK_STEPS > STEPS_AT_MOST || w->s->app ? &simu_flow
-										     : &simu_steps;
+	return w->chunks * w->s->replicas / units * SIMU_CHUNK_STEPS > STEPS_AT_MOST || w->s->app
+		       ? &simu_flow
+		       : &simu_steps;
 }
 
 struct ash_error simulate_run(const struct simulate *s, size_t i, struct simulate_result *ret)

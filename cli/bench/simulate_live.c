@@ -128,6 +128,7 @@ static void read_settings(struct reader *r)
 {
 	char policy[CLI_POLICY_TEXT];
 
+	set_number(r, "replicas", ash_pool_replicas(r->pool));
 	set_number(r, "pgs", r->pool->pg_count);
 	set_number(r, "spare", r->pool->spare_pct);
 	set_number(r, "grace", at_least(r->pool->rebuild_grace_ms / 1000, 1));

@@ -21,9 +21,10 @@ enum drill_kind {
 	DRILL_DEVICE,
 	DRILL_MDM,
 	DRILL_NETWORK,
+	DRILL_SITE,
 	DRILL_KINDS
 };
-#define DRILL_KIND_NAMES "sds|sds-stuck|fault-set|device|mdm|network" /* in that order */
+#define DRILL_KIND_NAMES "sds|sds-stuck|fault-set|device|mdm|network|site" /* in that order */
 
 struct drill_kind_info {
 	const char *name;
@@ -43,6 +44,7 @@ struct drill_target {
 	char address[300];	/* host:port, as an administrator gave it */
 	char path[256];		/* of a device */
 	uint32_t besides;	/* other devices of its server */
+	bool is_mdm;
 };
 
 struct drill_plan {
@@ -53,6 +55,7 @@ struct drill_plan {
 	uint32_t pgs;	   /* that lose a copy */
 	uint32_t lost_pgs; /* that lose all copies in sync: nobody could serve them */
 	uint32_t units;	   /* fault units left that work, in the worst pool that is hit */
+	bool healable;	   /* every pool that is hit can be rebuilt without the target */
 	uint32_t grace_s;  /* until lost copies are made anew elsewhere; 0: at once */
 	bool leads;	   /* of an MDM: another one has to take over */
 	bool other_pools;  /* the target has devices outside the pool */

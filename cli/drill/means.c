@@ -220,8 +220,16 @@ struct ash_error drill_means_commands(const struct drill_means *m, const struct 
 	else
 		err = check_device(m, plan, what, form);
 	for (size_t i = 0; i < plan->targets && !ash_failed(&err); i++) {
+		const char *its = plan->target[i].is_mdm ? command(m, DRILL_MDM, what) : form;
+
 		all[i] = ash_xcalloc(1, COMMAND_MAX);
-		err = expand(form, &plan->target[i], all[i]);
+		if (!*its)
+			err = ash_error_make(
+				ASH_E_USAGE,
+				"no command to %s the site's MDM: put mdm-%s = ... in %s", what,
+				what, *m->path ? m->path : DEFAULT_FILE);
+		else
+			err = expand(its, &plan->target[i], all[i]);
 	}
 	if (ash_failed(&err))
 		drill_commands_free(all, plan->targets);

@@ -5,6 +5,7 @@
 
 #include "cli/drill/drill.h"
 #include "common/base/clean.h"
+#include "common/map/replicas.h"
 
 const struct drill_kind_info drill_kinds[DRILL_KINDS] = {
 	[DRILL_SDS] = {"sds", "data server", "Data server", "is killed", "sds"},
@@ -13,6 +14,7 @@ const struct drill_kind_info drill_kinds[DRILL_KINDS] = {
 	[DRILL_DEVICE] = {"device", "device", "Device", "is pulled out", "device"},
 	[DRILL_MDM] = {"mdm", "metadata manager", "Metadata manager", "is killed", "mdm"},
 	[DRILL_NETWORK] = {"network", "data server", "Data server", "is partitioned", "network"},
+	[DRILL_SITE] = {"site", "site", "Site", "is lost", "sds"},
 };
 
 /* ---------------------------------------------------------------- targets */
@@ -88,10 +90,33 @@ static void find_mdm(const Pb__Map *map, const char *leader, struct drill_plan *
 
 		if (strcmp(*p->name ? m->name : m->client_address, *p->name ? p->name : leader))
 			continue;
-		add_target(p, m->id, m->name, m->client_address);
+		add_target(p, m->id, m->name, m->client_address)->is_mdm = true;
 		snprintf(p->name, sizeof(p->name), "%s", m->name);
 		p->leads = !strcmp(m->client_address, leader);
 		return;
+	}
+}
+
+static const char *site_of(const Pb__Map *map, const Pb__Sds *sds)
+{
+	const Pb__FaultSet *set =
+		sds ? cli_find(map->fault_sets, map->n_fault_sets, sds->fault_set) : NULL;
+
+	return set ? set->site : "";
+}
+
+static void find_site(const Pb__Map *map, struct drill_plan *p)
+{
+	for (size_t i = 0; i < map->n_sdss && *p->name; i++)
+		if (!strcmp(site_of(map, map->sdss[i]), p->name))
+			add_target(p, map->sdss[i]->id, map->sdss[i]->name,
+				   map->sdss[i]->control_address);
+	for (size_t i = 0; p->targets && i < map->system->n_mdm_sites; i++) {
+		const Pb__MdmSite *at = map->system->mdm_sites[i];
+		const Pb__MdmMember *m = cli_find(map->mdms, map->n_mdms, at->mdm);
+
+		if (m && !strcmp(at->site, p->name))
+			add_target(p, m->id, m->name, m->client_address)->is_mdm = true;
 	}
 }
 
@@ -100,8 +125,9 @@ static void find_mdm(const Pb__Map *map, const char *leader, struct drill_plan *
 static bool is_hit(const struct drill_plan *p, const Pb__Device *d)
 {
 	for (size_t i = 0; i < p->targets; i++)
-		if (p->target[i].id == (p->kind == DRILL_DEVICE ? d->id : d->sds))
-			return p->kind != DRILL_MDM;
+		if (!p->target[i].is_mdm &&
+		    p->target[i].id == (p->kind == DRILL_DEVICE ? d->id : d->sds))
+			return true;
 	return false;
 }
 
@@ -187,6 +213,30 @@ static uint32_t fewest_units(const Pb__Map *map, const struct drill_plan *p)
 	return fewest;
 }
 
+static bool keeps_site(const Pb__Map *map, const struct drill_plan *p, uint64_t pool,
+		       const char *site)
+{
+	for (size_t i = 0; i < map->n_devices; i++) {
+		const Pb__Device *d = map->devices[i];
+
+		if (d->pool == pool && !is_hit(p, d) && d->state == PB__DEVICE_STATE__DEVICE_UP &&
+		    !strcmp(site_of(map, sds_of(map, d->sds)), site))
+			return true;
+	}
+	return false;
+}
+
+static bool is_healable(const Pb__Map *map, const struct drill_plan *p, const Pb__Pool *pool)
+{
+	bool hit = false, enough = count_units(map, pool->id, p) >= ash_pool_replicas(pool);
+
+	for (size_t i = 0; i < map->n_devices; i++)
+		hit |= map->devices[i]->pool == pool->id && is_hit(p, map->devices[i]);
+	for (size_t i = 0; i < pool->n_sites; i++)
+		enough &= keeps_site(map, p, pool->id, pool->sites[i]);
+	return !hit || enough;
+}
+
 static struct ash_error nothing_there(const Pb__Map *map, const struct drill_plan *p,
 				      const char *domain)
 {
@@ -242,6 +292,8 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 		find_device(map, p);
 	else if (kind == DRILL_MDM)
 		find_mdm(map, leader, p);
+	else if (kind == DRILL_SITE)
+		find_site(map, p);
 	else
 		err = find_servers(map, domain, p);
 	if (ash_failed(&err))
@@ -265,6 +317,9 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 	for (size_t i = 0; i < map->n_rows; i++)
 		count_row(map, map->rows[i], p);
 	p->units = fewest_units(map, p);
+	p->healable = true;
+	for (size_t i = 0; i < map->n_pools; i++)
+		p->healable &= is_healable(map, p, map->pools[i]);
 	return ash_error_ok();
 }
 
@@ -278,8 +333,10 @@ void drill_plan_done(struct drill_plan *p)
 
 static struct ash_error check_mdms(const struct drill_plan *p, const Pb__QueryReply *mdms)
 {
-	size_t working = 0;
+	size_t working = 0, lost = 0;
 
+	for (size_t i = 0; i < p->targets; i++)
+		lost += p->target[i].is_mdm;
 	for (size_t i = 0; i < mdms->n_mdms; i++) {
 		const Pb__MdmStatus *m = mdms->mdms[i];
 
@@ -291,6 +348,11 @@ static struct ash_error check_mdms(const struct drill_plan *p, const Pb__QueryRe
 				"MDM \"%s\" is already unreachable; start or replace it first",
 				m->name);
 	}
+	if (p->kind == DRILL_SITE && working - lost <= working / 2)
+		return ash_error_make(
+			ASH_E_STATE,
+			"site \"%s\" has %zu of the %zu MDMs; without a quorum there would be no failover",
+			p->name, lost, working);
 	if (p->kind == DRILL_MDM && working < 3)
 		return ash_error_make(
 			ASH_E_STATE,

@@ -128,10 +128,9 @@ static struct ash_error make_plan(struct drill *d)
 	return err;
 }
 
-/* Copies can be made anew where two fault units are left. */
 static bool can_heal(const struct drill *d)
 {
-	return d->plan.kind != DRILL_MDM && d->plan.units >= 2;
+	return d->plan.kind != DRILL_MDM && d->plan.healable;
 }
 
 static void tell_plan(const struct drill *d, FILE *out)
@@ -158,7 +157,7 @@ static void tell_plan(const struct drill *d, FILE *out)
 		fprintf(out, "  3. wait for the rebuild, which starts %u s after the fault\n",
 			d->plan.grace_s);
 	else
-		fprintf(out, "  3. wait %d s; too few fault units remain for a rebuild\n",
+		fprintf(out, "  3. wait %d s; too few fault units or sites remain for a rebuild\n",
 			UNHEALABLE_S);
 	for (size_t i = 0; i < d->plan.targets; i++)
 		fprintf(out, "  4. start: %s\n", d->start[i]);

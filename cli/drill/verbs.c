@@ -40,6 +40,22 @@ static json_t *devices(const Pb__Map *map, const struct drill_means *means)
 	return all;
 }
 
+static json_t *sites(const Pb__Map *map)
+{
+	json_t *all = json_array();
+
+	for (size_t i = 0; i < map->n_fault_sets; i++) {
+		const char *site = map->fault_sets[i]->site;
+		bool is_new = *site;
+
+		for (size_t k = 0; k < i; k++)
+			is_new &= strcmp(map->fault_sets[k]->site, site) != 0;
+		if (is_new)
+			json_array_append_new(all, cli_json_text(site));
+	}
+	return all;
+}
+
 static json_t *names_of(const Pb__Map *map, const struct drill_means *means, enum drill_kind kind)
 {
 	switch (kind) {
@@ -47,6 +63,8 @@ static json_t *names_of(const Pb__Map *map, const struct drill_means *means, enu
 		return NAMES(fault_sets);
 	case DRILL_DEVICE:
 		return devices(map, means);
+	case DRILL_SITE:
+		return sites(map);
 	case DRILL_MDM:
 		return NAMES(mdms);
 	default:
@@ -172,8 +190,8 @@ static const struct cli_opt run_opts[] = {
 	 .bare = true,
 	 .required = true,
 	 .help = "fault to inject"},
-	{CLI_NAME_OPT("name", "target SDS, fault set, device or MDM (default for mdm: the leader)"),
-	 .bare = true, .alias = "sds|fault-set|device"},
+	{CLI_NAME_OPT("name", "target SDS, fault set, device, site or MDM (default: the leader)"),
+	 .bare = true, .alias = "sds|fault-set|device|site"},
 	{.name = "outage",
 	 .type = CLI_NUMBER,
 	 .arg = "SECONDS",

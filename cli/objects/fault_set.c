@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: MIT
 /* ashlar fault-set */
-#include "cli/core/cli.h"
+#include "cli/objects/layout.h"
 
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("name of the new fault set")},
 	{CLI_DOMAIN("parent domain"), .implied = true},
+	{CLI_NAME_OPT("site", "its site, for stretched pools")},
 	{0},
 };
 
@@ -13,6 +14,7 @@ static int create(const struct cli_args *a)
 	Pb__CmdFaultSetAdd c = PB__CMD_FAULT_SET_ADD__INIT;
 
 	c.name = cli_text(a, "name");
+	c.site = cli_text(a, "site");
 	return cli_command(a, PB__COMMAND__C_FAULT_SET_ADD, &c, "fault set \"%s\" created", c.name);
 }
 
@@ -25,6 +27,7 @@ static const struct cli_opt delete_opts[] = {
 static const struct cli_col cols[] = {
 	{"NAME", "name", CLI_COL_TEXT},
 	{"PROTECTION DOMAIN", "protection_domain", CLI_COL_TEXT},
+	{"SITE", "site", CLI_COL_TEXT},
 	{"SDS", "sds", CLI_COL_LIST},
 	{0},
 };
@@ -33,6 +36,7 @@ static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"Id", "id", CLI_COL_NUMBER},
 	{"Protection domain", "protection_domain", CLI_COL_TEXT},
+	{"Site", "site", CLI_COL_TEXT},
 	{"SDSs", "sds", CLI_COL_LIST},
 	{0},
 };
@@ -47,9 +51,10 @@ static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__FaultSet *fs = object;
 
-	return json_pack("{s:o, s:o, s:o, s:o}", "id", cli_json_number(fs->id), "name",
+	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "id", cli_json_number(fs->id), "name",
 			 cli_json_text(fs->name), "protection_domain",
-			 cli_json_text(cli_domain_name(f->map, fs->domain)), "sds",
+			 cli_json_text(cli_domain_name(f->map, fs->domain)), "site",
+			 cli_json_text(fs->site), "sds",
 			 CLI_NAMES(f->map, sdss, fault_set, fs->id, cli_sds_name, id));
 }
 
@@ -95,6 +100,13 @@ static const struct cli_object object = {
 	.field_cols = show_cols,	  .row = row,
 };
 
+static const struct cli_opt site_opts[] = {
+	{CLI_SUBJECT("fault-set", "fault set to change")},
+	CLI_SITE_OPT,
+	{CLI_DOMAIN_IF_SEVERAL},
+	{0},
+};
+
 static const struct cli_opt rename_opts[] = {
 	{CLI_RENAME_FROM("fault-set")},
 	{CLI_RENAME_TO},
@@ -110,7 +122,7 @@ static const struct cli_opt list_opts[] = {
 
 const struct cli_verb cli_fault_set_verbs[] = {
 	{"fault-set", "create", "Create a fault set",
-	 "The SDSs of a fault set may fail together (a rack, a power feed). The two replicas of a PG\n"
+	 "The SDSs of a fault set may fail together (a rack, a power feed). The replicas of a PG\n"
 	 "are always in different fault sets.",
 	 "ashlar fault-set create rack1 --protection-domain pd1", create_opts, create, NULL},
 	{"fault-set", "enter-maintenance", "Put a fault set into maintenance mode", CLI_ENTER_MORE,
@@ -126,6 +138,9 @@ const struct cli_verb cli_fault_set_verbs[] = {
 	 "ashlar fault-set clear rack1", clear_opts, clear, &object},
 	{"fault-set", "delete", "Delete an empty fault set", NULL, "ashlar fault-set delete rack1",
 	 delete_opts, cli_remove, &object},
+	{"fault-set", "set-site", "Set the site of a fault set",
+	 "A stretched pool keeps a replica at each of its sites; see `ashlar pool create --help`.",
+	 "ashlar fault-set set-site rack1 --site east", site_opts, cli_fault_set_set_site, NULL},
 	{"fault-set", "rename", "Rename a fault set", NULL, "ashlar fault-set rename rack1 rack7",
 	 rename_opts, cli_rename, &object},
 	{0},

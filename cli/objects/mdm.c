@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar mdm */
 #include "cli/core/cli.h"
+#include "cli/objects/layout.h"
 #include "cli/ops/backup.h"
 
 static const struct cli_col cols[] = {
@@ -18,6 +19,7 @@ static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"Id", "id", CLI_COL_NUMBER},
 	{"Role", "role", CLI_COL_TEXT},
+	{"Site", "site", CLI_COL_TEXT},
 	{"State", "state", CLI_COL_TEXT},
 	{"Reachable", "reachable", CLI_COL_FLAG},
 	{"Address", "client_address", CLI_COL_TEXT},
@@ -50,7 +52,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	bool tb = m->role == PB__MDM_ROLE__MDM_TIE_BREAKER;
 
 	return json_pack(
-		"{s:o, s:o, s:s, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
+		"{s:o, s:o, s:s, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
 		cli_json_number(m->id), "name", cli_json_text(m->name), "role",
 		tb ? "tie-breaker" : "manager", "state", cli_json_text(m->state), "reachable",
 		m->reachable, "client_address", cli_json_text(m->client_address), "raft_address",
@@ -58,7 +60,8 @@ static json_t *row(const struct cli_facts *f, const void *object)
 		cli_json_text(m->why), "extra_client_addresses",
 		strings(m->extra_client_addresses, m->n_extra_client_addresses),
 		"extra_raft_addresses", strings(m->extra_raft_addresses, m->n_extra_raft_addresses),
-		"down_raft_addresses", strings(m->down_raft_addresses, m->n_down_raft_addresses));
+		"down_raft_addresses", strings(m->down_raft_addresses, m->n_down_raft_addresses),
+		"site", cli_json_text(m->site));
 }
 
 static const struct cli_object object = {
@@ -66,6 +69,12 @@ static const struct cli_object object = {
 	.field_cols = show_cols,   .row = row};
 
 /* ---------------------------------------------------------------- verbs */
+
+static const struct cli_opt site_opts[] = {
+	{CLI_NEW_NAME("MDM to change")},
+	CLI_SITE_OPT,
+	{0},
+};
 
 static const struct cli_opt transfer_opts[] = {
 	{CLI_NAME_OPT("to", "new leader (default: the most up-to-date manager)"), .bare = true},
@@ -206,6 +215,9 @@ const struct cli_verb cli_mdm_verbs[] = {
 	 "Recovery is refused if any SDS has seen changes that the survivor lacks. The lost MDMs are\n"
 	 "excluded for good; add new ones with `ashlar mdm switch`.",
 	 "ashlar mdm recover --address 10.0.0.3:6611", recover_opts, cli_mdm_recover, NULL},
+	{"mdm", "set-site", "Set the site of an MDM",
+	 "A stretched pool requires that the MDMs keep a quorum and a manager when one site is lost.",
+	 "ashlar mdm set-site tb1 --site north", site_opts, cli_mdm_set_site, NULL},
 	{"mdm", "rename", "Rename an MDM", NULL, "ashlar mdm rename mdm1 meta1", rename_opts,
 	 cli_mdm_rename, NULL},
 	{"mdm", "backup", "Save the MDM state to a file",

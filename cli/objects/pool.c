@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/core/cli.h"
+#include "cli/objects/layout.h"
 #include "cli/objects/policy.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/units.h"
@@ -26,6 +27,7 @@ static const struct cli_opt create_opts[] = {
 	 .arg = "PERCENT",
 	 .max = 90,
 	 .help = "capacity kept free for rebuilds (default 10%)"},
+	CLI_LAYOUT_OPTS,
 	{.name = "zero-padding",
 	 .type = CLI_FLAG,
 	 .help = "no effect: unwritten blocks always read as zeros"},
@@ -35,7 +37,11 @@ static const struct cli_opt create_opts[] = {
 static int create(const struct cli_args *a)
 {
 	Pb__CmdPoolAdd c = PB__CMD_POOL_ADD__INIT;
+	struct cli_layout layout;
+	struct ash_error err = cli_layout_read(a, &layout, &c.layout);
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	c.name = cli_text(a, "name");
 	c.pg_count = (uint32_t)cli_number(a, "pg-count");
 	c.spare_pct = cli_given(a, "spare") ? (uint32_t)cli_number(a, "spare") : SPARE_PCT;
@@ -54,6 +60,7 @@ static const struct cli_opt set_opts[] = {
 	 .arg = "PERCENT",
 	 .max = 90,
 	 .help = "capacity kept free for rebuilds"},
+	CLI_LAYOUT_OPTS,
 	{.name = "zero-padding",
 	 .type = CLI_CHOICE,
 	 .choices = "off|on",
@@ -126,7 +133,11 @@ static int send_set(const struct cli_args *a, const Pb__Pool *pool)
 	Pb__CmdPoolSet c = PB__CMD_POOL_SET__INIT;
 	char period[ASH_QUANTITY_TEXT], retention[120] = "";
 	Pb__Budget budget;
+	struct cli_layout layout;
+	struct ash_error err = cli_layout_read(a, &layout, &c.layout);
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	c.pool = pool->id;
 	c.name = cli_text(a, "name");
 	c.has_spare = cli_given(a, "spare");
@@ -248,9 +259,12 @@ static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"Id", "id", CLI_COL_NUMBER},
 	{"Protection domain", "protection_domain", CLI_COL_TEXT},
+	{"Replicas", "replicas", CLI_COL_NUMBER},
+	{"  sites", "sites", CLI_COL_LIST},
+	{"  preferred site", "preferred_site", CLI_COL_TEXT},
 	{"Raw capacity", "raw_bytes", CLI_COL_SIZE},
 	{"  spare", "spare_bytes", CLI_COL_SIZE},
-	{"Usable, 2 copies", "usable_bytes", CLI_COL_SIZE},
+	{"Usable", "usable_bytes", CLI_COL_SIZE},
 	{"  used", "used_bytes", CLI_COL_SIZE},
 	{"    exclusive", "exclusive_bytes", CLI_COL_SIZE},
 	{"    shared", "shared_bytes", CLI_COL_SIZE},
@@ -263,6 +277,8 @@ static const struct cli_col show_cols[] = {
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
 	{"  degraded", "degraded_pgs", CLI_COL_NUMBER},
 	{"  in maintenance", "maintenance_pgs", CLI_COL_NUMBER},
+	{"  with one replica", "last_replica_pgs", CLI_COL_NUMBER},
+	{"  awaiting new layout", "pending_pgs", CLI_COL_NUMBER},
 	{"  unavailable", "failed_pgs", CLI_COL_NUMBER},
 	{"  resynchronizing", "building_pgs", CLI_COL_NUMBER},
 	{"Rebuild grace (s)", "rebuild_grace_seconds", CLI_COL_NUMBER},
@@ -303,6 +319,8 @@ static void add_use(json_t *row, const Pb__QueryReply *status, uint64_t pool)
 		json_object_set_new(row, "one_copy_pgs",
 				    json_integer((json_int_t)s->degraded_pgs + s->maintenance_pgs));
 		json_object_set_new(row, "maintenance_pgs", json_integer(s->maintenance_pgs));
+		json_object_set_new(row, "last_replica_pgs", json_integer(s->last_replica_pgs));
+		json_object_set_new(row, "pending_pgs", json_integer(s->pending_pgs));
 		json_object_set_new(row, "failed_pgs", json_integer(s->failed_pgs));
 		json_object_set_new(row, "building_pgs", json_integer(s->building_pgs));
 	}
@@ -329,6 +347,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	json_object_set_new(row, "undelete_retention_seconds", cli_json_number(p->undelete_s));
 	json_object_set_new(row, "overprovision",
 			    json_integer(p->overprovision ? p->overprovision : OVERPROVISION));
+	cli_layout_show(row, p);
 	add_use(row, f->status, p->id);
 	return row;
 }
@@ -364,14 +383,16 @@ static const struct cli_opt list_opts[] = {
 
 const struct cli_verb cli_pool_verbs[] = {
 	{"pool", "create", "Create a storage pool",
-	 "A pool is divided into placement groups (PGs), each with two replicas in different fault\n"
-	 "sets. The spare should be at least the capacity share of the largest fault set.",
+	 "A pool is divided into placement groups (PGs), each with two or three replicas in different\n"
+	 "fault sets. The spare should be at least the capacity share of the largest fault set.",
 	 "ashlar pool create pool1 --protection-domain pd1 --spare 25%", create_opts, create, NULL},
 	{"pool", "list", "List storage pools and their capacity", NULL, "ashlar pool list",
 	 list_opts, cli_list, &object},
 	{"pool", "show", "Show a storage pool", NULL, "ashlar pool show pool1", show_opts, cli_show,
 	 &object},
-	{"pool", "set", "Change a storage pool", NULL,
+	{"pool", "set", "Change a storage pool",
+	 "A change of --replicas or --sites runs online, under the rebalance policy. `ashlar wait\n"
+	 "healthy` returns when it is complete.",
 	 "ashlar pool set pool1 --spare 20% --rebuild-grace 120", set_opts, set, NULL},
 	{"pool", "set-rebuild-policy", "Set the rebuild throttling policy",
 	 POLICY_MORE "Default: limit-concurrent with --concurrent 1.",

@@ -56,6 +56,9 @@ static void check_redundancy(struct wait *w, const Pb__QueryReply *status)
 
 		if (any_device && pool->capacity && !pool->capacity->raw)
 			continue; /* an unused pool must not block work on the others */
+		if (pool->pending_pgs)
+			PENDING(w, "storage pool \"%s\": %u PG%s awaiting the new layout",
+				pool->name, ASH_PLURAL(pool->pending_pgs));
 		/* By text: during an upgrade the leader may send no reason codes. */
 		for (size_t k = 0; k < pool->n_warnings; k++)
 			if (strstr(pool->warnings[k], "not placed"))
@@ -287,7 +290,7 @@ static int wait_verb(const struct cli_args *a)
 	"without --timeout, after 60 s with no MDM leader."
 
 const struct cli_verb cli_wait_verbs[] = {
-	{"wait", "healthy", "Wait until health is ok and all PGs have two replicas", WAIT_HELP,
+	{"wait", "healthy", "Wait until health is ok and all PGs have their replicas", WAIT_HELP,
 	 "ashlar wait healthy --timeout 10m", NULL, wait_verb, NULL},
 	{"wait", "rebalanced", "Wait until no rebuild, rebalance or removal is pending", WAIT_HELP,
 	 "ashlar wait rebalanced --timeout 2h", NULL, wait_verb, NULL},

@@ -37,6 +37,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_CLUSTER_TIME, "cluster-time", "protection against wrong clocks", ASH_GATE_MDM, 0},
 	{ASH_GATE_CREDENTIAL_TRACKING, "credential-tracking",
 	 "ending a login's I/O, and restoring a backup during a CA rotation", ASH_GATE_MDM, 0},
+	{ASH_GATE_REPLICAS, "replicas", "three replicas per pool, and stretched pools",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 

@@ -74,7 +74,9 @@ struct ash_map_pool {
 	uint32_t pg_count, pg_shift;
 	uint32_t spare_pct;
 	uint32_t rebuild_grace_ms;
-	bool had_volume; /* else its copies hold nothing, and nobody looks after them */
+	uint32_t replicas;
+	uint64_t replicas_since; /* see ash_replicas_required() */
+	bool had_volume;	 /* else its copies hold nothing, and nobody looks after them */
 	struct ash_policy rebuild, rebalance;
 	struct ash_scrub scrub;
 	struct ash_row *rows; /* pg_count of them */

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/map_int.h"
+#include "common/map/replicas.h"
 #include "common/shared/chunk_pg.h"
 
 #define LISTING(kind, field)                                                                       \
@@ -241,6 +242,8 @@ static int pool_fill(struct ash_map *map, void *obj, const void *p)
 	o->domain = pb->domain;
 	o->pg_count = pb->pg_count;
 	o->pg_shift = pb->pg_shift;
+	o->replicas = ash_pool_replicas(pb);
+	o->replicas_since = pb->replicas_since;
 	o->spare_pct = pb->spare_pct < 100 ? pb->spare_pct : 100;
 	o->rebuild_grace_ms = pb->rebuild_grace_ms;
 	o->had_volume = pb->had_volume;

@@ -11,11 +11,21 @@
 #include "proto/mgmt/ashlar.pb-c.h"
 
 #define ASH_REPLICAS_DEFAULT 2U
-#define ASH_REPLICAS_MAX 2U
+#define ASH_REPLICAS_MAX 3U
 
 static inline unsigned ash_pool_replicas(const Pb__Pool *pool)
 {
-	return ASH_REPLICAS_DEFAULT;
+	return pool->replicas == ASH_REPLICAS_MAX ? ASH_REPLICAS_MAX : ASH_REPLICAS_DEFAULT;
+}
+
+/*
+ * The number of in-sync replicas below which a PG is degraded. After the pool's count was raised at
+ * map version @since, a PG that has lost nothing and awaits its new replica is not degraded.
+ */
+static inline unsigned ash_replicas_required(unsigned replicas, uint64_t since, unsigned in_sync,
+					     uint64_t shrunk_at)
+{
+	return shrunk_at < since && in_sync < replicas ? ASH_REPLICAS_DEFAULT : replicas;
 }
 
 /* The PG has only one current replica, whatever the pool's count. */

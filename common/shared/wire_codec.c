@@ -24,7 +24,7 @@ static bool all_zero(const uint8_t *bytes, size_t count)
 static bool op_known(uint8_t op)
 {
 	return (op >= ASH_OP_READ && op <= ASH_OP_DIFF) ||
-	       (op >= ASH_OP_REPL_WRITE && op <= ASH_OP_AUTH);
+	       (op >= ASH_OP_REPL_WRITE && op <= ASH_OP_CHANGES);
 }
 
 size_t ash_hdr_encode(const struct ash_hdr *h, const struct ash_relay *relay, uint8_t *out)
@@ -236,6 +236,7 @@ const char *ash_op_text(uint8_t op)
 		[ASH_OP_ROWS] = "ROWS",
 		[ASH_OP_PING] = "PING",
 		[ASH_OP_AUTH] = "AUTH",
+		[ASH_OP_CHANGES] = "CHANGES",
 	};
 
 	return op < sizeof(names) / sizeof(names[0]) && names[op] ? names[op] : "?";

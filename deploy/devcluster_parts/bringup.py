@@ -10,7 +10,7 @@ import subprocess
 import time
 
 from . import disks, gateway, netns, process, security
-from .state import Refused
+from .state import Cluster, Refused
 
 
 def check_tools(bin_dir):
@@ -138,6 +138,16 @@ def start_and_wait(cluster, names):
     wait_for("the daemons to listen", 120, lambda: all(listening(cluster.node(n)) for n in names), cluster)
 
 
+def set_layout(cluster: Cluster) -> list[str]:
+    """Labels the sites, if any. Returns the options of `pool create`; none by default, as older releases lack them."""
+    options = ["--replicas", "3"] if cluster.data["replicas"] == 3 else []
+    for name, n in cluster.nodes.items():
+        if "site" in n:
+            ashlar(cluster, *(("mdm", "set-site", name) if n["kind"] == "mdm" else ("fault-set", "set-site", n["fault_set"])),
+                   "--site", n["site"])
+    return options + (["--sites", "east,west"] if "site" in cluster.node("sds1") else [])
+
+
 def bring_up(cluster, say):
     make_files(cluster)
     if cluster.data["netns"]:
@@ -167,7 +177,7 @@ def bring_up(cluster, say):
         ashlar(cluster, "sds", "add", "--name", name, "--protection-domain", "pd1", "--fault-set", n["fault_set"],
                "--address", f"{n['ip']}:{n['port']}")
     ashlar(cluster, "pool", "create", "--protection-domain", "pd1", "--name", "pool1",
-           "--pg-count", str(cluster.data["pgs"]), "--spare", cluster.data["spare"])
+           "--pg-count", str(cluster.data["pgs"]), "--spare", cluster.data["spare"], *set_layout(cluster))
     for name, n in sdss.items():
         for path in n["devices"]:
             ashlar(cluster, "device", "add", "--sds", name, "--pool", "pool1", "--path", path, "--no-wait")
@@ -179,7 +189,7 @@ def bring_up(cluster, say):
         up = [d for d in ashlar(cluster, "device", "list").get("devices", []) if d.get("state") == "up"]
         if len(up) < devices:
             return False
-        if min(cluster.data["fault_sets"], len(sdss)) < 2:
+        if min(cluster.data["fault_sets"], len(sdss)) < cluster.data["replicas"]:
             return True  # nothing can be placed: the operator is told so, and may add servers
         s = ashlar(cluster, "status")
         return (s["pgs"] == cluster.data["pgs"] and s["degraded_pgs"] == s["failed_pgs"] == 0

@@ -29,6 +29,8 @@ def check_up(args, cluster):
         raise Refused(f"device size {args.device_size} is below the minimum, 256MiB")
     if not 1 <= args.fault_sets <= args.sds:
         raise Refused(f"--fault-sets {args.fault_sets}: give 1 to {args.sds}, as many as there are SDSs (--sds) at most")
+    if args.sites and (args.mdm != 3 or args.fault_sets < args.replicas):
+        raise Refused(f"--sites needs --mdm 3 and at least {args.replicas} fault sets")
     if args.networks > 1 and not args.netns:
         raise Refused(f"--networks {args.networks} needs --netns")
     if args.gateway and args.netns:
@@ -136,10 +138,10 @@ def env(args):
 
 
 def names(cluster, wanted):
-    """Daemon names for names and groups: 'all', 'sds', 'mdm', a fault set."""
+    """Daemon names for names and groups: 'all', 'sds', 'mdm', a fault set, a site."""
     found = []
     for word in wanted:
-        group = [n for n, v in cluster.nodes.items() if word in ("all", v["kind"], v.get("fault_set"))]
+        group = [n for n, v in cluster.nodes.items() if word in ("all", v["kind"], v.get("fault_set"), v.get("site"))]
         if not group:
             cluster.node(word)  # refuses an unknown name
         found += group or [word]
@@ -231,7 +233,7 @@ def link(args):
 def parser():
     p = argparse.ArgumentParser(prog="devcluster",
                                 description="Run a complete Ashlar cluster on this machine, with files as disks.",
-                                epilog="NAME: mdm1, tb1, sds1 ..., or a group: all, mdm, sds, fs1.")
+                                epilog="NAME: mdm1, tb1, sds1 ..., or a group: all, mdm, sds, fs1, east.")
     sub = p.add_subparsers(dest="verb", required=True, metavar="VERB")
 
     def verb(name, fn, text, with_names=False):
@@ -250,6 +252,9 @@ def parser():
     u.add_argument("--device-size", default="2GiB", metavar="S",
                    help="sparse, at least 256MiB (default 2GiB); existing links at DIR/sds1/dev1.img etc. are used instead")
     u.add_argument("--pgs", type=int, default=1024, help="placement groups of pool1 (default 1024)")
+    u.add_argument("--replicas", type=int, choices=(2, 3), default=2, help="of pool1 (default 2)")
+    u.add_argument("--sites", action="store_true",
+                   help="stretch pool1: odd fault sets and mdm1 are at site east, even ones and mdm2 at west, tb1 at north")
     u.add_argument("--spare", default=None, help="spare share of pool1 (default: share of the largest fault set; 10%% with fewer than three)")
     u.add_argument("--netns", action="store_true", help="a network namespace per daemon (root), for 'isolate'")
     u.add_argument("--networks", type=int, choices=(1, 2), default=1, help="2: redundant networks (with --netns)")

@@ -100,11 +100,16 @@ class Cluster:
         unknown = [n for n in args.breakable if n != "all" and n not in nodes]
         if unknown:
             raise Refused(f"--breakable {unknown[0]}: no such server; there are sds1 to sds{args.sds}")
+        if args.sites:
+            for name, site in (("mdm1", "east"), ("mdm2", "west"), ("tb1", "north")):
+                nodes[name]["site"] = site
+            for i in range(args.sds):
+                nodes[f"sds{i + 1}"]["site"] = ("east", "west")[i % args.fault_sets % 2]
         for name, node in nodes.items():
             node["dir"] = os.path.join(self.dir, name)
             node["log"] = os.path.join(self.dir, name, "log")
             node["pid"] = 0
         self.data = {"nodes": nodes, "base_port": base_port, "netns": bool(args.netns),
                      "device_bytes": parse_size(args.device_size), "fault_sets": args.fault_sets,
-                     "pgs": args.pgs, "spare": args.spare,
+                     "pgs": args.pgs, "spare": args.spare, "replicas": args.replicas,
                      "sdc_guid": str(uuid.uuid4()), "bin": args.bin}

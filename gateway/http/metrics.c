@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/map/replicas.h"
 #include "gateway/http/routes.h"
 #include "gateway/names.h"
 
@@ -202,6 +203,16 @@ static void write_pools(struct writer *w, const struct gw_view *view)
 		sample(w, o, "state", "degraded", s->degraded_pgs);
 		sample(w, o, "state", "maintenance", s->maintenance_pgs);
 		sample(w, o, "state", "unavailable", s->failed_pgs);
+	}
+	family(w, GW_KIND(POOL), "replicas", "Replicas of each block.");
+	GW_EACH(view, w->kind, o)
+		sample(w, o, NULL, NULL, ash_pool_replicas(o->pb));
+	family(w, GW_KIND(POOL), "last_replica_pgs", "Placement groups with one in-sync replica.");
+	GW_EACH(view, w->kind, o) {
+		const Pb__PoolStatus *s = gw_sample_pool(w->r->sample, o->id);
+
+		if (s)
+			sample(w, o, NULL, NULL, s->last_replica_pgs);
 	}
 	family(w, GW_KIND(POOL), "pending_bytes", "Estimate of the data left to move.");
 	GW_EACH(view, w->kind, o) {

@@ -252,7 +252,7 @@ struct ash_wire_change {
 	ash_le32 number;
 	ash_le16 blocks; /* 0: the log has overflowed */
 	uint8_t first;
-	uint8_t applied; /* 0: failed, or an undo */
+	uint8_t applied; /* 0: it failed */
 };
 #define ASH_NO_WATERMARK 0xffffffffu
 

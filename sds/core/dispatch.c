@@ -54,6 +54,9 @@ static void of_peer(struct sds_session *ses, struct ash_msg *msg)
 	case ASH_OP_INVENTORY:
 		sync_message(ses, msg);
 		break;
+	case ASH_OP_CHANGES:
+		reconcile_message(ses, msg);
+		break;
 	case ASH_OP_MARK:
 	case ASH_OP_EQUAL:
 		equal_message(ses, msg);

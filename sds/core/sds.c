@@ -32,6 +32,7 @@ static void on_tick(struct ash_timer *timer)
 	relay_tick(s, now);
 	flush_tick(s, now);
 	pg_tick(s, now);
+	reconcile_tick(s, now);
 	sync_tick(s, now);
 	scrub_tick(s);
 	equal_tick(s, now);
@@ -50,9 +51,9 @@ static bool at_rest(const struct sds *s, uint64_t now)
 	if (now < s->busy_ns + REST_AFTER_MS * MS || !s->registered || s->stopping || s->cuts ||
 	    s->map_wanted || s->control->getting_map || s->peers_stale || s->devs_due ||
 	    s->control->pending_due || s->stamp_due || s->repair->equal.peer ||
-	    s->repair->sync_over || s->repair->stray.op || !ash_list_empty(&s->wants) ||
-	    !ash_list_empty(&s->control->pendings) || !ash_list_empty(&s->restless) ||
-	    !ash_list_empty(&s->handing))
+	    s->repair->reconciles.running || s->repair->sync_over || s->repair->stray.op ||
+	    !ash_list_empty(&s->wants) || !ash_list_empty(&s->control->pendings) ||
+	    !ash_list_empty(&s->restless) || !ash_list_empty(&s->handing))
 		return false;
 	for (unsigned i = 0; i < SYNCS_MAX; i++)
 		if (s->repair->sync[i].pg)
@@ -137,6 +138,7 @@ struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds
 	sync_init(s);
 	scrub_init(s);
 	equal_init(s);
+	reconcile_init(s);
 	s->tick.fn = on_tick;
 	ash_timer_set(port->timers, &s->tick, s->start_ns + TICK_MS * MS);
 	return s;
@@ -173,6 +175,7 @@ void sds_turn(struct sds *s)
 		hand_turn(s);
 		more |= !ash_list_empty(&s->locks.ready) || !ash_list_empty(&s->changed_pgs);
 	} while (more && ++rounds < 64);
+	reconcile_turn(s);
 	lease_turn(s);
 	scrub_turn(s);
 	merge_turn(s);
@@ -221,6 +224,7 @@ void sds_free(struct sds *s)
 		ash_bufs_unwait(s->port->bufs, &s->buf_waiter);
 	sync_free_all(s);
 	scrub_free_all(s);
+	reconcile_free_all(s);
 	merge_free_all(s);
 	cut_free_all(s);
 	op_free_all(s);

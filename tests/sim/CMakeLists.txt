@@ -36,6 +36,8 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_vm_pause unit 600 --runs 30 --jobs 2 --scenario vm_pause)
   sim_test(sim_snapshots unit 600 --runs 8 --jobs 2 --scenario snapshots,mdm_loss,all_power,sds_crash)
   sim_test(sim_reactors unit 600 --runs 8 --jobs 2 --reactors --scenario pause,sds_crash,cut_off,snapshots)
+  sim_test(sim_layouts unit 600 --runs 12 --jobs 2 --layout mixed)
+  sim_test(sim_layouts_long slow 3600 --runs 600 --jobs 2 --layout mixed)
   sim_test(sim_deterministic unit 600 --runs 6 --jobs 2 --twice)
   sim_test(sim_long slow 3600 --runs 1000 --jobs 2 --all-hit)
   # What is planted must be found, and by the right check.

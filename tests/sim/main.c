@@ -95,7 +95,7 @@ static void usage(FILE *to)
 	fprintf(to,
 		"usage: ashlar-sim [--seed N] [--runs M] [--ops N] [--jobs J] [--scenario NAME]\n"
 		"                  [--leave-out RULE] [--trace] [--twice] [--all-hit] [--keep-going]\n"
-		"                  [--canary lie|repl|queue] [--reactors]\n"
+		"                  [--canary lie|repl|queue] [--reactors] [--layout NAME]\n"
 		"  --seed N         first seed (1)\n"
 		"  --runs M         how many seeds (1)\n"
 		"  --ops N          client operations per seed (2000)\n"
@@ -106,6 +106,7 @@ static void usage(FILE *to)
 		"  --all-hit        fail if a kind of fault never happened\n"
 		"  --keep-going     do not stop at the first seed that fails\n"
 		"  --reactors       only clusters whose SDSs have two reactors and two disks\n"
+		"  --layout NAME    pools: pairs (default), three (replicas), sites, or mixed (the last two)\n"
 		"  --canary KIND    plant an error that must be found\n"
 		"scenarios, or a list of faults:\n");
 	for (size_t i = 0; i < sizeof(scenarios) / sizeof(scenarios[0]); i++)
@@ -362,24 +363,26 @@ static bool leave_out(const char *name)
 #endif
 }
 
+static const struct option longs[] = {
+	{"seed", required_argument, NULL, 's'},
+	{"runs", required_argument, NULL, 'r'},
+	{"ops", required_argument, NULL, 'o'},
+	{"jobs", required_argument, NULL, 'j'},
+	{"scenario", required_argument, NULL, 'c'},
+	{"leave-out", required_argument, NULL, 'l'},
+	{"canary", required_argument, NULL, 'k'},
+	{"trace", no_argument, NULL, 't'},
+	{"twice", no_argument, NULL, '2'},
+	{"all-hit", no_argument, NULL, 'a'},
+	{"keep-going", no_argument, NULL, 'g'},
+	{"reactors", no_argument, NULL, 'R'},
+	{"layout", required_argument, NULL, 'Y'},
+	{"help", no_argument, NULL, 'h'},
+	{0},
+};
+
 static int parse(int argc, char **argv, struct opts *o)
 {
-	static const struct option longs[] = {
-		{"seed", required_argument, NULL, 's'},
-		{"runs", required_argument, NULL, 'r'},
-		{"ops", required_argument, NULL, 'o'},
-		{"jobs", required_argument, NULL, 'j'},
-		{"scenario", required_argument, NULL, 'c'},
-		{"leave-out", required_argument, NULL, 'l'},
-		{"canary", required_argument, NULL, 'k'},
-		{"trace", no_argument, NULL, 't'},
-		{"twice", no_argument, NULL, '2'},
-		{"all-hit", no_argument, NULL, 'a'},
-		{"keep-going", no_argument, NULL, 'g'},
-		{"reactors", no_argument, NULL, 'R'},
-		{"help", no_argument, NULL, 'h'},
-		{0},
-	};
 	int c;
 
 	while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
@@ -421,6 +424,13 @@ static int parse(int argc, char **argv, struct opts *o)
 			break;
 		case 'a':
 			o->all_hit = true;
+			break;
+		case 'Y':
+			if (layout_find(optarg) < 0) {
+				fprintf(stderr, "ashlar-sim: unknown layout \"%s\"\n", optarg);
+				exit(2);
+			}
+			o->run.layout = (enum sim_layout)layout_find(optarg);
 			break;
 		case 'R':
 			o->run.reactors = true;

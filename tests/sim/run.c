@@ -11,6 +11,7 @@
 #include "tests/sim/faults/cut_off.h"
 #include "tests/sim/faults/integrity.h"
 #include "tests/sim/faults/multipath.h"
+#include "tests/sim/faults/outage.h"
 #include "tests/sim/faults/scrub.h"
 
 #define AT_REST_WITHIN (120 * SIM_S)
@@ -254,9 +255,9 @@ static void without_clients(struct run *r)
 		scrub_heals(r->c, r->checks);
 	if (!r->w.failed && sim_chance(&r->w, 100))
 		scrub_reads_heal(r->c, r->load);
-	if (!r->w.failed && r->c->shape.units > 2 && !full && sim_chance(&r->w, 150))
+	if (!r->w.failed && layout_has_spare_set(r->c) && !full && sim_chance(&r->w, 150))
 		scrub_fails_out(r->c, at_rest);
-	else if (!r->w.failed && r->c->shape.units > 2 && !full && sim_chance(&r->w, 120))
+	else if (!r->w.failed && layout_has_spare_set(r->c) && !full && sim_chance(&r->w, 120))
 		scrub_moves_on(r->c, r->load);
 }
 
@@ -272,6 +273,18 @@ static void without_network(struct run *r)
 	rest(r);
 	if (!r->w.failed)
 		cut_off_is_noticed(r->c, r->load);
+}
+
+static void with_outage(struct run *r)
+{
+	bool worn = r->w.n.write_error || r->w.n.meta_error || r->w.n.worn;
+
+	if (!(r->kinds & 1ull << FAULT_OUTAGE) || layout_is_pairs(&r->c->shape) || worn ||
+	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
+		return;
+	even_out(r);
+	if (!r->w.failed)
+		outage_is_survived(r->c, r->load, r->checks);
 }
 
 static void read_everything(struct run *r)
@@ -412,7 +425,8 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	do
 		sim_draw_shape(w, &shape,
 			       opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds));
-	while (opts->reactors && (!shape.reactors || shape.disks < 2));
+	while ((opts->reactors && (!shape.reactors || shape.disks < 2)) ||
+	       !layout_shape(w, &shape, opts->layout));
 	shape.twin |= opts->kinds & 1ull << FAULT_TWIN && few_kinds(opts->kinds);
 	if (opts->kinds & 1ull << FAULT_VM_PAUSE && few_kinds(opts->kinds))
 		make_vms(&shape);
@@ -486,6 +500,7 @@ static void work(struct run *r)
 	while_down(r);
 	without_clients(r);
 	without_network(r);
+	with_outage(r);
 	even_out(r);
 	no_strays(r);
 }

@@ -3,6 +3,7 @@
 #ifndef ASHLAR_TESTS_SIM_RUN_H
 #define ASHLAR_TESTS_SIM_RUN_H
 
+#include "tests/sim/cluster/layout.h"
 #include "tests/sim/faults/faults.h"
 
 enum sim_canary {
@@ -16,6 +17,7 @@ struct sim_run_opts {
 	uint64_t seed, ops;
 	bool trace, reactors;
 	uint64_t kinds; /* faults allowed, bit per fault_kind */
+	enum sim_layout layout;
 	enum sim_canary canary;
 };
 

@@ -10,7 +10,7 @@
 #define ASHLAR_MDM_CORE_APPLY_H
 
 #include "mdm/core/command.h"
-#include "mdm/core/state/redundancy.h"
+#include "mdm/core/state/sites.h"
 #include "mdm/core/state/state.h"
 
 /* @check may be NULL. */
@@ -74,6 +74,21 @@ struct ash_error mdm_no_such(int kind, uint64_t id);
  * recovery?
  */
 bool mdm_is_foreign(const struct mdm_state *st, uint64_t version);
+
+/* apply_layout.c. @layout may be NULL: unchanged. */
+/* A shallow copy of @pool as it would be; it borrows from both arguments. */
+Pb__Pool mdm_pool_with_layout(const Pb__Pool *pool, const Pb__PoolLayout *layout);
+/* Whether the change can reduce the pool's usable capacity. */
+bool mdm_layout_needs_more(const Pb__Pool *pool, const Pb__PoolLayout *layout);
+struct ash_error mdm_check_layout(const struct mdm_state *st, const Pb__Pool *pool,
+				  const Pb__PoolLayout *layout);
+void mdm_apply_layout(struct mdm_state *st, Pb__Pool *pool, const Pb__PoolLayout *layout);
+/* May @pool have a device of @sds? */
+struct ash_error mdm_check_device_site(const struct mdm_state *st, const Pb__Pool *pool,
+				       const Pb__Sds *sds);
+/* May that device, SDS or fault set be at @site from now on? */
+struct ash_error mdm_check_site_change(const struct mdm_state *st, int kind, uint64_t id,
+				       const char *site);
 
 /* apply_mdm_address.c */
 void mdm_add_extra_address(Pb__MdmMember *m, const char *client, const char *raft);

@@ -31,11 +31,15 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	const Pb__Sds *sds = mdm_sds(st, c->sds);
 	const Pb__Pool *pool = mdm_pool(st, c->pool);
 	const Pb__Device *other;
+	struct ash_error elsewhere;
 
 	if (!sds)
 		return mdm_no_such(PB__KIND__KIND_SDS, c->sds);
 	if (!pool)
 		return mdm_no_such(PB__KIND__KIND_POOL, c->pool);
+	elsewhere = mdm_check_device_site(st, pool, sds);
+	if (ash_failed(&elsewhere))
+		return elsewhere;
 	if (sds->leaving)
 		return ash_error_make(ASH_E_STATE,
 				      "SDS \"%s\" is being removed; `ashlar sds remove --sds %s "

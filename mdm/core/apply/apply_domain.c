@@ -29,7 +29,10 @@ const struct mdm_verb mdm_verb_domain_add = {domain_check, domain_apply};
 static struct ash_error fault_set_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdFaultSetAdd *c = body;
+	struct ash_error err = *c->site ? mdm_check_site_name(c->site) : ash_error_ok();
 
+	if (ash_failed(&err))
+		return err;
 	if (!mdm_domain(st, c->domain))
 		return mdm_no_such(PB__KIND__KIND_DOMAIN, c->domain);
 	return mdm_check_name(st, PB__KIND__KIND_FAULT_SET, c->name, c->domain, 0);
@@ -44,6 +47,7 @@ static void fault_set_apply(struct mdm_state *st, const void *body, struct mdm_r
 	fs->id = res->id = mdm_new_id(st);
 	fs->domain = c->domain;
 	mdm_set_string(&fs->name, c->name);
+	mdm_set_string(&fs->site, c->site);
 	mdm_add(st, PB__KIND__KIND_FAULT_SET, fs);
 }
 

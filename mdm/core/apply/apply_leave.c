@@ -14,31 +14,6 @@
 
 /* ---------------------------------------------------------------- what would be left */
 
-static bool stays(const struct mdm_state *st, const Pb__Device *dev, const Pb__Pool *pool, int kind,
-		  uint64_t id)
-{
-	return dev->pool == pool->id && !dev->leaving && !mdm_belongs(st, dev, kind, id) &&
-	       dev->state != PB__DEVICE_STATE__DEVICE_ADDING &&
-	       dev->state != PB__DEVICE_STATE__DEVICE_FAILED;
-}
-
-/* Fault units that would be left; two are enough to know. */
-static unsigned units_left(const struct mdm_state *st, const Pb__Pool *pool, int kind, uint64_t id)
-{
-	uint64_t first = 0;
-
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		uint64_t unit = mdm_unit_of(st, dev->id);
-
-		if (!stays(st, dev, pool, kind, id) || first == unit)
-			continue;
-		if (first)
-			return 2;
-		first = unit;
-	}
-	return first != 0;
-}
-
 static struct ash_error check_promised(const struct mdm_state *st, const Pb__Pool *pool, int kind,
 				       uint64_t id)
 {
@@ -69,17 +44,16 @@ const char *mdm_or_force(const struct mdm_state *st, int kind, uint64_t id)
 struct ash_error mdm_check_rest(const struct mdm_state *st, const Pb__Pool *pool, int kind,
 				uint64_t id)
 {
-	unsigned units = units_left(st, pool, kind, id);
-	const char *noun = mdm_kind_info(kind)->noun, *name = mdm_name(st, kind, id);
+	char shortfall[MDM_SHORTFALL_BYTES];
+	struct mdm_capacity cap;
 
-	if (units < ash_pool_replicas(pool))
+	mdm_capacity_without(st, pool, 0, kind, id, &cap);
+	if (mdm_capacity_shortfall(pool, &cap, shortfall))
 		return ash_error_make(ASH_E_CAPACITY,
 				      "%s \"%s\" cannot be removed: storage pool \"%s\" would "
-				      "be left with devices in %u fault unit%s, and %s "
-				      "replicas need %s; add devices in another fault set first%s",
-				      noun, name, pool->name, units, units == 1 ? "" : "s",
-				      mdm_replicas_word(pool), mdm_replicas_word(pool),
-				      mdm_or_force(st, kind, id));
+				      "be left with %s; add devices in another fault set first%s",
+				      mdm_kind_info(kind)->noun, mdm_name(st, kind, id), pool->name,
+				      shortfall, mdm_or_force(st, kind, id));
 	return check_promised(st, pool, kind, id);
 }
 

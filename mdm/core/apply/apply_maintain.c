@@ -39,16 +39,17 @@ static uint32_t only_there(const struct mdm_state *st, int kind, uint64_t id)
 	return n;
 }
 
-/* An extra copy needs a third fault unit. */
+/* An extra copy needs another fault unit, in a stretched pool at the right site. */
 static const Pb__Pool *without_third_unit(const struct mdm_state *st, int kind, uint64_t id)
 {
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		char shortfall[MDM_SHORTFALL_BYTES];
 		struct mdm_capacity all, rest;
 
 		mdm_capacity(st, pool, 0, &all);
 		mdm_capacity_without(st, pool, 0, kind, id, &rest);
 		if (pool->had_volume && rest.devices < all.devices &&
-		    rest.units < ash_pool_replicas(pool))
+		    mdm_capacity_shortfall(pool, &rest, shortfall))
 			return pool;
 	}
 	return NULL;
@@ -108,9 +109,13 @@ static struct ash_error enter_check(const struct mdm_state *st, const Pb__CmdMai
 	if (pool)
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"storage pool \"%s\" has no third fault unit for an extra replica "
+			"storage pool \"%s\" has no %s for an extra replica "
 			"of the data on %s \"%s\"; omit --protected to run degraded instead",
-			pool->name, noun, name);
+			pool->name,
+			mdm_pool_is_stretched(pool) ? "further fault unit at that site"
+			: ash_pool_replicas(pool) == ASH_REPLICAS_DEFAULT ? "third fault unit"
+									  : "fourth fault unit",
+			noun, name);
 	return ash_error_ok();
 }
 

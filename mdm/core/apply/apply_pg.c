@@ -146,7 +146,10 @@ static const char *do_forget(struct change *x)
 		if (x->row->primary == x->at + 1)
 			return "the replica is the primary; hand over first";
 		if (!mdm_row_has_surplus(x->pool, x->row))
-			return "two replicas in sync have to stay";
+			return "the PG has no surplus replica";
+		if (ASH_RULE(SITE_KEEP) &&
+		    mdm_row_last_at_site(x->st, x->pool, x->row, x->c->device))
+			return "it is the last in-sync replica at its site";
 	}
 	mdm_row_cut(x->row, (unsigned)x->at);
 	return NULL;

@@ -28,6 +28,7 @@ static struct ash_error check_spare(const char *name, uint32_t pct)
 static struct ash_error add_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdPoolAdd *c = body;
+	Pb__Pool empty = PB__POOL__INIT;
 	struct ash_error err;
 
 	if (!mdm_domain(st, c->domain))
@@ -42,7 +43,9 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 			"storage pool \"%s\": %u PGs; use a power of two from %d to %d "
 			"(default %d)",
 			c->name, c->pg_count, MDM_PG_MIN, MDM_PG_MAX, MDM_PG_DEFAULT);
-	return check_spare(c->name, c->spare_pct);
+	empty.name = c->name;
+	err = check_spare(c->name, c->spare_pct);
+	return ash_failed(&err) ? err : mdm_check_layout(st, &empty, c->layout);
 }
 
 static Pb__Policy *new_policy(Pb__PolicyKind kind, uint32_t kib_per_s)
@@ -90,6 +93,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	mdm_rows_add(st, pool->id, pool->pg_count);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "POOL_ADDED", PB__KIND__KIND_POOL, c->name,
 		  "storage pool \"%s\" was created with %u PGs", c->name, pool->pg_count);
+	mdm_apply_layout(st, pool, c->layout);
 }
 
 const struct mdm_verb mdm_verb_pool_add = {add_check, add_apply};
@@ -174,6 +178,12 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		return mdm_no_such(PB__KIND__KIND_POOL, c->pool);
 	if (c->has_spare)
 		err = check_spare_fits(st, pool, c->spare_pct);
+	if (!ash_failed(&err)) {
+		Pb__Pool spared = *pool;
+
+		spared.spare_pct = c->has_spare ? c->spare_pct : pool->spare_pct;
+		err = mdm_check_layout(st, &spared, c->layout);
+	}
 	if (!ash_failed(&err) && *c->name)
 		err = mdm_check_name(st, PB__KIND__KIND_POOL, c->name, pool->domain, pool->id);
 	if (!ash_failed(&err) && c->rebuild)
@@ -223,6 +233,7 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		pool->undelete_s = c->undelete_s;
 	if (c->overprovision)
 		pool->overprovision = c->overprovision;
+	mdm_apply_layout(st, pool, c->layout);
 	set_policy(&pool->rebuild, c->rebuild);
 	set_policy(&pool->rebalance, c->rebalance);
 	if (c->budget) {

@@ -116,7 +116,7 @@ static struct ash_error check_conflicts(const struct mdm_state *st, const Pb__Sd
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_IN_USE,
-		"%u PGs would have both replicas in fault set \"%s\"; first run `ashlar "
+		"%u PGs would have two replicas in fault set \"%s\"; first run `ashlar "
 		"sds enter-maintenance %s --protected --wait`",
 		count, to->name, sds->name);
 }
@@ -130,7 +130,8 @@ static struct ash_error fault_set_check(const struct mdm_state *st, const void *
 
 	if (!sds)
 		return mdm_no_such(PB__KIND__KIND_SDS, c->sds);
-	if (!c->fault_set || c->fault_set == sds->fault_set)
+	err = mdm_check_site_change(st, PB__KIND__KIND_SDS, sds->id, to ? to->site : "");
+	if (ash_failed(&err) || !c->fault_set || c->fault_set == sds->fault_set)
 		return err;
 	if (!to)
 		return mdm_no_such(PB__KIND__KIND_FAULT_SET, c->fault_set);
@@ -183,6 +184,10 @@ const struct mdm_verb mdm_verb_sds_fault_set = {fault_set_check, fault_set_apply
 static struct ash_error check_target(const struct mdm_state *st, const Pb__Device *dev,
 				     const Pb__Sds *to, const char *path)
 {
+	struct ash_error err = mdm_check_device_site(st, mdm_pool(st, dev->pool), to);
+
+	if (ash_failed(&err))
+		return err;
 	if (to->domain != mdm_pool(st, dev->pool)->domain)
 		return ash_error_make(
 			ASH_E_INVALID,

@@ -24,7 +24,9 @@ static struct ash_error site_check(const struct mdm_state *st, const void *body)
 		return ash_error_make(ASH_E_INVALID, "only fault sets and MDMs have a site");
 	if (!mdm_find(st, (int)c->kind, c->id))
 		return mdm_no_such((int)c->kind, c->id);
-	return err;
+	return c->kind == PB__KIND__KIND_MDM
+		       ? err
+		       : mdm_check_site_change(st, (int)c->kind, c->id, c->site);
 }
 
 /* Also forgets the sites of former members. */

@@ -76,18 +76,16 @@ static uint32_t unplaced(const Pb__Pool *pool, const struct mdm_rows *rows)
 static struct ash_error check_pool_ready(const struct mdm_state *st, const Pb__Pool *pool,
 					 const char *name)
 {
+	char shortfall[MDM_SHORTFALL_BYTES];
 	struct mdm_capacity cap;
 	uint32_t missing;
 
 	mdm_capacity(st, pool, pool->spare_pct, &cap);
-	if (cap.units < ash_pool_replicas(pool))
+	if (mdm_capacity_shortfall(pool, &cap, shortfall))
 		return ash_error_make(
 			ASH_E_CAPACITY,
-			"volume \"%s\": storage pool \"%s\" has devices in %u fault "
-			"unit%s, but %s replicas need %s; add devices of another SDS or "
-			"fault set",
-			name, pool->name, cap.units, cap.units == 1 ? "" : "s",
-			mdm_replicas_word(pool), mdm_replicas_word(pool));
+			"volume \"%s\": storage pool \"%s\" has %s; add devices of another SDS or fault set",
+			name, pool->name, shortfall);
 	if (pool->had_volume)
 		return ash_error_ok();
 	missing = unplaced(pool, mdm_rows(st, pool->id));

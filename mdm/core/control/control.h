@@ -9,7 +9,7 @@
 #define ASHLAR_MDM_CORE_CONTROL_H
 
 #include "mdm/core/leader/leader.h"
-#include "mdm/core/state/redundancy.h"
+#include "mdm/core/state/sites.h"
 
 void ctl_start(struct mdm_service *svc); /* a new leader starts afresh */
 void ctl_detect(struct mdm_service *svc, uint64_t now);
@@ -25,6 +25,8 @@ void ctl_watch(struct mdm_service *svc, uint64_t now);
 /* It registers: what was said before is void. */
 void links_forget(struct svc_sds *known);
 void links_take(struct mdm_service *svc, struct svc_sds *known, const Pb__Heartbeat *r);
+/* ctl_split.c: sets svc_sds.split_rank from the broken links that were just counted. */
+void split_rank_sites(struct mdm_service *svc);
 void links_look(struct mdm_service *svc, uint64_t now);
 void links_refresh(struct mdm_service *svc); /* the same, unless that was just now */
 /* The first says that the second does not answer: is it the first that nobody reaches? As of the
@@ -91,6 +93,8 @@ void room_watch(struct mdm_service *svc, const Pb__Pool *pool);
 struct ash_error room_check_volume(struct mdm_service *svc, const Pb__Command *cmd);
 /* May the command raise a pool's spare so far? */
 struct ash_error room_check_spare(struct mdm_service *svc, const Pb__Command *cmd);
+/* Does the data fit with more replicas, or spread over sites? */
+struct ash_error room_check_layout(struct mdm_service *svc, const Pb__CmdPoolSet *set);
 struct ash_error room_check_fault_set(struct mdm_service *svc, const Pb__CmdSdsFaultSet *c);
 /* All servers that are up have told this leader what they hold. */
 bool room_known(const struct mdm_service *svc);

@@ -8,6 +8,7 @@
  * rebuilt in the pool, on devices that have been steady for a while, and a few groups at a time.
  */
 #include "common/base/plural.h"
+#include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/vtree.h"
 
@@ -114,7 +115,8 @@ static uint64_t superfluous(const struct repair *r, const struct mdm_row *row,
 		uint64_t device = row->replica[i].device;
 		unsigned worth = 1 + (row->primary != i + 1);
 
-		if (wanted(target, device) || device == stays)
+		if (wanted(target, device) || device == stays ||
+		    (ASH_RULE(SITE_KEEP) && mdm_row_last_at_site(st, r->pool, row, device)))
 			continue;
 		for (unsigned k = 0; k < r->replicas; k++)
 			if (mdm_row_find(row, target->device[k]) < 0 &&

@@ -19,7 +19,7 @@ static bool comes_back(const struct mdm_replica *r)
 static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struct mdm_row *row,
 		      struct svc_pool *p)
 {
-	unsigned there = 0, filling = 0, away = 0, required = mdm_row_required(pool, row);
+	unsigned there = 0, filling = 0, away = 0, replicas = ash_pool_replicas(pool);
 	bool extra = mdm_row_has_surplus(pool, row);
 
 	for (unsigned i = 0; i < row->replicas; i++) {
@@ -36,7 +36,7 @@ static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struc
 	}
 	there += away ? 0 : filling;
 	p->copies_there += there;
-	p->copies_due += there > required ? there : required;
+	p->copies_due += there > replicas ? there : replicas;
 }
 
 static uint32_t naming(const struct svc_dev *d)

@@ -11,6 +11,7 @@
  * is asked how many clients it reaches: of two copies the one leaves that would be of less use.
  */
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
@@ -81,13 +82,19 @@ static void count(struct svc_sds *of, uint64_t unit)
 	of->cut_wide |= of->cut_unit != unit;
 }
 
+/* After a site split one whole side must continue, whatever its clients and peers number. */
+static bool is_split(const struct svc_sds *a, const struct svc_sds *b)
+{
+	return a->split_rank && b->split_rank && a->split_rank != b->split_rank;
+}
+
 /*
  * Of two with trouble in as many fault units. That clients use the other one more says nothing: it
  * has to have lost some, or to have none.
  */
 static bool has_fewer_clients(const struct svc_sds *a, const struct svc_sds *b)
 {
-	if (!a->counted_ns || !b->counted_ns || a->cut_wide != b->cut_wide ||
+	if (!a->counted_ns || !b->counted_ns || a->cut_wide != b->cut_wide || is_split(a, b) ||
 	    !ASH_RULE(CLIENTS_WORD))
 		return false;
 	if (a->clients == b->clients)
@@ -106,6 +113,8 @@ static bool gives_way(const struct svc_sds *a, const struct svc_sds *b)
  * servers in one: most servers may be on the side that is cut off. */
 static bool worse(const struct svc_sds *a, const struct svc_sds *b)
 {
+	if (is_split(a, b))
+		return a->split_told && b->split_told && a->split_rank < b->split_rank;
 	if (a->cut_wide != b->cut_wide)
 		return a->cut_wide;
 	return a->cut_peers > b->cut_peers && a->told && b->told && !has_fewer_clients(b, a);
@@ -131,6 +140,8 @@ static void count_link(struct mdm_service *svc, struct svc_sds *a, struct svc_sd
 {
 	count(a, b->unit);
 	count(b, a->unit);
+	if (*a->site && *b->site && strcmp(a->site, b->site) != 0)
+		a->cut_from_site = b->cut_from_site = true;
 }
 
 /* Who has trouble with somebody that has as much of it is not cut off. */
@@ -158,7 +169,9 @@ static void begin_look(struct mdm_service *svc)
 		known->alive = alive(svc, sds->id) != NULL;
 		known->unit = mdm_unit_of_sds(sds);
 		known->cut_peers = 0;
-		known->cut_wide = false;
+		known->cut_wide = known->cut_from_site = false;
+		known->site = mdm_site_of_unit(svc->st, known->unit);
+		known->split_rank = 0;
 	}
 }
 
@@ -212,6 +225,7 @@ void links_look(struct mdm_service *svc, uint64_t now)
 	each_link(svc, count_link);
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		begin_compare(svc, svc_sds(svc, sds->id), now);
+	split_rank_sites(svc);
 	each_link(svc, compare);
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		judge(svc, sds, now);

@@ -18,12 +18,12 @@
  * its entries: with one device after the other it would grow to a gigabyte. */
 #define REST_MS 10000
 
-static uint64_t hash_devices(const struct mdm_state *st, uint64_t pool)
+static uint64_t hash_devices(const struct mdm_state *st, const Pb__Pool *pool)
 {
-	uint64_t hash = 1;
+	uint64_t hash = 1 + mdm_pool_rule_hash(pool);
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool && mdm_device_usable(st, dev))
+		if (dev->pool == pool->id && mdm_device_usable(st, dev))
 			hash = ash_mix64(hash ^ dev->id) +
 			       ash_mix64(dev->capacity ^ mdm_unit_of(st, dev->id)) * 3;
 	return hash;
@@ -38,13 +38,12 @@ static bool make_plan(struct mdm_service *svc, struct svc_pool *p, const Pb__Poo
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id && mdm_device_usable(st, dev))
-			list[n++] = (struct mdm_place_device){.id = dev->id,
-							      .unit = mdm_unit_of(st, dev->id),
-							      .capacity = dev->capacity};
+			list[n++] = mdm_place_device_of(st, pool, dev);
 	p->pgs = pool->pg_count;
 	if (!p->target)
 		p->target = ash_xcalloc(p->pgs, sizeof(*p->target));
-	p->planned = mdm_placement_fresh(list, n, p->target, p->pgs, pool->id) >= 0;
+	p->planned =
+		mdm_placement_fresh(mdm_pool_rule(pool), list, n, p->target, p->pgs, pool->id) >= 0;
 	free(list);
 	return p->planned;
 }
@@ -120,7 +119,7 @@ static bool rests(const struct svc_pool *p, const Pb__Pool *pool, uint64_t now)
 static void place_pool(struct mdm_service *svc, struct svc_pool *p, const Pb__Pool *pool,
 		       uint64_t now)
 {
-	uint64_t hash = hash_devices(svc->st, pool->id);
+	uint64_t hash = hash_devices(svc->st, pool);
 
 	if (hash != p->devices_hash) {
 		p->devices_hash = hash;
@@ -134,7 +133,7 @@ static void place_pool(struct mdm_service *svc, struct svc_pool *p, const Pb__Po
 		p->places_wanted = false;
 		if (!make_plan(svc, p, pool)) {
 			p->placed_ns = 0;
-			p->dirty = false; /* fewer than two fault units: nothing can be done */
+			p->dirty = false; /* too few fault units: nothing can be done */
 			return;
 		}
 	}

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
+#include "common/base/switches.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/control/repair_int.h"
 
@@ -24,6 +25,24 @@ static uint64_t fullness(const struct repair *r, uint64_t device)
 	const struct svc_dev *d = ash_htab_get(&r->svc->devs, device);
 
 	return d ? ((uint64_t)d->copies << 32) / ((dev->capacity >> 20) + 1) : 0;
+}
+
+/* After the count was lowered every PG has a surplus. Counting each choice keeps the devices even,
+ * so that no data has to move. */
+static uint64_t choose_surplus(const struct repair *r, const struct mdm_row *row)
+{
+	uint64_t fullest = 0;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		uint64_t device = row->replica[i].device;
+
+		if (row->replica[i].state == ASH_REPLICA_IN_SYNC &&
+		    !mdm_row_last_at_site(r->svc->st, r->pool, row, device) &&
+		    (!fullest || fullness(r, device) > fullness(r, fullest)))
+			fullest = device;
+	}
+	svc_dev(r->svc, fullest)->copies--;
+	return fullest;
 }
 
 /* A third copy is there to take the place of one of the others: of the one on the fuller device,
@@ -44,6 +63,8 @@ static uint64_t on_its_way_out(const struct repair *r, const struct mdm_row *row
 			there[n++] = row->replica[i].device;
 	if (n <= r->replicas)
 		return 0;
+	if (r->pool->replicas_since && mdm_row_has_surplus(r->pool, row))
+		return choose_surplus(r, row);
 	fullest = there[0];
 	for (unsigned i = 1; i < r->replicas; i++)
 		if (fullness(r, there[i]) > fullness(r, fullest))
@@ -51,7 +72,7 @@ static uint64_t on_its_way_out(const struct repair *r, const struct mdm_row *row
 	return fullest;
 }
 
-/* The two copies that count; those on lost devices are the holes. */
+/* The copies that count; those on lost devices are the holes. */
 static void row_as_it_is(const struct repair *r, const struct mdm_row *row,
 			 struct mdm_place_row *to)
 {
@@ -87,17 +108,15 @@ static void list_devices(struct repair *r, struct mdm_place_device *list, size_t
 			 uint64_t *ret_hash)
 {
 	const struct mdm_state *st = r->svc->st;
-	uint64_t hash = 2;
+	uint64_t hash = 2 + mdm_pool_rule_hash(r->pool);
 	size_t n = 0;
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		r->waiting |= will_be_back(r, dev);
 		if (!may_hold(r, dev))
 			continue;
-		list[n] = (struct mdm_place_device){.id = dev->id,
-						    .unit = mdm_unit_of(st, dev->id),
-						    .capacity = dev->capacity,
-						    .leaving = dev->leaving};
+		list[n] = mdm_place_device_of(st, r->pool, dev);
+		list[n].leaving = dev->leaving;
 		hash = ash_mix64(hash ^ dev->id ^ (uint64_t)dev->leaving << 63) +
 		       ash_mix64(dev->capacity ^ list[n].unit) * 3;
 		n++;
@@ -128,7 +147,9 @@ bool plan_make(struct repair *r, const struct mdm_rows *rows)
 			p->target = ash_xcalloc(p->pgs, sizeof(*p->target));
 		for (uint32_t pg = 0; pg < p->pgs; pg++)
 			row_as_it_is(r, &rows->row[pg], &p->target[pg]);
-		moves = mdm_placement_plan(list, n, p->target, p->pgs, r->pool->id);
+		r->counted = false; /* choose_surplus() has changed the counts */
+		moves = mdm_placement_plan(mdm_pool_rule(r->pool), list, n, p->target, p->pgs,
+					   r->pool->id);
 		p->planned = moves >= 0;
 		p->last_plan = moves <= 0;
 		svc_trace(r->svc, ASH_LOG_INFO, "event=plan pool=\"%s\" devices=%zu moves=%lld",
@@ -164,12 +185,15 @@ void plan_count(struct repair *r, const struct mdm_rows *rows)
 	if (r->counted)
 		return;
 	r->counted = true;
-	r->handing = 0;
+	r->handing = r->sites_up = 0;
 	MDM_EACH(r->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == r->pool->id) {
 			struct svc_dev *d = svc_dev(r->svc, dev->id);
+			int site = mdm_pool_site_of(r->svc->st, r->pool, dev->id);
 
 			d->copies = d->filling = d->feeding = 0;
+			if (d->usable && site >= 0)
+				r->sites_up |= 1U << site;
 		}
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 		const struct mdm_row *row = &rows->row[pg];
@@ -203,6 +227,27 @@ bool plan_unit_taken(const struct repair *r, const struct mdm_row *row, uint64_t
 	return false;
 }
 
+bool plan_site_full(const struct repair *r, const struct mdm_row *row, int site, uint64_t ignored)
+{
+	const struct mdm_state *st = r->svc->st;
+	unsigned there = 0;
+
+	for (unsigned i = 0; i < row->replicas && site >= 0; i++) {
+		const struct mdm_replica *c = &row->replica[i];
+
+		there += c->state != ASH_REPLICA_ABSENT && c->device != ignored &&
+			 !mdm_is_away(st, c->device) &&
+			 mdm_pool_site_of(st, r->pool, c->device) == site;
+	}
+	return there >= mdm_pool_per_site(r->pool) && ASH_RULE(SITE_SPREAD);
+}
+
+bool plan_conflicts(const struct repair *r, const struct mdm_row *row, uint64_t device)
+{
+	return plan_unit_taken(r, row, device) ||
+	       plan_site_full(r, row, mdm_pool_site_of(r->svc->st, r->pool, device), 0);
+}
+
 struct svc_dev *plan_room_on(const struct repair *r, uint64_t device, bool leaving, uint64_t bytes)
 {
 	const Pb__Device *dev = mdm_device(r->svc->st, device);
@@ -219,7 +264,7 @@ struct svc_dev *plan_room_on(const struct repair *r, uint64_t device, bool leavi
 struct svc_dev *plan_taker(const struct repair *r, const struct mdm_row *row, uint64_t device,
 			   bool leaving)
 {
-	if (plan_unit_taken(r, row, device) || mdm_row_find(row, device) >= 0 ||
+	if (plan_conflicts(r, row, device) || mdm_row_find(row, device) >= 0 ||
 	    !repair_reaches(r, row, device))
 		return NULL;
 	return plan_room_on(r, device, leaving, room_of_copy(r, row));

@@ -4,7 +4,8 @@
  * planner says where each one belongs, so that what one device held is spread over all others;
  * where that device cannot take it, another fault unit's emptiest does.
  *
- * The row keeps the lost copy until two are in sync: it may return, and be up to date sooner.
+ * The row keeps the lost copy until the PG is protected again: it may return, and be up to date
+ * sooner.
  */
 #include "mdm/core/control/repair_int.h"
 
@@ -84,6 +85,15 @@ static void found_none(const struct repair *r, const struct mdm_row *row, struct
 	l->known = true;
 }
 
+/* While a site is down, its replicas have nowhere to go. */
+static bool waits_for_site(const struct repair *r, const struct mdm_row *row)
+{
+	for (int site = 0; site < (int)r->pool->n_sites; site++)
+		if (r->sites_up >> site & 1 && !plan_site_full(r, row, site, 0))
+			return false;
+	return mdm_pool_is_stretched(r->pool);
+}
+
 /*
  * Room only shrinks within a round. Where a group finds none there can only be some in the fault
  * units that it has copies in already; where another one finds none, too, only in those that both
@@ -94,11 +104,12 @@ static struct svc_dev *any_taker(struct repair *r, const struct mdm_row *row, bo
 {
 	struct svc_dev *d;
 
-	if (finds_none(r, row, &r->left[leaving]))
+	if (finds_none(r, row, &r->left[leaving]) || waits_for_site(r, row))
 		return NULL;
 	d = emptiest(r, row, leaving);
 	/* One group may be larger than the others, or its primary reach fewer of them. */
-	if (!d && !r->cut && room_of_copy(r, row) == r->copy_bytes)
+	if (!d && !r->cut && !mdm_pool_is_stretched(r->pool) &&
+	    room_of_copy(r, row) == r->copy_bytes)
 		found_none(r, row, &r->left[leaving]);
 	return d;
 }
@@ -140,15 +151,17 @@ static uint64_t worst_absent(const struct mdm_row *row)
 void rebuild_replace(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 {
 	const struct mdm_row *row = &rows->row[pg];
+	unsigned expected = mdm_row_in_sync(row);
 
 	/* One that never was in sync saves nothing by its return. */
 	for (unsigned i = 0; i < row->replicas; i++) {
 		const struct mdm_replica *c = &row->replica[i];
 
 		if (c->state == ASH_REPLICA_ABSENT && c->left_gen &&
-		    !plan_unit_taken(r, row, c->device) && !rebuild_lost(r, c->device) &&
+		    !plan_conflicts(r, row, c->device) && !rebuild_lost(r, c->device) &&
 		    !repair_parted(r, row, c->device) && !repair_full(r, c->device) &&
-		    !maintain_protects(r->svc->st, c->device)) {
+		    !maintain_protects(r->svc->st, c->device) &&
+		    ++expected >= mdm_row_required(r->pool, row)) {
 			r->waiting = true;
 			if (mdm_is_away(r->svc->st, c->device))
 				r->resting++;
@@ -172,7 +185,8 @@ void rebuild_extra(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 			r->no_extra++;
 		r->waiting = true; /* for room */
 	} else if (row->replicas == ASH_ROW_REPLICAS_MAX) {
-		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, worst_absent(row));
+		if (worst_absent(row))
+			repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, worst_absent(row));
 	} else {
 		d->copies++;
 		d->filling++;
@@ -191,6 +205,24 @@ static bool mostly_done(const struct repair *r, const struct mdm_rows *rows, uin
 		if (sds->resync[i]->pool == rows->pool && sds->resync[i]->pg == pg)
 			return sds->resync[i]->done > sds->resync[i]->left;
 	return false;
+}
+
+/* Whether a replica on @device could be built in place of the one that is being built. */
+static bool could_replace_target(const struct repair *r, const struct mdm_row *row, uint64_t device)
+{
+	const struct mdm_state *st = r->svc->st;
+	uint64_t target = 0;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		const struct mdm_replica *c = &row->replica[i];
+
+		if (c->state == ASH_REPLICA_BUILDING)
+			target = c->device;
+		else if (c->state == ASH_REPLICA_IN_SYNC &&
+			 mdm_unit_of(st, c->device) == mdm_unit_of(st, device))
+			return false;
+	}
+	return !plan_site_full(r, row, mdm_pool_site_of(st, r->pool, device), target);
 }
 
 bool rebuild_yield(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
@@ -215,7 +247,7 @@ bool rebuild_yield(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 		back |= c->state == ASH_REPLICA_ABSENT && c->left_gen && d && !d->readd_ms &&
 			repair_reaches(r, row, c->device) && !d->full_ns &&
 			!mdm_is_away(r->svc->st, c->device) &&
-			repair_beside_primary(r, row, c->device);
+			could_replace_target(r, row, c->device);
 	}
 	/* What the primary cannot read the new one does not get: the other may have it. */
 	if (!fresh || !back ||

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Gets groups back to two copies in sync: absent copies whose device is up are built again, those
+ * Gets groups back to their replica count: absent copies whose device is up are built again, those
  * that stay away are made anew elsewhere (ctl_rebuild.c), groups that nobody serves are activated,
  * copies that are one too many are forgotten. What is whole is evened out (ctl_balance.c).
  */
@@ -93,13 +93,6 @@ bool repair_full(const struct repair *r, uint64_t device)
 	const struct svc_dev *dev = ash_htab_get(&r->svc->devs, device);
 
 	return dev && r->now < dev->full_ns;
-}
-
-bool repair_beside_primary(const struct repair *r, const struct mdm_row *row, uint64_t device)
-{
-	const struct mdm_state *st = r->svc->st;
-
-	return mdm_unit_of(st, row->replica[row->primary - 1].device) != mdm_unit_of(st, device);
 }
 
 bool repair_reaches(const struct repair *r, const struct mdm_row *row, uint64_t device)
@@ -202,7 +195,7 @@ void repair_build(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 		const struct svc_dev *dev;
 
 		if (c->state != ASH_REPLICA_ABSENT || !(dev = repair_usable(r, c->device)) ||
-		    mdm_is_away(r->svc->st, c->device) || plan_unit_taken(r, row, c->device))
+		    mdm_is_away(r->svc->st, c->device) || plan_conflicts(r, row, c->device))
 			continue;
 		if (r->now < dev->readd_ns || repair_full(r, c->device) ||
 		    !repair_reaches(r, row, c->device))
@@ -228,17 +221,19 @@ bool repair_may_save(const struct repair *r, const struct mdm_row *row, const st
 	return d->usable ? !rebuild_lost(r, c->device) : r->now - d->gone_ns < SAVE_MS * SVC_MS;
 }
 
-/* It is to stay, nothing has taken its place meanwhile, and it was away for maintenance, or may
- * have what the others have not. */
+/* It is to stay, nothing has taken its place meanwhile, and it was away for maintenance, is
+ * the only one at its site, or may have what the others have not. */
 static bool comes_back(const struct repair *r, const struct mdm_row *row,
 		       const struct mdm_replica *c)
 {
 	const struct mdm_state *st = r->svc->st;
+	int site = mdm_pool_site_of(st, r->pool, c->device);
+	bool site_needs = site >= 0 && !mdm_row_at_site(st, r->pool, row, site);
 
 	if (!c->left_gen || mdm_device(st, c->device)->leaving ||
 	    plan_unit_taken(r, row, c->device))
 		return false;
-	return (mdm_is_maintained(st, c->device) && !rebuild_lost(r, c->device)) ||
+	return ((site_needs || mdm_is_maintained(st, c->device)) && !rebuild_lost(r, c->device)) ||
 	       repair_may_save(r, row, c);
 }
 
@@ -349,7 +344,7 @@ static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 		forget_surplus(r, rows, pg);
 	else if (!row->primary && row->last_count)
 		activate(r, rows, pg);
-	else if (row->primary && in_sync + building < required)
+	else if (row->primary && in_sync < required && !building)
 		repair_build(r, rows, pg);
 	else if (row->primary && in_sync < required)
 		rebuild_yield(r, rows, pg);
@@ -423,6 +418,11 @@ static void report_completion(struct repair *r, struct svc_pool *p)
 	p->was_degraded = false;
 }
 
+static bool can_wait(const struct repair *r, const struct mdm_row *row)
+{
+	return r->replicas > ASH_REPLICAS_DEFAULT && mdm_row_is_redundant(row);
+}
+
 static void look_at_pool(struct repair *r, const Pb__Pool *pool)
 {
 	const struct mdm_rows *rows = mdm_rows(r->svc->st, pool->id);
@@ -434,8 +434,13 @@ static void look_at_pool(struct repair *r, const Pb__Pool *pool)
 	memset(r->left, 0, sizeof(r->left));
 	room_forget(p, r->now);
 	r->stuck = r->no_extra = r->waits = r->resting = r->rebuilding = r->degraded = 0;
+	/* The most exposed PGs get the batch, and the free space, first. */
 	for (uint32_t pg = 0; pg < rows->pg_count && r->n < REPAIR_BATCH_MAX; pg++)
-		look_at(r, rows, pg);
+		if (!can_wait(r, &rows->row[pg]))
+			look_at(r, rows, pg);
+	for (uint32_t pg = 0; pg < rows->pg_count && r->n < REPAIR_BATCH_MAX; pg++)
+		if (can_wait(r, &rows->row[pg]))
+			look_at(r, rows, pg);
 	if (r->worn)
 		worn_look(r, rows);
 	/* Rounds follow each other quickly while much is rebuilt, and nothing new begins then. */

@@ -10,6 +10,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/map/map.h"
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/control/snapshots.h"
 
@@ -204,6 +205,38 @@ struct ash_error room_check_spare(struct mdm_service *svc, const Pb__Command *cm
 		"use or reserved for thick volumes, so that writes that need new space "
 		"would fail; add devices, delete volumes, or choose less spare",
 		pool->name, set->spare_pct, ash_size_format(cap.writable, usable, sizeof(usable)),
+		ash_size_format(taken, text, sizeof(text)));
+}
+
+struct ash_error room_check_layout(struct mdm_service *svc, const Pb__CmdPoolSet *set)
+{
+	const Pb__Pool *pool = mdm_pool(svc->st, set->pool);
+	char usable[24], text[24], shortfall[MDM_SHORTFALL_BYTES];
+	struct mdm_capacity cap;
+	uint64_t taken;
+	Pb__Pool then;
+	bool known;
+
+	if (!pool || !pool->had_volume || !mdm_layout_needs_more(pool, set->layout))
+		return ash_error_ok();
+	then = mdm_pool_with_layout(pool, set->layout);
+	groups_capacity(svc, &then, set->has_spare ? set->spare_pct : pool->spare_pct,
+			PB__KIND__KIND_NONE, 0, &cap);
+	if (mdm_capacity_shortfall(&then, &cap, shortfall))
+		return ash_error_make(
+			ASH_E_CAPACITY,
+			"without its lost devices, storage pool \"%s\" has %s; restore or replace them first",
+			pool->name, shortfall);
+	taken = room_taken(svc, pool, &known);
+	if (!known || taken <= cap.writable)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_CAPACITY,
+		"storage pool \"%s\": with %s replicas%s %s would be usable, and %s are in use or "
+		"reserved for thick volumes; add devices or delete volumes first",
+		pool->name, mdm_replicas_word(&then),
+		mdm_pool_is_stretched(&then) ? " across its sites" : "",
+		ash_size_format(cap.writable, usable, sizeof(usable)),
 		ash_size_format(taken, text, sizeof(text)));
 }
 

@@ -29,6 +29,7 @@ struct repair {
 	/* Of the pool being looked at: */
 	const Pb__Pool *pool;
 	unsigned replicas;   /* its replica count */
+	unsigned sites_up;   /* bit per site that has a usable device (plan_count) */
 	bool listed;	     /* its devices were looked at for the plan (plan_make) */
 	bool counted;	     /* what its devices have (plan_count) */
 	uint64_t copy_bytes; /* what one copy of a group takes on average */
@@ -75,9 +76,6 @@ bool repair_parted(const struct repair *r, const struct mdm_row *row, uint64_t d
 bool repair_may_save(const struct repair *r, const struct mdm_row *row,
 		     const struct mdm_replica *c);
 
-/* Not in the fault unit of the row's primary. */
-bool repair_beside_primary(const struct repair *r, const struct mdm_row *row, uint64_t device);
-
 /* Nobody serves with what the device holds soon enough: it failed, was removed, has been away for
  * longer than the pool's grace period, or has to stay away for longer after accusations. */
 bool rebuild_gone(const struct repair *r, uint64_t device);
@@ -96,6 +94,11 @@ void plan_fulfilled(struct repair *r);
 void plan_count(struct repair *r, const struct mdm_rows *rows);
 /* A copy that is not absent is in the fault unit of the device. */
 bool plan_unit_taken(const struct repair *r, const struct mdm_row *row, uint64_t device);
+/* One more replica at that site of a stretched pool would take the place of another site's. The
+ * replica on @ignored (0 = none) and those that leave for maintenance do not count. */
+bool plan_site_full(const struct repair *r, const struct mdm_row *row, int site, uint64_t ignored);
+/* The device's fault unit or site has no place for a replica of the PG. */
+bool plan_conflicts(const struct repair *r, const struct mdm_row *row, uint64_t device);
 /* NULL unless the device can take a copy of this group besides all it is about to take. @leaving:
  * it is being removed, or it is not. */
 struct svc_dev *plan_taker(const struct repair *r, const struct mdm_row *row, uint64_t device,

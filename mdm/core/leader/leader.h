@@ -108,8 +108,13 @@ struct svc_sds {
 	uint64_t cut_unit;    /* of the first of them; */
 	bool cut_wide;	      /* others are in another one */
 	struct svc_doubt cut; /* it is this one that is at fault */
-	uint64_t torn_ns;     /* since when there are such peers */
-	uint64_t told_ns; /* it first named those that it does not hear; 0 = not since it came */
+	/* ctl_split.c: its site is split from another one; the side with the lower rank yields. */
+	const char *site;    /* valid during a look */
+	bool cut_from_site;  /* one of those peers is at another site */
+	unsigned split_rank; /* 0 = no split */
+	bool split_told;     /* the whole site has counted its clients */
+	uint64_t torn_ns;    /* since when there are such peers */
+	uint64_t told_ns;    /* it first named those that it does not hear; 0 = not since it came */
 	/* Clients that reach it, and those that did before. */
 	uint64_t counted_ns; /* 0 = not since there are such peers */
 	bool told;	     /* or there was enough time to count them */

@@ -69,6 +69,7 @@ static void load_devices(struct plan *p, const struct mdm_place_device *devices,
 			d->weight = 0;
 		d->unit = unit_index(p, devices[i].unit);
 		p->unit[d->unit].weight += d->weight;
+		p->unit[d->unit].site = devices[i].site;
 	}
 	qsort(p->dev, p->devs, sizeof(*p->dev), by_id);
 }
@@ -76,19 +77,23 @@ static void load_devices(struct plan *p, const struct mdm_place_device *devices,
 /* A row with both copies in one unit (units were joined) has to let one go. */
 static void load_rows(struct plan *p, const struct mdm_place_row *rows)
 {
-	p->at = ash_xcalloc(2 * (size_t)p->pgs, sizeof(*p->at));
-	p->fresh = ash_xcalloc(2 * (size_t)p->pgs, sizeof(*p->fresh));
-	for (uint32_t i = 0; i < 2 * p->pgs; i++) {
-		uint32_t d = dev_index(p, rows[i / 2].device[i % 2]);
+	uint32_t places = p->replicas * p->pgs;
 
-		if (d != PLAN_NONE && i % 2 && plan_unit_at(p, i - 1) == p->dev[d].unit)
+	p->at = ash_xcalloc(places, sizeof(*p->at));
+	p->fresh = ash_xcalloc(places, sizeof(*p->fresh));
+	for (uint32_t i = 0; i < places; i++)
+		p->at[i] = PLAN_NONE;
+	for (uint32_t i = 0; i < places; i++) {
+		uint32_t d = dev_index(p, rows[i / p->replicas].device[i % p->replicas]);
+
+		if (d != PLAN_NONE && !plan_fits(p, i, d))
 			d = PLAN_NONE;
 		p->at[i] = d;
 		if (d != PLAN_NONE)
 			p->dev[d].have++;
 	}
-	p->was = ash_xcalloc(2 * (size_t)p->pgs, sizeof(*p->was));
-	memcpy(p->was, p->at, 2 * (size_t)p->pgs * sizeof(*p->was));
+	p->was = ash_xcalloc(places, sizeof(*p->was));
+	memcpy(p->was, p->at, places * sizeof(*p->was));
 }
 
 /* What has to be made after all: exchanges may have brought a copy back to where it was. */
@@ -96,8 +101,12 @@ static int64_t count_moves(struct plan *p)
 {
 	int64_t moves = 0;
 
-	for (uint32_t i = 0; i < 2 * p->pgs; i++) {
-		p->fresh[i] = p->at[i] != p->was[i] && p->at[i] != p->was[plan_partner(i)];
+	for (uint32_t i = 0; i < p->replicas * p->pgs; i++) {
+		const uint32_t *was = &p->was[i - i % p->replicas];
+
+		p->fresh[i] = true;
+		for (uint32_t k = 0; k < p->replicas; k++)
+			p->fresh[i] &= p->at[i] != was[k];
 		moves += p->fresh[i];
 	}
 	return moves;
@@ -134,13 +143,13 @@ void plan_shuffle(struct plan *p, uint32_t *list, uint32_t count)
 	}
 }
 
-static bool two_units(const struct plan *p)
+static bool enough_units(const struct plan *p)
 {
-	uint32_t n = 0;
+	uint32_t at_site[MDM_SITES_MAX] = {0}, n = 0;
 
 	for (uint32_t u = 0; u < p->units; u++)
-		n += p->unit[u].weight > 0;
-	return n >= 2;
+		n += p->unit[u].weight > 0 && at_site[p->unit[u].site]++ < p->per_site;
+	return n >= p->replicas;
 }
 
 static void plan_done(struct plan *p)
@@ -154,26 +163,49 @@ static void plan_done(struct plan *p)
 	free(p->places);
 }
 
-int64_t mdm_placement_plan(const struct mdm_place_device *devices, size_t count,
-			   struct mdm_place_row *rows, uint32_t pgs, uint64_t seed)
+static int64_t plan_pairs(struct plan *p)
 {
-	struct plan p = {.pgs = pgs};
+	int64_t moves;
+
+	plan_quotas(p);
+	plan_fill(p);
+	plan_spread(p);
+	moves = count_moves(p);
+	plan_primaries(p);
+	return moves;
+}
+
+static int64_t plan_general(struct plan *p)
+{
+	int64_t moves;
+
+	plan_general_quotas(p);
+	plan_general_fill(p);
+	moves = count_moves(p);
+	plan_general_primaries(p);
+	return moves;
+}
+
+int64_t mdm_placement_plan(struct mdm_place_rule rule, const struct mdm_place_device *devices,
+			   size_t count, struct mdm_place_row *rows, uint32_t pgs, uint64_t seed)
+{
+	struct plan p = {.pgs = pgs,
+			 .replicas = rule.replicas,
+			 .per_site = mdm_place_per_site(rule.replicas, rule.sites),
+			 .preferred = rule.preferred};
 	int64_t moves;
 
 	ash_prng_seed(&p.rng, seed);
 	load_devices(&p, devices, count);
-	if (!two_units(&p) || !pgs) {
+	if (!enough_units(&p) || !pgs) {
 		plan_done(&p);
 		return -EINVAL;
 	}
 	load_rows(&p, rows);
-	plan_quotas(&p);
-	plan_fill(&p);
-	plan_spread(&p);
-	moves = count_moves(&p);
-	plan_primaries(&p);
-	for (uint32_t i = 0; i < 2 * pgs; i++)
-		rows[i / 2].device[i % 2] = p.dev[p.at[i]].id;
+	moves = rule.replicas == 2 && !rule.sites ? plan_pairs(&p) : plan_general(&p);
+	memset(rows, 0, pgs * sizeof(*rows));
+	for (uint32_t i = 0; i < p.replicas * pgs; i++)
+		rows[i / p.replicas].device[i % p.replicas] = p.dev[p.at[i]].id;
 	plan_done(&p);
 	return moves;
 }
@@ -274,14 +306,15 @@ static void part_neighbours(struct mdm_place_row *rows, uint32_t pgs)
 	free(l.held);
 }
 
-int64_t mdm_placement_fresh(const struct mdm_place_device *devices, size_t count,
-			    struct mdm_place_row *ret_rows, uint32_t pgs, uint64_t seed)
+int64_t mdm_placement_fresh(struct mdm_place_rule rule, const struct mdm_place_device *devices,
+			    size_t count, struct mdm_place_row *ret_rows, uint32_t pgs,
+			    uint64_t seed)
 {
 	struct keyed *k;
 	int64_t moves;
 
 	memset(ret_rows, 0, pgs * sizeof(*ret_rows));
-	moves = mdm_placement_plan(devices, count, ret_rows, pgs, seed);
+	moves = mdm_placement_plan(rule, devices, count, ret_rows, pgs, seed);
 	if (moves < 0)
 		return moves;
 	k = ash_xcalloc(pgs, sizeof(*k));

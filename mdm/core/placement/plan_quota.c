@@ -50,21 +50,31 @@ static int by_rest(const void *a, const void *b)
 	return x->id < y->id ? -1 : 1;
 }
 
+struct plan_dev **plan_by_rest(const struct plan *p)
+{
+	struct plan_dev **order = ash_xcalloc(p->devs, sizeof(*order));
+
+	for (uint32_t i = 0; i < p->devs; i++)
+		order[i] = &p->dev[i];
+	qsort(order, p->devs, sizeof(*order), by_rest);
+	return order;
+}
+
 /* What a device has stays if it is a rounding of its share: rounding anew would move copies. */
 void plan_quotas(struct plan *p)
 {
-	struct plan_dev **order = ash_xcalloc(p->devs, sizeof(*order));
+	struct plan_dev **order;
 	uint64_t sum = 0, want = 2ull * p->pgs;
 
 	shares(p);
 	for (uint32_t i = 0; i < p->devs; i++) {
-		struct plan_dev *d = order[i] = &p->dev[i];
+		struct plan_dev *d = &p->dev[i];
 
 		d->quota = d->have < d->lo ? d->lo : d->have > d->hi ? d->hi : d->have;
 		p->unit[d->unit].quota += d->quota;
 		sum += d->quota;
 	}
-	qsort(order, p->devs, sizeof(*order), by_rest);
+	order = plan_by_rest(p);
 	/* No unit can hold two copies of a group. */
 	for (uint32_t i = p->devs; i-- > 0;) {
 		struct plan_dev *d = order[i];

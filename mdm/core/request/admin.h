@@ -34,6 +34,9 @@ struct ash_error svc_check_labels(const struct mdm_state *st, Pb__VolumeLabel *c
 /* admin_topology.c */
 struct ash_error admin_system_create_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					     Pb__Command *cmd);
+struct ash_error admin_fault_set_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					     Pb__Command *cmd);
+struct ash_error admin_site_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
 struct ash_error admin_rename_resolve(struct mdm_service *svc, const Pb__Admin *r,
 				      Pb__Command *cmd);
 struct ash_error admin_device_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
@@ -63,6 +66,8 @@ struct ash_error admin_leave_check(const struct svc_call *call, bool *ret_wait);
 void admin_forget_idle_pools(struct svc_call *call);
 
 /* admin_volume.c */
+struct ash_error admin_pool_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					Pb__Command *cmd);
 struct ash_error admin_pool_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					Pb__Command *cmd);
 bool admin_pool_set_takes_room(const Pb__Command *cmd);

@@ -5,6 +5,7 @@
 #include "common/base/uuid.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/state/gate.h"
 
 static void set_random_uuid(struct mdm_service *svc, ProtobufCBinaryData *field)
 {
@@ -21,6 +22,19 @@ struct ash_error admin_system_create_resolve(struct mdm_service *svc, const Pb__
 {
 	set_random_uuid(svc, &cmd->system_create->uuid);
 	return ash_error_ok();
+}
+
+struct ash_error admin_fault_set_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					     Pb__Command *cmd)
+{
+	if (*cmd->fault_set_add->site)
+		return mdm_gate_require(svc->st, ASH_GATE_REPLICAS, "setting a site");
+	return ash_error_ok();
+}
+
+struct ash_error admin_site_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
+{
+	return svc_resolve_object(svc, r, (int)cmd->site->kind, &cmd->site->id);
 }
 
 struct ash_error admin_rename_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)

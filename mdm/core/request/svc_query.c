@@ -39,15 +39,16 @@ static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 	if (p->stuck)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "REBUILD_BLOCKED", s,
-			"rebuild of %u PGs is blocked: no device in another fault unit is "
+			"rebuild of %u PGs is blocked: no device in another fault unit%s is "
 			"up and has free space; restore the lost devices, add devices, or "
 			"delete volumes",
-			p->stuck);
+			p->stuck,
+			mdm_pool_is_stretched(pool) ? " at the site that lacks a replica" : "");
 	if (p->no_extra)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "MAINTENANCE_BLOCKED", s,
 			"%u PGs cannot get an extra replica for protected maintenance: no "
-			"device in a third fault unit is up and has free space; add "
+			"device in a further fault unit is up and has free space; add "
 			"devices, or re-enter maintenance without --protected",
 			p->no_extra);
 }
@@ -63,21 +64,56 @@ static bool waits_for_maintenance(const struct mdm_state *st, const struct mdm_r
 	return false;
 }
 
-/* Then ctl_place() does it, in a moment. */
-static bool can_be_placed(const struct mdm_state *st, const Pb__Pool *pool)
+struct placing {
+	const struct mdm_state *st;
+};
+
+static bool is_down(void *arg, const Pb__Device *dev)
 {
-	uint64_t first = 0;
+	return !mdm_device_usable(((const struct placing *)arg)->st, dev);
+}
 
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		uint64_t unit = mdm_unit_of(st, dev->id);
+static void tell_unplaced(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s,
+			  uint32_t unplaced)
+{
+	char shortfall[MDM_SHORTFALL_BYTES];
+	struct mdm_capacity cap;
 
-		if (dev->pool != pool->id || !mdm_device_usable(st, dev))
-			continue;
-		if (first && unit != first)
+	mdm_capacity_but(r->svc->st, pool, 0, is_down, &(struct placing){r->svc->st}, &cap);
+	if (!mdm_capacity_shortfall(pool, &cap, shortfall))
+		mdm_reason_add_pool(r->q, MDM_WARNING, "PG_UNPLACED", s,
+				    "%u of %u PGs are not placed yet: placement is in progress",
+				    unplaced, s->pgs);
+	else
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "PG_UNPLACED", s,
+			"%u of %u PGs are not placed: devices in %s fault units are needed%s",
+			unplaced, s->pgs, mdm_replicas_word(pool),
+			mdm_pool_is_stretched(pool) ? ", with one at each site" : "");
+}
+
+/* The PG has yet to follow a change of the pool's replica count or sites. */
+static bool is_pending(const struct mdm_state *st, const Pb__Pool *pool, const struct mdm_row *row)
+{
+	for (int site = 0; site < (int)pool->n_sites; site++)
+		if (!mdm_row_at_site(st, pool, row, site))
 			return true;
-		first = unit;
-	}
-	return false;
+	return mdm_row_in_sync(row) < ash_pool_replicas(pool);
+}
+
+static void tell_layout(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s)
+{
+	struct ash_error quorum = mdm_check_site_quorum(r->svc->st, pool);
+
+	if (s->pending_pgs)
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "PG_LAYOUT_PENDING", s,
+			"%u PGs do not have %s replicas%s yet; see `ashlar rebuild list`",
+			s->pending_pgs, mdm_replicas_word(pool),
+			mdm_pool_is_stretched(pool) ? " across all sites" : "");
+	if (ash_failed(&quorum))
+		mdm_reason_add(r->q, MDM_WARNING, "SITE_QUORUM_AT_RISK", "pool", pool->name, "%s",
+			       quorum.message);
 }
 
 static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s)
@@ -99,30 +135,37 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 			s->maintenance_pgs++;
 		else if (!mdm_row_is_protected(pool, row))
 			s->degraded_pgs++;
+		else
+			s->pending_pgs += is_pending(r->svc->st, pool, row);
+		s->last_replica_pgs += mdm_row_is_last_replica(row);
 		s->building_pgs += building;
 	}
 	s->pgs = rows->pg_count;
 	if (unplaced)
-		mdm_reason_add_pool(r->q, MDM_WARNING, "PG_UNPLACED", s,
-				    "%u of %u PGs are not placed%s", unplaced, s->pgs,
-				    can_be_placed(r->svc->st, pool)
-					    ? " yet: placement is in progress"
-					    : ": devices in two fault units are needed");
+		tell_unplaced(r, pool, s, unplaced);
+	tell_layout(r, pool, s);
 	if (s->failed_pgs)
 		mdm_reason_add(
 			r->q, MDM_FAILED, "PG_UNAVAILABLE", "pool", pool->name,
 			"storage pool \"%s\": %u PGs unavailable (no current copy available)",
 			pool->name, s->failed_pgs);
-	if (s->degraded_pgs) {
+	if (s->degraded_pgs && ash_pool_replicas(pool) > ASH_REPLICAS_DEFAULT) {
+		mdm_reason_add(
+			r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
+			"storage pool \"%s\": %u PGs degraded (%u with one current replica only)",
+			pool->name, s->degraded_pgs, s->last_replica_pgs);
+	} else if (s->degraded_pgs) {
 		mdm_reason_add(r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
 			       "storage pool \"%s\": %u PGs degraded (one current copy only)",
 			       pool->name, s->degraded_pgs);
 	}
 	if (s->maintenance_pgs)
 		mdm_reason_add(r->q, MDM_WARNING, "PG_MAINTENANCE", "pool", pool->name,
-			       "storage pool \"%s\": %u PGs have one current copy while a server "
-			       "is in maintenance",
-			       pool->name, s->maintenance_pgs);
+			       "storage pool \"%s\": %u PGs %s while a server is in maintenance",
+			       pool->name, s->maintenance_pgs,
+			       ash_pool_replicas(pool) > ASH_REPLICAS_DEFAULT
+				       ? "lack a replica"
+				       : "have one current copy");
 	if (svc_serves(r->svc))
 		tell_rebuild(r, pool, s);
 	r->q->pgs += s->pgs;
@@ -466,6 +509,7 @@ static void add_mdms(struct report *r)
 		mdm_set_string(&s->name, m->name);
 		mdm_set_string(&s->client_address, m->client_address);
 		mdm_set_string(&s->raft_address, m->raft_address);
+		mdm_set_string(&s->site, mdm_site_of_member(r->svc->st, m->id));
 		if (self) {
 			s->applied = r->svc->st->applied;
 			s->reachable = true;

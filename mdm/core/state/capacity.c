@@ -1,29 +1,68 @@
 /* SPDX-License-Identifier: MIT */
 /* What a pool can hold, from the capacities of its devices and the sizes of its volumes. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/clean.h"
 #include "common/map/map.h"
+#include "mdm/core/state/sites.h"
 #include "mdm/core/state/vtree.h"
 
 struct unit {
 	uint64_t id, bytes;
+	unsigned site;
 };
 
-/* Two copies in different fault units: one unit larger than all others cannot be filled. */
-static uint64_t mirrored(const struct unit *units, size_t count, uint32_t spare_pct)
+static uint64_t least(uint64_t a, uint64_t b)
 {
-	uint64_t total = 0, largest = 0;
+	return a < b ? a : b;
+}
 
-	for (size_t i = 0; i < count; i++) {
-		total += units[i].bytes;
-		if (units[i].bytes > largest)
-			largest = units[i].bytes;
+/* A fault unit holds at most one replica of the data, and a site at most its limit. */
+static bool fits(const Pb__Pool *pool, const struct unit *units, size_t count, uint64_t data)
+{
+	uint64_t at_site[MDM_SITES_MAX] = {0}, total = 0;
+
+	for (size_t i = 0; i < count; i++)
+		at_site[units[i].site] += least(units[i].bytes, data);
+	for (unsigned s = 0; s < MDM_SITES_MAX; s++)
+		total += least(at_site[s], mdm_pool_per_site(pool) * data);
+	return total >= ash_pool_replicas(pool) * data;
+}
+
+/* The most data whose replicas fit, without any spare. */
+static uint64_t replicated(const Pb__Pool *pool, const struct unit *units, size_t count,
+			   uint64_t raw)
+{
+	uint64_t low = 0, high = raw / ash_pool_replicas(pool);
+
+	if (fits(pool, units, count, high))
+		return high;
+	while (high - low > 1) {
+		uint64_t middle = low + (high - low) / 2;
+
+		if (fits(pool, units, count, middle))
+			low = middle;
+		else
+			high = middle;
 	}
-	if (largest > total - largest)
-		total = 2 * (total - largest);
-	return total / 2 / 100 * (100 - spare_pct);
+	return low;
+}
+
+bool mdm_capacity_shortfall(const Pb__Pool *pool, const struct mdm_capacity *cap,
+			    char buf[MDM_SHORTFALL_BYTES])
+{
+	for (size_t s = 0; s < pool->n_sites; s++)
+		if (!cap->site_units[s]) {
+			snprintf(buf, MDM_SHORTFALL_BYTES, "no device at site \"%s\"",
+				 pool->sites[s]);
+			return true;
+		}
+	snprintf(buf, MDM_SHORTFALL_BYTES, "devices in %u fault unit%s, but %s replicas need %s",
+		 cap->units, cap->units == 1 ? "" : "s", mdm_replicas_word(pool),
+		 mdm_replicas_word(pool));
+	return cap->units < ash_pool_replicas(pool);
 }
 
 void mdm_capacity(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
@@ -61,6 +100,7 @@ static void add_up(const struct mdm_state *st, const Pb__Pool *pool, uint32_t sp
 	struct mdm_capacity cap = {0};
 	struct unit *units = ash_xcalloc(st->table[PB__KIND__KIND_SDS].count + 1, sizeof(*units));
 	size_t count = 0;
+	uint64_t data;
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		uint64_t unit = mdm_unit_of(st, dev->id);
@@ -76,8 +116,13 @@ static void add_up(const struct mdm_state *st, const Pb__Pool *pool, uint32_t sp
 			continue;
 		for (i = 0; i < count && units[i].id != unit; i++)
 			;
-		if (i == count)
-			units[count++].id = unit;
+		if (i == count) {
+			int site = mdm_pool_site(pool, mdm_site_of_unit(st, unit));
+
+			units[count++] =
+				(struct unit){.id = unit, .site = site < 0 ? 0 : (unsigned)site};
+			cap.site_units[units[i].site]++;
+		}
 		units[i].bytes += dev->capacity;
 		if (units[i].bytes > cap.largest_unit)
 			cap.largest_unit = units[i].bytes;
@@ -87,8 +132,9 @@ static void add_up(const struct mdm_state *st, const Pb__Pool *pool, uint32_t sp
 	cap.units = (uint32_t)count;
 	/* Exactly: else the share of one of four equal units comes out below a quarter of all. */
 	cap.spare = cap.raw / 100 * spare_pct + cap.raw % 100 * spare_pct / 100;
-	cap.usable = mirrored(units, count, spare_pct);
-	cap.writable = mirrored(units, count, ash_kept_pct(spare_pct));
+	data = replicated(pool, units, count, cap.raw);
+	cap.usable = data / 100 * (100 - spare_pct);
+	cap.writable = data / 100 * (100 - ash_kept_pct(spare_pct));
 	free(units);
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		if (vol->pool != pool->id || !mdm_volume_provisioned(vol))

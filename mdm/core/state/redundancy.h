@@ -9,7 +9,8 @@
 /* The number of in-sync replicas below which the PG is degraded. */
 static inline unsigned mdm_row_required(const Pb__Pool *pool, const struct mdm_row *row)
 {
-	return ash_pool_replicas(pool);
+	return ash_replicas_required(ash_pool_replicas(pool), pool->replicas_since,
+				     mdm_row_in_sync(row), row->shrunk_at);
 }
 
 static inline bool mdm_row_is_protected(const Pb__Pool *pool, const struct mdm_row *row)

@@ -5,7 +5,8 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/state/state.h"
+#include "common/base/switches.h"
+#include "mdm/core/state/sites.h"
 
 struct mdm_rows *mdm_rows(const struct mdm_state *st, uint64_t pool)
 {
@@ -234,25 +235,49 @@ static void all_left(struct mdm_row *row, uint64_t gen)
 	row->primary = row->handover = 0;
 }
 
-static void some_left(struct mdm_row *row, const bool *lost, uint64_t gen)
+/* The first survivor at the pool's preferred site, else the first one. */
+static unsigned successor(const struct mdm_state *st, const Pb__Pool *pool,
+			  const struct mdm_row *row)
+{
+	int preferred = mdm_pool_site(pool, pool->preferred_site), first = -1;
+
+	for (int i = 0; i < row->replicas; i++) {
+		if (row->replica[i].state != ASH_REPLICA_IN_SYNC)
+			continue;
+		if (mdm_pool_site_of(st, pool, row->replica[i].device) == preferred)
+			return (unsigned)i;
+		first = first < 0 ? i : first;
+	}
+	return (unsigned)first;
+}
+
+/* The survivors may differ in the old primary's last writes; the SDSs of a three-replica pool
+ * reconcile them. Two-replica pools must fail over as older MDMs apply it. */
+static void fail_over(const struct mdm_state *st, struct mdm_row *row, uint64_t gen)
+{
+	const Pb__Pool *pool =
+		mdm_pool(st, mdm_device(st, row->replica[row->primary - 1].device)->pool);
+	unsigned next = successor(st, pool, row);
+
+	row->primary = (uint8_t)(next + 1);
+	row->handover = 0;
+	if (ash_pool_replicas(pool) > ASH_REPLICAS_DEFAULT && ASH_RULE(KEEP_SURVIVORS))
+		return;
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (i != next && row->replica[i].state == ASH_REPLICA_IN_SYNC)
+			leave(&row->replica[i], gen);
+}
+
+static void some_left(const struct mdm_state *st, struct mdm_row *row, const bool *lost,
+		      uint64_t gen)
 {
 	bool primary_left = row->primary && lost[row->primary - 1];
 
 	for (unsigned i = 0; i < row->replicas; i++)
 		if (lost[i] && row->replica[i].state == ASH_REPLICA_IN_SYNC)
 			leave(&row->replica[i], gen);
-	if (primary_left) {
-		row->primary = 0;
-		for (unsigned i = 0; i < row->replicas; i++) {
-			if (row->replica[i].state != ASH_REPLICA_IN_SYNC)
-				continue;
-			if (!row->primary)
-				row->primary = (uint8_t)(i + 1);
-			else
-				leave(&row->replica[i], gen);
-		}
-		row->handover = 0;
-	}
+	if (primary_left)
+		fail_over(st, row, gen);
 	if (row->handover && row->replica[row->handover - 1].state != ASH_REPLICA_IN_SYNC)
 		row->handover = 0;
 	row->shrunk_at = gen;
@@ -290,7 +315,7 @@ static bool row_lose(const struct mdm_state *st, struct mdm_row *row, const uint
 	if (leaving && leaving == in_sync)
 		all_left(row, gen);
 	else if (leaving)
-		some_left(row, lost, gen);
+		some_left(st, row, lost, gen);
 	if (changed)
 		mdm_row_part_from_primary(st, row);
 	return changed;

@@ -10,6 +10,7 @@
 #define ASHLAR_MDM_CORE_STATE_H
 
 #include "mdm/core/mdm.h"
+#include "mdm/core/placement/placement.h"
 #include "proto/wire/wire.h"
 
 #define MDM_KINDS 16	     /* table index = Pb__Kind */
@@ -210,9 +211,9 @@ uint64_t mdm_place_version(const struct mdm_state *st, uint64_t domain);
 
 /**
  * mdm_rows_lose() - devices have lost what they held in sync (closed, opened again, failed).
- * In every row: copies on them become absent. Where another copy is in sync it stays, alone if the
- * primary left (the others may miss what the old primary had in flight to them). Where none is,
- * nobody serves and the last in-sync set is remembered. @devices: ascending.
+ * In every row: copies on them become absent. Other in-sync copies stay; in a two-replica pool only
+ * one does if the primary left. Where none is, nobody serves and the last in-sync set is
+ * remembered. @devices: ascending.
  */
 void mdm_rows_lose(struct mdm_state *st, const uint64_t *devices, size_t count);
 /* As mdm_rows_lose() for one copy of one row, which the caller then touches. */
@@ -232,7 +233,12 @@ struct mdm_capacity {
 	uint64_t thick, thin;  /* sizes of volumes */
 	uint64_t largest_unit; /* raw bytes of the largest fault unit */
 	uint32_t units, devices;
+	uint32_t site_units[MDM_SITES_MAX]; /* by the pool's sites; without sites all are in [0] */
 };
+#define MDM_SHORTFALL_BYTES 128
+/* Whether the devices are too few for the pool's layout. If so, @buf completes "the pool has". */
+bool mdm_capacity_shortfall(const Pb__Pool *pool, const struct mdm_capacity *cap,
+			    char buf[MDM_SHORTFALL_BYTES]);
 void mdm_capacity(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
 		  struct mdm_capacity *ret_cap);
 /* The same, as if that device, SDS or fault set were gone. */

@@ -83,7 +83,8 @@ struct sds {
 
 	/* pg/ */
 	const struct sds_pg_events *pg_events;
-	struct ash_htab pool_by_id; /* struct sds_pool */
+	struct ash_htab pool_by_id;   /* struct sds_pool */
+	struct ash_list unreconciled; /* PGs after a failover; see repair/reconcile.h */
 	struct ash_list local_pgs, changed_pgs, handing;
 	/* The groups that time moves on; a tick looks at no others, for there are many. */
 	struct ash_list restless;

@@ -157,6 +157,7 @@ static void begin(struct sds_op *op)
 
 void op_mark_begun(struct sds_op *op)
 {
+	op->change.first_number = op->pg->change_number + 1;
 	ash_list_push_back(&op->pg->inflight, &op->begun);
 }
 

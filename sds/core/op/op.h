@@ -80,9 +80,10 @@ struct sds_op_change {
 	bool reserved, local_ok, undone;
 	bool over_marks; /* the step has replaced zero marks, which an undo restores */
 	int local_status;
-	uint16_t failed;    /* status to answer when all has ended, 0 = OK */
-	uint16_t lost;	    /* the same for what the last copy could not write */
-	uint16_t single_at; /* next block when the last replica retries one by one */
+	uint16_t failed;	       /* status to answer when all has ended, 0 = OK */
+	uint16_t lost;		       /* the same for what the last copy could not write */
+	uint16_t single_at;	       /* next block when the last replica retries one by one */
+	uint32_t first_number, number; /* in the PG: no step has a lower one; the current step's */
 	uint64_t step_ns;
 	/* Follows the steps instead of op_finish(); may be NULL. */
 	void (*done)(struct sds_op *op);

@@ -29,6 +29,8 @@ static void step_start(struct sds_op *op)
 		op->change.slot[i].state = SLOT_FREE;
 		op->change.slot[i].undo = false;
 	}
+	op->change.number = op->pg->change_number + 1;
+	op->pg->change_number += 2; /* the second is for its undo */
 	op->change.step_ns = op->s->port->turn_ns;
 	op->change.local_ok = op->change.undone = step->others_only;
 	op->change.local_status = 0;

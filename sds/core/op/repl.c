@@ -5,6 +5,22 @@
 #include "common/base/crc.h"
 #include "sds/core/op/op.h"
 
+/* For the secondaries' change logs; see struct ash_wire_change. */
+static uint64_t number_and_watermark(const struct sds_slot *slot)
+{
+	const struct sds_op *op = slot->op;
+	const struct sds_pg *pg = op->pg;
+	uint32_t number = op->change.number + slot->undo, lag = ASH_NO_WATERMARK;
+
+	/* A blocked primary has ended a change that some replicas may lack. */
+	if (pg->ready && !ash_list_empty(&pg->inflight) && (!pg->blocked || !ASH_RULE(LOG_FAILED)))
+		lag = number -
+		      ash_list_first(&pg->inflight, struct sds_op, begun)->change.first_number;
+	if (lag != ASH_NO_WATERMARK && !ASH_RULE(LOG_STABLE))
+		lag = 0;
+	return (uint64_t)number << 32 | lag;
+}
+
 static void slot_prepare(struct sds_preq *preq)
 {
 	struct sds_slot *slot = preq->owner;
@@ -21,6 +37,7 @@ static void slot_prepare(struct sds_preq *preq)
 	if (!op->ses)
 		m->h.flags |= op->h.flags & ASH_F_MERGE;
 	m->h.gen = op->pg->row.gen;
+	m->h.mark = number_and_watermark(slot);
 	m->h.node = op_layer(op);
 	m->h.offset = op->chunk * ASH_CHUNK_BYTES + (uint64_t)step->first * ASH_BLOCK_BYTES;
 	m->h.length = step->blocks * ASH_BLOCK_BYTES;

@@ -45,6 +45,29 @@ static void give_place_up(struct sds_op *op)
 	op_lock(op, false);
 }
 
+static void log_change(const struct sds_op *op, int err)
+{
+	struct sds_pg *pg = op->pg;
+	uint32_t number = (uint32_t)(op->h.mark >> 32), lag = (uint32_t)op->h.mark;
+
+	if (lag != ASH_NO_WATERMARK) {
+		/* The primary has reconciled, and its failover would leave a single replica. */
+		if (op->h.gen == pg->row.gen && pg->row.replicas <= ASH_REPLICAS_DEFAULT) {
+			change_log_clear(&pg->log);
+			pg->log.active = false;
+			return;
+		}
+		change_log_trim(&pg->log, op->h.gen, number - lag);
+	}
+	change_log_add(&pg->log, &(struct sds_change){.node = op->h.node,
+						      .chunk = op->chunk,
+						      .gen = op->h.gen,
+						      .device = err ? 0 : op->dev->id,
+						      .number = number,
+						      .first = op->first,
+						      .blocks = op->blocks});
+}
+
 /* What a thick volume was promised is looked for only when there is nothing else. */
 static void changed(struct sds_op *op, int err)
 {
@@ -57,6 +80,8 @@ static void changed(struct sds_op *op, int err)
 		give_place_up(op);
 		return;
 	}
+	if (op->pg->log.active && op->h.op <= ASH_OP_REPL_UNDO)
+		log_change(op, err);
 	op->dev->refused += err == -ENOSPC;
 	/* The primary says so, too, if it can: should it be lost now, we would lead with that. */
 	if (err == -EIO && op->pg->role == ROLE_SECONDARY && op->dev == op->pg->dev)

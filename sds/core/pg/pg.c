@@ -65,12 +65,19 @@ unsigned pg_in_sync(const struct ash_row *row)
 
 unsigned pg_replicas(const struct sds_pg *pg)
 {
-	return ASH_REPLICAS_DEFAULT;
+	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
+
+	return pool ? pool->replicas : ASH_REPLICAS_DEFAULT;
 }
 
 enum sds_pace_why pg_pace(const struct sds_pg *pg)
 {
-	return pg_in_sync(&pg->row) >= pg_replicas(pg) ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
+	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
+	unsigned in_sync = pg_in_sync(&pg->row);
+	unsigned required = ash_replicas_required(pg_replicas(pg), pool ? pool->replicas_since : 0,
+						  in_sync, pg->row.shrunk_at);
+
+	return in_sync >= required ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
 }
 
 int pg_other_in_sync(const struct sds_pg *pg)
@@ -173,6 +180,8 @@ void pg_touch(struct sds_pg *pg)
  * asked before it left, and has not answered, must not land on what is written from now on. */
 static bool may_serve(const struct sds_pg *pg)
 {
+	if (pg->unreconciled && ASH_RULE(RECONCILE_WAIT))
+		return false;
 	return !pg->dev->left || !pg->s->pg_events->has_abandoned_io(pg);
 }
 
@@ -189,9 +198,8 @@ static void on_ready(struct ash_timer *timer)
 }
 
 /*
- * Who may still serve the PG under a lease of ours: who was in sync in the row that we had, for
- * every unplanned change of primary leaves the new one alone; and who has joined since, was handed
- * the role, and left again, all unheard by us.
+ * Who may still serve the PG under a lease of ours: who was in sync in the row that we had; and
+ * who has joined since, was handed the role, and left again, all unheard by us.
  */
 bool pg_may_have_led(const struct ash_row *row, const struct ash_row *old, uint64_t device)
 {
@@ -225,14 +233,22 @@ static uint64_t leases_end(const struct sds_pg *pg, const struct ash_row *of,
 }
 
 /*
- * Every unplanned change of primary leaves the new one alone in sync, and whoever comes back is
- * brought up to date by it. So one that finds others in sync beside it was handed the role: its
- * predecessor had stopped before the MDM heard of it, and no lease of anybody's is left to wait
- * for.
+ * Every failover shrinks the in-sync set. If it has not shrunk since our last row, we were handed
+ * the role: our predecessor had stopped before the MDM heard of it, and no lease is left to wait
+ * for. Otherwise rows that we missed may hide a failover.
  */
 static bool was_handed(const struct sds_pg *pg, const struct ash_row *old)
 {
-	return old->gen && pg->row.gen != old->gen && pg_is_redundant(&pg->row);
+	return old->gen && pg->row.gen != old->gen && pg_is_redundant(&pg->row) &&
+	       (pg->row.shrunk_at == old->shrunk_at || !ASH_RULE(FAILOVER_WAIT));
+}
+
+void pg_reconciled(struct sds_pg *pg)
+{
+	pg->unreconciled = false;
+	change_log_clear(&pg->log);
+	if (!pg->ready)
+		ash_timer_set(pg->s->port->timers, &pg->timer, pg->ready_ns);
 }
 
 /* Neither reads nor writes before what we granted to earlier primaries has run out. */
@@ -247,6 +263,9 @@ static void promoted(struct sds_pg *pg, const struct ash_row *old)
 		pg->ready = true;
 		return;
 	}
+	pg->unreconciled = pg_is_redundant(&pg->row) && pg->row.shrunk_at && ASH_RULE(RECONCILE);
+	if (pg->unreconciled && ash_list_empty(&pg->reconcile_link))
+		ash_list_push_back(&s->unreconciled, &pg->reconcile_link);
 	if (ASH_RULE(START_WAIT))
 		pg->ready_ns = pg->dev->serve_ns;
 	if (ASH_RULE(LEASE_WAIT)) {
@@ -332,6 +351,16 @@ bool pg_asks_for_work(const struct ash_row *row)
 	return row->handover < row->replicas;
 }
 
+/* Changes that began while a PG had two replicas complete before a third can join. */
+static void follow_log(struct sds_pg *pg, const struct ash_row *old)
+{
+	if (!same_primary(&pg->row, old))
+		pg->log.term_gen = pg->row.gen;
+	pg->log.active |= pg->row.replicas > ASH_REPLICAS_DEFAULT;
+	if (pg->role == ROLE_NONE)
+		change_log_clear(&pg->log);
+}
+
 /* Looks at the row and our devices. @old: the row before, for what is new in this one. */
 static void set_role(struct sds_pg *pg, const struct ash_row *old)
 {
@@ -346,6 +375,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	count_part(pg, 1);
 	if (pg->role != ROLE_NONE)
 		pg_locate(pg);
+	follow_log(pg, old);
 	dev = pg->dev;
 	pg->worn &= dev == old_dev && pg->role != ROLE_BUILDING;
 	if (dev && dev == old_built && pg->role != ROLE_BUILDING && pg->failed_device == dev->id)
@@ -362,7 +392,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 		ash_list_push_back(&s->restless, &pg->unrest);
 	if (was == ROLE_PRIMARY && (pg->role != ROLE_PRIMARY || dev != old_dev)) {
 		pg->lost = true;
-		pg->ready = false;
+		pg->ready = pg->unreconciled = false;
 		ash_timer_cancel(s->port->timers, &pg->timer);
 	}
 	if (was == ROLE_PRIMARY && pg->role == ROLE_SECONDARY)
@@ -370,7 +400,8 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	if (pg->role == ROLE_PRIMARY && (anew || dev != old_dev))
 		promoted(pg, old);
 	if (pg->role == ROLE_PRIMARY &&
-	    (pg_was_left(&pg->row, old) || (was != ROLE_PRIMARY && pg_is_last_replica(&pg->row))))
+	    (pg_was_left(&pg->row, old) || (old->gen && pg->row.shrunk_at > old->shrunk_at) ||
+	     (was != ROLE_PRIMARY && pg_is_last_replica(&pg->row))))
 		pg->stamp_due = s->stamp_due = true;
 	if (!pg->built || !same_primary(&pg->row, old) || pg->built != old_built)
 		pg->sync_from = pg->sync_session = 0;
@@ -481,6 +512,7 @@ void pg_init(struct sds_pg *pg, struct sds *s, struct sds_pool *pool, uint32_t a
 	ash_list_init(&pg->parked);
 	ash_list_init(&pg->want_link);
 	ash_list_init(&pg->hand);
+	ash_list_init(&pg->reconcile_link);
 }
 
 void pg_pool_added(struct sds *s, uint64_t id)
@@ -524,8 +556,10 @@ void pg_free_all(struct sds *s)
 	struct sds_pool *pool;
 
 	while ((pool = ash_htab_next(&s->pool_by_id, &cursor, NULL))) {
-		for (uint32_t i = 0; i < pool->pgs; i++)
+		for (uint32_t i = 0; i < pool->pgs; i++) {
 			ash_timer_cancel(s->port->timers, &pool->pg[i].timer);
+			change_log_clear(&pool->pg[i].log);
+		}
 		free(pool->pg);
 		free(pool);
 	}

@@ -11,6 +11,7 @@
 #include "common/map/replicas.h"
 #include "sds/core/device/device.h"
 #include "sds/core/net/net.h"
+#include "sds/core/pg/change_log.h"
 
 #define ACCUSE_MS 200u	    /* so long an accusation holds after the last time that it was made */
 #define BUMP_AFTER_MS 1000u /* a promise without a newer generation */
@@ -80,11 +81,16 @@ struct sds_pg {
 	uint64_t pages;
 	/* Primary that shall hand over (handover.c): nothing begins while it is in s->handing. */
 	struct ash_list hand;
-	uint64_t hand_ns;   /* since when; then, since when it is said */
-	bool handed;	    /* said to the MDM: only a newer gen ends that promise */
-	bool lost;	    /* was primary until this row */
-	bool stamp_due;	    /* alone in sync since this row */
-	uint64_t stamp_gen; /* of it, once that is being seen to (settle.c) */
+	uint64_t hand_ns;	   /* since when; then, since when it is said */
+	bool handed;		   /* said to the MDM: only a newer gen ends that promise */
+	bool lost;		   /* was primary until this row */
+	bool stamp_due;		   /* alone in sync since this row */
+	uint64_t stamp_gen;	   /* of it, once that is being seen to (settle.c) */
+	struct sds_change_log log; /* as a secondary; a new primary reconciles from it */
+	uint32_t change_number;	   /* primary: of the last change sent */
+	/* New primary: its secondaries may still differ from it; a job is working on that. */
+	bool unreconciled, reconciling;
+	struct ash_list reconcile_link; /* s->unreconciled: waits for a job */
 	/* pg_distrust(): the device, and its opening; 0 = none. */
 	uint64_t failed_device, failed_incarnation;
 	struct ash_list round; /* s->repair->equal.pgs: since it began the row is the same */
@@ -146,6 +152,8 @@ void pg_confirm(const struct sds_pg *pg, uint64_t since);
 void pg_accuse_lessors(struct sds_pg *pg, uint64_t now, uint64_t since);
 /* Operations, sessions and parked ones are looked at in this turn. */
 void pg_touch(struct sds_pg *pg);
+/* The secondaries of a new primary are equal to it: it serves once the old leases have ended. */
+void pg_reconciled(struct sds_pg *pg);
 void pg_promise(struct sds_pg *pg, uint64_t device);
 /* Pure: is the one copy in sync of @row alone since @old, the row that we had before? Those between
  * may be missing: a copy that joined and left again shows in shrunk_at only. */

@@ -82,11 +82,15 @@ static void prepare(struct sds_preq *preq)
 	h->offset = e->there;
 }
 
-/* The peer has the one other copy, and both count. */
+/* The peer has one of the other copies, and all count. Each peer has rounds of its own. */
 static bool is_whole(const struct sds_pg *pg, const struct sds_peer *peer)
 {
-	return pg_is_calm(pg) && pg->row.replicas == pg_replicas(pg) &&
-	       peer_holds(peer, &pg->row.replica[pg_other_in_sync(pg)]);
+	bool holds = false;
+
+	for (unsigned i = 0; i < pg->row.replicas; i++)
+		holds |= i != pg->me && peer_holds(peer, &pg->row.replica[i]);
+	return holds && pg_is_calm(pg) && pg_in_sync(&pg->row) == pg->row.replicas &&
+	       pg->row.replicas <= pg_replicas(pg);
 }
 
 /* The next group in which nothing is under way any more that began before the marks. */

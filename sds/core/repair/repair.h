@@ -10,6 +10,7 @@
 #include "sds/core/op/op.h"
 #include "sds/core/op/throttle.h"
 #include "sds/core/repair/merge.h"
+#include "sds/core/repair/reconcile.h"
 
 #define SCRUBS_MAX 16u /* pieces being scrubbed at a time, each of another device */
 
@@ -111,6 +112,7 @@ struct sds_scrub {
 	uint64_t device; /* 0: unused */
 	uint64_t node, chunk;
 	uint16_t first;
+	uint8_t secondary; /* the piece is compared with each in turn: which one */
 	uint32_t suspects; /* bit per block of the piece */
 	uint32_t confirms; /* blocks that the other replica is being told are equal */
 	bool there_unverified;
@@ -151,6 +153,7 @@ struct sds_repair {
 	uint32_t mark; /* of all stores: sds_store_mark() */
 	struct sds_equal equal;
 	struct sds_merges merges;
+	struct sds_reconciles reconciles;
 	struct {
 		struct sds_op *op; /* frees one chunk */
 		uint64_t device, due_ns;
@@ -205,6 +208,8 @@ bool sync_next(const struct sds_pg *pg, const struct sds_store *store, struct sy
 #define SYNC_LOOKS 4096u /* in one turn */
 /* resync_in.c: the target's side */
 void sync_message(struct sds_session *ses, struct ash_msg *msg);
+/* The PG that a request names, if its primary sent it at our generation; else it is answered. */
+struct sds_pg *sync_request_pg(struct sds_session *ses, struct ash_msg *msg);
 
 /* equal.c: while all is well, marks of chunks that may differ go again */
 void equal_init(struct sds *s);

@@ -19,8 +19,7 @@ static void answer_stale(struct sds_session *ses, const struct ash_msg *msg,
 	session_answer(ses, &msg->h, ASH_ST_STALE, 0, 0, buf, buf ? sizeof(row) : 0);
 }
 
-/* The PG, if its row makes us the copy that the sender builds; else an answer went out. */
-static struct sds_pg *built_by(struct sds_session *ses, struct ash_msg *msg)
+struct sds_pg *sync_request_pg(struct sds_session *ses, struct ash_msg *msg)
 {
 	struct sds *s = ses->s;
 	struct sds_pg *pg = pg_at(s, msg->h.node, (uint32_t)msg->h.mark);
@@ -41,7 +40,15 @@ static struct sds_pg *built_by(struct sds_session *ses, struct ash_msg *msg)
 		answer_stale(ses, msg, pg);
 		return NULL;
 	}
-	if (!pg->built) {
+	return pg;
+}
+
+/* The PG, if its row makes us the copy that the sender builds; else an answer went out. */
+static struct sds_pg *built_by(struct sds_session *ses, struct ash_msg *msg)
+{
+	struct sds_pg *pg = sync_request_pg(ses, msg);
+
+	if (pg && !pg->built) {
 		session_answer(ses, &msg->h, ASH_ST_RETRY, 0, 0, NULL, 0);
 		return NULL;
 	}

@@ -52,7 +52,7 @@ static bool device_may(const struct sds *s, const struct sds_pg *pg, enum sds_pa
 	       pg->dev->syncs < sds_pace_groups(&pg->dev->pace, why, policy, now, devices);
 }
 
-static void look_for_work(struct sds *s, uint64_t now, enum sds_pace_why why)
+static void look_for_work(struct sds *s, uint64_t now, enum sds_pace_why why, bool last_replica)
 {
 	unsigned left = sessions_left(s, why), devices = count_syncs(s, why);
 
@@ -62,6 +62,8 @@ static void look_for_work(struct sds *s, uint64_t now, enum sds_pace_why why)
 
 		if (!left)
 			return;
+		if (pg_is_last_replica(&pg->row) != last_replica)
+			continue;
 		if (pg->led_since > ash_map_version(s->map))
 			continue; /* the target may have layers that our map lacks */
 		if (!pg->ready || pg->blocked || pg->sync || now < pg->sync_ns || s->stopping ||
@@ -78,8 +80,12 @@ static void look_for_work(struct sds *s, uint64_t now, enum sds_pace_why why)
 void sync_look(struct sds *s, uint64_t now)
 {
 	s->repair->sync_over = false;
-	look_for_work(s, now, SDS_PACE_REBUILD);
-	look_for_work(s, now, SDS_PACE_REBALANCE);
+	if (ash_list_empty(&s->restless))
+		return;
+	/* The most exposed PGs first. */
+	look_for_work(s, now, SDS_PACE_REBUILD, true);
+	look_for_work(s, now, SDS_PACE_REBUILD, false);
+	look_for_work(s, now, SDS_PACE_REBALANCE, false);
 }
 
 const struct ash_policy *sync_policy(const struct sds *s, uint64_t pool, enum sds_pace_why why)

@@ -104,10 +104,19 @@ static bool begun(struct sds_scrub *x)
 	return false;
 }
 
+/* NULL if the PG has no more than @nth secondaries in sync. */
+static const struct ash_replica *secondary(const struct sds_pg *pg, unsigned nth)
+{
+	for (unsigned i = 0; i < pg->row.replicas; i++)
+		if (i != pg->me && pg->row.replica[i].state == ASH_REPLICA_IN_SYNC && !nth--)
+			return &pg->row.replica[i];
+	return NULL;
+}
+
 static void ask(struct sds_scrub *x)
 {
-	const struct sds_pg *pg = x->op->pg;
-	struct sds_peer *peer = peer_of_replica(x->s, &pg->row.replica[pg_other_in_sync(pg)]);
+	const struct ash_replica *r = secondary(x->op->pg, x->secondary);
+	struct sds_peer *peer = r ? peer_of_replica(x->s, r) : NULL;
 
 	if (!peer) {
 		give_up(x);
@@ -423,6 +432,21 @@ static void piece_over(struct sds_scrub *x)
 		dev->scrub.node = 0;
 }
 
+/* Return: there is one. */
+static bool compare_with_next(struct sds_scrub *x)
+{
+	const struct sds_pg *pg = pg_of(x->s, x->node, x->chunk);
+
+	if (!pg_is_calm(pg) || !secondary(pg, x->secondary + 1U))
+		return false;
+	x->secondary++;
+	if (!begin(x, x->first, SYNC_STEP_BLOCKS, true, compare)) {
+		x->secondary--;
+		x->kick = true; /* for want of memory */
+	}
+	return true;
+}
+
 /* One thing after the other: the piece, then each block of it that is suspect. */
 static void go_on(struct sds_scrub *x)
 {
@@ -435,7 +459,8 @@ static void go_on(struct sds_scrub *x)
 		x->suspects &= x->suspects - 1;
 	x->mending = false;
 	if (x->over || !x->suspects) {
-		piece_over(x);
+		if (x->over || !compare_with_next(x))
+			piece_over(x);
 		return;
 	}
 	i = (unsigned)__builtin_ctz(x->suspects);
@@ -458,7 +483,7 @@ static bool start(struct sds *s, struct sds_dev *dev)
 	x->node = dev->scrub.node;
 	x->chunk = dev->scrub.chunk;
 	x->first = dev->scrub.at;
-	x->suspects = 0;
+	x->suspects = x->secondary = 0;
 	x->over = x->mending = false;
 	if (!begin(x, x->first, SYNC_STEP_BLOCKS, true, compare)) {
 		x->device = 0;

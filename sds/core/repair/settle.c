@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /*
- * Who is alone in sync stamps, with the generation that made it so, every chunk that may differ
+ * A primary whose in-sync set has shrunk stamps, with that generation, every chunk that may differ
  * from the copies that left: hot in the activity log, or marked unsettled. The marks are this
  * copy's own and do not travel; stamps go along to whatever is built from it.
  */

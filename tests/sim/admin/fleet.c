@@ -6,6 +6,7 @@
 
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/placement/placement.h"
+#include "tests/sim/cluster/layout.h"
 
 #define AGAIN (300 * SIM_MS)
 #define LOOK (50 * SIM_MS)
@@ -182,21 +183,17 @@ static void take_out_refused(struct fleet *f)
 			propose_remove(f, PB__KIND__KIND_DEVICE, dev->id, true);
 }
 
-static bool has_two_units(const struct sim_cluster *c, uint64_t pool)
+static bool has_enough_units(const struct sim_cluster *c, unsigned pool)
 {
 	const struct ash_map_device *dev = NULL;
-	uint64_t unit = 0;
+	unsigned used = 0;
 
-	while ((dev = ash_map_next_device(c->map, dev ? dev->id : 0))) {
-		uint64_t its = ash_map_sds(c->map, dev->sds)->fault_set;
-
-		if (dev->pool != pool)
-			continue;
-		if (unit && its != unit)
-			return true;
-		unit = its;
-	}
-	return false;
+	while ((dev = ash_map_next_device(c->map, dev ? dev->id : 0)))
+		for (unsigned set = 0; set < c->shape.fault_sets; set++)
+			if (dev->pool == c->pool[pool] &&
+			    ash_map_sds(c->map, dev->sds)->fault_set == c->fault_set[set])
+				used |= 1U << set;
+	return layout_fits(c, pool, used);
 }
 
 static void on_look(struct sim_event *event)
@@ -207,7 +204,7 @@ static void on_look(struct sim_event *event)
 	take_out_refused(f);
 	/* Else no volume can be made, and all clients may wait for one; nor is the pool at rest. */
 	for (unsigned i = 0; i < f->c->shape.pools; i++)
-		if (!has_two_units(f->c, f->c->pool[i])) {
+		if (!has_enough_units(f->c, i)) {
 			fleet_grow(f);
 			break;
 		}
@@ -326,20 +323,14 @@ bool fleet_complete(struct fleet *f)
 
 /* ------------------------------------------------------------ balance */
 
-static size_t list_devices(const struct sim_cluster *c, uint64_t pool,
+static size_t list_devices(const struct mdm_state *st, const Pb__Pool *pool,
 			   struct mdm_place_device *list)
 {
-	const struct ash_map_device *dev = NULL;
 	size_t n = 0;
 
-	while ((dev = ash_map_next_device(c->map, dev ? dev->id : 0))) {
-		const struct ash_map_sds *sds = ash_map_sds(c->map, dev->sds);
-
-		if (dev->pool != pool)
-			continue;
-		list[n++] = (struct mdm_place_device){
-			.id = dev->id, .unit = sds->fault_set, .capacity = dev->capacity};
-	}
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id)
+			list[n++] = mdm_place_device_of(st, pool, dev);
 	return n;
 }
 
@@ -348,20 +339,23 @@ static bool pool_balanced(struct sim_cluster *c, uint64_t id)
 	const struct ash_map_pool *pool = ash_map_pool(c->map, id);
 	struct mdm_place_device list[SIM_SDS_MAX * SIM_DISKS_MAX];
 	struct mdm_place_row *row = calloc(pool->pg_count, sizeof(*row));
-	size_t count = list_devices(c, id, list);
+	const struct mdm_state *st = sim_mdm_state(c->mdm);
+	size_t count = list_devices(st, mdm_pool(st, id), list);
 	bool there = true;
 
 	for (uint32_t pg = 0; pg < pool->pg_count && there; pg++) {
 		const struct ash_row *r = &pool->rows[pg];
 
-		there = r->replicas == 2 && r->primary < 2 && r->handover == ASH_NO_PRIMARY;
+		there = r->replicas == pool->replicas && r->primary < r->replicas &&
+			r->handover == ASH_NO_PRIMARY;
 		if (!there)
 			break;
-		row[pg].device[0] = r->replica[r->primary].device;
-		row[pg].device[1] = r->replica[!r->primary].device;
+		for (unsigned i = 0; i < r->replicas; i++)
+			row[pg].device[i] = r->replica[(r->primary + i) % r->replicas].device;
 	}
 	/* What is as it should be is left alone. */
-	there = there && !mdm_placement_plan(list, count, row, pool->pg_count, 1);
+	there = there && !mdm_placement_plan(mdm_pool_rule(mdm_pool(st, id)), list, count, row,
+					     pool->pg_count, 1);
 	for (uint32_t pg = 0; pg < pool->pg_count && there; pg++)
 		there = row[pg].device[0] == pool->rows[pg].replica[pool->rows[pg].primary].device;
 	free(row);
@@ -371,7 +365,7 @@ static bool pool_balanced(struct sim_cluster *c, uint64_t id)
 bool fleet_balanced(struct sim_cluster *c)
 {
 	for (unsigned i = 0; i < c->shape.pools; i++)
-		if (!pool_balanced(c, c->pool[i]))
+		if (!sim_mdm_state(c->mdm) || !pool_balanced(c, c->pool[i]))
 			return false;
 	return true;
 }

@@ -7,6 +7,7 @@
 
 #include "mdm/core/state/state.h"
 #include "tests/sim/admin/policy.h"
+#include "tests/sim/cluster/layout.h"
 
 #define LOOK_EVERY (5 * SIM_MS)
 
@@ -208,6 +209,7 @@ static void on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const stru
 	}
 	k->c->w->n.moved_inside += moved_inside(row, old);
 	check_fault_units(k, g, row);
+	layout_check_row(k->c, pool, pg, old);
 	track_row(k, g, row, old);
 }
 

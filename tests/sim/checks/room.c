@@ -109,7 +109,8 @@ static bool any_full(struct sim_cluster *c, bool *ret_pool)
 
 			if (!look_at(c, i, d, &r))
 				continue;
-			used += r.used * ASH_CHUNK_BYTES / 2;
+			used += r.used * ASH_CHUNK_BYTES /
+				ash_map_pool(c->map, c->pool[0])->replicas;
 			closed |= r.free <= r.kept;
 		}
 	if (!closed || !st)

@@ -308,8 +308,8 @@ bool sim_all_in_sync(struct sim_cluster *c)
 
 		for (unsigned i = 0; i < row->replicas; i++)
 			in_sync += row->replica[i].state == ASH_REPLICA_IN_SYNC;
-		if (in_sync < 2 || row->primary == ASH_NO_PRIMARY ||
-		    row->handover != ASH_NO_PRIMARY)
+		if (in_sync < ash_map_pool(c->map, sim_pool_of_group(c, g))->replicas ||
+		    row->primary == ASH_NO_PRIMARY || row->handover != ASH_NO_PRIMARY)
 			return false;
 	}
 	return true;

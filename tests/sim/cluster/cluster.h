@@ -44,10 +44,11 @@ struct sim_shape {
 	 * and each server in one of them. */
 	unsigned pools, pool_of[SIM_VOLUMES_MAX];
 	unsigned domains, domain_of[SIM_SDS_MAX];
-	unsigned units; /* fault sets of each domain */
-	bool reactors;	/* most SDS processes have two */
-	bool vms;	/* data servers are in virtual machines that may be paused */
-	bool twin;	/* one more process runs with the GUID of the first client */
+	unsigned units;			     /* fault sets of each domain */
+	unsigned replicas, sites, preferred; /* of new pools, as in struct mdm_place_rule */
+	bool reactors;			     /* most SDS processes have two */
+	bool vms;  /* data servers are in virtual machines that may be paused */
+	bool twin; /* one more process runs with the GUID of the first client */
 };
 
 struct sim_reactor {
@@ -184,7 +185,7 @@ bool sim_run_until(struct sim_cluster *c, bool (*ready)(struct sim_cluster *c), 
 
 /* Follows the leader's state; called on every commit. */
 void sim_cluster_follow(struct sim_cluster *c);
-/* Every PG is served and has two copies in sync. */
+/* Every PG is served and has all its replicas in sync. */
 bool sim_all_in_sync(struct sim_cluster *c);
 struct sim_sds *sim_sds_of_device(struct sim_cluster *c, uint64_t device, unsigned *ret_disk);
 

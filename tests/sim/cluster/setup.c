@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/base/gate.h"
-#include "tests/sim/cluster/cluster.h"
+#include "tests/sim/cluster/layout.h"
 
 /* ------------------------------------------------------------ set-up */
 
@@ -21,6 +21,7 @@ static uint64_t add_fault_set(struct sim_cluster *c, unsigned i)
 
 	snprintf(name, sizeof(name), "fs%u", i + 1);
 	fault_set_add.name = name;
+	fault_set_add.site = layout_site_name(&c->shape, i);
 	fault_set_add.domain = c->domain[i / c->shape.units];
 	return sim_admin(c, &cmd, NULL);
 }
@@ -99,6 +100,7 @@ static uint64_t add_sds(struct sim_sds *s)
 
 static uint64_t add_pool(struct sim_cluster *c, unsigned i)
 {
+	Pb__PoolLayout layout;
 	char name[16];
 	COMMAND(pool_add, CMD_POOL_ADD, CmdPoolAdd, POOL_ADD);
 
@@ -108,6 +110,7 @@ static uint64_t add_pool(struct sim_cluster *c, unsigned i)
 	pool_add.pg_count = c->shape.pg_count;
 	pool_add.spare_pct = 10;
 	pool_add.zero_padding = true;
+	pool_add.layout = layout_of_pool(&c->shape, &layout);
 	return sim_admin(c, &cmd, NULL);
 }
 
@@ -185,7 +188,7 @@ static uint64_t map_volume(struct sim_cluster *c, uint64_t volume, const struct 
 
 static bool set_up_storage(struct sim_cluster *c)
 {
-	if (!create_system(c))
+	if (!create_system(c) || !layout_set_up(c))
 		return false;
 	for (unsigned i = 0; i < c->shape.domains; i++)
 		if (!(c->domain[i] = add_domain(c, i)))

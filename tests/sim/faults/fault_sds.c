@@ -185,6 +185,43 @@ void fault_half_write(struct faults *f, const struct subject *x)
 		kill_client(f, in);
 }
 
+/*
+ * A primary's last writes reach only some secondaries, or wait in one's disk, when it dies. Mostly
+ * the client dies too, so nobody repeats them. The successor may die while it reconciles.
+ */
+void fault_diverge(struct faults *f)
+{
+	struct sim_cluster *c = f->c;
+	struct sim_world *w = c->w;
+	const struct ash_row *row = sim_row(c, (uint32_t)sim_below(w, sim_groups(c)));
+	struct sim_sds *primary = NULL, *other[ASH_ROW_REPLICAS_MAX], *slow;
+	uint64_t in = SIM_MS + sim_below(w, 200 * SIM_MS);
+	unsigned others = 0;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		struct sim_sds *s = sim_sds_of_device(c, row->replica[i].device, NULL);
+
+		if (i == row->primary)
+			primary = s;
+		else if (s && row->replica[i].state == ASH_REPLICA_IN_SYNC)
+			other[others++] = s;
+	}
+	if (!primary || others < 2 || sim_scheduled(&f->doomed[0].event) ||
+	    sim_scheduled(&f->doomed[1].event))
+		return;
+	sim_trace(w, "event=diverge primary=%s", primary->host.name);
+	sim_net_hold(&c->fabric, &primary->host, &other[sim_below(w, others)]->host,
+		     w->now + in + SIM_S + sim_below(w, 2 * SIM_S));
+	slow = sim_chance(w, 500) ? other[sim_below(w, others)] : NULL;
+	for (unsigned d = 0; slow && d < c->shape.disks; d++)
+		sim_disk_stick(slow->disk[d], w->now + sim_below(w, 2500 * SIM_MS));
+	doom(f, 0, primary, in, away_ns(w));
+	if (sim_chance(w, 400))
+		doom(f, 1, other[0], in + sim_below(w, 3 * SIM_S), away_ns(w));
+	if (sim_chance(w, 800))
+		kill_client(f, in);
+}
+
 /* Clients hear nothing from it; or its disks are slow, and the other copy is before it. */
 static void owe_answers(struct faults *f, struct sim_sds *s)
 {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/sim/admin/policy.h"
+#include "tests/sim/cluster/layout.h"
 #include "tests/sim/faults/multipath.h"
 
 #define SECOND_WITHIN (6 * SIM_S)
@@ -66,6 +67,9 @@ static const struct {
 	[FAULT_TWIN] = {"twin", 10, 4},
 	[FAULT_SNAPSHOTS] = {"snapshots", 0, 0},
 	[FAULT_MDM_LOSS] = {"mdm_loss", 10, 14},
+	[FAULT_DIVERGE] = {"diverge", 50, 20},
+	[FAULT_REPLICAS] = {"replicas", 24, 8},
+	[FAULT_OUTAGE] = {"outage", 0, 0},
 };
 
 int fault_find(const char *name)
@@ -362,6 +366,18 @@ static void lose(struct faults *f, struct sim_sds *one)
 		loss_strike(f->opts.loss, one, sim_chance(w, 500));
 }
 
+static void client_fault(struct faults *f, enum fault_kind kind)
+{
+	if (kind == FAULT_SDC_CRASH)
+		fault_sdc_crash(f);
+	else if (kind == FAULT_SDC_PAUSE)
+		fault_sdc_pause(f);
+	else if (kind == FAULT_FULL_POOL)
+		f->c->w->n.full_pool += load_fill(f->load);
+	else
+		load_drain(f->load);
+}
+
 /* @quick: one that crashes is back at once. */
 static void happen(struct faults *f, enum fault_kind kind, const struct subject *x, bool quick)
 {
@@ -387,6 +403,12 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 	case FAULT_HALF_WRITE:
 		fault_half_write(f, x);
 		break;
+	case FAULT_DIVERGE:
+		fault_diverge(f);
+		break;
+	case FAULT_REPLICAS:
+		layout_change_replicas(f->c);
+		break;
 	case FAULT_SLOW_DEATH:
 		fault_slow_death(f, x);
 		break;
@@ -409,16 +431,10 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 		disk_fault(f, kind, one);
 		break;
 	case FAULT_SDC_CRASH:
-		fault_sdc_crash(f);
-		break;
 	case FAULT_SDC_PAUSE:
-		fault_sdc_pause(f);
-		break;
 	case FAULT_FULL_POOL:
-		w->n.full_pool += load_fill(f->load);
-		break;
 	case FAULT_DRAIN_POOL:
-		load_drain(f->load);
+		client_fault(f, kind);
 		break;
 	case FAULT_SDS_STOP:
 	case FAULT_HAND_OVER:
@@ -556,7 +572,9 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 	f->checks = checks;
 	f->change = change;
 	f->opts = *opts;
-	f->opts.kinds &= ~(1ull << FAULT_SNAPSHOTS);
+	f->opts.kinds &= ~(1ull << FAULT_SNAPSHOTS | 1ull << FAULT_OUTAGE);
+	if (layout_is_pairs(&c->shape))
+		f->opts.kinds &= ~(1ull << FAULT_DIVERGE | 1ull << FAULT_REPLICAS);
 	if (!has_sparse(f))
 		f->opts.kinds &= ~(1ull << FAULT_FULL_POOL | 1ull << FAULT_DRAIN_POOL);
 	if (!c->shape.vms)

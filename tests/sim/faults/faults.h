@@ -62,6 +62,10 @@ enum fault_kind {
 	FAULT_TWIN,
 	FAULT_SNAPSHOTS, /* never drawn: runs beside the others (snapshots.h) */
 	FAULT_MDM_LOSS,
+	/* Only with three replicas or sites: */
+	FAULT_DIVERGE,
+	FAULT_REPLICAS,
+	FAULT_OUTAGE, /* never drawn: follows the others (outage.h) */
 	FAULT_KINDS,
 };
 

@@ -122,6 +122,7 @@ void fault_stop(struct faults *f, struct sim_sds *s); /* as `systemctl restart` 
 void fault_all_crash(struct faults *f, bool power);
 void fault_pair_crash(struct faults *f, const struct subject *x);
 void fault_half_write(struct faults *f, const struct subject *x);
+void fault_diverge(struct faults *f);
 void fault_slow_death(struct faults *f, const struct subject *x);
 void fault_pause(struct faults *f, struct sim_sds *s);
 void fault_vm_pause(struct faults *f, struct sim_sds *s); /* its clock stands still, too */

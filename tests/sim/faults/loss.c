@@ -5,6 +5,7 @@
 
 #include "mdm/core/state/state.h"
 #include "tests/sim/checks/room.h"
+#include "tests/sim/cluster/layout.h"
 
 #define LOOK_NS SIM_S
 #define SCAN_NS (5 * SIM_S)
@@ -81,35 +82,32 @@ static bool has_part(const struct sim_cluster *c, unsigned sds, unsigned pool)
 	return part;
 }
 
+/* A bit for each fault set in which the pool has a device, apart from those of @but. */
 static unsigned fault_sets_of(const struct sim_cluster *c, unsigned pool, const struct sim_sds *but)
 {
-	bool used[SIM_FAULT_SETS_MAX] = {false};
-	unsigned n = 0;
+	unsigned used = 0;
 
 	for (unsigned i = 0; i < c->shape.sdss; i++)
-		used[c->shape.fault_set_of[i]] |= has_part(c, i, pool) && &c->sds[i] != but;
-	for (unsigned i = 0; i < SIM_FAULT_SETS_MAX; i++)
-		n += used[i];
-	return n;
+		if (has_part(c, i, pool) && &c->sds[i] != but)
+			used |= 1U << c->shape.fault_set_of[i];
+	return used;
 }
 
-/* Of the pool that has the fewest. */
-static unsigned fault_sets_in_use(const struct sim_cluster *c, const struct sim_sds *but)
+static bool has_spare_set(const struct sim_cluster *c)
 {
-	unsigned least = SIM_FAULT_SETS_MAX;
-
-	for (unsigned i = 0; i < c->shape.pools; i++) {
-		unsigned n = fault_sets_of(c, i, but);
-
-		least = n < least ? n : least;
-	}
-	return least;
+	for (unsigned i = 0; i < c->shape.pools; i++)
+		if ((unsigned)__builtin_popcount(fault_sets_of(c, i, NULL)) <= c->shape.replicas)
+			return false;
+	return true;
 }
 
-/* The operator has taken devices away, too: two copies need two fault sets. */
+/* The operator has taken devices away, too, or the lost one was the last at its site. */
 static bool no_place_left(const struct loss *l)
 {
-	return fault_sets_in_use(l->c, l->lost) < 2;
+	for (unsigned i = 0; i < l->c->shape.pools; i++)
+		if (!layout_fits(l->c, i, fault_sets_of(l->c, i, l->lost)))
+			return true;
+	return false;
 }
 
 /* As a server's shell does again and again: a device that was given up is let go first. */
@@ -157,7 +155,7 @@ struct loss *loss_new(struct sim_cluster *c, struct checks *checks, const struct
 {
 	struct loss *l;
 
-	if (!sim_chance(c->w, 500) || fault_sets_in_use(c, NULL) < 3)
+	if (!sim_chance(c->w, 500) || !has_spare_set(c))
 		return NULL;
 	for (unsigned i = 0; i < c->shape.pools; i++)
 		if (!short_grace(c, c->pool[i]))

@@ -248,7 +248,8 @@ static void what_is_not_there_is_refused(void **state)
 {
 	static const char *const none[] = {
 		[DRILL_SDS] = "sds9",	 [DRILL_STUCK] = "fs1", [DRILL_FAULT_SET] = "sds1",
-		[DRILL_DEVICE] = "sds1", [DRILL_MDM] = "tb1",	[DRILL_NETWORK] = ""};
+		[DRILL_DEVICE] = "sds1", [DRILL_MDM] = "tb1",	[DRILL_NETWORK] = "",
+		[DRILL_SITE] = "east"};
 
 	for (int k = 0; k < DRILL_KINDS; k++) {
 		struct drill_plan p;

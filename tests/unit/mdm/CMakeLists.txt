@@ -3,6 +3,7 @@ ashlar_unit_test(test_mdm_apply SOURCES test_apply.c random.c cmd.c LIBS ashlar_
 ashlar_unit_test(test_mdm_addresses SOURCES test_addresses.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_members SOURCES test_members.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_pg SOURCES test_pg.c random.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_placement_rules SOURCES test_placement_rules.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_placement SOURCES test_placement.c LIBS ashlar_mdm_core m)
 ashlar_unit_test(test_mdm_service SOURCES test_service.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_clients SOURCES test_clients.c desk.c cmd.c LIBS ashlar_mdm_core)

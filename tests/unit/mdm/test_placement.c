@@ -17,6 +17,8 @@
 #define DEVS_MAX 12000
 #define PGS_MAX 65536
 
+static const struct mdm_place_rule pairs = {.replicas = 2};
+
 struct world {
 	struct mdm_place_device dev[DEVS_MAX];
 	size_t devs;
@@ -165,7 +167,8 @@ static void random_clusters_are_fair(void **state)
 	ash_prng_seed(&rng, 1);
 	for (unsigned i = 0; i < 1500; i++) {
 		random_world(&w, &rng);
-		assert_int_equal(mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, i), 2 * w.pgs);
+		assert_int_equal(mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, i),
+				 2 * w.pgs);
 		check(&w);
 	}
 }
@@ -179,7 +182,7 @@ static void changes_move_little(void **state)
 	ash_prng_seed(&rng, 2);
 	for (unsigned i = 0; i < 400; i++) {
 		random_world(&w, &rng);
-		mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, i);
+		mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, i);
 		for (unsigned step = 0; step < 8; step++) {
 			unsigned what = (unsigned)ash_prng_below(&rng, 3);
 			uint32_t m, n;
@@ -193,7 +196,7 @@ static void changes_move_little(void **state)
 				w.dev[ash_prng_below(&rng, w.devs)].capacity += 50ull << 30;
 			else
 				remove_dev(&w, ash_prng_below(&rng, w.devs));
-			plan = mdm_placement_plan(w.dev, w.devs, w.row, w.pgs, step);
+			plan = mdm_placement_plan(pairs, w.dev, w.devs, w.row, w.pgs, step);
 			if (plan < 0) {
 				assert_int_equal(plan, -EINVAL);
 				break;
@@ -221,9 +224,9 @@ static void no_change_moves_nothing(void **state)
 	ash_prng_seed(&rng, 3);
 	for (unsigned i = 0; i < 300; i++) {
 		random_world(&w, &rng);
-		mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, i);
+		mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, i);
 		memcpy(w.old, w.row, sizeof(w.row));
-		assert_int_equal(mdm_placement_plan(w.dev, w.devs, w.row, w.pgs, i + 1), 0);
+		assert_int_equal(mdm_placement_plan(pairs, w.dev, w.devs, w.row, w.pgs, i + 1), 0);
 		assert_memory_equal(w.old, w.row, w.pgs * sizeof(w.row[0])); /* primaries too */
 	}
 }
@@ -236,8 +239,8 @@ static void same_input_same_plan(void **state)
 	ash_prng_seed(&rng, 4);
 	for (unsigned i = 0; i < 50; i++) {
 		random_world(&w, &rng);
-		mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, i);
-		mdm_placement_fresh(w.dev, w.devs, w.old, w.pgs, i);
+		mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, i);
+		mdm_placement_fresh(pairs, w.dev, w.devs, w.old, w.pgs, i);
 		assert_memory_equal(w.old, w.row, w.pgs * sizeof(w.row[0]));
 	}
 }
@@ -252,7 +255,7 @@ static void partners_are_spread(void **state)
 	for (unsigned u = 1; u <= 8; u++)
 		for (unsigned i = 0; i < 4; i++)
 			add(&w, u, 1000);
-	mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, 5);
+	mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, 5);
 	for (size_t d = 0; d < w.devs; d++) {
 		unsigned with[9] = {0};
 
@@ -276,10 +279,10 @@ static void a_lost_unit_spreads_over_the_rest(void **state)
 	for (unsigned u = 1; u <= 8; u++)
 		for (unsigned i = 0; i < 4; i++)
 			add(&w, u, 1000);
-	mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, 5);
+	mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, 5);
 	memcpy(w.old, w.row, sizeof(w.row));
 	w.devs -= 4;
-	assert_int_equal(mdm_placement_plan(w.dev, w.devs, w.row, w.pgs, 6), 1024);
+	assert_int_equal(mdm_placement_plan(pairs, w.dev, w.devs, w.row, w.pgs, 6), 1024);
 	check(&w);
 	for (uint32_t pg = 0; pg < w.pgs; pg++) {
 		uint64_t kept = find(&w, w.old[pg].device[0]) == SIZE_MAX ? w.old[pg].device[1]
@@ -308,7 +311,7 @@ static void neighbours_differ(void **state)
 		uint32_t most = 0, *count;
 
 		random_world(&w, &rng);
-		mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, i);
+		mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, i);
 		count = calloc(w.next_id + 1, sizeof(*count));
 		for (uint32_t pg = 0; pg < w.pgs; pg++)
 			if (++count[w.row[pg].device[0]] > most)
@@ -335,14 +338,14 @@ static void large_pools_are_planned_quickly(void **state)
 		add(&w, 1, 2000); /* is primary of every other group */
 		add(&w, 2, 1000);
 		add(&w, 3, 1000);
-		mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, i);
+		mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, i);
 		for (uint32_t pg = 0; pg < w.pgs; pg++)
 			assert_int_not_equal(w.row[pg].device[0],
 					     w.row[(pg + 1) % w.pgs].device[0]);
 		check(&w);
 		for (unsigned u = 4; u <= 50; u++)
 			add(&w, u, 1000);
-		mdm_placement_plan(w.dev, w.devs, w.row, w.pgs, i);
+		mdm_placement_plan(pairs, w.dev, w.devs, w.row, w.pgs, i);
 		check(&w);
 	}
 }
@@ -353,10 +356,10 @@ static void one_unit_is_refused(void **state)
 
 	memset(&w, 0, sizeof(w));
 	w.pgs = 16;
-	assert_int_equal(mdm_placement_plan(w.dev, 0, w.row, w.pgs, 1), -EINVAL);
+	assert_int_equal(mdm_placement_plan(pairs, w.dev, 0, w.row, w.pgs, 1), -EINVAL);
 	add(&w, 1, 100);
 	add(&w, 1, 100);
-	assert_int_equal(mdm_placement_plan(w.dev, w.devs, w.row, w.pgs, 1), -EINVAL);
+	assert_int_equal(mdm_placement_plan(pairs, w.dev, w.devs, w.row, w.pgs, 1), -EINVAL);
 	assert_int_equal(w.row[0].device[0], 0);
 }
 
@@ -372,11 +375,11 @@ static void large_cluster(void **state)
 	for (unsigned u = 1; u <= 1000; u++)
 		for (unsigned i = 0; i < 10; i++)
 			add(&w, u, 1000);
-	assert_int_equal(mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, 7), 131072);
+	assert_int_equal(mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, 7), 131072);
 	/* One server comes: only its own share moves. */
 	for (unsigned i = 0; i < 10; i++)
 		add(&w, 1001, 1000);
-	moves = mdm_placement_plan(w.dev, w.devs, w.row, w.pgs, 8);
+	moves = mdm_placement_plan(pairs, w.dev, w.devs, w.row, w.pgs, 8);
 	assert_in_range(moves, 130, 140);
 }
 
@@ -389,10 +392,10 @@ static void who_leaves_holds_nothing(void **state)
 	for (unsigned u = 1; u <= 5; u++)
 		for (unsigned k = 0; k < 2; k++)
 			add(&w, u, 1000);
-	mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, 1);
+	mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, 1);
 	memcpy(w.old, w.row, sizeof(w.row));
 	w.dev[9].leaving = true;
-	mdm_placement_plan(w.dev, w.devs, w.row, w.pgs, 2);
+	mdm_placement_plan(pairs, w.dev, w.devs, w.row, w.pgs, 2);
 	for (uint32_t pg = 0; pg < w.pgs; pg++)
 		assert_true(w.row[pg].device[0] != 10 && w.row[pg].device[1] != 10);
 	w.devs--;
@@ -408,10 +411,10 @@ static void a_second_disk_takes_half(void **state)
 	w.pgs = 64;
 	for (unsigned u = 1; u <= 2; u++)
 		add(&w, u, 1000);
-	mdm_placement_fresh(w.dev, w.devs, w.row, w.pgs, 1);
+	mdm_placement_fresh(pairs, w.dev, w.devs, w.row, w.pgs, 1);
 	memcpy(w.old, w.row, sizeof(w.row));
 	add(&w, 2, 1000);
-	assert_int_equal(mdm_placement_plan(w.dev, w.devs, w.row, w.pgs, 2), 32);
+	assert_int_equal(mdm_placement_plan(pairs, w.dev, w.devs, w.row, w.pgs, 2), 32);
 	check(&w);
 }
 

@@ -2,6 +2,7 @@
 include(store.cmake)
 ashlar_unit_test(test_sds_core SOURCES core_test.c table.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_addresses SOURCES addresses_test.c LIBS ashlar_sds_core)
+ashlar_unit_test(test_sds_change_log SOURCES change_log_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_pace SOURCES pace_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_latency_target SOURCES latency_target_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_health SOURCES health_test.c LIBS ashlar_sds_simdisk)

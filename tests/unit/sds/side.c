@@ -93,6 +93,7 @@ struct side *side_new(uint8_t primary)
 	ash_list_init(&s->restless);
 	ash_list_init(&s->handing);
 	ash_list_init(&s->wants);
+	ash_list_init(&s->unreconciled);
 	x->dev.s = s;
 	x->dev.state = DEV_OPEN;
 	x->dev.id = MINE;
@@ -119,6 +120,7 @@ void side_free(struct side *x)
 	peer_free_all(&x->s);
 	ash_htab_done(&x->s.peer_by_id);
 	ash_timer_cancel(x->s.port->timers, &x->pg.timer);
+	change_log_clear(&x->pg.log);
 	op_free_all(&x->s);
 	sds_locks_done(&x->s.locks);
 	ash_iostat_done(&x->s.iostat.deltas);

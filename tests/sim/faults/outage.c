@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: MIT
+#include "tests/sim/faults/outage.h"
+
+#include "tests/sim/cluster/layout.h"
+
+#define OLD_ONES_END (13 * SIM_S) /* connections to hosts that lost power, at the latest */
+#define APART_MOST (5 * SIM_S)
+/* Of one failover, besides 1.5 leases; an MDM election may come first. */
+#define FAILOVER_MOST (5 * SIM_S)
+
+/* For sim_run_until(). */
+static const struct load *clients;
+static uint64_t until;
+
+/* One I/O may be caught by two failovers. */
+static uint64_t stall_most(const struct sim_cluster *c)
+{
+	return 2 * (FAILOVER_MOST + 2ULL * c->shape.lease_ms * SIM_MS);
+}
+
+static bool over(struct sim_cluster *c)
+{
+	uint64_t waits_ns = load_waits_ns(clients);
+
+	if (waits_ns > stall_most(c))
+		sim_fail(c->w, "stall", "an I/O waits for %llu ms although a replica has survived",
+			 (unsigned long long)(waits_ns / SIM_MS));
+	return c->w->now >= until;
+}
+
+static void watch(struct sim_cluster *c, uint64_t ns)
+{
+	until = c->w->now + ns;
+	if (!c->w->failed)
+		sim_run_until(c, over, 2 * ns + SIM_S);
+}
+
+/* @sets: a bit for each fault set. */
+static void lose(struct sim_cluster *c, struct checks *checks, unsigned sets)
+{
+	bool down[SIM_SDS_MAX] = {false}, power = sim_chance(c->w, 500);
+
+	sim_trace(c->w, "event=outage fault_sets=%#x power=%d", sets, power);
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		down[i] = sets >> c->shape.fault_set_of[i] & 1;
+	checks_going_down(checks, down, power);
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		if (down[i])
+			sim_sds_kill(&c->sds[i], power);
+}
+
+static void lose_two_sets(struct sim_cluster *c, struct checks *checks)
+{
+	unsigned sets = c->shape.fault_sets, first = (unsigned)sim_below(c->w, sets);
+	unsigned second = (first + 1 + (unsigned)sim_below(c->w, sets - 1)) % sets;
+
+	lose(c, checks, 1U << first);
+	if (sim_chance(c->w, 800))
+		watch(c, sim_below(c->w, sim_chance(c->w, 500) ? APART_MOST : 2 * SIM_S));
+	lose(c, checks, 1U << second);
+}
+
+static unsigned site_of(const struct sim_cluster *c, unsigned sds)
+{
+	return layout_site(&c->shape, c->shape.fault_set_of[sds]);
+}
+
+static void lose_site(struct sim_cluster *c, struct checks *checks)
+{
+	unsigned site = (unsigned)sim_below(c->w, c->shape.sites), sets = 0;
+
+	for (unsigned set = 0; set < c->shape.fault_sets; set++)
+		sets |= (unsigned)(layout_site(&c->shape, set) == site) << set;
+	lose(c, checks, sets);
+	if (sim_mdm_leader(c->mdm) == (int)site)
+		sim_mdm_failover(c->mdm, true);
+}
+
+/* The MDMs and the clients still reach every site. */
+static void split_sites(struct sim_cluster *c)
+{
+	sim_trace(c->w, "event=site_split");
+	for (unsigned a = 0; a < c->shape.sdss; a++)
+		for (unsigned b = 0; b < c->shape.sdss; b++)
+			if (site_of(c, a) != site_of(c, b))
+				sim_net_cut(&c->fabric, &c->sds[a].host, &c->sds[b].host, true);
+}
+
+static void check_one_side(struct sim_cluster *c)
+{
+	unsigned serving = 0;
+
+	for (uint32_t g = 0; g < sim_groups(c); g++) {
+		const struct ash_row *row = sim_row(c, g);
+
+		if (row->primary != ASH_NO_PRIMARY &&
+		    ash_map_pool(c->map, sim_pool_of_group(c, g))->had_volume)
+			serving |= 1U
+				   << site_of(c, sim_sds_of_device(
+							 c, row->replica[row->primary].device, NULL)
+							 ->index);
+	}
+	if (__builtin_popcount(serving) != 1)
+		sim_fail(c->w, "split", "after a split, sites %#x have primaries", serving);
+}
+
+static bool all_have_three(const struct sim_cluster *c)
+{
+	for (unsigned i = 0; i < c->shape.pools; i++)
+		if (ash_map_pool(c->map, c->pool[i])->replicas < 3)
+			return false;
+	return true;
+}
+
+void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks *checks)
+{
+	unsigned kind = c->shape.sites ? (unsigned)sim_below(c->w, 3) : 0;
+	bool split = kind == 2;
+
+	if (!kind && !all_have_three(c))
+		return;
+	clients = load;
+	watch(c, OLD_ONES_END);
+	load_go_on(load, 10 * SIM_S);
+	watch(c, SIM_S);
+	if (c->w->failed)
+		return;
+	if (split)
+		split_sites(c);
+	else if (kind)
+		lose_site(c, checks);
+	else
+		lose_two_sets(c, checks);
+	watch(c, stall_most(c) + 3 * SIM_S);
+	if (split && !c->w->failed)
+		check_one_side(c);
+	sim_net_mend(&c->fabric);
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		if (!c->sds[i].p)
+			sim_sds_start_in(&c->sds[i], sim_below(c->w, SIM_S));
+	load_pause(load, true);
+}

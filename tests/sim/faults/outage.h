@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: MIT */
+/* The outages that three replicas and sites promise to survive, starting from a healthy cluster. */
+#ifndef ASHLAR_TESTS_SIM_OUTAGE_H
+#define ASHLAR_TESTS_SIM_OUTAGE_H
+
+#include "tests/sim/checks/checks.h"
+
+/*
+ * Under load, loses two fault sets up to 5 s apart, loses a site, or splits the sites. I/O must
+ * continue before anything returns. Afterwards the SDSs are started and the network is mended.
+ */
+void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks *checks);
+
+#endif

@@ -327,7 +327,7 @@ void vhost_context_turn(struct vhost_context *ctx)
 		struct vhost_connection *conn =
 			ash_container_of(l, struct vhost_connection, drained);
 
-		/* A stop that is under way is answered, or a migration would lose its place. */
+		/* A stop in progress is answered, or a migration would lose its place. */
 		if (conn->waiting)
 			handle(conn);
 		if (conn->ending && !conn->waiting &&

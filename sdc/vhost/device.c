@@ -124,9 +124,11 @@ void vhost_device_stop_queue(struct vhost_queue *q)
 {
 	struct vhost_device *dev = q->dev;
 
-	/* Whoever serves the ring next may expect notifications. */
-	if (q->state == VHOST_QUEUE_RUNNING && q->ring.desc && !dev->detached)
-		vhost_ring_unmute(&q->ring);
+	if (q->state == VHOST_QUEUE_RUNNING && q->ring.desc && !dev->detached) {
+		vhost_ring_unmute(&q->ring); /* its next server may expect notifications */
+		if (dev->flush_failed)
+			vhost_ring_mark_loss(&q->ring);
+	}
 	if (q->kick)
 		dev->ops->unwatch_kick(dev, q->kick);
 	ash_list_remove(&q->polled);

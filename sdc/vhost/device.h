@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * One vhost-user-blk device: the state of one connection from a hypervisor. It has no socket, timer
- * or event loop; server.c and the fuzzer drive it. All queues run on one reactor, so the data
+ * or event loop; connection.c and the fuzzer drive it. All queues run on one reactor, so the data
  * client orders overlapping writes across them.
  */
 #ifndef ASHLAR_SDC_VHOST_DEVICE_H

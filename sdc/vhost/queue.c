@@ -259,6 +259,7 @@ static const char *start(struct vhost_queue *q)
 	if (fault)
 		return fault;
 	q->state = VHOST_QUEUE_RUNNING;
+	dev->flush_failed |= vhost_ring_take_loss(&q->ring);
 	for (unsigned i = 0; i < count; i++)
 		execute(q, heads[i]);
 	dev->stats.replayed += count;

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #define JOURNAL_VERSION 1
+#define USED_F_LOSS 0x8000u
 #define LOAD16(field) le16toh(__atomic_load_n(&(field), __ATOMIC_RELAXED))
 
 const char vhost_fault_address[] = "an address lies outside the guest's shared memory";
@@ -253,4 +254,19 @@ bool vhost_ring_unmute(struct vhost_ring *ring)
 		store_used(ring, &ring->used->flags, 0);
 	__atomic_thread_fence(__ATOMIC_SEQ_CST);
 	return !vhost_ring_waiting(ring);
+}
+
+/* ------------------------------------------------------------ lost writes */
+
+void vhost_ring_mark_loss(struct vhost_ring *ring)
+{
+	store_used(ring, &ring->used->flags, USED_F_LOSS);
+}
+
+bool vhost_ring_take_loss(struct vhost_ring *ring)
+{
+	if (!(LOAD16(ring->used->flags) & USED_F_LOSS))
+		return false;
+	store_used(ring, &ring->used->flags, 0);
+	return true;
 }

@@ -94,4 +94,12 @@ void vhost_ring_mute(struct vhost_ring *ring);
 /* Asks for notifications again. Return: false if entries are waiting, which may have none. */
 bool vhost_ring_unmute(struct vhost_ring *ring);
 
+/*
+ * Passes an unreported loss of writes to the ring's next server, also across a live migration: only
+ * guest memory travels with the guest. The mark is a bit of the used ring's flags that drivers
+ * ignore. Set it last when stopping, and take it first when starting.
+ */
+void vhost_ring_mark_loss(struct vhost_ring *ring);
+bool vhost_ring_take_loss(struct vhost_ring *ring);
+
 #endif

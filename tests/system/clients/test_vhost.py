@@ -263,6 +263,26 @@ def test_an_io_timeout_fails_requests_and_unblocks_a_stop(make_cluster):
 
 
 @pytest.mark.full
+def test_a_failed_flush_follows_the_guest_to_its_next_server(make_cluster):
+    cluster = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "64")
+    source = serve(cluster, "v", options=["--io-timeout", "3000"])
+    client = vhost.Client(source.socket("v"))
+    client.write(0, b"a" * 512)
+    for name in ("sds1", "sds2", "sds3"):
+        cluster.control("kill", name)
+    client.stop()
+    assert "event=vhost_flush_failed" in source.log()
+    source.kill()
+    for name in ("sds1", "sds2", "sds3"):
+        cluster.control("start", name)
+    cluster.wait_in_sync()
+    client.drop_journal()
+    client.path = vhost.Server(cluster, "target", ["v"]).socket("v")
+    client.connect()
+    assert [client.wait(client.submit(FLUSH))[0] for _ in range(2)] == [IOERR, OK]
+
+
+@pytest.mark.full
 def test_writes_wait_for_space(make_cluster):
     cluster = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "64", "--device-size", "256MiB")
     server = serve(cluster, "filler", "waiter", size="512MiB")

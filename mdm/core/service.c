@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
+#include "mdm/core/control/device_identity.h"
 #include "mdm/core/control/outage.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
@@ -60,6 +61,7 @@ static void on_tick(struct ash_timer *timer)
 	ctl_data_keys(svc, now);
 	ctl_members(svc, now);
 	outage_tick(svc, now);
+	device_identity_tick(svc, now);
 	ctl_security(svc, now);
 }
 

@@ -38,6 +38,7 @@ MDM_VERB(device_add);
 MDM_VERB(device_opened);
 MDM_VERB(device_failed);
 MDM_VERB(device_readmit);
+MDM_VERB(device_identity);
 MDM_VERB(label_seqs);
 MDM_VERB(accept_rollback);
 MDM_VERB(leave);

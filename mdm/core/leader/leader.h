@@ -148,6 +148,10 @@ struct svc_dev {
 		uint8_t refused_process[16]; /* has shown an older image of the disk */
 		bool acceptable;	     /* that image is of this incarnation */
 	} label;
+	struct svc_identity { /* device_identity.c: as reported for that incarnation */
+		uint64_t incarnation;
+		char model[64], serial[64];
+	} identity;
 	Pb__DeviceStats stats; /* scalars only */
 	uint64_t *nodes, *extents;
 	size_t node_count;
@@ -265,6 +269,8 @@ struct mdm_service {
 	bool data_keys_flying;
 	struct svc_access *access;
 	struct svc_outage *outage; /* control/outage.c */
+	uint64_t identities_ns;	   /* device_identity.c: next check */
+	unsigned identities_flying;
 	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
 	uint32_t transfer_ms;
 	bool repairing, removing, maintaining;

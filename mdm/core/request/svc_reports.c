@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* SDS reports about devices, PGs, fences and tombstones. */
 #include "common/base/clean.h"
+#include "mdm/core/control/device_identity.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/request/request.h"
 
@@ -53,6 +54,8 @@ void found_open(struct mdm_session *s, const Pb__FoundDevice *f)
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__CmdDeviceOpened c = PB__CMD_DEVICE_OPENED__INIT;
 
+	if (f->open)
+		device_identity_note(svc, s->sds, f);
 	if (!f->open || !dev ||
 	    (dev->state == PB__DEVICE_STATE__DEVICE_UP && dev->incarnation == f->incarnation &&
 	     mdm_bytes_equal(&dev->nonce, &f->nonce)))
@@ -100,8 +103,10 @@ void svc_device_opened(struct mdm_session *s, uint64_t id, const Pb__DeviceOpene
 
 	if (!is_registered(s, id) || (r->device && refuse_rollback(s, id, r->device)))
 		return;
-	if (r->device)
+	if (r->device) {
 		fill_opened(s, r->device, &c);
+		device_identity_note(s->svc, s->sds, r->device);
+	}
 	cmd.c_case = PB__COMMAND__C_DEVICE_OPENED;
 	cmd.device_opened = &c;
 	check_and_propose(s, id, &cmd);

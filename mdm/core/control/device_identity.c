@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/control/device_identity.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "mdm/core/state/gate.h"
+
+#define CHECK_MS 1000
+#define BATCH_MAX 64
+
+void device_identity_note(struct mdm_service *svc, uint64_t sds, const Pb__FoundDevice *found)
+{
+	const Pb__Device *dev = found->device ? mdm_device(svc->st, found->device)
+					      : mdm_find_device_uuid(svc->st, &found->uuid);
+	struct svc_identity *identity;
+
+	if (!dev || dev->sds != sds)
+		return;
+	identity = &svc_dev(svc, dev->id)->identity;
+	identity->incarnation = found->incarnation;
+	snprintf(identity->model, sizeof(identity->model), "%s", found->model);
+	snprintf(identity->serial, sizeof(identity->serial), "%s", found->serial);
+}
+
+static void on_recorded(struct mdm_service *svc, void *arg, int result,
+			const struct mdm_result *res)
+{
+	svc->identities_flying--;
+}
+
+void device_identity_tick(struct mdm_service *svc, uint64_t now)
+{
+	if (now < svc->identities_ns || svc->identities_flying ||
+	    !mdm_gate_enabled(svc->st, ASH_GATE_DEVICE_DETAILS))
+		return;
+	svc->identities_ns = now + CHECK_MS * SVC_MS;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+		Pb__CmdDeviceIdentity c = PB__CMD_DEVICE_IDENTITY__INIT;
+		Pb__Command cmd = PB__COMMAND__INIT;
+
+		/* Another incarnation is a disk that was refused, such as a clone. */
+		if (!d || !dev->incarnation || d->identity.incarnation != dev->incarnation ||
+		    svc->identities_flying == BATCH_MAX ||
+		    (!strcmp(d->identity.model, dev->model) &&
+		     !strcmp(d->identity.serial, dev->serial)))
+			continue;
+		c.device = dev->id;
+		c.model = d->identity.model;
+		c.serial = d->identity.serial;
+		cmd.c_case = PB__COMMAND__C_DEVICE_IDENTITY;
+		cmd.device_identity = &c;
+		svc->identities_flying++;
+		svc_propose(svc, &cmd, on_recorded, NULL);
+	}
+}

@@ -71,7 +71,7 @@ static void test_malformed_zones_are_refused(void **state)
 					    "<+03",
 					    "CET-1CEST",
 					    "CET-99999999999",
-					    BERLIN ",",
+					    (BERLIN ","),
 					    "CET-1CEST,M13.1.0,M1.1.0"};
 	int32_t offset_s;
 

@@ -43,7 +43,8 @@ def holders(volid):
 class Plugin(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster("--mdm", "3", "--sds", "3", "--device-size", "512MiB", "--address", "10.80.0.1", "--pgs", "16")
+        cls.cluster = Cluster("--mdm", "3", "--sds", "3", "--device-size", "512MiB",
+                              "--address", "10.80.0.1", "--pgs", "16")
         cls.config = manual_config()
         wait_until("the second guest", 60, peer_listens)
         cls.one, cls.two = Node(), xmlrpc.client.ServerProxy(f"http://{ADDRESS}:{PORT}", allow_none=True)
@@ -124,8 +125,8 @@ class Plugin(unittest.TestCase):
         self.pve(self.one, "volume_snapshot", volid, "vzdump")
         self.one.shell("fsfreeze -u /mnt/live; echo after >/mnt/live/file; sync")
         self.pve(self.one, "activate_volumes", [volid], "vzdump")
-        self.assertEqual(self.one.shell("mount -o ro,noload $1 /mnt/backup; cat /mnt/backup/file; umount /mnt/backup /mnt/live",
-                                        self.pve(self.one, "path", volid, "vzdump")), "before\n")
+        backup = "mount -o ro,noload $1 /mnt/backup; cat /mnt/backup/file; umount /mnt/backup /mnt/live"
+        self.assertEqual(self.one.shell(backup, self.pve(self.one, "path", volid, "vzdump")), "before\n")
         self.pve(self.one, "vdisk_free", volid)
         self.assertEqual(ashlar_json("volume", "list")["volumes"], [])
 
@@ -152,7 +153,8 @@ class Plugin(unittest.TestCase):
             f.write(struct.pack("<Q", len(image)) + image)
 
         def load(volid, rename):
-            return self.pve(self.one, "volume_import", {"open": ["<", "/tmp/in"]}, volid, "raw+size", None, None, 0, rename)
+            stream = {"open": ["<", "/tmp/in"]}
+            return self.pve(self.one, "volume_import", stream, volid, "raw+size", None, None, 0, rename)
 
         volid = load("ashlar:vm-400-disk-0", 0)
         self.assertEqual(holders(volid), {})
@@ -192,7 +194,7 @@ class Plugin(unittest.TestCase):
         self.stop(self.one, volid)
 
     def test_6_takeover_fences_the_old_node(self):
-        """With an SDS down and a new MDM leader. The old node's agent is frozen, so only the SDSs can stop its writes."""
+        """With an SDS down and a new MDM leader. The old node's agent is frozen, so only SDSs can stop its writes."""
         volid = self.alloc(600)
         path = self.start(self.one, volid)
         offsets = range(0, 8 * MIB, MIB)

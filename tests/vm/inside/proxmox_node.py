@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""In a guest: one Proxmox VE node with the kernel client. As a program, it is the second node, controlled over XML-RPC."""
+"""In a guest: one Proxmox VE node with the kernel client. As a program, the second node, serving XML-RPC."""
 import concurrent.futures
 import json
 import mmap
@@ -22,7 +22,8 @@ class Node:
         client.run("sh", "-ec", f"""
             mkdir -p /run/udev/rules.d; cp {client.TOP}/deploy/udev/60-ashlar.rules /run/udev/rules.d
             /lib/systemd/systemd-udevd --daemon >/dev/null 2>&1
-            modprobe overlay; mount -t overlay -o ro,lowerdir={client.TOP}/deploy/proxmox:/usr/share/perl5 none /usr/share/perl5""")
+            modprobe overlay
+            mount -t overlay -o ro,lowerdir={client.TOP}/deploy/proxmox:/usr/share/perl5 none /usr/share/perl5""")
         client.load_module()
         self.agent = client.Agent("--sdc-name", name)
         self.files = {}

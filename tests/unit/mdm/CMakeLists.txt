@@ -30,3 +30,4 @@ ashlar_unit_test(test_mdm_clock SOURCES test_clock.c desk.c cmd.c LIBS ashlar_md
 ashlar_unit_test(test_mdm_gate SOURCES test_gate.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_commands SOURCES test_commands.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_device_details SOURCES test_device_details.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_attachments SOURCES test_attachments.c desk.c cmd.c LIBS ashlar_mdm_core)

@@ -5,6 +5,7 @@ import json
 import pathlib
 import random
 import shutil
+import socket
 import uuid
 
 import nbd
@@ -32,7 +33,11 @@ class Estate:
         path = self.c.dir / "nbd.sock"
         server = self.c.spawn("nbd", build / "ashlar", "nbd", "--volume", name, "--socket", path,
                               "--state-dir", self.c.dir)
-        wait_until("the NBD server", 30, path.exists)
+
+        def listens():
+            with socket.socket(socket.AF_UNIX) as probe:
+                return probe.connect_ex(str(path)) == 0
+        wait_until("the NBD server", 30, listens)
         disk = nbd.NBD()
         disk.connect_uri(f"nbd+unix:///{name}?socket={path}")
         yield disk

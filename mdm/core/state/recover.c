@@ -114,12 +114,12 @@ uint64_t recover_doubt(const struct recover_trail *t, const struct recover_repor
 
 static bool is_away(const struct mdm_state *st, const uint64_t *away, size_t count, uint64_t device)
 {
-	uint64_t sds = mdm_device(st, device)->sds;
+	const Pb__Device *dev = mdm_device(st, device);
 
-	for (size_t i = 0; i < count; i++)
-		if (away[i] == sds)
+	for (size_t i = 0; dev && i < count; i++)
+		if (away[i] == dev->sds)
 			return true;
-	return false;
+	return !dev; /* a backup's last in-sync set may name any id */
 }
 
 struct recover_cost recover_count(const struct mdm_state *st, const uint64_t *away, size_t count)

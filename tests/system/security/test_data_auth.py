@@ -144,8 +144,13 @@ def test_revoked_script_loses_the_keys_it_borrowed(secure, tmp_path):
     secure.ashlar("security", "issue", "--name", "job", "--role", "FrontendConfig", "--out", str(tmp_path / "job"))
     borrowed = Client(secure, str(tmp_path / "job"), uuid.UUID(secure.env["ASHLAR_SDC_GUID"]))
     assert Connection(secure).handshake(borrowed) == ""
+
+    def rotations():
+        return str(secure.ashlar("event", "list", "--limit", "1000")).count("DATA_SECRET_ROTATED")
+    before = rotations()
     secure.ashlar("security", "revoke", "--kind", "script", "job")
-    wait_until("its key to fail", 20, lambda: is_retired(secure, borrowed))
+    wait_until("its key to fail", 20, lambda: "were revoked" in Connection(secure).handshake(borrowed))
+    wait_until("the rotation", 20, lambda: rotations() > before)
 
 
 @pytest.mark.full

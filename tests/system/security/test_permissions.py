@@ -28,17 +28,17 @@ ALLOWED = {
     "query.map": READERS | {"sdc"},
     "query.* security_status security.status access_query.syslog": READERS,
     "mdm_change.enter mdm_change.outdated mdm_change.check-address": {"mdm"},
-    "mdm_change.recover backup restore /clock": SUPER,
+    "mdm_change.recover backup restore /clock.*": SUPER,
     "mdm_change.add mdm_change.remove mdm_change.switch mdm_change.rename": ADMIN,
     "access.user_* access_query.users access_query.audit access_query.exceptions": ADMIN | SECURITY,
     "security.enable security.set_mode security.token_* security.revoke security.rotate access.exception_* "
     "access.syslog_add access.syslog_remove": SECURITY,
     "/volume_add /volume_set /volume_delete /undelete /snapshot /snapshot_set /snapshot_policy /revert /sdc_add /map "
-    "/map_set /unmap /re*.volume /re*.sdc /remove.mapping /rename.snapshot_policy": FRONTEND,
+    "/map_set /map_move /volume_label /unmap /re*.volume /re*.sdc /remove.mapping /rename.snapshot_policy": FRONTEND,
     "/system_create /domain_add /fault_set_add /sds_add /sds_address /sds_reinstall /sds_fault_set /device_add "
     "/device_move /device_failed /device_readmit /accept_rollback /pool_add /pool_set /scrub /leave.* /maintain.* "
     "/re*.domain /re*.fault_set /re*.sds /re*.device /re*.pool /rename.none /rename.mdm upgrade network_test "
-    "mdm_change.transfer mdm_change.add-address mdm_change.remove-address": BACKEND,
+    "/site.* mdm_change.transfer mdm_change.add-address mdm_change.remove-address": BACKEND,
     "*": set(),
 }
 

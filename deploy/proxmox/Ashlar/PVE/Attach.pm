@@ -159,7 +159,8 @@ my sub map_writable ($scfg, $volume, $vmid, $own, @others) {
     } elsif ($source) {
         my @foreign = grep { $_->{sdc} ne sdc_of($scfg, $source) } @others;
 
-        die "volume '$volume->{name}' is attached to SDC '$foreign[0]{sdc}', which is not the migration's source\n"
+        die "volume '$volume->{name}' is attached to SDC '$foreign[0]{sdc}', which is not the migration's source;"
+            . " if a failed migration left it there, run `ashlar volume unmap $volume->{name} $foreign[0]{sdc}`\n"
             if @foreign;
         map_here($scfg, $volume, '--shared') if !$own;
     } elsif (!$own || !is_migrating($vmid)) {

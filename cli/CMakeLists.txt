@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 ashlar_folder_sources(sources core objects snapshot security ops bench drill transfer)
-ashlar_library(ashlar_cli ${sources})
+ashlar_library(ashlar_cli ${sources} ../sdc/transfer/pump.c ../sdc/transfer/stream.c ../sdc/transfer/transfer.c)
 target_link_libraries(ashlar_cli PUBLIC ashlar_mgmt ashlar_proto ashlar_nbd ashlar_vhost ashlar_load ashlar_simulate PkgConfig::JANSSON)
 target_link_libraries(ashlar_cli PRIVATE PkgConfig::XXHASH)
 target_compile_definitions(ashlar_cli PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")

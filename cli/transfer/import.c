@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/transfer/transfer.h"
+#include "sdc/transfer/transfer.h"
 #include "cli/transfer/verbs.h"
 #include "common/base/clean.h"
 #include "common/base/size.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "cli/transfer/transfer.h"
+#include "sdc/transfer/transfer.h"
 
 #include <inttypes.h>
 #include <string.h>

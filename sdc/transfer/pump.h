@@ -3,7 +3,7 @@
 #ifndef ASHLAR_CLI_TRANSFER_PUMP_H
 #define ASHLAR_CLI_TRANSFER_PUMP_H
 
-#include "cli/transfer/stream.h"
+#include "sdc/transfer/stream.h"
 #include "sdc/lib/ashlar.h"
 
 /* The first @size_bytes of @volume, where they differ from @base (NULL: from zeros). */

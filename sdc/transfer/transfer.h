@@ -9,7 +9,7 @@
 #define ASHLAR_CLI_TRANSFER_TRANSFER_H
 
 #include "cli/bench/load.h"
-#include "cli/transfer/pump.h"
+#include "sdc/transfer/pump.h"
 
 enum cli_side { CLI_SIDE_SOURCE, CLI_SIDE_BASE, CLI_SIDE_TARGET, CLI_SIDES };
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "cli/transfer/pump.h"
+#include "sdc/transfer/pump.h"
 
 #include <errno.h>
 #include <semaphore.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "cli/transfer/stream.h"
+#include "sdc/transfer/stream.h"
 
 #include <endian.h>
 #include <errno.h>

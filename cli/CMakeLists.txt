@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: MIT
 ashlar_folder_sources(sources core objects snapshot security ops bench drill transfer)
-ashlar_library(ashlar_cli ${sources} ../sdc/transfer/pump.c ../sdc/transfer/stream.c ../sdc/transfer/transfer.c)
-target_link_libraries(ashlar_cli PUBLIC ashlar_mgmt ashlar_proto ashlar_nbd ashlar_vhost ashlar_load ashlar_simulate PkgConfig::JANSSON)
-target_link_libraries(ashlar_cli PRIVATE PkgConfig::XXHASH)
+ashlar_library(ashlar_cli ${sources})
+target_link_libraries(ashlar_cli PUBLIC ashlar_mgmt ashlar_proto ashlar_nbd ashlar_vhost ashlar_load ashlar_transfer ashlar_simulate PkgConfig::JANSSON)
 target_compile_definitions(ashlar_cli PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 # The library of the data client has the target name "ashlar", so the program is built under another.
 ashlar_program(ashlar_program_cli main.c)

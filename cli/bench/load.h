@@ -32,9 +32,6 @@ struct cli_scratch {
 struct ash_error cli_scratch_make(const struct cli_args *a, const char *prefix, const char *volume,
 				  const char *pool, const char *domain, uint64_t size_bytes,
 				  bool force, struct cli_scratch *ret_scratch);
-/* Registers only the temporary SDC. @s must be zeroed. */
-struct ash_error cli_scratch_add_client(const struct cli_args *a, const char *prefix,
-					struct cli_scratch *s);
 /* Removes what was made. What cannot be removed is named on stderr. Return: all is gone. */
 bool cli_scratch_remove(const struct cli_args *a, struct cli_scratch *s);
 

@@ -52,8 +52,8 @@ static struct ash_error change(const struct cli_args *a, Pb__Command__CCase c_ca
 	return err;
 }
 
-struct ash_error cli_scratch_add_client(const struct cli_args *a, const char *prefix,
-					struct cli_scratch *s)
+static struct ash_error add_client(const struct cli_args *a, const char *prefix,
+				   struct cli_scratch *s)
 {
 	Pb__CmdSdcAdd c = PB__CMD_SDC_ADD__INIT;
 	uint64_t random[2];
@@ -193,7 +193,7 @@ struct ash_error cli_scratch_make(const struct cli_args *a, const char *prefix, 
 	if (!ash_failed(&err) && !volume)
 		err = check_room(a, s);
 	if (!ash_failed(&err))
-		err = cli_scratch_add_client(a, prefix, s);
+		err = add_client(a, prefix, s);
 	if (!ash_failed(&err) && !volume)
 		err = add_volume(a, s);
 	pb__reply__free_unpacked(reply, NULL);

@@ -9,12 +9,12 @@
 
 #define BAR "####################"
 #define BAR_WIDTH (sizeof(BAR) - 1)
-#define LINE_INTERVAL_MS 10000
 
 static void format_line(const struct cli_progress *p, char *line, size_t room)
 {
-	uint64_t total = p->pgs_done + p->pgs_left, left = p->seconds_left;
-	char rate[32] = "", eta[48] = "", size[16];
+	uint64_t total = p->bytes_total ? p->bytes_total : p->pgs_done + p->pgs_left;
+	uint64_t done = p->bytes_total ? p->bytes_done : p->pgs_done, left = p->seconds_left;
+	char rate[32] = "", eta[48] = "", count[48] = "", size[16];
 
 	if (!total) {
 		snprintf(line, room, "waiting: %s", *p->pending ? p->pending : "confirming");
@@ -26,9 +26,11 @@ static void format_line(const struct cli_progress *p, char *line, size_t room)
 	if (left)
 		snprintf(eta, sizeof(eta), ", ETA %" PRIu64 ":%02" PRIu64 ":%02" PRIu64,
 			 left / 3600, left / 60 % 60, left % 60);
-	snprintf(line, room, "[%-*.*s] %3" PRIu64 "%% %" PRIu64 "/%" PRIu64 " PGs%s%s; %s",
-		 (int)BAR_WIDTH, (int)(p->pgs_done * BAR_WIDTH / total), BAR,
-		 p->pgs_done * 100 / total, p->pgs_done, total, rate, eta, p->pending);
+	if (!p->bytes_total)
+		snprintf(count, sizeof(count), " %" PRIu64 "/%" PRIu64 " PGs", done, total);
+	snprintf(line, room, "[%-*.*s] %3" PRIu64 "%%%s%s%s; %s", (int)BAR_WIDTH,
+		 (int)(done * BAR_WIDTH / total), BAR, done * 100 / total, count, rate, eta,
+		 p->pending);
 }
 
 void cli_progress_show(const struct cli_progress *p, uint64_t *next_line_ms)
@@ -47,7 +49,7 @@ void cli_progress_show(const struct cli_progress *p, uint64_t *next_line_ms)
 		fprintf(stderr, "\r%.*s\033[K", window.ws_col - 1, line);
 	} else if (*p->pending && cli_now_ms() >= *next_line_ms) {
 		cli_line(stderr, "", line);
-		*next_line_ms = cli_now_ms() + LINE_INTERVAL_MS;
+		*next_line_ms = cli_now_ms() + CLI_PROGRESS_LINE_MS;
 	}
 }
 

@@ -460,6 +460,9 @@ const struct cli_verb cli_snapshot_verbs[] = {
 	 "A full stream creates the volume. An increment needs it unmapped, with the base snapshot.\n"
 	 "Nothing changes unless the whole stream is intact.",
 	 "ashlar snapshot import v1 --input s2.stream", cli_import_opts, cli_snapshot_import, NULL},
+	{"snapshot", "transfers", "List the running exports, imports, diffs and copies",
+	 "End one with `ashlar sdc remove NAME --force`.", "ashlar snapshot transfers", NULL,
+	 cli_snapshot_transfers, NULL},
 	{"snapshot", "merges", "Show the progress of merges after deletions",
 	 "A merge in state waiting has freed its space, and ends once all replicas are in sync.",
 	 "ashlar snapshot merges", NULL, cli_list, &cli_merge_object},

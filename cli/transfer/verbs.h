@@ -7,6 +7,7 @@
 
 extern const struct cli_opt cli_diff_opts[], cli_export_opts[], cli_import_opts[], cli_copy_opts[];
 
+int cli_snapshot_transfers(const struct cli_args *a);
 int cli_snapshot_diff(const struct cli_args *a);
 int cli_snapshot_export(const struct cli_args *a);
 int cli_snapshot_import(const struct cli_args *a);

@@ -80,6 +80,8 @@ void sdc_open_id(struct sdc *sdc, uint64_t volume, const char *name, bool read_o
 struct sdc_vol *sdc_resume(struct sdc *sdc, uint64_t volume, uint64_t epoch);
 /* Limits do not count any more: whoever uses the volume is about to end, and waits for its I/O. */
 void sdc_end_limits(struct sdc_vol *vol);
+/* Ends the open: its I/O completes with -ESHUTDOWN, even where no server answers. */
+void sdc_abort(struct sdc_vol *vol);
 /* Waits for I/O in flight, not for limits. */
 void sdc_close(struct sdc_vol *vol, void (*done)(void *arg), void *arg);
 void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info);

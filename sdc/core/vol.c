@@ -238,6 +238,12 @@ void sdc_end_limits(struct sdc_vol *vol)
 	sdc_io_let_go(vol);
 }
 
+void sdc_abort(struct sdc_vol *vol)
+{
+	sdc_vol_die(vol, -ESHUTDOWN, "aborted by the application");
+	sdc_kick(vol->sdc);
+}
+
 void sdc_close(struct sdc_vol *vol, void (*done)(void *arg), void *arg)
 {
 	vol->closing = true;

@@ -386,6 +386,19 @@ int ash_close(struct ash_volume *volume)
 	return 0;
 }
 
+static void job_abort(struct job *job)
+{
+	sdc_abort(job->volume->vol);
+	job_over(job, 0);
+}
+
+int ash_abort(struct ash_volume *volume)
+{
+	struct job job = {.volume = volume};
+
+	return job_run(volume->cluster, &job, job_abort);
+}
+
 void ash_volume_info(struct ash_volume *volume, struct ash_volume_info *ret_info)
 {
 	pthread_mutex_lock(&volume->lock);

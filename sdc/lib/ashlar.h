@@ -103,6 +103,9 @@ int ash_open(struct ash_cluster *cluster, const char *volume, unsigned flags, ui
 	     struct ash_volume **ret_volume, char *message);
 /* Waits for the volume's I/O in flight. The volume is gone afterwards. Return: 0 or -EDEADLK. */
 int ash_close(struct ash_volume *volume);
+/* Makes the open dead, so that I/O and calls that wait for it in other threads end with -ESHUTDOWN.
+ * It must still be closed. Return: 0 or -EDEADLK. */
+int ash_abort(struct ash_volume *volume);
 
 struct ash_volume_info {
 	uint64_t size_bytes;

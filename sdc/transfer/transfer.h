@@ -1,71 +1,92 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The temporary SDC and volumes of a command that moves data.
+ * Moves volume contents: diff, export, import and copy. See docs/backup.md.
  *
- * The first error stays in @err, and every later step then does nothing, so a command is a plain
- * sequence of steps that ends with cli_transfer_end().
+ * Every call blocks, and none prints or handles signals. Transfers share no state, so several
+ * threads may run one each. session.h and pump.h have the steps, for other sequences.
  */
-#ifndef ASHLAR_CLI_TRANSFER_TRANSFER_H
-#define ASHLAR_CLI_TRANSFER_TRANSFER_H
+#ifndef ASHLAR_SDC_TRANSFER_TRANSFER_H
+#define ASHLAR_SDC_TRANSFER_TRANSFER_H
 
-#include "cli/bench/load.h"
-#include "sdc/transfer/pump.h"
+#include "proto/mgmt/ashlar.pb-c.h"
+#include "sdc/lib/ashlar.h"
+#include "sdc/transfer/stream.h"
 
-enum cli_side { CLI_SIDE_SOURCE, CLI_SIDE_BASE, CLI_SIDE_TARGET, CLI_SIDES };
-
-struct cli_transfer_volume {
-	char name[ASH_NAME_MAX + 1];
-	uint64_t id, size_bytes;
-	bool temporary; /* deleted at the end, with its snapshots */
-	struct ash_volume *open;
+struct ash_transfer_progress {
+	uint64_t size_bytes;	   /* of the volume */
+	uint64_t done_bytes;	   /* position in the volume */
+	uint64_t data_bytes;	   /* moved so far, without zeros */
+	uint64_t unreadable_bytes; /* replaced by zeros */
 };
 
-struct cli_transfer {
-	const struct cli_args *args;
-	struct ash_error err;
-	Pb__Reply *reply;
-	const Pb__Map *map; /* any step but cli_transfer_find() may replace it */
-	struct cli_scratch client;
-	struct ash_cluster *cluster;
-	struct cli_transfer_volume side[CLI_SIDES];
-	struct cli_meter meter;
+/**
+ * struct ash_transfer_env - the cluster, and the caller's callbacks. Each gets @arg.
+ * @mdms: addresses for the data client, as in struct ash_connect_opts.
+ * @timeout_ms: for opening a volume, and for resending a request after an MDM failover.
+ * @call: sends one management request. Returns the reply, or NULL and the error; ASH_E_UNREACHABLE
+ *	means that the outcome is unknown.
+ *
+ * The others may be NULL:
+ * @cancelled: polled, also from a thread of the library. Once it is true, the transfer aborts its
+ *	I/O, removes its temporary objects and fails.
+ * @progress: called after each extent.
+ * @unreadable: called for each range that no replica can supply, which is then transferred as
+ *	zeros. Without it such a range fails the transfer.
+ * @leftover: a temporary object could not be removed, and the MDM will not remove it either.
+ *	@kind is PB__KIND__KIND_VOLUME or PB__KIND__KIND_SDC.
+ */
+struct ash_transfer_env {
+	const char *mdms;
+	uint32_t timeout_ms;
+	Pb__Reply *(*call)(void *arg, Pb__Request *request, struct ash_error *ret_err);
+	bool (*cancelled)(void *arg);
+	void (*progress)(void *arg, const struct ash_transfer_progress *progress);
+	void (*unreadable)(void *arg, uint64_t offset, uint64_t bytes);
+	void (*leftover)(void *arg, Pb__Kind kind, const char *name, const struct ash_error *err);
+	void *arg;
 };
 
-static inline bool cli_transfer_ok(const struct cli_transfer *t)
-{
-	return !ash_failed(&t->err);
-}
+/* A volume as it is now, or a snapshot. With @base (else NULL), only the changes since that one. */
+struct ash_transfer_source {
+	const char *name, *base;
+};
 
-void cli_transfer_begin(struct cli_transfer *t, const struct cli_args *a);
-/* Removes what is temporary. Returns 0, or prints the error and returns its exit code. */
-int cli_transfer_end(struct cli_transfer *t);
-/* Fetches the current map. */
-void cli_transfer_refresh(struct cli_transfer *t);
-/* NULL, and an error, if there is no such volume. */
-const Pb__Volume *cli_transfer_find(struct cli_transfer *t, const char *name);
-/* Fails unless @name is valid and unused. */
-void cli_transfer_require_free(struct cli_transfer *t, const char *name, const char *advice);
-/* Sends a command about the volume of @side and the temporary SDC. */
-void cli_transfer_command(struct cli_transfer *t, enum cli_side side, Pb__Command__CCase c_case,
-			  void *body);
+/**
+ * struct ash_transfer_target - where an import goes.
+ * @volume: created by a full stream, updated by an increment.
+ * @snapshot: name of the imported snapshot; NULL for the exported name.
+ * @pool: id of a new volume's pool; 0 if the cluster has only one.
+ * @force: an increment may discard changes to @volume that are in no snapshot.
+ */
+struct ash_transfer_target {
+	const char *volume, *snapshot;
+	uint64_t pool;
+	bool force;
+};
 
-/* Whether it is a snapshot that still has the contents it was created with. */
-bool cli_is_pristine(const Pb__Volume *v);
-/* The id of a pristine snapshot's contents. */
-void cli_content_id(const Pb__Map *map, const Pb__Volume *v, char ret_id[CLI_STREAM_ID_BYTES]);
+struct ash_transfer_result {
+	struct ash_transfer_progress progress;
+	char snapshot[ASH_NAME_MAX + 1]; /* of an import or export: the snapshot's name */
+};
 
-/* Opens a pristine snapshot, or a temporary snapshot of any other volume, read-only. */
-void cli_transfer_open_source(struct cli_transfer *t, enum cli_side side, const char *name);
-/* Fails if a source became writable while it was read. */
-void cli_transfer_verify_sources(struct cli_transfer *t);
-struct cli_delta cli_transfer_delta(const struct cli_transfer *t);
+/* An error ends the transfer. */
+typedef struct ash_error ash_change_fn(void *arg, uint64_t offset, const struct ash_change *change);
 
-/* Opens a temporary target: empty in @pool, or a clone of @base. */
-void cli_transfer_open_target(struct cli_transfer *t, uint64_t pool, uint64_t base,
-			      uint64_t size_bytes);
-/* Flushes, closes and unmaps the target. */
-void cli_transfer_close_target(struct cli_transfer *t);
-/* Gives the target its final name. */
-void cli_transfer_publish(struct cli_transfer *t, const char *name);
+/* Visits all ranges in order, unchanged ones included, and reads no data. */
+struct ash_error ash_transfer_diff(const struct ash_transfer_env *env,
+				   const struct ash_transfer_source *source, ash_change_fn *visit,
+				   void *arg);
+struct ash_error ash_transfer_export(const struct ash_transfer_env *env,
+				     const struct ash_transfer_source *source,
+				     struct ash_stream_io *out,
+				     struct ash_transfer_result *ret_result);
+/* A failure leaves the target as it was. */
+struct ash_error ash_transfer_import(const struct ash_transfer_env *env, struct ash_stream_io *in,
+				     const struct ash_transfer_target *target,
+				     struct ash_transfer_result *ret_result);
+/* Creates the volume @name in the pool with the id @pool; 0 is the source's pool. */
+struct ash_error ash_transfer_copy(const struct ash_transfer_env *env, const char *source,
+				   const char *name, uint64_t pool,
+				   struct ash_transfer_result *ret_result);
 
 #endif

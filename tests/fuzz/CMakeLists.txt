@@ -38,6 +38,8 @@ ashlar_fuzz_target(access FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_
 ashlar_fuzz_target(snapshot FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
 ashlar_fuzz_target(saved_map FORMAT SOURCES mapcheck.c ../../sds/shell/reactor_plan.c LIBS ashlar_io ashlar_map)
 ashlar_fuzz_target(backup FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
+ashlar_fuzz_target(stream SOURCES ../../sdc/transfer/stream.c LIBS PkgConfig::XXHASH)
+target_compile_definitions(fuzz_stream PRIVATE FUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION)
 ashlar_fuzz_target(conf LIBS ashlar_base)
 ashlar_fuzz_target(credentials LIBS ashlar_ctl)
 ashlar_fuzz_target(vhost LIBS ashlar_vhost_device)

@@ -334,7 +334,7 @@ struct ash_error mdm_check_writable(const struct mdm_state *st, const Pb__Volume
 				      "volume \"%s\" is %s and cannot be changed; map it with "
 				      "--read-only, or use `ashlar volume clone`",
 				      vol->name, vol->read_only ? "read-only" : "secure");
-	if (mdm_volume_provisioned(vol))
+	if (mdm_volume_provisioned(vol) || vol->owner)
 		return ash_error_ok();
 	return mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, true, vol->size);
 }

@@ -106,7 +106,7 @@ static void remove_volume(struct mdm_state *st, struct batch *batch, Pb__Volume 
 	mdm_cut_abandon_for(st, vol->id, "a member was deleted");
 	if (vol->source_policy)
 		mdm_policy_remove_source(st, vol, false);
-	if (!purge && mdm_pool(st, vol->pool)->undelete_s) {
+	if (!purge && !vol->owner && mdm_pool(st, vol->pool)->undelete_s) {
 		mdm_layer_ensure(st, vol);
 		retained = retain(st, mdm_pb_clone(vol));
 	}
@@ -131,6 +131,8 @@ void mdm_volume_delete(struct mdm_state *st, Pb__Volume *vol, bool purge)
 static bool is_selected(const struct mdm_state *st, const Pb__CmdVolumeDelete *c, uint64_t vtree,
 			const Pb__Volume *vol)
 {
+	if (vol->owner && vol->id != c->volume) /* its transfer continues */
+		return false;
 	if (c->group)
 		return vol->group == c->group;
 	if (vol->id == c->volume)

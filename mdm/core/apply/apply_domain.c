@@ -209,6 +209,7 @@ static void remove_sdc(struct mdm_state *st, uint64_t sdc, bool force)
 		if (m->sdc == sdc)
 			mdm_apply_unmap(st, m, false);
 	}
+	mdm_delete_owned(st, sdc);
 	mdm_remove(st, PB__KIND__KIND_SDC, sdc);
 }
 
@@ -248,6 +249,7 @@ static void remove_apply(struct mdm_state *st, const void *body, struct mdm_resu
 {
 	const Pb__CmdRemove *c = body;
 	void *obj = mdm_find(st, (int)c->kind, c->id);
+	bool temporary = c->kind == PB__KIND__KIND_SDC && mdm_sdc_is_temporary(st, c->id);
 	char name[64];
 
 	snprintf(name, sizeof(name), "%s", mdm_obj_name((int)c->kind, obj));
@@ -279,7 +281,7 @@ static void remove_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		mdm_remove(st, (int)c->kind, c->id);
 		break;
 	}
-	if (*name)
+	if (*name && !temporary)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "REMOVED", (int)c->kind, name,
 			  "%s \"%s\" was removed", mdm_kind_info((int)c->kind)->noun, name);
 }

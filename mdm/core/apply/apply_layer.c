@@ -199,6 +199,15 @@ void mdm_vtrees_settle(struct mdm_state *st, struct ash_htab *vtrees)
 	ash_htab_done(vtrees);
 }
 
+void mdm_vtrees_settle_all(struct mdm_state *st)
+{
+	struct ash_htab vtrees = {0};
+
+	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+		mdm_count(&vtrees, layer->vtree);
+	mdm_vtrees_settle(st, &vtrees);
+}
+
 void mdm_vtree_settle(struct mdm_state *st, uint64_t vtree)
 {
 	struct ash_htab vtrees = {0};

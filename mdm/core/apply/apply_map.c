@@ -11,6 +11,7 @@
 #include "common/shared/limiter.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/mapping_probe.h"
 
 #define VOLUME_NAME(st, id) mdm_name(st, PB__KIND__KIND_VOLUME, id)
@@ -39,6 +40,8 @@ static struct ash_error sdc_check(const struct mdm_state *st, const void *body)
 			ASH_E_INVALID,
 			"SDC \"%s\": the address has %zu characters; the limit is 255", c->name,
 			strlen(c->address));
+	if (c->temporary && !mdm_gate_enabled(st, ASH_GATE_TRANSFERS))
+		return mdm_gate_require(st, ASH_GATE_TRANSFERS, "a temporary SDC");
 	other = mdm_find_sdc_guid(st, &c->guid);
 	if (other)
 		return ash_error_make(
@@ -56,6 +59,7 @@ static void sdc_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	pb__sdc__init(sdc);
 	sdc->id = res->id = mdm_new_id(st);
 	sdc->approved = true;
+	sdc->temporary = c->temporary;
 	mdm_set_string(&sdc->name, c->name);
 	mdm_set_string(&sdc->address, c->address);
 	mdm_set_bytes(&sdc->guid, c->guid.data, c->guid.len);
@@ -139,6 +143,11 @@ static struct ash_error map_check(const struct mdm_state *st, const void *body)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, c->volume);
 	if (!mdm_sdc(st, c->sdc))
 		return mdm_no_such(PB__KIND__KIND_SDC, c->sdc);
+	if (vol->owner != (mdm_sdc_is_temporary(st, c->sdc) ? c->sdc : 0))
+		return ash_error_make(ASH_E_INVALID,
+				      "volume \"%s\" cannot be mapped to SDC \"%s\": the temporary "
+				      "objects of a transfer work only with each other",
+				      vol->name, SDC_NAME(st, c->sdc));
 	if (mdm_find_mapping(st, c->volume, c->sdc))
 		return ash_error_make(ASH_E_EXISTS,
 				      "volume \"%s\" is already mapped to SDC \"%s\"; to change "

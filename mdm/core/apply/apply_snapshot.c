@@ -40,7 +40,7 @@ struct ash_error mdm_check_vtree_room(const struct mdm_state *st, const Pb__Volu
 				      size_t more)
 {
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, other)
-		more += other->vtree == vol->vtree;
+		more += other->vtree == vol->vtree && !other->owner;
 	return check_vtree_count(vol, more);
 }
 
@@ -73,6 +73,26 @@ Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, ui
 
 /* ---------------------------------------------------------------- snapshots and clones */
 
+/* A user's snapshot of a temporary volume must not outlive a failed transfer. */
+static struct ash_error check_source(const struct mdm_state *st, const Pb__CmdSnapshot *c,
+				     const Pb__SnapshotDef *def, const Pb__Volume *vol)
+{
+	struct ash_error err;
+
+	if (!*def->publish_as && (!vol->owner || vol->owner == c->owner))
+		return ash_error_ok();
+	if (!*def->publish_as)
+		return ash_error_make(ASH_E_INVALID, "volume \"%s\" belongs to a transfer",
+				      vol->name);
+	if (!vol->owner || c->owner || c->n_defs != 1 || !*def->name ||
+	    !strcmp(def->name, def->publish_as))
+		return ash_error_make(ASH_E_INVALID,
+				      "volume \"%s\" cannot be published with this snapshot",
+				      vol->name);
+	err = mdm_check_name(st, PB__KIND__KIND_VOLUME, def->publish_as, 0, vol->id);
+	return ash_failed(&err) ? err : mdm_check_publish(st, vol);
+}
+
 static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnapshot *c, size_t at,
 				  struct ash_htab *by_vtree)
 {
@@ -93,7 +113,11 @@ static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnaps
 					      def->name);
 	}
 	err = check_labels(st, def->name, def->origin);
-	return ash_failed(&err) ? err : check_vtree_count(vol, mdm_count(by_vtree, vol->vtree));
+	if (!ash_failed(&err))
+		err = check_source(st, c, def, vol);
+	if (ash_failed(&err) || c->owner)
+		return err;
+	return check_vtree_count(vol, mdm_count(by_vtree, vol->vtree));
 }
 
 struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSnapshot *c)
@@ -109,8 +133,13 @@ struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSna
 		return ash_error_make(ASH_E_STALE, "the policy no longer needs this snapshot");
 	if (!ash_failed(&err))
 		err = check_duration(c->secure_s);
+	if (!ash_failed(&err))
+		err = mdm_check_owner(st, c->owner);
+	if (!ash_failed(&err) && c->owner && c->secure_s)
+		err = ash_error_make(ASH_E_INVALID, "a temporary snapshot cannot be secure");
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		mdm_count(&by_vtree, vol->vtree);
+		if (!vol->owner)
+			mdm_count(&by_vtree, vol->vtree);
 	for (size_t i = 0; i < c->n_defs && !ash_failed(&err); i++)
 		err = check_def(st, c, i, &by_vtree);
 	ash_htab_done(&by_vtree);
@@ -145,6 +174,15 @@ static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Vo
 	mdm_set_string(&snap->name, name);
 }
 
+static void publish_source(struct mdm_state *st, const Pb__SnapshotDef *def)
+{
+	Pb__Volume *vol = mdm_volume(st, def->volume);
+
+	vol->owner = 0;
+	mdm_set_string(&vol->name, def->publish_as);
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+}
+
 void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 {
 	const Pb__CmdSnapshot *c = cut->snapshot;
@@ -170,6 +208,9 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 		snap->request = c->request;
 		snap->read_only = c->read_only;
 		snap->secure_until_unix_s = c->secure_s ? snap->created_unix_s + c->secure_s : 0;
+		snap->owner = c->owner;
+		if (*c->defs[i]->publish_as)
+			publish_source(st, c->defs[i]);
 		snap->policy = c->policy;
 		snap->policy_seq = policy ? policy->published : 0;
 		mdm_add(st, PB__KIND__KIND_VOLUME, snap);
@@ -186,6 +227,22 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 
 /* ---------------------------------------------------------------- revert */
 
+static struct ash_error unconfirmed(const struct mdm_state *st, const Pb__Volume *vol,
+				    const Pb__Fence *f)
+{
+	if (mdm_fence_is_orphan(st, f))
+		return ash_error_make(ASH_E_STATE,
+				      "SDS \"%s\" may still be writing to volume \"%s\"; try again "
+				      "once its pool has no unavailable PGs (`ashlar status`)",
+				      mdm_name(st, PB__KIND__KIND_SDS, f->pending_sds[0]),
+				      vol->name);
+	return ash_error_make(ASH_E_STATE,
+			      "%zu SDSs have not confirmed the unmap of volume \"%s\"; if they "
+			      "are known to be dead, run `ashlar volume unmap %s %s --force`",
+			      f->n_pending_sds, vol->name, vol->name,
+			      mdm_name(st, PB__KIND__KIND_SDC, f->sdc));
+}
+
 /* A host that still has the volume would write cached metadata over the reverted contents. */
 static struct ash_error check_detached(const struct mdm_state *st, const Pb__Volume *vol)
 {
@@ -198,12 +255,7 @@ static struct ash_error check_detached(const struct mdm_state *st, const Pb__Vol
 			vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
 	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
 		if (f->node == vol->node)
-			return ash_error_make(
-				ASH_E_STATE,
-				"%zu SDSs have not confirmed the unmap of volume \"%s\"; if they "
-				"are known to be dead, run `ashlar volume unmap %s %s --force`",
-				f->n_pending_sds, vol->name, vol->name,
-				mdm_name(st, PB__KIND__KIND_SDC, f->sdc));
+			return unconfirmed(st, vol, f);
 	if (mdm_cut_of(st, vol->id))
 		return ash_error_make(ASH_E_STATE,
 				      "a snapshot of volume \"%s\" is in progress; try again",
@@ -230,9 +282,10 @@ struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRever
 				     source->size - vol->size);
 	if (!ash_failed(&err))
 		err = check_labels(st, c->snapshot_name, c->snapshot_origin);
-	if (!ash_failed(&err))
-		err = c->delete_source ? mdm_check_delete(st, source, false)
-				       : mdm_check_vtree_room(st, vol, *c->snapshot_name != '\0');
+	if (!ash_failed(&err) && c->delete_source)
+		err = mdm_check_delete(st, source, false);
+	if (!ash_failed(&err) && (!c->delete_source || source->owner))
+		err = mdm_check_vtree_room(st, vol, *c->snapshot_name != '\0');
 	return ash_failed(&err) ? err : check_detached(st, vol);
 }
 
@@ -250,7 +303,8 @@ void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 		vol->size = source->size;
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_REVERTED", PB__KIND__KIND_VOLUME, vol->name,
-		  "volume \"%s\" was reverted to \"%s\"", vol->name, source->name);
+		  "volume \"%s\" was reverted to \"%s\"", vol->name,
+		  source->owner ? c->snapshot_name : source->name);
 	if (*c->snapshot_name) {
 		Pb__Volume *snap = mdm_volume_derive(st, vol, vol->layer);
 
@@ -280,7 +334,7 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		return ash_error_make(ASH_E_INVALID,
 				      "\"%s\" belongs to no snapshot policy, so it has no lock",
 				      vol->name);
-	if (c->secure_s && vol->type == PB__VOLUME_TYPE__VOLUME_BASE)
+	if (c->secure_s && (vol->type == PB__VOLUME_TYPE__VOLUME_BASE || vol->owner))
 		return ash_error_make(ASH_E_INVALID, "\"%s\" is no snapshot and cannot be secured",
 				      vol->name);
 	if (writer && (c->secure_s || c->read_only == PB__TOGGLE__TOGGLE_ON))

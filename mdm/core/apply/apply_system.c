@@ -5,7 +5,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/base/name.h"
-#include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/security.h"
 
 #define LEASE_MS 600
@@ -189,6 +189,8 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 	st->system->features |= added;
 	if (added & ASH_GATE_REACTORS)
 		mdm_reactors_enable(st, body);
+	if (added & ASH_GATE_LAYER_RECLAIM)
+		mdm_vtrees_settle_all(st); /* marks the forks */
 	st->system->version = st->making;
 	st->changed = true;
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "SYSTEM_UPGRADED", 0, st->system->name,

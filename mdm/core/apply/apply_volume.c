@@ -110,6 +110,10 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (!ash_failed(&err))
 		err = check_size(c->name, c->size);
 	if (!ash_failed(&err))
+		err = mdm_check_owner(st, c->owner);
+	if (!ash_failed(&err) && c->owner && !c->thin)
+		err = ash_error_make(ASH_E_INVALID, "a temporary volume must be thin");
+	if (!ash_failed(&err))
 		err = check_pool_ready(st, pool, c->name);
 	if (!ash_failed(&err))
 		err = mdm_check_room(st, pool, c->name, c->thin, c->size);
@@ -130,6 +134,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	vol->pool = c->pool;
 	vol->size = c->size;
 	vol->thin = c->thin;
+	vol->owner = c->owner;
 	/* Volumes start at different PGs, or the first chunks of all would share a device. */
 	vol->first_pg = ash_mix64(vol->vtree) & (pool->pg_count - 1);
 	vol->created_unix_s = c->unix_s ? c->unix_s : st->unix_ms / 1000;
@@ -156,6 +161,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, c->volume);
 	if (*c->name)
 		err = mdm_check_name(st, PB__KIND__KIND_VOLUME, c->name, 0, vol->id);
+	if (!ash_failed(&err) && c->publish)
+		err = mdm_check_publish(st, vol);
 	if (ash_failed(&err) || !c->size || c->size == vol->size)
 		return err;
 	err = check_size(vol->name, c->size);
@@ -182,6 +189,8 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	res->id = vol->id;
 	if (*c->name)
 		mdm_set_string(&vol->name, c->name);
+	if (c->publish)
+		vol->owner = 0;
 	if (c->size)
 		vol->size = c->size;
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);

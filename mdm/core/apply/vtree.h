@@ -53,6 +53,7 @@ uint64_t mdm_layer_add_child(struct mdm_state *st, uint64_t parent);
 void mdm_vtree_settle(struct mdm_state *st, uint64_t vtree);
 /* The same for every key of @vtrees, which it frees. */
 void mdm_vtrees_settle(struct mdm_state *st, struct ash_htab *vtrees);
+void mdm_vtrees_settle_all(struct mdm_state *st);
 
 /* ---------------------------------------------------------------- apply_cut.c */
 
@@ -90,6 +91,15 @@ void mdm_volume_delete(struct mdm_state *st, Pb__Volume *vol, bool purge);
 void mdm_volume_retain_contents(struct mdm_state *st, const Pb__Volume *vol);
 /* True if CmdExpire would change something at that time. */
 bool mdm_expiry_due(const struct mdm_state *st, uint64_t unix_s);
+
+/* ---------------------------------------------------------------- apply_temporary.c */
+
+/* @owner: Volume.owner of a new volume; 0 is always accepted. */
+struct ash_error mdm_check_owner(const struct mdm_state *st, uint64_t owner);
+/* May @vol become an ordinary volume? */
+struct ash_error mdm_check_publish(const struct mdm_state *st, const Pb__Volume *vol);
+/* Deletes the temporary volumes of an SDC that is being removed. */
+void mdm_delete_owned(struct mdm_state *st, uint64_t sdc);
 
 /* ---------------------------------------------------------------- apply_snapshot_policy.c */
 

@@ -107,6 +107,8 @@ uint64_t room_taken(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_kno
 /* Groups that take no new data, because a device with a copy of theirs has only left what is kept.
  */
 uint32_t room_closed_groups(const struct mdm_service *svc, const Pb__Pool *pool);
+/* How to free space in the pool, as the end of a message. */
+const char *room_advice(const struct mdm_state *st, uint64_t pool);
 
 /* ctl_groups.c. Counts what svc_dev has of the groups, if the map has changed since. */
 void groups_count(struct mdm_service *svc);

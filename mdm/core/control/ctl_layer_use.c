@@ -252,7 +252,7 @@ static void collect(struct tally *t)
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		struct use *u = ash_htab_get(&t->by_layer, vol->layer);
 
-		if (!u)
+		if (!u || vol->owner)
 			continue;
 		u->references++;
 		add_reader(u, vol, 1);

@@ -242,6 +242,20 @@ struct ash_error room_check_layout(struct mdm_service *svc, const Pb__CmdPoolSet
 
 /* ---------------------------------------------------------------- events */
 
+const char *room_advice(const struct mdm_state *st, uint64_t pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->pool == pool)
+			return "add devices, purge retained volumes (`ashlar volume list-deleted`), "
+			       "or delete volumes or snapshots";
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->pool == pool && !vol->owner &&
+		    vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT)
+			return "add devices, or delete snapshots (`ashlar snapshot list`) or "
+			       "volumes; discarding frees nothing that a snapshot holds";
+	return "add devices, discard, or delete volumes";
+}
+
 static void tell_refused(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	uint32_t closed = room_closed_groups(svc, pool);
@@ -252,8 +266,8 @@ static void tell_refused(struct mdm_service *svc, const Pb__Pool *pool)
 		snprintf(groups, sizeof(groups), "%u of %u", closed, pool->pg_count);
 	ctl_pool_event(svc, pool, PB__SEVERITY__SEV_CRITICAL, "POOL_FULL",
 		       "writes that need new space are refused: %s PGs have only spare "
-		       "capacity left; add devices, discard, or delete volumes",
-		       groups);
+		       "capacity left; %s",
+		       groups, room_advice(svc->st, pool->id));
 }
 
 static void tell_full(struct mdm_service *svc, const Pb__Pool *pool, struct svc_pool *p,

@@ -7,6 +7,8 @@
 #include "mdm/core/state/gate.h"
 
 #define EXPIRE_MS 500
+#define RETRY_MIN_S 2 /* between attempts at a missed slot */
+#define RETRY_MAX_S 300
 #define RETIRES_MAX 32 /* in flight */
 
 struct svc_snapshots *snapshots_of(struct mdm_service *svc)
@@ -36,6 +38,7 @@ static void free_report(void *value)
 	clear_table(&report->cuts, mdm_pb_free);
 	clear_table(&report->merges, mdm_pb_free);
 	clear_table(&report->drains, mdm_pb_free);
+	free(report->lost);
 	free(report);
 }
 
@@ -47,6 +50,8 @@ void snapshots_forget(struct mdm_service *svc)
 		cut_job_free(ash_container_of(it, struct cut_job, node));
 	clear_table(&s->reports, free_report);
 	clear_table(&s->merge_bytes, free);
+	clear_table(&s->unattended, free);
+	ash_htab_done(&s->retry_ms);
 	free(s);
 	svc->snapshots = NULL;
 }
@@ -87,15 +92,28 @@ static void put_copy(struct ash_htab *table, uint64_t key, const void *message)
 		abort();
 }
 
+static void take_lost(struct snapshot_report *report, const Pb__DeviceStats *dev)
+{
+	for (size_t i = 0; i < dev->n_lost; i++) {
+		report->lost = ash_xrealloc(report->lost,
+					    (report->lost_count + 1) * sizeof(*report->lost));
+		report->lost[report->lost_count++] =
+			(struct lost_block){dev->device, dev->lost[i]->node, dev->lost[i]->offset};
+	}
+}
+
 void snapshots_heartbeat(struct mdm_service *svc, uint64_t sds, const Pb__Heartbeat *hb)
 {
 	struct svc_snapshots *s = snapshots_of(svc);
-	struct snapshot_report *report;
+	struct snapshot_report *report = ash_xcalloc(1, sizeof(*report));
 
 	free_report(ash_htab_remove(&s->reports, sds));
-	if (!hb->n_cuts && !hb->n_merges)
+	for (size_t i = 0; i < hb->n_devices; i++)
+		take_lost(report, hb->devices[i]);
+	if (!hb->n_cuts && !hb->n_merges && !report->lost) {
+		free_report(report);
 		return;
-	report = ash_xcalloc(1, sizeof(*report));
+	}
 	for (size_t i = 0; i < hb->n_cuts; i++)
 		put_copy(&report->cuts, hb->cuts[i]->cut, hb->cuts[i]);
 	for (size_t i = 0; i < hb->n_merges; i++)
@@ -172,16 +190,38 @@ static uint64_t secure_seconds(const Pb__SnapshotPolicy *policy)
 	return seconds < MDM_DURATION_MAX_S ? seconds : MDM_DURATION_MAX_S;
 }
 
+/* A failed attempt may pause writes, so the attempts become rarer as the failure lasts. */
+static bool retry_due(struct mdm_service *svc, const Pb__SnapshotPolicy *policy, uint64_t unix_s)
+{
+	struct ash_htab *retry_ms = &snapshots_of(svc)->retry_ms;
+	uint64_t now_ms = svc_now(svc) / SVC_MS, pause_s;
+
+	if (!*policy->error || unix_s <= policy->slot_unix_s ||
+	    unix_s < policy->failed_unix_s + RETRY_MIN_S ||
+	    now_ms < (uintptr_t)ash_htab_get(retry_ms, policy->id))
+		return false;
+	pause_s = RETRY_MIN_S + (unix_s - policy->failed_unix_s) / 4;
+	if (pause_s > RETRY_MAX_S)
+		pause_s = RETRY_MAX_S;
+	if (ash_htab_put(retry_ms, policy->id, (void *)(uintptr_t)(now_ms + pause_s * 1000)))
+		abort();
+	return true;
+}
+
 static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy, uint64_t unix_s)
 {
 	Pb__CmdSnapshot c = PB__CMD_SNAPSHOT__INIT;
 	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
+	bool late;
 
 	c.slot_unix_s = ash_schedule_last(policy->schedule, policy->interval_s, unix_s);
-	if (policy->paused || c.slot_unix_s <= policy->slot_unix_s ||
-	    policy_has_job(svc, policy->id))
+	late = c.slot_unix_s <= policy->slot_unix_s;
+	if (policy->paused || policy_has_job(svc, policy->id) ||
+	    (late && !retry_due(svc, policy, unix_s)))
 		return;
+	if (late) /* after the slot that is recorded as missed, and before the next */
+		c.slot_unix_s = policy->slot_unix_s + 1;
 	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		if (vol->source_policy != policy->id)
 			continue;
@@ -198,6 +238,7 @@ static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy
 	cmd.c_case = PB__COMMAND__C_SNAPSHOT;
 	cmd.snapshot = &c;
 	cut_job_start(svc, &(struct mdm_principal){0}, &cmd, c.request);
+	cut_job_find(svc, c.request)->late = late;
 	for (size_t i = 0; i < c.n_defs; i++)
 		mdm_pb_free(c.defs[i]);
 	free(c.defs);
@@ -208,8 +249,8 @@ static void end_job(struct mdm_service *svc, struct cut_job *job)
 	Pb__CmdSlotFailed c = PB__CMD_SLOT_FAILED__INIT;
 
 	/* If only the set of volumes changed, the slot is tried again with the new one. */
-	if (job_policy(job) && ash_failed(&job->err) && job->err.code != ASH_E_STALE &&
-	    job->err.code != ASH_E_NOT_FOUND) {
+	if (job_policy(job) && !job->late && ash_failed(&job->err) &&
+	    job->err.code != ASH_E_STALE && job->err.code != ASH_E_NOT_FOUND) {
 		c.policy = job_policy(job);
 		c.slot_unix_s = job->cmd->snapshot->slot_unix_s;
 		c.error = job->err.message;
@@ -232,6 +273,7 @@ void snapshots_tick(struct mdm_service *svc, uint64_t now)
 		else
 			cut_job_run(svc, job);
 	}
+	temporary_sweep(svc, now);
 	if (s->in_flight || !mdm_gate_enabled(svc->st, ASH_GATE_SNAPSHOTS))
 		return;
 	cut_abandon_orphans(svc);

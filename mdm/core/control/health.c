@@ -24,7 +24,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/control/control.h"
+#include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
 
 #define LOOK_MS 5000u
@@ -545,15 +545,18 @@ static void judge(struct look *l, struct sample *x)
 static void report_scrub(struct look *l, const struct sample *x, struct svc_count *c,
 			 uint64_t now_is, Pb__Severity severity, const char *code, const char *what)
 {
-	char text[300];
+	char text[420], where[120] = "";
 
 	if (now_is < c->seen)
 		c->seen = 0; /* it was opened anew */
 	if (now_is == c->seen || (c->told_ns && l->now < c->told_ns + TELL_MS * SVC_MS))
 		return;
-	snprintf(text, sizeof(text), "scrubbing device \"%s\" of SDS \"%s\" found %llu blocks %s",
-		 x->dev->name, mdm_name(l->svc->st, PB__KIND__KIND_SDS, x->dev->sds),
-		 (unsigned long long)(now_is - c->seen), what);
+	if (c == &x->h->lost)
+		lost_describe(l->svc, x->dev, where, sizeof(where));
+	snprintf(text, sizeof(text),
+		 "scrubbing device \"%s\" of SDS \"%s\" found %llu blocks%s%s %s", x->dev->name,
+		 mdm_name(l->svc->st, PB__KIND__KIND_SDS, x->dev->sds),
+		 (unsigned long long)(now_is - c->seen), where, *where ? "," : "", what);
 	c->seen = now_is;
 	c->told_ns = l->now;
 	tell(l, x, severity, code, text);

@@ -16,8 +16,14 @@ struct cut_job {
 	uint64_t deadline_ns, retry_ns, phase_ns;
 	unsigned attempts;
 	bool in_flight;	      /* a proposal is */
+	bool late;	      /* repeats a policy's missed slot */
 	bool finished;	      /* it is freed on the next tick, after the calls were polled */
 	struct ash_error err; /* the outcome; until then, why the last attempt failed */
+};
+
+/* A block that no replica could supply. */
+struct lost_block {
+	uint64_t device, node, offset;
 };
 
 /* What an SDS reported in its last heartbeat. */
@@ -25,6 +31,8 @@ struct snapshot_report {
 	struct ash_htab cuts;	/* Pb__CutReport by cut */
 	struct ash_htab merges; /* Pb__MergeReport by layer */
 	struct ash_htab drains; /* Pb__DrainReport by pool */
+	struct lost_block *lost;
+	size_t lost_count;
 };
 
 struct svc_snapshots {
@@ -33,6 +41,9 @@ struct svc_snapshots {
 	struct ash_htab merge_bytes; /* uint64_t by the newest layer of a run: the most seen left */
 	unsigned in_flight;	     /* proposals of snapshots_propose() */
 	uint64_t expire_ns;
+	struct ash_htab unattended; /* uint64_t by temporary SDC: since when it has no session */
+	uint64_t sweep_ns;
+	struct ash_htab retry_ms; /* by policy: when to repeat a missed slot; the value itself */
 };
 
 /* ---------------------------------------------------------------- ctl_snapshots.c */
@@ -44,6 +55,20 @@ void snapshots_heartbeat(struct mdm_service *svc, uint64_t sds, const Pb__Heartb
 const struct snapshot_report *snapshots_report(struct mdm_service *svc, uint64_t sds);
 /* Proposes housekeeping, which the tick repeats if it fails. */
 void snapshots_propose(struct mdm_service *svc, Pb__Command__CCase c_case, void *body);
+
+/* ---------------------------------------------------------------- ctl_temporary.c */
+
+/* Removes the temporary SDCs of dead transfers, and releases the fences that nobody else would. */
+void temporary_sweep(struct mdm_service *svc, uint64_t now);
+/* Takes temporary SDCs and volumes, and all that refers to them, out of a reply. */
+void temporary_hide(const struct mdm_state *st, Pb__QueryReply *q);
+
+/* ---------------------------------------------------------------- ctl_lost.c */
+
+/* Adds a warning for each volume with lost blocks to a status. */
+void lost_report(struct mdm_service *svc, Pb__QueryReply *q);
+/* Writes `, such as offset N of volume "V"` for a lost block that @dev has reported, or "". */
+void lost_describe(struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room);
 
 /* ---------------------------------------------------------------- ctl_splice.c */
 

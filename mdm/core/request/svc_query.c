@@ -207,8 +207,8 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 	if (closed)
 		mdm_reason_add_pool(r->q, MDM_DEGRADED, "POOL_FULL", s,
 				    "%u of %u PGs are full: a device has only spare and reserved "
-				    "capacity left; add devices, discard, or delete volumes",
-				    closed, s->pgs);
+				    "capacity left; %s",
+				    closed, s->pgs, room_advice(r->svc->st, pool->id));
 	if (s->capacity->usable && percent_of(s->capacity->used, s->capacity->usable) >= 90)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_NEAR_FULL", s,
@@ -291,19 +291,25 @@ static const char *volume_of(const struct mdm_state *st, uint64_t node)
 static void tell_fences(struct report *r)
 {
 	const struct mdm_state *st = r->svc->st;
-	size_t count = st->table[PB__KIND__KIND_FENCE].count;
+	size_t count = 0;
 
+	/* The others need no operator: see ctl_temporary.c. */
+	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
+		count += !mdm_fence_is_orphan(st, f);
 	if (count > NAMED_FENCES) {
 		mdm_reason_add(r->q, MDM_WARNING, "UNMAP_PENDING", NULL, NULL,
 			       "%zu unmaps are not confirmed by all SDSs yet", count);
 		return;
 	}
 	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
-		mdm_reason_add(r->q, MDM_WARNING, "UNMAP_PENDING", "volume", volume_of(st, f->node),
-			       "the unmap of volume \"%s\" from SDC \"%s\" is not confirmed by %zu "
-			       "SDSs yet",
-			       volume_of(st, f->node), mdm_name(st, PB__KIND__KIND_SDC, f->sdc),
-			       f->n_pending_sds);
+		if (!mdm_fence_is_orphan(st, f))
+			mdm_reason_add(
+				r->q, MDM_WARNING, "UNMAP_PENDING", "volume",
+				volume_of(st, f->node),
+				"the unmap of volume \"%s\" from SDC \"%s\" is not confirmed by %zu "
+				"SDSs yet",
+				volume_of(st, f->node), mdm_name(st, PB__KIND__KIND_SDC, f->sdc),
+				f->n_pending_sds);
 }
 
 static const char *device_code(struct mdm_service *svc, const Pb__Device *dev)
@@ -554,6 +560,7 @@ static void add_status(struct report *r)
 	MDM_EACH(r->svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		add_pool(r, pool);
 	layer_use_report(r->svc, r->q);
+	lost_report(r->svc, r->q);
 	if (svc_serves(r->svc))
 		leave_tell(r->svc, r->q);
 	if (svc_serves(r->svc))
@@ -619,6 +626,8 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		mdm_pb_free(r.q);
 		return;
 	}
+	if (!query->temporary)
+		temporary_hide(svc->st, r.q);
 	reply.r_case = PB__REPLY__R_QUERY;
 	reply.query = r.q;
 	svc_reply(s, id, &reply);

@@ -30,7 +30,21 @@ static inline uint64_t mdm_volume_layer(const Pb__Volume *vol)
 /* Snapshots and clones count towards the overprovisioning limit once they can diverge. */
 static inline bool mdm_volume_provisioned(const Pb__Volume *vol)
 {
-	return vol->type == PB__VOLUME_TYPE__VOLUME_BASE || vol->modified;
+	return !vol->owner && (vol->type == PB__VOLUME_TYPE__VOLUME_BASE || vol->modified);
+}
+
+static inline bool mdm_sdc_is_temporary(const struct mdm_state *st, uint64_t id)
+{
+	const Pb__Sdc *sdc = mdm_sdc(st, id);
+
+	return sdc && sdc->temporary;
+}
+
+/* No operator can clear it with `volume unmap --force`: its SDC is temporary or has been removed.
+ */
+static inline bool mdm_fence_is_orphan(const struct mdm_state *st, const Pb__Fence *fence)
+{
+	return !mdm_sdc(st, fence->sdc) || mdm_sdc_is_temporary(st, fence->sdc);
 }
 
 bool mdm_volume_frozen(const struct mdm_state *st, const Pb__Volume *vol);

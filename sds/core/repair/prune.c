@@ -136,9 +136,7 @@ static void step_begin(struct sds_op *op)
 	op->dev = dev;
 	op->begun_ns = sds_now(op->s);
 	op_mark_begun(op);
-	op->change.step[0] = (struct sds_step){.kind = ASH_RULE(PRUNE_FLUSH) ? SDS_STORE_PRUNE
-									     : SDS_STORE_DISCARD,
-					       .blocks = ASH_CHUNK_BLOCKS};
+	op->change.step[0] = (struct sds_step){.kind = SDS_STORE_PRUNE, .blocks = ASH_CHUNK_BLOCKS};
 	op->change.steps = 1;
 	op_change(op);
 }

@@ -57,7 +57,8 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 	else if (op->kind == SDS_STORE_READ)
 		sds_read_begin(s, op);
 	else if (op->kind == SDS_STORE_FLUSH ||
-		 (op->kind == SDS_STORE_PRUNE && !(x->flags & SDS_X_FLUSHED)))
+		 (op->kind == SDS_STORE_PRUNE && !(x->flags & SDS_X_FLUSHED) &&
+		  ASH_RULE(PRUNE_FLUSH)))
 		begin_flush(s, op);
 	else
 		sds_change_begin(s, op);

@@ -30,6 +30,8 @@ static void again(void *arg, int code, uint64_t id)
 static void end(struct snapshots *x)
 {
 	x->restore.from->users--;
+	if (sim_chance(x->c->w, 600))
+		snapshots_leave_fork(x, x->restore.from);
 	x->restore.step = RESTORE_IDLE;
 	change_unlock(x->change);
 }

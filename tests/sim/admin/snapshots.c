@@ -7,6 +7,7 @@
 #include "tests/sim/admin/snapshots_int.h"
 
 #define KEPT_BYTES (80ULL << 20) /* so that snapshots alone never fill a pool */
+#define FORK_NS (5 * SIM_S)	 /* for several scans of the devices */
 #define AIMED_MAX 6
 #define PIN_CLIENT (HIST_CLIENTS - 1)
 
@@ -79,8 +80,18 @@ static void deleted(void *arg, int code, uint64_t id)
 		sim_in(x->c->w, &x->next, 1);
 }
 
+void snapshots_leave_fork(struct snapshots *x, struct snapshot *base)
+{
+	if (base->users)
+		return;
+	forget(base);
+	x->keep_until_ns = x->c->w->now + FORK_NS;
+}
+
 static void forget_some(struct snapshots *x)
 {
+	if (x->c->w->now < x->keep_until_ns)
+		return;
 	do {
 		struct snapshot *s = snapshots_pick(x);
 

@@ -49,6 +49,7 @@ struct snapshots {
 	struct faults *faults;
 	bool lossy_log, stopped, asking;
 	uint64_t gap_ns, event_version;
+	uint64_t keep_until_ns; /* no further snapshot is forgotten before */
 	struct sim_event next;
 	struct snapshot snapshot[SNAPSHOTS_MAX];
 	struct cut_window window[GROUPS_MAX];
@@ -61,6 +62,8 @@ struct snapshots {
 
 /* A published one, or NULL. */
 struct snapshot *snapshots_pick(struct snapshots *x);
+/* Deletes @base, which a volume was restored from, and keeps the later snapshots for a while. */
+void snapshots_leave_fork(struct snapshots *x, struct snapshot *base);
 void snapshots_ask_remove(struct snapshots *x, uint64_t volume,
 			  void (*done)(void *arg, int code, uint64_t id));
 void snapshots_ask_map(struct snapshots *x, Pb__CmdMap *map,

@@ -228,3 +228,41 @@ def test_snapshots_survive_quorum_recovery(make_cluster):
     wait_merged(c)
     assert_contents(c, model)
     delete_everything(c)
+
+
+def test_discard_under_a_snapshot_takes_no_space(c):
+    c.ashlar("volume", "create", "v", "--size", "16MiB")
+    with attached(c, "v") as disk:
+        fill(disk, b"a", 16)
+        c.ashlar("snapshot", "create", "s", "--volume", "v")
+        fill(disk, b"b", 4)
+        disk.trim(16 * MIB - 8192, 0)
+        disk.pwrite(b"c" * 4096, 5 * MIB)
+    wait_space(c, "pool", "pool1", used=17)
+    assert_contents(c, {"s": b"a" * 16 * MIB, "v": bytes(5 * MIB) + b"c" * 4096 + bytes(11 * MIB - 12288) + b"a" * 8192})
+
+
+def test_thin_clone_of_a_deleted_thick_volume_frees_discarded_space(c):
+    c.ashlar("volume", "create", "v", "--size", "8MiB", "--thick")
+    with attached(c, "v") as disk:
+        fill(disk, b"a", 8)
+    c.ashlar("volume", "clone", "v", "clone")
+    with attached(c, "clone") as disk:
+        disk.trim(8 * MIB, 0)
+    c.ashlar("volume", "delete", "v")
+    wait_space(c, "pool", "pool1", used=0)
+
+
+def test_deleted_base_frees_what_no_clone_reads(c):
+    c.ashlar("volume", "create", "base", "--size", "8MiB")
+    with attached(c, "base") as disk:
+        fill(disk, b"a", 8)
+    for name in ("one", "two"):
+        c.ashlar("volume", "clone", "base", name)
+    c.ashlar("volume", "delete", "base")
+    with attached(c, "one") as one, attached(c, "two") as two:
+        one.trim(8 * MIB, 0)
+        fill(two, b"b", 2)
+        two.trim(6 * MIB - 4096, 2 * MIB)
+    wait_space(c, "pool", "pool1", used=3)
+    assert_contents(c, {"one": bytes(8 * MIB), "two": b"b" * 2 * MIB + bytes(6 * MIB - 4096) + b"a" * 4096})

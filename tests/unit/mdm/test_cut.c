@@ -268,7 +268,7 @@ static void policy_retains_levels_and_survives_failures(void **state)
 	assert_true(desk_status_says(&d, "missed its last snapshot"));
 	hold_fails = false;
 	pass(20000);
-	assert_int_equal(retained(), 0x3c0);
+	assert_int_equal(retained(), 0x740); /* 9 makes up for the missed slot, and 10 is on time */
 	assert_false(desk_status_says(&d, "missed its last snapshot"));
 	mdm_snapshot_policy(d.c.st, body.policy)->slot_unix_s += 86400; /* a wrong clock */
 	assert_true(desk_status_says(&d, "future time"));

@@ -95,6 +95,17 @@ static int retire(uint64_t layer, uint64_t as_of)
 	return run(&c, &cmd);
 }
 
+static int splice_layer(uint64_t layer, uint64_t as_of)
+{
+	COMMAND(cmd, body, LayerSplice, LAYER_SPLICE, CMD_LAYER_SPLICE, layer_splice);
+
+	body.pool = c.pool;
+	body.layers = &layer;
+	body.n_layers = 1;
+	body.as_of = as_of;
+	return run(&c, &cmd);
+}
+
 static void expire(uint64_t unix_s)
 {
 	COMMAND(cmd, body, Expire, EXPIRE, CMD_EXPIRE, expire);
@@ -171,6 +182,80 @@ static void failover_abandons_the_cut_and_delays_retiring(void **state)
 	assert_int_equal(mdm_volume(c.st, base)->layer, head);
 	assert_int_equal(retire(head, before), ASH_E_STALE);
 	assert_int_equal(retire(head, c.st->version), ASH_E_STATE);
+}
+
+/* Returns the head that the snapshot has left empty. */
+static uint64_t create_and_delete_snapshot(void)
+{
+	assert_int_equal(delete_volume(snapshot(base), PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	return mdm_volume(c.st, base)->layer;
+}
+
+static void stale_replica_pins_only_the_layers_that_it_has(void **state)
+{
+	uint64_t old, inner, head, before;
+
+	assert_int_equal(map_volume(&c, base, sdc, false), 0);
+	old = create_and_delete_snapshot();
+	assert_true(change_pg(&c, PB__PG_ACTION__PG_DROP, 0, row_of(&c, 0)->replica[1].device));
+	head = create_and_delete_snapshot();
+	for (unsigned i = 0; i < 2 * MDM_VTREE_CHAIN_MAX; i++) {
+		inner = head;
+		before = c.st->version;
+		head = create_and_delete_snapshot();
+		assert_int_equal(splice_layer(inner, before), ASH_E_STALE);
+		assert_int_equal(splice_layer(head, c.st->version), ASH_E_STALE);
+		assert_int_equal(splice_layer(inner, c.st->version), 0);
+	}
+	assert_int_equal(COUNT(LAYER), 3);
+	assert_int_equal(splice_layer(old, c.st->version), ASH_E_STATE);
+	assert_int_equal(retire(head, c.st->version), ASH_E_STATE);
+}
+
+static void unmerged_layers_have_a_limit_of_their_own(void **state)
+{
+	assert_int_equal(map_volume(&c, base, sdc, false), 0);
+	for (unsigned i = 1; i < MDM_VTREE_CHAIN_MAX; i++)
+		create_and_delete_snapshot();
+	assert_int_equal(begin(base, 0), ASH_E_STATE);
+}
+
+static uint64_t temporary_snapshot(uint64_t volume)
+{
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
+	COMMAND(cmd, body, Snapshot, SNAPSHOT, CMD_SNAPSHOT, snapshot);
+
+	assert_int_equal(add_sdc(&c, "export", 2), 0);
+	body.owner = c.res.id;
+	def.volume = volume;
+	body.defs = &defs;
+	body.n_defs = 1;
+	assert_int_equal(run(&c, &cmd), ASH_E_NOT_FOUND);
+	mdm_sdc(c.st, body.owner)->temporary = true;
+	must(&c, &cmd);
+	for (const Pb__Cut *cut; (cut = mdm_cut_of(c.st, volume));)
+		assert_int_equal(step(cut->id, cut->phase + 1), 0);
+	return mdm_obj_id(c.st->table[PB__KIND__KIND_VOLUME].obj[COUNT(VOLUME) - 1]);
+}
+
+static void transfers_are_outside_the_limits(void **state)
+{
+	uint64_t last = 0, temporary;
+
+	assert_int_equal(map_volume(&c, base, sdc, false), 0);
+	for (unsigned i = 1; i < MDM_VTREE_DEPTH_MAX; i++)
+		last = snapshot(base);
+	assert_int_equal(begin(base, 0), ASH_E_CAPACITY);
+	temporary = temporary_snapshot(base);
+	assert_int_equal(map_volume(&c, temporary, sdc, false), ASH_E_INVALID);
+	assert_int_equal(begin(temporary, 0), ASH_E_INVALID);
+	assert_int_equal(delete_volume(last, PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	snapshot(base);
+	assert_int_equal(begin(base, 0), ASH_E_CAPACITY);
+	assert_int_equal(delete_volume(base, PB__DELETE_MODE__DELETE_WHOLE_VTREE, true), 0);
+	assert_int_equal(COUNT(VOLUME), 1);
+	mdm_delete_owned(c.st, mdm_volume(c.st, temporary)->owner);
+	assert_int_equal(COUNT(VOLUME) + COUNT(LAYER), 0);
 }
 
 static void thick_volume_thaws_after_its_last_snapshot(void **state)
@@ -347,6 +432,8 @@ static void merge(const Pb__Layer *newest)
 		stored[l->id] = (struct blocks){0};
 	if (draw(2))
 		retire(newest->id, c.st->version);
+	else
+		splice_layer(newest->parent, c.st->version);
 }
 
 static void note_new_volumes(uint64_t first_id, uint64_t reverted, uint64_t source)
@@ -454,6 +541,9 @@ int main(void)
 		TEST(limits),
 		TEST(only_writable_snapshots_are_provisioned),
 		TEST(failover_abandons_the_cut_and_delays_retiring),
+		TEST(stale_replica_pins_only_the_layers_that_it_has),
+		TEST(unmerged_layers_have_a_limit_of_their_own),
+		TEST(transfers_are_outside_the_limits),
 		TEST(thick_volume_thaws_after_its_last_snapshot),
 		TEST(cuts_reach_only_their_domains),
 		TEST(largest_groups_are_created_and_deleted),

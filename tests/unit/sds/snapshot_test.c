@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/gate.h"
 #include "tests/unit/sds/side.h"
 
 #define HEAD 30
@@ -183,6 +184,44 @@ static void merge_waits_for_the_label_and_uses_reserved_space(void **state)
 	stop(x);
 }
 
+static void enable_reclaim(struct side *x)
+{
+	Pb__System system = PB__SYSTEM__INIT;
+	Pb__Map pb = PB__MAP__INIT;
+	uint8_t uuid[16] = {1};
+
+	system.uuid = (ProtobufCBinaryData){sizeof(uuid), uuid};
+	system.features = ASH_GATE_LAYER_RECLAIM;
+	system.version = ash_map_version(x->s.map) + 1;
+	pb.system = &system;
+	apply(x, &pb);
+}
+
+static void write_refused_by_a_full_secondary_restores_the_zero_marks(void **state)
+{
+	struct ash_msg answer = {.h = {.status = ASH_ST_NOSPACE}};
+	struct side *x = side_new(0);
+	struct sds_preq *preq;
+	struct sds_op *op;
+	struct wire wire;
+	uint8_t after;
+
+	client_init(&wire, x);
+	new_row(x, EPOCH);
+	enable_reclaim(x);
+	store(x, SDS_STORE_MASK, NODE, 0, ASH_CHUNK_BLOCKS);
+	op = begin_change(x, 0, 10);
+	preq = &op->change.slot[0].preq;
+	preq_cancel(preq);
+	preq->answered(preq, &answer);
+	wait_for(x);
+	assert_true(ash_list_empty(&x->s.wants)); /* the secondary stays in sync */
+	assert_true(sds_store_states(x->dev.store, NODE, CHUNK, 0, 1, &after));
+	assert_int_equal(after, ASH_BLK_ZERO);
+	assert_int_equal(sds_store_extents_of(x->dev.store, NODE), 0);
+	stop(x);
+}
+
 static void cut_fails_after_a_failed_write(void **state)
 {
 	for (int blocked = 0; blocked < 2; blocked++) {
@@ -251,6 +290,7 @@ int main(void)
 		cmocka_unit_test(unreadable_block_waits_for_absent_replica_then_is_marked_bad),
 		cmocka_unit_test(zero_marks_free_the_root),
 		cmocka_unit_test(merge_waits_for_the_label_and_uses_reserved_space),
+		cmocka_unit_test(write_refused_by_a_full_secondary_restores_the_zero_marks),
 		cmocka_unit_test(cut_fails_after_a_failed_write),
 		cmocka_unit_test(diff_needs_a_mapping_of_the_base),
 	};

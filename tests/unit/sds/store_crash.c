@@ -305,7 +305,7 @@ static const char *const rules[] = {
 	"SEAL",		 "ROLLBACK",	    "REUSE",	  "ORDER_FLUSH",  "TAIL_MOVE",
 	"TAIL_SEAL",	 "AL_COVER",	    "AL_CARRY",	  "AL_RECOVER_U", "EVICT_U",
 	"STAMP",	 "TABLE_WAL",	    "LEAVE_CSUM", "CSUM_VERIFY",  "JOURNAL_PREFIX",
-	"CSUM_DISTRUST", "MARK_TABLE_ZERO", "MARK_MOVE"};
+	"CSUM_DISTRUST", "MARK_TABLE_ZERO", "MARK_MOVE",  "PRUNE_FLUSH"};
 
 /* Each rule in a process of its own. Return: rules whose absence went unnoticed. */
 static int all_rules(uint64_t seed, uint64_t points)

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: MIT
+/* Names the volumes of the blocks that no replica could supply. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "mdm/core/control/snapshots.h"
+#include "mdm/core/state/reasons.h"
+
+#define VOLUMES_MAX 20 /* in one status */
+
+/* The volume with the fewest layers above @node: the least likely to have overwritten the block. */
+static const Pb__Volume *nearest_reader(const struct mdm_state *st, uint64_t node)
+{
+	const Pb__Volume *nearest = NULL;
+	unsigned fewest = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		uint64_t id = mdm_volume_layer(vol);
+		unsigned above = 0;
+
+		for (; vol->layer && id > node; above++)
+			id = mdm_layer(st, id)->parent;
+		if (id != node || vol->owner || (nearest && above >= fewest))
+			continue;
+		nearest = vol;
+		fewest = above;
+	}
+	return nearest;
+}
+
+static void report_sds(struct mdm_service *svc, const struct snapshot_report *report,
+		       struct ash_htab *named, Pb__QueryReply *q)
+{
+	for (size_t i = 0; i < report->lost_count && named->count < VOLUMES_MAX; i++) {
+		const Pb__Volume *vol = nearest_reader(svc->st, report->lost[i].node);
+
+		if (!vol || mdm_count(named, vol->id) > 1)
+			continue;
+		mdm_reason_add(
+			q, MDM_WARNING, "BLOCKS_LOST", "volume", vol->name,
+			"volume \"%s\" has blocks with no valid replica, one at offset %" PRIu64
+			"; overwrite them or restore the volume. `ashlar snapshot export %s "
+			"--skip-unreadable --output FILE` lists all and saves the rest",
+			vol->name, report->lost[i].offset, vol->name);
+	}
+}
+
+void lost_report(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	struct ash_htab named = {0};
+
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		if (sds->up)
+			report_sds(svc, snapshots_report(svc, sds->id), &named, q);
+	ash_htab_done(&named);
+}
+
+void lost_describe(struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room)
+{
+	const struct snapshot_report *report = snapshots_report(svc, dev->sds);
+
+	text[0] = '\0';
+	for (size_t i = report->lost_count; i-- > 0 && !*text;) {
+		const struct lost_block *lost = &report->lost[i];
+		const Pb__Volume *vol =
+			lost->device == dev->id ? nearest_reader(svc->st, lost->node) : NULL;
+
+		if (vol)
+			snprintf(text, room, ", such as offset %" PRIu64 " of volume \"%s\"",
+				 lost->offset, vol->name);
+	}
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The temporary SDC and volumes of one transfer.
+ *
+ * A transfer maps only its own volumes, so users can still map, delete or expire its source. With
+ * the feature "transfers" the MDM hides these objects, and removes them if the process dies.
+ *
+ * The first error stays in @err, and every later step then does nothing, so a transfer is a plain
+ * sequence of steps that ends with ash_session_end().
+ */
+#ifndef ASHLAR_SDC_TRANSFER_SESSION_H
+#define ASHLAR_SDC_TRANSFER_SESSION_H
+
+#include <pthread.h>
+#include <semaphore.h>
+
+#include "sdc/transfer/pump.h"
+
+enum ash_side { ASH_SIDE_SOURCE, ASH_SIDE_BASE, ASH_SIDE_TARGET, ASH_SIDES };
+
+struct ash_session_volume {
+	char name[ASH_NAME_MAX + 1]; /* of the temporary volume; "" if there is none */
+	uint64_t id, size_bytes;
+	struct ash_volume *open;
+	/* Of a source or base: what a stream calls its contents. */
+	char content_id[ASH_STREAM_ID_BYTES], content_name[ASH_NAME_MAX + 1];
+};
+
+struct ash_session {
+	const struct ash_transfer_env *env;
+	const char *purpose;
+	struct ash_error err;
+	Pb__Reply *reply;
+	const Pb__Map *map; /* any step but ash_session_find() may replace it */
+	bool leased;	    /* the MDM owns the temporary objects */
+	char sdc[ASH_NAME_MAX + 1];
+	uint64_t sdc_id;
+	struct ash_cluster *cluster;
+	struct ash_session_volume side[ASH_SIDES];
+	struct ash_meter meter;
+	/* The thread that aborts the I/O of a cancelled transfer. */
+	pthread_t watcher;
+	bool watching;
+	sem_t ended;
+	pthread_mutex_t lock; /* for changes of side[].open */
+};
+
+static inline bool ash_session_ok(const struct ash_session *s)
+{
+	return !ash_failed(&s->err);
+}
+
+/* @purpose: one word that starts the temporary names, such as "export"; borrowed. */
+void ash_session_begin(struct ash_session *s, const struct ash_transfer_env *env,
+		       const char *purpose);
+/* Removes what is temporary. Returns the first error. */
+struct ash_error ash_session_end(struct ash_session *s);
+/* Fetches the current map. */
+void ash_session_refresh(struct ash_session *s);
+/* NULL, and an error, if there is no such volume. */
+const Pb__Volume *ash_session_find(struct ash_session *s, const char *name);
+/* Fails unless @name is valid and unused. */
+void ash_session_require_free(struct ash_session *s, const char *name, const char *advice);
+
+/* Whether it is a user's snapshot that still has the contents it was created with. */
+bool ash_is_pristine(const Pb__Volume *v);
+/* The id of a snapshot's contents. */
+void ash_content_id(const Pb__Map *map, const Pb__Volume *v, char ret_id[ASH_STREAM_ID_BYTES]);
+
+/* Opens a temporary snapshot of the volume or snapshot @name, read-only. */
+void ash_session_open_source(struct ash_session *s, enum ash_side side, const char *name);
+struct ash_delta ash_session_delta(const struct ash_session *s);
+
+/* Opens a temporary target: empty in @pool, or a clone of the volume with the id @base. */
+void ash_session_open_target(struct ash_session *s, uint64_t pool, uint64_t base,
+			     uint64_t size_bytes);
+/* Flushes, closes and unmaps the target. One of the following then makes it visible. */
+void ash_session_close_target(struct ash_session *s);
+/* As the new volume @name; with @snapshot (else NULL), together with that read-only snapshot. */
+void ash_session_publish(struct ash_session *s, const char *name,
+			 const struct ash_stream_names *snapshot);
+/* As the new contents of the volume with the id @volume, and its read-only @snapshot. */
+void ash_session_publish_onto(struct ash_session *s, uint64_t volume,
+			      const struct ash_stream_names *snapshot);
+
+#endif

@@ -29,12 +29,5 @@ static inline void ash_bits_assign(uint64_t *map, uint64_t first, uint64_t count
 			ash_bit_clear(map, i);
 	}
 }
-static inline bool ash_bits_any(const uint64_t *map, uint64_t first, uint64_t count)
-{
-	for (uint64_t i = first; i < first + count; i++)
-		if (ash_bit_get(map, i))
-			return true;
-	return false;
-}
 
 #endif

@@ -204,9 +204,8 @@ const uint8_t *ash_map_system_uuid(const struct ash_map *map);
 uint32_t ash_map_dr_epoch(const struct ash_map *map);
 uint32_t ash_map_lease_ms(const struct ash_map *map);
 uint32_t ash_map_op_deadline_ms(const struct ash_map *map);
-/* Bits of common/base/gate.h: the enabled features, and those the cluster was created with. */
+/* Bits of common/base/gate.h: the enabled features. */
 uint64_t ash_map_features(const struct ash_map *map);
-uint64_t ash_map_created_features(const struct ash_map *map);
 
 /* Look-ups: NULL if unknown. Pointers are valid until the next apply. */
 struct ash_map_pool *ash_map_pool(const struct ash_map *map, uint64_t pool);

@@ -193,7 +193,6 @@ static void apply_system(struct ash_map *map, const Pb__System *s)
 	map->dr_epoch = s->dr_epoch;
 	map->lease_ms = s->lease_ms;
 	map->features = s->features;
-	map->created_features = s->created_features;
 	map->op_deadline_ms = s->op_deadline_ms;
 }
 

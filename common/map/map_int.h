@@ -31,7 +31,7 @@ struct ash_map {
 	uint64_t version, mark, place_version;
 	uint8_t system_uuid[16];
 	uint32_t dr_epoch, lease_ms, op_deadline_ms;
-	uint64_t features, created_features;
+	uint64_t features;
 	uint64_t system_version;
 	struct map_table table[MAP_KINDS];
 	/* Set while a revision is made. Tables and objects are then copied before they change. */

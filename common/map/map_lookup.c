@@ -28,11 +28,6 @@ uint64_t ash_map_features(const struct ash_map *map)
 	return map->features;
 }
 
-uint64_t ash_map_created_features(const struct ash_map *map)
-{
-	return map->created_features;
-}
-
 uint32_t ash_map_lease_ms(const struct ash_map *map)
 {
 	return map->lease_ms;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Data buffers of a reactor: preallocated, 4 KiB aligned, reference counted, one thread.
+ * Data buffers of a reactor: preallocated, 4 KiB aligned, one owner each, one thread.
  *
  * Sizes come in classes (4 KiB, 16 KiB, 64 KiB, 256 KiB, 1 MiB); each buffer also has room for the
  * checksums of its blocks. Reserves: clients cannot use the last quarter of a class, so that a
@@ -37,7 +37,7 @@ struct ash_buf {
 	uint32_t *crc;
 	uint32_t bytes;
 	int32_t index;
-	uint32_t refs;
+	bool taken;
 	uint16_t size_class;
 	uint16_t flags;
 	struct ash_buf *next;
@@ -65,17 +65,12 @@ struct ash_bufs *ash_bufs_new_prepared(size_t total_bytes,
 void ash_bufs_free(struct ash_bufs *bufs);
 
 /**
- * ash_buf_get() - take a buffer of at least @bytes (<= 1 MiB) with one reference.
+ * ash_buf_get() - take a buffer of at least @bytes (<= 1 MiB).
  * Return: the buffer, or NULL when none is left for that class of work: the caller stops reading
  * from the connection, or queues, and has itself called by ash_bufs_wait().
  */
 struct ash_buf *ash_buf_get(struct ash_bufs *bufs, size_t bytes, enum ash_buf_class cls);
-static inline struct ash_buf *ash_buf_ref(struct ash_buf *buf)
-{
-	buf->refs++;
-	return buf;
-}
-/* Gives back one reference; NULL is fine. */
+/* Gives it back; NULL is fine. */
 void ash_buf_put(struct ash_buf *buf);
 /* It will be back who knows when, because a disk that does not answer may still use it: the pool
  * gets another one in its place, if there is memory. NULL is fine. */

@@ -181,7 +181,7 @@ struct ash_buf *ash_buf_get(struct ash_bufs *bufs, size_t bytes, enum ash_buf_cl
 		c->free_count--;
 		bufs->in_use++;
 		b->next = NULL;
-		b->refs = 1;
+		b->taken = true;
 		b->flags = cls == ASH_BUF_SENT ? SENT : 0;
 		c->sent += cls == ASH_BUF_SENT;
 		return b;
@@ -228,9 +228,8 @@ void ash_buf_put(struct ash_buf *buf)
 {
 	if (!buf)
 		return;
-	assert(buf->refs > 0);
-	if (--buf->refs > 0)
-		return;
+	assert(buf->taken);
+	buf->taken = false;
 	not_sent(buf);
 	if (buf->flags & LENT)
 		buf->owner->cls[buf->size_class].surplus++;

@@ -26,7 +26,7 @@ struct ash_endpoint {
 
 /**
  * struct ash_msg - a message to send, or one received.
- * @buf:   buffer that holds the payload; one reference belongs to the message. NULL: no payload.
+ * @buf:   buffer that holds the payload; it belongs to the message. NULL: no payload.
  * @data:  payload data inside @buf. Received data of a range starts at base + offset % 4096, so
  * that whole blocks lie on block borders. To send: any memory that stays valid until @sent (a
  * user's buffer; then @buf may be NULL).

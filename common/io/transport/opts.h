@@ -17,10 +17,6 @@ struct ash_transport_opts {
 	uint32_t max_sge, max_wr, max_reads;
 };
 
-#define ASH_TRANSPORT_KEYS                                                                         \
-	"transport", "rdma-traffic-class", "rdma-ack-timeout", "rdma-credits", "rdma-max-sge",     \
-		"rdma-max-wr", "rdma-max-reads"
-
 /**
  * ash_transport_opts_read() - take each setting from @conf, else from its ASHLAR_ variable.
  * @conf: may be NULL. Return: ok, or ASH_E_USAGE naming the setting and its valid values.

@@ -498,8 +498,7 @@ static bool whole_blocks(struct sds_op *op)
 	if (op->buf) {
 		memcpy(op->buf->base + head_bytes(op), op->req->data, op->h.length);
 		op->data = op->buf->base;
-	} else if (buf && buf->bytes >= bytes && buf->refs == 1 &&
-		   op->req->data == buf->base + head_bytes(op)) {
+	} else if (buf && buf->bytes >= bytes && op->req->data == buf->base + head_bytes(op)) {
 		op->data = buf->base;
 	} else {
 		return false;

@@ -256,8 +256,6 @@ static void buffers_keep_a_reserve(void **state)
 	ash_bufs_wait(bufs, &w);
 	ash_bufs_wait(bufs, &gone);
 	ash_bufs_unwait(bufs, &gone);
-	ash_buf_ref(got[0]);
-	ash_buf_put(got[0]);
 	assert_int_equal(woken, 0);
 	while (n > 0)
 		ash_buf_put(got[--n]);

@@ -66,16 +66,12 @@ static void bitmaps(void **state)
 	for (int i = 0; i < 20000; i++) {
 		uint64_t first = ash_prng_below(&rng, 256);
 		uint64_t count = ash_prng_below(&rng, 257 - first);
-		bool on = ash_prng_below(&rng, 2), any = false;
+		bool on = ash_prng_below(&rng, 2);
 
 		ash_bits_assign(map, first, count, on);
 		for (uint64_t j = first; j < first + count; j++)
 			model[j] = on;
 		first = ash_prng_below(&rng, 256);
-		count = ash_prng_below(&rng, 257 - first);
-		for (uint64_t j = first; j < first + count; j++)
-			any |= model[j];
-		assert_int_equal(ash_bits_any(map, first, count), any);
 		assert_int_equal(ash_bit_get(map, first), model[first]);
 	}
 }

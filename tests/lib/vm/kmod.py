@@ -30,8 +30,11 @@ def kernels():
 @functools.cache
 def debian13_module(suite):
     """These kernels need Debian 13's compiler, so the module is built in a chroot."""
-    p = subprocess.run([os.path.join(TOP, "tests", "compat", "debian13"), "kernels", "module"], stdout=subprocess.PIPE,
-                       stderr=subprocess.STDOUT, text=True, check=False, timeout=3600)
+    os.makedirs(guest.DEBIAN13, exist_ok=True)
+    with open(os.path.join(guest.DEBIAN13, "lock"), "w", encoding="utf-8") as lock:  # tests may run side by side
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        p = subprocess.run([os.path.join(TOP, "tests", "compat", "debian13"), "kernels", "module"],
+                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, timeout=3600)
     if p.returncode:
         raise RuntimeError(f"sdc-kmod does not compile on Debian 13:\n{p.stdout}")
     return os.path.join(guest.DEBIAN13, f"kmod-{guest.unpacked_kernel(suite)[0]}", "ashlar_sdc.ko")

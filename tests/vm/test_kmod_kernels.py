@@ -1,0 +1,15 @@
+# SPDX-License-Identifier: MIT
+"""The kernel client on Debian 13's kernel and on the newest in its backports."""
+import os
+
+import pytest
+
+from lib.vm import guest, kmod
+
+
+@pytest.mark.full
+@pytest.mark.skipif(os.geteuid() != 0, reason="a chroot needs root")
+@pytest.mark.parametrize("suite", guest.SUITES)
+def test_tcp_and_rdma(suite):
+    """One CPU: with two, QEMU 7.2 can miss a recent kernel's code patching, and it crashes on int3 during boot."""
+    kmod.run(("kmod_kernels.py", kmod.module(suite)), options=("--kernel", suite, "--cpus", "1"))

@@ -173,7 +173,7 @@ static const struct cli_object object = {
 
 const struct cli_verb cli_scrub_verbs[] = {
 	{"scrub", "list", "Show scrub progress for all pools",
-	 "Scrub verifies and compares both replicas of every block and repairs damage. It runs\n"
+	 "Scrub verifies and compares all replicas of every block and repairs damage. It runs\n"
 	 "continuously in the background and yields to application and rebuild I/O.",
 	 "ashlar scrub list", NULL, cli_list, &object},
 	{"scrub", "show", "Show scrub progress for one pool", NULL, "ashlar scrub show pool1",

@@ -13,7 +13,7 @@ SEED = int(os.environ.get("ASHLAR_SOAK_SEED", "1"))
 
 
 def test_a_minute(tmp_path):
-    with contextlib.closing(Soak(tmp_path, SEED, without=["transfers"])) as soak:
+    with contextlib.closing(Soak(tmp_path, SEED)) as soak:
         try:
             soak.run(60)
         except Exception:

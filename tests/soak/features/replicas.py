@@ -4,7 +4,7 @@ from engine import action
 
 
 def is_settled(soak):
-    pool = soak.query("pool", "show", "pool1")["pool"]
+    pool = soak.query("pool", "show", "pool1")
     held = sum(device["copies"] or 0 for device in soak.query("device", "list")["devices"])
     return held == pool["replicas"] * pool["pgs"] and not pool["building_pgs"]
 

@@ -58,17 +58,21 @@ def fixture_volume(cluster, request):
 
 def test_protection_periods_are_never_misread(cluster, volume):
     create = f"snapshot create --volume {volume}"
-    for line in (f"{create} p --secure-for 3M", f"{create} p --secure-for 1h3M", "pool set pool1 --undelete-retention 3M"):
+    for line in (f"{create} p --secure-for 3M", f"{create} p --secure-for 1h3M",
+                 "pool set pool1 --undelete-retention 3M"):
         assert "months" in refused(cluster, *line.split())
     assert "--secure-until" in refused(cluster, *f"{create} p --secure-for 2099-12-31".split())
     assert "in the past" in refused(cluster, *f"{create} p --secure-until 2020-01-01".split())
     assert "not a date" in refused(cluster, *f"{create} p --secure-until 2099-02-30".split())
     text = said(cluster, f"{create} bare --secure-for 30")
-    assert "warning: --secure-for 30 has no unit and means 30 seconds" in text and "secure for 30 seconds, until 2" in text
+    assert "warning: --secure-for 30 has no unit and means 30 seconds" in text
+    assert "secure for 30 seconds, until 2" in text
     assert "secure for 90 days" in said(cluster, "snapshot set bare --secure-for 3mo")
-    assert seconds_from_now(cluster.ashlar("snapshot", "show", "bare")["secure_until"]) == pytest.approx(90 * 86400, abs=60)
+    until = cluster.ashlar("snapshot", "show", "bare")["secure_until"]
+    assert seconds_from_now(until) == pytest.approx(90 * 86400, abs=60)
     day = datetime.datetime.now(datetime.timezone.utc).date() + datetime.timedelta(40)
-    until = cluster.ashlar(*f"{create} dated --secure-until {day}".split())["secure_until"]
+    said(cluster, f"{create} dated --secure-until {day}")
+    until = cluster.ashlar("snapshot", "show", "dated")["secure_until"]
     assert seconds_from_now(until) == pytest.approx(seconds_from_now(f"{day}T23:59:59Z"), abs=60)
     assert "retained for 7 seconds" in said(cluster, "pool set pool1 --undelete-retention 7")
     assert "warning" not in said(cluster, "pool set pool1 --undelete-retention 0")
@@ -97,10 +101,12 @@ def test_a_schedule_follows_local_time(cluster, volume):
 
 @pytest.mark.full
 def test_a_scheduled_snapshot_is_taken_at_its_time(cluster, volume):
-    at = (datetime.datetime.now(zoneinfo.ZoneInfo("America/St_Johns")) + datetime.timedelta(seconds=65)).replace(second=0)
+    now = datetime.datetime.now(zoneinfo.ZoneInfo("America/St_Johns"))
+    at = (now + datetime.timedelta(seconds=65)).replace(second=0)
     said(cluster, f"snapshot-policy create soon --every daily --at {at:%H:%M} --zone America/St_Johns --keep 2")
     said(cluster, f"snapshot-policy add-volume soon {volume}")
-    taken = wait_until("the snapshot", 90, lambda: time.sleep(1) or cluster.ashlar("snapshot", "list", volume)["snapshots"])
+    taken = wait_until("the snapshot", 90,
+                       lambda: time.sleep(1) or cluster.ashlar("snapshot", "list", volume)["snapshots"])
     assert len(taken) == 1 and 0 <= taken[0]["created_unix_s"] - int(at.timestamp()) < 30
 
 

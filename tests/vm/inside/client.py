@@ -8,6 +8,9 @@ import sys
 import time
 import unittest
 
+from lib import devcluster
+from lib.wait import wait_in_guest as wait_until
+
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 BIN = os.path.join(TOP, "build", "bin")
 DEVCLUSTER = os.path.join(TOP, "deploy", "devcluster")
@@ -41,18 +44,6 @@ def refuses(*argv, timeout=300):
     return p.stdout
 
 
-def wait_until(what, seconds, test):
-    """What is waited for lives elsewhere, and has nothing to wait on: a short pause lies between two questions. The seconds are
-    those of a guest whose host is quiet; others get five times as many."""
-    seconds *= 5
-    end = time.monotonic() + seconds
-    while not (last := test()):
-        if time.monotonic() > end:
-            raise AssertionError(f"waited {seconds} s for {what}; last answer: {last!r}")
-        time.sleep(0.05)
-    return last
-
-
 def loaded():
     with open("/proc/modules", encoding="ascii") as f:
         return any(line.startswith("ashlar_sdc ") for line in f)
@@ -81,22 +72,18 @@ class Agent:
         self.proc.wait(120)
 
 
-class Cluster:
+class Cluster(devcluster.Cluster):
     """A dev cluster; its exports are in this process's environment afterwards."""
 
     def __init__(self, *options):
-        self.dir = "/tmp/dc"
-        run(DEVCLUSTER, "up", "--dir", self.dir, "--bin", BIN, "--pgs", "64", "--spare", "10%", *options, timeout=900)
-        for line in run(DEVCLUSTER, "env", "--dir", self.dir).splitlines():
-            key, value = line.removeprefix("export ").split("=", 1)
-            if key != "PATH":
-                os.environ[key] = value
+        super().__init__("/tmp/dc", BIN, seconds=900)
+        self.up("--pgs", "64", *options)
+        os.environ.update(self.exports)
 
-    def control(self, verb, *names):
-        return run(DEVCLUSTER, verb, "--dir", self.dir, *names)
-
-    def down(self):
-        run(DEVCLUSTER, "down", "--dir", self.dir)
+    def control(self, verb, *args):
+        output = super().control(verb, *args)
+        note("devcluster", verb, *args)
+        return output
 
 
 def ashlar(*argv):

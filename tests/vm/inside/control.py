@@ -10,7 +10,6 @@ import sys
 import unittest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from ctl import (ALL, CTL, DEVICE_F, DEVICES, INFO, IP, LIST, MANY_F, MAP, PATHS, POOL, POOL_F,  # noqa: E402
                  ROW_F, ROWS, ROWS_F, SYSTEM, UNMAP, UNMAP_F, UPDATE, Info, System, array, known, tell, volume)

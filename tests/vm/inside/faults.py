@@ -8,7 +8,6 @@ import sys
 import threading
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 import client  # noqa: E402
 from client import run, refuses, wait_until  # noqa: E402

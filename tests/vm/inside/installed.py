@@ -4,13 +4,12 @@ what lsblk shows. Arguments: the module, the folder of the rules."""
 import os
 import subprocess
 import sys
-import time
 import unittest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 import ctl  # noqa: E402
+from lib.wait import wait_in_guest as wait_until  # noqa: E402
 from server import CHUNK, Server  # noqa: E402
 
 MODULE, RULES = sys.argv.pop(1), sys.argv.pop(1)
@@ -22,13 +21,6 @@ def run(*argv, text=None):
     p = subprocess.run(argv, capture_output=True, text=True, timeout=120, check=False, input=text)
     assert p.returncode == 0, f"{argv}: {p.stdout}{p.stderr}"
     return p.stdout
-
-
-def wait_until(what, seconds, test):
-    end = time.monotonic() + seconds
-    while not test():
-        assert time.monotonic() < end, f"waited {seconds} s for {what}; " + run("ls", "-lR", "/dev/disk")
-        time.sleep(0.05)
 
 
 def leads_to(link):

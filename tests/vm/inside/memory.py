@@ -11,7 +11,6 @@ import time
 import unittest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 import ctl  # noqa: E402
 import wire  # noqa: E402

@@ -15,6 +15,7 @@ import threading
 import time
 
 import softroce
+from lib.wait import poll
 
 TOP = pathlib.Path(__file__).resolve().parents[3]
 DIR = "/tmp/cluster"
@@ -58,9 +59,7 @@ def kill(name):
 
 def wait_for(what, condition):
     start = time.monotonic()
-    while not condition():
-        assert time.monotonic() < start + 300, f"timed out: {what}"
-        time.sleep(0.5)
+    assert poll(300, condition, pause=0.5), f"timed out: {what}"
     say(f"{what} after {time.monotonic() - start:.1f} s")
 
 

@@ -6,6 +6,8 @@ import socket
 import struct
 import threading
 
+from lib.crc import crc32c
+
 HDR = struct.Struct("<BBHHHQQQQIIQQ")
 HELLO = struct.Struct("<QBBBBI16sQQQHHHHI60s")
 PASSED = struct.Struct("<QQQHBBI")
@@ -18,12 +20,6 @@ BLOCK, CHUNK = 4096, 1 << 20
 SO_ATTACH_FILTER = 26
 DROP = ctypes.create_string_buffer(struct.pack("HBBI", 6, 0, 0, 0))  # one instruction: let no byte pass
 FILTER = struct.pack("HP", 1, ctypes.addressof(DROP))
-isal = ctypes.CDLL("libisal.so.2")
-
-
-def crc32c(data):
-    data = bytes(data)
-    return ~isal.crc32_iscsi(data, len(data), 0xFFFFFFFF) & 0xFFFFFFFF
 
 
 def sums(offset, data):

@@ -15,10 +15,10 @@ import time
 import unittest
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 import ctl  # noqa: E402
 import server  # noqa: E402
+from lib.wait import wait_in_guest as wait_until  # noqa: E402
 from server import BLOCK, CHUNK, OP_FLUSH, OP_PING, OP_READ, OP_WRITE, RELAY, REPLY, Message, Server, sums  # noqa: E402
 
 MODULE = sys.argv.pop(1)
@@ -43,15 +43,6 @@ def first_line(path):
 
 def attr(name):
     return first_line(f"/sys/block/ashlar0/ashlar/{name}")
-
-
-def wait_until(what, seconds, test):
-    """The seconds are those of a guest whose host is quiet; others get five times as many."""
-    seconds *= 5
-    end = time.monotonic() + seconds
-    while not test():
-        assert time.monotonic() < end, f"waited {seconds} s for {what}"
-        time.sleep(0.02)
 
 
 def read(fd, offset, length=BLOCK):

@@ -115,8 +115,7 @@ static struct ash_error parse_time(const struct cli_opt *o, const char *text, st
 	struct ash_quantity q;
 
 	if (read_time(text, o->ends, &v->number))
-		return o->ends && v->number <= now ? bad_value(o, text, "is in the past")
-						   : ash_error_ok();
+		return ash_error_ok();
 	if (o->ends)
 		return bad_value(o, text, "is not a date; examples: 2031-12-31, 2031-12-31T18:00Z");
 	if (ash_quantity_parse(text, ASH_UNIT_SECONDS, &q) || q.unitless || q.capital_m)

@@ -90,12 +90,26 @@ static int usage(const struct cli_args *a, const char *problem)
 
 static struct ash_error read_secure_period(const struct cli_args *a, uint64_t *ret_s)
 {
-	uint64_t until = cli_number(a, "secure-until"), now = (uint64_t)time(NULL);
+	uint64_t until = cli_number(a, "secure-until"), now;
+	struct ash_error err = ash_error_ok();
+	Pb__Reply *status;
 
-	if (until && cli_given(a, "secure-for"))
+	*ret_s = cli_number(a, "secure-for");
+	if (!cli_given(a, "secure-until"))
+		return err;
+	if (*ret_s)
 		return ash_error_make(ASH_E_USAGE, "give either --secure-for or --secure-until");
-	*ret_s = until ? (until > now ? until - now : 1) : cli_number(a, "secure-for");
-	return ash_error_ok();
+	/* The period is irrevocable, so it must not depend on this host's clock. */
+	status = cli_query(a, "status", &err);
+	if (!status)
+		return err;
+	now = status->query->clock ? status->query->clock->unix_ms / 1000 : (uint64_t)time(NULL);
+	pb__reply__free_unpacked(status, NULL);
+	if (until <= now)
+		return ash_error_make(ASH_E_USAGE, "--secure-until %s is in the past",
+				      cli_text(a, "secure-until"));
+	*ret_s = until - now;
+	return err;
 }
 
 /* The end of the protection as the MDM has recorded it; null if it cannot be asked. */

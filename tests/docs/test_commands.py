@@ -21,7 +21,7 @@ DAEMONS = ("ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway")
 
 C_TOKEN = re.compile(r"""/\*.*?\*/|//[^\n]*|'(?:\\.|[^'\\])+'|((?:"(?:\\.|[^"\\])*"(?:\s|\\\n)*)+)""", re.S)
 QUOTED = re.compile(r"(\b[Rr]un:?\s+)?`(ashlar(?:-[a-z]+)?\s[^`]+)`")
-VALUE = re.compile(r"%[-#0-9.*]*(?:ll|l|z)?[sudx](?:%%)?|\$?\{[^{}]*\}|\$\(.*?\)|\$\w+"
+VALUE = re.compile(r"%[-#0-9.*]*(?:ll|l|z)?[sudx](?:%%)?|\$?\{[^{}]*\}|\$\(.*?\)|\$[][\w>{}-]+"
                    r"|(?<![\w:-])[A-Z][A-Z_]*(?![\w:]*[a-z0-9])")
 
 
@@ -59,7 +59,7 @@ def files():
 
 def words_of(command):
     """The words up to the end of the first shell command, with ANY_VALUE for each variable part."""
-    command = " ".join(re.sub(r"\\\s|[][]", " ", command.replace("\\|", "|")).split())
+    command = " ".join(re.sub(r"\\\s|(?<!\w)\[|(?<!\d)\]", " ", command.replace("\\|", "|")).split())
     command = re.split(r"\s(?:[|<>#]|&|\d>|\.\.\.)|;", command)[0]
     return shlex.split(re.sub(r"\|\S+", "", VALUE.sub("ANY_VALUE", command)))
 

@@ -194,10 +194,11 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_SPARE_LOW", s,
 			"spare of %s is below the largest fault unit, %s, so its loss may "
-			"not be fully rebuilt; run `ashlar pool set --pool %s --spare %llu%%`",
+			"not be fully rebuilt; run `ashlar pool set --pool %s --spare %llu%% --protection-domain %s`",
 			ash_size_format(cap->spare, spare, sizeof(spare)),
 			ash_size_format(cap->largest_unit, unit, sizeof(unit)), pool->name,
-			(unsigned long long)percent_of(cap->largest_unit, cap->raw));
+			(unsigned long long)percent_of(cap->largest_unit, cap->raw),
+			mdm_name(r->svc->st, PB__KIND__KIND_DOMAIN, pool->domain));
 	if (cap->devices && per_device < MDM_REPLICAS_GOOD)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
@@ -327,6 +328,19 @@ static const char *device_code(struct mdm_service *svc, const Pb__Device *dev)
 	return d && d->stats.recent_errors ? "DEVICE_ERRORS" : "DEVICE_SLOW";
 }
 
+static void describe_held_removal(const struct mdm_state *st, const Pb__Device *dev, char *text,
+				  size_t room)
+{
+	const Pb__Sds *sds = mdm_sds(st, dev->sds);
+
+	snprintf(text, room,
+		 sds->leaving ? "is drained, but thick volumes need its capacity: add devices, "
+				"delete volumes, or run `ashlar sds remove %s --cancel`"
+			      : "is drained, but thick volumes need its capacity: add devices, "
+				"delete volumes, or run `ashlar device remove %s --cancel`",
+		 sds->leaving ? sds->name : dev->name);
+}
+
 static void add_servers(struct report *r)
 {
 	const struct mdm_state *st = r->svc->st;
@@ -366,11 +380,15 @@ static void add_servers(struct report *r)
 
 		if (rollback_add_reason(r->svc, dev, r->q))
 			continue;
-		if (leave_held_up(r->svc, dev))
-			what = "is drained, but thick volumes need its capacity: add "
-			       "devices, delete volumes, or run `ashlar device remove --cancel`";
-		else if (health_text(r->svc, dev, health, sizeof(health)))
+		if (leave_held_up(r->svc, dev)) {
+			describe_held_removal(st, dev, health, sizeof(health));
 			what = health;
+		} else if (health_text(r->svc, dev, health, sizeof(health))) {
+			what = health;
+		} else if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED && *dev->failure) {
+			snprintf(health, sizeof(health), "has failed: %s", dev->failure);
+			what = health;
+		}
 		if (!what ||
 		    (dev->state == PB__DEVICE_STATE__DEVICE_DOWN && mdm_is_away(st, dev->id)))
 			continue;

@@ -67,9 +67,13 @@ def test_a_new_client_is_led_to_its_volume(cluster):
     follow(cluster, refused(cluster, "volume", "map", "vm", sdc, "--read-only"), "already mapped")
 
 
-def test_too_little_spare(cluster):
-    follow(cluster, warnings(cluster, "POOL_SPARE_LOW")[0], "below the largest fault unit")
-    assert not warnings(cluster, "POOL_SPARE_LOW")
+def test_too_little_spare_in_one_of_two_pools_of_a_name(cluster):
+    run(cluster, "protection-domain create pd2", "pool create pool1 --protection-domain pd2")
+    try:
+        follow(cluster, warnings(cluster, "POOL_SPARE_LOW")[0], "below the largest fault unit")
+        assert not warnings(cluster, "POOL_SPARE_LOW")
+    finally:
+        run(cluster, "pool delete pool1 --protection-domain pd2", "protection-domain delete pd2")
 
 
 @pytest.mark.full

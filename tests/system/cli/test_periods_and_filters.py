@@ -4,12 +4,14 @@ import datetime
 import os
 import pty
 import select
+import subprocess
 import termios
 import time
 import zoneinfo
 
 import pytest
 
+from lib.clock import YEAR, FakeClock
 from lib.snapshots import refused
 from lib.wait import wait_until
 
@@ -56,7 +58,7 @@ def fixture_volume(cluster, request):
     return name
 
 
-def test_protection_periods_are_never_misread(cluster, volume):
+def test_protection_periods_are_never_misread(cluster, volume, tmp_path):
     create = f"snapshot create --volume {volume}"
     for line in (f"{create} p --secure-for 3M", f"{create} p --secure-for 1h3M",
                  "pool set pool1 --undelete-retention 3M"):
@@ -71,7 +73,9 @@ def test_protection_periods_are_never_misread(cluster, volume):
     until = cluster.ashlar("snapshot", "show", "bare")["secure_until"]
     assert seconds_from_now(until) == pytest.approx(90 * 86400, abs=60)
     day = datetime.datetime.now(datetime.timezone.utc).date() + datetime.timedelta(40)
-    said(cluster, f"{create} dated --secure-until {day}")
+    with FakeClock(tmp_path / "clock", -YEAR).active() as wrong_clock:
+        subprocess.run([f"{cluster.bin}/ashlar", *f"{create} dated --secure-until {day}".split()],
+                       env=cluster.env | wrong_clock, check=True, timeout=60)
     until = cluster.ashlar("snapshot", "show", "dated")["secure_until"]
     assert seconds_from_now(until) == pytest.approx(seconds_from_now(f"{day}T23:59:59Z"), abs=60)
     assert "retained for 7 seconds" in said(cluster, "pool set pool1 --undelete-retention 7")

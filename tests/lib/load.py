@@ -1,46 +1,88 @@
 # SPDX-License-Identifier: MIT
-"""Verified background I/O."""
+"""Background I/O: by a program, by threads, and verified by ashlar-load."""
+import concurrent.futures
 import json
 import os
 import signal
 import subprocess
 import tempfile
+import threading
 
 from lib.wait import wait_until
 
 # A single I/O that takes longer than this hangs. It is no goal: those are printed in the report.
 HANG_MS = 30_000
+PIPES = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
 
 
-class Load:
+class Program:
+    """A load generator, such as fio, that runs until it is signalled. Options are those of Popen."""
+
+    def __init__(self, argv, **options):
+        self.proc = subprocess.Popen(argv, text=True, **(PIPES | options))
+
+    def check(self):
+        assert self.proc.poll() is None, f"the load ended with {self.proc.returncode}: {self.proc.communicate()}"
+
+    def wait(self, what, seconds, reached):
+        """Fails as soon as the program ends."""
+        wait_until(what, seconds, lambda: self.check() or reached())
+
+    def stop(self, number=signal.SIGTERM):
+        """Returns its standard output and error. I/O in flight completes first."""
+        self.proc.send_signal(number)
+        return self.proc.communicate(timeout=300)
+
+    def kill(self):
+        if self.proc.poll() is None:
+            self.proc.kill()
+            self.proc.communicate(timeout=10)
+
+
+class Threads:
+    """Runs a subclass's work(item) for each item, in a thread of its own. work() returns once `stop` is set."""
+
+    def __init__(self, items):
+        self.stop = threading.Event()
+        self.pool = concurrent.futures.ThreadPoolExecutor(len(items))
+        self.threads = [self.pool.submit(self.work, item) for item in items]
+
+    def check(self):
+        """Raises the exception of a thread that has failed."""
+        for thread in self.threads:
+            if thread.done():
+                thread.result()
+
+    def finish(self):
+        self.stop.set()
+        for thread in self.threads:
+            thread.result(300)
+
+
+class Load(Program):
     """ashlar-load on a volume: each read is compared with what was written, each acknowledged write is journalled."""
 
     def __init__(self, cluster, volume, seed, rw="randrw", bs="4k", qd="16"):
         self.cluster, self.volume = cluster, volume
         fd, self.acks = tempfile.mkstemp(prefix="acks-", dir=cluster.logs)
         os.close(fd)
-        self.proc = subprocess.Popen(
+        super().__init__(
             [f"{cluster.bin}/ashlar-load", "--volume", volume, "--rw", rw, "--bs", bs, "--qd", qd,
              "--runtime", "3600", "--verify", "--flush-every", "500", "--ack-log", self.acks,
              "--seed", str(seed), "--json"],
-            env=cluster.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+            env=cluster.env)
         cluster.servers.append(self)  # ends with the cluster, if the test fails before it ends it
         self.progress("the load to begin")
 
     def acknowledged(self):
         """Bytes of the journal: it grows with every acknowledged write."""
-        assert self.proc.poll() is None, f"the load ended with {self.proc.returncode}: {self.proc.communicate()}"
+        self.check()
         return os.path.getsize(self.acks)
 
     def progress(self, what):
         """Waits until a hundred more writes are acknowledged: I/O goes on."""
         begun = self.acknowledged()
         wait_until(what, HANG_MS / 1000, lambda: self.acknowledged() >= begun + 100 * 16)
-
-    def stop(self):
-        """Ends it and returns what it says; each I/O under way ends first."""
-        self.proc.send_signal(signal.SIGTERM)
-        return self.proc.communicate(timeout=180)
 
     def end(self):
         """Ends the load; nothing failed, nothing was wrong or is lost. Returns its report."""
@@ -54,8 +96,3 @@ class Load:
         assert p.returncode == 0, p.stdout + p.stderr
         os.unlink(self.acks)
         return report
-
-    def kill(self):
-        if self.proc.poll() is None:
-            self.proc.kill()
-            self.proc.communicate(timeout=10)

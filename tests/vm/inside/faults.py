@@ -11,32 +11,28 @@ sys.dont_write_bytecode = True
 
 import client  # noqa: E402
 from client import run, refuses, wait_until  # noqa: E402
+from lib.load import Program  # noqa: E402
 
 ROUNDS = 200 if client.LONG else 20
 
 
-class Load:
+class DeviceLoad(Program):
     """Verified random reads and writes on a device, until it is told to end."""
 
     def __init__(self, dev):
         self.dev = dev
-        self.proc = subprocess.Popen([f"{client.BIN}/ashlar-load", "--file", dev, "--rw", "randrw", "--bs", "8k",
-                                      "--qd", "8", "--size", "16M", "--fill", "--verify", "--runtime", "600"],
-                                     stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        super().__init__([f"{client.BIN}/ashlar-load", "--file", dev, "--rw", "randrw", "--bs", "8k", "--qd", "8",
+                          "--size", "16M", "--fill", "--verify", "--runtime", "600"], stderr=subprocess.STDOUT)
         self.goes_on("the load to begin", 8)
 
     def goes_on(self, what, count=24):
         """Reads and writes end that had not begun."""
-        def ended(base):
-            assert self.proc.poll() is None, f"{what}: {self.proc.communicate()[0]}"
-            return all(client.number(self.dev, n) >= b + count for n, b in base.items())
         base = {n: client.number(self.dev, n) for n in ("reads", "writes")}
-        wait_until(what, 120, lambda: ended(base))
+        self.wait(what, 120, lambda: all(client.number(self.dev, n) >= b + count for n, b in base.items()))
 
     def end(self):
         """Return: what it printed; all that it read was right."""
-        self.proc.send_signal(signal.SIGINT)
-        out = self.proc.communicate(timeout=300)[0]
+        out = self.stop(signal.SIGINT)[0]
         assert self.proc.returncode == 0, out
         return out
 
@@ -60,7 +56,7 @@ class Faults(client.Case):
 
     def test_1_fail_over_under_load(self):
         client.create("load", "64MiB")
-        load = Load(client.attach("load"))
+        load = DeviceLoad(client.attach("load"))
         self.cluster.control("kill", "sds1")
         load.goes_on("I/O to go on without an SDS")
         self.cluster.control("start", "sds1")
@@ -95,7 +91,7 @@ class Faults(client.Case):
 
     def test_3_unload_under_load(self):
         client.create("unload", "64MiB")
-        load = Load(client.attach("unload"))
+        load = DeviceLoad(client.attach("unload"))
         self.assertIn("in use", refuses("rmmod", "ashlar_sdc"))
         type(self).agent.end()
         self.assertIn("in use", refuses("rmmod", "ashlar_sdc"))  # it is the device that is

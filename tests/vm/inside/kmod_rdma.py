@@ -21,20 +21,20 @@ import kmod_rdma_servers as servers
 import softroce
 from client import wait_until
 from kmod_rdma_lib import MIB
+from lib.load import Threads
 
 CLUSTER = ("--mdm", "1", "--sds", "3", "--device-size", "512MiB")
 STRIPES = 4
 SIZES = (512, 4096, 8192, 8704, 16384, 65536, 131072) * 4 + (MIB, 4 * MIB)
 
 
-class Load:
+class Stripes(Threads):
     """Threads that keep direct I/O in flight on a new volume and compare every read with a model."""
 
     def __init__(self, dev, largest):
         self.sizes = [size for size in SIZES if size <= largest]
-        self.dev, self.rounds, self.stop = dev, [0] * STRIPES, threading.Event()
-        self.pool = concurrent.futures.ThreadPoolExecutor(STRIPES)
-        self.threads = [self.pool.submit(self.work, stripe) for stripe in range(STRIPES)]
+        self.dev, self.rounds = dev, [0] * STRIPES
+        super().__init__(range(STRIPES))
 
     def work(self, stripe):
         rng, base, span = random.Random(stripe), stripe * 5 * MIB, max(self.sizes) + MIB // 4
@@ -61,18 +61,11 @@ class Load:
 
     def progresses(self, when):
         def advanced():
-            for thread in self.threads:
-                if thread.done():
-                    thread.result()
+            self.check()
             return all(new >= old + 4 for new, old in zip(self.rounds, before))
         before, began = list(self.rounds), time.monotonic()
         wait_until(f"I/O {when}", 30, advanced)
         print(f"I/O {when}: {time.monotonic() - began:.1f} s", flush=True)
-
-    def finish(self):
-        self.stop.set()
-        for thread in self.threads:
-            thread.result(300)
 
 
 class Case(unittest.TestCase):
@@ -119,7 +112,7 @@ class Case(unittest.TestCase):
     @contextlib.contextmanager
     def load(self):
         with self.volume(str(32 * MIB)) as dev:
-            load = Load(dev, self.largest_io)
+            load = Stripes(dev, self.largest_io)
             try:
                 load.progresses("at the start")
                 yield load

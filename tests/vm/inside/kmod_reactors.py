@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """In the guest: the kernel client with multi-reactor SDSs and snapshots. Arguments: the module, one test class."""
 import collections
-import concurrent.futures
 import contextlib
 import json
 import mmap
@@ -19,6 +18,7 @@ import kmod_rdma_lib as rdma
 import softroce
 from client import ashlar, wait_until
 from kmod_rdma_lib import MIB
+from lib.load import Threads
 
 CHUNKS = 16  # one per PG, so that every primary gets I/O
 SECTOR = 512
@@ -80,14 +80,13 @@ class Stream:
                 self.check(fd, self.writes - age)
 
 
-class Load:
+class Streams(Threads):
     """One thread per stream. They are throttled by default, because a busy guest with a counted clock is slow."""
 
     def __init__(self, dev):
-        self.streams, self.stop = [Stream(dev, size) for size in SIZES], threading.Event()
+        self.streams = [Stream(dev, size) for size in SIZES]
         self.unthrottled = threading.Event()
-        self.pool = concurrent.futures.ThreadPoolExecutor(len(SIZES))
-        self.threads = [self.pool.submit(self.work, stream) for stream in self.streams]
+        super().__init__(self.streams)
 
     def work(self, stream):
         while not self.stop.is_set():
@@ -103,9 +102,7 @@ class Load:
         self.unthrottled.clear()
 
     def writes(self):
-        for thread in self.threads:
-            if thread.done():
-                thread.result()
+        self.check()
         return [stream.writes for stream in self.streams]
 
     def covers_volume(self, when):
@@ -159,13 +156,12 @@ class Case(unittest.TestCase):
         rdma.wait_healthy()
         client.create(name, f"{CHUNKS}MiB")
         dev = client.attach(name)
-        load = Load(dev)
+        load = Streams(dev)
         try:
             yield load
         finally:
             load.stop.set()
-        for thread in load.threads:
-            thread.result(300)
+        load.finish()
         self.assertGreater(client.number(dev, "flushes"), 0)
         self.assertEqual(client.number(dev, "checksum_errors"), 0)
 

@@ -12,6 +12,7 @@ sys.dont_write_bytecode = True
 
 import client  # noqa: E402
 from client import run, wait_until  # noqa: E402
+from lib.load import Program  # noqa: E402
 
 DEPTH = 16
 MIX = f"--rw=randrw --bssplit=32k/45:64k/55 --iodepth={DEPTH}"
@@ -19,7 +20,7 @@ MIX = f"--rw=randrw --bssplit=32k/45:64k/55 --iodepth={DEPTH}"
 ACROSS = f"--rw=randread --bs=64k --offset={(1 << 20) - 32768} --size=64k --iodepth={DEPTH}"
 
 
-class Load:
+class Fio(Program):
     """fio, with a job for each device, until it is told to end."""
 
     def __init__(self, jobs):
@@ -27,7 +28,7 @@ class Load:
         for dev, options in jobs.items():
             argv += [f"--name={os.path.basename(dev)}", f"--filename={dev}", *options.split()]
         self.devs = list(jobs)
-        self.proc = subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+        super().__init__(argv, stdout=subprocess.DEVNULL)
         try:
             wait_until("all devices to be in use", 120, lambda: all(ended(dev) > 16 for dev in self.devs))
         except AssertionError:
@@ -36,7 +37,7 @@ class Load:
 
     def measure(self, seconds):
         """How many requests ended, by device; and in how many seconds, which are no fewer than it was."""
-        assert self.proc.poll() is None, self.proc.communicate()[1]
+        self.check()
         begun, before = time.monotonic(), [ended(dev) for dev in self.devs]
         time.sleep(seconds)
         after = [ended(dev) for dev in self.devs]
@@ -51,8 +52,7 @@ class Load:
         return self
 
     def __exit__(self, *_):
-        self.proc.send_signal(signal.SIGINT)
-        self.proc.communicate(timeout=120)
+        self.stop(signal.SIGINT)
 
 
 def ended(dev):
@@ -76,7 +76,7 @@ class Limits:
         for name in names:
             client.create(name, "16MiB")
         mix, across, free = (client.attach(name) for name in names)
-        with Load({mix: MIX, across: ACROSS, free: MIX}) as load:
+        with Fio({mix: MIX, across: ACROSS, free: MIX}) as load:
             per_s = max(10, int(sum(load.rates(2).values()) / 8))
             for name in ("mix", "across"):
                 limit(name, "--iops-limit", str(per_s))
@@ -94,7 +94,7 @@ class Limits:
     def test_what_waits_for_a_limit_can_be_ended(self):
         client.create("slow", "16MiB")
         dev = client.attach("slow", "--iops-limit", "10")
-        load = Load({dev: "--rw=randread --bs=4k --iodepth=64"})
+        load = Fio({dev: "--rw=randread --bs=4k --iodepth=64"})
         waits = lambda: client.number(dev, "outstanding") >= 60  # noqa: E731
         wait_until("reads to wait", 60, waits)
         self.assertRegex(run(f"{client.BIN}/ashlar-sdc", "list"), rf"{dev} .* 10 +-\n")
@@ -127,7 +127,7 @@ class Many(client.Case):
         for name in names + ["free"]:
             client.create(name, "8MiB")
         devs = {name: client.attach(name) for name in names + ["free"]}
-        with Load({devs[name]: MIX for name in names}) as load:
+        with Fio({devs[name]: MIX for name in names}) as load:
             total = sum(load.rates(20).values())
         # Together half of what the machine does. There is a lowest limit: a slow machine has no room for thirty.
         names = names[:int(total / 2 / 10)]
@@ -135,9 +135,9 @@ class Many(client.Case):
         print(f"\nwithout limits: {total:.0f} I/Os a second; {len(names)} devices with a limit of {per_s}", flush=True)
         for name in names:
             limit(name, "--iops-limit", str(per_s))
-        with Load({devs[name]: MIX for name in names}) as load:
+        with Fio({devs[name]: MIX for name in names}) as load:
             self.each_gets_it(load, per_s, "alone")
-            with Load({devs["free"]: MIX}) as other:
+            with Fio({devs["free"]: MIX}) as other:
                 self.each_gets_it(load, per_s, "beside one without a limit")
                 print(f"which does {other.rates(5)[devs['free']]:.0f} a second", flush=True)
 

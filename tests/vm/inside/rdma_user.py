@@ -15,6 +15,7 @@ import threading
 import time
 
 import softroce
+from lib.load import Program
 from lib.wait import poll
 
 TOP = pathlib.Path(__file__).resolve().parents[3]
@@ -114,19 +115,18 @@ def check_discard():
     say("discard verified")
 
 
-class Load:
+class Fio(Program):
     """fio writes and verifies until the block ends. Any failed or wrong I/O fails the scenario."""
 
     def __init__(self):
         self.verified = self.error = 0
         with open("/tmp/vm/client.log", "ab") as log:
-            self.fio = subprocess.Popen([*FIO, "--status-interval=1", "--loops=1000000", *VERIFY_JOBS],
-                                        stdout=subprocess.PIPE, stderr=log, text=True)
+            super().__init__([*FIO, "--status-interval=1", "--loops=1000000", *VERIFY_JOBS], stderr=log)
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
 
     def read(self):
-        for line in self.fio.stdout:
+        for line in self.proc.stdout:
             if line.startswith("3;"):
                 fields = line.split(";")
                 self.error, self.verified = self.error or int(fields[4]), int(fields[5]) * 1024
@@ -134,26 +134,26 @@ class Load:
     def advance(self, when):
         """Return: the TCP bytes that it took to verify another pass."""
         goal, before = self.verified + PASS_BYTES, tcp_bytes()
-        wait_for(f"{when}: verified a pass", lambda: self.verified >= goal or self.fio.poll() is not None)
-        assert self.fio.poll() is None and not self.error
+        wait_for(f"{when}: verified a pass", lambda: self.verified >= goal or self.proc.poll() is not None)
+        assert self.proc.poll() is None and not self.error
         return tcp_bytes() - before
 
     @contextlib.contextmanager
     def paused(self):
         """An overloaded guest keeps degrading PGs, and killing an SDS then would take their last replica."""
-        self.fio.send_signal(signal.SIGSTOP)
+        self.proc.send_signal(signal.SIGSTOP)
         yield
-        self.fio.send_signal(signal.SIGCONT)
+        self.proc.send_signal(signal.SIGCONT)
 
     def __enter__(self):
         self.advance("start")
         return self
 
     def __exit__(self, failure, *_):
-        self.fio.send_signal(signal.SIGKILL if failure else signal.SIGINT)
-        self.fio.wait(120)
+        self.proc.send_signal(signal.SIGKILL if failure else signal.SIGINT)
+        self.proc.wait(120)
         self.reader.join()
-        assert failure or (self.fio.returncode in (0, 128) and not self.error)
+        assert failure or (self.proc.returncode in (0, 128) and not self.error)
         say(f"fio verified {self.verified // MIB} MiB; TCP bytes: {tcp_bytes()}")
 
 
@@ -178,7 +178,7 @@ def basic():
 def faults():
     port = softroce.loopback()
     start_cluster("rdma")
-    with Load() as load:
+    with Fio() as load:
         with load.paused():
             wait_in_sync()
         kill("sds2")
@@ -210,7 +210,7 @@ def two_links():
     wait_rdma_offered(9)
     for name in SDSS:
         ashlar("sds-address", "set", "--sds", name, "--address", "10.77.0.1", "--role", "none")
-    with Load() as load:
+    with Fio() as load:
         for cut, other in (networks, reversed(networks)):
             cut.cut()
             before = sum(port.counter("rcvd_pkts") for port in other.ports)
@@ -226,7 +226,7 @@ def two_links():
 def auto():
     port = softroce.loopback()
     start_cluster("auto", port.address)
-    with Load() as load:
+    with Fio() as load:
         # Probes keep using TCP.
         wait_for("data uses RDMA", lambda: load.advance("adapter present") < PASS_BYTES // 4)
         port.delete_device()
@@ -269,7 +269,7 @@ def client():
             say_packets(port)
             connection.sendall(command)
             return int(replies.readline())
-        with Load() as load:
+        with Fio() as load:
             with load.paused():
                 ask_server(b"s")
             ask_server(b"k")

@@ -98,6 +98,7 @@ static void move_apply(struct mdm_state *st, const void *body, struct mdm_result
 {
 	const Pb__CmdMapMove *c = body;
 	Pb__Mapping *old = mdm_find_mapping(st, c->volume, c->from_sdc), *m;
+	const char *volume = mdm_volume(st, c->volume)->name;
 
 	if (!old) { /* a retry */
 		res->id = mdm_find_mapping(st, c->volume, c->sdc)->id;
@@ -111,6 +112,9 @@ static void move_apply(struct mdm_state *st, const void *body, struct mdm_result
 	m->renewed = 0;
 	m->created = m->epoch = st->making;
 	mdm_add(st, PB__KIND__KIND_MAPPING, m);
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "MAPPING_MOVED", PB__KIND__KIND_VOLUME, volume,
+		  "volume \"%s\" moved from SDC \"%s\" to SDC \"%s\"", volume,
+		  sdc_name(st, c->from_sdc), sdc_name(st, c->sdc));
 }
 
 const struct mdm_verb mdm_verb_map_move = {move_check, move_apply};

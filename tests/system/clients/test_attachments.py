@@ -110,6 +110,8 @@ def test_changes_with_an_sds_down_and_a_new_leader(make_cluster):
     (winner,) = [sdc for sdc in replies if "error" not in replies[sdc]]
     (loser,) = replies.keys() - {winner}
     assert f'mapped to SDC "{winner}"' in replies[loser]["error"]["message"]
+    (event,) = [e for e in cluster.ashlar("event", "list")["events"] if e["code"] == "MAPPING_MOVED"]
+    assert f'from SDC "sdc1" to SDC "{winner}"' in event["message"]
     second = attach(cluster, "v", winner)
     assert not any(accepts(first, NEW, offset) for offset in OFFSETS) and holds(second, OLD)
 

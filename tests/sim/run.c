@@ -287,6 +287,18 @@ static void with_outage(struct run *r)
 		outage_is_survived(r->c, r->load, r->checks);
 }
 
+static void with_stranded_writes(struct run *r)
+{
+	bool worn = r->w.n.write_error || r->w.n.meta_error || r->w.n.worn;
+
+	if (!(r->kinds & 1ull << FAULT_DIVERGE) || layout_is_pairs(&r->c->shape) || worn ||
+	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
+		return;
+	even_out(r);
+	if (!r->w.failed)
+		outage_strands_writes(r->c, r->load, r->checks);
+}
+
 static void read_everything(struct run *r)
 {
 	if (r->w.failed)
@@ -501,6 +513,7 @@ static void work(struct run *r)
 	without_clients(r);
 	without_network(r);
 	with_outage(r);
+	with_stranded_writes(r);
 	even_out(r);
 	no_strays(r);
 }

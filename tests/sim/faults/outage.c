@@ -112,6 +112,55 @@ static bool all_have_three(const struct sim_cluster *c)
 	return true;
 }
 
+/* Holds back the primary's messages to about half of the others, and stalls some of their disks. */
+static void strand_writes(struct sim_cluster *c, struct sim_sds *primary)
+{
+	struct sim_world *w = c->w;
+
+	for (struct sim_sds *s = c->sds; s < c->sds + c->shape.sdss; s++) {
+		if (s == primary)
+			continue;
+		if (sim_chance(w, 500))
+			sim_net_hold(&c->fabric, &primary->host, &s->host, w->now + 10 * SIM_S);
+		else if (sim_chance(w, 400))
+			for (unsigned d = 0; d < c->shape.disks; d++)
+				sim_disk_stick(s->disk[d], w->now + sim_below(w, 3 * SIM_S));
+	}
+}
+
+void outage_strands_writes(struct sim_cluster *c, struct load *load, struct checks *checks)
+{
+	struct sim_sds *primary = &c->sds[sim_below(c->w, c->shape.sdss)];
+	bool down[SIM_SDS_MAX] = {false};
+
+	if (!primary->p || !all_have_three(c))
+		return;
+	clients = load;
+	watch(c, OLD_ONES_END);
+	load_go_on(load, 200 * SIM_MS);
+	watch(c, 20 * SIM_MS);
+	sim_trace(c->w, "event=strand_writes primary=%s", primary->host.name);
+	strand_writes(c, primary);
+	watch(c, 10 * SIM_MS + sim_below(c->w, 100 * SIM_MS));
+	if (c->w->failed)
+		return;
+	load_pause(load, true);
+	down[primary->index] = true;
+	checks_going_down(checks, down, false);
+	sim_sds_kill(primary, false);
+	for (struct sim_sdc *s = c->sdc; s < c->sdc + c->shape.sdcs; s++) {
+		sim_sdc_kill(s);
+		load_killed(load, s);
+	}
+	watch(c, stall_most(c));
+	sim_sds_start_in(primary, 0);
+	for (struct sim_sdc *s = c->sdc; s < c->sdc + c->shape.sdcs; s++) {
+		sim_sdc_start(s);
+		load_start(load, s);
+	}
+	watch(c, SIM_S);
+}
+
 void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks *checks)
 {
 	unsigned kind = c->shape.sites ? (unsigned)sim_below(c->w, 3) : 0;

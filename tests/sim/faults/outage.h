@@ -11,4 +11,10 @@
  */
 void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks *checks);
 
+/*
+ * An SDS dies together with all clients while its writes reach only some secondaries, and returns
+ * after the failover. No write follows, so any difference between the survivors remains.
+ */
+void outage_strands_writes(struct sim_cluster *c, struct load *load, struct checks *checks);
+
 #endif

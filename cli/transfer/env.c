@@ -32,6 +32,7 @@ static void show_progress(void *arg, const struct ash_transfer_progress *p)
 		t->start_ms = now;
 		t->next_draw_ms = now + DRAW_MS;
 		t->next_line_ms = now + CLI_PROGRESS_LINE_MS;
+		return;
 	}
 	if (now < t->next_draw_ms)
 		return;

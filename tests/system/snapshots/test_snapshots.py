@@ -239,7 +239,8 @@ def test_discard_under_a_snapshot_takes_no_space(c):
         disk.trim(16 * MIB - 8192, 0)
         disk.pwrite(b"c" * 4096, 5 * MIB)
     wait_space(c, "pool", "pool1", used=17)
-    assert_contents(c, {"s": b"a" * 16 * MIB, "v": bytes(5 * MIB) + b"c" * 4096 + bytes(11 * MIB - 12288) + b"a" * 8192})
+    assert_contents(c, {"s": b"a" * 16 * MIB,
+                        "v": bytes(5 * MIB) + b"c" * 4096 + bytes(11 * MIB - 12288) + b"a" * 8192})
 
 
 def test_thin_clone_of_a_deleted_thick_volume_frees_discarded_space(c):

@@ -95,7 +95,8 @@ def test_source_stays_the_users_during_an_export(c, tmp_path):
 
 
 def test_export_of_a_volume_pipes_into_its_own_cluster(c):
-    subprocess.run("ashlar snapshot export v | ashlar snapshot import r", shell=True, env=c.env, check=True, timeout=120)
+    subprocess.run("ashlar snapshot export v | ashlar snapshot import r", shell=True, env=c.env, check=True,
+                   timeout=120)
     (name,) = c.ashlar("snapshot", "list", "--names")["snapshots"]
     assert re.fullmatch(r"v-\d{8}-\d{6}-\d+", name)
     assert_contents(c, {name: DATA})

@@ -62,7 +62,8 @@ def test_cloned_client_enrols_as_itself(cluster, tmp_path):
             proc = subprocess.Popen(["ashlar", "nbd", "v", "--socket", directory / "s", "--state-dir", directory,
                                      *(["--sdc-name", "sdc1"] if directory == template else [])], env=env, stderr=log)
         try:
-            wait_until("the export or its refusal", 30, lambda: proc.poll() is not None or (directory / "s").exists())
+            wait_until("the export or its refusal", 30,
+                       lambda: proc.poll() is not None or "event=nbd_ready" in (tmp_path / "log").read_text())
             return proc.poll() is None, (tmp_path / "log").read_text()
         finally:
             proc.terminate()

@@ -133,7 +133,8 @@ static void rewritten(struct sds_op *op)
 /* The change that gives another replica the state that the operation's first block has here. */
 static uint8_t kind_of_first(const struct sds_op *op)
 {
-	static const uint8_t kinds[] = {[ASH_BLK_INHERIT] = SDS_STORE_DISCARD,
+	/* The interrupted change may have been a prune, which must flush before it discards. */
+	static const uint8_t kinds[] = {[ASH_BLK_INHERIT] = SDS_STORE_PRUNE,
 					[ASH_BLK_DATA] = SDS_STORE_WRITE,
 					[ASH_BLK_ZERO] = SDS_STORE_ZERO,
 					[ASH_BLK_BAD] = SDS_STORE_BAD};

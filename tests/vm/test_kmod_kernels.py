@@ -11,5 +11,5 @@ from lib.vm import guest, kmod
 @pytest.mark.skipif(os.geteuid() != 0, reason="a chroot needs root")
 @pytest.mark.parametrize("suite", guest.SUITES)
 def test_tcp_and_rdma(suite):
-    """One CPU: with two, QEMU 7.2 can miss a recent kernel's code patching, and it crashes on int3 during boot."""
-    kmod.run(("kmod_kernels.py", kmod.module(suite)), options=("--kernel", suite, "--cpus", "1"))
+    """RDMA needs a counted clock on a busy host. With two CPUs, QEMU 7.2 can also crash a recent kernel at boot."""
+    kmod.run(("kmod_kernels.py", kmod.module(suite)), options=("--kernel", suite, "--counted"))

@@ -115,7 +115,8 @@ def test_install_reboot_upgrade_and_expand(site):
 
     site.play()
     assert site.ashlar("security status")["mode"] == "enforced"
-    assert hosts[2].run("dpkg-query -Wf '${db:Status-Status} ' ibverbs-providers rdma-core").split() == ["installed"] * 2
+    states = hosts[2].run("dpkg-query -Wf '${db:Status-Status} ' ibverbs-providers rdma-core")
+    assert states.split() == ["installed"] * 2
     first.run("ashlar volume create v1 --size 64M; ashlar volume map v1 host1-nbd")
     first.run(f"systemctl enable --now ashlar-nbd@v1; {FIO} --end_fsync=1")
     again = site.play()

@@ -2,11 +2,8 @@
 """The kernel client over Soft-RoCE. tests/vm/checks runs some of these tests under KASAN and lockdep."""
 import os
 import shlex
-import sys
 
 import pytest
-
-sys.dont_write_bytecode = True
 
 from lib.vm import guest, kmod
 

@@ -24,7 +24,8 @@ def test_output_status_and_results_come_out(tmp_path):
 def test_the_hosts_tree_is_there_and_cannot_be_written(tmp_path):
     """With a source tree below /tmp, where the guest mounts its own file system."""
     copy = tmp_path / "a clone" / "tests" / "vm"
-    shutil.copytree(os.path.dirname(RUN), copy)
+    shutil.copytree(os.path.dirname(RUN), copy, symlinks=True)
+    shutil.copytree(os.path.join(os.path.dirname(RUN), "..", "lib"), copy.parent / "lib")
     script = "test -x run && ! touch run.x && ! touch /usr/x && touch /tmp/x /run/x /var/lib/x && modprobe brd"
     p = subprocess.run([copy / "run", "--", "sh", "-c", script], cwd=copy, capture_output=True, text=True, timeout=700)
     assert p.returncode == 0, p.stdout + p.stderr

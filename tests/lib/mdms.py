@@ -28,11 +28,11 @@ class Mdm:
     def member(self):
         return f"{self.name}={self.address}/127.0.0.1:{self.raft_port}"
 
-    def start(self, wait=True):
+    def start(self, wait=True, prefix=()):
         argv = [f"{BIN}/ashlar-mdm", "--name", self.name, "--state-dir", self.state_dir, "--run-dir", self.run_dir,
                 "--listen", self.address, "--raft", f"127.0.0.1:{self.raft_port}"]
         with open(self.log_path, "ab") as log:
-            self.proc = subprocess.Popen(argv + (["--tie-breaker"] if self.tie_breaker else []),
+            self.proc = subprocess.Popen([*prefix] + argv + (["--tie-breaker"] if self.tie_breaker else []),
                                          stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         if wait:
             wait_until(f"{self.name} to listen", 20, self.listens)

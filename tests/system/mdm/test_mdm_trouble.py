@@ -2,7 +2,6 @@
 """MDMs that others disturb: what a dead leader left, members that forgot everything, strangers, too many clients."""
 import contextlib
 import os
-import resource
 import shutil
 import socket
 import struct
@@ -111,12 +110,9 @@ def test_members_that_are_not_upgraded_yet_are_heard(make):
 
 def test_clients_leave_descriptors_for_the_log(make):
     """They may have all but a few."""
-    before = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (64, before[1]))
-    try:
-        m = make(1).mdms[0]
-    finally:
-        resource.setrlimit(resource.RLIMIT_NOFILE, before)
+    m = make(1).mdms[0]
+    m.kill()
+    m.start(prefix=["prlimit", "--nofile=64:"])
     held = [socket.create_connection(("127.0.0.1", m.port)) for _ in range(100)]
     wait_until("the MDM to have said that it takes no more", 20, lambda: "event=control_accept_failed" in m.log())
     assert len(os.listdir(f"/proc/{m.proc.pid}/fd")) <= 40

@@ -147,9 +147,15 @@ def test_revoked_script_loses_the_keys_it_borrowed(secure, tmp_path):
 
     def rotations():
         return str(secure.ashlar("event", "list", "--limit", "1000")).count("DATA_SECRET_ROTATED")
+
+    def is_revoked():
+        try:
+            return "were revoked" in Connection(secure).handshake(borrowed)
+        except ConnectionError:  # the revocation closed it during the handshake
+            return False
     before = rotations()
     secure.ashlar("security", "revoke", "--kind", "script", "job")
-    wait_until("its key to fail", 20, lambda: "were revoked" in Connection(secure).handshake(borrowed))
+    wait_until("its key to fail", 20, is_revoked)
     wait_until("the rotation", 20, lambda: rotations() > before)
 
 

@@ -44,7 +44,7 @@ struct ash_error ash_holder_refresh(const struct ash_holder *h);
 bool ash_holder_is_other_node(const struct ash_holder *h, const struct ash_credentials *c);
 /*
  * For a cloned host: if the credentials belong to another UUID than the one from @id_file, enrols
- * anew and replaces them. ASH_E_NOT_FOUND if there is no unused join token for that.
+ * again and replaces them. ASH_E_NOT_FOUND if there is no unused join token for that.
  */
 struct ash_error ash_holder_replace_copy(const struct ash_holder *h, const char *id_file);
 

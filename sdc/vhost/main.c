@@ -122,7 +122,7 @@ static struct ash_error open_ports(struct sdc_service *svc)
 	struct app *app = app_of(svc);
 	struct ash_error err = ash_error_ok();
 
-	/* Whoever sets an I/O timeout prefers errors to waiting. */
+	/* With an I/O timeout, writes to a full pool fail instead of waiting. */
 	vhost_context_init(&app->ctx, svc->client.reactor, !svc->opts->io_timeout_ms);
 	app->ports = ash_xcalloc(svc->opts->volume_count, sizeof(*app->ports));
 	for (size_t i = 0; i < svc->opts->volume_count && !ash_failed(&err); i++)

@@ -320,7 +320,7 @@ void outage_role(struct mdm_service *svc, bool was_leader)
 
 	if (svc->leader && !was_leader) {
 		forget_faults(o);
-		/* Whoever creates the system takes over from nobody. */
+		/* The first leader of a new system has no predecessor. */
 		o->announce = svc->port->peers && svc->st->system;
 	}
 	if (!svc->port->peers)

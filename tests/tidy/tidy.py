@@ -44,6 +44,8 @@ ROOMS = [
     *((f"sdc/{name}/", FRONT_END) for name in FRONT_ENDS),
     ("sdc/export/", ["sdc/core/", "sdc/lib/", "proto/"] + COMMON),
     ("sdc/", ["sdc/core/", "sdc/lib/", "proto/"] + COMMON),
+    ("sdt/core/", ["sdc/export/export.h"] + CORE),
+    ("sdt/", ["sdc/core/", "sdc/export/", "sdc/lib/", "proto/"] + COMMON),
     ("sdc-kmod/", ["proto/wire/", "proto/uapi/", "common/shared/"]),
     ("simulate/", ["mdm/core/", "sds/core/base/pace.h"] + CORE),
     ("cli/", ["proto/", "sdc/lib/ashlar.h", "sdc/export/options.h", "sdc/load/load.h",
@@ -54,7 +56,7 @@ ROOMS = [
 ]
 GENERATED = {"proto/mgmt/ashlar.pb-c.h", "compat/found.h"}
 
-PURE = ("mdm/core/", "sds/core/", "sdc/core/", "common/map/", "common/shared/", "common/port/")
+PURE = ("mdm/core/", "sds/core/", "sdc/core/", "sdt/core/", "common/map/", "common/shared/", "common/port/")
 PURE_CALLS = (
     "time clock_gettime gettimeofday clock nanosleep clock_nanosleep "
     "socket bind listen accept connect send sendto sendmsg recv recvfrom recvmsg poll select "

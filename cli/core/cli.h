@@ -20,7 +20,7 @@
 #include "common/mgmt/mgmt.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
-#define CLI_OPTS_MAX 24
+#define CLI_OPTS_MAX 32
 
 enum cli_type {
 	CLI_TEXT, /* anything but the empty string */

@@ -39,6 +39,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 "ending a login's I/O, and restoring a backup during a CA rotation", ASH_GATE_MDM, 0},
 	{ASH_GATE_REPLICAS, "replicas", "three replicas per pool, and stretched pools",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_EXIT_REPORTS, "exit-reports", "immediate failover when an SDS process exits",
+	 ASH_GATE_MDM, ASH_GATE_SDS},
 	{0},
 };
 

@@ -34,6 +34,8 @@
 	X(SITE_SPREAD, "a rebuild leaves a place for a replica at every site")                     \
 	X(SITE_KEEP, "a move keeps the last in-sync replica at a site")                            \
 	X(SITE_SPLIT, "when the MDM hears both sides of a site split, one whole site yields")      \
+	X(EXIT_SESSION, "an exit report counts only for the process that it names")                \
+	X(EXIT_LEASE, "an exit report ends only the leases of that process")                       \
 	X(START_WAIT, "a starting device waits for leases it may have granted before")             \
 	X(FENCE_BEGIN, "generation, epoch and path are checked when an operation begins")          \
 	X(FENCE_PATH, "an operation from an older path is refused")                                \

@@ -95,6 +95,7 @@ struct ash_map_device {
 struct ash_map_sds {
 	uint64_t id, domain, fault_set;
 	uint8_t uuid[16], session[16];
+	uint8_t exited[16]; /* a session whose process is known to have exited, or zeros */
 	bool up;
 	uint32_t endpoints;
 	struct ash_endpoint endpoint[64];

@@ -135,6 +135,7 @@ static int sds_fill(struct ash_map *map, void *obj, const void *p)
 	o->fault_set = pb->fault_set;
 	take16(o->uuid, &pb->uuid);
 	take16(o->session, &pb->session);
+	take16(o->exited, &pb->exited);
 	o->up = pb->up;
 	o->endpoints = (uint32_t)pb->n_endpoints;
 	for (size_t i = 0; i < pb->n_endpoints; i++) {

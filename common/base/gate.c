@@ -41,6 +41,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_EXIT_REPORTS, "exit-reports", "immediate failover when an SDS process exits",
 	 ASH_GATE_MDM, ASH_GATE_SDS},
+	{ASH_GATE_SETTINGS, "settings",
+	 "stored ScaleIO settings, capacity thresholds, SDCs added by address", ASH_GATE_MDM, 0},
 	{0},
 };
 

@@ -47,6 +47,11 @@ static unsigned rename_rights(const Pb__Command *cmd)
 	return kind == PB__KIND__KIND_SNAPSHOT_POLICY ? MDM_FRONTEND : rights_over(kind);
 }
 
+static unsigned annotate_rights(const Pb__Command *cmd)
+{
+	return cmd->annotate->kind == PB__KIND__KIND_SDC ? MDM_FRONTEND : MDM_BACKEND;
+}
+
 /* clang-format off */
 #define COMMAND(CASE, name, ...) \
 	[PB__COMMAND__C_##CASE] = &(const struct mdm_command){.verb = &mdm_verb_##name, __VA_ARGS__}
@@ -124,6 +129,14 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(RENAME, rename,
 		.rights_for = rename_rights,
 		.resolve = admin_rename_resolve),
+	COMMAND(ANNOTATE, annotate,
+		.rights_for = annotate_rights,
+		.feature = ASH_GATE_SETTINGS,
+		.what = "storing this setting"),
+	COMMAND(THRESHOLDS, thresholds, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_SETTINGS,
+		.what = "changing capacity thresholds",
+		.names = {NAME(Thresholds, pool, POOL)}),
 
 	/* Pools */
 	COMMAND(POOL_ADD, pool_add, .rights = MDM_BACKEND,
@@ -212,6 +225,8 @@ static const struct mdm_command *const commands[] = {
 		.what = "an extra MDM address"),
 	COMMAND(DEVICE_IDENTITY, device_identity, .internal = true,
 		.feature = ASH_GATE_DEVICE_DETAILS),
+	COMMAND(SDC_CLAIM, sdc_claim, .internal = true,
+		.feature = ASH_GATE_SETTINGS),
 	COMMAND(LABEL_SEQS, label_seqs, .internal = true,
 		.feature = ASH_GATE_ROLLBACK_DETECTION,
 		.what = "recording device labels"),

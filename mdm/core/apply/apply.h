@@ -62,6 +62,9 @@ MDM_VERB(rename);
 MDM_VERB(pg_batch);
 MDM_VERB(recover);
 MDM_VERB(clock);
+MDM_VERB(annotate);
+MDM_VERB(thresholds);
+MDM_VERB(sdc_claim);
 
 /* Refuses @command while there is no system or its feature is not enabled. */
 struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command);

@@ -42,6 +42,8 @@ static struct ash_error sdc_check(const struct mdm_state *st, const void *body)
 			strlen(c->address));
 	if (c->temporary && !mdm_gate_enabled(st, ASH_GATE_TRANSFERS))
 		return mdm_gate_require(st, ASH_GATE_TRANSFERS, "a temporary SDC");
+	if (c->unclaimed && !mdm_gate_enabled(st, ASH_GATE_SETTINGS))
+		return mdm_gate_require(st, ASH_GATE_SETTINGS, "adding an SDC by its address");
 	other = mdm_find_sdc_guid(st, &c->guid);
 	if (other)
 		return ash_error_make(
@@ -60,6 +62,7 @@ static void sdc_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	sdc->id = res->id = mdm_new_id(st);
 	sdc->approved = true;
 	sdc->temporary = c->temporary;
+	sdc->unclaimed = c->unclaimed;
 	mdm_set_string(&sdc->name, c->name);
 	mdm_set_string(&sdc->address, c->address);
 	mdm_set_bytes(&sdc->guid, c->guid.data, c->guid.len);

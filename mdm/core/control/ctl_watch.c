@@ -5,11 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/map/thresholds.h"
 #include "mdm/core/control/control.h"
 
 #define WATCH_MS 2000
-#define HIGH_PCT 80
-#define CRITICAL_PCT 90
 #define CALM_PCT 5 /* below a threshold by this much before it can warn again */
 #define TRANSFER_MS 1000
 #define TRANSFER_MAX_MS 30000
@@ -73,6 +72,7 @@ static void tell(struct mdm_service *svc, const Pb__Pool *pool, int level, uint6
 
 static void watch_pool(struct mdm_service *svc, const Pb__Pool *pool)
 {
+	struct ash_thresholds t = ash_thresholds_of(svc->st->system, pool);
 	struct svc_pool *p = svc_pool(svc, pool->id);
 	struct mdm_capacity cap;
 	uint64_t used, pct;
@@ -85,10 +85,10 @@ static void watch_pool(struct mdm_service *svc, const Pb__Pool *pool)
 	if (!known || !cap.writable)
 		return;
 	pct = used * 100 / cap.writable;
-	level = pct >= CRITICAL_PCT ? 2 : pct >= HIGH_PCT ? 1 : 0;
+	level = pct >= t.critical_pct ? 2 : pct >= t.high_pct ? 1 : 0;
 	if (level > p->level)
 		tell(svc, pool, level, pct);
-	if (level > p->level || pct + CALM_PCT < (p->level == 2 ? CRITICAL_PCT : HIGH_PCT))
+	if (level > p->level || pct + CALM_PCT < (p->level == 2 ? t.critical_pct : t.high_pct))
 		p->level = level;
 }
 

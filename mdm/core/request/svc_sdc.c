@@ -8,10 +8,56 @@
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/security.h"
 
 #define WHOLE_MS 5000 /* within which a whole map has come over a slow network */
 
 /* ---------------------------------------------------------------- registration */
+
+/* On a secured cluster an address proves nothing: the client enrols under the SDC's name. */
+static const Pb__Sdc *unclaimed_at_source(const struct mdm_session *s)
+{
+	if (mdm_security_mode(s->svc->st) != PB__SECURITY_MODE__SECURITY_OPEN)
+		return NULL;
+	MDM_EACH(s->svc->st, PB__KIND__KIND_SDC, Pb__Sdc, sdc)
+		if (sdc->unclaimed && *sdc->address && !strcmp(sdc->address, s->principal.source))
+			return sdc;
+	return NULL;
+}
+
+static void on_claimed(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
+{
+	Pb__SdcRegister again = PB__SDC_REGISTER__INIT;
+	struct svc_call *call = arg;
+	struct mdm_session *s;
+	uint8_t guid[16];
+	uint64_t id;
+
+	if (!svc_call_passed(call, result, res))
+		return;
+	s = call->session;
+	id = call->id;
+	memcpy(guid, res->uuid, sizeof(guid));
+	again.guid = (ProtobufCBinaryData){sizeof(guid), guid};
+	again.map_version = call->epoch;
+	call_free(call);
+	if (s)
+		svc_sdc_register(s, id, &again);
+}
+
+static void claim(struct mdm_session *s, uint64_t id, const Pb__SdcRegister *r, const Pb__Sdc *sdc)
+{
+	Pb__CmdSdcClaim body = PB__CMD_SDC_CLAIM__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+	struct svc_call *call = svc_call_new(s, id);
+
+	body.sdc = sdc->id;
+	body.guid = r->guid;
+	cmd.c_case = PB__COMMAND__C_SDC_CLAIM;
+	cmd.sdc_claim = &body;
+	call->epoch = r->map_version;
+	svc_call_propose(call, &cmd, on_claimed);
+}
 
 void svc_sdc_register(struct mdm_session *s, uint64_t id, const Pb__SdcRegister *r)
 {
@@ -22,6 +68,12 @@ void svc_sdc_register(struct mdm_session *s, uint64_t id, const Pb__SdcRegister 
 	struct ash_error err;
 
 	s->role = SVC_SDC;
+	if (!sdc)
+		sdc = unclaimed_at_source(s);
+	if (sdc && sdc->unclaimed) {
+		claim(s, id, r, sdc);
+		return;
+	}
 	if (!sdc) {
 		char guid[ASH_UUID_TEXT] = "GUID";
 

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: MIT */
+/* The usage, in percent of its usable capacity, at which a pool raises alerts. */
+#ifndef ASHLAR_COMMON_MAP_THRESHOLDS_H
+#define ASHLAR_COMMON_MAP_THRESHOLDS_H
+
+#include "proto/mgmt/ashlar.pb-c.h"
+
+struct ash_thresholds {
+	uint32_t high_pct, critical_pct;
+};
+
+/* Those of @pool, else the system's, else the defaults. @pool may be NULL. */
+static inline struct ash_thresholds ash_thresholds_of(const Pb__System *sys, const Pb__Pool *pool)
+{
+	if (pool && pool->alert_high_pct)
+		return (struct ash_thresholds){pool->alert_high_pct, pool->alert_critical_pct};
+	if (sys->alert_high_pct)
+		return (struct ash_thresholds){sys->alert_high_pct, sys->alert_critical_pct};
+	return (struct ash_thresholds){80, 90};
+}
+
+#endif

@@ -11,6 +11,7 @@
 #include "mdm/core/control/outage.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
+#include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/restore.h"
 #include "mdm/core/request/security.h"
@@ -20,6 +21,7 @@
 
 static void forget_all(struct mdm_service *svc)
 {
+	acknowledge_forget(svc);
 	svc_forget_records(svc);
 	health_forget(svc);
 	snapshots_forget(svc);
@@ -241,6 +243,8 @@ static bool dispatch_access(struct mdm_session *s, const Pb__Request *req)
 		svc_access_query(s, req->id, req->access_query);
 	else if (req->r_case == PB__REQUEST__R_BACKUP)
 		svc_backup(s, req->id);
+	else if (req->r_case == PB__REQUEST__R_ACKNOWLEDGE)
+		svc_acknowledge(s, req->id, req->acknowledge);
 	else
 		return false;
 	return true;

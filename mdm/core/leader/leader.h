@@ -265,6 +265,7 @@ struct mdm_service {
 	struct ash_htab sdss, devs, pools;
 	struct svc_snapshots *snapshots; /* control/snapshots.h; NULL until needed */
 	struct mdm_iostat iostat;
+	struct ash_htab acknowledged; /* request/acknowledge.c */
 	uint64_t data_keys_step_ns;
 	bool data_keys_flying;
 	struct svc_access *access;

@@ -11,6 +11,7 @@
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/security.h"
 #include "mdm/core/control/snapshots.h"
+#include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/svc_access.h"
 #include "mdm/core/state/mapping_probe.h"
@@ -26,11 +27,28 @@ struct report {
 
 /* ---------------------------------------------------------------- pools */
 
+/* Seconds until the first of the pool's running grace periods ends; 0 if none is running. */
+static uint32_t grace_left_s(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t now = svc_now(svc), first = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+		uint64_t end = d && d->gone_ns ? d->gone_ns + pool->rebuild_grace_ms * SVC_MS : 0;
+
+		if (dev->pool == pool->id && dev->state != PB__DEVICE_STATE__DEVICE_FAILED &&
+		    !mdm_is_away(svc->st, dev->id) && end > now && (!first || end < first))
+			first = end;
+	}
+	return first ? (uint32_t)((first - now - 1) / (1000 * SVC_MS)) + 1 : 0;
+}
+
 /* What the leader's last look at the rows found. */
 static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s)
 {
 	const struct svc_pool *p = svc_pool(r->svc, pool->id);
 
+	s->rebuild_in_s = p->waits ? grace_left_s(r->svc, pool) : 0;
 	if (p->waits)
 		mdm_reason_add_pool(r->q, MDM_WARNING, "REBUILD_DELAYED", s,
 				    "%u PGs degraded; rebuild starts after a grace period of %u s "
@@ -622,6 +640,7 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 	mdm_set_string(&r.q->leader, svc->leader_address);
 	if (!strcmp(query->what, "status") || !*query->what) {
 		add_status(&r);
+		acknowledge_mark(svc, r.q);
 		add_system(&r);
 	} else if (!strcmp(query->what, "map")) {
 		r.q->map = mdm_map_for(svc->st, MDM_FOR_ADMIN, 0, 0);

@@ -39,6 +39,7 @@ ALLOWED = {
     "/device_move /device_failed /device_readmit /accept_rollback /pool_add /pool_set /scrub /leave.* /maintain.* "
     "/re*.domain /re*.fault_set /re*.sds /re*.device /re*.pool /rename.none /rename.mdm upgrade network_test "
     "/site.* mdm_change.transfer mdm_change.add-address mdm_change.remove-address": BACKEND,
+    "acknowledge": FRONTEND | BACKEND | SECURITY,
     "*": set(),
 }
 

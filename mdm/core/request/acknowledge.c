@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/request/acknowledge.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/hash.h"
+
+#define MARKS_MAX 10000
+
+static uint64_t key_of(const char *code, const char *object)
+{
+	char text[256];
+
+	snprintf(text, sizeof(text), "%s %s", code, object);
+	return ash_hash64(text, strlen(text)) | 1;
+}
+
+void svc_acknowledge(struct mdm_session *s, uint64_t id, const Pb__Acknowledge *r)
+{
+	struct ash_htab *marks = &s->svc->acknowledged;
+	uint64_t key = key_of(r->code, r->object);
+	struct ash_error err = ash_error_ok();
+
+	if (!*r->code)
+		err = ash_error_make(ASH_E_INVALID, "no health reason is named");
+	else if (!r->undo && marks->count >= MARKS_MAX)
+		err = ash_error_make(ASH_E_STATE, "%d alerts are acknowledged already", MARKS_MAX);
+	if (ash_failed(&err)) {
+		svc_reply_error(s, id, &err);
+		return;
+	}
+	free(ash_htab_remove(marks, key));
+	if (!r->undo &&
+	    ash_htab_put(marks, key,
+			 ash_xstrdup(*s->principal.name ? s->principal.name : "an operator")))
+		abort();
+	svc_reply_ok(s, id);
+}
+
+void acknowledge_mark(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	struct ash_htab active = {0};
+
+	for (size_t i = 0; svc->leader && svc->acknowledged.count && i < q->n_reason_details; i++) {
+		Pb__ReasonDetail *detail = q->reason_details[i];
+		uint64_t key = key_of(detail->code, detail->object);
+		const char *who = ash_htab_get(&svc->acknowledged, key);
+
+		if (!who)
+			continue;
+		mdm_set_string(&detail->acknowledged_by, who);
+		if (!ash_htab_get(&active, key) && ash_htab_put(&active, key, ash_xstrdup(who)))
+			abort();
+	}
+	acknowledge_forget(svc);
+	svc->acknowledged = active;
+}
+
+void acknowledge_forget(struct mdm_service *svc)
+{
+	char *who;
+
+	for (size_t at = 0; (who = ash_htab_next(&svc->acknowledged, &at, NULL));)
+		free(who);
+	ash_htab_done(&svc->acknowledged);
+	svc->acknowledged = (struct ash_htab){0};
+}

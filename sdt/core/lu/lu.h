@@ -20,6 +20,7 @@
 #include "common/port/port.h"
 #include "sdc/export/export.h"
 #include "sdt/core/lu/reservations.h"
+#include "sdt/core/lu/store.h"
 
 #define SDT_SECTOR_BYTES 512u
 /* The companion volume's size. It starts as zeros and is opened read-write. */
@@ -86,6 +87,7 @@ struct sdt_cmd {
 	struct ash_list link;	    /* in lu->commands */
 	struct ash_list queue_link; /* in the queue that it waits in */
 	uint64_t sequence, progress;
+	uint64_t lock_start, lock_end;
 	uint8_t stage;
 	bool exclusive, aborted;
 	int status;
@@ -148,8 +150,6 @@ struct sdt_lu_stats {
 
 enum sdt_lu_state { SDT_LU_STOPPED, SDT_LU_STARTING, SDT_LU_SERVING, SDT_LU_LOST, SDT_LU_STOPPING };
 
-struct sdt_store;
-
 struct sdt_lu {
 	/* Read-only for protocols and the daemon. */
 	enum sdt_lu_state state;
@@ -162,7 +162,8 @@ struct sdt_lu {
 	struct ash_port *port;
 	const struct sdt_lu_events *events;
 	struct sdc_session session;
-	struct sdt_store *store;
+	struct sdt_store store;
+	struct sdt_pr_state saving;
 	const struct sdt_nexus *reserved_by; /* RESERVE(6) */
 	struct ash_list commands;	     /* all, in submission order */
 	struct ash_list blocked;	     /* by a range lock */
@@ -173,6 +174,8 @@ struct sdt_lu {
 	uint32_t exclusive_count;
 	struct ash_task task;
 	bool task_posted;
+	bool report_started, report_lost;
+	int start_status;
 };
 
 /* For the daemon. Every event comes from a later turn, in which it may call any of these. */

@@ -79,8 +79,19 @@ struct ash_map_pool {
 	bool had_volume;	 /* else its copies hold nothing, and nobody looks after them */
 	struct ash_policy rebuild, rebalance;
 	struct ash_scrub scrub;
+	bool require_encryption, no_ram_cache;
+	uint8_t media;	      /* Pb__Media: the override */
 	struct ash_row *rows; /* pg_count of them */
 	uint64_t version;
+};
+/* See pb.DeviceCache. */
+struct ash_map_cache {
+	uint64_t order; /* 0: the device has no cache */
+	uint8_t uuid[16];
+	uint32_t share, shares;
+	uint8_t mode; /* Pb__CacheMode */
+	bool format, force;
+	char path[256];
 };
 struct ash_map_device {
 	uint64_t id, sds, pool, incarnation, capacity;
@@ -88,7 +99,9 @@ struct ash_map_device {
 	uint32_t reactor;
 	uint8_t state; /* Pb__DeviceState */
 	bool write_back, force;
-	bool out; /* failed out: not to be opened */
+	bool out;		       /* failed out: not to be opened */
+	uint8_t media, detected_media; /* Pb__Media */
+	struct ash_map_cache cache;
 	char path[256];
 	uint64_t version;
 };
@@ -102,6 +115,7 @@ struct ash_map_sds {
 	uint32_t addresses; /* of reactor 0, endpoint[0] first; 0 until the SDS has registered */
 	struct ash_address address[ASH_ADDRESSES_MAX];
 	char name[64];
+	uint64_t ram_cache_bytes;
 	uint64_t version;
 };
 struct ash_map_volume {

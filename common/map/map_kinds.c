@@ -144,6 +144,7 @@ static int sds_fill(struct ash_map *map, void *obj, const void *p)
 		o->endpoint[i].transport = (uint8_t)pb->endpoints[i]->transport;
 	}
 	sds_fill_addresses(o, pb);
+	o->ram_cache_bytes = pb->ram_cache_bytes;
 	take_text(o->name, sizeof(o->name), pb->name);
 	map->endpoints_dirty = true;
 	return 0;
@@ -163,6 +164,20 @@ static int device_check(const struct ash_map *map, const void *p)
 		       ? 0
 		       : -EINVAL;
 }
+static void fill_cache(struct ash_map_cache *o, const Pb__DeviceCache *pb)
+{
+	memset(o, 0, sizeof(*o));
+	if (!pb)
+		return;
+	o->order = pb->order;
+	take16(o->uuid, &pb->uuid);
+	o->share = pb->share;
+	o->shares = pb->shares;
+	o->mode = (uint8_t)pb->mode;
+	o->format = pb->format;
+	o->force = pb->force;
+	take_text(o->path, sizeof(o->path), pb->path);
+}
 static int device_fill(struct ash_map *map, void *obj, const void *p)
 {
 	const Pb__Device *pb = p;
@@ -181,6 +196,9 @@ static int device_fill(struct ash_map *map, void *obj, const void *p)
 	o->write_back = pb->write_back;
 	o->force = pb->force;
 	o->out = pb->out && *pb->out;
+	o->media = (uint8_t)pb->media;
+	o->detected_media = (uint8_t)pb->detected_media;
+	fill_cache(&o->cache, pb->cache);
 	take_text(o->path, sizeof(o->path), pb->path);
 	map->endpoints_dirty = true;
 	return 0;
@@ -248,6 +266,9 @@ static int pool_fill(struct ash_map *map, void *obj, const void *p)
 	o->spare_pct = pb->spare_pct < 100 ? pb->spare_pct : 100;
 	o->rebuild_grace_ms = pb->rebuild_grace_ms;
 	o->had_volume = pb->had_volume;
+	o->require_encryption = pb->require_encryption;
+	o->no_ram_cache = pb->no_ram_cache;
+	o->media = (uint8_t)pb->media;
 	fill_policy(&o->rebuild, pb->rebuild);
 	fill_policy(&o->rebalance, pb->rebalance);
 	fill_scrub(&o->scrub, pb->scrub);

@@ -2,11 +2,13 @@
 /* One descriptor per log command. A command without one is refused. */
 #include "common/base/gate.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/security.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/command.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/request/admin_cache.h"
 #include "mdm/core/request/svc_snapshot.h"
 
 static bool always(const Pb__Command *cmd)
@@ -137,6 +139,28 @@ static const struct mdm_command *const commands[] = {
 		.feature = ASH_GATE_SETTINGS,
 		.what = "changing capacity thresholds",
 		.names = {NAME(Thresholds, pool, POOL)}),
+
+	/* Media and caches */
+	COMMAND(DEVICE_MEDIA, device_media, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_CACHES,
+		.what = "setting a media type",
+		.names = {NAME(DeviceMedia, device, DEVICE)}),
+	COMMAND(CACHE_ADD, cache_add, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_CACHES,
+		.what = "adding a cache",
+		.names = {NAME(CacheAdd, sds, SDS)},
+		.resolve = admin_cache_add_resolve,
+		.must_wait = admin_cache_add_must_wait),
+	COMMAND(CACHE_SET, cache_set, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_CACHES,
+		.what = "changing a cache",
+		.names = {NAME(CacheSet, sds, SDS)}),
+	COMMAND(CACHE_REMOVE, cache_remove, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_CACHES,
+		.what = "removing a cache",
+		.names = {NAME(CacheRemove, sds, SDS)}),
+	COMMAND(MEDIA_REPORT, media_report, .internal = true,
+		.feature = ASH_GATE_CACHES),
 
 	/* Pools */
 	COMMAND(POOL_ADD, pool_add, .rights = MDM_BACKEND,

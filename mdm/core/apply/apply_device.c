@@ -7,6 +7,7 @@
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/caches.h"
 #include "mdm/core/state/gate.h"
 
 /* ---------------------------------------------------------------- add */
@@ -80,6 +81,12 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->sds == c->sds && !strcmp(dev->path, c->path))
 			return is_there(sds, dev);
+	if (mdm_cache_at(sds, c->path))
+		return ash_error_make(ASH_E_EXISTS, "%s of SDS \"%s\" is a cache", c->path,
+				      sds->name);
+	elsewhere = mdm_check_media(c->media);
+	if (ash_failed(&elsewhere))
+		return elsewhere;
 	if (*c->name)
 		return mdm_check_name(st, PB__KIND__KIND_DEVICE, c->name, 0, 0);
 	return ash_error_ok();
@@ -111,6 +118,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	dev->pool = c->pool;
 	dev->reactor = c->reactor;
 	dev->force = c->force;
+	dev->media = c->media;
 	dev->state = PB__DEVICE_STATE__DEVICE_ADDING;
 	mdm_set_string(&dev->name, name);
 	mdm_set_string(&dev->path, c->path);
@@ -386,6 +394,8 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		  PB__KIND__KIND_DEVICE, dev->name, "device \"%s\" (%s of SDS \"%s\") %s: %s",
 		  dev->name, dev->path, mdm_name(st, PB__KIND__KIND_SDS, dev->sds),
 		  c->out ? "was evicted" : "failed", *c->reason ? c->reason : "no reason given");
+	if (c->cache_lost && dev->cache)
+		mdm_cache_failed(st, dev, c->reason);
 }
 
 const struct mdm_verb mdm_verb_device_failed = {failed_check, failed_apply};
@@ -492,7 +502,7 @@ void mdm_apply_remove_device(struct mdm_state *st, Pb__Device *dev)
 {
 	struct mdm_rows *rows = mdm_rows(st, dev->pool);
 	bool empty = !mdm_pool(st, dev->pool)->had_volume;
-	uint64_t id = dev->id;
+	uint64_t id = dev->id, sds = dev->sds;
 
 	mdm_rows_lose(st, &id, 1);
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
@@ -508,4 +518,5 @@ void mdm_apply_remove_device(struct mdm_state *st, Pb__Device *dev)
 	}
 	mdm_tombstones_forget_device(st, id);
 	mdm_remove(st, PB__KIND__KIND_DEVICE, id);
+	mdm_caches_settle(st, sds);
 }

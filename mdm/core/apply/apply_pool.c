@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 
@@ -45,6 +46,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 			c->name, c->pg_count, MDM_PG_MIN, MDM_PG_MAX, MDM_PG_DEFAULT);
 	empty.name = c->name;
 	err = check_spare(c->name, c->spare_pct);
+	if (!ash_failed(&err))
+		err = mdm_check_pool_media(st, &empty, c->media);
 	return ash_failed(&err) ? err : mdm_check_layout(st, &empty, c->layout);
 }
 
@@ -94,6 +97,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "POOL_ADDED", PB__KIND__KIND_POOL, c->name,
 		  "storage pool \"%s\" was created with %u PGs", c->name, pool->pg_count);
 	mdm_apply_layout(st, pool, c->layout);
+	mdm_apply_pool_media(st, pool, c->media);
 }
 
 const struct mdm_verb mdm_verb_pool_add = {add_check, add_apply};
@@ -190,6 +194,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		err = check_policy(st, pool, "rebuild", c->rebuild);
 	if (!ash_failed(&err) && c->rebalance)
 		err = check_policy(st, pool, "rebalance", c->rebalance);
+	if (!ash_failed(&err))
+		err = mdm_check_pool_media(st, pool, c->media);
 	if (!ash_failed(&err) && c->budget)
 		err = check_budget(pool, c->budget);
 	if (!ash_failed(&err))
@@ -234,6 +240,7 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	if (c->overprovision)
 		pool->overprovision = c->overprovision;
 	mdm_apply_layout(st, pool, c->layout);
+	mdm_apply_pool_media(st, pool, c->media);
 	set_policy(&pool->rebuild, c->rebuild);
 	set_policy(&pool->rebalance, c->rebalance);
 	if (c->budget) {

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/caches.h"
 #include "mdm/core/state/addresses.h"
 
 /* @kind and @id, a device or an SDS, are to become part of fault unit @unit. */
@@ -230,6 +231,12 @@ static struct ash_error move_check(const struct mdm_state *st, const void *body)
 			ASH_E_IN_USE,
 			"device \"%s\" is open on SDS \"%s\"; put that SDS into maintenance, stop it and move the disk first",
 			dev->name, mdm_name(st, PB__KIND__KIND_SDS, dev->sds));
+	if (dev->cache && dev->cache->bound && dev->sds != to->id)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"write-back cache %s may hold data of device \"%s\"; remove the cache while the "
+			"device is up, or remove the device and add it empty",
+			dev->cache->path, dev->name);
 	return check_target(st, dev, to, *c->path ? c->path : dev->path);
 }
 
@@ -238,6 +245,7 @@ static void move_apply(struct mdm_state *st, const void *body, struct mdm_result
 	const Pb__CmdDeviceMove *c = body;
 	Pb__Device *dev = mdm_device(st, c->device);
 	struct mdm_rows *rows = mdm_rows(st, dev->pool);
+	uint64_t from = dev->sds;
 
 	res->id = dev->id;
 	if (*c->path)
@@ -246,7 +254,10 @@ static void move_apply(struct mdm_state *st, const void *body, struct mdm_result
 		  "device \"%s\" moved from SDS \"%s\" to %s of SDS \"%s\"", dev->name,
 		  mdm_name(st, PB__KIND__KIND_SDS, dev->sds), dev->path,
 		  mdm_name(st, PB__KIND__KIND_SDS, c->sds));
+	if (from != c->sds)
+		mdm_cache_detach(st, dev);
 	dev->sds = c->sds;
+	mdm_caches_settle(st, from);
 	dev->reactor = 0;
 	dev->relocated = true;
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);

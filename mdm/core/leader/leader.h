@@ -152,7 +152,9 @@ struct svc_dev {
 		uint64_t incarnation;
 		char model[64], serial[64];
 	} identity;
-	Pb__DeviceStats stats; /* scalars only */
+	Pb__DeviceStats stats;		     /* scalars only */
+	Pb__CacheStats ssd_cache, ram_cache; /* media_reports.c: @stats points here */
+	uint64_t media_ns;		     /* its next proposal waits until then */
 	uint64_t *nodes, *extents;
 	size_t node_count;
 	uint32_t *damaged; /* groups with blocks there that are known not to be good */

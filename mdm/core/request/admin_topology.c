@@ -46,6 +46,8 @@ struct ash_error admin_device_add_resolve(struct mdm_service *svc, const Pb__Adm
 					  Pb__Command *cmd)
 {
 	set_random_uuid(svc, &cmd->device_add->uuid);
+	if (cmd->device_add->media)
+		return mdm_gate_require(svc->st, ASH_GATE_CACHES, "setting a media type");
 	return ash_error_ok();
 }
 
@@ -65,6 +67,7 @@ struct ash_error admin_device_failed_resolve(struct mdm_service *svc, const Pb__
 {
 	const Pb__Device *dev = mdm_device(svc->st, cmd->device_failed->device);
 
+	cmd->device_failed->cache_lost = false;
 	/* An operator means the current incarnation. */
 	if (dev && !cmd->device_failed->incarnation)
 		cmd->device_failed->incarnation = dev->incarnation;

@@ -130,6 +130,7 @@ void svc_device_failed(struct mdm_session *s, uint64_t id, const Pb__DeviceFaile
 	c.device = r->device;
 	c.incarnation = r->incarnation;
 	c.reason = r->reason;
+	c.cache_lost = r->cache_lost && dev && dev->cache;
 	cmd.c_case = PB__COMMAND__C_DEVICE_FAILED;
 	cmd.device_failed = &c;
 	check_and_propose(s, id, &cmd);

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+/* The media type of devices and pools, with overrides applied. */
+#ifndef ASHLAR_COMMON_MAP_MEDIA_H
+#define ASHLAR_COMMON_MAP_MEDIA_H
+
+#include "proto/mgmt/ashlar.pb-c.h"
+
+/* The device's override, else its pool's, else as detected. MEDIA_UNSET until it was opened. */
+static inline Pb__Media ash_device_media(const Pb__Device *dev, const Pb__Pool *pool)
+{
+	if (dev->media)
+		return dev->media;
+	return pool && pool->media ? pool->media : dev->detected_media;
+}
+
+/* The override, else a mask of its devices' types: 0 without devices, both bits if mixed. */
+static inline unsigned ash_pool_media(const Pb__Pool *pool, Pb__Device *const *devices,
+				      size_t count)
+{
+	unsigned mask = pool->media;
+
+	for (size_t i = 0; i < count && !pool->media; i++)
+		if (devices[i]->pool == pool->id)
+			mask |= ash_device_media(devices[i], pool);
+	return mask;
+}
+
+/* Of a Pb__Media or such a mask. */
+static inline const char *ash_media_name(unsigned media)
+{
+	static const char *const names[] = {"unknown", "ssd", "hdd", "mixed"};
+
+	return names[media < 4 ? media : 0];
+}
+
+#endif

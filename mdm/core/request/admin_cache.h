@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: MIT */
+/* The leader's part of the cache commands: members of struct mdm_command. */
+#ifndef ASHLAR_MDM_CORE_REQUEST_ADMIN_CACHE_H
+#define ASHLAR_MDM_CORE_REQUEST_ADMIN_CACHE_H
+
+#include "mdm/core/request/admin.h"
+
+struct ash_error admin_cache_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					 Pb__Command *cmd);
+/* While a device of the SDS is open and its media type has not been reported yet. */
+bool admin_cache_add_must_wait(const struct svc_call *call);
+
+#endif

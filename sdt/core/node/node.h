@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A target node: the cluster's publications as the MDM last reported them, and which of them this
+ * node serves. Protocols read these structures and never change them, except for their counters.
+ *
+ * Context: one reactor. Nothing here performs I/O.
+ */
+#ifndef ASHLAR_SDT_CORE_NODE_NODE_H
+#define ASHLAR_SDT_CORE_NODE_NODE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/list.h"
+#include "proto/mgmt/target.pb-c.h"
+
+#define SDT_PROTOCOLS 3 /* indexed by Pb__TargetProtocol */
+
+struct sdt_conn;
+struct sdt_lu;
+struct sdt_node;
+
+/**
+ * struct sdt_unit - a publication, which is one iSCSI target or one NVMe subsystem. Every node has
+ * all of them. It stays allocated while it is published or a connection is bound to it.
+ * @pub: replaced by every update, so keep no pointer into it. NULL once it is unpublished.
+ * @lu: set only while this node serves the volume.
+ * @conns: the connections bound to it (struct sdt_conn.unit_link).
+ */
+struct sdt_unit {
+	struct sdt_node *node;
+	const Pb__Publication *pub;
+	struct sdt_lu *lu;
+	struct ash_list conns;
+
+	struct ash_list link;
+	uint64_t volume;
+	bool held; /* for a planned move: its connections receive no input */
+	void *shell;
+};
+
+struct sdt_node_ops {
+	uint64_t (*now_ms)(struct sdt_node *node);			/* monotonic */
+	void (*random)(struct sdt_node *node, void *out, size_t bytes); /* fit for cryptography */
+	void (*log)(struct sdt_node *node, int level, const char *line);
+};
+
+#define SDT_BUFFER_CLASSES 12 /* powers of two from 4 KiB to 8 MiB */
+
+/**
+ * struct sdt_node
+ * @view: all nodes and publications; never NULL, and replaced by every update.
+ * @self: this node in @view; NULL until the MDM has answered.
+ * @counters: protocols count login_failures, digest_errors and commands; conn.c counts the rest.
+ */
+struct sdt_node {
+	const struct sdt_node_ops *ops;
+	Pb__Targets *view;
+	const Pb__TargetNode *self;
+	struct ash_list units; /* struct sdt_unit.link, by volume; includes unpublished ones */
+	struct ash_list conns; /* struct sdt_conn.link, oldest first */
+	Pb__TargetCounters counters[SDT_PROTOCOLS];
+
+	struct ash_list dirty;
+	uint32_t anonymous; /* connections that have not logged in */
+	uint64_t log_window_ms;
+	uint32_t log_count;
+	void *cache[SDT_BUFFER_CLASSES];
+	uint64_t cached_bytes;
+};
+
+/* ---------------------------------------------------------------- for protocols */
+
+static inline uint64_t sdt_now_ms(struct sdt_node *node)
+{
+	return node->ops->now_ms(node);
+}
+
+/* Rate-limited, since peers cause these lines. @level: ASH_LOG_*. Use sdt_printable() for input. */
+void sdt_log(struct sdt_node *node, int level, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
+/* Copies a peer's string, replacing what could forge a log line. Returns @buf. */
+const char *sdt_printable(const char *text, char *buf, size_t room);
+
+/* NULL unless @unit is published to @initiator. iSCSI names compare without case. */
+const Pb__Initiator *sdt_unit_initiator(const struct sdt_unit *unit, const char *initiator);
+/* NULL if there is no such target or @initiator may not see it; the peer must not learn which. */
+struct sdt_unit *sdt_unit_find(struct sdt_node *node, Pb__TargetProtocol protocol,
+			       const char *target_name, const char *initiator);
+/* The node that serves @unit or soon will; NULL if none. */
+const Pb__TargetNode *sdt_unit_owner(const struct sdt_unit *unit);
+
+/* 4 KiB aligned, at most 8 MiB, contents undefined. Protocols bound how many they hold. */
+void *sdt_buffer_get(struct sdt_node *node, uint32_t bytes);
+/* @bytes as given to sdt_buffer_get(). Accepts NULL. */
+void sdt_buffer_put(struct sdt_node *node, void *buffer, uint32_t bytes);
+
+/* ---------------------------------------------------------------- for the shell and tests */
+
+void sdt_node_init(struct sdt_node *node, const struct sdt_node_ops *ops);
+/* After every connection has been freed and no unit has a logical unit. */
+void sdt_node_done(struct sdt_node *node);
+/*
+ * Takes over @view, which protobuf-c allocated. Closes the connections of initiators that lost
+ * access, then tells the others. @self: this node's SDC.
+ */
+void sdt_node_update(struct sdt_node *node, Pb__Targets *view, uint64_t self);
+/* Starts (@lu) or ends (NULL) service, and tells the unit's connections. */
+void sdt_unit_serve(struct sdt_unit *unit, struct sdt_lu *lu);
+/* Stops or resumes the input of the unit's connections. */
+void sdt_unit_hold(struct sdt_unit *unit, bool held);
+/* Every SDT_TICK_MS: deadlines, and freeing what is no longer used. */
+#define SDT_TICK_MS 200
+void sdt_node_tick(struct sdt_node *node);
+
+#endif

@@ -54,7 +54,7 @@ ROOMS = [
     ("gateway/", ["proto/"] + COMMON),
     ("tests/", [""]),
 ]
-GENERATED = {"proto/mgmt/ashlar.pb-c.h", "compat/found.h"}
+GENERATED = {"proto/mgmt/target.pb-c.h", "proto/mgmt/ashlar.pb-c.h", "compat/found.h"}
 
 PURE = ("mdm/core/", "sds/core/", "sdc/core/", "sdt/core/", "common/map/", "common/shared/", "common/port/")
 PURE_CALLS = (

@@ -18,6 +18,7 @@ enum ash_identity_kind {
 	ASH_ID_GATEWAY = 4,
 	ASH_ID_SCRIPT = 5,
 	ASH_ID_USER = 6, /* logged in with a password; not enrolled */
+	ASH_ID_SDR = 7,
 	ASH_ID_KINDS
 };
 
@@ -36,8 +37,8 @@ struct ash_identity {
 
 static inline const char *ash_identity_kind_name(unsigned kind)
 {
-	static const char *const names[] = {"anonymous", "mdm",	   "sds", "sdc",
-					    "gateway",	 "script", "user"};
+	static const char *const names[] = {"anonymous", "mdm",	   "sds",  "sdc",
+					    "gateway",	 "script", "user", "sdr"};
 
 	return kind < ASH_ID_KINDS ? names[kind] : "unknown";
 }

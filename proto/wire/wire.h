@@ -42,6 +42,9 @@ enum ash_op {
 	/* As STATUS, but INHERIT means "same as in the base". place_version carries the base's
 	 * node, which must be of the same vtree and mapped to the sender. */
 	ASH_OP_DIFF = 7,
+	/* Addressed like DIFF, with a base of 0 for none. Reply: struct ash_wire_listing, about the
+	 * chunks from the request's on. Needs the feature "replication". */
+	ASH_OP_LIST = 8,
 
 	ASH_OP_REPL_WRITE = 16,	  /* whole blocks, data */
 	ASH_OP_REPL_DISCARD = 17, /* whole blocks */
@@ -256,6 +259,20 @@ struct ash_wire_change {
 };
 #define ASH_NO_WATERMARK 0xffffffffu
 
+/*
+ * The reply to LIST. Two arrays of ash_le32 follow: PGs that the answering device serves, and those
+ * of their chunks below @end_chunk that may differ from the base, ascending.
+ */
+struct ash_wire_listing {
+	ash_le64 pool;
+	ash_le64 end_chunk;
+	ash_le32 pg_count; /* of the pool */
+	ash_le16 pgs;
+	ash_le16 chunks;
+};
+#define ASH_LISTING_PGS_MAX 8192u
+#define ASH_LISTING_CHUNKS_MAX 2048u
+
 /* State of a block, on disk (two bitmaps) and in HASH and XFER payloads. */
 enum ash_block_state {
 	ASH_BLK_INHERIT = 0, /* not in this extent: zeros, or the ancestor's */
@@ -281,6 +298,7 @@ ASH_WIRE_ASSERT(sizeof(struct ash_wire_row) == 40 + 4 * 56, "row is 264 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_lease) == 16, "lease is 16 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_inv) == 32, "inventory entry is 32 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_change) == 32, "change is 32 bytes");
+ASH_WIRE_ASSERT(sizeof(struct ash_wire_listing) == 24, "listing is 24 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_blockhash) == 16, "block hash is 16 bytes");
 
 #endif

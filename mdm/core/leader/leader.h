@@ -121,6 +121,9 @@ struct svc_sds {
 	bool settled;	     /* it has been there for long enough to have some */
 	uint32_t clients, clients_lost;
 	struct svc_doubt yields; /* nobody can say, and more clients reach one of the others */
+	/* svc_exit.c: the session whose exit its host has reported, and when; 0 = none */
+	uint8_t exited[16];
+	uint64_t exited_ns;
 	/* svc_sds.c: another process that says to be this SDS, and since when */
 	uint8_t twin[16];
 	uint64_t twin_ns;
@@ -263,7 +266,8 @@ struct mdm_service {
 	struct ash_list sessions, proposals, calls;
 	uint32_t flying; /* proposals */
 	struct ash_timer push_timer, tick_timer;
-	uint64_t maps_ns; /* that registrations have spent on maps since the last pushes */
+	uint64_t exited_ns; /* of the latest exit report; 0 = none */
+	uint64_t maps_ns;   /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
 	struct svc_snapshots *snapshots; /* control/snapshots.h; NULL until needed */
 	struct mdm_iostat iostat;

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "common/map/thresholds.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/rollback.h"
@@ -228,7 +229,8 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 				    "%u of %u PGs are full: a device has only spare and reserved "
 				    "capacity left; %s",
 				    closed, s->pgs, room_advice(r->svc->st, pool->id));
-	if (s->capacity->usable && percent_of(s->capacity->used, s->capacity->usable) >= 90)
+	if (s->capacity->usable && percent_of(s->capacity->used, s->capacity->usable) >=
+					   ash_thresholds_of(r->svc->st->system, pool).critical_pct)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_NEAR_FULL", s,
 			"%llu %% of the usable capacity is in use",

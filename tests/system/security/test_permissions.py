@@ -33,12 +33,14 @@ ALLOWED = {
     "access.user_* access_query.users access_query.audit access_query.exceptions": ADMIN | SECURITY,
     "security.enable security.set_mode security.token_* security.revoke security.rotate access.exception_* "
     "access.syslog_add access.syslog_remove": SECURITY,
-    "/volume_add /volume_set /volume_delete /undelete /snapshot /snapshot_set /snapshot_policy /revert /sdc_add /map "
+    "/volume_add /volume_set /volume_delete /undelete /snapshot /snapshot_set /snapshot_policy /revert /sdc_add "
+    "/annotate.sdc /map "
     "/map_set /map_move /volume_label /unmap /re*.volume /re*.sdc /remove.mapping /rename.snapshot_policy": FRONTEND,
     "/system_create /domain_add /fault_set_add /sds_add /sds_address /sds_reinstall /sds_fault_set /device_add "
     "/device_media /cache_add /cache_set /cache_remove "
     "/device_move /device_failed /device_readmit /accept_rollback /pool_add /pool_set /scrub /leave.* /maintain.* "
     "/re*.domain /re*.fault_set /re*.sds /re*.device /re*.pool /rename.none /rename.mdm upgrade network_test "
+    "/annotate.* /thresholds "
     "/site.* mdm_change.transfer mdm_change.add-address mdm_change.remove-address": BACKEND,
     "acknowledge": FRONTEND | BACKEND | SECURITY,
     "*": set(),

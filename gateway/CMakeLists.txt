@@ -3,10 +3,8 @@ include(GNUInstallDirs)
 ashlar_dependency(MICROHTTPD libmicrohttpd)
 ashlar_dependency(SODIUM libsodium)
 
-ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c request.c
-  api/commands.c api/device.c api/dispatch.c api/domain.c api/objects.c api/openapi.c api/params.c api/pool.c
-  api/mdm.c api/sdc.c api/sds.c api/snapshot.c api/snapshot_policy.c api/statistics.c api/system.c api/user.c
-  api/volume.c api/vtree.c
+ashlar_folder_sources(api api)
+ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c request.c ${api}
   cluster/cache.c cluster/link.c cluster/view.c
   http/certificate.c http/files.c http/metrics.c http/overview.c http/routes.c http/server.c http/session.c)
 target_link_libraries(ashlar-gateway PRIVATE ashlar_mgmt ashlar_map PkgConfig::JANSSON PkgConfig::MICROHTTPD

@@ -58,15 +58,12 @@ bool gw_serve_login(struct gw_request *r)
 	return gw_login(r, &login) && gw_send(r, json_string(login.token));
 }
 
-/* goscaleio takes success here as proof of a 4.x gateway. */
+/* goscaleio needs this login at every version but 3.5. */
 bool gw_serve_bearer_login(struct gw_request *r)
 {
 	struct gw_login login = api_login(r, posted(r, "username"), posted(r, "password"));
 	json_int_t lifetime = login.lifetime_s;
 
-	if (r->gw->api_version[0] < '4')
-		return gw_fail(r, 404, GW_E_SYNTAX,
-			       "This login needs --api-version 4.5; use /api/login");
 	return gw_login(r, &login) &&
 	       gw_send(r, json_pack("{s:s, s:s, s:s, s:I, s:I}", "access_token", login.token,
 				    "refresh_token", login.token, "token_type", "Bearer",

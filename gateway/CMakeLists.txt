@@ -7,7 +7,9 @@ ashlar_folder_sources(api api)
 ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c request.c ${api}
   cluster/cache.c cluster/link.c cluster/view.c
   http/certificate.c http/files.c http/metrics.c http/overview.c http/routes.c http/server.c http/session.c)
-target_link_libraries(ashlar-gateway PRIVATE ashlar_mgmt ashlar_map PkgConfig::JANSSON PkgConfig::MICROHTTPD
+ashlar_folder_sources(native_sources native)
+target_sources(ashlar-gateway PRIVATE recall.c ${native_sources})
+target_link_libraries(ashlar-gateway PRIVATE m ashlar_mgmt ashlar_map PkgConfig::JANSSON PkgConfig::MICROHTTPD
   PkgConfig::SODIUM Threads::Threads)
 target_compile_definitions(ashlar-gateway PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 

@@ -14,6 +14,7 @@
 #include "gateway/api/api.h"
 #include "gateway/credentials.h"
 #include "gateway/http/server.h"
+#include "gateway/native/watch.h"
 
 #define DEFAULT_PORT 4443
 #define WORKERS 32
@@ -28,7 +29,7 @@ static const struct ash_option options[] = {
 	{"trusted-proxy", "LIST", .help = "IP addresses whose X-Forwarded-For names the client"},
 	{"credentials", "FILE", .help = "local users, for an open cluster",
 	 .fallback = DEFAULT_CREDENTIALS},
-	{"state-dir", "DIR", .help = "for the cluster credentials and MDM addresses"},
+	{"state-dir", "DIR", .help = "for the credentials, MDM addresses and chart history"},
 	{"console-dir", "DIR", .help = "console files (default PREFIX/share/ashlar/console)"},
 	{"api-version", "VERSION", .help = "reported API version: 2.5, 3.6 or 4.5",
 	 .fallback = "3.6"},
@@ -156,7 +157,8 @@ static struct ash_error serve_until(struct gateway *gw, const struct gw_server_o
 
 static struct ash_error serve(void)
 {
-	struct gateway gw = {.cache.lock = PTHREAD_MUTEX_INITIALIZER};
+	struct gateway gw = {.cache.lock = PTHREAD_MUTEX_INITIALIZER,
+			     .recall.lock = PTHREAD_MUTEX_INITIALIZER};
 	struct gw_server_opts opts = {0};
 	struct ash_error err = configure(&gw, &opts);
 	const char *users = setting("credentials");
@@ -176,7 +178,11 @@ static struct ash_error serve(void)
 	gw_api_init();
 	gw.cache.link = gw_link_start(setting("mdm"), setting("state-dir"), &err);
 	if (gw.cache.link) {
-		err = serve_until(&gw, &opts, &stop);
+		gw.watch = gw_watch_start(&gw.cache, setting("state-dir"));
+		err = gw.watch ? serve_until(&gw, &opts, &stop)
+			       : ash_error_make(ASH_E_INTERNAL, "cannot start a thread");
+		if (gw.watch)
+			gw_watch_stop(gw.watch);
 		gw_link_stop(gw.cache.link);
 	}
 	gw_cache_done(&gw.cache);

@@ -93,6 +93,8 @@ Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_erro
 		delegation.ticket = (ProtobufCBinaryData){sizeof(r->user.ticket), r->user.ticket};
 	if (r->user.has_ticket || req->r_case == PB__REQUEST__R_LOGIN)
 		delegated.delegation = &delegation;
+	if (*r->follower)
+		return gw_link_call_member(r->gw->cache.link, r->follower, &delegated, ret_err);
 	return gw_link_call(r->gw->cache.link, &delegated, ret_err);
 }
 

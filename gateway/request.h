@@ -10,6 +10,7 @@
 #include "gateway/auth.h"
 #include "gateway/cluster/cache.h"
 #include "gateway/http/certificate.h"
+#include "gateway/recall.h"
 
 #define GW_PROXIES_MAX 16
 #define GW_SESSION_S (8 * 3600ull) /* of the console and scli */
@@ -69,6 +70,8 @@ enum gw_code {
 struct gateway {
 	struct gw_auth *auth;
 	struct gw_cache cache;
+	struct gw_watch *watch;
+	struct gw_recall recall;
 	sem_t workers;	/* bounds the requests that build responses */
 	sem_t monitors; /* the same for monitoring, which slow changes must not starve */
 	char proxies[GW_PROXIES_MAX][INET6_ADDRSTRLEN];
@@ -93,6 +96,8 @@ struct gw_request {
 	const char *data;
 	size_t data_bytes;
 	/* Set by the router, as far as the route needs them. */
+	bool leaderless;
+	char follower[GW_ADDRESS_BYTES]; /* if not empty, gw_call() asks this MDM */
 	const char *token;
 	struct gw_user user;
 	json_t *body;

@@ -8,8 +8,6 @@
 #include "cli/snapshot/snapshot.h"
 #include "common/map/schedule.h"
 
-#define ZONE_DIRECTORY "/usr/share/zoneinfo"
-
 /* "02:00" or "sun 02:00" */
 static bool read_at(const char *text, Pb__Schedule *s)
 {
@@ -22,35 +20,12 @@ static bool read_at(const char *text, Pb__Schedule *s)
 	return rest && !*rest;
 }
 
-/* A zone file ends with a line that has the rule for the present and future (RFC 8536). */
-static bool read_rule(const char *zone, char *rule, size_t room)
-{
-	char path[256], tail[128];
-	const char *start;
-	int32_t offset_s;
-	size_t bytes = 0;
-	FILE *file;
-
-	snprintf(path, sizeof(path), ZONE_DIRECTORY "/%s", zone);
-	file = fopen(path, "re");
-	if (!file)
-		return false;
-	if (fseek(file, -(long)sizeof(tail), SEEK_END))
-		fseek(file, 0, SEEK_SET);
-	bytes = fread(tail, 1, sizeof(tail), file);
-	fclose(file);
-	start = bytes && tail[bytes - 1] == '\n' ? memrchr(tail, '\n', bytes - 1) : NULL;
-	if (!start)
-		return false;
-	snprintf(rule, room, "%.*s", (int)(tail + bytes - start - 2), start + 1);
-	return ash_zone_offset(rule, 0, &offset_s);
-}
-
 struct ash_error cli_schedule_read(const struct cli_args *a, const Pb__Schedule *current,
 				   struct cli_schedule *ret_schedule)
 {
 	Pb__Schedule *s = &ret_schedule->pb;
 	char *at = cli_text(a, "at"), *zone = cli_text(a, "zone");
+	int32_t offset_s;
 
 	pb__schedule__init(s);
 	if (!strcasecmp(at, "none") && !*zone)
@@ -69,12 +44,11 @@ struct ash_error cli_schedule_read(const struct cli_args *a, const Pb__Schedule 
 		return ash_error_ok();
 	s->zone = zone;
 	s->zone_rule = ret_schedule->rule;
-	snprintf(ret_schedule->rule, sizeof(ret_schedule->rule), "UTC0");
-	if (!strcasecmp(zone, "UTC") ||
-	    read_rule(zone, ret_schedule->rule, sizeof(ret_schedule->rule)))
+	if (ash_zone_rule_read(zone, ret_schedule->rule) &&
+	    ash_zone_offset(ret_schedule->rule, 0, &offset_s))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_USAGE,
-			      "--zone %.100s is not a time zone in " ZONE_DIRECTORY
+			      "--zone %.100s is not a time zone in " ASH_ZONE_DIRECTORY
 			      " (package tzdata); examples: UTC, Europe/Berlin, America/New_York",
 			      zone);
 }

@@ -4,6 +4,7 @@
 #define ASHLAR_CLI_SNAPSHOT_H
 
 #include "cli/core/cli.h"
+#include "common/io/host/zone.h"
 
 #define CLI_DURATION(option, least, text)                                                          \
 	.name = (option), .type = CLI_NUMBER, .arg = "SECONDS", .min = (least),                    \
@@ -48,7 +49,7 @@ json_t *cli_json_unix_time(uint64_t unix_s);
 /* A Pb__Schedule with room for its strings. */
 struct cli_schedule {
 	Pb__Schedule pb;
-	char rule[64];
+	char rule[ASH_ZONE_RULE_BYTES];
 };
 /* Reads --at and --zone. @current (may be NULL) supplies the one that is not given. */
 struct ash_error cli_schedule_read(const struct cli_args *a, const Pb__Schedule *current,

@@ -9,14 +9,17 @@
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
+#include "common/mgmt/enrol.h"
 
 #define READ_TIMEOUT_MS 8000
 #define CHANGE_TIMEOUT_MS 25000 /* the MDM gives up first and says why */
+#define MEMBER_TIMEOUT_MS 2000
 #define READ_ATTEMPTS 3
 #define TRUST_POLL_S 5.0
 
 struct gw_link {
 	struct ev_loop *loop;
+	struct ash_mgmt_opts opts;
 	struct ash_mgmt *mgmt;
 	ev_async wake, stop;
 	ev_timer trust_poll;
@@ -30,6 +33,7 @@ struct call {
 	struct ash_list node;
 	struct gw_link *link;
 	const Pb__Request *req;
+	uint32_t timeout_ms;
 	Pb__Reply *reply;
 	struct ash_error refusal;
 	int result;
@@ -57,6 +61,7 @@ void gw_pb_free(void *message)
 static bool is_change(const Pb__Request *req)
 {
 	return req->r_case == PB__REQUEST__R_MDM_CHANGE || req->r_case == PB__REQUEST__R_ACCESS ||
+	       req->r_case == PB__REQUEST__R_SECURITY || req->r_case == PB__REQUEST__R_UPGRADE ||
 	       (req->r_case == PB__REQUEST__R_LOGIN && req->login->new_password.len) ||
 	       (req->r_case == PB__REQUEST__R_ADMIN && req->admin->command);
 }
@@ -81,9 +86,7 @@ static void on_wake(struct ev_loop *loop, ev_async *watcher, int events)
 	while ((node = ash_list_pop(&link->queue))) {
 		struct call *call = ash_container_of(node, struct call, node);
 
-		ctl->ops->call(ctl, call->req,
-			       is_change(call->req) ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS, on_reply,
-			       call);
+		ctl->ops->call(ctl, call->req, call->timeout_ms, on_reply, call);
 	}
 	pthread_mutex_unlock(&link->lock);
 }
@@ -135,6 +138,7 @@ struct gw_link *gw_link_start(const char *mdms, const char *state_dir, struct as
 	struct gw_link *link = ash_xcalloc(1, sizeof(*link));
 
 	*ret_err = ash_error_make(ASH_E_INTERNAL, "cannot start the MDM connection thread");
+	link->opts = opts;
 	link->loop = ev_loop_new(EVFLAG_NOSIGMASK);
 	if (!link->loop)
 		goto free_link;
@@ -185,7 +189,9 @@ static void submit_and_wait(struct gw_link *link, struct call *call)
 Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash_error *ret_err)
 {
 	unsigned attempts = is_change(req) ? 1 : READ_ATTEMPTS;
-	struct call call = {.link = link, .req = req};
+	struct call call = {.link = link,
+			    .req = req,
+			    .timeout_ms = is_change(req) ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS};
 
 	do {
 		submit_and_wait(link, &call);
@@ -243,6 +249,39 @@ bool gw_link_confirm_leader(struct gw_link *link, struct ash_error *ret_err)
 	*ret_err = ash_error_make(ASH_E_INTERNAL, "The MDM accepted an empty command");
 	gw_pb_free(gw_link_call(link, &req, ret_err));
 	return ret_err->code == ASH_E_INVALID;
+}
+
+bool gw_link_has_leader(struct gw_link *link, uint32_t timeout_ms)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Admin empty = PB__ADMIN__INIT;
+	struct call call = {.link = link, .req = &req, .timeout_ms = timeout_ms};
+
+	req.r_case = PB__REQUEST__R_ADMIN;
+	req.admin = &empty;
+	submit_and_wait(link, &call);
+	gw_pb_free(call.reply);
+	return !call.result;
+}
+
+Pb__Reply *gw_link_call_member(struct gw_link *link, const char *address, const Pb__Request *req,
+			       struct ash_error *ret_err)
+{
+	struct ash_mgmt_opts opts = link->opts;
+	struct ash_holder holder;
+	Pb__Request copy = *req;
+
+	/* With the state directory, the call would also try the other members that it lists. */
+	if (address) {
+		ash_holder_init(&holder, &link->opts);
+		opts.mdms = address;
+		opts.credentials = *holder.path ? holder.path : "none";
+		opts.state_dir = NULL;
+	}
+	*ret_err = ash_error_ok();
+	return ash_mgmt_call_sync(
+		&opts, &copy, true,
+		req->r_case == PB__REQUEST__R_LOGIN ? READ_TIMEOUT_MS : MEMBER_TIMEOUT_MS, ret_err);
 }
 
 unsigned gw_link_session(struct gw_link *link)

@@ -5,9 +5,12 @@
 
 #include "common/mgmt/mgmt.h"
 
+#define GW_ADDRESS_BYTES 128
+
 struct gw_link;
 
-/* Starts the link's thread. @mdms and @state_dir are as in struct ash_mgmt_opts. */
+/* Starts the link's thread. @mdms and @state_dir are as in struct ash_mgmt_opts, and must
+ * outlive the link. */
 struct gw_link *gw_link_start(const char *mdms, const char *state_dir, struct ash_error *ret_err);
 /* No call may be in flight. */
 void gw_link_stop(struct gw_link *link);
@@ -21,6 +24,14 @@ Pb__Reply *gw_link_query(struct gw_link *link, const char *what, uint32_t limit,
 			 struct ash_error *ret_err);
 /* Followers answer reads too, with stale data. This moves the link to the current leader. */
 bool gw_link_confirm_leader(struct gw_link *link, struct ash_error *ret_err);
+/* The same with a shorter wait, and without a retry. */
+bool gw_link_has_leader(struct gw_link *link, uint32_t timeout_ms);
+/*
+ * As gw_link_call(), over a new connection to the MDM at @address, which need not lead. A NULL
+ * @address means whichever answers first.
+ */
+Pb__Reply *gw_link_call_member(struct gw_link *link, const char *address, const Pb__Request *req,
+			       struct ash_error *ret_err);
 /* Changes with every reconnect. */
 unsigned gw_link_session(struct gw_link *link);
 

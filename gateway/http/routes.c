@@ -7,6 +7,8 @@
 #include "common/base/log.h"
 #include "gateway/api/api.h"
 #include "gateway/deadline.h"
+#include "gateway/native/native.h"
+#include "gateway/native/watch.h"
 
 #define ANONYMOUS_BODY_BYTES 4096
 #define WORKER_WAIT_S 10
@@ -46,6 +48,14 @@ const struct gw_route gw_routes[] = {
 	 "Volumes with mappings, usage and I/O rates"},
 	{"GET", "/ashlar/events", GW_TOKEN, gw_serve_events, "Event history"},
 	{"GET", "/ashlar/audit", GW_TOKEN, gw_serve_audit, "The newest audit records"},
+	{"POST", "/ashlar/state", GW_TOKEN, gw_serve_state, "For the console: the map and status"},
+	{"POST", "/ashlar/history", GW_TOKEN, gw_serve_history,
+	 "For the console: past I/O and capacity"},
+	{"POST", "/ashlar/mdm", GW_TOKEN, gw_serve_mdm,
+	 "For the console: relay a request to the MDM"},
+	{"POST", "/ashlar/token", GW_TOKEN, gw_serve_token, "For the console: create a join token"},
+	{"POST", "/ashlar/parse", GW_TOKEN, gw_serve_parse,
+	 "For the console: read a value as the CLI does"},
 	{"GET", "/metrics", GW_TOKEN_OR_PASSWORD, gw_serve_metrics, "Prometheus metrics"},
 	{"GET", "/healthz", GW_PUBLIC, serve_health, "200 if this gateway reaches the MDM leader"},
 	{"GET", "/openapi.json", GW_PUBLIC, gw_serve_openapi, "This description"},
@@ -84,6 +94,12 @@ static bool parse_body(struct gw_request *r)
 	       gw_fail(r, 400, GW_E_SYNTAX, "The request body must be a JSON object");
 }
 
+static bool works_without_leader(const struct gw_route *route)
+{
+	return route->handle == gw_serve_state || route->handle == gw_serve_history ||
+	       route->handle == gw_serve_session_login || route->handle == gw_serve_session_logout;
+}
+
 static bool dispatch(struct gw_request *r, const struct gw_route *route)
 {
 	sem_t *workers = route->access == GW_TOKEN_OR_PASSWORD ? &r->gw->monitors : &r->gw->workers;
@@ -95,6 +111,8 @@ static bool dispatch(struct gw_request *r, const struct gw_route *route)
 	if (route->access == GW_PUBLIC && r->data_bytes > ANONYMOUS_BODY_BYTES)
 		return gw_fail(r, 413, GW_E_SYNTAX, "The request body exceeds %d bytes",
 			       ANONYMOUS_BODY_BYTES);
+	if (works_without_leader(route))
+		r->leaderless = gw_watch_is_leaderless(r->gw->watch, r->follower);
 	if (route->access == GW_PUBLIC)
 		return parse_body(r) && route->handle(r);
 	if (!gw_authenticate(r, route->access))

@@ -34,8 +34,16 @@ static bool identify(struct gw_request *r, enum gw_access access)
 			return false;
 		r->token = r->cookie;
 	}
-	if (gw_login_resume(r, r->token))
+	if (r->leaderless && !*r->follower && r->token &&
+	    gw_recall_find(&r->gw->recall, r->token, &r->user))
 		return true;
+	if (gw_login_resume(r, r->token)) {
+		if (r->token == r->cookie)
+			gw_recall_add(&r->gw->recall, r->token, &r->user);
+		return true;
+	}
+	if (r->status == 401 && r->token)
+		gw_recall_remove(&r->gw->recall, r->token);
 	if (access != GW_TOKEN_OR_PASSWORD || r->status != 401 || !r->basic_user || !*r->basic_user)
 		return false;
 	gw_clear_error(r);
@@ -83,13 +91,17 @@ bool gw_serve_session_login(struct gw_request *r)
 				 .password = posted(r, "password"),
 				 .lifetime_s = GW_SESSION_S,
 				 .interactive = true};
+	bool follower = *r->follower && json_is_true(json_object_get(r->body, "withoutLeader"));
 
-	if (!check_csrf(r) || !gw_login(r, &login) || !gw_load_cluster(r))
+	if (!follower)
+		*r->follower = '\0';
+	if (!check_csrf(r) || !gw_login(r, &login) || (!follower && !gw_load_cluster(r)))
 		return false;
 	set_cookie(r, login.token, GW_SESSION_S);
-	return gw_send(r, json_pack("{s:s, s:o, s:b}", "role", ash_role_name(r->user.role),
-				    "systemId", gw_json_id(gw_view_system(r->view)->id),
-				    "passwordChangeRequired", r->user.temporary));
+	return gw_send(r,
+		       json_pack("{s:s, s:o, s:b}", "role", ash_role_name(r->user.role), "systemId",
+				 gw_json_id(follower ? 0 : gw_view_system(r->view)->id),
+				 "passwordChangeRequired", r->user.temporary));
 }
 
 /* The change ends all of the user's sessions; an interactive client gets a new one. */
@@ -126,5 +138,8 @@ bool gw_serve_bearer_logout(struct gw_request *r)
 bool gw_serve_session_logout(struct gw_request *r)
 {
 	set_cookie(r, "", 0);
+	gw_recall_remove(&r->gw->recall, r->token);
+	if (r->leaderless) /* the other gateways cannot be told */
+		return gw_logout(r, false) && gw_send(r, json_object());
 	return gw_logout(r, true) && gw_send(r, json_object());
 }

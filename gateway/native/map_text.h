@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * One version of the map in JSON, encoded once for all consoles. Each field is a section with a
+ * hash, so that a console receives only the sections that changed. Immutable; any thread.
+ */
+#ifndef ASHLAR_GATEWAY_NATIVE_MAP_TEXT_H
+#define ASHLAR_GATEWAY_NATIVE_MAP_TEXT_H
+
+#include <jansson.h>
+#include <stdio.h>
+
+#include "proto/mgmt/ashlar.pb-c.h"
+
+struct gw_map_text;
+
+/* Replaces the PG rows by the section "unavailable": blocked volumes, and the devices needed. */
+struct gw_map_text *gw_map_text_new(const Pb__Map *map);
+/* Both accept NULL. */
+struct gw_map_text *gw_map_text_ref(struct gw_map_text *text);
+void gw_map_text_unref(struct gw_map_text *text);
+uint64_t gw_map_text_version(const struct gw_map_text *text);
+/* Writes the members "hashes" and "map". @have is an earlier "hashes", or NULL. */
+void gw_map_text_write(const struct gw_map_text *text, const json_t *have, FILE *out);
+
+#endif

@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: MIT
+"""The routes behind the console, without a browser."""
+import json
+import pathlib
+import subprocess
+
+import pytest
+
+from lib.gateway import SMALL, Api, fio_argv, refusal
+from lib.wait import wait_until
+
+HEADER = {"X-Ashlar-Request": "1"}
+
+
+class Session(Api):
+    """Logs in as the console does."""
+
+    def __init__(self, cluster, login=None):
+        super().__init__(cluster, login=login)
+        self.sign_in()
+
+    def sign_in(self):
+        self.post("login", username=self.login[0], password=self.login[1], withoutLeader=True)
+
+    def post(self, route, **body):
+        return self.call("POST", f"/ashlar/{route}", json=body, auth=None, headers=HEADER)
+
+    def command(self, **command):
+        return self.post("mdm", admin={"command": command})["admin"]
+
+    def outage(self):
+        reply = self.raw("POST", "/ashlar/state", auth=None, headers=HEADER)
+        return reply.ok and reply.json()["outage"]
+
+
+def test_relay_and_roles(make_cluster):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
+    admin = Session(cluster)
+    first = admin.post("state")
+    pool = first["map"]["pools"][0]["id"]
+    volume = admin.command(volume_add={"name": "db", "pool": pool, "size": 1 << 30, "thin": True})["id"]
+    second = admin.post("state", have=first["hashes"])
+    assert [each["id"] for each in second["map"]["volumes"]] == [volume] and "devices" not in second["map"]
+
+    for kind, text, value in (("size", "2TB", 2 << 40), ("size", "1,5", None), ("seconds", "1d", 86400),
+                              ("protection", "3M", None), ("rate", "100Mbit", 12500000), ("latency", "2.5", 2500),
+                              ("count", "50.000", None), ("zone", "../../../etc/passwd", None)):
+        assert admin.post("parse", kind=kind, text=text).get("value") == value, text
+    for request in ({"backup": {}}, {"login": {}}, {"query": {}, "delegation": {}}, {"query": {"what": 1}}, {}):
+        assert refusal(admin.post, "mdm", **request)[0] == 400
+
+    admin.post("mdm", access={"op": "ACCESS_USER_CREATE", "user": {"name": "mona", "role": 1},
+                              "password": b"a password".hex()})
+    monitor = Session(cluster, ("mona", "a password"))
+    assert refusal(monitor.command, volume_delete={"volume": volume})[0] == 403
+    assert refusal(monitor.post, "mdm", acknowledge={"code": "X"})[0] == 403
+    terms = {"token": {"kind": 2, "uses_left": 1}, "ttl_ms": 60000}
+    assert refusal(monitor.post, "token", **terms)[0] == 403
+    assert admin.post("token", **terms)["token"] and len(cluster.ashlar("token", "list")["tokens"]) >= 1
+
+    def sds_down():
+        status = admin.post("state")["status"]
+        return next((status | each for each in status["reason_details"] if each["code"] == "SDS_DOWN"), None)
+    cluster.control("kill", "sds1")
+    wait_until("the countdown", 30, lambda: sds_down() and 0 < sds_down()["pools"][0]["rebuild_in_s"] <= 60)
+    admin.post("mdm", acknowledge={"code": "SDS_DOWN", "object": "sds:sds1"})
+    assert sds_down()["acknowledged_by"] == "admin"
+    cluster.control("start", "sds1")
+    wait_until("the alert to end", 30, lambda: not sds_down())
+    cluster.control("kill", "sds1")
+    assert wait_until("a new alert", 30, sds_down)["acknowledged_by"] == ""
+
+
+@pytest.mark.full
+def test_local_monitor_changes_nothing(make_cluster):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway")
+    subprocess.run([f"{cluster.bin}/ashlar-gateway", "--credentials", f"{cluster.dir}/gateway/gateway.json",
+                    "--set-user", "mona", "--role", "Monitor"], input=b"a password", check=True, timeout=60)
+    admin = Session(cluster)
+    wait_until("the new user", 10, lambda: admin.raw("GET", "/api/login", auth=("mona", "a password")).ok)
+    monitor = Session(cluster, ("mona", "a password"))
+    assert monitor.post("mdm", query={"what": "events"})["query"]["events"]
+    for request in ({"admin": {"command": {"domain_add": {"name": "x"}}}}, {"upgrade": {}},
+                    {"mdm_change": {"op": "transfer"}}, {"access_query": {"list": "LIST_AUDIT"}}):
+        assert refusal(monitor.post, "mdm", **request)[0] == 403
+    assert refusal(admin.post, "mdm", access={"op": "ACCESS_USER_CREATE", "password": "00"})[0] == 403
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("options", [(), ("--secure",)], ids=["open", "secure"])
+def test_state_without_a_quorum(make_cluster, options):
+    cluster = make_cluster(*SMALL, "--gateway", *options)
+    cluster.volume("db", "1GiB")
+    session = Session(cluster)
+    session.post("state")
+    cluster.control("kill", "mdm1", "mdm2")
+    outage = wait_until("the outage", 40, session.outage)
+    assert [mdm["state"] == "down" for mdm in outage["mdms"]] == [True, True, False]
+    cluster.control("stop", "gateway")
+    cluster.control("start", "gateway")
+    wait_until("a restarted gateway to ask the tie-breaker", 40, session.outage)
+    session.post("logout")
+    assert refusal(session.post, "state")[0] == 401
+    session.sign_in()
+    assert [volume["name"] for volume in session.post("state")["map"]["volumes"]] == ["db"]
+    cluster.control("kill", "tb1")
+    wait_until("all MDMs to be reported down", 40,
+               lambda: {mdm["state"] for mdm in (session.outage() or {"mdms": []})["mdms"]} == {"down"})
+    cluster.control("start", "mdm")
+    wait_until("the quorum", 40, lambda: session.outage() is None)
+
+
+@pytest.mark.full
+def test_history_survives_restarts(make_cluster):
+    cluster = make_cluster(*SMALL, "--gateway")
+    cluster.volume("db", "1GiB")
+    session = Session(cluster)
+
+    def points():
+        history = session.post("history", seconds=3600)
+        return [dict(zip(history["columns"], row)) for row in history["rows"]]
+
+    def written():
+        return [point for point in points() if point["writeIops"]]
+    wait_until("a first sample", 30, points)
+    subprocess.run(fio_argv(cluster.nbd("db").uri, "--rw=randwrite", "--rate_iops=200", "--time_based", "--runtime=16"),
+                   check=True, capture_output=True, timeout=100)
+    before = written()
+    assert any(150 < point["writeIops"] < 250 and point["writeP99Us"] >= point["writeMeanUs"] > 0 for point in before)
+    cluster.control("kill", cluster.leader())
+    cluster.control("stop", "gateway")
+    cluster.control("start", "gateway")
+    wait_until("the new leader", 30, lambda: session.outage() is None)
+    assert len(before) <= len(written()) <= len(before) + 1
+    cluster.control("stop", "gateway")
+    path = pathlib.Path(cluster.dir, "gateway/state/history")
+    assert json.loads(path.read_text())["format"] == 1
+    path.write_text(path.read_text()[:100])
+    cluster.control("start", "gateway")
+    wait_until("new samples", 30, points)
+    assert not written()

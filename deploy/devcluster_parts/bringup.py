@@ -71,7 +71,11 @@ def command_of(cluster, name):
 
 def start_node(cluster, name):
     node = cluster.node(name)
-    process.launch(node, command_of(cluster, name), netns.prefix(cluster, name))
+    argv, prefix = command_of(cluster, name), netns.prefix(cluster, name)
+    process.launch(node, argv, prefix)
+    if node["kind"] == "sds":  # what ExecStopPost does under systemd
+        node["reporter"] = {"dir": node["dir"], "log": os.path.join(node["dir"], "exit-report.log")}
+        process.launch(node["reporter"], [*argv, "--report-exit", "--after-pid", str(node["pid"])], prefix)
     cluster.save()
 
 

@@ -75,8 +75,15 @@ def up(args):
         + ("" if cluster.dir == os.path.abspath(default_dir()) else f" --dir {cluster.dir}") + ")\"")
 
 
+def stop_reporter(node):
+    """Without it, only the heartbeat timeout detects the death of the SDS, as when its host fails."""
+    if process.send(node.get("reporter", {}), signal.SIGKILL):
+        process.wait_gone(node["reporter"], 10)
+
+
 def end(cluster, keep_files):
     for n in cluster.nodes.values():
+        stop_reporter(n)
         for disk in n.get("disks", []):
             disks.well(disk)  # a process with I/O that never ends could not end either
     for kind in ("gateway", "sds", "mdm"):
@@ -151,6 +158,8 @@ def names(cluster, wanted):
 def kill(args):
     cluster = Cluster(args.dir).load()
     chosen = names(cluster, args.names)
+    for name in chosen if args.host else ():
+        stop_reporter(cluster.node(name))
     for name in chosen:  # all signals first: they shall die at one moment
         process.send(cluster.node(name), signal.SIGKILL)
     for name in chosen:
@@ -273,7 +282,8 @@ def parser():
     d.add_argument("--keep", action="store_true", help="keep the files")
     verb("ps", ps, "list the daemons")
     verb("env", env, "print shell exports that select this cluster")
-    verb("kill", kill, "SIGKILL", True)
+    verb("kill", kill, "SIGKILL", True).add_argument("--host", action="store_true",
+                                                     help="as if its host failed: nobody reports the exit of an SDS")
     verb("stop", stop, "stop cleanly (SIGTERM)", True)
     verb("start", start, "restart stopped daemons", True)
     verb("pause", signal_all(signal.SIGSTOP), "SIGSTOP", True)

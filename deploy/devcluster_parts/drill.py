@@ -10,7 +10,7 @@ def path(cluster):
 
 
 def write(cluster):
-    pairs = {"sds": ("kill", "start"), "sds-stuck": ("pause", "resume"), "mdm": ("kill", "start")}
+    pairs = {"sds": ("kill --host", "start"), "sds-stuck": ("pause", "resume"), "mdm": ("kill", "start")}
     if cluster.data["netns"]:
         pairs["network"] = ("isolate", "rejoin")
     breakable = [name for name, n in cluster.nodes.items() if n.get("disks")]

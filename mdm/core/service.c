@@ -262,8 +262,12 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 	case PB__REQUEST__R_SDS_REGISTER:
 		svc_sds_register(s, req->id, req->sds_register);
 		break;
+	case PB__REQUEST__R_SDS_EXIT:
+		svc_sds_exit(s, req->id, req->sds_exit);
+		break;
 	case PB__REQUEST__R_HEARTBEAT:
 		svc_heartbeat(s, req->id, req->heartbeat);
+		ctl_detect_exits(s->svc);
 		break;
 	case PB__REQUEST__R_PATH_REPORT:
 		svc_path_report(s, req->id, req->path_report);

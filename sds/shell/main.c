@@ -18,6 +18,7 @@
 #include "common/io/reactor.h"
 #include "common/mgmt/mgmt.h"
 #include "sds/core/sds.h"
+#include "sds/shell/exit_report.h"
 #include "sds/shell/grow.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/options.h"
@@ -225,6 +226,9 @@ static int run(struct shell *sh)
 	err = prepare(sh);
 	if (ash_failed(&err) || open_outside(sh, &err))
 		return complain(&err);
+	err = sds_exit_record(&sh->opts, sh->cfg.session);
+	if (ash_failed(&err))
+		ash_log(ASH_LOG_WARN, "event=exit_report_unavailable why=\"%s\"", err.message);
 	sh->saved_map = sds_saved_map_new(sh->reactor, sh->opts.state_dir);
 	start_watchers(sh);
 	err = sds_workers_start(sh->workers, ash_mgmt_ctl(sh->mgmt), &sh->cfg, &hooks);
@@ -260,8 +264,8 @@ int main(int argc, char **argv)
 		rv = complain(&err);
 	} else if (ash_options_inform(&sds_program, &shell.opts.conf)) {
 		rv = 0;
-	} else if (shell.opts.grow) {
-		err = sds_grow(shell.opts.grow);
+	} else if (shell.opts.grow || shell.opts.report_exit) {
+		err = shell.opts.grow ? sds_grow(shell.opts.grow) : sds_exit_report(&shell.opts);
 		rv = ash_failed(&err) ? complain(&err) : puts(err.message) < 0;
 	} else {
 		rv = run(&shell);

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "sds/shell/options.h"
 
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/log.h"
@@ -50,6 +52,11 @@ static const struct ash_option options[] = {
 	{"grow", "PATH",
 	 .help = "extend a device to the size of its enlarged disk, then exit; its SDS must be stopped",
 	 .kind = ASH_OPTION_ACTION},
+	{"report-exit", NULL,
+	 .help = "tell the MDM that the SDS with these options has exited, for immediate failover",
+	 .kind = ASH_OPTION_FLAG},
+	{"after-pid", "PID", .help = "with --report-exit: first wait for this process to exit",
+	 .kind = ASH_OPTION_FLAG},
 	{0},
 };
 
@@ -134,6 +141,23 @@ static struct ash_error read_store_options(struct sds_options *opts)
 	return ash_error_ok();
 }
 
+static struct ash_error read_exit_options(struct sds_options *opts)
+{
+	const char *text = ash_conf_get(&opts->conf, "after-pid", NULL);
+	char *end;
+	long pid;
+
+	opts->report_exit = ash_conf_is_flag(&opts->conf, "report-exit");
+	if (!text)
+		return ash_error_ok();
+	pid = strtol(text, &end, 10);
+	if (!opts->report_exit || *end || pid <= 0 || pid > INT_MAX)
+		return ash_error_make(ASH_E_USAGE,
+				      "--after-pid takes a process ID and needs --report-exit");
+	opts->after_pid = (pid_t)pid;
+	return ash_error_ok();
+}
+
 struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret_opts)
 {
 	struct sds_options *opts = ret_opts;
@@ -156,6 +180,9 @@ struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret
 		return ash_error_make(ASH_E_USAGE,
 				      "--state-dir and --run-dir may have %u characters at most",
 				      PATH_ROOM);
+	err = read_exit_options(opts);
+	if (ash_failed(&err) || opts->report_exit)
+		return err;
 	if (!ash_conf_switch(&opts->conf, "read-confirm", &opts->read_confirm))
 		return ash_error_make(ASH_E_USAGE, "read-confirm must be yes or no");
 	err = read_store_options(opts);

@@ -4,6 +4,7 @@
 #define ASHLAR_SDS_SHELL_OPTIONS_H
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "common/base/err.h"
 #include "common/base/options.h"
@@ -21,7 +22,8 @@ struct sds_options {
 	bool auto_reactors;
 	unsigned cpus, cpu[SDS_REACTORS_MAX]; /* 0 cpus: not pinned */
 	bool read_confirm, no_discard;
-	bool help, version;
+	bool help, version, report_exit;
+	pid_t after_pid; /* with @report_exit: wait for this process first; or 0 */
 };
 
 /**

@@ -130,9 +130,9 @@ inline lose(r)
 
 /* Who may have led since the row that r has, and may still read under a lease of r? */
 #ifdef NO_UNHEARD_WAIT
-#define LED_SINCE(r, row) see[r].insync
+#define LED_SINCE(r, row) (see[r].insync & ~row.insync)
 #else
-#define LED_SINCE(r, row) (see[r].insync | LEFT(row, see[r].gen))
+#define LED_SINCE(r, row) ((see[r].insync | LEFT(row, see[r].gen)) & ~row.insync)
 #endif
 #ifdef NO_STOPPED_WAIT
 #define LED(r) (see[r].primary == r)

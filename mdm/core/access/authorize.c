@@ -44,6 +44,8 @@ static struct claim request_claim(struct mdm_session *s, const Pb__Request *req)
 
 	if (req->r_case == PB__REQUEST__R_SDS_REGISTER)
 		return (struct claim){ASH_ID_SDS, req->sds_register->uuid};
+	if (req->r_case == PB__REQUEST__R_SDS_EXIT)
+		return (struct claim){ASH_ID_SDS, req->sds_exit->uuid};
 	if (req->r_case == PB__REQUEST__R_SDC_REGISTER)
 		return (struct claim){ASH_ID_SDC, req->sdc_register->guid};
 	return sds ? (struct claim){ASH_ID_SDS, sds->uuid} : session_claim(s);

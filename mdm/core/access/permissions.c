@@ -33,6 +33,7 @@ static const struct access_permission table[] = {
 	ALLOW("get_map", MDM_AS_SDS | MDM_AS_SDC | MDM_READ),
 	ALLOW("path_report", MDM_AS_SDS | MDM_AS_SDC),
 	ALLOW("sds_register", MDM_AS_SDS),
+	ALLOW("sds_exit", MDM_AS_SDS),
 	ALLOW("confirm", MDM_AS_SDS),
 	ALLOW("device_check", MDM_AS_SDS),
 	ALLOW("device_opened", MDM_AS_SDS),

@@ -359,6 +359,17 @@ static struct ash_error state_check(const struct mdm_state *st, const void *body
 	return err;
 }
 
+static bool reports_exit(const Pb__CmdSdsState *c, const Pb__Sds *sds)
+{
+	for (size_t i = 0; i <= c->n_also; i++) {
+		const Pb__CmdSdsState *one = i ? c->also[i - 1] : c;
+
+		if (one->sds == sds->id && mdm_bytes_equal(&one->session, &sds->session))
+			return one->exited;
+	}
+	return false;
+}
+
 static void state_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdSdsState *c = body;
@@ -368,7 +379,13 @@ static void state_apply(struct mdm_state *st, const void *body, struct mdm_resul
 
 	res->id = c->sds;
 	for (size_t i = 0; i < n; i++) {
+		bool exited = reports_exit(c, sdss[i]);
+		const char *reason = *c->reason ? c->reason : "no reason given";
+
 		sdss[i]->up = false;
+		if (exited)
+			mdm_set_bytes(&sdss[i]->exited, sdss[i]->session.data,
+				      sdss[i]->session.len);
 		mdm_touch(st, PB__KIND__KIND_SDS, sdss[i]);
 		if (sdss[i]->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE)
 			mdm_event(st, PB__SEVERITY__SEV_INFO, "SDS_DOWN", PB__KIND__KIND_SDS,
@@ -377,7 +394,7 @@ static void state_apply(struct mdm_state *st, const void *body, struct mdm_resul
 		else
 			mdm_event(st, PB__SEVERITY__SEV_ERROR, "SDS_DOWN", PB__KIND__KIND_SDS,
 				  sdss[i]->name, "SDS \"%s\" was declared failed: %s",
-				  sdss[i]->name, *c->reason ? c->reason : "no reason given");
+				  sdss[i]->name, exited ? "its process exited" : reason);
 	}
 	mdm_close_sdss(st, sdss, n);
 	free(sdss);

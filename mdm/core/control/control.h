@@ -13,6 +13,8 @@
 
 void ctl_start(struct mdm_service *svc); /* a new leader starts afresh */
 void ctl_detect(struct mdm_service *svc, uint64_t now);
+/* Fails SDSs whose exit was reported, once the others of their domain have been heard since. */
+void ctl_detect_exits(struct mdm_service *svc);
 void ctl_place(struct mdm_service *svc, uint64_t now);
 /* The pool's groups are where they belong, and no device is on its way. */
 bool ctl_place_settled(struct mdm_service *svc, uint64_t pool);

@@ -4,6 +4,8 @@
  * silence fails a server, not a closed connection, nor what other MDMs saw. Connections that still
  * stand only make it wait longer for one whose data nobody else has. It decides when the map
  * changes, never whether what is served is right: leases between SDSs do that.
+ *
+ * The exception is an exit report (svc_exit.c), which proves that one process has stopped serving.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -66,6 +68,14 @@ static void forgive_own_stall(struct mdm_service *svc, uint64_t now)
 	}
 }
 
+static bool has_exited(struct mdm_service *svc, const Pb__Sds *sds)
+{
+	const struct svc_sds *known = svc_sds(svc, sds->id);
+
+	return sds->up && known->exited_ns && sds->session.len == sizeof(known->exited) &&
+	       !memcmp(known->exited, sds->session.data, sizeof(known->exited));
+}
+
 struct verdict {
 	uint64_t *sds;
 	size_t count;
@@ -94,21 +104,24 @@ static void propose_failed(struct mdm_service *svc, const uint64_t *list, size_t
 			**also = ash_xcalloc(count, sizeof(*also));
 	struct verdict *v = ash_xcalloc(1, sizeof(*v));
 	Pb__Command cmd = PB__COMMAND__INIT;
-	char reason[96];
+	char reason[96] = "";
 
 	v->sds = ash_xcalloc(count, sizeof(*v->sds));
 	for (size_t i = 0; i < count; i++) {
 		struct svc_sds *known = svc_sds(svc, list[i]);
+		const Pb__Sds *sds = mdm_sds(svc->st, list[i]);
 
 		pb__cmd_sds_state__init(&body[i]);
 		body[i].sds = list[i];
-		body[i].session = mdm_sds(svc->st, list[i])->session;
+		body[i].session = sds->session;
+		body[i].exited = has_exited(svc, sds);
 		also[i] = &body[i];
 		known->failing = true;
 		v->sds[v->count++] = list[i];
+		if (!body[i].exited && !*reason)
+			snprintf(reason, sizeof(reason), "no heartbeat for %llu ms",
+				 (unsigned long long)((now - known->heard_ns) / SVC_MS));
 	}
-	snprintf(reason, sizeof(reason), "no heartbeat for %llu ms",
-		 (unsigned long long)((now - svc_sds(svc, list[0])->heard_ns) / SVC_MS));
 	body[0].reason = reason;
 	body[0].n_also = count - 1;
 	body[0].also = also + 1;
@@ -197,6 +210,58 @@ static bool verdict_wanted(const struct mdm_service *svc)
 	return false;
 }
 
+static bool awaits_exit(struct mdm_service *svc, const Pb__Sds *sds, uint64_t now)
+{
+	const struct svc_sds *known = svc_sds(svc, sds->id);
+
+	return has_exited(svc, sds) && !known->failing && now >= known->retry_ns;
+}
+
+/* An SDS that died at the same time must not become the only in-sync replica of shared PGs. */
+static bool survivors_heard(struct mdm_service *svc, uint64_t domain, uint64_t since_ns)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		if (sds->domain == domain && sds->up && !has_exited(svc, sds) &&
+		    !svc_heard_since(svc, sds->id, since_ns))
+			return false;
+	return true;
+}
+
+/* Return: how many SDSs of @domain can be failed now. */
+static size_t list_exited(struct mdm_service *svc, uint64_t domain, uint64_t now, uint64_t *list)
+{
+	uint64_t last_ns = 0;
+	size_t count = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		const struct svc_sds *known = svc_sds(svc, sds->id);
+
+		if (sds->domain != domain || !awaits_exit(svc, sds, now))
+			continue;
+		list[count++] = sds->id;
+		last_ns = known->exited_ns > last_ns ? known->exited_ns : last_ns;
+	}
+	return count && survivors_heard(svc, domain, last_ns) ? count : 0;
+}
+
+void ctl_detect_exits(struct mdm_service *svc)
+{
+	uint64_t now = svc_now(svc), *list;
+
+	/* By then the heartbeat timeout has decided. */
+	if (!svc->exited_ns ||
+	    now > svc->exited_ns + PATIENCE * svc->st->system->fail_after_ms * SVC_MS)
+		return;
+	list = ash_xcalloc(svc->st->table[PB__KIND__KIND_SDS].count + 1, sizeof(*list));
+	MDM_EACH(svc->st, PB__KIND__KIND_DOMAIN, Pb__Domain, domain) {
+		size_t count = list_exited(svc, domain->id, now, list);
+
+		if (count)
+			propose_failed(svc, list, count, now);
+	}
+	free(list);
+}
+
 void ctl_detect(struct mdm_service *svc, uint64_t now)
 {
 	uint64_t limit = svc->st->system->fail_after_ms * SVC_MS, first = ASH_TIME_NEVER;
@@ -225,7 +290,12 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 			known->heard_ns <= first + TOGETHER_MS * SVC_MS;
 	}
 	if (count && !more &&
-	    (now - first >= PATIENCE * limit || verdict_wanted(svc) || !is_no_hurry(svc)))
+	    (now - first >= PATIENCE * limit || verdict_wanted(svc) || !is_no_hurry(svc))) {
+		MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+			if (awaits_exit(svc, sds, now) && !svc_sds(svc, sds->id)->silent)
+				list[count++] = sds->id;
 		propose_failed(svc, list, count, now);
+	}
 	free(list);
+	ctl_detect_exits(svc);
 }

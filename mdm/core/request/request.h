@@ -49,6 +49,7 @@ void svc_hello(struct mdm_session *s, uint64_t id, const Pb__Hello *r);
 void svc_sds_register(struct mdm_session *s, uint64_t id, const Pb__SdsRegister *r);
 /* Proposes the opening of a device that was already open when its SDS registered. */
 void found_open(struct mdm_session *s, const Pb__FoundDevice *f);
+void svc_sds_exit(struct mdm_session *s, uint64_t id, const Pb__SdsExit *r);
 void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r);
 void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r);
 void svc_confirm(struct mdm_session *s, uint64_t id, const Pb__Confirm *r);

@@ -55,8 +55,10 @@ static void map_moved(struct sds *s, const Pb__Map *update)
 			sds_store_note_map(dev->store, ash_map_version(s->map),
 					   ash_map_mark(s->map), ash_map_lease_ms(s->map), false);
 	}
-	if (update->n_sdss)
+	if (update->n_sdss) {
 		port_probe_start(s);
+		pg_recheck_leases(s);
+	}
 	if (s->shell.map_applied)
 		s->shell.map_applied(s->shell.shell, update, s->self);
 }
@@ -225,6 +227,8 @@ void mdm_push(void *owner, const Pb__Push *push)
 		auth_update(s, push->data_keys);
 	else if (push->p_case == PB__PUSH__P_NETWORK_TEST)
 		network_test_start(s, push->network_test);
+	else if (push->p_case == PB__PUSH__P_HEARTBEAT_NOW && !s->cfg.reactor)
+		s->report_due = true; /* the other reactors join it */
 }
 
 /* ------------------------------------------------------------ heartbeats */

@@ -60,12 +60,36 @@ bool lease_confirms(const struct sds_lease *l, uint64_t since)
 	return l->asked_ns > since;
 }
 
-void lease_book(struct sds_lease *l, uint64_t now, uint64_t duration_ns)
+static uint64_t later(uint64_t a, uint64_t b)
 {
-	uint64_t end = now + duration_ns + duration_ns / 2;
+	return a > b ? a : b;
+}
 
-	if (end > l->granted_ns)
-		l->granted_ns = end;
+void grants_merge(struct sds_grants *into, const struct sds_grants *from)
+{
+	into->others_ns = later(into->others_ns, from->others_ns);
+	if (into->session == from->session && into->sds == from->sds)
+		into->end_ns = later(into->end_ns, from->end_ns);
+	else if (from->end_ns <= into->end_ns)
+		into->others_ns = later(into->others_ns, from->end_ns);
+	else
+		*into = (struct sds_grants){from->sds, from->session, from->end_ns,
+					    later(into->others_ns, into->end_ns)};
+}
+
+uint64_t grants_end_ns(const struct sds_grants *grants, uint64_t exited)
+{
+	if (exited && (exited == grants->session || !ASH_RULE(EXIT_LEASE)))
+		return grants->others_ns;
+	return later(grants->end_ns, grants->others_ns);
+}
+
+void lease_book(struct sds_lease *l, uint64_t sds, uint64_t session, uint64_t now,
+		uint64_t duration_ns)
+{
+	const struct sds_grants grant = {sds, session, now + duration_ns + duration_ns / 2, 0};
+
+	grants_merge(&l->granted, &grant);
 }
 
 static uint64_t duration_ns(const struct sds *s)
@@ -240,7 +264,7 @@ void lease_by_ack(struct sds *s, const struct sds_sender *sender)
 	struct sds_peer *peer = peer_of_sender(s, sender);
 
 	if (peer)
-		lease_book(&peer->lease, sds_now(s), duration_ns(s));
+		lease_book(&peer->lease, sender->id, sender->session, sds_now(s), duration_ns(s));
 }
 
 /* Rows newer than @have, as many as fit. */
@@ -299,7 +323,8 @@ void lease_on_ask(struct sds_session *ses, struct ash_msg *msg)
 	if (s->stopping || asked.duration_ms != ash_map_lease_ms(s->map))
 		asked.duration_ms = 0;
 	if (asked.duration_ms)
-		lease_book(&peer->lease, sds_now(s), duration_ns(s));
+		lease_book(&peer->lease, peer->sds, ses->sender->session, sds_now(s),
+			   duration_ns(s));
 	if (s->resting) /* both are awake now */
 		ask(peer, sds_now(s), every_ms(s, LEASE_REST_MS) / 2);
 	if (!buf) {

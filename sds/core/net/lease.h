@@ -9,6 +9,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/*
+ * When granted leases end, with the margin for drift. The holder of the last one is kept apart,
+ * because its lease ends early if its process is known to have exited.
+ */
+struct sds_grants {
+	uint64_t sds, session; /* that holder; @session is the sender's in HELLO */
+	uint64_t end_ns;
+	uint64_t others_ns; /* of all other holders */
+};
+
 struct sds_lease {
 	/* holder */
 	uint64_t valid_ns;   /* reads may be answered before this, own clock */
@@ -17,7 +27,7 @@ struct sds_lease {
 	uint64_t pending_asked_ns;
 	uint64_t pending_version;
 	/* granter */
-	uint64_t granted_ns; /* end of what was granted, own clock, with the margin for drift */
+	struct sds_grants granted;
 };
 
 void lease_granted(struct sds_lease *l, uint64_t asked_ns, uint64_t duration_ns,
@@ -26,6 +36,10 @@ void lease_recount(struct sds_lease *l, uint64_t own_version);
 bool lease_holds(const struct sds_lease *l, uint64_t now);
 /* One has been granted that was asked for after @since. */
 bool lease_confirms(const struct sds_lease *l, uint64_t since);
-void lease_book(struct sds_lease *l, uint64_t now, uint64_t duration_ns);
+void lease_book(struct sds_lease *l, uint64_t sds, uint64_t session, uint64_t now,
+		uint64_t duration_ns);
+void grants_merge(struct sds_grants *into, const struct sds_grants *from);
+/* @exited: the session of SDS @grants->sds that is known to have exited, or 0. */
+uint64_t grants_end_ns(const struct sds_grants *grants, uint64_t exited);
 
 #endif

@@ -185,6 +185,28 @@ static bool may_serve(const struct sds_pg *pg)
 	return !pg->dev->left || !pg->s->pg_events->has_abandoned_io(pg);
 }
 
+/* A row can arrive ahead of the map that reports the old primary's exit, so this can decrease. */
+static uint64_t ready_ns(const struct sds_pg *pg)
+{
+	const struct ash_map_sds *holder = ash_map_sds(pg->s->map, pg->leases.sds);
+	uint64_t exited = 0, end;
+
+	if (holder)
+		memcpy(&exited, holder->exited, sizeof(exited));
+	end = ASH_RULE(LEASE_WAIT) ? grants_end_ns(&pg->leases, exited) : 0;
+	return end > pg->ready_ns ? end : pg->ready_ns;
+}
+
+void pg_recheck_leases(struct sds *s)
+{
+	ash_list_each(l, &s->local_pgs) {
+		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
+
+		if (ash_timer_is_set(&pg->timer))
+			ash_timer_set(s->port->timers, &pg->timer, ready_ns(pg));
+	}
+}
+
 static void on_ready(struct ash_timer *timer)
 {
 	struct sds_pg *pg = ash_container_of(timer, struct sds_pg, timer);
@@ -199,10 +221,15 @@ static void on_ready(struct ash_timer *timer)
 
 /*
  * Who may still serve the PG under a lease of ours: who was in sync in the row that we had; and
- * who has joined since, was handed the role, and left again, all unheard by us.
+ * who has joined since, was handed the role, and left again, all unheard by us. A replica that is
+ * in sync in @row either stopped for a handover, or rejoined under a newer generation.
  */
 bool pg_may_have_led(const struct ash_row *row, const struct ash_row *old, uint64_t device)
 {
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].device == device &&
+		    row->replica[i].state == ASH_REPLICA_IN_SYNC)
+			return false;
 	for (unsigned i = 0; i < old->replicas; i++)
 		if (old->replica[i].device == device &&
 		    old->replica[i].state == ASH_REPLICA_IN_SYNC)
@@ -213,11 +240,8 @@ bool pg_may_have_led(const struct ash_row *row, const struct ash_row *old, uint6
 	return false;
 }
 
-static uint64_t leases_end(const struct sds_pg *pg, const struct ash_row *of,
-			   const struct ash_row *old)
+static void note_leases(struct sds_pg *pg, const struct ash_row *of, const struct ash_row *old)
 {
-	uint64_t end = pg->leases_ns;
-
 	for (unsigned i = 0; i < of->replicas; i++) {
 		if (old->gen && !pg_may_have_led(&pg->row, old, of->replica[i].device))
 			continue;
@@ -225,11 +249,10 @@ static uint64_t leases_end(const struct sds_pg *pg, const struct ash_row *of,
 		for (unsigned reactor = 0; reactor < pg->s->peer_reactors; reactor++) {
 			const struct sds_peer *peer = peer_find(pg->s, of->replica[i].sds, reactor);
 
-			if (peer && peer->lease.granted_ns > end)
-				end = peer->lease.granted_ns;
+			if (peer)
+				grants_merge(&pg->leases, &peer->lease.granted);
 		}
 	}
-	return end;
 }
 
 /*
@@ -248,7 +271,7 @@ void pg_reconciled(struct sds_pg *pg)
 	pg->unreconciled = false;
 	change_log_clear(&pg->log);
 	if (!pg->ready)
-		ash_timer_set(pg->s->port->timers, &pg->timer, pg->ready_ns);
+		ash_timer_set(pg->s->port->timers, &pg->timer, ready_ns(pg));
 }
 
 /* Neither reads nor writes before what we granted to earlier primaries has run out. */
@@ -268,15 +291,11 @@ static void promoted(struct sds_pg *pg, const struct ash_row *old)
 		ash_list_push_back(&s->unreconciled, &pg->reconcile_link);
 	if (ASH_RULE(START_WAIT))
 		pg->ready_ns = pg->dev->serve_ns;
-	if (ASH_RULE(LEASE_WAIT)) {
-		if (!old->gen)
-			pg->leases_ns = leases_end(pg, &pg->row, old);
-		if (pg->leases_ns > pg->ready_ns)
-			pg->ready_ns = pg->leases_ns;
-	}
-	pg->ready = now >= pg->ready_ns && may_serve(pg);
+	if (!old->gen)
+		note_leases(pg, &pg->row, old);
+	pg->ready = now >= ready_ns(pg) && may_serve(pg);
 	if (!pg->ready)
-		ash_timer_set(s->port->timers, &pg->timer, pg->ready_ns);
+		ash_timer_set(s->port->timers, &pg->timer, ready_ns(pg));
 }
 
 /* The device of ours, open as the row says, that has a copy in that state; *ret_at: its index. */
@@ -447,8 +466,8 @@ void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t at, const struct a
 	s->rows_seen++;
 	/* Noted with every row: before we serve it may pass through some that serve nobody. */
 	if (old.gen) {
-		pg->leases_ns = leases_end(pg, &old, &old);
-		pg->leases_ns = leases_end(pg, &pg->row, &old);
+		note_leases(pg, &old, &old);
+		note_leases(pg, &pg->row, &old);
 	}
 	if (row->gen > s->row_gen)
 		s->row_gen = row->gen;

@@ -60,10 +60,10 @@ struct sds_pg {
 	struct ash_list unrest;	  /* s->restless: we lead it, and its row asks for a change */
 	struct ash_list inflight; /* changes begun, oldest first */
 	struct ash_list parked;	  /* ops that wait until it is ready */
-	uint64_t ready_ns;
-	uint64_t led_since; /* gen by which we became primary */
-	uint64_t led_ns;    /* until when we were, before we became a secondary; 0 = never */
-	uint64_t leases_ns; /* end of what we granted to those who could be primary */
+	uint64_t ready_ns;	  /* not before; the leases may end later */
+	uint64_t led_since;	  /* gen by which we became primary */
+	uint64_t led_ns;	  /* until when we were, before we became a secondary; 0 = never */
+	struct sds_grants leases; /* what we granted to those who could be primary */
 	struct ash_timer timer;
 	/* From before a join is proposed until a newer gen is known: this copy counts as in sync.
 	 */
@@ -162,6 +162,8 @@ bool pg_was_left(const struct ash_row *row, const struct ash_row *old);
 bool pg_asks_for_work(const struct ash_row *row);
 /* Pure: may the copy on @device have led since @old, the row that we had before @row? */
 bool pg_may_have_led(const struct ash_row *row, const struct ash_row *old, uint64_t device);
+/* The map may now show that a lease holder has exited. */
+void pg_recheck_leases(struct sds *s);
 /* A device of ours refused a write of the group, which seldom is the one bad place of a disk: all
  * that it has of the group is looked at when the copy is next built there, in the same opening. */
 void pg_distrust(struct sds_pg *pg, const struct sds_dev *dev);

@@ -31,6 +31,8 @@ static void die(struct faults *f, struct sim_sds *s, bool power, uint64_t away)
 	down[s->index] = true;
 	checks_going_down(f->checks, down, power);
 	sim_sds_kill(s, power);
+	if (!power)
+		fault_exited(f, s);
 	sim_sds_start_in(s, away);
 }
 
@@ -57,6 +59,8 @@ void fault_all_crash(struct faults *f, bool power)
 	checks_going_down(f->checks, down, power);
 	for (unsigned i = 0; i < f->c->shape.sdss; i++) {
 		sim_sds_kill(&f->c->sds[i], power);
+		if (!power)
+			fault_exited(f, &f->c->sds[i]);
 		if (!loss_has(f->opts.loss, &f->c->sds[i]))
 			sim_sds_start_in(&f->c->sds[i], away_ns(w));
 	}
@@ -87,6 +91,7 @@ static void end_stopped(struct stopping *x)
 	down[s->index] = true;
 	checks_going_down(x->f->checks, down, false);
 	sim_sds_kill(s, false);
+	fault_exited(x->f, s);
 	sim_sds_start_in(s, away_ns(w));
 }
 

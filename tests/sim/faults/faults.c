@@ -45,6 +45,7 @@ static const struct {
 	[FAULT_ROWS_LATE] = {"rows_late", 6, 10},
 	[FAULT_REPORTS_LATE] = {"reports_late", 6, 6},
 	[FAULT_OLD_REPORT] = {"old_report", 0, 8},
+	[FAULT_OLD_EXIT] = {"old_exit", 4, 2},
 	[FAULT_WALL_STEP] = {"wall_step", 3, 0},
 	[FAULT_SDC_CRASH] = {"sdc_crash", 12, 4},
 	[FAULT_SDC_PAUSE] = {"sdc_pause", 5, 2},
@@ -415,6 +416,9 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 	case FAULT_OLD_REPORT:
 		fault_old_report(f, x);
 		break;
+	case FAULT_OLD_EXIT:
+		fault_old_exit(f);
+		break;
 	case FAULT_PAUSE:
 		fault_pause(f, one);
 		break;
@@ -611,6 +615,7 @@ static void stop(struct faults *f)
 	sim_cancel(w, &f->second_event);
 	sim_cancel(w, &f->second_over);
 	fault_sds_cancel(f);
+	fault_exit_cancel(f);
 	fault_meta_cancel(f);
 	fault_report_cancel(f);
 	fault_roles_cancel(f);

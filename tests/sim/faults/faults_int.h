@@ -59,6 +59,13 @@ struct meta_fault {
 	struct sim_event death;
 };
 
+/* The latest exit that the host of an SDS has reported, or will report. */
+struct exit_report {
+	struct sim_event event;
+	struct sim_sds *s; /* NULL: none */
+	uint8_t session[16];
+};
+
 #define ROTS_MAX 32u
 
 struct rot {
@@ -85,6 +92,7 @@ struct faults {
 	struct sim_sdc *away;
 	struct doomed doomed[2];
 	struct stopping stopping;
+	struct exit_report exit[SIM_SDS_MAX];
 	/* A disk that is pulled out, and back later. */
 	struct sim_event plug, look;
 	struct sim_sds *pulled; /* whose; NULL: none was */
@@ -128,6 +136,11 @@ void fault_pause(struct faults *f, struct sim_sds *s);
 void fault_vm_pause(struct faults *f, struct sim_sds *s); /* its clock stands still, too */
 void fault_sdc_crash(struct faults *f);
 void fault_sdc_pause(struct faults *f);
+
+/* fault_exit.c */
+void fault_exited(struct faults *f, struct sim_sds *s); /* the process died, but not its host */
+void fault_old_exit(struct faults *f);
+void fault_exit_cancel(struct faults *f);
 
 /* fault_net.c */
 void fault_net_init(struct faults *f);

@@ -22,7 +22,7 @@ CLIENT = "sdc_register open_volume path_report"
 ALLOWED = {
     "hello ping enrol login who_am_i": CERTIFIED | {"anonymous"},
     "renew logout get_map": CERTIFIED,
-    "sds_register heartbeat pg_report confirm device_check device_opened device_failed network_result": {"sds"},
+    "sds_register sds_exit heartbeat pg_report confirm device_check device_opened device_failed network_result": {"sds"},
     "sdc_register open_volume": FRONTEND | {"sdc"},
     "path_report": FRONTEND | {"sds", "sdc"},
     "query.map": READERS | {"sdc"},
@@ -83,6 +83,7 @@ def harmless(action, fields, connection):
     node = connection.hello["uuid"] or uuid.uuid4().bytes
     body, = fields.values()
     body.update({"hello": connection.hello, "sds_register": {"uuid": node}, "sdc_register": {"guid": node},
+                 "sds_exit": {"uuid": node},
                  "security.rotate": {"mode": 99}, "security.set_mode": {"mode": 99}}.get(action, {}))
     return fields
 

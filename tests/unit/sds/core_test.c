@@ -119,12 +119,28 @@ static void test_lease_drift(void **state)
 		uint64_t received = asked + ash_prng_below(&rng, 800 * MS);
 		struct sds_lease at_holder = {0}, at_granter = {0};
 
-		lease_book(&at_granter, clock_at(received, granter), duration);
+		lease_book(&at_granter, 1, 1, clock_at(received, granter), duration);
 		lease_granted(&at_holder, clock_at(asked, holder), duration, 5, 5);
 		for (uint64_t t = asked; t < received + 3 * SEC; t += 10 * MS)
-			if (clock_at(t, granter) >= at_granter.granted_ns)
+			if (clock_at(t, granter) >= grants_end_ns(&at_granter.granted, 0))
 				assert_false(lease_holds(&at_holder, clock_at(t, holder)));
 	}
+}
+
+/* An exit ends the leases of that process only, not those of an earlier or later one. */
+static void test_lease_exit(void **state)
+{
+	struct sds_lease lease = {0}, other = {0};
+
+	lease_book(&lease, 7, 100, 1000, 200);
+	assert_int_equal(grants_end_ns(&lease.granted, 0), 1300);
+	assert_int_equal(grants_end_ns(&lease.granted, 100), 0);
+	lease_book(&lease, 7, 101, 1100, 200);
+	assert_int_equal(grants_end_ns(&lease.granted, 100), 1400);
+	assert_int_equal(grants_end_ns(&lease.granted, 101), 1300);
+	lease_book(&other, 8, 200, 1050, 200);
+	grants_merge(&lease.granted, &other.granted);
+	assert_int_equal(grants_end_ns(&lease.granted, 101), 1350);
 }
 
 static void test_lease_bound(void **state)
@@ -321,6 +337,7 @@ static void test_who_may_have_led(void **state)
 	assert_false(pg_may_have_led(&row, &old, 12)); /* was being built all the time */
 	assert_false(pg_may_have_led(&row, &old, 13)); /* has left before */
 	assert_false(pg_may_have_led(&row, &old, 14));
+	assert_false(pg_may_have_led(&row, &old, 10)); /* is still in sync */
 	/* It joined, was handed the role, and left: we heard only of the end. */
 	row.replica[2].left_gen = 9;
 	assert_true(pg_may_have_led(&row, &old, 12));
@@ -765,6 +782,7 @@ int main(void)
 		cmocka_unit_test(test_range_locks),
 		cmocka_unit_test(test_lease_drift),
 		cmocka_unit_test(test_lease_bound),
+		cmocka_unit_test(test_lease_exit),
 		cmocka_unit_test(test_late_grants),
 		cmocka_unit_test(test_leases_are_asked_for_in_time),
 		cmocka_unit_test(test_resync_set),

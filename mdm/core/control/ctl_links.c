@@ -157,6 +157,13 @@ static void compare(struct mdm_service *svc, struct svc_sds *a, struct svc_sds *
 	b->yields.sure |= gives_way(b, a);
 }
 
+/* When three sites are all split, the second yields to the first although it outranks the third. */
+static void yield_to_rank(struct mdm_service *svc, struct svc_sds *a, struct svc_sds *b)
+{
+	a->cut.now |= is_split(a, b) && worse(a, b);
+	b->cut.now |= is_split(a, b) && worse(b, a);
+}
+
 static void begin_look(struct mdm_service *svc)
 {
 	struct svc_sds *known;
@@ -227,6 +234,7 @@ void links_look(struct mdm_service *svc, uint64_t now)
 		begin_compare(svc, svc_sds(svc, sds->id), now);
 	split_rank_sites(svc);
 	each_link(svc, compare);
+	each_link(svc, yield_to_rank);
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		judge(svc, sds, now);
 }

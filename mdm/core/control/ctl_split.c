@@ -20,7 +20,8 @@ static struct svc_sds *at_site(struct mdm_service *svc, const Pb__Pool *pool, co
 
 struct side {
 	unsigned sdss, affected;
-	bool reached, told; /* by some client; all affected SDSs have counted theirs */
+	bool reached, lost; /* some client reaches it; some client has ceased to */
+	bool told;	    /* all affected SDSs have counted their clients */
 };
 
 static struct side look_at_site(struct mdm_service *svc, const Pb__Pool *pool, const char *site)
@@ -35,12 +36,71 @@ static struct side look_at_site(struct mdm_service *svc, const Pb__Pool *pool, c
 			continue;
 		side.affected++;
 		side.reached |= known->counted_ns && known->clients;
+		side.lost |= known->counted_ns && known->clients_lost;
 		side.told &= known->told;
 	}
 	return side;
 }
 
-/* A site that clients reach wins, then the preferred site, then the first in the pool's list. */
+/* Whether an SDS at @site reports that one at @other is silent. */
+static bool misses_site(struct mdm_service *svc, const Pb__Pool *pool, const char *site,
+			const char *other)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		const struct svc_sds *known = at_site(svc, pool, sds, site);
+
+		for (size_t i = 0; known && i < known->unheards; i++) {
+			const Pb__Sds *peer = mdm_sds(svc->st, known->unheard[i].sds);
+
+			if (peer && at_site(svc, pool, peer, other))
+				return true;
+		}
+	}
+	return false;
+}
+
+/* Whether every served PG has an in-sync replica at one of @sites, a set of indexes. */
+static bool has_all_data(const struct mdm_state *st, const Pb__Pool *pool, unsigned sites)
+{
+	const struct mdm_rows *rows = mdm_rows(st, pool->id);
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		unsigned in_sync = 0;
+
+		for (unsigned i = 0; i < pool->n_sites; i++)
+			if (sites >> i & 1)
+				in_sync += mdm_row_at_site(st, pool, &rows->row[pg], (int)i);
+		if (!in_sync && rows->row[pg].primary)
+			return false;
+	}
+	return true;
+}
+
+/*
+ * Ranks @site together with the sites that it still reaches. Clients connect only to primaries, so
+ * having none says little, but a partition that has lost all of its clients is of no use.
+ */
+static unsigned rank_partition(struct mdm_service *svc, const Pb__Pool *pool, const char *site)
+{
+	bool reached = false, lost = false;
+	unsigned sites = 0, rank;
+
+	for (size_t i = 0; i < pool->n_sites; i++) {
+		const char *other = pool->sites[i];
+		struct side side = look_at_site(svc, pool, other);
+
+		if (other != site && (!side.sdss || misses_site(svc, pool, site, other) ||
+				      misses_site(svc, pool, other, site)))
+			continue;
+		sites |= 1U << i;
+		reached |= side.reached;
+		lost |= side.lost;
+	}
+	rank = 4U * (reached || !lost) + 2U * has_all_data(svc->st, pool, sites) + reached;
+	return (MDM_SITES_MAX + 1) * rank + (unsigned)__builtin_popcount(sites);
+}
+
+/* Among equal partitions, the preferred site wins, then the first in the pool's list. */
 static void rank_site(struct mdm_service *svc, const Pb__Pool *pool, unsigned index)
 {
 	const char *site = pool->sites[index];
@@ -50,7 +110,8 @@ static void rank_site(struct mdm_service *svc, const Pb__Pool *pool, unsigned in
 	/* One SDS that has lost its uplink is no split: most of the site must be affected. */
 	if (2 * side.affected <= side.sdss)
 		return;
-	rank += MDM_SITES_MAX * (2 * side.reached + !strcmp(site, pool->preferred_site));
+	rank += MDM_SITES_MAX *
+		(2 * rank_partition(svc, pool, site) + !strcmp(site, pool->preferred_site));
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		struct svc_sds *known = at_site(svc, pool, sds, site);
 

@@ -3,6 +3,7 @@
  * No client has seen the result of a write that only some survivors have, so the new primary's
  * contents may win. Where a job cannot complete, it has one of the two replicas dropped instead.
  */
+#include <errno.h>
 #include <string.h>
 
 #include "common/base/gate.h"
@@ -155,8 +156,11 @@ static void range_read(struct sds_op *op, int status)
 		op_end(op);
 		return;
 	}
-	/* Damaged blocks must not win, and a secondary that may differ cannot repair them. */
-	if (status || op->sop.unknown) {
+	/*
+	 * Damaged blocks must not win, and a secondary that may differ cannot repair them. A bad
+	 * mark may: no replica had that block's contents.
+	 */
+	if ((status && status != -ENODATA) || op->sop.unknown) {
 		pg_leave(op->pg);
 		op_end(op);
 		return;

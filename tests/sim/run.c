@@ -14,6 +14,7 @@
 #include "tests/sim/faults/outage.h"
 #include "tests/sim/faults/scrub.h"
 
+#define DRAINS_MAX 3
 #define AT_REST_WITHIN (120 * SIM_S)
 #define BALANCED_WITHIN (300 * SIM_S) /* devices that were accused often wait longest */
 
@@ -151,10 +152,13 @@ static void explain(struct run *r)
 
 /* While groups had one copy, more could be written than there is room for twice. Then somebody has
  * to delete something, which is what the MDM's status says. */
-static void make_room(struct run *r)
+static void make_room(struct run *r, bool again)
 {
 	load_pause(r->load, false);
-	load_drain(r->load);
+	if (again)
+		load_drain_again(r->load);
+	else
+		load_drain(r->load);
 	if (!sim_run_until(r->c, drained, 100 * SIM_S) && !r->w.failed)
 		sim_fail(&r->w, "liveness", "the full pool is not drained within 100 s");
 	load_pause(r->load, true);
@@ -162,12 +166,15 @@ static void make_room(struct run *r)
 
 static bool within(struct run *r, bool (*done)(struct sim_cluster *c), uint64_t ns)
 {
-	if (r->w.failed || sim_run_until(r->c, done, ns) || r->w.failed)
-		return true;
-	if (!room_is_out(r->c))
-		return false;
-	make_room(r);
-	return r->w.failed || sim_run_until(r->c, done, ns) || r->w.failed;
+	/* A drain frees about half. With a small site down, the pool takes several times its size.
+	 */
+	for (unsigned drains = 0;; drains++) {
+		if (r->w.failed || sim_run_until(r->c, done, ns) || r->w.failed)
+			return true;
+		if (drains == DRAINS_MAX || !room_is_out(r->c))
+			return false;
+		make_room(r, drains > 0);
+	}
 }
 
 static void rest(struct run *r)

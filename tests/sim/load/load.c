@@ -194,6 +194,13 @@ void load_drain(struct load *load)
 			load_kick_slots(&load->handle[shape->mapped_to[v]][v]);
 }
 
+void load_drain_again(struct load *load)
+{
+	if (load->fill == EMPTY && load->c->w->n.full_pool)
+		load->fill = FULL;
+	load_drain(load);
+}
+
 bool load_drained(const struct load *load)
 {
 	return load->fill != DRAIN;

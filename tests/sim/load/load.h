@@ -76,6 +76,7 @@ void load_look_at_room(struct load *load);
  * some of it again. Nothing happens without such a volume. Return: whether there is one. */
 bool load_fill(struct load *load);
 void load_drain(struct load *load);
+void load_drain_again(struct load *load); /* some of what a drain has left */
 bool load_drained(const struct load *load);
 
 /* Starts to read every volume wholly, through one SDC each; load_idle() says when it is done. */

@@ -37,6 +37,7 @@ static const struct cli_opt opts[] = {
 	 .arg = "SETTINGS",
 	 .many = true,
 	 .help = "additional server group, such as \"sds=20 device-size=8TiB\""},
+	SETTING("replicas", "N", "replicas of each block: 2 (default) or 3"),
 	{.name = "pgs",
 	 .alias = "pg-count",
 	 .type = CLI_TEXT,

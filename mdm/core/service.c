@@ -250,15 +250,9 @@ static bool dispatch_access(struct mdm_session *s, const Pb__Request *req)
 	return true;
 }
 
-static void dispatch(struct mdm_session *s, const Pb__Request *req)
+static bool dispatch_sds(struct mdm_session *s, const Pb__Request *req)
 {
-	struct ash_error err;
-
 	switch (req->r_case) {
-	case PB__REQUEST__R_HELLO:
-		ctl_clock_note_peer(s, req->hello->unix_ms);
-		svc_hello(s, req->id, req->hello);
-		break;
 	case PB__REQUEST__R_SDS_REGISTER:
 		svc_sds_register(s, req->id, req->sds_register);
 		break;
@@ -286,6 +280,21 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_DEVICE_FAILED:
 		svc_device_failed(s, req->id, req->device_failed);
+		break;
+	default:
+		return false;
+	}
+	return true;
+}
+
+static void dispatch(struct mdm_session *s, const Pb__Request *req)
+{
+	struct ash_error err;
+
+	switch (req->r_case) {
+	case PB__REQUEST__R_HELLO:
+		ctl_clock_note_peer(s, req->hello->unix_ms);
+		svc_hello(s, req->id, req->hello);
 		break;
 	case PB__REQUEST__R_SDC_REGISTER:
 		svc_sdc_register(s, req->id, req->sdc_register);
@@ -386,6 +395,6 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 		return;
 	}
 	mdm_pb_forget_unknown((void *)req);
-	if (!dispatch_access(s, req))
+	if (!dispatch_sds(s, req) && !dispatch_access(s, req))
 		dispatch(s, req);
 }

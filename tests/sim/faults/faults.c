@@ -278,6 +278,9 @@ static void net_fault(struct faults *f, enum fault_kind kind, const struct subje
 	case FAULT_ADDRESS:
 		multipath_change_address(f->c, one);
 		break;
+	case FAULT_OLD_EXIT:
+		fault_old_exit(f);
+		break;
 	case FAULT_CUT_OFF:
 		fault_cut_off(f, one);
 		break;
@@ -415,9 +418,6 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 		break;
 	case FAULT_OLD_REPORT:
 		fault_old_report(f, x);
-		break;
-	case FAULT_OLD_EXIT:
-		fault_old_exit(f);
 		break;
 	case FAULT_PAUSE:
 		fault_pause(f, one);

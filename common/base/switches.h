@@ -85,6 +85,13 @@
 	X(CSUM_VERIFY, "a read is checked against its stored checksum")                            \
 	X(CSUM_PERSIST, "checksums restored after a crash are written back")                       \
 	X(CSUM_COMPARE, "an unverified block is compared with its mirror before it is used")       \
+	X(CACHE_DATA_FIRST, "a cache line is durable before the table lists it")                   \
+	X(CACHE_COMMIT, "a change of the cache's table is durable before it counts")               \
+	X(CACHE_UPDATE, "a write that bypasses the cache updates its dirty lines")                 \
+	X(CACHE_INVALIDATE, "a write that bypasses the cache drops its clean lines")               \
+	X(CACHE_DRAIN_FIRST, "a block is durable on the disk before its line is clean")            \
+	X(CACHE_BIND, "lines become dirty only after the label names the cache")                   \
+	X(CACHE_UNBIND, "the label names the cache until the last line is clean")                  \
 	X(AL_IDLE, "idle chunks leave the activity log, so their checksums survive a crash")       \
 	X(LABEL_SEQ, "a device whose label is behind the last reported one is refused")            \
 	X(CUT_HOLD, "an SDS holds new writes from the switch until the release")                   \

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/data_keys.h"
+#include "mdm/core/control/media_reports.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
@@ -87,6 +88,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		d->stats.worn = NULL;
 		d->stats.n_lost = 0;
 		d->stats.lost = NULL;
+		media_reports_take(svc, dev, from);
 	}
 	for (size_t i = 0; i < known->resyncs; i++)
 		mdm_pb_free(known->resync[i]);

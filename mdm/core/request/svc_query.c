@@ -9,6 +9,7 @@
 #include "common/map/thresholds.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
+#include "mdm/core/control/media_reports.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/security.h"
 #include "mdm/core/control/snapshots.h"
@@ -608,6 +609,7 @@ static void add_status(struct report *r)
 	svc_paths_health(r->svc, r->q);
 	ctl_security_health(r->svc, r->q);
 	add_device_stats(r);
+	media_reports_reasons(r->svc->st, r->q);
 	svc_access_health(r->svc, r->q);
 	ctl_clock_health(r->svc, r->q);
 	add_sdc_sessions(r);

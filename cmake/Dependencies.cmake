@@ -21,6 +21,7 @@ ashlar_dependency(JANSSON jansson)
 ashlar_dependency(INIH inih)
 ashlar_dependency(BLKID blkid)
 ashlar_dependency(GNUTLS gnutls)
+ashlar_dependency(GMP gmp)
 
 # libev has no pkg-config file.
 find_path(EV_INCLUDE_DIR ev.h REQUIRED)

@@ -361,7 +361,7 @@ static void reservation_moves(void **state)
 
 static void preemption_waits_for_the_victim_and_lasts(void **state)
 {
-	for (uint8_t action = SDT_PR_PREEMPT; action <= SDT_PR_PREEMPT_AND_ABORT; action++) {
+	for (int action = SDT_PR_PREEMPT; action <= SDT_PR_PREEMPT_AND_ABORT; action++) {
 		bool aborts = action == SDT_PR_PREEMPT_AND_ABORT;
 		struct op write, blocked, preempt;
 

@@ -2,7 +2,6 @@
 /* Exit reports of SDS hosts: prompt, late, missing or repeated after a restart. */
 #include <string.h>
 
-#include "mdm/core/state/state.h"
 #include "tests/sim/faults/faults_int.h"
 
 static void ignore_reply(void *arg, int result, const Pb__Reply *reply)
@@ -31,14 +30,14 @@ static void on_report(struct sim_event *event)
 void fault_exited(struct faults *f, struct sim_sds *s)
 {
 	struct sim_world *w = f->c->w;
-	const Pb__Sds *sds = mdm_sds(sim_mdm_state(f->c->mdm), s->id);
+	const struct ash_map_sds *sds = ash_map_sds(f->c->map, s->id);
 	struct exit_report *report = &f->exit[s->index];
 
-	if (!sds || sds->session.len != sizeof(report->session) || sim_chance(w, 400))
+	if (!sds || sim_chance(w, 400))
 		return;
 	report->s = s;
 	report->event.fn = on_report;
-	memcpy(report->session, sds->session.data, sizeof(report->session));
+	memcpy(report->session, sds->session, sizeof(report->session));
 	sim_in(w, &report->event, 1 + sim_below(w, sim_chance(w, 800) ? 30 * SIM_MS : 3 * SIM_S));
 }
 

@@ -7,6 +7,8 @@
 
 #define SECOND 1000000000ull
 #define OVERLOAD_NS (SECOND / 5)
+#define WAITING_NS (3 * SDS_PACE_CREDIT_NS) /* a step that waits is asked for with every tick */
+#define MERGE_SHARE_BYTES (3ULL * SYNC_STEP_BLOCKS * ASH_BLOCK_BYTES)
 #define CHARGE_MAX_NS                                                                              \
 	(SECOND / 2) /* a disk that stalled once must not pause its senders for long */
 
@@ -112,8 +114,8 @@ static uint64_t minimum_ns(const struct ash_policy *policy, uint32_t bytes)
 								: SDS_PACE_FLOOR);
 }
 
-bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
-		    uint64_t now, uint32_t bytes)
+static bool admit(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
+		  uint64_t now, uint32_t bytes)
 {
 	uint64_t rate = bandwidth(policy), from;
 
@@ -140,6 +142,34 @@ bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_
 		p->why[why].owed = bytes;
 	}
 	p->why[why].steps++;
+	return true;
+}
+
+bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
+		    uint64_t now, uint32_t bytes)
+{
+	if (why != SDS_PACE_REBALANCE)
+		return admit(p, why, policy, now, bytes);
+	p->move_waits_ns = now + WAITING_NS;
+	if (now < p->merge_waits_ns && p->merged < MERGE_SHARE_BYTES &&
+	    sds_pace_limits(p, why, policy, now))
+		return false;
+	if (!admit(p, why, policy, now, bytes))
+		return false;
+	p->merged = 0;
+	return true;
+}
+
+bool sds_pace_begin_merge(struct sds_pace *p, const struct ash_policy *policy, uint64_t now,
+			  uint32_t bytes)
+{
+	p->merge_waits_ns = now + WAITING_NS;
+	if (now < p->move_waits_ns && p->merged >= MERGE_SHARE_BYTES &&
+	    sds_pace_limits(p, SDS_PACE_REBALANCE, policy, now))
+		return false;
+	if (!admit(p, SDS_PACE_REBALANCE, policy, now, bytes))
+		return false;
+	p->merged += bytes;
 	return true;
 }
 

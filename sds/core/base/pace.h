@@ -55,6 +55,9 @@ struct sds_pace {
 			struct ash_policy policy; /* that they were charged under */
 		} in;
 	} why[SDS_PACE_WHYS];
+	/* Merges and moves share the rebalance budget; see sds_pace_begin_merge(). */
+	uint64_t merge_waits_ns, move_waits_ns; /* until when each counts as waiting */
+	uint64_t merged;			/* bytes since the last step of a move */
 	/* the application's I/O */
 	bool any;
 	uint64_t last_ns;
@@ -87,6 +90,12 @@ bool sds_pace_limits(const struct sds_pace *p, enum sds_pace_why why,
  */
 bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
 		    uint64_t now, uint32_t bytes);
+/*
+ * The same for a merge or prune, which ends with sds_pace_end(SDS_PACE_REBALANCE). They free space,
+ * so they get three quarters of a limited budget while moves also wait.
+ */
+bool sds_pace_begin_merge(struct sds_pace *p, const struct ash_policy *policy, uint64_t now,
+			  uint32_t bytes);
 void sds_pace_end(struct sds_pace *p, enum sds_pace_why why);
 
 /* What a receiving device asks of the sending session. */

@@ -134,8 +134,8 @@ static void try_step(struct sds *s, struct sds_dev *dev, uint64_t now)
 		return;
 	op->buf = ash_buf_get(s->port->bufs, (size_t)MERGE_COPY_BLOCKS * ASH_BLOCK_BYTES,
 			      ASH_BUF_BUILD);
-	if (!op->buf || !sds_pace_begin(&dev->pace, SDS_PACE_REBALANCE, policy, now,
-					merge_step_bytes(dev, layer))) {
+	if (!op->buf ||
+	    !sds_pace_begin_merge(&dev->pace, policy, now, merge_step_bytes(dev, layer))) {
 		op_put(op);
 		return;
 	}

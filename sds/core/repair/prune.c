@@ -158,7 +158,7 @@ static void try_step(struct sds_dev *dev, uint64_t now)
 
 	if (!op)
 		return;
-	if (!sds_pace_begin(&dev->pace, SDS_PACE_REBALANCE, policy, now, SYNC_SMALL_BYTES)) {
+	if (!sds_pace_begin_merge(&dev->pace, policy, now, SYNC_SMALL_BYTES)) {
 		op_put(op);
 		return;
 	}

@@ -92,9 +92,9 @@ def test_snapshots_and_backups_with_a_server_down(make_cluster, tmp_path, cycles
 def test_snapshots_and_backups_during_a_rebalance(make_cluster, tmp_path, cycles):
     c = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "16", "--device-size", "8GiB")
     prepare(c)
-    filler_mib = max(256, 3 * cycles)  # outlasts the cycles at this bandwidth
+    filler_mib = max(256, cycles)  # outlasts the cycles at this bandwidth
     c.ashlar("volume", "create", "filler", "--size", f"{filler_mib}MiB")
-    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "dynamic", "--bandwidth", "2MiB",
+    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "dynamic", "--bandwidth", "512KiB",
              "--quiet-ms", "60000")
     with attached(c, "filler") as disk:
         for chunk in range(filler_mib):

@@ -327,6 +327,26 @@ static void test_groups_at_a_time(void **state)
 	assert_int_equal(sds_pace_groups(&pace, SDS_PACE_REBUILD, &p, SEC, 1), 2);
 }
 
+/* Moves ask first in every tick, and would otherwise take the whole budget. */
+static void test_merges_share_the_rebalance_budget(void **state)
+{
+	const struct ash_policy p = {.kind = PB__POLICY_KIND__POLICY_FAVOR_APP,
+				     .concurrent = 1,
+				     .bytes_per_s = 512 << 10};
+	struct sds_pace pace = {0};
+	uint64_t moved = 0, merged = 0;
+
+	for (uint64_t now = SEC; now < 101 * SEC; now += SDS_PACE_CREDIT_NS) {
+		sds_pace_app(&pace, now, 4096);
+		for (; sds_pace_begin(&pace, SDS_PACE_REBALANCE, &p, now, 128 << 10); moved += 128)
+			sds_pace_end(&pace, SDS_PACE_REBALANCE);
+		for (; sds_pace_begin_merge(&pace, &p, now, 16 << 10); merged += 16)
+			sds_pace_end(&pace, SDS_PACE_REBALANCE);
+	}
+	assert_in_range(moved, 100 * 120, 100 * 130);
+	assert_in_range(merged, 100 * 370, 100 * 386);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -335,6 +355,7 @@ int main(void)
 		cmocka_unit_test(test_dynamic_waits_for_quiet),
 		cmocka_unit_test(test_changes_count_at_once),
 		cmocka_unit_test(test_groups_at_a_time),
+		cmocka_unit_test(test_merges_share_the_rebalance_budget),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

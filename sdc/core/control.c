@@ -214,6 +214,9 @@ static void registered(void *arg, int result, const Pb__Reply *reply)
 			sdc_trace(sdc, ASH_LOG_WARN, "event=register_refused why=\"%s\"",
 				  err->message);
 		snprintf(sdc->refusal, sizeof(sdc->refusal), "%s", err->message);
+		/* Removed while it had no session: no map will come to say so. */
+		if (err->code == ASH_E_NOT_FOUND)
+			take_id(sdc, 0);
 		if (definite(err->code))
 			openings_refused(sdc);
 	} else if (result == 0 && reply->r_case == PB__REPLY__R_SDC_REGISTER &&

@@ -96,6 +96,17 @@ static void test_an_sdc_is_removed_and_added_again(void **state)
 	one_sdc = ONE_SDC;
 }
 
+/* As when the lease of a transfer expires during a partition. */
+static void test_an_sdc_is_removed_while_it_is_cut_off(void **state)
+{
+	assert_int_equal(wr(0, a, 4096), 0);
+	fake_ctl_set(&f, false);
+	f.refuse_register = true;
+	fake_ctl_set(&f, true);
+	fake_run(&f, FAKE_SEC, NULL);
+	assert_int_equal(wr(0, a, 4096), -ESHUTDOWN);
+}
+
 /* ------------------------------------------------------------ the end of an open */
 
 static void test_io_timeout_ends_the_open(void **state)
@@ -266,6 +277,7 @@ int main(void)
 		RIG_TEST(test_open_without_mdm_times_out_with_a_message),
 		RIG_TEST(test_unknown_sdc_is_told_so),
 		RIG_TEST(test_an_sdc_is_removed_and_added_again),
+		RIG_TEST(test_an_sdc_is_removed_while_it_is_cut_off),
 		RIG_TEST(test_io_timeout_ends_the_open),
 		RIG_TEST(test_a_dead_connection_does_not_outlast_the_open),
 		RIG_TEST(test_a_newer_open_fences_this_one),

@@ -35,6 +35,21 @@ static uint32_t count_agreeing_sdss(struct mdm_service *svc)
 	return count;
 }
 
+bool ctl_clock_is_plausible(struct mdm_service *svc)
+{
+	uint64_t origin_ms = svc->port->unix_ms(svc->port) - svc_now(svc) / SVC_MS;
+	int votes = 0;
+
+	ash_list_each(it, &svc->sessions) {
+		const struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
+
+		if (s->has_clock && s->role == SVC_SDS)
+			votes += mdm_clocks_agree((int64_t)(s->clock_origin_ms - origin_ms)) ? 1
+											     : -1;
+	}
+	return votes >= 0;
+}
+
 static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
 	svc->clock.next_ns = svc_now(svc) + SVC_BACKOFF_MS * SVC_MS;

@@ -36,6 +36,7 @@ struct mdm_restoration {
 	size_t newcomer_count;
 	struct ash_identity *refused; /* unverified: their CA is not in the backup */
 	size_t refused_count;
+	bool clock_contradicted; /* by most SDSs, at the latest request */
 	bool committed;
 };
 

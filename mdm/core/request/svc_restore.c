@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/control/clock.h"
 #include "mdm/core/control/security.h"
 #include "mdm/core/request/restore.h"
 
@@ -166,6 +167,7 @@ static void answer_restore(struct mdm_session *s, uint64_t id, const Pb__Request
 	struct ash_error err;
 
 	pb__restore_plan__init(plan);
+	r->clock_contradicted = !ctl_clock_is_plausible(svc);
 	err = restore_plan(r, svc->st, asked, svc_now(svc), svc->port->unix_ms(svc->port), plan,
 			   &st);
 	if (st && asked->apply) {

@@ -8,6 +8,7 @@ import uuid
 
 import pytest
 
+from lib.clock import DAY, YEAR, FakeClock, restart_with_clock
 from lib.load import Load
 from lib.crc import crc32c
 from lib.site import MIB, Site
@@ -275,3 +276,48 @@ def test_snapshots_taken_and_merged_after_the_backup(make_cluster):
     s.ashlar("volume", "undelete", "retained")
     s.ashlar("volume", "map", "retained", "sdc1", "--read-only")
     s.verify()
+
+
+def is_protected(s):
+    return s.ashlar("snapshot", "show", "vault")["secure_until"] and "secure" in s.c.run("snapshot", "delete", "vault").stderr
+
+
+def protect(s):
+    s.ashlar("volume", "create", "base", "--size", "8MiB")
+    s.ashlar("snapshot", "create", "vault", "--volume", "base", "--secure-for", "30d")
+
+
+@pytest.mark.full
+def test_saved_map_is_not_restored_under_a_wrong_clock(make_cluster):
+    s = Disaster(make_cluster)
+    protect(s)
+    s.write()
+    s.control("stop", "sds")
+    s.control("kill", "all")
+    clock = FakeClock(s.dir / "clock", YEAR)
+    with clock.active():
+        s.import_backup(s.state("sds2") / "map")
+    s.control("start", "sds")
+    s.blocked("correct the wrong clocks")
+    clock.set(0)
+    s.apply()
+    assert is_protected(s)
+
+
+@pytest.mark.full
+def test_backup_from_before_time_was_moved_back(make_cluster):
+    s = Disaster(make_cluster)
+    protect(s)
+    clock = restart_with_clock(s.c, "mdm1", offset_s=YEAR)
+
+    def accept(offset_s):
+        wait_until("the skew", 30, lambda: s.c.leader() and abs(s.ashlar("clock", "show")["offset_s"] - offset_s) < DAY)
+        s.ashlar("clock", "accept", "--force")
+    accept(YEAR)
+    s.ashlar("mdm", "backup", str(s.dir / "ahead"))
+    clock.set(0)
+    accept(-YEAR)
+    s.write()
+    s.import_backup(s.dir / "ahead")
+    s.apply()
+    assert is_protected(s) and abs(s.ashlar("clock", "show")["offset_s"]) < DAY

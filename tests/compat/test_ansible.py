@@ -122,6 +122,13 @@ def test_install_reboot_upgrade_and_expand(site):
     again = site.play()
     assert changes(again) == {0}, again
 
+    with site.load():
+        hosts[1].run("systemctl kill --kill-who=main --signal=KILL ashlar-sds")
+        first.run("timeout 30 sh -c 'until ashlar event list | grep SDS_DOWN; do sleep 1; done'; ashlar wait healthy")
+    assert [e["message"].rpartition(": ")[2] for e in site.ashlar("event list")["events"]
+            if e["code"] == "SDS_DOWN"][-1:] == ["its process exited"]
+    first.run("rm /run/stop /run/verified")
+
     for host in hosts:
         host.power_off()
     for host in hosts:

@@ -23,10 +23,35 @@ struct api_param {
 	const char *only;	       /* any other value asks for a feature that Ashlar lacks */
 	const struct api_param *each;  /* API_LIST of single values */
 	const struct api_param *items; /* API_LIST of objects with these members */
+	const char *why;	       /* reason for @only */
+	const char *implied;	       /* the value, whatever the request says */
+	const char *stores;	       /* the stored setting that takes the value */
+	unsigned shift;		       /* API_NUMBER: scales it for @stores */
 };
 
 #define API_PARAMS(...) ((const struct api_param[]){__VA_ARGS__, {0}})
 #define API_NEW_NAME(key) API_PARAMS({key, API_NAME, .required = true})
+/* The handler and parameters of actions that only store a setting. */
+#define API_STORES(...) api_store, API_PARAMS(__VA_ARGS__)
+#define API_FLAG(key, field)                                                                       \
+	{                                                                                          \
+		key, API_BOOL, .required = true, .stores = field                                   \
+	}
+#define API_IMPLIES(field, value)                                                                  \
+	{                                                                                          \
+		field, API_BOOL, .implied = value, .stores = field                                 \
+	}
+#define API_PROFILE                                                                                \
+	{                                                                                          \
+		"perfProfile", API_CHOICE, .required = true, .choices = "Compact|HighPerformance", \
+					   .stores = "perfProfile"                                 \
+	}
+#define API_ACCELERATION(needed)                                                                   \
+	{                                                                                          \
+		"externalAccelerationType", API_CHOICE, .required = needed,                        \
+							.choices = "None|Read|Write|ReadAndWrite", \
+							.stores = "externalAccelerationType"       \
+	}
 
 struct api_call {
 	struct gw_request *r;
@@ -78,6 +103,9 @@ const struct gw_object *api_by_id(struct gw_request *r, const struct api_type *t
 /* @owner limits the search; 0 searches the system. */
 const struct gw_object *api_by_name(struct gw_request *r, const struct api_type *type,
 				    const char *name, uint64_t owner);
+bool api_has_feature(const struct gw_request *r, uint64_t gate_bit);
+/* Replaces r->view, and with it every object, by the current one. */
+bool api_reload(struct gw_request *r);
 size_t api_count(const struct gw_view *view, Pb__Kind kind, uint64_t owner);
 json_t *api_object_json(struct gw_request *r, const struct api_type *type,
 			const struct gw_object *o);
@@ -106,11 +134,60 @@ char *api_new_name(struct api_call *c);
 bool api_require_none(struct api_call *c, Pb__Kind kind, enum gw_code code, const char *message);
 bool api_rename(struct api_call *c);
 bool api_remove(struct api_call *c);
-/* For settings that Ashlar has in one state only, which the parameter table enforces. */
+/* Removes the object that a failed request has created, and keeps the error. Returns false. */
+bool api_undo_create(struct api_call *c, uint64_t id);
+/* Succeeds without a change, unless the role is read-only. */
 bool api_already_set(struct api_call *c);
 /* Of "IP:PORT". */
 json_t *api_address_ip(const char *address);
 unsigned api_address_port(const char *address);
+
+/* settings.c. @values are JSON objects of settings; null resets one. */
+#define API_LABELS_MAX 16
+
+struct api_labels {
+	Pb__VolumeLabel labels[API_LABELS_MAX], *list[API_LABELS_MAX];
+	char keys[API_LABELS_MAX][96], values[API_LABELS_MAX][128]; /* empty: remove the key */
+	size_t count;
+};
+
+/* The settings of @pb that differ from their defaults. */
+json_t *api_stored(const void *pb);
+void api_describe_settings(const struct api_type *type, const void *pb, json_t *json);
+/* The parameters of the call that have @stores. */
+json_t *api_settings_given(const struct api_call *c);
+/* The changes that give @pb these @values. @pb is NULL for a new object. */
+void api_labels_init(struct api_labels *l, const struct api_type *type, const void *pb,
+		     const json_t *values);
+/* These two take over @values. The second is for the object that the call has just created. */
+bool api_store_values(struct api_call *c, const struct api_type *type, const struct gw_object *o,
+		      json_t *values);
+bool api_store_initial(struct api_call *c, json_t *values);
+bool api_store(struct api_call *c);
+
+/* pool.c; also for the system */
+extern const struct api_param api_threshold_params[];
+bool api_set_thresholds(struct api_call *c);
+
+/* device.c. Adds the device that @c->args describes, and waits until it is open. */
+extern const struct api_param api_device_params[];
+bool api_add_device(struct api_call *c);
+
+/* mapping.c */
+extern const struct api_param api_map_params[], api_unmap_params[], api_limit_params[],
+	api_mode_params[];
+bool api_map(struct api_call *c);
+bool api_unmap(struct api_call *c);
+bool api_set_limits(struct api_call *c);
+bool api_set_access_mode(struct api_call *c);
+
+/* capacity.c. Bytes of all replicas; the other members add up to @max. */
+struct api_capacity {
+	uint64_t max, in_use, unused, unreachable, spare;
+};
+
+struct api_capacity api_pool_capacity(const struct gw_request *r, const Pb__Pool *pool);
+struct api_capacity api_device_capacity(const struct gw_request *r, const Pb__Device *device);
 
 /* sds.c; also for fault sets */
 extern const struct api_param api_maintenance_params[];

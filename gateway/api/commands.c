@@ -108,9 +108,26 @@ bool api_remove(struct api_call *c)
 	return false;
 }
 
+bool api_undo_create(struct api_call *c, uint64_t id)
+{
+	json_auto_t *error = json_incref(c->r->error);
+	Pb__CmdRemove cmd = PB__CMD_REMOVE__INIT;
+	unsigned status = c->r->status;
+	bool removed;
+
+	cmd.kind = c->type->kind;
+	cmd.id = id;
+	cmd.at_once = true;
+	removed = api_command(c, PB__COMMAND__C_REMOVE, &cmd);
+	return gw_fail(c->r, status, json_integer_value(json_object_get(error, "errorCode")),
+		       "%s%s", json_string_value(json_object_get(error, "message")),
+		       removed ? "" : "; the object was created but is incomplete");
+}
+
 bool api_already_set(struct api_call *c)
 {
-	return true;
+	return c->r->user.role != ASH_USER_MONITOR ||
+	       gw_fail(c->r, 403, GW_E_DENIED, "Permission denied: the Monitor role is read-only");
 }
 
 json_t *api_address_ip(const char *address)

@@ -14,6 +14,7 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	const Pb__Device *d = pb;
 	bool adding = d->state == PB__DEVICE_STATE__DEVICE_ADDING;
 	const char *state = adding ? "InitialTest" : "Normal";
+	const char *history = d->failed_unix_s ? "FailedPast" : "NeverFailed";
 
 	gw_set_id(json, "sdsId", d->sds);
 	gw_set_id(json, "storagePoolId", d->pool);
@@ -25,6 +26,11 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_number(json, "capacityLimitInKb", d->capacity >> 10);
 	gw_set_number(json, "maxCapacityInKb", d->capacity >> 10);
 	gw_set_bool(json, "writeCacheActive", d->write_back);
+	gw_set(json, "modelName", *d->model ? gw_json_text(d->model) : json_null());
+	gw_set(json, "serialNumber", *d->serial ? gw_json_text(d->serial) : json_null());
+	gw_set_bool(json, "mediaFailing", *d->out);
+	gw_set_text(json, "aggregatedState",
+		    d->state == PB__DEVICE_STATE__DEVICE_FAILED ? "FailedNow" : history);
 }
 
 /* Removes a device that its SDS rejected, and reports the reason from the event log. */
@@ -51,22 +57,19 @@ static bool fail_rejected(struct api_call *c, const Pb__Device *device)
 	return false;
 }
 
-static bool wait_until_open(struct api_call *c)
+static bool wait_until_open(struct api_call *c, uint64_t id)
 {
 	uint64_t deadline = ash_clock_ns() + OPEN_WAIT_NS;
 	struct gw_request *r = c->r;
-	struct ash_error err;
 
 	while (ash_clock_ns() < deadline) {
 		const struct gw_object *o;
 		const Pb__Device *device;
 
 		nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
-		gw_view_unref(r->view);
-		r->view = gw_cache_view(&r->gw->cache, &err);
-		if (!r->view)
+		if (!api_reload(r))
 			break;
-		o = gw_view_find(r->view, GW_KIND(DEVICE), c->created);
+		o = gw_view_find(r->view, GW_KIND(DEVICE), id);
 		if (!o)
 			return api_fail_not_found(r, &api_device);
 		device = o->pb;
@@ -79,7 +82,7 @@ static bool wait_until_open(struct api_call *c)
 	return true;
 }
 
-static bool create(struct api_call *c)
+bool api_add_device(struct api_call *c)
 {
 	Pb__CmdDeviceAdd cmd = PB__CMD_DEVICE_ADD__INIT;
 
@@ -88,16 +91,36 @@ static bool create(struct api_call *c)
 	cmd.pool = api_number(c, "storagePoolId");
 	cmd.path = api_text(c, "deviceCurrentPathname");
 	cmd.force = api_number(c, "forceDeviceTakeover");
-	return api_create(c, PB__COMMAND__C_DEVICE_ADD, &cmd) && wait_until_open(c);
+	return api_create(c, PB__COMMAND__C_DEVICE_ADD, &cmd) && wait_until_open(c, c->created) &&
+	       api_store_initial(c, api_settings_given(c));
 }
 
-static const struct api_param create_params[] = {
+static bool set_capacity_limit(struct api_call *c)
+{
+	uint64_t gib = ((const Pb__Device *)c->object->pb)->capacity / API_GIB;
+
+	if (api_number(c, "capacityLimitInGB") == gib)
+		return api_already_set(c);
+	return gw_fail(c->r, 500, GW_E_UNSUPPORTED,
+		       "Ashlar uses all %llu GB of the device; add a partition to use less",
+		       (unsigned long long)gib);
+}
+
+#define MEDIA_TYPE(needed)                                                                         \
+	{                                                                                          \
+		"mediaType", API_CHOICE, .required = needed, .choices = "HDD|SSD",                 \
+					 .stores = "mediaType"                                     \
+	}
+
+const struct api_param api_device_params[] = {
 	{"deviceCurrentPathname", .required = true},
 	{"sdsId", API_ID, .required = true, .of = &api_sds},
 	{"storagePoolId", API_ID, .required = true, .of = &api_pool},
 	{"name", .type = API_NAME},
 	{"forceDeviceTakeover", .type = API_BOOL},
-	{"capacityLimitInKb", API_NUMBER, .only = "0"},
+	{"capacityLimitInKb", API_NUMBER, .only = "0", .why = "add a partition to use less"},
+	MEDIA_TYPE(false),
+	API_ACCELERATION(false),
 	{"testMode", .only = "noTest|testAndActivate"},
 	{0},
 };
@@ -105,6 +128,11 @@ static const struct api_param create_params[] = {
 static const struct api_action actions[] = {
 	{"removeDevice", api_remove, API_PARAMS({"forceRemove", .type = API_BOOL})},
 	{"setDeviceName", api_rename, API_NEW_NAME("newName")},
+	{"setMediaType", API_STORES(MEDIA_TYPE(true))},
+	{"setExternalAccelerationType", API_STORES(API_ACCELERATION(true))},
+	{"setDeviceCapacityLimit", set_capacity_limit,
+	 API_PARAMS({"capacityLimitInGB", API_NUMBER, .required = true})},
+	{"updateDeviceOriginalPathname", api_already_set, NULL},
 	{0},
 };
 
@@ -115,6 +143,6 @@ const struct api_type api_device = {
 	.not_found = GW_E_DEVICE_NOT_FOUND,
 	.exists = GW_E_DEVICE_EXISTS,
 	.describe = describe,
-	.create = {"create", create, create_params},
+	.create = {"create", api_add_device, api_device_params},
 	.actions = actions,
 };

@@ -36,10 +36,8 @@ static bool run(struct gw_request *r, const struct api_type *type, const struct 
 	if (!require_method(r, "POST"))
 		return false;
 	r->audit = !gw_after(action->name, "query");
-	if (r->audit && r->user.role == ASH_USER_MONITOR &&
-	    (!r->user.has_ticket || action->run == api_already_set))
-		return gw_fail(r, 403, GW_E_DENIED,
-			       "Permission denied: the Monitor role is read-only");
+	if (r->audit && !r->user.has_ticket && !api_already_set(&c))
+		return false;
 	c.args = api_validate(r, action->params, r->body);
 	c.result = json_object();
 	ok = c.args && action->run(&c);
@@ -53,14 +51,18 @@ static bool run(struct gw_request *r, const struct api_type *type, const struct 
 static bool run_named(struct gw_request *r, const struct api_type *type, const struct gw_object *o,
 		      const char *name)
 {
+	const char *why;
+
 	for (const struct api_action *a = o ? type->actions : NULL; a && a->name; a++)
 		if (!strcmp(a->name, name))
 			return run(r, type, o, a);
 	for (const struct api_action *a = api_type_actions; a->name; a++)
 		if (!strcmp(a->name, name))
 			return run(r, type, o, a);
-	if (api_catalog_lists("unsupportedActions", name))
-		return unsupported(r, name);
+	why = json_string_value(json_object_get(json_object_get(api_catalog, "refusals"), name));
+	if (why)
+		return gw_fail(r, 500, GW_E_UNSUPPORTED, "Ashlar does not support %s: %s", name,
+			       why);
 	return gw_fail(r, 404, GW_E_SYNTAX, "Unknown action %.60s", name);
 }
 

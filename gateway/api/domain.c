@@ -26,10 +26,38 @@ static bool remove_domain(struct api_call *c)
 	       api_remove(c);
 }
 
+#define NO_LIMIT(key)                                                                              \
+	{                                                                                          \
+		key, API_NUMBER, .only = "0", .why = "use the I/O priority policies of the pools"  \
+	}
+
+static const struct api_param network_limit_params[] = {
+	NO_LIMIT("rebuildLimitInKbps"),	       NO_LIMIT("rebalanceLimitInKbps"),
+	NO_LIMIT("vtreeMigrationLimitInKbps"), NO_LIMIT("protectedMaintenanceModeLimitInKbps"),
+	NO_LIMIT("overallLimitInKbps"),	       {0},
+};
+
+static const struct api_param rfcache_params[] = {
+	{"pageSizeKb", API_CHOICE, .choices = "4|8|16|32|64", .stores = "rfcachePageSizeKb"},
+	{"maxIOSizeKb", API_CHOICE, .choices = "16|32|64|128|256", .stores = "rfcacheMaxIoSizeKb"},
+	{"rfcacheOperationMode", API_CHOICE, .choices = "None|Read|Write|ReadAndWrite|WriteMiss",
+	 .stores = "rfcacheOpertionalMode"},
+	{0},
+};
+
 static const struct api_action domain_actions[] = {
 	{"removeProtectionDomain", remove_domain, NULL},
 	{"setProtectionDomainName", api_rename, API_NEW_NAME("name")},
 	{"activateProtectionDomain", api_already_set, NULL},
+	{"setSdsNetworkLimits", api_already_set, network_limit_params},
+	{"enableSdsRfcache", API_STORES(API_IMPLIES("rfcacheEnabled", "true"))},
+	{"disableSdsRfcache", API_STORES(API_IMPLIES("rfcacheEnabled", "false"))},
+	{"setRfcacheParameters", api_store, rfcache_params},
+	{"enableFglMetadataCache", API_STORES(API_IMPLIES("fglMetadataCacheEnabled", "true"))},
+	{"disableFglMetadataCache", API_STORES(API_IMPLIES("fglMetadataCacheEnabled", "false"))},
+	{"setDefaultFglMetadataCacheSize",
+	 API_STORES({"cacheSizeInMB", API_NUMBER, .required = true,
+		     .stores = "fglDefaultMetadataCacheSize"})},
 	{0},
 };
 
@@ -76,10 +104,20 @@ static bool clear_fault_set(struct api_call *c)
 	return api_command(c, PB__COMMAND__C_LEAVE, &cmd);
 }
 
+static bool set_profiles(struct api_call *c)
+{
+	GW_EACH(c->r->view, GW_KIND(SDS), o)
+		if (gw_view_belongs(c->r->view, GW_KIND(SDS), o, c->object->id) &&
+		    !api_store_values(c, &api_sds, o, api_settings_given(c)))
+			return false;
+	return api_already_set(c);
+}
+
 static const struct api_action fault_set_actions[] = {
 	{"removeFaultSet", remove_fault_set, NULL},
 	{"clearFaultSet", clear_fault_set, NULL},
 	{"setFaultSetName", api_rename, API_NEW_NAME("newName")},
+	{"setSdsPerformanceParameters", set_profiles, API_PARAMS(API_PROFILE)},
 	{"enterMaintenanceMode", api_enter_maintenance, api_maintenance_params},
 	{"exitMaintenanceMode", api_exit_maintenance, NULL},
 	{0},

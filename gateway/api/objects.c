@@ -113,6 +113,23 @@ const struct gw_object *api_by_name(struct gw_request *r, const struct api_type 
 	return found;
 }
 
+bool api_has_feature(const struct gw_request *r, uint64_t gate_bit)
+{
+	return ((const Pb__System *)gw_view_system(r->view)->pb)->features & gate_bit;
+}
+
+bool api_reload(struct gw_request *r)
+{
+	struct ash_error err;
+	struct gw_view *view = gw_cache_view(&r->gw->cache, &err);
+
+	if (!view)
+		return false;
+	gw_view_unref(r->view);
+	r->view = view;
+	return true;
+}
+
 size_t api_count(const struct gw_view *view, Pb__Kind kind, uint64_t owner)
 {
 	size_t count = 0;
@@ -161,9 +178,10 @@ json_t *api_object_json(struct gw_request *r, const struct api_type *type,
 
 	gw_set_id(json, "id", o->id);
 	gw_set(json, "name", gw_json_name(o->name));
-	type->describe(r, o->pb, json);
 	json_object_update(json,
 			   json_object_get(json_object_get(api_catalog, "constants"), type->name));
+	api_describe_settings(type, o->pb, json);
+	type->describe(r, o->pb, json);
 	gw_set(json, "links", links_json(type, json));
 	return json;
 }

@@ -52,6 +52,8 @@ static json_t *object_schema(const struct api_param *params)
 	json_auto_t *required = json_array();
 
 	for (const struct api_param *p = params; p && p->key; p++) {
+		if (p->implied)
+			continue;
 		gw_set(properties, p->key, param_schema(p));
 		if (p->required)
 			json_array_append_new(required, json_string(p->key));

@@ -58,7 +58,8 @@ static json_t *parse_scalar(struct gw_request *r, const struct api_param *p, con
 	const struct gw_object *o;
 
 	if (p->only && choice_index(p->only, text) < 0) {
-		gw_fail(r, 500, GW_E_UNSUPPORTED, "Ashlar supports only %s = %s", p->key, p->only);
+		gw_fail(r, 500, GW_E_UNSUPPORTED, "Ashlar supports only %s = %s%s%s", p->key,
+			p->only, p->why ? ": " : "", p->why ? p->why : "");
 		return NULL;
 	}
 	switch (p->type) {
@@ -115,7 +116,8 @@ json_t *api_validate(struct gw_request *r, const struct api_param *params, const
 	json_auto_t *args = json_object();
 
 	for (const struct api_param *p = params; p && p->key; p++) {
-		json_t *value = json_object_get(body, p->key);
+		json_auto_t *implied = json_string(p->implied);
+		json_t *value = implied ? implied : json_object_get(body, p->key);
 		bool absent = !value || json_is_null(value) ||
 			      (json_is_string(value) && !json_string_length(value));
 

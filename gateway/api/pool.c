@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* StoragePool. */
 #include <ctype.h>
+#include <string.h>
 
+#include "common/base/gate.h"
+#include "common/map/thresholds.h"
 #include "gateway/api/api_int.h"
 
 #define DEFAULT_SPARE_PCT 10
@@ -9,6 +12,7 @@
 #define TARGET_MIN_KIB_PER_S 1024
 #define TARGET_CONCURRENT 8
 #define DEFAULT_QUIET_MS 10000
+#define SCALEIO_SCANNER_KIB_PER_S 1024
 
 static const Pb__Policy no_policy = PB__POLICY__INIT;
 
@@ -42,6 +46,7 @@ json_t *gw_policy_json(const Pb__Policy *policy)
 	return json;
 }
 
+/* A value that a client has stored takes precedence. */
 static void describe_policy(json_t *json, const char *prefix, const Pb__Policy *policy)
 {
 	json_auto_t *members = gw_policy_json(policy);
@@ -52,8 +57,36 @@ static void describe_policy(json_t *json, const char *prefix, const Pb__Policy *
 	json_object_foreach(members, member, value) {
 		snprintf(key, sizeof(key), "%sIoPriority%c%s", prefix, toupper(*member),
 			 member + 1);
-		json_object_set(json, key, value);
+		if (!json_object_get(json, key) || json_is_null(json_object_get(json, key)))
+			json_object_set(json, key, value);
 	}
+}
+
+static void describe_scanner(const Pb__Pool *pool, json_t *json)
+{
+	const char *mode = json_string_value(json_object_get(json, "backgroundScannerMode"));
+	uint32_t limit = pool->scrub ? pool->scrub->bw_kib_per_s : 0;
+
+	/* Created with the scanner off, as in ScaleIO. It is scrubbed all the same. */
+	if (!strcmp(mode, "Disabled"))
+		limit = SCALEIO_SCANNER_KIB_PER_S;
+	if (pool->scrub && pool->scrub->paused)
+		gw_set_text(json, "backgroundScannerMode", "Disabled");
+	gw_set_bool(json, "scrubPaused", pool->scrub && pool->scrub->paused);
+	gw_set_number(json, "backgroundScannerBWLimitKBps", limit);
+}
+
+static void describe_usage(struct gw_request *r, const Pb__Pool *pool, json_t *json)
+{
+	struct ash_thresholds t = ash_thresholds_of(gw_view_system(r->view)->pb, pool);
+	const Pb__PoolStatus *status = gw_sample_pool(r->sample, pool->id);
+	const Pb__CapacityUse *use = status ? status->capacity : NULL;
+	uint64_t pct = use && use->usable ? use->used * 100 / use->usable : 0;
+	const char *state = pct >= t.high_pct ? "High" : "Normal";
+
+	gw_set_number(json, "capacityAlertHighThreshold", t.high_pct);
+	gw_set_number(json, "capacityAlertCriticalThreshold", t.critical_pct);
+	gw_set_text(json, "capacityUsageState", pct >= t.critical_pct ? "Critical" : state);
 }
 
 static void describe(struct gw_request *r, const void *pb, json_t *json)
@@ -62,12 +95,12 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 
 	gw_set_id(json, "protectionDomainId", pool->domain);
 	gw_set_number(json, "sparePercentage", pool->spare_pct);
-	gw_set_text(json, "backgroundScannerMode",
-		    pool->scrub && pool->scrub->paused ? "Disabled" : "DataComparison");
-	gw_set_number(json, "backgroundScannerBWLimitKBps",
-		      pool->scrub ? pool->scrub->bw_kib_per_s : 0);
+	describe_scanner(pool, json);
+	describe_usage(r, pool, json);
 	describe_policy(json, "rebuild", pool->rebuild);
 	describe_policy(json, "rebalance", pool->rebalance);
+	describe_policy(json, "vtreeMigration", pool->rebalance);
+	describe_policy(json, "protectedMaintenanceMode", pool->rebalance);
 }
 
 static uint32_t number_or(const struct api_call *c, const char *key, uint32_t fallback)
@@ -84,7 +117,8 @@ static bool create(struct api_call *c)
 	cmd.spare_pct = number_or(c, "sparePercentage", DEFAULT_SPARE_PCT);
 	cmd.pg_count = api_number(c, "pgCount");
 	cmd.zero_padding = true;
-	return api_create(c, PB__COMMAND__C_POOL_ADD, &cmd);
+	return api_create(c, PB__COMMAND__C_POOL_ADD, &cmd) &&
+	       api_store_initial(c, api_settings_given(c));
 }
 
 static bool remove_pool(struct api_call *c)
@@ -161,14 +195,24 @@ static bool set_rebalance_policy(struct api_call *c)
 	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd);
 }
 
+static bool store_policy(struct api_call *c)
+{
+	gw_set_text(c->result, "note", "the policy is stored, but the rebalance policy applies");
+	return api_store(c);
+}
+
 static bool set_scrub(struct api_call *c, Pb__ScrubPause pause)
 {
 	Pb__CmdScrub cmd = PB__CMD_SCRUB__INIT;
+	json_t *settings = api_settings_given(c);
 
+	if (!json_object_size(settings))
+		gw_set(settings, "backgroundScannerMode", json_null());
 	cmd.pool = c->object->id;
 	cmd.pause = pause;
 	cmd.bw_kib_per_s = api_number(c, "bandwidthLimitKBps");
-	return api_command(c, PB__COMMAND__C_SCRUB, &cmd);
+	return api_store_values(c, c->type, c->object, settings) &&
+	       api_command(c, PB__COMMAND__C_SCRUB, &cmd);
 }
 
 static bool enable_scrub(struct api_call *c)
@@ -181,17 +225,78 @@ static bool disable_scrub(struct api_call *c)
 	return set_scrub(c, PB__SCRUB_PAUSE__SCRUB_PAUSE);
 }
 
+const struct api_param api_threshold_params[] = {
+	{"capacityAlertHighThresholdPercent", API_NUMBER, .max = 99},
+	{"capacityAlertCriticalThresholdPercent", API_NUMBER, .max = 99},
+	{0},
+};
+
+bool api_set_thresholds(struct api_call *c)
+{
+	const Pb__Pool *pool = c->type == &api_pool ? c->object->pb : NULL;
+	struct ash_thresholds t = ash_thresholds_of(gw_view_system(c->r->view)->pb, pool);
+	Pb__CmdThresholds cmd = PB__CMD_THRESHOLDS__INIT;
+
+	cmd.pool = pool ? pool->id : 0;
+	cmd.high_pct = number_or(c, api_threshold_params[0].key, t.high_pct);
+	cmd.critical_pct = number_or(c, api_threshold_params[1].key, t.critical_pct);
+	if (!cmd.high_pct || cmd.high_pct >= cmd.critical_pct)
+		return gw_fail(c->r, 500, GW_E_THRESHOLD,
+			       "The high threshold must be positive and below the critical one");
+	if (cmd.high_pct == t.high_pct && cmd.critical_pct == t.critical_pct &&
+	    !api_has_feature(c->r, ASH_GATE_SETTINGS))
+		return api_already_set(c);
+	return api_command(c, PB__COMMAND__C_THRESHOLDS, &cmd);
+}
+
+#define MEDIA_TYPE(needed)                                                                         \
+	{                                                                                          \
+		"mediaType", API_CHOICE, .required = needed, .choices = "HDD|SSD|Transitional",    \
+					 .stores = "mediaType"                                     \
+	}
+#define WRITE_HANDLING(needed)                                                                     \
+	{                                                                                          \
+		"rmcacheWriteHandlingMode", API_CHOICE, .required = needed,                        \
+							.choices = "Passthrough|Cached",           \
+							.stores = "rmcacheWriteHandlingMode"       \
+	}
+#define COMPRESSION(needed)                                                                        \
+	{                                                                                          \
+		"compressionMethod", API_CHOICE, .required = needed, .choices = "None|Invalid",    \
+						 .only = "None|Invalid",                           \
+						 .stores = "compressionMethod"                     \
+	}
+#define ALWAYS_ON(key)                                                                             \
+	{                                                                                          \
+		key, API_BOOL, .only = "true",                                                     \
+			       .why = "throttle it with an I/O priority policy instead"            \
+	}
+#define OPTIONAL_FLAG(key)                                                                         \
+	{                                                                                          \
+		key, API_BOOL, .stores = key                                                       \
+	}
+
 static const struct api_param create_params[] = {
 	{"protectionDomainId", API_ID, .required = true, .of = &api_domain},
 	{"name", .type = API_NAME},
 	{"sparePercentage", API_NUMBER, .max = 90},
 	{"pgCount", .type = API_NUMBER},
 	{"dataLayout", .only = "MediumGranularity"},
-	{"compressionMethod", .only = "None|Invalid"},
-	{"useRmcache", API_BOOL, .only = "false"},
-	{"useRfcache", API_BOOL, .only = "false"},
-	{"rebuildEnabled", API_BOOL, .only = "true"},
-	{"rebalanceEnabled", API_BOOL, .only = "true"},
+	{"backgroundScannerMode", API_CHOICE, .choices = "Disabled|DeviceOnly|DataComparison",
+	 .stores = "backgroundScannerMode"},
+	{"numOfParallelRebuildRebalanceJobsPerDevice", API_NUMBER, .max = 10,
+	 .stores = "numOfParallelRebuildRebalanceJobsPerDevice"},
+	COMPRESSION(false),
+	MEDIA_TYPE(false),
+	WRITE_HANDLING(false),
+	API_ACCELERATION(false),
+	OPTIONAL_FLAG("checksumEnabled"),
+	OPTIONAL_FLAG("zeroPaddingEnabled"),
+	OPTIONAL_FLAG("fragmentationEnabled"),
+	OPTIONAL_FLAG("useRmcache"),
+	OPTIONAL_FLAG("useRfcache"),
+	ALWAYS_ON("rebuildEnabled"),
+	ALWAYS_ON("rebalanceEnabled"),
 	{0},
 };
 
@@ -209,25 +314,61 @@ static const struct api_param policy_params[] = {
 	{0},
 };
 
-#define ALWAYS(key, value) api_already_set, API_PARAMS({key, API_BOOL, true, .only = (value)})
+#define STORED_POLICY(prefix)                                                                      \
+	API_PARAMS({"policy", API_CHOICE, .required = true,                                        \
+		    .choices = "unlimited|limitNumOfConcurrentIos|favorAppIos",                    \
+		    .stores = prefix "IoPriorityPolicy"},                                          \
+		   {"numOfConcurrentIosPerDevice", API_NUMBER, .max = 1024,                        \
+		    .stores = prefix "IoPriorityNumOfConcurrentIosPerDevice"},                     \
+		   {"bwLimitPerDeviceInKbps", API_NUMBER,                                          \
+		    .stores = prefix "IoPriorityBwLimitPerDeviceInKbps"})
+#define CHECKSUM_TUNING                                                                            \
+	{"validateOnRead", API_BOOL, .stores = "persistentChecksumValidateOnRead"},                \
+	{                                                                                          \
+		"builderLimitInKb", API_NUMBER, .stores = "persistentChecksumBuilderLimitKb"       \
+	}
 
 static const struct api_action actions[] = {
 	{"removeStoragePool", remove_pool, NULL},
 	{"setStoragePoolName", api_rename, API_NEW_NAME("name")},
 	{"setSparePercentage", set_spare,
 	 API_PARAMS({"sparePercentage", API_NUMBER, .required = true, .max = 90})},
+	{"setCapacityAlertThresholds", api_set_thresholds, api_threshold_params},
 	{"setRebuildIoPriorityPolicy", set_rebuild_policy, policy_params},
 	{"setRebalanceIoPriorityPolicy", set_rebalance_policy, policy_params},
+	{"setVTreeMigrationIoPriorityPolicy", store_policy, STORED_POLICY("vtreeMigration")},
+	{"setProtectedMaintenanceModeIoPriorityPolicy", store_policy,
+	 STORED_POLICY("protectedMaintenanceMode")},
 	{"enableBackgroundDeviceScanner", enable_scrub,
-	 API_PARAMS({"scannerMode", .only = "DataComparison"},
+	 API_PARAMS({"scannerMode", API_CHOICE, .choices = "DeviceOnly|DataComparison",
+		     .stores = "backgroundScannerMode"},
 		    {"bandwidthLimitKBps", .type = API_NUMBER})},
-	{"disableBackgroundDeviceScanner", disable_scrub, NULL},
-	{"setZeroPaddingPolicy", ALWAYS("zeroPadEnabled", "true")},
-	{"setChecksumEnabled", ALWAYS("checksumEnabled", "true")},
-	{"setRebuildEnabled", ALWAYS("rebuildEnabled", "true")},
-	{"setRebalanceEnabled", ALWAYS("rebalanceEnabled", "true")},
-	{"setUseRmcache", ALWAYS("useRmcache", "false")},
-	{"disableRfcache", api_already_set, NULL},
+	{"disableBackgroundDeviceScanner", disable_scrub,
+	 API_PARAMS({"bandwidthLimitKBps", .type = API_NUMBER})},
+	{"setRebuildEnabled", api_already_set, API_PARAMS(ALWAYS_ON("rebuildEnabled"))},
+	{"setRebalanceEnabled", api_already_set, API_PARAMS(ALWAYS_ON("rebalanceEnabled"))},
+	{"setMediaType", API_STORES(MEDIA_TYPE(true))},
+	{"setZeroPaddingPolicy", API_STORES(API_FLAG("zeroPadEnabled", "zeroPaddingEnabled"))},
+	{"setChecksumEnabled", API_STORES(API_FLAG("checksumEnabled", "checksumEnabled"))},
+	{"enablePersistentChecksum",
+	 API_STORES(API_IMPLIES("persistentChecksumEnabled", "true"), CHECKSUM_TUNING)},
+	{"disablePersistentChecksum",
+	 API_STORES(API_IMPLIES("persistentChecksumEnabled", "false"))},
+	{"modifyPersistentChecksum", API_STORES(CHECKSUM_TUNING)},
+	{"setUseRmcache", API_STORES(API_FLAG("useRmcache", "useRmcache"))},
+	{"setRmcacheWriteHandlingMode", API_STORES(WRITE_HANDLING(true))},
+	{"enableRfcache", API_STORES(API_IMPLIES("useRfcache", "true"))},
+	{"disableRfcache", API_STORES(API_IMPLIES("useRfcache", "false"))},
+	{"enableFragmentation", API_STORES(API_IMPLIES("fragmentationEnabled", "true"))},
+	{"disableFragmentation", API_STORES(API_IMPLIES("fragmentationEnabled", "false"))},
+	{"setExternalAccelerationType", API_STORES(API_ACCELERATION(true))},
+	{"modifyCompressionMethod", API_STORES(COMPRESSION(true))},
+	{"setRebuildRebalanceParallelism",
+	 API_STORES({"limit", API_NUMBER, .required = true, .max = 10,
+		     .stores = "numOfParallelRebuildRebalanceJobsPerDevice"})},
+	{"setReplicationJournalCapacity",
+	 API_STORES({"replicationJournalCapacityMaxRatio", API_NUMBER, .required = true, .max = 100,
+		     .stores = "replicationCapacityMaxRatio"})},
 	{0},
 };
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Sdc. */
 #include <ctype.h>
+#include <sodium.h>
 #include <string.h>
 
 #include "common/base/uuid.h"
@@ -86,16 +87,39 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_text(json, "mdmConnectionState", connected ? "Connected" : "Disconnected");
 }
 
+static bool check_new_address(struct api_call *c, char ret_ip[INET6_ADDRSTRLEN])
+{
+	if (!gw_canonical_ip(api_text(c, "sdcIp"), ret_ip))
+		return gw_fail(c->r, 400, GW_E_SYNTAX, "sdcIp must be an IP address");
+	GW_EACH(c->r->view, GW_KIND(SDC), o) {
+		json_auto_t *own = gw_sdc_ip(c->r, o->id);
+
+		if (!strcmp(json_string_value(own), ret_ip))
+			return gw_fail(c->r, 500, GW_E_PARAMETERS,
+				       "An SDC with this IP address already exists");
+	}
+	return true;
+}
+
 bool api_approve_sdc(struct api_call *c)
 {
 	Pb__CmdSdcAdd cmd = PB__CMD_SDC_ADD__INIT;
+	char ip[INET6_ADDRSTRLEN];
 	uint8_t guid[16];
 
-	if (!parse_guid(c->r, api_text(c, "sdcGuid"), guid))
+	cmd.unclaimed = !api_has(c, "sdcGuid");
+	cmd.address = api_text(c, "sdcIp");
+	if (cmd.unclaimed && !api_number(c, "byAddress"))
+		return gw_fail(c->r, 400, GW_E_SYNTAX, "Missing parameter sdcGuid");
+	if (cmd.unclaimed ? !check_new_address(c, ip)
+			  : !parse_guid(c->r, api_text(c, "sdcGuid"), guid))
 		return false;
+	if (cmd.unclaimed) {
+		randombytes_buf(guid, sizeof(guid));
+		cmd.address = ip;
+	}
 	cmd.name = api_new_name(c);
 	cmd.guid = (ProtobufCBinaryData){sizeof(guid), guid};
-	cmd.address = api_text(c, "sdcIp");
 	return api_create(c, PB__COMMAND__C_SDC_ADD, &cmd);
 }
 
@@ -110,6 +134,7 @@ static bool remove_sdc(struct api_call *c)
 
 static const struct api_action actions[] = {
 	{"setSdcName", api_rename, API_NEW_NAME("sdcName")},
+	{"setSdcPerformanceParameters", API_STORES(API_PROFILE)},
 	{"removeSdc", remove_sdc, NULL},
 	{0},
 };

@@ -90,7 +90,20 @@ static void set_members(struct stats *s, const struct api_type *type, const char
 	set_ids(s, count, list, ids);
 }
 
-static void add_devices(struct stats *s)
+static void add_capacity(struct stats *s, struct api_capacity c)
+{
+	/* The spare absorbs the rounding. */
+	add(s, "spareCapacityInKb",
+	    (c.max >> 10) - (c.in_use >> 10) - (c.unused >> 10) - (c.unreachable >> 10));
+	add_kib(s, "maxCapacityInKb", c.max);
+	add_kib(s, "capacityLimitInKb", c.max);
+	add_kib(s, "capacityInUseInKb", c.in_use);
+	add_kib(s, "unusedCapacityInKb", c.unused);
+	add_kib(s, "unreachableUnusedCapacityInKb", c.unreachable);
+}
+
+/* Without @capacities, the caller adds those of whole pools. */
+static void add_devices(struct stats *s, bool capacities)
 {
 	set_all(s, "deviceSums", json_integer(0));
 	GW_EACH(s->r->view, GW_KIND(DEVICE), o) {
@@ -101,14 +114,11 @@ static void add_devices(struct stats *s)
 		if (!owns(s, GW_KIND(DEVICE), o))
 			continue;
 		add_io(s, o->id);
-		add_kib(s, "maxCapacityInKb", device->capacity);
-		add_kib(s, "capacityLimitInKb", device->capacity);
-		s->usage_unknown |= !d && (up || o == s->owner || device->sds == s->owner->id);
+		if (capacities)
+			add_capacity(s, api_device_capacity(s->r, device));
+		s->usage_unknown |= !d && up;
 		if (!d)
 			continue;
-		add_kib(s, "capacityInUseInKb", d->used);
-		add_kib(s, up ? "unusedCapacityInKb" : "unreachableUnusedCapacityInKb",
-			d->free > d->kept ? d->free - d->kept : 0);
 		add(s, "fixedReadErrorCount", d->repaired);
 		add(s, "BackgroundScannedInMB", d->scrub_done >> 20);
 		add(s, "backgroundScanCompareErrorCount", d->scrub_differing);
@@ -216,26 +226,30 @@ static void set_policy_members(struct stats *s)
 	set_ids(s, "numOfAutoSnapshots", "autoSnapshotVolIds", snapshots);
 }
 
-/* The bytes in each protection state are estimated from its share of the PGs. */
-static void add_pool(struct stats *s, const Pb__PoolStatus *p)
+/* The capacity in each protection state is estimated from its share of the PGs. */
+static void add_pool(struct stats *s, const Pb__Pool *pool)
 {
-	const Pb__CapacityUse *c = p->capacity;
-	uint64_t replicas = replicas_of(s, p->pool);
-	uint64_t per_pg = p->pgs ? replicas * c->used / p->pgs : 0;
+	const Pb__PoolStatus *p = gw_sample_pool(s->r->sample, pool->id);
+	struct api_capacity capacity = api_pool_capacity(s->r, pool);
+	uint64_t kib = capacity.in_use >> 10, degraded, maintenance, failed;
+	const Pb__CapacityUse *c = p ? p->capacity : NULL;
 
+	add_capacity(s, capacity);
+	if (!c || !p->pgs)
+		return;
 	s->usage_unknown |= c->untold;
-	add_kib(s, "spareCapacityInKb", c->spare);
 	add_kib(s, "netCapacityInUseInKb", c->usable - c->free);
 	add_kib(s, "netUnusedCapacityInKb", c->free);
 	add_kib(s, "capacityAvailableForVolumeAllocationInKb", c->free);
 	add_kib(s, "volumeAllocationLimitInKb", c->free);
-	add_kib(s, "protectedCapacityInKb",
-		per_pg * (p->pgs - p->degraded_pgs - p->failed_pgs - p->maintenance_pgs));
-	add_kib(s, "degradedHealthyCapacityInKb",
-		per_pg * p->degraded_pgs * (replicas - 1) / replicas);
-	add_kib(s, "degradedFailedCapacityInKb", per_pg * p->degraded_pgs / replicas);
-	add_kib(s, "inMaintenanceCapacityInKb", per_pg * p->maintenance_pgs);
-	add_kib(s, "failedCapacityInKb", per_pg * p->failed_pgs);
+	degraded = kib * p->degraded_pgs / p->pgs;
+	maintenance = kib * p->maintenance_pgs / p->pgs;
+	failed = kib * p->failed_pgs / p->pgs;
+	add(s, "protectedCapacityInKb", kib - degraded - maintenance - failed);
+	add(s, "degradedFailedCapacityInKb", degraded / ash_pool_replicas(pool));
+	add(s, "degradedHealthyCapacityInKb", degraded - degraded / ash_pool_replicas(pool));
+	add(s, "inMaintenanceCapacityInKb", maintenance);
+	add(s, "failedCapacityInKb", failed);
 }
 
 /* Copies are measured in bytes only, so an operation here is one 1 MiB extent. */
@@ -264,12 +278,9 @@ static void add_pools(struct stats *s)
 	/* Resyncs are counted as forward rebuilds. */
 	gw_set(s->json, "bckRebuildReadBwc", bwc(0, 0));
 	gw_set(s->json, "bckRebuildWriteBwc", bwc(0, 0));
-	GW_EACH(s->r->view, GW_KIND(POOL), o) {
-		const Pb__PoolStatus *p = gw_sample_pool(s->r->sample, o->id);
-
-		if (p && p->capacity && owns(s, GW_KIND(POOL), o))
-			add_pool(s, p);
-	}
+	GW_EACH(s->r->view, GW_KIND(POOL), o)
+		if (owns(s, GW_KIND(POOL), o))
+			add_pool(s, o->pb);
 	GW_EACH(s->r->view, GW_KIND(VOLUME), o)
 		if (owns(s, GW_KIND(VOLUME), o))
 			add_volume(s, o->pb);
@@ -304,7 +315,7 @@ static void collect(struct stats *s, const struct api_type *type)
 	else if (type == &api_volume || type == &api_sdc)
 		add_io(s, s->owner->id);
 	else
-		add_devices(s);
+		add_devices(s, type != &api_pool && type != &api_domain && type != &api_system);
 	set_io(s, PB__IO_OP__IO_READ, "userDataReadBwc", "userDataSdcReadLatency");
 	set_io(s, PB__IO_OP__IO_WRITE, "userDataWriteBwc", "userDataSdcWriteLatency");
 	set_io(s, PB__IO_OP__IO_TRIM, "userDataTrimBwc", "userDataSdcTrimLatency");

@@ -2,6 +2,8 @@
 /* System and its MDM cluster. */
 #include <string.h>
 
+#include "common/base/gate.h"
+#include "common/map/thresholds.h"
 #include "gateway/api/api_int.h"
 
 /* Clients parse "R3_6.0.0". */
@@ -52,6 +54,7 @@ static json_t *cluster_json(struct gw_request *r)
 	gw_set_text(json, "clusterMode", q->n_mdms - 1 < 5 ? modes[q->n_mdms - 1] : "Changing");
 	gw_set_text(json, "clusterState",
 		    good == q->n_mdms && !q->mdms_left ? "ClusteredNormal" : "ClusteredDegraded");
+	api_describe_settings(&api_system, gw_view_system(r->view)->pb, json);
 	gw_set_number(json, "goodNodesNum", good);
 	gw_set_number(json, "goodReplicasNum", replicas);
 	return json;
@@ -83,8 +86,14 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 {
 	bool enforced =
 		((const Pb__System *)pb)->security_mode == PB__SECURITY_MODE__SECURITY_ENFORCED;
+	struct ash_thresholds thresholds = ash_thresholds_of(pb, NULL);
 	json_t *cluster = cluster_json(r);
 
+	gw_set_number(json, "capacityAlertHighThresholdPercent", thresholds.high_pct);
+	gw_set_number(json, "capacityAlertCriticalThresholdPercent", thresholds.critical_pct);
+	gw_set_text(json, "upgradeState",
+		    ASH_GATE_SUPPORTED & ~((const Pb__System *)pb)->features ? "MdmUpgrading"
+									     : "NoUpgrade");
 	gw_set(json, "mdmCluster", cluster);
 	gw_set_bool(json, "managementClientSecureCommunicationEnabled", enforced);
 	gw_set_text(json, "mdmSecurityPolicy", enforced ? "Authentication" : "None");
@@ -141,8 +150,13 @@ static const struct api_action actions[] = {
 	{"stopRemoteSyslog", api_stop_syslog, api_syslog_params},
 	{"queryRemoteSyslog", api_query_syslog, NULL},
 	{"approveSdc", api_approve_sdc,
-	 API_PARAMS({"sdcGuid", API_TEXT, .required = true}, {"name", .type = API_NAME},
-		    {"sdcIp", .type = API_TEXT})},
+	 API_PARAMS({"sdcGuid", .type = API_TEXT}, {"name", .type = API_NAME},
+		    {"sdcIp", .type = API_TEXT}, {"byAddress", .type = API_BOOL})},
+	{"setRestrictedSdcMode", api_already_set,
+	 API_PARAMS({"restrictedSdcMode", .required = true, .only = "Guid",
+		     .why = "every SDC needs approval"})},
+	{"setCapacityAlertThresholds", api_set_thresholds, api_threshold_params},
+	{"setMdmPerformanceParameters", API_STORES(API_PROFILE)},
 	{0},
 };
 

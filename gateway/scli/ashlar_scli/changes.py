@@ -2,8 +2,10 @@
 """Verbs that change the cluster. Clients match the success lines."""
 from .client import Failure
 from .command import DEVICE, DOMAIN, FAULT_SET, POOL, PREFIXES, SDC, SDS, VOLUME, Command, verb
+from .settings import media_type
 
 ROLES = {"all": "all", "sdc_only": "sdcOnly", "sds_only": "sdsOnly"}
+ACCESS_MODES = {"read_write": "ReadWrite", "read_only": "ReadOnly", "no_access": "NoAccess"}
 POLICIES = {"no_limit": "unlimited", "limit_concurrent_io": "limitNumOfConcurrentIos",
             "favor_application_io": "favorAppIos", "dynamic_bandwidth_throttling": "dynamicBwThrottling",
             "latency_target": "latencyTarget"}
@@ -37,13 +39,6 @@ def register_policy(kind: str) -> None:
         print(f"Successfully set the {kind} policy")
 
 
-def register_switch(name: str, on: str, off: str, action: str, key: str) -> None:
-    @verb(f"{POOL} {on} {off}", name)
-    def switch(c: Command) -> None:
-        c.act("StoragePool", action, **{key: c.one_of(on, off) == on})
-        print("Successfully applied the setting")
-
-
 def register_maintenance(name: str, action: str, protected: bool = False) -> None:
     @verb(SDS + FAULT_SET, name)
     def maintain(c: Command) -> None:
@@ -60,10 +55,6 @@ register_object("Sdc", "SDC", SDC, "sdcName")
 register_object("Volume", "volume", VOLUME, "newName")
 register_policy("rebuild")
 register_policy("rebalance")
-register_switch("modify_zero_padding_policy", "enable_zero_padding", "disable_zero_padding", "setZeroPaddingPolicy",
-                "zeroPadEnabled")
-register_switch("set_checksum_mode", "enable_checksum", "disable_checksum", "setChecksumEnabled", "checksumEnabled")
-register_switch("set_rmcache_usage", "use_rmcache", "dont_use_rmcache", "setUseRmcache", "useRmcache")
 register_maintenance("enter_maintenance_mode", "enterMaintenanceMode")
 register_maintenance("enter_protected_maintenance_mode", "enterMaintenanceMode", protected=True)
 register_maintenance("exit_maintenance_mode", "exitMaintenanceMode")
@@ -73,25 +64,6 @@ register_maintenance("exit_maintenance_mode", "exitMaintenanceMode")
 def rename_system(c: Command) -> None:
     c.api.act("System", c.api.system()["id"], "setSystemName", newName=c["new_name"])
     print(f"Successfully renamed system to {c['new_name']}")
-
-
-@verb(POOL + "use_rfcache dont_use_rfcache")
-def set_rfcache_usage(c: Command) -> None:
-    enable = c.one_of("use_rfcache", "dont_use_rfcache") == "use_rfcache"
-    c.act("StoragePool", "enableRfcache" if enable else "disableRfcache")
-    print("Successfully applied the setting")
-
-
-@verb(SDS)
-def disable_sds_rfcache(c: Command) -> None:
-    c.act("Sds", "disableRfcache")
-    print("Successfully applied the setting")
-
-
-@verb(SDS)
-def disable_sds_rmcache(c: Command) -> None:
-    c.act("Sds", "setSdsRmcacheEnabled", rmcacheEnabled=False)
-    print("Successfully applied the setting")
 
 
 @verb("protection_domain_name=")
@@ -108,7 +80,8 @@ def add_fault_set(c: Command) -> None:
 
 @verb(DOMAIN + "storage_pool_name= media_type=")
 def add_storage_pool(c: Command) -> None:
-    ident = c.api.create("StoragePool", name=c["storage_pool_name"], protectionDomainId=c.id("ProtectionDomain"))
+    ident = c.api.create("StoragePool", name=c["storage_pool_name"], protectionDomainId=c.id("ProtectionDomain"),
+                         mediaType=media_type(c), backgroundScannerMode="Disabled")
     print(f"Successfully created a storage pool {c['storage_pool_name']}. Object ID {ident}")
 
 
@@ -118,28 +91,15 @@ def modify_spare_policy(c: Command) -> None:
     print("Successfully modified the spare policy")
 
 
-@verb(POOL + "scanner_mode= scanner_bandwidth_limit=")
-def enable_background_device_scanner(c: Command) -> None:
-    mode = c.choice("scanner_mode", {"device_only": "DeviceOnly", "data_comparison": "DataComparison"})
-    c.act("StoragePool", "enableBackgroundDeviceScanner", scannerMode=mode,
-          bandwidthLimitKBps=c.get("scanner_bandwidth_limit"))
-    print("Successfully enabled the background device scanner")
-
-
-@verb(POOL)
-def disable_background_device_scanner(c: Command) -> None:
-    c.act("StoragePool", "disableBackgroundDeviceScanner")
-    print("Successfully disabled the background device scanner")
-
-
 def add_device(c: Command, sds: str, pool: str, path: str) -> None:
     ident = c.api.create("Device", sdsId=sds, storagePoolId=pool, deviceCurrentPathname=path,
-                         name=c.get("device_name"), forceDeviceTakeover="force_device_takeover" in c)
+                         mediaType=media_type(c), name=c.get("device_name"),
+                         forceDeviceTakeover="force_device_takeover" in c)
     print(f"Successfully added device {path} to SDS. New device ID: {ident}")
 
 
 @verb(POOL + "fault_set_name= fault_set_id= sds_name= sds_ip= sds_ip_role= sds_port= device_path= "
-      "force_device_takeover")
+      "media_type= force_device_takeover")
 def add_sds(c: Command) -> None:
     ips = c["sds_ip"].split(",")
     roles = c["sds_ip_role"].split(",") if "sds_ip_role" in c else ["all"] * len(ips)
@@ -148,15 +108,13 @@ def add_sds(c: Command) -> None:
     pool = c.id("StoragePool") if "device_path" in c else ""
     sds = c.api.create("Sds", name=c.get("sds_name"), protectionDomainId=c.id("ProtectionDomain"),
                        faultSetId=c.id("FaultSet") if c.names("FaultSet") else None, sdsPort=c.get("sds_port"),
-                       sdsIpList=[{"ip": ips[0], "role": ROLES[roles[0]]}])
+                       sdsIpList=[{"ip": ip, "role": ROLES[role]} for ip, role in zip(ips, roles)])
     print(f"Successfully created SDS {c.api.get('Sds', sds)['name']}. Object ID {sds}")
     for path in c["device_path"].split(",") if pool else []:
         add_device(c, sds, pool, path)
-    for ip, role in zip(ips[1:], roles[1:]):
-        c.api.act("Sds", sds, "addSdsIp", ip=ip, role=ROLES[role])
 
 
-@verb(SDS + POOL + "device_path= device_name= force_device_takeover")
+@verb(SDS + POOL + "device_path= device_name= media_type= force_device_takeover")
 def add_sds_device(c: Command) -> None:
     sds = c.find("Sds")
     add_device(c, sds["id"], c.find("StoragePool", sds["protectionDomainId"])["id"], c["device_path"])
@@ -188,8 +146,9 @@ def modify_sds_ip_role(c: Command) -> None:
 
 @verb("sdc_guid= sdc_name= sdc_ip=")
 def add_sdc(c: Command) -> None:
-    ident = c.api.act("System", c.api.system()["id"], "approveSdc", sdcGuid=c["sdc_guid"], name=c.get("sdc_name"),
-                      sdcIp=c.get("sdc_ip"))
+    address = c.get("sdc_ip") if "sdc_guid" in c else c["sdc_ip"]
+    ident = c.api.system_action("approveSdc", sdcGuid=c.get("sdc_guid"), name=c.get("sdc_name"), sdcIp=address,
+                                byAddress=True)["id"]
     print(f"Successfully added SDC. Object ID {ident}")
 
 
@@ -216,11 +175,18 @@ def modify_volume_capacity(c: Command) -> None:
     print(f"Successfully modified volume size to {size} GB")
 
 
-@verb(VOLUME + SDC + "allow_multi_map")
+@verb(VOLUME + SDC + "allow_multi_map access_mode=")
 def map_volume_to_sdc(c: Command) -> None:
     volume, sdc = c.id("Volume"), c.id("Sdc")
-    c.api.act("Volume", volume, "addMappedSdc", sdcId=sdc, allowMultipleMappings="allow_multi_map" in c)
+    c.api.act("Volume", volume, "addMappedSdc", sdcId=sdc, allowMultipleMappings="allow_multi_map" in c,
+              accessMode=c.choice("access_mode", ACCESS_MODES) if "access_mode" in c else None)
     print(f"Successfully mapped volume with ID {volume} to SDC with ID {sdc}.")
+
+
+@verb(VOLUME + SDC + "access_mode=")
+def set_volume_mapping_access_mode(c: Command) -> None:
+    c.act("Volume", "setVolumeMappingAccessMode", sdcId=c.id("Sdc"), accessMode=c.choice("access_mode", ACCESS_MODES))
+    print("Successfully set the access mode")
 
 
 @verb(VOLUME + SDC + "all_sdc")

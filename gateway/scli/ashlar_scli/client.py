@@ -72,6 +72,13 @@ class Client:
         os.replace(file.name, self.session)
         return dict(result)
 
+    def has_session(self) -> bool:
+        """False if it has expired, too."""
+        try:
+            return self.session.exists() and bool(self.system())
+        except Refusal:
+            return False
+
     def logout(self) -> None:
         try:
             self.call("/ashlar/logout", {})

@@ -3,7 +3,7 @@
 import contextlib
 import sys
 
-from . import changes, mdms, properties, queries, snapshots, users  # noqa: F401 (they register their verbs)
+from . import caches, changes, mdms, properties, queries, snapshots, users  # noqa: F401 (they register their verbs)
 from .client import Client, Failure, Refusal
 from .command import VERBS, Command, verb
 from .output import Escaping, escape
@@ -14,14 +14,8 @@ UNSUPPORTED = {name: advice for names, advice in {
     "create_mdm_cluster": "use `ashlar system create`",
     "add_standby_mdm remove_standby_mdm": "there are no standby MDMs; use --switch_cluster_mode",
     "modify_management_ip": "use `ashlar mdm add-address` or --replace_cluster_mdm",
-    "modify_sds_port": "restart the SDS with another --listen",
     "set_license": "no license key is needed",
-    "set_restricted_sdc_mode": "SDCs always need approval with --add_sdc",
-    "set_component_authentication_properties": "use `ashlar security`",
-    "set_performance_parameters": "there are no performance profiles",
-    "set_capacity_alerts_threshold": "the thresholds are fixed at 80% and 90%",
-    "set_rmcache_write_handling_mode enable_sds_rmcache set_sds_rmcache_size add_sds_rfcache_device "
-    "remove_sds_rfcache_device enable_sds_rfcache": "SDSs have no read cache",
+    "add_sds_rfcache_device remove_sds_rfcache_device": "SDSs have no flash cache",
 }.items() for name in names.split()}
 
 
@@ -80,6 +74,8 @@ def run(argv: list[str]) -> None:
     if not name:
         raise Failure("No known verb given; see scli --help")
     command = Command(Client(), parse(argv, name))
+    if name == "query_cluster" and queries.query_cluster_without_login(command):
+        return
     if "mdm_ip" in command and name not in ("login", "logout", "set_password", "version"):
         check_target(command)
     VERBS[name][0](command)

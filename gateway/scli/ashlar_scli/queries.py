@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Query verbs. Monitoring and configuration tools parse their layout."""
+from . import local
 from .client import Client, Object
 from .command import DOMAIN, FAULT_SET, POOL, SDC, SDS, VOLUME, Command, verb
 
@@ -44,9 +45,7 @@ def print_mdm(member: Object, leader: bool) -> None:
     print(f"        {status}Version: {member['versionInfo'][1:].replace('_', '.')}")
 
 
-@verb()
-def query_cluster(c: Command) -> None:
-    cluster = c.api.system()["mdmCluster"]
+def print_cluster(cluster: Object) -> None:
     nodes = len(mdm_members(cluster))
     print(f"Cluster:\n    Name: {cluster['name']}, Mode: {nodes}_node, "
           f"State: {cluster['clusterState'].removeprefix('Clustered')}, Active: {cluster['goodNodesNum']}/{nodes}, "
@@ -59,6 +58,22 @@ def query_cluster(c: Command) -> None:
             print(title)
         for member in cluster[key]:
             print_mdm(member, leader=False)
+
+
+@verb()
+def query_cluster(c: Command) -> None:
+    print_cluster(c.api.system()["mdmCluster"])
+
+
+def query_cluster_without_login(c: Command) -> bool:
+    cluster = None if c.api.has_session() else local.cluster(c["mdm_ip"].split(",") if "mdm_ip" in c else [])
+    if cluster:
+        print_cluster(cluster)
+    return bool(cluster)
+
+
+def enabled(flag: bool) -> str:
+    return "enabled" if flag else "disabled"
 
 
 def print_sdc(api: Client, sdc: Object) -> None:
@@ -76,7 +91,8 @@ def query_sdc(c: Command) -> None:
 
 @verb()
 def query_all_sdc(c: Command) -> None:
-    print(f"MDM restricted SDC mode: Disabled\nQuery all SDC returned {len(c.api.all('Sdc'))} SDC nodes.")
+    print(f"MDM restricted SDC mode: {enabled(c.api.system()['restrictedSdcModeEnabled']).title()}")
+    print(f"Query all SDC returned {len(c.api.all('Sdc'))} SDC nodes.")
     for sdc in c.api.all("Sdc"):
         print_sdc(c.api, sdc)
 
@@ -160,7 +176,9 @@ def allocation(stats: Object) -> str:
 
 def print_pool(api: Client, pool: Object) -> None:
     print(f"Storage Pool {pool['name']} (Id: {pool['id']}) has {allocation(api.statistics('StoragePool', pool['id']))}")
-    print(f"\tZero padding is enabled\n\tSpare policy: {pool['sparePercentage']}% out of total")
+    print(f"\tZero padding is {enabled(pool['zeroPaddingEnabled'])}\n\tMedia type: {pool['mediaType']}")
+    print(f"\tScrub is {'paused' if pool['scrubPaused'] else 'running'}")
+    print(f"\tSpare policy: {pool['sparePercentage']}% out of total")
     print(f"\tRebuild policy: {pool['rebuildIoPriorityPolicy']}")
     print(f"\tRebalance policy: {pool['rebalanceIoPriorityPolicy']}")
 
@@ -200,7 +218,8 @@ def query_all(c: Command) -> None:
     system, domains = c.api.system(), c.api.all("ProtectionDomain")
     print(f"System Info:\n\tProduct:  {system['systemVersionName']}\n\tID:      {system['id']}\n")
     print(f"License info:\n\tInstallation ID: {system['installId']}\n")
-    print("System settings:\n\tMDM restricted SDC mode: disabled\n")
+    print(f"System settings:\n\tMDM restricted SDC mode: {enabled(system['restrictedSdcModeEnabled'])}")
+    print(f"\tSDS connection authentication: {enabled(system['mdmSecurityPolicy'] == 'Authentication').title()}\n")
     print(f"Query all returned {len(domains)} Protection Domain{'' if len(domains) == 1 else 's'}:")
     for domain in domains:
         print_domain(c.api, domain)

@@ -123,8 +123,6 @@ def start_remote_syslog(c: Command) -> None:
 def stop_remote_syslog(c: Command) -> None:
     ips = syslog_ips(c)
     servers = [server for server in c.api.system_action("queryRemoteSyslog")["servers"] if server["ip"] in ips]
-    if not servers:
-        raise Refusal("Could not find the syslog server")
     for server in servers:
         c.api.system_action("stopRemoteSyslog", **server)
     print("Successfully stopped remote syslog")

@@ -96,10 +96,38 @@ def test_snapshots(scli, cluster):
     scli("--remove_volume --volume_name a --remove_mode WHOLE_VTREE --i_am_sure")
 
 
+def test_what_puppet_needs(scli):
+    new = "--protection_domain_name pd1 --storage_pool_name puppet"
+    pools = "--query_properties --object_type STORAGE_POOL --all_objects --properties NAME,"
+    scanner = pools + "DI_SCANNER_MODE,DI_SCANNER_BANDWIDTH_LIMIT"
+    scli("--query_all", "MDM restricted SDC mode: enabled\n\tSDS connection authentication: Enabled")
+    scli("--set_restricted_sdc_mode --restricted_sdc_mode enabled")
+    scli("--set_restricted_sdc_mode --restricted_sdc_mode disabled", "needs approval", 7)
+    scli("--set_component_authentication_properties --use_authentication --i_am_sure")
+    scli("--stop_remote_syslog --remote_syslog_server_ip 127.0.0.1")
+    scli(f"--add_storage_pool {new}")
+    scli(scanner, r"puppet\s+\w+ +DISABLED\s+\w+ +1024\n")
+    scli(f"--query_storage_pool {new}", "Scrub is running")
+    scli(f"--enable_background_device_scanner {new} --scanner_mode device_only --scanner_bandwidth_limit 2048")
+    scli(scanner, r"puppet\s+\w+ +DEVICE_ONLY\s+\w+ +2048\n")
+    scli(f"--remove_storage_pool {new}")
+    scli("--add_sdc --sdc_ip 127.0.0.7 --sdc_name h")
+    scli("--query_properties --object_type SDC --all_objects --properties IP,APPROVED", r"127.0.0.7\s+APPROVED +Yes")
+    scli("--remove_sdc --sdc_ip 127.0.0.7")
+
+
+def test_query_cluster_with_the_credentials_of_the_host(scli, cluster, monkeypatch):
+    listing = scli("--query_cluster", "Master MDM:")
+    scli("--logout", "Logged out")
+    assert scli("--query_cluster --approve_certificate", "Master MDM:") == listing
+    monkeypatch.setitem(cluster.env, "ASHLAR_CREDENTIALS", "none")
+    scli("--query_cluster", "Invalid session", 7)
+
+
 def test_errors(scli):
     scli("--query_all --no_such_option", "Unknown option", 1)
     scli(f"--add_volume {POOL} --size_gb -8", "whole number", 1)
-    scli("--enable_sds_rmcache --sds_name sds1", "does not support", 7)
+    scli("--add_standby_mdm", "does not support", 7)
     scli("--logout", "Logged out")
     scli("--query_all", "Invalid session", 7)
 
@@ -150,7 +178,7 @@ def test_settings(scli):
     scli("--stop_remote_syslog --remote_syslog_server_ip 127.0.0.1")
     scli("--query_license", "Unlimited")
     scli("--disable_sds_rmcache --sds_name sds1")
-    scli(f"--set_rfcache_usage {POOL} --use_rfcache", "does not support", 7)
+    scli(f"--set_rfcache_usage {POOL} --use_rfcache")
     scli("--query_all_device_latency_meters --protection_domain_name pd1", r"Device: \S+ Path: \S+ Read: \d+ Write")
 
 

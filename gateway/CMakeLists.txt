@@ -18,6 +18,7 @@ set_source_files_properties(api/objects.c PROPERTIES
   COMPILE_DEFINITIONS GW_CATALOG_PATH="${catalog}" OBJECT_DEPENDS ${catalog})
 
 install(TARGETS ashlar-gateway RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
+add_subdirectory(snmp)
 
 set(data ${CMAKE_INSTALL_DATADIR}/ashlar)
 # The console needs Node.js, so console/run builds it separately.

@@ -24,5 +24,7 @@ all:
       hosts: {host1: }
     ashlar_kernel_clients:
       hosts: {}
+    ashlar_snmp_agents:
+      hosts: {}
     ashlar_gateways:
       hosts: {host2: }

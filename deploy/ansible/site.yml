@@ -17,5 +17,7 @@
       ansible.builtin.meta: end_play
       when: ansible_check_mode
     - ansible.builtin.import_tasks: tasks/install.yml
+    - ansible.builtin.include_tasks: tasks/snmp.yml
+      when: "'snmp' in node.roles"
     - ansible.builtin.include_tasks: "tasks/{{ 'create' if new_cluster else 'upgrade' }}.yml"
     - ansible.builtin.import_tasks: tasks/expand.yml

@@ -9,10 +9,11 @@ from typing import Any
 Record = dict[str, Any]
 
 GROUPS = {"ashlar_managers": "mdm", "ashlar_tie_breakers": "mdm", "ashlar_sds": "sds",
-          "ashlar_kernel_clients": "sdc", "ashlar_nbd_clients": "nbd", "ashlar_gateways": "gateway"}
-STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway"}
+          "ashlar_kernel_clients": "sdc", "ashlar_nbd_clients": "nbd", "ashlar_gateways": "gateway",
+          "ashlar_snmp_agents": "snmp"}
+STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway", "snmp": "snmp"}
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
-             "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
+             "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key", "snmpd_conf",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["protection-domain", "fault-set", "pool", "sds", "sdc", "device"]
 GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
@@ -41,7 +42,7 @@ class Host:
         return name
 
     def node_name(self, role: str) -> str:
-        return self.object_name(f"{role}_name", self.name + ("-nbd" if role == "nbd" else ""))
+        return self.object_name(f"{role}_name", self.name + (f"-{role}" if role in ("nbd", "snmp") else ""))
 
     def guid(self, role: str) -> str:
         derived = uuid.uuid5(GUID_NAMESPACE, f"{self.get('system')}/{self.node_name(role)}")
@@ -83,15 +84,16 @@ def service(host: Host, role: str, mdms: str) -> Record:
         flags += " --tie-breaker" if "ashlar_tie_breakers" in host.groups else ""
     elif role == "sds":
         flags = f"--name {name} --listen {host.endpoint(7072)}"
-    elif role != "gateway":
+    elif role in ("sdc", "nbd"):
         settings["ASHLAR_SDC_GUID"] = host.guid(role)
-    elif {"gateway_cert", "gateway_key"} & host.values.keys() and host.get("gateway_cert") and host.get("gateway_key"):
+    elif (role == "gateway" and {"gateway_cert", "gateway_key"} & host.values.keys()
+          and host.get("gateway_cert") and host.get("gateway_key")):
         flags = "--listen 0.0.0.0:443 --tls-cert /etc/ashlar/gateway-cert.pem --tls-key /etc/ashlar/gateway-key.pem"
     extra = host.get(f"{role}_flags", "")
     if not isinstance(extra, str) or re.search(r'["\\]', extra):
         raise ValueError(f"{host.name}: ashlar_{role}_flags must be a string without double quotes or backslashes")
     settings[f"ASHLAR_{role.upper()}_FLAGS"] = " ".join(f"{flags} {extra}".split())
-    return {"role": role, "name": name, "kind": "sdc" if role == "nbd" else role,
+    return {"role": role, "name": name, "kind": {"nbd": "sdc", "snmp": "gateway"}.get(role, role),
             "state_dir": f"/var/lib/ashlar/{STATE_DIRS[role]}",
             "settings": "".join(f'{key}="{value}"\n' for key, value in settings.items())}
 

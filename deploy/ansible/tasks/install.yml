@@ -5,7 +5,7 @@
     files: "{{ query('fileglob', *(host_state.packages | map('regex_replace', '^(.+)$', node.package_dir ~ '/\\1_*.deb'))) }}"
     copies: "{{ files | map('basename') | map('regex_replace', '^', '/var/cache/ashlar/') | list }}"
     # The packages only recommend these: the adapters' user-space drivers, and the loader of their modules.
-    rdma: "{{ ['ibverbs-providers', 'rdma-core'] if node.roles | difference(['mdm', 'gateway']) else [] }}"
+    rdma: "{{ ['ibverbs-providers', 'rdma-core'] if node.roles | difference(['mdm', 'snmp', 'gateway']) else [] }}"
   block:
     - name: Copy the packages
       ansible.builtin.copy:

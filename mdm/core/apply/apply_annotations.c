@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Annotations: settings of management software that the MDM stores but does not interpret. */
+#include <assert.h>
 #include <string.h>
 
 #include "common/base/clean.h"
@@ -63,9 +64,11 @@ static void annotate_apply(struct mdm_state *st, const void *body, struct mdm_re
 {
 	const Pb__CmdAnnotate *c = body;
 	struct annotated a = find(st, c);
-	Pb__VolumeLabel **list = ash_xrealloc(*a.list, (*a.count + c->n_set + 1) * sizeof(*list));
+	Pb__VolumeLabel **list;
 	size_t count = 0;
 
+	assert(a.object);
+	list = ash_xrealloc(*a.list, (*a.count + c->n_set + 1) * sizeof(*list));
 	for (size_t i = 0; i < *a.count; i++) {
 		if (replaces(c, list[i]))
 			mdm_pb_free(list[i]);

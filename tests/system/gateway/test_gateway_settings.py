@@ -20,7 +20,8 @@ SETTINGS = [
     ("ProtectionDomain", "disableSdsRfcache", {}, {"rfcacheEnabled": False}),
     ("ProtectionDomain", "setRfcacheParameters", {"pageSizeKb": "16", "rfcacheOperationMode": "read"},
      {"rfcachePageSizeKb": 16, "rfcacheOpertionalMode": "Read"}),
-    ("ProtectionDomain", "setSdsNetworkLimits", {"overallLimitInKbps": "0"}, {"overallIoNetworkThrottlingInKbps": None}),
+    ("ProtectionDomain", "setSdsNetworkLimits", {"overallLimitInKbps": "0"},
+     {"overallIoNetworkThrottlingInKbps": None}),
     ("StoragePool", "setMediaType", {"mediaType": "Transitional"}, None),
     ("StoragePool", "setChecksumEnabled", {"checksumEnabled": False}, None),
     ("StoragePool", "setZeroPaddingPolicy", {"zeroPadEnabled": "FALSE"}, {"zeroPaddingEnabled": False}),
@@ -181,7 +182,7 @@ def test_thresholds_raise_the_alerts(cluster, api):
     api.act("Volume", volume, "addMappedSdc", sdcId=api.id_of("Sdc", "sdc1"))
     server = cluster.nbd("filler")
     subprocess.run(["qemu-io", "-f", "raw", server.uri], text=True, check=True, timeout=120, stdout=subprocess.DEVNULL,
-                   input="".join(f"write {mib}M 4k\n" for mib in range(1400)))
+                   input="".join(f"write {mib}M 4k\n" for mib in range(1900)))
     server.stop()
     wait_until("the event", 30, lambda: "POOL_CRITICAL" in str(cluster.ashlar("event", "list")))
     assert "POOL_NEAR_FULL" in str(cluster.status())

@@ -23,7 +23,7 @@ static bool all_zero(const uint8_t *bytes, size_t count)
 
 static bool op_known(uint8_t op)
 {
-	return (op >= ASH_OP_READ && op <= ASH_OP_DIFF) ||
+	return (op >= ASH_OP_READ && op <= ASH_OP_LIST) ||
 	       (op >= ASH_OP_REPL_WRITE && op <= ASH_OP_CHANGES);
 }
 
@@ -132,6 +132,7 @@ static bool op_has_range(uint8_t op)
 	case ASH_OP_WRITE_ZEROES:
 	case ASH_OP_STATUS:
 	case ASH_OP_DIFF:
+	case ASH_OP_LIST:
 	case ASH_OP_REPL_WRITE:
 	case ASH_OP_REPL_DISCARD:
 	case ASH_OP_REPL_ZEROES:
@@ -216,6 +217,7 @@ const char *ash_op_text(uint8_t op)
 		[ASH_OP_WRITE_ZEROES] = "WRITE_ZEROES",
 		[ASH_OP_STATUS] = "STATUS",
 		[ASH_OP_DIFF] = "DIFF",
+		[ASH_OP_LIST] = "LIST",
 		[ASH_OP_REPL_WRITE] = "REPL_WRITE",
 		[ASH_OP_REPL_DISCARD] = "REPL_DISCARD",
 		[ASH_OP_REPL_ZEROES] = "REPL_ZEROES",

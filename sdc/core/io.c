@@ -16,7 +16,7 @@ void sdc_io_init_vol(struct sdc_vol *vol)
 
 static bool changes(const struct sdc_io *io)
 {
-	return io->kind != SDC_READ && io->kind != SDC_FLUSH && io->kind != STATUS_INTERNAL;
+	return io->kind != SDC_READ && io->kind != SDC_FLUSH && io->kind < STATUS_INTERNAL;
 }
 
 /* ------------------------------------------------------------ changes that overlap */
@@ -129,6 +129,8 @@ static uint8_t op_of(const struct sdc_io *io)
 		return ASH_OP_DISCARD;
 	case SDC_WRITE_ZEROES:
 		return ASH_OP_WRITE_ZEROES;
+	case LIST_INTERNAL:
+		return ASH_OP_LIST;
 	default:
 		return sdc_status_base(io) ? ASH_OP_DIFF : ASH_OP_STATUS;
 	}
@@ -321,7 +323,7 @@ static bool limited(struct sdc_vol *vol, struct sdc_io *io)
 {
 	uint64_t now, ns = 0;
 
-	if (!ash_limiter_is_on(&vol->limit) || io->kind == SDC_FLUSH || io->kind == STATUS_INTERNAL)
+	if (!ash_limiter_is_on(&vol->limit) || io->kind == SDC_FLUSH || io->kind >= STATUS_INTERNAL)
 		return false;
 	now = sdc_now(vol->sdc);
 	if (!vol->qos.first && !(ns = take_limit(vol, io, now)))
@@ -342,7 +344,7 @@ static int check(const struct sdc_vol *vol, const struct sdc_io *io)
 		return -ESHUTDOWN;
 	if (io->kind == SDC_FLUSH)
 		return 0;
-	if (io->kind < SDC_READ || io->kind > STATUS_INTERNAL || !io->bytes ||
+	if (io->kind < SDC_READ || io->kind > LIST_INTERNAL || !io->bytes ||
 	    io->offset % ASH_SECTOR_BYTES || io->bytes % ASH_SECTOR_BYTES ||
 	    io->offset > vol->size || io->bytes > vol->size - io->offset)
 		return -EINVAL;

@@ -320,6 +320,8 @@ static void send_req(struct sdc_peer *peer, struct sdc_req *req)
 		m->h.flags |= ASH_F_FUA;
 	if (req->op == ASH_OP_DIFF)
 		m->h.place_version = sdc_status_base(req->io)->node;
+	if (req->op == ASH_OP_LIST)
+		m->h.place_version = sdc_listing_base(req->io);
 	if (req->op == ASH_OP_WRITE_ZEROES && req->io->no_unmap)
 		m->h.flags |= ASH_F_NO_UNMAP;
 	if (data) {

@@ -81,6 +81,8 @@ static int succeeded(struct sdc_req *req, const struct ash_msg *msg)
 {
 	if (req->op == ASH_OP_READ)
 		return got_data(req, msg);
+	if (req->op == ASH_OP_LIST)
+		return sdc_listing_reply(req, msg->data, msg->data_bytes);
 	if (req->op == ASH_OP_STATUS || req->op == ASH_OP_DIFF) {
 		uint32_t blocks = ash_pieces(req->offset, req->length);
 
@@ -126,6 +128,8 @@ int sdc_reply_handle(struct sdc_req *req, struct ash_msg *msg)
 	if (msg->h.op != req->op)
 		return -EPROTO;
 	if (req->op == ASH_OP_DIFF && sdc_status_base(req->io)->dead)
+		return -ESHUTDOWN;
+	if (req->op == ASH_OP_LIST && sdc_listing_base_is_dead(req->io))
 		return -ESHUTDOWN;
 	switch (ash_verdict_of(&msg->h)) {
 	case ASH_VERDICT_SUCCESS:

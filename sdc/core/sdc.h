@@ -146,6 +146,17 @@ void sdc_block_status(struct sdc_vol *vol, uint64_t offset, uint64_t bytes,
 void sdc_changed_blocks(
 	struct sdc_vol *vol, const struct sdc_vol *base, uint64_t offset, uint64_t bytes,
 	void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n), void *arg);
+/**
+ * sdc_changed_chunks() - which chunks from @first on may differ from @base. Needs sdc_can_list().
+ * @end: the first chunk of no interest, within the volume.
+ * @done: the chunks, ascending and borrowed, and the end of the part that they cover, which is
+ *	above @first. It may be called at once.
+ */
+typedef void sdc_chunks_fn(void *arg, int status, const uint64_t *chunks, size_t count,
+			   uint64_t end);
+bool sdc_can_list(const struct sdc_vol *vol);
+void sdc_changed_chunks(struct sdc_vol *vol, const struct sdc_vol *base, uint64_t first,
+			uint64_t end, sdc_chunks_fn *done, void *arg);
 /* Return: 0 if they share a vtree; -EXDEV if not; -ESHUTDOWN if one is dead. */
 int sdc_check_base(const struct sdc_vol *vol, const struct sdc_vol *base);
 

@@ -35,6 +35,7 @@
 #define QUANTUM 8u	  /* pieces of one I/O before the next volume has its turn */
 #define RETURN_MS 100u	  /* a message that is to go elsewhere must come back by then */
 #define STATUS_INTERNAL 6 /* sdc_io.kind of block status, beside enum sdc_io_kind */
+#define LIST_INTERNAL 7	  /* and of a LIST request */
 
 enum req_state {
 	REQ_FREE,
@@ -407,6 +408,11 @@ bool sdc_flush_needed(const struct sdc *sdc, const struct ash_map_pool *pool);
 /* The other volume that a STATUS_INTERNAL I/O compares with, or NULL. */
 const struct sdc_vol *sdc_status_base(const struct sdc_io *io);
 void sdc_status_reply(struct sdc_req *req, const uint8_t *states, uint32_t blocks);
+
+/* listing.c, for a LIST_INTERNAL I/O */
+uint64_t sdc_listing_base(const struct sdc_io *io); /* its node, or 0 */
+bool sdc_listing_base_is_dead(const struct sdc_io *io);
+int sdc_listing_reply(struct sdc_req *req, const uint8_t *data, uint32_t bytes); /* 0, -EPROTO */
 
 /* keys.c */
 void sdc_keys_update(struct sdc *sdc, const Pb__DataKeys *keys);

@@ -76,8 +76,6 @@ struct job {
 	char message[ASH_MESSAGE_BYTES];
 	uint64_t offset, bytes;
 	struct ash_extent *extents;
-	struct ash_volume *base;
-	struct ash_change *changes;
 	size_t count;
 	struct sdc_stats stats;
 	void (*changed)(void *arg);
@@ -475,67 +473,6 @@ int ash_block_status(struct ash_volume *volume, uint64_t offset, uint64_t bytes,
 		bytes -= job.bytes;
 	} while (bytes);
 	*ret_extents = all;
-	*ret_count = count;
-	return 0;
-}
-
-static void on_changes(void *arg, int status, const struct sdc_extent *ext, unsigned n)
-{
-	struct job *job = arg;
-
-	job->changes = ash_xrealloc(job->changes, (job->count + n + 1) * sizeof(*job->changes));
-	for (unsigned i = 0; i < n; i++) {
-		enum ash_change_kind kind = ext[i].data ? ASH_CHANGED_DATA : ASH_UNCHANGED;
-
-		if (ext[i].zeroed)
-			kind = ASH_CHANGED_ZERO;
-		if (job->count && job->changes[job->count - 1].kind == kind)
-			job->changes[job->count - 1].bytes += ext[i].bytes;
-		else
-			job->changes[job->count++] = (struct ash_change){ext[i].bytes, kind};
-	}
-	job_over(job, status);
-}
-
-static void job_changes(struct job *job)
-{
-	const struct sdc_vol *base = job->base ? job->base->vol : NULL;
-	int err = base ? sdc_check_base(job->volume->vol, base) : 0;
-
-	if (err)
-		job_over(job, err);
-	else
-		sdc_changed_blocks(job->volume->vol, base, job->offset, job->bytes, on_changes,
-				   job);
-}
-
-int ash_changed_blocks(struct ash_volume *volume, struct ash_volume *base, uint64_t offset,
-		       uint64_t bytes, struct ash_change **ret_changes, size_t *ret_count)
-{
-	struct ash_change *all = NULL;
-	size_t count = 0;
-
-	if (base && base->cluster != volume->cluster)
-		return -EXDEV;
-	do {
-		struct job job = {.volume = volume,
-				  .base = base,
-				  .offset = offset,
-				  .bytes = bytes < STATUS_BYTES ? bytes : STATUS_BYTES,
-				  .changes = all,
-				  .count = count};
-		int result = job_run(volume->cluster, &job, job_changes);
-
-		all = job.changes;
-		count = job.count;
-		if (result) {
-			free(all);
-			return result;
-		}
-		offset += job.bytes;
-		bytes -= job.bytes;
-	} while (bytes);
-	*ret_changes = all;
 	*ret_count = count;
 	return 0;
 }

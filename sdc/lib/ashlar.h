@@ -189,6 +189,9 @@ struct ash_change {
  */
 int ash_changed_blocks(struct ash_volume *volume, struct ash_volume *base, uint64_t offset,
 		       uint64_t bytes, struct ash_change **ret_changes, size_t *ret_count);
+/* The same for a leading part of the range, so that the list stays small. The part is not empty. */
+int ash_changed_blocks_page(struct ash_volume *volume, struct ash_volume *base, uint64_t offset,
+			    uint64_t bytes, struct ash_change **ret_changes, size_t *ret_count);
 
 /* Counters since ash_connect(). Return: 0 or -EDEADLK. */
 struct ash_client_stats {

@@ -11,7 +11,7 @@
 #include "common/base/clean.h"
 
 #define QUEUE_DEPTH 32
-#define WALK_BYTES (1ULL << 30)
+#define LONG_GAP_BYTES (16ULL << 20)
 #define BLOCK_BYTES 4096
 
 struct slot {
@@ -28,12 +28,13 @@ struct ash_pump {
 	const struct ash_transfer_env *env;
 	struct ash_error err;
 	uint64_t submitted, retired;
+	size_t depth;
 	/* Of a pump that reads. */
 	const struct ash_delta *delta;
 	struct ash_meter *meter;
 	ash_sink_fn *sink;
 	void *sink_arg;
-	struct slot slots[QUEUE_DEPTH];
+	struct slot slots[];
 };
 
 struct ash_error ash_io_status(const struct ash_transfer_env *env, const char *operation,
@@ -61,11 +62,13 @@ void ash_meter_advance(struct ash_meter *m, const struct ash_stream_extent *exte
 
 struct ash_pump *ash_pump_new(struct ash_volume *volume, const struct ash_transfer_env *env)
 {
-	struct ash_pump *p = ash_xcalloc(1, sizeof(*p));
+	size_t depth = env->queue_depth ? env->queue_depth : QUEUE_DEPTH;
+	struct ash_pump *p = ash_xcalloc(1, sizeof(*p) + depth * sizeof(*p->slots));
 
+	p->depth = depth;
 	p->volume = volume;
 	p->env = env;
-	for (size_t i = 0; i < QUEUE_DEPTH; i++)
+	for (size_t i = 0; i < depth; i++)
 		sem_init(&p->slots[i].done, 0, 0);
 	return p;
 }
@@ -119,7 +122,7 @@ static struct ash_error salvage(struct ash_pump *p, struct slot *slot)
 
 static void retire_oldest(struct ash_pump *p)
 {
-	struct slot *slot = &p->slots[p->retired++ % QUEUE_DEPTH];
+	struct slot *slot = &p->slots[p->retired++ % p->depth];
 	struct ash_stream_extent *e = &slot->extent;
 
 	while (sem_wait(&slot->done))
@@ -142,10 +145,10 @@ static void retire_oldest(struct ash_pump *p)
 /* @kind 0 needs no I/O, but keeps a zero extent in order with the reads around it. */
 static struct ash_error submit(struct ash_pump *p, uint8_t kind, const struct ash_stream_extent *e)
 {
-	struct slot *slot = &p->slots[p->submitted % QUEUE_DEPTH];
+	struct slot *slot = &p->slots[p->submitted % p->depth];
 	bool has_data = kind == ASH_AIO_READ || kind == ASH_AIO_WRITE;
 
-	if (p->submitted - p->retired == QUEUE_DEPTH)
+	if (p->submitted - p->retired == p->depth)
 		retire_oldest(p);
 	if (ash_failed(&p->err))
 		return p->err;
@@ -174,15 +177,20 @@ struct ash_error ash_pump_write(void *arg, const struct ash_stream_extent *exten
 	return submit(arg, extent->data ? ASH_AIO_WRITE : ASH_AIO_DISCARD, extent);
 }
 
+struct ash_error ash_pump_drain(struct ash_pump *p)
+{
+	while (p->retired < p->submitted)
+		retire_oldest(p);
+	return p->err;
+}
+
 struct ash_error ash_pump_finish(struct ash_pump *p, const struct ash_error *err)
 {
 	struct ash_error first;
 
 	if (ash_failed(err))
 		p->err = *err;
-	while (p->retired < p->submitted)
-		retire_oldest(p);
-	first = p->err;
+	first = ash_pump_drain(p);
 	free(p);
 	return first;
 }
@@ -192,12 +200,11 @@ struct ash_error ash_delta_walk(const struct ash_delta *d, const struct ash_tran
 {
 	struct ash_error err = ash_error_ok();
 
-	for (uint64_t offset = 0; offset < d->size_bytes && !ash_failed(&err);) {
+	for (uint64_t offset = d->start_bytes; offset < d->size_bytes && !ash_failed(&err);) {
 		struct ash_change *changes = NULL;
 		size_t count = 0;
-		int status = ash_changed_blocks(d->volume, d->base, offset,
-						MIN(d->size_bytes - offset, WALK_BYTES), &changes,
-						&count);
+		int status = ash_changed_blocks_page(d->volume, d->base, offset,
+						     d->size_bytes - offset, &changes, &count);
 
 		err = ash_io_status(env, "listing the changed blocks", status);
 		for (size_t i = 0; i < count && !ash_failed(&err); offset += changes[i++].bytes)
@@ -205,6 +212,18 @@ struct ash_error ash_delta_walk(const struct ash_delta *d, const struct ash_tran
 		free(changes);
 	}
 	return err;
+}
+
+/* Keeps the progress moving through a long unchanged range, without waiting for reads. */
+static void pass_gap(struct ash_pump *p, const struct ash_stream_extent *gap)
+{
+	int done = 0;
+
+	while (p->retired < p->submitted &&
+	       !sem_getvalue(&p->slots[p->retired % p->depth].done, &done) && done > 0)
+		retire_oldest(p);
+	if (p->retired == p->submitted && !ash_failed(&p->err))
+		ash_meter_advance(p->meter, gap);
 }
 
 static struct ash_error read_change(void *arg, uint64_t offset, const struct ash_change *change)
@@ -216,12 +235,8 @@ static struct ash_error read_change(void *arg, uint64_t offset, const struct ash
 	if (change->kind == ASH_CHANGED_ZERO)
 		return submit(p, 0, &e);
 	if (change->kind == ASH_UNCHANGED) {
-		if (change->bytes < WALK_BYTES)
-			return p->err;
-		/* Keep the progress bar moving through a long unchanged range. */
-		while (p->retired < p->submitted)
-			retire_oldest(p);
-		ash_meter_advance(p->meter, &e);
+		if (change->bytes >= LONG_GAP_BYTES)
+			pass_gap(p, &e);
 		return p->err;
 	}
 	for (; e.offset < end && !ash_failed(&p->err); e.offset += e.bytes) {

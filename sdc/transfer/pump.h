@@ -5,10 +5,10 @@
 
 #include "sdc/transfer/transfer.h"
 
-/* The first @size_bytes of @volume, where they differ from @base (NULL: from zeros). */
+/* @volume from @start_bytes up to @size_bytes, where it differs from @base (NULL: from zeros). */
 struct ash_delta {
 	struct ash_volume *volume, *base;
-	uint64_t size_bytes;
+	uint64_t size_bytes, start_bytes;
 };
 
 struct ash_meter {
@@ -29,6 +29,8 @@ struct ash_error ash_delta_read(const struct ash_delta *delta, struct ash_meter 
 struct ash_pump *ash_pump_new(struct ash_volume *volume, const struct ash_transfer_env *env);
 /* Queues a write; the first argument is the pump. */
 ash_sink_fn ash_pump_write;
+/* Waits for all I/O. Returns the first error. */
+struct ash_error ash_pump_drain(struct ash_pump *pump);
 /* Waits for all I/O and frees the pump. Returns @err if it is set, else the first I/O error. */
 struct ash_error ash_pump_finish(struct ash_pump *pump, const struct ash_error *err);
 

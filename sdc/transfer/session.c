@@ -377,7 +377,7 @@ void ash_session_open_source(struct ash_session *s, enum ash_side side, const ch
 struct ash_delta ash_session_delta(const struct ash_session *s)
 {
 	return (struct ash_delta){s->side[ASH_SIDE_SOURCE].open, s->side[ASH_SIDE_BASE].open,
-				  s->side[ASH_SIDE_SOURCE].size_bytes};
+				  s->side[ASH_SIDE_SOURCE].size_bytes, 0};
 }
 
 void ash_session_open_target(struct ash_session *s, uint64_t pool, uint64_t base,

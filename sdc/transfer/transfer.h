@@ -23,6 +23,7 @@ struct ash_transfer_progress {
  * struct ash_transfer_env - the cluster, and the caller's callbacks. Each gets @arg.
  * @mdms: addresses for the data client, as in struct ash_connect_opts.
  * @timeout_ms: for opening a volume, and for resending a request after an MDM failover.
+ * @queue_depth: reads or writes in flight, of up to 1 MiB each; 0 is 32.
  * @call: sends one management request. Returns the reply, or NULL and the error; ASH_E_UNREACHABLE
  *	means that the outcome is unknown.
  *
@@ -37,7 +38,7 @@ struct ash_transfer_progress {
  */
 struct ash_transfer_env {
 	const char *mdms;
-	uint32_t timeout_ms;
+	uint32_t timeout_ms, queue_depth;
 	Pb__Reply *(*call)(void *arg, Pb__Request *request, struct ash_error *ret_err);
 	bool (*cancelled)(void *arg);
 	void (*progress)(void *arg, const struct ash_transfer_progress *progress);

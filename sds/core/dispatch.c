@@ -18,6 +18,7 @@ static void of_client(struct sds_session *ses, struct ash_msg *msg, struct sds_s
 		break;
 	case ASH_OP_STATUS:
 	case ASH_OP_DIFF:
+	case ASH_OP_LIST:
 		op_status(op);
 		break;
 	case ASH_OP_WRITE:

@@ -191,22 +191,52 @@ static uint64_t common_ancestor(const struct ash_map_layer *a, const struct ash_
 	return a && b ? a->id : 0;
 }
 
-/* Both paths from the common ancestor count: the base may have changes that a revert has undone. */
-static uint16_t diff(struct sds_op *op, const struct chain_span *span)
+static uint16_t find_base(const struct sds_op *op, const struct ash_map_layer **ret_base,
+			  uint64_t *ret_ancestor)
 {
 	struct sds *s = op->s;
-	uint64_t handle = op->h.place_version, ancestor;
-	const struct ash_map_layer *base = volume_top(s, ash_map_volume_by_node(s->map, handle));
-	const struct ash_map_layer *top = op_top(op);
-	uint8_t ours[ASH_CHUNK_BLOCKS], theirs[ASH_CHUNK_BLOCKS], shared[ASH_CHUNK_BLOCKS];
+	uint64_t handle = op->h.place_version;
 
 	if (!ash_map_mapping(s->map, handle, op->sender->id)) {
 		mdm_want_map(s);
 		return ASH_ST_BEHIND;
 	}
-	ancestor = common_ancestor(top, base);
-	if (!ancestor)
-		return ASH_ST_INVALID;
+	*ret_base = volume_top(s, ash_map_volume_by_node(s->map, handle));
+	*ret_ancestor = common_ancestor(op_top(op), *ret_base);
+	return *ret_ancestor ? ASH_ST_OK : ASH_ST_INVALID;
+}
+
+uint16_t chain_each_differing(const struct sds_op *op, bool (*visit)(void *arg, uint64_t layer),
+			      void *arg)
+{
+	const struct ash_map_layer *tops[2] = {op_top(op), NULL};
+	uint64_t ancestor = 0;
+	uint16_t status = ASH_ST_OK;
+
+	if (op->h.place_version == op->h.node)
+		return ASH_ST_OK;
+	if (op->h.place_version)
+		status = find_base(op, &tops[1], &ancestor);
+	else if (!tops[0]) /* a volume without snapshots has no layer object */
+		return visit(arg, op->h.node) ? ASH_ST_OK : ASH_ST_INVALID;
+	for (size_t i = 0; i < 2 && !status; i++)
+		for (const struct ash_map_layer *l = tops[i]; l && l->id > ancestor; l = l->parent)
+			if (!visit(arg, l->id))
+				return ASH_ST_INVALID;
+	return status;
+}
+
+/* Both paths from the common ancestor count: the base may have changes that a revert has undone. */
+static uint16_t diff(struct sds_op *op, const struct chain_span *span)
+{
+	struct sds *s = op->s;
+	const struct ash_map_layer *top = op_top(op), *base = NULL;
+	uint8_t ours[ASH_CHUNK_BLOCKS], theirs[ASH_CHUNK_BLOCKS], shared[ASH_CHUNK_BLOCKS];
+	uint64_t ancestor = 0;
+	uint16_t status = find_base(op, &base, &ancestor);
+
+	if (status)
+		return status;
 	chain_resolve(span, top, ancestor, ours);
 	chain_resolve(span, base, ancestor, theirs);
 	chain_resolve(span, ash_map_layer(s->map, ancestor), 0, shared);

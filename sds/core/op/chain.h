@@ -49,5 +49,8 @@ bool chain_needs_zero_marks(const struct sds_op *op, unsigned first, unsigned bl
 uint64_t chain_source(const struct sds_op *op, uint16_t first, uint16_t *blocks);
 /* Fills op->state with the reply to STATUS or DIFF. Return: enum ash_status. */
 uint16_t chain_status(struct sds_op *op);
+/* Visits the layers in which LIST must look, while @visit agrees. Return: enum ash_status. */
+uint16_t chain_each_differing(const struct sds_op *op, bool (*visit)(void *arg, uint64_t layer),
+			      void *arg);
 
 #endif

@@ -262,6 +262,8 @@ void op_tick(struct sds *s, uint64_t now);
 /* op_read.c, op_write.c, op_discard.c, op_flush.c */
 void op_read(struct sds_op *op);
 void op_status(struct sds_op *op);
+/* op_list.c: answers a LIST that has passed the lease check, from op->buf. */
+void op_list_reply(struct sds_op *op);
 void op_write(struct sds_op *op);
 void op_discard(struct sds_op *op);
 void op_flush(struct sds_op *op);

@@ -363,6 +363,8 @@ static void answer(struct sds_op *op)
 	}
 	if (op->h.op == ASH_OP_READ)
 		send_data(op);
+	else if (op->h.op == ASH_OP_LIST)
+		op_list_reply(op);
 	else
 		op_reply_data(op, op->state, op->blocks, NULL, 0);
 	op_end(op);
@@ -434,7 +436,7 @@ void op_read(struct sds_op *op)
 
 static void status_begin(struct sds_op *op)
 {
-	uint16_t status = chain_status(op);
+	uint16_t status = op->h.op == ASH_OP_LIST ? 0 : chain_status(op);
 
 	note_begin(op);
 	if (status)
@@ -452,6 +454,9 @@ void op_status(struct sds_op *op)
 		return;
 	}
 	op->fenced = !status;
+	if (op->h.op == ASH_OP_LIST && !op->buf &&
+	    !op_buffer(op, &op->buf, ASH_AUX_MAX_BYTES, op_status))
+		return;
 	op->begin = status_begin;
 	op_lock(op, true);
 }

@@ -208,6 +208,12 @@ uint64_t sds_store_chunks_of(const struct sds_store *store, uint64_t node);
 uint64_t sds_store_extents_of(const struct sds_store *store, uint64_t node);
 /* All its chunks here have lower numbers; 0 = there are none. */
 uint64_t sds_store_chunks_end(const struct sds_store *store, uint64_t node);
+#define SDS_REGION_CHUNKS 1024u
+/*
+ * @chunk itself if the node may have chunks in that region. Otherwise a higher number, below which
+ * it has none from @chunk on; UINT64_MAX after its last. Takes constant time.
+ */
+uint64_t sds_store_skip(const struct sds_store *store, uint64_t node, uint64_t chunk);
 
 /* One chunk as the resync sees it. */
 struct sds_chunk_info {

@@ -40,6 +40,7 @@ void sds_index_done(struct sds_store *s)
 	free(s->resv);
 	free(s->unsettled);
 	ash_htab_done(&s->nodes);
+	ash_htab_done(&s->regions);
 }
 
 static uint32_t bucket_of(const struct sds_store *s, uint64_t node, uint64_t chunk)
@@ -103,6 +104,45 @@ static void reach(struct sds_store *s, const struct sds_entry *e)
 		ash_htab_put(&s->nodes, e->node, (void *)(end << 32 | sds_use_extents(use)));
 }
 
+/* Takes memory only when the device holds more nodes or regions than ever before. */
+static void count_up(struct ash_htab *counts, uint64_t node)
+{
+	uint64_t use = (uintptr_t)ash_htab_get(counts, node);
+
+	if (ash_htab_put(counts, node, (void *)(use + 1)))
+		abort();
+}
+
+static void count_down(struct ash_htab *counts, uint64_t node)
+{
+	uint64_t use = (uintptr_t)ash_htab_get(counts, node);
+
+	assert(sds_use_extents(use));
+	if (sds_use_extents(use) == 1)
+		ash_htab_remove(counts, node);
+	else
+		ash_htab_put(counts, node, (void *)(use - 1)); /* it is there: no growth */
+}
+
+/* Regions come in two sizes. Keys that collide only make a region look occupied. */
+static const uint64_t region_chunks[] = {(uint64_t)SDS_REGION_CHUNKS * 1024, SDS_REGION_CHUNKS};
+#define REGION_SIZES (sizeof(region_chunks) / sizeof(region_chunks[0]))
+
+static uint64_t region_key(uint64_t node, uint64_t chunk, size_t size)
+{
+	return mix(node, chunk / region_chunks[size] * REGION_SIZES + size);
+}
+
+uint64_t sds_store_skip(const struct sds_store *s, uint64_t node, uint64_t chunk)
+{
+	if (chunk >= sds_store_chunks_end(s, node))
+		return UINT64_MAX;
+	for (size_t i = 0; i < REGION_SIZES; i++)
+		if (!ash_htab_get(&s->regions, region_key(node, chunk, i)))
+			return (chunk / region_chunks[i] + 1) * region_chunks[i];
+	return chunk;
+}
+
 bool sds_index_add(struct sds_store *s, uint32_t ext)
 {
 	uint32_t *link = link_of(s, s->ext[ext].e.node, s->ext[ext].e.chunk);
@@ -112,6 +152,8 @@ bool sds_index_add(struct sds_store *s, uint32_t ext)
 	*link = ext;
 	s->chain[ext] = SDS_NONE;
 	reach(s, &s->ext[ext].e);
+	for (size_t i = 0; i < REGION_SIZES; i++)
+		count_up(&s->regions, region_key(s->ext[ext].e.node, s->ext[ext].e.chunk, i));
 	return true;
 }
 
@@ -121,6 +163,8 @@ void sds_index_remove(struct sds_store *s, uint32_t ext)
 
 	assert(*link == ext);
 	*link = s->chain[ext];
+	for (size_t i = 0; i < REGION_SIZES; i++)
+		count_down(&s->regions, region_key(s->ext[ext].e.node, s->ext[ext].e.chunk, i));
 }
 
 /* ------------------------------------------------------------ reservations */
@@ -235,26 +279,6 @@ uint64_t sds_store_kept(const struct sds_store *s)
 }
 
 /* ------------------------------------------------------------ space */
-
-/* Takes memory only when the device holds more nodes than ever before. */
-static void count_up(struct ash_htab *counts, uint64_t node)
-{
-	uint64_t use = (uintptr_t)ash_htab_get(counts, node);
-
-	if (ash_htab_put(counts, node, (void *)(use + 1)))
-		abort();
-}
-
-static void count_down(struct ash_htab *counts, uint64_t node)
-{
-	uint64_t use = (uintptr_t)ash_htab_get(counts, node);
-
-	assert(sds_use_extents(use));
-	if (sds_use_extents(use) == 1)
-		ash_htab_remove(counts, node);
-	else
-		ash_htab_put(counts, node, (void *)(use - 1)); /* it is there: no growth */
-}
 
 void sds_node_took(struct sds_store *s, uint32_t ext)
 {

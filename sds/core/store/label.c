@@ -33,7 +33,9 @@ struct disk_label {
 	ash_le64 map_mark;     /* 0 on disks of before */
 	ash_le64 cache_losses; /* as well */
 	ash_le64 refused, refused_end;
-	uint8_t reserved[3768];
+	uint8_t cache_uuid[16]; /* with SDS_INCOMPAT_CACHED */
+	ash_le64 cache_share, cache_binding, cache_seq;
+	uint8_t reserved[3728];
 };
 _Static_assert(sizeof(struct disk_label) == ASH_BLOCK_BYTES, "a label is one block");
 
@@ -182,6 +184,10 @@ void sds_label_encode(const struct sds_label_full *f, uint8_t out[ASH_BLOCK_BYTE
 	d.cache_losses = ash_put64(f->cache_losses);
 	d.refused = ash_put64(f->refused);
 	d.refused_end = ash_put64(f->refused_end);
+	memcpy(d.cache_uuid, l->cache.uuid, 16);
+	d.cache_share = ash_put64(l->cache.share);
+	d.cache_binding = ash_put64(l->cache.binding);
+	d.cache_seq = ash_put64(l->cache.seq);
 	d.crc = ash_put32(ash_crc32c(&d, sizeof(d)));
 	memcpy(out, &d, sizeof(d));
 }
@@ -204,6 +210,10 @@ static void decode_fields(const struct disk_label *d, struct sds_label_full *f)
 	f->cache_losses = ash_get64(d->cache_losses);
 	f->refused = ash_get64(d->refused);
 	f->refused_end = ash_get64(d->refused_end);
+	memcpy(l->cache.uuid, d->cache_uuid, 16);
+	l->cache.share = ash_get64(d->cache_share);
+	l->cache.binding = ash_get64(d->cache_binding);
+	l->cache.seq = ash_get64(d->cache_seq);
 	l->incompat = ash_get64(d->incompat);
 	l->ro_compat = ash_get64(d->ro_compat);
 	l->dr_epoch = ash_get32(d->dr_epoch);

@@ -24,8 +24,15 @@
 /* Incompatible label features: a release that does not know one refuses the device. */
 #define SDS_INCOMPAT_LAYERS (1ull << 1) /* holds snapshot layers */
 #define SDS_INCOMPAT_MARKS (1ull << 2)	/* has mark tables */
+#define SDS_INCOMPAT_CACHED (1ull << 9) /* a write-back cache may hold newer blocks */
 
 struct sds_store; /* private: store_int.h */
+
+/* The share of a write-back cache without which a disk must not be opened. @binding 0: none. */
+struct sds_cache_link {
+	uint8_t uuid[16];
+	uint64_t share, binding, seq;
+};
 
 /* Contents of the label that others see. All ids 0 on a disk without one. */
 struct sds_label {
@@ -48,6 +55,7 @@ struct sds_label {
 	/* Sequence number of the newest durable label. It rises within a second of any change. */
 	uint64_t durable_seq;
 	uint64_t durable_map_version; /* map_version of that label; only in an open store */
+	struct sds_cache_link cache, durable_cache; /* the latter only in an open store */
 };
 
 /**
@@ -87,6 +95,8 @@ struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
 void sds_store_close(struct sds_store *store, void (*done)(void *arg, int result), void *arg);
 /* The disk does not answer: the store fails. What the disk has not been asked ends with -ENODEV. */
 void sds_store_give_up(struct sds_store *store);
+/* The same for another error below the store. @what: one word for the log. */
+void sds_store_fail(struct sds_store *store, int err, const char *what);
 /* It has failed, and its label, which the next opening needs, has been on its way for less than
  * @most_ns: not yet to be abandoned. */
 bool sds_store_notes_failure(const struct sds_store *store, uint64_t most_ns);
@@ -112,6 +122,10 @@ void sds_store_note_map(struct sds_store *store, uint64_t map_version, uint64_t 
 			uint32_t lease_ms, bool now);
 /* Sets SDS_INCOMPAT_* @bits; starts a label write if any is new. */
 void sds_store_note_incompat(struct sds_store *store, uint64_t bits);
+/* A new binding is written at once, a new sequence number within seconds. */
+void sds_store_note_cache(struct sds_store *store, const struct sds_cache_link *link);
+/* Whether that byte of the disk lies outside the data extents. */
+bool sds_store_is_metadata(const struct sds_store *store, uint64_t offset);
 /* To be called now and then: writes the label when the disk has had nothing to do for 10 s. One
  * that has vanished, or hangs, would not be missed before somebody needs its copies.
  * Also drives write-back of idle chunks, idle checkpoints, discards and the cache quota. */

@@ -653,10 +653,11 @@ struct sds_store {
 	uint8_t label_step; /* 0 idle, 1 first copy, 2 second copy being written */
 	uint8_t label_bad;  /* copies that could not be written, as bits */
 	bool label_again;
-	bool changed;		/* data, since the last label write began */
-	bool label_has_changes; /* the label in flight follows such a change */
-	uint64_t label_ns;	/* when it began */
-	uint64_t label_version; /* its map version */
+	bool changed;			   /* data, since the last label write began */
+	bool label_has_changes;		   /* the label in flight follows such a change */
+	uint64_t label_ns;		   /* when it began */
+	uint64_t label_version;		   /* its map version */
+	struct sds_cache_link label_cache; /* in the label being written */
 	void (*label_done)(struct sds_store *s);
 	struct sds_recovery *recovery; /* while opening */
 	void (*close_done)(void *arg, int result);

@@ -160,10 +160,15 @@ void sds_fail(struct sds_store *s, int err, const char *what)
 	sds_jobs_fail(s);
 }
 
+void sds_store_fail(struct sds_store *s, int err, const char *what)
+{
+	sds_fail(s, err, what);
+	sds_kick(s);
+}
+
 void sds_store_give_up(struct sds_store *s)
 {
-	sds_fail(s, -ETIMEDOUT, "disk");
-	sds_kick(s);
+	sds_store_fail(s, -ETIMEDOUT, "disk");
 }
 
 /* ------------------------------------------------------------ the turn */

@@ -311,6 +311,7 @@ static void label_step_done(struct ash_disk_op *d, int result)
 	if (!s->failed) {
 		s->label.label.durable_seq = s->label.seq;
 		s->label.label.durable_map_version = s->label_version;
+		s->label.label.durable_cache = s->label_cache;
 		if (s->label_has_changes)
 			s->stats.changed_seq = s->label.seq;
 	}
@@ -336,6 +337,7 @@ void sds_label_write(struct sds_store *s)
 	s->label_has_changes = s->changed;
 	s->changed = false;
 	s->label_version = s->label.label.map_version;
+	s->label_cache = s->label.label.cache;
 	s->label_ns = s->port->turn_ns;
 	s->label.label.tally = s->health.tally;
 	sds_label_encode(&s->label, s->label_buf);
@@ -408,6 +410,29 @@ void sds_store_note_incompat(struct sds_store *s, uint64_t bits)
 		return;
 	s->label.label.incompat |= bits;
 	sds_label_write(s);
+}
+
+void sds_store_note_cache(struct sds_store *s, const struct sds_cache_link *link)
+{
+	struct sds_label *l = &s->label.label;
+	bool rebound = link->binding != l->cache.binding;
+
+	if (s->failed || s->closing)
+		return;
+	l->cache = *link;
+	l->incompat =
+		(l->incompat & ~SDS_INCOMPAT_CACHED) | (link->binding ? SDS_INCOMPAT_CACHED : 0);
+	if (rebound)
+		sds_label_write(s);
+	else
+		sds_label_soon(s);
+}
+
+bool sds_store_is_metadata(const struct sds_store *s, uint64_t offset)
+{
+	const struct sds_geo *g = &s->label.geo;
+
+	return offset < g->data_offset || offset >= g->data_offset + g->extents * ASH_CHUNK_BYTES;
 }
 
 const struct sds_label *sds_store_label(const struct sds_store *s)

@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <math.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/crc.h"
@@ -110,7 +111,8 @@ static void complete(struct diskmodel *m)
 		m->counts.write_bytes += op->bytes;
 		m->counts.table_writes += stored && op->offset >= m->geo.table_offset;
 		if (stored)
-			memcpy(m->metadata + op->offset, op->iov1.iov_base, op->bytes);
+			memcpy(m->metadata + op->offset, op->iov1.iov_base,
+			       MIN(op->bytes, m->geo.csum_offset - op->offset));
 	} else if (op->kind == ASH_DISK_PUNCH) {
 		m->counts.discards++;
 		m->counts.discard_bytes += op->bytes;
@@ -141,6 +143,8 @@ static void pulse(struct diskmodel *m)
 	uint64_t cursor = 0;
 
 	sds_store_pulse(m->store);
+	if (m->dcache)
+		sds_dcache_pulse(m->dcache);
 	if (!m->mirrored || m->pulse_ns % EQUAL_NS)
 		return;
 	sds_store_mark(m->store, ++m->mark);
@@ -162,7 +166,11 @@ void diskmodel_step(struct diskmodel *m)
 	}
 	if (!m->active && m->queued)
 		start_next(m);
-	if (m->active && m->active_end_ns < m->pulse_ns) {
+	if (ssdmodel_next_ns(&m->ssd) <
+	    MIN(m->pulse_ns, m->active ? m->active_end_ns : UINT64_MAX)) {
+		w->now_ns = w->port.turn_ns = ssdmodel_next_ns(&m->ssd);
+		ssdmodel_complete(&m->ssd);
+	} else if (m->active && m->active_end_ns < m->pulse_ns) {
 		w->now_ns = w->port.turn_ns = m->active_end_ns;
 		complete(m);
 	} else {
@@ -212,6 +220,7 @@ void diskmodel_init(struct diskmodel *m, uint64_t bytes, bool rotational, uint64
 				    .write_back = !rotational,
 				    .discards = !rotational};
 	simworld_init(&m->world, 1);
+	ash_list_init(&m->retired);
 	m->pulse_ns = m->world.now_ns;
 	if (sds_geo_compute(bytes, NULL, &m->geo))
 		abort();
@@ -228,6 +237,9 @@ void diskmodel_init(struct diskmodel *m, uint64_t bytes, bool rotational, uint64
 void diskmodel_done(struct diskmodel *m)
 {
 	sds_store_forget(m->store);
+	sds_dcache_forget(m->dcache);
+	sds_dcache_forget_retired(&m->retired);
+	ssdmodel_done(&m->ssd);
 	simworld_done(&m->world);
 	free(m->metadata);
 }
@@ -236,7 +248,8 @@ void diskmodel_open(struct diskmodel *m, struct sds_cache *cache)
 {
 	static const uint8_t boot_id[16];
 
-	m->store = sds_store_open(&m->world.port, &m->disk, boot_id, on_open, m);
+	m->store = sds_store_open(&m->world.port, m->dcache ? sds_dcache_disk(m->dcache) : &m->disk,
+				  boot_id, on_open, m);
 	wait_for_result(m);
 	if (cache)
 		sds_store_use_cache(m->store, cache);

@@ -12,8 +12,10 @@
 #ifndef ASHLAR_TESTS_UNIT_SDS_DISKMODEL_H
 #define ASHLAR_TESTS_UNIT_SDS_DISKMODEL_H
 
+#include "sds/core/cache/cache.h"
 #include "sds/core/store/store_int.h"
 #include "tests/unit/sds/simdisk.h"
+#include "tests/unit/sds/ssdmodel.h"
 
 #define DISKMODEL_QUEUE 512u
 #define DISKMODEL_DEPTH_MAX 128u
@@ -28,10 +30,15 @@ struct diskmodel {
 	struct simworld world;
 	struct sds_geo geo;
 	struct sds_store *store;
+	struct sds_dcache *dcache; /* if set, the store is opened on it */
+	struct ssdmodel ssd;
+	struct ash_list retired;
+	uint64_t p99_ns; /* of the last run */
 	uint8_t *metadata;
 	struct ash_disk_op *queue[DISKMODEL_QUEUE], *active;
 	unsigned queued, window;
 	uint64_t head, active_end_ns, pulse_ns;
+	uint64_t next_block; /* of sequential loads */
 	struct diskmodel_counts counts;
 	uint32_t mark;
 	bool finished, serving;
@@ -50,9 +57,12 @@ void diskmodel_idle(struct diskmodel *m, unsigned seconds);
 struct diskmodel_load {
 	uint64_t ios, chunks;
 	unsigned depth, read_percent, read_blocks, write_blocks;
-	unsigned stride; /* every so many chunks, in order; 0 = random */
-	bool drop;	 /* chunks are freed instead of written */
-	bool bare;	 /* straight to the disk */
+	unsigned stride;		  /* every so many chunks, in order; 0 = random */
+	bool drop;			  /* chunks are freed instead of written */
+	bool bare;			  /* straight to the disk */
+	bool sequential;		  /* block by block, from where the last such run ended */
+	unsigned hot_percent, hot_stride; /* of the I/Os, on one chunk in so many */
+	unsigned seconds;		  /* if set, no I/O starts later */
 };
 
 /* Resets m->counts first. Return: I/Os per virtual second. */

@@ -6,16 +6,21 @@
 #include "common/base/crc.h"
 #include "tests/unit/sds/diskmodel.h"
 
+#define LATENCY_STEP_NS 100000u
+#define LATENCY_BUCKETS 50000u
+
 struct request {
 	struct sds_store_op op;
 	struct ash_disk_op bare;
 	bool inflight;
+	uint64_t started_ns;
 };
 
 struct run {
 	struct diskmodel *model;
 	const struct diskmodel_load *load;
-	uint64_t started, completed;
+	uint64_t started, completed, end_ns;
+	uint32_t latencies[LATENCY_BUCKETS];
 	uint8_t *zeros;
 	uint32_t crc[ASH_CHUNK_BLOCKS];
 	struct request requests[DISKMODEL_DEPTH_MAX];
@@ -26,10 +31,13 @@ static void start(struct run *run, struct request *request);
 static void store_done(struct sds_store_op *op, int status)
 {
 	struct run *run = op->owner;
+	struct request *request = ash_container_of(op, struct request, op);
+	uint64_t bucket = (run->model->world.now_ns - request->started_ns) / LATENCY_STEP_NS;
 
 	assert(status == 0);
 	run->completed++;
-	start(run, ash_container_of(op, struct request, op));
+	run->latencies[bucket < LATENCY_BUCKETS ? bucket : LATENCY_BUCKETS - 1]++;
+	start(run, request);
 }
 
 static void bare_done(struct ash_disk_op *op, int result)
@@ -71,15 +79,18 @@ static void start(struct run *run, struct request *request)
 	uint64_t chunk = run->started * load->stride;
 
 	request->inflight = false;
-	if (run->started == load->ios)
+	if (run->started == load->ios || run->model->world.now_ns >= run->end_ns)
 		return;
-	while (!load->stride) {
+	while (!load->stride && !load->sequential) {
 		chunk = ash_prng_below(rng, load->chunks);
+		if (load->hot_percent && ash_prng_below(rng, 100) < load->hot_percent)
+			chunk -= chunk % load->hot_stride;
 		if (!is_locked(run, chunk))
 			break;
 	}
 	run->started++;
 	request->inflight = true;
+	request->started_ns = run->model->world.now_ns;
 	request->op = (struct sds_store_op){
 		.kind = read ? SDS_STORE_READ : change,
 		.node = 1,
@@ -91,28 +102,47 @@ static void start(struct run *run, struct request *request)
 		.done = store_done,
 		.owner = run,
 	};
+	if (load->sequential) {
+		uint64_t block = (run->model->next_block + blocks - 1) / blocks * blocks;
+
+		request->op.chunk = block / ASH_CHUNK_BLOCKS % load->chunks;
+		request->op.first_block = (uint16_t)(block % ASH_CHUNK_BLOCKS);
+		run->model->next_block = block + blocks;
+	}
 	if (load->bare)
 		submit_bare(run->model, request);
 	else
 		sds_store_submit(run->model->store, &request->op);
 }
 
+static uint64_t p99_ns(const struct run *run)
+{
+	uint64_t bucket = 0, seen = 0;
+
+	while (seen < run->completed - run->completed / 100)
+		seen += run->latencies[bucket++];
+	return bucket * LATENCY_STEP_NS;
+}
+
 double diskmodel_run(struct diskmodel *m, const struct diskmodel_load *load)
 {
 	struct run *run = ash_xcalloc(1, sizeof(*run));
-	uint64_t begin = m->world.now_ns;
+	uint64_t begin = m->world.now_ns, ios;
 
 	run->model = m;
 	run->load = load;
+	run->end_ns = load->seconds ? begin + load->seconds * DISKMODEL_SECOND : UINT64_MAX;
 	run->zeros = ash_xcalloc(1, ASH_CHUNK_BYTES);
 	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
 		run->crc[i] = ash_crc32c_zero_block();
 	m->counts = (struct diskmodel_counts){0};
 	for (unsigned i = 0; i < load->depth; i++)
 		start(run, &run->requests[i]);
-	while (run->completed < load->ios)
+	while (run->completed < run->started)
 		diskmodel_step(m);
+	m->p99_ns = p99_ns(run);
+	ios = run->completed;
 	free(run->zeros);
 	free(run);
-	return (double)load->ios * DISKMODEL_SECOND / (double)(m->world.now_ns - begin);
+	return (double)ios * DISKMODEL_SECOND / (double)(m->world.now_ns - begin);
 }

@@ -112,20 +112,33 @@ static void run_tasks(struct simworld *w)
 
 static void complete_one(struct simdisk *d, unsigned i);
 
+/* A disk with operations in flight, or NULL. */
+static struct simdisk *busy_disk(struct simworld *w)
+{
+	bool first = w->disk && w->disk->inflight;
+
+	if (w->second && w->second->inflight && !w->second_hangs && (!first || below(w, 3)))
+		return w->second;
+	return first ? w->disk : NULL;
+}
+
 bool simworld_step(struct simworld *w)
 {
+	struct simdisk *d;
+
 	w->now_ns += 1000 + below(w, 4000);
 	w->port.turn_ns = w->now_ns;
 	if (ash_timers_run(&w->timers, w->now_ns))
 		return true;
-	if (w->tasks && (!w->disk || !w->disk->inflight || below(w, 4))) {
+	d = busy_disk(w);
+	if (w->tasks && (!d || below(w, 4))) {
 		run_tasks(w);
 		return true;
 	}
-	if (w->disk && w->disk->inflight) {
+	if (d) {
 		w->now_ns += 20000;
 		w->port.turn_ns = w->now_ns;
-		complete_one(w->disk, (unsigned)below(w, w->disk->inflight));
+		complete_one(d, (unsigned)below(w, d->inflight));
 		return true;
 	}
 	if (ash_timers_next(&w->timers) == ASH_TIME_NEVER)
@@ -354,7 +367,7 @@ static const struct ash_disk_ops ops = {.submit = disk_submit, .close = disk_clo
 
 /* ------------------------------------------------------------ tests' side */
 
-struct simdisk *simdisk_new(struct simworld *w, uint64_t bytes, bool write_back)
+static struct simdisk *disk_new(struct simworld *w, uint64_t bytes, bool write_back)
 {
 	struct simdisk *d = ash_xcalloc(1, sizeof(*d));
 
@@ -365,8 +378,17 @@ struct simdisk *simdisk_new(struct simworld *w, uint64_t bytes, bool write_back)
 	d->page_count = bytes / PAGE;
 	d->pages = ash_xcalloc(d->page_count, sizeof(*d->pages));
 	d->dirty = ash_xcalloc(d->page_count, sizeof(*d->dirty));
-	w->disk = d;
 	return d;
+}
+
+struct simdisk *simdisk_new(struct simworld *w, uint64_t bytes, bool write_back)
+{
+	return w->disk = disk_new(w, bytes, write_back);
+}
+
+struct simdisk *simdisk_new_second(struct simworld *w, uint64_t bytes, bool write_back)
+{
+	return w->second = disk_new(w, bytes, write_back);
 }
 
 void simdisk_clear(struct simdisk *d)
@@ -382,7 +404,7 @@ void simdisk_clear(struct simdisk *d)
 void simdisk_free(struct simdisk *d)
 {
 	simdisk_clear(d);
-	d->w->disk = NULL;
+	*(d == d->w->second ? &d->w->second : &d->w->disk) = NULL;
 	free(d->pages);
 	free(d->dirty);
 	free(d);

@@ -25,8 +25,9 @@ struct simworld {
 	struct ash_prng rng;
 	uint64_t now_ns;
 	struct ash_task *tasks, **tasks_end;
-	struct simdisk *disk;
-	bool trace; /* print what the store says */
+	struct simdisk *disk, *second;
+	bool second_hangs; /* its operations do not complete */
+	bool trace;	   /* print what the store says */
 };
 
 void simworld_init(struct simworld *w, uint64_t seed);
@@ -47,6 +48,7 @@ struct simdisk_counts {
 };
 
 struct simdisk *simdisk_new(struct simworld *w, uint64_t bytes, bool write_back);
+struct simdisk *simdisk_new_second(struct simworld *w, uint64_t bytes, bool write_back);
 void simdisk_free(struct simdisk *d);
 struct ash_disk *simdisk_handle(struct simdisk *d);
 /* Everything in flight is gone, partly done; what was volatile is lost in parts. The data of

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # Tests of the device store. ashlar_sds_simdisk: a world of one simulated disk.
 ashlar_library(ashlar_sds_simdisk simdisk.c store_rig.c)
-target_link_libraries(ashlar_sds_simdisk PUBLIC ashlar_sds_store ashlar_base)
+target_link_libraries(ashlar_sds_simdisk PUBLIC ashlar_sds_cache ashlar_base)
 
 ashlar_unit_test(test_sds_store_codec SOURCES store_codec_test.c LIBS ashlar_sds_store)
 ashlar_unit_test(test_sds_store_damage SOURCES store_damage_test.c LIBS ashlar_sds_simdisk)
@@ -13,20 +13,21 @@ ashlar_unit_test(test_sds_store_worn SOURCES store_worn_test.c LIBS ashlar_sds_s
 ashlar_unit_test(test_sds_store SOURCES store_test.c LIBS ashlar_sds_simdisk)
 
 # Devices of real size, on a timing model that stores metadata only.
-ashlar_library(ashlar_sds_diskmodel diskmodel.c diskmodel_load.c)
+ashlar_library(ashlar_sds_diskmodel diskmodel.c diskmodel_load.c ssdmodel.c cache_loads.c)
 target_link_libraries(ashlar_sds_diskmodel PUBLIC ashlar_sds_simdisk m)
 ashlar_unit_test(test_sds_store_scale SOURCES store_scale_test.c LIBS ashlar_sds_diskmodel)
 ashlar_unit_test(test_sds_store_span SOURCES store_span_test.c LIBS ashlar_sds_simdisk)
 
 # Crash points: 10 000 here, as many as wanted by hand (--points).
-ashlar_program(ashlar-crashtest store_crash.c store_crash_check.c store_crash_work.c store_model.c)
+ashlar_program(ashlar-crashtest store_crash.c store_crash_cache.c store_crash_check.c store_crash_work.c store_model.c)
 target_link_libraries(ashlar-crashtest PRIVATE ashlar_sds_simdisk)
 set(points 10000)
 if(ASHLAR_SANITIZE STREQUAL "thread") # it has one thread: TSan only makes it twenty times slower
   set(points 1000)
 endif()
 add_test(NAME sds_store_crash COMMAND ashlar-crashtest --points ${points})
-set_tests_properties(sds_store_crash PROPERTIES TIMEOUT 1800 LABELS unit)
+add_test(NAME sds_cache_crash COMMAND ashlar-crashtest --cache --points ${points})
+set_tests_properties(sds_store_crash sds_cache_crash PROPERTIES TIMEOUT 1800 LABELS unit)
 if(ASHLAR_TEST_SWITCHES)
   # Every rule of the store, left out, must be noticed.
   add_test(NAME sds_store_rules COMMAND ashlar-crashtest --all-rules --points 60000)

@@ -3,7 +3,7 @@
  * Crash points: a random workload against a model, the power cut at a random moment, the store
  * opened again and compared, over and over on one disk.
  *
- *   ashlar-crashtest [--points N] [--seed S] [--leave-out RULE] [--all-rules] [--verbose]
+ *   ashlar-crashtest [--points N] [--seed S] [--cache] [--leave-out RULE] [--all-rules] [--verbose]
  *
  * One seed runs a number of points on a disk with a write-through cache, the next on one with a
  * volatile cache. Prints the seed and the place of the first violation and exits 1. With
@@ -32,6 +32,7 @@ static uint64_t unused_journal_block(struct crash *t)
 
 static void crash_now(struct crash *t)
 {
+	crash_cache_note_cut(t);
 	if (below(t, 5)) {
 		uint64_t at = below(t, 4) ? 0 : unused_journal_block(t);
 
@@ -70,27 +71,15 @@ static void shrink_cache(struct crash *t)
 	sds_cache_put(cache);
 }
 
-static void open_noted(void *arg, int result, struct sds_store *store)
-{
-	struct rig *r = arg;
-
-	r->store = store;
-	r->flag = true;
-}
-
 /* The power goes while the store recovers. */
 static void interrupted_open(struct crash *t)
 {
 	unsigned steps = (unsigned)below(t, 60);
-	static const uint8_t boot[16];
 	struct rig *r = &t->r;
 
 	crash_keep_worn(t);
-	r->flag = false;
-	r->store = sds_store_open(&r->w.port, simdisk_handle(r->disk), boot, open_noted, r);
-	while (steps-- > 0 && !r->flag)
-		simworld_step(&r->w);
-	while (!r->store && (r->w.tasks || simdisk_handle(r->disk)->inflight))
+	rig_open_begin(r, steps);
+	while (r->flag && !r->store && (r->w.tasks || simdisk_handle(r->disk)->inflight))
 		simworld_step(&r->w);
 	crash_now(t);
 	t->n->second++;
@@ -103,7 +92,10 @@ static bool reopen(struct crash *t)
 
 	while (below(t, 5) == 0)
 		interrupted_open(t);
-	crash_plan_open_fault(t);
+	if (r->ssd)
+		simdisk_set_fault(r->ssd, NULL, NULL);
+	else
+		crash_plan_open_fault(t);
 	status = rig_open(r);
 	t->fault = FAULT_NONE;
 	crash_renew(t);
@@ -169,25 +161,17 @@ static void clean_close(struct crash *t)
 	forget_flights(t);
 }
 
-static void close_noted(void *arg, int result)
-{
-	*(bool *)arg = true;
-}
-
 /* The power goes while the store closes. */
 static void interrupted_close(struct crash *t)
 {
 	unsigned steps = (unsigned)below(t, 150);
-	bool closed = false;
 
 	note_stats(t);
-	sds_store_close(t->r.store, close_noted, &closed);
-	while (steps-- > 0 && !closed && !t->m.why[0])
+	rig_close_begin(&t->r);
+	while (steps-- > 0 && !t->r.flag && !t->m.why[0])
 		simworld_step(&t->r.w);
-	while (closed && t->r.w.tasks)
+	while (t->r.flag && t->r.w.tasks)
 		simworld_step(&t->r.w);
-	if (closed)
-		t->r.store = NULL;
 	crash_now(t);
 	forget_flights(t);
 }
@@ -201,11 +185,18 @@ static void one_point(struct crash *t)
 	t->masks |=
 		below(t, POINTS_PER_SEED / 2) == 0; /* late, so that the table is a used extent */
 	crash_plan_fault(t);
+	if (t->r.ssd) {
+		t->fault = FAULT_NONE; /* those aim at places of the disk, which the cache hides */
+		crash_cache_plan(t);
+	}
 	t->places = 1 + (unsigned)below(t, MODEL_PLACES);
 	t->weight_write = 30 + (unsigned)below(t, 50);
 	t->weight_clear = 2 + (unsigned)below(t, 18);
-	for (unsigned i = 0; i < steps && !t->m.why[0]; i++)
+	for (unsigned i = 0; i < steps && !t->m.why[0]; i++) {
+		if (t->r.ssd)
+			crash_cache_step(t);
 		crash_workload_step(t);
+	}
 	if (t->m.why[0])
 		return;
 	if (below(t, 40) == 0) {
@@ -233,7 +224,7 @@ static void one_point(struct crash *t)
 			return;
 		crash_check_all(t, true);
 	}
-	if (!t->m.why[0] && below(t, 16) == 0)
+	if (!t->m.why[0] && !t->r.ssd && below(t, 16) == 0)
 		crash_rot_one(t);
 }
 
@@ -251,6 +242,12 @@ static bool run_seed(uint64_t seed, unsigned points, struct counts *n, bool verb
 	t->n = n;
 	rig_init(&t->r, seed, DISK_BYTES, seed & 1);
 	t->m.write_back = seed & 1;
+	if (n->with_cache) /* from much smaller than the working set to larger, with 2 table blocks
+			    */
+		t->r.ssd = simdisk_new_second(
+			&t->r.w, (seed % 3 ? 70 + seed % 4 * 60 : 700) * ASH_BLOCK_BYTES,
+			seed % 9 > 1);
+	t->cache_mode = SDS_DCACHE_WRITE_BACK;
 	t->small_cache = seed % 11 < 5;
 	simdisk_handle(t->r.disk)->rotational = seed % 13 < 4;
 	simdisk_handle(t->r.disk)->discards = seed % 13 > 5;
@@ -301,11 +298,37 @@ static bool leave_out(const char *name)
 #endif
 }
 
-static const char *const rules[] = {
-	"SEAL",		 "ROLLBACK",	    "REUSE",	  "ORDER_FLUSH",  "TAIL_MOVE",
-	"TAIL_SEAL",	 "AL_COVER",	    "AL_CARRY",	  "AL_RECOVER_U", "EVICT_U",
-	"STAMP",	 "TABLE_WAL",	    "LEAVE_CSUM", "CSUM_VERIFY",  "JOURNAL_PREFIX",
-	"CSUM_DISTRUST", "MARK_TABLE_ZERO", "MARK_MOVE",  "PRUNE_FLUSH"};
+static const char *const rules[] = {"SEAL",
+				    "ROLLBACK",
+				    "REUSE",
+				    "ORDER_FLUSH",
+				    "TAIL_MOVE",
+				    "TAIL_SEAL",
+				    "AL_COVER",
+				    "AL_CARRY",
+				    "AL_RECOVER_U",
+				    "EVICT_U",
+				    "STAMP",
+				    "TABLE_WAL",
+				    "LEAVE_CSUM",
+				    "CSUM_VERIFY",
+				    "JOURNAL_PREFIX",
+				    "CSUM_DISTRUST",
+				    "MARK_TABLE_ZERO",
+				    "MARK_MOVE",
+				    "PRUNE_FLUSH",
+				    "CACHE_DATA_FIRST",
+				    "CACHE_COMMIT",
+				    "CACHE_UPDATE",
+				    "CACHE_INVALIDATE",
+				    "CACHE_DRAIN_FIRST",
+				    "CACHE_BIND",
+				    "CACHE_UNBIND"};
+
+static bool is_cache_rule(const char *name)
+{
+	return !strncmp(name, "CACHE_", 6);
+}
 
 /* Each rule in a process of its own. Return: rules whose absence went unnoticed. */
 static int all_rules(uint64_t seed, uint64_t points)
@@ -319,7 +342,7 @@ static int all_rules(uint64_t seed, uint64_t points)
 		fflush(stdout);
 		pid = fork();
 		if (pid == 0) {
-			struct counts n = {0};
+			struct counts n = {.with_cache = is_cache_rule(rules[i])};
 			bool found = leave_out(rules[i]);
 
 			if (found) {
@@ -358,11 +381,20 @@ static void print_counts(const struct counts *n, double seconds)
 	       (unsigned long long)n->worn, (unsigned long long)n->open_failed,
 	       (unsigned long long)n->unverified, (unsigned long long)n->carried,
 	       (unsigned long long)n->equal, (unsigned long long)n->masks);
+	if (n->with_cache)
+		printf("cuts_with_dirty_lines=%llu cuts_during_removal=%llu cuts_while_binding=%llu "
+		       "cache_hits=%llu ssd_faults=%llu\n",
+		       (unsigned long long)n->cuts_dirty, (unsigned long long)n->cuts_removing,
+		       (unsigned long long)n->cuts_binding, (unsigned long long)n->cache_hits,
+		       (unsigned long long)n->ssd_faults);
 }
 
 /* A run that met none of something has not tested it. */
 static bool met_everything(const struct counts *n)
 {
+	if (n->with_cache)
+		return n->cuts_dirty && n->cuts_removing && n->cuts_binding && n->cache_hits &&
+		       n->ssd_faults && n->failed_store && n->torn && n->second && n->kills;
 	return n->inflight && n->changed && n->torn && n->second && n->closes && n->rots &&
 	       n->nospace && n->unknown && n->checkpoints && n->evictions && n->lost_pages &&
 	       n->failed_data && n->failed_store && n->kills && n->unreadable && n->worn &&
@@ -380,7 +412,7 @@ static double now_seconds(void)
 static int usage(const char *me)
 {
 	fprintf(stderr,
-		"usage: %s [--points N] [--seed S] [--leave-out RULE] [--all-rules]\n"
+		"usage: %s [--points N] [--seed S] [--cache] [--leave-out RULE] [--all-rules]\n"
 		"--leave-out and --all-rules need a build of the preset \"switches\".\n",
 		me);
 	return 2;
@@ -401,6 +433,8 @@ int main(int argc, char **argv)
 			seed = strtoull(argv[++i], NULL, 0);
 		else if (!strcmp(argv[i], "--leave-out") && i + 1 < argc)
 			rule = argv[++i];
+		else if (!strcmp(argv[i], "--cache"))
+			n.with_cache = true;
 		else if (!strcmp(argv[i], "--all-rules"))
 			every_rule = true;
 		else
@@ -410,6 +444,7 @@ int main(int argc, char **argv)
 		return all_rules(seed, points) != 0;
 	if (rule && !leave_out(rule))
 		return usage(argv[0]);
+	n.with_cache |= rule && is_cache_rule(rule);
 	found = run(seed, points, &n, true);
 	print_counts(&n, now_seconds() - start);
 	if (rule) {

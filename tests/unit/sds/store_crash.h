@@ -34,6 +34,8 @@ struct counts {
 		second, closes, rots, nospace;
 	uint64_t unknown, checkpoints, evictions, lost_pages, unreadable, worn, open_failed,
 		unverified, carried, equal, masks;
+	bool with_cache;
+	uint64_t cuts_dirty, cuts_removing, cuts_binding, cache_hits, ssd_faults;
 };
 
 struct crash {
@@ -56,6 +58,8 @@ struct crash {
 	unsigned stamp_count;
 	uint64_t stamp_gen, stamp_birth[4];
 	uint32_t equal_mark;
+	enum sds_dcache_mode cache_mode;
+	unsigned ssd_fault_in;
 	struct counts *n;
 };
 
@@ -85,5 +89,9 @@ static inline void crash_note_mark(uint8_t state, uint32_t ver[8])
 /* Reads everything and compares; @twice: it must be what was read before. */
 void crash_check_all(struct crash *t, bool twice);
 void crash_rot_one(struct crash *t);
+/* With --cache: before each cycle, before each step, and before each cut. */
+void crash_cache_plan(struct crash *t);
+void crash_cache_step(struct crash *t);
+void crash_cache_note_cut(struct crash *t);
 
 #endif

@@ -13,11 +13,22 @@ void rig_init(struct rig *r, uint64_t seed, uint64_t bytes, bool write_back)
 	r->data = sds_aligned(ASH_CHUNK_BYTES);
 	assert(r->data);
 	r->gen = 1;
+	ash_list_init(&r->retired);
+}
+
+static void forget_cache(struct rig *r)
+{
+	sds_dcache_forget(r->dcache);
+	sds_dcache_forget_retired(&r->retired);
+	r->dcache = NULL;
 }
 
 void rig_done(struct rig *r)
 {
 	sds_store_forget(r->store);
+	forget_cache(r);
+	if (r->ssd)
+		simdisk_free(r->ssd);
 	simdisk_free(r->disk);
 	simworld_done(&r->w);
 	free(r->data);
@@ -36,6 +47,8 @@ static void on_open(void *arg, int result, struct sds_store *store)
 	struct rig *r = arg;
 
 	r->store = store;
+	if (r->dcache)
+		sds_dcache_set_store(r->dcache, store);
 	on_result(arg, result);
 }
 
@@ -77,12 +90,40 @@ int rig_probe(struct rig *r)
 	return wait_for(r);
 }
 
-static void open_begin(struct rig *r)
+static void open_store(void *arg, int result)
 {
 	static const uint8_t boot[16] = {1, 2, 3};
+	struct rig *r = arg;
+	struct ash_disk *disk = r->dcache ? sds_dcache_disk(r->dcache) : simdisk_handle(r->disk);
+
+	if (result)
+		on_result(r, result);
+	else
+		r->store = sds_store_open(&r->w.port, disk, boot, on_open, r);
+}
+
+static void open_begin(struct rig *r)
+{
+	uint8_t a[ASH_BLOCK_BYTES], b[ASH_BLOCK_BYTES];
+	struct sds_label_full full = {0};
 
 	r->flag = false;
-	r->store = sds_store_open(&r->w.port, simdisk_handle(r->disk), boot, on_open, r);
+	if (r->ssd) {
+		forget_cache(r);
+		r->dcache = sds_dcache_new(&r->w.port, simdisk_handle(r->disk), &r->retired);
+		simdisk_peek(r->disk, SDS_LABEL_A_OFFSET, a);
+		simdisk_peek(r->disk, SDS_LABEL_B_OFFSET, b);
+		sds_label_choose(a, 0, b, 0, &full);
+	}
+	if (full.label.cache.binding)
+		sds_dcache_recover(r->dcache, simdisk_handle(r->ssd), &full.label, open_store, r);
+	else
+		open_store(r, 0);
+}
+
+int rig_attach_cache(struct rig *r)
+{
+	return sds_dcache_attach(r->dcache, simdisk_handle(r->ssd), &(struct sds_cache_link){0});
 }
 
 bool rig_open_begin(struct rig *r, unsigned steps)
@@ -101,17 +142,32 @@ int rig_open(struct rig *r)
 	return r->flag ? r->result : -ETIME;
 }
 
+static void on_closed(void *arg, int result)
+{
+	struct rig *r = arg;
+
+	r->store = NULL;
+	r->dcache = NULL;
+	on_result(r, result);
+}
+
+void rig_close_begin(struct rig *r)
+{
+	r->flag = false;
+	if (r->dcache)
+		sds_dcache_set_store(r->dcache, NULL);
+	sds_store_close(r->store, on_closed, r);
+}
+
 int rig_close(struct rig *r)
 {
 	int result;
 
-	r->flag = false;
-	sds_store_close(r->store, on_result, r);
+	rig_close_begin(r);
 	result = wait_for(r);
 	if (result == -ETIME)
 		return result;
-	r->store = NULL;
-	while (r->w.tasks)
+	while (r->w.tasks || (!ash_list_empty(&r->retired) && !r->w.second_hangs))
 		simworld_step(&r->w);
 	return result;
 }
@@ -120,18 +176,23 @@ static void forget(struct rig *r)
 {
 	sds_store_forget(r->store);
 	r->store = NULL;
+	forget_cache(r);
 	simworld_reset(&r->w);
 }
 
 void rig_cut(struct rig *r)
 {
 	simdisk_power_cut(r->disk);
+	if (r->ssd)
+		simdisk_power_cut(r->ssd);
 	forget(r);
 }
 
 void rig_kill(struct rig *r)
 {
 	simdisk_kill(r->disk);
+	if (r->ssd)
+		simdisk_kill(r->ssd);
 	forget(r);
 }
 

@@ -3,6 +3,7 @@
 #ifndef ASHLAR_TESTS_UNIT_SDS_STORE_RIG_H
 #define ASHLAR_TESTS_UNIT_SDS_STORE_RIG_H
 
+#include "sds/core/cache/cache.h"
 #include "sds/core/store/store_int.h"
 #include "tests/unit/sds/simdisk.h"
 
@@ -10,6 +11,9 @@ struct rig {
 	struct simworld w;
 	struct simdisk *disk;
 	struct sds_store *store;
+	struct simdisk *ssd;	   /* if set, the store is opened on a cache */
+	struct sds_dcache *dcache; /* while it is open */
+	struct ash_list retired;
 	bool flag;
 	int result;
 	struct sds_label label;
@@ -31,6 +35,9 @@ int rig_format(struct rig *r, const struct sds_format_params *params);
 int rig_open(struct rig *r);
 /* Ends after @steps of the world, perhaps in the midst of it. Return: it was over. */
 bool rig_open_begin(struct rig *r, unsigned steps);
+/* Sets r->flag, and clears r->store, when the store is closed. */
+void rig_close_begin(struct rig *r);
+int rig_attach_cache(struct rig *r);
 int rig_close(struct rig *r);
 /* Power cut, or only the process dies: the store is forgotten. */
 void rig_cut(struct rig *r);

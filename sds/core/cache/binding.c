@@ -1,0 +1,251 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Binds a share to its disk for write-back mode, and recovers it after a restart.
+ *
+ * Binding: write an empty table and a header with a new random number, then put that number into
+ * the disk's label. Unbinding: drain, clear the label, then the header. While bound, the header and
+ * the label count up in lockstep, which exposes an older image of either disk.
+ */
+#include "sds/core/cache/cache_int.h"
+
+#define META_BLOCKS DC_REQUEST_LINES
+#define CHANGED_HEADER_NS (1000 * DC_MS)
+#define IDLE_HEADER_NS (10000 * DC_MS) /* an SSD that has vanished is noticed by then */
+#define SEQ_AHEAD_MAX 2U	       /* one step, and a label copy that is one write behind */
+
+static void meta_submit(struct dc_tier *t, unsigned kind, uint64_t block, uint32_t blocks,
+			void (*done)(struct ash_disk_op *op, int result))
+{
+	dc_op_init(&t->meta_op, kind, block, blocks ? t->meta : NULL, blocks,
+		   kind == ASH_DISK_WRITE);
+	t->meta_op.done = done;
+	t->meta_op.owner = t;
+	t->meta_busy = true;
+	dc_ssd_submit(t, &t->meta_op);
+}
+
+/* NULL if the tier has stopped. */
+static struct dc_tier *meta_completed(struct ash_disk_op *op, int result)
+{
+	struct dc_tier *t = op->owner;
+
+	t->meta_busy = false;
+	return dc_ssd_completed(t, result) ? t : NULL;
+}
+
+static uint32_t table_piece(const struct dc_tier *t)
+{
+	uint32_t left = sds_share_table_blocks(t->lines.count) - t->table_at;
+
+	return left < META_BLOCKS ? left : META_BLOCKS;
+}
+
+/* ------------------------------------------------------------ recovery */
+
+static int load_block(struct dc_tier *t, uint32_t index, const uint8_t *in)
+{
+	uint64_t blocks[SDS_SHARE_TABLE_LINES];
+	int err = sds_share_table_decode(t->header.binding, index, in, blocks);
+
+	for (uint32_t i = 0; !err && i < SDS_SHARE_TABLE_LINES; i++) {
+		uint32_t slot = index * SDS_SHARE_TABLE_LINES + i;
+
+		if (!blocks[i])
+			continue;
+		if (slot >= t->lines.count || blocks[i] < DC_FIRST_BLOCK ||
+		    blocks[i] >= t->cache->disk.bytes / ASH_BLOCK_BYTES ||
+		    dc_line_find(&t->lines, blocks[i]) != DC_NONE)
+			return -EBADMSG;
+		dc_line_reserve_at(&t->lines, slot, blocks[i]);
+		dc_line_set(&t->lines, slot, DC_DIRTY);
+	}
+	return err;
+}
+
+static void table_read(struct ash_disk_op *op, int result)
+{
+	struct dc_tier *t = meta_completed(op, result);
+	int err = 0;
+
+	if (!t)
+		return;
+	for (size_t i = 0, count = table_piece(t); i < count && !err; i++)
+		err = load_block(t, t->table_at++, t->meta + i * ASH_BLOCK_BYTES);
+	if (err) {
+		dc_tier_stop(t, err);
+	} else if (table_piece(t)) {
+		meta_submit(t, ASH_DISK_READ, 1 + (uint64_t)t->table_at, table_piece(t),
+			    table_read);
+	} else {
+		t->binding = DC_BOUND;
+		t->ready = true;
+		t->cache->recovered(t->cache->recovered_arg, 0);
+	}
+}
+
+static int check_header(struct dc_tier *t)
+{
+	struct sds_share_header found;
+	int err = sds_share_header_decode(t->meta, &found);
+
+	if (err)
+		return err == -ENODATA ? -ESTALE : err;
+	if (found.binding != t->header.binding ||
+	    memcmp(found.device_uuid, t->header.device_uuid, 16) != 0 ||
+	    found.seq < t->header.seq || found.seq - t->header.seq > SEQ_AHEAD_MAX)
+		return -ESTALE;
+	if (found.lines != t->lines.count)
+		return -EBADMSG;
+	t->header = found;
+	return 0;
+}
+
+static void header_read(struct ash_disk_op *op, int result)
+{
+	struct dc_tier *t = meta_completed(op, result);
+	int err = t ? check_header(t) : 0;
+
+	if (err)
+		dc_tier_stop(t, err);
+	else if (t)
+		meta_submit(t, ASH_DISK_READ, 1, table_piece(t), table_read);
+}
+
+static void flushed(struct ash_disk_op *op, int result)
+{
+	struct dc_tier *t = meta_completed(op, result);
+
+	if (t)
+		meta_submit(t, ASH_DISK_READ, 0, 1, header_read);
+}
+
+/* A killed process may have left writes in the SSD's volatile cache, on which we will rely. */
+void dc_binding_load(struct dc_tier *t, const struct sds_label *label)
+{
+	t->header.binding = label->cache.binding;
+	t->header.seq = label->cache.seq;
+	memcpy(t->header.device_uuid, label->device_uuid, 16);
+	meta_submit(t, ASH_DISK_FLUSH, 0, 0, flushed);
+}
+
+/* ------------------------------------------------------------ binding and unbinding */
+
+static void header_written(struct ash_disk_op *op, int result)
+{
+	meta_completed(op, result);
+}
+
+static void write_header(struct dc_tier *t)
+{
+	t->changed = false;
+	t->header_ns = t->port->turn_ns;
+	sds_share_header_encode(&t->header, t->meta);
+	meta_submit(t, ASH_DISK_WRITE, 0, 1, header_written);
+}
+
+static void table_written(struct ash_disk_op *op, int result);
+
+static void write_table(struct dc_tier *t)
+{
+	uint32_t first = t->table_at, count = table_piece(t);
+
+	for (size_t i = 0; i < count; i++)
+		dc_table_encode(t, t->table_at++, t->meta + i * ASH_BLOCK_BYTES);
+	meta_submit(t, ASH_DISK_WRITE, 1 + (uint64_t)first, count, table_written);
+}
+
+static void table_written(struct ash_disk_op *op, int result)
+{
+	struct dc_tier *t = meta_completed(op, result);
+
+	if (t && table_piece(t))
+		write_table(t);
+	else if (t)
+		write_header(t);
+}
+
+static void format(struct dc_tier *t, const struct sds_label *label)
+{
+	t->binding = DC_FORMATTING;
+	t->header = (struct sds_share_header){
+		.binding = t->port->rand64(t->port) | 1, .seq = 1, .lines = t->lines.count};
+	memcpy(t->header.device_uuid, label->device_uuid, 16);
+	t->table_at = 0;
+	write_table(t);
+}
+
+static void name_in_label(struct dc_tier *t)
+{
+	t->name.binding = t->header.binding;
+	t->name.seq = t->header.seq;
+	sds_store_note_cache(t->cache->store, &t->name);
+}
+
+/* Tells whoever wants to reuse the SSD that it holds nothing of value. */
+static void unbound(struct dc_tier *t)
+{
+	t->binding = DC_UNBOUND;
+	t->header.binding = 0;
+	write_header(t);
+}
+
+/* No line is dirty or about to be, and the table on the SSD is empty. */
+static bool is_drained(const struct dc_tier *t)
+{
+	ash_list_each(l, &t->active)
+		if (ash_container_of(l, struct dc_request, link)->absorbs)
+			return false;
+	return !t->lines.dirty && !t->drain.inflight;
+}
+
+static void bound_pulse(struct dc_tier *t, const struct sds_label *label)
+{
+	uint64_t due_ns = t->header_ns + (t->changed ? CHANGED_HEADER_NS : IDLE_HEADER_NS);
+
+	if (!dc_absorbs(t) && (is_drained(t) || !ASH_RULE(CACHE_UNBIND))) {
+		t->binding = DC_UNBINDING;
+		sds_store_note_cache(t->cache->store, &(struct sds_cache_link){0});
+	} else if (label->cache.seq != t->header.seq) {
+		name_in_label(t);
+	} else if (label->durable_cache.seq == t->header.seq && t->port->turn_ns >= due_ns) {
+		t->header.seq++;
+		write_header(t);
+	}
+}
+
+void dc_binding_pulse(struct dc_tier *t)
+{
+	const struct sds_label *label = sds_store_label(t->cache->store);
+
+	if (t->meta_busy)
+		return;
+	switch (t->binding) {
+	case DC_UNBOUND:
+		if (t->cache->mode == SDS_DCACHE_OFF)
+			dc_tier_stop(t, 0);
+		else if (t->cache->mode == SDS_DCACHE_WRITE_BACK && t->ready)
+			format(t, label);
+		break;
+	case DC_FORMATTING:
+		if (t->cache->mode != SDS_DCACHE_WRITE_BACK) {
+			unbound(t);
+			break;
+		}
+		t->binding = DC_BINDING;
+		name_in_label(t);
+		break;
+	case DC_BINDING:
+		if (label->durable_cache.binding == t->header.binding || !ASH_RULE(CACHE_BIND))
+			t->binding = DC_BOUND;
+		break;
+	case DC_BOUND:
+		bound_pulse(t, label);
+		break;
+	case DC_UNBINDING:
+		if (!label->durable_cache.binding)
+			unbound(t);
+		break;
+	default:
+		break;
+	}
+}

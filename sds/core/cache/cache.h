@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Disk cache: a struct ash_disk between a store and its disk that keeps 4 KiB blocks on a faster
+ * disk, "the SSD", which may also be memory. Without an SSD it passes operations through.
+ * docs/internals/cache.md has the protocol and the format.
+ *
+ * It keeps the promises of the disk below. Whatever it acknowledges from the SSD is durable there,
+ * so flushes and the SSD's volatile cache are independent.
+ *
+ * Context: the reactor's thread. Only the store submits operations, each with one iovec.
+ */
+#ifndef ASHLAR_SDS_CORE_CACHE_CACHE_H
+#define ASHLAR_SDS_CORE_CACHE_CACHE_H
+
+#include "common/base/list.h"
+#include "sds/core/store/store.h"
+
+struct sds_dcache;
+
+enum sds_dcache_mode { SDS_DCACHE_OFF, SDS_DCACHE_READ, SDS_DCACHE_WRITE_BACK };
+
+/**
+ * sds_dcache_new() - wrap @lower, which it then owns. Closing the wrapper closes both and frees it.
+ * @retired: the caller's list, for SSDs that were given up with operations in flight.
+ */
+struct sds_dcache *sds_dcache_new(struct ash_port *port, struct ash_disk *lower,
+				  struct ash_list *retired);
+struct ash_disk *sds_dcache_disk(struct sds_dcache *c);
+/* Free without I/O, as sds_store_forget() does. @c may be NULL. */
+void sds_dcache_forget(struct sds_dcache *c);
+void sds_dcache_forget_retired(struct ash_list *retired);
+
+/* The open store above it; NULL again before that is closed or abandoned. */
+void sds_dcache_set_store(struct sds_dcache *c, struct sds_store *store);
+
+/**
+ * sds_dcache_attach() - start to use @ssd, empty. Needs a store, and no SSD attached.
+ * @link: uuid and share, by which the label will name the SSD.
+ * Return: 0; -EOVERFLOW too small; -ENOMEM. The cache closes @ssd in every case.
+ */
+int sds_dcache_attach(struct sds_dcache *c, struct ash_disk *ssd,
+		      const struct sds_cache_link *link);
+/* The same with @bytes of memory, for read mode only. */
+int sds_dcache_attach_ram(struct sds_dcache *c, uint64_t bytes);
+/**
+ * sds_dcache_recover() - attach the SSD that @label is bound to, before the store is opened.
+ * @done: 0; -ESTALE it belongs to another binding, or one of the two disks was rolled back;
+ *        -EBADMSG damaged; -errno. The cache closes @ssd in every case. After an error the wrapper
+ *        can only be closed.
+ */
+void sds_dcache_recover(struct sds_dcache *c, struct ash_disk *ssd, const struct sds_label *label,
+			void (*done)(void *arg, int result), void *arg);
+/* The goal that pulses work towards. SDS_DCACHE_OFF drains, then closes the SSD. */
+void sds_dcache_set_mode(struct sds_dcache *c, enum sds_dcache_mode mode);
+/* Every few tens of milliseconds. */
+void sds_dcache_pulse(struct sds_dcache *c);
+
+/**
+ * struct sds_dcache_stats - the counters restart with every SSD.
+ * @mode: the one that has been reached. Write-back lasts until the label is unbound.
+ * @bound: the label names the SSD, or may.
+ * @error: why the last SSD was given up, or 0. If it was bound, the store has failed.
+ * @disk_failed: that error came from the disk below, during a write-back.
+ * @served: the part of the store's transfers and their wait that never reached the disk below.
+ */
+struct sds_dcache_stats {
+	enum sds_dcache_mode mode;
+	bool bound, disk_failed;
+	int error;
+	uint64_t bytes, used_bytes, dirty_bytes, drained_bytes;
+	uint64_t read_hits, read_misses, write_hits, write_misses;
+	struct {
+		uint64_t work, wait_ns;
+	} served;
+};
+void sds_dcache_stats(const struct sds_dcache *c, struct sds_dcache_stats *ret_stats);
+
+#endif

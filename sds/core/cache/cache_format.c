@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/cache/cache_format.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "common/base/crc.h"
+
+#define LABEL_MAGIC 0x0a0d636c48534101ULL
+#define HEADER_MAGIC 0x0a0d736c48534101ULL
+#define VERSION 1U
+#define SECTOR_BYTES 512U
+#define SECTORS (ASH_BLOCK_BYTES / SECTOR_BYTES)
+#define SECTOR_LINES (SDS_SHARE_TABLE_LINES / SECTORS)
+#define LINES_MAX (1U << 31)
+#define SHARE_MAX_BYTES (1ULL << 56)
+
+/* Both the label and the header. */
+struct disk_record {
+	ash_le64 magic;
+	ash_le32 version;
+	ash_le32 crc; /* of the record with crc = 0 */
+	uint8_t uuid[16];
+	ash_le64 value[3];
+};
+
+struct disk_sector {
+	ash_le64 block[SECTOR_LINES];
+	ash_le64 check;
+};
+_Static_assert(sizeof(struct disk_sector) == SECTOR_BYTES, "a sector is written atomically");
+
+static void record_encode(uint64_t magic, const uint8_t uuid[16], const uint64_t value[3],
+			  uint8_t out[ASH_BLOCK_BYTES])
+{
+	struct disk_record d = {.magic = ash_put64(magic), .version = ash_put32(VERSION)};
+
+	memcpy(d.uuid, uuid, sizeof(d.uuid));
+	for (unsigned i = 0; i < 3; i++)
+		d.value[i] = ash_put64(value[i]);
+	d.crc = ash_put32(ash_crc32c(&d, sizeof(d)));
+	memset(out, 0, ASH_BLOCK_BYTES);
+	memcpy(out, &d, sizeof(d));
+}
+
+/* Fuzzers must reach the code behind a checksum. */
+static bool matches(uint64_t stored, uint64_t computed)
+{
+#ifdef FUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION
+	return true;
+#else
+	return stored == computed;
+#endif
+}
+
+static int record_decode(uint64_t magic, const uint8_t in[ASH_BLOCK_BYTES], uint8_t ret_uuid[16],
+			 uint64_t ret_value[3])
+{
+	struct disk_record d;
+	uint32_t crc;
+
+	memcpy(&d, in, sizeof(d));
+	if (ash_get64(d.magic) != magic)
+		return -ENODATA;
+	crc = ash_get32(d.crc);
+	d.crc = ash_put32(0);
+	if (!matches(crc, ash_crc32c(&d, sizeof(d))) || ash_get32(d.version) != VERSION)
+		return -EBADMSG;
+	memcpy(ret_uuid, d.uuid, sizeof(d.uuid));
+	for (unsigned i = 0; i < 3; i++)
+		ret_value[i] = ash_get64(d.value[i]);
+	return 0;
+}
+
+void sds_ssd_label_encode(const struct sds_ssd_label *label, uint8_t out[ASH_BLOCK_BYTES])
+{
+	record_encode(LABEL_MAGIC, label->uuid, (uint64_t[3]){label->shares, label->share_bytes},
+		      out);
+}
+
+int sds_ssd_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_ssd_label *ret_label)
+{
+	struct sds_ssd_label label;
+	uint64_t value[3];
+	int err = record_decode(LABEL_MAGIC, in, label.uuid, value);
+
+	if (err)
+		return err;
+	if (!value[0] || value[0] > SDS_SHARES_MAX || value[1] < SDS_SHARE_MIN_BYTES ||
+	    value[1] > SHARE_MAX_BYTES || value[1] % ASH_BLOCK_BYTES)
+		return -EBADMSG;
+	label.shares = (uint32_t)value[0];
+	label.share_bytes = value[1];
+	*ret_label = label;
+	return 0;
+}
+
+void sds_share_header_encode(const struct sds_share_header *header, uint8_t out[ASH_BLOCK_BYTES])
+{
+	record_encode(HEADER_MAGIC, header->device_uuid,
+		      (uint64_t[3]){header->binding, header->seq, header->lines}, out);
+}
+
+int sds_share_header_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_share_header *ret_header)
+{
+	uint64_t value[3];
+	int err = record_decode(HEADER_MAGIC, in, ret_header->device_uuid, value);
+
+	if (err)
+		return err;
+	ret_header->binding = value[0];
+	ret_header->seq = value[1];
+	ret_header->lines = value[2];
+	return 0;
+}
+
+/* A sector of another binding or from another position does not pass. */
+static uint64_t sector_check(const struct disk_sector *d, uint64_t binding, uint64_t position)
+{
+	return binding ^ position << 32 ^ ash_crc32c(d->block, sizeof(d->block));
+}
+
+void sds_share_table_encode(uint64_t binding, uint32_t index,
+			    const uint64_t blocks[SDS_SHARE_TABLE_LINES],
+			    uint8_t out[ASH_BLOCK_BYTES])
+{
+	for (size_t s = 0; s < SECTORS; s++) {
+		struct disk_sector d;
+
+		for (size_t i = 0; i < SECTOR_LINES; i++)
+			d.block[i] = ash_put64(blocks[s * SECTOR_LINES + i]);
+		d.check = ash_put64(sector_check(&d, binding, (uint64_t)index * SECTORS + s));
+		memcpy(out + s * SECTOR_BYTES, &d, sizeof(d));
+	}
+}
+
+int sds_share_table_decode(uint64_t binding, uint32_t index, const uint8_t in[ASH_BLOCK_BYTES],
+			   uint64_t ret_blocks[SDS_SHARE_TABLE_LINES])
+{
+	for (size_t s = 0; s < SECTORS; s++) {
+		struct disk_sector d;
+
+		memcpy(&d, in + s * SECTOR_BYTES, sizeof(d));
+		if (!matches(ash_get64(d.check),
+			     sector_check(&d, binding, (uint64_t)index * SECTORS + s)))
+			return -EBADMSG;
+		for (size_t i = 0; i < SECTOR_LINES; i++)
+			ret_blocks[s * SECTOR_LINES + i] = ash_get64(d.block[i]);
+	}
+	return 0;
+}
+
+uint32_t sds_share_lines(uint64_t share_bytes)
+{
+	uint64_t blocks = share_bytes / ASH_BLOCK_BYTES, lines;
+
+	if (blocks < 3)
+		return 0;
+	lines = (blocks - 2) * SDS_SHARE_TABLE_LINES / (SDS_SHARE_TABLE_LINES + 1);
+	return lines < LINES_MAX ? (uint32_t)lines : LINES_MAX;
+}

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The on-disk format of a cache SSD, with pure encoders and decoders (docs/internals/cache.md).
+ * Every structure fits one 512-byte sector, so a power cut leaves it old or new.
+ */
+#ifndef ASHLAR_SDS_CORE_CACHE_CACHE_FORMAT_H
+#define ASHLAR_SDS_CORE_CACHE_CACHE_FORMAT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "proto/wire/wire.h"
+
+#define SDS_SSD_MARGIN_BYTES (1ULL << 20) /* unused by shares, at both ends */
+#define SDS_SHARE_MIN_BYTES (16ULL << 20)
+#define SDS_SHARES_MAX 64U
+#define SDS_SHARE_TABLE_LINES 504U /* in one block */
+
+/* Block 0 of the SSD. The shares follow the first margin. */
+struct sds_ssd_label {
+	uint8_t uuid[16];
+	uint32_t shares;
+	uint64_t share_bytes;
+};
+
+/* Block 0 of a share. @binding 0: no device needs the share. */
+struct sds_share_header {
+	uint64_t binding, seq, lines;
+	uint8_t device_uuid[16];
+};
+
+/* Decoders return 0, -ENODATA for something else, or -EBADMSG. */
+void sds_ssd_label_encode(const struct sds_ssd_label *label, uint8_t out[ASH_BLOCK_BYTES]);
+int sds_ssd_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_ssd_label *ret_label);
+void sds_share_header_encode(const struct sds_share_header *header, uint8_t out[ASH_BLOCK_BYTES]);
+int sds_share_header_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_share_header *ret_header);
+
+/* Table block @index: for each line, the disk block whose only current copy it holds, or 0. */
+void sds_share_table_encode(uint64_t binding, uint32_t index,
+			    const uint64_t blocks[SDS_SHARE_TABLE_LINES],
+			    uint8_t out[ASH_BLOCK_BYTES]);
+int sds_share_table_decode(uint64_t binding, uint32_t index, const uint8_t in[ASH_BLOCK_BYTES],
+			   uint64_t ret_blocks[SDS_SHARE_TABLE_LINES]);
+
+/* A share is its header, its table and its lines. */
+uint32_t sds_share_lines(uint64_t share_bytes);
+
+static inline uint32_t sds_share_table_blocks(uint32_t lines)
+{
+	return (lines + SDS_SHARE_TABLE_LINES - 1) / SDS_SHARE_TABLE_LINES;
+}
+
+static inline uint64_t sds_ssd_share_offset(const struct sds_ssd_label *label, uint32_t share)
+{
+	return SDS_SSD_MARGIN_BYTES + share * label->share_bytes;
+}
+
+#endif

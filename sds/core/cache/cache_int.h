@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Inside of the disk cache.
+ *
+ * Every operation and every write-back is a request that locks its range of the disk; only reads
+ * share a lock. These rules keep data current across a crash:
+ *
+ *  1. The table on the SSD lists dirty lines only. Clean lines are forgotten at a restart.
+ *  2. A line's data is durable before the table lists it, and the table before the write completes.
+ *  3. Every write of a dirty block updates its line, durably, even if it also goes to the disk.
+ *  4. A line leaves the table only after its block is durable on the disk, and keeps its range lock
+ *     and its place until that change is durable.
+ *  5. Lines are dirty only while the disk's label names the share.
+ */
+#ifndef ASHLAR_SDS_CORE_CACHE_CACHE_INT_H
+#define ASHLAR_SDS_CORE_CACHE_CACHE_INT_H
+
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+
+#include "common/base/switches.h"
+#include "sds/core/cache/cache.h"
+#include "sds/core/cache/cache_format.h"
+
+#define DC_MS 1000000ULL
+#define DC_NONE UINT32_MAX
+#define DC_REQUEST_LINES 32U /* from this length on, as in scrub and resync, operations bypass */
+#define DC_REQUESTS 128U
+#define DC_REGION_BLOCKS 256U
+#define DC_COMMIT_BLOCKS 64U
+#define DC_STREAMS 16U
+#define DC_FIRST_BLOCK 512U /* the labels, below it, are never cached */
+
+enum dc_line_state { DC_FREE, DC_RESERVED, DC_CLEAN, DC_DIRTY };
+
+struct dc_line {
+	uint64_t block : 44, pins : 8, state : 2, referenced : 1, crc_known : 1;
+	uint32_t crc;
+	uint32_t next; /* in its bucket: index + 1, or 0 */
+};
+
+struct dc_lines {
+	struct dc_line *line;
+	uint32_t *bucket;  /* index + 1, or 0 */
+	uint16_t *ghost;   /* tags of blocks that missed recently */
+	uint64_t *regions; /* bitmap: the region may have a dirty line */
+	uint32_t count, used, dirty, hand;
+	uint64_t region_count;
+	bool wrapped; /* allocation has begun to evict */
+};
+
+enum dc_wait { DC_WAIT_LOCK, DC_WAIT_DISK, DC_WAIT_SSD };
+
+struct dc_request {
+	struct ash_list link; /* in dc_tier.active or .idle */
+	struct dc_tier *tier;
+	struct ash_disk_op *op; /* NULL in a write-back, and once it has completed */
+	uint64_t first, end;	/* the locked blocks */
+	bool shared, admit;	/* its lock; its blocks are to be filled */
+	bool absorbs, drains;
+	enum dc_wait wait;
+	void (*then)(struct dc_request *r); /* after its SSD transfer or commit */
+	struct dc_request *next_commit;
+
+	/* The window: pinned lines for the blocks from @at, or DC_NONE, and their data. */
+	uint64_t at;
+	unsigned count, pending;
+	uint32_t slot[DC_REQUEST_LINES];
+	uint8_t *data; /* the SSD never gets the store's memory, so it can be abandoned */
+
+	struct ash_disk_op disk_op, ssd_op[DC_REQUEST_LINES];
+};
+
+struct dc_queue {
+	struct ash_disk_op *head, *tail;
+};
+
+enum dc_binding { DC_UNBOUND, DC_LOADING, DC_FORMATTING, DC_BINDING, DC_BOUND, DC_UNBINDING };
+
+/* One use of one SSD. Once stopped it lives on until its last operation has completed. */
+struct dc_tier {
+	struct sds_dcache *cache; /* NULL once it is stopped and has left the disk */
+	struct ash_port *port;
+	struct ash_disk *ssd;
+	struct ash_list link; /* in the list of retired ones */
+	struct ash_task reap;
+	bool ready; /* operations from before the attachment have completed */
+	bool stopped, reaping, in_ram;
+	uint64_t attached_ns, late_ns;
+	unsigned disk_ops, ssd_ops;
+	struct dc_lines lines;
+	struct sds_dcache_stats stats;
+
+	/* requests.c */
+	struct dc_request *requests;
+	uint8_t *buffers;
+	struct ash_list active, idle;
+	struct dc_queue waiting;
+	struct dc_stream {
+		uint64_t end, blocks;
+	} stream[DC_STREAMS];
+	unsigned next_stream;
+
+	/* flash.c */
+	struct {
+		struct dc_request *head, *tail, *batch;
+		unsigned pending;
+		uint8_t *data;
+		struct ash_disk_op op[DC_COMMIT_BLOCKS];
+	} commit;
+
+	/* drain.c */
+	struct {
+		uint64_t cursor, credit;
+		uint64_t busy_ns;    /* when the store last had an operation at the disk */
+		uint64_t trickle_ns; /* of the next write-back on a disk that is never idle */
+		uint64_t pause_ns;
+		unsigned inflight, disk_ops;
+		bool entered; /* the cursor is inside a region whose bit it has cleared */
+	} drain;
+
+	/* binding.c */
+	enum dc_binding binding;
+	struct sds_cache_link name;
+	struct sds_share_header header;
+	bool changed, meta_busy;
+	uint64_t header_ns;
+	uint32_t table_at;
+	uint8_t *meta;
+	struct ash_disk_op meta_op;
+};
+
+struct sds_dcache {
+	struct ash_disk disk;
+	struct ash_disk *lower;
+	struct ash_port *port;
+	struct ash_list *retired;
+	struct sds_store *store;
+	struct dc_tier *tier;
+	enum sds_dcache_mode mode;
+	int error;
+	bool failed, disk_failed; /* a bound SSD was given up */
+	unsigned disk_ops;	  /* of requests, also of stopped tiers */
+	uint64_t served_work, served_wait_ns;
+	struct dc_queue refused;
+	struct ash_task task;
+	bool posted, closing, recovery_failed;
+	void (*recovered)(void *arg, int result);
+	void *recovered_arg;
+	void (*closed)(void *arg);
+	void *closed_arg;
+};
+
+static inline void dc_queue_push(struct dc_queue *q, struct ash_disk_op *op)
+{
+	op->next = NULL;
+	*(q->head ? &q->tail->next : &q->head) = op;
+	q->tail = op;
+}
+
+static inline struct ash_disk_op *dc_queue_pop(struct dc_queue *q)
+{
+	struct ash_disk_op *op = q->head;
+
+	if (op) {
+		q->head = op->next;
+		op->next = NULL;
+	}
+	return op;
+}
+
+static inline void dc_op_init(struct ash_disk_op *op, unsigned kind, uint64_t block, void *data,
+			      uint64_t blocks, bool fua)
+{
+	*op = (struct ash_disk_op){.kind = (uint8_t)kind,
+				   .fua = fua,
+				   .iovcnt = data ? 1 : 0,
+				   .buf_index = -1,
+				   .offset = block * ASH_BLOCK_BYTES,
+				   .bytes = blocks * ASH_BLOCK_BYTES,
+				   .iov = &op->iov1,
+				   .iov1 = {data, blocks * ASH_BLOCK_BYTES}};
+}
+
+static inline bool dc_is_bound(const struct dc_tier *t)
+{
+	return t->binding != DC_UNBOUND && t->binding != DC_FORMATTING;
+}
+
+/* New lines may become dirty. */
+static inline bool dc_absorbs(const struct dc_tier *t)
+{
+	return t->binding == DC_BOUND && t->cache->mode == SDS_DCACHE_WRITE_BACK;
+}
+
+/* cache.c */
+/* Stops using the SSD. If it is bound, the store fails. @error 0: it is no longer needed. */
+void dc_tier_stop(struct dc_tier *t, int error);
+/* After an operation of a stopped tier has completed. */
+void dc_tier_reap(struct dc_tier *t);
+
+/* ram_disk.c. NULL if there is not enough memory. */
+struct ash_disk *dc_ram_disk_new(struct ash_port *port, uint64_t bytes);
+void dc_ram_disk_free(struct ash_disk *disk); /* instead of closing it */
+
+/* lines.c */
+int dc_lines_init(struct dc_lines *l, uint32_t count, uint64_t disk_blocks);
+void dc_lines_done(struct dc_lines *l);
+uint32_t dc_line_find(const struct dc_lines *l, uint64_t block);
+/* Reserves a line for @block, evicting a clean one. DC_NONE if a bounded search finds none. */
+uint32_t dc_line_reserve(struct dc_lines *l, uint64_t block);
+void dc_line_reserve_at(struct dc_lines *l, uint32_t slot, uint64_t block);
+void dc_line_set(struct dc_lines *l, uint32_t slot, enum dc_line_state state);
+/* Remembers a miss. Return: @block has missed before, recently. */
+bool dc_line_missed(struct dc_lines *l, uint64_t block);
+
+/* flash.c. Callbacks do not run once the tier is stopped. */
+/* Reads the window's lines and verifies them, or writes them. It must have at least one. */
+void dc_flash_read(struct dc_request *r, void (*then)(struct dc_request *r));
+void dc_flash_write(struct dc_request *r, bool durable, void (*then)(struct dc_request *r));
+/* Makes the table entries of the window's lines durable. */
+void dc_flash_commit(struct dc_request *r, void (*then)(struct dc_request *r));
+void dc_table_encode(const struct dc_tier *t, uint32_t index, uint8_t out[ASH_BLOCK_BYTES]);
+void dc_ssd_submit(struct dc_tier *t, struct ash_disk_op *op);
+/* First thing in a completion. Return: whether to go on. */
+bool dc_ssd_completed(struct dc_tier *t, int result);
+/* Submit time of the oldest SSD operation in flight, or 0. */
+uint64_t dc_ssd_oldest_ns(const struct dc_tier *t);
+
+/* requests.c */
+void dc_submit(struct dc_tier *t, struct ash_disk_op *op);
+/* NULL if all are in use. The lock is only requested: see dc_request_is_blocked(). */
+struct dc_request *dc_request_get(struct dc_tier *t, uint64_t first, uint64_t end);
+bool dc_request_is_blocked(const struct dc_request *r);
+void dc_request_end(struct dc_request *r);
+/* Sends r->disk_op to the disk. Its callback starts with dc_disk_completed(). */
+void dc_disk_submit(struct dc_request *r);
+bool dc_disk_completed(struct dc_request *r, int result);
+/* Pins the dirty lines among the blocks from @at. Return: their number. */
+unsigned dc_window_of_dirty(struct dc_request *r, uint64_t at);
+
+/* drain.c */
+void dc_drain_run(struct dc_tier *t);
+void dc_drain_start(struct dc_request *r); /* it has got its lock */
+/* Whether @lines more may become dirty. If so, they may oblige the cache to drain as many. */
+bool dc_drain_admits(struct dc_tier *t, unsigned lines, bool hot);
+
+/* binding.c */
+void dc_binding_pulse(struct dc_tier *t);
+void dc_binding_load(struct dc_tier *t, const struct sds_label *label);
+
+#endif

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Writes dirty lines back, in disk order. An idle disk drains at full speed. On a busy one a write
+ * is drained for each one that the cache absorbs near its limit, so that a full cache costs the
+ * disk no more than no cache; and a trickle never stops.
+ */
+#include "common/base/bitmap.h"
+#include "sds/core/cache/cache_int.h"
+
+/* Dirty lines, in percent of all, up to which a write is absorbed. */
+#define COLD_LIMIT_PCT 20U /* of a block that was not used recently */
+#define HOT_LIMIT_PCT 85U
+#define NEAR_LIMIT_PCT 5U
+
+#define CREDIT_MAX_LINES 1024U
+#define DEPTH_MAX 16U
+#define IDLE_NS (10 * DC_MS)
+#define LONG_IDLE_NS (200 * DC_MS)
+#define TRICKLE_NS (1000 * DC_MS)
+#define NO_SPACE_PAUSE_NS (1000 * DC_MS)
+#define SEARCH_STEPS 4096U /* per turn */
+
+bool dc_drain_admits(struct dc_tier *t, unsigned lines, bool hot)
+{
+	uint64_t pct = (uint64_t)(t->lines.dirty + lines) * 100 / t->lines.count;
+	unsigned limit = hot ? HOT_LIMIT_PCT : COLD_LIMIT_PCT;
+
+	if (pct + NEAR_LIMIT_PCT >= limit && (hot || pct <= limit) &&
+	    t->drain.credit < CREDIT_MAX_LINES)
+		t->drain.credit += lines;
+	return pct < limit;
+}
+
+/* ------------------------------------------------------------ one write-back */
+
+static void drained(struct dc_request *r)
+{
+	r->tier->drain.inflight--;
+	dc_request_end(r);
+}
+
+static void written(struct ash_disk_op *op, int result)
+{
+	struct dc_request *r = op->owner;
+	struct dc_tier *t = r->tier;
+
+	t->drain.disk_ops--;
+	if (!dc_disk_completed(r, result))
+		return;
+	if (result == -ENOSPC) { /* a sparse file; its lines stay dirty */
+		ash_bit_set(t->lines.regions, r->first / DC_REGION_BLOCKS);
+		t->drain.pause_ns = t->port->turn_ns + NO_SPACE_PAUSE_NS;
+		drained(r);
+	} else if (result) {
+		t->cache->disk_failed = true;
+		dc_tier_stop(t, result);
+	} else {
+		for (unsigned i = 0; i < r->count; i++)
+			dc_line_set(&t->lines, r->slot[i], DC_CLEAN);
+		t->stats.drained_bytes += op->bytes;
+		dc_flash_commit(r, drained);
+	}
+}
+
+/* Forced, because the kernel reports a failed flush to only one caller, who may be the store. */
+static void fetched(struct dc_request *r)
+{
+	dc_op_init(&r->disk_op, ASH_DISK_WRITE, r->first, r->data, r->count,
+		   ASH_RULE(CACHE_DRAIN_FIRST));
+	r->disk_op.done = written;
+	r->tier->drain.disk_ops++;
+	dc_disk_submit(r);
+}
+
+void dc_drain_start(struct dc_request *r)
+{
+	unsigned dirty = dc_window_of_dirty(r, r->first);
+
+	assert(dirty == r->count); /* only a write-back cleans lines, and those never overlap */
+	dc_flash_read(r, fetched);
+}
+
+/* ------------------------------------------------------------ the sweep */
+
+static bool is_due(const struct dc_tier *t, uint64_t block)
+{
+	uint32_t slot = dc_line_find(&t->lines, block);
+
+	if (slot == DC_NONE || t->lines.line[slot].state != DC_DIRTY)
+		return false;
+	ash_list_each(l, &t->active) {
+		const struct dc_request *r = ash_container_of(l, struct dc_request, link);
+
+		if (r->drains && r->first <= block && block < r->end)
+			return false;
+	}
+	return true;
+}
+
+/* Moves the cursor to the next block to drain. A region's bit is cleared as the sweep enters it. */
+static bool seek(struct dc_tier *t)
+{
+	struct dc_lines *l = &t->lines;
+	uint64_t *at = &t->drain.cursor;
+
+	for (unsigned step = 0, laps = 0; step < SEARCH_STEPS && laps < 2; step++) {
+		uint64_t region = *at / DC_REGION_BLOCKS, word;
+
+		if (region >= l->region_count) {
+			*at = 0;
+			laps++;
+			continue;
+		}
+		if (!t->drain.entered) {
+			word = l->regions[region / 64] >> region % 64;
+			if (!(word & 1)) {
+				region += word ? (uint64_t)__builtin_ctzll(word) : 64 - region % 64;
+				*at = region * DC_REGION_BLOCKS;
+				continue;
+			}
+			ash_bit_clear(l->regions, region);
+			t->drain.entered = true;
+		}
+		if (is_due(t, *at))
+			return true;
+		t->drain.entered = ++*at % DC_REGION_BLOCKS != 0;
+	}
+	return false;
+}
+
+static bool drain_next(struct dc_tier *t)
+{
+	struct dc_request *r;
+	uint64_t first, end;
+
+	if (ash_list_empty(&t->idle) || !seek(t))
+		return false;
+	first = t->drain.cursor;
+	end = first + 1;
+	while (end % DC_REGION_BLOCKS && end - first < DC_REQUEST_LINES && is_due(t, end))
+		end++;
+	t->drain.cursor = end;
+	t->drain.entered = end % DC_REGION_BLOCKS != 0;
+	t->drain.credit -= end - first < t->drain.credit ? end - first : t->drain.credit;
+	t->drain.trickle_ns = t->port->turn_ns + TRICKLE_NS;
+	t->drain.inflight++;
+	r = dc_request_get(t, first, end);
+	r->drains = true;
+	if (!dc_request_is_blocked(r))
+		dc_drain_start(r);
+	return true;
+}
+
+/* How many write-backs may be in flight now. */
+static unsigned depth(const struct dc_tier *t)
+{
+	unsigned others = t->disk_ops - t->drain.disk_ops, share = 1 + others / 2;
+	uint64_t now = t->port->turn_ns, idle_ns = others ? 0 : now - t->drain.busy_ns;
+
+	if (idle_ns >= LONG_IDLE_NS)
+		return DEPTH_MAX;
+	if (!dc_absorbs(t))
+		share++;
+	if (!dc_absorbs(t) || t->drain.credit)
+		return share < DEPTH_MAX ? share : DEPTH_MAX;
+	return idle_ns >= IDLE_NS || now >= t->drain.trickle_ns;
+}
+
+void dc_drain_run(struct dc_tier *t)
+{
+	if (!t->cache->store || t->port->turn_ns < t->drain.pause_ns)
+		return;
+	while (t->lines.dirty && t->drain.inflight < depth(t) && drain_next(t))
+		;
+}

@@ -1,0 +1,449 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Reads and writes of the store. A miss transfers exactly what was asked for, and a write that
+ * finds no room goes to the disk instead of waiting.
+ */
+#include "sds/core/cache/cache_int.h"
+
+#define SEQUENTIAL_BLOCKS 64U /* a stream bypasses the cache from this length on */
+#define FILL_SSD_OPS 64U      /* a busier SSD gets no fills */
+
+/* ------------------------------------------------------------ requests and their locks */
+
+static bool conflicts(const struct dc_request *r, uint64_t first, uint64_t end, bool shared)
+{
+	return r->first < end && first < r->end && !(shared && r->shared);
+}
+
+bool dc_request_is_blocked(const struct dc_request *r)
+{
+	for (const struct ash_list *l = r->tier->active.next; l != &r->link; l = l->next)
+		if (conflicts(ash_container_of(l, struct dc_request, link), r->first, r->end,
+			      r->shared))
+			return true;
+	return false;
+}
+
+struct dc_request *dc_request_get(struct dc_tier *t, uint64_t first, uint64_t end)
+{
+	struct ash_list *l = ash_list_pop(&t->idle);
+	struct dc_request *r;
+
+	if (!l)
+		return NULL;
+	r = ash_container_of(l, struct dc_request, link);
+	r->op = NULL;
+	r->first = first;
+	r->end = end;
+	r->shared = r->admit = r->absorbs = r->drains = false;
+	r->wait = DC_WAIT_LOCK;
+	r->count = 0;
+	ash_list_push_back(&t->active, &r->link);
+	return r;
+}
+
+static void window_close(struct dc_request *r)
+{
+	struct dc_lines *l = &r->tier->lines;
+
+	for (unsigned i = 0; i < r->count; i++) {
+		if (r->slot[i] == DC_NONE)
+			continue;
+		l->line[r->slot[i]].pins--;
+		if (l->line[r->slot[i]].state == DC_RESERVED)
+			dc_line_set(l, r->slot[i], DC_FREE);
+	}
+	r->count = 0;
+}
+
+/* Pins the lines whose state is at least @least. Return: their number. */
+static unsigned window_open(struct dc_request *r, uint64_t at, enum dc_line_state least)
+{
+	struct dc_lines *l = &r->tier->lines;
+	unsigned found = 0;
+
+	window_close(r);
+	r->at = at;
+	r->count = r->end - at < DC_REQUEST_LINES ? (unsigned)(r->end - at) : DC_REQUEST_LINES;
+	for (unsigned i = 0; i < r->count; i++) {
+		uint32_t slot = dc_line_find(l, at + i);
+
+		r->slot[i] = slot != DC_NONE && l->line[slot].state >= least ? slot : DC_NONE;
+		if (r->slot[i] == DC_NONE)
+			continue;
+		l->line[slot].pins++;
+		found++;
+	}
+	return found;
+}
+
+unsigned dc_window_of_dirty(struct dc_request *r, uint64_t at)
+{
+	return window_open(r, at, DC_DIRTY);
+}
+
+/* Reserves and pins lines for the window's blocks that have none. Return: their number. */
+static unsigned window_reserve(struct dc_request *r)
+{
+	struct dc_lines *l = &r->tier->lines;
+	unsigned reserved = 0;
+
+	for (unsigned i = 0; i < r->count; i++) {
+		if (dc_line_find(l, r->at + i) != DC_NONE)
+			continue;
+		r->slot[i] = dc_line_reserve(l, r->at + i);
+		if (r->slot[i] == DC_NONE)
+			break;
+		l->line[r->slot[i]].pins++;
+		reserved++;
+	}
+	return reserved;
+}
+
+/* Return: how many lines had another state. */
+static unsigned window_set(struct dc_request *r, enum dc_line_state state)
+{
+	struct dc_lines *l = &r->tier->lines;
+	unsigned changed = 0;
+
+	for (unsigned i = 0; i < r->count; i++) {
+		if (r->slot[i] == DC_NONE || l->line[r->slot[i]].state == state)
+			continue;
+		dc_line_set(l, r->slot[i], state);
+		changed++;
+	}
+	return changed;
+}
+
+static void window_reference(struct dc_request *r)
+{
+	for (unsigned i = 0; i < r->count; i++)
+		if (r->slot[i] != DC_NONE)
+			r->tier->lines.line[r->slot[i]].referenced = 1;
+}
+
+/* Copies the window's lines between the request and the store's buffer. */
+static void window_copy(struct dc_request *r, bool to_store)
+{
+	uint8_t *theirs = (uint8_t *)r->op->iov->iov_base + (r->at - r->first) * ASH_BLOCK_BYTES;
+
+	for (size_t i = 0; i < r->count; i++) {
+		size_t at = i * ASH_BLOCK_BYTES;
+
+		if (r->slot[i] != DC_NONE)
+			memcpy(to_store ? theirs + at : r->data + at,
+			       to_store ? r->data + at : theirs + at, ASH_BLOCK_BYTES);
+	}
+}
+
+static void begin(struct dc_request *r);
+
+static void wake(struct dc_tier *t)
+{
+	struct ash_disk_op *op;
+	struct dc_request *r;
+
+	for (const struct ash_list *l = t->active.next; l != &t->active;) {
+		r = ash_container_of(l, struct dc_request, link);
+		l = l->next;
+		if (r->wait != DC_WAIT_LOCK || dc_request_is_blocked(r))
+			continue;
+		if (r->op)
+			begin(r);
+		else
+			dc_drain_start(r);
+	}
+	while (!ash_list_empty(&t->idle) && (op = dc_queue_pop(&t->waiting)))
+		dc_submit(t, op);
+	dc_drain_run(t);
+}
+
+void dc_request_end(struct dc_request *r)
+{
+	struct dc_tier *t = r->tier;
+
+	if (t->stopped)
+		return;
+	window_close(r);
+	ash_list_remove(&r->link);
+	ash_list_push_front(&t->idle, &r->link); /* its buffer is warm */
+	wake(t);
+}
+
+/* The store may submit or close from its callback. */
+static void complete(struct dc_request *r, int result)
+{
+	struct ash_disk_op *op = r->op;
+
+	r->op = NULL;
+	op->done(op, result);
+}
+
+static void complete_hit(struct dc_request *r)
+{
+	struct sds_dcache *c = r->tier->cache;
+
+	c->served_work += 1 + r->op->bytes / SDS_HEALTH_WORK_BYTES;
+	c->served_wait_ns += c->port->turn_ns - r->op->submitted_ns;
+	complete(r, 0);
+	dc_request_end(r);
+}
+
+/* ------------------------------------------------------------ through the disk */
+
+void dc_disk_submit(struct dc_request *r)
+{
+	struct dc_tier *t = r->tier;
+
+	r->wait = DC_WAIT_DISK;
+	r->disk_op.owner = r;
+	t->disk_ops++;
+	t->cache->disk_ops++;
+	ash_disk_submit(t->cache->lower, &r->disk_op);
+}
+
+bool dc_disk_completed(struct dc_request *r, int result)
+{
+	struct dc_tier *t = r->tier;
+
+	t->disk_ops--;
+	t->cache->disk_ops--;
+	r->wait = DC_WAIT_SSD;
+	if (!t->stopped)
+		return true;
+	if (r->op)
+		complete(r, t->cache->failed ? -ENODEV : result);
+	dc_tier_reap(t);
+	return false;
+}
+
+static void filled(struct dc_request *r)
+{
+	window_set(r, DC_CLEAN);
+	dc_request_end(r);
+}
+
+/* The store does not wait for the fill. */
+static void complete_and_fill(struct dc_request *r)
+{
+	struct dc_tier *t = r->tier;
+	bool fill = r->admit && t->ssd_ops < FILL_SSD_OPS;
+
+	window_close(r);
+	if (fill) {
+		r->at = r->first;
+		r->count = (unsigned)(r->end - r->first);
+		memset(r->slot, 0xff, sizeof(r->slot));
+		fill = window_reserve(r) > 0;
+	}
+	if (fill) {
+		window_copy(r, false);
+		dc_flash_write(r, false, filled);
+	}
+	complete(r, 0);
+	if (!fill)
+		dc_request_end(r);
+}
+
+static void window_done(struct dc_request *r);
+
+/* Dirty lines override what a read got from the disk, and a write must update them. */
+static void next_dirty_window(struct dc_request *r, uint64_t at)
+{
+	bool read = r->op->kind == ASH_DISK_READ;
+
+	for (; r->tier->lines.dirty && at < r->end; at += DC_REQUEST_LINES) {
+		if (!dc_window_of_dirty(r, at) || !(read || ASH_RULE(CACHE_UPDATE)))
+			continue;
+		if (read) {
+			dc_flash_read(r, window_done);
+		} else {
+			window_copy(r, false);
+			dc_flash_write(r, true, window_done);
+		}
+		return;
+	}
+	complete_and_fill(r);
+}
+
+static void window_done(struct dc_request *r)
+{
+	if (r->op->kind == ASH_DISK_READ)
+		window_copy(r, true);
+	next_dirty_window(r, r->at + r->count);
+}
+
+static void passed(struct ash_disk_op *op, int result)
+{
+	struct dc_request *r = op->owner;
+
+	if (!dc_disk_completed(r, result))
+		return;
+	r->tier->drain.busy_ns = r->tier->port->turn_ns;
+	if (result || op->kind == ASH_DISK_PUNCH) {
+		complete(r, result);
+		dc_request_end(r);
+		return;
+	}
+	next_dirty_window(r, r->first);
+}
+
+static void pass(struct dc_request *r)
+{
+	window_close(r);
+	r->disk_op = *r->op;
+	r->disk_op.done = passed;
+	dc_disk_submit(r);
+}
+
+/* ------------------------------------------------------------ admission */
+
+static bool is_sequential(struct dc_tier *t, const struct dc_request *r)
+{
+	struct dc_stream *s = t->stream;
+
+	while (s < t->stream + DC_STREAMS && s->end != r->first)
+		s++;
+	if (s == t->stream + DC_STREAMS) {
+		s = &t->stream[t->next_stream++ % DC_STREAMS];
+		s->blocks = 0;
+	}
+	s->end = r->end;
+	s->blocks += r->end - r->first;
+	return s->blocks > SEQUENTIAL_BLOCKS;
+}
+
+static bool missed_before(const struct dc_request *r)
+{
+	bool again = false;
+
+	for (uint64_t block = r->first; block < r->end; block++)
+		again |= dc_line_missed(&r->tier->lines, block);
+	return again;
+}
+
+static bool is_metadata(const struct dc_request *r)
+{
+	const struct sds_store *store = r->tier->cache->store;
+
+	return !store || sds_store_is_metadata(store, r->op->offset);
+}
+
+/* ------------------------------------------------------------ reads */
+
+static void read_hit(struct dc_request *r)
+{
+	window_copy(r, true);
+	complete_hit(r);
+}
+
+static void begin_read(struct dc_request *r, bool small, bool random)
+{
+	struct dc_tier *t = r->tier;
+	unsigned found = small ? window_open(r, r->first, DC_CLEAN) : 0;
+
+	if (random)
+		window_reference(r);
+	if (small && found == r->count) {
+		t->stats.read_hits++;
+		dc_flash_read(r, read_hit);
+		return;
+	}
+	t->stats.read_misses++;
+	r->admit = random && (missed_before(r) || found || !t->lines.wrapped);
+	pass(r);
+}
+
+/* ------------------------------------------------------------ writes */
+
+static void absorbed(struct dc_request *r)
+{
+	if (window_set(r, DC_DIRTY))
+		dc_flash_commit(r, complete_hit);
+	else
+		complete_hit(r);
+}
+
+/* @found of the window's blocks have lines. */
+static bool may_absorb(struct dc_request *r, unsigned found, bool random, bool hot)
+{
+	struct dc_tier *t = r->tier;
+	unsigned fresh = r->count;
+
+	for (unsigned i = 0; i < r->count; i++)
+		fresh -= r->slot[i] != DC_NONE && t->lines.line[r->slot[i]].state == DC_DIRTY;
+	if (!fresh)
+		return true;
+	return random && dc_absorbs(t) && dc_drain_admits(t, fresh, hot) &&
+	       found + window_reserve(r) == r->count;
+}
+
+static void invalidate(struct dc_request *r)
+{
+	struct dc_lines *l = &r->tier->lines;
+
+	window_close(r);
+	for (uint64_t block = r->first; l->used > l->dirty && block < r->end; block++) {
+		uint32_t slot = dc_line_find(l, block);
+
+		if (slot != DC_NONE && l->line[slot].state == DC_CLEAN)
+			dc_line_set(l, slot, DC_FREE);
+	}
+}
+
+static void begin_write(struct dc_request *r, bool small, bool random, bool metadata)
+{
+	struct dc_tier *t = r->tier;
+	unsigned found = small ? window_open(r, r->first, DC_CLEAN) : 0;
+	bool hot = random && (found || metadata || missed_before(r));
+
+	if (random)
+		window_reference(r);
+	if (small && may_absorb(r, found, random, hot)) {
+		t->stats.write_hits++;
+		r->absorbs = true;
+		window_copy(r, false);
+		dc_flash_write(r, true, absorbed);
+		return;
+	}
+	t->stats.write_misses++;
+	if (ASH_RULE(CACHE_INVALIDATE))
+		invalidate(r);
+	r->admit = hot && !metadata;
+	pass(r);
+}
+
+/* ------------------------------------------------------------ start */
+
+static void begin(struct dc_request *r)
+{
+	struct dc_tier *t = r->tier;
+	bool small = r->end - r->first < DC_REQUEST_LINES, metadata, random;
+
+	if (r->op->kind == ASH_DISK_PUNCH) { /* the contents become undefined, so lines may stay */
+		pass(r);
+		return;
+	}
+	metadata = is_metadata(r);
+	random = (metadata || !is_sequential(t, r)) && small && t->ready;
+	if (r->op->kind == ASH_DISK_READ)
+		begin_read(r, small, random);
+	else
+		begin_write(r, small, random, metadata);
+}
+
+void dc_submit(struct dc_tier *t, struct ash_disk_op *op)
+{
+	uint64_t first = op->offset / ASH_BLOCK_BYTES;
+	struct dc_request *r = dc_request_get(t, first, first + op->bytes / ASH_BLOCK_BYTES);
+
+	if (!r) {
+		dc_queue_push(&t->waiting, op);
+		return;
+	}
+	assert(op->kind == ASH_DISK_PUNCH || op->iovcnt == 1);
+	r->op = op;
+	r->shared = op->kind == ASH_DISK_READ;
+	if (!dc_request_is_blocked(r))
+		begin(r);
+}

@@ -65,7 +65,11 @@ enum gw_code {
 	GW_E_SDC_CONNECTED = 298,
 	GW_E_SAME_VOLUME = 330,
 	GW_E_GUID = 348,
+	GW_E_ALREADY_IN_POOL = 718,
 };
+
+/* Tables of API objects that are not in the map. */
+enum gw_derived { GW_RFCACHES, GW_PEERS, GW_GROUPS, GW_PAIRS, GW_DERIVED };
 
 struct gateway {
 	struct gw_auth *auth;
@@ -104,7 +108,7 @@ struct gw_request {
 	struct gw_view *view;
 	struct gw_sample *sample;
 	/* Built on first use. */
-	struct gw_table users, vtrees;
+	struct gw_table users, vtrees, derived[GW_DERIVED];
 	const Pb__Volume **volumes_by_vtree;
 	/* Output. */
 	FILE *out;

@@ -26,7 +26,6 @@ struct api_param {
 	const char *why;	       /* reason for @only */
 	const char *implied;	       /* the value, whatever the request says */
 	const char *stores;	       /* the stored setting that takes the value */
-	unsigned shift;		       /* API_NUMBER: scales it for @stores */
 };
 
 #define API_PARAMS(...) ((const struct api_param[]){__VA_ARGS__, {0}})
@@ -76,6 +75,9 @@ struct api_type {
 	Pb__Kind kind;
 	/* For objects that are not in the map. NULL after setting the error response. */
 	const struct gw_table *(*table)(struct gw_request *r);
+	/* Optional, for those too. The system contains every object. */
+	bool (*belongs)(struct gw_request *r, const struct gw_object *o, uint64_t owner);
+	void (*statistics)(struct gw_request *r, const struct gw_object *o, json_t *json);
 	enum gw_code not_found, exists;
 	void (*describe)(struct gw_request *r, const void *pb, json_t *json);
 	const char *const *children; /* relationships; ends with NULL */
@@ -86,7 +88,7 @@ struct api_type {
 #define API_CHILDREN(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 extern const struct api_type api_system, api_domain, api_fault_set, api_pool, api_sds, api_device,
-	api_sdc, api_volume, api_vtree, api_snapshot_policy, api_user, api_mdm;
+	api_sdc, api_volume, api_vtree, api_snapshot_policy, api_user, api_mdm, api_rfcache;
 
 /* objects.c. Lookups return NULL after setting the error response. */
 extern const struct api_type *const api_types[];
@@ -181,6 +183,28 @@ bool api_unmap(struct api_call *c);
 bool api_set_limits(struct api_call *c);
 bool api_set_access_mode(struct api_call *c);
 
+/* media.c. The choices of mediaType are in this order. */
+#define API_DEVICE_MEDIA "HDD|SSD"
+#define API_POOL_MEDIA API_DEVICE_MEDIA "|Transitional"
+Pb__Media api_media_given(const struct api_call *c);
+void api_describe_device_media(struct gw_request *r, const Pb__Device *d, json_t *json);
+void api_describe_pool_media(struct gw_request *r, const Pb__Pool *pool, json_t *json);
+void api_describe_ram_cache(const Pb__Sds *sds, json_t *json);
+/* Fills @media and adds to @settings. Returns what CmdPoolAdd takes: @media or NULL. */
+Pb__PoolMedia *api_new_pool_media(const struct api_call *c, Pb__PoolMedia *media, json_t *settings);
+bool api_set_device_media(struct api_call *c);
+bool api_set_pool_media(struct api_call *c);
+bool api_set_pool_ram_cache(struct api_call *c);
+bool api_set_ram_cache(struct api_call *c);
+/* @kib 0 is the default size. */
+bool api_resize_ram_cache(struct api_call *c, uint64_t sds, bool enabled, uint64_t kib);
+
+/* rfcache.c */
+#define API_RFCACHE_SWITCH(field, value) api_switch_rfcache, API_PARAMS(API_IMPLIES(field, value))
+bool api_switch_rfcache(struct api_call *c);
+/* Sets @key if a device of @owner has a flash cache. */
+void api_describe_rfcache(struct gw_request *r, uint64_t owner, const char *key, json_t *json);
+
 /* capacity.c. Bytes of all replicas; the other members add up to @max. */
 struct api_capacity {
 	uint64_t max, in_use, unused, unreachable, spare;
@@ -225,7 +249,9 @@ bool api_start_syslog(struct api_call *c);
 bool api_stop_syslog(struct api_call *c);
 bool api_query_syslog(struct api_call *c);
 
-/* statistics.c. All values if @properties is NULL. */
+/* statistics.c */
+void api_no_statistics(struct gw_request *r, const struct gw_object *o, json_t *json);
+/* All values if @properties is NULL. */
 json_t *api_statistics(struct gw_request *r, const struct api_type *type, const struct gw_object *o,
 		       const json_t *properties);
 

@@ -16,6 +16,7 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	const char *state = adding ? "InitialTest" : "Normal";
 	const char *history = d->failed_unix_s ? "FailedPast" : "NeverFailed";
 
+	api_describe_device_media(r, d, json);
 	gw_set_id(json, "sdsId", d->sds);
 	gw_set_id(json, "storagePoolId", d->pool);
 	gw_set_text(json, "deviceCurrentPathName", d->path);
@@ -90,6 +91,7 @@ bool api_add_device(struct api_call *c)
 	cmd.sds = api_number(c, "sdsId");
 	cmd.pool = api_number(c, "storagePoolId");
 	cmd.path = api_text(c, "deviceCurrentPathname");
+	cmd.media = api_media_given(c);
 	cmd.force = api_number(c, "forceDeviceTakeover");
 	return api_create(c, PB__COMMAND__C_DEVICE_ADD, &cmd) && wait_until_open(c, c->created) &&
 	       api_store_initial(c, api_settings_given(c));
@@ -106,12 +108,6 @@ static bool set_capacity_limit(struct api_call *c)
 		       (unsigned long long)gib);
 }
 
-#define MEDIA_TYPE(needed)                                                                         \
-	{                                                                                          \
-		"mediaType", API_CHOICE, .required = needed, .choices = "HDD|SSD",                 \
-					 .stores = "mediaType"                                     \
-	}
-
 const struct api_param api_device_params[] = {
 	{"deviceCurrentPathname", .required = true},
 	{"sdsId", API_ID, .required = true, .of = &api_sds},
@@ -119,7 +115,7 @@ const struct api_param api_device_params[] = {
 	{"name", .type = API_NAME},
 	{"forceDeviceTakeover", .type = API_BOOL},
 	{"capacityLimitInKb", API_NUMBER, .only = "0", .why = "add a partition to use less"},
-	MEDIA_TYPE(false),
+	{"mediaType", API_CHOICE, .choices = API_DEVICE_MEDIA},
 	API_ACCELERATION(false),
 	{"testMode", .only = "noTest|testAndActivate"},
 	{0},
@@ -128,7 +124,8 @@ const struct api_param api_device_params[] = {
 static const struct api_action actions[] = {
 	{"removeDevice", api_remove, API_PARAMS({"forceRemove", .type = API_BOOL})},
 	{"setDeviceName", api_rename, API_NEW_NAME("newName")},
-	{"setMediaType", API_STORES(MEDIA_TYPE(true))},
+	{"setMediaType", api_set_device_media,
+	 API_PARAMS({"mediaType", API_CHOICE, .required = true, .choices = API_DEVICE_MEDIA})},
 	{"setExternalAccelerationType", API_STORES(API_ACCELERATION(true))},
 	{"setDeviceCapacityLimit", set_capacity_limit,
 	 API_PARAMS({"capacityLimitInGB", API_NUMBER, .required = true})},

@@ -88,13 +88,15 @@ static bool send_pool_members(struct gw_request *r, uint64_t owner)
 	return gw_send(r, list);
 }
 
-static bool is_related(const struct gw_request *r, const char *relationship,
-		       const struct api_type *type, const struct gw_object *o, uint64_t owner)
+static bool is_related(struct gw_request *r, const char *relationship, const struct api_type *type,
+		       const struct gw_object *o, uint64_t owner)
 {
 	if (!strcmp(relationship, "SourceVolume"))
 		return ((const Pb__Volume *)o->pb)->source_policy == owner;
 	if (!strcmp(relationship, "AutoSnapshotVolume"))
 		return ((const Pb__Volume *)o->pb)->policy == owner;
+	if (type->belongs && owner != gw_view_system(r->view)->id)
+		return type->belongs(r, o, owner);
 	return gw_view_belongs(r->view, type->kind, o, owner);
 }
 
@@ -237,5 +239,7 @@ bool gw_serve_objects(struct gw_request *r)
 		path[length - 1] = '\0';
 	ok = serve_path(r, path);
 	free(path);
+	for (unsigned i = 0; i < GW_DERIVED; i++)
+		gw_table_done(&r->derived[i]);
 	return ok;
 }

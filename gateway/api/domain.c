@@ -4,6 +4,7 @@
 
 static void describe_domain(struct gw_request *r, const void *pb, json_t *json)
 {
+	api_describe_rfcache(r, ((const Pb__Domain *)pb)->id, "rfcacheEnabled", json);
 	gw_set_id(json, "systemId", gw_view_system(r->view)->id);
 }
 
@@ -50,8 +51,8 @@ static const struct api_action domain_actions[] = {
 	{"setProtectionDomainName", api_rename, API_NEW_NAME("name")},
 	{"activateProtectionDomain", api_already_set, NULL},
 	{"setSdsNetworkLimits", api_already_set, network_limit_params},
-	{"enableSdsRfcache", API_STORES(API_IMPLIES("rfcacheEnabled", "true"))},
-	{"disableSdsRfcache", API_STORES(API_IMPLIES("rfcacheEnabled", "false"))},
+	{"enableSdsRfcache", API_RFCACHE_SWITCH("rfcacheEnabled", "true")},
+	{"disableSdsRfcache", API_RFCACHE_SWITCH("rfcacheEnabled", "false")},
 	{"setRfcacheParameters", api_store, rfcache_params},
 	{"enableFglMetadataCache", API_STORES(API_IMPLIES("fglMetadataCacheEnabled", "true"))},
 	{"disableFglMetadataCache", API_STORES(API_IMPLIES("fglMetadataCacheEnabled", "false"))},

@@ -95,6 +95,8 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 
 	gw_set_id(json, "protectionDomainId", pool->domain);
 	gw_set_number(json, "sparePercentage", pool->spare_pct);
+	api_describe_pool_media(r, pool, json);
+	api_describe_rfcache(r, pool->id, "useRfcache", json);
 	describe_scanner(pool, json);
 	describe_usage(r, pool, json);
 	describe_policy(json, "rebuild", pool->rebuild);
@@ -111,14 +113,17 @@ static uint32_t number_or(const struct api_call *c, const char *key, uint32_t fa
 static bool create(struct api_call *c)
 {
 	Pb__CmdPoolAdd cmd = PB__CMD_POOL_ADD__INIT;
+	json_auto_t *settings = api_settings_given(c);
+	Pb__PoolMedia media;
 
 	cmd.name = api_new_name(c);
 	cmd.domain = api_number(c, "protectionDomainId");
 	cmd.spare_pct = number_or(c, "sparePercentage", DEFAULT_SPARE_PCT);
 	cmd.pg_count = api_number(c, "pgCount");
 	cmd.zero_padding = true;
+	cmd.media = api_new_pool_media(c, &media, settings);
 	return api_create(c, PB__COMMAND__C_POOL_ADD, &cmd) &&
-	       api_store_initial(c, api_settings_given(c));
+	       api_store_initial(c, json_incref(settings));
 }
 
 static bool remove_pool(struct api_call *c)
@@ -249,11 +254,6 @@ bool api_set_thresholds(struct api_call *c)
 	return api_command(c, PB__COMMAND__C_THRESHOLDS, &cmd);
 }
 
-#define MEDIA_TYPE(needed)                                                                         \
-	{                                                                                          \
-		"mediaType", API_CHOICE, .required = needed, .choices = "HDD|SSD|Transitional",    \
-					 .stores = "mediaType"                                     \
-	}
 #define WRITE_HANDLING(needed)                                                                     \
 	{                                                                                          \
 		"rmcacheWriteHandlingMode", API_CHOICE, .required = needed,                        \
@@ -287,13 +287,13 @@ static const struct api_param create_params[] = {
 	{"numOfParallelRebuildRebalanceJobsPerDevice", API_NUMBER, .max = 10,
 	 .stores = "numOfParallelRebuildRebalanceJobsPerDevice"},
 	COMPRESSION(false),
-	MEDIA_TYPE(false),
+	{"mediaType", API_CHOICE, .choices = API_POOL_MEDIA},
 	WRITE_HANDLING(false),
 	API_ACCELERATION(false),
 	OPTIONAL_FLAG("checksumEnabled"),
 	OPTIONAL_FLAG("zeroPaddingEnabled"),
 	OPTIONAL_FLAG("fragmentationEnabled"),
-	OPTIONAL_FLAG("useRmcache"),
+	{"useRmcache", .type = API_BOOL},
 	OPTIONAL_FLAG("useRfcache"),
 	ALWAYS_ON("rebuildEnabled"),
 	ALWAYS_ON("rebalanceEnabled"),
@@ -347,7 +347,10 @@ static const struct api_action actions[] = {
 	 API_PARAMS({"bandwidthLimitKBps", .type = API_NUMBER})},
 	{"setRebuildEnabled", api_already_set, API_PARAMS(ALWAYS_ON("rebuildEnabled"))},
 	{"setRebalanceEnabled", api_already_set, API_PARAMS(ALWAYS_ON("rebalanceEnabled"))},
-	{"setMediaType", API_STORES(MEDIA_TYPE(true))},
+	{"setMediaType", api_set_pool_media,
+	 API_PARAMS({"mediaType", API_CHOICE, .required = true, .choices = API_POOL_MEDIA},
+		    {"overrideDeviceConfiguration", .type = API_BOOL},
+		    {"overrideDevicesMediaType", .type = API_BOOL})},
 	{"setZeroPaddingPolicy", API_STORES(API_FLAG("zeroPadEnabled", "zeroPaddingEnabled"))},
 	{"setChecksumEnabled", API_STORES(API_FLAG("checksumEnabled", "checksumEnabled"))},
 	{"enablePersistentChecksum",
@@ -355,10 +358,11 @@ static const struct api_action actions[] = {
 	{"disablePersistentChecksum",
 	 API_STORES(API_IMPLIES("persistentChecksumEnabled", "false"))},
 	{"modifyPersistentChecksum", API_STORES(CHECKSUM_TUNING)},
-	{"setUseRmcache", API_STORES(API_FLAG("useRmcache", "useRmcache"))},
+	{"setUseRmcache", api_set_pool_ram_cache,
+	 API_PARAMS({"useRmcache", API_BOOL, .required = true})},
 	{"setRmcacheWriteHandlingMode", API_STORES(WRITE_HANDLING(true))},
-	{"enableRfcache", API_STORES(API_IMPLIES("useRfcache", "true"))},
-	{"disableRfcache", API_STORES(API_IMPLIES("useRfcache", "false"))},
+	{"enableRfcache", API_RFCACHE_SWITCH("useRfcache", "true")},
+	{"disableRfcache", API_RFCACHE_SWITCH("useRfcache", "false")},
 	{"enableFragmentation", API_STORES(API_IMPLIES("fragmentationEnabled", "true"))},
 	{"disableFragmentation", API_STORES(API_IMPLIES("fragmentationEnabled", "false"))},
 	{"setExternalAccelerationType", API_STORES(API_ACCELERATION(true))},

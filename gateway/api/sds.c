@@ -71,6 +71,8 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	const char *mode = sds->maintenance == PB__MAINTENANCE__MAINTENANCE_PROTECTED ? "Protected"
 										      : "Instant";
 
+	api_describe_ram_cache(sds, json);
+	api_describe_rfcache(r, sds->id, "rfcacheEnabled", json);
 	json_object_set(json, "configuredDrlMode", json_object_get(json, "drlMode"));
 	gw_set_id(json, "protectionDomainId", sds->domain);
 	gw_set_id(json, "faultSetId", sds->fault_set);
@@ -202,6 +204,9 @@ static bool complete(struct api_call *c, uint64_t id)
 {
 	struct api_call first = api_item(c, "sdsIpList", 0);
 
+	if (api_number(c, "rmcacheEnabled") &&
+	    !api_resize_ram_cache(c, id, true, api_number(c, "rmcacheSizeInKb")))
+		return api_undo_create(c, id);
 	if (!api_item(c, "sdsIpList", 1).args && !api_number(&first, "role") &&
 	    !api_item(c, "deviceInfoList", 0).args)
 		return true;
@@ -319,7 +324,7 @@ static const struct api_param create_params[] = {
 	{"forceDeviceTakeover", .type = API_BOOL},
 	DRL_MODE(false),
 	{"numOfIoBuffers", API_NUMBER, .stores = "numOfIoBuffers"},
-	{"rmcacheEnabled", API_BOOL, .stores = "rmcacheEnabled"},
+	{"rmcacheEnabled", .type = API_BOOL},
 	{"rmcacheFrozen", API_BOOL, .stores = "rmcacheFrozen"},
 	{"rmcacheSizeInKb", API_NUMBER, .stores = "rmcacheSizeInKb"},
 	{0},
@@ -341,11 +346,12 @@ static const struct api_action actions[] = {
 	 API_PARAMS({"sdsPort", API_NUMBER, .required = true, .max = UINT16_MAX})},
 	{"setDrlMode", API_STORES(DRL_MODE(true))},
 	{"setSdsPerformanceParameters", API_STORES(API_PROFILE)},
-	{"setSdsRmcacheEnabled", API_STORES(API_FLAG("rmcacheEnabled", "rmcacheEnabled"))},
-	{"setSdsRmcacheSize", API_STORES({"rmcacheSizeInMB", API_NUMBER, .required = true,
-					  .stores = "rmcacheSizeInKb", .shift = 10})},
-	{"enableRfcache", API_STORES(API_IMPLIES("rfcacheEnabled", "true"))},
-	{"disableRfcache", API_STORES(API_IMPLIES("rfcacheEnabled", "false"))},
+	{"setSdsRmcacheEnabled", api_set_ram_cache,
+	 API_PARAMS({"rmcacheEnabled", API_BOOL, .required = true})},
+	{"setSdsRmcacheSize", api_set_ram_cache,
+	 API_PARAMS({"rmcacheSizeInMB", API_NUMBER, .required = true, .max = 1 << 20})},
+	{"enableRfcache", API_RFCACHE_SWITCH("rfcacheEnabled", "true")},
+	{"disableRfcache", API_RFCACHE_SWITCH("rfcacheEnabled", "false")},
 	{0},
 };
 
@@ -356,7 +362,7 @@ const struct api_type api_sds = {
 	.not_found = GW_E_SDS_NOT_FOUND,
 	.exists = GW_E_SDS_EXISTS,
 	.describe = describe,
-	.children = API_CHILDREN("Device", "SpSds"),
+	.children = API_CHILDREN("Device", "SpSds", "RfcacheDevice"),
 	.create = {"create", create, create_params},
 	.actions = actions,
 };

@@ -68,7 +68,7 @@ static json_t *value_of(const struct api_call *c, const struct api_param *p)
 	if (p->type == API_BOOL)
 		return json_boolean(number);
 	if (p->type == API_NUMBER)
-		return json_integer((json_int_t)number << p->shift);
+		return json_integer((json_int_t)number);
 	while (number--)
 		choice = strchr(choice, '|') + 1;
 	digits = json_loadb(choice, strcspn(choice, "|"), JSON_DECODE_ANY, NULL);

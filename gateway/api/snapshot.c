@@ -112,6 +112,9 @@ bool api_set_snapshot(struct api_call *c)
 	if (!strcmp(c->action->name, "unlockAutoSnapshot"))
 		cmd.locked = PB__TOGGLE__TOGGLE_OFF;
 	if (api_has(c, "retentionPeriodInMin") && !cmd.secure_s)
-		return gw_fail(c->r, 500, GW_E_RANGE, "A retention period can only be extended");
+		return ((const Pb__Volume *)c->object->pb)->secure_until_unix_s
+			       ? gw_fail(c->r, 500, GW_E_RANGE,
+					 "A retention period can only be extended")
+			       : api_already_set(c);
 	return api_command(c, PB__COMMAND__C_SNAPSHOT_SET, &cmd);
 }

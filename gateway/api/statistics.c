@@ -102,6 +102,22 @@ static void add_capacity(struct stats *s, struct api_capacity c)
 	add_kib(s, "unreachableUnusedCapacityInKb", c.unreachable);
 }
 
+static void add_caches(struct stats *s, const Pb__DeviceStats *d)
+{
+	static const Pb__CacheStats none = PB__CACHE_STATS__INIT;
+	const Pb__CacheStats *flash = d->ssd_cache ? d->ssd_cache : &none;
+	const Pb__CacheStats *ram = d->ram_cache ? d->ram_cache : &none;
+
+	add(s, "rfacheReadHit", flash->read_hits);
+	add(s, "rfcacheReadsFromCache", flash->read_hits);
+	add(s, "rfcacheReadMiss", flash->read_misses);
+	add(s, "rfcacheReadsReceived", flash->read_hits + flash->read_misses);
+	add(s, "rfacheWriteHit", flash->write_hits);
+	add(s, "rfcacheWriteMiss", flash->write_misses);
+	add_kib(s, "rmcacheSizeInKb", ram->bytes);
+	add_kib(s, "rmcacheSizeInUseInKb", ram->used_bytes);
+}
+
 /* Without @capacities, the caller adds those of whole pools. */
 static void add_devices(struct stats *s, bool capacities)
 {
@@ -119,6 +135,7 @@ static void add_devices(struct stats *s, bool capacities)
 		s->usage_unknown |= !d && up;
 		if (!d)
 			continue;
+		add_caches(s, d);
 		add(s, "fixedReadErrorCount", d->repaired);
 		add(s, "BackgroundScannedInMB", d->scrub_done >> 20);
 		add(s, "backgroundScanCompareErrorCount", d->scrub_differing);
@@ -304,8 +321,14 @@ static void set_mapped_sdcs(struct stats *s)
 	set_ids(s, "numOfMappedSdcs", "mappedSdcIds", ids);
 }
 
+void api_no_statistics(struct gw_request *r, const struct gw_object *o, json_t *json)
+{
+}
+
 static void collect(struct stats *s, const struct api_type *type)
 {
+	if (type->statistics)
+		return type->statistics(s->r, s->owner, s->json);
 	if (type == &api_user)
 		return;
 	if (type == &api_snapshot_policy)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A REST client for tests, and helper processes that end with their cluster."""
 import pathlib
+import re
 import socket
 import subprocess
 import types
@@ -51,6 +52,9 @@ class Api:
     def show(self, kind, ident):
         return self.get(f"/api/instances/{kind}::{ident}")
 
+    def statistics(self, kind, ident):
+        return self.get(f"/api/instances/{kind}::{ident}/relationships/Statistics")
+
     def create(self, kind, **body):
         return self.call("POST", f"/api/types/{kind}/instances", json=body)["id"]
 
@@ -70,6 +74,33 @@ class Api:
         defaults = {"storagePoolId": self.id_of("StoragePool", "pool1"), "volumeType": "ThinProvisioned",
                     "volumeSizeInKb": "8192"}
         return self.create("Volume", name=name, **(defaults | body))
+
+
+class Scli:
+    """Logs in. A call checks the exit code and the output, or the error if the code is not 0."""
+
+    def __init__(self, cluster, state_dir):
+        self.cluster, self.state_dir = cluster, state_dir
+        self.greeting = self(f"--login --username admin --password {cluster.env['ASHLAR_GATEWAY_PASSWORD']}", "Logged")
+
+    def __call__(self, line, expected="Successfully", code=0):
+        done = subprocess.run([f"{self.cluster.bin}/scli", *line.split()], input="", capture_output=True, text=True,
+                              env=self.cluster.env | {"XDG_STATE_HOME": str(self.state_dir)}, timeout=120)
+        assert done.returncode == code, done.stderr
+        assert re.search(expected, done.stderr if code else done.stdout), done.stdout + done.stderr
+        return done.stdout
+
+
+def add_pool(cluster, api, name):
+    """A pool in pd1 with a file on every SDS. Returns its id."""
+    pool = api.create("StoragePool", name=name, protectionDomainId=api.id_of("ProtectionDomain", "pd1"), pgCount=64)
+    for sds in api.all("Sds"):
+        path = pathlib.Path(cluster.logs, f"{name}-{sds['name']}.img")
+        with path.open("wb") as file:
+            file.truncate(64 << 30)
+        api.create("Device", sdsId=sds["id"], storagePoolId=pool, deviceCurrentPathname=str(path))
+    cluster.ashlar("wait", "healthy", "--timeout", "120")
+    return pool
 
 
 def refusal(function, *args, **options):

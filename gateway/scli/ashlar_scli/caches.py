@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Verbs for the RAM cache (rmcache) and the flash cache (rfcache)."""
+from .client import Refusal
 from .command import POOL, SDS, VOLUME, Command, verb
 from .settings import APPLIED
 
@@ -44,3 +45,19 @@ def set_rfcache_usage(c: Command) -> None:
     enable = c.one_of("use_rfcache", "dont_use_rfcache") == "use_rfcache"
     c.act("StoragePool", "enableRfcache" if enable else "disableRfcache")
     print(APPLIED)
+
+
+@verb(SDS + "rfcache_device_path= force_device_takeover")
+def add_sds_rfcache_device(c: Command) -> None:
+    ident = c.api.create("RfcacheDevice", sdsId=c.id("Sds"), deviceCurrentPathname=c["rfcache_device_path"],
+                         forceDeviceTakeover="force_device_takeover" in c)
+    print(f"Successfully added RFcache device {c['rfcache_device_path']} to SDS. New device ID: {ident}")
+
+
+@verb(SDS + "rfcache_device_path=")
+def remove_sds_rfcache_device(c: Command) -> None:
+    found = c.api.all("RfcacheDevice", sdsId=c.id("Sds"), deviceCurrentPathName=c["rfcache_device_path"])
+    if not found:
+        raise Refusal("Could not find the RFcache device")
+    c.api.act("RfcacheDevice", found[0]["id"], "removeRfcacheDevice")
+    print(f"Successfully removed RFcache device ID {found[0]['id']}")

@@ -3,7 +3,8 @@
 import contextlib
 import sys
 
-from . import caches, changes, mdms, properties, queries, snapshots, users  # noqa: F401 (they register their verbs)
+# Importing these registers their verbs.
+from . import caches, changes, mdms, properties, queries, snapshots, users  # noqa: F401
 from .client import Client, Failure, Refusal
 from .command import VERBS, Command, verb
 from .output import Escaping, escape
@@ -15,7 +16,6 @@ UNSUPPORTED = {name: advice for names, advice in {
     "add_standby_mdm remove_standby_mdm": "there are no standby MDMs; use --switch_cluster_mode",
     "modify_management_ip": "use `ashlar mdm add-address` or --replace_cluster_mdm",
     "set_license": "no license key is needed",
-    "add_sds_rfcache_device remove_sds_rfcache_device": "SDSs have no flash cache",
 }.items() for name in names.split()}
 
 

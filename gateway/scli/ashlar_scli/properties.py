@@ -59,13 +59,13 @@ def objects(api: Client, kind: str) -> list[Object]:
         cluster = api.system()["mdmCluster"]
         return [member | {"clusterPort": member["port"], "isMaster": member is cluster.get("master"),
                           "isStandby": False} for member in mdm_members(cluster)]
-    return [] if kind == "RfcacheDevice" else api.all(kind)
+    return api.all(kind)
 
 
 def block(c: Command, kind: str, item: Object, names: list[str]) -> str:
     values = translate(item)
     if kind != "Mdm" and not (names and set(names) <= set(values)):
-        values |= translate(c.api.statistics(kind, item["id"]))
+        values |= translate(c.api.statistics(kind, item["id"])) | values
     if unknown := [name for name in names if name not in values]:
         raise Failure(f"Unknown property {unknown[0]}; --preset ALL lists them")
     return f"{c['object_type']} {item['id']}:\n" + "".join(f"\t{name:50} {values[name]}\n" for name in names or values)

@@ -53,6 +53,7 @@ SETTINGS = [
     ("Volume", "setVolumeUseRmcache", {"useRmcache": True}, None),
     ("Volume", "setVolumeUseRmcache", {"useRmcache": False}, None),
     ("Volume", "setVolumeAccessModeLimit", {"accessModeLimit": "ReadWrite"}, None),
+    ("Volume", "setSnapshotSecurity", {"retentionPeriodInMin": 0}, {"secureSnapshotExpTime": 0}),
     ("Volume", "setVolumeSize", {"sizeInGB": 8}, {"sizeInKb": 8 * GIB_IN_KIB}),
 ]
 
@@ -69,14 +70,10 @@ def api(cluster):
     return Api(cluster)
 
 
-def statistics(api, kind, ident):
-    return api.get(f"/api/instances/{kind}::{ident}/relationships/Statistics")
-
-
 def assert_capacities_add_up(api):
     for kind in ("System", "ProtectionDomain", "StoragePool", "FaultSet", "Sds", "Device"):
         for item in api.all(kind):
-            stats = statistics(api, kind, item["id"])
+            stats = api.statistics(kind, item["id"])
             assert sum(stats[f"{part}InKb"] for part in PARTS) == stats["maxCapacityInKb"], (kind, stats)
             if "protectedCapacityInKb" in stats:
                 assert sum(stats[f"{state}CapacityInKb"] for state in STATES) == stats["capacityInUseInKb"]
@@ -84,10 +81,10 @@ def assert_capacities_add_up(api):
 
 def test_capacities_add_up_and_include_thick_volumes(api):
     pool = api.id_of("StoragePool", "pool1")
-    empty = wait_until("the usage", 20, lambda: (s := statistics(api, "StoragePool", pool))["unusedCapacityInKb"] and s)
+    empty = wait_until("the usage", 20, lambda: (s := api.statistics("StoragePool", pool))["unusedCapacityInKb"] and s)
     assert empty["unusedCapacityInKb"] + empty["spareCapacityInKb"] == empty["maxCapacityInKb"]
     volume = api.volume("thick", volumeType="ThickProvisioned", volumeSizeInKb=16 * GIB_IN_KIB)
-    stats = wait_until("the volume", 20, lambda: (s := statistics(api, "StoragePool", pool))["capacityInUseInKb"] and s)
+    stats = wait_until("the volume", 20, lambda: (s := api.statistics("StoragePool", pool))["capacityInUseInKb"] and s)
     for key in ("capacityInUseInKb", "protectedCapacityInKb", "thickCapacityInUseInKb"):
         assert stats[key] == 32 * GIB_IN_KIB
     assert stats["spareCapacityInKb"] == empty["spareCapacityInKb"]
@@ -196,6 +193,6 @@ def test_a_down_sds_after_a_leader_change(cluster, api):
     wait_until("the failure", 30, lambda: api.show("Sds", sds)["mdmConnectionState"] == "Disconnected")
     api.system("changeMdmOwnership", id=api.all("System")[0]["mdmCluster"]["slaves"][0]["id"])
     api.act("Sds", sds, "setDrlMode", drlMode="Volatile")
-    wait_until("the usage", 30, lambda: statistics(api, "System", api.all("System")[0]["id"])["unusedCapacityInKb"])
-    assert statistics(api, "Sds", sds)["unusedCapacityInKb"] == 0 and api.show("Sds", sds)["drlMode"] == "Volatile"
+    wait_until("the usage", 30, lambda: api.statistics("System", api.all("System")[0]["id"])["unusedCapacityInKb"])
+    assert api.statistics("Sds", sds)["unusedCapacityInKb"] == 0 and api.show("Sds", sds)["drlMode"] == "Volatile"
     assert_capacities_add_up(api)

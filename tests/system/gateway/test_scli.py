@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: MIT
 """scli's output and exit codes, as the tools that parse it expect them."""
 import re
-import subprocess
 
 import pytest
 
 from lib.cluster import DevCluster
-from lib.gateway import SMALL, Api
+from lib.gateway import SMALL, Api, Scli
 from lib.mdms import Mdm
 from lib.ports import free_ports
 from lib.wait import wait_until
@@ -24,14 +23,8 @@ def cluster(tmp_path_factory):
 
 @pytest.fixture
 def scli(cluster, tmp_path):
-    def run(line, expected="Successfully", code=0):
-        done = subprocess.run([f"{cluster.bin}/scli", *line.split()], input="", capture_output=True, text=True,
-                              env=cluster.env | {"XDG_STATE_HOME": str(tmp_path)}, timeout=120)
-        assert done.returncode == code, done.stderr
-        assert re.search(expected, done.stderr if code else done.stdout), done.stdout + done.stderr
-        return done.stdout
-    run(f"--login --username admin --password {cluster.env['ASHLAR_GATEWAY_PASSWORD']}",
-        f"^Logged in. User role is SuperUser. System ID is {ID}$")
+    run = Scli(cluster, tmp_path)
+    assert re.search(f"^Logged in. User role is SuperUser. System ID is {ID}$", run.greeting)
     return run
 
 

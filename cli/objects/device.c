@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "cli/core/cli.h"
+#include "cli/objects/media.h"
 #include "cli/snapshot/snapshot.h"
 
 static const struct cli_opt add_opts[] = {
@@ -15,6 +16,7 @@ static const struct cli_opt add_opts[] = {
 	 .required = true},
 	{CLI_NAME_OPT("name", "default: SDS-d1, SDS-d2, ...")},
 	{CLI_DOMAIN("domain of the pool")},
+	{CLI_MEDIA_OPT("media type (default auto: the pool's, or as detected)")},
 	{CLI_FORCE("overwrite an existing file system or other signature")},
 	{.name = "no-wait", .type = CLI_FLAG, .help = "do not wait for the SDS to format it"},
 	{CLI_WAIT(CLI_GOAL_REBALANCED, "also wait for the rebalance")},
@@ -60,6 +62,7 @@ static int add(const struct cli_args *a)
 	c.name = cli_text(a, "name");
 	c.path = cli_text(a, "path");
 	c.force = cli_given(a, "force");
+	c.media = (Pb__Media)cli_number(a, "media");
 	reply = cli_change(a, PB__COMMAND__C_DEVICE_ADD, &c, &err);
 	if (reply && reply->r_case == PB__REPLY__R_ADMIN && !cli_given(a, "no-wait"))
 		err = wait_for(a, reply->admin);
@@ -90,6 +93,7 @@ static const struct cli_col cols[] = {
 	{"CAPACITY", "capacity_bytes", CLI_COL_SIZE},
 	{"USED", "used_bytes", CLI_COL_SIZE},
 	{"ERRORS", "errors", CLI_COL_NUMBER},
+	{"MEDIA", "media", CLI_COL_TEXT},
 	{"PATH", "path", CLI_COL_TEXT},
 	{0},
 };
@@ -105,6 +109,13 @@ static const struct cli_col show_cols[] = {
 	{"Path", "path", CLI_COL_TEXT},
 	{"Model", "model", CLI_COL_TEXT},
 	{"Serial number", "serial", CLI_COL_TEXT},
+	{"Media", "media", CLI_COL_TEXT},
+	{"  detected", "detected_media", CLI_COL_TEXT},
+	{"Encrypted", "encrypted", CLI_COL_FLAG},
+	{"SSD cache", "cache.path", CLI_COL_TEXT},
+	{"  state", "cache.state", CLI_COL_TEXT},
+	{"  dirty", "cache.dirty_bytes", CLI_COL_SIZE},
+	{"  read hits (%)", "cache.hit_percent", CLI_COL_DECIMAL},
 	{"Reactor", "reactor", CLI_COL_NUMBER},
 	{"UUID", "uuid", CLI_COL_TEXT},
 	{"Size", "size_bytes", CLI_COL_SIZE},
@@ -247,6 +258,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	json_object_set_new(row, "failure", text_or_null(d->failure));
 	json_object_set_new(row, "failed_at", cli_json_unix_time(d->failed_unix_s));
 	add_counts(row, s);
+	cli_device_media_show(row, f->map, d, s);
 	return row;
 }
 
@@ -259,6 +271,12 @@ static const struct cli_object object = {
 static const struct cli_opt rename_opts[] = {
 	{CLI_RENAME_FROM("device")},
 	{CLI_RENAME_TO},
+	{0},
+};
+
+static const struct cli_opt set_opts[] = {
+	{CLI_SUBJECT("device", "device to change")},
+	{CLI_MEDIA_OPT("media type; auto is the pool's, or as detected"), .required = true},
 	{0},
 };
 
@@ -304,6 +322,9 @@ const struct cli_verb cli_device_verbs[] = {
 	 list_opts, cli_list, &object},
 	{"device", "show", "Show a device with its serial number, errors and last failure", NULL,
 	 "ashlar device show sds1-d1", show_opts, cli_show, &object},
+	{"device", "set", "Override a device's media type",
+	 "Caches follow at once. The device's I/O scheduling follows when it is next opened.",
+	 "ashlar device set sds1-d1 --media hdd", set_opts, cli_device_set, NULL},
 	{"device", "readmit", "Return an evicted device to service",
 	 "A device with too many errors, or much slower than its peers, is evicted automatically\n"
 	 "(`ashlar pool set --max-errors`, `--slow-times`) and stays closed until it is readmitted.",

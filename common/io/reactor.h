@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/io/disk/range.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/reactor/run.h"
 #include "common/io/transport/opts.h"
@@ -59,6 +60,10 @@ int ash_reactor_listen(struct ash_reactor *r, const struct ash_endpoint *at, uin
  */
 int ash_reactor_disk_open(struct ash_reactor *r, const char *path, uint32_t lock_wait_ms,
 			  int write_back, struct ash_disk **ret_disk, struct ash_error *ret_err);
+/* The same for @range, which takes no PUNCH or ZERO. @path is for messages. */
+int ash_reactor_disk_open_range(struct ash_reactor *r, const char *path,
+				const struct ash_disk_range *range, struct ash_disk **ret_disk,
+				struct ash_error *ret_err);
 /* Is the disk of that very path open here? Never waits for the disk. */
 bool ash_reactor_disk_is_open(const struct ash_reactor *r, const char *path);
 /**

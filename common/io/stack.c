@@ -76,6 +76,13 @@ int ash_reactor_disk_open(struct ash_reactor *r, const char *path, uint32_t lock
 			      ret_err);
 }
 
+int ash_reactor_disk_open_range(struct ash_reactor *r, const char *path,
+				const struct ash_disk_range *range, struct ash_disk **ret_disk,
+				struct ash_error *ret_err)
+{
+	return ash_disks_open_range(&io_stack_of(r)->disks, path, range, ret_disk, ret_err);
+}
+
 bool ash_reactor_disk_is_open(const struct ash_reactor *r, const char *path)
 {
 	return ash_disks_is_open(&io_stack_of(r)->disks, path);

@@ -254,6 +254,40 @@ static void write_devices(struct writer *w, const struct gw_view *view)
 	}
 }
 
+static void write_caches(struct writer *w, const struct gw_view *view)
+{
+	static const struct field fields[] = {
+		{"cache_size_bytes", "Capacity of its share.", offsetof(Pb__CacheStats, bytes)},
+		{"cache_used_bytes", "Cached data.", offsetof(Pb__CacheStats, used_bytes)},
+		{"cache_dirty_bytes", "Data that is not on the disk yet.",
+		 offsetof(Pb__CacheStats, dirty_bytes)},
+		{"cache_drained_bytes_total", "Data written back.",
+		 offsetof(Pb__CacheStats, drained_bytes)},
+		{"cache_read_hits_total", "Reads served by the cache.",
+		 offsetof(Pb__CacheStats, read_hits)},
+		{"cache_read_misses_total", "Reads passed on.",
+		 offsetof(Pb__CacheStats, read_misses)},
+		{"cache_write_hits_total", "Writes absorbed.",
+		 offsetof(Pb__CacheStats, write_hits)},
+		{"cache_write_misses_total", "Writes passed on.",
+		 offsetof(Pb__CacheStats, write_misses)},
+	};
+
+	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
+		family(w, GW_KIND(DEVICE), f->name, f->help);
+		GW_EACH(view, w->kind, o) {
+			const Pb__DeviceStats *s = gw_sample_device(w->r->sample, o->id);
+
+			if (!s || ((const Pb__Device *)o->pb)->state != PB__DEVICE_STATE__DEVICE_UP)
+				continue;
+			if (s->ssd_cache)
+				sample(w, o, "cache", "ssd", value_of(s->ssd_cache, f));
+			if (s->ram_cache)
+				sample(w, o, "cache", "ram", value_of(s->ram_cache, f));
+		}
+	}
+}
+
 static void write_latency(struct writer *w, const struct gw_object *o, const Pb__IoCounter *c,
 			  unsigned op, bool buckets)
 {
@@ -346,6 +380,7 @@ bool gw_serve_metrics(struct gw_request *r)
 	write_objects(&w, r->view);
 	write_pools(&w, r->view);
 	write_devices(&w, r->view);
+	write_caches(&w, r->view);
 	if (totals)
 		write_io(&w, totals->query);
 	gw_pb_free(totals);

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
 # What can be tested without the core is a library.
-ashlar_library(ashlar_sds_shell erase.c grow.c identity.c open_disk.c options.c options_reactors.c
+ashlar_library(ashlar_sds_shell cache_ssd.c encrypted.c erase.c grow.c identity.c open_disk.c open_share.c
+  options.c options_reactors.c
   reactor_plan.c relocated.c saved_map.c scan.c)
-target_link_libraries(ashlar_sds_shell PUBLIC ashlar_io ashlar_map ashlar_sds_store PkgConfig::BLKID Threads::Threads)
+target_link_libraries(ashlar_sds_shell PUBLIC ashlar_io ashlar_map ashlar_sds_cache PkgConfig::BLKID Threads::Threads)
 
 ashlar_program(ashlar-sds exit_report.c main.c workers.c)
 target_link_libraries(ashlar-sds PRIVATE ashlar_sds_shell ashlar_sds_core ashlar_mgmt)

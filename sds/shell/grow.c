@@ -94,6 +94,10 @@ static struct ash_error grow(int fd)
 		return ash_error_make(
 			ASH_E_STATE,
 			"the device was not closed cleanly, or a label is damaged; start ashlar-sds, wait until the device is up, and stop it again");
+	if (label.label.cache.binding)
+		return ash_error_make(
+			ASH_E_STATE,
+			"its write-back cache may hold newer metadata; start ashlar-sds, switch the cache to read mode with `ashlar cache set`, and stop it again");
 	before = label.geo.extents;
 	if ((uint64_t)bytes == label.label.disk_bytes)
 		return ash_error_make(

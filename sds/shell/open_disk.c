@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/io/reactor/aside.h"
 #include "sds/core/store/store_format.h"
+#include "sds/shell/cache_ssd.h"
 #include "sds/shell/erase.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/scan.h"
@@ -194,7 +195,7 @@ static bool will_be_formatted(int fd, bool force)
 	       (force || label_at(fd, SDS_LABEL_B_OFFSET, &label) == -ENODATA);
 }
 
-static int take_over(const char *path, int fd, bool force, char *message, size_t room)
+int sds_take_over(const char *path, int fd, bool force, char *message, size_t room)
 {
 	static const char failed[] = "its former contents cannot be erased";
 	int rv = examine_data(path, fd, NULL, false, message, room);
@@ -219,7 +220,12 @@ int sds_foreign_check(const char *path, bool force, int *ret_fd, char *message, 
 
 	if (rv)
 		return rv;
-	rv = take_over(path, fd, force, message, room);
+	if (!force && sds_ssd_is_bound(fd))
+		rv = say(message, room, path, -EEXIST,
+			 "it is a write-back cache that a device may still need; to overwrite it, "
+			 "add it with --force");
+	else
+		rv = sds_take_over(path, fd, force, message, room);
 	if (rv)
 		close(fd);
 	else

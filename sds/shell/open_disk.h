@@ -45,6 +45,8 @@ int sds_lock_disk(const char *path, int *ret_fd, char *message, size_t room);
  * a message for people.
  */
 int sds_foreign_check(const char *path, bool force, int *ret_fd, char *message, size_t room);
+/* Its second half, for a disk that is locked already. */
+int sds_take_over(const char *path, int fd, bool force, char *message, size_t room);
 
 /**
  * sds_lock_ours() - lock a disk that has a label of Ashlar. Any other one is only read: it is never

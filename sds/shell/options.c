@@ -125,6 +125,7 @@ static struct ash_error read_store_options(struct sds_options *opts)
 
 	if (!ash_conf_switch(&opts->conf, "no-discard", &opts->no_discard))
 		return ash_error_make(ASH_E_USAGE, "no-discard must be yes or no");
+	opts->memory_bytes = memory;
 	opts->cache_bytes = memory / CACHE_DEFAULT_DIVISOR;
 	if (size && ash_size_parse(size, &opts->cache_bytes))
 		return ash_error_make(ASH_E_USAGE,

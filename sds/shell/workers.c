@@ -12,8 +12,10 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "sds/core/group.h"
+#include "sds/shell/encrypted.h"
 #include "sds/shell/identity.h"
 #include "sds/shell/open_disk.h"
+#include "sds/shell/open_share.h"
 #include "sds/shell/scan.h"
 
 #define SCAN_S 2.0
@@ -171,6 +173,8 @@ static bool start_core(struct worker *w, struct ash_ctl *ctl, const struct sds_c
 	struct ash_port *port = ash_reactor_port(w->opener.r);
 
 	ops.open_disk = sds_open_disk;
+	ops.open_share = sds_open_share;
+	ops.is_encrypted = sds_is_encrypted;
 	ops.pass_disk = pass_disk;
 	ops.shell = &w->opener;
 	w->sds = sds_new(port, ctl, cfg, &ops);
@@ -226,6 +230,7 @@ struct ash_error sds_workers_start(struct sds_workers *all, struct ash_ctl *mdm,
 		all->group = sds_group_new(ash_reactor_port(first->opener.r), mdm, all->count,
 					   send_task, all);
 	own.reactors = (uint16_t)all->count;
+	own.memory_bytes = all->opts->memory_bytes;
 	for (uint16_t i = 0; i < own.reactors; i++) {
 		own.reactor = i;
 		if (!start_core(&all->worker[i], all->group ? sds_group_ctl(all->group, i) : mdm,

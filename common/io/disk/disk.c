@@ -198,21 +198,16 @@ static struct disk *disk_new(struct ash_disks *disks, const char *path, int fd, 
 	return k;
 }
 
-int ash_disks_open(struct ash_disks *disks, const char *path, uint32_t lock_wait_ms, int write_back,
-		   struct ash_disk **ret_disk, struct ash_error *ret_err)
+/* Takes over @fd. */
+static int adopt(struct ash_disks *disks, const char *path, int fd, bool buffered, int write_back,
+		 struct ash_disk **ret_disk, struct ash_error *ret_err)
 {
 	struct stat st;
 	uint64_t bytes;
-	bool buffered, plain;
 	struct disk *k;
-	int fd, err;
+	bool plain;
+	int err = 0;
 
-	err = check_kind(path, &st, ret_err);
-	if (err)
-		return err;
-	err = open_locked(path, S_ISBLK(st.st_mode), lock_wait_ms, &fd, &buffered);
-	if (err)
-		return lock_failed(path, err, lock_wait_ms, ret_err);
 	/* What was opened counts, should the name have changed hands meanwhile. */
 	if (fstat(fd, &st))
 		err = refuse(ret_err, ASH_E_STATE, -errno, path, strerror(errno));
@@ -244,6 +239,47 @@ int ash_disks_open(struct ash_disks *disks, const char *path, uint32_t lock_wait
 	k->d.appearance = S_ISBLK(st.st_mode) ? appearance_of(fd) : 0;
 	detect_medium(k, &st);
 	*ret_disk = &k->d;
+	return 0;
+}
+
+int ash_disks_open(struct ash_disks *disks, const char *path, uint32_t lock_wait_ms, int write_back,
+		   struct ash_disk **ret_disk, struct ash_error *ret_err)
+{
+	struct stat st;
+	bool buffered;
+	int fd, err;
+
+	err = check_kind(path, &st, ret_err);
+	if (err)
+		return err;
+	err = open_locked(path, S_ISBLK(st.st_mode), lock_wait_ms, &fd, &buffered);
+	if (err)
+		return lock_failed(path, err, lock_wait_ms, ret_err);
+	return adopt(disks, path, fd, buffered, write_back, ret_disk, ret_err);
+}
+
+int ash_disks_open_range(struct ash_disks *disks, const char *path,
+			 const struct ash_disk_range *range, struct ash_disk **ret_disk,
+			 struct ash_error *ret_err)
+{
+	off_t end = lseek(range->fd, 0, SEEK_END);
+	char same[32];
+	bool buffered;
+	int fd, err;
+
+	if (end < 0 || (uint64_t)end < range->offset + range->bytes)
+		return refuse(ret_err, ASH_E_STATE, -ENODEV, path,
+			      "it is smaller than when it was formatted");
+	snprintf(same, sizeof(same), "/proc/self/fd/%d", range->fd);
+	fd = open_file(same, 0, &buffered);
+	if (fd < 0)
+		return refuse(ret_err, ASH_E_STATE, fd, path, strerror(-fd));
+	err = adopt(disks, path, fd, buffered, -1, ret_disk, ret_err);
+	if (err)
+		return err;
+	disk_of(*ret_disk)->range = *range;
+	(*ret_disk)->bytes = range->bytes;
+	(*ret_disk)->discards = false;
 	return 0;
 }
 

@@ -15,7 +15,8 @@ struct disk {
 	struct ash_disks *set;
 	struct ash_list link, closing_link;
 	int fd;
-	uint64_t serial; /* among the disks opened here */
+	struct ash_disk_range range; /* zeros: the whole disk */
+	uint64_t serial;	     /* among the disks opened here */
 	bool plain, no_punch, closing;
 	bool block;	    /* a block device, not a file */
 	bool cache_watched; /* no flushes, as the kernel calls its cache safe */

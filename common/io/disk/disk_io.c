@@ -54,6 +54,7 @@ static void disk_submit(struct ash_disk *d, struct ash_disk_op *op)
 	struct disk *k = disk_of(d);
 
 	assert(!k->closing);
+	assert(!k->range.bytes || op->kind <= ASH_DISK_FLUSH);
 	d->inflight++;
 	op->submitted_ns = k->set->r->port.turn_ns;
 	op->backend[B_DONE] = 0;
@@ -100,7 +101,7 @@ static bool is_cut_off(const struct disk *k)
 {
 	uint64_t bytes;
 
-	return !ioctl(k->fd, BLKGETSIZE64, &bytes) && bytes < k->d.bytes;
+	return !ioctl(k->fd, BLKGETSIZE64, &bytes) && bytes < k->range.offset + k->d.bytes;
 }
 
 /* Callers tell three kinds of failure apart; what the kernel said is logged. */
@@ -306,7 +307,7 @@ static void prep_transfer(struct io_uring_sqe *sqe, struct disk *k, struct ash_d
 {
 	struct iovec piece;
 	unsigned from = rest(op, &piece);
-	uint64_t offset = op->offset + op->backend[B_DONE];
+	uint64_t offset = k->range.offset + op->offset + op->backend[B_DONE];
 	bool write = op->kind == ASH_DISK_WRITE, whole = from + 1u >= op->iovcnt;
 
 	if (!whole) {
@@ -402,7 +403,7 @@ static int plain_call(struct disk *k, struct ash_disk_op *op)
 	}
 	if (op->kind == ASH_DISK_FLUSH)
 		return 0; /* in memory there is nothing to wait for */
-	offset = (off_t)(op->offset + op->backend[B_DONE]);
+	offset = (off_t)(k->range.offset + op->offset + op->backend[B_DONE]);
 	from = rest(op, &piece);
 	if (from + 1u < op->iovcnt)
 		n = op->kind == ASH_DISK_WRITE
@@ -454,6 +455,8 @@ static unsigned disk_reap(struct reactor_poller *poller)
 		void *arg = k->closed_arg;
 
 		close(k->fd);
+		if (k->range.released)
+			k->range.released(k->range.arg);
 		ash_list_remove(&k->link);
 		free(k->path);
 		free(k);
@@ -495,6 +498,8 @@ void ash_disks_done(struct ash_disks *disks)
 		struct disk *k = ash_container_of(l, struct disk, link);
 
 		close(k->fd);
+		if (k->range.released)
+			k->range.released(k->range.arg);
 		free(k->path);
 		free(k);
 	}

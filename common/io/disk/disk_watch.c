@@ -134,7 +134,7 @@ void ash_disks_watch(struct ash_disks *disks)
 		struct watched *w = &x->w[x->count];
 
 		*w = (struct watched){.serial = k->serial,
-				      .bytes = k->d.bytes,
+				      .bytes = k->range.offset + k->d.bytes,
 				      .fd = dup(k->fd),
 				      .cache = k->cache_watched};
 		x->count += w->fd >= 0;

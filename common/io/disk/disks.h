@@ -4,6 +4,7 @@
 #ifndef ASHLAR_COMMON_IO_DISK_DISKS_H
 #define ASHLAR_COMMON_IO_DISK_DISKS_H
 
+#include "common/io/disk/range.h"
 #include "common/io/reactor/loop.h"
 #include "common/port/disk.h"
 
@@ -31,6 +32,9 @@ void ash_disks_init(struct ash_disks *disks, struct ash_reactor *r);
 void ash_disks_done(struct ash_disks *disks);
 int ash_disks_open(struct ash_disks *disks, const char *path, uint32_t lock_wait_ms, int write_back,
 		   struct ash_disk **ret_disk, struct ash_error *ret_err);
+int ash_disks_open_range(struct ash_disks *disks, const char *path,
+			 const struct ash_disk_range *range, struct ash_disk **ret_disk,
+			 struct ash_error *ret_err);
 bool ash_disks_is_open(const struct ash_disks *disks, const char *path);
 void ash_disks_watch(struct ash_disks *disks);
 

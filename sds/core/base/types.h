@@ -16,9 +16,30 @@
 enum sds_spread { SDS_SPREAD_PENDING, SDS_SPREAD_NONE, SDS_SPREAD_ALL };
 
 /**
+ * struct sds_share_order - one share of a cache SSD, which is known by @uuid.
+ * @path: where to look first; may be empty.
+ * @format: a disk at @path without that label becomes the cache, with @shares shares.
+ * @force: even if it has other contents.
+ */
+struct sds_share_order {
+	const char *path;
+	uint8_t uuid[16];
+	uint32_t share, shares;
+	bool format, force, encrypted_only;
+};
+
+struct sds_share {
+	struct ash_disk *disk; /* the share alone */
+	bool encrypted;
+	const char *message; /* after an error */
+};
+
+/**
  * struct sds_shell_ops - what the core asks of its shell besides the port.
  * @open_disk: open @path (exclusive), answer with a disk or -errno: -EBUSY held by somebody,
  * -EEXIST foreign signature found and not @force (message says which), -ENOENT ... Exactly once.
+ * @open_share: the same for a share, exclusive until it is closed. @order is not kept.
+ * @is_encrypted: may be NULL. Whether the disk at @path lies on dm-crypt.
  * @map_applied: may be NULL. Each map or delta that raised the version; @self is 0 if unknown.
  * @report_saved_map: may be NULL. Fills in the saved_* fields of a registration.
  */
@@ -27,6 +48,10 @@ struct sds_shell_ops {
 			  void (*done)(void *arg, int result, struct ash_disk *disk,
 				       const char *message),
 			  void *arg);
+	void (*open_share)(void *shell, const struct sds_share_order *order,
+			   void (*done)(void *arg, int result, const struct sds_share *share),
+			   void *arg);
+	bool (*is_encrypted)(void *shell, const char *path);
 	void (*map_applied)(void *shell, const Pb__Map *map, uint64_t self);
 	void (*report_saved_map)(void *shell, Pb__SdsRegister *reg);
 	/* Has @reactor open the disk at @path, which the caller has closed. */
@@ -43,10 +68,11 @@ struct sds_cfg {
 	bool auto_reactors;	      /* the administrator has not chosen the count */
 	bool ports_proven;	      /* the reactors' ports have been in use before */
 	uint64_t cache_bytes;	      /* for checksums, of the whole SDS */
-	bool no_discard;	      /* freed extents are not passed down to the disks */
-	uint32_t heartbeat_ms;	      /* 200 */
-	uint32_t equal_ms;	      /* between two rounds with a peer (equal.c); 0 = 20 s */
-	uint16_t paths_used;	      /* of each peer from the start: for the simulator */
+	uint64_t memory_bytes; /* of the host, of which RAM caches get at most half; 0 = any */
+	bool no_discard;       /* freed extents are not passed down to the disks */
+	uint32_t heartbeat_ms; /* 200 */
+	uint32_t equal_ms;     /* between two rounds with a peer (equal.c); 0 = 20 s */
+	uint16_t paths_used;   /* of each peer from the start: for the simulator */
 	/* The host may stand still without its clock showing it, as a virtual machine does that is
 	 * paused: a read is answered only with leases that were asked for after it came. */
 	bool read_confirm;

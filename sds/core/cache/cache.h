@@ -61,12 +61,13 @@ void sds_dcache_pulse(struct sds_dcache *c);
  * @bound: the label names the SSD, or may.
  * @error: why the last SSD was given up, or 0. If it was bound, the store has failed.
  * @disk_failed: that error came from the disk below, during a write-back.
+ * @drain_error: the disk has refused a write-back since the cache was last clean.
  * @served: the part of the store's transfers and their wait that never reached the disk below.
  */
 struct sds_dcache_stats {
 	enum sds_dcache_mode mode;
 	bool bound, disk_failed;
-	int error;
+	int error, drain_error;
 	uint64_t bytes, used_bytes, dirty_bytes, drained_bytes;
 	uint64_t read_hits, read_misses, write_hits, write_misses;
 	struct {

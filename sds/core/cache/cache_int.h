@@ -58,7 +58,7 @@ struct dc_request {
 	struct ash_disk_op *op; /* NULL in a write-back, and once it has completed */
 	uint64_t first, end;	/* the locked blocks */
 	bool shared, admit;	/* its lock; its blocks are to be filled */
-	bool absorbs, drains;
+	bool absorbs, drains, retries;
 	enum dc_wait wait;
 	void (*then)(struct dc_request *r); /* after its SSD transfer or commit */
 	struct dc_request *next_commit;

@@ -17,7 +17,7 @@
 #define IDLE_NS (10 * DC_MS)
 #define LONG_IDLE_NS (200 * DC_MS)
 #define TRICKLE_NS (1000 * DC_MS)
-#define NO_SPACE_PAUSE_NS (1000 * DC_MS)
+#define ERROR_PAUSE_NS (1000 * DC_MS)
 #define SEARCH_STEPS 4096U /* per turn */
 
 bool dc_drain_admits(struct dc_tier *t, unsigned lines, bool hot)
@@ -39,6 +39,33 @@ static void drained(struct dc_request *r)
 	dc_request_end(r);
 }
 
+static void written(struct ash_disk_op *op, int result);
+
+/* Forced, because the kernel reports a failed flush to only one caller, who may be the store. */
+static void write_back(struct dc_request *r, bool forced)
+{
+	dc_op_init(&r->disk_op, ASH_DISK_WRITE, r->first, r->data, r->count,
+		   forced && ASH_RULE(CACHE_DRAIN_FIRST));
+	r->disk_op.done = written;
+	r->retries = !forced;
+	r->tier->drain.disk_ops++;
+	dc_disk_submit(r);
+}
+
+/* The disk has a bad place there, or is a sparse file without room. The SSD serves the blocks. */
+static void keep_dirty(struct dc_request *r, int error)
+{
+	struct dc_tier *t = r->tier;
+
+	ash_bit_set(t->lines.regions, r->first / DC_REGION_BLOCKS);
+	t->drain.pause_ns = t->port->turn_ns + ERROR_PAUSE_NS;
+	t->stats.drain_error = error;
+	if (r->retries && t->cache->store)
+		sds_store_doubt_flushes(t->cache->store, false);
+	drained(r);
+}
+
+/* As in sds_io_again(): if only the forced write fails, the disk has lost its volatile cache. */
 static void written(struct ash_disk_op *op, int result)
 {
 	struct dc_request *r = op->owner;
@@ -47,29 +74,28 @@ static void written(struct ash_disk_op *op, int result)
 	t->drain.disk_ops--;
 	if (!dc_disk_completed(r, result))
 		return;
-	if (result == -ENOSPC) { /* a sparse file; its lines stay dirty */
-		ash_bit_set(t->lines.regions, r->first / DC_REGION_BLOCKS);
-		t->drain.pause_ns = t->port->turn_ns + NO_SPACE_PAUSE_NS;
-		drained(r);
-	} else if (result) {
+	if (result == -EIO && t->cache->disk.write_back && !r->retries && t->cache->store) {
+		sds_store_doubt_flushes(t->cache->store, true);
+		write_back(r, false);
+	} else if (result == -ENOSPC ||
+		   (result == -EIO && (r->retries || !t->cache->disk.write_back))) {
+		keep_dirty(r, result);
+	} else if (result || r->retries) {
 		t->cache->disk_failed = true;
-		dc_tier_stop(t, result);
+		dc_tier_stop(t, result ? result : -EIO);
 	} else {
 		for (unsigned i = 0; i < r->count; i++)
 			dc_line_set(&t->lines, r->slot[i], DC_CLEAN);
 		t->stats.drained_bytes += op->bytes;
+		if (!t->lines.dirty)
+			t->stats.drain_error = 0;
 		dc_flash_commit(r, drained);
 	}
 }
 
-/* Forced, because the kernel reports a failed flush to only one caller, who may be the store. */
 static void fetched(struct dc_request *r)
 {
-	dc_op_init(&r->disk_op, ASH_DISK_WRITE, r->first, r->data, r->count,
-		   ASH_RULE(CACHE_DRAIN_FIRST));
-	r->disk_op.done = written;
-	r->tier->drain.disk_ops++;
-	dc_disk_submit(r);
+	write_back(r, true);
 }
 
 void dc_drain_start(struct dc_request *r)

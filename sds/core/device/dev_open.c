@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/uuid.h"
+#include "sds/core/device/dev_cache.h"
 #include "sds/core/device/device.h"
 
 static void nothing(void *arg)
@@ -25,8 +26,9 @@ static void order_failed(struct sds_dev *dev, int err, const char *why)
 	dev->state = DEV_FAILED;
 	dev->s->devs_due = true;
 	if (dev->disk) {
-		dev->disk->ops->close(dev->disk, nothing, NULL);
+		dev_top_disk(dev)->ops->close(dev_top_disk(dev), nothing, NULL);
 		dev->disk = NULL;
+		dev_cache(dev)->ram = dev_cache(dev)->ssd = NULL;
 	}
 }
 
@@ -40,7 +42,7 @@ static void on_failed(void *owner, int err)
 	if (err == -ETIMEDOUT)
 		snprintf(dev->why, sizeof(dev->why), "disk I/O timed out after %llu s",
 			 (unsigned long long)(DEV_GIVE_UP * dev_deadline_ns(dev->s) / SEC));
-	else
+	else if (!dev_cache_blame(dev))
 		snprintf(dev->why, sizeof(dev->why), "disk error %d (%s)", -err, strerror(-err));
 	dev->state = DEV_FAILED;
 	dev->s->devs_due = true;
@@ -105,6 +107,7 @@ static void opened(void *arg, int result, struct sds_store *store)
 	dev->adding = false;
 	use_cache(s, store);
 	sds_store_set_events(store, &events);
+	dev_cache_set_store(dev, store);
 	dev_say(dev, ASH_LOG_NOTICE, "device_open");
 	if (dev->disk->bytes > dev->label.disk_bytes + dev->label.disk_bytes / 50)
 		sds_trace(
@@ -126,10 +129,21 @@ static void power_of(const struct sds_dev *dev, uint8_t ret_id[16])
 		ret_id[i] ^= (uint8_t)(dev->disk->appearance >> (8 * i));
 }
 
+static void caches_ready(struct sds_dev *dev, const char *error)
+{
+	uint8_t power[16];
+
+	if (error) {
+		order_failed(dev, -ENODEV, error);
+		return;
+	}
+	power_of(dev, power);
+	dev->store = sds_store_open(dev->s->port, dev_top_disk(dev), power, opened, dev);
+}
+
 static void open_store(struct sds_dev *dev)
 {
 	struct sds *s = dev->s;
-	uint8_t power[16];
 
 	dev->write_back = dev->disk->write_back;
 	dev->prev_incarnation = dev->label.incarnation;
@@ -140,8 +154,7 @@ static void open_store(struct sds_dev *dev)
 		dev->serve_ns = dev->found_ns + dev->label.longest_lease_ms * MS * 3 / 2;
 	dev->state = DEV_OPENING;
 	dev->disk->discards &= !s->cfg.no_discard;
-	power_of(dev, power);
-	dev->store = sds_store_open(s->port, dev->disk, power, opened, dev);
+	dev_cache_open(dev, caches_ready);
 }
 
 /* Ours by its label? Not before the map is here. */
@@ -211,6 +224,8 @@ void dev_judge(struct sds_dev *dev)
 		dev_check(dev);
 		return;
 	}
+	if (!why)
+		why = dev_unencrypted(s, dev->id, dev->path);
 	if (!why && is_from_the_past(s, &dev->label))
 		why = "its label is older than what the MDM knows of it: it was rolled back or is a "
 		      "copy; remove the device and add it empty";
@@ -369,8 +384,13 @@ static void order_opened(void *arg, int result, struct ash_disk *disk, const cha
 void dev_order_begin(struct sds_dev *dev)
 {
 	struct sds *s = dev->s;
+	const char *why = dev_unencrypted(s, dev->id, dev->path); /* before --force wipes it */
 
 	dev->retry_ns = 0;
+	if (why) {
+		order_failed(dev, -EPERM, why);
+		return;
+	}
 	s->shell.open_disk(s->shell.shell, dev->path, dev->force, order_opened, dev);
 }
 

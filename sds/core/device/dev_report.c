@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/err.h"
 #include "common/base/uuid.h"
+#include "sds/core/device/dev_cache.h"
 #include "sds/core/device/device.h"
 
 bool dev_failure_recorded(const struct sds_dev *dev)
@@ -176,6 +177,7 @@ static void report_failed(struct sds_dev *dev)
 	failed.device = dev->id;
 	failed.incarnation = dev->adding ? 0 : dev->label.incarnation;
 	failed.reason = dev->why;
+	failed.cache_lost = dev_cache(dev)->lost;
 	req.r_case = PB__REQUEST__R_DEVICE_FAILED;
 	req.device_failed = &failed;
 	call(dev, &req);

@@ -6,11 +6,12 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "sds/core/device/dev_cache.h"
 #include "sds/core/device/device.h"
 
 struct sds_dev *dev_new(struct sds *s, const char *path)
 {
-	struct sds_dev *dev = ash_xcalloc(1, sizeof(*dev));
+	struct sds_dev *dev = dev_cache_alloc();
 
 	dev->s = s;
 	dev->found_ns = sds_now(s);
@@ -26,6 +27,7 @@ void dev_forget(struct sds_dev *dev)
 {
 	dev->s->devs_due = true;
 	ash_list_remove(&dev->link);
+	dev_cache_release(dev);
 	dev->s->dev_events->freeing(dev);
 	free(dev);
 }
@@ -41,8 +43,12 @@ static void disk_closed(void *arg)
 
 void dev_let_disk_go(struct sds_dev *dev)
 {
+	struct ash_disk *disk = dev_top_disk(dev);
+
 	dev->state = DEV_CLOSING;
-	dev->disk->ops->close(dev->disk, disk_closed, dev);
+	dev_cache(dev)->ready = NULL;
+	dev_cache_set_store(dev, NULL);
+	disk->ops->close(disk, disk_closed, dev);
 }
 
 struct sds_dev *dev_by_id(const struct sds *s, uint64_t device)
@@ -98,6 +104,8 @@ void dev_stop_all(struct sds *s)
 			dev_close(dev, "the SDS is stopping");
 		else if (dev->state == DEV_FOUND)
 			dev_judge(dev);
+		else if (dev_cache(dev)->ready)
+			dev_let_disk_go(dev);
 		else if (dev->state == DEV_FAILED && !dev->store)
 			dev_forget(dev);
 		else if (dev->state == DEV_ASKED && dev->retry_ns)
@@ -121,6 +129,7 @@ void dev_let_go(struct sds_dev *dev)
 		struct sds_store *store = dev->store;
 
 		dev->store = NULL;
+		dev_cache_set_store(dev, NULL);
 		sds_store_close(store, store_closed, dev);
 	} else if (dev->state == DEV_FAILED && dev->store &&
 		   (dev_failure_recorded(dev) || dev->s->stopping)) {
@@ -146,6 +155,7 @@ void dev_free_all(struct sds *s)
 
 		if (dev->store)
 			sds_store_forget(dev->store);
+		dev_cache_forget(dev);
 		dev->s->dev_events->freeing(dev);
 		free(dev);
 	}

@@ -97,6 +97,8 @@ void sds_store_close(struct sds_store *store, void (*done)(void *arg, int result
 void sds_store_give_up(struct sds_store *store);
 /* The same for another error below the store. @what: one word for the log. */
 void sds_store_fail(struct sds_store *store, int err, const char *what);
+/* While the disk's volatile cache may have been lost, no flush completes. Calls nest. */
+void sds_store_doubt_flushes(struct sds_store *store, bool doubt);
 /* It has failed, and its label, which the next opening needs, has been on its way for less than
  * @most_ns: not yet to be abandoned. */
 bool sds_store_notes_failure(const struct sds_store *store, uint64_t most_ns);

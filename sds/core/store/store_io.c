@@ -93,6 +93,15 @@ bool sds_io_again(struct sds_store *s, struct sds_io *io, int result)
 	return true;
 }
 
+void sds_store_doubt_flushes(struct sds_store *s, bool doubt)
+{
+	if (doubt)
+		s->flush_doubts++;
+	else
+		s->flush_doubts--;
+	sds_kick(s);
+}
+
 uint64_t sds_flush_ticket(struct sds_store *s)
 {
 	if (!s->disk->write_back)

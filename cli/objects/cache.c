@@ -1,0 +1,228 @@
+// SPDX-License-Identifier: MIT
+/* ashlar cache */
+#include "cli/objects/cache.h"
+
+#include <string.h>
+
+#define DEVICES_MAX 64
+
+#define SDS_OPT CLI_NAME_OPT("sds", "SDS that has the cache"), .required = true
+#define PATH_OPT(text) .name = "path", .type = CLI_TEXT, .arg = "PATH", .help = text
+#define MODE_OPT(text)                                                                             \
+	.name = "mode", .type = CLI_CHOICE, .choices = "read|write-back", .help = text
+#define WAIT_OPT(text) .name = "wait", .type = CLI_FLAG, .help = text
+
+struct devices {
+	uint64_t id[DEVICES_MAX];
+	size_t count;
+};
+
+static Pb__CacheMode mode_of(const struct cli_args *a)
+{
+	if (!cli_given(a, "mode"))
+		return PB__CACHE_MODE__CACHE_OFF;
+	return cli_number(a, "mode") ? PB__CACHE_MODE__CACHE_WRITE_BACK
+				     : PB__CACHE_MODE__CACHE_READ;
+}
+
+static struct ash_error find_device(const Pb__Map *map, const char *name, uint64_t *ret_id)
+{
+	for (size_t i = 0; i < map->n_devices; i++)
+		if (!strcmp(map->devices[i]->name, name)) {
+			*ret_id = map->devices[i]->id;
+			return ash_error_ok();
+		}
+	return ash_error_make(ASH_E_NOT_FOUND,
+			      "there is no device \"%s\"; see `ashlar device list`", name);
+}
+
+static struct ash_error read_devices(const struct cli_args *a, const char *option,
+				     struct devices *ret)
+{
+	const struct cli_value *names = cli_value(a, option);
+	struct ash_error err = ash_error_ok();
+	Pb__Reply *reply;
+
+	ret->count = names->count;
+	if (names->count > DEVICES_MAX)
+		return ash_error_make(ASH_E_USAGE, "--%s is given more than %d times", option,
+				      DEVICES_MAX);
+	reply = names->count ? cli_query(a, "map", &err) : NULL;
+	if (!reply)
+		return err;
+	err = ash_error_ok();
+	for (size_t i = 0; i < names->count && !ash_failed(&err); i++)
+		err = find_device(reply->query->map, names->list[i], &ret->id[i]);
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
+/* A cache that could not be formatted would be in the way of the next attempt. */
+static void take_back(const struct cli_args *a, uint64_t id)
+{
+	Pb__CmdCacheRemove c = PB__CMD_CACHE_REMOVE__INIT;
+	struct ash_error err;
+	Pb__Reply *reply;
+	bool unused;
+
+	c.path = cli_text(a, "path");
+	c.force = true;
+	reply = cli_change(a, PB__COMMAND__C_CACHE_REMOVE, &c, &err);
+	if (reply)
+		cli_cache_wait(a, id, &unused);
+	pb__reply__free_unpacked(reply, NULL);
+}
+
+/* Says "cache PATH of SDS S @done". */
+static int change(const struct cli_args *a, Pb__Command__CCase c_case, void *body, bool wait,
+		  const char *done)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_change(a, c_case, body, &err);
+	bool unused = false;
+	char text[500];
+	int code;
+
+	if (!reply)
+		return cli_fail(a, &err);
+	err = ash_error_ok();
+	if (wait && reply->r_case == PB__REPLY__R_ADMIN)
+		err = cli_cache_wait(a, reply->admin->id, &unused);
+	if (unused && c_case == PB__COMMAND__C_CACHE_ADD)
+		take_back(a, reply->admin->id);
+	snprintf(text, sizeof(text), "%s%.255s of SDS \"%s\" %s",
+		 cli_given(a, "path") ? "cache " : "RAM cache", cli_text(a, "path"),
+		 cli_text(a, "sds"), done);
+	code = ash_failed(&err) ? cli_fail(a, &err) : cli_show_change(a, reply, text);
+	pb__reply__free_unpacked(reply, NULL);
+	return code;
+}
+
+static const struct cli_opt add_opts[] = {
+	{SDS_OPT},
+	{PATH_OPT("SSD, partition or file on that server"), .required = true},
+	{MODE_OPT("losing a write-back cache fails its devices"), .required = true},
+	{CLI_NAME_OPT("device", "device to serve (default: the SDS's hard disks)"), .many = true},
+	{.name = "shares",
+	 .type = CLI_NUMBER,
+	 .arg = "N",
+	 .min = 1,
+	 .max = 60,
+	 .help = "split it for this many devices (default: those it serves now)"},
+	{CLI_FORCE("overwrite an existing file system or other signature")},
+	{.name = "no-wait", .type = CLI_FLAG, .help = "do not wait until the devices use it"},
+	{0},
+};
+
+static int add(const struct cli_args *a)
+{
+	Pb__CmdCacheAdd c = PB__CMD_CACHE_ADD__INIT;
+	struct devices devices;
+	struct ash_error err = read_devices(a, "device", &devices);
+
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	c.path = cli_text(a, "path");
+	c.mode = mode_of(a);
+	c.devices = devices.id;
+	c.n_devices = devices.count;
+	c.shares = (uint32_t)cli_number(a, "shares");
+	c.force = cli_given(a, "force");
+	return change(a, PB__COMMAND__C_CACHE_ADD, &c, !cli_given(a, "no-wait"), "added");
+}
+
+static const struct cli_opt set_opts[] = {
+	{SDS_OPT},
+	{PATH_OPT("cache to change")},
+	{MODE_OPT("new mode; read drains it first")},
+	{CLI_NAME_OPT("attach", "give a free share to this device"), .many = true},
+	{CLI_NAME_OPT("detach", "drain and free this device's share"), .many = true},
+	{.name = "new-path", .type = CLI_TEXT, .arg = "PATH", .help = "where the same SSD is now"},
+	{.name = "ram",
+	 .type = CLI_SIZE,
+	 .arg = "SIZE",
+	 .help = "size of the SDS's RAM read cache (0: none); needs no --path"},
+	{WAIT_OPT("wait until the change is complete")},
+	{0},
+};
+
+static struct ash_error check_set(const struct cli_args *a)
+{
+	bool of_ssd = cli_given(a, "mode") || cli_given(a, "attach") || cli_given(a, "detach") ||
+		      cli_given(a, "new-path");
+
+	if (of_ssd && !cli_given(a, "path"))
+		return ash_error_make(ASH_E_USAGE, "cache set: name the cache with --path");
+	if (!of_ssd && cli_given(a, "ram") && cli_given(a, "path"))
+		return ash_error_make(ASH_E_USAGE, "cache set: --ram takes no --path");
+	if (!of_ssd && !cli_given(a, "ram"))
+		return ash_error_make(
+			ASH_E_USAGE, "cache set: nothing to change; see `ashlar cache set --help`");
+	return ash_error_ok();
+}
+
+static int set(const struct cli_args *a)
+{
+	Pb__CmdCacheSet c = PB__CMD_CACHE_SET__INIT;
+	struct ash_error err = check_set(a);
+	struct devices attach = {0}, detach = {0};
+
+	if (!ash_failed(&err))
+		err = read_devices(a, "attach", &attach);
+	if (!ash_failed(&err))
+		err = read_devices(a, "detach", &detach);
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	c.path = cli_text(a, "path");
+	c.mode = mode_of(a);
+	c.new_path = cli_text(a, "new-path");
+	c.attach = attach.id;
+	c.n_attach = attach.count;
+	c.detach = detach.id;
+	c.n_detach = detach.count;
+	c.has_ram = cli_given(a, "ram");
+	c.ram_bytes = cli_number(a, "ram");
+	return change(a, PB__COMMAND__C_CACHE_SET, &c, cli_given(a, "wait"), "changed");
+}
+
+static const struct cli_opt remove_opts[] = {
+	{SDS_OPT},
+	{PATH_OPT("cache to remove"), .required = true},
+	{CLI_FORCE("skip devices that are not up; they cannot open without the SSD")},
+	{WAIT_OPT("wait until the removal is complete")},
+	{0},
+};
+
+static int remove_cache(const struct cli_args *a)
+{
+	Pb__CmdCacheRemove c = PB__CMD_CACHE_REMOVE__INIT;
+	bool wait = cli_given(a, "wait");
+
+	c.path = cli_text(a, "path");
+	c.force = cli_given(a, "force");
+	return change(a, PB__COMMAND__C_CACHE_REMOVE, &c, wait,
+		      wait ? "removed" : "is being removed; keep the SSD while it is listed");
+}
+
+static const struct cli_opt list_opts[] = {
+	{CLI_FILTER("sds", "sds", "only of this SDS")},
+	{0},
+};
+
+const struct cli_verb cli_cache_verbs[] = {
+	{"cache", "add", "Speed up an SDS's hard disks with an SSD",
+	 "The SSD is formatted and split into equal shares, one for each device. Without --device,\n"
+	 "hard disks that are added later get the shares that are free.",
+	 "ashlar cache add --sds sds1 --path /dev/nvme1n1 --mode write-back", add_opts, add, NULL},
+	{"cache", "list", "List caches with state, dirty data and read hit rate", NULL,
+	 "ashlar cache list --sds sds1", list_opts, cli_cache_list, NULL},
+	{"cache", "set", "Change a cache's mode or devices, or size the RAM cache",
+	 "Giving --mode also cancels a removal. The RAM cache is split among the SDS's hard disks, or\n"
+	 "among all its devices if it has none, and gets at most half of the host's memory.",
+	 "ashlar cache set --sds sds1 --path /dev/nvme1n1 --mode read --wait", set_opts, set, NULL},
+	{"cache", "remove", "Drain and remove a cache",
+	 "Dirty data is written back first, online. The removal continues after restarts.",
+	 "ashlar cache remove --sds sds1 --path /dev/nvme1n1 --wait", remove_opts, remove_cache,
+	 NULL},
+	{0},
+};

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: MIT */
+/* ashlar cache: the verbs (cache.c), their rows (cache_show.c) and their waits (cache_wait.c). */
+#ifndef ASHLAR_CLI_OBJECTS_CACHE_H
+#define ASHLAR_CLI_OBJECTS_CACHE_H
+
+#include "cli/core/cli.h"
+
+extern const struct cli_verb cli_cache_verbs[];
+
+/* A cache shows the highest state of its shares. */
+enum cli_share_state {
+	CLI_SHARE_NONE,
+	CLI_SHARE_ACTIVE,
+	CLI_SHARE_OFFLINE,
+	CLI_SHARE_PENDING,
+	CLI_SHARE_DRAINING,
+	CLI_SHARE_REMOVING,
+	CLI_SHARE_FAILED,
+};
+
+enum cli_share_state cli_share_state(const Pb__Device *dev);
+const char *cli_share_state_name(enum cli_share_state state);
+/* Adds sizes, counters and the hit rate to @row; null if @stats is NULL. */
+void cli_cache_counters(json_t *row, const Pb__CacheStats *stats);
+int cli_cache_list(const struct cli_args *a);
+
+/**
+ * cli_cache_wait() - wait until every device has carried out the orders for cache @id.
+ * @ret_unused: the cache has failed before it was formatted.
+ * Return: also ok once the cache is gone; an error if a share has failed.
+ */
+struct ash_error cli_cache_wait(const struct cli_args *a, uint64_t id, bool *ret_unused);
+
+#endif

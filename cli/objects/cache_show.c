@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: MIT
+/* ashlar cache list */
+#include "cli/objects/cache.h"
+
+static const struct cli_col cols[] = {
+	{"SDS", "sds", CLI_COL_TEXT},		{"PATH", "path", CLI_COL_TEXT},
+	{"MODE", "mode", CLI_COL_TEXT},		{"STATE", "state", CLI_COL_TEXT},
+	{"SIZE", "size_bytes", CLI_COL_SIZE},	{"USED", "used_bytes", CLI_COL_SIZE},
+	{"DIRTY", "dirty_bytes", CLI_COL_SIZE}, {"HIT %", "hit_percent", CLI_COL_DECIMAL},
+	{"DEVICES", "devices", CLI_COL_LIST},	{0},
+};
+
+enum cli_share_state cli_share_state(const Pb__Device *dev)
+{
+	if (!dev->cache)
+		return CLI_SHARE_NONE;
+	if (dev->cache->state == PB__CACHE_STATE__CACHE_FAILED)
+		return CLI_SHARE_FAILED;
+	if (!dev->cache->mode)
+		return CLI_SHARE_REMOVING;
+	if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
+		return CLI_SHARE_OFFLINE;
+	if (dev->cache->state == PB__CACHE_STATE__CACHE_DRAINING)
+		return CLI_SHARE_DRAINING;
+	return dev->cache->state == PB__CACHE_STATE__CACHE_ACTIVE ? CLI_SHARE_ACTIVE
+								  : CLI_SHARE_PENDING;
+}
+
+const char *cli_share_state_name(enum cli_share_state state)
+{
+	static const char *const names[] = {"unused",	"active",   "offline", "pending",
+					    "draining", "removing", "failed"};
+
+	return names[state];
+}
+
+void cli_cache_counters(json_t *row, const Pb__CacheStats *stats)
+{
+	static const Pb__CacheStats none = PB__CACHE_STATS__INIT;
+	const Pb__CacheStats *s = stats ? stats : &none;
+	uint64_t reads = s->read_hits + s->read_misses;
+	uint64_t permille = reads ? s->read_hits * 1000 / reads : 0;
+	const struct {
+		const char *key;
+		uint64_t value;
+	} counts[] = {
+		{"used_bytes", s->used_bytes},	     {"dirty_bytes", s->dirty_bytes},
+		{"drained_bytes", s->drained_bytes}, {"read_hits", s->read_hits},
+		{"read_misses", s->read_misses},     {"write_hits", s->write_hits},
+		{"write_misses", s->write_misses},
+	};
+
+	for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++)
+		json_object_set_new(row, counts[i].key, cli_json_known(stats, counts[i].value));
+	json_object_set_new(row, "hit_percent",
+			    reads ? json_real((double)permille / 10) : json_null());
+}
+
+static void add_stats(Pb__CacheStats *sum, const Pb__CacheStats *s)
+{
+	sum->bytes += s->bytes;
+	sum->used_bytes += s->used_bytes;
+	sum->dirty_bytes += s->dirty_bytes;
+	sum->drained_bytes += s->drained_bytes;
+	sum->read_hits += s->read_hits;
+	sum->read_misses += s->read_misses;
+	sum->write_hits += s->write_hits;
+	sum->write_misses += s->write_misses;
+}
+
+/* The counters of an open device's SSD or RAM cache, or NULL. */
+static const Pb__CacheStats *stats_of(const struct cli_facts *f, const Pb__Device *dev, bool ram)
+{
+	const Pb__DeviceStats *stats = cli_find(f->status->devices, f->status->n_devices, dev->id);
+
+	if (!stats || dev->state != PB__DEVICE_STATE__DEVICE_UP)
+		return NULL;
+	return ram ? stats->ram_cache : stats->ssd_cache;
+}
+
+static json_t *ssd_row(const struct cli_facts *f, const Pb__Sds *sds, const Pb__Cache *cache)
+{
+	static const char *const modes[] = {"off", "read", "write-back"};
+	enum cli_share_state state = CLI_SHARE_NONE;
+	Pb__CacheStats sum = PB__CACHE_STATS__INIT;
+	json_t *devices = json_array(), *row;
+	const char *error = NULL;
+	bool encrypted = false;
+
+	for (size_t i = 0; i < f->map->n_devices; i++) {
+		const Pb__Device *dev = f->map->devices[i];
+
+		if (!dev->cache || dev->cache->id != cache->id)
+			continue;
+		json_array_append_new(devices, cli_json_text(dev->name));
+		state = cli_share_state(dev) > state ? cli_share_state(dev) : state;
+		error = *dev->cache->error ? dev->cache->error : error;
+		encrypted |= dev->cache->encrypted;
+		if (stats_of(f, dev, false))
+			add_stats(&sum, stats_of(f, dev, false));
+	}
+	row = json_pack("{s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:I, s:b, s:b, s:o}", "id",
+			cli_json_number(cache->id), "sds", cli_json_text(sds->name), "kind", "ssd",
+			"path", cli_json_text(cache->path), "mode",
+			cache->mode < 3 ? modes[cache->mode] : "unknown", "state",
+			cli_share_state_name(state), "error",
+			error ? cli_json_text(error) : json_null(), "size_bytes",
+			cli_json_known(cache->bytes, cache->bytes * cache->shares), "shares",
+			(json_int_t)cache->shares, "automatic", cache->automatic, "encrypted",
+			encrypted, "devices", devices);
+	cli_cache_counters(row, sum.bytes ? &sum : NULL);
+	return row;
+}
+
+static json_t *ram_row(const struct cli_facts *f, const Pb__Sds *sds)
+{
+	Pb__CacheStats sum = PB__CACHE_STATS__INIT;
+	json_t *devices = json_array(), *row;
+	enum cli_share_state state;
+
+	for (size_t i = 0; i < f->map->n_devices; i++) {
+		const Pb__Device *dev = f->map->devices[i];
+
+		if (dev->sds != sds->id || !stats_of(f, dev, true))
+			continue;
+		json_array_append_new(devices, cli_json_text(dev->name));
+		add_stats(&sum, stats_of(f, dev, true));
+	}
+	state = sum.bytes ? CLI_SHARE_ACTIVE : CLI_SHARE_NONE;
+	row = json_pack("{s:o, s:s, s:s, s:s, s:s, s:o, s:o}", "sds", cli_json_text(sds->name),
+			"kind", "ram", "path", "RAM", "mode", "read", "state",
+			cli_share_state_name(sds->up ? state : CLI_SHARE_OFFLINE), "size_bytes",
+			cli_json_number(sds->ram_cache_bytes), "devices", devices);
+	cli_cache_counters(row, sum.bytes ? &sum : NULL);
+	return row;
+}
+
+static json_t *rows_of(const struct cli_facts *f)
+{
+	json_t *rows = json_array();
+
+	for (size_t i = 0; i < f->map->n_sdss; i++) {
+		const Pb__Sds *sds = f->map->sdss[i];
+
+		for (size_t k = 0; k < sds->n_caches; k++)
+			json_array_append_new(rows, ssd_row(f, sds, sds->caches[k]));
+		if (sds->ram_cache_bytes)
+			json_array_append_new(rows, ram_row(f, sds));
+	}
+	return rows;
+}
+
+int cli_cache_list(const struct cli_args *a)
+{
+	struct ash_error err;
+	Pb__Reply *map = cli_query(a, "map", &err);
+	Pb__Reply *status = map ? cli_query(a, "status", &err) : NULL;
+	json_t *rows = NULL;
+
+	if (status) {
+		rows = rows_of(
+			&(struct cli_facts){.map = map->query->map, .status = status->query});
+		err = cli_filter_rows(a, rows);
+	}
+	pb__reply__free_unpacked(map, NULL);
+	pb__reply__free_unpacked(status, NULL);
+	if (!ash_failed(&err))
+		return cli_show_list(a, "caches", rows, cols);
+	json_decref(rows);
+	return cli_fail(a, &err);
+}

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: MIT
+/* Waits for a cache to be attached, switched or removed, and shows how much is left to drain. */
+#include "cli/core/progress.h"
+#include "cli/objects/cache.h"
+#include "common/base/size.h"
+
+#define QUERY_MS 5000
+#define NO_LEADER_MS 60000
+
+struct wait {
+	uint64_t id;
+	bool unused;
+	struct cli_progress progress;
+};
+
+static struct ash_error check(struct wait *w, const Pb__Map *map, const Pb__QueryReply *status)
+{
+	char *pending = w->progress.pending, size[24];
+	size_t room = sizeof(w->progress.pending);
+	uint64_t dirty = 0;
+
+	*pending = '\0';
+	for (size_t i = 0; i < map->n_devices; i++) {
+		const Pb__Device *dev = map->devices[i];
+		const Pb__DeviceStats *stats =
+			cli_find(status->devices, status->n_devices, dev->id);
+		enum cli_share_state state = cli_share_state(dev);
+
+		if (state <= CLI_SHARE_ACTIVE || dev->cache->id != w->id)
+			continue;
+		if (state == CLI_SHARE_FAILED) {
+			w->unused = dev->cache->format;
+			return ash_error_make(ASH_E_STATE, "device \"%s\" cannot use the cache: %s",
+					      dev->name, dev->cache->error);
+		}
+		if (*dev->cache->error)
+			return ash_error_make(ASH_E_STATE,
+					      "draining to device \"%s\" is held up: %s", dev->name,
+					      dev->cache->error);
+		if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
+			snprintf(pending, room, "device \"%s\" is not up", dev->name);
+		else if (!*pending)
+			snprintf(pending, room, "waiting for device \"%s\"", dev->name);
+		if (dev->state == PB__DEVICE_STATE__DEVICE_UP && state != CLI_SHARE_PENDING &&
+		    stats && stats->ssd_cache)
+			dirty += stats->ssd_cache->dirty_bytes;
+	}
+	if (dirty)
+		snprintf(pending, room, "draining, %s left",
+			 ash_size_format(dirty, size, sizeof(size)));
+	return ash_error_ok();
+}
+
+static struct ash_error poll_once(const struct cli_args *a, struct wait *w)
+{
+	struct cli_args step = cli_within(a, QUERY_MS);
+	struct ash_error err;
+	Pb__Reply *map = cli_query(&step, "map", &err);
+	Pb__Reply *status = map ? cli_query(&step, "status", &err) : NULL;
+
+	if (status)
+		err = check(w, map->query->map, status->query);
+	pb__reply__free_unpacked(map, NULL);
+	pb__reply__free_unpacked(status, NULL);
+	return err;
+}
+
+/* With --wait and no --timeout, only a missing MDM leader ends it. */
+struct ash_error cli_cache_wait(const struct cli_args *a, uint64_t id, bool *ret_unused)
+{
+	bool endless = cli_has(a, "wait") && !a->timeout_given;
+	uint64_t next_line_ms = cli_now_ms() + 1000;
+	struct cli_args args = *a;
+	struct wait w = {.id = id};
+	struct ash_error err;
+	bool waits;
+
+	do {
+		err = poll_once(&args, &w);
+		if (endless && !ash_failed(&err))
+			args.deadline_ms = cli_now_ms() + NO_LEADER_MS;
+		if (err.code == ASH_E_UNREACHABLE && !*w.progress.pending)
+			snprintf(w.progress.pending, sizeof(w.progress.pending), "%s", err.message);
+		waits = ash_failed(&err) ? err.code == ASH_E_UNREACHABLE : *w.progress.pending != 0;
+		if (waits && !a->json)
+			cli_progress_show(&w.progress, &next_line_ms);
+	} while (waits && cli_pause(&args));
+	cli_progress_clear();
+	*ret_unused = w.unused;
+	if (waits)
+		return ash_error_make(ASH_E_UNREACHABLE,
+				      "the change was accepted, but has not completed: %.300s; see "
+				      "`ashlar cache list`",
+				      w.progress.pending);
+	return err;
+}

@@ -1,0 +1,498 @@
+// SPDX-License-Identifier: MIT
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/gate.h"
+#include "common/base/uuid.h"
+#include "sds/core/device/dev_cache.h"
+
+#define RETRY_NS (10 * SEC)
+#define RETRY_SOON_NS (300 * MS)
+#define BUSY_NS (3 * SEC)      /* the share's last user may still be closing it */
+#define PATIENCE_NS (10 * SEC) /* for an SSD that appears later than its disks, or hangs */
+
+_Static_assert((int)SDS_DCACHE_READ == (int)PB__CACHE_MODE__CACHE_READ &&
+		       (int)SDS_DCACHE_WRITE_BACK == (int)PB__CACHE_MODE__CACHE_WRITE_BACK,
+	       "modes are taken from the map as they are");
+
+/* The device may be gone when the shell answers. */
+struct share_request {
+	struct ash_list link;
+	struct sds_dev *dev; /* NULL once it is gone */
+	struct sds_cache_link name;
+};
+
+static const struct ash_map_cache *order_of(const struct sds_dev *dev)
+{
+	static const struct ash_map_cache none;
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
+
+	return d ? &d->cache : &none;
+}
+
+static bool is_ordered(const struct ash_map_cache *order, const struct sds_cache_link *link)
+{
+	return order->order && ash_uuid_equal(order->uuid, link->uuid) &&
+	       order->share == link->share;
+}
+
+static const struct ash_map_pool *pool_of(const struct sds *s, uint64_t device)
+{
+	const struct ash_map_device *d = ash_map_device(s->map, device);
+
+	return d ? ash_map_pool(s->map, d->pool) : NULL;
+}
+
+static bool requires_encryption(const struct sds *s, uint64_t device)
+{
+	const struct ash_map_pool *pool = pool_of(s, device);
+
+	return pool && pool->require_encryption;
+}
+
+static bool is_encrypted(const struct sds *s, const char *path)
+{
+	return s->shell.is_encrypted && s->shell.is_encrypted(s->shell.shell, path);
+}
+
+const char *dev_unencrypted(const struct sds *s, uint64_t id, const char *path)
+{
+	if (!requires_encryption(s, id) || is_encrypted(s, path))
+		return NULL;
+	return "its pool requires encryption; prepare the disk with ashlar-luks and add the path "
+	       "in /dev/mapper";
+}
+
+static Pb__Media media_override(const struct sds *s, uint64_t device)
+{
+	const struct ash_map_device *d = ash_map_device(s->map, device);
+	const struct ash_map_pool *pool = pool_of(s, device);
+
+	if (d && d->media)
+		return d->media;
+	return pool ? pool->media : PB__MEDIA__MEDIA_UNSET;
+}
+
+static const char *error_text(int error)
+{
+	switch (error) {
+	case -ESTALE:
+		return "it does not match the disk; one of them was replaced or rolled back";
+	case -EBADMSG:
+		return "it returned damaged data";
+	case -ETIMEDOUT:
+		return "it does not answer";
+	case -ENODEV:
+		return "it has disappeared";
+	case -ENOMEM:
+		return "there is not enough memory for its index";
+	default:
+		return strerror(-error);
+	}
+}
+
+/* ------------------------------------------------------------ opening a share */
+
+static void give_up(struct sds_dev *dev, const char *why, uint64_t now)
+{
+	struct sds_dev_cache *c = dev_cache(dev);
+
+	if (strncmp(c->error, why, sizeof(c->error) - 1) != 0)
+		sds_trace(dev->s, ASH_LOG_WARN, "event=cache_failed device=%llu why=\"%s\"",
+			  (unsigned long long)dev->id, why);
+	snprintf(c->error, sizeof(c->error), "%s", why);
+	c->retry_ns = now + RETRY_NS;
+	c->request = NULL;
+	c->since_ns = 0;
+	c->attached = false;
+}
+
+static void end_wait(struct sds_dev *dev, const char *error)
+{
+	void (*ready)(struct sds_dev * dev, const char *error) = dev_cache(dev)->ready;
+	char why[sizeof(dev->why)];
+
+	dev_cache(dev)->ready = NULL;
+	dev_cache(dev)->request = NULL;
+	dev_cache(dev)->lost = error != NULL;
+	snprintf(why, sizeof(why), "its write-back cache is unusable: %.120s", error ? error : "");
+	ready(dev, error ? why : NULL);
+}
+
+static void recovered(void *arg, int result)
+{
+	struct sds_dev *dev = arg;
+
+	if (dev_cache(dev)->ready)
+		end_wait(dev, result ? error_text(result) : NULL);
+}
+
+static void not_opened(struct sds_dev *dev, int result, const char *why)
+{
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
+	struct sds_dev_cache *c = dev_cache(dev);
+	uint64_t now = sds_now(dev->s), patience_ns = result == -EBUSY ? BUSY_NS : 0;
+
+	if (c->ready && d && d->state != PB__DEVICE_STATE__DEVICE_FAILED)
+		patience_ns = PATIENCE_NS;
+	if (now + RETRY_SOON_NS < c->since_ns + patience_ns)
+		c->retry_ns = now + RETRY_SOON_NS;
+	else if (c->ready)
+		end_wait(dev, why);
+	else
+		give_up(dev, why, now);
+}
+
+static void attach(struct sds_dev *dev, const struct sds_share *share)
+{
+	struct sds_dev_cache *c = dev_cache(dev);
+	int err;
+
+	c->attached = true;
+	c->ssd_encrypted = share->encrypted;
+	c->share_bytes = share->disk->bytes;
+	c->since_ns = 0;
+	if (c->ready) {
+		sds_dcache_recover(c->ssd, share->disk, &dev->label, recovered, dev);
+		return;
+	}
+	err = sds_dcache_attach(c->ssd, share->disk, &c->link);
+	if (err) {
+		give_up(dev, error_text(err), sds_now(dev->s));
+		return;
+	}
+	c->error[0] = '\0';
+	sds_trace(dev->s, ASH_LOG_NOTICE, "event=cache_attached device=%llu path=%s share=%llu",
+		  (unsigned long long)dev->id, order_of(dev)->path,
+		  (unsigned long long)c->link.share);
+}
+
+static void closed_unused(void *arg)
+{
+}
+
+static void share_opened(void *arg, int result, const struct sds_share *share)
+{
+	struct share_request *request = arg;
+	struct sds_dev *dev = request->dev;
+
+	if (dev && (dev_cache(dev)->request != request ||
+		    (dev->state != DEV_OPEN && !dev_cache(dev)->ready)))
+		dev = NULL;
+	if (dev) {
+		dev_cache(dev)->request = NULL;
+		dev_cache(dev)->link = request->name;
+	}
+	ash_list_remove(&request->link);
+	free(request);
+	if (dev && result)
+		not_opened(dev, result, share->message);
+	else if (dev)
+		attach(dev, share);
+	else if (!result)
+		share->disk->ops->close(share->disk, closed_unused, NULL);
+}
+
+/* The label's share counts even if the map has forgotten it; then the shell searches for it. */
+static void open_share(struct sds_dev *dev, uint64_t now)
+{
+	struct share_request *request = ash_xcalloc(1, sizeof(*request));
+	const struct ash_map_cache *order = order_of(dev);
+	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds *s = dev->s;
+	struct sds_share_order ask = {.path = order->path, .shares = order->shares};
+
+	request->dev = dev;
+	c->request = request;
+	if (c->ready) {
+		request->name = dev->label.cache;
+	} else {
+		memcpy(request->name.uuid, order->uuid, sizeof(order->uuid));
+		request->name.share = order->share;
+		ask.format = order->format;
+		ask.force = order->force;
+		ask.encrypted_only = requires_encryption(s, dev->id);
+	}
+	memcpy(ask.uuid, request->name.uuid, sizeof(ask.uuid));
+	ask.share = (uint32_t)request->name.share;
+	c->since_ns = c->since_ns ? c->since_ns : now;
+	ash_list_push_back(&c->requests, &request->link);
+	s->shell.open_share(s->shell.shell, &ask, share_opened, request);
+}
+
+static void pursue_share(struct sds_dev *dev, uint64_t now)
+{
+	struct sds_dev_cache *c = dev_cache(dev);
+
+	if (!c->request && now >= c->retry_ns)
+		open_share(dev, now);
+	else if (!c->request || now < c->since_ns + 2 * PATIENCE_NS)
+		return;
+	else if (c->ready)
+		end_wait(dev, error_text(-ETIMEDOUT));
+	else /* one hung thread is enough, so the request stays */
+		snprintf(c->error, sizeof(c->error), "%s", error_text(-ETIMEDOUT));
+}
+
+/* ------------------------------------------------------------ the device's life */
+
+void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, const char *error))
+{
+	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds *s = dev->s;
+	Pb__Media media = media_override(s, dev->id);
+
+	c->rotational = dev->disk->rotational;
+	c->encrypted = is_encrypted(s, dev->path);
+	if (media)
+		dev->disk->rotational = media == PB__MEDIA__MEDIA_HDD;
+	c->ssd = sds_dcache_new(s->port, dev->disk, &c->retired);
+	c->ram = sds_dcache_new(s->port, sds_dcache_disk(c->ssd), &c->retired);
+	if (!dev->label.cache.binding) {
+		ready(dev, NULL);
+		return;
+	}
+	c->ready = ready;
+	open_share(dev, sds_now(s));
+}
+
+struct ash_disk *dev_top_disk(const struct sds_dev *dev)
+{
+	return dev_cache(dev)->ram ? sds_dcache_disk(dev_cache(dev)->ram) : dev->disk;
+}
+
+void dev_cache_set_store(struct sds_dev *dev, struct sds_store *store)
+{
+	if (!dev_cache(dev)->ram)
+		return;
+	sds_dcache_set_store(dev_cache(dev)->ram, store);
+	sds_dcache_set_store(dev_cache(dev)->ssd, store);
+}
+
+bool dev_cache_blame(struct sds_dev *dev)
+{
+	struct sds_dcache_stats stats = {0};
+
+	if (dev_cache(dev)->ssd)
+		sds_dcache_stats(dev_cache(dev)->ssd, &stats);
+	if (!stats.bound || !stats.error || stats.disk_failed)
+		return false;
+	dev_cache(dev)->lost = true;
+	snprintf(dev->why, sizeof(dev->why), "its write-back cache failed: %s",
+		 error_text(stats.error));
+	return true;
+}
+
+struct sds_dev *dev_cache_alloc(void)
+{
+	struct sds_dev_cache *c = ash_xcalloc(1, sizeof(*c));
+
+	ash_list_init(&c->requests);
+	ash_list_init(&c->retired);
+	return &c->dev;
+}
+
+void dev_cache_release(struct sds_dev *dev)
+{
+	struct sds_dev_cache *c = dev_cache(dev);
+	struct ash_list *l;
+
+	while ((l = ash_list_pop(&c->requests))) {
+		ash_list_init(l);
+		ash_container_of(l, struct share_request, link)->dev = NULL;
+	}
+	while ((l = ash_list_pop(&c->retired)))
+		ash_list_init(l);
+}
+
+void dev_cache_forget(struct sds_dev *dev)
+{
+	struct sds_dev_cache *c = dev_cache(dev);
+
+	sds_dcache_forget(c->ram);
+	sds_dcache_forget(c->ssd);
+	sds_dcache_forget_retired(&c->retired);
+	ash_list_each_safe(l, &c->requests)
+		free(ash_container_of(l, struct share_request, link));
+}
+
+/* ------------------------------------------------------------ following the map */
+
+static void steer_ssd(struct sds_dev *dev, uint64_t now)
+{
+	const struct ash_map_cache *order = order_of(dev);
+	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dcache_stats stats;
+
+	if (c->order != order->order) {
+		c->order = order->order;
+		c->request = NULL;
+		c->since_ns = c->retry_ns = 0;
+		c->error[0] = '\0';
+	}
+	if (!c->attached) {
+		if (order->mode)
+			pursue_share(dev, now);
+		return;
+	}
+	sds_dcache_set_mode(c->ssd, is_ordered(order, &c->link) ? order->mode : SDS_DCACHE_OFF);
+	sds_dcache_pulse(c->ssd);
+	sds_dcache_stats(c->ssd, &stats);
+	if (stats.mode || stats.bound)
+		return;
+	c->attached = false;
+	if (stats.error)
+		give_up(dev, error_text(stats.error), now);
+	else
+		sds_trace(dev->s, ASH_LOG_NOTICE, "event=cache_released device=%llu",
+			  (unsigned long long)dev->id);
+}
+
+/* 0: no RAM cache. Hard disks rank above SSDs. */
+static unsigned ram_rank(const struct sds *s, const struct ash_map_device *d)
+{
+	const struct ash_map_pool *pool = d ? ash_map_pool(s->map, d->pool) : NULL;
+	Pb__Media media;
+
+	if (!pool || d->sds != s->self || pool->no_ram_cache)
+		return 0;
+	media = media_override(s, d->id);
+	return (media ? media : d->detected_media) == PB__MEDIA__MEDIA_HDD ? 2 : 1;
+}
+
+/* Equal shares for the devices of the highest rank. */
+static uint64_t ram_share(const struct sds_dev *dev)
+{
+	const struct sds *s = dev->s;
+	const struct ash_map_sds *self = ash_map_sds(s->map, s->self);
+	unsigned own = ram_rank(s, ash_map_device(s->map, dev->id)), peers = 0;
+	uint64_t bytes = self ? self->ram_cache_bytes : 0;
+	const struct ash_map_device *d = NULL;
+
+	if (!bytes || !own)
+		return 0;
+	while ((d = ash_map_next_device(s->map, d ? d->id : 0))) {
+		if (ram_rank(s, d) > own)
+			return 0;
+		peers += ram_rank(s, d) == own;
+	}
+	if (s->cfg.memory_bytes && bytes > s->cfg.memory_bytes / 2)
+		bytes = s->cfg.memory_bytes / 2;
+	return peers ? bytes / peers : 0;
+}
+
+static void steer_ram(struct sds_dev *dev)
+{
+	struct sds_dev_cache *c = dev_cache(dev);
+	uint64_t version = ash_map_version(dev->s->map), bytes;
+	int err;
+
+	sds_dcache_pulse(c->ram);
+	if (c->ram_version == version)
+		return;
+	bytes = ram_share(dev);
+	if (bytes != c->ram_bytes && c->ram_attached) {
+		sds_dcache_set_mode(c->ram, SDS_DCACHE_OFF);
+		sds_dcache_pulse(c->ram);
+		c->ram_attached = false;
+	}
+	c->ram_version = version;
+	if (bytes == c->ram_bytes)
+		return;
+	c->ram_bytes = bytes;
+	sds_dcache_set_mode(c->ram, SDS_DCACHE_READ);
+	err = bytes ? sds_dcache_attach_ram(c->ram, bytes) : 0;
+	c->ram_attached = bytes && !err;
+	if (err)
+		sds_trace(dev->s, ASH_LOG_WARN,
+			  "event=no_ram_cache device=%llu bytes=%llu errno=%d",
+			  (unsigned long long)dev->id, (unsigned long long)bytes, -err);
+}
+
+void dev_cache_tick(struct sds_dev *dev, uint64_t now)
+{
+	if (dev_cache(dev)->ready && !dev_cache(dev)->attached) {
+		pursue_share(dev, now);
+	} else if (dev->state == DEV_OPEN) {
+		steer_ssd(dev, now);
+		steer_ram(dev);
+	}
+}
+
+/* ------------------------------------------------------------ reports */
+
+static Pb__CacheState state_of(const struct sds_dev *dev, const struct sds_dcache_stats *stats)
+{
+	const struct ash_map_cache *order = order_of(dev);
+	const struct sds_dev_cache *c = dev_cache(dev);
+	bool ordered = is_ordered(order, &c->link);
+
+	if (stats->bound && !(ordered && order->mode == PB__CACHE_MODE__CACHE_WRITE_BACK))
+		return PB__CACHE_STATE__CACHE_DRAINING;
+	if (c->attached)
+		return ordered && stats->mode && stats->mode == order->mode
+			       ? PB__CACHE_STATE__CACHE_ACTIVE
+			       : PB__CACHE_STATE__CACHE_PENDING;
+	if (!order->mode)
+		return PB__CACHE_STATE__CACHE_RELEASED;
+	return c->error[0] ? PB__CACHE_STATE__CACHE_FAILED : PB__CACHE_STATE__CACHE_PENDING;
+}
+
+static uint64_t less(uint64_t value, uint64_t by)
+{
+	return value > by ? value - by : 0;
+}
+
+static Pb__CacheStats *put_stats(const struct sds_dcache_stats *from, Pb__CacheStats *to,
+				 Pb__DeviceStats *device)
+{
+	device->work = less(device->work, from->served.work);
+	device->wait_ns = less(device->wait_ns, from->served.wait_ns);
+	pb__cache_stats__init(to);
+	to->bytes = from->bytes;
+	to->used_bytes = from->used_bytes;
+	to->dirty_bytes = from->dirty_bytes;
+	to->drained_bytes = from->drained_bytes;
+	to->read_hits = from->read_hits;
+	to->read_misses = from->read_misses;
+	to->write_hits = from->write_hits;
+	to->write_misses = from->write_misses;
+	return from->mode ? to : NULL;
+}
+
+void dev_cache_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
+{
+	struct sds_dev_cache *c = dev_cache(dev);
+	Pb__MediaReport *r = &c->media_report;
+	struct sds_dcache_stats ssd, ram;
+
+	if (!c->ram || !(ash_map_features(dev->s->map) & ASH_GATE_CACHES))
+		return;
+	sds_dcache_stats(c->ssd, &ssd);
+	sds_dcache_stats(c->ram, &ram);
+	stats->ssd_cache = put_stats(&ssd, &c->ssd_report, stats);
+	stats->ram_cache = put_stats(&ram, &c->ram_report, stats);
+	stats->media = r;
+	pb__media_report__init(r);
+	r->detected = c->rotational ? PB__MEDIA__MEDIA_HDD : PB__MEDIA__MEDIA_SSD;
+	r->encrypted = c->encrypted;
+	if (!c->order || c->order != order_of(dev)->order)
+		return;
+	r->order = c->order;
+	r->state = state_of(dev, &ssd);
+	r->bound = ssd.bound;
+	if (r->state == PB__CACHE_STATE__CACHE_FAILED)
+		r->error = (char *)c->error;
+	else if (r->state == PB__CACHE_STATE__CACHE_DRAINING && ssd.drain_error)
+		r->error =
+			ssd.drain_error == -ENOSPC
+				? (char *)"the disk's file system is full"
+				: (char *)"the disk refuses some blocks; if that lasts, remove the device";
+	if (c->attached && is_ordered(order_of(dev), &c->link)) {
+		r->cache_encrypted = c->ssd_encrypted;
+		r->share_bytes = c->share_bytes;
+	}
+}

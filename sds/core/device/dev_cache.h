@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: MIT */
+/* The media type, encryption and caches of a device, as the map orders them. */
+#ifndef ASHLAR_SDS_CORE_DEVICE_DEV_CACHE_H
+#define ASHLAR_SDS_CORE_DEVICE_DEV_CACHE_H
+
+#include "sds/core/cache/cache.h"
+#include "sds/core/device/device.h"
+
+/* Every device is allocated as one of these. */
+struct sds_dev_cache {
+	struct sds_dev dev;		   /* first, so that freeing it frees all */
+	struct ash_list requests, retired; /* openings in flight; SSDs with I/O in flight */
+	struct sds_dcache *ram, *ssd; /* the store is on @ram, that on @ssd, that on the disk */
+	bool rotational, encrypted;   /* of the disk, as detected */
+	/* Set while the device waits for the share that its label names. */
+	void (*ready)(struct sds_dev *dev, const char *error);
+	bool lost; /* the device has failed for want of that share */
+
+	uint64_t order;	     /* of the map, that the following members answer */
+	const void *request; /* the one of @requests that counts, or NULL */
+	uint64_t since_ns;   /* of the present series of attempts, or 0 */
+	uint64_t retry_ns;
+	char error[300];
+	bool attached, ssd_encrypted;
+	struct sds_cache_link link;
+	uint64_t share_bytes;
+
+	uint64_t ram_version, ram_bytes; /* the share of RAM, as of that map */
+	bool ram_attached;
+
+	/* What heartbeats point into. */
+	Pb__MediaReport media_report;
+	Pb__CacheStats ssd_report, ram_report;
+};
+
+static inline struct sds_dev_cache *dev_cache(const struct sds_dev *dev)
+{
+	return (struct sds_dev_cache *)dev;
+}
+
+struct sds_dev *dev_cache_alloc(void);
+/* Before @dev is freed: what is still in flight ends by itself. */
+void dev_cache_release(struct sds_dev *dev);
+
+/* Why the pool of device @id refuses the disk at @path; NULL if it does not. */
+const char *dev_unencrypted(const struct sds *s, uint64_t id, const char *path);
+/*
+ * Puts the caches on dev->disk, and recovers a write-back cache that the label names. @ready may
+ * run before this returns. After an @error the disk can only be closed.
+ */
+void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, const char *error));
+/* The disk for the store, and for closing. */
+struct ash_disk *dev_top_disk(const struct sds_dev *dev);
+/* With the store once it is open, and with NULL before it is closed. */
+void dev_cache_set_store(struct sds_dev *dev, struct sds_store *store);
+/* If the store has failed for its cache: sets dev->why and returns true. */
+bool dev_cache_blame(struct sds_dev *dev);
+void dev_cache_tick(struct sds_dev *dev, uint64_t now);
+/* Also takes cache hits out of the latency in @stats, which compares disks with each other. */
+void dev_cache_report(const struct sds_dev *dev, Pb__DeviceStats *stats);
+/* Instead of dev_cache_release(): frees without I/O, as sds_store_forget() does. */
+void dev_cache_forget(struct sds_dev *dev);
+
+#endif

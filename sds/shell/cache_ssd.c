@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: MIT
+#include "sds/shell/cache_ssd.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "sds/core/store/store_format.h"
+#include "sds/shell/open_disk.h"
+
+/* The shares are written with O_DIRECT, so the page cache may be out of date. */
+static bool read_block(int fd, uint64_t offset, uint8_t block[ASH_BLOCK_BYTES])
+{
+	posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+	return pread(fd, block, ASH_BLOCK_BYTES, (off_t)offset) == ASH_BLOCK_BYTES;
+}
+
+static int write_block(int fd, uint64_t offset, const uint8_t block[ASH_BLOCK_BYTES])
+{
+	ssize_t n = pwrite(fd, block, ASH_BLOCK_BYTES, (off_t)offset);
+
+	if (n < 0)
+		return -errno;
+	return n == ASH_BLOCK_BYTES ? 0 : -EIO;
+}
+
+int sds_ssd_read_label(int fd, struct sds_ssd_label *ret_label)
+{
+	uint8_t block[ASH_BLOCK_BYTES];
+
+	return read_block(fd, 0, block) ? sds_ssd_label_decode(block, ret_label) : -EIO;
+}
+
+bool sds_ssd_is_bound(int fd)
+{
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_share_header header;
+	struct sds_ssd_label label;
+
+	if (sds_ssd_read_label(fd, &label))
+		return false;
+	for (uint32_t i = 0; i < label.shares; i++)
+		if (read_block(fd, sds_ssd_share_offset(&label, i), block) &&
+		    !sds_share_header_decode(block, &header) && header.binding)
+			return true;
+	return false;
+}
+
+static bool has_device_label(int fd, uint64_t offset)
+{
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_label_full label;
+
+	return read_block(fd, offset, block) && sds_label_decode(block, &label) != -ENODATA;
+}
+
+static const char *why_precious(int fd)
+{
+	if (has_device_label(fd, SDS_LABEL_A_OFFSET) || has_device_label(fd, SDS_LABEL_B_OFFSET))
+		return "it is or was an Ashlar device";
+	return sds_ssd_is_bound(fd) ? "it is a write-back cache that a device may still need"
+				    : NULL;
+}
+
+/* The first header also replaces a device's second label. The label comes last. */
+static int write_shares(int fd, const struct sds_ssd_label *label)
+{
+	uint8_t block[ASH_BLOCK_BYTES] = {0};
+	int err = 0;
+
+	for (uint32_t i = 0; i < label->shares && !err; i++)
+		err = write_block(fd, sds_ssd_share_offset(label, i), block);
+	if (!err && fsync(fd))
+		err = -errno;
+	sds_ssd_label_encode(label, block);
+	if (!err)
+		err = write_block(fd, 0, block);
+	return err || !fsync(fd) ? err : -errno;
+}
+_Static_assert(SDS_SSD_MARGIN_BYTES == SDS_LABEL_B_OFFSET, "see write_shares()");
+
+/* In a sparse file, a full file system would fail the devices of a write-back cache. */
+static int reserve(int fd, off_t bytes)
+{
+	struct stat st;
+
+	if (fstat(fd, &st) || !S_ISREG(st.st_mode) || !fallocate(fd, 0, 0, bytes))
+		return 0;
+	return errno == EOPNOTSUPP ? 0 : -errno;
+}
+
+int sds_ssd_format(const char *path, int fd, bool force, struct sds_ssd_label *label, char *message,
+		   size_t room)
+{
+	uint64_t least = 2 * SDS_SSD_MARGIN_BYTES + label->shares * SDS_SHARE_MIN_BYTES;
+	const char *precious = force ? NULL : why_precious(fd);
+	off_t bytes = lseek(fd, 0, SEEK_END);
+	int err;
+
+	if (bytes < 0 || (uint64_t)bytes < least || !label->shares ||
+	    label->shares > SDS_SHARES_MAX) {
+		snprintf(message, room, "%s: it is too small; a cache of %u shares needs %llu MiB",
+			 path, label->shares, (unsigned long long)(least >> 20));
+		return -EOVERFLOW;
+	}
+	if (precious) {
+		snprintf(message, room, "%s: %s; to overwrite it, add it with --force", path,
+			 precious);
+		return -EEXIST;
+	}
+	err = sds_take_over(path, fd, force, message, room);
+	if (err)
+		return err;
+	label->share_bytes = ((uint64_t)bytes - 2 * SDS_SSD_MARGIN_BYTES) / label->shares /
+			     ASH_CHUNK_BYTES * ASH_CHUNK_BYTES;
+	err = reserve(fd, bytes);
+	if (!err)
+		err = write_shares(fd, label);
+	if (err)
+		snprintf(message, room, "%s: it cannot be formatted: %s", path, strerror(-err));
+	return err;
+}

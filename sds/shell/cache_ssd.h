@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: MIT */
+/* The label of a cache SSD, and formatting one. Blocking; any thread. */
+#ifndef ASHLAR_SDS_SHELL_CACHE_SSD_H
+#define ASHLAR_SDS_SHELL_CACHE_SSD_H
+
+#include <stddef.h>
+
+#include "sds/core/cache/cache_format.h"
+
+/* Return: as sds_ssd_label_decode(), or -EIO. */
+int sds_ssd_read_label(int fd, struct sds_ssd_label *ret_label);
+/* Whether it is a cache on which a device may have its only current copy of some blocks. */
+bool sds_ssd_is_bound(int fd);
+/**
+ * sds_ssd_format() - split the locked disk @fd into @label->shares empty shares.
+ * @force: also if it has another signature, is a device, or is bound.
+ * Return: 0, with @label->share_bytes set; or -errno, with a message for people.
+ */
+int sds_ssd_format(const char *path, int fd, bool force, struct sds_ssd_label *label, char *message,
+		   size_t room);
+
+#endif

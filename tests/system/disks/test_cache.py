@@ -1,0 +1,183 @@
+# SPDX-License-Identifier: MIT
+"""SSD and RAM caches, media types and required encryption on real daemons. Files stand in for the disks."""
+import os
+import re
+import shlex
+import subprocess
+
+import pytest
+
+from lib.load import Load
+from lib.wait import wait_until
+
+MIB = 1 << 20
+SMALL = ("--sds", "3", "--device-size", "512MiB", "--pgs", "32")
+
+
+def ssd(c, name, size=96 * MIB):
+    path = os.path.join(c.dir, name)
+    with open(path, "wb") as f:
+        f.truncate(size)
+    return path
+
+
+def cache(c, path):
+    return next((row for row in c.ashlar("cache", "list")["caches"] if row["path"] == path), None)
+
+
+def devices(c, sds="sds1"):
+    return [d for d in c.ashlar("device", "list")["devices"] if d["sds"] == sds]
+
+
+def add(c, path, mode, *more):
+    c.ashlar("cache", "add", "--sds", "sds1", "--path", path, "--mode", mode, *more)
+
+
+def refusal(c, *args):
+    p = c.run(*args)
+    assert p.returncode != 0, p.stdout
+    return p.stderr
+
+
+def follow_advice(c, text):
+    c.ashlar(*shlex.split(re.search(r"run `ashlar (.*?)`", text).group(1)))
+
+
+def reason(c, code):
+    return wait_until(code, 20, lambda: next((r for r in c.status()["reason_details"] if r["code"] == code), None))
+
+
+def wait_used(c, path, *counters):
+    wait_until(f"{counters} of {path}", 20, lambda: all(cache(c, path)[name] for name in counters))
+
+
+def start(make_cluster, *options):
+    """sds1 has two hard disks."""
+    c = make_cluster(*SMALL, *options)
+    c.ashlar("device", "set", "sds1-d1", "--media", "hdd")
+    c.ashlar("device", "add", "--sds", "sds1", "--pool", "pool1", "--path", ssd(c, "second.img", 512 * MIB),
+             "--media", "hdd")
+    c.volume("v", "64MiB")
+    return c
+
+
+def test_a_cache_is_added_pulled_and_replaced_under_load(make_cluster):
+    c = start(make_cluster, "--mdm", "1")
+    load = Load(c, "v", 1)
+    first, second = ssd(c, "ssd1"), ssd(c, "ssd2")
+    add(c, first, "write-back")
+    wait_used(c, first, "dirty_bytes", "read_hits")
+    assert len(cache(c, first)["devices"]) == 2
+
+    os.truncate(first, 0)
+    wait_until("both disks to fail", 20, lambda: all(d["state"] == "failed" for d in devices(c)))
+    load.progress("I/O without sds1's disks")
+    assert cache(c, first)["state"] == "failed" and reason(c, "CACHE_FAILED")["severity"] == "degraded"
+    assert "failed device" in refusal(c, "cache", "remove", "--sds", "sds1", "--path", first)
+    c.wait_in_sync()
+    paths = [d["path"] for d in devices(c)]
+    while devices(c):
+        follow_advice(c, reason(c, "CACHE_FAILED")["message"])
+    c.ashlar("cache", "remove", "--sds", "sds1", "--path", first, "--wait")
+    for path in paths:
+        c.ashlar("device", "add", "--sds", "sds1", "--pool", "pool1", "--path", path, "--media", "hdd")
+
+    add(c, second, "write-back")
+    wait_used(c, second, "dirty_bytes", "write_hits")
+    c.ashlar("cache", "remove", "--sds", "sds1", "--path", second, "--wait")
+    assert c.ashlar("cache", "list")["caches"] == []
+    os.unlink(second)
+    load.progress("I/O after the removal")
+    c.control("kill", "sds1")
+    c.control("start", "sds1")
+    wait_until("the disks to open without the SSD", 20, lambda: all(d["state"] == "up" for d in devices(c)))
+    c.wait_in_sync()
+    load.end()
+    codes = {e["code"] for e in c.ashlar("event", "list", "--limit", "1000")["events"]}
+    assert {"CACHE_ADDED", "CACHE_FAILED", "CACHE_REMOVED"} <= codes
+
+
+@pytest.mark.full
+def test_dirty_data_and_a_removal_survive_restarts(make_cluster):
+    c = start(make_cluster, "--secure")
+    load = Load(c, "v", 2)
+    path = ssd(c, "ssd")
+    add(c, path, "write-back")
+    wait_used(c, path, "dirty_bytes")
+    c.control("kill", "sds1")
+    c.wait_down("sds1")
+    assert "write-back cache" in refusal(c, "device", "move", devices(c)[0]["name"], "--sds", "sds2")
+
+    os.rename(path, path + ".moved")
+    c.control("start", "sds1")
+    wait_until("the disks to fail without their SSD", 30, lambda: all(d["state"] == "failed" for d in devices(c)))
+    path += ".moved"
+    c.ashlar("cache", "set", "--sds", "sds1", "--path", path.removesuffix(".moved"), "--new-path", path)
+    wait_until("the cache to return", 70, lambda: cache(c, path)["state"] == "active")
+    c.wait_in_sync()
+    wait_used(c, path, "dirty_bytes")
+
+    c.control("kill", "sds1")
+    c.wait_down("sds1")
+    c.ashlar("cache", "remove", "--sds", "sds1", "--path", path)
+    assert cache(c, path)["state"] == "removing"
+    c.control("kill", c.leader())
+    c.control("start", "sds1")
+    wait_until("the removal to complete", 60, lambda: c.leader() and not cache(c, path))
+    c.wait_in_sync()
+    add(c, path, "read")  # a drained SSD needs no --force
+    load.end()
+
+
+@pytest.mark.full
+def test_read_caches_only_cost_speed(make_cluster):
+    c = start(make_cluster, "--mdm", "1")
+    load = Load(c, "v", 3)
+    path = ssd(c, "ssd")
+    add(c, path, "write-back")
+    wait_used(c, path, "dirty_bytes")
+    c.ashlar("cache", "set", "--sds", "sds1", "--path", path, "--mode", "read", "--wait")
+    wait_until("no dirty data", 10, lambda: cache(c, path)["dirty_bytes"] == 0)
+    c.ashlar("cache", "set", "--sds", "sds1", "--ram", "32MiB")
+    wait_used(c, "RAM", "read_hits")
+
+    os.truncate(path, 0)
+    warning = reason(c, "CACHE_FAILED")
+    load.progress("I/O without the SSD")
+    assert warning["severity"] == "warning" and all(d["state"] == "up" and not d["errors"] for d in devices(c))
+    follow_advice(c, warning["message"])
+    c.ashlar("cache", "set", "--sds", "sds1", "--ram", "0")
+    wait_until("both caches to go", 20, lambda: not c.ashlar("cache", "list")["caches"])
+    load.end()
+
+
+@pytest.mark.full
+def test_shares_follow_the_hard_disks(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1")
+    path = ssd(c, "ssd")
+    c.ashlar("device", "set", "sds1-d1", "--media", "ssd")
+    assert "no hard disk" in refusal(c, "cache", "add", "--sds", "sds1", "--path", path, "--mode", "read")
+    c.ashlar("device", "set", "sds1-d1", "--media", "hdd")
+    add(c, path, "write-back", "--shares", "2")
+    c.ashlar("device", "add", "--sds", "sds1", "--pool", "pool1", "--path", ssd(c, "d2", 256 * MIB), "--media", "hdd")
+    wait_until("the new disk to use its share", 20, lambda: [d["cache"]["state"] for d in devices(c)] == ["active"] * 2)
+    c.ashlar("cache", "set", "--sds", "sds1", "--path", path, "--detach", "sds1-d1", "--wait")
+    assert cache(c, path)["devices"] == ["sds1-d2"]
+    c.ashlar("cache", "set", "--sds", "sds1", "--path", path, "--attach", "sds1-d1", "--wait")
+    assert cache(c, path)["state"] == "active" and len(cache(c, path)["devices"]) == 2
+
+
+@pytest.mark.full
+def test_bad_caches_are_refused(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1")
+    c.ashlar("device", "set", "sds1-d1", "--media", "hdd")
+    with_ext4, alias = ssd(c, "ext4"), os.path.join(c.dir, "alias")
+    subprocess.run(["mkfs.ext4", "-q", with_ext4], check=True)
+    os.symlink(devices(c)[0]["path"], alias)
+    for path, why in ((os.path.join(c.dir, "none"), "No such file"), (ssd(c, "tiny", MIB), "too small"),
+                      (with_ext4, "ext4"), (alias, "in use"), (devices(c)[0]["path"], "already device"),
+                      (c.dir, "neither"), ("relative", "absolute")):
+        assert why in refusal(c, "cache", "add", "--sds", "sds1", "--path", path, "--mode", "write-back")
+        assert not c.ashlar("cache", "list")["caches"]
+    add(c, with_ext4, "write-back", "--force")
+    assert "is a cache" in refusal(c, "device", "add", "--sds", "sds1", "--pool", "pool1", "--path", with_ext4)

@@ -57,7 +57,8 @@ static void put_entry(uint8_t *entry, const Pb__Publication *pub, const Pb__Port
 	entry[0] = 3;				      /* TRTYPE: TCP */
 	entry[1] = strchr(portal->host, ':') ? 2 : 1; /* ADRFAM */
 	entry[2] = 2;				      /* SUBTYPE: NVM subsystem */
-	entry[3] = 0x06; /* TREQ: no secure channel is required; flow control is optional */
+	/* TREQ: flow control is optional. "TLS not required" would make nvme-cli 2.3 use TLS. */
+	entry[3] = 0x04;
 	nvme_put16(entry + 4, port_id);
 	nvme_put16(entry + 6, UINT16_MAX);	   /* CNTLID: dynamic */
 	nvme_put16(entry + 8, NVME_QUEUE_ENTRIES); /* ASQSZ */

@@ -38,6 +38,13 @@ static uint32_t next_length(void)
 	return choice < sizeof(usual) / sizeof(*usual) ? usual[choice] : choice * 4u - 44;
 }
 
+static uint32_t next_length_up_to(uint32_t most)
+{
+	uint32_t bytes = next_length();
+
+	return MIN(bytes, most);
+}
+
 static const uint8_t *next_payload(void)
 {
 	memset(payload, 0, 1024);
@@ -67,7 +74,7 @@ static void send_command(struct host_queue *q)
 static void send_raw_command(struct host_queue *q)
 {
 	uint8_t pdu[NVME_COMMAND_HEADER_BYTES] = {NVME_PDU_COMMAND, 0, sizeof(pdu)};
-	uint32_t bytes = MIN(next_length(), sizeof(payload));
+	uint32_t bytes = next_length_up_to(sizeof(payload));
 
 	take(pdu + NVME_COMMON_HEADER_BYTES, NVME_SQE_BYTES);
 	host_send_pdu(q, pdu, next_payload(), bytes);
@@ -83,7 +90,7 @@ static void send_data(struct host_queue *q)
 
 static void send_authentication(struct host_queue *q, bool receive)
 {
-	uint32_t bytes = MIN(next_length(), 4096);
+	uint32_t bytes = next_length_up_to(4096);
 
 	host_submit(q, (struct host_command){.opcode = NVME_FABRICS,
 					     .nsid = receive ? NVME_AUTH_RECEIVE : NVME_AUTH_SEND,

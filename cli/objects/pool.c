@@ -4,6 +4,7 @@
 
 #include "cli/core/cli.h"
 #include "cli/objects/layout.h"
+#include "cli/objects/media.h"
 #include "cli/objects/policy.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/units.h"
@@ -28,6 +29,7 @@ static const struct cli_opt create_opts[] = {
 	 .max = 90,
 	 .help = "capacity kept free for rebuilds (default 10%)"},
 	CLI_LAYOUT_OPTS,
+	CLI_POOL_MEDIA_OPTS,
 	{.name = "zero-padding",
 	 .type = CLI_FLAG,
 	 .help = "no effect: unwritten blocks always read as zeros"},
@@ -37,6 +39,7 @@ static const struct cli_opt create_opts[] = {
 static int create(const struct cli_args *a)
 {
 	Pb__CmdPoolAdd c = PB__CMD_POOL_ADD__INIT;
+	Pb__PoolMedia media;
 	struct cli_layout layout;
 	struct ash_error err = cli_layout_read(a, &layout, &c.layout);
 
@@ -46,6 +49,7 @@ static int create(const struct cli_args *a)
 	c.pg_count = (uint32_t)cli_number(a, "pg-count");
 	c.spare_pct = cli_given(a, "spare") ? (uint32_t)cli_number(a, "spare") : SPARE_PCT;
 	c.zero_padding = cli_given(a, "zero-padding");
+	c.media = cli_pool_media_read(a, &media);
 	return cli_command(a, PB__COMMAND__C_POOL_ADD, &c, "storage pool \"%s\" created", c.name);
 }
 
@@ -61,6 +65,7 @@ static const struct cli_opt set_opts[] = {
 	 .max = 90,
 	 .help = "capacity kept free for rebuilds"},
 	CLI_LAYOUT_OPTS,
+	CLI_POOL_MEDIA_OPTS,
 	{.name = "zero-padding",
 	 .type = CLI_CHOICE,
 	 .choices = "off|on",
@@ -133,6 +138,7 @@ static int send_set(const struct cli_args *a, const Pb__Pool *pool)
 	Pb__CmdPoolSet c = PB__CMD_POOL_SET__INIT;
 	char period[ASH_QUANTITY_TEXT], retention[120] = "";
 	Pb__Budget budget;
+	Pb__PoolMedia media;
 	struct cli_layout layout;
 	struct ash_error err = cli_layout_read(a, &layout, &c.layout);
 
@@ -144,6 +150,7 @@ static int send_set(const struct cli_args *a, const Pb__Pool *pool)
 	c.spare_pct = (uint32_t)cli_number(a, "spare");
 	c.has_zero_padding = cli_given(a, "zero-padding");
 	c.zero_padding = cli_number(a, "zero-padding");
+	c.media = cli_pool_media_read(a, &media);
 	c.rebuild_grace_ms = (uint32_t)cli_number(a, "rebuild-grace") * 1000;
 	c.has_undelete = cli_given(a, "undelete-retention");
 	c.undelete_s = cli_number(a, "undelete-retention");
@@ -262,6 +269,9 @@ static const struct cli_col show_cols[] = {
 	{"Replicas", "replicas", CLI_COL_NUMBER},
 	{"  sites", "sites", CLI_COL_LIST},
 	{"  preferred site", "preferred_site", CLI_COL_TEXT},
+	{"Media", "media", CLI_COL_TEXT},
+	{"Encryption required", "require_encryption", CLI_COL_FLAG},
+	{"Uses RAM caches", "ram_cache", CLI_COL_FLAG},
 	{"Raw capacity", "raw_bytes", CLI_COL_SIZE},
 	{"  spare", "spare_bytes", CLI_COL_SIZE},
 	{"Usable", "usable_bytes", CLI_COL_SIZE},
@@ -348,6 +358,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	json_object_set_new(row, "overprovision",
 			    json_integer(p->overprovision ? p->overprovision : OVERPROVISION));
 	cli_layout_show(row, p);
+	cli_pool_media_show(row, f->map, p);
 	add_use(row, f->status, p->id);
 	return row;
 }

@@ -40,6 +40,18 @@ groups:
         expr: max without (instance) (ashlar_system_health_reasons{code="DEVICE_ERRORS"}) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} devices had errors in the last hour"}
+      - alert: AshlarCacheFailed
+        expr: max without (instance) (ashlar_system_health_reasons{code="CACHE_FAILED"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} devices cannot use their SSD cache; see ashlar cache list"}
+      - alert: AshlarCacheNotDraining
+        expr: >-
+          max without (instance) (ashlar_device_cache_dirty_bytes) > 0
+          and max without (instance) (rate(ashlar_device_cache_drained_bytes_total[10m])) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "The cache of device {{ $labels.device }} cannot write its dirty data back"}
       - alert: AshlarBlocksLost
         expr: max without (instance) (ashlar_device_bad_blocks) > 0
         for: 5m

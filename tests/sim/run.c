@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/admin/caches.h"
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/admin/security.h"
 #include "tests/sim/admin/snapshots.h"
@@ -29,6 +30,7 @@ struct run {
 	struct loss *loss;
 	struct fleet *fleet;
 	struct upkeep *upkeep;
+	struct caches *caches;
 	struct snapshots *snapshots; /* NULL: none in this seed */
 	uint64_t ops, kinds, calm_ns;
 	unsigned stopped;
@@ -434,6 +436,11 @@ static void make_vms(struct sim_shape *shape)
 		shape->shared[v] |= !shape->sparse[v];
 }
 
+static bool has_caches(const struct sim_run_opts *opts)
+{
+	return opts->layout == LAYOUT_MIXED && opts->seed / 2 % 2;
+}
+
 static void begin(struct run *r, const struct sim_run_opts *opts)
 {
 	struct sim_world *w = &r->w;
@@ -456,6 +463,10 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	if (has_late(&shape) && sim_chance(w, 600))
 		faults.gap_ns += 3 * SIM_S; /* so that copies move in the midst of it */
 	faults.kinds = draw_kinds(w, opts->kinds);
+	/* These aim at places of the disk that a cache hides, or keep it from draining. */
+	if (has_caches(opts))
+		faults.kinds &= ~(1ull << FAULT_BITROT | 1ull << FAULT_META_ERROR |
+				  1ull << FAULT_WRITE_ERROR);
 	r->c = sim_cluster_new(w, &shape);
 	w->n.two_pools += shape.pools > 1;
 	w->n.two_domains += shape.domains > 1;
@@ -483,6 +494,8 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	    (few_kinds(opts->kinds) || sim_chance(w, 600)))
 		r->snapshots = snapshots_new(r->c, r->load, r->change,
 					     opts->kinds & 1ull << FAULT_MDM_LOSS);
+	if (!w->failed && has_caches(opts))
+		r->caches = caches_new(r->c, r->checks);
 	r->faults = faults_new(r->c, r->load, r->checks, r->change, &faults);
 	if (r->snapshots)
 		snapshots_start(r->snapshots, r->faults);
@@ -506,6 +519,7 @@ static void work(struct run *r)
 		return;
 	snapshots_stop(r->snapshots);
 	faults_heal(r->faults);
+	caches_finish(r->caches);
 	load_pause(r->load, true);
 	security_finish(&r->security);
 	end_maintenance(r);
@@ -592,6 +606,7 @@ bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)
 	if (r->w.failed)
 		return false; /* whatever is broken shall not be taken apart */
 	faults_free(r->faults);
+	caches_free(r->caches);
 	loss_free(r->loss);
 	fleet_free(r->fleet);
 	upkeep_free(r->upkeep);

@@ -73,27 +73,33 @@ static void tier_free(struct dc_tier *t)
 
 static void ssd_closed(void *arg)
 {
-	tier_free(arg);
+	struct dc_tier *t = arg;
+
+	t->ssd = NULL;
+	if (!t->cache)
+		tier_free(t);
 }
 
-static void reap(struct ash_task *task)
+static void close_ssd(struct ash_task *task)
 {
 	struct dc_tier *t = ash_container_of(task, struct dc_tier, reap);
 
 	t->ssd->ops->close(t->ssd, ssd_closed, t);
 }
 
+/* Neither disk waits for the other: one that hangs must not keep the other from being reused. */
 void dc_tier_reap(struct dc_tier *t)
 {
-	if (t->disk_ops)
+	if (!t->ssd_ops && !t->reaping) {
+		t->reaping = true;
+		t->port->post(t->port, &t->reap);
+	}
+	if (t->disk_ops || !t->cache)
 		return;
-	if (t->cache)
-		kick(t->cache);
+	kick(t->cache);
 	t->cache = NULL;
-	if (t->ssd_ops || t->reaping)
-		return;
-	t->reaping = true;
-	t->port->post(t->port, &t->reap);
+	if (!t->ssd)
+		tier_free(t);
 }
 
 void dc_tier_stop(struct dc_tier *t, int error)
@@ -106,7 +112,7 @@ void dc_tier_stop(struct dc_tier *t, int error)
 	c->tier = NULL;
 	c->error = error;
 	c->failed = dc_is_bound(t);
-	c->recovery_failed = t->binding == DC_LOADING && !c->closing;
+	c->recovery_failed = t->binding == DC_LOADING && error;
 	/* The disk may have reported to us a loss of the store's unflushed writes. */
 	if (c->failed && c->store)
 		sds_store_fail(c->store, c->disk_failed ? error : -ENODEV, "cache");
@@ -157,7 +163,7 @@ static int tier_new(struct sds_dcache *c, struct ash_disk *ssd, const struct sds
 	t->port = c->port;
 	t->ssd = ssd;
 	t->name = *link;
-	t->reap.fn = reap;
+	t->reap.fn = close_ssd;
 	t->attached_ns = t->header_ns = t->drain.busy_ns = c->port->turn_ns;
 	ash_list_init(&t->link);
 	ash_list_init(&t->active);
@@ -223,13 +229,17 @@ static void wrapper_close(struct ash_disk *disk, void (*done)(void *arg), void *
 {
 	struct sds_dcache *c = ash_container_of(disk, struct sds_dcache, disk);
 
-	c->store = NULL;
 	c->closing = true;
 	c->closed = done;
 	c->closed_arg = arg;
-	if (c->tier)
-		dc_tier_stop(c->tier, 0);
 	kick(c);
+	/* Also the caches below, which a hung disk would keep from being closed. */
+	for (; disk->ops->close == wrapper_close; disk = c->lower) {
+		c = ash_container_of(disk, struct sds_dcache, disk);
+		c->store = NULL;
+		if (c->tier)
+			dc_tier_stop(c->tier, 0);
+	}
 }
 
 struct sds_dcache *sds_dcache_new(struct ash_port *port, struct ash_disk *lower,
@@ -254,7 +264,7 @@ struct ash_disk *sds_dcache_disk(struct sds_dcache *c)
 
 static void tier_forget(struct dc_tier *t)
 {
-	if (t->in_ram)
+	if (t->in_ram && t->ssd)
 		dc_ram_disk_free(t->ssd);
 	tier_free(t);
 }

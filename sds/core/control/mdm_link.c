@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "sds/core/control/control.h"
 #include "sds/core/control/network_test.h"
+#include "sds/core/device/dev_cache.h"
 
 /* A registration waits for the Raft log's disk: one that is given up while it is under way is
  * repeated and commits twice. */
@@ -415,6 +416,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->recent_errors = st.recent_errors;
 		d->work = st.work;
 		d->wait_ns = st.wait_ns;
+		dev_cache_report(dev, d);
 		d->bad_blocks = dev->damage.blocks;
 		damage_groups(dev, &b->damaged[b->n_devs]);
 		d->damaged = b->damaged[b->n_devs].pg;

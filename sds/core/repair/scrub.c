@@ -17,7 +17,6 @@
 
 #include "common/base/crc.h"
 #include "common/base/hash.h"
-#include "sds/core/device/dev_cache.h"
 #include "sds/core/repair/repair.h"
 
 #define LOOK_CHUNKS 4096u /* entries of the table per turn */
@@ -619,5 +618,4 @@ void scrub_fill(const struct sds_dev *dev, Pb__DeviceStats *stats)
 	stats->scrub_run = dev->scrub.pos.ended;
 	stats->scrub_differing = dev->scrub.differing;
 	stats->scrub_lost = dev->scrub.lost;
-	dev_cache_report(dev, stats);
 }

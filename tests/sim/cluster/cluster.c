@@ -168,6 +168,8 @@ void sim_sds_kill(struct sim_sds *s, bool power)
 				  s->host.name, d, s->c->shape.write_back[s->index][d]);
 			sim_disk_power_loss(s->disk[d]);
 		}
+		for (unsigned d = 0; d < SIM_DISKS_MAX && s->share[d]; d++)
+			sim_disk_power_loss(s->share[d]);
 	}
 }
 
@@ -395,6 +397,8 @@ void sim_cluster_free(struct sim_cluster *c)
 		sim_sds_kill(&c->sds[i], true);
 		for (unsigned d = 0; d < c->shape.disks; d++)
 			sim_disk_free(c->sds[i].disk[d]);
+		for (unsigned d = 0; d < SIM_DISKS_MAX && c->sds[i].share[d]; d++)
+			sim_disk_free(c->sds[i].share[d]);
 	}
 	sim_proc_kill(c->operator_proc);
 	sim_ctl_kill(c->operator_ctl);

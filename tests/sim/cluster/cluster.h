@@ -65,8 +65,9 @@ struct sim_sds {
 	uint64_t id; /* given by the MDM */
 	uint8_t uuid[16], boot_id[16];
 	struct sim_disk *disk[SIM_DISKS_MAX];
-	uint64_t device[SIM_DISKS_MAX]; /* 0 = not part of the system yet */
-	struct sim_proc *p;		/* of reactor 0; NULL: not running */
+	struct sim_disk *share[SIM_DISKS_MAX]; /* of its cache SSD, if it has one */
+	uint64_t device[SIM_DISKS_MAX];	       /* 0 = not part of the system yet */
+	struct sim_proc *p;		       /* of reactor 0; NULL: not running */
 	struct sim_reactor reactor[SIM_REACTORS_MAX];
 	unsigned reactors, stopping;
 	struct sds_group *group;

@@ -86,6 +86,32 @@ static void open_disk(void *shell, const char *path, bool force,
 	sim_disk_open(reactor->p, disk_at(reactor->sds, path), opened, free, opening);
 }
 
+struct share_opening {
+	void (*done)(void *arg, int result, const struct sds_share *share);
+	void *arg;
+};
+
+static void share_opened(void *arg, int result, struct ash_disk *disk)
+{
+	struct share_opening opening = *(struct share_opening *)arg;
+
+	free(arg);
+	opening.done(opening.arg, result,
+		     &(struct sds_share){.disk = disk, .message = "simulated error"});
+}
+
+/* Every cache of an SDS gets the same shares, with what the last one left there. */
+static void open_share(void *shell, const struct sds_share_order *order,
+		       void (*done)(void *arg, int result, const struct sds_share *share),
+		       void *arg)
+{
+	struct sim_reactor *reactor = shell;
+	struct share_opening *opening = ash_xcalloc(1, sizeof(*opening));
+
+	*opening = (struct share_opening){done, arg};
+	sim_disk_open(reactor->p, reactor->sds->share[order->share], share_opened, free, opening);
+}
+
 /* ------------------------------------------------------------ messages between reactors */
 
 struct mail {
@@ -131,8 +157,10 @@ static void on_turn(void *owner)
 
 static void start_core(struct sim_reactor *reactor, struct ash_ctl *ctl, const struct sds_cfg *cfg)
 {
-	struct sds_shell_ops ops = {
-		.open_disk = open_disk, .pass_disk = pass_disk, .shell = reactor};
+	struct sds_shell_ops ops = {.open_disk = open_disk,
+				    .open_share = open_share,
+				    .pass_disk = pass_disk,
+				    .shell = reactor};
 
 	reactor->core = sds_new(&reactor->p->port, ctl, cfg, &ops);
 	if (!reactor->core)

@@ -86,6 +86,8 @@ struct sim_slot {
 	X(old_report)                                                                              \
 	X(slow_disk)                                                                               \
 	X(stuck_disk)                                                                              \
+	X(cache_added)                                                                             \
+	X(cache_pulled)                                                                            \
 	X(pulled_disk)                                                                             \
 	X(medium_error)                                                                            \
 	X(write_error)                                                                             \

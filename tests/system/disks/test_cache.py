@@ -181,3 +181,18 @@ def test_bad_caches_are_refused(make_cluster):
         assert not c.ashlar("cache", "list")["caches"]
     add(c, with_ext4, "write-back", "--force")
     assert "is a cache" in refusal(c, "device", "add", "--sds", "sds1", "--pool", "pool1", "--path", with_ext4)
+
+
+@pytest.mark.full
+def test_a_pool_can_require_encryption(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1")
+    wait_until("the disk to be reported", 10, lambda: devices(c)[0]["detected_media"])
+    if devices(c)[0]["encrypted"]:
+        pytest.skip("the test directory is on an encrypted file system")
+    assert "not encrypted" in refusal(c, "pool", "set", "pool1", "--require-encryption")
+    c.ashlar("pool", "create", "secret", "--require-encryption")
+    plain = ssd(c, "plain", 256 * MIB)
+    subprocess.run(["mkfs.ext4", "-q", plain], check=True)
+    assert "requires encryption" in refusal(c, "device", "add", "--sds", "sds1", "--pool", "secret", "--path", plain,
+                                            "--force")
+    assert "ext4" in subprocess.run(["blkid", "-p", plain], capture_output=True, text=True, check=True).stdout

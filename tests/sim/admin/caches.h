@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: MIT */
+/* An operator who adds, switches and removes caches under load, and SSDs that hang or are pulled.
+ */
+#ifndef ASHLAR_TESTS_SIM_CACHES_H
+#define ASHLAR_TESTS_SIM_CACHES_H
+
+#include "tests/sim/checks/checks.h"
+#include "tests/sim/cluster/cluster.h"
+
+struct caches;
+
+/* Gives every SDS an SSD. They must exist until the cluster is freed. */
+struct caches *caches_new(struct sim_cluster *c, struct checks *checks);
+/* Ends the faults and removes all caches; fails the run if that does not complete. */
+void caches_finish(struct caches *k);
+void caches_free(struct caches *k); /* NULL is fine, here and above */
+
+#endif

@@ -87,15 +87,21 @@ Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_erro
 {
 	Pb__Delegation delegation = PB__DELEGATION__INIT;
 	Pb__Request delegated = *req;
+	Pb__Reply *reply;
 
 	delegation.source = (char *)r->peer;
+	delegation.follower = *r->follower;
 	if (r->user.has_ticket)
 		delegation.ticket = (ProtobufCBinaryData){sizeof(r->user.ticket), r->user.ticket};
 	if (r->user.has_ticket || req->r_case == PB__REQUEST__R_LOGIN)
 		delegated.delegation = &delegation;
-	if (*r->follower)
-		return gw_link_call_member(r->gw->cache.link, r->follower, &delegated, ret_err);
-	return gw_link_call(r->gw->cache.link, &delegated, ret_err);
+	if (!*r->follower)
+		return gw_link_call(r->gw->cache.link, &delegated, ret_err);
+	reply = gw_link_call_member(r->gw->cache.link, r->follower, &delegated, ret_err);
+	/* The caller may be anonymous, and the message has addresses. */
+	if (!reply && ret_err->code == ASH_E_UNREACHABLE)
+		*ret_err = ash_error_make(ASH_E_UNREACHABLE, "No answer from the MDM leader");
+	return reply;
 }
 
 bool gw_change(struct gw_request *r, const Pb__Request *req)

@@ -61,7 +61,7 @@ void gw_pb_free(void *message)
 static bool is_change(const Pb__Request *req)
 {
 	return req->r_case == PB__REQUEST__R_MDM_CHANGE || req->r_case == PB__REQUEST__R_ACCESS ||
-	       req->r_case == PB__REQUEST__R_SECURITY || req->r_case == PB__REQUEST__R_UPGRADE ||
+	       req->r_case == PB__REQUEST__R_SECURITY ||
 	       (req->r_case == PB__REQUEST__R_LOGIN && req->login->new_password.len) ||
 	       (req->r_case == PB__REQUEST__R_ADMIN && req->admin->command);
 }

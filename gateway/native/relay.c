@@ -20,7 +20,6 @@ static enum use use_of(const Pb__Request *req)
 	case PB__REQUEST__R_ADMIN:
 	case PB__REQUEST__R_ACCESS:
 	case PB__REQUEST__R_ACKNOWLEDGE:
-	case PB__REQUEST__R_UPGRADE:
 		return CHANGES;
 	case PB__REQUEST__R_SECURITY:
 		return req->security->op == PB__SECURITY_OP__SECURITY_ENABLE ? REFUSED : CHANGES;

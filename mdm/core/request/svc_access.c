@@ -60,8 +60,9 @@ static void send_own_map(struct mdm_session *s, const Pb__Request *req)
 bool mdm_service_authorize(struct mdm_service *svc, struct mdm_session *s, const Pb__Request *req)
 {
 	/* A follower may not know a new user yet, and a gateway would report that as a logout. */
-	struct ash_error err = req->delegation && !svc_serves(svc) ? svc_not_leader(svc)
-								   : access_authorize(s, req);
+	struct ash_error err = req->delegation && !req->delegation->follower && !svc_serves(svc)
+				       ? svc_not_leader(svc)
+				       : access_authorize(s, req);
 
 	if (ash_failed(&err))
 		svc_reply_error(s, req->id, &err);

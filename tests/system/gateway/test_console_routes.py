@@ -80,7 +80,7 @@ def test_local_monitor_changes_nothing(make_cluster):
     wait_until("the new user", 10, lambda: admin.raw("GET", "/api/login", auth=("mona", "a password")).ok)
     monitor = Session(cluster, ("mona", "a password"))
     assert monitor.post("mdm", query={"what": "events"})["query"]["events"]
-    for request in ({"admin": {"command": {"domain_add": {"name": "x"}}}}, {"upgrade": {}},
+    for request in ({"admin": {"command": {"domain_add": {"name": "x"}}}}, {"acknowledge": {"code": "X"}},
                     {"mdm_change": {"op": "transfer"}}, {"access_query": {"list": "LIST_AUDIT"}}):
         assert refusal(monitor.post, "mdm", **request)[0] == 403
     assert refusal(admin.post, "mdm", access={"op": "ACCESS_USER_CREATE", "password": "00"})[0] == 403

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 import { useEffect, useState } from "preact/hooks";
+import type * as pb from "./proto";
 
 const READ_TIMEOUT_MS = 12_000;
 const CHANGE_TIMEOUT_MS = 60_000;
@@ -14,55 +15,77 @@ export class ApiError extends Error {
   }
 }
 
-async function request<T>(path: string, body?: object): Promise<T> {
+async function request<T>(path: string, body: object, change: boolean): Promise<T> {
   const unreachable = () => {
-    throw new ApiError(0, `No answer from the gateway${body ? "; the outcome is unknown" : ""}`);
+    throw new ApiError(0, `No answer from the gateway${change ? "; the outcome is unknown" : ""}`);
   };
   const response = await fetch(path, {
-    method: body ? "POST" : "GET",
+    method: "POST",
     headers: { "X-Ashlar-Request": "1", "Content-Type": "application/json" },
-    body: body && JSON.stringify(body),
-    signal: AbortSignal.timeout(body ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS),
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(change ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS),
   }).catch(unreachable);
   const value = (await response.json().catch(unreachable)) as T & { message: string };
   if (!response.ok) throw new ApiError(response.status, value.message);
   return value;
 }
 
-export interface Outcome {
-  note?: string;
-}
+export const read = <T>(path: string, body: object) => request<T>(path, body, false);
 
 /** Sends a change, then refreshes everything on screen. */
-export async function post(path: string, body: object = {}) {
+export async function post<T>(path: string, body: object = {}) {
   try {
-    return await request<Outcome>(path, body);
+    return await request<T>(path, body, true);
   } finally {
     changes.dispatchEvent(new Event("change"));
   }
 }
 
-export const act = (type: string, id: string, action: string, body?: object) =>
-  post(`/api/instances/${type}::${id}/action/${action}`, body);
+/** A message in which any field may be left out. */
+export type Draft<T> = T extends (infer Item)[]
+  ? Draft<Item>[]
+  : T extends object
+    ? { [Key in keyof T]?: Draft<T[Key]> }
+    : T;
 
-/** Keeps the last good response through errors. Stops at 401 and 403 until the next change, such as a login. */
-export function usePoll<T>(path: string, intervalMs: number) {
-  const [state, setState] = useState<{ data?: T; error?: ApiError }>({});
+export const query = (body: Draft<pb.Request>) => read<pb.Reply>("/ashlar/mdm", body);
+
+export async function change(body: Draft<pb.Request>) {
+  await post("/ashlar/mdm", body);
+}
+
+export async function command(body: Draft<pb.Command>) {
+  const { admin } = await post<pb.Reply>("/ashlar/mdm", { admin: { command: body } });
+  return { id: admin?.id ?? 0, note: admin?.note ?? "" };
+}
+
+export const toggle = (on?: boolean): pb.Toggle => (on === undefined ? "TOGGLE_KEEP" : on ? "TOGGLE_ON" : "TOGGLE_OFF");
+
+/** Text as the value of a bytes field. */
+export const hex = (text: string) =>
+  Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16).padStart(2, "0")).join("");
+
+/**
+ * Calls `load` again after each interval, and at once after a change or when `key` changes. Keeps the last good result
+ * through errors. Stops at 401 and 403 until the next change, such as a login.
+ */
+export function usePoll<T>(key: string, intervalMs: number | ((last?: T) => number), load: (last?: T) => Promise<T>) {
+  const [state, setState] = useState<{ key?: string; data?: T; error?: ApiError }>({});
   useEffect(() => {
     let timer = 0;
     let latest = 0;
+    let last: T | undefined;
     const poll = () => {
       const round = ++latest;
-      const finish = (result: typeof state) => {
+      const finish = (data?: T, error?: ApiError) => {
         if (round !== latest) return;
-        setState((previous) => ({ data: previous.data, ...result }));
-        if (result.error?.status !== 401 && result.error?.status !== 403) timer = setTimeout(poll, intervalMs);
+        const denied = error?.status === 401 || error?.status === 403;
+        last = denied ? undefined : data;
+        setState({ key, data: last, error });
+        if (!denied) timer = setTimeout(poll, typeof intervalMs === "number" ? intervalMs : intervalMs(last));
       };
       clearTimeout(timer);
-      request<T>(path).then(
-        (data) => finish({ data }),
-        (error: ApiError) => finish({ error }),
-      );
+      load(last).then(finish, (error: ApiError) => finish(last, error));
     };
     poll();
     changes.addEventListener("change", poll);
@@ -71,6 +94,6 @@ export function usePoll<T>(path: string, intervalMs: number) {
       clearTimeout(timer);
       changes.removeEventListener("change", poll);
     };
-  }, [path, intervalMs]);
-  return state;
+  }, [key]);
+  return state.key === key ? state : {};
 }

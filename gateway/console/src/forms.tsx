@@ -1,102 +1,261 @@
 // SPDX-License-Identifier: MIT
-import type { ComponentChildren, ComponentProps } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { Outcome } from "./api";
-import { capitalize } from "./format";
-import { Alert } from "./widgets";
+import type { ComponentChildren } from "preact";
+import { useContext, useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { Field, Option, Parsed, Texts } from "./fields";
+import { ClusterContext, may, type Right } from "./model";
+import { Alert, Message } from "./widgets";
 
-export type Values = Record<string, string>;
+const PREVIEW_DELAY_MS = 250;
 
-interface FormProps {
+type Fields = Record<string, Field<unknown>>;
+type Values<F extends Fields> = { [Key in keyof F]: F[Key] extends Field<infer T> ? T : never };
+
+/** With a note or a result, the dialog stays open for the operator to read it. */
+export type Outcome = { note?: string; result?: ComponentChildren } | void;
+
+export interface Prompt<F extends Fields = Fields> {
+  title: string;
   verb: string;
   danger?: boolean;
-  submit: (values: Values) => Promise<Outcome>;
-  close?: () => void;
-  children: ComponentChildren;
+  text?: ComponentChildren;
+  fields?: F;
+  /** Edits settings: nothing is sent unless one of them has changed. */
+  edits?: boolean;
+  /** `changed` has only the values that differ from the field's present setting or initial text. */
+  submit(values: Values<F>, changed: Partial<Values<F>>): Promise<Outcome>;
 }
 
-/** Closes after success, unless the cluster added a note that the operator should read. */
-export function Form({ verb, danger, submit, close, children }: FormProps) {
-  const [state, setState] = useState<Outcome & { busy?: boolean; error?: string }>({});
-  const send = (event: SubmitEvent) => {
+export const prompt = <F extends Fields>(definition: Prompt<F>) => definition as unknown as Prompt;
+
+const clean = (field: Field<unknown>, text: string) => (field.control === "password" ? text : text.trim());
+
+async function parse(field: Field<unknown>, text: string): Promise<Parsed<unknown>> {
+  return field.current && text === field.initial ? field.current : await field.parse(clean(field, text));
+}
+
+/** The fields that are shown, in order. A choice that is no longer offered falls back to the first. */
+function visible(fields: Fields, typed: Texts) {
+  const texts: Texts = {};
+  return Object.entries(fields).flatMap(([key, field]) => {
+    if (field.shown && !field.shown(texts)) return [];
+    const options = field.options?.(texts);
+    const wanted = typed[key] ?? field.initial;
+    texts[key] = options && !options.some(([value]) => value === wanted) ? (options[0]?.[0] ?? "") : wanted;
+    return [{ key, field, options, text: texts[key] }];
+  });
+}
+
+function usePreview(field: Field<unknown>, text: string) {
+  const [state, setState] = useState<{ text?: string; preview?: string; error?: string }>({});
+  useEffect(() => {
+    if (text === field.initial || field.options) return;
+    let wanted = true;
+    const timer = setTimeout(() => {
+      parse(field, text).then(
+        ({ preview }) => wanted && setState({ text, preview }),
+        (error: Error) => wanted && setState({ text, error: error.message }),
+      );
+    }, PREVIEW_DELAY_MS);
+    return () => {
+      wanted = false;
+      clearTimeout(timer);
+    };
+  }, [text]);
+  return state.text === text ? state : {};
+}
+
+interface InputProps {
+  name: string;
+  field: Field<unknown>;
+  text: string;
+  options?: Option<string>[];
+  error?: string;
+  onText: (text: string) => void;
+}
+
+const AUTOCOMPLETE: Texts = { username: "username", password: "current-password", oldPassword: "current-password" };
+
+function Control({ name, field, text, options, error, onText, id }: InputProps & { id: string }) {
+  const common = { name, id, "aria-describedby": `${id}-help`, "aria-invalid": !!error };
+  const onInput = (event: { currentTarget: { value: string } }) => onText(event.currentTarget.value);
+  const typed = { ...common, value: text, placeholder: field.placeholder, spellcheck: false, onInput };
+  if (options)
+    return (
+      <select {...common} value={text} onChange={onInput}>
+        {options.map(([value, label]) => (
+          <option key={value} value={value}>
+            {label}
+          </option>
+        ))}
+      </select>
+    );
+  if (field.control === "checkbox")
+    return (
+      <input
+        {...common}
+        type="checkbox"
+        checked={!!text}
+        onChange={(event) => onText(event.currentTarget.checked ? "on" : "")}
+      />
+    );
+  if (field.control === "area") return <textarea {...typed} rows={4} />;
+  const autocomplete = AUTOCOMPLETE[name] ?? (field.control === "password" ? "new-password" : "off");
+  return <input {...typed} type={field.control} autocomplete={autocomplete} autocapitalize="off" />;
+}
+
+function Input(props: InputProps) {
+  const id = useId();
+  const { preview, error = props.error } = usePreview(props.field, props.text);
+  return (
+    <div class={`field ${props.field.control}`}>
+      <label for={id}>{props.field.label}</label>
+      <Control {...props} id={id} error={error} />
+      <small id={`${id}-help`} aria-live="polite" class={error ? "problem" : preview ? "preview" : "muted"}>
+        {error ?? (preview || props.field.hint)}
+      </small>
+    </div>
+  );
+}
+
+async function collect(inputs: ReturnType<typeof visible>) {
+  const values: Record<string, unknown> = {};
+  const changed: Record<string, unknown> = {};
+  const errors: Texts = {};
+  for (const { key, field, text } of inputs) {
+    try {
+      const value = (values[key] = (await parse(field, text)).value);
+      if (field.current ? JSON.stringify(value) !== JSON.stringify(field.current.value) : text !== field.initial)
+        changed[key] = value;
+    } catch (error) {
+      errors[key] = (error as Error).message;
+    }
+  }
+  return { values, changed, errors };
+}
+
+export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) {
+  const [typed, setTyped] = useState<Texts>({});
+  const [state, setState] = useState<{ busy?: boolean; error?: string; errors?: Texts; done?: Outcome }>({});
+  const form = useRef<HTMLFormElement>(null);
+  const inputs = visible(prompt.fields ?? {}, typed);
+  const send = async () => {
+    const { values, changed, errors } = await collect(inputs);
+    const [wrong] = Object.keys(errors);
+    if (wrong) {
+      form.current?.querySelector<HTMLElement>(`[name="${wrong}"]`)?.focus();
+      return setState({ errors });
+    }
+    const done = prompt.edits && !Object.keys(changed).length ? undefined : await prompt.submit(values, changed);
+    if (close && !done?.note && !done?.result) close();
+    else setState({ done: close && done });
+  };
+  const onSubmit = (event: SubmitEvent) => {
     event.preventDefault();
     if (state.busy) return;
     setState({ busy: true });
-    submit(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Values).then(
-      ({ note }) => (close && !note ? close() : setState({ note })),
-      (error: Error) => setState({ error: error.message }),
-    );
+    send().catch((error: Error) => setState({ error: error.message }));
   };
-  const finished = close && state.note;
+  const onText = (key: string) => (text: string) => {
+    setTyped((texts) => ({ ...texts, [key]: text }));
+    setState(({ errors, ...rest }) => ({ ...rest, errors: { ...errors, [key]: "" } }));
+  };
+  if (state.done)
+    return (
+      <div class="stack">
+        {state.done.note && (
+          <p class="notice warn" role="status">
+            Accepted. <Message text={state.done.note} />
+          </p>
+        )}
+        {state.done.result}
+        <footer class="actions">
+          <button ref={(button) => button?.focus()} onClick={close}>
+            Close
+          </button>
+        </footer>
+      </div>
+    );
   return (
-    <form onSubmit={send}>
-      {!finished && children}
-      <Alert message={state.error} />
-      {state.note && (
-        <p class="notice warn" role="status">
-          Accepted. {capitalize(state.note)}
+    <form ref={form} onSubmit={onSubmit}>
+      {typeof prompt.text === "string" ? (
+        <p>
+          <Message text={prompt.text} />
         </p>
+      ) : (
+        prompt.text
       )}
+      {inputs.map(({ key, ...input }) => (
+        <Input key={key} name={key} {...input} error={state.errors?.[key] || undefined} onText={onText(key)} />
+      ))}
+      <Alert message={state.error} />
       <footer class="actions">
         {close && (
           <button type="button" onClick={close}>
-            {finished ? "Close" : "Cancel"}
+            Cancel
           </button>
         )}
-        {!finished && (
-          <button type="submit" class={danger ? "danger" : "primary"} aria-busy={state.busy}>
-            {verb}
-          </button>
-        )}
+        <button type="submit" class={prompt.danger ? "danger" : "primary"} aria-busy={state.busy}>
+          {prompt.verb}
+        </button>
       </footer>
     </form>
   );
 }
 
-export interface Prompt extends FormProps {
-  title: string;
-}
-export type Ask = (prompt: Prompt) => void;
-
-function Dialog({ prompt, onClose }: { prompt: Prompt; onClose: () => void }) {
-  const dialog = useRef<HTMLDialogElement>(null);
-  useLayoutEffect(() => dialog.current?.showModal(), [prompt]);
-  return (
-    <dialog ref={dialog} onClose={onClose} aria-label={prompt.title}>
-      <h2>{prompt.title}</h2>
-      <Form {...prompt} close={() => dialog.current?.close()} />
-    </dialog>
-  );
-}
+let open: ((prompt: Prompt) => void) | undefined;
 
 /** A prompt is fixed when it opens, so a refresh cannot change what the operator confirms. */
-export function useDialog(): [ComponentChildren, Ask] {
+export const ask = (prompt: Prompt) => open?.(prompt);
+
+export function Dialog() {
   const [prompt, setPrompt] = useState<Prompt>();
-  return [prompt && <Dialog prompt={prompt} onClose={() => setPrompt(undefined)} />, setPrompt];
+  const dialog = useRef<HTMLDialogElement>(null);
+  open = setPrompt;
+  useLayoutEffect(() => dialog.current?.showModal(), [prompt]);
+  return prompt ? (
+    <dialog ref={dialog} onClose={() => setPrompt(undefined)} aria-label={prompt.title}>
+      <h2>{prompt.title}</h2>
+      <Form prompt={prompt} close={() => dialog.current?.close()} />
+    </dialog>
+  ) : null;
 }
 
-export function Field({ label, ...input }: { label: string } & ComponentProps<"input">) {
-  return (
-    <label>
-      {label}
-      <input required autocomplete="off" {...input} />
-    </label>
-  );
+export interface Action {
+  label: string;
+  right: Right;
+  prompt: () => Prompt;
+  primary?: boolean;
+  /** Why it is not possible now. */
+  blocked?: string;
 }
 
-type SelectProps = { label: string; options: [value: string, text: string][] } & ComponentProps<"select">;
+export const action = (label: string, right: Right, prompt: () => Prompt, more?: Partial<Action>): Action => ({
+  label,
+  right,
+  prompt,
+  ...more,
+});
 
-export function Select({ label, options, ...select }: SelectProps) {
-  return (
-    <label>
-      {label}
-      <select required {...select}>
-        {options.map(([value, text]) => (
-          <option key={value} value={value}>
-            {text}
-          </option>
-        ))}
-      </select>
-    </label>
-  );
+export type ActionList = (Action | false | undefined)[];
+
+/** Buttons for what the role may do. `of` tells those of several objects apart for screen readers. */
+export function Actions({ list, of }: { list: ActionList; of?: string }) {
+  const cluster = useContext(ClusterContext);
+  const allowed = list.filter((each): each is Action => !!each && may(cluster, each.right));
+  return allowed.length ? (
+    <span class="actions">
+      {allowed.map(({ label, prompt, primary, blocked }) => (
+        <button
+          key={label}
+          class={primary ? "primary" : undefined}
+          disabled={!!(cluster.outage ?? blocked)}
+          title={cluster.outage ? "Changes need an MDM leader" : blocked}
+          aria-label={of && `${label}: ${of}`}
+          onClick={() => ask(prompt())}
+        >
+          {label}
+        </button>
+      ))}
+    </span>
+  ) : null;
 }

@@ -1,22 +1,38 @@
 // SPDX-License-Identifier: MIT
 import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { Banner, QuorumAdvice } from "./alerts";
 import { post, usePoll } from "./api";
-import { Field, Form, useDialog, type Prompt } from "./forms";
-import { may, type Overview, type Sample } from "./model";
+import * as field from "./fields";
+import { ask, Dialog, Form, prompt } from "./forms";
+import { ClusterContext, isOpen, loadCluster, may, type Cluster } from "./model";
+import { Access } from "./pages/access";
 import { Audit } from "./pages/audit";
 import { Clients } from "./pages/clients";
 import { Dashboard } from "./pages/dashboard";
+import { Disks } from "./pages/disks";
 import { Events } from "./pages/events";
-import { Policies } from "./pages/policies";
+import { Pools } from "./pages/pools";
+import { Servers } from "./pages/servers";
 import { Snapshots } from "./pages/snapshots";
-import { Topology } from "./pages/topology";
 import { Volumes } from "./pages/volumes";
 import "./style.css";
 import { Alert, Badge } from "./widgets";
 
-const PAGES = Object.entries({ Dashboard, Topology, Volumes, Snapshots, Clients, Policies, Events, Audit });
-const HISTORY_S = 600;
+const PAGES = Object.entries({
+  Dashboard,
+  Servers,
+  Disks,
+  Pools,
+  Volumes,
+  Snapshots,
+  Clients,
+  Events,
+  Access,
+  Audit,
+});
+const HEALTH = { HEALTH_OK: "healthy", HEALTH_DEGRADED: "degraded", HEALTH_FAILED: "failed" };
+const MANY_VOLUMES = 1000;
 
 const brand = () => (
   <div class="brand">
@@ -25,21 +41,28 @@ const brand = () => (
   </div>
 );
 
-const changePassword = (): Prompt => ({
+const SIGN_IN = prompt({
+  title: "Sign in",
+  verb: "Sign in",
+  fields: { username: field.text("User name"), password: field.password("Password") },
+  submit: (values) => post("/ashlar/login", { ...values, withoutLeader: true }),
+});
+
+const CHANGE_PASSWORD = prompt({
   title: "Change password",
   verb: "Change password",
+  fields: {
+    oldPassword: field.password("Current password"),
+    newPassword: field.password("New password", 8),
+    repeated: field.password("Repeat it"),
+  },
   submit: async ({ repeated, ...values }) => {
     if (repeated !== values.newPassword) throw new Error("The new passwords differ.");
-    return await post("/api/instances/User/action/setPassword", values);
+    await post("/api/instances/User/action/setPassword", values);
   },
-  children: (
-    <>
-      <Field label="Current password" name="oldPassword" type="password" autocomplete="current-password" />
-      <Field label="New password" name="newPassword" type="password" autocomplete="new-password" minLength={8} />
-      <Field label="Repeat it" name="repeated" type="password" autocomplete="new-password" />
-    </>
-  ),
 });
+
+const signOut = () => void post("/ashlar/logout").catch(() => location.reload());
 
 function applyTheme() {
   const preferred = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
@@ -62,32 +85,24 @@ function useRoute() {
   return hash.slice(1).split("/");
 }
 
-function useHistory(cluster: Overview) {
-  const [history, setHistory] = useState<Sample[]>([]);
-  useEffect(() => {
-    const { read, write, pools, work } = cluster;
-    const time = Date.now() / 1000;
-    const recent = (sample: Sample) => sample.time < time && sample.time > time - HISTORY_S;
-    setHistory((samples) => [...samples.filter(recent), { time, read, write, pools, work }]);
-  }, [cluster]);
-  return history;
-}
-
-function Console({ cluster, error }: { cluster: Overview; error?: Error }) {
+function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
   const [route, id] = useRoute();
-  const history = useHistory(cluster);
-  const [dialog, ask] = useDialog();
-  const pages = PAGES.filter(([name]) => name !== "Audit" || may(cluster, "audit"));
+  const [menu, setMenu] = useState(false);
+  const pages = PAGES.filter(([name]) => name !== "Audit" || (may(cluster, "users") && !isOpen(cluster)));
   const [title, Page] = pages.find(([name]) => name.toLowerCase() === route) ?? PAGES[0]!;
-  const health = error ? "unknown" : cluster.health === "ok" ? "healthy" : cluster.health;
+  const health = error ? "unknown" : cluster.outage ? "no quorum" : HEALTH[cluster.status.health];
   useEffect(() => {
     document.title = `${cluster.name}: ${health} · Ashlar`;
   }, [cluster.name, health]);
+  useEffect(() => scrollTo(0, 0), [route, id]);
   return (
     <div class="shell">
-      <aside>
+      <aside class={menu ? "open" : undefined}>
         {brand()}
-        <nav>
+        <button class="menu" aria-expanded={menu} onClick={() => setMenu(!menu)}>
+          Menu
+        </button>
+        <nav onClick={() => setMenu(false)}>
           {pages.map(([name]) => (
             <a key={name} href={`#${name.toLowerCase()}`} aria-current={name === title ? "page" : undefined}>
               {name}
@@ -96,46 +111,49 @@ function Console({ cluster, error }: { cluster: Overview; error?: Error }) {
         </nav>
         <div class="account">
           <span>
-            {cluster.user} <small>{cluster.role}</small>
+            {cluster.user.name} <small>{cluster.user.role}</small>
           </span>
           <button onClick={toggleTheme}>Theme</button>
-          {cluster.clusterUser && <button onClick={() => ask(changePassword())}>Password</button>}
-          <button onClick={() => void post("/ashlar/logout")}>Sign out</button>
+          {cluster.user.clusterUser && <button onClick={() => ask(CHANGE_PASSWORD)}>Password</button>}
+          <button onClick={signOut}>Sign out</button>
         </div>
       </aside>
-      <main class={error && "stale"}>
+      <main>
+        <Banner cluster={cluster} error={error} link={title !== "Dashboard"} />
         <header class="row">
           <h1>{title}</h1>
           <span class="actions" role="status">
             {cluster.name} <Badge state={health} />
           </span>
         </header>
-        <Alert message={error && `${error.message}. The data below is out of date.`} />
-        <Page cluster={cluster} history={history} id={id} />
-        {dialog}
+        <Page cluster={cluster} id={Number(id) || undefined} />
+        <Dialog />
       </main>
     </div>
   );
 }
 
+const interval = (cluster?: Cluster) => ((cluster?.map.volumes.length ?? 0) > MANY_VOLUMES ? 5000 : 1000);
+
 function App() {
-  const { data, error } = usePoll<Overview>("/ashlar/overview", 1000);
+  const { data, error } = usePoll("state", interval, loadCluster);
   const signedOut = error?.status === 401;
   const temporaryPassword = error?.status === 403;
-  if (data && !signedOut && !temporaryPassword) return <Console cluster={data} error={error} />;
+  if (data)
+    return (
+      <ClusterContext.Provider value={data}>
+        <Console cluster={data} error={error} />
+      </ClusterContext.Provider>
+    );
   return (
     <main class="login card">
-      {brand()}
-      {signedOut ? (
-        <Form verb="Sign in" submit={(values) => post("/ashlar/login", values)}>
-          <Field label="User name" name="username" autocomplete="username" autofocus />
-          <Field label="Password" name="password" type="password" autocomplete="current-password" />
-        </Form>
-      ) : (
-        <p role="status">{error?.message ?? "Connecting…"}</p>
-      )}
-      {temporaryPassword && <Form {...changePassword()} />}
-      {temporaryPassword && <button onClick={() => void post("/ashlar/logout")}>Sign out</button>}
+      <h1>{brand()}</h1>
+      {signedOut && <Form prompt={SIGN_IN} />}
+      {!error && <p role="status">Connecting…</p>}
+      {!signedOut && <Alert message={error?.message} />}
+      {error?.message.includes("MDM leader") && <QuorumAdvice />}
+      {temporaryPassword && <Form prompt={CHANGE_PASSWORD} />}
+      {temporaryPassword && <button onClick={signOut}>Sign out</button>}
     </main>
   );
 }

@@ -1,179 +1,173 @@
 // SPDX-License-Identifier: MIT
-// Responses of the /ashlar endpoints; see gateway/http/overview.c.
+// The cluster as /ashlar/state describes it; see gateway/native/state.c.
+import { createContext } from "preact";
+import { read } from "./api";
+import type * as pb from "./proto";
 
 export interface Named {
-  id: string;
+  id: number;
   name: string;
 }
 
-export interface Rate {
+/** Per second, of reads and writes together. */
+export interface Io {
   iops: number;
   bytes: number;
-  meanUs: number;
+  latencyUs: number;
   p99Us: number;
 }
 
-export interface Io {
-  read: Rate;
-  write: Rate;
+type ClusterMap = pb.Map & { unavailable: { volumes: number[]; devices: number[] } };
+
+interface State {
+  user: { name: string; role: string; clusterUser: boolean };
+  /** Set while no MDM leads; everything else is then the last that was known. */
+  outage: { seconds: number | null; mdms: { id: number; state: string; why: string }[] } | null;
+  forecasts: { pool: number; bytesPerSecond: number; basisSeconds: number }[];
+  rates: (Io & { id: number })[];
+  status: pb.QueryReply;
+  hashes: Record<string, string>;
+  map: ClusterMap;
 }
 
-export interface Capacity {
-  raw: number;
-  spare: number;
-  usable: number;
-  used: number;
-  free: number;
-  provisioned: number;
-}
-
-export interface Policy {
-  policy: string;
-  numOfConcurrentIosPerDevice: number | null;
-  bwLimitPerDeviceInKbps: number | null;
-  appIopsPerDeviceThreshold: number | null;
-  appBwPerDeviceThresholdInKbps: number | null;
-  quietPeriodInMsec: number | null;
-  maxP99InUsec?: number;
-  minBwPerDeviceInKbps?: number;
-}
-
-export interface Pool extends Named, Io {
-  domain: string;
-  sparePercent: number;
-  capacity: Capacity | null;
-  rebuild: Policy;
-  rebalance: Policy;
-}
-
-export interface Sds extends Named, Io {
-  domain: string;
-  faultSet: string | null;
-  address: string;
-  state: string;
-}
-
-export interface Device extends Named, Io {
-  sds: string;
-  pool: string;
-  path: string;
-  state: string;
-  capacity: number;
-  used: number | null;
-  recentErrors: number;
-}
-
-export interface Sdc extends Named, Io {
-  connected: boolean;
-  address: string;
-  guid: string;
-}
-
-export interface Mapping {
-  sdcId: string;
-  sdcName: string;
-  accessMode: string;
-  limitIops: number;
-  limitBwInMbps: number;
-}
-
-export interface Volume extends Named, Io {
-  pool: string;
-  size: number;
-  allocated: number;
-  type: "thin" | "thick" | "snapshot" | "clone";
-  created: number;
-  parent: string | null;
-  group: string | null;
-  sourcePolicy: string | null;
-  readOnly: boolean;
-  mappings: Mapping[] | null;
-}
-
-export interface SnapshotPolicy extends Named {
-  snapshotPolicyState: "Active" | "Paused";
-  cadenceInSec: number;
-  autoSnapshotCreationCadenceInMin: number;
-  numOfRetainedSnapshotsPerLevel: number[];
-  numOfSourceVolumes: number;
-  numOfAutoSnapshots: number;
-  lastAutoSnapshotCreationFailureReason: string;
-}
-
-export interface AuditRecord {
-  unixMs: number;
-  actor: string;
-  source: string;
-  via: string;
-  action: string;
-  detail: string;
-  denied: boolean;
-}
-
-export interface Work {
-  pool: string | null;
-  kind: string;
-  subject: string;
-  pgsDone: number;
-  pgsLeft: number;
-  pgsWaiting: number;
-  bytesLeft: number;
-  bytesPerSecond: number;
-  secondsLeft: number;
-}
-
-export interface ClusterEvent {
-  seq: number;
-  unixMs: number;
-  severity: string;
-  code: string;
-  object: string;
+export interface Reason extends pb.ReasonDetail {
   message: string;
 }
 
-export interface Overview extends Named, Io {
-  user: string;
-  role: string;
-  clusterUser: boolean;
-  health: "ok" | "degraded" | "failed";
-  reasons: { code: string; severity: string; message: string }[];
-  capacity: Capacity | null;
-  pgs: number;
-  degradedPgs: number;
-  failedPgs: number;
-  volumes: number;
-  work: Work[];
-  mdms: { name: string; address: string; state: string }[];
-  domains: Named[];
-  faultSets: Named[];
-  pools: Pool[];
-  sdss: Sds[];
-  devices: Device[];
-  sdcs: Sdc[];
+export interface Cluster extends State {
+  name: string;
+  reasons: Reason[];
+  names: Map<number, string>;
+  io: Map<number, Io>;
+  blocked: Set<number>;
+  /** By volume. */
+  mappings: Map<number, pb.Mapping[]>;
+  volumeUse: Map<number, pb.VolumeUse>;
 }
-
-/** What the charts keep of each overview. */
-export type Sample = Pick<Overview, "read" | "write" | "pools" | "work"> & { time: number };
 
 export interface PageProps {
-  cluster: Overview;
-  history: Sample[];
-  id?: string;
+  cluster: Cluster;
+  id?: number;
 }
 
-const ROLES = {
-  frontend: ["FrontendConfig", "Configure", "Administrator", "SuperUser"],
-  backend: ["BackendConfig", "Configure", "Administrator", "SuperUser"],
-  audit: ["Administrator", "Security", "SuperUser"],
-};
+export const ClusterContext = createContext<Cluster>(undefined as never);
 
-/** Only hides controls; the MDM decides. */
-export const may = (cluster: Overview, right: keyof typeof ROLES) => ROLES[right].includes(cluster.role);
-export const nameOf = (list: Named[], id: string | null) => list.find((item) => item.id === id)?.name ?? "";
-export const iops = (io: Io) => io.read.iops + io.write.iops;
-export const bandwidth = (io: Io) => io.read.bytes + io.write.bytes;
-export const latency = (io: Io) => (io.read.meanUs * io.read.iops + io.write.meanUs * io.write.iops) / (iops(io) || 1);
+/** The ScaleIO API stores names that Ashlar does not allow in this form; see gateway/names.c. */
+export function displayName(stored: string) {
+  if (!stored.startsWith("b64.")) return stored;
+  try {
+    const binary = atob(stored.slice(4).replaceAll("-", "+").replaceAll("_", "/"));
+    const name = new TextDecoder("utf-8", { fatal: true }).decode(Uint8Array.from(binary, (c) => c.charCodeAt(0)));
+    // A name that would pass for an ordinary one, such as "db ", is shown as the CLI shows it.
+    return /^\s*[A-Za-z0-9][\w.-]*\s*$|^\s*$|[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u.test(name) ? stored : name;
+  } catch {
+    return stored;
+  }
+}
+
+export function groupBy<T, Key>(items: T[], key: (item: T) => Key) {
+  const groups = new Map<Key, T[]>();
+  for (const item of items) {
+    if (!groups.has(key(item))) groups.set(key(item), []);
+    groups.get(key(item))?.push(item);
+  }
+  return groups;
+}
+
+function sumRates(rates: State["rates"]) {
+  const io = new Map<number, Io>();
+  for (const rate of rates) {
+    const sum = io.get(rate.id);
+    io.set(rate.id, {
+      iops: rate.iops + (sum?.iops ?? 0),
+      bytes: rate.bytes + (sum?.bytes ?? 0),
+      latencyUs: rate.latencyUs + (sum?.latencyUs ?? 0),
+      p99Us: Math.max(rate.p99Us, sum?.p99Us ?? 0),
+    });
+  }
+  return io;
+}
+
+const NAMED = ["domains", "fault_sets", "sdss", "devices", "pools", "volumes", "sdcs", "snapshot_policies"] as const;
+
+/** The gateway sends only the parts of the map that differ from `last`. */
+export async function loadCluster(last?: Cluster): Promise<Cluster> {
+  const state = await read<State>("/ashlar/state", { have: last?.hashes });
+  for (const list of [...NAMED, "deleted_volumes"] as const)
+    for (const object of (state.map as Partial<ClusterMap>)[list] ?? []) object.name = displayName(object.name);
+  const map = { ...last?.map, ...state.map };
+  const unknown = { code: "", object: "", severity: state.status.health, acknowledged_by: "" };
+  return {
+    ...state,
+    map,
+    name: displayName(map.system?.name ?? ""),
+    reasons: state.status.reasons
+      .map((message, index) => ({ ...unknown, ...state.status.reason_details[index], message }))
+      .filter((reason) => !state.outage || !reason.code.startsWith("MDM_")),
+    names: new Map(NAMED.flatMap((list) => map[list].map((object) => [object.id, object.name] as const))),
+    io: sumRates(state.rates),
+    blocked: new Set(map.unavailable.volumes),
+    mappings: groupBy(map.mappings, (mapping) => mapping.volume),
+    volumeUse: new Map(state.status.volumes.map((use) => [use.volume, use])),
+  };
+}
+
+const CONFIGURE = ["Configure", "Administrator", "SuperUser"];
+const RIGHTS = {
+  frontend: ["FrontendConfig", ...CONFIGURE],
+  backend: ["BackendConfig", ...CONFIGURE],
+  acknowledge: ["FrontendConfig", "BackendConfig", "Security", ...CONFIGURE],
+  administer: ["Administrator", "SuperUser"],
+  users: ["Administrator", "Security", "SuperUser"],
+  secure: ["Security", "SuperUser"],
+  superuser: ["SuperUser"],
+};
+export type Right = keyof typeof RIGHTS;
+
+export const isOpen = (cluster: Cluster) => cluster.map.system?.security_mode === "SECURITY_OPEN";
+
+/** Only hides controls; the MDM decides. It treats a gateway-local Administrator as an anonymous caller. */
+export function may(cluster: Cluster, right: Right) {
+  const { role, clusterUser } = cluster.user;
+  const anonymous = isOpen(cluster) ? "SuperUser" : "Configure";
+  return RIGHTS[right].includes(clusterUser || role === "Monitor" ? role : anonymous);
+}
+
+export const byId = <T extends { id: number }>(list: T[], id?: number) => list.find((item) => item.id === id);
+export const nameOf = (cluster: Cluster, id: number) => cluster.names.get(id) ?? "";
+export const nowMs = (cluster: Cluster) => cluster.status.clock?.unix_ms ?? Date.now();
+export const poolStatus = (cluster: Cluster, id: number) => cluster.status.pools.find((each) => each.pool === id);
+export const deviceStats = (cluster: Cluster, id: number) => cluster.status.devices.find((each) => each.device === id);
+export const mappingsOf = (cluster: Cluster, volume: pb.Volume) => cluster.mappings.get(volume.id) ?? [];
+export const isSnapshot = (volume: pb.Volume) => volume.type === "VOLUME_SNAPSHOT";
+export const isReadOnly = (volume: pb.Volume) => volume.read_only || volume.secure_until_unix_s > 0;
+export const replicasOf = (pool: pb.Pool) => pool.replicas || 2;
+
+/** Undefined until a new leader has heard from every device. */
+export const known = (capacity?: pb.CapacityUse | null) => (capacity && !capacity.untold ? capacity : undefined);
 
 /** Pool names are unique only within a protection domain. */
-export const poolLabel = (cluster: Overview, pool: Pool) =>
-  cluster.domains.length > 1 ? `${nameOf(cluster.domains, pool.domain)} / ${pool.name}` : pool.name;
+export const poolLabel = (cluster: Cluster, pool: pb.Pool) =>
+  cluster.map.domains.length > 1 ? `${nameOf(cluster, pool.domain)} / ${pool.name}` : pool.name;
+
+export function thresholdsOf(cluster: Cluster, pool?: pb.Pool) {
+  const source = [pool, cluster.map.system].find((each) => each?.alert_high_pct);
+  return { high: source?.alert_high_pct ?? 80, critical: source?.alert_critical_pct ?? 90 };
+}
+
+export function sdsState(cluster: Cluster, sds: pb.Sds) {
+  if (sds.maintenance !== "MAINTENANCE_NONE" && !sds.maintenance_ends) {
+    const objects = [`sds:${sds.name}`, `fault-set:${nameOf(cluster, sds.fault_set)}`];
+    const draining = cluster.status.work.some((job) => job.kind === "maintenance" && objects.includes(job.object));
+    return draining ? "draining" : "maintenance";
+  }
+  if (!sds.up) return sds.session ? "down" : "waiting";
+  if (sds.maintenance_ends) return "resyncing";
+  return sds.leaving ? "removing" : "up";
+}
+
+export function deviceState(device: pb.Device) {
+  if (device.out) return "evicted";
+  if (device.state === "DEVICE_UP") return device.leaving ? "removing" : "up";
+  return device.state.replace("DEVICE_", "").toLowerCase();
+}

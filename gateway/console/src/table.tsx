@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { count, micros, rate } from "./format";
-import { bandwidth, iops, latency, type Io } from "./model";
+import { Actions, type ActionList } from "./forms";
+import { nameOf, type Cluster, type Io } from "./model";
+import { Badge, Link, type Page } from "./widgets";
 
 const PAGE_ROWS = 50;
 const collator = new Intl.Collator("en", { numeric: true });
@@ -19,11 +21,38 @@ export function numeric<T>(title: string, value: (row: T) => number, format: (va
   return { title, value, render: (row) => format(value(row)), class: "number" };
 }
 
-export const IO_COLUMNS = [
-  numeric<Io>("IOPS", iops, count),
-  numeric<Io>("Bandwidth", bandwidth, rate),
-  numeric<Io>("Latency", latency, (value) => (value ? micros(value) : "–")),
-];
+export function badge<T>(title: string, state: (row: T) => string): Column<T> {
+  return { title, value: state, render: (row) => <Badge state={state(row)} /> };
+}
+
+export function link<T>(title: string, cluster: Cluster, to: Page, id: (row: T) => number): Column<T> {
+  return { title, value: (row) => nameOf(cluster, id(row)), render: (row) => <Link to={to} id={id(row)} /> };
+}
+
+export function controls<T>(of: (row: T) => string, list: (row: T) => ActionList): Column<T> {
+  return { title: "", value: () => 0, render: (row) => <Actions of={of(row)} list={list(row)} />, class: "controls" };
+}
+
+/** Without I/O there is no latency, and without a leader there are no figures. */
+export function ioColumns(cluster: Cluster): Column<{ id: number }>[] {
+  const figure = (title: string, value: (io: Io) => number, format: (value: number) => string, idle: string) => {
+    const of = ({ id }: { id: number }) => {
+      const io = cluster.io.get(id);
+      return io ? value(io) : 0;
+    };
+    return numeric(title, of, (amount) => (cluster.outage ? "–" : amount ? format(amount) : idle));
+  };
+  return [
+    figure("IOPS", (io) => io.iops, count, "0"),
+    figure("Bandwidth", (io) => io.bytes, rate, "0"),
+    figure("Latency", (io) => io.latencyUs / io.iops, micros, "–"),
+    figure("p99", (io) => io.p99Us, micros, "–"),
+  ];
+}
+
+/** The columns of one row, for `Facts`. */
+export const factsOf = <T,>(columns: Column<T>[], row: T) =>
+  Object.fromEntries(columns.map((column) => [column.title, (column.render ?? column.value)(row)]));
 
 interface Order {
   column: number;
@@ -49,15 +78,16 @@ interface Props<T> {
   columns: Column<T>[];
   rowKey: (row: T) => string | number;
   descending?: boolean;
-  action?: ComponentChildren;
+  title?: string;
+  actions?: ActionList;
 }
 
 /** Searchable and sortable. Renders one page at a time, however many rows there are. */
-export function Table<T>({ noun, rows, columns, rowKey, descending, action }: Props<T>) {
+export function Table<T>({ noun, rows, columns, rowKey, descending, title, actions }: Props<T>) {
   const [search, setSearch] = useState("");
   const [order, setOrder] = useState<Order>({ column: 0, sign: descending ? -1 : 1 });
   const [wantedPage, setPage] = useState(0);
-  const found = useMemo(() => arrange(rows ?? [], columns, search, order), [rows, search, order]);
+  const found = arrange(rows ?? [], columns, search, order);
   const pages = Math.ceil(found.length / PAGE_ROWS) || 1;
   const page = Math.min(wantedPage, pages - 1);
   const direction = order.sign > 0 ? "ascending" : "descending";
@@ -67,7 +97,8 @@ export function Table<T>({ noun, rows, columns, rowKey, descending, action }: Pr
     setPage(0);
   };
   return (
-    <section class="card">
+    <section class="card" aria-label={title ?? noun}>
+      {title && <h2>{title}</h2>}
       <header class="row">
         <input
           type="search"
@@ -78,15 +109,19 @@ export function Table<T>({ noun, rows, columns, rowKey, descending, action }: Pr
             setPage(0);
           }}
         />
-        {action}
+        {actions && <Actions list={actions} />}
       </header>
-      <div class="scroll">
+      <div class="scroll" hidden={!found.length}>
         <table>
           <thead>
             <tr>
               {columns.map((column, index) => (
                 <th key={column.title} class={column.class} aria-sort={index === order.column ? direction : undefined}>
-                  <button onClick={() => sortBy(index)}>{column.title}</button>
+                  {column.title ? (
+                    <button onClick={() => sortBy(index)}>{column.title}</button>
+                  ) : (
+                    <span class="unseen">Actions</span>
+                  )}
                 </th>
               ))}
             </tr>
@@ -95,7 +130,7 @@ export function Table<T>({ noun, rows, columns, rowKey, descending, action }: Pr
             {found.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS).map((row) => (
               <tr key={rowKey(row)}>
                 {columns.map((column) => (
-                  <td key={column.title} class={column.class}>
+                  <td key={column.title} class={column.class} data-label={column.title}>
                     {(column.render ?? column.value)(row)}
                   </td>
                 ))}

@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
+import { useContext, useState } from "preact/hooks";
 import { bytes, capitalize, count, duration, rate } from "./format";
-import type { Work } from "./model";
+import { ClusterContext, nameOf } from "./model";
+import type * as pb from "./proto";
 
-export function Card(props: { title: string; aside?: ComponentChildren; children: ComponentChildren }) {
+export function Card(props: { title: string; badge?: string; aside?: ComponentChildren; children: ComponentChildren }) {
   return (
     <section class="card" aria-label={props.title}>
       <header class="row">
-        <h2>{props.title}</h2>
+        <h2>
+          {props.title} {props.badge && <Badge state={props.badge} />}
+        </h2>
         {props.aside}
       </header>
       {props.children}
@@ -15,55 +19,129 @@ export function Card(props: { title: string; aside?: ComponentChildren; children
   );
 }
 
-const TONES = {
-  good: ["healthy", "up", "connected", "leader", "active"],
-  warn: ["degraded", "warning", "maintenance", "draining", "resyncing", "removing", "adding", "joining", "paused"],
-  bad: ["failed", "down", "error", "critical", "denied"],
-};
+const TONES = Object.entries({
+  good: "healthy up connected leader active available replicating served running",
+  warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
+    cancelling migrating initializing failover failback pairing moving drained candidate`,
+  bad: "failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum",
+}).map(([tone, states]) => ({ tone, states: states.split(/\s+/) }));
 
 export function Badge({ state }: { state: string }) {
-  const tone = Object.entries(TONES).find(([, states]) => states.includes(state))?.[0] ?? "";
+  const tone = TONES.find(({ states }) => states.includes(state.replace(" ", "-")))?.tone ?? "";
   return <span class={`badge ${tone}`}>{capitalize(state)}</span>;
 }
 
-export function Usage({ used, total }: { used: number; total: number }) {
-  const share = total ? used / total : 0;
-  return (
-    <progress class={share >= 0.9 ? "bad" : share >= 0.8 ? "warn" : ""} value={share} aria-label="Used capacity" />
-  );
+export function Usage({ used, total, high = 80, critical = 90 }: Record<string, number | undefined>) {
+  const percent = total ? (100 * (used ?? 0)) / total : 0;
+  const tone = percent >= critical ? "bad" : percent >= high ? "warn" : "";
+  return <progress class={tone} value={percent} max={100} aria-label="Used capacity" />;
 }
+
+/** A message of the cluster, which puts commands in backticks. */
+export const Message = ({ text }: { text: string }) => (
+  <>
+    {capitalize(text)
+      .split("`")
+      .map((part, index) => (index % 2 ? <code key={index}>{part}</code> : part))}
+  </>
+);
 
 export function Alert({ message }: { message?: string }) {
   return message ? (
     <p class="notice bad" role="alert">
-      {message}
+      <Message text={message} />
     </p>
   ) : null;
 }
 
-export function DataMovement(props: { work: Work[] }) {
+export type Page = "servers" | "disks" | "pools" | "volumes" | "clients" | "replication";
+
+export function Link({ to, id, name }: { to: Page; id: number; name?: string }) {
+  const cluster = useContext(ClusterContext);
+  const text = name ?? nameOf(cluster, id);
+  return text ? <a href={`#${to}/${id}`}>{text}</a> : <>–</>;
+}
+
+export function Links({ to, ids, most = 8 }: { to: Page; ids: number[]; most?: number }) {
+  return (
+    <span>
+      {ids.slice(0, most).map((id, index) => [index ? ", " : "", <Link key={id} to={to} id={id} />])}
+      {ids.length > most && ` and ${count(ids.length - most)} more`}
+      {!ids.length && "–"}
+    </span>
+  );
+}
+
+export const Back = ({ to }: { to: Page }) => (
+  <a class="back" href={`#${to}`}>
+    ← All {to === "replication" ? "groups" : to}
+  </a>
+);
+
+/** Leaves out the facts that are false or undefined. */
+export function Facts({ of }: { of: Record<string, ComponentChildren> }) {
+  return (
+    <dl>
+      {Object.entries(of)
+        .filter(([, value]) => value !== false && value !== undefined)
+        .map(([label, value]) => (
+          <div key={label}>
+            <dt class="muted">{label}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
+export function Item(props: { title: ComponentChildren; aside?: ComponentChildren; children?: ComponentChildren }) {
+  return (
+    <div class="item">
+      <div class="row">
+        <strong>{props.title}</strong>
+        {props.aside}
+      </div>
+      {props.children}
+    </div>
+  );
+}
+
+export function Copyable({ label, text }: { label: string; text: string }) {
+  const [copied, setCopied] = useState(false);
+  return (
+    <div class="field">
+      <textarea readOnly rows={4} aria-label={label} value={text} onFocus={(event) => event.currentTarget.select()} />
+      <span class="actions">
+        <button onClick={() => void navigator.clipboard.writeText(text).then(() => setCopied(true))}>
+          {copied ? "Copied" : "Copy"}
+        </button>
+      </span>
+    </div>
+  );
+}
+
+export const remaining = (left: { bytes_left: number; bytes_per_s: number; seconds_left: number }) =>
+  `${bytes(left.bytes_left)} left at ${rate(left.bytes_per_s)}` +
+  (left.seconds_left ? `, about ${duration(left.seconds_left)}` : "");
+
+export function DataMovement(props: { work: pb.Work[] }) {
   // A rebalance that only reassigns primaries moves no data.
-  const work = props.work.filter((job) => job.pgsLeft || job.pgsWaiting);
+  const work = props.work.filter((job) => job.groups_left || job.waiting);
   return (
     <Card title="Data movement">
       {!work.length && <p class="muted">No rebuild or rebalance is running.</p>}
       {work.map((job) => (
-        <div class="item" key={job.kind + job.subject}>
-          <div class="row">
-            <strong>
-              {capitalize(job.kind)} of {job.subject}
-            </strong>
-            <span>
-              {count(job.pgsDone)} of {count(job.pgsDone + job.pgsLeft)} PGs
-            </span>
-          </div>
-          <progress value={job.pgsDone} max={job.pgsDone + job.pgsLeft || 1} aria-label="Progress" />
+        <Item
+          key={job.kind + job.object + job.pool}
+          title={`${capitalize(job.kind)} of ${job.object.replace(/^[^:]*:/, "") || job.pool_name}`}
+          aside={`${count(job.groups_done)} of ${count(job.groups_done + job.groups_left)} PGs`}
+        >
+          <progress value={job.groups_done} max={job.groups_done + job.groups_left || 1} aria-label="Progress" />
           <span class="muted">
-            {bytes(job.bytesLeft)} left at {rate(job.bytesPerSecond)}
-            {job.secondsLeft > 0 && `, about ${duration(job.secondsLeft)}`}
-            {job.pgsWaiting > 0 && `; ${count(job.pgsWaiting)} PGs waiting`}
+            {remaining(job)}
+            {job.waiting > 0 && `; ${count(job.waiting)} PGs waiting`}
           </span>
-        </div>
+        </Item>
       ))}
     </Card>
   );

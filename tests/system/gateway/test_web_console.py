@@ -1,80 +1,24 @@
 # SPDX-License-Identifier: MIT
-"""The console in Chromium. Screenshots of every page go to build/screenshots."""
+"""The console in Chromium."""
 import concurrent.futures
-import os
+import json
 import pathlib
-import shutil
-import subprocess
 import time
 
 import pytest
 
-from lib.env import BIN, ROOT
-from lib.gateway import SMALL, Api, fio_argv, spawn
+from lib.browser import ENTER, Page, chromium
+from lib.gateway import SMALL, Api, fio_argv, qemu_io, spawn
+from lib.ports import free_ports
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
-BUILD = pathlib.Path(BIN).parent
-ENTER, ESCAPE = "\ue007", "\ue00c"
-CHROMIUM_FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-                  "--disable-component-update", "--disable-sync", "--no-proxy-server", "--hide-scrollbars",
-                  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
-
-
-class Page:
-    def __init__(self, driver):
-        self.driver = driver
-        self.resize(1280)
-
-    def resize(self, width):
-        self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
-                                    {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": False})
-
-    def find(self, xpath):
-        return wait_until(xpath, 10, lambda: self.driver.find_elements("xpath", xpath))[0]
-
-    def shows(self, text):
-        wait_until(text, 10, lambda: text in self.driver.execute_script("return document.body.innerText"))
-
-    def press(self, label, scope=""):
-        """Uses the keyboard, so these tests also show that no mouse is needed."""
-        self.find(f"{scope}//*[self::a or self::button][.='{label}' or @aria-label='{label}']").send_keys(ENTER)
-
-    def fill(self, **values):
-        for name, value in values.items():
-            field = self.find(f"//*[@name='{name}']")
-            if field.tag_name == "input":
-                field.clear()
-            field.send_keys(value)
-
-    def confirm(self, label):
-        self.press(label, "//dialog")
-        wait_until("the dialog to close", 10, lambda: not self.driver.find_elements("xpath", "//dialog"))
-
-    def sign_in(self, api):
-        self.driver.get(api.url)
-        self.fill(username=api.login[0], password=api.login[1] + ENTER)
-        self.shows("Dashboard")
-
-    def capture(self, name):
-        self.driver.execute_async_script("requestAnimationFrame(() => setTimeout(arguments[0], 200))")
-        assert self.driver.execute_script("return document.documentElement.scrollWidth <= innerWidth"), name
-        (BUILD / "screenshots").mkdir(exist_ok=True)
-        self.driver.save_screenshot(f"{BUILD}/screenshots/{name}.png")
+GIB, DAY = 1 << 30, 86400
 
 
 @pytest.fixture(scope="module")
 def browser():
-    # Imported here because the default suite collects this file without Selenium installed.
-    from selenium import webdriver
-    from selenium.webdriver.chrome.service import Service
-    subprocess.run([f"{ROOT}/gateway/console/run", "build", BUILD], check=True, timeout=900)
-    options = webdriver.ChromeOptions()
-    options.binary_location = shutil.which("chromium")
-    options.ignore_local_proxy_environment_variables()
-    for flag in CHROMIUM_FLAGS + (["--no-sandbox"] if os.geteuid() == 0 else []):
-        options.add_argument(flag)
-    with webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options) as driver:
+    with chromium() as driver:
         yield driver
 
 
@@ -85,138 +29,240 @@ def page(browser):
     assert [entry for entry in browser.get_log("browser") if entry["source"] in ("javascript", "security")] == []
 
 
-def test_login_and_volume_lifecycle(make_cluster, page):
-    cluster = make_cluster(*SMALL, "--gateway")
-    api, name = Api(cluster), "<b>db</b>"
-    page.driver.get(api.url)
-    page.fill(username="admin", password="wrong" + ENTER)
-    page.shows("wrong user name or password")
-    page.capture("login")
-    page.sign_in(api)
-    page.press("Volumes")
-    page.press("Create volume")
-    page.fill(name=name, gib="1.5")
-    page.capture("create")
-    page.confirm("Create")
+def new_disk(cluster, name):
+    path = pathlib.Path(cluster.dir, name)
+    path.parent.mkdir(exist_ok=True)
+    with path.open("wb") as file:
+        file.truncate(64 * GIB)
+    return str(path)
+
+
+def devices(cluster):
+    return {device["path"]: device["state"] for device in cluster.ashlar("device", "list")["devices"]}
+
+
+def changes(cluster):
+    return [record["action"] for record in cluster.ashlar("audit", "list", "--limit", "1000")["audit"] if record["seq"]]
+
+
+def test_fields_follow_the_cli(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
+    page.sign_in(Api(cluster))
+    page.go("Pools", "pool1")
+    page.do("Edit settings", undelete_s="7d", overprovision="100")
+    page.go("Volumes", "Create volume")
+    page.fill(name="my vol", size="1,5" + ENTER)
+    page.shows("contains a comma")
+    page.shows("Use 1 to 63 characters")
+    assert page.inspect("dialog") == []
+    name = "v" * 63
+    page.fill(name=name + " ", size="2TB")
+    page.shows("2 TiB")
+    page.confirm()
+    assert cluster.ashlar("volume", "show", name)["size_bytes"] == 2 << 40
     page.press(name)
-    page.press("Map to client")
-    page.confirm("Map")
-    page.press("Limits")
-    page.fill(iopsLimit="500")
-    page.confirm("Set limits")
-    page.shows("500 IOPS")
-    page.capture("volume")
-    page.press("Unmap")
-    page.find("//dialog//button").send_keys(ESCAPE)
-    volume, = api.all("Volume")
-    assert (volume["name"], volume["sizeInKb"], volume["mappedSdcInfo"][0]["limitIops"]) == (name, 1536 << 10, 500)
-    page.press("Unmap")
-    page.confirm("Unmap")
-    page.shows("Not mapped")
-    page.press("Delete")
-    page.fill(confirmation="other" + ENTER)
-    page.shows("does not match")
-    page.fill(confirmation=name)
-    page.confirm("Delete")
-    assert api.all("Volume") == []
-    page.press("Topology")
-    page.press("Enter maintenance: sds1")
-    page.confirm("Enter maintenance")
-    assert api.all("Sds")[0]["maintenanceType"] == "Instant"
-    cluster.control("stop", "gateway")
-    page.shows("out of date")
-    cluster.control("start", "gateway")
-    page.press("Exit maintenance: sds1")
-    page.confirm("Exit maintenance")
-    page.press("Sign out")
-    page.shows("Sign in")
+    page.do("Rename", name="db")
+    page.do("Resize", size="+1G")
+    cluster.ashlar("volume", "map", "db", "--sdc", "sdc1", "--iops-per-gib", "3000", "--bandwidth-limit", "100Mbit")
+    page.go("Snapshots")
+    page.do("Create policy", name="nightly", interval_s="1d", at="02:00", zone="UTC")
+    assert Api(cluster).all("SnapshotPolicy")[0]["cadenceInSec"] == DAY
+
+    before = changes(cluster)
+    page.do("Edit: nightly")
+    page.go("Pools", "pool1")
+    for button in ("Edit settings", "Alerts", "Replicas", "Media", "Rebuild policy", "Scrubbing", "Eviction", "Rename"):
+        page.do(button)
+    page.go("Volumes", "db")
+    page.do("Limits")
+    assert changes(cluster) == before
+    page.do("Limits", iops="5k")
+    page.shows("5,000 IOPS, 3,000 IOPS per GiB, 11.9 MiB/s")
+
+    page.do("Take snapshot", name="s1")
+    page.do("Unmap")
+    page.press("Revert to this: s1")
+    page.shows("restored from Deleted volumes for 7 d")
+    page.fill(confirmation="db")
+    page.confirm()
+    page.do("Add to policy")
+    page.do("Clone", name="copy")
+    page.press("Protect: s1")
+    page.fill(secure_s="3M")
+    page.shows("is ambiguous")
+    page.fill(secure_s="1h")
+    page.confirm()
+    page.shows("Secure until")
+    page.press("copy")
+    page.do("Delete", confirmation="copy")
+    page.do("Restore: copy", name="restored")
+    assert cluster.ashlar("volume", "show", "restored")["size_bytes"] == (2 << 40) + GIB
+
+    page.go("Pools", "pool1")
+    page.do("Rebuild policy", kind="Latency target", p99="20")
+    page.shows("p99 within 20 ms")
+    page.do("Scrubbing", days="7", bandwidth="50MiB/s")
+    page.shows("Every 7 d, 50 MiB/s")
+    page.do("Replicas", replicas="3")
+    assert cluster.ashlar("pool", "show", "pool1")["replicas"] == 3
 
 
-def test_roles_and_snapshots(make_cluster, page):
+def test_replace_a_failed_disk(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway", "--breakable", "sds2")
+    api = Api(cluster)
+    volume = api.volume("db")
+    qemu_io(cluster, api, volume, "write -P 7 0 8M")
+    page.sign_in(api)
+    old = cluster.ashlar("device", "show", "sds2-d1")["path"]
+    cluster.control("disk", "pull", "sds2")
+    qemu_io(cluster, api, volume, "write -P 9 0 8M")
+    page.shows("Disk sds2-d1 is out of service", 20)
+    page.press("Replace sds2-d1")
+    page.fill(path=f"{cluster.dir}/missing" + ENTER)
+    page.find("//dialog//*[@role='alert']")
+    assert len(devices(cluster)) == 3
+    new = new_disk(cluster, "new.img")
+    page.fill(path=new + ENTER)
+    page.wait("the replacement", lambda: not page.all("//dialog//form"), 20)
+    wait_until("the old disk to go", 60, lambda: old not in devices(cluster))
+    assert devices(cluster)[new] == "up"
+    page.shows("Healthy", 30)
+    qemu_io(cluster, api, volume, "read -P 9 0 8M")
+
+
+def test_add_a_server(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
+    page.sign_in(Api(cluster))
+    port, = free_ports(1)
+    page.go("Servers")
+    page.do("Add fault set", name="rack9")
+    page.shows("Fault set rack9")
+    token = page.secret("Add server", name="sds9", control_address=f"127.0.0.1:{port}", fault_set="rack9")
+    disk = new_disk(cluster, "sds9/disk.img")
+    token_file = pathlib.Path(cluster.dir, "sds9/join-token")
+    token_file.touch(mode=0o600)
+    token_file.write_text(token)
+    spawn(cluster, [f"{cluster.bin}/ashlar-sds", "--name", "sds9", "--state-dir", str(token_file.parent), "--reactors",
+                    "1", "--listen", f"127.0.0.1:{port}", "--mdm", cluster.env["ASHLAR_MDM"], "--devices", disk,
+                    "--run-dir", str(token_file.parent)])
+    page.find("//h2[starts-with(., 'sds9')]/span[.='Up']")
+    page.do("Add disk", path=disk)
+    wait_until("replicas on the new disk", 60, lambda: cluster.ashlar("device", "show", "sds9-d1")["copies"])
+    cluster.wait_balanced()
+    page.do("Enter maintenance")
+    page.do("Exit maintenance")
+
+
+def test_users_and_roles(make_cluster, page):
     cluster = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
     api = Api(cluster)
-    api.create("User", name="dana", userRole="FrontendConfig", password="temporary", passwordChangeRequired=True)
-    for name in ("db", "wal"):
-        api.volume(name)
-
-    def dialog(button, verb=None, **values):
-        page.press(button)
-        page.fill(**values)
-        page.capture(button.lower().replace(" ", "-"))
-        page.confirm(verb or button)
-
-    def capture(name):
-        for width in (390, 1280):
-            page.resize(width)
-            page.press("Theme")
-            page.capture(f"{name}-{width}")
-    page.driver.get(api.url)
-    page.fill(username="dana", password="temporary" + ENTER)
-    page.shows("must be changed")
-    page.capture("password")
-    page.fill(oldPassword="temporary", newPassword="permanent", repeated="permanent" + ENTER)
-    page.press("Policies")
-    page.find("//fieldset[@disabled]")
-    page.press("Snapshots")
-    dialog("Create policy", "Create", name="hourly")
-    dialog("Pause")
-    dialog("Take snapshots", names="db, wal")
-    page.shows("2 of 2 snapshots")
-    capture("snapshots")
-    page.press("db")
-    dialog("Take snapshot", name="before-upgrade")
-    dialog("Clone", name="db-test")
-    dialog("Add to policy")
-    dialog("Revert to before-upgrade", "Revert", confirmation="db")
-    page.shows("Scheduled by policy hourly")
-    capture("volume")
-    dialog("Leave policy")
-    page.press(api.all("Volume")[2]["name"], "//section[@aria-label='Snapshots and clones']")
-    dialog("Delete group")
-    page.shows("3 of 3 volumes")
-    page.press("db")
-    dialog("Delete", removeMode="This", confirmation="db")
-    assert [volume["name"] for volume in api.all("Volume")] == ["wal"]
-    page.press("Sign out")
-    page.shows("Sign in")
     page.sign_in(api)
-    page.press("Audit")
-    page.find("//tr[td='user:dana' and td='revert']")
-    capture("audit")
+    page.go("Clients")
+    assert page.secret("Add client", name="host1", guid="6ba7b810-9dad-41d1-80b4-00c04fd430c8")
+    page.go("Access")
+    token, = (each["id"] for each in cluster.ashlar("token", "list")["tokens"] if each["name"] == "host1")
+    page.do(f"Delete: {token}")
+    port, = free_ports(1)
+    page.do("Add syslog server", endpoint=f"127.0.0.1:{port}", tcp="UDP")
+    page.do(f"Remove: 127.0.0.1 port {port}")
+    offered = {"Monitor": set(), "FrontendConfig": {"Create volume"}, "BackendConfig": {"Add server"},
+               "Security": {"Create user", "Create token"},
+               "Administrator": {"Create volume", "Add server", "Create user"}}
+    for role in offered:
+        page.do("Create user", name=role, role=role, newPassword="pässword", repeated="pässword", temporary=False)
+    page.do("Reset password: Monitor", newPassword="temporary", repeated="temporary")
+    page.go("Audit")
+    page.shows("Create user")
+    page.press("Sign out")
+    page.fill(username="Monitor", password="temporary" + ENTER)
+    page.shows("must be changed")
+    page.fill(oldPassword="temporary", newPassword="pässword", repeated="pässword" + ENTER)
+    page.shows("Dashboard")
+    for role, expected in offered.items():
+        page.sign_in(api, (role, "pässword"))
+        seen = set()
+        for title in ("Volumes", "Servers", "Access"):
+            page.go(title)
+            seen |= {button.text for button in page.all("//main//*[@class='actions']/button")}
+        assert seen & set().union(*offered.values()) == expected and (expected or not seen), role
 
 
-def test_policy_change_during_rebuild(make_cluster, page):
-    cluster = make_cluster("--sds", "6", "--fault-sets", "3", "--pgs", "128", "--gateway", "--spare", "34%")
-    api = Api(cluster)
+def inspect_pages(page, state):
+    """Every page, and the first object of each."""
+    problems = []
+    for title in [link.text for link in page.all("//nav/a")]:
+        page.go(title)
+        page.lacks("Loading…")
+        problems += page.inspect(f"{state}-{title.lower()}")
+        if page.all(f"//main//a[starts-with(@href, '#{title.lower()}/')]"):
+            page.find(f"//main//a[starts-with(@href, '#{title.lower()}/')]").send_keys(ENTER)
+            page.find("//a[@class='back']")
+            problems += page.inspect(f"{state}-{title.lower()}-details")
+    return problems
+
+
+def seed_history(cluster):
+    """A day in which the pool grew by 1 GiB."""
+    api, wanted = Api(cluster), {"seconds": 60, "pool": cluster.ashlar("pool", "show", "pool1")["id"]}
+    wait_until("a first sample", 20, lambda: api.call("POST", "/ashlar/history", json=wanted)["rows"])
+    cluster.control("stop", "gateway")
+    path = pathlib.Path(cluster.dir, "gateway/state/history")
+    saved = json.loads(path.read_text())
+    for series in saved["series"]:
+        series["tiers"][1] = [[age, *[700, 700 << 12, 300, 2048] * 2, GIB - GIB * age // DAY, 80 * GIB, 0, 0]
+                              for age in range(DAY, 0, -120)]
+    path.write_text(json.dumps(saved))
+    cluster.control("start", "gateway")
+
+
+@pytest.fixture(name="busy")
+def fixture_busy(make_cluster, page):
+    cluster = make_cluster("--sds", "4", "--devices", "2", "--pgs", "256", "--device-size", "32GiB", "--secure",
+                           "--gateway", "--spare", "26%")
+    cluster.ashlar("pool", "set", "pool1", "--rebuild-grace", "1h")
     for name in ("postgres-data", "postgres-wal", "web-root"):
         cluster.volume(name, "1GiB")
-    uri = cluster.nbd("postgres-data").uri
-    subprocess.run(fio_argv(uri, "--rw=write", "--bs=1M", "--size=256M"), check=True, capture_output=True, timeout=300)
-    cluster.ashlar("pool", "set", "pool1", "--rebuild-grace", "1")
-    api.act("StoragePool", api.id_of("StoragePool", "pool1"), "setRebuildIoPriorityPolicy", policy="favorAppIos",
-            bwLimitPerDeviceInKbps=256)
-    spawn(cluster, fio_argv(uri, "--rw=randrw", "--rwmixread=70", "--rate_iops=700,300", "--time_based",
-                            "--runtime=600"))
+    cluster.ashlar("snapshot", "create", "before-upgrade", "--volume", "postgres-data")
+    cluster.ashlar("snapshot-policy", "create", "hourly", "--every", "1h", "--keep", "24")
+    seed_history(cluster)
+    spawn(cluster, fio_argv(cluster.nbd("postgres-data").uri, "--rw=randrw", "--rate_iops=40,20", "--time_based",
+                            "--runtime=900"))
+    page.sign_in(Api(cluster))
+    return cluster
+
+
+def test_healthy_pages(busy, page):
+    page.shows("Full in about")
+    assert page.find("//section[h2='Volumes']/strong").text == "3"
+    assert page.find("//section[h2='Used capacity']/span").text.split()[1] in busy.run("status").stdout
+    page.press("24 h")
+    assert page.inspect("day") + inspect_pages(page, "healthy") == []
+
+
+def test_outage_pages(busy, page):
+    api = Api(busy)
+    busy.control("kill", "sds2")
+    page.shows("Server sds2 is down")
+    page.shows("The rebuild starts in")
+    page.do("Acknowledge")
+    page.shows("Acknowledged by admin")
+    busy.control("kill", "sds3")
+    page.shows("I/O is blocked on 3 volumes")
+    page.shows("Bring back sds3")
+    page.resize(390)
+    assert page.find("//*[@aria-label='Alerts']").rect["y"] < 300
+    page.resize(1280)
+    problems = inspect_pages(page, "outage")
+    busy.control("kill", "mdm1", "mdm2")
+    page.shows("No MDM quorum", 30)
     page.sign_in(api)
-    cluster.control("kill", "sds2")
-    page.shows("Rebuild of pool1")
-    for width in (390, 1280):
-        page.resize(width)
-        page.press("Theme")
-        for title in ("Topology", "Volumes", "Clients", "Events", "Dashboard", "Policies"):
-            page.press(title)
-            page.find(f"//h1[.='{title}']")
-            page.capture(f"{title.lower()}-{width}")
-    assert cluster.status()["degraded_pgs"]
-    page.fill(policy="Latency target", maxP99InUsec="20000")
-    page.press("Apply")
-    page.shows("p99 within 20 ms")
-    page.capture("latency-target")
-    page.fill(policy="Unlimited")
-    page.press("Apply")
-    page.shows("Active: Unlimited")
-    assert api.all("StoragePool")[0]["rebuildIoPriorityPolicy"] == "unlimited"
-    cluster.wait_in_sync()
+    assert len(page.all("//*[@aria-label='MDMs']//*[.='Down']")) == 2
+    problems += page.inspect("quorum-dashboard")
+    page.go("Volumes", "postgres-data")
+    assert not page.all("//main//*[@class='actions']/button[not(@disabled)]")
+    busy.control("start", "mdm", "sds")
+    page.shows("Healthy", 60)
+    assert problems == []
 
 
 def test_ten_thousand_volumes(make_cluster, page):
@@ -237,7 +283,7 @@ def test_ten_thousand_volumes(make_cluster, page):
     print(f"10,000 volumes with statistics: {time.monotonic() - start:.2f} s")
     assert len(listed.json()) == len(stats) == 10000
     page.sign_in(api)
-    page.press("Volumes")
+    page.go("Volumes")
     page.shows("10,000 of 10,000 volumes")
     page.press("Next")
     page.shows("v50")

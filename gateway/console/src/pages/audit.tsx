@@ -1,29 +1,73 @@
 // SPDX-License-Identifier: MIT
-import { useMemo } from "preact/hooks";
-import { usePoll } from "../api";
-import { dateTime } from "../format";
-import type { AuditRecord } from "../model";
-import { Table, type Column } from "../table";
-import { Alert, Badge } from "../widgets";
+import { capitalize, dateTime } from "../format";
+import type { PageProps } from "../model";
+import type * as pb from "../proto";
+import { useQuery } from "../query";
+import { badge, Table, type Column } from "../table";
+import { Alert } from "../widgets";
 
-const result = (record: AuditRecord) => (record.denied ? "denied" : "done");
+/** By the MDM's name for the action, without its qualifier. */
+const ACTIONS: Record<string, string> = {
+  maintain: "change maintenance of",
+  leave: "change removal of",
+  map: "map volume",
+  map_set: "change mapping",
+  map_move: "move mapping",
+  unmap: "unmap volume",
+  snapshot: "take snapshot",
+  revert: "revert volume",
+  undelete: "restore or purge volume",
+  scrub: "change scrubbing",
+  site: "set site of",
+  thresholds: "change capacity alerts",
+  acknowledge: "acknowledge alert",
+  mdm_change: "change MDMs:",
+  access_query: "list",
+  access: "",
+  security: "",
+  sds_fault_set: "change fault set of server",
+  device_media: "change media type of disk",
+  migrate: "migrate volume",
+  publish: "publish volume",
+  unpublish: "unpublish volume",
+};
+const WORDS: Record<string, string> = { sds: "server", sdc: "client", device: "disk", mdm: "MDM", none: "system" };
+const VERBS = ["add", "create", "set", "delete", "remove", "move", "readmit", "reinstall", "label"];
 
-const COLUMNS: Column<AuditRecord & { index: number }>[] = [
-  { title: "Time", value: (record) => record.index, render: (record) => dateTime(record.unixMs), class: "muted" },
-  { title: "Actor", value: (record) => record.actor },
-  { title: "Source", value: (record) => record.source + (record.via && ` via ${record.via}`) },
-  { title: "Action", value: (record) => record.action },
-  { title: "Result", value: result, render: (record) => <Badge state={result(record)} /> },
+/** "pool_set" becomes "Change pool", and "remove.sds" "Remove server". */
+function describe(action: string) {
+  const parts = action.split(".").map((part, index) => {
+    const words = (index ? part : (ACTIONS[part] ?? part)).split(/[_ ]/).map((word) => WORDS[word] ?? word);
+    const last = words.at(-1) ?? "";
+    const inverted = words.length > 1 && VERBS.includes(last) && part !== "fault_set" && !(part in ACTIONS);
+    return inverted ? [last === "set" ? "change" : last, ...words.slice(0, -1)] : words;
+  });
+  return capitalize(parts.flat().join(" ").trim());
+}
+
+const COLUMNS: Column<pb.AuditRecord & { index: number }>[] = [
+  { title: "Time", value: (record) => record.index, render: (record) => dateTime(record.unix_ms), class: "muted" },
+  { title: "Actor", value: (record) => record.actor, class: "wrap" },
+  { title: "Source", value: (record) => record.source + (record.via && ` via ${record.via}`), class: "wrap" },
+  {
+    title: "Action",
+    value: (record) => `${describe(record.action)} ${record.action}`,
+    render: (record) => <span title={record.action}>{describe(record.action)}</span>,
+    class: "wrap",
+  },
+  badge("Result", (record) => (record.denied ? "denied" : "done")),
   { title: "Detail", value: (record) => record.detail, class: "prose" },
 ];
 
-export function Audit() {
-  const { data, error } = usePoll<AuditRecord[]>("/ashlar/audit", 5000);
-  const rows = useMemo(() => data?.map((record, index) => ({ ...record, index })), [data]);
+export function Audit({ cluster }: PageProps) {
+  const { data, error } = useQuery(cluster, { access_query: { list: "LIST_AUDIT", limit: 1000 } });
+  const rows = data?.access?.audit.map((record, index) => ({ ...record, index }));
   return (
     <>
-      <Alert message={error?.message} />
-      <Table noun="records" rows={rows} columns={COLUMNS} rowKey={(record) => record.index} descending />
+      <Alert message={error} />
+      {(rows ?? !error) && (
+        <Table noun="records" rows={rows} columns={COLUMNS} rowKey={({ index }) => index} descending />
+      )}
     </>
   );
 }

@@ -1,18 +1,81 @@
 // SPDX-License-Identifier: MIT
-import type { PageProps, Sdc } from "../model";
-import { IO_COLUMNS, Table, type Column } from "../table";
-import { Badge } from "../widgets";
+import { command } from "../api";
+import * as field from "../fields";
+import { guid } from "../format";
+import { action, Actions, prompt } from "../forms";
+import { byId, type Cluster, type PageProps } from "../model";
+import type * as pb from "../proto";
+import { badge, factsOf, ioColumns, link, Table, type Column } from "../table";
+import { Back, Card, Facts, Link } from "../widgets";
+import { remove, rename } from "./common-prompts";
+import { MappingItem } from "./mappings";
+import { enrolment } from "./tokens";
 
-const state = (sdc: Sdc) => (sdc.connected ? "connected" : "offline");
+const sessionsOf = (cluster: Cluster, sdc: pb.Sdc) => cluster.status.sdc_sessions.filter((each) => each.sdc === sdc.id);
 
-const COLUMNS: Column<Sdc>[] = [
-  { title: "Name", value: (sdc) => sdc.name },
-  { title: "State", value: state, render: (sdc) => <Badge state={state(sdc)} /> },
-  { title: "Address", value: (sdc) => sdc.address },
-  { title: "GUID", value: (sdc) => sdc.guid, class: "muted" },
-  ...IO_COLUMNS,
+function stateOf(cluster: Cluster, sdc: pb.Sdc) {
+  if (cluster.outage) return "unknown";
+  return sessionsOf(cluster, sdc).length ? "connected" : "offline";
+}
+
+const addClient = (cluster: Cluster) =>
+  prompt({
+    title: "Add a client",
+    verb: "Add client",
+    fields: {
+      name: field.name(),
+      guid: field.guid("GUID", "The client prints it at startup."),
+      address: field.text("Location", { empty: "Optional; for display only" }),
+    },
+    submit: async (values) => {
+      await command({ sdc_add: { ...values, guid: values.guid.replaceAll("-", "") } });
+      return await enrolment(cluster, "sdc", values.name);
+    },
+  });
+
+const facts = (cluster: Cluster): Column<pb.Sdc>[] => [
+  { title: "Address", value: (sdc) => sessionsOf(cluster, sdc)[0]?.from.replace(/:\d+$/, "") ?? (sdc.address || "–") },
+  { title: "GUID", value: (sdc) => guid(sdc.guid), class: "muted" },
+  ...ioColumns(cluster),
 ];
 
-export function Clients({ cluster }: PageProps) {
-  return <Table noun="clients" rows={cluster.sdcs} columns={COLUMNS} rowKey={(sdc) => sdc.id} />;
+function Details({ cluster, sdc }: { cluster: Cluster; sdc: pb.Sdc }) {
+  const mappings = cluster.map.mappings.filter((mapping) => mapping.sdc === sdc.id);
+  const actions = [
+    action("Rename", "frontend", () => rename("KIND_SDC", sdc)),
+    action("Remove", "frontend", () => remove("KIND_SDC", sdc, "The client loses its access to the cluster."), {
+      blocked: mappings.length ? "Unmap its volumes first" : undefined,
+    }),
+  ];
+  return (
+    <>
+      <Back to="clients" />
+      <Card title={sdc.name} badge={stateOf(cluster, sdc)} aside={<Actions list={actions} />}>
+        <Facts of={factsOf(facts(cluster), sdc)} />
+      </Card>
+      <Card title="Mapped volumes">
+        {!mappings.length && <p class="muted">No volume is mapped to it.</p>}
+        {mappings.map((mapping) => (
+          <MappingItem
+            key={mapping.id}
+            cluster={cluster}
+            mapping={mapping}
+            title={<Link to="volumes" id={mapping.volume} />}
+          />
+        ))}
+      </Card>
+    </>
+  );
+}
+
+export function Clients({ cluster, id }: PageProps) {
+  const selected = byId(cluster.map.sdcs, id);
+  if (selected) return <Details cluster={cluster} sdc={selected} />;
+  const columns: Column<pb.Sdc>[] = [
+    link("Name", cluster, "clients", (sdc) => sdc.id),
+    badge("State", (sdc) => stateOf(cluster, sdc)),
+    ...facts(cluster),
+  ];
+  const add = action("Add client", "frontend", () => addClient(cluster), { primary: true });
+  return <Table noun="clients" rows={cluster.map.sdcs} columns={columns} rowKey={(sdc) => sdc.id} actions={[add]} />;
 }

@@ -1,22 +1,15 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
-import { Chart } from "../chart";
-import { bytes, capitalize, compact, count, micros, rate } from "../format";
-import { poolLabel, type Overview, type PageProps, type Rate, type Sample } from "../model";
-import { Badge, Card, DataMovement, Usage } from "../widgets";
+import { Alerts } from "../alerts";
+import { Charts } from "../chart";
+import { bytes, count, plural } from "../format";
+import { isSnapshot, known, poolLabel, sdsState, type Cluster, type PageProps } from "../model";
+import { Card, DataMovement, Item, Link } from "../widgets";
+import { PoolUsage } from "./pools";
 
-const REASONS_SHOWN = 20;
-const SEVERITIES = ["failed", "degraded", "warning"];
-
-const readWrite = (key: keyof Rate) => ({
-  Read: (sample: Sample) => sample.read[key],
-  Write: (sample: Sample) => sample.write[key],
-});
-const up = (list: { state: string }[]) => `${list.filter((item) => item.state === "up").length} of ${list.length}`;
-
-function Figure(props: { title: string; value: string; children: ComponentChildren }) {
+function Figure(props: { title: string; value: string; tone?: string | false; children: ComponentChildren }) {
   return (
-    <section class="card figure">
+    <section class={`card figure ${props.tone || ""}`}>
       <h2 class="muted">{props.title}</h2>
       <strong>{props.value}</strong>
       <span class="muted">{props.children}</span>
@@ -24,77 +17,71 @@ function Figure(props: { title: string; value: string; children: ComponentChildr
   );
 }
 
-function Alerts({ reasons }: Pick<Overview, "reasons">) {
-  const sorted = [...reasons].sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
+function Protection({ cluster: { status, outage } }: { cluster: Cluster }) {
+  const resting = status.pools.reduce((sum, pool) => sum + pool.maintenance_pgs, 0);
+  const total = `of ${count(status.pgs)}`;
+  if (status.failed_pgs)
+    return (
+      <Figure title="Unavailable PGs" value={count(status.failed_pgs)} tone="bad">
+        {total}; {count(status.degraded_pgs)} more are degraded
+      </Figure>
+    );
   return (
-    <Card title="Alerts">
-      {!sorted.length && <p class="muted">No active alerts.</p>}
-      {sorted.slice(0, REASONS_SHOWN).map((reason) => (
-        <div class="item reason" key={reason.message} title={reason.code}>
-          <Badge state={reason.severity} />
-          {capitalize(reason.message)}
-        </div>
-      ))}
-      {sorted.length > REASONS_SHOWN && <p class="muted">and {sorted.length - REASONS_SHOWN} more</p>}
-    </Card>
+    <Figure
+      title="Degraded PGs"
+      value={outage ? "–" : count(status.degraded_pgs)}
+      tone={!!status.degraded_pgs && "warn"}
+    >
+      {outage ? `last known: ${count(status.degraded_pgs)} ${total}` : total}
+      {resting > 0 && `; ${count(resting)} in maintenance`}
+    </Figure>
   );
 }
 
-function Pools({ cluster }: { cluster: Overview }) {
+function Figures({ cluster }: { cluster: Cluster }) {
+  const { sdss, devices, volumes } = cluster.map;
+  const capacity = known(cluster.status.capacity);
+  const servers = sdss.filter((sds) => sdsState(cluster, sds) === "up").length;
+  const disks = devices.filter((device) => device.state === "DEVICE_UP").length;
+  const snapshots = volumes.filter(isSnapshot).length;
+  const blocked = volumes.filter((volume) => !isSnapshot(volume) && cluster.blocked.has(volume.id)).length;
   return (
-    <Card title="Storage pools">
-      {!cluster.pools.length && <p class="muted">No storage pools.</p>}
-      {cluster.pools.map((pool) => (
-        <div class="item" key={pool.id}>
-          <div class="row">
-            <strong>{poolLabel(cluster, pool)}</strong>
-            {pool.capacity ? `${bytes(pool.capacity.free)} free of ${bytes(pool.capacity.usable)}` : "Usage unknown"}
-          </div>
-          {pool.capacity && (
-            <>
-              <Usage used={pool.capacity.usable - pool.capacity.free} total={pool.capacity.usable} />
-              <span class="muted">
-                {bytes(pool.capacity.provisioned)} provisioned, {bytes(pool.capacity.raw)} raw, {pool.sparePercent}%
-                spare
-              </span>
-            </>
-          )}
-        </div>
-      ))}
-    </Card>
+    <div class="grid figures">
+      <Protection cluster={cluster} />
+      <Figure title="Used capacity" value={capacity ? bytes(capacity.used) : "–"}>
+        {capacity ? `of ${bytes(capacity.usable)} usable` : "not reported yet"}
+      </Figure>
+      <Figure
+        title="Servers in service"
+        value={`${servers} of ${sdss.length}`}
+        tone={(servers < sdss.length || disks < devices.length) && "warn"}
+      >
+        {disks} of {plural(devices.length, "disk")}
+      </Figure>
+      <Figure title="Volumes" value={count(volumes.length - snapshots)} tone={blocked > 0 && "bad"}>
+        {blocked > 0 ? `${count(blocked)} blocked` : `and ${plural(snapshots, "snapshot")}`}
+      </Figure>
+    </div>
   );
 }
 
-export function Dashboard({ cluster, history }: PageProps) {
-  const { capacity } = cluster;
+export function Dashboard({ cluster }: PageProps) {
   return (
     <>
-      <div class="grid figures">
-        <Figure title="Degraded PGs" value={count(cluster.degradedPgs)}>
-          of {count(cluster.pgs)}; {count(cluster.failedPgs)} unavailable
-        </Figure>
-        <Figure title="Used capacity" value={capacity ? bytes(capacity.used) : "–"}>
-          {capacity ? `of ${bytes(capacity.usable)} usable` : "not reported yet"}
-        </Figure>
-        <Figure title="SDSs in service" value={up(cluster.sdss)}>
-          {up(cluster.devices)} devices
-        </Figure>
-        <Figure title="Volumes" value={count(cluster.volumes)}>
-          {cluster.sdcs.filter((sdc) => sdc.connected).length} of {cluster.sdcs.length} clients connected
-        </Figure>
+      <Alerts cluster={cluster} />
+      <Figures cluster={cluster} />
+      <div class="grid wide">
+        <Card title="Storage pools">
+          {!cluster.map.pools.length && <p class="muted">No storage pools.</p>}
+          {cluster.map.pools.map((pool) => (
+            <Item key={pool.id} title={<Link to="pools" id={pool.id} name={poolLabel(cluster, pool)} />}>
+              <PoolUsage cluster={cluster} pool={pool} />
+            </Item>
+          ))}
+        </Card>
+        <DataMovement work={cluster.status.work} />
       </div>
-      <div class="grid">
-        <Chart title="IOPS" history={history} series={readWrite("iops")} format={compact} />
-        <Chart title="Bandwidth" history={history} series={readWrite("bytes")} format={rate} />
-        <Chart title="Mean latency" history={history} series={readWrite("meanUs")} format={micros} />
-      </div>
-      <div class="grid">
-        <Alerts reasons={cluster.reasons} />
-        <div class="stack">
-          <DataMovement work={cluster.work} />
-          <Pools cluster={cluster} />
-        </div>
-      </div>
+      <Charts />
     </>
   );
 }

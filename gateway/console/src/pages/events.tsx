@@ -1,23 +1,48 @@
 // SPDX-License-Identifier: MIT
-import { usePoll } from "../api";
-import { capitalize, dateTime } from "../format";
-import type { ClusterEvent } from "../model";
-import { Table, type Column } from "../table";
-import { Alert, Badge } from "../widgets";
+import { dateTime } from "../format";
+import { locate } from "../incidents";
+import { displayName, type Cluster, type PageProps } from "../model";
+import type * as pb from "../proto";
+import { useQuery } from "../query";
+import { badge, Table, type Column } from "../table";
+import { Alert, Link, Message } from "../widgets";
 
-const COLUMNS: Column<ClusterEvent>[] = [
-  { title: "Time", value: (event) => event.seq, render: (event) => dateTime(event.unixMs), class: "muted" },
-  { title: "Severity", value: (event) => event.severity, render: (event) => <Badge state={event.severity} /> },
-  { title: "Code", value: (event) => event.code },
-  { title: "Message", value: (event) => capitalize(event.message), class: "prose" },
-];
-
-export function Events() {
-  const { data, error } = usePoll<ClusterEvent[]>("/ashlar/events", 3000);
+function EventTable({ cluster, object }: { cluster: Cluster; object?: string }) {
+  const { data, error } = useQuery(cluster, { query: { what: "events", limit: 1000 } });
+  const subject = (event: pb.Event) => {
+    const found = locate(cluster, event.object);
+    return found ? <Link {...found} /> : event.object.replace(/^[^:]*:/, "") || "–";
+  };
+  const columns: Column<pb.Event>[] = [
+    { title: "Time", value: (event) => event.seq, render: (event) => dateTime(event.unix_ms), class: "muted" },
+    badge("Severity", (event) => event.severity.replace("SEV_", "").toLowerCase()),
+    { title: "Code", value: (event) => event.code },
+    ...(object ? [] : [{ title: "Object", value: (event: pb.Event) => event.object, render: subject, class: "wrap" }]),
+    {
+      title: "Message",
+      value: (event) => event.message,
+      render: (event) => <Message text={event.message} />,
+      class: "prose",
+    },
+  ];
+  const rows = data?.query?.events.filter((event) => !object || event.object.replace(/[^:]*$/, displayName) === object);
+  if (object && !rows?.length) return null;
   return (
     <>
-      <Alert message={error?.message} />
-      <Table noun="events" rows={data} columns={COLUMNS} rowKey={(event) => event.seq} descending />
+      <Alert message={error} />
+      {(rows ?? !error) && (
+        <Table
+          noun="events"
+          title={object && "Events"}
+          rows={rows}
+          columns={columns}
+          rowKey={({ seq }) => seq}
+          descending
+        />
+      )}
     </>
   );
 }
+
+export const Events = ({ cluster }: PageProps) => <EventTable cluster={cluster} />;
+export const EventsOf = (props: { cluster: Cluster; object: string }) => <EventTable {...props} />;

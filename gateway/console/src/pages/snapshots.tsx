@@ -1,123 +1,114 @@
 // SPDX-License-Identifier: MIT
-import { useMemo } from "preact/hooks";
-import { usePoll } from "../api";
-import { bytes, capitalize, count, dateTime, duration } from "../format";
-import { useDialog, type Ask } from "../forms";
-import { may, type Overview, type PageProps, type SnapshotPolicy, type Volume } from "../model";
-import { numeric, Table, type Column } from "../table";
-import { Alert, Badge, Card } from "../widgets";
+import { bytes, dateTime, exactDuration, plural } from "../format";
+import { action, Actions } from "../forms";
+import { byId, isSnapshot, mappingsOf, type Cluster, type PageProps } from "../model";
+import type * as pb from "../proto";
+import { controls, link, numeric, Table, type Column } from "../table";
+import { Alert, Badge, Card, Item, Link, Links } from "../widgets";
+import { rename } from "./common-prompts";
 import * as prompts from "./snapshot-prompts";
 
-export const useVolumes = (cluster: Overview) =>
-  usePoll<Volume[]>("/ashlar/volumes", cluster.volumes > 1000 ? 10_000 : 2000);
-const usePolicies = () => usePoll<SnapshotPolicy[]>("/api/types/SnapshotPolicy/instances", 5000).data;
-export const link = (volume?: Volume) => (volume ? <a href={`#volumes/${volume.id}`}>{volume.name}</a> : "–");
+function protection(volume: pb.Volume) {
+  if (volume.secure_until_unix_s) return `Secure until ${dateTime(volume.secure_until_unix_s * 1000)}`;
+  return (volume.read_only ? "Read-only" : "Writable") + (volume.locked ? ", locked" : "");
+}
 
 /** The snapshots and clones of one volume, on its page. */
-export function SnapshotsOf(props: { volume: Volume; all: Volume[]; readOnly: boolean; ask: Ask }) {
-  const { volume, all, readOnly, ask } = props;
-  const policies = usePolicies() ?? [];
-  const policy = policies.find((each) => each.id === volume.sourcePolicy);
-  const children = all.filter((each) => each.parent === volume.id).reverse();
-  const actions = (
-    <span class="actions" hidden={readOnly}>
-      {policy && <button onClick={() => ask(prompts.leavePolicy(volume, policy))}>Leave policy</button>}
-      {!policy && policies.length > 0 && (
-        <button onClick={() => ask(prompts.joinPolicy(volume, policies))}>Add to policy</button>
-      )}
-      <button onClick={() => ask(prompts.clone(volume))}>Clone</button>
-      <button class="primary" onClick={() => ask(prompts.snapshot(volume))}>
-        Take snapshot
-      </button>
-    </span>
-  );
+export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
+  const policies = cluster.map.snapshot_policies;
+  const policy = byId(policies, volume.source_policy);
+  const children = cluster.map.volumes.filter((each) => each.parent === volume.id).reverse();
+  const blocked = mappingsOf(cluster, volume).length ? `Unmap ${volume.name} first` : undefined;
+  const actions = [
+    policy && action("Leave policy", "frontend", () => prompts.leavePolicy(volume, policy)),
+    !policy && policies.length > 0 && action("Add to policy", "frontend", () => prompts.joinPolicy(cluster, volume)),
+    action("Clone", "frontend", () => prompts.clone(volume)),
+    action("Take snapshot", "frontend", () => prompts.snapshot(cluster, volume), { primary: true }),
+  ];
   return (
-    <Card title="Snapshots and clones" aside={actions}>
+    <Card title="Snapshots and clones" aside={<Actions list={actions} />}>
       {policy && <p class="muted">Scheduled by policy {policy.name}.</p>}
       {!children.length && <p class="muted">No snapshots or clones.</p>}
-      {children.map((child) => (
-        <div class="item row" key={child.id}>
-          <div>
-            <strong>{link(child)}</strong>
-            <p class="muted">
-              {capitalize(child.type)}, {dateTime(child.created * 1000)}
-            </p>
-          </div>
-          <button
-            hidden={readOnly}
-            disabled={!!volume.mappings}
-            title={volume.mappings ? `Unmap ${volume.name} first` : ""}
-            aria-label={`Revert to ${child.name}`}
-            onClick={() => ask(prompts.revert(volume, child))}
+      {children.map((child) => {
+        const list = [
+          isSnapshot(child) && action("Protect", "frontend", () => prompts.protect(cluster, child)),
+          action("Revert to this", "frontend", () => prompts.revert(cluster, volume, child), { blocked }),
+        ];
+        return (
+          <Item
+            key={child.id}
+            title={<Link to="volumes" id={child.id} />}
+            aside={<Actions of={child.name} list={list} />}
           >
-            Revert to this
-          </button>
-        </div>
-      ))}
+            <span class="muted">
+              {isSnapshot(child) ? "Snapshot" : "Clone"}, {dateTime(child.created_unix_s * 1000)}. {protection(child)}.
+            </span>
+          </Item>
+        );
+      })}
     </Card>
   );
 }
 
-function PolicyRow({ policy, readOnly, ask }: { policy: SnapshotPolicy; readOnly: boolean; ask: Ask }) {
-  const toggle = policy.snapshotPolicyState === "Paused" ? "Resume" : "Pause";
-  const failure = policy.lastAutoSnapshotCreationFailureReason;
-  const summary = [
-    `Every ${duration(policy.cadenceInSec)}, keeping ${policy.numOfRetainedSnapshotsPerLevel.join(" + ")}.`,
-    `Volumes: ${count(policy.numOfSourceVolumes)}. Snapshots: ${count(policy.numOfAutoSnapshots)}.`,
+function Policy({ cluster, policy }: { cluster: Cluster; policy: pb.SnapshotPolicy }) {
+  const { volumes } = cluster.map;
+  const at = policy.schedule ? ` at ${prompts.timeOfDay(policy.schedule)} ${policy.schedule.zone}` : "";
+  const actions = [
+    action("Edit", "frontend", () => prompts.editPolicy(cluster, policy)),
+    action("Rename", "frontend", () => rename("KIND_SNAPSHOT_POLICY", policy)),
+    action(policy.paused ? "Resume" : "Pause", "frontend", () => prompts.pausePolicy(policy)),
+    action("Remove", "frontend", () => prompts.removePolicy(policy)),
   ];
   return (
-    <div class="item row">
-      <div>
-        <strong>{policy.name}</strong> <Badge state={policy.snapshotPolicyState.toLowerCase()} />
-        <p class="muted">{summary.join(" ")}</p>
-        {failure !== "NR" && <Alert message={`The last snapshot failed: ${failure}`} />}
-      </div>
-      <span class="actions" hidden={readOnly}>
-        <button onClick={() => ask(prompts.editPolicy(policy))}>Edit</button>
-        <button onClick={() => ask(prompts.policyAction(policy, toggle))}>{toggle}</button>
-        <button onClick={() => ask(prompts.policyAction(policy, "Remove"))}>Remove</button>
-      </span>
-    </div>
+    <Item
+      title={[policy.name, " ", <Badge key="state" state={policy.paused ? "paused" : "active"} />]}
+      aside={<Actions of={policy.name} list={actions} />}
+    >
+      <p class="muted">
+        Every {exactDuration(policy.interval_s)}
+        {at}, keeping {policy.keep.join(" + ")};{" "}
+        {policy.secure ? "secure" : policy.read_only ? "read-only" : "writable"}.{" "}
+        {plural(volumes.filter((each) => each.policy === policy.id).length, "snapshot")}. Volumes:{" "}
+        <Links to="volumes" ids={volumes.filter((each) => each.source_policy === policy.id).map(({ id }) => id)} />
+      </p>
+      <Alert message={policy.error && `The last snapshot failed: ${policy.error}`} />
+    </Item>
   );
 }
 
 export function Snapshots({ cluster }: PageProps) {
-  const { data, error } = useVolumes(cluster);
-  const policies = usePolicies();
-  const [dialog, ask] = useDialog();
-  const readOnly = !may(cluster, "frontend");
-  const byId = useMemo(() => new Map(data?.map((volume) => [volume.id, volume])), [data]);
-  const rows = useMemo(() => data?.filter((volume) => volume.type === "snapshot"), [data]);
-  const source = (volume: Volume) => byId.get(volume.parent ?? "");
-  const columns: Column<Volume>[] = [
-    { title: "Created", value: (row) => row.created, render: (row) => dateTime(row.created * 1000), class: "muted" },
-    { title: "Name", value: (row) => row.name, render: link },
-    { title: "Source", value: (row) => source(row)?.name ?? "", render: (row) => link(source(row)) },
-    { title: "Access", value: (row) => (row.readOnly ? "Read-only" : "Writable") },
-    numeric("Group", (row) => parseInt(row.group ?? "0", 16), String),
+  const policies = cluster.map.snapshot_policies;
+  const columns: Column<pb.Volume>[] = [
+    { title: "Created", value: (row) => row.id, render: (row) => dateTime(row.created_unix_s * 1000), class: "muted" },
+    { ...link<pb.Volume>("Name", cluster, "volumes", (row) => row.id), class: "wrap" },
+    { ...link<pb.Volume>("Source", cluster, "volumes", (row) => row.parent), class: "wrap" },
+    { title: "Protection", value: protection, class: "wrap" },
     numeric("Size", (row) => row.size, bytes),
+    numeric("Exclusive", (row) => cluster.volumeUse.get(row.id)?.exclusive ?? 0, bytes),
+    controls(
+      (row) => row.name,
+      (row) => [action("Protect", "frontend", () => prompts.protect(cluster, row))],
+    ),
   ];
-  const createPolicy = (
-    <button hidden={readOnly} onClick={() => ask(prompts.createPolicy())}>
-      Create policy
-    </button>
-  );
-  const take = (
-    <button class="primary" hidden={readOnly} disabled={!data} onClick={() => ask(prompts.snapshotGroup(data ?? []))}>
-      Take snapshots
-    </button>
-  );
   return (
     <>
-      <Alert message={error?.message} />
-      <Card title="Snapshot policies" aside={createPolicy}>
-        {policies?.length === 0 && <p class="muted">No policies. Create one, then add volumes from their pages.</p>}
-        {policies?.map((policy) => (
-          <PolicyRow key={policy.id} policy={policy} readOnly={readOnly} ask={ask} />
+      <Card
+        title="Snapshot policies"
+        aside={<Actions list={[action("Create policy", "frontend", prompts.createPolicy)]} />}
+      >
+        {!policies.length && <p class="muted">No policies. Create one, then add volumes from their pages.</p>}
+        {policies.map((policy) => (
+          <Policy key={policy.id} cluster={cluster} policy={policy} />
         ))}
       </Card>
-      <Table noun="snapshots" rows={rows} columns={columns} rowKey={(row) => row.id} action={take} descending />
-      {dialog}
+      <Table
+        noun="snapshots"
+        rows={cluster.map.volumes.filter(isSnapshot)}
+        columns={columns}
+        rowKey={(row) => row.id}
+        actions={[action("Take snapshots", "frontend", () => prompts.snapshotGroup(cluster), { primary: true })]}
+        descending
+      />
     </>
   );
 }

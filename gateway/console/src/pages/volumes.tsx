@@ -1,115 +1,132 @@
 // SPDX-License-Identifier: MIT
-import { useMemo } from "preact/hooks";
-import { bytes, capitalize, count } from "../format";
-import { useDialog, type Ask } from "../forms";
-import { may, nameOf, type Mapping, type Overview, type PageProps, type Volume } from "../model";
-import { IO_COLUMNS, numeric, Table, type Column } from "../table";
-import { Alert, Card } from "../widgets";
-import { removeGroup } from "./snapshot-prompts";
-import { link, SnapshotsOf, useVolumes } from "./snapshots";
+import { bytes, dateTime, yesNo } from "../format";
+import { action, Actions } from "../forms";
+import { byId, isReadOnly, isSnapshot, mappingsOf, nameOf, poolStatus, type Cluster, type PageProps } from "../model";
+import type * as pb from "../proto";
+import { badge, controls, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
+import { Alert, Back, Card, Facts, Link, Links } from "../widgets";
+import { rename } from "./common-prompts";
+import { map, MappingItem } from "./mappings";
+import { protect, removeGroup } from "./snapshot-prompts";
+import { SnapshotsOf } from "./snapshots";
 import * as prompts from "./volume-prompts";
 
-const facts = (cluster: Overview): Column<Volume>[] => [
-  { title: "Pool", value: (volume) => nameOf(cluster.pools, volume.pool) },
-  { title: "Type", value: (volume) => capitalize(volume.type) },
+const migrationOf = (cluster: Cluster, volume: pb.Volume) =>
+  cluster.status.migrations.find((each) => each.vtree === volume.vtree);
+
+export function volumeState(cluster: Cluster, volume: pb.Volume) {
+  if (cluster.blocked.has(volume.id)) return "blocked";
+  if (poolStatus(cluster, volume.pool)?.degraded_pgs) return "degraded";
+  return migrationOf(cluster, volume) ? "migrating" : "available";
+}
+
+function typeOf(volume: pb.Volume) {
+  if (volume.type === "VOLUME_BASE") return volume.thin ? "Thin" : "Thick";
+  return isSnapshot(volume) ? "Snapshot" : "Clone";
+}
+
+const facts = (cluster: Cluster): Column<pb.Volume>[] => [
   numeric("Size", (volume) => volume.size, bytes),
-  numeric("Allocated", (volume) => volume.allocated, bytes),
-  ...IO_COLUMNS,
+  numeric("Allocated", (volume) => cluster.volumeUse.get(volume.id)?.allocated ?? 0, bytes),
+  link("Pool", cluster, "pools", (volume) => volume.pool),
+  { title: "Type", value: typeOf },
+  ...ioColumns(cluster),
 ];
 
-const describe = (mapping: Mapping) =>
-  [
-    mapping.accessMode === "ReadOnly" ? "Read-only" : "Read-write",
-    `${mapping.limitIops ? count(mapping.limitIops) : "unlimited"} IOPS`,
-    mapping.limitBwInMbps ? `${count(mapping.limitBwInMbps)} MiB/s` : "unlimited bandwidth",
-  ].join(", ");
-
-function Details({ volume, all, cluster, ask }: { volume: Volume; all: Volume[]; cluster: Overview; ask: Ask }) {
-  const readOnly = !may(cluster, "frontend");
-  const source = all.find((each) => each.id === volume.parent);
-  const related = !!source || all.some((each) => each.parent === volume.id);
-  const group = volume.group ? all.filter((each) => each.group === volume.group) : [];
-  const actions = (
-    <span class="actions" hidden={readOnly}>
-      <button onClick={() => ask(prompts.rename(volume))}>Rename</button>
-      <button onClick={() => ask(prompts.resize(volume))}>Resize</button>
-      <button
-        disabled={!!volume.mappings}
-        title={volume.mappings ? "Unmap it first" : ""}
-        onClick={() => ask(prompts.remove(volume, related))}
-      >
-        Delete
-      </button>
-      {group.length > 1 && <button onClick={() => ask(removeGroup(group))}>Delete group</button>}
-    </span>
-  );
-  const mapButton = (
-    <button class="primary" hidden={readOnly} onClick={() => ask(prompts.map(volume, cluster))}>
-      Map to client
-    </button>
-  );
+function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
+  const mappings = mappingsOf(cluster, volume);
+  const group = volume.group ? cluster.map.volumes.filter((each) => each.group === volume.group) : [];
+  const actions = [
+    action("Rename", "frontend", () => rename("KIND_VOLUME", volume)),
+    action("Resize", "frontend", () => prompts.resize(volume)),
+    isSnapshot(volume) && action("Protect", "frontend", () => protect(cluster, volume)),
+    action("Delete", "frontend", () => prompts.remove(cluster, volume), {
+      blocked: mappings.length ? "Unmap it first" : undefined,
+    }),
+    group.length > 1 && action("Delete group", "frontend", () => removeGroup(cluster, group)),
+  ];
+  const access = [action("Map to client", "frontend", () => map(cluster, volume), { primary: true })];
   return (
     <>
-      <a href="#volumes">← All volumes</a>
-      <Card title={volume.name} aside={actions}>
-        <dl>
-          {facts(cluster).map((fact) => (
-            <div key={fact.title}>
-              <dt class="muted">{fact.title}</dt>
-              <dd>{(fact.render ?? fact.value)(volume)}</dd>
-            </div>
-          ))}
-          {source && (
-            <div>
-              <dt class="muted">Source</dt>
-              <dd>{link(source)}</dd>
-            </div>
-          )}
-        </dl>
+      <Back to="volumes" />
+      <Card title={volume.name} badge={volumeState(cluster, volume)} aside={<Actions list={actions} />}>
+        <Alert message={cluster.blocked.has(volume.id) ? "I/O to parts of this volume waits for a replica." : ""} />
+        <Facts
+          of={{
+            ...factsOf(facts(cluster), volume),
+            Created: dateTime(volume.created_unix_s * 1000),
+            Source: volume.parent > 0 && <Link to="volumes" id={volume.parent} />,
+            "Read-only": volume.type !== "VOLUME_BASE" && yesNo(isReadOnly(volume)),
+            Locked: volume.policy > 0 && yesNo(volume.locked),
+            "Secure until": volume.secure_until_unix_s > 0 && dateTime(volume.secure_until_unix_s * 1000),
+          }}
+        />
       </Card>
-      <Card title="Mappings" aside={mapButton}>
-        {!volume.mappings && <p class="muted">Not mapped to any client.</p>}
-        {volume.mappings?.map((mapping) => (
-          <div class="item row" key={mapping.sdcId}>
-            <div>
-              <strong>{mapping.sdcName}</strong>
-              <p class="muted">{describe(mapping)}</p>
-            </div>
-            <span class="actions" hidden={readOnly}>
-              <button onClick={() => ask(prompts.limit(volume, mapping))}>Limits</button>
-              <button onClick={() => ask(prompts.unmap(volume, mapping))}>Unmap</button>
-            </span>
-          </div>
+      <Card title="Mappings" aside={<Actions list={access} />}>
+        {!mappings.length && <p class="muted">Not mapped to any client.</p>}
+        {mappings.map((mapping) => (
+          <MappingItem
+            key={mapping.id}
+            cluster={cluster}
+            mapping={mapping}
+            title={<Link to="clients" id={mapping.sdc} />}
+          />
         ))}
       </Card>
-      <SnapshotsOf volume={volume} all={all} readOnly={readOnly} ask={ask} />
+      <SnapshotsOf cluster={cluster} volume={volume} />
     </>
   );
 }
 
+function Deleted({ cluster }: { cluster: Cluster }) {
+  const columns: Column<pb.Volume>[] = [
+    { title: "Name", value: (volume) => volume.name, class: "wrap" },
+    { title: "Type", value: typeOf },
+    link("Pool", cluster, "pools", (volume) => volume.pool),
+    numeric("Size", (volume) => volume.size, bytes),
+    numeric("Kept until", (volume) => volume.purge_unix_s * 1000, dateTime),
+    controls(
+      (volume) => volume.name,
+      (volume) => [
+        action("Restore", "frontend", () => prompts.undelete(volume)),
+        action("Purge", "frontend", () => prompts.purge(volume)),
+      ],
+    ),
+  ];
+  const rows = cluster.map.deleted_volumes;
+  return <Table title="Deleted volumes" noun="deleted volumes" rows={rows} columns={columns} rowKey={({ id }) => id} />;
+}
+
 export function Volumes({ cluster, id }: PageProps) {
-  const { data, error } = useVolumes(cluster);
-  const rows = useMemo(() => data?.filter((volume) => volume.type !== "snapshot" || volume.mappings), [data]);
-  const [dialog, ask] = useDialog();
-  const selected = data?.find((volume) => volume.id === id);
-  const columns: Column<Volume>[] = [
-    { title: "Name", value: (volume) => volume.name, render: link },
-    { title: "Mapped to", value: (volume) => volume.mappings?.map((mapping) => mapping.sdcName).join(", ") ?? "–" },
+  const selected = byId(cluster.map.volumes, id);
+  const clients = (volume: pb.Volume) => mappingsOf(cluster, volume).map((mapping) => mapping.sdc);
+  const columns: Column<pb.Volume>[] = [
+    { ...link<pb.Volume>("Name", cluster, "volumes", (volume) => volume.id), class: "wrap" },
+    badge("State", (volume) => volumeState(cluster, volume)),
+    {
+      title: "Mapped to",
+      value: (volume) =>
+        clients(volume)
+          .map((sdc) => nameOf(cluster, sdc))
+          .join(),
+      render: (volume) => <Links to="clients" ids={clients(volume)} most={2} />,
+    },
     ...facts(cluster),
   ];
-  const create = may(cluster, "frontend") && (
-    <button class="primary" onClick={() => ask(prompts.create(cluster))}>
-      Create volume
-    </button>
-  );
+  // The list stays mounted, so that its search survives a visit to a volume.
   return (
     <>
-      <Alert message={error?.message} />
-      {selected && <Details volume={selected} all={data ?? []} cluster={cluster} ask={ask} />}
-      <div hidden={!!selected}>
-        <Table noun="volumes" rows={rows} columns={columns} rowKey={(volume) => volume.id} action={create} />
+      {selected && <Details cluster={cluster} volume={selected} />}
+      <div class="stack" hidden={!!selected}>
+        <Table
+          noun="volumes"
+          rows={selected ? [] : cluster.map.volumes.filter((volume) => !isSnapshot(volume))}
+          columns={columns}
+          rowKey={(volume) => volume.id}
+          actions={[action("Create volume", "frontend", () => prompts.create(cluster), { primary: true })]}
+        />
+        {!selected && cluster.map.deleted_volumes.length > 0 && <Deleted cluster={cluster} />}
       </div>
-      {dialog}
     </>
   );
 }

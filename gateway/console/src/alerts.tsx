@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: MIT
+import type { ComponentChildren } from "preact";
+import { change } from "./api";
+import { capitalize, duration, plural } from "./format";
+import { action, Actions, prompt } from "./forms";
+import { incidentsOf, isAcknowledged, locate, type Incident } from "./incidents";
+import { byId, isSnapshot, mappingsOf, type Cluster, type Reason } from "./model";
+import { replaceDisk } from "./pages/disk-prompts";
+import { Mdms } from "./pages/mdms";
+import { Badge, Card, Link, Links, Message } from "./widgets";
+
+const LINES_SHOWN = 8;
+
+/** Mapped volumes first, since their clients are affected. */
+function volumesWhere(cluster: Cluster, wanted: (volume: { id: number; pool: number }) => boolean) {
+  const mapped = (volume: Cluster["map"]["volumes"][number]) => mappingsOf(cluster, volume).length;
+  return cluster.map.volumes
+    .filter((volume) => wanted(volume) && (!isSnapshot(volume) || mapped(volume)))
+    .sort((a, b) => mapped(b) - mapped(a))
+    .map((volume) => volume.id);
+}
+
+function Strip(props: { tone: string; title: string; link?: boolean; children?: ComponentChildren }) {
+  return (
+    <div class={`banner ${props.tone}`} role="alert">
+      <strong>{props.title}</strong> {props.children} {props.link && <a href="#dashboard">Show the alerts</a>}
+    </div>
+  );
+}
+
+/** On every page. An acknowledgement hides it unless data or the quorum is lost. */
+export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Error; link: boolean }) {
+  const worst = incidentsOf(cluster).find((each) => each.severity === "critical" || !isAcknowledged(each));
+  const blocked = volumesWhere(cluster, ({ id }) => cluster.blocked.has(id));
+  if (error)
+    return (
+      <Strip tone="bad" title={`${error.message}.`}>
+        The data below is out of date.
+      </Strip>
+    );
+  if (cluster.outage)
+    return (
+      <Strip tone="bad" title="No MDM quorum." link={link}>
+        Changes and failover are suspended. This is the last known state
+        {cluster.outage.seconds !== null && `, from ${duration(cluster.outage.seconds)} ago`}.
+      </Strip>
+    );
+  if (!worst || worst.severity === "warning") return null;
+  if (cluster.status.failed_pgs)
+    return (
+      <Strip tone="bad" title="Data is unavailable." link={link}>
+        I/O is blocked on {plural(blocked.length, "volume")}. {capitalize(worst.title)}.
+      </Strip>
+    );
+  return (
+    <Strip tone={worst.severity === "critical" ? "bad" : "warn"} title={`${capitalize(worst.title)}.`} link={link}>
+      {cluster.status.degraded_pgs > 0 && "Redundancy is reduced."}
+    </Strip>
+  );
+}
+
+const acknowledge = (incident: Incident, undo: boolean) =>
+  prompt({
+    title: undo ? "Show this alert again?" : "Acknowledge this alert?",
+    verb: undo ? "Show again" : "Acknowledge",
+    text: `${incident.title}. An acknowledged alert is folded for all users until it changes or the MDM leader does.
+      Health, metrics and events are not affected.`,
+    submit: async () => {
+      for (const { code, object } of incident.lines.flat()) await change({ acknowledge: { code, object, undo } });
+    },
+  });
+
+function Line({ cluster, reasons: [cause, ...followers] }: { cluster: Cluster; reasons: Reason[] }) {
+  const object = locate(cluster, cause!.object);
+  const disks = followers.flatMap((reason) => locate(cluster, reason.object)?.id ?? []);
+  return (
+    <li>
+      {object && [<Link key="object" {...object} />, ": "]}
+      <Message text={cause!.message} />
+      {disks.length > 0 && [`, with ${plural(disks.length, "disk")}: `, <Links key="disks" to="disks" ids={disks} />]}
+    </li>
+  );
+}
+
+function Details({ cluster, incident }: { cluster: Cluster; incident: Incident }) {
+  const inPools = (volume: { pool: number }) => !!byId(incident.pools, volume.pool);
+  const blocked = volumesWhere(cluster, (volume) => inPools(volume) && cluster.blocked.has(volume.id));
+  const exposed = volumesWhere(cluster, (volume) => inPools(volume) && !cluster.blocked.has(volume.id));
+  const lines = incident.lines.map((reasons, index) => <Line key={index} cluster={cluster} reasons={reasons} />);
+  return (
+    <>
+      {incident.next && (
+        <p>
+          <strong>Next step:</strong> <Message text={incident.next} />
+        </p>
+      )}
+      {blocked.length > 0 && (
+        <p>
+          <strong>Blocked volumes:</strong> <Links to="volumes" ids={blocked} />
+        </p>
+      )}
+      {exposed.length > 0 && (
+        <p>
+          <strong>Volumes with reduced redundancy:</strong> <Links to="volumes" ids={exposed} />
+        </p>
+      )}
+      <ul>{lines.slice(0, LINES_SHOWN)}</ul>
+      {lines.length > LINES_SHOWN && (
+        <details>
+          <summary>{lines.length - LINES_SHOWN} more</summary>
+          <ul>{lines.slice(LINES_SHOWN)}</ul>
+        </details>
+      )}
+    </>
+  );
+}
+
+function IncidentItem({ cluster, incident }: { cluster: Cluster; incident: Incident }) {
+  const folded = isAcknowledged(incident);
+  const actions = [
+    ...incident.failed
+      .slice(0, 3)
+      .map((disk) => action(`Replace ${disk.name}`, "backend", () => replaceDisk(cluster, disk), { primary: true })),
+    action(folded ? "Show again" : "Acknowledge", "acknowledge", () => acknowledge(incident, folded)),
+  ];
+  return (
+    <div class="item">
+      <div class="row">
+        <h3>
+          <Badge state={incident.severity} /> {capitalize(incident.title)}
+        </h3>
+        <Actions list={actions} />
+      </div>
+      {folded && <p class="muted">Acknowledged by {incident.lines[0]?.[0]?.acknowledged_by}.</p>}
+      {!folded && <Details cluster={cluster} incident={incident} />}
+    </div>
+  );
+}
+
+export const QuorumAdvice = () => (
+  <p>
+    <strong>Next step:</strong>{" "}
+    <Message
+      text="Start `ashlar-mdm` on the hosts that are down, or repair the network between them; a majority must run,
+        with a manager among it. Until then I/O continues, but a server that fails blocks its data. If the MDMs are lost
+        for good, see `ashlar mdm recover --help`."
+    />
+  </p>
+);
+
+export function Alerts({ cluster }: { cluster: Cluster }) {
+  const incidents = incidentsOf(cluster);
+  return (
+    <>
+      {cluster.outage && (
+        <Mdms cluster={cluster}>
+          <QuorumAdvice />
+        </Mdms>
+      )}
+      {incidents.length > 0 && (
+        <Card title={cluster.outage ? "Last known alerts" : "Alerts"}>
+          {incidents.map((incident) => (
+            <IncidentItem key={incident.key} cluster={cluster} incident={incident} />
+          ))}
+        </Card>
+      )}
+    </>
+  );
+}

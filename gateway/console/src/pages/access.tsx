@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: MIT
+import { change, hex } from "../api";
+import * as field from "../fields";
+import { action, Actions, prompt } from "../forms";
+import { isOpen, may, type Cluster, type PageProps } from "../model";
+import type * as pb from "../proto";
+import { useQuery } from "../query";
+import { controls, Table, type Column } from "../table";
+import { Alert, Badge, Card, Item, Message } from "../widgets";
+import { grantable, rightOver, ROLES, Tokens } from "./tokens";
+
+const PASSWORD_FIELDS = {
+  newPassword: field.password("Password", 8),
+  repeated: field.password("Repeat it"),
+  temporary: field.checkbox("The user must change it at the first login", { initial: true }),
+};
+
+function secret({ newPassword, repeated }: { newPassword: string; repeated: string }) {
+  return newPassword === repeated ? hex(newPassword) : field.fail("The passwords differ.");
+}
+
+const createUser = (cluster: Cluster) =>
+  prompt({
+    title: "Create a user",
+    verb: "Create",
+    fields: { name: field.name(), role: field.choice("Role", grantable(cluster)), ...PASSWORD_FIELDS },
+    submit: ({ name, role, temporary, ...typed }) =>
+      change({ access: { op: "ACCESS_USER_CREATE", user: { name, role, temporary }, password: secret(typed) } }),
+  });
+
+const setRole = (cluster: Cluster, { name, role }: pb.User) =>
+  prompt({
+    title: `Role of ${name}`,
+    verb: "Save",
+    edits: true,
+    fields: { role: field.choice("Role", grantable(cluster), { current: role }) },
+    submit: (values) => change({ access: { op: "ACCESS_USER_SET", user: { name, ...values } } }),
+  });
+
+const resetPassword = ({ name }: pb.User) =>
+  prompt({
+    title: `Reset the password of ${name}`,
+    verb: "Reset password",
+    text: "This ends all sessions of the user.",
+    fields: PASSWORD_FIELDS,
+    submit: ({ temporary, ...typed }) =>
+      change({ access: { op: "ACCESS_USER_SET", user: { name, temporary }, password: secret(typed) } }),
+  });
+
+const deleteUser = ({ name }: pb.User) =>
+  prompt({
+    title: `Delete ${name}?`,
+    verb: "Delete",
+    danger: true,
+    text: "This ends all sessions of the user.",
+    submit: () => change({ access: { op: "ACCESS_USER_DELETE", user: { name } } }),
+  });
+
+function Users({ cluster }: { cluster: Cluster }) {
+  const { data, error } = useQuery(cluster, { access_query: { list: "LIST_USERS" } });
+  const columns: Column<pb.User>[] = [
+    { title: "Name", value: (user) => user.name },
+    { title: "Role", value: (user) => ROLES[user.role] ?? "" },
+    { title: "Password", value: (user) => (user.temporary ? "Temporary" : "Set") },
+    controls(
+      (user) => user.name,
+      (user) => [
+        action("Role", rightOver(user.role), () => setRole(cluster, user)),
+        action("Reset password", rightOver(user.role), () => resetPassword(user)),
+        action("Delete", rightOver(user.role), () => deleteUser(user)),
+      ],
+    ),
+  ];
+  if (error && !data) return <Alert message={error} />;
+  return (
+    <Table
+      title="Users"
+      noun="users"
+      rows={data?.access?.users}
+      columns={columns}
+      rowKey={(user) => user.id}
+      actions={[action("Create user", "users", () => createUser(cluster), { primary: true })]}
+    />
+  );
+}
+
+const addSyslog = () =>
+  prompt({
+    title: "Add a syslog server",
+    verb: "Add",
+    text: "The MDM leader forwards events and audit records to it.",
+    fields: {
+      endpoint: field.address("Address", 514, "IP[:PORT]"),
+      tcp: field.choice("Protocol", [
+        [true, "TCP"],
+        [false, "UDP"],
+      ]),
+      facility: field.number("Facility", { initial: 16, max: 23, hint: "16 is local0." }),
+    },
+    submit: ({ endpoint, ...values }) => {
+      const [, address, port] = /^\[?(.*?)\]?:(\d+)$/.exec(endpoint) ?? [];
+      return change({ access: { op: "ACCESS_SYSLOG_ADD", syslog: { address, port: Number(port), ...values } } });
+    },
+  });
+
+const removeSyslog = ({ address, port }: pb.SyslogTarget) =>
+  prompt({
+    title: `Stop forwarding to ${address}?`,
+    verb: "Remove",
+    danger: true,
+    submit: () => change({ access: { op: "ACCESS_SYSLOG_REMOVE", syslog: { address, port } } }),
+  });
+
+function Syslog({ cluster }: { cluster: Cluster }) {
+  const { data, error } = useQuery(cluster, { access_query: { list: "LIST_SYSLOG" } });
+  return (
+    <Card title="Syslog servers" aside={<Actions list={[action("Add syslog server", "secure", addSyslog)]} />}>
+      <Alert message={error} />
+      {data?.access?.syslog.length === 0 && <p class="muted">Events are not forwarded.</p>}
+      {data?.access?.syslog.map((server) => {
+        const name = `${server.address} port ${server.port}`;
+        return (
+          <Item
+            key={name}
+            title={[name, " ", !!server.error && <Badge key="state" state="unreachable" />]}
+            aside={<Actions of={name} list={[action("Remove", "secure", () => removeSyslog(server))]} />}
+          >
+            <span class="muted">
+              {server.tcp ? "TCP" : "UDP"}, facility {server.facility}. <Message text={server.error} />
+            </span>
+          </Item>
+        );
+      })}
+    </Card>
+  );
+}
+
+export function Access({ cluster }: PageProps) {
+  if (cluster.outage) return <Alert message="Users, tokens and syslog servers need an MDM leader." />;
+  return (
+    <>
+      {cluster.map.system?.security_mode !== "SECURITY_ENFORCED" && (
+        <p class="notice warn">
+          <Message
+            text="Security is not enforced: anyone who reaches the cluster can manage it and read its data. See
+              `ashlar security --help`."
+          />
+        </p>
+      )}
+      {!isOpen(cluster) && may(cluster, "users") && <Users cluster={cluster} />}
+      <Syslog cluster={cluster} />
+      {!isOpen(cluster) && <Tokens cluster={cluster} />}
+    </>
+  );
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: MIT
+import { command, type Draft } from "../api";
+import * as field from "../fields";
+import { prompt } from "../forms";
+import { poolLabel, type Cluster, type Named } from "../model";
+import type * as pb from "../proto";
+
+export const confirm = (title: string, verb: string, text: string, body: Draft<pb.Command>, danger = false) =>
+  prompt({ title, verb, text, danger, submit: () => command(body) });
+
+export const rename = (kind: pb.Kind, { id, name }: Named) =>
+  prompt({
+    title: `Rename ${name}`,
+    verb: "Rename",
+    edits: true,
+    fields: { name: field.name("Name", { current: name }) },
+    submit: (values) => command({ rename: { kind, id, ...values } }),
+  });
+
+export const remove = (kind: pb.Kind, { id, name }: Named, text: string) =>
+  confirm(`Remove ${name}?`, "Remove", text, { remove: { kind, id } }, true);
+
+/** Of something that holds replicas. The MDM refuses to remove the last current one either way. */
+export const drain = (kind: pb.Kind, noun: string, { id, name }: Named) =>
+  prompt({
+    title: `Remove ${noun} ${name}?`,
+    verb: "Remove",
+    danger: true,
+    text: "Its data first moves to the other disks, online. A removed disk can only be added again as an empty one.",
+    fields: {
+      force: field.checkbox("Remove it at once", { hint: "Its data has a replica less until it is rebuilt." }),
+      confirmation: field.confirmation(noun, name),
+    },
+    submit: ({ force }) => command({ remove: { kind, id, force } }),
+  });
+
+export const cancelRemoval = (kind: pb.Kind, { id, name }: Named) =>
+  confirm(`Keep ${name}?`, "Keep it", "The removal stops, and data is rebalanced onto it again.", {
+    leave: { kind, id, stay: true },
+  });
+
+export const setSite = (kind: pb.Kind, { id, name, site }: Named & { site: string }) =>
+  prompt({
+    title: `Site of ${name}`,
+    verb: "Save",
+    edits: true,
+    fields: { site: field.name("Site", { current: site, empty: "None" }) },
+    submit: (values) => command({ site: { kind, id, ...values } }),
+  });
+
+export const poolOptions = (cluster: Cluster, pools = cluster.map.pools) =>
+  pools.map((pool): field.Option<number> => [pool.id, poolLabel(cluster, pool)]);
+
+export const domainChoice = (cluster: Cluster) => field.choice("Protection domain", field.named(cluster.map.domains));
+
+export const volumeNames = (cluster: Cluster, label = "Volumes, separated by commas") =>
+  field.list(
+    label,
+    (name) => cluster.map.volumes.find((each) => each.name === name)?.id ?? field.fail(`There is no volume "${name}"`),
+  );
+
+export const MEDIA: field.Option<pb.Media>[] = [
+  ["MEDIA_UNSET", "As detected"],
+  ["MEDIA_SSD", "SSD"],
+  ["MEDIA_HDD", "Hard disk"],
+];
+
+export const labelOf = <T>(options: field.Option<T>[], value: T) => options.find(([each]) => each === value)?.[1] ?? "";

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: MIT
+import { command, query, type Draft } from "../api";
+import * as field from "../fields";
+import { prompt } from "../forms";
+import { byId, loadCluster, nameOf, type Cluster } from "../model";
+import type * as pb from "../proto";
+import { confirm, MEDIA, poolOptions } from "./common-prompts";
+
+const FORMAT_WAIT_MS = 45_000;
+const POLL_MS = 300;
+
+const overwrite = () => field.checkbox("Overwrite an existing file system or other signature");
+const pathField = (label: string) => field.path(label, { hint: "Prefer a stable path under /dev/disk/by-id." });
+
+async function whyFailed(device: pb.Device) {
+  const events = (await query({ query: { what: "events" } })).query?.events ?? [];
+  const event = events
+    .filter((each) => each.code === "DEVICE_FAILED" && each.object === `device:${device.name}`)
+    .at(-1);
+  return event?.message ?? (device.failure || "Its server could not open it; see that server's log");
+}
+
+/** The server formats the disk after the MDM has answered. Returns a note if that has not happened yet. */
+async function addAndWait(cluster: Cluster, device_add: Draft<pb.CmdDeviceAdd>) {
+  const { id, note } = await command({ device_add });
+  for (const end = Date.now() + FORMAT_WAIT_MS; !note && Date.now() < end;) {
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    cluster = await loadCluster(cluster).catch(() => cluster);
+    const device = byId(cluster.map.devices, id);
+    if (!device || device.state === "DEVICE_ADDING") continue;
+    if (device.state !== "DEVICE_FAILED") return "";
+    const why = await whyFailed(device);
+    // One that was never opened holds nothing, and would be in the way of the next attempt.
+    if (!device.incarnation) await command({ remove: { kind: "KIND_DEVICE", id } });
+    throw new Error(why);
+  }
+  return note || "Its server has not formatted the disk yet";
+}
+
+export const addDisk = (cluster: Cluster, sds?: pb.Sds) =>
+  prompt({
+    title: sds ? `Add a disk to ${sds.name}` : "Add a disk",
+    verb: "Add disk",
+    text: "The disk is formatted and its contents are lost. Data is then rebalanced onto it.",
+    fields: {
+      sds: field.choice("Server", field.named(sds ? [sds] : cluster.map.sdss)),
+      pool: field.choice("Storage pool", poolOptions(cluster), {
+        offered: (id, texts) =>
+          byId(cluster.map.pools, id)?.domain === byId(cluster.map.sdss, Number(texts.sds))?.domain,
+      }),
+      path: pathField("Path on the server"),
+      name: field.name("Name", { empty: "Automatic" }),
+      force: overwrite(),
+    },
+    submit: async (values) => ({ note: await addAndWait(cluster, values) }),
+  });
+
+export const replaceDisk = (cluster: Cluster, old: pb.Device) =>
+  prompt({
+    title: `Replace ${old.name}`,
+    verb: "Replace",
+    danger: true,
+    text: `The disk is ${old.path} in ${nameOf(cluster, old.sds)}${old.serial && `, serial ${old.serial}`}.
+      Insert the new one first. It is formatted and added to ${nameOf(cluster, old.pool)}; the old one is removed.`,
+    fields: { path: pathField("Path of the new disk"), force: overwrite() },
+    submit: async (values) => {
+      const now = byId((await loadCluster(cluster)).map.devices, old.id);
+      const removal = { kind: "KIND_DEVICE", id: old.id } as const;
+      if (now?.path === values.path) {
+        if (now.state === "DEVICE_UP")
+          throw new Error(
+            "The old disk still works at this path. Remove it, wait until it is drained, then add a disk.",
+          );
+        await command({ remove: { ...removal, force: true } });
+      }
+      const note = await addAndWait(cluster, { sds: old.sds, pool: old.pool, ...values });
+      if (!now || now.path === values.path) return { note };
+      if (note) return { note: `${note}. Remove ${old.name} when the new disk is up.` };
+      return await command({ remove: removal }).catch((error: Error) => ({
+        note: `The new disk is in use, but ${old.name} was not removed: ${error.message}`,
+      }));
+    },
+  });
+
+export const readmit = (device: pb.Device) =>
+  confirm(`Readmit ${device.name}?`, "Readmit", "Its server reopens it within a minute, and it is resynchronized.", {
+    device_readmit: { device: device.id },
+  });
+
+export const setMedia = (device: pb.Device) =>
+  prompt({
+    title: `Media type of ${device.name}`,
+    verb: "Save",
+    edits: true,
+    fields: { media: field.choice("Media type", MEDIA, { current: device.media }) },
+    submit: (values) => command({ device_media: { device: device.id, ...values } }),
+  });

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: MIT
+import type { ComponentChildren } from "preact";
+import { command } from "../api";
+import * as field from "../fields";
+import { count, rate } from "../format";
+import { action, Actions, prompt } from "../forms";
+import { isReadOnly, mappingsOf, nameOf, type Cluster } from "../model";
+import type * as pb from "../proto";
+import { Item } from "../widgets";
+import { confirm } from "./common-prompts";
+
+const LIMIT_MAX = 2 ** 40;
+const UNLIMITED: pb.Limits = { iops: 0, bytes_per_s: 0, iops_per_gib: 0, bytes_per_s_per_gib: 0 };
+const ACCESS: field.Option<boolean>[] = [
+  [false, "Read-write"],
+  [true, "Read-only"],
+];
+
+export function map(cluster: Cluster, volume: pb.Volume) {
+  const others = mappingsOf(cluster, volume);
+  const shared = others.length > 0;
+  return prompt({
+    title: `Map ${volume.name}`,
+    verb: "Map",
+    danger: shared,
+    text: shared && (
+      <p class="notice warn">
+        This volume is already mapped. Clients that share it without coordination will corrupt its data.
+      </p>
+    ),
+    fields: {
+      sdc: field.choice(
+        "Client",
+        field.named(cluster.map.sdcs.filter(({ id }) => !others.some(({ sdc }) => sdc === id))),
+      ),
+      read_only: field.choice("Access", ACCESS.slice(isReadOnly(volume) ? 1 : 0)),
+    },
+    submit: (values) => command({ map: { volume: volume.id, shared, ...values } }),
+  });
+}
+
+function limits(cluster: Cluster, mapping: pb.Mapping) {
+  const now = mapping.limits ?? UNLIMITED;
+  const common = { zero: "Unlimited", max: LIMIT_MAX };
+  return prompt({
+    title: `Limits of ${nameOf(cluster, mapping.sdc)} on ${nameOf(cluster, mapping.volume)}`,
+    verb: "Set limits",
+    edits: true,
+    text: "Where a limit is given both ways, the lower one counts.",
+    fields: {
+      iops: field.number("IOPS", { ...common, current: now.iops, min: 10 }),
+      iops_per_gib: field.number("IOPS per GiB of the volume", { ...common, current: now.iops_per_gib }),
+      bytes_per_s: field.rate("Bandwidth", { ...common, current: now.bytes_per_s, min: 2 ** 20 }),
+      bytes_per_s_per_gib: field.rate("Bandwidth per GiB", { ...common, current: now.bytes_per_s_per_gib }),
+    },
+    submit: (_, changed) =>
+      command({
+        map_set: {
+          mapping: mapping.id,
+          limits: changed,
+          has_iops: "iops" in changed,
+          has_iops_per_gib: "iops_per_gib" in changed,
+          has_bytes_per_s: "bytes_per_s" in changed,
+          has_bytes_per_s_per_gib: "bytes_per_s_per_gib" in changed,
+        },
+      }),
+  });
+}
+
+const unmap = (cluster: Cluster, { volume, sdc }: pb.Mapping) =>
+  confirm(
+    `Unmap ${nameOf(cluster, volume)} from ${nameOf(cluster, sdc)}?`,
+    "Unmap",
+    "The client's I/O to this volume will fail immediately. Unmount it first.",
+    { unmap: { volume, sdc } },
+    true,
+  );
+
+function describe(mapping: pb.Mapping) {
+  const { iops, iops_per_gib, bytes_per_s, bytes_per_s_per_gib } = mapping.limits ?? UNLIMITED;
+  const given = [
+    iops && `${count(iops)} IOPS`,
+    iops_per_gib && `${count(iops_per_gib)} IOPS per GiB`,
+    bytes_per_s && rate(bytes_per_s),
+    bytes_per_s_per_gib && `${rate(bytes_per_s_per_gib)} per GiB`,
+  ].filter(Boolean);
+  return `${mapping.read_only ? "Read-only" : "Read-write"}, ${given.join(", ") || "no limits"}`;
+}
+
+export function MappingItem(props: { cluster: Cluster; mapping: pb.Mapping; title: ComponentChildren }) {
+  const { cluster, mapping } = props;
+  const actions = [
+    action("Limits", "frontend", () => limits(cluster, mapping)),
+    action("Unmap", "frontend", () => unmap(cluster, mapping)),
+  ];
+  return (
+    <Item title={props.title} aside={<Actions list={actions} />}>
+      <span class="muted">{describe(mapping)}</span>
+    </Item>
+  );
+}

@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: MIT
+import type { ComponentChildren } from "preact";
+import { Charts } from "../chart";
+import { bytes, count, duration, exactDuration, micros, rate, yesNo } from "../format";
+import { action, Actions, type ActionList, type Prompt } from "../forms";
+import { byId, deviceStats, known, poolLabel, poolStatus, replicasOf, thresholdsOf } from "../model";
+import type { Cluster, PageProps } from "../model";
+import type * as pb from "../proto";
+import { badge, ioColumns, numeric, Table, type Column } from "../table";
+import { Back, Card, DataMovement, Facts, Link, Usage } from "../widgets";
+import { confirm, labelOf, MEDIA, remove, rename } from "./common-prompts";
+import * as prompts from "./pool-prompts";
+
+const DAY_S = 86400;
+const SOON_S = 14 * DAY_S;
+const HORIZON_S = 5 * 365 * DAY_S;
+
+function poolState(cluster: Cluster, pool: pb.Pool) {
+  const status = poolStatus(cluster, pool.id);
+  if (status?.failed_pgs) return "blocked";
+  if (status?.degraded_pgs) return "degraded";
+  if (status?.maintenance_pgs) return "maintenance";
+  return status?.capacity?.usable ? "healthy" : "waiting";
+}
+
+function Forecast({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
+  const capacity = known(poolStatus(cluster, pool.id)?.capacity);
+  const trend = cluster.forecasts.find((each) => each.pool === pool.id);
+  if (!capacity?.usable) return null;
+  if (!capacity.free) return <span class="problem">Full.</span>;
+  if (!trend) return <span class="muted">The forecast needs ten minutes of history.</span>;
+  const left = trend.bytesPerSecond > 0 ? capacity.free / trend.bytesPerSecond : Infinity;
+  const basis = `over the last ${duration(trend.basisSeconds)}`;
+  if (left > HORIZON_S) return <span class="muted">Not full within five years, at the trend {basis}.</span>;
+  return (
+    <span class={left < SOON_S ? "problem" : "muted"}>
+      Full in about {duration(left)}, at {bytes(trend.bytesPerSecond * DAY_S)} a day {basis}.
+    </span>
+  );
+}
+
+export function PoolUsage({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
+  const capacity = known(poolStatus(cluster, pool.id)?.capacity);
+  if (!capacity) return <span class="muted">Usage is not reported yet.</span>;
+  return (
+    <>
+      <Usage used={capacity.usable - capacity.free} total={capacity.usable} {...thresholdsOf(cluster, pool)} />
+      <span>
+        {bytes(capacity.free)} free of {bytes(capacity.usable)}. <Forecast cluster={cluster} pool={pool} />
+      </span>
+    </>
+  );
+}
+
+function describePolicy(policy: pb.Policy | null) {
+  const kind = policy?.kind ?? "POLICY_UNLIMITED";
+  const parts = [
+    labelOf(prompts.POLICIES, kind),
+    kind !== "POLICY_UNLIMITED" && `${policy?.concurrent_per_device} at a time`,
+    /APP|BW/.test(kind) && rate((policy?.bw_kib_per_s ?? 0) * 1024),
+    policy?.max_p99_us && `p99 within ${micros(policy.max_p99_us)}`,
+  ];
+  return parts.filter(Boolean).join(", ");
+}
+
+function scrubProgress(cluster: Cluster, pool: pb.Pool) {
+  const all = cluster.map.devices.filter((each) => each.pool === pool.id).map(({ id }) => deviceStats(cluster, id));
+  const sum = (key: "scrub_done" | "scrub_total") => all.reduce((total, stats) => total + (stats?.[key] ?? 0), 0);
+  return `${bytes(sum("scrub_done"))} of ${bytes(sum("scrub_total"))}`;
+}
+
+const Group = (props: { title: string; actions: ActionList; of: Record<string, ComponentChildren> }) => (
+  <Card title={props.title} aside={<Actions list={props.actions} />}>
+    <Facts of={props.of} />
+  </Card>
+);
+
+function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
+  const edit = (label: string, prompt: (pool: pb.Pool) => Prompt) => action(label, "backend", () => prompt(pool));
+  const scrubNow = () =>
+    confirm(`Scrub ${pool.name} now?`, "Start", "All replicas are read and compared, within the bandwidth limit.", {
+      scrub: { pool: pool.id, start: true },
+    });
+  const [budget, scrub, alerts] = [prompts.budgetOf(pool), prompts.scrubOf(pool), thresholdsOf(cluster, pool)];
+  return (
+    <div class="grid wide">
+      <Group
+        title="Settings"
+        actions={[edit("Edit settings", prompts.settings), edit("Alerts", () => prompts.thresholds(cluster, pool))]}
+        of={{
+          Spare: `${pool.spare_pct}%`,
+          "Rebuild grace period": exactDuration(pool.rebuild_grace_ms / 1000),
+          "Deleted volumes": pool.undelete_s ? `Kept for ${exactDuration(pool.undelete_s)}` : "Not kept",
+          Overprovisioning: `Up to ${prompts.overprovisionOf(pool)} times`,
+          "Capacity alerts": `${alerts.high}% and ${alerts.critical}%`,
+        }}
+      />
+      <Group
+        title="Layout"
+        actions={[edit("Replicas", prompts.layout), edit("Media", prompts.media)]}
+        of={{
+          Replicas: replicasOf(pool),
+          Sites: pool.sites.length > 0 && pool.sites.join(", "),
+          "Preferred site": pool.preferred_site || false,
+          "Placement groups": count(pool.pg_count),
+          "Media type": labelOf(MEDIA, pool.media),
+          "Encryption required": yesNo(pool.require_encryption),
+        }}
+      />
+      <Group
+        title="Policies"
+        actions={[
+          edit("Rebuild policy", () => prompts.policy(pool, "rebuild")),
+          edit("Rebalance policy", () => prompts.policy(pool, "rebalance")),
+        ]}
+        of={{ Rebuild: describePolicy(pool.rebuild), Rebalance: describePolicy(pool.rebalance) }}
+      />
+      <Group
+        title="Disk health"
+        actions={[edit("Scrubbing", prompts.scrub), edit("Scrub now", scrubNow), edit("Eviction", prompts.eviction)]}
+        of={{
+          Scrub: scrub.paused ? "Paused" : `Every ${exactDuration(scrub.period_s)}, ${rate(scrub.bw_kib_per_s * 1024)}`,
+          "This pass": scrubProgress(cluster, pool),
+          "Evict for errors": budget.errors_per_hour ? `At ${count(budget.errors_per_hour)} an hour` : "Never",
+          "Evict if slow": budget.slow_times
+            ? `${budget.slow_times} times, for ${exactDuration(budget.slow_s)}`
+            : "Never",
+        }}
+      />
+    </div>
+  );
+}
+
+function Details({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
+  const status = poolStatus(cluster, pool.id);
+  const capacity = known(status?.capacity);
+  const actions = [
+    action("Rename", "backend", () => rename("KIND_POOL", pool)),
+    action("Remove", "backend", () =>
+      remove("KIND_POOL", pool, "Only a pool without volumes and disks can be removed."),
+    ),
+  ];
+  return (
+    <>
+      <Back to="pools" />
+      <Card title={poolLabel(cluster, pool)} badge={poolState(cluster, pool)} aside={<Actions list={actions} />}>
+        <PoolUsage cluster={cluster} pool={pool} />
+        <Facts
+          of={{
+            Raw: capacity && bytes(capacity.raw),
+            Used: capacity && bytes(capacity.used),
+            Provisioned: capacity && bytes(capacity.provisioned),
+            "Held by deleted data": capacity && bytes(capacity.reclaimable),
+            "Degraded PGs": status && count(status.degraded_pgs),
+            "Unavailable PGs": status && count(status.failed_pgs),
+            "Rebuild starts in": !!status?.rebuild_in_s && duration(status.rebuild_in_s),
+          }}
+        />
+      </Card>
+      <Settings cluster={cluster} pool={pool} />
+      <DataMovement work={cluster.status.work.filter((job) => job.pool === pool.id)} />
+      <Charts pool={pool.id} />
+    </>
+  );
+}
+
+export function Pools({ cluster, id }: PageProps) {
+  const selected = byId(cluster.map.pools, id);
+  const amount = (title: string, key: "usable" | "used" | "free" | "provisioned") =>
+    numeric<pb.Pool>(
+      title,
+      (pool) => known(poolStatus(cluster, pool.id)?.capacity)?.[key] ?? -1,
+      (value) => (value < 0 ? "–" : bytes(value)),
+    );
+  const columns: Column<pb.Pool>[] = [
+    {
+      title: "Name",
+      value: (pool) => poolLabel(cluster, pool),
+      render: (pool) => <Link to="pools" id={pool.id} name={poolLabel(cluster, pool)} />,
+    },
+    badge("State", (pool) => poolState(cluster, pool)),
+    numeric("Replicas", replicasOf, String),
+    amount("Usable", "usable"),
+    amount("Used", "used"),
+    amount("Free", "free"),
+    amount("Provisioned", "provisioned"),
+    ...ioColumns(cluster),
+  ];
+  if (selected) return <Details cluster={cluster} pool={selected} />;
+  const create = action("Create pool", "backend", () => prompts.create(cluster), { primary: true });
+  return (
+    <Table noun="pools" rows={cluster.map.pools} columns={columns} rowKey={(pool) => pool.id} actions={[create]} />
+  );
+}

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: MIT
+import { bytes } from "../format";
+import { action, Actions } from "../forms";
+import { byId, deviceState, deviceStats, nameOf, sdsState, type Cluster, type Named, type PageProps } from "../model";
+import type * as pb from "../proto";
+import { factsOf, ioColumns } from "../table";
+import { Back, Badge, Card, Facts, Item, Link, Usage } from "../widgets";
+import { cancelRemoval, drain, remove, rename, setSite } from "./common-prompts";
+import { DiskTable } from "./disks";
+import { EventsOf } from "./events";
+import { Mdms } from "./mdms";
+import * as prompts from "./server-prompts";
+
+const inMaintenance = (sds: pb.Sds) => sds.maintenance !== "MAINTENANCE_NONE" && !sds.maintenance_ends;
+
+const maintenance = (kind: pb.Kind, target: Named, members: pb.Sds[]) =>
+  members.every(inMaintenance)
+    ? action("Exit maintenance", "backend", () => prompts.exitMaintenance(kind, target))
+    : action("Enter maintenance", "backend", () => prompts.enterMaintenance(kind, target));
+
+function Disk({ cluster, device }: { cluster: Cluster; device: pb.Device }) {
+  const stats = deviceStats(cluster, device.id);
+  const state = deviceState(device);
+  return (
+    <div class="device">
+      <div class="row">
+        <Link to="disks" id={device.id} />
+        {state !== "up" && <Badge state={state} />}
+        {state === "up" && !!stats?.recent_errors && <span class="badge warn">{stats.recent_errors} errors</span>}
+        <span class="muted">
+          {stats ? bytes(stats.used) : "–"} of {bytes(device.capacity)}
+        </span>
+      </div>
+      <Usage used={stats?.used} total={device.capacity} />
+    </div>
+  );
+}
+
+function Server({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
+  return (
+    <Item title={<Link to="servers" id={sds.id} />} aside={<Badge state={sdsState(cluster, sds)} />}>
+      <span class="muted">{sds.control_address}</span>
+      {cluster.map.devices
+        .filter((device) => device.sds === sds.id)
+        .map((device) => (
+          <Disk key={device.id} cluster={cluster} device={device} />
+        ))}
+    </Item>
+  );
+}
+
+function FaultSet({ cluster, domain, set }: { cluster: Cluster; domain: pb.Domain; set?: pb.FaultSet }) {
+  const members = cluster.map.sdss.filter((sds) => sds.domain === domain.id && sds.fault_set === (set?.id ?? 0));
+  const actions = set && [
+    members.length > 0 && maintenance("KIND_FAULT_SET", set, members),
+    action("Rename", "backend", () => rename("KIND_FAULT_SET", set)),
+    action("Site", "backend", () => setSite("KIND_FAULT_SET", set)),
+    !members.length && action("Remove", "backend", () => remove("KIND_FAULT_SET", set, "It has no servers.")),
+  ];
+  if (!set && !members.length) return null;
+  return (
+    <Card title={set ? `Fault set ${set.name}` : "No fault set"} aside={set?.site && `Site ${set.site}`}>
+      {!members.length && <p class="muted">No servers.</p>}
+      {members.map((sds) => (
+        <Server key={sds.id} cluster={cluster} sds={sds} />
+      ))}
+      {actions && (
+        <div class="item row">
+          <Actions of={set.name} list={actions} />
+        </div>
+      )}
+    </Card>
+  );
+}
+
+function Domain({ cluster, domain }: { cluster: Cluster; domain: pb.Domain }) {
+  const { fault_sets, sdss, pools } = cluster.map;
+  const empty = ![...fault_sets, ...sdss, ...pools].some((each) => each.domain === domain.id);
+  const actions = [
+    action("Rename", "backend", () => rename("KIND_DOMAIN", domain)),
+    empty && action("Remove", "backend", () => remove("KIND_DOMAIN", domain, "It is empty.")),
+  ];
+  return (
+    <>
+      <header class="row">
+        <h2>Protection domain {domain.name}</h2>
+        <Actions of={domain.name} list={actions} />
+      </header>
+      <div class="grid tiles">
+        {[...fault_sets.filter((set) => set.domain === domain.id), undefined].map((set) => (
+          <FaultSet key={set?.id} cluster={cluster} domain={domain} set={set} />
+        ))}
+      </div>
+    </>
+  );
+}
+
+function Details({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
+  const actions = [
+    maintenance("KIND_SDS", sds, [sds]),
+    action("Rename", "backend", () => rename("KIND_SDS", sds)),
+    action("Fault set", "backend", () => prompts.setFaultSet(cluster, sds)),
+    sds.leaving && action("Cancel removal", "backend", () => cancelRemoval("KIND_SDS", sds)),
+    action("Remove", "backend", () => drain("KIND_SDS", "server", sds)),
+  ];
+  return (
+    <>
+      <Back to="servers" />
+      <Card title={sds.name} badge={sdsState(cluster, sds)} aside={<Actions list={actions} />}>
+        <Facts
+          of={{
+            Address: sds.control_address,
+            "Protection domain": nameOf(cluster, sds.domain),
+            "Fault set": nameOf(cluster, sds.fault_set) || "None",
+            ...factsOf(ioColumns(cluster), sds),
+          }}
+        />
+      </Card>
+      <DiskTable cluster={cluster} sds={sds} />
+      <EventsOf cluster={cluster} object={`sds:${sds.name}`} />
+    </>
+  );
+}
+
+export function Servers({ cluster, id }: PageProps) {
+  const sds = byId(cluster.map.sdss, id);
+  const actions = [
+    action("Add domain", "backend", prompts.addDomain),
+    action("Add fault set", "backend", () => prompts.addFaultSet(cluster)),
+    action("Add server", "backend", () => prompts.addServer(cluster), { primary: true }),
+  ];
+  if (sds) return <Details cluster={cluster} sds={sds} />;
+  return (
+    <>
+      <Actions list={actions} />
+      <Mdms cluster={cluster} />
+      {cluster.map.domains.map((domain) => (
+        <Domain key={domain.id} cluster={cluster} domain={domain} />
+      ))}
+    </>
+  );
+}

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: MIT
+import { command, toggle, type Draft } from "../api";
+import * as field from "../fields";
+import { dateTime, listed, plural } from "../format";
+import { prompt } from "../forms";
+import { mappingsOf, nowMs, type Cluster } from "../model";
+import type * as pb from "../proto";
+import { confirm, volumeNames } from "./common-prompts";
+import { retention } from "./volume-prompts";
+
+const WEEKDAYS = ["", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
+const NAMED_INTERVALS: field.Texts = { hourly: "1h", daily: "1d", weekly: "1w" };
+
+const access = (current?: boolean) =>
+  field.choice(
+    "Access",
+    [
+      [true, "Read-only"],
+      [false, "Writable"],
+    ],
+    { current, hint: "The console proposes read-only snapshots; the CLI makes writable ones by default." },
+  );
+
+function secureFor(cluster: Cluster, label: string, zero: string): field.Field<number> {
+  const period = field.protection(label, { zero, hint: "Until then nobody can delete or change it." });
+  const parse = async (text: string) => {
+    const { value, preview } = await period.parse(text);
+    const end = dateTime(nowMs(cluster) + value * 1000);
+    return { value, preview: value ? `${preview}: until ${end}. This cannot be shortened.` : "" };
+  };
+  return { ...period, parse };
+}
+
+export const snapshot = (cluster: Cluster, volume: pb.Volume) =>
+  prompt({
+    title: `Snapshot of ${volume.name}`,
+    verb: "Take snapshot",
+    fields: {
+      name: field.name("Name", { empty: "Automatic" }),
+      read_only: access(),
+      secure_s: secureFor(cluster, "Secure for", "Not secure"),
+    },
+    submit: ({ name, ...values }) => command({ snapshot: { defs: [{ volume: volume.id, name }], ...values } }),
+  });
+
+export const snapshotGroup = (cluster: Cluster) =>
+  prompt({
+    title: "Snapshot a consistency group",
+    verb: "Take snapshots",
+    text: "All volumes are captured at the same instant.",
+    fields: {
+      volumes: volumeNames(cluster),
+      read_only: access(),
+      secure_s: secureFor(cluster, "Secure for", "Not secure"),
+    },
+    submit: ({ volumes, ...values }) =>
+      command({ snapshot: { defs: volumes.map((volume) => ({ volume })), ...values } }),
+  });
+
+export const protect = (cluster: Cluster, volume: pb.Volume) =>
+  prompt({
+    title: `Protect ${volume.name}`,
+    verb: "Save",
+    edits: true,
+    fields: {
+      read_only: field.checkbox("Read-only", { current: volume.read_only }),
+      locked: field.onlyIf(
+        volume.policy > 0,
+        field.checkbox("Locked", {
+          current: volume.locked,
+          hint: "Its policy does not expire it until it is unlocked.",
+        }),
+      ),
+      secure_s: secureFor(cluster, "Secure from now for", "Unchanged"),
+    },
+    submit: (_, { read_only, locked, secure_s }) =>
+      command({ snapshot_set: { volume: volume.id, read_only: toggle(read_only), locked: toggle(locked), secure_s } }),
+  });
+
+export const clone = (source: pb.Volume) =>
+  prompt({
+    title: `Clone ${source.name}`,
+    verb: "Clone",
+    fields: { name: field.name("Name of the new volume") },
+    submit: ({ name }) => command({ snapshot: { defs: [{ volume: source.id, name }], clone: true } }),
+  });
+
+export const revert = (cluster: Cluster, volume: pb.Volume, source: pb.Volume) =>
+  prompt({
+    title: `Revert ${volume.name}?`,
+    verb: "Revert",
+    danger: true,
+    text: `Its current data will be replaced by that of ${source.name}, created
+      ${dateTime(source.created_unix_s * 1000)}. ${retention(cluster, volume).replace(/^It /, "The current data ")}`,
+    fields: { confirmation: field.confirmation("volume", volume.name) },
+    submit: () => command({ revert: { volume: volume.id, source: source.id } }),
+  });
+
+export const removeGroup = (cluster: Cluster, members: pb.Volume[]) =>
+  confirm(
+    `Delete ${members.length} snapshots?`,
+    "Delete group",
+    `This deletes ${listed(
+      members.map(({ name }) => name),
+      10,
+    )}. ${retention(cluster, members[0]!)}`,
+    { volume_delete: { group: members[0]?.group } },
+    true,
+  );
+
+/** "02:00" or "Sun 02:00"; empty without a schedule. */
+export function timeOfDay(schedule?: pb.Schedule | null) {
+  const time = new Date((schedule?.at_s ?? 0) * 1000).toISOString().slice(11, 16);
+  return schedule ? `${WEEKDAYS[schedule.weekday]} ${time}`.trim() : "";
+}
+
+function readTimeOfDay(text: string) {
+  const [, day = "", hour, minute] = /^(?:([a-z]{3})[a-z]*[ ,]+)?([01]?\d|2[0-3]):([0-5]\d)$/i.exec(text) ?? [];
+  const weekday = WEEKDAYS.findIndex((each) => each.toLowerCase() === day.toLowerCase());
+  if (!hour || weekday < 0) field.fail("Give a time of day, such as 02:00 or Sun 23:30");
+  return { weekday, at_s: Number(hour) * 3600 + Number(minute) * 60 };
+}
+
+function policyFields(policy?: pb.SnapshotPolicy) {
+  const interval = field.seconds("Interval", { current: policy?.interval_s, initial: 3600 });
+  const level = (text: string) =>
+    /^[1-9]\d{0,8}$/.test(text) ? Number(text) : field.fail("Give whole numbers above 0, separated by commas");
+  const keep = field.list("Snapshots to keep per level", level, {
+    current: policy?.keep,
+    initial: [24, 7],
+    hint: "With an interval of 1 h, “24, 7” keeps 24 hourly and 7 daily snapshots.",
+  });
+  const zone = policy?.schedule?.zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
+  return {
+    interval_s: { ...interval, parse: (text: string) => interval.parse(NAMED_INTERVALS[text.toLowerCase()] ?? text) },
+    keep: {
+      ...keep,
+      parse: async (text: string) => {
+        const { value } = await keep.parse(text);
+        return { value, preview: `${plural(value.length, "level")}, keeping ${listed(value.map(String), 16)}` };
+      },
+    },
+    at: field.text("Time of day", { current: timeOfDay(policy?.schedule), empty: "Any" }, readTimeOfDay),
+    zone: field.when((texts) => !!texts.at?.trim(), field.zone("Time zone", zone)),
+    read_only: access(policy?.read_only),
+    secure: field.checkbox("Secure", {
+      current: policy?.secure,
+      hint: "Nobody can delete a snapshot before it expires.",
+    }),
+  };
+}
+
+const scheduleOf = (at: string, zone?: Draft<pb.Schedule>) => (at ? { ...readTimeOfDay(at), ...zone } : {});
+
+export const createPolicy = () =>
+  prompt({
+    title: "Create snapshot policy",
+    verb: "Create",
+    fields: { name: field.name(), ...policyFields() },
+    submit: ({ at, zone, read_only, secure, ...values }) =>
+      command({
+        snapshot_policy: {
+          ...values,
+          action: "SNAPSHOT_POLICY_CREATE",
+          read_only: toggle(read_only),
+          secure: toggle(secure),
+          schedule: at ? scheduleOf(at, zone) : null,
+        },
+      }),
+  });
+
+/** How many snapshots the policy would delete with this retention; see ash_schedule_lifetime(). */
+function expiring(cluster: Cluster, policy: pb.SnapshotPolicy, keep: number[]) {
+  const lifetime = (seq: number) => keep.reduce((stride, level) => (seq % stride ? stride : stride * level), 1);
+  return cluster.map.volumes.filter(
+    (each) =>
+      each.policy === policy.id &&
+      !(each.locked || each.secure_until_unix_s || mappingsOf(cluster, each).length) &&
+      policy.published - each.policy_seq > lifetime(each.policy_seq),
+  ).length;
+}
+
+export function editPolicy(cluster: Cluster, policy: pb.SnapshotPolicy) {
+  const doomed = (texts: field.Texts) => {
+    const keep = (texts.keep ?? "").split(",").map(Number);
+    return keep.every(Boolean) && keep.join() !== policy.keep.join() ? expiring(cluster, policy, keep) : 0;
+  };
+  return prompt({
+    title: `Edit ${policy.name}`,
+    verb: "Save",
+    edits: true,
+    fields: {
+      ...policyFields(policy),
+      expire: field.when((texts) => doomed(texts) > 0, field.checkbox("Delete the snapshots beyond the new retention")),
+    },
+    submit: ({ at, zone, keep, expire }, changed) => {
+      if (expire === false)
+        throw new Error(
+          `This deletes ${plural(expiring(cluster, policy, keep), "snapshot")} for good. Confirm it above.`,
+        );
+      return command({
+        snapshot_policy: {
+          action: "SNAPSHOT_POLICY_SET",
+          policy: policy.id,
+          interval_s: changed.interval_s,
+          keep: changed.keep,
+          read_only: toggle(changed.read_only),
+          secure: toggle(changed.secure),
+          schedule: "at" in changed || "zone" in changed ? scheduleOf(at, zone) : null,
+        },
+      });
+    },
+  });
+}
+
+export function pausePolicy({ id, name, paused }: pb.SnapshotPolicy) {
+  const verb = paused ? "Resume" : "Pause";
+  const text = paused
+    ? "The next snapshot is taken at the next interval."
+    : "No snapshots are taken until it is resumed.";
+  return confirm(`${verb} ${name}?`, verb, text, {
+    snapshot_policy: { action: "SNAPSHOT_POLICY_SET", policy: id, paused: toggle(!paused) },
+  });
+}
+
+export const removePolicy = ({ id, name }: pb.SnapshotPolicy) =>
+  confirm(
+    `Remove ${name}?`,
+    "Remove",
+    "Only a policy without volumes can be removed.",
+    { snapshot_policy: { action: "SNAPSHOT_POLICY_DELETE", policy: id } },
+    true,
+  );
+
+export const joinPolicy = (cluster: Cluster, volume: pb.Volume) =>
+  prompt({
+    title: `Schedule snapshots of ${volume.name}`,
+    verb: "Add to policy",
+    fields: { policy: field.choice("Policy", field.named(cluster.map.snapshot_policies)) },
+    submit: (values) =>
+      command({ snapshot_policy: { action: "SNAPSHOT_POLICY_ADD_VOLUME", volume: volume.id, ...values } }),
+  });
+
+export const leavePolicy = (volume: pb.Volume, policy: pb.SnapshotPolicy) =>
+  prompt({
+    title: `Remove ${volume.name} from ${policy.name}?`,
+    verb: "Leave policy",
+    danger: true,
+    fields: {
+      delete_snapshots: field.choice("Snapshots taken by the policy", [
+        [false, "Keep them"],
+        [true, "Delete them"],
+      ]),
+    },
+    submit: (values) =>
+      command({
+        snapshot_policy: { action: "SNAPSHOT_POLICY_REMOVE_VOLUME", policy: policy.id, volume: volume.id, ...values },
+      }),
+  });

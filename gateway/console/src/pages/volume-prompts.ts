@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: MIT
+import { command } from "../api";
+import * as field from "../fields";
+import { bytes, exactDuration } from "../format";
+import { prompt } from "../forms";
+import { byId, type Cluster } from "../model";
+import type * as pb from "../proto";
+import { poolOptions } from "./common-prompts";
+
+const MIB = 2 ** 20;
+const SIZE_MAX = 2 ** 50;
+
+/** What becomes of data that is deleted or replaced. */
+export function retention(cluster: Cluster, volume: pb.Volume) {
+  const seconds = byId(cluster.map.pools, volume.pool)?.undelete_s;
+  return seconds
+    ? `It can be restored from Deleted volumes for ${exactDuration(seconds)}.`
+    : "This cannot be undone, because the pool does not keep deleted volumes.";
+}
+
+export const create = (cluster: Cluster) =>
+  prompt({
+    title: "Create volume",
+    verb: "Create",
+    fields: {
+      name: field.name(),
+      size: field.size("Size", { min: MIB, max: SIZE_MAX, hint: "A volume can grow later, but not shrink." }),
+      pool: field.choice("Storage pool", poolOptions(cluster)),
+      thin: field.choice("Provisioning", [
+        [true, "Thin: allocate on write"],
+        [false, "Thick: reserve the full size"],
+      ]),
+    },
+    submit: (volume_add) => command({ volume_add }),
+  });
+
+export function resize(volume: pb.Volume) {
+  const absolute = field.size("New size", { current: volume.size, min: volume.size, max: SIZE_MAX });
+  const increase = field.size("", { min: MIB, max: SIZE_MAX - volume.size });
+  const parse = async (text: string) => {
+    if (!text.startsWith("+")) return await absolute.parse(text);
+    const { value, preview } = await increase.parse(text.slice(1));
+    return { value: volume.size + value, preview: `${preview} more: ${bytes(volume.size + value)}` };
+  };
+  return prompt({
+    title: `Resize ${volume.name}`,
+    verb: "Resize",
+    edits: true,
+    fields: { size: { ...absolute, parse, hint: "A size, or an increase such as +10 GiB. A volume cannot shrink." } },
+    submit: (values) => command({ volume_set: { volume: volume.id, ...values } }),
+  });
+}
+
+export const remove = (cluster: Cluster, volume: pb.Volume) =>
+  prompt({
+    title: `Delete ${volume.name}?`,
+    verb: "Delete",
+    danger: true,
+    text: retention(cluster, volume),
+    fields: {
+      mode: field.onlyIf(
+        cluster.map.volumes.some((each) => each.vtree === volume.vtree && each !== volume),
+        field.choice<pb.DeleteMode>("What to delete", [
+          ["DELETE_ONLY_ME", "Only this volume"],
+          ["DELETE_INCLUDING_DESCENDANTS", "This volume, its snapshots and clones"],
+          ["DELETE_DESCENDANTS_ONLY", "Only its snapshots and clones"],
+          ["DELETE_WHOLE_VTREE", "The whole tree, including its sources"],
+        ]),
+      ),
+      confirmation: field.confirmation("volume", volume.name),
+    },
+    // A cluster that has not enabled snapshots knows only the plain removal.
+    submit: ({ mode }) =>
+      command(
+        mode ? { volume_delete: { volume: volume.id, mode } } : { remove: { kind: "KIND_VOLUME", id: volume.id } },
+      ),
+  });
+
+export const undelete = (volume: pb.Volume) =>
+  prompt({
+    title: `Restore ${volume.name}`,
+    verb: "Restore",
+    text: "It returns without its mappings.",
+    fields: { name: field.name("Name", { current: volume.name }) },
+    submit: (_, changed) => command({ undelete: { volume: volume.id, ...changed } }),
+  });
+
+export const purge = (volume: pb.Volume) =>
+  prompt({
+    title: `Purge ${volume.name}?`,
+    verb: "Purge",
+    danger: true,
+    text: "Its capacity is freed. This cannot be undone.",
+    fields: { confirmation: field.confirmation("volume", volume.name) },
+    submit: () => command({ undelete: { volume: volume.id, purge: true } }),
+  });

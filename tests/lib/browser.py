@@ -1,0 +1,139 @@
+# SPDX-License-Identifier: MIT
+"""Drives the console in Chromium. Screenshots go to build/screenshots."""
+import contextlib
+import os
+import pathlib
+import shutil
+import subprocess
+
+from lib.env import BIN, ROOT
+from lib.wait import wait_until
+
+BUILD = pathlib.Path(BIN).parent
+AXE = pathlib.Path(ROOT, "gateway/console/node_modules/axe-core/axe.min.js")
+ENTER, ESCAPE = "\ue007", "\ue00c"
+CHROMIUM_FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
+                  "--disable-component-update", "--disable-sync", "--no-proxy-server", "--hide-scrollbars",
+                  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+
+
+@contextlib.contextmanager
+def chromium():
+    # Imported here because the default suite collects the tests without Selenium installed.
+    from selenium import webdriver
+    from selenium.webdriver.chrome.service import Service
+    subprocess.run([f"{ROOT}/gateway/console/run", "build", BUILD], check=True, timeout=900)
+    options = webdriver.ChromeOptions()
+    options.binary_location = shutil.which("chromium")
+    options.ignore_local_proxy_environment_variables()
+    for flag in CHROMIUM_FLAGS + (["--no-sandbox"] if os.geteuid() == 0 else []):
+        options.add_argument(flag)
+    with webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options) as driver:
+        yield driver
+
+
+class Page:
+    def __init__(self, driver):
+        self.driver = driver
+        self.resize(1280)
+
+    def resize(self, width):
+        self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
+                                    {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": False})
+
+    def wait(self, what, test, seconds=6):
+        try:
+            return wait_until(what, seconds, test, pause=0.1)
+        except AssertionError as error:
+            raise AssertionError(f"{error}; the page shows:\n{self.text()}") from None
+
+    def all(self, xpath):
+        return self.driver.find_elements("xpath", xpath)
+
+    def find(self, xpath):
+        return self.wait(xpath, lambda: self.all(xpath))[0]
+
+    def text(self):
+        return self.driver.execute_script("return document.body.innerText")
+
+    def shows(self, text, seconds=6):
+        self.wait(text, lambda: text in self.text(), seconds)
+
+    def lacks(self, text, seconds=6):
+        self.wait(f"the end of {text}", lambda: text not in self.text(), seconds)
+
+    def press(self, *labels, scope=""):
+        """Uses the keyboard, so the tests also show that no mouse is needed."""
+        for label in labels:
+            self.find(f"{scope}//*[self::a or self::button][.='{label}' or @aria-label='{label}']"
+                      "[not(@disabled)]").send_keys(ENTER)
+
+    def go(self, title, *labels):
+        self.press(title, scope="//nav")
+        self.find(f"//h1[.='{title}']")
+        self.wait("the list", lambda: not self.all("//a[@class='back']"))
+        self.press(*labels, scope="//main")
+
+    def fill(self, **values):
+        """A select takes the start of an option's text, and a checkbox a bool."""
+        for name, value in values.items():
+            field = self.find(f"//*[@name='{name}']")
+            if isinstance(value, bool):
+                field.send_keys("" if field.is_selected() == value else " ")
+            elif field.tag_name == "select":
+                field.find_element("xpath", f"option[starts-with(., '{value}')]").click()
+            else:
+                field.send_keys("\ue009a\ue000\ue003", value)  # selects all, and deletes it
+
+    def confirm(self, label=None):
+        self.find(f"//dialog//button[.='{label}']" if label else "//dialog//button[@type='submit']").send_keys(ENTER)
+        self.wait("the dialog to close", lambda: not self.all("//dialog"))
+
+    def do(self, button, **values):
+        """Completes the dialog of a button."""
+        self.press(button, scope="//main")
+        self.fill(**values)
+        self.confirm()
+
+    def secret(self, button, **values):
+        """Completes a dialog that ends with a token, and returns that."""
+        self.press(button, scope="//main")
+        self.fill(**values)
+        self.find("//dialog//button[@type='submit']").send_keys(ENTER)
+        token = self.find("//dialog//textarea[@readonly]").get_attribute("value")
+        self.confirm("Close")
+        return token
+
+    def cancel(self):
+        self.find("//dialog//button").send_keys(ESCAPE)
+        self.wait("the dialog to close", lambda: not self.all("//dialog"))
+
+    def sign_in(self, api, login=None):
+        name, password = login or api.login
+        self.driver.delete_all_cookies()
+        self.driver.get(api.url)
+        self.fill(username=name, password=password + ENTER)
+        self.shows("Dashboard")
+
+    def violations(self):
+        if not self.driver.execute_script("return !!window.axe"):
+            self.driver.execute_script(AXE.read_text())
+        return self.driver.execute_async_script("""
+            axe.run({resultTypes: ['violations']}).then(({violations}) => arguments[0](violations
+                .filter(({impact}) => impact === 'serious' || impact === 'critical')
+                .map(({id, nodes}) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`)))""")
+
+    def inspect(self, name):
+        """Saves the page in both widths and themes. Returns what is cut off, and axe-core's serious findings."""
+        problems = []
+        (BUILD / "screenshots").mkdir(exist_ok=True)
+        for width, theme in ((390, "light"), (390, "dark"), (1280, "dark"), (1280, "light")):
+            self.resize(width)
+            self.driver.execute_async_script("document.documentElement.dataset.theme = arguments[0];"
+                                             "requestAnimationFrame(() => setTimeout(arguments[1], 50))", theme)
+            self.driver.save_screenshot(f"{BUILD}/screenshots/{name}-{width}-{theme}.png")
+            found = self.violations() + self.driver.execute_script("""
+                return [document.documentElement, ...document.querySelectorAll('.scroll')]
+                    .filter((each) => each.scrollWidth > each.clientWidth).map((each) => `cut off: ${each.tagName}`)""")
+            problems += [f"{name} at {width} px, {theme}: {problem}" for problem in found]
+        return problems

@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""Media types and caches through the ScaleIO API and scli."""
+"""Media types and caches through the ScaleIO API and scli, checked with the `ashlar` command."""
+import pathlib
+
 import pytest
 
 from lib.cluster import DevCluster
 from lib.gateway import SMALL, Api, Scli
+from lib.wait import wait_until
 
 POOL = "--protection_domain_name pd1 --storage_pool_name pool1"
 
@@ -43,11 +46,41 @@ def test_media_types(api, scli):
 def test_ram_cache(api, scli):
     sds = api.id_of("Sds", "sds1")
     shown = "--query_properties --object_type SDS --object_id " + sds + " --properties RMCACHE_ENABLED,RMCACHE_SIZE"
+
+    def wait_for_size(kib):
+        wait_until("the SDS", 30, lambda: api.statistics("Sds", sds)["rmcacheSizeInKb"] == pytest.approx(kib, rel=0.1))
     scli("--set_sds_rmcache_size --sds_name sds1 --rmcache_size_mb 32")
     scli(shown, r"No\s+RMCACHE_SIZE +32.0 MB")
     scli("--enable_sds_rmcache --sds_name sds1")
     scli(shown + ",DEVICE_ID_LIST", r"Yes\s+RMCACHE_SIZE +32.0 MB")
+    wait_for_size(32 << 10)
     scli("--set_sds_rmcache_size --sds_name sds1 --rmcache_size_mb 1", "16 MiB", 7)
     scli(f"--set_rmcache_usage {POOL} --dont_use_rmcache")
+    wait_for_size(0)
     scli("--disable_sds_rmcache --sds_name sds1")
     scli(shown, r"No\s+RMCACHE_SIZE +32.0 MB")
+
+
+@pytest.mark.full
+def test_flash_cache(cluster, api, scli):
+    pool, sds = api.id_of("StoragePool", "pool1"), api.id_of("Sds", "sds2")
+    path = pathlib.Path(cluster.logs, "flash.img")
+    with path.open("wb") as file:
+        file.truncate(1 << 30)
+
+    def wait_for_users(count):
+        wait_until("the cache", 30, lambda: [(len(cache["cachedDeviceIds"]), cache["deviceState"], cache["errorState"])
+                                             for cache in api.all("RfcacheDevice")] == [(count, "Normal", "None")])
+        assert api.show("Sds", sds)["rfcacheEnabled"] == bool(count)
+    api.act("StoragePool", pool, "enableRfcache")
+    scli(f"--add_sds_rfcache_device --sds_name sds2 --rfcache_device_path {path}")
+    wait_for_users(1)
+    scli("--query_properties --object_type RFCACHE_DEVICE --all_objects --properties ORIGINAL_PATH,SDS_ID",
+         rf"{path}\s+SDS_ID +{sds}")
+    assert [cache["mode"] for cache in cluster.ashlar("cache", "list")["caches"] if cache["path"]] == ["read"]
+    scli("--disable_sds_rfcache --sds_name sds2")
+    wait_for_users(0)
+    scli("--enable_sds_rfcache --sds_name sds2")
+    wait_for_users(1)
+    scli(f"--remove_sds_rfcache_device --sds_name sds2 --rfcache_device_path {path}")
+    assert api.all("RfcacheDevice") == []

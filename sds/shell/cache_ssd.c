@@ -80,6 +80,7 @@ static int write_shares(int fd, const struct sds_ssd_label *label)
 		err = write_block(fd, 0, block);
 	return err || !fsync(fd) ? err : -errno;
 }
+/* NOLINTNEXTLINE(misc-redundant-expression): two formats must agree */
 _Static_assert(SDS_SSD_MARGIN_BYTES == SDS_LABEL_B_OFFSET, "see write_shares()");
 
 /* In a sparse file, a full file system would fail the devices of a write-back cache. */

@@ -4,12 +4,14 @@
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/security.h"
+#include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/command.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/admin_cache.h"
 #include "mdm/core/request/svc_snapshot.h"
+#include "mdm/core/request/svc_targets.h"
 
 static bool always(const Pb__Command *cmd)
 {
@@ -231,6 +233,28 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(SNAPSHOT_POLICY, snapshot_policy, .rights = MDM_FRONTEND,
 		.feature = ASH_GATE_SNAPSHOTS,
 		.resolve = admin_snapshot_policy_resolve),
+
+	/* Targets */
+	COMMAND(TARGET_NODE, target_node, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_TARGETS,
+		.what = "a target node",
+		.names = {NAME(TargetNode, sdc, SDC)},
+		.applied = admin_target_applied),
+	COMMAND(PUBLISH, publish, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_TARGETS,
+		.what = "publishing a volume",
+		.names = {NAME(Publish, volume, VOLUME)},
+		.applied = admin_target_applied),
+	COMMAND(UNPUBLISH, unpublish, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_TARGETS,
+		.names = {NAME(Unpublish, volume, VOLUME)},
+		.applied = admin_target_applied),
+	COMMAND(TARGET_MOVE, target_move, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_TARGETS,
+		.names = {NAME(TargetMove, volume, VOLUME), NAME(TargetMove, sdc, SDC)},
+		.applied = admin_target_applied),
+	COMMAND(TARGET_STATE, target_state, .internal = true,
+		.feature = ASH_GATE_TARGETS),
 
 	/* Internal */
 	COMMAND(SDS_REGISTER, sds_register, .internal = true),

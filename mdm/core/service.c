@@ -16,6 +16,7 @@
 #include "mdm/core/request/restore.h"
 #include "mdm/core/request/security.h"
 #include "mdm/core/request/svc_access.h"
+#include "mdm/core/request/svc_targets.h"
 
 /* ---------------------------------------------------------------- life */
 
@@ -25,6 +26,7 @@ static void forget_all(struct mdm_service *svc)
 	svc_forget_records(svc);
 	health_forget(svc);
 	snapshots_forget(svc);
+	targets_forget(svc);
 	svc->trust_epoch = 0;
 }
 
@@ -57,6 +59,7 @@ static void on_tick(struct ash_timer *timer)
 	ctl_leave(svc, now);
 	ctl_maintain(svc, now);
 	snapshots_tick(svc, now);
+	targets_tick(svc, now);
 	ctl_watch(svc, now);
 	health_watch(svc, now);
 	rollback_tick(svc, now);
@@ -301,6 +304,9 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_OPEN_VOLUME:
 		svc_open_volume(s, req->id, req->open_volume);
+		break;
+	case PB__REQUEST__R_TARGET_HEARTBEAT:
+		svc_target_heartbeat(s, req->id, req->target_heartbeat);
 		break;
 	case PB__REQUEST__R_NETWORK_TEST:
 		svc_network_test(s, req->id, req->network_test);

@@ -27,8 +27,8 @@ byte counter;
 bool stored_preempt;
 
 /* Each node's open, and the reservations that it loaded. */
-byte open[2] = {1, 0};
-bool loaded[2] = {1, 0}, preempt[2], locked[2];
+byte open[2];
+bool loaded[2], preempt[2], locked[2];
 
 /* The epochs of the writes that the SDS has begun, by worker; 0 = none. */
 byte begun[3];
@@ -40,14 +40,14 @@ bool preempted;
 #define SERVING(n) (open[n] && loaded[n])
 
 /* Heartbeats cannot tell a dead node from a slow one, so any move is possible at any time. */
-active proctype mdm()
+proctype mdm()
 {
 end:	do
 	:: d_step { epoch <= CHANGES -> epoch++; owner = 1 - owner }
 	od
 }
 
-active proctype sds()
+proctype sds()
 {
 end:	do
 	:: d_step { known < epoch -> known = epoch }
@@ -137,7 +137,8 @@ end_drain:
 init
 {
 	atomic {
-		run node(0); run node(1);
+		open[0] = 1; loaded[0] = true;
+		run mdm(); run sds(); run node(0); run node(1);
 		run increment(0, 0); run increment(0, 1); run increment(1, 2);
 		run preemptor(0); run preemptor(1)
 	}

@@ -8,6 +8,7 @@
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/addresses.h"
@@ -32,6 +33,8 @@ struct ash_error mdm_check(const struct mdm_state *st, const Pb__Command *cmd)
 				      "command %d is unknown to this MDM; update the MDMs first",
 				      (int)cmd->c_case);
 	err = mdm_check_feature(st, command);
+	if (!ash_failed(&err))
+		err = mdm_check_target_use(st, cmd);
 	if (ash_failed(&err) || !command->verb->check)
 		return err;
 	return command->verb->check(st, cmd->domain_add);

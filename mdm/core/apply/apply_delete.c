@@ -4,12 +4,15 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
 
 struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *vol, bool force)
 {
 	const Pb__Mapping *m = force ? NULL : mdm_volume_mapping(st, vol->id, false);
 
+	if (mdm_publication_using(st, vol->id))
+		return mdm_check_unpublished(st, vol->id);
 	if (vol->secure_until_unix_s)
 		return ash_error_make(ASH_E_DENIED,
 				      "snapshot \"%s\" is secure and cannot be deleted yet; see "

@@ -13,6 +13,7 @@
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/mapping_probe.h"
+#include "mdm/core/state/targets.h"
 
 #define VOLUME_NAME(st, id) mdm_name(st, PB__KIND__KIND_VOLUME, id)
 #define SDC_NAME(st, id) mdm_name(st, PB__KIND__KIND_SDC, id)
@@ -287,6 +288,9 @@ static void open_apply(struct mdm_state *st, const void *body, struct mdm_result
 	Pb__Mapping *m = mdm_find_mapping(st, c->volume, c->sdc);
 
 	res->id = m->id;
+	/* A restarted target node has lost its range locks, so its earlier I/O must drain too. */
+	if (!c->renews && mdm_publication_using(st, c->volume))
+		mdm_mapping_fence(st, m);
 	res->epoch = m->epoch = st->making;
 	m->renewed = c->renews;
 	m->legacy_client = c->legacy_client;

@@ -2,6 +2,7 @@
 /* Keeps the temporary objects of transfers out of the user's way: unseen, and never left behind. */
 #include "common/base/clean.h"
 #include "mdm/core/control/snapshots.h"
+#include "mdm/core/control/targets.h"
 
 #define SWEEP_MS 200
 #define LEASE_MS 20000 /* without a session; longer than a client needs to find a new leader */
@@ -62,7 +63,7 @@ static void expire_leases(struct mdm_service *svc, uint64_t now)
  * A failed SDS may only be partitioned. But once all PGs of its pools have other primaries, its
  * writes reach no replica in sync, and it learns of the unmap before it serves again.
  */
-static bool is_superseded(const struct mdm_state *st, uint64_t id)
+bool fence_sds_is_superseded(const struct mdm_state *st, uint64_t id)
 {
 	const Pb__Sds *sds = mdm_sds(st, id);
 
@@ -86,7 +87,7 @@ static void release_fences(struct mdm_service *svc)
 		for (size_t i = 0; i < fence->n_pending_sds; i++) {
 			c.sds = fence->pending_sds[i];
 			if (snapshots_of(svc)->in_flight < PROPOSALS_MAX &&
-			    is_superseded(svc->st, c.sds))
+			    fence_sds_is_superseded(svc->st, c.sds))
 				snapshots_propose(svc, PB__COMMAND__C_FENCE_DONE, &c);
 		}
 	}
@@ -141,5 +142,6 @@ void temporary_hide(const struct mdm_state *st, Pb__QueryReply *q)
 	HIDE(st, q->map, volumes, id);
 	HIDE(st, q->map, sdcs, id);
 	HIDE(st, q->map, mappings, sdc);
+	HIDE(st, q->map, mappings, volume);
 	HIDE(st, q->map, fences, sdc);
 }

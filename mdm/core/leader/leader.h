@@ -230,7 +230,7 @@ struct svc_call {
 	void (*give_up)(struct svc_call *call);
 	Pb__Command *cmd; /* owned; may be NULL */
 	uint64_t volume, epoch, fence;
-	bool read_only;
+	bool read_only, renews;
 	uint64_t *wait_sds; /* owned */
 	size_t wait_count, waited;
 	Pb__SdsRegister *reg;	/* owned */
@@ -270,6 +270,7 @@ struct mdm_service {
 	uint64_t maps_ns;   /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
 	struct svc_snapshots *snapshots; /* control/snapshots.h; NULL until needed */
+	struct svc_targets *targets;	 /* control/targets.h; NULL until needed */
 	struct mdm_iostat iostat;
 	struct ash_htab acknowledged; /* request/acknowledge.c */
 	uint64_t data_keys_step_ns;

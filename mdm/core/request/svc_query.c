@@ -16,6 +16,7 @@
 #include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/svc_access.h"
+#include "mdm/core/request/svc_targets.h"
 #include "mdm/core/state/mapping_probe.h"
 #include "mdm/core/state/reasons.h"
 
@@ -612,6 +613,7 @@ static void add_status(struct report *r)
 	media_reports_reasons(r->svc->st, r->q);
 	svc_access_health(r->svc, r->q);
 	ctl_clock_health(r->svc, r->q);
+	targets_health(r->svc, r->q);
 	add_sdc_sessions(r);
 	add_mdms(r);
 	if (!r->svc->leader)
@@ -656,6 +658,8 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		mdm_iostat_rates(svc, r.q);
 	} else if (!strcmp(query->what, "io-totals")) {
 		mdm_iostat_totals(svc, r.q);
+	} else if (!strcmp(query->what, "targets")) {
+		r.q->targets = svc_targets_list(svc);
 	} else if (!strcmp(query->what, "mdm")) {
 		add_mdms(&r);
 	} else {

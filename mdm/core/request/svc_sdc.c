@@ -7,6 +7,7 @@
 #include "common/base/uuid.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/request/svc_targets.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/security.h"
 
@@ -194,6 +195,11 @@ static void answer_open(struct svc_call *call)
 		svc_call_error(call, &err);
 		return;
 	}
+	err = call->renews ? ash_error_ok() : svc_target_check_open(svc->st, vol->id);
+	if (ash_failed(&err)) {
+		svc_call_error(call, &err);
+		return;
+	}
 	body.volume = vol->id;
 	body.node = vol->node;
 	body.size = vol->size;
@@ -206,7 +212,8 @@ static void answer_open(struct svc_call *call)
 
 static void poll_open(struct svc_call *call)
 {
-	if (all_know(call))
+	if (all_know(call) &&
+	    (call->renews || !svc_target_check_open(call->svc->st, call->volume).code))
 		answer_open(call);
 }
 
@@ -260,6 +267,8 @@ void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r
 	cmd.open = &c;
 	if (!ash_failed(&err))
 		err = mdm_check(svc->st, &cmd);
+	if (!ash_failed(&err) && !r->renews)
+		err = svc_target_check_open(svc->st, c.volume);
 	if (ash_failed(&err)) {
 		svc_reply_error(s, id, &err);
 		return;
@@ -267,5 +276,6 @@ void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r
 	call = svc_call_new(s, id);
 	call->volume = vol->id;
 	call->read_only = r->read_only;
+	call->renews = r->renews != 0;
 	svc_call_propose(call, &cmd, on_opened);
 }

@@ -16,14 +16,15 @@ SECURITY, ADMIN = SUPER | {"Security"}, SUPER | {"Administrator"}
 FRONTEND, BACKEND = ADMIN | {"Configure", "FrontendConfig"}, ADMIN | {"Configure", "BackendConfig"}
 READERS = {*ROLES, "mdm", "gateway"}
 CERTIFIED = READERS | {"sds", "sdc"}
-CLIENT = "sdc_register open_volume path_report"
+CLIENT = "sdc_register open_volume target_heartbeat path_report"
 
 # The specification, independent of the MDM's table. The first match counts.
 ALLOWED = {
     "hello ping enrol login who_am_i": CERTIFIED | {"anonymous"},
     "renew logout get_map": CERTIFIED,
     "sds_register sds_exit heartbeat pg_report confirm device_check device_opened device_failed network_result": {"sds"},
-    "sdc_register open_volume": FRONTEND | {"sdc"},
+    "/target_node.* /publish /unpublish /target_move": FRONTEND,
+    "sdc_register open_volume target_heartbeat": FRONTEND | {"sdc"},
     "path_report": FRONTEND | {"sds", "sdc"},
     "query.map": READERS | {"sdc"},
     "query.* security_status security.status access_query.syslog": READERS,

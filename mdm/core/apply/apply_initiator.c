@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: MIT
+/* The syntax of initiator names and secrets. Messages never quote a secret. */
+#include <string.h>
+#include <strings.h>
+
+#include "mdm/core/apply/targets.h"
+
+#define NAME_MAX_BYTES 223
+#define CHAP_MIN_BYTES 12 /* RFC 7143 requires 96 bits */
+#define CHAP_MAX_BYTES 255
+#define KEY_PREFIX_BYTES 10 /* "DHHC-1:00:" */
+#define KEY_MAX_BYTES 64
+
+#define ALPHANUMERIC "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
+
+static bool is_plain(const char *name)
+{
+	return strlen(name) <= NAME_MAX_BYTES && !name[strspn(name, ALPHANUMERIC ".:-_@")];
+}
+
+static bool has_prefix(const char *name, const char *prefix)
+{
+	return strncasecmp(name, prefix, 4) == 0 && name[4];
+}
+
+static struct ash_error check_chap(const Pb__Initiator *c, const ProtobufCBinaryData *secret)
+{
+	if (!secret->len || (secret->len >= CHAP_MIN_BYTES && secret->len <= CHAP_MAX_BYTES))
+		return ash_error_ok();
+	return ash_error_make(ASH_E_INVALID,
+			      "initiator %s: a CHAP secret has %d to %d characters, not %zu",
+			      c->name, CHAP_MIN_BYTES, CHAP_MAX_BYTES, secret->len);
+}
+
+static uint32_t crc32_ieee(const uint8_t *data, size_t bytes)
+{
+	uint32_t crc = UINT32_MAX;
+
+	for (size_t i = 0; i < bytes * 8; i++)
+		crc = crc >> 1 ^ ((crc ^ data[i / 8] >> i % 8) & 1 ? 0xedb88320u : 0);
+	return ~crc;
+}
+
+/* "DHHC-1:0H:BASE64:", where BASE64 encodes the key and its little-endian CRC-32. */
+static bool is_nvme_key(const ProtobufCBinaryData *text)
+{
+	static const char digits[] = ALPHANUMERIC "+/";
+	uint8_t key[KEY_MAX_BYTES + 4];
+	size_t bytes = 0, end = text->len - 1;
+	unsigned bits = 0, pending = 0, hash;
+
+	if (text->len <= KEY_PREFIX_BYTES || memcmp(text->data, "DHHC-1:0", 8) != 0 ||
+	    text->data[9] != ':' || text->data[end] != ':' || (end - KEY_PREFIX_BYTES) % 4)
+		return false;
+	for (int i = 0; i < 2 && text->data[end - 1] == '='; i++)
+		end--;
+	for (size_t i = KEY_PREFIX_BYTES; i < end; i++) {
+		const char *digit = memchr(digits, text->data[i], sizeof(digits) - 1);
+
+		if (!digit || bytes == sizeof(key))
+			return false;
+		pending = (pending & 0xff) << 6 | (unsigned)(digit - digits);
+		bits += 6;
+		if (bits >= 8) {
+			bits -= 8;
+			key[bytes++] = (uint8_t)(pending >> bits);
+		}
+	}
+	hash = text->data[8] - (unsigned)'0';
+	if ((bytes != 36 && bytes != 52 && bytes != 68) ||
+	    (hash && bytes != 20 + 16 * (size_t)hash))
+		return false;
+	return crc32_ieee(key, bytes) == 0x2144df1cu; /* the residue of a correct checksum */
+}
+
+static struct ash_error check_nvme(const Pb__Initiator *c)
+{
+	if (!is_plain(c->name) || !has_prefix(c->name, "nqn."))
+		return ash_error_make(
+			ASH_E_INVALID,
+			"\"%.223s\" is not a host NQN; see /etc/nvme/hostnqn on the host", c->name);
+	if (*c->user)
+		return ash_error_make(ASH_E_INVALID, "NVMe/TCP has no CHAP user; omit --chap-user");
+	if ((c->secret.len && !is_nvme_key(&c->secret)) ||
+	    (c->target_secret.len && !is_nvme_key(&c->target_secret)))
+		return ash_error_make(
+			ASH_E_INVALID,
+			"initiator %s: the secret is not a valid DHHC-1 key; create one "
+			"with `nvme gen-dhchap-key`",
+			c->name);
+	return ash_error_ok();
+}
+
+static struct ash_error check_iscsi(const Pb__Initiator *c)
+{
+	struct ash_error err;
+
+	if (!is_plain(c->name) || !(has_prefix(c->name, "iqn.") || has_prefix(c->name, "eui.") ||
+				    has_prefix(c->name, "naa.")))
+		return ash_error_make(ASH_E_INVALID,
+				      "\"%.223s\" is not an iSCSI name; see "
+				      "/etc/iscsi/initiatorname.iscsi on the host",
+				      c->name);
+	if (!is_plain(c->user))
+		return ash_error_make(ASH_E_INVALID,
+				      "a CHAP user has at most %d letters, digits and .:-_@",
+				      NAME_MAX_BYTES);
+	err = check_chap(c, &c->secret);
+	return ash_failed(&err) ? err : check_chap(c, &c->target_secret);
+}
+
+struct ash_error mdm_check_initiator(Pb__TargetProtocol protocol, const Pb__Initiator *c)
+{
+	struct ash_error err =
+		protocol == PB__TARGET_PROTOCOL__TARGET_ISCSI ? check_iscsi(c) : check_nvme(c);
+
+	if (ash_failed(&err))
+		return err;
+	if (!c->secret.len && (c->target_secret.len || *c->user))
+		return ash_error_make(ASH_E_INVALID,
+				      "initiator %s: a target secret or CHAP user also needs "
+				      "--secret-file",
+				      c->name);
+	if (c->secret.len && mdm_bytes_equal(&c->secret, &c->target_secret))
+		return ash_error_make(
+			ASH_E_INVALID,
+			"initiator %s: the initiator's and the target's secrets must differ",
+			c->name);
+	return err;
+}

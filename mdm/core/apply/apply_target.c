@@ -1,0 +1,323 @@
+// SPDX-License-Identifier: MIT
+/* Target nodes, and which of them owns each published volume. */
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/apply/targets.h"
+#include "mdm/core/apply/vtree.h"
+
+static const char *node_name(const struct mdm_state *st, uint64_t sdc)
+{
+	return mdm_name(st, PB__KIND__KIND_SDC, sdc);
+}
+
+Pb__Targets *mdm_targets_edit(struct mdm_state *st)
+{
+	if (!st->secrets->targets)
+		st->secrets->targets = mdm_pb_clone(mdm_targets(st));
+	st->changed = true;
+	return st->secrets->targets;
+}
+
+static struct ash_error no_such_node(const struct mdm_state *st, uint64_t sdc)
+{
+	if (!mdm_sdc(st, sdc))
+		return mdm_no_such(PB__KIND__KIND_SDC, sdc);
+	return ash_error_make(ASH_E_NOT_FOUND,
+			      "SDC \"%s\" is not a target node; see `ashlar target list-nodes`",
+			      node_name(st, sdc));
+}
+
+/* ---------------------------------------------------------------- nodes */
+
+static struct ash_error check_add(const struct mdm_state *st, uint64_t sdc)
+{
+	if (!mdm_sdc(st, sdc) || mdm_sdc_is_temporary(st, sdc))
+		return mdm_no_such(PB__KIND__KIND_SDC, sdc);
+	if (!mdm_target_node(st, sdc) && mdm_targets(st)->n_nodes >= MDM_TARGET_NODES_MAX)
+		return ash_error_make(ASH_E_CAPACITY, "a system has at most %d target nodes",
+				      MDM_TARGET_NODES_MAX);
+	return ash_error_ok();
+}
+
+/* A node may leave only if it owns nothing, and be drained only if its volumes can move. */
+static struct ash_error check_leave(const struct mdm_state *st, const Pb__TargetNode *node,
+				    bool remove)
+{
+	const char *name = node_name(st, node->sdc);
+	const Pb__Targets *t = mdm_targets(st);
+	struct mdm_target_load load = {0};
+
+	for (size_t i = 0; i < t->n_publications; i++) {
+		const Pb__Publication *pub = t->publications[i];
+		const char *volume = mdm_name(st, PB__KIND__KIND_VOLUME, pub->volume);
+
+		if (pub->owner != node->sdc && pub->next_owner != node->sdc)
+			continue;
+		if (!mdm_target_choose(st, &load, pub->protocol, 1ull << node->index, false))
+			return ash_error_make(ASH_E_IN_USE,
+					      "no other target node can take volume \"%s\" from "
+					      "\"%s\"; start or resume one with an %s portal, or "
+					      "unpublish the volume",
+					      volume, name, mdm_protocol_name(pub->protocol));
+		if (remove)
+			return ash_error_make(ASH_E_IN_USE,
+					      "target node \"%s\" owns volume \"%s\"; run `ashlar "
+					      "target drain-node %s` first",
+					      name, volume, name);
+	}
+	return ash_error_ok();
+}
+
+static struct ash_error node_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdTargetNode *c = body;
+	const Pb__TargetNode *node = mdm_target_node(st, c->sdc);
+
+	if ((unsigned)c->op > PB__TARGET_NODE_OP__NODE_RESUME)
+		return ash_error_make(ASH_E_INVALID, "unknown operation %d", c->op);
+	if (c->op == PB__TARGET_NODE_OP__NODE_ADD)
+		return check_add(st, c->sdc);
+	if (!node)
+		return no_such_node(st, c->sdc);
+	if (c->op == PB__TARGET_NODE_OP__NODE_RESUME)
+		return ash_error_ok();
+	return check_leave(st, node, c->op == PB__TARGET_NODE_OP__NODE_REMOVE);
+}
+
+static void node_add(Pb__Targets *t, uint64_t sdc)
+{
+	Pb__TargetNode *node = ash_xcalloc(1, sizeof(*node));
+	uint64_t used = 1;
+	size_t at;
+
+	for (size_t i = 0; i < t->n_nodes; i++)
+		used |= 1ull << t->nodes[i]->index;
+	pb__target_node__init(node);
+	node->sdc = sdc;
+	node->index = (uint32_t)__builtin_ctzll(~used);
+	t->nodes = mdm_list_grow(t->nodes, t->n_nodes);
+	for (at = t->n_nodes++; at && t->nodes[at - 1]->sdc > sdc; at--)
+		t->nodes[at] = t->nodes[at - 1];
+	t->nodes[at] = node;
+}
+
+static void node_remove(Pb__Targets *t, Pb__TargetNode *node)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < t->n_nodes; i++)
+		if (t->nodes[i] != node)
+			t->nodes[kept++] = t->nodes[i];
+	t->n_nodes = kept;
+	mdm_pb_free(node);
+}
+
+static void node_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdTargetNode *c = body;
+	Pb__Targets *t = mdm_targets_edit(st);
+	Pb__TargetNode *node = mdm_target_node(st, c->sdc);
+
+	res->id = c->sdc;
+	if (!node)
+		node_add(t, c->sdc);
+	else if (c->op == PB__TARGET_NODE_OP__NODE_REMOVE)
+		node_remove(t, node);
+	else if (c->op != PB__TARGET_NODE_OP__NODE_ADD)
+		node->drained = c->op == PB__TARGET_NODE_OP__NODE_DRAIN;
+}
+
+const struct mdm_verb mdm_verb_target_node = {node_check, node_apply};
+
+/* ---------------------------------------------------------------- ownership */
+
+static void remap(struct mdm_state *st, uint64_t volume, uint64_t sdc, bool read_only)
+{
+	Pb__CmdMap map = PB__CMD_MAP__INIT;
+	struct mdm_result mapped = {0};
+	const Pb__Mapping *old;
+	Pb__Limits limits;
+
+	while ((old = mdm_volume_mapping(st, volume, false))) {
+		if (old->limits) {
+			limits = *old->limits;
+			map.limits = &limits;
+		}
+		mdm_apply_unmap(st, mdm_mapping(st, old->id), false);
+	}
+	map.volume = volume;
+	map.sdc = sdc;
+	map.read_only = read_only;
+	map.probe = PB__MAPPING_PROBE__PROBE_OFF;
+	mdm_verb_map.apply(st, &map, &mapped);
+}
+
+void mdm_publication_assign(struct mdm_state *st, Pb__Publication *pub, uint64_t sdc)
+{
+	remap(st, pub->volume, sdc, pub->read_only);
+	remap(st, pub->reservations, sdc, false);
+	pub->owner = sdc;
+	pub->next_owner = 0;
+	pub->generation = st->making;
+}
+
+static struct ash_error move_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdTargetMove *c = body;
+	const Pb__Publication *pub = mdm_publication(st, c->volume);
+	const Pb__TargetNode *node = mdm_target_node(st, c->sdc);
+
+	if (!pub)
+		return mdm_not_published(st, c->volume);
+	if (!c->sdc)
+		return ash_error_ok();
+	if (!node)
+		return no_such_node(st, c->sdc);
+	if (node->drained)
+		return ash_error_make(
+			ASH_E_STATE,
+			"target node \"%s\" is drained; run `ashlar target resume-node "
+			"%s` first",
+			node_name(st, c->sdc), node_name(st, c->sdc));
+	if (!node->up || !mdm_node_has_portal(node, pub->protocol))
+		return ash_error_make(ASH_E_STATE,
+				      "target node \"%s\" is down or has no %s portal; see `ashlar "
+				      "target list-nodes`",
+				      node_name(st, c->sdc), mdm_protocol_name(pub->protocol));
+	return ash_error_ok();
+}
+
+static void move_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdTargetMove *c = body;
+	Pb__Publication *pub = mdm_publication(st, c->volume);
+
+	mdm_targets_edit(st);
+	res->id = c->volume;
+	pub->pinned = c->sdc != 0;
+	if (c->sdc)
+		pub->next_owner = c->sdc == pub->owner ? 0 : c->sdc;
+}
+
+const struct mdm_verb mdm_verb_target_move = {move_check, move_apply};
+
+/* ---------------------------------------------------------------- the leader's decisions */
+
+static void update_node(struct mdm_state *st, const Pb__TargetNode *c)
+{
+	Pb__TargetNode *node = mdm_target_node(st, c->sdc), *copy;
+	const char *name = node_name(st, c->sdc);
+	Pb__TargetNode old;
+
+	if (!node)
+		return;
+	if (node->up && !c->up)
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "TARGET_NODE_DOWN", PB__KIND__KIND_SDC,
+			  name, "target node \"%s\" stopped sending heartbeats", name);
+	if (!node->up && c->up)
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "TARGET_NODE_UP", PB__KIND__KIND_SDC, name,
+			  "target node \"%s\" is up", name);
+	copy = mdm_pb_clone(c);
+	old = *node;
+	node->up = c->up;
+	node->portals = copy->portals;
+	node->n_portals = copy->n_portals;
+	copy->portals = old.portals;
+	copy->n_portals = old.n_portals;
+	mdm_pb_free(copy);
+}
+
+static void change_owner(struct mdm_state *st, const Pb__OwnerChange *c)
+{
+	Pb__Publication *pub = mdm_publication(st, c->volume);
+	const char *volume = mdm_name(st, PB__KIND__KIND_VOLUME, c->volume);
+
+	if (!pub || pub->generation != c->generation)
+		return;
+	if (c->announce && !c->sdc) {
+		pub->next_owner = 0;
+		pub->pinned = false;
+	}
+	if (!mdm_target_node(st, c->sdc) || !mdm_sdc(st, c->sdc))
+		return;
+	if (c->announce) {
+		pub->pinned = pub->pinned && pub->next_owner; /* an operator's move came first */
+		pub->next_owner = pub->next_owner ? pub->next_owner : c->sdc;
+		return;
+	}
+	if (c->sdc == pub->next_owner) {
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "TARGET_MOVED", PB__KIND__KIND_VOLUME, volume,
+			  "volume \"%s\" moved from target node \"%s\" to \"%s\"", volume,
+			  node_name(st, pub->owner), node_name(st, c->sdc));
+	} else if (c->sdc != pub->owner) {
+		pub->pinned = false;
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "TARGET_TAKEOVER", PB__KIND__KIND_VOLUME,
+			  volume, "target node \"%s\" took over volume \"%s\" from \"%s\"",
+			  node_name(st, c->sdc), volume, node_name(st, pub->owner));
+	}
+	mdm_publication_assign(st, pub, c->sdc);
+}
+
+static void state_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdTargetState *c = body;
+	Pb__Targets *t = mdm_targets_edit(st);
+
+	mdm_publications_sweep(st);
+	for (size_t i = t->n_nodes; i-- > 0;)
+		if (!mdm_sdc(st, t->nodes[i]->sdc))
+			node_remove(t, t->nodes[i]);
+	for (size_t i = 0; i < c->n_nodes; i++)
+		update_node(st, c->nodes[i]);
+	for (size_t i = 0; i < c->n_changes; i++)
+		change_owner(st, c->changes[i]);
+}
+
+const struct mdm_verb mdm_verb_target_state = {NULL, state_apply};
+
+/* ---------------------------------------------------------------- other commands */
+
+static struct ash_error check_mapping(const struct mdm_state *st, const Pb__Mapping *m)
+{
+	return m ? mdm_check_unpublished(st, m->volume) : ash_error_ok();
+}
+
+static struct ash_error check_remove(const struct mdm_state *st, const Pb__CmdRemove *c)
+{
+	if (c->kind == PB__KIND__KIND_MAPPING)
+		return check_mapping(st, mdm_mapping(st, c->id));
+	if (c->kind != PB__KIND__KIND_SDC || !mdm_target_node(st, c->id))
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_IN_USE,
+		"SDC \"%s\" is a target node; run `ashlar target remove-node %s` first",
+		node_name(st, c->id), node_name(st, c->id));
+}
+
+struct ash_error mdm_check_target_use(const struct mdm_state *st, const Pb__Command *cmd)
+{
+	if (!st->secrets->targets)
+		return ash_error_ok();
+	switch (cmd->c_case) {
+	case PB__COMMAND__C_MAP:
+		return mdm_check_unpublished(st, cmd->map->volume);
+	case PB__COMMAND__C_MAP_MOVE:
+		return mdm_check_unpublished(st, cmd->map_move->volume);
+	case PB__COMMAND__C_UNMAP:
+		return check_mapping(st, mdm_find_mapping(st, cmd->unmap->volume, cmd->unmap->sdc));
+	case PB__COMMAND__C_MAP_SET:
+		if (cmd->map_set->read_only)
+			return check_mapping(st, mdm_mapping(st, cmd->map_set->mapping));
+		break;
+	case PB__COMMAND__C_VOLUME_SET:
+		if (!mdm_publication(st, cmd->volume_set->volume))
+			return mdm_check_unpublished(st, cmd->volume_set->volume);
+		break;
+	case PB__COMMAND__C_REMOVE:
+		return check_remove(st, cmd->remove);
+	default:
+		break;
+	}
+	return ash_error_ok();
+}

@@ -1,0 +1,431 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Decides which target node owns each published volume. Safety does not depend on these decisions:
+ * a new owner's open waits for the fence (tests/model/takeover.pml).
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/control/snapshots.h"
+#include "mdm/core/control/targets.h"
+#include "mdm/core/state/gate.h"
+#include "mdm/core/state/reasons.h"
+
+#define LOOK_MS 100
+#define STALL_MS 400	     /* a longer gap between looks is this MDM's fault */
+#define DISCONNECTED_MS 1000 /* silence after which a node without a session has failed */
+#define NODE_SILENT_MS 2500  /* the same with a session */
+#define NEW_LEADER_MS 6000   /* the same for a node that has yet to find this leader */
+#define RELEASE_MS 3000	     /* for the owner's I/O to drain in a planned move */
+#define STEADY_MS 15000	     /* before volumes move to a node for balance */
+#define CHANGES_MAX 64	     /* per command */
+#define FENCE_PROPOSALS_MAX 32
+#define NAMED_VOLUMES 20
+
+/* ---------------------------------------------------------------- records */
+
+struct svc_targets *targets_of(struct mdm_service *svc)
+{
+	if (!svc->targets)
+		svc->targets = ash_xcalloc(1, sizeof(*svc->targets));
+	return svc->targets;
+}
+
+struct svc_target_node *targets_record(struct mdm_service *svc, const Pb__TargetNode *node)
+{
+	struct svc_target_node *record = &targets_of(svc)->nodes[node->index];
+
+	if (record->sdc != node->sdc) {
+		mdm_pb_free(record->report);
+		*record = (struct svc_target_node){.sdc = node->sdc, .heard_ns = svc_now(svc)};
+	}
+	return record;
+}
+
+void targets_forget(struct mdm_service *svc)
+{
+	struct svc_targets *t = svc->targets;
+
+	if (!t)
+		return;
+	for (size_t i = 0; i <= MDM_TARGET_NODES_MAX; i++)
+		mdm_pb_free(t->nodes[i].report);
+	mdm_pb_free(t->view);
+	ash_htab_done(&t->moves);
+	free(t);
+	svc->targets = NULL;
+}
+
+static bool has_session(const struct mdm_service *svc, const struct svc_target_node *record)
+{
+	ash_list_each(l, &svc->sessions) {
+		const struct mdm_session *s = ash_container_of(l, struct mdm_session, node);
+
+		if (s->sdc == record->sdc && memcmp(s->process, record->process, 16) == 0)
+			return true;
+	}
+	return false;
+}
+
+bool targets_node_is_alive(struct mdm_service *svc, const struct svc_target_node *record)
+{
+	return record->report && svc_now(svc) - record->heard_ns < NODE_SILENT_MS * SVC_MS &&
+	       has_session(svc, record);
+}
+
+static int compare_unit(const void *key, const void *element)
+{
+	uint64_t a = *(const uint64_t *)key, b = (*(Pb__UnitReport *const *)element)->volume;
+
+	return (a > b) - (a < b);
+}
+
+const Pb__UnitReport *targets_unit_report(struct mdm_service *svc, const Pb__Publication *pub)
+{
+	const Pb__TargetNode *node = mdm_target_node(svc->st, pub->owner);
+	const Pb__TargetHeartbeat *r = node && node->up ? targets_record(svc, node)->report : NULL;
+	Pb__UnitReport **found;
+
+	if (!r || !r->n_units)
+		return NULL;
+	found = bsearch(&pub->volume, r->units, r->n_units, sizeof(void *), compare_unit);
+	return found && (*found)->generation == pub->generation ? *found : NULL;
+}
+
+/* ---------------------------------------------------------------- failure detection */
+
+/* One command. It borrows from the state and the records. */
+struct plan {
+	struct mdm_service *svc;
+	uint64_t now;
+	Pb__CmdTargetState cmd;
+	Pb__TargetNode nodes[MDM_TARGET_NODES_MAX], *node_list[MDM_TARGET_NODES_MAX];
+	Pb__OwnerChange changes[CHANGES_MAX], *change_list[CHANGES_MAX];
+	struct mdm_target_load load;
+	uint64_t stopping, unsteady; /* bits by TargetNode.index */
+	bool sweep;
+};
+
+static bool is_up(struct plan *p, const Pb__TargetNode *node, const struct svc_target_node *record)
+{
+	uint64_t silent_ms = (p->now - record->heard_ns) / SVC_MS;
+
+	if (!record->report)
+		return node->up && silent_ms < NEW_LEADER_MS;
+	return silent_ms < DISCONNECTED_MS || targets_node_is_alive(p->svc, record);
+}
+
+static bool same_portals(const Pb__TargetNode *node, const Pb__TargetHeartbeat *report)
+{
+	if (node->n_portals != report->n_portals)
+		return false;
+	for (size_t i = 0; i < node->n_portals; i++) {
+		const Pb__Portal *a = node->portals[i], *b = report->portals[i];
+
+		if (a->protocol != b->protocol || a->port != b->port ||
+		    strcmp(a->host, b->host) != 0)
+			return false;
+	}
+	return true;
+}
+
+static void look_at_node(struct plan *p, const Pb__TargetNode *node)
+{
+	struct svc_target_node *record = targets_record(p->svc, node);
+	const Pb__TargetHeartbeat *report = record->report;
+	Pb__TargetNode *next = &p->nodes[p->cmd.n_nodes];
+	bool up = is_up(p, node, record);
+
+	if (report && report->stopping)
+		p->stopping |= 1ull << node->index;
+	if (!up || !report || report->stopping)
+		record->steady_ns = 0;
+	else if (!record->steady_ns)
+		record->steady_ns = p->now;
+	if (!record->steady_ns || p->now - record->steady_ns < STEADY_MS * SVC_MS)
+		p->unsteady |= 1ull << node->index;
+	p->sweep |= !mdm_sdc(p->svc->st, node->sdc);
+	if (up == !!node->up && (!report || same_portals(node, report)))
+		return;
+	pb__target_node__init(next);
+	next->sdc = node->sdc;
+	next->up = up;
+	next->portals = report ? report->portals : node->portals;
+	next->n_portals = report ? report->n_portals : node->n_portals;
+	p->node_list[p->cmd.n_nodes++] = next;
+}
+
+/* ---------------------------------------------------------------- ownership */
+
+/* @to may be NULL only with @announce, which then cancels the move. */
+static void change(struct plan *p, const Pb__Publication *pub, const Pb__TargetNode *to,
+		   bool announce)
+{
+	Pb__OwnerChange *c = &p->changes[p->cmd.n_changes];
+
+	pb__owner_change__init(c);
+	c->volume = pub->volume;
+	c->generation = pub->generation;
+	c->sdc = to ? to->sdc : 0;
+	c->announce = announce;
+	p->change_list[p->cmd.n_changes++] = c;
+	if (to && to->sdc != pub->next_owner)
+		p->load.volumes[to->index]++;
+}
+
+static bool can_serve(const Pb__TargetNode *node, const Pb__Publication *pub)
+{
+	return node && node->up && mdm_node_has_portal(node, pub->protocol);
+}
+
+static bool wants_to_leave(const struct plan *p, const Pb__TargetNode *node)
+{
+	return node->drained || (p->stopping >> node->index & 1);
+}
+
+/* With PGs unavailable a fence may not complete, so a move could only make the outage worse. */
+static bool may_move(const struct plan *p, const Pb__Publication *pub)
+{
+	const Pb__Volume *vol = mdm_volume(p->svc->st, pub->volume);
+
+	return vol && mdm_pool_available(p->svc->st, vol->pool);
+}
+
+static void continue_move(struct plan *p, const Pb__Publication *pub)
+{
+	const Pb__TargetNode *next = mdm_target_node(p->svc->st, pub->next_owner);
+	const Pb__UnitReport *report = targets_unit_report(p->svc, pub);
+	struct ash_htab *moves = &p->svc->targets->moves;
+	uintptr_t now_ms = p->now / SVC_MS + 1,
+		  since_ms = (uintptr_t)ash_htab_get(moves, pub->volume);
+
+	if (!since_ms && ash_htab_put(moves, pub->volume, (void *)now_ms))
+		abort();
+	if (!can_serve(next, pub) || wants_to_leave(p, next))
+		change(p, pub, NULL, true);
+	else if ((report && report->released) || (since_ms && now_ms - since_ms >= RELEASE_MS))
+		change(p, pub, next, false);
+	else
+		return;
+	ash_htab_remove(moves, pub->volume);
+}
+
+static void look_at_volume(struct plan *p, const Pb__Publication *pub)
+{
+	const struct mdm_state *st = p->svc->st;
+	const Pb__TargetNode *owner = mdm_target_node(st, pub->owner), *to;
+
+	if (!can_serve(owner, pub)) {
+		to = mdm_target_choose(st, &p->load, pub->protocol, p->stopping, true);
+		if (to)
+			change(p, pub, to, false);
+	} else if (pub->next_owner) {
+		continue_move(p, pub);
+	} else if (wants_to_leave(p, owner)) {
+		to = mdm_target_choose(st, &p->load, pub->protocol,
+				       p->stopping | 1ull << owner->index,
+				       p->stopping >> owner->index & 1);
+		if (to && may_move(p, pub))
+			change(p, pub, to, true);
+	}
+}
+
+/* Moves one volume at a time, since each move pauses its initiators. */
+static void balance(struct plan *p)
+{
+	const struct mdm_state *st = p->svc->st;
+	const Pb__Targets *t = mdm_targets(st);
+
+	for (size_t i = t->n_publications; i-- > 0;) {
+		const Pb__Publication *pub = t->publications[i];
+		const Pb__TargetNode *owner = mdm_target_node(st, pub->owner);
+		const Pb__TargetNode *to =
+			mdm_target_choose(st, &p->load, pub->protocol, p->unsteady, false);
+
+		if (!pub->pinned && owner && to &&
+		    p->load.volumes[owner->index] > p->load.volumes[to->index] + 1 &&
+		    may_move(p, pub)) {
+			change(p, pub, to, true);
+			return;
+		}
+	}
+}
+
+static void look_at_volumes(struct plan *p)
+{
+	const Pb__Targets *t = mdm_targets(p->svc->st);
+	bool moving = false;
+
+	mdm_target_load(p->svc->st, &p->load);
+	for (size_t i = 0; i < t->n_publications; i++) {
+		if (p->cmd.n_changes < CHANGES_MAX)
+			look_at_volume(p, t->publications[i]);
+		moving |= t->publications[i]->next_owner != 0;
+	}
+	if (!moving)
+		ash_htab_done(&p->svc->targets->moves);
+	if (!moving && !p->cmd.n_changes)
+		balance(p);
+}
+
+/* ---------------------------------------------------------------- after an MDM restore */
+
+static void reconcile(struct plan *p)
+{
+	const struct mdm_state *st = p->svc->st;
+	const Pb__Targets *t = mdm_targets(st);
+
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		p->sweep |= mdm_reservations_are_orphan(st, vol);
+	for (size_t i = 0; i < t->n_publications && p->cmd.n_changes < CHANGES_MAX; i++) {
+		const Pb__Publication *pub = t->publications[i];
+		const Pb__TargetNode *owner = mdm_target_node(st, pub->owner);
+
+		if (mdm_publication_is_stale(st, pub))
+			p->sweep = true;
+		else if (owner && !mdm_find_mapping(st, pub->volume, pub->owner))
+			change(p, pub, owner, false);
+	}
+	if (!p->sweep && !p->cmd.n_changes)
+		p->svc->targets->reconciled = true;
+}
+
+/* ---------------------------------------------------------------- fences */
+
+static bool fences_publication(const struct mdm_state *st, const Pb__Fence *fence)
+{
+	if (mdm_target_node(st, fence->sdc))
+		return true;
+	for (size_t i = 0; i < mdm_targets(st)->n_publications; i++) {
+		const Pb__Volume *vol = mdm_volume(st, mdm_targets(st)->publications[i]->volume);
+
+		if (vol && vol->node == fence->node)
+			return true;
+	}
+	return false;
+}
+
+/* A takeover must not wait for a dead SDS. */
+static void release_fences(struct mdm_service *svc)
+{
+	Pb__CmdFenceDone c = PB__CMD_FENCE_DONE__INIT;
+
+	if (snapshots_of(svc)->in_flight)
+		return;
+	MDM_EACH(svc->st, PB__KIND__KIND_FENCE, Pb__Fence, fence) {
+		c.fence = fence->id;
+		for (size_t i = 0; i < fence->n_pending_sds; i++) {
+			const Pb__Sds *sds = mdm_sds(svc->st, fence->pending_sds[i]);
+
+			c.sds = fence->pending_sds[i];
+			if (sds && !sds->up && snapshots_of(svc)->in_flight < FENCE_PROPOSALS_MAX &&
+			    fences_publication(svc->st, fence) &&
+			    fence_sds_is_superseded(svc->st, c.sds))
+				snapshots_propose(svc, PB__COMMAND__C_FENCE_DONE, &c);
+		}
+	}
+}
+
+/* ---------------------------------------------------------------- the tick */
+
+static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
+{
+	if (svc->targets)
+		svc->targets->proposing = false;
+}
+
+static void forgive_stall(struct svc_targets *t, uint64_t now)
+{
+	for (size_t i = 0; t->look_ns && i <= MDM_TARGET_NODES_MAX; i++)
+		if (t->nodes[i].heard_ns <= t->look_ns)
+			t->nodes[i].heard_ns += now - t->look_ns;
+}
+
+void targets_tick(struct mdm_service *svc, uint64_t now)
+{
+	const Pb__Targets *targets = mdm_targets(svc->st);
+	struct svc_targets *t = targets_of(svc);
+	Pb__Command cmd = PB__COMMAND__INIT;
+	struct plan p;
+
+	if (now - t->look_ns < LOOK_MS * SVC_MS || !mdm_gate_enabled(svc->st, ASH_GATE_TARGETS))
+		return;
+	if (now - t->look_ns > STALL_MS * SVC_MS)
+		forgive_stall(t, now);
+	t->look_ns = now;
+	if (t->proposing)
+		return;
+	p = (struct plan){.svc = svc, .cmd = PB__CMD_TARGET_STATE__INIT};
+	for (size_t i = 0; i < targets->n_nodes; i++)
+		targets_record(svc, targets->nodes[i]);
+	p.now = svc_now(svc); /* not before any record's time */
+	for (size_t i = 0; i < targets->n_nodes; i++)
+		look_at_node(&p, targets->nodes[i]);
+	if (!t->reconciled)
+		reconcile(&p);
+	else if (!p.cmd.n_nodes)
+		look_at_volumes(&p);
+	if (targets->n_nodes)
+		release_fences(svc);
+	if (!p.cmd.n_nodes && !p.cmd.n_changes && !p.sweep)
+		return;
+	p.cmd.nodes = p.node_list;
+	p.cmd.changes = p.change_list;
+	cmd.c_case = PB__COMMAND__C_TARGET_STATE;
+	cmd.target_state = &p.cmd;
+	t->proposing = true;
+	svc_propose(svc, &cmd, on_applied, NULL);
+}
+
+/* ---------------------------------------------------------------- health */
+
+/* NULL if it is served, or if this leader cannot know yet. */
+static const char *why_unserved(struct mdm_service *svc, const Pb__Publication *pub)
+{
+	const Pb__TargetNode *owner = mdm_target_node(svc->st, pub->owner);
+	const Pb__UnitReport *report = targets_unit_report(svc, pub);
+
+	if (!can_serve(owner, pub))
+		return "no target node with a portal for its protocol is up";
+	if ((report && report->served) || pub->next_owner || !targets_record(svc, owner)->report)
+		return NULL;
+	if (!mdm_volume_is_fenced(svc->st, pub->volume))
+		return "not every SDS has fenced its former owner";
+	return "its owner has not opened it yet; if that lasts, see the log of ashlar-sdt";
+}
+
+void targets_health(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	const Pb__Targets *t = mdm_targets(svc->st);
+	size_t unserved = 0;
+
+	for (size_t i = 0; i < t->n_nodes; i++) {
+		const Pb__TargetNode *node = t->nodes[i];
+		const char *name = mdm_name(svc->st, PB__KIND__KIND_SDC, node->sdc);
+
+		if (node->drained)
+			mdm_reason_add(
+				q, MDM_WARNING, "TARGET_NODE_DRAINED", "sdc", name,
+				"target node \"%s\" is drained; to use it again, run `ashlar "
+				"target resume-node %s`",
+				name, name);
+		else if (!node->up)
+			mdm_reason_add(q, t->n_publications ? MDM_DEGRADED : MDM_WARNING,
+				       "TARGET_NODE_DOWN", "sdc", name,
+				       "target node \"%s\" sends no heartbeats", name);
+	}
+	for (size_t i = 0; svc_serves(svc) && i < t->n_publications; i++) {
+		const char *name =
+			mdm_name(svc->st, PB__KIND__KIND_VOLUME, t->publications[i]->volume);
+		const char *why = why_unserved(svc, t->publications[i]);
+
+		if (why && unserved++ < NAMED_VOLUMES)
+			mdm_reason_add(q, MDM_DEGRADED, "TARGET_UNSERVED", "volume", name,
+				       "published volume \"%s\" is not served: %s", name, why);
+	}
+	if (unserved > NAMED_VOLUMES)
+		mdm_reason_add(q, MDM_DEGRADED, "TARGET_UNSERVED", NULL, NULL,
+			       "%zu more published volumes are not served",
+			       unserved - NAMED_VOLUMES);
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: MIT */
+/* The leader's view of target nodes: failure detection, takeover, planned moves and balance. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_TARGETS_H
+#define ASHLAR_MDM_CORE_CONTROL_TARGETS_H
+
+#include "mdm/core/control/control.h"
+#include "mdm/core/state/targets.h"
+
+struct svc_target_node {
+	uint64_t sdc;
+	Pb__TargetHeartbeat *report; /* the latest; NULL if this leader has none */
+	uint8_t process[16];	     /* that sent it */
+	uint64_t heard_ns;	     /* or when this record was made */
+	uint64_t steady_ns;	     /* since when it is up and not stopping; 0: it is not */
+};
+
+struct svc_targets {
+	struct svc_target_node nodes[MDM_TARGET_NODES_MAX + 1]; /* by TargetNode.index */
+	struct ash_htab moves; /* volume -> time at which this leader first saw its planned move */
+	uint64_t look_ns;
+	bool proposing, reconciled;
+	Pb__Targets *view; /* for heartbeat replies */
+	uint64_t view_version;
+};
+
+/* Both create what is missing. */
+struct svc_targets *targets_of(struct mdm_service *svc);
+struct svc_target_node *targets_record(struct mdm_service *svc, const Pb__TargetNode *node);
+/* Whether the process that last reported still has a session and is not overdue. */
+bool targets_node_is_alive(struct mdm_service *svc, const struct svc_target_node *record);
+/* What the owner last said about this generation of @pub; NULL if nothing. */
+const Pb__UnitReport *targets_unit_report(struct mdm_service *svc, const Pb__Publication *pub);
+
+void targets_tick(struct mdm_service *svc, uint64_t now);
+void targets_forget(struct mdm_service *svc);
+void targets_health(struct mdm_service *svc, Pb__QueryReply *q);
+
+/* ctl_temporary.c: the SDS is down, and its writes can no longer reach an in-sync replica. */
+bool fence_sds_is_superseded(const struct mdm_state *st, uint64_t id);
+
+#endif

@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/request/svc_targets.h"
+
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/hash.h"
+#include "mdm/core/request/admin.h"
+
+#define FOLLOW_MS 8000
+#define HOST_MAX_BYTES 45
+
+/* A copy of the state, with names and sizes. */
+static Pb__Targets *describe(const struct mdm_state *st)
+{
+	Pb__Targets *t = mdm_pb_clone(mdm_targets(st));
+
+	for (size_t i = 0; i < t->n_nodes; i++)
+		mdm_set_string(&t->nodes[i]->name,
+			       mdm_name(st, PB__KIND__KIND_SDC, t->nodes[i]->sdc));
+	for (size_t i = 0; i < t->n_publications; i++) {
+		Pb__Publication *pub = t->publications[i];
+		const Pb__Volume *vol = mdm_volume(st, pub->volume);
+
+		mdm_set_string(&pub->volume_name, mdm_name(st, PB__KIND__KIND_VOLUME, pub->volume));
+		pub->size = vol ? vol->size : 0;
+	}
+	return t;
+}
+
+/* ---------------------------------------------------------------- heartbeats */
+
+static Pb__Targets *current_view(struct mdm_service *svc)
+{
+	struct svc_targets *t = targets_of(svc);
+	ash_auto_free uint8_t *packed = NULL;
+
+	if (t->view && t->view_version == svc->st->version)
+		return t->view;
+	mdm_pb_free(t->view);
+	t->view = describe(svc->st);
+	t->view_version = svc->st->version;
+	packed = ash_xcalloc(1, pb__targets__get_packed_size(t->view) + 1);
+	t->view->version = ash_hash64(packed, pb__targets__pack(t->view, packed)) | 1;
+	return t->view;
+}
+
+static bool portals_are_valid(const Pb__TargetHeartbeat *r)
+{
+	for (size_t i = 0; i < r->n_portals; i++) {
+		const Pb__Portal *p = r->portals[i];
+
+		if ((p->protocol != PB__TARGET_PROTOCOL__TARGET_ISCSI &&
+		     p->protocol != PB__TARGET_PROTOCOL__TARGET_NVME_TCP) ||
+		    !p->port || p->port > UINT16_MAX || !*p->host ||
+		    strlen(p->host) > HOST_MAX_BYTES ||
+		    p->host[strspn(p->host, "0123456789abcdef.:")])
+			return false;
+	}
+	return r->n_portals <= MDM_PORTALS_MAX;
+}
+
+static struct ash_error check_heartbeat(struct mdm_session *s, const Pb__TargetHeartbeat *r)
+{
+	const Pb__TargetNode *node = mdm_target_node(s->svc->st, s->sdc);
+	const char *name = mdm_name(s->svc->st, PB__KIND__KIND_SDC, s->sdc);
+	const struct svc_target_node *record;
+
+	if (s->role != SVC_SDC || !s->sdc)
+		return ash_error_make(ASH_E_STALE, "register as an SDC first");
+	if (!node)
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"SDC \"%s\" is not a target node; run `ashlar target add-node %s`", name,
+			name);
+	if (!portals_are_valid(r))
+		return ash_error_make(ASH_E_INVALID, "a node has at most %d portals, all numeric",
+				      MDM_PORTALS_MAX);
+	record = targets_record(s->svc, node);
+	if (memcmp(record->process, s->process, 16) != 0 && targets_node_is_alive(s->svc, record))
+		return ash_error_make(ASH_E_IN_USE,
+				      "another process already runs target node \"%s\"; give each "
+				      "node an SDC of its own",
+				      name);
+	return ash_error_ok();
+}
+
+void svc_target_heartbeat(struct mdm_session *s, uint64_t id, const Pb__TargetHeartbeat *r)
+{
+	struct ash_error err = check_heartbeat(s, r);
+	Pb__Targets unchanged = PB__TARGETS__INIT, *view;
+	Pb__Reply reply = PB__REPLY__INIT;
+	struct svc_target_node *record;
+
+	if (ash_failed(&err)) {
+		svc_reply_error(s, id, &err);
+		return;
+	}
+	record = targets_record(s->svc, mdm_target_node(s->svc->st, s->sdc));
+	mdm_pb_free(record->report);
+	record->report = mdm_pb_clone(r);
+	record->heard_ns = svc_now(s->svc);
+	memcpy(record->process, s->process, 16);
+	view = current_view(s->svc);
+	unchanged.version = view->version;
+	reply.r_case = PB__REPLY__R_TARGETS;
+	reply.targets = r->have_version == view->version ? &unchanged : view;
+	svc_reply(s, id, &reply);
+}
+
+struct ash_error svc_target_check_open(const struct mdm_state *st, uint64_t volume)
+{
+	if (!mdm_publication_using(st, volume) || mdm_volume_is_fenced(st, volume))
+		return ash_error_ok();
+	return ash_error_make(ASH_E_STALE,
+			      "not every SDS has fenced the former owner of volume \"%s\"",
+			      mdm_name(st, PB__KIND__KIND_VOLUME, volume));
+}
+
+/* ---------------------------------------------------------------- queries */
+
+static void hide_secrets(Pb__Initiator *initiator)
+{
+	initiator->has_secret = initiator->secret.len != 0;
+	initiator->has_target_secret = initiator->target_secret.len != 0;
+	mdm_set_bytes(&initiator->secret, NULL, 0);
+	mdm_set_bytes(&initiator->target_secret, NULL, 0);
+}
+
+Pb__Targets *svc_targets_list(struct mdm_service *svc)
+{
+	Pb__Targets *t = describe(svc->st);
+
+	for (size_t i = 0; i < t->n_nodes; i++) {
+		Pb__TargetNode *node = t->nodes[i];
+		const Pb__TargetHeartbeat *report = targets_record(svc, node)->report;
+
+		for (size_t c = 0; node->up && report && c < report->n_counters; c++) {
+			node->counters = mdm_list_grow(node->counters, node->n_counters);
+			node->counters[node->n_counters++] = mdm_pb_clone(report->counters[c]);
+		}
+	}
+	for (size_t i = 0; i < t->n_publications; i++) {
+		Pb__Publication *pub = t->publications[i];
+		const Pb__UnitReport *report = targets_unit_report(svc, pub);
+
+		pub->served = report && report->served;
+		pub->sessions = report ? report->sessions : 0;
+		pub->fenced = mdm_volume_is_fenced(svc->st, pub->volume);
+		for (size_t n = 0; n < pub->n_initiators; n++)
+			hide_secrets(pub->initiators[n]);
+	}
+	return t;
+}
+
+/* ---------------------------------------------------------------- commands */
+
+static bool is_settled(struct mdm_service *svc, const Pb__Publication *pub)
+{
+	const Pb__UnitReport *report = targets_unit_report(svc, pub);
+
+	return !pub->next_owner && report && report->served;
+}
+
+static bool nodes_have_view(struct mdm_service *svc)
+{
+	const Pb__Targets *view = current_view(svc);
+
+	for (size_t i = 0; i < view->n_nodes; i++) {
+		const Pb__TargetHeartbeat *report = targets_record(svc, view->nodes[i])->report;
+
+		if (view->nodes[i]->up && (!report || report->have_version != view->version))
+			return false;
+	}
+	return true;
+}
+
+static bool is_drained(struct mdm_service *svc, uint64_t sdc)
+{
+	const Pb__Targets *t = mdm_targets(svc->st);
+
+	for (size_t i = 0; i < t->n_publications; i++)
+		if (t->publications[i]->owner == sdc || t->publications[i]->next_owner == sdc)
+			return false;
+	return true;
+}
+
+/* The reply's note: what has yet to happen, or "". */
+static const char *pending(struct svc_call *call)
+{
+	const Pb__Publication *pub = mdm_publication(call->svc->st, call->result_id);
+	const Pb__Command *cmd = call->cmd;
+
+	if (cmd->c_case == PB__COMMAND__C_TARGET_NODE &&
+	    cmd->target_node->op == PB__TARGET_NODE_OP__NODE_DRAIN &&
+	    !is_drained(call->svc, call->result_id))
+		return "the node still owns volumes; see `ashlar target list`";
+	if (cmd->c_case == PB__COMMAND__C_UNPUBLISH && !pub &&
+	    !mdm_volume_is_fenced(call->svc->st, call->result_id))
+		return "not every SDS has fenced the target node yet; see `ashlar status`";
+	if (cmd->c_case != PB__COMMAND__C_UNPUBLISH && pub && !is_settled(call->svc, pub))
+		return "the volume is not served yet; see `ashlar status`";
+	if (cmd->c_case == PB__COMMAND__C_TARGET_MOVE && pub && cmd->target_move->sdc &&
+	    pub->owner != cmd->target_move->sdc)
+		return "the move was cancelled because the node is stopping or down";
+	return nodes_have_view(call->svc) ? ""
+					  : "not every target node has confirmed the change yet";
+}
+
+static void poll_nodes(struct svc_call *call)
+{
+	if (!*pending(call))
+		svc_admin_answer(call, "");
+}
+
+static void nodes_are_late(struct svc_call *call)
+{
+	svc_admin_answer(call, pending(call));
+}
+
+void admin_target_applied(struct svc_call *call)
+{
+	call->deadline_ns = svc_now(call->svc) + FOLLOW_MS * SVC_MS;
+	call->poll = poll_nodes;
+	call->give_up = nodes_are_late;
+}

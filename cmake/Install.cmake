@@ -4,7 +4,7 @@
 include(GNUInstallDirs)
 set(ASHLAR_ENV_DIR /etc/default CACHE PATH "Where the units look for their settings (Red Hat: /etc/sysconfig)")
 
-add_custom_target(programs DEPENDS ashlar_program_cli ashlar-mdm ashlar-sds ashlar-sdc ashlar-gateway ashlar_shared
+add_custom_target(programs DEPENDS ashlar_program_cli ashlar-sdt ashlar-mdm ashlar-sds ashlar-sdc ashlar-gateway ashlar_shared
   ashlar-snmp)
 
 install(TARGETS ashlar_program_cli RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -43,6 +43,7 @@ target_compile_definitions(fuzz_stream PRIVATE FUZZING_BUILD_MODE_UNSAFE_FOR_PRO
 ashlar_fuzz_target(conf LIBS ashlar_base)
 ashlar_fuzz_target(credentials LIBS ashlar_ctl)
 ashlar_fuzz_target(vhost LIBS ashlar_vhost_device)
+ashlar_fuzz_target(iscsi LIBS ashlar_sdt_iscsi_host)
 ashlar_fuzz_target(nvme LIBS ashlar_sdt_nvme_host)
 ashlar_fuzz_target(label LIBS ashlar_base)
 ashlar_fuzz_target(journal LIBS ashlar_base)

@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: MIT
+/* The login phase: identification, redirection to the owner, and the start of a session. */
+#include <ctype.h>
+#include <stdio.h>
+
+#include "common/base/log.h"
+#include "sdt/core/iscsi/iscsi_int.h"
+
+#define OWNER_WAIT_MS 5000 /* a login waits so long for a takeover to finish */
+#define TRANSIT 0x80
+
+enum stage { SECURITY = 0, OPERATIONAL = 1, FULL_FEATURE = 3 };
+
+static void reply(struct iscsi_conn *c, enum iscsi_login_status status, uint8_t flags)
+{
+	uint8_t header[ISCSI_HEADER_BYTES];
+
+	iscsi_reply_header(c, header, ISCSI_LOGIN_RESPONSE);
+	header[1] = flags;
+	memcpy(header + AT_ISID, c->header + AT_ISID, sizeof(c->login.isid));
+	if (c->full_feature)
+		be_put(header + AT_TSIH, 2, sdt_conn_counters(&c->conn)->logins % UINT16_MAX + 1);
+	be_put(header + AT_LOGIN_STATUS, 2, status);
+	iscsi_send(c, header, c->reply.data, c->reply.bytes);
+	iscsi_text_clear(&c->reply);
+	if (status)
+		sdt_conn_finish(&c->conn);
+}
+
+/* Returns false. */
+static bool refuse(struct iscsi_conn *c, enum iscsi_login_status status, const char *why)
+{
+	char name[SDT_NAME_MAX + 1];
+
+	sdt_conn_counters(&c->conn)->login_failures++;
+	sdt_log(c->conn.node, ASH_LOG_WARN,
+		"event=sdt_login_refused protocol=iscsi peer=%s initiator=%s why=\"%s\"",
+		c->conn.peer_host, sdt_printable(c->conn.initiator, name, sizeof(name)), why);
+	iscsi_text_clear(&c->reply);
+	reply(c, status, 0);
+	return false;
+}
+
+/* ---------------------------------------------------------------- the session */
+
+static struct iscsi_conn *conn_of(struct sdt_nexus *nexus)
+{
+	return ash_container_of(nexus, struct iscsi_conn, scsi.nexus);
+}
+
+static void on_lost(struct sdt_nexus *nexus)
+{
+	sdt_conn_close(&conn_of(nexus)->conn);
+}
+
+static void on_resized(struct sdt_nexus *nexus)
+{
+	scsi_attention_raise(&conn_of(nexus)->scsi, SCSI_UA_CAPACITY_CHANGED);
+}
+
+static void on_notice(struct sdt_nexus *nexus, enum sdt_pr_notice notice, bool aborted)
+{
+	scsi_attention_notice(&conn_of(nexus)->scsi, notice);
+	if (aborted)
+		iscsi_tasks_doom(conn_of(nexus));
+}
+
+static void begin_session(struct iscsi_conn *c)
+{
+	static const struct sdt_nexus_ops ops = {on_lost, on_resized, on_notice};
+	char port[SDT_INITIATOR_BYTES];
+
+	snprintf(port, sizeof(port), "%s,i,0x%012llx", c->conn.initiator,
+		 (unsigned long long)be_get(c->login.isid, 6));
+	for (char *p = port; *p; p++)
+		*p = (char)tolower((unsigned char)*p);
+	/* Session reinstatement. */
+	ash_list_each(l, &c->conn.unit->conns) {
+		struct iscsi_conn *old = iscsi_of(ash_container_of(l, struct sdt_conn, unit_link));
+
+		if (old->scsi.nexus.active && strcmp(old->scsi.nexus.initiator, port) == 0) {
+			sdt_nexus_end(&old->scsi.nexus);
+			sdt_conn_close(&old->conn);
+		}
+	}
+	c->scsi.unit = c->conn.unit;
+	scsi_attention_raise(&c->scsi, SCSI_UA_POWER_ON);
+	sdt_nexus_begin(&c->scsi.nexus, c->conn.unit->lu, port, &ops);
+}
+
+static bool sees_a_target(const struct iscsi_conn *c)
+{
+	ash_list_each(l, &c->conn.node->units)
+		if (sdt_unit_initiator(ash_container_of(l, struct sdt_unit, link),
+				       c->conn.initiator))
+			return true;
+	return false;
+}
+
+/* A stranger's discovery session stays under the limits that apply before a login. */
+static bool enter_full_feature(struct iscsi_conn *c)
+{
+	if (sees_a_target(c) && !sdt_conn_login(&c->conn))
+		return refuse(c, LOGIN_OUT_OF_RESOURCES, "the initiator has too many sessions");
+	if (!c->discovery)
+		begin_session(c);
+	c->full_feature = true;
+	return true;
+}
+
+/* ---------------------------------------------------------------- finding the target */
+
+static bool identify(struct iscsi_conn *c)
+{
+	const char *initiator = iscsi_text_get(&c->request, "InitiatorName");
+	const char *target = iscsi_text_get(&c->request, "TargetName");
+	const char *type = iscsi_text_get(&c->request, "SessionType");
+	struct sdt_unit *unit = NULL;
+
+	c->discovery = type && strcmp(type, "Discovery") == 0;
+	if (type && !c->discovery && strcmp(type, "Normal") != 0)
+		return refuse(c, LOGIN_UNSUPPORTED_SESSION_TYPE, "unknown session type");
+	if (!initiator || !*initiator || strlen(initiator) > SDT_NAME_MAX ||
+	    (!target && !c->discovery))
+		return refuse(c, LOGIN_MISSING_PARAMETER, "no initiator or target name");
+	if (!c->discovery)
+		unit = sdt_unit_find(c->conn.node, sdt_iscsi.id, target, initiator);
+	sdt_conn_bind(&c->conn, unit, initiator);
+	if (!unit && !c->discovery)
+		return refuse(c, LOGIN_NOT_FOUND, "no such target is published to this initiator");
+	c->login.identified = true;
+	return true;
+}
+
+/* Portals with the same index are assumed to be on the same network. */
+static const Pb__Portal *portal_of(const Pb__TargetNode *node, unsigned index)
+{
+	const Pb__Portal *first = NULL;
+
+	for (size_t i = 0; i < node->n_portals; i++) {
+		if (node->portals[i]->protocol != sdt_iscsi.id)
+			continue;
+		if (index-- == 0)
+			return node->portals[i];
+		first = first ? first : node->portals[i];
+	}
+	return first;
+}
+
+/* True if this node serves the target. Otherwise it redirects, waits or refuses. */
+static bool route(struct iscsi_conn *c)
+{
+	const struct sdt_unit *unit = c->conn.unit;
+	const Pb__TargetNode *owner = sdt_unit_owner(unit);
+	const Pb__Portal *portal = owner ? portal_of(owner, c->conn.portal_index) : NULL;
+	uint64_t now = sdt_now_ms(unit->node) + 1, since = c->login.waiting_since_ms;
+
+	c->login.waiting_since_ms = 0;
+	if (unit->lu && sdt_lu_serving(unit->lu))
+		return true;
+	if (portal && owner != unit->node->self && owner->up && !unit->pub->next_owner) {
+		iscsi_text_add_address(&c->reply, portal);
+		reply(c, LOGIN_MOVED_TEMPORARILY, 0);
+	} else if (since && now - since >= OWNER_WAIT_MS) {
+		refuse(c, LOGIN_UNAVAILABLE, "no node serves the volume");
+	} else {
+		c->login.waiting_since_ms = since ? since : now;
+	}
+	return false;
+}
+
+/* ---------------------------------------------------------------- stages */
+
+static bool negotiate(struct iscsi_conn *c)
+{
+	struct iscsi_login *login = &c->login;
+
+	if (login->stage == SECURITY ? !iscsi_authenticate(c)
+				     : login->auth != AUTH_DONE && iscsi_needs_authentication(c))
+		return refuse(c, LOGIN_AUTHENTICATION_FAILED, "authentication failed");
+	for (const char *pair = NULL; (pair = iscsi_text_next(&c->request, pair));)
+		if (!iscsi_negotiate(c, pair) || c->reply.bytes > ISCSI_TEXT_BYTES / 2)
+			return refuse(c, LOGIN_INITIATOR_ERROR, "invalid login parameters");
+	if (!login->replied && !c->discovery)
+		iscsi_text_add(&c->reply, "TargetPortalGroupTag", "%u", SCSI_PORT_GROUP);
+	if (!login->declared && login->stage == OPERATIONAL)
+		iscsi_text_add(&c->reply, "MaxRecvDataSegmentLength", "%u",
+			       c->discovery ? ISCSI_TEXT_BYTES : ISCSI_SEGMENT_BYTES);
+	login->replied = true;
+	login->declared = login->stage == OPERATIONAL;
+	iscsi_text_clear(&c->request);
+	return true;
+}
+
+static void advance(struct iscsi_conn *c)
+{
+	struct iscsi_login *login = &c->login;
+	uint8_t flags = (uint8_t)(login->stage << 2);
+
+	if ((!c->discovery && !route(c)) || !negotiate(c))
+		return;
+	if (c->header[1] & TRANSIT && (login->auth == AUTH_UNDECIDED || login->auth == AUTH_DONE)) {
+		login->stage = c->header[1] & 3;
+		flags |= TRANSIT | login->stage;
+	}
+	if (login->stage == FULL_FEATURE && !enter_full_feature(c))
+		return;
+	reply(c, LOGIN_OK, flags);
+	c->header_digest = c->full_feature && c->params.header_digest;
+	c->data_digest = c->full_feature && c->params.data_digest;
+}
+
+void iscsi_login_resume(struct iscsi_conn *c)
+{
+	if (!c->login.waiting_since_ms)
+		return;
+	advance(c);
+	if (!c->login.waiting_since_ms)
+		iscsi_next_pdu(c);
+}
+
+static bool check_header(struct iscsi_conn *c)
+{
+	uint8_t flags = c->header[1], current = flags >> 2 & 3, next = flags & 3;
+	struct iscsi_login *login = &c->login;
+
+	if (!login->started) {
+		login->started = true;
+		login->stage = current;
+		memcpy(login->isid, c->header + AT_ISID, sizeof(login->isid));
+	}
+	c->exp_cmd_sn = c->max_cmd_sn = be_get32(c->header + AT_CMD_SN);
+	if (c->header[3])
+		return refuse(c, LOGIN_UNSUPPORTED_VERSION, "unsupported version");
+	if (be_get(c->header + AT_TSIH, 2))
+		return refuse(c, LOGIN_NO_SUCH_SESSION, "a session has one connection");
+	if (current != login->stage || current > OPERATIONAL ||
+	    (flags & TRANSIT && (flags & ISCSI_CONTINUE || next <= current || next == 2)))
+		return refuse(c, LOGIN_INITIATOR_ERROR, "invalid login stage");
+	return true;
+}
+
+void iscsi_login_request(struct iscsi_conn *c)
+{
+	bool more = c->header[1] & ISCSI_CONTINUE;
+
+	if (!check_header(c))
+		return;
+	if (!iscsi_text_collect(c) || (!more && !iscsi_text_is_valid(&c->request)))
+		refuse(c, LOGIN_INITIATOR_ERROR, "malformed login text");
+	else if (more)
+		reply(c, LOGIN_OK, (uint8_t)(c->login.stage << 2));
+	else if (c->login.identified || identify(c))
+		advance(c);
+}

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: MIT
+/* INQUIRY and REPORT LUNS. Hosts recognise a disk by these, so identifiers must never change. */
+#include <stdio.h>
+
+#include "sdt/core/scsi/scsi_int.h"
+
+#define VENDOR "ASHLAR  "
+#define PRODUCT "Volume          "
+#define REVISION "0001"
+#define SERIAL_BYTES 32
+#define NO_DEVICE 0x7f
+#define OPTIMAL_SECTORS 2048 /* a chunk */
+
+enum { BINARY = 1, ASCII = 2, UTF8 = 3, ISCSI_PROTOCOL = 0x50 };
+enum { T10_VENDOR = 1, NAA = 3, RELATIVE_PORT = 4, NAME_STRING = 8 };
+enum { OF_PORT = 0x90, OF_DEVICE = 0xa0 }; /* with the protocol identifier valid */
+
+static size_t standard_data(uint8_t *data)
+{
+	static const uint16_t versions[] = {0x00a0 /* SAM-5 */, 0x0960 /* iSCSI */,
+					    0x0460 /* SPC-4 */, 0x04c0 /* SBC-3 */};
+	static const char names[28] = VENDOR PRODUCT REVISION;
+
+	data[2] = 6;	/* SPC-4 */
+	data[3] = 0x12; /* HISUP, response data format 2 */
+	data[4] = 96 - 5;
+	data[7] = 0x02; /* CMDQUE */
+	memcpy(data + 8, names, sizeof(names));
+	for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++)
+		be_put(data + 58 + 2 * i, 2, versions[i]);
+	return 96;
+}
+
+/* ---------------------------------------------------------------- vital product data */
+
+static void get_uuid(const Pb__Publication *pub, uint8_t uuid[16])
+{
+	memset(uuid, 0, 16);
+	if (pub->uuid.len == 16)
+		memcpy(uuid, pub->uuid.data, 16);
+}
+
+static size_t serial_number(const Pb__Publication *pub, uint8_t *page)
+{
+	uint8_t uuid[16];
+
+	get_uuid(pub, uuid);
+	for (size_t i = 0; i < 16; i++)
+		snprintf((char *)page + 4 + 2 * i, 3, "%02x", uuid[i]);
+	return 4 + SERIAL_BYTES;
+}
+
+static uint8_t *put_designator(uint8_t *at, uint8_t code_set, uint8_t type, size_t bytes)
+{
+	at[0] = code_set;
+	at[1] = type;
+	at[3] = (uint8_t)bytes;
+	return at + 4 + bytes;
+}
+
+static uint8_t *put_name(uint8_t *at, uint8_t owner, const char *name, const char *suffix)
+{
+	size_t bytes = (size_t)snprintf((char *)at + 4, 252, "%.223s%s", name, suffix);
+
+	return put_designator(at, ISCSI_PROTOCOL | UTF8, owner | NAME_STRING, (bytes + 4) & ~3ul);
+}
+
+static size_t identification(const Pb__Publication *pub, uint8_t *page)
+{
+	static const char vendor[8] = VENDOR;
+	uint8_t *at = page + 4;
+
+	/* NAA 6, with a locally administered company identifier. */
+	get_uuid(pub, at + 4);
+	at[4] = 0x60;
+	at[5] = 0x20 | (at[5] & 0x0f);
+	at = put_designator(at, BINARY, NAA, 16);
+	memcpy(at + 4, vendor, sizeof(vendor));
+	serial_number(pub, at + sizeof(vendor));
+	at = put_designator(at, ASCII, T10_VENDOR, sizeof(vendor) + SERIAL_BYTES);
+	at[7] = SCSI_PORT_GROUP;
+	at = put_designator(at, ISCSI_PROTOCOL | BINARY, OF_PORT | RELATIVE_PORT, 4);
+	at = put_name(at, OF_PORT, pub->target_name, ",t,0x0001");
+	return (size_t)(put_name(at, OF_DEVICE, pub->target_name, "") - page);
+}
+
+static size_t extended_inquiry(const Pb__Publication *pub, uint8_t *page)
+{
+	page[5] = 0x01; /* SIMPSUP */
+	return 64;
+}
+
+static size_t block_limits(const Pb__Publication *pub, uint8_t *page)
+{
+	page[4] = 0x01; /* WSNZ */
+	page[5] = SDT_ATOMIC_BYTES / SDT_SECTOR_BYTES;
+	be_put(page + 6, 2, 1u << SCSI_PHYSICAL_SHIFT);
+	be_put(page + 8, 4, SCSI_TRANSFER_MAX_BYTES / SDT_SECTOR_BYTES);
+	be_put(page + 12, 4, OPTIMAL_SECTORS);
+	be_put(page + 20, 4, SCSI_UNMAP_MAX_SECTORS);
+	be_put(page + 24, 4, SCSI_UNMAP_MAX_RANGES);
+	be_put(page + 28, 4, OPTIMAL_SECTORS);
+	page[32] = 0x80; /* UGAVALID */
+	be_put(page + 36, 8, SCSI_WRITE_SAME_MAX_SECTORS);
+	return 64;
+}
+
+static size_t characteristics(const Pb__Publication *pub, uint8_t *page)
+{
+	page[5] = 1; /* not rotating */
+	return 64;
+}
+
+static size_t provisioning(const Pb__Publication *pub, uint8_t *page)
+{
+	page[5] = 0xe4; /* LBPU, LBPWS, LBPWS10, LBPRZ */
+	page[6] = 0x02; /* thin */
+	return 8;
+}
+
+static const struct {
+	uint8_t code;
+	size_t (*fill)(const Pb__Publication *pub, uint8_t *page);
+} pages[] = {
+	{0x80, serial_number}, {0x83, identification},	{0x86, extended_inquiry},
+	{0xb0, block_limits},  {0xb1, characteristics}, {0xb2, provisioning},
+};
+
+#define PAGES (sizeof(pages) / sizeof(pages[0]))
+
+/* Return: 0 if there is no such page. */
+static size_t vital_data(const Pb__Publication *pub, uint8_t code, uint8_t *page)
+{
+	size_t bytes = code ? 0 : 5 + PAGES;
+
+	for (size_t i = 0; i < PAGES; i++) {
+		if (!code)
+			page[5 + i] = pages[i].code;
+		else if (pages[i].code == code)
+			bytes = pages[i].fill(pub, page);
+	}
+	page[1] = code;
+	be_put(page + 2, 2, bytes - 4);
+	return bytes;
+}
+
+void scsi_inquiry(struct scsi_task *task)
+{
+	bool vital = task->cdb[1] & 1;
+	size_t bytes = 0;
+
+	if (vital && task->lun) {
+		scsi_end(task, SENSE_LUN_NOT_SUPPORTED);
+		return;
+	}
+	if (vital)
+		bytes = vital_data(task->nexus->unit->pub, task->cdb[2], task->buffer);
+	else if (!task->cdb[2])
+		bytes = standard_data(task->buffer);
+	task->buffer[0] = task->lun ? NO_DEVICE : 0;
+	if (bytes)
+		scsi_reply(task, bytes);
+	else
+		scsi_end(task, SENSE_INVALID_FIELD_IN_CDB);
+}
+
+void scsi_report_luns(struct scsi_task *task)
+{
+	enum { ORDINARY, WELL_KNOWN, BOTH };
+
+	if (task->cdb[2] > BOTH) {
+		scsi_end(task, SENSE_INVALID_FIELD_IN_CDB);
+		return;
+	}
+	task->buffer[3] = task->cdb[2] == WELL_KNOWN ? 0 : 8;
+	scsi_reply(task, 8u + task->buffer[3]);
+}

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: MIT
+/* Reports to the MDM and fetches the view. Without an MDM, the node keeps serving the last one. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/log.h"
+#include "sdt/shell/daemon.h"
+
+#define CALL_MS 1000
+
+static void take_view(struct sdt_daemon *d, const Pb__Targets *view)
+{
+	ash_auto_free uint8_t *packed = ash_xcalloc(1, pb__targets__get_packed_size(view) + 1);
+	Pb__Targets *copy = pb__targets__unpack(NULL, pb__targets__pack(view, packed), packed);
+
+	if (!copy)
+		abort();
+	sdt_node_update(&d->node, copy, sdc_id(d->client.sdc));
+	d->step_wanted = d->heartbeat_wanted = true;
+}
+
+static void on_refusal(struct sdt_daemon *d, const Pb__Error *error)
+{
+	static const Pb__Targets none = PB__TARGETS__INIT;
+
+	if (error->code == ASH_E_NOT_LEADER || error->code == ASH_E_STALE ||
+	    error->code == ASH_E_UNREACHABLE)
+		return;
+	if (strncmp(d->refusal, error->message, sizeof(d->refusal) - 1) != 0)
+		ash_log(ASH_LOG_ERROR, "event=sdt_refused why=\"%s\"", error->message);
+	snprintf(d->refusal, sizeof(d->refusal), "%s", error->message);
+	/* It was removed or replaced, and would get no further updates. */
+	if ((error->code == ASH_E_NOT_FOUND || error->code == ASH_E_IN_USE) &&
+	    d->node.view->version)
+		take_view(d, &none);
+}
+
+static void on_reply(void *arg, int result, const Pb__Reply *reply)
+{
+	struct sdt_daemon *d = arg;
+
+	d->heartbeat_in_flight = false;
+	if (result || d->closing)
+		return;
+	if (reply->error && reply->error->code) {
+		on_refusal(d, reply->error);
+		return;
+	}
+	if (reply->r_case != PB__REPLY__R_TARGETS)
+		return;
+	if (reply->targets->version != d->node.view->version)
+		take_view(d, reply->targets);
+	d->refusal[0] = '\0';
+	d->answered_ms = sdt_now_ms(&d->node);
+	if (d->accepting)
+		return;
+	/* Earlier logins would be told that their target does not exist, and give up. */
+	sdt_portals_start(d);
+	ash_log(ASH_LOG_NOTICE, "event=sdt_ready portals=%u", d->portal_count);
+}
+
+static void send_with_units(struct sdt_daemon *d, Pb__TargetHeartbeat *body)
+{
+	size_t room = d->node.view->n_publications + 1;
+	ash_auto_free Pb__UnitReport *units = ash_xcalloc(room, sizeof(*units));
+	ash_auto_free Pb__UnitReport **list = ash_xcalloc(room, sizeof(void *));
+	struct ash_ctl *ctl = ash_mgmt_ctl(d->client.mgmt);
+	Pb__Request req = PB__REQUEST__INIT;
+
+	ash_list_each(l, &d->node.units) {
+		list[body->n_units] = &units[body->n_units];
+		body->n_units += sdt_volume_report(ash_container_of(l, struct sdt_unit, link),
+						   &units[body->n_units]);
+	}
+	body->units = list;
+	req.r_case = PB__REQUEST__R_TARGET_HEARTBEAT;
+	req.target_heartbeat = body;
+	ctl->ops->call(ctl, &req, CALL_MS, on_reply, d);
+	body->units = NULL;
+}
+
+void sdt_heartbeat(struct sdt_daemon *d)
+{
+	Pb__TargetCounters *counters[] = {&d->node.counters[PB__TARGET_PROTOCOL__TARGET_ISCSI],
+					  &d->node.counters[PB__TARGET_PROTOCOL__TARGET_NVME_TCP]};
+	Pb__TargetHeartbeat body = PB__TARGET_HEARTBEAT__INIT;
+	Pb__Portal *portals[SDT_PORTALS_MAX];
+
+	d->heartbeat_wanted = d->heartbeat_in_flight;
+	if (d->heartbeat_in_flight || d->closing || !sdc_id(d->client.sdc))
+		return;
+	d->heartbeat_in_flight = true;
+	for (unsigned i = 0; i < d->portal_count; i++)
+		portals[i] = &d->portals[i].pb;
+	body.have_version = d->node.view->version;
+	body.portals = portals;
+	body.n_portals = d->portal_count;
+	body.counters = counters;
+	body.n_counters = 2;
+	body.stopping = d->stopping || sdt_now_ms(&d->node) < d->unfit_until_ms;
+	send_with_units(d, &body);
+}

@@ -1,0 +1,251 @@
+// SPDX-License-Identifier: MIT
+/* ashlar-sdt: serves published volumes over iSCSI and NVMe/TCP. */
+#include <gnutls/crypto.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/base/options.h"
+#include "common/base/units.h"
+#include "common/io/host/memory.h"
+#include "common/io/host/notify.h"
+#include "sdt/core/iscsi/iscsi.h"
+#include "sdt/core/nvme/nvme.h"
+#include "sdt/shell/daemon.h"
+
+#define STATE_DIR "/var/lib/ashlar/sdt"
+#define HANDOVER_MS 15000 /* for the MDM to move the volumes at shutdown */
+#define CLOSE_MS 10000	  /* then, for I/O in flight */
+#define MDM_GONE_MS 3000
+
+static const struct {
+	const struct sdt_protocol *protocol; /* its name is the option */
+	uint16_t port;
+} protocols[] = {
+	{&sdt_iscsi, 3260},
+	{&sdt_nvme, 4420},
+};
+
+static const struct ash_option options[] = {
+	{"iscsi", "IP[:PORT]",
+	 "an iSCSI portal; the default port is 3260. Append =IP[:PORT] if initiators reach it at "
+	 "another address",
+	 NULL, ASH_OPTION_LIST},
+	{"nvme-tcp", "IP[:PORT]", "an NVMe/TCP portal, in the same form; the default port is 4420",
+	 NULL, ASH_OPTION_LIST},
+	{"mdm", "ADDRESSES", "the MDMs, separated by commas (default: $ASHLAR_MDM)", NULL,
+	 ASH_OPTION_SETTING},
+	{"guid", "GUID", "this node's SDC (default: the file guid in the state directory)", NULL,
+	 ASH_OPTION_SETTING},
+	{"sdc-name", "NAME", "the same by name", NULL, ASH_OPTION_SETTING},
+	{"state-dir", "DIR", "holds the GUID and the credentials", STATE_DIR, ASH_OPTION_SETTING},
+	{"spin-us", "US", "poll for so long before sleeping while busy", "50", ASH_OPTION_SETTING},
+	{0},
+};
+
+static const struct ash_program program = {
+	"ashlar-sdt",
+	"usage: ashlar-sdt [--iscsi IP[:PORT]]... [--nvme-tcp IP[:PORT]]... [OPTION...]\n"
+	"Serves the volumes of `ashlar target publish`. Add the node with `ashlar target add-node`.\n"
+	"SIGTERM first moves its volumes to other nodes; a second signal exits at once.\n",
+	NULL, .options = options, .default_conf = "/etc/ashlar/sdt.conf"};
+
+static struct sdt_daemon sdt;
+static uint64_t stop_deadline_ms;
+static bool stopped;
+
+/* ---------------------------------------------------------------- what the core needs */
+
+static uint64_t now_ms(struct sdt_node *node)
+{
+	return ash_clock_ns() / 1000000;
+}
+
+static void random_bytes(struct sdt_node *node, void *out, size_t bytes)
+{
+	if (gnutls_rnd(GNUTLS_RND_KEY, out, bytes))
+		abort();
+}
+
+static void log_line(struct sdt_node *node, int level, const char *line)
+{
+	ash_log(level, "%s", line);
+}
+
+/* ---------------------------------------------------------------- shutdown */
+
+static bool has_successor(const Pb__Publication *pub)
+{
+	const Pb__Targets *view = sdt.node.view;
+
+	for (size_t i = 0; i < view->n_nodes; i++) {
+		const Pb__TargetNode *node = view->nodes[i];
+
+		for (size_t p = 0; node->up && node != sdt.node.self && p < node->n_portals; p++)
+			if (node->portals[p]->protocol == pub->protocol)
+				return true;
+	}
+	return false;
+}
+
+static bool awaits_handover(uint64_t now)
+{
+	const Pb__Targets *view = sdt.node.view;
+
+	if (!sdt.node.self || now >= stop_deadline_ms || now - sdt.answered_ms > MDM_GONE_MS)
+		return false;
+	for (size_t i = 0; i < view->n_publications; i++)
+		if (view->publications[i]->owner == sdt.node.self->sdc &&
+		    has_successor(view->publications[i]))
+			return true;
+	return false;
+}
+
+static void force_exit(void)
+{
+	ash_log(ASH_LOG_ERROR, "event=sdt_forced_end volumes=%u", sdt.volume_count);
+	_exit(ash_code_exit(ASH_E_INTERNAL));
+}
+
+static void continue_stop(void)
+{
+	uint64_t now = now_ms(&sdt.node);
+
+	if (!sdt.closing && !awaits_handover(now)) {
+		sdt.closing = true;
+		stop_deadline_ms = now + CLOSE_MS;
+		sdt_portals_close(&sdt);
+		sdt_volumes_step(&sdt);
+	}
+	if (!sdt.closing || stopped)
+		return;
+	if (now >= stop_deadline_ms)
+		force_exit();
+	if (sdt.volume_count)
+		return;
+	ash_list_each(l, &sdt.node.conns)
+		sdt_conn_close(ash_container_of(l, struct sdt_conn, link));
+	sdt_node_flush(&sdt.node, &sdt_sockets);
+	stopped = true;
+	sdc_client_stop(&sdt.client);
+}
+
+static void on_signal(struct ev_loop *loop, ev_signal *w, int revents)
+{
+	if (sdt.stopping)
+		force_exit();
+	ash_log(ASH_LOG_NOTICE, "event=sdt_stop signal=%d", w->signum);
+	ash_notify("STOPPING=1");
+	sdt.stopping = sdt.heartbeat_wanted = true;
+	stop_deadline_ms = now_ms(&sdt.node) + HANDOVER_MS;
+}
+
+/* ---------------------------------------------------------------- the loop */
+
+static void on_tick(struct ev_loop *loop, ev_timer *w, int revents)
+{
+	sdt_node_tick(&sdt.node);
+	sdt.step_wanted = sdt.heartbeat_wanted = true;
+}
+
+static void on_turn(void *arg)
+{
+	sdt_node_flush(&sdt.node, &sdt_sockets);
+	if (sdt.step_wanted) {
+		sdt_volumes_step(&sdt);
+		sdt_node_flush(&sdt.node, &sdt_sockets);
+	}
+	if (sdt.heartbeat_wanted)
+		sdt_heartbeat(&sdt);
+	if (sdt.stopping)
+		continue_stop();
+}
+
+static void run(void)
+{
+	static const struct sdt_node_ops ops = {now_ms, random_bytes, log_line};
+	static ev_signal term, intr;
+	static ev_timer tick;
+
+	sdt.loop = ash_reactor_loop(sdt.client.reactor);
+	sdt_node_init(&sdt.node, &ops);
+	sdt.client.on_turn = on_turn;
+	ev_signal_init(&term, on_signal, SIGTERM);
+	ev_signal_init(&intr, on_signal, SIGINT);
+	ev_timer_init(&tick, on_tick, 0., SDT_TICK_MS / 1000.);
+	ev_signal_start(sdt.loop, &term);
+	ev_signal_start(sdt.loop, &intr);
+	ev_timer_start(sdt.loop, &tick);
+	ash_notify("READY=1");
+	ash_reactor_run(sdt.client.reactor);
+}
+
+/* ---------------------------------------------------------------- startup */
+
+static struct ash_error add_portals(const struct ash_conf *conf)
+{
+	struct ash_error err = ash_error_ok();
+
+	for (size_t p = 0; p < sizeof(protocols) / sizeof(protocols[0]); p++) {
+		const struct sdt_protocol *protocol = protocols[p].protocol;
+		const char *text;
+
+		for (size_t i = 0;
+		     !ash_failed(&err) && (text = ash_conf_nth(conf, protocol->name, i)); i++)
+			err = sdt_portal_add(&sdt, protocol, text, protocols[p].port);
+	}
+	if (!ash_failed(&err) && !sdt.portal_count)
+		return ash_error_make(ASH_E_USAGE,
+				      "give at least one --iscsi or --nvme-tcp address");
+	return err;
+}
+
+static struct ash_error start(const struct ash_conf *conf)
+{
+	struct sdc_client_opts opts = {.mdms = ash_conf_get(conf, "mdm", NULL),
+				       .state_dir = ash_conf_get(conf, "state-dir", NULL)};
+	const char *spin = ash_conf_get(conf, "spin-us", NULL);
+	struct ash_quantity us;
+	struct ash_error err;
+	struct rlimit files;
+
+	if (ash_quantity_parse(spin, ASH_UNIT_US, &us) || us.value > 10000)
+		return ash_error_make(ASH_E_USAGE, "--spin-us %s: expected 0 to 10000", spin);
+	opts.spin_us = (uint32_t)us.value;
+	signal(SIGPIPE, SIG_IGN);
+	ash_memory_secure(ASH_OOM_DAEMON);
+	if (!getrlimit(RLIMIT_NOFILE, &files)) {
+		files.rlim_cur = files.rlim_max;
+		setrlimit(RLIMIT_NOFILE, &files);
+	}
+	err = add_portals(conf);
+	if (!ash_failed(&err))
+		err = sdc_identity_find(ash_conf_get(conf, "guid", NULL),
+					ash_conf_get(conf, "sdc-name", NULL), opts.state_dir,
+					opts.mdms, &opts.id);
+	return ash_failed(&err) ? err : sdc_client_init(&sdt.client, &opts);
+}
+
+int main(int argc, char **argv)
+{
+	static struct ash_conf conf;
+	struct ash_error err = ash_options_read(&program, argc, argv, &conf);
+
+	ash_log_init(program.name);
+	if (!ash_failed(&err) && ash_options_inform(&program, &conf))
+		return 0;
+	if (!ash_failed(&err))
+		err = start(&conf);
+	if (ash_failed(&err)) {
+		fprintf(stderr, "ashlar-sdt: %s%s\n", err.message,
+			err.code == ASH_E_USAGE ? "; see 'ashlar-sdt --help'" : "");
+		return ash_code_exit(err.code);
+	}
+	run();
+	sdc_client_done(&sdt.client);
+	return 0;
+}

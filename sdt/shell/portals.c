@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: MIT
+/* Listening sockets, and the sockets under connections. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/address.h"
+#include "common/base/clean.h"
+#include "common/io/host/sock.h"
+#include "sdt/shell/daemon.h"
+
+#define READS_PER_TURN 8 /* then other connections have theirs */
+#define OUT_IOVS 256
+#define UNACKNOWLEDGED_MS 30000
+#define DISCARD_BYTES (4u << 20)
+
+struct socket {
+	struct sdt_conn *conn;
+	struct ev_loop *loop;
+	ev_io readable, writable;
+	int fd;
+};
+
+/* ---------------------------------------------------------------- connections */
+
+static void watch(struct socket *s, ev_io *w, bool wanted)
+{
+	if (wanted && !ev_is_active(w))
+		ev_io_start(s->loop, w);
+	else if (!wanted && ev_is_active(w))
+		ev_io_stop(s->loop, w);
+}
+
+static void on_readable(struct ev_loop *loop, ev_io *w, int revents)
+{
+	struct socket *s = ash_container_of(w, struct socket, readable);
+
+	for (int i = 0; i < READS_PER_TURN; i++) {
+		struct iovec iov[2] = {0};
+		struct msghdr m = {.msg_iov = iov, .msg_iovlen = sdt_conn_input(s->conn, iov)};
+		ssize_t bytes;
+
+		if (!m.msg_iovlen) {
+			sdt_conn_touch(s->conn);
+			return;
+		}
+		bytes = recvmsg(s->fd, &m, MSG_DONTWAIT);
+		if (bytes == 0 || (bytes < 0 && errno != EAGAIN && errno != EINTR))
+			sdt_conn_close(s->conn);
+		if (bytes <= 0)
+			return;
+		sdt_conn_received(s->conn, (size_t)bytes);
+		if ((size_t)bytes < iov[0].iov_len + iov[1].iov_len)
+			return;
+	}
+}
+
+static void on_writable(struct ev_loop *loop, ev_io *w, int revents)
+{
+	sdt_conn_touch(ash_container_of(w, struct socket, writable)->conn);
+}
+
+static void transmit(struct sdt_conn *conn)
+{
+	struct socket *s = conn->shell;
+	struct iovec iov[OUT_IOVS];
+	struct msghdr m = {.msg_iov = iov};
+
+	while ((m.msg_iovlen = sdt_conn_output(conn, iov, OUT_IOVS))) {
+		ssize_t bytes = sendmsg(s->fd, &m, MSG_NOSIGNAL | MSG_DONTWAIT);
+
+		if (bytes >= 0)
+			sdt_conn_sent(conn, (size_t)bytes);
+		else if (errno == EAGAIN)
+			break;
+		else if (errno != EINTR)
+			sdt_conn_close(conn);
+	}
+	watch(s, &s->writable, m.msg_iovlen != 0);
+	watch(s, &s->readable, sdt_conn_input(conn, iov) != 0);
+}
+
+static void disconnect(struct sdt_conn *conn)
+{
+	struct socket *s = conn->shell;
+
+	watch(s, &s->readable, false);
+	watch(s, &s->writable, false);
+	/* Unread input would make close() send a reset, which drops the last replies. */
+	recv(s->fd, NULL, DISCARD_BYTES, MSG_TRUNC | MSG_DONTWAIT);
+	close(s->fd);
+	free(s);
+	conn->shell = NULL;
+}
+
+const struct sdt_transport sdt_sockets = {transmit, disconnect};
+
+/* ---------------------------------------------------------------- listeners */
+
+static void host_text(const struct ash_endpoint *ep, char text[SDT_HOST_BYTES])
+{
+	bool v4 = ash_ip_is_v4(ep->ip);
+
+	inet_ntop(v4 ? AF_INET : AF_INET6, v4 ? ep->ip + 12 : ep->ip, text, SDT_HOST_BYTES);
+}
+
+static void on_accept(struct ash_acceptor *acceptor, int fd, const struct sockaddr_storage *from)
+{
+	struct sdt_portal *portal = ash_container_of(acceptor, struct sdt_portal, acceptor);
+	struct socket *s = ash_xcalloc(1, sizeof(*s));
+	char peer_host[SDT_HOST_BYTES];
+	struct sdt_conn_address address = {portal->index, portal->host, peer_host,
+					   (uint16_t)portal->pb.port};
+	struct ash_endpoint peer;
+
+	ash_sock_tune(fd, UNACKNOWLEDGED_MS);
+	ash_sock_endpoint(from, &peer);
+	host_text(&peer, peer_host);
+	s->fd = fd;
+	s->loop = portal->daemon->loop;
+	ev_io_init(&s->readable, on_readable, fd, EV_READ);
+	ev_io_init(&s->writable, on_writable, fd, EV_WRITE);
+	s->conn = sdt_conn_new(&portal->daemon->node, portal->protocol, &address);
+	s->conn->shell = s;
+}
+
+static struct ash_error parse(const char *text, uint16_t default_port,
+			      struct ash_endpoint *ret_local, struct ash_endpoint *ret_advertised)
+{
+	ash_auto_free char *local = ash_xstrdup(text);
+	char *advertised = strchr(local, '=');
+	struct ash_error err = ash_error_ok();
+
+	if (advertised)
+		*advertised++ = '\0';
+	if (ash_endpoint_parse(local, default_port, ret_local, &err))
+		return err;
+	*ret_advertised = *ret_local;
+	if (advertised)
+		ash_endpoint_parse(advertised, ret_local->port, ret_advertised, &err);
+	return err;
+}
+
+struct ash_error sdt_portal_add(struct sdt_daemon *d, const struct sdt_protocol *protocol,
+				const char *text, uint16_t default_port)
+{
+	struct sdt_portal *portal = &d->portals[d->portal_count];
+	struct ash_endpoint local, advertised;
+	struct ash_error err = parse(text, default_port, &local, &advertised);
+	uint16_t port;
+
+	if (ash_failed(&err))
+		return ash_error_make(ASH_E_USAGE, "--%s: %s", protocol->name, err.message);
+	if (d->portal_count == SDT_PORTALS_MAX)
+		return ash_error_make(ASH_E_USAGE, "a node has at most %d portals",
+				      SDT_PORTALS_MAX);
+	*portal = (struct sdt_portal){.daemon = d, .protocol = protocol, .pb = PB__PORTAL__INIT};
+	host_text(&advertised, portal->host);
+	if (strcmp(portal->host, "0.0.0.0") == 0 || strcmp(portal->host, "::") == 0)
+		return ash_error_make(
+			ASH_E_USAGE,
+			"--%s %s: initiators are sent to this address, so give one that "
+			"they can reach, or %s=ADDRESS",
+			protocol->name, text, text);
+	portal->fd = ash_sock_listen(&local, &port, &err);
+	if (portal->fd < 0)
+		return err;
+	for (unsigned i = 0; i < d->portal_count; i++)
+		portal->index += d->portals[i].protocol == protocol;
+	portal->pb.protocol = protocol->id;
+	portal->pb.host = portal->host;
+	portal->pb.port = advertised.port ? advertised.port : port;
+	d->portal_count++;
+	return ash_error_ok();
+}
+
+void sdt_portals_start(struct sdt_daemon *d)
+{
+	for (unsigned i = 0; i < d->portal_count; i++) {
+		struct sdt_portal *portal = &d->portals[i];
+
+		portal->acceptor = (struct ash_acceptor){
+			.name = "sdt", .on_accept = on_accept, .reserve_fds = true};
+		ash_acceptor_start(&portal->acceptor, d->loop, portal->fd);
+	}
+	d->accepting = true;
+}
+
+void sdt_portals_close(struct sdt_daemon *d)
+{
+	for (unsigned i = 0; i < d->portal_count; i++) {
+		if (d->accepting)
+			ash_acceptor_close(&d->portals[i].acceptor);
+		else
+			close(d->portals[i].fd);
+	}
+	d->accepting = false;
+}

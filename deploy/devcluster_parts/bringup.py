@@ -9,7 +9,7 @@ import socket
 import subprocess
 import time
 
-from . import disks, gateway, netns, process, security
+from . import disks, gateway, netns, process, security, targets
 from .state import Cluster, Refused
 
 
@@ -39,6 +39,7 @@ def free_base_port(wanted, args, addresses=("127.0.0.1",)):
     for base in range(wanted, wanted + 2000, 100):
         ports = [base + 11 + i for i in range(args.mdm)] + [base + 2411 + i for i in range(args.mdm)]
         ports += [base + 472 + i for i in range(args.sds * (args.reactors or 1))]
+        ports += targets.ports(base, args.targets)
         ports += [base + gateway.PORT_OFFSET] if args.gateway else []
         if all(port_is_free(p, ip) for p in ports for ip in addresses) and not netns.is_taken(base):
             return base
@@ -48,6 +49,8 @@ def free_base_port(wanted, args, addresses=("127.0.0.1",)):
 def command_of(cluster, name):
     if name == gateway.NAME:
         return gateway.command(cluster)
+    if name in targets.names(cluster):
+        return targets.command(cluster, name)
     node, bin_dir = cluster.node(name), cluster.data["bin"]
     run = os.path.join(node["dir"], "run")
     os.makedirs(run, exist_ok=True)
@@ -159,7 +162,8 @@ def bring_up(cluster, say):
     secure = cluster.data.get("secure")
     mdms = {n: v for n, v in cluster.nodes.items() if v["kind"] == "mdm"}
     sdss = {n: v for n, v in cluster.nodes.items() if v["kind"] == "sds"}
-    start_and_wait(cluster, mdms if secure else cluster.nodes)
+    others = [name for name in cluster.nodes if name not in mdms and name not in targets.names(cluster)]
+    start_and_wait(cluster, [*mdms] if secure else [*mdms, *others])
     say(f"started {len(mdms)} MDM and {len(sdss)} SDS daemons in {cluster.dir}")
     members = []
     for name, n in mdms.items():
@@ -168,7 +172,7 @@ def bring_up(cluster, say):
     if secure:
         security.provision(cluster, ashlar)
         gateway.create_user(cluster)
-        start_and_wait(cluster, [name for name in cluster.nodes if name not in mdms])
+        start_and_wait(cluster, others)
     for name, n in mdms.items():
         n["extra_ips"] = netns.node_addresses(cluster, name)[1:]
         for ip in n["extra_ips"]:
@@ -205,3 +209,7 @@ def bring_up(cluster, say):
     if len(netns.networks(cluster)) > 1:
         wait_for("the SDSs to listen on every network", 60,
                  lambda: all(a["transports"] for a in ashlar(cluster, "sds-address", "list")["addresses"]), cluster)
+    if targets.names(cluster):
+        targets.register(cluster, ashlar)
+        start_and_wait(cluster, targets.names(cluster))
+        wait_for("the target nodes", 60, lambda: targets.all_up(cluster, ashlar), cluster)

@@ -6,7 +6,7 @@ import shutil
 import signal
 import sys
 
-from . import bringup, disks, drill, gateway, netns, process, security, transport
+from . import bringup, disks, drill, gateway, netns, process, security, targets, transport
 from .state import Cluster, Refused, parse_size
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -50,8 +50,11 @@ def up(args):
         say(f"warning: the daemons listen on {', '.join(args.address)} without authentication")
     base = bringup.free_base_port(args.base_port, args, args.address)
     numbers = iter(range(11, 250))
-    cluster.plan(args, base, (lambda name: netns.address(base, next(numbers))) if args.netns
-                 else (lambda name: transport.address_of(name, args.address)))
+
+    def address_of(name):
+        return netns.address(base, next(numbers)) if args.netns else transport.address_of(name, args.address)
+    cluster.plan(args, base, address_of)
+    targets.add(cluster, args.targets, address_of)
     cluster.data["transport"] = args.transport
     cluster.data["reactors"] = args.reactors
     cluster.data["secure"] = args.secure
@@ -86,7 +89,7 @@ def end(cluster, keep_files):
         stop_reporter(n)
         for disk in n.get("disks", []):
             disks.well(disk)  # a process with I/O that never ends could not end either
-    for kind in ("gateway", "sds", "mdm"):
+    for kind in ("gateway", targets.KIND, "sds", "mdm"):
         group = [n for n in cluster.nodes.values() if n["kind"] == kind]
         for n in group:
             process.send(n, signal.SIGCONT)
@@ -275,6 +278,8 @@ def parser():
     u.add_argument("--secure", action="store_true", help="enforce authentication; 'env' selects the credentials")
     u.add_argument("--gateway", nargs="?", const="http", choices=("http", "https"),
                    help="also start the REST gateway and console; 'env' prints its URL and login")
+    u.add_argument("--targets", type=int, default=0, choices=range(targets.MOST + 1), metavar="N",
+                   help="target nodes sdt1 to sdtN, with iSCSI at base port +60.. and NVMe/TCP at +70.. (default 0)")
     u.add_argument("--base-port", type=int, default=6600, help="MDMs at +11.., SDSs at +472.., Raft at +2411..")
     u.add_argument("--bin", default=os.path.join(ROOT, "build", "bin"), help="directory of the Ashlar binaries")
     u.add_argument("--keep", action="store_true", help="leave everything running if startup fails")

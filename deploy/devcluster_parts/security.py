@@ -27,5 +27,6 @@ def provision(cluster: Cluster, ashlar: Callable[..., Any]) -> None:
         token = pathlib.Path(node["dir"], "state", "join-token")
         token.parent.mkdir(exist_ok=True)
         token.touch(mode=0o600)
-        token.write_text(ashlar(cluster, "token", "create", "--kind", node["kind"], "--name", name)["token"])
+        kind = "sdc" if node["kind"] == "sdt" else node["kind"]
+        token.write_text(ashlar(cluster, "token", "create", "--kind", kind, "--name", name)["token"])
     ashlar(cluster, "security", "issue", "--name", "dev", "--role", "SuperUser", "--out", str(admin_file(cluster)))

@@ -145,7 +145,7 @@ def test_a_cluster_in_namespaces_keeps_its_number(monkeypatch):
     monkeypatch.syspath_prepend(os.path.dirname(DEVCLUSTER))
     from devcluster_parts import bringup  # pylint: disable=import-outside-toplevel,import-error
     base = ports()[1]
-    wanted = types.SimpleNamespace(mdm=1, sds=2, reactors=1, gateway=False)
+    wanted = types.SimpleNamespace(mdm=1, sds=2, reactors=1, gateway=False, targets=0)
     assert bringup.free_base_port(base, wanted) == base
     subprocess.run(["ip", "link", "add", f"ashbr{base}", "type", "bridge"], check=True)
     try:

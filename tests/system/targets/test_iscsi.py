@@ -1,0 +1,199 @@
+# SPDX-License-Identifier: MIT
+"""iSCSI against libiscsi: conformance, access, ownership and takeovers."""
+import concurrent.futures
+import os
+import pathlib
+import re
+import socket
+import struct
+import subprocess
+import threading
+
+import pytest
+
+from lib import iscsi
+from lib.cluster import DevCluster
+from lib.wait import wait_until
+
+HOSTS = ["iqn.2007-10.com.github:sahlberg:libiscsi:iscsi-test", "iqn.2007-10.com.github:sahlberg:libiscsi:iscsi-test-2"]
+TAKEOVERS = int(os.environ.get("ASHLAR_TEST_TAKEOVERS", "50"))
+# The only reasons for which iscsi-test-cu may skip a test, which it then counts as passed.
+SKIPS = re.compile(r"ORWRITE|WRITEATOMIC|EXTENDEDCOPY|RECEIVE.?COPY|READDEFECTDATA|allow-sanitize|not removable|"
+                   r"not write-protected|WRITESAME.* does not support 0-blocks", re.I)
+# Asks for the status of a sector inside a 4 KiB block, and expects a first descriptor that starts after that sector.
+KNOWN_FAILURES = {"SCSI": ["test_get_lba_status_unmap_single.c:135"], "iSCSI": []}
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    made = DevCluster(tmp_path_factory.mktemp("iscsi") / "cluster", "--targets", "2", "--secure", "--pgs", "64")
+    yield made
+    made.down()
+
+
+def publish(cluster, name, *options, size="64MiB"):
+    cluster.ashlar("volume", "create", name, "--size", size)
+    return cluster.ashlar("target", "publish", name, "--protocol", "iscsi",
+                          *(options or ("--initiator", HOSTS[0], "--initiator", HOSTS[1], "--insecure")))
+
+
+def served_by(cluster, name, other_than=None):
+    shown = {}
+
+    def served():
+        shown.update(cluster.ashlar("target", "show", name))
+        return shown["state"] == "served" and shown["owner"] != other_than
+    wait_until(f"{name} to be served", 60, served)
+    return shown["owner"]
+
+
+def all_up(cluster):
+    wait_until("all target nodes", 60,
+               lambda: all(node["state"] == "up" for node in cluster.ashlar("target", "list-nodes")["nodes"]))
+
+
+def discover(portal, initiator):
+    return subprocess.run(["iscsi-ls", "-i", initiator, f"iscsi://{portal}"], capture_output=True, text=True, check=True,
+                          timeout=30).stdout
+
+
+def test_only_named_and_authenticated_initiators_get_in(cluster, tmp_path):
+    (tmp_path / "host").write_text("host-secret-0123\n")
+    (tmp_path / "target").write_text("target-secret-01\n")
+    pub = publish(cluster, "chap", "--initiator", HOSTS[0], "--chap-user", "u", "--secret-file", tmp_path / "host",
+                  "--target-secret-file", tmp_path / "target")
+    owner, other = pub["portals"]
+    good = {"chap": ("u", "host-secret-0123"), "target_chap": (pub["target"], "target-secret-01")}
+    assert pub["target"] in discover(other, HOSTS[0]) and pub["target"] not in discover(other, HOSTS[1])
+    for initiator, wrong in ((HOSTS[1], {}), (HOSTS[0], {"chap": None, "target_chap": None}),
+                             (HOSTS[0], {"chap": ("u", "host-secret-0124")}),
+                             (HOSTS[0], {"target_chap": (pub["target"], "target-secret-02")})):
+        with pytest.raises(iscsi.Disconnected):
+            iscsi.Session(initiator, owner, pub["target"], **good | wrong)
+    session = iscsi.Session(HOSTS[0], owner, pub["target"], **good)
+    data = os.urandom(4 << 20)
+    assert session.write(8, data) == iscsi.GOOD and session.read(8, len(data) // 512) == data
+
+    host, port = owner.split(":")
+    with socket.create_connection((host, int(port)), timeout=20) as garbage:
+        garbage.sendall(b"\xff" * 2048)
+        assert garbage.recv(1) == b""
+    cluster.ashlar("volume", "resize", "chap", "--size", "128MiB")
+    wait_until("the resize", 20, lambda: session.send(bytes(6)) == iscsi.CHECK_CONDITION)
+    assert session.sense == (iscsi.UNIT_ATTENTION, 0x2a09) and session.size() == 128 << 20
+
+    assert "enforces security" in cluster.run("target", "publish", "chap", "--protocol", "iscsi", "--initiator", HOSTS[1]).stderr
+    for command in (("volume", "map", "chap", "sdc1", "--shared"), ("volume", "unmap", "chap", pub["owner"]),
+                    ("volume", "remove", "chap", "--force")):
+        assert "ashlar target unpublish chap" in cluster.run(*command).stderr
+    assert "reservations" not in cluster.run("volume", "list").stdout
+    texts = [cluster.run("target", "show", "chap").stdout, cluster.run("audit", "list", "--json").stdout,
+             *(log.read_text() for log in pathlib.Path(cluster.dir).glob("*/log"))]
+    assert not any("secret-01" in text for text in texts)
+    cluster.ashlar("target", "unpublish", "chap")
+    with pytest.raises(iscsi.Disconnected):
+        session.read(0)
+    cluster.ashlar("volume", "remove", "chap")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("family", ["SCSI", "iSCSI"])
+def test_conformance(cluster, family):
+    pub = publish(cluster, f"conformance-{family.lower()}", size="1GiB")
+    path = pathlib.Path(cluster.logs, f"iscsi-test-cu-{family}.log")
+    with path.open("wb") as out:
+        subprocess.run(["stdbuf", "-oL", "iscsi-test-cu", "--dataloss", "-v", "-t", family, *pub["urls"]], stdout=out,
+                       stderr=subprocess.STDOUT, timeout=1800, check=False)
+    log = path.read_text(encoding="utf-8")
+    total, ran, passed, failed = map(int, re.search(r"^ +tests +(\d+) +(\d+) +(\d+) +(\d+)", log, re.M).groups())
+    known = KNOWN_FAILURES[family]
+    assert total == ran == passed + failed and failed == len(known)
+    assert re.findall(r"^ +\d+\. (\S+\.c:\d+)", log, re.M) == known
+    assert {reason for reason in re.findall(r"\[SKIPPED\] (.*)", log) if not SKIPS.search(reason)} == set()
+
+
+def increment(pub, initiator, slot, stop, progress):
+    """The sector holds the counter and each initiator's share of it, which settles unknown outcomes."""
+    acknowledged, unknown, session = 0, 0, None
+    while not stop.is_set():
+        try:
+            session = session or iscsi.connect(initiator, pub)
+            old = session.read(0)
+            counts = list(struct.unpack_from("<3Q", old))
+            assert counts[0] == counts[1] + counts[2] and acknowledged <= counts[slot] <= acknowledged + unknown
+            acknowledged, unknown = counts[slot], 1
+            counts[0] += 1
+            counts[slot] += 1
+            status = session.compare_and_write(0, old, struct.pack("<3Q488x", *counts))
+            assert status == iscsi.GOOD or session.sense[0] == iscsi.MISCOMPARE
+            acknowledged, unknown = acknowledged + (status == iscsi.GOOD), 0
+            progress[slot] = acknowledged
+        except iscsi.Disconnected:
+            session = None
+    return acknowledged
+
+
+def fail_over(cluster, name, number):
+    owner = served_by(cluster, name)
+    fault, repair = ("pause", "resume") if number % 5 == 4 else ("kill", "start")
+    cluster.control(fault, owner)
+    served_by(cluster, name, other_than=owner)
+    cluster.control(repair, owner)
+    all_up(cluster)
+
+
+@pytest.mark.full
+def test_no_increment_is_lost_and_a_preempted_initiator_stays_fenced(cluster):
+    pub, stop, progress = publish(cluster, "counter"), threading.Event(), {1: 0, 2: 0}
+    fenced = publish(cluster, "fenced")
+    winner, loser = (iscsi.connect(host, fenced) for host in HOSTS)
+    assert winner.reserve_out(iscsi.REGISTER, 0, 1) == loser.reserve_out(iscsi.REGISTER, 0, 2) == iscsi.GOOD
+    assert loser.reserve_out(iscsi.RESERVE, 2, kind=iscsi.WRITE_EXCLUSIVE_REGISTRANTS) == iscsi.GOOD
+    assert winner.reserve_out(iscsi.PREEMPT_AND_ABORT, 1, 2, iscsi.WRITE_EXCLUSIVE_REGISTRANTS) == iscsi.GOOD
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        workers = [pool.submit(increment, pub, host, slot, stop, progress) for slot, host in enumerate(HOSTS, 1)]
+        try:
+            for number in range(TAKEOVERS):
+                before = sum(progress.values())
+                wait_until("increments", 60, lambda before=before: sum(progress.values()) > before + 5
+                           or any(worker.done() for worker in workers))
+                cluster.ashlar("target", "move", "fenced", served_by(cluster, "counter"))
+                fail_over(cluster, "counter", number)
+                for host, status in zip(HOSTS, (iscsi.GOOD, iscsi.CONFLICT), strict=True):
+                    session = iscsi.connect(host, fenced)
+                    assert session.write(0, bytes(512)) == status and session.keys() == [1]
+                    session.close()
+        finally:
+            stop.set()
+        acknowledged = [worker.result() for worker in workers]
+    counter, *shares = struct.unpack_from("<3Q", iscsi.connect(HOSTS[0], pub).read(0))
+    print(f"{TAKEOVERS} takeovers: counter {counter}, acknowledged {acknowledged}")
+    assert counter == sum(shares) and all(0 < known <= share <= known + 1 for known, share in zip(acknowledged, shares, strict=True))
+
+
+@pytest.mark.full
+def test_ownership_in_an_unhealthy_cluster(cluster):
+    pubs = [publish(cluster, f"spread{i}") for i in range(4)]
+    assert {pub["owner"] for pub in pubs} == {"sdt1", "sdt2"}
+    data = os.urandom(512)
+    assert iscsi.connect(HOSTS[0], pubs[0]).write(0, data) == iscsi.GOOD
+
+    cluster.ashlar("target", "drain-node", "sdt1")
+    assert {pub["owner"] for pub in cluster.ashlar("target", "list")["targets"]} == {"sdt2"}
+    assert "no other target node" in cluster.run("target", "drain-node", "sdt2").stderr
+    cluster.ashlar("target", "resume-node", "sdt1")
+    cluster.control("stop", "sdt2")
+    assert {pub["owner"] for pub in cluster.ashlar("target", "list")["targets"]} == {"sdt1"}
+    cluster.control("start", "sdt2")
+    all_up(cluster)
+
+    leader, owner = cluster.leader(), served_by(cluster, "spread0")
+    cluster.control("kill", "sds1", leader, owner)
+    served_by(cluster, "spread0", other_than=owner)
+    assert iscsi.connect(HOSTS[0], pubs[0]).read(0) == data
+    cluster.control("start", "sds1", leader, owner)
+
+    def balanced():
+        first, second = (node["volumes"] for node in cluster.ashlar("target", "list-nodes")["nodes"])
+        return abs(first - second) <= 1
+    wait_until("the volumes to be spread again", 90, balanced)

@@ -80,6 +80,19 @@ int cli_fault_set_set_site(const struct cli_args *a)
 	return set_site(a, PB__KIND__KIND_FAULT_SET, 0, "fault set", cli_text(a, "fault-set"));
 }
 
+/* Moving MDMs may have to pass through such a layout, so it is not refused. */
+static void warn_about_quorum(const struct cli_args *a)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "status", &err);
+
+	for (size_t i = 0; reply && i < reply->query->n_reason_details; i++)
+		if (!strcmp(reply->query->reason_details[i]->code, "SITE_QUORUM_AT_RISK"))
+			fprintf(stderr, "ashlar: warning: %s\n", reply->query->reasons[i]);
+	if (reply)
+		pb__reply__free_unpacked(reply, NULL);
+}
+
 int cli_mdm_set_site(const struct cli_args *a)
 {
 	const char *name = cli_text(a, "name");
@@ -93,8 +106,13 @@ int cli_mdm_set_site(const struct cli_args *a)
 		if (!strcmp(reply->query->mdms[i]->name, name))
 			id = reply->query->mdms[i]->id;
 	pb__reply__free_unpacked(reply, NULL);
-	if (id)
-		return set_site(a, PB__KIND__KIND_MDM, id, "MDM", name);
+	if (id) {
+		int code = set_site(a, PB__KIND__KIND_MDM, id, "MDM", name);
+
+		if (!code)
+			warn_about_quorum(a);
+		return code;
+	}
 	err = ash_error_make(ASH_E_NOT_FOUND, "there is no MDM \"%s\"; see `ashlar mdm list`",
 			     name);
 	return cli_fail(a, &err);

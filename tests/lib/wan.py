@@ -49,9 +49,9 @@ def switch(taps, delay_s, is_cut):
 
 
 class Wan:
-    """Delays every frame between two locations by @delay_ms in each direction."""
+    """Delays every frame between two locations by @delay_ms in each direction. @north: daemons to move there."""
 
-    def __init__(self, cluster, delay_ms):
+    def __init__(self, cluster, delay_ms, north=()):
         data = cluster.data()
         base = data["base_port"]
         self.bridges = [f"ashw{base}e", f"ashw{base}w"]
@@ -67,7 +67,7 @@ class Wan:
                                               args=(self.taps, delay_ms / 1000, self.is_cut))
         self.switch.start()
         for name, node in data["nodes"].items():
-            if node["site"] != "north":
+            if node["site"] != "north" and name not in north:
                 sh("ip", "link", "set", f"a{base % 10000}{name}", "master", self.bridges[SITES.index(node["site"])])
 
     def cut(self, site, *others):

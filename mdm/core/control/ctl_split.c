@@ -18,6 +18,14 @@ static struct svc_sds *at_site(struct mdm_service *svc, const Pb__Pool *pool, co
 											 : NULL;
 }
 
+static bool serves_pool(const struct mdm_state *st, const Pb__Sds *sds, const Pb__Pool *pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->sds == sds->id && dev->pool == pool->id)
+			return true;
+	return false;
+}
+
 struct side {
 	unsigned sdss, affected;
 	bool reached, lost; /* some client reaches it; some client has ceased to */
@@ -31,8 +39,11 @@ static struct side look_at_site(struct mdm_service *svc, const Pb__Pool *pool, c
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		const struct svc_sds *known = at_site(svc, pool, sds, site);
 
-		side.sdss += known != NULL;
-		if (!known || !known->cut_from_site)
+		/* Other SDSs may have no peers at another site, and so notice nothing. */
+		if (!known || !serves_pool(svc->st, sds, pool))
+			continue;
+		side.sdss++;
+		if (!known->cut_from_site)
 			continue;
 		side.affected++;
 		side.reached |= known->counted_ns && known->clients;
@@ -125,7 +136,11 @@ static void rank_site(struct mdm_service *svc, const Pb__Pool *pool, unsigned in
 /* Pools share SDSs, so the oldest stretched pool of a protection domain decides for all. */
 void split_rank_sites(struct mdm_service *svc)
 {
+	bool any = false;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		any |= svc_sds(svc, sds->id)->cut_from_site;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		for (unsigned i = 0; i < pool->n_sites && ASH_RULE(SITE_SPLIT); i++)
+		for (unsigned i = 0; any && i < pool->n_sites && ASH_RULE(SITE_SPLIT); i++)
 			rank_site(svc, pool, i);
 }

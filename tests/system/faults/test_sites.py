@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Stretched pools under verified load: losing a site, or the link between the sites."""
+import contextlib
 import os
 import shutil
 
@@ -10,6 +11,8 @@ from lib.wait import goes_on, wait_until
 from lib.wan import Wan
 
 pytestmark = pytest.mark.full
+needs_namespaces = pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("nft") or not os.path.exists("/dev/net/tun"),
+                                      reason="sites in network namespaces need root, nftables and TAP devices")
 
 
 def pool(c):
@@ -31,8 +34,6 @@ def refusal(c, *args):
 
 @pytest.fixture(name="metro")
 def fixture_metro(make_cluster):
-    if os.geteuid() != 0 or not shutil.which("nft") or not os.path.exists("/dev/net/tun"):
-        pytest.skip("sites in network namespaces need root, nftables and TAP devices")
     c = make_cluster("--netns", "--sites", "--replicas", "3", "--pgs", "64")
     c.volume("v", "16MiB")
     if c.leader() != "mdm1":
@@ -42,6 +43,7 @@ def fixture_metro(make_cluster):
     wan.close()
 
 
+@needs_namespaces
 @pytest.mark.parametrize("lost", ("east", "west", "link"))
 def test_one_side_continues(metro, record_property, lost):
     """The MDM leader starts at east. The client is at the third location."""
@@ -66,6 +68,25 @@ def test_one_side_continues(metro, record_property, lost):
     c.ashlar("wait", "healthy", "--timeout", "180", timeout=200)
     load.end()
     assert min(per_site(c, "copies").values()) >= 64
+
+
+@needs_namespaces
+def test_a_leader_that_hears_both_sites_picks_one(make_cluster):
+    """Half of the SDSs hold nothing of the pool, and so notice no split."""
+    c = make_cluster("--netns", "--sites", "--sds", "8", "--fault-sets", "4", "--pgs", "64", "--device-size", "512MiB")
+    for number in (5, 6, 7, 8):
+        c.ashlar("device", "remove", f"sds{number}-d1")
+    c.ashlar("wait", "rebalanced")
+    c.volume("v", "16MiB")
+    if c.leader() != "mdm1":
+        c.ashlar("mdm", "transfer", "--to", "mdm1")
+    with contextlib.closing(Wan(c, delay_ms=1, north=["mdm1"])) as wan:
+        load = Load(c, "v", 5, qd="4")
+        goes_on(load.proc, 3)
+        wan.cut("east", "west")
+        wait_until("one site to serve every PG", 20, lambda: sorted(per_site(c, "primaries").values()) == [0, 64])
+        load.progress("writes at that site")
+        load.end()
 
 
 def test_a_stale_site_never_serves(make_cluster):
@@ -104,6 +125,8 @@ def test_a_pool_is_stretched_online_and_drilled(make_cluster):
     c.ashlar("mdm", "set-site", "tb1", "--site", "north")
     assert "two replicas cannot span 3 sites" in refusal(c, "pool", "set", "pool1", "--sites", "east,west,north")
     c.ashlar(*stretch)
+    assert "warning: " in c.run("mdm", "set-site", "tb1", "--site", "east").stderr
+    assert not c.run("mdm", "set-site", "tb1", "--site", "north").stderr
     assert 'must stay at site "east"' in refusal(c, "fault-set", "set-site", "fs1", "--site", "west")
     c.ashlar("wait", "rebalanced", "--timeout", "180", timeout=200)
     load.end()

@@ -183,6 +183,15 @@ static void take_out_refused(struct fleet *f)
 			propose_remove(f, PB__KIND__KIND_DEVICE, dev->id, true);
 }
 
+/* A device that is being removed adds no usable capacity. */
+static bool is_leaving(const struct sim_cluster *c, uint64_t device)
+{
+	const struct mdm_state *st = sim_mdm_state(c->mdm);
+	const Pb__Device *dev = st ? mdm_device(st, device) : NULL;
+
+	return dev && dev->leaving;
+}
+
 static bool has_enough_units(const struct sim_cluster *c, unsigned pool)
 {
 	const struct ash_map_device *dev = NULL;
@@ -190,7 +199,7 @@ static bool has_enough_units(const struct sim_cluster *c, unsigned pool)
 
 	while ((dev = ash_map_next_device(c->map, dev ? dev->id : 0)))
 		for (unsigned set = 0; set < c->shape.fault_sets; set++)
-			if (dev->pool == c->pool[pool] &&
+			if (dev->pool == c->pool[pool] && !is_leaving(c, dev->id) &&
 			    ash_map_sds(c->map, dev->sds)->fault_set == c->fault_set[set])
 				used |= 1U << set;
 	return layout_fits(c, pool, used);

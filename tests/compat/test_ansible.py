@@ -34,6 +34,16 @@ def test_hosts_of_a_fault_set_restart_together():
     assert [unit["hosts"] for unit in plan(inventory)["fault_units"]] == [["host1", "host3"], ["host2"]]
 
 
+def test_sites_are_set_before_pools_are_created():
+    inventory = example()
+    for host, site in zip(inventory["hosts"].values(), ("east", "west", "north")):
+        host["ashlar_site"] = site
+    objects = plan(inventory)["objects"]
+    before = objects[:[o["noun"] for o in objects].index("pool")]
+    for noun in ("mdm", "fault-set"):
+        assert sorted(o["fixed"]["site"] for o in before if o["noun"] == noun) == ["east", "north", "west"]
+
+
 @pytest.mark.parametrize("name, value, message", [
     ("ashlar_faultset", "rack1", "unknown variable"), ("ashlar_fault_set", "rack 1", "not a valid"),
     ("ashlar_address", "10.0.0.2", "appears twice"), ("ashlar_address", None, "not set"),
@@ -51,6 +61,8 @@ class Site:
         self.inventory["vars"].update(ashlar_devices={"pool1": ["/opt/disk"]}, ashlar_timeout="3m",
                                       ansible_pipelining=True, ansible_python_interpreter="/usr/bin/python3")
         self.inventory["vars"]["ashlar_pools"]["pool1"]["pg_count"] = 64
+        for host, name in zip(self.inventory["hosts"].values(), ("east", "west", "north")):
+            host["ashlar_site"] = name
         shutil.copytree(PLAYBOOKS, self.shared / "ansible")
         (self.shared / "ashlar-packages").mkdir()
         for deb in debs:
@@ -114,6 +126,7 @@ def test_install_reboot_upgrade_and_expand(site):
     hosts[2].run("wipefs --all /opt/disk")
 
     site.play()
+    assert sorted(mdm["site"] for mdm in site.ashlar("mdm list")["mdms"]) == ["east", "north", "west"]
     assert site.ashlar("security status")["mode"] == "enforced"
     states = hosts[2].run("dpkg-query -Wf '${db:Status-Status} ' ibverbs-providers rdma-core")
     assert states.split() == ["installed"] * 2

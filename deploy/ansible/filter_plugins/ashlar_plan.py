@@ -13,9 +13,9 @@ GROUPS = {"ashlar_managers": "mdm", "ashlar_tie_breakers": "mdm", "ashlar_sds": 
           "ashlar_snmp_agents": "snmp"}
 STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway", "snmp": "snmp"}
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
-             "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key", "snmpd_conf",
+             "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key", "snmpd_conf",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
-CREATION_ORDER = ["protection-domain", "fault-set", "pool", "sds", "sdc", "device"]
+CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device"]
 GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
 
 
@@ -108,11 +108,16 @@ def objects(host: Host) -> list[Record]:
     """`key` identifies an object, `fixed` must match an existing one, and `initial` applies only at creation."""
     found: list[Record] = [{"noun": "sdc", "key": {"name": host.node_name(role)}, "fixed": {"guid": host.guid(role)}}
                            for role in host.roles if role in ("sdc", "nbd")]
+    site = {"site": host.object_name("site")} if "site" in host.values else {}
+    if site and "mdm" in host.roles:
+        found.append({"noun": "mdm", "key": {"name": host.node_name("mdm")}, "fixed": site})
     if "sds" not in host.roles:
         return found
+    if site and "fault_set" not in host.values:
+        raise ValueError(f"{host.name}: an SDS with ashlar_site needs ashlar_fault_set")
     sds, (domain, fault_set) = host.node_name("sds"), placement(host)
     found.append({"noun": "protection-domain", "key": {"name": domain["protection_domain"]}})
-    found += [{"noun": "fault-set", "key": {"name": name, **domain}} for name in fault_set.values()]
+    found += [{"noun": "fault-set", "key": {"name": name, **domain}, "fixed": site} for name in fault_set.values()]
     found.append({"noun": "sds", "key": {"name": sds},
                   "fixed": {"address": host.endpoint(7072), "fault_set": "", **domain, **fault_set}})
     for pool, path in host.devices():
@@ -131,6 +136,9 @@ def fault_units(servers: list[Host]) -> list[Record]:
         units.setdefault(target, {"noun": noun, "target": target, "hosts": []})["hosts"].append(host.name)
     if len(units) < 2:
         raise ValueError("mirroring needs SDSs in at least two fault sets")
+    for name, options in servers[0].pools().items():
+        if str(options.get("replicas")) == "3" and len(units) < 3:
+            raise ValueError(f"pool {name}: three replicas need SDSs in at least three fault sets")
     return list(units.values())
 
 

@@ -15,6 +15,7 @@ def ashlar(module: Any, *words: str) -> Any:
 
 
 def options(values: dict[str, Any]) -> list[str]:
+    values = {name: ",".join(value) if isinstance(value, list) else value for name, value in values.items()}
     return [f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}")
             for name, value in values.items() if value is not False and value != ""]
 
@@ -33,6 +34,9 @@ def main() -> None:
         aliases = module.params["aliases"][wanted["host"]][key["path"]] if noun == "device" else []
         keys = [key, *(key | {"path": path} for path in aliases)]
         found = next((row for row in existing[noun] if any(one.items() <= row.items() for one in keys)), None)
+        if noun == "mdm" and not (found and found["site"]):  # members are added elsewhere, without a site
+            commands.append(["mdm", "set-site", key["name"], *options(fixed)])
+            continue
         if found is None:
             existing[noun].append(key | fixed)
             commands.append([noun, "add", *options(key | fixed | wanted.get("initial", {}))])

@@ -225,21 +225,22 @@ static double since(const struct simu_world *w, uint64_t ns)
 	return ns ? (double)(ns - w->event_ns) / SEC : 0;
 }
 
-static bool has_two_fault_units(const struct simu_world *w)
+static bool has_enough_fault_units(const struct simu_world *w)
 {
-	const struct simu_sds *first = NULL;
+	const struct simu_sds *unit[ASH_REPLICAS_MAX];
+	unsigned units = 0;
 
-	for (uint32_t d = 0; d < w->devs; d++) {
+	for (uint32_t d = 0; d < w->devs && units < w->s->replicas; d++) {
 		const struct simu_sds *sds = &w->sds[w->dev[d].sds];
+		bool known = w->dev[d].lost;
 
-		if (w->dev[d].lost)
-			continue;
-		if (!first)
-			first = sds;
-		if (sds != first && (!sds->fault_set || sds->fault_set != first->fault_set))
-			return true;
+		for (unsigned i = 0; i < units; i++)
+			known |= sds == unit[i] ||
+				 (sds->fault_set && sds->fault_set == unit[i]->fault_set);
+		if (!known)
+			unit[units++] = sds;
 	}
-	return false;
+	return units == w->s->replicas;
 }
 
 static void tell(const struct simu_world *w, struct simulate_result *ret)
@@ -260,7 +261,8 @@ static void tell(const struct simu_world *w, struct simulate_result *ret)
 	tell_devices(w, ret);
 	simu_find_bottleneck(w, ret);
 	if (ret->stuck) {
-		ret->bottleneck = has_two_fault_units(w) ? "out of space" : "too few fault units";
+		ret->bottleneck =
+			has_enough_fault_units(w) ? "out of space" : "too few fault units";
 		*ret->bottleneck_at = '\0';
 	}
 }

@@ -247,6 +247,10 @@ static struct ash_error nothing_there(const Pb__Map *map, const struct drill_pla
 		    is_in(map, map->fault_sets[i]->domain, domain))
 			return ash_error_make(ASH_E_INVALID, "fault set \"%s\" has no SDS",
 					      p->name);
+	if (p->kind == DRILL_SITE)
+		return ash_error_make(ASH_E_NOT_FOUND,
+				      "no SDS is at site \"%s\"; see `ashlar fault-set list`",
+				      p->name);
 	return ash_error_make(ASH_E_NOT_FOUND, "there is no %s \"%s\"; see `ashlar drill list`",
 			      info->noun, p->name);
 }

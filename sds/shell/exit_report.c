@@ -151,6 +151,8 @@ struct ash_error sds_exit_report(const struct sds_options *opts)
 		snprintf(mgmt.name, sizeof(mgmt.name), "%s", opts->name ? opts->name : "");
 		err = send_report(&mgmt);
 	}
+	if (err.code == ASH_E_UNSUPPORTED)
+		return ash_error_make(ASH_OK, "nothing to report: the cluster is not upgraded yet");
 	if (ash_failed(&err)) {
 		ash_error_wrap(&err,
 			       "exit not reported, so failover waits for the heartbeat timeout: ");

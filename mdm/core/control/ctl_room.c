@@ -299,8 +299,11 @@ static void tell_stuck(struct mdm_service *svc, const Pb__Pool *pool, struct svc
 	ctl_pool_event(svc, pool, PB__SEVERITY__SEV_ERROR, "NO_PLACE",
 		       "rebuild of %u degraded PGs is blocked: no device in another fault "
 		       "unit is up and has free space; restore the lost devices, add "
-		       "devices, or delete volumes",
-		       p->stuck);
+		       "devices, or delete volumes%s",
+		       p->stuck,
+		       mdm_pool_is_stretched(pool)
+			       ? "; if a site is lost for good, see `ashlar pool set --sites none`"
+			       : "");
 }
 
 void room_watch(struct mdm_service *svc, const Pb__Pool *pool)

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""Gives the pool three replicas for a while. It then has less capacity, so the fault shares the name "drain"."""
+"""Gives the pool three replicas or two sites for a while. It then has less capacity, so the fault shares the name "drain"."""
 from engine import action
+
+SITES = {"east": ("1", "3"), "west": ("2", "4")}
 
 
 def is_settled(soak):
@@ -18,3 +20,33 @@ def three_replicas(soak):
     soak.wait_in_sync()
     soak.begin("drain", end)
     soak.ashlar("pool", "set", "pool1", "--replicas", "3", refusals={"drain": "would be usable"})
+
+
+@action(0.4, when=lambda soak: not {"drain", "full", "sds", "mdm"} & soak.faults.keys(), fault=True)
+def lose_site(soak):
+    """Stretches the pool, and kills the SDSs of one site as the fault "sds"."""
+    lost = [f"sds{number}" for number in SITES[soak.rng.choice(sorted(SITES))]]
+
+    def restart():
+        soak.start(*lost)
+        soak.wait("the site to return", lambda: all(s["state"] != "down" for s in soak.query("sds", "list")["sds"]))
+        soak.wait("pending unmaps", lambda: not soak.reasons("UNMAP_PENDING"))
+
+    def end():
+        soak.end("sds")
+        soak.ashlar("pool", "set", "pool1", "--sites", "none")
+    soak.wait_in_sync()
+    for mdm, site in (("mdm1", "east"), ("mdm2", "west"), ("tb1", "north")):
+        soak.ashlar("mdm", "set-site", mdm, "--site", site)
+        for number in SITES.get(site, ()):
+            soak.ashlar("fault-set", "set-site", f"fs{number}", "--site", site)
+    soak.begin("drain", end)
+    soak.ashlar("pool", "set", "pool1", "--sites", "east,west", refusals={"drain": "would be usable"})
+    if not soak.query("pool", "show", "pool1")["sites"]:
+        return
+    soak.wait("a replica at each site", lambda: is_settled(soak) and not soak.query("pool", "show", "pool1")["pending_pgs"])
+    soak.down |= set(lost)
+    soak.cluster.control("kill", *lost, "--host")
+    soak.begin("sds", restart)
+    soak.wait("the loss of the site to be noticed",
+              lambda: all(soak.query("sds", "show", name)["state"] == "down" for name in lost))

@@ -29,11 +29,11 @@ def page(browser):
     assert [entry for entry in browser.get_log("browser") if entry["source"] in ("javascript", "security")] == []
 
 
-def new_disk(cluster, name):
+def new_disk(cluster, name, size=64 * GIB):
     path = pathlib.Path(cluster.dir, name)
     path.parent.mkdir(exist_ok=True)
     with path.open("wb") as file:
-        file.truncate(64 * GIB)
+        file.truncate(size)
     return str(path)
 
 
@@ -151,6 +151,43 @@ def test_add_a_server(make_cluster, page):
     cluster.wait_balanced()
     page.do("Enter maintenance")
     page.do("Exit maintenance")
+
+
+def test_caches_pools_and_mdms(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--gateway")
+    page.sign_in(Api(cluster))
+    page.go("Disks", "sds1-d1")
+    page.do("Media type", media="Hard disk")
+    page.press("sds1", scope="//main")
+    ssd = new_disk(cluster, "ssd.img", 96 << 20)
+    page.do("Add cache", path=ssd, mode="Write-back")
+    page.shows("Write-back cache of sds1-d1")
+    page.shows("Active")
+    page.do("RAM cache", ram_bytes="16M")
+    page.shows("RAM, 16 MiB")
+    page.do(f"Mode: {ssd}", mode="Read")
+    page.shows("Read cache of sds1-d1")
+    page.do(f"Remove: {ssd}")
+    wait_until("the cache to go", 30, lambda: ssd not in str(cluster.ashlar("cache", "list")))
+
+    page.go("Pools")
+    page.do("Create pool", name="gold", replicas="3", spare_pct="25%", pg_count="64")
+    page.do("Alerts", high_pct="70")
+    page.shows("70% and 90%")
+    page.do("Eviction", errors_per_hour="", slow_s="2m")
+    pool = cluster.ashlar("pool", "show", "gold")
+    assert (pool["replicas"], pool["spare_percent"], pool["pgs"]) == (3, 25, 64)
+    assert pool["budget"] == {"errors_per_hour": 0, "slow_times": 10, "slow_seconds": 120}
+    page.do("Remove")
+    page.shows("1 of 1 pools")
+
+    page.go("Servers")
+    follower, = {"mdm1", "mdm2"} - {cluster.leader()}
+    page.do(f"Make leader: {follower}")
+    wait_until("the new leader", 30, lambda: cluster.leader() == follower)
+    page.press("sds3")
+    page.do("Remove", confirmation="sds3")
+    wait_until("the server to go", 60, lambda: len(cluster.ashlar("sds", "list")["sds"]) == 2)
 
 
 def test_users_and_roles(make_cluster, page):

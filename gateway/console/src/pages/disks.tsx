@@ -5,6 +5,7 @@ import { byId, deviceState, deviceStats, type Cluster, type PageProps } from "..
 import type * as pb from "../proto";
 import { badge, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
 import { Alert, Back, Card, Facts, Usage } from "../widgets";
+import { cacheSummary } from "./caches";
 import { cancelRemoval, drain, labelOf, MEDIA, rename } from "./common-prompts";
 import * as prompts from "./disk-prompts";
 import { EventsOf } from "./events";
@@ -93,6 +94,8 @@ function Details({ cluster, device }: { cluster: Cluster; device: pb.Device }) {
             Encrypted: yesNo(device.encrypted),
             "Volatile write cache": yesNo(device.write_back),
             Replicas: stats && `${count(stats.copies)}, ${count(stats.primaries)} primary`,
+            "SSD cache": !!device.cache && cacheSummary([stats?.ssd_cache]),
+            "RAM cache": !!stats?.ram_cache && cacheSummary([stats.ram_cache]),
             "Last failure": !!device.failure && `${dateTime(device.failed_unix_s * 1000)}: ${device.failure}`,
             ...factsOf(ioColumns(cluster), device),
           }}

@@ -5,6 +5,7 @@ import { byId, deviceState, deviceStats, nameOf, sdsState, type Cluster, type Na
 import type * as pb from "../proto";
 import { factsOf, ioColumns } from "../table";
 import { Back, Badge, Card, Facts, Item, Link, Usage } from "../widgets";
+import { Caches } from "./caches";
 import { cancelRemoval, drain, remove, rename, setSite } from "./common-prompts";
 import { DiskTable } from "./disks";
 import { EventsOf } from "./events";
@@ -117,6 +118,7 @@ function Details({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
         />
       </Card>
       <DiskTable cluster={cluster} sds={sds} />
+      <Caches cluster={cluster} sds={sds} />
       <EventsOf cluster={cluster} object={`sds:${sds.name}`} />
     </>
   );

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: MIT
+import { command } from "../api";
+import * as field from "../fields";
+import { bytes } from "../format";
+import { action, Actions, prompt } from "../forms";
+import { deviceStats, type Cluster } from "../model";
+import type * as pb from "../proto";
+import { Alert, Badge, Card, Item, Links } from "../widgets";
+import { labelOf } from "./common-prompts";
+
+const MODES: field.Option<pb.CacheMode>[] = [
+  ["CACHE_READ", "Read"],
+  ["CACHE_WRITE_BACK", "Write-back"],
+];
+const MODE_HINT = "Losing a read cache costs only speed. Losing a write-back cache fails its disks, which are rebuilt.";
+
+export function cacheSummary(all: (pb.CacheStats | null | undefined)[]) {
+  const sum = (key: keyof pb.CacheStats) => all.reduce((total, stats) => total + (stats?.[key] ?? 0), 0);
+  const reads = sum("read_hits") + sum("read_misses");
+  if (!sum("bytes")) return "No statistics yet";
+  return [
+    `${bytes(sum("used_bytes"))} of ${bytes(sum("bytes"))} used`,
+    `${bytes(sum("dirty_bytes"))} dirty`,
+    reads ? `${Math.round((100 * sum("read_hits")) / reads)}% read hits` : "no reads yet",
+  ].join(", ");
+}
+
+const addCache = (sds: pb.Sds, disks: pb.Device[]) =>
+  prompt({
+    title: `Add an SSD cache to ${sds.name}`,
+    verb: "Add cache",
+    text: "The SSD is formatted and split evenly among its disks.",
+    fields: {
+      path: field.path("Path of the SSD"),
+      mode: field.choice("Mode", MODES, { hint: MODE_HINT }),
+      devices: field.list(
+        "Disks, separated by commas",
+        (name) => disks.find((disk) => disk.name === name)?.id ?? field.fail(`${sds.name} has no disk "${name}"`),
+        { empty: "All hard disks without a cache" },
+      ),
+      force: field.checkbox("Overwrite an existing file system or other signature"),
+    },
+    submit: (values) => command({ cache_add: { sds: sds.id, ...values } }),
+  });
+
+const setMode = (sds: pb.Sds, { path, mode }: pb.Cache) =>
+  prompt({
+    title: `Mode of ${path}`,
+    verb: "Save",
+    edits: true,
+    fields: { mode: field.choice("Mode", MODES, { current: mode, hint: MODE_HINT }) },
+    submit: (values) => command({ cache_set: { sds: sds.id, path, ...values } }),
+  });
+
+const removeCache = (sds: pb.Sds, { path }: pb.Cache) =>
+  prompt({
+    title: `Remove the cache ${path}?`,
+    verb: "Remove",
+    danger: true,
+    text: "Dirty data is written to the disks first. Keep the SSD in place until the cache has left this page.",
+    fields: {
+      force: field.checkbox("Do not wait for disks that are down", { hint: "They may be unable to open afterwards." }),
+    },
+    submit: (values) => command({ cache_remove: { sds: sds.id, path, ...values } }),
+  });
+
+const setRam = (sds: pb.Sds) =>
+  prompt({
+    title: `RAM read cache of ${sds.name}`,
+    verb: "Save",
+    edits: true,
+    fields: { ram_bytes: field.size("Size", { current: sds.ram_cache_bytes, zero: "Off", min: 2 ** 20 }) },
+    submit: (values) => command({ cache_set: { sds: sds.id, has_ram: true, ...values } }),
+  });
+
+function stateOf(cache: pb.Cache, disks: pb.Device[]) {
+  const has = (state: pb.CacheState) => disks.some((disk) => disk.cache?.state === state);
+  if (has("CACHE_FAILED")) return "failed";
+  if (cache.mode === "CACHE_OFF") return "removing";
+  return has("CACHE_DRAINING") ? "draining" : has("CACHE_PENDING") || !disks.length ? "pending" : "active";
+}
+
+export function Caches({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
+  const disks = cluster.map.devices.filter((device) => device.sds === sds.id);
+  const actions = [
+    action("RAM cache", "backend", () => setRam(sds)),
+    action("Add cache", "backend", () => addCache(sds, disks)),
+  ];
+  return (
+    <Card title="Caches" aside={<Actions list={actions} />}>
+      {!sds.caches.length && !sds.ram_cache_bytes && <p class="muted">No SSD or RAM cache.</p>}
+      {sds.ram_cache_bytes > 0 && (
+        <Item title={`RAM, ${bytes(sds.ram_cache_bytes)}`}>
+          <span class="muted">{cacheSummary(disks.map((disk) => deviceStats(cluster, disk.id)?.ram_cache))}</span>
+        </Item>
+      )}
+      {sds.caches.map((cache) => {
+        const served = disks.filter((disk) => disk.cache?.id === cache.id);
+        const ids = served.map(({ id }) => id);
+        const list = [
+          cache.mode !== "CACHE_OFF" && action("Mode", "backend", () => setMode(sds, cache)),
+          action("Remove", "backend", () => removeCache(sds, cache)),
+        ];
+        return (
+          <Item
+            key={cache.id}
+            title={[cache.path, " ", <Badge key="state" state={stateOf(cache, served)} />]}
+            aside={<Actions of={cache.path} list={list} />}
+          >
+            <p class="muted">
+              {labelOf(MODES, cache.mode) || "Former"} cache of <Links to="disks" ids={ids} />.{" "}
+              {cacheSummary(served.map((disk) => deviceStats(cluster, disk.id)?.ssd_cache))}.
+            </p>
+            <Alert message={served.find((disk) => disk.cache?.error)?.cache?.error} />
+          </Item>
+        );
+      })}
+    </Card>
+  );
+}

@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: MIT
+"""Adds, switches and removes SSD and RAM caches, which stay in place during the other actions and faults."""
+import os
+
+from engine import Violation, action, check, cleanup, setup
+
+SSD_BYTES = 20 << 20
+
+
+def listed(soak):
+    return {row["sds"]: row for row in soak.query("cache", "list")["caches"] if row["kind"] == "ssd"}
+
+
+@setup
+def start(soak):
+    soak.state["caches"] = []
+
+
+def add(soak, sds, mode):
+    path = soak.dir / f"ssd{len(soak.state['caches'])}"
+    soak.state["caches"].append(path)
+    with open(path, "wb") as f:
+        f.truncate(SSD_BYTES)
+    for device in soak.query("device", "list", "--sds", sds)["devices"]:
+        soak.ashlar("device", "set", device["name"], "--media", "hdd", refusals={"drain": "there is no"})
+    soak.ashlar("cache", "add", "--sds", sds, "--path", path, "--mode", mode, "--no-wait",
+                refusals={"drain": "no hard disk"})
+
+
+@action(1.5)
+def change_ssd_cache(soak):
+    sds, mode = soak.rng.choice(soak.daemons("sds")), soak.rng.choice(("read", "write-back", "write-back"))
+    row = listed(soak).get(sds)
+    if not row:
+        add(soak, sds, mode)
+    elif row["mode"] != "off" and soak.rng.random() < 0.6:
+        soak.ashlar("cache", "set", "--sds", sds, "--path", row["path"], "--mode", mode)
+    elif row["mode"] != "off":
+        soak.ashlar("cache", "remove", "--sds", sds, "--path", row["path"],
+                    took_effect=lambda: listed(soak).get(sds, {"mode": "off"})["mode"] == "off")
+
+
+@action(0.3)
+def size_ram_cache(soak):
+    soak.ashlar("cache", "set", "--sds", soak.rng.choice(soak.daemons("sds")), "--ram", soak.rng.choice(("0", "16MiB")))
+
+
+@check
+def caches_settle(soak):
+    def settled():
+        rows = listed(soak).values()
+        if failed := [row for row in rows if row["state"] == "failed"]:
+            raise Violation("state", f"a cache has failed: {failed}")
+        return all(row["state"] in ("active", "unused") for row in rows)
+    soak.wait("every cache to be active or removed", settled)
+
+
+@cleanup
+def remove_caches(soak):
+    for sds, row in listed(soak).items():
+        soak.ashlar("cache", "remove", "--sds", sds, "--path", row["path"], "--wait")
+    for path in soak.state["caches"]:
+        if path.exists():
+            os.unlink(path)

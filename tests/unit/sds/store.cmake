@@ -27,7 +27,9 @@ if(ASHLAR_SANITIZE STREQUAL "thread") # it has one thread: TSan only makes it tw
   set(points 1000)
 endif()
 add_test(NAME sds_store_crash COMMAND ashlar-crashtest --points ${points})
-add_test(NAME sds_cache_crash COMMAND ashlar-crashtest --cache --points ${points})
+add_test(NAME sds_cache_crash COMMAND ashlar-crashtest --cache --points 2000)
+add_test(NAME sds_cache_crash_long COMMAND ashlar-crashtest --cache --points ${points})
+set_tests_properties(sds_cache_crash_long PROPERTIES TIMEOUT 1800 LABELS "unit;slow")
 set_tests_properties(sds_store_crash sds_cache_crash PROPERTIES TIMEOUT 1800 LABELS unit)
 if(ASHLAR_TEST_SWITCHES)
   # Every rule of the store, left out, must be noticed.

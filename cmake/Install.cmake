@@ -8,7 +8,7 @@ add_custom_target(programs DEPENDS ashlar_program_cli ashlar-sdt ashlar-mdm ashl
   ashlar-snmp)
 
 install(TARGETS ashlar_program_cli RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
-install(TARGETS ashlar-mdm ashlar-sds ashlar-sdc RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
+install(TARGETS ashlar-mdm ashlar-sds ashlar-sdc ashlar-sdt RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 install(TARGETS ashlar_shared LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR})
 install(FILES sdc/lib/ashlar.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(CODE "
@@ -26,6 +26,7 @@ endif()
 install(FILES deploy/bash-completion/ashlar DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 install(FILES README.md CONTRIBUTING.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs FILES_MATCHING PATTERN "*.md" PATTERN "*.ini" PATTERN "*.xml" PATTERN "*.svg" PATTERN "*.png")
+install(FILES deploy/multipath/ashlar.conf DESTINATION ${CMAKE_INSTALL_DOCDIR}/multipath)
 install(FILES deploy/systemd/ashlar-sysusers.conf DESTINATION lib/sysusers.d RENAME ashlar.conf)
 
 # The kernel client as DKMS wants it: sources under src/, laid out as here. `dkms install ashlar-sdc/VERSION` builds it.
@@ -53,7 +54,7 @@ install(CODE "
   set(DOC_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_DOCDIR}/docs)
   set(ENV_DIR ${ASHLAR_ENV_DIR})
   foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service ashlar-vhost@.service
-      ashlar-gateway.service ashlar-snmp.service)
+      ashlar-sdt.service ashlar-gateway.service ashlar-snmp.service)
     configure_file(${CMAKE_SOURCE_DIR}/deploy/systemd/\${unit}.in ${CMAKE_BINARY_DIR}/systemd/\${unit} @ONLY)
     if(NOT SETTINGS_DIR STREQUAL ENV_DIR)
       file(READ ${CMAKE_BINARY_DIR}/systemd/\${unit} text)
@@ -66,7 +67,7 @@ install(CODE "
 
 # What an operator has written there is kept.
 install(CODE "
-  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-vhost ashlar-gateway ashlar-snmp)
+  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-vhost ashlar-sdt ashlar-gateway ashlar-snmp)
     if(EXISTS \"\$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
       message(STATUS \"Kept: \$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
     else()

@@ -18,7 +18,7 @@ import softroce  # noqa: E402
 NULL_BLK = "/sys/kernel/config/nullb"
 NVMET = "/sys/kernel/config/nvmet"
 NBD_PORT, NVME_PORT, DRBD_PORT = 10809, 4420, 7788
-NQN = "ashlar-bench"
+NQN, HOST_NQN = "ashlar-bench", "nqn.2026-01.com.example:bench"
 
 
 def listens(port):
@@ -80,15 +80,28 @@ class Raw(Disk):
         self.device = self.disks.new()
 
 
+def provide_devices(disks):
+    for sds in ("sds1", "sds2"):
+        os.makedirs(f"/tmp/dc/{sds}")
+        os.symlink(disks.new(), f"/tmp/dc/{sds}/dev1.img")
+
+
+def connect_nvme(options):
+    """Returns the new device."""
+    there = set(glob.glob("/dev/nvme*n1"))
+    with open("/dev/nvme-fabrics", "r+b", buffering=0) as f:
+        f.write(options.encode())
+    wait_for("the NVMe device", 60, lambda: set(glob.glob("/dev/nvme*n1")) - there)
+    device, = set(glob.glob("/dev/nvme*n1")) - there
+    return device
+
+
 class Ashlar(Disk):
     name, title = "ashlar", "/dev/ashlar0, mirrored over two data servers"
     polling = "the servers poll for 50 us before they sleep"
 
     def start(self):
-        home = "/tmp/dc"
-        for sds in ("sds1", "sds2"):
-            os.makedirs(f"{home}/{sds}")
-            os.symlink(self.disks.new(), f"{home}/{sds}/dev1.img")
+        provide_devices(self.disks)
         self.start_cluster("--mdm", "1", "--sds", "2")
         client.Agent()
         client.create("v0", str(self.size))
@@ -121,11 +134,22 @@ class NvmeTcp(Disk):
         put(f"{NVMET}/subsystems/{nqn}/namespaces/1", enable=1)
         put(f"{NVMET}/ports/{port}", addr_trtype=self.transport, addr_adrfam="ipv4", addr_traddr=address, addr_trsvcid=port)
         os.symlink(f"{NVMET}/subsystems/{nqn}", f"{NVMET}/ports/{port}/subsystems/{nqn}")
-        there = set(glob.glob("/dev/nvme*n1"))
-        with open("/dev/nvme-fabrics", "r+b", buffering=0) as f:
-            f.write(f"nqn={nqn},transport={self.transport},traddr={address},trsvcid={port}{self.digests}".encode())
-        wait_for("the NVMe device", 60, lambda: set(glob.glob("/dev/nvme*n1")) - there)
-        self.device, = set(glob.glob("/dev/nvme*n1")) - there
+        self.device = connect_nvme(f"nqn={nqn},transport={self.transport},traddr={address},trsvcid={port}{self.digests}")
+
+
+class AshlarNvme(Disk):
+    name, title = "ashlar-nvme", "nvme-tcp to ashlar-sdt, mirrored over two data servers"
+    polling = "the target and the servers poll for 50 us before they sleep"
+
+    def start(self):
+        provide_devices(self.disks)
+        client.Cluster("--mdm", "1", "--sds", "2", "--targets", "1")
+        client.create("v0", str(self.size))
+        target = client.ashlar_json("target", "publish", "v0", "--protocol", "nvme-tcp", "--initiator", HOST_NQN)
+        wait_for("the target", 60, lambda: client.ashlar_json("target", "show", "v0")["state"] == "served")
+        address, _, port = target["portals"][0].rpartition(":")
+        run("modprobe", "nvme-tcp")
+        self.device = connect_nvme(f"nqn={target['target']},transport=tcp,traddr={address},trsvcid={port},hostnqn={HOST_NQN}")
 
 
 class NvmeTcpDigest(NvmeTcp):
@@ -177,4 +201,4 @@ class Drbd(Disk):
         self.device = "/dev/drbd0"
 
 
-ALL = {p.name: p for p in (Raw, NvmeTcp, NvmeTcpDigest, NvmeRdma, Ashlar, AshlarRdma, Nbd, Drbd)}
+ALL = {p.name: p for p in (Raw, NvmeTcp, NvmeTcpDigest, NvmeRdma, Ashlar, AshlarRdma, AshlarNvme, Nbd, Drbd)}

@@ -146,7 +146,7 @@ struct ash_error sdt_portal_add(struct sdt_daemon *d, const struct sdt_protocol 
 				const char *text, uint16_t default_port)
 {
 	struct sdt_portal *portal = &d->portals[d->portal_count];
-	struct ash_endpoint local, advertised;
+	struct ash_endpoint local = {0}, advertised = {0};
 	struct ash_error err = parse(text, default_port, &local, &advertised);
 	uint16_t port;
 

@@ -336,6 +336,7 @@ static void disconnect(struct sdt_conn *conn, const struct sdt_transport *transp
 /* It stays on the dirty list meanwhile, so that what it queues now needs no further round. */
 static void flush_conn(struct sdt_conn *conn, const struct sdt_transport *transport)
 {
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed connection has left the list */
 	while (conn->state < SDT_CONN_CLOSING) {
 		if (conn->paused && takes_input(conn))
 			deliver(conn);

@@ -171,7 +171,7 @@ static void report_all(struct scsi_task *task, bool timeouts)
 
 		at[0] = c->usage[0];
 		at[3] = has_action ? c->usage[1] : 0;
-		at[5] = (uint8_t)(timeouts << 1 | has_action);
+		at[5] = (timeouts ? 2 : 0) | (has_action ? 1 : 0);
 		at[7] = (uint8_t)scsi_cdb_bytes(c->usage[0]);
 		at = timeouts ? put_timeouts(at + 8) : at + 8;
 	}
@@ -196,7 +196,7 @@ static void report_opcodes(struct scsi_task *task)
 		reply[1] = 1; /* not supported */
 		scsi_reply(task, 4);
 	} else {
-		reply[1] = (uint8_t)(timeouts << 7 | 3);
+		reply[1] = timeouts ? 0x83 : 0x03;
 		reply[3] = (uint8_t)scsi_cdb_bytes(c->usage[0]);
 		end = (uint8_t *)memcpy(reply + 4, c->usage, reply[3]) + reply[3];
 		scsi_reply(task, (size_t)((timeouts ? put_timeouts(end) : end) - reply));

@@ -53,8 +53,8 @@ def all_up(cluster):
 
 
 def discover(portal, initiator):
-    return subprocess.run(["iscsi-ls", "-i", initiator, f"iscsi://{portal}"], capture_output=True, text=True, check=True,
-                          timeout=30).stdout
+    return subprocess.run(["iscsi-ls", "-i", initiator, f"iscsi://{portal}"], capture_output=True, text=True,
+                          check=True, timeout=30).stdout
 
 
 def test_only_named_and_authenticated_initiators_get_in(cluster, tmp_path):
@@ -82,7 +82,8 @@ def test_only_named_and_authenticated_initiators_get_in(cluster, tmp_path):
     wait_until("the resize", 20, lambda: session.send(bytes(6)) == iscsi.CHECK_CONDITION)
     assert session.sense == (iscsi.UNIT_ATTENTION, 0x2a09) and session.size() == 128 << 20
 
-    assert "enforces security" in cluster.run("target", "publish", "chap", "--protocol", "iscsi", "--initiator", HOSTS[1]).stderr
+    refused = cluster.run("target", "publish", "chap", "--protocol", "iscsi", "--initiator", HOSTS[1])
+    assert "enforces security" in refused.stderr
     for command in (("volume", "map", "chap", "sdc1", "--shared"), ("volume", "unmap", "chap", pub["owner"]),
                     ("volume", "remove", "chap", "--force")):
         assert "ashlar target unpublish chap" in cluster.run(*command).stderr
@@ -168,7 +169,8 @@ def test_no_increment_is_lost_and_a_preempted_initiator_stays_fenced(cluster):
         acknowledged = [worker.result() for worker in workers]
     counter, *shares = struct.unpack_from("<3Q", iscsi.connect(HOSTS[0], pub).read(0))
     print(f"{TAKEOVERS} takeovers: counter {counter}, acknowledged {acknowledged}")
-    assert counter == sum(shares) and all(0 < known <= share <= known + 1 for known, share in zip(acknowledged, shares, strict=True))
+    assert counter == sum(shares)
+    assert all(0 < known <= share <= known + 1 for known, share in zip(acknowledged, shares, strict=True))
 
 
 @pytest.mark.full

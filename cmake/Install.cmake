@@ -4,7 +4,7 @@
 include(GNUInstallDirs)
 set(ASHLAR_ENV_DIR /etc/default CACHE PATH "Where the units look for their settings (Red Hat: /etc/sysconfig)")
 
-add_custom_target(programs DEPENDS ashlar_program_cli ashlar-sdt ashlar-mdm ashlar-sds ashlar-sdc ashlar-gateway ashlar_shared
+add_custom_target(programs DEPENDS ashlar_program_cli ashlar-sdt ashlar-mdm ashlar-sds ashlar-sdc ashlar-gateway ashlar-sdr ashlar_shared
   ashlar-snmp)
 
 install(TARGETS ashlar_program_cli RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
@@ -54,7 +54,7 @@ install(CODE "
   set(DOC_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_DOCDIR}/docs)
   set(ENV_DIR ${ASHLAR_ENV_DIR})
   foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service ashlar-vhost@.service
-      ashlar-sdt.service ashlar-gateway.service ashlar-snmp.service)
+      ashlar-sdt.service ashlar-gateway.service ashlar-sdr.service ashlar-snmp.service)
     configure_file(${CMAKE_SOURCE_DIR}/deploy/systemd/\${unit}.in ${CMAKE_BINARY_DIR}/systemd/\${unit} @ONLY)
     if(NOT SETTINGS_DIR STREQUAL ENV_DIR)
       file(READ ${CMAKE_BINARY_DIR}/systemd/\${unit} text)
@@ -67,7 +67,7 @@ install(CODE "
 
 # What an operator has written there is kept.
 install(CODE "
-  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-vhost ashlar-sdt ashlar-gateway ashlar-snmp)
+  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-vhost ashlar-sdt ashlar-gateway ashlar-sdr ashlar-snmp)
     if(EXISTS \"\$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
       message(STATUS \"Kept: \$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
     else()

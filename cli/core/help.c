@@ -8,6 +8,7 @@
 #include "cli/objects/target.h"
 #include "cli/ops/clock.h"
 #include "cli/ops/front_end.h"
+#include "cli/replication/replication.h"
 #include "cli/security/access.h"
 #include "cli/security/security.h"
 #include "cli/snapshot/snapshot.h"
@@ -17,46 +18,20 @@
 
 /* In the order of the help. A noun belongs to the group that starts before it. */
 const struct cli_verb *const cli_nouns[] = {
-	cli_status_verbs,
-	cli_top_verbs,
-	cli_wait_verbs,
-	cli_event_verbs,
-	cli_rebuild_verbs,
-	cli_support_bundle_verbs,
-	cli_volume_verbs,
-	cli_snapshot_verbs,
-	cli_snapshot_policy_verbs,
-	cli_sdc_verbs,
-	cli_mapping_verbs,
-	cli_nbd_verbs,
-	cli_vhost_verbs,
-	cli_target_verbs,
-	cli_domain_verbs,
-	cli_fault_set_verbs,
-	cli_sds_verbs,
-	cli_pool_verbs,
-	cli_device_verbs,
-	cli_cache_verbs,
-	cli_scrub_verbs,
-	cli_system_verbs,
-	cli_mdm_verbs,
-	cli_clock_verbs,
-	cli_sds_address_verbs,
-	cli_path_verbs,
-	cli_network_verbs,
-	cli_login_verbs,
-	cli_logout_verbs,
-	cli_whoami_verbs,
-	cli_user_verbs,
-	cli_security_verbs,
-	cli_token_verbs,
-	cli_exception_verbs,
-	cli_audit_verbs,
-	cli_syslog_verbs,
-	cli_bench_verbs,
-	cli_simulate_verbs,
-	cli_drill_verbs,
-	NULL,
+	cli_status_verbs,   cli_top_verbs,	   cli_wait_verbs,
+	cli_event_verbs,    cli_rebuild_verbs,	   cli_support_bundle_verbs,
+	cli_volume_verbs,   cli_snapshot_verbs,	   cli_snapshot_policy_verbs,
+	cli_peer_verbs,	    cli_replication_verbs, cli_sdc_verbs,
+	cli_mapping_verbs,  cli_nbd_verbs,	   cli_vhost_verbs,
+	cli_target_verbs,   cli_domain_verbs,	   cli_fault_set_verbs,
+	cli_sds_verbs,	    cli_pool_verbs,	   cli_device_verbs,
+	cli_cache_verbs,    cli_scrub_verbs,	   cli_system_verbs,
+	cli_mdm_verbs,	    cli_clock_verbs,	   cli_sds_address_verbs,
+	cli_path_verbs,	    cli_network_verbs,	   cli_login_verbs,
+	cli_logout_verbs,   cli_whoami_verbs,	   cli_user_verbs,
+	cli_security_verbs, cli_token_verbs,	   cli_exception_verbs,
+	cli_audit_verbs,    cli_syslog_verbs,	   cli_bench_verbs,
+	cli_simulate_verbs, cli_drill_verbs,	   NULL,
 };
 
 const char *cli_group_title(const struct cli_verb *verbs)

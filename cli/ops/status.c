@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/core/cli.h"
+#include "cli/replication/replication.h"
 #include "cli/security/security.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/size.h"
@@ -156,6 +157,10 @@ static void for_people(const struct cli_args *a, const json_t *status)
 		fputs("Snapshot merges:\n", a->out);
 		cli_table(a->out, json_object_get(status, "merges"), cli_merge_object.cols);
 	}
+	if (json_array_size(json_object_get(status, "replication"))) {
+		fputs("Replication:\n", a->out);
+		cli_table(a->out, json_object_get(status, "replication"), cli_replication_cols);
+	}
 	if (json_array_size(reasons))
 		fputs("Warnings:\n", a->out);
 	json_array_foreach(reasons, i, item) cli_line(a->out, "  - ", json_string_value(item));
@@ -201,6 +206,7 @@ static int status(const struct cli_args *a)
 		return cli_fail(a, &err);
 	value = to_json(reply->query);
 	json_object_set_new(value, "merges", merges(reply->query));
+	json_object_set_new(value, "replication", cli_replication_rows(reply->query->replication));
 	if (reply->query->map && reply->query->map->system)
 		json_object_set_new(value, "security",
 				    json_string(cli_security_mode_name(

@@ -224,7 +224,7 @@ static int revoke_holder(const struct cli_args *a)
 	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
 	Pb__Credential which = PB__CREDENTIAL__INIT;
 
-	which.kind = ASH_ID_MDM + (uint32_t)cli_number(a, "kind");
+	which.kind = cli_kind(a);
 	which.name = cli_text(a, "name");
 	change.op = PB__SECURITY_OP__SECURITY_REVOKE;
 	change.credential = &which;

@@ -21,7 +21,7 @@
 
 static enum ash_identity_kind kind_of(const struct cli_args *a)
 {
-	return cli_given(a, "kind") ? ASH_ID_MDM + (int)cli_number(a, "kind") : ASH_ID_ANONYMOUS;
+	return cli_given(a, "kind") ? cli_kind(a) : ASH_ID_ANONYMOUS;
 }
 
 /* A token pins the CA, so let a rotation that is about to replace it finish first. */

@@ -24,6 +24,8 @@ all:
       hosts: {host1: }
     ashlar_kernel_clients:
       hosts: {}
+    ashlar_replicators:
+      hosts: {}
     ashlar_snmp_agents:
       hosts: {}
     ashlar_gateways:

@@ -9,7 +9,7 @@ import socket
 import subprocess
 import time
 
-from . import disks, gateway, netns, process, security, targets
+from . import disks, gateway, netns, process, replication, security, targets
 from .state import Cluster, Refused
 
 
@@ -41,6 +41,7 @@ def free_base_port(wanted, args, addresses=("127.0.0.1",)):
         ports += [base + 472 + i for i in range(args.sds * (args.reactors or 1))]
         ports += targets.ports(base, args.targets)
         ports += [base + gateway.PORT_OFFSET] if args.gateway else []
+        ports += [base + replication.PORT_OFFSET + i for i in range(args.sdr)]
         if all(port_is_free(p, ip) for p in ports for ip in addresses) and not netns.is_taken(base):
             return base
     raise Refused(f"no free ports from {wanted} on (they go up to 65535); give another start with --base-port")
@@ -51,6 +52,8 @@ def command_of(cluster, name):
         return gateway.command(cluster)
     if name in targets.names(cluster):
         return targets.command(cluster, name)
+    if cluster.node(name)["kind"] == replication.KIND:
+        return replication.command(cluster, name)
     node, bin_dir = cluster.node(name), cluster.data["bin"]
     run = os.path.join(node["dir"], "run")
     os.makedirs(run, exist_ok=True)
@@ -213,3 +216,5 @@ def bring_up(cluster, say):
         targets.register(cluster, ashlar)
         start_and_wait(cluster, targets.names(cluster))
         wait_for("the target nodes", 60, lambda: targets.all_up(cluster, ashlar), cluster)
+    if any(n["kind"] == replication.KIND for n in cluster.nodes.values()):
+        wait_for("an active replication daemon", 60, lambda: replication.has_active_daemon(cluster), cluster)

@@ -6,7 +6,7 @@ import shutil
 import signal
 import sys
 
-from . import bringup, disks, drill, gateway, netns, process, security, targets, transport
+from . import bringup, disks, drill, gateway, netns, process, replication, security, targets, transport
 from .state import Cluster, Refused, parse_size
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -35,6 +35,8 @@ def check_up(args, cluster):
         raise Refused(f"--networks {args.networks} needs --netns")
     if args.gateway and args.netns:
         raise Refused("--gateway cannot be combined with --netns; start ashlar-gateway yourself")
+    if args.sdr and args.netns:
+        raise Refused("--sdr and --replication cannot be combined with --netns")
     if args.netns and netns.usable():
         raise Refused(netns.usable())
     if args.breakable and disks.usable():
@@ -42,7 +44,26 @@ def check_up(args, cluster):
     bringup.check_tools(args.bin)
 
 
+def up_paired(args: argparse.Namespace) -> None:
+    """Two clusters with the same options; the second is in a folder of the first."""
+    first = vars(args) | {"replication": False, "sdr": args.sdr or replication.DAEMONS}
+    up(argparse.Namespace(**first))
+    cluster = Cluster(args.dir).load()
+    peer = replication.peer_of(cluster)
+    try:
+        up(argparse.Namespace(**first | {"dir": peer.dir, "base_port": cluster.data["base_port"] + 100}))
+        replication.pair(cluster, peer.load())
+    except BaseException:
+        if not args.keep:
+            down(argparse.Namespace(dir=args.dir, keep=True))
+        raise
+    say(f"the clusters are paired: the one in {peer.dir} is peer 'dr', and knows this one as 'main'")
+
+
 def up(args):
+    if args.replication:
+        up_paired(args)
+        return
     cluster = Cluster(args.dir)
     check_up(args, cluster)
     args.address = transport.choose(args.transport, args.address, args.netns)
@@ -68,6 +89,7 @@ def up(args):
     try:
         if args.gateway:
             gateway.add(cluster, args.gateway)
+        replication.add(cluster, args.sdr)
         bringup.bring_up(cluster, say)
     except BaseException:  # no daemon is left behind, whatever it was
         if not args.keep:
@@ -89,7 +111,7 @@ def end(cluster, keep_files):
         stop_reporter(n)
         for disk in n.get("disks", []):
             disks.well(disk)  # a process with I/O that never ends could not end either
-    for kind in ("gateway", targets.KIND, "sds", "mdm"):
+    for kind in ("gateway", replication.KIND, targets.KIND, "sds", "mdm"):
         group = [n for n in cluster.nodes.values() if n["kind"] == kind]
         for n in group:
             process.send(n, signal.SIGCONT)
@@ -112,6 +134,8 @@ def down(args):
     if not cluster.exists():
         say(f"no dev cluster in {cluster.dir}; nothing to end")
         return
+    if replication.peer_of(cluster).exists():
+        down(argparse.Namespace(dir=replication.peer_of(cluster).dir, keep=args.keep))
     cluster.load()
     end(cluster, args.keep)
     os.unlink(cluster.file)
@@ -280,6 +304,9 @@ def parser():
                    help="also start the REST gateway and console; 'env' prints its URL and login")
     u.add_argument("--targets", type=int, default=0, choices=range(targets.MOST + 1), metavar="N",
                    help="target nodes sdt1 to sdtN, with iSCSI at base port +60.. and NVMe/TCP at +70.. (default 0)")
+    u.add_argument("--sdr", type=int, default=0, choices=range(5), metavar="N", help="replication daemons (default 0)")
+    u.add_argument("--replication", action="store_true",
+                   help="also start a paired second cluster in DIR/peer; each has two replication daemons unless --sdr is given")
     u.add_argument("--base-port", type=int, default=6600, help="MDMs at +11.., SDSs at +472.., Raft at +2411..")
     u.add_argument("--bin", default=os.path.join(ROOT, "build", "bin"), help="directory of the Ashlar binaries")
     u.add_argument("--keep", action="store_true", help="leave everything running if startup fails")

@@ -71,6 +71,20 @@ groups:
         expr: max without (instance) (ashlar_system_health_reasons{code="BACKUP_OUTDATED"}) > 0
         labels: {severity: warning}
         annotations: {summary: "The last MDM backup predates a CA rotation; run ashlar mdm backup"}
+      - alert: AshlarReplicationRpoViolated
+        expr: max without (instance) (ashlar_replication_rpo_violated) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Replication group {{ $labels.group }} lags by more than its RPO; see ashlar replication show"}
+      - alert: AshlarReplicationStalled
+        expr: max without (instance) (ashlar_replication_stalled) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Replication group {{ $labels.group }} is stalled; see ashlar replication show"}
+      - alert: AshlarReplicationConflict
+        expr: max without (instance) (ashlar_replication_conflict) > 0
+        labels: {severity: critical}
+        annotations: {summary: "Both clusters are the source of replication group {{ $labels.group }}"}
       - alert: AshlarPoolNearFull
         expr: max without (instance) (ashlar_pool_free_bytes / ashlar_pool_usable_bytes) < 0.2
         for: 5m

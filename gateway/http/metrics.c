@@ -362,6 +362,62 @@ static void write_io(struct writer *w, const Pb__QueryReply *q)
 	ash_iostat_done(&totals);
 }
 
+static void replication_family(struct writer *w, const char *name, const char *help)
+{
+	w->kind = GW_KIND(NONE);
+	snprintf(w->name, sizeof(w->name), "ashlar_replication_%s", name);
+	fprintf(w->out, "# HELP %s %s\n# TYPE %s %s\n", w->name, help, w->name,
+		strstr(name, "_total") ? "counter" : "gauge");
+}
+
+static const struct field group_fields[] = {
+	{"source", "1 if this cluster is the group's source.", 0},
+	{"lag_seconds", "Age of the target's newest recovery point.", 0},
+	{"rpo_seconds", "The greatest acceptable lag.", 0},
+	{"rpo_violated", "1 if the lag exceeds the RPO.", 0},
+	{"stalled", "1 if an error holds the group up.", 0},
+	{"conflict", "1 if both clusters are the source.", 0},
+	{"cycles_total", "Recovery points sent or received.", 0},
+	{"bytes_total", "Bytes on the link for those.", 0},
+};
+
+static uint64_t group_value(const Pb__GroupStatus *g, size_t field)
+{
+	const uint64_t values[COUNT(group_fields)] = {
+		g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE,
+		g->lag_ms / 1000,
+		g->rpo_s,
+		g->rpo_violated != 0,
+		*g->error && strcmp(g->state, "paused") != 0,
+		!strcmp(g->state, "conflict"),
+		g->totals ? g->totals->cycles : 0,
+		g->totals ? g->totals->bytes : 0,
+	};
+
+	return values[field];
+}
+
+static void write_replication(struct writer *w, const Pb__ReplicationStatus *r)
+{
+	if (!r)
+		return;
+	replication_family(w, "daemons", "Running replication daemons.");
+	sample(w, NULL, NULL, NULL, r->n_daemons);
+	replication_family(w, "peer_connected", "1 if the peer cluster answers.");
+	for (size_t i = 0; i < r->n_peers; i++)
+		sample(w, NULL, "peer", r->peers[i]->name,
+		       !strcmp(r->peers[i]->state, "connected"));
+	for (size_t f = 0; f < COUNT(group_fields); f++) {
+		replication_family(w, group_fields[f].name, group_fields[f].help);
+		for (size_t i = 0; i < r->n_groups; i++) {
+			begin(w, "", NULL);
+			label(w, "group", r->groups[i]->name);
+			label(w, "peer", r->groups[i]->peer_name);
+			end(w, group_value(r->groups[i], f));
+		}
+	}
+}
+
 bool gw_serve_metrics(struct gw_request *r)
 {
 	struct writer w = {.r = r, .out = r->out};
@@ -380,6 +436,7 @@ bool gw_serve_metrics(struct gw_request *r)
 	write_objects(&w, r->view);
 	write_pools(&w, r->view);
 	write_devices(&w, r->view);
+	write_replication(&w, r->sample->status->replication);
 	write_caches(&w, r->view);
 	if (totals)
 		write_io(&w, totals->query);

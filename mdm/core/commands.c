@@ -10,6 +10,7 @@
 #include "mdm/core/control/clock.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/admin_cache.h"
+#include "mdm/core/request/svc_replication.h"
 #include "mdm/core/request/svc_snapshot.h"
 #include "mdm/core/request/svc_targets.h"
 
@@ -255,6 +256,21 @@ static const struct mdm_command *const commands[] = {
 		.applied = admin_target_applied),
 	COMMAND(TARGET_STATE, target_state, .internal = true,
 		.feature = ASH_GATE_TARGETS),
+
+	/* Replication */
+	COMMAND(PEER, peer, .rights = MDM_ADMINISTER | MDM_SECURE,
+		.feature = ASH_GATE_REPLICATION,
+		.what = "replication",
+		.resolve = admin_peer_resolve,
+		.check_leader = admin_peer_check,
+		.applied = admin_peer_applied),
+	COMMAND(REPLICATION, replication, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_REPLICATION,
+		.what = "replication",
+		.resolve = admin_replication_resolve,
+		.check_leader = admin_replication_check),
+	COMMAND(SDR, sdr, .internal = true,
+		.feature = ASH_GATE_REPLICATION),
 
 	/* Internal */
 	COMMAND(SDS_REGISTER, sds_register, .internal = true),

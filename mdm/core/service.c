@@ -16,6 +16,7 @@
 #include "mdm/core/request/restore.h"
 #include "mdm/core/request/security.h"
 #include "mdm/core/request/svc_access.h"
+#include "mdm/core/request/svc_replication.h"
 #include "mdm/core/request/svc_targets.h"
 
 /* ---------------------------------------------------------------- life */
@@ -26,6 +27,7 @@ static void forget_all(struct mdm_service *svc)
 	svc_forget_records(svc);
 	health_forget(svc);
 	snapshots_forget(svc);
+	replication_forget(svc);
 	targets_forget(svc);
 	svc->trust_epoch = 0;
 }
@@ -59,6 +61,7 @@ static void on_tick(struct ash_timer *timer)
 	ctl_leave(svc, now);
 	ctl_maintain(svc, now);
 	snapshots_tick(svc, now);
+	replication_tick(svc, now);
 	targets_tick(svc, now);
 	ctl_watch(svc, now);
 	health_watch(svc, now);
@@ -319,6 +322,12 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_ADMIN:
 		svc_admin(s, req->id, req->admin);
+		break;
+	case PB__REQUEST__R_SDR_REPORT:
+		svc_sdr_report(s, req->id, req->sdr_report);
+		break;
+	case PB__REQUEST__R_SDR:
+		svc_sdr(s, req->id, req->sdr);
 		break;
 	case PB__REQUEST__R_QUERY:
 		svc_query(s, req->id, req->query);

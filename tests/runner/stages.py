@@ -18,7 +18,7 @@ PARALLEL = ("-n", "3", "--dist", "loadgroup")
 SYSTEM = ("tests/soak", "tests/system")
 GUESTS = ("tests/vm", "--ignore", "tests/vm/test_console.py", "--ignore", "tests/vm/test_kmod_build.py")  # ctest's
 DAEMONS = ("ashlar_program_cli", "ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway", "ashlar_shared",
-           "ashlar-sdt", "ashlar-snmp")
+           "ashlar-sdr", "ashlar-sdt", "ashlar-snmp")
 
 
 @dataclasses.dataclass

@@ -44,6 +44,8 @@ ROOMS = [
     *((f"sdc/{name}/", FRONT_END) for name in FRONT_ENDS),
     ("sdc/export/", ["sdc/core/", "sdc/lib/", "proto/"] + COMMON),
     ("sdc/", ["sdc/core/", "sdc/lib/", "proto/"] + COMMON),
+    ("sdr/core/", CORE),
+    ("sdr/", ["sdr/core/", "sdc/lib/ashlar.h", "sdc/transfer/", "proto/"] + COMMON),
     ("sdt/core/", ["sdc/export/export.h"] + CORE),
     ("sdt/", ["sdc/core/", "sdc/export/", "sdc/lib/", "proto/"] + COMMON),
     ("sdc-kmod/", ["proto/wire/", "proto/uapi/", "common/shared/"]),
@@ -54,9 +56,10 @@ ROOMS = [
     ("gateway/", ["proto/"] + COMMON),
     ("tests/", [""]),
 ]
-GENERATED = {"proto/mgmt/target.pb-c.h", "proto/mgmt/ashlar.pb-c.h", "compat/found.h"}
+GENERATED = {"proto/mgmt/target.pb-c.h", "proto/mgmt/ashlar.pb-c.h", "proto/mgmt/replication.pb-c.h",
+             "proto/mgmt/sdr_link.pb-c.h", "compat/found.h"}
 
-PURE = ("mdm/core/", "sds/core/", "sdc/core/", "sdt/core/", "common/map/", "common/shared/", "common/port/")
+PURE = ("mdm/core/", "sds/core/", "sdc/core/", "sdr/core/", "sdt/core/", "common/map/", "common/shared/", "common/port/")
 PURE_CALLS = (
     "time clock_gettime gettimeofday clock nanosleep clock_nanosleep "
     "socket bind listen accept connect send sendto sendmsg recv recvfrom recvmsg poll select "

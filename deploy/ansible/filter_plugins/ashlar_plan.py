@@ -10,8 +10,9 @@ Record = dict[str, Any]
 
 GROUPS = {"ashlar_managers": "mdm", "ashlar_tie_breakers": "mdm", "ashlar_sds": "sds",
           "ashlar_kernel_clients": "sdc", "ashlar_nbd_clients": "nbd", "ashlar_gateways": "gateway",
-          "ashlar_snmp_agents": "snmp"}
-STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway", "snmp": "snmp"}
+          "ashlar_replicators": "sdr", "ashlar_snmp_agents": "snmp"}
+STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway", "sdr": "sdr",
+              "snmp": "snmp"}
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
              "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key", "snmpd_conf",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
@@ -84,6 +85,8 @@ def service(host: Host, role: str, mdms: str) -> Record:
         flags += " --tie-breaker" if "ashlar_tie_breakers" in host.groups else ""
     elif role == "sds":
         flags = f"--name {name} --listen {host.endpoint(7072)}"
+    elif role == "sdr":
+        flags = f"--name {name} --listen {host.endpoint(7611)}"
     elif role in ("sdc", "nbd"):
         settings["ASHLAR_SDC_GUID"] = host.guid(role)
     elif (role == "gateway" and {"gateway_cert", "gateway_key"} & host.values.keys()

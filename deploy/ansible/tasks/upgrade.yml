@@ -41,6 +41,6 @@
 
 - name: Restart agents and gateways
   ansible.builtin.command: systemctl try-restart ashlar-{{ item }}
-  loop: [sdc, snmp, gateway]
+  loop: [sdc, sdr, snmp, gateway]
   when: item in host_state.outdated or (item == 'gateway' and certificate is changed)
   throttle: 1

@@ -5,6 +5,7 @@
 
 #include "mdm/core/access/access.h"
 #include "mdm/core/apply/security.h"
+#include "mdm/core/state/replication.h"
 
 #define RECENT_S 300
 #define SWEEP_MS 500
@@ -64,6 +65,12 @@ static const char *check_claim(const struct mdm_session *s, const struct mdm_pri
 	if (!(p->rights & (claim.kind == ASH_ID_SDS ? MDM_AS_SDS : MDM_AS_SDC)) ||
 	    !mdm_is_uuid(&claim.uuid))
 		return "the node's own credentials are required; enrol it with a join token";
+	if (p->kind == ASH_ID_SDR) {
+		sdc = mdm_sdc(st, mdm_replication(st)->active_sdc);
+		return sdc && mdm_bytes_equal(&sdc->guid, &claim.uuid)
+			       ? NULL
+			       : "a replication daemon can use only the active daemon's SDC";
+	}
 	if (p->kind == claim.kind)
 		return memcmp(s->identity.uuid, claim.uuid.data, claim.uuid.len)
 			       ? "the credentials belong to another node"

@@ -41,6 +41,8 @@ static const struct access_permission table[] = {
 	ALLOW("network_result", MDM_AS_SDS),
 	ALLOW("sdc_register", MDM_AS_SDC),
 	ALLOW("open_volume", MDM_AS_SDC),
+	ALLOW("sdr_report", MDM_AS_SDR),
+	ALLOW("sdr.*", MDM_AS_SDR),
 	ALLOW("target_heartbeat", MDM_AS_SDC),
 
 	ALLOW("query.map", MDM_READ | MDM_AS_SDC), /* an SDC gets its own part */

@@ -148,6 +148,10 @@ static void identify_enrolled(const struct mdm_state *st, const struct ash_ident
 	case ASH_ID_SDC:
 		p->rights |= MDM_AS_SDC;
 		break;
+	case ASH_ID_SDR:
+		p->role = ASH_USER_MONITOR;
+		p->rights |= MDM_AS_SDR | MDM_AS_SDC;
+		break;
 	case ASH_ID_GATEWAY:
 		p->role = ASH_USER_MONITOR;
 		break;

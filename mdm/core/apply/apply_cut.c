@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "common/shared/chunk_pg.h"
+#include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 
@@ -89,7 +90,9 @@ static void publish(struct mdm_state *st, Pb__Cut *cut)
 			mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 		}
 	}
-	if (cut->snapshot)
+	if (cut->snapshot && cut->snapshot->replication)
+		mdm_publish_replication_cut(st, cut);
+	else if (cut->snapshot)
 		mdm_publish_snapshot(st, cut);
 	else
 		mdm_publish_revert(st, cut);
@@ -329,6 +332,10 @@ void mdm_cuts_recover(struct mdm_state *st)
 
 struct ash_error mdm_check_writable(const struct mdm_state *st, const Pb__Volume *vol)
 {
+	struct ash_error err = mdm_check_replica_writable(st, vol);
+
+	if (ash_failed(&err))
+		return err;
 	if (vol->read_only || vol->secure_until_unix_s)
 		return ash_error_make(ASH_E_DENIED,
 				      "volume \"%s\" is %s and cannot be changed; map it with "

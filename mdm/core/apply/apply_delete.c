@@ -4,12 +4,14 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
 
 struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *vol, bool force)
 {
 	const Pb__Mapping *m = force ? NULL : mdm_volume_mapping(st, vol->id, false);
+	struct ash_error err = mdm_check_replica_delete(st, vol);
 
 	if (mdm_publication_using(st, vol->id))
 		return mdm_check_unpublished(st, vol->id);
@@ -18,6 +20,8 @@ struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *
 				      "snapshot \"%s\" is secure and cannot be deleted yet; see "
 				      "`ashlar snapshot show %s`",
 				      vol->name, vol->name);
+	if (ash_failed(&err))
+		return err;
 	if (vol->locked)
 		return ash_error_make(
 			ASH_E_IN_USE,

@@ -6,6 +6,7 @@
 #include "common/base/crc.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
 
 #define ORIGIN_MAX 255
@@ -126,6 +127,8 @@ struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSna
 	struct ash_error err = check_request(st, c->request);
 	struct ash_htab by_vtree = {0};
 
+	if (c->replication)
+		return mdm_check_replication_cut(st, c);
 	if (!c->n_defs || c->n_defs > MDM_GROUP_MAX)
 		return ash_error_make(ASH_E_INVALID, "a snapshot needs 1 to %d volumes, not %zu",
 				      MDM_GROUP_MAX, c->n_defs);
@@ -227,8 +230,8 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 
 /* ---------------------------------------------------------------- revert */
 
-static struct ash_error unconfirmed(const struct mdm_state *st, const Pb__Volume *vol,
-				    const Pb__Fence *f)
+struct ash_error mdm_fence_unconfirmed(const struct mdm_state *st, const Pb__Volume *vol,
+				       const Pb__Fence *f)
 {
 	if (mdm_fence_is_orphan(st, f))
 		return ash_error_make(ASH_E_STATE,
@@ -255,7 +258,7 @@ static struct ash_error check_detached(const struct mdm_state *st, const Pb__Vol
 			vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
 	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
 		if (f->node == vol->node)
-			return unconfirmed(st, vol, f);
+			return mdm_fence_unconfirmed(st, vol, f);
 	if (mdm_cut_of(st, vol->id))
 		return ash_error_make(ASH_E_STATE,
 				      "a snapshot of volume \"%s\" is in progress; try again",
@@ -336,6 +339,9 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 				      vol->name);
 	if (c->secure_s && (vol->type == PB__VOLUME_TYPE__VOLUME_BASE || vol->owner))
 		return ash_error_make(ASH_E_INVALID, "\"%s\" is no snapshot and cannot be secured",
+				      vol->name);
+	if (c->secure_s && mdm_group_of_member(st, vol->id))
+		return ash_error_make(ASH_E_INVALID, "\"%s\" is replicated and cannot be secured",
 				      vol->name);
 	if (writer && (c->secure_s || c->read_only == PB__TOGGLE__TOGGLE_ON))
 		return ash_error_make(

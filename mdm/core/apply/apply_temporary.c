@@ -15,6 +15,9 @@ struct ash_error mdm_check_publish(const struct mdm_state *st, const Pb__Volume 
 {
 	if (!vol->owner) /* a repeated request */
 		return mdm_gate_require(st, ASH_GATE_TRANSFERS, "publishing a volume");
+	if (!mdm_sdc(st, vol->owner))
+		return ash_error_make(ASH_E_INVALID, "\"%s\" belongs to a replication group",
+				      vol->name);
 	if (vol->type != PB__VOLUME_TYPE__VOLUME_BASE)
 		return ash_error_make(ASH_E_INVALID, "\"%s\" is a snapshot and cannot be published",
 				      vol->name);

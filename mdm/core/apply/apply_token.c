@@ -5,6 +5,7 @@
 #include "common/base/uuid.h"
 #include "mdm/core/apply/security.h"
 #include "mdm/core/state/clock.h"
+#include "mdm/core/state/gate.h"
 
 #define TOKENS_MAX 10000
 
@@ -33,9 +34,11 @@ bool mdm_token_is_current(const Pb__JoinToken *token, uint64_t unix_ms)
 struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinToken *token)
 {
 	if (!token || token->hash.len != ASH_DIGEST_BYTES || !token->kind ||
-	    token->kind > ASH_ID_SCRIPT || !token->uses_left || token->role >= ASH_USER_ROLES ||
-	    mdm_token_find(st, &token->hash))
+	    (token->kind > ASH_ID_SCRIPT && token->kind != ASH_ID_SDR) || !token->uses_left ||
+	    token->role >= ASH_USER_ROLES || mdm_token_find(st, &token->hash))
 		return ash_error_make(ASH_E_INVALID, "the token is malformed");
+	if (token->kind == ASH_ID_SDR && !mdm_gate_enabled(st, ASH_GATE_REPLICATION))
+		return mdm_gate_require(st, ASH_GATE_REPLICATION, "a replication daemon");
 	if ((token->kind == ASH_ID_SCRIPT) != (token->role != 0))
 		return ash_error_make(ASH_E_INVALID,
 				      "a script token needs --role, and other kinds take none");

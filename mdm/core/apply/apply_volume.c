@@ -7,6 +7,7 @@
 #include "common/base/size.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
 
 static struct ash_error check_size(const char *name, uint64_t size)
@@ -175,7 +176,7 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 			"grow",
 			vol->name, ash_size_exact(vol->size, now, sizeof(now)),
 			ash_size_exact(c->size, then, sizeof(then)));
-	if (vol->secure_until_unix_s)
+	if (vol->secure_until_unix_s || mdm_check_replica_writable(st, vol).code)
 		return mdm_check_writable(st, vol);
 	return mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin,
 			      c->size - vol->size);

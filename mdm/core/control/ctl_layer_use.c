@@ -4,6 +4,7 @@
 #include "common/base/size.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/replication.h"
 
 #define NEARLY_FULL_PCT 90
 #define SKEW_PCT 25 /* of the smallest device, taken by one chunk of all layers of a vtree */
@@ -107,12 +108,23 @@ static bool ends_import(const struct mdm_state *st, const Pb__CmdSnapshot *c)
 	       !mdm_volume_mapping(st, c->defs[0]->volume, true);
 }
 
+/* A replication cut after which the volumes take no writes, and so need no new space. */
+static bool ends_writes(const struct mdm_state *st, const Pb__CmdSnapshot *c)
+{
+	const Pb__ReplicationGroup *g =
+		c->replication ? mdm_group(st, c->replication->group) : NULL;
+
+	return g && (g->failover || !ash_group_is_source(g));
+}
+
 static struct ash_error check_group(struct mdm_service *svc, const Pb__CmdSnapshot *c,
 				    const Pb__Pool *pool)
 {
 	const Pb__Volume *thick = NULL;
 	uint64_t more = group_reservation(svc, c, pool->id, &thick);
-	struct ash_error err = ends_import(svc->st, c) ? ash_error_ok() : check_not_full(svc, pool);
+	struct ash_error err = ends_import(svc->st, c) || ends_writes(svc->st, c)
+				       ? ash_error_ok()
+				       : check_not_full(svc, pool);
 
 	return ash_failed(&err) || !thick ? err : check_reservation(svc, thick, more);
 }

@@ -269,8 +269,9 @@ struct mdm_service {
 	uint64_t exited_ns; /* of the latest exit report; 0 = none */
 	uint64_t maps_ns;   /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
-	struct svc_snapshots *snapshots; /* control/snapshots.h; NULL until needed */
-	struct svc_targets *targets;	 /* control/targets.h; NULL until needed */
+	struct svc_snapshots *snapshots;     /* control/snapshots.h; NULL until needed */
+	struct svc_targets *targets;	     /* control/targets.h; NULL until needed */
+	struct svc_replication *replication; /* control/replication.h; NULL until needed */
 	struct mdm_iostat iostat;
 	struct ash_htab acknowledged; /* request/acknowledge.c */
 	uint64_t data_keys_step_ns;

@@ -10,6 +10,7 @@
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/media_reports.h"
+#include "mdm/core/control/replication.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/security.h"
 #include "mdm/core/control/snapshots.h"
@@ -613,6 +614,7 @@ static void add_status(struct report *r)
 	media_reports_reasons(r->svc->st, r->q);
 	svc_access_health(r->svc, r->q);
 	ctl_clock_health(r->svc, r->q);
+	replication_report(r->svc, r->q, false);
 	targets_health(r->svc, r->q);
 	add_sdc_sessions(r);
 	add_mdms(r);
@@ -660,6 +662,10 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		mdm_iostat_totals(svc, r.q);
 	} else if (!strcmp(query->what, "targets")) {
 		r.q->targets = svc_targets_list(svc);
+	} else if (!strcmp(query->what, "replication")) {
+		replication_report(svc, r.q, true);
+	} else if (!strcmp(query->what, "system")) {
+		add_system(&r);
 	} else if (!strcmp(query->what, "mdm")) {
 		add_mdms(&r);
 	} else {

@@ -37,6 +37,9 @@ static struct ash_error resolve_snapshot(const struct mdm_state *st, Pb__CmdSnap
 	struct ash_error err = ash_error_ok();
 	size_t label_bytes = 0;
 
+	if (c->replication)
+		return ash_error_make(ASH_E_INVALID,
+				      "only the replication daemon takes recovery points");
 	c->policy = c->slot_unix_s = 0;
 	for (size_t i = 0; i < c->n_defs && i < MDM_GROUP_MAX && !ash_failed(&err); i++) {
 		Pb__SnapshotDef *def = c->defs[i];

@@ -132,6 +132,8 @@ void mdm_data_revoke(struct mdm_state *st, const Pb__Credential *credential)
 {
 	uint64_t node = holder_of(st, credential);
 
+	if (credential->kind == ASH_ID_SDR) /* it holds the keys of a temporary SDC */
+		mdm_data_rotate(st, 0, false);
 	if (credential->kind == ASH_ID_SCRIPT)
 		mdm_data_change_role(st, credential->role, ASH_USER_NO_ROLE);
 	if (!node)

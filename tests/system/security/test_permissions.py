@@ -44,6 +44,9 @@ ALLOWED = {
     "/annotate.* /thresholds "
     "/site.* mdm_change.transfer mdm_change.add-address mdm_change.remove-address": BACKEND,
     "acknowledge": FRONTEND | BACKEND | SECURITY,
+    "/peer.*": ADMIN | SECURITY,
+    "/replication.*": FRONTEND,
+    "sdr_report sdr.*": {"sdr"},
     "*": set(),
 }
 

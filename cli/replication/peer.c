@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: MIT
+/* ashlar peer */
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/replication/replication.h"
+#include "cli/snapshot/snapshot.h"
+#include "common/map/replication.h"
+
+#define OP(name) PB__PEER_OP__PEER_##name
+#define TOKEN_BYTES 2048
+#define PAIRING_MS 15000
+#define PEER CLI_SUBJECT("peer", "name of the peer")
+#define LIMIT                                                                                      \
+	.name = "bandwidth-limit", .type = CLI_RATE, .arg = "RATE",                                \
+	.help = "of what is sent to it, such as 50MiB or 100Mbit; 0 = none"
+
+static const struct cli_opt token_opts[] = {
+	{CLI_NAME_OPT("name", "what to call the other cluster (default: its system name)")},
+	{0},
+};
+
+static const struct cli_opt add_opts[] = {
+	{CLI_NEW_NAME("what to call the cluster that made the token")},
+	{LIMIT},
+	{0},
+};
+
+static const struct cli_opt set_opts[] = {
+	{PEER},
+	{CLI_NAME_OPT("new-name", "rename the peer")},
+	{LIMIT},
+	{.name = "address",
+	 .type = CLI_TEXT,
+	 .arg = "HOST:PORT",
+	 .many = true,
+	 .help = "of one of its daemons; or auto, to learn them from the peer"},
+	{0},
+};
+
+static const struct cli_opt name_opts[] = {{PEER}, {0}};
+
+static Pb__Reply *send_peer(const struct cli_args *a, Pb__CmdPeer *c, struct ash_error *ret_err)
+{
+	return cli_change_named(a, PB__COMMAND__C_PEER, c, (char *)"",
+				cli_has(a, "peer") ? cli_text(a, "peer") : (char *)"", ret_err);
+}
+
+static int make_token(const struct cli_args *a)
+{
+	Pb__CmdPeer c = PB__CMD_PEER__INIT;
+	struct ash_error err;
+	Pb__Reply *reply;
+	json_t *token;
+
+	c.op = OP(TOKEN);
+	c.name = cli_text(a, "name");
+	reply = send_peer(a, &c, &err);
+	if (!reply)
+		return cli_fail(a, &err);
+	token = cli_json_text(reply->r_case == PB__REPLY__R_ADMIN ? reply->admin->note : "");
+	pb__reply__free_unpacked(reply, NULL);
+	if (a->json)
+		return cli_show_json(a, json_pack("{s:o}", "token", token));
+	cli_line(a->out, "", json_string_value(token));
+	json_decref(token);
+	return cli_written(a);
+}
+
+/* The reason while the peer is not connected, else code 0. */
+static struct ash_error look_at_pairing(const struct cli_args *a, uint64_t id)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_replication_query(a, &err);
+	const Pb__PeerStatus *p =
+		reply ? ASH_PB_FIND(reply->query->replication, peers, id, id) : NULL;
+
+	if (reply && (!p || strcmp(p->state, "connected") != 0))
+		err = ash_error_make(ASH_E_STATE, "%s",
+				     p && *p->error ? p->error : "no answer yet");
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
+static struct ash_error await_pairing(const struct cli_args *a, uint64_t id)
+{
+	struct cli_args step = cli_within(a, PAIRING_MS);
+	struct ash_error err;
+
+	do
+		err = look_at_pairing(&step, id);
+	while (ash_failed(&err) && cli_pause(&step));
+	if (ash_failed(&err))
+		ash_error_wrap(
+			&err,
+			"the peer was added, but is not paired yet (see `ashlar peer list`): ");
+	return err;
+}
+
+static int add_peer(const struct cli_args *a)
+{
+	Pb__CmdPeer c = PB__CMD_PEER__INIT;
+	char token[TOKEN_BYTES] = "";
+	struct cli_args fresh = *a;
+	struct ash_error err;
+	Pb__Reply *reply;
+
+	if (isatty(STDIN_FILENO))
+		fputs("Token from `ashlar peer token` on the other cluster: ", stderr);
+	if (!fgets(token, sizeof(token), stdin)) {
+		err = ash_error_make(ASH_E_USAGE, "no token on standard input; example: `%s`",
+				     a->verb->example);
+		return cli_fail(a, &err);
+	}
+	fresh.deadline_ms = cli_now_ms() + a->timeout_ms;
+	c.op = OP(ADD);
+	c.name = cli_text(a, "name");
+	c.token = (ProtobufCBinaryData){strlen(token), (uint8_t *)token};
+	c.bytes_per_s = cli_number(a, "bandwidth-limit");
+	reply = send_peer(&fresh, &c, &err);
+	if (reply && reply->r_case == PB__REPLY__R_ADMIN)
+		err = await_pairing(&fresh, reply->admin->id);
+	if (ash_failed(&err)) {
+		pb__reply__free_unpacked(reply, NULL);
+		reply = NULL;
+	}
+	return cli_show_outcome(a, reply, &err, "paired with peer \"%s\"", c.name);
+}
+
+static int set_peer(const struct cli_args *a)
+{
+	const struct cli_value *addresses = cli_value(a, "address");
+	Pb__CmdPeer c = PB__CMD_PEER__INIT;
+	struct ash_error err;
+
+	c.op = OP(SET);
+	c.name = cli_text(a, "new-name");
+	c.has_limit = cli_given(a, "bandwidth-limit");
+	c.bytes_per_s = cli_number(a, "bandwidth-limit");
+	c.has_addresses = cli_given(a, "address");
+	if (strcmp(cli_text(a, "address"), "auto") != 0) {
+		c.addresses = addresses->list;
+		c.n_addresses = addresses->count;
+	}
+	if (*c.name || c.has_limit || c.has_addresses)
+		return cli_show_outcome(a, send_peer(a, &c, &err), &err, "peer \"%s\" changed",
+					cli_text(a, "peer"));
+	err = ash_error_make(ASH_E_USAGE, "nothing to change; example: `%s`", a->verb->example);
+	return cli_fail(a, &err);
+}
+
+static int remove_peer(const struct cli_args *a)
+{
+	Pb__CmdPeer c = PB__CMD_PEER__INIT;
+	struct ash_error err;
+
+	c.op = OP(REMOVE);
+	return cli_show_outcome(a, send_peer(a, &c, &err), &err, "peer \"%s\" removed",
+				cli_text(a, "peer"));
+}
+
+static const struct cli_col cols[] = {
+	{"NAME", "name", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},
+	{"RTT MS", "rtt_ms", CLI_COL_DECIMAL},
+	{"LIMIT/S", "bandwidth_limit", CLI_COL_SIZE},
+	{"GROUPS", "groups", CLI_COL_NUMBER},
+	{"POOLS", "pools", CLI_COL_LIST},
+	{"ADDRESSES", "addresses", CLI_COL_LIST},
+	{"ERROR", "error", CLI_COL_TEXT},
+	{0},
+};
+
+static json_t *peer_row(const Pb__PeerStatus *p)
+{
+	json_t *r = json_object();
+
+	json_object_set_new(r, "id", cli_json_number(p->id));
+	json_object_set_new(r, "name", cli_json_text(p->name));
+	json_object_set_new(r, "system", cli_json_uuid(&p->system));
+	json_object_set_new(r, "state", cli_json_text(p->state));
+	json_object_set_new(r, "rtt_ms", p->rtt_us ? json_real(p->rtt_us / 1000.0) : json_null());
+	json_object_set_new(r, "bandwidth_limit",
+			    cli_json_known(p->bytes_per_s != 0, p->bytes_per_s));
+	json_object_set_new(r, "groups", cli_json_number(p->groups));
+	json_object_set_new(r, "pools", cli_json_texts(p->pools, p->n_pools));
+	json_object_set_new(r, "addresses", cli_json_texts(p->addresses, p->n_addresses));
+	json_object_set_new(r, "error", *p->error ? cli_json_text(p->error) : json_null());
+	return r;
+}
+
+static int list_peers(const struct cli_args *a)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_replication_query(a, &err);
+	json_t *rows;
+
+	if (!reply)
+		return cli_fail(a, &err);
+	rows = json_array();
+	for (size_t i = 0; i < reply->query->replication->n_peers; i++)
+		json_array_append_new(rows, peer_row(reply->query->replication->peers[i]));
+	pb__reply__free_unpacked(reply, NULL);
+	return cli_list_rows(a, rows);
+}
+
+static const struct cli_object object = {
+	.noun = "peer", .option = "peer", .key = "peers", .cols = cols};
+
+const struct cli_verb cli_peer_verbs[] = {
+	{"peer", "token", "Print a token with which another cluster can pair with this one",
+	 "The token works once, within 24 hours. Both clusters must run ashlar-sdr.",
+	 "ashlar peer token", token_opts, make_token, NULL},
+	{"peer", "add", "Pair with the cluster whose token is on standard input",
+	 "Afterwards each cluster can replicate volumes to the other. To pair again, repeat it with the\n"
+	 "same name.",
+	 "ashlar peer add paris", add_opts, add_peer, NULL},
+	{"peer", "list", "List peer clusters", NULL, "ashlar peer list", cli_list_opts, list_peers,
+	 &object},
+	{"peer", "set", "Change a peer's name, bandwidth limit or addresses", NULL,
+	 "ashlar peer set paris --bandwidth-limit 100Mbit", set_opts, set_peer, NULL},
+	{"peer", "remove", "Remove a peer that has no replication groups",
+	 "It can no longer connect. Remove this cluster on the peer too.",
+	 "ashlar peer remove paris", name_opts, remove_peer, NULL},
+	{0},
+};

@@ -1,0 +1,396 @@
+// SPDX-License-Identifier: MIT
+/* ashlar replication: the verbs that change a group. */
+#include "cli/replication/replication.h"
+
+#include <string.h>
+#include <time.h>
+
+#include "cli/bench/load.h"
+#include "cli/core/progress.h"
+#include "cli/core/terminal.h"
+#include "cli/snapshot/snapshot.h"
+#include "common/base/clean.h"
+#include "common/map/replication.h"
+
+#define OP(name) PB__REPLICATION_OP__REPLICATION_##name
+#define POLL_MS 100
+#define GROUP CLI_SUBJECT("group", "name of the replication group")
+#define VOLUMES(text)                                                                              \
+	.name = "volume", .type = CLI_TEXT, .arg = "VOLUME", .required = true, .many = true,       \
+	.help = (text)
+#define NEW_VOLUMES VOLUMES("volume to replicate, or VOLUME=NAME for another name at the target")
+#define POOL CLI_NAME_OPT("pool", "the peer's storage pool for new volumes, if it has several")
+#define RPO                                                                                        \
+	.name = "rpo", .type = CLI_NUMBER, .arg = "SECONDS", .min = ASH_RPO_MIN_S,                 \
+	.max = ASH_RPO_MAX_S, .help = "greatest acceptable lag, such as 30s or 5m"
+#define KEEP                                                                                       \
+	.name = "keep", .type = CLI_NUMBER, .arg = "N", .min = 1, .max = ASH_REPLICATION_KEEP_MAX, \
+	.help = "recovery points that the target keeps"
+#define POINT                                                                                      \
+	.name = "point", .type = CLI_NUMBER, .arg = "N", .min = 1, .max = INT64_MAX,               \
+	.help = "recovery point to use (default: the newest)"
+#define FLAG(option, text) .name = (option), .type = CLI_FLAG, .help = (text)
+#define NO_WAIT FLAG("no-wait", "return once it has begun")
+
+static const struct cli_opt create_opts[] = {
+	{CLI_NEW_NAME("name of the new group, in both clusters")},
+	{CLI_NAME_OPT("peer", "cluster to replicate to"), .required = true},
+	{NEW_VOLUMES},
+	{POOL},
+	{RPO, .required = true},
+	{KEEP},
+	{0},
+};
+static const struct cli_opt name_opts[] = {{GROUP}, {0}};
+static const struct cli_opt set_opts[] = {
+	{GROUP}, {CLI_NAME_OPT("new-name", "rename the group in this cluster")},
+	{RPO},	 {KEEP},
+	{POOL},	 {0},
+};
+static const struct cli_opt add_opts[] = {{GROUP}, {NEW_VOLUMES, .bare = true}, {0}};
+static const struct cli_opt remove_opts[] = {
+	{GROUP},
+	{VOLUMES("volume to take out"), .bare = true},
+	{0},
+};
+static const struct cli_opt sync_opts[] = {
+	{GROUP},
+	{FLAG("wait", "wait until the target has every write acknowledged so far")},
+	{FLAG("restart", "abandon the recovery point that is being sent")},
+	{0},
+};
+static const struct cli_opt delete_opts[] = {{GROUP}, {FLAG("yes", "do not ask")}, {0}};
+static const struct cli_opt failover_opts[] = {
+	{GROUP},
+	{NO_WAIT},
+	{FLAG("cancel", "keep the volumes here after all")},
+	{0},
+};
+static const struct cli_opt promote_opts[] = {
+	{GROUP},
+	{CLI_FORCE("accept the loss of the writes since the recovery point")},
+	{POINT},
+	{0},
+};
+static const struct cli_opt failback_opts[] = {
+	{GROUP},
+	{CLI_FORCE("confirm that this cluster's volumes are to be replaced")},
+	{NO_WAIT},
+	{0},
+};
+static const struct cli_opt test_opts[] = {
+	{GROUP},
+	{POINT},
+	{CLI_NAME_OPT("suffix", "clones are named VOLUME-SUFFIX (default test)")},
+	{FLAG("end", "delete the clones")},
+	{CLI_FORCE("with --end: unmap them first")},
+	{0},
+};
+
+/* ---------------------------------------------------------------- requests */
+
+static const char *group_name(const struct cli_args *a)
+{
+	return cli_text(a, cli_has(a, "group") ? "group" : "name");
+}
+
+static bool flag(const struct cli_args *a, const char *option)
+{
+	return cli_has(a, option) && cli_given(a, option);
+}
+
+static uint64_t number(const struct cli_args *a, const char *option)
+{
+	return cli_has(a, option) ? cli_number(a, option) : 0;
+}
+
+static char *text(const struct cli_args *a, const char *option)
+{
+	return cli_has(a, option) ? cli_text(a, option) : (char *)"";
+}
+
+/* Fills the command from the options that the verb has, and sends it. */
+static Pb__Reply *send_op(const struct cli_args *a, Pb__ReplicationOp op, struct ash_error *ret_err)
+{
+	size_t count = cli_has(a, "volume") ? cli_value(a, "volume")->count : 0;
+	ash_auto_free Pb__ReplicationMember *members = ash_xcalloc(count + 1, sizeof(*members));
+	ash_auto_free Pb__ReplicationMember **list = ash_xcalloc(count + 1, sizeof(*list));
+	Pb__CmdReplication c = PB__CMD_REPLICATION__INIT;
+	Pb__Reply *reply;
+
+	for (size_t i = 0; i < count; i++) {
+		char *rest = ash_xstrdup(cli_value(a, "volume")->list[i]);
+
+		pb__replication_member__init(list[i] = &members[i]);
+		members[i].volume_name = strsep(&rest, "=");
+		members[i].remote_name = rest ? rest : (char *)"";
+	}
+	c.op = op;
+	c.members = list;
+	c.n_members = count;
+	c.name = text(a, op == OP(CREATE) ? "name" : "new-name");
+	c.peer_name = text(a, "peer");
+	c.pool = text(a, "pool");
+	c.suffix = text(a, "suffix");
+	c.rpo_s = (uint32_t)number(a, "rpo");
+	c.keep = (uint32_t)number(a, "keep");
+	c.point = number(a, "point");
+	c.force = flag(a, "force") || flag(a, "restart");
+	if (a->verb->opts == name_opts)
+		c.paused = strcmp(a->verb->verb, "pause") ? PB__TOGGLE__TOGGLE_OFF
+							  : PB__TOGGLE__TOGGLE_ON;
+	reply = cli_change_named(a, PB__COMMAND__C_REPLICATION, &c, (char *)"", text(a, "group"),
+				 ret_err);
+	for (size_t i = 0; i < count; i++)
+		free(members[i].volume_name);
+	return reply;
+}
+
+static int run_op(const struct cli_args *a, Pb__ReplicationOp op, const char *done)
+{
+	struct ash_error err;
+	Pb__Reply *reply = send_op(a, op, &err);
+
+	return cli_show_outcome(a, reply, &err, "replication group \"%s\" %s", group_name(a), done);
+}
+
+/* ---------------------------------------------------------------- waiting */
+
+/* Whether the wait is over. Sets *@err if it has failed. @id: from the command's reply. */
+typedef bool goal_fn(const Pb__GroupStatus *g, uint64_t id, struct ash_error *err);
+
+static bool is_source(const Pb__GroupStatus *g)
+{
+	return g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
+}
+
+static bool is_synced(const Pb__GroupStatus *g, uint64_t point, struct ash_error *err)
+{
+	if (g->point >= point && is_source(g))
+		return true;
+	if (!is_source(g) || g->paused || !strcmp(g->state, "conflict"))
+		*err = ash_error_make(ASH_E_STATE, "replication group \"%s\" no longer sends: %s",
+				      g->name, *g->error ? g->error : g->state);
+	return ash_failed(err);
+}
+
+static bool is_failed_over(const Pb__GroupStatus *g, uint64_t id, struct ash_error *err)
+{
+	if (!strcmp(g->state, "failover"))
+		return false;
+	if (is_source(g))
+		*err = ash_error_make(ASH_E_STATE, "the failover did not complete: %s",
+				      *g->error ? g->error : "it was cancelled");
+	return true;
+}
+
+static bool is_failed_back(const Pb__GroupStatus *g, uint64_t id, struct ash_error *err)
+{
+	if (is_source(g))
+		*err = ash_error_make(ASH_E_STATE, "the group was promoted again meanwhile");
+	return is_source(g) ||
+	       (strcmp(g->state, "failback") != 0 && strcmp(g->state, "paused") != 0);
+}
+
+static bool look(const struct cli_args *a, goal_fn *reached, uint64_t id, struct cli_progress *p,
+		 struct ash_error *ret_err)
+{
+	struct cli_args step = cli_afresh(a);
+	Pb__Reply *reply = cli_replication_query(&step, ret_err);
+	const Pb__GroupStatus *g =
+		reply ? cli_replication_find(reply->query->replication, group_name(a), ret_err)
+		      : NULL;
+	bool over = !g || reached(g, id, ret_err);
+
+	if (g) {
+		*p = (struct cli_progress){.bytes_done = g->progress ? g->progress->done_bytes : 0,
+					   .bytes_total =
+						   g->progress ? g->progress->size_bytes : 0};
+		snprintf(p->pending, sizeof(p->pending), "%s%s%.400s", g->state,
+			 *g->error ? ": " : "", g->error);
+	}
+	pb__reply__free_unpacked(reply, NULL);
+	return over;
+}
+
+/* Without --timeout it waits as long as it takes, and keeps saying for what. */
+static struct ash_error await(const struct cli_args *a, goal_fn *reached, uint64_t id)
+{
+	uint64_t next_line_ms = cli_now_ms() + CLI_PROGRESS_LINE_MS;
+	struct cli_progress progress = {0};
+	struct ash_error err;
+
+	while (!look(a, reached, id, &progress, &err)) {
+		if (a->timeout_given && !cli_left_ms(a)) {
+			err = ash_error_make(
+				ASH_E_STATE,
+				"--timeout expired, but it continues; the state is %.400s",
+				progress.pending);
+			break;
+		}
+		cli_progress_show(&progress, &next_line_ms);
+		nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+	}
+	cli_progress_clear();
+	return err;
+}
+
+static int run_and_await(const struct cli_args *a, Pb__ReplicationOp op, goal_fn *reached,
+			 const char *done)
+{
+	struct ash_error err;
+	Pb__Reply *reply = send_op(a, op, &err);
+
+	if (reply && reply->r_case == PB__REPLY__R_ADMIN)
+		err = await(a, reached, reply->admin->id);
+	if (ash_failed(&err)) {
+		pb__reply__free_unpacked(reply, NULL);
+		reply = NULL;
+	}
+	return cli_show_outcome(a, reply, &err, "replication group \"%s\" %s", group_name(a), done);
+}
+
+/* ---------------------------------------------------------------- verbs */
+
+static int create(const struct cli_args *a)
+{
+	return run_op(a, OP(CREATE), "created; its initial copy runs in the background");
+}
+
+static int set(const struct cli_args *a)
+{
+	struct ash_error err;
+
+	if (flag(a, "new-name") || flag(a, "rpo") || flag(a, "keep") || flag(a, "pool"))
+		return run_op(a, OP(SET), "changed");
+	err = ash_error_make(ASH_E_USAGE, "nothing to change; example: `%s`", a->verb->example);
+	return cli_fail(a, &err);
+}
+
+static int pause_group(const struct cli_args *a)
+{
+	return run_op(a, OP(SET), "paused");
+}
+
+static int resume_group(const struct cli_args *a)
+{
+	return run_op(a, OP(SET), "resumed");
+}
+
+static int add_volume(const struct cli_args *a)
+{
+	return run_op(a, OP(ADD_VOLUMES),
+		      "changed; the next recovery point includes the new volumes");
+}
+
+static int remove_volume(const struct cli_args *a)
+{
+	return run_op(a, OP(REMOVE_VOLUMES),
+		      "changed; the target keeps its copies as ordinary volumes");
+}
+
+static int sync_group(const struct cli_args *a)
+{
+	return flag(a, "wait") ? run_and_await(a, OP(SYNC), is_synced, "is synchronized")
+			       : run_op(a, OP(SYNC), "will send a new recovery point");
+}
+
+static int delete_group(const struct cli_args *a)
+{
+	struct ash_error err = ash_error_make(ASH_E_STATE, "cancelled; the group is unchanged");
+	struct cli_args step = *a;
+
+	if (!cli_confirm(&step, "This deletes the group's recovery points in this cluster, and "
+				"replicating again needs a full copy. Continue?"))
+		return cli_fail(a, &err);
+	return run_op(&step, OP(DELETE),
+		      "deleted here; its volumes remain. Delete it on the peer too");
+}
+
+static int failover(const struct cli_args *a)
+{
+	if (flag(a, "cancel"))
+		return run_op(a, OP(CANCEL_FAILOVER),
+			      "stays here; its volumes can be mapped again");
+	if (flag(a, "no-wait"))
+		return run_op(a, OP(FAILOVER), "is failing over");
+	return run_and_await(a, OP(FAILOVER), is_failed_over,
+			     "has failed over; map its volumes on the peer");
+}
+
+static int promote(const struct cli_args *a)
+{
+	return run_op(a, OP(PROMOTE), "promoted; its volumes can be mapped here");
+}
+
+static int failback(const struct cli_args *a)
+{
+	if (flag(a, "no-wait"))
+		return run_op(a, OP(FAILBACK), "is failing back");
+	return run_and_await(
+		a, OP(FAILBACK), is_failed_back,
+		"now replicates from the peer; the former contents are kept as snapshots");
+}
+
+static int test(const struct cli_args *a)
+{
+	char done[160];
+
+	if (flag(a, "end"))
+		return run_op(a, OP(END_TEST), "is no longer being tested; its clones are deleted");
+	snprintf(done, sizeof(done), "is being tested; its clones are named VOLUME-%s",
+		 flag(a, "suffix") ? cli_text(a, "suffix") : "test");
+	return run_op(a, OP(TEST), done);
+}
+
+static const struct cli_object object = {.noun = "replication group",
+					 .option = "group",
+					 .key = "replication_groups",
+					 .cols = cli_replication_cols};
+
+const struct cli_verb cli_replication_verbs[] = {
+	{"replication", "create", "Replicate volumes to a peer cluster",
+	 "The peer creates thin volumes of the same names. Every half RPO it receives a recovery point that\n"
+	 "is crash-consistent across the group, and keeps one unless --keep says more.",
+	 "ashlar replication create erp --peer paris --volume data --volume log --rpo 5m",
+	 create_opts, create, NULL},
+	{"replication", "list", "List replication groups with their lag", NULL,
+	 "ashlar replication list", cli_list_opts, cli_replication_list, &object},
+	{"replication", "show", "Show a replication group and its recovery points", NULL,
+	 "ashlar replication show erp", name_opts, cli_replication_show, NULL},
+	{"replication", "set", "Change a replication group",
+	 "Run it on the source. The target follows with the next recovery point.",
+	 "ashlar replication set erp --rpo 1m --keep 24", set_opts, set, NULL},
+	{"replication", "add-volume", "Add volumes to a replication group", NULL,
+	 "ashlar replication add-volume erp archive", add_opts, add_volume, NULL},
+	{"replication", "remove-volume", "Take volumes out of a replication group", NULL,
+	 "ashlar replication remove-volume erp archive", remove_opts, remove_volume, NULL},
+	{"replication", "sync", "Send a recovery point now", NULL,
+	 "ashlar replication sync erp --wait", sync_opts, sync_group, NULL},
+	{"replication", "pause", "Stop sending or accepting recovery points",
+	 "A running transfer stops, and later resumes where it was.",
+	 "ashlar replication pause erp", name_opts, pause_group, NULL},
+	{"replication", "resume", "Resume a group that was paused in this cluster", NULL,
+	 "ashlar replication resume erp", name_opts, resume_group, NULL},
+	{"replication", "failover", "Hand a group over to its peer without data loss",
+	 "Run it on the source, after unmapping the volumes. It sends the last changes, makes the peer\n"
+	 "the source and reverses the direction.",
+	 "ashlar replication failover erp", failover_opts, failover, NULL},
+	{"replication", "promote", "Make the target a source, after a disaster",
+	 "It needs neither the peer nor ashlar-sdr. When the old source returns, run `replication failback`\n"
+	 "there.",
+	 "ashlar replication promote erp --force", promote_opts, promote, NULL},
+	{"replication", "failback", "Make the old source a target of the promoted peer",
+	 "Run it on the cluster whose volumes are to be replaced, after unmapping them. Their contents are\n"
+	 "kept as snapshots, and only the peer's changes are transferred. To move the application back,\n"
+	 "then run `replication failover` on the peer.",
+	 "ashlar replication failback erp --force", failback_opts, failback, NULL},
+	{"replication", "test", "Clone a recovery point while replication continues", NULL,
+	 "ashlar replication test erp", test_opts, test, NULL},
+	{"replication", "delete", "Delete a replication group in this cluster",
+	 "The volumes remain and become writable. The peer keeps its side until it is deleted there.",
+	 "ashlar replication delete erp", delete_opts, delete_group, NULL},
+	{"replication", "daemons", "List the running replication daemons", NULL,
+	 "ashlar replication daemons", NULL, cli_replication_daemons, NULL},
+	{0},
+};

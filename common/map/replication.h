@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT */
+/* Lookups in the messages of proto/mgmt/replication.proto. Results are borrowed, or NULL. */
+#ifndef ASHLAR_COMMON_MAP_REPLICATION_H
+#define ASHLAR_COMMON_MAP_REPLICATION_H
+
+#include <stdbool.h>
+
+#include "proto/mgmt/replication.pb-c.h"
+
+#define ASH_PEERS_MAX 16
+#define ASH_PEER_ADDRESSES_MAX 8
+#define ASH_PEER_SECRET_BYTES 16
+#define ASH_PEER_RATE_MIN (64U << 10)
+#define ASH_REPLICATION_GROUPS_MAX 256
+#define ASH_REPLICATION_KEEP_MAX 100
+#define ASH_RPO_MIN_S 2
+#define ASH_RPO_MAX_S (30 * 86400)
+/* A hidden volume by its id. No user can choose such a name. */
+#define ASH_REPLICATION_VOLUME_FORMAT "_replication-%llu"
+
+/* The first element of the repeated field @list of @message whose @field equals @value. */
+#define ASH_PB_FIND(message, list, field, value)                                                   \
+	({                                                                                         \
+		__typeof__(*(message)->list) found_ = NULL;                                        \
+		for (size_t i_ = 0; !found_ && i_ < (message)->n_##list; i_++)                     \
+			if ((message)->list[i_]->field == (value))                                 \
+				found_ = (message)->list[i_];                                      \
+		found_;                                                                            \
+	})
+
+static inline bool ash_group_is_source(const Pb__ReplicationGroup *g)
+{
+	return g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
+}
+
+static inline Pb__RecoveryPoint *ash_group_point(const Pb__ReplicationGroup *g, uint64_t id)
+{
+	return ASH_PB_FIND(g, points, id, id);
+}
+
+static inline Pb__RecoveryPoint *ash_group_newest(const Pb__ReplicationGroup *g)
+{
+	return g->n_points ? g->points[g->n_points - 1] : NULL;
+}
+
+/* The point that a source has taken and not yet delivered. */
+static inline Pb__RecoveryPoint *ash_group_pending(const Pb__ReplicationGroup *g)
+{
+	Pb__RecoveryPoint *newest = ash_group_newest(g);
+
+	return ash_group_is_source(g) && newest && newest->id != g->common ? newest : NULL;
+}
+
+/* @point may be NULL. */
+static inline Pb__PointVolume *ash_point_volume(const Pb__RecoveryPoint *point, uint64_t key)
+{
+	return point ? ASH_PB_FIND(point, volumes, key, key) : NULL;
+}
+
+#endif

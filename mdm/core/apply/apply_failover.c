@@ -1,0 +1,354 @@
+// SPDX-License-Identifier: MIT
+/* Changes of a replication group's role, and test failover. */
+#include <stdio.h>
+
+#include "common/base/clean.h"
+#include "common/base/name.h"
+#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/targets.h"
+#include "mdm/core/state/targets.h"
+
+#define OP(name) PB__REPLICATION_OP__REPLICATION_##name
+#define CLONE_NAME_BYTES (2 * ASH_NAME_MAX + 3) /* holds a name that is too long, to refuse it */
+
+/* A cut that began earlier may have missed writes, yet would count as taken in the new state. */
+static void abandon_cuts(struct mdm_state *st, const Pb__ReplicationGroup *g)
+{
+	for (size_t i = 0; i < g->n_members; i++)
+		mdm_cut_abandon_for(st, g->members[i]->volume, "its replication role changed");
+}
+
+void mdm_group_set_role(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationRole role)
+{
+	const Pb__RecoveryPoint *newest = ash_group_newest(g);
+
+	mdm_transfer_drop(st, g);
+	abandon_cuts(st, g);
+	g->role = role;
+	g->common = newest ? newest->id : 0;
+	g->handover = g->wanted_number = 0;
+	g->failover = g->diverged = g->conflict = false;
+}
+
+/* ---------------------------------------------------------------- leaving the source role */
+
+static struct ash_error check_no_writer(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	const Pb__Mapping *m = mdm_volume_mapping(st, vol->id, true);
+	const Pb__Publication *pub = mdm_publication_using(st, vol->id);
+
+	/* A publication maps its volume again by itself, even if no gateway has it now. */
+	if (pub && !pub->read_only)
+		return mdm_check_unpublished(st, vol->id);
+	if (m)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"volume \"%s\" is mapped writable; stop what uses it, and run "
+			"`ashlar volume unmap %s %s`",
+			vol->name, vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
+	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
+		if (f->node == vol->node)
+			return mdm_fence_unconfirmed(st, vol, f);
+	return ash_error_ok();
+}
+
+static struct ash_error check_no_writers(const struct mdm_state *st, const Pb__ReplicationGroup *g)
+{
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; i < g->n_members && !ash_failed(&err); i++)
+		if (mdm_volume(st, g->members[i]->volume))
+			err = check_no_writer(st, mdm_volume(st, g->members[i]->volume));
+	return err;
+}
+
+static struct ash_error check_planned(const struct mdm_state *st, const Pb__ReplicationGroup *g)
+{
+	if (!ash_group_is_source(g))
+		return ash_error_make(
+			ASH_E_STATE,
+			"this cluster is the target of replication group \"%s\"; start a "
+			"planned failover on the source, peer \"%s\". If that is lost, "
+			"run `ashlar replication promote %s --force`",
+			g->name, mdm_group_peer_name(st, g), g->name);
+	if (g->conflict)
+		return ash_error_make(
+			ASH_E_STATE,
+			"both clusters are the source of replication group \"%s\"; see "
+			"`ashlar replication failback --help`",
+			g->name);
+	if (g->paused)
+		return ash_error_make(ASH_E_STATE,
+				      "replication group \"%s\" is paused; run `ashlar replication "
+				      "resume %s`",
+				      g->name, g->name);
+	return check_no_writers(st, g);
+}
+
+static void begin_planned(struct mdm_state *st, Pb__ReplicationGroup *g)
+{
+	if (g->failover)
+		return;
+	abandon_cuts(st, g);
+	for (size_t i = 0; i < g->n_points; i++)
+		g->points[i]->final = false;
+	g->failover = true;
+}
+
+static struct ash_error check_failback(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				       const Pb__CmdReplication *c)
+{
+	static const Pb__ReplicationTransfer nothing = PB__REPLICATION_TRANSFER__INIT;
+	const char *peer = mdm_group_peer_name(st, g);
+
+	/* A target has written volumes only if its MDM state was restored from an old backup. */
+	if (!ash_group_is_source(g) && (g->diverged || !mdm_check_receivable(st, g, &nothing).code))
+		return ash_error_make(
+			ASH_E_STATE,
+			"this cluster is already the target of replication group \"%s\"; "
+			"to make it the source, start a failover on peer \"%s\"",
+			g->name, peer);
+	if (ash_group_is_source(g) && !g->conflict)
+		return ash_error_make(
+			ASH_E_STATE,
+			"peer \"%s\" is not known to be a source of replication group "
+			"\"%s\"; if it was promoted, wait until `ashlar peer list` shows "
+			"it connected",
+			peer, g->name);
+	if (!c->force)
+		return ash_error_make(
+			ASH_E_STATE,
+			"failback replaces this cluster's volumes of replication group "
+			"\"%s\" with those of peer \"%s\", and keeps their present "
+			"contents as snapshots; confirm it with --force",
+			g->name, peer);
+	return check_no_writers(st, g);
+}
+
+static void fail_back(struct mdm_state *st, Pb__ReplicationGroup *g)
+{
+	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_TARGET);
+	g->diverged = true;
+	g->common = 0;
+	MDM_GROUP_EVENT(st, WARNING, "REPLICATION_FAILBACK", g,
+			"replication group \"%s\" now replicates from peer \"%s\"; the local "
+			"contents are kept as snapshots",
+			g->name, mdm_group_peer_name(st, g));
+}
+
+/* ---------------------------------------------------------------- using a recovery point */
+
+static const Pb__RecoveryPoint *chosen_point(const Pb__ReplicationGroup *g, uint64_t number)
+{
+	for (size_t i = g->n_points; i-- > 0;)
+		if (!number || g->points[i]->number == number)
+			return g->points[i];
+	return NULL;
+}
+
+static struct ash_error check_point(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				    uint64_t number)
+{
+	if (ash_group_is_source(g))
+		return ash_error_make(
+			ASH_E_STATE,
+			"this cluster is the source of replication group \"%s\"; do that "
+			"on the target, peer \"%s\"",
+			g->name, mdm_group_peer_name(st, g));
+	if (!g->n_points)
+		return ash_error_make(
+			ASH_E_STATE,
+			"replication group \"%s\" has no recovery point: its initial copy "
+			"is not complete",
+			g->name);
+	if (!chosen_point(g, number))
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"there is no recovery point %llu; see `ashlar replication show %s`",
+			(unsigned long long)number, g->name);
+	return ash_error_ok();
+}
+
+static struct ash_error check_promote(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				      const Pb__CmdReplication *c)
+{
+	static const Pb__ReplicationTransfer nothing = PB__REPLICATION_TRANSFER__INIT;
+	struct ash_error err = check_point(st, g, c->point);
+
+	if (!ash_failed(&err) && !c->force)
+		err = ash_error_make(ASH_E_STATE,
+				     "promotion loses the writes since the last recovery point; "
+				     "confirm it with --force. If peer \"%s\" still works, start a "
+				     "planned failover there instead",
+				     mdm_group_peer_name(st, g));
+	return ash_failed(&err) || !c->point ? err : mdm_check_receivable(st, g, &nothing);
+}
+
+static void revert_to(struct mdm_state *st, const Pb__ReplicationGroup *g,
+		      const Pb__RecoveryPoint *point)
+{
+	struct ash_htab vtrees = {0};
+
+	for (size_t i = 0; i < g->n_members; i++) {
+		const Pb__PointVolume *entry = ash_point_volume(point, g->members[i]->key);
+		Pb__Volume *vol = mdm_volume(st, g->members[i]->volume);
+
+		if (!entry)
+			continue;
+		vol->layer = mdm_volume(st, entry->snapshot)->layer;
+		mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+		mdm_count(&vtrees, vol->vtree);
+	}
+	mdm_vtrees_settle(st, &vtrees);
+}
+
+static void promote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t number)
+{
+	const Pb__RecoveryPoint *point = chosen_point(g, number);
+
+	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_SOURCE);
+	g->epoch++;
+	g->wanted_number = g->last_number + 1;
+	mdm_set_string(&g->remote_pool, "");
+	if (number)
+		revert_to(st, g, point);
+	MDM_GROUP_EVENT(st, WARNING, "REPLICATION_PROMOTED", g,
+			"replication group \"%s\" was promoted by force at recovery point %llu",
+			g->name, (unsigned long long)point->number);
+}
+
+/* ---------------------------------------------------------------- test failover */
+
+/* Returns the snapshot to clone, or NULL if the point lacks that member. */
+static const Pb__Volume *clone_of(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				  const Pb__CmdReplication *c, size_t member,
+				  char ret_name[CLONE_NAME_BYTES])
+{
+	const Pb__ReplicationMember *m = g->members[member];
+	const Pb__PointVolume *entry = ash_point_volume(chosen_point(g, c->point), m->key);
+
+	snprintf(ret_name, CLONE_NAME_BYTES, "%.63s-%.64s",
+		 mdm_name(st, PB__KIND__KIND_VOLUME, m->volume), *c->suffix ? c->suffix : "test");
+	return entry && mdm_volume(st, m->volume) ? mdm_volume(st, entry->snapshot) : NULL;
+}
+
+static struct ash_error check_test(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				   const Pb__CmdReplication *c)
+{
+	struct ash_error err = check_point(st, g, c->point);
+	char name[CLONE_NAME_BYTES];
+
+	for (size_t i = 0; i < g->n_test_volumes; i++)
+		if (mdm_volume(st, g->test_volumes[i]))
+			return ash_error_make(ASH_E_EXISTS,
+					      "replication group \"%s\" is being tested; first run "
+					      "`ashlar replication test %s --end`",
+					      g->name, g->name);
+	for (size_t i = 0; i < g->n_members && !ash_failed(&err); i++) {
+		const Pb__Volume *snapshot = clone_of(st, g, c, i, name);
+
+		if (snapshot)
+			err = mdm_check_name(st, PB__KIND__KIND_VOLUME, name, 0, 0);
+		if (snapshot && !ash_failed(&err))
+			err = mdm_check_vtree_room(st, snapshot, 1);
+	}
+	return err;
+}
+
+static void begin_test(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
+{
+	uint64_t consistency_group = mdm_new_id(st);
+	char name[CLONE_NAME_BYTES];
+
+	g->test_volumes = ash_xrealloc(g->test_volumes, (g->n_members + 1) * sizeof(uint64_t));
+	g->n_test_volumes = 0;
+	for (size_t i = 0; i < g->n_members; i++) {
+		const Pb__Volume *snapshot = clone_of(st, g, c, i, name);
+		Pb__Volume *clone =
+			snapshot ? mdm_volume_derive(st, snapshot, snapshot->layer) : NULL;
+
+		if (!clone)
+			continue;
+		mdm_set_string(&clone->name, name);
+		clone->type = PB__VOLUME_TYPE__VOLUME_CLONE;
+		clone->group = consistency_group;
+		mdm_add(st, PB__KIND__KIND_VOLUME, clone);
+		g->test_volumes[g->n_test_volumes++] = clone->id;
+	}
+}
+
+static struct ash_error check_end_test(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				       bool force)
+{
+	struct ash_error err = ash_error_ok();
+
+	if (!g->n_test_volumes)
+		return ash_error_make(ASH_E_STATE, "replication group \"%s\" is not being tested",
+				      g->name);
+	for (size_t i = 0; i < g->n_test_volumes && !ash_failed(&err); i++)
+		if (mdm_volume(st, g->test_volumes[i]))
+			err = mdm_check_delete(st, mdm_volume(st, g->test_volumes[i]), force);
+	return err;
+}
+
+static void end_test(struct mdm_state *st, Pb__ReplicationGroup *g)
+{
+	while (g->n_test_volumes) {
+		Pb__Volume *clone = mdm_volume(st, g->test_volumes[--g->n_test_volumes]);
+
+		if (clone)
+			mdm_volume_delete(st, clone, false);
+	}
+}
+
+/* ---------------------------------------------------------------- dispatch */
+
+struct ash_error mdm_check_failover(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				    const Pb__CmdReplication *c)
+{
+	switch (c->op) {
+	case OP(FAILOVER):
+		return check_planned(st, g);
+	case OP(CANCEL_FAILOVER):
+		if (g->failover)
+			return ash_error_ok();
+		return ash_error_make(ASH_E_STATE, "replication group \"%s\" %s", g->name,
+				      g->handover ? "has already been handed over to its peer"
+						  : "is not failing over");
+	case OP(PROMOTE):
+		return check_promote(st, g, c);
+	case OP(FAILBACK):
+		return check_failback(st, g, c);
+	case OP(TEST):
+		return check_test(st, g, c);
+	case OP(END_TEST):
+		return check_end_test(st, g, c->force);
+	default:
+		return ash_error_make(ASH_E_INVALID, "unknown replication operation %d",
+				      (int)c->op);
+	}
+}
+
+void mdm_apply_failover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
+{
+	mdm_group_forget_missing(st, g);
+	switch (c->op) {
+	case OP(FAILOVER):
+		begin_planned(st, g);
+		break;
+	case OP(CANCEL_FAILOVER):
+		g->failover = false;
+		break;
+	case OP(PROMOTE):
+		promote(st, g, c->point);
+		break;
+	case OP(FAILBACK):
+		fail_back(st, g);
+		break;
+	case OP(TEST):
+		begin_test(st, g, c);
+		break;
+	default:
+		end_test(st, g);
+	}
+}

@@ -1,0 +1,305 @@
+// SPDX-License-Identifier: MIT
+/* Replication groups: their settings and members. */
+#include <sys/param.h>
+
+#include "common/base/name.h"
+#include "common/shared/chunk_pg.h"
+#include "mdm/core/apply/replication.h"
+
+#define OP(name) PB__REPLICATION_OP__REPLICATION_##name
+
+struct ash_error mdm_check_group_name(const struct mdm_state *st, const char *name, uint64_t self)
+{
+	const Pb__ReplicationGroup *other = mdm_group_named(st, name);
+
+	if (other && other->id != self)
+		return ash_error_make(
+			ASH_E_EXISTS,
+			"replication group \"%s\" already exists; choose another name", name);
+	if (!self && mdm_replication(st)->n_groups >= ASH_REPLICATION_GROUPS_MAX)
+		return ash_error_make(ASH_E_CAPACITY, "a cluster has at most %d replication groups",
+				      ASH_REPLICATION_GROUPS_MAX);
+	return ash_name_check("replication group", name);
+}
+
+struct ash_error mdm_check_group_settings(uint32_t rpo_s, uint32_t keep, const char *pool)
+{
+	if (rpo_s && (rpo_s < ASH_RPO_MIN_S || rpo_s > ASH_RPO_MAX_S))
+		return ash_error_make(ASH_E_INVALID, "the RPO must be %d s to 30 days",
+				      ASH_RPO_MIN_S);
+	if (keep > ASH_REPLICATION_KEEP_MAX)
+		return ash_error_make(ASH_E_INVALID, "a target keeps 1 to %d recovery points",
+				      ASH_REPLICATION_KEEP_MAX);
+	return *pool ? ash_name_check("storage pool", pool) : ash_error_ok();
+}
+
+Pb__ReplicationGroup *mdm_group_add(struct mdm_state *st, const char *name, uint64_t uid,
+				    uint64_t peer)
+{
+	Pb__Replication *r = mdm_replication_touch(st);
+	Pb__ReplicationGroup g = PB__REPLICATION_GROUP__INIT;
+
+	g.id = mdm_new_id(st);
+	g.name = (char *)name;
+	g.uid = uid;
+	g.peer = peer;
+	g.epoch = g.keep = 1;
+	g.created_unix_ms = st->unix_ms;
+	MDM_GROUP_EVENT(st, INFO, "REPLICATION_CREATED", &g,
+			"replication group \"%s\" with peer \"%s\" was created", name,
+			mdm_group_peer_name(st, &g));
+	return MDM_LIST_ADD(r, groups, &g);
+}
+
+/* ---------------------------------------------------------------- members */
+
+static const char *target_name(const struct mdm_state *st, const Pb__ReplicationMember *m)
+{
+	return *m->remote_name ? m->remote_name : mdm_name(st, PB__KIND__KIND_VOLUME, m->volume);
+}
+
+static struct ash_error check_new_member(const struct mdm_state *st, const Pb__CmdReplication *c,
+					 size_t at)
+{
+	const Pb__ReplicationMember *m = c->members[at];
+	const Pb__Volume *vol = mdm_volume(st, m->volume);
+	const Pb__ReplicationGroup *other = mdm_group_of_member(st, m->volume);
+
+	if (!vol || vol->owner)
+		return mdm_no_such(PB__KIND__KIND_VOLUME, m->volume);
+	if (other)
+		return ash_error_make(ASH_E_EXISTS,
+				      "volume \"%s\" already belongs to replication group \"%s\"",
+				      vol->name, other->name);
+	if (vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT || vol->secure_until_unix_s)
+		return ash_error_make(
+			ASH_E_INVALID,
+			"\"%s\" is a snapshot; replicate its volume or a clone, or use "
+			"`ashlar snapshot export`",
+			vol->name);
+	for (size_t i = 0; i < at; i++)
+		if (c->members[i]->volume == m->volume ||
+		    !strcmp(target_name(st, c->members[i]), target_name(st, m)))
+			return ash_error_make(ASH_E_INVALID,
+					      "volume \"%s\" or its target name is given twice",
+					      vol->name);
+	return ash_name_check("target volume", target_name(st, m));
+}
+
+static struct ash_error check_new_members(const struct mdm_state *st, const Pb__CmdReplication *c,
+					  size_t present)
+{
+	struct ash_error err = ash_error_ok();
+
+	if (!c->n_members || c->n_members + present > MDM_GROUP_MAX)
+		return ash_error_make(ASH_E_INVALID, "a replication group has 1 to %d volumes",
+				      MDM_GROUP_MAX);
+	for (size_t i = 0; i < c->n_members && !ash_failed(&err); i++)
+		err = check_new_member(st, c, i);
+	return err;
+}
+
+static void add_members(const struct mdm_state *st, Pb__ReplicationGroup *g,
+			const Pb__CmdReplication *c)
+{
+	for (size_t i = 0; i < c->n_members; i++) {
+		Pb__ReplicationMember m = PB__REPLICATION_MEMBER__INIT;
+
+		m.key = ash_mix64(c->request ^ ash_mix64(c->members[i]->volume));
+		m.volume = c->members[i]->volume;
+		m.remote_name = (char *)target_name(st, c->members[i]);
+		MDM_LIST_ADD(g, members, &m);
+	}
+	g->wanted_number = g->last_number + 1;
+}
+
+static struct ash_error check_removal(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				      const Pb__CmdReplication *c)
+{
+	for (size_t i = 0; i < c->n_members; i++)
+		if (!ASH_PB_FIND(g, members, volume, c->members[i]->volume))
+			return ash_error_make(
+				ASH_E_NOT_FOUND, "volume \"%s\" is not in replication group \"%s\"",
+				mdm_name(st, PB__KIND__KIND_VOLUME, c->members[i]->volume),
+				g->name);
+	if (c->n_members >= g->n_members)
+		return ash_error_make(ASH_E_INVALID,
+				      "a replication group needs a volume; to end it, run `ashlar "
+				      "replication delete %s`",
+				      g->name);
+	return ash_error_ok();
+}
+
+static void remove_member(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationMember *m)
+{
+	for (size_t i = 0; i < g->n_points; i++) {
+		Pb__PointVolume *entry = ash_point_volume(g->points[i], m->key);
+
+		if (entry)
+			mdm_point_drop_volume(st, g->points[i], entry);
+	}
+	MDM_LIST_DROP(g, members, m);
+}
+
+static void remove_members(struct mdm_state *st, Pb__ReplicationGroup *g,
+			   const Pb__CmdReplication *c)
+{
+	Pb__RecoveryPoint *pending = ash_group_pending(g);
+
+	mdm_transfer_drop(st, g);
+	for (size_t i = 0; i < c->n_members; i++) {
+		Pb__ReplicationMember *m = ASH_PB_FIND(g, members, volume, c->members[i]->volume);
+
+		if (m)
+			remove_member(st, g, m);
+	}
+	if (pending && !pending->n_volumes)
+		mdm_point_drop(st, g, pending);
+	g->wanted_number = g->last_number + 1;
+}
+
+/* ---------------------------------------------------------------- CmdReplication */
+
+static struct ash_error check_create(const struct mdm_state *st, const Pb__CmdReplication *c)
+{
+	struct ash_error err = mdm_check_group_name(st, c->name, 0);
+
+	if (!mdm_remote(st, c->peer))
+		return ash_error_make(ASH_E_NOT_FOUND,
+				      "there is no such peer; see `ashlar peer list`");
+	if (!c->rpo_s)
+		return ash_error_make(ASH_E_INVALID, "a replication group needs an RPO");
+	if (ASH_PB_FIND(mdm_replication(st), groups, uid, c->request))
+		return ash_error_make(ASH_E_EXISTS, "this request has already been carried out");
+	return ash_failed(&err) ? err : check_new_members(st, c, 0);
+}
+
+static struct ash_error check_source(const struct mdm_state *st, const Pb__ReplicationGroup *g)
+{
+	if (!ash_group_is_source(g))
+		return ash_error_make(ASH_E_STATE,
+				      "this cluster is the target of replication group \"%s\"; do "
+				      "that on the source, peer \"%s\"",
+				      g->name, mdm_group_peer_name(st, g));
+	return ash_error_ok();
+}
+
+static struct ash_error check_change(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				     const Pb__CmdReplication *c)
+{
+	struct ash_error err = check_source(st, g);
+
+	if (c->op == OP(SET) && ash_failed(&err) && (c->rpo_s || c->keep || *c->pool))
+		return err;
+	if (c->op == OP(SET))
+		return *c->name ? mdm_check_group_name(st, c->name, g->id) : ash_error_ok();
+	if (ash_failed(&err))
+		return err;
+	if (c->op == OP(SYNC) && g->paused)
+		return ash_error_make(ASH_E_STATE,
+				      "replication group \"%s\" is paused; run `ashlar replication "
+				      "resume %s`",
+				      g->name, g->name);
+	if (c->op == OP(SYNC))
+		return err;
+	if (g->failover)
+		return ash_error_make(ASH_E_STATE, "replication group \"%s\" is failing over",
+				      g->name);
+	return c->op == OP(ADD_VOLUMES) ? check_new_members(st, c, g->n_members)
+					: check_removal(st, g, c);
+}
+
+static struct ash_error replication_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdReplication *c = body;
+	const Pb__ReplicationGroup *g = mdm_group(st, c->group);
+	struct ash_error err = mdm_check_group_settings(c->rpo_s, c->keep, c->pool);
+
+	if (ash_failed(&err))
+		return err;
+	if (c->op == OP(CREATE))
+		return check_create(st, c);
+	if (!g)
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"there is no such replication group; see `ashlar replication list`");
+	if (c->op == OP(DELETE))
+		return err;
+	return (unsigned)c->op <= OP(SYNC) ? check_change(st, g, c) : mdm_check_failover(st, g, c);
+}
+
+static void take_settings(Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
+{
+	if (*c->name)
+		mdm_set_string(&g->name, c->name);
+	if (*c->pool)
+		mdm_set_string(&g->remote_pool, c->pool);
+	if (c->rpo_s)
+		g->rpo_s = c->rpo_s;
+	if (c->keep)
+		g->keep = c->keep;
+	mdm_toggle(&g->paused, c->paused);
+}
+
+static void delete_group(struct mdm_state *st, Pb__ReplicationGroup *g)
+{
+	MDM_GROUP_EVENT(st, INFO, "REMOVED", g, "replication group \"%s\" was removed", g->name);
+	mdm_transfer_drop(st, g);
+	while (g->n_points)
+		mdm_point_drop(st, g, ash_group_newest(g));
+	MDM_LIST_DROP(st->secrets->replication, groups, g);
+}
+
+/* Returns the number of the first point that has every write acknowledged so far. */
+static uint64_t request_point(struct mdm_state *st, Pb__ReplicationGroup *g, bool restart)
+{
+	uint64_t number = g->last_number + 1;
+
+	mdm_group_forget_missing(st, g);
+	if (restart && ash_group_pending(g)) {
+		mdm_transfer_drop(st, g);
+		mdm_point_drop(st, g, ash_group_pending(g));
+	}
+	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, cut)
+		if (cut->snapshot && cut->snapshot->replication &&
+		    cut->snapshot->replication->group == g->id)
+			number = g->last_number + 2;
+	g->wanted_number = MAX(g->wanted_number, number);
+	return number;
+}
+
+static void replication_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdReplication *c = body;
+	Pb__ReplicationGroup *g = c->op == OP(CREATE)
+					  ? mdm_group_add(st, c->name, c->request, c->peer)
+					  : mdm_group(st, c->group);
+
+	mdm_replication_touch(st);
+	res->id = g->id;
+	switch (c->op) {
+	case OP(CREATE):
+		take_settings(g, c);
+		add_members(st, g, c);
+		break;
+	case OP(SET):
+		take_settings(g, c);
+		break;
+	case OP(DELETE):
+		delete_group(st, g);
+		break;
+	case OP(ADD_VOLUMES):
+		add_members(st, g, c);
+		break;
+	case OP(REMOVE_VOLUMES):
+		remove_members(st, g, c);
+		break;
+	case OP(SYNC):
+		res->id = request_point(st, g, c->force);
+		break;
+	default:
+		mdm_apply_failover(st, g, c);
+	}
+}
+
+const struct mdm_verb mdm_verb_replication = {replication_check, replication_apply};

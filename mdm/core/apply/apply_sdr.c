@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: MIT
+/* The commands of the replication daemon, and the choice of the active one. */
+#include <stdio.h>
+
+#include "common/base/name.h"
+#include "common/base/uuid.h"
+#include "mdm/core/apply/replication.h"
+
+#define KEY_TEXT_MAX 1024
+
+/* ---------------------------------------------------------------- activation */
+
+static struct ash_error check_activate(const struct mdm_state *st, const Pb__CmdSdr *c)
+{
+	const Pb__Replication *r = mdm_replication(st);
+	const Pb__ReplicationIdentity *id = c->identity;
+	const Pb__Sdc *other = mdm_find_sdc_guid(st, &c->guid);
+
+	if (c->sdc != r->active_sdc)
+		return ash_error_make(ASH_E_STALE, "another replication daemon has taken over");
+	if (!mdm_is_uuid(&c->guid) || (other && other->id != r->active_sdc))
+		return ash_error_make(ASH_E_INVALID, "the daemon's GUID is malformed or taken");
+	if (!r->identity && (!id || id->key.len != ASH_KEY_BYTES || !id->private_key.len ||
+			     id->private_key.len + id->certificate.len > 2 * KEY_TEXT_MAX))
+		return ash_error_make(ASH_E_INVALID, "the daemon has offered no key");
+	return ash_name_check("replication daemon", c->name);
+}
+
+/* Removing the old daemon's SDC removes its mappings, which fences its writes. */
+static void activate(struct mdm_state *st, const Pb__CmdSdr *c, struct mdm_result *res)
+{
+	Pb__Replication *r = mdm_replication_touch(st);
+	Pb__CmdRemove remove = PB__CMD_REMOVE__INIT;
+	Pb__CmdSdcAdd add = PB__CMD_SDC_ADD__INIT;
+	char name[ASH_NAME_MAX + 1];
+
+	remove.kind = PB__KIND__KIND_SDC;
+	remove.id = r->active_sdc;
+	remove.force = true;
+	if (mdm_sdc(st, r->active_sdc))
+		mdm_verb_remove.apply(st, &remove, res);
+	snprintf(name, sizeof(name), "_sdr-%.30s-%llu", c->name, (unsigned long long)st->next_id);
+	add.name = name;
+	add.guid = c->guid;
+	add.address = (char *)"the active replication daemon";
+	add.temporary = true;
+	mdm_verb_sdc_add.apply(st, &add, res);
+	r->active_sdc = res->id;
+	mdm_set_string(&r->active_name, c->name);
+	if (!r->identity)
+		r->identity = mdm_pb_clone(c->identity);
+	mdm_replication_event(st, PB__SEVERITY__SEV_INFO, "SDR_ACTIVATED", "sdr", c->name,
+			      "replication daemon \"%s\" is now the active one", c->name);
+}
+
+/* ---------------------------------------------------------------- groups */
+
+static Pb__ReplicationGroup *group_of(const struct mdm_state *st, const Pb__CmdSdr *c)
+{
+	if (c->op != SDR_OP(BEGIN))
+		return mdm_group(st, c->group);
+	return c->settings ? ASH_PB_FIND(mdm_replication(st), groups, uid, c->settings->uid) : NULL;
+}
+
+static bool is_current(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	const Pb__RecoveryPoint *newest = ash_group_newest(g);
+	bool at_point = newest && newest->id == c->point;
+
+	switch (c->op) {
+	case SDR_OP(RPO):
+		return !g->rpo_violated != !c->flag;
+	case SDR_OP(DELIVERED):
+		return at_point && ash_group_pending(g);
+	case SDR_OP(DEMOTE):
+		return at_point && g->failover && newest->final && g->common == c->point;
+	case SDR_OP(ACCEPT_HANDOVER):
+		return at_point && !ash_group_is_source(g) && g->common == c->point && !g->handover;
+	case SDR_OP(END_HANDOVER):
+		return g->handover && g->epoch == c->epoch;
+	case SDR_OP(CONFLICT):
+		return ash_group_is_source(g) && g->epoch == c->epoch && !g->conflict != !c->flag;
+	default:
+		return false;
+	}
+}
+
+static struct ash_error sdr_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdSdr *c = body;
+	const Pb__ReplicationGroup *g = group_of(st, c);
+	struct ash_error err = c->op == SDR_OP(RPO) ? ash_error_ok() : mdm_check_daemon(st, c->sdc);
+
+	if (c->op == SDR_OP(ACTIVATE))
+		return check_activate(st, c);
+	if (ash_failed(&err))
+		return err;
+	if (c->op == SDR_OP(PAIR) || c->op == SDR_OP(PEER_SEEN))
+		return mdm_check_pairing(st, c);
+	if (c->op == SDR_OP(BEGIN) || (g && (c->op == SDR_OP(ATTACH) || c->op == SDR_OP(PROGRESS))))
+		return mdm_check_staging(st, g, c);
+	if (!g || !is_current(g, c))
+		return ash_error_make(ASH_E_STALE, "the replication group has changed");
+	return err;
+}
+
+static void note_rpo(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	g->rpo_violated = c->flag;
+	if (c->flag)
+		MDM_GROUP_EVENT(st, WARNING, "REPLICATION_RPO_VIOLATED", g,
+				"replication group \"%s\" lags by more than its RPO of %u s%s%s",
+				g->name, g->rpo_s, *c->text ? ": " : "", c->text);
+	else
+		MDM_GROUP_EVENT(st, INFO, "REPLICATION_RPO_RESTORED", g,
+				"replication group \"%s\" is within its RPO again", g->name);
+}
+
+static void deliver(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	if (!g->common)
+		MDM_GROUP_EVENT(st, INFO, "REPLICATION_INITIALIZED", g,
+				"the initial copy of replication group \"%s\" is complete",
+				g->name);
+	g->common = c->point;
+	mdm_transfer_drop(st, g);
+	mdm_points_expire(st, g, 1);
+	if (c->totals)
+		mdm_group_count_cycle(g, c->totals->last_bytes, c->totals->last_ms);
+}
+
+static void demote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t point)
+{
+	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_TARGET);
+	g->handover = point;
+	g->epoch++;
+	MDM_GROUP_EVENT(st, INFO, "REPLICATION_FAILOVER", g,
+			"replication group \"%s\" was handed over to peer \"%s\"", g->name,
+			mdm_group_peer_name(st, g));
+}
+
+static void accept_handover(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t epoch)
+{
+	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_SOURCE);
+	g->epoch = epoch;
+	mdm_set_string(&g->remote_pool, "");
+	MDM_GROUP_EVENT(
+		st, INFO, "REPLICATION_FAILOVER", g,
+		"replication group \"%s\" was taken over from peer \"%s\" without data loss",
+		g->name, mdm_group_peer_name(st, g));
+}
+
+static void note_conflict(struct mdm_state *st, Pb__ReplicationGroup *g, bool conflict)
+{
+	g->conflict = conflict;
+	g->wanted_number = g->last_number + 1; /* the side that fails back waits for it */
+	if (conflict)
+		MDM_GROUP_EVENT(st, ERROR, "REPLICATION_CONFLICT", g,
+				"this cluster and peer \"%s\" are both the source of replication "
+				"group \"%s\"; nothing is replicated until one of them fails back",
+				mdm_group_peer_name(st, g), g->name);
+}
+
+static void sdr_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdSdr *c = body;
+	Pb__ReplicationGroup *g = group_of(st, c);
+
+	mdm_replication_touch(st);
+	switch (c->op) {
+	case SDR_OP(ACTIVATE):
+		activate(st, c, res);
+		break;
+	case SDR_OP(PAIR):
+	case SDR_OP(PEER_SEEN):
+		mdm_apply_pairing(st, c, res);
+		break;
+	case SDR_OP(RPO):
+		note_rpo(st, g, c);
+		break;
+	case SDR_OP(DELIVERED):
+		deliver(st, g, c);
+		break;
+	case SDR_OP(DEMOTE):
+		demote(st, g, c->point);
+		break;
+	case SDR_OP(ACCEPT_HANDOVER):
+		accept_handover(st, g, c->epoch);
+		break;
+	case SDR_OP(END_HANDOVER):
+		g->handover = 0;
+		break;
+	case SDR_OP(CONFLICT):
+		note_conflict(st, g, c->flag);
+		break;
+	default:
+		mdm_apply_staging(st, g, c, res);
+	}
+}
+
+const struct mdm_verb mdm_verb_sdr = {sdr_check, sdr_apply};

@@ -1,0 +1,401 @@
+// SPDX-License-Identifier: MIT
+/*
+ * The hidden volumes of a replication transfer. The source reads copies of a point and its base;
+ * the target writes to staging volumes, so its members always show a complete point.
+ */
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "common/base/name.h"
+#include "mdm/core/apply/replication.h"
+
+void mdm_volume_hide_name(Pb__Volume *vol)
+{
+	char name[ASH_NAME_MAX + 1];
+
+	snprintf(name, sizeof(name), ASH_REPLICATION_VOLUME_FORMAT, (unsigned long long)vol->id);
+	mdm_set_string(&vol->name, name);
+}
+
+static Pb__Volume *hidden_volume(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				 uint64_t id)
+{
+	Pb__Volume *vol = mdm_volume(st, id);
+
+	return vol && vol->owner == g->id ? vol : NULL;
+}
+
+/* Deletes the hidden volumes that g->transfer does not name. */
+static void drop_unused(struct mdm_state *st, const Pb__ReplicationGroup *g)
+{
+	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
+
+	for (size_t i = volumes->count; i-- > 0;) {
+		Pb__Volume *vol = volumes->obj[i];
+
+		if (vol->owner == g->id &&
+		    (!g->transfer || !ASH_PB_FIND(g->transfer, volumes, volume, vol->id)))
+			mdm_volume_delete(st, vol, true);
+	}
+}
+
+void mdm_transfer_drop(struct mdm_state *st, Pb__ReplicationGroup *g)
+{
+	if (g->transfer)
+		mdm_pb_free(g->transfer);
+	g->transfer = NULL;
+	drop_unused(st, g);
+}
+
+static Pb__Volume *add_hidden_copy(struct mdm_state *st, const Pb__ReplicationGroup *g,
+				   const Pb__Volume *source, uint64_t size)
+{
+	Pb__Volume *vol = mdm_volume_derive(st, source, source->layer);
+
+	mdm_volume_hide_name(vol);
+	vol->owner = g->id;
+	vol->size = MAX(size, source->size);
+	mdm_add(st, PB__KIND__KIND_VOLUME, vol);
+	return vol;
+}
+
+static void map_to_daemon(struct mdm_state *st, uint64_t volume, bool read_only)
+{
+	Pb__CmdMap map = PB__CMD_MAP__INIT;
+	struct mdm_result ignored;
+
+	map.volume = volume;
+	map.sdc = mdm_replication(st)->active_sdc;
+	map.read_only = read_only;
+	if (!mdm_find_mapping(st, volume, map.sdc))
+		mdm_verb_map.apply(st, &map, &ignored);
+}
+
+static const Pb__Volume *snapshot_in(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				     uint64_t point, uint64_t key)
+{
+	const Pb__PointVolume *entry = ash_point_volume(ash_group_point(g, point), key);
+
+	return entry ? mdm_volume(st, entry->snapshot) : NULL;
+}
+
+/* ---------------------------------------------------------------- the source */
+
+static struct ash_error check_attach(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				     const Pb__ReplicationTransfer *t)
+{
+	const Pb__RecoveryPoint *pending = ash_group_pending(g);
+
+	if (!pending || pending->id != t->point->id || t->n_volumes != pending->n_volumes)
+		return ash_error_make(ASH_E_STALE, "the recovery point has changed");
+	for (size_t i = 0; i < t->n_volumes; i++) {
+		const Pb__TransferVolume *v = t->volumes[i];
+
+		if (!snapshot_in(st, g, pending->id, v->key) ||
+		    (v->incremental && !snapshot_in(st, g, t->base_point, v->key)))
+			return ash_error_make(ASH_E_STATE,
+					      "a snapshot of the group is missing; run `ashlar "
+					      "replication sync %s --restart`",
+					      g->name);
+	}
+	return ash_error_ok();
+}
+
+static uint64_t add_reader(struct mdm_state *st, const Pb__ReplicationGroup *g, uint64_t point,
+			   uint64_t key)
+{
+	Pb__Volume *vol = add_hidden_copy(st, g, snapshot_in(st, g, point, key), 0);
+
+	vol->read_only = true;
+	map_to_daemon(st, vol->id, true);
+	return vol->id;
+}
+
+static void attach(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__ReplicationTransfer *t)
+{
+	mdm_transfer_drop(st, g);
+	g->transfer = mdm_pb_clone(t);
+	for (size_t i = 0; i < t->n_volumes; i++) {
+		Pb__TransferVolume *v = g->transfer->volumes[i];
+
+		v->volume = add_reader(st, g, t->point->id, v->key);
+		v->base_volume = v->incremental ? add_reader(st, g, t->base_point, v->key) : 0;
+	}
+}
+
+/* ---------------------------------------------------------------- the target */
+
+static const Pb__Volume *member_volume(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				       uint64_t key)
+{
+	const Pb__ReplicationMember *m = g ? ASH_PB_FIND(g, members, key, key) : NULL;
+
+	return m ? mdm_volume(st, m->volume) : NULL;
+}
+
+/* The pool named by the source, else that of another member, else the only one. */
+static const Pb__Pool *pool_for_new(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				    const char *name)
+{
+	const struct mdm_table *pools = &st->table[PB__KIND__KIND_POOL];
+	const Pb__Pool *named;
+	bool many = false;
+
+	if (*name) {
+		named = mdm_find_name(st, PB__KIND__KIND_POOL, name, 0, &many);
+		return many ? NULL : named;
+	}
+	for (size_t i = 0; g && i < g->n_members; i++)
+		if (mdm_volume(st, g->members[i]->volume))
+			return mdm_pool(st, mdm_volume(st, g->members[i]->volume)->pool);
+	return pools->count == 1 ? pools->obj[0] : NULL;
+}
+
+static Pb__CmdVolumeAdd new_member(const Pb__Pool *pool, const Pb__TransferVolume *v)
+{
+	Pb__CmdVolumeAdd add = PB__CMD_VOLUME_ADD__INIT;
+
+	add.name = v->name;
+	add.pool = pool->id;
+	add.size = v->size;
+	add.thin = true;
+	return add;
+}
+
+struct ash_error mdm_check_receivable(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				      const Pb__ReplicationTransfer *t)
+{
+	if (g && ash_group_is_source(g))
+		return ash_error_make(ASH_E_DENIED,
+				      "it is a source of replication group \"%s\" too, and accepts "
+				      "nothing before a failback",
+				      g->name);
+	if (g && g->diverged)
+		return ash_error_make(ASH_E_STATE, "the diverged volumes are not snapshotted yet");
+	for (size_t i = 0; g && i < g->n_members; i++) {
+		const Pb__Volume *vol = mdm_volume(st, g->members[i]->volume);
+
+		if (vol && (!mdm_volume_frozen(st, vol) || vol->secure_until_unix_s))
+			return ash_error_make(
+				ASH_E_STATE,
+				"target volume \"%s\" has changes of its own; to keep them "
+				"as a snapshot and continue, run `ashlar replication "
+				"failback %s` on that cluster",
+				vol->name, g->name);
+	}
+	for (size_t i = 0; i < t->n_volumes; i++)
+		if (!member_volume(st, g, t->volumes[i]->key) &&
+		    mdm_find_name(st, PB__KIND__KIND_VOLUME, t->volumes[i]->name, 0, NULL))
+			return ash_error_make(
+				ASH_E_EXISTS,
+				"a volume \"%s\" already exists; rename or delete it, or "
+				"add the source volume again as VOLUME=NAME",
+				t->volumes[i]->name);
+	return ash_error_ok();
+}
+
+static struct ash_error check_offered(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				      const Pb__CmdSdr *c, size_t at, uint64_t *new_bytes)
+{
+	const Pb__TransferVolume *v = c->transfer->volumes[at];
+	const Pb__Volume *member = member_volume(st, g, v->key);
+	const Pb__Pool *pool = pool_for_new(st, g, c->settings->remote_pool);
+	Pb__CmdVolumeAdd add;
+	struct ash_error err;
+
+	if (!v->size || v->size % ASH_CHUNK_BYTES || v->size > MDM_VOLUME_MAX ||
+	    strlen(v->name) > ASH_NAME_MAX)
+		return ash_error_make(ASH_E_INVALID, "an offered volume is malformed");
+	for (size_t i = 0; i < at; i++) {
+		const Pb__TransferVolume *other = c->transfer->volumes[i];
+
+		if (other->key == v->key ||
+		    (!member && !strcmp(other->name, v->name) && !member_volume(st, g, other->key)))
+			return ash_error_make(ASH_E_INVALID, "volume \"%s\" is offered twice",
+					      v->name);
+	}
+	if (member && v->size > member->size)
+		return mdm_check_room(st, mdm_pool(st, member->pool), member->name, member->thin,
+				      v->size - member->size);
+	if (member)
+		return ash_error_ok();
+	if (!pool)
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"there is no single storage pool \"%s\" for new volumes; name one "
+			"at the source with `ashlar replication set --pool`",
+			c->settings->remote_pool);
+	add = new_member(pool, v);
+	err = mdm_verb_volume_add.check(st, &add);
+	*new_bytes += v->size;
+	return ash_failed(&err) ? err : mdm_check_room(st, pool, v->name, true, *new_bytes);
+}
+
+static struct ash_error check_receiver(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				       const Pb__CmdSdr *c)
+{
+	const Pb__ReplicationGroup *s = c->settings;
+
+	if (!s->rpo_s || !s->keep || !mdm_remote(st, s->peer) || !s->uid || !c->transfer->point->id)
+		return ash_error_make(ASH_E_INVALID, "the offer is malformed");
+	if (g && g->peer != s->peer)
+		return ash_error_make(ASH_E_DENIED, "the group belongs to another peer");
+	if (g && g->paused)
+		return ash_error_make(
+			ASH_E_STATE,
+			"replication group \"%s\" is paused; resume it on that cluster", g->name);
+	if (g && ash_group_point(g, c->transfer->point->id))
+		return ash_error_make(ASH_E_STALE,
+				      "it already has that recovery point; run `ashlar replication "
+				      "sync %s --restart`",
+				      s->name);
+	if (g)
+		return ash_error_ok();
+	if (!c->flag)
+		return ash_error_make(ASH_E_NOT_FOUND, "the replication group was deleted");
+	return mdm_check_group_name(st, s->name, 0);
+}
+
+static struct ash_error check_begin(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				    const Pb__CmdSdr *c)
+{
+	const Pb__ReplicationGroup *s = c->settings;
+	struct ash_error err = check_receiver(st, g, c);
+	uint64_t new_bytes = 0;
+
+	if (!ash_failed(&err))
+		err = mdm_check_group_settings(s->rpo_s, s->keep, s->remote_pool);
+	if (!ash_failed(&err))
+		err = mdm_check_receivable(st, g, c->transfer);
+	for (size_t i = 0; i < c->transfer->n_volumes && !ash_failed(&err); i++)
+		err = check_offered(st, g, c, i, &new_bytes);
+	return err;
+}
+
+static uint64_t add_staging(struct mdm_state *st, const Pb__ReplicationGroup *g,
+			    const Pb__CmdSdr *c, Pb__TransferVolume *v)
+{
+	const Pb__Volume *member = member_volume(st, g, v->key);
+	Pb__CmdVolumeAdd add;
+	struct mdm_result res;
+
+	/* The staging volume must be in the member's vtree, even without a common base. */
+	v->wipe = member && !v->incremental;
+	if (member)
+		return add_hidden_copy(
+			       st, g,
+			       v->wipe ? member
+				       : snapshot_in(st, g, c->transfer->base_point, v->key),
+			       v->size)
+			->id;
+	add = new_member(pool_for_new(st, g, c->settings->remote_pool), v);
+	add.owner = g->id;
+	mdm_verb_volume_add.apply(st, &add, &res);
+	mdm_volume_hide_name(mdm_volume(st, res.id));
+	return res.id;
+}
+
+/* The part of an interrupted transfer that @v can continue, or NULL. */
+static const Pb__TransferVolume *resumable(const struct mdm_state *st,
+					   const Pb__ReplicationGroup *g,
+					   const Pb__ReplicationTransfer *t,
+					   const Pb__TransferVolume *v)
+{
+	const Pb__ReplicationTransfer *old = g->transfer;
+	const Pb__TransferVolume *part = old ? ASH_PB_FIND(old, volumes, key, v->key) : NULL;
+
+	if (!part || old->point->id != t->point->id || old->base_point != t->base_point ||
+	    part->size != v->size || part->incremental != v->incremental)
+		return NULL;
+	return hidden_volume(st, g, part->volume) ? part : NULL;
+}
+
+static void stage_volume(struct mdm_state *st, const Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+			 Pb__TransferVolume *v)
+{
+	const Pb__Volume *base = snapshot_in(st, g, c->transfer->base_point, v->key);
+	const Pb__TransferVolume *part;
+
+	v->incremental =
+		v->incremental && base && base->size <= v->size && member_volume(st, g, v->key);
+	part = resumable(st, g, c->transfer, v);
+	v->base_volume = 0;
+	v->done_bytes = part ? part->done_bytes : 0;
+	v->wipe = part && part->wipe;
+	v->volume = part ? part->volume : add_staging(st, g, c, v);
+	map_to_daemon(st, v->volume, false);
+}
+
+static uint64_t begin(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	Pb__ReplicationTransfer *t = mdm_pb_clone(c->transfer);
+
+	if (!g) {
+		g = mdm_group_add(st, c->settings->name, c->settings->uid, c->settings->peer);
+		g->role = PB__REPLICATION_ROLE__REPLICATION_TARGET;
+	}
+	mdm_group_forget_missing(st, g);
+	g->epoch = c->settings->epoch;
+	g->rpo_s = c->settings->rpo_s;
+	g->keep = c->settings->keep;
+	g->handover = 0;
+	t->point->unix_ms = st->unix_ms - MIN(c->age_ms, st->unix_ms);
+	for (size_t i = 0; i < t->n_volumes; i++)
+		stage_volume(st, g, c, t->volumes[i]);
+	if (g->transfer)
+		mdm_pb_free(g->transfer);
+	g->transfer = t;
+	drop_unused(st, g);
+	return g->id;
+}
+
+static struct ash_error check_progress(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	if (ash_group_is_source(g) || !g->transfer || g->transfer->point->id != c->point)
+		return ash_error_make(ASH_E_STALE, "the transfer was abandoned");
+	for (size_t i = 0; i < c->transfer->n_volumes; i++) {
+		const Pb__TransferVolume *now = c->transfer->volumes[i];
+		const Pb__TransferVolume *v = ASH_PB_FIND(g->transfer, volumes, key, now->key);
+
+		if (!v || v->volume != now->volume || now->done_bytes > v->size)
+			return ash_error_make(ASH_E_STALE, "the transfer was restarted");
+	}
+	return ash_error_ok();
+}
+
+static void note_progress(const Pb__ReplicationGroup *g, const Pb__ReplicationTransfer *t)
+{
+	for (size_t i = 0; i < t->n_volumes; i++) {
+		Pb__TransferVolume *v = ASH_PB_FIND(g->transfer, volumes, key, t->volumes[i]->key);
+
+		v->done_bytes = MAX(v->done_bytes, t->volumes[i]->done_bytes);
+	}
+}
+
+/* ---------------------------------------------------------------- dispatch */
+
+struct ash_error mdm_check_staging(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				   const Pb__CmdSdr *c)
+{
+	const Pb__ReplicationTransfer *t = c->transfer;
+
+	if (!t || !t->n_volumes || t->n_volumes > MDM_GROUP_MAX)
+		return ash_error_make(ASH_E_INVALID, "a transfer has 1 to %d volumes",
+				      MDM_GROUP_MAX);
+	if (c->op == SDR_OP(PROGRESS))
+		return check_progress(g, c);
+	if (!t->point || t->point->n_volumes || (c->op == SDR_OP(BEGIN) && !c->settings))
+		return ash_error_make(ASH_E_INVALID, "the transfer is malformed");
+	return c->op == SDR_OP(BEGIN) ? check_begin(st, g, c) : check_attach(st, g, t);
+}
+
+void mdm_apply_staging(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		       struct mdm_result *res)
+{
+	if (c->op == SDR_OP(BEGIN))
+		res->id = begin(st, g, c);
+	else if (c->op == SDR_OP(ATTACH))
+		attach(st, g, c->transfer);
+	else
+		note_progress(g, c->transfer);
+}

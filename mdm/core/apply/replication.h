@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: MIT */
+/* The log commands of the replication feature. docs/internals/async-replication.md has the rules.
+ */
+#ifndef ASHLAR_MDM_CORE_APPLY_REPLICATION_H
+#define ASHLAR_MDM_CORE_APPLY_REPLICATION_H
+
+#include <string.h>
+
+#include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/replication.h"
+
+MDM_VERB(peer);
+MDM_VERB(replication);
+MDM_VERB(sdr);
+
+#define SDR_OP(name) PB__SDR_OP__SDR_##name
+
+/* Appends a copy of @item to a repeated field, and yields the copy. */
+#define MDM_LIST_ADD(message, list, item)                                                          \
+	({                                                                                         \
+		(message)->list = mdm_list_grow((message)->list, (message)->n_##list);             \
+		(message)->list[(message)->n_##list++] = mdm_pb_clone(item);                       \
+	})
+/* Removes @item from a repeated field, and frees it. */
+#define MDM_LIST_DROP(message, list, item)                                                         \
+	mdm_list_drop((void **)(message)->list, &(message)->n_##list, item)
+
+/* ---------------------------------------------------------------- apply_peer.c */
+
+void mdm_list_drop(void **list, size_t *count, void *item);
+/* The state, for a command that changes it. */
+Pb__Replication *mdm_replication_touch(struct mdm_state *st);
+/* An event about "@tag:@name". */
+void mdm_replication_event(struct mdm_state *st, Pb__Severity severity, const char *code,
+			   const char *tag, const char *name, const char *fmt, ...)
+	__attribute__((format(printf, 6, 7)));
+#define MDM_GROUP_EVENT(st, severity, code, g, ...)                                                \
+	mdm_replication_event(st, PB__SEVERITY__SEV_##severity, code, "replication-group",         \
+			      (g)->name, __VA_ARGS__)
+/* SDR_PAIR and SDR_PEER_SEEN. */
+struct ash_error mdm_check_pairing(const struct mdm_state *st, const Pb__CmdSdr *c);
+void mdm_apply_pairing(struct mdm_state *st, const Pb__CmdSdr *c, struct mdm_result *res);
+
+/* ---------------------------------------------------------------- apply_replication.c */
+
+/* @self: the id of the group that gets the name, or 0 for a new one. */
+struct ash_error mdm_check_group_name(const struct mdm_state *st, const char *name, uint64_t self);
+/* Zero values are accepted. */
+struct ash_error mdm_check_group_settings(uint32_t rpo_s, uint32_t keep, const char *pool);
+Pb__ReplicationGroup *mdm_group_add(struct mdm_state *st, const char *name, uint64_t uid,
+				    uint64_t peer);
+
+/* ---------------------------------------------------------------- apply_failover.c */
+
+/* The operations from REPLICATION_FAILOVER on. */
+struct ash_error mdm_check_failover(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				    const Pb__CmdReplication *c);
+void mdm_apply_failover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c);
+void mdm_group_set_role(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationRole role);
+
+/* ---------------------------------------------------------------- apply_staging.c */
+
+/* SDR_ATTACH, SDR_BEGIN and SDR_PROGRESS. Only SDR_BEGIN may lack @g. */
+struct ash_error mdm_check_staging(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				   const Pb__CmdSdr *c);
+void mdm_apply_staging(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		       struct mdm_result *res);
+/* May the target's volumes get the contents of @transfer? */
+struct ash_error mdm_check_receivable(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				      const Pb__ReplicationTransfer *transfer);
+/* Deletes the group's hidden volumes. */
+void mdm_transfer_drop(struct mdm_state *st, Pb__ReplicationGroup *g);
+void mdm_volume_hide_name(Pb__Volume *vol);
+
+/* ---------------------------------------------------------------- apply_points.c */
+
+struct ash_error mdm_check_daemon(const struct mdm_state *st, uint64_t sdc);
+/* The volumes that @cut must snapshot, in order; free() them. NULL if there is no such group. */
+uint64_t *mdm_replication_cut_volumes(const struct mdm_state *st, const Pb__ReplicationCut *cut,
+				      size_t *ret_count);
+/* Both replace what an ordinary CmdSnapshot does. */
+struct ash_error mdm_check_replication_cut(const struct mdm_state *st, const Pb__CmdSnapshot *c);
+void mdm_publish_replication_cut(struct mdm_state *st, const Pb__Cut *cut);
+/* One of its snapshots is mapped or secure, so it does not expire. */
+bool mdm_point_is_held(const struct mdm_state *st, const Pb__RecoveryPoint *point);
+/* Deletes the snapshots. Those that are mapped or secure stay, as ordinary ones. */
+void mdm_point_drop(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__RecoveryPoint *point);
+void mdm_point_drop_volume(struct mdm_state *st, Pb__RecoveryPoint *point, Pb__PointVolume *entry);
+/* Keeps the newest @keep points, and those that are held. */
+void mdm_points_expire(struct mdm_state *st, Pb__ReplicationGroup *g, size_t keep);
+/* Drops references to volumes that are gone, as after a restore of the MDM state. */
+void mdm_group_forget_missing(const struct mdm_state *st, Pb__ReplicationGroup *g);
+void mdm_group_count_cycle(Pb__ReplicationGroup *g, uint64_t link_bytes, uint64_t duration_ms);
+
+/* ---------------------------------------------------------------- apply_replication_guard.c */
+
+/* What replication has against a writable mapping, a revert or a resize; and against deletion. */
+struct ash_error mdm_check_replica_writable(const struct mdm_state *st, const Pb__Volume *vol);
+struct ash_error mdm_check_replica_delete(const struct mdm_state *st, const Pb__Volume *vol);
+
+#endif

@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: MIT
+/* Combines the replicated state of peers and groups with the active daemon's last report. */
+#include "common/base/units.h"
+#include "mdm/core/control/replication.h"
+#include "mdm/core/state/reasons.h"
+
+#define NO_DAEMON "no replication daemon is running; start ashlar-sdr"
+
+uint64_t replication_lag_ms(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	const Pb__RecoveryPoint *point = mdm_group_recoverable(g);
+	uint64_t now = svc_unix_ms(svc), then = point ? point->unix_ms : g->created_unix_ms;
+
+	return now > then ? now - then : 0;
+}
+
+bool replication_violates_rpo(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	return mdm_group_recoverable(g) && replication_lag_ms(svc, g) > g->rpo_s * 1000ULL;
+}
+
+static const Pb__GroupView *peer_view(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	const Pb__PeerReport *peer = replication_peer_report(svc, g->peer);
+
+	return peer && peer->view ? ASH_PB_FIND(peer->view, groups, uid, g->uid) : NULL;
+}
+
+static const Pb__GroupReport *group_report(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	const Pb__SdrReport *daemon = replication_active(svc);
+
+	return daemon ? ASH_PB_FIND(daemon, groups, group, g->id) : NULL;
+}
+
+/* ASH_E_UNREACHABLE: the cause is not specific to the group, and has a warning of its own. */
+struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	const Pb__PeerReport *link = replication_peer_report(svc, g->peer);
+	const Pb__GroupReport *own = group_report(svc, g);
+	const char *peer = mdm_group_peer_name(svc->st, g);
+	const Pb__GroupView *view = peer_view(svc, g);
+
+	if (g->conflict)
+		return ash_error_make(
+			ASH_E_STATE,
+			"this cluster and peer \"%s\" are both the source; on the one "
+			"whose volumes are to be replaced, run `ashlar replication "
+			"failback %s`",
+			peer, g->name);
+	if (replication_is_known(svc) && !replication_active(svc))
+		return ash_error_make(ASH_E_UNREACHABLE, NO_DAEMON);
+	if (link && !link->view && *link->error)
+		return ash_error_make(ASH_E_UNREACHABLE, "peer \"%s\" is unreachable: %s", peer,
+				      link->error);
+	/* A view may be a moment older than the first recovery point. */
+	if (link && link->view && !view && g->common &&
+	    svc_unix_ms(svc) > g->created_unix_ms + SDR_LEASE_MS)
+		return ash_error_make(
+			ASH_E_STATE,
+			"peer \"%s\" has deleted the group; to release the volumes here, "
+			"run `ashlar replication delete %s`",
+			peer, g->name);
+	if (view && view->role == g->role && !ash_group_is_source(g) && !g->handover &&
+	    !view->handover)
+		return ash_error_make(
+			ASH_E_STATE,
+			"neither cluster is the source; on the one with the right data, "
+			"run `ashlar replication promote %s --force`",
+			g->name);
+	if (own && *own->error)
+		return ash_error_make(ASH_E_STATE, "%s", own->error);
+	if (view && *view->error && (!ash_group_is_source(g) || view->diverged))
+		return ash_error_make(ASH_E_STATE, "peer \"%s\" reports: %s", peer, view->error);
+	return ash_error_ok();
+}
+
+static const char *group_state(struct mdm_service *svc, const Pb__ReplicationGroup *g, bool stalled)
+{
+	const Pb__GroupView *view = peer_view(svc, g);
+
+	if (g->conflict)
+		return "conflict";
+	if (g->failover || g->handover)
+		return "failover";
+	if (g->paused || (view && view->paused))
+		return "paused";
+	if (!ash_group_is_source(g) && !g->common && (g->n_points || g->n_members))
+		return "failback";
+	if (stalled)
+		return "stalled";
+	return g->common ? "replicating" : "initializing";
+}
+
+static void warn_about_group(Pb__QueryReply *q, const Pb__GroupStatus *s, int obstacle)
+{
+	char lag[ASH_QUANTITY_TEXT], rpo[ASH_QUANTITY_TEXT];
+
+	if (!strcmp(s->state, "conflict"))
+		mdm_reason_add(q, MDM_WARNING, "REPLICATION_CONFLICT", "replication-group", s->name,
+			       "replication group \"%s\": %s", s->name, s->error);
+	else if (obstacle && obstacle != ASH_E_UNREACHABLE && strcmp(s->state, "paused") != 0)
+		mdm_reason_add(q, MDM_WARNING, "REPLICATION_STALLED", "replication-group", s->name,
+			       "replication group \"%s\" is stalled: %s", s->name, s->error);
+	if (s->rpo_violated)
+		mdm_reason_add(q, MDM_WARNING, "REPLICATION_RPO_VIOLATED", "replication-group",
+			       s->name,
+			       "replication group \"%s\" lags by %s, more than its RPO of %s; see "
+			       "`ashlar replication show %s`",
+			       s->name, ash_duration_format(s->lag_ms / 1000, lag),
+			       ash_duration_format(s->rpo_s, rpo), s->name);
+}
+
+/* The result borrows from the state and from @obstacle. */
+static Pb__GroupStatus describe_group(struct mdm_service *svc, const Pb__ReplicationGroup *g,
+				      struct ash_error *obstacle)
+{
+	const Pb__RecoveryPoint *point = mdm_group_recoverable(g);
+	const Pb__GroupReport *report = group_report(svc, g);
+	Pb__GroupStatus s = PB__GROUP_STATUS__INIT;
+
+	s.id = g->id;
+	s.name = g->name;
+	s.uid = g->uid;
+	s.peer = g->peer;
+	s.peer_name = (char *)mdm_group_peer_name(svc->st, g);
+	s.role = g->role;
+	s.epoch = g->epoch;
+	s.state = (char *)group_state(svc, g, ash_failed(obstacle));
+	s.error = obstacle->message;
+	s.rpo_s = g->rpo_s;
+	s.keep = g->keep;
+	s.remote_pool = g->remote_pool;
+	s.paused = g->paused;
+	s.lag_ms = replication_lag_ms(svc, g);
+	s.rpo_violated = replication_violates_rpo(svc, g);
+	s.point = point ? point->number : 0;
+	s.progress = report && report->transferring ? (Pb__GroupReport *)report : NULL;
+	s.totals = g->totals;
+	s.test_volumes = g->test_volumes;
+	s.n_test_volumes = g->n_test_volumes;
+	s.diverged_snapshots = g->diverged_snapshots;
+	s.n_diverged_snapshots = g->n_diverged_snapshots;
+	return s;
+}
+
+static void add_group(struct mdm_service *svc, Pb__QueryReply *q, const Pb__ReplicationGroup *g,
+		      bool detailed)
+{
+	struct ash_error obstacle = replication_obstacle(svc, g);
+	Pb__GroupStatus borrowed = describe_group(svc, g, &obstacle);
+	Pb__GroupStatus *s = MDM_LIST_ADD(q->replication, groups, &borrowed);
+
+	for (size_t i = 0; i < g->n_members; i++) {
+		Pb__ReplicationMember m = *g->members[i];
+
+		m.volume_name = (char *)mdm_name(svc->st, PB__KIND__KIND_VOLUME, m.volume);
+		MDM_LIST_ADD(s, members, &m);
+	}
+	for (size_t i = 0; i < g->n_points; i++) {
+		Pb__RecoveryPoint point = *g->points[i];
+
+		point.n_volumes = detailed ? point.n_volumes : 0;
+		MDM_LIST_ADD(s, points, &point);
+	}
+	warn_about_group(q, s, obstacle.code);
+}
+
+static void add_peer(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Peer *peer)
+{
+	const Pb__PeerReport *link = replication_peer_report(svc, peer->id);
+	const Pb__Replication *r = mdm_replication(svc->st);
+	Pb__PeerStatus s = PB__PEER_STATUS__INIT;
+
+	s.id = peer->id;
+	s.name = peer->name;
+	s.system = peer->system;
+	s.addresses = peer->addresses;
+	s.n_addresses = peer->n_addresses;
+	s.bytes_per_s = peer->bytes_per_s;
+	s.state = (char *)(peer->secret.len ? "pairing" : "unreachable");
+	for (size_t i = 0; i < r->n_groups; i++)
+		s.groups += r->groups[i]->peer == peer->id;
+	if (link && link->view && !peer->secret.len) {
+		s.state = (char *)"connected";
+		s.rtt_us = link->rtt_us;
+		s.pools = link->view->pools;
+		s.n_pools = link->view->n_pools;
+	} else if (link && *link->error) {
+		s.error = link->error;
+		mdm_reason_add(q, MDM_WARNING, "PEER_UNREACHABLE", "peer", s.name,
+			       "peer \"%s\" is unreachable: %s", s.name, s.error);
+	} else if (replication_is_known(svc) && !replication_active(svc)) {
+		s.error = (char *)NO_DAEMON;
+	}
+	MDM_LIST_ADD(q->replication, peers, &s);
+}
+
+void replication_report(struct mdm_service *svc, Pb__QueryReply *q, bool detailed)
+{
+	const Pb__Replication *r = mdm_replication(svc->st);
+
+	if (!r->revision && !detailed)
+		return;
+	q->replication = mdm_pb_clone(&(Pb__ReplicationStatus)PB__REPLICATION_STATUS__INIT);
+	for (size_t i = 0; i < SDR_DAEMONS_MAX; i++) {
+		const Pb__SdrReport *report = replication_daemon(svc, i);
+		Pb__SdrStatus s = PB__SDR_STATUS__INIT;
+
+		if (!report)
+			continue;
+		s.name = report->name;
+		s.address = report->address;
+		s.active = report == replication_active(svc);
+		MDM_LIST_ADD(q->replication, daemons, &s);
+	}
+	if (r->n_peers && !q->replication->n_daemons && replication_is_known(svc))
+		mdm_reason_add(q, MDM_WARNING, "SDR_DOWN", NULL, NULL, NO_DAEMON);
+	for (size_t i = 0; i < r->n_peers; i++)
+		add_peer(svc, q, r->peers[i]);
+	for (size_t i = 0; i < r->n_groups; i++)
+		add_group(svc, q, r->groups[i], detailed);
+}

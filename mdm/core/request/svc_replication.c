@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/request/svc_replication.h"
+
+#include "common/base/clean.h"
+#include "common/base/name.h"
+#include "mdm/core/request/svc_snapshot.h"
+#include "mdm/core/state/gate.h"
+
+#define OP(name) PB__REPLICATION_OP__REPLICATION_##name
+
+/* Borrows the addresses of the running daemons, and returns their number. */
+static size_t daemon_addresses(struct mdm_service *svc, char *ret_addresses[SDR_DAEMONS_MAX])
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < SDR_DAEMONS_MAX; i++)
+		if (replication_daemon(svc, i))
+			ret_addresses[count++] = replication_daemon(svc, i)->address;
+	return count;
+}
+
+/* ---------------------------------------------------------------- the daemon */
+
+void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
+{
+	const struct mdm_state *st = s->svc->st;
+	struct ash_error err = mdm_gate_require(st, ASH_GATE_REPLICATION, "replication");
+	ash_auto_free char **pools = NULL;
+	Pb__SdrReply body = PB__SDR_REPLY__INIT;
+	Pb__Reply reply = PB__REPLY__INIT;
+	char *addresses[SDR_DAEMONS_MAX];
+
+	if (!ash_failed(&err))
+		err = ash_name_check("replication daemon", r->name);
+	if (!ash_failed(&err))
+		err = mdm_check_peer_addresses(&r->address, 1);
+	if (ash_failed(&err)) {
+		svc_reply_error(s, id, &err);
+		return;
+	}
+	body.active = replication_heartbeat(s->svc, r);
+	if (body.active && r->revision != mdm_replication(st)->revision)
+		body.state = st->secrets->replication;
+	body.unix_ms = svc_unix_ms(s->svc);
+	body.system = st->system->uuid;
+	body.system_name = st->system->name;
+	body.addresses = addresses;
+	body.n_addresses = daemon_addresses(s->svc, addresses);
+	body.pools = pools = ash_xcalloc(st->table[PB__KIND__KIND_POOL].count + 1, sizeof(*pools));
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		pools[body.n_pools++] = pool->name;
+	reply.r_case = PB__REPLY__R_SDR;
+	reply.sdr = &body;
+	svc_reply(s, id, &reply);
+}
+
+static Pb__CmdSnapshot *snapshot_for(struct mdm_service *svc, const Pb__CmdSdr *r)
+{
+	Pb__CmdSnapshot *c = mdm_pb_clone(&(Pb__CmdSnapshot)PB__CMD_SNAPSHOT__INIT);
+	Pb__ReplicationCut cut = PB__REPLICATION_CUT__INIT;
+	ash_auto_free uint64_t *volumes = NULL;
+	size_t count;
+
+	cut.op = r->op;
+	cut.sdc = r->sdc;
+	cut.group = r->group;
+	cut.point = r->point;
+	cut.unix_ms = svc_unix_ms(svc);
+	cut.link_bytes = r->totals ? r->totals->last_bytes : 0;
+	cut.duration_ms = r->totals ? r->totals->last_ms : 0;
+	c->replication = mdm_pb_clone(&cut);
+	volumes = mdm_replication_cut_volumes(svc->st, &cut, &count);
+	for (size_t i = 0; i < count; i++)
+		MDM_LIST_ADD(c, defs, &(Pb__SnapshotDef)PB__SNAPSHOT_DEF__INIT)->volume =
+			volumes[i];
+	return c;
+}
+
+void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
+{
+	struct ash_error err = mdm_gate_require(s->svc->st, ASH_GATE_REPLICATION, "replication");
+	struct svc_call *call;
+
+	if (!ash_failed(&err) && (r->op == SDR_OP(ACTIVATE) || r->op == SDR_OP(RPO)))
+		err = ash_error_make(ASH_E_INVALID, "only the MDM leader proposes that");
+	if (ash_failed(&err)) {
+		svc_reply_error(s, id, &err);
+		return;
+	}
+	call = svc_call_new(s, id);
+	call->cmd = mdm_pb_clone(&(Pb__Command)PB__COMMAND__INIT);
+	if (r->op == SDR_OP(TAKE) || r->op == SDR_OP(SAVE) || r->op == SDR_OP(COMMIT)) {
+		call->cmd->c_case = PB__COMMAND__C_SNAPSHOT;
+		call->cmd->snapshot = snapshot_for(s->svc, r);
+		admin_cut_start(call);
+		return;
+	}
+	call->cmd->c_case = PB__COMMAND__C_SDR;
+	call->cmd->sdr = mdm_pb_clone(r);
+	svc_admin_propose(call);
+}
+
+/* ---------------------------------------------------------------- peers */
+
+static struct ash_error resolve_peer(const struct mdm_state *st, const char *name, uint64_t *id)
+{
+	const Pb__Peer *peer = mdm_remote_named(st, name);
+
+	if (!*id && !peer)
+		return ash_error_make(ASH_E_NOT_FOUND,
+				      "there is no peer \"%s\"; see `ashlar peer list`", name);
+	*id = *id ? *id : peer->id;
+	return ash_error_ok();
+}
+
+struct ash_error admin_peer_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
+{
+	uint8_t secret[ASH_PEER_SECRET_BYTES];
+	Pb__CmdPeer *c = cmd->peer;
+
+	if (c->op == PB__PEER_OP__PEER_ADD)
+		return ash_error_ok();
+	if (c->op != PB__PEER_OP__PEER_TOKEN)
+		return resolve_peer(svc->st, r->name, &c->peer);
+	if (!svc->port->random_bytes)
+		return ash_error_make(ASH_E_UNSUPPORTED, "this MDM cannot create secrets");
+	svc->port->random_bytes(svc->port, secret, sizeof(secret));
+	mdm_set_bytes(&c->token, secret, sizeof(secret));
+	return ash_error_ok();
+}
+
+struct ash_error admin_peer_check(const struct svc_call *call, bool *ret_wait)
+{
+	Pb__PeerOp op = call->cmd->peer->op;
+
+	if ((op != PB__PEER_OP__PEER_TOKEN && op != PB__PEER_OP__PEER_ADD) ||
+	    replication_active(call->svc))
+		return ash_error_ok();
+	/* One may be about to be activated. */
+	*ret_wait = mdm_replication(call->svc->st)->revision && !replication_is_known(call->svc);
+	for (size_t i = 0; i < SDR_DAEMONS_MAX; i++)
+		*ret_wait |= replication_daemon(call->svc, i) != NULL;
+	return ash_error_make(ASH_E_STATE,
+			      "no replication daemon is running in this cluster; start ashlar-sdr");
+}
+
+void admin_peer_applied(struct svc_call *call)
+{
+	const Pb__ReplicationIdentity *identity = mdm_replication(call->svc->st)->identity;
+	char token[MDM_PEER_TOKEN_TEXT] = "", *addresses[SDR_DAEMONS_MAX];
+	Pb__Peer self = PB__PEER__INIT;
+
+	if (call->cmd->peer->op == PB__PEER_OP__PEER_TOKEN && identity) {
+		self.system = call->svc->st->system->uuid;
+		self.key = identity->key;
+		self.secret = call->cmd->peer->token;
+		self.addresses = addresses;
+		self.n_addresses = daemon_addresses(call->svc, addresses);
+		mdm_peer_token_format(&self, token);
+	}
+	svc_admin_answer(call, token);
+}
+
+/* ---------------------------------------------------------------- groups */
+
+struct ash_error admin_replication_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					   Pb__Command *cmd)
+{
+	const Pb__ReplicationGroup *g = mdm_group_named(svc->st, r->name);
+	Pb__CmdReplication *c = cmd->replication;
+	struct ash_error err = ash_error_ok();
+
+	c->request = svc->port->rand64(svc->port) | 1;
+	if (c->op == OP(CREATE))
+		err = resolve_peer(svc->st, c->peer_name, &c->peer);
+	else if (!c->group && g)
+		c->group = g->id;
+	else if (!c->group)
+		err = ash_error_make(
+			ASH_E_NOT_FOUND,
+			"there is no replication group \"%s\"; see `ashlar replication list`",
+			r->name);
+	for (size_t i = 0; i < c->n_members && i <= MDM_GROUP_MAX && !ash_failed(&err); i++)
+		err = svc_resolve_name(svc, r, PB__KIND__KIND_VOLUME, c->members[i]->volume_name,
+				       &c->members[i]->volume);
+	return err;
+}
+
+static struct ash_error check_remote_pool(const Pb__PeerView *view, const char *pool, bool needed)
+{
+	for (size_t i = 0; i < view->n_pools; i++)
+		if (!strcmp(view->pools[i], pool))
+			return ash_error_ok();
+	if (*pool)
+		return ash_error_make(ASH_E_NOT_FOUND,
+				      "the peer has no storage pool \"%s\"; see `ashlar peer list`",
+				      pool);
+	if (needed && view->n_pools != 1)
+		return ash_error_make(ASH_E_INVALID,
+				      "the peer has %zu storage pools; name one with --pool",
+				      view->n_pools);
+	return ash_error_ok();
+}
+
+/* Refuses what the peer is known to refuse, or what would leave the volumes unusable for long. */
+struct ash_error admin_replication_check(const struct svc_call *call, bool *ret_wait)
+{
+	const Pb__CmdReplication *c = call->cmd->replication;
+	const Pb__ReplicationGroup *g =
+		c->op == OP(CREATE) ? NULL : mdm_group(call->svc->st, c->group);
+	const Pb__PeerReport *link = replication_peer_report(call->svc, g ? g->peer : c->peer);
+	struct ash_error err;
+
+	if (c->op != OP(FAILOVER) || !g)
+		return link && link->view ? check_remote_pool(link->view, c->pool, !g)
+					  : ash_error_ok();
+	err = replication_obstacle(call->svc, g);
+	if (err.code != ASH_E_UNREACHABLE || g->failover)
+		return ash_error_ok();
+	err.code = ASH_E_STATE;
+	ash_error_wrap(&err, "a planned failover needs both clusters: ");
+	return err;
+}

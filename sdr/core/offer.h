@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The negotiation of a transfer: the source offers a point, and the target chooses the base.
+ * Nothing that the peer sends is trusted. Returned messages are for sdr_pb_free().
+ */
+#ifndef ASHLAR_SDR_CORE_OFFER_H
+#define ASHLAR_SDR_CORE_OFFER_H
+
+#include "common/base/err.h"
+#include "common/map/replication.h"
+#include "proto/mgmt/sdr_link.pb-c.h"
+
+#define SDR_LINK_VERSION 1
+
+/* A deep copy; NULL for NULL. */
+void *sdr_pb_clone(const void *message);
+/* NULL is allowed. */
+void sdr_pb_free(void *message);
+
+/* ---------------------------------------------------------------- the source */
+
+/* @g must have a pending point. */
+Pb__Offer *sdr_offer_make(const Pb__ReplicationGroup *g, uint64_t unix_ms);
+/* The SDR_ATTACH for what the target has asked for; NULL if that does not fit @offer. */
+Pb__CmdSdr *sdr_offer_attach(const Pb__ReplicationGroup *g, const Pb__Offer *offer,
+			     const Pb__ReplicationTransfer *wanted);
+
+/* ---------------------------------------------------------------- the target */
+
+bool sdr_offer_is_valid(const Pb__Offer *offer);
+/* The following need a valid offer. @g: the group with its uid, or NULL. */
+bool sdr_offer_is_committed(const Pb__ReplicationGroup *g, const Pb__Offer *offer, uint64_t peer);
+/* The SDR_BEGIN for an offer of @peer. */
+Pb__CmdSdr *sdr_offer_begin(const Pb__ReplicationGroup *g, const Pb__Offer *offer, uint64_t peer);
+/* LinkReply.wanted after SDR_BEGIN; NULL if @g is no longer receiving that offer. */
+Pb__ReplicationTransfer *sdr_offer_wanted(const Pb__ReplicationGroup *g, const Pb__Offer *offer);
+
+#endif

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: MIT
+#include "sdr/core/plan.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#define OP(name) PB__SDR_OP__SDR_##name
+#define BACKOFF_MIN_MS 250U
+#define BACKOFF_MAX_MS 5000U
+#define BURST_NS 50000000ULL
+
+static struct sdr_step step(enum sdr_action action, const Pb__ReplicationGroup *g, Pb__SdrOp op)
+{
+	const Pb__RecoveryPoint *newest = ash_group_newest(g);
+	struct sdr_step s = {action, PB__CMD_SDR__INIT};
+
+	s.command.op = op;
+	s.command.group = g->id;
+	s.command.epoch = g->epoch;
+	s.command.point = newest ? newest->id : 0;
+	return s;
+}
+
+static struct sdr_step idle(const Pb__ReplicationGroup *g)
+{
+	return step(SDR_IDLE, g, OP(ACTIVATE));
+}
+
+static bool is_source(const Pb__GroupView *view)
+{
+	return view && view->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
+}
+
+/* A point every half RPO leaves the other half for its transfer. */
+static bool point_is_due(const Pb__ReplicationGroup *g, uint64_t unix_ms)
+{
+	const Pb__RecoveryPoint *newest = ash_group_newest(g);
+
+	return !newest || g->failover || g->wanted_number > g->last_number ||
+	       unix_ms >= newest->unix_ms + g->rpo_s * 500ULL || unix_ms + 60000 < newest->unix_ms;
+}
+
+static struct sdr_step plan_source(const Pb__ReplicationGroup *g, const Pb__GroupView *view,
+				   uint64_t unix_ms)
+{
+	const Pb__RecoveryPoint *newest = ash_group_newest(g);
+
+	if (is_source(view) != !!g->conflict) {
+		struct sdr_step s = step(SDR_COMMAND, g, OP(CONFLICT));
+
+		s.command.flag = is_source(view);
+		return s;
+	}
+	/* Snapshots cost the source space, so none is taken that could not be sent. */
+	if (g->conflict || g->paused || (view ? view->paused || view->diverged : g->common != 0))
+		return idle(g);
+	if (ash_group_pending(g))
+		return step(SDR_SEND, g, OP(ATTACH));
+	if (g->failover && newest && newest->final)
+		return step(SDR_COMMAND, g, OP(DEMOTE));
+	return point_is_due(g, unix_ms) ? step(SDR_COMMAND, g, OP(TAKE)) : idle(g);
+}
+
+static struct sdr_step plan_target(const Pb__ReplicationGroup *g, const Pb__GroupView *view)
+{
+	struct sdr_step s = step(SDR_COMMAND, g, OP(ACCEPT_HANDOVER));
+
+	if (g->handover)
+		return is_source(view) ? step(SDR_COMMAND, g, OP(END_HANDOVER)) : idle(g);
+	if (!view || is_source(view) || !view->handover || view->handover != g->common)
+		return idle(g);
+	s.command.epoch = view->epoch;
+	return s;
+}
+
+struct sdr_step sdr_plan(const Pb__ReplicationGroup *g, const Pb__PeerView *peer, uint64_t unix_ms)
+{
+	const Pb__GroupView *view = peer ? ASH_PB_FIND(peer, groups, uid, g->uid) : NULL;
+
+	if (g->diverged)
+		return step(SDR_COMMAND, g, OP(SAVE));
+	if (!peer)
+		return idle(g);
+	return ash_group_is_source(g) ? plan_source(g, view, unix_ms) : plan_target(g, view);
+}
+
+Pb__GroupView sdr_group_view(const Pb__ReplicationGroup *g, const char *error)
+{
+	Pb__GroupView view = PB__GROUP_VIEW__INIT;
+
+	view.uid = g->uid;
+	view.role = g->role;
+	view.epoch = g->epoch;
+	view.handover = g->handover;
+	view.paused = g->paused;
+	view.diverged = g->diverged;
+	view.error = (char *)error;
+	return view;
+}
+
+bool sdr_peer_has_news(const Pb__Peer *peer, char *const *addresses, size_t count)
+{
+	for (size_t i = 0; i < count && !peer->pinned; i++) {
+		size_t k = 0;
+
+		while (k < peer->n_addresses && strcmp(peer->addresses[k], addresses[i]) != 0)
+			k++;
+		if (k == peer->n_addresses)
+			return true;
+	}
+	return peer->secret.len > 0;
+}
+
+uint32_t sdr_backoff_ms(unsigned failures)
+{
+	return MIN(BACKOFF_MIN_MS << MIN(failures, 8U), BACKOFF_MAX_MS);
+}
+
+uint64_t sdr_rate_take(uint64_t *clock_ns, uint64_t now_ns, uint64_t bytes_per_s, uint32_t bytes)
+{
+	uint64_t start_ns = MAX(*clock_ns, now_ns - MIN(now_ns, BURST_NS));
+
+	*clock_ns = bytes_per_s ? start_ns + bytes * 1000000000ULL / bytes_per_s : 0;
+	return bytes_per_s ? start_ns : 0;
+}

@@ -1,0 +1,295 @@
+// SPDX-License-Identifier: MIT
+/* The target's side of a transfer: fills the staging volumes, and commits them as one point. */
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "sdc/transfer/pump.h"
+#include "sdr/shell/link.h"
+
+#define CHECKPOINT_MS 3000 /* at most so much of a transfer is repeated after a crash */
+#define WAIT_MS 20
+
+struct receiver {
+	struct sdr_task *task;
+	struct sdr_link *link;
+	struct ash_transfer_env env;
+	Pb__ReplicationGroup *group; /* its transfer has the durable offsets */
+	Pb__TransferVolume *volume;  /* being received */
+	struct ash_pump *pump;	     /* NULL until the volume is written */
+	uint64_t queued_bytes;	     /* offset up to which the pump has everything */
+	uint64_t passed_bytes, checkpoint_ns;
+	void *buffer;
+};
+
+static bool is_cancelled(void *arg)
+{
+	return ((const struct receiver *)arg)->task->cancelled;
+}
+
+static struct ash_error open_volume(struct receiver *r)
+{
+	struct ash_error err;
+
+	if (r->pump)
+		return ash_error_ok();
+	err = sdr_task_open(r->task, 0, r->volume->volume, false);
+	if (!ash_failed(&err))
+		r->pump = ash_pump_new(r->task->open[0], &r->env);
+	return err;
+}
+
+static struct ash_error make_durable(struct receiver *r)
+{
+	struct ash_error err = r->pump ? ash_pump_drain(r->pump) : ash_error_ok();
+
+	if (r->pump && !ash_failed(&err))
+		err = ash_io_status(&r->env, "flush", ash_flush(r->task->open[0]));
+	if (!ash_failed(&err))
+		r->volume->done_bytes = r->queued_bytes;
+	return err;
+}
+
+static struct ash_error record_progress(struct receiver *r)
+{
+	Pb__CmdSdr c = PB__CMD_SDR__INIT;
+	struct ash_error err;
+
+	c.op = PB__SDR_OP__SDR_PROGRESS;
+	c.group = r->group->id;
+	c.point = r->group->transfer->point->id;
+	c.transfer = r->group->transfer;
+	err = sdr_daemon_command(r->task->daemon, &c);
+	r->checkpoint_ns = ash_clock_ns() + CHECKPOINT_MS * SDR_MS;
+	return err;
+}
+
+static struct ash_error checkpoint(struct receiver *r)
+{
+	struct ash_error err = make_durable(r);
+
+	return ash_failed(&err) ? err : record_progress(r);
+}
+
+static struct ash_error discard_data(void *arg, uint64_t offset, const struct ash_change *change)
+{
+	struct receiver *r = arg;
+
+	r->task->progress_ns = ash_clock_ns();
+	if (change->kind != ASH_CHANGED_DATA)
+		return ash_error_ok();
+	return ash_pump_write(r->pump, &(struct ash_stream_extent){offset, change->bytes, NULL});
+}
+
+/* A full stream leaves out the holes. */
+static struct ash_error wipe(struct receiver *r)
+{
+	struct ash_error err = open_volume(r);
+	struct ash_volume_info info;
+
+	if (ash_failed(&err))
+		return err;
+	ash_volume_info(r->task->open[0], &info);
+	err = ash_delta_walk(&(struct ash_delta){r->task->open[0], NULL, info.size_bytes, 0},
+			     &r->env, discard_data, r);
+	return ash_failed(&err) ? err : ash_pump_drain(r->pump);
+}
+
+static struct ash_error begin_stream(struct receiver *r, struct ash_stream *stream)
+{
+	char id[ASH_STREAM_ID_BYTES];
+	struct ash_error err;
+
+	*stream = (struct ash_stream){.io = &r->link->io, .next_offset = r->volume->done_bytes};
+	sdr_link_next_stream(r->link);
+	sdr_stream_id(r->group->transfer->point->id, r->volume->key, id);
+	err = ash_stream_read_begin(stream);
+	if (!ash_failed(&err) &&
+	    (strcmp(stream->names.id, id) != 0 || stream->size_bytes != r->volume->size))
+		return ash_error_make(ASH_E_INVALID,
+				      "the stream is not that of the offered volume");
+	return err;
+}
+
+static struct ash_error read_stream(struct receiver *r)
+{
+	struct ash_stream_extent extent = {0};
+	struct ash_stream stream;
+	struct ash_error err = begin_stream(r, &stream);
+
+	while (!ash_failed(&err)) {
+		err = ash_stream_read(&stream, r->buffer, &extent);
+		if (ash_failed(&err) || !extent.bytes)
+			break;
+		err = open_volume(r);
+		if (!ash_failed(&err))
+			err = ash_pump_write(r->pump, &extent);
+		if (ash_failed(&err))
+			break;
+		/* Only the stream's end record may complete a volume. */
+		if (extent.offset + extent.bytes < r->volume->size)
+			r->queued_bytes = extent.offset + extent.bytes;
+		r->task->done_bytes = r->passed_bytes + r->queued_bytes;
+		if (ash_clock_ns() >= r->checkpoint_ns)
+			err = checkpoint(r);
+	}
+	return err;
+}
+
+static struct ash_error receive_volume(struct receiver *r, Pb__TransferVolume *v)
+{
+	struct ash_error err = ash_error_ok();
+
+	r->volume = v;
+	r->queued_bytes = v->done_bytes;
+	if (v->wipe && !v->done_bytes)
+		err = wipe(r);
+	if (!ash_failed(&err))
+		err = read_stream(r);
+	if (!ash_failed(&err)) {
+		r->queued_bytes = v->size;
+		err = ash_clock_ns() >= r->checkpoint_ns ? checkpoint(r) : make_durable(r);
+	} else if (ash_failed(&r->link->err)) {
+		checkpoint(r); /* every extent so far has passed its checksum */
+		err = r->link->err;
+	}
+	if (r->pump)
+		err = ash_pump_finish(r->pump, &err);
+	r->pump = NULL;
+	sdr_task_close(r->task);
+	return err;
+}
+
+static struct ash_error commit(struct receiver *r)
+{
+	Pb__ReplicationTotals totals = PB__REPLICATION_TOTALS__INIT;
+	struct ash_error err = record_progress(r);
+	Pb__CmdSdr c = PB__CMD_SDR__INIT;
+
+	totals.last_bytes = r->task->link_bytes;
+	totals.last_ms = (ash_clock_ns() - r->task->started_ns) / SDR_MS;
+	c.op = PB__SDR_OP__SDR_COMMIT;
+	c.group = r->group->id;
+	c.point = r->group->transfer->point->id;
+	c.totals = &totals;
+	return ash_failed(&err) ? err : sdr_daemon_command(r->task->daemon, &c);
+}
+
+static struct ash_error receive_volumes(struct receiver *r)
+{
+	const Pb__ReplicationTransfer *t = r->group->transfer;
+	struct ash_error err = ash_error_ok();
+
+	r->checkpoint_ns = ash_clock_ns() + CHECKPOINT_MS * SDR_MS;
+	for (size_t i = 0; i < t->n_volumes; i++)
+		r->task->size_bytes += t->volumes[i]->size;
+	for (size_t i = 0; i < t->n_volumes && !ash_failed(&err); i++) {
+		if (t->volumes[i]->done_bytes < t->volumes[i]->size)
+			err = receive_volume(r, t->volumes[i]);
+		r->passed_bytes += t->volumes[i]->size;
+	}
+	if (err.code == ASH_E_CAPACITY)
+		return ash_error_make(
+			err.code,
+			"the target's storage pool is full; add devices or delete volumes "
+			"there, or lower --keep. The last recovery point is intact");
+	return ash_failed(&err) ? err : commit(r);
+}
+
+/* ---------------------------------------------------------------- the offer */
+
+/* A new offer replaces the group's running transfer, whose sender must be gone. */
+static struct ash_error take_group(struct sdr_task *task, uint64_t uid)
+{
+	struct sdr_daemon *d = task->daemon;
+	struct sdr_task *other;
+	bool replaces;
+
+	do {
+		pthread_mutex_lock(&d->lock);
+		other = sdr_task_transfer(d, uid);
+		replaces = other && other->kind == SDR_TASK_RECEIVE && other->peer == task->peer;
+		if (replaces)
+			sdr_task_cancel(other);
+		if (!other && sdr_tasks_count(d, SDR_TASK_RECEIVE) < SDR_TRANSFERS_MAX) {
+			task->kind = SDR_TASK_RECEIVE;
+			task->uid = uid;
+		}
+		pthread_mutex_unlock(&d->lock);
+	} while (replaces && sdr_task_sleep(task, ash_clock_ns() + WAIT_MS * SDR_MS));
+	return task->kind == SDR_TASK_RECEIVE
+		       ? ash_error_ok()
+		       : ash_error_make(ASH_E_STALE, "its daemon is busy with other transfers");
+}
+
+static void release_group(struct sdr_task *task)
+{
+	pthread_mutex_lock(&task->daemon->lock);
+	task->kind = SDR_TASK_SERVE;
+	task->uid = 0;
+	pthread_mutex_unlock(&task->daemon->lock);
+}
+
+static struct ash_error accept_offer(struct receiver *r, const Pb__Offer *offer)
+{
+	Pb__CmdSdr *c = sdr_offer_begin(r->group, offer, r->task->peer);
+	struct ash_error err = sdr_daemon_command(r->task->daemon, c);
+	Pb__LinkReply reply = PB__LINK_REPLY__INIT;
+
+	sdr_pb_free(c);
+	if (ash_failed(&err))
+		return err;
+	sdr_pb_free(r->group);
+	r->group = sdr_daemon_group(r->task->daemon, r->task->uid);
+	reply.wanted = sdr_offer_wanted(r->group, offer);
+	if (!reply.wanted)
+		return ash_error_make(ASH_E_STALE, "the replication group has changed");
+	pthread_mutex_lock(&r->task->daemon->lock);
+	r->task->begun = true;
+	pthread_mutex_unlock(&r->task->daemon->lock);
+	r->link->err = sdr_link_send(r->link, &reply);
+	sdr_pb_free(reply.wanted);
+	return ash_failed(&r->link->err) ? r->link->err : receive_volumes(r);
+}
+
+static struct ash_error handle_offer(struct receiver *r, const Pb__Offer *offer)
+{
+	struct sdr_daemon *d = r->task->daemon;
+	struct ash_error err = sdr_daemon_refresh(d);
+
+	if (ash_failed(&err))
+		return err;
+	r->group = sdr_daemon_group(d, r->task->uid);
+	if (!sdr_offer_is_committed(r->group, offer, r->task->peer))
+		err = accept_offer(r, offer);
+	/* The source and the peer's state already tell of a lost link. */
+	if (r->group && r->group->peer == r->task->peer && !ash_group_is_source(r->group) &&
+	    !r->task->cancelled && r->link->err.code != ASH_E_UNREACHABLE)
+		sdr_group_note(d, r->task->uid, &err);
+	return err;
+}
+
+void sdr_receive(struct sdr_link *link, const Pb__Offer *offer)
+{
+	struct receiver r = {
+		.task = link->task,
+		.link = link,
+		.env = {.queue_depth = SDR_QUEUE_DEPTH, .cancelled = is_cancelled, .arg = &r}};
+	struct ash_error err = sdr_offer_is_valid(offer) && offer->settings->uid
+				       ? take_group(r.task, offer->settings->uid)
+				       : ash_error_make(ASH_E_INVALID, "the offer is malformed");
+	Pb__LinkReply reply = PB__LINK_REPLY__INIT;
+
+	sdr_link_set_timeout(link, 0);
+	if (!ash_failed(&err)) {
+		r.buffer = ash_xrealloc(NULL, ASH_STREAM_DATA_MAX);
+		err = handle_offer(&r, offer);
+		free(r.buffer);
+		sdr_pb_free(r.group);
+		release_group(r.task);
+	}
+	reply.committed = true;
+	if (ash_failed(&err))
+		sdr_link_refuse(link, &err);
+	else
+		sdr_link_send(link, &reply);
+}

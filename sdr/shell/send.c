@@ -1,0 +1,232 @@
+// SPDX-License-Identifier: MIT
+/* The source's side of a transfer: offers the pending point, and streams what the target lacks. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/log.h"
+#include "sdc/transfer/pump.h"
+#include "sdr/shell/link.h"
+
+#define FLUSH_MS 1000 /* the target hears from us at least so often while changes are listed */
+#define LAST_WORD_MS 1000
+
+struct sender {
+	struct sdr_task *task;
+	struct sdr_link link;
+	struct ash_transfer_env env;
+	struct ash_stream stream;
+	Pb__ReplicationGroup *group;
+	const Pb__TransferVolume *volume; /* being sent */
+	uint64_t passed_bytes;		  /* the sizes of those before it */
+	struct ash_error unreadable;
+};
+
+static bool is_cancelled(void *arg)
+{
+	const struct sender *s = arg;
+
+	return s->task->cancelled || ash_failed(&s->unreadable) || ash_failed(&s->link.err);
+}
+
+static void on_progress(void *arg, const struct ash_transfer_progress *progress)
+{
+	struct sender *s = arg;
+
+	s->task->done_bytes = s->passed_bytes + progress->done_bytes;
+	if (!is_cancelled(s) && ash_clock_ns() > s->link.sent_ns + FLUSH_MS * SDR_MS)
+		s->link.err = sdr_link_flush(&s->link);
+}
+
+static void on_unreadable(void *arg, uint64_t offset, uint64_t bytes)
+{
+	struct sender *s = arg;
+	const Pb__ReplicationMember *m = ASH_PB_FIND(s->group, members, key, s->volume->key);
+
+	if (!ash_failed(&s->unreadable))
+		s->unreadable = ash_error_make(
+			ASH_E_STATE,
+			"no replica can read %" PRIu64 " bytes at offset %" PRIu64
+			" of volume \"%s\"; "
+			"overwrite or discard them, and run `ashlar replication sync %s --restart`",
+			bytes, offset, m ? m->remote_name : "?", s->group->name);
+}
+
+/* An unreadable range arrives here as zeros, which must never reach the target. */
+static struct ash_error write_extent(void *arg, const struct ash_stream_extent *extent)
+{
+	struct sender *s = arg;
+
+	return ash_failed(&s->unreadable) ? s->unreadable : ash_stream_write(&s->stream, extent);
+}
+
+static struct ash_error send_volume(struct sender *s, const Pb__TransferVolume *v)
+{
+	struct ash_error err = sdr_task_open(s->task, 0, v->volume, true);
+	struct ash_meter meter = {.env = &s->env};
+	struct ash_delta delta;
+
+	if (!ash_failed(&err) && v->incremental)
+		err = sdr_task_open(s->task, 1, v->base_volume, true);
+	delta = (struct ash_delta){s->task->open[0], s->task->open[1], v->size, v->done_bytes};
+	s->volume = v;
+	s->stream = (struct ash_stream){.io = &s->link.io, .size_bytes = v->size};
+	sdr_stream_id(s->task->step.point, v->key, s->stream.names.id);
+	if (!ash_failed(&err))
+		err = ash_stream_write_begin(&s->stream);
+	if (!ash_failed(&err))
+		err = ash_delta_read(&delta, &meter, write_extent, s);
+	sdr_task_close(s->task);
+	if (ash_failed(&s->unreadable))
+		return s->unreadable;
+	if (!ash_failed(&err))
+		err = ash_stream_write_end(&s->stream);
+	if (!ash_failed(&err))
+		s->link.err = sdr_link_end_stream(&s->link);
+	return ash_failed(&s->link.err) ? s->link.err : err;
+}
+
+/* Replaces s->group by a copy that has the transfer. */
+static struct ash_error attach(struct sender *s, const Pb__Offer *offer,
+			       const Pb__ReplicationTransfer *wanted)
+{
+	Pb__CmdSdr *c = sdr_offer_attach(s->group, offer, wanted);
+	Pb__ReplicationGroup *g;
+	struct ash_error err;
+
+	if (!c)
+		return ash_error_make(ASH_E_INVALID, "the peer's answer does not fit the offer");
+	err = sdr_daemon_command(s->task->daemon, c);
+	sdr_pb_free(c);
+	if (ash_failed(&err))
+		return err;
+	g = sdr_daemon_group(s->task->daemon, s->task->uid);
+	if (!g || !ash_group_is_source(g) || !g->transfer ||
+	    g->transfer->point->id != s->task->step.point) {
+		sdr_pb_free(g);
+		return ash_error_make(ASH_E_STALE, "the replication group has changed");
+	}
+	sdr_pb_free(s->group);
+	s->group = g;
+	return err;
+}
+
+static struct ash_error send_volumes(struct sender *s)
+{
+	const Pb__ReplicationTransfer *t = s->group->transfer;
+	struct ash_error err = ash_error_ok();
+
+	s->link.paced = true;
+	for (size_t i = 0; i < t->n_volumes; i++)
+		s->task->size_bytes += t->volumes[i]->size;
+	for (size_t i = 0; i < t->n_volumes && !ash_failed(&err); i++) {
+		s->task->done_bytes = s->passed_bytes + t->volumes[i]->done_bytes;
+		if (t->volumes[i]->done_bytes < t->volumes[i]->size)
+			err = send_volume(s, t->volumes[i]);
+		s->passed_bytes += t->volumes[i]->size;
+	}
+	return err;
+}
+
+/* A target that gives up says why before it closes the connection. */
+static struct ash_error await_commit(struct sender *s, struct ash_error err)
+{
+	bool broken = ash_failed(&s->link.err);
+	struct ash_error answer;
+	Pb__LinkReply *reply;
+
+	if (ash_failed(&err) && !broken)
+		return err;
+	sdr_link_set_timeout(&s->link, broken ? LAST_WORD_MS : 0);
+	reply = sdr_link_reply(&s->link, &answer);
+	if (reply && (broken || !reply->committed))
+		answer = ash_error_make(ASH_E_INVALID, "the peer's answer is malformed");
+	sdr_pb_free(reply);
+	return answer;
+}
+
+static struct ash_error offer_and_send(struct sender *s)
+{
+	Pb__SdrReply *info = sdr_daemon_info(s->task->daemon);
+	Pb__LinkRequest request = PB__LINK_REQUEST__INIT;
+	Pb__LinkReply *reply = NULL;
+	struct ash_error err;
+
+	request.r_case = PB__LINK_REQUEST__R_OFFER;
+	request.offer = sdr_offer_make(s->group, info->unix_ms);
+	sdr_link_set_timeout(&s->link, 0);
+	err = sdr_link_send(&s->link, &request);
+	if (!ash_failed(&err))
+		reply = sdr_link_reply(&s->link, &err);
+	if (reply && !reply->committed) {
+		err = attach(s, request.offer, reply->wanted);
+		if (!ash_failed(&err))
+			err = await_commit(s, send_volumes(s));
+	}
+	sdr_pb_free(reply);
+	sdr_pb_free(request.offer);
+	sdr_pb_free(info);
+	return err;
+}
+
+static struct ash_error connect_peer(struct sender *s)
+{
+	struct sdr_daemon *d = s->task->daemon;
+	Pb__Peer *peer = sdr_daemon_peer(d, s->task->peer);
+	struct ash_error err = ash_error_make(ASH_E_STALE, "the peer was removed");
+	char address[SDR_ADDRESS_BYTES] = "";
+	const struct sdr_peer *record;
+
+	pthread_mutex_lock(&d->lock);
+	record = sdr_peer_record(d, s->task->peer);
+	if (record)
+		memcpy(address, record->address, sizeof(address));
+	pthread_mutex_unlock(&d->lock);
+	if (peer)
+		err = sdr_link_connect(&s->link, peer, address);
+	sdr_pb_free(peer);
+	return err;
+}
+
+static struct ash_error record_delivery(struct sender *s)
+{
+	Pb__ReplicationTotals totals = PB__REPLICATION_TOTALS__INIT;
+	Pb__CmdSdr c = s->task->step;
+
+	totals.last_bytes = s->task->link_bytes;
+	totals.last_ms = (ash_clock_ns() - s->task->started_ns) / SDR_MS;
+	c.op = PB__SDR_OP__SDR_DELIVERED;
+	c.totals = &totals;
+	ash_log(ASH_LOG_INFO,
+		"event=point_sent group=%s point=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
+		s->group->name, ash_group_newest(s->group)->number, totals.last_bytes,
+		totals.last_ms);
+	return sdr_daemon_command(s->task->daemon, &c);
+}
+
+void sdr_send(struct sdr_task *task)
+{
+	struct sender s = {.task = task,
+			   .env = {.queue_depth = SDR_QUEUE_DEPTH,
+				   .cancelled = is_cancelled,
+				   .progress = on_progress,
+				   .unreadable = on_unreadable,
+				   .arg = &s},
+			   .group = sdr_daemon_group(task->daemon, task->uid)};
+	const Pb__RecoveryPoint *pending = s.group ? ash_group_pending(s.group) : NULL;
+	struct ash_error err = ash_error_make(ASH_E_STALE, "the replication group has changed");
+
+	sdr_link_init(&s.link, task, -1);
+	if (pending && pending->id == task->step.point)
+		err = connect_peer(&s);
+	if (!ash_failed(&err))
+		err = offer_and_send(&s);
+	if (err.code == ASH_E_UNREACHABLE)
+		ash_error_wrap(&err, "the transfer was interrupted, and will resume: ");
+	sdr_link_done(&s.link);
+	if (!ash_failed(&err))
+		err = record_delivery(&s);
+	if (!task->cancelled || !ash_failed(&err))
+		sdr_group_note(task->daemon, task->uid, &err);
+	sdr_pb_free(s.group);
+}

@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: MIT
+/* The main thread's part: follows the activation, and keeps the tasks in line with the plan. */
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/log.h"
+#include "common/base/uuid.h"
+#include "sdr/shell/daemon.h"
+
+#define COMMANDS_MAX 16
+#define GREETINGS_MAX 32
+#define INITIAL_COPIES_MAX (SDR_TRANSFERS_MAX / 2) /* they must not delay the other groups */
+
+/* ---------------------------------------------------------------- activation */
+
+bool sdr_deactivate(struct sdr_daemon *d)
+{
+	bool idle;
+
+	pthread_mutex_lock(&d->lock);
+	sdr_tasks_reap(d);
+	SDR_EACH_TASK(d, task)
+	sdr_task_cancel(task);
+	idle = ash_list_empty(&d->tasks);
+	pthread_mutex_unlock(&d->lock);
+	if (!idle || !d->sdc)
+		return idle;
+	ash_log(ASH_LOG_NOTICE, "event=sdr_standby");
+	ash_disconnect(d->cluster);
+	ash_credentials_free(d->identity);
+	d->cluster = NULL;
+	d->identity = NULL;
+	d->sdc = 0;
+	return true;
+}
+
+static struct ash_credentials *load_identity(const Pb__ReplicationIdentity *id)
+{
+	struct ash_credentials *c = ash_xcalloc(1, sizeof(*c));
+
+	/* A key that is unusable fails each handshake with a message. */
+	ash_der_set(&c->own.private_key, id->private_key.data, id->private_key.len);
+	ash_der_set(&c->own.certificate, id->certificate.data, id->certificate.len);
+	return c;
+}
+
+/* No task runs, so nothing but this thread changes the state. */
+static void activate(struct sdr_daemon *d)
+{
+	char guid[ASH_UUID_TEXT], message[ASH_MESSAGE_BYTES];
+	const struct ash_connect_opts opts = {
+		.mdms = d->mdms, .guid = ash_uuid_format(d->guid, guid), .state_dir = d->state_dir};
+
+	if (ash_connect(&opts, &d->cluster, message)) {
+		ash_log(ASH_LOG_ERROR, "event=client_failed why=\"%s\"", message);
+		exit(ash_code_exit(ASH_E_INTERNAL)); /* so that a standby takes over */
+	}
+	d->identity = load_identity(d->state->identity);
+	d->sdc = d->state->active_sdc;
+	ash_log(ASH_LOG_NOTICE, "event=sdr_active");
+}
+
+/* ---------------------------------------------------------------- tasks */
+
+static struct sdr_step plan(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
+{
+	const struct sdr_peer *peer = sdr_peer_record(d, g->peer);
+
+	return sdr_plan(g, peer ? peer->view : NULL, sdr_daemon_unix_ms(d));
+}
+
+static bool is_obsolete(struct sdr_daemon *d, const struct sdr_task *task)
+{
+	const Pb__ReplicationGroup *g = ASH_PB_FIND(d->state, groups, uid, task->uid);
+	const Pb__Peer *peer = ASH_PB_FIND(d->state, peers, id, task->peer);
+	struct sdr_step step;
+
+	if (task->peer && (!peer || !sdr_peer_has_key(peer, task->key)))
+		return true;
+	if (task->kind != SDR_TASK_SEND && task->kind != SDR_TASK_RECEIVE)
+		return false;
+	if (ash_clock_ns() > task->progress_ns + SDR_STALL_MS * SDR_MS)
+		return true;
+	if (task->kind == SDR_TASK_RECEIVE)
+		return task->begun && (!g || g->paused || ash_group_is_source(g));
+	if (!g)
+		return true;
+	step = plan(d, g);
+	return step.action != SDR_SEND || step.command.point != task->step.point;
+}
+
+static struct sdr_task task_for(const Pb__Peer *peer, enum sdr_task_kind kind,
+				void (*run)(struct sdr_task *task))
+{
+	struct sdr_task model = {.kind = kind, .run = run, .peer = peer->id};
+
+	if (peer->key.len == sizeof(model.key))
+		memcpy(model.key, peer->key.data, sizeof(model.key));
+	return model;
+}
+
+static void watch_peer(struct sdr_daemon *d, const Pb__Peer *peer)
+{
+	struct sdr_task model = task_for(peer, SDR_TASK_WATCH, sdr_peer_watch);
+
+	SDR_EACH_TASK(d, task)
+	if (task->kind == SDR_TASK_WATCH && task->peer == peer->id)
+		return;
+	sdr_task_start(d, &model);
+}
+
+static void run_command(struct sdr_task *task)
+{
+	Pb__CmdSdr command = task->step;
+	struct ash_error err = sdr_daemon_command(task->daemon, &command);
+
+	if (ash_failed(&err) && command.op == PB__SDR_OP__SDR_TAKE)
+		ash_error_wrap(&err, "the source cannot take a snapshot: ");
+	sdr_group_note(task->daemon, task->uid, &err);
+}
+
+static bool may_send(struct sdr_daemon *d, bool initial)
+{
+	size_t initial_copies = 0;
+
+	SDR_EACH_TASK(d, task)
+	initial_copies += task->initial;
+	return sdr_tasks_count(d, SDR_TASK_SEND) < SDR_TRANSFERS_MAX &&
+	       (!initial || initial_copies < INITIAL_COPIES_MAX);
+}
+
+/* Return: it has started a transfer. */
+static bool advance_group(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
+{
+	const Pb__Peer *peer = ASH_PB_FIND(d->state, peers, id, g->peer);
+	const struct sdr_group *record = sdr_group_record(d, g->uid);
+	struct sdr_step step = plan(d, g);
+	bool sends = step.action == SDR_SEND;
+	struct sdr_task model;
+
+	if (step.action == SDR_IDLE || !peer || !record || ash_clock_ns() < record->retry_ns)
+		return false;
+	SDR_EACH_TASK(d, task)
+	if (task->uid == g->uid)
+		return false;
+	if (sends ? !may_send(d, !g->common) : sdr_tasks_count(d, SDR_TASK_COMMAND) >= COMMANDS_MAX)
+		return false;
+	model = sends ? task_for(peer, SDR_TASK_SEND, sdr_send)
+		      : task_for(peer, SDR_TASK_COMMAND, run_command);
+	model.uid = g->uid;
+	model.step = step.command;
+	model.initial = sends && !g->common;
+	return sdr_task_start(d, &model) && sends;
+}
+
+static void manage_tasks(struct sdr_daemon *d)
+{
+	size_t first = d->turn;
+
+	sdr_tasks_reap(d);
+	SDR_EACH_TASK(d, task)
+	if (is_obsolete(d, task))
+		sdr_task_cancel(task);
+	for (size_t i = 0; i < d->state->n_peers; i++)
+		watch_peer(d, d->state->peers[i]);
+	for (size_t i = first; i < first + d->state->n_groups; i++)
+		if (advance_group(d, d->state->groups[i % d->state->n_groups]))
+			d->turn = i % d->state->n_groups + 1;
+}
+
+void sdr_supervise(struct sdr_daemon *d)
+{
+	bool active;
+
+	pthread_mutex_lock(&d->lock);
+	active = sdr_daemon_is_current(d) && d->state->active_sdc == d->sdc;
+	if (active)
+		manage_tasks(d);
+	pthread_mutex_unlock(&d->lock);
+	if (!active && sdr_deactivate(d) && sdr_daemon_is_current(d))
+		activate(d);
+}
+
+/* Strangers cannot keep a peer out: the oldest unauthenticated connection makes room. */
+void sdr_accept(struct sdr_daemon *d, int fd)
+{
+	const struct sdr_task model = {.kind = SDR_TASK_GREET, .run = sdr_peer_serve, .fd = fd};
+	struct sdr_task *oldest = NULL;
+	size_t waiting = 0;
+
+	pthread_mutex_lock(&d->lock);
+	sdr_tasks_reap(d);
+	SDR_EACH_TASK(d, task)
+	if (task->kind == SDR_TASK_GREET && !task->cancelled && !waiting++)
+		oldest = task;
+	if (waiting >= GREETINGS_MAX)
+		sdr_task_cancel(oldest);
+	if (!d->sdc || sdr_tasks_count(d, SDR_TASK_GREET) >= 2UL * GREETINGS_MAX ||
+	    !sdr_task_start(d, &model))
+		close(fd);
+	pthread_mutex_unlock(&d->lock);
+}

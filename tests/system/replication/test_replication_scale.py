@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: MIT
+"""Large sparse volumes and slow links. Times are printed; only contents, sizes and memory are checked."""
+import os
+import random
+import subprocess
+import time
+
+import pytest
+
+from lib.replication import BLOCK, SMALL, group, pair, peak_memory_mib, route, sync, write
+from lib.snapshots import MIB, attached
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture(name="sites")
+def fixture_sites(make_cluster):
+    sites = [make_cluster(*SMALL, "--pgs", "1024", "--sdr", "1", "--device-size", "16GiB") for _ in range(2)]
+    for c in sites:
+        c.ashlar("pool", "set", "pool1", "--overprovision", "1000")
+    pair(*sites)
+    return sites
+
+
+def timed(action):
+    began = time.monotonic()
+    action()
+    return time.monotonic() - began
+
+
+def initial_copy(c):
+    c.ashlar("replication", "create", "g", "--peer", "dr", "--rpo", "1h", "--volume", "v")
+    while not group(c)["point"]:
+        time.sleep(0.1)
+
+
+def test_sparse_16_tib_volume(sites):
+    main, dr = sites
+    rng, data = random.Random(1), os.urandom(MIB)
+    chunks = rng.sample(range(16 << 20), 1024)
+    main.ashlar("volume", "create", "v", "--size", "16TiB")
+    write(main, "v", *[(chunk * MIB, data) for chunk in chunks])
+    piped_s = timed(lambda: subprocess.run(
+        f"set -o pipefail; ashlar snapshot export v | ASHLAR_MDM={dr.env['ASHLAR_MDM']} ashlar snapshot import piped",
+        shell=True, executable="bash", env=main.env, check=True, timeout=300))
+    copy_s = timed(lambda: initial_copy(main))
+    changes = {chunks[chunk] * MIB + block * BLOCK: os.urandom(BLOCK)
+               for chunk, block in (divmod(n, 256) for n in rng.sample(range(1024 * 256), 2560))}
+    write(main, "v", *changes.items())
+    cycle_s = timed(lambda: sync(main))
+    memory = max(map(peak_memory_mib, sites))
+    print(f"export | import {piped_s:.1f} s, initial copy {copy_s:.1f} s ({piped_s / copy_s:.2f} times the rate), "
+          f"cycle {cycle_s:.1f} s, peak memory {memory:.0f} MiB")
+    assert group(main)["last_cycle_bytes"] < 11 * MIB and memory < 256
+    with attached(dr, "v", "--read-only") as disk:
+        for chunk in chunks:
+            assert disk.pread(MIB, chunk * MIB) == b"".join(
+                changes.get(chunk * MIB + at) or data[at:at + BLOCK] for at in range(0, MIB, BLOCK))
+
+
+def test_100_mbit_link_with_50_ms(sites):
+    main, dr = sites
+    rate, size = 100_000_000 // 8, 256 * MIB
+    route(main, "dr", dr, delay_s=0.025, bytes_per_s=rate)
+    main.ashlar("volume", "create", "v", "--size", size)
+    write(main, "v", (0, os.urandom(size)))
+    seconds = timed(lambda: initial_copy(main))
+    rtt_ms = main.ashlar("peer", "list")["peers"][0]["rtt_ms"]
+    print(f"{size / seconds / rate:.2f} of the link, with a round trip of {rtt_ms} ms")
+    assert size < group(main)["last_cycle_bytes"] < 1.01 * size

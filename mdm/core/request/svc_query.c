@@ -63,9 +63,12 @@ static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 			r->q, MDM_WARNING, "REBUILD_BLOCKED", s,
 			"rebuild of %u PGs is blocked: no device in another fault unit%s is "
 			"up and has free space; restore the lost devices, add devices, or "
-			"delete volumes",
+			"delete volumes%s",
 			p->stuck,
-			mdm_pool_is_stretched(pool) ? " at the site that lacks a replica" : "");
+			mdm_pool_is_stretched(pool) ? " at the site that lacks a replica" : "",
+			mdm_pool_is_stretched(pool)
+				? "; if the site is lost for good, see `ashlar pool set --sites none`"
+				: "");
 	if (p->no_extra)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "MAINTENANCE_BLOCKED", s,

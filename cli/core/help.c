@@ -113,7 +113,7 @@ static void one_noun(FILE *out, const struct cli_verb *verbs)
 
 void cli_help_all(FILE *out)
 {
-	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...] [--json] [--mdm HOST:PORT,...]\n\n",
+	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...] [--json] [--mdm HOST:PORT,...]\n",
 	      out);
 	for (size_t i = 0; cli_nouns[i]; i++) {
 		const char *title = cli_group_title(cli_nouns[i]);
@@ -122,8 +122,7 @@ void cli_help_all(FILE *out)
 			fprintf(out, "%s:\n", title);
 		one_noun(out, cli_nouns[i]);
 	}
-	fputs("\n"
-	      "SDS: data server. SDC: client host. MDM: metadata manager. `ashlar version` shows the version.\n"
+	fputs("SDS: data server. SDC: client host. MDM: metadata manager. `ashlar version` shows the version.\n"
 	      "Sizes are binary (16G = 16GB = 16GiB). Rates: 50MiB/s, 10Gbit. Durations: 90s, 1h30m, 7d.\n"
 	      "Exit codes: 0 success, 1 refused, 2 usage error, 3 no MDM leader or timeout, 4 internal error.\n"
 	      "`ashlar OBJECT VERB --help` shows options and an example; `ashlar help --all` lists every command.\n",

@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 import socket
 import subprocess
 import time
@@ -75,8 +76,15 @@ def command_of(cluster, name):
     return argv + ["--devices", os.path.join(node["dir"], "*.img")]
 
 
+def stop_reporter(node):
+    """Without it, only the heartbeat timeout detects the death of the SDS, as when its host fails."""
+    if process.send(node.get("reporter", {}), signal.SIGKILL):
+        process.wait_gone(node["reporter"], 10)
+
+
 def start_node(cluster, name):
     node = cluster.node(name)
+    stop_reporter(node)
     argv, prefix = command_of(cluster, name), netns.prefix(cluster, name)
     process.launch(node, argv, prefix)
     if node["kind"] == "sds":  # what ExecStopPost does under systemd

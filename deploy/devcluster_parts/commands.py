@@ -100,15 +100,9 @@ def up(args):
         + ("" if cluster.dir == os.path.abspath(default_dir()) else f" --dir {cluster.dir}") + ")\"")
 
 
-def stop_reporter(node):
-    """Without it, only the heartbeat timeout detects the death of the SDS, as when its host fails."""
-    if process.send(node.get("reporter", {}), signal.SIGKILL):
-        process.wait_gone(node["reporter"], 10)
-
-
 def end(cluster, keep_files):
     for n in cluster.nodes.values():
-        stop_reporter(n)
+        bringup.stop_reporter(n)
         for disk in n.get("disks", []):
             disks.well(disk)  # a process with I/O that never ends could not end either
     for kind in ("gateway", replication.KIND, targets.KIND, "sds", "mdm"):
@@ -186,7 +180,7 @@ def kill(args):
     cluster = Cluster(args.dir).load()
     chosen = names(cluster, args.names)
     for name in chosen if args.host else ():
-        stop_reporter(cluster.node(name))
+        bringup.stop_reporter(cluster.node(name))
     for name in chosen:  # all signals first: they shall die at one moment
         process.send(cluster.node(name), signal.SIGKILL)
     for name in chosen:

@@ -75,7 +75,7 @@ def test_a_start_that_fails_leaves_no_daemon_and_no_cluster(place):
     assert not daemons(place)
     p = up(place, *SMALL)  # what is left of the first one is not in the way
     assert p.returncode == 0, p.stderr
-    assert len(daemons(place)) == 3
+    assert len(daemons(place)) == 3 + 2  # each SDS has an exit reporter
     p = up(place, *SMALL)
     assert p.returncode == 1 and "already" in p.stderr and "down" in p.stderr, p.stderr
     for verb in ("kill", "pause", "stop", "start"):
@@ -115,7 +115,8 @@ def test_two_commands_at_once_forget_no_daemon(place):
         both = [subprocess.Popen([DEVCLUSTER, "start", "--dir", str(place), name], stderr=subprocess.PIPE) for name in ("sds1", "sds2")]
         assert [p.wait(60) for p in both] == [0, 0], [p.stderr.read() for p in both]
         listed = {int(line.split()[3]) for line in devcluster("ps", place).stdout.splitlines()[1:]}
-        assert listed == set(daemons(place))
+        nodes = json.loads((place / "cluster.json").read_text())["nodes"]
+        assert listed | {nodes[name]["reporter"]["pid"] for name in ("sds1", "sds2")} == set(daemons(place))
     assert devcluster("down", place).returncode == 0
     assert not daemons(place)
 
@@ -145,7 +146,7 @@ def test_a_cluster_in_namespaces_keeps_its_number(monkeypatch):
     monkeypatch.syspath_prepend(os.path.dirname(DEVCLUSTER))
     from devcluster_parts import bringup  # pylint: disable=import-outside-toplevel,import-error
     base = ports()[1]
-    wanted = types.SimpleNamespace(mdm=1, sds=2, reactors=1, gateway=False, targets=0)
+    wanted = types.SimpleNamespace(mdm=1, sds=2, reactors=1, gateway=False, targets=0, sdr=0)
     assert bringup.free_base_port(base, wanted) == base
     subprocess.run(["ip", "link", "add", f"ashbr{base}", "type", "bridge"], check=True)
     try:

@@ -90,7 +90,7 @@ Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_erro
 	Pb__Reply *reply;
 
 	delegation.source = (char *)r->peer;
-	delegation.follower = *r->follower;
+	delegation.follower = *r->follower != '\0';
 	if (r->user.has_ticket)
 		delegation.ticket = (ProtobufCBinaryData){sizeof(r->user.ticket), r->user.ticket};
 	if (r->user.has_ticket || req->r_case == PB__REQUEST__R_LOGIN)

@@ -34,11 +34,11 @@ struct api_param {
 #define API_STORES(...) api_store, API_PARAMS(__VA_ARGS__)
 #define API_FLAG(key, field)                                                                       \
 	{                                                                                          \
-		key, API_BOOL, .required = true, .stores = field                                   \
+		key, API_BOOL, .required = true, .stores = (field)                                 \
 	}
 #define API_IMPLIES(field, value)                                                                  \
 	{                                                                                          \
-		field, API_BOOL, .implied = value, .stores = field                                 \
+		field, API_BOOL, .implied = (value), .stores = (field)                             \
 	}
 #define API_PROFILE                                                                                \
 	{                                                                                          \
@@ -47,7 +47,7 @@ struct api_param {
 	}
 #define API_ACCELERATION(needed)                                                                   \
 	{                                                                                          \
-		"externalAccelerationType", API_CHOICE, .required = needed,                        \
+		"externalAccelerationType", API_CHOICE, .required = (needed),                      \
 							.choices = "None|Read|Write|ReadAndWrite", \
 							.stores = "externalAccelerationType"       \
 	}

@@ -256,13 +256,13 @@ bool api_set_thresholds(struct api_call *c)
 
 #define WRITE_HANDLING(needed)                                                                     \
 	{                                                                                          \
-		"rmcacheWriteHandlingMode", API_CHOICE, .required = needed,                        \
+		"rmcacheWriteHandlingMode", API_CHOICE, .required = (needed),                      \
 							.choices = "Passthrough|Cached",           \
 							.stores = "rmcacheWriteHandlingMode"       \
 	}
 #define COMPRESSION(needed)                                                                        \
 	{                                                                                          \
-		"compressionMethod", API_CHOICE, .required = needed, .choices = "None|Invalid",    \
+		"compressionMethod", API_CHOICE, .required = (needed), .choices = "None|Invalid",  \
 						 .only = "None|Invalid",                           \
 						 .stores = "compressionMethod"                     \
 	}
@@ -273,7 +273,7 @@ bool api_set_thresholds(struct api_call *c)
 	}
 #define OPTIONAL_FLAG(key)                                                                         \
 	{                                                                                          \
-		key, API_BOOL, .stores = key                                                       \
+		key, API_BOOL, .stores = (key)                                                     \
 	}
 
 static const struct api_param create_params[] = {

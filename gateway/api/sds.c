@@ -310,7 +310,7 @@ const struct api_param api_maintenance_params[] = {{"protected", .type = API_BOO
 
 #define DRL_MODE(needed)                                                                           \
 	{                                                                                          \
-		"drlMode", API_CHOICE, .required = needed, .choices = "Volatile|NonVolatile",      \
+		"drlMode", API_CHOICE, .required = (needed), .choices = "Volatile|NonVolatile",    \
 				       .stores = "drlMode"                                         \
 	}
 

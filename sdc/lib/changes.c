@@ -81,9 +81,9 @@ static void start_pieces(struct page *p)
 
 static void add_piece(struct page *p, uint64_t offset, uint64_t end)
 {
-	struct piece *last = p->count ? &p->pieces[p->count - 1] : NULL;
+	struct piece *last = &p->pieces[p->count ? p->count - 1 : 0];
 
-	if (last && last->offset + last->bytes == offset && last->bytes < PIECE_BYTES)
+	if (p->count && last->offset + last->bytes == offset && last->bytes < PIECE_BYTES)
 		last->bytes += end - offset;
 	else
 		p->pieces[p->count++] = (struct piece){p, offset, end - offset, {0}};

@@ -124,8 +124,8 @@ struct ash_error sdr_group_error(struct sdr_daemon *d, uint64_t uid);
 
 #define SDR_EACH_TASK(d, t)                                                                        \
 	ash_list_each(t##_node, &(d)->tasks)                                                       \
-		for (struct sdr_task *t = ash_container_of(t##_node, struct sdr_task, node); t;    \
-		     t = NULL)
+		for (struct sdr_task * (t) = ash_container_of(t##_node, struct sdr_task, node); t; \
+		     (t) = NULL)
 
 /* The caller of these holds the lock. */
 /* Starts a thread with a copy of @model. Return: it runs. */

@@ -14,8 +14,8 @@ GROUPS = {"ashlar_managers": "mdm", "ashlar_tie_breakers": "mdm", "ashlar_sds": 
 STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway", "sdr": "sdr",
               "snmp": "snmp"}
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
-             "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key", "snmpd_conf",
-             *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
+             "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
+             "snmpd_conf", *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device"]
 GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Gives the pool three replicas or two sites for a while. It then has less capacity, so the fault shares the name "drain"."""
+"""Gives the pool three replicas or two sites for a while. That reduces capacity, like the fault "drain"."""
 from engine import action
 
 SITES = {"east": ("1", "3"), "west": ("2", "4")}
@@ -44,7 +44,8 @@ def lose_site(soak):
     soak.ashlar("pool", "set", "pool1", "--sites", "east,west", refusals={"drain": "would be usable"})
     if not soak.query("pool", "show", "pool1")["sites"]:
         return
-    soak.wait("a replica at each site", lambda: is_settled(soak) and not soak.query("pool", "show", "pool1")["pending_pgs"])
+    soak.wait("a replica at each site",
+              lambda: is_settled(soak) and not soak.query("pool", "show", "pool1")["pending_pgs"])
     soak.down |= set(lost)
     soak.cluster.control("kill", *lost, "--host")
     soak.begin("sds", restart)

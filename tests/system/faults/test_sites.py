@@ -11,8 +11,9 @@ from lib.wait import goes_on, wait_until
 from lib.wan import Wan
 
 pytestmark = pytest.mark.full
-needs_namespaces = pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("nft") or not os.path.exists("/dev/net/tun"),
-                                      reason="sites in network namespaces need root, nftables and TAP devices")
+needs_namespaces = pytest.mark.skipif(
+    os.geteuid() != 0 or not shutil.which("nft") or not os.path.exists("/dev/net/tun"),
+    reason="sites in network namespaces need root, nftables and TAP devices")
 
 
 def pool(c):

@@ -279,7 +279,8 @@ def test_snapshots_taken_and_merged_after_the_backup(make_cluster):
 
 
 def is_protected(s):
-    return s.ashlar("snapshot", "show", "vault")["secure_until"] and "secure" in s.c.run("snapshot", "delete", "vault").stderr
+    until = s.ashlar("snapshot", "show", "vault")["secure_until"]
+    return until and "secure" in s.c.run("snapshot", "delete", "vault").stderr
 
 
 def protect(s):

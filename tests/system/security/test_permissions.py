@@ -22,7 +22,8 @@ CLIENT = "sdc_register open_volume target_heartbeat path_report"
 ALLOWED = {
     "hello ping enrol login who_am_i": CERTIFIED | {"anonymous"},
     "renew logout get_map": CERTIFIED,
-    "sds_register sds_exit heartbeat pg_report confirm device_check device_opened device_failed network_result": {"sds"},
+    "sds_register sds_exit heartbeat pg_report confirm device_check device_opened device_failed "
+    "network_result": {"sds"},
     "/target_node.* /publish /unpublish /target_move": FRONTEND,
     "sdc_register open_volume target_heartbeat": FRONTEND | {"sdc"},
     "path_report": FRONTEND | {"sds", "sdc"},

@@ -74,7 +74,7 @@ class Link:
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
 
-    def mend(self):
+    def restore(self):
         self.is_cut = False
 
 

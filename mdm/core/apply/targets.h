@@ -15,7 +15,7 @@ MDM_VERB(unpublish);
 /* apply_target.c */
 /* For a command that changes nodes or publications. */
 Pb__Targets *mdm_targets_edit(struct mdm_state *st);
-/* Maps both volumes of @pub to @sdc alone, and fences whoever had them. */
+/* Maps both volumes of @pub to @sdc alone, and fences the previous owner. */
 void mdm_publication_assign(struct mdm_state *st, Pb__Publication *pub, uint64_t sdc);
 /* Refuses the commands that would take a published volume or a node away from the MDM's control. */
 struct ash_error mdm_check_target_use(const struct mdm_state *st, const Pb__Command *cmd);

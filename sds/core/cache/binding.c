@@ -181,7 +181,7 @@ static void name_in_label(struct dc_tier *t)
 	sds_store_note_cache(t->cache->store, &t->name);
 }
 
-/* Tells whoever wants to reuse the SSD that it holds nothing of value. */
+/* Marks the SSD as unused, so that it can be reused. */
 static void unbound(struct dc_tier *t)
 {
 	t->binding = DC_UNBOUND;

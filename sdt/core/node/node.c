@@ -153,7 +153,7 @@ static struct sdt_unit *unit_new(struct sdt_node *node, uint64_t volume, struct 
 	return unit;
 }
 
-/* Both lists are sorted by volume. A volume that was published anew gets a new unit. */
+/* Both lists are sorted by volume. A republished volume gets a new unit. */
 static void merge_units(struct sdt_node *node, const Pb__Targets *view)
 {
 	struct ash_list *at = node->units.next;

@@ -79,7 +79,7 @@ def test_failover_promotion_failback_and_test(sites):
     changes = [(offset * 4096, os.urandom(4096)) for offset in random.Random(1).sample(range(2048, 3000), 600)]
     write(main, "a", *changes)
     for link in links + back:
-        link.mend()
+        link.restore()
     for c in sites:
         wait_group(c, state="conflict", error="replication failback g")
         assert "REPLICATION_CONFLICT" in reasons(c)
@@ -173,7 +173,7 @@ def test_transfer_resumes_after_a_cut_damage_and_a_takeover(make_cluster):
     wait_until("a warning", 20, lambda: "PEER_UNREACHABLE" in reasons(main))
     for link in links:
         link.damage_at = link.bytes + 8 * MIB
-        link.mend()
+        link.restore()
     wait_until("more to be sent", 30, lambda: sent() > 44 * MIB)
     active = next(d["name"] for d in dr.ashlar("replication", "daemons")["daemons"] if d["state"] == "active")
     dr.control("pause", active)

@@ -41,7 +41,7 @@ def strike(rng, sites, links):
             link.cut()
         time.sleep(rng.uniform(0.1, 4))
         for link in links:
-            link.mend()
+            link.restore()
         return
     active = [d["name"] for d in c.ashlar("replication", "daemons")["daemons"] if d["state"] == "active"]
     name = {"sdr": (active or ["sdr1"])[0], "sds": f"sds{rng.randint(1, 3)}", "mdm": c.leader() or "mdm1"}[kind]

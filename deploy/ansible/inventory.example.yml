@@ -30,3 +30,5 @@ all:
       hosts: {}
     ashlar_gateways:
       hosts: {host2: }
+    ashlar_targets:
+      hosts: {}

@@ -44,6 +44,20 @@ def test_sites_are_set_before_pools_are_created():
         assert sorted(o["fixed"]["site"] for o in before if o["noun"] == noun) == ["east", "north", "west"]
 
 
+def test_target_nodes_get_portals_and_an_identity():
+    inventory = example()
+    inventory["children"]["ashlar_targets"]["hosts"] = {"host1": None, "host2": None}
+    inventory["hosts"]["host2"].update(ashlar_iscsi_portals=[], ashlar_nvme_tcp_portals=["10.1.0.2", "[fd00::2]:4421"])
+    found = plan(inventory)
+    first, second = (found["hosts"][host]["services"][-1]["settings"] for host in ("host1", "host2"))
+    assert '--iscsi 10.0.0.1:3260 --nvme-tcp 10.0.0.1:4420"' in first
+    assert "--iscsi" not in second and "--nvme-tcp 10.1.0.2 --nvme-tcp [fd00::2]:4421" in second
+    guid, = (item["fixed"]["guid"] for item in found["objects"] if item["key"] == {"name": "host2-sdt"})
+    assert f"--guid {guid}" in second
+    inventory["hosts"]["host2"]["ashlar_nvme_tcp_portals"] = []
+    assert "at least one portal" in plan(inventory)["error"]
+
+
 @pytest.mark.parametrize("name, value, message", [
     ("ashlar_faultset", "rack1", "unknown variable"), ("ashlar_fault_set", "rack 1", "not a valid"),
     ("ashlar_address", "10.0.0.2", "appears twice"), ("ashlar_address", None, "not set"),
@@ -63,6 +77,7 @@ class Site:
         self.inventory["vars"]["ashlar_pools"]["pool1"]["pg_count"] = 64
         for host, name in zip(self.inventory["hosts"].values(), ("east", "west", "north")):
             host["ashlar_site"] = name
+        self.inventory["children"]["ashlar_targets"]["hosts"] = {"host2": None, "host3": None}
         shutil.copytree(PLAYBOOKS, self.shared / "ansible")
         (self.shared / "ashlar-packages").mkdir()
         for deb in debs:
@@ -107,7 +122,7 @@ def site(request, tmp_path):
         suite, directory = "trixie", ROOT / "build/debian13/packages"
         if "ASHLAR_TEST_PACKAGES" not in os.environ or not directory.exists():
             sh(f"{ROOT}/tests/compat/debian13 packages")
-    debs = [deb for role in ("common", "mdm", "sds", "gateway") for deb in directory.glob(f"ashlar-{role}_*.deb")]
+    debs = [deb for role in ("common", "mdm", "sds", "sdt", "gateway") for deb in directory.glob(f"ashlar-{role}_*.deb")]
     with contextlib.closing(containers.Network(tmp_path, containers.image(suite, debs))) as network:
         yield Site(network, debs)
 
@@ -132,6 +147,8 @@ def test_install_reboot_upgrade_and_expand(site):
     assert states.split() == ["installed"] * 2
     first.run("ashlar volume create v1 --size 64M; ashlar volume map v1 host1-nbd")
     first.run(f"systemctl enable --now ashlar-nbd@v1; {FIO} --end_fsync=1")
+    first.run("ashlar volume create v2 --size 64M; ashlar target publish v2 --protocol nvme-tcp --insecure "
+              "--initiator nqn.2026-01.com.example:host")
     again = site.play()
     assert changes(again) == {0}, again
 
@@ -161,6 +178,8 @@ def test_install_reboot_upgrade_and_expand(site):
     assert len(before) == 6 and not before & invocations()
     assert [device["used_bytes"] > 0 for device in site.ashlar("device list")["devices"]] == [True] * 4
     first.run(f"{FIO} --verify_only")
+    assert [node["state"] for node in site.ashlar("target list-nodes")["nodes"]] == ["up"] * 2
+    assert site.ashlar("target show v2")["state"] == "served"
     hosts[1].run("""python3 -c 'import urllib.request as u; u.urlopen("http://127.0.0.1:4443/healthz")'""")
 
     hosts[3].run("systemctl stop ashlar-sds; rm -r /var/lib/ashlar/sds")

@@ -10,12 +10,14 @@ Record = dict[str, Any]
 
 GROUPS = {"ashlar_managers": "mdm", "ashlar_tie_breakers": "mdm", "ashlar_sds": "sds",
           "ashlar_kernel_clients": "sdc", "ashlar_nbd_clients": "nbd", "ashlar_gateways": "gateway",
-          "ashlar_replicators": "sdr", "ashlar_snmp_agents": "snmp"}
+          "ashlar_replicators": "sdr", "ashlar_snmp_agents": "snmp", "ashlar_targets": "sdt"}
 STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway", "sdr": "sdr",
-              "snmp": "snmp"}
+              "snmp": "snmp", "sdt": "sdt"}
+CLIENTS = ("sdc", "nbd", "sdt")  # each is registered as an SDC
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
              "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
-             "snmpd_conf", *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
+             "snmpd_conf", "sdt_guid", "iscsi_portals", "nvme_tcp_portals",
+             *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device"]
 GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
 
@@ -43,7 +45,7 @@ class Host:
         return name
 
     def node_name(self, role: str) -> str:
-        return self.object_name(f"{role}_name", self.name + (f"-{role}" if role in ("nbd", "snmp") else ""))
+        return self.object_name(f"{role}_name", self.name + (f"-{role}" if role in ("nbd", "sdt", "snmp") else ""))
 
     def guid(self, role: str) -> str:
         derived = uuid.uuid5(GUID_NAMESPACE, f"{self.get('system')}/{self.node_name(role)}")
@@ -52,6 +54,18 @@ class Host:
     def endpoint(self, port: int) -> str:
         address = ipaddress.ip_address(str(self.get("address")))
         return f"[{address}]:{port}" if address.version == 6 else f"{address}:{port}"
+
+    def portal_flags(self) -> str:
+        flags = []
+        for option, port in (("iscsi", 3260), ("nvme-tcp", 4420)):
+            key = f"{option.replace('-', '_')}_portals"
+            portals = self.values[key] if key in self.values else [self.endpoint(port)]
+            if not isinstance(portals, list) or not all(re.fullmatch(r"[]\[\w.:=]+", str(p)) for p in portals):
+                raise ValueError(f"{self.name}: ashlar_{key} must be a list of IP[:PORT]")
+            flags += [f"--{option} {portal}" for portal in portals]
+        if not flags:
+            raise ValueError(f"{self.name}: a target node needs at least one portal")
+        return " ".join(flags)
 
     def devices(self) -> list[tuple[str, str]]:
         """Pairs of pool and path."""
@@ -87,6 +101,8 @@ def service(host: Host, role: str, mdms: str) -> Record:
         flags = f"--name {name} --listen {host.endpoint(7072)}"
     elif role == "sdr":
         flags = f"--name {name} --listen {host.endpoint(7611)}"
+    elif role == "sdt":
+        flags = f"--guid {host.guid(role)} {host.portal_flags()}"
     elif role in ("sdc", "nbd"):
         settings["ASHLAR_SDC_GUID"] = host.guid(role)
     elif (role == "gateway" and {"gateway_cert", "gateway_key"} & host.values.keys()
@@ -96,7 +112,7 @@ def service(host: Host, role: str, mdms: str) -> Record:
     if not isinstance(extra, str) or re.search(r'["\\]', extra):
         raise ValueError(f"{host.name}: ashlar_{role}_flags must be a string without double quotes or backslashes")
     settings[f"ASHLAR_{role.upper()}_FLAGS"] = " ".join(f"{flags} {extra}".split())
-    return {"role": role, "name": name, "kind": {"nbd": "sdc", "snmp": "gateway"}.get(role, role),
+    return {"role": role, "name": name, "kind": {"nbd": "sdc", "sdt": "sdc", "snmp": "gateway"}.get(role, role),
             "state_dir": f"/var/lib/ashlar/{STATE_DIRS[role]}",
             "settings": "".join(f'{key}="{value}"\n' for key, value in settings.items())}
 
@@ -110,7 +126,7 @@ def placement(host: Host) -> tuple[Record, Record]:
 def objects(host: Host) -> list[Record]:
     """`key` identifies an object, `fixed` must match an existing one, and `initial` applies only at creation."""
     found: list[Record] = [{"noun": "sdc", "key": {"name": host.node_name(role)}, "fixed": {"guid": host.guid(role)}}
-                           for role in host.roles if role in ("sdc", "nbd")]
+                           for role in host.roles if role in CLIENTS]
     site = {"site": host.object_name("site")} if "site" in host.values else {}
     if site and "mdm" in host.roles:
         found.append({"noun": "mdm", "key": {"name": host.node_name("mdm")}, "fixed": site})
@@ -161,7 +177,7 @@ def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Recor
     hosts = [Host(name, hostvars[name], [g for g in GROUPS if name in groups.get(g, [])]) for name in names]
     having = {role: [host for host in hosts if role in host.roles] for role in STATE_DIRS}
     require_unique("address", [str(host.get("address")) for host in hosts if {"mdm", "sds"} & set(host.roles)])
-    require_unique("GUID", [host.guid(role) for role in ("sdc", "nbd") for host in having[role]])
+    require_unique("GUID", [host.guid(role) for role in CLIENTS for host in having[role]])
     for role in having:
         require_unique(f"{role} name", [host.node_name(role) for host in having[role]])
     mdms = ",".join(host.endpoint(6611) for host in having["mdm"])
@@ -170,6 +186,7 @@ def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Recor
         "system": hosts[0].object_name("system"),
         "mdms": mdms,
         "fault_units": fault_units(having["sds"]),
+        "targets": [{"host": host.name, "name": host.node_name("sdt")} for host in having["sdt"]],
         "objects": sorted((o for host in hosts for o in objects(host)), key=lambda o: CREATION_ORDER.index(o["noun"])),
         "hosts": {host.name: {
             "roles": host.roles,

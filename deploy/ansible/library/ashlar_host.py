@@ -25,7 +25,7 @@ def platform_problems(roles: list[str]) -> Iterator[str]:
         yield "systemd is not running"
     if [int(part) for part in re.findall(r"\d+", platform.release())[:2]] < [5, 19]:
         yield f"Linux {platform.release()} is older than 5.19"
-    if {"sds", "nbd"} & set(roles):
+    if {"sds", "nbd", "sdt"} & set(roles):
         ring = ctypes.CDLL(None).syscall(SYS_IO_URING_SETUP, 1, ctypes.create_string_buffer(120))
         if ring < 0:
             yield "io_uring is unavailable; check the sysctl kernel.io_uring_disabled"

@@ -33,7 +33,7 @@
       no_log: true
 
 - name: Start the daemons
-  ansible.builtin.systemd: {name: "ashlar-{{ item }}", state: started, enabled: true, no_block: "{{ item == 'sdc' }}"}
+  ansible.builtin.systemd: {name: "ashlar-{{ item }}", state: started, enabled: true, no_block: "{{ item in ('sdc', 'sdt') }}"}
   loop: "{{ node.roles | reject('==', 'nbd') | list }}"
 
 - name: Configure the cluster
@@ -71,6 +71,17 @@
       ashlar_objects:
         objects: "{{ plan.objects }}"
         aliases: "{{ device_aliases }}"
+
+    - name: List the target nodes
+      ansible.builtin.command: ashlar target list-nodes --json
+      register: target_nodes
+      changed_when: false
+      when: plan.targets | length > 0
+
+    - name: Add target nodes
+      ansible.builtin.command: ashlar target add-node {{ item }}
+      loop: "{{ plan.targets | map(attribute='name') | list }}"
+      when: item not in (target_nodes.stdout | from_json).nodes | map(attribute='name')
 
     - name: Wait for a healthy cluster
       ansible.builtin.command: ashlar wait healthy --timeout {{ wait_timeout }}

@@ -39,6 +39,12 @@
       changed_when: features.rc == 0 and (features.stdout | from_json).added | length > 0
       when: ashlar_enable_features | default(true) | bool
 
+    - name: Restart the target nodes, one at a time
+      ansible.builtin.include_tasks: restart_target.yml
+      loop: "{{ plan.targets }}"
+      loop_control: {loop_var: target, label: "{{ target.name }}"}
+      when: "'sdt' in hostvars[target.host].host_state.outdated"
+
 - name: Restart agents and gateways
   ansible.builtin.command: systemctl try-restart ashlar-{{ item }}
   loop: [sdc, sdr, snmp, gateway]

@@ -18,10 +18,10 @@ Pb__Publication *mdm_publication(const struct mdm_state *st, uint64_t volume);
 /* The same, but @volume may also be the publication's reservation volume. */
 Pb__Publication *mdm_publication_using(const struct mdm_state *st, uint64_t volume);
 
-/* Reservation volumes belong to a volume; other hidden volumes to a temporary SDC. */
+/* Reservation volumes belong to a volume; other hidden ones to an SDC or replication group. */
 static inline bool mdm_holds_reservations(const struct mdm_state *st, const Pb__Volume *vol)
 {
-	return vol->owner && !mdm_sdc(st, vol->owner);
+	return vol->owner && mdm_volume(st, vol->owner);
 }
 
 const char *mdm_protocol_name(Pb__TargetProtocol protocol);

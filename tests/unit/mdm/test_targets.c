@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: MIT
+/* Publications, their reservation volumes, and changes of their owner. */
+#include "desk.h"
+#include "mdm/core/apply/targets.h"
+
+static struct desk d;
+static uint64_t volume, nodes[2];
+
+static void add_node(uint64_t sdc)
+{
+	COMMAND(add, c, TargetNode, TARGET_NODE, CMD_TARGET_NODE, target_node);
+	COMMAND(report, state, TargetState, TARGET_STATE, CMD_TARGET_STATE, target_state);
+	Pb__TargetNode node = PB__TARGET_NODE__INIT;
+	Pb__Portal portal = PB__PORTAL__INIT;
+
+	c.sdc = node.sdc = sdc;
+	must(&d.c, &add);
+	portal.protocol = PB__TARGET_PROTOCOL__TARGET_ISCSI;
+	node.up = true;
+	node.portals = (Pb__Portal *[]){&portal};
+	node.n_portals = state.n_nodes = 1;
+	state.nodes = (Pb__TargetNode *[]){&node};
+	must(&d.c, &report);
+}
+
+/* v1 is published, and nodes[0] owns it. */
+static int set_up(void **state)
+{
+	COMMAND(cmd, c, Publish, PUBLISH, CMD_PUBLISH, publish);
+	Pb__Initiator initiator = PB__INITIATOR__INIT;
+
+	desk_cluster(&d, 3);
+	for (unsigned i = 0; i < 2; i++) {
+		assert_int_equal(add_sdc(&d.c, i ? "sdt2" : "sdt1", 80 + i), 0);
+		nodes[i] = d.c.res.id;
+		add_node(nodes[i]);
+	}
+	assert_int_equal(add_volume(&d.c, "v1", d.c.pool, 8 << 20, true), 0);
+	c.volume = volume = d.c.res.id;
+	c.protocol = PB__TARGET_PROTOCOL__TARGET_ISCSI;
+	initiator.name = (char *)"iqn.2026-01.com.example:host";
+	c.initiators = (Pb__Initiator *[]){&initiator};
+	c.n_initiators = 1;
+	must(&d.c, &cmd);
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	desk_close(&d);
+	return 0;
+}
+
+static void hand_over(uint64_t generation, uint64_t sdc)
+{
+	COMMAND(cmd, c, TargetState, TARGET_STATE, CMD_TARGET_STATE, target_state);
+	Pb__OwnerChange change = PB__OWNER_CHANGE__INIT;
+
+	change.volume = volume;
+	change.generation = generation;
+	change.sdc = sdc;
+	c.changes = (Pb__OwnerChange *[]){&change};
+	c.n_changes = 1;
+	must(&d.c, &cmd);
+}
+
+static void both_volumes_move_and_a_stale_decision_is_ignored(void **state)
+{
+	const Pb__Publication *pub = mdm_publication(d.c.st, volume);
+	uint64_t generation = pub->generation;
+
+	assert_int_equal(pub->owner, nodes[0]);
+	hand_over(generation, nodes[1]);
+	hand_over(generation, nodes[0]);
+	for (unsigned i = 0; i < 2; i++) {
+		assert_int_equal(!!mdm_find_mapping(d.c.st, volume, nodes[i]), i);
+		assert_int_equal(!!mdm_find_mapping(d.c.st, pub->reservations, nodes[i]), i);
+	}
+}
+
+static void only_orphan_reservation_volumes_are_swept(void **state)
+{
+	const uint64_t replication_group = 1000;
+	uint64_t ids[3];
+
+	for (unsigned i = 0; i < 3; i++) {
+		assert_int_equal(
+			add_volume(&d.c, (char[]){(char)('a' + i), 0}, d.c.pool, 1 << 20, true), 0);
+		ids[i] = d.c.res.id;
+	}
+	mdm_volume(d.c.st, ids[1])->owner = ids[0];
+	mdm_volume(d.c.st, ids[2])->owner = replication_group;
+	hand_over(0, 0);
+	assert_non_null(mdm_volume(d.c.st, mdm_publication(d.c.st, volume)->reservations));
+	assert_null(mdm_volume(d.c.st, ids[1]));
+	assert_non_null(mdm_volume(d.c.st, ids[2]));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(both_volumes_move_and_a_stale_decision_is_ignored),
+		TEST(only_orphan_reservation_volumes_are_swept),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -3,14 +3,17 @@ include(GNUInstallDirs)
 ashlar_dependency(MICROHTTPD libmicrohttpd)
 ashlar_dependency(SODIUM libsodium)
 
+# What ashlar-gateway shares with ashlar-snmp.
+ashlar_library(ashlar_gateway_base daemon.c cluster/cache.c cluster/link.c cluster/view.c)
+target_link_libraries(ashlar_gateway_base PUBLIC ashlar_mgmt ashlar_map Threads::Threads)
+
 ashlar_folder_sources(api api)
 ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c request.c ${api}
-  cluster/cache.c cluster/link.c cluster/view.c
   http/certificate.c http/files.c http/metrics.c http/overview.c http/routes.c http/server.c http/session.c)
 ashlar_folder_sources(native_sources native)
 target_sources(ashlar-gateway PRIVATE recall.c ${native_sources})
-target_link_libraries(ashlar-gateway PRIVATE m ashlar_mgmt ashlar_map PkgConfig::JANSSON PkgConfig::MICROHTTPD
-  PkgConfig::SODIUM Threads::Threads)
+target_link_libraries(ashlar-gateway PRIVATE m ashlar_gateway_base PkgConfig::JANSSON PkgConfig::MICROHTTPD
+  PkgConfig::SODIUM)
 target_compile_definitions(ashlar-gateway PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 
 set(catalog ${CMAKE_CURRENT_SOURCE_DIR}/api/catalog.json)

@@ -2,17 +2,14 @@
 /* ashlar-gateway */
 #include <libgen.h>
 #include <limits.h>
-#include <signal.h>
 #include <sodium.h>
 #include <string.h>
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "common/base/options.h"
-#include "common/base/units.h"
-#include "common/io/host/notify.h"
 #include "gateway/api/api.h"
 #include "gateway/credentials.h"
+#include "gateway/daemon.h"
 #include "gateway/http/server.h"
 #include "gateway/native/watch.h"
 
@@ -51,35 +48,6 @@ static const struct ash_program gateway_program = {
 	"Serves the ScaleIO REST API, Prometheus metrics and the console.\n",
 	NULL, .options = options};
 
-static struct ash_conf conf;
-
-static const char *setting(const char *name)
-{
-	return ash_conf_get(&conf, name, NULL);
-}
-
-static struct ash_error parse_flags(int argc, char **argv)
-{
-	struct ash_error err = ash_options_read(&gateway_program, argc, argv, &conf);
-
-	if (ash_failed(&err))
-		return ash_error_make(ASH_E_USAGE, "%s; see 'ashlar-gateway --help'", err.message);
-	if (setting("role") && !setting("set-user"))
-		return ash_error_make(ASH_E_USAGE, "--role needs --set-user");
-	return ash_error_ok();
-}
-
-static struct ash_error parse_seconds(const char *name, uint64_t *ret_seconds)
-{
-	struct ash_quantity q;
-
-	if (ash_quantity_parse(setting(name), ASH_UNIT_SECONDS, &q) || !q.value || q.value > 86400)
-		return ash_error_make(ASH_E_USAGE, "--%s %s: expected a time from 1s to 24h", name,
-				      setting(name));
-	*ret_seconds = q.value;
-	return ash_error_ok();
-}
-
 /* Relative to the program, so that it works in a build tree and under any prefix. */
 static const char *default_console_dir(void)
 {
@@ -106,17 +74,18 @@ static bool parse_proxies(const char *list, struct gateway *gw)
 
 static struct ash_error configure(struct gateway *gw, struct gw_server_opts *opts)
 {
-	const char *version = setting("api-version");
+	const char *version = gw_daemon_setting("api-version");
 	struct ash_error err;
 
-	opts->cert_path = setting("tls-cert");
-	opts->key_path = setting("tls-key");
+	opts->cert_path = gw_daemon_setting("tls-cert");
+	opts->key_path = gw_daemon_setting("tls-key");
 	gw->tls = opts->cert_path;
 	gw->api_version = version;
-	gw->console_dir = setting("console-dir") ? setting("console-dir") : default_console_dir();
-	if (ash_endpoint_parse(setting("listen"), DEFAULT_PORT, &opts->listen, &err))
+	gw->console_dir = gw_daemon_setting("console-dir") ? gw_daemon_setting("console-dir")
+							   : default_console_dir();
+	if (ash_endpoint_parse(gw_daemon_setting("listen"), DEFAULT_PORT, &opts->listen, &err))
 		return ash_error_make(ASH_E_USAGE, "--listen: %s", err.message);
-	if (!parse_proxies(setting("trusted-proxy"), gw))
+	if (!parse_proxies(gw_daemon_setting("trusted-proxy"), gw))
 		return ash_error_make(
 			ASH_E_USAGE,
 			"--trusted-proxy takes up to %d IP addresses, separated by commas",
@@ -130,12 +99,26 @@ static struct ash_error configure(struct gateway *gw, struct gw_server_opts *opt
 			"plain HTTP is allowed on loopback only; use --tls-cert and --tls-key");
 	if (strcmp(version, "2.5") && strcmp(version, "3.6") && strcmp(version, "4.5"))
 		return ash_error_make(ASH_E_USAGE, "--api-version must be 2.5, 3.6 or 4.5");
-	err = parse_seconds("token-lifetime", &gw->token_lifetime_s);
-	return ash_failed(&err) ? err : parse_seconds("request-timeout", &opts->request_timeout_s);
+	err = gw_daemon_seconds("token-lifetime", 24, &gw->token_lifetime_s);
+	return ash_failed(&err)
+		       ? err
+		       : gw_daemon_seconds("request-timeout", 24, &opts->request_timeout_s);
 }
 
-static struct ash_error serve_until(struct gateway *gw, const struct gw_server_opts *opts,
-				    const sigset_t *stop)
+struct running {
+	struct gw_server *server;
+	struct gw_auth *auth;
+};
+
+static void tick(void *arg)
+{
+	const struct running *running = arg;
+
+	gw_server_tick(running->server);
+	gw_auth_tick(running->auth);
+}
+
+static struct ash_error serve_http(struct gateway *gw, const struct gw_server_opts *opts)
 {
 	struct ash_error err;
 	struct gw_server *server = gw_server_start(gw, opts, &err);
@@ -145,12 +128,7 @@ static struct ash_error serve_until(struct gateway *gw, const struct gw_server_o
 		return err;
 	ash_log(ASH_LOG_NOTICE, "event=gateway_ready url=%s://%s", gw->tls ? "https" : "http",
 		ash_endpoint_text(&opts->listen, address, sizeof(address)));
-	ash_notify("READY=1");
-	while (sigtimedwait(stop, NULL, &(struct timespec){.tv_sec = 1}) < 0) {
-		gw_server_tick(server);
-		gw_auth_tick(gw->auth);
-	}
-	ash_notify("STOPPING=1");
+	gw_daemon_serve(1, tick, &(struct running){server, gw->auth});
 	gw_server_stop(server);
 	return ash_error_ok();
 }
@@ -161,25 +139,21 @@ static struct ash_error serve(void)
 			     .recall.lock = PTHREAD_MUTEX_INITIALIZER};
 	struct gw_server_opts opts = {0};
 	struct ash_error err = configure(&gw, &opts);
-	const char *users = setting("credentials");
-	sigset_t stop;
+	const char *users = gw_daemon_setting("credentials");
 
 	gw.auth = ash_failed(&err) ? NULL
 				   : gw_auth_new(users, !strcmp(users, DEFAULT_CREDENTIALS), &err);
 	if (!gw.auth)
 		return err;
-	signal(SIGPIPE, SIG_IGN);
-	sigemptyset(&stop);
-	sigaddset(&stop, SIGINT);
-	sigaddset(&stop, SIGTERM);
-	pthread_sigmask(SIG_BLOCK, &stop, NULL);
+	gw_daemon_block_signals();
 	sem_init(&gw.workers, 0, WORKERS);
 	sem_init(&gw.monitors, 0, MONITORS);
 	gw_api_init();
-	gw.cache.link = gw_link_start(setting("mdm"), setting("state-dir"), &err);
+	gw.cache.link =
+		gw_link_start(gw_daemon_setting("mdm"), gw_daemon_setting("state-dir"), &err);
 	if (gw.cache.link) {
-		gw.watch = gw_watch_start(&gw.cache, setting("state-dir"));
-		err = gw.watch ? serve_until(&gw, &opts, &stop)
+		gw.watch = gw_watch_start(&gw.cache, gw_daemon_setting("state-dir"));
+		err = gw.watch ? serve_http(&gw, &opts)
 			       : ash_error_make(ASH_E_INTERNAL, "cannot start a thread");
 		if (gw.watch)
 			gw_watch_stop(gw.watch);
@@ -199,20 +173,22 @@ static struct ash_error set_user(void)
 	if (!password)
 		return ash_error_make(ASH_E_USAGE, "no password on standard input");
 	password[strcspn(password, "\r\n")] = '\0';
-	return gw_credentials_set_user(setting("credentials"), setting("set-user"), setting("role"),
+	return gw_credentials_set_user(gw_daemon_setting("credentials"),
+				       gw_daemon_setting("set-user"), gw_daemon_setting("role"),
 				       password);
 }
 
 static struct ash_error run(void)
 {
-	if (ash_options_inform(&gateway_program, &conf))
-		return ash_error_ok();
+	if (gw_daemon_setting("role") && !gw_daemon_setting("set-user"))
+		return ash_error_make(ASH_E_USAGE, "--role needs --set-user");
 	if (sodium_init() < 0)
 		return ash_error_make(ASH_E_INTERNAL, "cannot initialize libsodium");
-	if (setting("set-user"))
+	if (gw_daemon_setting("set-user"))
 		return set_user();
-	if (setting("remove-user"))
-		return gw_credentials_remove_user(setting("credentials"), setting("remove-user"));
+	if (gw_daemon_setting("remove-user"))
+		return gw_credentials_remove_user(gw_daemon_setting("credentials"),
+						  gw_daemon_setting("remove-user"));
 	return serve();
 }
 
@@ -224,14 +200,6 @@ static void *json_allocate(size_t bytes)
 
 int main(int argc, char **argv)
 {
-	struct ash_error err;
-
-	ash_log_init("ashlar-gateway");
-	err = parse_flags(argc, argv);
 	json_set_alloc_funcs(json_allocate, free);
-	if (!ash_failed(&err))
-		err = run();
-	if (ash_failed(&err))
-		fprintf(stderr, "ashlar-gateway: %s\n", err.message);
-	return ash_code_exit(err.code);
+	return gw_daemon_main(&gateway_program, argc, argv, run);
 }

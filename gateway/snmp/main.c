@@ -1,12 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar-snmp */
-#include <signal.h>
-#include <stdio.h>
-
-#include "common/base/log.h"
-#include "common/base/options.h"
-#include "common/base/units.h"
-#include "common/io/host/notify.h"
+#include "gateway/daemon.h"
 #include "gateway/snmp/agent.h"
 
 static const struct ash_option options[] = {
@@ -25,49 +19,37 @@ static const struct ash_program program = {
 	"Serves ASHLAR-MIB and sends its traps, as an AgentX subagent of snmpd.\n",
 	NULL, .options = options};
 
-static struct ash_conf conf;
-
-static const char *setting(const char *name)
+static void turn(void *watch)
 {
-	return ash_conf_get(&conf, name, NULL);
+	snmp_agent_turn(watch);
 }
 
-static struct ash_error serve_until(struct gw_link *link, unsigned interval_s, const sigset_t *stop)
+static struct ash_error serve(struct gw_link *link, unsigned interval_s)
 {
 	struct snmp_watch *watch = snmp_watch_start(link, interval_s);
 
 	if (!watch)
 		return ash_error_make(ASH_E_INTERNAL, "cannot start the polling thread");
-	ash_notify("READY=1");
-	while (sigtimedwait(stop, NULL, &(struct timespec){0}) < 0)
-		snmp_agent_turn(watch);
-	ash_notify("STOPPING=1");
+	gw_daemon_serve(0, turn, watch);
 	snmp_watch_stop(watch);
 	return ash_error_ok();
 }
 
-static struct ash_error serve(void)
+static struct ash_error run(void)
 {
-	struct ash_quantity interval;
-	struct ash_error err;
+	uint64_t interval_s = 0;
+	struct ash_error err = gw_daemon_seconds("interval", 1, &interval_s);
 	struct gw_link *link;
-	sigset_t stop;
 
-	if (ash_quantity_parse(setting("interval"), ASH_UNIT_SECONDS, &interval) ||
-	    !interval.value || interval.value > 3600)
-		return ash_error_make(ASH_E_USAGE, "--interval %s: expected a time from 1s to 1h",
-				      setting("interval"));
-	signal(SIGPIPE, SIG_IGN);
-	sigemptyset(&stop);
-	sigaddset(&stop, SIGINT);
-	sigaddset(&stop, SIGTERM);
-	pthread_sigmask(SIG_BLOCK, &stop, NULL);
-	err = snmp_agent_start(setting("agentx"), setting("oid"));
 	if (ash_failed(&err))
 		return err;
-	link = gw_link_start(setting("mdm"), setting("state-dir"), &err);
+	gw_daemon_block_signals();
+	err = snmp_agent_start(gw_daemon_setting("agentx"), gw_daemon_setting("oid"));
+	if (ash_failed(&err))
+		return err;
+	link = gw_link_start(gw_daemon_setting("mdm"), gw_daemon_setting("state-dir"), &err);
 	if (link) {
-		err = serve_until(link, (unsigned)interval.value, &stop);
+		err = serve(link, (unsigned)interval_s);
 		gw_link_stop(link);
 	}
 	snmp_agent_stop();
@@ -76,16 +58,5 @@ static struct ash_error serve(void)
 
 int main(int argc, char **argv)
 {
-	struct ash_error err;
-
-	ash_log_init("ashlar-snmp");
-	err = ash_options_read(&program, argc, argv, &conf);
-	if (ash_failed(&err))
-		err = ash_error_make(ASH_E_USAGE, "%s; see 'ashlar-snmp --help'", err.message);
-	else if (!ash_options_inform(&program, &conf))
-		err = serve();
-	if (ash_failed(&err))
-		fprintf(stderr, "ashlar-snmp: %s\n", err.message);
-	ash_conf_done(&conf);
-	return ash_code_exit(err.code);
+	return gw_daemon_main(&program, argc, argv, run);
 }

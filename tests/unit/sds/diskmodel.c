@@ -2,78 +2,31 @@
 #include "tests/unit/sds/diskmodel.h"
 
 #include <limits.h>
-#include <math.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/crc.h"
 
-#define TRACK_BYTES 1250000u
-#define REVOLUTION_NS 8333333u
-#define SEEK_MIN_NS 700000.0
-#define SEEK_MAX_NS 15500000.0
-#define TURNAROUND_NS 100000u
-#define STARVED_NS 500000000u
 #define SSD_REQUEST_NS 10000u
 #define PULSE_NS 20000000u
 #define EQUAL_NS (20 * DISKMODEL_SECOND)
 
 /* ------------------------------------------------------------ timing */
 
-static uint64_t passing_ns(uint64_t bytes)
-{
-	return bytes * REVOLUTION_NS / TRACK_BYTES;
-}
-
-static uint64_t access_ns(const struct diskmodel *m, const struct ash_disk_op *op)
-{
-	/* A request that answers a completion comes too late for the next sector. */
-	uint64_t seek = op->submitted_ns == m->world.now_ns ? TURNAROUND_NS : 0;
-	uint64_t offset = op->offset, angle;
-
-	if (offset == m->head && !seek)
-		return 0;
-	if (offset / TRACK_BYTES != m->head / TRACK_BYTES) {
-		double stroke = fabs((double)offset - (double)m->head) / (double)m->disk.bytes;
-
-		seek = (uint64_t)(SEEK_MIN_NS + (SEEK_MAX_NS - SEEK_MIN_NS) * sqrt(stroke));
-	}
-	angle = (m->world.now_ns + seek) % REVOLUTION_NS;
-	return seek + (passing_ns(offset % TRACK_BYTES) + REVOLUTION_NS - angle) % REVOLUTION_NS;
-}
-
-static unsigned nearest(const struct diskmodel *m)
-{
-	uint64_t best_ns = UINT64_MAX;
-	unsigned best = 0;
-
-	if (m->world.now_ns >= m->queue[0]->submitted_ns + STARVED_NS)
-		return 0;
-	for (unsigned i = 0; i < m->queued && i < m->window; i++) {
-		uint64_t ns = access_ns(m, m->queue[i]);
-
-		if (ns < best_ns) {
-			best_ns = ns;
-			best = i;
-		}
-	}
-	return best;
-}
-
 static void start_next(struct diskmodel *m)
 {
-	unsigned at = m->disk.rotational ? nearest(m) : 0;
+	uint64_t now = m->world.now_ns;
+	unsigned reordered = m->disk.rotational ? MIN(m->queued, m->window) : 1;
+	unsigned at = spindle_nearest(&m->spindle, m->queue, reordered, now);
 	struct ash_disk_op *op = m->queue[at];
 	uint64_t bytes = op->kind <= ASH_DISK_WRITE ? op->bytes : 0;
 
 	for (m->queued--; at < m->queued; at++)
 		m->queue[at] = m->queue[at + 1];
 	m->active = op;
-	m->active_end_ns =
-		m->world.now_ns + (m->disk.rotational ? access_ns(m, op) + passing_ns(bytes)
-						      : SSD_REQUEST_NS + bytes / 2);
-	m->head = op->offset + bytes;
+	m->active_end_ns = now + (m->disk.rotational ? spindle_serve(&m->spindle, op, now)
+						     : SSD_REQUEST_NS + bytes / 2);
 }
 
 /* ------------------------------------------------------------ contents */
@@ -219,6 +172,7 @@ void diskmodel_init(struct diskmodel *m, uint64_t bytes, bool rotational, uint64
 				    .rotational = rotational,
 				    .write_back = !rotational,
 				    .discards = !rotational};
+	m->spindle = (struct spindle){.profile = &spindle_7200, .bytes = bytes};
 	simworld_init(&m->world, 1);
 	ash_list_init(&m->retired);
 	m->pulse_ns = m->world.now_ns;

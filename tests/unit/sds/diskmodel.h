@@ -15,6 +15,7 @@
 #include "sds/core/cache/cache.h"
 #include "sds/core/store/store_int.h"
 #include "tests/unit/sds/simdisk.h"
+#include "tests/unit/sds/spindle.h"
 #include "tests/unit/sds/ssdmodel.h"
 
 #define DISKMODEL_QUEUE 512u
@@ -37,7 +38,8 @@ struct diskmodel {
 	uint8_t *metadata;
 	struct ash_disk_op *queue[DISKMODEL_QUEUE], *active;
 	unsigned queued, window;
-	uint64_t head, active_end_ns, pulse_ns;
+	struct spindle spindle;
+	uint64_t active_end_ns, pulse_ns;
 	uint64_t next_block; /* of sequential loads */
 	struct diskmodel_counts counts;
 	uint32_t mark;

@@ -15,9 +15,11 @@ endif()
 if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   ashlar_folder_sources(sources cluster load admin faults checks)
   list(FILTER sources EXCLUDE REGEX /checks/history.c$)
-  ashlar_program(ashlar-sim main.c run.c ${sources})
-  target_link_libraries(ashlar-sim PRIVATE
+  ashlar_library(ashlar_simcluster ${sources})
+  target_link_libraries(ashlar_simcluster PUBLIC
     ashlar_simworld ashlar_mdm_core ashlar_sds_core ashlar_sdc_core ashlar_map ashlar_proto)
+  ashlar_program(ashlar-sim main.c run.c)
+  target_link_libraries(ashlar-sim PRIVATE ashlar_simcluster)
 
   # sim_test(NAME label seconds arguments...)
   function(sim_test name label seconds)

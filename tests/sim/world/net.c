@@ -65,6 +65,16 @@ struct packet *sim_packet_new(uint32_t payload)
 	return k;
 }
 
+void sim_copy_data(const struct sim_fabric *f, const struct packet *k, uint8_t *to,
+		   const uint8_t *from)
+{
+	if (!f->sampled || !k->crcs)
+		memcpy(to, from, k->data_bytes);
+	else
+		for (uint32_t at = 0; at < k->data_bytes; at += ASH_BLOCK_BYTES)
+			to[at] = from[at];
+}
+
 void sim_drop_packets(struct sim_conn *c)
 {
 	struct packet *k;
@@ -244,7 +254,7 @@ static void place(struct sim_conn *c, struct ash_msg *m, const struct packet *k,
 	m->crc = k->crcs ? crc : NULL;
 	if (k->crcs)
 		memcpy(crc, k->payload, k->crcs * 4);
-	memcpy(data, k->payload + k->crcs * 4, k->data_bytes);
+	sim_copy_data(c->f, k, data, k->payload + k->crcs * 4);
 }
 
 /* Puts the payload where the core wants it. False: no buffer now. */

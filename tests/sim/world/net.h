@@ -23,6 +23,7 @@
  * sender has closed the connection since. */
 struct sim_link {
 	uint64_t down_until, rdma_down_until, small_mtu_until;
+	uint64_t out_until, in_until; /* busy transmitting; only with sim_fabric.bytes_per_s */
 };
 
 /* What connects all hosts. */
@@ -43,6 +44,9 @@ struct sim_fabric {
 	struct sim_link link[SIM_HOSTS_MAX][SIM_NETWORKS];
 	bool has_rdma[SIM_HOSTS_MAX];
 	bool canary_queue; /* a client's failover changes its queue number */
+	/* For benchmarks. */
+	uint64_t bytes_per_s; /* of each link in each direction; 0: connections do not compete */
+	bool sampled;	      /* of checksummed data only the first byte of each 4 KiB is copied */
 };
 
 void sim_fabric_init(struct sim_fabric *fabric, struct sim_world *w);

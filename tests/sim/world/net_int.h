@@ -50,6 +50,8 @@ struct sim_net {
 	void *slabs;
 };
 
+void sim_copy_data(const struct sim_fabric *f, const struct packet *k, uint8_t *to,
+		   const uint8_t *from);
 struct packet *sim_packet_new(uint32_t payload);
 void sim_drop_packets(struct sim_conn *c);
 struct sim_conn *sim_conn_new(struct sim_fabric *f, struct sim_proc *p, const struct sim_host *to);

@@ -7,6 +7,8 @@
 
 #include "tests/sim/world/net_int.h"
 
+#define FRAME_BYTES 1400U
+
 /* ------------------------------------------------------------ sending */
 
 static struct packet *encode(struct sim_conn *c, const struct ash_msg *m)
@@ -33,14 +35,36 @@ static struct packet *encode(struct sim_conn *c, const struct ash_msg *m)
 	if (crcs)
 		memcpy(k->payload, m->crc, crcs * 4);
 	if (data_bytes)
-		memcpy(k->payload + crcs * 4, m->data, data_bytes);
+		sim_copy_data(c->f, k, k->payload + crcs * 4, m->data);
 	return k;
+}
+
+static uint64_t occupy(uint64_t *until, uint64_t from, uint64_t ns)
+{
+	*until = (*until > from ? *until : from) + ns;
+	return *until;
+}
+
+/* Messages queue at both links. Those of one frame slip between the frames of the others. */
+static uint64_t transfer_ns(const struct sim_conn *c, uint32_t bytes)
+{
+	struct sim_fabric *f = c->f;
+	uint64_t ns, sent;
+
+	if (!f->bytes_per_s)
+		return bytes; /* about 1 GB/s */
+	ns = bytes * SIM_S / f->bytes_per_s;
+	if (bytes <= FRAME_BYTES)
+		return ns;
+	sent = occupy(&f->link[c->from->index][c->network].out_until, f->w->now, ns);
+	ns = occupy(&f->link[c->to->index][c->network].in_until, f->w->now, ns);
+	return (ns > sent ? ns : sent) - f->w->now;
 }
 
 uint64_t sim_travel_ns(struct sim_conn *c, uint32_t bytes)
 {
 	struct sim_fabric *f = c->f;
-	uint64_t ns = sim_latency(f->w, f->latency_ns) + bytes; /* about 1 GB/s */
+	uint64_t ns = sim_latency(f->w, f->latency_ns) + transfer_ns(c, bytes);
 
 	if (f->slow_until[c->from->index] > f->w->now || f->slow_until[c->to->index] > f->w->now)
 		ns += sim_below(f->w, 20 * SIM_MS);
@@ -87,7 +111,7 @@ static uint64_t blocked_until(const struct sim_conn *c, uint32_t bytes)
 			until = link->down_until;
 		if (c->c.transport == ASH_TRANSPORT_RDMA && link->rdma_down_until > until)
 			until = link->rdma_down_until;
-		if (bytes > 1400 && link->small_mtu_until > until)
+		if (bytes > FRAME_BYTES && link->small_mtu_until > until)
 			until = link->small_mtu_until;
 	}
 	return until;

@@ -1,0 +1,410 @@
+// SPDX-License-Identifier: MIT
+/* Sets the modelled cluster up with an operator's commands, and fills its volumes. */
+#include "tests/bench/cluster/cluster.h"
+
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "common/base/gate.h"
+#include "mdm/core/state/state.h"
+
+/* Host numbers; the MDM has 1 and the operator 30. */
+#define FIRST_CLIENT_HOST 2U
+#define FIRST_SERVER_HOST (FIRST_CLIENT_HOST + MODEL_CLIENTS)
+#define LINK_LATENCY_NS (50 * SIM_US)
+#define SETUP_STEP_NS (600 * SIM_S)
+#define STEADY_NS (15 * SIM_S)
+
+/* Runs one command, whose fields follow. Return: the new object's id; 0 if the world has failed. */
+#define ADMIN(c, member, MEMBER, message)                                                          \
+	sim_admin(&(c)->sim,                                                                       \
+		  &(Pb__Command){.base = PROTOBUF_C_MESSAGE_INIT(&pb__command__descriptor),        \
+				 .c_case = PB__COMMAND__C_##MEMBER,                                \
+				 .member = (message)},                                             \
+		  NULL)
+
+/* ------------------------------------------------------------ state */
+
+static void follow_map(void *arg)
+{
+	struct sim_cluster *sim = arg;
+	Pb__Map *delta =
+		mdm_map_for(sim_mdm_state(sim->mdm), MDM_FOR_ADMIN, 0, ash_map_version(sim->map));
+
+	if (delta->version > ash_map_version(sim->map) && ash_map_apply(sim->map, delta, NULL))
+		sim_fail(sim->w, "mdm", "a map delta does not apply");
+	pb__map__free_unpacked(delta, NULL);
+}
+
+const struct ash_row *model_row(const struct model_cluster *c, uint64_t node, uint64_t chunk)
+{
+	struct ash_map_pool *pool;
+	uint32_t pg;
+
+	if (ash_map_locate(c->sim.map, node, chunk, &pool, &pg))
+		abort();
+	return &pool->rows[pg];
+}
+
+struct model_disk *model_disk_of(struct model_cluster *c, uint64_t device)
+{
+	for (unsigned i = 0; i < c->shape.servers; i++)
+		for (unsigned d = 0; d < c->shape.disks; d++)
+			if (c->server[i].device[d] == device)
+				return &c->server[i].disk[d];
+	abort();
+}
+
+struct model_pgs model_count_pgs(const struct model_cluster *c)
+{
+	const struct ash_map_pool *pool = ash_map_pool(c->sim.map, c->pool);
+	struct model_pgs pgs = {0};
+
+	for (const struct ash_row *row = pool->rows; row < pool->rows + pool->pg_count; row++) {
+		unsigned in_sync = 0;
+
+		for (unsigned i = 0; i < row->replicas; i++) {
+			in_sync += row->replica[i].state == ASH_REPLICA_IN_SYNC;
+			pgs.building += row->replica[i].state == ASH_REPLICA_BUILDING;
+		}
+		pgs.degraded += in_sync < pool->replicas;
+		pgs.unserved += row->primary == ASH_NO_PRIMARY || row->handover != ASH_NO_PRIMARY;
+	}
+	return pgs;
+}
+
+/* ------------------------------------------------------------ waiting */
+
+static void on_deadline(struct sim_event *event)
+{
+}
+
+void model_run(struct model_cluster *c, uint64_t ns)
+{
+	struct sim_event deadline = {.fn = on_deadline};
+
+	sim_in(c->sim.w, &deadline, ns);
+	while (sim_scheduled(&deadline) && sim_step(c->sim.w))
+		;
+	sim_cancel(c->sim.w, &deadline);
+}
+
+/* Until @holds has been true for @steady_ns. */
+static bool wait_until(struct model_cluster *c, bool (*holds)(const struct model_cluster *c),
+		       uint64_t steady_ns, const char *what)
+{
+	struct sim_world *w = c->sim.w;
+	uint64_t deadline = w->now + SETUP_STEP_NS, since = w->now;
+
+	while (!w->failed) {
+		model_run(c, 100 * SIM_MS);
+		if (!holds(c))
+			since = w->now;
+		else if (w->now >= since + steady_ns)
+			return true;
+		if (w->now > deadline)
+			sim_fail(w, "setup", "timed out waiting until %s", what);
+	}
+	return false;
+}
+
+static bool is_healthy(const struct model_cluster *c)
+{
+	struct model_pgs pgs = model_count_pgs(c);
+
+	return !pgs.degraded && !pgs.building && !pgs.unserved;
+}
+
+static bool is_stopped(const struct model_cluster *c)
+{
+	for (unsigned i = 0; i < c->shape.servers; i++)
+		if (!c->server[i].stopped)
+			return false;
+	return true;
+}
+
+static bool is_open(const struct model_cluster *c)
+{
+	for (unsigned v = 0; v < c->shape.volumes; v++)
+		if (!c->volume[v].handle)
+			return false;
+	return true;
+}
+
+/* ------------------------------------------------------------ commands */
+
+static void create_system(struct model_cluster *c)
+{
+	Pb__CmdSystemCreate create = PB__CMD_SYSTEM_CREATE__INIT;
+	Pb__MdmMember member = PB__MDM_MEMBER__INIT, *members = &member;
+	uint8_t uuid[16];
+
+	sim_draw_bytes(c->sim.w, uuid, sizeof(uuid));
+	member.id = 1;
+	member.name = (char[]){"mdm1"};
+	member.client_address = (char[]){"10.0.0.1:6611"};
+	member.raft_address = (char[]){"10.0.0.1:9011"};
+	create.uuid = (ProtobufCBinaryData){sizeof(uuid), uuid};
+	create.name = (char[]){"model"};
+	create.features = ASH_GATE_SUPPORTED;
+	create.n_mdms = 1;
+	create.mdms = &members;
+	ADMIN(c, system_create, SYSTEM_CREATE, &create);
+}
+
+static uint64_t add_domain_and_pool(struct model_cluster *c)
+{
+	Pb__CmdDomainAdd domain = PB__CMD_DOMAIN_ADD__INIT;
+	Pb__CmdPoolAdd pool = PB__CMD_POOL_ADD__INIT;
+
+	domain.name = (char[]){"pd1"};
+	pool.name = (char[]){"pool1"};
+	pool.domain = ADMIN(c, domain_add, DOMAIN_ADD, &domain);
+	pool.pg_count = (uint32_t)c->shape.pgs;
+	pool.spare_pct = (uint32_t)c->shape.spare_percent;
+	c->pool = ADMIN(c, pool_add, POOL_ADD, &pool);
+	return pool.domain;
+}
+
+static uint64_t add_fault_set(struct model_cluster *c, uint64_t domain, unsigned index)
+{
+	Pb__CmdFaultSetAdd add = PB__CMD_FAULT_SET_ADD__INIT;
+	char name[16];
+
+	snprintf(name, sizeof(name), "fs%u", index + 1);
+	add.name = name;
+	add.domain = domain;
+	return ADMIN(c, fault_set_add, FAULT_SET_ADD, &add);
+}
+
+static void add_server(struct model_server *s, uint64_t domain, uint64_t fault_set)
+{
+	Pb__CmdSdsAdd add = PB__CMD_SDS_ADD__INIT;
+	char address[32];
+
+	snprintf(address, sizeof(address), "10.0.0.%u:%u", s->host.index, SIM_PORT);
+	add.name = s->host.name;
+	add.domain = domain;
+	add.fault_set = fault_set;
+	add.control_address = address;
+	add.uuid = (ProtobufCBinaryData){sizeof(s->uuid), s->uuid};
+	s->id = ADMIN(s->cluster, sds_add, SDS_ADD, &add);
+}
+
+static void add_device(struct model_server *s, unsigned disk)
+{
+	Pb__CmdDeviceAdd add = PB__CMD_DEVICE_ADD__INIT;
+	char name[48], path[16];
+	uint8_t uuid[16];
+
+	sim_draw_bytes(s->host.w, uuid, sizeof(uuid));
+	snprintf(name, sizeof(name), "%s-d%u", s->host.name, disk + 1);
+	snprintf(path, sizeof(path), "/dev/%u", disk);
+	add.name = name;
+	add.sds = s->id;
+	add.pool = s->cluster->pool;
+	add.path = path;
+	add.uuid = (ProtobufCBinaryData){sizeof(uuid), uuid};
+	s->device[disk] = ADMIN(s->cluster, device_add, DEVICE_ADD, &add);
+}
+
+static void add_storage(struct model_cluster *c)
+{
+	const struct model_shape *shape = &c->shape;
+	uint64_t domain = add_domain_and_pool(c), fault_set[MODEL_SERVERS_MAX] = {0};
+
+	for (unsigned i = 0; i < shape->fault_sets; i++)
+		fault_set[i] = add_fault_set(c, domain, i);
+	for (unsigned i = 0; i < shape->servers; i++) {
+		add_server(&c->server[i], domain, fault_set[i % shape->fault_sets]);
+		model_server_start(&c->server[i]);
+	}
+	for (unsigned i = 0; i < shape->servers; i++)
+		for (unsigned d = 0; d < shape->disks; d++)
+			add_device(&c->server[i], d);
+}
+
+static void add_client(struct model_cluster *c, struct model_client *client)
+{
+	Pb__CmdSdcAdd add = PB__CMD_SDC_ADD__INIT;
+
+	add.name = client->host.name;
+	add.guid = (ProtobufCBinaryData){sizeof(client->guid), client->guid};
+	client->id = ADMIN(c, sdc_add, SDC_ADD, &add);
+}
+
+static void add_volume(struct model_cluster *c, unsigned index)
+{
+	struct model_volume *volume = &c->volume[index];
+	Pb__CmdVolumeAdd add = PB__CMD_VOLUME_ADD__INIT;
+	Pb__Limits limits = PB__LIMITS__INIT;
+	Pb__CmdMap map = PB__CMD_MAP__INIT;
+	char name[16];
+
+	snprintf(name, sizeof(name), "vol%u", index + 1);
+	add.name = name;
+	add.pool = c->pool;
+	add.size = c->shape.volume_bytes;
+	volume->client = &c->client[index % MODEL_CLIENTS];
+	limits.iops = c->shape.iops_limit;
+	limits.bytes_per_s = c->shape.bytes_per_s_limit;
+	map.volume = ADMIN(c, volume_add, VOLUME_ADD, &add);
+	map.sdc = volume->client->id;
+	map.limits = &limits;
+	if (ADMIN(c, map, MAP, &map))
+		volume->node = ash_map_volume(c->sim.map, map.volume)->node;
+}
+
+static void set_policy(struct model_cluster *c)
+{
+	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
+
+	set.pool = c->pool;
+	set.rebuild = &c->shape.policy;
+	set.rebuild_grace_ms = (uint32_t)c->shape.grace_s * 1000;
+	ADMIN(c, pool_set, POOL_SET, &set);
+}
+
+/* ------------------------------------------------------------ data */
+
+static void on_stopped(void *arg)
+{
+	((struct model_server *)arg)->stopped = true;
+}
+
+static void fill_chunk(struct model_cluster *c, uint64_t node, uint64_t chunk)
+{
+	const struct ash_row *row = model_row(c, node, chunk);
+
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (model_disk_fill(model_disk_of(c, row->replica[i].device), node, chunk))
+			sim_fail(c->sim.w, "setup", "the volumes do not fit on the disks");
+}
+
+/* Lays the chunks out as writing one volume after the other would, while the SDSs are stopped. */
+static bool fill_volumes(struct model_cluster *c)
+{
+	/* No PG changes its replicas while the MDM cannot commit. */
+	sim_mdm_stall(c->sim.mdm, UINT64_MAX / 2);
+	for (unsigned i = 0; i < c->shape.servers; i++) {
+		sds_stop(c->server[i].core, on_stopped, &c->server[i]);
+		sim_proc_kick(c->server[i].p);
+	}
+	if (!wait_until(c, is_stopped, 0, "the SDSs have stopped"))
+		return false;
+	for (unsigned i = 0; i < c->shape.servers; i++)
+		model_server_kill(&c->server[i], false);
+	for (unsigned v = 0; v < c->shape.volumes; v++)
+		for (uint64_t chunk = 0; chunk < c->shape.volume_bytes / ASH_CHUNK_BYTES; chunk++)
+			fill_chunk(c, c->volume[v].node, chunk);
+	sim_mdm_stall(c->sim.mdm, 0);
+	for (unsigned i = 0; i < c->shape.servers; i++)
+		model_server_start(&c->server[i]);
+	return wait_until(c, is_healthy, STEADY_NS, "the filled pool is healthy");
+}
+
+static void on_opened(void *arg, int result, struct sdc_vol *vol, const char *message)
+{
+	struct model_volume *volume = arg;
+
+	if (result)
+		sim_fail(volume->client->host.w, "setup", "cannot open a volume: error %d", result);
+	else
+		volume->handle = vol;
+}
+
+static void open_volumes(struct model_cluster *c)
+{
+	char name[16];
+
+	for (unsigned i = 0; i < MODEL_CLIENTS; i++)
+		model_client_start(c, &c->client[i]);
+	for (unsigned v = 0; v < c->shape.volumes; v++) {
+		snprintf(name, sizeof(name), "vol%u", v + 1);
+		sdc_open(c->volume[v].client->core, name, false, 10000, on_opened, &c->volume[v]);
+	}
+	wait_until(c, is_open, 0, "the volumes are open");
+}
+
+/* ------------------------------------------------------------ life cycle */
+
+static void make_hosts(struct model_cluster *c)
+{
+	struct sim_world *w = c->sim.w;
+
+	for (unsigned i = 0; i < c->shape.servers; i++) {
+		struct model_server *s = &c->server[i];
+
+		s->cluster = c;
+		s->host = (struct sim_host){.w = w, .index = FIRST_SERVER_HOST + i};
+		snprintf(s->host.name, sizeof(s->host.name), "sds%u", i + 1);
+		sim_draw_bytes(w, s->uuid, sizeof(s->uuid));
+		for (unsigned d = 0; d < c->shape.disks; d++)
+			if (model_disk_init(&s->disk[d], &s->host, c->shape.disk_type,
+					    c->shape.disk_bytes))
+				sim_fail(w, "setup", "the disks are too small");
+	}
+	for (unsigned i = 0; i < MODEL_CLIENTS; i++) {
+		struct model_client *client = &c->client[i];
+
+		client->host = (struct sim_host){.w = w, .index = FIRST_CLIENT_HOST + i};
+		snprintf(client->host.name, sizeof(client->host.name), "sdc%u", i + 1);
+		sim_draw_bytes(w, client->guid, sizeof(client->guid));
+		sim_host_boot(&client->host);
+	}
+}
+
+static void set_up(struct model_cluster *c)
+{
+	create_system(c);
+	add_storage(c);
+	if (!wait_until(c, is_healthy, STEADY_NS, "the PGs are placed"))
+		return;
+	for (unsigned i = 0; i < MODEL_CLIENTS; i++)
+		add_client(c, &c->client[i]);
+	for (unsigned v = 0; v < c->shape.volumes; v++)
+		add_volume(c, v);
+	if (!wait_until(c, is_healthy, SIM_S, "the volumes exist") || !fill_volumes(c))
+		return;
+	set_policy(c);
+	open_volumes(c);
+}
+
+struct model_cluster *model_cluster_new(struct sim_world *w, const struct model_shape *shape)
+{
+	struct model_cluster *c = ash_xcalloc(1, sizeof(*c));
+	struct sim_fabric *fabric = &c->sim.fabric;
+
+	c->shape = *shape;
+	c->sim.w = w;
+	c->sim.map = ash_map_new();
+	sim_fabric_init(fabric, w);
+	fabric->latency_ns = LINK_LATENCY_NS;
+	fabric->bytes_per_s = shape->link_bytes_per_s;
+	fabric->place_chance = 1000;
+	fabric->sampled = true;
+	c->sim.mdm = sim_mdm_new(w, fabric, 1);
+	sim_mdm_watch(c->sim.mdm, follow_map, &c->sim);
+	sim_operator_start(&c->sim);
+	make_hosts(c);
+	if (!w->failed)
+		set_up(c);
+	return c;
+}
+
+void model_cluster_free(struct model_cluster *c)
+{
+	for (unsigned i = 0; i < MODEL_CLIENTS; i++)
+		model_client_kill(&c->client[i]);
+	for (unsigned i = 0; i < c->shape.servers; i++) {
+		model_server_kill(&c->server[i], true);
+		for (unsigned d = 0; d < c->shape.disks; d++)
+			model_disk_done(&c->server[i].disk[d]);
+	}
+	sim_proc_kill(c->sim.operator_proc);
+	sim_ctl_kill(c->sim.operator_ctl);
+	sim_proc_free(c->sim.operator_proc);
+	sim_mdm_free(c->sim.mdm);
+	ash_map_free(c->sim.map);
+	free(c);
+}

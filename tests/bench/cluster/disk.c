@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: MIT
+#include "tests/bench/cluster/disk.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/bitmap.h"
+#include "common/base/clean.h"
+#include "common/base/crc.h"
+
+#define REORDERED_REQUESTS 32U
+
+struct page_header {
+	uint64_t node, chunk, birth, incarnation;
+};
+
+/* In ash_disk_op.backend. */
+struct completion {
+	struct sim_item item;
+	int result;
+};
+
+static const struct model_disk_type types[] = {
+	{.name = "10k", .spindle = &spindle_10k, .rotational = true},
+	{.name = "7200", .spindle = &spindle_7200, .rotational = true},
+	{.name = "ssd", .request_ns = 20 * SIM_US, .bytes_per_s = 500000000},
+	/* Like the throttled loop devices of tests/bench/policies. */
+	{.name = "fixed-10ms", .request_ns = 10 * SIM_MS, .rotational = true, .write_back = true},
+	{.name = "fixed-4ms", .request_ns = 4 * SIM_MS, .rotational = true, .write_back = true},
+};
+
+const struct model_disk_type *model_disk_type(const char *name)
+{
+	for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++)
+		if (!strcmp(types[i].name, name))
+			return &types[i];
+	return NULL;
+}
+
+/* ------------------------------------------------------------ contents */
+
+static void transfer_data(struct model_disk *d, const struct ash_disk_op *op)
+{
+	uint64_t block = op->offset / ASH_BLOCK_BYTES;
+	uint8_t *data = op->iov1.iov_base;
+
+	for (uint64_t at = 0; at < op->bytes; at += ASH_BLOCK_BYTES, block++) {
+		if (op->kind == ASH_DISK_READ)
+			data[at] = ash_bit_get(d->blocks, block);
+		else if (data[at] != ash_bit_get(d->blocks, block))
+			ash_bits_assign(d->blocks, block, 1, data[at]);
+	}
+}
+
+static void transfer_pages(struct model_disk *d, const struct ash_disk_op *op)
+{
+	struct page_header *h = &d->headers[(op->offset - d->geo.csum_offset) / ASH_BLOCK_BYTES];
+	uint32_t crc = ash_crc32c_zero_block();
+	uint8_t *data = op->iov1.iov_base;
+	struct sds_csum page = {0};
+
+	memset(page.known, 0xff, sizeof(page.known));
+	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
+		page.crc[i] = crc;
+	for (uint64_t at = 0; at < op->bytes; at += ASH_BLOCK_BYTES, h++) {
+		if (op->kind == ASH_DISK_READ) {
+			page.node = h->node;
+			page.chunk = h->chunk;
+			page.birth = h->birth;
+			page.incarnation = h->incarnation;
+			sds_csum_encode(&page, data + at);
+		} else if (!sds_csum_decode(data + at, &page)) {
+			*h = (struct page_header){page.node, page.chunk, page.birth,
+						  page.incarnation};
+		}
+	}
+}
+
+static void transfer_metadata(struct model_disk *d, const struct ash_disk_op *op)
+{
+	uint64_t bytes = MIN(op->bytes, d->geo.csum_offset - op->offset);
+
+	if (op->kind == ASH_DISK_READ)
+		memcpy(op->iov1.iov_base, d->metadata + op->offset, bytes);
+	else
+		memcpy(d->metadata + op->offset, op->iov1.iov_base, bytes);
+}
+
+static void transfer(struct model_disk *d, const struct ash_disk_op *op)
+{
+	if (op->offset >= d->geo.data_offset)
+		d->counts.data_requests++;
+	else if (op->offset >= d->geo.journal_offset && op->offset < d->geo.table_offset)
+		d->counts.journal_requests++;
+	else
+		d->counts.other_requests++;
+	if (!op->iov1.iov_base)
+		return;
+	if (op->offset >= d->geo.data_offset)
+		transfer_data(d, op);
+	else if (op->offset >= d->geo.csum_offset)
+		transfer_pages(d, op);
+	else
+		transfer_metadata(d, op);
+}
+
+int model_disk_fill(struct model_disk *d, uint64_t node, uint64_t chunk)
+{
+	struct sds_entry entry = {
+		.node = node, .chunk = chunk, .seq = 1, .birth = 1, .flags = SDS_EXT_USED};
+
+	_Static_assert(ASH_BLK_DATA == 1, "only the low bit is set");
+	if (d->filled == d->geo.extents)
+		return -ENOSPC;
+	memset(entry.lo, 0xff, sizeof(entry.lo));
+	sds_entry_encode(&entry, d->metadata + d->geo.table_offset + d->filled * SDS_ENTRY_BYTES);
+	d->headers[d->filled++] = (struct page_header){node, chunk, entry.birth, 1};
+	return 0;
+}
+
+/* ------------------------------------------------------------ timing */
+
+static uint64_t service_ns(struct model_disk *d, const struct ash_disk_op *op, uint64_t now)
+{
+	const struct model_disk_type *type = d->type;
+
+	if (op->kind > ASH_DISK_WRITE)
+		return 0;
+	if (type->spindle)
+		return spindle_serve(&d->spindle, op, now);
+	return type->request_ns + (type->bytes_per_s ? op->bytes * SIM_S / type->bytes_per_s : 0);
+}
+
+static void start_next(struct model_disk *d)
+{
+	uint64_t now = sim_host_clock(d->host), ns;
+	unsigned at = 0;
+
+	if (d->active || !d->queued)
+		return;
+	if (d->type->spindle)
+		at = spindle_nearest(&d->spindle, d->queue, MIN(d->queued, REORDERED_REQUESTS),
+				     now);
+	d->active = d->queue[at];
+	d->queued--;
+	memmove(d->queue + at, d->queue + at + 1, (d->queued - at) * sizeof(struct ash_disk_op *));
+	ns = service_ns(d, d->active, now);
+	d->counts.busy_ns += ns;
+	sim_in(d->host->w, &d->end, ns);
+}
+
+static void completion_run(struct sim_item *item)
+{
+	struct ash_disk_op *op = sim_container(item, struct ash_disk_op, backend);
+
+	op->done(op, sim_container(item, struct completion, item)->result);
+}
+
+static void completion_drop(struct sim_item *item)
+{
+}
+
+static void on_end(struct sim_event *event)
+{
+	struct model_disk *d = sim_container(event, struct model_disk, end);
+	struct ash_disk_op *op = d->active;
+	struct completion *completion = (struct completion *)(void *)op->backend;
+
+	_Static_assert(sizeof(*completion) <= sizeof(op->backend), "it fits the scratch space");
+	if (op->kind <= ASH_DISK_WRITE && !d->failed)
+		transfer(d, op);
+	*completion = (struct completion){{.run = completion_run, .drop = completion_drop},
+					  d->failed ? -ENODEV : 0};
+	sim_proc_push(d->user, &completion->item);
+	d->disk.inflight--;
+	d->active = NULL;
+	start_next(d);
+}
+
+static void disk_submit(struct ash_disk *disk, struct ash_disk_op *op)
+{
+	struct model_disk *d = sim_container(disk, struct model_disk, disk);
+
+	if (d->queued == d->room) {
+		d->room = 2 * d->room + REORDERED_REQUESTS;
+		d->queue = ash_xrealloc(d->queue, d->room * sizeof(struct ash_disk_op *));
+	}
+	op->submitted_ns = sim_host_clock(d->host);
+	d->queue[d->queued++] = op;
+	disk->inflight++;
+	start_next(d);
+}
+
+/* ------------------------------------------------------------ life cycle */
+
+static void disk_close(struct ash_disk *disk, void (*done)(void *arg), void *arg)
+{
+	done(arg);
+}
+
+int model_disk_init(struct model_disk *d, struct sim_host *host, const struct model_disk_type *type,
+		    uint64_t bytes)
+{
+	static const struct ash_disk_ops ops = {.submit = disk_submit, .close = disk_close};
+
+	*d = (struct model_disk){.disk = {.ops = &ops,
+					  .bytes = bytes,
+					  .rotational = type->rotational,
+					  .write_back = type->write_back},
+				 .type = type,
+				 .host = host,
+				 .spindle = {.profile = type->spindle, .bytes = bytes},
+				 .end.fn = on_end};
+	if (sds_geo_compute(bytes, NULL, &d->geo))
+		return -EOVERFLOW;
+	d->metadata = ash_xcalloc(1, d->geo.csum_offset);
+	d->headers = ash_xcalloc((d->geo.data_offset - d->geo.csum_offset) / ASH_BLOCK_BYTES,
+				 sizeof(*d->headers));
+	d->blocks = ash_xcalloc(ASH_BITMAP_WORDS(bytes / ASH_BLOCK_BYTES), sizeof(*d->blocks));
+	return 0;
+}
+
+void model_disk_reset(struct model_disk *d)
+{
+	sim_cancel(d->host->w, &d->end);
+	d->active = NULL;
+	d->queued = d->disk.inflight = 0;
+}
+
+void model_disk_done(struct model_disk *d)
+{
+	free(d->metadata);
+	free(d->headers);
+	free(d->blocks);
+	free(d->queue);
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: MIT */
+/* Uniformly random I/O on the model's volumes, with its results per second. */
+#ifndef ASHLAR_TESTS_BENCH_CLUSTER_LOAD_H
+#define ASHLAR_TESTS_BENCH_CLUSTER_LOAD_H
+
+#include "tests/bench/cluster/cluster.h"
+
+struct model_load_spec {
+	uint64_t read_percent, read_bytes, write_bytes;
+	/* Closed loop: each active volume keeps @depth I/Os in flight. */
+	uint64_t depth;
+	/* Open loop, if @iops is set: Poisson arrivals at each of the two rates for @phase_s. */
+	uint64_t iops, light_iops, phase_s;
+	/* Bypasses the cores: the same limits, and the same places on the same disks. */
+	bool bare;
+};
+
+struct model_second {
+	uint32_t completed;
+	uint32_t *latency_us, samples, room; /* of the I/Os that began in it */
+};
+
+struct model_load;
+
+/* Second 0 begins now. No volume is active yet. */
+struct model_load *model_load_new(struct model_cluster *c, const struct model_load_spec *spec);
+/* After the cluster is freed. */
+void model_load_free(struct model_load *l);
+/* Makes the first @volumes active; the number only rises. */
+void model_load_activate(struct model_load *l, unsigned volumes);
+/* Later writes have other contents than all before, so that a resync has to send them. */
+void model_load_change_data(struct model_load *l);
+/* Starts no more I/O, and runs the world until all has completed. */
+void model_load_drain(struct model_load *l);
+
+/* Of the seconds [@from, @to). The latency is that of the I/Os that began in them. */
+double model_load_iops(struct model_load *l, unsigned from, unsigned to);
+double model_load_latency_ms(struct model_load *l, unsigned from, unsigned to, unsigned permille);
+
+#endif

@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: MIT
+/* ashlar-bench-cluster: the real cores in virtual time, on modelled disks and links. */
+#include <malloc.h>
+#include <string.h>
+
+#include "common/base/options.h"
+#include "common/base/units.h"
+#include "simulate/simulate.h"
+#include "tests/bench/cluster/run.h"
+
+#define MIB (1ULL << 20)
+#define TIB (1ULL << 40)
+#define DAY_S 86400U
+
+/* Option, field of struct model_plan, unit, lowest and highest value, default, help. */
+#define NUMBERS(X)                                                                                 \
+	X("sds", shape.servers, COUNT, 2, MODEL_SERVERS_MAX, "12", "servers")                      \
+	X("devices", shape.disks, COUNT, 1, MODEL_DISKS_MAX, "4", "disks per server")              \
+	X("fault-sets", shape.fault_sets, COUNT, 2, MODEL_SERVERS_MAX, "4", "fault sets")          \
+	X("device-size", shape.disk_bytes, BYTES, 256 * MIB, 32 * TIB, "1676GiB", "of each disk")  \
+	X("checksum-cache", shape.cache_bytes, BYTES, 0, TIB, "8GiB", "of each server")            \
+	X("network", shape.link_bytes_per_s, RATE, MIB, TIB, "10Gbit", "of each host")             \
+	X("pgs", shape.pgs, COUNT, 16, 65536, "4096", "PGs of the pool")                           \
+	X("spare", shape.spare_percent, PERCENT, 0, 90, "25", "spare capacity")                    \
+	X("grace", shape.grace_s, SECONDS, 1, DAY_S, "60", "before a server is rebuilt")           \
+	X("volumes", shape.volumes, COUNT, 1, MODEL_VOLUMES_MAX, "30", "fully written volumes")    \
+	X("volume-size", shape.volume_bytes, BYTES, MIB, 64 * TIB, "128GiB", "of each volume")     \
+	X("limit-iops", shape.iops_limit, COUNT, 0, TIB, "500", "of each volume; 0: none")         \
+	X("limit-bandwidth", shape.bytes_per_s_limit, RATE, 0, TIB, "32MiB", "likewise")           \
+	X("active", active, COUNT, 0, MODEL_VOLUMES_MAX, "256", "volumes under load, at most")     \
+	X("step", step, COUNT, 0, MODEL_VOLUMES_MAX, "0", "activate and measure in such steps")    \
+	X("reads", load.read_percent, PERCENT, 0, 100, "45", "share of reads")                     \
+	X("read-size", load.read_bytes, BYTES, 4096, MIB, "64KiB", "a power of two")               \
+	X("write-size", load.write_bytes, BYTES, 4096, MIB, "32KiB", "a power of two")             \
+	X("depth", load.depth, COUNT, 1, 1024, "16", "queue depth of each volume")                 \
+	X("iops", load.iops, COUNT, 0, 10000000, "0", "total arrival rate, instead of --depth")    \
+	X("light-iops", load.light_iops, COUNT, 0, 10000000, "0", "alternates with --iops")        \
+	X("phase", load.phase_s, SECONDS, 1, DAY_S, "15", "duration of each of the two rates")     \
+	X("warm", warm_s, SECONDS, 0, DAY_S, "300", "load before a measurement")                   \
+	X("measure", measure_s, SECONDS, 1, DAY_S, "60", "duration of a measurement")              \
+	X("outage", outage_s, SECONDS, 0, DAY_S, "0", "lost servers return after it; 0: never")    \
+	X("seconds", seconds, SECONDS, 3, 30 * DAY_S, "660", "after the fault, unless rebuilt")    \
+	X("bound", bound_ms, MS, 1, 1000000, "100", "count seconds with p99 within it")            \
+	X("every", every_s, SECONDS, 0, DAY_S, "0", "also report at this interval")                \
+	X("seed", seed, COUNT, 0, UINT64_MAX, "1", "of placement and load")
+
+#define OPTION(key, field, unit, low, high, fallback, help)                                        \
+	{key, #unit, help, fallback, ASH_OPTION_SETTING},
+#define NUMBER(key, field, unit, low, high, fallback, help)                                        \
+	{key, offsetof(struct model_plan, field), ASH_UNIT_##unit, low, high},
+
+static const struct ash_option options[] = {
+	{"disk", "TYPE", "10k, 7200, ssd, fixed-10ms or fixed-4ms", "10k", ASH_OPTION_SETTING},
+	{"event", "NAME", "none, lose-device, lose-sds or lose-fault-set", "none",
+	 ASH_OPTION_SETTING},
+	{"rebuild", "POLICY", "as for `ashlar simulate`", "limit-concurrent", ASH_OPTION_SETTING},
+	{"bare", NULL, "send the load straight to the disks", NULL, ASH_OPTION_FLAG},
+	{"trace", NULL, "print the logs of all processes", NULL, ASH_OPTION_FLAG},
+	NUMBERS(OPTION){0},
+};
+
+static const struct number {
+	const char *key;
+	size_t offset;
+	enum ash_unit unit;
+	uint64_t low, high;
+} numbers[] = {NUMBERS(NUMBER)};
+
+static const struct ash_program program = {
+	.name = "ashlar-bench-cluster",
+	.usage = "usage: ashlar-bench-cluster [OPTION...]\n"
+		 "Runs the MDM, SDS and client cores in virtual time, on modelled disks and links.",
+	.options = options};
+
+static struct ash_error read_number(const struct ash_conf *conf, const struct number *n,
+				    struct model_plan *plan)
+{
+	const char *text = ash_conf_get(conf, n->key, "");
+	struct ash_quantity q;
+
+	if (ash_quantity_parse(text, n->unit, &q))
+		return ash_error_make(ASH_E_USAGE, "--%s: \"%.40s\" %s", n->key, text, q.why);
+	if (q.value < n->low || q.value > n->high)
+		return ash_error_make(ASH_E_USAGE, "--%s must be from %llu to %llu", n->key,
+				      (unsigned long long)n->low, (unsigned long long)n->high);
+	memcpy((char *)plan + n->offset, &q.value, sizeof(q.value));
+	return ash_error_ok();
+}
+
+static struct ash_error read_fault(const char *name, enum model_fault *ret_fault)
+{
+	static const char *const names[] = {"none", "lose-device", "lose-sds", "lose-fault-set"};
+
+	for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+		if (!strcmp(name, names[i])) {
+			*ret_fault = (enum model_fault)i;
+			return ash_error_ok();
+		}
+	return ash_error_make(ASH_E_USAGE, "--event: \"%.40s\" is unknown; see --help", name);
+}
+
+static struct ash_error check_plan(const struct model_plan *plan)
+{
+	const struct model_load_spec *load = &plan->load;
+
+	if (!plan->shape.disk_type)
+		return ash_error_make(ASH_E_USAGE, "--disk: unknown type; see --help");
+	if (plan->shape.fault_sets > plan->shape.servers)
+		return ash_error_make(ASH_E_USAGE, "--fault-sets exceeds --sds");
+	if (plan->shape.volume_bytes % MIB)
+		return ash_error_make(ASH_E_USAGE, "--volume-size must be a multiple of 1 MiB");
+	if (MIB % load->read_bytes || MIB % load->write_bytes)
+		return ash_error_make(ASH_E_USAGE, "I/O sizes must be powers of two");
+	if (load->bare && plan->fault != MODEL_NO_FAULT)
+		return ash_error_make(ASH_E_USAGE, "--bare cannot survive an --event");
+	if (plan->outage_s && (plan->outage_s < 2 || plan->fault < MODEL_LOSE_SDS))
+		return ash_error_make(ASH_E_USAGE, "--outage needs lost servers and at least 2 s");
+	return ash_error_ok();
+}
+
+static struct ash_error read_plan(const struct ash_conf *conf, struct model_plan *plan)
+{
+	struct ash_error err = read_fault(ash_conf_get(conf, "event", ""), &plan->fault);
+
+	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]) && !ash_failed(&err); i++)
+		err = read_number(conf, &numbers[i], plan);
+	if (!ash_failed(&err))
+		err = simulate_policy(ash_conf_get(conf, "rebuild", ""), &plan->shape.policy);
+	if (ash_failed(&err))
+		return err;
+	plan->shape.disk_type = model_disk_type(ash_conf_get(conf, "disk", ""));
+	ash_conf_switch(conf, "bare", &plan->load.bare);
+	ash_conf_switch(conf, "trace", &plan->trace);
+	if (plan->active > plan->shape.volumes)
+		plan->active = plan->shape.volumes;
+	return check_plan(plan);
+}
+
+int main(int argc, char **argv)
+{
+	struct model_plan plan = {0};
+	struct ash_conf conf = {0};
+	struct ash_error err = ash_options_read(&program, argc, argv, &conf);
+	bool informed = !ash_failed(&err) && ash_options_inform(&program, &conf);
+
+	if (!ash_failed(&err) && !informed)
+		err = read_plan(&conf, &plan);
+	ash_conf_done(&conf);
+	if (ash_failed(&err)) {
+		fprintf(stderr, "ashlar-bench-cluster: %s\n", err.message);
+		return 2;
+	}
+	/* Packets come from malloc(), and would otherwise cost system calls and page faults. */
+	mallopt(M_MMAP_THRESHOLD, 2 * MIB);
+	mallopt(M_TRIM_THRESHOLD, 256 * MIB);
+	return informed || model_execute(&plan) ? 0 : 1;
+}

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: MIT
+/*
+ * In the model a block's content is its first byte, and the rest is never copied or read. These
+ * definitions replace the two functions of common/base that read whole data blocks. Metadata is
+ * checksummed with ash_crc32c(), which is the real one.
+ */
+#include "common/base/crc.h"
+#include "common/base/hash.h"
+
+uint32_t ash_crc32c_block(const uint8_t *block, bool more)
+{
+	return ash_crc32c_zero_block();
+}
+
+uint64_t ash_hash64(const void *data, size_t bytes)
+{
+	return 1 + (uint64_t) * (const uint8_t *)data;
+}

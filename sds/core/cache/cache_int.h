@@ -50,7 +50,7 @@ struct dc_lines {
 	bool wrapped; /* allocation has begun to evict */
 };
 
-enum dc_wait { DC_WAIT_LOCK, DC_WAIT_DISK, DC_WAIT_SSD };
+enum dc_wait { DC_WAIT_LOCK, DC_WAIT_STREAM, DC_WAIT_DISK, DC_WAIT_SSD };
 
 struct dc_request {
 	struct ash_list link; /* in dc_tier.active or .idle */
@@ -62,6 +62,8 @@ struct dc_request {
 	enum dc_wait wait;
 	void (*then)(struct dc_request *r); /* after its SSD transfer or commit */
 	struct dc_request *next_commit;
+	struct dc_stream *stream; /* NULL unless it is sequential */
+	uint64_t position;	  /* among the stream's requests */
 
 	/* The window: pinned lines for the blocks from @at, or DC_NONE, and their data. */
 	uint64_t at;
@@ -98,7 +100,8 @@ struct dc_tier {
 	struct ash_list active, idle;
 	struct dc_queue waiting;
 	struct dc_stream {
-		uint64_t end, blocks;
+		uint64_t end, blocks, requests;
+		uint64_t hits_from; /* reads before this block go to the disk, even if cached */
 	} stream[DC_STREAMS];
 	unsigned next_stream;
 
@@ -114,10 +117,12 @@ struct dc_tier {
 	struct {
 		uint64_t cursor, credit;
 		uint64_t busy_ns;    /* when the store last had an operation at the disk */
-		uint64_t trickle_ns; /* of the next write-back on a disk that is never idle */
+		uint64_t trickle_ns; /* of the next batch on a disk that is never idle */
 		uint64_t pause_ns;
 		unsigned inflight, disk_ops;
-		bool entered; /* the cursor is inside a region whose bit it has cleared */
+		unsigned batch; /* write-backs of that batch that have not started */
+		unsigned turns; /* write-backs that may still overtake the store's operations */
+		bool entered;	/* the cursor is inside a region whose bit it has cleared */
 	} drain;
 
 	/* binding.c */
@@ -242,7 +247,8 @@ unsigned dc_window_of_dirty(struct dc_request *r, uint64_t at);
 
 /* drain.c */
 void dc_drain_run(struct dc_tier *t);
-void dc_drain_start(struct dc_request *r); /* it has got its lock */
+void dc_drain_note_served(struct dc_tier *t); /* the disk has completed an operation of the store */
+void dc_drain_start(struct dc_request *r);    /* it has got its lock */
 /* Whether @lines more may become dirty. If so, they may oblige the cache to drain as many. */
 bool dc_drain_admits(struct dc_tier *t, unsigned lines, bool hot);
 

@@ -2,8 +2,11 @@
 /*
  * Writes dirty lines back, in disk order. An idle disk drains at full speed. On a busy one a write
  * is drained for each one that the cache absorbs near its limit, so that a full cache costs the
- * disk no more than no cache; and a trickle never stops.
+ * disk no more than no cache; otherwise it drains in batches, whose neighbouring blocks share a
+ * seek.
  */
+#include <sys/param.h>
+
 #include "common/base/bitmap.h"
 #include "sds/core/cache/cache_int.h"
 
@@ -14,9 +17,10 @@
 
 #define CREDIT_MAX_LINES 1024U
 #define DEPTH_MAX 16U
+#define TURNS_PER_OP 4U
 #define IDLE_NS (10 * DC_MS)
 #define LONG_IDLE_NS (200 * DC_MS)
-#define TRICKLE_NS (1000 * DC_MS)
+#define TRICKLE_NS (4000 * DC_MS) /* between batches of DEPTH_MAX */
 #define ERROR_PAUSE_NS (1000 * DC_MS)
 #define SEARCH_STEPS 4096U /* per turn */
 
@@ -29,6 +33,18 @@ bool dc_drain_admits(struct dc_tier *t, unsigned lines, bool hot)
 	    t->drain.credit < CREDIT_MAX_LINES)
 		t->drain.credit += lines;
 	return pct < limit;
+}
+
+/*
+ * Write-backs are neighbours, so the disk's scheduler prefers them. Only a few may start for each
+ * operation of the store that completes; an endless supply would starve those operations.
+ */
+void dc_drain_note_served(struct dc_tier *t)
+{
+	unsigned most = TURNS_PER_OP * (1 + t->disk_ops - t->drain.disk_ops);
+
+	t->drain.busy_ns = t->port->turn_ns;
+	t->drain.turns = MIN(t->drain.turns + TURNS_PER_OP, MIN(most, DEPTH_MAX));
 }
 
 /* ------------------------------------------------------------ one write-back */
@@ -169,6 +185,8 @@ static bool drain_next(struct dc_tier *t)
 	t->drain.entered = end % DC_REGION_BLOCKS != 0;
 	t->drain.credit -= end - first < t->drain.credit ? end - first : t->drain.credit;
 	t->drain.trickle_ns = t->port->turn_ns + TRICKLE_NS;
+	t->drain.batch -= t->drain.batch > 0;
+	t->drain.turns -= t->drain.turns > 0;
 	t->drain.inflight++;
 	r = dc_request_get(t, first, end);
 	r->drains = true;
@@ -181,21 +199,29 @@ static bool drain_next(struct dc_tier *t)
 static unsigned depth(const struct dc_tier *t)
 {
 	unsigned others = t->disk_ops - t->drain.disk_ops, share = 1 + others / 2;
-	uint64_t now = t->port->turn_ns, idle_ns = others ? 0 : now - t->drain.busy_ns;
+	uint64_t idle_ns = others ? 0 : t->port->turn_ns - t->drain.busy_ns;
 
-	if (idle_ns >= LONG_IDLE_NS)
+	if (idle_ns >= LONG_IDLE_NS || t->drain.batch)
 		return DEPTH_MAX;
+	if (others && !t->drain.turns)
+		return 0;
 	if (!dc_absorbs(t))
 		share++;
 	if (!dc_absorbs(t) || t->drain.credit)
 		return share < DEPTH_MAX ? share : DEPTH_MAX;
-	return idle_ns >= IDLE_NS || now >= t->drain.trickle_ns;
+	return idle_ns >= IDLE_NS;
 }
 
 void dc_drain_run(struct dc_tier *t)
 {
 	if (!t->cache->store || t->port->turn_ns < t->drain.pause_ns)
 		return;
+	if (!t->lines.dirty) {
+		t->drain.batch = 0;
+		t->drain.trickle_ns = t->port->turn_ns + TRICKLE_NS;
+	} else if (t->port->turn_ns >= t->drain.trickle_ns) {
+		t->drain.batch = DEPTH_MAX;
+	}
 	while (t->lines.dirty && t->drain.inflight < depth(t) && drain_next(t))
 		;
 }

@@ -5,8 +5,10 @@
  */
 #include "sds/core/cache/cache_int.h"
 
-#define SEQUENTIAL_BLOCKS 64U /* a stream bypasses the cache from this length on */
-#define FILL_SSD_OPS 64U      /* a busier SSD gets no fills */
+#define SEQUENTIAL_BLOCKS 64U  /* a stream bypasses the cache from this length on */
+#define FILL_SSD_OPS 64U       /* a busier SSD gets no fills */
+#define STREAM_GAP_BLOCKS 512U /* about a track */
+#define STREAM_WINDOW 64U      /* requests; see must_hold_back() */
 
 /* ------------------------------------------------------------ requests and their locks */
 
@@ -24,6 +26,24 @@ bool dc_request_is_blocked(const struct dc_request *r)
 	return false;
 }
 
+/*
+ * With the journal on the SSD a stream of writes never pauses, so the disk's scheduler would starve
+ * any request that it has skipped. The stream may only get a window ahead of its oldest request.
+ */
+static bool must_hold_back(const struct dc_request *r)
+{
+	if (!r->stream || r->op->kind != ASH_DISK_WRITE)
+		return false;
+	for (const struct ash_list *l = r->tier->active.next; l != &r->link; l = l->next) {
+		const struct dc_request *older = ash_container_of(l, struct dc_request, link);
+
+		if (older->stream == r->stream && older->wait == DC_WAIT_DISK &&
+		    older->position + STREAM_WINDOW <= r->position)
+			return true;
+	}
+	return false;
+}
+
 struct dc_request *dc_request_get(struct dc_tier *t, uint64_t first, uint64_t end)
 {
 	struct ash_list *l = ash_list_pop(&t->idle);
@@ -37,6 +57,7 @@ struct dc_request *dc_request_get(struct dc_tier *t, uint64_t first, uint64_t en
 	r->end = end;
 	r->shared = r->admit = r->absorbs = r->drains = false;
 	r->wait = DC_WAIT_LOCK;
+	r->stream = NULL;
 	r->count = 0;
 	ash_list_push_back(&t->active, &r->link);
 	return r;
@@ -146,6 +167,8 @@ static void wake(struct dc_tier *t)
 	for (const struct ash_list *l = t->active.next; l != &t->active;) {
 		r = ash_container_of(l, struct dc_request, link);
 		l = l->next;
+		if (r->wait == DC_WAIT_STREAM && !must_hold_back(r))
+			dc_disk_submit(r);
 		if (r->wait != DC_WAIT_LOCK || dc_request_is_blocked(r))
 			continue;
 		if (r->op)
@@ -279,7 +302,7 @@ static void passed(struct ash_disk_op *op, int result)
 
 	if (!dc_disk_completed(r, result))
 		return;
-	r->tier->drain.busy_ns = r->tier->port->turn_ns;
+	dc_drain_note_served(r->tier);
 	if (result || op->kind == ASH_DISK_PUNCH) {
 		complete(r, result);
 		dc_request_end(r);
@@ -293,12 +316,16 @@ static void pass(struct dc_request *r)
 	window_close(r);
 	r->disk_op = *r->op;
 	r->disk_op.done = passed;
-	dc_disk_submit(r);
+	if (must_hold_back(r))
+		r->wait = DC_WAIT_STREAM;
+	else
+		dc_disk_submit(r);
 }
 
 /* ------------------------------------------------------------ admission */
 
-static bool is_sequential(struct dc_tier *t, const struct dc_request *r)
+/* Return: whether @r continues a stream that is long enough to count as sequential. */
+static bool join_stream(struct dc_tier *t, struct dc_request *r)
 {
 	struct dc_stream *s = t->stream;
 
@@ -306,11 +333,15 @@ static bool is_sequential(struct dc_tier *t, const struct dc_request *r)
 		s++;
 	if (s == t->stream + DC_STREAMS) {
 		s = &t->stream[t->next_stream++ % DC_STREAMS];
-		s->blocks = 0;
+		s->blocks = s->hits_from = 0;
 	}
 	s->end = r->end;
 	s->blocks += r->end - r->first;
-	return s->blocks > SEQUENTIAL_BLOCKS;
+	if (s->blocks <= SEQUENTIAL_BLOCKS)
+		return false;
+	r->stream = s;
+	r->position = s->requests++;
+	return true;
 }
 
 static bool missed_before(const struct dc_request *r)
@@ -337,14 +368,23 @@ static void read_hit(struct dc_request *r)
 	complete_hit(r);
 }
 
+/* A short gap in a stream saves the disk no time, and may cost it a revolution. */
+static bool leaves_short_gap(struct dc_request *r, bool cached)
+{
+	if (r->stream && !cached)
+		r->stream->hits_from = r->end + STREAM_GAP_BLOCKS;
+	return r->stream && r->first < r->stream->hits_from;
+}
+
 static void begin_read(struct dc_request *r, bool small, bool random)
 {
 	struct dc_tier *t = r->tier;
 	unsigned found = small ? window_open(r, r->first, DC_CLEAN) : 0;
+	bool cached = small && found == r->count;
 
 	if (random)
 		window_reference(r);
-	if (small && found == r->count) {
+	if (!leaves_short_gap(r, cached) && cached) {
 		t->stats.read_hits++;
 		dc_flash_read(r, read_hit);
 		return;
@@ -425,7 +465,7 @@ static void begin(struct dc_request *r)
 		return;
 	}
 	metadata = is_metadata(r);
-	random = (metadata || !is_sequential(t, r)) && small && t->ready;
+	random = (metadata || !join_stream(t, r)) && small && t->ready;
 	if (r->op->kind == ASH_DISK_READ)
 		begin_read(r, small, random);
 	else

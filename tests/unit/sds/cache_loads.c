@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "tests/unit/sds/cache_loads.h"
 
+#include <math.h>
+
 #define CHECKSUM_CACHE_BYTES (2560ULL << 20)
+#define INTERVAL_S 10U
 
 void cache_loads_open(struct diskmodel *m, const struct cache_setup *setup)
 {
@@ -50,6 +53,7 @@ struct cache_result cache_loads_run(struct diskmodel *m, struct diskmodel_load l
 	result.read_hit_rate = hits > 0 ? hits / (hits + misses) : 0;
 	result.used_share = (double)after.used_bytes / (double)after.bytes;
 	result.dirty_share = (double)after.dirty_bytes / (double)after.bytes;
+	result.drained_bytes_per_s = (double)(after.drained_bytes - before.drained_bytes) / seconds;
 	return result;
 }
 
@@ -67,4 +71,26 @@ void cache_loads_fill(struct diskmodel *m)
 		assert(minutes < 10000);
 		now = cache_loads_run(m, load, 60);
 	}
+}
+
+struct cache_result cache_loads_drain(struct diskmodel *m, struct diskmodel_load load,
+				      unsigned limit_s, unsigned *ret_seconds)
+{
+	struct cache_result all = {0}, last;
+	unsigned intervals = 0;
+
+	sds_dcache_set_mode(m->dcache, SDS_DCACHE_READ);
+	do {
+		last = cache_loads_run(m, load, INTERVAL_S);
+		intervals++;
+		all.iops += (last.iops - all.iops) / intervals;
+		all.read_hit_rate += (last.read_hit_rate - all.read_hit_rate) / intervals;
+		all.drained_bytes_per_s +=
+			(last.drained_bytes_per_s - all.drained_bytes_per_s) / intervals;
+		all.p99_ms = fmax(all.p99_ms, last.p99_ms);
+	} while (last.dirty_share > 0 && intervals * INTERVAL_S < limit_s);
+	all.used_share = last.used_share;
+	all.dirty_share = last.dirty_share;
+	*ret_seconds = intervals * INTERVAL_S;
+	return all;
 }

@@ -14,7 +14,7 @@ struct cache_setup {
 };
 
 struct cache_result {
-	double iops, p99_ms, read_hit_rate, used_share, dirty_share;
+	double iops, p99_ms, read_hit_rate, used_share, dirty_share, drained_bytes_per_s;
 };
 
 /* A full hard disk with an open store. Free it with diskmodel_done(). */
@@ -24,5 +24,11 @@ struct cache_result cache_loads_run(struct diskmodel *m, struct diskmodel_load l
 				    unsigned seconds);
 /* Writes a set twice as large as the cache until no line is unused and most are dirty. */
 void cache_loads_fill(struct diskmodel *m);
+/*
+ * Leaves write-back mode, as a removal does, and runs @load until no line is dirty or @limit_s
+ * have passed. Return: averages, but the highest p99 of any interval of 10 s.
+ */
+struct cache_result cache_loads_drain(struct diskmodel *m, struct diskmodel_load load,
+				      unsigned limit_s, unsigned *ret_seconds);
 
 #endif

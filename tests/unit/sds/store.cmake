@@ -17,6 +17,7 @@ ashlar_unit_test(test_sds_store SOURCES store_test.c LIBS ashlar_sds_simdisk)
 ashlar_library(ashlar_sds_diskmodel diskmodel.c diskmodel_load.c spindle.c ssdmodel.c cache_loads.c)
 target_link_libraries(ashlar_sds_diskmodel PUBLIC ashlar_sds_simdisk m)
 ashlar_unit_test(test_sds_store_scale SOURCES store_scale_test.c LIBS ashlar_sds_diskmodel)
+ashlar_unit_test(test_sds_cache_model SOURCES cache_model_test.c LIBS ashlar_sds_diskmodel)
 ashlar_unit_test(test_sds_store_span SOURCES store_span_test.c LIBS ashlar_sds_simdisk)
 
 # Crash points: 10 000 here, as many as wanted by hand (--points).

@@ -40,7 +40,7 @@ bool ask_conn_any_lost(struct ask_worker *w, u64 sds)
 	return false;
 }
 
-struct ask_conn *ask_conn_of(struct ask_worker *w, struct ask_pool *pool, const struct ask_route *r)
+struct ask_conn *ask_conn_of(struct ask_worker *w, u32 pool, const struct ask_route *r)
 {
 	struct list_head *bucket = conn_bucket(w, r->sds);
 	struct ask_conn *c;

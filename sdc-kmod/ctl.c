@@ -136,6 +136,32 @@ static int do_pool(const void __user *arg)
 	return err;
 }
 
+static int do_table(const void __user *arg)
+{
+	struct ash_ctl_table table;
+	int err;
+
+	if (copy_from_user(&table, arg, sizeof(table)))
+		return -EFAULT;
+	lock_ctl();
+	err = ask_map_table(&table);
+	unlock_ctl();
+	return err;
+}
+
+static int do_move(const void __user *arg)
+{
+	struct ash_ctl_move move;
+	int err;
+
+	if (copy_from_user(&move, arg, sizeof(move)))
+		return -EFAULT;
+	lock_ctl();
+	err = ask_disk_move(&move);
+	unlock_ctl();
+	return err;
+}
+
 static int do_rows(const void __user *arg)
 {
 	struct ash_ctl_rows in;
@@ -340,6 +366,10 @@ static long agent_command(unsigned int cmd, void __user *arg)
 		return do_system(arg);
 	case ASH_CTL_POOL:
 		return do_pool(arg);
+	case ASH_CTL_TABLE:
+		return do_table(arg);
+	case ASH_CTL_MOVE:
+		return do_move(arg);
 	case ASH_CTL_ROWS:
 		return do_rows(arg);
 	case ASH_CTL_DEVICES:

@@ -127,6 +127,7 @@ static struct ask_dev *make_dev(const struct ash_ctl_volume *v, struct ask_pool 
 	}
 	dev->index = index;
 	dev->pool = pool;
+	dev->pg_shift = v->pg_shift ?: pool->pg_shift;
 	dev->volume = v->volume;
 	dev->node = v->node;
 	dev->first_pg = v->first_pg;
@@ -144,8 +145,8 @@ static bool volume_ok(const struct ash_ctl_volume *v)
 			  ASH_CTL_VOL_NO_PROBE;
 
 	return v->volume && v->node && v->epoch && v->size && v->size % ASH_SECTOR_BYTES == 0 &&
-	       v->size < ASH_NODE_MAX_BYTES && !(v->flags & ~flags) && !v->reserved && v->name[0] &&
-	       strnlen(v->name, sizeof(v->name)) < sizeof(v->name);
+	       v->size < ASH_NODE_MAX_BYTES && !(v->flags & ~flags) && v->pg_shift <= 16 &&
+	       v->name[0] && strnlen(v->name, sizeof(v->name)) < sizeof(v->name);
 }
 
 static struct ask_dev *find(u64 volume)
@@ -211,6 +212,7 @@ int ask_disk_map(struct ash_ctl_volume *v)
 		goto no_add;
 	set_probing(dev, v->flags);
 	list_add_tail(&dev->link, &devs);
+	ask_pool_use(pool, 1);
 	v->index = dev->index;
 	return 0;
 no_add:
@@ -264,6 +266,43 @@ int ask_disk_update(const struct ash_ctl_volume *v)
 	return 0;
 }
 
+int ask_disk_move(const struct ash_ctl_move *m)
+{
+	struct ask_pool *pool = ask_pool(m->pool), *old;
+	struct ask_dev *dev = find(m->volume);
+
+	if (!dev || !pool)
+		return -ENOENT;
+	if (m->reserved || (m->pg_shift ?: pool->pg_shift) != dev->pg_shift)
+		return -EINVAL;
+	old = dev->pool;
+	if (pool == old && m->cold_at == dev->cold_at)
+		return 0;
+	ask_pool_use(pool, 1);
+	ask_workers_pause();
+	ask_flush_settle(dev);
+	dev->pool = pool;
+	dev->cold_at = m->cold_at;
+	ask_flush_regroup(dev, old->pg_count, true);
+	ask_workers_resume();
+	ask_pool_use(old, -1);
+	spin_lock(&dev->conf_lock);
+	dev->told.pool = m->pool;
+	dev->told.pg_shift = m->pg_shift;
+	spin_unlock(&dev->conf_lock);
+	return 0;
+}
+
+/* Devices that are being removed fail their I/O, and need no more than room in their bitmaps. */
+void ask_disks_split(const struct ask_pool *pool, u32 old_count)
+{
+	struct ask_dev *dev;
+
+	list_for_each_entry(dev, &devs, link)
+		if (dev->pool == pool && pool->pg_count != old_count)
+			ask_flush_regroup(dev, old_count, false);
+}
+
 /* ------------------------------------------------------------ removing */
 
 /* From here on its I/O fails, and no command finds it. */
@@ -286,6 +325,7 @@ void ask_disk_remove(struct ask_dev *dev)
 	 */
 	del_gendisk(dev->disk);
 	ask_volume_stop(dev);
+	ask_pool_use(dev->pool, -1);
 	blk_mq_free_tag_set(&dev->set);
 	/* Those that have it open, or are about to find out that they cannot, hold the rest. */
 	mutex_lock(&put_lock);

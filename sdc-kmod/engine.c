@@ -97,7 +97,7 @@ static void route(struct ask_req *req)
 	struct ask_conn *c;
 
 	ask_route_get(dev->pool, ask_group(dev, req->offset), &r);
-	c = r.sds ? ask_conn_of(req->lane->worker, dev->pool, &r) : NULL;
+	c = r.sds ? ask_conn_of(req->lane->worker, dev->pool->servers, &r) : NULL;
 	if (!c) {
 		req->conn = NULL;
 		ask_event(ASH_CTL_EV_WANT_MAP);

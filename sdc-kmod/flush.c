@@ -13,7 +13,7 @@
 
 int ask_flush_init(struct ask_dev *dev)
 {
-	size_t bytes = BITS_TO_LONGS(dev->pool->pg_count) * sizeof(long);
+	size_t bytes = BITS_TO_LONGS(ASK_PGS_MAX) * sizeof(long); /* a split cannot fail */
 	struct ask_flush *f = &dev->flush;
 
 	INIT_LIST_HEAD(&f->next);
@@ -108,14 +108,15 @@ void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req)
 		return; /* durable already */
 	/* No lock if nothing changes: the round that clears the bit starts after this reply. */
 	ask_route_get(dev->pool, pg, &r);
-	if (likely(test_bit(pg, f->dirty) && req->gen >= r.cold_at &&
+	if (likely(test_bit(pg, f->dirty) && req->gen >= max(r.cold_at, dev->cold_at) &&
 		   req->loss_reports == READ_ONCE(f->loss.reports)))
 		return;
 	mutex_lock(&f->lock);
 	look_for_loss(dev); /* which is about writes before this one */
 	set_bit(pg, f->dirty);
 	ask_route_get(dev->pool, pg, &r);
-	f->loss.found |= req->gen < r.cold_at; /* the news of the loss came before the reply */
+	/* The news of the loss came before the reply. */
+	f->loss.found |= req->gen < max(r.cold_at, dev->cold_at);
 	if (req->offset + req->length == req->end && is_split(req))
 		ash_cache_loss_split_done(&f->loss, req->loss_reports);
 	mutex_unlock(&f->lock);
@@ -132,11 +133,66 @@ static int take_loss(struct ask_dev *dev)
 	return -EIO;
 }
 
+/* ------------------------------------------------------------ other PGs */
+
+void ask_flush_settle(struct ask_dev *dev)
+{
+	look_for_loss(dev);
+}
+
+/* Chunks keep their hash, so PGs that agree in the low bits have the same chunks. */
+static void regroup_bits(unsigned long *bits, u32 from, u32 to)
+{
+	for (u32 pg = min(from, to); pg < max(from, to); pg++) {
+		if (pg < to && test_bit(pg & (from - 1), bits))
+			set_bit(pg, bits);
+		if (pg >= to && test_bit(pg, bits)) {
+			set_bit(pg & (to - 1), bits);
+			clear_bit(pg, bits);
+		}
+	}
+}
+
+/* The rows have no common history, so any loss that is newer than the last commit counts. */
+static void look_for_loss_elsewhere(struct ask_dev *dev)
+{
+	struct ask_flush *f = &dev->flush;
+	struct ask_route r;
+
+	for (u32 pg = 0; pg < dev->pool->pg_count; pg++) {
+		if (!test_bit(pg, f->dirty) && !test_bit(pg, f->flushing))
+			continue;
+		ask_route_get(dev->pool, pg, &r);
+		f->loss.found |= max(r.cold_at, dev->cold_at) > ask_map_version();
+	}
+	f->colds = dev->pool->colds;
+}
+
+void ask_flush_regroup(struct ask_dev *dev, u32 old_count, bool moved)
+{
+	struct ask_flush *f = &dev->flush;
+	struct ask_flush_slot *slot;
+
+	regroup_bits(f->dirty, old_count, dev->pool->pg_count);
+	regroup_bits(f->flushing, old_count, dev->pool->pg_count);
+	bitmap_zero(f->ours, ASK_PGS_MAX);
+	f->ours_count = 0;
+	f->chunks = 0;
+	ask_flush_set(dev, &dev->told);
+	f->served = false;
+	if (!moved)
+		return;
+	look_for_loss_elsewhere(dev);
+	f->moved = dev->pool->moved;
+	list_for_each_entry(slot, &f->slots, link)
+		slot->target.took_over = true;
+}
+
 /* ------------------------------------------------------------ rounds */
 
 static struct ask_flush_slot *slot_of(struct ask_dev *dev, const struct ask_route *r)
 {
-	struct ask_conn *c = ask_conn_of(dev->home->worker, dev->pool, r);
+	struct ask_conn *c = ask_conn_of(dev->home->worker, dev->pool->servers, r);
 	struct ask_flow *flow = c ? ask_flow_of(dev->home, c) : NULL;
 	struct ask_flush_slot *slot;
 

@@ -47,6 +47,7 @@
 #define ASK_TAG_SHIFT 24       /* a tag is the worker's counter above the device's index */
 #define ASK_LANE_TICK (HZ / 4) /* while it has requests */
 #define ASK_REACTORS_MAX 64u
+#define ASK_PGS_MAX 65536u
 
 /* ------------------------------------------------------------ map.c: any thread that may sleep */
 
@@ -60,10 +61,13 @@ struct ask_route {
 	u8 ip[16];
 };
 
+/* @pg_count, @layout and the address of @row change only while all workers are paused. */
 struct ask_pool {
 	struct list_head link;
 	u64 id;
-	u32 pg_count, pg_shift;
+	u32 servers; /* lower half of the pool whose SDSs may relay */
+	u32 pg_count, pg_shift, layout;
+	u32 users;	/* devices; any context, under the lock */
 	seqlock_t lock; /* the rest; the counts may be read without it */
 	u32 moved;	/* changes of rows */
 	u32 colds;	/* times that a cold_at was raised */
@@ -73,12 +77,14 @@ struct ask_pool {
 int ask_map_system(const struct ash_ctl_system *sys);
 const struct ash_ctl_system *ask_system(void); /* sdc 0: not yet told */
 int ask_map_pool(const struct ash_ctl_pool *p);
+int ask_map_table(const struct ash_ctl_table *t);
+void ask_pool_use(struct ask_pool *pool, int users);
 int ask_map_rows(u64 pool, const struct ash_ctl_row *rows, u32 count);
 int ask_map_devices(const struct ash_ctl_device *devices, u32 count);
 int ask_map_commit(const struct ash_ctl_commit *c);
 u64 ask_map_version(void);
 u64 ask_map_place_version(void);
-/* Lives as long as the module. NULL: not told. */
+/* Lives as long as a device uses it. NULL: not told. */
 struct ask_pool *ask_pool(u64 id);
 void ask_route_get(struct ask_pool *pool, u32 pg, struct ask_route *ret_route);
 /*
@@ -88,8 +94,7 @@ void ask_route_get(struct ask_pool *pool, u32 pg, struct ask_route *ret_route);
 bool ask_row_learn(struct ask_pool *pool, const struct ash_wire_row *row);
 /* Where the next device after *@device of a pool is served. Return: there is one; *@device is it.
  */
-bool ask_map_next_server(const struct ask_pool *pool, unsigned long *device,
-			 struct ask_route *ret_route);
+bool ask_map_next_server(u32 pool, unsigned long *device, struct ask_route *ret_route);
 void ask_map_exit(void);
 
 /* ------------------------------------------------------------ address.c: any thread */
@@ -182,8 +187,8 @@ struct ask_conn {
 	struct llist_node wake;
 	int woken; /* any context: it is on worker->woken */
 	struct ask_worker *worker;
-	struct ask_pool *pool; /* one that the SDS serves */
-	u32 index;	       /* in lane->flow */
+	u32 pool;  /* ask_pool.servers of one that the SDS serves */
+	u32 index; /* in lane->flow */
 	u64 sds;
 	uint64_t features; /* from the last handshake */
 	u16 reactor, port;
@@ -307,7 +312,10 @@ struct ask_dev {
 	struct list_head link; /* ctl */
 	struct gendisk *disk;
 	struct blk_mq_tag_set set;
+	/* These three change only while all workers are paused. */
 	struct ask_pool *pool;
+	u32 pg_shift;
+	u64 cold_at; /* as in struct ash_ctl_move */
 	u64 volume, node, first_pg;
 	char name[64];
 	u32 index;
@@ -331,7 +339,7 @@ struct ask_dev {
 /* The placement group of what is at @offset of a device. */
 static inline u32 ask_group(const struct ask_dev *dev, u64 offset)
 {
-	return ash_chunk_pg(dev->first_pg, offset / ASH_CHUNK_BYTES, dev->pool->pg_shift,
+	return ash_chunk_pg(dev->first_pg, offset / ASH_CHUNK_BYTES, dev->pg_shift,
 			    dev->pool->pg_count);
 }
 
@@ -340,6 +348,9 @@ int ask_workers_start(unsigned int count);
 void ask_workers_stop(void); /* after the last volume */
 unsigned int ask_worker_count(void);
 struct ask_worker *ask_worker(unsigned int queue);
+/* No worker runs between these. With the ctl's lock. */
+void ask_workers_pause(void);
+void ask_workers_resume(void);
 void ask_workers_notify(int events);	     /* any context */
 void ask_worker_submit(struct ask_req *req); /* to req->lane; any context */
 /* Requests a tick no later than @when. Each tick forgets all earlier requests. */
@@ -416,8 +427,7 @@ int ask_tcp_init(void);
 void ask_tcp_exit(void);
 
 /* conn.c */
-struct ask_conn *ask_conn_of(struct ask_worker *w, struct ask_pool *pool,
-			     const struct ask_route *r);
+struct ask_conn *ask_conn_of(struct ask_worker *w, u32 pool, const struct ask_route *r);
 bool ask_conn_any_lost(struct ask_worker *w, u64 sds); /* of the SDS's reactors */
 void ask_conn_address(struct ask_conn *conn, const struct ask_route *r);
 void ask_conn_poll(struct ask_conn *conn);
@@ -461,6 +471,10 @@ int ask_flush_init(struct ask_dev *dev);
 void ask_flush_exit(struct ask_dev *dev);
 /* How large the volume is now, and whether it needs flushes. */
 void ask_flush_set(struct ask_dev *dev, const struct ash_ctl_volume *v);
+/* The workers are paused, and dev->pool has replaced one of @old_count PGs, or was split. */
+void ask_flush_regroup(struct ask_dev *dev, u32 old_count, bool moved);
+/* Before that: takes note of the losses that the old rows show. */
+void ask_flush_settle(struct ask_dev *dev);
 /* A change has been acknowledged. */
 void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req);
 void ask_flush_submit(struct ask_dev *dev, struct ask_req *req);
@@ -476,6 +490,9 @@ int ask_disk_map(struct ash_ctl_volume *v);
 /* Is there a device, or one that somebody still has open? */
 bool ask_disk_any(void);
 int ask_disk_update(const struct ash_ctl_volume *v);
+int ask_disk_move(const struct ash_ctl_move *m);
+/* The workers are paused, and @pool has been split from @old_count PGs. */
+void ask_disks_split(const struct ask_pool *pool, u32 old_count);
 /* Return: 0, and *ret_dev is to be removed once the lock is free; -ENOENT; -EBUSY. */
 int ask_disk_unmap(u64 volume, bool force, struct ask_dev **ret_dev);
 /* Without the lock: may wait for I/O of other devices. */

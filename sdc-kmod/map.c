@@ -8,11 +8,10 @@
 #include <linux/string.h>
 #include <linux/xarray.h>
 
-#define PGS_MAX 65536u
 #define DEVICES_MAX 65536u
 
 static struct ash_ctl_system system_told;
-static LIST_HEAD(pools);       /* grows only; changed under the ctl's lock */
+static LIST_HEAD(pools);       /* changed under the ctl's lock */
 static DEFINE_XARRAY(devices); /* of struct ash_ctl_device; grows only, its lock is theirs too */
 static u32 devices_told;
 static u64 map_version, place_version;
@@ -51,16 +50,17 @@ struct ask_pool *ask_pool(u64 id)
 	return NULL;
 }
 
-int ask_map_pool(const struct ash_ctl_pool *in)
+void ask_pool_use(struct ask_pool *pool, int users)
 {
-	struct ask_pool *p = ask_pool(in->pool);
+	write_seqlock(&pool->lock);
+	WRITE_ONCE(pool->users, pool->users + users);
+	write_sequnlock(&pool->lock);
+}
 
-	if (!in->pool || !is_power_of_2(in->pg_count) || in->pg_count > PGS_MAX ||
-	    in->pg_shift > 16)
-		return -EINVAL;
-	if (p)
-		return p->pg_count == in->pg_count && p->pg_shift == in->pg_shift ? 0 : -EINVAL;
-	p = kzalloc(sizeof(*p), GFP_KERNEL);
+static int add_pool(const struct ash_ctl_table *in)
+{
+	struct ask_pool *p = kzalloc(sizeof(*p), GFP_KERNEL);
+
 	if (!p)
 		return -ENOMEM;
 	p->row = kvcalloc(in->pg_count, sizeof(*p->row), GFP_KERNEL);
@@ -70,10 +70,84 @@ int ask_map_pool(const struct ash_ctl_pool *in)
 	}
 	seqlock_init(&p->lock);
 	p->id = in->pool;
+	p->servers = (u32)in->servers;
 	p->pg_count = in->pg_count;
 	p->pg_shift = in->pg_shift;
+	p->layout = in->layout;
 	list_add_tail(&p->link, &pools);
 	return 0;
+}
+
+static int forget_pool(struct ask_pool *p)
+{
+	bool used;
+
+	write_seqlock(&p->lock); /* its last user has left the lock, too */
+	used = p->users;
+	write_sequnlock(&p->lock);
+	if (used)
+		return -EBUSY;
+	list_del(&p->link);
+	kvfree(p->row);
+	kfree(p);
+	return 0;
+}
+
+/* The queues keep running: requests with old rows complete only after this. */
+static int change_layout(struct ask_pool *p, const struct ash_ctl_table *in)
+{
+	struct ask_route *row = kvcalloc(in->pg_count, sizeof(*row), GFP_KERNEL), *old = p->row;
+	u32 old_count = p->pg_count;
+
+	if (!row)
+		return -ENOMEM;
+	ask_workers_pause();
+	for (u32 pg = 0; pg < in->pg_count; pg++)
+		row[pg] = old[pg & (old_count - 1)];
+	p->row = row;
+	p->pg_count = in->pg_count;
+	p->layout = in->layout;
+	ask_disks_split(p, old_count);
+	ask_workers_resume();
+	kvfree(old);
+	return 0;
+}
+
+static bool shape_ok(u64 pool, u32 pg_count, u32 pg_shift)
+{
+	return pool && is_power_of_2(pg_count) && pg_count <= ASK_PGS_MAX && pg_shift <= 16;
+}
+
+int ask_map_table(const struct ash_ctl_table *in)
+{
+	struct ask_pool *p = ask_pool(in->pool);
+
+	if (in->reserved)
+		return -EINVAL;
+	if (!in->pg_count)
+		return p ? forget_pool(p) : -ENOENT;
+	if (!shape_ok(in->pool, in->pg_count, in->pg_shift))
+		return -EINVAL;
+	if (!p)
+		return add_pool(in);
+	if (in->pg_count < p->pg_count || in->pg_shift != p->pg_shift)
+		return -EINVAL;
+	return in->pg_count == p->pg_count && in->layout == p->layout ? 0 : change_layout(p, in);
+}
+
+int ask_map_pool(const struct ash_ctl_pool *in)
+{
+	struct ash_ctl_table table = {
+		.pool = in->pool,
+		.servers = in->pool,
+		.pg_count = in->pg_count,
+		.pg_shift = in->pg_shift,
+	};
+	struct ask_pool *p = ask_pool(in->pool);
+
+	if (!shape_ok(in->pool, in->pg_count, in->pg_shift) || (p && p->pg_count != in->pg_count))
+		return -EINVAL;
+	return ask_map_table(&table);
 }
 
 static bool row_ok(const struct ask_pool *p, const struct ash_ctl_row *r)
@@ -240,23 +314,23 @@ bool ask_row_learn(struct ask_pool *pool, const struct ash_wire_row *row)
 		.cold_at = ash_get64(row->cold_at),
 		.flags = ASH_CTL_ROW_WRITE_BACK,
 	};
-	u32 pg = ash_get32(row->pg);
+	u32 pg = ash_get32(row->pg) & ASH_ROW_PG_MASK;
 
 	if (ash_get64(row->pool) != pool->id || pg >= pool->pg_count ||
+	    ash_get32(row->pg) >> ASH_ROW_LAYOUT_SHIFT != (u16)pool->layout ||
 	    row->replicas > ASH_ROW_REPLICAS_MAX || row->primary >= row->replicas)
 		return false;
 	return find_device(ash_get64(row->replica[row->primary].device), &r) &&
 	       take_row(pool, pg, &r, false);
 }
 
-bool ask_map_next_server(const struct ask_pool *pool, unsigned long *device,
-			 struct ask_route *ret_route)
+bool ask_map_next_server(u32 pool, unsigned long *device, struct ask_route *ret_route)
 {
 	const struct ash_ctl_device *d;
 
 	do {
 		d = xa_find_after(&devices, device, ULONG_MAX, XA_PRESENT);
-	} while (d && d->pool != (u32)pool->id);
+	} while (d && d->pool != pool);
 	return d && find_device(*device, ret_route);
 }
 

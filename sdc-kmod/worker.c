@@ -66,6 +66,23 @@ void ask_worker_ready(struct ask_conn *c)
 		list_add_tail(&c->ready, &c->worker->ready);
 }
 
+static DEFINE_MUTEX(pause_lock);
+
+void ask_workers_pause(void)
+{
+	mutex_lock(&pause_lock);
+	for (u32 i = 0; i < ask_worker_count(); i++)
+		mutex_lock_nest_lock(&ask_worker(i)->lock, &pause_lock);
+}
+
+void ask_workers_resume(void)
+{
+	for (u32 i = 0; i < ask_worker_count(); i++)
+		mutex_unlock(&ask_worker(i)->lock);
+	mutex_unlock(&pause_lock);
+	ask_workers_notify(ASK_EV_MAP);
+}
+
 /* ------------------------------------------------------------ a turn */
 
 static void take_requests(struct ask_worker *w)

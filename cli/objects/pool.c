@@ -22,7 +22,7 @@ static const struct cli_opt create_opts[] = {
 	 .arg = "N",
 	 .min = 16,
 	 .max = 65536,
-	 .help = "number of PGs, a power of two; cannot be changed later"},
+	 .help = "number of PGs, a power of two; can be raised later"},
 	{.name = "spare",
 	 .type = CLI_PERCENT,
 	 .arg = "PERCENT",
@@ -59,6 +59,17 @@ static const struct cli_opt set_opts[] = {
 	{CLI_NAME_OPT("pool", "pool to change"), .required = true, .bare = true},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{CLI_NAME_OPT("name", "new name")},
+	{.name = "pg-count",
+	 .alias = "pgs",
+	 .type = CLI_NUMBER,
+	 .arg = "N",
+	 .min = 16,
+	 .max = 65536,
+	 .help = "raise the number of PGs to this power of two, online"},
+	{.name = "auto-pgs",
+	 .type = CLI_CHOICE,
+	 .choices = CLI_SWITCH,
+	 .help = "raise it automatically when devices have too few (default off)"},
 	{.name = "spare",
 	 .type = CLI_PERCENT,
 	 .arg = "PERCENT",
@@ -155,6 +166,10 @@ static int send_set(const struct cli_args *a, const Pb__Pool *pool)
 	c.has_undelete = cli_given(a, "undelete-retention");
 	c.undelete_s = cli_number(a, "undelete-retention");
 	c.overprovision = (uint32_t)cli_number(a, "overprovision");
+	c.pg_count = (uint32_t)cli_number(a, "pg-count");
+	if (cli_given(a, "auto-pgs"))
+		c.auto_pgs =
+			cli_number(a, "auto-pgs") ? PB__TOGGLE__TOGGLE_ON : PB__TOGGLE__TOGGLE_OFF;
 	if (read_budget(a, pool, &budget))
 		c.budget = &budget;
 	if (c.undelete_s)
@@ -285,6 +300,8 @@ static const struct cli_col show_cols[] = {
 	{"Undelete retention (s)", "undelete_retention_seconds", CLI_COL_NUMBER},
 	{"Zero padding (ignored)", "zero_padding", CLI_COL_FLAG},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
+	{"  automatic growth", "auto_pgs", CLI_COL_FLAG},
+	{"  growing to", "pg_goal", CLI_COL_NUMBER},
 	{"  degraded", "degraded_pgs", CLI_COL_NUMBER},
 	{"  in maintenance", "maintenance_pgs", CLI_COL_NUMBER},
 	{"  with one replica", "last_replica_pgs", CLI_COL_NUMBER},
@@ -331,6 +348,7 @@ static void add_use(json_t *row, const Pb__QueryReply *status, uint64_t pool)
 		json_object_set_new(row, "maintenance_pgs", json_integer(s->maintenance_pgs));
 		json_object_set_new(row, "last_replica_pgs", json_integer(s->last_replica_pgs));
 		json_object_set_new(row, "pending_pgs", json_integer(s->pending_pgs));
+		json_object_set_new(row, "pg_goal", cli_json_known(s->pg_goal, s->pg_goal));
 		json_object_set_new(row, "failed_pgs", json_integer(s->failed_pgs));
 		json_object_set_new(row, "building_pgs", json_integer(s->building_pgs));
 	}
@@ -357,6 +375,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	json_object_set_new(row, "undelete_retention_seconds", cli_json_number(p->undelete_s));
 	json_object_set_new(row, "overprovision",
 			    json_integer(p->overprovision ? p->overprovision : OVERPROVISION));
+	json_object_set_new(row, "auto_pgs", json_boolean(!p->fixed_pgs));
 	cli_layout_show(row, p);
 	cli_pool_media_show(row, f->map, p);
 	add_use(row, f->status, p->id);

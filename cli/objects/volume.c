@@ -5,6 +5,7 @@
 #include "cli/core/cli.h"
 #include "cli/objects/labels.h"
 #include "cli/objects/limits.h"
+#include "cli/objects/migrate.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/transfer/verbs.h"
 #include "common/base/size.h"
@@ -279,6 +280,14 @@ const struct cli_verb cli_volume_verbs[] = {
 	{"volume", "copy", "Make an independent thin copy, in any pool",
 	 "A volume in use is copied from a temporary snapshot. The data passes through this host.",
 	 "ashlar volume copy v1 v2 --pool pool2", cli_copy_opts, cli_volume_copy, NULL},
+	{"volume", "migrate", "Move a volume to another pool, online",
+	 "All snapshots and clones that share data with the volume move with it. The copying follows\n"
+	 "the rebalance policy of the pool that is read from.",
+	 "ashlar volume migrate v1 --pool pool2 --wait", cli_migrate_opts, cli_volume_migrate,
+	 NULL},
+	{"volume", "list-migrations", "List migrations and their progress",
+	 "STATE is queued, running, paused or cancelling. Byte counts are estimates.",
+	 "ashlar volume list-migrations", NULL, cli_list, &cli_migration_object},
 	{"volume", "delete", "Delete a volume and all its data",
 	 "Its snapshots and clones remain, unless --mode includes them.", "ashlar volume delete v1",
 	 delete_opts, cli_volume_delete, &object},

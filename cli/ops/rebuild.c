@@ -60,7 +60,8 @@ static const struct cli_object object = {CLI_IN_REPLY("status", work), .noun = "
 const struct cli_verb cli_rebuild_verbs[] = {
 	{"rebuild", "list", "Show rebuild and rebalance progress",
 	 "KIND is rebuild (restoring redundancy), rebalance (evening out devices), removal (draining\n"
-	 "OBJECT) or maintenance (OBJECT is not yet safe to stop, or not yet resynchronized).\n"
+	 "OBJECT), migration (moving OBJECT to another pool) or maintenance (OBJECT is not yet safe\n"
+	 "to stop, or not yet resynchronized).\n"
 	 "WAITING counts PGs in the rebuild grace period or without a target. PRIMARIES counts pending\n"
 	 "primary handovers. Byte counts are estimates. The list is empty when no work is pending.",
 	 "ashlar rebuild list --json", NULL, cli_list, &object},

@@ -5,6 +5,7 @@
 
 #include "cli/core/cli.h"
 #include "cli/core/progress.h"
+#include "cli/objects/migrate.h"
 #include "common/base/plural.h"
 
 #define POLL_MS 250
@@ -90,6 +91,7 @@ static void check_rebalanced(struct wait *w, const Pb__QueryReply *status)
 	/* A removal's PGs are among those of the rebalance. */
 	count_work(w, status, "rebuild", NULL);
 	count_work(w, status, "rebalance", NULL);
+	count_work(w, status, "migration", NULL);
 	if (status->n_work)
 		PENDING(w, "%s in progress", status->work[0]->kind);
 	check_redundancy(w, status);
@@ -138,6 +140,8 @@ static struct ash_error check_object(struct wait *w, const Pb__QueryReply *statu
 {
 	struct ash_error err = ash_error_ok();
 
+	if (w->goal == CLI_GOAL_MIGRATED)
+		return cli_migrate_progress(w->args, status, map, &w->progress);
 	if (cli_has(w->args, "device")) {
 		for (size_t i = 0; i < map->n_devices; i++)
 			if (!strcmp(map->devices[i]->name, cli_text(w->args, "device")))
@@ -238,7 +242,7 @@ static struct ash_error wait_for(const struct cli_args *a, enum cli_goal goal)
 static const char *const reached[] = {
 	[CLI_GOAL_HEALTHY] = "healthy",		[CLI_GOAL_REBALANCED] = "rebalanced",
 	[CLI_GOAL_REMOVED] = "removed",		[CLI_GOAL_STOPPABLE] = "safe to stop",
-	[CLI_GOAL_RESYNCED] = "resynchronized",
+	[CLI_GOAL_RESYNCED] = "resynchronized", [CLI_GOAL_MIGRATED] = "migration ended",
 };
 
 int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)
@@ -248,7 +252,8 @@ int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)
 	int code;
 
 	for (size_t i = 0; i < sizeof(conflicts) / sizeof(conflicts[0]); i++)
-		if (cli_has(a, conflicts[i]) && cli_given(a, conflicts[i])) {
+		if (goal != CLI_GOAL_MIGRATED && cli_has(a, conflicts[i]) &&
+		    cli_given(a, conflicts[i])) {
 			err = ash_error_make(ASH_E_USAGE, "--wait and --%s are mutually exclusive",
 					     conflicts[i]);
 			return cli_fail(a, &err);
@@ -292,7 +297,7 @@ static int wait_verb(const struct cli_args *a)
 const struct cli_verb cli_wait_verbs[] = {
 	{"wait", "healthy", "Wait until health is ok and all PGs have their replicas", WAIT_HELP,
 	 "ashlar wait healthy --timeout 10m", NULL, wait_verb, NULL},
-	{"wait", "rebalanced", "Wait until no rebuild, rebalance or removal is pending", WAIT_HELP,
-	 "ashlar wait rebalanced --timeout 2h", NULL, wait_verb, NULL},
+	{"wait", "rebalanced", "Wait until no rebuild, rebalance, migration or removal runs",
+	 WAIT_HELP, "ashlar wait rebalanced --timeout 2h", NULL, wait_verb, NULL},
 	{0},
 };

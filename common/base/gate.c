@@ -48,6 +48,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_TARGETS, "targets", "iSCSI and NVMe/TCP targets", ASH_GATE_MDM, 0},
 	{ASH_GATE_REPLICATION, "replication",
 	 "replication to another cluster, fast listing of changes", ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_LAYOUT, "layout", "PG growth and volume migration", ASH_GATE_MDM | ASH_GATE_SDS,
+	 ASH_GATE_SDC},
 	{0},
 };
 

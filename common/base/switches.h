@@ -106,6 +106,10 @@
 	X(MERGE_ZEROS, "a merge copies zero marks")                                                \
 	X(MERGE_ROUTE, "writes bypass a merging head, so that it stays empty")                     \
 	X(MERGE_SHADOW, "a write never goes below a layer that has one of its blocks")             \
+	X(LAYOUT_FENCE, "a row counts only with the map in which its PG has these chunks")         \
+	X(LAYOUT_OPS, "operations in flight follow their chunks into another PG")                  \
+	X(LAYOUT_DIRTY, "a client's unflushed writes follow their chunks into another PG")         \
+	X(FOLD_EQUAL, "a migration ends only when its PGs have the replicas of the target's")      \
 	X(FLUSH_PEERS, "a flush reaches every copy")                                               \
 	X(FLUSH_WHOLE, "a client that shares a volume flushes what others have written, too")      \
 	X(RELAY_PATH, "what was sent by way of another SDS is sent again only with a higher path") \

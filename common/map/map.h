@@ -29,7 +29,7 @@ struct ash_replica {
 	bool reactor_unsure;
 };
 
-/* Row of one PG; gen 0 = not placed. Memory is stable for the pool's life, contents change. */
+/* Row of one PG; gen 0 = not placed. It moves when the pool grows. */
 struct ash_row {
 	uint64_t gen;
 	uint64_t shrunk_at;
@@ -72,6 +72,9 @@ static inline uint32_t ash_kept_pct(uint32_t spare_pct)
 struct ash_map_pool {
 	uint64_t id, domain;
 	uint32_t pg_count, pg_shift;
+	uint32_t layout; /* see pb.Pool */
+	/* Not 0: this is the table of a migrating vtree, on the devices of two pools. */
+	uint64_t vtree, source, target;
 	uint32_t spare_pct;
 	uint32_t rebuild_grace_ms;
 	uint32_t replicas;
@@ -93,6 +96,19 @@ struct ash_map_cache {
 	bool format, force;
 	char path[256];
 };
+/* Whether the rows of @table may name devices of @pool. */
+static inline bool ash_map_pool_spans(const struct ash_map_pool *table, uint64_t pool)
+{
+	return table->id == pool ||
+	       (table->vtree && (table->source == pool || table->target == pool));
+}
+
+/* @own: the pg_shift of a volume or layer, which it has once it has migrated. */
+static inline uint32_t ash_map_pg_shift(const struct ash_map_pool *pool, uint32_t own)
+{
+	return own ? own : pool->pg_shift;
+}
+
 struct ash_map_device {
 	uint64_t id, sds, pool, incarnation, capacity;
 	uint8_t uuid[16], nonce[16], boot_id[16];
@@ -119,7 +135,10 @@ struct ash_map_sds {
 	uint64_t version;
 };
 struct ash_map_volume {
-	uint64_t id, node, vtree, pool, size, first_pg;
+	uint64_t id, node, vtree, size, first_pg;
+	uint64_t pool;	     /* whose rows place it: a table while it migrates */
+	uint64_t cold_at;    /* see pb.Placement */
+	uint32_t pg_shift;   /* see ash_map_pg_shift() */
 	uint64_t layer;	     /* holds its contents; @node in a vtree without layer objects */
 	uint64_t next_layer; /* prepared child of @layer that is not switched to yet, or 0 */
 	bool thin;
@@ -129,6 +148,7 @@ struct ash_map_volume {
 /* See pb.Layer. Only SDSs get layers, and only for vtrees that have had a snapshot. */
 struct ash_map_layer {
 	uint64_t id, pool, vtree, first_pg, size;
+	uint32_t pg_shift;  /* as in a volume, like @pool */
 	uint64_t parent_id; /* below @id; 0 = root */
 	const struct ash_map_layer *parent;
 	uint64_t merge_into, merge_since;
@@ -150,7 +170,7 @@ struct ash_map_mapping {
 	uint64_t id, volume, node, sdc, epoch;
 	uint64_t created; /* map version; epochs of opens from before it are lower */
 	uint64_t renewed; /* epoch that this open had before; 0: it is a new one */
-	bool read_only, shared, no_probe, legacy_client;
+	bool read_only, shared, no_probe, legacy_client, fixed_layout;
 	struct ash_limits limits;
 	uint64_t version;
 };
@@ -198,8 +218,8 @@ int ash_map_apply(struct ash_map *map, const Pb__Map *pb, const struct ash_map_w
 /**
  * ash_map_apply_row() - take over one row heard from an SDS (STALE reply, lease grant).
  * Does not move the map's version, nor its place_version: others up to that gen may be missing.
- * Return: 1 newer and taken, 0 not newer, -EINVAL, -ENOENT pool
- * unknown.
+ * Return: 1 newer and taken, 0 not newer, -EINVAL, -ENOENT pool unknown, -ESTALE its PG has other
+ * chunks than in this map.
  */
 int ash_map_apply_row(struct ash_map *map, const struct ash_wire_row *row,
 		      const struct ash_map_watch *watch);
@@ -239,6 +259,9 @@ const struct ash_map_cut *ash_map_cut(const struct ash_map *map, uint64_t cut);
 /* The PG of a chunk of a volume's node or a layer. Return: 0, -ENOENT node or pool unknown. */
 int ash_map_locate(const struct ash_map *map, uint64_t node, uint64_t chunk,
 		   struct ash_map_pool **ret_pool, uint32_t *ret_pg);
+
+/* Whether replicas placed by @table, a pool or a migration table, may be on devices of @pool. */
+bool ash_map_spans(const struct ash_map *map, uint64_t table, uint64_t pool);
 
 /* Iteration in id order: pass 0 first, then the id returned before. NULL at the end. */
 const struct ash_map_device *ash_map_next_device(const struct ash_map *map, uint64_t after);

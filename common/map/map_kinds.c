@@ -217,7 +217,9 @@ static int pool_check(const struct ash_map *map, const void *p)
 	if (!pb->id || pb->pg_count == 0 || pb->pg_count > 65536 ||
 	    (pb->pg_count & (pb->pg_count - 1)) || pb->pg_shift > 16)
 		return -EINVAL;
-	return have && have->pg_count != pb->pg_count ? -EINVAL : 0;
+	if (!have || have->pg_count == pb->pg_count)
+		return 0;
+	return pb->pg_count > have->pg_count && pb->layout > have->layout ? 0 : -EINVAL;
 }
 /* Without one: as slow as can be. */
 static void fill_policy(struct ash_policy *o, const Pb__Policy *pb)
@@ -245,22 +247,39 @@ static void fill_scrub(struct ash_scrub *o, const Pb__Scrub *pb)
 	o->paused = pb->paused;
 	o->run = pb->run;
 }
+/* A new PG starts with the row of the one that it was split from. */
+static int grow_rows(struct ash_map_pool *o, uint32_t pg_count)
+{
+	static const struct ash_row unplaced = {.primary = ASH_NO_PRIMARY,
+						.handover = ASH_NO_PRIMARY};
+	struct ash_row *rows = realloc(o->rows, pg_count * sizeof(*rows));
+
+	if (!rows)
+		return -ENOMEM;
+	for (uint32_t i = o->pg_count; i < pg_count; i++)
+		rows[i] = o->pg_count ? rows[i & (o->pg_count - 1)] : unplaced;
+	o->rows = rows;
+	return 0;
+}
+
 static int pool_fill(struct ash_map *map, void *obj, const void *p)
 {
 	const Pb__Pool *pb = p;
 	struct ash_map_pool *o = obj;
 
-	if (!o->rows && !map->base) { /* a revision has no rows */
-		o->rows = calloc(pb->pg_count, sizeof(*o->rows));
-		if (!o->rows)
-			return -ENOMEM;
-		for (uint32_t i = 0; i < pb->pg_count; i++)
-			o->rows[i].primary = o->rows[i].handover = ASH_NO_PRIMARY;
-	}
+	/* A revision has no rows. */
+	if (!map->base && pb->pg_count > o->pg_count && grow_rows(o, pb->pg_count))
+		return -ENOMEM;
 	o->id = pb->id;
 	o->domain = pb->domain;
 	o->pg_count = pb->pg_count;
 	o->pg_shift = pb->pg_shift;
+	o->layout = pb->layout;
+	if (pb->table) {
+		o->vtree = pb->table->vtree;
+		o->source = pb->table->source;
+		o->target = pb->table->target;
+	}
 	o->replicas = ash_pool_replicas(pb);
 	o->replicas_since = pb->replicas_since;
 	o->spare_pct = pb->spare_pct < 100 ? pb->spare_pct : 100;
@@ -280,11 +299,23 @@ static void pool_release(void *obj)
 }
 
 /* ---- volume */
+static bool placement_ok(const Pb__Placement *placement)
+{
+	return !placement || placement->pg_shift <= 16;
+}
+
+static uint64_t placed_by(uint64_t pool, const Pb__Placement *placement)
+{
+	return placement && placement->table ? placement->table : pool;
+}
+
 static int volume_check(const struct ash_map *map, const void *p)
 {
 	const Pb__Volume *pb = p;
 
-	return pb->id && pb->node && pb->size % ASH_CHUNK_BYTES == 0 ? 0 : -EINVAL;
+	return pb->id && pb->node && pb->size % ASH_CHUNK_BYTES == 0 && placement_ok(pb->placement)
+		       ? 0
+		       : -EINVAL;
 }
 static void volume_drop(struct ash_map *map, void *obj)
 {
@@ -305,7 +336,9 @@ static int volume_fill(struct ash_map *map, void *obj, const void *p)
 	o->layer = pb->layer ? pb->layer : pb->node;
 	o->next_layer = pb->next_layer;
 	o->vtree = pb->vtree;
-	o->pool = pb->pool;
+	o->pool = placed_by(pb->pool, pb->placement);
+	o->pg_shift = pb->placement ? pb->placement->pg_shift : 0;
+	o->cold_at = pb->placement ? pb->placement->cold_at : 0;
 	o->size = pb->size;
 	o->first_pg = pb->first_pg;
 	o->thin = pb->thin;
@@ -353,6 +386,7 @@ static int mapping_fill(struct ash_map *map, void *obj, const void *p)
 	o->shared = pb->shared;
 	o->no_probe = pb->probe == PB__MAPPING_PROBE__PROBE_OFF;
 	o->legacy_client = pb->legacy_client;
+	o->fixed_layout = pb->fixed_layout;
 	o->limits = (struct ash_limits){0};
 	if (pb->limits)
 		o->limits = (struct ash_limits){
@@ -413,7 +447,9 @@ static int layer_check(const struct ash_map *map, const void *p)
 	const Pb__Layer *pb = p;
 
 	/* Ids fall towards the root, so no chain has a cycle. */
-	return pb->parent < pb->id && pb->merge_into <= pb->parent ? 0 : -EINVAL;
+	return pb->parent < pb->id && pb->merge_into <= pb->parent && placement_ok(pb->placement)
+		       ? 0
+		       : -EINVAL;
 }
 static int layer_fill(struct ash_map *map, void *obj, const void *p)
 {
@@ -421,7 +457,8 @@ static int layer_fill(struct ash_map *map, void *obj, const void *p)
 
 	*(struct ash_map_layer *)obj = (struct ash_map_layer){
 		.id = pb->id,
-		.pool = pb->pool,
+		.pool = placed_by(pb->pool, pb->placement),
+		.pg_shift = pb->placement ? pb->placement->pg_shift : 0,
 		.vtree = pb->vtree,
 		.first_pg = pb->first_pg,
 		.size = pb->size,

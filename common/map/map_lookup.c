@@ -41,6 +41,13 @@ struct ash_map_pool *ash_map_pool(const struct ash_map *map, uint64_t pool)
 {
 	return map_find(map, MAP_POOL, pool);
 }
+bool ash_map_spans(const struct ash_map *map, uint64_t table, uint64_t pool)
+{
+	const struct ash_map_pool *t = table == pool ? NULL : ash_map_pool(map, table);
+
+	return table == pool || (t && ash_map_pool_spans(t, pool));
+}
+
 const struct ash_map_device *ash_map_device(const struct ash_map *map, uint64_t device)
 {
 	return map_find(map, MAP_DEVICE, device);

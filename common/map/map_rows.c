@@ -2,20 +2,19 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/switches.h"
 #include "common/map/map_int.h"
 #include "common/shared/chunk_pg.h"
 
-/* The pool of a row: at hand, or in the same message. */
+/* The pool of a row: in the same message, or at hand. */
 static uint32_t pg_count_of(const struct ash_map *map, const Pb__Map *all, uint64_t pool)
 {
 	const struct ash_map_pool *p = map_find(map, MAP_POOL, pool);
 
-	if (p)
-		return p->pg_count;
 	for (size_t i = 0; i < all->n_pools; i++)
 		if (all->pools[i]->id == pool)
 			return all->pools[i]->pg_count;
-	return 0;
+	return p ? p->pg_count : 0;
 }
 
 int map_row_check(const struct ash_map *map, const Pb__Map *all, const Pb__Row *pb)
@@ -62,7 +61,7 @@ static void map_row_apply(struct ash_map *map, const Pb__Row *pb, struct map_cha
 			      .primary = (uint8_t)(pb->primary - 1),
 			      .handover = (uint8_t)(pb->handover - 1)};
 
-	if (!pool || pb->gen <= pool->rows[pb->pg].gen)
+	if (!pool || pb->pg >= pool->pg_count || pb->gen <= pool->rows[pb->pg].gen)
 		return;
 	for (size_t i = 0; i < pb->n_replicas; i++) {
 		const Pb__Replica *r = pb->replicas[i];
@@ -125,7 +124,7 @@ int ash_map_apply_row(struct ash_map *map, const struct ash_wire_row *w,
 		      const struct ash_map_watch *watch)
 {
 	struct ash_map_pool *pool = map_find(map, MAP_POOL, ash_get64(w->pool));
-	uint32_t pg = ash_get32(w->pg);
+	uint32_t pg = ash_get32(w->pg) & ASH_ROW_PG_MASK;
 	struct ash_row row = {.gen = ash_get64(w->gen),
 			      .shrunk_at = ash_get64(w->shrunk_at),
 			      .cold_at = ash_get64(w->cold_at),
@@ -136,6 +135,10 @@ int ash_map_apply_row(struct ash_map *map, const struct ash_wire_row *w,
 
 	if (!pool)
 		return -ENOENT;
+	/* The layout fence: this row would be applied to chunks that have left its PG. */
+	if (ash_get32(w->pg) >> ASH_ROW_LAYOUT_SHIFT != (uint16_t)pool->layout &&
+	    ASH_RULE(LAYOUT_FENCE))
+		return -ESTALE;
 	if (w->reserved || pg >= pool->pg_count || w->replicas > ASH_ROW_REPLICAS_MAX ||
 	    w->handover > w->replicas || row.gen == 0 ||
 	    (w->primary != ASH_NO_PRIMARY && w->primary >= w->replicas))
@@ -164,7 +167,7 @@ void ash_map_encode_row(const struct ash_map *map, const struct ash_map_pool *po
 	w->gen = ash_put64(row->gen);
 	w->shrunk_at = ash_put64(row->shrunk_at);
 	w->cold_at = ash_put64(row->cold_at);
-	w->pg = ash_put32(pg);
+	w->pg = ash_put32(pg | pool->layout << ASH_ROW_LAYOUT_SHIFT);
 	w->replicas = row->replicas;
 	w->primary = row->primary;
 	w->handover = (uint8_t)(row->handover + 1);
@@ -197,6 +200,7 @@ int ash_map_locate(const struct ash_map *map, uint64_t node, uint64_t chunk,
 		return -ENOENT;
 	*ret_pool = pool;
 	*ret_pg =
-		ash_chunk_pg(v ? v->first_pg : l->first_pg, chunk, pool->pg_shift, pool->pg_count);
+		ash_chunk_pg(v ? v->first_pg : l->first_pg, chunk,
+			     ash_map_pg_shift(pool, v ? v->pg_shift : l->pg_shift), pool->pg_count);
 	return 0;
 }

@@ -3,6 +3,7 @@
 #include "common/base/gate.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/caches.h"
+#include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/security.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
@@ -173,7 +174,8 @@ static const struct mdm_command *const commands[] = {
 		.names = {NAME(PoolSet, pool, POOL)},
 		.resolve = admin_pool_set_resolve,
 		.takes_room = admin_pool_set_takes_room,
-		.check_leader = admin_pool_set_check),
+		.check_leader = admin_pool_set_check,
+		.applied = admin_pool_set_applied),
 	COMMAND(SCRUB, scrub, .rights = MDM_BACKEND,
 		.names = {NAME(Scrub, pool, POOL)}),
 
@@ -193,6 +195,14 @@ static const struct mdm_command *const commands[] = {
 		.what = "a volume label",
 		.names = {NAME(VolumeLabel, volume, VOLUME)},
 		.resolve = admin_volume_label_resolve),
+	COMMAND(MIGRATE, migrate, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_LAYOUT,
+		.what = "migrating a volume",
+		.names = {NAME(Migrate, volume, VOLUME), NAME(Migrate, pool, POOL)},
+		.takes_room = admin_migrate_takes_room,
+		.must_wait = admin_migrate_must_wait,
+		.check_leader = admin_migrate_check,
+		.applied = admin_migrate_applied),
 	COMMAND(SDC_ADD, sdc_add, .rights = MDM_FRONTEND),
 	COMMAND(MAP, map, .rights = MDM_FRONTEND,
 		.names = {NAME(Map, volume, VOLUME), NAME(Map, sdc, SDC)},
@@ -307,6 +317,8 @@ static const struct mdm_command *const commands[] = {
 		.feature = ASH_GATE_SNAPSHOTS),
 	COMMAND(LAYER_SPLICE, layer_splice, .internal = true,
 		.feature = ASH_GATE_LAYER_RECLAIM),
+	COMMAND(LAYOUT_STEP, layout_step, .internal = true,
+		.feature = ASH_GATE_LAYOUT),
 	COMMAND(SLOT_FAILED, slot_failed, .internal = true,
 		.feature = ASH_GATE_SNAPSHOTS),
 	COMMAND(EXPIRE, expire, .internal = true,

@@ -9,6 +9,7 @@
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/device_identity.h"
 #include "mdm/core/control/outage.h"
+#include "mdm/core/control/regroup.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/acknowledge.h"
@@ -30,6 +31,7 @@ static void forget_all(struct mdm_service *svc)
 	replication_forget(svc);
 	targets_forget(svc);
 	svc->trust_epoch = 0;
+	svc->regroup = (struct svc_regroup){0};
 }
 
 static void on_tick(struct ash_timer *timer)
@@ -58,6 +60,7 @@ static void on_tick(struct ash_timer *timer)
 	links_look(svc, now);
 	ctl_place(svc, now);
 	ctl_repair(svc, now);
+	ctl_regroup(svc, now);
 	ctl_leave(svc, now);
 	ctl_maintain(svc, now);
 	snapshots_tick(svc, now);

@@ -52,6 +52,35 @@ struct ash_ctl_pool {
 	__u32 pg_shift;
 };
 
+/*
+ * Replaces struct ash_ctl_pool. Told again with a higher pg_count, the PGs are split: new ones
+ * start with the row of their parent. A pg_count of 0 forgets the table: -EBUSY while a device uses
+ * it.
+ *
+ * ASH_CTL_VERSION does not reveal this command: a module without it returns -ENOTTY. One with it
+ * also has ASH_CTL_MOVE, and takes ash_ctl_volume.pg_shift.
+ */
+struct ash_ctl_table {
+	__u64 pool;    /* a pool, or the table of a migration */
+	__u64 servers; /* the pool whose SDSs may relay requests */
+	__u32 pg_count;
+	__u32 pg_shift;
+	__u32 layout; /* rows from SDSs count only if they carry this number */
+	__u32 reserved;
+};
+
+/*
+ * Routes a device by another table. Send it after that table's rows and before the commit: -ENOENT
+ * no such device or table.
+ */
+struct ash_ctl_move {
+	__u64 volume;
+	__u64 pool;
+	__u64 cold_at;	/* as in a row, for the tables that the volume has left */
+	__u32 pg_shift; /* as in struct ash_ctl_volume */
+	__u32 reserved;
+};
+
 #define ASH_CTL_ROW_WRITE_BACK 1u /* a copy lies on a device with a volatile cache */
 
 /* Who serves one PG. Taken if its gen is newer than the one at hand, or the same. */
@@ -126,8 +155,8 @@ struct ash_ctl_volume {
 	__u32 flags;	     /* ASH_CTL_VOL_* */
 	__u32 io_timeout_ms; /* 0: I/O waits for ever */
 	__u32 index;	     /* out */
-	__u32 reserved;
-	char name[64]; /* for people, NUL-terminated */
+	__u32 pg_shift;	     /* of a volume that has migrated; 0: that of its pool */
+	char name[64];	     /* for people, NUL-terminated */
 };
 
 #define ASH_CTL_UNMAP_FORCE 1u /* although it is open: its I/O fails */
@@ -234,5 +263,7 @@ struct ash_ctl_keys {
 #define ASH_CTL_ADDRESSES _IOW(0xA5, 11, struct ash_ctl_addresses)
 #define ASH_CTL_PATHS _IOWR(0xA5, 12, struct ash_ctl_paths)
 #define ASH_CTL_KEYS _IOW(0xA5, 13, struct ash_ctl_keys)
+#define ASH_CTL_TABLE _IOW(0xA5, 14, struct ash_ctl_table)
+#define ASH_CTL_MOVE _IOW(0xA5, 15, struct ash_ctl_move)
 
 #endif

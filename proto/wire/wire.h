@@ -211,13 +211,16 @@ struct ash_wire_row {
 	ash_le64 gen;
 	ash_le64 shrunk_at;
 	ash_le64 cold_at; /* 0 = never: writes acknowledged before it and not flushed may be lost */
-	ash_le32 pg;
+	ash_le32 pg;	  /* bits 0-15; above them the low 16 bits of the pool's layout number */
 	uint8_t replicas; /* used entries of replica[] */
 	uint8_t primary;  /* index into replica[]; 255 = none */
 	uint8_t handover; /* index + 1 of the intended next primary; 0 = none */
 	uint8_t reserved;
 	struct ash_wire_replica replica[ASH_ROW_REPLICAS_MAX];
 };
+
+#define ASH_ROW_PG_MASK 0xffffu
+#define ASH_ROW_LAYOUT_SHIFT 16
 
 /* LEASE_ASK and its reply. place_version travels in the header. */
 struct ash_wire_lease {

@@ -17,6 +17,7 @@
 #include "sdc/agent/devices.h"
 #include "sdc/agent/keys.h"
 #include "sdc/agent/paths.h"
+#include "sdc/agent/tables.h"
 
 #define OPEN_MS 30000u
 
@@ -42,7 +43,7 @@ struct volume {
 struct rows { /* what the module has of a pool */
 	struct rows *next;
 	uint64_t pool;
-	uint32_t pgs;
+	uint32_t pgs, layout;
 	struct ash_ctl_row *row;
 };
 
@@ -53,6 +54,8 @@ struct agent {
 	uint32_t io_timeout_ms;
 	enum ash_transport_mode transport;
 	bool multipath; /* the module takes addresses */
+	bool tables;	/* and follows splits and migrations */
+	bool regrouped; /* a pool is new or has another layout: devices may have to move */
 	bool ready;
 	uint64_t sdc_told; /* our number, with the system that it is of; 0 = not yet */
 	bool stranger;	   /* the module serves another system */
@@ -97,24 +100,66 @@ static bool tell_system(struct agent *a, const struct ash_map *map)
 	return !err;
 }
 
-static struct rows *rows_of(struct agent *a, const struct ash_map_pool *pool)
+static int tell_pool(struct agent *a, const struct ash_map_pool *pool)
 {
 	struct ash_ctl_pool p = {
 		.pool = pool->id, .pg_count = pool->pg_count, .pg_shift = pool->pg_shift};
+	struct ash_ctl_table table = tables_describe(pool);
+
+	return a->tables ? told(a, ASH_CTL_TABLE, &table, "table")
+			 : told(a, ASH_CTL_POOL, &p, "pool");
+}
+
+static struct rows *rows_of(struct agent *a, const struct ash_map_pool *pool)
+{
 	struct rows *r;
 
-	for (r = a->rows; r; r = r->next)
-		if (r->pool == pool->id)
-			return r->pgs == pool->pg_count ? r : NULL;
-	if (told(a, ASH_CTL_POOL, &p, "pool"))
+	for (r = a->rows; r && r->pool != pool->id; r = r->next)
+		;
+	if (r && r->layout == pool->layout)
+		return r;
+	if (tell_pool(a, pool))
 		return NULL;
-	r = ash_xcalloc(1, sizeof(*r));
-	r->pool = pool->id;
+	if (!r) {
+		r = ash_xcalloc(1, sizeof(*r));
+		r->pool = pool->id;
+		r->next = a->rows;
+		a->rows = r;
+	}
+	free(r->row);
 	r->pgs = pool->pg_count;
+	r->layout = pool->layout;
 	r->row = ash_xcalloc(pool->pg_count, sizeof(*r->row));
-	r->next = a->rows;
-	a->rows = r;
+	a->regrouped = true;
 	return r;
+}
+
+/* The tables of ended migrations, and removed pools. */
+static void forget_pools(struct agent *a, const struct ash_map *map)
+{
+	for (struct rows **at = &a->rows, *r; (r = *at);) {
+		if (ash_map_pool(map, r->pool) || !tables_forget(a->ctl, r->pool)) {
+			at = &r->next;
+			continue;
+		}
+		*at = r->next;
+		free(r->row);
+		free(r);
+	}
+}
+
+static bool move_devices(struct agent *a, const struct ash_map *map)
+{
+	int err = a->regrouped ? tables_move_devices(a->ctl, map) : 0;
+
+	if (err) {
+		ash_log(ASH_LOG_ERROR, "event=module_refused what=move error=\"%s\"",
+			strerror(-err));
+		return false;
+	}
+	a->regrouped = false;
+	forget_pools(a, map);
+	return true;
 }
 
 static bool send_rows(struct agent *a, struct rows *r, uint32_t count)
@@ -219,6 +264,8 @@ static bool tell_map(struct agent *a, const struct ash_map *map)
 	while ((pool = ash_map_next_pool(map, pool ? pool->id : 0)))
 		if (!tell_rows(a, map, pool))
 			return false;
+	if (a->tables && !move_devices(a, map))
+		return false;
 	if (told(a, ASH_CTL_COMMIT, &commit, "commit"))
 		return false;
 	a->version = commit.map_version;
@@ -288,6 +335,7 @@ static void describe(struct volume *v, const struct sdc_vol_info *info, struct a
 		.epoch = info->epoch,
 		.pool = info->pool,
 		.first_pg = info->first_pg,
+		.pg_shift = v->a->tables ? info->pg_shift : 0,
 		.iops_limit = info->iops_limit,
 		.bytes_per_s_limit = info->bytes_per_s_limit,
 		.io_timeout_ms = v->a->io_timeout_ms,
@@ -585,6 +633,7 @@ struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms,
 	told(a, ASH_CTL_INFO, &info, "info");
 	a->module = info.version;
 	a->multipath = paths_supported(ctl);
+	a->tables = tables_supported(ctl);
 	if (!a->multipath)
 		ash_log(ASH_LOG_WARN,
 			"event=module_outdated note=\"the loaded module uses TCP and one address per SDS, "

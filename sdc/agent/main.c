@@ -21,6 +21,7 @@
 #include "sdc/agent/devices.h"
 #include "sdc/agent/local.h"
 #include "sdc/agent/paths.h"
+#include "sdc/agent/tables.h"
 #include "sdc/lib/agent_options.h"
 #include "sdc/lib/client.h"
 
@@ -186,6 +187,8 @@ int main(int argc, char **argv)
 		ash_ipoib_check("");
 	if (!paths_supported(ctl)) /* a 0.1.0 module is still loaded */
 		copts.missing_features = ASH_GATE_REACTORS;
+	if (!tables_supported(ctl)) /* a 0.1.0 or 0.2.0 module */
+		copts.missing_features |= ASH_GATE_LAYOUT;
 	copts.mdms = o.mdms;
 	copts.state_dir = o.state_dir;
 	err = sdc_identity_find(o.guid, o.name, o.state_dir, o.mdms, &copts.id);

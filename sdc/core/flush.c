@@ -29,7 +29,7 @@ bool sdc_flush_needed(const struct sdc *sdc, const struct ash_map_pool *pool)
 	bool any = false;
 
 	while ((d = ash_map_next_device(sdc->map, d ? d->id : 0))) {
-		if (d->pool != pool->id)
+		if (!ash_map_pool_spans(pool, d->pool))
 			continue;
 		any = true;
 		if (d->write_back)
@@ -38,23 +38,54 @@ bool sdc_flush_needed(const struct sdc *sdc, const struct ash_map_pool *pool)
 	return !any; /* not told: the safe assumption */
 }
 
-void sdc_flush_resize(struct sdc_vol *vol)
+/* A volume's chunks keep their hash, so PGs that agree in the low bits have the same chunks. */
+static void regroup_bits(uint64_t **bits, uint32_t from, uint32_t to)
+{
+	uint64_t *regrouped = ash_xcalloc(ASH_BITMAP_WORDS(to), sizeof(uint64_t));
+
+	for (uint32_t i = 0; from && ASH_RULE(LAYOUT_DIRTY) && (i < from || i < to); i++)
+		if (ash_bit_get(*bits, i & (from - 1)))
+			ash_bit_set(regrouped, i & (to - 1));
+	free(*bits);
+	*bits = regrouped;
+}
+
+static void regroup(struct flush *f, uint32_t pgs)
+{
+	regroup_bits(&f->dirty, f->pgs, pgs);
+	regroup_bits(&f->flushing, f->pgs, pgs);
+	regroup_bits(&f->taken, f->pgs, pgs);
+	f->pgs = pgs;
+}
+
+/* The old rows are gone, so any loss that is newer than the previous map counts. */
+static void change_pool(struct sdc_vol *vol)
 {
 	struct flush *f = &vol->flush;
-	uint32_t pgs = vol->pool ? vol->pool->pg_count : 0;
 
-	if (!pgs || f->pgs == pgs)
+	for (uint32_t pg = 0; pg < f->pgs; pg++) {
+		ash_bit_set(f->taken, pg);
+		if (ash_bit_get(f->dirty, pg) || ash_bit_get(f->flushing, pg))
+			f->loss.found |=
+				vol->pool->rows[pg].cold_at > f->seen || f->cold_at > f->seen;
+	}
+	f->pool = vol->pool->id;
+}
+
+void sdc_flush_follow(struct sdc_vol *vol, const struct ash_map_volume *v)
+{
+	struct flush *f = &vol->flush;
+	bool was_cold;
+
+	if (!vol->pool)
 		return;
-	free(f->dirty);
-	free(f->flushing);
-	free(f->taken);
-	f->pgs = pgs;
-	f->dirty = ash_xcalloc(ASH_BITMAP_WORDS(pgs), sizeof(uint64_t));
-	f->flushing = ash_xcalloc(ASH_BITMAP_WORDS(pgs), sizeof(uint64_t));
-	f->taken = ash_xcalloc(ASH_BITMAP_WORDS(pgs), sizeof(uint64_t));
-	/* What the old bits meant is lost. */
-	f->complete_once = false;
-	f->whole = true;
+	was_cold = v->cold_at != f->cold_at; /* it may have left and returned */
+	f->cold_at = v->cold_at;
+	if (f->pgs != vol->pool->pg_count)
+		regroup(f, vol->pool->pg_count);
+	if (f->pool != vol->pool->id || was_cold)
+		change_pool(vol);
+	f->seen = ash_map_version(vol->sdc->map);
 }
 
 /* The volume may have been shared meanwhile, even if no map that arrived here said so. */
@@ -100,7 +131,7 @@ void sdc_flush_wrote(struct sdc_req *req, int status)
 		ash_bit_set(f->dirty, pg);
 	else
 		f->complete_once = false; /* not to be noted: the next asks everybody */
-	if (!status && row && req->gen < row->cold_at)
+	if (!status && row && (req->gen < row->cold_at || req->gen < f->cold_at))
 		f->loss.found = true; /* the acknowledge came later than the news of the loss */
 }
 
@@ -122,8 +153,10 @@ void sdc_flush_row(struct sdc *sdc, const struct ash_map_pool *pool, uint32_t pg
 		struct sdc_vol *vol = ash_container_of(l, struct sdc_vol, link);
 		struct flush *f = &vol->flush;
 
-		if (vol->pool != pool || pg >= f->pgs)
+		if (!vol->pool || f->pool != pool->id)
 			continue;
+		if (f->pgs < pool->pg_count) /* rows are reported before the volume is refreshed */
+			regroup(f, pool->pg_count);
 		if (taken)
 			ash_bit_set(f->taken, pg);
 		if (cold && (ash_bit_get(f->dirty, pg) || ash_bit_get(f->flushing, pg)))

@@ -136,7 +136,8 @@ static void finish(struct listing *l)
 static void follow_layout(struct listing *l)
 {
 	const struct ash_map_pool *pool = l->vol->pool;
-	struct layout now = {pool->id, l->vol->first_pg, pool->pg_count, pool->pg_shift};
+	struct layout now = {pool->id, l->vol->first_pg, pool->pg_count,
+			     ash_map_pg_shift(pool, l->vol->pg_shift)};
 
 	if (!memcmp(&now, &l->layout, sizeof(now)))
 		return;

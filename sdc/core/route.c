@@ -9,8 +9,8 @@ struct ash_row *sdc_route_row(const struct sdc_vol *vol, uint64_t offset, uint32
 
 	if (!vol->pool)
 		return NULL;
-	pg = ash_chunk_pg(vol->first_pg, offset / ASH_CHUNK_BYTES, vol->pool->pg_shift,
-			  vol->pool->pg_count);
+	pg = ash_chunk_pg(vol->first_pg, offset / ASH_CHUNK_BYTES,
+			  ash_map_pg_shift(vol->pool, vol->pg_shift), vol->pool->pg_count);
 	if (ret_pg)
 		*ret_pg = pg;
 	return &vol->pool->rows[pg];

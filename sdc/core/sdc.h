@@ -47,6 +47,7 @@ void sdc_abandon(struct sdc *sdc);
 
 struct sdc_vol_info {
 	uint64_t volume, node, size_bytes, epoch, pool, first_pg; /* pool 0: the map has lost it */
+	uint32_t pg_shift; /* of a volume that has migrated; 0: that of its pool */
 	char name[64];
 	bool read_only;
 	bool no_probe;	  /* the host must not scan its contents */

@@ -165,6 +165,9 @@ struct flush {
 	uint64_t *dirty, *flushing; /* PGs: written since; written before this round */
 	uint64_t *taken;	    /* PGs that got another primary, and nobody has looked yet */
 	uint32_t pgs;
+	uint64_t pool;	  /* whose PGs these are */
+	uint64_t seen;	  /* map version up to which cache losses are accounted for */
+	uint64_t cold_at; /* of the volume */
 };
 
 struct sdc_vol {
@@ -178,7 +181,8 @@ struct sdc_vol {
 	uint64_t write_back_at;	   /* older maps cannot tell that no flush is needed */
 	struct ash_map_pool *pool; /* stable; NULL when the map has lost it */
 	uint64_t first_pg;
-	int dead; /* 0, or -errno for new I/O */
+	uint32_t pg_shift; /* see ash_map_pg_shift() */
+	int dead;	   /* 0, or -errno for new I/O */
 	bool timed_out;
 	bool closing, changed, renewing;
 	bool unlimited;			/* whatever the limits are */
@@ -388,8 +392,8 @@ void sdc_flush_done_vol(struct sdc_vol *vol);
 void sdc_flush_submit(struct sdc_vol *vol, struct sdc_io *io);
 /* A change begins. Return: it had better be durable when it ends. */
 bool sdc_flush_before(struct sdc_vol *vol, const struct sdc_io *io);
-/* Room for the pool's PGs. */
-void sdc_flush_resize(struct sdc_vol *vol);
+/* After each map: follows a split of the PGs, or the volume into another pool. */
+void sdc_flush_follow(struct sdc_vol *vol, const struct ash_map_volume *v);
 void sdc_flush_mapping_changed(struct sdc_vol *vol);
 /* A write-like request is over; @status 0 = it has been acknowledged. */
 void sdc_flush_wrote(struct sdc_req *req, int status);

@@ -59,11 +59,12 @@ void sdc_vol_refresh(struct sdc_vol *vol)
 	vol->pool = v ? ash_map_pool(sdc->map, v->pool) : NULL;
 	if (v) {
 		vol->first_pg = v->first_pg;
+		vol->pg_shift = v->pg_shift;
 		snprintf(vol->name, sizeof(vol->name), "%s", v->name);
 	}
 	vol->needs_flush = !vol->pool || ash_map_version(sdc->map) < vol->write_back_at ||
 			   sdc_flush_needed(sdc, vol->pool);
-	sdc_flush_resize(vol);
+	sdc_flush_follow(vol, v);
 	/* A map from before the open says nothing about the open. */
 	if (ash_map_version(sdc->map) >= vol->epoch) {
 		if (!v || !m) {
@@ -214,6 +215,7 @@ void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info)
 		.epoch = vol->epoch,
 		.pool = vol->pool ? vol->pool->id : 0,
 		.first_pg = vol->first_pg,
+		.pg_shift = vol->pg_shift,
 		.read_only = vol->read_only,
 		.no_probe = !m || m->no_probe,
 		.needs_flush = vol->needs_flush,

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "sds/core/layers_int.h"
+#include "sds/core/regroup.h"
 
 const struct ash_ctl_events sds_ctl_events = {.on_session = mdm_session, .on_push = mdm_push};
 
@@ -25,6 +26,7 @@ static const struct sds_dev_events dev_events = {
 
 static const struct sds_pg_events pg_events = {
 	.has_abandoned_io = op_left_in,
+	.regrouped = regroup_apply,
 };
 
 static const struct sds_sync_events sync_events = {

@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "sds/core/control/network_test.h"
 #include "sds/core/layers_int.h"
+#include "sds/core/regroup.h"
 
 static void stop_poll(struct sds *s);
 
@@ -36,6 +37,7 @@ static void on_tick(struct ash_timer *timer)
 	sync_tick(s, now);
 	scrub_tick(s);
 	equal_tick(s, now);
+	regroup_tick(s);
 }
 
 static bool dev_rests(const struct sds_dev *dev)
@@ -297,7 +299,7 @@ void sds_count_served(const struct sds *s, uint64_t pool, uint8_t *servers, uint
 	const struct sds_pool *p = pg_pool(s, pool);
 
 	for (uint32_t i = 0; p && i < p->pgs && i < pgs; i++)
-		servers[i] += serves(&p->pg[i]);
+		servers[i] += serves(pg_in(p, i));
 }
 
 bool sds_serves(const struct sds *s, uint64_t pool, uint32_t at, bool *ret_reads)

@@ -142,6 +142,13 @@ void km_agent_away(uint64_t ns)
 	sim_in(&km_world, &returns, ns);
 }
 
+void ask_disks_split(const struct ask_pool *pool, u32 old_count)
+{
+	for (unsigned i = 0; i < km_plan.volumes; i++)
+		if (km_dev[i]->pool == pool && pool->pg_count != old_count)
+			ask_flush_regroup(km_dev[i], old_count, false);
+}
+
 bool ask_disk_any(void)
 {
 	return true;
@@ -161,6 +168,7 @@ static void map_volume(unsigned index)
 	dev->disk = &disks[index];
 	snprintf(dev->disk->disk_name, sizeof(dev->disk->disk_name), "ashlar%u", index);
 	dev->pool = ask_pool(KM_POOL);
+	dev->pg_shift = KM_SHIFT;
 	dev->volume = KM_VOLUME + index;
 	dev->node = KM_NODE + index;
 	dev->first_pg = KM_FIRST_PG;

@@ -10,6 +10,7 @@
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/tables.h"
 
 static struct ash_error check_available(const struct mdm_state *st, uint64_t pool)
 {
@@ -172,7 +173,7 @@ static struct ash_error check_member(const struct mdm_state *st, const Pb__Volum
 	if (mdm_volume_frozen(st, vol))
 		return ash_error_ok();
 	err = check_depth(st, vol, temporary);
-	return ash_failed(&err) ? err : check_available(st, vol->pool);
+	return ash_failed(&err) ? err : check_available(st, MDM_PLACED_BY(vol));
 }
 
 static Pb__Cut *new_cut(struct mdm_state *st)
@@ -202,10 +203,12 @@ static void add_member(struct mdm_state *st, Pb__Cut *cut, Pb__Volume *vol)
 	else
 		vol->next_layer = mdm_layer_add_child(st, vol->layer);
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
-	if (mdm_cut_has_pool(cut, vol->pool))
-		return;
-	cut->pools = ash_xrealloc(cut->pools, (cut->n_pools + 1) * sizeof(*cut->pools));
-	cut->pools[cut->n_pools++] = vol->pool;
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		if (!MDM_STORED_IN(st, vol, pool->id) || mdm_cut_has_pool(cut, pool->id))
+			continue;
+		cut->pools = ash_xrealloc(cut->pools, (cut->n_pools + 1) * sizeof(*cut->pools));
+		cut->pools[cut->n_pools++] = pool->id;
+	}
 }
 
 static void begin(struct mdm_state *st, Pb__Cut *cut, struct mdm_result *res)

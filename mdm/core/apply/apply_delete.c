@@ -118,7 +118,7 @@ static void remove_volume(struct mdm_state *st, struct batch *batch, Pb__Volume 
 		retained = retain(st, mdm_pb_clone(vol));
 	}
 	if (!vol->layer)
-		mdm_add_tombstone(st, vol->pool, vol->node);
+		mdm_add_tombstone(st, vol->pool, vol->node, vol->placement);
 	if (ash_htab_get(&batch->parents, vol->id))
 		reparent_children(st, vol, retained);
 	mdm_count(&batch->vtrees, vol->vtree);

@@ -9,6 +9,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/tables.h"
 
 /* ---------------------------------------------------------------- add */
 
@@ -334,11 +335,12 @@ static bool row_needs(const struct mdm_row *row, uint64_t device)
 
 uint32_t mdm_device_needed(const struct mdm_state *st, const Pb__Device *dev)
 {
-	const struct mdm_rows *rows = mdm_rows(st, dev->pool);
 	uint32_t needs = 0;
 
-	for (uint32_t pg = 0; pg < rows->pg_count && mdm_pool(st, dev->pool)->had_volume; pg++)
-		needs += row_needs(&rows->row[pg], dev->id);
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count && mdm_pool(st, dev->pool)->had_volume;
+		     pg++)
+			needs += row_needs(&rows->row[pg], dev->id);
 	return needs;
 }
 
@@ -437,11 +439,11 @@ const struct mdm_verb mdm_verb_device_readmit = {readmit_check, readmit_apply};
 
 static bool has_copies(const struct mdm_state *st, const Pb__Device *dev)
 {
-	const struct mdm_rows *rows = mdm_rows(st, dev->pool);
-
-	for (uint32_t pg = 0; pg < rows->pg_count && mdm_pool(st, dev->pool)->had_volume; pg++)
-		if (mdm_row_find(&rows->row[pg], dev->id) >= 0)
-			return true;
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count && mdm_pool(st, dev->pool)->had_volume;
+		     pg++)
+			if (mdm_row_find(&rows->row[pg], dev->id) >= 0)
+				return true;
 	return false;
 }
 
@@ -500,22 +502,22 @@ static void forget_copy(struct mdm_state *st, struct mdm_rows *rows, uint32_t pg
 
 void mdm_apply_remove_device(struct mdm_state *st, Pb__Device *dev)
 {
-	struct mdm_rows *rows = mdm_rows(st, dev->pool);
 	bool empty = !mdm_pool(st, dev->pool)->had_volume;
 	uint64_t id = dev->id, sds = dev->sds;
 
 	mdm_rows_lose(st, &id, 1);
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-		struct mdm_row *row = &rows->row[pg];
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			struct mdm_row *row = &rows->row[pg];
 
-		if (empty && row->last_count) {
-			/* Nobody serves, but there never was data: no set to wait for. */
-			for (unsigned k = 0; k < row->last_count; k++)
-				if (row->last[k] == id)
-					row->last_count = 0;
+			if (empty && row->last_count) {
+				/* Nobody serves, but there never was data: no set to wait for. */
+				for (unsigned k = 0; k < row->last_count; k++)
+					if (row->last[k] == id)
+						row->last_count = 0;
+			}
+			forget_copy(st, rows, pg, id);
 		}
-		forget_copy(st, rows, pg, id);
-	}
 	mdm_tombstones_forget_device(st, id);
 	mdm_remove(st, PB__KIND__KIND_DEVICE, id);
 	mdm_caches_settle(st, sds);

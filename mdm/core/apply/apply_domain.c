@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/vtree.h"
 
 static struct ash_error domain_check(const struct mdm_state *st, const void *body)
@@ -146,6 +147,13 @@ static bool still_leaves(const struct mdm_state *st, const Pb__CmdRemove *c)
 	return c->kind == PB__KIND__KIND_SDS && mdm_sds(st, c->id)->leaving;
 }
 
+static struct ash_error check_remove_pool(const struct mdm_state *st, uint64_t pool)
+{
+	struct ash_error err = check_unused(st, PB__KIND__KIND_POOL, pool);
+
+	return ash_failed(&err) ? err : mdm_check_no_migration_into(st, pool);
+}
+
 static struct ash_error remove_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdRemove *c = body;
@@ -170,6 +178,8 @@ static struct ash_error remove_check(const struct mdm_state *st, const void *bod
 		return mdm_check_delete(st, mdm_volume(st, c->id), c->force);
 	case PB__KIND__KIND_SDC:
 		return check_remove_sdc(st, c);
+	case PB__KIND__KIND_POOL:
+		return check_remove_pool(st, c->id);
 	case PB__KIND__KIND_FENCE:
 		if (!c->force)
 			return ash_error_make(

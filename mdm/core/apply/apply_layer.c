@@ -3,6 +3,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/tables.h"
 
 static bool reclaims(const struct mdm_state *st)
 {
@@ -19,6 +20,7 @@ void mdm_layer_ensure(struct mdm_state *st, Pb__Volume *vol)
 	root.pool = vol->pool;
 	root.vtree = vol->vtree;
 	root.first_pg = vol->first_pg;
+	root.placement = vol->placement;
 	root.size = vol->size;
 	root.thick = !vol->thin;
 	mdm_add(st, PB__KIND__KIND_LAYER, mdm_pb_clone(&root));
@@ -112,7 +114,7 @@ static void excuse_absent_devices(struct mdm_state *st, const Pb__Layer *layer)
 
 static void drop_layer(struct mdm_state *st, const Pb__Layer *layer)
 {
-	mdm_add_tombstone(st, layer->pool, layer->id);
+	mdm_add_tombstone(st, layer->pool, layer->id, layer->placement);
 	excuse_absent_devices(st, layer);
 	mdm_remove(st, PB__KIND__KIND_LAYER, layer->id);
 }
@@ -233,7 +235,7 @@ static struct ash_error retire_check(const struct mdm_state *st, const void *bod
 
 	if (!newest || !newest->merge_since || newest->merge_since > c->as_of)
 		return ash_error_make(ASH_E_STALE, "the run has changed");
-	if (rows_changed(st, newest->pool, c->as_of))
+	if (rows_changed(st, MDM_PLACED_BY(newest), c->as_of))
 		return ash_error_make(ASH_E_STALE, "a PG has changed");
 	/* A stale replica would obey the tombstones without having the merged data. */
 	if (mdm_run_waits(st, newest))
@@ -292,7 +294,7 @@ static struct ash_error splice_check(const struct mdm_state *st, const void *bod
 	for (size_t i = 0; i < c->n_layers; i++) {
 		const Pb__Layer *layer = mdm_layer(st, c->layers[i]);
 
-		if (!layer || layer->pool != c->pool || !mdm_layer_is_inner(layer) ||
+		if (!layer || MDM_PLACED_BY(layer) != c->pool || !mdm_layer_is_inner(layer) ||
 		    layer->version > c->as_of)
 			return ash_error_make(ASH_E_STALE, "the run has changed");
 		if (mdm_layer_pinned(layer, stale_since))

@@ -11,6 +11,7 @@
 
 #include "common/base/size.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/regroup.h"
 
 /* ---------------------------------------------------------------- what would be left */
 
@@ -129,7 +130,7 @@ static struct ash_error check_no_volume(const struct mdm_state *st, uint64_t poo
 			return ash_error_make(ASH_E_IN_USE,
 					      "storage pool \"%s\" retains deleted volume \"%s\"",
 					      mdm_name(st, PB__KIND__KIND_POOL, pool), vol->name);
-	return ash_error_ok();
+	return mdm_check_no_migration_into(st, pool);
 }
 
 static struct ash_error leave_check(const struct mdm_state *st, const void *body)

@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/state/tables.h"
 
 /* The one that was in sync last, of those that remain; -1 = none. @sds: goes with all its devices;
  * 0 = none does. */
@@ -35,7 +36,7 @@ static bool is_last(const struct mdm_row *row, uint64_t device)
 struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool)
 {
 	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
-		if (mdm_volume(st, m->volume)->pool == pool)
+		if (MDM_STORED_IN(st, mdm_volume(st, m->volume), pool))
 			return ash_error_make(
 				ASH_E_IN_USE,
 				"volume \"%s\" is mapped to SDC \"%s\", whose caches would "
@@ -48,29 +49,29 @@ struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool)
 
 struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *dev, uint64_t sds)
 {
-	const struct mdm_rows *rows = mdm_rows(st, dev->pool);
 	uint32_t without = 0;
 	int older;
 
 	if (mdm_device_usable(st, dev))
 		return ash_error_make(ASH_E_STATE, "device \"%s\" is up: its data is not lost",
 				      dev->name);
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-		const struct mdm_row *row = &rows->row[pg];
-		const Pb__Device *next;
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			const struct mdm_row *row = &rows->row[pg];
+			const Pb__Device *next;
 
-		if (!is_last(row, dev->id))
-			continue;
-		older = older_copy(st, row, dev->id, sds);
-		next = older < 0 ? NULL : mdm_device(st, row->replica[older].device);
-		if (next && !mdm_device_usable(st, next))
-			return ash_error_make(
-				ASH_E_STATE,
-				"device \"%s\" has the newest stale replicas and is not "
-				"up: restore it, or remove it first if it is also lost",
-				next->name);
-		without += !next;
-	}
+			if (!is_last(row, dev->id))
+				continue;
+			older = older_copy(st, row, dev->id, sds);
+			next = older < 0 ? NULL : mdm_device(st, row->replica[older].device);
+			if (next && !mdm_device_usable(st, next))
+				return ash_error_make(
+					ASH_E_STATE,
+					"device \"%s\" has the newest stale replicas and is not "
+					"up: restore it, or remove it first if it is also lost",
+					next->name);
+			without += !next;
+		}
 	if (without)
 		return ash_error_make(
 			ASH_E_STATE,
@@ -90,25 +91,25 @@ static void serve_older(struct mdm_row *row, unsigned at)
 
 void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds)
 {
-	struct mdm_rows *rows = mdm_rows(st, dev->pool);
 	uint32_t older = 0;
 
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-		struct mdm_row *row = &rows->row[pg];
-		int at = is_last(row, dev->id) ? older_copy(st, row, dev->id, sds) : -1;
-		unsigned n = 0;
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			struct mdm_row *row = &rows->row[pg];
+			int at = is_last(row, dev->id) ? older_copy(st, row, dev->id, sds) : -1;
+			unsigned n = 0;
 
-		if (at >= 0) {
-			serve_older(row, (unsigned)at);
-			mdm_row_touch(st, rows, pg);
-			older++;
-			continue;
+			if (at >= 0) {
+				serve_older(row, (unsigned)at);
+				mdm_row_touch(st, rows, pg);
+				older++;
+				continue;
+			}
+			for (unsigned i = 0; i < row->last_count; i++)
+				if (row->last[i] != dev->id)
+					row->last[n++] = row->last[i];
+			row->last_count = (uint8_t)n; /* touched when its copy goes from the row */
 		}
-		for (unsigned i = 0; i < row->last_count; i++)
-			if (row->last[i] != dev->id)
-				row->last[n++] = row->last[i];
-		row->last_count = (uint8_t)n; /* touched when its copy goes from the row */
-	}
 	mdm_event(st, PB__SEVERITY__SEV_CRITICAL, "DATA_GIVEN_UP", PB__KIND__KIND_DEVICE, dev->name,
 		  "device \"%s\" was declared lost: %u PG%s rolled back to stale replicas and "
 		  "lost all later writes",

@@ -10,6 +10,7 @@
 #include "common/base/uuid.h"
 #include "common/shared/limiter.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/mapping_probe.h"
@@ -204,6 +205,7 @@ static void map_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	/* Above every epoch that an open from before an earlier unmap can have. */
 	m->epoch = st->making;
 	mdm_add(st, PB__KIND__KIND_MAPPING, m);
+	mdm_mapping_note_pools(st, m);
 	if (!c->read_only)
 		mdm_volume_make_writable(st, mdm_volume(st, c->volume));
 }
@@ -279,7 +281,7 @@ static struct ash_error open_check(const struct mdm_state *st, const void *body)
 		return ash_error_make(ASH_E_DENIED,
 				      "a newer open of SDC \"%s\" has taken volume \"%s\"",
 				      SDC_NAME(st, c->sdc), vol->name);
-	return ash_error_ok();
+	return mdm_check_open_layout(st, c);
 }
 
 static void open_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -294,6 +296,7 @@ static void open_apply(struct mdm_state *st, const void *body, struct mdm_result
 	res->epoch = m->epoch = st->making;
 	m->renewed = c->renews;
 	m->legacy_client = c->legacy_client;
+	m->fixed_layout = c->fixed_layout;
 	mdm_touch(st, PB__KIND__KIND_MAPPING, m);
 }
 
@@ -315,7 +318,7 @@ static void add_fence(struct mdm_state *st, const Pb__Mapping *m)
 	f->sdc = m->sdc;
 	f->pending_sds = ash_xcalloc(st->table[PB__KIND__KIND_SDS].count + 1, sizeof(uint64_t));
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == vol->pool && dev->incarnation &&
+		if (MDM_STORED_IN(st, vol, dev->pool) && dev->incarnation &&
 		    ash_htab_put(&holders, dev->sds, dev))
 			abort();
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Changes to an existing mapping: its holder, its access mode and its sharing. */
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/vtree.h"
 
 static const char *sdc_name(const struct mdm_state *st, uint64_t id)
@@ -108,10 +109,11 @@ static void move_apply(struct mdm_state *st, const void *body, struct mdm_result
 	mdm_apply_unmap(st, old, false);
 	m->id = res->id = mdm_new_id(st);
 	m->sdc = c->sdc;
-	m->shared = m->legacy_client = false;
+	m->shared = m->legacy_client = m->fixed_layout = false;
 	m->renewed = 0;
 	m->created = m->epoch = st->making;
 	mdm_add(st, PB__KIND__KIND_MAPPING, m);
+	mdm_mapping_note_pools(st, m);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "MAPPING_MOVED", PB__KIND__KIND_VOLUME, volume,
 		  "volume \"%s\" moved from SDC \"%s\" to SDC \"%s\"", volume,
 		  sdc_name(st, c->from_sdc), sdc_name(st, c->sdc));

@@ -17,6 +17,7 @@
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/state/tables.h"
 
 /* One change on its way through the machine. */
 struct change {
@@ -37,7 +38,7 @@ static struct mdm_replica *subject(const struct change *x)
 /* The subject is open as the change says, and can hold a copy. */
 static const char *check_open(const struct change *x)
 {
-	if (!x->dev || x->dev->pool != x->pool->id)
+	if (!x->dev || !mdm_table_spans(x->pool, x->dev->pool))
 		return "the device is not part of the pool";
 	if (!mdm_device_usable(x->st, x->dev))
 		return "the device is not up";
@@ -131,7 +132,7 @@ static const char *do_drop(struct change *x)
 		return "the device was reopened concurrently";
 	if (subject(x)->state == ASH_REPLICA_IN_SYNC && mdm_row_is_last_replica(x->row))
 		return "the last in-sync replica cannot be removed on a peer's report";
-	mdm_row_lose(x->st, x->row, x->c->device);
+	mdm_row_lose(x->st, x->rows, x->c->pg, x->c->device);
 	return NULL;
 }
 

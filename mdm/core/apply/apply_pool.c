@@ -7,6 +7,7 @@
 #include "common/base/size.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
+#include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 
@@ -85,6 +86,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	mdm_set_string(&pool->name, c->name);
 	pool->pg_count = c->pg_count ? c->pg_count : MDM_PG_DEFAULT;
 	pool->pg_shift = (uint32_t)__builtin_ctz(pool->pg_count);
+	pool->fixed_pgs = mdm_gate_enabled(st, ASH_GATE_LAYOUT);
 	pool->spare_pct = c->spare_pct;
 	pool->zero_padding = c->zero_padding;
 	pool->rebuild = new_policy(PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT, 0);
@@ -199,6 +201,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (!ash_failed(&err) && c->budget)
 		err = check_budget(pool, c->budget);
 	if (!ash_failed(&err))
+		err = mdm_check_pool_growth(st, c);
+	if (!ash_failed(&err))
 		err = mdm_check_pool_snapshots(c);
 	if (ash_failed(&err) || !c->has_zero_padding || c->zero_padding == pool->zero_padding)
 		return err;
@@ -241,6 +245,8 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		pool->overprovision = c->overprovision;
 	mdm_apply_layout(st, pool, c->layout);
 	mdm_apply_pool_media(st, pool, c->media);
+	mdm_apply_pool_growth(st, pool, c);
+	mdm_tables_follow_goals(st);
 	set_policy(&pool->rebuild, c->rebuild);
 	set_policy(&pool->rebalance, c->rebalance);
 	if (c->budget) {

@@ -9,6 +9,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/tables.h"
 
 bool mdm_is_foreign(const struct mdm_state *st, uint64_t version)
 {
@@ -34,14 +35,13 @@ static struct ash_error recover_check(const struct mdm_state *st, const void *bo
 /* Should one return after all, nothing says what it has: everything is compared. */
 static void forget_since_when(struct mdm_state *st, uint64_t device)
 {
-	struct mdm_rows *rows = mdm_rows(st, mdm_device(st, device)->pool);
+	MDM_EACH_TABLE(st, mdm_device(st, device)->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			int i = mdm_row_find(&rows->row[pg], device);
 
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-		int i = mdm_row_find(&rows->row[pg], device);
-
-		if (i >= 0)
-			rows->row[pg].replica[i].left_gen = 0;
-	}
+			if (i >= 0)
+				rows->row[pg].replica[i].left_gen = 0;
+		}
 }
 
 static bool is_in(uint64_t id, const uint64_t *list, size_t count)

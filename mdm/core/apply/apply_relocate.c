@@ -9,6 +9,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/state/addresses.h"
+#include "mdm/core/state/tables.h"
 
 /* @kind and @id, a device or an SDS, are to become part of fault unit @unit. */
 static struct ash_error check_capacity(const struct mdm_state *st, int kind, uint64_t id,
@@ -153,7 +154,7 @@ static void drop_conflicts(struct mdm_state *st, const Pb__Device *dev, uint64_t
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 		if (!conflicts(st, &rows->row[pg], dev->sds, unit))
 			continue;
-		mdm_row_lose(st, &rows->row[pg], dev->id);
+		mdm_row_lose(st, rows, pg, dev->id);
 		mdm_row_touch(st, rows, pg);
 	}
 }
@@ -244,7 +245,6 @@ static void move_apply(struct mdm_state *st, const void *body, struct mdm_result
 {
 	const Pb__CmdDeviceMove *c = body;
 	Pb__Device *dev = mdm_device(st, c->device);
-	struct mdm_rows *rows = mdm_rows(st, dev->pool);
 	uint64_t from = dev->sds;
 
 	res->id = dev->id;
@@ -262,12 +262,13 @@ static void move_apply(struct mdm_state *st, const void *body, struct mdm_result
 	dev->relocated = true;
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 	/* SDSs derive their peers and roles from a row when its generation changes. */
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-		if (mdm_row_find(&rows->row[pg], dev->id) < 0)
-			continue;
-		rows->row[pg].handover = 0;
-		mdm_row_touch(st, rows, pg);
-	}
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			if (mdm_row_find(&rows->row[pg], dev->id) < 0)
+				continue;
+			rows->row[pg].handover = 0;
+			mdm_row_touch(st, rows, pg);
+		}
 }
 
 const struct mdm_verb mdm_verb_device_move = {move_check, move_apply};

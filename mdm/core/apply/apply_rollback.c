@@ -2,6 +2,7 @@
 /* The replicated part of rollback detection (rollback.h). */
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/state/tables.h"
 
 /* Only MDMs use these numbers, so the map keeps its version and nothing is pushed. */
 static void seqs_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -32,7 +33,6 @@ static struct ash_error accept_check(const struct mdm_state *st, const void *bod
 {
 	const Pb__CmdAcceptRollback *c = body;
 	const Pb__Device *dev = mdm_device(st, c->device);
-	const struct mdm_rows *rows;
 	uint32_t unavailable = 0;
 
 	if (!dev)
@@ -42,9 +42,10 @@ static struct ash_error accept_check(const struct mdm_state *st, const void *bod
 		return ash_error_make(ASH_E_STATE,
 				      "device \"%s\" is not down; there is no rollback to accept",
 				      dev->name);
-	rows = mdm_rows(st, dev->pool);
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
-		unavailable += !rows->row[pg].primary && mdm_row_find(&rows->row[pg], dev->id) >= 0;
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+			unavailable += !rows->row[pg].primary &&
+				       mdm_row_find(&rows->row[pg], dev->id) >= 0;
 	if (unavailable && !c->accept_loss)
 		return ash_error_make(
 			ASH_E_IN_USE,
@@ -59,27 +60,28 @@ static void accept_apply(struct mdm_state *st, const void *body, struct mdm_resu
 {
 	const Pb__CmdAcceptRollback *c = body;
 	Pb__Device *dev = mdm_device(st, c->device);
-	struct mdm_rows *rows = mdm_rows(st, dev->pool);
 	uint32_t reverted = 0;
 
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-		struct mdm_row *row = &rows->row[pg];
-		int at = mdm_row_find(row, dev->id);
-		bool serves = waits_for(row, dev->id);
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			struct mdm_row *row = &rows->row[pg];
+			int at = mdm_row_find(row, dev->id);
+			bool serves = waits_for(row, dev->id);
 
-		if (at < 0)
-			continue;
-		/* A replica that counts as never in sync is compared in full, and cannot serve. */
-		for (int i = 0; i < row->replicas; i++)
-			if (serves ? i != at : i == at)
-				row->replica[i].left_gen = 0;
-		if (serves) {
-			row->last[0] = dev->id;
-			row->last_count = 1;
-			reverted++;
+			if (at < 0)
+				continue;
+			/* A replica that counts as never in sync is compared in full, and cannot
+			 * serve. */
+			for (int i = 0; i < row->replicas; i++)
+				if (serves ? i != at : i == at)
+					row->replica[i].left_gen = 0;
+			if (serves) {
+				row->last[0] = dev->id;
+				row->last_count = 1;
+				reverted++;
+			}
+			mdm_row_touch(st, rows, pg);
 		}
-		mdm_row_touch(st, rows, pg);
-	}
 	res->id = dev->id;
 	dev->rollback_accepted = true;
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);

@@ -65,6 +65,7 @@ Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, ui
 	vol.thin = true;
 	vol.vtree = source->vtree;
 	vol.first_pg = source->first_pg;
+	vol.placement = source->placement;
 	vol.created_unix_s = st->unix_ms / 1000;
 	vol.layer = layer;
 	vol.type = PB__VOLUME_TYPE__VOLUME_SNAPSHOT;

@@ -5,6 +5,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/security.h"
 
@@ -189,6 +190,8 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 	st->system->features |= added;
 	if (added & ASH_GATE_REACTORS)
 		mdm_reactors_enable(st, body);
+	if (added & ASH_GATE_LAYOUT)
+		mdm_layout_enable(st, body);
 	if (added & ASH_GATE_LAYER_RECLAIM)
 		mdm_vtrees_settle_all(st); /* marks the forks */
 	st->system->version = st->making;

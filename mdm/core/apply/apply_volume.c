@@ -9,6 +9,7 @@
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/tables.h"
 
 static struct ash_error check_size(const char *name, uint64_t size)
 {
@@ -74,8 +75,8 @@ static uint32_t unplaced(const Pb__Pool *pool, const struct mdm_rows *rows)
 
 /* ---------------------------------------------------------------- add */
 
-static struct ash_error check_pool_ready(const struct mdm_state *st, const Pb__Pool *pool,
-					 const char *name)
+struct ash_error mdm_check_pool_ready(const struct mdm_state *st, const Pb__Pool *pool,
+				      const char *name)
 {
 	char shortfall[MDM_SHORTFALL_BYTES];
 	struct mdm_capacity cap;
@@ -115,7 +116,7 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (!ash_failed(&err) && c->owner && !c->thin)
 		err = ash_error_make(ASH_E_INVALID, "a temporary volume must be thin");
 	if (!ash_failed(&err))
-		err = check_pool_ready(st, pool, c->name);
+		err = mdm_check_pool_ready(st, pool, c->name);
 	if (!ash_failed(&err))
 		err = mdm_check_room(st, pool, c->name, c->thin, c->size);
 	return err;
@@ -178,8 +179,10 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 			ash_size_exact(c->size, then, sizeof(then)));
 	if (vol->secure_until_unix_s || mdm_check_replica_writable(st, vol).code)
 		return mdm_check_writable(st, vol);
-	return mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin,
-			      c->size - vol->size);
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (!ash_failed(&err) && mdm_volume_counts_in(st, vol, pool->id))
+			err = mdm_check_room(st, pool, vol->name, vol->thin, c->size - vol->size);
+	return err;
 }
 
 static void set_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -203,8 +206,9 @@ const struct mdm_verb mdm_verb_volume_set = {set_check, set_apply};
 /* ---------------------------------------------------------------- removal */
 
 /* Every device of the pool may hold data of the node, those that are away too. */
-void mdm_add_tombstone(struct mdm_state *st, uint64_t pool, uint64_t node)
+void mdm_add_tombstone(struct mdm_state *st, uint64_t pool, uint64_t node, bool migrated)
 {
+	uint64_t domain = mdm_pool(st, pool)->domain;
 	Pb__Tombstone *stone = ash_xcalloc(1, sizeof(*stone));
 
 	pb__tombstone__init(stone);
@@ -214,7 +218,9 @@ void mdm_add_tombstone(struct mdm_state *st, uint64_t pool, uint64_t node)
 	stone->pending_devices =
 		ash_xcalloc(st->table[PB__KIND__KIND_DEVICE].count + 1, sizeof(uint64_t));
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool && dev->state != PB__DEVICE_STATE__DEVICE_ADDING)
+		if ((dev->pool == pool ||
+		     (migrated && mdm_pool(st, dev->pool)->domain == domain)) &&
+		    dev->state != PB__DEVICE_STATE__DEVICE_ADDING)
 			stone->pending_devices[stone->n_pending_devices++] = dev->id;
 	mdm_add(st, PB__KIND__KIND_TOMBSTONE, stone);
 }

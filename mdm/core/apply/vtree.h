@@ -41,7 +41,11 @@ static inline size_t mdm_count(struct ash_htab *counts, uint64_t key)
 
 struct ash_error mdm_check_room(const struct mdm_state *st, const Pb__Pool *pool, const char *name,
 				bool thin, uint64_t more);
-void mdm_add_tombstone(struct mdm_state *st, uint64_t pool, uint64_t node);
+/* May the pool get a volume? @name is the volume's, for the message. */
+struct ash_error mdm_check_pool_ready(const struct mdm_state *st, const Pb__Pool *pool,
+				      const char *name);
+/* @migrated: the node has been in other pools, whose devices may not have freed it yet. */
+void mdm_add_tombstone(struct mdm_state *st, uint64_t pool, uint64_t node, bool migrated);
 
 /* ---------------------------------------------------------------- apply_layer.c */
 

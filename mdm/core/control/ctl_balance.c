@@ -10,15 +10,19 @@
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
-#define CALM_MS 2000	 /* devices mostly come in numbers, and so do plans */
-#define STEADY_MS 3000	 /* a device that just came may go again */
-#define FILLING_MAX 8u	 /* third copies that a device takes at a time */
-#define FEEDING_MAX 4u	 /* and that it is read for */
-#define HANDING_MAX 8u	 /* groups that change their primary at a time */
-#define ROLES_MS 250	 /* between two rounds of changes for the sake of balance alone */
-#define LAST_ROOM_PCT 1u /* of a device: rebalance leaves it free, for copies that are lost */
+#define CALM_MS 2000		  /* devices mostly come in numbers, and so do plans */
+#define STEADY_MS 3000		  /* a device that just came may go again */
+#define FILLING_MAX 8u		  /* third copies that a device takes at a time */
+#define FEEDING_MAX 4u		  /* and that it is read for */
+#define HANDING_MAX 8u		  /* groups that change their primary at a time */
+#define ROLES_MS 250		  /* between two rounds of changes for the sake of balance alone */
+#define MIGRATION_HANDING_MAX 64u /* each holds up one volume only */
+#define HOLD_MS 2000
+#define HOLD_IDLE_MS 10000 /* a migration that is stuck for so long no longer holds up its goal */
+#define LAST_ROOM_PCT 1u   /* of a device: rebalance leaves it free, for copies that are lost */
 
 static bool wanted(const struct mdm_place_row *target, uint64_t device)
 {
@@ -79,7 +83,8 @@ static bool steady(const struct repair *r, const struct svc_dev *d)
 static void hand_to(struct repair *r, const struct mdm_rows *rows, uint32_t pg, uint64_t device)
 {
 	/* A new primary would abandon a snapshot in progress. */
-	if (rows->row[pg].handover || r->handing >= HANDING_MAX ||
+	if (rows->row[pg].handover ||
+	    r->handing >= (r->pool->table ? MIGRATION_HANDING_MAX : HANDING_MAX) ||
 	    mdm_pool_has_cut(r->svc->st, rows->pool))
 		return;
 	r->handing++;
@@ -177,8 +182,12 @@ static bool has_room(const struct repair *r, const struct mdm_row *row, const st
 {
 	uint64_t all = d->stats.free + d->stats.used;
 	uint64_t copies = d->filling * r->copy_bytes + room_of_copy(r, row);
+	uint64_t kept = all / 100 * LAST_ROOM_PCT;
 
-	return !d->reported || d->stats.free >= copies + copies / 4 + all / 100 * LAST_ROOM_PCT;
+	/* A migration gives the pool no room back. */
+	if (r->pool->table && d->stats.kept > kept)
+		kept = d->stats.kept;
+	return !d->reported || d->stats.free >= copies + copies / 4 + kept;
 }
 
 /* Another copy in the fault unit that @device is in; NULL = none. */
@@ -310,6 +319,18 @@ static bool is_partitioned(const struct repair *r, const struct mdm_place_row *t
 	return false;
 }
 
+/* A migration to fewer replicas keeps the old count until the new ones are complete. */
+static bool has_surplus(const struct repair *r, const struct mdm_row *row,
+			const struct mdm_place_row *target)
+{
+	const Pb__MigrationTable *t = r->pool->table;
+
+	if (t && missing(r, row, target) &&
+	    mdm_row_in_sync(row) <= ash_pool_replicas(mdm_pool(r->svc->st, t->source)))
+		return false;
+	return mdm_row_has_surplus(r->pool, row);
+}
+
 static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 		    const struct mdm_place_row *target)
 {
@@ -321,7 +342,7 @@ static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 		r->off++;
 		if (in_vain(r, target, third->device) || repair_parted(r, row, third->device))
 			repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, third->device);
-	} else if (mdm_row_has_surplus(r->pool, row) && (!apart || missing(r, row, target))) {
+	} else if (has_surplus(r, row, target) && (!apart || missing(r, row, target))) {
 		drop_one(r, rows, pg, target);
 	} else if (apart) {
 		r->off++; /* there they could not be kept equal */
@@ -358,6 +379,54 @@ static bool held_for_maintenance(const struct repair *r, const struct mdm_row *r
 	return false;
 }
 
+/* ---------------------------------------------------------------- a migration */
+
+/* Return: the PG is at work, and not just waiting for its turn. */
+static bool migrate_pg(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
+		       const struct mdm_row *goal, bool paused)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	const struct mdm_replica *built = being_built(row);
+	size_t proposed = r->n;
+
+	if (!is_whole(r, row) || held_for_maintenance(r, row))
+		return false;
+	if (paused && built)
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, built->device);
+	else if (!paused && mdm_row_is_settled(goal) && goal->replicas == r->replicas)
+		look_at(r, rows, pg, &svc_pool(r->svc, r->pool->id)->target[pg]);
+	return built || row->handover || r->n > proposed;
+}
+
+/* The rows of a table follow those of its goal. Near the end the goal stands still for them. */
+static void migrate(struct repair *r, const struct mdm_rows *rows, struct svc_pool *p)
+{
+	const Pb__Pool *goal = mdm_table_goal(r->svc->st, r->pool);
+	const struct mdm_rows *to = mdm_rows(r->svc->st, goal->id);
+	bool paused = mdm_migration_of_table(r->svc->st, r->pool)->paused, active = false;
+	uint32_t left = 0;
+
+	r->may_begin = !r->rebuilding;
+	plan_count(r, rows);
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		const struct mdm_row *goal_row = &to->row[pg & (to->pg_count - 1)];
+
+		if (mdm_rows_are_equal(&rows->row[pg], goal_row))
+			continue;
+		left++;
+		active |= r->n >= REPAIR_BATCH_MAX || migrate_pg(r, rows, pg, goal_row, paused);
+	}
+	if (active || paused || !left || !p->active_ns)
+		p->active_ns = r->now;
+	if (!paused && r->now - p->active_ns < HOLD_IDLE_MS * SVC_MS &&
+	    left <= rows->pg_count / 8 + FILLING_MAX * (rows->pg_count / to->pg_count))
+		svc_pool(r->svc, goal->id)->hold_ns = r->now + HOLD_MS * SVC_MS;
+	r->off = left;
+	r->waiting |= !paused;
+}
+
+/* ---------------------------------------------------------------- a pool */
+
 void balance_pool(struct repair *r, const struct mdm_rows *rows)
 {
 	struct svc_pool *p = svc_pool(r->svc, r->pool->id);
@@ -367,7 +436,12 @@ void balance_pool(struct repair *r, const struct mdm_rows *rows)
 	r->roles_moved = r->began = false;
 	if (!plan_make(r, rows))
 		return;
-	r->may_begin = !r->rebuilding && r->now - p->planned_ns >= CALM_MS * SVC_MS;
+	if (r->pool->table) {
+		migrate(r, rows, p);
+		return;
+	}
+	r->may_begin = !r->rebuilding && r->now - p->planned_ns >= CALM_MS * SVC_MS &&
+		       r->now >= p->hold_ns;
 	for (pg = 0; pg < rows->pg_count && r->n < REPAIR_BATCH_MAX; pg++) {
 		if (as_planned(r, &rows->row[pg], &p->target[pg]))
 			continue;

@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/state/tables.h"
 
 /* Who serves the group, or did so last and may just be restarting; 0 = nobody ever did. */
 static uint64_t server_of(const struct mdm_row *row)
@@ -20,23 +21,22 @@ static uint64_t server_of(const struct mdm_row *row)
 /* A group has lost its other copy meanwhile: the device may have to take one after all. */
 static bool may_be_needed(const struct mdm_state *st, const Pb__Device *dev)
 {
-	const struct mdm_rows *rows = mdm_rows(st, dev->pool);
-
 	if (!mdm_device_usable(st, dev))
 		return false;
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-		const struct mdm_row *row = &rows->row[pg];
-		uint64_t serves = server_of(row);
-		bool away = false;
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			const struct mdm_row *row = &rows->row[pg];
+			uint64_t serves = server_of(row);
+			bool away = false;
 
-		if (!serves || mdm_row_is_protected(mdm_pool(st, dev->pool), row))
-			continue;
-		for (unsigned i = 0; i < row->replicas; i++)
-			away |= row->replica[i].device != serves &&
-				mdm_is_away(st, row->replica[i].device);
-		if (!away && mdm_unit_of(st, serves) != mdm_unit_of(st, dev->id))
-			return true;
-	}
+			if (!serves || mdm_row_is_protected(mdm_pool(st, rows->pool), row))
+				continue;
+			for (unsigned i = 0; i < row->replicas; i++)
+				away |= row->replica[i].device != serves &&
+					mdm_is_away(st, row->replica[i].device);
+			if (!away && mdm_unit_of(st, serves) != mdm_unit_of(st, dev->id))
+				return true;
+		}
 	return false;
 }
 

@@ -20,7 +20,7 @@
 
 static uint64_t hash_devices(const struct mdm_state *st, const Pb__Pool *pool)
 {
-	uint64_t hash = 1 + mdm_pool_rule_hash(pool);
+	uint64_t hash = 1 + mdm_pool_rule_hash(pool) + ((uint64_t)pool->pg_count << 32);
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id && mdm_device_usable(st, dev))
@@ -39,9 +39,7 @@ static bool make_plan(struct mdm_service *svc, struct svc_pool *p, const Pb__Poo
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id && mdm_device_usable(st, dev))
 			list[n++] = mdm_place_device_of(st, pool, dev);
-	p->pgs = pool->pg_count;
-	if (!p->target)
-		p->target = ash_xcalloc(p->pgs, sizeof(*p->target));
+	svc_pool_size_plan(p, pool->pg_count);
 	p->planned =
 		mdm_placement_fresh(mdm_pool_rule(pool), list, n, p->target, p->pgs, pool->id) >= 0;
 	free(list);

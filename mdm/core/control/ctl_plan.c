@@ -10,11 +10,12 @@
 #include "common/base/switches.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/state/tables.h"
 
 static bool may_hold(const struct repair *r, const Pb__Device *dev)
 {
-	return dev->pool == r->pool->id && dev->state != PB__DEVICE_STATE__DEVICE_ADDING &&
-	       !rebuild_lost(r, dev->id);
+	return mdm_table_spans(r->pool, dev->pool) &&
+	       dev->state != PB__DEVICE_STATE__DEVICE_ADDING && !rebuild_lost(r, dev->id);
 }
 
 /* ---------------------------------------------------------------- rows as they are */
@@ -108,7 +109,7 @@ static void list_devices(struct repair *r, struct mdm_place_device *list, size_t
 			 uint64_t *ret_hash)
 {
 	const struct mdm_state *st = r->svc->st;
-	uint64_t hash = 2 + mdm_pool_rule_hash(r->pool);
+	uint64_t hash = 2 + mdm_pool_rule_hash(r->pool) + ((uint64_t)r->pool->pg_count << 32);
 	size_t n = 0;
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
@@ -125,6 +126,23 @@ static void list_devices(struct repair *r, struct mdm_place_device *list, size_t
 	*ret_hash = hash;
 }
 
+/* The plan of a migration is where the replicas of its goal are now. */
+static void plan_migration(struct repair *r, struct svc_pool *p)
+{
+	const struct mdm_rows *goal = mdm_rows(r->svc->st, mdm_table_goal(r->svc->st, r->pool)->id);
+
+	svc_pool_size_plan(p, r->pool->pg_count);
+	for (uint32_t pg = 0; pg < p->pgs; pg++) {
+		const struct mdm_row *row = &goal->row[pg & (goal->pg_count - 1)];
+		unsigned first = row->primary ? row->primary - 1u : 0;
+
+		p->target[pg] = (struct mdm_place_row){{0}};
+		for (unsigned k = 0; k < r->replicas && row->replicas; k++)
+			p->target[pg].device[k] = row->replica[(first + k) % row->replicas].device;
+	}
+	p->planned = true;
+}
+
 bool plan_make(struct repair *r, const struct mdm_rows *rows)
 {
 	struct svc_pool *p = svc_pool(r->svc, r->pool->id);
@@ -136,15 +154,17 @@ bool plan_make(struct repair *r, const struct mdm_rows *rows)
 	if (r->listed)
 		return p->planned;
 	r->listed = true;
+	if (r->pool->table) {
+		plan_migration(r, p);
+		return true;
+	}
 	list = ash_xcalloc(r->svc->st->table[PB__KIND__KIND_DEVICE].count + 1, sizeof(*list));
 	list_devices(r, list, &n, &hash);
 	if (hash != p->devices_hash) {
 		plan_count(r, rows);
 		p->devices_hash = hash;
 		p->planned_ns = r->now;
-		p->pgs = rows->pg_count;
-		if (!p->target)
-			p->target = ash_xcalloc(p->pgs, sizeof(*p->target));
+		svc_pool_size_plan(p, rows->pg_count);
 		for (uint32_t pg = 0; pg < p->pgs; pg++)
 			row_as_it_is(r, &rows->row[pg], &p->target[pg]);
 		r->counted = false; /* choose_surplus() has changed the counts */
@@ -187,7 +207,7 @@ void plan_count(struct repair *r, const struct mdm_rows *rows)
 	r->counted = true;
 	r->handing = r->sites_up = 0;
 	MDM_EACH(r->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == r->pool->id) {
+		if (mdm_table_spans(r->pool, dev->pool)) {
 			struct svc_dev *d = svc_dev(r->svc, dev->id);
 			int site = mdm_pool_site_of(r->svc->st, r->pool, dev->id);
 

@@ -8,6 +8,7 @@
  * sooner.
  */
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/state/tables.h"
 
 static uint64_t grace_ns(const struct repair *r)
 {
@@ -49,7 +50,7 @@ static struct svc_dev *emptiest(const struct repair *r, const struct mdm_row *ro
 	uint64_t best_capacity = 0;
 
 	MDM_EACH(r->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		struct svc_dev *d = dev->pool == r->pool->id && dev->leaving == leaving
+		struct svc_dev *d = mdm_table_spans(r->pool, dev->pool) && dev->leaving == leaving
 					    ? plan_taker(r, row, dev->id, leaving)
 					    : NULL;
 		uint64_t mib = (dev->capacity >> 20) + 1;

@@ -11,6 +11,7 @@
 #include "common/base/size.h"
 #include "common/map/map.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/control/regroup.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/control/snapshots.h"
 
@@ -144,7 +145,7 @@ bool room_known(const struct mdm_service *svc)
 uint64_t room_taken(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
 {
 	return ctl_pool_used(svc, pool->id, ret_known) + unwritten(svc, pool) +
-	       layer_use_promised(svc, pool->id);
+	       layer_use_promised(svc, pool->id) + migrate_incoming(svc, pool);
 }
 
 /*

@@ -5,6 +5,7 @@
 #include "common/map/schedule.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/tables.h"
 
 #define EXPIRE_MS 500
 #define RETRY_MIN_S 2 /* between attempts at a missed slot */
@@ -141,7 +142,7 @@ static uint64_t merged_as_of(struct mdm_service *svc, const Pb__Layer *newest)
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const Pb__MergeReport *report;
 
-		if (dev->pool != newest->pool || !mdm_sds(svc->st, dev->sds)->up)
+		if (!MDM_STORED_IN(svc->st, newest, dev->pool) || !mdm_sds(svc->st, dev->sds)->up)
 			continue;
 		report = ash_htab_get(&snapshots_report(svc, dev->sds)->merges, newest->id);
 		if (!report)

@@ -7,6 +7,7 @@
 #include "common/base/switches.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/tables.h"
 
 #define SPLICE_MAX 256 /* layers in one command */
 
@@ -19,8 +20,8 @@ static uint64_t collect_reports(struct mdm_service *svc, uint64_t pool, struct a
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const Pb__DrainReport *report;
 
-		if (dev->pool != pool || !mdm_sds(svc->st, dev->sds)->up ||
-		    mdm_count(&seen, dev->sds) > 1)
+		if (!mdm_table_spans(mdm_pool(svc->st, pool), dev->pool) ||
+		    !mdm_sds(svc->st, dev->sds)->up || mdm_count(&seen, dev->sds) > 1)
 			continue;
 		report = ash_htab_get(&snapshots_report(svc, dev->sds)->drains, pool);
 		if (!report) {
@@ -48,7 +49,7 @@ static void splice_pool(struct mdm_service *svc, uint64_t pool)
 	if (c.as_of) {
 		stale_since = mdm_pool_stale_since(svc->st, pool);
 		MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
-			if (layer->pool == pool && mdm_layer_is_inner(layer) &&
+			if (MDM_PLACED_BY(layer) == pool && mdm_layer_is_inner(layer) &&
 			    layer->version <= c.as_of && !mdm_layer_pinned(layer, stale_since) &&
 			    !ash_htab_get(&occupied, layer->id) && c.n_layers < SPLICE_MAX)
 				layers[c.n_layers++] = layer->id;

@@ -3,6 +3,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/control/targets.h"
+#include "mdm/core/state/tables.h"
 
 #define SWEEP_MS 200
 #define LEASE_MS 20000 /* without a session; longer than a client needs to find a new leader */
@@ -70,9 +71,10 @@ bool fence_sds_is_superseded(const struct mdm_state *st, uint64_t id)
 	if (!sds || sds->up)
 		return false;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->sds == id && mdm_pool(st, dev->pool)->had_volume &&
-		    !mdm_pool_available(st, dev->pool))
-			return false;
+		MDM_EACH_TABLE(st, dev->pool, rows)
+			if (dev->sds == id && mdm_pool(st, rows->pool)->had_volume &&
+			    !mdm_pool_available(st, rows->pool))
+				return false;
 	return true;
 }
 

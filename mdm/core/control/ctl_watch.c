@@ -7,6 +7,7 @@
 
 #include "common/map/thresholds.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/regroup.h"
 
 #define WATCH_MS 2000
 #define CALM_PCT 5 /* below a threshold by this much before it can warn again */
@@ -15,9 +16,12 @@
 
 uint64_t ctl_pool_used(struct mdm_service *svc, uint64_t pool, bool *ret_known)
 {
+	const Pb__MigrationTable *table = mdm_pool(svc->st, pool)->table;
 	uint64_t used = 0;
 
 	*ret_known = false;
+	if (table)
+		return migrate_allocated(svc, table->vtree, 0);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
 

@@ -26,6 +26,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/tables.h"
 
 #define LOOK_MS 5000u
 #define WORK_MIN 20u		 /* transfers in one look that say something */
@@ -287,31 +288,34 @@ static bool all_up(const struct look *l, uint64_t except_sds)
 /* Else one who has the other copy of something may be dead; that will be known soon. */
 static bool others_heard_since(const struct look *l, uint64_t device, uint64_t ns)
 {
-	const struct mdm_rows *rows = mdm_rows(l->svc->st, l->pool->id);
+	const struct mdm_state *st = l->svc->st;
 
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-		const struct mdm_row *row = &rows->row[pg];
+	MDM_EACH_TABLE(st, l->pool->id, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			const struct mdm_row *row = &rows->row[pg];
 
-		if (mdm_row_find(row, device) < 0)
-			continue;
-		for (unsigned i = 0; i < row->replicas; i++) {
-			const struct mdm_replica *r = &row->replica[i];
+			if (mdm_row_find(row, device) < 0)
+				continue;
+			for (unsigned i = 0; i < row->replicas; i++) {
+				const struct mdm_replica *r = &row->replica[i];
 
-			if (r->device != device && r->state == ASH_REPLICA_IN_SYNC &&
-			    !svc_heard_since(l->svc, mdm_device(l->svc->st, r->device)->sds, ns))
-				return false;
+				if (r->device != device && r->state == ASH_REPLICA_IN_SYNC &&
+				    !svc_heard_since(l->svc, mdm_device(l->svc->st, r->device)->sds,
+						     ns))
+					return false;
+			}
 		}
-	}
 	return true;
 }
 
 static bool all_in_sync(const struct look *l)
 {
-	const struct mdm_rows *rows = mdm_rows(l->svc->st, l->pool->id);
+	const struct mdm_state *st = l->svc->st;
 
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
-		if (!mdm_row_is_protected(l->pool, &rows->row[pg]))
-			return false;
+	MDM_EACH_TABLE(st, l->pool->id, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+			if (!mdm_row_is_protected(mdm_pool(st, rows->pool), &rows->row[pg]))
+				return false;
 	return true;
 }
 

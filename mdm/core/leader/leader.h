@@ -208,7 +208,11 @@ struct svc_pool {
 	 * group lacked one. */
 	uint64_t copies_there, copies_due;
 	struct svc_work work[SVC_WORKS];
-	bool was_degraded; /* the end of the rebuild is still to be reported */
+	bool was_degraded;    /* the end of the rebuild is still to be reported */
+	uint32_t auto_pgs;    /* ctl_regroup.c: the count that its devices call for; 0 = none */
+	uint64_t auto_pgs_ns; /* when it grows to that */
+	uint64_t active_ns;   /* of a migration table: when a replica was last on the move */
+	uint64_t hold_ns;     /* no rebalance begins before, so that a migration into it can end */
 };
 
 /**
@@ -252,6 +256,13 @@ struct svc_member_try {
 	uint64_t id;
 	struct svc_backoff backoff;
 	char why[ASH_ERROR_TEXT];
+};
+
+/* ctl_regroup.c */
+struct svc_regroup {
+	uint64_t since_ns; /* first tick of this leadership */
+	uint64_t queue_ns; /* next look at queued migrations and at PG counts */
+	bool flying;
 };
 
 struct mdm_service {
@@ -298,6 +309,7 @@ struct mdm_service {
 	uint64_t security_ns;		     /* ctl_security.c: next check */
 	uint64_t trust_epoch, trust_epoch_ns; /* and since when this leader has seen that epoch */
 	struct svc_clock clock;
+	struct svc_regroup regroup;
 };
 
 /* ---------------------------------------------------------------- leader.c, records.c */
@@ -338,6 +350,8 @@ bool svc_heard_since(struct mdm_service *svc, uint64_t id, uint64_t ns);
 void svc_heard(struct mdm_service *svc, struct svc_sds *known);
 struct svc_dev *svc_dev(struct mdm_service *svc, uint64_t id);
 struct svc_pool *svc_pool(struct mdm_service *svc, uint64_t id);
+/* Gives @p->target room for @pgs rows, whose contents are undefined afterwards. */
+void svc_pool_size_plan(struct svc_pool *p, uint32_t pgs);
 
 void svc_forget_records(struct mdm_service *svc);
 

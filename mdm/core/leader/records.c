@@ -33,6 +33,15 @@ static FINDER(svc_sds, known_sds, sdss) FINDER(svc_dev, svc_dev, devs)
 	return known;
 }
 
+void svc_pool_size_plan(struct svc_pool *p, uint32_t pgs)
+{
+	if (p->target && p->pgs == pgs)
+		return;
+	free(p->target);
+	p->target = ash_xcalloc(pgs, sizeof(*p->target));
+	p->pgs = pgs;
+}
+
 void svc_forget_records(struct mdm_service *svc)
 {
 	struct svc_pool *pool;

@@ -92,4 +92,11 @@ struct ash_error admin_map_set_resolve(struct mdm_service *svc, const Pb__Admin 
 struct ash_error admin_map_set_check(const struct svc_call *call, bool *ret_wait);
 void admin_map_set_applied(struct svc_call *call);
 
+/* admin_migrate.c */
+void admin_pool_set_applied(struct svc_call *call);
+bool admin_migrate_takes_room(const Pb__Command *cmd);
+bool admin_migrate_must_wait(const struct svc_call *call);
+struct ash_error admin_migrate_check(const struct svc_call *call, bool *ret_wait);
+void admin_migrate_applied(struct svc_call *call);
+
 #endif

@@ -4,6 +4,7 @@
 
 #include "common/base/plural.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/state/tables.h"
 
 #define MAINTAIN_WAIT_MS 8000
 
@@ -225,7 +226,7 @@ static bool has_volume(const struct mdm_state *st, uint64_t pool)
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
 		if (vol->pool == pool)
 			return true;
-	return false;
+	return mdm_migration_into(st, pool) || mdm_pool(st, pool)->n_migrations;
 }
 
 /* A pool that the command takes a device from, and whose groups seem to hold something though the

@@ -27,6 +27,10 @@ struct ash_error admin_pool_set_resolve(struct mdm_service *svc, const Pb__Admin
 
 	if (ash_failed(&err))
 		return err;
+	if (c->pg_count || c->auto_pgs)
+		err = mdm_gate_require(svc->st, ASH_GATE_LAYOUT, "changing the PG count");
+	if (ash_failed(&err))
+		return err;
 	if (svc->st->system && (c->has_undelete || c->undelete_s || c->overprovision))
 		return mdm_gate_require(svc->st, ASH_GATE_SNAPSHOTS, "this command");
 	return ash_error_ok();

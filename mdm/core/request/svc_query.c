@@ -10,6 +10,7 @@
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/media_reports.h"
+#include "mdm/core/control/regroup.h"
 #include "mdm/core/control/replication.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/security.h"
@@ -168,7 +169,8 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 	s->pgs = rows->pg_count;
 	if (unplaced)
 		tell_unplaced(r, pool, s, unplaced);
-	tell_layout(r, pool, s);
+	if (!pool->table)
+		tell_layout(r, pool, s);
 	if (s->failed_pgs)
 		mdm_reason_add(
 			r->q, MDM_FAILED, "PG_UNAVAILABLE", "pool", pool->name,
@@ -228,7 +230,7 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
 			"only %llu replicas per device (%d recommended): devices will fill "
-			"unevenly; use a pool with more PGs",
+			"unevenly; raise the count with `ashlar pool set --pgs`",
 			per_device, MDM_REPLICAS_GOOD);
 	if (closed)
 		mdm_reason_add_pool(r->q, MDM_DEGRADED, "POOL_FULL", s,
@@ -285,6 +287,10 @@ static void add_pool(struct report *r, const Pb__Pool *pool)
 	s->pool = pool->id;
 	mdm_set_string(&s->name, pool->name);
 	count_groups(r, pool, s);
+	if (pool->table) { /* it has health, but no capacity */
+		mdm_pb_free(s);
+		return;
+	}
 	groups_capacity(r->svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
 	s->capacity = ash_xcalloc(1, sizeof(*s->capacity));
 	pb__capacity_use__init(s->capacity);
@@ -604,6 +610,7 @@ static void add_status(struct report *r)
 	MDM_EACH(r->svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		add_pool(r, pool);
 	layer_use_report(r->svc, r->q);
+	regroup_report(r->svc, r->q);
 	lost_report(r->svc, r->q);
 	if (svc_serves(r->svc))
 		leave_tell(r->svc, r->q);
@@ -655,6 +662,7 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		add_system(&r);
 	} else if (!strcmp(query->what, "map")) {
 		r.q->map = mdm_map_for(svc->st, MDM_FOR_ADMIN, 0, 0);
+		mdm_tables_hide(r.q->map);
 	} else if (!strcmp(query->what, "events")) {
 		add_events(&r, query->after, query->limit);
 	} else if (!strcmp(query->what, "paths")) {

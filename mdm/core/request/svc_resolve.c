@@ -5,6 +5,7 @@
 
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/state/tables.h"
 
 static const char *name_given(const Pb__Admin *r, int kind)
 {
@@ -63,7 +64,7 @@ static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int
 		in = sds ? sds->domain : 0;
 	}
 	obj = mdm_find_name(svc->st, kind, name, in, &many);
-	if (!obj)
+	if (!obj || (kind == PB__KIND__KIND_POOL && ((const Pb__Pool *)obj)->table))
 		return not_there(kind, name, domain);
 	if (many)
 		return ash_error_make(ASH_E_INVALID,
@@ -97,13 +98,21 @@ struct ash_error svc_resolve_mapping(struct mdm_service *svc, const Pb__Admin *r
 	return ash_error_ok();
 }
 
+/* A migration table is a Pool object, but none that an administrator may name. */
+static struct ash_error refuse_table(const struct mdm_state *st, int kind, uint64_t id)
+{
+	const Pb__Pool *pool = kind == PB__KIND__KIND_POOL ? mdm_pool(st, id) : NULL;
+
+	return pool && pool->table ? not_there(kind, pool->name, NULL) : ash_error_ok();
+}
+
 struct ash_error svc_resolve_object(struct mdm_service *svc, const Pb__Admin *r, int kind,
 				    uint64_t *id)
 {
 	const char *name = name_given(r, kind);
 
 	if (*id || !mdm_kind_info(kind))
-		return ash_error_ok();
+		return refuse_table(svc->st, kind, *id);
 	if (kind == PB__KIND__KIND_MAPPING)
 		return svc_resolve_mapping(svc, r, id);
 	if (!mdm_kind_info(kind)->name_at)
@@ -118,7 +127,7 @@ struct ash_error svc_resolve_object(struct mdm_service *svc, const Pb__Admin *r,
 struct ash_error svc_resolve_name(struct mdm_service *svc, const Pb__Admin *r, int kind,
 				  const char *name, uint64_t *id)
 {
-	return *id || !*name ? ash_error_ok() : look_up(svc, r, kind, name, id);
+	return *id || !*name ? refuse_table(svc->st, kind, *id) : look_up(svc, r, kind, name, id);
 }
 
 struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)

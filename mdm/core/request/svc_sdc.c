@@ -10,6 +10,7 @@
 #include "mdm/core/request/svc_targets.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/security.h"
+#include "mdm/core/state/tables.h"
 
 #define WHOLE_MS 5000 /* within which a whole map has come over a slow network */
 
@@ -148,6 +149,8 @@ void svc_get_map(struct mdm_session *s, uint64_t id, const Pb__GetMap *r)
 		svc_reply_error(s, id, &err);
 		return;
 	}
+	if (s->role == SVC_CLI)
+		mdm_tables_hide(reply.map);
 	reply.r_case = PB__REPLY__R_MAP;
 	svc_reply(s, id, &reply);
 	pb__map__free_unpacked(reply.map, NULL);
@@ -225,7 +228,7 @@ static void wait_for_servers(struct svc_call *call)
 	call->wait_sds =
 		ash_xcalloc(st->table[PB__KIND__KIND_DEVICE].count + 1, sizeof(*call->wait_sds));
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (vol && dev->pool == vol->pool && dev->incarnation &&
+		if (vol && MDM_STORED_IN(st, vol, dev->pool) && dev->incarnation &&
 		    (!call->wait_count || call->wait_sds[call->wait_count - 1] != dev->sds))
 			call->wait_sds[call->wait_count++] = dev->sds;
 	call->deadline_ns = svc_now(call->svc) + SVC_OPEN_MS * SVC_MS;
@@ -263,6 +266,7 @@ void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r
 	c.sdc = s->sdc;
 	c.renews = r->renews;
 	c.legacy_client = (mdm_gate_features(svc->st) & ~s->features & ASH_GATE_REACTORS) != 0;
+	c.fixed_layout = (mdm_gate_features(svc->st) & ~s->features & ASH_GATE_LAYOUT) != 0;
 	cmd.c_case = PB__COMMAND__C_OPEN;
 	cmd.open = &c;
 	if (!ash_failed(&err))

@@ -125,15 +125,17 @@ static uint64_t members_version(const struct mdm_state *st)
 	return t->count ? ((const Pb__MdmMember *)t->obj[0])->version : 0;
 }
 
-static void list_reactor_sdcs(const Pb__UpgradeReply *report, Pb__CmdUpgrade *body)
+static uint64_t *list_sdcs_with(const Pb__UpgradeReply *report, uint64_t feature, size_t *count)
 {
-	body->reactor_sdcs = ash_xcalloc(report->n_components + 1, sizeof(*body->reactor_sdcs));
+	uint64_t *sdcs = ash_xcalloc(report->n_components + 1, sizeof(*sdcs));
+
 	for (size_t i = 0; i < report->n_components; i++) {
 		const Pb__Component *c = report->components[i];
 
-		if (c->kind == PB__KIND__KIND_SDC && (c->features & ASH_GATE_REACTORS))
-			body->reactor_sdcs[body->n_reactor_sdcs++] = c->id;
+		if (c->kind == PB__KIND__KIND_SDC && (c->features & feature))
+			sdcs[(*count)++] = c->id;
 	}
+	return sdcs;
 }
 
 static void decide(struct upgrade *u)
@@ -162,12 +164,14 @@ static void decide(struct upgrade *u)
 		return;
 	}
 	body.features = ASH_GATE_SUPPORTED;
-	list_reactor_sdcs(u->report, &body);
+	body.reactor_sdcs = list_sdcs_with(u->report, ASH_GATE_REACTORS, &body.n_reactor_sdcs);
+	body.layout_sdcs = list_sdcs_with(u->report, ASH_GATE_LAYOUT, &body.n_layout_sdcs);
 	cmd.c_case = PB__COMMAND__C_UPGRADE;
 	cmd.upgrade = &body;
 	u->call->flying++;
 	audit_propose(svc, &u->call->principal, &cmd, on_applied, u);
 	free(body.reactor_sdcs);
+	free(body.layout_sdcs);
 }
 
 static void query_next_mdm(struct upgrade *u);

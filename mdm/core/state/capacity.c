@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/map/map.h"
 #include "mdm/core/state/sites.h"
+#include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
 struct unit {
@@ -137,7 +138,7 @@ static void add_up(const struct mdm_state *st, const Pb__Pool *pool, uint32_t sp
 	cap.writable = data / 100 * (100 - ash_kept_pct(spare_pct));
 	free(units);
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		if (vol->pool != pool->id || !mdm_volume_provisioned(vol))
+		if (!mdm_volume_counts_in(st, vol, pool->id) || !mdm_volume_provisioned(vol))
 			continue;
 		if (vol->thin)
 			cap.thin += vol->size;

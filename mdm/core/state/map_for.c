@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/htab.h"
 #include "mdm/core/state/state.h"
+#include "mdm/core/state/tables.h"
 
 struct cut {
 	const struct mdm_state *st;
@@ -49,6 +50,20 @@ static bool wanted(const struct cut *cut, const struct ash_htab *t, uint64_t id,
 	return n && (n == NEED_ALL || version > cut->have);
 }
 
+/* A migrating volume has replicas on the devices of two pools. */
+static void need_placement(struct cut *cut, const Pb__Volume *vol, bool all)
+{
+	const Pb__Pool *table = mdm_pool(cut->st, MDM_PLACED_BY(vol));
+
+	all |= vol->placement && vol->placement->version > cut->have;
+	need(&cut->pools, table->id, all);
+	if (table->table) {
+		need(&cut->pools, table->table->source, all);
+		need(&cut->pools, table->table->target, all);
+	}
+	cut->new_pool |= all;
+}
+
 static void find_needs(struct cut *cut)
 {
 	if (cut->audience != MDM_FOR_SDC)
@@ -59,8 +74,7 @@ static void find_needs(struct cut *cut)
 		if (m->sdc != cut->id)
 			continue;
 		need(&cut->volumes, vol->id, m->created > cut->have);
-		need(&cut->pools, vol->pool, m->created > cut->have);
-		cut->new_pool |= m->created > cut->have;
+		need_placement(cut, vol, m->created > cut->have);
 	}
 }
 

@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/state/sites.h"
+#include "mdm/core/state/tables.h"
 
 struct mdm_rows *mdm_rows(const struct mdm_state *st, uint64_t pool)
 {
@@ -147,6 +148,7 @@ Pb__Row *mdm_row_pb(const struct mdm_rows *rows, uint32_t pg)
 	pb__row__init(out);
 	out->pool = rows->pool;
 	out->pg = pg;
+	out->layout = rows->layout;
 	out->gen = row->gen;
 	out->shrunk_at = row->shrunk_at;
 	out->cold_at = row->cold_at;
@@ -251,25 +253,25 @@ static unsigned successor(const struct mdm_state *st, const Pb__Pool *pool,
 	return (unsigned)first;
 }
 
-/* The survivors may differ in the old primary's last writes; the SDSs of a three-replica pool
- * reconcile them. Two-replica pools must fail over as older MDMs apply it. */
-static void fail_over(const struct mdm_state *st, struct mdm_row *row, uint64_t gen)
+/* The survivors may differ in the old primary's last writes; the SDSs of a three-replica pool or
+ * a migration reconcile them. Two-replica pools must fail over as older MDMs apply it. */
+static void fail_over(const struct mdm_state *st, const Pb__Pool *pool, struct mdm_row *row,
+		      uint64_t gen)
 {
-	const Pb__Pool *pool =
-		mdm_pool(st, mdm_device(st, row->replica[row->primary - 1].device)->pool);
 	unsigned next = successor(st, pool, row);
 
 	row->primary = (uint8_t)(next + 1);
 	row->handover = 0;
-	if (ash_pool_replicas(pool) > ASH_REPLICAS_DEFAULT && ASH_RULE(KEEP_SURVIVORS))
+	if ((ash_pool_replicas(pool) > ASH_REPLICAS_DEFAULT || pool->table) &&
+	    ASH_RULE(KEEP_SURVIVORS))
 		return;
 	for (unsigned i = 0; i < row->replicas; i++)
 		if (i != next && row->replica[i].state == ASH_REPLICA_IN_SYNC)
 			leave(&row->replica[i], gen);
 }
 
-static void some_left(const struct mdm_state *st, struct mdm_row *row, const bool *lost,
-		      uint64_t gen)
+static void some_left(const struct mdm_state *st, const Pb__Pool *pool, struct mdm_row *row,
+		      const bool *lost, uint64_t gen)
 {
 	bool primary_left = row->primary && lost[row->primary - 1];
 
@@ -277,7 +279,7 @@ static void some_left(const struct mdm_state *st, struct mdm_row *row, const boo
 		if (lost[i] && row->replica[i].state == ASH_REPLICA_IN_SYNC)
 			leave(&row->replica[i], gen);
 	if (primary_left)
-		fail_over(st, row, gen);
+		fail_over(st, pool, row, gen);
 	if (row->handover && row->replica[row->handover - 1].state != ASH_REPLICA_IN_SYNC)
 		row->handover = 0;
 	row->shrunk_at = gen;
@@ -294,8 +296,8 @@ void mdm_row_part_from_primary(const struct mdm_state *st, struct mdm_row *row)
 			row->replica[i].state = ASH_REPLICA_ABSENT;
 }
 
-static bool row_lose(const struct mdm_state *st, struct mdm_row *row, const uint64_t *devices,
-		     size_t count)
+static bool row_lose(const struct mdm_state *st, const Pb__Pool *pool, struct mdm_row *row,
+		     const uint64_t *devices, size_t count)
 {
 	uint64_t gen = st->making;
 	bool lost[ASH_ROW_REPLICAS_MAX] = {false}, changed = false;
@@ -315,29 +317,30 @@ static bool row_lose(const struct mdm_state *st, struct mdm_row *row, const uint
 	if (leaving && leaving == in_sync)
 		all_left(row, gen);
 	else if (leaving)
-		some_left(st, row, lost, gen);
+		some_left(st, pool, row, lost, gen);
 	if (changed)
 		mdm_row_part_from_primary(st, row);
 	return changed;
 }
 
-void mdm_row_lose(const struct mdm_state *st, struct mdm_row *row, uint64_t device)
+void mdm_row_lose(const struct mdm_state *st, struct mdm_rows *rows, uint32_t pg, uint64_t device)
 {
-	row_lose(st, row, &device, 1);
+	row_lose(st, mdm_pool(st, rows->pool), &rows->row[pg], &device, 1);
 }
 
 void mdm_rows_lose(struct mdm_state *st, const uint64_t *devices, size_t count)
 {
 	for (size_t p = 0; p < st->rows_count && count; p++) {
 		struct mdm_rows *rows = st->rows[p];
+		const Pb__Pool *pool = mdm_pool(st, rows->pool);
 		uint64_t *here = ash_xcalloc(count, sizeof(*here));
 		size_t n = 0;
 
 		for (size_t i = 0; i < count; i++)
-			if (mdm_device(st, devices[i])->pool == rows->pool)
+			if (mdm_table_spans(pool, mdm_device(st, devices[i])->pool))
 				here[n++] = devices[i];
 		for (uint32_t pg = 0; pg < rows->pg_count && n; pg++)
-			if (row_lose(st, &rows->row[pg], here, n))
+			if (row_lose(st, pool, &rows->row[pg], here, n))
 				mdm_row_touch(st, rows, pg);
 		free(here);
 	}
@@ -345,14 +348,13 @@ void mdm_rows_lose(struct mdm_state *st, const uint64_t *devices, size_t count)
 
 void mdm_rows_adopt(struct mdm_state *st, uint64_t device, uint64_t incarnation)
 {
-	struct mdm_rows *rows = mdm_rows(st, mdm_device(st, device)->pool);
+	MDM_EACH_TABLE(st, mdm_device(st, device)->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			int i = mdm_row_find(&rows->row[pg], device);
 
-	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-		int i = mdm_row_find(&rows->row[pg], device);
-
-		if (i < 0)
-			continue;
-		rows->row[pg].replica[i].incarnation = incarnation;
-		mdm_row_touch(st, rows, pg);
-	}
+			if (i < 0)
+				continue;
+			rows->row[pg].replica[i].incarnation = incarnation;
+			mdm_row_touch(st, rows, pg);
+		}
 }

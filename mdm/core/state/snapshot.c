@@ -9,6 +9,7 @@
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/data_keys.h"
 #include "mdm/core/state/state.h"
+#include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
 /* The repeated field of pb.Map that holds a kind. */
@@ -153,7 +154,7 @@ static const char *check_links(const struct mdm_state *st)
 	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
 		if (!mdm_volume(st, m->volume) || !mdm_sdc(st, m->sdc))
 			return "a mapping has no volume or SDC";
-	return mdm_vtrees_verify(st);
+	return mdm_vtrees_verify(st) ?: mdm_tables_verify(st);
 }
 
 static const char *take_row(struct mdm_state *st, const Pb__Row *r)
@@ -194,7 +195,7 @@ static const char *take_rows(struct mdm_state *st, const Pb__Map *map)
 	const char *why;
 
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		mdm_rows_add(st, pool->id, pool->pg_count);
+		mdm_rows_add(st, pool->id, pool->pg_count)->layout = pool->layout;
 	for (size_t i = 0; i < map->n_rows; i++) {
 		why = take_row(st, map->rows[i]);
 		if (why)

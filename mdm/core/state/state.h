@@ -51,6 +51,7 @@ struct mdm_row {
 struct mdm_rows {
 	uint64_t pool;
 	uint32_t pg_count;
+	uint32_t layout; /* as in the pool */
 	uint32_t newest; /* heads of the chain; rows with gen 0 are not in it */
 	struct mdm_row *row;
 };
@@ -217,7 +218,7 @@ uint64_t mdm_place_version(const struct mdm_state *st, uint64_t domain);
  */
 void mdm_rows_lose(struct mdm_state *st, const uint64_t *devices, size_t count);
 /* As mdm_rows_lose() for one copy of one row, which the caller then touches. */
-void mdm_row_lose(const struct mdm_state *st, struct mdm_row *row, uint64_t device);
+void mdm_row_lose(const struct mdm_state *st, struct mdm_rows *rows, uint32_t pg, uint64_t device);
 /* The primary is another one: copies being built in its fault unit end. */
 void mdm_row_part_from_primary(const struct mdm_state *st, struct mdm_row *row);
 /* What a device held in sync counts for its new opening: only where that rule is left out. */

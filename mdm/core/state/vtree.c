@@ -5,6 +5,7 @@
 
 #include "common/base/switches.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/tables.h"
 
 bool mdm_volume_frozen(const struct mdm_state *st, const Pb__Volume *vol)
 {
@@ -118,11 +119,11 @@ bool mdm_run_waits(const struct mdm_state *st, const Pb__Layer *newest)
 	const Pb__Layer *first = newest;
 
 	if (!mdm_gate_enabled(st, ASH_GATE_LAYER_RECLAIM))
-		return ASH_RULE(RETIRE_IN_SYNC) && !mdm_pool_in_sync(st, newest->pool);
+		return ASH_RULE(RETIRE_IN_SYNC) && !mdm_pool_in_sync(st, MDM_PLACED_BY(newest));
 	while (first->parent > newest->merge_into)
 		first = mdm_layer(st, first->parent);
-	return !mdm_pool_available(st, newest->pool) ||
-	       mdm_layer_pinned(first, mdm_pool_stale_since(st, newest->pool));
+	return !mdm_pool_available(st, MDM_PLACED_BY(newest)) ||
+	       mdm_layer_pinned(first, mdm_pool_stale_since(st, MDM_PLACED_BY(newest)));
 }
 
 static bool in_vtree(const struct mdm_state *st, uint64_t id, uint64_t vtree)

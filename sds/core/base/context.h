@@ -90,7 +90,8 @@ struct sds {
 	struct ash_list restless;
 	struct ash_list wants;
 	bool stamp_due;
-	uint64_t rows_seen; /* one more with each change of a row; from 1 */
+	bool layout_changed; /* by the map being applied */
+	uint64_t rows_seen;  /* one more with each change of a row; from 1 */
 
 	/* op/ */
 	const struct sds_sync_events *sync_events;

@@ -33,7 +33,7 @@ static void row_to_wire(const struct sds *s, const Pb__Row *r, struct ash_wire_r
 	w->gen = ash_put64(r->gen);
 	w->shrunk_at = ash_put64(r->shrunk_at);
 	w->cold_at = ash_put64(r->cold_at);
-	w->pg = ash_put32(r->pg);
+	w->pg = ash_put32(r->pg | r->layout << ASH_ROW_LAYOUT_SHIFT);
 	w->replicas = (uint8_t)r->n_replicas;
 	w->primary = r->primary ? (uint8_t)(r->primary - 1) : ASH_NO_PRIMARY;
 	w->handover = (uint8_t)r->handover;

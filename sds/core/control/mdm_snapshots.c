@@ -6,8 +6,23 @@
 #include "common/base/gate.h"
 #include "sds/core/control/control.h"
 
+/* A recovered MDM that lacks the change would look for chunks in the wrong PGs. */
+static void label_layout(struct sds *s)
+{
+	s->layout_changed = false;
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->state == DEV_OPEN)
+			sds_store_note_map(dev->store, ash_map_version(s->map),
+					   ash_map_mark(s->map), 0, true);
+	}
+}
+
 void snapshots_map_changed(struct sds *s)
 {
+	if (s->layout_changed)
+		label_layout(s);
 	cut_map_changed(s);
 	if (!s->layers_changed)
 		return;

@@ -84,6 +84,7 @@ struct sds_dev {
 	char why[160];
 	struct ash_list space_wait;   /* ops that wait for extents */
 	uint32_t parts, leads, built; /* groups: it has a part in, leads, takes a new copy of */
+	uint32_t table_parts;	      /* of @parts, those in migration tables */
 	uint64_t keep;		      /* extents that are not for everybody (space.c) */
 	uint64_t refused;	      /* writes that found no room, since it was opened */
 	uint64_t listed;	      /* extents in use when the MDM was told of which volumes */

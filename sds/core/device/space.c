@@ -31,6 +31,18 @@ static uint64_t overwritten_layer(const struct sds *s, const struct ash_map_volu
 	return layer && layer->merge_into ? layer->merge_into : vol->layer;
 }
 
+static uint32_t parts_in(const struct sds_dev *dev, const struct ash_map_pool *pool)
+{
+	uint32_t parts = 0;
+
+	if (!pool->vtree)
+		return dev->parts - dev->table_parts;
+	for (const struct ash_row *row = pool->rows; row < pool->rows + pool->pg_count; row++)
+		for (unsigned i = 0; i < row->replicas; i++)
+			parts += row->replica[i].device == dev->id;
+	return parts;
+}
+
 /* Adds what the volume was promised and has not taken on the devices of its pool. */
 static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 {
@@ -40,9 +52,9 @@ static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state == DEV_OPEN && pool && dev->label.pool == pool->id)
+		if (dev->state == DEV_OPEN && pool && ash_map_pool_spans(pool, dev->label.pool))
 			dev->keep += space_unwritten(
-				vol->size / ASH_CHUNK_BYTES, dev->parts, pool->pg_count,
+				vol->size / ASH_CHUNK_BYTES, parts_in(dev, pool), pool->pg_count,
 				head ? sds_store_extents_of(dev->store, head) : 0);
 	}
 }

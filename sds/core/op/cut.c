@@ -94,7 +94,7 @@ static bool covers_pool(const struct sds *s, const struct ash_map_cut *def, uint
 	for (uint32_t i = 0; i < def->members; i++) {
 		const struct ash_map_layer *layer = member(s, def, i);
 
-		if (layer && layer->pool == pool)
+		if (layer && ash_map_spans(s->map, layer->pool, pool))
 			return true;
 	}
 	return false;

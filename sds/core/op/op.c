@@ -447,6 +447,14 @@ static bool reply_begin(struct sds_op *op, uint16_t status)
 	return true;
 }
 
+static bool has_fixed_layout(const struct sds_op *op)
+{
+	const struct ash_map_mapping *m =
+		op->of_peer ? NULL : ash_map_mapping(op->s->map, op->h.node, op->sender->id);
+
+	return m && m->fixed_layout;
+}
+
 /* STALE carries the row, if we have one that the sender can use. */
 static void attach_row(struct sds_op *op)
 {
@@ -459,6 +467,9 @@ static void attach_row(struct sds_op *op)
 	if (!pool || op->pg->pg >= pool->pg_count)
 		return;
 	ash_map_encode_row(s->map, pool, op->pg->pg, &op->row);
+	/* An older client would reject the layout number, and no layout change affects it. */
+	if (pool->layout && has_fixed_layout(op))
+		op->row.pg = ash_put32(op->pg->pg);
 	op->reply.data = (uint8_t *)&op->row;
 	op->reply.data_bytes = op->reply.h.length = sizeof(op->row);
 }

@@ -26,7 +26,7 @@ static bool may_have(const struct sds_dev *dev, uint64_t node)
 {
 	const struct ash_map_volume *vol = ash_map_volume_by_node(dev->s->map, node);
 
-	return !vol || dev->label.pool == vol->pool;
+	return !vol || ash_map_spans(dev->s->map, vol->pool, dev->label.pool);
 }
 
 /* Nor do clients, then, that other copies of its pool take over, which we do not flush any more. */

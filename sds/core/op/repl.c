@@ -16,6 +16,8 @@ static uint64_t number_and_watermark(const struct sds_slot *slot)
 	if (pg->ready && !ash_list_empty(&pg->inflight) && (!pg->blocked || !ASH_RULE(LOG_FAILED)))
 		lag = number -
 		      ash_list_first(&pg->inflight, struct sds_op, begun)->change.first_number;
+	if (op_changing(pg, pg->folded_seq))
+		lag = ASH_NO_WATERMARK;
 	if (lag != ASH_NO_WATERMARK && !ASH_RULE(LOG_STABLE))
 		lag = 0;
 	return (uint64_t)number << 32 | lag;

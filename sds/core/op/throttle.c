@@ -11,7 +11,7 @@ static uint64_t policy_epoch(const struct sds_pg *pg)
 
 static uint64_t charge(struct sds_pg *pg, uint32_t bytes, uint64_t took_ns)
 {
-	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
+	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->built->label.pool);
 	enum sds_pace_why why = pg_pace(pg);
 	struct sds_pace_hold hold;
 

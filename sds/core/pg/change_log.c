@@ -70,7 +70,8 @@ bool change_log_has(const struct sds_change_log *log, uint64_t device,
 	for (uint32_t i = 0; i < log->count; i++) {
 		const struct sds_change *e = &log->entry[i];
 
-		if (e->number == change->number && e->gen == change->gen && e->device == device)
+		if (e->number == change->number && e->gen == change->gen && e->device == device &&
+		    e->node == change->node && e->chunk == change->chunk)
 			return true;
 	}
 	return false;

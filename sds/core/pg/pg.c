@@ -26,7 +26,7 @@ struct sds_pg *pg_at(const struct sds *s, uint64_t pool, uint32_t pg)
 {
 	struct sds_pool *p = pg_pool(s, pool);
 
-	return p && pg < p->pgs ? &p->pg[pg] : NULL;
+	return p && pg < p->pgs ? pg_in(p, pg) : NULL;
 }
 
 struct sds_pg *pg_of(const struct sds *s, uint64_t node, uint64_t chunk)
@@ -186,7 +186,7 @@ static bool may_serve(const struct sds_pg *pg)
 }
 
 /* A row can arrive ahead of the map that reports the old primary's exit, so this can decrease. */
-static uint64_t ready_ns(const struct sds_pg *pg)
+uint64_t pg_ready_ns(const struct sds_pg *pg)
 {
 	const struct ash_map_sds *holder = ash_map_sds(pg->s->map, pg->leases.sds);
 	uint64_t exited = 0, end;
@@ -203,7 +203,7 @@ void pg_recheck_leases(struct sds *s)
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 
 		if (ash_timer_is_set(&pg->timer))
-			ash_timer_set(s->port->timers, &pg->timer, ready_ns(pg));
+			ash_timer_set(s->port->timers, &pg->timer, pg_ready_ns(pg));
 	}
 }
 
@@ -271,7 +271,7 @@ void pg_reconciled(struct sds_pg *pg)
 	pg->unreconciled = false;
 	change_log_clear(&pg->log);
 	if (!pg->ready)
-		ash_timer_set(pg->s->port->timers, &pg->timer, ready_ns(pg));
+		ash_timer_set(pg->s->port->timers, &pg->timer, pg_ready_ns(pg));
 }
 
 /* Neither reads nor writes before what we granted to earlier primaries has run out. */
@@ -293,9 +293,9 @@ static void promoted(struct sds_pg *pg, const struct ash_row *old)
 		pg->ready_ns = pg->dev->serve_ns;
 	if (!old->gen)
 		note_leases(pg, &pg->row, old);
-	pg->ready = now >= ready_ns(pg) && may_serve(pg);
+	pg->ready = now >= pg_ready_ns(pg) && may_serve(pg);
 	if (!pg->ready)
-		ash_timer_set(s->port->timers, &pg->timer, ready_ns(pg));
+		ash_timer_set(s->port->timers, &pg->timer, pg_ready_ns(pg));
 }
 
 /* The device of ours, open as the row says, that has a copy in that state; *ret_at: its index. */
@@ -350,14 +350,20 @@ bool pg_was_left(const struct ash_row *row, const struct ash_row *old)
 	       (pg_is_redundant(old) || row->shrunk_at != old->shrunk_at);
 }
 
-static void count_part(struct sds_pg *pg, int step)
+void pg_count_parts(struct sds_pg *pg, int step)
 {
-	if (pg->dev)
+	uint32_t in_table = pg->pool->vtree ? (uint32_t)step : 0;
+
+	if (pg->dev) {
 		pg->dev->parts += (uint32_t)step;
+		pg->dev->table_parts += in_table;
+	}
 	if (pg->dev && pg->role == ROLE_PRIMARY)
 		pg->dev->leads += (uint32_t)step;
-	if (pg->built && pg->built != pg->dev)
+	if (pg->built && pg->built != pg->dev) {
 		pg->built->parts += (uint32_t)step;
+		pg->built->table_parts += in_table;
+	}
 	if (pg->built)
 		pg->built->built += (uint32_t)step;
 }
@@ -373,8 +379,9 @@ bool pg_asks_for_work(const struct ash_row *row)
 /* Changes that began while a PG had two replicas complete before a third can join. */
 static void follow_log(struct sds_pg *pg, const struct ash_row *old)
 {
-	if (!same_primary(&pg->row, old))
+	if (!same_primary(&pg->row, old) || pg->folded)
 		pg->log.term_gen = pg->row.gen;
+	pg->folded = false;
 	pg->log.active |= pg->row.replicas > ASH_REPLICAS_DEFAULT;
 	if (pg->role == ROLE_NONE)
 		change_log_clear(&pg->log);
@@ -389,9 +396,9 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	/* We had told that we have stopped: another may have led since, unheard by us. */
 	bool anew = was != ROLE_PRIMARY || (pg->handed && pg->row.gen != old->gen);
 
-	count_part(pg, -1);
+	pg_count_parts(pg, -1);
 	find_role(pg);
-	count_part(pg, 1);
+	pg_count_parts(pg, 1);
 	if (pg->role != ROLE_NONE)
 		pg_locate(pg);
 	follow_log(pg, old);
@@ -489,11 +496,11 @@ void pg_device_changed(struct sds *s, uint64_t device)
 
 	while ((pool = ash_htab_next(&s->pool_by_id, &cursor, NULL)))
 		for (uint32_t i = 0; i < pool->pgs; i++)
-			for (unsigned k = 0; k < pool->pg[i].row.replicas; k++)
-				if (pool->pg[i].row.replica[k].device == device) {
-					struct ash_row same = pool->pg[i].row;
+			for (unsigned k = 0; k < pg_in(pool, i)->row.replicas; k++)
+				if (pg_in(pool, i)->row.replica[k].device == device) {
+					struct ash_row same = pg_in(pool, i)->row;
 
-					set_role(&pool->pg[i], &same);
+					set_role(pg_in(pool, i), &same);
 					break;
 				}
 }
@@ -501,10 +508,10 @@ void pg_device_changed(struct sds *s, uint64_t device)
 static void all_roles(struct sds *s, struct sds_pool *pool)
 {
 	for (uint32_t i = 0; i < pool->pgs; i++) {
-		struct ash_row same = pool->pg[i].row;
+		struct ash_row same = pg_in(pool, i)->row;
 
-		if (pool->pg[i].role != ROLE_NONE)
-			set_role(&pool->pg[i], &same);
+		if (pg_in(pool, i)->role != ROLE_NONE)
+			set_role(pg_in(pool, i), &same);
 	}
 }
 
@@ -534,28 +541,6 @@ void pg_init(struct sds_pg *pg, struct sds *s, struct sds_pool *pool, uint32_t a
 	ash_list_init(&pg->reconcile_link);
 }
 
-void pg_pool_added(struct sds *s, uint64_t id)
-{
-	const struct ash_map_pool *from = ash_map_pool(s->map, id);
-	struct sds_pool *pool = ash_htab_get(&s->pool_by_id, id);
-
-	if (!from)
-		return;
-	if (pool) {
-		/* Perhaps we were in another protection domain meanwhile. */
-		pool->gone = false;
-		return;
-	}
-	pool = ash_xcalloc(1, sizeof(*pool));
-	pool->id = id;
-	pool->pgs = from->pg_count;
-	pool->pg = ash_xcalloc(pool->pgs, sizeof(*pool->pg));
-	for (uint32_t i = 0; i < pool->pgs; i++)
-		pg_init(&pool->pg[i], s, pool, i);
-	if (ash_htab_put(&s->pool_by_id, id, pool))
-		abort();
-}
-
 /* Operations may still point into it: the memory stays. */
 void pg_pool_removed(struct sds *s, uint64_t id)
 {
@@ -565,7 +550,7 @@ void pg_pool_removed(struct sds *s, uint64_t id)
 		return;
 	pool->gone = true;
 	for (uint32_t i = 0; i < pool->pgs; i++)
-		mdm_unwant(&pool->pg[i]); /* no answer would find it */
+		mdm_unwant(pg_in(pool, i)); /* no answer would find it */
 	all_roles(s, pool);
 }
 
@@ -574,14 +559,8 @@ void pg_free_all(struct sds *s)
 	size_t cursor = 0;
 	struct sds_pool *pool;
 
-	while ((pool = ash_htab_next(&s->pool_by_id, &cursor, NULL))) {
-		for (uint32_t i = 0; i < pool->pgs; i++) {
-			ash_timer_cancel(s->port->timers, &pool->pg[i].timer);
-			change_log_clear(&pool->pg[i].log);
-		}
-		free(pool->pg);
-		free(pool);
-	}
+	while ((pool = ash_htab_next(&s->pool_by_id, &cursor, NULL)))
+		pg_pool_free(s, pool);
 }
 
 /* ------------------------------------------------------------ what follows */

@@ -35,11 +35,18 @@ struct sds_want {
 	const char *reason;
 };
 
+#define PG_DOUBLINGS 16
+
+/* A pool or a migration table. PGs never move in memory: use pg_in(). */
 struct sds_pool {
 	uint64_t id;
+	uint64_t vtree; /* of a table */
 	bool gone;
+	bool regrouped; /* the map being applied has changed its layout */
+	uint32_t layout;
 	uint32_t pgs;
-	struct sds_pg *pg;
+	struct sds_pg *pg;		    /* those that it had at first */
+	struct sds_pg *grown[PG_DOUBLINGS]; /* [k]: those from 2^k on, if a split added them */
 };
 
 struct sds_pg {
@@ -88,6 +95,8 @@ struct sds_pg {
 	uint64_t stamp_gen;	   /* of it, once that is being seen to (settle.c) */
 	struct sds_change_log log; /* as a secondary; a new primary reconciles from it */
 	uint32_t change_number;	   /* primary: of the last change sent */
+	uint64_t folded_seq;	   /* operations up to this one may have numbers of another PG */
+	bool folded;		   /* since the last row */
 	/* New primary: its secondaries may still differ from it; a job is working on that. */
 	bool unreconciled, reconciling;
 	struct ash_list reconcile_link; /* s->unreconciled: waits for a job */
@@ -98,6 +107,13 @@ struct sds_pg {
 			 */
 };
 
+static inline struct sds_pg *pg_in(const struct sds_pool *pool, uint32_t at)
+{
+	unsigned k = 31U - (unsigned)__builtin_clz(at | 1);
+
+	return at && pool->grown[k] ? &pool->grown[k][at - (1U << k)] : &pool->pg[at];
+}
+
 static inline bool pg_is_placed(const struct sds_pg *pg)
 {
 	return pg->row.gen != 0;
@@ -106,6 +122,8 @@ static inline bool pg_is_placed(const struct sds_pg *pg)
 struct sds_pg_events {
 	/* Whether pg->dev may still complete I/O of the PG that nobody waits for. */
 	bool (*has_abandoned_io)(const struct sds_pg *pg);
+	/* Chunks have changed their PGs; the new rows are adopted next. */
+	void (*regrouped)(struct sds *s);
 };
 
 /* pg.c */
@@ -115,7 +133,8 @@ struct sds_pg *pg_at(const struct sds *s, uint64_t pool, uint32_t pg);
 void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const struct ash_row *old);
 /* Empty: never placed. */
 void pg_init(struct sds_pg *pg, struct sds *s, struct sds_pool *pool, uint32_t at);
-void pg_pool_added(struct sds *s, uint64_t pool);
+/* Adds the PG to the counts of its devices, or takes it out. */
+void pg_count_parts(struct sds_pg *pg, int step);
 void pg_pool_removed(struct sds *s, uint64_t pool);
 /* Roles anew for every row that names the device: it was opened, failed, or is closed. */
 void pg_device_changed(struct sds *s, uint64_t device);
@@ -162,6 +181,8 @@ bool pg_was_left(const struct ash_row *row, const struct ash_row *old);
 bool pg_asks_for_work(const struct ash_row *row);
 /* Pure: may the copy on @device have led since @old, the row that we had before @row? */
 bool pg_may_have_led(const struct ash_row *row, const struct ash_row *old, uint64_t device);
+/* When a new primary has waited for all leases of its predecessors. */
+uint64_t pg_ready_ns(const struct sds_pg *pg);
 /* The map may now show that a lease holder has exited. */
 void pg_recheck_leases(struct sds *s);
 /* A device of ours refused a write of the group, which seldom is the one bad place of a disk: all
@@ -172,6 +193,11 @@ void pg_leave(struct sds_pg *pg);
 /* Accuses copies that @sds holds (of @device, or of any) in PGs that we lead. */
 void pg_accuse(struct sds *s, uint64_t sds, uint64_t device, const char *reason);
 int pg_replica_of(const struct ash_row *row, uint64_t device, uint64_t incarnation);
+
+/* layout.c */
+/* Adds, splits, folds and removes pools as the map says. */
+void pg_follow_pools(struct sds *s);
+void pg_pool_free(struct sds *s, struct sds_pool *pool);
 
 /* handover.c: a primary that becomes a secondary, without a gap */
 /* The row, or what we may do, has changed: begins a hand-over, or gives it up. */

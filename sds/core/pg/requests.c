@@ -71,7 +71,7 @@ void mdm_unwant(struct sds_pg *pg)
 static void on_object(void *arg, int kind, uint64_t id)
 {
 	if (kind == PB__KIND__KIND_POOL)
-		pg_pool_added(arg, id);
+		pg_follow_pools(arg);
 	((struct sds *)arg)->owners_changed |=
 		kind == PB__KIND__KIND_DEVICE || kind == PB__KIND__KIND_SDS;
 	((struct sds *)arg)->layers_changed |= kind == PB__KIND__KIND_LAYER;
@@ -80,7 +80,7 @@ static void on_object(void *arg, int kind, uint64_t id)
 static void on_removed(void *arg, int kind, uint64_t id)
 {
 	if (kind == PB__KIND__KIND_POOL)
-		pg_pool_removed(arg, id);
+		pg_follow_pools(arg);
 	((struct sds *)arg)->layers_changed |= kind == PB__KIND__KIND_LAYER;
 }
 

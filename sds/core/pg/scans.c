@@ -108,14 +108,18 @@ bool dev_counts_in(const struct sds_dev *dev, const struct ash_row *row)
 
 void dev_look_at_copies(struct sds_dev *dev)
 {
-	const struct sds_pool *pool = pg_pool(dev->s, dev->label.pool);
+	const struct sds_pool *pool;
 
 	dev->current = dev->shared = false;
-	for (uint32_t i = 0; pool && i < pool->pgs && !dev->shared; i++)
-		if (dev_counts_in(dev, &pool->pg[i].row)) {
-			dev->current = true;
-			dev->shared = pg_is_redundant(&pool->pg[i].row);
-		}
+	for (size_t at = 0; (pool = ash_htab_next(&dev->s->pool_by_id, &at, NULL));) {
+		if (pool->gone || !ash_map_spans(dev->s->map, pool->id, dev->label.pool))
+			continue;
+		for (uint32_t i = 0; i < pool->pgs && !dev->shared; i++)
+			if (dev_counts_in(dev, &pg_in(pool, i)->row)) {
+				dev->current = true;
+				dev->shared = pg_is_redundant(&pg_in(pool, i)->row);
+			}
+	}
 }
 
 bool pg_serves_assigned(const struct sds *s, uint64_t pool_id)
@@ -123,7 +127,7 @@ bool pg_serves_assigned(const struct sds *s, uint64_t pool_id)
 	const struct sds_pool *pool = pg_pool(s, pool_id);
 
 	for (uint32_t i = 0; pool && i < pool->pgs; i++) {
-		const struct sds_pg *pg = &pool->pg[i];
+		const struct sds_pg *pg = pg_in(pool, i);
 		const struct ash_map_device *d;
 
 		if (pg->row.primary == ASH_NO_PRIMARY || (pg->role == ROLE_PRIMARY && !pg->blocked))

@@ -49,7 +49,7 @@ bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest)
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state == DEV_OPEN && dev->label.pool == pool &&
+		if (dev->state == DEV_OPEN && ash_map_spans(s->map, pool, dev->label.pool) &&
 		    (has_extents(dev, newest) || !chain_may_merge(dev, since)))
 			return false;
 	}

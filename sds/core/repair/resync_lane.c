@@ -72,7 +72,7 @@ static bool may_step(struct sds_lane *l, uint32_t bytes)
 	static const struct ash_policy unlimited = {.kind = PB__POLICY_KIND__POLICY_UNLIMITED};
 	struct sds_pg *pg = l->y->pg;
 	enum sds_pace_why why = pg_pace(pg);
-	const struct ash_policy *policy = sync_policy(l->y->s, pg->pool->id, why);
+	const struct ash_policy *policy = sync_policy(l->y->s, l->work->dev->label.pool, why);
 	unsigned in_flight = 0;
 
 	for (unsigned i = 0; i < SYNC_LANES; i++)

@@ -10,6 +10,7 @@
 /* A layer, or a volume that has no layer objects. */
 struct holder {
 	uint64_t node, pool, first_pg;
+	uint32_t pg_shift;
 };
 
 /* Volumes come first: one that gets its root layer meanwhile is then listed twice, not missed. */
@@ -35,9 +36,9 @@ static bool holder_at(const struct sds *s, const struct sync_pos *pos, struct ho
 	const struct ash_map_layer *l = pos->in_layers ? ash_map_layer(s->map, pos->volume) : NULL;
 
 	if (l && (!l->frozen || ASH_RULE(LAYER_INVENTORY)))
-		*ret = (struct holder){l->id, l->pool, l->first_pg};
+		*ret = (struct holder){l->id, l->pool, l->first_pg, l->pg_shift};
 	else if (v && !ash_map_layer(s->map, v->layer))
-		*ret = (struct holder){v->node, v->pool, v->first_pg};
+		*ret = (struct holder){v->node, v->pool, v->first_pg, v->pg_shift};
 	else
 		return false;
 	return true;
@@ -51,8 +52,8 @@ static bool next_place(const struct sds_pg *pg, const struct sds_store *store,
 	uint64_t end = pool && v->pool == pool->id ? sds_store_chunks_end(store, v->node) : 0;
 
 	if (*chunk < end)
-		*chunk = ash_pg_chunk(v->first_pg, *chunk, end, pg->pg, pool->pg_shift,
-				      pool->pg_count);
+		*chunk = ash_pg_chunk(v->first_pg, *chunk, end, pg->pg,
+				      ash_map_pg_shift(pool, v->pg_shift), pool->pg_count);
 	return *chunk < end;
 }
 

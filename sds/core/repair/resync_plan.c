@@ -46,7 +46,7 @@ static unsigned count_syncs(struct sds *s, enum sds_pace_why why)
 static bool device_may(const struct sds *s, const struct sds_pg *pg, enum sds_pace_why why,
 		       uint64_t now, unsigned devices)
 {
-	const struct ash_policy *policy = sync_policy(s, pg->pool->id, why);
+	const struct ash_policy *policy = sync_policy(s, pg->dev->label.pool, why);
 
 	return policy &&
 	       pg->dev->syncs < sds_pace_groups(&pg->dev->pace, why, policy, now, devices);

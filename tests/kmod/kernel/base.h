@@ -147,7 +147,9 @@ struct mutex {
 
 #define DEFINE_SPINLOCK(name) spinlock_t name
 #define mutex_init(lock) ((void)(lock))
+#define DEFINE_MUTEX(name) struct mutex name
 #define mutex_lock(lock) ((void)(lock))
+#define mutex_lock_nest_lock(lock, outer) ((void)(lock), (void)(outer))
 #define mutex_unlock(lock) ((void)(lock))
 #define seqlock_init(lock) ((void)(lock))
 #define write_seqlock(lock) ((void)(lock))

@@ -14,7 +14,7 @@ endforeach()
 # The agent itself, with a kernel module that is the test's.
 ashlar_unit_test(test_agent SOURCES test_agent.c ${PROJECT_SOURCE_DIR}/sdc/agent/agent.c
   ${PROJECT_SOURCE_DIR}/sdc/agent/devices.c ${PROJECT_SOURCE_DIR}/sdc/agent/paths.c
-  ${PROJECT_SOURCE_DIR}/sdc/agent/keys.c
+  ${PROJECT_SOURCE_DIR}/sdc/agent/keys.c ${PROJECT_SOURCE_DIR}/sdc/agent/tables.c
   LIBS ashlar_sdc_fake ashlar_io)
 target_link_options(test_agent PRIVATE -Wl,--wrap=ioctl)
 

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/* The leader's part of PG growth and migration. See docs/internals/layout.md. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_REGROUP_H
+#define ASHLAR_MDM_CORE_CONTROL_REGROUP_H
+
+#include "mdm/core/control/control.h"
+#include "mdm/core/state/tables.h"
+
+/* ---------------------------------------------------------------- ctl_regroup.c */
+
+/* Proposes splits, forks and folds, one at a time. */
+void ctl_regroup(struct mdm_service *svc, uint64_t now);
+/* The PG count that the pool is to get, by request or automatically; 0 if it stays. */
+uint32_t regroup_pg_goal(struct mdm_service *svc, const Pb__Pool *pool);
+/* What keeps the next step from being taken. ASH_E_STALE: nothing that needs an operator. */
+struct ash_error regroup_growth_blocker(struct mdm_service *svc, const Pb__Pool *pool);
+struct ash_error regroup_migration_blocker(struct mdm_service *svc, const Pb__Pool *source,
+					   const Pb__Migration *m);
+
+/* ---------------------------------------------------------------- ctl_migrate.c */
+
+/* What the vtree has allocated on the devices of @pool (0 = all), in bytes of one replica. */
+uint64_t migrate_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool);
+/* What migrations will still add to the pool's usage, in bytes of one replica. */
+uint64_t migrate_incoming(struct mdm_service *svc, const Pb__Pool *pool);
+/* Refuses the start of a migration whose data does not fit into the target. */
+struct ash_error migrate_check_room(struct mdm_service *svc, const Pb__CmdMigrate *c);
+/* Adds the migrations to a status, and pending growth to its pools. */
+void regroup_report(struct mdm_service *svc, Pb__QueryReply *q);
+
+#endif

@@ -6,6 +6,7 @@
 
 #include "tests/sim/admin/caches.h"
 #include "tests/sim/admin/policy.h"
+#include "tests/sim/admin/regroup.h"
 #include "tests/sim/admin/security.h"
 #include "tests/sim/admin/snapshots.h"
 #include "tests/sim/checks/room.h"
@@ -109,7 +110,8 @@ static bool at_rest(struct sim_cluster *c)
 		if (!c->sdc[i].p)
 			return false;
 	if (!change_idle(the_run->change) || ash_map_next_fence(c->map, 0) ||
-	    ash_map_next_tombstone(c->map, 0) || !snapshots_idle(the_run->snapshots))
+	    ash_map_next_tombstone(c->map, 0) || !snapshots_idle(the_run->snapshots) ||
+	    !regroup_idle(c))
 		return false;
 	return load_idle(the_run->load) && load_open(the_run->load) && devices_known(c) &&
 	       sim_all_in_sync(c);
@@ -131,10 +133,12 @@ static void explain(struct run *r)
 	text[0] = 0;
 	if (!snapshots_idle(r->snapshots))
 		n = snprintf(text, sizeof(text), " snapshots are busy");
-	for (uint32_t pg = 0; pg < sim_groups(c) && n < 300; pg++) {
+	else if (!regroup_idle(c))
+		n = snprintf(text, sizeof(text), " a migration or split has not ended");
+	SIM_EACH_GROUP(c, pg) {
 		const struct ash_row *row = sim_row(c, pg);
 
-		for (unsigned i = 0; i < row->replicas; i++)
+		for (unsigned i = 0; i < row->replicas && n < 300; i++)
 			if (row->replica[i].state != ASH_REPLICA_IN_SYNC ||
 			    row->primary == ASH_NO_PRIMARY) {
 				n += snprintf(text + n, sizeof(text) - (size_t)n,
@@ -447,11 +451,15 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	struct sim_shape shape;
 	struct load_opts load = {.ops = opts->ops};
 	struct fault_opts faults;
+	bool migrates = opts->kinds & 1ull << FAULT_MIGRATE && !opts->canary &&
+			(few_kinds(opts->kinds) || opts->seed % 5 < 1);
 
 	do
 		sim_draw_shape(w, &shape,
 			       opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds));
 	while ((opts->reactors && (!shape.reactors || shape.disks < 2)) ||
+	       (migrates && !(opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds)) &&
+		shape.pools == shape.domains) ||
 	       !layout_shape(w, &shape, opts->layout));
 	shape.twin |= opts->kinds & 1ull << FAULT_TWIN && few_kinds(opts->kinds);
 	if (opts->kinds & 1ull << FAULT_VM_PAUSE && few_kinds(opts->kinds))

@@ -213,6 +213,21 @@ static void on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const stru
 	track_row(k, g, row, old);
 }
 
+static void on_regrouped(void *arg, uint32_t to, uint32_t from, bool merged)
+{
+	struct checks *k = arg;
+	struct pg_track *t = &k->pg[to];
+	const struct pg_track *f = &k->pg[from];
+
+	load_note_regrouped(k->load, to, from, merged);
+	if (!merged)
+		*t = *f;
+	for (unsigned m = 0; m < t->count; m++)
+		for (unsigned j = 0; j < f->count; j++)
+			if (f->device[j] == t->device[m] && f->fate[j] > t->fate[m])
+				t->fate[m] = f->fate[j];
+}
+
 /* ------------------------------------------------------------ power loss */
 
 static void note_fate(struct checks *k, struct pg_track *t, unsigned m, bool power)
@@ -239,7 +254,7 @@ static void note_end(struct checks *k, const struct sim_sds *s, unsigned disk, b
 
 static void lose_what_may_be_lost(struct checks *k)
 {
-	for (uint32_t pg = 0; pg < sim_groups(k->c); pg++)
+	SIM_EACH_GROUP(k->c, pg)
 		if (may_have_lost(&k->pg[pg]))
 			lose_group(k, pg);
 }
@@ -250,7 +265,7 @@ void checks_going_down(struct checks *k, const bool *down, bool power)
 		for (unsigned d = 0; d < k->c->shape.disks; d++)
 			if (down[i])
 				note_end(k, &k->c->sds[i], d, power);
-	for (uint32_t i = 0; i < sim_groups(k->c); i++)
+	SIM_EACH_GROUP(k->c, i)
 		for (unsigned m = 0; m < k->pg[i].count; m++) {
 			const struct sim_sds *s = sim_sds_of_device(k->c, k->pg[i].device[m], NULL);
 
@@ -263,7 +278,7 @@ void checks_going_down(struct checks *k, const bool *down, bool power)
 void checks_disk_going(struct checks *k, const struct sim_sds *s, unsigned disk)
 {
 	note_end(k, s, disk, true);
-	for (uint32_t i = 0; i < sim_groups(k->c); i++)
+	SIM_EACH_GROUP(k->c, i)
 		for (unsigned m = 0; m < k->pg[i].count; m++)
 			if (s->device[disk] && k->pg[i].device[m] == s->device[disk])
 				note_fate(k, &k->pg[i], m, true);
@@ -288,7 +303,7 @@ static void check_readers(struct checks *k, const struct ash_row *row, uint32_t 
 
 		if (!reactor->p || reactor->p->paused)
 			continue;
-		serves = sds_serves(reactor->core, sim_pool_of_group(c, pg), pg % c->shape.pg_count,
+		serves = sds_serves(reactor->core, sim_pool_of_group(c, pg), pg % SIM_PGS_MAX,
 				    &reads);
 		if (s == chosen)
 			chosen_serves |= serves;
@@ -317,18 +332,20 @@ static void look_for_volumes(struct checks *k)
 static void check_servers(struct checks *k)
 {
 	struct sim_cluster *c = k->c;
-	uint32_t pgs = c->shape.pg_count;
 
 	look_for_volumes(k);
-	memset(k->servers, 0, sim_groups(c));
+	memset(k->servers, 0, SIM_GROUPS_MAX);
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		for (unsigned r = 0; r < c->sds[i].reactors; r++)
-			for (unsigned p = 0; p < c->shape.pools && !c->sds[i].reactor[r].p->paused;
+			for (unsigned p = 0; p < SIM_TABLES_MAX && !c->sds[i].reactor[r].p->paused;
 			     p++)
-				sds_count_served(c->sds[i].reactor[r].core, c->pool[p],
-						 k->servers + p * pgs, pgs);
-	for (uint32_t g = 0; g < sim_groups(c); g++)
-		if (k->servers[g] > 1 && k->had_volume[g / pgs])
+				if (c->table[p].pgs)
+					sds_count_served(c->sds[i].reactor[r].core, c->table[p].id,
+							 k->servers + p * SIM_PGS_MAX,
+							 c->table[p].pgs);
+	SIM_EACH_GROUP(c, g)
+		if (k->servers[g] > 1 &&
+		    (g / SIM_PGS_MAX >= SIM_POOLS_MAX || k->had_volume[g / SIM_PGS_MAX]))
 			check_readers(k, sim_row(c, g), g);
 }
 
@@ -615,13 +632,13 @@ struct checks *checks_new(struct sim_cluster *c, struct load *load)
 		abort();
 	k->c = c;
 	k->load = load;
-	k->pg = calloc(sim_groups(c), sizeof(*k->pg));
-	k->servers = calloc(sim_groups(c), sizeof(*k->servers));
-	for (uint32_t g = 0; g < sim_groups(c); g++) {
+	k->pg = calloc(SIM_GROUPS_MAX, sizeof(*k->pg));
+	k->servers = calloc(SIM_GROUPS_MAX, sizeof(*k->servers));
+	SIM_EACH_GROUP(c, g) {
 		check_fault_units(k, g, sim_row(c, g));
 		track_row(k, g, sim_row(c, g), NULL);
 	}
-	c->row_watch[0] = (struct sim_row_watch){on_row, k};
+	c->row_watch[0] = (struct sim_row_watch){on_row, on_regrouped, k};
 	k->look.fn = on_look;
 	sim_in(c->w, &k->look, LOOK_EVERY);
 	return k;

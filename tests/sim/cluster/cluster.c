@@ -256,6 +256,7 @@ static void on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const stru
 {
 	struct sim_cluster *c = arg;
 
+	sim_groups_follow(c);
 	for (unsigned i = 0; i < 2; i++)
 		if (c->row_watch[i].changed)
 			c->row_watch[i].changed(c->row_watch[i].arg, pool, pg, old);
@@ -272,6 +273,7 @@ void sim_cluster_follow(struct sim_cluster *c)
 		return;
 	map = mdm_map_for(st, MDM_FOR_ADMIN, 0, ash_map_version(c->map));
 	err = ash_map_apply(c->map, map, &watch);
+	sim_groups_follow(c);
 	if (err)
 		sim_fail(c->w, "mdm", "map version %llu does not follow %llu: error %d",
 			 (unsigned long long)map->version,
@@ -284,27 +286,12 @@ static void on_commit(void *arg)
 	sim_cluster_follow(arg);
 }
 
-const struct ash_row *sim_row(const struct sim_cluster *c, uint32_t group)
-{
-	const struct ash_map_pool *pool = ash_map_pool(c->map, sim_pool_of_group(c, group));
-
-	return &pool->rows[group % c->shape.pg_count];
-}
-
-uint32_t sim_group(const struct sim_cluster *c, const struct ash_map_pool *pool, uint32_t pg)
-{
-	for (unsigned i = 0; i < c->shape.pools; i++)
-		if (c->pool[i] == pool->id)
-			return i * c->shape.pg_count + pg;
-	return UINT32_MAX;
-}
-
 bool sim_all_in_sync(struct sim_cluster *c)
 {
 	for (unsigned i = 0; i < c->shape.pools; i++)
 		if (!ash_map_pool(c->map, c->pool[i]))
 			return false;
-	for (uint32_t g = 0; g < sim_groups(c); g++) {
+	SIM_EACH_GROUP(c, g) {
 		const struct ash_row *row = sim_row(c, g);
 		unsigned in_sync = 0;
 

@@ -18,6 +18,9 @@
 #define SIM_SDC_MAX 3
 #define SIM_VOLUMES_MAX 5
 #define SIM_POOLS_MAX 2
+#define SIM_TABLES_MAX (SIM_POOLS_MAX + 6) /* pools and migration tables */
+#define SIM_PGS_MAX 128
+#define SIM_GROUPS_MAX (SIM_TABLES_MAX * SIM_PGS_MAX)
 #define SIM_FAULT_SETS_MAX 6
 
 /* Where clients write: at a few places, all at one, or all over larger volumes. */
@@ -107,9 +110,15 @@ struct sim_cluster {
 	struct sim_ctl *operator_ctl;
 	/* what the leading MDM has committed, as an administrator gets it */
 	struct ash_map *map;
+	struct sim_table {
+		uint64_t id, vtree;
+		uint32_t pgs;	 /* 0: unused */
+	} table[SIM_TABLES_MAX]; /* the pools come first */
 	struct sim_row_watch {
 		void (*changed)(void *arg, struct ash_map_pool *pool, uint32_t pg,
 				const struct ash_row *old);
+		/* Group @to has got chunks of @from; unless @merged, it is new. */
+		void (*regrouped)(void *arg, uint32_t to, uint32_t from, bool merged);
 		void *arg;
 	} row_watch[2];					       /* of the checks, of the faults */
 	void (*after_turn)(void *arg, const struct sds *core); /* may be NULL */
@@ -123,18 +132,20 @@ static inline unsigned sim_pool_of_disk(const struct sim_shape *shape, unsigned 
 	return shape->pools > 1 ? disk : 0;
 }
 
-/* Placement groups of all pools, one after the other. */
-static inline uint32_t sim_groups(const struct sim_cluster *c)
-{
-	return c->shape.pools * c->shape.pg_count;
-}
+/* groups.c: numbers the PGs of all pools and migration tables, with gaps. */
+#define SIM_EACH_GROUP(c, g)                                                                       \
+	for (uint32_t g = sim_next_group(c, 0); g < SIM_GROUPS_MAX; g = sim_next_group(c, g + 1))
+uint32_t sim_next_group(const struct sim_cluster *c, uint32_t from);
+uint32_t sim_any_group(const struct sim_cluster *c);
 static inline uint64_t sim_pool_of_group(const struct sim_cluster *c, uint32_t group)
 {
-	return c->pool[group / c->shape.pg_count];
+	return c->table[group / SIM_PGS_MAX].id;
 }
 /* What is committed. */
 const struct ash_row *sim_row(const struct sim_cluster *c, uint32_t group);
 uint32_t sim_group(const struct sim_cluster *c, const struct ash_map_pool *pool, uint32_t pg);
+/* Follows the splits, forks and folds in c->map. */
+void sim_groups_follow(struct sim_cluster *c);
 
 /* Processes of clients, the twin among them. */
 static inline unsigned sim_sdcs(const struct sim_cluster *c)

@@ -180,7 +180,8 @@ void layout_check_row(struct sim_cluster *c, const struct ash_map_pool *pool, ui
 	const struct ash_row *row = &pool->rows[pg];
 	unsigned limit = mdm_place_per_site(pool->replicas, c->shape.sites);
 
-	if (!old || !pool->had_volume || !sim_mdm_state(c->mdm) || row->shrunk_at != old->shrunk_at)
+	if (!old || !old->gen || !pool->had_volume || !sim_mdm_state(c->mdm) ||
+	    row->shrunk_at != old->shrunk_at)
 		return;
 	for (unsigned site = 0; site < c->shape.sites; site++) {
 		unsigned now = at_site(c, row, site, ASH_REPLICA_BUILDING, true);

@@ -199,6 +199,7 @@ static bool set_up_storage(struct sim_cluster *c)
 	for (unsigned i = 0; i < c->shape.pools; i++)
 		if (!(c->pool[i] = add_pool(c, i)))
 			return false;
+	sim_groups_follow(c);
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		if (!(c->sds[i].id = add_sds(&c->sds[i])))
 			return false;

@@ -84,7 +84,7 @@ static void on_short_reign(struct sim_event *event)
 		return;
 	c.action = PB__PG_ACTION__PG_DROP;
 	c.pool = sim_pool_of_group(f->c, f->reign.group);
-	c.pg = f->reign.group % f->c->shape.pg_count;
+	c.pg = f->reign.group % SIM_PGS_MAX;
 	c.expect_gen = row->gen;
 	c.device = f->reign.device;
 	c.reason = (char *)"a short reign";

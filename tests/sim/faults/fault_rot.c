@@ -27,7 +27,8 @@ void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, u
 	if (group == UINT32_MAX || f->revived[group] || f->rots == ROTS_MAX)
 		return;
 	rot->disk = disk;
-	rot->group = group;
+	rot->volume = volume;
+	rot->lba = lba;
 	medium_flip(sim_disk_medium(disk), offset / SIM_PAGE, &rot->flip);
 	f->rots++;
 	f->c->w->n.bitrot++;
@@ -47,6 +48,6 @@ void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
 		return;
 	f->revived[group] = true;
 	for (unsigned i = f->rots; i-- > 0;)
-		if (f->rot[i].group == group)
+		if (group_at(f->c, f->rot[i].volume, f->rot[i].lba) == group)
 			medium_unflip(sim_disk_medium(f->rot[i].disk), &f->rot[i].flip);
 }

@@ -198,7 +198,7 @@ void fault_diverge(struct faults *f)
 {
 	struct sim_cluster *c = f->c;
 	struct sim_world *w = c->w;
-	const struct ash_row *row = sim_row(c, (uint32_t)sim_below(w, sim_groups(c)));
+	const struct ash_row *row = sim_row(c, sim_any_group(c));
 	struct sim_sds *primary = NULL, *other[ASH_ROW_REPLICAS_MAX], *slow;
 	uint64_t in = SIM_MS + sim_below(w, 200 * SIM_MS);
 	unsigned others = 0;

@@ -68,6 +68,8 @@ static const struct {
 	[FAULT_TWIN] = {"twin", 10, 4},
 	[FAULT_SNAPSHOTS] = {"snapshots", 0, 0},
 	[FAULT_MDM_LOSS] = {"mdm_loss", 10, 14},
+	[FAULT_PG_SPLIT] = {"pg_split", 20, 14},
+	[FAULT_MIGRATE] = {"migrate", 90, 20},
 	[FAULT_DIVERGE] = {"diverge", 50, 20},
 	[FAULT_REPLICAS] = {"replicas", 24, 8},
 	[FAULT_OUTAGE] = {"outage", 0, 0},
@@ -111,7 +113,7 @@ static struct sim_sds *sds_of(struct faults *f, const struct ash_row *row, unsig
 /* The primary of a random group and another of its copies. */
 static struct subject any_subject(struct faults *f)
 {
-	const struct ash_row *row = sim_row(f->c, (uint32_t)sim_below(f->c->w, sim_groups(f->c)));
+	const struct ash_row *row = sim_row(f->c, sim_any_group(f->c));
 	struct subject x = {.p = sds_of(f, row, row->primary)};
 
 	for (unsigned i = 0; i < row->replicas; i++)
@@ -197,6 +199,16 @@ static void on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const stru
 	sim_cancel(w, &f->second_over);
 	/* Mostly before anybody has heard of the row; never from inside of the MDM. */
 	sim_in(w, &f->second_event, sim_chance(w, 600) ? 1 : sim_below(w, 4 * SIM_MS));
+}
+
+/* The next fault often strikes while only some nodes know of the change. */
+static void on_regrouped(void *arg, uint32_t to, uint32_t from, bool merged)
+{
+	struct faults *f = arg;
+
+	f->revived[to] = f->revived[from] || (merged && f->revived[to]);
+	if (from % SIM_PGS_MAX == 0 && sim_chance(f->c->w, 400))
+		faults_hasten(f, 1 + sim_below(f->c->w, 4 * SIM_MS));
 }
 
 /* ------------------------------------------------------------ schedule */
@@ -322,6 +334,15 @@ static void operator_acts(struct faults *f, enum fault_kind kind, struct sim_sds
 	case FAULT_SHRINK:
 		fleet_shrink(f->opts.fleet);
 		break;
+	case FAULT_PG_SPLIT:
+		regroup_split(f->c);
+		break;
+	case FAULT_MIGRATE:
+		regroup_migrate(&f->regroup);
+		break;
+	case FAULT_REPLICAS:
+		layout_change_replicas(f->c);
+		break;
 	case FAULT_MAINTAIN:
 		if (!loss_has(f->opts.loss, one))
 			upkeep_begin(f->opts.upkeep, one, sim_chance(f->c->w, 400));
@@ -410,9 +431,6 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 	case FAULT_DIVERGE:
 		fault_diverge(f);
 		break;
-	case FAULT_REPLICAS:
-		layout_change_replicas(f->c);
-		break;
 	case FAULT_SLOW_DEATH:
 		fault_slow_death(f, x);
 		break;
@@ -450,6 +468,9 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 	case FAULT_MAINTAIN:
 	case FAULT_TWIN:
 	case FAULT_MOVE_ROLES:
+	case FAULT_PG_SPLIT:
+	case FAULT_MIGRATE:
+	case FAULT_REPLICAS:
 		operator_acts(f, kind, one);
 		break;
 	case FAULT_MDM_UNREACHABLE:
@@ -581,12 +602,14 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 		f->opts.kinds &= ~(1ull << FAULT_DIVERGE | 1ull << FAULT_REPLICAS);
 	if (!has_sparse(f))
 		f->opts.kinds &= ~(1ull << FAULT_FULL_POOL | 1ull << FAULT_DRAIN_POOL);
+	if (c->shape.pools == c->shape.domains)
+		f->opts.kinds &= ~(1ull << FAULT_MIGRATE);
 	if (!c->shape.vms)
 		f->opts.kinds &= ~(1ull << FAULT_VM_PAUSE);
 	if (!opts->loss)
 		f->opts.kinds &= ~(1ull << FAULT_LOSS);
 	f->left = f->opts.kinds ? opts->count : 0;
-	f->revived = calloc(sim_groups(c), sizeof(*f->revived));
+	f->revived = calloc(SIM_GROUPS_MAX, sizeof(*f->revived));
 	f->rot_sds = (unsigned)sim_below(c->w, c->shape.sdss);
 	f->waits_for = ROW_NOTHING;
 	f->next.fn = on_next;
@@ -598,7 +621,8 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 	fault_net_init(f);
 	fault_report_init(f);
 	fault_roles_init(f);
-	c->row_watch[1] = (struct sim_row_watch){on_row, f};
+	regroup_init(&f->regroup, c);
+	c->row_watch[1] = (struct sim_row_watch){on_row, on_regrouped, f};
 	if (f->left)
 		sim_in(c->w, &f->next, 200 * SIM_MS + gap(f));
 	return f;
@@ -630,6 +654,7 @@ void faults_free(struct faults *f)
 	sim_cancel(f->c->w, &f->plug);
 	sim_cancel(f->c->w, &f->look);
 	f->c->row_watch[1] = (struct sim_row_watch){0};
+	sim_cancel(f->c->w, &f->regroup.resume);
 	free(f->revived);
 	free(f);
 }

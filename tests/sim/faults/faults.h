@@ -63,6 +63,8 @@ enum fault_kind {
 	FAULT_TWIN,
 	FAULT_SNAPSHOTS, /* never drawn: runs beside the others (snapshots.h) */
 	FAULT_MDM_LOSS,
+	FAULT_PG_SPLIT,
+	FAULT_MIGRATE,
 	/* Only with three replicas or sites: */
 	FAULT_DIVERGE,
 	FAULT_REPLICAS,

@@ -4,6 +4,7 @@
 #define ASHLAR_TESTS_SIM_FAULTS_INT_H
 
 #include "sds/core/store/store_format.h"
+#include "tests/sim/admin/regroup.h"
 #include "tests/sim/faults/faults.h"
 #include "tests/sim/world/medium.h"
 
@@ -70,7 +71,8 @@ struct exit_report {
 
 struct rot {
 	struct sim_disk *disk;
-	uint32_t group;
+	unsigned volume;
+	uint64_t lba;
 	struct medium_flip flip;
 };
 
@@ -85,6 +87,7 @@ struct faults {
 	unsigned rot_sds; /* its disks corrupt data silently, but keep their checksum pages */
 	struct rot rot[ROTS_MAX];
 	unsigned rots;
+	struct regroup regroup;
 	bool *revived; /* per group: that SDS serves it alone, after all replicas were down */
 	struct sim_event next, heal_cut;
 	/* A client that dies, and returns. */

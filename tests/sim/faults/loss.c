@@ -35,7 +35,7 @@ static bool on_lost(const struct loss *l, uint64_t device)
  */
 static bool only_it_can_serve(const struct loss *l)
 {
-	for (uint32_t g = 0; g < sim_groups(l->c); g++) {
+	SIM_EACH_GROUP(l->c, g) {
 		const struct ash_row *row = sim_row(l->c, g);
 		uint8_t leader = row->primary;
 
@@ -219,7 +219,7 @@ bool loss_made_good(const struct loss *l)
 {
 	if (!l || !l->lost)
 		return true;
-	for (uint32_t g = 0; g < sim_groups(l->c); g++)
+	SIM_EACH_GROUP(l->c, g)
 		for (unsigned i = 0; i < sim_row(l->c, g)->replicas; i++)
 			if (on_lost(l, sim_row(l->c, g)->replica[i].device) &&
 			    !load_group_damaged(l->load, g))

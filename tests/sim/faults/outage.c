@@ -90,7 +90,7 @@ static void check_one_side(struct sim_cluster *c)
 {
 	unsigned serving = 0;
 
-	for (uint32_t g = 0; g < sim_groups(c); g++) {
+	SIM_EACH_GROUP(c, g) {
 		const struct ash_row *row = sim_row(c, g);
 
 		if (row->primary != ASH_NO_PRIMARY &&

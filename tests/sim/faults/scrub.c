@@ -106,7 +106,7 @@ static uint64_t leaders(const struct sim_cluster *c)
 {
 	uint64_t sum = 0;
 
-	for (uint32_t g = 0; g < sim_groups(c); g++) {
+	SIM_EACH_GROUP(c, g) {
 		const struct ash_row *row = sim_row(c, g);
 		uint64_t led[] = {sum, row->primary == ASH_NO_PRIMARY
 					       ? 0
@@ -357,7 +357,7 @@ static bool is_out(const struct sim_cluster *c, uint64_t device)
 
 static bool without_them(struct sim_cluster *c)
 {
-	for (uint32_t g = 0; g < sim_groups(c); g++)
+	SIM_EACH_GROUP(c, g)
 		for (unsigned i = 0; i < sim_row(c, g)->replicas; i++)
 			if (is_out(c, sim_row(c, g)->replica[i].device))
 				return false;

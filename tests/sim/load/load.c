@@ -110,6 +110,16 @@ void load_note_degraded(struct load *load, uint32_t group, bool degraded)
 		load->degraded_ns[group] = load->c->w->now + ROW_LAG_NS;
 }
 
+void load_note_regrouped(struct load *load, uint32_t to, uint32_t from, bool merged)
+{
+	uint64_t damaged = load->damaged_ns[from];
+
+	if (!merged || !load->damaged_ns[to] || (damaged && damaged < load->damaged_ns[to]))
+		load->damaged_ns[to] = damaged;
+	if (!merged || load->degraded_ns[from] > load->degraded_ns[to])
+		load->degraded_ns[to] = load->degraded_ns[from];
+}
+
 void load_expect_refusal(struct load *load, unsigned volume, uint64_t lba)
 {
 	expect(load, volume, lba, 1, REFUSED);
@@ -259,8 +269,8 @@ struct load *load_new(struct sim_cluster *c, const struct load_opts *opts)
 		abort();
 	load->c = c;
 	load->opts = *opts;
-	load->damaged_ns = calloc(sim_groups(c), sizeof(*load->damaged_ns));
-	load->degraded_ns = calloc(sim_groups(c), sizeof(*load->degraded_ns));
+	load->damaged_ns = calloc(SIM_GROUPS_MAX, sizeof(*load->damaged_ns));
+	load->degraded_ns = calloc(SIM_GROUPS_MAX, sizeof(*load->degraded_ns));
 	for (unsigned v = 0; v < c->shape.volumes; v++) {
 		draw_hot(load, v);
 		for (unsigned i = 0; i < sim_sdcs(c); i++)

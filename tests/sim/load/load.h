@@ -60,6 +60,7 @@ bool load_open(const struct load *load);
  * group has been degraded since. */
 void load_note_damage(struct load *load, unsigned volume, uint64_t lba);
 void load_note_degraded(struct load *load, uint32_t group, bool degraded);
+void load_note_regrouped(struct load *load, uint32_t to, uint32_t from, bool merged);
 /* Some replica was damaged there, or refused a write. */
 bool load_is_damaged(const struct load *load, unsigned volume, uint64_t lba, uint32_t sectors);
 /* Blocks that may be damaged on every replica: an error is a right answer there. */

@@ -117,6 +117,9 @@ struct sim_slot {
 	X(maintained)                                                                              \
 	X(moved)                                                                                   \
 	X(moved_inside)                                                                            \
+	X(pg_splits)                                                                               \
+	X(forks)                                                                                   \
+	X(folds)                                                                                   \
 	X(role_handed)                                                                             \
 	X(forced_unmap)                                                                            \
 	X(resized)                                                                                 \

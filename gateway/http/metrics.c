@@ -223,6 +223,18 @@ static void write_pools(struct writer *w, const struct gw_view *view)
 	}
 }
 
+static void write_migrations(struct writer *w, const Pb__QueryReply *q)
+{
+	family(w, GW_KIND(VOLUME), "migration_pending_bytes",
+	       "Estimate of the data left to migrate.");
+	for (size_t i = 0; i < q->n_migrations; i++) {
+		begin(w, "", NULL);
+		label(w, "volume", q->migrations[i]->volume);
+		label(w, "state", q->migrations[i]->state);
+		end(w, q->migrations[i]->bytes_left);
+	}
+}
+
 static void write_devices(struct writer *w, const struct gw_view *view)
 {
 	static const struct field fields[] = {
@@ -435,6 +447,7 @@ bool gw_serve_metrics(struct gw_request *r)
 	write_certificate(&w);
 	write_objects(&w, r->view);
 	write_pools(&w, r->view);
+	write_migrations(&w, r->sample->status);
 	write_devices(&w, r->view);
 	write_replication(&w, r->sample->status->replication);
 	write_caches(&w, r->view);

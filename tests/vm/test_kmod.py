@@ -43,6 +43,11 @@ def test_shared_connections_and_paths():
 
 
 @pytest.mark.full
+def test_growth_and_migration():
+    run(("migration.py", kmod.module()))
+
+
+@pytest.mark.full
 def test_200_volumes():
     run(("hypervisor.py", kmod.module()))
 

@@ -8,6 +8,9 @@ const struct cli_opt cli_migrate_opts[] = {
 	{CLI_NAME_OPT("volume", "volume to move, with its snapshots and clones"), .required = true,
 	 .bare = true},
 	{CLI_NAME_OPT("pool", "target pool, in the same protection domain")},
+	{.name = "allow-unencrypted",
+	 .type = CLI_FLAG,
+	 .help = "leave a pool that requires encryption for one that does not"},
 	{.name = "pause", .type = CLI_FLAG, .help = "stop copying"},
 	{.name = "resume", .type = CLI_FLAG, .help = "continue a paused migration"},
 	{.name = "cancel", .type = CLI_FLAG, .help = "move the data back to the source pool"},
@@ -49,6 +52,7 @@ int cli_volume_migrate(const struct cli_args *a)
 
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
+	c.allow_unencrypted = cli_given(a, "allow-unencrypted");
 	return cli_command(a, PB__COMMAND__C_MIGRATE, &c, "migration of volume \"%s\" %s",
 			   cli_text(a, "volume"), actions[c.action].done);
 }

@@ -46,15 +46,22 @@ static bool is_unavailable(const Pb__Row *row, const Pb__Pool *pool)
 	       row->pg < PGS_MAX;
 }
 
+/* A migrating volume has a table of its own, which the map lists as a pool. */
+static uint64_t placed_by(const Pb__Volume *volume)
+{
+	return volume->placement && volume->placement->table ? volume->placement->table
+							     : volume->pool;
+}
+
 static bool is_blocked(const Pb__Volume *volume, const Pb__Pool *pool, const bool *unavailable)
 {
+	uint32_t shift = volume->placement ? volume->placement->pg_shift : pool->pg_shift;
 	uint64_t chunks = volume->size >> CHUNK_SHIFT;
 
 	if (chunks >= SPREAD * pool->pg_count)
 		return true;
 	for (uint64_t chunk = 0; chunk < chunks; chunk++)
-		if (unavailable[ash_chunk_pg(volume->first_pg, chunk, pool->pg_shift,
-					     pool->pg_count) %
+		if (unavailable[ash_chunk_pg(volume->first_pg, chunk, shift, pool->pg_count) %
 				PGS_MAX])
 			return true;
 	return false;
@@ -82,7 +89,7 @@ static void add_unavailable(const Pb__Map *map, const Pb__Pool *pool, json_t *vo
 	}
 	ash_htab_done(&needed);
 	for (size_t i = 0; unavailable && i < map->n_volumes; i++)
-		if (map->volumes[i]->pool == pool->id &&
+		if (placed_by(map->volumes[i]) == pool->id &&
 		    is_blocked(map->volumes[i], pool, unavailable))
 			json_array_append_new(volumes,
 					      json_integer((json_int_t)map->volumes[i]->id));
@@ -122,12 +129,19 @@ struct gw_map_text *gw_map_text_new(const Pb__Map *map)
 	const ProtobufCMessageDescriptor *type = map->base.descriptor;
 	struct gw_map_text *text =
 		ash_xcalloc(1, sizeof(*text) + (type->n_fields + 1) * sizeof(struct section));
+	ash_auto_free Pb__Pool **pools = (Pb__Pool **)ash_xcalloc(map->n_pools + 1, sizeof(*pools));
+	Pb__Map shown = *map;
 
+	shown.pools = pools;
+	shown.n_pools = 0;
+	for (size_t i = 0; i < map->n_pools; i++)
+		if (!map->pools[i]->table)
+			pools[shown.n_pools++] = map->pools[i];
 	text->refs = 1;
 	text->version = map->version;
 	for (unsigned i = 0; i < type->n_fields; i++)
 		if (!is_internal(type->fields[i].name))
-			add_section(text, map, &type->fields[i]);
+			add_section(text, &shown, &type->fields[i]);
 	add_section(text, map, NULL);
 	return text;
 }

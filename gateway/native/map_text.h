@@ -13,7 +13,10 @@
 
 struct gw_map_text;
 
-/* Replaces the PG rows by the section "unavailable": blocked volumes, and the devices needed. */
+/*
+ * Replaces the PG rows and migration tables by the section "unavailable": blocked volumes, and the
+ * devices needed.
+ */
 struct gw_map_text *gw_map_text_new(const Pb__Map *map);
 /* Both accept NULL. */
 struct gw_map_text *gw_map_text_ref(struct gw_map_text *text);

@@ -53,6 +53,18 @@ static void keep_status(struct gw_watch *w, Pb__Reply *status, bool from_leader)
 	pthread_mutex_unlock(&w->lock);
 }
 
+static Pb__Reply *fetch_map(struct gw_watch *w, struct ash_error *ret_err)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Query query = PB__QUERY__INIT;
+
+	query.what = (char *)"map";
+	query.tables = true;
+	req.r_case = PB__REQUEST__R_QUERY;
+	req.query = &query;
+	return gw_link_call(w->cache->link, &req, ret_err);
+}
+
 struct gw_map_text *gw_watch_map(struct gw_watch *w, const struct gw_view *view,
 				 struct ash_error *ret_err)
 {
@@ -69,8 +81,8 @@ struct gw_map_text *gw_watch_map(struct gw_watch *w, const struct gw_view *view,
 		map = gw_map_text_ref(w->map);
 	pthread_mutex_unlock(&w->lock);
 	if (!map)
-		reply = gw_link_query(w->cache->link, "map", 0, ret_err);
-	if (reply && reply->query->map) {
+		reply = fetch_map(w, ret_err);
+	if (reply && reply->r_case == PB__REPLY__R_QUERY && reply->query->map) {
 		map = gw_map_text_new(reply->query->map);
 		keep_map(w, map, session);
 	}
@@ -113,6 +125,7 @@ static Pb__Reply *ask(struct gw_watch *w, const char *address, const char *what,
 	Pb__Reply *reply;
 
 	query.what = (char *)what;
+	query.tables = true;
 	req.r_case = PB__REQUEST__R_QUERY;
 	req.query = &query;
 	reply = gw_link_call_member(w->cache->link, address, &req, ret_err);

@@ -4,6 +4,7 @@
 #include "common/map/replicas.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/targets.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -86,7 +87,7 @@ static struct ash_error check_provisioning(const struct mdm_state *st, const Pb_
 }
 
 static struct ash_error check_target(const struct mdm_state *st, const Pb__Volume *vol,
-				     const Pb__Pool *target)
+				     const Pb__Pool *target, bool allow_unencrypted)
 {
 	const Pb__Pool *source = mdm_pool(st, vol->pool);
 	struct ash_error err;
@@ -100,6 +101,12 @@ static struct ash_error check_target(const struct mdm_state *st, const Pb__Volum
 				      "volume \"%s\" cannot migrate to another protection domain; "
 				      "see `ashlar volume copy --help`",
 				      vol->name);
+	if (source->require_encryption && !target->require_encryption && !allow_unencrypted)
+		return ash_error_make(
+			ASH_E_STATE,
+			"storage pool \"%s\" requires encryption and \"%s\" does not; "
+			"to migrate anyway, add --allow-unencrypted",
+			source->name, target->name);
 	if (source->n_migrations >= MDM_MIGRATIONS_QUEUED_MAX)
 		return ash_error_make(
 			ASH_E_CAPACITY,
@@ -110,16 +117,16 @@ static struct ash_error check_target(const struct mdm_state *st, const Pb__Volum
 }
 
 static struct ash_error start_check(const struct mdm_state *st, const Pb__Volume *vol,
-				    uint64_t pool)
+				    const Pb__CmdMigrate *c)
 {
 	const Pb__Migration *m = mdm_migration(mdm_pool(st, vol->pool), vol->vtree);
-	const Pb__Pool *target = mdm_pool(st, pool);
+	const Pb__Pool *target = mdm_pool(st, c->pool);
 
 	if (!target || target->table)
-		return mdm_no_such(PB__KIND__KIND_POOL, pool);
+		return mdm_no_such(PB__KIND__KIND_POOL, c->pool);
 	if (!m)
-		return check_target(st, vol, target);
-	if (m->target == pool) /* a retry, or the end of a cancellation */
+		return check_target(st, vol, target, c->allow_unencrypted);
+	if (m->target == c->pool) /* a retry, or the end of a cancellation */
 		return ash_error_ok();
 	return ash_error_make(ASH_E_IN_USE,
 			      "volume \"%s\" is migrating to storage pool \"%s\"; wait, or run "
@@ -132,13 +139,13 @@ static struct ash_error migrate_check(const struct mdm_state *st, const void *bo
 	const Pb__CmdMigrate *c = body;
 	const Pb__Volume *vol = mdm_volume(st, c->volume);
 
-	if (!vol)
+	if (!vol || vol->owner) /* hidden volumes move with the volume that they serve */
 		return mdm_no_such(PB__KIND__KIND_VOLUME, c->volume);
 	if ((unsigned)c->action > PB__MIGRATE_ACTION__MIGRATE_CANCEL)
 		return ash_error_make(ASH_E_INVALID, "migration action %d is unknown",
 				      (int)c->action);
 	if (c->action == PB__MIGRATE_ACTION__MIGRATE_START)
-		return start_check(st, vol, c->pool);
+		return start_check(st, vol, c);
 	if (!mdm_migration(mdm_pool(st, vol->pool), vol->vtree))
 		return ash_error_make(
 			ASH_E_STATE, "volume \"%s\" is not migrating; it is in storage pool \"%s\"",
@@ -162,6 +169,20 @@ static void enqueue(struct mdm_state *st, const Pb__Volume *vol, Pb__Pool *targe
 	mdm_touch(st, PB__KIND__KIND_POOL, source);
 	target->had_volume = true;
 	mdm_touch(st, PB__KIND__KIND_POOL, target);
+}
+
+void mdm_reservations_follow(struct mdm_state *st)
+{
+	const Pb__Targets *t = mdm_targets(st);
+
+	for (size_t i = 0; i < t->n_publications; i++) {
+		const Pb__Volume *vol = mdm_volume(st, t->publications[i]->volume);
+		const Pb__Volume *hidden = mdm_volume(st, t->publications[i]->reservations);
+
+		if (vol && hidden && hidden->pool != vol->pool &&
+		    !mdm_migration(mdm_pool(st, hidden->pool), hidden->vtree))
+			enqueue(st, hidden, mdm_pool(st, vol->pool));
+	}
 }
 
 static void announce(struct mdm_state *st, const Pb__Volume *vol, uint64_t target, const char *code,

@@ -306,6 +306,7 @@ static void fold_apply(struct mdm_state *st, Pb__Pool *source, Pb__Migration *m)
 			  name, "volume \"%s\" has moved from storage pool \"%s\" to \"%s\"", name,
 			  source->name, goal->name);
 	end_migration(st, source, m);
+	mdm_reservations_follow(st);
 }
 
 /* ---------------------------------------------------------------- the command */

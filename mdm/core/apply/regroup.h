@@ -15,6 +15,8 @@ MDM_VERB(layout_step);
 void mdm_migration_remove(struct mdm_state *st, Pb__Pool *source, Pb__Migration *m);
 /* Gives every table the replica count, sites and grace period of its goal. */
 void mdm_tables_follow_goals(struct mdm_state *st);
+/* Queues a migration for each reservation volume whose published volume is in another pool. */
+void mdm_reservations_follow(struct mdm_state *st);
 /* Refuses while a migration needs the devices of @pool as its target. */
 struct ash_error mdm_check_no_migration_into(const struct mdm_state *st, uint64_t pool);
 

@@ -175,6 +175,19 @@ static const char *state_of(const Pb__Migration *m)
 	return m->table ? "running" : "queued";
 }
 
+/* The move of a reservation volume is shown as the last stage of its published volume's. */
+static void attribute_to_published(const struct mdm_state *st, Pb__MigrationStatus *s)
+{
+	const Pb__Volume *hidden = mdm_vtree_volume(st, s->vtree);
+	const Pb__Volume *published = hidden ? mdm_volume(st, hidden->owner) : NULL;
+
+	if (!published)
+		return;
+	s->vtree = published->vtree;
+	s->volume = published->name;
+	s->state = (char *)"finishing";
+}
+
 static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *source,
 			     const Pb__Migration *m)
 {
@@ -189,6 +202,7 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 	s.source_name = source->name;
 	s.target_name = (char *)mdm_name(svc->st, PB__KIND__KIND_POOL, m->target);
 	s.state = (char *)state_of(m);
+	attribute_to_published(svc->st, &s);
 	s.started_unix_s = m->started_unix_s;
 	s.bytes_left = s.bytes_total = migrate_allocated(svc, m->vtree, 0);
 	if (table)

@@ -11,6 +11,7 @@
 #include "mdm/core/control/targets.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/tables.h"
 
 #define LOOK_MS 100
 #define STALL_MS 400	     /* a longer gap between looks is this MDM's fault */
@@ -189,7 +190,7 @@ static bool may_move(const struct plan *p, const Pb__Publication *pub)
 {
 	const Pb__Volume *vol = mdm_volume(p->svc->st, pub->volume);
 
-	return vol && mdm_pool_available(p->svc->st, vol->pool);
+	return vol && mdm_pool_available(p->svc->st, MDM_PLACED_BY(vol));
 }
 
 static void continue_move(struct plan *p, const Pb__Publication *pub)

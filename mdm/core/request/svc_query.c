@@ -662,7 +662,8 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		add_system(&r);
 	} else if (!strcmp(query->what, "map")) {
 		r.q->map = mdm_map_for(svc->st, MDM_FOR_ADMIN, 0, 0);
-		mdm_tables_hide(r.q->map);
+		if (!query->tables)
+			mdm_tables_hide(r.q->map);
 	} else if (!strcmp(query->what, "events")) {
 		add_events(&r, query->after, query->limit);
 	} else if (!strcmp(query->what, "paths")) {

@@ -48,7 +48,8 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	body.n_addresses = daemon_addresses(s->svc, addresses);
 	body.pools = pools = ash_xcalloc(st->table[PB__KIND__KIND_POOL].count + 1, sizeof(*pools));
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		pools[body.n_pools++] = pool->name;
+		if (!pool->table)
+			pools[body.n_pools++] = pool->name;
 	reply.r_case = PB__REPLY__R_SDR;
 	reply.sdr = &body;
 	svc_reply(s, id, &reply);

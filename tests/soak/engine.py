@@ -22,7 +22,7 @@ from lib.cluster import DevCluster
 from lib.wait import poll
 from model import Model
 
-SHAPE = ("--secure", "--sds", "4", "--pgs", "64", "--device-size", "256MiB", "--spare", "26%")
+SHAPE = ("--secure", "--sds", "4", "--pgs", "64", "--device-size", "256MiB", "--spare", "26%", "--gateway")
 HANG_S = 120
 STEPS_PER_CHECKPOINT = 150
 CHECKPOINTS_PER_CLEANUP = 4

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Drives the console in Chromium. Screenshots go to build/screenshots."""
+import base64
 import contextlib
 import os
 import pathlib
@@ -123,6 +124,12 @@ class Page:
                 .filter(({impact}) => impact === 'serious' || impact === 'critical')
                 .map(({id, nodes}) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`)))""")
 
+    def screenshot(self, path, width):
+        height = self.driver.execute_script("return Math.min(document.documentElement.scrollHeight, 2400)")
+        shot = self.driver.execute_cdp_cmd("Page.captureScreenshot", {
+            "captureBeyondViewport": True, "clip": {"x": 0, "y": 0, "width": width, "height": height, "scale": 1}})
+        path.write_bytes(base64.b64decode(shot["data"]))
+
     def inspect(self, name):
         """Saves the page in both widths and themes. Returns what is cut off, and axe-core's serious findings."""
         problems = []
@@ -131,7 +138,7 @@ class Page:
             self.resize(width)
             self.driver.execute_async_script("document.documentElement.dataset.theme = arguments[0];"
                                              "requestAnimationFrame(() => setTimeout(arguments[1], 50))", theme)
-            self.driver.save_screenshot(f"{BUILD}/screenshots/{name}-{width}-{theme}.png")
+            self.screenshot(BUILD / f"screenshots/{name}-{width}-{theme}.png", width)
             found = self.violations() + self.driver.execute_script("""
                 return [document.documentElement, ...document.querySelectorAll('.scroll')]
                     .filter((each) => each.scrollWidth > each.clientWidth).map((each) => `cut off: ${each.tagName}`)""")

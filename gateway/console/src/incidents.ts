@@ -25,7 +25,7 @@ const ADVICE: Record<string, [title: string, next: string]> = {
   POOL_FULL: ["A pool is full", "Writes that allocate fail. Add disks, or delete volumes and snapshots."],
   POOL_NEAR_FULL: ["A pool is nearly full", "Add disks, or delete volumes and snapshots."],
   POOL_SPARE_LOW: ["Spare capacity is low", "Open the pool and raise its spare under Settings, or add disks."],
-  POOL_TOO_FEW_PGS: ["A pool has too few PGs", "Open the pool and raise its PG count."],
+  POOL_TOO_FEW_PGS: ["A pool has too few PGs", "Open the pool and raise the count under PGs."],
   POOL_SINGLE_FAULT_UNIT: ["A pool has one fault unit", "Add disks on another server or fault set."],
   PG_UNPLACED: ["A pool is not ready", "It needs disks on as many servers or fault sets as it has replicas."],
   PG_LAYOUT_PENDING: ["A pool is changing its replicas", "Wait; Data movement shows the progress."],
@@ -48,6 +48,24 @@ const ADVICE: Record<string, [title: string, next: string]> = {
   MDM_EVEN_COUNT: ["The number of MDMs is even", "Add or remove one, under Servers."],
   CLOCK_SKEW: ["The MDM leader's clock is wrong", "Correct it, or see `ashlar clock accept --help`."],
   SYSLOG_UNREACHABLE: ["A syslog server is unreachable", "Restore it; the backlog follows by itself."],
+  CACHE_FAILED: ["An SSD cache has failed", "Restore the SSD, or remove the cache on its server's page."],
+  TARGET_NODE_DOWN: ["A target node is down", "Start `ashlar-sdt` on it, or remove it under Targets."],
+  TARGET_NODE_DRAINED: ["A target node is drained", "Resume it under Targets when the work is done."],
+  TARGET_UNSERVED: ["A published volume is not served", "Start a target node, or restore the servers that are down."],
+  SDR_DOWN: ["No replication daemon runs", "Start `ashlar-sdr`. Until then no recovery point is sent or received."],
+  PEER_UNREACHABLE: [
+    "A peer is unreachable",
+    "Check the link and its `ashlar-sdr`. Promote a group only in a disaster.",
+  ],
+  REPLICATION_RPO_VIOLATED: [
+    "Replication is behind its RPO",
+    "Fix the group's error, or raise the bandwidth or the RPO.",
+  ],
+  REPLICATION_STALLED: ["Replication is stalled", "Remove the cause named here; the transfer is retried by itself."],
+  REPLICATION_CONFLICT: [
+    "Both clusters are the source",
+    "Open the group on the cluster whose data is to be replaced, and choose Fail back.",
+  ],
   UNMAP_PENDING: ["An unmap is not confirmed", "Restore the servers that are down."],
 };
 
@@ -70,7 +88,7 @@ export function locate({ map, status }: Cluster, object: string): { to: Page; id
     volume: ["volumes", map.volumes],
     sdc: ["clients", map.sdcs],
     mdm: ["servers", map.mdms.map(({ name }) => ({ id: 0, name }))],
-    replication: ["replication", status.replication?.groups ?? []],
+    "replication-group": ["replication", status.replication?.groups ?? []],
     peer: ["replication", status.replication?.peers.map(({ name }) => ({ id: 0, name })) ?? []],
   };
   const [to, list] = lists[kind] ?? [];

@@ -13,8 +13,10 @@ import { Dashboard } from "./pages/dashboard";
 import { Disks } from "./pages/disks";
 import { Events } from "./pages/events";
 import { Pools } from "./pages/pools";
+import { Replication } from "./pages/replication";
 import { Servers } from "./pages/servers";
 import { Snapshots } from "./pages/snapshots";
+import { Targets } from "./pages/targets";
 import { Volumes } from "./pages/volumes";
 import "./style.css";
 import { Alert, Badge } from "./widgets";
@@ -27,6 +29,8 @@ const PAGES = Object.entries({
   Volumes,
   Snapshots,
   Clients,
+  Targets,
+  Replication,
   Events,
   Access,
   Audit,

@@ -79,9 +79,9 @@ export const Back = ({ to }: { to: Page }) => (
 );
 
 /** Leaves out the facts that are false or undefined. */
-export function Facts({ of }: { of: Record<string, ComponentChildren> }) {
+export function Facts({ of, wide }: { of: Record<string, ComponentChildren>; wide?: boolean }) {
   return (
-    <dl>
+    <dl class={wide ? "long" : undefined}>
       {Object.entries(of)
         .filter(([, value]) => value !== false && value !== undefined)
         .map(([label, value]) => (
@@ -129,7 +129,7 @@ export function DataMovement(props: { work: pb.Work[] }) {
   const work = props.work.filter((job) => job.groups_left || job.waiting);
   return (
     <Card title="Data movement">
-      {!work.length && <p class="muted">No rebuild or rebalance is running.</p>}
+      {!work.length && <p class="muted">No rebuild, rebalance or migration is running.</p>}
       {work.map((job) => (
         <Item
           key={job.kind + job.object + job.pool}

@@ -7,13 +7,17 @@ import time
 
 import pytest
 
+from lib import iscsi, replication
 from lib.browser import ENTER, Page, chromium
-from lib.gateway import SMALL, Api, fio_argv, qemu_io, spawn
+from lib.gateway import SMALL, Api, add_pool, fio_argv, qemu_io, spawn
+from lib.load import Load
 from lib.ports import free_ports
+from lib.snapshots import MIB, contents
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
 GIB, DAY = 1 << 30, 86400
+HOST = "iqn.2004-10.com.example:host1"
 
 
 @pytest.fixture(scope="module")
@@ -107,6 +111,210 @@ def test_fields_follow_the_cli(make_cluster, page):
     assert cluster.ashlar("pool", "show", "pool1")["replicas"] == 3
 
 
+def test_mappings_groups_and_policies(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway")
+    api = Api(cluster)
+    db, _ = api.volume("db"), api.volume("log")
+    cluster.ashlar("sdc", "add", "host2", "--guid", "6ba7b810-9dad-41d1-80b4-00c04fd430c8")
+    page.sign_in(api)
+    page.go("Volumes", "db")
+    page.do("Map to client", sdc="sdc1")
+    page.shows("Read-write, no limits")
+    page.press("Map to client")
+    page.shows("already mapped")
+    page.fill(read_only="Read-only")
+    page.confirm()
+    page.shows("Read-only, no limits")
+    assert {each["sdcName"]: each["accessMode"] for each in api.show("Volume", db)["mappedSdcInfo"]} == {
+        "sdc1": "ReadWrite", "host2": "ReadOnly"}
+    assert page.find("//main//button[.='Delete']").get_attribute("title") == "Unmap it first"
+    page.go("Clients", "host2")
+    page.do("Unmap")
+    page.shows("No volume is mapped")
+    assert [each["sdcName"] for each in api.show("Volume", db)["mappedSdcInfo"]] == ["sdc1"]
+
+    page.go("Snapshots", "Take snapshots")
+    page.fill(volumes="db, logs" + ENTER)
+    page.shows('There is no volume "logs"')
+    page.fill(volumes="db, log", read_only="Writable")
+    page.confirm()
+    first, second = (each for each in api.all("Volume") if each["volumeType"] == "Snapshot")
+    assert first["consistencyGroupId"] == second["consistencyGroupId"] and first["accessModeLimit"] == "ReadWrite"
+    page.find("//tbody//a").send_keys(ENTER)
+    page.do("Delete group")
+    assert len(api.all("Volume")) == 2
+
+    def policy(*keys):
+        only, = api.all("SnapshotPolicy")
+        return [only[key] for key in keys]
+    page.go("Snapshots")
+    page.do("Create policy", name="often", interval_s="1s", keep="3")
+    page.go("Volumes", "log")
+    page.do("Add to policy")
+    page.go("Snapshots")
+    page.shows("3 snapshots. Volumes: log", 20)
+    page.do("Pause: often")
+    page.shows("Paused")
+    page.press("Edit: often")
+    page.fill(interval_s="hourly", keep="1" + ENTER)
+    page.shows("snapshots for good")
+    assert policy("cadenceInSec", "numOfRetainedSnapshotsPerLevel") == [1, [3]]
+    page.fill(expire=True)
+    page.confirm()
+    page.do("Resume: often")
+    page.do("Rename: often", name="hourly")
+    assert policy("name", "cadenceInSec", "numOfRetainedSnapshotsPerLevel", "snapshotPolicyState") == [
+        "hourly", 3600, [1], "Active"]
+    page.go("Volumes", "log")
+    page.do("Leave policy", delete_snapshots="Delete")
+    page.shows("No snapshots or clones")
+    page.go("Snapshots")
+    page.do("Remove: hourly")
+    assert api.all("SnapshotPolicy") == []
+
+
+def test_migrate_a_volume_and_grow_a_pool(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
+    api = Api(cluster)
+    add_pool(cluster, api, "gold")
+    cluster.volume("db", "64MiB")
+    load = Load(cluster, "db", 1, qd="2")
+    page.sign_in(api)
+
+    def set_pace(**policy):
+        for pool in ("pool1", "gold"):
+            page.go("Pools", pool)
+            page.do("Rebalance policy", **policy)
+        page.go("Volumes", "db")
+    set_pace(kind="Favor", bandwidth="1MiB/s")
+    page.do("Migrate", pool="gold")
+    page.shows("From pool1 to gold")
+    page.do("Pause migration")
+    page.find("//h2[starts-with(., 'Migration')]/span[.='Paused']")
+    assert page.inspect("migration") == []
+    page.do("Cancel migration")
+    page.lacks("From pool1 to gold", 60)
+    assert cluster.ashlar("volume", "show", "db")["pool"] == "pool1"
+    page.do("Migrate", pool="gold")
+    page.do("Pause migration")
+    page.do("Resume migration")
+    set_pace(kind="Unlimited")
+    page.lacks("From pool1 to gold", 60)
+    assert cluster.ashlar("volume", "show", "db")["pool"] == "gold"
+
+    page.press("gold", scope="//main")
+    page.do("PGs", pg_count="128", automatic=False)
+    page.shows("128, fixed", 30)
+    assert cluster.ashlar("pool", "show", "gold")["pgs"] == 128
+    load.progress("I/O after the migration and the split")
+    load.end()
+
+
+def test_fail_over_a_replication_group(make_cluster, page):
+    main, dr = (make_cluster(*replication.SMALL, "--sdr", "1", "--secure", "--gateway") for _ in range(2))
+    main.ashlar("volume", "create", "db", "--size", "4MiB")
+    main.ashlar("volume", "create", "log", "--size", "4MiB")
+
+    def visit(cluster, *links):
+        page.sign_in(Api(cluster))
+        page.go("Replication", *links)
+    visit(dr)
+    token = page.secret("Invite a cluster", name="main")
+    visit(main)
+    page.do("Add peer", name="dr", token=token)
+    page.shows("Connected", 20)
+    page.do("Edit: dr", bytes_per_s="1Gbit")
+    page.shows("up to 119.2 MiB/s")
+    page.do("Create group", name="erp", volumes="db", rpo_s="1h")
+    page.press("erp")
+    page.shows("Replicating", 30)
+    page.do("Add volumes", volumes="log")
+    page.do("Edit", keep="3")
+    page.do("Sync now")
+    page.wait("a new point", lambda: page.all("//*[@aria-label='Recovery points']//strong[.!='Point 1']"), 30)
+
+    replication.write(main, "db", (0, b"last" * MIB))
+    main.ashlar("volume", "map", "db", "sdc1")
+    page.shows("Replicating")
+    page.go("Volumes", "db")
+    page.shows("Read-write, no limits")
+    page.press("erp", "Fail over")
+    page.fill(confirmation="erp" + ENTER)
+    page.find("//dialog//*[@role='alert']")
+    page.fill(unmap=True)
+    assert page.inspect("failover") == []
+    page.confirm()
+    page.find("//dd[.='Target']")
+    replication.wait_group(dr, "erp", role="source")
+    assert contents(dr, "db") == b"last" * MIB
+
+    page.do("Test", suffix="drill")
+    page.shows("db-drill, log-drill")
+    main.ashlar("volume", "map", "db-drill", "sdc1")
+    page.press("db-drill")
+    page.shows("Read-write, no limits")
+    page.go("Replication", "erp")
+    page.do("End test", force=True)
+    page.lacks("db-drill")
+
+    page.do("Promote", confirmation="erp")
+    page.go("Dashboard")
+    page.shows("Both clusters are the source", 30)
+    page.press("erp", scope="//main")
+    page.do("Fail back", confirmation="erp")
+    page.shows("Kept by failback", 30)
+    replication.wait_group(main, "erp", role="target", state="replicating")
+    page.do("Delete", confirmation="erp")
+    page.do("Remove: dr")
+    assert main.ashlar("peer", "list")["peers"] == []
+
+
+def test_publish_a_volume(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--targets", "2", "--secure", "--gateway")
+    for name in ("db", "fast"):
+        cluster.ashlar("volume", "create", name, "--size", "16MiB")
+    page.sign_in(Api(cluster))
+    page.go("Volumes", "db", "Publish")
+    page.fill(initiator=HOST + ENTER)
+    page.shows("enforces security")
+    page.fill(secret="initiator-secret")
+    assert page.inspect("publish") == []
+    page.confirm()
+    page.shows("Served", 20)
+
+    def unit(name="db"):
+        return cluster.ashlar("target", "show", name)
+    nodes = {node["name"]: node for node in cluster.ashlar("target", "list-nodes")["nodes"]}
+    first = unit()["owner"]
+    other, = nodes.keys() - {first}
+    page.do("Owner: db", sdc=other)
+    page.wait("the move", lambda: page.all(f"//dd[.='{other}']") and unit()["state"] == "served", 20)
+    target = page.find("//div[dt='Target name']/dd").text
+    portal = page.find("//div[dt='Portals']/dd").text.split(", ")[list(nodes).index(other)]
+    session = iscsi.Session(HOST, portal, target, chap=(HOST, "initiator-secret"))
+    assert session.write(0, b"x" * 512) == iscsi.GOOD
+    session.close()
+
+    page.do("Add initiator: db", initiator=HOST + "b", insecure=True)
+    page.shows(f"{HOST}b (no secret)")
+    page.press("db")
+    page.shows("Publication")
+    page.do("Unpublish: db", only=HOST + "b")
+    page.lacks("no secret")
+    page.go("Targets")
+    page.do("Publish", volume="fast", protocol="NVMe", initiator="nqn.2014-08.com.example:host1", insecure=True)
+    page.shows("NVMe/TCP, 16 MiB")
+    page.do(f"Drain: {first}")
+    page.do(f"Resume: {first}")
+    for name in ("db", "fast"):
+        page.do(f"Unpublish: {name}")
+    page.shows("No volume is published")
+    page.do(f"Remove: {first}")
+    page.lacks(first)
+    page.do("Add node", sdc=first)
+    page.shows(first)
+
+
 def test_replace_a_failed_disk(make_cluster, page):
     cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway", "--breakable", "sds2")
     api = Api(cluster)
@@ -197,6 +405,8 @@ def test_users_and_roles(make_cluster, page):
     page.go("Clients")
     assert page.secret("Add client", name="host1", guid="6ba7b810-9dad-41d1-80b4-00c04fd430c8")
     page.go("Access")
+    assert page.secret("Create token", kind="Replication daemon", name="host5")
+    assert [each["kind"] for each in cluster.ashlar("token", "list")["tokens"] if each["name"] == "host5"] == ["sdr"]
     token, = (each["id"] for each in cluster.ashlar("token", "list")["tokens"] if each["name"] == "host1")
     page.do(f"Delete: {token}")
     port, = free_ports(1)
@@ -255,12 +465,16 @@ def seed_history(cluster):
 @pytest.fixture(name="busy")
 def fixture_busy(make_cluster, page):
     cluster = make_cluster("--sds", "4", "--devices", "2", "--pgs", "256", "--device-size", "32GiB", "--secure",
-                           "--gateway", "--spare", "26%")
+                           "--gateway", "--spare", "26%", "--targets", "2", "--sdr", "1")
+    replication.pair(cluster, make_cluster(*replication.SMALL, "--sdr", "1"))
     cluster.ashlar("pool", "set", "pool1", "--rebuild-grace", "1h")
     for name in ("postgres-data", "postgres-wal", "web-root"):
         cluster.volume(name, "1GiB")
     cluster.ashlar("snapshot", "create", "before-upgrade", "--volume", "postgres-data")
     cluster.ashlar("snapshot-policy", "create", "hourly", "--every", "1h", "--keep", "24")
+    cluster.ashlar("replication", "create", "postgres", "--peer", "dr", "--volume", "postgres-wal", "--rpo", "1h")
+    cluster.ashlar("volume", "unmap", "web-root", "sdc1")
+    cluster.ashlar("target", "publish", "web-root", "--protocol", "iscsi", "--initiator", HOST, "--insecure")
     seed_history(cluster)
     spawn(cluster, fio_argv(cluster.nbd("postgres-data").uri, "--rw=randrw", "--rate_iops=40,20", "--time_based",
                             "--runtime=900"))
@@ -289,6 +503,9 @@ def test_outage_pages(busy, page):
     page.resize(390)
     assert page.find("//*[@aria-label='Alerts']").rect["y"] < 300
     page.resize(1280)
+    for title in ("Volumes", "Targets", "Replication"):
+        page.go(title)
+        page.find("//main//span[.='Blocked']")
     problems = inspect_pages(page, "outage")
     busy.control("kill", "mdm1", "mdm2")
     page.shows("No MDM quorum", 30)

@@ -30,6 +30,10 @@ const ACTIONS: Record<string, string> = {
   migrate: "migrate volume",
   publish: "publish volume",
   unpublish: "unpublish volume",
+  target_node: "target node:",
+  target_move: "move published volume",
+  peer: "peer:",
+  replication: "replication group:",
 };
 const WORDS: Record<string, string> = { sds: "server", sdc: "client", device: "disk", mdm: "MDM", none: "system" };
 const VERBS = ["add", "create", "set", "delete", "remove", "move", "readmit", "reinstall", "label"];
@@ -42,7 +46,7 @@ function describe(action: string) {
     const inverted = words.length > 1 && VERBS.includes(last) && part !== "fault_set" && !(part in ACTIONS);
     return inverted ? [last === "set" ? "change" : last, ...words.slice(0, -1)] : words;
   });
-  return capitalize(parts.flat().join(" ").trim());
+  return capitalize(parts.flat().join(" ").trim().replace(/:$/, ""));
 }
 
 const COLUMNS: Column<pb.AuditRecord & { index: number }>[] = [

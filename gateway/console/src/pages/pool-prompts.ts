@@ -111,6 +111,23 @@ export const layout = (pool: pb.Pool) =>
       }),
   });
 
+export const growth = (pool: pb.Pool) =>
+  prompt({
+    title: `Placement groups of ${pool.name}`,
+    verb: "Save",
+    edits: true,
+    text: "The count can only grow. That is done online, and a rebalance follows.",
+    fields: {
+      pg_count: field.choice(
+        "Placement groups",
+        PG_COUNTS.filter(([value]) => value >= pool.pg_count),
+        { current: pool.pg_goal || pool.pg_count },
+      ),
+      automatic: field.checkbox("Grow automatically as disks are added", { current: !pool.fixed_pgs }),
+    },
+    submit: (_, { pg_count, automatic }) => set(pool, { pg_count, auto_pgs: toggle(automatic) }),
+  });
+
 export const media = (pool: pb.Pool) =>
   prompt({
     title: `Media of ${pool.name}`,

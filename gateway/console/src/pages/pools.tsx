@@ -82,6 +82,7 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
       scrub: { pool: pool.id, start: true },
     });
   const [budget, scrub, alerts] = [prompts.budgetOf(pool), prompts.scrubOf(pool), thresholdsOf(cluster, pool)];
+  const waiting = poolStatus(cluster, pool.id)?.growth_waiting;
   return (
     <div class="grid wide">
       <Group
@@ -97,12 +98,13 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
       />
       <Group
         title="Layout"
-        actions={[edit("Replicas", prompts.layout), edit("Media", prompts.media)]}
+        actions={[edit("Replicas", prompts.layout), edit("PGs", prompts.growth), edit("Media", prompts.media)]}
         of={{
           Replicas: replicasOf(pool),
           Sites: pool.sites.length > 0 && pool.sites.join(", "),
           "Preferred site": pool.preferred_site || false,
-          "Placement groups": count(pool.pg_count),
+          "Placement groups": `${count(pool.pg_count)}, ${pool.fixed_pgs ? "fixed" : "automatic"}`,
+          "Growing to": pool.pg_goal > 0 && `${count(pool.pg_goal)}${waiting ? `: ${waiting}` : ""}`,
           "Media type": labelOf(MEDIA, pool.media),
           "Encryption required": yesNo(pool.require_encryption),
         }}

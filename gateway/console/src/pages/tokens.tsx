@@ -11,8 +11,8 @@ import { Alert, Copyable, Message } from "../widgets";
 
 const DAY_S = 86400;
 /** By their numbers in common/base/identity.h and role.h. */
-const KINDS = ["", "mdm", "sds", "sdc", "gateway", "script"] as const;
-const KIND_NAMES = ["", "MDM", "Server", "Client", "Gateway", "Script"];
+const KINDS = ["", "mdm", "sds", "sdc", "gateway", "script", "user", "sdr"] as const;
+const KIND_NAMES = ["", "MDM", "Server", "Client", "Gateway", "Script", "", "Replication daemon"];
 export const ROLES = [
   "",
   ..."Monitor FrontendConfig BackendConfig Configure Administrator Security SuperUser".split(" "),
@@ -68,7 +68,7 @@ const createToken = (cluster: Cluster) =>
       kind: field.choice(
         "For a",
         KIND_NAMES.map((name, kind): field.Option<number> => [kind, name]).filter(
-          ([kind]) => kind && may(cluster, rightOverHolder({ kind, role: 0 })),
+          ([kind, name]) => name && may(cluster, rightOverHolder({ kind, role: 0 })),
         ),
         { initial: KINDS.indexOf("sds") },
       ),

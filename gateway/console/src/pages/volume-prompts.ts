@@ -5,7 +5,7 @@ import { bytes, exactDuration } from "../format";
 import { prompt } from "../forms";
 import { byId, type Cluster } from "../model";
 import type * as pb from "../proto";
-import { poolOptions } from "./common-prompts";
+import { confirm, poolOptions } from "./common-prompts";
 
 const MIB = 2 ** 20;
 const SIZE_MAX = 2 ** 50;
@@ -93,4 +93,28 @@ export const purge = (volume: pb.Volume) =>
     text: "Its capacity is freed. This cannot be undone.",
     fields: { confirmation: field.confirmation("volume", volume.name) },
     submit: () => command({ undelete: { volume: volume.id, purge: true } }),
+  });
+
+export function migrate(cluster: Cluster, volume: pb.Volume) {
+  const domain = byId(cluster.map.pools, volume.pool)?.domain;
+  const pools = cluster.map.pools.filter((pool) => pool.id !== volume.pool && pool.domain === domain);
+  return prompt({
+    title: `Migrate ${volume.name}`,
+    verb: "Migrate",
+    text: `The volume moves online, with its snapshots and clones, to another pool of its protection domain. The
+      rebalance policy sets the pace.`,
+    fields: { pool: field.choice("To the pool", poolOptions(cluster, pools)) },
+    submit: (values) => command({ migrate: { volume: volume.id, action: "MIGRATE_START", ...values } }),
+  });
+}
+
+const STEERING = {
+  Pause: ["MIGRATE_PAUSE", "The volume stays in use, and what has moved stays where it is."],
+  Resume: ["MIGRATE_RESUME", "The rest is moved."],
+  Cancel: ["MIGRATE_CANCEL", "What has moved is moved back."],
+} as const;
+
+export const steerMigration = (volume: pb.Volume, verb: keyof typeof STEERING) =>
+  confirm(`${verb} the migration of ${volume.name}?`, `${verb} migration`, STEERING[verb][1], {
+    migrate: { volume: volume.id, action: STEERING[verb][0] },
   });

@@ -4,11 +4,12 @@ import { action, Actions } from "../forms";
 import { byId, isReadOnly, isSnapshot, mappingsOf, nameOf, poolStatus, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
 import { badge, controls, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
-import { Alert, Back, Card, Facts, Link, Links } from "../widgets";
+import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
 import { rename } from "./common-prompts";
 import { map, MappingItem } from "./mappings";
 import { protect, removeGroup } from "./snapshot-prompts";
 import { SnapshotsOf } from "./snapshots";
+import { publish, Published, useTargets } from "./targets";
 import * as prompts from "./volume-prompts";
 
 const migrationOf = (cluster: Cluster, volume: pb.Volume) =>
@@ -33,19 +34,45 @@ const facts = (cluster: Cluster): Column<pb.Volume>[] => [
   ...ioColumns(cluster),
 ];
 
+function Migration({ volume, status }: { volume: pb.Volume; status: pb.MigrationStatus }) {
+  const steer = (verb: "Pause" | "Resume" | "Cancel") =>
+    status.state !== "cancelling" &&
+    action(`${verb} migration`, "frontend", () => prompts.steerMigration(volume, verb));
+  const actions = [steer(status.state === "paused" ? "Resume" : "Pause"), steer("Cancel")];
+  return (
+    <Card title="Migration" badge={status.state} aside={<Actions list={actions} />}>
+      <p>
+        From <Link to="pools" id={status.source} /> to <Link to="pools" id={status.target} />: {status.percent}%,{" "}
+        {remaining(status)}. <Message text={status.waiting} />
+      </p>
+      <progress value={status.percent} max={100} aria-label="Progress" />
+    </Card>
+  );
+}
+
 function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
   const mappings = mappingsOf(cluster, volume);
+  const migration = migrationOf(cluster, volume);
+  const { nodes, publications } = useTargets(cluster);
+  const unit = publications.find((each) => each.volume === volume.id);
   const group = volume.group ? cluster.map.volumes.filter((each) => each.group === volume.group) : [];
+  const replication = cluster.status.replication?.groups.find(({ members }) =>
+    members.some((member) => member.volume === volume.id),
+  );
   const actions = [
     action("Rename", "frontend", () => rename("KIND_VOLUME", volume)),
     action("Resize", "frontend", () => prompts.resize(volume)),
     isSnapshot(volume) && action("Protect", "frontend", () => protect(cluster, volume)),
+    !migration && cluster.map.pools.length > 1 && action("Migrate", "frontend", () => prompts.migrate(cluster, volume)),
     action("Delete", "frontend", () => prompts.remove(cluster, volume), {
-      blocked: mappings.length ? "Unmap it first" : undefined,
+      blocked: unit ? "Unpublish it first" : mappings.length ? "Unmap it first" : undefined,
     }),
     group.length > 1 && action("Delete group", "frontend", () => removeGroup(cluster, group)),
   ];
-  const access = [action("Map to client", "frontend", () => map(cluster, volume), { primary: true })];
+  const access = [
+    nodes.length > 0 && !mappings.length && action("Publish", "frontend", () => publish(cluster, volume)),
+    action("Map to client", "frontend", () => map(cluster, volume), { primary: true }),
+  ];
   return (
     <>
       <Back to="volumes" />
@@ -59,20 +86,28 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
             "Read-only": volume.type !== "VOLUME_BASE" && yesNo(isReadOnly(volume)),
             Locked: volume.policy > 0 && yesNo(volume.locked),
             "Secure until": volume.secure_until_unix_s > 0 && dateTime(volume.secure_until_unix_s * 1000),
+            Replication: replication && <Link to="replication" {...replication} />,
           }}
         />
       </Card>
-      <Card title="Mappings" aside={<Actions list={access} />}>
-        {!mappings.length && <p class="muted">Not mapped to any client.</p>}
-        {mappings.map((mapping) => (
-          <MappingItem
-            key={mapping.id}
-            cluster={cluster}
-            mapping={mapping}
-            title={<Link to="clients" id={mapping.sdc} />}
-          />
-        ))}
-      </Card>
+      {migration && <Migration volume={volume} status={migration} />}
+      {unit ? (
+        <Card title="Publication">
+          <Published cluster={cluster} unit={unit} nodes={nodes} />
+        </Card>
+      ) : (
+        <Card title="Mappings" aside={<Actions list={access} />}>
+          {!mappings.length && <p class="muted">Not mapped to any client.</p>}
+          {mappings.map((mapping) => (
+            <MappingItem
+              key={mapping.id}
+              cluster={cluster}
+              mapping={mapping}
+              title={<Link to="clients" id={mapping.sdc} />}
+            />
+          ))}
+        </Card>
+      )}
       <SnapshotsOf cluster={cluster} volume={volume} />
     </>
   );

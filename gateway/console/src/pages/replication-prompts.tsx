@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: MIT
+import { command, hex, toggle, type Draft } from "../api";
+import * as field from "../fields";
+import { dateTime, listed } from "../format";
+import { prompt } from "../forms";
+import { nameOf, type Cluster } from "../model";
+import type * as pb from "../proto";
+import { Copyable } from "../widgets";
+import { confirm, volumeNames } from "./common-prompts";
+
+type Group = pb.GroupStatus;
+
+const RPO_MAX_S = 30 * 86400;
+const KEEP_MAX = 100;
+
+const send = (group: Group, op: pb.ReplicationOp, more?: Draft<pb.CmdReplication>) =>
+  command({ replication: { op, group: group.id, ...more } });
+
+const members = (volumes: number[]) => volumes.map((volume) => ({ volume }));
+const rpo = (current?: number) =>
+  field.seconds("Recovery point objective", { current, initial: 300, min: 2, max: RPO_MAX_S });
+const limit = (current?: number) => field.rate("Bandwidth limit", { current, zero: "Unlimited" });
+
+const pointChoice = (group: Group) =>
+  field.choice("Recovery point", [
+    [0, "The newest"],
+    ...group.points
+      .map(({ number, unix_ms }): field.Option<number> => [number, `${number}: ${dateTime(unix_ms)}`])
+      .reverse(),
+  ]);
+
+export const peerToken = () =>
+  prompt({
+    title: "Invite another cluster",
+    verb: "Create token",
+    fields: { name: field.name("Name for that cluster here", { empty: "Its system name" }) },
+    submit: async (values) => {
+      const { note } = await command({ peer: { op: "PEER_TOKEN", ...values } });
+      return {
+        result: (
+          <>
+            <p>Paste this token into Add peer on the other cluster. It is shown only once.</p>
+            <Copyable label="Peer token" text={note} />
+          </>
+        ),
+      };
+    },
+  });
+
+export const addPeer = () =>
+  prompt({
+    title: "Add a peer",
+    verb: "Add peer",
+    fields: {
+      name: field.name("Name for the other cluster"),
+      token: { ...field.text("Its peer token"), control: "area" } as field.Field<string>,
+      bytes_per_s: limit(),
+    },
+    submit: ({ token, ...values }) =>
+      command({ peer: { op: "PEER_ADD", token: hex(token), has_limit: values.bytes_per_s > 0, ...values } }),
+  });
+
+export const editPeer = (peer: pb.PeerStatus) =>
+  prompt({
+    title: `Edit ${peer.name}`,
+    verb: "Save",
+    edits: true,
+    fields: {
+      name: field.name("Name", { current: peer.name }),
+      bytes_per_s: limit(peer.bytes_per_s),
+      addresses: field.list("Addresses of its daemons", String, {
+        current: peer.addresses,
+        empty: "Learned from the peer",
+        hint: "HOST:PORT, separated by commas.",
+      }),
+    },
+    submit: (_, changed) => {
+      const given = { has_limit: "bytes_per_s" in changed, has_addresses: "addresses" in changed };
+      return command({ peer: { op: "PEER_SET", peer: peer.id, ...given, ...changed } });
+    },
+  });
+
+export const removePeer = ({ id, name }: pb.PeerStatus) =>
+  confirm(
+    `Remove ${name}?`,
+    "Remove",
+    "Only a peer without groups can be removed.",
+    { peer: { op: "PEER_REMOVE", peer: id } },
+    true,
+  );
+
+export const create = (cluster: Cluster, peers: pb.PeerStatus[]) =>
+  prompt({
+    title: "Create a replication group",
+    verb: "Create",
+    text: "Every recovery point is crash-consistent across the group's volumes.",
+    fields: {
+      name: field.name(),
+      peer: field.choice("Peer", field.named(peers)),
+      volumes: volumeNames(cluster),
+      pool: field.text("Pool at the peer", { initial: peers[0]?.pools[0] }),
+      rpo_s: rpo(),
+      keep: field.number("Recovery points to keep", { zero: "Default", max: KEEP_MAX }),
+    },
+    submit: ({ volumes, ...values }) =>
+      command({ replication: { op: "REPLICATION_CREATE", members: members(volumes), ...values } }),
+  });
+
+export const edit = (group: Group) =>
+  prompt({
+    title: `Edit ${group.name}`,
+    verb: "Save",
+    edits: true,
+    fields: {
+      name: field.name("Name", { current: group.name }),
+      rpo_s: rpo(group.rpo_s),
+      keep: field.number("Recovery points to keep", { current: group.keep, max: KEEP_MAX }),
+      pool: field.onlyIf(
+        group.role === "REPLICATION_SOURCE",
+        field.text("Pool at the peer, for added volumes", { current: group.remote_pool, empty: "Unchanged" }),
+      ),
+      paused: field.checkbox("Paused", { current: group.paused }),
+    },
+    submit: (_, { paused, ...changed }) => send(group, "REPLICATION_SET", { ...changed, paused: toggle(paused) }),
+  });
+
+export const changeVolumes = (cluster: Cluster, group: Group, verb: "Add" | "Remove") =>
+  prompt({
+    title: `${verb} volumes of ${group.name}`,
+    verb: `${verb} volumes`,
+    fields: { volumes: volumeNames(cluster) },
+    submit: ({ volumes }) =>
+      send(group, verb === "Add" ? "REPLICATION_ADD_VOLUMES" : "REPLICATION_REMOVE_VOLUMES", {
+        members: members(volumes),
+      }),
+  });
+
+export const simple = (group: Group, verb: string, op: pb.ReplicationOp, text: string) =>
+  confirm(`${verb}: ${group.name}`, verb, text, { replication: { op, group: group.id } });
+
+/** A source gives up its role only without writable mappings. */
+function writersOf(cluster: Cluster, group: Group) {
+  const writers = cluster.map.mappings.filter(
+    (mapping) => !mapping.read_only && group.members.some((member) => member.volume === mapping.volume),
+  );
+  const names = writers.map(({ volume, sdc }) => `${nameOf(cluster, volume)} from ${nameOf(cluster, sdc)}`);
+  return {
+    field: field.onlyIf(writers.length > 0, field.checkbox(`Unmap ${listed(names)}`)),
+    unmap: async () => {
+      for (const { volume, sdc } of writers) await command({ unmap: { volume, sdc } });
+    },
+  };
+}
+
+export function failover(cluster: Cluster, group: Group) {
+  const writers = writersOf(cluster, group);
+  return prompt({
+    title: `Fail over ${group.name} to ${group.peer_name}?`,
+    verb: "Fail over",
+    danger: true,
+    text: `Stop the applications first. The last changes are sent, and then ${group.peer_name} becomes the source and
+      replicates back. No data is lost.`,
+    fields: { unmap: writers.field, confirmation: field.confirmation("group", group.name) },
+    submit: async ({ unmap }) => {
+      if (unmap) await writers.unmap();
+      return await send(group, "REPLICATION_FAILOVER");
+    },
+  });
+}
+
+export const promote = (group: Group) =>
+  prompt({
+    title: `Promote ${group.name}?`,
+    verb: "Promote",
+    danger: true,
+    text: `Only for a disaster: writes at ${group.peer_name} after the recovery point are lost. If that cluster works,
+      fail over there instead.`,
+    fields: { point: pointChoice(group), confirmation: field.confirmation("group", group.name) },
+    submit: ({ point }) => send(group, "REPLICATION_PROMOTE", { point, force: true }),
+  });
+
+export function failback(cluster: Cluster, group: Group) {
+  const writers = writersOf(cluster, group);
+  return prompt({
+    title: `Make ${group.name} a copy of ${group.peer_name}?`,
+    verb: "Fail back",
+    danger: true,
+    text: "The volumes here are replaced by the peer's. Their present contents are kept as snapshots.",
+    fields: { unmap: writers.field, confirmation: field.confirmation("group", group.name) },
+    submit: async ({ unmap }) => {
+      if (unmap) await writers.unmap();
+      return await send(group, "REPLICATION_FAILBACK", { force: true });
+    },
+  });
+}
+
+export const test = (group: Group) =>
+  prompt({
+    title: `Test ${group.name}`,
+    verb: "Start test",
+    text: "Writable clones of a recovery point are created, and replication continues.",
+    fields: { point: pointChoice(group), suffix: field.name("Suffix of the clones", { initial: "test" }) },
+    submit: (values) => send(group, "REPLICATION_TEST", values),
+  });
+
+export const endTest = (cluster: Cluster, group: Group) =>
+  prompt({
+    title: `End the test of ${group.name}?`,
+    verb: "End test",
+    danger: true,
+    text: `This deletes ${listed(group.test_volumes.map((id) => nameOf(cluster, id)))}.`,
+    fields: {
+      force: field.onlyIf(
+        group.test_volumes.some((id) => cluster.mappings.has(id)),
+        field.checkbox("Unmap the clones"),
+      ),
+    },
+    submit: (values) => send(group, "REPLICATION_END_TEST", values),
+  });
+
+export const remove = (group: Group) =>
+  prompt({
+    title: `Delete ${group.name}?`,
+    verb: "Delete",
+    danger: true,
+    text: `Replication stops and the volumes stay. Delete the group at ${group.peer_name} too.`,
+    fields: { confirmation: field.confirmation("group", group.name) },
+    submit: () => send(group, "REPLICATION_DELETE"),
+  });

@@ -5,6 +5,7 @@
 # The decoders with their checksum checks off; linked in place of the libraries' own.
 add_library(ashlar_fuzzed OBJECT
   ${CMAKE_SOURCE_DIR}/common/shared/wire_codec.c
+  ${CMAKE_SOURCE_DIR}/sds/core/cache/cache_format.c
   ${CMAKE_SOURCE_DIR}/sds/core/store/label.c
   ${CMAKE_SOURCE_DIR}/sds/core/store/journal_codec.c
   ${CMAKE_SOURCE_DIR}/sds/core/store/store_codec.c)
@@ -51,7 +52,8 @@ ashlar_fuzz_target(gateway_json SOURCES ../../gateway/native/pb_json.c LIBS ashl
 ashlar_fuzz_target(label LIBS ashlar_base)
 ashlar_fuzz_target(journal LIBS ashlar_base)
 ashlar_fuzz_target(store LIBS ashlar_sds_simdisk)
+ashlar_fuzz_target(cache LIBS ashlar_sds_simdisk)
 
 # Writes the first corpus out of valid messages, blocks and commands.
 add_executable(fuzz_seeds seeds.c ../unit/mdm/random.c ../unit/mdm/cmd.c)
-target_link_libraries(fuzz_seeds PRIVATE ashlar_mdm_core ashlar_map ashlar_sds_store ashlar_base cmocka)
+target_link_libraries(fuzz_seeds PRIVATE ashlar_mdm_core ashlar_map ashlar_sds_cache ashlar_base cmocka)

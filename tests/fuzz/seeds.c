@@ -13,6 +13,7 @@
 #include "common/map/map_file.h"
 #include "common/shared/wire_codec.h"
 #include "proto/mgmt/frame.h"
+#include "sds/core/cache/cache_format.h"
 #include "sds/core/store/store_format.h"
 #include "tests/unit/mdm/random.h"
 
@@ -380,6 +381,26 @@ static void store_seeds(void)
 	keep(&b, "store", "label");
 }
 
+/* An SSD label, and patches: page, offset, length, bytes. Page 0 is the header, 1 the table. */
+static void cache_seeds(void)
+{
+	static const struct sds_ssd_label label = {.shares = 2, .share_bytes = 1ull << 30};
+	static const uint8_t header[] = {0, 40, 0, 1, 2};
+	static const uint8_t table[] = {1, 0, 0, 2, 0x00, 0x08, 1, 0, 2, 2, 0x01, 0x08};
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct bytes b = {0};
+
+	append(&b, "", 0);
+	keep(&b, "cache", "whole");
+	sds_ssd_label_encode(&label, block);
+	append(&b, block, 56);
+	keep(&b, "cache", "label");
+	append(&b, header, sizeof(header));
+	keep(&b, "cache", "header");
+	append(&b, table, sizeof(table));
+	keep(&b, "cache", "table");
+}
+
 static void text_seeds(void)
 {
 	static const char *const texts[][2] = {
@@ -417,6 +438,7 @@ int main(int argc, char **argv)
 	label_seed();
 	journal_seeds();
 	store_seeds();
+	cache_seeds();
 	text_seeds();
 	return 0;
 }

@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: MIT
 """SSD and RAM caches, media types and required encryption on real daemons. Files stand in for the disks."""
+import errno
 import os
 import re
 import shlex
 import subprocess
 
+import nbd
 import pytest
 
+from lib.clock import YEAR, restart_with_clock
 from lib.load import Load
 from lib.wait import wait_until
 
@@ -127,6 +130,57 @@ def test_dirty_data_and_a_removal_survive_restarts(make_cluster):
     c.wait_in_sync()
     add(c, path, "read")  # a drained SSD needs no --force
     load.end()
+
+
+def allocate(c, volume):
+    """Writes a block into each MiB until the pool is full. Returns the connection and how far it got."""
+    h = nbd.NBD()
+    h.connect_uri(c.nbd(volume).uri)
+    for offset in range(0, h.get_size(), MIB):
+        try:
+            h.pwrite(b"x" * 4096, offset)
+        except nbd.Error as error:
+            assert error.errnum == errno.ENOSPC
+            return h, offset
+    return h, h.get_size()
+
+
+@pytest.mark.full
+def test_caches_change_in_an_unhealthy_cluster(make_cluster):
+    """The pool is full, an SDS is down, which keeps a rotation pending, and sds1's clock and the leader change."""
+    c = make_cluster("--sds", "3", "--device-size", "256MiB", "--pgs", "32", "--secure")
+    clock = restart_with_clock(c, "sds1")
+    c.ashlar("pool", "set", "pool1", "--media", "hdd")
+    c.ashlar("wait", "healthy")
+    c.volume("v", "16MiB")
+    c.volume("big", "1GiB")
+    load = Load(c, "v", 4)
+    load.wait("all of its chunks", 30, lambda: c.allocated("v") == 16 * MIB)
+    h, written = allocate(c, "big")
+    assert written < h.get_size()
+    c.control("kill", "sds3")
+    c.wait_down("sds3")
+    c.ashlar("security", "rotate", "--no-wait")
+
+    path = ssd(c, "ssd")
+    add(c, path, "write-back")
+    c.ashlar("cache", "set", "--sds", "sds1", "--ram", "16MiB")
+    for offset_s in YEAR, -YEAR:
+        clock.set(offset_s)
+        drained = cache(c, path)["drained_bytes"]
+        wait_until("draining to go on", 30, lambda least=drained + MIB: cache(c, path)["drained_bytes"] > least)
+    clock.set(0)
+    for offset in range(0, written, MIB):
+        h.pwrite(b"y" * 4096, offset)
+
+    c.ashlar("cache", "remove", "--sds", "sds1", "--path", path)
+    c.control("kill", c.leader())
+    wait_until("the removal to complete", 60, lambda: c.leader() and not cache(c, path))
+    os.unlink(path)
+    assert c.ashlar("security", "status")["pending"]
+    load.end()
+    assert all(h.pread(4096, offset) == b"y" * 4096 for offset in range(0, written, MIB))
+    assert all(d["state"] == "up" and not d["errors"] for d in devices(c))
 
 
 @pytest.mark.full

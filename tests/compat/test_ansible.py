@@ -62,7 +62,9 @@ def test_target_nodes_get_portals_and_an_identity():
     ("ashlar_faultset", "rack1", "unknown variable"), ("ashlar_fault_set", "rack 1", "not a valid"),
     ("ashlar_address", "10.0.0.2", "appears twice"), ("ashlar_address", None, "not set"),
     ("ashlar_devices", ["/dev/sdb"], "must map"), ("ashlar_devices", {"pool1": "/dev/sdb"}, "must map"),
-    ("ashlar_devices", {"ssd": ["/dev/sdb"]}, "not in ashlar_pools"), ("ashlar_sds_name", "host2", "appears twice")])
+    ("ashlar_devices", {"ssd": ["/dev/sdb"]}, "not in ashlar_pools"), ("ashlar_sds_name", "host2", "appears twice"),
+    ("ashlar_caches", {"/dev/sdb": "read"}, "must map"), ("ashlar_caches", {"/dev/sdb": {"mode": "fast"}}, "must map"),
+    ("ashlar_caches", {"/dev/disk/by-id/nvme-A": {"mode": "read"}}, "appears twice")])
 def test_inventory_mistakes(name, value, message):
     inventory = example()
     inventory["hosts"]["host1"][name] = value
@@ -74,7 +76,8 @@ class Site:
         self.network, self.shared, self.inventory = network, network.directory / "shared", example()
         self.inventory["vars"].update(ashlar_devices={"pool1": ["/opt/disk"]}, ashlar_timeout="3m",
                                       ansible_pipelining=True, ansible_python_interpreter="/usr/bin/python3")
-        self.inventory["vars"]["ashlar_pools"]["pool1"]["pg_count"] = 64
+        self.inventory["vars"]["ashlar_pools"]["pool1"].update(pg_count=64, media="hdd")
+        self.inventory["hosts"]["host2"]["ashlar_caches"] = {"/opt/ssd": {"mode": "write-back"}}
         for host, name in zip(self.inventory["hosts"].values(), ("east", "west", "north")):
             host["ashlar_site"] = name
         self.inventory["children"]["ashlar_targets"]["hosts"] = {"host2": None, "host3": None}
@@ -86,7 +89,7 @@ class Site:
 
     def add_host(self):
         host = self.network.add()
-        host.run("truncate -s 1G /opt/disk; ! command -v cc")
+        host.run("truncate -s 1G /opt/disk; truncate -s 256M /opt/ssd; ! command -v cc")
         return host
 
     def play(self, playbook="site.yml", check=True):
@@ -143,6 +146,7 @@ def test_install_reboot_upgrade_and_expand(site):
     site.play()
     assert sorted(mdm["site"] for mdm in site.ashlar("mdm list")["mdms"]) == ["east", "north", "west"]
     assert site.ashlar("security status")["mode"] == "enforced"
+    assert [(row["sds"], row["state"]) for row in site.ashlar("cache list")["caches"]] == [("host2", "active")]
     states = hosts[2].run("dpkg-query -Wf '${db:Status-Status} ' ibverbs-providers rdma-core")
     assert states.split() == ["installed"] * 2
     first.run("ashlar volume create v1 --size 64M; ashlar volume map v1 host1-nbd")

@@ -16,9 +16,9 @@ STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway
 CLIENTS = ("sdc", "nbd", "sdt")  # each is registered as an SDC
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
              "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
-             "snmpd_conf", "sdt_guid", "iscsi_portals", "nvme_tcp_portals",
+             "snmpd_conf", "sdt_guid", "iscsi_portals", "nvme_tcp_portals", "caches", "luks_disks",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
-CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device"]
+CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device", "cache"]
 GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
 
 
@@ -74,9 +74,22 @@ class Host:
             raise ValueError(f"{self.name}: ashlar_devices must map pool names to lists of paths")
         for pool in pools.keys() - self.pools().keys():
             raise ValueError(f"{self.name}: pool {pool} is not in ashlar_pools")
-        devices = [(str(pool), str(path)) for pool, paths in pools.items() for path in paths]
-        require_unique(f"{self.name}: device", [path for _, path in devices])
-        return devices
+        return [(str(pool), str(path)) for pool, paths in pools.items() for path in paths]
+
+    def caches(self) -> Record:
+        """Paths with options of `ashlar cache add`."""
+        caches = self.get("caches", {}) if "sds" in self.roles else {}
+        if not isinstance(caches, Mapping) or not all(
+                isinstance(options, Mapping) and options.get("mode") in ("read", "write-back")
+                and options.keys() <= {"mode", "shares"} for options in caches.values()):
+            raise ValueError(f"{self.name}: ashlar_caches must map paths to a mode, read or write-back, "
+                             "and optionally shares")
+        return {str(path): dict(options) for path, options in caches.items()}
+
+    def disks(self) -> list[str]:
+        paths = [*(path for _, path in self.devices()), *self.caches()]
+        require_unique(f"{self.name}: device", paths)
+        return paths
 
     def pools(self) -> Record:
         pools = self.get("pools", {})
@@ -142,6 +155,8 @@ def objects(host: Host) -> list[Record]:
     for pool, path in host.devices():
         found.append({"noun": "pool", "key": {"name": pool, **domain}, "initial": host.pools()[pool]})
         found.append({"noun": "device", "host": host.name, "key": {"sds": sds, "path": path}, "fixed": {"pool": pool}})
+    found += [{"noun": "cache", "host": host.name, "key": {"sds": sds, "path": path}, "initial": options}
+              for path, options in host.caches().items()]
     return found
 
 
@@ -191,7 +206,7 @@ def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Recor
         "hosts": {host.name: {
             "roles": host.roles,
             "services": [service(host, role, mdms) for role in host.roles],
-            "devices": [path for _, path in host.devices()],
+            "devices": host.disks(),
             "package_dir": host.get("packages"),
             "packages": ["ashlar-common", *(f"ashlar-{role}" for role in host.roles if role != "nbd"),
                          *(["ashlar-sdc-dkms"] if "sdc" in host.roles else [])],

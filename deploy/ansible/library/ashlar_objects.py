@@ -31,7 +31,7 @@ def main() -> None:
         if noun not in existing:
             listed[noun] = next(rows for rows in ashlar(module, noun, "list").values() if isinstance(rows, list))
             existing[noun] = list(listed[noun])
-        aliases = module.params["aliases"][wanted["host"]][key["path"]] if noun == "device" else []
+        aliases = module.params["aliases"][wanted["host"]][key["path"]] if "path" in key else []
         keys = [key, *(key | {"path": path} for path in aliases)]
         found = next((row for row in existing[noun] if any(one.items() <= row.items() for one in keys)), None)
         if noun == "mdm" and not (found and found["site"]):  # members are added elsewhere, without a site

@@ -133,7 +133,7 @@ static bool wanted(struct sdc_peer *peer)
 	    ash_detour_is_idle(&peer->detour, sdc_now(peer->sdc), ASH_SDC_DETOUR_IDLE_MS * MS))
 		sdc_detour_over(peer);
 	return !sdc->renewing && !sdc->stopping &&
-	       (peer->detour.lost || !ash_list_empty(&peer->waiting));
+	       (peer->probing || peer->detour.lost || !ash_list_empty(&peer->waiting));
 }
 
 static void peer_connect(struct sdc_peer *peer)
@@ -241,6 +241,17 @@ void sdc_peer_kick(struct sdc_peer *peer)
 {
 	if (peer->state == PEER_IDLE && !ash_list_empty(&peer->waiting))
 		peer_connect(peer);
+}
+
+void sdc_peer_probe(struct sdc_peer *peer)
+{
+	if (peer->state == PEER_UP && ash_list_empty(&peer->inflight)) {
+		sdc_peer_close(peer); /* the next call's HELLO is the probe */
+	} else if (peer->state == PEER_IDLE) {
+		peer->probing = true;
+		peer_connect(peer);
+		peer->probing = false;
+	}
 }
 
 void sdc_peer_close(struct sdc_peer *peer)

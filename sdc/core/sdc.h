@@ -86,6 +86,13 @@ void sdc_abort(struct sdc_vol *vol);
 /* Waits for I/O in flight, not for limits. */
 void sdc_close(struct sdc_vol *vol, void (*done)(void *arg), void *arg);
 void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info);
+/* How long its oldest I/O has waited, not counting the wait for QoS limits; 0 without I/O. */
+uint64_t sdc_vol_waiting_ms(const struct sdc_vol *vol);
+/*
+ * Whether an SDS of every protection domain has answered in the last seconds. It contacts the other
+ * domains, so call it repeatedly.
+ */
+bool sdc_probe_domains(struct sdc *sdc);
 /* Called when size or mapping changes. */
 void sdc_vol_watch(struct sdc_vol *vol, void (*changed)(void *arg), void *arg);
 

@@ -133,6 +133,7 @@ struct sdc_peer {
 	uint32_t failures;  /* in a row */
 	uint64_t began_ns, told_ns, down_told_ns;
 	uint64_t heard_ns; /* last answer */
+	bool probing;	   /* connects although no request waits */
 	uint8_t slow;	   /* new paths since it had last answered everything */
 	/* An SDS that we cannot reach though it leads PGs: others pass our requests on (detour.c).
 	 */
@@ -352,6 +353,8 @@ struct sdc_peer *sdc_peer_of(struct sdc *sdc, uint64_t sds, uint16_t reactor,
 			     const struct ash_endpoint *endpoint);
 void sdc_peer_enqueue(struct sdc_peer *peer, struct sdc_req *req);
 void sdc_peer_close(struct sdc_peer *peer);
+/* Repeated calls refresh heard_ns if the SDS can be reached. */
+void sdc_peer_probe(struct sdc_peer *peer);
 /* Its io_timeout has passed: no connection that left it without any answer is used again. */
 void sdc_peer_leave_silent(const struct sdc_vol *vol);
 void sdc_peer_kick(struct sdc_peer *peer);

@@ -261,11 +261,14 @@ void scsi_read_capacity10(struct scsi_task *task)
 	scsi_reply(task, 8);
 }
 
+/*
+ * A physical block is one sector. With larger ones, libiscsi's conformance test expects GET LBA
+ * STATUS to skip a partial block, which SBC forbids. Block Limits asks for 4 KiB transfers instead.
+ */
 void scsi_read_capacity16(struct scsi_task *task)
 {
 	be_put(task->buffer, 8, scsi_sectors(task) - 1);
 	be_put(task->buffer + 8, 4, SDT_SECTOR_BYTES);
-	task->buffer[13] = SCSI_PHYSICAL_SHIFT;
 	task->buffer[14] = 0xc0; /* LBPME, LBPRZ */
 	scsi_reply(task, 32);
 }

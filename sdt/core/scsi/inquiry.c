@@ -9,7 +9,8 @@
 #define REVISION "0001"
 #define SERIAL_BYTES 32
 #define NO_DEVICE 0x7f
-#define OPTIMAL_SECTORS 2048 /* a chunk */
+#define GRANULARITY_SECTORS 8 /* a checksummed block */
+#define OPTIMAL_SECTORS 2048  /* a chunk */
 
 enum { BINARY = 1, ASCII = 2, UTF8 = 3, ISCSI_PROTOCOL = 0x50 };
 enum { T10_VENDOR = 1, NAA = 3, RELATIVE_PORT = 4, NAME_STRING = 8 };
@@ -94,7 +95,7 @@ static size_t block_limits(const Pb__Publication *pub, uint8_t *page)
 {
 	page[4] = 0x01; /* WSNZ */
 	page[5] = SDT_ATOMIC_BYTES / SDT_SECTOR_BYTES;
-	be_put(page + 6, 2, 1u << SCSI_PHYSICAL_SHIFT);
+	be_put(page + 6, 2, GRANULARITY_SECTORS);
 	be_put(page + 8, 4, SCSI_TRANSFER_MAX_BYTES / SDT_SECTOR_BYTES);
 	be_put(page + 12, 4, OPTIMAL_SECTORS);
 	be_put(page + 20, 4, SCSI_UNMAP_MAX_SECTORS);

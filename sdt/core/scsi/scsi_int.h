@@ -8,7 +8,6 @@
 #include "sdt/core/scsi/scsi.h"
 
 #define SCSI_REPLY_BYTES 4096u
-#define SCSI_PHYSICAL_SHIFT 3 /* sectors per 4 KiB block */
 #define SCSI_WRITE_SAME_MAX_SECTORS 32768u
 #define SCSI_UNMAP_MAX_SECTORS (1u << 20)
 #define SCSI_UNMAP_MAX_RANGES 256u

@@ -56,7 +56,7 @@ static const struct cli_opt publish_opts[] = {
 	{.name = "read-only", .type = CLI_FLAG, .help = "refuse writes from all initiators"},
 	{.name = "insecure",
 	 .type = CLI_FLAG,
-	 .help = "allow no secret although the cluster enforces security or there was one"},
+	 .help = "allow no secret on a secure cluster, and drop earlier secrets that are not given"},
 	{0},
 };
 

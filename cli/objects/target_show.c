@@ -131,6 +131,15 @@ static json_t *publication_row(const Pb__Targets *t, const Pb__Publication *pub)
 			 "initiators", initiators_of(pub), "portals", portals, "urls", urls);
 }
 
+static const char *node_state(const Pb__TargetNode *node)
+{
+	if (!node->up)
+		return "down";
+	if (node->fault)
+		return node->fault == PB__TARGET_FAULT__FAULT_HOSTS ? "no-hosts" : "no-storage";
+	return "up";
+}
+
 static json_t *node_row(const Pb__Targets *t, const Pb__TargetNode *node)
 {
 	uint64_t sessions = 0;
@@ -139,7 +148,7 @@ static json_t *node_row(const Pb__Targets *t, const Pb__TargetNode *node)
 		sessions += node->counters[i]->sessions;
 	return json_pack("{s:o, s:o, s:s, s:b, s:I, s:o, s:o, s:o}", "id",
 			 cli_json_number(node->sdc), "name", cli_json_text(node->name), "state",
-			 node->up ? "up" : "down", "drained", node->drained, "volumes",
+			 node_state(node), "drained", node->drained, "volumes",
 			 CLI_COUNT(t, publications, owner, node->sdc), "sessions",
 			 cli_json_number(sessions), "iscsi_portals",
 			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_ISCSI),
@@ -173,6 +182,9 @@ static void print_iscsi(FILE *out, const Pb__Publication *pub, const Pb__Initiat
 	}
 	print_setting(out, pub, "node.startup", "automatic");
 	fprintf(out, "  iscsiadm -m node -T %s --login\n", pub->target_name);
+	fputs("Failover needs multipathd, with /usr/share/doc/ashlar/multipath/ashlar.conf from a\n"
+	      "cluster node in the host's /etc/multipath/conf.d.\n",
+	      out);
 }
 
 static void print_nvme(FILE *out, const Pb__Targets *t, const Pb__Publication *pub,

@@ -33,10 +33,10 @@ struct sdt_daemon {
 	bool closing;	  /* closes those that it still has */
 	bool step_wanted; /* a volume's state may have to change */
 	uint32_t volume_count;
-	uint64_t unfit_until_ms; /* its I/O stalled although the MDM was reachable */
 
 	bool heartbeat_in_flight, heartbeat_wanted;
 	uint64_t answered_ms; /* the last heartbeat; 0: never */
+	uint64_t answers;
 	char refusal[ASH_ERROR_TEXT];
 };
 

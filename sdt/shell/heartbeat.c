@@ -54,6 +54,8 @@ static void on_reply(void *arg, int result, const Pb__Reply *reply)
 		take_view(d, reply->targets);
 	d->refusal[0] = '\0';
 	d->answered_ms = sdt_now_ms(&d->node);
+	d->answers++;
+	d->step_wanted = true;
 	if (d->accepting)
 		return;
 	/* Earlier logins would be told that their target does not exist, and give up. */
@@ -66,19 +68,26 @@ static void send_with_units(struct sdt_daemon *d, Pb__TargetHeartbeat *body)
 	size_t room = d->node.view->n_publications + 1;
 	ash_auto_free Pb__UnitReport *units = ash_xcalloc(room, sizeof(*units));
 	ash_auto_free Pb__UnitReport **list = ash_xcalloc(room, sizeof(void *));
+	ash_auto_free uint64_t *awaited = ash_xcalloc(room, sizeof(*awaited));
 	struct ash_ctl *ctl = ash_mgmt_ctl(d->client.mgmt);
 	Pb__Request req = PB__REQUEST__INIT;
 
 	ash_list_each(l, &d->node.units) {
+		const struct sdt_unit *unit = ash_container_of(l, struct sdt_unit, link);
+
 		list[body->n_units] = &units[body->n_units];
-		body->n_units += sdt_volume_report(ash_container_of(l, struct sdt_unit, link),
-						   &units[body->n_units]);
+		if (sdt_volume_report(unit, &units[body->n_units]))
+			body->n_units++;
+		else if (unit->pub && sdt_unit_is_awaited(unit))
+			awaited[body->n_awaited++] = unit->volume;
 	}
 	body->units = list;
+	body->awaited = awaited;
 	req.r_case = PB__REQUEST__R_TARGET_HEARTBEAT;
 	req.target_heartbeat = body;
 	ctl->ops->call(ctl, &req, CALL_MS, on_reply, d);
 	body->units = NULL;
+	body->awaited = NULL;
 }
 
 void sdt_heartbeat(struct sdt_daemon *d)
@@ -99,6 +108,9 @@ void sdt_heartbeat(struct sdt_daemon *d)
 	body.n_portals = d->portal_count;
 	body.counters = counters;
 	body.n_counters = 2;
-	body.stopping = d->stopping || sdt_now_ms(&d->node) < d->unfit_until_ms;
+	body.stopping = d->stopping;
+	body.quiet = sdt_now_ms(&d->node) - d->node.heard_ms >= SDT_QUIET_MS;
+	if (d->node.self && d->node.self->fault == PB__TARGET_FAULT__FAULT_STORAGE)
+		body.reaches_storage = sdc_probe_domains(d->client.sdc);
 	send_with_units(d, &body);
 }

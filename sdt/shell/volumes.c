@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
@@ -14,9 +15,8 @@
 
 #define OPEN_MS 5000
 #define RETRY_MS 500
-#define ISOLATED_MS 3000 /* without I/O completions and without the MDM */
-#define STALLED_MS 10000 /* without I/O completions */
-#define UNFIT_MS 60000
+#define ISOLATED_MS 3000 /* an I/O has waited so long, and so has a heartbeat */
+#define STALLED_MS 7000	 /* then the MDM is told */
 
 enum state { CLOSED, OPENING, STARTING, SERVING, RELEASING, STOPPING, CLOSING };
 
@@ -39,8 +39,9 @@ struct volume {
 	unsigned pending; /* callbacks that this state waits for */
 	bool failed;
 	uint64_t retry_ms;
-	struct sdt_drain release, probe;
-	uint64_t probe_ms; /* when the probe in flight began; 0: none */
+	uint64_t opened_after; /* daemon->answers when it was opened */
+	bool stalled;
+	struct sdt_drain release;
 	char why[ASH_ERROR_TEXT];
 };
 
@@ -169,17 +170,12 @@ static void on_released(struct sdt_drain *drain)
 	settle(ash_container_of(drain, struct volume, release));
 }
 
-static void on_probed(struct sdt_drain *drain)
+/* How long its oldest I/O has waited for the SDSs. */
+static uint64_t waiting_ms(const struct volume *v)
 {
-	ash_container_of(drain, struct volume, probe)->probe_ms = 0;
-}
-
-static bool is_throttled(const struct volume *v)
-{
-	struct sdc_vol_info info;
-
-	sdc_vol_info(v->data.vol, &info);
-	return info.iops_limit || info.bytes_per_s_limit;
+	if (v->state < STARTING || v->state > RELEASING)
+		return 0;
+	return MAX(sdc_vol_waiting_ms(v->data.vol), sdc_vol_waiting_ms(v->reservations.vol));
 }
 
 /*
@@ -188,25 +184,14 @@ static bool is_throttled(const struct volume *v)
  */
 static void check_progress(struct volume *v)
 {
-	struct sdt_daemon *d = v->daemon;
-	uint64_t now = now_ms(v), waited = v->probe_ms ? now - v->probe_ms : 0;
-
-	if (!v->probe_ms) {
+	if (waiting_ms(v) <= ISOLATED_MS) {
 		if (!v->unit->lu)
 			sdt_unit_serve(v->unit, &v->lu);
-		v->probe_ms = now;
-		sdt_lu_drain(&v->lu, NULL, &v->probe);
-	} else if (waited > ISOLATED_MS && now - d->answered_ms > ISOLATED_MS && v->unit->lu &&
-		   !is_throttled(v)) {
+	} else if (v->unit->lu && now_ms(v) - v->daemon->answered_ms > ISOLATED_MS) {
 		ash_log(ASH_LOG_WARN, "event=sdt_isolated volume=%s", v->name);
 		ash_list_each(l, &v->unit->conns)
 			sdt_conn_close(ash_container_of(l, struct sdt_conn, unit_link));
 		sdt_unit_serve(v->unit, NULL);
-	} else if (waited > STALLED_MS && now - d->answered_ms < ISOLATED_MS && !is_throttled(v)) {
-		if (now >= d->unfit_until_ms)
-			ash_log(ASH_LOG_WARN, "event=sdt_stalled volume=%s", v->name);
-		if (d->unfit_until_ms < now + RETRY_MS)
-			d->unfit_until_ms = now + RETRY_MS;
 	}
 }
 
@@ -251,9 +236,6 @@ static void begin_stop(struct volume *v)
 	if (v->state >= SERVING)
 		ash_log(ASH_LOG_NOTICE, "event=sdt_released volume=%s planned=%d", v->name,
 			v->state == RELEASING);
-	/* Otherwise the volumes would return for balance, and stall again. */
-	if (v->probe_ms && now_ms(v) - v->probe_ms > STALLED_MS && v->state == RELEASING)
-		v->daemon->unfit_until_ms = now_ms(v) + UNFIT_MS;
 	v->state = STOPPING;
 	v->pending++;
 	sdt_lu_stop(&v->lu);
@@ -278,7 +260,8 @@ static void step_open(struct volume *v)
 	if (is_lost(v) || (v->state == STARTING && must_release(v))) {
 		begin_stop(v);
 	} else if (v->state == STARTING) {
-		if (sdt_lu_serving(&v->lu))
+		/* An older view might admit an initiator that this node was fenced for. */
+		if (sdt_lu_serving(&v->lu) && v->daemon->answers > v->opened_after)
 			serve(v);
 	} else if (v->state == RELEASING) {
 		if (v->pending)
@@ -301,6 +284,11 @@ static void step_open(struct volume *v)
 
 static void step(struct volume *v)
 {
+	bool stalled = waiting_ms(v) > STALLED_MS;
+
+	if (stalled && !v->stalled)
+		ash_log(ASH_LOG_WARN, "event=sdt_stalled volume=%s", v->name);
+	v->stalled = stalled;
 	if (v->state == STARTING || v->state == SERVING || v->state == RELEASING)
 		step_open(v);
 	if (v->state == OPENING && !v->pending) {
@@ -308,6 +296,8 @@ static void step(struct volume *v)
 			begin_close(v);
 		} else {
 			v->state = STARTING;
+			v->opened_after = v->daemon->answers;
+			v->daemon->heartbeat_wanted = true;
 			sdt_lu_start(&v->lu, &v->data.exp, &v->reservations.exp);
 		}
 	}
@@ -331,7 +321,6 @@ static struct volume *volume_new(struct sdt_daemon *d, struct sdt_unit *unit)
 	v->daemon = d;
 	v->unit = unit;
 	v->release.done = on_released;
-	v->probe.done = on_probed;
 	sdt_lu_init(&v->lu, ash_reactor_port(d->client.reactor), &events);
 	d->volume_count++;
 	return v;
@@ -371,7 +360,16 @@ bool sdt_volume_report(const struct sdt_unit *unit, Pb__UnitReport *ret_report)
 	ret_report->served = v && v->state == SERVING && !is_lost(v);
 	ret_report->released =
 		unit->pub->next_owner && (!v || v->state < STARTING || v->state > RELEASING);
-	ash_list_each(l, &unit->conns)
-		ret_report->sessions += ash_container_of(l, struct sdt_conn, unit_link)->logged_in;
+	ret_report->stalled = v && v->stalled && !is_lost(v);
+	ret_report->quiet =
+		ret_report->served && sdt_now_ms(unit->node) - unit->heard_ms >= SDT_QUIET_MS;
+	ret_report->revoked = unit->pub->revoked;
+	ash_list_each(l, &unit->conns) {
+		const struct sdt_conn *conn = ash_container_of(l, struct sdt_conn, unit_link);
+
+		ret_report->sessions += conn->logged_in;
+		if (conn->state >= SDT_CONN_CLOSING) /* it may still have I/O in flight */
+			ret_report->revoked = 0;
+	}
 	return true;
 }

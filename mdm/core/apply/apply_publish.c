@@ -44,11 +44,36 @@ struct ash_error mdm_not_published(const struct mdm_state *st, uint64_t volume)
 /* Return: its index, or @pub->n_initiators. */
 static size_t find_initiator(const Pb__Publication *pub, const char *name)
 {
+	int (*compare)(const char *, const char *) =
+		pub->protocol == PB__TARGET_PROTOCOL__TARGET_ISCSI ? strcasecmp : strcmp;
 	size_t i = 0;
 
-	while (i < pub->n_initiators && strcasecmp(pub->initiators[i]->name, name) != 0)
+	while (i < pub->n_initiators && compare(pub->initiators[i]->name, name) != 0)
 		i++;
 	return i;
+}
+
+/* A new secret leaves a known initiator's other settings as they are. The result borrows. */
+static Pb__Initiator with_kept_settings(const Pb__Publication *pub, const Pb__CmdPublish *c,
+					size_t index)
+{
+	Pb__Initiator initiator = *c->initiators[index];
+	size_t at = pub ? find_initiator(pub, initiator.name) : 0;
+
+	if (!pub || at == pub->n_initiators || !initiator.secret.len || c->insecure)
+		return initiator;
+	if (!*initiator.user)
+		initiator.user = pub->initiators[at]->user;
+	if (!initiator.target_secret.len)
+		initiator.target_secret = pub->initiators[at]->target_secret;
+	return initiator;
+}
+
+static bool changes_secret(const Pb__Initiator *old, const Pb__Initiator *next)
+{
+	return next->secret.len &&
+	       (old->secret.len != next->secret.len ||
+		memcmp(old->secret.data, next->secret.data, old->secret.len) != 0);
 }
 
 /* ---------------------------------------------------------------- publish */
@@ -113,7 +138,7 @@ static struct ash_error check_initiators(const struct mdm_state *st, const Pb__C
 		return ash_error_make(ASH_E_INVALID,
 				      "name at least one initiator with --initiator");
 	for (size_t i = 0; i < c->n_initiators; i++) {
-		const Pb__Initiator *initiator = c->initiators[i];
+		const Pb__Initiator merged = with_kept_settings(pub, c, i), *initiator = &merged;
 		struct ash_error err = mdm_check_initiator(c->protocol, initiator);
 		size_t at = pub ? find_initiator(pub, initiator->name) : 0;
 		bool known = pub && at < pub->n_initiators;
@@ -233,13 +258,16 @@ static void publish_apply(struct mdm_state *st, const void *body, struct mdm_res
 	mdm_targets_edit(st);
 	res->id = c->volume;
 	for (size_t i = 0; i < c->n_initiators; i++) {
-		size_t at = find_initiator(pub, c->initiators[i]->name);
+		Pb__Initiator merged = with_kept_settings(pub, c, i), *copy = mdm_pb_clone(&merged);
+		size_t at = find_initiator(pub, copy->name);
 
+		if (at < pub->n_initiators && changes_secret(pub->initiators[at], copy))
+			pub->revoked = st->making;
 		if (at < pub->n_initiators)
 			mdm_pb_free(pub->initiators[at]);
 		else
 			pub->initiators = mdm_list_grow(pub->initiators, pub->n_initiators++);
-		pub->initiators[at] = mdm_pb_clone(c->initiators[i]);
+		pub->initiators[at] = copy;
 	}
 }
 
@@ -301,6 +329,7 @@ static void unpublish_apply(struct mdm_state *st, const void *body, struct mdm_r
 
 	mdm_targets_edit(st);
 	res->id = c->volume;
+	pub->revoked = st->making;
 	for (size_t i = 0; i < c->n_initiators; i++) {
 		size_t at = find_initiator(pub, c->initiators[i]);
 

@@ -126,6 +126,8 @@ static void node_apply(struct mdm_state *st, const void *body, struct mdm_result
 		node_remove(t, node);
 	else if (c->op != PB__TARGET_NODE_OP__NODE_ADD)
 		node->drained = c->op == PB__TARGET_NODE_OP__NODE_DRAIN;
+	if (node && c->op == PB__TARGET_NODE_OP__NODE_RESUME)
+		node->fault = PB__TARGET_FAULT__FAULT_NONE;
 }
 
 const struct mdm_verb mdm_verb_target_node = {node_check, node_apply};
@@ -158,7 +160,7 @@ void mdm_publication_assign(struct mdm_state *st, Pb__Publication *pub, uint64_t
 	remap(st, pub->volume, sdc, pub->read_only);
 	remap(st, pub->reservations, sdc, false);
 	pub->owner = sdc;
-	pub->next_owner = 0;
+	pub->next_owner = pub->revoked = 0;
 	pub->generation = st->making;
 }
 
@@ -180,10 +182,11 @@ static struct ash_error move_check(const struct mdm_state *st, const void *body)
 			"target node \"%s\" is drained; run `ashlar target resume-node "
 			"%s` first",
 			node_name(st, c->sdc), node_name(st, c->sdc));
-	if (!node->up || !mdm_node_has_portal(node, pub->protocol))
+	if (!node->up || node->fault == PB__TARGET_FAULT__FAULT_STORAGE ||
+	    !mdm_node_has_portal(node, pub->protocol))
 		return ash_error_make(ASH_E_STATE,
-				      "target node \"%s\" is down or has no %s portal; see `ashlar "
-				      "target list-nodes`",
+				      "target node \"%s\" is down, cut off from the SDSs or has no "
+				      "%s portal; see `ashlar target list-nodes`",
 				      node_name(st, c->sdc), mdm_protocol_name(pub->protocol));
 	return ash_error_ok();
 }
@@ -218,9 +221,14 @@ static void update_node(struct mdm_state *st, const Pb__TargetNode *c)
 	if (!node->up && c->up)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "TARGET_NODE_UP", PB__KIND__KIND_SDC, name,
 			  "target node \"%s\" is up", name);
+	if (c->fault && c->fault != node->fault)
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "TARGET_NODE_CUT_OFF", PB__KIND__KIND_SDC,
+			  name, "target node \"%s\" is cut off from the %s", name,
+			  c->fault == PB__TARGET_FAULT__FAULT_HOSTS ? "hosts" : "SDSs");
 	copy = mdm_pb_clone(c);
 	old = *node;
 	node->up = c->up;
+	node->fault = c->fault;
 	node->portals = copy->portals;
 	node->n_portals = copy->n_portals;
 	copy->portals = old.portals;
@@ -235,6 +243,8 @@ static void change_owner(struct mdm_state *st, const Pb__OwnerChange *c)
 
 	if (!pub || pub->generation != c->generation)
 		return;
+	if (c->confirmed == pub->revoked)
+		pub->revoked = 0;
 	if (c->announce && !c->sdc) {
 		pub->next_owner = 0;
 		pub->pinned = false;
@@ -251,7 +261,7 @@ static void change_owner(struct mdm_state *st, const Pb__OwnerChange *c)
 			  "volume \"%s\" moved from target node \"%s\" to \"%s\"", volume,
 			  node_name(st, pub->owner), node_name(st, c->sdc));
 	} else if (c->sdc != pub->owner) {
-		pub->pinned = false;
+		pub->pinned = c->pin;
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "TARGET_TAKEOVER", PB__KIND__KIND_VOLUME,
 			  volume, "target node \"%s\" took over volume \"%s\" from \"%s\"",
 			  node_name(st, c->sdc), volume, node_name(st, pub->owner));
@@ -304,6 +314,8 @@ struct ash_error mdm_check_target_use(const struct mdm_state *st, const Pb__Comm
 		return mdm_check_unpublished(st, cmd->map->volume);
 	case PB__COMMAND__C_MAP_MOVE:
 		return mdm_check_unpublished(st, cmd->map_move->volume);
+	case PB__COMMAND__C_REVERT:
+		return mdm_check_unpublished(st, cmd->revert->volume);
 	case PB__COMMAND__C_UNMAP:
 		return check_mapping(st, mdm_find_mapping(st, cmd->unmap->volume, cmd->unmap->sdc));
 	case PB__COMMAND__C_MAP_SET:

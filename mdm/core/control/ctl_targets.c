@@ -14,13 +14,14 @@
 #include "mdm/core/state/tables.h"
 
 #define LOOK_MS 100
-#define STALL_MS 400	     /* a longer gap between looks is this MDM's fault */
-#define DISCONNECTED_MS 1000 /* silence after which a node without a session has failed */
-#define NODE_SILENT_MS 2500  /* the same with a session */
-#define NEW_LEADER_MS 6000   /* the same for a node that has yet to find this leader */
-#define RELEASE_MS 3000	     /* for the owner's I/O to drain in a planned move */
-#define STEADY_MS 15000	     /* before volumes move to a node for balance */
-#define CHANGES_MAX 64	     /* per command */
+#define STALL_MS 400	      /* a longer gap between looks is this MDM's fault */
+#define DISCONNECTED_MS 1000  /* silence after which a node without a session has failed */
+#define NODE_SILENT_MS 2500   /* the same with a session */
+#define NEW_LEADER_MS 6000    /* the same for a node that has yet to find this leader */
+#define RELEASE_MS 3000	      /* for the owner's I/O to drain in a planned move */
+#define CONFIRM_STALL_MS 3000 /* so that I/O can resume after an outage of its pool */
+#define STEADY_MS 15000	      /* before volumes move to a node for balance */
+#define CHANGES_MAX 64	      /* per command */
 #define FENCE_PROPOSALS_MAX 32
 #define NAMED_VOLUMES 20
 
@@ -117,6 +118,79 @@ static bool is_up(struct plan *p, const Pb__TargetNode *node, const struct svc_t
 	return silent_ms < DISCONNECTED_MS || targets_node_is_alive(p->svc, record);
 }
 
+/* With PGs unavailable a fence may not complete, so a move could only make the outage worse. */
+static bool may_move(const struct plan *p, const Pb__Publication *pub)
+{
+	const Pb__Volume *vol = mdm_volume(p->svc->st, pub->volume);
+
+	return vol && mdm_pool_available(p->svc->st, MDM_PLACED_BY(vol));
+}
+
+static int compare_id(const void *key, const void *element)
+{
+	uint64_t a = *(const uint64_t *)key, b = *(const uint64_t *)element;
+
+	return (a > b) - (a < b);
+}
+
+/* The node to which hosts have come for @pub while its owner heard none of them; else NULL. */
+static const Pb__TargetNode *reached_instead(struct plan *p, const Pb__Publication *pub)
+{
+	const Pb__UnitReport *unit = targets_unit_report(p->svc, pub);
+	const Pb__Targets *t = mdm_targets(p->svc->st);
+	uint64_t awaiting = 0;
+
+	for (size_t i = 0; unit && unit->quiet && i < t->n_nodes; i++) {
+		const Pb__TargetHeartbeat *r = targets_record(p->svc, t->nodes[i])->report;
+
+		if (r && r->n_awaited && !r->stopping && t->nodes[i]->sdc != pub->owner &&
+		    bsearch(&pub->volume, r->awaited, r->n_awaited, sizeof(uint64_t), compare_id))
+			awaiting |= 1ull << t->nodes[i]->index;
+	}
+	return awaiting ? mdm_target_choose(p->svc->st, &p->load, pub->protocol, ~awaiting, false)
+			: NULL;
+}
+
+/* In an unavailable pool, a stall is not the node's fault. */
+static bool is_stalled(struct plan *p, const Pb__Publication *pub)
+{
+	const Pb__UnitReport *unit = targets_unit_report(p->svc, pub);
+
+	return unit && unit->stalled && may_move(p, pub);
+}
+
+static bool stall_is_confirmed(const struct plan *p, const struct svc_target_node *record)
+{
+	return record->stalled_ns && p->now - record->stalled_ns >= CONFIRM_STALL_MS * SVC_MS;
+}
+
+/* A fault ends on evidence, not after a time: trying the node out would stall a healthy volume. */
+static Pb__TargetFault find_fault(struct plan *p, const Pb__TargetNode *node,
+				  struct svc_target_node *record)
+{
+	const Pb__TargetHeartbeat *report = record->report;
+	bool stalled = false, unreached = false;
+
+	for (size_t i = 0; report && i < report->n_units; i++) {
+		const Pb__Publication *pub = mdm_publication(p->svc->st, report->units[i]->volume);
+
+		if (!pub || pub->owner != node->sdc)
+			continue;
+		stalled |= is_stalled(p, pub);
+		unreached = unreached || (report->quiet && reached_instead(p, pub));
+	}
+	if (!stalled || !record->stalled_ns)
+		record->stalled_ns = stalled ? p->now : 0;
+	if (!report)
+		return node->fault;
+	if (stall_is_confirmed(p, record) || (node->fault == PB__TARGET_FAULT__FAULT_STORAGE &&
+					      (stalled || !report->reaches_storage)))
+		return PB__TARGET_FAULT__FAULT_STORAGE;
+	if (unreached || (node->fault == PB__TARGET_FAULT__FAULT_HOSTS && report->quiet))
+		return PB__TARGET_FAULT__FAULT_HOSTS;
+	return PB__TARGET_FAULT__FAULT_NONE;
+}
+
 static bool same_portals(const Pb__TargetNode *node, const Pb__TargetHeartbeat *report)
 {
 	if (node->n_portals != report->n_portals)
@@ -136,22 +210,24 @@ static void look_at_node(struct plan *p, const Pb__TargetNode *node)
 	struct svc_target_node *record = targets_record(p->svc, node);
 	const Pb__TargetHeartbeat *report = record->report;
 	Pb__TargetNode *next = &p->nodes[p->cmd.n_nodes];
+	Pb__TargetFault fault = find_fault(p, node, record);
 	bool up = is_up(p, node, record);
 
 	if (report && report->stopping)
 		p->stopping |= 1ull << node->index;
-	if (!up || !report || report->stopping)
+	if (!up || !report || report->stopping || fault)
 		record->steady_ns = 0;
 	else if (!record->steady_ns)
 		record->steady_ns = p->now;
 	if (!record->steady_ns || p->now - record->steady_ns < STEADY_MS * SVC_MS)
 		p->unsteady |= 1ull << node->index;
 	p->sweep |= !mdm_sdc(p->svc->st, node->sdc);
-	if (up == !!node->up && (!report || same_portals(node, report)))
+	if (up == !!node->up && fault == node->fault && (!report || same_portals(node, report)))
 		return;
 	pb__target_node__init(next);
 	next->sdc = node->sdc;
 	next->up = up;
+	next->fault = fault;
 	next->portals = report ? report->portals : node->portals;
 	next->n_portals = report ? report->n_portals : node->n_portals;
 	p->node_list[p->cmd.n_nodes++] = next;
@@ -159,9 +235,9 @@ static void look_at_node(struct plan *p, const Pb__TargetNode *node)
 
 /* ---------------------------------------------------------------- ownership */
 
-/* @to may be NULL only with @announce, which then cancels the move. */
-static void change(struct plan *p, const Pb__Publication *pub, const Pb__TargetNode *to,
-		   bool announce)
+/* @to may be NULL. With @announce, that cancels the move. */
+static Pb__OwnerChange *change(struct plan *p, const Pb__Publication *pub, const Pb__TargetNode *to,
+			       bool announce)
 {
 	Pb__OwnerChange *c = &p->changes[p->cmd.n_changes];
 
@@ -173,6 +249,7 @@ static void change(struct plan *p, const Pb__Publication *pub, const Pb__TargetN
 	p->change_list[p->cmd.n_changes++] = c;
 	if (to && to->sdc != pub->next_owner)
 		p->load.volumes[to->index]++;
+	return c;
 }
 
 static bool can_serve(const Pb__TargetNode *node, const Pb__Publication *pub)
@@ -182,15 +259,8 @@ static bool can_serve(const Pb__TargetNode *node, const Pb__Publication *pub)
 
 static bool wants_to_leave(const struct plan *p, const Pb__TargetNode *node)
 {
-	return node->drained || (p->stopping >> node->index & 1);
-}
-
-/* With PGs unavailable a fence may not complete, so a move could only make the outage worse. */
-static bool may_move(const struct plan *p, const Pb__Publication *pub)
-{
-	const Pb__Volume *vol = mdm_volume(p->svc->st, pub->volume);
-
-	return vol && mdm_pool_available(p->svc->st, MDM_PLACED_BY(vol));
+	return node->drained || node->fault == PB__TARGET_FAULT__FAULT_STORAGE ||
+	       (p->stopping >> node->index & 1);
 }
 
 static void continue_move(struct plan *p, const Pb__Publication *pub)
@@ -216,13 +286,24 @@ static void look_at_volume(struct plan *p, const Pb__Publication *pub)
 {
 	const struct mdm_state *st = p->svc->st;
 	const Pb__TargetNode *owner = mdm_target_node(st, pub->owner), *to;
+	const Pb__UnitReport *report = targets_unit_report(p->svc, pub);
 
 	if (!can_serve(owner, pub)) {
 		to = mdm_target_choose(st, &p->load, pub->protocol, p->stopping, true);
-		if (to)
-			change(p, pub, to, false);
+		/* An unreachable owner may go on serving, unless it admits the wrong hosts. */
+		if (to || (owner && pub->revoked))
+			change(p, pub, to ? to : owner, false);
+	} else if (pub->revoked && report && report->revoked == pub->revoked) {
+		change(p, pub, NULL, false)->confirmed = pub->revoked;
 	} else if (pub->next_owner) {
 		continue_move(p, pub);
+	} else if (is_stalled(p, pub) && stall_is_confirmed(p, targets_record(p->svc, owner))) {
+		to = mdm_target_choose(st, &p->load, pub->protocol,
+				       p->stopping | 1ull << owner->index, true);
+		if (to)
+			change(p, pub, to, false);
+	} else if ((to = reached_instead(p, pub)) && may_move(p, pub)) {
+		change(p, pub, to, false)->pin = true; /* other hosts may reach the old owner */
 	} else if (wants_to_leave(p, owner)) {
 		to = mdm_target_choose(st, &p->load, pub->protocol,
 				       p->stopping | 1ull << owner->index,
@@ -258,7 +339,6 @@ static void look_at_volumes(struct plan *p)
 	const Pb__Targets *t = mdm_targets(p->svc->st);
 	bool moving = false;
 
-	mdm_target_load(p->svc->st, &p->load);
 	for (size_t i = 0; i < t->n_publications; i++) {
 		if (p->cmd.n_changes < CHANGES_MAX)
 			look_at_volume(p, t->publications[i]);
@@ -361,6 +441,7 @@ void targets_tick(struct mdm_service *svc, uint64_t now)
 	for (size_t i = 0; i < targets->n_nodes; i++)
 		targets_record(svc, targets->nodes[i]);
 	p.now = svc_now(svc); /* not before any record's time */
+	mdm_target_load(svc->st, &p.load);
 	for (size_t i = 0; i < targets->n_nodes; i++)
 		look_at_node(&p, targets->nodes[i]);
 	if (!t->reconciled)
@@ -415,6 +496,18 @@ void targets_health(struct mdm_service *svc, Pb__QueryReply *q)
 			mdm_reason_add(q, t->n_publications ? MDM_DEGRADED : MDM_WARNING,
 				       "TARGET_NODE_DOWN", "sdc", name,
 				       "target node \"%s\" sends no heartbeats", name);
+		else if (node->fault == PB__TARGET_FAULT__FAULT_STORAGE)
+			mdm_reason_add(
+				q, MDM_DEGRADED, "TARGET_NODE_CUT_OFF", "sdc", name,
+				"the I/O of target node \"%s\" stalled; check its network to "
+				"the SDSs",
+				name);
+		else if (node->fault)
+			mdm_reason_add(
+				q, MDM_WARNING, "TARGET_NODE_CUT_OFF", "sdc", name,
+				"hosts reach other target nodes, but not \"%s\"; check its "
+				"portals, or to use it anyway, run `ashlar target resume-node %s`",
+				name, name);
 	}
 	for (size_t i = 0; svc_serves(svc) && i < t->n_publications; i++) {
 		const char *name =

@@ -12,6 +12,7 @@ struct svc_target_node {
 	uint8_t process[16];	     /* that sent it */
 	uint64_t heard_ns;	     /* or when this record was made */
 	uint64_t steady_ns;	     /* since when it is up and not stopping; 0: it is not */
+	uint64_t stalled_ns;	     /* since when it reports a stall in an available pool */
 };
 
 struct svc_targets {

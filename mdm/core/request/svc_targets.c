@@ -195,7 +195,9 @@ static const char *pending(struct svc_call *call)
 	    cmd->target_node->op == PB__TARGET_NODE_OP__NODE_DRAIN &&
 	    !is_drained(call->svc, call->result_id))
 		return "the node still owns volumes; see `ashlar target list`";
-	if (cmd->c_case == PB__COMMAND__C_UNPUBLISH && !pub &&
+	if (pub && pub->revoked)
+		return "the volume's owner has not withdrawn the access yet; see `ashlar status`";
+	if (cmd->c_case == PB__COMMAND__C_UNPUBLISH &&
 	    !mdm_volume_is_fenced(call->svc->st, call->result_id))
 		return "not every SDS has fenced the target node yet; see `ashlar status`";
 	if (cmd->c_case != PB__COMMAND__C_UNPUBLISH && pub && !is_settled(call->svc, pub))

@@ -77,7 +77,7 @@ void mdm_target_load(const struct mdm_state *st, struct mdm_target_load *ret_loa
 const Pb__TargetNode *mdm_target_choose(const struct mdm_state *st,
 					const struct mdm_target_load *load,
 					Pb__TargetProtocol protocol, uint64_t excluded,
-					bool or_drained)
+					bool last_resort)
 {
 	const Pb__Targets *t = mdm_targets(st);
 	const Pb__TargetNode *best = NULL;
@@ -85,10 +85,10 @@ const Pb__TargetNode *mdm_target_choose(const struct mdm_state *st,
 
 	for (size_t i = 0; i < t->n_nodes; i++) {
 		const Pb__TargetNode *node = t->nodes[i];
-		uint32_t cost =
-			load->volumes[node->index] + (node->drained ? MDM_PUBLICATIONS_MAX : 0);
+		uint32_t rank = node->fault ? 2 : !!node->drained;
+		uint32_t cost = load->volumes[node->index] + rank * MDM_PUBLICATIONS_MAX;
 
-		if (!node->up || (excluded >> node->index & 1) || (node->drained && !or_drained) ||
+		if (!node->up || (excluded >> node->index & 1) || (rank && !last_resort) ||
 		    !mdm_node_has_portal(node, protocol) || !mdm_sdc(st, node->sdc) ||
 		    cost >= best_cost)
 			continue;

@@ -34,12 +34,13 @@ struct mdm_target_load {
 void mdm_target_load(const struct mdm_state *st, struct mdm_target_load *ret_load);
 /*
  * The node that is up, has a portal for @protocol and the fewest volumes; NULL if there is none.
- * @excluded: a bit per TargetNode.index. Drained nodes are a last resort, and only if @or_drained.
+ * @excluded: a bit per TargetNode.index. Drained nodes, and after them faulty ones, are a last
+ * resort, and only if @last_resort.
  */
 const Pb__TargetNode *mdm_target_choose(const struct mdm_state *st,
 					const struct mdm_target_load *load,
 					Pb__TargetProtocol protocol, uint64_t excluded,
-					bool or_drained);
+					bool last_resort);
 
 /* False while an SDS may still execute I/O of a former owner of @volume. */
 bool mdm_volume_is_fenced(const struct mdm_state *st, uint64_t volume);

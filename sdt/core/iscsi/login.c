@@ -150,7 +150,7 @@ static const Pb__Portal *portal_of(const Pb__TargetNode *node, unsigned index)
 /* True if this node serves the target. Otherwise it redirects, waits or refuses. */
 static bool route(struct iscsi_conn *c)
 {
-	const struct sdt_unit *unit = c->conn.unit;
+	struct sdt_unit *unit = c->conn.unit;
 	const Pb__TargetNode *owner = sdt_unit_owner(unit);
 	const Pb__Portal *portal = owner ? portal_of(owner, c->conn.portal_index) : NULL;
 	uint64_t now = sdt_now_ms(unit->node) + 1, since = c->login.waiting_since_ms;
@@ -159,6 +159,7 @@ static bool route(struct iscsi_conn *c)
 	if (unit->lu && sdt_lu_serving(unit->lu))
 		return true;
 	if (portal && owner != unit->node->self && owner->up && !unit->pub->next_owner) {
+		sdt_unit_redirected(unit);
 		iscsi_text_add_address(&c->reply, portal);
 		reply(c, LOGIN_MOVED_TEMPORARILY, 0);
 	} else if (since && now - since >= OWNER_WAIT_MS) {

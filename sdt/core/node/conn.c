@@ -240,10 +240,16 @@ struct sdt_conn *sdt_conn_new(struct sdt_node *node, const struct sdt_protocol *
 
 void sdt_conn_bind(struct sdt_conn *conn, struct sdt_unit *unit, const char *initiator)
 {
+	const Pb__Initiator *known = unit ? sdt_unit_initiator(unit, initiator) : NULL;
+
 	ash_list_remove(&conn->unit_link);
 	conn->unit = unit;
-	if (unit)
+	conn->has_secret = known && known->secret.len;
+	conn->node->heard_ms = sdt_now_ms(conn->node); /* it may end before the next tick */
+	if (unit) {
 		ash_list_push_back(&unit->conns, &conn->unit_link);
+		unit->heard_ms = conn->node->heard_ms;
+	}
 	snprintf(conn->initiator, sizeof(conn->initiator), "%s", initiator);
 }
 
@@ -260,12 +266,38 @@ static unsigned count_siblings(const struct sdt_conn *conn)
 	return count;
 }
 
+/* @peer_host: NULL counts those of all peers. */
+static void limit_discoveries(struct sdt_node *node, const char *peer_host, unsigned most)
+{
+	struct sdt_conn *oldest = NULL;
+	unsigned count = 0;
+
+	ash_list_each(l, &node->conns) {
+		struct sdt_conn *conn = ash_container_of(l, struct sdt_conn, link);
+
+		if (!conn->logged_in || conn->unit || conn->state >= SDT_CONN_CLOSING ||
+		    (peer_host && strcmp(conn->peer_host, peer_host) != 0))
+			continue;
+		if (!count++)
+			oldest = conn;
+	}
+	if (!oldest || count < most)
+		return;
+	sdt_conn_counters(oldest)->dropped++;
+	sdt_conn_close(oldest);
+}
+
 bool sdt_conn_login(struct sdt_conn *conn)
 {
 	if (conn->logged_in)
 		return true;
-	if (!sdt_conn_is_open(conn) || count_siblings(conn) >= SDT_INITIATOR_SESSIONS_MAX)
+	if (!sdt_conn_is_open(conn) ||
+	    (conn->unit && count_siblings(conn) >= SDT_INITIATOR_SESSIONS_MAX))
 		return false;
+	if (!conn->unit) {
+		limit_discoveries(conn->node, conn->peer_host, SDT_PEER_DISCOVERIES_MAX);
+		limit_discoveries(conn->node, NULL, SDT_DISCOVERIES_MAX);
+	}
 	conn->logged_in = true;
 	conn->deadline_ms = 0;
 	conn->node->anonymous--;

@@ -19,7 +19,10 @@
 #define SDT_LOGIN_MS 15000
 #define SDT_ANONYMOUS_MAX 256 /* beyond it, the oldest of the busiest peer address is closed */
 #define SDT_INITIATOR_SESSIONS_MAX 512 /* logged-in connections per initiator name and unit */
-#define SDT_NAME_MAX 223	       /* of an IQN or NQN */
+/* Discovery is not authenticated. Beyond these, the oldest such session is closed. */
+#define SDT_DISCOVERIES_MAX 512
+#define SDT_PEER_DISCOVERIES_MAX 16
+#define SDT_NAME_MAX 223 /* of an IQN or NQN */
 #define SDT_HOST_BYTES 48
 #define SDT_OUT_IOVS 4
 
@@ -83,6 +86,7 @@ struct sdt_conn {
 	struct ash_list dirty;
 	uint64_t deadline_ms;
 	bool heard, paused, released;
+	bool has_secret; /* the initiator had one when the connection was bound */
 	uint8_t *staging;
 	uint32_t staging_bytes, staged_at, staged_end;
 	uint8_t *want;

@@ -13,7 +13,9 @@
 #include "sdt/core/node/conn.h"
 
 #define LOG_WINDOW_MS 10000
-#define LOG_LINES 100 /* per window */
+#define LOG_LINES 100	     /* per window */
+#define AWAITED_FROM_MS 4000 /* after a redirection; both are below SDT_QUIET_MS */
+#define AWAITED_UNTIL_MS 6000
 #define SMALLEST_BUFFER_BYTES 4096u
 #define CACHE_BYTES (64ull << 20)
 
@@ -140,6 +142,42 @@ const Pb__TargetNode *sdt_unit_owner(const struct sdt_unit *unit)
 	return unit->pub ? find_node(unit->node->view, unit->pub->owner) : NULL;
 }
 
+/* ---------------------------------------------------------------- reachability */
+
+void sdt_unit_redirected(struct sdt_unit *unit)
+{
+	uint64_t now = sdt_now_ms(unit->node);
+
+	if (!unit->redirected_ms || now - unit->redirected_ms > AWAITED_UNTIL_MS)
+		unit->redirected_ms = now;
+}
+
+bool sdt_unit_is_awaited(const struct sdt_unit *unit)
+{
+	uint64_t now = sdt_now_ms(unit->node), age = now - unit->redirected_ms;
+
+	return (unit->connected_ms && now - unit->connected_ms >= AWAITED_FROM_MS) ||
+	       (unit->redirected_ms && age >= AWAITED_FROM_MS && age <= AWAITED_UNTIL_MS);
+}
+
+/* An NVMe connection counts while it is open, since a lost host's keep-alive expires. */
+static void note_hosts(struct sdt_unit *unit, uint64_t now)
+{
+	bool connected = false;
+
+	ash_list_each(l, &unit->conns) {
+		const struct sdt_conn *conn = ash_container_of(l, struct sdt_conn, unit_link);
+		bool present = conn->logged_in && sdt_conn_is_open(conn) &&
+			       conn->protocol->id == PB__TARGET_PROTOCOL__TARGET_NVME_TCP;
+
+		if (present || conn->heard_ms == now)
+			unit->heard_ms = now;
+		connected |= present;
+	}
+	if (!connected || !unit->connected_ms)
+		unit->connected_ms = connected ? now : 0;
+}
+
 /* ---------------------------------------------------------------- updates */
 
 static struct sdt_unit *unit_new(struct sdt_node *node, uint64_t volume, struct ash_list *before)
@@ -183,6 +221,13 @@ static void notify(struct sdt_conn *conn)
 		conn->protocol->changed(conn);
 }
 
+static bool has_access(const struct sdt_conn *conn)
+{
+	const Pb__Initiator *initiator = sdt_unit_initiator(conn->unit, conn->initiator);
+
+	return initiator && (conn->has_secret || !initiator->secret.len);
+}
+
 void sdt_node_update(struct sdt_node *node, Pb__Targets *view, uint64_t self)
 {
 	Pb__Targets *old = node->view;
@@ -194,7 +239,7 @@ void sdt_node_update(struct sdt_node *node, Pb__Targets *view, uint64_t self)
 	ash_list_each(l, &node->conns) {
 		struct sdt_conn *conn = ash_container_of(l, struct sdt_conn, link);
 
-		if (conn->unit && !sdt_unit_initiator(conn->unit, conn->initiator))
+		if (conn->unit && !has_access(conn))
 			sdt_conn_close(conn);
 	}
 	ash_list_each(l, &node->conns)
@@ -204,6 +249,7 @@ void sdt_node_update(struct sdt_node *node, Pb__Targets *view, uint64_t self)
 void sdt_unit_serve(struct sdt_unit *unit, struct sdt_lu *lu)
 {
 	unit->lu = lu;
+	unit->heard_ms = sdt_now_ms(unit->node);
 	ash_list_each(l, &unit->conns)
 		notify(ash_container_of(l, struct sdt_conn, unit_link));
 }
@@ -220,7 +266,7 @@ void sdt_unit_hold(struct sdt_unit *unit, bool held)
 static void tick_conn(struct sdt_conn *conn, uint64_t now)
 {
 	if (conn->heard)
-		conn->heard_ms = now;
+		conn->heard_ms = conn->node->heard_ms = now;
 	conn->heard = false;
 	if (conn->deadline_ms && now >= conn->deadline_ms) {
 		sdt_conn_counters(conn)->dropped += sdt_conn_is_open(conn);
@@ -239,6 +285,7 @@ void sdt_node_tick(struct sdt_node *node)
 	ash_list_each_safe(l, &node->units) {
 		struct sdt_unit *unit = ash_container_of(l, struct sdt_unit, link);
 
+		note_hosts(unit, now);
 		if (unit->pub || unit->shell || unit->lu || !ash_list_empty(&unit->conns))
 			continue;
 		ash_list_remove(l);

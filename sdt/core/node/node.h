@@ -35,7 +35,10 @@ struct sdt_unit {
 
 	struct ash_list link;
 	uint64_t volume;
-	bool held; /* for a planned move: its connections receive no input */
+	bool held;		/* for a planned move: its connections receive no input */
+	uint64_t heard_ms;	/* when a host was last heard, or service began */
+	uint64_t connected_ms;	/* since when a host is logged in; 0: none is */
+	uint64_t redirected_ms; /* when a login was sent to the owner */
 	void *shell;
 };
 
@@ -63,6 +66,7 @@ struct sdt_node {
 
 	struct ash_list dirty;
 	uint32_t anonymous; /* connections that have not logged in */
+	uint64_t heard_ms;  /* when any connection last had input */
 	uint64_t log_window_ms;
 	uint32_t log_count;
 	void *cache[SDT_BUFFER_CLASSES];
@@ -90,6 +94,9 @@ struct sdt_unit *sdt_unit_find(struct sdt_node *node, Pb__TargetProtocol protoco
 /* The node that serves @unit or soon will; NULL if none. */
 const Pb__TargetNode *sdt_unit_owner(const struct sdt_unit *unit);
 
+/* A login was sent to the owner. */
+void sdt_unit_redirected(struct sdt_unit *unit);
+
 /* 4 KiB aligned, at most 8 MiB, contents undefined. Protocols bound how many they hold. */
 void *sdt_buffer_get(struct sdt_node *node, uint32_t bytes);
 /* @bytes as given to sdt_buffer_get(). Accepts NULL. */
@@ -102,13 +109,20 @@ void sdt_node_init(struct sdt_node *node, const struct sdt_node_ops *ops);
 void sdt_node_done(struct sdt_node *node);
 /*
  * Takes over @view, which protobuf-c allocated. Closes the connections of initiators that lost
- * access, then tells the others. @self: this node's SDC.
+ * access or got their first secret, then tells the others.
+ * @self: this node's SDC.
  */
 void sdt_node_update(struct sdt_node *node, Pb__Targets *view, uint64_t self);
 /* Starts (@lu) or ends (NULL) service, and tells the unit's connections. */
 void sdt_unit_serve(struct sdt_unit *unit, struct sdt_lu *lu);
 /* Stops or resumes the input of the unit's connections. */
 void sdt_unit_hold(struct sdt_unit *unit, bool held);
+/*
+ * Hosts cannot reach an owner that is quiet while its volume is awaited at another node: a host
+ * that came there had the time to reach the owner too.
+ */
+#define SDT_QUIET_MS 7000
+bool sdt_unit_is_awaited(const struct sdt_unit *unit);
 /* Every SDT_TICK_MS: deadlines, and freeing what is no longer used. */
 #define SDT_TICK_MS 200
 void sdt_node_tick(struct sdt_node *node);

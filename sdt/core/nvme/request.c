@@ -180,7 +180,10 @@ static void pair(struct nvme_request *req)
 
 static bool may_allocate(const struct nvme_request *req)
 {
-	return req->queue->buffer_bytes + req->bytes <= NVME_QUEUE_BUFFER_BYTES;
+	const struct nvme_queue *q = req->queue;
+
+	return q->buffer_bytes + req->bytes <=
+	       (q->conn.unit ? NVME_QUEUE_BUFFER_BYTES : NVME_TRANSFER_BYTES);
 }
 
 void nvme_request_admit(struct nvme_request *req)

@@ -23,12 +23,27 @@ static void add_node(uint64_t sdc)
 	must(&d.c, &report);
 }
 
-/* v1 is published, and nodes[0] owns it. */
-static int set_up(void **state)
+static const Pb__Initiator *publish(char *user, char *secret, char *target_secret)
 {
 	COMMAND(cmd, c, Publish, PUBLISH, CMD_PUBLISH, publish);
 	Pb__Initiator initiator = PB__INITIATOR__INIT;
 
+	initiator.name = (char *)"iqn.2026-01.com.example:host";
+	initiator.user = user;
+	initiator.secret = (ProtobufCBinaryData){strlen(secret), (uint8_t *)secret};
+	initiator.target_secret =
+		(ProtobufCBinaryData){strlen(target_secret), (uint8_t *)target_secret};
+	c.volume = volume;
+	c.protocol = PB__TARGET_PROTOCOL__TARGET_ISCSI;
+	c.initiators = (Pb__Initiator *[]){&initiator};
+	c.n_initiators = 1;
+	must(&d.c, &cmd);
+	return mdm_publication(d.c.st, volume)->initiators[0];
+}
+
+/* v1 is published, and nodes[0] owns it. */
+static int set_up(void **state)
+{
 	desk_cluster(&d, 3);
 	for (unsigned i = 0; i < 2; i++) {
 		assert_int_equal(add_sdc(&d.c, i ? "sdt2" : "sdt1", 80 + i), 0);
@@ -36,12 +51,8 @@ static int set_up(void **state)
 		add_node(nodes[i]);
 	}
 	assert_int_equal(add_volume(&d.c, "v1", d.c.pool, 8 << 20, true), 0);
-	c.volume = volume = d.c.res.id;
-	c.protocol = PB__TARGET_PROTOCOL__TARGET_ISCSI;
-	initiator.name = (char *)"iqn.2026-01.com.example:host";
-	c.initiators = (Pb__Initiator *[]){&initiator};
-	c.n_initiators = 1;
-	must(&d.c, &cmd);
+	volume = d.c.res.id;
+	publish((char[]){"user"}, (char[]){"first-secret"}, (char[]){"target-secret"});
 	return 0;
 }
 
@@ -96,12 +107,31 @@ static void only_orphan_reservation_volumes_are_swept(void **state)
 	assert_non_null(mdm_volume(d.c.st, ids[2]));
 }
 
+static void a_new_secret_keeps_the_other_settings_and_awaits_the_owner(void **state)
+{
+	const Pb__Publication *pub = mdm_publication(d.c.st, volume);
+	const Pb__Initiator *now;
+	char none[] = "";
+
+	publish(none, (char[]){"first-secret"}, none);
+	assert_int_equal(pub->revoked, 0);
+	now = publish(none, (char[]){"second-secret"}, none);
+	assert_string_equal(now->user, "user");
+	assert_memory_equal(now->secret.data, "second-secret", 13);
+	assert_memory_equal(now->target_secret.data, "target-secret", 13);
+	hand_over(pub->generation, 0);
+	assert_int_not_equal(pub->revoked, 0);
+	hand_over(pub->generation, nodes[1]);
+	assert_int_equal(pub->revoked, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(both_volumes_move_and_a_stale_decision_is_ignored),
+		TEST(a_new_secret_keeps_the_other_settings_and_awaits_the_owner),
 		TEST(only_orphan_reservation_volumes_are_swept),
 	};
 

@@ -230,6 +230,29 @@ static void discovery_reports_changes_to_known_hosts_only(void **state)
 	assert_false(io2.peer.conn->logged_in);
 }
 
+static void discovery_sessions_displace_only_each_other(void **state)
+{
+	static struct host_queue hosts[SDT_PEER_DISCOVERIES_MAX + 1];
+
+	for (unsigned i = 0; i <= SDT_PEER_DISCOVERIES_MAX; i++) {
+		host_open(rig, &hosts[i], 0);
+		assert_int_equal(
+			host_connect(&hosts[i], NVME_DISCOVERY_NQN, host_names[0], 0, 0xffff), 0);
+	}
+	assert_non_null(admin.peer.conn);
+	for (unsigned i = 0; i <= SDT_PEER_DISCOVERIES_MAX; i++) {
+		assert_int_equal(hosts[i].peer.conn == NULL, i == 0);
+		node_rig_hang_up(&hosts[i].peer);
+	}
+}
+
+static void first_secret_ends_unauthenticated_sessions(void **state)
+{
+	rig->initiators[0].secret = rig->initiators[HOST_WITH_SECRET].secret;
+	node_rig_update(rig);
+	assert_null(admin.peer.conn);
+}
+
 static void queue_cannot_join_another_hosts_controller(void **state)
 {
 	uint16_t id = nvme_queue_of(admin.peer.conn)->controller->id;
@@ -289,6 +312,8 @@ int main(void)
 		TEST(half_of_a_fused_pair_is_refused),
 		TEST(preemption_aborts_a_write_that_awaits_data),
 		TEST(discovery_reports_changes_to_known_hosts_only),
+		TEST(discovery_sessions_displace_only_each_other),
+		TEST(first_secret_ends_unauthenticated_sessions),
 		TEST(queue_cannot_join_another_hosts_controller),
 		TEST(unauthenticated_host_can_do_nothing_for_long),
 		TEST(secrets_and_dh_values_are_validated),

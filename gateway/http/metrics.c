@@ -374,12 +374,18 @@ static void write_io(struct writer *w, const Pb__QueryReply *q)
 	ash_iostat_done(&totals);
 }
 
-static void replication_family(struct writer *w, const char *name, const char *help)
+static void feature_family(struct writer *w, const char *feature, const char *name,
+			   const char *help)
 {
 	w->kind = GW_KIND(NONE);
-	snprintf(w->name, sizeof(w->name), "ashlar_replication_%s", name);
+	snprintf(w->name, sizeof(w->name), "ashlar_%s_%s", feature, name);
 	fprintf(w->out, "# HELP %s %s\n# TYPE %s %s\n", w->name, help, w->name,
 		strstr(name, "_total") ? "counter" : "gauge");
+}
+
+static void replication_family(struct writer *w, const char *name, const char *help)
+{
+	feature_family(w, "replication", name, help);
 }
 
 static const struct field group_fields[] = {
@@ -430,11 +436,56 @@ static void write_replication(struct writer *w, const Pb__ReplicationStatus *r)
 	}
 }
 
+#define COUNTER(member) offsetof(Pb__TargetCounters, member)
+static const struct field target_fields[] = {
+	{"sessions", "Connections that are logged in.", COUNTER(sessions)},
+	{"logins_total", "Successful logins.", COUNTER(logins)},
+	{"login_failures_total", "Refused logins.", COUNTER(login_failures)},
+	{"protocol_errors_total", "Malformed PDUs.", COUNTER(protocol_errors)},
+	{"digest_errors_total", "Wrong header or data digests.", COUNTER(digest_errors)},
+	{"dropped_total", "Unauthenticated connections closed by a limit.", COUNTER(dropped)},
+	{"commands_total", "Commands received.", COUNTER(commands)},
+	{"received_bytes_total", "Bytes from initiators.", COUNTER(received_bytes)},
+	{"sent_bytes_total", "Bytes to initiators.", COUNTER(sent_bytes)},
+};
+#undef COUNTER
+
+static void write_target_counter(struct writer *w, const Pb__TargetNode *node,
+				 const struct field *f)
+{
+	for (size_t i = 0; i < node->n_counters; i++) {
+		bool iscsi = node->counters[i]->protocol == PB__TARGET_PROTOCOL__TARGET_ISCSI;
+
+		begin(w, "", NULL);
+		label(w, "node", node->name);
+		label(w, "protocol", iscsi ? "iscsi" : "nvme-tcp");
+		end(w, value_of(node->counters[i], f));
+	}
+}
+
+static void write_targets(struct writer *w, const Pb__Targets *t)
+{
+	if (!t || !t->n_nodes)
+		return;
+	feature_family(w, "target", "node_up", "1 if the target node sends heartbeats.");
+	for (size_t i = 0; i < t->n_nodes; i++)
+		sample(w, NULL, "node", t->nodes[i]->name, t->nodes[i]->up);
+	feature_family(w, "target", "volume_served", "1 if a node serves the published volume.");
+	for (size_t i = 0; i < t->n_publications; i++)
+		sample(w, NULL, "volume", t->publications[i]->volume_name,
+		       t->publications[i]->served);
+	for (size_t f = 0; f < COUNT(target_fields); f++) {
+		feature_family(w, "target", target_fields[f].name, target_fields[f].help);
+		for (size_t i = 0; i < t->n_nodes; i++)
+			write_target_counter(w, t->nodes[i], &target_fields[f]);
+	}
+}
+
 bool gw_serve_metrics(struct gw_request *r)
 {
 	struct writer w = {.r = r, .out = r->out};
 	struct ash_error err;
-	Pb__Reply *totals;
+	Pb__Reply *totals, *targets;
 
 	if (!gw_load_cluster(r))
 		return false;
@@ -454,5 +505,9 @@ bool gw_serve_metrics(struct gw_request *r)
 	if (totals)
 		write_io(&w, totals->query);
 	gw_pb_free(totals);
+	targets = gw_link_query(r->gw->cache.link, "targets", 0, &err);
+	if (targets) /* an MDM before 0.3.0 refuses the query */
+		write_targets(&w, targets->query->targets);
+	gw_pb_free(targets);
 	return true;
 }

@@ -13,15 +13,14 @@ import pytest
 
 from lib import iscsi
 from lib.cluster import DevCluster
+from lib.gateway import Api
 from lib.wait import wait_until
 
 HOSTS = ["iqn.2007-10.com.github:sahlberg:libiscsi:iscsi-test", "iqn.2007-10.com.github:sahlberg:libiscsi:iscsi-test-2"]
 TAKEOVERS = int(os.environ.get("ASHLAR_TEST_TAKEOVERS", "50"))
 # The only reasons for which iscsi-test-cu may skip a test, which it then counts as passed.
 SKIPS = re.compile(r"ORWRITE|WRITEATOMIC|EXTENDEDCOPY|RECEIVE.?COPY|READDEFECTDATA|allow-sanitize|not removable|"
-                   r"not write-protected|WRITESAME.* does not support 0-blocks", re.I)
-# Asks for the status of a sector inside a 4 KiB block, and expects a first descriptor that starts after that sector.
-KNOWN_FAILURES = {"SCSI": ["test_get_lba_status_unmap_single.c:135"], "iSCSI": []}
+                   r"not write-protected|LBPPB < 2|WRITESAME.* does not support 0-blocks", re.I)
 
 
 @pytest.fixture(scope="module")
@@ -107,10 +106,22 @@ def test_conformance(cluster, family):
                        stderr=subprocess.STDOUT, timeout=1800, check=False)
     log = path.read_text(encoding="utf-8")
     total, ran, passed, failed = map(int, re.search(r"^ +tests +(\d+) +(\d+) +(\d+) +(\d+)", log, re.M).groups())
-    known = KNOWN_FAILURES[family]
-    assert total == ran == passed + failed and failed == len(known)
-    assert re.findall(r"^ +\d+\. (\S+\.c:\d+)", log, re.M) == known
+    assert total == ran == passed and not failed, re.findall(r"^ +\d+\. \S+\.c:\d+.*", log, re.M)
     assert {reason for reason in re.findall(r"\[SKIPPED\] (.*)", log) if not SKIPS.search(reason)} == set()
+
+
+@pytest.mark.full
+def test_metrics(tmp_path, request):
+    small = DevCluster(tmp_path / "cluster", "--targets", "2", "--gateway", "--mdm", "1", "--pgs", "32")
+    request.addfinalizer(small.down)
+    session = iscsi.connect(HOSTS[0], publish(small, "v"))
+    small.control("kill", "sdt2")
+    expected = {'ashlar_target_node_up{node="sdt1"} 1', 'ashlar_target_node_up{node="sdt2"} 0',
+                'ashlar_target_volume_served{volume="v"} 1', 'ashlar_target_sessions{node="sdt1",protocol="iscsi"} 1',
+                'ashlar_target_logins_total{node="sdt1",protocol="nvme-tcp"} 0'}
+    api = Api(small)
+    wait_until("the metrics", 20, lambda: expected <= set(api.raw("GET", "/metrics").text.splitlines()), pause=0.2)
+    session.close()
 
 
 def increment(pub, initiator, slot, stop, progress):

@@ -3,19 +3,26 @@
 
 A peer is started once, and then has turns: between begin() and end() it is measured, and outside of them it leaves the
 processors to the others."""
+import argparse
+import json
 import os
 import signal
 import socket
 
-from .place import DEVCLUSTER, MIB, ROOT, Refused, run, wait_for
+from .place import DEVCLUSTER, MIB, ROOT, Place, Refused, run, wait_for
 
 SPIN_US = 50  # of Ashlar's clients; its data servers always do that
 ASHLAR_PORT = 24000
+INITIATOR = "iqn.2026-01.com.example:bench"
 
 
 def listens(path):
     with socket.socket(socket.AF_UNIX) as s:
         return s.connect_ex(path) == 0
+
+
+def iscsi_job(engines: str, url: str) -> list[str]:
+    return [f"ioengine=external:{engines}/iscsi.so", f"url={url}", f"initiator={INITIATOR}"]
 
 
 class Peer:
@@ -211,6 +218,59 @@ class AshlarVhostPages(AshlarVhost):
         return [*super().job(volume), "scatter=1"]
 
 
+class AshlarIscsi(Ashlar):
+    """Has a cluster of its own, because a published volume cannot be mapped."""
+    name, title = "ashlar-iscsi", "Ashlar, iSCSI through ashlar-sdt"
+    polling = f"ashlar-sdt and servers poll {SPIN_US} us before they sleep; fio sleeps"
+    cluster, port, options = "targets", ASHLAR_PORT + 3000, ("--targets", "1")
+
+    def ashlar(self, *argv: str) -> str:
+        return run(f"{self.bin}/ashlar", *argv, env={**os.environ, **self.exports})
+
+    def publish(self, name: str) -> str:
+        self.ashlar("volume", "unmap", name, "sdc1")
+        published = self.ashlar("target", "publish", name, "--protocol", "iscsi", "--initiator", INITIATOR, "--json")
+        return json.loads(published)["urls"][0]
+
+    def start(self) -> None:
+        super().start()
+        self.urls = [self.publish(f"v{i}") for i in range(self.volumes)]
+
+    def job(self, volume: int) -> list[str]:
+        return iscsi_job(os.path.dirname(self.engine), self.urls[volume])
+
+
+class Tgt(Peer):
+    name, title = "tgt", "tgt, iSCSI: one disk per volume, no replica"
+    polling, cache = "sleeps", "none"
+    written = True
+    PORTAL, TARGET = "127.0.0.1:25260", "iqn.2026-01.com.example:tgt"
+
+    def __init__(self, place: Place, args: argparse.Namespace) -> None:
+        super().__init__(place, args)
+        self.build = os.path.dirname(args.bin)
+
+    def start(self) -> None:
+        env = {"TGT_IPC_SOCKET": self.place.path("tgt.sock")}
+
+        def admin(mode: str, operation: str, *argv: str) -> None:
+            run("tgtadm", "--lld", "iscsi", "--mode", mode, "--op", operation, "--tid", "1", *argv, env={**os.environ, **env})
+        run("tgtadm", "--version")
+        run(os.path.join(ROOT, "tests", "bench", "fio", "build"), self.build, seconds=300)
+        self.place.start(self.name, "tgtd", "--foreground", "--iscsi", f"portal={self.PORTAL}", env=env)
+        wait_for("tgtd", 30, lambda: self.place.alive(self.name) and listens(self.place.path("tgt.sock.0")))
+        admin("target", "new", "--targetname", self.TARGET)
+        for i in range(self.volumes):
+            admin("logicalunit", "new", "--lun", str(i + 1), "--bstype", "aio", "-b", self.place.disk(f"tgt{i}", self.size))
+        admin("target", "bind", "--initiator-name", INITIATOR)
+
+    def daemons(self) -> list[int]:
+        return [self.place.daemons[self.name]["pid"]]
+
+    def job(self, volume: int) -> list[str]:
+        return iscsi_job(f"{self.build}/fio", f"iscsi://{self.PORTAL}/{self.TARGET}/{volume + 1}")
+
+
 class Ceph(Peer):
     """1 mon, 1 mgr, 3 OSDs, two copies, as Debian's packages make them but for what is said in conf()."""
     name, title = "ceph", "Ceph RBD, librbd in fio"
@@ -316,4 +376,4 @@ def new_uuid():
 
 
 ALL = {peer.name: peer for peer in (Raw, RawAio, Ceph, Ashlar, AshlarThread, AshlarSecure, AshlarBaseline, AshlarNbd,
-                                    AshlarVhost, AshlarVhostPages, Nbdkit)}
+                                    AshlarVhost, AshlarVhostPages, AshlarIscsi, Nbdkit, Tgt)}

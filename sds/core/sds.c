@@ -115,6 +115,8 @@ struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds
 		s->cfg.heartbeat_ms = 200;
 	if (s->cfg.equal_ms == 0)
 		s->cfg.equal_ms = 20000;
+	if (s->cfg.idle_probes == 0)
+		s->cfg.idle_probes = 4;
 	memcpy(&s->session, cfg->session, sizeof(s->session));
 	s->start_ns = s->control->last_turn_ns = sds_now(s);
 	ash_list_init(&s->devs);

@@ -249,6 +249,8 @@ static void schedule_probe(const struct ash_paths *set, struct ash_path *path, u
 		delay_ms = SINGLE_CHECK_INTERVAL_MS;
 	else if (path->state == ASH_PATH_UP || path->failures >= QUICK_RETRIES)
 		delay_ms = CHECK_INTERVAL_MS;
+	if (path->state == ASH_PATH_UP)
+		delay_ms *= 1 + set->check_skips;
 	path->probe_due_ms = now_ms + delay_ms;
 }
 

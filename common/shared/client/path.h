@@ -104,6 +104,7 @@ struct ash_paths {
 	struct ash_path path[ASH_PATHS_MAX];
 	uint32_t count; /* slots in use; they need not be contiguous */
 	uint32_t serial;
+	uint32_t check_skips; /* periodic checks to omit after each one, while a peer is idle */
 	uint64_t next_suspect_ms;
 };
 

@@ -304,6 +304,8 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
 	ask_clients(s, reply->heartbeat->count_clients);
+	if (reply->heartbeat->count_clients)
+		idle_survey(s);
 	if (reply->heartbeat->list_nodes)
 		list_soon(s);
 	if (!reply->heartbeat->registered && s->registered) {

@@ -143,6 +143,7 @@ static void ask_answered(struct sds_preq *preq, struct ash_msg *reply)
 		return;
 	peer->heard_ns = sds_now(s);
 	peer->way_ns = peer->heard_ns - preq->sent_ns;
+	peer->owed_ns = 0;
 	version = reply->h.place_version;
 	/* With the granter's newer rows here the grant counts at once. The next one needs its own:
 	 * the granter may hear of rows in another order than we do. */
@@ -175,10 +176,18 @@ void lease_version_moved(struct sds *s)
 	s->lease_moved = true;
 }
 
+static void send_ask(struct sds_peer *p, uint64_t now)
+{
+	if (!p->owed_ns)
+		p->owed_ns = now;
+	p->asked_ns = now;
+	preq_send(&p->ctl, &p->ask);
+}
+
 /* Unless it was asked less than @age_ms ago. */
 static void ask(struct sds_peer *p, uint64_t now, uint64_t age_ms)
 {
-	if (!p->shared || now < p->asked_ns + age_ms * MS)
+	if (!p->shared || p->dormant || now < p->asked_ns + age_ms * MS)
 		return;
 	if (p->ask.state != PREQ_IDLE) {
 		/* A connection that brings no answer is no use; a new one may be. */
@@ -190,12 +199,12 @@ static void ask(struct sds_peer *p, uint64_t now, uint64_t age_ms)
 	}
 	if (p->ask.in_transport)
 		return;
-	p->asked_ns = now;
-	preq_send(&p->ctl, &p->ask);
+	send_ask(p, now);
 }
 
 void lease_want(struct sds_peer *peer, uint64_t since)
 {
+	idle_wake(peer, sds_now(peer->s));
 	if (since > peer->confirm_ns)
 		peer->confirm_ns = since;
 	peer->s->confirm_due = true;
@@ -215,8 +224,7 @@ void lease_turn(struct sds *s)
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
 		if (!is_awaited(p) || p->ask.sent_ns > p->confirm_ns || preq_out(&p->ask))
 			continue;
-		p->asked_ns = sds_now(s);
-		preq_send(&p->ctl, &p->ask);
+		send_ask(p, sds_now(s));
 	}
 }
 
@@ -243,16 +251,20 @@ void lease_tick(struct sds *s, uint64_t now)
 
 	if (s->stopping || !ash_map_lease_ms(s->map))
 		return;
-	for (struct sds_peer *p = s->peers; p; p = p->next)
-		ask(p, now, is_awaited(p) ? 0 : age_ms);
+	idle_tick(s, now, rest_ms * MS);
+	for (struct sds_peer *p = s->peers; p; p = p->next) {
+		ask(p, now, is_awaited(p) || p->probe ? 0 : age_ms);
+		p->probe = false;
+	}
 }
 
 uint64_t lease_due(const struct sds *s)
 {
-	uint64_t at = ASH_TIME_NEVER, rest_ns = every_ms(s, LEASE_REST_MS) * MS;
+	uint64_t at = s->network->next_probe_ns ? s->network->next_probe_ns : ASH_TIME_NEVER;
+	uint64_t rest_ns = every_ms(s, LEASE_REST_MS) * MS;
 
 	for (const struct sds_peer *p = s->peers; p; p = p->next)
-		if (p->shared && p->asked_ns + rest_ns < at)
+		if (p->shared && !p->dormant && p->asked_ns + rest_ns < at)
 			at = p->asked_ns + rest_ns;
 	return at;
 }
@@ -325,7 +337,7 @@ void lease_on_ask(struct sds_session *ses, struct ash_msg *msg)
 	if (asked.duration_ms)
 		lease_book(&peer->lease, peer->sds, ses->sender->session, sds_now(s),
 			   duration_ns(s));
-	if (s->resting) /* both are awake now */
+	if (s->resting && !s->network->next_probe_ns) /* both are awake now */
 		ask(peer, sds_now(s), every_ms(s, LEASE_REST_MS) / 2);
 	if (!buf) {
 		session_grant(ses, &msg->h, &asked);

@@ -94,6 +94,13 @@ struct sds_peer {
 	struct sds_preq ask;
 	struct ash_wire_lease ask_wire;
 	uint64_t asked_ns, ask_id;
+	/* idle.c */
+	uint64_t owed_ns; /* of the oldest lease request without a reply; 0 = none */
+	uint64_t used_ns; /* by I/O */
+	bool read;	  /* a read has needed its lease since the last tick */
+	bool idle, missed;
+	bool dormant;	     /* is not asked, and so does not count as silent */
+	bool probe;	     /* its turn has come: ask it in this tick */
 	uint64_t confirm_ns; /* a lease is wanted that is asked for after this: the newest read */
 	struct sds_preq rows;
 	uint64_t rows_ns;
@@ -219,6 +226,13 @@ static inline bool preq_out(const struct sds_preq *preq)
 /* The peer has answered what we sent it for replication or resync. */
 void flush_answer(struct sds_peer *peer, const struct ash_hdr *request);
 void link_close(struct sds_link *link);
+
+/* idle.c */
+/* Decides which peers are dormant. @period_ns: between two rounds of probes. */
+void idle_tick(struct sds *s, uint64_t now, uint64_t period_ns);
+void idle_wake(struct sds_peer *peer, uint64_t now);
+/* Keeps all peers awake for some seconds. */
+void idle_survey(struct sds *s);
 
 /* lease.c */
 void lease_tick(struct sds *s, uint64_t now);

@@ -25,6 +25,10 @@ struct sds_network {
 	unsigned listeners;
 	uint64_t version; /* of this SDS in the map, when the listeners were updated */
 	uint64_t next_listen_ns, next_survey_ns, next_report_ns, reported_ns;
+	/* idle.c */
+	uint64_t next_probe_ns; /* 0 unless peers are dormant */
+	uint64_t survey_end_ns;
+	unsigned shared_peers;
 	bool report_due;
 	struct network_test *test; /* NULL unless one is running */
 	struct sds_auth auth;

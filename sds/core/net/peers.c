@@ -428,7 +428,8 @@ bool peer_silent(const struct sds_peer *peer, uint64_t now)
 	bool rdma = link->state == LINK_UP && link->conn->transport == ASH_TRANSPORT_RDMA;
 	uint64_t limit_ms = SILENT_MS + (rdma ? RDMA_RESEND_MS : 0);
 
-	return peer->mtu_blocked_ns || now >= peer->heard_ns + peer->way_ns + limit_ms * MS;
+	return peer->mtu_blocked_ns || ((!peer->dormant || peer->missed) &&
+					now >= peer->heard_ns + peer->way_ns + limit_ms * MS);
 }
 
 static void link_reset_backoff(struct sds_link *link)

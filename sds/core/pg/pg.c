@@ -151,13 +151,16 @@ bool pg_leased(const struct sds_pg *pg, uint64_t now)
 
 void pg_confirm(const struct sds_pg *pg, uint64_t since)
 {
-	for (unsigned i = 0; needs_new_leases(pg->s) && i < pg->row.replicas; i++) {
+	for (unsigned i = 0; i < pg->row.replicas; i++) {
 		struct sds_peer *peer;
 
 		if (i == pg->me || !pg_needs(pg, i))
 			continue;
 		peer = peer_of_replica(pg->s, &pg->row.replica[i]);
-		if (peer)
+		if (!peer)
+			continue;
+		peer->read = true;
+		if (peer->dormant || needs_new_leases(pg->s))
 			lease_want(peer, since);
 	}
 }

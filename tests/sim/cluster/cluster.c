@@ -148,6 +148,7 @@ void sim_sds_start(struct sim_sds *s)
 	sim_draw_bytes(w, cfg.session, 16);
 	cfg.paths_used = draw_paths(w, 150);
 	cfg.equal_ms = equal_ms[sim_below(w, 4)];
+	cfg.idle_probes = cfg.session[0] % 2; /* so that peers become dormant in a small cluster */
 	cfg.endpoint = sim_endpoint(&s->host);
 	memcpy(id.uuid, s->uuid, 16);
 	memcpy(id.session, cfg.session, 16);

@@ -50,6 +50,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 "replication to another cluster, fast listing of changes", ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_LAYOUT, "layout", "PG growth and volume migration", ASH_GATE_MDM | ASH_GATE_SDS,
 	 ASH_GATE_SDC},
+	{ASH_GATE_DIRTY_REGIONS, "dirty-regions",
+	 "resync of 32 KiB regions instead of whole chunks", ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 

@@ -53,6 +53,8 @@
 	X(AL_COVER, "every change of valid blocks is covered by an activity-log entry")            \
 	X(AL_RECOVER_U, "recovery marks every hot chunk unsettled")                                \
 	X(EVICT_U, "eviction from the activity log journals the unsettled mark")                   \
+	X(REGION_COVER, "a further region of a hot chunk is journalled before it changes")         \
+	X(REGION_SINCE, "a rebuilt replica compares stamped chunks whole")                         \
 	X(RESYNC_UNION, "the resync set has the returner's unsettled chunks too")                  \
 	X(RESYNC_HOT, "the resync set has the survivor's unsettled chunks")                        \
 	X(STAMP, "changes while a copy is away are stamped")                                       \

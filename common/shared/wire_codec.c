@@ -199,6 +199,8 @@ int64_t ash_hdr_payload(const struct ash_hdr *h, uint32_t *ret_crcs, uint32_t *r
 	}
 	if (!reply && op_has_range(h->op))
 		return range_fits_op(h) ? 0 : -EINVAL;
+	if (!reply && h->op == ASH_OP_SETTLE)
+		return 0; /* length: the regions that were not compared */
 	if (!reply && !request_has_aux(h->op) && !is_probe(h))
 		return h->length == 0 ? 0 : -EINVAL;
 	if (h->length > ASH_AUX_MAX_BYTES)
@@ -356,6 +358,7 @@ void ash_inv_encode(const struct ash_inv *e, struct ash_wire_inv *out)
 	out->chunk = ash_put64(e->chunk);
 	out->stamp = ash_put64(e->stamp);
 	out->flags = ash_put32(e->flags);
+	out->clean = ash_put32(e->clean);
 }
 
 int ash_inv_decode(const struct ash_wire_inv *in, struct ash_inv *ret_e)
@@ -363,14 +366,15 @@ int ash_inv_decode(const struct ash_wire_inv *in, struct ash_inv *ret_e)
 	struct ash_wire_inv w;
 
 	memcpy(&w, in, sizeof(w));
-	if (ash_get32(w.reserved) != 0 ||
+	if ((ash_get32(w.clean) && !(ash_get32(w.flags) & ASH_INV_UNSETTLED)) ||
 	    (ash_get32(w.flags) & ~(ASH_INV_UNSETTLED | ASH_INV_SUSPECT)) ||
 	    ash_get64(w.node) == 0 || ash_get64(w.chunk) >= ASH_NODE_MAX_BYTES / ASH_CHUNK_BYTES)
 		return -EBADMSG;
 	*ret_e = (struct ash_inv){.node = ash_get64(w.node),
 				  .chunk = ash_get64(w.chunk),
 				  .stamp = ash_get64(w.stamp),
-				  .flags = ash_get32(w.flags)};
+				  .flags = ash_get32(w.flags),
+				  .clean = ash_get32(w.clean)};
 	return 0;
 }
 

@@ -57,6 +57,7 @@ struct ash_lease {
 struct ash_inv {
 	uint64_t node, chunk, stamp;
 	uint32_t flags; /* ASH_INV_* */
+	uint32_t clean;
 };
 
 /* One block of a HASH answer. */
@@ -126,7 +127,7 @@ void ash_lease_encode(const struct ash_lease *l, struct ash_wire_lease *out);
 int ash_lease_decode(const void *in, size_t bytes, struct ash_lease *ret_l);
 
 void ash_inv_encode(const struct ash_inv *e, struct ash_wire_inv *out);
-/* Return: 0; -EBADMSG reserved bytes, unknown flags, a node 0 or a chunk no node can have. */
+/* Return: 0; -EBADMSG misplaced regions, unknown flags, a node 0 or a chunk no node can have. */
 int ash_inv_decode(const struct ash_wire_inv *in, struct ash_inv *ret_e);
 
 void ash_blockhash_encode(const struct ash_blockhash *b, struct ash_wire_blockhash *out);

@@ -240,7 +240,7 @@ struct ash_wire_inv {
 	ash_le64 chunk;
 	ash_le64 stamp;
 	ash_le32 flags; /* ASH_INV_* */
-	ash_le32 reserved;
+	ash_le32 clean; /* with ASH_INV_UNSETTLED: the regions that do not differ */
 };
 #define ASH_INV_UNSETTLED 1u /* may differ from a peer (U mark or hot) */
 #define ASH_INV_SUSPECT 2u   /* may be damaged: its disk refused a write of the group */

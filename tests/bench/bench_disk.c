@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* What the store costs on a full device of real size; tests/unit/sds/diskmodel.h has the model. */
+#include <limits.h>
 #include <stdio.h>
 
 #include "common/base/size.h"
@@ -46,6 +47,17 @@ static double seconds_since(const struct diskmodel *m, uint64_t begin)
 	return (double)(m->world.now_ns - begin) / DISKMODEL_SECOND;
 }
 
+static uint64_t mib_to_compare(struct sds_store *store)
+{
+	struct sds_chunk_info info;
+	uint64_t cursor = 0, regions = 0;
+	unsigned look = UINT_MAX;
+
+	while (sds_store_next_unsettled(store, &cursor, &look, &info))
+		regions += (uint64_t)__builtin_popcount(~info.clean);
+	return regions / ASH_CHUNK_REGIONS;
+}
+
 static void report_crash(struct diskmodel *m, const char *when, struct sds_cache *cache)
 {
 	uint64_t begin = m->world.now_ns;
@@ -53,7 +65,7 @@ static void report_crash(struct diskmodel *m, const char *when, struct sds_cache
 	diskmodel_crash(m);
 	diskmodel_open(m, cache);
 	printf("crash %s: open in %.1f s, %llu MiB to compare\n", when, seconds_since(m, begin),
-	       (unsigned long long)m->store->stats.unsettled);
+	       (unsigned long long)mib_to_compare(m->store));
 }
 
 static void measure(struct diskmodel *m, const struct options *o, struct sds_cache *cache)

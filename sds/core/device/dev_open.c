@@ -101,7 +101,7 @@ static void opened(void *arg, int result, struct sds_store *store)
 	}
 	dev->label = *sds_store_label(store);
 	sds_store_stats(store, &stats);
-	dev->newest_stamp = stats.newest_stamp;
+	dev->newest_stamp = dev->settled_stamp = stats.newest_stamp;
 	dev->id = dev->label.device;
 	dev->state = DEV_OPEN;
 	dev->adding = false;

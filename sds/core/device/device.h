@@ -64,7 +64,8 @@ struct sds_dev {
 	struct sds_label label;
 	uint64_t prev_incarnation; /* what the label said before this opening */
 	uint8_t prev_nonce[16];
-	uint64_t newest_stamp; /* of its chunks, when it was opened */
+	uint64_t newest_stamp;	/* of its chunks, when it was opened */
+	uint64_t settled_stamp; /* at least that of every chunk that a resync has settled here */
 	char path[256];
 	uint64_t serve_ns;	   /* not before: leases that an earlier opening may have granted */
 	uint32_t ops;		   /* store operations of ours in flight */

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/base/bitmap.h"
 #include "common/base/gate.h"
 #include "sds/core/op/op.h"
 
@@ -121,6 +122,29 @@ uint64_t chain_source(const struct sds_op *op, uint16_t first, uint16_t *blocks)
 	}
 	*blocks = (uint16_t)span.blocks;
 	return l ? l->id : 0;
+}
+
+bool chain_sources(struct sds_op *op)
+{
+	uint64_t left[ASH_CHUNK_BLOCKS / 64] = {0}, present[ASH_CHUNK_BLOCKS / 64];
+	const struct ash_map_layer *l = op_top(op);
+
+	ash_bits_assign(left, op->first, op->blocks, true);
+	for (; l; l = l->parent) {
+		if (!l->parent_id)
+			memset(present, 0xff, sizeof(present));
+		else if (!sds_store_present(op->dev->store, l->id, op->chunk, present))
+			continue;
+		for (unsigned w = 0; w < ASH_CHUNK_BLOCKS / 64; w++) {
+			for (uint64_t bits = present[w] & left[w]; bits; bits &= bits - 1)
+				op->sources[w * 64 + (unsigned)__builtin_ctzll(bits) - op->first] =
+					l->id;
+			left[w] &= ~present[w];
+		}
+		if (!l->parent_id)
+			return true;
+	}
+	return false;
 }
 
 /* ------------------------------------------------------------ changes */

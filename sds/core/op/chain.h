@@ -47,6 +47,8 @@ void chain_choose_target(struct sds_op *op);
 bool chain_needs_zero_marks(const struct sds_op *op, unsigned first, unsigned blocks);
 /* The layer that supplies block @first. Shortens *@blocks to what it supplies. 0: deleted. */
 uint64_t chain_source(const struct sds_op *op, uint16_t first, uint16_t *blocks);
+/* Fills op->sources with the layer of each block of the operation. Return: false if deleted. */
+bool chain_sources(struct sds_op *op);
 /* Fills op->state with the reply to STATUS or DIFF. Return: enum ash_status. */
 uint16_t chain_status(struct sds_op *op);
 /* Visits the layers in which LIST must look, while @visit agrees. Return: enum ash_status. */

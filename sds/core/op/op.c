@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/gate.h"
 #include "sds/core/op/op.h"
 #include "sds/core/op/throttle.h"
 
@@ -375,6 +376,8 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	op->sop = (struct sds_store_op){
 		.kind = (uint8_t)kind,
 		.fua = (op->h.flags & ASH_F_FUA) && kind != SDS_STORE_READ,
+		.regions = kind != SDS_STORE_READ &&
+			   (ash_map_features(op->s->map) & ASH_GATE_DIRTY_REGIONS),
 		.node = op_layer(op),
 		.chunk = op->chunk,
 		.first_block = first,
@@ -384,10 +387,12 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 		.data = data,
 		.crc = crc,
 		.state = kind == SDS_STORE_READ ? op->state : NULL,
+		.sources = op->gathers ? op->sources : NULL,
 		.buf_index = registered(op, data),
 		.done = store_done,
 		.owner = op,
 	};
+	op->gathers = false;
 	/* Also changes of applications, on a copy that is being built. */
 	op->sop.all = op->all || (op->of_peer && (op->h.flags & (ASH_F_BUILD | ASH_F_MERGE)));
 	if (op->h.op == ASH_OP_XFER && op->of_peer) {

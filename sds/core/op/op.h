@@ -140,6 +140,7 @@ struct sds_op {
 	uint64_t chunk;
 	uint16_t first, blocks;
 	bool layered; /* reads resolve a chain */
+	bool gathers; /* the read being submitted uses @sources */
 	bool exclusive;
 	bool fenced; /* has passed the fence in this very call, and not waited since */
 	void (*begin)(struct sds_op *op); /* with its range lock, past the fence */
@@ -170,6 +171,7 @@ struct sds_op {
 	struct ash_wire_row row;
 	uint32_t crcs[ASH_PIECES_MAX];
 	uint8_t state[ASH_CHUNK_BLOCKS];
+	uint64_t sources[ASH_CHUNK_BLOCKS]; /* of a gathered read: the layer of each block */
 };
 
 static inline uint64_t op_layer(const struct sds_op *op)

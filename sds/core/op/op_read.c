@@ -411,10 +411,34 @@ static void lock_again(struct sds_op *op)
 	op_lock(op, false);
 }
 
+static void read_in_order(struct sds_op *op)
+{
+	op_read_chain(op, op->first, op->blocks, op->buf->base, op->crcs, read_done);
+}
+
+/* Only a read piece by piece can tell which block is at fault, and repair it. */
+static void gathered(struct sds_op *op, int status)
+{
+	uint16_t one = 1;
+
+	if (status == -ENODEV)
+		read_done(op, status);
+	else if (status || op->sop.unknown)
+		read_in_order(op);
+	else /* the layers of a deleted volume may have been dropped meanwhile */
+		read_done(op, op_leads(op) && chain_source(op, op->first, &one) ? 0 : -ESTALE);
+}
+
 static void read_begin(struct sds_op *op)
 {
 	note_begin(op);
-	op_read_chain(op, op->first, op->blocks, op->buf->base, op->crcs, read_done);
+	op->gathers = op->layered && op->blocks > 1 && op->range.shared && op_leads(op) &&
+		      chain_sources(op);
+	if (op->gathers)
+		op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs,
+			 gathered);
+	else
+		read_in_order(op);
 }
 
 void op_read(struct sds_op *op)

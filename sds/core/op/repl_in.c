@@ -9,6 +9,7 @@
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/op/op.h"
+#include "sds/core/store/regions.h"
 
 static uint16_t status_of(int err)
 {
@@ -217,7 +218,12 @@ static void stamped(struct sds_op *op, int err)
 /* The chunk is equal on both sides: takes over the survivor's stamp, and the U mark goes. */
 static void settle_begin(struct sds_op *op)
 {
-	sds_store_confirm(op->dev->store, op->h.node, op->chunk, 0, ASH_CHUNK_BLOCKS);
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b += ASH_REGION_BLOCKS)
+		if (!ash_regions_have(op->h.length, b))
+			sds_store_confirm(op->dev->store, op->h.node, op->chunk, b,
+					  ASH_REGION_BLOCKS);
+	if (op->h.mark > op->dev->settled_stamp)
+		op->dev->settled_stamp = op->h.mark;
 	if (sds_store_lookup(op->dev->store, op->h.node, op->chunk, &op->stamp))
 		op_stamp(op, op->h.mark, stamped);
 	else

@@ -55,6 +55,7 @@ struct sds_lane {
 	bool paced; /* counts as under way on the device, for @why */
 	enum sds_pace_why why;
 	uint16_t at, end;   /* blocks of the chunk that are left */
+	uint32_t clean;	    /* its regions that are not compared */
 	bool lacking;	    /* the target did not list the chunk: perhaps nothing to compare */
 	bool suspect;	    /* only what the target cannot read is sent */
 	bool no_extent;	    /* the chunk has only zero marks here */

@@ -149,8 +149,13 @@ static void list_mine(struct sds_sync *y)
 	struct sds_chunk_info info;
 	unsigned look = SYNC_LOOKS;
 
-	while (sync_next(y->pg, y->pg->dev->store, &y->pos, &look, &info))
+	while (sync_next(y->pg, y->pg->dev->store, &y->pos, &look, &info)) {
+		/* The chunk may have been settled here since a change that the target missed. */
+		if (info.stamp >= y->left_gen && y->pg->dev->settled_stamp >= y->left_gen &&
+		    ASH_RULE(REGION_SINCE))
+			info.clean = 0;
 		sync_list_add(&y->mine, &info);
+	}
 	if (y->pos.volume)
 		return; /* the rest in another turn */
 	y->stage = SYNC_THEIRS;
@@ -173,6 +178,7 @@ static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
 		info = (struct sds_chunk_info){.node = e.node,
 					       .chunk = e.chunk,
 					       .stamp = e.stamp,
+					       .clean = e.clean,
 					       .unsettled = e.flags & ASH_INV_UNSETTLED,
 					       .suspect = e.flags & ASH_INV_SUSPECT};
 		sync_list_add(&y->theirs, &info);

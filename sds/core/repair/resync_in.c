@@ -75,6 +75,7 @@ static uint32_t list_page(struct sds_pg *pg, bool suspect, uint8_t *out)
 		struct ash_inv e = {.node = info.node,
 				    .chunk = info.chunk,
 				    .stamp = info.stamp,
+				    .clean = info.clean,
 				    .flags = (info.unsettled ? ASH_INV_UNSETTLED : 0) |
 					     (suspect ? ASH_INV_SUSPECT : 0)};
 

@@ -14,6 +14,7 @@
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/repair/repair.h"
+#include "sds/core/store/regions.h"
 
 #define SAVES_MAX 3 /* how often a block is asked for that the target has read before */
 
@@ -508,6 +509,26 @@ static bool still_ours(const struct sds_lane *l)
 	return pg_of(l->y->s, l->work->h.node, l->work->chunk) == l->y->pg;
 }
 
+/* The first block from @block on whose region is, or is not, @clean. */
+static uint16_t next_region(const struct sds_lane *l, uint16_t block, bool clean)
+{
+	while (block < ASH_CHUNK_BLOCKS && ash_regions_have(l->clean, block) != clean)
+		block += ASH_REGION_BLOCKS;
+	return block;
+}
+
+/* Narrows the piece to the next dirty regions, within one step. */
+static void take_regions(struct sds_lane *l)
+{
+	uint16_t step_end;
+
+	l->at = next_region(l, l->at, false);
+	l->end = next_region(l, l->at, true);
+	step_end = (uint16_t)((l->at / SYNC_STEP_BLOCKS + 1) * SYNC_STEP_BLOCKS);
+	if (l->end > step_end)
+		l->end = step_end;
+}
+
 /* The next piece of the session's set; false: all are taken. */
 static bool take_piece(struct sds_lane *l)
 {
@@ -522,14 +543,15 @@ static bool take_piece(struct sds_lane *l)
 			continue;
 		l->lacking = e->lacking;
 		l->suspect = e->suspect;
+		l->clean = e->clean == ASH_REGIONS_ALL ? 0 : e->clean;
 		l->mended = l->carried = false;
 		l->saves = 0;
 		l->at = y->block;
 		l->end = ASH_CHUNK_BLOCKS;
 		if (y->stage == SYNC_CHUNKS && look_up(l))
-			l->end = (uint16_t)(l->at + SYNC_STEP_BLOCKS);
+			take_regions(l);
 		l->step = SYNC_STEP_BLOCKS;
-		y->block = l->end;
+		y->block = next_region(l, l->end, false);
 		if (y->block == ASH_CHUNK_BLOCKS) {
 			y->at++;
 			y->block = 0;
@@ -625,6 +647,7 @@ static void prepare(struct sds_preq *preq)
 		}
 		break;
 	default:
+		m->h.length = l->request == ASH_OP_SETTLE ? l->clean : 0;
 		m->h.mark = l->stamp;
 		break;
 	}

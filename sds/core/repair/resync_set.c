@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "sds/core/repair/repair.h"
+#include "sds/core/store/regions.h"
 
 void sync_list_add(struct sync_list *list, const struct sds_chunk_info *info)
 {
@@ -41,11 +42,23 @@ static void sort(struct sync_list *list)
 }
 
 static void want(struct sync_list *set, const struct sds_chunk_info *info, bool lacking,
-		 bool suspect)
+		 bool suspect, uint32_t clean)
 {
 	sync_list_add(set, info);
 	set->entry[set->count - 1].lacking = lacking;
 	set->entry[set->count - 1].suspect = suspect;
+	set->entry[set->count - 1].clean = clean;
+}
+
+/* The regions that neither side has changed. A stamp alone does not say which. */
+static uint32_t clean_of(const struct sds_chunk_info *a, const struct sds_chunk_info *b,
+			 uint64_t left_gen)
+{
+	uint32_t clean = b->suspect ? 0 : ASH_REGIONS_ALL;
+
+	if (a->unsettled || a->stamp >= left_gen)
+		clean &= a->clean;
+	return b->unsettled ? clean & b->clean : clean;
 }
 
 /*
@@ -70,7 +83,7 @@ uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t lef
 		bool marked;
 
 		if (o) {
-			want(set, o < 0 ? a : b, o < 0, false);
+			want(set, o < 0 ? a : b, o < 0, false, 0);
 			m += o < 0;
 			t += o > 0;
 			continue;
@@ -78,9 +91,9 @@ uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t lef
 		marked = (a->unsettled && ASH_RULE(RESYNC_HOT)) ||
 			 (b->unsettled && ASH_RULE(RESYNC_UNION));
 		if (a->stamp >= left_gen || marked)
-			want(set, a, false, false);
+			want(set, a, false, false, clean_of(a, b, left_gen));
 		else if (b->suspect)
-			want(&suspects, a, false, true);
+			want(&suspects, a, false, true, 0);
 		m++;
 		t++;
 	}

@@ -129,6 +129,7 @@ struct sds_slot *sds_al_get(struct sds_store *s, uint32_t ext, bool *ret_open)
 			al->evicting--;
 		if (slot->state == SDS_SLOT_GONE) {
 			ash_list_remove(&slot->wait.link);
+			slot->regions = slot->records = 0;
 			*ret_open = true;
 		}
 	}
@@ -228,6 +229,9 @@ static void leave_record(struct sds_store *s, struct sds_slot *slot)
 	struct sds_ext *ext = &s->ext[slot->ext];
 	uint64_t seq;
 
+	/* The durable page is trusted now; the next crash need not add to this one's losses. */
+	if (slot->page_written && ext->e.distrust <= s->label.label.incarnation)
+		ext->e.distrust = ext->e.intact = 0;
 	if (ASH_RULE(EVICT_U) && ext->changed && !(ext->e.flags & SDS_EXT_UNSETTLED)) {
 		ext->e.flags |= SDS_EXT_UNSETTLED;
 		s->stats.unsettled++;
@@ -256,6 +260,7 @@ void sds_al_page_written(struct sds_store *s, uint32_t ext, bool dirty)
 		return;
 	slot = &s->al.slots[s->ext[ext].slot];
 	slot->flush_ticket = sds_flush_ticket(s);
+	slot->page_written = true;
 	if (slot->state == SDS_SLOT_PAGE) {
 		if (dirty)
 			sds_page_write(s, sds_page_of(s, ext));

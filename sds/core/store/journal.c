@@ -94,6 +94,11 @@ static uint8_t *append_at(struct sds_store *s, size_t bytes)
 	return at;
 }
 
+static uint32_t uncovered(const struct sds_store *s, uint32_t ext)
+{
+	return s->ext[ext].slot == SDS_NONE ? 0 : ~s->al.slots[s->ext[ext].slot].regions;
+}
+
 uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, unsigned first,
 			   unsigned count, const uint32_t *crc, const struct sds_entry *before)
 {
@@ -105,6 +110,8 @@ uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, un
 	if (e->birth == 0)
 		e->birth = e->seq;
 	sds_jrec_put_entry(at, flags, sds_jrec_number(s, ext), first, count, e, crc, before);
+	if (flags & SDS_JF_OPEN)
+		sds_jrec_set_uncovered(at, uncovered(s, ext));
 	if (flags & SDS_JF_FIRST)
 		s->j.fw_last++;
 	sds_table_dirty(s, ext);
@@ -124,6 +131,7 @@ uint64_t sds_journal_hot(struct sds_store *s, uint32_t ext)
 	uint8_t *at = append_at(s, SDS_JREC_HOT_BYTES);
 
 	sds_jrec_put_hot(at, ext, s->ext[ext].e.node, s->ext[ext].e.chunk);
+	sds_jrec_set_uncovered(at, uncovered(s, ext));
 	return s->j.next_seq;
 }
 

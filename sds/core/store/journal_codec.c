@@ -28,14 +28,15 @@ struct disk_jrec {
 struct disk_jrec_entry {
 	struct disk_jrec r;
 	ash_le16 first, count;
-	uint8_t reserved[4];
+	ash_le32 uncovered;
 	uint8_t entry[SDS_ENTRY_BYTES];
 };
 _Static_assert(sizeof(struct disk_jrec_entry) == 144, "entry record size is format");
 
 struct disk_jrec_hot {
 	struct disk_jrec r;
-	ash_le64 node, chunk;
+	ash_le64 node;
+	ash_le32 chunk, uncovered;
 };
 _Static_assert(sizeof(struct disk_jrec_hot) == SDS_JREC_HOT_BYTES, "hot record size is format");
 
@@ -72,11 +73,20 @@ size_t sds_jrec_put_hot(uint8_t *at, uint32_t ext, uint64_t node, uint64_t chunk
 	struct disk_jrec_hot d = {
 		.r = {.type = SDS_JREC_HOT, .bytes = ash_put16(sizeof(d)), .ext = ash_put32(ext)},
 		.node = ash_put64(node),
-		.chunk = ash_put64(chunk),
+		.chunk = ash_put32((uint32_t)chunk),
 	};
 
 	memcpy(at, &d, sizeof(d));
 	return sizeof(d);
+}
+
+void sds_jrec_set_uncovered(uint8_t *at, uint32_t regions)
+{
+	ash_le32 value = ash_put32(regions);
+
+	at += *at == SDS_JREC_HOT ? offsetof(struct disk_jrec_hot, uncovered)
+				  : offsetof(struct disk_jrec_entry, uncovered);
+	memcpy(at, &value, sizeof(value));
 }
 
 void sds_jblock_encode(const struct sds_jhdr *hdr, uint8_t block[ASH_BLOCK_BYTES])
@@ -122,7 +132,8 @@ static size_t record_decode(const uint8_t *at, size_t room, struct sds_jrec *ret
 		memcpy(&d, at, sizeof(d));
 		memset(&ret_rec->entry, 0, sizeof(ret_rec->entry));
 		ret_rec->entry.node = ash_get64(d.node);
-		ret_rec->entry.chunk = ash_get64(d.chunk);
+		ret_rec->entry.chunk = ash_get32(d.chunk);
+		ret_rec->uncovered = ash_get32(d.uncovered);
 		ret_rec->first = ret_rec->count = 0;
 		ret_rec->list = NULL;
 		return bytes;
@@ -133,6 +144,7 @@ static size_t record_decode(const uint8_t *at, size_t room, struct sds_jrec *ret
 		memcpy(&d, at, sizeof(d));
 		ret_rec->first = ash_get16(d.first);
 		ret_rec->count = ash_get16(d.count);
+		ret_rec->uncovered = ash_get32(d.uncovered);
 		ret_rec->list = at + sizeof(d);
 		if (ret_rec->first > ASH_CHUNK_BLOCKS ||
 		    ret_rec->count > ASH_CHUNK_BLOCKS - ret_rec->first ||

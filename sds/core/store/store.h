@@ -160,12 +160,15 @@ enum sds_store_kind {
  * @crc:    READ: filled, one per block (that of zeros for blocks not DATA). WRITE: given; the store
  *          trusts them (the caller has verified).
  * @state:  READ: filled, enum ash_block_state per block. May be NULL.
+ * @sources: READ: NULL, or the node of each block, instead of @node. Then @state, @unverified and
+ *          @bad_block are not filled, and an error may concern a block that is not returned.
  * @unknown: READ: set if any block's checksum was unknown and therefore taken from the data.
  * @unverified: READ: those blocks, bit 0 = @first_block. They stay so until sds_store_confirm().
  * @fua:    durable (on write-back disks: flushed) before done.
  * @rebuild: WRITE, ZERO, BAD: may not use space that pending frees would give; uses the reserve of
  *          the journal, and implies @all.
  * @all:    may take extents that are kept (sds_store_keep).
+ * @regions: only the regions that it changes become dirty, not the whole chunk.
  * @done:   status 0;
  *          -ENOSPC no extent left (nothing was changed);
  *          -EBADMSG READ: a checksum did not match; @bad_block says the first; data and other
@@ -180,6 +183,7 @@ struct sds_store_op {
 	bool rebuild;
 	bool all;
 	bool stamp_exact;
+	bool regions;
 	bool unknown;
 	bool existed;	 /* out: the chunk had an extent before this operation */
 	bool first_only; /* out: WRITE/ZERO: all blocks were INHERIT before */
@@ -192,6 +196,7 @@ struct sds_store_op {
 	uint8_t *data;
 	uint32_t *crc;
 	uint8_t *state;
+	const uint64_t *sources;
 	int32_t buf_index; /* registered buffer of @data or -1 */
 	void (*done)(struct sds_store_op *op, int status);
 	void *owner;
@@ -234,6 +239,7 @@ uint64_t sds_store_skip(const struct sds_store *store, uint64_t node, uint64_t c
 /* One chunk as the resync sees it. */
 struct sds_chunk_info {
 	uint64_t node, chunk, stamp;
+	uint32_t clean; /* of an unsettled chunk: the regions that do not differ */
 	bool unsettled; /* may differ from a peer: U mark, or hot in the activity log */
 	bool no_extent; /* has only zero marks, in a mark table */
 	/* In inventories and what sync_set() makes of them only. */
@@ -256,6 +262,9 @@ bool sds_store_lookup(const struct sds_store *store, uint64_t node, uint64_t chu
 /* Fills in @count enum ash_block_state values from memory. Return: the chunk is here. */
 bool sds_store_states(const struct sds_store *store, uint64_t node, uint64_t chunk, unsigned first,
 		      unsigned count, uint8_t *ret_states);
+/* The bitmap of the blocks that are not inherited. Return: false if the chunk is not here. */
+bool sds_store_present(const struct sds_store *store, uint64_t node, uint64_t chunk,
+		       uint64_t ret_blocks[ASH_CHUNK_BLOCKS / 64]);
 
 /**
  * sds_store_stamp() - journal stamp := gen for a list of chunks in one batch (sole survivor

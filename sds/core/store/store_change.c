@@ -279,6 +279,7 @@ static void set_unsettled(struct sds_store *s, uint32_t ext)
 {
 	s->stats.unsettled += !(s->ext[ext].e.flags & SDS_EXT_UNSETTLED);
 	s->ext[ext].e.flags |= SDS_EXT_UNSETTLED;
+	s->ext[ext].e.clean = 0;
 	s->ext[ext].changed = s->mark;
 	ash_bit_set(s->unsettled, ext / SDS_ENTRIES_PER_BLOCK);
 }
@@ -355,7 +356,8 @@ static bool plan(struct sds_store *s, struct sds_store_op *op, struct plan *p)
 	} else {
 		plan_blocks(s, op, p);
 		p->open = s->ext[p->ext].slot == SDS_NONE ||
-			  s->al.slots[s->ext[p->ext].slot].state == SDS_SLOT_GONE;
+			  s->al.slots[s->ext[p->ext].slot].state == SDS_SLOT_GONE ||
+			  !sds_regions_covered(&s->al.slots[s->ext[p->ext].slot], op);
 		p->stamp = stamp_wanted(&s->ext[p->ext].e, op);
 	}
 	op->first_only = p->all_inherit;
@@ -377,10 +379,16 @@ static void hold(struct sds_store *s, struct sds_store_op *op, const struct plan
 	x->ext = fresh ? sds_space_take(s, op) : p->ext;
 	use_reservation(s, op);
 	s->ext[x->ext].io++;
+	if (!fresh) /* a peer may still have a former extent of the chunk: no region is clean */
+		sds_regions_change(s, x->ext, op);
 	s->ext[x->ext].changed = s->mark;
 	x->slot = sds_al_get(s, x->ext, &open);
-	if (open)
+	if (open || !sds_regions_covered(x->slot, op)) {
+		sds_regions_cover(s, x->slot, op);
 		x->slot->open_seq = 0;
+	}
+	if (fresh)
+		x->slot->regions = ASH_REGIONS_ALL;
 	if (fresh || p->valid)
 		sds_al_set_streaming(s, x->slot, fresh);
 	if (op->kind == SDS_STORE_WRITE)

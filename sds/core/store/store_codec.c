@@ -10,8 +10,7 @@
 
 struct disk_entry {
 	ash_le64 node, chunk, stamp, seq, birth, distrust;
-	ash_le32 flags;
-	uint8_t reserved[8];
+	ash_le32 flags, clean, intact;
 	ash_le32 crc; /* of the 128 bytes with crc = 0 */
 	ash_le64 lo[SDS_BITMAP_WORDS], hi[SDS_BITMAP_WORDS];
 };
@@ -50,6 +49,8 @@ void sds_entry_encode(const struct sds_entry *e, uint8_t out[SDS_ENTRY_BYTES])
 	d.birth = ash_put64(e->birth);
 	d.distrust = ash_put64(e->distrust);
 	d.flags = ash_put32(e->flags);
+	d.clean = ash_put32(e->clean);
+	d.intact = ash_put32(e->intact);
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++) {
 		d.lo[i] = ash_put64(e->lo[i]);
 		d.hi[i] = ash_put64(e->hi[i]);
@@ -79,6 +80,8 @@ int sds_entry_decode(const uint8_t in[SDS_ENTRY_BYTES], struct sds_entry *e)
 	e->birth = ash_get64(d.birth);
 	e->distrust = ash_get64(d.distrust);
 	e->flags = ash_get32(d.flags);
+	e->clean = ash_get32(d.clean);
+	e->intact = ash_get32(d.intact);
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++) {
 		e->lo[i] = ash_get64(d.lo[i]);
 		e->hi[i] = ash_get64(d.hi[i]);

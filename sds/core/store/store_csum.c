@@ -181,7 +181,7 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 		if (page->have[b / 64] & bit)
 			continue;
 		page->crc[b] = ours ? c.crc[b] : 0;
-		if (trusted)
+		if (trusted || (ours && ash_regions_have(e->intact, b)))
 			page->known[b / 64] |= c.known[b / 64] & bit;
 	}
 }

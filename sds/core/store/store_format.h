@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #include "proto/wire/wire.h"
+#include "sds/core/store/regions.h"
 #include "sds/core/store/store.h"
 
 #define SDS_LABEL_VERSION 1u
@@ -101,12 +102,14 @@ int sds_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_label_full *r
  * @stamp:    gen of the last change that a returning copy has to hear of.
  * @seq:      journal block that holds the entry's last image.
  * @birth:    journal block of the allocation; tells checksum pages of former owners apart.
- * @distrust: checksum pages written in an incarnation before this one may be out of date.
+ * @distrust: checksum pages written in an incarnation before this one may be out of date,
+ * @intact:   except in these regions.
+ * @clean:    of an unsettled chunk, the regions that do not differ from a peer's.
  */
 struct sds_entry {
 	uint64_t node, chunk, stamp, seq, birth, distrust;
 	uint64_t lo[SDS_BITMAP_WORDS], hi[SDS_BITMAP_WORDS];
-	uint32_t flags;
+	uint32_t flags, clean, intact;
 };
 
 void sds_entry_encode(const struct sds_entry *entry, uint8_t out[SDS_ENTRY_BYTES]);
@@ -195,12 +198,13 @@ enum sds_jrec_type {
 /*
  * struct sds_jrec - one record.
  * @first, count: blocks that this change touched.
+ * @uncovered: HOT, and ENTRY with OPEN: regions that do not change without another record.
  * @list: with FIRST: count x le32 checksum, then count x former state; read with the functions
  * below. Blocks whose former state was DATA are overwrites that rode along.
  */
 struct sds_jrec {
 	uint8_t type, flags;
-	uint32_t ext;
+	uint32_t ext, uncovered;
 	uint16_t first, count;
 	struct sds_entry entry; /* HOT: only node and chunk */
 	const uint8_t *list;
@@ -231,6 +235,8 @@ size_t sds_jrec_put_entry(uint8_t *at, unsigned flags, uint32_t ext, unsigned fi
 			  const struct sds_entry *entry, const uint32_t *crc,
 			  const struct sds_entry *before);
 size_t sds_jrec_put_hot(uint8_t *at, uint32_t ext, uint64_t node, uint64_t chunk);
+/* Of the record just written at @at, which otherwise covers the whole chunk. */
+void sds_jrec_set_uncovered(uint8_t *at, uint32_t regions);
 
 /* Fills in the header of a block whose records are in place, and zeroes what follows them. */
 void sds_jblock_encode(const struct sds_jhdr *hdr, uint8_t block[ASH_BLOCK_BYTES]);

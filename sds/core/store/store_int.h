@@ -5,6 +5,7 @@
  *   store_io.c      disk operations, flushes, failure, the turn
  *   journal.c       the metadata journal: group commit, seals
  *   al.c            the activity log: which chunks are hot, eviction
+ *   store_regions.c which regions of a chunk are dirty
  *   store_csum.c    cache of checksum pages; store_cache.c its memory; store_span.c batched I/O
  *   store_discard.c passing freed extents down to the disk
  *   store_verify.c  restoring lost checksums; store_idle.c background write-back
@@ -12,6 +13,7 @@
  *   store_index.c   (node, chunk) -> extent, free extents, reservations
  *   store_marks.c   mark tables: entries for chunks without an extent
  *   store_ops.c     operations from submit to done; store_change.c, store_read.c the kinds
+ *   store_gather.c  reads from several nodes
  *   store_open.c    label, format, open, close; store_recover.c replay
  *   store_jobs.c    stamps, drops, lists, counters
  *
@@ -176,7 +178,10 @@ struct sds_slot {
 	uint32_t ext;
 	uint16_t inflight;
 	uint8_t state;
-	bool streaming; /* allocated in this stay and not overwritten since */
+	bool streaming;	   /* allocated in this stay and not overwritten since */
+	uint32_t regions;  /* that the journal says may change */
+	uint8_t records;   /* that have added to them */
+	bool page_written; /* in this stay */
 	uint64_t open_seq, age_seq, stamp_seq, fw_no, flush_ticket;
 	uint64_t older_no;
 	uint64_t changed_ns;
@@ -221,6 +226,15 @@ void sds_al_run(struct sds_store *s);
 /* Starts to evict up to @most chunks that have been idle for SDS_IDLE_NS. */
 void sds_al_evict_idle(struct sds_store *s, uint64_t most);
 void sds_idle_run(struct sds_store *s);
+
+bool sds_ext_is_unsettled(const struct sds_ext *ext);
+/* Before @op takes the slot of the extent @i: its regions are no longer clean. */
+void sds_regions_change(struct sds_store *s, uint32_t i, const struct sds_store_op *op);
+bool sds_regions_covered(const struct sds_slot *slot, const struct sds_store_op *op);
+/* Adds the regions of @op to the slot. A record that opens the slot must follow. */
+void sds_regions_cover(struct sds_store *s, struct sds_slot *slot, const struct sds_store_op *op);
+/* The regions @hot may have changed before a crash. Call before setting flags and distrust. */
+void sds_regions_recover(struct sds_entry *e, uint32_t hot);
 
 /* ------------------------------------------------------------ checksum pages */
 
@@ -468,6 +482,8 @@ uint32_t sds_table_run_end(const struct sds_store *s, uint32_t block);
 #define SDS_X_STAMP 256u   /* raised the chunk's stamp */
 #define SDS_X_FLUSHED 512U /* PRUNE: has waited for its flush */
 #define SDS_X_SINGLE 128u  /* read block by block after an error */
+#define SDS_X_QUEUED 1024U /* gather: waits to start further reads */
+#define SDS_X_BASE 2048U   /* gather: the read of [lo, hi) comes first */
 
 /* What an operation keeps in its priv[]. */
 struct sds_opx {
@@ -483,6 +499,7 @@ struct sds_opx {
 	uint32_t flags;
 	uint16_t lo, hi; /* READ: blocks read from the disk */
 	uint16_t at;	 /* READ: block of a single read */
+	uint16_t runs;	 /* gather: reads in flight */
 	uint64_t before_lo[SDS_BITMAP_WORDS], before_hi[SDS_BITMAP_WORDS];
 };
 _Static_assert(sizeof(struct sds_opx) <= sizeof(((struct sds_store_op *)0)->priv),
@@ -514,6 +531,20 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status);
 void sds_queues_run(struct sds_store *s);
 void sds_ops_fail(struct sds_store *s);
+#define SDS_GATHER_READS 64U
+
+struct sds_gather_read {
+	struct sds_store_op op;
+	struct sds_store_op *parent;
+};
+
+struct sds_gather {
+	struct sds_queue waiting, free;
+	struct sds_gather_read reads[SDS_GATHER_READS];
+};
+
+void sds_gather_init(struct sds_store *s);
+void sds_gather_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_read_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_read_page_ready(struct sds_store *s, struct sds_store_op *op);
 void sds_change_begin(struct sds_store *s, struct sds_store_op *op);
@@ -561,11 +592,12 @@ struct sds_recovery {
 	uint64_t singly; /* what lies before this is read, or written, block by block */
 	int label_result;
 	uint8_t *ring;
-	struct sds_pend **pend;		   /* per extent */
-	struct sds_pend *pends, *verify;   /* all of them; the one being verified */
-	uint64_t *hot, *damaged, *changed; /* bitmaps: extents, extents, table blocks */
-	uint64_t *replayed;		   /* bitmap: entries that the journal has */
-	uint32_t first_entry;		   /* of the table being read */
+	struct sds_pend **pend;		 /* per extent */
+	struct sds_pend *pends, *verify; /* all of them; the one being verified */
+	uint32_t *hot;			 /* per extent: the regions in the activity log */
+	uint64_t *damaged, *changed;	 /* bitmaps: extents, table blocks */
+	uint64_t *replayed;		 /* bitmap: entries that the journal has */
+	uint32_t first_entry;		 /* of the table being read */
 	uint64_t next_seq, fw_last, sealed;
 	uint64_t not_counted;	/* no block from there to next_seq did */
 	bool begun;		/* the journal has its first block */
@@ -621,6 +653,7 @@ struct sds_store {
 	struct sds_ckpt ck;
 	struct sds_discard discard;
 	struct sds_marks marks;
+	struct sds_gather gather;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */
 	uint64_t idle_writes;
 

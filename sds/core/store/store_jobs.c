@@ -228,8 +228,8 @@ static void info_of(const struct sds_store *s, uint64_t i, struct sds_chunk_info
 	info->stamp = ext->e.stamp;
 	/* Where a write has failed, a block may be that can neither be read nor written: only
 	 * comparing moves the chunk to another place (repl_in.c). */
-	info->unsettled = (ext->e.flags & (SDS_EXT_UNSETTLED | SDS_EXT_RETIRED)) ||
-			  (ext->slot != SDS_NONE && ext->changed);
+	info->unsettled = (ext->e.flags & SDS_EXT_RETIRED) || sds_ext_is_unsettled(ext);
+	info->clean = info->unsettled && !(ext->e.flags & SDS_EXT_RETIRED) ? ext->e.clean : 0;
 }
 
 unsigned sds_store_scan(const struct sds_store *s, uint64_t cursor, struct sds_chunk_info *out,
@@ -268,6 +268,16 @@ bool sds_store_states(const struct sds_store *s, uint64_t node, uint64_t chunk, 
 	for (unsigned i = 0; i < count; i++)
 		ret_states[i] = (uint8_t)sds_entry_state(&s->ext[ext].e, first + i);
 	return true;
+}
+
+bool sds_store_present(const struct sds_store *s, uint64_t node, uint64_t chunk,
+		       uint64_t ret_blocks[ASH_CHUNK_BLOCKS / 64])
+{
+	uint32_t ext = sds_index_find(s, node, chunk);
+
+	for (unsigned i = 0; ext != SDS_NONE && i < SDS_BITMAP_WORDS; i++)
+		ret_blocks[i] = s->ext[ext].e.lo[i] | s->ext[ext].e.hi[i];
+	return ext != SDS_NONE;
 }
 
 /* A slow discard is no sign of a hung disk, unless an allocation waits for it. 0 = none. */

@@ -54,6 +54,8 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 	}
 	if (x->flags & SDS_X_FAILED)
 		sds_change_undo(s, op);
+	else if (op->kind == SDS_STORE_READ && op->sources)
+		sds_gather_begin(s, op);
 	else if (op->kind == SDS_STORE_READ)
 		sds_read_begin(s, op);
 	else if (op->kind == SDS_STORE_FLUSH ||

@@ -84,13 +84,14 @@ static int set_up(struct sds_store *s)
 	const struct sds_geo *g = &s->label.geo;
 
 	s->extents = (uint32_t)g->extents;
+	sds_gather_init(s);
 	if (sds_marks_init(s))
 		return -ENOMEM;
 	s->ext = calloc(sds_entries_max(s), sizeof(*s->ext));
 	s->j.fw_end = calloc(g->journal_blocks, sizeof(*s->j.fw_end));
 	r->ring = sds_aligned(g->journal_blocks * ASH_BLOCK_BYTES);
 	r->pend = calloc(s->extents, sizeof(*r->pend));
-	r->hot = calloc(ASH_BITMAP_WORDS(sds_entries_max(s)), 8);
+	r->hot = calloc(sds_entries_max(s), sizeof(*r->hot));
 	r->damaged = calloc(ASH_BITMAP_WORDS(sds_entries_max(s)), 8);
 	r->replayed = calloc(ASH_BITMAP_WORDS(sds_entries_max(s)), 8);
 	r->lost = calloc(ASH_BITMAP_WORDS(s->label.geo.journal_blocks), 8);

@@ -171,14 +171,14 @@ static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_j
 		return -EBADMSG;
 	sds_space_cover(s, rec->ext);
 	if (rec->type == SDS_JREC_HOT) {
-		ash_bit_set(r->hot, rec->ext);
+		r->hot[rec->ext] |= ~rec->uncovered;
 		return 0;
 	}
 	take_entry(s, r, rec->ext, &rec->entry);
 	if (rec->flags & (SDS_JF_LEAVE | SDS_JF_FREE))
-		ash_bit_clear(r->hot, rec->ext);
+		r->hot[rec->ext] = 0;
 	else if (rec->flags & SDS_JF_OPEN)
-		ash_bit_set(r->hot, rec->ext);
+		r->hot[rec->ext] |= ~rec->uncovered;
 	if (rec->flags & SDS_JF_FREE)
 		pend_clear(r, rec->ext, 0, ASH_CHUNK_BLOCKS);
 	else if (!(rec->flags & SDS_JF_FIRST))
@@ -232,8 +232,9 @@ static void mark_hot(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 {
 	struct sds_entry *e = &s->ext[i].e;
 
-	if (!ash_bit_get(r->hot, i) || !(e->flags & SDS_EXT_USED))
+	if (!r->hot[i] || !(e->flags & SDS_EXT_USED))
 		return;
+	sds_regions_recover(e, r->hot[i]);
 	if (ASH_RULE(AL_RECOVER_U))
 		e->flags |= SDS_EXT_UNSETTLED;
 	e->distrust = s->label.label.incarnation;

@@ -152,6 +152,7 @@ static void retry_singly(struct sds_store *s, const struct sds_span *span)
 static void page_refused(struct sds_store *s, uint32_t ext, int result)
 {
 	s->ext[ext].e.distrust = s->label.label.incarnation + 1;
+	s->ext[ext].e.intact = 0;
 	sds_table_dirty(s, ext);
 	if (result != -ENOSPC)
 		sds_ill(s, SDS_ILL_WRITE, ext, 0);

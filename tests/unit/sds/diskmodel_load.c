@@ -99,6 +99,7 @@ static void start(struct run *run, struct request *request)
 		.blocks = (uint16_t)blocks,
 		.data = run->zeros,
 		.crc = run->crc,
+		.regions = true,
 		.done = store_done,
 		.owner = run,
 	};

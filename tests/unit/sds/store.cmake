@@ -9,6 +9,7 @@ ashlar_unit_test(test_sds_store_damage SOURCES store_damage_test.c LIBS ashlar_s
 ashlar_unit_test(test_sds_store_marks SOURCES store_marks_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_open SOURCES store_open_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_order SOURCES store_order_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_regions SOURCES store_regions_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_verify SOURCES store_verify_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_worn SOURCES store_worn_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store SOURCES store_test.c LIBS ashlar_sds_simdisk)

@@ -53,11 +53,11 @@ static void observe(struct crash *t, unsigned place, unsigned i, const uint8_t *
 	changed = model_settle_crash(&t->m, place, i, got);
 	t->n->changed += changed;
 	/* What was equal may be found as it was then, though nobody had flushed it. */
-	if (t->m.c[place].equal)
+	if (ash_regions_have(t->m.c[place].equal, model_block_no(i)))
 		changed = memcmp(got, b->equal, sizeof(got)) != 0;
 	if (changed &&
 	    sds_store_lookup(t->r.store, model_node(place), model_chunk_of(place), &info) &&
-	    !info.unsettled)
+	    (!info.unsettled || ash_regions_have(info.clean, model_block_no(i))))
 		model_violation(&t->m,
 				"place %u block %u: changed by the crash, not marked unsettled",
 				place, i);
@@ -88,13 +88,13 @@ static void check_chunk(struct crash *t, unsigned place, bool twice)
 
 	check_range(t, place, 0, 16, twice);
 	check_range(t, place, 16, MODEL_BLOCKS - 16, twice);
-	if (there && c->touched && !info.unsettled)
+	if (there && c->touched && (!info.unsettled || (c->touched & info.clean)))
 		model_violation(&t->m, "place %u: changed, not settled, but not marked", place);
 	if (there && info.stamp < c->need_stamp)
 		model_violation(&t->m, "place %u: stamp %llu, must be %llu", place,
 				(unsigned long long)info.stamp, (unsigned long long)c->need_stamp);
 	c->busy = 0;
-	c->equal = false;
+	c->equal = 0;
 }
 
 /* Every extent is used by one chunk, with something in it, or free. */
@@ -161,5 +161,5 @@ void crash_rot_one(struct crash *t)
 	if (rig_op(r, SDS_STORE_WRITE, node, chunk, model_block_no(i), 1) || rig_flush(r))
 		model_violation(&t->m, "place %u block %u: cannot be healed", place, i);
 	model_ack(&t->m, b, true);
-	crash_promised(t, place)->touched = true;
+	crash_promised(t, place)->touched |= ash_regions_of(model_block_no(i), 1);
 }

@@ -56,7 +56,8 @@ struct model_chunk *crash_promised(struct crash *t, unsigned place)
 	uint64_t birth = ext == SDS_NONE ? 0 : t->r.store->ext[ext].e.birth * EXTENTS_MANY + ext;
 
 	if (birth != c->birth) {
-		c->touched = c->equal = false;
+		c->touched = 0;
+		c->equal = 0;
 		c->need_stamp = 0;
 		c->birth = birth;
 	}
@@ -72,8 +73,8 @@ static void chunk_changed(struct crash *t, struct flight *f)
 		return;
 	if (f->op.shrunk_at > c->need_stamp)
 		c->need_stamp = f->op.shrunk_at;
-	c->touched = true;
-	c->equal = false;
+	c->touched |= ash_regions_of(f->op.first_block, f->op.blocks);
+	c->equal &= ~ash_regions_of(f->op.first_block, f->op.blocks);
 	if (sds_store_lookup(t->r.store, f->op.node, f->op.chunk, &info) &&
 	    info.stamp < c->need_stamp)
 		model_violation(&t->m, "place %u kind %u: stamp %llu, must be %llu", f->place,
@@ -154,6 +155,7 @@ static void launch(struct crash *t, struct flight *f, unsigned kind)
 	if (t->masks && kind == SDS_STORE_DISCARD && below(t, 8) == 0)
 		op->kind = SDS_STORE_PRUNE;
 	op->rebuild = below(t, 8) == 0;
+	op->regions = t->n->ops % 16 != 0;
 	op->done = op_done;
 	f->begun = t->m.clock;
 	f->t = t;
@@ -285,7 +287,7 @@ static void settle_one(struct crash *t)
 	if (!chunk_certain(&t->m.c[p]))
 		return;
 	sds_store_settle(t->r.store, model_node(p), model_chunk_of(p));
-	crash_promised(t, p)->touched = false;
+	crash_promised(t, p)->touched = 0;
 }
 
 /*
@@ -307,8 +309,8 @@ static void equal_one(struct crash *t)
 		return;
 	for (unsigned i = 0; i < MODEL_BLOCKS; i++)
 		model_now(&c->b[i], c->b[i].equal);
-	c->touched = false;
-	c->equal = true;
+	c->touched = 0;
+	c->equal = ASH_REGIONS_ALL;
 	t->n->equal++;
 }
 

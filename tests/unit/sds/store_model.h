@@ -36,8 +36,8 @@ struct model_block {
 
 struct model_chunk {
 	struct model_block b[MODEL_BLOCKS];
-	bool touched; /* changed since it was last settled */
-	bool equal;   /* not changed since it was found equal on every copy */
+	uint32_t touched; /* regions changed since it was last settled */
+	uint32_t equal;	  /* regions not changed since it was found equal on every copy */
 	uint64_t need_stamp;
 	uint64_t birth; /* of the extent that both are about; 0 = none */
 	uint32_t busy;	/* operations in flight */

@@ -211,6 +211,8 @@ int rig_op(struct rig *r, unsigned kind, uint64_t node, uint64_t chunk, unsigned
 	op->shrunk_at = r->shrunk_at;
 	op->all = r->all;
 	op->fua = r->fua;
+	op->regions = r->regions;
+	op->sources = r->sources;
 	op->data = r->data;
 	op->crc = r->crc;
 	op->state = r->state;

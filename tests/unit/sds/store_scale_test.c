@@ -26,6 +26,12 @@ static void write_in_order(struct diskmodel *m, uint64_t chunks)
 				 .ios = chunks, .depth = 32, .write_blocks = 1, .stride = 1});
 }
 
+static void write_large(struct diskmodel *m, uint64_t chunks, unsigned blocks)
+{
+	diskmodel_run(m, &(struct diskmodel_load){
+				 .ios = chunks, .depth = 32, .write_blocks = blocks, .stride = 1});
+}
+
 static void run_random(struct diskmodel *m, uint64_t ios, unsigned read_percent)
 {
 	diskmodel_run(m, &(struct diskmodel_load){.ios = ios,
@@ -117,12 +123,30 @@ static void a_cached_working_set_costs_one_request(void **state)
 	open_with_pages(&m, m.geo.extents);
 	run_random(&m, 30000, 100);
 	assert_in_range(m.counts.requests, 30000, 33000);
-	write_in_order(&m, m.geo.extents);
+	write_large(&m, m.geo.extents, 32); /* makes all regions hot */
 	run_random(&m, 30000, 0);
 	assert_in_range(m.counts.requests, 30000, 30300);
 	diskmodel_crash(&m);
 	diskmodel_open(&m, NULL);
 	assert_int_equal(m.store->stats.unsettled, m.geo.extents); /* more than SDS_AL_MAX */
+	diskmodel_done(&m);
+}
+
+static void a_crash_under_wide_load_compares_what_was_written(void **state)
+{
+	struct sds_chunk_info info;
+	uint64_t cursor = 0, regions = 0;
+	unsigned look = UINT32_MAX;
+	struct diskmodel m;
+
+	diskmodel_init(&m, 70 * GIB, false, UINT64_MAX);
+	open_with_pages(&m, m.geo.extents);
+	run_random(&m, 20000, 0);
+	diskmodel_crash(&m);
+	diskmodel_open(&m, NULL);
+	while (sds_store_next_unsettled(m.store, &cursor, &look, &info))
+		regions += (uint64_t)__builtin_popcount(~info.clean);
+	assert_in_range(regions, 19000, 3 * 20000);
 	diskmodel_done(&m);
 }
 
@@ -151,7 +175,7 @@ static void marks_stay_without_a_peer_and_are_written_once(void **state)
 	for (unsigned round = 0; round < 2; round++) {
 		diskmodel_open(&m, NULL);
 		assert_int_equal(m.store->stats.unsettled, round ? 500 : 0);
-		write_in_order(&m, 500);
+		write_large(&m, 500, ASH_CHUNK_BLOCKS);
 		diskmodel_idle(&m, 60);
 		diskmodel_close(&m);
 		assert_int_equal(m.counts.table_writes, round ? 0 : 1);
@@ -271,6 +295,7 @@ int main(void)
 		cmocka_unit_test(the_index_grows_with_allocation),
 		cmocka_unit_test(freed_extents_are_discarded_and_do_not_end_the_table),
 		cmocka_unit_test(a_cached_working_set_costs_one_request),
+		cmocka_unit_test(a_crash_under_wide_load_compares_what_was_written),
 		cmocka_unit_test(a_small_cache_merges_write_back),
 		cmocka_unit_test(marks_stay_without_a_peer_and_are_written_once),
 		cmocka_unit_test(old_chunks_expire_while_writes_continue),

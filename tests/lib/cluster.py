@@ -19,6 +19,8 @@ class DevCluster(Cluster):
         self.servers = []  # whoever has a @proc that is to end with the cluster
         self.ports, base = claim_base()
         self.up("--base-port", base, *options)
+        if "--pgs" in options:  # the test may rely on the count
+            self.run("pool", "set", "pool1", "--auto-pgs", "off")
 
     def leader(self):
         """Name of the leading MDM; None while there is none."""

@@ -45,10 +45,6 @@ void mdm_layout_enable(struct mdm_state *st, const Pb__CmdUpgrade *upgrade)
 		if (m->fixed_layout)
 			mdm_touch(st, PB__KIND__KIND_MAPPING, m);
 	}
-	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		pool->fixed_pgs = true; /* as in a new pool */
-		mdm_touch(st, PB__KIND__KIND_POOL, pool);
-	}
 	/* Nothing has recorded their earlier mappings. */
 	MDM_EACH(st, PB__KIND__KIND_SDC, Pb__Sdc, sdc)
 		MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)

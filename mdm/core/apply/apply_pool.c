@@ -86,7 +86,6 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	mdm_set_string(&pool->name, c->name);
 	pool->pg_count = c->pg_count ? c->pg_count : MDM_PG_DEFAULT;
 	pool->pg_shift = (uint32_t)__builtin_ctz(pool->pg_count);
-	pool->fixed_pgs = mdm_gate_enabled(st, ASH_GATE_LAYOUT);
 	pool->spare_pct = c->spare_pct;
 	pool->zero_padding = c->zero_padding;
 	pool->rebuild = new_policy(PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT, 0);

@@ -3,6 +3,8 @@
 
 #include "mdm/core/state/tables.h"
 
+#define ORDERED_PGS_MAX 128 /* automatic growth can exceed it */
+
 static void ignore_answer(void *arg, int code, uint64_t id)
 {
 }
@@ -14,8 +16,8 @@ void regroup_split(struct sim_cluster *c)
 
 	set.pool = c->pool[sim_below(c->w, c->shape.pools)];
 	set.pg_count = ash_map_pool(c->map, set.pool)->pg_count << sim_between(c->w, 1, 2);
-	if (set.pg_count > SIM_PGS_MAX)
-		set.pg_count = SIM_PGS_MAX;
+	if (set.pg_count > ORDERED_PGS_MAX)
+		set.pg_count = ORDERED_PGS_MAX;
 	cmd.c_case = PB__COMMAND__C_POOL_SET;
 	cmd.pool_set = &set;
 	sim_trace(c->w, "event=pg_split pool=%llu count=%u", (unsigned long long)set.pool,

@@ -19,7 +19,7 @@
 #define SIM_VOLUMES_MAX 5
 #define SIM_POOLS_MAX 2
 #define SIM_TABLES_MAX (SIM_POOLS_MAX + 6) /* pools and migration tables */
-#define SIM_PGS_MAX 128
+#define SIM_PGS_MAX 256
 #define SIM_GROUPS_MAX (SIM_TABLES_MAX * SIM_PGS_MAX)
 #define SIM_FAULT_SETS_MAX 6
 

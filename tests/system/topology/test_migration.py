@@ -6,28 +6,10 @@ import subprocess
 import pytest
 
 from lib.load import Load
+from lib.migration import add_pool, grow, migrate, migrations, speed_up, start_slowly, wait_moved
 from lib.wait import wait_until
 
 SMALL = ("--sds", "3", "--pgs", "16", "--device-size", "512MiB")
-
-
-def add_pool(c, directory, *options):
-    c.ashlar("pool", "create", "pool2", *options)
-    for sds in ("sds1", "sds2", "sds3"):
-        with open(directory / sds, "wb") as f:
-            f.truncate(512 << 20)
-        c.ashlar("device", "add", "--sds", sds, "--pool", "pool2", "--path", str(directory / sds))
-    for pool in ("pool1", "pool2"):
-        c.ashlar("pool", "set-rebalance-policy", pool, "--policy", "unlimited")
-
-
-def migrations(c):
-    return c.ashlar("volume", "list-migrations")["migrations"]
-
-
-def wait_moved(c, volume, pool, source):
-    wait_until(f"{volume} to be in {pool}", 60, lambda: c.ashlar("volume", "show", volume)["pool"] == pool)
-    wait_until(f"{source} to be empty", 60, lambda: c.ashlar("pool", "show", source)["used_bytes"] == 0)
 
 
 def digest(server):
@@ -45,8 +27,7 @@ def test_sixteen_pgs_grow_to_256_under_load(make_cluster):
     c.volume("v", "64MiB")
     load = Load(c, "v", 1, qd="4")
     assert "power of two" in c.run("pool", "set", "pool1", "--pgs", "48").stderr
-    c.ashlar("pool", "set", "pool1", "--pgs", "256")
-    wait_until("the split", 20, lambda: c.ashlar("pool", "show", "pool1")["pgs"] == 256)
+    grow(c, "pool1", 256)
     load.progress("I/O after the split")
     c.wait_balanced(60)
     assert "can only grow" in c.run("pool", "set", "pool1", "--pgs", "128").stderr
@@ -54,38 +35,40 @@ def test_sixteen_pgs_grow_to_256_under_load(make_cluster):
     assert "COPIES_DROPPED" not in {e["code"] for e in c.ashlar("event", "list")["events"]}
 
 
-def test_a_volume_moves_to_three_replicas_and_back(make_cluster, tmp_path):
+@pytest.mark.full
+def test_a_new_pool_grows_automatically(make_cluster):
     c = make_cluster("--mdm", "1", *SMALL)
-    add_pool(c, tmp_path, "--pgs", "32", "--replicas", "3")
+    add_pool(c, "--pgs", "16")
+    c.ashlar("volume", "create", "v", "--size", "64MiB", "--pool", "pool2")
+    c.ashlar("volume", "map", "v", "sdc1")
+    c.ashlar("mapping", "set", "v", "sdc1", "--iops-limit", "200")
+    load = Load(c, "v", 7, qd="4")
+    load.wait("the split", 90, lambda: c.ashlar("pool", "show", "pool2")["pgs"] == 64)
+    c.wait_balanced(60)
+    load.end()
+    assert not c.ashlar("pool", "show", "pool1")["auto_pgs"] and c.ashlar("pool", "show", "pool1")["pgs"] == 16
+
+
+def test_a_volume_moves_to_three_replicas_and_back(make_cluster):
+    c = make_cluster("--mdm", "1", *SMALL)
+    add_pool(c, "--pgs", "32", "--replicas", "3")
     c.volume("v", "32MiB")
     load = Load(c, "v", 2, qd="4")
     for target, source in (("pool2", "pool1"), ("pool1", "pool2")):
-        c.ashlar("volume", "migrate", "v", "--pool", target, "--wait", "--timeout", "40")
+        migrate(c, "v", target)
         wait_moved(c, "v", target, source)
         load.progress(f"I/O in {target}")
     print("longest I/O:", load.end()["max_ms"], "ms")
     assert "COPIES_DROPPED" not in {e["code"] for e in c.ashlar("event", "list")["events"]}
 
 
-def start_slowly(c, target):
-    for pool in ("pool1", "pool2"):
-        c.ashlar("pool", "set-rebalance-policy", pool, "--policy", "favor-app", "--bandwidth", "2MiB")
-    c.ashlar("volume", "migrate", "v", "--pool", target)
-    wait_until("some progress", 40, lambda: migrations(c)[0]["percent"] > 5)
-
-
-def speed_up(c):
-    for pool in ("pool1", "pool2"):
-        c.ashlar("pool", "set-rebalance-policy", pool, "--policy", "unlimited")
-
-
 @pytest.mark.full
-def test_pause_and_cancel(make_cluster, tmp_path):
+def test_pause_and_cancel(make_cluster):
     c = make_cluster("--mdm", "1", *SMALL)
-    add_pool(c, tmp_path, "--pgs", "16")
+    add_pool(c, "--pgs", "16")
     c.volume("v", "64MiB")
     load = Load(c, "v", 3, qd="4")
-    start_slowly(c, "pool2")
+    start_slowly(c, "v", "pool2")
     c.ashlar("volume", "migrate", "v", "--pause")
     assert migrations(c)[0]["state"] == "paused"
     load.progress("I/O during the pause")
@@ -96,9 +79,9 @@ def test_pause_and_cancel(make_cluster, tmp_path):
 
 
 @pytest.mark.full
-def test_a_vtree_moves_there_and_back_with_failures(make_cluster, tmp_path):
+def test_a_vtree_moves_there_and_back_with_failures(make_cluster):
     c = make_cluster(*SMALL)
-    add_pool(c, tmp_path, "--pgs", "32")
+    add_pool(c, "--pgs", "32")
     c.volume("v", "32MiB")
     servers = {"v": c.nbd("v")}
     for i in range(8):
@@ -111,7 +94,7 @@ def test_a_vtree_moves_there_and_back_with_failures(make_cluster, tmp_path):
     expected = {name: digest(server) for name, server in servers.items()}
     load = Load(c, "clone", 4, qd="4")
     for target, source, victim in (("pool2", "pool1", "sds1"), ("pool1", "pool2", "sds2")):
-        start_slowly(c, target)
+        start_slowly(c, "v", target)
         leader = c.leader()
         c.control("kill", victim, leader)
         load.progress("I/O after the failures")

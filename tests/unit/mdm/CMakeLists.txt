@@ -21,6 +21,7 @@ ashlar_unit_test(test_mdm_rebuild SOURCES test_rebuild.c desk.c cmd.c LIBS ashla
 ashlar_unit_test(test_mdm_health SOURCES test_health.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_rollback SOURCES test_rollback.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_balance SOURCES test_balance.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_layout SOURCES test_layout.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_large SOURCES test_large.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_leave SOURCES test_leave.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_rest SOURCES test_rest.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)

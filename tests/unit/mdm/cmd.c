@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "cmd.h"
 
+#include "mdm/core/state/tables.h"
+
 int run(struct cluster *c, const Pb__Command *cmd)
 {
 	mdm_result_done(&c->res);
@@ -69,15 +71,29 @@ uint64_t add_fault_set(struct cluster *c, const char *name, uint64_t domain)
 	return must(c, &cmd);
 }
 
+/* Tests use few PGs, and rely on their number. */
+static void fix_pg_count(struct cluster *c, uint64_t pool)
+{
+	COMMAND(cmd, b, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+
+	b.pool = pool;
+	b.auto_pgs = PB__TOGGLE__TOGGLE_OFF;
+	must(c, &cmd);
+}
+
 uint64_t add_pool(struct cluster *c, const char *name, uint64_t domain, uint32_t pgs)
 {
+	uint64_t id;
 	COMMAND(cmd, b, PoolAdd, POOL_ADD, CMD_POOL_ADD, pool_add);
 
 	b.name = (char *)name;
 	b.domain = domain;
 	b.pg_count = pgs;
 	b.zero_padding = true;
-	return must(c, &cmd);
+	id = must(c, &cmd);
+	if (mdm_gate_enabled(c->st, ASH_GATE_LAYOUT))
+		fix_pg_count(c, id);
+	return id;
 }
 
 uint64_t add_sds(struct cluster *c, const char *name, uint64_t domain, uint64_t fault_set,
@@ -341,7 +357,7 @@ static void check_row(const struct mdm_state *st, const struct mdm_rows *rows, u
 		const Pb__Device *dev = mdm_device(st, r->device);
 
 		assert_non_null(dev);
-		assert_int_equal(dev->pool, rows->pool);
+		assert_true(mdm_table_spans(mdm_pool(st, rows->pool), dev->pool));
 		assert_true(r->left_gen <= row->gen);
 		if (r->state == ASH_REPLICA_ABSENT) {
 			assert_true(r->left_gen <= row->shrunk_at);

@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: MIT */
+/* PG growth and migration, as the MDM decides them. */
+#include "mdm/core/state/tables.h"
+#include "moves.h"
+
+#define AUTO_WAIT_MS 60000
+
+static uint32_t pg_count(struct desk *d)
+{
+	return mdm_pool(d->c.st, d->c.pool)->pg_count;
+}
+
+static int set_pgs(struct desk *d, uint32_t count, Pb__Toggle automatic)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+
+	c.pool = d->c.pool;
+	c.pg_count = count;
+	c.auto_pgs = automatic;
+	return run(&d->c, &cmd);
+}
+
+static Pb__Volume *volume(struct desk *d)
+{
+	return mdm_find_name(d->c.st, PB__KIND__KIND_VOLUME, "v1", 0, NULL);
+}
+
+static void open_as(struct desk *d, bool old_client, int expected)
+{
+	COMMAND(cmd, c, Open, OPEN, CMD_OPEN, open);
+
+	c.volume = volume(d)->id;
+	c.sdc = mdm_obj_id(mdm_find_name(d->c.st, PB__KIND__KIND_SDC, "sdc1", 0, NULL));
+	c.fixed_layout = old_client;
+	assert_int_equal(run(&d->c, &cmd), expected);
+}
+
+/* ---------------------------------------------------------------- growth */
+
+static void a_split_copies_rows_and_raises_generations(void **state)
+{
+	struct mdm_row before[GROUPS];
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	desk_pass(&d, 4000);
+	memcpy(before, row(&d, 0), sizeof(before));
+	assert_int_equal(set_pgs(&d, 48, 0), ASH_E_INVALID);
+	assert_int_equal(set_pgs(&d, 64, 0), 0);
+	desk_pass(&d, 500);
+	assert_int_equal(pg_count(&d), 64);
+	for (uint32_t pg = 0; pg < 64; pg++) {
+		assert_true(mdm_rows_are_equal(row(&d, pg), &before[pg % GROUPS]));
+		assert_true(row(&d, pg)->gen > before[pg % GROUPS].gen);
+	}
+	assert_int_equal(set_pgs(&d, 32, 0), ASH_E_INVALID);
+	desk_close(&d);
+}
+
+static void a_split_waits_until_every_sds_has_the_previous_one(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_servers[1].frozen = true;
+	set_pgs(&d, 32, 0);
+	desk_pass(&d, 1000);
+	set_pgs(&d, 64, 0);
+	desk_pass(&d, 1000);
+	assert_int_equal(pg_count(&d), 32);
+	desk_servers[1].frozen = false;
+	desk_pass(&d, 1000);
+	assert_int_equal(pg_count(&d), 64);
+	desk_close(&d);
+}
+
+static void automatic_growth_follows_the_number_of_devices(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 2);
+	set_pgs(&d, 0, PB__TOGGLE__TOGGLE_ON);
+	desk_pass(&d, 2 * AUTO_WAIT_MS);
+	assert_int_equal(pg_count(&d), 16); /* 16 replicas per device */
+	add_server(&d, 0);
+	desk_pass(&d, AUTO_WAIT_MS - 2000);
+	assert_int_equal(pg_count(&d), 16);
+	desk_pass(&d, 4000);
+	assert_int_equal(pg_count(&d), 64);
+
+	set_pgs(&d, 0, PB__TOGGLE__TOGGLE_OFF);
+	for (unsigned i = 0; i < 6; i++)
+		desk_open_device(&d, &desk_servers[0],
+				 add_device(&d.c, d.c.sds[0], d.c.pool, 900 + i), 1);
+	desk_pass(&d, 2 * AUTO_WAIT_MS);
+	assert_int_equal(pg_count(&d), 64);
+	set_pgs(&d, 0, PB__TOGGLE__TOGGLE_ON);
+	desk_pass(&d, AUTO_WAIT_MS + 2000);
+	assert_int_equal(pg_count(&d), 256);
+	desk_close(&d);
+}
+
+static void automatic_growth_waits_for_an_older_client(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	open_as(&d, true, 0);
+	set_pgs(&d, 0, PB__TOGGLE__TOGGLE_ON);
+	desk_pass(&d, 2 * AUTO_WAIT_MS);
+	assert_int_equal(pg_count(&d), 16);
+	assert_true(desk_status_says(&d, "growth to 64 PGs waits: SDC \"sdc1\""));
+	open_as(&d, false, 0);
+	desk_pass(&d, 1000);
+	assert_int_equal(pg_count(&d), 64);
+	desk_close(&d);
+}
+
+/* ---------------------------------------------------------------- migration */
+
+/* Returns a second pool, of 32 PGs, on the same three servers. */
+static uint64_t two_pools(struct desk *d)
+{
+	uint64_t pool;
+
+	desk_cluster(d, 3);
+	desk_volume(d, NULL);
+	pool = add_pool(&d->c, "pool2", d->c.domain, 32);
+	for (unsigned i = 0; i < 3; i++)
+		desk_open_device(d, &desk_servers[i], add_device(&d->c, d->c.sds[i], pool, 900 + i),
+				 1);
+	desk_pass(d, 4000);
+	return pool;
+}
+
+static int order(struct desk *d, Pb__MigrateAction action, uint64_t pool, bool allow_unencrypted)
+{
+	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+
+	c.volume = volume(d)->id;
+	c.pool = pool;
+	c.action = action;
+	c.allow_unencrypted = allow_unencrypted;
+	return run(&d->c, &cmd);
+}
+
+static int start(struct desk *d, uint64_t pool)
+{
+	return order(d, PB__MIGRATE_ACTION__MIGRATE_START, pool, false);
+}
+
+/* The primary reports that the PG's handover or new replica is complete. */
+static void complete_step(struct desk *d, uint32_t pg)
+{
+	const struct mdm_row *r = row(d, pg);
+	struct desk_server *primary =
+		&desk_servers[server_of(d, r->replica[r->primary - 1].device)];
+	bool applied;
+
+	if (r->handover)
+		report(d, primary, PB__PG_ACTION__PG_HANDED, pg, r->replica[r->handover - 1].device,
+		       &applied);
+	else if (third(r))
+		report(d, primary, PB__PG_ACTION__PG_JOIN, pg, third(r)->device, &applied);
+}
+
+/* Every PG of the volume keeps two replicas in sync. */
+static void work(struct desk *d, unsigned ms)
+{
+	uint64_t first = d->c.pool;
+
+	for (unsigned t = 0; t < ms; t += 100) {
+		desk_pass(d, 100);
+		d->c.pool = MDM_PLACED_BY(volume(d));
+		for (uint32_t pg = 0; mdm_pool(d->c.st, d->c.pool) && pg < pg_count(d); pg++) {
+			assert_true(mdm_row_in_sync(row(d, pg)) >= 2);
+			complete_step(d, pg);
+		}
+		assert_null(mdm_tables_verify(d->c.st));
+	}
+	d->c.pool = first;
+}
+
+static unsigned replicas_in(struct desk *d, uint64_t pool)
+{
+	const struct mdm_rows *rows = mdm_rows(d->c.st, MDM_PLACED_BY(volume(d)));
+	unsigned count = 0;
+
+	for (const struct mdm_row *r = rows->row; r < rows->row + rows->pg_count; r++)
+		for (unsigned i = 0; i < r->replicas; i++)
+			count += mdm_device(d->c.st, r->replica[i].device)->pool == pool;
+	return count;
+}
+
+static void assert_ended_in(struct desk *d, uint64_t pool)
+{
+	assert_int_equal(MDM_PLACED_BY(volume(d)), pool);
+	assert_int_equal(d->c.st->table[PB__KIND__KIND_POOL].count, 2);
+	assert_int_equal(mdm_pool(d->c.st, d->c.pool)->n_migrations, 0);
+}
+
+static void a_migration_keeps_redundancy_and_the_placement_hash(void **state)
+{
+	struct desk d;
+	uint64_t target = two_pools(&d);
+
+	assert_int_equal(start(&d, d.c.pool), ASH_E_EXISTS);
+	assert_int_equal(start(&d, target), 0);
+	assert_int_equal(start(&d, target), 0);
+	work(&d, 20000);
+	assert_ended_in(&d, target);
+	assert_int_equal(volume(&d)->placement->pg_shift, 4);
+	open_as(&d, true, ASH_E_UNSUPPORTED);
+	desk_close(&d);
+}
+
+static void a_migration_pauses_and_returns_when_cancelled(void **state)
+{
+	struct desk d;
+	uint64_t target = two_pools(&d);
+	unsigned moved;
+
+	start(&d, target);
+	for (unsigned i = 0; i < 100 && replicas_in(&d, target) < 20; i++)
+		work(&d, 100);
+	assert_int_equal(order(&d, PB__MIGRATE_ACTION__MIGRATE_PAUSE, 0, false), 0);
+	work(&d, 1000);
+	moved = replicas_in(&d, target);
+	work(&d, 10000);
+	assert_in_range(moved, 1, 63);
+	assert_int_equal(replicas_in(&d, target), moved);
+	assert_int_not_equal(remove_object(&d.c, PB__KIND__KIND_POOL, target, true), 0);
+	assert_int_equal(order(&d, PB__MIGRATE_ACTION__MIGRATE_CANCEL, 0, false), 0);
+	work(&d, 20000);
+	assert_ended_in(&d, d.c.pool);
+	assert_int_equal(order(&d, PB__MIGRATE_ACTION__MIGRATE_RESUME, 0, false), ASH_E_STATE);
+	desk_close(&d);
+}
+
+static void a_migration_waits_for_an_older_client(void **state)
+{
+	struct desk d;
+	uint64_t target = two_pools(&d);
+
+	open_as(&d, true, 0);
+	start(&d, target);
+	work(&d, 5000);
+	assert_int_equal(replicas_in(&d, target), 0);
+	assert_true(desk_status_says(&d, "waits: SDC \"sdc1\""));
+	open_as(&d, false, 0);
+	work(&d, 20000);
+	assert_ended_in(&d, target);
+	desk_close(&d);
+}
+
+static void leaving_required_encryption_needs_consent(void **state)
+{
+	struct desk d;
+	uint64_t target = two_pools(&d);
+
+	mdm_pool(d.c.st, d.c.pool)->require_encryption = true;
+	assert_int_equal(start(&d, target), ASH_E_STATE);
+	assert_int_equal(order(&d, PB__MIGRATE_ACTION__MIGRATE_START, target, true), 0);
+	assert_int_equal(order(&d, PB__MIGRATE_ACTION__MIGRATE_CANCEL, 0, false), 0);
+	mdm_pool(d.c.st, target)->require_encryption = true;
+	assert_int_equal(start(&d, target), 0);
+	desk_close(&d);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_split_copies_rows_and_raises_generations),
+		cmocka_unit_test(a_split_waits_until_every_sds_has_the_previous_one),
+		cmocka_unit_test(automatic_growth_follows_the_number_of_devices),
+		cmocka_unit_test(automatic_growth_waits_for_an_older_client),
+		cmocka_unit_test(a_migration_keeps_redundancy_and_the_placement_hash),
+		cmocka_unit_test(a_migration_pauses_and_returns_when_cancelled),
+		cmocka_unit_test(a_migration_waits_for_an_older_client),
+		cmocka_unit_test(leaving_required_encryption_needs_consent),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

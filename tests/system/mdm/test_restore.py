@@ -11,6 +11,7 @@ import pytest
 from lib.clock import DAY, YEAR, FakeClock, restart_with_clock
 from lib.load import Load
 from lib.crc import crc32c
+from lib.migration import add_pool, grow, migrations, speed_up, start_slowly, wait_moved
 from lib.site import MIB, Site
 from lib.wait import wait_until
 
@@ -322,3 +323,27 @@ def test_backup_from_before_time_was_moved_back(make_cluster):
     s.import_backup(s.dir / "ahead")
     s.apply()
     assert is_protected(s) and abs(s.ashlar("clock", "show")["offset_s"]) < DAY
+
+
+@pytest.mark.full
+def test_backups_from_before_and_during_a_migration(make_cluster):
+    s = Disaster(make_cluster)
+    add_pool(s.c, "--pgs", "64")
+    grow(s.c, "pool1", 128)
+    start_slowly(s.c, "v", "pool2")
+    s.ashlar("volume", "migrate", "v", "--pause")
+    s.write()
+    during = s.dir / "during"
+    s.ashlar("mdm", "backup", str(during))
+    s.import_backup()
+    s.apply()
+    assert [m["state"] for m in migrations(s.c)] == ["paused"]
+    s.verify()
+    s.ashlar("volume", "migrate", "v", "--resume")
+    speed_up(s.c)
+    wait_moved(s.c, "v", "pool2", "pool1")
+    s.write(step=2)
+    s.import_backup(during)
+    s.apply()
+    assert migrations(s.c) == [] and s.ashlar("pool", "show", "pool1")["pgs"] == 128
+    s.verify_without("sds1")

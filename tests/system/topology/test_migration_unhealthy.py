@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: MIT
+"""PG growth and migration on a secure cluster that is degraded, full, or has a wrong clock."""
+import errno
+
+import nbd
+import pytest
+
+from lib.clock import YEAR, restart_with_clock
+from lib.load import Load
+from lib.migration import add_pool, grow, migrate, migrations, speed_up, start_slowly, wait_moved
+from lib.replication import reasons, write
+from lib.snapshots import MIB, assert_contents, attached, refused
+from lib.wait import wait_until
+
+pytestmark = pytest.mark.full
+
+SECURE = ("--secure", "--sds", "3", "--pgs", "16", "--device-size", "256MiB")
+
+
+def test_with_an_sds_down_a_pending_rotation_and_a_new_leader_with_a_wrong_clock(make_cluster):
+    c = make_cluster(*SECURE)
+    c.volume("v", "64MiB")
+    add_pool(c, "--pgs", "32")
+    load = Load(c, "v", 6, qd="4")
+    leader = c.leader()
+    restart_with_clock(c, *({"mdm1", "mdm2"} - {leader}), offset_s=YEAR)
+    start_slowly(c, "v", "pool2")
+    c.control("kill", "sds3")
+    c.wait_down("sds3")
+    c.ashlar("security", "rotate", "--no-wait")
+    grow(c, "pool2", 64)
+    c.ashlar("volume", "migrate", "v", "--pause")
+    c.control("kill", leader)
+    load.progress("I/O under the new leader")
+    assert migrations(c)[0]["state"] == "paused"
+    c.ashlar("volume", "migrate", "v", "--resume")
+    speed_up(c)
+    wait_until("the migration to say why it waits", 60, lambda: "MIGRATION_WAITING" in reasons(c))
+    assert c.ashlar("security", "status")["pending"]
+
+    for pool in ("pool1", "pool2"):
+        c.ashlar("pool", "set", pool, "--rebuild-grace", "1")
+    wait_moved(c, "v", "pool2", "pool1")
+    c.control("start", "sds3", leader)
+    c.wait_in_sync()
+    start_slowly(c, "v", "pool1")
+    c.ashlar("volume", "migrate", "v", "--cancel")
+    c.control("kill", c.leader())
+    speed_up(c)
+    wait_until("the cancellation", 60, lambda: not migrations(c))
+    wait_moved(c, "v", "pool2", "pool1")
+    load.end()
+
+
+def fill(c, pool):
+    c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", pool)
+    with attached(c, "filler") as disk:
+        refusals = 0
+        for chunk in range(1024):
+            try:
+                disk.pwrite(b"f" * 4096, chunk * MIB)
+            except nbd.Error as error:
+                assert error.errnum == errno.ENOSPC
+                refusals += 1
+                if refusals == 64:
+                    break
+    wait_until(f"{pool} to be full", 20, lambda: "POOL_FULL" in reasons(c))
+
+
+def test_a_full_pool_grows_and_can_be_left(make_cluster):
+    c = make_cluster(*SECURE, "--mdm", "1")
+    data = b"v" * (48 * MIB)
+    c.ashlar("volume", "create", "v", "--size", len(data))
+    write(c, "v", (0, data))
+    fill(c, "pool1")
+    add_pool(c, "--pgs", "32", device_mib=256)
+    grow(c, "pool1", 32)
+    migrate(c, "v", "pool2")
+    c.ashlar("volume", "delete", "filler", "--purge")
+    wait_moved(c, "v", "pool2", "pool1")
+    assert_contents(c, {"v": data})
+
+
+def test_a_migration_waits_while_its_target_is_full(make_cluster):
+    c = make_cluster(*SECURE, "--mdm", "1")
+    data = b"v" * (96 * MIB)
+    c.ashlar("volume", "create", "v", "--size", len(data))
+    write(c, "v", (0, data))
+    add_pool(c, "--pgs", "16", device_mib=256)
+    c.ashlar("volume", "migrate", "v", "--pool", "pool2")
+    c.ashlar("volume", "migrate", "v", "--pause")
+    fill(c, "pool2")
+    c.ashlar("volume", "migrate", "v", "--resume")
+    wait_until("the migration to say why it waits", 60, lambda: "is full" in migrations(c)[0]["waiting"])
+    assert_contents(c, {"v": data})
+    c.ashlar("volume", "migrate", "v", "--cancel", "--wait", "--timeout", "60")
+    wait_until("the usage reports", 20, lambda: "needs 96" in refused(c, "volume", "migrate", "v", "--pool", "pool2"))
+    c.ashlar("volume", "delete", "filler", "--purge")
+    wait_until("the filler's space", 30, lambda: c.ashlar("pool", "show", "pool2")["used_bytes"] == 0)
+    migrate(c, "v", "pool2")
+    wait_moved(c, "v", "pool2", "pool1")
+    assert_contents(c, {"v": data})

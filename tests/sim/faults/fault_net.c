@@ -196,6 +196,18 @@ void fault_rows_late(struct faults *f, struct sim_sds *s)
 	sim_ctl_deafen(s->ctl, w->now + ns);
 }
 
+/* Only its peers tell it of the coming split, and of the rebalance that follows. */
+void fault_miss_layout(struct faults *f, struct sim_sds *s)
+{
+	struct sim_world *w = f->c->w;
+
+	if (!s->ctl || !sim_chance(w, 600))
+		return;
+	w->n.rows_late++;
+	sim_trace(w, "event=layout_missed sds=%s", s->host.name);
+	sim_ctl_deafen(s->ctl, w->now + sim_between(w, 3 * SIM_S, 8 * SIM_S));
+}
+
 /* It hears of what comes next at once, and of the last state only. */
 void fault_miss_rows(struct faults *f, struct sim_sds *s)
 {

@@ -335,6 +335,8 @@ static void operator_acts(struct faults *f, enum fault_kind kind, struct sim_sds
 		fleet_shrink(f->opts.fleet);
 		break;
 	case FAULT_PG_SPLIT:
+		if (f->opts.kinds & 1ull << FAULT_ROWS_LATE)
+			fault_miss_layout(f, one);
 		regroup_split(f->c);
 		break;
 	case FAULT_MIGRATE:

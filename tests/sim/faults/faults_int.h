@@ -156,6 +156,7 @@ void fault_far(struct faults *f);
 void fault_hold(struct faults *f, const struct subject *x);
 void fault_rows_late(struct faults *f, struct sim_sds *s);
 void fault_miss_rows(struct faults *f, struct sim_sds *s);
+void fault_miss_layout(struct faults *f, struct sim_sds *s);
 void fault_reports_late(struct faults *f, struct sim_sds *s);
 
 /* fault_report.c */

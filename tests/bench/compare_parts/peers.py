@@ -370,10 +370,30 @@ class Ceph(Peer):
         return ["ioengine=rbd", "clientname=admin", "pool=rbd", f"rbdname=v{volume}"]
 
 
+class External(Peer):
+    """A running system that fio can reach. Its volumes must exist, and are overwritten."""
+    name, title = "external", "another system (--external)"
+    polling = cache = "not known"
+
+    def __init__(self, place, args):
+        super().__init__(place, args)
+        if not args.external:
+            raise Refused("--peer external needs its fio options, each as --external KEY=VALUE")
+        if self.volumes > 1 and not any("{volume}" in option for option in args.external):
+            raise Refused("several volumes need {volume} in an --external option; or give --volumes 1")
+        self.options, self.pids = args.external, args.external_pid or []
+
+    def daemons(self):
+        return self.pids
+
+    def job(self, volume):
+        return [*(option.replace("{volume}", str(volume)) for option in self.options), f"size={self.size}"]
+
+
 def new_uuid():
     with open("/proc/sys/kernel/random/uuid", encoding="ascii") as f:
         return f.read().strip()
 
 
 ALL = {peer.name: peer for peer in (Raw, RawAio, Ceph, Ashlar, AshlarThread, AshlarSecure, AshlarBaseline, AshlarNbd,
-                                    AshlarVhost, AshlarVhostPages, AshlarIscsi, Nbdkit, Tgt)}
+                                    AshlarVhost, AshlarVhostPages, AshlarIscsi, Nbdkit, Tgt, External)}

@@ -197,6 +197,9 @@ uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t lef
 		  struct sync_list *ret_set);
 void sync_list_add(struct sync_list *list, const struct sds_chunk_info *info);
 void sync_list_done(struct sync_list *list);
+/* A chunk that was settled here after a change that the target missed has forgotten the regions of
+ * that change. Makes all stamped chunks dirty in full if that is possible. */
+void sync_list_widen(struct sync_list *mine, uint64_t left_gen, uint64_t settled_stamp);
 /* resync_list.c */
 /**
  * sync_next() - the next chunk of the group on a device, by volume and chunk.

@@ -149,13 +149,8 @@ static void list_mine(struct sds_sync *y)
 	struct sds_chunk_info info;
 	unsigned look = SYNC_LOOKS;
 
-	while (sync_next(y->pg, y->pg->dev->store, &y->pos, &look, &info)) {
-		/* The chunk may have been settled here since a change that the target missed. */
-		if (info.stamp >= y->left_gen && y->pg->dev->settled_stamp >= y->left_gen &&
-		    ASH_RULE(REGION_SINCE))
-			info.clean = 0;
+	while (sync_next(y->pg, y->pg->dev->store, &y->pos, &look, &info))
 		sync_list_add(&y->mine, &info);
-	}
 	if (y->pos.volume)
 		return; /* the rest in another turn */
 	y->stage = SYNC_THEIRS;
@@ -188,6 +183,7 @@ static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
 		ask(y, ASH_OP_INVENTORY);
 		return;
 	}
+	sync_list_widen(&y->mine, y->left_gen, y->pg->dev->settled_stamp);
 	sync_set(&y->mine, &y->theirs, y->left_gen, &y->set);
 	sds_trace(y->s, ASH_LOG_INFO,
 		  "event=resync_set pool=%llu pg=%u device=%llu left_gen=%llu here=%u there=%u "

@@ -21,6 +21,13 @@ void sync_list_done(struct sync_list *list)
 	*list = (struct sync_list){0};
 }
 
+void sync_list_widen(struct sync_list *mine, uint64_t left_gen, uint64_t settled_stamp)
+{
+	for (uint32_t i = 0; i < mine->count && settled_stamp >= left_gen; i++)
+		if (mine->entry[i].stamp >= left_gen && ASH_RULE(REGION_SINCE))
+			mine->entry[i].clean = 0;
+}
+
 static int order(const struct sds_chunk_info *a, const struct sds_chunk_info *b)
 {
 	if (a->node != b->node)

@@ -253,6 +253,35 @@ static bool lacks(const struct sync_list *list, uint64_t chunk)
 	return false;
 }
 
+/* The regions compared of a chunk with these dirty ones, for a target that left at generation 10.
+ */
+static uint32_t compared(uint64_t stamp, uint32_t here, uint32_t there, uint64_t settled_stamp)
+{
+	struct sync_list mine = {0}, theirs = {0}, set = {0};
+	uint32_t regions;
+
+	add(&mine, 1, stamp, here);
+	add(&theirs, 1, 5, there);
+	mine.entry->clean = here ? ~here : 0;
+	theirs.entry->clean = there ? ~there : 0;
+	sync_list_widen(&mine, 10, settled_stamp);
+	regions = sync_set(&mine, &theirs, 10, &set) ? ~set.entry->clean : 0;
+	sync_list_done(&mine);
+	sync_list_done(&theirs);
+	sync_list_done(&set);
+	return regions;
+}
+
+static void test_resync_regions(void **state)
+{
+	assert_int_equal(compared(5, 0, 0, 0), 0);
+	assert_int_equal(compared(5, 0, 0x4, 0), 0x4);
+	assert_int_equal(compared(5, 0x1, 0x4, 10), 0x5);
+	assert_int_equal(compared(10, 0x1, 0x4, 9), 0x5);
+	assert_int_equal(compared(10, 0x1, 0x4, 10), UINT32_MAX);
+	assert_int_equal(compared(10, 0, 0x4, 0), UINT32_MAX);
+}
+
 static void test_resync_set(void **state)
 {
 	struct sync_list mine = {0}, theirs = {0}, set = {0};
@@ -785,6 +814,7 @@ int main(void)
 		cmocka_unit_test(test_lease_exit),
 		cmocka_unit_test(test_late_grants),
 		cmocka_unit_test(test_leases_are_asked_for_in_time),
+		cmocka_unit_test(test_resync_regions),
 		cmocka_unit_test(test_resync_set),
 		cmocka_unit_test(test_who_may_have_led),
 		cmocka_unit_test(test_what_is_kept),

@@ -4,6 +4,7 @@
  * or abort, so it is never told: the request stays incomplete, and messages.c sends nothing more.
  */
 #include <lz4frame.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -172,6 +173,20 @@ static int get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_sna
 	return 0;
 }
 
+static void free_loaded(struct raft_snapshot *snapshot, struct raft_entry *entries, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (i + 1 == count || entries[i].batch != entries[i + 1].batch)
+			raft_free(entries[i].batch);
+	raft_free(entries);
+	if (!snapshot)
+		return;
+	raft_configuration_close(&snapshot->configuration);
+	raft_free(snapshot->bufs[0].base);
+	raft_free(snapshot->bufs);
+	raft_free(snapshot);
+}
+
 /* libraft falls back to an older snapshot if the newest is unreadable. After an installed snapshot
  * it would then read the entries at wrong indexes; fsm_restore() refuses that. */
 static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
@@ -180,9 +195,18 @@ static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 {
 	struct mdm_raft *r = ash_container_of(io, struct mdm_raft, io);
 	int rv = r->load_io(io, term, voted_for, snapshot, start_index, entries, n_entries);
+	raft_index last;
 
-	r->skipped_snapshot = !rv && *snapshot && (*snapshot)->index < r->newest_snapshot;
-	return rv;
+	if (rv)
+		return rv;
+	r->skipped_snapshot = *snapshot && (*snapshot)->index < r->newest_snapshot;
+	last = *start_index + *n_entries - 1;
+	if (last >= r->mark.index || (*snapshot && (*snapshot)->index >= r->mark.index))
+		return 0;
+	snprintf(io->errmsg, sizeof(io->errmsg), "committed entries %llu to %llu are missing",
+		 last + 1, r->mark.index);
+	free_loaded(*snapshot, *entries, *n_entries);
+	return RAFT_CORRUPT;
 }
 
 /* ------------------------------------------------------------ term and vote */

@@ -100,6 +100,7 @@ static int prepare(struct mdm_raft *r, const char *dir, uint64_t id, const char 
 	}
 	raft_wrap_messages(r);
 	raft_watch_disk(r);
+	raft_mark_load(&r->mark, dir);
 	rv = raft_init(&r->raft, &r->io, &r->fsm, id, address);
 	if (rv) {
 		*ret_err = cannot_open(dir, address, raft_errmsg(&r->raft), rv);

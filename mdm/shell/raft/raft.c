@@ -286,6 +286,7 @@ void raft_turn(struct mdm_raft *r)
 	if (raft_state(&r->raft) == RAFT_LEADER && !r->transfer_op.running)
 		want_barrier(r);
 	raft_look_at_disk(r);
+	raft_mark_advance(r);
 	send_queued(r);
 	tell_role(r);
 }

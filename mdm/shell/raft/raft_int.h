@@ -3,6 +3,7 @@
 #define ASHLAR_MDM_SHELL_RAFT_INT_H
 
 #include <ev.h>
+#include <limits.h>
 #include <raft.h>
 #include <raft/uv.h>
 #include <uv.h>
@@ -34,6 +35,16 @@ struct raft_change_op {
 	uint64_t id;
 	mdm_raft_done done;
 	void *arg;
+};
+
+/* While @writing, a worker thread uses @path, @index and @error. */
+struct raft_commit_mark {
+	char path[PATH_MAX];
+	raft_index index;
+	uint64_t next_ms;
+	bool writing;
+	int error, logged_error;
+	uv_work_t work;
 };
 
 struct mdm_raft {
@@ -87,6 +98,7 @@ struct mdm_raft {
 	raft_term loaded_snapshot_term;
 	raft_index newest_snapshot; /* on disk at the start */
 	bool skipped_snapshot;
+	struct raft_commit_mark mark;
 	struct raft_uv_transport transport;
 	struct raft_io io;
 	struct raft_fsm fsm;
@@ -140,6 +152,9 @@ bool raft_paths_is_retired(const struct mdm_raft *r, raft_id id, const char *add
 /* disk.c; before libraft uses the I/O */
 void raft_watch_disk(struct mdm_raft *r);
 void raft_look_at_disk(struct mdm_raft *r);
+/* commit_mark.c. The index stays 0 without a valid mark in @dir. */
+void raft_mark_load(struct raft_commit_mark *mark, const char *dir);
+void raft_mark_advance(struct mdm_raft *r);
 /* check.c; false: libraft must not read it. */
 bool raft_log_is_whole(const char *dir, char *ret_why, size_t room);
 /* Index of the newest snapshot file; 0 = none. */

@@ -2,6 +2,7 @@
 """MDM processes: creation of a system, fail-over, restarts, bad directories, garbage on the ports."""
 import json
 import os
+import pathlib
 import random
 import shutil
 import socket
@@ -248,6 +249,44 @@ def test_a_damaged_log_is_not_repaired_silently(make, what):
     assert m.proc.wait(60) == 1
     assert "damaged" in m.log() and "mdm replace" in m.log(), m.log()
     assert domains(c) == ["pd1"]
+
+
+def open_segment(m):
+    """The one that has entries."""
+    return next(path for path in pathlib.Path(m.state_dir, "raft").glob("open-*") if any(path.read_bytes()[:8]))
+
+
+@pytest.mark.parametrize("damage", ["flipped", "zeroed", "deleted"])
+def test_damage_in_the_open_segment_is_told_from_a_torn_write(make, damage):
+    c = make(1)
+    m, = c.mdms
+    mark = pathlib.Path(m.state_dir, "raft", "committed")
+
+    def commit_and_crash(name):
+        c.ashlar("protection-domain", "create", "--name", name)
+        index = c.ashlar("mdm", "list")["mdms"][0]["applied"]
+        wait_until("the commit mark", 10,
+                   lambda: mark.exists() and int.from_bytes(mark.read_bytes()[:8], "little") >= index)
+        m.kill()
+        return open_segment(m), bytearray(open_segment(m).read_bytes())
+
+    segment, data = commit_and_crash("before-the-tear")
+    end = (len(data.rstrip(b"\0")) + 7) // 8 * 8
+    data[end:end + 64] = b"\x01" * 64
+    segment.write_bytes(data)
+    m.start()
+    assert domains(c) == ["before-the-tear"]
+
+    segment, data = commit_and_crash("before-the-damage")
+    at = data.index(b"before-the-damage")
+    data[at:] = bytes(len(data) - at) if damage == "zeroed" else b"B" + data[at + 1:]
+    segment.write_bytes(data)
+    if damage == "deleted":
+        segment.unlink()
+    for _ in range(2):
+        m.start(wait=False)
+        assert m.proc.wait(60) == 1
+    assert "are missing; the log is damaged" in m.log(), m.log()
 
 
 def test_leadership_goes_to_an_mdm_that_is_just_back(make):

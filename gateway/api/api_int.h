@@ -205,6 +205,19 @@ bool api_switch_rfcache(struct api_call *c);
 /* Sets @key if a device of @owner has a flash cache. */
 void api_describe_rfcache(struct gw_request *r, uint64_t owner, const char *key, json_t *json);
 
+/* migration.c */
+#define API_MIGRATION_ACTIONS                                                                      \
+	{"migrateVTree", api_migrate, api_migrate_params},                                         \
+		{"pauseVTreeMigration", api_steer_migration, NULL},                                \
+		{"resumeVTreeMigration", api_steer_migration, NULL},                               \
+	{                                                                                          \
+		"rollbackVTreeMigration", api_steer_migration, NULL                                \
+	}
+extern const struct api_param api_migrate_params[];
+bool api_migrate(struct api_call *c);
+bool api_steer_migration(struct api_call *c);
+json_t *api_migration_json(struct gw_request *r, const Pb__Volume *volume);
+
 /* capacity.c. Bytes of all replicas; the other members add up to @max. */
 struct api_capacity {
 	uint64_t max, in_use, unused, unreachable, spare;

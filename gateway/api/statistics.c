@@ -288,6 +288,28 @@ static void add_work(struct stats *s, const char *kind, const char *left, const 
 	gw_set(s->json, writes, bwc(bytes_per_s >> 20, bytes_per_s >> 10));
 }
 
+static void set_migrations(struct stats *s)
+{
+	json_t *leaving = json_array();
+	size_t arriving = 0;
+
+	GW_EACH(s->r->view, GW_KIND(POOL), o) {
+		const Pb__Pool *pool = o->pb;
+
+		for (size_t i = 0; i < pool->n_migrations; i++) {
+			const struct gw_object *target = gw_view_find(s->r->view, GW_KIND(POOL),
+								      pool->migrations[i]->target);
+
+			arriving += target && owns(s, GW_KIND(POOL), target);
+			if (owns(s, GW_KIND(POOL), o))
+				json_array_append_new(leaving,
+						      gw_json_id(pool->migrations[i]->vtree));
+		}
+	}
+	gw_set_number(s->json, "numOfIncomingVtreeMigrations", arriving);
+	set_ids(s, "numOfMigratingVtrees", "migratingVtreeIds", leaving);
+}
+
 static void add_pools(struct stats *s)
 {
 	set_all(s, "poolSums", json_integer(0));
@@ -303,6 +325,7 @@ static void add_pools(struct stats *s)
 			add_volume(s, o->pb);
 	add_work(s, "rebuild", "fwdRebuildCapacityInKb", "fwdRebuildReadBwc", "fwdRebuildWriteBwc");
 	add_work(s, "rebalance", "rebalanceCapacityInKb", "rebalanceReadBwc", "rebalanceWriteBwc");
+	set_migrations(s);
 	set_members(s, &api_volume, "numOfVolumes", "volumeIds");
 	set_members(s, &api_vtree, "numOfVtrees", "vtreeIds");
 	/* Older clients use this misspelling. */

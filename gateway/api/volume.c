@@ -122,6 +122,7 @@ static const struct api_action actions[] = {
 		 {"accessModeLimit", API_CHOICE, .required = true, .choices = API_ACCESS_MODES})},
 	{"setSnapshotSecurity", api_set_snapshot,
 	 API_PARAMS({"retentionPeriodInMin", API_NUMBER, .required = true})},
+	API_MIGRATION_ACTIONS,
 	{"lockAutoSnapshot", api_set_snapshot, NULL},
 	{"unlockAutoSnapshot", api_set_snapshot, NULL},
 	{0},

@@ -75,7 +75,10 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_id(json, "storagePoolId", oldest->pool);
 	gw_set_id(json, "baseVolumeId", oldest->id);
 	gw_set(json, "rootVolumes", roots);
+	gw_set(json, "vtreeMigrationInfo", api_migration_json(r, oldest));
 }
+
+static const struct api_action actions[] = {API_MIGRATION_ACTIONS, {0}};
 
 const struct api_type api_vtree = {
 	.name = "VTree",
@@ -85,4 +88,5 @@ const struct api_type api_vtree = {
 	.not_found = GW_E_NOT_FOUND,
 	.describe = describe,
 	.children = API_CHILDREN("Volume"),
+	.actions = actions,
 };

@@ -34,6 +34,21 @@ def snapshot_and_clone(driver, volume):
         driver.delete_volume(target)
 
 
+def retype(driver):
+    """The driver's retype() declines, so Cinder's volume manager migrates the volume to the new type's pool."""
+    volume = new_volume(8)
+    volume.update(driver.create_volume(volume))
+    volume.replication_status = "disabled"
+    access(volume, "write -P 3 0 4M")
+    host = {"host": "host@ashlar#pd1:pool2"}
+    assert not driver.retype(None, volume, {}, {}, host)[0]
+    assert driver.migrate_volume(None, volume, host) == (True, {})
+    client = driver.primary_client
+    assert client.query_volume(volume.provider_id)["storagePoolId"] == client.get_storage_pool_id("pd1", "pool2")
+    access(volume, "read -P 3 0 4M")
+    driver.delete_volume(volume)
+
+
 def main():
     objects.register_all()
     # These modules use the registered objects at import time.
@@ -58,6 +73,7 @@ def main():
     volume.size = 16
     snapshot_and_clone(driver, volume)
     driver.delete_volume(volume)  # Deleting it again is no error.
+    retype(driver)
 
 
 main()

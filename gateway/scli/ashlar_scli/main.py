@@ -4,7 +4,7 @@ import contextlib
 import sys
 
 # Importing these registers their verbs.
-from . import caches, changes, mdms, properties, queries, snapshots, users  # noqa: F401
+from . import caches, changes, mdms, migration, properties, queries, snapshots, users  # noqa: F401
 from .client import Client, Failure, Refusal
 from .command import VERBS, Command, verb
 from .output import Escaping, escape

@@ -157,7 +157,7 @@ def test_mappings_and_limits(api):
 
 
 def test_missing_features_are_errors(api):
-    assert refusal(api.act, "Volume", api.volume(None), "migrateVTree") == (500, 288)
+    assert refusal(api.act, "Volume", api.volume(None), "modifyCompressionMethod") == (500, 288)
     assert refusal(api.volume, "packed", compressionMethod="Normal") == (500, 288)
     assert refusal(api.create, "User", name="someone", userRole="Monitor", password="long enough") == (500, 288)
     assert refusal(api.act, "StoragePool", api.id_of("StoragePool", "pool1"), "setRebuildEnabled",

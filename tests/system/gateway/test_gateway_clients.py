@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from lib.env import ROOT
-from lib.gateway import SMALL, Api, ApiError, fio_argv, qemu_io, refusal, second_gateway, spawn
+from lib.gateway import SMALL, Api, ApiError, add_pool, fio_argv, qemu_io, refusal, second_gateway, spawn
 from lib.ports import free_ports
 from lib.wait import wait_until
 
@@ -25,6 +25,7 @@ CLIENTS = 32
 def test_cinder_driver(make_cluster, tmp_path):
     cluster = make_cluster(*SMALL, "--secure", "--gateway", "https")
     Api(cluster).create("User", name="cinder", userRole="FrontendConfig", password="cinder-password")
+    add_pool(cluster, Api(cluster), "pool2")
     api = Api(cluster, login=("cinder", "cinder-password"))
     config = tmp_path / "cinder.conf"
     config.write_text(f"""[ashlar]

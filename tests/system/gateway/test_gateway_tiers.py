@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: MIT
-"""Media types and caches through the ScaleIO API and scli, checked with the `ashlar` command."""
+"""Media types, caches and migration through the ScaleIO API and scli, checked with the `ashlar` command."""
 import pathlib
 
 import pytest
 
 from lib.cluster import DevCluster
-from lib.gateway import SMALL, Api, Scli
+from lib.gateway import SMALL, Api, Scli, add_pool, qemu_io, refusal
 from lib.wait import wait_until
 
 POOL = "--protection_domain_name pd1 --storage_pool_name pool1"
@@ -84,3 +84,37 @@ def test_flash_cache(cluster, api, scli):
     wait_for_users(1)
     scli(f"--remove_sds_rfcache_device --sds_name sds2 --rfcache_device_path {path}")
     assert api.all("RfcacheDevice") == []
+
+
+@pytest.mark.full
+def test_migration(cluster, api, scli):
+    source, target = api.id_of("StoragePool", "pool1"), add_pool(cluster, api, "pool2")
+    volume = api.volume("moving")
+    tree = api.show("Volume", volume)["vtreeId"]
+
+    def state():
+        return api.show("VTree", tree)["vtreeMigrationInfo"]
+
+    def wait_in(pool):
+        wait_until("the migration", 90, lambda: state()["migrationStatus"] == "NotInMigration")
+        assert {v["storagePoolId"] for v in api.get(f"/api/instances/VTree::{tree}/relationships/Volume")} == {pool}
+        assert len(api.all("StoragePool")) == 2
+    qemu_io(cluster, api, volume, "write -P 5 0 16M")
+    api.system("snapshotVolumes", snapshotDefs=[{"volumeId": volume}])
+    assert refusal(api.act, "Volume", volume, "migrateVTree", destSPId=source) == (500, 718)
+    assert refusal(api.act, "Volume", volume, "migrateVTree", destSPId=target,
+                   volTypeConversion="ThinToThick") == (500, 288)
+    for pool in (source, target):
+        api.act("StoragePool", pool, "setRebalanceIoPriorityPolicy", policy="favorAppIos", bwLimitPerDeviceInKbps=1024)
+    api.act("Volume", volume, "migrateVTree", destSPId=target)
+    api.act("VTree", tree, "pauseVTreeMigration")
+    assert state().items() >= {"migrationStatus": "Paused", "destinationStoragePoolId": target}.items()
+    assert api.statistics("StoragePool", source)["migratingVtreeIds"] == [tree]
+    scli("--query_all_vtree_migrations", r"Migration status: Paused\s+Destination Storage Pool: pool2")
+    scli("--rollback_vtree_migration --volume_name moving")
+    for pool in (source, target):
+        api.act("StoragePool", pool, "setRebalanceIoPriorityPolicy", policy="unlimited")
+    wait_in(source)
+    scli("--migrate_vtree --volume_name moving --storage_pool_name pool2")
+    wait_in(target)
+    qemu_io(cluster, api, volume, "read -P 5 0 16M")

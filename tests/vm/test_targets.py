@@ -21,7 +21,8 @@ pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="ne
 IQN, NQN = "iqn.2026-01.com.example:guest", "nqn.2026-01.com.example:guest"
 FAULTS = os.environ.get("ASHLAR_TARGET_FAULTS", "kill pause isolate isolate-from-cluster stop").split()
 FIO = ("fio --name=load --filename=/mnt/load --size=16M --rw=randwrite --bsrange=4k-128k --ioengine=libaio --direct=1 "
-       "--iodepth=8 --verify=crc32c --verify_backlog=64 --verify_fatal=1 --verify_state_save=0 --fsync=32 --rate=2m")
+       "--iodepth=8 --verify=crc32c --verify_backlog=64 --verify_fatal=1 --verify_state_save=0 --fsync=32 --rate=2m "
+       "--output-format=json --output=/run/fio.json")
 # The settings that the manual recommends.
 MULTIPATH_CONF = os.path.join(guest.TOP, "deploy", "multipath", "ashlar.conf")
 
@@ -101,7 +102,7 @@ class Nvme:
     def wait_for_paths(self):
         expected = ["inaccessible"] * 2 + ["live"] * 3 + ["optimized"]
         wait_in_guest("three paths, one of them optimized", 30, lambda: expected == sorted(self.vm.attempt(
-            f"sleep 0.5; test -b {self.device}; cd /sys/class/nvme; cat */state */nvme*/ana_state")[1].split()))
+            "sleep 0.5; test -b /dev/nvme?n1; cd /sys/class/nvme; cat */state */nvme*/ana_state")[1].split()))
 
     def rescan(self):
         """The controllers announce a new size."""
@@ -127,22 +128,33 @@ def probe_rounds(vm):
     return [float(word) for word in vm.sh("sleep 0.5; ! grep . /run/failed; cat /run/probe").split()]
 
 
+def fio_rounds(vm):
+    """The longest I/O of each round, in seconds. It may have waited on a path that the probe did not use."""
+    rounds = [list(map(int, line.split())) for line in vm.sh("! grep . /run/failed; cat /run/rounds").splitlines()]
+    assert all(read_ns and write_ns for read_ns, write_ns, *_ in rounds)
+    return [max(latencies) / 1e9 for latencies in rounds]
+
+
 def survive_faults(vm, cluster, host):
     vm.sh(f"""modprobe ext4; mkfs.ext4 -q {host.device}; mount -o errors=remount-ro {host.device} /mnt
         head -c 4M /dev/urandom | tee /run/reference >/mnt/kept; sync; touch /run/probe /run/failed /run/rounds
-        (until [ -e /run/stop ]; do {FIO} --randseed=$(wc -l </run/rounds) >/run/fio 2>&1 || break; echo >>/run/rounds
-         done; [ -e /run/stop ] && grep -q 'err= 0' /run/fio || cat /run/fio >>/run/failed; touch /run/fio.done) &
+        (until [ -e /run/stop ]; do
+            {FIO} --randseed=$(wc -l </run/rounds) >/run/fio 2>&1 || {{ echo fio | cat - /run/fio >>/run/failed; break; }}
+            grep -A2 '"lat_ns"' /run/fio.json | sed -n 's/.*"max" : //p' | tr -d , | xargs >>/run/rounds
+         done; touch /run/fio.done) &
         (python3 {guest.HERE}/inside/probe.py /mnt/probe 2>>/run/failed || :; touch /run/probe.done) &""")
-    wait_in_guest("the load to start", 30, lambda: probe_rounds(vm) and vm.attempt("grep -q Starting /run/fio || "
-                                                                                   "test -s /mnt/load")[0] == 0)
+    wait_in_guest("the load to start", 30, lambda: probe_rounds(vm) and fio_rounds(vm))
     for fault in FAULTS:
         node = owner(cluster)
         vm.sh(": >/run/probe")
+        first = len(fio_rounds(vm))
         end = inject(cluster, fault, node)
         owner(cluster, other_than=node)
-        seen = len(probe_rounds(vm))
-        wait_in_guest(f"I/O to continue after {fault}", 30, lambda seen=seen: len(probe_rounds(vm)) > seen + 2)
-        print(f"{type(host).__name__}, {fault}: longest stall {max(probe_rounds(vm))} s", flush=True)
+        probes, rounds = len(probe_rounds(vm)), len(fio_rounds(vm))
+        wait_in_guest(f"I/O to continue after {fault}", 30, lambda probes=probes, rounds=rounds:
+                      len(probe_rounds(vm)) > probes + 2 and len(fio_rounds(vm)) > rounds)
+        stall = max(probe_rounds(vm) + fio_rounds(vm)[first:])
+        print(f"{type(host).__name__}, {fault}: longest stall {stall:.1f} s", flush=True)
         cluster.control(end, node)
         host.wait_for_paths()
     vm.sh("touch /run/stop; until [ -e /run/fio.done -a -e /run/probe.done ]; do sleep 0.5; done")

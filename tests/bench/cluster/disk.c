@@ -133,6 +133,23 @@ static uint64_t service_ns(struct model_disk *d, const struct ash_disk_op *op, u
 	return type->request_ns + (type->bytes_per_s ? op->bytes * SIM_S / type->bytes_per_s : 0);
 }
 
+static void trace_request(const struct model_disk *d, uint64_t now, uint64_t service_ns)
+{
+	const struct ash_disk_op *op = d->active;
+	const char *area = op->offset >= d->geo.data_offset	 ? "data"
+			   : op->offset >= d->geo.csum_offset	 ? "checksums"
+			   : op->offset >= d->geo.table_offset	 ? "table"
+			   : op->offset >= d->geo.journal_offset ? "journal"
+								 : "label";
+
+	sim_trace(
+		d->host->w,
+		"%s: event=disk kind=%u area=%s offset=%llu kib=%llu waited_ms=%.1f service_ms=%.1f queued=%u",
+		d->host->name, op->kind, area, (unsigned long long)op->offset,
+		(unsigned long long)op->bytes >> 10, (double)(now - op->submitted_ns) / SIM_MS,
+		(double)service_ns / SIM_MS, d->queued);
+}
+
 static void start_next(struct model_disk *d)
 {
 	uint64_t now = sim_host_clock(d->host), ns;
@@ -148,6 +165,8 @@ static void start_next(struct model_disk *d)
 	memmove(d->queue + at, d->queue + at + 1, (d->queued - at) * sizeof(struct ash_disk_op *));
 	ns = service_ns(d, d->active, now);
 	d->counts.busy_ns += ns;
+	if (d->host->w->tracing)
+		trace_request(d, now, ns);
 	sim_in(d->host->w, &d->end, ns);
 }
 

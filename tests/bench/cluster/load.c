@@ -106,6 +106,9 @@ static void end(struct request *r, int status)
 
 	if (status)
 		sim_fail(l->w, "load", "an I/O failed with error %d", status);
+	if (l->w->tracing)
+		sim_trace(l->w, "event=io_done kind=%u latency_ms=%.1f", r->io.kind,
+			  (double)(l->w->now - r->begun_ns) / SIM_MS);
 	record(l, r->begun_ns);
 	r->next_free = l->free;
 	l->free = r;

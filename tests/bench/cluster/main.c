@@ -55,7 +55,7 @@ static const struct ash_option options[] = {
 	 ASH_OPTION_SETTING},
 	{"rebuild", "POLICY", "as for `ashlar simulate`", "limit-concurrent", ASH_OPTION_SETTING},
 	{"bare", NULL, "send the load straight to the disks", NULL, ASH_OPTION_FLAG},
-	{"trace", NULL, "print the logs of all processes", NULL, ASH_OPTION_FLAG},
+	{"trace", NULL, "print logs, I/Os and disk requests", NULL, ASH_OPTION_FLAG},
 	NUMBERS(OPTION){0},
 };
 

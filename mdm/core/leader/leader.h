@@ -194,6 +194,7 @@ struct svc_pool {
 	int level;	     /* of the fill warning */
 	uint64_t refused_ns; /* when applications were last refused room; 0 = never */
 	bool full_told;
+	uint64_t latency_event_ns; /* latency_reports.c: its next event waits until then */
 	/* Groups for which some device had no room lately: bytes of a copy, by number + 1. */
 	struct ash_htab sizes;
 	uint64_t sizes_ns;

@@ -70,6 +70,9 @@ def test_prometheus(make_cluster, tmp_path):
     api = Api(cluster)
     query = start_prometheus(cluster, api, tmp_path)
     cluster.volume("v", "64MiB")
+    ssd = tmp_path / "ssd"
+    ssd.write_bytes(bytes(20 << 20))
+    cluster.ashlar("cache", "add", "--sds", "sds1", "--path", str(ssd), "--mode", "write-back", "--device", "sds1-d1")
     output = subprocess.check_output(fio_argv(cluster.nbd("v").uri, "--rw=randwrite", "--rate_iops=500",
                                               "--time_based", "--runtime=10"), text=True, timeout=120)
     job = json.loads(output[output.index("{"):])["jobs"][0]["write"]
@@ -81,10 +84,13 @@ def test_prometheus(make_cluster, tmp_path):
     subprocess.run(["promtool", "check", "metrics"], input=api.raw("GET", "/metrics").content, check=True)
     for panel in json.loads((MONITORING / "grafana-dashboard.json").read_text())["panels"]:
         assert query(panel["targets"][0]["expr"].replace("$job", "ashlar").replace("$__rate_interval", "1m")), panel
+    assert query('ashlar_device_cache_drained_bytes_total{device="sds1-d1",cache="ssd"} > 0')
     assert not query('ALERTS{alertstate="firing"}')
     cluster.control("kill", "sds2")
     wait_until("the alert", 60, lambda: query('ALERTS{alertname="AshlarSdsDown",sds="sds2",alertstate="firing"}')
                or time.sleep(0.5))
+    ssd.write_bytes(b"")
+    wait_until("the cache's alert", 60, lambda: query('ALERTS{alertname="AshlarCacheFailed"}') or time.sleep(0.5))
 
 
 def start_balancer(cluster, urls, directory):

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
 /* The store on the hard-disk model, with and without a write-back cache; all in virtual time. */
 #include <stdio.h>
+#include <sys/param.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "common/base/size.h"
 #include "tests/unit/sds/cache_loads.h"
@@ -13,21 +16,26 @@ static const char usage[] =
 	"usage: ashlar-bench-cache [--gib N] [--depth N] [--minutes N] [--only LOAD]\n"
 	"Defaults: a full hard disk of 1676 GiB (1.8 TB), an SSD share of 2.67% of that (400 GB for\n"
 	"15 TB), queue depth 32, and 60 virtual minutes of each load on the full cache before it is\n"
-	"measured again. Then the cache is removed under the load.\n";
+	"measured again. Under the mixed loads the cache is then removed.\n";
 
 static const struct named_load {
 	const char *name;
 	struct diskmodel_load load;
+	bool removal; /* is measured too */
 } loads[] = {
-	{"hot-mix", {.read_percent = 45, .read_blocks = 16, .write_blocks = 8, .hot_percent = 90}},
-	{"hot-4k", {.read_percent = 70, .read_blocks = 1, .write_blocks = 1, .hot_percent = 90}},
-	{"uniform-mix", {.read_percent = 45, .read_blocks = 16, .write_blocks = 8}},
-	{"uniform-4k-read", {.read_percent = 100, .read_blocks = 1, .write_blocks = 1}},
-	{"uniform-4k-write", {.read_blocks = 1, .write_blocks = 1}},
-	{"seq-64k-read", {.read_percent = 100, .read_blocks = 16, .sequential = true}},
-	{"seq-64k-write", {.write_blocks = 16, .sequential = true}},
-	{"seq-1m-read", {.read_percent = 100, .read_blocks = 256, .sequential = true}},
-	{"seq-1m-write", {.write_blocks = 256, .sequential = true}},
+	{"hot-mix",
+	 {.read_percent = 45, .read_blocks = 16, .write_blocks = 8, .hot_percent = 90},
+	 true},
+	{"hot-4k",
+	 {.read_percent = 70, .read_blocks = 1, .write_blocks = 1, .hot_percent = 90},
+	 false},
+	{"uniform-mix", {.read_percent = 45, .read_blocks = 16, .write_blocks = 8}, true},
+	{"uniform-4k-read", {.read_percent = 100, .read_blocks = 1, .write_blocks = 1}, false},
+	{"uniform-4k-write", {.read_blocks = 1, .write_blocks = 1}, false},
+	{"seq-64k-read", {.read_percent = 100, .read_blocks = 16, .sequential = true}, false},
+	{"seq-64k-write", {.write_blocks = 16, .sequential = true}, false},
+	{"seq-1m-read", {.read_percent = 100, .read_blocks = 256, .sequential = true}, false},
+	{"seq-1m-write", {.write_blocks = 256, .sequential = true}, false},
 };
 
 struct options {
@@ -56,46 +64,78 @@ static unsigned load_hot_set(struct diskmodel *m, struct diskmodel_load load)
 	return seconds;
 }
 
-/* Both sides run the load equally long, because the store's own caches warm up too. */
-static void measure(const struct options *o, const struct named_load *named)
+static void open_disk(const struct options *o, struct diskmodel *m, enum sds_dcache_mode mode)
 {
-	struct cache_setup setup = {.disk_bytes = o->gib << 30,
-				    .ssd_bytes = (o->gib << 30) / 75 * 2,
-				    .mode = SDS_DCACHE_WRITE_BACK};
-	unsigned hold_s = (unsigned)o->minutes * 60, loading_s = 0, removal_s;
-	struct cache_result empty, full, removing, plain_first, plain_later;
+	cache_loads_open(m, &(struct cache_setup){.disk_bytes = o->gib << 30,
+						  .ssd_bytes = (o->gib << 30) / 75 * 2,
+						  .mode = mode});
+}
+
+/*
+ * Uses up @m, whose cache is full, or empty for a hot set. Both sides run the load equally long,
+ * because the store's own caches warm up too.
+ */
+static void measure(const struct options *o, const struct named_load *named, struct diskmodel *m)
+{
+	unsigned hold_s = (unsigned)o->minutes * 60, loading_s = 0, removal_s = 0;
+	struct cache_result empty, full, removing = {0}, plain_first, plain_later;
 	struct diskmodel_load load = named->load;
-	struct diskmodel m;
 
 	load.depth = (unsigned)o->depth;
 	load.hot_stride = CACHE_LOADS_HOT_STRIDE;
-	cache_loads_open(&m, &setup);
-	empty = cache_loads_run(&m, load, WINDOW_S);
 	if (load.hot_percent)
-		loading_s = load_hot_set(&m, load);
-	else
-		cache_loads_fill(&m);
-	cache_loads_run(&m, load, hold_s);
-	full = cache_loads_run(&m, load, WINDOW_S);
-	removing = cache_loads_drain(&m, load, LIMIT_S, &removal_s);
-	diskmodel_done(&m);
+		loading_s = load_hot_set(m, load);
+	cache_loads_run(m, load, hold_s);
+	full = cache_loads_run(m, load, WINDOW_S);
+	if (named->removal)
+		removing = cache_loads_drain(m, load, LIMIT_S, &removal_s);
+	diskmodel_done(m);
 
-	setup.mode = SDS_DCACHE_OFF;
-	cache_loads_open(&m, &setup);
-	plain_first = cache_loads_run(&m, load, WINDOW_S);
-	cache_loads_run(&m, load, loading_s + hold_s);
-	plain_later = cache_loads_run(&m, load, WINDOW_S);
-	diskmodel_done(&m);
+	open_disk(o, m, SDS_DCACHE_WRITE_BACK);
+	empty = cache_loads_run(m, load, WINDOW_S);
+	diskmodel_done(m);
+
+	open_disk(o, m, SDS_DCACHE_OFF);
+	plain_first = cache_loads_run(m, load, WINDOW_S);
+	cache_loads_run(m, load, loading_s + hold_s - MIN(hold_s - 1, WINDOW_S));
+	plain_later = cache_loads_run(m, load, WINDOW_S);
+	diskmodel_done(m);
 
 	print(named->name, "uncached", plain_later, plain_later);
 	print(named->name, "empty", empty, plain_first);
 	print(named->name, "full", full, plain_later);
-	print(named->name, "removing", removing, plain_later);
 	if (loading_s)
-		printf("%-16s the hot set loads in %u min\n", named->name,
-		       (WINDOW_S + loading_s) / 60);
-	printf("%-16s the removal takes %.1f min\n", named->name, removal_s / 60.0);
+		printf("%-16s the hot set loads in %u min\n", named->name, loading_s / 60);
+	if (named->removal) {
+		print(named->name, "removing", removing, plain_later);
+		printf("%-16s the removal takes %.1f min\n", named->name, removal_s / 60.0);
+	}
 	fflush(stdout);
+}
+
+/* Filling is slow, so each load gets a copy of one full cache in a child process. */
+static bool measure_on_copy(const struct options *o, const struct named_load *named,
+			    struct diskmodel *filled)
+{
+	struct diskmodel fresh;
+	int status;
+	pid_t pid;
+
+	if (named->load.hot_percent) {
+		open_disk(o, &fresh, SDS_DCACHE_WRITE_BACK);
+		measure(o, named, &fresh);
+		return true;
+	}
+	if (!filled->store) {
+		open_disk(o, filled, SDS_DCACHE_WRITE_BACK);
+		cache_loads_fill(filled);
+	}
+	pid = fork();
+	if (pid == 0) {
+		measure(o, named, filled);
+		_exit(0);
+	}
+	return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
 }
 
 static int parse_value(struct options *o, const char *flag, const char *value)
@@ -113,6 +153,7 @@ static int parse_value(struct options *o, const char *flag, const char *value)
 int main(int argc, char **argv)
 {
 	struct options o = {.gib = 1676, .depth = 32, .minutes = 60, .only = ""};
+	struct diskmodel filled = {0};
 	unsigned measured = 0;
 
 	for (int i = 1; i < argc; i += 2)
@@ -122,9 +163,12 @@ int main(int argc, char **argv)
 		}
 	for (size_t i = 0; i < sizeof(loads) / sizeof(loads[0]); i++)
 		if (strstr(loads[i].name, o.only)) {
-			measure(&o, &loads[i]);
+			if (!measure_on_copy(&o, &loads[i], &filled))
+				return 1;
 			measured++;
 		}
+	if (filled.store)
+		diskmodel_done(&filled);
 	if (!measured)
 		fprintf(stderr, "ashlar-bench-cache: no load's name contains \"%s\"\n", o.only);
 	return measured ? 0 : 2;

@@ -35,6 +35,8 @@ static const struct cli_opt set_opts[] = {
 	 .arg = "HOST:PORT",
 	 .many = true,
 	 .help = "of one of its daemons; or auto, to learn them from the peer"},
+	{CLI_TOGGLE("remote-control",
+		    "let it choose unused volumes as targets, and order a failback")},
 	{0},
 };
 
@@ -137,12 +139,13 @@ static int set_peer(const struct cli_args *a)
 	c.name = cli_text(a, "new-name");
 	c.has_limit = cli_given(a, "bandwidth-limit");
 	c.bytes_per_s = cli_number(a, "bandwidth-limit");
+	c.remote_control = cli_toggle(a, "remote-control");
 	c.has_addresses = cli_given(a, "address");
 	if (strcmp(cli_text(a, "address"), "auto") != 0) {
 		c.addresses = addresses->list;
 		c.n_addresses = addresses->count;
 	}
-	if (*c.name || c.has_limit || c.has_addresses)
+	if (*c.name || c.has_limit || c.has_addresses || c.remote_control)
 		return cli_show_outcome(a, send_peer(a, &c, &err), &err, "peer \"%s\" changed",
 					cli_text(a, "peer"));
 	err = ash_error_make(ASH_E_USAGE, "nothing to change; example: `%s`", a->verb->example);
@@ -160,15 +163,11 @@ static int remove_peer(const struct cli_args *a)
 }
 
 static const struct cli_col cols[] = {
-	{"NAME", "name", CLI_COL_TEXT},
-	{"STATE", "state", CLI_COL_TEXT},
-	{"RTT MS", "rtt_ms", CLI_COL_DECIMAL},
-	{"LIMIT/S", "bandwidth_limit", CLI_COL_SIZE},
-	{"GROUPS", "groups", CLI_COL_NUMBER},
-	{"POOLS", "pools", CLI_COL_LIST},
-	{"ADDRESSES", "addresses", CLI_COL_LIST},
-	{"ERROR", "error", CLI_COL_TEXT},
-	{0},
+	{"NAME", "name", CLI_COL_TEXT},	       {"STATE", "state", CLI_COL_TEXT},
+	{"RTT MS", "rtt_ms", CLI_COL_DECIMAL}, {"LIMIT/S", "bandwidth_limit", CLI_COL_SIZE},
+	{"GROUPS", "groups", CLI_COL_NUMBER},  {"CONTROL", "remote_control", CLI_COL_FLAG},
+	{"POOLS", "pools", CLI_COL_LIST},      {"ADDRESSES", "addresses", CLI_COL_LIST},
+	{"ERROR", "error", CLI_COL_TEXT},      {0},
 };
 
 static json_t *peer_row(const Pb__PeerStatus *p)
@@ -183,6 +182,7 @@ static json_t *peer_row(const Pb__PeerStatus *p)
 	json_object_set_new(r, "bandwidth_limit",
 			    cli_json_known(p->bytes_per_s != 0, p->bytes_per_s));
 	json_object_set_new(r, "groups", cli_json_number(p->groups));
+	json_object_set_new(r, "remote_control", json_boolean(p->remote_control));
 	json_object_set_new(r, "pools", cli_json_texts(p->pools, p->n_pools));
 	json_object_set_new(r, "addresses", cli_json_texts(p->addresses, p->n_addresses));
 	json_object_set_new(r, "error", *p->error ? cli_json_text(p->error) : json_null());
@@ -217,7 +217,7 @@ const struct cli_verb cli_peer_verbs[] = {
 	 "ashlar peer add paris", add_opts, add_peer, NULL},
 	{"peer", "list", "List peer clusters", NULL, "ashlar peer list", cli_list_opts, list_peers,
 	 &object},
-	{"peer", "set", "Change a peer's name, bandwidth limit or addresses", NULL,
+	{"peer", "set", "Change a peer's name, bandwidth limit, addresses or rights", NULL,
 	 "ashlar peer set paris --bandwidth-limit 100Mbit", set_opts, set_peer, NULL},
 	{"peer", "remove", "Remove a peer that has no replication groups",
 	 "It can no longer connect. Remove this cluster on the peer too.",

@@ -14,6 +14,7 @@
 
 #define OP(name) PB__REPLICATION_OP__REPLICATION_##name
 #define POLL_MS 100
+#define PEER_NEWS_MS 3000 /* until a cluster knows that its peer has resumed */
 #define GROUP CLI_SUBJECT("group", "name of the replication group")
 #define VOLUMES(text)                                                                              \
 	.name = "volume", .type = CLI_TEXT, .arg = "VOLUME", .required = true, .many = true,       \
@@ -42,6 +43,11 @@ static const struct cli_opt create_opts[] = {
 	{0},
 };
 static const struct cli_opt name_opts[] = {{GROUP}, {0}};
+static const struct cli_opt pause_opts[] = {
+	{GROUP},
+	{FLAG("discard", "on the target: free the space of an incomplete recovery point")},
+	{0},
+};
 static const struct cli_opt set_opts[] = {
 	{GROUP}, {CLI_NAME_OPT("new-name", "rename the group in this cluster")},
 	{RPO},	 {KEEP},
@@ -135,10 +141,11 @@ static Pb__Reply *send_op(const struct cli_args *a, Pb__ReplicationOp op, struct
 	c.rpo_s = (uint32_t)number(a, "rpo");
 	c.keep = (uint32_t)number(a, "keep");
 	c.point = number(a, "point");
-	c.force = flag(a, "force") || flag(a, "restart");
-	if (a->verb->opts == name_opts)
-		c.paused = strcmp(a->verb->verb, "pause") ? PB__TOGGLE__TOGGLE_OFF
-							  : PB__TOGGLE__TOGGLE_ON;
+	c.force = flag(a, "force") || flag(a, "restart") || flag(a, "discard");
+	if (a->verb->opts == pause_opts)
+		c.paused = PB__TOGGLE__TOGGLE_ON;
+	else if (!strcmp(a->verb->verb, "resume"))
+		c.paused = PB__TOGGLE__TOGGLE_OFF;
 	reply = cli_change_named(a, PB__COMMAND__C_REPLICATION, &c, (char *)"", text(a, "group"),
 				 ret_err);
 	for (size_t i = 0; i < count; i++)
@@ -164,11 +171,16 @@ static bool is_source(const Pb__GroupStatus *g)
 	return g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
 }
 
+static bool is_seeding(const Pb__GroupStatus *g)
+{
+	return ASH_PB_FIND(g, members, seeding, true);
+}
+
 static bool is_synced(const Pb__GroupStatus *g, uint64_t point, struct ash_error *err)
 {
-	if (g->point >= point && is_source(g))
+	if (g->point >= point && is_source(g) && !is_seeding(g))
 		return true;
-	if (!is_source(g) || g->paused || !strcmp(g->state, "conflict"))
+	if (!is_source(g) || !strcmp(g->state, "paused") || !strcmp(g->state, "conflict"))
 		*err = ash_error_make(ASH_E_STATE, "replication group \"%s\" no longer sends: %s",
 				      g->name, *g->error ? g->error : g->state);
 	return ash_failed(err);
@@ -188,8 +200,12 @@ static bool is_failed_back(const Pb__GroupStatus *g, uint64_t id, struct ash_err
 {
 	if (is_source(g))
 		*err = ash_error_make(ASH_E_STATE, "the group was promoted again meanwhile");
-	return is_source(g) ||
-	       (strcmp(g->state, "failback") != 0 && strcmp(g->state, "paused") != 0);
+	else if (!strcmp(g->state, "paused"))
+		*err = ash_error_make(ASH_E_STATE,
+				      "the failback continues once the group is resumed; on the "
+				      "cluster that paused it, run `ashlar replication resume %s`",
+				      g->name);
+	return ash_failed(err) || strcmp(g->state, "failback") != 0;
 }
 
 static bool look(const struct cli_args *a, goal_fn *reached, uint64_t id, struct cli_progress *p,
@@ -217,10 +233,13 @@ static bool look(const struct cli_args *a, goal_fn *reached, uint64_t id, struct
 static struct ash_error await(const struct cli_args *a, goal_fn *reached, uint64_t id)
 {
 	uint64_t next_line_ms = cli_now_ms() + CLI_PROGRESS_LINE_MS;
+	uint64_t informed_ms = cli_now_ms() + PEER_NEWS_MS;
 	struct cli_progress progress = {0};
 	struct ash_error err;
 
-	while (!look(a, reached, id, &progress, &err)) {
+	while (!look(a, reached, id, &progress, &err) ||
+	       (ash_failed(&err) && !strncmp(progress.pending, "paused", strlen("paused")) &&
+		cli_now_ms() < informed_ms)) {
 		if (a->timeout_given && !cli_left_ms(a)) {
 			err = ash_error_make(
 				ASH_E_STATE,
@@ -280,7 +299,7 @@ static int resume_group(const struct cli_args *a)
 static int add_volume(const struct cli_args *a)
 {
 	return run_op(a, OP(ADD_VOLUMES),
-		      "changed; the next recovery point includes the new volumes");
+		      "changed; recovery points include the new volumes once those are copied");
 }
 
 static int remove_volume(const struct cli_args *a)
@@ -359,7 +378,8 @@ const struct cli_verb cli_replication_verbs[] = {
 	{"replication", "show", "Show a replication group and its recovery points", NULL,
 	 "ashlar replication show erp", name_opts, cli_replication_show, NULL},
 	{"replication", "set", "Change a replication group",
-	 "Run it on the source. The target follows with the next recovery point.",
+	 "Run it on the source; the target follows. On the target, --keep holds until the source changes\n"
+	 "the group.",
 	 "ashlar replication set erp --rpo 1m --keep 24", set_opts, set, NULL},
 	{"replication", "add-volume", "Add volumes to a replication group", NULL,
 	 "ashlar replication add-volume erp archive", add_opts, add_volume, NULL},
@@ -369,7 +389,7 @@ const struct cli_verb cli_replication_verbs[] = {
 	 "ashlar replication sync erp --wait", sync_opts, sync_group, NULL},
 	{"replication", "pause", "Stop sending or accepting recovery points",
 	 "A running transfer stops, and later resumes where it was.",
-	 "ashlar replication pause erp", name_opts, pause_group, NULL},
+	 "ashlar replication pause erp", pause_opts, pause_group, NULL},
 	{"replication", "resume", "Resume a group that was paused in this cluster", NULL,
 	 "ashlar replication resume erp", name_opts, resume_group, NULL},
 	{"replication", "failover", "Hand a group over to its peer without data loss",

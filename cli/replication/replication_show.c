@@ -28,10 +28,12 @@ static const struct cli_col show_cols[] = {
 	{"  lag", "lag_seconds", CLI_COL_SECONDS},
 	{"  violated", "rpo_violated", CLI_COL_FLAG},
 	{"Volumes", "volumes", CLI_COL_LIST},
+	{"  being copied", "seeding_volumes", CLI_COL_LIST},
 	{"Points to keep", "keep", CLI_COL_NUMBER},
 	{"Transferred", "transfer.link_bytes", CLI_COL_SIZE},
 	{"  position", "transfer.done_bytes", CLI_COL_SIZE},
 	{"  of", "transfer.size_bytes", CLI_COL_SIZE},
+	{"Incomplete point", "staged_bytes", CLI_COL_SIZE},
 	{"Cycles", "cycles", CLI_COL_NUMBER},
 	{"  last size", "last_cycle_bytes", CLI_COL_SIZE},
 	{"  last seconds", "last_cycle_seconds", CLI_COL_DECIMAL},
@@ -108,10 +110,13 @@ static json_t *group_row(const Pb__GroupStatus *g)
 	static const Pb__ReplicationTotals none = PB__REPLICATION_TOTALS__INIT;
 	const Pb__ReplicationTotals *totals = g->totals ? g->totals : &none;
 	bool source = g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
-	json_t *r = json_object(), *volumes = json_array();
+	json_t *r = json_object(), *volumes = json_array(), *seeding = json_array();
 
-	for (size_t i = 0; i < g->n_members; i++)
+	for (size_t i = 0; i < g->n_members; i++) {
 		json_array_append_new(volumes, cli_json_text(g->members[i]->volume_name));
+		if (g->members[i]->seeding || g->members[i]->blank)
+			json_array_append(seeding, json_array_get(volumes, i));
+	}
 	json_object_set_new(r, "id", cli_json_number(g->id));
 	json_object_set_new(r, "name", cli_json_text(g->name));
 	json_object_set_new(r, "role", json_string(source ? "source" : "target"));
@@ -125,6 +130,7 @@ static json_t *group_row(const Pb__GroupStatus *g)
 	json_object_set_new(r, "point", cli_json_known(g->point != 0, g->point));
 	json_object_set_new(r, "keep", cli_json_number(g->keep));
 	json_object_set_new(r, "volumes", volumes);
+	json_object_set_new(r, "seeding_volumes", seeding);
 	json_object_set_new(r, "volume_count", cli_json_number(g->n_members));
 	json_object_set_new(r, "transfer", transfer_json(g->progress));
 	json_object_set_new(r, "cycles", cli_json_number(totals->cycles));
@@ -194,6 +200,7 @@ static int show_group(const struct cli_args *a, const Pb__GroupStatus *g, const 
 			    volume_names(map, g->test_volumes, g->n_test_volumes));
 	json_object_set_new(r, "diverged_snapshots",
 			    volume_names(map, g->diverged_snapshots, g->n_diverged_snapshots));
+	json_object_set_new(r, "staged_bytes", cli_json_number(g->staged_bytes));
 	json_object_set_new(r, "points", point_rows(g, map));
 	if (a->json)
 		return cli_show_json(a, r);

@@ -17,6 +17,9 @@
 #define ASH_RPO_MAX_S (30 * 86400)
 /* A hidden volume by its id. No user can choose such a name. */
 #define ASH_REPLICATION_VOLUME_FORMAT "_replication-%llu"
+#define ASH_TARGET_FULL_TEXT                                                                         \
+	"the target's storage pool is full, or over 95 %%; add devices or delete volumes there, or " \
+	"keep fewer points with `ashlar replication set --keep`. Complete recovery points are intact"
 
 /* The first element of the repeated field @list of @message whose @field equals @value. */
 #define ASH_PB_FIND(message, list, field, value)                                                   \
@@ -32,6 +35,14 @@ static inline bool ash_group_is_source(const Pb__ReplicationGroup *g)
 {
 	return g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
 }
+
+static inline bool ash_pause_holds(Pb__PauseKind kind)
+{
+	return kind == PB__PAUSE_KIND__PAUSE_FAILOVER || kind == PB__PAUSE_KIND__PAUSE_SWITCHOVER;
+}
+
+/* Of a group or a view: the old source keeps its volumes as they were at the failover. */
+#define ASH_GROUP_IS_HELD(g) ((g)->paused && ash_pause_holds((g)->pause_kind))
 
 static inline Pb__RecoveryPoint *ash_group_point(const Pb__ReplicationGroup *g, uint64_t id)
 {

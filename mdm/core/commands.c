@@ -278,7 +278,9 @@ static const struct mdm_command *const commands[] = {
 		.feature = ASH_GATE_REPLICATION,
 		.what = "replication",
 		.resolve = admin_replication_resolve,
-		.check_leader = admin_replication_check),
+		.must_wait = admin_replication_must_wait,
+		.check_leader = admin_replication_check,
+		.applied = admin_replication_applied),
 	COMMAND(SDR, sdr, .internal = true,
 		.feature = ASH_GATE_REPLICATION),
 

@@ -10,18 +10,30 @@
 #define VOLUMES_MAX 1024
 #define BLOCK_BYTES 4096
 
+static void *repack(const ProtobufCMessage *m)
+{
+	ash_auto_free uint8_t *packed =
+		ash_xrealloc(NULL, protobuf_c_message_get_packed_size(m) + 1);
+
+	return protobuf_c_message_unpack(m->descriptor, NULL, protobuf_c_message_pack(m, packed),
+					 packed);
+}
+
+/* protobuf-c accepts an overlong field number 0, and then packs what it cannot unpack. */
+void *sdr_pb_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *data, size_t bytes)
+{
+	void *message = protobuf_c_message_unpack(type, NULL, bytes, data);
+	void *copy = message ? repack(message) : NULL;
+
+	sdr_pb_free(message);
+	return copy;
+}
+
 void *sdr_pb_clone(const void *message)
 {
-	const ProtobufCMessage *m = message;
-	ash_auto_free uint8_t *packed = NULL;
-	void *copy;
+	void *copy = message ? repack(message) : NULL;
 
-	if (!m)
-		return NULL;
-	packed = ash_xrealloc(NULL, protobuf_c_message_get_packed_size(m) + 1);
-	copy = protobuf_c_message_unpack(m->descriptor, NULL, protobuf_c_message_pack(m, packed),
-					 packed);
-	if (!copy)
+	if (message && !copy)
 		abort();
 	return copy;
 }
@@ -31,7 +43,7 @@ void sdr_pb_free(void *message)
 	protobuf_c_message_free_unpacked(message, NULL);
 }
 
-/* These copy field by field, so that neither local ids nor unknown fields cross the link. */
+/* These copy field by field, so that neither other state nor unknown fields cross the link. */
 
 static Pb__ReplicationGroup *copy_settings(const Pb__ReplicationGroup *g, uint64_t peer)
 {
@@ -44,7 +56,28 @@ static Pb__ReplicationGroup *copy_settings(const Pb__ReplicationGroup *g, uint64
 	s.rpo_s = g->rpo_s;
 	s.keep = g->keep;
 	s.remote_pool = g->remote_pool;
+	s.version = g->version;
+	s.domain = g->domain;
+	s.remote_domain = g->remote_domain;
 	return sdr_pb_clone(&s);
+}
+
+static Pb__ReplicationGroup *copy_with_members(const Pb__ReplicationGroup *g, uint64_t peer)
+{
+	Pb__ReplicationGroup *s = copy_settings(g, peer);
+
+	s->members = ash_xcalloc(g->n_members + 1, sizeof(*s->members));
+	for (size_t i = 0; i < g->n_members; i++) {
+		Pb__ReplicationMember m = PB__REPLICATION_MEMBER__INIT;
+
+		m.key = g->members[i]->key;
+		m.volume = g->members[i]->volume;
+		m.existing = g->members[i]->existing;
+		m.remote_volume = m.existing ? g->members[i]->remote_volume : 0;
+		m.label = g->members[i]->label;
+		s->members[s->n_members++] = sdr_pb_clone(&m);
+	}
+	return s;
 }
 
 static Pb__ReplicationTransfer *new_transfer(const Pb__RecoveryPoint *of, uint64_t base_point,
@@ -83,6 +116,15 @@ static bool base_has(const Pb__OfferBase *base, uint64_t key)
 
 /* ---------------------------------------------------------------- the source */
 
+Pb__Announcement *sdr_announcement_make(const Pb__ReplicationGroup *g)
+{
+	Pb__Announcement *a = sdr_pb_clone(&(Pb__Announcement)PB__ANNOUNCEMENT__INIT);
+
+	a->settings = copy_with_members(g, 0);
+	a->create = !g->common;
+	return a;
+}
+
 static Pb__OfferBase *describe_base(const Pb__RecoveryPoint *point)
 {
 	Pb__OfferBase *base = sdr_pb_clone(&(Pb__OfferBase)PB__OFFER_BASE__INIT);
@@ -100,14 +142,14 @@ Pb__Offer *sdr_offer_make(const Pb__ReplicationGroup *g, uint64_t unix_ms)
 	const Pb__RecoveryPoint *point = ash_group_pending(g);
 
 	offer->settings = copy_settings(g, 0);
-	offer->create = !g->common;
 	offer->age_ms = unix_ms - MIN(unix_ms, point->unix_ms);
 	offer->transfer = new_transfer(point, 0, point->n_volumes);
 	for (size_t i = 0; i < point->n_volumes; i++) {
 		const Pb__PointVolume *v = point->volumes[i];
 		const Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, v->key);
 
-		add_volume(offer->transfer, v->key, v->size, m ? m->remote_name : "");
+		add_volume(offer->transfer, v->key, v->size, m ? m->remote_name : "")
+			->remote_volume = m ? m->volume : 0;
 	}
 	offer->bases = ash_xcalloc(BASES_MAX, sizeof(*offer->bases));
 	for (size_t i = g->n_points - 1; i-- > 0 && offer->n_bases < BASES_MAX;)
@@ -135,7 +177,11 @@ Pb__CmdSdr *sdr_offer_attach(const Pb__ReplicationGroup *g, const Pb__Offer *off
 
 		v->incremental = w->incremental;
 		v->done_bytes = w->done_bytes;
-		if (w->key != o->key || w->done_bytes > o->size || w->done_bytes % BLOCK_BYTES ||
+		v->remote_volume = w->remote_volume;
+		v->seeding = w->seeding;
+		v->seeded_bytes = w->seeded_bytes;
+		if (w->key != o->key || MAX(w->done_bytes, w->seeded_bytes) > o->size ||
+		    (w->done_bytes | w->seeded_bytes) % BLOCK_BYTES ||
 		    (w->incremental && !base_has(base, o->key))) {
 			sdr_pb_free(c);
 			return NULL;
@@ -146,13 +192,26 @@ Pb__CmdSdr *sdr_offer_attach(const Pb__ReplicationGroup *g, const Pb__Offer *off
 
 /* ---------------------------------------------------------------- the target */
 
+Pb__CmdSdr *sdr_announcement_accept(const Pb__Announcement *a, uint64_t peer)
+{
+	Pb__CmdSdr *c;
+
+	if (!a->settings || !a->settings->uid || a->settings->n_members > VOLUMES_MAX)
+		return NULL;
+	c = sdr_pb_clone(&(Pb__CmdSdr)PB__CMD_SDR__INIT);
+	c->op = PB__SDR_OP__SDR_ANNOUNCE;
+	c->flag = a->create;
+	c->settings = copy_with_members(a->settings, peer);
+	return c;
+}
+
 bool sdr_offer_is_valid(const Pb__Offer *offer)
 {
 	for (size_t i = 0; i < offer->n_bases; i++)
 		if (offer->bases[i]->n_keys > VOLUMES_MAX)
 			return false;
-	return offer->settings && offer->transfer && offer->transfer->point &&
-	       offer->transfer->point->id && offer->transfer->n_volumes &&
+	return offer->settings && offer->settings->uid && offer->transfer &&
+	       offer->transfer->point && offer->transfer->point->id && offer->transfer->n_volumes &&
 	       offer->transfer->n_volumes <= VOLUMES_MAX && offer->n_bases <= BASES_MAX;
 }
 
@@ -172,16 +231,16 @@ Pb__CmdSdr *sdr_offer_begin(const Pb__ReplicationGroup *g, const Pb__Offer *offe
 		if (ash_group_point(g, offer->bases[i]->point))
 			base = offer->bases[i];
 	c->op = PB__SDR_OP__SDR_BEGIN;
-	c->flag = offer->create;
 	c->age_ms = offer->age_ms;
 	c->settings = copy_settings(offer->settings, peer);
 	c->transfer = new_transfer(offered->point, base ? base->point : 0, offered->n_volumes);
 	for (size_t i = 0; i < offered->n_volumes; i++) {
 		const Pb__TransferVolume *o = offered->volumes[i];
+		Pb__TransferVolume *v = add_volume(c->transfer, o->key, o->size, o->name);
 
+		v->remote_volume = o->remote_volume;
 		/* The MDM withdraws this where its own side of the base is unusable. */
-		add_volume(c->transfer, o->key, o->size, o->name)->incremental =
-			base_has(base, o->key);
+		v->incremental = base_has(base, o->key);
 	}
 	return c;
 }
@@ -197,9 +256,28 @@ Pb__ReplicationTransfer *sdr_offer_wanted(const Pb__ReplicationGroup *g, const P
 	wanted = new_transfer(t->point, t->base_point, t->n_volumes);
 	for (size_t i = 0; i < t->n_volumes; i++) {
 		Pb__TransferVolume *v = add_volume(wanted, t->volumes[i]->key, 0, "");
+		const Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, v->key);
 
+		/* The staging volume of a new member becomes that member. */
+		v->remote_volume = m ? m->volume : t->volumes[i]->volume;
 		v->incremental = t->volumes[i]->incremental;
 		v->done_bytes = t->volumes[i]->done_bytes;
+		v->seeding = t->volumes[i]->seeding;
+		v->seeded_bytes = t->volumes[i]->seeded_bytes;
 	}
 	return wanted;
+}
+
+uint64_t *sdr_offer_missing(const Pb__ReplicationGroup *g, const Pb__Offer *offer,
+			    size_t *ret_count)
+{
+	const Pb__ReplicationTransfer *t = offer->transfer;
+	const Pb__RecoveryPoint *point = g ? ash_group_point(g, t->point->id) : NULL;
+	uint64_t *keys = ash_xcalloc(t->n_volumes, sizeof(*keys));
+
+	*ret_count = 0;
+	for (size_t i = 0; i < t->n_volumes; i++)
+		if (!ash_point_volume(point, t->volumes[i]->key))
+			keys[(*ret_count)++] = t->volumes[i]->key;
+	return keys;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The negotiation of a transfer: the source offers a point, and the target chooses the base.
+ * The source announces a group and offers its points, and the target chooses the base of each.
  * Nothing that the peer sends is trusted. Returned messages are for sdr_pb_free().
  */
 #ifndef ASHLAR_SDR_CORE_OFFER_H
@@ -12,6 +12,8 @@
 
 #define SDR_LINK_VERSION 1
 
+/* NULL if it is malformed, which includes what could not be copied. */
+void *sdr_pb_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *data, size_t bytes);
 /* A deep copy; NULL for NULL. */
 void *sdr_pb_clone(const void *message);
 /* NULL is allowed. */
@@ -19,6 +21,7 @@ void sdr_pb_free(void *message);
 
 /* ---------------------------------------------------------------- the source */
 
+Pb__Announcement *sdr_announcement_make(const Pb__ReplicationGroup *g);
 /* @g must have a pending point. */
 Pb__Offer *sdr_offer_make(const Pb__ReplicationGroup *g, uint64_t unix_ms);
 /* The SDR_ATTACH for what the target has asked for; NULL if that does not fit @offer. */
@@ -27,6 +30,8 @@ Pb__CmdSdr *sdr_offer_attach(const Pb__ReplicationGroup *g, const Pb__Offer *off
 
 /* ---------------------------------------------------------------- the target */
 
+/* The SDR_ANNOUNCE for an announcement of @peer; NULL if that is malformed. */
+Pb__CmdSdr *sdr_announcement_accept(const Pb__Announcement *a, uint64_t peer);
 bool sdr_offer_is_valid(const Pb__Offer *offer);
 /* The following need a valid offer. @g: the group with its uid, or NULL. */
 bool sdr_offer_is_committed(const Pb__ReplicationGroup *g, const Pb__Offer *offer, uint64_t peer);
@@ -34,5 +39,8 @@ bool sdr_offer_is_committed(const Pb__ReplicationGroup *g, const Pb__Offer *offe
 Pb__CmdSdr *sdr_offer_begin(const Pb__ReplicationGroup *g, const Pb__Offer *offer, uint64_t peer);
 /* LinkReply.wanted after SDR_BEGIN; NULL if @g is no longer receiving that offer. */
 Pb__ReplicationTransfer *sdr_offer_wanted(const Pb__ReplicationGroup *g, const Pb__Offer *offer);
+/* The keys of the offered volumes that the committed point lacks; free() them. */
+uint64_t *sdr_offer_missing(const Pb__ReplicationGroup *g, const Pb__Offer *offer,
+			    size_t *ret_count);
 
 #endif

@@ -7,6 +7,9 @@
 #define OP(name) PB__SDR_OP__SDR_##name
 #define BACKOFF_MIN_MS 250U
 #define BACKOFF_MAX_MS 5000U
+#define FORGET_MS 5000 /* a view may be older than the group */
+#define SEEDING_MIN_MS 1000ULL
+#define SEEDING_MAX_MS 600000ULL /* it holds one of the transfer slots */
 #define BURST_NS 50000000ULL
 
 static struct sdr_step step(enum sdr_action action, const Pb__ReplicationGroup *g, Pb__SdrOp op)
@@ -17,6 +20,7 @@ static struct sdr_step step(enum sdr_action action, const Pb__ReplicationGroup *
 	s.command.op = op;
 	s.command.group = g->id;
 	s.command.epoch = g->epoch;
+	s.command.version = g->version;
 	s.command.point = newest ? newest->id : 0;
 	return s;
 }
@@ -40,6 +44,20 @@ static bool point_is_due(const Pb__ReplicationGroup *g, uint64_t unix_ms)
 	       unix_ms >= newest->unix_ms + g->rpo_s * 500ULL || unix_ms + 60000 < newest->unix_ms;
 }
 
+static struct sdr_step step_for_claim(const Pb__ReplicationGroup *g, Pb__SdrOp op, uint64_t claim)
+{
+	struct sdr_step s = step(SDR_COMMAND, g, op);
+
+	s.command.version = claim;
+	return s;
+}
+
+/* The peer has given way, or its group is no longer the one that was claimed. */
+static bool claim_is_over(const Pb__ReplicationGroup *g, const Pb__GroupView *view)
+{
+	return !view || (is_source(view) ? view->version != g->claim : !ASH_GROUP_IS_HELD(view));
+}
+
 static struct sdr_step plan_source(const Pb__ReplicationGroup *g, const Pb__GroupView *view,
 				   uint64_t unix_ms)
 {
@@ -51,8 +69,16 @@ static struct sdr_step plan_source(const Pb__ReplicationGroup *g, const Pb__Grou
 		s.command.flag = is_source(view);
 		return s;
 	}
+	if (g->claim && claim_is_over(g, view))
+		return step_for_claim(g, OP(END_CLAIM), g->claim);
+	if (g->conflict && !g->claim && view->claim == g->version)
+		return step_for_claim(g, OP(GIVE_WAY), view->claim);
+	if (g->conflict || (view ? view->diverged : g->common != 0))
+		return idle(g);
+	if (!view || view->version != g->version)
+		return step(SDR_ANNOUNCE, g, OP(ANNOUNCE));
 	/* Snapshots cost the source space, so none is taken that could not be sent. */
-	if (g->conflict || g->paused || (view ? view->paused || view->diverged : g->common != 0))
+	if (g->paused || view->paused || !g->n_members)
 		return idle(g);
 	if (ash_group_pending(g))
 		return step(SDR_SEND, g, OP(ATTACH));
@@ -61,15 +87,21 @@ static struct sdr_step plan_source(const Pb__ReplicationGroup *g, const Pb__Grou
 	return point_is_due(g, unix_ms) ? step(SDR_COMMAND, g, OP(TAKE)) : idle(g);
 }
 
-static struct sdr_step plan_target(const Pb__ReplicationGroup *g, const Pb__GroupView *view)
+static struct sdr_step plan_target(const Pb__ReplicationGroup *g, const Pb__GroupView *view,
+				   uint64_t unix_ms)
 {
 	struct sdr_step s = step(SDR_COMMAND, g, OP(ACCEPT_HANDOVER));
 
 	if (g->handover)
 		return is_source(view) ? step(SDR_COMMAND, g, OP(END_HANDOVER)) : idle(g);
+	if (!view && !g->n_members && unix_ms > g->created_unix_ms + FORGET_MS)
+		return step(SDR_COMMAND, g, OP(FORGET));
+	if (is_source(view) && view->claim && ASH_GROUP_IS_HELD(g))
+		return step_for_claim(g, OP(GIVE_WAY), view->claim);
 	if (!view || is_source(view) || !view->handover || view->handover != g->common)
 		return idle(g);
 	s.command.epoch = view->epoch;
+	s.command.flag = ASH_GROUP_IS_HELD(view);
 	return s;
 }
 
@@ -81,7 +113,19 @@ struct sdr_step sdr_plan(const Pb__ReplicationGroup *g, const Pb__PeerView *peer
 		return step(SDR_COMMAND, g, OP(SAVE));
 	if (!peer)
 		return idle(g);
-	return ash_group_is_source(g) ? plan_source(g, view, unix_ms) : plan_target(g, view);
+	return ash_group_is_source(g) ? plan_source(g, view, unix_ms)
+				      : plan_target(g, view, unix_ms);
+}
+
+/* The lag peaks at two cycles, so a third of the RPO for each leaves a margin. */
+uint64_t sdr_seeding_ms(const Pb__ReplicationGroup *g, uint64_t unix_ms)
+{
+	const Pb__RecoveryPoint *point = ash_group_newest(g);
+	uint64_t end_ms = point->unix_ms + MIN(g->rpo_s * 1000ULL / 3, SEEDING_MAX_MS);
+
+	if (point->final)
+		return UINT64_MAX;
+	return MIN(MAX(end_ms - MIN(end_ms, unix_ms), SEEDING_MIN_MS), SEEDING_MAX_MS);
 }
 
 Pb__GroupView sdr_group_view(const Pb__ReplicationGroup *g, const char *error)
@@ -94,6 +138,9 @@ Pb__GroupView sdr_group_view(const Pb__ReplicationGroup *g, const char *error)
 	view.handover = g->handover;
 	view.paused = g->paused;
 	view.diverged = g->diverged;
+	view.version = g->version;
+	view.pause_kind = g->pause_kind;
+	view.claim = g->claim;
 	view.error = (char *)error;
 	return view;
 }

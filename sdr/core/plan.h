@@ -12,8 +12,9 @@
 
 enum sdr_action {
 	SDR_IDLE,
-	SDR_COMMAND, /* send @command to the MDM, with the daemon's SDC */
-	SDR_SEND,    /* offer the pending point, @command.point, to the peer */
+	SDR_COMMAND,  /* send @command to the MDM, with the daemon's SDC */
+	SDR_ANNOUNCE, /* tell the peer the settings and members of @command.version */
+	SDR_SEND,     /* offer the pending point, @command.point, to the peer */
 };
 
 struct sdr_step {
@@ -23,6 +24,9 @@ struct sdr_step {
 
 /* @peer: NULL while the peer is not connected. @unix_ms: cluster time. */
 struct sdr_step sdr_plan(const Pb__ReplicationGroup *g, const Pb__PeerView *peer, uint64_t unix_ms);
+
+/* For how much longer the pending point's transfer may copy volumes that are seeding. */
+uint64_t sdr_seeding_ms(const Pb__ReplicationGroup *g, uint64_t unix_ms);
 
 /* What the peer may know of a group. Borrows @error. */
 Pb__GroupView sdr_group_view(const Pb__ReplicationGroup *g, const char *error);

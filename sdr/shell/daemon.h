@@ -27,7 +27,7 @@
 
 enum sdr_task_kind {
 	SDR_TASK_WATCH,	  /* polls a peer's view */
-	SDR_TASK_COMMAND, /* one step of a group */
+	SDR_TASK_COMMAND, /* one step of a group, or its announcement */
 	SDR_TASK_SEND,
 	SDR_TASK_GREET, /* an inbound connection; it becomes one of the following */
 	SDR_TASK_SERVE, /* answers a peer's polls */
@@ -60,11 +60,13 @@ struct sdr_peer {
 	struct ash_error err;
 	uint32_t rtt_us;
 	uint64_t rate_clock_ns;
+	uint64_t updated_ns; /* a poll that was sent earlier has an older view */
 };
 
 struct sdr_group {
 	uint64_t uid; /* 0: the slot is free */
 	Pb__ReplicationRole role;
+	uint64_t version, refused_version;
 	struct ash_error err;
 	unsigned failures;
 	uint64_t retry_ns;
@@ -152,6 +154,11 @@ struct sdr_link;
 bool sdr_peer_has_key(const Pb__Peer *peer, const uint8_t key[ASH_KEY_BYTES]);
 void sdr_peer_watch(struct sdr_task *task);
 void sdr_peer_serve(struct sdr_task *task);
+/* Connects to the daemon that answers the polls of the link's task's peer. */
+struct ash_error sdr_peer_connect(struct sdr_link *link);
+/* Takes a view that came with a reply, so that the plan does not wait for the next poll. */
+struct ash_error sdr_peer_update_view(struct sdr_task *task, Pb__PeerView *view);
+struct ash_error sdr_peer_answer_view(struct sdr_link *link);
 /* Waits until the bandwidth limit of the task's peer allows @bytes. */
 void sdr_peer_pace(struct sdr_task *task, uint32_t bytes);
 
@@ -160,6 +167,12 @@ void sdr_peer_pace(struct sdr_task *task, uint32_t bytes);
 void sdr_send(struct sdr_task *task);
 /* Answers the offer, and receives the point. */
 void sdr_receive(struct sdr_link *link, const Pb__Offer *offer);
+
+/* ---------------------------------------------------------------- announce.c */
+
+void sdr_announce(struct sdr_task *task);
+/* Answers with the view that results. */
+struct ash_error sdr_accept_announcement(struct sdr_link *link, const Pb__Announcement *a);
 
 /* ---------------------------------------------------------------- supervise.c */
 

@@ -139,7 +139,7 @@ static void *read_message(struct sdr_link *link, const ProtobufCMessageDescripto
 	if (ash_failed(ret_err))
 		return NULL;
 	if (frame.type == SDR_FRAME_MESSAGE)
-		message = protobuf_c_message_unpack(type, NULL, frame.bytes, link->packed);
+		message = sdr_pb_unpack(type, link->packed, frame.bytes);
 	if (!message)
 		*ret_err = damaged();
 	return message;

@@ -39,6 +39,25 @@ void sdr_peer_pace(struct sdr_task *task, uint32_t bytes)
 	sdr_task_sleep(task, until_ns);
 }
 
+struct ash_error sdr_peer_connect(struct sdr_link *link)
+{
+	struct sdr_daemon *d = link->task->daemon;
+	Pb__Peer *peer = sdr_daemon_peer(d, link->task->peer);
+	struct ash_error err = ash_error_make(ASH_E_STALE, "the peer was removed");
+	char address[SDR_ADDRESS_BYTES] = "";
+	const struct sdr_peer *record;
+
+	pthread_mutex_lock(&d->lock);
+	record = sdr_peer_record(d, link->task->peer);
+	if (record)
+		memcpy(address, record->address, sizeof(address));
+	pthread_mutex_unlock(&d->lock);
+	if (peer)
+		err = sdr_link_connect(link, peer, address);
+	sdr_pb_free(peer);
+	return err;
+}
+
 static struct ash_error note_contact(struct sdr_daemon *d, uint64_t id, char **addresses,
 				     size_t count)
 {
@@ -69,8 +88,25 @@ static bool sanitize(Pb__PeerView *view)
 	return true;
 }
 
+struct ash_error sdr_peer_update_view(struct sdr_task *task, Pb__PeerView *view)
+{
+	struct sdr_peer *record;
+
+	if (!sanitize(view))
+		return ash_error_make(ASH_E_INVALID, "the peer's answer is malformed");
+	pthread_mutex_lock(&task->daemon->lock);
+	record = sdr_peer_record(task->daemon, task->peer);
+	if (record && record->view) {
+		sdr_pb_free(record->view);
+		record->view = sdr_pb_clone(view);
+		record->updated_ns = ash_clock_ns();
+	}
+	pthread_mutex_unlock(&task->daemon->lock);
+	return ash_error_ok();
+}
+
 static void record_view(struct sdr_task *task, const Pb__Peer *peer, const char *address,
-			const Pb__PeerView *view, uint64_t rtt_ns)
+			const Pb__PeerView *view, uint64_t asked_ns)
 {
 	struct sdr_peer *record;
 
@@ -79,11 +115,11 @@ static void record_view(struct sdr_task *task, const Pb__Peer *peer, const char 
 	if (record && !record->view)
 		ash_log(ASH_LOG_NOTICE, "event=peer_connected peer=%s address=%s activation=%llu",
 			peer->name, address, (unsigned long long)view->activation);
-	if (record) {
+	if (record && asked_ns > record->updated_ns) {
 		sdr_pb_free(record->view);
 		record->view = sdr_pb_clone(view);
 		record->err = ash_error_ok();
-		record->rtt_us = (uint32_t)(rtt_ns / 1000);
+		record->rtt_us = (uint32_t)((ash_clock_ns() - asked_ns) / 1000);
 		snprintf(record->address, sizeof(record->address), "%s", address);
 	}
 	pthread_mutex_unlock(&task->daemon->lock);
@@ -143,7 +179,7 @@ static struct ash_error poll_views(struct sdr_link *link, const Pb__Peer *peer, 
 		if (reply && !sanitize(reply->view))
 			err = ash_error_make(ASH_E_INVALID, "its answer is malformed");
 		if (reply && !ash_failed(&err)) {
-			record_view(task, peer, address, reply->view, ash_clock_ns() - asked_ns);
+			record_view(task, peer, address, reply->view, asked_ns);
 			note_contact(task->daemon, peer->id, reply->view->addresses,
 				     reply->view->n_addresses);
 		}
@@ -259,9 +295,12 @@ static struct ash_error greet(struct sdr_link *link, const Pb__LinkRequest *requ
 static Pb__PeerView *make_view(struct sdr_daemon *d, uint64_t peer)
 {
 	Pb__PeerView head = PB__PEER_VIEW__INIT, *view;
+	const Pb__Peer *asker;
 
 	if (!sdr_daemon_is_current(d))
 		return NULL;
+	asker = ASH_PB_FIND(d->state, peers, id, peer);
+	head.remote_control = asker && asker->remote_control;
 	head.pools = d->info->pools;
 	head.n_pools = MIN(d->info->n_pools, POOLS_MAX);
 	head.addresses = d->info->addresses;
@@ -281,7 +320,7 @@ static Pb__PeerView *make_view(struct sdr_daemon *d, uint64_t peer)
 	return view;
 }
 
-static struct ash_error answer_view(struct sdr_link *link)
+struct ash_error sdr_peer_answer_view(struct sdr_link *link)
 {
 	struct sdr_daemon *d = link->task->daemon;
 	Pb__LinkReply reply = PB__LINK_REPLY__INIT;
@@ -313,7 +352,9 @@ static bool serve_request(struct sdr_link *link)
 		if (!ash_failed(&err))
 			err = sdr_link_send(link, &(Pb__LinkReply)PB__LINK_REPLY__INIT);
 	} else if (request->r_case == PB__LINK_REQUEST__R_VIEW) {
-		err = answer_view(link);
+		err = sdr_peer_answer_view(link);
+	} else if (request->r_case == PB__LINK_REQUEST__R_ANNOUNCEMENT) {
+		err = sdr_accept_announcement(link, request->announcement);
 	} else {
 		err = ash_error_make(ASH_E_UNSUPPORTED, "the request is unknown to its version");
 	}

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The target's side of a transfer: fills the staging volumes, and commits them as one point. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "sdc/transfer/pump.h"
@@ -8,6 +9,7 @@
 
 #define CHECKPOINT_MS 3000 /* at most so much of a transfer is repeated after a crash */
 #define WAIT_MS 20
+#define BLOCK_BYTES 4096
 
 struct receiver {
 	struct sdr_task *task;
@@ -83,13 +85,14 @@ static struct ash_error discard_data(void *arg, uint64_t offset, const struct as
 /* A full stream leaves out the holes. */
 static struct ash_error wipe(struct receiver *r)
 {
+	uint64_t from = MAX(r->volume->done_bytes, r->volume->seeded_bytes);
 	struct ash_error err = open_volume(r);
 	struct ash_volume_info info;
 
 	if (ash_failed(&err))
 		return err;
 	ash_volume_info(r->task->open[0], &info);
-	err = ash_delta_walk(&(struct ash_delta){r->task->open[0], NULL, info.size_bytes, 0},
+	err = ash_delta_walk(&(struct ash_delta){r->task->open[0], NULL, info.size_bytes, from},
 			     &r->env, discard_data, r);
 	return ash_failed(&err) ? err : ash_pump_drain(r->pump);
 }
@@ -135,19 +138,52 @@ static struct ash_error read_stream(struct receiver *r)
 	return err;
 }
 
+/* Sets *@ret_offset to where the source has stopped. */
+static struct ash_error read_seed_end(struct receiver *r, uint64_t *ret_offset)
+{
+	Pb__LinkRequest *request = sdr_link_request(r->link, &r->link->err);
+	uint64_t offset = request && request->r_case == PB__LINK_REQUEST__R_SEED_END
+				  ? request->seed_end->offset
+				  : UINT64_MAX;
+
+	sdr_pb_free(request);
+	if (ash_failed(&r->link->err))
+		return r->link->err;
+	if (offset > r->volume->size || offset % BLOCK_BYTES ||
+	    offset < MAX(r->queued_bytes, r->volume->seeded_bytes))
+		return ash_error_make(ASH_E_INVALID, "the end of a volume's stream is malformed");
+	*ret_offset = offset;
+	return ash_error_ok();
+}
+
+static struct ash_error complete_volume(struct receiver *r, uint64_t end_bytes)
+{
+	struct ash_error err;
+
+	r->queued_bytes = r->volume->size;
+	err = make_durable(r);
+	if (ash_failed(&err))
+		return err;
+	r->volume->partial = end_bytes < r->volume->size;
+	r->volume->partial_bytes = r->volume->partial ? end_bytes : 0;
+	return ash_clock_ns() >= r->checkpoint_ns ? record_progress(r) : err;
+}
+
 static struct ash_error receive_volume(struct receiver *r, Pb__TransferVolume *v)
 {
 	struct ash_error err = ash_error_ok();
+	uint64_t end_bytes = v->size;
 
 	r->volume = v;
 	r->queued_bytes = v->done_bytes;
-	if (v->wipe && !v->done_bytes)
+	if (v->wipe)
 		err = wipe(r);
 	if (!ash_failed(&err))
 		err = read_stream(r);
+	if (!ash_failed(&err) && v->seeding)
+		err = read_seed_end(r, &end_bytes);
 	if (!ash_failed(&err)) {
-		r->queued_bytes = v->size;
-		err = ash_clock_ns() >= r->checkpoint_ns ? checkpoint(r) : make_durable(r);
+		err = complete_volume(r, end_bytes);
 	} else if (ash_failed(&r->link->err)) {
 		checkpoint(r); /* every extent so far has passed its checksum */
 		err = r->link->err;
@@ -188,10 +224,7 @@ static struct ash_error receive_volumes(struct receiver *r)
 		r->passed_bytes += t->volumes[i]->size;
 	}
 	if (err.code == ASH_E_CAPACITY)
-		return ash_error_make(
-			err.code,
-			"the target's storage pool is full; add devices or delete volumes "
-			"there, or lower --keep. The last recovery point is intact");
+		return ash_error_make(err.code, ASH_TARGET_FULL_TEXT);
 	return ash_failed(&err) ? err : commit(r);
 }
 
@@ -268,16 +301,27 @@ static struct ash_error handle_offer(struct receiver *r, const Pb__Offer *offer)
 	return err;
 }
 
+static void confirm(struct sdr_link *link, const Pb__Offer *offer)
+{
+	Pb__ReplicationGroup *g = sdr_daemon_group(link->task->daemon, offer->settings->uid);
+	Pb__LinkReply reply = PB__LINK_REPLY__INIT;
+
+	reply.committed = true;
+	reply.seeding = sdr_offer_missing(g, offer, &reply.n_seeding);
+	sdr_link_send(link, &reply);
+	free(reply.seeding);
+	sdr_pb_free(g);
+}
+
 void sdr_receive(struct sdr_link *link, const Pb__Offer *offer)
 {
 	struct receiver r = {
 		.task = link->task,
 		.link = link,
 		.env = {.queue_depth = SDR_QUEUE_DEPTH, .cancelled = is_cancelled, .arg = &r}};
-	struct ash_error err = sdr_offer_is_valid(offer) && offer->settings->uid
+	struct ash_error err = sdr_offer_is_valid(offer)
 				       ? take_group(r.task, offer->settings->uid)
 				       : ash_error_make(ASH_E_INVALID, "the offer is malformed");
-	Pb__LinkReply reply = PB__LINK_REPLY__INIT;
 
 	sdr_link_set_timeout(link, 0);
 	if (!ash_failed(&err)) {
@@ -287,9 +331,8 @@ void sdr_receive(struct sdr_link *link, const Pb__Offer *offer)
 		sdr_pb_free(r.group);
 		release_group(r.task);
 	}
-	reply.committed = true;
 	if (ash_failed(&err))
 		sdr_link_refuse(link, &err);
 	else
-		sdr_link_send(link, &reply);
+		confirm(link, offer);
 }

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/log.h"
 #include "sdc/transfer/pump.h"
@@ -20,6 +21,9 @@ struct sender {
 	const Pb__TransferVolume *volume; /* being sent */
 	uint64_t passed_bytes;		  /* the sizes of those before it */
 	struct ash_error unreadable;
+	uint64_t seeding_ns; /* deadline of the volumes that are seeding; 0 before the first */
+	uint64_t end_bytes;  /* of the stream: below the volume's size once that has passed */
+	Pb__LinkReply *committed;
 };
 
 static bool is_cancelled(void *arg)
@@ -60,29 +64,75 @@ static struct ash_error write_extent(void *arg, const struct ash_stream_extent *
 	return ash_failed(&s->unreadable) ? s->unreadable : ash_stream_write(&s->stream, extent);
 }
 
+static struct ash_error write_until_deadline(void *arg, const struct ash_stream_extent *extent)
+{
+	struct sender *s = arg;
+
+	if (!s->volume->seeding || ash_clock_ns() < s->seeding_ns)
+		return write_extent(s, extent);
+	s->end_bytes = extent->offset;
+	return ash_error_make(ASH_E_STALE, "the rest follows with the next point");
+}
+
+static void start_seeding(struct sender *s)
+{
+	Pb__SdrReply *info = sdr_daemon_info(s->task->daemon);
+	uint64_t ms = sdr_seeding_ms(s->group, info->unix_ms);
+
+	s->seeding_ns = ms == UINT64_MAX ? ms : ash_clock_ns() + ms * SDR_MS;
+	sdr_pb_free(info);
+}
+
+/* The changes in the part of which the target has the base, then the data after it. */
+static struct ash_error write_extents(struct sender *s, const Pb__TransferVolume *v)
+{
+	uint64_t based_bytes = !v->incremental ? 0 : v->seeded_bytes ? v->seeded_bytes : v->size;
+	struct ash_delta delta = {s->task->open[0], s->task->open[1], based_bytes, v->done_bytes};
+	struct ash_meter meter = {.env = &s->env};
+	struct ash_error err = ash_delta_read(&delta, &meter, write_extent, s);
+
+	s->end_bytes = v->size;
+	if (ash_failed(&err) || based_bytes == v->size)
+		return err;
+	if (v->seeding && !s->seeding_ns)
+		start_seeding(s);
+	delta = (struct ash_delta){delta.volume, NULL, v->size, MAX(based_bytes, v->done_bytes)};
+	err = ash_delta_read(&delta, &meter, write_until_deadline, s);
+	return s->end_bytes < v->size ? ash_error_ok() : err;
+}
+
+static struct ash_error end_volume(struct sender *s)
+{
+	Pb__LinkRequest request = PB__LINK_REQUEST__INIT;
+	struct ash_error err = sdr_link_end_stream(&s->link);
+	Pb__SeedEnd end = PB__SEED_END__INIT;
+
+	end.offset = s->end_bytes;
+	request.r_case = PB__LINK_REQUEST__R_SEED_END;
+	request.seed_end = &end;
+	return ash_failed(&err) || !s->volume->seeding ? err : sdr_link_send(&s->link, &request);
+}
+
 static struct ash_error send_volume(struct sender *s, const Pb__TransferVolume *v)
 {
 	struct ash_error err = sdr_task_open(s->task, 0, v->volume, true);
-	struct ash_meter meter = {.env = &s->env};
-	struct ash_delta delta;
 
 	if (!ash_failed(&err) && v->incremental)
 		err = sdr_task_open(s->task, 1, v->base_volume, true);
-	delta = (struct ash_delta){s->task->open[0], s->task->open[1], v->size, v->done_bytes};
 	s->volume = v;
 	s->stream = (struct ash_stream){.io = &s->link.io, .size_bytes = v->size};
 	sdr_stream_id(s->task->step.point, v->key, s->stream.names.id);
 	if (!ash_failed(&err))
 		err = ash_stream_write_begin(&s->stream);
 	if (!ash_failed(&err))
-		err = ash_delta_read(&delta, &meter, write_extent, s);
+		err = write_extents(s, v);
 	sdr_task_close(s->task);
 	if (ash_failed(&s->unreadable))
 		return s->unreadable;
 	if (!ash_failed(&err))
 		err = ash_stream_write_end(&s->stream);
 	if (!ash_failed(&err))
-		s->link.err = sdr_link_end_stream(&s->link);
+		s->link.err = end_volume(s);
 	return ash_failed(&s->link.err) ? s->link.err : err;
 }
 
@@ -141,7 +191,7 @@ static struct ash_error await_commit(struct sender *s, struct ash_error err)
 	reply = sdr_link_reply(&s->link, &answer);
 	if (reply && (broken || !reply->committed))
 		answer = ash_error_make(ASH_E_INVALID, "the peer's answer is malformed");
-	sdr_pb_free(reply);
+	s->committed = reply;
 	return answer;
 }
 
@@ -162,29 +212,12 @@ static struct ash_error offer_and_send(struct sender *s)
 		err = attach(s, request.offer, reply->wanted);
 		if (!ash_failed(&err))
 			err = await_commit(s, send_volumes(s));
+	} else {
+		s->committed = sdr_pb_clone(reply);
 	}
 	sdr_pb_free(reply);
 	sdr_pb_free(request.offer);
 	sdr_pb_free(info);
-	return err;
-}
-
-static struct ash_error connect_peer(struct sender *s)
-{
-	struct sdr_daemon *d = s->task->daemon;
-	Pb__Peer *peer = sdr_daemon_peer(d, s->task->peer);
-	struct ash_error err = ash_error_make(ASH_E_STALE, "the peer was removed");
-	char address[SDR_ADDRESS_BYTES] = "";
-	const struct sdr_peer *record;
-
-	pthread_mutex_lock(&d->lock);
-	record = sdr_peer_record(d, s->task->peer);
-	if (record)
-		memcpy(address, record->address, sizeof(address));
-	pthread_mutex_unlock(&d->lock);
-	if (peer)
-		err = sdr_link_connect(&s->link, peer, address);
-	sdr_pb_free(peer);
 	return err;
 }
 
@@ -197,6 +230,8 @@ static struct ash_error record_delivery(struct sender *s)
 	totals.last_ms = (ash_clock_ns() - s->task->started_ns) / SDR_MS;
 	c.op = PB__SDR_OP__SDR_DELIVERED;
 	c.totals = &totals;
+	c.seeding = s->committed->seeding;
+	c.n_seeding = MIN(s->committed->n_seeding, s->group->n_members);
 	ash_log(ASH_LOG_INFO,
 		"event=point_sent group=%s point=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
 		s->group->name, ash_group_newest(s->group)->number, totals.last_bytes,
@@ -218,7 +253,7 @@ void sdr_send(struct sdr_task *task)
 
 	sdr_link_init(&s.link, task, -1);
 	if (pending && pending->id == task->step.point)
-		err = connect_peer(&s);
+		err = sdr_peer_connect(&s.link);
 	if (!ash_failed(&err))
 		err = offer_and_send(&s);
 	if (err.code == ASH_E_UNREACHABLE)
@@ -228,5 +263,6 @@ void sdr_send(struct sdr_task *task)
 		err = record_delivery(&s);
 	if (!task->cancelled || !ash_failed(&err))
 		sdr_group_note(task->daemon, task->uid, &err);
+	sdr_pb_free(s.committed);
 	sdr_pb_free(s.group);
 }

@@ -65,7 +65,7 @@ static void follow_peers(struct sdr_daemon *d, const Pb__Replication *state)
 	}
 }
 
-/* A group that has changed its role starts without the errors of the former one. */
+/* A group whose role or settings have changed starts without its former errors. */
 static void follow_groups(struct sdr_daemon *d, const Pb__Replication *state)
 {
 	struct sdr_group *end = d->groups + ASH_REPLICATION_GROUPS_MAX, *slot = d->groups;
@@ -74,7 +74,7 @@ static void follow_groups(struct sdr_daemon *d, const Pb__Replication *state)
 		const Pb__ReplicationGroup *g =
 			r->uid ? ASH_PB_FIND(state, groups, uid, r->uid) : NULL;
 
-		if (r->uid && (!g || g->role != r->role))
+		if (r->uid && (!g || g->role != r->role || g->version != r->version))
 			*r = (struct sdr_group){0};
 	}
 	for (size_t i = 0; i < state->n_groups; i++) {
@@ -83,7 +83,8 @@ static void follow_groups(struct sdr_daemon *d, const Pb__Replication *state)
 		while (slot < end && slot->uid)
 			slot++;
 		if (slot < end && !sdr_group_record(d, g->uid))
-			*slot = (struct sdr_group){.uid = g->uid, .role = g->role};
+			*slot = (struct sdr_group){
+				.uid = g->uid, .role = g->role, .version = g->version};
 	}
 }
 
@@ -94,7 +95,7 @@ void sdr_group_note(struct sdr_daemon *d, uint64_t uid, const struct ash_error *
 	pthread_mutex_lock(&d->lock);
 	r = sdr_group_record(d, uid);
 	if (r && !ash_failed(err)) {
-		*r = (struct sdr_group){.uid = uid, .role = r->role};
+		*r = (struct sdr_group){.uid = uid, .role = r->role, .version = r->version};
 	} else if (r) {
 		/* Once is no fault: the state moves on while a step is in flight. */
 		bool shown = err->code != ASH_E_STALE || r->failures > 2;
@@ -149,10 +150,12 @@ static void report_groups(struct sdr_daemon *d, Pb__SdrReport *report)
 		const Pb__ReplicationGroup *g = d->state->groups[i];
 		const struct sdr_task *transfer = sdr_task_transfer(d, g->uid);
 		struct ash_error err = sdr_group_error(d, g->uid);
+		const struct sdr_group *record = sdr_group_record(d, g->uid);
 		Pb__GroupReport r = PB__GROUP_REPORT__INIT;
 
 		r.group = g->id;
 		r.error = err.message;
+		r.refused_version = record ? record->refused_version : 0;
 		if (transfer) {
 			r.transferring = true;
 			r.done_bytes = transfer->done_bytes;

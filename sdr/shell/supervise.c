@@ -69,6 +69,14 @@ static struct sdr_step plan(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 	return sdr_plan(g, peer ? peer->view : NULL, sdr_daemon_unix_ms(d));
 }
 
+static bool is_full(const struct sdr_daemon *d, const Pb__ReplicationGroup *g)
+{
+	for (size_t i = 0; i < d->info->n_full_groups; i++)
+		if (d->info->full_groups[i] == g->id)
+			return true;
+	return false;
+}
+
 static bool is_obsolete(struct sdr_daemon *d, const struct sdr_task *task)
 {
 	const Pb__ReplicationGroup *g = ASH_PB_FIND(d->state, groups, uid, task->uid);
@@ -82,7 +90,7 @@ static bool is_obsolete(struct sdr_daemon *d, const struct sdr_task *task)
 	if (ash_clock_ns() > task->progress_ns + SDR_STALL_MS * SDR_MS)
 		return true;
 	if (task->kind == SDR_TASK_RECEIVE)
-		return task->begun && (!g || g->paused || ash_group_is_source(g));
+		return task->begun && (!g || g->paused || ash_group_is_source(g) || is_full(d, g));
 	if (!g)
 		return true;
 	step = plan(d, g);
@@ -146,7 +154,8 @@ static bool advance_group(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 	if (sends ? !may_send(d, !g->common) : sdr_tasks_count(d, SDR_TASK_COMMAND) >= COMMANDS_MAX)
 		return false;
 	model = sends ? task_for(peer, SDR_TASK_SEND, sdr_send)
-		      : task_for(peer, SDR_TASK_COMMAND, run_command);
+		      : task_for(peer, SDR_TASK_COMMAND,
+				 step.action == SDR_ANNOUNCE ? sdr_announce : run_command);
 	model.uid = g->uid;
 	model.step = step.command;
 	model.initial = sends && !g->common;

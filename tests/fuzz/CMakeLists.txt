@@ -41,7 +41,8 @@ ashlar_fuzz_target(saved_map FORMAT SOURCES mapcheck.c ../../sds/shell/reactor_p
 ashlar_fuzz_target(backup FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
 ashlar_fuzz_target(stream SOURCES ../../sdc/transfer/stream.c LIBS PkgConfig::XXHASH)
 target_compile_definitions(fuzz_stream PRIVATE FUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION)
-ashlar_fuzz_target(sdr LIBS ashlar_sdr_core ashlar_mdm_core)
+ashlar_fuzz_target(sdr FORMAT SOURCES ../unit/sdr/site.c ../unit/mdm/cmd.c
+  LIBS ashlar_sdr_core ashlar_mdm_core cmocka)
 ashlar_fuzz_target(conf LIBS ashlar_base)
 ashlar_fuzz_target(credentials LIBS ashlar_ctl)
 ashlar_fuzz_target(vhost LIBS ashlar_vhost_device)

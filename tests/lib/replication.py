@@ -122,6 +122,14 @@ def sync(c, name="g", seconds=100):
     c.ashlar("replication", "sync", name, "--wait", "--timeout", seconds, timeout=seconds + 20)
 
 
+def wait_copied(c, name="g", seconds=120):
+    return wait_until(f"the initial copy of group {name}", seconds, lambda: group(c, name)["point"], 0.1, longest=600)
+
+
+def active_daemon(c):
+    return next((d["name"] for d in c.ashlar("replication", "daemons")["daemons"] if d["state"] == "active"), None)
+
+
 def write(c, volume, *pieces):
     """Each piece is (offset, data); a number of bytes instead of data discards."""
     with attached(c, volume) as disk:

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Records cluster time, and moves it together with the deadlines that are measured in it. */
-#include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/replication.h"
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/security.h"
@@ -68,6 +68,8 @@ static void jump(struct mdm_state *st, Pb__Clock *clock, const Pb__CmdClock *c)
 
 	/* Rounded toward the later deadline. */
 	move_protections(st, c->offset_ms / 1000 + (c->offset_ms > 0), c->elapsed ? since : 0);
+	if (!c->elapsed)
+		mdm_replication_move_times(st, c->offset_ms);
 	if (c->offset_ms < 0)
 		limit_access(st, c->offset_ms);
 	st->unix_ms += (uint64_t)c->offset_ms;

@@ -317,6 +317,14 @@ static void step_apply(struct mdm_state *st, const void *body, struct mdm_result
 
 const struct mdm_verb mdm_verb_cut_step = {step_check, step_apply};
 
+static void note_mapped(struct mdm_state *st, Pb__Volume *vol)
+{
+	if (!vol->never_mapped)
+		return;
+	vol->never_mapped = false;
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+}
+
 void mdm_cuts_recover(struct mdm_state *st)
 {
 	const struct mdm_table *cuts = &st->table[PB__KIND__KIND_CUT];
@@ -324,6 +332,7 @@ void mdm_cuts_recover(struct mdm_state *st)
 	while (cuts->count)
 		abandon(st, cuts->obj[0], "the MDM cluster was recovered");
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		note_mapped(st, vol); /* as the lost MDMs may have done */
 		if (!vol->next_layer)
 			continue;
 		switch_head(st, vol);
@@ -353,6 +362,7 @@ void mdm_volume_make_writable(struct mdm_state *st, Pb__Volume *vol)
 {
 	const Pb__Cut *cut;
 
+	note_mapped(st, vol);
 	if (!vol->layer)
 		return;
 	vol->modified = vol->type != PB__VOLUME_TYPE__VOLUME_BASE;

@@ -27,7 +27,18 @@ void mdm_group_set_role(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__Repli
 	g->role = role;
 	g->common = newest ? newest->id : 0;
 	g->handover = g->wanted_number = 0;
-	g->failover = g->diverged = g->conflict = false;
+	g->claim = 0;
+	g->failover = g->diverged = g->conflict = g->took_over = false;
+	if (ash_pause_holds(g->pause_kind)) {
+		g->paused = false;
+		g->pause_kind = PB__PAUSE_KIND__PAUSE_PLAIN;
+	}
+	if (!ash_group_is_source(g))
+		return;
+	for (size_t i = 0; i < g->n_members; i++)
+		g->members[i]->existing = g->members[i]->seeding = false;
+	mdm_set_string(&g->remote_pool, "");
+	mdm_group_changed(st, g);
 }
 
 /* ---------------------------------------------------------------- leaving the source role */
@@ -82,10 +93,10 @@ static struct ash_error check_planned(const struct mdm_state *st, const Pb__Repl
 				      "replication group \"%s\" is paused; run `ashlar replication "
 				      "resume %s`",
 				      g->name, g->name);
-	return check_no_writers(st, g);
+	return g->n_members ? check_no_writers(st, g) : mdm_check_not_empty(g);
 }
 
-static void begin_planned(struct mdm_state *st, Pb__ReplicationGroup *g)
+static void begin_planned(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__PauseKind hold)
 {
 	if (g->failover)
 		return;
@@ -93,6 +104,7 @@ static void begin_planned(struct mdm_state *st, Pb__ReplicationGroup *g)
 	for (size_t i = 0; i < g->n_points; i++)
 		g->points[i]->final = false;
 	g->failover = true;
+	g->pause_kind = hold;
 }
 
 static struct ash_error check_failback(const struct mdm_state *st, const Pb__ReplicationGroup *g,
@@ -128,12 +140,53 @@ static struct ash_error check_failback(const struct mdm_state *st, const Pb__Rep
 static void fail_back(struct mdm_state *st, Pb__ReplicationGroup *g)
 {
 	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_TARGET);
-	g->diverged = true;
+	g->diverged = g->n_members > 0;
 	g->common = 0;
 	MDM_GROUP_EVENT(st, WARNING, "REPLICATION_FAILBACK", g,
 			"replication group \"%s\" now replicates from peer \"%s\"; the local "
 			"contents are kept as snapshots",
 			g->name, mdm_group_peer_name(st, g));
+}
+
+static struct ash_error check_hand_back(const struct mdm_state *st, const Pb__ReplicationGroup *g)
+{
+	if (!ash_group_is_source(g) || !g->took_over || g->conflict || !g->common)
+		return ash_error_make(ASH_E_STATE, "replication group \"%s\" is not failed over",
+				      g->name);
+	return check_no_writers(st, g);
+}
+
+static void hand_back(struct mdm_state *st, Pb__ReplicationGroup *g)
+{
+	uint64_t point = g->common;
+
+	fail_back(st, g);
+	g->handover = point;
+}
+
+struct ash_error mdm_check_give_way(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				    uint64_t claim)
+{
+	const Pb__Peer *peer = mdm_remote(st, g->peer);
+
+	if (!peer || !peer->remote_control)
+		return ash_error_make(ASH_E_DENIED, "it has not granted remote control");
+	if (ASH_GROUP_IS_HELD(g))
+		return ash_error_ok();
+	/* Every change of the role changes the version, so an old claim has no effect. */
+	if (!g->conflict || g->claim || claim != g->version)
+		return ash_error_make(ASH_E_STALE, "the replication group has changed");
+	return check_no_writers(st, g);
+}
+
+void mdm_give_way(struct mdm_state *st, Pb__ReplicationGroup *g)
+{
+	if (ash_group_is_source(g)) {
+		fail_back(st, g);
+		return;
+	}
+	g->paused = false;
+	g->pause_kind = PB__PAUSE_KIND__PAUSE_PLAIN;
 }
 
 /* ---------------------------------------------------------------- using a recovery point */
@@ -202,19 +255,59 @@ static void revert_to(struct mdm_state *st, const Pb__ReplicationGroup *g,
 	mdm_vtrees_settle(st, &vtrees);
 }
 
+/* Their contents do not fit the others', and must not replace the peer's in a failback. */
+static void release_later_members(struct mdm_state *st, Pb__ReplicationGroup *g,
+				  const Pb__RecoveryPoint *point)
+{
+	for (size_t i = g->n_members; i-- > 0;) {
+		Pb__ReplicationMember *m = g->members[i];
+
+		if (ash_point_volume(point, m->key))
+			continue;
+		MDM_GROUP_EVENT(st, WARNING, "REPLICATION_VOLUME_RELEASED", g,
+				"volume \"%s\" is not in recovery point %llu; it has left "
+				"replication group \"%s\", and %s",
+				mdm_name(st, PB__KIND__KIND_VOLUME, m->volume),
+				(unsigned long long)point->number, g->name,
+				m->blank ? "is empty" : "has newer contents");
+		mdm_group_release(st, g, m);
+	}
+}
+
 static void promote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t number)
 {
 	const Pb__RecoveryPoint *point = chosen_point(g, number);
+	bool held = ASH_GROUP_IS_HELD(g);
 
 	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_SOURCE);
+	/* The choice may prove wrong, so the other points must outlast the next cycle. */
+	for (size_t i = 0; i < g->n_points; i++)
+		g->points[i]->retained |= point != ash_group_newest(g);
 	g->epoch++;
+	g->took_over = !held;
 	g->wanted_number = g->last_number + 1;
-	mdm_set_string(&g->remote_pool, "");
 	if (number)
 		revert_to(st, g, point);
 	MDM_GROUP_EVENT(st, WARNING, "REPLICATION_PROMOTED", g,
 			"replication group \"%s\" was promoted by force at recovery point %llu",
 			g->name, (unsigned long long)point->number);
+	release_later_members(st, g, point);
+}
+
+static struct ash_error check_claim(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				    uint64_t peer_version)
+{
+	if (!peer_version || g->handover || !(g->conflict || g->took_over || ASH_GROUP_IS_HELD(g)))
+		return ash_error_make(ASH_E_STATE, "replication group \"%s\" is not failed over",
+				      g->name);
+	return ash_group_is_source(g) ? ash_error_ok() : check_point(st, g, 0);
+}
+
+static void claim(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t peer_version)
+{
+	if (!ash_group_is_source(g))
+		promote(st, g, 0);
+	g->claim = peer_version;
 }
 
 /* ---------------------------------------------------------------- test failover */
@@ -323,6 +416,12 @@ struct ash_error mdm_check_failover(const struct mdm_state *st, const Pb__Replic
 		return check_test(st, g, c);
 	case OP(END_TEST):
 		return check_end_test(st, g, c->force);
+	case OP(CLAIM):
+		return check_claim(st, g, c->peer_version);
+	case OP(END_CLAIM):
+		return ash_error_ok();
+	case OP(HAND_BACK):
+		return check_hand_back(st, g);
 	default:
 		return ash_error_make(ASH_E_INVALID, "unknown replication operation %d",
 				      (int)c->op);
@@ -334,10 +433,20 @@ void mdm_apply_failover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb_
 	mdm_group_forget_missing(st, g);
 	switch (c->op) {
 	case OP(FAILOVER):
-		begin_planned(st, g);
+		begin_planned(st, g, c->pause_kind);
 		break;
 	case OP(CANCEL_FAILOVER):
 		g->failover = false;
+		g->pause_kind = PB__PAUSE_KIND__PAUSE_PLAIN;
+		break;
+	case OP(CLAIM):
+		claim(st, g, c->peer_version);
+		break;
+	case OP(END_CLAIM):
+		g->claim = 0;
+		break;
+	case OP(HAND_BACK):
+		hand_back(st, g);
 		break;
 	case OP(PROMOTE):
 		promote(st, g, c->point);

@@ -298,6 +298,7 @@ static void peer_apply(struct mdm_state *st, const void *body, struct mdm_result
 		mdm_set_string(&peer->name, c->name);
 	if (c->has_limit || c->bytes_per_s)
 		peer->bytes_per_s = c->bytes_per_s;
+	mdm_toggle(&peer->remote_control, c->remote_control);
 	if (c->has_addresses)
 		peer->pinned = c->n_addresses > 0;
 	if (c->has_addresses && peer->pinned)

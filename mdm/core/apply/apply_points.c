@@ -24,7 +24,7 @@ void mdm_point_drop_volume(struct mdm_state *st, Pb__RecoveryPoint *point, Pb__P
 {
 	Pb__Volume *snapshot = mdm_volume(st, entry->snapshot);
 
-	if (snapshot && mdm_volume_can_expire(st, snapshot))
+	if (snapshot && !point->retained && mdm_volume_can_expire(st, snapshot))
 		mdm_volume_delete(st, snapshot, true);
 	MDM_LIST_DROP(point, volumes, entry);
 }
@@ -36,10 +36,17 @@ void mdm_point_drop(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__RecoveryP
 	MDM_LIST_DROP(g, points, point);
 }
 
+/* A failover must not erase the history before the new target has built its own. */
+static bool is_history(const Pb__ReplicationGroup *g, const Pb__RecoveryPoint *point)
+{
+	return ash_group_is_source(g) && point->received &&
+	       g->last_number - point->number < g->keep;
+}
+
 void mdm_points_expire(struct mdm_state *st, Pb__ReplicationGroup *g, size_t keep)
 {
 	for (size_t i = g->n_points - MIN(keep, g->n_points); i-- > 0;)
-		if (!mdm_point_is_held(st, g->points[i]))
+		if (!mdm_point_is_held(st, g->points[i]) && !is_history(g, g->points[i]))
 			mdm_point_drop(st, g, g->points[i]);
 }
 
@@ -54,6 +61,30 @@ void mdm_group_forget_missing(const struct mdm_state *st, Pb__ReplicationGroup *
 		for (size_t k = point->n_volumes; k-- > 0;)
 			if (!mdm_volume(st, point->volumes[k]->snapshot))
 				MDM_LIST_DROP(point, volumes, point->volumes[k]);
+	}
+}
+
+static void move_time(uint64_t *unix_ms, int64_t offset_ms)
+{
+	*unix_ms = offset_ms < 0 && *unix_ms < (uint64_t)-offset_ms
+			   ? 0
+			   : *unix_ms + (uint64_t)offset_ms;
+}
+
+void mdm_replication_move_times(struct mdm_state *st, int64_t offset_ms)
+{
+	Pb__Replication *r = st->secrets->replication ? mdm_replication_touch(st) : NULL;
+
+	for (size_t i = 0; r && i < r->n_invitations; i++)
+		move_time(&r->invitations[i]->expires_unix_ms, offset_ms);
+	for (size_t i = 0; r && i < r->n_groups; i++) {
+		Pb__ReplicationGroup *g = r->groups[i];
+
+		move_time(&g->created_unix_ms, offset_ms);
+		if (g->transfer)
+			move_time(&g->transfer->point->unix_ms, offset_ms);
+		for (size_t k = 0; k < g->n_points; k++)
+			move_time(&g->points[k]->unix_ms, offset_ms);
 	}
 }
 
@@ -88,7 +119,8 @@ uint64_t *mdm_replication_cut_volumes(const struct mdm_state *st, const Pb__Repl
 		return NULL;
 	ids = ash_xcalloc((staged ? g->transfer->n_volumes : g->n_members) + 1, sizeof(*ids));
 	for (size_t i = 0; staged && i < g->transfer->n_volumes; i++)
-		ids[(*ret_count)++] = g->transfer->volumes[i]->volume;
+		if (!g->transfer->volumes[i]->partial)
+			ids[(*ret_count)++] = g->transfer->volumes[i]->volume;
 	for (size_t i = 0; !staged && i < g->n_members; i++)
 		if (mdm_volume(st, g->members[i]->volume))
 			ids[(*ret_count)++] = g->members[i]->volume;
@@ -205,6 +237,8 @@ static void publish_taken(struct mdm_state *st, Pb__ReplicationGroup *g, const P
 			show_layer(st, vol, cut->members[i]->layer);
 	}
 	name_point(st, g, point);
+	if (!point->n_volumes) /* all were removed during the cut */
+		mdm_point_drop(st, g, point);
 }
 
 static void publish_diverged(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Cut *cut)
@@ -227,13 +261,15 @@ static void publish_diverged(struct mdm_state *st, Pb__ReplicationGroup *g, cons
 static Pb__Volume *receiving_member(struct mdm_state *st, Pb__ReplicationGroup *g,
 				    const Pb__TransferVolume *v)
 {
-	const Pb__ReplicationMember *known = ASH_PB_FIND(g, members, key, v->key);
+	Pb__ReplicationMember *known = ASH_PB_FIND(g, members, key, v->key);
 	Pb__ReplicationMember member = PB__REPLICATION_MEMBER__INIT;
 	Pb__Volume *vol = mdm_volume(st, known ? known->volume : v->volume);
 	Pb__Mapping *m;
 
-	if (known)
+	if (known) {
+		known->blank = false;
 		return vol;
+	}
 	/* No fence is needed: every live SDS has drained the writes for the cut. */
 	m = mdm_find_mapping(st, vol->id, mdm_replication(st)->active_sdc);
 	if (m)
@@ -243,6 +279,7 @@ static Pb__Volume *receiving_member(struct mdm_state *st, Pb__ReplicationGroup *
 	member.key = v->key;
 	member.volume = vol->id;
 	member.remote_name = v->name;
+	member.remote_volume = v->remote_volume;
 	MDM_LIST_ADD(g, members, &member);
 	return vol;
 }
@@ -257,20 +294,25 @@ static void drop_after(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t b
 			mdm_point_drop(st, g, g->points[i]);
 }
 
-/* A volume that left the group at the source becomes an ordinary one here. */
+/* Normally an announcement has released them, but the source may have lost a volume. */
 static void release_removed(struct mdm_state *st, Pb__ReplicationGroup *g,
 			    const Pb__RecoveryPoint *point)
 {
-	for (size_t i = g->n_members; i-- > 0;) {
-		uint64_t key = g->members[i]->key;
+	for (size_t i = g->n_members; i-- > 0;)
+		if (!g->members[i]->blank && !ash_point_volume(point, g->members[i]->key))
+			mdm_group_release(st, g, g->members[i]);
+}
 
-		if (ash_point_volume(point, key))
+/* What remains of the transfer is in the order of the cut's members. */
+static void set_seeds_aside(Pb__ReplicationGroup *g)
+{
+	for (size_t i = g->transfer->n_volumes; i-- > 0;) {
+		Pb__TransferVolume *v = g->transfer->volumes[i];
+
+		if (!v->partial)
 			continue;
-		for (size_t k = 0; k < g->n_points; k++)
-			if (ash_point_volume(g->points[k], key))
-				mdm_point_drop_volume(st, g->points[k],
-						      ash_point_volume(g->points[k], key));
-		MDM_LIST_DROP(g, members, g->members[i]);
+		MDM_LIST_ADD(g, seeds, v);
+		MDM_LIST_DROP(g->transfer, volumes, v);
 	}
 }
 
@@ -279,6 +321,8 @@ static void publish_received(struct mdm_state *st, Pb__ReplicationGroup *g, cons
 	const Pb__ReplicationCut *c = cut->snapshot->replication;
 	Pb__RecoveryPoint *point = MDM_LIST_ADD(g, points, g->transfer->point);
 
+	point->received = true;
+	set_seeds_aside(g);
 	for (size_t i = 0; i < cut->n_members; i++) {
 		const Pb__TransferVolume *v = g->transfer->volumes[i];
 		Pb__Volume *vol = receiving_member(st, g, v);
@@ -291,7 +335,7 @@ static void publish_received(struct mdm_state *st, Pb__ReplicationGroup *g, cons
 	}
 	if (!g->common)
 		drop_after(st, g, g->transfer->base_point);
-	mdm_transfer_drop(st, g);
+	mdm_transfer_end(st, g);
 	release_removed(st, g, point);
 	mdm_points_expire(st, g, g->keep);
 	name_point(st, g, point);

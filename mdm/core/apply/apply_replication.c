@@ -51,6 +51,11 @@ Pb__ReplicationGroup *mdm_group_add(struct mdm_state *st, const char *name, uint
 	return MDM_LIST_ADD(r, groups, &g);
 }
 
+void mdm_group_changed(const struct mdm_state *st, Pb__ReplicationGroup *g)
+{
+	g->version = ash_mix64(ash_mix64(g->version ^ g->uid) ^ st->making ^ st->unix_ms) | 1;
+}
+
 /* ---------------------------------------------------------------- members */
 
 static const char *target_name(const struct mdm_state *st, const Pb__ReplicationMember *m)
@@ -71,12 +76,14 @@ static struct ash_error check_new_member(const struct mdm_state *st, const Pb__C
 		return ash_error_make(ASH_E_EXISTS,
 				      "volume \"%s\" already belongs to replication group \"%s\"",
 				      vol->name, other->name);
-	if (vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT || vol->secure_until_unix_s)
+	if (vol->policy || vol->secure_until_unix_s || mdm_group_of_snapshot(st, vol->id))
 		return ash_error_make(
 			ASH_E_INVALID,
-			"\"%s\" is a snapshot; replicate its volume or a clone, or use "
-			"`ashlar snapshot export`",
+			"\"%s\" is a secure snapshot or one that expires; replicate its volume "
+			"or a clone, or use `ashlar snapshot export`",
 			vol->name);
+	if (strlen(m->label) > ASH_NAME_MAX)
+		return ash_error_make(ASH_E_INVALID, "the name of the pair is too long");
 	for (size_t i = 0; i < at; i++)
 		if (c->members[i]->volume == m->volume ||
 		    !strcmp(target_name(st, c->members[i]), target_name(st, m)))
@@ -91,8 +98,8 @@ static struct ash_error check_new_members(const struct mdm_state *st, const Pb__
 {
 	struct ash_error err = ash_error_ok();
 
-	if (!c->n_members || c->n_members + present > MDM_GROUP_MAX)
-		return ash_error_make(ASH_E_INVALID, "a replication group has 1 to %d volumes",
+	if (c->n_members + present > MDM_GROUP_MAX)
+		return ash_error_make(ASH_E_INVALID, "a replication group has at most %d volumes",
 				      MDM_GROUP_MAX);
 	for (size_t i = 0; i < c->n_members && !ash_failed(&err); i++)
 		err = check_new_member(st, c, i);
@@ -102,14 +109,20 @@ static struct ash_error check_new_members(const struct mdm_state *st, const Pb__
 static void add_members(const struct mdm_state *st, Pb__ReplicationGroup *g,
 			const Pb__CmdReplication *c)
 {
+	if (!g->n_members)
+		g->created_unix_ms = st->unix_ms; /* the lag counts from here */
 	for (size_t i = 0; i < c->n_members; i++) {
 		Pb__ReplicationMember m = PB__REPLICATION_MEMBER__INIT;
 
 		m.key = ash_mix64(c->request ^ ash_mix64(c->members[i]->volume));
 		m.volume = c->members[i]->volume;
 		m.remote_name = (char *)target_name(st, c->members[i]);
+		m.remote_volume = c->members[i]->remote_volume;
+		m.existing = m.remote_volume != 0;
+		m.label = c->members[i]->label;
 		MDM_LIST_ADD(g, members, &m);
 	}
+	mdm_group_changed(st, g);
 	g->wanted_number = g->last_number + 1;
 }
 
@@ -122,21 +135,22 @@ static struct ash_error check_removal(const struct mdm_state *st, const Pb__Repl
 				ASH_E_NOT_FOUND, "volume \"%s\" is not in replication group \"%s\"",
 				mdm_name(st, PB__KIND__KIND_VOLUME, c->members[i]->volume),
 				g->name);
-	if (c->n_members >= g->n_members)
-		return ash_error_make(ASH_E_INVALID,
-				      "a replication group needs a volume; to end it, run `ashlar "
-				      "replication delete %s`",
-				      g->name);
 	return ash_error_ok();
 }
 
-static void remove_member(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationMember *m)
+void mdm_group_release(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationMember *m)
 {
-	for (size_t i = 0; i < g->n_points; i++) {
-		Pb__PointVolume *entry = ash_point_volume(g->points[i], m->key);
+	for (size_t i = g->n_points; i-- > 0;) {
+		Pb__RecoveryPoint *point = g->points[i];
+		Pb__PointVolume *entry = ash_point_volume(point, m->key);
 
 		if (entry)
-			mdm_point_drop_volume(st, g->points[i], entry);
+			mdm_point_drop_volume(st, point, entry);
+		if (point->n_volumes)
+			continue;
+		if (point->id == g->common)
+			g->common = 0;
+		mdm_point_drop(st, g, point);
 	}
 	MDM_LIST_DROP(g, members, m);
 }
@@ -144,17 +158,14 @@ static void remove_member(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__Rep
 static void remove_members(struct mdm_state *st, Pb__ReplicationGroup *g,
 			   const Pb__CmdReplication *c)
 {
-	Pb__RecoveryPoint *pending = ash_group_pending(g);
-
 	mdm_transfer_drop(st, g);
 	for (size_t i = 0; i < c->n_members; i++) {
 		Pb__ReplicationMember *m = ASH_PB_FIND(g, members, volume, c->members[i]->volume);
 
 		if (m)
-			remove_member(st, g, m);
+			mdm_group_release(st, g, m);
 	}
-	if (pending && !pending->n_volumes)
-		mdm_point_drop(st, g, pending);
+	mdm_group_changed(st, g);
 	g->wanted_number = g->last_number + 1;
 }
 
@@ -184,12 +195,27 @@ static struct ash_error check_source(const struct mdm_state *st, const Pb__Repli
 	return ash_error_ok();
 }
 
+struct ash_error mdm_check_not_empty(const Pb__ReplicationGroup *g)
+{
+	if (g->n_members)
+		return ash_error_ok();
+	return ash_error_make(ASH_E_STATE,
+			      "replication group \"%s\" has no volumes; see `ashlar replication "
+			      "add-volume --help`",
+			      g->name);
+}
+
 static struct ash_error check_change(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				     const Pb__CmdReplication *c)
 {
 	struct ash_error err = check_source(st, g);
 
-	if (c->op == OP(SET) && ash_failed(&err) && (c->rpo_s || c->keep || *c->pool))
+	if (c->op == OP(SET) && c->paused == PB__TOGGLE__TOGGLE_ON && g->failover)
+		return ash_error_make(ASH_E_STATE,
+				      "replication group \"%s\" is failing over; first run `ashlar "
+				      "replication failover %s --cancel`",
+				      g->name, g->name);
+	if (c->op == OP(SET) && ash_failed(&err) && (c->rpo_s || *c->pool))
 		return err;
 	if (c->op == OP(SET))
 		return *c->name ? mdm_check_group_name(st, c->name, g->id) : ash_error_ok();
@@ -201,7 +227,7 @@ static struct ash_error check_change(const struct mdm_state *st, const Pb__Repli
 				      "resume %s`",
 				      g->name, g->name);
 	if (c->op == OP(SYNC))
-		return err;
+		return mdm_check_not_empty(g);
 	if (g->failover)
 		return ash_error_make(ASH_E_STATE, "replication group \"%s\" is failing over",
 				      g->name);
@@ -217,6 +243,9 @@ static struct ash_error replication_check(const struct mdm_state *st, const void
 
 	if (ash_failed(&err))
 		return err;
+	if ((unsigned)c->pause_kind > PB__PAUSE_KIND__PAUSE_SWITCHOVER ||
+	    (c->pause_kind && ash_pause_holds(c->pause_kind) != (c->op == OP(FAILOVER))))
+		return ash_error_make(ASH_E_INVALID, "that kind of pause does not fit the command");
 	if (c->op == OP(CREATE))
 		return check_create(st, c);
 	if (!g)
@@ -228,7 +257,20 @@ static struct ash_error replication_check(const struct mdm_state *st, const void
 	return (unsigned)c->op <= OP(SYNC) ? check_change(st, g, c) : mdm_check_failover(st, g, c);
 }
 
-static void take_settings(Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
+/* Pausing does not end a hold, and nothing changes the one that a failover has asked for. */
+static void set_pause(Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
+{
+	bool on = c->paused == PB__TOGGLE__TOGGLE_ON;
+
+	if (c->paused == PB__TOGGLE__TOGGLE_KEEP || (on && ASH_GROUP_IS_HELD(g)))
+		return;
+	g->paused = on;
+	if (!g->failover)
+		g->pause_kind = on ? c->pause_kind : PB__PAUSE_KIND__PAUSE_PLAIN;
+}
+
+static void take_settings(struct mdm_state *st, Pb__ReplicationGroup *g,
+			  const Pb__CmdReplication *c)
 {
 	if (*c->name)
 		mdm_set_string(&g->name, c->name);
@@ -238,10 +280,16 @@ static void take_settings(Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
 		g->rpo_s = c->rpo_s;
 	if (c->keep)
 		g->keep = c->keep;
-	mdm_toggle(&g->paused, c->paused);
+	if (ash_group_is_source(g) && (c->rpo_s || c->keep))
+		mdm_group_changed(st, g);
+	if (!ash_group_is_source(g) && c->keep && g->common)
+		mdm_points_expire(st, g, g->keep);
+	if (!ash_group_is_source(g) && c->force)
+		mdm_transfer_drop(st, g);
+	set_pause(g, c);
 }
 
-static void delete_group(struct mdm_state *st, Pb__ReplicationGroup *g)
+void mdm_group_delete(struct mdm_state *st, Pb__ReplicationGroup *g)
 {
 	MDM_GROUP_EVENT(st, INFO, "REMOVED", g, "replication group \"%s\" was removed", g->name);
 	mdm_transfer_drop(st, g);
@@ -279,14 +327,16 @@ static void replication_apply(struct mdm_state *st, const void *body, struct mdm
 	res->id = g->id;
 	switch (c->op) {
 	case OP(CREATE):
-		take_settings(g, c);
+		g->domain = c->domain;
+		g->remote_domain = c->remote_domain;
+		take_settings(st, g, c);
 		add_members(st, g, c);
 		break;
 	case OP(SET):
-		take_settings(g, c);
+		take_settings(st, g, c);
 		break;
 	case OP(DELETE):
-		delete_group(st, g);
+		mdm_group_delete(st, g);
 		break;
 	case OP(ADD_VOLUMES):
 		add_members(st, g, c);

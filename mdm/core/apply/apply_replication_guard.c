@@ -37,6 +37,13 @@ struct ash_error mdm_check_replica_writable(const struct mdm_state *st, const Pb
 	return ash_error_ok();
 }
 
+bool mdm_replica_may_grow(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	const Pb__ReplicationGroup *g = mdm_group_of_member(st, vol->id);
+
+	return !holder_of(st, vol) && !(g && g->failover);
+}
+
 struct ash_error mdm_check_replica_delete(const struct mdm_state *st, const Pb__Volume *vol)
 {
 	const Pb__ReplicationGroup *g = holder_of(st, vol);
@@ -48,7 +55,7 @@ struct ash_error mdm_check_replica_delete(const struct mdm_state *st, const Pb__
 			"deletes it when it expires; see `ashlar replication show %s`",
 			vol->name, g->name, g->name);
 	g = mdm_group_of_member(st, vol->id);
-	if (g && ash_group_is_source(g) && g->n_members > 1)
+	if (g && ash_group_is_source(g))
 		return ash_error_make(ASH_E_IN_USE,
 				      "volume \"%s\" is replicated; first run `ashlar replication "
 				      "remove-volume %s %s`",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The commands of the replication daemon, and the choice of the active one. */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/base/name.h"
 #include "common/base/uuid.h"
@@ -57,7 +58,7 @@ static void activate(struct mdm_state *st, const Pb__CmdSdr *c, struct mdm_resul
 
 static Pb__ReplicationGroup *group_of(const struct mdm_state *st, const Pb__CmdSdr *c)
 {
-	if (c->op != SDR_OP(BEGIN))
+	if (c->op != SDR_OP(BEGIN) && c->op != SDR_OP(ANNOUNCE))
 		return mdm_group(st, c->group);
 	return c->settings ? ASH_PB_FIND(mdm_replication(st), groups, uid, c->settings->uid) : NULL;
 }
@@ -80,6 +81,10 @@ static bool is_current(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
 		return g->handover && g->epoch == c->epoch;
 	case SDR_OP(CONFLICT):
 		return ash_group_is_source(g) && g->epoch == c->epoch && !g->conflict != !c->flag;
+	case SDR_OP(FORGET):
+		return !ash_group_is_source(g) && !g->n_members;
+	case SDR_OP(END_CLAIM):
+		return g->claim == c->version;
 	default:
 		return false;
 	}
@@ -97,6 +102,10 @@ static struct ash_error sdr_check(const struct mdm_state *st, const void *body)
 		return err;
 	if (c->op == SDR_OP(PAIR) || c->op == SDR_OP(PEER_SEEN))
 		return mdm_check_pairing(st, c);
+	if (c->op == SDR_OP(ANNOUNCE))
+		return mdm_check_announcement(st, g, c);
+	if (g && c->op == SDR_OP(GIVE_WAY))
+		return mdm_check_give_way(st, g, c->version);
 	if (c->op == SDR_OP(BEGIN) || (g && (c->op == SDR_OP(ATTACH) || c->op == SDR_OP(PROGRESS))))
 		return mdm_check_staging(st, g, c);
 	if (!g || !is_current(g, c))
@@ -116,6 +125,21 @@ static void note_rpo(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Cm
 				"replication group \"%s\" is within its RPO again", g->name);
 }
 
+static void note_seeding(Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	for (size_t i = 0; i < g->n_members; i++)
+		g->members[i]->seeding = false;
+	for (size_t i = 0; i < c->n_seeding && i < MDM_GROUP_MAX; i++) {
+		Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, c->seeding[i]);
+
+		if (!m)
+			continue;
+		m->seeding = true;
+		g->wanted_number = MAX(g->wanted_number, g->last_number + 1);
+		ash_group_newest(g)->final = false;
+	}
+}
+
 static void deliver(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
 {
 	if (!g->common)
@@ -123,6 +147,8 @@ static void deliver(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Cmd
 				"the initial copy of replication group \"%s\" is complete",
 				g->name);
 	g->common = c->point;
+	g->took_over = false;
+	note_seeding(g, c);
 	mdm_transfer_drop(st, g);
 	mdm_points_expire(st, g, 1);
 	if (c->totals)
@@ -131,7 +157,11 @@ static void deliver(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Cmd
 
 static void demote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t point)
 {
+	Pb__PauseKind kind = g->pause_kind;
+
 	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_TARGET);
+	g->pause_kind = kind;
+	g->paused |= ash_pause_holds(kind);
 	g->handover = point;
 	g->epoch++;
 	MDM_GROUP_EVENT(st, INFO, "REPLICATION_FAILOVER", g,
@@ -139,11 +169,12 @@ static void demote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t point
 			mdm_group_peer_name(st, g));
 }
 
-static void accept_handover(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t epoch)
+static void accept_handover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
 {
 	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_SOURCE);
-	g->epoch = epoch;
-	mdm_set_string(&g->remote_pool, "");
+	g->epoch = c->epoch;
+	g->took_over = c->flag;
+	g->wanted_number = g->last_number + c->flag;
 	MDM_GROUP_EVENT(
 		st, INFO, "REPLICATION_FAILOVER", g,
 		"replication group \"%s\" was taken over from peer \"%s\" without data loss",
@@ -185,13 +216,25 @@ static void sdr_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		demote(st, g, c->point);
 		break;
 	case SDR_OP(ACCEPT_HANDOVER):
-		accept_handover(st, g, c->epoch);
+		accept_handover(st, g, c);
 		break;
 	case SDR_OP(END_HANDOVER):
 		g->handover = 0;
 		break;
 	case SDR_OP(CONFLICT):
 		note_conflict(st, g, c->flag);
+		break;
+	case SDR_OP(ANNOUNCE):
+		mdm_apply_announcement(st, g, c);
+		break;
+	case SDR_OP(FORGET):
+		mdm_group_delete(st, g);
+		break;
+	case SDR_OP(GIVE_WAY):
+		mdm_give_way(st, g);
+		break;
+	case SDR_OP(END_CLAIM):
+		g->claim = 0;
 		break;
 	default:
 		mdm_apply_staging(st, g, c, res);

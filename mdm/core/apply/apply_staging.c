@@ -25,7 +25,7 @@ static Pb__Volume *hidden_volume(const struct mdm_state *st, const Pb__Replicati
 	return vol && vol->owner == g->id ? vol : NULL;
 }
 
-/* Deletes the hidden volumes that g->transfer does not name. */
+/* Deletes the hidden volumes that neither g->transfer nor g->seeds names. */
 static void drop_unused(struct mdm_state *st, const Pb__ReplicationGroup *g)
 {
 	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
@@ -33,18 +33,45 @@ static void drop_unused(struct mdm_state *st, const Pb__ReplicationGroup *g)
 	for (size_t i = volumes->count; i-- > 0;) {
 		Pb__Volume *vol = volumes->obj[i];
 
-		if (vol->owner == g->id &&
+		if (vol->owner == g->id && !ASH_PB_FIND(g, seeds, volume, vol->id) &&
 		    (!g->transfer || !ASH_PB_FIND(g->transfer, volumes, volume, vol->id)))
 			mdm_volume_delete(st, vol, true);
 	}
 }
 
-void mdm_transfer_drop(struct mdm_state *st, Pb__ReplicationGroup *g)
+void mdm_transfer_end(struct mdm_state *st, Pb__ReplicationGroup *g)
 {
 	if (g->transfer)
 		mdm_pb_free(g->transfer);
 	g->transfer = NULL;
 	drop_unused(st, g);
+}
+
+void mdm_seeds_drop(Pb__ReplicationGroup *g)
+{
+	while (g->n_seeds)
+		MDM_LIST_DROP(g, seeds, g->seeds[0]);
+}
+
+void mdm_transfer_drop(struct mdm_state *st, Pb__ReplicationGroup *g)
+{
+	mdm_seeds_drop(g);
+	mdm_transfer_end(st, g);
+}
+
+void mdm_transfer_drop_volume(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t key)
+{
+	Pb__TransferVolume *v = g->transfer ? ASH_PB_FIND(g->transfer, volumes, key, key) : NULL;
+	Pb__TransferVolume *seed = ASH_PB_FIND(g, seeds, key, key);
+
+	if (seed)
+		MDM_LIST_DROP(g, seeds, seed);
+	if (v)
+		MDM_LIST_DROP(g->transfer, volumes, v);
+	if (g->transfer && g->transfer->n_volumes)
+		drop_unused(st, g);
+	else
+		mdm_transfer_end(st, g);
 }
 
 static Pb__Volume *add_hidden_copy(struct mdm_state *st, const Pb__ReplicationGroup *g,
@@ -117,7 +144,10 @@ static void attach(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Repl
 	g->transfer = mdm_pb_clone(t);
 	for (size_t i = 0; i < t->n_volumes; i++) {
 		Pb__TransferVolume *v = g->transfer->volumes[i];
+		Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, v->key);
 
+		if (m && v->remote_volume)
+			m->remote_volume = v->remote_volume;
 		v->volume = add_reader(st, g, t->point->id, v->key);
 		v->base_volume = v->incremental ? add_reader(st, g, t->base_point, v->key) : 0;
 	}
@@ -137,18 +167,19 @@ static const Pb__Volume *member_volume(const struct mdm_state *st, const Pb__Rep
 static const Pb__Pool *pool_for_new(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				    const char *name)
 {
-	const struct mdm_table *pools = &st->table[PB__KIND__KIND_POOL];
-	const Pb__Pool *named;
-	bool many = false;
+	const Pb__Pool *found = NULL;
+	size_t count = 0;
 
-	if (*name) {
-		named = mdm_find_name(st, PB__KIND__KIND_POOL, name, 0, &many);
-		return many ? NULL : named;
-	}
-	for (size_t i = 0; g && i < g->n_members; i++)
+	for (size_t i = 0; !*name && i < g->n_members; i++)
 		if (mdm_volume(st, g->members[i]->volume))
 			return mdm_pool(st, mdm_volume(st, g->members[i]->volume)->pool);
-	return pools->count == 1 ? pools->obj[0] : NULL;
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		if (pool->table || (*name && strcmp(pool->name, name) != 0))
+			continue;
+		found = pool;
+		count++;
+	}
+	return count == 1 ? found : NULL;
 }
 
 static Pb__CmdVolumeAdd new_member(const Pb__Pool *pool, const Pb__TransferVolume *v)
@@ -175,7 +206,8 @@ struct ash_error mdm_check_receivable(const struct mdm_state *st, const Pb__Repl
 	for (size_t i = 0; g && i < g->n_members; i++) {
 		const Pb__Volume *vol = mdm_volume(st, g->members[i]->volume);
 
-		if (vol && (!mdm_volume_frozen(st, vol) || vol->secure_until_unix_s))
+		if (vol && !g->members[i]->blank &&
+		    (!mdm_volume_frozen(st, vol) || vol->secure_until_unix_s))
 			return ash_error_make(
 				ASH_E_STATE,
 				"target volume \"%s\" has changes of its own; to keep them "
@@ -192,6 +224,16 @@ struct ash_error mdm_check_receivable(const struct mdm_state *st, const Pb__Repl
 				"add the source volume again as VOLUME=NAME",
 				t->volumes[i]->name);
 	return ash_error_ok();
+}
+
+/* What a volume without a copy has already provisioned. */
+static uint64_t staged_size(const Pb__ReplicationGroup *g, uint64_t key)
+{
+	const Pb__TransferVolume *v = ASH_PB_FIND(g, seeds, key, key);
+
+	if (!v && g->transfer)
+		v = ASH_PB_FIND(g->transfer, volumes, key, key);
+	return v ? v->size : 0;
 }
 
 static struct ash_error check_offered(const struct mdm_state *st, const Pb__ReplicationGroup *g,
@@ -226,8 +268,11 @@ static struct ash_error check_offered(const struct mdm_state *st, const Pb__Repl
 			"at the source with `ashlar replication set --pool`",
 			c->settings->remote_pool);
 	add = new_member(pool, v);
+	add.size -= MIN(add.size, staged_size(g, v->key));
+	if (!add.size)
+		return ash_name_check("volume", v->name);
 	err = mdm_verb_volume_add.check(st, &add);
-	*new_bytes += v->size;
+	*new_bytes += add.size;
 	return ash_failed(&err) ? err : mdm_check_room(st, pool, v->name, true, *new_bytes);
 }
 
@@ -236,24 +281,22 @@ static struct ash_error check_receiver(const struct mdm_state *st, const Pb__Rep
 {
 	const Pb__ReplicationGroup *s = c->settings;
 
-	if (!s->rpo_s || !s->keep || !mdm_remote(st, s->peer) || !s->uid || !c->transfer->point->id)
+	if (!mdm_remote(st, s->peer) || !s->uid || !c->transfer->point->id)
 		return ash_error_make(ASH_E_INVALID, "the offer is malformed");
-	if (g && g->peer != s->peer)
+	if (!g)
+		return ash_error_make(ASH_E_NOT_FOUND, "the replication group was deleted");
+	if (g->peer != s->peer)
 		return ash_error_make(ASH_E_DENIED, "the group belongs to another peer");
-	if (g && g->paused)
+	if (g->paused)
 		return ash_error_make(
 			ASH_E_STATE,
 			"replication group \"%s\" is paused; resume it on that cluster", g->name);
-	if (g && ash_group_point(g, c->transfer->point->id))
+	if (ash_group_point(g, c->transfer->point->id))
 		return ash_error_make(ASH_E_STALE,
 				      "it already has that recovery point; run `ashlar replication "
 				      "sync %s --restart`",
 				      s->name);
-	if (g)
-		return ash_error_ok();
-	if (!c->flag)
-		return ash_error_make(ASH_E_NOT_FOUND, "the replication group was deleted");
-	return mdm_check_group_name(st, s->name, 0);
+	return ash_error_ok();
 }
 
 static struct ash_error check_begin(const struct mdm_state *st, const Pb__ReplicationGroup *g,
@@ -272,6 +315,20 @@ static struct ash_error check_begin(const struct mdm_state *st, const Pb__Replic
 	return err;
 }
 
+/* No client has ever been able to write to it, so this needs no cut. */
+static void freeze_blank(struct mdm_state *st, Pb__Volume *vol)
+{
+	Pb__Layer *layer;
+
+	mdm_cut_abandon_for(st, vol->id, "its first copy began");
+	mdm_layer_ensure(st, vol);
+	layer = mdm_layer(st, vol->layer);
+	layer->frozen = true;
+	vol->next_layer = 0;
+	mdm_touch(st, PB__KIND__KIND_LAYER, layer);
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+}
+
 static uint64_t add_staging(struct mdm_state *st, const Pb__ReplicationGroup *g,
 			    const Pb__CmdSdr *c, Pb__TransferVolume *v)
 {
@@ -279,6 +336,8 @@ static uint64_t add_staging(struct mdm_state *st, const Pb__ReplicationGroup *g,
 	Pb__CmdVolumeAdd add;
 	struct mdm_result res;
 
+	if (member && ASH_PB_FIND(g, members, key, v->key)->blank)
+		freeze_blank(st, mdm_volume(st, member->id));
 	/* The staging volume must be in the member's vtree, even without a common base. */
 	v->wipe = member && !v->incremental;
 	if (member)
@@ -295,53 +354,83 @@ static uint64_t add_staging(struct mdm_state *st, const Pb__ReplicationGroup *g,
 	return res.id;
 }
 
-/* The part of an interrupted transfer that @v can continue, or NULL. */
-static const Pb__TransferVolume *resumable(const struct mdm_state *st,
-					   const Pb__ReplicationGroup *g,
-					   const Pb__ReplicationTransfer *t,
-					   const Pb__TransferVolume *v)
+static bool has_copy(const Pb__ReplicationGroup *g, uint64_t key)
+{
+	const Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, key);
+
+	return m && !m->blank;
+}
+
+/* Continues an interrupted transfer of the same point. @has_base: the source has. */
+static bool resume(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+		   const Pb__ReplicationTransfer *t, Pb__TransferVolume *v, bool has_base)
 {
 	const Pb__ReplicationTransfer *old = g->transfer;
 	const Pb__TransferVolume *part = old ? ASH_PB_FIND(old, volumes, key, v->key) : NULL;
 
 	if (!part || old->point->id != t->point->id || old->base_point != t->base_point ||
-	    part->size != v->size || part->incremental != v->incremental)
-		return NULL;
-	return hidden_volume(st, g, part->volume) ? part : NULL;
+	    part->size != v->size || !hidden_volume(st, g, part->volume) ||
+	    (part->seeded_bytes ? !has_base : part->incremental != v->incremental))
+		return false;
+	v->volume = part->volume;
+	v->incremental = part->incremental;
+	v->seeded_bytes = part->seeded_bytes;
+	v->done_bytes = part->partial ? part->partial_bytes : part->done_bytes;
+	v->wipe = part->wipe;
+	return true;
 }
 
+/* Continues from the part that came with the base point. */
+static bool use_seed(struct mdm_state *st, const Pb__ReplicationGroup *g,
+		     const Pb__ReplicationTransfer *t, Pb__TransferVolume *v)
+{
+	const Pb__TransferVolume *seed = ASH_PB_FIND(g, seeds, key, v->key);
+	Pb__Volume *vol = seed ? hidden_volume(st, g, seed->volume) : NULL;
+
+	if (!vol || t->base_point != g->common || !seed->partial_bytes || seed->size > v->size)
+		return false;
+	vol->size = MAX(vol->size, v->size);
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+	mdm_vtree_settle(st, vol->vtree);
+	v->volume = vol->id;
+	v->incremental = v->wipe = true;
+	v->seeded_bytes = seed->partial_bytes;
+	return true;
+}
+
+/* @joins: other volumes of the transfer have a copy. */
 static void stage_volume(struct mdm_state *st, const Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
-			 Pb__TransferVolume *v)
+			 Pb__TransferVolume *v, bool joins)
 {
 	const Pb__Volume *base = snapshot_in(st, g, c->transfer->base_point, v->key);
-	const Pb__TransferVolume *part;
+	bool has_base = v->incremental;
 
-	v->incremental =
-		v->incremental && base && base->size <= v->size && member_volume(st, g, v->key);
-	part = resumable(st, g, c->transfer, v);
-	v->base_volume = 0;
-	v->done_bytes = part ? part->done_bytes : 0;
-	v->wipe = part && part->wipe;
-	v->volume = part ? part->volume : add_staging(st, g, c, v);
+	v->incremental = has_base && base && base->size <= v->size && member_volume(st, g, v->key);
+	v->base_volume = v->done_bytes = v->seeded_bytes = v->partial_bytes = 0;
+	v->partial = false;
+	if (!resume(st, g, c->transfer, v, has_base) &&
+	    !(has_base && use_seed(st, g, c->transfer, v)))
+		v->volume = add_staging(st, g, c, v);
+	v->seeding = joins && !has_copy(g, v->key);
+	/* An earlier attempt may have written beyond the offset at which this one stops. */
+	v->wipe |= v->seeding;
 	map_to_daemon(st, v->volume, false);
 }
 
 static uint64_t begin(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
 {
 	Pb__ReplicationTransfer *t = mdm_pb_clone(c->transfer);
+	bool joins = false;
 
-	if (!g) {
-		g = mdm_group_add(st, c->settings->name, c->settings->uid, c->settings->peer);
-		g->role = PB__REPLICATION_ROLE__REPLICATION_TARGET;
-	}
 	mdm_group_forget_missing(st, g);
 	g->epoch = c->settings->epoch;
-	g->rpo_s = c->settings->rpo_s;
-	g->keep = c->settings->keep;
 	g->handover = 0;
 	t->point->unix_ms = st->unix_ms - MIN(c->age_ms, st->unix_ms);
 	for (size_t i = 0; i < t->n_volumes; i++)
-		stage_volume(st, g, c, t->volumes[i]);
+		joins |= g->common && has_copy(g, t->volumes[i]->key);
+	for (size_t i = 0; i < t->n_volumes; i++)
+		stage_volume(st, g, c, t->volumes[i], joins);
+	mdm_seeds_drop(g);
 	if (g->transfer)
 		mdm_pb_free(g->transfer);
 	g->transfer = t;
@@ -357,7 +446,8 @@ static struct ash_error check_progress(const Pb__ReplicationGroup *g, const Pb__
 		const Pb__TransferVolume *now = c->transfer->volumes[i];
 		const Pb__TransferVolume *v = ASH_PB_FIND(g->transfer, volumes, key, now->key);
 
-		if (!v || v->volume != now->volume || now->done_bytes > v->size)
+		if (!v || v->volume != now->volume || now->done_bytes > v->size ||
+		    (now->partial && (!v->seeding || now->partial_bytes >= v->size)))
 			return ash_error_make(ASH_E_STALE, "the transfer was restarted");
 	}
 	return ash_error_ok();
@@ -369,6 +459,8 @@ static void note_progress(const Pb__ReplicationGroup *g, const Pb__ReplicationTr
 		Pb__TransferVolume *v = ASH_PB_FIND(g->transfer, volumes, key, t->volumes[i]->key);
 
 		v->done_bytes = MAX(v->done_bytes, t->volumes[i]->done_bytes);
+		v->partial = t->volumes[i]->partial;
+		v->partial_bytes = t->volumes[i]->partial_bytes;
 	}
 }
 

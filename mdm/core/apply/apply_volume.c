@@ -9,6 +9,7 @@
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
 
 static struct ash_error check_size(const char *name, uint64_t size)
@@ -137,6 +138,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	vol->size = c->size;
 	vol->thin = c->thin;
 	vol->owner = c->owner;
+	vol->never_mapped = !c->owner && mdm_gate_enabled(st, ASH_GATE_REPLICATION);
 	/* Volumes start at different PGs, or the first chunks of all would share a device. */
 	vol->first_pg = ash_mix64(vol->vtree) & (pool->pg_count - 1);
 	vol->created_unix_s = c->unix_s ? c->unix_s : st->unix_ms / 1000;
@@ -177,7 +179,7 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 			"grow",
 			vol->name, ash_size_exact(vol->size, now, sizeof(now)),
 			ash_size_exact(c->size, then, sizeof(then)));
-	if (vol->secure_until_unix_s || mdm_check_replica_writable(st, vol).code)
+	if (vol->secure_until_unix_s || !mdm_replica_may_grow(st, vol))
 		return mdm_check_writable(st, vol);
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (!ash_failed(&err) && mdm_volume_counts_in(st, vol, pool->id))

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The log commands of the replication feature. docs/internals/async-replication.md has the rules.
- */
+/* The log commands of the replication feature; see docs/internals/async-replication.md. */
 #ifndef ASHLAR_MDM_CORE_APPLY_REPLICATION_H
 #define ASHLAR_MDM_CORE_APPLY_REPLICATION_H
 
@@ -49,6 +48,19 @@ struct ash_error mdm_check_group_name(const struct mdm_state *st, const char *na
 struct ash_error mdm_check_group_settings(uint32_t rpo_s, uint32_t keep, const char *pool);
 Pb__ReplicationGroup *mdm_group_add(struct mdm_state *st, const char *name, uint64_t uid,
 				    uint64_t peer);
+struct ash_error mdm_check_not_empty(const Pb__ReplicationGroup *g);
+void mdm_group_delete(struct mdm_state *st, Pb__ReplicationGroup *g);
+/* The volume stays, as an ordinary one. Its snapshots leave the points. */
+void mdm_group_release(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationMember *m);
+/* Gives a source's settings a new version, which the daemon announces to the peer. */
+void mdm_group_changed(const struct mdm_state *st, Pb__ReplicationGroup *g);
+
+/* ---------------------------------------------------------------- apply_announce.c */
+
+/* SDR_ANNOUNCE. @g: the group with that uid, or NULL. */
+struct ash_error mdm_check_announcement(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+					const Pb__CmdSdr *c);
+void mdm_apply_announcement(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c);
 
 /* ---------------------------------------------------------------- apply_failover.c */
 
@@ -57,10 +69,14 @@ struct ash_error mdm_check_failover(const struct mdm_state *st, const Pb__Replic
 				    const Pb__CmdReplication *c);
 void mdm_apply_failover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c);
 void mdm_group_set_role(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationRole role);
+/* SDR_GIVE_WAY */
+struct ash_error mdm_check_give_way(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				    uint64_t claim);
+void mdm_give_way(struct mdm_state *st, Pb__ReplicationGroup *g);
 
 /* ---------------------------------------------------------------- apply_staging.c */
 
-/* SDR_ATTACH, SDR_BEGIN and SDR_PROGRESS. Only SDR_BEGIN may lack @g. */
+/* SDR_ATTACH, SDR_BEGIN and SDR_PROGRESS. Only SDR_BEGIN may lack @g, and is refused then. */
 struct ash_error mdm_check_staging(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				   const Pb__CmdSdr *c);
 void mdm_apply_staging(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
@@ -70,6 +86,12 @@ struct ash_error mdm_check_receivable(const struct mdm_state *st, const Pb__Repl
 				      const Pb__ReplicationTransfer *transfer);
 /* Deletes the group's hidden volumes. */
 void mdm_transfer_drop(struct mdm_state *st, Pb__ReplicationGroup *g);
+/* The same, except for the seeds. */
+void mdm_transfer_end(struct mdm_state *st, Pb__ReplicationGroup *g);
+/* Their volumes go at the next mdm_transfer_end(). */
+void mdm_seeds_drop(Pb__ReplicationGroup *g);
+/* Takes one volume out of the transfer and the seeds. The others keep their progress. */
+void mdm_transfer_drop_volume(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t key);
 void mdm_volume_hide_name(Pb__Volume *vol);
 
 /* ---------------------------------------------------------------- apply_points.c */
@@ -83,19 +105,23 @@ struct ash_error mdm_check_replication_cut(const struct mdm_state *st, const Pb_
 void mdm_publish_replication_cut(struct mdm_state *st, const Pb__Cut *cut);
 /* One of its snapshots is mapped or secure, so it does not expire. */
 bool mdm_point_is_held(const struct mdm_state *st, const Pb__RecoveryPoint *point);
-/* Deletes the snapshots. Those that are mapped or secure stay, as ordinary ones. */
+/* Deletes the snapshots. Those that are mapped, secure or retained stay, as ordinary ones. */
 void mdm_point_drop(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__RecoveryPoint *point);
 void mdm_point_drop_volume(struct mdm_state *st, Pb__RecoveryPoint *point, Pb__PointVolume *entry);
-/* Keeps the newest @keep points, and those that are held. */
+/* Keeps the newest @keep points, those that are held, and on a source recent received ones. */
 void mdm_points_expire(struct mdm_state *st, Pb__ReplicationGroup *g, size_t keep);
 /* Drops references to volumes that are gone, as after a restore of the MDM state. */
 void mdm_group_forget_missing(const struct mdm_state *st, Pb__ReplicationGroup *g);
+/* Cluster time jumps without time having passed. */
+void mdm_replication_move_times(struct mdm_state *st, int64_t offset_ms);
 void mdm_group_count_cycle(Pb__ReplicationGroup *g, uint64_t link_bytes, uint64_t duration_ms);
 
 /* ---------------------------------------------------------------- apply_replication_guard.c */
 
-/* What replication has against a writable mapping, a revert or a resize; and against deletion. */
+/* What replication has against a writable mapping or a revert; and against deletion. */
 struct ash_error mdm_check_replica_writable(const struct mdm_state *st, const Pb__Volume *vol);
 struct ash_error mdm_check_replica_delete(const struct mdm_state *st, const Pb__Volume *vol);
+/* A target may grow ahead of its source, which is the order in which ScaleIO's clients resize. */
+bool mdm_replica_may_grow(const struct mdm_state *st, const Pb__Volume *vol);
 
 #endif

@@ -7,7 +7,8 @@
 #include "mdm/core/state/replication.h"
 
 #define NEARLY_FULL_PCT 90
-#define SKEW_PCT 25 /* of the smallest device, taken by one chunk of all layers of a vtree */
+#define RECEIVING_PCT 95 /* the rest is for the other volumes of a replication target */
+#define SKEW_PCT 25	 /* of the smallest device, taken by one chunk of all layers of a vtree */
 
 static uint64_t smaller(uint64_t a, uint64_t b)
 {
@@ -59,18 +60,48 @@ static struct ash_error check_reservation(struct mdm_service *svc, const Pb__Vol
 			      ash_size_format(free_bytes, available, sizeof(available)));
 }
 
-static struct ash_error check_not_full(struct mdm_service *svc, const Pb__Pool *pool)
+static bool is_over(struct mdm_service *svc, const Pb__Pool *pool, unsigned pct, uint64_t freed)
 {
 	struct mdm_capacity cap;
 	bool known;
 
+	groups_capacity(svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
+	/* With one fault unit left nothing counts as writable, however empty the pool is. */
+	return cap.writable &&
+	       ctl_pool_used(svc, pool->id, &known) >= cap.writable / 100 * pct + freed;
+}
+
+/* A recovery point replaces the last one, whose overwritten data nothing else can free. */
+static uint64_t freed_by_next_point(struct mdm_service *svc, const Pb__CmdSnapshot *c,
+				    uint64_t pool)
+{
+	const Pb__ReplicationGroup *g =
+		c->replication ? mdm_group(svc->st, c->replication->group) : NULL;
+	struct ash_htab by_layer = {0};
+	uint64_t heads = 0, older = 0;
+
+	for (size_t i = 0; g && g->common && i < c->n_defs; i++) {
+		const Pb__Volume *vol = mdm_volume(svc->st, c->defs[i]->volume);
+
+		for (const Pb__Layer *l = mdm_layer(svc->st, vol->layer); l;
+		     l = mdm_layer(svc->st, l->parent))
+			if (ash_htab_put(&by_layer, l->id, l->id == vol->layer ? &heads : &older))
+				abort();
+	}
+	if (by_layer.count)
+		room_allocated(svc, pool, &by_layer);
+	ash_htab_done(&by_layer);
+	return smaller(heads, older);
+}
+
+static struct ash_error check_not_full(struct mdm_service *svc, const Pb__CmdSnapshot *c,
+				       const Pb__Pool *pool)
+{
 	if (!groups_told(svc, pool))
 		return ash_error_make(ASH_E_STATE,
 				      "not all SDSs have reported their usage yet; try again");
-	groups_capacity(svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
-	/* With one fault unit left nothing counts as writable, however empty the pool is. */
-	if (!cap.writable ||
-	    ctl_pool_used(svc, pool->id, &known) < cap.writable / 100 * NEARLY_FULL_PCT)
+	if (!is_over(svc, pool, NEARLY_FULL_PCT, 0) ||
+	    !is_over(svc, pool, NEARLY_FULL_PCT, freed_by_next_point(svc, c, pool->id)))
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_CAPACITY,
@@ -124,7 +155,7 @@ static struct ash_error check_group(struct mdm_service *svc, const Pb__CmdSnapsh
 	uint64_t more = group_reservation(svc, c, pool->id, &thick);
 	struct ash_error err = ends_import(svc->st, c) || ends_writes(svc->st, c)
 				       ? ash_error_ok()
-				       : check_not_full(svc, pool);
+				       : check_not_full(svc, c, pool);
 
 	return ash_failed(&err) || !thick ? err : check_reservation(svc, thick, more);
 }
@@ -209,6 +240,48 @@ struct ash_error layer_use_check(struct mdm_service *svc, const Pb__Command *cmd
 	vol = mdm_deleted_volume(svc->st, cmd->undelete->volume);
 	more = vol->thin ? 0 : vol->size - head_bytes(svc, vol);
 	return more ? check_reservation(svc, vol, more) : ash_error_ok();
+}
+
+static bool receives_into(const struct mdm_state *st, const Pb__ReplicationGroup *g, uint64_t pool)
+{
+	for (size_t i = 0; g->transfer && i < g->transfer->n_volumes; i++) {
+		const Pb__TransferVolume *v = g->transfer->volumes[i];
+		const Pb__Volume *vol = mdm_volume(st, v->volume);
+
+		if (vol && vol->pool == pool && v->done_bytes < v->size)
+			return true;
+	}
+	for (size_t i = 0; !g->transfer && i < g->n_members; i++) {
+		const Pb__Volume *vol = mdm_volume(st, g->members[i]->volume);
+
+		if (vol && vol->pool == pool)
+			return true;
+	}
+	return false;
+}
+
+struct ash_error layer_use_check_receiving(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (!ash_group_is_source(g) && receives_into(svc->st, g, pool->id) &&
+		    is_over(svc, pool, RECEIVING_PCT, 0))
+			return ash_error_make(ASH_E_CAPACITY, ASH_TARGET_FULL_TEXT);
+	return ash_error_ok();
+}
+
+uint64_t layer_use_staged(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	struct ash_htab by_layer = {0};
+	uint64_t bytes = 0;
+
+	if (ash_group_is_source(g) || (!g->transfer && !g->n_seeds))
+		return 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->owner == g->id && ash_htab_put(&by_layer, mdm_volume_layer(vol), &bytes))
+			abort();
+	room_allocated(svc, 0, &by_layer);
+	ash_htab_done(&by_layer);
+	return bytes;
 }
 
 /* ---------------------------------------------------------------- status */

@@ -2,6 +2,7 @@
 /* Combines the replicated state of peers and groups with the active daemon's last report. */
 #include "common/base/units.h"
 #include "mdm/core/control/replication.h"
+#include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
 
 #define NO_DAEMON "no replication daemon is running; start ashlar-sdr"
@@ -11,7 +12,7 @@ uint64_t replication_lag_ms(struct mdm_service *svc, const Pb__ReplicationGroup 
 	const Pb__RecoveryPoint *point = mdm_group_recoverable(g);
 	uint64_t now = svc_unix_ms(svc), then = point ? point->unix_ms : g->created_unix_ms;
 
-	return now > then ? now - then : 0;
+	return now > then && (g->n_members || g->transfer) ? now - then : 0;
 }
 
 bool replication_violates_rpo(struct mdm_service *svc, const Pb__ReplicationGroup *g)
@@ -41,6 +42,9 @@ struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__Replica
 	const char *peer = mdm_group_peer_name(svc->st, g);
 	const Pb__GroupView *view = peer_view(svc, g);
 
+	if (g->claim && view && *view->error)
+		return ash_error_make(ASH_E_STATE, "peer \"%s\" cannot fail back: %s", peer,
+				      view->error);
 	if (g->conflict)
 		return ash_error_make(
 			ASH_E_STATE,
@@ -54,7 +58,8 @@ struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__Replica
 		return ash_error_make(ASH_E_UNREACHABLE, "peer \"%s\" is unreachable: %s", peer,
 				      link->error);
 	/* A view may be a moment older than the first recovery point. */
-	if (link && link->view && !view && g->common &&
+	if (link && link->view && !view &&
+	    (g->common || (!ash_group_is_source(g) && g->n_members)) &&
 	    svc_unix_ms(svc) > g->created_unix_ms + SDR_LEASE_MS)
 		return ash_error_make(
 			ASH_E_STATE,
@@ -68,11 +73,25 @@ struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__Replica
 			"neither cluster is the source; on the one with the right data, "
 			"run `ashlar replication promote %s --force`",
 			g->name);
+	if (view && view->paused && !ASH_GROUP_IS_HELD(view) && ash_group_is_source(g))
+		return ash_error_make(
+			ASH_E_STATE,
+			"peer \"%s\" has paused the group; on that cluster, run `ashlar "
+			"replication resume %s`",
+			peer, g->name);
 	if (own && *own->error)
 		return ash_error_make(ASH_E_STATE, "%s", own->error);
 	if (view && *view->error && (!ash_group_is_source(g) || view->diverged))
-		return ash_error_make(ASH_E_STATE, "peer \"%s\" reports: %s", peer, view->error);
+		return ash_error_make(ASH_E_STATE, "the peer reports: %s", view->error);
 	return ash_error_ok();
+}
+
+static bool has_contents(const Pb__ReplicationGroup *g)
+{
+	for (size_t i = 0; i < g->n_members; i++)
+		if (!g->members[i]->blank)
+			return true;
+	return false;
 }
 
 static const char *group_state(struct mdm_service *svc, const Pb__ReplicationGroup *g, bool stalled)
@@ -85,10 +104,12 @@ static const char *group_state(struct mdm_service *svc, const Pb__ReplicationGro
 		return "failover";
 	if (g->paused || (view && view->paused))
 		return "paused";
-	if (!ash_group_is_source(g) && !g->common && (g->n_points || g->n_members))
+	if (!ash_group_is_source(g) && !g->common && has_contents(g))
 		return "failback";
 	if (stalled)
 		return "stalled";
+	if (!g->n_members && !g->transfer)
+		return "empty";
 	return g->common ? "replicating" : "initializing";
 }
 
@@ -117,6 +138,7 @@ static Pb__GroupStatus describe_group(struct mdm_service *svc, const Pb__Replica
 {
 	const Pb__RecoveryPoint *point = mdm_group_recoverable(g);
 	const Pb__GroupReport *report = group_report(svc, g);
+	const Pb__GroupView *view = peer_view(svc, g);
 	Pb__GroupStatus s = PB__GROUP_STATUS__INIT;
 
 	s.id = g->id;
@@ -132,6 +154,13 @@ static Pb__GroupStatus describe_group(struct mdm_service *svc, const Pb__Replica
 	s.keep = g->keep;
 	s.remote_pool = g->remote_pool;
 	s.paused = g->paused;
+	s.pause_kind = view && !g->pause_kind ? view->pause_kind : g->pause_kind;
+	s.took_over = g->took_over;
+	s.claiming = g->claim != 0;
+	s.announced = view && view->version == g->version;
+	s.refused = report && report->refused_version == g->version;
+	s.domain = g->domain;
+	s.remote_domain = g->remote_domain;
 	s.lag_ms = replication_lag_ms(svc, g);
 	s.rpo_violated = replication_violates_rpo(svc, g);
 	s.point = point ? point->number : 0;
@@ -163,6 +192,7 @@ static void add_group(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Repl
 		point.n_volumes = detailed ? point.n_volumes : 0;
 		MDM_LIST_ADD(s, points, &point);
 	}
+	s->staged_bytes = detailed ? layer_use_staged(svc, g) : 0;
 	warn_about_group(q, s, obstacle.code);
 }
 
@@ -178,6 +208,7 @@ static void add_peer(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Peer 
 	s.addresses = peer->addresses;
 	s.n_addresses = peer->n_addresses;
 	s.bytes_per_s = peer->bytes_per_s;
+	s.remote_control = peer->remote_control;
 	s.state = (char *)(peer->secret.len ? "pairing" : "unreachable");
 	for (size_t i = 0; i < r->n_groups; i++)
 		s.groups += r->groups[i]->peer == peer->id;

@@ -3,6 +3,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/svc_snapshot.h"
 #include "mdm/core/state/gate.h"
 
@@ -26,6 +27,7 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	const struct mdm_state *st = s->svc->st;
 	struct ash_error err = mdm_gate_require(st, ASH_GATE_REPLICATION, "replication");
 	ash_auto_free char **pools = NULL;
+	uint64_t full_groups[ASH_REPLICATION_GROUPS_MAX];
 	Pb__SdrReply body = PB__SDR_REPLY__INIT;
 	Pb__Reply reply = PB__REPLY__INIT;
 	char *addresses[SDR_DAEMONS_MAX];
@@ -50,6 +52,13 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (!pool->table)
 			pools[body.n_pools++] = pool->name;
+	body.full_groups = full_groups;
+	for (size_t i = 0; body.active && i < mdm_replication(st)->n_groups; i++) {
+		const Pb__ReplicationGroup *g = mdm_replication(st)->groups[i];
+
+		if (g->transfer && layer_use_check_receiving(s->svc, g).code)
+			full_groups[body.n_full_groups++] = g->id;
+	}
 	reply.r_case = PB__REPLY__R_SDR;
 	reply.sdr = &body;
 	svc_reply(s, id, &reply);
@@ -80,8 +89,14 @@ static Pb__CmdSnapshot *snapshot_for(struct mdm_service *svc, const Pb__CmdSdr *
 void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 {
 	struct ash_error err = mdm_gate_require(s->svc->st, ASH_GATE_REPLICATION, "replication");
+	const Pb__ReplicationGroup *receiver =
+		r->op == SDR_OP(BEGIN) && r->settings
+			? ASH_PB_FIND(mdm_replication(s->svc->st), groups, uid, r->settings->uid)
+			: NULL;
 	struct svc_call *call;
 
+	if (!ash_failed(&err) && receiver)
+		err = layer_use_check_receiving(s->svc, receiver);
 	if (!ash_failed(&err) && (r->op == SDR_OP(ACTIVATE) || r->op == SDR_OP(RPO)))
 		err = ash_error_make(ASH_E_INVALID, "only the MDM leader proposes that");
 	if (ash_failed(&err)) {
@@ -164,6 +179,32 @@ void admin_peer_applied(struct svc_call *call)
 
 /* ---------------------------------------------------------------- groups */
 
+static const Pb__GroupView *view_of(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	const Pb__PeerReport *link = g ? replication_peer_report(svc, g->peer) : NULL;
+
+	return link && link->view ? ASH_PB_FIND(link->view, groups, uid, g->uid) : NULL;
+}
+
+/* A claim is for the peer's group as it is now, and lapses when that changes. */
+static struct ash_error resolve_claim(struct mdm_service *svc, Pb__CmdReplication *c)
+{
+	const Pb__ReplicationGroup *g = mdm_group(svc->st, c->group);
+	const Pb__GroupView *view = view_of(svc, g);
+
+	if (!view)
+		return ash_error_make(ASH_E_STATE, "the peer is unreachable, or lacks the group");
+	if (!replication_peer_report(svc, g->peer)->view->remote_control)
+		return ash_error_make(
+			ASH_E_STATE,
+			"this replaces the volumes of peer \"%s\", which has not granted "
+			"remote control; send the request to that cluster, or see "
+			"`ashlar peer set --help`",
+			mdm_group_peer_name(svc->st, g));
+	c->peer_version = view->version;
+	return ash_error_ok();
+}
+
 struct ash_error admin_replication_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					   Pb__Command *cmd)
 {
@@ -181,6 +222,8 @@ struct ash_error admin_replication_resolve(struct mdm_service *svc, const Pb__Ad
 			ASH_E_NOT_FOUND,
 			"there is no replication group \"%s\"; see `ashlar replication list`",
 			r->name);
+	if (c->op == OP(CLAIM) && !ash_failed(&err))
+		err = resolve_claim(svc, c);
 	for (size_t i = 0; i < c->n_members && i <= MDM_GROUP_MAX && !ash_failed(&err); i++)
 		err = svc_resolve_name(svc, r, PB__KIND__KIND_VOLUME, c->members[i]->volume_name,
 				       &c->members[i]->volume);
@@ -203,6 +246,26 @@ static struct ash_error check_remote_pool(const Pb__PeerView *view, const char *
 	return ash_error_ok();
 }
 
+/* A cluster that has just returned learns of its peer's promotion within seconds. */
+bool admin_replication_must_wait(const struct svc_call *call)
+{
+	const Pb__CmdReplication *c = call->cmd->replication;
+	const Pb__ReplicationGroup *g = mdm_group(call->svc->st, c->group);
+
+	return c->op == OP(FAILBACK) && g && ash_group_is_source(g) && !g->conflict && c->force;
+}
+
+/* The reply to a promotion names a volume that the point lacked, if there was one. */
+void admin_replication_applied(struct svc_call *call)
+{
+	const struct mdm_state *st = call->svc->st;
+	const Pb__Event *last = st->events_count ? st->events[st->events_count - 1] : NULL;
+	bool released = call->cmd->replication->op == OP(PROMOTE) && last &&
+			!strcmp(last->code, "REPLICATION_VOLUME_RELEASED");
+
+	svc_admin_answer(call, released ? last->message : "");
+}
+
 /* Refuses what the peer is known to refuse, or what would leave the volumes unusable for long. */
 struct ash_error admin_replication_check(const struct svc_call *call, bool *ret_wait)
 {
@@ -210,14 +273,19 @@ struct ash_error admin_replication_check(const struct svc_call *call, bool *ret_
 	const Pb__ReplicationGroup *g =
 		c->op == OP(CREATE) ? NULL : mdm_group(call->svc->st, c->group);
 	const Pb__PeerReport *link = replication_peer_report(call->svc, g ? g->peer : c->peer);
+	const Pb__GroupView *view;
 	struct ash_error err;
 
 	if (c->op != OP(FAILOVER) || !g)
-		return link && link->view ? check_remote_pool(link->view, c->pool, !g)
-					  : ash_error_ok();
+		return link && link->view
+			       ? check_remote_pool(link->view, c->pool, !g && c->n_members)
+			       : ash_error_ok();
 	err = replication_obstacle(call->svc, g);
-	if (err.code != ASH_E_UNREACHABLE || g->failover)
+	view = view_of(call->svc, g);
+	if (!ash_failed(&err) || g->failover || g->conflict || !ash_group_is_source(g) ||
+	    (view && !view->paused))
 		return ash_error_ok();
+	*ret_wait = true; /* the view may be a moment old */
 	err.code = ASH_E_STATE;
 	ash_error_wrap(&err, "a planned failover needs both clusters: ");
 	return err;

@@ -16,5 +16,7 @@ void admin_peer_applied(struct svc_call *call);
 struct ash_error admin_replication_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					   Pb__Command *cmd);
 struct ash_error admin_replication_check(const struct svc_call *call, bool *ret_wait);
+bool admin_replication_must_wait(const struct svc_call *call);
+void admin_replication_applied(struct svc_call *call);
 
 #endif

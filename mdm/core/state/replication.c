@@ -2,6 +2,7 @@
 #include "mdm/core/state/replication.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/identity.h"
@@ -94,6 +95,19 @@ const Pb__RecoveryPoint *mdm_group_recoverable(const Pb__ReplicationGroup *g)
 
 /* ---------------------------------------------------------------- tokens */
 
+/* The port is optional, and a bare IPv6 address has none. */
+static bool port_is_valid(const char *address)
+{
+	const char *colon = strrchr(address, ':');
+	unsigned long port;
+	char *end;
+
+	if (!colon || (colon != strchr(address, ':') && colon[-1] != ']'))
+		return true;
+	port = strtoul(colon + 1, &end, 10);
+	return colon != address && !*end && port && port <= UINT16_MAX;
+}
+
 struct ash_error mdm_check_peer_addresses(char *const *addresses, size_t count)
 {
 	if (count > ASH_PEER_ADDRESSES_MAX)
@@ -102,7 +116,8 @@ struct ash_error mdm_check_peer_addresses(char *const *addresses, size_t count)
 	for (size_t i = 0; i < count; i++) {
 		size_t length = strspn(addresses[i], ADDRESS_CHARACTERS);
 
-		if (!length || length > ADDRESS_MAX || addresses[i][length])
+		if (!length || length > ADDRESS_MAX || addresses[i][length] ||
+		    !port_is_valid(addresses[i]))
 			return ash_error_make(ASH_E_INVALID,
 					      "address %zu is malformed; expected HOST:PORT",
 					      i + 1);

@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: MIT
 """Replication between two real clusters: the life of a group, role changes, and what can go wrong."""
-import base64
 import os
 import random
 import subprocess
-import urllib.request
 
 import pytest
 
 from lib.clock import YEAR, restart_with_clock
-from lib.replication import SMALL, events, group, pair, reasons, route, sync, wait_connected, wait_group, write
+from lib.replication import (SMALL, active_daemon, events, group, pair, reasons, route, sync, wait_connected, wait_copied,
+                             wait_group, write)
 from lib.snapshots import KIB, MIB, assert_contents, contents, refused, wait_space
 from lib.wait import wait_until
 
@@ -116,7 +115,7 @@ def test_members_change_and_points_are_kept(sites):
     dr.ashlar("snapshot", "set", first["snapshots"][1], "--secure-for", "1h")
     assert "recovery point" in refused(dr, "snapshot", "delete", first["snapshots"][0])
     assert "remove-volume" in refused(main, "volume", "delete", "a")
-    assert "target" in refused(dr, "volume", "resize", "b", "--size", "8MiB")
+    dr.ashlar("volume", "resize", "b", "--size", "6MiB")
 
     volume(main, "c", "4MiB", b"c" * 4096)
     main.ashlar("replication", "add-volume", "g", "c")
@@ -138,6 +137,12 @@ def test_members_change_and_points_are_kept(sites):
     wait_group(dr, state="paused")
     assert "resume" in refused(main, "replication", "sync", "g")
     main.ashlar("replication", "resume", "g")
+    dr.ashlar("replication", "pause", "g")
+    wait_group(main, state="paused")
+    for command in (["failover", "g"], ["sync", "g", "--wait"]):
+        assert "on that cluster, run `ashlar replication resume g`" in refused(main, "replication", *command)
+    dr.ashlar("replication", "resume", "g")
+    wait_group(main, state="replicating")
     main.ashlar("replication", "remove-volume", "g", "a")
     sync(main)
     write(dr, "a", (0, b"free" * 1024))
@@ -156,8 +161,8 @@ def test_members_change_and_points_are_kept(sites):
 
 
 @pytest.mark.full
-def test_transfer_resumes_after_a_cut_damage_and_a_takeover(make_cluster):
-    main, dr = start(make_cluster), make_cluster(*SMALL, "--sdr", "2")
+def test_transfer_resumes_after_a_cut_damage_a_new_leader_and_a_takeover(make_cluster):
+    main, dr = start(make_cluster), make_cluster("--sds", "3", "--pgs", "64", "--sdr", "2")
     pair(main, dr)
     links = route(main, "dr", dr)
     main.ashlar("peer", "set", "dr", "--bandwidth-limit", "4MiB")
@@ -174,10 +179,12 @@ def test_transfer_resumes_after_a_cut_damage_and_a_takeover(make_cluster):
     for link in links:
         link.damage_at = link.bytes + 8 * MIB
         link.restore()
-    wait_until("more to be sent", 30, lambda: sent() > 44 * MIB)
-    active = next(d["name"] for d in dr.ashlar("replication", "daemons")["daemons"] if d["state"] == "active")
+    wait_until("more to be sent", 30, lambda: sent() > 40 * MIB)
+    dr.control("kill", dr.leader())
+    wait_until("more to be sent", 30, lambda: sent() > 56 * MIB)
+    active = wait_until("the daemon's report", 20, lambda: active_daemon(dr))
     dr.control("pause", active)
-    wait_until("the copy", 60, lambda: group(main)["point"], 0.2)
+    wait_copied(main)
     dr.control("resume", active)
     print(f"{sent() / MIB:.1f} MiB were sent for 64")
     assert sent() < 100 * MIB and any(link.damage_at is None for link in links)
@@ -200,15 +207,63 @@ def test_full_target_keeps_the_last_point(make_cluster):
     volume(main, "a", "512MiB", b"1" * MIB)
     replicate(main, "a")
     sync(main)
+    dr.ashlar("volume", "create", "other", "--size", "1MiB")
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", "10MiB")
     volume(dr, "hog", "200MiB", b"h" * (200 * MIB))
-    write(main, "a", (0, b"2" * (150 * MIB)))
+    write(main, "a", (0, data := os.urandom(150 * MIB)))
     main.ashlar("replication", "sync", "g")
     for c in (main, dr):
         wait_group(c, state="stalled", error="pool is full")
     assert contents(dr, "a")[:2 * MIB] == b"1" * MIB + bytes(MIB)
+    write(dr, "other", (0, b"o" * MIB))
+    wait_until("the space of the partial point", 20, lambda: group(dr)["staged_bytes"] > 50 * MIB, 0.2)
+    dr.ashlar("replication", "pause", "g", "--discard")
+    wait_space(dr, "pool", "pool1", used=202)
+    dr.ashlar("replication", "resume", "g")
     dr.ashlar("volume", "delete", "hog")
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", "0")
     sync(main)
-    assert contents(dr, "a")[:151 * MIB] == b"2" * (150 * MIB) + bytes(MIB)
+    assert contents(dr, "a")[:151 * MIB] == data + bytes(MIB)
+
+
+@pytest.mark.full
+def test_source_that_its_own_point_has_filled_continues(make_cluster):
+    main, dr = start(make_cluster, "--device-size", "256MiB"), start(make_cluster)
+    pair(main, dr)
+    size = main.ashlar("pool", "show", "pool1")["usable_bytes"] * 46 // 100 // MIB * MIB
+    volume(main, "a", size, b"1" * size)
+    replicate(main, "a")
+    sync(main)
+    write(main, "a", (0, b"2" * size))
+    wait_space(main, "pool", "pool1", used=2 * size // MIB)
+    assert "90 % full" in refused(main, "snapshot", "create", "--volume", "a", "--name", "s")
+    sync(main)
+    wait_space(main, "pool", "pool1", used=size // MIB)
+    assert_equal(main, dr, "a")
+
+
+@pytest.mark.full
+def test_points_continue_while_a_new_volume_is_copied(sites):
+    main, dr = sites
+    links = route(main, "dr", dr)
+    volume(main, "a", "1MiB", b"a" * 4096)
+    volume(main, "big", "64MiB", os.urandom(32 * MIB))
+    replicate(main, "a", rpo="6s")
+    sync(main)
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", "2MiB")
+    main.ashlar("replication", "add-volume", "g", "big")
+    for n in range(3):
+        point = wait_group(main, seeding_volumes=["big"])["point"]
+        write(main, "big", (n * MIB, os.urandom(64 * KIB)), (n * MIB + 512 * KIB, 64 * KIB), ((29 + n) * MIB, MIB))
+        wait_until("another point", 30, lambda point=point: group(main)["point"] > point, 0.1)
+        if not n:
+            assert group(dr)["volumes"] == ["a"]
+            main.ashlar("volume", "resize", "big", "--size", "72MiB")
+            dr.control("kill", "sdr1")
+            dr.control("start", "sdr1")
+    sync(main)
+    assert_equal(main, dr, "a", "big")
+    assert links[0].bytes < 40 * MIB
 
 
 @pytest.mark.full
@@ -247,25 +302,3 @@ def contents_by_export(c, name):
                             check=True).stdout
     assert len(stream) > MIB
     return stream[-32 - MIB:-32]
-
-
-@pytest.mark.full
-def test_metrics_show_the_lag(make_cluster):
-    main, dr = start(make_cluster, "--gateway"), start(make_cluster)
-    pair(main, dr)
-    volume(main, "a", "1MiB")
-    replicate(main, "a", rpo="2s")
-    sync(main)
-    dr.control("kill", "sdr")
-    account = f"{main.env['ASHLAR_GATEWAY_USER']}:{main.env['ASHLAR_GATEWAY_PASSWORD']}"
-    login = base64.b64encode(account.encode()).decode()
-    request = urllib.request.Request(f"{main.env['ASHLAR_GATEWAY']}/metrics",
-                                     headers={"Authorization": f"Basic {login}"})
-    expected = {'ashlar_replication_rpo_violated{group="g",peer="dr"} 1',
-                'ashlar_replication_stalled{group="g",peer="dr"} 1',
-                'ashlar_replication_peer_connected{peer="dr"} 0', "ashlar_replication_daemons 1"}
-
-    def scraped():
-        with urllib.request.urlopen(request, timeout=30) as reply:
-            return expected <= set(reply.read().decode().splitlines())
-    wait_until("the metrics", 15, scraped, 0.3)

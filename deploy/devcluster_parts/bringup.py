@@ -87,6 +87,8 @@ def start_node(cluster, name):
     stop_reporter(node)
     argv, prefix = command_of(cluster, name), netns.prefix(cluster, name)
     process.launch(node, argv, prefix)
+    if node["kind"] == "mdm":
+        process.prioritize(node, -10)
     if node["kind"] == "sds":  # what ExecStopPost does under systemd
         node["reporter"] = {"dir": node["dir"], "log": os.path.join(node["dir"], "exit-report.log")}
         process.launch(node["reporter"], [*argv, "--report-exit", "--after-pid", str(node["pid"])], prefix)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Start, find and end the daemons of a dev cluster. A pid is only ever signalled if it still is
 the process that was started: its start time is kept next to it."""
+import contextlib
 import os
 import select
 import signal
@@ -33,6 +34,14 @@ def launch(node, argv, prefix=()):
     node["pid"] = p.pid
     node["started"] = look(p.pid)[1]
     return p
+
+
+def prioritize(node, nice):
+    """What Nice= does under systemd; it needs root. A detached process is scheduled as its own autogroup."""
+    with contextlib.suppress(OSError):
+        os.setpriority(os.PRIO_PROCESS, node["pid"], nice)
+        with open(f"/proc/{node['pid']}/autogroup", "w", encoding="ascii") as f:
+            f.write(str(nice))
 
 
 def send(node, sig):

@@ -9,17 +9,16 @@
  */
 #include "sds/core/net/net.h"
 
-#define FEW_PEERS(s)                                                                               \
-	(4 * (s)->cfg.idle_probes) /* cheap enough to keep leases for sporadic reads               \
-				    */
-#define ACTIVE_MS 5000U		   /* after the last I/O with one of few peers; else one lease */
-#define SURVEY_MS 1000U		   /* bridges the heartbeat replies that ask for a survey */
-#define MISSED_MS 150U		   /* beyond the peer's usual round trip */
+#define FEW_PEERS(s) (4 * (s)->cfg.idle_probes)
+#define ACTIVE_MS 5000U /* one of few peers keeps its lease for so long after I/O */
+#define SURVEY_MS 1000U /* bridges the heartbeat replies that ask for a survey */
+#define ROUND_MS 1000U	/* between surveys of many peers, which must not feed an overload */
+#define MISSED_MS 150U	/* beyond the peer's usual round trip */
 
-void idle_wake(struct sds_peer *peer, uint64_t now)
+void idle_wake(struct sds_peer *peer, uint64_t since)
 {
-	if (peer->dormant && !peer->missed && peer->heard_ns < now)
-		peer->heard_ns = now; /* silence counts from the first request */
+	if (peer->dormant && !peer->missed && peer->heard_ns < since)
+		peer->heard_ns = since; /* silence counts from the first request */
 	peer->dormant = false;
 }
 
@@ -35,33 +34,48 @@ static bool is_down(const struct sds_peer *p)
 	return sds && !sds->up;
 }
 
-static bool is_idle(struct sds_peer *p, uint64_t now, uint64_t active_ns)
+/* Return: when the oldest unanswered data request was sent, or @now. */
+static uint64_t unanswered_ns(const struct sds_peer *p, uint64_t now)
 {
-	if (p->read || p->flushing || p->flush_said_ns || !ash_list_empty(&p->data.inflight) ||
-	    (!ash_list_empty(&p->data.waiting) && !p->missed))
-		p->used_ns = now;
-	p->read = false;
-	return p->shared && p->asked_ns && now >= p->used_ns + active_ns && !p->mtu_blocked_ns;
+	return ash_list_empty(&p->data.inflight)
+		       ? now
+		       : ash_list_first(&p->data.inflight, struct sds_preq, link)->sent_ns;
+}
+
+static bool is_needed(const struct sds_peer *p, uint64_t now)
+{
+	if (p->mtu_blocked_ns || p->flush_said_ns || !p->asked_ns)
+		return true;
+	if (p->missed)
+		return !is_down(p);
+	return lease_is_awaited(p) || !ash_list_empty(&p->data.waiting) ||
+	       now > unanswered_ns(p, now) + MISSED_MS * MS;
 }
 
 /* Return: how many peers may be dormant. */
 static unsigned classify(struct sds *s, uint64_t now)
 {
 	struct sds_network *net = s->network;
-	uint64_t active_ms =
-		net->shared_peers > FEW_PEERS(s) ? ash_map_lease_ms(s->map) : ACTIVE_MS;
-	bool survey = now < net->survey_end_ns;
+	bool few = net->shared_peers <= FEW_PEERS(s), survey = now < net->survey_end_ns;
 	unsigned idle = 0;
 
 	net->shared_peers = 0;
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
+		if (p->read || !ash_list_empty(&p->data.inflight))
+			p->used_ns = now;
+		p->read = false;
 		p->missed = p->owed_ns && now > p->owed_ns + 2 * p->way_ns + MISSED_MS * MS;
-		p->idle = is_idle(p, now, active_ms * MS);
+		p->idle = p->shared && !is_needed(p, now) &&
+			  !(few && now < p->used_ns + ACTIVE_MS * MS);
 		survey |= p->shared && p->missed && !is_down(p);
 		net->shared_peers += p->shared;
 		idle += p->idle;
 	}
-	return survey || idle <= s->cfg.idle_probes ? 0 : idle;
+	if (survey && (few || now >= net->next_round_ns)) {
+		net->next_round_ns = now + ROUND_MS * MS;
+		return 0;
+	}
+	return idle > s->cfg.idle_probes ? idle : 0;
 }
 
 static struct sds_peer *longest_dormant(const struct sds *s)
@@ -81,7 +95,7 @@ void idle_tick(struct sds *s, uint64_t now, uint64_t period_ns)
 
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
 		if (!idle || !p->idle)
-			idle_wake(p, now);
+			idle_wake(p, unanswered_ns(p, now));
 		else if (!p->owed_ns || p->missed)
 			p->dormant = true;
 		p->monitor.paths.check_skips = p->idle ? idle / FEW_PEERS(s) : 0;

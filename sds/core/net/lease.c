@@ -204,13 +204,18 @@ static void ask(struct sds_peer *p, uint64_t now, uint64_t age_ms)
 
 void lease_want(struct sds_peer *peer, uint64_t since)
 {
-	idle_wake(peer, sds_now(peer->s));
+	idle_wake(peer, since);
 	if (since > peer->confirm_ns)
 		peer->confirm_ns = since;
 	peer->s->confirm_due = true;
 }
 
-static bool is_awaited(const struct sds_peer *p)
+bool lease_is_old(const struct sds_peer *peer)
+{
+	return !lease_holds(&peer->lease, peer->s->port->turn_ns + duration_ns(peer->s) / 2);
+}
+
+bool lease_is_awaited(const struct sds_peer *p)
 {
 	return p->confirm_ns && !lease_confirms(&p->lease, p->confirm_ns);
 }
@@ -222,7 +227,7 @@ void lease_turn(struct sds *s)
 		return;
 	s->confirm_due = false;
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
-		if (!is_awaited(p) || p->ask.sent_ns > p->confirm_ns || preq_out(&p->ask))
+		if (!lease_is_awaited(p) || p->ask.sent_ns > p->confirm_ns || preq_out(&p->ask))
 			continue;
 		send_ask(p, sds_now(s));
 	}
@@ -253,7 +258,7 @@ void lease_tick(struct sds *s, uint64_t now)
 		return;
 	idle_tick(s, now, rest_ms * MS);
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
-		ask(p, now, is_awaited(p) || p->probe ? 0 : age_ms);
+		ask(p, now, lease_is_awaited(p) || p->probe ? 0 : age_ms);
 		p->probe = false;
 	}
 }

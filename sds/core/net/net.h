@@ -230,12 +230,14 @@ void link_close(struct sds_link *link);
 /* idle.c */
 /* Decides which peers are dormant. @period_ns: between two rounds of probes. */
 void idle_tick(struct sds *s, uint64_t now, uint64_t period_ns);
-void idle_wake(struct sds_peer *peer, uint64_t now);
-/* Keeps all peers awake for some seconds. */
+void idle_wake(struct sds_peer *peer, uint64_t since);
+/* Probes all peers soon. */
 void idle_survey(struct sds *s);
 
 /* lease.c */
 void lease_tick(struct sds *s, uint64_t now);
+bool lease_is_old(const struct sds_peer *peer); /* less than half of it is left */
+bool lease_is_awaited(const struct sds_peer *peer);
 uint64_t lease_due(const struct sds *s); /* when a peer has to be asked again */
 void lease_on_ask(struct sds_session *ses, struct ash_msg *msg);
 void lease_on_rows(struct sds_session *ses, struct ash_msg *msg);

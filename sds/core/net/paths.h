@@ -27,7 +27,7 @@ struct sds_network {
 	uint64_t next_listen_ns, next_survey_ns, next_report_ns, reported_ns;
 	/* idle.c */
 	uint64_t next_probe_ns; /* 0 unless peers are dormant */
-	uint64_t survey_end_ns;
+	uint64_t survey_end_ns, next_round_ns;
 	unsigned shared_peers;
 	bool report_due;
 	struct network_test *test; /* NULL unless one is running */

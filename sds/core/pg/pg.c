@@ -160,7 +160,7 @@ void pg_confirm(const struct sds_pg *pg, uint64_t since)
 		if (!peer)
 			continue;
 		peer->read = true;
-		if (peer->dormant || needs_new_leases(pg->s))
+		if (needs_new_leases(pg->s) || lease_is_old(peer))
 			lease_want(peer, since);
 	}
 }
@@ -572,8 +572,11 @@ void pg_tick(struct sds *s, uint64_t now)
 {
 	ash_list_each(l, &s->restless) {
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, unrest);
+		/* A join is repeated anyway. Giving up on a slow MDM would restart the resync. */
+		uint64_t wait_ms =
+			BUMP_AFTER_MS * (pg->want.action == PB__PG_ACTION__PG_JOIN ? 30 : 1);
 
-		if (pg->proposed && now > pg->promised_ns + BUMP_AFTER_MS * MS &&
+		if (pg->proposed && now > pg->promised_ns + wait_ms * MS &&
 		    pg->want.action != PB__PG_ACTION__PG_BUMP &&
 		    pg->want.action != PB__PG_ACTION__PG_DROP)
 			mdm_want(pg, PB__PG_ACTION__PG_BUMP, 0, 0, "a promise has no answer");

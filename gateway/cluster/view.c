@@ -80,14 +80,18 @@ const struct gw_object *gw_table_find(const struct gw_table *t, uint64_t id)
 	return found ? *found : NULL;
 }
 
+static void object_unref(struct gw_object *o)
+{
+	if (--o->refs)
+		return;
+	gw_pb_free(o->pb);
+	free(o);
+}
+
 void gw_table_done(struct gw_table *t)
 {
-	for (size_t i = 0; i < t->count; i++) {
-		if (--t->objects[i]->refs)
-			continue;
-		gw_pb_free(t->objects[i]->pb);
-		free(t->objects[i]);
-	}
+	for (size_t i = 0; i < t->count; i++)
+		object_unref(t->objects[i]);
 	free(t->objects);
 }
 
@@ -115,6 +119,34 @@ static struct gw_table merge(const struct gw_table *old, void *const *changed, s
 		t.objects[t.count++] = fresh[next++];
 	free(fresh);
 	return t;
+}
+
+/* The volumes and clients of imports, targets and replication, which the CLI hides too. */
+static bool is_internal(const struct gw_view *view, Pb__Kind kind, const void *pb)
+{
+	const Pb__Mapping *mapping = pb;
+
+	if (kind == GW_KIND(VOLUME))
+		return ((const Pb__Volume *)pb)->owner;
+	if (kind == GW_KIND(SDC))
+		return ((const Pb__Sdc *)pb)->temporary;
+	return !gw_view_find(view, GW_KIND(VOLUME), mapping->volume) ||
+	       !gw_view_find(view, GW_KIND(SDC), mapping->sdc);
+}
+
+static void drop_internal(struct gw_view *view, Pb__Kind kind)
+{
+	struct gw_table *t = &view->table[kind];
+	size_t kept = 0;
+
+	for (size_t i = 0; i < t->count; i++) {
+		if (is_internal(view, kind, t->objects[i]->pb))
+			object_unref(t->objects[i]);
+		else
+			t->objects[kept++] = t->objects[i];
+	}
+	t->count = kept;
+	t->objects[kept] = NULL;
 }
 
 static void index_mappings(struct gw_view *view)
@@ -163,6 +195,9 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 					  changed[kind].count, &removed);
 		ash_htab_done(&removed);
 	}
+	drop_internal(view, GW_KIND(VOLUME));
+	drop_internal(view, GW_KIND(SDC));
+	drop_internal(view, GW_KIND(MAPPING));
 	index_mappings(view);
 	return view;
 }

@@ -19,4 +19,12 @@ static inline struct ash_thresholds ash_thresholds_of(const Pb__System *sys, con
 	return (struct ash_thresholds){80, 90};
 }
 
+/* What the thresholds apply to: data, and the capacity reserved for thick volumes. Rounded down. */
+static inline uint64_t ash_taken_pct(const Pb__CapacityUse *c)
+{
+	uint64_t taken = c->usable - c->free;
+
+	return c->usable ? (taken > c->used ? taken : c->used) * 100 / c->usable : 0;
+}
+
 #endif

@@ -22,12 +22,17 @@ struct mapping {
 	enum access access;
 	Pb__Limits limits;
 	Pb__MappingProbe probe;
+	bool may_share; /* with NO_ACCESS: it may return beside other mappings */
 };
 
 static struct mapping from_mdm(const Pb__Mapping *m)
 {
-	return (struct mapping){m->id, m->sdc, m->read_only ? READ_ONLY : READ_WRITE,
-				m->limits ? *m->limits : (Pb__Limits)PB__LIMITS__INIT, m->probe};
+	return (struct mapping){m->id,
+				m->sdc,
+				m->read_only ? READ_ONLY : READ_WRITE,
+				m->limits ? *m->limits : (Pb__Limits)PB__LIMITS__INIT,
+				m->probe,
+				false};
 }
 
 static uint64_t number_at(const json_t *list, size_t index)
@@ -51,6 +56,7 @@ static bool from_setting(const struct gw_view *view, uint64_t volume, const char
 	m.limits.iops_per_gib = number_at(value, 2);
 	m.limits.bytes_per_s_per_gib = number_at(value, 3);
 	m.probe = (Pb__MappingProbe)number_at(value, 4);
+	m.may_share = number_at(value, 5);
 	*ret_mapping = m;
 	return true;
 }
@@ -68,10 +74,10 @@ static bool store_no_access(struct api_call *c, uint64_t sdc, const struct mappi
 	char name[32];
 
 	if (m)
-		value = json_pack("[I, I, I, I, i]", (json_int_t)m->limits.iops,
-				  (json_int_t)m->limits.bytes_per_s,
-				  (json_int_t)m->limits.iops_per_gib,
-				  (json_int_t)m->limits.bytes_per_s_per_gib, m->probe);
+		value = json_pack(
+			"[I, I, I, I, i, i]", (json_int_t)m->limits.iops,
+			(json_int_t)m->limits.bytes_per_s, (json_int_t)m->limits.iops_per_gib,
+			(json_int_t)m->limits.bytes_per_s_per_gib, m->probe, m->may_share);
 	return api_store_values(c, &api_volume, c->object,
 				json_pack("{s:o}", setting_name(name, sdc), value));
 }
@@ -96,6 +102,11 @@ static bool is_version_2_client(const struct gw_request *r)
 	return version && strtoul(gw_after(version, "version="), NULL, 10) < 3;
 }
 
+static uint64_t iops_limit(const Pb__Limits *l, uint64_t size)
+{
+	return ash_limit_for(l->iops, l->iops_per_gib, size, ASH_LIMIT_IOPS_MIN);
+}
+
 static json_t *mapping_json(struct gw_request *r, struct mapping m, uint64_t size)
 {
 	const Pb__Limits *l = &m.limits;
@@ -103,8 +114,7 @@ static json_t *mapping_json(struct gw_request *r, struct mapping m, uint64_t siz
 
 	gw_set_id(json, "sdcId", m.sdc);
 	gw_set(json, "sdcIp", gw_sdc_ip(r, m.sdc));
-	gw_set_number(json, "limitIops",
-		      ash_limit_for(l->iops, l->iops_per_gib, size, ASH_LIMIT_IOPS_MIN));
+	gw_set_number(json, "limitIops", iops_limit(l, size));
 	gw_set_number(
 		json, "limitBwInMbps",
 		ash_limit_for(l->bytes_per_s, l->bytes_per_s_per_gib, size, ASH_LIMIT_BYTES_MIN) >>
@@ -201,12 +211,30 @@ static bool create(struct api_call *c, Pb__CmdMap *cmd, bool may_share)
 	return c->refusal == ASH_E_IN_USE ? fail_single_mapping(c) : !c->refusal;
 }
 
+/* A new mapping that allows sharing allows it with the NoAccess mappings too. */
+static bool share_with_no_access(struct api_call *c)
+{
+	json_auto_t *stored = api_stored(c->object->pb);
+	struct mapping m;
+	const char *name;
+	json_t *value;
+
+	json_object_foreach(stored, name, value) {
+		if (!from_setting(c->r->view, c->object->id, name, value, &m) || m.may_share)
+			continue;
+		m.may_share = true;
+		if (!store_no_access(c, m.sdc, &m))
+			return false;
+	}
+	return true;
+}
+
 bool api_map(struct api_call *c)
 {
 	const Pb__Volume *volume = c->object->pb;
 	json_auto_t *others = gw_mappings_json(c->r, volume);
 	bool may_share = api_number(c, "allowMultipleMappings");
-	struct mapping m = {.sdc = named_sdc(c)};
+	struct mapping m = {.sdc = named_sdc(c), .may_share = may_share};
 	Pb__CmdMap cmd = PB__CMD_MAP__INIT;
 
 	if (!m.sdc)
@@ -216,11 +244,11 @@ bool api_map(struct api_call *c)
 	if (json_array_size(others) && !may_share)
 		return api_already_set(c) && fail_single_mapping(c);
 	if (api_number(c, "accessMode") == NO_ACCESS)
-		return store_no_access(c, m.sdc, &m);
+		return store_no_access(c, m.sdc, &m) && share_with_no_access(c);
 	cmd.sdc = m.sdc;
 	cmd.read_only = api_has(c, "accessMode") ? api_number(c, "accessMode") == READ_ONLY
 						 : volume->read_only;
-	return create(c, &cmd, may_share);
+	return create(c, &cmd, may_share) && share_with_no_access(c);
 }
 
 static bool unmap_from(struct api_call *c, uint64_t sdc)
@@ -273,14 +301,18 @@ bool api_set_access_mode(struct api_call *c)
 		return false;
 	if (wanted == m.access)
 		return api_already_set(c);
-	if (wanted == NO_ACCESS)
+	if (wanted == NO_ACCESS) {
+		json_auto_t *all = gw_mappings_json(c->r, c->object->pb);
+
+		m.may_share = json_array_size(all) > 1;
 		return store_no_access(c, m.sdc, &m) && unmap_from(c, m.sdc);
+	}
 	if (m.access == NO_ACCESS) {
 		map.sdc = m.sdc;
 		map.read_only = wanted == READ_ONLY;
 		map.limits = &m.limits;
 		map.probe = m.probe;
-		return create(c, &map, true) && store_no_access(c, m.sdc, NULL);
+		return create(c, &map, m.may_share) && store_no_access(c, m.sdc, NULL);
 	}
 	set.mapping = m.id;
 	set.read_only = wanted == READ_ONLY ? PB__TOGGLE__TOGGLE_ON : PB__TOGGLE__TOGGLE_OFF;
@@ -289,6 +321,7 @@ bool api_set_access_mode(struct api_call *c)
 
 bool api_set_limits(struct api_call *c)
 {
+	const Pb__Volume *volume = c->object->pb;
 	uint64_t iops = api_number(c, "iopsLimit");
 	uint64_t bytes_per_s = api_number(c, "bandwidthLimitInKbps") << 10;
 	Pb__CmdMapSet cmd = PB__CMD_MAP_SET__INIT;
@@ -302,7 +335,7 @@ bool api_set_limits(struct api_call *c)
 	if (!cmd.has_iops && !cmd.has_bytes_per_s)
 		return gw_fail(c->r, 400, GW_E_SYNTAX,
 			       "Missing parameter iopsLimit or bandwidthLimitInKbps");
-	if (iops && iops <= ASH_LIMIT_IOPS_MIN)
+	if (iops && iops <= ASH_LIMIT_IOPS_MIN && iops != iops_limit(&m.limits, volume->size))
 		return gw_fail(c->r, 500, GW_E_RANGE, "iopsLimit must be 0 or above %llu",
 			       ASH_LIMIT_IOPS_MIN);
 	if (bytes_per_s % (1 << 20))

@@ -46,8 +46,16 @@ json_t *gw_policy_json(const Pb__Policy *policy)
 	return json;
 }
 
-/* A value that a client has stored takes precedence. */
-static void describe_policy(json_t *json, const char *prefix, const Pb__Policy *policy)
+static const char *policy_key(char key[80], const char *prefix, const char *member)
+{
+	snprintf(key, 80, "%sIoPriority%c%s", prefix, toupper(*member), member + 1);
+	return key;
+}
+
+/* A setting of the catalog takes precedence. @stored has the values that the policy does not use.
+ */
+static void describe_policy(json_t *json, const char *prefix, const Pb__Policy *policy,
+			    const json_t *stored)
 {
 	json_auto_t *members = gw_policy_json(policy);
 	const char *member;
@@ -55,8 +63,10 @@ static void describe_policy(json_t *json, const char *prefix, const Pb__Policy *
 	char key[80];
 
 	json_object_foreach(members, member, value) {
-		snprintf(key, sizeof(key), "%sIoPriority%c%s", prefix, toupper(*member),
-			 member + 1);
+		json_t *unused = json_object_get(stored, policy_key(key, prefix, member));
+
+		if (json_is_null(value) && json_is_integer(unused))
+			value = unused;
 		if (!json_object_get(json, key) || json_is_null(json_object_get(json, key)))
 			json_object_set(json, key, value);
 	}
@@ -81,7 +91,7 @@ static void describe_usage(struct gw_request *r, const Pb__Pool *pool, json_t *j
 	struct ash_thresholds t = ash_thresholds_of(gw_view_system(r->view)->pb, pool);
 	const Pb__PoolStatus *status = gw_sample_pool(r->sample, pool->id);
 	const Pb__CapacityUse *use = status ? status->capacity : NULL;
-	uint64_t pct = use && use->usable ? use->used * 100 / use->usable : 0;
+	uint64_t pct = use ? ash_taken_pct(use) : 0;
 	const char *state = pct >= t.high_pct ? "High" : "Normal";
 
 	gw_set_number(json, "capacityAlertHighThreshold", t.high_pct);
@@ -91,6 +101,7 @@ static void describe_usage(struct gw_request *r, const Pb__Pool *pool, json_t *j
 
 static void describe(struct gw_request *r, const void *pb, json_t *json)
 {
+	json_auto_t *stored = api_stored(pb);
 	const Pb__Pool *pool = pb;
 
 	gw_set_id(json, "protectionDomainId", pool->domain);
@@ -99,10 +110,10 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	api_describe_rfcache(r, pool->id, "useRfcache", json);
 	describe_scanner(pool, json);
 	describe_usage(r, pool, json);
-	describe_policy(json, "rebuild", pool->rebuild);
-	describe_policy(json, "rebalance", pool->rebalance);
-	describe_policy(json, "vtreeMigration", pool->rebalance);
-	describe_policy(json, "protectedMaintenanceMode", pool->rebalance);
+	describe_policy(json, "rebuild", pool->rebuild, stored);
+	describe_policy(json, "rebalance", pool->rebalance, stored);
+	describe_policy(json, "vtreeMigration", pool->rebalance, stored);
+	describe_policy(json, "protectedMaintenanceMode", pool->rebalance, stored);
 }
 
 static uint32_t number_or(const struct api_call *c, const char *key, uint32_t fallback)
@@ -180,6 +191,25 @@ static Pb__Policy read_policy(const struct api_call *c, const Pb__Policy *curren
 	return p;
 }
 
+/* Given values that @policy does not use must read back all the same. */
+static bool store_unused(struct api_call *c, const char *prefix, const Pb__Policy *policy)
+{
+	json_auto_t *members = gw_policy_json(policy);
+	const char *member;
+	json_t *value, *unused;
+	char key[80];
+
+	if (!api_has_feature(c->r, ASH_GATE_SETTINGS))
+		return true;
+	unused = json_object();
+	json_object_foreach(members, member, value)
+		if (api_has(c, member))
+			gw_set(unused, policy_key(key, prefix, member),
+			       json_is_null(value) ? json_integer((json_int_t)api_number(c, member))
+						   : json_null());
+	return api_store_values(c, c->type, c->object, unused);
+}
+
 static bool set_rebuild_policy(struct api_call *c)
 {
 	Pb__Policy policy = read_policy(c, ((const Pb__Pool *)c->object->pb)->rebuild);
@@ -187,7 +217,7 @@ static bool set_rebuild_policy(struct api_call *c)
 
 	cmd.pool = c->object->id;
 	cmd.rebuild = &policy;
-	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd);
+	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd) && store_unused(c, "rebuild", &policy);
 }
 
 static bool set_rebalance_policy(struct api_call *c)
@@ -197,7 +227,8 @@ static bool set_rebalance_policy(struct api_call *c)
 
 	cmd.pool = c->object->id;
 	cmd.rebalance = &policy;
-	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd);
+	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd) &&
+	       store_unused(c, "rebalance", &policy);
 }
 
 static bool store_policy(struct api_call *c)

@@ -78,6 +78,8 @@ static bool resize(struct api_call *c)
 	uint64_t gib = api_number(c, "sizeInGB"), exact = api_number(c, "exactSizeInKb") << 10;
 	Pb__CmdVolumeSet cmd = PB__CMD_VOLUME_SET__INIT;
 
+	if (gib && !exact && gib * API_GIB == ((const Pb__Volume *)c->object->pb)->size)
+		return api_already_set(c);
 	if (!gib == !exact || gib % GRANULE_GIB)
 		return gw_fail(c->r, 400, GW_E_SYNTAX,
 			       "Give either sizeInGB, a positive multiple of %d, or exactSizeInKb",

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/map/replicas.h"
+#include "common/map/thresholds.h"
 
 static struct snmp_row scalars(struct snmp_values *values, enum mib_group group)
 {
@@ -68,7 +69,7 @@ static void put_capacity(struct snmp_row *row, const Pb__CapacityUse *c)
 	}
 	snmp_put_number64(row, c->used);
 	snmp_put_number64(row, c->free);
-	snmp_put_gauge(row, c->usable ? c->used * 100 / c->usable : 0);
+	snmp_put_gauge(row, ash_taken_pct(c));
 }
 
 static void put_system(struct snmp_values *values, const struct mib_cluster *c)

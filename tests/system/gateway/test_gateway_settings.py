@@ -34,6 +34,9 @@ SETTINGS = [
     ("StoragePool", "disableFragmentation", {}, {"fragmentationEnabled": False}),
     ("StoragePool", "setCapacityAlertThresholds", {"capacityAlertHighThresholdPercent": "68"},
      {"capacityAlertHighThreshold": 68, "capacityAlertCriticalThreshold": 90}),
+    ("StoragePool", "setRebuildIoPriorityPolicy",
+     {"policy": "limitNumOfConcurrentIos", "bwLimitPerDeviceInKbps": 20480},
+     {"rebuildIoPriorityPolicy": "limitNumOfConcurrentIos", "rebuildIoPriorityBwLimitPerDeviceInKbps": 20480}),
     ("StoragePool", "setVTreeMigrationIoPriorityPolicy", {"policy": "favorAppIos", "bwLimitPerDeviceInKbps": 1030},
      {"vtreeMigrationIoPriorityPolicy": "favorAppIos", "vtreeMigrationIoPriorityBwLimitPerDeviceInKbps": 1030}),
     ("StoragePool", "disableBackgroundDeviceScanner", {}, {"backgroundScannerMode": "Disabled", "scrubPaused": True}),
@@ -154,6 +157,34 @@ def test_access_modes_are_enforced_and_keep_the_limits(cluster, api):
     assert api.show("Volume", volume)["mappedSdcInfo"] is None
     assert refusal(api.act, "Volume", volume, "setVolumeMappingAccessMode", sdcId=sdc,
                    accessMode="ReadOnly") == (500, 84)
+
+
+def test_no_access_returns_beside_another_mapping_only_if_allowed(cluster, api):
+    volume, sdc = api.volume("contested"), api.id_of("Sdc", "sdc1")
+    cluster.ashlar("sdc", "add", "rival", "--guid", str(uuid.uuid4()))
+    api.act("Volume", volume, "addMappedSdc", sdcId=sdc)
+    api.act("Volume", volume, "setVolumeMappingAccessMode", sdcId=sdc, accessMode="NoAccess")
+    cluster.ashlar("volume", "map", "contested", "rival")
+    assert refusal(api.act, "Volume", volume, "setVolumeMappingAccessMode", sdcId=sdc,
+                   accessMode="ReadWrite") == (500, 297)
+    cluster.ashlar("volume", "unmap", "contested", "rival")
+    api.act("Volume", volume, "addMappedSdc", sdcId=api.id_of("Sdc", "rival"), allowMultipleMappings=True)
+    for mode in ("ReadWrite", "NoAccess", "ReadWrite"):
+        api.act("Volume", volume, "setVolumeMappingAccessMode", sdcId=sdc, accessMode=mode)
+    api.act("Volume", volume, "removeMappedSdc", allSdcs="")
+    cluster.ashlar("sdc", "remove", "rival")
+
+
+def test_values_that_only_the_cli_can_set_can_be_set_again(cluster, api):
+    cluster.ashlar("volume", "create", "small", "--size", "1GiB")
+    cluster.ashlar("volume", "map", "small", "sdc1", "--iops-per-gib", "5")
+    volume = api.id_of("Volume", "small")
+    api.act("Volume", volume, "setVolumeSize", sizeInGB=1)
+    api.act("Volume", volume, "setMappedSdcLimits", sdcId=api.id_of("Sdc", "sdc1"), iopsLimit=10)
+    shown = api.show("Volume", volume)
+    assert (shown["sizeInKb"], shown["mappedSdcInfo"][0]["limitIops"]) == (GIB_IN_KIB, 10)
+    api.act("Volume", volume, "removeMappedSdc", allSdcs="")
+    api.act("Volume", volume, "removeVolume")
 
 
 def test_the_first_client_from_its_address_claims_an_sdc(cluster, api):

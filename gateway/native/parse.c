@@ -56,6 +56,8 @@ static bool parse_quantity(struct gw_request *r, const struct quantity *type, co
 	if (type->protects && q.capital_m)
 		return refuse(r, text,
 			      "is ambiguous; write \"min\" for minutes or \"mo\" for months");
+	if (type->protects && q.unitless && q.value)
+		return refuse(r, text, "needs a unit, such as s, min, h, d or mo");
 	if (type->unit == ASH_UNIT_BYTES && q.value > MIB && q.value % MIB) {
 		q.value = (q.value + MIB - 1) / MIB * MIB;
 		q.rounded = true;

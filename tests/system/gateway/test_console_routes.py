@@ -43,7 +43,8 @@ def test_relay_and_roles(make_cluster):
     assert [each["id"] for each in second["map"]["volumes"]] == [volume] and "devices" not in second["map"]
 
     for kind, text, value in (("size", "2TB", 2 << 40), ("size", "1,5", None), ("seconds", "1d", 86400),
-                              ("protection", "3M", None), ("rate", "100Mbit", 12500000), ("latency", "2.5", 2500),
+                              ("protection", "3M", None), ("protection", "7", None),
+                              ("rate", "100Mbit", 12500000), ("latency", "2.5", 2500),
                               ("count", "50.000", None), ("zone", "../../../etc/passwd", None)):
         assert admin.post("parse", kind=kind, text=text).get("value") == value, text
     for request in ({"backup": {}}, {"login": {}}, {"query": {}, "delegation": {}}, {"query": {"what": 1}}, {}):

@@ -376,6 +376,9 @@ void sds_al_run(struct sds_store *s)
 		else
 			evict_older(s, al->expired_ns, LEAVE_BATCH);
 	}
+	/* The leave records of a batch share one seek to the journal. */
+	if (s->disk->rotational && !al->urgent && !ash_list_empty(&s->pages.write_queue))
+		return;
 	ash_list_each_safe(it, &al->leaving) {
 		struct sds_slot *slot = ash_container_of(it, struct sds_slot, lru);
 

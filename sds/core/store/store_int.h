@@ -45,6 +45,7 @@
 #define SDS_SEAL_FLUSH_NS 10000000ull /* where a seal costs a flush */
 #define SDS_IDLE_NS 5000000000ull     /* unchanged for so long, a chunk leaves the activity log */
 #define SDS_CHANGED_LABEL_NS 1000000000ull /* between label writes while data changes */
+#define SDS_IN_USE_NS 2000000000ull	   /* after an operation */
 #define SDS_LABEL_NS 5000000000ull
 #define SDS_PULSE_NS 10000000000ull	/* longest time without any operation on the disk */
 #define SDS_INDEX_SLICE 65536u		/* extents indexed before others have their turn */
@@ -656,6 +657,7 @@ struct sds_store {
 	struct sds_gather gather;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */
 	uint64_t idle_writes;
+	uint64_t in_use_ns; /* until then, more operations are expected */
 
 	uint64_t flush_started, flush_completed, flush_fw;
 	bool flush_want, flush_inflight;

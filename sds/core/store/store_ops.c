@@ -83,6 +83,7 @@ void sds_store_submit(struct sds_store *s, struct sds_store_op *op)
 	op->bad_block = 0;
 	memset(op->unverified, 0, sizeof(op->unverified));
 	s->ops++;
+	s->in_use_ns = s->port->turn_ns + SDS_IN_USE_NS;
 	if (s->closing)
 		sds_op_done(s, op, -ENODEV);
 	else

@@ -295,10 +295,18 @@ static void write_back(struct sds_store *s, const struct sds_page *head)
 		write_start(s, span);
 }
 
+/* On a hard disk each queued write would add a seek to the next request of a client. */
+static uint32_t background_window(const struct sds_store *s)
+{
+	bool in_use = s->ops || s->port->turn_ns < s->in_use_ns;
+
+	return s->disk->rotational && in_use ? 1 : s->pages.span_window;
+}
+
 void sds_spans_run(struct sds_store *s)
 {
 	struct sds_pages *p = &s->pages;
-	uint32_t most = s->al.urgent || s->q_page.head ? SDS_SPANS : p->span_window;
+	uint32_t most = s->al.urgent || s->q_page.head ? SDS_SPANS : background_window(s);
 
 	while (p->spans_busy < most && !ash_list_empty(&p->write_queue)) {
 		const struct sds_page *head =

@@ -32,7 +32,8 @@ struct steps_lane {
 	bool busy;
 	enum sds_pace_why why; /* it is counted under */
 	uint32_t bytes;
-	uint64_t arrived_ns; /* at the target */
+	uint64_t arrived_ns; /* at the target; before that, when the step began */
+	struct sds_pace_io pace;
 };
 
 struct steps_session {
@@ -134,6 +135,12 @@ static void receive(struct steps_session *y, uint32_t bytes, uint64_t took)
 	y->window = hold.window;
 }
 
+static void pace_end(struct simu_world *w, const struct simu_copy *c, struct steps_lane *lane)
+{
+	sds_pace_done(&w->dev[c->from].pace, &lane->pace, w->now);
+	sds_pace_end(&w->dev[c->from].pace, lane->why);
+}
+
 static void step_over(struct ash_timer *timer)
 {
 	struct steps_lane *lane = ash_container_of(timer, struct steps_lane, timer);
@@ -142,7 +149,7 @@ static void step_over(struct ash_timer *timer)
 	lane->busy = false;
 	y->under_way--;
 	receive(y, lane->bytes, y->server->w->now - lane->arrived_ns);
-	sds_pace_end(&y->server->w->dev[y->copy->from].pace, lane->why);
+	pace_end(y->server->w, y->copy, lane);
 	turn(y->server);
 }
 
@@ -173,6 +180,9 @@ static void compared(struct ash_timer *timer)
 	ash_timer_set(&w->timers, timer,
 		      send(w, &w->sds[w->dev[c->from].sds], &w->sds[w->dev[c->to].sds], w->now,
 			   SIMU_STEP_BYTES));
+	sds_pace_sent(&w->dev[c->from].pace, &lane->pace, lane->why, lane->arrived_ns, w->now);
+	if (sds_pace_resumes(&w->dev[c->from].pace, w->now))
+		turn(lane->y->server);
 }
 
 /* Return: whether the policy let it begin. */
@@ -289,7 +299,7 @@ static void end(struct simu_world *w, struct simu_copy *c)
 	for (unsigned k = 0; k < SYNC_LANES; k++)
 		if (y->lane[k].busy) {
 			ash_timer_cancel(&w->timers, &y->lane[k].timer);
-			sds_pace_end(&w->dev[c->from].pace, y->lane[k].why);
+			pace_end(w, c, &y->lane[k]);
 			y->lane[k].busy = false;
 		}
 	y->phase = SESSION_FREE;

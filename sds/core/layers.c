@@ -29,12 +29,18 @@ static const struct sds_pg_events pg_events = {
 	.regrouped = regroup_apply,
 };
 
+static void resume_steps(struct sds *s)
+{
+	s->repair->step_ended = true;
+}
+
 static const struct sds_sync_events sync_events = {
 	.takes = sync_takes,
 	.barrier = sync_barrier,
 	.missed = sync_missed,
 	.no_room = sync_no_room,
 	.op_ended = sync_op_ended,
+	.resume = resume_steps,
 };
 
 void sds_wire(struct sds *s, struct sds_layers *layers)

@@ -12,6 +12,36 @@
 #define CHARGE_MAX_NS                                                                              \
 	(SECOND / 2) /* a disk that stalled once must not pause its senders for long */
 
+static void enqueue(struct sds_pace_queue *q, struct sds_pace_io *io)
+{
+	io->prev = q->last;
+	io->next = NULL;
+	*(q->last ? &q->last->next : &q->first) = io;
+	q->last = io;
+}
+
+static void dequeue(struct sds_pace_queue *q, struct sds_pace_io *io)
+{
+	*(io->prev ? &io->prev->next : &q->first) = io->next;
+	*(io->next ? &io->next->prev : &q->last) = io->prev;
+}
+
+static uint64_t age_ns(const struct sds_pace_io *io, uint64_t now)
+{
+	return io && now > io->since_ns ? now - io->since_ns : 0;
+}
+
+/* Steps that use the device now. */
+static uint32_t local_steps(const struct sds_pace *p, enum sds_pace_why why)
+{
+	return p->why[why].steps - p->why[why].remote + p->why[why].in.steps;
+}
+
+static void account(struct sds_pace *p, enum sds_pace_why why, uint64_t now)
+{
+	sds_latency_account(&p->why[why].target, now, local_steps(p, why));
+}
+
 /* ------------------------------------------------------------ the application */
 
 /* Buckets that time has passed over are empty. */
@@ -47,13 +77,38 @@ void sds_pace_latency(struct sds_pace *p, uint64_t latency_ns)
 		sds_latency_sample(&p->why[why].target, latency_ns);
 }
 
+void sds_pace_track(struct sds_pace *p, struct sds_pace_io *io, uint64_t now)
+{
+	if (!p->why[SDS_PACE_REBUILD].target.bound_ns &&
+	    !p->why[SDS_PACE_REBALANCE].target.bound_ns)
+		return;
+	*io = (struct sds_pace_io){.since_ns = now, .state = SDS_PACE_APP};
+	enqueue(&p->app, io);
+}
+
+void sds_pace_done(struct sds_pace *p, struct sds_pace_io *io, uint64_t now)
+{
+	assert(io->state != SDS_PACE_HELD);
+	if (io->state == SDS_PACE_APP) {
+		dequeue(&p->app, io);
+		sds_pace_latency(p, age_ns(io, now));
+	} else if (io->state == SDS_PACE_LOCAL) {
+		p->why[io->why].in.steps--;
+		sds_latency_sample_copy(&p->why[io->why].target, age_ns(io, now));
+		account(p, io->why, now);
+	} else if (io->state == SDS_PACE_REMOTE) {
+		p->why[io->why].remote--;
+	}
+	io->state = SDS_PACE_UNTRACKED;
+}
+
 /* All buckets together are one second, so their sums are rates. */
 void sds_pace_watch(struct sds_pace *p, enum sds_pace_why why, const struct ash_policy *policy,
 		    uint64_t now)
 {
 	uint64_t ios = 0, bytes = 0;
 
-	sds_latency_update(&p->why[why].target, policy, now, p->why[why].steps);
+	sds_latency_update(&p->why[why].target, policy, now, local_steps(p, why));
 	if (policy->kind != PB__POLICY_KIND__POLICY_DYNAMIC_BW)
 		return;
 	move_on(p, now);
@@ -129,8 +184,11 @@ static bool admit(struct sds_pace *p, enum sds_pace_why why, const struct ash_po
 	if (p->why[why].steps >= (policy->concurrent ? policy->concurrent : 1))
 		return false;
 	if (policy->kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET &&
-	    !sds_latency_admit(&p->why[why].target, now, minimum_ns(policy, bytes)))
+	    !sds_latency_admit(&p->why[why].target, now, age_ns(p->app.first, now),
+			       minimum_ns(policy, bytes))) {
+		p->why[why].refused = true;
 		return false;
+	}
 	if (rate) {
 		from = paid_at(p->why[why].paid_ns, p->why[why].owed, rate);
 		if (from > now)
@@ -177,6 +235,78 @@ void sds_pace_end(struct sds_pace *p, enum sds_pace_why why)
 {
 	assert(p->why[why].steps > 0);
 	p->why[why].steps--;
+}
+
+void sds_pace_sent(struct sds_pace *p, struct sds_pace_io *io, enum sds_pace_why why,
+		   uint64_t begun_ns, uint64_t now)
+{
+	*io = (struct sds_pace_io){.since_ns = begun_ns, .state = SDS_PACE_REMOTE, .why = why};
+	p->why[why].remote++;
+	if (begun_ns)
+		sds_latency_sample_copy(&p->why[why].target, age_ns(io, now));
+	account(p, why, now);
+}
+
+static bool has_room(struct sds_pace *p, enum sds_pace_why why, uint64_t now)
+{
+	account(p, why, now);
+	return sds_latency_has_room(&p->why[why].target, age_ns(p->app.first, now));
+}
+
+bool sds_pace_resumes(struct sds_pace *p, uint64_t now)
+{
+	bool resumes = false;
+
+	for (enum sds_pace_why why = 0; why < SDS_PACE_WHYS; why++)
+		if (p->why[why].refused &&
+		    (!p->why[why].target.bound_ns || has_room(p, why, now))) {
+			p->why[why].refused = false;
+			resumes = true;
+		}
+	return resumes;
+}
+
+/* ------------------------------------------------------------ received steps */
+
+bool sds_pace_hold(struct sds_pace *p, struct sds_pace_io *io, enum sds_pace_why why, uint64_t now)
+{
+	if (!p->why[why].target.bound_ns)
+		return false;
+	*io = (struct sds_pace_io){.since_ns = now, .state = SDS_PACE_HELD, .why = why};
+	enqueue(&p->why[why].in.held, io);
+	return true;
+}
+
+/* Senders obey a pause only to within a tick, so they may all arrive that early. */
+static uint64_t hold_max_ns(const struct sds_latency_target *t)
+{
+	uint64_t ns = t->bound_ns + 2 * SDS_PACE_CREDIT_NS;
+
+	if (!t->bound_ns)
+		return 0;
+	return ns < CHARGE_MAX_NS ? ns : CHARGE_MAX_NS;
+}
+
+struct sds_pace_io *sds_pace_release(struct sds_pace *p, uint64_t now, bool all)
+{
+	for (enum sds_pace_why why = 0; why < SDS_PACE_WHYS; why++) {
+		struct sds_pace_io *io = p->why[why].in.held.first;
+		const struct sds_latency_target *target = &p->why[why].target;
+		uint64_t held_ns = age_ns(io, now), aim_ns = target->bound_ns / 4;
+
+		if (!io || (!all && held_ns < hold_max_ns(target) && !has_room(p, why, now)))
+			continue;
+		dequeue(&p->why[why].in.held, io);
+		/* Longer pauses of the senders shorten the queue. */
+		if (held_ns > aim_ns)
+			p->why[why].in.late_ns += (held_ns - aim_ns) / 8;
+		io->state = SDS_PACE_LOCAL;
+		io->since_ns = now;
+		p->why[why].in.steps++;
+		account(p, why, now);
+		return io;
+	}
+	return NULL;
 }
 
 /*
@@ -237,10 +367,11 @@ struct sds_pace_hold sds_pace_receive(struct sds_pace *p, enum sds_pace_why why,
 		else if (!bytes)
 			bytes = SYNC_STEP_BLOCKS * SYNC_SMALL_BYTES;
 		target->used_ns = now;
-		cost_ns = *mean_ns * SDS_DEPTH_UNIT / target->depth;
+		cost_ns = *mean_ns * SDS_DEPTH_UNIT / target->depth + p->why[why].in.late_ns;
+		p->why[why].in.late_ns = 0;
 		if (cost_ns > minimum_ns(policy, bytes))
 			cost_ns = minimum_ns(policy, bytes);
-		hold.window = sds_latency_window(target);
+		hold.window = sds_latency_window(target) + 1; /* so that the next step is at hand */
 	} else if (rate && cost_ns < paid_at(0, bytes, rate)) {
 		cost_ns = paid_at(0, bytes, rate);
 	}

@@ -40,10 +40,32 @@
 
 enum sds_pace_why { SDS_PACE_REBUILD, SDS_PACE_REBALANCE, SDS_PACE_WHYS };
 
+enum sds_pace_state {
+	SDS_PACE_UNTRACKED,
+	SDS_PACE_APP,	 /* of an application, in flight on the device */
+	SDS_PACE_HELD,	 /* a received step that waits for the device */
+	SDS_PACE_LOCAL,	 /* a step that uses the device */
+	SDS_PACE_REMOTE, /* a sent step that no longer does */
+};
+
+/* An I/O that latency-target follows. The caller's memory; zeroed, it is untracked. */
+struct sds_pace_io {
+	struct sds_pace_io *prev, *next;
+	uint64_t since_ns; /* in its state */
+	enum sds_pace_state state;
+	enum sds_pace_why why;
+};
+
+struct sds_pace_queue {
+	struct sds_pace_io *first, *last;
+};
+
 /* Of one device; zeroed memory is a device that nothing happened to yet. */
 struct sds_pace {
 	struct {
 		uint32_t steps;	  /* under way */
+		uint32_t remote;  /* those of them in SDS_PACE_REMOTE */
+		bool refused;	  /* latency-target has refused a step since it last had room */
 		uint64_t paid_ns; /* the last one that counted: its bytes are paid for from here */
 		uint64_t owed;	  /* its bytes */
 		bool was_loud;
@@ -53,12 +75,16 @@ struct sds_pace {
 			uint64_t paid_ns; /* received steps have used the budget until then */
 			uint64_t mean_ns; /* that they were in flight, smoothed */
 			struct ash_policy policy; /* that they were charged under */
+			struct sds_pace_queue held;
+			uint64_t late_ns; /* excess time in @held, not yet charged */
+			uint32_t steps;	  /* in SDS_PACE_LOCAL */
 		} in;
 	} why[SDS_PACE_WHYS];
 	/* Merges and moves share the rebalance budget; see sds_pace_begin_merge(). */
 	uint64_t merge_waits_ns, move_waits_ns; /* until when each counts as waiting */
 	uint64_t merged;			/* bytes since the last step of a move */
 	/* the application's I/O */
+	struct sds_pace_queue app;
 	bool any;
 	uint64_t last_ns;
 	uint64_t bucket; /* number of the newest one */
@@ -69,7 +95,11 @@ struct sds_pace {
 /* One I/O of an application (of a client, or replicated from another copy) begins on the device. */
 void sds_pace_app(struct sds_pace *p, uint64_t now, uint64_t bytes);
 
-/* One I/O of an application has completed. */
+/* The same I/O, if a policy needs its latency: follows @io until sds_pace_done(). */
+void sds_pace_track(struct sds_pace *p, struct sds_pace_io *io, uint64_t now);
+/* An application I/O or a received step has completed. An untracked @io is fine. */
+void sds_pace_done(struct sds_pace *p, struct sds_pace_io *io, uint64_t now);
+/* Instead of both, for a caller that knows the latency in advance. */
 void sds_pace_latency(struct sds_pace *p, uint64_t latency_ns);
 
 /* To be called with every tick: notices when the application is above the policy's thresholds. */
@@ -97,6 +127,22 @@ bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_
 bool sds_pace_begin_merge(struct sds_pace *p, const struct ash_policy *policy, uint64_t now,
 			  uint32_t bytes);
 void sds_pace_end(struct sds_pace *p, enum sds_pace_why why);
+/*
+ * A step that began at @begun_ns (0: it read nothing) is done with this device, and waits for the
+ * receiver. Call sds_pace_done() for @io before sds_pace_end().
+ */
+void sds_pace_sent(struct sds_pace *p, struct sds_pace_io *io, enum sds_pace_why why,
+		   uint64_t begun_ns, uint64_t now);
+/* Whether a step that latency-target refused should ask again now. True once per refusal. */
+bool sds_pace_resumes(struct sds_pace *p, uint64_t now);
+
+/* A received step needs the device. Return: it is queued until sds_pace_release() returns it. */
+bool sds_pace_hold(struct sds_pace *p, struct sds_pace_io *io, enum sds_pace_why why, uint64_t now);
+/*
+ * The next held step that may use the device, or NULL. Its sender holds a range lock, so none waits
+ * for more than the bound and three ticks. @all: regardless of the policy.
+ */
+struct sds_pace_io *sds_pace_release(struct sds_pace *p, uint64_t now, bool all);
 
 /* What a receiving device asks of the sending session. */
 struct sds_pace_hold {

@@ -2,6 +2,7 @@
 /* Supervises devices: applies the map's orders and detects disks that hang. */
 #include "sds/core/control/control.h"
 #include "sds/core/device/dev_cache.h"
+#include "sds/core/op/throttle.h"
 
 /* The map has something against an open device. */
 static void check_open(struct sds_dev *dev)
@@ -101,6 +102,7 @@ void dev_tick(struct sds *s, uint64_t now)
 		if (dev->store && dev->state >= DEV_OPEN)
 			check_hang(dev, now);
 		dev_cache_tick(dev, now);
+		sds_throttle_run(dev);
 		if (dev->state == DEV_OPEN) {
 			watch_application(dev, now);
 			damage_tick(dev, now);

@@ -276,7 +276,9 @@ static void local_end(struct sds_op *op, int status)
 	struct sds_dev *dev = op->dev;
 
 	op->local_busy = false;
+	sds_pace_done(&dev->pace, &op->pace, op->s->port->turn_ns);
 	op->stored(op, status);
+	sds_throttle_run(dev);
 	dev_op_ended(dev);
 }
 
@@ -339,9 +341,11 @@ static unsigned leave_behind(struct sds_dev *dev, struct sds_op *const *ops, uns
 void op_leave_behind(struct sds_dev *dev)
 {
 	struct sds *s = dev->s;
-	unsigned left = leave_behind(dev, s->client_ops, s->clients_made) +
-			leave_behind(dev, s->peer_ops, s->peers_made);
+	unsigned left;
 
+	sds_throttle_release(dev, true); /* only the store gives memory back */
+	left = leave_behind(dev, s->client_ops, s->clients_made) +
+	       leave_behind(dev, s->peer_ops, s->peers_made);
 	if (left)
 		sds_trace(s, ASH_LOG_WARN, "event=left_behind device=%llu path=%s operations=%u",
 			  (unsigned long long)dev->id, dev->path, left);
@@ -399,14 +403,16 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 		op->sop.rebuild = op->sop.stamp_exact = true;
 		op->sop.gen = op->h.mark;
 	}
-	if (of_application(op))
+	if (of_application(op)) {
 		sds_pace_app(&op->dev->pace, op->s->port->turn_ns,
 			     (uint64_t)blocks * ASH_BLOCK_BYTES);
+		sds_pace_track(&op->dev->pace, &op->pace, op->s->port->turn_ns);
+	}
 	op->stored = stored;
 	op->local_busy = true;
 	op->dev->ops++;
 	op->submitted_ns = op->s->port->turn_ns;
-	sds_store_submit(op->dev->store, &op->sop);
+	sds_throttle_submit(op);
 }
 
 void op_stamp(struct sds_op *op, uint64_t gen, void (*stored)(struct sds_op *op, int status))

@@ -149,6 +149,7 @@ struct sds_op {
 	/* local device */
 	struct sds_dev *dev;
 	struct sds_store_op sop;
+	struct sds_pace_io pace;
 	struct sds_chunk_info stamp;
 	bool local_busy;
 	bool all; /* may take extents that are kept */
@@ -196,6 +197,8 @@ struct sds_sync_events {
 	void (*no_room)(struct sds_pg *pg, uint64_t device);
 	/* Needs pg->sync. */
 	void (*op_ended)(struct sds_pg *pg);
+	/* A device has room for a step that it refused. */
+	void (*resume)(struct sds *s);
 };
 
 /* fence.c: 0, a status to answer with, or FENCE_PARK */

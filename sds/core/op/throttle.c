@@ -36,6 +36,42 @@ static uint32_t device_bytes(const struct sds_op *op)
 	return bytes;
 }
 
+static bool is_received_step(const struct sds_op *op)
+{
+	return op->ses && (op->h.op == ASH_OP_XFER || op->h.op == ASH_OP_HASH) && op->pg &&
+	       op->dev == op->pg->built;
+}
+
+void sds_throttle_submit(struct sds_op *op)
+{
+	if (is_received_step(op) &&
+	    sds_pace_hold(&op->dev->pace, &op->pace, pg_pace(op->pg), op->s->port->turn_ns))
+		sds_throttle_run(op->dev);
+	else
+		sds_store_submit(op->dev->store, &op->sop);
+}
+
+void sds_throttle_release(struct sds_dev *dev, bool all)
+{
+	uint64_t now = dev->s->port->turn_ns;
+	struct sds_pace_io *io;
+
+	while ((io = sds_pace_release(&dev->pace, now, all))) {
+		struct sds_op *op = ash_container_of(io, struct sds_op, pace);
+
+		op->arrived_ns += now - op->submitted_ns;
+		op->submitted_ns = now;
+		sds_store_submit(dev->store, &op->sop);
+	}
+}
+
+void sds_throttle_run(struct sds_dev *dev)
+{
+	sds_throttle_release(dev, dev->state != DEV_OPEN);
+	if (sds_pace_resumes(&dev->pace, dev->s->port->turn_ns))
+		dev->s->sync_events->resume(dev->s);
+}
+
 void sds_throttle_reply(struct sds_op *op)
 {
 	uint64_t took_ns = op->s->port->turn_ns - op->arrived_ns, value;
@@ -45,11 +81,6 @@ void sds_throttle_reply(struct sds_op *op)
 	    (op->dev != op->pg->dev && op->dev != op->pg->built))
 		return;
 	switch (op->h.op) {
-	case ASH_OP_READ:
-	case ASH_OP_WRITE:
-	case ASH_OP_REPL_WRITE:
-		sds_pace_latency(&op->dev->pace, took_ns);
-		break;
 	case ASH_OP_HASH:
 	case ASH_OP_XFER:
 	case ASH_OP_SETTLE:

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Connects operations to the pool's policies (base/pace.h). A receiver never delays a step, because
- * the sender holds a range lock meanwhile. Its reply delays the session's next step instead.
+ * Connects operations to the pool's policies (base/pace.h). The sender of a step holds a range
+ * lock, so a receiver delays it only briefly, and only under latency-target. Its reply delays the
+ * session's next step instead.
  */
 #ifndef ASHLAR_SDS_CORE_OP_THROTTLE_H
 #define ASHLAR_SDS_CORE_OP_THROTTLE_H
@@ -13,6 +14,13 @@ struct sds_throttle {
 	uint64_t until_ns, epoch;
 	uint32_t window; /* 0: none */
 };
+
+/* Passes op->sop to the store. A held step looks to its caller like one on a slow disk. */
+void sds_throttle_submit(struct sds_op *op);
+/* With every tick and completion: starts the steps for which @dev has room. */
+void sds_throttle_run(struct sds_dev *dev);
+/* Passes held steps to the store: those that the policy allows, or @all. */
+void sds_throttle_release(struct sds_dev *dev, bool all);
 
 /* Receiver: accounts for @op and sets ASH_F_THROTTLE in op->reply if a limit applies. */
 void sds_throttle_reply(struct sds_op *op);

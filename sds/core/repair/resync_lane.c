@@ -38,9 +38,17 @@ static void paced_end(struct sds_lane *l)
 	if (!l->paced)
 		return;
 	l->paced = false;
+	sds_pace_done(&dev->pace, &l->work->pace, 0);
 	sds_pace_end(&dev->pace, l->why);
 	l->y->s->repair->step_ended = true;
 	dev_op_ended(dev);
+}
+
+/* From here on the step only waits for the target. */
+static void leave_device(struct sds_lane *l, uint64_t begun_ns)
+{
+	sds_pace_sent(&l->work->dev->pace, &l->work->pace, l->why, begun_ns,
+		      l->y->s->port->turn_ns);
 }
 
 /* A lane may wait for hours until a policy lets it do its next step. */
@@ -427,6 +435,7 @@ static void local_read(struct sds_op *op, int status)
 		paced_end(l);
 		return;
 	}
+	leave_device(l, op->submitted_ns);
 	if (l->lacking)
 		ask_if_needed(l);
 	compare_done(l);
@@ -497,6 +506,7 @@ static void settle_begin(struct sds_op *op)
 	}
 	if (!others_behind(l->y))
 		sds_store_settle(op->dev->store, op->h.node, op->chunk);
+	leave_device(l, 0);
 	l->sub = LANE_SETTLE;
 	ask(l, ASH_OP_SETTLE);
 }

@@ -169,6 +169,21 @@ static struct ash_error check_members(const struct mdm_state *st, const Pb__Sds 
 	return check_attach(st, sds, c->attach, c->n_attach);
 }
 
+/* An open share is not looked up again, so a wrong path would be listed as the active cache. */
+static struct ash_error check_move(const struct mdm_state *st, const Pb__Sds *sds,
+				   const Pb__Cache *cache, const char *new_path)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (uses(dev, cache) && sds->up && dev->state == PB__DEVICE_STATE__DEVICE_UP &&
+		    dev->cache->state != PB__CACHE_STATE__CACHE_FAILED)
+			return ash_error_make(
+				ASH_E_IN_USE,
+				"device \"%s\" is using cache %s; its path can change "
+				"only while it has failed or its SDS is down",
+				dev->name, cache->path);
+	return check_new_path(st, sds, new_path);
+}
+
 static struct ash_error set_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdCacheSet *c = body;
@@ -192,7 +207,7 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		return ash_error_make(ASH_E_STATE,
 				      "cache %s is being removed; give --mode to keep it", c->path);
 	if (*c->new_path)
-		err = check_new_path(st, sds, c->new_path);
+		err = check_move(st, sds, cache, c->new_path);
 	return ash_failed(&err) ? err : check_members(st, sds, cache, c);
 }
 

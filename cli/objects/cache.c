@@ -197,11 +197,15 @@ static int remove_cache(const struct cli_args *a)
 {
 	Pb__CmdCacheRemove c = PB__CMD_CACHE_REMOVE__INIT;
 	bool wait = cli_given(a, "wait");
+	const char *done = wait ? "removed" : "is being removed; keep the SSD while it is listed";
 
 	c.path = cli_text(a, "path");
 	c.force = cli_given(a, "force");
-	return change(a, PB__COMMAND__C_CACHE_REMOVE, &c, wait,
-		      wait ? "removed" : "is being removed; keep the SSD while it is listed");
+	if (c.force)
+		done = wait ? "removed; keep the SSD for any of its devices that were not up"
+			    : "is being removed; keep the SSD while it is listed, and for any of its "
+			      "devices that are not up";
+	return change(a, PB__COMMAND__C_CACHE_REMOVE, &c, wait, done);
 }
 
 static const struct cli_opt list_opts[] = {

@@ -130,7 +130,8 @@ static json_t *ram_row(const struct cli_facts *f, const Pb__Sds *sds)
 	row = json_pack("{s:o, s:s, s:s, s:s, s:s, s:o, s:o}", "sds", cli_json_text(sds->name),
 			"kind", "ram", "path", "RAM", "mode", "read", "state",
 			cli_share_state_name(sds->up ? state : CLI_SHARE_OFFLINE), "size_bytes",
-			cli_json_number(sds->ram_cache_bytes), "devices", devices);
+			cli_json_number(sum.bytes ? sum.bytes : sds->ram_cache_bytes), "devices",
+			devices);
 	cli_cache_counters(row, sum.bytes ? &sum : NULL);
 	return row;
 }

@@ -189,6 +189,14 @@ static void unbound(struct dc_tier *t)
 	write_header(t);
 }
 
+void dc_binding_abandon(struct dc_tier *t)
+{
+	if (t->meta_busy || !t->header.binding)
+		return;
+	t->header.binding = 0;
+	write_header(t);
+}
+
 /* No line is dirty or about to be, and the table on the SSD is empty. */
 static bool is_drained(const struct dc_tier *t)
 {

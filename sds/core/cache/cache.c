@@ -237,6 +237,8 @@ static void wrapper_close(struct ash_disk *disk, void (*done)(void *arg), void *
 	for (; disk->ops->close == wrapper_close; disk = c->lower) {
 		c = ash_container_of(disk, struct sds_dcache, disk);
 		c->store = NULL;
+		if (c->tier && c->disowned)
+			dc_binding_abandon(c->tier);
 		if (c->tier)
 			dc_tier_stop(c->tier, 0);
 	}
@@ -294,6 +296,11 @@ void sds_dcache_set_store(struct sds_dcache *c, struct sds_store *store)
 void sds_dcache_set_mode(struct sds_dcache *c, enum sds_dcache_mode mode)
 {
 	c->mode = mode;
+}
+
+void sds_dcache_disown(struct sds_dcache *c)
+{
+	c->disowned = true;
 }
 
 /* A write that passed through before the attachment could outdate a line. */

@@ -52,6 +52,8 @@ void sds_dcache_recover(struct sds_dcache *c, struct ash_disk *ssd, const struct
 			void (*done)(void *arg, int result), void *arg);
 /* The goal that pulses work towards. SDS_DCACHE_OFF drains, then closes the SSD. */
 void sds_dcache_set_mode(struct sds_dcache *c, enum sds_dcache_mode mode);
+/* The disk has left the system: closing marks the share as unused, and drops its dirty data. */
+void sds_dcache_disown(struct sds_dcache *c);
 /* Every few tens of milliseconds. */
 void sds_dcache_pulse(struct sds_dcache *c);
 

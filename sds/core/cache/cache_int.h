@@ -150,7 +150,7 @@ struct sds_dcache {
 	uint64_t served_work, served_wait_ns;
 	struct dc_queue refused;
 	struct ash_task task;
-	bool posted, closing, recovery_failed;
+	bool posted, closing, recovery_failed, disowned;
 	void (*recovered)(void *arg, int result);
 	void *recovered_arg;
 	void (*closed)(void *arg);
@@ -254,6 +254,8 @@ bool dc_drain_admits(struct dc_tier *t, unsigned lines, bool hot);
 
 /* binding.c */
 void dc_binding_pulse(struct dc_tier *t);
+/* Just before the tier stops. If it fails, the SSD can only be reused by force. */
+void dc_binding_abandon(struct dc_tier *t);
 void dc_binding_load(struct dc_tier *t, const struct sds_label *label);
 
 #endif

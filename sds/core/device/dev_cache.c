@@ -264,10 +264,18 @@ struct ash_disk *dev_top_disk(const struct sds_dev *dev)
 	return dev_cache(dev)->ram ? sds_dcache_disk(dev_cache(dev)->ram) : dev->disk;
 }
 
+static bool was_removed(const struct sds_dev *dev)
+{
+	return ash_uuid_equal(dev->label.system, ash_map_system_uuid(dev->s->map)) &&
+	       !ash_map_device(dev->s->map, dev->id);
+}
+
 void dev_cache_set_store(struct sds_dev *dev, struct sds_store *store)
 {
 	if (!dev_cache(dev)->ram)
 		return;
+	if (!store && was_removed(dev))
+		sds_dcache_disown(dev_cache(dev)->ssd);
 	sds_dcache_set_store(dev_cache(dev)->ram, store);
 	sds_dcache_set_store(dev_cache(dev)->ssd, store);
 }

@@ -107,6 +107,7 @@ def test_dirty_data_and_a_removal_survive_restarts(make_cluster):
     path = ssd(c, "ssd")
     add(c, path, "write-back")
     wait_used(c, path, "dirty_bytes")
+    assert "is using cache" in refusal(c, "cache", "set", "--sds", "sds1", "--path", path, "--new-path", path + ".typo")
     c.control("kill", "sds1")
     c.wait_down("sds1")
     assert "write-back cache" in refusal(c, "device", "move", devices(c)[0]["name"], "--sds", "sds2")
@@ -194,6 +195,11 @@ def test_read_caches_only_cost_speed(make_cluster):
     wait_until("no dirty data", 10, lambda: cache(c, path)["dirty_bytes"] == 0)
     c.ashlar("cache", "set", "--sds", "sds1", "--ram", "32MiB")
     wait_used(c, "RAM", "read_hits")
+    c.ashlar("cache", "set", "--sds", "sds2", "--ram", "1TiB")
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    wait_until("the size in effect", 20,
+               lambda: c.ashlar("cache", "list", "--sds", "sds2")["caches"][0]["size_bytes"] <= memory / 2)
+    c.ashlar("cache", "set", "--sds", "sds2", "--ram", "0")
 
     os.truncate(path, 0)
     warning = reason(c, "CACHE_FAILED")
@@ -219,6 +225,10 @@ def test_shares_follow_the_hard_disks(make_cluster):
     assert cache(c, path)["devices"] == ["sds1-d2"]
     c.ashlar("cache", "set", "--sds", "sds1", "--path", path, "--attach", "sds1-d1", "--wait")
     assert cache(c, path)["state"] == "active" and len(cache(c, path)["devices"]) == 2
+
+    c.ashlar("device", "remove", "sds1-d2", "--wait")
+    c.ashlar("cache", "remove", "--sds", "sds1", "--path", path, "--wait")
+    add(c, path, "read")  # the removed disk's share needs no --force
 
 
 @pytest.mark.full

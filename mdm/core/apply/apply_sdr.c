@@ -174,7 +174,7 @@ static void accept_handover(struct mdm_state *st, Pb__ReplicationGroup *g, const
 	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_SOURCE);
 	g->epoch = c->epoch;
 	g->took_over = c->flag;
-	g->wanted_number = g->last_number + c->flag;
+	g->wanted_number = g->last_number + 1; /* a peer that has handed back waits for it */
 	MDM_GROUP_EVENT(
 		st, INFO, "REPLICATION_FAILOVER", g,
 		"replication group \"%s\" was taken over from peer \"%s\" without data loss",

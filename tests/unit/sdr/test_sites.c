@@ -4,7 +4,7 @@
 #include "mdm/core/state/vtree.h"
 #include "tests/unit/sdr/site.h"
 
-#define HISTORIES 90
+#define HISTORIES 150
 #define HISTORY_STEPS 120
 
 static struct site sites[2], *const a = &sites[0], *const b = &sites[1];
@@ -96,6 +96,8 @@ static void assert_replicates(struct site *source)
 
 	sync_from(source);
 	target = site_group(source->other);
+	if (ash_group_pending(g))
+		fail_msg("stalled: %s", source->other->c.res.err.message);
 	assert_true(is_source(source) && !is_source(source->other));
 	assert_false(g->conflict || g->claim || g->paused || target->paused || target->diverged);
 	assert_int_equal(g->n_members, target->n_members);
@@ -249,7 +251,6 @@ static void a_failover_keeps_the_history_until_the_peer_has_one(void **state)
 	sync_from(a);
 	assert_int_equal(site_order(a, OP(FAILOVER), NULL), 0);
 	site_settle(a);
-	sync_from(b);
 	assert_int_equal(site_group(b)->points[0]->number, 2);
 	sync_from(b);
 	sync_from(b);
@@ -302,6 +303,7 @@ static void each_side_can_end_a_failover_in_each_direction(void **state)
 					 0);
 		}
 		site_settle(a);
+		assert_true(site_group(loser)->common);
 		assert_replicates(winner);
 		assert_int_equal(value(loser, "v"), winner == a ? 2 : 3);
 		if (!planned || loser == b)
@@ -422,6 +424,18 @@ static void rename_released(struct site *s)
 	}
 }
 
+/* Nor does the peer adopt such a volume a second time. */
+static void remove_refused(struct site *s)
+{
+	const Pb__ReplicationGroup *g = site_group(s);
+
+	site_order(s, OP(CANCEL_FAILOVER), NULL);
+	for (size_t i = g->n_members; i-- > 0;)
+		if (g->members[i]->existing &&
+		    !ASH_PB_FIND(site_group(s->other), members, key, g->members[i]->key))
+			change_member(s, OP(REMOVE_VOLUMES), g->members[i]->volume, 0);
+}
+
 /* Follows the advice that the status gives, and returns the source. */
 static struct site *recover(const struct history *h)
 {
@@ -464,9 +478,11 @@ static void live_through(uint64_t seed)
 			operate(&h, s, seed % 2);
 	}
 	s = recover(&h);
-	if (h.promoted) {
+	for (int i = 0; h.promoted && i < 2; i++) {
 		rename_released(s->other);
-		s = recover(&h); /* that may have held up a failover */
+		remove_refused(s);
+		forced(s, OP(SYNC), 0); /* the peer may have been promoted at the pending point */
+		s = recover(&h);	/* they may have held up a failover */
 	}
 	assert_replicates(s);
 	last = site_read(s, named(s, "v"));

@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: MIT
+"""The replication metrics of a real gateway, judged by Prometheus with the shipped alert rules."""
+import json
+import pathlib
+import subprocess
+
+import pytest
+import yaml
+
+from lib.env import ROOT
+from lib.gateway import Api
+from lib.replication import SMALL, pair, sync
+from lib.wait import wait_until
+
+pytestmark = pytest.mark.full
+RULES = pathlib.Path(ROOT, "deploy", "monitoring", "prometheus-rules.yml")
+
+
+def scrape(api, *expected):
+    def look():
+        lines = [line for line in api.raw("GET", "/metrics").text.splitlines() if line.startswith("ashlar_replication")]
+        return set(expected) <= set(lines) and lines
+    return wait_until(f"the metrics {expected}", 20, look, 0.3)
+
+
+def assert_firing(directory, metrics, *alerts):
+    """After the metrics have stayed the same for ten minutes."""
+    names = [rule["alert"] for group in yaml.safe_load(RULES.read_text())["groups"] for rule in group["rules"]
+             if "ashlar_replication" in rule["expr"]]
+    assert set(alerts) <= set(names)
+    series = [{"series": name, "values": f"{value}+0x10"} for name, value in (line.rsplit(" ", 1) for line in metrics)]
+    checks = [{"expr": f'count(ALERTS{{alertname="{name}",alertstate="firing"}})', "eval_time": "10m",
+               "exp_samples": [{"labels": "{}", "value": 1}] if name in alerts else []} for name in names]
+    path = directory / "rules-test.yml"
+    path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [
+        {"interval": "1m", "input_series": series, "promql_expr_test": checks}]}))
+    subprocess.run(["promtool", "test", "rules", path], check=True, timeout=120)
+
+
+def test_alerts(make_cluster, tmp_path):
+    main, dr = make_cluster(*SMALL, "--sdr", "1", "--gateway"), make_cluster(*SMALL, "--sdr", "1")
+    pair(main, dr)
+    api, labels = Api(main), '{group="g",peer="dr"}'
+    main.ashlar("volume", "create", "a", "--size", "1MiB")
+    main.ashlar("replication", "create", "g", "--peer", "dr", "--rpo", "1h", "--volume", "a")
+    sync(main)
+    assert_firing(tmp_path, scrape(api, f"ashlar_replication_stalled{labels} 0", "ashlar_replication_daemons 1"))
+
+    dr.control("kill", "sdr")
+    main.ashlar("replication", "set", "g", "--rpo", "2s")
+    metrics = scrape(api, f"ashlar_replication_rpo_violated{labels} 1", f"ashlar_replication_stalled{labels} 1",
+                     'ashlar_replication_peer_connected{peer="dr"} 0')
+    assert_firing(tmp_path, metrics, "AshlarReplicationRpoViolated", "AshlarReplicationStalled")
+
+    main.ashlar("replication", "set", "g", "--rpo", "1h")
+    dr.ashlar("replication", "promote", "g", "--force")
+    dr.control("start", "sdr")
+    assert_firing(tmp_path, scrape(api, f"ashlar_replication_conflict{labels} 1"), "AshlarReplicationConflict",
+                  "AshlarReplicationStalled")

@@ -69,7 +69,7 @@ enum gw_code {
 };
 
 /* Tables of API objects that are not in the map. */
-enum gw_derived { GW_RFCACHES, GW_PEERS, GW_GROUPS, GW_PAIRS, GW_DERIVED };
+enum gw_derived { GW_RFCACHES, GW_PEERS, GW_GROUPS, GW_PAIRS, GW_CACHED_PAIRS, GW_DERIVED };
 
 struct gateway {
 	struct gw_auth *auth;

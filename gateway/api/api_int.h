@@ -88,7 +88,8 @@ struct api_type {
 #define API_CHILDREN(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 extern const struct api_type api_system, api_domain, api_fault_set, api_pool, api_sds, api_device,
-	api_sdc, api_volume, api_vtree, api_snapshot_policy, api_user, api_mdm, api_rfcache;
+	api_sdc, api_volume, api_vtree, api_snapshot_policy, api_user, api_mdm, api_rfcache,
+	api_peer, api_replication_group, api_replication_pair;
 
 /* objects.c. Lookups return NULL after setting the error response. */
 extern const struct api_type *const api_types[];
@@ -217,6 +218,9 @@ extern const struct api_param api_migrate_params[];
 bool api_migrate(struct api_call *c);
 bool api_steer_migration(struct api_call *c);
 json_t *api_migration_json(struct gw_request *r, const Pb__Volume *volume);
+
+/* replication_pair.c */
+void api_describe_replication(struct gw_request *r, const Pb__Volume *volume, json_t *json);
 
 /* capacity.c. Bytes of all replicas; the other members add up to @max. */
 struct api_capacity {

@@ -18,12 +18,23 @@ extern const char api_catalog_text[] __attribute__((visibility("hidden")));
 
 json_t *api_catalog;
 
-const struct api_type *const api_types[] = {
-	&api_system, &api_domain,	   &api_fault_set, &api_pool,
-	&api_sds,    &api_device,	   &api_sdc,	   &api_volume,
-	&api_vtree,  &api_snapshot_policy, &api_user,	   &api_rfcache,
+const struct api_type *const api_types[] = {&api_system,
+					    &api_domain,
+					    &api_fault_set,
+					    &api_pool,
+					    &api_sds,
+					    &api_device,
+					    &api_sdc,
+					    &api_volume,
+					    &api_vtree,
+					    &api_snapshot_policy,
+					    &api_user,
+					    &api_rfcache,
+					    &api_peer,
+					    &api_replication_group,
+					    &api_replication_pair,
 
-	NULL};
+					    NULL};
 
 void gw_api_init(void)
 {

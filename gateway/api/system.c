@@ -166,7 +166,7 @@ const struct api_type api_system = {
 	.kind = GW_KIND(NONE),
 	.not_found = GW_E_NOT_FOUND,
 	.describe = describe,
-	.children =
-		API_CHILDREN("ProtectionDomain", "Sdc", "User", "ScsiInitiator", "SnapshotPolicy"),
+	.children = API_CHILDREN("ProtectionDomain", "Sdc", "User", "ScsiInitiator",
+				 "SnapshotPolicy", "PeerMdm"),
 	.actions = actions,
 };

@@ -27,6 +27,7 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_number(json, "secureSnapshotExpTime", volume->secure_until_unix_s);
 	gw_set_bool(json, "lockedAutoSnapshot", volume->locked);
 	gw_set_bool(json, "notGenuineSnapshot", volume->modified);
+	api_describe_replication(r, volume, json);
 	gw_set(json, "mappedSdcInfo", gw_mappings_json(r, volume));
 }
 

@@ -7,7 +7,9 @@ from typing import Callable
 from .client import Client, Failure, Object, Refusal
 
 PREFIXES = {"ProtectionDomain": "protection_domain", "FaultSet": "fault_set", "StoragePool": "storage_pool",
-            "Sds": "sds", "Sdc": "sdc", "Volume": "volume", "Device": "device", "SnapshotPolicy": "snapshot_policy"}
+            "Sds": "sds", "Sdc": "sdc", "Volume": "volume", "Device": "device", "SnapshotPolicy": "snapshot_policy",
+            "PeerMdm": "peer_system", "ReplicationConsistencyGroup": "replication_consistency_group",
+            "ReplicationPair": "replication_pair"}
 
 # Option lists; a trailing = marks an option that takes a value.
 DOMAIN = "protection_domain_name= protection_domain_id= "

@@ -4,7 +4,7 @@ import contextlib
 import sys
 
 # Importing these registers their verbs.
-from . import caches, changes, mdms, migration, properties, queries, snapshots, users  # noqa: F401
+from . import caches, changes, mdms, migration, properties, queries, replication, snapshots, users  # noqa: F401
 from .client import Client, Failure, Refusal
 from .command import VERBS, Command, verb
 from .output import Escaping, escape
@@ -15,6 +15,7 @@ UNSUPPORTED = {name: advice for names, advice in {
     "create_mdm_cluster": "use `ashlar system create`",
     "add_standby_mdm remove_standby_mdm": "there are no standby MDMs; use --switch_cluster_mode",
     "modify_management_ip": "use `ashlar mdm add-address` or --replace_cluster_mdm",
+    "add_replication_peer_system": "clusters pair with a token; see `ashlar peer add --help`",
     "set_license": "no license key is needed",
 }.items() for name in names.split()}
 

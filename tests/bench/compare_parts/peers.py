@@ -173,6 +173,7 @@ class AshlarBaseline(Ashlar):
 
 class AshlarNbd(Ashlar):
     name, title = "ashlar-nbd", "Ashlar, `ashlar nbd`"
+    listen: tuple[str, ...] = ()
 
     def start(self):
         self.exports = self.place.once(self.cluster, self.bring_up)
@@ -181,7 +182,8 @@ class AshlarNbd(Ashlar):
         """Each open takes the volumes over, so the server runs only while it is measured."""
         sock = self.place.path("ashlar.sock")
         names = [word for i in range(self.volumes) for word in ("--volume", f"v{i}")]
-        self.place.start(self.name, f"{self.bin}/ashlar", "nbd", *names, "--socket", sock, "--spin", str(SPIN_US), env=self.exports)
+        self.place.start(self.name, f"{self.bin}/ashlar", "nbd", *names, "--socket", sock, *self.listen, "--spin", str(SPIN_US),
+                         env=self.exports)
         wait_for("ashlar nbd", 30, lambda: self.place.alive(self.name) and listens(sock))
 
     def end(self):
@@ -192,6 +194,14 @@ class AshlarNbd(Ashlar):
 
     def job(self, volume):
         return ["ioengine=nbd", f"uri=nbd+unix:///v{volume}?socket={self.place.path('ashlar.sock')}"]
+
+
+class AshlarNbdTcp(AshlarNbd):
+    name, title = "ashlar-nbd-tcp", "Ashlar, `ashlar nbd` over TCP"
+    listen = ("--listen", "127.0.0.1:25809")
+
+    def job(self, volume: int) -> list[str]:
+        return ["ioengine=nbd", f"uri=nbd://{self.listen[1]}/v{volume}"]
 
 
 class AshlarVhost(AshlarNbd):
@@ -396,4 +406,4 @@ def new_uuid():
 
 
 ALL = {peer.name: peer for peer in (Raw, RawAio, Ceph, Ashlar, AshlarThread, AshlarSecure, AshlarBaseline, AshlarNbd,
-                                    AshlarVhost, AshlarVhostPages, AshlarIscsi, Nbdkit, Tgt, External)}
+                                    AshlarNbdTcp, AshlarVhost, AshlarVhostPages, AshlarIscsi, Nbdkit, Tgt, External)}

@@ -242,7 +242,7 @@ static struct ash_error wait_for(const struct cli_args *a, enum cli_goal goal)
 static const char *const reached[] = {
 	[CLI_GOAL_HEALTHY] = "healthy",		[CLI_GOAL_REBALANCED] = "rebalanced",
 	[CLI_GOAL_REMOVED] = "removed",		[CLI_GOAL_STOPPABLE] = "safe to stop",
-	[CLI_GOAL_RESYNCED] = "resynchronized", [CLI_GOAL_MIGRATED] = "migration ended",
+	[CLI_GOAL_RESYNCED] = "resynchronized",
 };
 
 int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)
@@ -270,7 +270,10 @@ int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)
 			 "ashlar: the command was accepted, but --wait failed: ", err.message);
 		return ash_code_exit(err.code);
 	}
-	if (!a->json)
+	if (!a->json && goal == CLI_GOAL_MIGRATED)
+		cli_line(a->out, "",
+			 cli_given(a, "cancel") ? "back in the source pool" : "migrated");
+	else if (!a->json)
 		cli_line(a->out, "", reached[goal]);
 	return cli_written(a);
 }

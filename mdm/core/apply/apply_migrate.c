@@ -35,16 +35,29 @@ static void copy_sites(Pb__Pool *table, const Pb__Pool *goal)
 	mdm_set_string(&table->preferred_site, goal->preferred_site);
 }
 
+/* A move to fewer replicas keeps the source's count until all data has arrived. */
+static const Pb__Pool *sets_replica_count(const struct mdm_state *st, const Pb__Pool *table)
+{
+	const Pb__Pool *source = mdm_pool(st, table->table->source);
+	const Pb__Pool *goal = mdm_table_goal(st, table);
+
+	if (ash_pool_replicas(source) > ash_pool_replicas(goal) &&
+	    !mdm_table_has_arrived(st, table))
+		return source;
+	return goal;
+}
+
 void mdm_tables_follow_goals(struct mdm_state *st)
 {
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, table) {
-		const Pb__Pool *goal = table->table ? mdm_table_goal(st, table) : NULL;
+		const Pb__Pool *goal = table->table ? mdm_table_goal(st, table) : NULL, *model;
 
 		if (!goal)
 			continue;
-		if (ash_pool_replicas(table) != ash_pool_replicas(goal))
+		model = sets_replica_count(st, table);
+		if (ash_pool_replicas(table) != ash_pool_replicas(model))
 			table->replicas_since = st->making;
-		table->replicas = goal->replicas;
+		table->replicas = model->replicas;
 		table->rebuild_grace_ms = goal->rebuild_grace_ms;
 		copy_sites(table, goal);
 		mdm_touch(st, PB__KIND__KIND_POOL, table);

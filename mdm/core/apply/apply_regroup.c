@@ -324,6 +324,10 @@ static struct ash_error migration_step_check(const struct mdm_state *st, const P
 		return fork_check(st, source, m);
 	case PB__LAYOUT_STEP__LAYOUT_FOLD:
 		return fold_check(st, m, c->as_of);
+	case PB__LAYOUT_STEP__LAYOUT_SHRINK:
+		if (!m->table || m->paused || !mdm_table_has_arrived(st, mdm_pool(st, m->table)))
+			return ash_error_make(ASH_E_STALE, "replicas are still moving");
+		return ash_error_ok();
 	case PB__LAYOUT_STEP__LAYOUT_DROP:
 		if (mdm_pool_has_cut(st, m->table))
 			return ash_error_make(ASH_E_STALE, "a snapshot is being taken");
@@ -360,6 +364,8 @@ static void step_apply(struct mdm_state *st, const void *body, struct mdm_result
 		fork_apply(st, pool, mdm_migration(pool, c->vtree));
 	else if (c->step == PB__LAYOUT_STEP__LAYOUT_FOLD)
 		fold_apply(st, pool, mdm_migration(pool, c->vtree));
+	else if (c->step == PB__LAYOUT_STEP__LAYOUT_SHRINK)
+		mdm_tables_follow_goals(st);
 	else
 		end_migration(st, pool, mdm_migration(pool, c->vtree));
 }

@@ -19,7 +19,9 @@
 #define FEEDING_MAX 4u		  /* and that it is read for */
 #define HANDING_MAX 8u		  /* groups that change their primary at a time */
 #define ROLES_MS 250		  /* between two rounds of changes for the sake of balance alone */
-#define MIGRATION_HANDING_MAX 64u /* each holds up one volume only */
+#define MIGRATION_HANDING_MAX 32u /* each holds up one volume only */
+#define SMALL_PG_BYTES (4u << 20)
+#define SMALL_PG_FACTOR 8u
 #define HOLD_MS 2000
 #define HOLD_IDLE_MS 10000 /* a migration that is stuck for so long no longer holds up its goal */
 #define LAST_ROOM_PCT 1u   /* of a device: rebalance leaves it free, for copies that are lost */
@@ -78,13 +80,19 @@ static bool steady(const struct repair *r, const struct svc_dev *d)
 	return d->usable && r->now - d->usable_since_ns >= (STEADY_MS + d->readd_ms) * SVC_MS;
 }
 
+/* A small volume has nearly empty PGs, whose moves cost round trips and not disk time. */
+static unsigned at_a_time(const struct repair *r, unsigned limit)
+{
+	return r->pool->table && r->copy_bytes < SMALL_PG_BYTES ? limit * SMALL_PG_FACTOR : limit;
+}
+
 /* ---------------------------------------------------------------- roles */
 
 static void hand_to(struct repair *r, const struct mdm_rows *rows, uint32_t pg, uint64_t device)
 {
 	/* A new primary would abandon a snapshot in progress. */
 	if (rows->row[pg].handover ||
-	    r->handing >= (r->pool->table ? MIGRATION_HANDING_MAX : HANDING_MAX) ||
+	    r->handing >= at_a_time(r, r->pool->table ? MIGRATION_HANDING_MAX : HANDING_MAX) ||
 	    mdm_pool_has_cut(r->svc->st, rows->pool))
 		return;
 	r->handing++;
@@ -184,9 +192,9 @@ static bool has_room(const struct repair *r, const struct mdm_row *row, const st
 	uint64_t copies = d->filling * r->copy_bytes + room_of_copy(r, row);
 	uint64_t kept = all / 100 * LAST_ROOM_PCT;
 
-	/* A migration gives the pool no room back. */
-	if (r->pool->table && d->stats.kept > kept)
-		kept = d->stats.kept;
+	/* A migration gives the pool no room back, so it uses only what is reserved for it. */
+	if (r->pool->table && d->stats.kept > kept + d->incoming_bytes)
+		kept = d->stats.kept - d->incoming_bytes;
 	return !d->reported || d->stats.free >= copies + copies / 4 + kept;
 }
 
@@ -223,7 +231,7 @@ static struct svc_dev *taker(const struct repair *r, const struct mdm_row *row, 
 {
 	struct svc_dev *d = plan_room_on(r, to, false, room_of_copy(r, row));
 
-	return d && steady(r, d) && has_room(r, row, d) && d->filling < FILLING_MAX &&
+	return d && steady(r, d) && has_room(r, row, d) && d->filling < at_a_time(r, FILLING_MAX) &&
 			       !row->handover
 		       ? d
 		       : NULL;
@@ -234,7 +242,7 @@ static struct svc_dev *giver(const struct repair *r, uint64_t device)
 {
 	struct svc_dev *d = device ? svc_dev(r->svc, device) : NULL;
 
-	return d && d->feeding < FEEDING_MAX ? d : NULL;
+	return d && d->feeding < at_a_time(r, FEEDING_MAX) ? d : NULL;
 }
 
 static bool primary_can_build(const struct repair *r, const struct mdm_row *row, uint64_t to)
@@ -319,18 +327,6 @@ static bool is_partitioned(const struct repair *r, const struct mdm_place_row *t
 	return false;
 }
 
-/* A migration to fewer replicas keeps the old count until the new ones are complete. */
-static bool has_surplus(const struct repair *r, const struct mdm_row *row,
-			const struct mdm_place_row *target)
-{
-	const Pb__MigrationTable *t = r->pool->table;
-
-	if (t && missing(r, row, target) &&
-	    mdm_row_in_sync(row) <= ash_pool_replicas(mdm_pool(r->svc->st, t->source)))
-		return false;
-	return mdm_row_has_surplus(r->pool, row);
-}
-
 static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 		    const struct mdm_place_row *target)
 {
@@ -342,7 +338,7 @@ static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 		r->off++;
 		if (in_vain(r, target, third->device) || repair_parted(r, row, third->device))
 			repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, third->device);
-	} else if (has_surplus(r, row, target) && (!apart || missing(r, row, target))) {
+	} else if (mdm_row_has_surplus(r->pool, row) && (!apart || missing(r, row, target))) {
 		drop_one(r, rows, pg, target);
 	} else if (apart) {
 		r->off++; /* there they could not be kept equal */
@@ -381,9 +377,17 @@ static bool held_for_maintenance(const struct repair *r, const struct mdm_row *r
 
 /* ---------------------------------------------------------------- a migration */
 
+static bool is_on_leaving_device(const struct repair *r, const struct mdm_row *row)
+{
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (mdm_device(r->svc->st, row->replica[i].device)->leaving)
+			return true;
+	return false;
+}
+
 /* Return: the PG is at work, and not just waiting for its turn. */
 static bool migrate_pg(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
-		       const struct mdm_row *goal, bool paused)
+		       bool goal_is_ready, bool paused)
 {
 	const struct mdm_row *row = &rows->row[pg];
 	const struct mdm_replica *built = being_built(row);
@@ -391,9 +395,10 @@ static bool migrate_pg(struct repair *r, const struct mdm_rows *rows, uint32_t p
 
 	if (!is_whole(r, row) || held_for_maintenance(r, row))
 		return false;
+	paused = paused && !is_on_leaving_device(r, row);
 	if (paused && built)
 		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, built->device);
-	else if (!paused && mdm_row_is_settled(goal) && goal->replicas == r->replicas)
+	else if (!paused && goal_is_ready)
 		look_at(r, rows, pg, &svc_pool(r->svc, r->pool->id)->target[pg]);
 	return built || row->handover || r->n > proposed;
 }
@@ -410,11 +415,14 @@ static void migrate(struct repair *r, const struct mdm_rows *rows, struct svc_po
 	plan_count(r, rows);
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 		const struct mdm_row *goal_row = &to->row[pg & (to->pg_count - 1)];
+		bool ready = mdm_row_is_settled(goal_row) &&
+			     goal_row->replicas == ash_pool_replicas(goal);
 
-		if (mdm_rows_are_equal(&rows->row[pg], goal_row))
+		if (ready && !rows->row[pg].handover &&
+		    as_planned(r, &rows->row[pg], &p->target[pg]))
 			continue;
 		left++;
-		active |= r->n >= REPAIR_BATCH_MAX || migrate_pg(r, rows, pg, goal_row, paused);
+		active |= r->n >= REPAIR_BATCH_MAX || migrate_pg(r, rows, pg, ready, paused);
 	}
 	if (active || paused || !left || !p->active_ns)
 		p->active_ns = r->now;
@@ -422,7 +430,7 @@ static void migrate(struct repair *r, const struct mdm_rows *rows, struct svc_po
 	    left <= rows->pg_count / 8 + FILLING_MAX * (rows->pg_count / to->pg_count))
 		svc_pool(r->svc, goal->id)->hold_ns = r->now + HOLD_MS * SVC_MS;
 	r->off = left;
-	r->waiting |= !paused;
+	r->waiting |= !paused || active;
 }
 
 /* ---------------------------------------------------------------- a pool */

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #define STALLED_MS 10000
+#define RESERVE_MS 1000
 
 /* ---------------------------------------------------------------- capacity */
 
@@ -67,6 +68,68 @@ uint64_t migrate_incoming(struct mdm_service *svc, const Pb__Pool *pool)
 	return sum;
 }
 
+static bool has_in_sync(const struct mdm_row *row, uint64_t device)
+{
+	int i = mdm_row_find(row, device);
+
+	return i >= 0 && row->replica[i].state == ASH_REPLICA_IN_SYNC;
+}
+
+static uint64_t size_of(struct mdm_service *svc, const Pb__Migration *m)
+{
+	return migrate_allocated(svc, m->vtree, 0) + unwritten(svc, m->vtree);
+}
+
+/* Charges @bytes to the devices of @goal, except for the PGs that they have in @rows, if given. */
+static void charge(struct mdm_service *svc, const struct mdm_rows *goal,
+		   const struct mdm_rows *rows, uint64_t bytes)
+{
+	uint32_t pgs = rows ? rows->pg_count : goal->pg_count;
+
+	bytes += bytes / 4; /* PGs differ in size; the balancer wants the same margin */
+	for (uint32_t pg = 0; pg < pgs; pg++) {
+		const struct mdm_row *to = &goal->row[pg & (goal->pg_count - 1)];
+
+		for (unsigned i = 0; i < to->replicas; i++)
+			if (!rows || !has_in_sync(&rows->row[pg], to->replica[i].device))
+				svc_dev(svc, to->replica[i].device)->incoming_bytes += bytes / pgs;
+	}
+}
+
+static void reserve_in(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct mdm_rows *goal = mdm_rows(svc->st, pool->id);
+	uint64_t queued = 0;
+
+	MDM_EACH_MIGRATION(svc->st, source, m) {
+		if ((m->cancelled ? source->id : m->target) != pool->id)
+			continue;
+		if (m->table)
+			charge(svc, goal, mdm_rows(svc->st, m->table), size_of(svc, m));
+		else
+			queued += size_of(svc, m);
+	}
+	if (queued)
+		charge(svc, goal, NULL, queued);
+}
+
+void migrate_reserve(struct mdm_service *svc, uint64_t now)
+{
+	size_t migrations = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		migrations += pool->n_migrations;
+	if (migrations == svc->regroup.reserved_for &&
+	    (!migrations || now < svc->regroup.reserve_ns))
+		return;
+	svc->regroup.reserved_for = migrations;
+	svc->regroup.reserve_ns = now + RESERVE_MS * SVC_MS;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		svc_dev(svc, dev->id)->incoming_bytes = 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		reserve_in(svc, pool);
+}
+
 struct ash_error migrate_check_room(struct mdm_service *svc, const Pb__CmdMigrate *c)
 {
 	const Pb__Volume *vol = mdm_volume(svc->st, c->volume);
@@ -95,18 +158,12 @@ struct ash_error migrate_check_room(struct mdm_service *svc, const Pb__CmdMigrat
 
 /* ---------------------------------------------------------------- progress */
 
-static bool has_in_sync(const struct mdm_row *row, uint64_t device)
-{
-	int i = mdm_row_find(row, device);
-
-	return i >= 0 && row->replica[i].state == ASH_REPLICA_IN_SYNC;
-}
-
 /* Return: the goal has PGs that are degraded or moving. */
 static bool count_progress(struct mdm_service *svc, const Pb__Pool *table, Pb__MigrationStatus *s)
 {
 	const struct mdm_rows *rows = mdm_rows(svc->st, table->id);
-	const struct mdm_rows *goal = mdm_rows(svc->st, mdm_table_goal(svc->st, table)->id);
+	const Pb__Pool *pool = mdm_table_goal(svc->st, table);
+	const struct mdm_rows *goal = mdm_rows(svc->st, pool->id);
 	uint64_t replicas = 0, arrived = 0;
 	bool unsettled = false;
 
@@ -114,8 +171,8 @@ static bool count_progress(struct mdm_service *svc, const Pb__Pool *table, Pb__M
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 		const struct mdm_row *row = &rows->row[pg], *to = &goal->row[pg % goal->pg_count];
 
-		s->pgs_left += !mdm_rows_are_equal(row, to);
-		unsettled |= !mdm_row_is_settled(to) || to->replicas != ash_pool_replicas(table);
+		s->pgs_left += !mdm_row_covers(row, to);
+		unsettled |= !mdm_row_is_settled(to) || to->replicas != ash_pool_replicas(pool);
 		replicas += to->replicas;
 		for (unsigned i = 0; i < to->replicas; i++)
 			arrived += has_in_sync(row, to->replica[i].device);
@@ -141,7 +198,8 @@ static struct ash_error stall_reason(struct mdm_service *svc, const Pb__Pool *ta
 				      goal);
 	return ash_error_make(ASH_E_STATE,
 			      "no replica can move: a device of storage pool \"%s\" is full, or an "
-			      "SDS is down, partitioned or in maintenance",
+			      "SDS is down, partitioned or in maintenance; fix that, or see "
+			      "`ashlar volume migrate --cancel`",
 			      goal);
 }
 

@@ -126,6 +126,41 @@ static void list_devices(struct repair *r, struct mdm_place_device *list, size_t
 	*ret_hash = hash;
 }
 
+/* A replica of @row that can stay beside the first two of @target; 0 if there is none. */
+static uint64_t third_of(const struct mdm_state *st, const struct mdm_row *row,
+			 const struct mdm_place_row *target)
+{
+	for (const struct mdm_replica *c = row->replica; c < row->replica + row->replicas; c++) {
+		uint64_t unit = mdm_unit_of(st, c->device);
+
+		if (c->state != ASH_REPLICA_ABSENT && !mdm_device(st, c->device)->leaving &&
+		    unit != mdm_unit_of(st, target->device[0]) &&
+		    unit != mdm_unit_of(st, target->device[1]))
+			return c->device;
+	}
+	return 0;
+}
+
+/* Until a move from three replicas to two has arrived, each PG keeps a third. */
+static void plan_extra_replicas(struct repair *r, struct svc_pool *p)
+{
+	const struct mdm_state *st = r->svc->st;
+	const struct mdm_rows *source = mdm_rows(st, r->pool->table->source);
+	const struct mdm_rows *rows = mdm_rows(st, r->pool->id);
+
+	for (uint32_t pg = 0; pg < p->pgs; pg++) {
+		struct mdm_place_row *target = &p->target[pg];
+		uint64_t third;
+
+		if (!target->device[0])
+			continue;
+		third = third_of(st, &rows->row[pg], target);
+		if (!third)
+			third = third_of(st, &source->row[pg & (source->pg_count - 1)], target);
+		target->device[2] = third ? third : target->device[0];
+	}
+}
+
 /* The plan of a migration is where the replicas of its goal are now. */
 static void plan_migration(struct repair *r, struct svc_pool *p)
 {
@@ -140,6 +175,8 @@ static void plan_migration(struct repair *r, struct svc_pool *p)
 		for (unsigned k = 0; k < r->replicas && row->replicas; k++)
 			p->target[pg].device[k] = row->replica[(first + k) % row->replicas].device;
 	}
+	if (mdm_table_has_extra_replica(r->svc->st, r->pool))
+		plan_extra_replicas(r, p);
 	p->planned = true;
 }
 

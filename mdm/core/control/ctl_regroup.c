@@ -77,8 +77,12 @@ static Pb__CmdLayoutStep step_of(struct mdm_service *svc, const Pb__Pool *pool,
 	c.vtree = m->vtree;
 	if (!mdm_vtree_volume(svc->st, m->vtree))
 		c.step = PB__LAYOUT_STEP__LAYOUT_DROP;
+	else if (!m->table)
+		c.step = PB__LAYOUT_STEP__LAYOUT_FORK;
+	else if (mdm_table_has_extra_replica(svc->st, mdm_pool(svc->st, m->table)))
+		c.step = PB__LAYOUT_STEP__LAYOUT_SHRINK;
 	else
-		c.step = m->table ? PB__LAYOUT_STEP__LAYOUT_FOLD : PB__LAYOUT_STEP__LAYOUT_FORK;
+		c.step = PB__LAYOUT_STEP__LAYOUT_FOLD;
 	return c;
 }
 
@@ -91,12 +95,26 @@ static Pb__Command command_of(Pb__CmdLayoutStep *c)
 	return cmd;
 }
 
+/* Splits and forks restart the pool's resync sessions, which could starve a rebuild. */
+static struct ash_error check_rebuild(struct mdm_service *svc, const Pb__CmdLayoutStep *c)
+{
+	const struct svc_pool *p = svc_pool(svc, c->pool);
+
+	if ((c->step == PB__LAYOUT_STEP__LAYOUT_GROW || c->step == PB__LAYOUT_STEP__LAYOUT_FORK) &&
+	    p->work[SVC_REBUILD].left > p->stuck + p->resting + p->waits)
+		return ash_error_make(ASH_E_STALE, "storage pool \"%s\" is being rebuilt",
+				      mdm_name(svc->st, PB__KIND__KIND_POOL, c->pool));
+	return ash_error_ok();
+}
+
 /* Prefers the reasons that need an operator. */
 static struct ash_error blocker(struct mdm_service *svc, Pb__CmdLayoutStep *c)
 {
 	Pb__Command cmd = command_of(c);
 	struct ash_error sessions = check_sessions(svc, c), state = mdm_check(svc->st, &cmd);
 
+	if (!ash_failed(&state))
+		state = check_rebuild(svc, c);
 	return sessions.code == ASH_E_IN_USE || !ash_failed(&state) ? sessions : state;
 }
 
@@ -134,7 +152,16 @@ static void try_step(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Mi
 
 /* ---------------------------------------------------------------- automatic growth */
 
-/* The count that gives each device MDM_REPLICAS_GOOD replicas; 0 while they have enough. */
+uint32_t regroup_good_count(const Pb__Pool *pool, uint32_t devices)
+{
+	uint32_t count = pool->pg_count;
+
+	while (count < MDM_PG_MAX && count * ash_pool_replicas(pool) < devices * MDM_REPLICAS_GOOD)
+		count *= 2;
+	return count;
+}
+
+/* 0 while the devices have enough replicas. */
 static uint32_t automatic_count(const struct mdm_state *st, const Pb__Pool *pool)
 {
 	uint32_t devices = 0, count = pool->pg_count, replicas = ash_pool_replicas(pool);
@@ -146,8 +173,7 @@ static uint32_t automatic_count(const struct mdm_state *st, const Pb__Pool *pool
 			   dev->state != PB__DEVICE_STATE__DEVICE_FAILED;
 	if (count * replicas >= devices * AUTO_REPLICAS_MIN)
 		return 0;
-	while (count < MDM_PG_MAX && count * replicas < devices * MDM_REPLICAS_GOOD)
-		count *= 2;
+	count = regroup_good_count(pool, devices);
 	return count > pool->pg_count ? count : 0;
 }
 
@@ -156,7 +182,7 @@ static void watch_count(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 	struct svc_pool *p = svc_pool(svc, pool->id);
 	uint32_t count = automatic_count(svc->st, pool);
 
-	/* A split would restart the resync sessions of a rebuild. */
+	/* A failure may change the number of devices. */
 	if (count != p->auto_pgs || (p->work[SVC_REBUILD].left > p->stuck + p->resting))
 		p->auto_pgs_ns = now + AUTO_WAIT_MS * SVC_MS;
 	p->auto_pgs = count;
@@ -184,8 +210,10 @@ void ctl_regroup(struct mdm_service *svc, uint64_t now)
 		g->since_ns = now;
 	if (!mdm_gate_enabled(svc->st, ASH_GATE_LAYOUT))
 		return;
-	if (slow)
+	if (slow) {
 		g->queue_ns = now + QUEUE_LOOK_MS * SVC_MS;
+		migrate_reserve(svc, now);
+	}
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		if (slow)
 			watch_count(svc, pool, now);

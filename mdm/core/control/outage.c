@@ -9,6 +9,7 @@
 #include "common/base/plural.h"
 #include "common/base/units.h"
 #include "mdm/core/state/members.h"
+#include "mdm/core/state/reasons.h"
 
 #define CHECK_MS 250
 #define NO_LEADER_MS 5000   /* an ordinary election is over by then */
@@ -283,14 +284,14 @@ static void watch_pool(struct svc_outage *o, const Pb__Pool *pool, uint64_t now)
 	unavailable = lasts(f, f->pgs, now, UNAVAILABLE_MS);
 	reported = is_reported(svc->st, object, "DATA_UNAVAILABLE", "DATA_AVAILABLE");
 	if (unavailable && !reported)
-		raise_event(
-			svc, PB__SEVERITY__SEV_CRITICAL, "DATA_UNAVAILABLE", object,
-			"storage pool \"%s\": no in-sync replica is online for %u PG%s, so their "
-			"I/O blocks; restore the SDSs and devices that `ashlar status` names",
-			pool->name, ASH_PLURAL(f->pgs));
+		raise_event(svc, PB__SEVERITY__SEV_CRITICAL, "DATA_UNAVAILABLE", object,
+			    "%s \"%s\": no in-sync replica is online for %u PG%s, so their "
+			    "I/O blocks; restore the SDSs and devices that `ashlar status` names",
+			    mdm_pool_noun(pool->name), pool->name, ASH_PLURAL(f->pgs));
 	else if (!f->pgs && reported)
 		raise_event(svc, PB__SEVERITY__SEV_INFO, "DATA_AVAILABLE", object,
-			    "storage pool \"%s\": all PGs are available again", pool->name);
+			    "%s \"%s\": all PGs are available again", mdm_pool_noun(pool->name),
+			    pool->name);
 }
 
 void outage_tick(struct mdm_service *svc, uint64_t now)

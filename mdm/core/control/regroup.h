@@ -10,6 +10,8 @@
 
 /* Proposes splits, forks and folds, one at a time. */
 void ctl_regroup(struct mdm_service *svc, uint64_t now);
+/* The pool's PG count, doubled until @devices have MDM_REPLICAS_GOOD replicas each. */
+uint32_t regroup_good_count(const Pb__Pool *pool, uint32_t devices);
 /* The PG count that the pool is to get, by request or automatically; 0 if it stays. */
 uint32_t regroup_pg_goal(struct mdm_service *svc, const Pb__Pool *pool);
 /* What keeps the next step from being taken. ASH_E_STALE: nothing that needs an operator. */
@@ -23,6 +25,8 @@ struct ash_error regroup_migration_blocker(struct mdm_service *svc, const Pb__Po
 uint64_t migrate_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool);
 /* What migrations will still add to the pool's usage, in bytes of one replica. */
 uint64_t migrate_incoming(struct mdm_service *svc, const Pb__Pool *pool);
+/* Updates svc_dev.incoming_bytes, which heartbeat replies pass to the SDSs. */
+void migrate_reserve(struct mdm_service *svc, uint64_t now);
 /* Refuses the start of a migration whose data does not fit into the target. */
 struct ash_error migrate_check_room(struct mdm_service *svc, const Pb__CmdMigrate *c);
 /* Adds the migrations to a status, and pending growth to its pools. */

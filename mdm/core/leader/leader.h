@@ -145,6 +145,7 @@ struct svc_dev {
 	/* Of one round: copies that it has, of them new ones being filled, and copies of others
 	 * that are built from its own. */
 	uint32_t copies, filling, feeding;
+	uint64_t incoming_bytes; /* ctl_migrate.c: reserved for migrations into its pool */
 	bool reported;
 	struct svc_label { /* rollback.c */
 		uint64_t incarnation, seq, changed_seq;
@@ -261,8 +262,10 @@ struct svc_member_try {
 
 /* ctl_regroup.c */
 struct svc_regroup {
-	uint64_t since_ns; /* first tick of this leadership */
-	uint64_t queue_ns; /* next look at queued migrations and at PG counts */
+	uint64_t since_ns;   /* first tick of this leadership */
+	uint64_t queue_ns;   /* next look at queued migrations and at PG counts */
+	uint64_t reserve_ns; /* next update of the devices' incoming bytes */
+	size_t reserved_for; /* number of migrations at the last one */
 	bool flying;
 };
 

@@ -172,24 +172,23 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 	if (!pool->table)
 		tell_layout(r, pool, s);
 	if (s->failed_pgs)
-		mdm_reason_add(
-			r->q, MDM_FAILED, "PG_UNAVAILABLE", "pool", pool->name,
-			"storage pool \"%s\": %u PGs unavailable (no current copy available)",
-			pool->name, s->failed_pgs);
+		mdm_reason_add(r->q, MDM_FAILED, "PG_UNAVAILABLE", "pool", pool->name,
+			       "%s \"%s\": %u PGs unavailable (no current copy available)",
+			       mdm_pool_noun(pool->name), pool->name, s->failed_pgs);
 	if (s->degraded_pgs && ash_pool_replicas(pool) > ASH_REPLICAS_DEFAULT) {
-		mdm_reason_add(
-			r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
-			"storage pool \"%s\": %u PGs degraded (%u with one current replica only)",
-			pool->name, s->degraded_pgs, s->last_replica_pgs);
+		mdm_reason_add(r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
+			       "%s \"%s\": %u PGs degraded (%u with one current replica only)",
+			       mdm_pool_noun(pool->name), pool->name, s->degraded_pgs,
+			       s->last_replica_pgs);
 	} else if (s->degraded_pgs) {
 		mdm_reason_add(r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
-			       "storage pool \"%s\": %u PGs degraded (one current copy only)",
-			       pool->name, s->degraded_pgs);
+			       "%s \"%s\": %u PGs degraded (one current copy only)",
+			       mdm_pool_noun(pool->name), pool->name, s->degraded_pgs);
 	}
 	if (s->maintenance_pgs)
 		mdm_reason_add(r->q, MDM_WARNING, "PG_MAINTENANCE", "pool", pool->name,
-			       "storage pool \"%s\": %u PGs %s while a server is in maintenance",
-			       pool->name, s->maintenance_pgs,
+			       "%s \"%s\": %u PGs %s while a server is in maintenance",
+			       mdm_pool_noun(pool->name), pool->name, s->maintenance_pgs,
 			       ash_pool_replicas(pool) > ASH_REPLICAS_DEFAULT
 				       ? "lack a replica"
 				       : "have one current copy");
@@ -230,8 +229,10 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
 			"only %llu replicas per device (%d recommended): devices will fill "
-			"unevenly; raise the count with `ashlar pool set --pgs`",
-			per_device, MDM_REPLICAS_GOOD);
+			"unevenly; run `ashlar pool set --pool %s --pgs %u --protection-domain %s`",
+			per_device, MDM_REPLICAS_GOOD, pool->name,
+			regroup_good_count(pool, cap->devices),
+			mdm_name(r->svc->st, PB__KIND__KIND_DOMAIN, pool->domain));
 	if (closed)
 		mdm_reason_add_pool(r->q, MDM_DEGRADED, "POOL_FULL", s,
 				    "%u of %u PGs are full: a device has only spare and reserved "

@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/clean.h"
 #include "mdm/core/state/state.h"
@@ -35,6 +36,11 @@ void mdm_reason_add(Pb__QueryReply *q, Pb__Health severity, const char *code, co
 		q->health = severity;
 }
 
+const char *mdm_pool_noun(const char *name)
+{
+	return strchr(name, '/') ? "migrating volume" : "storage pool";
+}
+
 void mdm_reason_add_pool(Pb__QueryReply *q, Pb__Health severity, const char *code,
 			 Pb__PoolStatus *pool, const char *fmt, ...)
 {
@@ -46,6 +52,6 @@ void mdm_reason_add_pool(Pb__QueryReply *q, Pb__Health severity, const char *cod
 	va_end(ap);
 	pool->warnings = mdm_list_grow(pool->warnings, pool->n_warnings);
 	pool->warnings[pool->n_warnings++] = ash_xstrdup(text);
-	mdm_reason_add(q, severity, code, "pool", pool->name, "storage pool \"%s\": %s", pool->name,
-		       text);
+	mdm_reason_add(q, severity, code, "pool", pool->name, "%s \"%s\": %s",
+		       mdm_pool_noun(pool->name), pool->name, text);
 }

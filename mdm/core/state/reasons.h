@@ -10,6 +10,9 @@
 #define MDM_DEGRADED PB__HEALTH__HEALTH_DEGRADED
 #define MDM_FAILED PB__HEALTH__HEALTH_FAILED
 
+/* What messages call the pool of that name. The table of a migration is named "POOL/VOLUME". */
+const char *mdm_pool_noun(const char *name);
+
 /**
  * mdm_reason_add() - append a reason to @q and raise its health to at least @severity.
  * @code: like "SDS_DOWN". Part of the CLI's interface: list it in docs/monitoring.md, never rename

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/state/tables.h"
 
+#include "common/map/replicas.h"
+
 Pb__Migration *mdm_migration(const Pb__Pool *source, uint64_t vtree)
 {
 	for (size_t i = 0; i < source->n_migrations; i++)
@@ -70,6 +72,33 @@ bool mdm_rows_are_equal(const struct mdm_row *a, const struct mdm_row *b)
 		if (mdm_row_find(b, a->replica[i].device) < 0)
 			return false;
 	return a->replica[a->primary - 1].device == b->replica[b->primary - 1].device;
+}
+
+bool mdm_row_covers(const struct mdm_row *row, const struct mdm_row *goal)
+{
+	for (unsigned i = 0; i < goal->replicas; i++) {
+		int at = mdm_row_find(row, goal->replica[i].device);
+
+		if (at < 0 || row->replica[at].state != ASH_REPLICA_IN_SYNC)
+			return false;
+	}
+	return mdm_row_is_settled(goal);
+}
+
+bool mdm_table_has_arrived(const struct mdm_state *st, const Pb__Pool *table)
+{
+	const struct mdm_rows *goal = mdm_rows(st, mdm_table_goal(st, table)->id);
+	const struct mdm_rows *rows = mdm_rows(st, table->id);
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+		if (!mdm_row_covers(&rows->row[pg], &goal->row[pg & (goal->pg_count - 1)]))
+			return false;
+	return true;
+}
+
+bool mdm_table_has_extra_replica(const struct mdm_state *st, const Pb__Pool *table)
+{
+	return ash_pool_replicas(table) > ash_pool_replicas(mdm_table_goal(st, table));
 }
 
 bool mdm_sdc_caches(const Pb__Sdc *sdc, uint64_t pool)

@@ -58,6 +58,12 @@ const char *mdm_vtree_name(const struct mdm_state *st, uint64_t vtree);
 bool mdm_row_is_settled(const struct mdm_row *row);
 /* Both are settled, and have the same replicas and the same primary. */
 bool mdm_rows_are_equal(const struct mdm_row *a, const struct mdm_row *b);
+/* @goal is settled, and all its replicas are in sync in @row. */
+bool mdm_row_covers(const struct mdm_row *row, const struct mdm_row *goal);
+/* Every row of the table covers its goal. */
+bool mdm_table_has_arrived(const struct mdm_state *st, const Pb__Pool *table);
+/* The table still keeps the replica count of its source, which is higher than its goal's. */
+bool mdm_table_has_extra_replica(const struct mdm_state *st, const Pb__Pool *table);
 
 /* Whether a client of the SDC may hold a copy of the pool's rows. */
 bool mdm_sdc_caches(const Pb__Sdc *sdc, uint64_t pool);

@@ -303,6 +303,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	/* Any other lost list went with its session: the next one begins with another. */
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
+	space_set_incoming(s, reply->heartbeat);
 	ask_clients(s, reply->heartbeat->count_clients);
 	if (reply->heartbeat->count_clients)
 		idle_survey(s);

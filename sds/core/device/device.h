@@ -87,6 +87,7 @@ struct sds_dev {
 	uint32_t parts, leads, built; /* groups: it has a part in, leads, takes a new copy of */
 	uint32_t table_parts;	      /* of @parts, those in migration tables */
 	uint64_t keep;		      /* extents that are not for everybody (space.c) */
+	uint64_t incoming;	      /* of these, for migrations into its pool; set by the MDM */
 	uint64_t refused;	      /* writes that found no room, since it was opened */
 	uint64_t listed;	      /* extents in use when the MDM was told of which volumes */
 	uint64_t found_ns, retry_ns;
@@ -185,6 +186,7 @@ void dev_find_missing(struct sds *s); /* the map has them as up, and they are no
 
 /* space.c: free extents that are not for everybody */
 void space_tick(struct sds *s, uint64_t now);
+void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
 /* Pure. Extents of a device that are the pool's spare; and those of a volume of so many chunks that
  * it has still to write on a device with so many copies of the pool's groups. */
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct);

@@ -59,6 +59,18 @@ static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 	}
 }
 
+void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
+{
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		dev->incoming = 0;
+		for (size_t i = 0; i < reply->n_incoming; i++)
+			if (reply->incoming[i]->device == dev->id)
+				dev->incoming = reply->incoming[i]->bytes / ASH_CHUNK_BYTES;
+	}
+}
+
 void space_tick(struct sds *s, uint64_t now)
 {
 	const struct ash_map_volume *vol = NULL;
@@ -71,7 +83,8 @@ void space_tick(struct sds *s, uint64_t now)
 		const struct ash_map_pool *pool = ash_map_pool(s->map, dev->label.pool);
 
 		if (dev->state == DEV_OPEN)
-			dev->keep = space_spare(dev->label.extents, pool ? pool->spare_pct : 0);
+			dev->keep = space_spare(dev->label.extents, pool ? pool->spare_pct : 0) +
+				    dev->incoming;
 	}
 	while ((vol = ash_map_next_volume(s->map, vol ? vol->id : 0)))
 		if (!vol->thin)

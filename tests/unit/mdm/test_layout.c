@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* PG growth and migration, as the MDM decides them. */
+#include <sys/param.h>
+
 #include "mdm/core/state/tables.h"
 #include "moves.h"
 
@@ -120,19 +122,24 @@ static void automatic_growth_waits_for_an_older_client(void **state)
 
 /* ---------------------------------------------------------------- migration */
 
-/* Returns a second pool, of 32 PGs, on the same three servers. */
-static uint64_t two_pools(struct desk *d)
+/* Returns a second pool, of 32 PGs, on the first three servers. */
+static uint64_t second_pool(struct desk *d)
 {
 	uint64_t pool;
 
-	desk_cluster(d, 3);
-	desk_volume(d, NULL);
 	pool = add_pool(&d->c, "pool2", d->c.domain, 32);
 	for (unsigned i = 0; i < 3; i++)
 		desk_open_device(d, &desk_servers[i], add_device(&d->c, d->c.sds[i], pool, 900 + i),
 				 1);
 	desk_pass(d, 4000);
 	return pool;
+}
+
+static uint64_t two_pools(struct desk *d)
+{
+	desk_cluster(d, 3);
+	desk_volume(d, NULL);
+	return second_pool(d);
 }
 
 static int order(struct desk *d, Pb__MigrateAction action, uint64_t pool, bool allow_unencrypted)
@@ -166,17 +173,20 @@ static void complete_step(struct desk *d, uint32_t pg)
 		report(d, primary, PB__PG_ACTION__PG_JOIN, pg, third(r)->device, &applied);
 }
 
-/* Every PG of the volume keeps two replicas in sync. */
+/* Completes the steps of all pools and tables. Every PG keeps two replicas in sync. */
 static void work(struct desk *d, unsigned ms)
 {
 	uint64_t first = d->c.pool;
 
 	for (unsigned t = 0; t < ms; t += 100) {
 		desk_pass(d, 100);
-		d->c.pool = MDM_PLACED_BY(volume(d));
-		for (uint32_t pg = 0; mdm_pool(d->c.st, d->c.pool) && pg < pg_count(d); pg++) {
-			assert_true(mdm_row_in_sync(row(d, pg)) >= 2);
-			complete_step(d, pg);
+		for (size_t i = 0; i < d->c.st->rows_count; i++) {
+			d->c.pool = d->c.st->rows[i]->pool;
+			for (uint32_t pg = 0; mdm_pool(d->c.st, d->c.pool) && pg < pg_count(d);
+			     pg++) {
+				assert_true(mdm_row_in_sync(row(d, pg)) >= 2);
+				complete_step(d, pg);
+			}
 		}
 		assert_null(mdm_tables_verify(d->c.st));
 	}
@@ -201,6 +211,15 @@ static void assert_ended_in(struct desk *d, uint64_t pool)
 	assert_int_equal(mdm_pool(d->c.st, d->c.pool)->n_migrations, 0);
 }
 
+static void start_and_pause(struct desk *d, uint64_t target)
+{
+	assert_int_equal(start(d, target), 0);
+	for (unsigned i = 0; i < 100 && replicas_in(d, target) < 8; i++)
+		work(d, 100);
+	assert_int_equal(order(d, PB__MIGRATE_ACTION__MIGRATE_PAUSE, 0, false), 0);
+	work(d, 1000);
+}
+
 static void a_migration_keeps_redundancy_and_the_placement_hash(void **state)
 {
 	struct desk d;
@@ -222,11 +241,7 @@ static void a_migration_pauses_and_returns_when_cancelled(void **state)
 	uint64_t target = two_pools(&d);
 	unsigned moved;
 
-	start(&d, target);
-	for (unsigned i = 0; i < 100 && replicas_in(&d, target) < 20; i++)
-		work(&d, 100);
-	assert_int_equal(order(&d, PB__MIGRATE_ACTION__MIGRATE_PAUSE, 0, false), 0);
-	work(&d, 1000);
+	start_and_pause(&d, target);
 	moved = replicas_in(&d, target);
 	work(&d, 10000);
 	assert_in_range(moved, 1, 63);
@@ -236,6 +251,70 @@ static void a_migration_pauses_and_returns_when_cancelled(void **state)
 	work(&d, 20000);
 	assert_ended_in(&d, d.c.pool);
 	assert_int_equal(order(&d, PB__MIGRATE_ACTION__MIGRATE_RESUME, 0, false), ASH_E_STATE);
+	desk_close(&d);
+}
+
+static unsigned fewest_in_sync(struct desk *d)
+{
+	const struct mdm_rows *rows = mdm_rows(d->c.st, MDM_PLACED_BY(volume(d)));
+	unsigned fewest = ASH_ROW_REPLICAS_MAX;
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+		fewest = MIN(fewest, mdm_row_in_sync(&rows->row[pg]));
+	return fewest;
+}
+
+static void three_replicas_stay_until_all_data_has_arrived(void **state)
+{
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	struct desk d;
+	uint64_t target;
+
+	desk_cluster(&d, 4);
+	layout.replicas = 3;
+	c.pool = d.c.pool;
+	c.layout = &layout;
+	must(&d.c, &cmd);
+	desk_pass(&d, 2000);
+	desk_volume(&d, NULL);
+	target = second_pool(&d);
+	start_and_pause(&d, target);
+	desk_servers[3].alive = false;
+	work(&d, 5000);
+	assert_true(desk_status_says(&d, "migrating volume \"pool1/v1\": "));
+	desk_servers[3].process = 900;
+	assert_int_equal(desk_register(&d, &desk_servers[3]), 0);
+	assert_int_equal(desk_open_device(&d, &desk_servers[3], d.c.dev[3], 2), 0);
+	work(&d, 10000);
+	assert_int_equal(fewest_in_sync(&d), 3);
+
+	order(&d, PB__MIGRATE_ACTION__MIGRATE_RESUME, 0, false);
+	for (unsigned i = 0; i < 200 && replicas_in(&d, target) < 64; i++) {
+		assert_int_equal(fewest_in_sync(&d), 3);
+		work(&d, 100);
+	}
+	work(&d, 10000);
+	assert_ended_in(&d, target);
+	desk_close(&d);
+}
+
+static void a_pause_does_not_hold_up_a_removal(void **state)
+{
+	COMMAND(cmd, c, Remove, REMOVE, CMD_REMOVE, remove);
+	struct desk d;
+	uint64_t target;
+
+	desk_cluster(&d, 4);
+	desk_volume(&d, NULL);
+	target = second_pool(&d);
+	start_and_pause(&d, target);
+	c.kind = PB__KIND__KIND_DEVICE;
+	c.id = d.c.dev[3];
+	must(&d.c, &cmd);
+	work(&d, 20000);
+	assert_int_equal(d.c.st->table[PB__KIND__KIND_DEVICE].count, 6);
+	assert_int_not_equal(replicas_in(&d, d.c.pool), 0);
 	desk_close(&d);
 }
 
@@ -278,6 +357,8 @@ int main(void)
 		cmocka_unit_test(automatic_growth_waits_for_an_older_client),
 		cmocka_unit_test(a_migration_keeps_redundancy_and_the_placement_hash),
 		cmocka_unit_test(a_migration_pauses_and_returns_when_cancelled),
+		cmocka_unit_test(three_replicas_stay_until_all_data_has_arrived),
+		cmocka_unit_test(a_pause_does_not_hold_up_a_removal),
 		cmocka_unit_test(a_migration_waits_for_an_older_client),
 		cmocka_unit_test(leaving_required_encryption_needs_consent),
 	};

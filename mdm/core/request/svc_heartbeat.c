@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/data_keys.h"
+#include "mdm/core/control/latency_reports.h"
 #include "mdm/core/control/media_reports.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
@@ -89,6 +90,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		d->stats.n_lost = 0;
 		d->stats.lost = NULL;
 		media_reports_take(svc, dev, from);
+		latency_reports_take(svc, dev);
 	}
 	for (size_t i = 0; i < known->resyncs; i++)
 		mdm_pb_free(known->resync[i]);

@@ -9,6 +9,7 @@
 #include "common/map/thresholds.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
+#include "mdm/core/control/latency_reports.h"
 #include "mdm/core/control/media_reports.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/replication.h"
@@ -623,6 +624,7 @@ static void add_status(struct report *r)
 	ctl_security_health(r->svc, r->q);
 	add_device_stats(r);
 	media_reports_reasons(r->svc->st, r->q);
+	latency_reports_reasons(r->svc, r->q);
 	svc_access_health(r->svc, r->q);
 	ctl_clock_health(r->svc, r->q);
 	replication_report(r->svc, r->q, false);

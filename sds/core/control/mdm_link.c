@@ -430,6 +430,8 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->n_worn = b->worn[b->n_devs].count;
 		put_lost(dev, &b->lost[b->n_devs], d);
 		scrub_fill(dev, d);
+		d->rebuild_over_bound = dev->pace.why[SDS_PACE_REBUILD].target.exceeded;
+		d->rebalance_over_bound = dev->pace.why[SDS_PACE_REBALANCE].target.exceeded;
 		d->rebuild_bytes = dev->moved_blocks[SDS_PACE_REBUILD] * ASH_BLOCK_BYTES;
 		d->rebalance_bytes = dev->moved_blocks[SDS_PACE_REBALANCE] * ASH_BLOCK_BYTES;
 		b->devs[b->n_devs] = d;

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: MIT */
+/* Devices on which applications alone exceed the bound of a latency-target policy. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_LATENCY_REPORTS_H
+#define ASHLAR_MDM_CORE_CONTROL_LATENCY_REPORTS_H
+
+#include "mdm/core/leader/leader.h"
+
+/* After a heartbeat has updated the record of @dev: raises the event, if it is due. */
+void latency_reports_take(struct mdm_service *svc, const Pb__Device *dev);
+/* One warning for each pool that has such devices. */
+void latency_reports_reasons(const struct mdm_service *svc, Pb__QueryReply *q);
+
+#endif

@@ -15,6 +15,7 @@
 #include "simulate/simu_int.h"
 
 #define MANY 64
+#define TARGET_PERCENT 70 /* of the latency bound, which target_depth() was calibrated with */
 
 struct paced {
 	struct simu_pace pace;
@@ -138,7 +139,7 @@ static double target_depth(const struct simu_world *w, const struct simu_dev *de
 		return 0;
 	own_ns = simu_app_io_ns(w, dev) * (1 + log(larger(100 * load, 1)) / (2 * (1 - load))) +
 		 (double)dev->kind->latency_us * US;
-	spare_ns = (double)policy->max_p99_ns * SDS_LATENCY_AIM_PERCENT / 100 - own_ns;
+	spare_ns = (double)policy->max_p99_ns * TARGET_PERCENT / 100 - own_ns;
 	return fmin(larger(spare_ns, 0) / (2 * simu_io_ns(dev->kind, SIMU_STEP_BYTES, true)),
 		    policy->concurrent);
 }

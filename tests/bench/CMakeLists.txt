@@ -23,3 +23,14 @@ add_test(NAME test_compare COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_D
 set_tests_properties(test_compare PROPERTIES LABELS unit TIMEOUT 600)
 add_test(NAME bench_smoke COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/smoke)
 set_tests_properties(bench_smoke PROPERTIES LABELS slow TIMEOUT 2400 ENVIRONMENT "ASHLAR_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
+# The cluster model through a loss and a rebuild, and with a bound that applications alone exceed.
+set(small_model --sds 4 --devices 1 --device-size 2GiB --volumes 1 --volume-size 512MiB --pgs 64 --iops 200
+  --warm 2 --measure 2 --event lose-sds --grace 2)
+add_test(NAME model_latency_held COMMAND ashlar-bench-cluster ${small_model} --rebuild latency-target,max-p99=100)
+set_tests_properties(model_latency_held PROPERTIES LABELS unit TIMEOUT 600
+  PASS_REGULAR_EXPRESSION "result=copy complete=1 [^\n]* within_bound=1.000"
+  FAIL_REGULAR_EXPRESSION LATENCY_BOUND_EXCEEDED)
+add_test(NAME model_latency_exceeded COMMAND ashlar-bench-cluster ${small_model} --seconds 80
+  --rebuild latency-target,max-p99=3,min-bandwidth=128KiB)
+set_tests_properties(model_latency_exceeded PROPERTIES LABELS unit TIMEOUT 600
+  PASS_REGULAR_EXPRESSION "result=event code=LATENCY_BOUND_EXCEEDED")

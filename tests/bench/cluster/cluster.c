@@ -213,10 +213,11 @@ static void add_storage(struct model_cluster *c)
 	const struct model_shape *shape = &c->shape;
 	uint64_t domain = add_domain_and_pool(c), fault_set[MODEL_SERVERS_MAX] = {0};
 
-	for (unsigned i = 0; i < shape->fault_sets; i++)
-		fault_set[i] = add_fault_set(c, domain, i);
+	for (unsigned i = 0; i < shape->servers; i++)
+		fault_set[i] = i < shape->fault_sets ? add_fault_set(c, domain, i)
+						     : fault_set[i - shape->fault_sets];
 	for (unsigned i = 0; i < shape->servers; i++) {
-		add_server(&c->server[i], domain, fault_set[i % shape->fault_sets]);
+		add_server(&c->server[i], domain, fault_set[i]);
 		model_server_start(&c->server[i]);
 	}
 	for (unsigned i = 0; i < shape->servers; i++)

@@ -81,7 +81,7 @@ static int ascending(const void *a, const void *b)
 double model_load_latency_ms(struct model_load *l, unsigned from, unsigned to, unsigned permille)
 {
 	ash_auto_free uint32_t *all = NULL;
-	size_t count = 0;
+	size_t count = 0, rank;
 
 	for (unsigned i = from; i < to; i++) {
 		const struct model_second *s = second_at(l, i);
@@ -95,7 +95,8 @@ double model_load_latency_ms(struct model_load *l, unsigned from, unsigned to, u
 	if (!count)
 		return 0;
 	qsort(all, count, sizeof(*all), ascending);
-	return all[(count * permille + 999) / 1000 - 1] / 1000.0;
+	rank = (count * permille + 999) / 1000;
+	return all[rank - 1] / 1000.0;
 }
 
 /* ------------------------------------------------------------ requests */

@@ -4,16 +4,17 @@ import { change } from "./api";
 import { capitalize, duration, plural } from "./format";
 import { action, Actions, prompt } from "./forms";
 import { incidentsOf, isAcknowledged, locate, type Incident } from "./incidents";
-import { byId, isSnapshot, mappingsOf, type Cluster, type Reason } from "./model";
+import { byId, isSnapshot, lacksSpace, mappingsOf, type Cluster, type Reason } from "./model";
 import { replaceDisk } from "./pages/disk-prompts";
 import { Mdms } from "./pages/mdms";
+import type * as pb from "./proto";
 import { Badge, Card, Link, Links, Message } from "./widgets";
 
 const LINES_SHOWN = 8;
 
 /** Mapped volumes first, since their clients are affected. */
-function volumesWhere(cluster: Cluster, wanted: (volume: { id: number; pool: number }) => boolean) {
-  const mapped = (volume: Cluster["map"]["volumes"][number]) => mappingsOf(cluster, volume).length;
+function volumesWhere(cluster: Cluster, wanted: (volume: pb.Volume) => boolean) {
+  const mapped = (volume: pb.Volume) => mappingsOf(cluster, volume).length;
   return cluster.map.volumes
     .filter((volume) => wanted(volume) && (!isSnapshot(volume) || mapped(volume)))
     .sort((a, b) => mapped(b) - mapped(a))
@@ -86,6 +87,7 @@ function Details({ cluster, incident }: { cluster: Cluster; incident: Incident }
   const inPools = (volume: { pool: number }) => !!byId(incident.pools, volume.pool);
   const blocked = volumesWhere(cluster, (volume) => inPools(volume) && cluster.blocked.has(volume.id));
   const exposed = volumesWhere(cluster, (volume) => inPools(volume) && !cluster.blocked.has(volume.id));
+  const starved = volumesWhere(cluster, (volume) => incident.key === "POOL_FULL" && lacksSpace(cluster, volume));
   const lines = incident.lines.map((reasons, index) => <Line key={index} cluster={cluster} reasons={reasons} />);
   return (
     <>
@@ -97,6 +99,11 @@ function Details({ cluster, incident }: { cluster: Cluster; incident: Incident }
       {blocked.length > 0 && (
         <p>
           <strong>Blocked volumes:</strong> <Links to="volumes" ids={blocked} />
+        </p>
+      )}
+      {starved.length > 0 && (
+        <p>
+          <strong>Volumes whose writes can fail:</strong> <Links to="volumes" ids={starved} />
         </p>
       )}
       {exposed.length > 0 && (

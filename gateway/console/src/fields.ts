@@ -16,6 +16,8 @@ export interface Field<T> {
   control: "text" | "password" | "area" | "checkbox" | "select";
   initial: string;
   hint?: string;
+  /** A hint that depends on the text. */
+  explain?: (text: string) => string;
   placeholder?: string;
   /** The present setting. While the text is untouched, it is the field's value. */
   current?: { value: T };
@@ -77,8 +79,10 @@ export const name = (label = "Name", options?: TextOptions) => text(label, optio
 export const path = (label: string, options?: TextOptions) =>
   text(label, options, (value) => value.startsWith("/") || fail("Give an absolute path on that server"));
 
+export const matches = (expected: string) => (value: string) => value === expected || fail("The name does not match");
+
 export const confirmation = (noun: string, expected: string) =>
-  text(`Type the ${noun} name to confirm`, {}, (value) => value === expected || fail("The name does not match"));
+  text(`Type the ${noun} name to confirm`, {}, matches(expected));
 
 export function password(label: string, minBytes = 1, empty?: string): Field<string> {
   return {
@@ -140,7 +144,7 @@ export const milliseconds = quantity("ms", (value) => exactDuration(value / 1000
 export const latency = quantity("latency", (us) => (us % 100 ? `${us} µs` : micros(us)), "Such as 10 ms or 500 us");
 /** In seconds, but a bare number is in days. */
 export const days = quantity("days", (value) => exactDuration(Math.round(value * 86400)), "Such as 14 d");
-/** A period for which data is kept; "M" is refused as ambiguous. */
+/** A period for which data is kept; "M" and a bare number are refused as ambiguous. */
 export const protection = quantity("protection", exactDuration, "Such as 7 d or 3 mo");
 
 function remote<T>(kind: string, label: string, options: Common<string>, more?: object): Field<T> {
@@ -181,6 +185,19 @@ export function choice<T extends string | number | boolean>(
     parse: (chosen) => ({
       value: (choices.find(([value]) => String(value) === chosen) ?? fail("There is nothing to choose from yet"))[0],
     }),
+  };
+}
+
+/** A choice in which a wrong default would do harm. Among several options, none is preselected. */
+export function pick<T extends string | number>(...definition: Parameters<typeof choice<T>>): Field<T> {
+  const field = choice<T>(...definition);
+  return {
+    ...field,
+    options: (texts) => {
+      const offered = field.options?.(texts) ?? [];
+      return offered.length > 1 ? [["", "Choose…"], ...offered] : offered;
+    },
+    parse: (chosen) => (chosen || !definition[1].length ? field.parse(chosen) : fail("Choose one")),
   };
 }
 

@@ -111,7 +111,7 @@ function Input(props: InputProps) {
       <label for={id}>{props.field.label}</label>
       <Control {...props} id={id} error={error} />
       <small id={`${id}-help`} aria-live="polite" class={error ? "problem" : preview ? "preview" : "muted"}>
-        {error ?? (preview || props.field.hint)}
+        {error ?? (preview || (props.field.explain?.(props.text) ?? props.field.hint))}
       </small>
     </div>
   );
@@ -190,7 +190,7 @@ export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) 
       <Alert message={state.error} />
       <footer class="actions">
         {close && (
-          <button type="button" onClick={close}>
+          <button type="button" disabled={state.busy} onClick={close}>
             Cancel
           </button>
         )}
@@ -212,8 +212,18 @@ export function Dialog() {
   const dialog = useRef<HTMLDialogElement>(null);
   open = setPrompt;
   useLayoutEffect(() => dialog.current?.showModal(), [prompt]);
+  // A request that was sent cannot be taken back, and its outcome must be seen.
+  const holdWhileBusy = (event: Event) => {
+    if (dialog.current?.querySelector("[aria-busy=true]")) event.preventDefault();
+  };
   return prompt ? (
-    <dialog ref={dialog} onClose={() => setPrompt(undefined)} aria-label={prompt.title}>
+    <dialog
+      ref={dialog}
+      onCancel={holdWhileBusy}
+      onKeyDown={(event) => event.key === "Escape" && holdWhileBusy(event)}
+      onClose={() => setPrompt(undefined)}
+      aria-label={prompt.title}
+    >
       <h2>{prompt.title}</h2>
       <Form prompt={prompt} close={() => dialog.current?.close()} />
     </dialog>

@@ -50,6 +50,12 @@ const ADVICE: Record<string, [title: string, next: string]> = {
   SYSLOG_UNREACHABLE: ["A syslog server is unreachable", "Restore it; the backlog follows by itself."],
   CACHE_FAILED: ["An SSD cache has failed", "Restore the SSD, or remove the cache on its server's page."],
   TARGET_NODE_DOWN: ["A target node is down", "Start `ashlar-sdt` on it, or remove it under Targets."],
+  PG_GROWTH_WAITING: ["A PG split is waiting", "Remove the cause named here; it continues by itself."],
+  MIGRATION_WAITING: ["A migration is waiting", "Remove the cause named here, or cancel it on the volume's page."],
+  TARGET_NODE_CUT_OFF: [
+    "A target node is cut off",
+    "Repair its network. Until then the other nodes serve its volumes.",
+  ],
   TARGET_NODE_DRAINED: ["A target node is drained", "Resume it under Targets when the work is done."],
   TARGET_UNSERVED: ["A published volume is not served", "Start a target node, or restore the servers that are down."],
   SDR_DOWN: ["No replication daemon runs", "Start `ashlar-sdr`. Until then no recovery point is sent or received."],
@@ -71,6 +77,7 @@ const ADVICE: Record<string, [title: string, next: string]> = {
 
 const CAUSES = /^(SDS_(DOWN|PARTITIONED|MAINTENANCE)|DEVICE_(DOWN|FAILED|EVICTED|ROLLED_BACK))$/;
 const EFFECTS = /^(PG_(UNAVAILABLE|DEGRADED|MAINTENANCE)|REBUILD_(DELAYED|BLOCKED)|MAINTENANCE_BLOCKED)$/;
+const CAPACITY = /^POOL_(NEAR_FULL|SPARE_LOW)$/;
 export const SEVERITIES: Severity[] = ["critical", "degraded", "warning"];
 
 function severityOf(reasons: Reason[]): Severity {
@@ -185,11 +192,12 @@ function hardwareIncident(cluster: Cluster, domain: number, reasons: Reason[]): 
 function otherIncident(code: string, reasons: Reason[]): Incident {
   const words = code.replaceAll("_", " ").toLowerCase();
   const [title, next] = ADVICE[code] ?? [words.replace(/\b(mdm|sds|sdc|pg|ca|rpo)\b/g, (word) => word.toUpperCase())];
+  const causes = reasons.filter((reason) => reason.code === code);
   return {
     key: code,
-    title: (title || "Alert") + (reasons.length > 1 ? ` (${plural(reasons.length, "alert")})` : ""),
+    title: (title || "Alert") + (causes.length > 1 ? ` (${plural(causes.length, "alert")})` : ""),
     severity: severityOf(reasons),
-    lines: reasons.map((reason) => [reason]),
+    lines: [...causes, ...reasons.filter((reason) => reason.code !== code)].map((reason) => [reason]),
     next,
     pools: [],
     failed: [],
@@ -204,7 +212,9 @@ export function incidentsOf(cluster: Cluster) {
     if (CAUSES.test(reason.code)) return serverOf(cluster, reason)?.domain;
     return EFFECTS.test(reason.code) ? poolsOf(cluster, reason)[0]?.domain : undefined;
   };
-  return [...groupBy(cluster.reasons, (reason) => domainOf(reason) ?? reason.code)]
+  const full = cluster.reasons.filter(({ code }) => code === "POOL_FULL").map(({ object }) => object);
+  const causeOf = ({ code, object }: Reason) => (CAPACITY.test(code) && full.includes(object) ? "POOL_FULL" : code);
+  return [...groupBy(cluster.reasons, (reason) => domainOf(reason) ?? causeOf(reason))]
     .map(([key, reasons]) =>
       typeof key === "number" ? hardwareIncident(cluster, key, reasons) : otherIncident(key, reasons),
     )

@@ -40,6 +40,8 @@ export interface Cluster extends State {
   names: Map<number, string>;
   io: Map<number, Io>;
   blocked: Set<number>;
+  /** Pools that refuse writes which allocate. */
+  full: Set<number>;
   /** By volume. */
   mappings: Map<number, pb.Mapping[]>;
   volumeUse: Map<number, pb.VolumeUse>;
@@ -88,6 +90,19 @@ function sumRates(rates: State["rates"]) {
   return io;
 }
 
+/** A reason has only the pool's name, which two domains may use; it then means the fuller pool. */
+function fullPools({ pools, reason_details }: pb.QueryReply) {
+  const room = ({ capacity }: pb.PoolStatus) => (capacity?.usable ? capacity.free / capacity.usable : 1);
+  const reasons = reason_details.filter(({ code }) => code === "POOL_FULL");
+  const full = [...groupBy(reasons, ({ object }) => object)].flatMap(([object, { length }]) =>
+    pools
+      .filter(({ name }) => object === `pool:${name}`)
+      .sort((a, b) => room(a) - room(b))
+      .slice(0, length),
+  );
+  return new Set(full.map(({ pool }) => pool));
+}
+
 const NAMED = ["domains", "fault_sets", "sdss", "devices", "pools", "volumes", "sdcs", "snapshot_policies"] as const;
 
 /** The gateway sends only the parts of the map that differ from `last`. */
@@ -107,6 +122,7 @@ export async function loadCluster(last?: Cluster): Promise<Cluster> {
     names: new Map(NAMED.flatMap((list) => map[list].map((object) => [object.id, object.name] as const))),
     io: sumRates(state.rates),
     blocked: new Set(map.unavailable.volumes),
+    full: fullPools(state.status),
     mappings: groupBy(map.mappings, (mapping) => mapping.volume),
     volumeUse: new Map(state.status.volumes.map((use) => [use.volume, use])),
   };
@@ -141,6 +157,9 @@ export const deviceStats = (cluster: Cluster, id: number) => cluster.status.devi
 export const mappingsOf = (cluster: Cluster, volume: pb.Volume) => cluster.mappings.get(volume.id) ?? [];
 export const isSnapshot = (volume: pb.Volume) => volume.type === "VOLUME_SNAPSHOT";
 export const isReadOnly = (volume: pb.Volume) => volume.read_only || volume.secure_until_unix_s > 0;
+/** The MDM reserves a thick volume's capacity, so a full pool does not affect it. */
+export const lacksSpace = (cluster: Cluster, volume: pb.Volume) =>
+  cluster.full.has(volume.pool) && !isReadOnly(volume) && (volume.thin || volume.type !== "VOLUME_BASE");
 export const replicasOf = (pool: pb.Pool) => pool.replicas || 2;
 
 /** Undefined until a new leader has heard from every device. */

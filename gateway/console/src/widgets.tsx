@@ -23,7 +23,8 @@ const TONES = Object.entries({
   good: "healthy up connected leader active available replicating served running",
   warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
     cancelling migrating initializing failover failback pairing moving drained candidate`,
-  bad: "failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum",
+  bad: `failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum cut-off
+    full pool-full damaged`,
 }).map(([tone, states]) => ({ tone, states: states.split(/\s+/) }));
 
 export function Badge({ state }: { state: string }) {

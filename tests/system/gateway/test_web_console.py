@@ -2,13 +2,17 @@
 """The console in Chromium."""
 import concurrent.futures
 import json
+import os
 import pathlib
+import signal
+import subprocess
 import time
 
 import pytest
 
 from lib import iscsi, replication
-from lib.browser import ENTER, Page, chromium
+from lib.browser import ENTER, ESCAPE, Page, chromium
+from lib.clock import YEAR, restart_with_clock
 from lib.gateway import SMALL, Api, add_pool, fio_argv, qemu_io, spawn
 from lib.load import Load
 from lib.ports import free_ports
@@ -118,7 +122,11 @@ def test_mappings_groups_and_policies(make_cluster, page):
     cluster.ashlar("sdc", "add", "host2", "--guid", "6ba7b810-9dad-41d1-80b4-00c04fd430c8")
     page.sign_in(api)
     page.go("Volumes", "db")
-    page.do("Map to client", sdc="sdc1")
+    page.press("Map to client")
+    page.find("//dialog//button[@type='submit']").send_keys(ENTER)
+    page.shows("Choose one")
+    page.fill(sdc="sdc1")
+    page.confirm()
     page.shows("Read-write, no limits")
     page.press("Map to client")
     page.shows("already mapped")
@@ -140,15 +148,23 @@ def test_mappings_groups_and_policies(make_cluster, page):
     page.confirm()
     first, second = (each for each in api.all("Volume") if each["volumeType"] == "Snapshot")
     assert first["consistencyGroupId"] == second["consistencyGroupId"] and first["accessModeLimit"] == "ReadWrite"
-    page.find("//tbody//a").send_keys(ENTER)
-    page.do("Delete group")
+    page.press(first["name"], "Delete")
+    page.fill(mode="Its sources too")
+    page.shows(f"This deletes db and {first['name']}.")
+    page.cancel()
+    page.do("Delete group", confirmation=first["name"])
     assert len(api.all("Volume")) == 2
 
     def policy(*keys):
         only, = api.all("SnapshotPolicy")
         return [only[key] for key in keys]
     page.go("Snapshots")
-    page.do("Create policy", name="often", interval_s="1s", keep="3")
+    page.press("Create policy")
+    page.fill(name="often", interval_s="1", at="monthly 02:00", keep="3" + ENTER)
+    page.shows("needs a unit")
+    page.shows("Give a time of day")
+    page.fill(interval_s="1s", at="")
+    page.confirm()
     page.go("Volumes", "log")
     page.do("Add to policy")
     page.go("Snapshots")
@@ -223,7 +239,8 @@ def test_fail_over_a_replication_group(make_cluster, page):
     visit(main)
     page.do("Add peer", name="dr", token=token)
     page.shows("Connected", 20)
-    page.do("Edit: dr", bytes_per_s="1Gbit")
+    page.do("Edit: dr", bytes_per_s="1Gbit", remote_control=True)
+    assert main.ashlar("peer", "list")["peers"][0]["remote_control"]
     page.shows("up to 119.2 MiB/s")
     page.do("Create group", name="erp", volumes="db", rpo_s="1h")
     page.press("erp")
@@ -234,14 +251,24 @@ def test_fail_over_a_replication_group(make_cluster, page):
     page.wait("a new point", lambda: page.all("//*[@aria-label='Recovery points']//strong[.!='Point 1']"), 30)
 
     replication.write(main, "db", (0, b"last" * MIB))
-    main.ashlar("volume", "map", "db", "sdc1")
+    main.ashlar("volume", "map", "db", "sdc1", "--iops-limit", "500")
     page.shows("Replicating")
     page.go("Volumes", "db")
-    page.shows("Read-write, no limits")
+    page.shows("Read-write, 500 IOPS")
     page.press("erp", "Fail over")
     page.fill(confirmation="erp" + ENTER)
-    page.find("//dialog//*[@role='alert']")
-    page.fill(unmap=True)
+    page.shows("is mapped writable")
+    main.ashlar("replication", "pause", "erp")
+    page.shows("Paused")
+    page.fill(unmap=True, confirmation="erp" + ENTER)
+    page.shows("Nothing was unmapped")
+    main.ashlar("replication", "resume", "erp")
+    main.ashlar("volume", "map", "log", "sdc1")
+    page.shows("Replicating")
+    page.fill(confirmation="erp" + ENTER)
+    page.shows("The mappings were restored")
+    assert [each["limitIops"] for each in Api(main).all("Volume")[0]["mappedSdcInfo"]] == [500]
+    main.ashlar("volume", "unmap", "log", "sdc1")
     assert page.inspect("failover") == []
     page.confirm()
     page.find("//dd[.='Target']")
@@ -284,6 +311,7 @@ def test_publish_a_volume(make_cluster, page):
 
     def unit(name="db"):
         return cluster.ashlar("target", "show", name)
+    assert [each["name"] for each in Api(cluster).all("Volume")] == ["db", "fast"]
     nodes = {node["name"]: node for node in cluster.ashlar("target", "list-nodes")["nodes"]}
     first = unit()["owner"]
     other, = nodes.keys() - {first}
@@ -336,6 +364,20 @@ def test_replace_a_failed_disk(make_cluster, page):
     assert devices(cluster)[new] == "up"
     page.shows("Healthy", 30)
     qemu_io(cluster, api, volume, "read -P 9 0 8M")
+
+    cluster.control("kill", "sds1")
+    page.shows("Server sds1 is down", 20)
+    page.go("Disks", "sds1-d1", "Replace")
+    gateway = cluster.pids()["gateway"]
+    os.kill(gateway, signal.SIGSTOP)
+    try:
+        page.fill(path=cluster.ashlar("device", "show", "sds1-d1")["path"] + ENTER)
+        page.find("//dialog//button[.='Cancel'][@disabled]")
+        for _ in range(2):
+            page.find("//dialog//input").send_keys(ESCAPE)
+    finally:
+        os.kill(gateway, signal.SIGCONT)
+    page.shows("has not failed")
 
 
 def test_add_a_server(make_cluster, page):
@@ -418,6 +460,10 @@ def test_users_and_roles(make_cluster, page):
     for role in offered:
         page.do("Create user", name=role, role=role, newPassword="pässword", repeated="pässword", temporary=False)
     page.do("Reset password: Monitor", newPassword="temporary", repeated="temporary")
+    page.press("Role: admin")
+    page.fill(role="Monitor")
+    page.shows("This is your own account")
+    page.cancel()
     page.go("Audit")
     page.shows("Create user")
     page.press("Sign out")
@@ -432,6 +478,64 @@ def test_users_and_roles(make_cluster, page):
             page.go(title)
             seen |= {button.text for button in page.all("//main//*[@class='actions']/button")}
         assert seen & set().union(*offered.values()) == expected and (expected or not seen), role
+
+
+def test_rotation_failover_wrong_clocks_and_a_full_pool(make_cluster, page):
+    cluster = make_cluster("--sds", "3", "--pgs", "64", "--device-size", "256MiB", "--secure", "--gateway")
+    page.sign_in(Api(cluster))
+
+    def create(name):
+        page.go("Volumes")
+        page.do("Create volume", name=name, size="8M")
+        assert Api(cluster).volume(f"{name}-api", volumeSizeInKb=None, exactSizeInKb=1024)
+        page.shows(f"{name}-api")
+    cluster.ashlar("pool", "set", "pool1", "--rebuild-grace", "1h")
+    cluster.control("stop", "sds3")
+    cluster.ashlar("security", "rotate", "--no-wait")
+    create("rotating")
+    assert cluster.ashlar("security", "status")["pending"]
+    cluster.control("start", "sds3")
+    wait_until("the rotation", 90, lambda: not cluster.ashlar("security", "status")["pending"])
+    page.sign_in(Api(cluster))
+
+    leader = cluster.leader()
+    cluster.control("kill", leader)
+    page.shows("An MDM is down", 30)
+    create("failed-over")
+    cluster.control("start", leader)
+
+    clock = restart_with_clock(cluster, "gateway", "mdm1", "mdm2", "tb1")
+    wait_until("a leader", 30, cluster.leader)
+    for name, offset_s in (("ahead", 10 * YEAR), ("behind", -10 * YEAR)):
+        page.go("Dashboard")
+        clock.set(offset_s)
+        page.shows(name, 30)
+        page.sign_in(Api(cluster))
+        create(f"clock{offset_s}")
+    page.press("rotating")
+    page.do("Take snapshot", name="vault", secure_s="1h")
+    assert abs(Api(cluster).show("Volume", Api(cluster).id_of("Volume", "vault"))["secureSnapshotExpTime"]
+               - time.time() - 3600) < 120
+    clock.set(0)
+
+    cluster.volume("filler", "512MiB")
+    filled = subprocess.run(["qemu-io", "-f", "raw", "-c", "write 0 512M", cluster.nbd("filler").uri],
+                            capture_output=True, text=True, check=False, timeout=90)
+    assert "No space" in filled.stdout + filled.stderr
+    page.go("Dashboard")
+    page.shows("A pool is full", 30)
+    page.find("//p[starts-with(., 'Volumes whose writes can fail')]//a[.='filler']")
+    assert len(page.all("//*[@aria-label='Alerts']//h3[contains(., 'full')]")) == 1
+    page.go("Pools")
+    page.find("//td/span[.='Full']")
+    page.go("Volumes", "filler", "Take snapshot")
+    page.shows("Pool full")
+    page.fill(name="more" + ENTER)
+    page.shows("% full")
+    page.cancel()
+    page.do("Unmap")
+    page.do("Delete", confirmation="filler")
+    page.lacks("A pool is full", 30)
 
 
 def inspect_pages(page, state):

@@ -28,13 +28,21 @@ const createUser = (cluster: Cluster) =>
       change({ access: { op: "ACCESS_USER_CREATE", user: { name, role, temporary }, password: secret(typed) } }),
   });
 
+const ownAccount = (name: string): field.Field<string> => ({
+  ...field.confirmation("user", name),
+  hint: "This is your own account. If no other user can undo this, only root on an MDM host can.",
+});
+
 const setRole = (cluster: Cluster, { name, role }: pb.User) =>
   prompt({
     title: `Role of ${name}`,
     verb: "Save",
     edits: true,
-    fields: { role: field.choice("Role", grantable(cluster), { current: role }) },
-    submit: (values) => change({ access: { op: "ACCESS_USER_SET", user: { name, ...values } } }),
+    fields: {
+      role: field.choice("Role", grantable(cluster), { current: role }),
+      own: field.when((texts) => name === cluster.user.name && Number(texts.role) !== role, ownAccount(name)),
+    },
+    submit: (values) => change({ access: { op: "ACCESS_USER_SET", user: { name, role: values.role } } }),
   });
 
 const resetPassword = ({ name }: pb.User) =>
@@ -47,12 +55,13 @@ const resetPassword = ({ name }: pb.User) =>
       change({ access: { op: "ACCESS_USER_SET", user: { name, temporary }, password: secret(typed) } }),
   });
 
-const deleteUser = ({ name }: pb.User) =>
+const deleteUser = (cluster: Cluster, { name }: pb.User) =>
   prompt({
     title: `Delete ${name}?`,
     verb: "Delete",
     danger: true,
     text: "This ends all sessions of the user.",
+    fields: { own: field.onlyIf(name === cluster.user.name, ownAccount(name)) },
     submit: () => change({ access: { op: "ACCESS_USER_DELETE", user: { name } } }),
   });
 
@@ -67,7 +76,7 @@ function Users({ cluster }: { cluster: Cluster }) {
       (user) => [
         action("Role", rightOver(user.role), () => setRole(cluster, user)),
         action("Reset password", rightOver(user.role), () => resetPassword(user)),
-        action("Delete", rightOver(user.role), () => deleteUser(user)),
+        action("Delete", rightOver(user.role), () => deleteUser(cluster, user)),
       ],
     ),
   ];

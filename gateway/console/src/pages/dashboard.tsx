@@ -41,6 +41,7 @@ function Protection({ cluster: { status, outage } }: { cluster: Cluster }) {
 function Figures({ cluster }: { cluster: Cluster }) {
   const { sdss, devices, volumes } = cluster.map;
   const capacity = known(cluster.status.capacity);
+  const reserved = capacity ? capacity.usable - capacity.free - capacity.used : 0;
   const servers = sdss.filter((sds) => sdsState(cluster, sds) === "up").length;
   const disks = devices.filter((device) => device.state === "DEVICE_UP").length;
   const snapshots = volumes.filter(isSnapshot).length;
@@ -50,6 +51,7 @@ function Figures({ cluster }: { cluster: Cluster }) {
       <Protection cluster={cluster} />
       <Figure title="Used capacity" value={capacity ? bytes(capacity.used) : "–"}>
         {capacity ? `of ${bytes(capacity.usable)} usable` : "not reported yet"}
+        {reserved > 0 && `; ${bytes(reserved)} reserved`}
       </Figure>
       <Figure
         title="Servers in service"

@@ -43,8 +43,8 @@ export const addDisk = (cluster: Cluster, sds?: pb.Sds) =>
     verb: "Add disk",
     text: "The disk is formatted and its contents are lost. Data is then rebalanced onto it.",
     fields: {
-      sds: field.choice("Server", field.named(sds ? [sds] : cluster.map.sdss)),
-      pool: field.choice("Storage pool", poolOptions(cluster), {
+      sds: field.pick("Server", field.named(sds ? [sds] : cluster.map.sdss)),
+      pool: field.pick("Storage pool", poolOptions(cluster), {
         offered: (id, texts) =>
           byId(cluster.map.pools, id)?.domain === byId(cluster.map.sdss, Number(texts.sds))?.domain,
       }),
@@ -70,6 +70,10 @@ export const replaceDisk = (cluster: Cluster, old: pb.Device) =>
         if (now.state === "DEVICE_UP")
           throw new Error(
             "The old disk still works at this path. Remove it, wait until it is drained, then add a disk.",
+          );
+        if (now.state !== "DEVICE_FAILED" && !now.out)
+          throw new Error(
+            "The old disk has not failed, and may hold current data. Bring it or its server back, or remove it first.",
           );
         await command({ remove: { ...removal, force: true } });
       }

@@ -29,7 +29,7 @@ export function map(cluster: Cluster, volume: pb.Volume) {
       </p>
     ),
     fields: {
-      sdc: field.choice(
+      sdc: field.pick(
         "Client",
         field.named(cluster.map.sdcs.filter(({ id }) => !others.some(({ sdc }) => sdc === id))),
       ),

@@ -18,6 +18,7 @@ const HORIZON_S = 5 * 365 * DAY_S;
 function poolState(cluster: Cluster, pool: pb.Pool) {
   const status = poolStatus(cluster, pool.id);
   if (status?.failed_pgs) return "blocked";
+  if (cluster.full.has(pool.id)) return "full";
   if (status?.degraded_pgs) return "degraded";
   if (status?.maintenance_pgs) return "maintenance";
   return status?.capacity?.usable ? "healthy" : "waiting";
@@ -27,7 +28,7 @@ function Forecast({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
   const capacity = known(poolStatus(cluster, pool.id)?.capacity);
   const trend = cluster.forecasts.find((each) => each.pool === pool.id);
   if (!capacity?.usable) return null;
-  if (!capacity.free) return <span class="problem">Full.</span>;
+  if (!capacity.free || cluster.full.has(pool.id)) return <span class="problem">Full.</span>;
   if (!trend) return <span class="muted">The forecast needs ten minutes of history.</span>;
   const left = trend.bytesPerSecond > 0 ? capacity.free / trend.bytesPerSecond : Infinity;
   const basis = `over the last ${duration(trend.basisSeconds)}`;

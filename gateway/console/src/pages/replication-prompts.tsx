@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 import { command, hex, toggle, type Draft } from "../api";
 import * as field from "../fields";
-import { dateTime, listed } from "../format";
-import { prompt } from "../forms";
-import { nameOf, type Cluster } from "../model";
+import { capitalize, dateTime, listed } from "../format";
+import { prompt, type Outcome } from "../forms";
+import { byId, loadCluster, nameOf, type Cluster } from "../model";
 import type * as pb from "../proto";
 import { Copyable } from "../widgets";
 import { confirm, volumeNames } from "./common-prompts";
@@ -68,15 +68,21 @@ export const editPeer = (peer: pb.PeerStatus) =>
     fields: {
       name: field.name("Name", { current: peer.name }),
       bytes_per_s: limit(peer.bytes_per_s),
+      remote_control: field.checkbox("Remote control", {
+        current: peer.remote_control,
+        hint: "It may choose unused volumes here as targets, and order a failback.",
+      }),
       addresses: field.list("Addresses of its daemons", String, {
         current: peer.addresses,
         empty: "Learned from the peer",
         hint: "HOST:PORT, separated by commas.",
       }),
     },
-    submit: (_, changed) => {
+    submit: (_, { remote_control, ...changed }) => {
       const given = { has_limit: "bytes_per_s" in changed, has_addresses: "addresses" in changed };
-      return command({ peer: { op: "PEER_SET", peer: peer.id, ...given, ...changed } });
+      return command({
+        peer: { op: "PEER_SET", peer: peer.id, remote_control: toggle(remote_control), ...given, ...changed },
+      });
     },
   });
 
@@ -138,22 +144,57 @@ export const changeVolumes = (cluster: Cluster, group: Group, verb: "Add" | "Rem
 export const simple = (group: Group, verb: string, op: pb.ReplicationOp, text: string) =>
   confirm(`${verb}: ${group.name}`, verb, text, { replication: { op, group: group.id } });
 
+/** Why the MDM would refuse a change of roles, as far as the status shows it. */
+function obstacle({ status }: Cluster, id: number, state: string) {
+  const group = byId(status.replication?.groups ?? [], id);
+  if (!group) return "The group no longer exists.";
+  if (byId(status.replication?.peers ?? [], group.peer)?.state !== "connected")
+    return `${group.peer_name} is not connected.`;
+  return group.state === state ? "" : `The group's state is ${group.state}. ${capitalize(group.error)}`;
+}
+
 /** A source gives up its role only without writable mappings. */
-function writersOf(cluster: Cluster, group: Group) {
+function writersOf(cluster: Cluster, group: Group, state: "replicating" | "conflict") {
   const writers = cluster.map.mappings.filter(
     (mapping) => !mapping.read_only && group.members.some((member) => member.volume === mapping.volume),
   );
-  const names = writers.map(({ volume, sdc }) => `${nameOf(cluster, volume)} from ${nameOf(cluster, sdc)}`);
+  const describe = (mappings: pb.Mapping[]) =>
+    listed(mappings.map(({ volume, sdc }) => `${nameOf(cluster, volume)} from ${nameOf(cluster, sdc)}`));
+  const restore = async (removed: pb.Mapping[]) => {
+    const lost = [];
+    for (const mapping of removed) {
+      const { volume, sdc, limits, probe } = mapping;
+      const shared = (cluster.mappings.get(volume)?.length ?? 0) > 1;
+      if (!(await command({ map: { volume, sdc, limits, probe, shared } }).catch(() => false))) lost.push(mapping);
+    }
+    if (lost.length) return `Unmapping ${describe(lost)} could not be undone.`;
+    return removed.length ? "The mappings were restored; their clients must open the volumes again." : "";
+  };
+  const unmapAndSend = async (request: () => Promise<Outcome>) => {
+    const now = await loadCluster(cluster);
+    const why = obstacle(now, group.id, state);
+    if (why) throw new Error(`Nothing was unmapped. ${why}`);
+    const removed = [];
+    try {
+      for (const { volume, sdc } of writers) {
+        const mapping = now.mappings.get(volume)?.find((each) => each.sdc === sdc);
+        if (!mapping) continue;
+        await command({ unmap: { volume, sdc } });
+        removed.push(mapping);
+      }
+      return await request();
+    } catch (error) {
+      throw new Error(`${(error as Error).message}. ${await restore(removed)}`);
+    }
+  };
   return {
-    field: field.onlyIf(writers.length > 0, field.checkbox(`Unmap ${listed(names)}`)),
-    unmap: async () => {
-      for (const { volume, sdc } of writers) await command({ unmap: { volume, sdc } });
-    },
+    field: field.onlyIf(writers.length > 0, field.checkbox(`Unmap ${describe(writers)}`)),
+    send: (unmap: boolean | undefined, request: () => Promise<Outcome>) => (unmap ? unmapAndSend(request) : request()),
   };
 }
 
 export function failover(cluster: Cluster, group: Group) {
-  const writers = writersOf(cluster, group);
+  const writers = writersOf(cluster, group, "replicating");
   return prompt({
     title: `Fail over ${group.name} to ${group.peer_name}?`,
     verb: "Fail over",
@@ -161,10 +202,7 @@ export function failover(cluster: Cluster, group: Group) {
     text: `Stop the applications first. The last changes are sent, and then ${group.peer_name} becomes the source and
       replicates back. No data is lost.`,
     fields: { unmap: writers.field, confirmation: field.confirmation("group", group.name) },
-    submit: async ({ unmap }) => {
-      if (unmap) await writers.unmap();
-      return await send(group, "REPLICATION_FAILOVER");
-    },
+    submit: ({ unmap }) => writers.send(unmap, () => send(group, "REPLICATION_FAILOVER")),
   });
 }
 
@@ -180,17 +218,14 @@ export const promote = (group: Group) =>
   });
 
 export function failback(cluster: Cluster, group: Group) {
-  const writers = writersOf(cluster, group);
+  const writers = writersOf(cluster, group, "conflict");
   return prompt({
     title: `Make ${group.name} a copy of ${group.peer_name}?`,
     verb: "Fail back",
     danger: true,
     text: "The volumes here are replaced by the peer's. Their present contents are kept as snapshots.",
     fields: { unmap: writers.field, confirmation: field.confirmation("group", group.name) },
-    submit: async ({ unmap }) => {
-      if (unmap) await writers.unmap();
-      return await send(group, "REPLICATION_FAILBACK", { force: true });
-    },
+    submit: ({ unmap }) => writers.send(unmap, () => send(group, "REPLICATION_FAILBACK", { force: true })),
   });
 }
 

@@ -81,6 +81,9 @@ export const enterMaintenance = (kind: pb.Kind, { id, name }: Named) =>
         ["MAINTENANCE_INSTANT", "Instant: its data has a replica less meanwhile"],
         ["MAINTENANCE_PROTECTED", "Protected: build an extra replica first"],
       ]),
+      force: field.checkbox("Force", {
+        hint: "Needed if another fault unit is in maintenance, or the other replicas have bad blocks.",
+      }),
     },
     submit: (values) => command({ maintain: { kind, id, ...values } }),
   });

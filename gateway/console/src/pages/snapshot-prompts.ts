@@ -3,12 +3,12 @@ import { command, toggle, type Draft } from "../api";
 import * as field from "../fields";
 import { dateTime, listed, plural } from "../format";
 import { prompt } from "../forms";
-import { mappingsOf, nowMs, type Cluster } from "../model";
+import { isSnapshot, mappingsOf, nowMs, type Cluster } from "../model";
 import type * as pb from "../proto";
 import { confirm, volumeNames } from "./common-prompts";
 import { retention } from "./volume-prompts";
 
-const WEEKDAYS = ["", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
+const WEEKDAYS = ["", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 const NAMED_INTERVALS: field.Texts = { hourly: "1h", daily: "1d", weekly: "1w" };
 
 const access = (current?: boolean) =>
@@ -96,33 +96,33 @@ export const revert = (cluster: Cluster, volume: pb.Volume, source: pb.Volume) =
     submit: () => command({ revert: { volume: volume.id, source: source.id } }),
   });
 
-export const removeGroup = (cluster: Cluster, members: pb.Volume[]) =>
-  confirm(
-    `Delete ${members.length} snapshots?`,
-    "Delete group",
-    `This deletes ${listed(
-      members.map(({ name }) => name),
-      10,
-    )}. ${retention(cluster, members[0]!)}`,
-    { volume_delete: { group: members[0]?.group } },
-    true,
-  );
+export function removeGroup(cluster: Cluster, volume: pb.Volume, members: pb.Volume[]) {
+  const names = members.map(({ name }) => name);
+  return prompt({
+    title: `Delete ${plural(members.length, members.every(isSnapshot) ? "snapshot" : "volume")}?`,
+    verb: "Delete group",
+    danger: true,
+    text: `This deletes ${listed(names, 10)}. ${retention(cluster, volume)}`,
+    fields: { confirmation: field.text(`Type ${volume.name} to confirm`, {}, field.matches(volume.name)) },
+    submit: () => command({ volume_delete: { group: volume.group } }),
+  });
+}
 
 /** "02:00" or "Sun 02:00"; empty without a schedule. */
 export function timeOfDay(schedule?: pb.Schedule | null) {
   const time = new Date((schedule?.at_s ?? 0) * 1000).toISOString().slice(11, 16);
-  return schedule ? `${WEEKDAYS[schedule.weekday]} ${time}`.trim() : "";
+  return schedule ? `${WEEKDAYS[schedule.weekday]?.slice(0, 3)} ${time}`.trim() : "";
 }
 
 function readTimeOfDay(text: string) {
-  const [, day = "", hour, minute] = /^(?:([a-z]{3})[a-z]*[ ,]+)?([01]?\d|2[0-3]):([0-5]\d)$/i.exec(text) ?? [];
-  const weekday = WEEKDAYS.findIndex((each) => each.toLowerCase() === day.toLowerCase());
+  const [, day = "", hour, minute] = /^(?:([a-z]{3,})[ ,]+)?([01]?\d|2[0-3]):([0-5]\d)$/i.exec(text) ?? [];
+  const weekday = WEEKDAYS.findIndex((each) => each.toLowerCase().startsWith(day.toLowerCase()));
   if (!hour || weekday < 0) field.fail("Give a time of day, such as 02:00 or Sun 23:30");
   return { weekday, at_s: Number(hour) * 3600 + Number(minute) * 60 };
 }
 
 function policyFields(policy?: pb.SnapshotPolicy) {
-  const interval = field.seconds("Interval", { current: policy?.interval_s, initial: 3600 });
+  const interval = field.protection("Interval", { current: policy?.interval_s, initial: 3600 });
   const level = (text: string) =>
     /^[1-9]\d{0,8}$/.test(text) ? Number(text) : field.fail("Give whole numbers above 0, separated by commas");
   const keep = field.list("Snapshots to keep per level", level, {

@@ -49,7 +49,7 @@ export const publish = (cluster: Cluster, volume?: pb.Volume) =>
     title: `Publish ${volume?.name ?? "a volume"}`,
     verb: "Publish",
     fields: {
-      volume: field.choice(
+      volume: field.pick(
         "Volume",
         field.named(
           volume ? [volume] : cluster.map.volumes.filter((v) => !isSnapshot(v) && !cluster.mappings.has(v.id)),
@@ -112,13 +112,21 @@ const addNode = (cluster: Cluster, nodes: pb.TargetNode[]) =>
     verb: "Add node",
     text: "A client that runs `ashlar-sdt`.",
     fields: {
-      sdc: field.choice(
-        "Client",
-        field.named(cluster.map.sdcs.filter(({ id }) => !nodes.some(({ sdc }) => sdc === id))),
-      ),
+      sdc: field.pick("Client", field.named(cluster.map.sdcs.filter(({ id }) => !nodes.some(({ sdc }) => sdc === id)))),
     },
     submit: (values) => command({ target_node: { op: "NODE_ADD", ...values } }),
   });
+
+const FAULTS: Record<pb.TargetFault, string> = {
+  FAULT_NONE: "",
+  FAULT_STORAGE: "It cannot reach the servers. Repair its network.",
+  FAULT_HOSTS: "The hosts cannot reach it. Repair its network.",
+};
+
+function stateOf(node: pb.TargetNode) {
+  if (!node.up) return "down";
+  return FAULTS[node.fault] ? "cut off" : node.drained ? "drained" : "up";
+}
 
 function Node({ node }: { node: pb.TargetNode }) {
   const order = (verb: string, op: pb.TargetNodeOp, text: string) =>
@@ -126,15 +134,15 @@ function Node({ node }: { node: pb.TargetNode }) {
       confirm(`${verb} ${node.name}?`, verb, text, { target_node: { op, sdc: node.sdc } }),
     );
   const actions = [
-    node.drained
-      ? order("Resume", "NODE_RESUME", "It gets its share of the volumes again.")
-      : order("Drain", "NODE_DRAIN", "Its volumes move to the other nodes, online."),
+    (node.drained || node.fault !== "FAULT_NONE") &&
+      order("Resume", "NODE_RESUME", "It gets its share of the volumes again."),
+    !node.drained && order("Drain", "NODE_DRAIN", "Its volumes move to the other nodes, online."),
     order("Remove", "NODE_REMOVE", "It no longer serves volumes. Drain it first."),
   ];
   const sessions = node.counters.reduce((sum, each) => sum + each.sessions, 0);
   return (
     <Item
-      title={[node.name, " ", <Badge key="state" state={!node.up ? "down" : node.drained ? "drained" : "up"} />]}
+      title={[node.name, " ", <Badge key="state" state={stateOf(node)} />]}
       aside={<Actions of={node.name} list={actions} />}
     >
       <span class="muted">
@@ -143,6 +151,7 @@ function Node({ node }: { node: pb.TargetNode }) {
           plural(sessions, "session"),
         ].join(" · ")}
       </span>
+      {node.up && <Alert message={FAULTS[node.fault]} />}
     </Item>
   );
 }

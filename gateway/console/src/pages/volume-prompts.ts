@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 import { command } from "../api";
 import * as field from "../fields";
-import { bytes, exactDuration } from "../format";
+import { bytes, exactDuration, listed } from "../format";
 import { prompt } from "../forms";
-import { byId, type Cluster } from "../model";
+import { byId, groupBy, type Cluster } from "../model";
 import type * as pb from "../proto";
 import { confirm, poolOptions } from "./common-prompts";
 
@@ -51,6 +51,28 @@ export function resize(volume: pb.Volume) {
   });
 }
 
+function deletedBy(cluster: Cluster, volume: pb.Volume, mode: string) {
+  const tree = cluster.map.volumes.filter((each) => each.vtree === volume.vtree);
+  const children = groupBy(tree, (each) => each.parent);
+  const below = (parent: pb.Volume): pb.Volume[] =>
+    (children.get(parent.id) ?? []).flatMap((child) => [child, ...below(child)]);
+  if (mode === "DELETE_WHOLE_VTREE") return tree;
+  return [...(mode === "DELETE_DESCENDANTS_ONLY" ? [] : [volume]), ...(mode === "DELETE_ONLY_ME" ? [] : below(volume))];
+}
+
+const deleteMode = (cluster: Cluster, volume: pb.Volume): field.Field<pb.DeleteMode> => ({
+  ...field.choice<pb.DeleteMode>("What to delete", [
+    ["DELETE_ONLY_ME", "Only this volume"],
+    ["DELETE_INCLUDING_DESCENDANTS", "This volume, its snapshots and clones"],
+    ["DELETE_DESCENDANTS_ONLY", "Only its snapshots and clones"],
+    ["DELETE_WHOLE_VTREE", "Its sources too, with all their snapshots and clones"],
+  ]),
+  explain: (mode) => {
+    const names = deletedBy(cluster, volume, mode).map(({ name }) => name);
+    return `This deletes ${listed(names, 10) || "nothing"}.`;
+  },
+});
+
 export const remove = (cluster: Cluster, volume: pb.Volume) =>
   prompt({
     title: `Delete ${volume.name}?`,
@@ -60,12 +82,7 @@ export const remove = (cluster: Cluster, volume: pb.Volume) =>
     fields: {
       mode: field.onlyIf(
         cluster.map.volumes.some((each) => each.vtree === volume.vtree && each !== volume),
-        field.choice<pb.DeleteMode>("What to delete", [
-          ["DELETE_ONLY_ME", "Only this volume"],
-          ["DELETE_INCLUDING_DESCENDANTS", "This volume, its snapshots and clones"],
-          ["DELETE_DESCENDANTS_ONLY", "Only its snapshots and clones"],
-          ["DELETE_WHOLE_VTREE", "The whole tree, including its sources"],
-        ]),
+        deleteMode(cluster, volume),
       ),
       confirmation: field.confirmation("volume", volume.name),
     },
@@ -96,14 +113,20 @@ export const purge = (volume: pb.Volume) =>
   });
 
 export function migrate(cluster: Cluster, volume: pb.Volume) {
-  const domain = byId(cluster.map.pools, volume.pool)?.domain;
-  const pools = cluster.map.pools.filter((pool) => pool.id !== volume.pool && pool.domain === domain);
+  const source = byId(cluster.map.pools, volume.pool);
+  const pools = cluster.map.pools.filter((pool) => pool.id !== volume.pool && pool.domain === source?.domain);
   return prompt({
     title: `Migrate ${volume.name}`,
     verb: "Migrate",
     text: `The volume moves online, with its snapshots and clones, to another pool of its protection domain. The
       rebalance policy sets the pace.`,
-    fields: { pool: field.choice("To the pool", poolOptions(cluster, pools)) },
+    fields: {
+      pool: field.choice("To the pool", poolOptions(cluster, pools)),
+      allow_unencrypted: field.when(
+        (texts) => !!source?.require_encryption && !byId(pools, Number(texts.pool))?.require_encryption,
+        field.checkbox("Migrate although that pool does not require encryption"),
+      ),
+    },
     submit: (values) => command({ migrate: { volume: volume.id, action: "MIGRATE_START", ...values } }),
   });
 }

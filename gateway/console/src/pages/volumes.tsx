@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 import { bytes, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
-import { byId, isReadOnly, isSnapshot, mappingsOf, nameOf, poolStatus, type Cluster, type PageProps } from "../model";
+import { locate } from "../incidents";
+import { byId, isReadOnly, isSnapshot, lacksSpace, mappingsOf, nameOf, poolStatus } from "../model";
+import type { Cluster, PageProps } from "../model";
 import type * as pb from "../proto";
 import { badge, controls, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
@@ -17,6 +19,9 @@ const migrationOf = (cluster: Cluster, volume: pb.Volume) =>
 
 export function volumeState(cluster: Cluster, volume: pb.Volume) {
   if (cluster.blocked.has(volume.id)) return "blocked";
+  if (cluster.reasons.some(({ code, object }) => code === "BLOCKS_LOST" && locate(cluster, object)?.id === volume.id))
+    return "damaged";
+  if (lacksSpace(cluster, volume)) return "pool full";
   if (poolStatus(cluster, volume.pool)?.degraded_pgs) return "degraded";
   return migrationOf(cluster, volume) ? "migrating" : "available";
 }
@@ -67,7 +72,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
     action("Delete", "frontend", () => prompts.remove(cluster, volume), {
       blocked: unit ? "Unpublish it first" : mappings.length ? "Unmap it first" : undefined,
     }),
-    group.length > 1 && action("Delete group", "frontend", () => removeGroup(cluster, group)),
+    group.length > 1 && action("Delete group", "frontend", () => removeGroup(cluster, volume, group)),
   ];
   const access = [
     nodes.length > 0 && !mappings.length && action("Publish", "frontend", () => publish(cluster, volume)),

@@ -139,7 +139,8 @@ def survive_faults(vm, cluster, host):
     vm.sh(f"""modprobe ext4; mkfs.ext4 -q {host.device}; mount -o errors=remount-ro {host.device} /mnt
         head -c 4M /dev/urandom | tee /run/reference >/mnt/kept; sync; touch /run/probe /run/failed /run/rounds
         (until [ -e /run/stop ]; do
-            {FIO} --randseed=$(wc -l </run/rounds) >/run/fio 2>&1 || {{ echo fio | cat - /run/fio >>/run/failed; break; }}
+            {FIO} --randseed=$(wc -l </run/rounds) >/run/fio 2>&1 ||
+                {{ echo fio | cat - /run/fio >>/run/failed; break; }}
             grep -A2 '"lat_ns"' /run/fio.json | sed -n 's/.*"max" : //p' | tr -d , | xargs >>/run/rounds
          done; touch /run/fio.done) &
         (python3 {guest.HERE}/inside/probe.py /mnt/probe 2>>/run/failed || :; touch /run/probe.done) &""")

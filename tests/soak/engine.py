@@ -22,7 +22,8 @@ from lib.cluster import DevCluster
 from lib.wait import poll
 from model import Model
 
-SHAPE = ("--secure", "--sds", "4", "--pgs", "64", "--device-size", "256MiB", "--spare", "26%", "--gateway")
+SHAPE = ("--secure", "--sds", "4", "--pgs", "64", "--device-size", "256MiB", "--spare", "26%", "--gateway",
+         "--targets", "2")
 HANG_S = 120
 STEPS_PER_CHECKPOINT = 150
 CHECKPOINTS_PER_CLEANUP = 4

@@ -1,0 +1,131 @@
+# SPDX-License-Identifier: MIT
+"""Two NVMe/TCP hosts share a published volume while its target nodes fail. The fault is named "sdt"."""
+import contextlib
+import signal
+
+from engine import Violation, action, check, cleanup, setup
+from features.daemons import break_daemon
+from lib import nvme_tcp as nvme
+from model import MIB
+
+NAME = "published"
+HOSTS = ("nqn.2026-01.com.example:a", "nqn.2026-01.com.example:b")
+
+
+def show(soak):
+    return soak.query("target", "show", NAME)
+
+
+class Published:
+    """The first of `hosts` holds the reservation. The volume is allocated first, so that a full pool fails no write."""
+
+    def __init__(self, soak):
+        self.soak, self.data, secret = soak, bytearray(b"new." * MIB), nvme.new_secret()
+        soak.model.private.add(NAME)
+        soak.ashlar("volume", "create", NAME, "--size", len(self.data))
+        (soak.dir / "nvme.secret").write_text(secret)
+        soak.ashlar("target", "publish", NAME, "--protocol", "nvme-tcp", "--secret-file", soak.dir / "nvme.secret",
+                    *(word for host in HOSTS for word in ("--initiator", host)))
+        urls = show(soak)["urls"]
+        soak.wait("every node to know the publication", lambda: all(nvme.discover(url, HOSTS[0]) for url in urls))
+        self.hosts = [nvme.Multipath(urls, host, soak.hang_s, secrets=(secret,), digests=3, timeout=3)
+                      for host in HOSTS]
+        with self.checked():
+            for offset in range(0, len(self.data), MIB):
+                self.hosts[0].write(offset, bytes(self.data[offset:offset + MIB]))
+            self.hosts[0].register(self.key(0))
+            self.hosts[0].acquire(self.key(0), nvme.WRITE_EXCLUSIVE)
+
+    def key(self, index):
+        return 1 + HOSTS.index(self.hosts[index].host)
+
+    @contextlib.contextmanager
+    def checked(self):
+        try:
+            yield
+        except nvme.Failed as error:
+            raise Violation("refusal", f"a command to the published volume failed: {error}") from error
+
+    def verify(self):
+        with self.checked():
+            found = b"".join(self.hosts[1].read(offset, MIB) for offset in range(0, len(self.data), MIB))
+            report = self.hosts[1].report()
+        self.soak.expect(found == self.data, "data", "the published volume has other data than was written")
+        self.soak.expect(report == (nvme.WRITE_EXCLUSIVE, {nvme.host_id(self.hosts[0].host): (self.key(0), True)}),
+                         "state", f"the reservations are {report}")
+        with contextlib.suppress(nvme.Failed):
+            self.hosts[1].write(0, bytes(512))
+            raise Violation("data", "a fenced host could write")
+
+
+def running(soak):
+    return NAME in soak.state
+
+
+@setup
+def start(soak):
+    soak.model.private.update(soak.daemons("sdt"))
+    publish(soak)
+
+
+@action(10, when=lambda soak: not running(soak) and not soak.faults)
+def publish(soak):
+    soak.state[NAME] = Published(soak)
+
+
+@action(4, when=running)
+def write(soak):
+    volume = soak.state[NAME]
+    with volume.checked():
+        for index in range(8):
+            length = soak.rng.choice((512, 512, 4096, 65536, 384 << 10))
+            offset = soak.rng.randrange(0, len(volume.data) - length + 1, 512)
+            data = f"step {soak.steps} write {index};".encode().ljust(32, b"#") * (length // 32)
+            if length == 512:  # a repeated attempt may miscompare, so verify() judges it
+                volume.hosts[0].compare_and_write(offset, bytes(volume.data[offset:offset + length]), data)
+            else:
+                volume.hosts[0].write(offset, data)
+            volume.data[offset:offset + length] = data
+    volume.verify()
+
+
+@action(1.5, when=running)
+def preempt(soak):
+    volume = soak.state[NAME]
+    with volume.checked():
+        volume.hosts[1].register(volume.key(1))
+        with contextlib.suppress(nvme.Failed):  # as above
+            volume.hosts[1].preempt(volume.key(1), volume.key(0), nvme.WRITE_EXCLUSIVE)
+    volume.hosts.reverse()
+    volume.verify()
+
+
+@action(1, when=lambda soak: running(soak) and "sdt" not in soak.faults)
+def move(soak):
+    owner = show(soak)["owner"]
+    soak.ashlar("target", "move", NAME, next(name for name in soak.daemons("sdt") if name != owner))
+
+
+@action(1.5, when=lambda soak: running(soak) and "sdt" not in soak.faults, fault=True)
+def break_owner(soak):
+    def returned():
+        soak.wait("every target node to be up", lambda: all(
+            node["state"] == "up" for node in soak.query("target", "list-nodes")["nodes"]))
+    break_daemon(soak, "sdt", show(soak)["owner"], soak.rng.choice((signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM)),
+                 returned)
+
+
+@check
+def verify(soak):
+    if running(soak):
+        soak.state[NAME].verify()
+
+
+@cleanup
+def delete(soak):
+    if volume := soak.state.pop(NAME, None):
+        for host in volume.hosts:
+            host.close()
+        soak.ashlar("target", "unpublish", NAME)
+        soak.ashlar("volume", "delete", NAME, "--purge")
+        soak.model.private.remove(NAME)

@@ -7,7 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/base/uuid.h"
-#include "sds/core/device/dev_cache.h"
+#include "sds/core/device/device.h"
 
 #define RETRY_NS (10 * SEC)
 #define RETRY_SOON_NS (300 * MS)
@@ -98,7 +98,7 @@ static const char *error_text(int error)
 
 static void give_up(struct sds_dev *dev, const char *why, uint64_t now)
 {
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 
 	if (strncmp(c->error, why, sizeof(c->error) - 1) != 0)
 		sds_trace(dev->s, ASH_LOG_WARN, "event=cache_failed device=%llu why=\"%s\"",
@@ -112,12 +112,12 @@ static void give_up(struct sds_dev *dev, const char *why, uint64_t now)
 
 static void end_wait(struct sds_dev *dev, const char *error)
 {
-	void (*ready)(struct sds_dev * dev, const char *error) = dev_cache(dev)->ready;
+	void (*ready)(struct sds_dev * dev, const char *error) = dev->cache.ready;
 	char why[sizeof(dev->why)];
 
-	dev_cache(dev)->ready = NULL;
-	dev_cache(dev)->request = NULL;
-	dev_cache(dev)->lost = error != NULL;
+	dev->cache.ready = NULL;
+	dev->cache.request = NULL;
+	dev->cache.lost = error != NULL;
 	snprintf(why, sizeof(why), "its write-back cache is unusable: %.120s", error ? error : "");
 	ready(dev, error ? why : NULL);
 }
@@ -126,14 +126,14 @@ static void recovered(void *arg, int result)
 {
 	struct sds_dev *dev = arg;
 
-	if (dev_cache(dev)->ready)
+	if (dev->cache.ready)
 		end_wait(dev, result ? error_text(result) : NULL);
 }
 
 static void not_opened(struct sds_dev *dev, int result, const char *why)
 {
 	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 	uint64_t now = sds_now(dev->s), patience_ns = result == -EBUSY ? BUSY_NS : 0;
 
 	if (c->ready && d && d->state != PB__DEVICE_STATE__DEVICE_FAILED)
@@ -148,7 +148,7 @@ static void not_opened(struct sds_dev *dev, int result, const char *why)
 
 static void attach(struct sds_dev *dev, const struct sds_share *share)
 {
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 	int err;
 
 	c->attached = true;
@@ -179,12 +179,11 @@ static void share_opened(void *arg, int result, const struct sds_share *share)
 	struct share_request *request = arg;
 	struct sds_dev *dev = request->dev;
 
-	if (dev && (dev_cache(dev)->request != request ||
-		    (dev->state != DEV_OPEN && !dev_cache(dev)->ready)))
+	if (dev && (dev->cache.request != request || (dev->state != DEV_OPEN && !dev->cache.ready)))
 		dev = NULL;
 	if (dev) {
-		dev_cache(dev)->request = NULL;
-		dev_cache(dev)->link = request->name;
+		dev->cache.request = NULL;
+		dev->cache.link = request->name;
 	}
 	ash_list_remove(&request->link);
 	free(request);
@@ -201,7 +200,7 @@ static void open_share(struct sds_dev *dev, uint64_t now)
 {
 	struct share_request *request = ash_xcalloc(1, sizeof(*request));
 	const struct ash_map_cache *order = order_of(dev);
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 	struct sds *s = dev->s;
 	struct sds_share_order ask = {.path = order->path, .shares = order->shares};
 
@@ -225,7 +224,7 @@ static void open_share(struct sds_dev *dev, uint64_t now)
 
 static void pursue_share(struct sds_dev *dev, uint64_t now)
 {
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 
 	if (!c->request && now >= c->retry_ns)
 		open_share(dev, now);
@@ -241,7 +240,7 @@ static void pursue_share(struct sds_dev *dev, uint64_t now)
 
 void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, const char *error))
 {
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 	struct sds *s = dev->s;
 	Pb__Media media = media_override(s, dev->id);
 
@@ -261,7 +260,7 @@ void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, cons
 
 struct ash_disk *dev_top_disk(const struct sds_dev *dev)
 {
-	return dev_cache(dev)->ram ? sds_dcache_disk(dev_cache(dev)->ram) : dev->disk;
+	return dev->cache.ram ? sds_dcache_disk(dev->cache.ram) : dev->disk;
 }
 
 static bool was_removed(const struct sds_dev *dev)
@@ -272,40 +271,37 @@ static bool was_removed(const struct sds_dev *dev)
 
 void dev_cache_set_store(struct sds_dev *dev, struct sds_store *store)
 {
-	if (!dev_cache(dev)->ram)
+	if (!dev->cache.ram)
 		return;
 	if (!store && was_removed(dev))
-		sds_dcache_disown(dev_cache(dev)->ssd);
-	sds_dcache_set_store(dev_cache(dev)->ram, store);
-	sds_dcache_set_store(dev_cache(dev)->ssd, store);
+		sds_dcache_disown(dev->cache.ssd);
+	sds_dcache_set_store(dev->cache.ram, store);
+	sds_dcache_set_store(dev->cache.ssd, store);
 }
 
 bool dev_cache_blame(struct sds_dev *dev)
 {
 	struct sds_dcache_stats stats = {0};
 
-	if (dev_cache(dev)->ssd)
-		sds_dcache_stats(dev_cache(dev)->ssd, &stats);
+	if (dev->cache.ssd)
+		sds_dcache_stats(dev->cache.ssd, &stats);
 	if (!stats.bound || !stats.error || stats.disk_failed)
 		return false;
-	dev_cache(dev)->lost = true;
+	dev->cache.lost = true;
 	snprintf(dev->why, sizeof(dev->why), "its write-back cache failed: %s",
 		 error_text(stats.error));
 	return true;
 }
 
-struct sds_dev *dev_cache_alloc(void)
+void dev_cache_init(struct sds_dev_cache *c)
 {
-	struct sds_dev_cache *c = ash_xcalloc(1, sizeof(*c));
-
 	ash_list_init(&c->requests);
 	ash_list_init(&c->retired);
-	return &c->dev;
 }
 
 void dev_cache_release(struct sds_dev *dev)
 {
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 	struct ash_list *l;
 
 	while ((l = ash_list_pop(&c->requests))) {
@@ -318,7 +314,7 @@ void dev_cache_release(struct sds_dev *dev)
 
 void dev_cache_forget(struct sds_dev *dev)
 {
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 
 	sds_dcache_forget(c->ram);
 	sds_dcache_forget(c->ssd);
@@ -332,7 +328,7 @@ void dev_cache_forget(struct sds_dev *dev)
 static void steer_ssd(struct sds_dev *dev, uint64_t now)
 {
 	const struct ash_map_cache *order = order_of(dev);
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 	struct sds_dcache_stats stats;
 
 	if (c->order != order->order) {
@@ -394,7 +390,7 @@ static uint64_t ram_share(const struct sds_dev *dev)
 
 static void steer_ram(struct sds_dev *dev)
 {
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 	uint64_t version = ash_map_version(dev->s->map), bytes;
 	int err;
 
@@ -422,7 +418,7 @@ static void steer_ram(struct sds_dev *dev)
 
 void dev_cache_tick(struct sds_dev *dev, uint64_t now)
 {
-	if (dev_cache(dev)->ready && !dev_cache(dev)->attached) {
+	if (dev->cache.ready && !dev->cache.attached) {
 		pursue_share(dev, now);
 	} else if (dev->state == DEV_OPEN) {
 		steer_ssd(dev, now);
@@ -435,7 +431,7 @@ void dev_cache_tick(struct sds_dev *dev, uint64_t now)
 static Pb__CacheState state_of(const struct sds_dev *dev, const struct sds_dcache_stats *stats)
 {
 	const struct ash_map_cache *order = order_of(dev);
-	const struct sds_dev_cache *c = dev_cache(dev);
+	const struct sds_dev_cache *c = &dev->cache;
 	bool ordered = is_ordered(order, &c->link);
 
 	if (stats->bound && !(ordered && order->mode == PB__CACHE_MODE__CACHE_WRITE_BACK))
@@ -471,9 +467,9 @@ static Pb__CacheStats *put_stats(const struct sds_dcache_stats *from, Pb__CacheS
 	return from->mode ? to : NULL;
 }
 
-void dev_cache_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
+void dev_cache_report(struct sds_dev *dev, Pb__DeviceStats *stats)
 {
-	struct sds_dev_cache *c = dev_cache(dev);
+	struct sds_dev_cache *c = &dev->cache;
 	Pb__MediaReport *r = &c->media_report;
 	struct sds_dcache_stats ssd, ram;
 

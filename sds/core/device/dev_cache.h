@@ -3,12 +3,12 @@
 #ifndef ASHLAR_SDS_CORE_DEVICE_DEV_CACHE_H
 #define ASHLAR_SDS_CORE_DEVICE_DEV_CACHE_H
 
+#include "sds/core/base/context.h"
 #include "sds/core/cache/cache.h"
-#include "sds/core/device/device.h"
 
-/* Every device is allocated as one of these. */
+struct sds_dev;
+
 struct sds_dev_cache {
-	struct sds_dev dev;		   /* first, so that freeing it frees all */
 	struct ash_list requests, retired; /* openings in flight; SSDs with I/O in flight */
 	struct sds_dcache *ram, *ssd; /* the store is on @ram, that on @ssd, that on the disk */
 	bool rotational, encrypted;   /* of the disk, as detected */
@@ -33,12 +33,7 @@ struct sds_dev_cache {
 	Pb__CacheStats ssd_report, ram_report;
 };
 
-static inline struct sds_dev_cache *dev_cache(const struct sds_dev *dev)
-{
-	return (struct sds_dev_cache *)dev;
-}
-
-struct sds_dev *dev_cache_alloc(void);
+void dev_cache_init(struct sds_dev_cache *c);
 /* Before @dev is freed: what is still in flight ends by itself. */
 void dev_cache_release(struct sds_dev *dev);
 
@@ -57,7 +52,7 @@ void dev_cache_set_store(struct sds_dev *dev, struct sds_store *store);
 bool dev_cache_blame(struct sds_dev *dev);
 void dev_cache_tick(struct sds_dev *dev, uint64_t now);
 /* Also takes cache hits out of the latency in @stats, which compares disks with each other. */
-void dev_cache_report(const struct sds_dev *dev, Pb__DeviceStats *stats);
+void dev_cache_report(struct sds_dev *dev, Pb__DeviceStats *stats);
 /* Instead of dev_cache_release(): frees without I/O, as sds_store_forget() does. */
 void dev_cache_forget(struct sds_dev *dev);
 

@@ -28,7 +28,7 @@ static void order_failed(struct sds_dev *dev, int err, const char *why)
 	if (dev->disk) {
 		dev_top_disk(dev)->ops->close(dev_top_disk(dev), nothing, NULL);
 		dev->disk = NULL;
-		dev_cache(dev)->ram = dev_cache(dev)->ssd = NULL;
+		dev->cache.ram = dev->cache.ssd = NULL;
 	}
 }
 

@@ -177,7 +177,7 @@ static void report_failed(struct sds_dev *dev)
 	failed.device = dev->id;
 	failed.incarnation = dev->adding ? 0 : dev->label.incarnation;
 	failed.reason = dev->why;
-	failed.cache_lost = dev_cache(dev)->lost;
+	failed.cache_lost = dev->cache.lost;
 	req.r_case = PB__REQUEST__R_DEVICE_FAILED;
 	req.device_failed = &failed;
 	call(dev, &req);

@@ -10,6 +10,7 @@
 #include "sds/core/base/pace.h"
 #include "sds/core/base/scrub_plan.h"
 #include "sds/core/device/damage.h"
+#include "sds/core/device/dev_cache.h"
 #include "sds/core/store/store.h"
 
 enum dev_state {
@@ -96,6 +97,7 @@ struct sds_dev {
 	uint64_t stray_cursor, stray_ns;
 	struct sds_pace pace;	/* moving data from and to it */
 	uint64_t resync_blocks; /* sent from it to other copies */
+	struct sds_dev_cache cache;
 	struct sds_damage damage;
 	struct sds_scrub_state scrub;
 	struct sds_merge_state merge;

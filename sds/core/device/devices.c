@@ -11,13 +11,14 @@
 
 struct sds_dev *dev_new(struct sds *s, const char *path)
 {
-	struct sds_dev *dev = dev_cache_alloc();
+	struct sds_dev *dev = ash_xcalloc(1, sizeof(*dev));
 
 	dev->s = s;
 	dev->found_ns = sds_now(s);
 	snprintf(dev->path, sizeof(dev->path), "%s", path);
 	ash_list_init(&dev->space_wait);
 	ash_list_init(&dev->stamping);
+	dev_cache_init(&dev->cache);
 	ash_list_push_back(&s->devs, &dev->link);
 	s->devs_due = true;
 	return dev;
@@ -46,7 +47,7 @@ void dev_let_disk_go(struct sds_dev *dev)
 	struct ash_disk *disk = dev_top_disk(dev);
 
 	dev->state = DEV_CLOSING;
-	dev_cache(dev)->ready = NULL;
+	dev->cache.ready = NULL;
 	dev_cache_set_store(dev, NULL);
 	disk->ops->close(disk, disk_closed, dev);
 }
@@ -104,7 +105,7 @@ void dev_stop_all(struct sds *s)
 			dev_close(dev, "the SDS is stopping");
 		else if (dev->state == DEV_FOUND)
 			dev_judge(dev);
-		else if (dev_cache(dev)->ready)
+		else if (dev->cache.ready)
 			dev_let_disk_go(dev);
 		else if (dev->state == DEV_FAILED && !dev->store)
 			dev_forget(dev);

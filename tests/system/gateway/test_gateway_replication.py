@@ -49,8 +49,8 @@ class Site(Api):
                            remoteProtectionDomainId=far.id_of("ProtectionDomain", "pd1"))
 
     def add_pair(self, source, destination, **body):
-        return self.create("ReplicationPair", replicationConsistencyGroupId=self.id_of(KIND, "g"), copyType="OnlineCopy",
-                           sourceVolumeId=source, destinationVolumeId=destination, **body)
+        return self.create("ReplicationPair", replicationConsistencyGroupId=self.id_of(KIND, "g"),
+                           copyType="OnlineCopy", sourceVolumeId=source, destinationVolumeId=destination, **body)
 
 
 @pytest.fixture(name="sites")
@@ -86,7 +86,7 @@ def test_groups_and_pairs(sites, tmp_path):
         near.add_pair(source, target)
     mirrored = far.show("ReplicationPair", near.show("ReplicationPair", ident)["remoteId"])
     assert (mirrored["name"], mirrored["localVolumeId"], mirrored["remoteVolumeId"]) == ("first", target, source)
-    wait_until("the initial copy", 30, lambda: near.statistics("ReplicationPair", ident)["initialCopyProgress"] == 1, 0.1)
+    wait_until("the initial copy", 30, lambda: near.statistics("ReplicationPair", ident)["initialCopyProgress"] == 1)
     far.assert_replica(1)
     assert near.show("Volume", source)["volumeReplicationState"] == "Replicated"
     assert near.query(KIND, "querySelectedStatistics", allIds="", properties=["rplPairIds", "rplCgRpoCompliance"]) == {
@@ -106,7 +106,7 @@ def test_groups_and_pairs(sites, tmp_path):
 
     scli = Scli(near.cluster, tmp_path)
     near.volume("w")
-    scli(f"--add_replication_pair {GROUP} --source_volume_name w --destination_volume_name copy --copy_type online_copy")
+    scli(f"--add_replication_pair {GROUP} --source_volume_name w --destination_volume_name copy")
     scli(f"--modify_replication_consistency_group_rpo {GROUP} --rpo 1800")
     near.sync()
     scli("--query_all_replication_pairs", f"Remote volume ID: {far.id_of('Volume', 'copy')} Initial copy: Done")

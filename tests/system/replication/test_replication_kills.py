@@ -10,8 +10,9 @@ import time
 
 import pytest
 
-from lib.replication import Chain, group, pair, peak_memory_mib, route, sync, wait_group
+from lib.replication import Chain, active_daemon, group, pair, peak_memory_mib, reasons, route, sync, wait_group
 from lib.snapshots import connect, contents
+from lib.wait import wait_until
 
 KILLS, RPO_S, POINTS = (int(os.environ.get(f"ASHLAR_REPLICATION_{name}", default))
                         for name, default in (("KILLS", 50), ("RPO", 20), ("POINTS", 30)))
@@ -20,35 +21,57 @@ OPTIONS = ("--sds", "3", "--pgs", "64", "--sdr", "2", "--device-size", "8GiB")
 
 
 class Writer(threading.Thread):
+    """Makes at most 1,000 writes per second, which the slow link can carry."""
+
     def __init__(self, c):
         super().__init__(daemon=True)
         self.disks = [connect(c.nbd(name).uri) for name in VOLUMES]
-        self.chain, self.count, self.stopping = Chain(len(VOLUMES)), 0, False
+        self.chain, self.count, self.stopping = Chain(len(VOLUMES)), 0, threading.Event()
 
     def run(self):
-        while not self.stopping:
+        while not self.stopping.wait(0.001):
             volume, offset = self.chain.place(self.count + 1)
             self.disks[volume].pwrite(self.chain.block(self.count + 1), offset)
             self.count += 1
-            time.sleep(0.001)
+
+    def advance(self, writes):
+        goal = self.count + writes
+        wait_until("the source's writes to continue", 30, lambda: self.count >= goal)
 
 
-def strike(rng, sites, links):
-    """Kills something, and brings it back a moment later."""
-    c, kind = rng.choice(sites), rng.choice(("sdr", "sdr", "sds", "mdm", "link"))
-    if kind == "link":
-        for link in links:
-            link.cut()
-        time.sleep(rng.uniform(0.1, 4))
-        for link in links:
-            link.restore()
-        return
-    active = [d["name"] for d in c.ashlar("replication", "daemons")["daemons"] if d["state"] == "active"]
-    name = {"sdr": (active or ["sdr1"])[0], "sds": f"sds{rng.randint(1, 3)}", "mdm": c.leader() or "mdm1"}[kind]
+def cut_links(rng, main, links, writer):
+    for link in links:
+        link.cut()
+    if rng.random() < 0.5:
+        wait_until("the loss to be noticed", 20, lambda: "PEER_UNREACHABLE" in reasons(main), 0.1)
+    writer.advance(rng.randint(1, 300))
+    for link in links:
+        link.restore()
+
+
+def kill_daemon(rng, c, kind, writer):
+    """Restarts it at once, or when the cluster has replaced it."""
+    holder = {"sdr": lambda: active_daemon(c), "mdm": c.leader}.get(kind)
+    name = wait_until(f"an active {kind}", 30, holder, 0.1) if holder else f"sds{rng.randint(1, 3)}"
     c.control("kill", name)
-    time.sleep(rng.choice((0.1, 1, 2, 6)))
+    if rng.random() < 0.5:
+        if holder:
+            wait_until(f"a successor of {name}", 30, lambda: holder() not in (None, name), 0.1)
+        else:
+            c.wait_down(name)
+        writer.advance(rng.randint(1, 300))
     c.control("start", name)
     c.wait_in_sync()
+
+
+def await_moment(rng, main, links, writer):
+    """Two of three kills come during a transfer."""
+    if rng.random() < 1 / 3:
+        writer.advance(rng.randint(1, 600))
+        return
+    goal = sum(link.bytes for link in links) + rng.randint(10_000, 40_000)
+    main.ashlar("replication", "sync", "g")
+    wait_until("traffic on the link", 60, lambda: sum(link.bytes for link in links) >= goal)
 
 
 @pytest.mark.full
@@ -76,8 +99,12 @@ def test_every_point_is_a_consistent_prefix(make_cluster):
                 checked[point["number"]] = writer.chain.prefix([contents(dr, name) for name in point["snapshots"]])
 
     for _ in range(KILLS):
-        time.sleep(rng.uniform(0, RPO_S / 4))
-        strike(rng, sites, links)
+        await_moment(rng, main, links, writer)
+        kind = rng.choice(("sdr", "sdr", "sds", "mdm", "link"))
+        if kind == "link":
+            cut_links(rng, main, links, writer)
+        else:
+            kill_daemon(rng, rng.choice(sites), kind, writer)
         check_new_points()
     during = len(checked)
     began = time.monotonic()
@@ -88,7 +115,7 @@ def test_every_point_is_a_consistent_prefix(make_cluster):
         sync(main)
         check_new_points()
     assert writer.is_alive()
-    writer.stopping = True
+    writer.stopping.set()
     writer.join()
     sync(main)
     assert writer.chain.prefix([contents(dr, name) for name in VOLUMES]) == writer.count

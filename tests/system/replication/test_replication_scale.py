@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from lib.replication import BLOCK, SMALL, group, pair, peak_memory_mib, route, sync, write
-from lib.snapshots import MIB, attached
+from lib.replication import BLOCK, SMALL, group, pair, peak_memory_mib, route, sync, wait_copied, write
+from lib.snapshots import MIB, attached, wait_space
 
 pytestmark = pytest.mark.full
 
@@ -30,8 +30,7 @@ def timed(action):
 
 def initial_copy(c):
     c.ashlar("replication", "create", "g", "--peer", "dr", "--rpo", "1h", "--volume", "v")
-    while not group(c)["point"]:
-        time.sleep(0.1)
+    wait_copied(c)
 
 
 def test_sparse_16_tib_volume(sites):
@@ -43,6 +42,8 @@ def test_sparse_16_tib_volume(sites):
     piped_s = timed(lambda: subprocess.run(
         f"set -o pipefail; ashlar snapshot export v | ASHLAR_MDM={dr.env['ASHLAR_MDM']} ashlar snapshot import piped",
         shell=True, executable="bash", env=main.env, check=True, timeout=300))
+    dr.ashlar("volume", "delete", "piped", "--mode", "whole-vtree")
+    wait_space(dr, "pool", "pool1", used=0)
     copy_s = timed(lambda: initial_copy(main))
     changes = {chunks[chunk] * MIB + block * BLOCK: os.urandom(BLOCK)
                for chunk, block in (divmod(n, 256) for n in rng.sample(range(1024 * 256), 2560))}

@@ -28,6 +28,8 @@ static inline bool mdm_table_spans(const Pb__Pool *table, uint64_t pool)
 /* Whether replicas of a Volume or a Layer may be on devices of @pool_id. */
 #define MDM_STORED_IN(st, obj, pool_id) mdm_table_spans(mdm_pool(st, MDM_PLACED_BY(obj)), pool_id)
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): the arguments are names that the loops declare */
+
 /* Visits the rows of a pool and of every migration from or to it. */
 #define MDM_EACH_TABLE(st, pool_id, it)                                                            \
 	for (size_t it##_i = 0; it##_i < (st)->rows_count; it##_i++)                               \
@@ -39,6 +41,8 @@ static inline bool mdm_table_spans(const Pb__Pool *table, uint64_t pool)
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, source)                                        \
 		for (size_t it##_i = 0; it##_i < source->n_migrations; it##_i++)                   \
 			for (Pb__Migration *it = source->migrations[it##_i]; it; it = NULL)
+
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 /* NULL if the vtree is not migrating out of @source. */
 Pb__Migration *mdm_migration(const Pb__Pool *source, uint64_t vtree);

@@ -7,7 +7,6 @@ import pytest
 
 from lib.load import Load
 from lib.migration import add_pool, grow, migrate, migrations, speed_up, start_slowly, wait_moved
-from lib.wait import wait_until
 
 SMALL = ("--sds", "3", "--pgs", "16", "--device-size", "512MiB")
 

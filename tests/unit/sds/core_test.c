@@ -214,7 +214,10 @@ static void test_leases_are_asked_for_in_time(void **state)
 		pb.system = &system;
 		assert_int_equal(ash_map_apply(s->map, &pb, NULL), 0);
 		p.ctl.state = LINK_BACKOFF;
+		s->cfg.idle_probes = 4;
 		ash_list_init(&p.ctl.waiting);
+		ash_list_init(&p.data.waiting);
+		ash_list_init(&p.data.inflight);
 		lease_init_peer(&p);
 		assert_int_equal(asked_after(s, &p), busy[i]);
 		s->resting = true;

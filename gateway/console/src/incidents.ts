@@ -23,6 +23,7 @@ export interface Incident {
 /** Titles and next steps by reason code. Other reasons have their advice in the message. */
 const ADVICE: Record<string, [title: string, next: string]> = {
   POOL_FULL: ["A pool is full", "Writes that allocate fail. Add disks, or delete volumes and snapshots."],
+  POOL_HIGH: ["A pool is filling up", "Plan to add disks."],
   POOL_NEAR_FULL: ["A pool is nearly full", "Add disks, or delete volumes and snapshots."],
   POOL_SPARE_LOW: ["Spare capacity is low", "Open the pool and raise its spare under Settings, or add disks."],
   POOL_TOO_FEW_PGS: ["A pool has too few PGs", "Open the pool and raise the count under PGs."],

@@ -84,7 +84,7 @@ static void watch_pool(struct mdm_service *svc, const Pb__Pool *pool)
 	int level;
 
 	room_watch(svc, pool);
-	used = ctl_pool_used(svc, pool->id, &known);
+	used = room_taken(svc, pool, &known);
 	groups_capacity(svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
 	if (!known || !cap.writable)
 		return;

@@ -208,6 +208,8 @@ static uint64_t percent_of(uint64_t part, uint64_t whole)
 static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct mdm_capacity *cap,
 			  Pb__PoolStatus *s)
 {
+	struct ash_thresholds limits = ash_thresholds_of(r->svc->st->system, pool);
+	unsigned long long taken_pct = ash_taken_pct(s->capacity);
 	uint32_t closed = room_closed_groups(r->svc, pool);
 	unsigned replicas = ash_pool_replicas(pool);
 	unsigned long long per_device = cap->devices ? replicas * s->pgs / cap->devices : 0;
@@ -239,12 +241,12 @@ static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct m
 				    "%u of %u PGs are full: a device has only spare and reserved "
 				    "capacity left; %s",
 				    closed, s->pgs, room_advice(r->svc->st, pool->id));
-	if (s->capacity->usable && percent_of(s->capacity->used, s->capacity->usable) >=
-					   ash_thresholds_of(r->svc->st->system, pool).critical_pct)
-		mdm_reason_add_pool(
-			r->q, MDM_WARNING, "POOL_NEAR_FULL", s,
-			"%llu %% of the usable capacity is in use",
-			(unsigned long long)percent_of(s->capacity->used, s->capacity->usable));
+	if (taken_pct >= limits.critical_pct)
+		mdm_reason_add_pool(r->q, MDM_WARNING, "POOL_NEAR_FULL", s,
+				    "%llu %% of the usable capacity is in use", taken_pct);
+	else if (taken_pct >= limits.high_pct)
+		mdm_reason_add_pool(r->q, MDM_WARNING, "POOL_HIGH", s,
+				    "%llu %% of the usable capacity is in use", taken_pct);
 }
 
 static void add_capacity(Pb__CapacityUse *sum, const Pb__CapacityUse *c)

@@ -203,6 +203,20 @@ def test_the_first_client_from_its_address_claims_an_sdc(cluster, api):
 
 
 @pytest.mark.full
+def test_thick_reservations_raise_the_alerts(request, tmp_path):
+    cluster = DevCluster(tmp_path / "cluster", *SMALL)
+    request.addfinalizer(cluster.down)
+
+    def reasons():
+        return {reason["code"] for reason in cluster.status()["reason_details"]} & {"POOL_HIGH", "POOL_NEAR_FULL"}
+    mib = cluster.ashlar("pool", "show", "pool1")["usable_bytes"] >> 20
+    for name, percent, expected in (("a", 70, set()), ("b", 13, {"POOL_HIGH"}), ("c", 9, {"POOL_NEAR_FULL"})):
+        cluster.ashlar("volume", "create", name, "--pool", "pool1", "--thick", "--size", f"{mib * percent // 100}MiB")
+        wait_until("the alert", 10, lambda expected=expected: reasons() == expected)
+    wait_until("the event", 30, lambda: "POOL_CRITICAL" in str(cluster.ashlar("event", "list")))
+
+
+@pytest.mark.full
 def test_thresholds_raise_the_alerts(cluster, api):
     pool, volume = api.id_of("StoragePool", "pool1"), api.volume("filler")
     api.act("StoragePool", pool, "setCapacityAlertThresholds", capacityAlertHighThresholdPercent=1,

@@ -125,7 +125,8 @@ def site(request, tmp_path):
         suite, directory = "trixie", ROOT / "build/debian13/packages"
         if "ASHLAR_TEST_PACKAGES" not in os.environ or not directory.exists():
             sh(f"{ROOT}/tests/compat/debian13 packages")
-    debs = [deb for role in ("common", "mdm", "sds", "sdt", "gateway") for deb in directory.glob(f"ashlar-{role}_*.deb")]
+    debs = [deb for role in ("common", "mdm", "sds", "sdt", "gateway")
+            for deb in directory.glob(f"ashlar-{role}_*.deb")]
     with contextlib.closing(containers.Network(tmp_path, containers.image(suite, debs))) as network:
         yield Site(network, debs)
 

@@ -333,10 +333,11 @@ static uint64_t add_staging(struct mdm_state *st, const Pb__ReplicationGroup *g,
 			    const Pb__CmdSdr *c, Pb__TransferVolume *v)
 {
 	const Pb__Volume *member = member_volume(st, g, v->key);
+	const Pb__ReplicationMember *entry = ASH_PB_FIND(g, members, key, v->key);
 	Pb__CmdVolumeAdd add;
 	struct mdm_result res;
 
-	if (member && ASH_PB_FIND(g, members, key, v->key)->blank)
+	if (member && entry && entry->blank)
 		freeze_blank(st, mdm_volume(st, member->id));
 	/* The staging volume must be in the member's vtree, even without a common base. */
 	v->wipe = member && !v->incremental;

@@ -7,8 +7,8 @@ import subprocess
 import pytest
 
 from lib.clock import YEAR, restart_with_clock
-from lib.replication import (SMALL, active_daemon, events, group, pair, reasons, route, sync, wait_connected, wait_copied,
-                             wait_group, write)
+from lib.replication import (SMALL, active_daemon, events, group, pair, reasons, route, sync, wait_connected,
+                             wait_copied, wait_group, write)
 from lib.snapshots import KIB, MIB, assert_contents, contents, refused, wait_space
 from lib.wait import wait_until
 

@@ -37,7 +37,8 @@ ALLOWED = {
     "access.syslog_add access.syslog_remove": SECURITY,
     "/volume_add /volume_set /volume_delete /undelete /snapshot /snapshot_set /snapshot_policy /revert /sdc_add "
     "/annotate.sdc /map "
-    "/map_set /map_move /migrate /volume_label /unmap /re*.volume /re*.sdc /remove.mapping /rename.snapshot_policy": FRONTEND,
+    "/map_set /map_move /migrate /volume_label /unmap /re*.volume /re*.sdc /remove.mapping "
+    "/rename.snapshot_policy": FRONTEND,
     "/system_create /domain_add /fault_set_add /sds_add /sds_address /sds_reinstall /sds_fault_set /device_add "
     "/device_media /cache_add /cache_set /cache_remove "
     "/device_move /device_failed /device_readmit /accept_rollback /pool_add /pool_set /scrub /leave.* /maintain.* "

@@ -347,7 +347,7 @@ static void write_randomly(struct history *h, struct site *s)
 
 	if (site_write(s, volume, block, ++h->written))
 		return;
-	/* Whoever may write has every earlier write. */
+	/* A writable site has every earlier write. */
 	assert_true(h->promoted || !memcmp(&before, &h->truth, sizeof(before)));
 	h->truth = site_read(s, named(s, "v"));
 }

@@ -14,7 +14,18 @@ static bool is_unused(const struct mdm_state *st, const Pb__Volume *vol)
 {
 	return vol && vol->never_mapped && !vol->layer && !vol->owner &&
 	       !vol->secure_until_unix_s && !mdm_volume_mapping(st, vol->id, false) &&
-	       !mdm_publication_using(st, vol->id) && !mdm_group_of_member(st, vol->id);
+	       !mdm_publication_using(st, vol->id);
+}
+
+/* One announcement can both withdraw a pair and make a new one with the same target volume. */
+static bool stays_a_member(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+			   const Pb__ReplicationGroup *s, uint64_t volume)
+{
+	const Pb__ReplicationMember *m = g ? ASH_PB_FIND(g, members, volume, volume) : NULL;
+
+	if (m && m->blank)
+		return ASH_PB_FIND(s, members, key, m->key) != NULL;
+	return mdm_group_of_member(st, volume) != NULL;
 }
 
 /* In an announcement, Member.volume is the source's id, and remote_volume this cluster's. */
@@ -38,7 +49,8 @@ static struct ash_error check_member(const struct mdm_state *st, const Pb__Repli
 				      "a peer needs permission to choose target volumes; on that "
 				      "cluster, run `ashlar peer set %s --remote-control on`",
 				      peer->name);
-	if (!is_unused(st, mdm_volume(st, m->remote_volume)))
+	if (!is_unused(st, mdm_volume(st, m->remote_volume)) ||
+	    stays_a_member(st, g, s, m->remote_volume))
 		return ash_error_make(ASH_E_IN_USE,
 				      "volume %016llx does not exist or has been used; a target "
 				      "must be a new volume that was never mapped or snapshotted",

@@ -184,6 +184,22 @@ static void a_peer_gets_only_unused_volumes_and_only_with_permission(void **stat
 	assert_int_equal(value(b, "used"), 6);
 }
 
+static void a_withdrawn_pair_can_be_made_again_at_once(void **state)
+{
+	uint64_t source = site_add_volume(a, "w"), target = site_add_volume(b, "w");
+
+	site_grant_control(b);
+	put(a, "w", 7);
+	assert_int_equal(change_member(a, OP(ADD_VOLUMES), source, target), 0);
+	site_poll(a);
+	assert_true(site_step(a));
+	assert_int_equal(site_group(b)->n_members, 2);
+	assert_int_equal(change_member(a, OP(REMOVE_VOLUMES), source, 0), 0);
+	assert_true(is_adopted(source, target));
+	assert_replicates(a);
+	assert_int_equal(site_read(b, target).block[0], 7);
+}
+
 static void promotion_releases_a_volume_that_has_no_copy(void **state)
 {
 	site_grant_control(b);
@@ -510,6 +526,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(an_emptied_group_releases_everything_and_follows_its_source),
 		TEST(a_peer_gets_only_unused_volumes_and_only_with_permission),
+		TEST(a_withdrawn_pair_can_be_made_again_at_once),
 		TEST(promotion_releases_a_volume_that_has_no_copy),
 		TEST(promotion_to_an_older_point_keeps_the_others),
 		TEST(a_lower_keep_frees_points_without_a_new_one),

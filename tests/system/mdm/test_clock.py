@@ -44,6 +44,11 @@ def events(c):
     return [e["code"] for e in c.ashlar("event", "list", "--limit", "1000")["events"] if "CLOCK" in e["code"]]
 
 
+def offset_metric(api):
+    """The gateway's sample can be a second old."""
+    return float(api.raw("GET", "/metrics").text.split("\nashlar_system_clock_offset_seconds ")[1].split()[0])
+
+
 def wait_offset(c, seconds):
     def reached():
         return c.leader() and abs(c.ashlar("clock", "show")["offset_s"] - seconds) < 200
@@ -59,8 +64,7 @@ def test_leader_with_a_wrong_clock(make_cluster):
     wait_until("the event", 20, lambda: events(c) == ["CLOCK_SKEW"])
     assert '"mdm2" is 3650 days ahead of cluster time' in c.run("status").stdout
     api = Api(c)
-    metrics = api.raw("GET", "/metrics").text
-    assert float(metrics.split("\nashlar_system_clock_offset_seconds ")[1].split()[0]) == pytest.approx(10 * YEAR)
+    wait_until("the metric", 20, lambda: offset_metric(api) == pytest.approx(10 * YEAR), pause=0.2)
     assert "ahead of this host's" in c.run("clock", "accept").stderr
     protect(c, "fast", "1d")
     clock.set(-10 * YEAR)

@@ -290,6 +290,11 @@ struct sds_store *sds_device_store(const struct sds *s, uint64_t device)
 	return dev ? dev->store : NULL;
 }
 
+const struct ash_map *sds_map(const struct sds *s)
+{
+	return s->map;
+}
+
 static bool serves(const struct sds_pg *pg)
 {
 	return pg->role == ROLE_PRIMARY && pg->ready && !pg->blocked &&

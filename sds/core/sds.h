@@ -59,6 +59,7 @@ bool sds_scrubbed(const struct sds *sds, uint64_t device, uint64_t run,
  * SDS would serve reads or writes of a PG right now. */
 struct sds_store *sds_device_store(const struct sds *sds, uint64_t device);
 bool sds_serves(const struct sds *sds, uint64_t pool, uint32_t pg, bool *ret_reads);
+const struct ash_map *sds_map(const struct sds *sds);
 /* Adds one to @servers[pg] for each PG of the pool of which sds_serves() is true; @pgs entries. */
 void sds_count_served(const struct sds *sds, uint64_t pool, uint8_t *servers, uint32_t pgs);
 /* Steps that move data from a device, by what its lanes do, and the policy that holds for them here

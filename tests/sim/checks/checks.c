@@ -35,7 +35,6 @@ struct checks {
 	struct load *load;
 	struct pg_track *pg;
 	uint8_t *servers; /* of each PG */
-	bool had_volume[SIM_POOLS_MAX];
 	struct ended ended[SIM_SDS_MAX][SIM_DISKS_MAX];
 	struct sim_event look;
 	struct policy_watch policies;
@@ -288,6 +287,23 @@ void checks_disk_going(struct checks *k, const struct sim_sds *s, unsigned disk)
 /* ------------------------------------------------------------ who serves */
 
 /* Several serve that group: at most one may read, and then the chosen one must not serve yet. */
+/* The PGs of a pool are placed without handovers until its first volume arrives. An SDS with a map
+ * from that time can have a stale row, but no volume that it could read through it. */
+static bool knows_no_data(struct sim_cluster *c, const struct sds *sds, uint64_t id)
+{
+	const struct ash_map *map = sds_map(sds);
+	const struct ash_map_pool *pool = ash_map_pool(map, id);
+
+	if (!pool || pool->had_volume)
+		return false;
+	for (const struct ash_map_volume *v = ash_map_next_volume(map, 0); v;
+	     v = ash_map_next_volume(map, v->id))
+		if (v->pool == id)
+			sim_fail(c->w, "one_server",
+				 "volume \"%s\" is in a pool that never had one", v->name);
+	return true;
+}
+
 static void check_readers(struct checks *k, const struct ash_row *row, uint32_t pg)
 {
 	struct sim_cluster *c = k->c;
@@ -301,7 +317,8 @@ static void check_readers(struct checks *k, const struct ash_row *row, uint32_t 
 		const struct sim_reactor *reactor = &s->reactor[i % SIM_REACTORS_MAX];
 		bool reads = false, serves;
 
-		if (!reactor->p || reactor->p->paused)
+		if (!reactor->p || reactor->p->paused ||
+		    knows_no_data(c, reactor->core, sim_pool_of_group(c, pg)))
 			continue;
 		serves = sds_serves(reactor->core, sim_pool_of_group(c, pg), pg % SIM_PGS_MAX,
 				    &reads);
@@ -319,21 +336,10 @@ static void check_readers(struct checks *k, const struct ash_row *row, uint32_t 
 			 chosen->host.name, reader->host.name);
 }
 
-/* Else its groups may be placed anew at any time: nobody has anything to read there. While no MDM
- * leads it is as it was. */
-static void look_for_volumes(struct checks *k)
-{
-	const struct mdm_state *st = sim_mdm_state(k->c->mdm);
-
-	for (unsigned i = 0; st && i < k->c->shape.pools; i++)
-		k->had_volume[i] = mdm_pool(st, k->c->pool[i])->had_volume;
-}
-
 static void check_servers(struct checks *k)
 {
 	struct sim_cluster *c = k->c;
 
-	look_for_volumes(k);
 	memset(k->servers, 0, SIM_GROUPS_MAX);
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		for (unsigned r = 0; r < c->sds[i].reactors; r++)
@@ -344,8 +350,7 @@ static void check_servers(struct checks *k)
 							 k->servers + p * SIM_PGS_MAX,
 							 c->table[p].pgs);
 	SIM_EACH_GROUP(c, g)
-		if (k->servers[g] > 1 &&
-		    (g / SIM_PGS_MAX >= SIM_POOLS_MAX || k->had_volume[g / SIM_PGS_MAX]))
+		if (k->servers[g] > 1)
 			check_readers(k, sim_row(c, g), g);
 }
 

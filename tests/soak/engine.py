@@ -128,6 +128,8 @@ class Soak:
         program = f"{self.cluster.bin}/ashlar"
         usage = help_text(program, *(word for word in args[:2] if not word.startswith("-")))
         general = ["--json"] if "  --json" in usage else []
+        if args[:2] == ["volume", "create"] and "--pool" not in args:  # at times there is a second pool
+            general += ["--pool", "pool1"]
         if "  --timeout" in usage and "--timeout" not in args:
             general += ["--timeout", str(self.hang_s)]
         try:

@@ -32,7 +32,7 @@ def full_backup(soak):
     target = Volume(soak.model.new_name("restored"), base.data)
     copy = target.derive(soak.model.new_name("imported"), "snapshot", read_only=True)
     soak.ashlar("snapshot", "import", target.name, "--input", export(soak, base), "--name", copy.name,
-                refusals=NO_SPACE)
+                "--pool", "pool1", refusals=NO_SPACE)
     soak.model.volumes += [target, copy]
     soak.state["chain"] = source, base, target, copy
     disk.verify(soak, target)
@@ -92,7 +92,8 @@ def import_damaged_stream(soak):
         del stream[at:]
     path.write_bytes(stream)
     pattern = "stream" + (f"|{NO_SPACE['full']}" if "full" in soak.faults else "")
-    soak.must_refuse(pattern, "snapshot", "import", "damaged", "--input", path, "--name", "damaged-snapshot")
+    soak.must_refuse(pattern, "snapshot", "import", "damaged", "--input", path, "--name", "damaged-snapshot",
+                     "--pool", "pool1")
 
 
 @action(when=lambda soak: soak.model.volumes and "full" not in soak.faults)

@@ -30,6 +30,11 @@ add_test(NAME model_latency_held COMMAND ashlar-bench-cluster ${small_model} --r
 set_tests_properties(model_latency_held PROPERTIES LABELS unit TIMEOUT 600
   PASS_REGULAR_EXPRESSION "result=copy complete=1 [^\n]* within_bound=1.000"
   FAIL_REGULAR_EXPRESSION LATENCY_BOUND_EXCEEDED)
+# A closed loop keeps a queue at every disk. At the minimum rate this rebuild would take over ten minutes.
+add_test(NAME model_latency_queued COMMAND ashlar-bench-cluster ${small_model} --iops 0 --depth 16 --limit-iops 0
+  --limit-bandwidth 0 --seconds 120 --bound 200 --rebuild latency-target,max-p99=200,min-bandwidth=128KiB)
+set_tests_properties(model_latency_queued PROPERTIES LABELS unit TIMEOUT 600
+  PASS_REGULAR_EXPRESSION "result=copy complete=1 [^\n]* within_bound=(1.000|0.9[7-9])")
 add_test(NAME model_latency_exceeded COMMAND ashlar-bench-cluster ${small_model} --seconds 80
   --rebuild latency-target,max-p99=3,min-bandwidth=128KiB)
 set_tests_properties(model_latency_exceeded PROPERTIES LABELS unit TIMEOUT 600

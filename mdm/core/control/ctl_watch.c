@@ -43,7 +43,7 @@ void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity 
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__CmdEvent c = PB__CMD_EVENT__INIT;
 	Pb__Event e = PB__EVENT__INIT;
-	char object[80], text[400];
+	char object[80], text[512];
 	va_list ap;
 	int n;
 
@@ -68,10 +68,9 @@ static void tell(struct mdm_service *svc, const Pb__Pool *pool, int level, uint6
 
 	ctl_pool_event(svc, pool, critical ? PB__SEVERITY__SEV_CRITICAL : PB__SEVERITY__SEV_WARNING,
 		       critical ? "POOL_CRITICAL" : "POOL_HIGH",
-		       "%llu %% of the usable capacity is in use; %s", (unsigned long long)pct,
-		       critical ? "writes that need space will soon fail, add devices or delete "
-				  "volumes"
-				: "plan to add devices");
+		       "%llu %% of the usable capacity is in use; %s%s", (unsigned long long)pct,
+		       critical ? "writes that need space will soon fail: " : "plan to add devices",
+		       critical ? room_advice(svc->st, pool->id) : "");
 }
 
 static void watch_pool(struct mdm_service *svc, const Pb__Pool *pool)

@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/base/latency_target.h"
 
+#include <sys/param.h>
+
 #include "sds/core/base/pace.h"
 
 #define MS 1000000ULL
 #define INTERVAL_NS (100 * MS)
 #define INTERVALS_MAX 10 /* spent waiting for SAMPLES_MIN */
 #define SAMPLES_MIN 100
+#define OUTLIER_IOS 150U /* in which one may exceed the aim */
 #define PERIOD_MS 30000U
 #define IDLE_NS (5000 * MS) /* without copying, after which the depth is stale */
 #define DEBT_MAX_NS 500000000LL
 /* Percent of the bound. */
 #define LOW_PERCENT 60U	  /* p99 below which the depth grows quickly */
-#define YIELD_PERCENT 12U /* age of an application I/O that stops copy I/Os */
+#define YIELD_PERCENT 12U /* age of an application I/O that stops copy I/Os, at least */
 #define COPY_PERCENT 28U  /* latency of copy I/Os above which the depth returns to 1 */
 #define DEPTH_START (SDS_DEPTH_UNIT / 4)
 #define DEPTH_MIN (SDS_DEPTH_UNIT / 256)
@@ -22,11 +25,31 @@ static bool exceeds(const struct sds_latency_target *t, uint64_t ns, unsigned pe
 	return ns * 100 > t->bound_ns * percent;
 }
 
+/*
+ * An interval with fewer than SAMPLES_MIN I/Os tolerates no slow one, but a whole second may have
+ * enough. A hard disk that reorders requests always has a few.
+ */
+static bool is_tolerated_outlier(struct sds_latency_target *t, uint64_t latency_ns)
+{
+	uint32_t cost = latency_ns > t->bound_ns ? 2 * OUTLIER_IOS : OUTLIER_IOS;
+
+	t->credit_ios = MIN(t->credit_ios + 1, MIN(t->iops, 2 * OUTLIER_IOS));
+	if (!exceeds(t, latency_ns, SDS_LATENCY_AIM_PERCENT) || t->credit_ios < cost ||
+	    t->iops >= SAMPLES_MIN * INTERVALS_MAX / 2)
+		return false;
+	t->credit_ios -= cost;
+	return true;
+}
+
 void sds_latency_sample(struct sds_latency_target *t, uint64_t latency_ns)
 {
 	if (!t->bound_ns)
 		return;
 	t->interval.ios++;
+	if (is_tolerated_outlier(t, latency_ns)) {
+		t->interval.outliers++;
+		return;
+	}
 	t->interval.over_low += exceeds(t, latency_ns, LOW_PERCENT);
 	t->interval.over_aim += exceeds(t, latency_ns, SDS_LATENCY_AIM_PERCENT);
 	t->interval.over_bound += latency_ns > t->bound_ns;
@@ -37,10 +60,16 @@ void sds_latency_sample_copy(struct sds_latency_target *t, uint64_t latency_ns)
 	t->copy_ns = (t->copy_ns * 7 + latency_ns) / 8;
 }
 
+/* Slow I/Os that p99 has room for, besides the outliers. */
+static uint32_t tolerated_ios(const struct sds_latency_counts *c)
+{
+	return c->ios / 100 - MIN(c->ios / 100, c->outliers);
+}
+
 static uint32_t next_depth(const struct sds_latency_target *t, uint32_t intervals)
 {
 	const struct sds_latency_counts *c = &t->interval;
-	uint32_t tolerated = c->ios / 100;
+	uint32_t tolerated = tolerated_ios(c);
 
 	if (c->over_bound > tolerated)
 		return t->depth / 2;
@@ -49,10 +78,30 @@ static uint32_t next_depth(const struct sds_latency_target *t, uint32_t interval
 	/* A light load gives few samples, but the copy I/Os show the queue that it would meet. */
 	if (t->depth > SDS_DEPTH_UNIT && exceeds(t, t->copy_ns, COPY_PERCENT))
 		return t->depth - (t->depth - SDS_DEPTH_UNIT) * intervals / (4 * INTERVALS_MAX);
-	if (c->over_low > tolerated)
+	if (c->over_low > c->ios / 100)
 		return t->depth + intervals * (t->depth / 256 + 1);
 	/* The constant term recovers quickly from a depth near zero. */
 	return t->depth + intervals * (t->depth / 64 + SDS_DEPTH_UNIT / 96);
+}
+
+/*
+ * On a disk with a standing queue some application I/O is always old, whatever p99 is. While that
+ * keeps the copying well below a depth of 1, and p99 has room, older I/Os are tolerated.
+ */
+static uint32_t next_patience(const struct sds_latency_target *t, uint64_t now, uint32_t intervals)
+{
+	const struct sds_latency_counts *c = &t->interval;
+	uint64_t wanted = MIN(t->depth, SDS_DEPTH_UNIT);
+
+	if (c->over_low > c->ios / 32)
+		return 0;
+	if (c->over_aim > tolerated_ios(c))
+		return t->patience / 2;
+	if (!t->yielded)
+		return t->patience - t->patience / 8 - (t->patience != 0);
+	if (c->over_aim || t->busy_ns * SDS_DEPTH_UNIT * 4 >= (now - c->begun_ns) * wanted * 3)
+		return t->patience;
+	return MIN(t->patience + (intervals + 1) / 2, LOW_PERCENT);
 }
 
 /* One slow I/O is a reason to back off, but a few fast ones say little about p99. */
@@ -90,6 +139,7 @@ void sds_latency_account(struct sds_latency_target *t, uint64_t now, uint32_t in
 
 	t->debt = clamp(t->debt + ((int64_t)t->in_flight * SDS_DEPTH_UNIT - t->depth) * elapsed_ns,
 			-(int64_t)(t->depth * SDS_PACE_CREDIT_NS), DEBT_MAX_NS * SDS_DEPTH_UNIT);
+	t->busy_ns += t->in_flight * (uint64_t)elapsed_ns;
 	t->accounted_ns += (uint64_t)clamp((int64_t)(now - t->accounted_ns), 0, INT64_MAX);
 	t->in_flight = in_flight;
 }
@@ -118,10 +168,15 @@ void sds_latency_update(struct sds_latency_target *t, const struct ash_policy *p
 		return;
 	idle = !t->used_ns || now > t->used_ns + IDLE_NS;
 	extend_period(t, now, idle);
+	t->patience = next_patience(t, now, intervals);
+	t->iops = (t->iops * (INTERVALS_MAX - intervals)) / INTERVALS_MAX + t->interval.ios;
 	t->depth = (uint32_t)clamp(next_depth(t, intervals), DEPTH_MIN,
 				   idle ? DEPTH_START
 					: clamp(policy->concurrent, 1, 1024) * SDS_DEPTH_UNIT);
+	t->exceeded &= !idle && t->depth < SDS_DEPTH_UNIT;
 	t->interval = (struct sds_latency_counts){.begun_ns = now};
+	t->busy_ns = 0;
+	t->yielded = false;
 }
 
 uint32_t sds_latency_window(const struct sds_latency_target *t)
@@ -129,10 +184,12 @@ uint32_t sds_latency_window(const struct sds_latency_target *t)
 	return t->depth ? (t->depth + SDS_DEPTH_UNIT - 1) / SDS_DEPTH_UNIT : 1;
 }
 
-bool sds_latency_has_room(const struct sds_latency_target *t, uint64_t oldest_ns)
+bool sds_latency_has_room(struct sds_latency_target *t, uint64_t oldest_ns)
 {
-	if (exceeds(t, oldest_ns, YIELD_PERCENT))
+	if (exceeds(t, oldest_ns, MAX(t->patience, YIELD_PERCENT))) {
+		t->yielded = true;
 		return false;
+	}
 	return t->in_flight < t->depth / SDS_DEPTH_UNIT ||
 	       (t->debt <= 0 && t->in_flight < sds_latency_window(t));
 }

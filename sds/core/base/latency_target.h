@@ -28,6 +28,7 @@
 struct sds_latency_counts {
 	uint64_t begun_ns;
 	uint32_t ios, over_low, over_aim, over_bound;
+	uint32_t outliers; /* slow, but tolerated and not counted above */
 };
 
 struct sds_latency_target {
@@ -35,7 +36,12 @@ struct sds_latency_target {
 	uint32_t depth;	   /* in SDS_DEPTH_UNIT */
 	uint64_t used_ns;  /* when a step was last requested or received */
 	struct sds_latency_counts interval;
-	uint64_t copy_ns; /* device time of a copy I/O, smoothed */
+	uint64_t busy_ns;    /* integral of the copy I/Os in flight over the interval */
+	bool yielded;	     /* one had to wait for an old application I/O in the interval */
+	uint32_t patience;   /* percent of the bound that counts as old, if above the usual */
+	uint32_t iops;	     /* of applications, smoothed over a second */
+	uint32_t credit_ios; /* fast ones among them that no outlier has used up */
+	uint64_t copy_ns;    /* device time of a copy I/O, smoothed */
 	/* The integral of (in flight - depth) until @accounted_ns. */
 	int64_t debt;
 	uint64_t accounted_ns;
@@ -58,7 +64,7 @@ void sds_latency_update(struct sds_latency_target *t, const struct ash_policy *p
 /* The depth in whole I/Os, at least 1. */
 uint32_t sds_latency_window(const struct sds_latency_target *t);
 /* Whether a copy I/O may start. @oldest_ns: age of the oldest application I/O in flight, or 0. */
-bool sds_latency_has_room(const struct sds_latency_target *t, uint64_t oldest_ns);
+bool sds_latency_has_room(struct sds_latency_target *t, uint64_t oldest_ns);
 /* The same for a step to be sent. @minimum_ns: its duration at the policy's minimum rate. */
 bool sds_latency_admit(struct sds_latency_target *t, uint64_t now, uint64_t oldest_ns,
 		       uint64_t minimum_ns);

@@ -31,6 +31,8 @@ void links_take(struct mdm_service *svc, struct svc_sds *known, const Pb__Heartb
 void split_rank_sites(struct mdm_service *svc);
 void links_look(struct mdm_service *svc, uint64_t now);
 void links_refresh(struct mdm_service *svc); /* the same, unless that was just now */
+/* Adds a reason if @sds has a broken link of which neither end is judged to be at fault. */
+void links_tell_ties(struct mdm_service *svc, const Pb__Sds *sds, Pb__QueryReply *q);
 /* The first says that the second does not answer: is it the first that nobody reaches? As of the
  * last look. */
 bool links_blame(struct mdm_service *svc, uint64_t accuser, uint64_t accused);

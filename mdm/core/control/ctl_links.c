@@ -16,10 +16,12 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/state/reasons.h"
 
 #define CUT_MS 300     /* for which it has to last; a peer is named when it was silent for 500 ms */
 #define TELL_MS 600    /* which servers have to count their clients: three heartbeats */
 #define SETTLE_MS 3000 /* after its start clients and peers should have found a server */
+#define TIE_MS 3000    /* after which a broken link without a losing side is reported */
 #define FRESH_MS 20    /* a look is good for so long, however many ask */
 
 void links_forget(struct svc_sds *known)
@@ -245,6 +247,30 @@ void links_refresh(struct mdm_service *svc)
 
 	if (now - svc->linked_ns >= FRESH_MS * SVC_MS)
 		links_look(svc, now);
+}
+
+static bool is_undecided(const struct svc_sds *known, uint64_t now)
+{
+	return known && known->alive && known->settled && known->torn_ns &&
+	       now - known->torn_ns >= TIE_MS * SVC_MS && !known->cut.ns && !known->yields.ns;
+}
+
+void links_tell_ties(struct mdm_service *svc, const Pb__Sds *sds, Pb__QueryReply *q)
+{
+	const struct svc_sds *known = ash_htab_get(&svc->sdss, sds->id);
+	uint64_t now = svc_now(svc);
+
+	for (size_t i = 0; is_undecided(known, now) && i < known->unheards; i++) {
+		const struct svc_sds *peer = ash_htab_get(&svc->sdss, known->unheard[i].sds);
+
+		if (!is_undecided(peer, now) || (peer->id < known->id && names(peer, known->id)))
+			continue;
+		mdm_reason_add(
+			q, MDM_WARNING, "SDS_LINK_BROKEN", "sds", sds->name,
+			"SDS \"%s\" does not reach SDS \"%s\": check the network between them",
+			sds->name, mdm_name(svc->st, PB__KIND__KIND_SDS, peer->id));
+		return;
+	}
 }
 
 static bool is_broken(struct mdm_service *svc, uint64_t a, uint64_t b)

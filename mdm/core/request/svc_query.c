@@ -400,6 +400,7 @@ static void add_servers(struct report *r)
 				       "can reach: check the network between the SDSs",
 				       sds->name, cut->cut_peers);
 		}
+		links_tell_ties(r->svc, sds, r->q);
 		if (sds->up || mdm_sds_is_away(sds))
 			continue;
 		mdm_reason_add(r->q, MDM_DEGRADED,

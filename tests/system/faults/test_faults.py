@@ -56,6 +56,20 @@ def test_disk_fault(make_cluster, kind, turn, record_property):
     suffer(c, kind, turn, record_property)
 
 
+@pytest.mark.full
+def test_one_broken_link_between_idle_servers_is_named(net):
+    def warnings():
+        return [r["message"] for r in net.status()["reason_details"] if r["code"] == "SDS_LINK_BROKEN"]
+    try:
+        net.control("isolate", "sds2", "--only-from", "sds3", "--direction", "both")
+        (message,) = wait_until("the warning", 30, warnings)
+        assert '"sds2"' in message and '"sds3"' in message
+    finally:
+        net.control("rejoin", "sds2")
+    wait_until("the warning to end", 30, lambda: not warnings())
+    net.wait_in_sync(60)
+
+
 def test_cut_off_from_its_peers_for_long(net):
     """The MDM reaches a server that the others do not: it is told apart from them, and its copies are made anew elsewhere."""
     def is_named():

@@ -42,6 +42,8 @@ def test_nightly_backups_restore(make_cluster, tmp_path):
     (week / "partial").mkdir()  # the export cannot write
     assert night(2) == 1
     (week / "partial").rmdir()
+    (week / "partial").write_text("of a killed run")
+    c.ashlar("snapshot", "create", (tmp_path / "db/last").read_text().strip(), "--volume", "db", "--read-only")
     assert night(3) == 0
     assert [round(stream.stat().st_size / MIB) for stream in sorted(week.glob("*.stream"))] == [1, 1, 2]
     assert len(c.ashlar("snapshot", "list")["snapshots"]) == 1

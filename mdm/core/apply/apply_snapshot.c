@@ -293,12 +293,22 @@ struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRever
 	return ash_failed(&err) ? err : check_detached(st, vol);
 }
 
+/* An import onto such a volume replaces nothing that undelete retention would have to keep. */
+static bool equals_a_snapshot(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, other)
+		if (other != vol && !other->owner && other->layer == vol->layer)
+			return true;
+	return false;
+}
+
 void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 {
 	const Pb__CmdRevert *c = cut->revert;
 	Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
 
-	mdm_volume_retain_contents(st, vol);
+	if (!source->owner || !equals_a_snapshot(st, vol))
+		mdm_volume_retain_contents(st, vol);
 	vol->layer = cut->members[0]->layer;
 	vol->next_layer = 0;
 	vol->modified = vol->type != PB__VOLUME_TYPE__VOLUME_BASE;

@@ -39,9 +39,13 @@ static void report_sds(struct mdm_service *svc, const struct snapshot_report *re
 		mdm_reason_add(
 			q, MDM_WARNING, "BLOCKS_LOST", "volume", vol->name,
 			"volume \"%s\" has blocks with no valid replica, one at offset %" PRIu64
-			"; overwrite them or restore the volume. `ashlar snapshot export %s "
+			"; %s. `ashlar snapshot export %s "
 			"--skip-unreadable --output FILE` lists all and saves the rest",
-			vol->name, report->lost[i].offset, vol->name);
+			vol->name, report->lost[i].offset,
+			vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT
+				? "overwrite them in the snapshot's source, and replace the snapshot"
+				: "overwrite them or restore the volume",
+			vol->name);
 	}
 }
 

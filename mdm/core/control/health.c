@@ -52,6 +52,7 @@ struct svc_health {
 	uint64_t told_ns, sick_told_ns;
 	uint64_t sick_ns; /* over its budget since; 0 = it is not */
 	struct svc_count differing, lost;
+	bool names_lost; /* at the last look, its SDS reported a lost block */
 };
 
 /* A fault unit in one look. @judged: its devices of which there is enough to say. @mean_ns, @work:
@@ -566,6 +567,24 @@ static void report_scrub(struct look *l, const struct sample *x, struct svc_coun
 	tell(l, x, severity, code, text);
 }
 
+/* The first lost block that a read has found, unless a scrub has just reported some. */
+static void report_lost(struct look *l, const struct sample *x)
+{
+	struct svc_count *c = &x->h->lost;
+	bool before = x->h->names_lost;
+	char text[420], where[120];
+
+	lost_describe(l->svc, x->dev, where, sizeof(where));
+	x->h->names_lost = *where;
+	if (!*where || before || (c->told_ns && l->now < c->told_ns + TELL_MS * SVC_MS))
+		return;
+	snprintf(text, sizeof(text),
+		 "device \"%s\" of SDS \"%s\" has blocks with no valid replica%s; reads fail "
+		 "until they are overwritten",
+		 x->dev->name, mdm_name(l->svc->st, PB__KIND__KIND_SDS, x->dev->sds), where);
+	tell(l, x, PB__SEVERITY__SEV_ERROR, "BLOCKS_LOST", text);
+}
+
 /* What was found and repaired since the last event about it. */
 static void report(struct look *l, struct sample *x)
 {
@@ -618,6 +637,7 @@ void health_watch(struct mdm_service *svc, uint64_t now)
 				&l, x, &x->h->lost, x->stats->scrub_lost, PB__SEVERITY__SEV_ERROR,
 				"BLOCKS_LOST",
 				"with no valid replica; reads fail until they are overwritten");
+			report_lost(&l, x);
 			judge(&l, &l.s[i]);
 		}
 	}

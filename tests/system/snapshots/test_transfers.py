@@ -162,7 +162,8 @@ def test_transfers_continue_across_mdm_failovers(make_cluster, options):
 
 
 @pytest.mark.full
-def test_lost_block_is_located_and_can_be_skipped(make_cluster):
+@pytest.mark.parametrize("finder", ["scrub", pytest.param("read", marks=pytest.mark.full)])
+def test_lost_block_is_located_and_can_be_skipped(make_cluster, finder):
     c = add_volume(make_cluster("--mdm", "1", *SMALL))
     offset, marked = 2 * MIB + 8192, b"the block to lose".ljust(4096, b".")
     with attached(c, "v") as disk:
@@ -176,7 +177,10 @@ def test_lost_block_is_located_and_can_be_skipped(make_cluster):
 
     def reasons():
         return [reason["message"] for reason in c.status()["reason_details"] if reason["code"] == "BLOCKS_LOST"]
-    c.ashlar("scrub", "start", "--pool", "pool1")
+    if finder == "scrub":
+        c.ashlar("scrub", "start", "--pool", "pool1")
+    else:
+        refused(c, "volume", "copy", "v", "twin")
     assert re.match(f'volume "v" .* offset {offset};', wait_until("the warning", 60, reasons)[0])
     wait_until("the event", 60, lambda: f'offset {offset} of volume "v"' in c.run("event", "list").stdout)
     assert f"offset {offset};" in refused(c, "volume", "copy", "v", "twin")
@@ -187,3 +191,22 @@ def test_lost_block_is_located_and_can_be_skipped(make_cluster):
     with attached(c, "v") as disk:
         disk.pwrite(marked, offset)
     wait_until("the warning to end", 30, lambda: not reasons())
+
+
+def test_an_increment_retains_only_contents_that_no_snapshot_has(c):
+    def import_next(base, name, *options):
+        with attached(c, "v") as disk:
+            disk.pwrite(name.encode() * 2048, 0)
+        c.ashlar("snapshot", "create", name, "--volume", "v", "--read-only")
+        subprocess.run(["ashlar", "snapshot", "import", "r", "--name", f"r-{name}", *options], env=c.env, check=True,
+                       input=export(c, name, *(["--from", base] if base else [])), timeout=120)
+        return [v["name"] for v in c.ashlar("volume", "list-deleted")["deleted_volumes"]]
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "7d")
+    try:
+        assert import_next(None, "s0") == import_next("s0", "s1") == []
+        with attached(c, "r") as disk:
+            disk.pwrite(b"b" * 4096, 0)
+        assert import_next("s1", "s2", "--force") == ["r-before-revert"]
+        c.ashlar("volume", "purge", "r-before-revert")
+    finally:
+        c.ashlar("pool", "set", "pool1", "--undelete-retention", "0")

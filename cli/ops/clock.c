@@ -23,7 +23,7 @@ static int show(const struct cli_args *a)
 	static const struct cli_col cols[] = {
 		{"Cluster time", "cluster_time", CLI_COL_TEXT},
 		{"Leader's clock", "leader_time", CLI_COL_TEXT},
-		{"Skewed", "skewed", CLI_COL_TEXT},
+		{"Skewed", "skewed", CLI_COL_FLAG},
 		{"SDSs", "sds", CLI_COL_NUMBER},
 		{"SDSs agreeing with leader", "sds_agreeing", CLI_COL_NUMBER},
 		{0},

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar event */
+#include <string.h>
 #include <time.h>
 
 #include "cli/core/cli.h"
@@ -119,6 +120,13 @@ static int list(const struct cli_args *a)
 	bool filtered = cli_given(a, "since") || cli_given(a, "severity") || cli_given(a, "code") ||
 			cli_given(a, "object");
 
+	if (cli_given(a, "object") && !strchr(cli_text(a, "object"), ':')) {
+		struct ash_error err = ash_error_make(
+			ASH_E_USAGE, "--object %.100s: expected KIND:NAME, such as sds:sds1",
+			cli_text(a, "object"));
+
+		return cli_fail(a, &err);
+	}
 	return filtered ? list_filtered(a) : cli_list(a);
 }
 

@@ -39,11 +39,17 @@ struct ash_error cli_security_change(const struct cli_args *a, Pb__SecurityChang
 	return err;
 }
 
+static unsigned topic_of(const char *pending)
+{
+	return strncmp(pending, "revocation", strlen("revocation")) ? CLI_PENDING_OTHER
+								    : CLI_PENDING_REVOCATION;
+}
+
 static struct ash_error check_pending(const struct cli_args *a, const Pb__SecurityStatus *s,
-				      const char *topic)
+				      unsigned topics)
 {
 	for (size_t i = 0; i < s->n_pending; i++)
-		if (!strncmp(s->pending[i], topic, strlen(topic)))
+		if (topics & topic_of(s->pending[i]))
 			return ash_error_make(
 				ASH_E_STATE,
 				"not complete after %u s: %.300s. The cluster keeps trying; see `ashlar security status`",
@@ -51,7 +57,7 @@ static struct ash_error check_pending(const struct cli_args *a, const Pb__Securi
 	return ash_error_ok();
 }
 
-struct ash_error cli_security_wait(const struct cli_args *a, const char *topic)
+struct ash_error cli_security_wait(const struct cli_args *a, unsigned topics)
 {
 	struct ash_error err, pending = ash_error_ok();
 
@@ -61,7 +67,7 @@ struct ash_error cli_security_wait(const struct cli_args *a, const char *topic)
 		if (!reply)
 			return ash_failed(&pending) && err.code == ASH_E_UNREACHABLE ? pending
 										     : err;
-		pending = check_pending(a, reply->security, topic);
+		pending = check_pending(a, reply->security, topics);
 		pb__reply__free_unpacked(reply, NULL);
 	} while (ash_failed(&pending) && cli_pause(a));
 	return pending;
@@ -206,7 +212,8 @@ static int change_and_wait(const struct cli_args *a, Pb__SecurityChange *change)
 	struct ash_error err = cli_security_change(a, change);
 
 	if (!ash_failed(&err) && !cli_given(a, "no-wait"))
-		err = cli_security_wait(a, change->credential ? "revocation" : "");
+		err = cli_security_wait(a, change->credential ? CLI_PENDING_REVOCATION
+							      : CLI_PENDING_OTHER);
 	return report(a, err, change->credential != NULL);
 }
 

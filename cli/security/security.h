@@ -25,8 +25,9 @@ const char *cli_security_mode_name(Pb__SecurityMode mode);
 /* reply->security is set; or NULL and *ret_err. */
 Pb__Reply *cli_security_status(const struct cli_args *a, struct ash_error *ret_err);
 struct ash_error cli_security_change(const struct cli_args *a, Pb__SecurityChange *change);
-/* Until no line of pb.SecurityStatus.pending starts with @topic; "" matches all. */
-struct ash_error cli_security_wait(const struct cli_args *a, const char *topic);
+enum { CLI_PENDING_REVOCATION = 1, CLI_PENDING_OTHER = 2 };
+/* Until pb.SecurityStatus.pending has no line of these @topics. */
+struct ash_error cli_security_wait(const struct cli_args *a, unsigned topics);
 /* Enables and enforces security on a new system. Safe to repeat. */
 struct ash_error cli_security_bootstrap(const struct cli_args *a, const char *mdms);
 

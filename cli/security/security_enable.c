@@ -111,5 +111,7 @@ struct ash_error cli_security_enable(const struct cli_args *a)
 	if (is_open)
 		err = pin_members(a, reply->query->map);
 	pb__reply__free_unpacked(reply, NULL);
-	return is_open && !ash_failed(&err) ? cli_security_wait(a, "") : err;
+	return is_open && !ash_failed(&err)
+		       ? cli_security_wait(a, CLI_PENDING_REVOCATION | CLI_PENDING_OTHER)
+		       : err;
 }

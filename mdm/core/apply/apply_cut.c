@@ -132,6 +132,18 @@ static unsigned temporary_volumes(const struct mdm_state *st, uint64_t vtree)
 	return count;
 }
 
+static const char *depth_advice(const struct mdm_state *st, uint64_t vtree, bool counts_merging)
+{
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->vtree == vtree)
+			return "deleted snapshots count while they are retained: see `ashlar volume "
+			       "list-deleted`, free them with `ashlar volume purge VOLUME`, and "
+			       "delete with --purge";
+	return counts_merging ? "delete snapshots and run `ashlar system upgrade`, after which "
+				"deleted ones no longer count"
+			      : "delete snapshots";
+}
+
 /* Transfers are exempt from the snapshot limit, and each of their volumes raises it by a layer. */
 static struct ash_error check_depth(const struct mdm_state *st, const Pb__Volume *vol,
 				    bool temporary)
@@ -148,10 +160,7 @@ static struct ash_error check_depth(const struct mdm_state *st, const Pb__Volume
 		return ash_error_make(
 			ASH_E_CAPACITY,
 			"volume \"%s\" has reached the snapshot limit of %d layers; %s", vol->name,
-			MDM_VTREE_DEPTH_MAX,
-			counts_merging ? "delete snapshots and run `ashlar system upgrade`, after "
-					 "which deleted ones no longer count"
-				       : "delete snapshots");
+			MDM_VTREE_DEPTH_MAX, depth_advice(st, vol->vtree, counts_merging));
 	if (chain >= MDM_VTREE_CHAIN_MAX)
 		return ash_error_make(
 			ASH_E_STATE,
@@ -349,10 +358,11 @@ struct ash_error mdm_check_writable(const struct mdm_state *st, const Pb__Volume
 	if (ash_failed(&err))
 		return err;
 	if (vol->read_only || vol->secure_until_unix_s)
-		return ash_error_make(ASH_E_DENIED,
-				      "volume \"%s\" is %s and cannot be changed; map it with "
-				      "--read-only, or use `ashlar volume clone`",
-				      vol->name, vol->read_only ? "read-only" : "secure");
+		return ash_error_make(
+			ASH_E_DENIED,
+			"volume \"%s\" is %s and cannot be changed; use `ashlar "
+			"volume clone` for a writable copy. A mapping needs --read-only",
+			vol->name, vol->read_only ? "read-only" : "secure");
 	if (mdm_volume_provisioned(vol) || vol->owner)
 		return ash_error_ok();
 	return mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, true, vol->size);

@@ -16,6 +16,12 @@ static struct ash_error check_size(const char *name, uint64_t size)
 {
 	char text[24];
 
+	if (size && size < ASH_BLOCK_BYTES)
+		return ash_error_make(
+			ASH_E_INVALID,
+			"volume \"%s\": size %llu bytes is not a multiple of 1 MiB; add a "
+			"unit, as in --size %lluGiB",
+			name, (unsigned long long)size, (unsigned long long)size);
 	if (!size || size % ASH_CHUNK_BYTES)
 		return ash_error_make(
 			ASH_E_INVALID,

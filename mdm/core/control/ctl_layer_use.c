@@ -54,10 +54,10 @@ static struct ash_error check_reservation(struct mdm_service *svc, const Pb__Vol
 	more += taken - smaller(taken, cap.writable);
 	return ash_error_make(ASH_E_CAPACITY,
 			      "thick volume \"%s\" must reserve its full size again: %s more are "
-			      "needed, but storage pool \"%s\" has %s free; add devices or delete "
-			      "volumes",
+			      "needed, but storage pool \"%s\" has %s free; %s",
 			      vol->name, ash_size_format(more, needed, sizeof(needed)), pool->name,
-			      ash_size_format(free_bytes, available, sizeof(available)));
+			      ash_size_format(free_bytes, available, sizeof(available)),
+			      room_advice(svc->st, pool->id));
 }
 
 static bool is_over(struct mdm_service *svc, const Pb__Pool *pool, unsigned pct, uint64_t freed)
@@ -103,11 +103,10 @@ static struct ash_error check_not_full(struct mdm_service *svc, const Pb__CmdSna
 	if (!is_over(svc, pool, NEARLY_FULL_PCT, 0) ||
 	    !is_over(svc, pool, NEARLY_FULL_PCT, freed_by_next_point(svc, c, pool->id)))
 		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_CAPACITY,
-		"storage pool \"%s\" is over %d %% full, and every overwrite after a "
-		"snapshot needs new space; add devices, or delete volumes or snapshots",
-		pool->name, NEARLY_FULL_PCT);
+	return ash_error_make(ASH_E_CAPACITY,
+			      "storage pool \"%s\" is over %d %% full, and every overwrite after a "
+			      "snapshot needs new space; %s",
+			      pool->name, NEARLY_FULL_PCT, room_advice(svc->st, pool->id));
 }
 
 /* What the thick members of @c will reserve in @pool once their heads are switched. */

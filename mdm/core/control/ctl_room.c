@@ -177,10 +177,11 @@ struct ash_error room_check_volume(struct mdm_service *svc, const Pb__Command *c
 		ASH_E_CAPACITY,
 		"volume \"%s\": %s more do not fit into storage pool \"%s\": %s are usable "
 		"(%u %% are kept free), and %s of that are in use or reserved for thick "
-		"volumes; add devices, or create it thin",
+		"volumes; create it thin, %s",
 		add ? add->name : vol->name, ash_size_exact(more, size, sizeof(size)), pool->name,
 		ash_size_format(cap.writable, usable, sizeof(usable)),
-		ash_kept_pct(pool->spare_pct), ash_size_format(taken, text, sizeof(text)));
+		ash_kept_pct(pool->spare_pct), ash_size_format(taken, text, sizeof(text)),
+		room_advice(svc->st, pool->id));
 }
 
 /* Data servers refuse applications what belongs to the spare, from one moment to the next. So what
@@ -204,9 +205,9 @@ struct ash_error room_check_spare(struct mdm_service *svc, const Pb__Command *cm
 		ASH_E_CAPACITY,
 		"storage pool \"%s\": with %u %% spare %s would be usable, and %s are in "
 		"use or reserved for thick volumes, so that writes that need new space "
-		"would fail; add devices, delete volumes, or choose less spare",
+		"would fail; choose less spare, %s",
 		pool->name, set->spare_pct, ash_size_format(cap.writable, usable, sizeof(usable)),
-		ash_size_format(taken, text, sizeof(text)));
+		ash_size_format(taken, text, sizeof(text)), room_advice(svc->st, pool->id));
 }
 
 struct ash_error room_check_layout(struct mdm_service *svc, const Pb__CmdPoolSet *set)

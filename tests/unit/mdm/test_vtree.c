@@ -146,7 +146,13 @@ static void limits(void **state)
 	while (COUNT(LAYER) < MDM_VTREE_DEPTH_MAX)
 		snapshot(base);
 	assert_int_equal(begin(base, 0), ASH_E_CAPACITY);
-	assert_non_null(strstr(c.res.err.message, "snapshot limit of 256"));
+	assert_non_null(
+		strstr(c.res.err.message, "snapshot limit of 256 layers; delete snapshots"));
+	mdm_pool(c.st, c.pool)->undelete_s = 500;
+	assert_int_equal(delete_volume(frozen, PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	assert_int_equal(begin(base, 0), ASH_E_CAPACITY);
+	assert_non_null(strstr(c.res.err.message, "`ashlar volume purge VOLUME`"));
+	assert_int_equal(undelete(frozen, false), 0);
 	while (COUNT(VOLUME) < MDM_VTREE_VOLUMES_MAX)
 		snapshot(frozen);
 	assert_int_equal(COUNT(LAYER), MDM_VTREE_DEPTH_MAX);

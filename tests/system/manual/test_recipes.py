@@ -29,19 +29,17 @@ def test_nightly_backups_restore(make_cluster, tmp_path):
     backup, restore = scripts("backup.md", "Nightly backups")
     c.ashlar("volume", "create", "db", "--size", "8MiB")
 
-    def night(number):
+    def night(number, prologue=""):
         with attached(c, "db") as disk:
             disk.pwrite(os.urandom(MIB), number * MIB)
         began = int(time.time())
         wait_until("a new name", 2, lambda: int(time.time()) > began)
-        return subprocess.run(["sh", "-c", backup, "ashlar-backup", "db", tmp_path], env=c.env, timeout=120,
-                              check=False).returncode
+        return subprocess.run(["sh", "-c", f"{prologue}\n{backup}", "ashlar-backup", "db", tmp_path], env=c.env,
+                              timeout=120, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=False).returncode
 
     assert night(0) == night(1) == 0
     (week,) = (tmp_path / "db").glob("*-W*")
-    (week / "partial").mkdir()  # the export cannot write
-    assert night(2) == 1
-    (week / "partial").rmdir()
+    assert night(2, "ulimit -f 8; trap '' XFSZ") == 1  # the export cannot write
     (week / "partial").write_text("of a killed run")
     c.ashlar("snapshot", "create", (tmp_path / "db/last").read_text().strip(), "--volume", "db", "--read-only")
     assert night(3) == 0

@@ -161,6 +161,13 @@ static void *bounce_position(const struct stream *s)
 	return s->xfer->bounce + s->xfer->bytes - s->left;
 }
 
+/* @at: in a struct tcp_link, which is physically contiguous. */
+static struct bio_vec bvec_of(u8 *at, u32 bytes)
+{
+	return (struct bio_vec){
+		.bv_page = virt_to_page(at), .bv_len = bytes, .bv_offset = offset_in_page(at)};
+}
+
 static int send_buffer(struct tcp_link *t, void *from, u32 bytes, bool more)
 {
 	struct msghdr msg = {.msg_flags = MSG_DONTWAIT | MSG_NOSIGNAL | (more ? MSG_MORE : 0)};
@@ -173,16 +180,13 @@ static int send_buffer(struct tcp_link *t, void *from, u32 bytes, bool more)
 static int send_pages(struct tcp_link *t, u32 head_left, bool more)
 {
 	struct msghdr msg = {.msg_flags = MSG_DONTWAIT | MSG_NOSIGNAL};
-	const u8 *head = t->tx_head + t->tx_at;
 	struct bio_vec bv[1 + BVECS];
 	unsigned int count = 0;
 	u32 bytes;
 	int n;
 
 	if (head_left)
-		bv[count++] = (struct bio_vec){.bv_page = virt_to_page(head),
-					       .bv_len = head_left,
-					       .bv_offset = offset_in_page(head)};
+		bv[count++] = bvec_of(t->tx_head + t->tx_at, head_left);
 	count += ask_cursor_peek(&t->tx.cursor, bv + count, BVECS, t->tx.left, &bytes);
 	if (more || bytes < t->tx.left)
 		msg.msg_flags |= MSG_MORE;
@@ -249,24 +253,35 @@ static int receive_buffer(struct tcp_link *t, void *to, u32 bytes)
 	return kernel_recvmsg(t->sock, &msg, &vec, 1, bytes, msg.msg_flags);
 }
 
-static int receive_data(struct tcp_link *t)
+/* The rest of the checksum list and the next pages of data, in one call. */
+static int receive_pages(struct tcp_link *t, u32 list_left)
 {
 	struct msghdr msg = {.msg_flags = MSG_DONTWAIT};
-	struct bio_vec bv[BVECS];
-	unsigned int count;
+	struct bio_vec bv[1 + BVECS];
+	unsigned int count = 0;
 	u32 bytes;
 	int n;
 
-	if (!t->rx.xfer)
-		return receive_buffer(t, t->discard, min_t(u32, t->rx.left, sizeof(t->discard)));
-	if (t->rx.xfer->bounce)
-		return receive_buffer(t, bounce_position(&t->rx), t->rx.left);
-	count = ask_cursor_peek(&t->rx.cursor, bv, BVECS, t->rx.left, &bytes);
-	iov_iter_bvec(&msg.msg_iter, ITER_DEST, bv, count, bytes);
+	if (list_left)
+		bv[count++] = bvec_of(t->rx_buffer + t->rx_at, list_left);
+	count += ask_cursor_peek(&t->rx.cursor, bv + count, BVECS, t->rx.left, &bytes);
+	iov_iter_bvec(&msg.msg_iter, ITER_DEST, bv, count, list_left + bytes);
 	n = sock_recvmsg(t->sock, &msg, msg.msg_flags);
-	if (n > 0)
-		ask_cursor_advance(&t->rx.cursor, n);
+	if (n > (int)list_left)
+		ask_cursor_advance(&t->rx.cursor, n - list_left);
 	return n;
+}
+
+/* @head_left: of the header, the body or the checksum list. */
+static int receive_next(struct tcp_link *t, u32 head_left)
+{
+	if (t->rx.left && t->rx.xfer && !t->rx.xfer->bounce)
+		return receive_pages(t, head_left);
+	if (head_left)
+		return receive_buffer(t, t->rx_buffer + t->rx_at, head_left);
+	if (t->rx.xfer)
+		return receive_buffer(t, bounce_position(&t->rx), t->rx.left);
+	return receive_buffer(t, t->discard, min_t(u32, t->rx.left, sizeof(t->discard)));
 }
 
 static int header_received(struct tcp_link *t)
@@ -292,21 +307,26 @@ static int header_received(struct tcp_link *t)
 /* Return: 0 progress, -EAGAIN, or a link failure. */
 static int receive_step(struct tcp_link *t)
 {
+	u32 head_left = t->rx_bytes - t->rx_at, head_received;
+	struct sock *sk = t->sock->sk;
 	int n;
 
-	if (t->rx_at < t->rx_bytes) {
-		n = receive_buffer(t, t->rx_buffer + t->rx_at, t->rx_bytes - t->rx_at);
-		t->rx_at += max(n, 0);
-	} else if (t->rx.left) {
-		n = receive_data(t);
-		t->rx.left -= max(n, 0);
-	} else {
+	if (!head_left && !t->rx.left) {
 		t->rx_at = 0;
 		t->rx_bytes = ASH_HDR_BYTES;
 		t->has_header = !t->has_header;
 		return t->has_header ? header_received(t) : ask_link_reply(&t->link, &t->reply);
 	}
-	return n ? min(n, 0) : -ECONNRESET;
+	/* Saves a call that would find nothing. Whatever arrives later wakes the link again. */
+	if (READ_ONCE(sk->sk_state) == TCP_ESTABLISHED && !tcp_inq(sk))
+		return -EAGAIN;
+	n = receive_next(t, head_left);
+	if (n <= 0)
+		return n ?: -ECONNRESET;
+	head_received = min_t(u32, n, head_left);
+	t->rx_at += head_received;
+	t->rx.left -= n - head_received;
+	return 0;
 }
 
 static int link_poll(struct ask_link *link)

@@ -192,6 +192,7 @@ int km_link_receive(struct km_link *l, void *data, uint32_t bytes);
 void km_link_close(struct km_link *l);
 
 struct km_link_state {
+	bool readable;	       /* data or the end has arrived */
 	bool unconfirmed;      /* something that was sent */
 	unsigned retransmits;  /* of that */
 	unsigned unanswered_s; /* questions whether the other host is there */

@@ -323,7 +323,8 @@ void km_link_ask(const struct km_link *l, struct km_link_state *ret_state)
 	const struct km_sds *s = &km_sds[l->end.sds];
 	unsigned tries = l->to_server.tries;
 
-	*ret_state = (struct km_link_state){.unconfirmed = l->to_server.first != NULL,
+	*ret_state = (struct km_link_state){.readable = l->got != NULL,
+					    .unconfirmed = l->to_server.first != NULL,
 					    .retransmits = tries ? tries - 1 : 0,
 					    .heard_at = km_world.now};
 	if (!km_sds_cut(&l->end, 0))

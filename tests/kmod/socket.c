@@ -139,3 +139,11 @@ const struct tcp_sock *tcp_sk(const struct sock *sk)
 	tcp.rcv_tstamp = tcp_jiffies32 - (u32)((km_world.now - state.heard_at) * HZ / SIM_S);
 	return &tcp;
 }
+
+int tcp_inq(struct sock *sk)
+{
+	struct km_link_state state;
+
+	km_link_ask(client_of(sk->sk_socket)->link, &state);
+	return state.readable;
+}

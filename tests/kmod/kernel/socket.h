@@ -63,6 +63,8 @@ struct tcp_sock {
 
 /* As of now. */
 const struct tcp_sock *tcp_sk(const struct sock *sk);
+/* Not 0 if a receive would return something. */
+int tcp_inq(struct sock *sk);
 
 #define inet_csk(sk) tcp_sk(sk)
 #define tcp_jiffies32 ((u32)jiffies)

@@ -7,9 +7,6 @@
 
 /* A resource that is this busy on average counts as saturated; the ends of a rebuild are idle. */
 #define SATURATED 0.8
-/* A hard disk also seeks for a write's journal record and, at times, its checksum page. */
-#define HARD_DISK_IOPS 1000
-#define HARD_DISK_WRITE_REQUESTS 2.25
 
 enum sds_pace_why simu_subject(const struct simu_world *w)
 {
@@ -21,12 +18,21 @@ bool simu_subject_running(const struct simu_world *w)
 	return w->open_copies && (w->s->event == ADD_SDS || w->exposed);
 }
 
-double simu_io_ns(const struct simu_kind *k, uint64_t bytes, bool write)
+static double flash_ns(const struct simu_kind *k, uint64_t bytes, bool write)
 {
-	double requests = write && k->iops < HARD_DISK_IOPS ? HARD_DISK_WRITE_REQUESTS : 1;
+	return SEC / (double)k->iops + (double)bytes * SEC / (double)(write ? k->write : k->read);
+}
 
-	return requests * SEC / (double)k->iops +
-	       (double)bytes * SEC / (double)(write ? k->write : k->read);
+double simu_io_ns(const struct simu_dev *dev, uint64_t bytes, bool write, double queue)
+{
+	return simu_is_hard_disk(dev->kind) ? simu_disk_app_ns(dev, bytes, write, queue)
+					    : flash_ns(dev->kind, bytes, write);
+}
+
+double simu_step_ns(const struct simu_kind *k, bool write)
+{
+	return simu_is_hard_disk(k) ? simu_disk_best_step_ns(k, write)
+				    : flash_ns(k, SIMU_STEP_BYTES, write);
 }
 
 /* Reads go to primaries and writes to every replica. */
@@ -45,17 +51,18 @@ double simu_app_demand(const struct simu_world *w, const struct simu_dev *dev)
 	return dev->lost ? 0 : (double)w->s->app * total_weight(w, dev) / 100 / w->groups;
 }
 
-double simu_app_io_ns(const struct simu_world *w, const struct simu_dev *dev)
+double simu_app_io_ns(const struct simu_world *w, const struct simu_dev *dev, double queue)
 {
 	double reads = read_weight(w, dev) / fmax(total_weight(w, dev), 1);
 
-	return reads * simu_io_ns(dev->kind, w->s->app_io, false) +
-	       (1 - reads) * simu_io_ns(dev->kind, w->s->app_io, true);
+	return reads * simu_io_ns(dev, w->s->app_io, false, queue) +
+	       (1 - reads) * simu_io_ns(dev, w->s->app_io, true, queue);
 }
 
 double simu_app_utilization(const struct simu_world *w, const struct simu_dev *dev)
 {
-	return simu_app_demand(w, dev) / (double)w->s->app_io * simu_app_io_ns(w, dev) / SEC;
+	return simu_app_demand(w, dev) / (double)w->s->app_io *
+	       simu_app_io_ns(w, dev, SIMU_APP_DEPTH) / SEC;
 }
 
 uint64_t simu_app_baseline(const struct simu_world *w)
@@ -103,14 +110,16 @@ static void consider_device(struct search *s, uint32_t index)
 	const struct simu_world *w = s->world;
 	const struct simu_dev *dev = &w->dev[index];
 	double demand = simu_app_demand(w, dev);
-	double utilization =
-		((double)dev->sent * simu_io_ns(dev->kind, SIMU_STEP_BYTES, false) +
-		 (double)dev->received * simu_io_ns(dev->kind, SIMU_STEP_BYTES, true)) /
-		SIMU_STEP_BYTES / SEC / s->seconds;
+	double utilization = ((double)dev->sent * simu_step_ns(dev->kind, false) +
+			      (double)dev->received * simu_step_ns(dev->kind, true)) /
+			     SIMU_STEP_BYTES / SEC / s->seconds;
 	char name[80];
 
 	if (utilization <= 0)
 		return;
+	if (simu_is_hard_disk(dev->kind) && dev->moved) /* its steps take longer than at best */
+		utilization = dev->busy_ns / (double)dev->moved *
+			      (double)(dev->sent + dev->received) / SEC / s->seconds;
 	if (simu_pace_limits(s->policy, demand / (double)w->s->app_io, demand))
 		s->throttled = true;
 	else if (dev->app_asked > 0) /* unless it has no limit left to raise */

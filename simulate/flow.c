@@ -15,6 +15,7 @@
 #include "simulate/simu_int.h"
 
 #define MANY 64
+#define SOURCE_SHARE 0.3  /* of a step's time, between hard disks */
 #define TARGET_PERCENT 70 /* of the latency bound, which target_depth() was calibrated with */
 
 struct paced {
@@ -33,6 +34,7 @@ struct flow {
 	size_t paceds;
 	uint32_t *by_source; /* of each device: copies read from it, */
 	double *into;	     /* and those written to it, as far as they have steps */
+	double *batches;     /* of steps that are at it on average, if it is a hard disk */
 	double *app_rate;    /* bytes per ns, of each device */
 };
 
@@ -80,39 +82,11 @@ static double queueing_ns(const struct simu_world *w, const struct simu_copy *c)
 {
 	const struct simu_dev *from = &w->dev[c->from];
 	double load = fmin(round(10 * simu_app_utilization(w, from)) / 10, 0.5);
-	double service = simu_io_ns(from->kind, SIMU_STEP_BYTES, false) +
-			 simu_io_ns(w->dev[c->to].kind, SIMU_STEP_BYTES, true);
+	double service = simu_step_ns(from->kind, false) + simu_step_ns(w->dev[c->to].kind, true);
 
 	return service * load / (1 - load) +
-	       (w->flow->into[c->from] > 0 ? simu_io_ns(from->kind, SIMU_STEP_BYTES, true) / 4 : 0);
+	       (w->flow->into[c->from] > 0 ? simu_step_ns(from->kind, true) / 4 : 0);
 }
-
-/* One step, as steps.c does it. */
-static double step_ns(const struct simu_world *w, const struct simu_copy *c)
-{
-	const struct simu_kind *from = w->dev[c->from].kind, *to = w->dev[c->to].kind;
-	double trip = 2.0 * (double)w->s->latency_us * US, bytes = SIMU_STEP_BYTES;
-	double shared = per_s_ns(SIMU_STEP_BYTES, w->s->shared);
-	double read = larger(simu_io_ns(from, SIMU_STEP_BYTES, false), shared) +
-		      (double)from->latency_us * US;
-	double write =
-		larger(simu_io_ns(to, SIMU_STEP_BYTES, true), shared) + (double)to->latency_us * US;
-	double send =
-		bytes * SEC / (double)from->server +
-		larger(bytes * SEC / (double)from->network, bytes * SEC / (double)to->network) +
-		bytes * SEC / (double)to->server;
-	double before = larger(read, trip) + send + trip + queueing_ns(w, c);
-
-	return before +
-	       larger(write, journal_wait_ns(w, c, before + larger(write, journal_ns(to))));
-}
-
-static double small_ns(const struct simu_world *w, const struct simu_copy *c)
-{
-	return journal_ns(w->dev[c->to].kind) + 2.0 * (double)w->s->latency_us * US;
-}
-
-/* ---------------------------------------------------------------- the pacing */
 
 /* The load of two devices differs a little everywhere: two digits are enough. */
 static double rounded(double x)
@@ -124,6 +98,61 @@ static double rounded(double x)
 	return (double)(uint64_t)(x / unit + 0.5) * unit;
 }
 
+static bool on_hard_disks(const struct simu_world *w, const struct simu_copy *c)
+{
+	return simu_is_hard_disk(w->dev[c->from].kind) && simu_is_hard_disk(w->dev[c->to].kind);
+}
+
+static double batches_of(const struct simu_world *w, const struct simu_copy *c)
+{
+	return c->steps / simu_disk_batch(w->dev[c->from].kind, c->steps);
+}
+
+/* At the source's or the target's hard disk. A batch does not wait for itself. */
+static struct simu_visit visit(const struct simu_world *w, const struct simu_copy *c, bool write)
+{
+	uint32_t dev = write ? c->to : c->from;
+	double own = fmin(batches_of(w, c), 1) * (write ? 1 - SOURCE_SHARE : SOURCE_SHARE);
+
+	return simu_disk_visit(w, &w->dev[dev], write, c->steps,
+			       larger(w->flow->batches[dev] - own, 0));
+}
+
+static double disk_ns(const struct simu_world *w, const struct simu_copy *c, bool write)
+{
+	return visit(w, c, write).residence_ns +
+	       (double)w->dev[write ? c->to : c->from].kind->latency_us * US;
+}
+
+/* One step, as steps.c does it. */
+static double step_ns(const struct simu_world *w, const struct simu_copy *c)
+{
+	const struct simu_kind *from = w->dev[c->from].kind, *to = w->dev[c->to].kind;
+	double trip = 2.0 * (double)w->s->latency_us * US, bytes = SIMU_STEP_BYTES;
+	double shared = per_s_ns(SIMU_STEP_BYTES, w->s->shared);
+	double read = larger(simu_step_ns(from, false), shared) + (double)from->latency_us * US;
+	double write = larger(simu_step_ns(to, true), shared) + (double)to->latency_us * US;
+	double send =
+		bytes * SEC / (double)from->server +
+		larger(bytes * SEC / (double)from->network, bytes * SEC / (double)to->network) +
+		bytes * SEC / (double)to->server;
+	double before = larger(read, trip) + send + trip + queueing_ns(w, c);
+
+	if (on_hard_disks(w, c))
+		return rounded(disk_ns(w, c, false) + send + trip + disk_ns(w, c, true));
+	return before +
+	       larger(write, journal_wait_ns(w, c, before + larger(write, journal_ns(to))));
+}
+
+static double small_ns(const struct simu_world *w, const struct simu_copy *c)
+{
+	/* The time of a hard disk's steps includes these records. */
+	return (on_hard_disks(w, c) ? 0 : journal_ns(w->dev[c->to].kind)) +
+	       2.0 * (double)w->s->latency_us * US;
+}
+
+/* ---------------------------------------------------------------- the pacing */
+
 /*
  * The depth that latency-target settles at: what the applications' own queueing (the tail of an
  * M/D/1 queue) leaves of its aim, divided among the steps that the device sends and receives.
@@ -133,15 +162,17 @@ static double target_depth(const struct simu_world *w, const struct simu_dev *de
 {
 	double load = simu_app_utilization(w, dev), own_ns, spare_ns;
 
+	if (simu_is_hard_disk(dev->kind))
+		return fmin(simu_disk_target_steps(w, dev, policy->max_p99_ns), policy->concurrent);
 	if (load <= 0)
 		return policy->concurrent;
 	if (load >= 1)
 		return 0;
-	own_ns = simu_app_io_ns(w, dev) * (1 + log(larger(100 * load, 1)) / (2 * (1 - load))) +
+	own_ns = simu_app_io_ns(w, dev, SIMU_APP_DEPTH) *
+			 (1 + log(larger(100 * load, 1)) / (2 * (1 - load))) +
 		 (double)dev->kind->latency_us * US;
 	spare_ns = (double)policy->max_p99_ns * TARGET_PERCENT / 100 - own_ns;
-	return fmin(larger(spare_ns, 0) / (2 * simu_io_ns(dev->kind, SIMU_STEP_BYTES, true)),
-		    policy->concurrent);
+	return fmin(larger(spare_ns, 0) / (2 * simu_step_ns(dev->kind, true)), policy->concurrent);
 }
 
 /* Steps in flight that the policy allows on @dev on average, if each takes @ns. */
@@ -165,9 +196,11 @@ static struct simu_pace inbound_pace(const struct simu_world *w, const struct si
 
 	if (!simu_pace_limits(policy, app / (double)w->s->app_io, app))
 		return pace;
-	ns = larger(simu_io_ns(to->kind, SIMU_STEP_BYTES, true) + (double)to->kind->latency_us * US,
+	ns = larger(simu_step_ns(to->kind, true) + (double)to->kind->latency_us * US,
 		    journal_ns(to->kind)) +
 	     per_s_ns(SIMU_STEP_BYTES, to->kind->server) + small_ns(w, c) * SIMU_STEP_BYTES / MIB;
+	if (on_hard_disks(w, c))
+		ns = disk_ns(w, c, true);
 	pace.steps = depth_of(w, to, policy, ns);
 	if (policy->kind != PB__POLICY_KIND__POLICY_LATENCY_TARGET)
 		pace.steps *= SDS_PACE_RECEIVE_FACTOR;
@@ -223,11 +256,15 @@ static void uses(struct share_flow *s, uint32_t what, double per_unit)
 static double steps_of(struct simu_world *w, const struct simu_copy *c, double allowed)
 {
 	struct simu_copy *const *of = w->sds[w->dev[c->from].sds].making;
+	double app = simu_app_demand(w, &w->dev[c->from]), lanes = SYNC_LANES;
 
+	if (on_hard_disks(w, c) &&
+	    !simu_pace_limits(&w->policy[c->why], app / (double)w->s->app_io, app))
+		lanes = SIMU_DISK_WINDOW;
 	for (unsigned i = 0; i < c->session; i++)
 		if (of[i] && of[i]->from == c->from && of[i]->why == c->why)
-			allowed -= SYNC_LANES;
-	return allowed < 0 ? 0 : allowed > SYNC_LANES ? SYNC_LANES : allowed;
+			allowed -= lanes;
+	return fmin(larger(allowed, 0), lanes);
 }
 
 static void describe_copy(struct simu_world *w, struct simu_copy *c, struct share_flow *s,
@@ -244,14 +281,21 @@ static void describe_copy(struct simu_world *w, struct simu_copy *c, struct shar
 	*s = (struct share_flow){.weight = larger(c->steps, usable / 1000) * SIMU_STEP_BYTES};
 	if (usable <= 0)
 		return;
+	c->read_ns = on_hard_disks(w, c) ? visit(w, c, false).service_ns
+					 : simu_step_ns(from->kind, false);
+	c->write_ns =
+		on_hard_disks(w, c) ? visit(w, c, true).service_ns : simu_step_ns(to->kind, true);
 	uses(s, from->sds * PER_SERVER + OF_SERVER, per_s_ns(1, from->kind->server));
 	uses(s, to->sds * PER_SERVER + OF_SERVER, per_s_ns(1, to->kind->server));
 	uses(s, from->sds * PER_SERVER + OF_OUT, per_s_ns(1, from->kind->network));
 	uses(s, to->sds * PER_SERVER + OF_IN, per_s_ns(1, to->kind->network));
-	uses(s, device + c->from * PER_DEVICE + OF_DEVICE,
-	     simu_io_ns(from->kind, SIMU_STEP_BYTES, false) / SIMU_STEP_BYTES);
-	uses(s, device + c->to * PER_DEVICE + OF_DEVICE,
-	     simu_io_ns(to->kind, SIMU_STEP_BYTES, true) / SIMU_STEP_BYTES);
+	/* The minimum rate of latency-target does not yield to applications. */
+	if (pace.rate * SEC > 1.01 * (double)w->policy[c->why].min_bytes_per_s) {
+		uses(s, device + c->from * PER_DEVICE + OF_DEVICE,
+		     simu_step_ns(from->kind, false) / SIMU_STEP_BYTES);
+		uses(s, device + c->to * PER_DEVICE + OF_DEVICE,
+		     simu_step_ns(to->kind, true) / SIMU_STEP_BYTES);
+	}
 	uses(s, device + c->from * PER_DEVICE + OF_PACE, 1);
 	uses(s, shared, 2 * per_s_ns(1, w->s->shared));
 	uses(s, own, 1);
@@ -273,10 +317,30 @@ static void describe_app(struct simu_world *w, uint32_t d, struct share_flow *s,
 	double bytes = (double)w->s->app_io;
 
 	*s = (struct share_flow){.weight = SIMU_APP_DEPTH * bytes};
-	uses(s, device + d * PER_DEVICE + OF_DEVICE, simu_app_io_ns(w, dev) / bytes);
+	uses(s, device + d * PER_DEVICE + OF_DEVICE,
+	     simu_app_io_ns(w, dev, SIMU_APP_DEPTH) / bytes);
 	uses(s, shared, per_s_ns(1, w->s->shared));
 	uses(s, own, 1);
 	room[own] = simu_app_demand(w, dev) / SEC;
+}
+
+/* The steps in flight and the time of one depend on each other; a few rounds settle them. */
+static void set_steps(struct simu_world *w)
+{
+	struct flow *f = w->flow;
+	double *steps = ash_xcalloc(f->copies + 1, sizeof(*steps));
+
+	for (uint32_t i = 0; i < f->copies; i++)
+		steps[i] = steps_of(w, f->copy[i], pace_of(w, f->copy[i]).steps);
+	memset(f->batches, 0, w->devs * sizeof(*f->batches));
+	for (uint32_t i = 0; i < f->copies; i++) {
+		struct simu_copy *c = f->copy[i];
+
+		c->steps = steps[i];
+		f->batches[c->from] += SOURCE_SHARE * batches_of(w, c);
+		f->batches[c->to] += (1 - SOURCE_SHARE) * batches_of(w, c);
+	}
+	free(steps);
 }
 
 static void set_rates(struct simu_world *w)
@@ -295,8 +359,9 @@ static void set_rates(struct simu_world *w)
 		f->by_source[f->copy[i]->from]++;
 		f->copy[i]->steps = 0;
 	}
-	for (uint32_t i = 0; i < f->copies; i++)
-		f->copy[i]->steps = steps_of(w, f->copy[i], pace_of(w, f->copy[i]).steps);
+	memset(f->batches, 0, w->devs * sizeof(*f->batches));
+	for (int round = 0; round < (simu_is_hard_disk(&w->kind[0]) ? 3 : 1); round++)
+		set_steps(w);
 	for (uint32_t i = 0; i < f->copies; i++)
 		f->into[f->copy[i]->to] += f->copy[i]->steps < 1 ? f->copy[i]->steps : 1;
 	for (uint32_t i = 0; i < f->copies; i++)
@@ -327,10 +392,8 @@ static void move(struct simu_world *w, double ns)
 		if (bytes > c->left)
 			bytes = c->left;
 		c->left -= bytes;
-		from->busy_ns +=
-			bytes / SIMU_STEP_BYTES * simu_io_ns(from->kind, SIMU_STEP_BYTES, false);
-		to->busy_ns +=
-			bytes / SIMU_STEP_BYTES * simu_io_ns(to->kind, SIMU_STEP_BYTES, true);
+		from->busy_ns += bytes / SIMU_STEP_BYTES * c->read_ns;
+		to->busy_ns += bytes / SIMU_STEP_BYTES * c->write_ns;
 	}
 	for (uint32_t d = 0; d < w->devs && w->s->app && simu_subject_running(w); d++) {
 		w->dev[d].app_asked += simu_app_demand(w, &w->dev[d]) / SEC * ns;
@@ -411,6 +474,7 @@ static void start(struct simu_world *w)
 	struct flow *f = w->flow = ash_xcalloc(1, sizeof(*f));
 
 	f->into = ash_xcalloc(w->devs, sizeof(*f->into));
+	f->batches = ash_xcalloc(w->devs, sizeof(*f->batches));
 	f->by_source = ash_xcalloc(w->devs, sizeof(*f->by_source));
 	f->app_rate = ash_xcalloc(w->devs, sizeof(*f->app_rate));
 	f->changed = true;
@@ -424,6 +488,7 @@ static void stop(struct simu_world *w)
 	free(w->flow->paced);
 	free(w->flow->by_source);
 	free(w->flow->into);
+	free(w->flow->batches);
 	free(w->flow->app_rate);
 	free(w->flow);
 }

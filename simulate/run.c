@@ -292,6 +292,8 @@ static const struct simu_mover *choose_mover(const struct simu_world *w)
 
 	if (w->s->method != METHOD_AUTO)
 		return w->s->method == METHOD_STEPS ? &simu_steps : &simu_flow;
+	if (simu_is_hard_disk(&w->kind[0])) /* flows are calibrated for them */
+		return &simu_flow;
 	/* With applications each of their I/Os counts as well, and there is no end to them. */
 	return w->chunks * w->s->replicas / units * SIMU_CHUNK_STEPS > STEPS_AT_MOST || w->s->app
 		       ? &simu_flow

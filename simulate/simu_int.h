@@ -9,6 +9,7 @@
  * order steps.c          moves data step by step, each allowed by the data servers' own pacing
  *   flow.c, share.c  the same as flows with rates, for clusters with too many steps to look at
  *   rate.c           how fast the pacing lets one device go
+ *   hard_disk.c      service times of disks that seek and reorder
  *   bottleneck.c     application demand, and what limited the copying
  *   run.c            one event from beginning to end
  */
@@ -45,6 +46,7 @@ struct simu_kind {
 	uint64_t size;	       /* of a device */
 	uint64_t read, write;  /* bandwidth of a device */
 	uint64_t iops;	       /* small I/Os that a device does in a second at most */
+	uint64_t qd1_iops;     /* of a hard disk, one at a time; 0 = as is typical */
 	uint64_t latency_us;   /* of a device: what an I/O takes besides, while others go on */
 	uint64_t flush_us;     /* of its cache; 0 = it has none */
 	uint64_t network;      /* of a server, each way */
@@ -133,6 +135,7 @@ struct simu_copy {
 	unsigned session; /* of the source's server */
 	/* flow.c */
 	double left, rate, steps; /* bytes; bytes per ns; under way */
+	double read_ns, write_ns; /* device time of a step */
 	uint32_t slot;
 };
 
@@ -209,17 +212,41 @@ void simu_servers_report(struct simu_world *w);
 /* The work whose policy is compared: the rebuild after a loss, else the rebalance. */
 enum sds_pace_why simu_subject(const struct simu_world *w);
 bool simu_subject_running(const struct simu_world *w);
-/* Device time of one I/O. */
-double simu_io_ns(const struct simu_kind *k, uint64_t bytes, bool write);
+/* Device time of one step, at best. */
+double simu_step_ns(const struct simu_kind *k, bool write);
+/* That of one application I/O, among @queue requests. */
+double simu_io_ns(const struct simu_dev *dev, uint64_t bytes, bool write, double queue);
 /* Bytes per second that applications request of the device, and the mean time of one I/O. */
 double simu_app_demand(const struct simu_world *w, const struct simu_dev *dev);
-double simu_app_io_ns(const struct simu_world *w, const struct simu_dev *dev);
+double simu_app_io_ns(const struct simu_world *w, const struct simu_dev *dev, double queue);
 /* Share of the device's time that they request; above 1 it is overloaded. */
 double simu_app_utilization(const struct simu_world *w, const struct simu_dev *dev);
 /* Bytes per second that all applications get with the current placement and no copying. */
 uint64_t simu_app_baseline(const struct simu_world *w);
 void simu_find_bottleneck(const struct simu_world *w, struct simulate_result *ret);
 void simu_device_name(const struct simu_world *w, uint32_t dev, char *buf, size_t room);
+
+/* ---------------------------------------------------------------- hard_disk.c */
+
+/* Steps of a session without limits, which a receiving hard disk slows to prevent an overload. */
+#define SIMU_DISK_WINDOW 2.4
+
+/* @steps: in flight in one session. @queue: requests that the disk chooses from. */
+bool simu_is_hard_disk(const struct simu_kind *k);
+/* Steps that share one seek. */
+double simu_disk_batch(const struct simu_kind *k, double steps);
+double simu_disk_step_ns(const struct simu_kind *k, bool write, double steps, double queue);
+double simu_disk_best_step_ns(const struct simu_kind *k, bool write);
+double simu_disk_app_ns(const struct simu_dev *dev, uint64_t bytes, bool write, double queue);
+/* A step's time at @dev, beside its applications and @others batches of steps. */
+struct simu_visit {
+	double service_ns, residence_ns;
+};
+struct simu_visit simu_disk_visit(const struct simu_world *w, const struct simu_dev *dev,
+				  bool write, double steps, double others);
+/* The steps in flight that latency-target settles at. */
+double simu_disk_target_steps(const struct simu_world *w, const struct simu_dev *dev,
+			      uint64_t bound_ns);
 
 /* ---------------------------------------------------------------- moving data */
 

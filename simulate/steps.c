@@ -77,10 +77,23 @@ static uint64_t use(uint64_t *free_ns, uint64_t from, uint64_t ns)
 	return *free_ns;
 }
 
-static uint64_t device_io(struct simu_world *w, struct simu_dev *dev, uint64_t from, uint64_t bytes,
-			  bool write, bool copy)
+/* @copy: the session of a step, or NULL for an application's I/O. */
+static uint64_t service_ns(const struct simu_dev *dev, uint64_t now, uint64_t bytes, bool write,
+			   const struct steps_session *copy)
 {
-	uint64_t ns = (uint64_t)simu_io_ns(dev->kind, bytes, write);
+	const struct simu_kind *k = dev->kind;
+	double backlog_ns = dev->free_ns > now ? (double)(dev->free_ns - now) : 0;
+	double queue = 1 + backlog_ns / simu_io_ns(dev, bytes, true, 1);
+
+	return (uint64_t)(copy && simu_is_hard_disk(k)
+				  ? simu_disk_step_ns(k, write, copy->under_way, queue)
+				  : simu_io_ns(dev, bytes, write, queue));
+}
+
+static uint64_t device_io(struct simu_world *w, struct simu_dev *dev, uint64_t from, uint64_t bytes,
+			  bool write, const struct steps_session *copy)
+{
+	uint64_t ns = service_ns(dev, from, bytes, write, copy);
 	uint64_t end = use(&dev->free_ns, from, ns), shared;
 
 	if (copy) {
@@ -161,7 +174,7 @@ static void arrived(struct ash_timer *timer)
 	struct simu_sds *sds = &w->sds[to->sds];
 	uint64_t checked =
 		use(&sds->server_ns, w->now, took_ns(SIMU_STEP_BYTES, sds->kind->server));
-	uint64_t written = device_io(w, to, checked, SIMU_STEP_BYTES, true, true);
+	uint64_t written = device_io(w, to, checked, SIMU_STEP_BYTES, true, lane->y);
 	uint64_t logged = journal(to, checked);
 
 	lane->arrived_ns = w->now;
@@ -208,7 +221,7 @@ static bool step(struct steps_session *y, struct steps_lane *lane)
 		lane->timer.fn = step_over;
 		ash_timer_set(&w->timers, &lane->timer, journal(&w->dev[c->to], w->now) + trip);
 	} else {
-		read = device_io(w, from, w->now, SIMU_STEP_BYTES, false, true);
+		read = device_io(w, from, w->now, SIMU_STEP_BYTES, false, y);
 		lane->timer.fn = compared;
 		ash_timer_set(&w->timers, &lane->timer,
 			      read > w->now + trip ? read : w->now + trip);
@@ -333,7 +346,7 @@ static void app_io(struct ash_timer *timer)
 		return;
 	}
 	if (*oldest <= w->now) {
-		*oldest = device_io(w, dev, w->now, bytes, app_writes(app, reads, all), false);
+		*oldest = device_io(w, dev, w->now, bytes, app_writes(app, reads, all), NULL);
 		sds_pace_latency(&dev->pace, *oldest - w->now);
 		app->next = (app->next + 1) % SIMU_APP_DEPTH;
 		dev->app_got += simu_subject_running(w) ? (double)bytes : 0;

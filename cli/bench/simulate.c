@@ -27,7 +27,8 @@ static const struct cli_opt opts[] = {
 	SETTING("device-size", "SIZE", "device capacity, in binary units (default 1TiB)"),
 	SETTING("device-read", "RATE", "read bandwidth per device (default 500MiB/s)"),
 	SETTING("device-write", "RATE", "write bandwidth per device (default 400MiB/s)"),
-	SETTING("device-iops", "N", "small-block IOPS per device (default 50000)"),
+	SETTING("device-iops", "N",
+		"small-block IOPS per device, with a full queue (default 50000)"),
 	SETTING("network", "RATE",
 		"per SDS and direction: 10Gbit is bits, 1GiB bytes "
 		"(default 1100MiB/s)"),

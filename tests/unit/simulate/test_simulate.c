@@ -110,6 +110,38 @@ static void test_flow_agrees_with_steps(void **state)
 	}
 }
 
+/* The times are those of `tests/bench/model calibrate`. */
+static void test_hard_disks_agree_with_the_cluster_model(void **state)
+{
+	static const struct {
+		const char *more;
+		double seconds;
+	} cases[] = {
+		{"rebuild=limit-concurrent", 206},
+		{"rebuild=limit-concurrent app=3200KiB", 335},
+		{"rebuild=limit-concurrent,concurrent=3", 82},
+		{"rebuild=limit-concurrent,concurrent=3 app=3200KiB", 129},
+	};
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		struct simulate_result r = run(
+			"sds=6 device-size=8GiB data=12GiB pgs=512 device-iops=462 "
+			"device-qd1-iops=172 device-read=190MiB device-write=190MiB app-reads=45",
+			cases[i].more);
+
+		assert_true(fabs(seconds(&r) / cases[i].seconds - 1) < 0.15);
+	}
+}
+
+static void test_the_minimum_rate_holds_on_saturated_disks(void **state)
+{
+	struct simulate_result r = run("sds=6 data=12GiB pgs=512 device-iops=300 app=20MiB",
+				       "rebuild=latency-target,max-p99=5ms,min-bandwidth=1MiB");
+	double at_minimum_s = (double)r.rebuilt_bytes / 5 / (1 << 20);
+
+	assert_true(seconds(&r) > at_minimum_s && seconds(&r) < 1.6 * at_minimum_s);
+}
+
 /* Twice as much of anything is never slower; a hundredth is forgiven, for the order of steps. */
 static void test_more_is_never_slower(void **state)
 {
@@ -443,6 +475,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_bytes_are_conserved),
 		cmocka_unit_test(test_flow_agrees_with_steps),
+		cmocka_unit_test(test_hard_disks_agree_with_the_cluster_model),
+		cmocka_unit_test(test_the_minimum_rate_holds_on_saturated_disks),
 		cmocka_unit_test(test_more_is_never_slower),
 		cmocka_unit_test(test_no_place_for_copies),
 		cmocka_unit_test(test_full_and_large),

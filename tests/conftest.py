@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: MIT
-"""The markers by which the stages of ./run-tests select tests; setup.cfg describes them."""
+"""The markers by which the stages of ./run-tests select tests (see setup.cfg), and the removal of temporary files."""
+import shutil
+
 import pytest
 
 from lib.env import LONG
 from lib.vm import checks
+
+kept = set()  # directories that existed when a test failed
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -16,3 +20,24 @@ def pytest_collection_modifyitems(items):
             item.add_marker(pytest.mark.skip(reason="takes minutes; set ASHLAR_TEST_LONG=1"))
         if item.get_closest_marker("kasan_only") and not checks.wanted():
             item.add_marker(pytest.mark.skip(reason="needs the kernel of tests/vm/checks"))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    if (yield).get_result().failed:
+        kept.update(temporary_directories(item))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item, nextitem):
+    """Removes directories when their module's fixtures have ended. The disks of all tests would take 50 GB."""
+    yield
+    if not nextitem or nextitem.module is not item.module:
+        for directory in temporary_directories(item) - kept:
+            shutil.rmtree(directory, ignore_errors=True)
+
+
+def temporary_directories(item):
+    """Except those of session fixtures, which are named session-*."""
+    paths = item.config._tmp_path_factory.getbasetemp().iterdir()
+    return {path for path in paths if not path.is_symlink() and not path.name.startswith("session-")}

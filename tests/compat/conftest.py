@@ -37,7 +37,7 @@ def packages(tmp_path_factory):
     """The directory of this distribution's packages; ASHLAR_TEST_PACKAGES names one to reuse."""
     if "ASHLAR_TEST_PACKAGES" in os.environ:
         return pathlib.Path(os.environ["ASHLAR_TEST_PACKAGES"])
-    out = tmp_path_factory.mktemp("packages")
+    out = tmp_path_factory.mktemp("session-packages")
     (out / "source").mkdir()
     subprocess.run([TOP / "deploy/packages/install", "build", "debian",
                     *([] if shutil.which("npm") else ["console"])], check=True)

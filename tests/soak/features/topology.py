@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Device replacement (the fault "drain"), so that other actions meet a rebalance, and SDS maintenance."""
+"""Device replacement (the fault "drain"), so that other actions meet a rebalance, SDS maintenance, and policies."""
 from engine import action
 
 
@@ -33,3 +33,11 @@ def maintain_sds(soak):
     soak.down.add(name)
     soak.cluster.control("stop", name)
     soak.begin("sds", end)
+
+
+@action(0.5)
+def change_policy(soak):
+    """The bound of 1 ms is often exceeded, so the minimum rate has to finish the copying."""
+    policy = soak.rng.choice(["unlimited", "limit-concurrent,concurrent=4",
+                              *(f"latency-target,max-p99={ms}ms,min-bandwidth=16MiB" for ms in (1, 100))])
+    soak.ashlar("pool", f"set-{soak.rng.choice(('rebuild', 'rebalance'))}-policy", "pool1", "--policy", policy)

@@ -8,6 +8,7 @@
 #include "common/map/thresholds.h"
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/regroup.h"
+#include "mdm/core/state/reasons.h"
 
 #define WATCH_MS 2000
 #define CALM_PCT 5 /* below a threshold by this much before it can warn again */
@@ -48,7 +49,7 @@ void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity 
 	int n;
 
 	snprintf(object, sizeof(object), "pool:%s", pool->name);
-	n = snprintf(text, sizeof(text), "storage pool \"%s\": ", pool->name);
+	n = snprintf(text, sizeof(text), "%s \"%s\": ", mdm_pool_noun(pool->name), pool->name);
 	va_start(ap, fmt);
 	vsnprintf(text + n, sizeof(text) - (size_t)n, fmt, ap);
 	va_end(ap);

@@ -99,3 +99,25 @@ def test_other_volumes_cannot_take_the_space_of_a_migration(make_cluster, provis
     wait_moved(c, "v", "pool2", "pool1")
     write(c, "v", (0, data))
     assert_contents(c, {"v": data})
+
+
+def test_a_migration_lets_the_rebuild_of_its_source_finish(make_cluster):
+    c = make_cluster("--mdm", "1", *SECURE)
+    c.ashlar("volume", "create", "v", "--size", "64MiB")
+    with attached(c, "v") as disk:
+        for chunk in range(64):
+            disk.pwrite(b"x" * MIB, chunk * MIB)
+    c.volume("busy", "16MiB")
+    add_pool(c, "--pgs", "16")
+    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app,bandwidth=128KiB")
+    for pool in ("pool1", "pool2"):
+        c.ashlar("pool", "set", pool, "--rebuild-grace", "1")
+    load = Load(c, "busy", 8, qd="2")
+    c.control("kill", "sds3")
+    wait_until("the rebuild", 30, lambda: c.ashlar("event", "list", "--code", "COPIES_REPLACED")["events"])
+    c.ashlar("volume", "migrate", "v", "--pool", "pool2")
+    wait_until("the reason", 30, lambda: "is being rebuilt" in str(migrations(c)))
+    assert migrations(c)[0]["state"] != "running"
+    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "unlimited")
+    wait_until("the migration", 60, lambda: c.ashlar("volume", "show", "v")["pool"] == "pool2")
+    load.end()

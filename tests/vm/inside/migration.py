@@ -43,15 +43,21 @@ class Device:
         client.detach(self.name)
 
 
-def write_and_verify(device, stop):
-    """Returns the number of rounds."""
-    rounds = 0
-    while not stop.is_set():
-        device.write(rounds % 256, range(CHUNKS))
-        stop.wait(0.5)
-        assert device.read() == [rounds % 256] * CHUNKS, f"round {rounds}"
-        rounds += 1
-    return rounds
+class Load:
+    def __init__(self, device):
+        self.device, self.rounds, self.stop = device, 0, threading.Event()
+
+    def run(self):
+        while not self.stop.is_set():
+            self.device.write(self.rounds % 256, range(CHUNKS))
+            self.stop.wait(0.5)
+            assert self.device.read() == [self.rounds % 256] * CHUNKS, f"round {self.rounds}"
+            self.rounds += 1
+
+    def progress(self, what):
+        """A whole round begins and ends."""
+        before = self.rounds
+        wait_until(what, 120, lambda: self.rounds > before + 1)
 
 
 def migrations():
@@ -74,7 +80,8 @@ class Migration(client.Case):
             ashlar("device", "add", "--sds", sds, "--pool", "pool2", "--path", f"/tmp/{sds}.disk")
         ashlar("pool", "set", "pool1", "--auto-pgs", "off")
 
-    def migrate_with_failures(self, source, target, victim):
+    def migrate_with_failures(self, load, source, target, victim):
+        wait_until("every replica to be in sync", 120, lambda: not ashlar_json("status")["degraded_pgs"])
         leader = next(m["name"] for m in ashlar_json("mdm", "list")["mdms"] if m["state"] == "leader")
         pids = self.cluster.pids()
         set_pace("favor-app", "--bandwidth", "1MiB")
@@ -84,6 +91,7 @@ class Migration(client.Case):
             os.kill(pids[name], signal.SIGKILL)
         self.cluster.control("stop", victim, leader)
         self.assertTrue(migrations())
+        load.progress("I/O while both are down")
         self.cluster.control("start", victim, leader)
         set_pace("unlimited")
         wait_until("the migration", 150, lambda: not migrations())
@@ -101,19 +109,20 @@ class Migration(client.Case):
             expected[Device(f"s{i}", "--read-only")] = list(values)
         expected[volume] = values
         ashlar("volume", "clone", "s3", "clone")
-        clone, stop = Device("clone"), threading.Event()
+        clone = Device("clone")
+        load = Load(clone)
         with concurrent.futures.ThreadPoolExecutor(1) as threads:
-            load = threads.submit(write_and_verify, clone, stop)
+            running = threads.submit(load.run)
             try:
-                self.migrate_with_failures("pool1", "pool2", "sds1")
+                self.migrate_with_failures(load, "pool1", "pool2", "sds1")
                 ashlar("pool", "set", "pool2", "--pgs", "64")
                 wait_until("the split", 60, lambda: ashlar_json("pool", "show", "pool2")["pgs"] == 64)
                 self.assertEqual({device: device.read() for device in expected}, expected)
-                self.migrate_with_failures("pool2", "pool1", "sds2")
+                self.migrate_with_failures(load, "pool2", "pool1", "sds2")
                 self.assertEqual({device: device.read() for device in expected}, expected)
             finally:
-                stop.set()
-            self.assertGreater(load.result(), 2)
+                load.stop.set()
+                running.result()
         for device in (clone, *expected):
             device.detach()
 

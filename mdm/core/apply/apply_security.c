@@ -268,6 +268,18 @@ static void request_rotation(struct mdm_state *st, bool force)
 	mdm_data_rotate(st, 0, force);
 }
 
+/* Revocations follow a recovery over some seconds, and must not undo an operator's --force. */
+static void request_further_rotation(struct mdm_state *st)
+{
+	Pb__Security *sec = st->secrets->security;
+	bool forced = sec->forced_rotation == sec->rotations && sec->rotations &&
+		      (sec->phase != PHASE(STABLE) || sec->rotate_again);
+
+	request_rotation(st, false);
+	if (forced && mdm_gate_enabled(st, ASH_GATE_CREDENTIAL_TRACKING))
+		sec->forced_rotation = sec->rotations;
+}
+
 /* ---------------------------------------------------------------- credentials */
 
 static void revoke_credential(struct mdm_state *st, Pb__Credential *c)
@@ -289,7 +301,7 @@ static void revoke_credential(struct mdm_state *st, Pb__Credential *c)
 		  name);
 	/* Clients trust any MDM certificate, and a former member knows every secret. */
 	if (c->kind == ASH_ID_MDM)
-		request_rotation(st, false);
+		request_further_rotation(st);
 }
 
 static void enrol(struct mdm_state *st, const Pb__Credential *c)

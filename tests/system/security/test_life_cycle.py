@@ -129,6 +129,16 @@ def test_forced_rotation_drops_only_absent_holders(make_cluster):
     assert 'gateway "gateway" missed' not in c.run("status").stdout
 
 
+def test_the_removal_of_an_mdm_does_not_undo_a_forced_rotation(make_cluster):
+    c = make_cluster(*SECURE, "--mdm", "3")
+    issue(c, "idle")
+    c.ashlar("mdm", "transfer", "mdm1")
+    c.ashlar("security", "rotate", "--force", "--no-wait")
+    c.ashlar("mdm", "remove", "mdm2")
+    wait_until("the revocation", 30, lambda: c.ashlar("event", "list", "--code", "CREDENTIAL_REVOKED")["events"])
+    wait_until("both rotations", 60, lambda: not c.ashlar("security", "status")["pending"])
+
+
 def lose_mdms(s, backup):
     """Returns the restore command, for the MDM that imported the backup."""
     s.wipe("mdm1")

@@ -243,6 +243,15 @@ static void finish_refresh(struct ash_mgmt *m)
 	free(r);
 }
 
+/* A removed MDM still accepts the old credentials, and only points to the leader. */
+static bool is_denied_somewhere(const struct ash_mgmt *m)
+{
+	ash_list_each(it, &m->addrs)
+		if (ash_container_of(it, struct mgmt_addr, link)->denied)
+			return !m->session;
+	return false;
+}
+
 void mgmt_auth_turn(struct ash_mgmt *m)
 {
 	struct mgmt_auth *auth = m->auth;
@@ -251,13 +260,13 @@ void mgmt_auth_turn(struct ash_mgmt *m)
 	if (!*auth->holder.path)
 		return;
 	if (m->one_call) {
-		if (mgmt_auth_refuser(m))
+		if (is_denied_somewhere(m))
 			install(m, ash_holder_load(&auth->holder, &ignored));
 	} else if (auth->refresh) {
 		if (atomic_load(&auth->refresh->users) == 1)
 			finish_refresh(m);
 	} else if (mgmt_now() >= auth->retry_at &&
-		   (auth->holder.borrowed || is_outdated(m) || mgmt_auth_refuser(m))) {
+		   (auth->holder.borrowed || is_outdated(m) || is_denied_somewhere(m))) {
 		start_refresh(m);
 	}
 }

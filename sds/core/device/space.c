@@ -37,9 +37,11 @@ static uint32_t parts_in(const struct sds_dev *dev, const struct ash_map_pool *p
 
 	if (!pool->vtree)
 		return dev->parts - dev->table_parts;
+	/* Until a migrating replica is in sync, the MDM reserves its space: dev->incoming. */
 	for (const struct ash_row *row = pool->rows; row < pool->rows + pool->pg_count; row++)
 		for (unsigned i = 0; i < row->replicas; i++)
-			parts += row->replica[i].device == dev->id;
+			parts += row->replica[i].device == dev->id &&
+				 row->replica[i].state == ASH_REPLICA_IN_SYNC;
 	return parts;
 }
 

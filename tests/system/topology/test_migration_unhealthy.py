@@ -54,17 +54,22 @@ def test_with_an_sds_down_a_pending_rotation_and_a_new_leader_with_a_wrong_clock
 
 def fill(c, pool):
     c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", pool)
-    with attached(c, "filler") as disk:
-        refusals = 0
-        for chunk in range(1024):
+    written = set()
+
+    def is_full(disk):
+        """A migration's reservation has a margin, which it gives back as its PGs arrive."""
+        before, refusals = len(written), 0
+        for chunk in sorted(set(range(1024)) - written):
             try:
                 disk.pwrite(b"f" * 4096, chunk * MIB)
+                written.add(chunk)
             except nbd.Error as error:
                 assert error.errnum == errno.ENOSPC
-                refusals += 1
-                if refusals == 64:
+                if (refusals := refusals + 1) == 64:
                     break
-    wait_until(f"{pool} to be full", 20, lambda: "POOL_FULL" in reasons(c))
+        return len(written) == before and c.allocated("filler") == before * MIB and "POOL_FULL" in reasons(c)
+    with attached(c, "filler") as disk:
+        wait_until(f"{pool} to be full", 30, lambda: is_full(disk), pause=0.5)
 
 
 def test_a_full_pool_grows_and_can_be_left(make_cluster):

@@ -35,7 +35,8 @@ class DevCluster(Cluster):
         raise AssertionError(f"volume {name} is not listed")
 
     def nbd(self, volume):
-        s = Nbd(self, volume, os.path.join(self.logs, f"{volume}.sock"), os.path.join(self.logs, f"nbd-{volume}.log"))
+        name = volume if len(volume) <= 12 else f"nbd{len(self.servers)}"  # a socket's path has at most 107 bytes
+        s = Nbd(self, volume, os.path.join(self.logs, f"{name}.sock"), os.path.join(self.logs, f"nbd-{volume}.log"))
         self.servers.append(s)
         return s
 

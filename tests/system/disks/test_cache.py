@@ -220,7 +220,8 @@ def test_shares_follow_the_hard_disks(make_cluster):
     c.ashlar("device", "set", "sds1-d1", "--media", "hdd")
     add(c, path, "write-back", "--shares", "2")
     c.ashlar("device", "add", "--sds", "sds1", "--pool", "pool1", "--path", ssd(c, "d2", 256 * MIB), "--media", "hdd")
-    wait_until("the new disk to use its share", 20, lambda: [d["cache"]["state"] for d in devices(c)] == ["active"] * 2)
+    wait_until("the new disk to use its share", 20,
+               lambda: [d["cache"] and d["cache"]["state"] for d in devices(c)] == ["active"] * 2)
     c.ashlar("cache", "set", "--sds", "sds1", "--path", path, "--detach", "sds1-d1", "--wait")
     assert cache(c, path)["devices"] == ["sds1-d2"]
     c.ashlar("cache", "set", "--sds", "sds1", "--path", path, "--attach", "sds1-d1", "--wait")

@@ -94,6 +94,7 @@ def test_a_restart_compares_only_what_was_changed_lately(make_cluster, tmp_path)
     before = compared()
     c.control("stop", "sds2")
     c.wait_down("sds2")
+    load("new")  # the servers may have agreed on the earlier writes already
     c.control("start", "sds2")
     wait_until("it to be up", 30, lambda: c.ashlar("sds", "list")["sds"][1]["state"] == "up")
     c.wait_in_sync(60)

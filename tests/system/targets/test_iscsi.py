@@ -186,7 +186,8 @@ def test_no_increment_is_lost_and_a_preempted_initiator_stays_fenced(cluster):
 
 @pytest.mark.full
 def test_ownership_in_an_unhealthy_cluster(cluster):
-    pubs = [publish(cluster, f"spread{i}") for i in range(4)]
+    first, second = (node["volumes"] for node in cluster.ashlar("target", "list-nodes")["nodes"])  # of earlier tests
+    pubs = [publish(cluster, f"spread{i}") for i in range(abs(first - second) + 4)]
     assert {pub["owner"] for pub in pubs} == {"sdt1", "sdt2"}
     data = os.urandom(512)
     assert iscsi.connect(HOSTS[0], pubs[0]).write(0, data) == iscsi.GOOD

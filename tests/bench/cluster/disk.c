@@ -84,7 +84,8 @@ static void transfer_metadata(struct model_disk *d, const struct ash_disk_op *op
 
 	if (op->kind == ASH_DISK_READ)
 		memcpy(op->iov1.iov_base, d->metadata + op->offset, bytes);
-	else
+	else if (memcmp(d->metadata + op->offset, op->iov1.iov_base,
+			bytes)) /* zeros take no memory */
 		memcpy(d->metadata + op->offset, op->iov1.iov_base, bytes);
 }
 

@@ -20,15 +20,22 @@ struct page_header {
 struct completion {
 	struct sim_item item;
 	int result;
+	bool flushing; /* a FUA write is in the queue for the second time */
 };
 
 static const struct model_disk_type types[] = {
 	{.name = "10k", .spindle = &spindle_10k, .rotational = true},
 	{.name = "7200", .spindle = &spindle_7200, .rotational = true},
 	{.name = "ssd", .request_ns = 20 * SIM_US, .bytes_per_s = 500000000},
-	/* Like the throttled loop devices of tests/bench/policies. */
 	{.name = "fixed-10ms", .request_ns = 10 * SIM_MS, .rotational = true, .write_back = true},
 	{.name = "fixed-4ms", .request_ns = 4 * SIM_MS, .rotational = true, .write_back = true},
+	/* Like the throttled loop devices of tests/bench/policies. */
+	{.name = "loop-11ms",
+	 .request_ns = 11 * SIM_MS,
+
+	 .rotational = true,
+	 .write_back = true,
+	 .flushes_for_fua = true},
 };
 
 const struct model_disk_type *model_disk_type(const char *name)
@@ -127,7 +134,8 @@ static uint64_t service_ns(struct model_disk *d, const struct ash_disk_op *op, u
 {
 	const struct model_disk_type *type = d->type;
 
-	if (op->kind > ASH_DISK_WRITE)
+	if (op->kind > ASH_DISK_WRITE ||
+	    ((const struct completion *)(const void *)op->backend)->flushing)
 		return 0;
 	if (type->spindle)
 		return spindle_serve(&d->spindle, op, now);
@@ -171,6 +179,16 @@ static void start_next(struct model_disk *d)
 	sim_in(d->host->w, &d->end, ns);
 }
 
+static void enqueue(struct model_disk *d, struct ash_disk_op *op)
+{
+	if (d->queued == d->room) {
+		d->room = 2 * d->room + REORDERED_REQUESTS;
+		d->queue = ash_xrealloc(d->queue, d->room * sizeof(struct ash_disk_op *));
+	}
+	d->queue[d->queued++] = op;
+	start_next(d);
+}
+
 static void completion_run(struct sim_item *item)
 {
 	struct ash_disk_op *op = sim_container(item, struct ash_disk_op, backend);
@@ -189,10 +207,17 @@ static void on_end(struct sim_event *event)
 	struct completion *completion = (struct completion *)(void *)op->backend;
 
 	_Static_assert(sizeof(*completion) <= sizeof(op->backend), "it fits the scratch space");
+	if (d->type->flushes_for_fua && op->kind == ASH_DISK_WRITE && op->fua &&
+	    !completion->flushing) {
+		completion->flushing = true;
+		d->active = NULL;
+		enqueue(d, op);
+		return;
+	}
 	if (op->kind <= ASH_DISK_WRITE && !d->failed)
 		transfer(d, op);
-	*completion = (struct completion){{.run = completion_run, .drop = completion_drop},
-					  d->failed ? -ENODEV : 0};
+	*completion = (struct completion){.item = {.run = completion_run, .drop = completion_drop},
+					  .result = d->failed ? -ENODEV : 0};
 	sim_proc_push(d->user, &completion->item);
 	d->disk.inflight--;
 	d->active = NULL;
@@ -203,14 +228,10 @@ static void disk_submit(struct ash_disk *disk, struct ash_disk_op *op)
 {
 	struct model_disk *d = sim_container(disk, struct model_disk, disk);
 
-	if (d->queued == d->room) {
-		d->room = 2 * d->room + REORDERED_REQUESTS;
-		d->queue = ash_xrealloc(d->queue, d->room * sizeof(struct ash_disk_op *));
-	}
+	((struct completion *)(void *)op->backend)->flushing = false;
 	op->submitted_ns = sim_host_clock(d->host);
-	d->queue[d->queued++] = op;
 	disk->inflight++;
-	start_next(d);
+	enqueue(d, op);
 }
 
 /* ------------------------------------------------------------ life cycle */

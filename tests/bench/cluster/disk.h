@@ -17,7 +17,8 @@ struct model_disk_type {
 	const char *name;
 	const struct spindle_profile *spindle;
 	uint64_t request_ns, bytes_per_s; /* 0 bytes per second: size does not matter */
-	bool rotational, write_back;	  /* as reported to the store */
+	bool flushes_for_fua;	     /* a FUA write is followed by a flush, which queues like it */
+	bool rotational, write_back; /* as reported to the store */
 };
 
 struct model_disk_counts {

@@ -50,7 +50,8 @@
 	{key, offsetof(struct model_plan, field), ASH_UNIT_##unit, low, high},
 
 static const struct ash_option options[] = {
-	{"disk", "TYPE", "10k, 7200, ssd, fixed-10ms or fixed-4ms", "10k", ASH_OPTION_SETTING},
+	{"disk", "TYPE", "10k, 7200, ssd, fixed-10ms, fixed-4ms or loop-11ms", "10k",
+	 ASH_OPTION_SETTING},
 	{"event", "NAME", "none, lose-device, lose-sds or lose-fault-set", "none",
 	 ASH_OPTION_SETTING},
 	{"rebuild", "POLICY", "as for `ashlar simulate`", "limit-concurrent", ASH_OPTION_SETTING},

@@ -97,8 +97,8 @@ static double queue_of(const struct simu_world *w, const struct simu_dev *dev, d
 struct simu_visit simu_disk_visit(const struct simu_world *w, const struct simu_dev *dev,
 				  bool write, double steps, double others)
 {
-	double queue = queue_of(w, dev, others),
-	       ns = simu_disk_step_ns(dev->kind, write, steps, queue);
+	double queue = queue_of(w, dev, others);
+	double ns = simu_disk_step_ns(dev->kind, write, steps, queue);
 	double slowdown = queue / fmin(1 + others, COPY_QUEUE_MAX);
 
 	return (struct simu_visit){.service_ns = ns,

@@ -56,14 +56,20 @@ def clone(soak):
     soak.model.volumes.append(source.derive(name, "clone"))
 
 
-def replace_contents(soak, volume, data, *args, refusals):
-    """Runs a command that reverts the volume. If it waits for a dead SDS to confirm an unmap, follows its advice."""
+def replace_contents(soak, volume, data, *args, refusals, imported=None):
+    """Runs a command that reverts the volume. If it waits for a dead SDS to confirm an unmap, follows its advice.
+
+    An import names its new snapshot as `imported`. It need not retain contents that a snapshot has.
+    """
     former = volume.derive(f"{volume.name}-before-revert", "snapshot")
     for namesake in [v for v in soak.model.retained if v.name == former.name]:
         purge_volume(soak, namesake)
 
-    def took_effect():
+    def is_retained():
         return former.name in [v["name"] for v in soak.query("volume", "list-deleted")["deleted_volumes"]]
+
+    def took_effect():
+        return soak.attempt("volume", "show", imported).returncode == 0 if imported else is_retained()
     try:
         soak.ashlar(*args, refusals=refusals | {"sds": "have not confirmed the unmap"}, took_effect=took_effect)
     except Refused as refusal:
@@ -72,6 +78,10 @@ def replace_contents(soak, volume, data, *args, refusals):
         soak.ashlar(*advice[1].split())
         soak.ashlar(*args, refusals=refusals, took_effect=took_effect)
     volume.replace_contents(data)
+    if imported and not is_retained():
+        soak.expect(any(v is not volume and v.vtree is volume.vtree and v.data == former.data[:len(v.data)]
+                        for v in soak.model.volumes), "data", f"the import lost the contents of {volume.name}")
+        return
     soak.model.retained.append(former)
     if len(soak.model.retained) > MAX_RETAINED:
         purge_volume(soak, soak.model.retained[0])

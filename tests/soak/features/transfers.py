@@ -49,7 +49,7 @@ def incremental_backup(soak):
     newer, = take(soak, [source], read_only=True)
     name = soak.model.new_name("imported")
     replace_contents(soak, target, newer.data, "snapshot", "import", target.name, "--name", name, "--force",
-                     "--input", export(soak, newer, "--from", base.name), refusals=NO_SPACE)
+                     "--input", export(soak, newer, "--from", base.name), refusals=NO_SPACE, imported=name)
     copy = Volume(name, newer.data, target.vtree, "snapshot", read_only=True)
     soak.model.volumes.append(copy)
     soak.state["chain"] = source, newer, target, copy

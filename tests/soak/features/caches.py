@@ -21,7 +21,7 @@ def add(soak, sds, mode):
     soak.state["caches"].append(path)
     with open(path, "wb") as f:
         f.truncate(SSD_BYTES)
-    for device in soak.query("device", "list", "--sds", sds)["devices"]:
+    for device in soak.query("device", "list", "--sds", sds, "--pool", "pool1")["devices"]:
         soak.ashlar("device", "set", device["name"], "--media", "hdd", refusals={"drain": "there is no"})
     soak.ashlar("cache", "add", "--sds", sds, "--path", path, "--mode", mode, "--no-wait",
                 refusals={"drain": "no hard disk"})

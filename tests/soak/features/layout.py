@@ -60,7 +60,7 @@ def add_pool(soak):
         path.unlink(missing_ok=True)
         with open(path, "wb") as f:
             f.truncate(DEVICE_BYTES)
-        soak.ashlar("device", "add", "--sds", sds, "--pool", "pool2", "--path", path)
+        soak.ashlar("device", "add", "--sds", sds, "--pool", "pool2", "--path", path, "--media", "ssd")
     soak.state["pool2"] = True
     soak.begin("drain", lambda: remove_pool(soak), steps=(15, 40))
     soak.ashlar("volume", "migrate", soak.rng.choice(movable(soak)), "--pool", "pool2")

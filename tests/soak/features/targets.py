@@ -108,9 +108,15 @@ def move(soak):
 
 @action(1.5, when=lambda soak: running(soak) and "sdt" not in soak.faults, fault=True)
 def break_owner(soak):
+    def all_up():
+        nodes = soak.query("target", "list-nodes")["nodes"]
+        for node in nodes:
+            if node["state"] == "no-hosts":  # these hosts keep only one path open
+                soak.ashlar("target", "resume-node", node["name"])
+        return all(node["state"] == "up" for node in nodes)
+
     def returned():
-        soak.wait("every target node to be up", lambda: all(
-            node["state"] == "up" for node in soak.query("target", "list-nodes")["nodes"]))
+        soak.wait("every target node to be up", all_up)
     break_daemon(soak, "sdt", show(soak)["owner"], soak.rng.choice((signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM)),
                  returned)
 

@@ -16,6 +16,15 @@ def show(soak):
     return soak.query("target", "show", NAME)
 
 
+def all_up(soak):
+    """These hosts keep only one path open, so a node can seem to have none. Follows the advice for that."""
+    nodes = soak.query("target", "list-nodes")["nodes"]
+    for node in nodes:
+        if node["state"] == "no-hosts":
+            soak.ashlar("target", "resume-node", node["name"])
+    return all(node["state"] == "up" for node in nodes)
+
+
 class Published:
     """The first of `hosts` holds the reservation. The volume is allocated first, so that a full pool fails no write."""
 
@@ -108,15 +117,8 @@ def move(soak):
 
 @action(1.5, when=lambda soak: running(soak) and "sdt" not in soak.faults, fault=True)
 def break_owner(soak):
-    def all_up():
-        nodes = soak.query("target", "list-nodes")["nodes"]
-        for node in nodes:
-            if node["state"] == "no-hosts":  # these hosts keep only one path open
-                soak.ashlar("target", "resume-node", node["name"])
-        return all(node["state"] == "up" for node in nodes)
-
     def returned():
-        soak.wait("every target node to be up", all_up)
+        soak.wait("every target node to be up", lambda: all_up(soak))
     break_daemon(soak, "sdt", show(soak)["owner"], soak.rng.choice((signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM)),
                  returned)
 
@@ -135,3 +137,4 @@ def delete(soak):
         soak.ashlar("target", "unpublish", NAME)
         soak.ashlar("volume", "delete", NAME, "--purge")
         soak.model.private.remove(NAME)
+        soak.wait("every target node to be up", lambda: all_up(soak))

@@ -123,7 +123,7 @@ class Place:
 
     def clean(self):
         """Ends all that runs here, and removes its files."""
-        for cluster in ("ashlar", "secure", "targets"):
+        for cluster in os.listdir(self.dir):
             if os.path.exists(self.path(cluster, "cluster.json")):
                 subprocess.run([DEVCLUSTER, "down", "--dir", self.path(cluster)], capture_output=True, check=False)
         self.signal(self.daemons, signal.SIGKILL)

@@ -40,7 +40,8 @@ def test_relay_and_roles(make_cluster):
     pool = first["map"]["pools"][0]["id"]
     volume = admin.command(volume_add={"name": "db", "pool": pool, "size": 1 << 30, "thin": True})["id"]
     second = admin.post("state", have=first["hashes"])
-    assert [each["id"] for each in second["map"]["volumes"]] == [volume] and "devices" not in second["map"]
+    assert [each["id"] for each in second["map"]["volumes"]] == [volume]
+    assert "domains" in first["map"] and "domains" not in second["map"]  # unlike devices, they never change unasked
 
     for kind, text, value in (("size", "2TB", 2 << 40), ("size", "1,5", None), ("seconds", "1d", 86400),
                               ("protection", "3M", None), ("protection", "7", None),

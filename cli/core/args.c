@@ -149,6 +149,8 @@ static struct ash_error return_switch_words(struct cli_args *a)
 		struct cli_value *v = &a->value[o - a->verb->opts];
 
 		if (v->word && missing_positional(a)) {
+			fprintf(stderr, "ashlar: warning: \"%s\" is read as --%s, and --%s is on\n",
+				v->word, missing_positional(a)->name, o->name);
 			v->text = (char *)"yes";
 			return take(a, missing_positional(a), v->word);
 		}

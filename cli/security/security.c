@@ -207,35 +207,64 @@ static int relax(const struct cli_args *a)
 	return report(a, set_mode(a, PB__SECURITY_MODE__SECURITY_PERMISSIVE, false), false);
 }
 
-static int change_and_wait(const struct cli_args *a, Pb__SecurityChange *change)
+static struct ash_error read_trust_epoch(const struct cli_args *a, uint64_t *ret_epoch,
+					 bool *ret_rotating)
 {
-	struct ash_error err = cli_security_change(a, change);
+	struct ash_error err;
+	Pb__Reply *reply = cli_security_status(a, &err);
 
-	if (!ash_failed(&err) && !cli_given(a, "no-wait"))
-		err = cli_security_wait(a, change->credential ? CLI_PENDING_REVOCATION
-							      : CLI_PENDING_OTHER);
-	return report(a, err, change->credential != NULL);
+	if (!reply)
+		return err;
+	*ret_epoch = reply->security->epoch;
+	*ret_rotating = reply->security->phase != PB__TRUST_PHASE__TRUST_STABLE;
+	pb__reply__free_unpacked(reply, NULL);
+	return ash_error_ok();
+}
+
+/* Returns once the new CA exists, so that a login that follows learns it. */
+static struct ash_error start_rotation(const struct cli_args *a, Pb__SecurityChange *change)
+{
+	uint64_t before = 0, now = 0;
+	bool rotating = false;
+	struct ash_error err = read_trust_epoch(a, &before, &rotating);
+
+	if (!ash_failed(&err))
+		err = cli_security_change(a, change);
+	if (ash_failed(&err) || rotating) /* the earlier rotation may take any time */
+		return err;
+	do
+		err = read_trust_epoch(a, &now, &rotating);
+	while (!ash_failed(&err) && now == before && cli_pause(a));
+	return err;
 }
 
 static int rotate(const struct cli_args *a)
 {
 	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
+	struct ash_error err;
 
 	change.op = PB__SECURITY_OP__SECURITY_ROTATE;
 	change.force = cli_given(a, "force");
-	return change_and_wait(a, &change);
+	err = start_rotation(a, &change);
+	if (!ash_failed(&err) && !cli_given(a, "no-wait"))
+		err = cli_security_wait(a, CLI_PENDING_OTHER);
+	return report(a, err, false);
 }
 
 static int revoke_holder(const struct cli_args *a)
 {
 	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
 	Pb__Credential which = PB__CREDENTIAL__INIT;
+	struct ash_error err;
 
 	which.kind = cli_kind(a);
 	which.name = cli_text(a, "name");
 	change.op = PB__SECURITY_OP__SECURITY_REVOKE;
 	change.credential = &which;
-	return change_and_wait(a, &change);
+	err = cli_security_change(a, &change);
+	if (!ash_failed(&err) && !cli_given(a, "no-wait"))
+		err = cli_security_wait(a, CLI_PENDING_REVOCATION);
+	return report(a, err, true);
 }
 
 #define NO_WAIT                                                                                    \

@@ -386,26 +386,65 @@ static const struct cli_opt delete_opts[] = {
 	{0},
 };
 
-static int send_delete(const struct cli_args *a, Pb__CmdVolumeDelete *c, const char *name)
+/* The deletion has succeeded, so a failed query is not reported. */
+static void note_retention(const struct cli_args *a, uint64_t id, bool is_group)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+
+	for (size_t i = 0; reply && i < reply->query->map->n_deleted_volumes; i++) {
+		const Pb__Volume *v = reply->query->map->deleted_volumes[i];
+		json_t *until;
+
+		if ((is_group ? v->group : v->id) != id)
+			continue;
+		until = cli_json_unix_time(v->purge_unix_s);
+		fprintf(stderr,
+			"ashlar: note: \"%s\" is retained and keeps its space until %s; "
+			"`ashlar volume purge --id %llu` frees it now\n",
+			v->name, json_string_value(until), (unsigned long long)v->id);
+		json_decref(until);
+	}
+	pb__reply__free_unpacked(reply, NULL);
+}
+
+static int send_delete(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
+		       const char *name)
 {
 	static const char *const scopes[] = {" deleted", " and its descendants deleted",
 					     ": descendants deleted", " and its vtree deleted"};
+	bool is_group = cli_has(a, "group") && cli_given(a, "group");
+	struct ash_error err;
+	Pb__Reply *reply = cli_change(a, c_case, body, &err);
+	uint64_t id = reply && reply->r_case == PB__REPLY__R_ADMIN ? reply->admin->id : 0;
+	int code = cli_show_outcome(a, reply, &err, "%s \"%s\"%s",
+				    is_group ? "consistency group" : a->verb->noun, name,
+				    scopes[cli_number(a, "mode")]);
 
+	if (id && !a->json && !cli_given(a, "purge"))
+		note_retention(a, id, is_group);
+	return code;
+}
+
+static int delete_selected(const struct cli_args *a, Pb__CmdVolumeDelete *c, const char *name)
+{
 	c->mode = (Pb__DeleteMode)cli_number(a, "mode");
 	c->force = cli_given(a, "force");
 	c->purge = cli_given(a, "purge");
-	return cli_command(a, PB__COMMAND__C_VOLUME_DELETE, c, "%s \"%s\"%s",
-			   c->group ? "consistency group" : a->verb->noun, name, scopes[c->mode]);
+	return send_delete(a, PB__COMMAND__C_VOLUME_DELETE, c, name);
 }
 
 int cli_volume_delete(const struct cli_args *a)
 {
 	Pb__CmdVolumeDelete c = PB__CMD_VOLUME_DELETE__INIT;
+	Pb__CmdRemove plain = PB__CMD_REMOVE__INIT;
 
+	if (cli_number(a, "mode") || cli_given(a, "purge"))
+		return delete_selected(a, &c, cli_text(a, "volume"));
 	/* The plain form works without the snapshots feature. */
-	if (!cli_number(a, "mode") && !cli_given(a, "purge"))
-		return cli_remove(a);
-	return send_delete(a, &c, cli_text(a, "volume"));
+	plain.kind = PB__KIND__KIND_VOLUME;
+	plain.force = cli_given(a, "force");
+	return send_delete(a, PB__COMMAND__C_REMOVE, &plain, cli_text(a, "volume"));
 }
 
 /* `snapshot delete` with the name of the source must not destroy the source. */
@@ -419,9 +458,9 @@ static int delete_snapshot(const struct cli_args *a)
 		return usage(a, "give either a snapshot or --group");
 	c.group = cli_number(a, "group");
 	if (c.group)
-		return send_delete(a, &c, cli_text(a, "group"));
+		return delete_selected(a, &c, cli_text(a, "group"));
 	err = find_snapshot(a, name, &c.volume);
-	return ash_failed(&err) ? cli_fail(a, &err) : send_delete(a, &c, name);
+	return ash_failed(&err) ? cli_fail(a, &err) : delete_selected(a, &c, name);
 }
 
 static const struct cli_opt list_opts[] = {

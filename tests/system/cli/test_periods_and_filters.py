@@ -140,10 +140,16 @@ def test_switches_take_one_syntax(cluster, volume):
     assert not read_only(f"{create} --read-only no c", "c")
     assert not read_only(f"{create} d --read-only=off", "d")
     assert read_only(f"{create} --read-only off", "off")  # the only word is the name, as in 0.2.0
+    assert '"no" is read as --name, and --read-only is on' in said(cluster, f"{create} --read-only no")
     assert read_only("snapshot set c --read-only", "c")
     assert read_only("snapshot set --read-only d", "d")
     assert not read_only("snapshot set d --read-only NO", "d")
     assert "expected off or on" in refused(cluster, "snapshot", "set", "d", "--read-only", "maybe")
+
+
+def test_an_event_filter_needs_the_kind_of_object(cluster):
+    assert "expected KIND:NAME" in refused(cluster, "event", "list", "--object", "sds1")
+    assert {e["object"] for e in cluster.ashlar("event", "list", "--object", "sds:sds1")["events"]} == {"sds:sds1"}
 
 
 def test_a_policy_is_accepted_as_it_is_printed(cluster):

@@ -139,6 +139,17 @@ def test_the_removal_of_an_mdm_does_not_undo_a_forced_rotation(make_cluster):
     wait_until("both rotations", 60, lambda: not c.ashlar("security", "status")["pending"])
 
 
+@pytest.mark.full
+def test_a_login_right_after_the_start_of_a_rotation_learns_the_new_ca(make_cluster):
+    c = make_cluster(*SECURE)
+    alice = new_session(c, "alice", "Monitor")
+    for _ in range(3):
+        c.ashlar("security", "rotate", "--no-wait")
+        alice("login", "alice", stdin=PASSWORD)
+        wait_until("the rotation", 60, lambda: not pending(c))
+    alice("login", "alice", stdin=PASSWORD)
+
+
 def lose_mdms(s, backup):
     """Returns the restore command, for the MDM that imported the backup."""
     s.wipe("mdm1")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Snapshots, clones, revert, policies, undelete and their space, through the CLI and NBD."""
 import random
+import re
 
 import nbd
 import pytest
@@ -125,6 +126,22 @@ def test_undelete(c):
     c.ashlar("volume", "undelete", "v-before-revert")
     assert c.ashlar("volume", "list-deleted")["deleted_volumes"] == []
     assert_contents(c, {"old": model["s0"], "v-before-revert": model["v"]})
+
+
+def test_a_deletion_says_what_is_retained(c):
+    c.volume("a", "1MiB")
+    c.volume("b", "1MiB")
+    group = c.ashlar("snapshot", "create", "g", "--volume", "a", "--volume", "b")["group"]
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "1h")
+    notes = c.run("snapshot", "delete", "--group", str(group)).stderr + c.run("volume", "delete", "a", "--force").stderr
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "0")
+    assert sorted(re.findall(r'"(\S+)" is retained', notes)) == ["a", "a-g", "b-g"]
+    c.ashlar("volume", "create", "a", "--size", "1MiB")
+    done = c.run("volume", "delete", "a")
+    assert (done.stdout, done.stderr) == ('volume "a" deleted\n', "")
+    for advice in re.findall(r"`ashlar ([^`]*)`", notes):
+        c.ashlar(*advice.split())
+    assert c.ashlar("volume", "list-deleted")["deleted_volumes"] == []
 
 
 def test_policy(c):

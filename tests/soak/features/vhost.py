@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A guest on `ashlar vhost`. Its writes stay in flight between actions, so that every fault meets some."""
+import pathlib
 import time
 
 from engine import action, check, cleanup
@@ -122,3 +123,5 @@ def delete(soak):
         soak.ashlar("volume", "delete", NAME, "--force", "--purge")
         soak.model.private.remove(NAME)
         remove_host(soak, guest.host)
+        for binding in pathlib.Path(soak.cluster.logs).glob(f"*/{NAME}.sock.*.binding"):  # the next volume is another
+            binding.unlink()

@@ -82,6 +82,7 @@ struct vhost_queue *vhost_device_queue(struct vhost_device *dev, uint32_t index)
 	q->ring.mem = &dev->mem;
 	ash_list_init(&q->polled);
 	ash_list_init(&q->completed);
+	ash_list_init(&q->changes);
 	dev->queue_end = MAX(dev->queue_end, index + 1);
 	return q;
 }
@@ -132,6 +133,7 @@ void vhost_device_stop_queue(struct vhost_queue *q)
 	if (q->kick)
 		dev->ops->unwatch_kick(dev, q->kick);
 	ash_list_remove(&q->polled);
+	ash_list_init(&q->changes);
 	free(q->io);
 	q->io = NULL;
 	q->kick = NULL;

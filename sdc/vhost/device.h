@@ -35,8 +35,11 @@ struct vhost_device_ops {
 struct vhost_io {
 	struct sdc_request request;
 	struct vhost_queue *queue;
-	struct ash_list link; /* dev->no_space */
+	struct ash_list link;	 /* dev->no_space, or another's waiters */
+	struct ash_list change;	 /* queue->changes */
+	struct ash_list waiters; /* later changes that overlap this one and have already ended */
 	uint16_t head;
+	uint8_t status;
 	bool busy; /* from taking until publishing */
 	struct vhost_blk_command cmd;
 };
@@ -55,7 +58,8 @@ struct vhost_queue {
 	void *kick;
 	int call_fd, error_fd;
 	struct ash_list polled, completed;
-	struct vhost_io *io; /* by head, while running */
+	struct ash_list changes; /* not yet completed, oldest first */
+	struct vhost_io *io;	 /* by head, while running */
 	struct vhost_ring ring;
 };
 

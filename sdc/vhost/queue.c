@@ -19,17 +19,66 @@ void vhost_queue_signal(int fd)
 
 /* ------------------------------------------------------------ completion */
 
-static void complete(struct vhost_io *io, uint8_t status)
+static void stage(struct vhost_io *io)
 {
 	struct vhost_queue *q = io->queue;
 	struct vhost_device *dev = q->dev;
 
-	if (dev->detached)
-		return;
-	dev->stats.errors += status == VIRTIO_BLK_S_IOERR;
-	vhost_ring_complete(&q->ring, io->head, vhost_blk_finish(&io->cmd, &dev->mem, status));
+	dev->stats.errors += io->status == VIRTIO_BLK_S_IOERR;
+	vhost_ring_complete(&q->ring, io->head, vhost_blk_finish(&io->cmd, &dev->mem, io->status));
 	if (ash_list_empty(&q->completed))
 		ash_list_push_back(&dev->set->completed, &q->completed);
+}
+
+static struct vhost_io *earlier_overlap(const struct vhost_io *io)
+{
+	const struct sdc_io *own = &io->request.io;
+
+	if (ash_list_empty(&io->change))
+		return NULL;
+	for (struct ash_list *l = io->change.prev; l != &io->queue->changes; l = l->prev) {
+		struct vhost_io *earlier = ash_container_of(l, struct vhost_io, change);
+		const struct sdc_io *other = &earlier->request.io;
+
+		if (other->offset < own->offset + own->bytes &&
+		    own->offset < other->offset + other->bytes)
+			return earlier;
+	}
+	return NULL;
+}
+
+/*
+ * The data client orders overlapping changes piece by piece, so a small one can end before an
+ * earlier large one. It waits for that here, or a replay of the large one would overwrite it.
+ */
+static bool stage_in_order(struct vhost_io *io)
+{
+	struct vhost_io *earlier = earlier_overlap(io);
+
+	if (earlier) {
+		ash_list_push_back(&earlier->waiters, &io->link);
+		return false;
+	}
+	ash_list_remove(&io->change);
+	stage(io);
+	return true;
+}
+
+static void complete(struct vhost_io *io, uint8_t status)
+{
+	struct ash_list *l;
+
+	io->status = status;
+	if (io->queue->dev->detached || !stage_in_order(io))
+		return;
+	while ((l = ash_list_pop(&io->waiters))) {
+		struct vhost_io *waiter = ash_container_of(l, struct vhost_io, link);
+
+		if (!stage_in_order(waiter))
+			continue;
+		while ((l = ash_list_pop(&waiter->waiters)))
+			ash_list_push_back(&io->waiters, l);
+	}
 }
 
 static void publish(struct vhost_queue *q)
@@ -133,10 +182,14 @@ static void execute(struct vhost_queue *q, uint16_t head)
 	io->queue = q;
 	io->head = head;
 	io->busy = true;
+	ash_list_init(&io->change);
+	ash_list_init(&io->waiters);
 	if (status != VHOST_BLK_SUBMIT) {
 		complete(io, (uint8_t)status);
 		return;
 	}
+	if (sdc_kind_is_change(io->request.io.kind))
+		ash_list_push_back(&q->changes, &io->change);
 	/* A driver that cannot flush expects every completed write to be durable. */
 	io->request.io.fua = !vhost_device_has(dev, VIRTIO_BLK_F_FLUSH);
 	io->request.done = on_done;

@@ -56,7 +56,9 @@ class Guest:
         self.drain()
         self.finish(self.client.submit(vhost.FLUSH))
         found = self.finish(self.client.submit(vhost.READ, 0, length=len(self.data)))
-        self.soak.expect(found == self.data, "data", f"the guest read other data than it wrote; see {self.server.path}")
+        for at in range(0, len(self.data), 512):
+            self.soak.expect(found[at:at + 512] == self.data[at:at + 512], "data",
+                             f"{NAME} at {at}: read {found[at:at + 32]}, expected {bytes(self.data[at:at + 32])}")
 
 
 def remove_host(soak, host):

@@ -148,6 +148,19 @@ def test_requests_in_flight_complete_once_and_in_order(cluster, how):
     assert client.stop() == client.avail and client.reap() == 0
 
 
+def test_overlapping_writes_complete_in_order(cluster):
+    """Otherwise a replay of the large one could overwrite the others. The third overlaps only the second."""
+    server = serve(cluster, "overlap")
+    client = vhost.Client(server.socket("overlap"))
+    server.proc.send_signal(signal.SIGSTOP)
+    writes = [client.submit(WRITE, MIB, b"a" * 15 * MIB), client.submit(WRITE, MIB - 512, b"b" * 1024),
+              client.submit(WRITE, MIB - 512, b"c" * 512)]
+    server.proc.send_signal(signal.SIGCONT)
+    wait_until("the writes", 60, lambda: not client.reap())
+    assert list(client.results.items()) == [(write, (OK, b"")) for write in writes]
+    assert client.read(MIB - 512, 1536) == b"c" * 512 + b"b" * 512 + b"a" * 512
+
+
 def test_a_published_request_is_not_replayed(cluster):
     """The server dies after the guest can see a completion, and before it has cleared the journal."""
     server = serve(cluster, "published")

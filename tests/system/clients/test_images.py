@@ -3,6 +3,8 @@
 import filecmp
 import json
 import os
+import pathlib
+import shutil
 import subprocess
 
 import pytest
@@ -10,7 +12,7 @@ import pytest
 from lib.env import LONG
 from lib.wait import wait_until
 
-SOURCE = "/usr/lib" if LONG else "/usr/include"
+LONG_BYTES = 3 << 29
 
 
 def run(*argv, timeout=600):
@@ -19,13 +21,24 @@ def run(*argv, timeout=600):
     return p.stdout
 
 
+def copy_libraries(tree):
+    """Up to LONG_BYTES of them, because the size of /usr/lib depends on what is installed."""
+    left = LONG_BYTES
+    for number, path in enumerate(pathlib.Path("/usr/lib").rglob("*.so*")):
+        if not path.is_symlink() and path.is_file() and path.stat().st_size <= left:
+            left -= path.stat().st_size
+            shutil.copyfile(path, tree / str(number))
+    return tree
+
+
 @pytest.fixture(scope="module")
 def image(tmp_path_factory):
     path = str(tmp_path_factory.mktemp("image") / "fs.img")
-    tree_mib = int(run("du", "-sm", SOURCE).split()[0])
+    source = str(copy_libraries(tmp_path_factory.mktemp("tree"))) if LONG else "/usr/include"
+    tree_mib = int(run("du", "-sm", source).split()[0])
     with open(path, "wb") as f:
         f.truncate(max(2304 if LONG else 512, tree_mib * 5 // 4 + 256) << 20)
-    run("/sbin/mke2fs", "-q", "-t", "ext4", "-E", "lazy_itable_init=0", "-d", SOURCE, path)
+    run("/sbin/mke2fs", "-q", "-t", "ext4", "-E", "lazy_itable_init=0", "-d", source, path)
     run("fallocate", "--dig-holes", path)
     return path
 

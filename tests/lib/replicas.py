@@ -14,6 +14,9 @@ def compare_copies(c, tmp_path, without=None):
     """
     c.wait_in_sync()
     c.wait_balanced()
+    graces = {pool["name"]: pool["rebuild_grace_seconds"] for pool in c.ashlar("pool", "list")["pools"]}
+    for pool in graces:  # the SDSs stop one by one, and a rebuild meanwhile would add replicas
+        c.ashlar("pool", "set", pool, "--rebuild-grace", "3600")
     c.control("stop", "sds")
     blocks, holders = {}, {}
     for name, node in c.data()["nodes"].items():
@@ -34,3 +37,5 @@ def compare_copies(c, tmp_path, without=None):
     assert not differ, f"{len(differ)} blocks differ between the copies: {differ[:5]}"
     c.control("start", "sds")
     c.wait_in_sync()
+    for pool, seconds in graces.items():
+        c.ashlar("pool", "set", pool, "--rebuild-grace", str(seconds))

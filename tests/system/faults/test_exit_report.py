@@ -34,9 +34,10 @@ def test_only_a_process_that_has_exited_is_reported(make_cluster, tmp_path):
     p = report(c, "sds1")
     assert p.returncode == 1 and "is still running" in p.stderr, p
 
+    earlier = len(down_events(c))  # under a sanitizer, opening a device can outlast the heartbeat timeout
     c.control("kill", "sds1")
     c.wait_down("sds1")
-    assert down_events(c) == ['SDS "sds1" was declared failed: its process exited']
+    assert down_events(c)[earlier:] == ['SDS "sds1" was declared failed: its process exited']
     load.progress("writes after the failover")
     c.control("start", "sds1")
     c.wait_in_sync()

@@ -89,7 +89,7 @@ def test_maintenance(make_cluster, tmp_path):
         s = c.status()
         assert s["health"] == "ok" and s["degraded_pgs"] == 0, s
         c.control("start", "sds1")
-        wait_until("it to be up", 30, lambda: c.ashlar("sds", "list")["sds"][0]["state"] == "up")
+        wait_until("its device to open", 30, lambda: c.ashlar("device", "show", "sds1-d1")["state"] == "up")
         c.ashlar("sds", "exit-maintenance", "--sds", "sds1")
         wait_until("all to be as before", 120, lambda: c.ashlar("sds", "list")["sds"][0]["maintenance"] == "none")
         codes = [e["code"] for e in c.ashlar("event", "list")["events"]]

@@ -113,6 +113,12 @@ class Lost:
         self.c.control("start", *names)
 
 
+def is_registered(node):
+    with open(node["log"], encoding="utf-8") as f:
+        log = f.read()
+    return log.rfind("event=registered") > log.rfind("event=mdm_session")
+
+
 def who_fell_behind_is_refused(c):
     """The tie-breaker misses a change that data servers act on, and is the only one left. Afterwards mdm2 is down."""
     tb = c.data()["nodes"]["tb1"]
@@ -125,6 +131,11 @@ def who_fell_behind_is_refused(c):
     # With one of the others only, each change needs the tie-breaker: it has caught up when one is made.
     c.control("start", "mdm1")
     wait_until("a leader", 30, c.leader)
+    # A new leader fails an SDS that finds it late. That failover needs the quorum until it is over.
+    wait_until("every SDS to register", 30, lambda: all(
+        is_registered(node) for node in c.data()["nodes"].values() if node["kind"] == "sds"))
+    c.wait_in_sync()
+    c.wait_balanced()
     c.ashlar("volume", "unmap", "--volume", "late", "--sdc", "sdc1")
 
 

@@ -8,6 +8,7 @@ import uuid
 import pytest
 
 from lib.access import SECURE, Connection
+from lib.env import preload
 from lib.load import Load
 from lib.wait import wait_until
 
@@ -34,7 +35,7 @@ def test_only_a_process_that_has_exited_is_reported(make_cluster, tmp_path):
     p = report(c, "sds1")
     assert p.returncode == 1 and "is still running" in p.stderr, p
 
-    earlier = len(down_events(c))  # under a sanitizer, opening a device can outlast the heartbeat timeout
+    earlier = len(down_events(c)) if "libasan" in preload() else 0  # there, opening a device can delay heartbeats
     c.control("kill", "sds1")
     c.wait_down("sds1")
     assert down_events(c)[earlier:] == ['SDS "sds1" was declared failed: its process exited']

@@ -10,6 +10,7 @@ import pytest
 from lib.env import BIN
 from lib.load import Load
 from lib.mdms import MdmCluster
+from lib.topology import log
 from lib.wait import wait_until
 
 
@@ -113,10 +114,9 @@ class Lost:
         self.c.control("start", *names)
 
 
-def is_registered(node):
-    with open(node["log"], encoding="utf-8") as f:
-        log = f.read()
-    return log.rfind("event=registered") > log.rfind("event=mdm_session")
+def is_registered(c, name):
+    text = log(c, name)
+    return text.rfind("event=registered") > text.rfind("event=mdm_session")
 
 
 def who_fell_behind_is_refused(c):
@@ -133,7 +133,7 @@ def who_fell_behind_is_refused(c):
     wait_until("a leader", 30, c.leader)
     # A new leader fails an SDS that finds it late. That failover needs the quorum until it is over.
     wait_until("every SDS to register", 30, lambda: all(
-        is_registered(node) for node in c.data()["nodes"].values() if node["kind"] == "sds"))
+        is_registered(c, name) for name, node in c.data()["nodes"].items() if node["kind"] == "sds"))
     c.wait_in_sync()
     c.wait_balanced()
     c.ashlar("volume", "unmap", "--volume", "late", "--sdc", "sdc1")

@@ -29,10 +29,13 @@ static void call_end(struct mgmt_call *c, int result, const Pb__Reply *reply)
 {
 	void (*done)(void *arg, int result, const Pb__Reply *reply) = c->done;
 	void *arg = c->arg;
+	struct ash_mgmt *m = c->m;
 
-	ev_timer_stop(c->m->loop, &c->timer);
+	ev_timer_stop(m->loop, &c->timer);
 	ash_list_remove(&c->link);
 	free(c);
+	if (m->draining)
+		mgmt_session_reconnect(m);
 	done(arg, result, reply);
 }
 
@@ -64,7 +67,8 @@ static void on_too_large(struct ev_loop *loop, ev_timer *timer, int events)
 
 static void send_waiting(struct ash_mgmt *m)
 {
-	while (m->session && !m->session->stream.ending && !ash_list_empty(&m->waiting)) {
+	while (m->session && !m->session->stream.ending && !m->draining &&
+	       !ash_list_empty(&m->waiting)) {
 		struct mgmt_call *c = ash_list_first(&m->waiting, struct mgmt_call, link);
 
 		if (ash_ctl_stream_send_packed(&m->session->stream, ASH_FRAME_REQUEST, c->packed,
@@ -135,8 +139,10 @@ void mgmt_session_begin(struct mgmt_addr *a)
 		mgmt_session_lost(m, "the leader changed");
 	m->session = a;
 	a->state = ADDR_SESSION;
-	a->failures = 0;
 	a->denied = false;
+	/* The back-off from this search must not slow down the next one. */
+	ash_list_each(it, &m->addrs)
+		ash_container_of(it, struct mgmt_addr, link)->failures = 0;
 	m->suspect = false;
 	m->heard = mgmt_now();
 	ev_timer_stop(m->loop, &a->timer);
@@ -170,7 +176,7 @@ void mgmt_session_lost(struct ash_mgmt *m, const char *why)
 	uint64_t newest = m->next_id;
 
 	m->session = NULL;
-	m->suspect = false;
+	m->suspect = m->draining = false;
 	if (!m->quiet)
 		ash_log(ASH_LOG_NOTICE, "event=mdm_session state=lost address=%s why=\"%s\"",
 			a->text, why);
@@ -187,6 +193,15 @@ void mgmt_session_lost(struct ash_mgmt *m, const char *why)
 		call_end(c, -ECONNRESET, NULL);
 	}
 	mgmt_ask_all(m);
+}
+
+/* A user's change cannot be repeated safely, so it finishes first. Daemons repeat their calls, and
+ * their heartbeats must not wait. */
+void mgmt_session_reconnect(struct ash_mgmt *m)
+{
+	m->draining = !strcmp(m->role, "cli") && !ash_list_empty(&m->sent);
+	if (!m->draining)
+		ash_ctl_stream_end(&m->session->stream, 0, "reconnecting with new credentials");
 }
 
 /* It answers that it does not lead: nothing was carried out, the next leader gets the request. */

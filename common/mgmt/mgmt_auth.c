@@ -196,7 +196,9 @@ static void install(struct ash_mgmt *m, struct ash_credentials *next)
 
 		a->denied = false;
 		a->failures = 0;
-		if (a->state != ADDR_IDLE)
+		if (a == m->session)
+			mgmt_session_reconnect(m);
+		else if (a->state != ADDR_IDLE)
 			ash_ctl_stream_end(&a->stream, 0, "reconnecting with new credentials");
 	}
 }

@@ -89,6 +89,7 @@ struct ash_mgmt {
 	struct mgmt_auth *auth;
 	uint64_t trust_epoch; /* last announced by an MDM */
 	bool one_call;
+	bool draining; /* the session ends after its calls in flight; new ones wait for the next */
 };
 
 /* Seconds, for what has to have lasted for some time. */
@@ -149,5 +150,7 @@ void mgmt_ask_all(struct ash_mgmt *m);
 void mgmt_session_begin(struct mgmt_addr *a);
 void mgmt_session_frame(struct ash_mgmt *m, int type, const uint8_t *body, size_t bytes);
 void mgmt_session_lost(struct ash_mgmt *m, const char *why);
+/* Replaces the session, so that the next one presents the current credentials. */
+void mgmt_session_reconnect(struct ash_mgmt *m);
 
 #endif

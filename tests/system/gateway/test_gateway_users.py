@@ -28,6 +28,19 @@ def test_idle_gateway_renews_for_a_rotation(cluster):
     assert Api(cluster).all("StoragePool")
 
 
+def test_changes_in_flight_survive_a_rotation(cluster):
+    api, before = Api(cluster), cluster.ashlar("security", "status")["ca_fingerprint"]
+
+    def change_users():
+        """Password hashing keeps a creation in flight when the gateway installs new credentials."""
+        for _ in range(4):
+            api.act("User", api.create("User", name="brief", userRole="Monitor", password=PASSWORD), "removeUser")
+        status = cluster.ashlar("security", "status")
+        return status["ca_fingerprint"] != before and all(row["state"] == "current" for row in status["credentials"])
+    cluster.ashlar("security", "rotate", "--no-wait")
+    wait_until("the rotation", 90, change_users)
+
+
 def test_roles_and_audit(cluster):
     admin = Api(cluster)
     user = admin.create("User", name="cinder", userRole="FrontendConfig", password=PASSWORD)

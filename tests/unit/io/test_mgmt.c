@@ -115,6 +115,38 @@ static void test_follows_a_change(void **state)
 	world_done(&w);
 }
 
+static void test_a_session_resets_the_back_off(void **state)
+{
+	struct world w;
+
+	world_init(&w);
+	UNTIL(&w, w.mdm[1].hellos > 3 && w.mdm[2].hellos > 3);
+	lead(&w, 0);
+	UNTIL(&w, w.up);
+	ash_list_each(it, &w.m->addrs)
+		assert_int_equal(ash_container_of(it, struct mgmt_addr, link)->failures, 0);
+	world_done(&w);
+}
+
+static void test_a_reconnect_lets_calls_finish(void **state)
+{
+	struct answer in_flight, later;
+	struct world w;
+
+	world_init(&w);
+	lead(&w, 0);
+	UNTIL(&w, w.up);
+	ask(&w, &in_flight, 60000);
+	mgmt_session_reconnect(w.m);
+	ask(&w, &later, 60000);
+	UNTIL(&w, in_flight.came && later.came);
+	assert_int_equal(in_flight.result, 0);
+	assert_int_equal(later.result, 0);
+	assert_int_equal(w.ups, 2);
+	assert_int_equal(w.mdm[0].requests, 2);
+	world_done(&w);
+}
+
 static void test_pushes_arrive(void **state)
 {
 	struct world w;
@@ -501,6 +533,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_finds_the_leader),
 		cmocka_unit_test(test_follows_a_change),
+		cmocka_unit_test(test_a_session_resets_the_back_off),
+		cmocka_unit_test(test_a_reconnect_lets_calls_finish),
 		cmocka_unit_test(test_pushes_arrive),
 		cmocka_unit_test(test_leader_dies),
 		cmocka_unit_test(test_leader_falls_silent),

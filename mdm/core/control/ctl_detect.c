@@ -13,6 +13,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/outage.h"
 
 /* SDSs that die of one cause fall silent within one period of heartbeats. They have to fail in one
  * step: one after the other, the second would be made the only holder of what both have. */
@@ -23,12 +24,15 @@
 #define STALL_MS (4 * SVC_TICK_MS)
 /* Heartbeats are read between two of them: who is not heard after so many is silent itself. */
 #define STALLS_MAX 4
+/* During an outage, an SDS asks each MDM at intervals of up to 3 s (common/mgmt/mgmt_probe.c). */
+#define SEARCH_MS 3500
 
 void ctl_start(struct mdm_service *svc)
 {
 	uint64_t now = svc_now(svc);
 
 	svc->last_tick_ns = now;
+	svc->search_ns = outage_preceded(svc) ? now + SEARCH_MS * SVC_MS : 0;
 	svc->repaired_version = svc->placed_version = svc->left_version = svc->maintained_version =
 		svc->groups_version = UINT64_MAX;
 	svc->repair_ns = svc->watch_ns = svc->transfer_ns = svc->linked_ns = 0;
@@ -210,6 +214,29 @@ static bool verdict_wanted(const struct mdm_service *svc)
 	return false;
 }
 
+static bool has_restarted(const struct mdm_service *svc, const Pb__Sds *sds)
+{
+	ash_list_each(it, &svc->calls) {
+		const struct svc_call *call = ash_container_of(it, struct svc_call, node);
+
+		if (call->reg && !call->answered && mdm_bytes_equal(&call->reg->uuid, &sds->uuid))
+			return true;
+	}
+	return false;
+}
+
+/* Every verdict waits for an SDS that may still be searching, so that the dead fail in one step. */
+static bool awaits_search(struct mdm_service *svc, uint64_t now)
+{
+	if (now >= svc->search_ns)
+		return false;
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		if (sds->up && !svc_sds(svc, sds->id)->heard && !has_exited(svc, sds) &&
+		    !has_restarted(svc, sds))
+			return true;
+	return false;
+}
+
 static bool awaits_exit(struct mdm_service *svc, const Pb__Sds *sds, uint64_t now)
 {
 	const struct svc_sds *known = svc_sds(svc, sds->id);
@@ -289,7 +316,7 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 			silent + TOGETHER_MS * SVC_MS >= limit &&
 			known->heard_ns <= first + TOGETHER_MS * SVC_MS;
 	}
-	if (count && !more &&
+	if (count && !more && !awaits_search(svc, now) &&
 	    (now - first >= PATIENCE * limit || verdict_wanted(svc) || !is_no_hurry(svc))) {
 		MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 			if (awaits_exit(svc, sds, now) && !svc_sds(svc, sds->id)->silent)

@@ -13,6 +13,7 @@
 
 #define CHECK_MS 250
 #define NO_LEADER_MS 5000   /* an ordinary election is over by then */
+#define ELECTION_MS 1000    /* the SDSs then begin to back off in their search for a leader */
 #define MDM_SILENT_MS 2000  /* on top of the second in which a member counts as recent */
 #define UNAVAILABLE_MS 1000 /* shorter gaps are part of a failover */
 #define OBJECT_BYTES 128
@@ -329,6 +330,15 @@ void outage_role(struct mdm_service *svc, bool was_leader)
 	if (!svc->leader && *svc->leader_address)
 		snprintf(o->last_leader, sizeof(o->last_leader), "%s", svc->leader_address);
 	watch_leader(o);
+}
+
+bool outage_preceded(struct mdm_service *svc)
+{
+	const struct svc_outage *o = svc->outage;
+
+	return o->announce &&
+	       (!o->seen_leader ||
+		(o->no_leader_ns && svc_now(svc) - o->no_leader_ns >= ELECTION_MS * SVC_MS));
 }
 
 void outage_init(struct mdm_service *svc)

@@ -13,6 +13,7 @@
 
 #define PROTOCOL_VERSION 1
 #define REGISTER_WAIT_MS 2000 /* longer than it takes to be declared failed */
+#define VERDICT_MS 1000	      /* to commit the failures that a new leader has held back */
 
 /* ---------------------------------------------------------------- hello */
 
@@ -335,6 +336,8 @@ void svc_sds_register(struct mdm_session *s, uint64_t id, const Pb__SdsRegister 
 	call = svc_call_new(s, id);
 	call->reg = mdm_pb_clone(r);
 	call->deadline_ns = svc_now(svc) + REGISTER_WAIT_MS * SVC_MS;
+	if (call->deadline_ns < svc->search_ns + VERDICT_MS * SVC_MS)
+		call->deadline_ns = svc->search_ns + VERDICT_MS * SVC_MS;
 	call->poll = poll_register;
 	call->give_up = propose_register;
 	poll_register(call);

@@ -10,7 +10,6 @@ import pytest
 from lib.env import BIN
 from lib.load import Load
 from lib.mdms import MdmCluster
-from lib.topology import log
 from lib.wait import wait_until
 
 
@@ -114,11 +113,6 @@ class Lost:
         self.c.control("start", *names)
 
 
-def is_registered(c, name):
-    text = log(c, name)
-    return text.rfind("event=registered") > text.rfind("event=mdm_session")
-
-
 def who_fell_behind_is_refused(c):
     """The tie-breaker misses a change that data servers act on, and is the only one left. Afterwards mdm2 is down."""
     tb = c.data()["nodes"]["tb1"]
@@ -131,11 +125,6 @@ def who_fell_behind_is_refused(c):
     # With one of the others only, each change needs the tie-breaker: it has caught up when one is made.
     c.control("start", "mdm1")
     wait_until("a leader", 30, c.leader)
-    # A new leader fails an SDS that finds it late. That failover needs the quorum until it is over.
-    wait_until("every SDS to register", 30, lambda: all(
-        is_registered(c, name) for name, node in c.data()["nodes"].items() if node["kind"] == "sds"))
-    c.wait_in_sync()
-    c.wait_balanced()
     c.ashlar("volume", "unmap", "--volume", "late", "--sdc", "sdc1")
 
 

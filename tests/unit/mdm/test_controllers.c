@@ -302,6 +302,65 @@ static void a_late_leader_is_waited_for(void **state)
 	desk_close(&d);
 }
 
+static size_t no_peers(struct mdm_port *port, struct mdm_peer *peer, size_t room)
+{
+	return 0;
+}
+
+/* The service tracks outages only on a port with peers. */
+static void lead_after(struct desk *d, uint64_t outage_ms)
+{
+	desk_cluster(d, 3);
+	desk_volume(d, NULL);
+	d->port.peers = no_peers;
+	desk_pass(d, 500);
+	for (unsigned i = 0; i < 3; i++)
+		desk_servers[i].alive = false;
+	mdm_service_role(d->svc, false, "127.0.0.2:6611");
+	mdm_service_role(d->svc, false, NULL);
+	desk_pass(d, outage_ms);
+	mdm_service_role(d->svc, true, "127.0.0.1:6611");
+	desk_servers[1].alive = desk_servers[2].alive = true;
+}
+
+static void an_sds_may_find_the_leader_late_after_an_outage(void **state)
+{
+	struct desk d;
+
+	lead_after(&d, 8000);
+	desk_pass(&d, 3000);
+	desk_servers[0].alive = true;
+	desk_pass(&d, 3000);
+	assert_int_equal(d.of_case[PB__COMMAND__C_SDS_STATE], 0);
+	desk_close(&d);
+
+	lead_after(&d, 8000);
+	desk_pass(&d, 3800);
+	assert_false(mdm_sds(d.c.st, d.c.sds[0])->up);
+	desk_close(&d);
+
+	lead_after(&d, 300); /* an ordinary election does not delay the failover */
+	desk_pass(&d, 1300);
+	assert_false(mdm_sds(d.c.st, d.c.sds[0])->up);
+	desk_close(&d);
+}
+
+static void a_restarted_sds_waits_for_the_search_to_end(void **state)
+{
+	struct desk d;
+
+	lead_after(&d, 8000);
+	desk_servers[1].alive = desk_servers[2].alive = false;
+	desk_servers[0].process = 900;
+	assert_int_equal(desk_register(&d, &desk_servers[0]), -1);
+	desk_pass(&d, 3800);
+	assert_int_equal(desk_servers[0].c->reply->r_case, PB__REPLY__R_MAP);
+	assert_int_equal(d.of_case[PB__COMMAND__C_SDS_STATE], 1);
+	for (uint32_t pg = 0; pg < 16; pg++)
+		assert_int_equal(row(&d, pg)->last_count, 2);
+	desk_close(&d);
+}
+
 static void one_restart_among_healthy_ones_does_not_wait(void **state)
 {
 	struct desk d;
@@ -452,6 +511,8 @@ int main(void)
 		cmocka_unit_test(one_without_its_cache_waits_for_the_others),
 		cmocka_unit_test(restarted_servers_wait_for_the_verdict_on_others),
 		cmocka_unit_test(a_late_leader_is_waited_for),
+		cmocka_unit_test(an_sds_may_find_the_leader_late_after_an_outage),
+		cmocka_unit_test(a_restarted_sds_waits_for_the_search_to_end),
 		cmocka_unit_test(one_restart_among_healthy_ones_does_not_wait),
 		cmocka_unit_test(stale_process_is_told_to_register),
 		cmocka_unit_test(copies_are_built_again),

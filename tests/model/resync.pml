@@ -49,6 +49,10 @@ byte stage, found;
 #define LATE 2 /* decided at a generation that is no more */
 byte proposal, joining;
 
+/* The bits of missed[r] that can still be read. Keeping the others at zero merges equivalent states:
+ * an in-sync replica's bit is cleared when it leaves, and a fresh replica is always copied whole. */
+#define ABSENT(r) (ALL & ~(insync | fresh | BIT(r)))
+
 /* whose marks say that the chunk has to be compared */
 #ifdef NO_RESYNC_HOT
 #define MINE 0
@@ -122,8 +126,7 @@ inline lead(r)
 	session_over()
 }
 
-/* No stamp of before tells of what these copies miss from now on. */
-inline leave(set)
+inline clear_missed(set)
 {
 	missed[0] = missed[0] & ~(set);
 	missed[1] = missed[1] & ~(set);
@@ -133,6 +136,12 @@ inline leave(set)
 #if COPIES > 3
 	missed[3] = missed[3] & ~(set);
 #endif
+}
+
+/* No stamp of before tells of what these copies miss from now on. */
+inline leave(set)
+{
+	clear_missed(set);
 	insync = insync & ~(set) /* last: the set may be made of it */
 }
 
@@ -143,7 +152,7 @@ inline reconcile(r)
 	:: insync & BIT(r) && data[r] != data[primary] ->
 		data[r] = data[primary];
 		marked = marked | BIT(r);
-		missed[r] = ALL & ~insync
+		missed[r] = ABSENT(r)
 	:: else
 	fi
 }
@@ -188,7 +197,7 @@ end:	do
 		done = done | BIT(r);
 		marked = marked | BIT(r);
 #ifndef NO_STAMP
-		missed[r] = ALL & ~insync
+		missed[r] = ABSENT(r)
 #endif
 	   }
 	/* it leaves: a crash, a partition, an error */
@@ -202,7 +211,12 @@ end:	do
 	:: d_step { !ONE(insync & ~BIT(r)) && primary != r && !((building | fresh) & BIT(r)) ->
 		newer();
 		leave(insync & BIT(r));
-		fresh = fresh | BIT(r)
+		fresh = fresh | BIT(r);
+		/* The next resync overwrites all of this before anything reads it. */
+		clear_missed(BIT(r));
+		data[r] = 0;
+		missed[r] = 0;
+		marked = marked & ~BIT(r)
 	   }
 	:: d_step { primary != NOBODY && AWAY(r) ->
 		newer();
@@ -255,8 +269,8 @@ end:	do
 	   }
 	/* the primary stamps what may differ from the copies that left */
 #ifndef NO_STAMP
-	:: d_step { primary != NOBODY && marked & BIT(primary) && missed[primary] != (ALL & ~insync) ->
-		missed[primary] = ALL & ~insync
+	:: d_step { primary != NOBODY && marked & BIT(primary) && missed[primary] != ABSENT(primary) ->
+		missed[primary] = ABSENT(primary)
 	   }
 #endif
 	/* the session fails: a connection ended, the target missed a write */
@@ -272,7 +286,7 @@ end:	do
 		:: LISTED ->
 			data[target] = found;
 #ifndef NO_STAMP
-			missed[target] = STAMP_SENT & ~BIT(target);
+			missed[target] = STAMP_SENT & ABSENT(target);
 #endif
 			marked = marked & ~BIT(target);
 			if
@@ -293,6 +307,7 @@ end:	do
 			insync = insync | BIT(joining);
 			building = building & ~BIT(joining);
 			fresh = fresh & ~BIT(joining);
+			clear_missed(BIT(joining));
 			session_over()
 		:: else
 		fi;

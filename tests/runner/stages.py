@@ -156,7 +156,7 @@ def switches(steps):
 
 @stage("full", release_build=False)
 def models_large(steps):
-    """Protocol models with large bounds (6 GB of memory)"""
+    """Protocol models with large bounds"""
     steps.command("tests/model/check", "--large")
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The markers by which the stages of ./run-tests select tests (see setup.cfg), and the removal of temporary files."""
+"""The markers by which the stages of ./run-tests select tests (see setup.cfg), failure reports, temporary files."""
 import shutil
 
 import pytest
@@ -26,6 +26,13 @@ def pytest_collection_modifyitems(items):
 def pytest_runtest_makereport(item):
     if (yield).get_result().failed:
         kept.update(temporary_directories(item))
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_logreport(report):
+    """Reports a failure at once, because a stage can take an hour."""
+    if report.failed:
+        print(f"\n{report.nodeid} failed:", *report.longreprtext.splitlines()[-12:], sep="\n", flush=True)
 
 
 @pytest.hookimpl(hookwrapper=True)

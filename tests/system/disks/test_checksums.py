@@ -50,6 +50,7 @@ class Mirror:
         def state():
             (pools,) = self.c.ashlar("scrub", "list").values()
             return pools[0]["state"]
+        self.c.ashlar("scrub", "resume", "--pool", "pool1")
         self.c.ashlar("scrub", "start", "--pool", "pool1")
         wait_until("the scrub to end", 20, lambda: state() == "scheduled")
 
@@ -62,7 +63,8 @@ class Mirror:
             disk.flush()
 
     def erase_checksums(self, servers):
-        """Leaves the cluster in sync, without a resync having compared the chunks."""
+        """Leaves the cluster in sync, without a resync or a scrub having compared the chunks."""
+        self.c.ashlar("scrub", "pause", "--pool", "pool1")
         for _ in range(2):  # clears the marks that make a resync compare a chunk
             self.end("stop", BOTH)
             self.start(BOTH)

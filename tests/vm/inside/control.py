@@ -129,7 +129,7 @@ class Control(unittest.TestCase):
             self.refused(errno.EINVAL, fcntl.ioctl, ctl, MAP, volume())  # the system is not known
             known(ctl)
             for bad in ({"id_": 0}, {"node": 0}, {"size": 0}, {"size": 513}, {"size": 1 << 62}, {"epoch": 0},
-                        {"flags": 16}, {"flags": 4}, {"reserved": 1}, {"name": b""}, {"name": b"x" * 64}):
+                        {"flags": 16}, {"flags": 4}, {"pg_shift": 17}, {"name": b""}, {"name": b"x" * 64}):
                 self.refused(errno.EINVAL, fcntl.ioctl, ctl, MAP, volume(**bad))
             self.refused(errno.ENOENT, fcntl.ioctl, ctl, MAP, volume(pool=6))
             self.refused(errno.ENOENT, fcntl.ioctl, ctl, UPDATE, volume())

@@ -37,8 +37,8 @@ ALL = (INFO, SYSTEM, POOL, ROWS, COMMIT, MAP, UPDATE, UNMAP, LIST, DEVICES, ADDR
 IP = bytes(10) + b"\xff\xff\x7f\x00\x00\x01"
 
 
-def volume(id_=1, node=2, size=1 << 20, epoch=3, pool=5, first=0, flags=0, timeout_ms=0, reserved=0, name=b"v"):
-    return struct.pack(VOLUME_F, id_, node, size, epoch, pool, first, 0, 0, flags, timeout_ms, 0, reserved, name)
+def volume(id_=1, node=2, size=1 << 20, epoch=3, pool=5, first=0, flags=0, timeout_ms=0, pg_shift=0, name=b"v"):
+    return struct.pack(VOLUME_F, id_, node, size, epoch, pool, first, 0, 0, flags, timeout_ms, 0, pg_shift, name)
 
 
 def tell(ctl, number, fmt, *values):

@@ -45,7 +45,17 @@ class Mounted:
     def unmount(self):
         run("umount", self.top)
 
+    def is_released(self):
+        """A mount namespace that another test has created keeps a copy of the mount while it exists."""
+        try:
+            os.close(os.open(self.device, os.O_RDONLY | os.O_EXCL))
+        except OSError:
+            return False
+        return True
+
     def check(self):
+        wait_until(f"{self.device} to be released", 120, self.is_released)
+        run("blockdev", "--flushbufs", self.device)  # file systems write past the device's page cache
         run(*self.fsck, self.device)
 
     def end(self):

@@ -226,6 +226,8 @@ def test_protection_domain_created_after_the_backup(make_cluster, mode):
 def test_backup_with_an_obsolete_ca(make_cluster):
     s = Disaster(make_cluster, "--secure")
     s.wait_rotated()
+    wait_until("the SDSs to give up the old CA", 30, lambda: all(
+        row["state"] == "current" for row in s.ashlar("security", "status")["credentials"] if row["kind"] == "sds"))
     s.create("late")
     s.import_backup()
     s.plan(until=lambda plan: plan["blockers"] and "--without-keys" in plan["warnings"][0])

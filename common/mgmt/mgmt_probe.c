@@ -106,7 +106,7 @@ static void follower(struct mgmt_addr *a, const Pb__HelloReply *hello)
 			 "%.63s belongs to no system yet (`ashlar system create`)",
 			 hello->mdm_name);
 	else
-		snprintf(said, sizeof(said), "%.63s is %.31s%s%.79s",
+		snprintf(said, sizeof(said), "%.63s is %.63s%s%.79s",
 			 hello->mdm_name[0] ? hello->mdm_name : "MDM",
 			 hello->state[0] ? hello->state : "not the leader",
 			 hello->leader_address[0] ? ", leader is " : ", knows no leader",

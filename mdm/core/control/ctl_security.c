@@ -5,18 +5,20 @@
 #include "mdm/core/state/reasons.h"
 
 #define IDLE_MS 500
-/* Logged-in users are not tracked. This gives a running command time to renew. */
-#define ACCEPT_MIN_MS 2000
+/* Logged-in users are not tracked, so a running command needs time to renew. Those that renewed
+ * last need time to finish their calls and reconnect before the old CA is retired. */
+#define PHASE_MIN_MS 2000
 /* A gateway polls every 5 s, possibly at a follower, and a client may be between two leaders. */
 #define ABSENT_MS 8000
 
 static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
-	bool rotating = mdm_security_mode(svc->st) &&
-			mdm_security(svc->st)->phase == PB__TRUST_PHASE__TRUST_ACCEPT;
+	Pb__TrustPhase phase = mdm_security(svc->st)->phase;
+	bool rotating = mdm_security_mode(svc->st) && (phase == PB__TRUST_PHASE__TRUST_ACCEPT ||
+						       phase == PB__TRUST_PHASE__TRUST_USE);
 	uint64_t wait_ms = result || ash_failed(&res->err) ? IDLE_MS : 0;
 
-	svc->security_ns = svc_now(svc) + (rotating ? ACCEPT_MIN_MS : wait_ms) * SVC_MS;
+	svc->security_ns = svc_now(svc) + (rotating ? PHASE_MIN_MS : wait_ms) * SVC_MS;
 }
 
 static void propose(struct mdm_service *svc, Pb__SecurityChange *change)

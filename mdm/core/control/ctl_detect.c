@@ -29,10 +29,10 @@
 
 void ctl_start(struct mdm_service *svc)
 {
-	uint64_t now = svc_now(svc);
+	uint64_t now = svc_now(svc), ended_ns = outage_ended_ns(svc);
 
 	svc->last_tick_ns = now;
-	svc->search_ns = outage_preceded(svc) ? now + SEARCH_MS * SVC_MS : 0;
+	svc->search_ns = ended_ns ? ended_ns + SEARCH_MS * SVC_MS : 0;
 	svc->repaired_version = svc->placed_version = svc->left_version = svc->maintained_version =
 		svc->groups_version = UINT64_MAX;
 	svc->repair_ns = svc->watch_ns = svc->transfer_ns = svc->linked_ns = 0;

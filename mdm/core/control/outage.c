@@ -31,6 +31,7 @@ struct svc_outage {
 	char last_leader[128]; /* address; kept until the state tells whether it is a manager */
 	bool seen_leader;      /* since this process started */
 	uint64_t no_leader_ns; /* 0: a manager leads */
+	uint64_t ended_ns;     /* of the last outage that outlasted an election; 0: none */
 	bool announce;	       /* this leadership has not been reported yet */
 	Pb__Event *notice;     /* about the present outage, or NULL */
 	uint64_t notices;
@@ -127,8 +128,17 @@ static bool is_tie_breaker(const struct mdm_state *st, const char *address)
 	return false;
 }
 
+/* A process that has just started cannot know, and assumes so. */
+static bool outlasts_election(const struct svc_outage *o)
+{
+	return !o->seen_leader ||
+	       (o->no_leader_ns && svc_now(o->svc) - o->no_leader_ns >= ELECTION_MS * SVC_MS);
+}
+
 static void end_outage(struct svc_outage *o)
 {
+	if (outlasts_election(o))
+		o->ended_ns = svc_now(o->svc);
 	o->seen_leader = true;
 	o->no_leader_ns = 0;
 	mdm_pb_free(o->notice);
@@ -332,13 +342,13 @@ void outage_role(struct mdm_service *svc, bool was_leader)
 	watch_leader(o);
 }
 
-bool outage_preceded(struct mdm_service *svc)
+uint64_t outage_ended_ns(struct mdm_service *svc)
 {
 	const struct svc_outage *o = svc->outage;
 
-	return o->announce &&
-	       (!o->seen_leader ||
-		(o->no_leader_ns && svc_now(svc) - o->no_leader_ns >= ELECTION_MS * SVC_MS));
+	if (!o->announce)
+		return 0;
+	return outlasts_election(o) ? svc_now(svc) : o->ended_ns;
 }
 
 void outage_init(struct mdm_service *svc)

@@ -15,8 +15,8 @@ void outage_init(struct mdm_service *svc);
 void outage_done(struct mdm_service *svc);
 /* After svc->leader or svc->leader_address has changed. */
 void outage_role(struct mdm_service *svc, bool was_leader);
-/* On a new leader: was there no leader for longer than an election, or is that unknown? */
-bool outage_preceded(struct mdm_service *svc);
+/* On a new leader: when the last outage that outlasted an election ended; 0 if there was none. */
+uint64_t outage_ended_ns(struct mdm_service *svc);
 /* On a leader that serves. */
 void outage_tick(struct mdm_service *svc, uint64_t now);
 /* The local notice, if it is newer than *@cursor, which is then advanced. Borrowed. */

@@ -313,7 +313,7 @@ static void lead_after(struct desk *d, uint64_t outage_ms)
 	desk_cluster(d, 3);
 	desk_volume(d, NULL);
 	d->port.peers = no_peers;
-	desk_pass(d, 500);
+	desk_pass(d, 5000);
 	for (unsigned i = 0; i < 3; i++)
 		desk_servers[i].alive = false;
 	mdm_service_role(d->svc, false, "127.0.0.2:6611");
@@ -337,6 +337,14 @@ static void an_sds_may_find_the_leader_late_after_an_outage(void **state)
 	lead_after(&d, 8000);
 	desk_pass(&d, 3800);
 	assert_false(mdm_sds(d.c.st, d.c.sds[0])->up);
+	desk_close(&d);
+
+	lead_after(&d, 8000); /* another leader follows at once */
+	desk_pass(&d, 500);
+	mdm_service_role(d.svc, false, "127.0.0.2:6611");
+	mdm_service_role(d.svc, true, "127.0.0.1:6611");
+	desk_pass(&d, 2500);
+	assert_true(mdm_sds(d.c.st, d.c.sds[0])->up);
 	desk_close(&d);
 
 	lead_after(&d, 300); /* an ordinary election does not delay the failover */

@@ -220,6 +220,8 @@ struct mdm_session *mdm_session_new(struct mdm_service *svc, void *shell);
 /* Before the first request: the verified identity of the peer. Sessions start anonymous. */
 void mdm_session_identify(struct mdm_session *s, const struct ash_identity *identity, bool tls);
 void *mdm_session_shell(const struct mdm_session *s);
+/* Is a reply still due, on a session that receives no pushes? */
+bool mdm_session_only_awaits_reply(const struct mdm_session *s);
 /* The connection is gone. */
 void mdm_session_free(struct mdm_session *s);
 /* Before anything acts on a request. False if it is denied, or answered within the caller's rights.

@@ -209,6 +209,19 @@ void *mdm_session_shell(const struct mdm_session *s)
 	return s->shell;
 }
 
+bool mdm_session_only_awaits_reply(const struct mdm_session *s)
+{
+	if (!s->svc || s->follows)
+		return false;
+	ash_list_each(it, &s->svc->calls) {
+		const struct svc_call *call = ash_container_of(it, struct svc_call, node);
+
+		if (call->session == s && !call->answered)
+			return true;
+	}
+	return false;
+}
+
 void mdm_session_free(struct mdm_session *s)
 {
 	if (!s)

@@ -209,10 +209,11 @@ void shell_recheck_peers(struct mdm_shell *sh)
 		if (p->verified_epoch != sh->security->own->epoch &&
 		    ++verifications > VERIFICATIONS_PER_TICK)
 			return;
-		if (check_peer(p).code)
-			close_peer(p);
-		else
+		if (!check_peer(p).code)
 			set_limits(p);
+		/* A call that began before its CA was retired still gets its reply. */
+		else if (!p->untrusted || !p->session || !mdm_session_only_awaits_reply(p->session))
+			close_peer(p);
 	}
 }
 

@@ -282,8 +282,7 @@ struct mdm_service {
 	uint32_t flying; /* proposals */
 	struct ash_timer push_timer, tick_timer;
 	uint64_t exited_ns; /* of the latest exit report; 0 = none */
-	uint64_t search_ns; /* ctl_detect.c: until then an SDS may still be looking for this leader
-			     */
+	uint64_t search_ns; /* ctl_detect.c: SDSs may be looking for the leader until then */
 	uint64_t maps_ns;   /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
 	struct svc_snapshots *snapshots;     /* control/snapshots.h; NULL until needed */

@@ -433,3 +433,8 @@ struct ash_ctl *ash_mgmt_ctl(struct ash_mgmt *m)
 {
 	return &m->ctl;
 }
+
+bool ash_mgmt_is_draining(const struct ash_mgmt *m)
+{
+	return m->draining;
+}

@@ -63,6 +63,8 @@ void ash_mgmt_free(struct ash_mgmt *m);
 /* The channel for a core; the caller sets events and owner before the loop turns. */
 struct ash_ctl *ash_mgmt_ctl(struct ash_mgmt *m);
 bool ash_mgmt_has_credentials(const struct ash_mgmt *m);
+/* True while new calls wait for those in flight, before a reconnect with new credentials. */
+bool ash_mgmt_is_draining(const struct ash_mgmt *m);
 /* ASH_E_DENIED and the reason if authentication failed with every reachable MDM, else 0. */
 struct ash_error ash_mgmt_refusal(const struct ash_mgmt *m);
 /**

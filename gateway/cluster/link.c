@@ -36,7 +36,7 @@ struct call {
 	uint32_t timeout_ms;
 	Pb__Reply *reply;
 	struct ash_error refusal;
-	int result;
+	int result; /* -EBUSY: not sent, because the session is draining */
 	sem_t done;
 };
 
@@ -86,7 +86,10 @@ static void on_wake(struct ev_loop *loop, ev_async *watcher, int events)
 	while ((node = ash_list_pop(&link->queue))) {
 		struct call *call = ash_container_of(node, struct call, node);
 
-		ctl->ops->call(ctl, call->req, call->timeout_ms, on_reply, call);
+		if (ash_mgmt_is_draining(link->mgmt))
+			on_reply(call, -EBUSY, NULL);
+		else
+			ctl->ops->call(ctl, call->req, call->timeout_ms, on_reply, call);
 	}
 	pthread_mutex_unlock(&link->lock);
 }
@@ -186,6 +189,15 @@ static void submit_and_wait(struct gw_link *link, struct call *call)
 	sem_destroy(&call->done);
 }
 
+static Pb__Reply *call_on_new_connection(const struct ash_mgmt_opts *opts, const Pb__Request *req,
+					 bool any, uint32_t timeout_ms, struct ash_error *ret_err)
+{
+	Pb__Request copy = *req;
+
+	*ret_err = ash_error_ok();
+	return ash_mgmt_call_sync(opts, &copy, any, timeout_ms, ret_err);
+}
+
 Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash_error *ret_err)
 {
 	unsigned attempts = is_change(req) ? 1 : READ_ATTEMPTS;
@@ -196,6 +208,8 @@ Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash
 	do {
 		submit_and_wait(link, &call);
 	} while (call.result == -ECONNRESET && --attempts);
+	if (call.result == -EBUSY)
+		return call_on_new_connection(&link->opts, req, false, call.timeout_ms, ret_err);
 	if (!call.reply && ash_failed(&call.refusal)) {
 		*ret_err = ash_error_make(
 			ASH_E_UNREACHABLE,
@@ -261,7 +275,7 @@ bool gw_link_has_leader(struct gw_link *link, uint32_t timeout_ms)
 	req.admin = &empty;
 	submit_and_wait(link, &call);
 	gw_pb_free(call.reply);
-	return !call.result;
+	return !call.result || call.result == -EBUSY; /* losing the leader ends the draining */
 }
 
 Pb__Reply *gw_link_call_member(struct gw_link *link, const char *address, const Pb__Request *req,
@@ -269,7 +283,6 @@ Pb__Reply *gw_link_call_member(struct gw_link *link, const char *address, const 
 {
 	struct ash_mgmt_opts opts = link->opts;
 	struct ash_holder holder;
-	Pb__Request copy = *req;
 
 	/* With the state directory, the call would also try the other members that it lists. */
 	if (address) {
@@ -278,9 +291,8 @@ Pb__Reply *gw_link_call_member(struct gw_link *link, const char *address, const 
 		opts.credentials = *holder.path ? holder.path : "none";
 		opts.state_dir = NULL;
 	}
-	*ret_err = ash_error_ok();
-	return ash_mgmt_call_sync(
-		&opts, &copy, true,
+	return call_on_new_connection(
+		&opts, req, true,
 		req->r_case == PB__REQUEST__R_LOGIN ? READ_TIMEOUT_MS : MEMBER_TIMEOUT_MS, ret_err);
 }
 

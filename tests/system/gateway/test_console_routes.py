@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """The routes behind the console, without a browser."""
+import concurrent.futures
 import json
 import pathlib
 import subprocess
 
 import pytest
 
+from lib.access import SECURE
 from lib.gateway import SMALL, Api, fio_argv, refusal
 from lib.wait import wait_until
 
@@ -31,6 +33,26 @@ class Session(Api):
     def outage(self):
         reply = self.raw("POST", "/ashlar/state", auth=None, headers=HEADER)
         return reply.ok and reply.json()["outage"]
+
+
+def test_a_slow_change_outlasts_the_old_ca(make_cluster):
+    """The gateway keeps its old MDM connection for that change, and serves other requests meanwhile."""
+    c = make_cluster(*SECURE, "--gateway")
+    api, console = Api(c), Session(c)
+    volume = api.volume("v")
+    c.ashlar("volume", "map", "v", "sdc1")
+    c.control("kill", "sds")
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        snapshot = pool.submit(api.system, "snapshotVolumes", snapshotDefs=[{"volumeId": volume}])
+        for sds in ("sds1", "sds2"):
+            c.wait_down(sds)
+        assert not snapshot.done()
+        rotation = pool.submit(c.ashlar, "security", "rotate", "--force", "--timeout", "55")
+        while not concurrent.futures.wait([snapshot], timeout=0.2).done:
+            assert console.outage() is None
+        assert "a snapshot needs all of them" in snapshot.exception().message
+        assert console.outage() is None
+        rotation.result()
 
 
 def test_relay_and_roles(make_cluster):

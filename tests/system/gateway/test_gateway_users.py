@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """The gateway of a secure cluster: cluster users, their roles and the audit log."""
-import concurrent.futures
 import pathlib
 import subprocess
 
@@ -43,20 +42,6 @@ def test_changes_in_flight_survive_a_rotation(cluster):
 
 
 @pytest.mark.full
-def test_a_slow_change_outlasts_the_old_ca(make_cluster):
-    c = make_cluster(*SECURE, "--gateway")
-    api = Api(c)
-    volume = api.volume("v")
-    c.ashlar("volume", "map", "v", "sdc1")
-    c.control("kill", "sds")
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        snapshot = pool.submit(api.system, "snapshotVolumes", snapshotDefs=[{"volumeId": volume}])
-        for sds in ("sds1", "sds2"):
-            c.wait_down(sds)
-        c.ashlar("security", "rotate", "--force", "--timeout", "55")
-        assert "a snapshot needs all of them" in snapshot.exception().message
-
-
 def test_roles_and_audit(cluster):
     admin = Api(cluster)
     user = admin.create("User", name="cinder", userRole="FrontendConfig", password=PASSWORD)

@@ -70,7 +70,7 @@ def system(steps):
 @stage("default")
 def compat(steps):
     """Upgrades from the earlier releases"""
-    steps.pytest("tests/compat", *DEFAULT)
+    steps.pytest("tests/compat", *DEFAULT, "-n", "2", "--dist", "loadfile")
 
 
 @stage("default")

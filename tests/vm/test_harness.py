@@ -57,6 +57,7 @@ def test_a_complaint_of_the_kernel_fails_the_run():
     assert "BUG: planted" in p.stderr
 
 
+@pytest.mark.full
 def test_a_guest_that_hangs_is_ended():
     p = run("sh", "-c", "tail -f /dev/null", timeout="20")
     assert p.returncode == 124

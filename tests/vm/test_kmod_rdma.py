@@ -51,7 +51,8 @@ def test_secure_cluster():
     run("kmod_secure.py", options=("--counted",))
 
 
-@pytest.mark.parametrize("case", ["Mixed", *(pytest.param(name, marks=pytest.mark.full) for name in ("Tcp", "Rdma"))])
+@pytest.mark.full
+@pytest.mark.parametrize("case", ["Mixed", "Tcp", "Rdma"])
 def test_reactors_and_snapshots(case):
     """RDMA needs a counted clock on a busy host. The TCP case has two CPUs, so its reactors run in parallel."""
     run("kmod_reactors.py", case, options=() if case == "Tcp" else ("--counted",))

@@ -442,6 +442,8 @@ static void make_vms(struct sim_shape *shape)
 
 static bool has_caches(const struct sim_run_opts *opts)
 {
+	if (opts->layout == LAYOUT_PAIRS)
+		return !few_kinds(opts->kinds) && opts->seed % 10 == 7;
 	return opts->layout == LAYOUT_MIXED && opts->seed / 2 % 2;
 }
 

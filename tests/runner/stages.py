@@ -149,8 +149,8 @@ def fuzz(steps):
 
 @stage("full", release_build=False)
 def switches(steps):
-    """Disables each protocol rule in turn; the simulator or the crash test must notice"""
-    steps.build("switches", "ashlar-sim", "ashlar-crashtest")
+    """Disables each protocol rule in turn; the simulator, the crash test or a unit test must notice"""
+    steps.build("switches", "ashlar-sim", "ashlar-crashtest", "test_sds_regroup")
     steps.command("tests/sim/switches")
 
 

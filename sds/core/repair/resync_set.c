@@ -65,7 +65,7 @@ static uint32_t clean_of(const struct sds_chunk_info *a, const struct sds_chunk_
 
 	if (a->unsettled || a->stamp >= left_gen)
 		clean &= a->clean;
-	return b->unsettled ? clean & b->clean : clean;
+	return b->unsettled && ASH_RULE(RESYNC_UNION) ? clean & b->clean : clean;
 }
 
 /*

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: MIT
+/* Operations that are in flight when their PG splits. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "common/base/switches.h"
+#include "tests/unit/sds/side.h"
+
+#define PGS 16
+
+/* Return: the new PG that has CHUNK. */
+static struct sds_pg *split(struct side *x)
+{
+	Pb__Pool pool = PB__POOL__INIT, *pools = &pool;
+	Pb__Map map = PB__MAP__INIT;
+
+	pool.id = POOL;
+	pool.pg_count = PGS;
+	pool.pg_shift = 4;
+	pool.layout = 1;
+	pool.had_volume = true;
+	map.base_version = 1;
+	map.version = pool.version = 2;
+	map.pools = &pools;
+	map.n_pools = 1;
+	assert_int_equal(ash_map_apply(x->s.map, &map, NULL), 0);
+	pg_follow_pools(&x->s);
+	assert_ptr_not_equal(pg_of(&x->s, NODE, CHUNK), &x->pg);
+	return pg_of(&x->s, NODE, CHUNK);
+}
+
+static void order_handovers(struct side *x, uint64_t gen)
+{
+	struct ash_row rows[PGS];
+	struct ash_map_pool pool = {.id = POOL, .pg_count = PGS, .layout = 1, .rows = rows};
+
+	for (uint32_t i = 0; i < PGS; i++) {
+		rows[i] = x->row;
+		rows[i].gen = gen;
+		rows[i].handover = 1;
+		pg_on_row(&x->s, &pool, i, NULL);
+	}
+	pg_turn(&x->s);
+	hand_turn(&x->s);
+}
+
+static void free_new_pgs(struct side *x)
+{
+	for (uint32_t i = 1; i < PGS; i++) {
+		ash_timer_cancel(x->s.port->timers, &pg_in(&x->pool, i)->timer);
+		change_log_clear(&pg_in(&x->pool, i)->log);
+	}
+	for (unsigned i = 0; i < PG_DOUBLINGS; i++)
+		free(x->pool.grown[i]);
+}
+
+static void a_handover_waits_for_a_write_from_before_the_split(void **state)
+{
+	struct ash_msg acknowledgement = {.h.status = ASH_ST_OK};
+	struct side *x = side_new(0);
+	struct sds_preq *replication;
+	struct sds_pg *pg;
+	struct wire wire;
+	struct sds_op *op;
+
+	wire_init(&wire, x);
+	new_row(x, 5);
+	x->s.registered = x->pg.ready = true;
+	op = begin_change(x, 0, 10);
+	replication = &op->change.slot[0].preq;
+	while (op->local_busy)
+		assert_true(simworld_step(&x->w));
+
+	pg = split(x);
+	order_handovers(x, 6);
+	assert_int_not_equal(pg->want.action, PB__PG_ACTION__PG_HANDED);
+	assert_int_equal(x->pg.want.action, PB__PG_ACTION__PG_HANDED);
+
+	assert_false(x->over);
+	preq_cancel(replication);
+	replication->answered(replication, &acknowledgement);
+	assert_true(x->over);
+	assert_int_equal(x->result, 0);
+	hand_turn(&x->s);
+	assert_int_equal(pg->want.action, PB__PG_ACTION__PG_HANDED);
+	free_new_pgs(x);
+	side_free(x);
+}
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_handover_waits_for_a_write_from_before_the_split),
+	};
+
+#ifdef ASHLAR_TEST_SWITCHES
+	/* tests/sim/switches names a rule to disable. */
+	if (argc > 1 && ash_rule_find(argv[1]) >= 0)
+		ash_rule_left_out[ash_rule_find(argv[1])] = true;
+#endif
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

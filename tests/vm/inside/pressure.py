@@ -35,8 +35,9 @@ def meminfo(*names):
 
 def daemons():
     """Names and numbers of the processes that I/O depends on."""
-    lines = subprocess.run(["ps", "-eo", "pid,comm"], capture_output=True, text=True, check=True).stdout.splitlines()
-    return {comm + pid: int(pid) for pid, comm in (line.split() for line in lines[1:] if "ashlar-" in line)}
+    lines = subprocess.run(["ps", "-wweo", "pid,comm,args"], capture_output=True, text=True, check=True).stdout.splitlines()
+    return {comm + pid: int(pid) for pid, comm, *args in map(str.split, lines[1:])
+            if comm.startswith("ashlar-") and not any(arg.startswith("--report-exit") for arg in args)}
 
 
 def read_from_disk(pids):

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -720,10 +721,11 @@ static void a_vote_that_comes_late_counts_in_the_end(void **state)
 	fflush(NULL);
 	pid = fork();
 	if (pid == 0) {
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
 		slow_ms = 400;
 		take_part(n, place[1], 2, members);
-		ev_run(n->loop, 0);
-		_exit(0);
+		for (;;) /* each report of a leader breaks the loop */
+			ev_run(n->loop, 0);
 	}
 	take_part(n, place[0], 1, members);
 	mdm_raft_free(n->raft);
@@ -748,5 +750,6 @@ int main(void)
 		cmocka_unit_test(a_vote_that_comes_late_counts_in_the_end),
 	};
 
+	signal(SIGPIPE, SIG_IGN); /* as the daemon does */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
@@ -52,6 +53,16 @@ static void tune(struct mdm_raft *r)
 	raft_set_max_inflight_entries(&r->raft, INFLIGHT_ENTRIES);
 	/* The MDM watches its free space itself (MDM_RAFT_LOW_BYTES). */
 	raft_set_capacity_threshold(&r->raft, 0);
+}
+
+/* Debian's libraft derives its seed from the clocks and the member id. Members with the same seed
+ * draw the same election timeouts, and split the vote in every term. */
+static void seed_timeouts(struct mdm_raft *r)
+{
+	unsigned seed;
+
+	if (getrandom(&seed, sizeof(seed), 0) == sizeof(seed))
+		raft_seed(&r->raft, seed);
 }
 
 static void on_closed(struct raft *raft)
@@ -108,6 +119,7 @@ static int prepare(struct mdm_raft *r, const char *dir, uint64_t id, const char 
 	}
 	r->raft.data = r;
 	r->newest_snapshot = raft_newest_snapshot(dir); /* raft_init() removed incomplete ones */
+	seed_timeouts(r);
 	tune(r);
 	return 0;
 }

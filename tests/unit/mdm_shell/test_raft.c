@@ -23,7 +23,7 @@
 #include <cmocka.h>
 
 #include "common/base/clean.h"
-#include "mdm/shell/raft/raft.h"
+#include "mdm/shell/raft/raft_int.h"
 #include "tests/unit/mdm_shell/free_port.h"
 
 #define ENTRIES 100
@@ -734,6 +734,28 @@ static void a_vote_that_comes_late_counts_in_the_end(void **state)
 	node_free(n, dir);
 }
 
+/* libraft seeds itself from this. Members that start together can get the same value. */
+int rand(void)
+{
+	return 1;
+}
+
+static void members_draw_different_election_timeouts(void **state)
+{
+	unsigned generator[2];
+
+	for (unsigned i = 0; i < 2; i++) {
+		char dir[sizeof(PLACE)];
+		struct node *n = node_new(dir);
+
+		open_node(n, dir, free_port());
+		generator[i] = n->raft->raft.random;
+		mdm_raft_free(n->raft);
+		node_free(n, dir);
+	}
+	assert_int_not_equal(generator[0], generator[1]);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -748,6 +770,7 @@ int main(void)
 		cmocka_unit_test(a_snapshot_that_was_cut_off_is_told),
 		cmocka_unit_test(a_refused_write_ends_the_log),
 		cmocka_unit_test(a_vote_that_comes_late_counts_in_the_end),
+		cmocka_unit_test(members_draw_different_election_timeouts),
 	};
 
 	signal(SIGPIPE, SIG_IGN); /* as the daemon does */

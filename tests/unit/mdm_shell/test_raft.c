@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -734,26 +735,40 @@ static void a_vote_that_comes_late_counts_in_the_end(void **state)
 	node_free(n, dir);
 }
 
-/* libraft seeds itself from this. Members that start together can get the same value. */
-int rand(void)
+/* ------------------------------------------------------------ election timeouts */
+
+static int fixed_entropy; /* 0: the kernel's */
+
+ssize_t getrandom(void *buffer, size_t bytes, unsigned flags)
 {
-	return 1;
+	if (!fixed_entropy)
+		return syscall(SYS_getrandom, buffer, bytes, flags);
+	memset(buffer, fixed_entropy, bytes);
+	return (ssize_t)bytes;
 }
 
-static void members_draw_different_election_timeouts(void **state)
+static unsigned timeout_generator(int entropy)
 {
-	unsigned generator[2];
+	char dir[sizeof(PLACE)];
+	struct node *n = node_new(dir);
+	unsigned generator;
 
-	for (unsigned i = 0; i < 2; i++) {
-		char dir[sizeof(PLACE)];
-		struct node *n = node_new(dir);
+	fixed_entropy = entropy;
+	open_node(n, dir, free_port());
+	fixed_entropy = 0;
+	generator = n->raft->raft.random;
+	mdm_raft_free(n->raft);
+	node_free(n, dir);
+	return generator;
+}
 
-		open_node(n, dir, free_port());
-		generator[i] = n->raft->raft.random;
-		mdm_raft_free(n->raft);
-		node_free(n, dir);
-	}
-	assert_int_not_equal(generator[0], generator[1]);
+/* Members that start together can get the same seed from the clocks. */
+static void election_timeouts_are_seeded_by_the_kernel(void **state)
+{
+	unsigned first = timeout_generator(1);
+
+	assert_int_not_equal(timeout_generator(2), first);
+	assert_int_equal(timeout_generator(1), first);
 }
 
 int main(void)
@@ -770,7 +785,7 @@ int main(void)
 		cmocka_unit_test(a_snapshot_that_was_cut_off_is_told),
 		cmocka_unit_test(a_refused_write_ends_the_log),
 		cmocka_unit_test(a_vote_that_comes_late_counts_in_the_end),
-		cmocka_unit_test(members_draw_different_election_timeouts),
+		cmocka_unit_test(election_timeouts_are_seeded_by_the_kernel),
 	};
 
 	signal(SIGPIPE, SIG_IGN); /* as the daemon does */

@@ -43,6 +43,7 @@ def free_base_port(wanted, args, addresses=("127.0.0.1",)):
         ports += targets.ports(base, args.targets)
         ports += [base + gateway.PORT_OFFSET] if args.gateway else []
         ports += [base + replication.PORT_OFFSET + i for i in range(args.sdr)]
+        ports += [base] if base != wanted else []  # tests reserve a range by holding its first port
         if all(port_is_free(p, ip) for p in ports for ip in addresses) and not netns.is_taken(base):
             return base
     raise Refused(f"no free ports from {wanted} on (they go up to 65535); give another start with --base-port")

@@ -129,10 +129,9 @@ class Many(client.Case):
         devs = {name: client.attach(name) for name in names + ["free"]}
         with Fio({devs[name]: MIX for name in names}) as load:
             total = sum(load.rates(20).values())
-        # Paced I/O is not batched, and saturates the guest at about half of that rate. The limits add up to a quarter.
-        # There is a lowest limit: a slow machine has no room for thirty.
-        names = names[:int(total / 4 / 10)]
-        per_s = int(total / 4 / len(names))
+        # Together half of what the machine does. There is a lowest limit: a slow machine has no room for thirty.
+        names = names[:int(total / 2 / 10)]
+        per_s = int(total / 2 / len(names))
         print(f"\nwithout limits: {total:.0f} I/Os a second; {len(names)} devices with a limit of {per_s}", flush=True)
         for name in names:
             limit(name, "--iops-limit", str(per_s))

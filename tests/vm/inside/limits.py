@@ -28,9 +28,10 @@ class Fio(Program):
         for dev, options in jobs.items():
             argv += [f"--name={os.path.basename(dev)}", f"--filename={dev}", *options.split()]
         self.devs = list(jobs)
+        before = {dev: ended(dev) for dev in self.devs}  # the counters include earlier loads
         super().__init__(argv, stdout=subprocess.DEVNULL)
         try:
-            wait_until("all devices to be in use", 120, lambda: all(ended(dev) > 16 for dev in self.devs))
+            wait_until("all devices to be in use", 120, lambda: all(ended(dev) > before[dev] + 16 for dev in self.devs))
         except AssertionError:
             self.proc.kill()  # else the module could not be unloaded
             raise

@@ -150,7 +150,7 @@ def fuzz(steps):
 @stage("full", release_build=False)
 def switches(steps):
     """Disables each protocol rule in turn; the simulator, the crash test or a unit test must notice"""
-    steps.build("switches", "ashlar-sim", "ashlar-crashtest", "test_sds_regroup")
+    steps.build("switches", "ashlar-sim", "ashlar-crashtest", "test_sds_regroup", "test_sdc_detour")
     steps.command("tests/sim/switches")
 
 

@@ -18,6 +18,7 @@
 
 #include "common/base/switches.h"
 #include "tests/sim/run.h"
+#include "tests/unit/rule_switch.h"
 
 #define WORKERS_MAX 64
 #define SECONDS_PER_SEED 180
@@ -346,21 +347,16 @@ static void run_here(const struct opts *o, struct totals *t)
 
 static bool leave_out(const char *name)
 {
-	int rule = ash_rule_find(name);
-
-	if (rule < 0) {
+	if (ash_rule_find(name) < 0) {
 		fprintf(stderr, "ashlar-sim: no rule \"%s\"; the rules are:\n", name);
 		for (int i = 0; i < ASH_RULE_COUNT; i++)
 			fprintf(stderr, "  %-16s %s\n", ash_rule_name(i), ash_rule_text(i));
 		return false;
 	}
-#ifdef ASHLAR_TEST_SWITCHES
-	ash_rule_left_out[rule] = true;
-	return true;
-#else
+	if (disable_rule(name))
+		return true;
 	fprintf(stderr, "ashlar-sim: this build keeps all rules; use the preset \"switches\"\n");
 	return false;
-#endif
 }
 
 static const struct option longs[] = {

@@ -2,6 +2,7 @@
 /* An SDS that the data client cannot reach, and the way round by another. */
 #include "common/shared/chunk_pg.h"
 #include "sdc/core/sdc_int.h"
+#include "tests/unit/rule_switch.h"
 #include "tests/unit/sdc/core_rig.h"
 
 static struct fake_sds *primary(void)
@@ -62,6 +63,7 @@ static void test_what_was_passed_on_and_comes_late_is_refused(void **state)
 	struct fake_io io = {0};
 
 	f.late_delivery = true;
+	f.late_ns = 10 * FAKE_SEC;
 	primary()->mute = true;
 	assert_int_equal(wr(0, a, 4096), 0);
 	f.passed_on = f.refused_late = f.late_served = 0;
@@ -74,7 +76,8 @@ static void test_what_was_passed_on_and_comes_late_is_refused(void **state)
 	fake_run(&f, LONG, &io.done);
 	assert_int_equal(io.status, 0);
 	assert_int_equal(wr(0, a + 8192, 4096), 0);
-	fake_run(&f, 100 * FAKE_MS, NULL);
+	assert_int_equal(f.refused_late + f.late_served, 0); /* the duplicate is still in flight */
+	fake_run(&f, 20 * FAKE_SEC, NULL);
 	assert_int_equal(f.refused_late + f.late_served, 1);
 	assert_int_equal(rd(0, b, 4096), 0);
 	assert_memory_equal(a + 8192, b, 4096);
@@ -202,7 +205,7 @@ static void test_paths_are_used_up_while_nobody_is_reached(void **state)
 	assert_int_equal(f.passed_on, 0);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		RIG_TEST(test_never_reached_is_asked_by_way_of_another),
@@ -216,5 +219,7 @@ int main(void)
 		RIG_TEST(test_many_that_are_not_reached_do_not_hide_the_one_that_is),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

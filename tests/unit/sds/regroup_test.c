@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "common/base/switches.h"
+#include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/side.h"
 
 #define PGS 16
@@ -98,10 +98,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_handover_waits_for_a_write_from_before_the_split),
 	};
 
-#ifdef ASHLAR_TEST_SWITCHES
-	/* tests/sim/switches names a rule to disable. */
-	if (argc > 1 && ash_rule_find(argv[1]) >= 0)
-		ash_rule_left_out[ash_rule_find(argv[1])] = true;
-#endif
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/base/clean.h"
+#include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/store_crash.h"
 
 /* Where no journal block lies that is in use or was being written, or 0. */
@@ -283,21 +284,6 @@ static bool run(uint64_t seed, uint64_t points, struct counts *n, bool verbose)
 	return found;
 }
 
-static bool leave_out(const char *name)
-{
-#ifdef ASHLAR_TEST_SWITCHES
-	int rule = ash_rule_find(name);
-
-	if (rule < 0)
-		return false;
-	ash_rule_left_out[rule] = true;
-	return true;
-#else
-	(void)name;
-	return false;
-#endif
-}
-
 static const char *const rules[] = {"SEAL",
 				    "ROLLBACK",
 				    "REUSE",
@@ -344,7 +330,7 @@ static int all_rules(uint64_t seed, uint64_t points)
 		pid = fork();
 		if (pid == 0) {
 			struct counts n = {.with_cache = is_cache_rule(rules[i])};
-			bool found = leave_out(rules[i]);
+			bool found = disable_rule(rules[i]);
 
 			if (found) {
 				printf("%-15s ", rules[i]);
@@ -443,7 +429,7 @@ int main(int argc, char **argv)
 	}
 	if (every_rule)
 		return all_rules(seed, points) != 0;
-	if (rule && !leave_out(rule))
+	if (rule && !disable_rule(rule))
 		return usage(argv[0]);
 	n.with_cache |= rule && is_cache_rule(rule);
 	found = run(seed, points, &n, true);

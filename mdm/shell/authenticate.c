@@ -167,6 +167,12 @@ static void close_peer(struct shell_peer *p)
 	ash_ctl_peer_close(p->peer);
 }
 
+/* A call that began before its CA was retired still gets its reply. */
+static bool may_await_reply(const struct shell_peer *p)
+{
+	return p->untrusted && p->session && mdm_session_only_awaits_reply(p->session);
+}
+
 bool shell_authenticate(struct mdm_shell *sh, struct shell_peer *p, const Pb__Request *req)
 {
 	bool first = !p->verified;
@@ -178,6 +184,9 @@ bool shell_authenticate(struct mdm_shell *sh, struct shell_peer *p, const Pb__Re
 		err = ash_error_make(
 			ASH_E_DENIED,
 			"security is being enabled; run the backup as root on an MDM host");
+	/* A ping needs only its TCP acknowledgement. */
+	if (req->r_case == PB__REQUEST__R_PING && may_await_reply(p))
+		return false;
 	/* A CA was retired since the handshake: the peer reconnects, reloads and resends. */
 	if (p->untrusted && !first)
 		err.code = ASH_E_NOT_LEADER;
@@ -211,8 +220,7 @@ void shell_recheck_peers(struct mdm_shell *sh)
 			return;
 		if (!check_peer(p).code)
 			set_limits(p);
-		/* A call that began before its CA was retired still gets its reply. */
-		else if (!p->untrusted || !p->session || !mdm_session_only_awaits_reply(p->session))
+		else if (!may_await_reply(p))
 			close_peer(p);
 	}
 }

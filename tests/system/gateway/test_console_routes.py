@@ -35,9 +35,14 @@ class Session(Api):
         return reply.ok and reply.json()["outage"]
 
 
+@pytest.mark.full
 def test_a_slow_change_outlasts_the_old_ca(make_cluster):
     """The gateway keeps its old MDM connection for that change, and serves other requests meanwhile."""
     c = make_cluster(*SECURE, "--gateway")
+    # The gateway pings a leader that has a second address.
+    c.ashlar("mdm", "add-address", "--name", c.leader(), "--address", "127.0.0.2")
+    c.control("stop", "gateway")
+    c.control("start", "gateway")
     api, console = Api(c), Session(c)
     volume = api.volume("v")
     c.ashlar("volume", "map", "v", "sdc1")

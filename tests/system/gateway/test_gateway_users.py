@@ -41,7 +41,6 @@ def test_changes_in_flight_survive_a_rotation(cluster):
     wait_until("the rotation", 90, change_users)
 
 
-@pytest.mark.full
 def test_roles_and_audit(cluster):
     admin = Api(cluster)
     user = admin.create("User", name="cinder", userRole="FrontendConfig", password=PASSWORD)

@@ -39,6 +39,10 @@ static bool repeatable(const Pb__Request *req)
 	return req->r_case == PB__REQUEST__R_QUERY || req->r_case == PB__REQUEST__R_GET_MAP ||
 	       req->r_case == PB__REQUEST__R_HELLO ||
 	       req->r_case == PB__REQUEST__R_SECURITY_STATUS ||
+	       req->r_case == PB__REQUEST__R_WHO_AM_I ||
+	       req->r_case == PB__REQUEST__R_ACCESS_QUERY ||
+	       (req->r_case == PB__REQUEST__R_LOGIN && !req->login->new_password.len) ||
+	       (req->r_case == PB__REQUEST__R_ADMIN && !req->admin->command) ||
 	       req->r_case == PB__REQUEST__R_ENROL || req->r_case == PB__REQUEST__R_RENEW;
 }
 

@@ -208,8 +208,14 @@ Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash
 	do {
 		submit_and_wait(link, &call);
 	} while (call.result == -ECONNRESET && --attempts);
-	if (call.result == -EBUSY)
-		return call_on_new_connection(&link->opts, req, false, call.timeout_ms, ret_err);
+	if (call.result == -EBUSY) {
+		call.reply =
+			call_on_new_connection(&link->opts, req, false, call.timeout_ms, ret_err);
+		/* That error lists the MDMs, and logins and reads can be anonymous. */
+		if (ret_err->code != ASH_E_UNREACHABLE ||
+		    (is_change(req) && req->r_case != PB__REQUEST__R_LOGIN))
+			return call.reply;
+	}
 	if (!call.reply && ash_failed(&call.refusal)) {
 		*ret_err = ash_error_make(
 			ASH_E_UNREACHABLE,
@@ -270,12 +276,16 @@ bool gw_link_has_leader(struct gw_link *link, uint32_t timeout_ms)
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Admin empty = PB__ADMIN__INIT;
 	struct call call = {.link = link, .req = &req, .timeout_ms = timeout_ms};
+	struct ash_error err;
 
 	req.r_case = PB__REQUEST__R_ADMIN;
 	req.admin = &empty;
 	submit_and_wait(link, &call);
 	gw_pb_free(call.reply);
-	return !call.result || call.result == -EBUSY; /* losing the leader ends the draining */
+	if (call.result != -EBUSY)
+		return !call.result;
+	gw_pb_free(call_on_new_connection(&link->opts, &req, false, timeout_ms, &err));
+	return err.code != ASH_E_UNREACHABLE;
 }
 
 Pb__Reply *gw_link_call_member(struct gw_link *link, const char *address, const Pb__Request *req,

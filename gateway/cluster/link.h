@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* One connection to the MDM leader, shared by all request threads. */
+/*
+ * The session with the MDM leader, shared by all request threads. While it drains for a CA
+ * rotation, each new call opens a connection of its own.
+ */
 #ifndef ASHLAR_GATEWAY_CLUSTER_LINK_H
 #define ASHLAR_GATEWAY_CLUSTER_LINK_H
 

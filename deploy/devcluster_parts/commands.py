@@ -51,7 +51,8 @@ def up_paired(args: argparse.Namespace) -> None:
     cluster = Cluster(args.dir).load()
     peer = replication.peer_of(cluster)
     try:
-        up(argparse.Namespace(**first | {"dir": peer.dir, "base_port": cluster.data["base_port"] + 100}))
+        # The first cluster's ports are busy, so the peer gets the next range that is neither used nor reserved.
+        up(argparse.Namespace(**first | {"dir": peer.dir, "base_port": cluster.data["base_port"]}))
         replication.pair(cluster, peer.load())
     except BaseException:
         if not args.keep:

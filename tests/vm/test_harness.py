@@ -21,6 +21,7 @@ def test_output_status_and_results_come_out(tmp_path):
     assert (tmp_path / "file").read_text() == "kept\n"
 
 
+@pytest.mark.full
 def test_the_hosts_tree_is_there_and_cannot_be_written(tmp_path):
     """With a source tree below /tmp, where the guest mounts its own file system."""
     copy = tmp_path / "a clone" / "tests" / "vm"

@@ -23,6 +23,7 @@ def fio_engine():
     subprocess.run([TOP / "tests/bench/fio/build"], check=True, timeout=600)
 
 
+@pytest.mark.full
 def test_transport_and_misbehaving_peers():
     log = guest("--", "sh", "-ec", "/usr/bin/python3 tests/vm/inside/softroce.py; "
                 "export LD_PRELOAD=$PWD/build/bin/libstrict_verbs.so; "

@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from lib.vm import guest, kmod
+from lib.vm import checks, guest, kmod
 
 
 def run(script, *args, options=()):
@@ -22,6 +22,12 @@ def test_quickstart_demo():
 @pytest.mark.parametrize("case", ["OneLink", "SmallLimits", "Fallback"])
 def test_one_guest(case):
     run("kmod_rdma.py", case)
+
+
+@pytest.mark.full
+def test_stopped_server():
+    """No other replica may time out on a busy host. The KASAN kernel has no counted clock."""
+    run("kmod_rdma.py", "StoppedServer", options=() if checks.wanted() else ("--counted",))
 
 
 @pytest.mark.full

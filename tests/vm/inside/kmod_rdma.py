@@ -88,7 +88,10 @@ class Case(unittest.TestCase):
     def tearDownClass(cls):
         subprocess.run(f"tail -n 1000 /tmp/dc/*/log >{client.OUT}/cluster.log 2>&1; dmesg >{client.OUT}/dmesg.log",
                        shell=True, check=False)
-        assert not glob.glob("/sys/block/ashlar*"), "a failed test left its volume mapped"
+        left = [os.path.basename(path) for path in glob.glob("/sys/block/ashlar*")]
+        for disk in left:  # blocked I/O would keep the guest running until its timeout
+            client.run(f"{client.BIN}/ashlar-sdc", "unmap", f"/dev/{disk}", "--force")
+        assert not left, "a failed test left its volume mapped"
         cls.agent.end()
         rdma.unload_transport()
         client.unload_module()
@@ -244,7 +247,7 @@ class TwoLinks(Case):
         self.assertEqual(self.resyncs(), resyncs, "a lost link degraded PGs")
 
 
-class Fallback(Case):
+class AutoTransport(Case):
     transport = "auto"
 
     def check_uses(self, load, transport):
@@ -259,6 +262,8 @@ class Fallback(Case):
         cls.port, cls.server_port = softroce.Network(1).ports
         return client.Cluster(*CLUSTER, "--address", cls.server_port.address)
 
+
+class Fallback(AutoTransport):
     def test_falls_back_to_tcp_and_returns(self):
         with self.load() as load:
             self.check_uses(load, "rdma")
@@ -273,9 +278,12 @@ class Fallback(Case):
             self.check_uses(load, "rdma")
         self.assertRegex(client.run("dmesg"), r'event=path_down .* transport=rdma why="no .*device')
 
+
+class StoppedServer(AutoTransport):
     def test_stopped_server_resumes_with_stale_keys(self):
         with self.load() as load:
             self.check_uses(load, "rdma")
+            rdma.wait_healthy()  # or sds2 may hold the only replica of a PG
             self.cluster.control("pause", "sds2")
             load.progresses("while sds2 is stopped")
             self.cluster.control("resume", "sds2")

@@ -75,8 +75,10 @@ static Pb__Reply *call_sync(const char *mdms, bool change, bool any, uint32_t ms
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Query query = PB__QUERY__INIT;
 	Pb__Admin admin = PB__ADMIN__INIT;
+	Pb__Command command = PB__COMMAND__INIT;
 
 	*err = ash_error_ok();
+	admin.command = &command; /* without one, the request is a probe */
 	req.r_case = change ? PB__REQUEST__R_ADMIN : PB__REQUEST__R_QUERY;
 	if (change)
 		req.admin = &admin;

@@ -67,6 +67,8 @@ bool ash_mgmt_has_credentials(const struct ash_mgmt *m);
 bool ash_mgmt_is_draining(const struct ash_mgmt *m);
 /* ASH_E_DENIED and the reason if authentication failed with every reachable MDM, else 0. */
 struct ash_error ash_mgmt_refusal(const struct ash_mgmt *m);
+/* May @req be sent again after a lost connection? Repeating a change would hide its outcome. */
+bool ash_mgmt_is_repeatable(const Pb__Request *req);
 /**
  * ash_mgmt_call_sync() - one request, blocking, for the CLI and tools.
  * @timeout_ms: for everything, finding the leader included.

@@ -33,17 +33,27 @@ static void finish(struct sync *s, int result)
 	ev_break(s->loop, EVBREAK_ONE);
 }
 
-/* Reads may be repeated; for a change it would hide that the first one may have been made. */
-static bool repeatable(const Pb__Request *req)
+bool ash_mgmt_is_repeatable(const Pb__Request *req)
 {
-	return req->r_case == PB__REQUEST__R_QUERY || req->r_case == PB__REQUEST__R_GET_MAP ||
-	       req->r_case == PB__REQUEST__R_HELLO ||
-	       req->r_case == PB__REQUEST__R_SECURITY_STATUS ||
-	       req->r_case == PB__REQUEST__R_WHO_AM_I ||
-	       req->r_case == PB__REQUEST__R_ACCESS_QUERY ||
-	       (req->r_case == PB__REQUEST__R_LOGIN && !req->login->new_password.len) ||
-	       (req->r_case == PB__REQUEST__R_ADMIN && !req->admin->command) ||
-	       req->r_case == PB__REQUEST__R_ENROL || req->r_case == PB__REQUEST__R_RENEW;
+	switch (req->r_case) {
+	case PB__REQUEST__R_QUERY:
+	case PB__REQUEST__R_GET_MAP:
+	case PB__REQUEST__R_HELLO:
+	case PB__REQUEST__R_SECURITY_STATUS:
+	case PB__REQUEST__R_WHO_AM_I:
+	case PB__REQUEST__R_ACCESS_QUERY:
+	case PB__REQUEST__R_ENROL:
+	case PB__REQUEST__R_RENEW:
+	case PB__REQUEST__R_LOGOUT:
+	case PB__REQUEST__R_ACKNOWLEDGE:
+		return true;
+	case PB__REQUEST__R_LOGIN:
+		return !req->login->new_password.len;
+	case PB__REQUEST__R_ADMIN:
+		return !req->admin->command;
+	default:
+		return false;
+	}
 }
 
 static void ask(struct sync *s);
@@ -54,7 +64,7 @@ static void on_done(void *arg, int result, const Pb__Reply *reply)
 	size_t n;
 	uint8_t *copy;
 
-	if (result == -ECONNRESET && repeatable(s->req)) {
+	if (result == -ECONNRESET && ash_mgmt_is_repeatable(s->req)) {
 		ask(s);
 		return;
 	}
@@ -121,7 +131,7 @@ static struct ash_error explain(struct sync *s, uint32_t timeout_ms)
 	const struct mgmt_addr *refuser = mgmt_auth_refuser(s->m);
 	bool sent = !ash_list_empty(&s->m->sent) || s->result == -ECONNRESET ||
 		    (s->m->session && s->result == -ETIMEDOUT);
-	const char *unknown = sent && !repeatable(s->req)
+	const char *unknown = sent && !ash_mgmt_is_repeatable(s->req)
 				      ? "; the outcome is unknown, check the state before retrying"
 				      : "";
 

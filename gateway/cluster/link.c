@@ -58,14 +58,6 @@ void gw_pb_free(void *message)
 	protobuf_c_message_free_unpacked(message, NULL);
 }
 
-static bool is_change(const Pb__Request *req)
-{
-	return req->r_case == PB__REQUEST__R_MDM_CHANGE || req->r_case == PB__REQUEST__R_ACCESS ||
-	       req->r_case == PB__REQUEST__R_SECURITY ||
-	       (req->r_case == PB__REQUEST__R_LOGIN && req->login->new_password.len) ||
-	       (req->r_case == PB__REQUEST__R_ADMIN && req->admin->command);
-}
-
 static void on_reply(void *arg, int result, const Pb__Reply *reply)
 {
 	struct call *call = arg;
@@ -200,10 +192,11 @@ static Pb__Reply *call_on_new_connection(const struct ash_mgmt_opts *opts, const
 
 Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash_error *ret_err)
 {
-	unsigned attempts = is_change(req) ? 1 : READ_ATTEMPTS;
+	bool is_change = !ash_mgmt_is_repeatable(req);
+	unsigned attempts = is_change ? 1 : READ_ATTEMPTS;
 	struct call call = {.link = link,
 			    .req = req,
-			    .timeout_ms = is_change(req) ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS};
+			    .timeout_ms = is_change ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS};
 
 	do {
 		submit_and_wait(link, &call);
@@ -213,7 +206,7 @@ Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash
 			call_on_new_connection(&link->opts, req, false, call.timeout_ms, ret_err);
 		/* That error lists the MDMs, and logins and reads can be anonymous. */
 		if (ret_err->code != ASH_E_UNREACHABLE ||
-		    (is_change(req) && req->r_case != PB__REQUEST__R_LOGIN))
+		    (is_change && req->r_case != PB__REQUEST__R_LOGIN))
 			return call.reply;
 	}
 	if (!call.reply && ash_failed(&call.refusal)) {
@@ -228,8 +221,8 @@ Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash
 	if (!call.reply) {
 		*ret_err = ash_error_make(
 			ASH_E_UNREACHABLE, "No answer from the MDM leader%s",
-			is_change(req) ? "; the outcome is unknown, check the state before retrying"
-				       : "");
+			is_change ? "; the outcome is unknown, check the state before retrying"
+				  : "");
 		return NULL;
 	}
 	if (!call.reply->error || !call.reply->error->code)

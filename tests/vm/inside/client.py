@@ -85,6 +85,11 @@ class Cluster(devcluster.Cluster):
         note("devcluster", verb, *args)
         return output
 
+    def send_signal(self, node, number):
+        """Takes effect at once. In a loaded guest, control() needs 20 s to start, and PGs can degrade meanwhile."""
+        os.kill(self.pids()[node], number)
+        note("signal", str(number), node)
+
 
 def ashlar(*argv):
     return run(f"{BIN}/ashlar", *argv)

@@ -3,7 +3,6 @@
 import concurrent.futures
 import contextlib
 import glob
-import json
 import mmap
 import os
 import random
@@ -157,7 +156,7 @@ class Case(unittest.TestCase):
         with self.file_systems() as write:
             with self.load() as load:
                 rdma.wait_healthy()  # or sds1 may hold the only replica of a PG
-                self.cluster.control("kill", "sds1")
+                self.cluster.send_signal("sds1", signal.SIGKILL.value)
                 write()
                 load.progresses("after sds1 was killed")
             self.check_block_io()
@@ -284,7 +283,7 @@ class StoppedServer(AutoTransport):
         with self.load() as load:
             self.check_uses(load, "rdma")
             rdma.wait_healthy()  # or sds2 may hold the only replica of a PG
-            self.cluster.control("pause", "sds2")
+            self.cluster.send_signal("sds2", signal.SIGSTOP)
             load.progresses("while sds2 is stopped")
             self.cluster.control("resume", "sds2")
             load.progresses("after sds2 resumed")
@@ -309,8 +308,7 @@ class SetupOutage(Case):
     def stall(self, dev, seconds):
         """Stops an SDS while a read waits for it. Return: the number of probe connections that this caused."""
         probes, began = rdma.counter("probe_connections"), time.monotonic()
-        with open(f"{self.cluster.dir}/cluster.json", encoding="utf-8") as f:
-            pid = json.load(f)["nodes"]["sds1"]["pid"]
+        pid = self.cluster.pids()["sds1"]
         os.kill(pid, signal.SIGSTOP)
         threading.Timer(seconds, os.kill, (pid, signal.SIGCONT)).start()
         self.read_every_chunk(dev)

@@ -17,7 +17,8 @@ def main():
     port = softroce.Port("eth1", ADDRESS)
     cluster = client.Cluster("--mdm", "1", "--sds", "3", "--device-size", "512MiB", "--transport", "rdma")
     server = xmlrpc.server.SimpleXMLRPCServer((ADDRESS, PORT), allow_none=True, logRequests=False)
-    for function in (environment, cluster.control, cluster.down, port.delete_device, port.add_device):
+    for function in (environment, cluster.control, cluster.send_signal, cluster.down, port.delete_device,
+                     port.add_device):
         server.register_function(function)
     server.serve_forever()
 

@@ -17,6 +17,8 @@ LONG = {"ASHLAR_TEST_LONG": "1"}
 PARALLEL = ("-n", "3", "--dist", "loadgroup")
 SYSTEM = ("tests/soak", "tests/system")
 GUESTS = ("tests/vm", "--ignore", "tests/vm/test_console.py", "--ignore", "tests/vm/test_kmod_build.py")  # ctest's
+KMOD_GUESTS = ("tests/vm/test_kmod.py", "tests/vm/test_kmod_kernels.py")
+RDMA_GUESTS = ("tests/vm/test_kmod_rdma.py", "tests/vm/test_rdma_user.py")
 DAEMONS = ("ashlar_program_cli", "ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway", "ashlar_shared",
            "ashlar-sdr", "ashlar-sdt", "ashlar-snmp")
 
@@ -97,10 +99,22 @@ def compat_full(steps):
     steps.pytest("tests/compat", *FULL)
 
 
+@stage("full")
+def vm_kmod(steps):
+    """The kernel client over TCP, and on Debian 13's kernels"""
+    steps.pytest(*KMOD_GUESTS, *FULL)
+
+
+@stage("full")
+def vm_rdma(steps):
+    """The kernel client and libashlar over Soft-RoCE"""
+    steps.pytest(*RDMA_GUESTS, *FULL)
+
+
 @stage("full", packages=("integration", "initiators"))
 def vm_full(steps):
-    """The remaining guest tests"""
-    steps.pytest(*GUESTS, *FULL)
+    """The remaining guest tests: initiators, Proxmox, os-brick, LUKS, the harness"""
+    steps.pytest(*GUESTS, *(f"--ignore={path}" for path in KMOD_GUESTS + RDMA_GUESTS), *FULL)
 
 
 @stage("full", sanitizer=True, release_build=False)

@@ -35,6 +35,19 @@ class Session(Api):
         return reply.ok and reply.json()["outage"]
 
 
+def start_slow_change(cluster, pool):
+    """Returns the future of a snapshot that waits for dead SDSs until the MDM gives up."""
+    api = Api(cluster)
+    volume = api.volume("v")
+    cluster.ashlar("volume", "map", "v", "sdc1")
+    cluster.control("kill", "sds")
+    snapshot = pool.submit(api.system, "snapshotVolumes", snapshotDefs=[{"volumeId": volume}])
+    for sds in ("sds1", "sds2"):
+        cluster.wait_down(sds)
+    assert not snapshot.done()
+    return snapshot
+
+
 @pytest.mark.full
 def test_a_slow_change_outlasts_the_old_ca(make_cluster):
     """The gateway keeps its old MDM connection for that change, and serves other requests meanwhile."""
@@ -43,21 +56,35 @@ def test_a_slow_change_outlasts_the_old_ca(make_cluster):
     c.ashlar("mdm", "add-address", "--name", c.leader(), "--address", "127.0.0.2")
     c.control("stop", "gateway")
     c.control("start", "gateway")
-    api, console = Api(c), Session(c)
-    volume = api.volume("v")
-    c.ashlar("volume", "map", "v", "sdc1")
-    c.control("kill", "sds")
+    console = Session(c)
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        snapshot = pool.submit(api.system, "snapshotVolumes", snapshotDefs=[{"volumeId": volume}])
-        for sds in ("sds1", "sds2"):
-            c.wait_down(sds)
-        assert not snapshot.done()
+        snapshot = start_slow_change(c, pool)
         rotation = pool.submit(c.ashlar, "security", "rotate", "--force", "--timeout", "55")
         while not concurrent.futures.wait([snapshot], timeout=0.2).done:
             assert console.outage() is None
         assert "a snapshot needs all of them" in snapshot.exception().message
         assert console.outage() is None
         rotation.result()
+
+
+@pytest.mark.full
+def test_the_leader_hangs_while_the_old_connection_drains(make_cluster):
+    c = make_cluster(*SECURE, "--mdm", "1", "--gateway")
+    console = Session(c)
+    assert console.outage() is None  # without any MDM, only a session that was in use continues
+    credentials = pathlib.Path(c.dir, "gateway", "state", "credentials")
+    old = credentials.read_bytes()
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        snapshot = start_slow_change(c, pool)
+        pool.submit(c.run, "security", "rotate", "--force", "--timeout", "15")
+        wait_until("the gateway to renew", 10, lambda: credentials.read_bytes() != old)
+        c.control("pause", "mdm")
+        wait_until("the outage", 20, console.outage)
+        assert not snapshot.done(), "the console saw the outage only after the old connection had drained"
+        login = console.raw("GET", "/api/login", auth=("stranger", "a password"))
+        assert login.json()["message"] == "No answer from the MDM leader"  # without the MDM's address
+        c.control("resume", "mdm")
+    wait_until("the outage to end", 20, lambda: console.outage() is None)
 
 
 def test_relay_and_roles(make_cluster):

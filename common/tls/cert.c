@@ -44,6 +44,15 @@ static void must(int rv)
 	abort();
 }
 
+/*
+ * Detached threads refresh credentials, possibly while the process exits. This extra reference
+ * keeps GnuTLS's destructor from freeing the state that they use.
+ */
+__attribute__((constructor)) static void pin_gnutls(void)
+{
+	gnutls_global_init();
+}
+
 void ash_crypto_random(void *buf, size_t bytes)
 {
 	must(gnutls_rnd(GNUTLS_RND_KEY, buf, bytes));

@@ -178,6 +178,8 @@ static bool verifies(const struct sds_scrub *x, unsigned i)
 {
 	const struct sds_op *op = x->op;
 
+	if (op->state[i] == ASH_BLK_BAD)
+		return false;
 	if (!x->local_status || op->state[i] != ASH_BLK_DATA)
 		return true;
 	if (x->local_status == -EIO && op->first + i >= op->sop.bad_block)
@@ -523,8 +525,11 @@ static void take_order(struct sds_dev *dev, const struct ash_map_pool *pool, uin
 		dev->scrub.known_ns = now;
 	}
 	/* Nothing of it is for us to look at; right after it was opened we may not know yet. */
-	if (pos->ended != pos->run && !dev->leads && now > dev->scrub.known_ns + SETTLE_MS * MS)
+	if (pos->ended != pos->run && !dev->leads && now > dev->scrub.known_ns + SETTLE_MS * MS) {
 		pos->ended = pos->run;
+		pos->rounds++; /* the pool's count is the lowest of its devices */
+		sds_store_note_scrub(dev->store, pos, true);
+	}
 	if (pos->run == pool->scrub.run || dev->scrub.busy)
 		return;
 	pos->run = pool->scrub.run;

@@ -40,12 +40,13 @@ static void report_sds(struct mdm_service *svc, const struct snapshot_report *re
 			q, MDM_WARNING, "BLOCKS_LOST", "volume", vol->name,
 			"volume \"%s\" has blocks with no valid replica, one at offset %" PRIu64
 			"; %s. `ashlar snapshot export %s "
-			"--skip-unreadable --output FILE` lists all and saves the rest",
+			"--skip-unreadable --output FILE` lists all and saves the rest; "
+			"`ashlar scrub start %s` checks again",
 			vol->name, report->lost[i].offset,
 			vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT
 				? "overwrite them in the snapshot's source, and replace the snapshot"
 				: "overwrite them or restore the volume",
-			vol->name);
+			vol->name, mdm_name(svc->st, PB__KIND__KIND_POOL, vol->pool));
 	}
 }
 

@@ -327,7 +327,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 #define RTT_SAMPLES 20u /* heartbeats per latency report; the MDM needs one every 5 s */
 
 struct beat_lost {
-	Pb__LostBlock block[LOST_MAX], *list[LOST_MAX];
+	Pb__LostBlock block[SDS_LOST_MAX], *list[SDS_LOST_MAX];
 };
 
 struct beat {
@@ -363,17 +363,15 @@ static void put_node(void *arg, uint64_t node, uint64_t extents)
 
 static void put_lost(struct sds_dev *dev, struct beat_lost *room, Pb__DeviceStats *d)
 {
-	damage_review_lost(dev);
-	d->lost = room->list;
-	d->n_lost = dev->damage.lost_count;
-	for (size_t i = 0; i < d->n_lost; i++) {
-		const struct sds_lost *lost = &dev->damage.lost[i];
+	const struct sds_lost *lost = sds_store_review_lost(dev->store);
 
+	d->lost = room->list;
+	d->n_lost = lost->count;
+	for (size_t i = 0; i < d->n_lost; i++) {
 		d->lost[i] = &room->block[i];
 		pb__lost_block__init(d->lost[i]);
-		d->lost[i]->node = lost->node;
-		d->lost[i]->offset =
-			lost->chunk * ASH_CHUNK_BYTES + (uint64_t)lost->block * ASH_BLOCK_BYTES;
+		d->lost[i]->node = lost->entry[i].node;
+		d->lost[i]->offset = lost->entry[i].block * ASH_BLOCK_BYTES;
 	}
 }
 

@@ -19,22 +19,12 @@ struct sds_damaged {
 	bool more; /* than there is room for */
 };
 
-#define LOST_MAX 16U
-
-/* A block that no replica could supply. */
-struct sds_lost {
-	uint64_t node, chunk;
-	unsigned block;
-};
-
 /* Blocks that are marked bad, when the table was last gone through (damage.c). */
 struct sds_damage {
 	uint64_t blocks;
 	struct sds_damaged marked, next;
 	uint64_t cursor, sum, begun_ns, next_ns;
-	bool worn;			/* some group is, or was */
-	struct sds_lost lost[LOST_MAX]; /* the first that reads or scrubs have met */
-	unsigned lost_count;
+	bool worn; /* some group is, or was */
 };
 
 #endif

@@ -212,8 +212,8 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 			return;
 		}
 		if (op->read.status)
-			damage_note_lost(op->dev, (struct sds_lost){op_layer(op), op->chunk,
-								    op->read.first});
+			sds_store_note_lost(op->dev->store, op_layer(op), op->chunk,
+					    op->read.first);
 		op->read.done(op, op->read.status);
 		return;
 	}

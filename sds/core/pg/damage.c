@@ -71,25 +71,3 @@ void damage_worn(struct sds_dev *dev, struct sds_damaged *ret)
 	}
 	dev->damage.worn = ret->count;
 }
-
-void damage_note_lost(struct sds_dev *dev, struct sds_lost lost)
-{
-	struct sds_damage *d = &dev->damage;
-
-	for (const struct sds_lost *l = d->lost; l < d->lost + d->lost_count; l++)
-		if (l->node == lost.node && l->chunk == lost.chunk && l->block == lost.block)
-			return;
-	if (d->lost_count < LOST_MAX)
-		d->lost[d->lost_count++] = lost;
-}
-
-void damage_review_lost(struct sds_dev *dev)
-{
-	struct sds_damage *d = &dev->damage;
-	unsigned kept = 0;
-
-	for (const struct sds_lost *l = d->lost; l < d->lost + d->lost_count; l++)
-		if (sds_store_block_ill(dev->store, l->node, l->chunk, l->block))
-			d->lost[kept++] = *l;
-	d->lost_count = kept;
-}

@@ -246,8 +246,5 @@ void damage_tick(struct sds_dev *dev, uint64_t now);
 void damage_groups(const struct sds_dev *dev, struct sds_damaged *ret);
 /* Groups with blocks there that can neither be read nor written. */
 void damage_worn(struct sds_dev *dev, struct sds_damaged *ret);
-void damage_note_lost(struct sds_dev *dev, struct sds_lost lost);
-/* Takes the blocks that were overwritten or freed out of dev->damage.lost. */
-void damage_review_lost(struct sds_dev *dev);
 
 #endif

@@ -136,7 +136,6 @@ static void block_lost(struct sds_op *op)
 	sds_trace(op->s, ASH_LOG_ERROR, "event=merge_block_lost node=%llu chunk=%llu block=%u",
 		  (unsigned long long)op->h.node, (unsigned long long)op->chunk,
 		  state_of(op)->copied);
-	damage_note_lost(op->dev, (struct sds_lost){op->target, op->chunk, state_of(op)->copied});
 	copy(op, SDS_STORE_BAD);
 }
 

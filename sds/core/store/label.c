@@ -35,9 +35,13 @@ struct disk_label {
 	ash_le64 refused, refused_end;
 	uint8_t cache_uuid[16]; /* with SDS_INCOMPAT_CACHED */
 	ash_le64 cache_share, cache_binding, cache_seq;
-	uint8_t reserved[3728];
+	struct {
+		ash_le64 node, block; /* node 0: unused */
+	} lost[SDS_LOST_MAX];
+	uint8_t reserved[3600];
 };
 _Static_assert(sizeof(struct disk_label) == ASH_BLOCK_BYTES, "a label is one block");
+_Static_assert(offsetof(struct disk_label, reserved) <= 512, "a torn label is either old or new");
 
 static uint64_t round_up(uint64_t v, uint64_t to)
 {
@@ -188,6 +192,10 @@ void sds_label_encode(const struct sds_label_full *f, uint8_t out[ASH_BLOCK_BYTE
 	d.cache_share = ash_put64(l->cache.share);
 	d.cache_binding = ash_put64(l->cache.binding);
 	d.cache_seq = ash_put64(l->cache.seq);
+	for (unsigned i = 0; i < l->lost.count; i++) {
+		d.lost[i].node = ash_put64(l->lost.entry[i].node);
+		d.lost[i].block = ash_put64(l->lost.entry[i].block);
+	}
 	d.crc = ash_put32(ash_crc32c(&d, sizeof(d)));
 	memcpy(out, &d, sizeof(d));
 }
@@ -237,6 +245,9 @@ static void decode_fields(const struct disk_label *d, struct sds_label_full *f)
 					  .rounds = ash_get64(d->scrub[2]),
 					  .run = ash_get64(d->scrub[3]),
 					  .ended = ash_get64(d->scrub[4])};
+	for (unsigned i = 0; i < SDS_LOST_MAX && ash_get64(d->lost[i].node); i++)
+		l->lost.entry[l->lost.count++] = (struct sds_lost_block){
+			ash_get64(d->lost[i].node), ash_get64(d->lost[i].block)};
 }
 
 int sds_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_label_full *ret_label)

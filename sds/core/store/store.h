@@ -34,6 +34,18 @@ struct sds_cache_link {
 	uint64_t share, binding, seq;
 };
 
+#define SDS_LOST_MAX 8U
+
+struct sds_lost_block {
+	uint64_t node, block; /* @block counts from the start of the volume */
+};
+
+/* A sample of the device's blocks that no replica could supply, oldest first. */
+struct sds_lost {
+	unsigned count;
+	struct sds_lost_block entry[SDS_LOST_MAX];
+};
+
 /* Contents of the label that others see. All ids 0 on a disk without one. */
 struct sds_label {
 	uint8_t system[16], device_uuid[16];
@@ -52,6 +64,7 @@ struct sds_label {
 	uint64_t disk_bytes;	      /* size at format; a larger disk is opened with this size */
 	struct sds_tally tally;	      /* errors in its life; written lazily */
 	struct sds_scrub_pos scrub;   /* as of some minutes ago */
+	struct sds_lost lost;	      /* written lazily */
 	/* Sequence number of the newest durable label. It rises within a second of any change. */
 	uint64_t durable_seq;
 	uint64_t durable_map_version; /* map_version of that label; only in an open store */
@@ -317,9 +330,10 @@ uint64_t sds_store_bad_blocks(const struct sds_store *store, uint64_t *cursor, u
  * been written anew since: as many as are remembered (health.h). */
 void sds_store_ill_blocks(const struct sds_store *store,
 			  void (*found)(void *arg, uint64_t node, uint64_t chunk), void *arg);
-/* Whether the block is marked bad, or one of those. */
-bool sds_store_block_ill(const struct sds_store *store, uint64_t node, uint64_t chunk,
-			 unsigned block);
+/* Records a lost block until it is overwritten, freed or read intact. SDS_STORE_BAD does so too. */
+void sds_store_note_lost(struct sds_store *store, uint64_t node, uint64_t chunk, unsigned block);
+/* Drops the lost blocks that have been freed, and returns the rest. */
+const struct sds_lost *sds_store_review_lost(struct sds_store *store);
 /* For the label. @soon: to be written within some seconds; else with whatever comes next. */
 void sds_store_note_scrub(struct sds_store *store, const struct sds_scrub_pos *pos, bool soon);
 /**

@@ -73,7 +73,11 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 		for (unsigned i = 0; i < op->blocks; i++)
 			sds_page_set(x->page, op->first_block + i, op->crc[i]);
 		x->page->dirty = x->page->ext != SDS_NONE;
+		if (s->label.label.lost.count)
+			sds_lost_clear(s, op);
 	}
+	for (unsigned i = 0; op->kind == SDS_STORE_BAD && x->status == 0 && i < op->blocks; i++)
+		sds_store_note_lost(s, op->node, op->chunk, op->first_block + i);
 	if ((x->flags & SDS_X_FREE) && !s->failed && s->ext[x->ext].freeing)
 		s->ext[x->ext].free_durable = true;
 	if (x->status == 0 && s->health.places && op->kind != SDS_STORE_BAD &&

@@ -787,6 +787,8 @@ static inline bool sds_flush_passed(const struct sds_store *s, uint64_t ticket)
 void sds_fail(struct sds_store *s, int err, const char *what);
 /* An error of the block: counted, and kept in the label. */
 void sds_ill(struct sds_store *s, enum sds_ill ill, uint32_t ext, unsigned block);
+/* The blocks of @op have been written, or read and verified: they are not lost. */
+void sds_lost_clear(struct sds_store *s, const struct sds_store_op *op);
 void sds_store_trace(struct sds_store *s, int level, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 void sds_store_turn(struct sds_store *s);

@@ -352,17 +352,6 @@ void sds_store_ill_blocks(const struct sds_store *s,
 	}
 }
 
-bool sds_store_block_ill(const struct sds_store *s, uint64_t node, uint64_t chunk, unsigned block)
-{
-	uint32_t ext = sds_index_find(s, node, chunk);
-	unsigned state = ext == SDS_NONE ? ASH_BLK_INHERIT : sds_entry_state(&s->ext[ext].e, block);
-
-	for (uint32_t i = 0; i < SDS_HEALTH_PLACES && state == ASH_BLK_DATA; i++)
-		if (s->health.place[i] == (uint64_t)ext * ASH_CHUNK_BLOCKS + block + 1)
-			return true;
-	return state == ASH_BLK_BAD;
-}
-
 void sds_store_note_scrub(struct sds_store *s, const struct sds_scrub_pos *pos, bool soon)
 {
 	s->label.label.scrub = *pos;

@@ -167,6 +167,8 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 	/* An error that passed. Nobody writes there, so that nothing else would end it. */
 	if (!x->status && !op->unknown && x->ext < s->extents && s->health.places)
 		sds_health_reads(&s->health, x->ext, op->first_block, op->blocks);
+	if (!x->status && !op->unknown && s->label.label.lost.count)
+		sds_lost_clear(s, op);
 	if (x->page)
 		sds_page_unpin(s, x->page);
 	if (x->ext != SDS_NONE)

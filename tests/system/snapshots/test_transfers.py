@@ -161,36 +161,78 @@ def test_transfers_continue_across_mdm_failovers(make_cluster, options):
     assert transfers(c) == [] and c.ashlar("snapshot", "list")["snapshots"] == []
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("finder", ["scrub", pytest.param("read", marks=pytest.mark.full)])
-def test_lost_block_is_located_and_can_be_skipped(make_cluster, finder):
-    c = add_volume(make_cluster("--mdm", "1", *SMALL))
-    offset, marked = 2 * MIB + 8192, b"the block to lose".ljust(4096, b".")
+def lose_blocks(c, offset, count=1):
+    """Corrupts every replica of these blocks of volume v."""
+    marked = b"the block to lose".ljust(4096, b".")
     with attached(c, "v") as disk:
-        disk.pwrite(marked, offset)
+        disk.pwrite(marked * count, offset)
     c.control("stop", "sds")
     for device in c.ashlar("device", "list")["devices"]:
         with pathlib.Path(device["path"]).open("r+b") as file, mmap.mmap(file.fileno(), 0) as image:
-            image[image.find(marked) + 100] ^= 1
+            at = -1
+            while (at := image.find(marked, at + 1)) >= 0:
+                image[at + 100] ^= 1
     c.control("start", "sds")
     c.wait_in_sync()
 
-    def reasons():
-        return [reason["message"] for reason in c.status()["reason_details"] if reason["code"] == "BLOCKS_LOST"]
+
+def lost_warnings(c):
+    return [reason["message"] for reason in c.status()["reason_details"] if reason["code"] == "BLOCKS_LOST"]
+
+
+def overwrite_lost_blocks(c, offset, count=1):
+    with attached(c, "v") as disk:
+        disk.pwrite(b"b" * 4096 * count, offset)
+    wait_until("the warning to end", 30, lambda: not lost_warnings(c))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("finder", ["scrub", "read"])
+def test_lost_block_is_located_and_can_be_skipped(make_cluster, finder):
+    c = add_volume(make_cluster("--mdm", "1", *SMALL))
+    offset = 2 * MIB + 8192
+    lose_blocks(c, offset)
     if finder == "scrub":
         c.ashlar("scrub", "start", "--pool", "pool1")
     else:
         refused(c, "volume", "copy", "v", "twin")
-    assert re.match(f'volume "v" .* offset {offset};', wait_until("the warning", 60, reasons)[0])
+    assert re.match(f'volume "v" .* offset {offset};', wait_until("the warning", 60, lambda: lost_warnings(c))[0])
     wait_until("the event", 60, lambda: f'offset {offset} of volume "v"' in c.run("event", "list").stdout)
     assert f"offset {offset};" in refused(c, "volume", "copy", "v", "twin")
     done = c.run("volume", "copy", "v", "twin", "--skip-unreadable")
     assert done.returncode == 0 and f"4096 bytes at offset {offset} " in done.stderr
     assert_contents(c, {"twin": DATA[:offset] + bytes(4096) + DATA[offset + 4096:]})
     wait_merged(c)
-    with attached(c, "v") as disk:
-        disk.pwrite(marked, offset)
-    wait_until("the warning to end", 30, lambda: not reasons())
+    overwrite_lost_blocks(c, offset)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("change", ["restart", "new_disks"])
+def test_lost_blocks_stay_reported(make_cluster, tmp_path, change):
+    c = add_volume(make_cluster("--secure", "--devices", "1", *SMALL))
+    c.ashlar("scrub", "pause", "--pool", "pool1")  # it would find them again
+    lose_blocks(c, MIB, 9)
+    refused(c, "volume", "copy", "v", "twin")
+    wait_until("the warning", 60, lambda: lost_warnings(c))
+    wait_merged(c)
+    if change == "restart":
+        c.control("stop", "sds")
+        c.control("start", "sds")
+    else:
+        for device in c.ashlar("device", "list")["devices"]:
+            with (tmp_path / f"{device['name']}.img").open("wb") as image:
+                image.truncate(256 * MIB)
+            c.ashlar("device", "add", "--sds", device["sds"], "--pool", "pool1", "--path", image.name)
+            assert c.run("device", "remove", device["name"], "--wait").returncode == 0
+    c.wait_in_sync()
+    c.control("kill", c.leader())  # its successor has no earlier reports
+    warning, = wait_until("the warning to return", 30, lambda: lost_warnings(c))
+    assert f"offset {MIB};" in warning
+    overwrite_lost_blocks(c, MIB, 8)  # all that a device remembers
+    c.ashlar(*re.search("`ashlar (scrub .*?)`", warning)[1].split())
+    last = MIB + 8 * 4096
+    assert f"offset {last};" in wait_until("the scrub to find the last one", 60, lambda: lost_warnings(c))[0]
+    overwrite_lost_blocks(c, last)
 
 
 def test_an_increment_retains_only_contents_that_no_snapshot_has(c):

@@ -140,6 +140,12 @@ class Units(unittest.TestCase):
         for unit in UNITS:
             self.assertEqual(self.complaints(unit.replace("@.", "@v1.")), "", unit)
 
+    def test_units_that_may_use_rdma_hide_ibacm(self):
+        for unit in UNITS:
+            text = self.root.read("usr/lib/systemd/system", unit)
+            if "/dev/infiniband/rdma_cm" in text or unit == "ashlar-sds.service":
+                self.assertIn("\nInaccessiblePaths=-/run/ibacm-unix.sock -/run/ibacm.port\n", text, unit)
+
     def test_what_is_wrong_would_be_found(self):
         text = self.root.read("usr/lib/systemd/system/ashlar-mdm.service")
         for name, right, wrong in (("bad1", "ProtectHome=yes", "ProtectHome=perhaps"),

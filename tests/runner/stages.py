@@ -15,6 +15,8 @@ DEFAULT, FULL = ("-m", f"not full and {SHORT}"), ("-m", f"full and {SHORT}")
 LONG = {"ASHLAR_TEST_LONG": "1"}
 # System tests mostly wait for timeouts and rebuilds. Guests run one at a time, because emulation uses every CPU.
 PARALLEL = ("-n", "3", "--dist", "loadgroup")
+# Per test, so that a hang is reported with its stack and the stage continues.
+LIMIT, FULL_LIMIT = "--timeout=600", "--timeout=7200"
 SYSTEM = ("tests/soak", "tests/system")
 GUESTS = ("tests/vm", "--ignore", "tests/vm/test_console.py", "--ignore", "tests/vm/test_kmod_build.py")  # ctest's
 KMOD_GUESTS = ("tests/vm/test_kmod.py", "tests/vm/test_kmod_kernels.py")
@@ -66,7 +68,7 @@ def lint(steps):
 @stage("default")
 def system(steps):
     """System tests on real daemons, and a minute of the soak test"""
-    steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL)
+    steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, LIMIT)
 
 
 @stage("default")
@@ -90,7 +92,7 @@ def unit_slow(steps):
 @stage("full", packages=("integration",))
 def system_full(steps):
     """The fault matrix, runbooks, third-party clients, the console, planted soak faults"""
-    steps.pytest(*SYSTEM, *FULL, *PARALLEL)
+    steps.pytest(*SYSTEM, *FULL, *PARALLEL, FULL_LIMIT)
 
 
 @stage("full", packages=("integration",))
@@ -146,7 +148,7 @@ def system_asan(steps):
     """The default system tests against daemons with ASan and UBSan"""
     steps.build("asan")
     with steps.sanitizer_reports() as env:
-        steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, env=env | {"ASHLAR_BIN": os.path.abspath("build-asan/bin")})
+        steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, LIMIT, env=env | {"ASHLAR_BIN": os.path.abspath("build-asan/bin")})
 
 
 @stage("full", sanitizer=True, packages=("kernel",))
@@ -183,7 +185,7 @@ def soak(steps):
 @stage("full")
 def system_long(steps):
     """The system tests that ASHLAR_TEST_LONG=1 lengthens or enables"""
-    steps.pytest("tests/system", "-m", "long", *PARALLEL, env=LONG)
+    steps.pytest("tests/system", "-m", "long", *PARALLEL, FULL_LIMIT, env=LONG)
 
 
 @stage("full", packages=("kernel",))

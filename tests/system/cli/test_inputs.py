@@ -24,6 +24,13 @@ def test_short_options(program, short, long):
     assert p.returncode == 0 and program in p.stdout and p.stdout == run(long, program=program).stdout
 
 
+@pytest.mark.parametrize("size,warns", [("4", True), ("4MiB", False)])
+def test_checksum_cache_without_a_unit(size, warns):
+    unusable = "/dev/null/state"  # ends the SDS after it has read its options
+    p = run("--listen", "127.0.0.1", "--state-dir", unusable, "--checksum-cache", size, program="ashlar-sds")
+    assert unusable in p.stderr and ("event=checksum_cache_small" in p.stderr) == warns
+
+
 # ---- simulate
 
 SIMULATE = ["simulate", "--pgs", "64", "--method", "flow"]

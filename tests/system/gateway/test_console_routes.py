@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from lib.access import SECURE
+from lib.clock import YEAR, restart_with_clock
 from lib.gateway import SMALL, Api, fio_argv, refusal
 from lib.wait import wait_until
 
@@ -49,13 +50,13 @@ def start_slow_change(cluster, pool):
 
 
 @pytest.mark.full
-def test_a_slow_change_outlasts_the_old_ca(make_cluster):
+@pytest.mark.parametrize("clock_error_years", [0, -10, 10])
+def test_a_slow_change_outlasts_the_old_ca(make_cluster, clock_error_years):
     """The gateway keeps its old MDM connection for that change, and serves other requests meanwhile."""
     c = make_cluster(*SECURE, "--gateway")
     # The gateway pings a leader that has a second address.
     c.ashlar("mdm", "add-address", "--name", c.leader(), "--address", "127.0.0.2")
-    c.control("stop", "gateway")
-    c.control("start", "gateway")
+    restart_with_clock(c, "gateway", offset_s=clock_error_years * YEAR)
     console = Session(c)
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         snapshot = start_slow_change(c, pool)

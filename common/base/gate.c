@@ -52,6 +52,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_SDC},
 	{ASH_GATE_DIRTY_REGIONS, "dirty-regions",
 	 "resync of 32 KiB regions instead of whole chunks", ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_VERIFICATION, "verification",
+	 "verification of replication groups, full copies after a data loss", ASH_GATE_MDM, 0},
 	{0},
 };
 

@@ -54,6 +54,9 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 "resync of 32 KiB regions instead of whole chunks", ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_VERIFICATION, "verification",
 	 "verification of replication groups, full copies after a data loss", ASH_GATE_MDM, 0},
+	{ASH_GATE_REPLICATION_RECOVERY, "replication-recovery",
+	 "replication groups that survive an MDM restore, replicated names and labels",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 

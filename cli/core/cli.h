@@ -116,7 +116,9 @@ struct cli_args {
 	char implied[ASH_NAME_MAX + 1]; /* holds the text of an implied option */
 	const char *mdms;		/* NULL: from the environment */
 	uint32_t timeout_ms;
-	uint64_t deadline_ms; /* end of the whole command, as cli_now_ms() */
+	uint64_t deadline_ms;	    /* end of the whole command, as cli_now_ms() */
+	Pb__NamedVolume **expected; /* the volumes that were given as NAME@ID */
+	size_t expected_count;
 	FILE *out;
 };
 

@@ -57,6 +57,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_REPLICATION_RECOVERY, "replication-recovery",
 	 "replication groups that survive an MDM restore, replicated names and labels",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_SERIALS, "serials", "serial numbers of vhost disks that survive a rename",
+	 ASH_GATE_MDM, 0},
 	{0},
 };
 

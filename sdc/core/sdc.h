@@ -31,6 +31,7 @@ struct sdc_cfg {
 	uint32_t path_timeout_ms; /* no answer: take a new path; 5000 */
 	uint16_t paths_used;	  /* of each server from the start: for the simulator */
 	enum ash_transport_mode transport;
+	bool needs_serials; /* an open fixes the volume's serial number */
 };
 
 struct sdc *sdc_new(struct ash_port *port, struct ash_ctl *ctl, const struct sdc_cfg *cfg);
@@ -49,6 +50,7 @@ struct sdc_vol_info {
 	uint64_t volume, node, size_bytes, epoch, pool, first_pg; /* pool 0: the map has lost it */
 	uint32_t pg_shift; /* of a volume that has migrated; 0: that of its pool */
 	char name[64];
+	char serial[24]; /* as of the open; empty if the volume had none */
 	bool read_only;
 	bool no_probe;	  /* the host must not scan its contents */
 	bool needs_flush; /* some device has a volatile cache */

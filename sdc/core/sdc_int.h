@@ -176,7 +176,7 @@ struct sdc_vol {
 	struct ash_list link; /* sdc->vols */
 	struct ash_list ready;
 	uint64_t volume, node, size, epoch, mapping;
-	char name[64];
+	char name[64], serial[24];
 	bool read_only, asked_read_only, mapped_read_only, shared, needs_flush;
 	uint64_t mapping_version;
 	uint64_t write_back_at;	   /* older maps cannot tell that no flush is needed */

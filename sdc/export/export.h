@@ -33,10 +33,19 @@ struct sdc_export_ops {
 			     void *arg);
 };
 
+/* What a name cannot be: unique across clusters, and unchanged by a rename. */
+struct sdc_volume_identity {
+	uint8_t system[16];
+	uint64_t volume; /* 0: none */
+};
+
 /* Read-only for front ends. */
 struct sdc_export {
 	char name[64];
 	char description[128];
+	char serial[24];
+	struct sdc_volume_identity identity; /* of the volume that was last served */
+	uint64_t features;		     /* enabled in the cluster; see common/base/gate.h */
 	uint64_t size_bytes;
 	bool read_only;
 	const char *withdrawn; /* NULL while served; else the reason, a sentence for people */

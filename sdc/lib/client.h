@@ -32,6 +32,7 @@ struct sdc_client_opts {
 	uint32_t io_timeout_ms, requests, spin_us;
 	size_t buffer_bytes;	   /* of the reactor; 0 = its default */
 	uint64_t missing_features; /* as in struct ash_mgmt_opts */
+	bool needs_serials;	   /* as in struct sdc_cfg */
 };
 
 struct sdc_client {

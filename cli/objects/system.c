@@ -12,6 +12,7 @@
 #include "cli/core/cli.h"
 #include "cli/ops/upgrade.h"
 #include "cli/security/security.h"
+#include "common/base/units.h"
 #include "common/base/uuid.h"
 
 #define MEMBERS_MAX 5
@@ -362,6 +363,41 @@ static int show(const struct cli_args *a)
 	return code;
 }
 
+#define SHUTDOWN_WINDOW_S 600
+
+static int shut_down(const struct cli_args *a)
+{
+	Pb__CmdShutdown c = PB__CMD_SHUTDOWN__INIT;
+	char window[ASH_QUANTITY_TEXT];
+
+	if (cli_given(a, "cancel") && cli_given(a, "window")) {
+		struct ash_error err = ash_error_make(ASH_E_USAGE, "--cancel takes no --window");
+
+		return cli_fail(a, &err);
+	}
+	if (cli_given(a, "cancel")) {
+		c.op = PB__CMD_SHUTDOWN__OP__CANCEL;
+		return cli_command(a, PB__COMMAND__C_SHUTDOWN, &c,
+				   "no shutdown is pending; SDS failover is enabled");
+	}
+	c.seconds = cli_given(a, "window") ? (uint32_t)cli_number(a, "window") : SHUTDOWN_WINDOW_S;
+	return cli_command(a, PB__COMMAND__C_SHUTDOWN, &c,
+			   "SDS failover is suspended for %s; now stop all SDSs and MDMs, in any "
+			   "order. Client I/O blocks once the first SDS has stopped",
+			   ash_duration_format(c.seconds, window));
+}
+
+static const struct cli_opt shutdown_opts[] = {
+	{.name = "window",
+	 .type = CLI_NUMBER,
+	 .arg = "SECONDS",
+	 .min = 1,
+	 .max = 86400,
+	 .help = "time in which to stop all servers (default 10m)"},
+	{.name = "cancel", .type = CLI_FLAG, .help = "end a pending shutdown and resume failover"},
+	{0},
+};
+
 static const struct cli_opt rename_opts[] = {
 	{CLI_RENAME_TO},
 	{0},
@@ -378,6 +414,11 @@ const struct cli_verb cli_system_verbs[] = {
 	 "Run it once every MDM and SDS runs the new release. It cannot be undone: older MDMs and\n"
 	 "SDSs are refused afterwards. Older clients keep working.",
 	 "ashlar system upgrade --dry-run", cli_upgrade_opts, cli_upgrade, NULL},
+	{"system", "shutdown", "Prepare to stop the whole cluster",
+	 "Suspends SDS failover, so that all replicas stay in sync while the servers stop and the\n"
+	 "cluster can restart without some of them. It stops nothing itself. The shutdown ends when\n"
+	 "an SDS starts again or the window expires; repeating the command restarts the window.",
+	 "ashlar system shutdown --window 15m", shutdown_opts, shut_down, NULL},
 	{"system", "show", "Show system settings and object counts", NULL, "ashlar system show",
 	 NULL, show, NULL},
 	{"system", "rename", "Rename the system", NULL, "ashlar system rename prod", rename_opts,

@@ -59,6 +59,9 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_SERIALS, "serials", "serial numbers of vhost disks that survive a rename",
 	 ASH_GATE_MDM, 0},
+	{ASH_GATE_PLANNED_STOPS, "planned-stops",
+	 "cluster shutdown, and confirmed reads of published volumes", ASH_GATE_MDM | ASH_GATE_SDS,
+	 0},
 	{0},
 };
 

@@ -170,7 +170,7 @@ struct ash_map_mapping {
 	uint64_t id, volume, node, sdc, epoch;
 	uint64_t created; /* map version; epochs of opens from before it are lower */
 	uint64_t renewed; /* epoch that this open had before; 0: it is a new one */
-	bool read_only, shared, no_probe, legacy_client, fixed_layout;
+	bool read_only, shared, published, no_probe, legacy_client, fixed_layout;
 	struct ash_limits limits;
 	uint64_t version;
 };

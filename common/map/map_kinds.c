@@ -384,6 +384,7 @@ static int mapping_fill(struct ash_map *map, void *obj, const void *p)
 	o->renewed = pb->renewed;
 	o->read_only = pb->read_only;
 	o->shared = pb->shared;
+	o->published = pb->published;
 	o->no_probe = pb->probe == PB__MAPPING_PROBE__PROBE_OFF;
 	o->legacy_client = pb->legacy_client;
 	o->fixed_layout = pb->fixed_layout;

@@ -9,6 +9,7 @@
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/command.h"
 #include "mdm/core/control/clock.h"
+#include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/admin_cache.h"
 #include "mdm/core/request/svc_replication.h"
@@ -71,6 +72,10 @@ static const struct mdm_command *const commands[] = {
 		.feature = ASH_GATE_CLUSTER_TIME,
 		.what = "accepting a clock",
 		.resolve = ctl_clock_resolve),
+	COMMAND(SHUTDOWN, shutdown, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_PLANNED_STOPS,
+		.what = "a cluster shutdown",
+		.resolve = shutdown_resolve),
 	COMMAND(DOMAIN_ADD, domain_add, .rights = MDM_BACKEND),
 	COMMAND(FAULT_SET_ADD, fault_set_add, .rights = MDM_BACKEND,
 		.names = {NAME(FaultSetAdd, domain, DOMAIN)},

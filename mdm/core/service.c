@@ -11,6 +11,7 @@
 #include "mdm/core/control/outage.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/request.h"
@@ -50,8 +51,10 @@ static void on_tick(struct ash_timer *timer)
 		recovery_look(svc, now);
 		return;
 	}
-	if (svc->st->system && !svc->outdated)
+	if (svc->st->system && !svc->outdated) {
+		ctl_shutdown(svc, now);
 		ctl_detect(svc, now); /* first: calls may wait for what it finds */
+	}
 	svc_calls_poll(svc, now);
 	if (!svc->st->system || svc->outdated)
 		return;
@@ -71,6 +74,7 @@ static void on_tick(struct ash_timer *timer)
 	rollback_tick(svc, now);
 	ctl_data_keys(svc, now);
 	ctl_members(svc, now);
+	ctl_leader_site(svc, now);
 	outage_tick(svc, now);
 	device_identity_tick(svc, now);
 	ctl_security(svc, now);

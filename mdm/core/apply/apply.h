@@ -62,6 +62,7 @@ MDM_VERB(rename);
 MDM_VERB(pg_batch);
 MDM_VERB(recover);
 MDM_VERB(clock);
+MDM_VERB(shutdown);
 MDM_VERB(annotate);
 MDM_VERB(thresholds);
 MDM_VERB(sdc_claim);
@@ -96,6 +97,12 @@ struct ash_error mdm_check_site_change(const struct mdm_state *st, int kind, uin
 
 /* apply_mdm_address.c */
 void mdm_add_extra_address(Pb__MdmMember *m, const char *client, const char *raft);
+
+/* apply_shutdown.c: ends a pending shutdown, if any. @why completes "the shutdown ...". */
+void mdm_shutdown_end(struct mdm_state *st, Pb__Severity severity, const char *why);
+
+/* apply_map.c: marks the mappings of target nodes when feature planned-stops is enabled. */
+void mdm_mappings_note_published(struct mdm_state *st);
 
 /* apply_site.c */
 struct ash_error mdm_check_site_name(const char *site);

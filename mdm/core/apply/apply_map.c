@@ -284,6 +284,20 @@ static struct ash_error open_check(const struct mdm_state *st, const void *body)
 	return mdm_check_open_layout(st, c);
 }
 
+static bool is_published(const struct mdm_state *st, const Pb__Mapping *m)
+{
+	return mdm_gate_enabled(st, ASH_GATE_PLANNED_STOPS) && mdm_publication_using(st, m->volume);
+}
+
+void mdm_mappings_note_published(struct mdm_state *st)
+{
+	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
+		if (is_published(st, m)) {
+			m->published = true;
+			mdm_touch(st, PB__KIND__KIND_MAPPING, m);
+		}
+}
+
 static void open_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdOpen *c = body;
@@ -297,6 +311,7 @@ static void open_apply(struct mdm_state *st, const void *body, struct mdm_result
 	m->renewed = c->renews;
 	m->legacy_client = c->legacy_client;
 	m->fixed_layout = c->fixed_layout;
+	m->published = is_published(st, m);
 	mdm_touch(st, PB__KIND__KIND_MAPPING, m);
 }
 

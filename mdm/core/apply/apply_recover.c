@@ -145,6 +145,7 @@ static void recover_apply(struct mdm_state *st, const void *body, struct mdm_res
 	remember_others(st, member);
 	mdm_put_members(st, &member, 1);
 	give_up(st, c);
+	mdm_shutdown_end(st, PB__SEVERITY__SEV_INFO, "ended with the recovery of the MDM");
 	mdm_cuts_recover(st);
 	tell_all_anew(st);
 	res->id = member->id;

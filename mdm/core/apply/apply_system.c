@@ -192,6 +192,8 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 		mdm_reactors_enable(st, body);
 	if (added & ASH_GATE_LAYOUT)
 		mdm_layout_enable(st, body);
+	if (added & ASH_GATE_PLANNED_STOPS)
+		mdm_mappings_note_published(st);
 	if (added & ASH_GATE_LAYER_RECLAIM)
 		mdm_vtrees_settle_all(st); /* marks the forks */
 	st->system->version = st->making;

@@ -15,6 +15,12 @@ void ctl_start(struct mdm_service *svc); /* a new leader starts afresh */
 void ctl_detect(struct mdm_service *svc, uint64_t now);
 /* Fails SDSs whose exit was reported, once the others of their domain have been heard since. */
 void ctl_detect_exits(struct mdm_service *svc);
+/* Whether a shutdown is pending, or has ended and it is not yet known which SDSs have stopped. */
+bool ctl_verdicts_deferred(struct mdm_service *svc);
+/* The map shows @sds in service, but it has exited or has been silent for the SDS timeout. */
+bool ctl_has_stopped(struct mdm_service *svc, const Pb__Sds *sds);
+/* Adds a reason for each SDS that the map shows in service although it may not be. */
+void ctl_detect_health(struct mdm_service *svc, Pb__QueryReply *q);
 void ctl_place(struct mdm_service *svc, uint64_t now);
 /* The pool's groups are where they belong, and no device is on its way. */
 bool ctl_place_settled(struct mdm_service *svc, uint64_t pool);
@@ -22,6 +28,8 @@ void ctl_repair(struct mdm_service *svc, uint64_t now);
 /* Copies on the device were dropped by an accusation: it waits before it is built again. */
 void ctl_accused(struct mdm_service *svc, uint64_t device);
 void ctl_watch(struct mdm_service *svc, uint64_t now);
+/* ctl_leader_site.c: transfers leadership to the preferred site of the stretched pools. */
+void ctl_leader_site(struct mdm_service *svc, uint64_t now);
 
 /* ctl_links.c: servers that do not hear each other, though the MDM hears both */
 /* It registers: what was said before is void. */

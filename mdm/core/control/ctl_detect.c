@@ -14,6 +14,8 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/outage.h"
+#include "mdm/core/control/shutdown.h"
+#include "mdm/core/state/reasons.h"
 
 /* SDSs that die of one cause fall silent within one period of heartbeats. They have to fail in one
  * step: one after the other, the second would be made the only holder of what both have. */
@@ -37,6 +39,8 @@ void ctl_start(struct mdm_service *svc)
 		svc->groups_version = UINT64_MAX;
 	svc->repair_ns = svc->watch_ns = svc->transfer_ns = svc->linked_ns = 0;
 	svc->transfer_ms = 0;
+	svc->shutdown = (struct svc_shutdown){0};
+	svc->leader_site = (struct svc_leader_site){0};
 	svc->repairing = svc->removing = svc->maintaining = false;
 	svc_backoff_clear(&svc->repair_backoff);
 	svc_backoff_clear(&svc->place_backoff);
@@ -141,6 +145,26 @@ static void propose_failed(struct mdm_service *svc, const uint64_t *list, size_t
 static uint64_t silent_ns(const struct svc_sds *known, uint64_t now)
 {
 	return now > known->heard_ns ? now - known->heard_ns : 0;
+}
+
+bool ctl_has_stopped(struct mdm_service *svc, const Pb__Sds *sds)
+{
+	return sds->up && !mdm_sds_is_away(sds) &&
+	       (svc_sds(svc, sds->id)->silent || has_exited(svc, sds));
+}
+
+/* The SDS that stopped last, just before the shutdown ended, must fail together with the others. */
+bool ctl_verdicts_deferred(struct mdm_service *svc)
+{
+	if (shutdown_is_pending(svc) || svc->shutdown.version)
+		return true;
+	if (!svc->shutdown.ended_ns)
+		return false;
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		if (sds->up && svc_sds(svc, sds->id)->heard_ns <= svc->shutdown.ended_ns &&
+		    !svc_sds(svc, sds->id)->silent && !has_exited(svc, sds))
+			return true;
+	return false;
 }
 
 /* Without the devices of those that are silent: can the group go on, and could it not before? */
@@ -277,7 +301,8 @@ void ctl_detect_exits(struct mdm_service *svc)
 
 	/* By then the heartbeat timeout has decided. */
 	if (!svc->exited_ns ||
-	    now > svc->exited_ns + PATIENCE * svc->st->system->fail_after_ms * SVC_MS)
+	    now > svc->exited_ns + PATIENCE * svc->st->system->fail_after_ms * SVC_MS ||
+	    ctl_verdicts_deferred(svc))
 		return;
 	list = ash_xcalloc(svc->st->table[PB__KIND__KIND_SDS].count + 1, sizeof(*list));
 	MDM_EACH(svc->st, PB__KIND__KIND_DOMAIN, Pb__Domain, domain) {
@@ -316,7 +341,7 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 			silent + TOGETHER_MS * SVC_MS >= limit &&
 			known->heard_ns <= first + TOGETHER_MS * SVC_MS;
 	}
-	if (count && !more && !awaits_search(svc, now) &&
+	if (count && !more && !ctl_verdicts_deferred(svc) && !awaits_search(svc, now) &&
 	    (now - first >= PATIENCE * limit || verdict_wanted(svc) || !is_no_hurry(svc))) {
 		MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 			if (awaits_exit(svc, sds, now) && !svc_sds(svc, sds->id)->silent)
@@ -325,4 +350,30 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 	}
 	free(list);
 	ctl_detect_exits(svc);
+}
+
+/* After an outage of the MDMs, the map may describe processes that ended long ago. */
+void ctl_detect_health(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	bool searching = svc_now(svc) < svc->search_ns;
+
+	if (!svc_serves(svc))
+		return;
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		bool stopped = ctl_has_stopped(svc, sds);
+		bool unheard = searching && sds->up && !mdm_sds_is_away(sds) &&
+			       !svc_sds(svc, sds->id)->heard;
+
+		if (stopped && shutdown_is_pending(svc))
+			mdm_reason_add(q, MDM_FAILED, "SDS_STOPPED", "sds", sds->name,
+				       "SDS \"%s\" has stopped during the shutdown; I/O to its PGs "
+				       "blocks",
+				       sds->name);
+		else if (stopped || unheard)
+			mdm_reason_add(
+				q, MDM_DEGRADED, "SDS_UNRESPONSIVE", "sds", sds->name,
+				"SDS \"%s\" is not reporting to the MDM leader; the state of "
+				"its replicas is unknown",
+				sds->name);
+	}
 }

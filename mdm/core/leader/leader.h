@@ -269,6 +269,23 @@ struct svc_regroup {
 	bool flying;
 };
 
+/* ctl_shutdown.c */
+struct svc_shutdown {
+	uint64_t version;  /* of the shutdown that this leader is timing; 0 = none */
+	uint64_t end_ns;   /* when it expires */
+	uint64_t count_ns; /* when the remaining time is next replicated */
+	uint64_t ended_ns; /* of the previous one */
+	bool flying, blocking_told;
+};
+
+/* ctl_leader_site.c */
+struct svc_leader_site {
+	uint64_t member;   /* the manager that should lead instead; 0 = none */
+	uint64_t since_ns; /* since when it has been fit to */
+	uint64_t check_ns;
+	unsigned attempts;
+};
+
 struct mdm_service {
 	struct mdm_port *port;
 	struct mdm_state *st;
@@ -315,6 +332,8 @@ struct mdm_service {
 	uint64_t trust_epoch, trust_epoch_ns; /* and since when this leader has seen that epoch */
 	struct svc_clock clock;
 	struct svc_regroup regroup;
+	struct svc_shutdown shutdown;
+	struct svc_leader_site leader_site;
 };
 
 /* ---------------------------------------------------------------- leader.c, records.c */

@@ -15,6 +15,7 @@
 #include "mdm/core/control/replication.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/security.h"
+#include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/request.h"
@@ -621,6 +622,8 @@ static void add_status(struct report *r)
 		leave_tell(r->svc, r->q);
 	if (svc_serves(r->svc))
 		maintain_tell(r->svc, r->q);
+	shutdown_health(r->svc, r->q);
+	ctl_detect_health(r->svc, r->q);
 	add_servers(r);
 	data_keys_health(r->svc, r->q);
 	svc_paths_health(r->svc, r->q);

@@ -3,6 +3,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/device_identity.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/request.h"
 
 static bool is_registered(struct mdm_session *s, uint64_t id)
@@ -258,6 +259,16 @@ static Pb__PgAnswer *refuse_change(const struct mdm_state *st, const Pb__PgChang
 	return a;
 }
 
+/* An answer without a map entry is not final: the SDS repeats the request. */
+static Pb__PgAnswer *defer_change(const Pb__PgChange *c)
+{
+	Pb__PgAnswer answer = PB__PG_ANSWER__INIT;
+
+	answer.action = c->action;
+	answer.why = (char *)"a shutdown is pending";
+	return mdm_pb_clone(&answer);
+}
+
 void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r)
 {
 	struct mdm_service *svc = s->svc;
@@ -286,12 +297,15 @@ void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r)
 	for (size_t i = 0; i < r->n_changes; i++) {
 		const char *why = may_report(s, r->changes[i]);
 
-		if (why)
+		if (why) {
 			call->answers[i] = refuse_change(svc->st, r->changes[i], why);
-		else
+		} else if (shutdown_defers(svc, r->changes[i])) {
+			call->answers[i] = defer_change(r->changes[i]);
+		} else {
 			batch->changes[batch->n_changes++] = mdm_pb_clone(r->changes[i]);
-		if (!why && r->changes[i]->action == PB__PG_ACTION__PG_DROP)
-			judge(s, batch->changes[batch->n_changes - 1]);
+			if (r->changes[i]->action == PB__PG_ACTION__PG_DROP)
+				judge(s, batch->changes[batch->n_changes - 1]);
+		}
 	}
 	if (batch->n_changes)
 		svc_call_propose(call, call->cmd, on_pgs);

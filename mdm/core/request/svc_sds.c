@@ -9,6 +9,7 @@
 #include "common/base/gate.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/request.h"
 
 #define PROTOCOL_VERSION 1
@@ -303,9 +304,23 @@ static void propose_register(struct svc_call *call)
 	svc_call_propose(call, &cmd, on_registered);
 }
 
+/* The first SDS to start again ends a shutdown, and fails together with those still stopped. */
+static bool awaits_shutdown_end(const struct svc_call *call)
+{
+	struct mdm_service *svc = call->svc;
+	const Pb__Sds *self = mdm_find_sds_uuid(svc->st, &call->reg->uuid);
+
+	if (!self || !self->up || mdm_bytes_equal(&self->session, &call->reg->session) ||
+	    lives(svc, self, call->session))
+		return false;
+	if (shutdown_is_pending(svc))
+		shutdown_note_restart(svc, self->id);
+	return ctl_verdicts_deferred(svc);
+}
+
 static void poll_register(struct svc_call *call)
 {
-	if (!must_wait(call->svc, call->reg))
+	if (!awaits_shutdown_end(call) && !must_wait(call->svc, call->reg))
 		propose_register(call);
 }
 

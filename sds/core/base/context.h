@@ -109,6 +109,7 @@ struct sds {
 	bool confirm_due; /* reads have come, or a question has ended: see lease_turn() */
 	uint32_t ops_in_flight;
 	uint32_t clients_ops; /* of all sessions */
+	uint32_t stuck_ops;   /* not counted in clients_ops: see op_stall.c */
 
 	struct sds_cut *cuts;
 	bool layers_changed; /* by the map being applied */

@@ -15,6 +15,17 @@
 /* Which reactors of a multi-reactor SDS get devices: not decided, only the first, or all. */
 enum sds_spread { SDS_SPREAD_PENDING, SDS_SPREAD_NONE, SDS_SPREAD_ALL };
 
+/*
+ * Which reads need a lease that was requested after they began. A paused VM's clock stands still,
+ * so an older lease may have expired unnoticed.
+ */
+enum sds_read_confirm {
+	SDS_CONFIRM_SHARED, /* of shared and published volumes, which other hosts may have written
+			     */
+	SDS_CONFIRM_ALL,
+	SDS_CONFIRM_NONE,
+};
+
 /**
  * struct sds_share_order - one share of a cache SSD, which is known by @uuid.
  * @path: where to look first; may be empty.

@@ -91,6 +91,7 @@ struct sds_peer {
 	uint32_t rtt_samples;
 	bool shared; /* some PG has copies here and there, or had until it fell silent */
 	uint64_t accused, accused_ns; /* which device of it, in that turn; 0 = all */
+	uint64_t awaited_ns; /* the last turn in which an overdue read waited for its lease */
 	struct sds_preq ask;
 	struct ash_wire_lease ask_wire;
 	uint64_t asked_ns, ask_id;

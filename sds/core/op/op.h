@@ -142,7 +142,10 @@ struct sds_op {
 	bool layered; /* reads resolve a chain */
 	bool gathers; /* the read being submitted uses @sources */
 	bool exclusive;
-	bool fenced; /* has passed the fence in this very call, and not waited since */
+	bool confirm; /* a read that no earlier lease covers; set by the fence */
+	bool stuck;   /* has left the clients' quota: see op_stall.c */
+	bool stalled; /* parked because its PG waits for a replica */
+	bool fenced;  /* has passed the fence in this very call, and not waited since */
 	void (*begin)(struct sds_op *op); /* with its range lock, past the fence */
 	struct sds_pg *pg;
 	struct sds_range range;

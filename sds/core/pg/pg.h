@@ -79,6 +79,9 @@ struct sds_pg {
 	bool proposed;		   /* the join is out: only a newer gen ends the promise */
 	struct ash_list want_link; /* s->wants */
 	struct sds_want want;
+	uint64_t accused_ns,
+		accused_since_ns; /* another replica: last time; first of that series */
+	uint64_t outage_gen; /* at which it last lost all in-sync replicas together; 0 = never */
 	struct ash_list changed; /* s->changed_pgs: operations are looked at in this turn */
 	struct sds_sync *sync;	 /* primary: builds a copy */
 	uint64_t sync_ns;	 /* no new session before */

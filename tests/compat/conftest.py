@@ -26,10 +26,18 @@ def cluster(release, tmp_path):
 
 
 @pytest.fixture
-def cluster_0_2(tmp_path):
-    c = MixedCluster(build_release("0.2.0"), tmp_path)
-    yield c
-    c.down()
+def cluster_of(tmp_path):
+    """Function that returns a cluster of a release, not yet started."""
+    made = []
+
+    def make(version):
+        directory = tmp_path / str(len(made))
+        directory.mkdir()
+        made.append(MixedCluster(build_release(version), directory))
+        return made[-1]
+    yield make
+    for c in made:
+        c.down()
 
 
 @pytest.fixture(scope="session")

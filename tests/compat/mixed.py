@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A dev cluster created by an earlier release, whose daemons can each run the old or the new build."""
+import contextlib
 import json
 import os
 import pathlib
@@ -8,6 +9,8 @@ import socket
 import struct
 import subprocess
 import sys
+
+import nbd
 
 from lib.crc import crc32c
 from lib.devcluster import Cluster
@@ -59,9 +62,9 @@ class MixedCluster:
         self.nodes, self.build, self.clients = {}, {}, []
         self.ports, self.base_port = claim_base()
 
-    def up(self, mdms, sdss, devices=1, secure=False):
+    def up(self, mdms, sdss, devices=1, secure=False, options=()):
         self.dev.up("--base-port", self.base_port, "--mdm", mdms, "--sds", sdss, "--devices", devices, "--pgs", 32,
-                    "--device-size", "512MiB", *(["--secure"] if secure else []))
+                    "--device-size", "512MiB", *(["--secure"] if secure else []), *options)
         self.nodes = self.dev.data()["nodes"]
         self.build = dict.fromkeys(self.nodes, self.old)
         self.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
@@ -95,6 +98,31 @@ class MixedCluster:
         self.ashlar("volume", "create", "--pool", "pool1", "--name", name, "--size", "16MiB")
         self.ashlar("volume", "map", "--volume", name, "--sdc", "sdc1")
 
+    def connect(self, name, build=None):
+        """An NBD connection to a mapped volume. Its server is the last of `clients`."""
+        path = self.dir / f"nbd{len(self.clients)}.sock"
+        self.spawn("nbd", (build or self.old) / "ashlar", "nbd", "--volume", name, "--socket", path,
+                   "--state-dir", self.dir)
+
+        def listens():
+            with socket.socket(socket.AF_UNIX) as probe:
+                return probe.connect_ex(str(path)) == 0
+        wait_until("the NBD server", 30, listens)
+        disk = nbd.NBD()
+        disk.connect_uri(f"nbd+unix:///{name}?socket={path}")
+        return disk
+
+    @contextlib.contextmanager
+    def opened(self, name, build=None):
+        disk, server = self.connect(name, build), self.clients[-1]
+        yield disk
+        disk.shutdown()
+        server.terminate()
+        assert server.wait(60) == 0
+
+    def upgrade(self):
+        wait_until("the upgrade", 30, lambda: self.attempt("system", "upgrade", build=NEW).returncode == 0)
+
     def log(self, name):
         return pathlib.Path(self.nodes[name]["log"]).read_text(errors="replace")
 
@@ -114,7 +142,10 @@ class MixedCluster:
         self.control("start", name)
 
     def start(self, name, build=None):
-        """Returns when the daemon has rejoined and caught up."""
+        """Returns when an MDM or SDS has rejoined and caught up."""
+        if self.nodes[name]["kind"] not in ("mdm", "sds"):
+            self.launch(name, build or self.build[name])
+            return
         seen = self.ashlar("event", "list", "--limit", "1")["events"][-1]["seq"] if name.startswith("sds") else None
         self.launch(name, build or self.build[name])
         if seen is None:

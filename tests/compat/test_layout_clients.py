@@ -2,7 +2,6 @@
 """PG growth and migration wait for the clients of a release that cannot follow them."""
 import pytest
 from mixed import NEW, wait_until
-from test_snapshot_clients import open_with_old_client
 
 
 @pytest.mark.full
@@ -17,12 +16,12 @@ def test_released_clients_are_named_and_waited_for(cluster):
 
     c.up(mdms=1, sdss=3)
     c.volume("v")
-    volume = open_with_old_client(c, "v")
+    volume = c.connect("v")
     volume.pwrite(b"a" * 8192, 0)
     for name in c.nodes:
         c.restart(name, NEW)
     assert "ashlar system upgrade" in c.attempt("pool", "set", "pool1", "--pgs", "64", build=NEW).stderr
-    wait_until("the upgrade", 30, lambda: c.attempt("system", "upgrade", build=NEW).returncode == 0)
+    c.upgrade()
     ashlar("pool", "create", "pool2", "--pgs", "32")
     for sds in ("sds1", "sds2"):
         with open(c.dir / f"{sds}.disk", "wb") as f:
@@ -42,5 +41,4 @@ def test_released_clients_are_named_and_waited_for(cluster):
     wait_until("the migration", 60, lambda: ashlar("volume", "show", "v")["pool"] == "pool2")
     wait_until("the split", 20, lambda: ashlar("pool", "show", "pool1")["pgs"] == 64)
     ashlar("volume", "map", "v", "sdc1")
-    (c.dir / "v.sock").unlink(missing_ok=True)
-    assert open_with_old_client(c, "v").pread(8192, 0) == b"b" * 4096 + b"a" * 4096
+    assert c.connect("v").pread(8192, 0) == b"b" * 4096 + b"a" * 4096

@@ -1,16 +1,15 @@
 # SPDX-License-Identifier: MIT
-"""Everything that a secure 0.2.0 cluster has stored or handed out still opens."""
-import contextlib
+"""Everything that a secure cluster of 0.2.0 or 0.3.0 has stored or handed out still opens."""
 import json
 import pathlib
 import random
 import shutil
-import socket
 import uuid
 
-import nbd
+import pytest
 from mixed import NEW, json_paths, run, wait_until
 
+VERSIONS = ("0.2.0", "0.3.0")
 MIB = 1 << 20
 SIZE = 16 * MIB
 # Standard input of `user create` and `login`. The odd ones were stored as they came.
@@ -28,27 +27,10 @@ class Estate:
         self.create_volumes()
         self.create_access()
 
-    @contextlib.contextmanager
-    def opened(self, name, build):
-        path = self.c.dir / "nbd.sock"
-        server = self.c.spawn("nbd", build / "ashlar", "nbd", "--volume", name, "--socket", path,
-                              "--state-dir", self.c.dir)
-
-        def listens():
-            with socket.socket(socket.AF_UNIX) as probe:
-                return probe.connect_ex(str(path)) == 0
-        wait_until("the NBD server", 30, listens)
-        disk = nbd.NBD()
-        disk.connect_uri(f"nbd+unix:///{name}?socket={path}")
-        yield disk
-        disk.shutdown()
-        server.terminate()
-        assert server.wait(60) == 0
-
     def change(self, name, build):
         """Partial chunks, a whole chunk and a discard, so that the layer has each kind of extent."""
         image = bytearray(self.contents.get(name, bytes(SIZE)))
-        with self.opened(name, build) as disk:
+        with self.c.opened(name, build) as disk:
             for length in (512, 4096, 70 * 1024, 2 * MIB):
                 at = self.random.randrange(SIZE - length) // 512 * 512
                 image[at:at + length] = self.random.randbytes(length)
@@ -105,7 +87,7 @@ class Estate:
 
     def check_data(self, build):
         for name, expected in self.contents.items():
-            with self.opened(name, build) as disk:
+            with self.c.opened(name, build) as disk:
                 assert disk.pread(SIZE, 0) == expected, name
 
     def check_access(self):
@@ -142,8 +124,9 @@ class Estate:
                       "--guid", self.guid, build=NEW, stdin=self.token)
 
 
-def test_rolling_upgrade_of_a_secure_cluster(cluster_0_2):
-    c = cluster_0_2
+@pytest.mark.parametrize("version", VERSIONS)
+def test_rolling_upgrade_of_a_secure_cluster(cluster_of, version):
+    c = cluster_of(version)
     estate = Estate(c, mdms=3)
     c.volume("busy")
     c.ashlar("mapping", "set", "--volume", "busy", "--sdc", "sdc1", "--iops-limit", "150")
@@ -172,7 +155,7 @@ def test_rolling_upgrade_of_a_secure_cluster(cluster_0_2):
         c.make_leader("mdm2")
         estate.change("db", c.old)
         c.restart(name, NEW)
-    wait_until("the upgrade", 30, lambda: c.attempt("system", "upgrade", build=NEW).returncode == 0)
+    c.upgrade()
 
     estate.check_access()
     estate.check_protection()
@@ -197,8 +180,9 @@ def test_rolling_upgrade_of_a_secure_cluster(cluster_0_2):
     run(NEW / "ashlar-load", *client, "--check", c.dir / "acks", env=c.env)
 
 
-def test_backup_and_saved_maps_restore(cluster_0_2):
-    c = cluster_0_2
+@pytest.mark.parametrize("version", VERSIONS)
+def test_backup_and_saved_maps_restore(cluster_of, version):
+    c = cluster_of(version)
     estate = Estate(c, mdms=1)
     c.ashlar("mdm", "backup", c.dir / "backup")
     c.volume("newer")  # only the saved maps know it

@@ -12,6 +12,7 @@ from lib.ports import free_ports
 from lib.wait import wait_until
 
 SMALL = ("--sds", "3", "--pgs", "64", "--device-size", "64GiB")
+HEADER = {"X-Ashlar-Request": "1"}
 
 
 class ApiError(Exception):
@@ -89,6 +90,27 @@ class Scli:
         assert done.returncode == code, done.stderr
         assert re.search(expected, done.stderr if code else done.stdout), done.stdout + done.stderr
         return done.stdout
+
+
+class Session(Api):
+    """Logs in as the console does."""
+
+    def __init__(self, cluster, login=None):
+        super().__init__(cluster, login=login)
+        self.sign_in()
+
+    def sign_in(self):
+        self.post("login", username=self.login[0], password=self.login[1], withoutLeader=True)
+
+    def post(self, route, **body):
+        return self.call("POST", f"/ashlar/{route}", json=body, auth=None, headers=HEADER)
+
+    def command(self, **command):
+        return self.post("mdm", admin={"command": command})["admin"]
+
+    def outage(self):
+        reply = self.raw("POST", "/ashlar/state", auth=None, headers=HEADER)
+        return reply.ok and reply.json()["outage"]
 
 
 def add_pool(cluster, api, name):

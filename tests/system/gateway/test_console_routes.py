@@ -9,31 +9,8 @@ import pytest
 
 from lib.access import SECURE
 from lib.clock import YEAR, restart_with_clock
-from lib.gateway import SMALL, Api, fio_argv, refusal
+from lib.gateway import SMALL, Api, Session, fio_argv, refusal
 from lib.wait import wait_until
-
-HEADER = {"X-Ashlar-Request": "1"}
-
-
-class Session(Api):
-    """Logs in as the console does."""
-
-    def __init__(self, cluster, login=None):
-        super().__init__(cluster, login=login)
-        self.sign_in()
-
-    def sign_in(self):
-        self.post("login", username=self.login[0], password=self.login[1], withoutLeader=True)
-
-    def post(self, route, **body):
-        return self.call("POST", f"/ashlar/{route}", json=body, auth=None, headers=HEADER)
-
-    def command(self, **command):
-        return self.post("mdm", admin={"command": command})["admin"]
-
-    def outage(self):
-        reply = self.raw("POST", "/ashlar/state", auth=None, headers=HEADER)
-        return reply.ok and reply.json()["outage"]
 
 
 def start_slow_change(cluster, pool):

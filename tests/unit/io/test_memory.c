@@ -151,8 +151,7 @@ static int as_nobody(void)
 
 static void test_it_has_all_that_was_promised(void **state)
 {
-	if (!may_all())
-		skip();
+	assert_true(may_all());
 	assert_int_equal(in_a_process(as_root), 0);
 	assert_int_equal(in_a_process(as_a_unit), 0);
 }
@@ -164,12 +163,17 @@ static void test_who_is_not_allowed_to_goes_on(void **state)
 
 #define TEST(name) cmocka_unit_test(test_##name)
 
-int main(void)
+/* Even root can lack CAP_SYS_RESOURCE in a container, so tests/vm runs "privileged" in a guest. */
+int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
+	const struct CMUnitTest privileged[] = {
 		TEST(it_has_all_that_was_promised),
+	};
+	const struct CMUnitTest tests[] = {
 		TEST(who_is_not_allowed_to_goes_on),
 	};
 
+	if (argc > 1 && !strcmp(argv[1], "privileged"))
+		return cmocka_run_group_tests(privileged, NULL, NULL);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

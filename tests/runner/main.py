@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""Installs what the tests need, builds, and runs the tests. Each stage's output is kept in build/test-logs."""
+"""Installs what the tests need, builds, and runs the tests. build/test-logs has each stage's output and times."""
 import argparse
 import concurrent.futures
 import pathlib
 import sys
 import time
 
+from passes import Passes
 from results import Results
 from stages import STAGES, SUITES
 from steps import Abort, Steps
@@ -18,16 +19,21 @@ def parse(argv=None):
     parser = argparse.ArgumentParser(prog="run-tests", description=__doc__)
     which = parser.add_mutually_exclusive_group()
     which.add_argument("--quick", dest="suite", action="store_const", const="quick", help="unit tests only")
-    which.add_argument("--full", dest="suite", action="store_const", const="full", help="every stage; takes hours")
+    for suite, text in (("ci", "what continuous integration runs, with --no-skips; 30 minutes"),
+                        ("full", "what a release needs; 2 hours"),
+                        ("deep", "every stage, with searches and long guests; many hours")):
+        which.add_argument(f"--{suite}", dest="suite", action="store_const", const=suite, help=text)
     which.add_argument("--stage", action="append", choices=STAGES, metavar="NAME", help="only this stage; repeatable")
     parser.add_argument("--list", action="store_true", help="list the stages")
+    parser.add_argument("--no-skips", action="store_true", help="count a skipped test as a failure")
+    parser.add_argument("--resume", action="store_true", help="leave out the stages that have passed on these sources")
     parser.add_argument("--san", action="store_true", help="add the stages asan and tsan")
     parser.add_argument("--no-san", action="store_true", help="leave out the stages that use sanitizers")
     return parser.parse_args(argv)
 
 
 def select(options):
-    suites = SUITES[:SUITES.index(options.suite or "default") + 1]
+    suites = list(SUITES)[:list(SUITES).index(options.suite or "default") + 1]
     names = options.stage or [stage.name for stage in STAGES.values() if stage.suite in suites]
     names = names + ["asan", "tsan"] * options.san
     return [stage for stage in STAGES.values() if stage.name in names and not (options.no_san and stage.sanitizer)]
@@ -37,11 +43,16 @@ def clock(seconds):
     return "{}:{:02}".format(*divmod(int(seconds), 60))
 
 
+def over(seconds, minutes):
+    return f"  (the goal is {minutes} minutes)" if minutes and seconds > 60 * minutes else ""
+
+
 class Run:
-    def __init__(self, logs):
-        self.logs, self.began = logs, time.monotonic()
+    def __init__(self, logs, no_skips=False):
+        self.logs, self.no_skips, self.began = logs, no_skips, time.monotonic()
         self.finished = {}  # by stage: its results and seconds
         logs.mkdir(parents=True, exist_ok=True)
+        self.passes = Passes(logs / "passed.json")
 
     def announce(self, text):
         print(f"\n== {text} (at {clock(time.monotonic() - self.began)})", flush=True)
@@ -51,11 +62,28 @@ class Run:
 
     def perform(self, name, function, steps):
         began = time.monotonic()
+        self.passes.forget(name)
         try:
             function(steps)
         except (Abort, OSError) as error:
             steps.results.failed.append(str(error))
-        self.finished[name] = steps.results, time.monotonic() - began
+        self.finish(name, steps.results, time.monotonic() - began)
+
+    def finish(self, name, results, seconds):
+        if not results.failed:
+            self.passes.add(name, results, seconds)
+        if self.no_skips:
+            results = Results(results.passed, results.failed + [f"skipped: {text}" for text in results.skipped])
+        self.finished[name] = results, seconds
+
+    def resume(self, stages):
+        """Counts the stages that have passed on these sources, and returns the others."""
+        for stage in stages:
+            earlier = self.passes.find(stage.name)
+            if earlier and not (self.no_skips and earlier[0].skipped):
+                print(f"{stage.name} has passed on these sources")
+                self.finished[stage.name] = earlier
+        return [stage for stage in stages if stage.name not in self.finished]
 
     def foreground(self, name, function):
         self.announce(name)
@@ -82,14 +110,16 @@ class Run:
                 for steps, _ in background.values():
                     steps.cancel()
 
-    def report(self):
+    def report(self, minutes=None):
         """Returns the exit status."""
         total = Results()
         print()
         for name, (results, seconds) in self.finished.items():
-            print(f"{name:14}{clock(seconds):>7}  {results if results != Results() else 'done'}")
+            print(f"{name:17}{clock(seconds):>7}  {results if results != Results() else 'done'}"
+                  + over(seconds, STAGES[name].minutes if name in STAGES else None))
             total.add(results)
-        print()
+        seconds = time.monotonic() - self.began - self.finished.get("build", (None, 0))[1]
+        print(f"{'after the build':17}{clock(seconds):>7}{over(seconds, minutes)}\n")
         for kind in ("skipped", "failed"):
             for name, (results, _) in self.finished.items():
                 for text in getattr(results, kind):
@@ -102,19 +132,19 @@ def main():
     options = parse()
     if options.list:
         for stage in STAGES.values():
-            print(f"{stage.name:14}{stage.suite:9}{stage.run.__doc__}")
+            print(f"{stage.name:18}{stage.suite:9}{stage.run.__doc__}")
         return 0
-    stages = select(options)
+    run = Run(LOGS, options.no_skips or options.suite == "ci")
+    stages = run.resume(select(options)) if options.resume else select(options)
 
     def prepare(steps):
         lists = dict.fromkeys([*PACKAGES, *(name for stage in stages for name in stage.packages)])
         steps.require("deploy/packages/install", *lists)
         if any(stage.release_build for stage in stages):
             steps.build("release")
-    run = Run(LOGS)
     if run.foreground("build", prepare):
         run.stages(stages)
-    return run.report()
+    return run.report(None if options.stage else SUITES[options.suite or "default"])
 
 
 if __name__ == "__main__":

@@ -33,9 +33,13 @@ def skips_within(name, output):
     return found + [f"{name}: a unittest case"] * sum(map(int, UNITTEST_SKIPS.findall(output)))
 
 
-def of_case(case):
+def name_of(case):
     name, group = case.get("name"), case.get("classname")
-    name = name if group in (name, "", None) else f"{group}::{name}"
+    return name if group in (name, "", None) else f"{group}::{name}"
+
+
+def of_case(case):
+    name = name_of(case)
     results = Results(skipped=skips_within(name, case.findtext("system-out") or ""))
     problem = next((child for child in case if child.tag in ("failure", "error", "skipped")), None)
     if problem is None and case.get("status", "run") == "run":
@@ -48,6 +52,14 @@ def of_case(case):
         case.get("status") is None or reason.startswith("SKIP_"))
     (results.skipped if was_skipped else results.failed).append(text)
     return results
+
+
+def durations(path):
+    """The seconds and name of each test in a report."""
+    try:
+        return [(float(case.get("time") or 0), name_of(case)) for case in ElementTree.parse(path).iter("testcase")]
+    except (OSError, ElementTree.ParseError):
+        return []  # of_report() counts that as a failure
 
 
 def of_report(name, path, status):

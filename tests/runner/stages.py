@@ -6,21 +6,28 @@ import os
 import re
 import subprocess
 
-SUITES = ("quick", "default", "full")  # each includes the previous ones
+# Each includes the previous ones. The minutes are the goal on two cores, after the build; they never fail a run.
+SUITES = {"quick": None, "default": 10, "ci": 30, "full": 120, "deep": None}
 STAGES = {}
 
 # Other stages run the tests that need ASHLAR_TEST_LONG or the KASAN kernel.
 SHORT = "not long_only and not kasan_only"
-DEFAULT, FULL = ("-m", f"not full and {SHORT}"), ("-m", f"full and {SHORT}")
+DEFAULT, CI = ("-m", f"not ci and not full and {SHORT}"), ("-m", f"ci and not full and {SHORT}")
+NOT_FULL, FULL = ("-m", f"not full and {SHORT}"), ("-m", f"full and {SHORT}")
 LONG = {"ASHLAR_TEST_LONG": "1"}
 # System tests mostly wait for timeouts and rebuilds. Guests run one at a time, because emulation uses every CPU.
-PARALLEL = ("-n", "3", "--dist", "loadgroup")
+PARALLEL = ("-n", "4", "--dist", "loadgroup")
 # Per test, so that a hang is reported with its stack and the stage continues.
-LIMIT, FULL_LIMIT = "--timeout=600", "--timeout=7200"
+LIMIT, GUEST_LIMIT, FULL_LIMIT = "--timeout=600", "--timeout=1800", "--timeout=7200"
 SYSTEM = ("tests/soak", "tests/system")
+DATA_PATH = tuple(f"tests/system/{folder}" for folder in ("disks", "faults", "replication", "targets"))
 GUESTS = ("tests/vm", "--ignore", "tests/vm/test_console.py", "--ignore", "tests/vm/test_kmod_build.py")  # ctest's
 KMOD_GUESTS = ("tests/vm/test_kmod.py", "tests/vm/test_kmod_kernels.py")
 RDMA_GUESTS = ("tests/vm/test_kmod_rdma.py", "tests/vm/test_rdma_user.py")
+FAULT_GUESTS = ("tests/vm/test_kmod.py::test_faults", "tests/vm/test_kmod_rdma.py::test_one_guest[OneLink]",
+                "tests/vm/test_rdma_user.py::test_libashlar[faults]",
+                "tests/vm/test_targets.py::test_ext4_while_the_owner_fails")
+OTHER_GUESTS = (*FULL, *(f"--deselect={test}" for test in FAULT_GUESTS))
 DAEMONS = ("ashlar_program_cli", "ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway", "ashlar_shared",
            "ashlar-sdr", "ashlar-sdt", "ashlar-snmp")
 
@@ -30,6 +37,7 @@ class Stage:
     name: str
     run: collections.abc.Callable
     suite: str
+    minutes: int | None = None  # its share of the suite's time
     packages: tuple[str, ...] = ()  # lists in deploy/packages, besides those that every stage needs
     release_build: bool = True
     sanitizer: bool = False
@@ -44,20 +52,26 @@ def stage(suite, **properties):
     return register
 
 
-@stage("quick")
+@stage("quick", minutes=4)
 def unit(steps):
     """Unit tests, short simulations, the crash test, fuzz corpora, style"""
-    steps.ctest("release", "-LE", "slow")
+    steps.ctest("release", "-LE", "slow|ci")
 
 
-@stage("default", beside="system", release_build=False)
+@stage("default", minutes=6)
+def system(steps):
+    """System tests on real daemons: every feature, and one fault of each kind"""
+    steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, LIMIT)
+
+
+@stage("ci", beside="system-ci", release_build=False)
 def releases(steps):
     """Builds the earlier releases for the compatibility tests (cached)"""
-    for version in ("0.1.0", "0.2.0"):
+    for version in ("0.1.0", "0.2.0", "0.3.0"):
         steps.require("tests/compat/build-release", version)
 
 
-@stage("default", beside="system")
+@stage("ci", beside="system-ci")
 def lint(steps):
     """Linters, and the tests of the linter and of this runner"""
     steps.command("tests/lint/run")
@@ -65,65 +79,48 @@ def lint(steps):
     steps.pytest("tests/lint", "tests/runner")
 
 
-@stage("default")
-def system(steps):
-    """System tests on real daemons, and a minute of the soak test"""
-    steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, LIMIT)
+@stage("ci", minutes=9)
+def system_ci(steps):
+    """The slower system tests, and a minute of the soak test"""
+    steps.pytest(*SYSTEM, *CI, *PARALLEL, LIMIT)
 
 
-@stage("default")
+@stage("ci", minutes=4)
 def compat(steps):
     """Upgrades from the earlier releases"""
-    steps.pytest("tests/compat", *DEFAULT, "-n", "2", "--dist", "loadfile")
+    steps.pytest("tests/compat", *NOT_FULL, *PARALLEL, GUEST_LIMIT)
 
 
-@stage("default")
+@stage("ci", minutes=7)
 def vm(steps):
-    """Kernel client and RDMA in guests"""
-    steps.pytest(*GUESTS, *DEFAULT)
+    """Builds the kernel client strictly, and runs it and RDMA in guests"""
+    steps.ctest("release", "-L", "ci")
+    steps.pytest(*GUESTS, *NOT_FULL, GUEST_LIMIT)
 
 
-@stage("full")
+@stage("full", minutes=15)
 def unit_slow(steps):
     """Long simulations, protocol models, benchmark smoke tests"""
     steps.ctest("release", "-L", "slow")
 
 
-@stage("full", packages=("integration",))
+@stage("full", minutes=30, packages=("integration",))
 def system_full(steps):
     """The fault matrix, runbooks, third-party clients, the console, planted soak faults"""
     steps.pytest(*SYSTEM, *FULL, *PARALLEL, FULL_LIMIT)
 
 
-@stage("full", packages=("integration",))
-def compat_full(steps):
-    """Every upgrade order, old modules, packages, Ansible, Debian 13"""
-    steps.pytest("tests/compat", *FULL)
+@stage("full", minutes=15, packages=("initiators",))
+def vm_faults(steps):
+    """Faults in guests: the kernel client, both clients over Soft-RoCE, and Linux's iSCSI and NVMe initiators"""
+    steps.pytest(*FAULT_GUESTS, FULL_LIMIT)
 
 
-@stage("full")
-def vm_kmod(steps):
-    """The kernel client over TCP, and on Debian 13's kernels"""
-    steps.pytest(*KMOD_GUESTS, *FULL)
-
-
-@stage("full")
-def vm_rdma(steps):
-    """The kernel client and libashlar over Soft-RoCE"""
-    steps.pytest(*RDMA_GUESTS, *FULL)
-
-
-@stage("full", packages=("integration", "initiators"))
-def vm_full(steps):
-    """The remaining guest tests: initiators, Proxmox, os-brick, LUKS, the harness"""
-    steps.pytest(*GUESTS, *(f"--ignore={path}" for path in KMOD_GUESTS + RDMA_GUESTS), *FULL)
-
-
-@stage("full", sanitizer=True, release_build=False)
+@stage("full", minutes=10, sanitizer=True, release_build=False)
 def asan(steps):
     """Unit tests under ASan and UBSan"""
     steps.build("asan")
-    without_programs = "^(tidy|test_tidy|doc_links|test_compare|test_kmod_build|test_vm_console)$"
+    without_programs = "^(tidy|test_tidy|doc_links|test_compare|test_vm_console)$"
     steps.ctest("asan", "-L", "unit", "-LE", "slow", "-E", without_programs)
 
 
@@ -135,7 +132,7 @@ def threaded_tests():
             yield name
 
 
-@stage("full", sanitizer=True)
+@stage("full", minutes=4, sanitizer=True)
 def tsan(steps):
     """Unit tests with threads under TSan"""
     names = list(threaded_tests())
@@ -143,58 +140,99 @@ def tsan(steps):
     steps.ctest("tsan", "-L", "unit", "-LE", "slow", "-R", f"^({'|'.join(names)}|test_install)$")
 
 
-@stage("full", sanitizer=True, release_build=False)
-def system_asan(steps):
-    """The default system tests against daemons with ASan and UBSan"""
+def under_asan(steps, *selection):
     steps.build("asan")
     with steps.sanitizer_reports() as env:
-        steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, LIMIT, env=env | {"ASHLAR_BIN": os.path.abspath("build-asan/bin")})
+        env["ASHLAR_BIN"] = os.path.abspath("build-asan/bin")
+        steps.pytest(*selection, *NOT_FULL, *PARALLEL, LIMIT, env=env)
 
 
-@stage("full", sanitizer=True, packages=("kernel",))
+@stage("full", minutes=6, sanitizer=True, release_build=False)
+def system_asan(steps):
+    """The system tests of disks, faults, replication and targets, against daemons with ASan and UBSan"""
+    under_asan(steps, *DATA_PATH)
+
+
+@stage("full", minutes=10)
+def soak(steps):
+    """Nine minutes of random administration, I/O and faults, with a new seed"""
+    steps.command("tests/soak/run", "--seconds", "540")
+
+
+@stage("deep", packages=("integration",))
+def compat_full(steps):
+    """Every upgrade order, old modules, packages, Ansible, Debian 13"""
+    steps.pytest("tests/compat", *FULL, FULL_LIMIT)
+
+
+@stage("deep")
+def vm_kmod(steps):
+    """The kernel client over TCP, and on Debian 13's kernels"""
+    steps.pytest(*KMOD_GUESTS, *OTHER_GUESTS, FULL_LIMIT)
+
+
+@stage("deep")
+def vm_rdma(steps):
+    """The kernel client and libashlar over Soft-RoCE"""
+    steps.pytest(*RDMA_GUESTS, *OTHER_GUESTS, FULL_LIMIT)
+
+
+@stage("deep", packages=("integration", "initiators"))
+def vm_full(steps):
+    """The remaining guest tests: initiators, Proxmox, os-brick, LUKS, the harness"""
+    steps.pytest(*GUESTS, *(f"--ignore={path}" for path in KMOD_GUESTS + RDMA_GUESTS), *OTHER_GUESTS, FULL_LIMIT)
+
+
+@stage("deep", sanitizer=True, release_build=False)
+def system_asan_rest(steps):
+    """The other system tests of --ci against daemons with ASan and UBSan"""
+    under_asan(steps, *SYSTEM, *(f"--ignore={path}" for path in DATA_PATH))
+
+
+@stage("deep", sanitizer=True, packages=("kernel",))
 def vm_kasan(steps):
     """Kernel client with KASAN, lockdep and allocation failures (builds a kernel once)"""
     steps.pytest(program=["tests/vm/checks"])
 
 
-@stage("full", sanitizer=True, release_build=False)
+@stage("deep", sanitizer=True, release_build=False)
 def fuzz(steps):
     """libFuzzer, 30 s per target"""
     steps.command("tests/fuzz/run", "30")
 
 
-@stage("full", release_build=False)
+@stage("deep", release_build=False)
 def switches(steps):
     """Disables each protocol rule in turn; the simulator, the crash test or a unit test must notice"""
     steps.build("switches", "ashlar-sim", "ashlar-crashtest", "test_sds_regroup", "test_sdc_detour")
     steps.command("tests/sim/switches")
 
 
-@stage("full", release_build=False)
+@stage("deep", release_build=False)
 def models_large(steps):
     """Protocol models with large bounds"""
     steps.command("tests/model/check", "--large")
 
 
-@stage("full")
-def soak(steps):
-    """30 minutes of random administration, I/O and faults, with a new seed"""
+@stage("deep")
+def soak_long(steps):
+    """30 minutes of the soak test, which must complete every action"""
     steps.command("tests/soak/run", "--seconds", "1800", "--every-action")
 
 
-@stage("full")
+@stage("deep")
 def system_long(steps):
     """The system tests that ASHLAR_TEST_LONG=1 lengthens or enables"""
     steps.pytest("tests/system", "-m", "long", *PARALLEL, FULL_LIMIT, env=LONG)
 
 
-@stage("full", packages=("kernel",))
+@stage("deep", packages=("kernel",))
 def vm_long(steps):
     """The guest tests that ASHLAR_TEST_LONG=1 lengthens or enables"""
     steps.pytest(*GUESTS, "-m", "long and not kasan_only", env=LONG)
 
 
-@stage("full", packages=("kernels",), release_build=False)
+@stage("deep", packages=("kernels",), release_build=False)
 def kernels(steps):
     """Compiles the module for every Debian 12 kernel"""
     steps.pytest("tests/vm/test_kmod_build.py")

@@ -30,6 +30,7 @@ class Steps:
     def __init__(self, log, background=False):
         self.log, self.background = log, background
         self.results = results.Results()
+        self.reports = []
         self.process = None
         self.cancelled = False
         log.write_text("")
@@ -69,10 +70,13 @@ class Steps:
         self.results.add(results.of_status(" ".join(argv), self.execute(argv)))
 
     def with_report(self, name, argv, option, env=None):
-        with tempfile.TemporaryDirectory() as directory:
-            report = pathlib.Path(directory, "report.xml")
-            status = self.execute([*argv, option, str(report)], env)
-            self.results.add(results.of_report(name, report, status))
+        """Keeps the JUnit report as STAGE.N.xml, and the stage's tests by duration as STAGE.times."""
+        self.reports.append(self.log.absolute().with_suffix(f".{len(self.reports) + 1}.xml"))
+        self.reports[-1].unlink(missing_ok=True)
+        status = self.execute([*argv, option, str(self.reports[-1])], env)
+        self.results.add(results.of_report(name, self.reports[-1], status))
+        times = sorted((row for report in self.reports for row in results.durations(report)), reverse=True)
+        self.log.with_suffix(".times").write_text("".join(f"{seconds:8.2f}  {test}\n" for seconds, test in times))
 
     def ctest(self, preset, *selection):
         whole_output = ("--test-output-size-passed", str(1 << 24), "--test-output-size-failed", str(1 << 24))

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 import main
-from stages import STAGES, Stage
+from stages import STAGES, SUITES, Stage
 from steps import Steps
 
 CMOCKA = """
@@ -69,6 +69,8 @@ def test_pytest(steps, tmp_path):
     steps.pytest("test_x.py")
     assert str(steps.results) == "1 passed, 2 failed, 1 skipped"
     assert steps.results.skipped == ["test_x::test_absent: no such device"]
+    times = [line.split() for line in (tmp_path / "log.times").read_text().splitlines()]
+    assert len(times) == 4 and "test_x::test_good" in [name for _, name in times]
 
 
 def test_running_nothing_fails(steps, tmp_path):
@@ -97,10 +99,44 @@ def test_a_background_stage_overlaps_and_counts(tmp_path, capsys):
     assert capsys.readouterr().out.endswith("\n1 passed, 1 failed, 0 skipped\n")
 
 
+def test_a_skip_can_be_a_failure(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "test_x.py").write_text(PYTEST)
+    for no_skips in (False, True):
+        run = main.Run(tmp_path, no_skips)
+        run.stages([Stage("a", lambda steps: steps.pytest("test_x.py", "-k", "good or absent"), "")])
+        assert run.report() == no_skips
+
+
+def test_resume_repeats_what_failed_or_changed(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    subprocess.run("git init -q && echo logs >.gitignore && echo 1 >source && git add . && "
+                   "git -c user.name=test -c user.email=test@example.com commit -qm first", shell=True, check=True)
+    stages = [Stage(name, lambda steps, name=name: steps.command(name), "") for name in ("true", "false")]
+
+    def repeated():
+        run = main.Run(tmp_path / "logs")
+        run.stages(left := run.resume(stages))
+        assert str(run.finished["true"][0]) == "1 passed, 0 failed, 0 skipped"
+        return [stage.name for stage in left]
+    assert (repeated(), repeated()) == (["true", "false"], ["false"])
+    for path, text in (("source", "2"), ("untracked", "1"), ("untracked", "2")):
+        (tmp_path / path).write_text(text)
+        assert (repeated(), repeated()) == (["true", "false"], ["false"])
+
+
+def test_the_stages_fit_their_suites():
+    for suite, minutes in SUITES.items():
+        stages = main.select(main.parse([] if suite == "default" else [f"--{suite}"]))
+        assert not minutes or sum(stage.minutes for stage in stages if not stage.beside) <= minutes, suite
+
+
 def test_selection():
     def selected(*argv):
         return [stage.name for stage in main.select(main.parse(argv))]
-    assert selected("--full") == list(STAGES)
+    assert selected("--deep") == list(STAGES)
+    suites = [set(selected(*argv)) for argv in (["--quick"], [], ["--ci"], ["--full"], ["--deep"])]
+    assert all(smaller < larger for smaller, larger in zip(suites, suites[1:]))
     assert selected("--quick", "--san") == ["unit", "asan", "tsan"]
     assert selected("--stage", "fuzz", "--stage", "lint") == ["lint", "fuzz"]
     assert set(selected()) < set(selected("--full", "--no-san")) < set(STAGES) - {"asan", "system-asan"}

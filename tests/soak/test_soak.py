@@ -12,6 +12,7 @@ from model import MIB
 SEED = int(os.environ.get("ASHLAR_SOAK_SEED", "1"))
 
 
+@pytest.mark.ci
 def test_a_minute(tmp_path):
     with contextlib.closing(Soak(tmp_path, SEED)) as soak:
         try:

@@ -17,12 +17,12 @@ stalls = {}
 RACK_DISKS = {"host1": "AB", "host2": "AB", "host3": "AB", "host4": "AB", "host6": "A"}
 
 
-def mark_full(items):
-    with open(os.path.join(ROOT, "tests", "system", "full.list"), encoding="utf-8") as f:
+def mark_listed(items, suite):
+    with open(os.path.join(ROOT, "tests", "system", f"{suite}.list"), encoding="utf-8") as f:
         prefixes = tuple(line.strip() for line in f if line.strip() and not line.startswith("#"))
     for item in items:
         if f"{item.path.name}::{item.name}".startswith(prefixes):
-            item.add_marker(pytest.mark.full)
+            item.add_marker(suite)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -32,7 +32,8 @@ def pytest_collection_modifyitems(items):
     def shares(item):
         defs = item._fixtureinfo.name2fixturedefs.values()  # pylint: disable=protected-access
         return any(d[-1].scope == "module" for d in defs)
-    mark_full(items)
+    mark_listed(items, "ci")
+    mark_listed(items, "full")
     for item in filter(shares, items):
         item.add_marker(pytest.mark.xdist_group(item.module.__name__))
     items.sort(key=lambda item: (item.module.__name__ != "test_faults", not shares(item),

@@ -4,7 +4,7 @@ find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME test_vm_console COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/test_console.py)
 set_tests_properties(test_vm_console PROPERTIES LABELS unit TIMEOUT 600)
 add_test(NAME test_kmod_build COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/test_kmod_build.py)
-set_tests_properties(test_kmod_build PROPERTIES LABELS unit TIMEOUT 1800)
+set_tests_properties(test_kmod_build PROPERTIES LABELS ci TIMEOUT 1800)
 
 add_library(raw_target MODULE raw_target.c)
 target_link_libraries(raw_target PRIVATE PkgConfig::RDMACM PkgConfig::IBVERBS)

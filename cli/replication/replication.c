@@ -45,7 +45,7 @@ static const struct cli_opt create_opts[] = {
 static const struct cli_opt name_opts[] = {{GROUP}, {0}};
 static const struct cli_opt pause_opts[] = {
 	{GROUP},
-	{FLAG("discard", "on the target: free the space of an incomplete recovery point")},
+	{FLAG("discard", "free the target's incomplete recovery point, or all of the source's")},
 	{0},
 };
 static const struct cli_opt set_opts[] = {
@@ -65,7 +65,12 @@ static const struct cli_opt sync_opts[] = {
 	{FLAG("restart", "abandon the recovery point that is being sent")},
 	{0},
 };
-static const struct cli_opt delete_opts[] = {{GROUP}, {FLAG("yes", "do not ask")}, {0}};
+static const struct cli_opt delete_opts[] = {
+	{GROUP},
+	{FLAG("keep-points", "keep the recovery points as ordinary snapshots")},
+	{FLAG("yes", "do not ask")},
+	{0},
+};
 static const struct cli_opt failover_opts[] = {
 	{GROUP},
 	{NO_WAIT},
@@ -142,6 +147,7 @@ static Pb__Reply *send_op(const struct cli_args *a, Pb__ReplicationOp op, struct
 	c.keep = (uint32_t)number(a, "keep");
 	c.point = number(a, "point");
 	c.force = flag(a, "force") || flag(a, "restart") || flag(a, "discard");
+	c.keep_points = flag(a, "keep-points");
 	if (a->verb->opts == pause_opts)
 		c.paused = PB__TOGGLE__TOGGLE_ON;
 	else if (!strcmp(a->verb->verb, "resume"))
@@ -319,8 +325,11 @@ static int delete_group(const struct cli_args *a)
 	struct ash_error err = ash_error_make(ASH_E_STATE, "cancelled; the group is unchanged");
 	struct cli_args step = *a;
 
-	if (!cli_confirm(&step, "This deletes the group's recovery points in this cluster, and "
-				"replicating again needs a full copy. Continue?"))
+	if (!cli_confirm(&step,
+			 flag(a, "keep-points")
+				 ? "Replicating again needs a full copy. Continue?"
+				 : "This deletes the group's recovery points in this cluster, and "
+				   "replicating again needs a full copy. Continue?"))
 		return cli_fail(a, &err);
 	return run_op(&step, OP(DELETE),
 		      "deleted here; its volumes remain. Delete it on the peer too");
@@ -388,7 +397,8 @@ const struct cli_verb cli_replication_verbs[] = {
 	{"replication", "sync", "Send a recovery point now", NULL,
 	 "ashlar replication sync erp --wait", sync_opts, sync_group, NULL},
 	{"replication", "pause", "Stop sending or accepting recovery points",
-	 "A running transfer stops, and later resumes where it was.",
+	 "A running transfer stops, and later resumes where it was. On the source, --discard frees the space\n"
+	 "that the recovery points hold. The target keeps its points, and the next transfer is a full copy.",
 	 "ashlar replication pause erp", pause_opts, pause_group, NULL},
 	{"replication", "resume", "Resume a group that was paused in this cluster", NULL,
 	 "ashlar replication resume erp", name_opts, resume_group, NULL},

@@ -29,6 +29,7 @@ static const struct cli_col show_cols[] = {
 	{"  violated", "rpo_violated", CLI_COL_FLAG},
 	{"Volumes", "volumes", CLI_COL_LIST},
 	{"  being copied", "seeding_volumes", CLI_COL_LIST},
+	{"  no longer replicated", "unprotected_volumes", CLI_COL_LIST},
 	{"Points to keep", "keep", CLI_COL_NUMBER},
 	{"Transferred", "transfer.link_bytes", CLI_COL_SIZE},
 	{"  position", "transfer.done_bytes", CLI_COL_SIZE},
@@ -39,6 +40,12 @@ static const struct cli_col show_cols[] = {
 	{"  last seconds", "last_cycle_seconds", CLI_COL_DECIMAL},
 	{"Test clones", "test_volumes", CLI_COL_LIST},
 	{"Diverged snapshots", "diverged_snapshots", CLI_COL_LIST},
+	{0},
+};
+
+static const struct cli_col pair_cols[] = {
+	{"VOLUME", "volume", CLI_COL_TEXT},
+	{"AT THE PEER", "peer_volume", CLI_COL_TEXT},
 	{0},
 };
 
@@ -123,6 +130,7 @@ static json_t *group_row(const Pb__GroupStatus *g)
 	json_object_set_new(r, "peer", cli_json_text(g->peer_name));
 	json_object_set_new(r, "pool", text_or_null(g->remote_pool));
 	json_object_set_new(r, "state", cli_json_text(g->state));
+	json_object_set_new(r, "phase", text_or_null(g->phase));
 	json_object_set_new(r, "error", text_or_null(g->error));
 	json_object_set_new(r, "rpo_seconds", cli_json_number(g->rpo_s));
 	json_object_set_new(r, "lag_seconds", cli_json_number(g->lag_ms / 1000));
@@ -131,6 +139,8 @@ static json_t *group_row(const Pb__GroupStatus *g)
 	json_object_set_new(r, "keep", cli_json_number(g->keep));
 	json_object_set_new(r, "volumes", volumes);
 	json_object_set_new(r, "seeding_volumes", seeding);
+	json_object_set_new(r, "unprotected_volumes",
+			    cli_json_texts(g->unprotected, g->n_unprotected));
 	json_object_set_new(r, "volume_count", cli_json_number(g->n_members));
 	json_object_set_new(r, "transfer", transfer_json(g->progress));
 	json_object_set_new(r, "cycles", cli_json_number(totals->cycles));
@@ -192,6 +202,24 @@ static json_t *point_rows(const Pb__GroupStatus *g, const Pb__Map *map)
 	return rows;
 }
 
+/* A source knows the name that it has asked for until a transfer tells it the actual one. */
+static json_t *pair_rows(const Pb__GroupStatus *g)
+{
+	bool source = g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
+	json_t *rows = json_array();
+
+	for (size_t i = 0; i < g->n_members; i++) {
+		const Pb__ReplicationMember *m = g->members[i];
+		const char *name =
+			!*m->peer_name && source && !m->existing ? m->remote_name : m->peer_name;
+
+		json_array_append_new(rows, json_pack("{s:o, s:o}", "volume",
+						      cli_json_text(m->volume_name), "peer_volume",
+						      text_or_null(name)));
+	}
+	return rows;
+}
+
 static int show_group(const struct cli_args *a, const Pb__GroupStatus *g, const Pb__Map *map)
 {
 	json_t *r = group_row(g);
@@ -201,10 +229,15 @@ static int show_group(const struct cli_args *a, const Pb__GroupStatus *g, const 
 	json_object_set_new(r, "diverged_snapshots",
 			    volume_names(map, g->diverged_snapshots, g->n_diverged_snapshots));
 	json_object_set_new(r, "staged_bytes", cli_json_number(g->staged_bytes));
+	json_object_set_new(r, "pairs", pair_rows(g));
 	json_object_set_new(r, "points", point_rows(g, map));
 	if (a->json)
 		return cli_show_json(a, r);
 	cli_fields(a->out, r, show_cols);
+	if (g->n_members) {
+		fputs("Pairs:\n", a->out);
+		cli_table(a->out, json_object_get(r, "pairs"), pair_cols);
+	}
 	if (g->n_points) {
 		fputs("Recovery points:\n", a->out);
 		cli_table(a->out, json_object_get(r, "points"), point_cols);

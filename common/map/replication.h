@@ -11,15 +11,19 @@
 #define ASH_PEER_ADDRESSES_MAX 8
 #define ASH_PEER_SECRET_BYTES 16
 #define ASH_PEER_RATE_MIN (64U << 10)
+/* Limits of PeerView.unheard_ms: for giving up the source role, and for a warning. */
+#define ASH_PEER_UNHEARD_MS 3000
+#define ASH_PEER_ONE_WAY_MS 10000
 #define ASH_REPLICATION_GROUPS_MAX 256
 #define ASH_REPLICATION_KEEP_MAX 100
 #define ASH_RPO_MIN_S 2
 #define ASH_RPO_MAX_S (30 * 86400)
 /* A hidden volume by its id. No user can choose such a name. */
 #define ASH_REPLICATION_VOLUME_FORMAT "_replication-%llu"
-#define ASH_TARGET_FULL_TEXT                                                                         \
-	"the target's storage pool is full, or over 95 %%; add devices or delete volumes there, or " \
-	"keep fewer points with `ashlar replication set --keep`. Complete recovery points are intact"
+#define ASH_TARGET_FULL_TEXT                                                                       \
+	"the target's storage pool is full, or over 95 %%; complete recovery points are intact. "  \
+	"Add devices or delete volumes there"
+#define ASH_PEER_REPORTS_TEXT "the peer reports: "
 
 /* The first element of the repeated field @list of @message whose @field equals @value. */
 #define ASH_PB_FIND(message, list, field, value)                                                   \
@@ -60,6 +64,14 @@ static inline Pb__RecoveryPoint *ash_group_pending(const Pb__ReplicationGroup *g
 	Pb__RecoveryPoint *newest = ash_group_newest(g);
 
 	return ash_group_is_source(g) && newest && newest->id != g->common ? newest : NULL;
+}
+
+/* The part of SdrReply.outage_ms that has passed since @then_ms. A restore can put that in the
+ * future. */
+static inline uint64_t ash_outage_since(uint64_t then_ms, uint64_t now_ms, uint64_t outage_ms,
+					uint64_t end_ms)
+{
+	return then_ms <= end_ms || then_ms > now_ms ? outage_ms : 0;
 }
 
 /* @point may be NULL. */

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "common/base/name.h"
 
 #define BASES_MAX 4
 #define VOLUMES_MAX 1024
@@ -62,6 +63,18 @@ static Pb__ReplicationGroup *copy_settings(const Pb__ReplicationGroup *g, uint64
 	return sdr_pb_clone(&s);
 }
 
+static void copy_labels(Pb__ReplicationMember *to, const Pb__ReplicationMember *from)
+{
+	to->labels = ash_xcalloc(from->n_labels + 1, sizeof(*to->labels));
+	for (size_t i = 0; i < from->n_labels; i++) {
+		Pb__VolumeLabel label = PB__VOLUME_LABEL__INIT;
+
+		label.key = from->labels[i]->key;
+		label.value = from->labels[i]->value;
+		to->labels[to->n_labels++] = sdr_pb_clone(&label);
+	}
+}
+
 static Pb__ReplicationGroup *copy_with_members(const Pb__ReplicationGroup *g, uint64_t peer)
 {
 	Pb__ReplicationGroup *s = copy_settings(g, peer);
@@ -75,7 +88,11 @@ static Pb__ReplicationGroup *copy_with_members(const Pb__ReplicationGroup *g, ui
 		m.existing = g->members[i]->existing;
 		m.remote_volume = m.existing ? g->members[i]->remote_volume : 0;
 		m.label = g->members[i]->label;
-		s->members[s->n_members++] = sdr_pb_clone(&m);
+		m.name = g->members[i]->name;
+		m.remote_name = *m.name ? g->members[i]->remote_name : m.remote_name;
+		m.has_labels = g->members[i]->has_labels;
+		s->members[s->n_members] = sdr_pb_clone(&m);
+		copy_labels(s->members[s->n_members++], g->members[i]);
 	}
 	return s;
 }
@@ -173,7 +190,8 @@ Pb__CmdSdr *sdr_offer_attach(const Pb__ReplicationGroup *g, const Pb__Offer *off
 	c->transfer = new_transfer(offered->point, base ? base->point : 0, offered->n_volumes);
 	for (size_t i = 0; i < offered->n_volumes; i++) {
 		const Pb__TransferVolume *w = wanted->volumes[i], *o = offered->volumes[i];
-		Pb__TransferVolume *v = add_volume(c->transfer, o->key, o->size, "");
+		Pb__TransferVolume *v = add_volume(c->transfer, o->key, o->size,
+						   strlen(w->name) <= ASH_NAME_MAX ? w->name : "");
 
 		v->incremental = w->incremental;
 		v->done_bytes = w->done_bytes;
@@ -255,8 +273,8 @@ Pb__ReplicationTransfer *sdr_offer_wanted(const Pb__ReplicationGroup *g, const P
 		return NULL;
 	wanted = new_transfer(t->point, t->base_point, t->n_volumes);
 	for (size_t i = 0; i < t->n_volumes; i++) {
-		Pb__TransferVolume *v = add_volume(wanted, t->volumes[i]->key, 0, "");
-		const Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, v->key);
+		const Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, t->volumes[i]->key);
+		Pb__TransferVolume *v = add_volume(wanted, t->volumes[i]->key, 0, m ? m->name : "");
 
 		/* The staging volume of a new member becomes that member. */
 		v->remote_volume = m ? m->volume : t->volumes[i]->volume;

@@ -58,8 +58,8 @@ static bool claim_is_over(const Pb__ReplicationGroup *g, const Pb__GroupView *vi
 	return !view || (is_source(view) ? view->version != g->claim : !ASH_GROUP_IS_HELD(view));
 }
 
-static struct sdr_step plan_source(const Pb__ReplicationGroup *g, const Pb__GroupView *view,
-				   uint64_t unix_ms)
+static struct sdr_step plan_source(const Pb__ReplicationGroup *g, const Pb__PeerView *peer,
+				   const Pb__GroupView *view, uint64_t unix_ms)
 {
 	const Pb__RecoveryPoint *newest = ash_group_newest(g);
 
@@ -82,8 +82,10 @@ static struct sdr_step plan_source(const Pb__ReplicationGroup *g, const Pb__Grou
 		return idle(g);
 	if (ash_group_pending(g))
 		return step(SDR_SEND, g, OP(ATTACH));
+	/* A peer that cannot connect could not replicate back, and may never see the handover. */
 	if (g->failover && newest && newest->final)
-		return step(SDR_COMMAND, g, OP(DEMOTE));
+		return peer->unheard_ms < ASH_PEER_UNHEARD_MS ? step(SDR_COMMAND, g, OP(DEMOTE))
+							      : idle(g);
 	return point_is_due(g, unix_ms) ? step(SDR_COMMAND, g, OP(TAKE)) : idle(g);
 }
 
@@ -113,8 +115,17 @@ struct sdr_step sdr_plan(const Pb__ReplicationGroup *g, const Pb__PeerView *peer
 		return step(SDR_COMMAND, g, OP(SAVE));
 	if (!peer)
 		return idle(g);
-	return ash_group_is_source(g) ? plan_source(g, view, unix_ms)
+	return ash_group_is_source(g) ? plan_source(g, peer, view, unix_ms)
 				      : plan_target(g, view, unix_ms);
+}
+
+struct sdr_step sdr_plan_handover(const Pb__ReplicationGroup *g, const Pb__GroupView *view)
+{
+	struct sdr_step s = plan_target(g, view, 0);
+
+	return !ash_group_is_source(g) && !g->diverged && s.command.op == OP(ACCEPT_HANDOVER)
+		       ? s
+		       : idle(g);
 }
 
 /* The lag peaks at two cycles, so a third of the RPO for each leaves a margin. */

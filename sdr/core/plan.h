@@ -25,6 +25,9 @@ struct sdr_step {
 /* @peer: NULL while the peer is not connected. @unix_ms: cluster time. */
 struct sdr_step sdr_plan(const Pb__ReplicationGroup *g, const Pb__PeerView *peer, uint64_t unix_ms);
 
+/* The step for a handover that the peer has sent with its poll. No other step results from it. */
+struct sdr_step sdr_plan_handover(const Pb__ReplicationGroup *g, const Pb__GroupView *view);
+
 /* For how much longer the pending point's transfer may copy volumes that are seeding. */
 uint64_t sdr_seeding_ms(const Pb__ReplicationGroup *g, uint64_t unix_ms);
 

@@ -61,6 +61,7 @@ struct sdr_peer {
 	uint32_t rtt_us;
 	uint64_t rate_clock_ns;
 	uint64_t updated_ns; /* a poll that was sent earlier has an older view */
+	uint64_t polled_ns;  /* when it last polled this cluster */
 };
 
 struct sdr_group {

@@ -88,6 +88,19 @@ static bool sanitize(Pb__PeerView *view)
 	return true;
 }
 
+/* The caller holds the lock. A peer that has just become reachable counts as not yet heard. */
+static void keep_view(struct sdr_peer *record, const Pb__PeerView *view)
+{
+	uint64_t now = ash_clock_ns();
+
+	if (!record->view)
+		record->polled_ns =
+			MAX(record->polled_ns, now - MIN(now, ASH_PEER_UNHEARD_MS * SDR_MS));
+	sdr_pb_free(record->view);
+	record->view = sdr_pb_clone(view);
+	record->view->unheard_ms = (now - record->polled_ns) / SDR_MS;
+}
+
 struct ash_error sdr_peer_update_view(struct sdr_task *task, Pb__PeerView *view)
 {
 	struct sdr_peer *record;
@@ -97,8 +110,7 @@ struct ash_error sdr_peer_update_view(struct sdr_task *task, Pb__PeerView *view)
 	pthread_mutex_lock(&task->daemon->lock);
 	record = sdr_peer_record(task->daemon, task->peer);
 	if (record && record->view) {
-		sdr_pb_free(record->view);
-		record->view = sdr_pb_clone(view);
+		keep_view(record, view);
 		record->updated_ns = ash_clock_ns();
 	}
 	pthread_mutex_unlock(&task->daemon->lock);
@@ -116,8 +128,7 @@ static void record_view(struct sdr_task *task, const Pb__Peer *peer, const char 
 		ash_log(ASH_LOG_NOTICE, "event=peer_connected peer=%s address=%s activation=%llu",
 			peer->name, address, (unsigned long long)view->activation);
 	if (record && asked_ns > record->updated_ns) {
-		sdr_pb_free(record->view);
-		record->view = sdr_pb_clone(view);
+		keep_view(record, view);
 		record->err = ash_error_ok();
 		record->rtt_us = (uint32_t)((ash_clock_ns() - asked_ns) / 1000);
 		snprintf(record->address, sizeof(record->address), "%s", address);
@@ -160,21 +171,37 @@ static bool is_listed(struct sdr_task *task, const char *address)
 	return listed;
 }
 
+static Pb__LinkViewQuery *make_query(struct sdr_daemon *d, uint64_t peer)
+{
+	Pb__LinkViewQuery *query = sdr_pb_clone(&(Pb__LinkViewQuery)PB__LINK_VIEW_QUERY__INIT);
+
+	query->handovers = ash_xcalloc(ASH_REPLICATION_GROUPS_MAX, sizeof(*query->handovers));
+	pthread_mutex_lock(&d->lock);
+	for (size_t i = 0; sdr_daemon_is_current(d) && i < d->state->n_groups; i++) {
+		Pb__GroupView own = sdr_group_view(d->state->groups[i], "");
+
+		if (d->state->groups[i]->peer == peer && own.handover)
+			query->handovers[query->n_handovers++] = sdr_pb_clone(&own);
+	}
+	pthread_mutex_unlock(&d->lock);
+	return query;
+}
+
 static struct ash_error poll_views(struct sdr_link *link, const Pb__Peer *peer, const char *address)
 {
-	Pb__LinkViewQuery query = PB__LINK_VIEW_QUERY__INIT;
 	Pb__LinkRequest request = PB__LINK_REQUEST__INIT;
 	struct sdr_task *task = link->task;
 	struct ash_error err;
 
 	request.r_case = PB__LINK_REQUEST__R_VIEW;
-	request.view = &query;
 	do {
 		uint64_t asked_ns = ash_clock_ns();
 		Pb__LinkReply *reply;
 
 		sdr_link_set_timeout(link, VIEW_TIMEOUT_MS);
+		request.view = make_query(task->daemon, peer->id);
 		err = sdr_link_send(link, &request);
+		sdr_pb_free(request.view);
 		reply = ash_failed(&err) ? NULL : sdr_link_reply(link, &err);
 		if (reply && !sanitize(reply->view))
 			err = ash_error_make(ASH_E_INVALID, "its answer is malformed");
@@ -336,6 +363,31 @@ struct ash_error sdr_peer_answer_view(struct sdr_link *link)
 	return err;
 }
 
+/* The peer's next poll repeats the handovers, so one is taken at a time and failures are dropped.
+ */
+static void note_poll(struct sdr_task *task, const Pb__LinkViewQuery *query)
+{
+	struct sdr_daemon *d = task->daemon;
+	struct sdr_step step = {SDR_IDLE};
+	struct sdr_peer *record;
+
+	pthread_mutex_lock(&d->lock);
+	record = sdr_peer_record(d, task->peer);
+	if (record)
+		record->polled_ns = ash_clock_ns();
+	for (size_t i = 0;
+	     record && !record->view && i < query->n_handovers && step.action == SDR_IDLE; i++) {
+		const Pb__ReplicationGroup *g =
+			ASH_PB_FIND(d->state, groups, uid, query->handovers[i]->uid);
+
+		if (g && g->peer == task->peer)
+			step = sdr_plan_handover(g, query->handovers[i]);
+	}
+	pthread_mutex_unlock(&d->lock);
+	if (step.action != SDR_IDLE)
+		sdr_daemon_command(d, &step.command);
+}
+
 /* Return: the connection stays open. */
 static bool serve_request(struct sdr_link *link)
 {
@@ -352,6 +404,7 @@ static bool serve_request(struct sdr_link *link)
 		if (!ash_failed(&err))
 			err = sdr_link_send(link, &(Pb__LinkReply)PB__LINK_REPLY__INIT);
 	} else if (request->r_case == PB__LINK_REQUEST__R_VIEW) {
+		note_poll(link->task, request->view);
 		err = sdr_peer_answer_view(link);
 	} else if (request->r_case == PB__LINK_REQUEST__R_ANNOUNCEMENT) {
 		err = sdr_accept_announcement(link, request->announcement);

@@ -203,6 +203,8 @@ static struct ash_error offer_and_send(struct sender *s)
 	struct ash_error err;
 
 	request.r_case = PB__LINK_REQUEST__R_OFFER;
+	info->unix_ms += ash_outage_since(ash_group_newest(s->group)->unix_ms, info->unix_ms,
+					  info->outage_ms, info->outage_end_unix_ms);
 	request.offer = sdr_offer_make(s->group, info->unix_ms);
 	sdr_link_set_timeout(&s->link, 0);
 	err = sdr_link_send(&s->link, &request);

@@ -8,6 +8,7 @@
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/access.h"
@@ -76,6 +77,7 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 	if (!ash_failed(&res.err)) {
 		mdm_command_of(cmd)->verb->apply(st, cmd->domain_add, &res);
 		mdm_cuts_revalidate(st);
+		mdm_groups_settle(st, cmd);
 		if (cmd->audit)
 			mdm_audit_append(st, cmd->audit);
 		if (st->changed) {

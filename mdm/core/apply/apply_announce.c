@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* A target takes over the settings and the members that its source has announced. */
+#include <sys/param.h>
+
 #include "common/base/name.h"
-#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/state/targets.h"
 
 static bool is_to_adopt(const Pb__ReplicationGroup *g, const Pb__ReplicationMember *m)
@@ -42,6 +45,10 @@ static struct ash_error check_member(const struct mdm_state *st, const Pb__Repli
 	if (twice || strlen(m->label) > ASH_NAME_MAX)
 		return ash_error_make(ASH_E_INVALID,
 				      "a target volume is given twice, or malformed");
+	if ((*m->name && ash_name_check("volume", m->name).code) ||
+	    (*m->name && *m->remote_name && ash_name_check("volume", m->remote_name).code) ||
+	    mdm_labels_check(m->labels, m->n_labels).code)
+		return ash_error_make(ASH_E_INVALID, "a volume's name or labels are malformed");
 	if (!is_to_adopt(g, m))
 		return ash_error_ok();
 	if (!peer->remote_control)
@@ -89,18 +96,44 @@ struct ash_error mdm_check_announcement(const struct mdm_state *st, const Pb__Re
 	return err;
 }
 
+/* Its source was promoted or restored, so it may have lost members and settings. */
+static bool is_from_other_epoch(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				const Pb__ReplicationGroup *s)
+{
+	return mdm_groups_have_recovery(st) && (s->epoch != g->epoch || !g->common);
+}
+
 static void release_absent(struct mdm_state *st, Pb__ReplicationGroup *g,
 			   const Pb__ReplicationGroup *s)
 {
+	bool is_unplanned = is_from_other_epoch(st, g, s);
+
 	for (size_t i = g->transfer ? g->transfer->n_volumes : 0; i-- > 0;)
 		if (!ASH_PB_FIND(s, members, key, g->transfer->volumes[i]->key))
 			mdm_transfer_drop_volume(st, g, g->transfer->volumes[i]->key);
 	for (size_t i = g->n_seeds; i-- > 0;)
 		if (!ASH_PB_FIND(s, members, key, g->seeds[i]->key))
 			mdm_transfer_drop_volume(st, g, g->seeds[i]->key);
-	for (size_t i = g->n_members; i-- > 0;)
-		if (!ASH_PB_FIND(s, members, key, g->members[i]->key))
-			mdm_group_release(st, g, g->members[i]);
+	for (size_t i = g->n_members; i-- > 0;) {
+		Pb__ReplicationMember *m = g->members[i];
+
+		if (ASH_PB_FIND(s, members, key, m->key))
+			continue;
+		if (is_unplanned && !m->blank)
+			mdm_group_lose_forgotten(st, g, m);
+		else
+			mdm_group_remove_member(st, g, m);
+	}
+}
+
+/* apply_group_names.c applies them, also to members that appear later. */
+static void record_names(Pb__ReplicationGroup *g, const Pb__ReplicationGroup *s)
+{
+	while (g->n_announced)
+		MDM_LIST_DROP(g, announced, g->announced[g->n_announced - 1]);
+	for (size_t i = 0; i < s->n_members; i++)
+		if (*s->members[i]->name)
+			MDM_LIST_ADD(g, announced, s->members[i]);
 }
 
 /* Other new members appear with their first point. */
@@ -132,7 +165,7 @@ void mdm_apply_announcement(struct mdm_state *st, Pb__ReplicationGroup *g, const
 		g->created_unix_ms = st->unix_ms; /* the lag counts from here */
 	g->version = s->version;
 	g->rpo_s = s->rpo_s;
-	g->keep = s->keep;
+	g->keep = g->common && is_from_other_epoch(st, g, s) ? MAX(g->keep, s->keep) : s->keep;
 	g->domain = s->remote_domain;
 	g->remote_domain = s->domain;
 	release_absent(st, g, s);
@@ -141,4 +174,6 @@ void mdm_apply_announcement(struct mdm_state *st, Pb__ReplicationGroup *g, const
 		mdm_points_expire(st, g, g->keep);
 	for (size_t i = 0; i < s->n_members; i++)
 		follow_member(g, s->members[i]);
+	if (mdm_groups_have_recovery(st))
+		record_names(g, s);
 }

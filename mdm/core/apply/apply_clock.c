@@ -69,7 +69,7 @@ static void jump(struct mdm_state *st, Pb__Clock *clock, const Pb__CmdClock *c)
 	/* Rounded toward the later deadline. */
 	move_protections(st, c->offset_ms / 1000 + (c->offset_ms > 0), c->elapsed ? since : 0);
 	if (!c->elapsed)
-		mdm_replication_move_times(st, c->offset_ms);
+		mdm_replication_move_times(st, c->offset_ms, c->op == OP(RESUME));
 	if (c->offset_ms < 0)
 		limit_access(st, c->offset_ms);
 	st->unix_ms += (uint64_t)c->offset_ms;

@@ -4,7 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
-#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/state/targets.h"
 
@@ -270,8 +270,19 @@ static void release_later_members(struct mdm_state *st, Pb__ReplicationGroup *g,
 				mdm_name(st, PB__KIND__KIND_VOLUME, m->volume),
 				(unsigned long long)point->number, g->name,
 				m->blank ? "is empty" : "has newer contents");
-		mdm_group_release(st, g, m);
+		mdm_group_lose(st, g, m);
 	}
+}
+
+static void warn_about_uncopied(struct mdm_state *st, const Pb__ReplicationGroup *g)
+{
+	for (size_t i = 0; i < g->n_announced; i++)
+		if (!ASH_PB_FIND(g, members, key, g->announced[i]->key))
+			MDM_GROUP_EVENT(
+				st, WARNING, "REPLICATION_VOLUME_RELEASED", g,
+				"volume \"%s\" of peer \"%s\" has no complete copy here; it has "
+				"left replication group \"%s\"",
+				g->announced[i]->name, mdm_group_peer_name(st, g), g->name);
 }
 
 static void promote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t number)
@@ -291,6 +302,7 @@ static void promote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t numb
 	MDM_GROUP_EVENT(st, WARNING, "REPLICATION_PROMOTED", g,
 			"replication group \"%s\" was promoted by force at recovery point %llu",
 			g->name, (unsigned long long)point->number);
+	warn_about_uncopied(st, g);
 	release_later_members(st, g, point);
 }
 

@@ -5,7 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
-#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/group_recovery.h"
 
 /* ---------------------------------------------------------------- expiry */
 
@@ -71,20 +71,36 @@ static void move_time(uint64_t *unix_ms, int64_t offset_ms)
 			   : *unix_ms + (uint64_t)offset_ms;
 }
 
-void mdm_replication_move_times(struct mdm_state *st, int64_t offset_ms)
+/* A jump back first undoes the unconfirmed ones forward, which have not moved the point. */
+static void move_point(Pb__RecoveryPoint *point, int64_t offset_ms, uint64_t unconfirmed_ms)
+{
+	uint64_t undone_ms = offset_ms < 0 ? MIN((uint64_t)-offset_ms, point->unconfirmed_ms) : 0;
+
+	point->unconfirmed_ms += unconfirmed_ms - undone_ms;
+	move_time(&point->unix_ms, offset_ms + (int64_t)undone_ms);
+}
+
+void mdm_replication_move_times(struct mdm_state *st, int64_t offset_ms, bool confirmed)
 {
 	Pb__Replication *r = st->secrets->replication ? mdm_replication_touch(st) : NULL;
+	uint64_t unconfirmed_ms = 0;
 
+	if (offset_ms > 0 && mdm_groups_have_recovery(st)) {
+		unconfirmed_ms = confirmed ? 0 : (uint64_t)offset_ms;
+		offset_ms = 0;
+	}
 	for (size_t i = 0; r && i < r->n_invitations; i++)
 		move_time(&r->invitations[i]->expires_unix_ms, offset_ms);
 	for (size_t i = 0; r && i < r->n_groups; i++) {
 		Pb__ReplicationGroup *g = r->groups[i];
 
 		move_time(&g->created_unix_ms, offset_ms);
+		if (g->handover_unix_ms)
+			move_time(&g->handover_unix_ms, offset_ms);
 		if (g->transfer)
-			move_time(&g->transfer->point->unix_ms, offset_ms);
+			move_point(g->transfer->point, offset_ms, unconfirmed_ms);
 		for (size_t k = 0; k < g->n_points; k++)
-			move_time(&g->points[k]->unix_ms, offset_ms);
+			move_point(g->points[k], offset_ms, unconfirmed_ms);
 	}
 }
 
@@ -178,16 +194,19 @@ static Pb__Volume *add_snapshot(struct mdm_state *st, const Pb__Cut *cut, size_t
 	return snapshot;
 }
 
-/* VOLUME-LABEL-NUMBER, with the next free number if that is taken. */
+/* VOLUME-LABEL-NUMBER. Before feature replication-recovery, a taken name changed the number. */
 static void name_snapshot(struct mdm_state *st, Pb__Volume *snapshot, const char *label,
 			  unsigned long long number)
 {
+	const char *volume = mdm_name(st, PB__KIND__KIND_VOLUME, snapshot->parent);
 	char name[ASH_NAME_MAX + 1];
 
-	do {
-		snprintf(name, sizeof(name), "%.28s-%.13s-%llu",
-			 mdm_name(st, PB__KIND__KIND_VOLUME, snapshot->parent), label, number++);
-	} while (mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL));
+	if (mdm_groups_have_recovery(st))
+		mdm_point_snapshot_name(st, volume, label, number, name);
+	else
+		do
+			snprintf(name, sizeof(name), "%.28s-%.13s-%llu", volume, label, number++);
+		while (mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL));
 	mdm_set_string(&snapshot->name, name);
 }
 
@@ -264,6 +283,7 @@ static Pb__Volume *receiving_member(struct mdm_state *st, Pb__ReplicationGroup *
 	Pb__ReplicationMember *known = ASH_PB_FIND(g, members, key, v->key);
 	Pb__ReplicationMember member = PB__REPLICATION_MEMBER__INIT;
 	Pb__Volume *vol = mdm_volume(st, known ? known->volume : v->volume);
+	char name[ASH_NAME_MAX + 1];
 	Pb__Mapping *m;
 
 	if (known) {
@@ -275,12 +295,15 @@ static Pb__Volume *receiving_member(struct mdm_state *st, Pb__ReplicationGroup *
 	if (m)
 		mdm_remove(st, PB__KIND__KIND_MAPPING, m->id);
 	vol->owner = 0;
-	mdm_set_string(&vol->name, v->name);
+	mdm_set_string(&vol->name, mdm_group_copy_name(st, g, v, name));
+	member.displaced = strcmp(vol->name, v->name) != 0;
 	member.key = v->key;
 	member.volume = vol->id;
 	member.remote_name = v->name;
 	member.remote_volume = v->remote_volume;
 	MDM_LIST_ADD(g, members, &member);
+	if (member.displaced)
+		mdm_group_note_displaced(st, g, &member);
 	return vol;
 }
 
@@ -300,7 +323,7 @@ static void release_removed(struct mdm_state *st, Pb__ReplicationGroup *g,
 {
 	for (size_t i = g->n_members; i-- > 0;)
 		if (!g->members[i]->blank && !ash_point_volume(point, g->members[i]->key))
-			mdm_group_release(st, g, g->members[i]);
+			mdm_group_lose_forgotten(st, g, g->members[i]);
 }
 
 /* What remains of the transfer is in the order of the cut's members. */
@@ -322,6 +345,9 @@ static void publish_received(struct mdm_state *st, Pb__ReplicationGroup *g, cons
 	Pb__RecoveryPoint *point = MDM_LIST_ADD(g, points, g->transfer->point);
 
 	point->received = true;
+	/* A source that was restored from its backup repeats numbers. */
+	if (g->common && mdm_groups_have_recovery(st))
+		point->number = MAX(point->number, g->last_number + 1);
 	set_seeds_aside(g);
 	for (size_t i = 0; i < cut->n_members; i++) {
 		const Pb__TransferVolume *v = g->transfer->volumes[i];

@@ -4,7 +4,7 @@
 
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/group_recovery.h"
 
 #define OP(name) PB__REPLICATION_OP__REPLICATION_##name
 
@@ -130,7 +130,8 @@ static struct ash_error check_removal(const struct mdm_state *st, const Pb__Repl
 				      const Pb__CmdReplication *c)
 {
 	for (size_t i = 0; i < c->n_members; i++)
-		if (!ASH_PB_FIND(g, members, volume, c->members[i]->volume))
+		if (!ASH_PB_FIND(g, members, volume, c->members[i]->volume) &&
+		    !mdm_group_lists_unprotected(g, c->members[i]->volume))
 			return ash_error_make(
 				ASH_E_NOT_FOUND, "volume \"%s\" is not in replication group \"%s\"",
 				mdm_name(st, PB__KIND__KIND_VOLUME, c->members[i]->volume),
@@ -155,15 +156,30 @@ void mdm_group_release(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__Replic
 	MDM_LIST_DROP(g, members, m);
 }
 
+/* Either cluster may accept that volumes have left the group. */
+static bool names_only_unprotected(const Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
+{
+	for (size_t i = 0; i < c->n_members; i++)
+		if (!mdm_group_lists_unprotected(g, c->members[i]->volume))
+			return false;
+	return c->op == OP(REMOVE_VOLUMES) && c->n_members;
+}
+
 static void remove_members(struct mdm_state *st, Pb__ReplicationGroup *g,
 			   const Pb__CmdReplication *c)
 {
+	bool keeps_members = names_only_unprotected(g, c);
+
+	for (size_t i = 0; i < c->n_members; i++)
+		mdm_group_unlist_unprotected(g, c->members[i]->volume);
+	if (keeps_members)
+		return;
 	mdm_transfer_drop(st, g);
 	for (size_t i = 0; i < c->n_members; i++) {
 		Pb__ReplicationMember *m = ASH_PB_FIND(g, members, volume, c->members[i]->volume);
 
 		if (m)
-			mdm_group_release(st, g, m);
+			mdm_group_remove_member(st, g, m);
 	}
 	mdm_group_changed(st, g);
 	g->wanted_number = g->last_number + 1;
@@ -241,6 +257,9 @@ static struct ash_error replication_check(const struct mdm_state *st, const void
 	const Pb__ReplicationGroup *g = mdm_group(st, c->group);
 	struct ash_error err = mdm_check_group_settings(c->rpo_s, c->keep, c->pool);
 
+	if (!ash_failed(&err) && c->keep_points)
+		err = mdm_gate_require(st, ASH_GATE_REPLICATION_RECOVERY,
+				       "keeping recovery points");
 	if (ash_failed(&err))
 		return err;
 	if ((unsigned)c->pause_kind > PB__PAUSE_KIND__PAUSE_SWITCHOVER ||
@@ -252,7 +271,7 @@ static struct ash_error replication_check(const struct mdm_state *st, const void
 		return ash_error_make(
 			ASH_E_NOT_FOUND,
 			"there is no such replication group; see `ashlar replication list`");
-	if (c->op == OP(DELETE))
+	if (c->op == OP(DELETE) || names_only_unprotected(g, c))
 		return err;
 	return (unsigned)c->op <= OP(SYNC) ? check_change(st, g, c) : mdm_check_failover(st, g, c);
 }
@@ -286,6 +305,8 @@ static void take_settings(struct mdm_state *st, Pb__ReplicationGroup *g,
 		mdm_points_expire(st, g, g->keep);
 	if (!ash_group_is_source(g) && c->force)
 		mdm_transfer_drop(st, g);
+	if (ash_group_is_source(g) && c->force && mdm_groups_have_recovery(st))
+		mdm_group_discard_points(st, g);
 	set_pause(g, c);
 }
 
@@ -336,6 +357,8 @@ static void replication_apply(struct mdm_state *st, const void *body, struct mdm
 		take_settings(st, g, c);
 		break;
 	case OP(DELETE):
+		for (size_t i = 0; i < g->n_points; i++)
+			g->points[i]->retained |= c->keep_points;
 		mdm_group_delete(st, g);
 		break;
 	case OP(ADD_VOLUMES):

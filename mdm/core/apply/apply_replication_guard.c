@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Keeps other commands from changing the volumes and snapshots that replication relies on. */
-#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/group_recovery.h"
 
 static const Pb__ReplicationGroup *holder_of(const struct mdm_state *st, const Pb__Volume *vol)
 {
@@ -48,6 +48,13 @@ struct ash_error mdm_check_replica_delete(const struct mdm_state *st, const Pb__
 {
 	const Pb__ReplicationGroup *g = holder_of(st, vol);
 
+	if (g && ash_group_is_source(g) && mdm_groups_have_recovery(st))
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"\"%s\" is a recovery point of replication group \"%s\", which "
+			"deletes it once the peer has a newer one; to free it now, at the "
+			"cost of a full copy, run `ashlar replication pause %s --discard`",
+			vol->name, g->name, g->name);
 	if (g)
 		return ash_error_make(
 			ASH_E_IN_USE,

@@ -7,7 +7,7 @@
 #include <sys/param.h>
 
 #include "common/base/name.h"
-#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/group_recovery.h"
 
 void mdm_volume_hide_name(Pb__Volume *vol)
 {
@@ -148,6 +148,8 @@ static void attach(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Repl
 
 		if (m && v->remote_volume)
 			m->remote_volume = v->remote_volume;
+		if (m && mdm_groups_have_recovery(st) && !ash_name_check("volume", v->name).code)
+			mdm_set_string(&m->peer_name, v->name);
 		v->volume = add_reader(st, g, t->point->id, v->key);
 		v->base_volume = v->incremental ? add_reader(st, g, t->base_point, v->key) : 0;
 	}
@@ -182,11 +184,11 @@ static const Pb__Pool *pool_for_new(const struct mdm_state *st, const Pb__Replic
 	return count == 1 ? found : NULL;
 }
 
-static Pb__CmdVolumeAdd new_member(const Pb__Pool *pool, const Pb__TransferVolume *v)
+static Pb__CmdVolumeAdd new_member(const Pb__Pool *pool, const Pb__TransferVolume *v, char *name)
 {
 	Pb__CmdVolumeAdd add = PB__CMD_VOLUME_ADD__INIT;
 
-	add.name = v->name;
+	add.name = name;
 	add.pool = pool->id;
 	add.size = v->size;
 	add.thin = true;
@@ -215,7 +217,7 @@ struct ash_error mdm_check_receivable(const struct mdm_state *st, const Pb__Repl
 				"failback %s` on that cluster",
 				vol->name, g->name);
 	}
-	for (size_t i = 0; i < t->n_volumes; i++)
+	for (size_t i = 0; i < t->n_volumes && !mdm_group_may_displace(st, g); i++)
 		if (!member_volume(st, g, t->volumes[i]->key) &&
 		    mdm_find_name(st, PB__KIND__KIND_VOLUME, t->volumes[i]->name, 0, NULL))
 			return ash_error_make(
@@ -242,6 +244,8 @@ static struct ash_error check_offered(const struct mdm_state *st, const Pb__Repl
 	const Pb__TransferVolume *v = c->transfer->volumes[at];
 	const Pb__Volume *member = member_volume(st, g, v->key);
 	const Pb__Pool *pool = pool_for_new(st, g, c->settings->remote_pool);
+	bool needs_name = !member && !mdm_group_may_displace(st, g);
+	char name[ASH_NAME_MAX + 1];
 	Pb__CmdVolumeAdd add;
 	struct ash_error err;
 
@@ -251,8 +255,8 @@ static struct ash_error check_offered(const struct mdm_state *st, const Pb__Repl
 	for (size_t i = 0; i < at; i++) {
 		const Pb__TransferVolume *other = c->transfer->volumes[i];
 
-		if (other->key == v->key ||
-		    (!member && !strcmp(other->name, v->name) && !member_volume(st, g, other->key)))
+		if (other->key == v->key || (needs_name && !strcmp(other->name, v->name) &&
+					     !member_volume(st, g, other->key)))
 			return ash_error_make(ASH_E_INVALID, "volume \"%s\" is offered twice",
 					      v->name);
 	}
@@ -267,7 +271,7 @@ static struct ash_error check_offered(const struct mdm_state *st, const Pb__Repl
 			"there is no single storage pool \"%s\" for new volumes; name one "
 			"at the source with `ashlar replication set --pool`",
 			c->settings->remote_pool);
-	add = new_member(pool, v);
+	add = new_member(pool, v, mdm_group_copy_name(st, g, v, name));
 	add.size -= MIN(add.size, staged_size(g, v->key));
 	if (!add.size)
 		return ash_name_check("volume", v->name);
@@ -348,7 +352,7 @@ static uint64_t add_staging(struct mdm_state *st, const Pb__ReplicationGroup *g,
 				       : snapshot_in(st, g, c->transfer->base_point, v->key),
 			       v->size)
 			->id;
-	add = new_member(pool_for_new(st, g, c->settings->remote_pool), v);
+	add = new_member(pool_for_new(st, g, c->settings->remote_pool), v, v->name);
 	add.owner = g->id;
 	mdm_verb_volume_add.apply(st, &add, &res);
 	mdm_volume_hide_name(mdm_volume(st, res.id));

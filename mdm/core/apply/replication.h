@@ -112,8 +112,11 @@ void mdm_point_drop_volume(struct mdm_state *st, Pb__RecoveryPoint *point, Pb__P
 void mdm_points_expire(struct mdm_state *st, Pb__ReplicationGroup *g, size_t keep);
 /* Drops references to volumes that are gone, as after a restore of the MDM state. */
 void mdm_group_forget_missing(const struct mdm_state *st, Pb__ReplicationGroup *g);
-/* Cluster time jumps without time having passed. */
-void mdm_replication_move_times(struct mdm_state *st, int64_t offset_ms);
+/*
+ * Cluster time jumps. A jump forward ages the points, because the time may really have passed; one
+ * back keeps their age. @confirmed: the SDSs' clocks agree that there was an outage.
+ */
+void mdm_replication_move_times(struct mdm_state *st, int64_t offset_ms, bool confirmed);
 void mdm_group_count_cycle(Pb__ReplicationGroup *g, uint64_t link_bytes, uint64_t duration_ms);
 
 /* ---------------------------------------------------------------- apply_replication_guard.c */

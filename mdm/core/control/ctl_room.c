@@ -11,6 +11,7 @@
 #include "common/base/size.h"
 #include "common/map/map.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/control/group_health.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/control/snapshots.h"
@@ -250,6 +251,8 @@ const char *room_advice(const struct mdm_state *st, uint64_t pool)
 		if (vol->pool == pool)
 			return "add devices, purge retained volumes (`ashlar volume list-deleted`), "
 			       "or delete volumes or snapshots";
+	if (group_health_room_advice(st, pool))
+		return group_health_room_advice(st, pool);
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
 		if (vol->pool == pool && !vol->owner &&
 		    vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT)

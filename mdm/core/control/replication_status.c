@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: MIT
 /* Combines the replicated state of peers and groups with the active daemon's last report. */
 #include "common/base/units.h"
-#include "mdm/core/control/replication.h"
+#include "mdm/core/control/group_health.h"
 #include "mdm/core/control/snapshots.h"
+#include "mdm/core/state/group_phase.h"
 #include "mdm/core/state/reasons.h"
 
 #define NO_DAEMON "no replication daemon is running; start ashlar-sdr"
@@ -10,8 +11,10 @@
 uint64_t replication_lag_ms(struct mdm_service *svc, const Pb__ReplicationGroup *g)
 {
 	const Pb__RecoveryPoint *point = mdm_group_recoverable(g);
+	uint64_t end_ms, outage_ms = group_health_outage_ms(svc, &end_ms);
 	uint64_t now = svc_unix_ms(svc), then = point ? point->unix_ms : g->created_unix_ms;
 
+	now += ash_outage_since(then, now, outage_ms, end_ms);
 	return now > then && (g->n_members || g->transfer) ? now - then : 0;
 }
 
@@ -34,6 +37,23 @@ static const Pb__GroupReport *group_report(struct mdm_service *svc, const Pb__Re
 	return daemon ? ASH_PB_FIND(daemon, groups, group, g->id) : NULL;
 }
 
+/* @text: a daemon's error, which may quote the other cluster. */
+static struct ash_error reported_error(const Pb__ReplicationGroup *g, const char *text,
+				       bool by_peer)
+{
+	size_t quote = strlen(ASH_PEER_REPORTS_TEXT);
+	bool is_own = by_peer && !strncmp(text, ASH_PEER_REPORTS_TEXT, quote);
+	bool can_keep_fewer =
+		g->keep > 1 &&
+		strstr(text, ash_error_make(ASH_E_CAPACITY, ASH_TARGET_FULL_TEXT).message);
+
+	return ash_error_make(
+		ASH_E_STATE, "%s%s%s", by_peer && !is_own ? ASH_PEER_REPORTS_TEXT : "",
+		is_own ? text + quote : text,
+		can_keep_fewer ? ", or keep fewer points with `ashlar replication set --keep`"
+			       : "");
+}
+
 /* ASH_E_UNREACHABLE: the cause is not specific to the group, and has a warning of its own. */
 struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__ReplicationGroup *g)
 {
@@ -41,7 +61,14 @@ struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__Replica
 	const Pb__GroupReport *own = group_report(svc, g);
 	const char *peer = mdm_group_peer_name(svc->st, g);
 	const Pb__GroupView *view = peer_view(svc, g);
+	struct ash_error failover = group_health_failover(svc, g, view);
 
+	if (!mdm_remote(svc->st, g->peer))
+		return ash_error_make(
+			ASH_E_STATE,
+			"the restored backup lacks its peer; before pairing again, run "
+			"`ashlar replication delete %s --keep-points`",
+			g->name);
 	if (g->claim && view && *view->error)
 		return ash_error_make(ASH_E_STATE, "peer \"%s\" cannot fail back: %s", peer,
 				      view->error);
@@ -66,6 +93,8 @@ struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__Replica
 			"peer \"%s\" has deleted the group; to release the volumes here, "
 			"run `ashlar replication delete %s`",
 			peer, g->name);
+	if (ash_failed(&failover))
+		return failover;
 	if (view && view->role == g->role && !ash_group_is_source(g) && !g->handover &&
 	    !view->handover)
 		return ash_error_make(
@@ -80,18 +109,10 @@ struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__Replica
 			"replication resume %s`",
 			peer, g->name);
 	if (own && *own->error)
-		return ash_error_make(ASH_E_STATE, "%s", own->error);
+		return reported_error(g, own->error, false);
 	if (view && *view->error && (!ash_group_is_source(g) || view->diverged))
-		return ash_error_make(ASH_E_STATE, "the peer reports: %s", view->error);
+		return reported_error(g, view->error, true);
 	return ash_error_ok();
-}
-
-static bool has_contents(const Pb__ReplicationGroup *g)
-{
-	for (size_t i = 0; i < g->n_members; i++)
-		if (!g->members[i]->blank)
-			return true;
-	return false;
 }
 
 static const char *group_state(struct mdm_service *svc, const Pb__ReplicationGroup *g, bool stalled)
@@ -104,7 +125,7 @@ static const char *group_state(struct mdm_service *svc, const Pb__ReplicationGro
 		return "failover";
 	if (g->paused || (view && view->paused))
 		return "paused";
-	if (!ash_group_is_source(g) && !g->common && has_contents(g))
+	if (!ash_group_is_source(g) && !g->common && mdm_group_has_contents(g))
 		return "failback";
 	if (stalled)
 		return "stalled";
@@ -149,6 +170,7 @@ static Pb__GroupStatus describe_group(struct mdm_service *svc, const Pb__Replica
 	s.role = g->role;
 	s.epoch = g->epoch;
 	s.state = (char *)group_state(svc, g, ash_failed(obstacle));
+	s.phase = (char *)mdm_group_phase_name(mdm_group_phase(g));
 	s.error = obstacle->message;
 	s.rpo_s = g->rpo_s;
 	s.keep = g->keep;
@@ -184,6 +206,7 @@ static void add_group(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Repl
 		Pb__ReplicationMember m = *g->members[i];
 
 		m.volume_name = (char *)mdm_name(svc->st, PB__KIND__KIND_VOLUME, m.volume);
+		m.n_labels = 0;
 		MDM_LIST_ADD(s, members, &m);
 	}
 	for (size_t i = 0; i < g->n_points; i++) {
@@ -194,12 +217,14 @@ static void add_group(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Repl
 	}
 	s->staged_bytes = detailed ? layer_use_staged(svc, g) : 0;
 	warn_about_group(q, s, obstacle.code);
+	group_health_report(svc, q, g, s);
 }
 
 static void add_peer(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Peer *peer)
 {
 	const Pb__PeerReport *link = replication_peer_report(svc, peer->id);
 	const Pb__Replication *r = mdm_replication(svc->st);
+	struct ash_error one_way = group_health_two_way(link, peer->name, ASH_PEER_ONE_WAY_MS);
 	Pb__PeerStatus s = PB__PEER_STATUS__INIT;
 
 	s.id = peer->id;
@@ -217,6 +242,10 @@ static void add_peer(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Peer 
 		s.rtt_us = link->rtt_us;
 		s.pools = link->view->pools;
 		s.n_pools = link->view->n_pools;
+		s.error = one_way.message;
+		if (ash_failed(&one_way))
+			mdm_reason_add(q, MDM_WARNING, "PEER_ONE_WAY", "peer", s.name,
+				       "no planned failover is possible: %s", s.error);
 	} else if (link && *link->error) {
 		s.error = link->error;
 		mdm_reason_add(q, MDM_WARNING, "PEER_UNREACHABLE", "peer", s.name,

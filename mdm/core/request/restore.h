@@ -60,6 +60,10 @@ void restore_security_plan(const struct mdm_restoration *r, const struct mdm_sta
 void restore_security_apply(const struct mdm_restoration *r, const struct mdm_state *backup,
 			    struct mdm_state *st);
 
+/* restore_replication.c. @st has just entered its new recovery epoch. */
+void restore_replication(const struct mdm_state *backup, struct mdm_state *st, bool accept_loss,
+			 Pb__RestorePlan *plan);
+
 /**
  * restore_plan() - reconciles @backup with the reports so far.
  * @plan: filled in, also when there are blockers.

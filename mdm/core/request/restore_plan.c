@@ -328,8 +328,10 @@ static struct ash_error start_epoch(struct planner *p, uint64_t unix_ms)
 		  p->asked->accept_loss ? "; data loss was accepted" : "");
 	/* Index 1 of a log is its first configuration. */
 	mdm_apply(st, &cmd, st->applied + 2, &result);
-	if (!ash_failed(&result.err))
-		restore_security_apply(p->r, p->backup, st);
+	if (ash_failed(&result.err))
+		return result.err;
+	restore_security_apply(p->r, p->backup, st);
+	restore_replication(p->backup, st, p->asked->accept_loss, p->plan);
 	return result.err;
 }
 

@@ -3,6 +3,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/control/group_health.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/svc_snapshot.h"
 #include "mdm/core/state/gate.h"
@@ -44,6 +45,7 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	if (body.active && r->revision != mdm_replication(st)->revision)
 		body.state = st->secrets->replication;
 	body.unix_ms = svc_unix_ms(s->svc);
+	body.outage_ms = group_health_outage_ms(s->svc, &body.outage_end_unix_ms);
 	body.system = st->system->uuid;
 	body.system_name = st->system->name;
 	body.addresses = addresses;
@@ -86,6 +88,19 @@ static Pb__CmdSnapshot *snapshot_for(struct mdm_service *svc, const Pb__CmdSdr *
 	return c;
 }
 
+/* The peer may have a feature that this cluster has not enabled. */
+static void drop_announced_names(const Pb__ReplicationGroup *settings)
+{
+	for (size_t i = 0; settings && i < settings->n_members; i++) {
+		Pb__ReplicationMember *m = settings->members[i];
+
+		mdm_set_string(&m->name, "");
+		m->has_labels = false;
+		while (m->n_labels)
+			MDM_LIST_DROP(m, labels, m->labels[0]);
+	}
+}
+
 void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 {
 	struct ash_error err = mdm_gate_require(s->svc->st, ASH_GATE_REPLICATION, "replication");
@@ -113,6 +128,8 @@ void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 	}
 	call->cmd->c_case = PB__COMMAND__C_SDR;
 	call->cmd->sdr = mdm_pb_clone(r);
+	if (!mdm_gate_enabled(s->svc->st, ASH_GATE_REPLICATION_RECOVERY))
+		drop_announced_names(call->cmd->sdr->settings);
 	svc_admin_propose(call);
 }
 
@@ -282,8 +299,10 @@ struct ash_error admin_replication_check(const struct svc_call *call, bool *ret_
 			       : ash_error_ok();
 	err = replication_obstacle(call->svc, g);
 	view = view_of(call->svc, g);
-	if (!ash_failed(&err) || g->failover || g->conflict || !ash_group_is_source(g) ||
-	    (view && !view->paused))
+	if (view && !view->paused)
+		err = group_health_two_way(link, mdm_group_peer_name(call->svc->st, g),
+					   ASH_PEER_UNHEARD_MS);
+	if (!ash_failed(&err) || g->failover || g->conflict || !ash_group_is_source(g))
 		return ash_error_ok();
 	*ret_wait = true; /* the view may be a moment old */
 	err.code = ASH_E_STATE;

@@ -119,7 +119,8 @@ def test_members_change_and_points_are_kept(sites):
 
     volume(main, "c", "4MiB", b"c" * 4096)
     main.ashlar("replication", "add-volume", "g", "c")
-    wait_group(main, state="stalled", error="already exists")
+    sync(main)
+    assert "REPLICATION_NAME_TAKEN" in reasons(dr)
     main.ashlar("replication", "remove-volume", "g", "c")
     main.ashlar("replication", "add-volume", "g", "c=c2")
     main.ashlar("volume", "resize", "b", "--size", "8MiB")

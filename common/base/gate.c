@@ -62,6 +62,9 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_PLANNED_STOPS, "planned-stops",
 	 "cluster shutdown, and confirmed reads of published volumes", ASH_GATE_MDM | ASH_GATE_SDS,
 	 0},
+	{ASH_GATE_CACHE_RECOVERY, "cache-recovery",
+	 "tracking renamed SSDs, moving a disk with its cache, abandoning a damaged cache table",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 

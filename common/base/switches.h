@@ -94,6 +94,7 @@
 	X(CACHE_DRAIN_FIRST, "a block is durable on the disk before its line is clean")            \
 	X(CACHE_BIND, "lines become dirty only after the label names the cache")                   \
 	X(CACHE_UNBIND, "the label names the cache until the last line is clean")                  \
+	X(SCRUB_MEDIUM, "scrub and resync read the disk, not the clean lines of its caches")       \
 	X(AL_IDLE, "idle chunks leave the activity log, so their checksums survive a crash")       \
 	X(LABEL_SEQ, "a device whose label is behind the last reported one is refused")            \
 	X(CUT_HOLD, "an SDS holds new writes from the switch until the release")                   \

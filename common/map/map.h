@@ -90,6 +90,7 @@ struct ash_map_pool {
 /* See pb.DeviceCache. */
 struct ash_map_cache {
 	uint64_t order; /* 0: the device has no cache */
+	uint64_t abandon;
 	uint8_t uuid[16];
 	uint32_t share, shares;
 	uint8_t mode; /* Pb__CacheMode */

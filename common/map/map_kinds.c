@@ -170,6 +170,7 @@ static void fill_cache(struct ash_map_cache *o, const Pb__DeviceCache *pb)
 	if (!pb)
 		return;
 	o->order = pb->order;
+	o->abandon = pb->abandon;
 	take16(o->uuid, &pb->uuid);
 	o->share = pb->share;
 	o->shares = pb->shares;

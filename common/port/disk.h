@@ -23,6 +23,8 @@ struct ash_disk;
  * struct ash_disk_op - one operation; the caller's memory, held until done.
  * @offset, iov: 4 KiB aligned (offset, every base and length). At most 64 iovecs, 4 MiB in all.
  * @fua:   WRITE: durable at done(0).
+ * @uncached: READ: a cache reads the disk below, except for blocks that it has yet to write back.
+ * @by_cache: set by a cache if it produced the result, which then says nothing about the disk.
  * @done:  result 0 or -errno (-EIO medium, -ENOSPC file system below full, -ENODEV device gone,
  *         -ETIMEDOUT never). Short transfers are continued by the backend. A write that failed or
  *         was in flight at a crash leaves each 512-byte sector old or new.
@@ -31,7 +33,7 @@ struct ash_disk;
  */
 struct ash_disk_op {
 	uint8_t kind;
-	bool fua;
+	bool fua, uncached, by_cache;
 	uint16_t iovcnt;
 	int32_t buf_index;
 	uint64_t offset;
@@ -49,6 +51,8 @@ struct ash_disk_ops {
 	void (*submit)(struct ash_disk *disk, struct ash_disk_op *op);
 	/* Closes the descriptor after all operations ended; then calls done once. */
 	void (*close)(struct ash_disk *disk, void (*done)(void *arg), void *arg);
+	/* Caches only: the block at @offset was read with checksum @crc, which is wrong. */
+	void (*forget)(struct ash_disk *disk, uint64_t offset, uint32_t crc);
 };
 
 /**
@@ -57,6 +61,7 @@ struct ash_disk_ops {
  * @write_back: volatile cache: only FLUSH or FUA make a write durable.
  * @rotational: a hard disk: seeks are expensive.
  * @discards:   PUNCH and ZERO are worth trying.
+ * @deleted:    a file that was unlinked: its contents are lost when it is closed.
  * @appearance: another number whenever the host sees the disk anew since its last boot, as when it
  *              was pulled out and plugged in again: its cache has lost power then. 0: a file.
  * @model, @serial: of the disk, or of the one below a file; empty if unknown.
@@ -66,7 +71,7 @@ struct ash_disk_ops {
 struct ash_disk {
 	const struct ash_disk_ops *ops;
 	uint64_t bytes;
-	bool write_back, rotational, discards;
+	bool write_back, rotational, discards, deleted;
 	uint64_t appearance;
 	uint32_t inflight;
 	uint64_t completed;

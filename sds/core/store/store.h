@@ -141,6 +141,21 @@ void sds_store_note_incompat(struct sds_store *store, uint64_t bits);
 void sds_store_note_cache(struct sds_store *store, const struct sds_cache_link *link);
 /* Whether that byte of the disk lies outside the data extents. */
 bool sds_store_is_metadata(const struct sds_store *store, uint64_t offset);
+
+enum sds_stranded_use { SDS_STRANDED_UNUSED, SDS_STRANDED_METADATA, SDS_STRANDED_DATA };
+
+/**
+ * sds_store_stranded() - a cache cannot write back the block at @offset. Called repeatedly.
+ * @refused: the disk does not take it; otherwise the cache has lost its contents.
+ * @evict: the cache is being removed, so metadata must do without it as well.
+ *
+ * Metadata is written again, or made obsolete. Data is recorded as damaged, for a repair.
+ *
+ * Return: SDS_STRANDED_UNUSED once no recovery can depend on the block; SDS_STRANDED_DATA with
+ * @ret_block; otherwise SDS_STRANDED_METADATA.
+ */
+enum sds_stranded_use sds_store_stranded(struct sds_store *store, uint64_t offset, bool refused,
+					 bool evict, struct sds_lost_block *ret_block);
 /* To be called now and then: writes the label when the disk has had nothing to do for 10 s. One
  * that has vanished, or hangs, would not be missed before somebody needs its copies.
  * Also drives write-back of idle chunks, idle checkpoints, discards and the cache quota. */
@@ -177,6 +192,7 @@ enum sds_store_kind {
  *          @bad_block are not filled, and an error may concern a block that is not returned.
  * @unknown: READ: set if any block's checksum was unknown and therefore taken from the data.
  * @unverified: READ: those blocks, bit 0 = @first_block. They stay so until sds_store_confirm().
+ * @uncached: READ: checks the disk itself, as in ash_disk_op.
  * @fua:    durable (on write-back disks: flushed) before done.
  * @rebuild: WRITE, ZERO, BAD: may not use space that pending frees would give; uses the reserve of
  *          the journal, and implies @all.
@@ -193,6 +209,7 @@ enum sds_store_kind {
 struct sds_store_op {
 	uint8_t kind;
 	bool fua;
+	bool uncached;
 	bool rebuild;
 	bool all;
 	bool stamp_exact;

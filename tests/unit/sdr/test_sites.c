@@ -2,142 +2,10 @@
 /* The replication protocol between two clusters: members, role changes, and random histories. */
 #include "common/base/prng.h"
 #include "mdm/core/state/vtree.h"
-#include "tests/unit/sdr/site.h"
+#include "tests/unit/sdr/pair.h"
 
 #define HISTORIES 150
 #define HISTORY_STEPS 120
-
-static struct site sites[2], *const a = &sites[0], *const b = &sites[1];
-static uint64_t first; /* the member that every test starts with, in a */
-
-static Pb__CmdReplication empty(void)
-{
-	return (Pb__CmdReplication)PB__CMD_REPLICATION__INIT;
-}
-
-static int forced(struct site *s, Pb__ReplicationOp op, uint64_t point)
-{
-	Pb__CmdReplication c = empty();
-
-	c.force = true;
-	c.point = point;
-	return site_order(s, op, &c);
-}
-
-static int change_member(struct site *s, Pb__ReplicationOp op, uint64_t volume, uint64_t remote)
-{
-	Pb__ReplicationMember m = PB__REPLICATION_MEMBER__INIT, *list = &m;
-	Pb__CmdReplication c = empty();
-
-	m.volume = volume;
-	m.remote_volume = remote;
-	c.members = &list;
-	c.n_members = 1;
-	return site_order(s, op, &c);
-}
-
-static int set(struct site *s, uint32_t keep, Pb__Toggle paused)
-{
-	Pb__CmdReplication c = empty();
-
-	c.keep = keep;
-	c.paused = paused;
-	return site_order(s, OP(SET), &c);
-}
-
-static int switch_over(struct site *s)
-{
-	Pb__CmdReplication c = empty();
-
-	c.pause_kind = PB__PAUSE_KIND__PAUSE_SWITCHOVER;
-	return site_order(s, OP(FAILOVER), &c);
-}
-
-static int claim(struct site *s)
-{
-	Pb__CmdReplication c = empty();
-
-	c.peer_version = s->view && s->view->n_groups ? s->view->groups[0]->version : 0;
-	return site_order(s, OP(CLAIM), &c);
-}
-
-static void sync_from(struct site *s)
-{
-	site_order(s, OP(SYNC), NULL);
-	site_settle(s);
-}
-
-static uint64_t named(const struct site *s, const char *name)
-{
-	const Pb__Volume *vol = mdm_find_name(s->c.st, PB__KIND__KIND_VOLUME, name, 0, NULL);
-
-	assert_non_null(vol);
-	return vol->id;
-}
-
-static uint64_t value(const struct site *s, const char *name)
-{
-	return site_read(s, named(s, name)).block[0];
-}
-
-static void put(struct site *s, const char *name, uint64_t number)
-{
-	assert_int_equal(site_write(s, named(s, name), 0, number), 0);
-}
-
-static bool is_source(const struct site *s)
-{
-	return ash_group_is_source(site_group(s));
-}
-
-static void assert_replicates(struct site *source)
-{
-	const Pb__ReplicationGroup *g = site_group(source), *target;
-
-	sync_from(source);
-	target = site_group(source->other);
-	if (ash_group_pending(g))
-		fail_msg("stalled: %s", source->other->c.res.err.message);
-	assert_true(is_source(source) && !is_source(source->other));
-	assert_false(g->conflict || g->claim || g->paused || target->paused || target->diverged);
-	assert_int_equal(g->n_members, target->n_members);
-	for (size_t i = 0; i < g->n_members; i++) {
-		const Pb__ReplicationMember *m = g->members[i];
-		const Pb__ReplicationMember *t = ASH_PB_FIND(target, members, key, m->key);
-		struct image here = site_read(source, m->volume), there;
-
-		assert_non_null(t);
-		there = site_read(source->other, t->volume);
-		assert_memory_equal(&here, &there, sizeof(here));
-		assert_true(m->remote_volume == t->volume && t->remote_volume == m->volume);
-	}
-	check_state(a->c.st);
-	check_state(b->c.st);
-}
-
-static int set_up(void **state)
-{
-	Pb__CmdReplication c = empty();
-
-	site_init(a, b);
-	site_init(b, a);
-	c.name = (char *)"g";
-	c.rpo_s = 3600;
-	c.keep = 3;
-	assert_int_equal(site_order(a, OP(CREATE), &c), 0);
-	first = site_add_volume(a, "v");
-	put(a, "v", 1);
-	assert_int_equal(change_member(a, OP(ADD_VOLUMES), first, 0), 0);
-	assert_replicates(a);
-	return 0;
-}
-
-static int tear_down(void **state)
-{
-	site_done(a);
-	site_done(b);
-	return 0;
-}
 
 static void an_emptied_group_releases_everything_and_follows_its_source(void **state)
 {
@@ -408,7 +276,10 @@ static void operate(struct history *h, struct site *s, bool may_force)
 	case 5:
 	case 6:
 	case 7:
-		forced(s, OP(SYNC), 0);
+		if (ash_prng_below(&h->rng, 8))
+			forced(s, OP(SYNC), 0);
+		else
+			forced(s, OP(SET), 0); /* discards */
 		break;
 	case 8:
 		h->promoted |= !forced(s, OP(PROMOTE), 0);
@@ -440,7 +311,7 @@ static void rename_released(struct site *s)
 	}
 }
 
-/* Nor does the peer adopt such a volume a second time. */
+/* Nor does the peer adopt such a volume a second time, or any older volume after a restore. */
 static void remove_refused(struct site *s)
 {
 	const Pb__ReplicationGroup *g = site_group(s);
@@ -469,10 +340,31 @@ static struct site *recover(const struct history *h)
 	return is_source(a) ? a : b;
 }
 
+/* Even a backup without any group is enough, because the volumes' records describe it. */
+static void assert_survives_restore(struct site *s)
+{
+	Pb__Replication *backup = mdm_pb_clone(mdm_replication(s->c.st));
+	const Pb__ReplicationGroup *was = backup->groups[0], *g;
+
+	backup->n_groups = 0;
+	restore(s, backup);
+	backup->n_groups = 1;
+	g = site_group(s);
+	assert_true(g->role == was->role && g->epoch == was->epoch && g->common == was->common);
+	assert_true(g->handover == was->handover && g->last_number == was->last_number);
+	assert_true(g->n_members == was->n_members && g->n_unprotected == was->n_unprotected);
+	assert_int_equal(g->n_points, was->n_points);
+	for (size_t i = 0; i < g->n_points; i++)
+		assert_true(g->points[i]->id == was->points[i]->id &&
+			    g->points[i]->n_volumes == was->points[i]->n_volumes);
+	mdm_pb_free(backup);
+}
+
 static void live_through(uint64_t seed)
 {
 	struct history h = {.written = 1, .truth = site_read(a, first)};
 	struct site *s;
+	bool restores = seed % 4 >= 2;
 	struct image last;
 
 	ash_prng_seed(&h.rng, seed);
@@ -484,6 +376,8 @@ static void live_through(uint64_t seed)
 		s = &sites[ash_prng_below(&h.rng, 2)];
 		if (!ash_prng_below(&h.rng, 8))
 			s->commands_left = 1 + (unsigned)ash_prng_below(&h.rng, 3);
+		if (restores && !ash_prng_below(&h.rng, 30))
+			assert_survives_restore(s);
 		if (choice < 4)
 			site_step(s);
 		else if (choice < 6)
@@ -494,7 +388,7 @@ static void live_through(uint64_t seed)
 			operate(&h, s, seed % 2);
 	}
 	s = recover(&h);
-	for (int i = 0; h.promoted && i < 2; i++) {
+	for (int i = 0; (h.promoted || restores) && i < 2; i++) {
 		rename_released(s->other);
 		remove_refused(s);
 		forced(s, OP(SYNC), 0); /* the peer may have been promoted at the pending point */
@@ -505,7 +399,10 @@ static void live_through(uint64_t seed)
 	assert_true(h.promoted || !memcmp(&last, &h.truth, sizeof(last)));
 }
 
-/* Operators and daemons act in any order, on outdated views, and daemons die between commands. */
+/*
+ * Operators and daemons act in any order, on outdated views, daemons die between commands,
+ * and the MDM state is restored.
+ */
 static void random_histories_lose_nothing_and_converge(void **state)
 {
 	const char *count = getenv("ASHLAR_HISTORIES");
@@ -518,8 +415,6 @@ static void random_histories_lose_nothing_and_converge(void **state)
 		live_through(seed);
 	}
 }
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
 
 int main(void)
 {

@@ -228,6 +228,15 @@ static struct ash_error check_promote(const struct mdm_state *st, const Pb__Repl
 	static const Pb__ReplicationTransfer nothing = PB__REPLICATION_TRANSFER__INIT;
 	struct ash_error err = check_point(st, g, c->point);
 
+	/* After a restore, or a failback without points, it may have the only usable data. */
+	if (!ash_group_is_source(g) && !g->n_points && !c->point && mdm_group_has_contents(g) &&
+	    mdm_groups_have_recovery(st))
+		return c->force ? ash_error_ok()
+				: ash_error_make(ASH_E_STATE,
+						 "replication group \"%s\" has no recovery point; "
+						 "--force promotes its volumes as they are, which "
+						 "after a restore may not fit each other",
+						 g->name);
 	if (!ash_failed(&err) && !c->force)
 		err = ash_error_make(ASH_E_STATE,
 				     "promotion loses the writes since the last recovery point; "
@@ -262,14 +271,14 @@ static void release_later_members(struct mdm_state *st, Pb__ReplicationGroup *g,
 	for (size_t i = g->n_members; i-- > 0;) {
 		Pb__ReplicationMember *m = g->members[i];
 
-		if (ash_point_volume(point, m->key))
+		if (point ? ash_point_volume(point, m->key) != NULL : !m->blank)
 			continue;
 		MDM_GROUP_EVENT(st, WARNING, "REPLICATION_VOLUME_RELEASED", g,
 				"volume \"%s\" is not in recovery point %llu; it has left "
 				"replication group \"%s\", and %s",
 				mdm_name(st, PB__KIND__KIND_VOLUME, m->volume),
-				(unsigned long long)point->number, g->name,
-				m->blank ? "is empty" : "has newer contents");
+				(unsigned long long)(point ? point->number : g->last_number),
+				g->name, m->blank ? "is empty" : "has newer contents");
 		mdm_group_lose(st, g, m);
 	}
 }
@@ -299,9 +308,16 @@ static void promote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t numb
 	g->wanted_number = g->last_number + 1;
 	if (number)
 		revert_to(st, g, point);
-	MDM_GROUP_EVENT(st, WARNING, "REPLICATION_PROMOTED", g,
+	if (point)
+		MDM_GROUP_EVENT(
+			st, WARNING, "REPLICATION_PROMOTED", g,
 			"replication group \"%s\" was promoted by force at recovery point %llu",
 			g->name, (unsigned long long)point->number);
+	else
+		MDM_GROUP_EVENT(
+			st, WARNING, "REPLICATION_PROMOTED", g,
+			"replication group \"%s\" was promoted by force without a recovery point",
+			g->name);
 	warn_about_uncopied(st, g);
 	release_later_members(st, g, point);
 }

@@ -134,7 +134,7 @@ static void repair_target(struct mdm_state *st, Pb__ReplicationGroup *g, bool ha
 	if (!had_point || shows_point(st, g, ash_group_newest(g)) ||
 	    adopt_shown_point(st, g, unix_ms))
 		return;
-	/* A promotion must not pass these contents off as a point. The source resends them. */
+	/* These contents are no whole point. The source resends them. */
 	while (g->n_points)
 		forget_point(g, g->points[0]);
 }

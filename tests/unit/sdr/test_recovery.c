@@ -272,14 +272,19 @@ static void a_source_frees_its_points_and_stays_in_the_group(void **state)
 	assert_int_equal(value(b, "v-g-1"), 1);
 }
 
-static void a_discarded_point_cannot_be_promoted(void **state)
+static void a_failback_without_points_can_be_undone(void **state)
 {
 	assert_int_equal(forced(a, OP(SET), 0), 0);
 	assert_int_equal(forced(b, OP(PROMOTE), 0), 0);
 	site_settle(a);
 	assert_int_equal(forced(a, OP(FAILBACK), 0), 0);
-	assert_int_equal(forced(a, OP(PROMOTE), 0), ASH_E_STATE);
-	assert_replicates(b);
+	assert_int_equal(site_order(a, OP(TEST), NULL), ASH_E_STATE);
+	assert_int_equal(forced(a, OP(PROMOTE), 1), ASH_E_STATE);
+	assert_int_equal(forced(a, OP(PROMOTE), 0), 0);
+	assert_int_equal(site_group(a)->n_members, 1);
+	site_settle(a);
+	assert_int_equal(forced(b, OP(FAILBACK), 0), 0);
+	assert_replicates(a);
 }
 
 static void a_deleted_group_can_keep_its_points(void **state)
@@ -479,7 +484,7 @@ int main(void)
 		TEST(points_age_during_an_outage_and_survive_a_mistaken_jump),
 		TEST(a_source_keeps_its_role_while_the_peer_does_not_poll),
 		TEST(a_source_frees_its_points_and_stays_in_the_group),
-		TEST(a_discarded_point_cannot_be_promoted),
+		TEST(a_failback_without_points_can_be_undone),
 		TEST(a_deleted_group_can_keep_its_points),
 		TEST(the_target_follows_renames_even_when_names_are_exchanged),
 		TEST(a_name_chosen_at_the_target_stays_and_both_sides_know_the_pair),

@@ -106,6 +106,21 @@ def compare(soak):
     session.compare()
 
 
+@action(1, when=lambda soak: is_running(soak) and "full" not in soak.faults)
+def relabel(soak):
+    session = soak.state["replication"]
+    name, value = session.volume.name, str(soak.rng.randrange(1 << 32))
+    soak.ashlar("volume", "label", name, "--set", f"soak={value}")
+    soak.wait("the label at the target", lambda: any(
+        v["name"] == name for v in session.remote.ashlar("volume", "list", "--label", f"soak={value}")["volumes"]))
+
+
+@action(0.5, when=is_running, fault=True)
+def discard_points(soak):
+    soak.ashlar("replication", "pause", GROUP, "--discard")
+    soak.ashlar("replication", "resume", GROUP)
+
+
 @action(1, when=is_running, fault=True)
 def restart_daemon(soak):
     soak.state["replication"].kill_daemon()

@@ -214,7 +214,8 @@ def test_full_target_keeps_the_last_point(make_cluster):
     write(main, "a", (0, data := os.urandom(150 * MIB)))
     main.ashlar("replication", "sync", "g")
     for c in (main, dr):
-        wait_group(c, state="stalled", error="pool is full")
+        error = wait_group(c, state="stalled", error="pool is full")["error"]
+        assert error.count("the peer reports") == (c is main) and "--keep" not in error
     assert contents(dr, "a")[:2 * MIB] == b"1" * MIB + bytes(MIB)
     write(dr, "other", (0, b"o" * MIB))
     wait_until("the space of the partial point", 20, lambda: group(dr)["staged_bytes"] > 50 * MIB, 0.2)

@@ -171,6 +171,14 @@ static char *append(char *action, const char *part)
 	return action + at;
 }
 
+/* KIND_POOL gives POOL. The values of a nested enum may have no prefix. */
+static const char *without_prefix(const char *name)
+{
+	const char *separator = strchr(name, '_');
+
+	return separator ? separator + 1 : name;
+}
+
 /* A message whose first field is an op, kind, list or query name is qualified by its value. */
 static void qualify(char *action, const ProtobufCMessage *body)
 {
@@ -190,7 +198,7 @@ static void qualify(char *action, const ProtobufCMessage *body)
 	if (f->type != PROTOBUF_C_TYPE_ENUM)
 		return;
 	known = protobuf_c_enum_descriptor_get_value(f->descriptor, *(const int *)value);
-	for (char *c = append(action, known ? strchr(known->name, '_') + 1 : "unknown"); *c; c++)
+	for (char *c = append(action, known ? without_prefix(known->name) : "unknown"); *c; c++)
 		*c = (char)tolower(*c);
 }
 

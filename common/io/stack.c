@@ -56,6 +56,8 @@ static int net_listen(struct ash_net *net, const struct ash_endpoint *at)
 		err = ash_tcp_wildcard_covers(&stack->tcp, at)
 			      ? ash_sock_check_local(at)
 			      : ash_reactor_listen(&stack->reactor, at, NULL, &unused);
+	if (!err && ash_sock_may_be_absent(at))
+		err = ash_sock_check_local(at);
 	if (err)
 		return err;
 	return ash_rdma_accepts(stack->rdma, at) ? ASH_TRANSPORTS_ALL : ASH_TRANSPORT_TCP;

@@ -188,6 +188,42 @@ static void load_cache(struct mdm_shell *sh)
 	use_table(sh);
 }
 
+static bool is_local(const char *address)
+{
+	struct ash_endpoint at;
+	struct ash_error err;
+
+	return !ash_endpoint_parse_numeric(address, 0, &at, &err) && !ash_sock_check_local(&at);
+}
+
+/* Only an address that the cache confirms may be missing: any other is a mistake in the options. */
+void shell_addresses_allow_absent(const struct mdm_shell *sh)
+{
+	const struct ash_state_dir dir = state_dir(sh);
+	char text[CACHE_BYTES], listen[ADDRESS_BYTES], *save = NULL;
+	struct ash_error err = ash_state_read(&dir, CACHE_FILE, text, sizeof(text));
+	bool knows_listen = false, knows_raft = false, reachable = false;
+
+	if (ash_failed(&err) || !sh->who.has_log || strtoull(text, NULL, 10) != sh->who.id)
+		return;
+	ash_endpoint_text(&sh->opts.listen, listen, sizeof(listen));
+	strtok_r(text, "\n", &save);
+	for (const char *id; (id = strtok_r(NULL, " \n", &save));) {
+		const char *client = strtok_r(NULL, " \n", &save);
+		const char *raft = strtok_r(NULL, " \n", &save);
+
+		if (!client || !raft || strtoull(id, NULL, 10) != sh->who.id)
+			continue;
+		knows_listen |= !strcmp(client, listen);
+		knows_raft |= !strcmp(raft, sh->raft_text);
+		reachable |= is_local(client) && is_local(raft);
+	}
+	if (reachable && knows_listen)
+		ash_sock_allow_absent(&sh->opts.listen);
+	if (reachable && knows_raft)
+		ash_sock_allow_absent(&sh->opts.raft);
+}
+
 static void save_cache(const struct mdm_shell *sh)
 {
 	const struct ash_state_dir dir = state_dir(sh);

@@ -599,6 +599,7 @@ static struct ash_error start(struct mdm_shell *sh)
 		err = shell_restore_start(sh);
 	if (ash_failed(&err))
 		return err;
+	shell_addresses_allow_absent(sh);
 	sh->srv = shell_listen(sh, &sh->opts.listen, &err);
 	if (!sh->srv || !can_listen(&sh->opts.raft, &err))
 		return err;

@@ -65,6 +65,8 @@ struct mdm_shell {
 bool shell_is_wildcard(const struct ash_endpoint *ep);
 /* Follows the state. From the loop only: it may close listeners and their sessions. */
 void shell_addresses_update(struct mdm_shell *sh);
+/* At start: lets this MDM listen on a missing primary address if it has another one. */
+void shell_addresses_allow_absent(const struct mdm_shell *sh);
 /* Retries the addresses that could not be bound. */
 void shell_addresses_listen(struct mdm_shell *sh);
 void shell_addresses_free(struct mdm_shell *sh);

@@ -334,7 +334,7 @@ unsigned sds_steps(const struct sds *s, uint64_t device, unsigned why)
 		for (unsigned i = 0; y->pg && i < SYNC_LANES; i++) {
 			const struct sds_lane *l = &y->lane[i];
 
-			steps += l->work && l->sub > LANE_READY && l->why == why &&
+			steps += l->work && l->sub > LANE_READY && l->why == why && !l->urgent &&
 				 l->work->dev->id == device;
 		}
 	return steps;

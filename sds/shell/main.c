@@ -18,6 +18,7 @@
 #include "common/io/reactor.h"
 #include "common/mgmt/mgmt.h"
 #include "sds/core/sds.h"
+#include "sds/shell/absent_address.h"
 #include "sds/shell/exit_report.h"
 #include "sds/shell/grow.h"
 #include "sds/shell/identity.h"
@@ -172,6 +173,7 @@ static int open_outside(struct shell *sh, struct ash_error *ret_err)
 
 	if (sh->opts.auto_reactors)
 		choose_reactors(sh);
+	sds_allow_absent_address(sh->opts.state_dir, sh->cfg.uuid, &sh->opts.listen);
 	sh->workers = sds_workers_new(&sh->opts, ret_err);
 	if (!sh->workers)
 		return -1;
@@ -194,14 +196,16 @@ static int open_outside(struct shell *sh, struct ash_error *ret_err)
 
 static void greet(const struct shell *sh)
 {
+	static const char *const confirmed[] = {
+		[SDS_CONFIRM_SHARED] = "shared", [SDS_CONFIRM_ALL] = "1", [SDS_CONFIRM_NONE] = "0"};
 	char at[64], as[64], uuid[ASH_UUID_TEXT];
 
 	ash_endpoint_text(&sh->opts.listen, at, sizeof(at));
 	ash_log(ASH_LOG_NOTICE,
-		"event=started uuid=%s listen=%s advertise=%s state_dir=%s read_confirm=%d",
+		"event=started uuid=%s listen=%s advertise=%s state_dir=%s read_confirm=%s",
 		ash_uuid_format(sh->cfg.uuid, uuid), at,
 		ash_endpoint_text(&sh->cfg.endpoint, as, sizeof(as)), sh->opts.state_dir,
-		sh->opts.read_confirm);
+		confirmed[sh->opts.read_confirm]);
 	if (!ash_endpoint_is_loopback(&sh->opts.listen) && !ash_mgmt_has_credentials(sh->mgmt))
 		ash_log(ASH_LOG_WARN,
 			"event=no_authentication listen=%s note=\"anyone who can reach "

@@ -35,8 +35,11 @@ static const struct ash_option options[] = {
 		 "eighth of the memory)"},
 	{"no-discard", NULL, .help = "do not pass freed space down to SSDs and sparse files"},
 	{"read-confirm", NULL,
-	 .help = "confirm each read with the other replica; prevents stale reads if this SDS runs in a "
-		 "virtual machine that can be paused"},
+	 .help = "confirm all reads with the other replicas, against stale data after a pause of this "
+		 "virtual machine (default: only reads of shared and published volumes)"},
+	{"no-read-confirm", NULL,
+	 .help = "confirm no reads, like read-confirm = no; only for a host that is never paused",
+	 .kind = ASH_OPTION_FLAG},
 	{"transport", "MODE",
 	 .help = "to other SDSs: auto (RDMA, else TCP), rdma or tcp; tcp also disables the RDMA "
 		 "listener (else $ASHLAR_TRANSPORT, else auto)"},
@@ -142,6 +145,20 @@ static struct ash_error read_store_options(struct sds_options *opts)
 	return ash_error_ok();
 }
 
+static struct ash_error read_confirm_options(struct sds_options *opts)
+{
+	bool all, none = ash_conf_is_flag(&opts->conf, "no-read-confirm");
+
+	if (!ash_conf_switch(&opts->conf, "read-confirm", &all))
+		return ash_error_make(ASH_E_USAGE, "read-confirm must be yes or no");
+	if (none && ash_conf_is_flag(&opts->conf, "read-confirm"))
+		return ash_error_make(ASH_E_USAGE,
+				      "give either --read-confirm or --no-read-confirm");
+	if (none || ash_conf_get(&opts->conf, "read-confirm", NULL))
+		opts->read_confirm = all && !none ? SDS_CONFIRM_ALL : SDS_CONFIRM_NONE;
+	return ash_error_ok();
+}
+
 static struct ash_error read_exit_options(struct sds_options *opts)
 {
 	const char *text = ash_conf_get(&opts->conf, "after-pid", NULL);
@@ -184,9 +201,9 @@ struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret
 	err = read_exit_options(opts);
 	if (ash_failed(&err) || opts->report_exit)
 		return err;
-	if (!ash_conf_switch(&opts->conf, "read-confirm", &opts->read_confirm))
-		return ash_error_make(ASH_E_USAGE, "read-confirm must be yes or no");
-	err = read_store_options(opts);
+	err = read_confirm_options(opts);
+	if (!ash_failed(&err))
+		err = read_store_options(opts);
 	if (ash_failed(&err))
 		return err;
 	if (opts->name) {

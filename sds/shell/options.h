@@ -21,7 +21,8 @@ struct sds_options {
 	unsigned reactors; /* with @auto_reactors, an upper limit */
 	bool auto_reactors;
 	unsigned cpus, cpu[SDS_REACTORS_MAX]; /* 0 cpus: not pinned */
-	bool read_confirm, no_discard;
+	enum sds_read_confirm read_confirm;
+	bool no_discard;
 	bool help, version, report_exit;
 	pid_t after_pid; /* with @report_exit: wait for this process first; or 0 */
 };

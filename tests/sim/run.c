@@ -135,6 +135,16 @@ static void explain(struct run *r)
 		n = snprintf(text, sizeof(text), " snapshots are busy");
 	else if (!regroup_idle(c))
 		n = snprintf(text, sizeof(text), " a migration or split has not ended");
+	else if (!change_idle(r->change))
+		n = snprintf(text, sizeof(text), " a change of a volume has not ended");
+	else if (ash_map_next_fence(c->map, 0) || ash_map_next_tombstone(c->map, 0))
+		n = snprintf(text, sizeof(text), " a fence or tombstone is pending");
+	else if (!load_open(r->load))
+		n = snprintf(text, sizeof(text), " a volume is not open");
+	else if (!devices_known(c))
+		n = snprintf(text, sizeof(text), " a device is not open as the map says");
+	else if (!sim_all_in_sync(c))
+		n = snprintf(text, sizeof(text), " a PG lacks a replica or is being handed over");
 	SIM_EACH_GROUP(c, pg) {
 		const struct ash_row *row = sim_row(c, pg);
 
@@ -431,9 +441,8 @@ static bool has_late(const struct sim_shape *shape)
 }
 
 /* Of two clients one can be behind the other. */
-static void make_vms(struct sim_shape *shape)
+static void share_volumes(struct sim_shape *shape)
 {
-	shape->vms = true;
 	if (shape->sdcs < 2)
 		shape->sdcs = 2;
 	for (unsigned v = 0; v < shape->volumes; v++)
@@ -465,7 +474,7 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	       !layout_shape(w, &shape, opts->layout));
 	shape.twin |= opts->kinds & 1ull << FAULT_TWIN && few_kinds(opts->kinds);
 	if (opts->kinds & 1ull << FAULT_VM_PAUSE && few_kinds(opts->kinds))
-		make_vms(&shape);
+		share_volumes(&shape);
 	load.depth = (unsigned)sim_between(w, 1, shape.style == STYLE_PINNED ? 10 : 6);
 	load.lie = opts->canary == SIM_CANARY_LIE;
 	faults.count = (unsigned)sim_between(w, 3, 8);

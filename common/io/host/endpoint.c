@@ -90,7 +90,8 @@ static int look_up(const char *host, bool resolve, struct ash_endpoint *ep, cons
 	struct sockaddr_storage addr = {0};
 	int err = getaddrinfo(host, NULL, &hints, &list);
 
-	if (err == EAI_NONAME && resolve) { /* AI_ADDRCONFIG hides ::1 on hosts without IPv6 */
+	/* AI_ADDRCONFIG hides even a literal address while the host has none of its family. */
+	if ((err == EAI_NONAME || err == EAI_ADDRFAMILY) && resolve) {
 		hints.ai_flags = 0;
 		err = getaddrinfo(host, NULL, &hints, &list);
 	}

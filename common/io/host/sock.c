@@ -10,10 +10,16 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/base/log.h"
 #include "common/io/host/endpoint.h"
 
 #define SPARE_FDS_PART 8
 #define SPARE_FDS_MIN 32
+#define ABSENT_MAX 2
+
+/* Written only before threads start. */
+static uint8_t absent[ABSENT_MAX][16];
+static unsigned absent_count;
 
 /* BBR, where a host has it for its traffic to the internet, paces what it sends by timers, and all
  * but stops every ten seconds to measure the path. Between servers of one network that only costs.
@@ -99,6 +105,28 @@ int ash_sock_check_local(const struct ash_endpoint *at)
 	return err;
 }
 
+bool ash_sock_may_be_absent(const struct ash_endpoint *at)
+{
+	for (unsigned i = 0; i < absent_count; i++)
+		if (!memcmp(absent[i], at->ip, sizeof(at->ip)))
+			return true;
+	return false;
+}
+
+void ash_sock_allow_absent(const struct ash_endpoint *at)
+{
+	char text[64];
+
+	if (absent_count == ABSENT_MAX || ash_sock_may_be_absent(at) ||
+	    ash_sock_check_local(at) != -EADDRNOTAVAIL)
+		return;
+	memcpy(absent[absent_count++], at->ip, sizeof(at->ip));
+	ash_log(ASH_LOG_WARN,
+		"event=address_missing address=%s note=\"using the other networks until this host "
+		"has the address again\"",
+		ash_endpoint_text(at, text, sizeof(text)));
+}
+
 static int listen_failed(int fd, const struct ash_endpoint *at, int err, struct ash_error *ret_err)
 {
 	char text[64];
@@ -125,6 +153,8 @@ int ash_sock_listen(const struct ash_endpoint *at, uint16_t *ret_port, struct as
 	if (fd < 0)
 		return listen_failed(fd, at, errno, ret_err);
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+	if (ash_sock_may_be_absent(at)) /* the option also applies to IPv6 sockets */
+		setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &on, sizeof(on));
 	if (bind(fd, (struct sockaddr *)&addr, bytes) || listen(fd, 1024))
 		return listen_failed(fd, at, errno, ret_err);
 	bytes = sizeof(addr);

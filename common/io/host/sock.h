@@ -33,6 +33,15 @@ bool ash_sock_awaits_ack(int fd, unsigned ms);
 /* Makes close() reset the connection and drop what is still queued. */
 void ash_sock_discard_on_close(int fd);
 
+/*
+ * If this host lacks the IP address of @at, as after the failure of an adapter, logs that and lets
+ * ash_sock_listen() use it anyway. Such a listener works once the address appears. For up to two
+ * addresses, before any thread starts.
+ */
+void ash_sock_allow_absent(const struct ash_endpoint *at);
+/* Whether that was applied to the IP address of @at. */
+bool ash_sock_may_be_absent(const struct ash_endpoint *at);
+
 /* A bound, listening, non-blocking socket, or -errno; the message is for people. */
 int ash_sock_listen(const struct ash_endpoint *at, uint16_t *ret_port, struct ash_error *ret_err);
 

@@ -231,6 +231,14 @@ bool sds_pace_begin_merge(struct sds_pace *p, const struct ash_policy *policy, u
 	return true;
 }
 
+bool sds_pace_begin_urgent(struct sds_pace *p)
+{
+	if (p->why[SDS_PACE_REBUILD].steps >= SDS_PACE_UNLIMITED_STEPS)
+		return false;
+	p->why[SDS_PACE_REBUILD].steps++;
+	return true;
+}
+
 void sds_pace_end(struct sds_pace *p, enum sds_pace_why why)
 {
 	assert(p->why[why].steps > 0);

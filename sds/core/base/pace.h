@@ -126,6 +126,8 @@ bool sds_pace_begin(struct sds_pace *p, enum sds_pace_why why, const struct ash_
  */
 bool sds_pace_begin_merge(struct sds_pace *p, const struct ash_policy *policy, uint64_t now,
 			  uint32_t bytes);
+/* The same for a rebuild step that no policy limits. */
+bool sds_pace_begin_urgent(struct sds_pace *p);
 void sds_pace_end(struct sds_pace *p, enum sds_pace_why why);
 /*
  * A step that began at @begun_ns (0: it read nothing) is done with this device, and waits for the

@@ -85,9 +85,7 @@ struct sds_cfg {
 	uint32_t equal_ms;     /* between two rounds with a peer (equal.c); 0 = 20 s */
 	uint32_t idle_probes;  /* dormant peers probed per period (idle.c); 0 = 4 */
 	uint16_t paths_used;   /* of each peer from the start: for the simulator */
-	/* The host may stand still without its clock showing it, as a virtual machine does that is
-	 * paused: a read is answered only with leases that were asked for after it came. */
-	bool read_confirm;
+	enum sds_read_confirm read_confirm;
 	enum ash_transport_mode transport; /* of connections to peers */
 	struct ash_endpoint listen;	   /* the listener behind @endpoint; port 0: the same */
 };

@@ -9,7 +9,7 @@
  * says that nobody else served when it was given. So it is good for reads that had their range, and
  * with it the only valid contents, before it was asked for: those are slow, but they end.
  *
- * Where the clock may stand still (cfg.read_confirm) that is all that a grant is good for. So the
+ * Where the clock may stand still (sds_read_confirm) that is all that a grant is good for. So the
  * peers are asked at once when a read begins; those that begin while a question is under way share
  * the next one.
  */

@@ -16,10 +16,16 @@ static uint16_t behind(struct sds *s)
 	return ASH_ST_BEHIND;
 }
 
-static bool is_change(const struct sds_op *op)
+/*
+ * A volume's only client learns of a failover before it can write past it, so a deposed primary has
+ * every write that this client has seen. A target node is no such client: its hosts write through
+ * its successor.
+ */
+static bool needs_confirmation(const struct sds *s, const struct ash_map_mapping *m)
 {
-	return op->h.op == ASH_OP_WRITE || op->h.op == ASH_OP_DISCARD ||
-	       op->h.op == ASH_OP_WRITE_ZEROES;
+	if (s->cfg.read_confirm == SDS_CONFIRM_NONE || !ASH_RULE(READ_CONFIRM))
+		return false;
+	return s->cfg.read_confirm == SDS_CONFIRM_ALL || m->shared || m->published;
 }
 
 /* Mapping and epoch. */
@@ -44,8 +50,9 @@ static uint16_t check_open(struct sds_op *op)
 		s->stats.fenced++;
 		return ASH_ST_FENCED;
 	}
-	if (m->read_only && is_change(op))
+	if (m->read_only && op_is_change(op))
 		return ASH_ST_READ_ONLY;
+	op->confirm = needs_confirmation(s, m);
 	return 0;
 }
 
@@ -90,11 +97,12 @@ uint16_t fence_client(struct sds_op *op)
 	op->lock_key = chain_volume_key(vol);
 	op->layered = vol->layer != vol->node || vol->next_layer;
 	op->layer = 0;
-	if (s->cuts && is_change(op) && cut_holds(s, vol->id))
+	if (s->cuts && op_is_change(op) && cut_holds(s, vol->id))
 		return FENCE_PARK;
 	if (hand_on(pg) && ASH_RULE(HAND_STOP))
 		return FENCE_PARK;
-	return pg->ready && !pg->blocked ? 0 : FENCE_PARK;
+	op->stalled = op_would_stall(op);
+	return pg->ready && !pg->blocked && !op->stalled ? 0 : FENCE_PARK;
 }
 
 /* Who may change our copy: the primary's SDS, at the gen that both know. */

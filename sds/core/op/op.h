@@ -18,7 +18,8 @@
 
 /* Replication and resync in, never behind clients, and a part for the lanes of resyncs out. */
 #define PEER_OPS (512u + SYNCS_MAX * SYNC_LANES)
-#define RETRY_MS 5u /* after BEHIND, RETRY, or a STALE that brought nothing new */
+#define STUCK_OPS 512u /* beyond CLIENT_OPS; see op_stall.c */
+#define RETRY_MS 5u    /* after BEHIND, RETRY, or a STALE that brought nothing new */
 #define OTHERS_MAX (ASH_ROW_REPLICAS_MAX - 1)
 #define RELAY_OPS 64u /* messages passed on at a time */
 #define RELAY_BYTES (8u << 20)
@@ -222,6 +223,14 @@ struct sds_op *op_of_message(struct sds_session *ses, struct ash_msg *msg, bool 
 /* The disk that @op was left to is done with its memory; with that of all that it had. */
 void op_memory_back(struct sds_op *op);
 void op_left_back(struct sds_dev *dev);
+/* Takes a client's operation and its buffers out of the quotas, for as long as it lasts. */
+void op_set_stuck(struct sds_op *op);
+
+/* op_stall.c */
+bool op_is_change(const struct sds_op *op); /* of a client */
+/* Whether a client's request would have to wait for an unresponsive replica of op->pg. */
+bool op_would_stall(const struct sds_op *op);
+void op_stall_tick(struct sds *s, uint64_t now);
 
 /* op.c */
 void op_turn(struct sds *s);

@@ -24,7 +24,8 @@ static bool serves(const struct sds_op *op, const struct sds_pg *pg, uint64_t no
 {
 	return pg->pool == op->pg->pool && pg->role == ROLE_PRIMARY && pg->dev == op->dev &&
 	       pg->ready && !pg->blocked && !pg->handed &&
-	       pg->led_since <= ash_map_version(op->s->map) && pg_may_read(pg, now, op->begun_ns);
+	       pg->led_since <= ash_map_version(op->s->map) &&
+	       pg_may_read(pg, now, op->begun_ns, op->confirm);
 }
 
 static unsigned list_pgs(const struct sds_op *op, ash_le32 *pgs)

@@ -69,7 +69,7 @@ void op_init(struct sds *s)
 	ash_list_init(&s->pflush_now);
 	s->rows_seen = 1;
 	s->buf_waiter.fn = buf_free;
-	s->client_ops = ash_xcalloc(CLIENT_OPS, sizeof(*s->client_ops));
+	s->client_ops = ash_xcalloc(CLIENT_OPS + STUCK_OPS, sizeof(*s->client_ops));
 	s->peer_ops = ash_xcalloc(PEER_OPS, sizeof(*s->peer_ops));
 }
 
@@ -91,7 +91,7 @@ static bool make_one_more(struct sds *s, bool of_peer)
 {
 	uint32_t *made = of_peer ? &s->peers_made : &s->clients_made;
 
-	if (*made == (of_peer ? PEER_OPS : CLIENT_OPS))
+	if (*made >= (of_peer ? PEER_OPS : CLIENT_OPS + s->stuck_ops))
 		return false;
 	put_into_pool(op_spare(s), of_peer, (*made)++);
 	return true;
@@ -168,6 +168,17 @@ static void count_share(struct sds_op *op, int step)
 		of->reads[ash_buf_size_of(bytes)] += (uint32_t)step;
 }
 
+void op_set_stuck(struct sds_op *op)
+{
+	count_share(op, -1);
+	op->stuck = true;
+	op->s->stuck_ops++;
+	op->s->backlog_due = true;
+	ash_buf_lend(op->req ? op->req->buf : NULL);
+	ash_buf_lend(op->buf);
+	ash_buf_lend(op->rmw);
+}
+
 /* ------------------------------------------------------------ taking and giving back */
 
 struct sds_op *op_get(struct sds *s, bool of_peer)
@@ -202,7 +213,7 @@ struct sds_op *op_get(struct sds *s, bool of_peer)
 	op->change.slots = 0;
 	op->read.held_ns = 0;
 	op->lock_key = op->target = op->layer = 0;
-	op->layered = false;
+	op->layered = op->confirm = op->stalled = false;
 	op->change.done = NULL;
 	s->ops_in_flight++;
 	return op;
@@ -250,8 +261,11 @@ void op_put(struct sds_op *op)
 	if (!op->left)
 		put_memory(op);
 	if (op->ses) {
-		if (!op->of_peer)
+		if (op->stuck)
+			s->stuck_ops--;
+		else if (!op->of_peer)
 			count_share(op, -1);
+		op->stuck = false;
 		if (op->sender != op->ses->sender)
 			session_sender_put(s, op->sender);
 		session_put(op->ses);

@@ -342,7 +342,7 @@ static void send_data(struct sds_op *op)
 static void note_begin(struct sds_op *op)
 {
 	op->begun_ns = sds_now(op->s);
-	pg_confirm(op->pg, op->begun_ns);
+	pg_confirm(op->pg, op->begun_ns, op->confirm);
 }
 
 static void answer(struct sds_op *op)
@@ -353,10 +353,10 @@ static void answer(struct sds_op *op)
 		op_finish(op, ASH_ST_STALE);
 		return;
 	}
-	if (!pg_may_read(op->pg, sds_now(s), op->begun_ns)) {
+	if (!pg_may_read(op->pg, sds_now(s), op->begun_ns, op->confirm)) {
 		if (!op->read.held_ns)
 			op->read.held_ns = sds_now(s);
-		pg_confirm(op->pg, op->begun_ns); /* the row may name others by now */
+		pg_confirm(op->pg, op->begun_ns, op->confirm); /* the row may name others by now */
 		op->stage = OP_LEASE;
 		ash_list_push_back(&s->lease_wait, &op->link);
 		return;
@@ -490,7 +490,7 @@ void op_status(struct sds_op *op)
 void op_tick_held(struct sds_op *op, uint64_t now)
 {
 	if (now > op->read.held_ns + dev_deadline_ns(op->s))
-		pg_accuse_lessors(op->pg, now, op->begun_ns);
+		pg_accuse_lessors(op->pg, now, op->begun_ns, op->confirm);
 }
 
 void op_tick_read(struct sds_op *op)

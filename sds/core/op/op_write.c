@@ -542,6 +542,8 @@ static void tick_change(struct sds_op *op, uint64_t now)
 	for (unsigned i = 0; i < op->change.slots; i++) {
 		struct sds_slot *slot = &op->change.slot[i];
 
+		if (slot->required && (slot->state == SLOT_OUT || slot->state == SLOT_REFUSED))
+			pg_note_overdue(op->pg);
 		if (slot->state == SLOT_REFUSED && slot->required &&
 		    slot->refused != ASH_ST_NOSPACE)
 			mdm_want(op->pg, PB__PG_ACTION__PG_DROP, slot->device, slot->incarnation,
@@ -570,5 +572,6 @@ void op_tick(struct sds *s, uint64_t now)
 		if (op->stage == OP_BEGUN && op->change.running)
 			tick_change(op, now);
 	}
+	op_stall_tick(s, now);
 	s->lease_moved |= !ash_list_empty(&s->lease_wait);
 }

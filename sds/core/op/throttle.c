@@ -15,7 +15,7 @@ static uint64_t charge(struct sds_pg *pg, uint32_t bytes, uint64_t took_ns)
 	enum sds_pace_why why = pg_pace(pg);
 	struct sds_pace_hold hold;
 
-	if (!pool)
+	if (!pool || pg_is_urgent(pg))
 		return 0;
 	hold = sds_pace_receive(&pg->built->pace, why,
 				why == SDS_PACE_REBUILD ? &pool->rebuild : &pool->rebalance,
@@ -44,7 +44,7 @@ static bool is_received_step(const struct sds_op *op)
 
 void sds_throttle_submit(struct sds_op *op)
 {
-	if (is_received_step(op) &&
+	if (is_received_step(op) && !pg_is_urgent(op->pg) &&
 	    sds_pace_hold(&op->dev->pace, &op->pace, pg_pace(op->pg), op->s->port->turn_ns))
 		sds_throttle_run(op->dev);
 	else
@@ -117,5 +117,5 @@ void sds_throttle_update(struct sds_throttle *t, const struct sds_pg *pg,
 bool sds_throttle_allows(const struct sds_throttle *t, const struct sds_pg *pg, unsigned in_flight)
 {
 	return !t->window || (in_flight < t->window && sds_now(pg->s) >= t->until_ns) ||
-	       t->epoch != policy_epoch(pg);
+	       t->epoch != policy_epoch(pg) || pg_is_urgent(pg);
 }

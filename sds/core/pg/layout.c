@@ -59,6 +59,7 @@ static void copy(struct sds_pg *to, const struct sds_pg *from)
 	to->handed = from->handed;
 	to->lost = from->lost;
 	to->led_since = from->led_since;
+	to->outage_gen = from->outage_gen;
 	to->stamp_due = from->stamp_due;
 	to->stamp_gen = from->stamp_gen;
 	to->change_number = from->change_number;

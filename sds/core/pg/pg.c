@@ -12,6 +12,7 @@
 #include "sds/core/pg/pg.h"
 
 #define LEFT_LOOK_MS 100u /* whether a disk has answered at last */
+#define STALL_MS 200u	  /* an MDM leader has dropped a reported replica by then */
 
 /* ------------------------------------------------------------ look-up */
 
@@ -80,6 +81,15 @@ enum sds_pace_why pg_pace(const struct sds_pg *pg)
 	return in_sync >= required ? SDS_PACE_REBALANCE : SDS_PACE_REBUILD;
 }
 
+bool pg_is_urgent(const struct sds_pg *pg)
+{
+	for (unsigned i = 0; pg->outage_gen && i < pg->row.replicas; i++)
+		if (pg->row.replica[i].state == ASH_REPLICA_BUILDING &&
+		    pg->row.replica[i].left_gen == pg->outage_gen)
+			return pg_is_last_replica(&pg->row);
+	return false;
+}
+
 int pg_other_in_sync(const struct sds_pg *pg)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++)
@@ -116,13 +126,8 @@ bool pg_knows_copies(struct sds_pg *pg)
 	return true;
 }
 
-/* The clock may have stood still, and what was granted have run out unseen. */
-static bool needs_new_leases(const struct sds *s)
-{
-	return s->cfg.read_confirm && ASH_RULE(READ_CONFIRM);
-}
-
-static bool lets_read(const struct sds_pg *pg, unsigned i, uint64_t now, uint64_t since)
+static bool lets_read(const struct sds_pg *pg, unsigned i, uint64_t now, uint64_t since,
+		      bool confirm)
 {
 	const struct sds_peer *peer;
 
@@ -131,14 +136,13 @@ static bool lets_read(const struct sds_pg *pg, unsigned i, uint64_t now, uint64_
 	peer = peer_find(pg->s, pg->row.replica[i].sds, pg->row.replica[i].reactor);
 	if (!peer || pg->row.replica[i].reactor_unsure)
 		return false;
-	return lease_confirms(&peer->lease, since) ||
-	       (lease_holds(&peer->lease, now) && !needs_new_leases(pg->s));
+	return lease_confirms(&peer->lease, since) || (lease_holds(&peer->lease, now) && !confirm);
 }
 
-bool pg_may_read(const struct sds_pg *pg, uint64_t now, uint64_t since)
+bool pg_may_read(const struct sds_pg *pg, uint64_t now, uint64_t since, bool confirm)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++)
-		if (!lets_read(pg, i, now, since) && ASH_RULE(LEASE_READ))
+		if (!lets_read(pg, i, now, since, confirm) && ASH_RULE(LEASE_READ))
 			return false;
 	return true;
 }
@@ -146,10 +150,10 @@ bool pg_may_read(const struct sds_pg *pg, uint64_t now, uint64_t since)
 bool pg_leased(const struct sds_pg *pg, uint64_t now)
 {
 	/* By a clock that may have stood still nobody can tell. */
-	return pg_may_read(pg, pg->s->cfg.read_confirm ? UINT64_MAX : now, UINT64_MAX);
+	return pg_may_read(pg, now, UINT64_MAX, pg->s->cfg.read_confirm == SDS_CONFIRM_ALL);
 }
 
-void pg_confirm(const struct sds_pg *pg, uint64_t since)
+void pg_confirm(const struct sds_pg *pg, uint64_t since, bool confirm)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++) {
 		struct sds_peer *peer;
@@ -160,7 +164,7 @@ void pg_confirm(const struct sds_pg *pg, uint64_t since)
 		if (!peer)
 			continue;
 		peer->read = true;
-		if (needs_new_leases(pg->s) || lease_is_old(peer))
+		if (confirm || lease_is_old(peer))
 			lease_want(peer, since);
 	}
 }
@@ -484,6 +488,9 @@ void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t at, const struct a
 	/* Promises end by a newer gen, and so does what we asked for at the old one. */
 	pg->promised = 0;
 	pg->proposed = pg->blocked = false;
+	pg->accused_ns = pg->accused_since_ns = 0;
+	if (row->primary == ASH_NO_PRIMARY)
+		pg->outage_gen = row->shrunk_at;
 	mdm_unwant(pg);
 	out_of_row(pg, &old);
 	set_role(pg, &old);
@@ -601,6 +608,35 @@ void pg_leave(struct sds_pg *pg)
 		 "a write to the device failed");
 }
 
+void pg_note_overdue(struct sds_pg *pg)
+{
+	uint64_t turn = pg->s->port->turn_ns;
+
+	if (!pg->accused_ns || turn > pg->accused_ns + ACCUSE_MS * MS)
+		pg->accused_since_ns = turn;
+	pg->accused_ns = turn;
+}
+
+bool pg_is_stalled(const struct sds_pg *pg)
+{
+	return pg->accused_ns >= pg->accused_since_ns + STALL_MS * MS &&
+	       pg->s->port->turn_ns <= pg->accused_ns + ACCUSE_MS * MS;
+}
+
+struct sds_peer *pg_silent_peer(const struct sds_pg *pg)
+{
+	for (unsigned i = 0; i < pg->row.replicas; i++) {
+		const struct ash_replica *r = &pg->row.replica[i];
+		struct sds_peer *peer = i != pg->me && pg_needs(pg, i)
+						? peer_find(pg->s, r->sds, r->reactor)
+						: NULL;
+
+		if (peer && peer_silent(peer, pg->s->port->turn_ns))
+			return peer;
+	}
+	return NULL;
+}
+
 /* Hundreds of operations may wait for the same copy, on a server that has too much to do anyway. */
 static bool is_accused_already(struct sds *s, struct sds_peer *peer, uint64_t device)
 {
@@ -639,6 +675,8 @@ void pg_accuse(struct sds *s, uint64_t sds, uint64_t device, const char *reason)
 			    (device && r->device != device))
 				continue;
 			mdm_accuse(pg, r->device, r->incarnation, reason);
+			if (pg_silent_peer(pg))
+				pg_note_overdue(pg);
 		}
 	}
 }
@@ -652,10 +690,10 @@ static bool is_ahead(const struct sds_pg *pg, unsigned i, uint64_t now)
 	return peer && now < peer->lease.pending_ns;
 }
 
-void pg_accuse_lessors(struct sds_pg *pg, uint64_t now, uint64_t since)
+void pg_accuse_lessors(struct sds_pg *pg, uint64_t now, uint64_t since, bool confirm)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++)
-		if (!lets_read(pg, i, now, since) && !is_ahead(pg, i, now))
+		if (!lets_read(pg, i, now, since, confirm) && !is_ahead(pg, i, now))
 			pg_accuse(pg->s, pg->row.replica[i].sds, 0,
 				  "read lease renewal timed out; the SDSs are partitioned or "
 				  "their round-trip time exceeds 1 s");

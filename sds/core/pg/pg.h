@@ -159,6 +159,11 @@ static inline bool pg_is_redundant(const struct ash_row *row)
 unsigned pg_replicas(const struct sds_pg *pg);
 /* The pace for building a replica: a rebuild if the PG is degraded, otherwise a rebalance. */
 enum sds_pace_why pg_pace(const struct sds_pg *pg);
+/*
+ * The PG has restarted from one replica after all went down together, and is resynchronizing a
+ * second of them. That is mostly a comparison, and exempt from the rebuild policy.
+ */
+bool pg_is_urgent(const struct sds_pg *pg);
 /* We lead it, another copy is in sync, and nothing is about to change that. */
 bool pg_is_calm(const struct sds_pg *pg);
 /* Another copy in sync than ours: its index in the row; -1 = none. */
@@ -166,12 +171,13 @@ int pg_other_in_sync(const struct sds_pg *pg);
 /* Is it known which servers have them? */
 bool pg_knows_copies(struct sds_pg *pg);
 bool pg_leased(const struct sds_pg *pg, uint64_t now);
-/* May a read be answered that has had its range since @since? */
-bool pg_may_read(const struct sds_pg *pg, uint64_t now, uint64_t since);
+/* May a read be answered that has had its range since @since? With @confirm, only leases
+ * that were requested after that count. */
+bool pg_may_read(const struct sds_pg *pg, uint64_t now, uint64_t since, bool confirm);
 /* Sees to it that it soon may, where a lease does not count by the clock alone. */
-void pg_confirm(const struct sds_pg *pg, uint64_t since);
+void pg_confirm(const struct sds_pg *pg, uint64_t since, bool confirm);
 /* Accuses those that keep such a read waiting. */
-void pg_accuse_lessors(struct sds_pg *pg, uint64_t now, uint64_t since);
+void pg_accuse_lessors(struct sds_pg *pg, uint64_t now, uint64_t since, bool confirm);
 /* Operations, sessions and parked ones are looked at in this turn. */
 void pg_touch(struct sds_pg *pg);
 /* The secondaries of a new primary are equal to it: it serves once the old leases have ended. */
@@ -195,6 +201,12 @@ void pg_distrust(struct sds_pg *pg, const struct sds_dev *dev);
 void pg_leave(struct sds_pg *pg);
 /* Accuses copies that @sds holds (of @device, or of any) in PGs that we lead. */
 void pg_accuse(struct sds *s, uint64_t sds, uint64_t device, const char *reason);
+/* I/O of the PG waits for a required replica beyond the deadline. Repeat it with each tick. */
+void pg_note_overdue(struct sds_pg *pg);
+/* That has gone on for a while, so the MDM is not dropping the replica. */
+bool pg_is_stalled(const struct sds_pg *pg);
+/* The first peer with a required replica that does not answer lease requests, or NULL. */
+struct sds_peer *pg_silent_peer(const struct sds_pg *pg);
 int pg_replica_of(const struct ash_row *row, uint64_t device, uint64_t incarnation);
 
 /* layout.c */

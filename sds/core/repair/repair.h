@@ -51,8 +51,9 @@ enum lane_sub {
 struct sds_lane {
 	struct sds_sync *y;
 	enum lane_sub sub;
-	bool kick;  /* to be looked at in this turn */
-	bool paced; /* counts as under way on the device, for @why */
+	bool kick;   /* to be looked at in this turn */
+	bool paced;  /* counts as under way on the device, for @why */
+	bool urgent; /* and began exempt from the policy: see pg_is_urgent() */
 	enum sds_pace_why why;
 	uint16_t at, end;   /* blocks of the chunk that are left */
 	uint32_t clean;	    /* its regions that are not compared */

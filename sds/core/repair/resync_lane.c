@@ -89,8 +89,13 @@ static bool may_step(struct sds_lane *l, uint32_t bytes)
 	if (!policy || (ASH_RULE(PACE) && !sds_throttle_allows(&l->y->throttle, pg, in_flight)))
 		return false;
 	l->why = why;
-	l->paced = sds_pace_begin(&l->work->dev->pace, why, ASH_RULE(PACE) ? policy : &unlimited,
-				  sds_now(l->y->s), bytes);
+	l->urgent = pg_is_urgent(pg);
+	if (l->urgent)
+		l->paced = sds_pace_begin_urgent(&l->work->dev->pace);
+	else
+		l->paced = sds_pace_begin(&l->work->dev->pace, why,
+					  ASH_RULE(PACE) ? policy : &unlimited, sds_now(l->y->s),
+					  bytes);
 	l->work->dev->ops += l->paced; /* it stays as long as the step */
 	return l->paced;
 }

@@ -46,7 +46,9 @@ static unsigned count_syncs(struct sds *s, enum sds_pace_why why)
 static bool device_may(const struct sds *s, const struct sds_pg *pg, enum sds_pace_why why,
 		       uint64_t now, unsigned devices)
 {
-	const struct ash_policy *policy = sync_policy(s, pg->dev->label.pool, why);
+	static const struct ash_policy unlimited = {.kind = PB__POLICY_KIND__POLICY_UNLIMITED};
+	const struct ash_policy *policy =
+		pg_is_urgent(pg) ? &unlimited : sync_policy(s, pg->dev->label.pool, why);
 
 	return policy &&
 	       pg->dev->syncs < sds_pace_groups(&pg->dev->pace, why, policy, now, devices);

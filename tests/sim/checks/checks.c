@@ -304,6 +304,16 @@ static bool knows_no_data(struct sim_cluster *c, const struct sds *sds, uint64_t
 	return true;
 }
 
+/*
+ * A lease that was valid when the host's clock stopped looks valid for a while after it. Only reads
+ * of exclusive mappings rely on that, and the history checks them.
+ */
+static bool may_hold_frozen_lease(const struct sim_sds *s, const struct sds *core)
+{
+	return s->host.stands_until &&
+	       s->c->w->now < s->host.stands_until + 2 * ash_map_lease_ms(sds_map(core)) * SIM_MS;
+}
+
 static void check_readers(struct checks *k, const struct ash_row *row, uint32_t pg)
 {
 	struct sim_cluster *c = k->c;
@@ -324,7 +334,7 @@ static void check_readers(struct checks *k, const struct ash_row *row, uint32_t 
 				    &reads);
 		if (s == chosen)
 			chosen_serves |= serves;
-		if (!serves || !reads)
+		if (!serves || !reads || may_hold_frozen_lease(s, reactor->core))
 			continue;
 		if (reader)
 			sim_fail(c->w, "one_server", "pg %u: %s and %s both serve reads", pg,

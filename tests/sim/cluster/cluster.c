@@ -107,7 +107,7 @@ void sim_draw_shape(struct sim_world *w, struct sim_shape *s, bool full)
 	draw_pools(w, s);
 	draw_late(w, s);
 	s->twin = sim_chance(w, 300);
-	s->vms = sim_chance(w, 250);
+	s->confirm_all = sim_chance(w, 250);
 	s->reactors = sim_chance(w, s->disks > 1 ? 700 : 100);
 }
 
@@ -133,7 +133,9 @@ void sim_sds_start(struct sim_sds *s)
 {
 	struct sim_world *w = s->c->w;
 	static const uint32_t equal_ms[] = {50, 300, 2000, 60000};
-	struct sds_cfg cfg = {.heartbeat_ms = 200, .read_confirm = s->c->shape.vms};
+	struct sds_cfg cfg = {.heartbeat_ms = 200,
+			      .read_confirm = s->c->shape.confirm_all ? SDS_CONFIRM_ALL
+								      : SDS_CONFIRM_SHARED};
 	struct sim_ctl_id id = {.role = "sds", .name = s->host.name};
 
 	if (s->p)

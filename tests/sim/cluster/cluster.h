@@ -50,7 +50,7 @@ struct sim_shape {
 	unsigned units;			     /* fault sets of each domain */
 	unsigned replicas, sites, preferred; /* of new pools, as in struct mdm_place_rule */
 	bool reactors;			     /* most SDS processes have two */
-	bool vms;  /* data servers are in virtual machines that may be paused */
+	bool confirm_all;		     /* the SDSs run with --read-confirm */
 	bool twin; /* one more process runs with the GUID of the first client */
 };
 

@@ -606,8 +606,6 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 		f->opts.kinds &= ~(1ull << FAULT_FULL_POOL | 1ull << FAULT_DRAIN_POOL);
 	if (c->shape.pools == c->shape.domains)
 		f->opts.kinds &= ~(1ull << FAULT_MIGRATE);
-	if (!c->shape.vms)
-		f->opts.kinds &= ~(1ull << FAULT_VM_PAUSE);
 	if (!opts->loss)
 		f->opts.kinds &= ~(1ull << FAULT_LOSS);
 	f->left = f->opts.kinds ? opts->count : 0;

@@ -21,7 +21,7 @@ struct rig {
 };
 
 /* Both copies are in sync, and by the clock the lease lasts for long. */
-static void rig_init(struct rig *r, bool confirm)
+static void rig_init(struct rig *r, enum sds_read_confirm confirm)
 {
 	struct side *x = r->x = side_new(0);
 	Pb__System system = PB__SYSTEM__INIT;
@@ -116,7 +116,7 @@ static void by_the_clock_a_lease_is_enough(void **state)
 {
 	struct rig r;
 
-	rig_init(&r, false);
+	rig_init(&r, SDS_CONFIRM_SHARED);
 	read_by(&r, 0);
 	assert_true(is_answered(&r, 0));
 	assert_false(is_asked(&r));
@@ -127,7 +127,7 @@ static void each_read_is_confirmed_where_the_clock_may_stand(void **state)
 {
 	struct rig r;
 
-	rig_init(&r, true);
+	rig_init(&r, SDS_CONFIRM_ALL);
 	for (unsigned i = 0; i < 2; i++) {
 		read_by(&r, 0);
 		assert_false(is_answered(&r, 0));
@@ -139,12 +139,50 @@ static void each_read_is_confirmed_where_the_clock_may_stand(void **state)
 	side_free(r.x);
 }
 
+static void remap(struct rig *r, bool shared, bool published)
+{
+	Pb__Mapping mapping = PB__MAPPING__INIT, *mappings = &mapping;
+	Pb__Map pb = PB__MAP__INIT;
+
+	mapping.id = 1;
+	mapping.volume = mapping.node = NODE;
+	mapping.sdc = r->client[0].sender.id;
+	mapping.epoch = EPOCH;
+	mapping.shared = shared;
+	mapping.published = published;
+	pb.base_version = ash_map_version(r->x->s.map);
+	mapping.version = pb.version = pb.base_version + 1;
+	pb.mappings = &mappings;
+	pb.n_mappings = 1;
+	assert_int_equal(ash_map_apply(r->x->s.map, &pb, NULL), 0);
+}
+
+static void shared_and_published_volumes_are_confirmed_by_default(void **state)
+{
+	for (unsigned shared = 0; shared < 2; shared++) {
+		struct rig r;
+
+		rig_init(&r, SDS_CONFIRM_SHARED);
+		remap(&r, shared, !shared);
+		read_by(&r, 0);
+		assert_false(is_answered(&r, 0));
+		assert_true(is_asked(&r));
+		grant(&r, 600);
+		assert_true(is_answered(&r, 0));
+
+		r.x->s.cfg.read_confirm = SDS_CONFIRM_NONE;
+		read_by(&r, 0);
+		assert_true(is_answered(&r, 0));
+		side_free(r.x);
+	}
+}
+
 /* It may have been answered before they came. */
 static void reads_share_the_next_question(void **state)
 {
 	struct rig r;
 
-	rig_init(&r, true);
+	rig_init(&r, SDS_CONFIRM_ALL);
 	read_by(&r, 0);
 	assert_true(is_asked(&r));
 	read_by(&r, 1);
@@ -165,7 +203,7 @@ static void acknowledges_confirm_reads(void **state)
 {
 	struct rig r;
 
-	rig_init(&r, true);
+	rig_init(&r, SDS_CONFIRM_ALL);
 	read_by(&r, 0);
 	lease_from_ack(r.peer, r.peer->confirm_ns, 0); /* sent before */
 	turn(&r);
@@ -180,7 +218,7 @@ static void a_question_in_vain_is_repeated_with_the_next_tick(void **state)
 {
 	struct rig r;
 
-	rig_init(&r, true);
+	rig_init(&r, SDS_CONFIRM_ALL);
 	read_by(&r, 0);
 	assert_true(is_asked(&r));
 	grant(&r, 0); /* it has none to give */
@@ -197,7 +235,7 @@ static void a_sole_copy_asks_nobody(void **state)
 {
 	struct rig r;
 
-	rig_init(&r, true);
+	rig_init(&r, SDS_CONFIRM_ALL);
 	other_leaves(r.x, 6);
 	r.x->pg.ready = true;
 	read_by(&r, 0);
@@ -211,6 +249,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(by_the_clock_a_lease_is_enough),
 		cmocka_unit_test(each_read_is_confirmed_where_the_clock_may_stand),
+		cmocka_unit_test(shared_and_published_volumes_are_confirmed_by_default),
 		cmocka_unit_test(reads_share_the_next_question),
 		cmocka_unit_test(acknowledges_confirm_reads),
 		cmocka_unit_test(a_question_in_vain_is_repeated_with_the_next_tick),

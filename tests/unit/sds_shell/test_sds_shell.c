@@ -161,7 +161,7 @@ static void options_flags_win_over_the_file(void **state)
 	assert_string_equal(ash_conf_nth(&o.conf, "devices", 0), "/x*");
 	assert_string_equal(ash_conf_nth(&o.conf, "devices", 1), "/y*");
 	assert_null(ash_conf_nth(&o.conf, "devices", 2));
-	assert_false(o.read_confirm);
+	assert_int_equal(o.read_confirm, SDS_CONFIRM_SHARED);
 	sds_options_done(&o);
 }
 
@@ -196,12 +196,21 @@ static void options_of_a_virtual_machine(void **state)
 	struct sds_options o;
 
 	assert_int_equal(PARSE(&o, "--listen", "127.0.0.1", "--read-confirm").code, ASH_OK);
-	assert_true(o.read_confirm);
+	assert_int_equal(o.read_confirm, SDS_CONFIRM_ALL);
 	sds_options_done(&o);
 	write_file(conf, "listen = 127.0.0.1\nread-confirm = yes\n");
 	assert_int_equal(PARSE(&o, "--conf", (char *)conf).code, ASH_OK);
-	assert_true(o.read_confirm);
+	assert_int_equal(o.read_confirm, SDS_CONFIRM_ALL);
 	sds_options_done(&o);
+	assert_int_equal(PARSE(&o, "--conf", (char *)conf, "--no-read-confirm").code, ASH_OK);
+	assert_int_equal(o.read_confirm, SDS_CONFIRM_NONE);
+	sds_options_done(&o);
+	write_file(conf, "listen = 127.0.0.1\nread-confirm = no\n");
+	assert_int_equal(PARSE(&o, "--conf", (char *)conf).code, ASH_OK);
+	assert_int_equal(o.read_confirm, SDS_CONFIRM_NONE);
+	sds_options_done(&o);
+	expect_usage(PARSE(&o, "--listen", "127.0.0.1", "--read-confirm", "--no-read-confirm"), &o,
+		     "either");
 	write_file(conf, "listen = 127.0.0.1\nread-confirm = maybe\n");
 	expect_usage(PARSE(&o, "--conf", (char *)conf), &o, "yes or no");
 }

@@ -19,16 +19,19 @@ class FakeClock:
 
     def set(self, offset_s):
         staged = self.path.with_suffix(".new")
-        staged.write_text(f"{offset_s:+d}\n")
+        staged.write_text(f"{offset_s:+}\n")
         staged.replace(self.path)
 
     @contextlib.contextmanager
-    def active(self):
+    def active(self, monotonic=False):
+        """With `monotonic`, a step also moves the monotonic clock, and takes effect at once."""
         library, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
         env = {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip(),
                "FAKETIME_TIMESTAMP_FILE": str(self.path), "FAKETIME_CACHE_DURATION": "1",
                "FAKETIME_DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1", "FAKETIME_DISABLE_SHM": "1",
                "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
+        if monotonic:
+            env |= {"FAKETIME_DONT_FAKE_MONOTONIC": "0", "FAKETIME_NO_CACHE": "1"}
         with mock.patch.dict(os.environ, env):
             yield env
 

@@ -84,14 +84,14 @@ class Load(Program):
         begun = self.acknowledged()
         wait_until(what, HANG_MS / 1000, lambda: self.acknowledged() >= begun + 100 * 16)
 
-    def end(self):
+    def end(self, hang_ms=HANG_MS):
         """Ends the load; nothing failed, nothing was wrong or is lost. Returns its report."""
         out, err = self.stop()
         assert self.proc.returncode == 0, f"{err[-2000:]} {out}"
         report = json.loads(out)
         assert report["errors"] == 0 and report["mismatches"] == 0, out
         assert report["read"]["ops"] > 100 and report["write"]["ops"] > 100, out
-        assert report["max_ms"] < HANG_MS, f"an I/O hung for {report['max_ms']:.0f} ms"
+        assert report["max_ms"] < hang_ms, f"an I/O hung for {report['max_ms']:.0f} ms"
         p = self.cluster.run("--volume", self.volume, "--check", self.acks, program="ashlar-load", timeout=120)
         assert p.returncode == 0, p.stdout + p.stderr
         os.unlink(self.acks)

@@ -90,6 +90,27 @@ def test_a_leader_that_hears_both_sites_picks_one(make_cluster):
         load.end()
 
 
+@needs_namespaces
+def test_the_preferred_site_survives_every_link_cut(make_cluster):
+    c = make_cluster("--netns", "--sites", "--pgs", "32", "--device-size", "512MiB")
+    c.volume("v", "16MiB")
+    if c.leader() != "mdm1":
+        c.ashlar("mdm", "transfer", "--to", "mdm1")
+    c.ashlar("pool", "set", "pool1", "--preferred-site", "west")
+    with contextlib.closing(Wan(c, delay_ms=1)) as wan:
+        load = Load(c, "v", 6, qd="2")
+        for _ in range(10):
+            wait_until("the leader to be at west", 35, lambda: c.leader() == "mdm2", pause=0.5)
+            wan.cut("east", "west")
+            held = wait_until("one site to hold all in-sync replicas", 20,
+                              lambda: (n := per_site(c, "copies")) and 0 in n.values() and n)
+            assert held == {"east": 0, "west": 32}
+            load.progress("writes at west")
+            wan.mend()
+            c.ashlar("wait", "healthy", "--timeout", "120", timeout=140)
+        load.end()
+
+
 def test_a_stale_site_never_serves(make_cluster):
     c = make_cluster("--sites", "--replicas", "3", "--pgs", "32")
     c.volume("v", "16MiB")

@@ -5,6 +5,8 @@ import pathlib
 import socket
 
 import pytest
+from lib.load import Load
+from lib.servers import sh
 from lib.wait import wait_until
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")
@@ -80,3 +82,43 @@ def test_cold_start_without_the_primary_network(make_cluster):
     c.ashlar("protection-domain", "create", "--name", "after", "--timeout", "50")
     wait_until("every member to answer", 20, lambda: all(m["reachable"] for m in c.ashlar("mdm", "list")["mdms"]))
     c.wait_in_sync()
+
+
+def change_address(c, name, verb, network):
+    node = c.data()["nodes"][name]
+    ip = node["ip"].replace("198.18.", f"198.{17 + network}.")
+    sh("ip", "-n", f"ash{c.data()['base_port']}-{name}", "addr", verb, f"{ip}/24", "dev", f"eth{network - 1}")
+
+
+@needs_root
+@pytest.mark.full
+def test_daemons_start_without_their_primary_address(make_cluster):
+    def codes():
+        return {r["code"] for r in c.status()["reason_details"]}
+    c = two_networks(make_cluster)
+    c.volume("v", "8MiB")
+    load = Load(c, "v", 1, qd="4")
+    c.control("stop", "sds1", "mdm2")
+    for name in ("sds1", "mdm2"):
+        change_address(c, name, "del", 1)
+        change_address(c, name, "del", 2)
+        c.control("start", name)
+        log = pathlib.Path(c.data()["nodes"][name]["log"])
+        wait_until("a refusal without any address", 10,
+                   lambda log=log: "use an address of this host" in log.read_text(encoding="utf-8"))
+        c.control("stop", name)
+        change_address(c, name, "add", 2)
+        c.control("start", name)
+    c.ashlar("wait", "healthy", "--timeout", "50")
+    wait_until("the warnings", 20, lambda: {"SDS_NOT_LISTENING", "MDM_PATH_DOWN"} <= codes())
+    c.ashlar("mdm", "transfer", "--to", "mdm2")
+    c.control("kill", "sds2")
+    c.wait_down("sds2")
+    load.progress("writes to sds1 alone")
+
+    for name in ("sds1", "mdm2"):
+        change_address(c, name, "add", 1)
+    c.control("cut", "--network", "2", "all")
+    load.progress("writes over the primary network")
+    wait_until("the SDS to listen", 20, lambda: "SDS_NOT_LISTENING" not in codes())
+    load.end()

@@ -349,3 +349,14 @@ def test_backups_from_before_and_during_a_migration(make_cluster):
     s.apply()
     assert migrations(s.c) == [] and s.ashlar("pool", "show", "pool1")["pgs"] == 128
     s.verify_without("sds1")
+
+
+@pytest.mark.full
+def test_a_restore_ends_a_pending_shutdown(make_cluster):
+    s = Disaster(make_cluster)
+    s.ashlar("system", "shutdown", "--window", "1d")
+    s.ashlar("mdm", "backup", str(s.backup))
+    s.import_backup()
+    s.apply()
+    assert "SHUTDOWN_PENDING" not in {r["code"] for r in s.c.status()["reason_details"]}
+    s.verify_without("sds1")

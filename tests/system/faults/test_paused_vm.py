@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: MIT
+"""A VM with an SDS and a client is paused, clock included, and resumes without its network."""
+import contextlib
+import copy
+import json
+import os
+import pathlib
+import subprocess
+import time
+import uuid
+
+import nbd
+import pytest
+
+from lib.clock import FakeClock
+from lib.wait import poll, wait_until
+
+pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")]
+MIB, BLOCK, CHUNKS = 1 << 20, 4096, 32
+
+
+class ClientInVm:
+    """`ashlar nbd` in the network namespace of sds1."""
+
+    def __init__(self, c):
+        path = os.path.join(c.logs, "vm.sock")
+        with open(os.path.join(c.logs, "vm.log"), "wb") as log:
+            self.proc = subprocess.Popen(
+                ["nsenter", f"--net=/run/netns/ash{c.data()['base_port']}-sds1", f"{c.bin}/ashlar", "nbd",
+                 "--volume", "v", "--socket", path], env=c.env, stdout=log, stderr=log)
+        c.servers.append(self)
+        wait_until("the NBD socket", 30, lambda: os.path.exists(path))
+        self.handle = nbd.NBD()
+        self.handle.connect_uri(f"nbd+unix:///v?socket={path}")
+        self.read = []
+
+    def start_reads(self):
+        for chunk in range(CHUNKS):
+            buffer = nbd.Buffer(BLOCK)
+            self.handle.aio_pread(buffer, chunk * MIB, lambda error, buffer=buffer: self.read.append(
+                None if error.value else bytes(buffer.to_bytearray()[:1])) or 1)
+
+    def results(self):
+        if self.handle.aio_in_flight():
+            self.handle.poll(20)
+        return self.read
+
+
+@contextlib.contextmanager
+def paused_and_cut_off(c, clock):
+    c.control("pause", "sds1")
+    since = time.monotonic()
+    c.control("isolate", "sds1")
+    yield
+    clock.set(since - time.monotonic())
+
+
+def fill(handle, byte):
+    for chunk in range(CHUNKS):
+        handle.pwrite(byte * BLOCK, chunk * MIB)
+
+
+@pytest.mark.parametrize("options", ([], ["--no-read-confirm"]), ids=("default", "control"))
+def test_a_shared_volume_is_never_stale(make_cluster, options):
+    c = make_cluster("--netns", "--mdm", "1", "--sds", "3", "--pgs", "32", "--device-size", "256MiB")
+    pathlib.Path(c.dir, "cluster.json").write_text(json.dumps(c.data() | {"sds_options": options}), encoding="utf-8")
+    clock = FakeClock(pathlib.Path(c.logs, "clock"))
+    c.control("stop", "sds1")
+    with clock.active(monotonic=True):
+        c.control("start", "sds1")
+    other = copy.copy(c)
+    other.env = dict(c.env, ASHLAR_SDC_GUID=str(uuid.uuid4()), ASHLAR_SDC_NAME="sdc2")
+    c.ashlar("sdc", "add", "sdc2", "--guid", other.env["ASHLAR_SDC_GUID"])
+    c.ashlar("wait", "rebalanced")
+    c.volume("v", f"{CHUNKS}MiB")
+    c.ashlar("volume", "map", "v", "sdc2", "--shared")
+    assert c.ashlar("device", "show", "sds1-d1")["primaries"]
+    writer = nbd.NBD()
+    writer.connect_uri(other.nbd("v").uri)
+    client = ClientInVm(c)
+    fill(client.handle, b"o")
+
+    with paused_and_cut_off(c, clock):
+        fill(writer, b"n")
+        client.start_reads()
+    c.control("resume", "sds1")
+    stale = poll(2, lambda: b"o" in client.results())
+    assert stale == bool(options)
+    c.control("rejoin", "sds1")
+    wait_until("the reads", 30, lambda: len(client.results()) == CHUNKS)
+    assert options or set(client.read) == {b"n"}

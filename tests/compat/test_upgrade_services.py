@@ -231,8 +231,10 @@ def test_chart_history(cluster_of):
     c.ashlar("mapping", "set", "--volume", "v", "--sdc", "sdc1", "--iops-limit", "50")
     load = c.spawn("load", c.old / "ashlar-load", "--volume", "v", "--state-dir", c.dir, "--rw", "randwrite",
                    "--runtime", 3600)
-    before = wait_until("a sample with writes", 60, written, 0.5)[0]
+    before = wait_until("a complete point with writes", 60, lambda: written()[:-1], 0.5)[0]
     load.terminate()
     c.restart("gateway", NEW)
     wait_until("the gateway", 30, lambda: listens(c.nodes["gateway"]["port"]))
-    assert before.items() <= written()[0].items()
+    after = written()[0]
+    del before["age"]  # grows while the gateway restarts
+    assert before.items() <= after.items()

@@ -281,7 +281,7 @@ const struct ash_ctl_events sdc_ctl_events = {.on_session = on_session, .on_push
 struct sdc_opening {
 	struct sdc_opening *next;
 	struct sdc *sdc;
-	char volume[64];
+	char volume[64], serial[24];
 	bool read_only, calling, answered, over;
 	uint64_t id; /* 0: the one that is called @volume */
 	uint32_t timeout_ms;
@@ -394,6 +394,8 @@ static void opening_try_end(struct sdc_opening *o)
 		return;
 	}
 	vol = vol_opened(sdc, v, o->size, o->epoch, o->read_only, o->answer_read_only);
+	if (vol)
+		memcpy(vol->serial, o->serial, sizeof(vol->serial));
 	opening_end(o, vol ? 0 : -ENOMEM, vol, vol ? NULL : "out of memory");
 }
 
@@ -424,6 +426,7 @@ static void opening_answer(void *arg, int result, const Pb__Reply *reply)
 	o->size = reply->open_volume->size;
 	o->epoch = reply->open_volume->epoch;
 	o->answer_read_only = reply->open_volume->read_only;
+	snprintf(o->serial, sizeof(o->serial), "%s", reply->open_volume->serial);
 	opening_later(o);
 	opening_try_end(o);
 }
@@ -442,6 +445,7 @@ static void call_open(struct sdc *sdc, const char *name, uint64_t id, bool read_
 	open.sdc = sdc->id;
 	open.read_only = read_only;
 	open.renews = renews;
+	open.needs_serial = sdc->cfg.needs_serials;
 	req.r_case = PB__REQUEST__R_OPEN_VOLUME;
 	req.open_volume = &open;
 	sdc->ctl->ops->call(sdc->ctl, &req, timeout_ms, done, arg);

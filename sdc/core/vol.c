@@ -226,6 +226,7 @@ void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info)
 		.bytes_per_s_limit = vol->limit.bytes.per_s,
 	};
 	memcpy(ret_info->name, vol->name, sizeof(vol->name));
+	memcpy(ret_info->serial, vol->serial, sizeof(vol->serial));
 }
 
 uint64_t sdc_vol_waiting_ms(const struct sdc_vol *vol)

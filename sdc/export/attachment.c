@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "common/base/serial.h"
 #include "common/map/keyring.h"
 #include "common/map/map.h"
 
@@ -148,8 +149,7 @@ static void close_volume(struct sdc_attachment *a)
 
 static struct ash_error bind_to(struct sdc_attachment *a, uint64_t volume)
 {
-	return sdc_binding_acquire(&a->binding, ash_map_system_uuid(sdc_map(a->client->sdc)),
-				   volume);
+	return sdc_binding_acquire(&a->binding, sdc_map(a->client->sdc), volume);
 }
 
 /* Call before the export's sessions end: their clients may reconnect. */
@@ -185,12 +185,18 @@ static void on_changed(void *arg)
 /* Return: the volume's id. */
 static uint64_t serve(struct sdc_attachment *a)
 {
+	const struct ash_map *map = sdc_map(a->client->sdc);
 	struct sdc_vol_info info;
 
 	a->state = SDC_ATTACHMENT_SERVED;
 	a->why[0] = '\0';
 	sdc_vol_watch(a->vol, on_changed, a);
 	sdc_vol_info(a->vol, &info);
+	memcpy(a->exp.identity.system, ash_map_system_uuid(map), sizeof(a->exp.identity.system));
+	a->exp.identity.volume = info.volume;
+	a->exp.features = ash_map_features(map);
+	memset(a->exp.serial, 0, sizeof(a->exp.serial));
+	ash_serial_of_name(*info.serial ? info.serial : a->exp.name, a->exp.serial);
 	sdc_export_update(&a->exp, info.size_bytes, info.read_only);
 	sdc_export_offer(&a->exp);
 	return info.volume;
@@ -309,9 +315,28 @@ void sdc_attachment_init(struct sdc_attachment *a, struct sdc_client *client, co
 
 void sdc_attachment_open(struct sdc_attachment *a, bool read_only, uint32_t timeout_ms)
 {
+	const struct ash_map *map = sdc_map(a->client->sdc);
+	const struct ash_map_volume *named = ash_map_volume_by_name(map, a->exp.name);
+	const struct ash_map_volume *renamed = NULL;
+	struct ash_error err = ash_error_ok();
+
 	a->read_only = read_only;
+	if (named)
+		err = sdc_binding_check(&a->binding, map, named->id);
+	else if (a->binding.is_disk)
+		renamed = sdc_binding_volume(&a->binding, map);
+	if (ash_failed(&err)) {
+		a->events->opened(a, &err);
+		return;
+	}
+	if (renamed)
+		ash_log(ASH_LOG_WARN,
+			"event=export_renamed volume=%s name=%s note=\"serving the socket's volume, "
+			"which has another name now\"",
+			a->exp.name, renamed->name);
 	a->state = SDC_ATTACHMENT_OPENING;
-	sdc_open(a->client->sdc, a->exp.name, read_only, timeout_ms, on_open, a);
+	sdc_open_id(a->client->sdc, renamed ? renamed->id : 0, a->exp.name, read_only, timeout_ms,
+		    on_open, a);
 }
 
 void sdc_attachment_quiesce(struct sdc_attachment *a)

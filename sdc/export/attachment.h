@@ -55,7 +55,10 @@ struct sdc_attachment {
 /* The export starts withdrawn. */
 void sdc_attachment_init(struct sdc_attachment *a, struct sdc_client *client, const char *volume,
 			 const struct sdc_attachment_events *events, void *owner);
-/* Fences every earlier open of this SDC. */
+/*
+ * Fences every earlier open of this SDC. If the client's map already contradicts the binding, it
+ * fences nothing, and the opened event comes before this returns.
+ */
 void sdc_attachment_open(struct sdc_attachment *a, bool read_only, uint32_t timeout_ms);
 /* Before the front end drains its sessions for good: lifts rate limits and stops reopening. */
 void sdc_attachment_quiesce(struct sdc_attachment *a);

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "common/base/serial.h"
 #include "proto/wire/wire.h"
 
 /* ------------------------------------------------------------ exports */
@@ -15,6 +16,7 @@ void sdc_export_init(struct sdc_export *exp, const char *name, const struct sdc_
 	*exp = (struct sdc_export){.ops = ops, .backend = backend};
 	snprintf(exp->name, sizeof(exp->name), "%s", name);
 	snprintf(exp->description, sizeof(exp->description), "Ashlar volume %s", name);
+	ash_serial_of_name(exp->name, exp->serial);
 	ash_list_init(&exp->sessions);
 	ash_list_init(&exp->orphans);
 	ash_list_init(&exp->held);

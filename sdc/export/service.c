@@ -13,9 +13,10 @@
 #include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
 #include "common/map/keyring.h"
+#include "common/map/map.h"
 
 #define OPEN_MS 30000u
-#define MODE_WAIT_S 5. /* for the security mode; after that, the opens report the delay */
+#define MODE_WAIT_S 5. /* for what the opens depend on; after that, they report the delay */
 #define GRACE_S 25.    /* for I/O in flight at shutdown */
 
 enum { EXIT_REFUSED = 1, EXIT_USAGE = 2, EXIT_INTERNAL = 4, EXIT_TAKEN = 5 };
@@ -176,6 +177,14 @@ static void open_volumes(struct sdc_service *svc)
 				    o->open_timeout_ms ? o->open_timeout_ms : OPEN_MS);
 }
 
+/* The security mode comes with the registration, and a binding is compared with the map. */
+static bool can_open(const struct sdc_service *svc)
+{
+	if (svc->exposed && !svc->opts->insecure && !sdc_id(svc->client.sdc))
+		return false;
+	return !svc->bound || ash_map_version(sdc_map(svc->client.sdc));
+}
+
 static void on_mode_wait(struct ev_loop *loop, ev_timer *w, int revents)
 {
 	open_volumes(ash_container_of(w, struct sdc_service, mode_wait));
@@ -185,7 +194,7 @@ static void on_turn(void *arg)
 {
 	struct sdc_service *svc = arg;
 
-	if (ev_is_active(&svc->mode_wait) && sdc_id(svc->client.sdc))
+	if (ev_is_active(&svc->mode_wait) && can_open(svc))
 		open_volumes(svc);
 	if (violates_enforcement(svc) && all_opened(svc) && !svc->code) {
 		ash_log(ASH_LOG_ERROR,
@@ -219,10 +228,12 @@ static struct ash_error serve(struct sdc_service *svc)
 				    svc);
 	err = svc->front->listen(svc);
 	if (!ash_failed(&err)) {
-		if (svc->exposed && !o->insecure)
-			ev_timer_start(loop_of(svc), &svc->mode_wait);
-		else
+		for (size_t i = 0; i < o->volume_count; i++)
+			svc->bound |= sdc_binding_exists(&svc->attachments[i].binding);
+		if (can_open(svc))
 			open_volumes(svc);
+		else
+			ev_timer_start(loop_of(svc), &svc->mode_wait);
 		ash_reactor_run(svc->client.reactor);
 	}
 	svc->front->release(svc);
@@ -260,7 +271,8 @@ int sdc_service_run(struct sdc_service *svc)
 	struct sdc_client_opts client = {.mdms = o->mdms,
 					 .state_dir = o->state_dir,
 					 .io_timeout_ms = o->io_timeout_ms,
-					 .spin_us = o->spin_us};
+					 .spin_us = o->spin_us,
+					 .needs_serials = svc->front->needs_serials};
 	const char *usage = usage_error(o);
 	struct ash_error err;
 

@@ -15,6 +15,7 @@ struct sdc_front_end {
 	const char *name; /* the subcommand, and the prefix of its log events */
 	/* Ends the refusal of an unauthenticated listener: the options that add authentication. */
 	const char *auth_advice;
+	bool needs_serials; /* its clients see sdc_export.serial */
 	/*
 	 * Initialises each attachment's binding and binds the addresses, but accepts nobody. This
 	 * precedes the opens, so that an accidental second instance fences nothing.
@@ -41,6 +42,7 @@ struct sdc_service {
 	const char *exposed; /* see sdc_service_expose() */
 	size_t opened, to_close;
 	bool stopping;
+	bool bound; /* an earlier process left a binding */
 	int code;
 	ev_signal term, intr;
 	ev_timer grace, mode_wait;

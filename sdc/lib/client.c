@@ -199,7 +199,9 @@ struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_o
 				      .missing_features = opts->missing_features,
 				      .state_dir = opts->state_dir ? opts->state_dir
 								   : SDC_DEFAULT_STATE_DIR};
-	struct sdc_cfg cfg = {.requests = opts->requests, .io_timeout_ms = opts->io_timeout_ms};
+	struct sdc_cfg cfg = {.requests = opts->requests,
+			      .io_timeout_ms = opts->io_timeout_ms,
+			      .needs_serials = opts->needs_serials};
 	struct ash_error err = ash_error_ok();
 	struct ash_ctl *ctl;
 

@@ -2,11 +2,9 @@
 #include "sdc/vhost/blk.h"
 
 #include <linux/virtio_config.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/base/crc.h"
 #include "proto/wire/wire.h"
 
 #define BLOCK_SECTORS (ASH_BLOCK_BYTES / ASH_SECTOR_BYTES)
@@ -14,11 +12,12 @@
 
 uint64_t vhost_blk_features(const struct sdc_export *exp)
 {
-	return VHOST_BIT(VIRTIO_F_VERSION_1) | VHOST_BIT(VIRTIO_RING_F_INDIRECT_DESC) |
-	       VHOST_BIT(VIRTIO_RING_F_EVENT_IDX) | VHOST_BIT(VIRTIO_BLK_F_SEG_MAX) |
-	       VHOST_BIT(VIRTIO_BLK_F_BLK_SIZE) | VHOST_BIT(VIRTIO_BLK_F_TOPOLOGY) |
-	       VHOST_BIT(VIRTIO_BLK_F_FLUSH) | VHOST_BIT(VIRTIO_BLK_F_MQ) |
-	       VHOST_BIT(VIRTIO_BLK_F_DISCARD) | VHOST_BIT(VIRTIO_BLK_F_WRITE_ZEROES) |
+	return VHOST_BIT(VIRTIO_F_VERSION_1) | VHOST_BIT(VIRTIO_F_ANY_LAYOUT) |
+	       VHOST_BIT(VIRTIO_RING_F_INDIRECT_DESC) | VHOST_BIT(VIRTIO_RING_F_EVENT_IDX) |
+	       VHOST_BIT(VIRTIO_BLK_F_SEG_MAX) | VHOST_BIT(VIRTIO_BLK_F_BLK_SIZE) |
+	       VHOST_BIT(VIRTIO_BLK_F_TOPOLOGY) | VHOST_BIT(VIRTIO_BLK_F_FLUSH) |
+	       VHOST_BIT(VIRTIO_BLK_F_MQ) | VHOST_BIT(VIRTIO_BLK_F_DISCARD) |
+	       VHOST_BIT(VIRTIO_BLK_F_WRITE_ZEROES) |
 	       (exp->read_only ? VHOST_BIT(VIRTIO_BLK_F_RO) : 0);
 }
 
@@ -91,22 +90,14 @@ const char *vhost_blk_frame(struct vhost_blk_command *cmd)
 	return NULL;
 }
 
-/* The serial number is the volume's name. A longer name ends in its hash, to stay distinct. */
-static int get_id(struct vhost_blk_command *cmd, const struct sdc_export *exp, struct span out)
+static int get_id(struct vhost_blk_command *cmd, const char *serial, struct span out)
 {
-	char id[VIRTIO_BLK_ID_BYTES + 1] = {0};
-	size_t length = strlen(exp->name);
-
-	if (length <= VIRTIO_BLK_ID_BYTES)
-		memcpy(id, exp->name, length);
-	else
-		snprintf(id, sizeof(id), "%.11s-%08x", exp->name, ash_crc32c(exp->name, length));
 	for (; cmd->result_count < out.count && cmd->result_bytes < VIRTIO_BLK_ID_BYTES;
 	     cmd->result_count++) {
 		struct iovec *iov = &out.iov[cmd->result_count];
 
 		iov->iov_len = MIN(iov->iov_len, VIRTIO_BLK_ID_BYTES - cmd->result_bytes);
-		memcpy(iov->iov_base, id + cmd->result_bytes, iov->iov_len);
+		memcpy(iov->iov_base, serial + cmd->result_bytes, iov->iov_len);
 		cmd->result_bytes += (uint32_t)iov->iov_len;
 	}
 	return VIRTIO_BLK_S_OK;
@@ -147,7 +138,8 @@ static int decode_range(struct sdc_io *io, const struct sdc_export *exp, struct 
 			 (uint64_t)le32toh(range.num_sectors) * ASH_SECTOR_BYTES);
 }
 
-int vhost_blk_decode(struct vhost_blk_command *cmd, const struct sdc_export *exp, struct sdc_io *io)
+int vhost_blk_decode(struct vhost_blk_command *cmd, const struct sdc_export *exp,
+		     const char serial[VIRTIO_BLK_ID_BYTES], struct sdc_io *io)
 {
 	struct vhost_chain *chain = &cmd->chain;
 	struct span in = {chain->iov, chain->readable};
@@ -155,7 +147,7 @@ int vhost_blk_decode(struct vhost_blk_command *cmd, const struct sdc_export *exp
 	struct virtio_blk_outhdr header;
 	int status;
 
-	if (!span_pull(&in, &header, sizeof(header)))
+	if (chain->too_long || !span_pull(&in, &header, sizeof(header)))
 		return VIRTIO_BLK_S_IOERR;
 	io->no_unmap = false;
 	io->iovcnt = 0;
@@ -181,7 +173,7 @@ int vhost_blk_decode(struct vhost_blk_command *cmd, const struct sdc_export *exp
 		io->kind = SDC_WRITE_ZEROES;
 		return decode_range(io, exp, in);
 	case VIRTIO_BLK_T_GET_ID:
-		return get_id(cmd, exp, out);
+		return get_id(cmd, serial, out);
 	default:
 		return VIRTIO_BLK_S_UNSUPP;
 	}

@@ -28,7 +28,7 @@ const char *vhost_blk_frame(struct vhost_blk_command *cmd);
 #define VHOST_BLK_SUBMIT (-1)
 /* Decodes a framed command. Return: VHOST_BLK_SUBMIT with @io set, or its VIRTIO_BLK_S_ status. */
 int vhost_blk_decode(struct vhost_blk_command *cmd, const struct sdc_export *exp,
-		     struct sdc_io *io);
+		     const char serial[VIRTIO_BLK_ID_BYTES], struct sdc_io *io);
 /* Stores @status and logs the dirty pages. Return: the length for the used ring. */
 uint32_t vhost_blk_finish(struct vhost_blk_command *cmd, struct vhost_memory *mem, uint8_t status);
 

@@ -15,6 +15,7 @@
 #include "common/base/log.h"
 
 #define MESSAGES_PER_TURN 16
+#define POLL_S 0.001 /* for an idle queue without an eventfd */
 
 struct vhost_connection {
 	struct vhost_device dev;
@@ -58,14 +59,38 @@ static void on_kick(void *q)
 	vhost_queue_kick(q);
 }
 
+struct kick {
+	struct ash_doorbell *bell; /* NULL: @poll stands in */
+	ev_timer poll;
+};
+
+static void on_poll(struct ev_loop *loop, ev_timer *w, int revents)
+{
+	vhost_queue_kick(w->data);
+}
+
 static void *watch_kick(struct vhost_device *dev, struct vhost_queue *q, int fd)
 {
-	return ash_doorbell_new(&conn_of(dev)->ctx->doorbells, fd, on_kick, q);
+	struct vhost_context *ctx = conn_of(dev)->ctx;
+	struct kick *kick = ash_xcalloc(1, sizeof(*kick));
+
+	ev_timer_init(&kick->poll, on_poll, POLL_S, POLL_S);
+	kick->poll.data = q;
+	if (fd >= 0)
+		kick->bell = ash_doorbell_new(&ctx->doorbells, fd, on_kick, q);
+	else
+		ev_timer_start(ctx->loop, &kick->poll);
+	return kick;
 }
 
 static void unwatch_kick(struct vhost_device *dev, void *handle)
 {
-	ash_doorbell_free(handle);
+	struct kick *kick = handle;
+
+	if (kick->bell)
+		ash_doorbell_free(kick->bell);
+	ev_timer_stop(conn_of(dev)->ctx->loop, &kick->poll);
+	free(kick);
 }
 
 static void on_tick(struct ev_loop *loop, ev_timer *w, int revents)

@@ -2,11 +2,13 @@
 /* The state of a device: starting, draining and stopping its queues, faults, and the export. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/base/log.h"
 #include "sdc/vhost/device_int.h"
 
@@ -63,6 +65,25 @@ void vhost_device_rejoin(struct vhost_device *dev)
 {
 	if (!dev->session.active && !dev->exp->withdrawn)
 		sdc_session_begin(&dev->session, dev->exp, &session_ops);
+}
+
+bool vhost_device_own_journal(struct vhost_device *dev)
+{
+	struct vhost_journal_owner *owner =
+		(void *)(dev->journals.data + sizeof(struct vhost_journal));
+	const struct sdc_volume_identity *identity = &dev->exp->identity;
+
+	if (!owner->identity.volume) {
+		memcpy(owner->serial, dev->exp->serial, sizeof(owner->serial));
+		memcpy(owner->identity.system, identity->system, sizeof(identity->system));
+		__atomic_store_n(&owner->identity.volume, identity->volume, __ATOMIC_RELEASE);
+	} else if (memcmp(&owner->identity, identity, sizeof(*identity))) {
+		return false;
+	}
+	dev->owner = owner;
+	memcpy(dev->serial, owner->serial, sizeof(dev->serial));
+	vhost_device_set_flush_failed(dev, dev->flush_failed || owner->flush_failed);
+	return true;
 }
 
 /* ------------------------------------------------------------ queues */
@@ -128,14 +149,13 @@ void vhost_device_stop_queue(struct vhost_queue *q)
 	if (q->state == VHOST_QUEUE_RUNNING && q->ring.desc && !dev->detached) {
 		vhost_ring_unmute(&q->ring); /* its next server may expect notifications */
 		if (dev->flush_failed)
-			vhost_ring_mark_loss(&q->ring);
+			vhost_ring_mark_loss(&q->ring, !(dev->exp->features & ASH_GATE_SERIALS));
 	}
 	if (q->kick)
 		dev->ops->unwatch_kick(dev, q->kick);
 	ash_list_remove(&q->polled);
 	ash_list_init(&q->changes);
-	free(q->io);
-	q->io = NULL;
+	vhost_queue_free_requests(q);
 	q->kick = NULL;
 	q->ring.desc = NULL;
 	q->ring.journal = NULL;
@@ -152,7 +172,7 @@ static void on_flushed(struct sdc_request *request, int status)
 	struct vhost_device *dev = ash_container_of(request, struct vhost_device, flush);
 
 	if (status) {
-		dev->flush_failed = true;
+		vhost_device_set_flush_failed(dev, true);
 		dev->ops->report(dev, ASH_LOG_ERROR, "vhost_flush_failed",
 				 "note=\"writes that the guest had not flushed may be lost\"");
 	}
@@ -183,6 +203,7 @@ void vhost_device_init(struct vhost_device *dev, struct sdc_export *exp, struct 
 		       const struct vhost_device_ops *ops)
 {
 	*dev = (struct vhost_device){.ops = ops, .set = set, .exp = exp, .backend_fd = -1};
+	memcpy(dev->serial, exp->serial, sizeof(dev->serial));
 	ash_list_init(&dev->no_space);
 	sdc_session_begin(&dev->session, exp, &session_ops);
 }

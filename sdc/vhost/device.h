@@ -21,7 +21,10 @@ struct vhost_poll_set {
 };
 
 struct vhost_device_ops {
-	/* Calls vhost_queue_kick() whenever the eventfd is written. Takes @fd. Return: a handle. */
+	/*
+	 * Calls vhost_queue_kick() whenever the eventfd is written, or periodically if @fd is -1.
+	 * Takes @fd. Return: a handle.
+	 */
 	void *(*watch_kick)(struct vhost_device *dev, struct vhost_queue *q, int fd);
 	void (*unwatch_kick)(struct vhost_device *dev, void *handle);
 	/* Asks for vhost_device_tick() in at most VHOST_TICK_S. */
@@ -60,6 +63,7 @@ struct vhost_queue {
 	struct ash_list polled, completed;
 	struct ash_list changes; /* not yet completed, oldest first */
 	struct vhost_io *io;	 /* by head, while running */
+	struct iovec *long_iovs; /* for each of @io; pages are touched only by long chains */
 	struct vhost_ring ring;
 };
 
@@ -68,6 +72,16 @@ enum vhost_drain {
 	VHOST_DRAIN_MEMORY, /* until nothing refers to guest memory */
 	VHOST_DRAIN_STOP,   /* also flushes: the guest may go on elsewhere */
 	VHOST_DRAIN_EXIT,   /* also flushes, but leaves held writes to the next process */
+};
+
+/*
+ * What a device's next process must know. It lies in the padding after the first queue's journal,
+ * which 0.3.0 leaves zero. Every later release must read it.
+ */
+struct vhost_journal_owner {
+	struct sdc_volume_identity identity;
+	char serial[VIRTIO_BLK_ID_BYTES];
+	uint8_t flush_failed;
 };
 
 struct vhost_device_stats {
@@ -84,6 +98,8 @@ struct vhost_device {
 	uint64_t features, protocol_features;
 	struct vhost_memory mem;
 	struct vhost_mapping journals;
+	struct vhost_journal_owner *owner; /* in @journals, or NULL */
+	char serial[VIRTIO_BLK_ID_BYTES];  /* unchanged until the guest resets the device */
 	struct vhost_queue *queue[VHOST_QUEUES_MAX]; /* allocated on first mention */
 	unsigned queue_end;
 	int backend_fd;

@@ -111,7 +111,7 @@ static struct ash_error open_port(struct app *app, size_t i)
 			      .path = ash_xstrdup(path),
 			      .next_fd = -1};
 	app->port_count++;
-	sdc_binding_init_socket(&a->binding, path, a->exp.name);
+	sdc_binding_init_disk(&a->binding, path, a->exp.name);
 	ash_acceptor_start(&port->acceptor, app->ctx.loop, fd);
 	ash_acceptor_pause(&port->acceptor, true);
 	return err;
@@ -194,6 +194,7 @@ static uint32_t in_flight(const struct sdc_service *svc)
 
 static const struct sdc_front_end front_end = {
 	.name = "vhost",
+	.needs_serials = true,
 	.listen = open_ports,
 	.ready = ready,
 	.turn = turn,

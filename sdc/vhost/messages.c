@@ -18,6 +18,9 @@
 #define REMAP_TICKS 4
 #define CONFIG_HEADER_BYTES offsetof(union vhost_payload, config.data)
 
+_Static_assert(sizeof(struct vhost_journal) + sizeof(struct vhost_journal_owner) <= JOURNAL_STRIDE,
+	       "the journal must keep the size that 0.3.0 gave it");
+
 static const char no_queue[] = "the queue number is too high";
 static const char queue_started[] = "a started queue cannot be reconfigured";
 
@@ -137,6 +140,18 @@ static const char *get_config(struct vhost_device *dev, struct vhost_message *ms
 	return reply(msg, CONFIG_HEADER_BYTES + size);
 }
 
+static bool wants_ack(const struct vhost_device *dev, const struct vhost_message *msg)
+{
+	return msg->header.flags & VHOST_FLAG_NEED_REPLY &&
+	       dev->protocol_features & VHOST_BIT(VHOST_PF_REPLY_ACK);
+}
+
+/* No field is writable: the cache mode is fixed. */
+static const char *set_config(struct vhost_device *dev, struct vhost_message *msg)
+{
+	return wants_ack(dev, msg) ? reply_u64(msg, 1) : NULL;
+}
+
 /* ------------------------------------------------------------ memory */
 
 static const char *get_max_mem_slots(struct vhost_device *dev, struct vhost_message *msg)
@@ -229,6 +244,10 @@ static const char *set_inflight_fd(struct vhost_device *dev, struct vhost_messag
 		return "another program wrote the journal of requests in flight; restart the guest";
 	if (vhost_map(&dev->journals, msg->fd[0], offset, size))
 		return "the journal of requests in flight cannot be mapped";
+	dev->owner = NULL;
+	if (!vhost_device_own_journal(dev))
+		return "the guest was using a different volume; serve that one on this socket, or "
+		       "restart the hypervisor";
 	return NULL;
 }
 
@@ -314,6 +333,8 @@ static const char *set_vring_kick(struct vhost_device *dev, struct vhost_message
 	struct vhost_queue *q = eventfd_queue(dev, msg);
 	uint64_t journal_at = q->index * JOURNAL_STRIDE;
 
+	if (msg->fd_count != (msg->payload.u64 & VHOST_VRING_NO_FD ? 0u : 1u))
+		return "the message needs either one file descriptor or the flag for polling";
 	if (dev->journals.data && journal_at >= dev->journals.size)
 		return no_queue;
 	if (q->kick)
@@ -374,7 +395,7 @@ static const struct handler {
 	[VHOST_SET_VRING_ADDR] = {.fn = set_vring_addr, .min_bytes = 40},
 	[VHOST_SET_VRING_BASE] = {.fn = set_vring_base, .min_bytes = 8},
 	[VHOST_GET_VRING_BASE] = {.fn = get_vring_base, .min_bytes = 8, .drain = VHOST_DRAIN_STOP},
-	[VHOST_SET_VRING_KICK] = {.fn = set_vring_kick, .min_bytes = 8, .needs_fd = true},
+	[VHOST_SET_VRING_KICK] = {.fn = set_vring_kick, .min_bytes = 8},
 	[VHOST_SET_VRING_CALL] = {.fn = set_vring_call, .min_bytes = 8},
 	[VHOST_SET_VRING_ERR] = {.fn = set_vring_err, .min_bytes = 8},
 	[VHOST_GET_PROTOCOL_FEATURES] = {.fn = get_protocol_features},
@@ -383,6 +404,7 @@ static const struct handler {
 	[VHOST_SET_VRING_ENABLE] = {.fn = set_vring_enable, .min_bytes = 8},
 	[VHOST_SET_BACKEND_REQ_FD] = {.fn = set_backend_fd, .needs_fd = true},
 	[VHOST_GET_CONFIG] = {.fn = get_config, .min_bytes = CONFIG_HEADER_BYTES},
+	[VHOST_SET_CONFIG] = {.fn = set_config, .min_bytes = CONFIG_HEADER_BYTES},
 	[VHOST_GET_INFLIGHT_FD] = {.fn = get_inflight_fd,
 				   .min_bytes = 20,
 				   .drain = VHOST_DRAIN_MEMORY},
@@ -410,7 +432,6 @@ static const char *check(const struct vhost_message *msg)
 enum vhost_outcome vhost_device_handle(struct vhost_device *dev, struct vhost_message *msg,
 				       const char **ret_why)
 {
-	bool acknowledge = msg->header.flags & VHOST_FLAG_NEED_REPLY;
 	const struct handler *handler;
 
 	*ret_why = check(msg);
@@ -423,8 +444,7 @@ enum vhost_outcome vhost_device_handle(struct vhost_device *dev, struct vhost_me
 	if (*ret_why)
 		return VHOST_REFUSED;
 	vhost_device_resume(dev);
-	if (acknowledge && !(msg->header.flags & VHOST_FLAG_REPLY) &&
-	    dev->protocol_features & VHOST_BIT(VHOST_PF_REPLY_ACK))
+	if (wants_ack(dev, msg)) /* not if the handler has replied */
 		reply_u64(msg, 0);
 	return msg->header.flags & VHOST_FLAG_REPLY ? VHOST_REPLY : VHOST_HANDLED;
 }

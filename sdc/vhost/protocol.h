@@ -26,6 +26,7 @@ enum vhost_request {
 	VHOST_SET_VRING_ENABLE = 18,
 	VHOST_SET_BACKEND_REQ_FD = 21,
 	VHOST_GET_CONFIG = 24,
+	VHOST_SET_CONFIG = 25,
 	VHOST_GET_INFLIGHT_FD = 31,
 	VHOST_SET_INFLIGHT_FD = 32,
 	VHOST_GET_MAX_MEM_SLOTS = 36,
@@ -56,6 +57,7 @@ enum vhost_protocol_feature {
 };
 
 #define VHOST_VRING_INDEX_MASK 0xffu /* of the payload of a message that passes an eventfd */
+#define VHOST_VRING_NO_FD 0x100u
 #define VHOST_LOG_PAGE_BYTES 4096u
 #define VHOST_MESSAGE_FDS 8
 #define VHOST_CONFIG_BYTES 256u

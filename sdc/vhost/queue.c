@@ -2,7 +2,9 @@
 /* The data path: from a guest's ring to the export and back. */
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
@@ -121,7 +123,8 @@ static void on_done(struct sdc_request *request, int status)
 	struct vhost_device *dev = io->queue->dev;
 
 	if (request->io.kind == SDC_FLUSH && dev->flush_failed) {
-		dev->flush_failed = false;
+		/* A completion that is dropped tells the guest nothing. */
+		vhost_device_set_flush_failed(dev, dev->detached);
 		status = -EIO;
 	}
 	if (status == -ENOSPC && dev->wait_for_space && sdc_kind_is_change(request->io.kind))
@@ -168,6 +171,7 @@ static const char *read_request(struct vhost_queue *q, uint16_t head)
 		return "the available ring names a descriptor outside the table";
 	if (q->io[head].busy)
 		return "the available ring names a request that is in flight";
+	q->io[head].cmd.chain.long_iov = q->long_iovs + (size_t)head * VHOST_LONG_CHAIN_IOVS;
 	fault = vhost_ring_read_chain(&q->ring, head, &q->io[head].cmd.chain);
 	return fault ? fault : vhost_blk_frame(&q->io[head].cmd);
 }
@@ -176,7 +180,7 @@ static void execute(struct vhost_queue *q, uint16_t head)
 {
 	struct vhost_device *dev = q->dev;
 	struct vhost_io *io = &q->io[head];
-	int status = vhost_blk_decode(&io->cmd, dev->exp, &io->request.io);
+	int status = vhost_blk_decode(&io->cmd, dev->exp, dev->serial, &io->request.io);
 
 	dev->stats.requests++;
 	io->queue = q;
@@ -185,6 +189,9 @@ static void execute(struct vhost_queue *q, uint16_t head)
 	ash_list_init(&io->change);
 	ash_list_init(&io->waiters);
 	if (status != VHOST_BLK_SUBMIT) {
+		if (io->cmd.chain.too_long)
+			dev->ops->report(dev, ASH_LOG_ERROR, "vhost_request_too_long",
+					 "note=\"a request of more than 1024 buffers has failed\"");
 		complete(io, (uint8_t)status);
 		return;
 	}
@@ -294,6 +301,34 @@ void vhost_poll_set_init(struct vhost_poll_set *set)
 
 /* ------------------------------------------------------------ start */
 
+static size_t long_iovs_bytes(const struct vhost_queue *q)
+{
+	return (size_t)q->ring.size * VHOST_LONG_CHAIN_IOVS * sizeof(*q->long_iovs);
+}
+
+/* Not from the heap, which may touch every page. */
+static const char *allocate_requests(struct vhost_queue *q)
+{
+	void *iovs = mmap(NULL, long_iovs_bytes(q), PROT_READ | PROT_WRITE,
+			  MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+
+	if (iovs == MAP_FAILED)
+		return "the server has no memory for the queue";
+	madvise(iovs, long_iovs_bytes(q), MADV_NOHUGEPAGE);
+	q->long_iovs = iovs;
+	q->io = ash_xcalloc(q->ring.size, sizeof(*q->io));
+	return NULL;
+}
+
+void vhost_queue_free_requests(struct vhost_queue *q)
+{
+	if (q->long_iovs)
+		munmap(q->long_iovs, long_iovs_bytes(q));
+	free(q->io);
+	q->long_iovs = NULL;
+	q->io = NULL;
+}
+
 /* Opening the volume fenced the earlier process, so its writes cannot land after these. */
 static const char *start(struct vhost_queue *q)
 {
@@ -301,18 +336,18 @@ static const char *start(struct vhost_queue *q)
 	uint16_t heads[VHOST_RING_MAX];
 	char details[64];
 	unsigned count;
-	const char *fault = vhost_ring_start(&q->ring, heads, &count);
+	const char *fault;
 
-	if (fault)
-		return fault;
-	if (!q->io)
-		q->io = ash_xcalloc(q->ring.size, sizeof(*q->io));
+	if (vhost_ring_take_loss(&q->ring))
+		vhost_device_set_flush_failed(dev, true);
+	fault = vhost_ring_start(&q->ring, heads, &count);
+	if (!fault && !q->io)
+		fault = allocate_requests(q);
 	for (unsigned i = 0; i < count && !fault; i++)
 		fault = read_request(q, heads[i]);
 	if (fault)
 		return fault;
 	q->state = VHOST_QUEUE_RUNNING;
-	dev->flush_failed |= vhost_ring_take_loss(&q->ring);
 	for (unsigned i = 0; i < count; i++)
 		execute(q, heads[i]);
 	dev->stats.replayed += count;

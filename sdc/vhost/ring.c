@@ -6,7 +6,8 @@
 #include <sys/param.h>
 
 #define JOURNAL_VERSION 1
-#define USED_F_LOSS 0x8000u
+#define USED_F_LOSS 0x8000u /* the mark of 0.3.0 */
+#define EVENT_LOSS_DISTANCE 0x8000u
 #define LOAD16(field) le16toh(__atomic_load_n(&(field), __ATOMIC_RELAXED))
 
 const char vhost_fault_address[] = "an address lies outside the guest's shared memory";
@@ -124,6 +125,17 @@ static struct vring_desc read_descriptor(const void *table, uint32_t index)
 				   le16toh(d.next)};
 }
 
+static void append(struct vhost_chain *chain, struct iovec buffer)
+{
+	if (chain->count == VHOST_CHAIN_IOVS && chain->iov == chain->short_iov) {
+		chain->iov = memcpy(chain->long_iov, chain->short_iov, sizeof(chain->short_iov));
+	} else if (chain->count == VHOST_LONG_CHAIN_IOVS) {
+		chain->too_long = true;
+		chain->readable = chain->count = 0;
+	}
+	chain->iov[chain->count++] = buffer;
+}
+
 /* Merges the buffer with its predecessor, unless that lies before iov[@first]. */
 static const char *add_buffer(struct vhost_memory *mem, struct vhost_chain *chain, unsigned first,
 			      uint64_t address, uint64_t bytes)
@@ -138,10 +150,8 @@ static const char *add_buffer(struct vhost_memory *mem, struct vhost_chain *chai
 		part = MIN(part, bytes);
 		if (chain->count > first && (uint8_t *)next[-1].iov_base + next[-1].iov_len == data)
 			next[-1].iov_len += part;
-		else if (chain->count == VHOST_CHAIN_IOVS)
-			return "a request has more segments than the device allows";
 		else
-			chain->iov[chain->count++] = (struct iovec){data, part};
+			append(chain, (struct iovec){data, part});
 		address += part;
 		bytes -= part;
 	}
@@ -154,7 +164,7 @@ static const char *find_table(struct vhost_memory *mem, const struct vring_desc 
 	uint64_t room;
 
 	if (d->flags & VRING_DESC_F_NEXT || !d->len || d->len % sizeof(*d) ||
-	    d->len / sizeof(*d) > VHOST_RING_MAX)
+	    d->len / sizeof(*d) > VHOST_TABLE_MAX)
 		return "an indirect descriptor is malformed";
 	*ret_table = vhost_memory_guest(mem, d->addr, &room);
 	return *ret_table && d->len <= room ? NULL : vhost_fault_address;
@@ -168,6 +178,8 @@ const char *vhost_ring_read_chain(struct vhost_ring *ring, uint16_t head, struct
 	const char *fault;
 
 	chain->readable = chain->count = 0;
+	chain->too_long = false;
+	chain->iov = chain->short_iov;
 	while (budget--) {
 		struct vring_desc d = read_descriptor(table, index);
 
@@ -239,10 +251,13 @@ bool vhost_ring_publish(struct vhost_ring *ring)
 
 /* ------------------------------------------------------------ notifications */
 
-/* An event index that is not advanced mutes the guest by itself. */
+/*
+ * An event index that is not advanced mutes the guest by itself. Without a journal, the next
+ * process would take the flag of one that was killed for the mark of a loss.
+ */
 void vhost_ring_mute(struct vhost_ring *ring)
 {
-	if (!ring->event_index)
+	if (!ring->event_index && ring->journal)
 		store_used(ring, &ring->used->flags, VRING_USED_F_NO_NOTIFY);
 }
 
@@ -258,15 +273,36 @@ bool vhost_ring_unmute(struct vhost_ring *ring)
 
 /* ------------------------------------------------------------ lost writes */
 
-void vhost_ring_mark_loss(struct vhost_ring *ring)
+static uint16_t loss_event(const struct vhost_ring *ring)
 {
-	store_used(ring, &ring->used->flags, USED_F_LOSS);
+	return (uint16_t)(ring->next_avail + EVENT_LOSS_DISTANCE);
+}
+
+void vhost_ring_mark_loss(struct vhost_ring *ring, bool for_old_servers)
+{
+	if (for_old_servers)
+		store_used(ring, &ring->used->flags, USED_F_LOSS);
+	else if (ring->event_index)
+		store_used(ring, avail_event(ring), loss_event(ring));
+	else
+		store_used(ring, &ring->used->flags, VRING_USED_F_NO_NOTIFY);
 }
 
 bool vhost_ring_take_loss(struct vhost_ring *ring)
 {
-	if (!(LOAD16(ring->used->flags) & USED_F_LOSS))
+	uint16_t flags = LOAD16(ring->used->flags);
+
+	if (flags & USED_F_LOSS) {
+		store_used(ring, &ring->used->flags, 0);
+		return true;
+	}
+	/* A process that was killed while polling left the ring muted. Its journal has the truth.
+	 */
+	if (ring->journal && ring->journal->version)
 		return false;
-	store_used(ring, &ring->used->flags, 0);
+	if (ring->event_index ? LOAD16(*avail_event(ring)) != loss_event(ring)
+			      : !(flags & VRING_USED_F_NO_NOTIFY))
+		return false;
+	vhost_ring_unmute(ring);
 	return true;
 }

@@ -18,6 +18,8 @@
 #define VHOST_RING_MAX 1024u
 #define VHOST_SEGMENTS_MAX 126u /* advertised: with header and status, QEMU's default ring size */
 #define VHOST_CHAIN_IOVS 144u	/* also for buffers that cross a region boundary */
+#define VHOST_LONG_CHAIN_IOVS 1056u /* for drivers that ignore the advertised limit */
+#define VHOST_TABLE_MAX 4096u	    /* descriptors of an indirect table */
 
 /* The layout that the vhost-user specification suggests. Every later release must read it. */
 struct vhost_journal {
@@ -34,7 +36,10 @@ struct vhost_journal {
 /* A descriptor chain with adjacent buffers merged: @readable iovecs, then the writable ones. */
 struct vhost_chain {
 	unsigned readable, count;
-	struct iovec iov[VHOST_CHAIN_IOVS];
+	bool too_long;		/* only its last buffers were kept, for the status */
+	struct iovec *iov;	/* @short_iov or @long_iov */
+	struct iovec *long_iov; /* the owner's, of VHOST_LONG_CHAIN_IOVS */
+	struct iovec short_iov[VHOST_CHAIN_IOVS];
 };
 
 struct vhost_ring {
@@ -95,11 +100,12 @@ void vhost_ring_mute(struct vhost_ring *ring);
 bool vhost_ring_unmute(struct vhost_ring *ring);
 
 /*
- * Passes an unreported loss of writes to the ring's next server, also across a live migration: only
- * guest memory travels with the guest. The mark is a bit of the used ring's flags that drivers
- * ignore. Set it last when stopping, and take it first when starting.
+ * Passes an unreported loss of writes across a live migration, where only guest memory travels with
+ * the guest. The mark is a stopped ring whose notifications are suppressed. Set it last when
+ * stopping, and take it before vhost_ring_start().
+ * @for_old_servers: also sets the reserved flag that 0.3.0 reads, and that drivers ignore.
  */
-void vhost_ring_mark_loss(struct vhost_ring *ring);
+void vhost_ring_mark_loss(struct vhost_ring *ring, bool for_old_servers);
 bool vhost_ring_take_loss(struct vhost_ring *ring);
 
 #endif

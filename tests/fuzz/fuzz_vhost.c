@@ -170,6 +170,8 @@ static void attach(void)
 	sdc_export_offer(&w.exp);
 	vhost_device_init(&w.dev, &w.exp, &w.set, &device_ops);
 	w.dev.wait_for_space = true;
+	/* The journal of another volume would end the connection at once. */
+	memset(shared[JOURNAL] + sizeof(struct vhost_journal), 0, sizeof(w.exp.identity));
 	SEND(VHOST_SET_FEATURES, -1, .u64 = w.features);
 	SEND(VHOST_SET_LOG_BASE, file[LOG], .log = {2, 0});
 	SEND(VHOST_SET_INFLIGHT_FD, file[JOURNAL], .inflight = {JOURNAL_BYTES, 0, QUEUES, RING});
@@ -311,6 +313,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	sdc_export_init(&w.exp, options & 4 ? "a-name-of-more-than-20-bytes" : "v", &export_ops,
 			NULL);
 	sdc_export_update(&w.exp, VOLUME_BYTES, options & 8);
+	w.exp.identity.volume = 1;
+	w.exp.features = options & 16 ? UINT64_MAX : 0;
 	vhost_poll_set_init(&w.set);
 	attach();
 	while (w.at < w.end)

@@ -21,6 +21,7 @@ F_RO, F_FLUSH, F_MQ, F_LOG_ALL, F_INDIRECT, F_PROTOCOL, F_VERSION_1 = (1 << bit 
 GET_FEATURES, SET_FEATURES, SET_MEM_TABLE, SET_VRING_NUM, SET_VRING_ADDR, SET_VRING_BASE = 1, 2, 5, 8, 9, 10
 GET_VRING_BASE, SET_VRING_KICK, SET_VRING_CALL, GET_PROTOCOL_FEATURES, SET_PROTOCOL_FEATURES = 11, 12, 13, 15, 16
 SET_VRING_ENABLE, GET_CONFIG, GET_INFLIGHT_FD, SET_INFLIGHT_FD, ADD_MEM_REG, REM_MEM_REG = 18, 24, 31, 32, 37, 38
+SET_CONFIG, F_ANY_LAYOUT, F_EVENT_IDX, NO_FD = 25, 1 << 27, 1 << 29, 1 << 8
 RING = 128
 
 
@@ -38,14 +39,17 @@ def add_host(cluster, name):
 
 
 class Server:
-    """Serves each volume on its own socket. `sdc` comes from add_host(); by default it is the cluster's own client."""
+    """Serves each volume on its own socket. `sdc` comes from add_host(); by default it is the cluster's own client.
 
-    def __init__(self, cluster, name, volumes, *options, sdc=None):
+    `sockets` names them, in place of the volumes.
+    """
+
+    def __init__(self, cluster, name, volumes, *options, sdc=None, sockets=()):
         self.dir = os.path.join(cluster.logs, name)
         os.makedirs(self.dir, exist_ok=True)
         self.path = os.path.join(cluster.logs, f"{name}.log")
-        self.argv = [f"{cluster.bin}/ashlar", "vhost", *volumes, "--socket-dir", self.dir, "--state-dir", self.dir,
-                     *options]
+        where = [f"--socket={self.socket(each)}" for each in sockets] or ["--socket-dir", self.dir]
+        self.argv = [f"{cluster.bin}/ashlar", "vhost", *volumes, *where, "--state-dir", self.dir, *options]
         self.env = cluster.env | (sdc or {})
         self.proc = None
         cluster.servers.append(self)
@@ -175,6 +179,12 @@ class Driver:
     def write(self, offset, data, **how):
         self.check(self.submit(WRITE, offset, data, **how))
 
+    def serial(self):
+        return self.check(self.submit(GET_ID, length=20)).rstrip(b"\0").decode()
+
+    def used_flags(self, queue=0):
+        return struct.unpack_from("<H", self.ram, self.ring(queue)[2])[0]
+
 
 class Client(Driver):
     """A hypervisor and its guest in one. The hypervisor's addresses equal the guest's."""
@@ -262,6 +272,8 @@ class Client(Driver):
 
     def wait(self, request):
         """Sleeps until an interrupt, as a guest does, so a missing one fails the test."""
+        if self.features & F_EVENT_IDX:  # this driver keeps no event index
+            return super().wait(request)
         while not self.done(request):
             assert self.wait_interrupt(60), f"no interrupt for {request[:2]}"
         return self.results.pop(request)

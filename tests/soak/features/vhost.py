@@ -125,5 +125,5 @@ def delete(soak):
         soak.ashlar("volume", "delete", NAME, "--force", "--purge")
         soak.model.private.remove(NAME)
         remove_host(soak, guest.host)
-        for binding in pathlib.Path(soak.cluster.logs).glob(f"*/{NAME}.sock.*.binding"):  # the next volume is another
+        for binding in pathlib.Path(soak.cluster.logs).glob(f"*/{NAME}.sock.volume"):  # the next volume is another
             binding.unlink()

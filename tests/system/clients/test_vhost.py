@@ -73,6 +73,61 @@ def test_bad_requests_fail_alone(cluster):
     assert client.read(0, 16 * MIB) == bytes(16 * MIB)
 
 
+@pytest.mark.parametrize("buffers", [142, 143, 515, 1024])
+def test_long_chains(cluster, buffers):
+    """Some drivers ignore the advertised limit. Several are in flight, next to a short one."""
+    name = f"chain{buffers}"
+    client = vhost.Client(serve(cluster, name).socket(name))
+    data = [random.Random(i).randbytes(count * 4096) for i, count in enumerate((buffers, 1, buffers))]
+    for request in [client.submit(WRITE, i * 4 * MIB, each, segment=4096) for i, each in enumerate(data)]:
+        client.check(request)
+    reads = [client.submit(READ, i * 4 * MIB, length=len(each), segment=4096) for i, each in enumerate(data)]
+    assert [client.check(read) for read in reads] == data
+
+
+def test_a_chain_that_is_too_long_fails_alone(cluster):
+    server = serve(cluster, "toolong")
+    client = vhost.Client(server.socket("toolong"))
+    for buffers in (1055, 1056, 1057, 4094):
+        header_like = struct.pack("<IIQ", WRITE, 0, 0).ljust(512, b"x")
+        assert client.wait(client.submit(WRITE, 0, header_like * buffers, segment=512))[0] == IOERR
+        assert client.wait(client.submit(READ, 0, length=512 * buffers, segment=512))[0] == IOERR
+    assert client.read(0, 4 * MIB) == bytes(4 * MIB)
+    assert "event=vhost_request_too_long" in server.log() and "event=vhost_device_stopped" not in server.log()
+
+
+def test_a_long_chain_is_replayed(cluster):
+    server = throttled_server(cluster, "longreplay")
+    client = vhost.Client(server.socket("longreplay"))
+    client.read(0, 32 * MIB)  # later requests wait 32 s for the limit
+    data = random.randbytes(4 * MIB)
+    write = client.submit(WRITE, 0, data, segment=4096)
+    client.serial()  # overtakes it
+    server.kill()
+    release(cluster, "longreplay")
+    server.start()
+    client.connect()
+    client.check(write)
+    assert client.read(0, 4 * MIB) == data and "event=vhost_replay" in server.log()
+
+
+def test_unusual_but_legal_messages(cluster):
+    server = serve(cluster, "legal")
+    client = vhost.Client(server.socket("legal"), features=vhost.F_ANY_LAYOUT | vhost.F_INDIRECT)
+    assert client.offered & vhost.F_ANY_LAYOUT
+    client.write(0, b"a" * 512)
+    write_cache = struct.pack("<IIIB", 32, 1, 0, 0)
+    assert client.message(vhost.SET_CONFIG, write_cache)[0] == struct.pack("<Q", 1)
+    assert client.message(vhost.GET_CONFIG, write_cache)[0][12:] == b"\1"
+    client.message(vhost.SET_VRING_KICK, struct.pack("<Q", vhost.NO_FD))
+    client.kick = lambda queue: None
+    for step in range(20):
+        client.write(512, bytes([step]) * 512)
+    assert client.read(0, 1024) == b"a" * 512 + bytes([19]) * 512
+    client.stop()
+    assert "event=vhost_protocol_error" not in server.log()
+
+
 BAD_RINGS = {
     "loops": [(0, 16, NEXT, 0)],
     "outside the guest's shared memory": [(1 << 40, 16, 0)],
@@ -277,22 +332,54 @@ def test_an_io_timeout_fails_requests_and_unblocks_a_stop(make_cluster):
 
 @pytest.mark.full
 def test_a_failed_flush_follows_the_guest_to_its_next_server(make_cluster):
+    """By migration, with either kind of notification, and through the journal if a server is killed."""
     cluster = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "64")
-    source = serve(cluster, "v", options=["--io-timeout", "3000"])
-    client = vhost.Client(source.socket("v"))
-    client.write(0, b"a" * 512)
+    features = vhost.F_VERSION_1 | vhost.F_INDIRECT | vhost.F_FLUSH
+    volumes = {"flags": features, "event": features | vhost.F_EVENT_IDX, "stays": features}
+    source = serve(cluster, *volumes, options=["--io-timeout", "3000"])
+    clients = {name: vhost.Client(source.socket(name), features=bits) for name, bits in volumes.items()}
+    for client in clients.values():
+        client.write(0, b"a" * 512)
     for name in ("sds1", "sds2", "sds3"):
         cluster.control("kill", name)
-    client.stop()
-    assert "event=vhost_flush_failed" in source.log()
+    bases = {name: client.stop() for name, client in clients.items()}
+    assert bases == dict.fromkeys(volumes, [1]) and source.log().count("event=vhost_flush_failed") == 3
+    assert [client.used_flags() for client in clients.values()] == [1, 0, 1]  # what the specification allows
     source.kill()
     for name in ("sds1", "sds2", "sds3"):
         cluster.control("start", name)
     cluster.wait_in_sync()
-    client.drop_journal()
-    client.path = vhost.Server(cluster, "target", ["v"]).socket("v")
+    target = vhost.Server(cluster, "target", volumes)
+    for name, client in clients.items():
+        if name != "stays":
+            client.drop_journal()
+        client.path = target.socket(name)
+        client.connect()
+    target.kill()  # before the guests have learnt of the loss
+    target.start()
+    for client in clients.values():
+        client.connect()
+        assert [client.wait(client.submit(FLUSH))[0] for _ in range(2)] == [IOERR, OK]
+    target.kill()
+    target.start()
+    for client in clients.values():
+        client.connect()
+        client.check(client.submit(FLUSH))
+
+
+@pytest.mark.parametrize("event_index", [0, vhost.F_EVENT_IDX])
+def test_a_server_that_is_killed_while_polling_leaves_no_failed_flush(cluster, event_index):
+    name = f"polling{event_index}"
+    server = serve(cluster, name)
+    client = vhost.Client(server.socket(name), features=vhost.F_INDIRECT | vhost.F_FLUSH | event_index)
+    client.write(0, b"a" * 512)
+    server.kill()
+    used = client.ring(0)[2]
+    at, muted = (used + 4 + 8 * vhost.RING, 0x8001) if event_index else (used, 1)
+    struct.pack_into("<H", client.ram, at, muted)
+    server.start()
     client.connect()
-    assert [client.wait(client.submit(FLUSH))[0] for _ in range(2)] == [IOERR, OK]
+    client.check(client.submit(FLUSH))
 
 
 @pytest.mark.full

@@ -9,6 +9,7 @@ use Cwd qw(abs_path);
 use Fcntl qw(:flock);
 use File::Basename qw(basename dirname);
 use File::Path qw(make_path);
+use List::Util qw(uniq);
 use Time::HiRes qw(clock_gettime sleep CLOCK_MONOTONIC);
 
 use Ashlar::PVE::Cli qw(ashlar ashlar_retry untaint);
@@ -16,7 +17,7 @@ use PVE::Cluster;
 use PVE::INotify;
 use PVE::Tools qw(run_command);
 
-my $DEVICE_WAIT_S = 30;
+our $DEVICE_WAIT_S = 30;
 my $CLOSE_WAIT_S = 5; # udev opens a device briefly after each close
 
 my sub wait_for ($seconds, $condition) {
@@ -40,6 +41,11 @@ my sub lock_volume ($volume) {
 
 # ---------------------------------------------------------------- block devices
 
+# A volume's id is unique only in its cluster, and this node's agent may belong to another one.
+my sub identify ($scfg, $volume) {
+    $volume->{system} //= ashlar($scfg, qw(system show))->{uuid};
+}
+
 my sub attribute ($disk, $name) {
     open(my $fh, '<', "/sys/block/$disk/$name") or return '';
     chomp(my $value = <$fh> // '');
@@ -48,7 +54,8 @@ my sub attribute ($disk, $name) {
 
 # The name of the volume's device, such as "ashlar0", or undef.
 my sub disk_of ($volume) {
-    my ($disk) = grep { attribute($_, 'ashlar/volume') eq $volume->{id} } map { basename($_) } glob('/sys/block/ashlar*');
+    my ($disk) = grep { attribute($_, 'ashlar/volume') eq $volume->{id} && attribute($_, 'ashlar/system') eq $volume->{system} }
+        map { basename($_) } glob('/sys/block/ashlar*');
 
     return $disk;
 }
@@ -83,7 +90,7 @@ my sub await_device ($volume, $stale_epoch) {
     die "volume '$volume->{name}' is still open from before this node was fenced; stop the guest's old process\n"
         if !live_epoch($volume) && is_open($volume);
     die "no device for volume '$volume->{name}' after $DEVICE_WAIT_S s; check `journalctl -u ashlar-sdc`, and that"
-        . " the SDC named after this node has the agent's GUID\n";
+        . " the agent uses this storage's MDMs and has the GUID of the SDC named after this node\n";
 }
 
 my sub set_link ($link, $target) {
@@ -94,7 +101,8 @@ my sub set_link ($link, $target) {
 }
 
 # A running guest is told of its new size as soon as the resize returns.
-sub await_size ($volume, $bytes) {
+sub await_size ($scfg, $volume, $bytes) {
+    identify($scfg, $volume);
     return if wait_for($DEVICE_WAIT_S, sub {
         return !live_epoch($volume) || (attribute(disk_of($volume) // '', 'size') || 0) * 512 >= $bytes;
     });
@@ -134,7 +142,11 @@ my sub require_ownership ($volume, $vmid, @others) {
     my $guest = PVE::Cluster::get_vmlist()->{ids}{$vmid};
 
     return if $guest && $guest->{node} eq PVE::INotify::nodename();
-    die "volume '$volume->{name}' is attached to SDC '$others[0]{sdc}', and guest $vmid does not belong to this node\n";
+    my $attached = "volume '$volume->{name}' is attached to SDC '$others[0]{sdc}'";
+
+    die "$attached, and guest $vmid does not belong to this node\n" if $guest;
+    die "$attached, and guest $vmid does not exist; if nothing uses the volume there, run "
+        . join(' and ', map { "`ashlar volume unmap $volume->{name} $_->{sdc}`" } @others) . "\n";
 }
 
 my sub is_migrating ($vmid) {
@@ -171,6 +183,7 @@ my sub map_writable ($scfg, $volume, $vmid, $own, @others) {
 
 # $vmid: the guest that may write the volume; undef for a template or snapshot, which any node may read.
 sub attach ($scfg, $volume, $link, $vmid) {
+    identify($scfg, $volume);
     my $lock = lock_volume($volume);
     my ($own, @others) = mappings($scfg, $volume);
     my $stale_epoch = $own ? 0 : live_epoch($volume);
@@ -185,6 +198,7 @@ sub attach ($scfg, $volume, $link, $vmid) {
 
 # Returns false, and changes nothing, if a process of this node has the device open.
 sub detach ($scfg, $volume, $link) {
+    identify($scfg, $volume);
     my $lock = lock_volume($volume);
     my ($own, @others) = mappings($scfg, $volume);
 
@@ -202,6 +216,30 @@ sub detach ($scfg, $volume, $link) {
         eval { make_exclusive($scfg, $volume, $others[0]{sdc}); 1 } or warn "the volume stays shared: $@";
     }
     return 1;
+}
+
+my sub sds_down ($scfg, $volume) {
+    my %in_pool = map { $_->{sds} => 1 } ashlar($scfg, qw(device list --pool), $volume->{pool})->{devices}->@*;
+
+    return grep { $in_pool{$_} } map { $_->{state} eq 'down' ? $_->{name} : () } ashlar($scfg, qw(sds list))->{sds}->@*;
+}
+
+# Fails unless detach_everywhere() will leave every client fenced by every SDS, as a rollback needs. Changes nothing.
+sub require_detachable ($scfg, $volume, $vmid) {
+    identify($scfg, $volume);
+    my ($own, @others) = mappings($scfg, $volume);
+    my @unconfirmed = ($volume->{unmap_pending} // [])->@*;
+    # detach() forces the unmap of a live device, once its guest has stopped.
+    my @stale = map { $_->{sdc} } @others, $own && !live_epoch($volume) ? $own : ();
+
+    require_ownership($volume, $vmid, @others) if @others && defined $vmid;
+    push @unconfirmed, @stale if @stale && sds_down($scfg, $volume);
+    return if !@unconfirmed;
+    die "an SDS may still be writing to volume '$volume->{name}'; try again when `ashlar status` shows no unavailable PGs\n"
+        if grep { $_ eq '' } @unconfirmed;
+    die "not every SDS can confirm the unmap of volume '$volume->{name}'; wait until all are up or, if the volume is"
+        . ' known to be unused, run '
+        . join(' and ', map { "`ashlar volume unmap $volume->{name} $_ --force`" } uniq @unconfirmed) . "\n";
 }
 
 # Detaches the volume from every node, before a rollback, a conversion to a template or a deletion.

@@ -6,7 +6,7 @@ use v5.36;
 use POSIX qw(uname);
 
 sub nodename () {
-    return (uname())[1];
+    return $ENV{PVE_TEST_NODE} // (uname())[1];
 }
 
 1;

@@ -17,7 +17,8 @@ my %FORWARDED = (
     vdisk_free => [free_image => 'scv'],
     rename_volume => [rename_volume => 'csv'],
     map { $_ => [$_ => 'csv'] }
-        qw(volume_size_info volume_resize volume_snapshot volume_snapshot_delete volume_snapshot_rollback),
+        qw(volume_size_info volume_resize volume_snapshot volume_snapshot_delete volume_snapshot_rollback
+            volume_rollback_is_possible),
 );
 
 my sub arguments ($cfg, $volid, $order) {

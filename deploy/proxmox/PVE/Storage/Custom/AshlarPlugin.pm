@@ -59,6 +59,14 @@ sub options (@) {
     };
 }
 
+# Proxmox VE activates a new storage before it applies @SHARED_STORAGE.
+sub check_config ($class, $storeid, $config, $create, @rest) {
+    my $scfg = $class->SUPER::check_config($storeid, $config, $create, @rest);
+
+    $scfg->{shared} = 1 if $create;
+    return $scfg;
+}
+
 # ---------------------------------------------------------------- names and labels
 
 sub parse_volname ($class, $volname) {
@@ -88,8 +96,16 @@ my sub volumes ($scfg) {
     return ashlar($scfg, qw(volume list --label), "pve/namespace=$scfg->{'ashlar-namespace'}")->{volumes}->@*;
 }
 
+# An undelete, replication or an operator can give a second volume the same labels.
+my sub only_one ($what, $label, @matches) {
+    return $matches[0] if @matches < 2;
+    die "$what is ambiguous: the Ashlar volumes " . join(' and ', map { "'$_->{name}'" } @matches) . ' have its labels;'
+        . ' to exclude the wrong one, run '
+        . join(' or ', map { "`ashlar volume label $_->{name} --remove $label`" } @matches) . "\n";
+}
+
 my sub find_disk ($volname, @volumes) {
-    return first { ($_->{labels}{'pve/volume'} // '') eq $volname } @volumes;
+    return only_one("volume '$volname'", 'pve/volume', grep { ($_->{labels}{'pve/volume'} // '') eq $volname } @volumes);
 }
 
 my sub snapshots_of ($disk, @volumes) {
@@ -101,7 +117,10 @@ my sub find_volume ($scfg, $volname, $snapname = undef) {
     my $disk = find_disk($volname, @volumes);
 
     return $disk if !$disk || !$snapname;
-    return first { $_->{labels}{'pve/snapshot'} eq $snapname } snapshots_of($disk, @volumes);
+    return only_one(
+        "snapshot '$snapname' of volume '$volname'", 'pve/snapshot-of',
+        grep { ($_->{labels}{'pve/snapshot'} // '') eq $snapname } snapshots_of($disk, @volumes),
+    );
 }
 
 my sub get_volume ($scfg, $volname, $snapname = undef) {
@@ -146,6 +165,29 @@ my sub relabel ($scfg, $volume, $volname) {
     eval { ashlar($scfg, qw(volume rename), $volume->{name}, free_name($scfg, $volname)); 1 } or warn $@;
 }
 
+my sub replication_group ($scfg, $volume) {
+    return first { grep { $_ eq $volume->{name} } $_->{volumes}->@* } ashlar($scfg, qw(replication list))->{replication_groups}->@*;
+}
+
+# Ashlar would refuse these deletions too, but only after the snapshots before them were gone.
+my sub require_deletable ($scfg, $disk, @snapshots) {
+    if (my $group = replication_group($scfg, $disk)) {
+        die "volume '$disk->{name}' is a target of replication group '$group->{name}'; remove it from the group on"
+            . " cluster '$group->{peer}' first\n" if $group->{role} ne 'source';
+        die "volume '$disk->{name}' is replicated; first run `ashlar replication remove-volume $group->{name} $disk->{name}`."
+            . " Also delete its copy on cluster '$group->{peer}', or a later guest with this ID will find it there\n";
+    }
+    for my $volume ($disk, @snapshots) {
+        my $flag = first { $_ eq 'secure' || $_ eq 'locked' } $volume->{flags}->@*;
+
+        die "'$volume->{name}' is $flag and cannot be deleted; see `ashlar snapshot show $volume->{name}`\n" if $flag;
+    }
+}
+
+my sub delete_volume ($scfg, $volume) {
+    ashlar_retry($scfg, 'not-found', qw(volume delete), $volume->{name});
+}
+
 my sub whole_mib ($bytes) {
     use integer;
     return ($bytes + $MIB - 1) / $MIB * $MIB;
@@ -154,7 +196,6 @@ my sub whole_mib ($bytes) {
 # ---------------------------------------------------------------- the storage
 
 sub activate_storage ($class, $storeid, $scfg, @) {
-    die "storage '$storeid' must be shared; run `pvesm set $storeid --shared 1`\n" if !$scfg->{shared};
     die "the Ashlar kernel client is not loaded; run `systemctl start ashlar-sdc`\n" if !-d '/sys/module/ashlar_sdc';
     return 1;
 }
@@ -171,13 +212,17 @@ sub get_identity ($class, $scfg, @) {
 }
 
 sub list_images ($class, $storeid, $scfg, $vmid = undef, $vollist = undef, @) {
-    my @images;
+    my (@images, %seen);
 
     for my $volume (volumes($scfg)) {
         my (undef, $name, $owner) = eval { $class->parse_volname($volume->{labels}{'pve/volume'} // '') } or next;
         my $volid = "$storeid:$name";
 
         next if $vollist ? !grep { $_ eq $volid } @$vollist : defined $vmid && $owner != $vmid;
+        if ($seen{$name}++) {
+            warn "several Ashlar volumes are labelled as '$volid'; see `ashlar volume list --label pve/volume=$name`\n";
+            next;
+        }
         push @images, {
             volid => $volid,
             vmid => int($owner),
@@ -208,12 +253,12 @@ sub alloc_image ($class, $storeid, $scfg, $vmid, $format, $name, $size_kib, @) {
 sub free_image ($class, $storeid, $scfg, $volname, @) {
     my @volumes = volumes($scfg);
     my $disk = find_disk($volname, @volumes) // return;
+    my @snapshots = grep { $_->{labels}{'pve/snapshot'} } snapshots_of($disk, @volumes);
 
+    require_deletable($scfg, $disk, @snapshots);
     detach_everywhere($class, $scfg, $disk, $volname);
-    for my $snapshot (snapshots_of($disk, @volumes)) {
-        $class->volume_snapshot_delete($scfg, $storeid, $volname, $snapshot->{labels}{'pve/snapshot'});
-    }
-    ashlar_retry($scfg, 'not-found', qw(volume delete), $disk->{name});
+    detach_everywhere($class, $scfg, $_, $volname, $_->{labels}{'pve/snapshot'}) for @snapshots;
+    delete_volume($scfg, $_) for @snapshots, $disk;
     return;
 }
 
@@ -245,7 +290,7 @@ sub volume_resize ($class, $scfg, $storeid, $volname, $bytes, $running = 0, $sna
     my $volume = get_volume($scfg, $volname);
 
     ashlar_retry($scfg, '', qw(volume resize), $volume->{name}, '--size', whole_mib($bytes));
-    Ashlar::PVE::Attach::await_size($volume, $bytes);
+    Ashlar::PVE::Attach::await_size($scfg, $volume, $bytes);
     return 1;
 }
 
@@ -293,12 +338,21 @@ sub volume_snapshot_delete ($class, $scfg, $storeid, $volname, $snapname, @) {
     my $snapshot = find_volume($scfg, $volname, $snapname) // return;
 
     detach_everywhere($class, $scfg, $snapshot, $volname, $snapname);
-    ashlar_retry($scfg, 'not-found', qw(volume delete), $snapshot->{name});
+    delete_volume($scfg, $snapshot);
     return;
 }
 
+# Proxmox VE asks about every disk before it stops and locks the guest. A later refusal leaves it half reverted.
 sub volume_rollback_is_possible ($class, $scfg, $storeid, $volname, $snapname, @) {
     get_volume($scfg, $volname, $snapname);
+    my $disk = get_volume($scfg, $volname);
+    my $group = replication_group($scfg, $disk);
+
+    die "volume '$disk->{name}' cannot be changed while replication group '$group->{name}' is a target or failing over;"
+        . " see `ashlar replication show $group->{name}`\n"
+        if $group && ($group->{role} ne 'source' || $group->{state} eq 'failover');
+    die "volume '$disk->{name}' is read-only\n" if grep { $_ eq 'read-only' || $_ eq 'secure' } $disk->{flags}->@*;
+    Ashlar::PVE::Attach::require_detachable($scfg, $disk, writer($class, $volname));
     return 1;
 }
 

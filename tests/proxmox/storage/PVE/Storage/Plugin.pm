@@ -18,6 +18,10 @@ sub parse_config ($class, $filename, $text) {
     return { ids => { $storeid => \%scfg } };
 }
 
+sub check_config ($class, $storeid, $config, @) {
+    return {%$config};
+}
+
 sub cluster_lock_storage ($class, $storeid, $shared, $timeout, $code) {
     return $code->();
 }

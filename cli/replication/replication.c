@@ -63,6 +63,7 @@ static const struct cli_opt sync_opts[] = {
 	{GROUP},
 	{FLAG("wait", "wait until the target has every write acknowledged so far")},
 	{FLAG("restart", "abandon the recovery point that is being sent")},
+	{FLAG("full", "send all data again, instead of the changes")},
 	{0},
 };
 static const struct cli_opt delete_opts[] = {
@@ -147,6 +148,7 @@ static Pb__Reply *send_op(const struct cli_args *a, Pb__ReplicationOp op, struct
 	c.keep = (uint32_t)number(a, "keep");
 	c.point = number(a, "point");
 	c.force = flag(a, "force") || flag(a, "restart") || flag(a, "discard");
+	c.full = flag(a, "full");
 	c.keep_points = flag(a, "keep-points");
 	if (a->verb->opts == pause_opts)
 		c.paused = PB__TOGGLE__TOGGLE_ON;

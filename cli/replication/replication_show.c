@@ -4,6 +4,7 @@
 
 #include "cli/replication/replication.h"
 #include "cli/snapshot/snapshot.h"
+#include "common/map/verification.h"
 
 const struct cli_col cli_replication_cols[] = {
 	{"NAME", "name", CLI_COL_TEXT},
@@ -24,6 +25,7 @@ static const struct cli_col show_cols[] = {
 	{"  pool", "pool", CLI_COL_TEXT},
 	{"State", "state", CLI_COL_TEXT},
 	{"  error", "error", CLI_COL_TEXT},
+	{"  damage", "damage", CLI_COL_TEXT},
 	{"RPO", "rpo_seconds", CLI_COL_SECONDS},
 	{"  lag", "lag_seconds", CLI_COL_SECONDS},
 	{"  violated", "rpo_violated", CLI_COL_FLAG},
@@ -52,6 +54,7 @@ static const struct cli_col pair_cols[] = {
 static const struct cli_col point_cols[] = {
 	{"POINT", "number", CLI_COL_NUMBER},
 	{"TIME", "time", CLI_COL_TEXT},
+	{"CONDITION", "condition", CLI_COL_TEXT},
 	{"SNAPSHOTS", "snapshots", CLI_COL_LIST},
 	{0},
 };
@@ -132,6 +135,7 @@ static json_t *group_row(const Pb__GroupStatus *g)
 	json_object_set_new(r, "state", cli_json_text(g->state));
 	json_object_set_new(r, "phase", text_or_null(g->phase));
 	json_object_set_new(r, "error", text_or_null(g->error));
+	json_object_set_new(r, "damage", text_or_null(g->damage));
 	json_object_set_new(r, "rpo_seconds", cli_json_number(g->rpo_s));
 	json_object_set_new(r, "lag_seconds", cli_json_number(g->lag_ms / 1000));
 	json_object_set_new(r, "rpo_violated", json_boolean(g->rpo_violated));
@@ -184,6 +188,13 @@ static json_t *volume_names(const Pb__Map *map, const uint64_t *ids, size_t coun
 	return names;
 }
 
+static const char *condition_of(const Pb__RecoveryPoint *p)
+{
+	if (ash_point_is_damaged(p))
+		return "damaged";
+	return ash_point_differs(p) ? "differs" : "ok";
+}
+
 static json_t *point_rows(const Pb__GroupStatus *g, const Pb__Map *map)
 {
 	json_t *rows = json_array();
@@ -194,10 +205,11 @@ static json_t *point_rows(const Pb__GroupStatus *g, const Pb__Map *map)
 
 		for (size_t k = 0; k < p->n_volumes; k++)
 			add_volume_name(names, map, p->volumes[k]->snapshot);
-		json_array_append_new(rows, json_pack("{s:o, s:o, s:o}", "number",
-						      cli_json_number(p->number), "time",
-						      cli_json_unix_time(p->unix_ms / 1000),
-						      "snapshots", names));
+		json_array_append_new(rows,
+				      json_pack("{s:o, s:o, s:s, s:o}", "number",
+						cli_json_number(p->number), "time",
+						cli_json_unix_time(p->unix_ms / 1000), "condition",
+						condition_of(p), "snapshots", names));
 	}
 	return rows;
 }

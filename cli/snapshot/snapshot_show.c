@@ -36,6 +36,8 @@ static json_t *flags(const Pb__Volume *v)
 		json_array_append_new(list, json_string("locked"));
 	if (v->modified)
 		json_array_append_new(list, json_string("modified"));
+	if (v->damaged_version)
+		json_array_append_new(list, json_string("damaged"));
 	return list;
 }
 

@@ -68,7 +68,7 @@ static uint64_t check_increment(struct ash_session *s, const struct ash_stream *
 				const Pb__Volume *volume, bool force)
 {
 	char id[ASH_STREAM_ID_BYTES];
-	bool preserved = force;
+	bool preserved = force, damaged = false;
 	uint64_t base = 0;
 
 	if (!volume)
@@ -81,9 +81,16 @@ static uint64_t check_increment(struct ash_session *s, const struct ash_stream *
 		ash_content_id(s->map, v, id);
 		if (!strcmp(id, stream->names.base_id) && v->size <= stream->size_bytes)
 			base = v->id;
+		damaged |= v->damaged_version != 0;
 		preserved |= v->layer == volume->layer;
 	}
-	if (!base)
+	if (!base && damaged)
+		s->err = ash_error_make(ASH_E_STATE,
+					"the stream has the changes since \"%s\", but a data loss "
+					"may have changed the snapshots of \"%s\"; import a full "
+					"stream as a new volume",
+					stream->names.base_name, volume->name);
+	else if (!base)
 		s->err = ash_error_make(ASH_E_STATE,
 					"wrong base: the stream has the changes since \"%s\", and "
 					"\"%s\" has no unmodified import of that snapshot",

@@ -45,6 +45,12 @@ static void check_base(struct ash_session *s, const struct ash_transfer_source *
 			ASH_E_STATE,
 			"--from %s: the base must be a snapshot that was never mapped writable",
 			base->name);
+	else if (base->damaged_version)
+		s->err = ash_error_make(ASH_E_STATE,
+					"--from %s: a data loss may have changed the base, so an "
+					"increment would not fit its copies; export a new snapshot "
+					"without --from",
+					base->name);
 	else if (base->size > v->size)
 		s->err = ash_error_make(ASH_E_STATE, "--from %s: the base is larger than \"%s\"",
 					base->name, v->name);
@@ -84,6 +90,8 @@ struct ash_error ash_transfer_export(const struct ash_transfer_env *env,
 	if (source->base)
 		check_base(&s, source);
 	open_sources(&s, source);
+	if (source->base && ash_session_ok(&s)) /* again: from here on, the mappings block a loss */
+		check_base(&s, source);
 	if (ash_session_ok(&s))
 		write_stream(&s, out);
 	if (ash_session_ok(&s)) {

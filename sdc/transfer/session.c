@@ -179,7 +179,10 @@ void ash_content_id(const Pb__Map *map, const Pb__Volume *v, char ret_id[ASH_STR
 
 	if (map->system && map->system->uuid.len == 16)
 		ash_uuid_format(map->system->uuid.data, system);
-	if (*v->origin)
+	if (v->damaged_version) /* its contents may no longer be those of its copies */
+		snprintf(ret_id, ASH_STREAM_ID_BYTES, "%s/%" PRIu64 "/damaged-%" PRIu64, system,
+			 v->id, v->damaged_version);
+	else if (*v->origin)
 		snprintf(ret_id, ASH_STREAM_ID_BYTES, "%s", v->origin);
 	else
 		snprintf(ret_id, ASH_STREAM_ID_BYTES, "%s/%" PRIu64 "/%" PRIu64, system, v->id,

@@ -149,7 +149,8 @@ static Pb__OfferBase *describe_base(const Pb__RecoveryPoint *point)
 	base->point = point->id;
 	base->keys = ash_xcalloc(point->n_volumes + 1, sizeof(*base->keys));
 	for (size_t i = 0; i < point->n_volumes; i++)
-		base->keys[base->n_keys++] = point->volumes[i]->key;
+		if (ash_point_volume_is_base(point->volumes[i]))
+			base->keys[base->n_keys++] = point->volumes[i]->key;
 	return base;
 }
 
@@ -159,6 +160,7 @@ Pb__Offer *sdr_offer_make(const Pb__ReplicationGroup *g, uint64_t unix_ms)
 	const Pb__RecoveryPoint *point = ash_group_pending(g);
 
 	offer->settings = copy_settings(g, 0);
+	offer->after_loss = g->after_loss;
 	offer->age_ms = unix_ms - MIN(unix_ms, point->unix_ms);
 	offer->transfer = new_transfer(point, 0, point->n_volumes);
 	for (size_t i = 0; i < point->n_volumes; i++) {
@@ -250,6 +252,7 @@ Pb__CmdSdr *sdr_offer_begin(const Pb__ReplicationGroup *g, const Pb__Offer *offe
 			base = offer->bases[i];
 	c->op = PB__SDR_OP__SDR_BEGIN;
 	c->age_ms = offer->age_ms;
+	c->after_loss = offer->after_loss;
 	c->settings = copy_settings(offer->settings, peer);
 	c->transfer = new_transfer(offered->point, base ? base->point : 0, offered->n_volumes);
 	for (size_t i = 0; i < offered->n_volumes; i++) {

@@ -7,7 +7,7 @@
 #define ASHLAR_SDR_CORE_OFFER_H
 
 #include "common/base/err.h"
-#include "common/map/replication.h"
+#include "common/map/verification.h"
 #include "proto/mgmt/sdr_link.pb-c.h"
 
 #define SDR_LINK_VERSION 1

@@ -82,6 +82,8 @@ static struct sdr_step plan_source(const Pb__ReplicationGroup *g, const Pb__Peer
 		return idle(g);
 	if (ash_group_pending(g))
 		return step(SDR_SEND, g, OP(ATTACH));
+	if (view->damaged_point && view->damaged_point == g->common)
+		return step(SDR_COMMAND, g, OP(TAKE));
 	/* A peer that cannot connect could not replicate back, and may never see the handover. */
 	if (g->failover && newest && newest->final)
 		return peer->unheard_ms < ASH_PEER_UNHEARD_MS ? step(SDR_COMMAND, g, OP(DEMOTE))
@@ -152,6 +154,8 @@ Pb__GroupView sdr_group_view(const Pb__ReplicationGroup *g, const char *error)
 	view.version = g->version;
 	view.pause_kind = g->pause_kind;
 	view.claim = g->claim;
+	if (!ash_group_is_source(g) && ash_point_is_damaged(ash_group_newest(g)))
+		view.damaged_point = ash_group_newest(g)->id;
 	view.error = (char *)error;
 	return view;
 }

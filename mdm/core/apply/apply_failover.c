@@ -6,6 +6,7 @@
 #include "common/base/name.h"
 #include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/apply/targets.h"
+#include "mdm/core/apply/verification.h"
 #include "mdm/core/state/targets.h"
 
 #define OP(name) PB__REPLICATION_OP__REPLICATION_##name
@@ -28,6 +29,7 @@ void mdm_group_set_role(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__Repli
 	g->common = newest ? newest->id : 0;
 	g->handover = g->wanted_number = 0;
 	g->claim = 0;
+	mdm_group_reset_verification(g);
 	g->failover = g->diverged = g->conflict = g->took_over = false;
 	if (ash_pause_holds(g->pause_kind)) {
 		g->paused = false;

@@ -111,6 +111,7 @@ static bool adopt_shown_point(struct mdm_state *st, Pb__ReplicationGroup *g, uin
 		entry.key = g->members[i]->key;
 		entry.snapshot = snapshot->id;
 		entry.size = snapshot->size;
+		entry.damaged = snapshot->damaged_version != 0;
 		MDM_LIST_ADD(point, volumes, &entry);
 	}
 	if (snapshot) {
@@ -164,6 +165,8 @@ void mdm_group_repair(struct mdm_state *st, Pb__ReplicationGroup *g)
 
 static void take_over_history(Pb__ReplicationGroup *g, const Pb__ReplicationGroup *old)
 {
+	if (old->verified)
+		g->verified = mdm_pb_clone(old->verified);
 	if (old->totals)
 		g->totals = mdm_pb_clone(old->totals);
 	for (size_t i = 0; i < old->n_diverged_snapshots; i++)
@@ -228,18 +231,22 @@ static bool has_records(const struct mdm_state *st)
 	return false;
 }
 
+void mdm_groups_adopt_records(struct mdm_state *st)
+{
+	if (mdm_groups_have_recovery(st) && (st->secrets->replication || has_records(st)))
+		replace_by_records(st, mdm_replication_touch(st));
+}
+
 void mdm_groups_restore(struct mdm_state *st, bool stale)
 {
 	bool recorded = mdm_groups_have_recovery(st);
 	Pb__Replication *r;
 
 	delete_orphans(st);
-	if (!st->secrets->replication && !has_records(st))
+	if (!st->secrets->replication)
 		return;
 	r = mdm_replication_touch(st);
 	find_active_daemon(st, r);
-	if (recorded)
-		replace_by_records(st, r);
 	for (size_t i = 0; i < r->n_groups; i++) {
 		Pb__ReplicationGroup *g = r->groups[i];
 

@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/verification.h"
 #include "mdm/core/state/tables.h"
 
 /* The one that was in sync last, of those that remain; -1 = none. @sds: goes with all its devices;
@@ -33,10 +34,16 @@ static bool is_last(const struct mdm_row *row, uint64_t device)
 	return !row->primary && row->last_count == 1 && row->last[0] == device;
 }
 
+/* The loss ends that transfer, and an administrator cannot unmap its volumes. */
+static bool is_of_transfer(const struct mdm_state *st, const Pb__Mapping *m)
+{
+	return mdm_has_verification(st) && mdm_group(st, mdm_volume(st, m->volume)->owner);
+}
+
 struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool)
 {
 	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
-		if (MDM_STORED_IN(st, mdm_volume(st, m->volume), pool))
+		if (MDM_STORED_IN(st, mdm_volume(st, m->volume), pool) && !is_of_transfer(st, m))
 			return ash_error_make(
 				ASH_E_IN_USE,
 				"volume \"%s\" is mapped to SDC \"%s\", whose caches would "
@@ -110,6 +117,8 @@ void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds)
 					row->last[n++] = row->last[i];
 			row->last_count = (uint8_t)n; /* touched when its copy goes from the row */
 		}
+	if (older)
+		mdm_note_loss(st, dev->pool);
 	mdm_event(st, PB__SEVERITY__SEV_CRITICAL, "DATA_GIVEN_UP", PB__KIND__KIND_DEVICE, dev->name,
 		  "device \"%s\" was declared lost: %u PG%s rolled back to stale replicas and "
 		  "lost all later writes",

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/apply/verification.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/tables.h"
 
@@ -93,6 +94,15 @@ static void give_up(struct mdm_state *st, const Pb__CmdRecover *c)
 	}
 }
 
+/* The other replicas are stale if they were dropped in a change that only the lost ones saw. */
+static void note_losses(struct mdm_state *st, const Pb__CmdRecover *c)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (is_in(dev->sds, c->lost_sds, c->n_lost_sds) ||
+		    is_in(dev->id, c->lost_devices, c->n_lost_devices))
+			mdm_note_loss(st, dev->pool);
+}
+
 /* Also what did not change: somebody may have a newer state of it, which counts no more. A new gen
  * takes back what was promised or intended. */
 static void tell_all_anew(struct mdm_state *st)
@@ -147,6 +157,7 @@ static void recover_apply(struct mdm_state *st, const void *body, struct mdm_res
 	give_up(st, c);
 	mdm_shutdown_end(st, PB__SEVERITY__SEV_INFO, "ended with the recovery of the MDM");
 	mdm_cuts_recover(st);
+	note_losses(st, c);
 	tell_all_anew(st);
 	res->id = member->id;
 	mdm_event(st, PB__SEVERITY__SEV_WARNING, "SYSTEM_RECOVERED", 0, sys->name,

@@ -5,6 +5,7 @@
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/apply/verification.h"
 
 #define OP(name) PB__REPLICATION_OP__REPLICATION_##name
 
@@ -260,6 +261,8 @@ static struct ash_error replication_check(const struct mdm_state *st, const void
 	if (!ash_failed(&err) && c->keep_points)
 		err = mdm_gate_require(st, ASH_GATE_REPLICATION_RECOVERY,
 				       "keeping recovery points");
+	if (!ash_failed(&err) && c->full)
+		err = mdm_gate_require(st, ASH_GATE_VERIFICATION, "a full copy");
 	if (ash_failed(&err))
 		return err;
 	if ((unsigned)c->pause_kind > PB__PAUSE_KIND__PAUSE_SWITCHOVER ||
@@ -368,7 +371,9 @@ static void replication_apply(struct mdm_state *st, const void *body, struct mdm
 		remove_members(st, g, c);
 		break;
 	case OP(SYNC):
-		res->id = request_point(st, g, c->force);
+		res->id = request_point(st, g, c->force || c->full);
+		if (c->full)
+			mdm_group_request_full_copy(g);
 		break;
 	default:
 		mdm_apply_failover(st, g, c);

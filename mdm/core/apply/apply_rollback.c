@@ -2,6 +2,7 @@
 /* The replicated part of rollback detection (rollback.h). */
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/verification.h"
 #include "mdm/core/state/tables.h"
 
 /* Only MDMs use these numbers, so the map keeps its version and nothing is pushed. */
@@ -82,6 +83,8 @@ static void accept_apply(struct mdm_state *st, const void *body, struct mdm_resu
 			}
 			mdm_row_touch(st, rows, pg);
 		}
+	if (reverted)
+		mdm_note_loss(st, dev->pool);
 	res->id = dev->id;
 	dev->rollback_accepted = true;
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);

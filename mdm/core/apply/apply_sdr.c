@@ -147,7 +147,7 @@ static void deliver(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Cmd
 				"the initial copy of replication group \"%s\" is complete",
 				g->name);
 	g->common = c->point;
-	g->took_over = false;
+	g->took_over = g->after_loss = false;
 	note_seeding(g, c);
 	mdm_transfer_drop(st, g);
 	mdm_points_expire(st, g, 1);

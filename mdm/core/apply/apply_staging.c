@@ -8,6 +8,7 @@
 
 #include "common/base/name.h"
 #include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/apply/verification.h"
 
 void mdm_volume_hide_name(Pb__Volume *vol)
 {
@@ -108,6 +109,15 @@ static const Pb__Volume *snapshot_in(const struct mdm_state *st, const Pb__Repli
 
 /* ---------------------------------------------------------------- the source */
 
+/* A daemon of an earlier release ignores the marks. */
+static bool is_sound_base(const Pb__ReplicationGroup *g, uint64_t point,
+			  const Pb__TransferVolume *v)
+{
+	const Pb__PointVolume *base = ash_point_volume(ash_group_point(g, point), v->key);
+
+	return ash_point_volume_is_base(base) && (!base->differs || v->repairs);
+}
+
 static struct ash_error check_attach(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				     const Pb__ReplicationTransfer *t)
 {
@@ -124,6 +134,10 @@ static struct ash_error check_attach(const struct mdm_state *st, const Pb__Repli
 					      "a snapshot of the group is missing; run `ashlar "
 					      "replication sync %s --restart`",
 					      g->name);
+		if (v->incremental && !is_sound_base(g, t->base_point, v))
+			return ash_error_make(ASH_E_STATE,
+					      "the replication daemon has chosen a base that may "
+					      "differ at the peer; update ashlar-sdr");
 	}
 	return ash_error_ok();
 }
@@ -410,7 +424,8 @@ static void stage_volume(struct mdm_state *st, const Pb__ReplicationGroup *g, co
 	const Pb__Volume *base = snapshot_in(st, g, c->transfer->base_point, v->key);
 	bool has_base = v->incremental;
 
-	v->incremental = has_base && base && base->size <= v->size && member_volume(st, g, v->key);
+	v->incremental = has_base && base && !base->damaged_version && base->size <= v->size &&
+			 member_volume(st, g, v->key);
 	v->base_volume = v->done_bytes = v->seeded_bytes = v->partial_bytes = 0;
 	v->partial = false;
 	if (!resume(st, g, c->transfer, v, has_base) &&
@@ -430,6 +445,8 @@ static uint64_t begin(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__C
 	mdm_group_forget_missing(st, g);
 	g->epoch = c->settings->epoch;
 	g->handover = 0;
+	if (c->after_loss)
+		mdm_group_keep_intact_point(st, g);
 	t->point->unix_ms = st->unix_ms - MIN(c->age_ms, st->unix_ms);
 	for (size_t i = 0; i < t->n_volumes; i++)
 		joins |= g->common && has_copy(g, t->volumes[i]->key);

@@ -65,7 +65,12 @@ bool mdm_group_is_outdated(const struct mdm_state *st, const Pb__ReplicationGrou
 /* Makes an outdated group fit its volumes. It keeps every member and snapshot that exists. */
 void mdm_group_repair(struct mdm_state *st, Pb__ReplicationGroup *g);
 /*
- * Rebuilds the backup's groups from the volumes, which come from the SDSs. @st has just entered its
+ * Replaces the backup's groups by the records of the volumes, which come from the SDSs. Call it
+ * before the recovery epoch begins, while the volumes' versions still tell the newest record.
+ */
+void mdm_groups_adopt_records(struct mdm_state *st);
+/*
+ * Makes the groups fit the volumes. @st has just entered its
  * recovery epoch. @stale: the volumes may be outdated too.
  */
 void mdm_groups_restore(struct mdm_state *st, bool stale);

@@ -2,6 +2,7 @@
 /* Combines the replicated state of peers and groups with the active daemon's last report. */
 #include "common/base/units.h"
 #include "mdm/core/control/group_health.h"
+#include "mdm/core/control/group_integrity.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/group_phase.h"
 #include "mdm/core/state/reasons.h"
@@ -218,6 +219,7 @@ static void add_group(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Repl
 	s->staged_bytes = detailed ? layer_use_staged(svc, g) : 0;
 	warn_about_group(q, s, obstacle.code);
 	group_health_report(svc, q, g, s);
+	group_integrity_report(svc, q, g, peer_view(svc, g), s);
 }
 
 static void add_peer(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Peer *peer)

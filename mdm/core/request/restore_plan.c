@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/apply/verification.h"
 #include "mdm/core/request/restore.h"
 #include "mdm/core/state/recover.h"
 
@@ -27,6 +29,7 @@ struct planner {
 	struct recover_lost lost_sds, lost_devices;
 	struct ash_htab labels; /* device id: the Pb__FoundDevice with the newest map version */
 	uint64_t newest;	/* that anybody knows of */
+	bool incomplete;	/* changes of the map are or may be missing */
 };
 
 enum finding { WARNING, BLOCKER };
@@ -80,6 +83,7 @@ static void check_version(struct planner *p, const char *who, uint64_t seen, uin
 {
 	if (seen <= have)
 		return;
+	p->incomplete = true;
 	if (seen > p->newest)
 		p->newest = seen;
 	if (seen >> MDM_EPOCH_SHIFT > p->st->system->dr_epoch)
@@ -204,6 +208,7 @@ static void check_domain(struct planner *p, const Pb__Domain *domain)
 			return;
 		has_devices |= dev->incarnation != 0;
 	}
+	p->incomplete |= has_devices;
 	if (has_devices)
 		report(p, p->asked->accept_loss ? WARNING : BLOCKER,
 		       "no device of protection domain \"%s\" has reported, so its state cannot be verified%s",
@@ -326,11 +331,15 @@ static struct ash_error start_epoch(struct planner *p, uint64_t unix_ms)
 		  "%s",
 		  p->backup->version, p->plan->version,
 		  p->asked->accept_loss ? "; data loss was accepted" : "");
+	mdm_groups_adopt_records(st);
 	/* Index 1 of a log is its first configuration. */
 	mdm_apply(st, &cmd, st->applied + 2, &result);
 	if (ash_failed(&result.err))
 		return result.err;
 	restore_security_apply(p->r, p->backup, st);
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (p->incomplete && !pool->table)
+			mdm_note_loss(st, pool->id);
 	restore_replication(p->backup, st, p->asked->accept_loss, p->plan);
 	return result.err;
 }

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/request/svc_replication.h"
 
+#include <stdio.h>
+
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/verification.h"
 #include "mdm/core/control/group_health.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/svc_snapshot.h"
@@ -101,6 +104,13 @@ static void drop_announced_names(const Pb__ReplicationGroup *settings)
 	}
 }
 
+static void drop_verification_fields(Pb__CmdSdr *c)
+{
+	c->after_loss = false;
+	if (c->settings)
+		c->settings->verify_interval_s = 0;
+}
+
 void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 {
 	struct ash_error err = mdm_gate_require(s->svc->st, ASH_GATE_REPLICATION, "replication");
@@ -130,6 +140,8 @@ void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 	call->cmd->sdr = mdm_pb_clone(r);
 	if (!mdm_gate_enabled(s->svc->st, ASH_GATE_REPLICATION_RECOVERY))
 		drop_announced_names(call->cmd->sdr->settings);
+	if (!mdm_has_verification(s->svc->st))
+		drop_verification_fields(call->cmd->sdr);
 	svc_admin_propose(call);
 }
 
@@ -272,15 +284,35 @@ bool admin_replication_must_wait(const struct svc_call *call)
 	return c->op == OP(FAILBACK) && g && ash_group_is_source(g) && !g->conflict && c->force;
 }
 
-/* The reply to a promotion names a volume that the point lacked, if there was one. */
+/* What is wrong with the point that a promotion or a test has used; code 0 if nothing is known. */
+static struct ash_error doubt_about_point(const struct mdm_state *st, const Pb__CmdReplication *c)
+{
+	const Pb__ReplicationGroup *g = mdm_group(st, c->group);
+	const Pb__RecoveryPoint *point = NULL;
+
+	if (g && (c->op == OP(PROMOTE) || c->op == OP(TEST)))
+		point = c->point ? ASH_PB_FIND(g, points, number, c->point) : ash_group_newest(g);
+	if (!ash_point_is_damaged(point) && !ash_point_differs(point))
+		return ash_error_ok();
+	return ash_error_make(ASH_E_STATE, "recovery point %llu %s; check the volumes before use",
+			      (unsigned long long)point->number,
+			      ash_point_is_damaged(point) ? "may have been damaged by a data loss"
+							  : "may differ from the source");
+}
+
+/* The reply warns of a doubtful point, and names a volume that a promoted point lacked. */
 void admin_replication_applied(struct svc_call *call)
 {
 	const struct mdm_state *st = call->svc->st;
 	const Pb__Event *last = st->events_count ? st->events[st->events_count - 1] : NULL;
 	bool released = call->cmd->replication->op == OP(PROMOTE) && last &&
 			!strcmp(last->code, "REPLICATION_VOLUME_RELEASED");
+	struct ash_error doubt = doubt_about_point(st, call->cmd->replication);
+	char note[2 * ASH_ERROR_TEXT];
 
-	svc_admin_answer(call, released ? last->message : "");
+	snprintf(note, sizeof(note), "%s%s%s", doubt.message,
+		 released && ash_failed(&doubt) ? "; " : "", released ? last->message : "");
+	svc_admin_answer(call, note);
 }
 
 /* Refuses what the peer is known to refuse, or what would leave the volumes unusable for long. */

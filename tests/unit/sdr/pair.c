@@ -146,6 +146,7 @@ void restore(struct site *s, const Pb__Replication *backup)
 	body.dr_epoch = st->system->dr_epoch + 1;
 	self->id = ((uint64_t)body.dr_epoch << MDM_EPOCH_SHIFT) + 1;
 	body.member = self;
+	mdm_groups_adopt_records(st);
 	assert_int_equal(site_run(s, &cmd), 0);
 	mdm_groups_restore(st, false);
 	mdm_pb_free(self);

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: MIT */
+/* Status of what is known about a replication group's contents: damage and verification. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_GROUP_INTEGRITY_H
+#define ASHLAR_MDM_CORE_CONTROL_GROUP_INTEGRITY_H
+
+#include "mdm/core/apply/verification.h"
+#include "mdm/core/control/replication.h"
+
+/* Fills in @s and adds warnings. @view: the peer's, or NULL. */
+void group_integrity_report(struct mdm_service *svc, Pb__QueryReply *q,
+			    const Pb__ReplicationGroup *g, const Pb__GroupView *view,
+			    Pb__GroupStatus *s);
+
+#endif

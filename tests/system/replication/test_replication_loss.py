@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: MIT
+"""An accepted data loss reverts blocks without a write. Nothing incremental may build on what it has touched."""
+import os
+import pathlib
+import re
+import subprocess
+
+import pytest
+
+from lib.env import ROOT
+from lib.replication import BLOCK, events, group, pair, reasons, sync, wait_group, write
+from lib.snapshots import MIB, assert_contents, contents, refused
+from lib.wait import wait_until
+
+pytestmark = pytest.mark.ci
+SIZE = 16 * MIB
+
+
+def start(make_cluster, *options):
+    return make_cluster("--mdm", "1", "--sds", "2", "--pgs", "16", *options)
+
+
+def kill(c, sds):
+    c.control("kill", sds)
+    wait_until(f"{sds} to be down", 30, lambda: c.ashlar("sds", "show", sds)["state"] == "down", 0.1)
+
+
+def lose_writes_since_sds2_died(c):
+    kill(c, "sds1")
+    c.control("start", "sds2")
+    wait_until("the loss to be accepted", 30,
+               lambda: c.run("device", "remove", "sds1-d1", "--accept-data-loss").returncode == 0, 0.2)
+    wait_until("the stale replicas to serve", 30, lambda: not c.status()["failed_pgs"], 0.1)
+
+
+@pytest.fixture(name="sites")
+def fixture_sites(make_cluster):
+    main, dr = start(make_cluster, "--sdr", "1"), start(make_cluster, "--sdr", "1")
+    pair(main, dr)
+    main.ashlar("volume", "create", "v", "--size", SIZE)
+    write(main, "v", (0, os.urandom(SIZE)))
+    main.ashlar("replication", "create", "g", "--peer", "dr", "--volume", "v", "--rpo", "1h", "--keep", 2)
+    sync(main)
+    return main, dr
+
+
+def test_loss_at_the_target(sites):
+    main, dr = sites
+    kill(dr, "sds2")
+    write(main, "v", (0, os.urandom(SIZE)))
+    sync(main)
+    main.ashlar("replication", "pause", "g")
+    lose_writes_since_sds2_died(dr)
+    assert {point["condition"] for point in group(dr)["points"]} == {"damaged"}
+    assert {"REPLICATION_POINTS_DAMAGED", "SNAPSHOTS_DAMAGED"} <= set(events(dr))
+    wait_group(main, damage="a data loss at the peer")
+    assert "REPLICATION_POINTS_DAMAGED" in reasons(main) & reasons(dr)
+    tested = dr.run("replication", "test", "g")
+    assert tested.returncode == 0 and "may have been damaged" in tested.stdout + tested.stderr
+
+    write(main, "v", (0, os.urandom(BLOCK)))
+    main.ashlar("replication", "resume", "g")  # no sync: the damage alone asks for a point
+    wait_group(dr, damage=None)
+    wait_group(main, damage=None)
+    assert_contents(dr, {"v": contents(main, "v")})
+    assert [point["condition"] for point in group(dr)["points"]] == ["damaged", "ok"]
+    assert "REPLICATION_POINTS_DAMAGED" not in reasons(main) | reasons(dr)
+    sync(main)
+    assert group(main)["last_cycle_bytes"] < MIB
+
+
+def test_loss_at_the_source_during_a_transfer(sites):
+    main, dr = sites
+    kill(main, "sds2")
+    intact = os.urandom(SIZE)
+    write(main, "v", (0, intact))
+    sync(main)
+    kept, = group(dr)["points"][-1]["snapshots"]
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", "256KiB")
+    write(main, "v", (0, os.urandom(SIZE)))
+    main.ashlar("replication", "sync", "g")
+    wait_until("the transfer", 30, lambda: (group(main)["transfer"] or {}).get("link_bytes", 0) > MIB // 4, 0.1)
+    lose_writes_since_sds2_died(main)
+    assert "REPLICATION_POINTS_DAMAGED" in reasons(main)
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", "1GiB")
+    for _ in range(3):
+        sync(main)
+    assert contents(main, "v") != intact
+    assert_contents(dr, {"v": contents(main, "v"), kept: intact})
+    assert "REPLICATION_POINT_KEPT" in events(dr) and "REPLICATION_POINTS_DAMAGED" not in reasons(main)
+
+
+def test_exports_imports_and_nightly_backups(make_cluster, tmp_path):
+    c = start(make_cluster)
+    manual = pathlib.Path(ROOT, "docs", "backup.md").read_text(encoding="utf-8")
+    script = re.search(r"^```sh\n(#!/bin/sh.*?)^```", manual, re.M | re.S)[1]
+
+    def transfer(*args):
+        done = c.run("snapshot", *args)
+        assert done.returncode == 0, done.stderr
+
+    def night():
+        subprocess.run(["sh", "-c", script, "ashlar-backup", "v", tmp_path], env=c.env, timeout=120, check=True)
+
+    c.ashlar("volume", "create", "v", "--size", SIZE)
+    write(c, "v", (0, os.urandom(SIZE)))
+    kill(c, "sds2")
+    for name, options in (("monday", ()), ("tuesday", ("--from", "monday"))):
+        write(c, "v", (0, os.urandom(SIZE)))
+        c.ashlar("snapshot", "create", name, "--volume", "v")
+        transfer("export", name, "--output", tmp_path / name, *options)
+    transfer("import", "copy", "--input", tmp_path / "monday", "--name", "copy-monday")
+    night()
+    lose_writes_since_sds2_died(c)
+    c.control("start", "sds1")
+    with open(tmp_path / "disk", "wb") as disk:
+        disk.truncate(1024 * MIB)
+    wait_until("a second device", 30, lambda: c.run("device", "add", "--sds", "sds1", "--pool", "pool1", "--path",
+                                                    tmp_path / "disk").returncode == 0, 0.2)
+
+    assert "damaged" in c.ashlar("snapshot", "show", "monday")["flags"]
+    assert "data loss" in refused(c, "snapshot", "export", "v", "--from", "tuesday", "--output", tmp_path / "no")
+    increment = ("--input", tmp_path / "tuesday", "--name", "next")
+    assert "data loss" in refused(c, "snapshot", "import", "copy", *increment)
+    # A new export of the damaged snapshot must not pass for the old one.
+    transfer("export", "monday", "--output", tmp_path / "again")
+    transfer("import", "again", "--input", tmp_path / "again", "--name", "again-monday")
+    assert "wrong base" in refused(c, "snapshot", "import", "again", *increment)
+
+    night()
+    (stream,) = (tmp_path / "v").glob("*-W??/*.stream")
+    transfer("import", "restored", "--input", stream, "--name", "restored-1")
+    assert_contents(c, {"restored": contents(c, "v")})
+    assert len(list((tmp_path / "v").glob("*-until-*/*.stream"))) == 1

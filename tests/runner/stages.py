@@ -204,7 +204,7 @@ def fuzz(steps):
 @stage("deep", release_build=False)
 def switches(steps):
     """Disables each protocol rule in turn; the simulator, the crash test or a unit test must notice"""
-    steps.build("switches", "ashlar-sim", "ashlar-crashtest", "test_sds_regroup", "test_sdc_detour")
+    steps.build("switches", *subprocess.check_output(["tests/sim/switches", "--programs"], text=True).split())
     steps.command("tests/sim/switches")
 
 

@@ -2,6 +2,7 @@
 /* The leader's side of snapshots: confirmations, retries, failover and schedules. */
 #include "desk.h"
 #include "mdm/core/state/vtree.h"
+#include "tests/unit/rule_switch.h"
 
 #define COUNT(kind) (d.c.st->table[PB__KIND__KIND_##kind].count)
 #define PHASE(name) PB__CUT_PHASE__CUT_##name
@@ -281,7 +282,7 @@ static void policy_retains_levels_and_survives_failures(void **state)
 
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, set_up, tear_down)
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(every_sds_confirms_every_phase),
@@ -295,5 +296,7 @@ int main(void)
 		TEST(policy_retains_levels_and_survives_failures),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

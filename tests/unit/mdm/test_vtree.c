@@ -5,6 +5,7 @@
 #include "cmd.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/vtree.h"
+#include "tests/unit/rule_switch.h"
 
 #define MIB (1ull << 20)
 #define COUNT(kind) (c.st->table[PB__KIND__KIND_##kind].count)
@@ -540,7 +541,7 @@ static void random_commands_preserve_contents(void **state)
 
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, set_up, tear_down)
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(removal_modes),
@@ -559,5 +560,7 @@ int main(void)
 		TEST(random_commands_preserve_contents),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,6 +16,7 @@ ashlar_unit_test(test_sds_settle SOURCES settle_test.c table.c LIBS ashlar_sds_c
 ashlar_unit_test(test_sds_equal SOURCES equal_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_write_error SOURCES write_error_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_regroup SOURCES regroup_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_failover SOURCES failover_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_client_change SOURCES client_change_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_read_confirm SOURCES read_confirm_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_resync_lane SOURCES resync_lane_test.c side.c table.c LIBS ashlar_sds_core ashlar_sds_simdisk)

@@ -12,6 +12,7 @@
 
 #include "common/base/prng.h"
 #include "sds/core/layers_int.h"
+#include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/table.h"
 
 /* ------------------------------------------------------------ range locks */
@@ -807,7 +808,7 @@ static void test_long_lists_of_volumes_are_told_seldom(void **state)
 	free(s);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_who_is_left_alone),
@@ -833,5 +834,7 @@ int main(void)
 		cmocka_unit_test(test_changes_that_have_their_data_get_on),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

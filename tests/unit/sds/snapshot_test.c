@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "common/base/gate.h"
+#include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/side.h"
 
 #define HEAD 30
@@ -246,6 +247,44 @@ static void cut_fails_after_a_failed_write(void **state)
 	}
 }
 
+/* The write goes to the layer that the cut freezes, so it must not complete after the snapshot. */
+static void cut_waits_for_a_write_from_before_the_switch(void **state)
+{
+	struct side *x = side_new(0);
+	struct sds_preq *replication;
+	struct ash_msg write = {.h = {.op = ASH_OP_WRITE_ZEROES,
+				      .node = NODE,
+				      .mark = EPOCH,
+				      .gen = EPOCH,
+				      .length = ASH_BLOCK_BYTES}};
+	struct wire wire;
+	struct sds_op *op;
+
+	client_init(&wire, x);
+	new_row(x, EPOCH);
+	set_layers(x, false);
+	set_cut(x, PB__CUT_PHASE__CUT_PREPARE);
+	wait_for_label(x);
+	session_message(&wire.ses, &write);
+	while (op_store_busy(&x->pg, &x->dev))
+		assert_true(simworld_step(&x->w));
+	assert_false(ash_list_empty(&x->pg.inflight));
+	op = ash_list_first(&x->pg.inflight, struct sds_op, begun);
+	set_cut(x, PB__CUT_PHASE__CUT_SWITCH);
+	set_cut(x, PB__CUT_PHASE__CUT_RELEASE);
+	assert_false(x->s.cuts->flushing);
+	assert_int_equal(x->s.cuts->done, PB__CUT_PHASE__CUT_SWITCH);
+
+	replication = &op->change.slot[0].preq;
+	preq_cancel(replication);
+	replication->answered(replication, &(struct ash_msg){.h.status = ASH_ST_OK});
+	assert_int_equal(wire.answer->h.status, ASH_ST_OK);
+	wire.answer->sent(wire.answer);
+	cut_turn(&x->s);
+	assert_true(x->s.cuts->flushing);
+	stop(x);
+}
+
 static void diff_needs_a_mapping_of_the_base(void **state)
 {
 	static const uint8_t expected[] = {ASH_BLK_INHERIT, ASH_BLK_DATA, ASH_BLK_ZERO,
@@ -284,7 +323,7 @@ static void diff_needs_a_mapping_of_the_base(void **state)
 	stop(x);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(unreadable_block_waits_for_absent_replica_then_is_marked_bad),
@@ -292,8 +331,11 @@ int main(void)
 		cmocka_unit_test(merge_waits_for_the_label_and_uses_reserved_space),
 		cmocka_unit_test(write_refused_by_a_full_secondary_restores_the_zero_marks),
 		cmocka_unit_test(cut_fails_after_a_failed_write),
+		cmocka_unit_test(cut_waits_for_a_write_from_before_the_switch),
 		cmocka_unit_test(diff_needs_a_mapping_of_the_base),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: MIT
+/* The two sides of a failover in a PG with three replicas: the old primary and the new one. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/base/gate.h"
+#include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/side.h"
+
+static struct side *start(struct wire *client, uint8_t primary)
+{
+	struct side *x = side_new(primary);
+	Pb__System system = PB__SYSTEM__INIT;
+	Pb__Map pb = PB__MAP__INIT;
+	uint8_t uuid[16] = {1};
+
+	client_init(client, x);
+	reconcile_init(&x->s);
+	system.uuid = (ProtobufCBinaryData){sizeof(uuid), uuid};
+	system.features = ASH_GATE_REPLICAS;
+	pb.base_version = EPOCH;
+	system.version = pb.version = EPOCH + 1;
+	pb.system = &system;
+	assert_int_equal(ash_map_apply(x->s.map, &pb, NULL), 0);
+	third_copy(x, ASH_REPLICA_IN_SYNC, EPOCH);
+	return x;
+}
+
+/* Runs for @ms of simulated time, without any reply from another SDS. */
+static void pass(struct side *x, unsigned ms)
+{
+	for (unsigned i = 0; i < ms; i++) {
+		x->w.now_ns += MS;
+		ash_timers_run(x->s.port->timers, x->w.now_ns);
+		while (op_store_busy(&x->pg, &x->dev))
+			assert_true(simworld_step(&x->w));
+		reconcile_turn(&x->s);
+		pg_turn(&x->s);
+		op_turn(&x->s);
+	}
+}
+
+static void acknowledge(struct sds_preq *preq)
+{
+	assert_true(preq_out(preq));
+	preq_cancel(preq);
+	preq->answered(preq, &(struct ash_msg){.h.status = ASH_ST_OK});
+}
+
+static void a_new_primary_serves_only_after_reconciliation(void **state)
+{
+	struct ash_msg read = {.h = {.op = ASH_OP_READ,
+				     .node = NODE,
+				     .mark = EPOCH,
+				     .gen = EPOCH + 1,
+				     .offset = CHUNK * (uint64_t)ASH_CHUNK_BYTES,
+				     .length = ASH_BLOCK_BYTES}};
+	struct wire client;
+	struct side *x = start(&client, 1);
+	struct sds_preq *rewrite, *changes = &x->s.repair->reconciles.job[0].preq;
+	struct sds_change interrupted = {.node = NODE,
+					 .chunk = CHUNK,
+					 .gen = EPOCH,
+					 .device = MINE,
+					 .number = 1,
+					 .blocks = 1};
+
+	/* The old primary's last change has not reached the third replica. */
+	change_log_add(&x->pg.log, &interrupted);
+	x->row.primary = 0;
+	other_leaves(x, EPOCH + 1);
+	lease_granted(&peer_get(&x->s, 3, 0)->lease, sds_now(&x->s), 100 * SEC, 0, 0);
+	session_message(&client.ses, &read);
+	pass(x, 1000);
+	assert_null(client.answer);
+
+	acknowledge(changes); /* an empty log */
+	pass(x, 1000);
+	assert_null(client.answer);
+
+	rewrite = &x->s.repair->reconciles.job[0].op->change.slot[0].preq;
+	acknowledge(rewrite);
+	pass(x, 1000);
+	assert_non_null(client.answer);
+	assert_int_equal(client.answer->h.status, ASH_ST_OK);
+	client.answer->sent(client.answer);
+	reconcile_free_all(&x->s);
+	side_free(x);
+}
+
+/* Applies the request to a secondary's change log, as it would be sent now. */
+static void log_request(struct sds_change_log *log, struct sds_preq *preq)
+{
+	uint32_t number, lag;
+
+	preq->prepare(preq);
+	number = (uint32_t)(preq->msg.h.mark >> 32);
+	lag = (uint32_t)preq->msg.h.mark;
+	if (lag != ASH_NO_WATERMARK)
+		change_log_trim(log, EPOCH, number - lag);
+	change_log_add(log, &(struct sds_change){.node = NODE,
+						 .chunk = CHUNK,
+						 .gen = EPOCH,
+						 .device = OTHER,
+						 .number = number,
+						 .blocks = BLOCKS});
+}
+
+/* Only the second replica gets the first write, so its log must show it to the next primary. */
+static void a_change_that_the_primary_gave_up_stays_in_the_log(void **state)
+{
+	struct sds_change_log log = {.term_gen = EPOCH, .active = true};
+	struct wire client;
+	struct side *x = start(&client, 0);
+	struct sds_op *first, *second;
+
+	assert_true(x->pg.ready);
+	x->refusals = UINT32_MAX;
+	first = begin_change(x, 0, 10);
+	log_request(&log, &first->change.slot[0].preq);
+	second = begin_change(x, BLOCKS, 11);
+	wait_for(x);
+	expect_to_leave(x);
+	assert_ptr_equal(ash_list_first(&x->pg.inflight, struct sds_op, begun), second);
+
+	log_request(&log, &second->change.slot[0].preq);
+	assert_int_equal(log.count, 2);
+	wait_for(x);
+	change_log_clear(&log);
+	side_free(x);
+}
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_new_primary_serves_only_after_reconciliation),
+		cmocka_unit_test(a_change_that_the_primary_gave_up_stays_in_the_log),
+	};
+
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -244,10 +244,21 @@ static void wrapper_close(struct ash_disk *disk, void (*done)(void *arg), void *
 	}
 }
 
+static void wrapper_forget(struct ash_disk *disk, uint64_t offset, uint32_t crc)
+{
+	struct sds_dcache *c = ash_container_of(disk, struct sds_dcache, disk);
+
+	if (c->tier)
+		dc_forget(c->tier, offset / ASH_BLOCK_BYTES, crc);
+	if (c->lower->ops->forget)
+		c->lower->ops->forget(c->lower, offset, crc);
+}
+
 struct sds_dcache *sds_dcache_new(struct ash_port *port, struct ash_disk *lower,
 				  struct ash_list *retired)
 {
-	static const struct ash_disk_ops ops = {.submit = wrapper_submit, .close = wrapper_close};
+	static const struct ash_disk_ops ops = {
+		.submit = wrapper_submit, .close = wrapper_close, .forget = wrapper_forget};
 	struct sds_dcache *c = ash_xcalloc(1, sizeof(*c));
 
 	c->disk = *lower;

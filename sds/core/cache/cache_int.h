@@ -36,6 +36,8 @@ enum dc_line_state { DC_FREE, DC_RESERVED, DC_CLEAN, DC_DIRTY };
 
 struct dc_line {
 	uint64_t block : 44, pins : 8, state : 2, referenced : 1, crc_known : 1;
+	uint64_t bad : 1; /* its contents are never served; unless dirty, it goes with its last pin
+			   */
 	uint32_t crc;
 	uint32_t next; /* in its bucket: index + 1, or 0 */
 };
@@ -235,6 +237,8 @@ uint64_t dc_ssd_oldest_ns(const struct dc_tier *t);
 
 /* requests.c */
 void dc_submit(struct dc_tier *t, struct ash_disk_op *op);
+/* Drops the line of @block if it has the checksum @crc, unless it is dirty. */
+void dc_forget(struct dc_tier *t, uint64_t block, uint32_t crc);
 /* NULL if all are in use. The lock is only requested: see dc_request_is_blocked(). */
 struct dc_request *dc_request_get(struct dc_tier *t, uint64_t first, uint64_t end);
 bool dc_request_is_blocked(const struct dc_request *r);

@@ -68,13 +68,22 @@ static void window_close(struct dc_request *r)
 	struct dc_lines *l = &r->tier->lines;
 
 	for (unsigned i = 0; i < r->count; i++) {
+		struct dc_line *line;
+
 		if (r->slot[i] == DC_NONE)
 			continue;
-		l->line[r->slot[i]].pins--;
-		if (l->line[r->slot[i]].state == DC_RESERVED)
+		line = &l->line[r->slot[i]];
+		line->pins--;
+		if (line->state == DC_RESERVED ||
+		    (line->state == DC_CLEAN && line->bad && !line->pins))
 			dc_line_set(l, r->slot[i], DC_FREE);
 	}
 	r->count = 0;
+}
+
+static bool is_usable(const struct dc_line *line, enum dc_line_state least)
+{
+	return line->state == DC_DIRTY || (line->state >= least && !line->bad);
 }
 
 /* Pins the lines whose state is at least @least. Return: their number. */
@@ -89,7 +98,7 @@ static unsigned window_open(struct dc_request *r, uint64_t at, enum dc_line_stat
 	for (unsigned i = 0; i < r->count; i++) {
 		uint32_t slot = dc_line_find(l, at + i);
 
-		r->slot[i] = slot != DC_NONE && l->line[slot].state >= least ? slot : DC_NONE;
+		r->slot[i] = slot != DC_NONE && is_usable(&l->line[slot], least) ? slot : DC_NONE;
 		if (r->slot[i] == DC_NONE)
 			continue;
 		l->line[slot].pins++;
@@ -208,6 +217,7 @@ static void complete_hit(struct dc_request *r)
 
 	c->served_work += 1 + r->op->bytes / SDS_HEALTH_WORK_BYTES;
 	c->served_wait_ns += c->port->turn_ns - r->op->submitted_ns;
+	r->op->by_cache = true;
 	complete(r, 0);
 	dc_request_end(r);
 }
@@ -296,6 +306,20 @@ static void window_done(struct dc_request *r)
 	next_dirty_window(r, r->at + r->count);
 }
 
+static void read_hit(struct dc_request *r)
+{
+	window_copy(r, true);
+	complete_hit(r);
+}
+
+/* Pins the lines that may answer the read. Return: their number. */
+static unsigned window_of_read(struct dc_request *r)
+{
+	if (r->end - r->first >= DC_REQUEST_LINES)
+		return 0;
+	return window_open(r, r->first, r->op->uncached ? DC_DIRTY : DC_CLEAN);
+}
+
 static void passed(struct ash_disk_op *op, int result)
 {
 	struct dc_request *r = op->owner;
@@ -303,6 +327,11 @@ static void passed(struct ash_disk_op *op, int result)
 	if (!dc_disk_completed(r, result))
 		return;
 	dc_drain_note_served(r->tier);
+	r->op->by_cache = op->by_cache;
+	if (result == -EIO && op->kind == ASH_DISK_READ && window_of_read(r) == r->end - r->first) {
+		dc_flash_read(r, read_hit); /* it went to the disk only to keep a stream whole */
+		return;
+	}
 	if (result || op->kind == ASH_DISK_PUNCH) {
 		complete(r, result);
 		dc_request_end(r);
@@ -362,10 +391,13 @@ static bool is_metadata(const struct dc_request *r)
 
 /* ------------------------------------------------------------ reads */
 
-static void read_hit(struct dc_request *r)
+/* Leaves no trace in the lines, the streams or the counters. */
+static void begin_uncached(struct dc_request *r)
 {
-	window_copy(r, true);
-	complete_hit(r);
+	if (window_of_read(r) == r->end - r->first)
+		dc_flash_read(r, read_hit);
+	else
+		pass(r);
 }
 
 /* A short gap in a stream saves the disk no time, and may cost it a revolution. */
@@ -379,7 +411,7 @@ static bool leaves_short_gap(struct dc_request *r, bool cached)
 static void begin_read(struct dc_request *r, bool small, bool random)
 {
 	struct dc_tier *t = r->tier;
-	unsigned found = small ? window_open(r, r->first, DC_CLEAN) : 0;
+	unsigned found = window_of_read(r);
 	bool cached = small && found == r->count;
 
 	if (random)
@@ -464,12 +496,29 @@ static void begin(struct dc_request *r)
 		pass(r);
 		return;
 	}
+	if (r->op->uncached) {
+		begin_uncached(r);
+		return;
+	}
 	metadata = is_metadata(r);
 	random = (metadata || !join_stream(t, r)) && small && t->ready;
 	if (r->op->kind == ASH_DISK_READ)
 		begin_read(r, small, random);
 	else
 		begin_write(r, small, random, metadata);
+}
+
+void dc_forget(struct dc_tier *t, uint64_t block, uint32_t crc)
+{
+	uint32_t slot = dc_line_find(&t->lines, block);
+	struct dc_line *line = slot == DC_NONE ? NULL : &t->lines.line[slot];
+
+	if (!line || line->state == DC_DIRTY || (line->crc_known && line->crc != crc))
+		return;
+	if (line->pins)
+		line->bad = 1;
+	else
+		dc_line_set(&t->lines, slot, DC_FREE);
 }
 
 void dc_submit(struct dc_tier *t, struct ash_disk_op *op)

@@ -380,6 +380,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	op->sop = (struct sds_store_op){
 		.kind = (uint8_t)kind,
 		.fua = (op->h.flags & ASH_F_FUA) && kind != SDS_STORE_READ,
+		.uncached = op->uncached && kind == SDS_STORE_READ && ASH_RULE(SCRUB_MEDIUM),
 		.regions = kind != SDS_STORE_READ &&
 			   (ash_map_features(op->s->map) & ASH_GATE_DIRTY_REGIONS),
 		.node = op_layer(op),

@@ -156,7 +156,8 @@ struct sds_op {
 	struct sds_pace_io pace;
 	struct sds_chunk_info stamp;
 	bool local_busy;
-	bool all; /* may take extents that are kept */
+	bool all;      /* may take extents that are kept */
+	bool uncached; /* its reads check the disk behind the caches */
 	void (*stored)(struct sds_op *op, int status);
 	/* Its memory is with this one's disk, which does not answer; NULL = with nobody. */
 	struct sds_dev *left;
@@ -287,7 +288,10 @@ void op_flush(struct sds_op *op);
 /* Flushes our devices and our secondaries, then ends @op. Sets op->flush.failed. */
 void op_flush_all(struct sds_op *op);
 void op_repl_flush(struct sds_op *op);
-/* Reads blocks of the local copy under an exclusive lock; takes bad ones from a peer. */
+/*
+ * Reads blocks of the local copy under an exclusive lock; takes bad ones from a peer. An uncached
+ * operation on a single block takes it from the device's own cache if no peer has it.
+ */
 void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data,
 		    uint32_t *crc, void (*done)(struct sds_op *op, int status));
 /* The same through the chain of layers. Under a shared lock it stops instead of repairing. */

@@ -213,7 +213,7 @@ struct sds_op *op_get(struct sds *s, bool of_peer)
 	op->change.slots = 0;
 	op->read.held_ns = 0;
 	op->lock_key = op->target = op->layer = 0;
-	op->layered = op->confirm = op->stalled = false;
+	op->uncached = op->layered = op->confirm = op->stalled = false;
 	op->change.done = NULL;
 	s->ops_in_flight++;
 	return op;

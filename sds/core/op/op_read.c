@@ -86,6 +86,35 @@ static void fix_next(struct sds_op *op)
 		 op->read.data + (size_t)i * ASH_BLOCK_BYTES, op->read.crc + i, fixed);
 }
 
+static void cache_read(struct sds_op *op, int status)
+{
+	op->uncached = true;
+	if (status || op->sop.unknown || op->state[0] != ASH_BLK_DATA) {
+		op->read.done(op, status == -ENODEV ? status : op->read.status);
+		return;
+	}
+	sds_trace(op->s, ASH_LOG_WARN,
+		  "event=block_restored_from_cache node=%llu chunk=%llu block=%u",
+		  (unsigned long long)op_layer(op), (unsigned long long)op->chunk, op->read.first);
+	op->state[0] = TO_FIX;
+	op->read.fix_at = 0;
+	fix_next(op);
+}
+
+/*
+ * No other replica supplies the blocks. Only a single one is taken from the cache: a repair that
+ * the disk refuses drops the line, and the caller must then pass the block on.
+ */
+static void last_resort(struct sds_op *op)
+{
+	if (!op->uncached || op->blocks > 1 || !op->read.status || !op_leads(op)) {
+		op->read.done(op, op->read.status);
+		return;
+	}
+	op->uncached = false;
+	op_store(op, SDS_STORE_READ, op->read.first, 1, op->read.data, op->read.crc, cache_read);
+}
+
 static void ask_copy(struct sds_op *op);
 
 static void copy_prepare(struct sds_preq *preq)
@@ -214,7 +243,7 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 		if (op->read.status)
 			sds_store_note_lost(op->dev->store, op_layer(op), op->chunk,
 					    op->read.first);
-		op->read.done(op, op->read.status);
+		last_resort(op);
 		return;
 	}
 	if (m->h.status == ASH_ST_STALE && m->data_bytes >= sizeof(row)) {
@@ -230,8 +259,12 @@ static void ask_copy(struct sds_op *op)
 	int i = op_leads(op) ? copy_to_ask(op) : -1;
 	struct sds_peer *peer = i >= 0 ? peer_of_replica(op->s, &pg->row.replica[i]) : NULL;
 
+	if (!op_leads(op)) {
+		op->read.done(op, -ESTALE);
+		return;
+	}
 	if (!peer) {
-		op->read.done(op, op_leads(op) ? op->read.status : -ESTALE);
+		last_resort(op);
 		return;
 	}
 	op->copy.prepare = copy_prepare;
@@ -255,13 +288,15 @@ static void copy_tick(struct sds_op *op)
 
 static void blocks_read(struct sds_op *op, int status)
 {
-	if ((!status && !needs_comparison(op)) || status == -ENODEV ||
-	    pg_other_in_sync(op->pg) < 0) {
+	if ((!status && !needs_comparison(op)) || status == -ENODEV) {
 		op->read.done(op, status);
 		return;
 	}
 	op->read.status = status;
-	ask_copy(op);
+	if (pg_other_in_sync(op->pg) < 0)
+		last_resort(op);
+	else
+		ask_copy(op);
 }
 
 void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data,

@@ -202,6 +202,7 @@ static void read_for_peer(struct sds_op *op)
 	if (!op->buf &&
 	    !op_buffer(op, &op->buf, (size_t)op->blocks * ASH_BLOCK_BYTES, read_for_peer))
 		return;
+	op->uncached = op->h.op == ASH_OP_HASH;
 	op->begin = op->h.op == ASH_OP_HASH ? hash_begin : copy_begin;
 	op_lock(op, true);
 }

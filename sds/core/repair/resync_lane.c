@@ -252,15 +252,15 @@ static void mend_begin(struct sds_op *op)
 /*
  * A copy that moves is built from one of two, and then the other one may go. What the first cannot
  * read has to come from that one, or the last good block would go with it. As a read of a client
- * that finds the same: it mends the own copy, and the target gets the block as well. Return: the
- * step is made again.
+ * that finds the same: it mends the own copy, and the target gets the block as well. The only
+ * replica may still have a single block in its cache. Return: the step is made again.
  */
 static bool mend(struct sds_lane *l)
 {
 	const struct sds_op *work = l->work;
 	struct sds_op *op;
 
-	if (l->mended || pg_other_in_sync(l->y->pg) < 0)
+	if (l->mended || (pg_other_in_sync(l->y->pg) < 0 && (work->blocks > 1 || !l->local_status)))
 		return false;
 	op = op_get(l->y->s, false);
 	if (op)
@@ -276,7 +276,7 @@ static bool mend(struct sds_lane *l)
 	op->chunk = work->chunk;
 	op->first = work->first;
 	op->blocks = work->blocks;
-	op->exclusive = true;
+	op->exclusive = op->uncached = true;
 	op->begin = mend_begin;
 	op->owner = (struct sds_op_owner){l, mend_gone};
 	step_over(l);
@@ -296,18 +296,19 @@ static bool unreadable(const struct sds_lane *l, unsigned i)
 						      ASH_BLOCK_BYTES) != work->crcs[i]);
 }
 
-/* The target was in sync once, and may have a block still as it was when we could read it. Among
- * several it names all bad that come after one which is. */
-static bool target_may_have(const struct sds_lane *l)
+static bool any_unreadable(const struct sds_lane *l)
 {
-	bool several = l->work->blocks > 1;
-
 	for (unsigned i = 0; i < l->work->blocks; i++)
-		if ((l->there[i].state == ASH_BLK_DATA ||
-		     (several && l->there[i].state == ASH_BLK_BAD)) &&
-		    l->work->crcs[i] && unreadable(l, i))
+		if (unreadable(l, i))
 			return true;
 	return false;
+}
+
+/* The target was in sync once, and may have the step's single block as it was when we could read
+ * it. */
+static bool target_may_have(const struct sds_lane *l)
+{
+	return l->there[0].state == ASH_BLK_DATA && l->work->crcs[0] && unreadable(l, 0);
 }
 
 /* It came from the other copy a moment ago. */
@@ -334,8 +335,7 @@ static bool mark_unreadable(struct sds_lane *l)
 		compared(l);
 		return false;
 	}
-	if (work->blocks > 1 &&
-	    (l->local_status == -EIO || pg_other_in_sync(l->y->pg) >= 0 || target_may_have(l))) {
+	if (work->blocks > 1 && (pg_other_in_sync(l->y->pg) >= 0 || any_unreadable(l))) {
 		l->step = 1; /* block by block, to know which */
 		l->mended = false;
 		step_over(l);
@@ -728,6 +728,7 @@ bool lane_start(struct sds_lane *l)
 	l->work->owner.context = l;
 	l->work->pg = pg;
 	l->work->dev = pg->dev;
+	l->work->uncached = true;
 	memset(&l->work->h, 0, sizeof(l->work->h));
 	l->work->h.op = ASH_OP_HASH;
 	l->sub = LANE_IDLE;

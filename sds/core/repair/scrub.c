@@ -83,6 +83,7 @@ static bool begin(struct sds_scrub *x, uint16_t first, uint16_t blocks, bool sha
 	op->first = first;
 	op->blocks = blocks;
 	op->exclusive = !shared;
+	op->uncached = true;
 	op->begin = fn;
 	x->have_local = x->have_there = x->asks = false;
 	x->confirms = 0;

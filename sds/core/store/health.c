@@ -30,6 +30,11 @@ static bool known(struct sds_health *h, uint64_t place)
 	return false;
 }
 
+void sds_health_damaged(struct sds_health *h, uint32_t ext, unsigned block)
+{
+	known(h, (uint64_t)ext * 256 + block + 1);
+}
+
 bool sds_health_error(struct sds_health *h, uint64_t now, enum sds_ill ill, uint32_t ext,
 		      unsigned block)
 {

@@ -62,6 +62,9 @@ void sds_health_io(struct sds_health *h, uint64_t bytes, uint64_t took_ns);
 bool sds_health_error(struct sds_health *h, uint64_t now, enum sds_ill ill, uint32_t ext,
 		      unsigned block);
 
+/* Remembers a block that needs a repair through no fault of the disk. */
+void sds_health_damaged(struct sds_health *h, uint32_t ext, unsigned block);
+
 /* The oldest operation in flight, submitted at @oldest_ns, is late. Return: not known before. */
 bool sds_health_hangs(struct sds_health *h, uint64_t now, uint64_t oldest_ns);
 

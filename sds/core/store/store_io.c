@@ -34,6 +34,7 @@ void sds_io_submit(struct sds_store *s, struct sds_io *io, unsigned kind, uint64
 
 	d->kind = (uint8_t)kind;
 	d->fua = fua;
+	d->by_cache = false;
 	d->iovcnt = data ? 1 : 0;
 	d->offset = offset;
 	d->bytes = bytes;

@@ -14,6 +14,27 @@ static unsigned state_of(const struct sds_store *s, const struct sds_opx *x, uns
 	return x->ext == SDS_NONE ? ASH_BLK_INHERIT : sds_entry_state(&s->ext[x->ext].e, block);
 }
 
+static void read_data(struct sds_store *s, struct sds_store_op *op, unsigned block, unsigned count,
+		      void (*done)(struct ash_disk_op *d, int result))
+{
+	struct sds_opx *x = sds_opx(op);
+
+	x->io.d.uncached = op->uncached;
+	sds_io_submit(s, &x->io, ASH_DISK_READ, sds_data_offset(s, x->ext, block),
+		      op->data + (size_t)(block - op->first_block) * ASH_BLOCK_BYTES,
+		      (uint64_t)count * ASH_BLOCK_BYTES, false, done);
+}
+
+/* A cache's error needs the same repair, but does not count against the disk. */
+static void note_damage(struct sds_store *s, const struct sds_opx *x, enum sds_ill ill,
+			unsigned block)
+{
+	if (x->io.d.by_cache)
+		sds_health_damaged(&s->health, x->ext, block);
+	else
+		sds_ill(s, ill, x->ext, block);
+}
+
 static void single_read(struct sds_store *s, struct sds_store_op *op);
 
 /* After an error of a longer read: block by block, to know which it is. */
@@ -30,7 +51,7 @@ static void single_done(struct ash_disk_op *d, int result)
 	if (result && x->status == 0) {
 		x->status = result == -ENODEV ? -ENODEV : -EIO;
 		op->bad_block = x->at;
-		sds_ill(s, SDS_ILL_READ, x->ext, x->at);
+		note_damage(s, x, SDS_ILL_READ, x->at);
 	}
 	x->at++;
 	single_read(s, op);
@@ -48,9 +69,7 @@ static void single_read(struct sds_store *s, struct sds_store_op *op)
 		finish(s, op);
 		return;
 	}
-	sds_io_submit(s, &x->io, ASH_DISK_READ, sds_data_offset(s, x->ext, x->at),
-		      op->data + (size_t)(x->at - op->first_block) * ASH_BLOCK_BYTES,
-		      ASH_BLOCK_BYTES, false, single_done);
+	read_data(s, op, x->at, 1, single_done);
 }
 
 static void data_done(struct ash_disk_op *d, int result)
@@ -70,7 +89,7 @@ static void data_done(struct ash_disk_op *d, int result)
 		if (result) {
 			x->status = result == -ENODEV ? -ENODEV : -EIO;
 			op->bad_block = x->lo;
-			sds_ill(s, SDS_ILL_READ, x->ext, x->lo);
+			note_damage(s, x, SDS_ILL_READ, x->lo);
 		}
 		x->flags &= ~SDS_X_DATA;
 		finish(s, op);
@@ -111,7 +130,10 @@ static uint32_t verify(struct sds_store *s, struct sds_store_op *op, unsigned bl
 			return crc;
 	}
 	if (page->crc[block] != crc && ASH_RULE(CSUM_VERIFY)) {
-		sds_ill(s, SDS_ILL_CHECKSUM, sds_opx(op)->ext, block);
+		note_damage(s, sds_opx(op), SDS_ILL_CHECKSUM, block);
+		if (s->disk->ops->forget)
+			s->disk->ops->forget(s->disk, sds_data_offset(s, sds_opx(op)->ext, block),
+					     crc);
 		note_bad(op, status, -EBADMSG, block);
 	}
 	return page->crc[block];
@@ -165,7 +187,8 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 	else
 		check_blocks(s, op);
 	/* An error that passed. Nobody writes there, so that nothing else would end it. */
-	if (!x->status && !op->unknown && x->ext < s->extents && s->health.places)
+	if (!x->status && !op->unknown && x->ext < s->extents && s->health.places &&
+	    !x->io.d.by_cache)
 		sds_health_reads(&s->health, x->ext, op->first_block, op->blocks);
 	if (!x->status && !op->unknown && s->label.label.lost.count)
 		sds_lost_clear(s, op);
@@ -221,7 +244,5 @@ void sds_read_begin(struct sds_store *s, struct sds_store_op *op)
 		x->flags |= SDS_X_PAGE;
 		sds_page_load(s, x->page, op);
 	}
-	sds_io_submit(s, &x->io, ASH_DISK_READ, sds_data_offset(s, ext, x->lo),
-		      op->data + (size_t)(x->lo - op->first_block) * ASH_BLOCK_BYTES,
-		      (uint64_t)(x->hi - x->lo) * ASH_BLOCK_BYTES, false, data_done);
+	read_data(s, op, x->lo, (unsigned)(x->hi - x->lo), data_done);
 }

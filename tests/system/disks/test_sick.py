@@ -9,6 +9,7 @@ import pytest
 
 from lib.cluster import DevCluster
 from lib.load import Load
+from lib.rot import places, rot
 from lib.wait import wait_until
 
 MIB = 1 << 20
@@ -61,29 +62,6 @@ def test_a_stuck_disk_does_not_hold_up_its_neighbour(make_cluster):
     finally:
         os.kill(disk, signal.SIGCONT)
         load.kill()
-
-
-def places(path, pattern):
-    """Offsets of the pattern in the file."""
-    found = []
-    with open(path, "rb") as f:
-        for at in range(0, os.fstat(f.fileno()).st_size, MIB):
-            block = f.read(MIB)
-            i = block.find(pattern)
-            while i >= 0:
-                found.append(at + i)
-                i = block.find(pattern, i + 1)
-    return found
-
-
-def rot(path, offsets):
-    """Some bytes behind each change on the disk."""
-    with open(path, "r+b") as f:
-        for at in offsets:
-            f.seek(at + 1000)
-            f.write(b"rot")
-        f.flush()
-        os.fsync(f.fileno())
 
 
 @contextlib.contextmanager

@@ -1,0 +1,29 @@
+# SPDX-License-Identifier: MIT
+"""Silent corruption of the files that stand in for disks and SSDs."""
+import os
+from collections.abc import Iterable
+
+MIB = 1 << 20
+
+
+def places(path: str, pattern: bytes) -> list[int]:
+    """Offsets of the pattern in the file."""
+    found = []
+    with open(path, "rb") as f:
+        for at in range(0, os.fstat(f.fileno()).st_size, MIB):
+            block = f.read(MIB)
+            i = block.find(pattern)
+            while i >= 0:
+                found.append(at + i)
+                i = block.find(pattern, i + 1)
+    return found
+
+
+def rot(path: str, offsets: Iterable[int]) -> None:
+    """Changes three bytes in the block at each offset."""
+    with open(path, "r+b") as f:
+        for at in offsets:
+            f.seek(at + 1000)
+            f.write(b"rot")
+        f.flush()
+        os.fsync(f.fileno())

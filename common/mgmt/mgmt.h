@@ -65,6 +65,8 @@ struct ash_ctl *ash_mgmt_ctl(struct ash_mgmt *m);
 bool ash_mgmt_has_credentials(const struct ash_mgmt *m);
 /* True while new calls wait for those in flight, before a reconnect with new credentials. */
 bool ash_mgmt_is_draining(const struct ash_mgmt *m);
+/* True if most MDMs were reached, and either do not run or know no leader. False in a partition. */
+bool ash_mgmt_lacks_quorum(const struct ash_mgmt *m);
 /* ASH_E_DENIED and the reason if authentication failed with every reachable MDM, else 0. */
 struct ash_error ash_mgmt_refusal(const struct ash_mgmt *m);
 /* May @req be sent again after a lost connection? Repeating a change would hide its outcome. */

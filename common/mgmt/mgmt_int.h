@@ -36,7 +36,8 @@ struct mgmt_addr {
 	unsigned attempts;
 	bool hard, alone;
 	bool given;
-	bool denied; /* the last attempt failed authentication */
+	bool denied;	 /* the last attempt failed authentication */
+	bool leaderless; /* the last attempt found no MDM process, or one that knows no leader */
 	uint64_t member;
 	char text[80];
 	char said[320];

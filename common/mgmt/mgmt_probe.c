@@ -62,6 +62,8 @@ static void on_timer(struct ev_loop *loop, ev_timer *timer, int events)
 {
 	struct mgmt_addr *a = ash_container_of(timer, struct mgmt_addr, timer);
 
+	if (a->state != ADDR_IDLE)
+		a->leaderless = false;
 	if (a->state == ADDR_IDLE)
 		mgmt_addr_try(a);
 	else if (a->state == ADDR_CONNECTING)
@@ -153,6 +155,7 @@ static void on_hello(struct mgmt_addr *a, const Pb__Reply *reply)
 	const Pb__HelloReply *hello = reply->r_case == PB__REPLY__R_HELLO ? reply->hello : NULL;
 	bool refused = reply->error && reply->error->code != ASH_OK;
 
+	a->leaderless = hello && !hello->leader && !hello->leader_address[0];
 	if (hello && hello->trust_epoch)
 		a->m->trust_epoch = hello->trust_epoch;
 	if (refused && reply->error->code == ASH_E_DENIED &&
@@ -215,6 +218,8 @@ static void on_end(struct ash_ctl_stream *s)
 
 	snprintf(why, sizeof(why), "%s", s->why);
 	a->denied = s->reason == -EKEYREJECTED;
+	if (!was_up)
+		a->leaderless = s->reason == -ECONNREFUSED;
 	if (a->state == ADDR_SESSION)
 		mgmt_session_lost(a->m, why);
 	else
@@ -232,6 +237,7 @@ void mgmt_addr_try(struct mgmt_addr *a)
 		return;
 	err = ash_ctl_stream_connect(&a->stream, a->m->loop, &a->ep, &stream_events);
 	if (err) {
+		a->leaderless = err == -ECONNREFUSED;
 		failed(a, true, strerror(-err));
 		return;
 	}
@@ -239,6 +245,15 @@ void mgmt_addr_try(struct mgmt_addr *a)
 	a->alone = false;
 	mgmt_auth_connect(a);
 	start_timer(a, ATTEMPT_S);
+}
+
+bool ash_mgmt_lacks_quorum(const struct ash_mgmt *m)
+{
+	unsigned leaderless = 0;
+
+	ash_list_each(it, &m->addrs)
+		leaderless += ash_container_of(it, struct mgmt_addr, link)->leaderless;
+	return 2 * leaderless > m->addr_count;
 }
 
 /* In a long life many members may have come and gone. */

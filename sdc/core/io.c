@@ -334,6 +334,41 @@ static bool limited(struct sdc_vol *vol, struct sdc_io *io)
 	return true;
 }
 
+static bool queue_remove(struct io_queue *q, struct sdc_io *io)
+{
+	struct sdc_io **at = &q->first;
+
+	while (*at && *at != io)
+		at = &(*at)->next;
+	if (!*at)
+		return false;
+	*at = io->next;
+	if (!io->next)
+		q->last = at;
+	return true;
+}
+
+void sdc_cancel(struct sdc_vol *vol, struct sdc_io *io)
+{
+	if (queue_remove(&vol->qos, io))
+		sdc_io_complete(io, -ECANCELED);
+}
+
+void sdc_expedite(struct sdc_vol *vol, struct sdc_io *io)
+{
+	struct sdc_io **at = &vol->qos.first;
+
+	if (!queue_remove(&vol->qos, io))
+		return;
+	while (*at && io_priv(*at)->expedited)
+		at = &(*at)->next;
+	io_priv(io)->expedited = true;
+	io->next = *at;
+	*at = io;
+	if (!io->next)
+		vol->qos.last = &io->next;
+}
+
 /* ------------------------------------------------------------ submission */
 
 static int check(const struct sdc_vol *vol, const struct sdc_io *io)

@@ -91,6 +91,11 @@ void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info);
 /* How long its oldest I/O has waited, not counting the wait for QoS limits; 0 without I/O. */
 uint64_t sdc_vol_waiting_ms(const struct sdc_vol *vol);
 /*
+ * The longest time for which a request of @vol has waited while its SDS completed no other request.
+ * Unlike the age of an I/O, it stays low under any load. Below one second it is an upper bound.
+ */
+uint64_t sdc_vol_stalled_ms(const struct sdc_vol *vol);
+/*
  * Whether an SDS of every protection domain has answered in the last seconds. It contacts the other
  * domains, so call it repeatedly.
  */
@@ -135,6 +140,10 @@ struct sdc_io {
 	uint64_t priv[12];
 };
 void sdc_submit(struct sdc_vol *vol, struct sdc_io *io);
+/* Both do nothing unless @io waits for a QoS limit. The first completes it with -ECANCELED. */
+void sdc_cancel(struct sdc_vol *vol, struct sdc_io *io);
+/* Moves @io ahead of the I/Os that were not expedited. It still counts towards the limits. */
+void sdc_expedite(struct sdc_vol *vol, struct sdc_io *io);
 
 /**
  * sdc_block_status() - which parts of a range hold data, from the SDSs (thin provisioning).

@@ -66,6 +66,7 @@ struct sdc_req {
 	struct ash_buf *bounce;
 	uint8_t *data; /* of the piece if contiguous, else NULL */
 	uint64_t offset, tag, gen, sent_ns;
+	uint64_t started_ns; /* not reset by a retry */
 	uint32_t length, index, seq;
 	unsigned iov_at; /* where the piece begins in io->iov */
 	size_t iov_skip;
@@ -90,6 +91,7 @@ struct io_priv {
 	bool queued;	       /* in vol->queue, or behind others */
 	bool out_of_turn;      /* a change that is not wholly begun, while later ones may be */
 	bool durable;	       /* WRITE: on all copies before it ends */
+	bool expedited;	       /* in vol->qos, ahead of the others */
 };
 _Static_assert(sizeof(struct io_priv) <= sizeof(((struct sdc_io *)0)->priv), "fits the I/O");
 
@@ -132,9 +134,10 @@ struct sdc_peer {
 	unsigned slot_hint; /* where flush rounds found it last */
 	uint32_t failures;  /* in a row */
 	uint64_t began_ns, told_ns, down_told_ns;
-	uint64_t heard_ns; /* last answer */
-	bool probing;	   /* connects although no request waits */
-	uint8_t slow;	   /* new paths since it had last answered everything */
+	uint64_t heard_ns;  /* last answer */
+	uint64_t served_ns; /* last request that succeeded */
+	bool probing;	    /* connects although no request waits */
+	uint8_t slow;	    /* new paths since it had last answered everything */
 	/* An SDS that we cannot reach though it leads PGs: others pass our requests on (detour.c).
 	 */
 	struct ash_detour detour;

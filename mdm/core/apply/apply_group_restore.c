@@ -5,6 +5,7 @@
  */
 #include "common/base/clean.h"
 #include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/state/targets.h"
 
 #define EPOCH_GAP 1000 /* skips the role changes that the backup lacks */
 
@@ -210,7 +211,8 @@ static void delete_orphans(struct mdm_state *st)
 	for (size_t i = volumes->count; i-- > 0;) {
 		Pb__Volume *vol = volumes->obj[i];
 
-		if (vol->owner && !mdm_sdc(st, vol->owner) && !mdm_group(st, vol->owner))
+		if (vol->owner && !mdm_sdc(st, vol->owner) && !mdm_group(st, vol->owner) &&
+		    !mdm_holds_reservations(st, vol))
 			mdm_volume_delete(st, vol, true);
 	}
 }

@@ -13,6 +13,7 @@
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/request/restore.h"
 #include "mdm/core/state/recover.h"
+#include "mdm/core/state/targets.h"
 
 #define SETTLE_MS 4000 /* SDSs and clients look for an MDM at least every 3 s */
 #define LISTEN_MS 12000
@@ -247,6 +248,19 @@ static void check_evidence(struct planner *p)
 	p->plan->waiting = uploading || (p->plan->n_blockers && listened_ms < LISTEN_MS);
 }
 
+/* The SDSs' maps do not have the initiators, because those come with secrets. */
+static void check_publications(struct planner *p)
+{
+	MDM_EACH(p->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (mdm_reservations_are_orphan(p->st, vol))
+			report(p, WARNING,
+			       "volume \"%s\" was published after the backup, and its hosts will lose it; publish it again afterwards",
+			       mdm_name(p->st, PB__KIND__KIND_VOLUME, vol->owner));
+	if (mdm_targets(p->st)->n_publications)
+		report(p, WARNING,
+		       "the initiators and secrets of published volumes are those of the backup; afterwards check `ashlar target list`, and repeat later changes");
+}
+
 /* ---------------------------------------------------------------- the new state */
 
 static bool is_current(const struct mdm_row *row, const struct mdm_replica *replica)
@@ -367,6 +381,7 @@ struct ash_error restore_plan(struct mdm_restoration *r, const struct mdm_state 
 		     &p.lost_devices);
 	choose_time(&p, unix_ms);
 	check_evidence(&p);
+	check_publications(&p);
 	restore_security_plan(r, backup, p.st, plan);
 	if (!plan->n_blockers)
 		err = start_epoch(&p, unix_ms);

@@ -8,6 +8,7 @@ import uuid
 
 import pytest
 
+from lib import nvme_tcp as nvme
 from lib.clock import DAY, YEAR, FakeClock, restart_with_clock
 from lib.load import Load
 from lib.crc import crc32c
@@ -360,3 +361,30 @@ def test_a_restore_ends_a_pending_shutdown(make_cluster):
     s.apply()
     assert "SHUTDOWN_PENDING" not in {r["code"] for r in s.c.status()["reason_details"]}
     s.verify_without("sds1")
+
+
+@pytest.mark.ci
+def test_publications_of_the_backup_keep_their_reservations(make_cluster):
+    s, host = Disaster(make_cluster, "--targets", "1"), "nqn.2026-01.com.example:a"
+
+    def publish(name):
+        s.ashlar("volume", "create", name, "--size", "1MiB")
+        s.ashlar("target", "publish", name, "--protocol", "nvme-tcp", "--initiator", host)
+        return s.ashlar("target", "show", name)["urls"]
+    urls = publish("early")
+    wait_until("the node to know the publication", 20, lambda: nvme.discover(urls[0], host))
+    initiator = nvme.Multipath(urls, host, 30, timeout=3)
+    initiator.write(0, b"data" * 1024)
+    initiator.register(7)
+    initiator.acquire(7, nvme.WRITE_EXCLUSIVE)
+    s.ashlar("mdm", "backup", str(s.dir / "published"))
+    publish("late")
+    s.import_backup(s.dir / "published")
+    warnings = " ".join(s.apply()["warnings"])
+    assert 'volume "late" was published after the backup' in warnings and "initiators and secrets" in warnings
+    wait_until("the later publication to end", 20,
+               lambda: s.ashlar("event", "list", "--code", "VOLUME_UNPUBLISHED")["events"])
+    assert s.ashlar("target", "show", "early")["urls"] == urls
+    assert initiator.read(0, 4096) == b"data" * 1024
+    assert initiator.report() == (nvme.WRITE_EXCLUSIVE, {nvme.host_id(host): (7, True)})
+    s.ashlar("target", "publish", "late", "--protocol", "nvme-tcp", "--initiator", host)

@@ -2,7 +2,10 @@
 """Two paired dev clusters, the link between them, and a workload whose every consistent state can be recognized."""
 import collections
 import contextlib
+import json
+import pathlib
 import select
+import shutil
 import socket
 import struct
 import subprocess
@@ -140,6 +143,21 @@ def write(c, volume, *pieces):
             for at in range(0, len(data), MIB):
                 disk.pwrite(data[at:at + MIB], offset + at)
         disk.flush()
+
+
+def restore(c, backup):
+    """Loses the MDM, and returns the plan of its restore."""
+    state = pathlib.Path(c.dir, "mdm1", "state")
+    command = ("mdm", "restore", "--address", "{ip}:{port}".format(**c.data()["nodes"]["mdm1"]))
+    c.control("kill", "mdm1")
+    shutil.rmtree(state)
+    state.mkdir()
+    assert c.run("--state-dir", state, "--import-backup", backup, program="ashlar-mdm").returncode == 0
+    c.control("start", "mdm1")
+    wait_until("the plan", 40, lambda: json.loads(c.run(*command, "--json").stdout).get("blockers") == [])
+    plan = c.ashlar(*command, "--apply")
+    wait_until("a leader", 20, c.leader)
+    return plan
 
 
 def reasons(c):

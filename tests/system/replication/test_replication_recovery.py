@@ -1,16 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Replication meets an MDM restore, an outage, a one-way link, a full source and a source that is lost for good."""
-import json
 import os
-import pathlib
 import re
-import shutil
 
 import nbd
 import pytest
 
 from lib.clock import DAY, restart_with_clock
-from lib.replication import SMALL, events, group, pair, reasons, route, sync, wait_connected, wait_group, write
+from lib.replication import SMALL, events, group, pair, reasons, restore, route, sync, wait_connected, wait_group, write
 from lib.snapshots import MIB, assert_contents, attached, contents, refused, wait_space
 from lib.wait import wait_until
 
@@ -40,21 +37,6 @@ def reason(c, code):
 
 def follow(c, advice):
     c.ashlar(*re.search(r"run `ashlar ([^`]+)`", advice)[1].split())
-
-
-def restore(c, backup):
-    """Loses the MDM, and returns the plan of its restore."""
-    state = pathlib.Path(c.dir, "mdm1", "state")
-    command = ("mdm", "restore", "--address", "{ip}:{port}".format(**c.data()["nodes"]["mdm1"]))
-    c.control("kill", "mdm1")
-    shutil.rmtree(state)
-    state.mkdir()
-    assert c.run("--state-dir", state, "--import-backup", backup, program="ashlar-mdm").returncode == 0
-    c.control("start", "mdm1")
-    wait_until("the plan", 40, lambda: json.loads(c.run(*command, "--json").stdout).get("blockers") == [])
-    plan = c.ashlar(*command, "--apply")
-    wait_until("a leader", 20, c.leader)
-    return plan
 
 
 def test_restore_of_a_backup_from_before_the_failover(sites, tmp_path):

@@ -23,7 +23,7 @@ from lib.wait import poll
 from model import Model
 
 SHAPE = ("--secure", "--sds", "4", "--pgs", "64", "--device-size", "256MiB", "--spare", "26%", "--gateway",
-         "--targets", "2")
+         "--targets", "2", "--sdr", "1")
 HANG_S = 120
 STEPS_PER_CHECKPOINT = 150
 CHECKPOINTS_PER_CLEANUP = 4
@@ -56,6 +56,7 @@ class Action:
 class Fault:
     end: collections.abc.Callable
     last_step: int
+    reported: tuple[str, ...]  # status must show one of these health reasons while the fault is active
 
 
 ACTIONS = []
@@ -79,6 +80,7 @@ def hook(moment):
 
 
 setup = hook("setup")  # once, on the new cluster
+watch = hook("watch")  # after each action, during any fault
 check = hook("check")  # at each checkpoint, without faults and with every replica in sync
 cleanup = hook("cleanup")  # removes what the feature has created; the model's volumes are deleted afterwards
 check_empty = hook("check_empty")  # after the cleanup
@@ -110,10 +112,15 @@ class Soak:
         self.down = set()  # daemons that were stopped on purpose
         self.launch_context = {}  # by daemon: a function that returns the context manager in which to start it
         self.completed, self.refused = collections.Counter(), collections.Counter()
+        self.messages = []  # refusals and health reasons whose advice has yet to be followed
+        self.lasting = set()  # health reasons that outlast their fault
+        self.notes = set()  # for the summary
         self.cluster = DevCluster(self.dir / "cluster", *SHAPE)
+        self.clusters = [self.cluster]
 
     def close(self):
-        self.cluster.down()
+        for cluster in self.clusters:
+            cluster.down()
         self.log_file.close()
 
     def log(self, text):
@@ -194,11 +201,15 @@ class Soak:
     def reasons(self, code_part):
         return [reason for reason in self.query("status")["reason_details"] if code_part in reason["code"]]
 
+    def wait_sdss_up(self):
+        self.wait("every SDS to be up", lambda: all(s["state"] != "down" for s in self.query("sds", "list")["sds"]))
+
     def wait_in_sync(self):
         def in_sync():
             status = self.query("status")
-            return status["degraded_pgs"] == status["failed_pgs"] == 0
-        self.wait("every SDS to be up", lambda: all(s["state"] != "down" for s in self.query("sds", "list")["sds"]))
+            return status["degraded_pgs"] == status["failed_pgs"] == 0 and not any(
+                reason["code"] == "SDS_UNRESPONSIVE" for reason in status["reason_details"])
+        self.wait_sdss_up()
         self.wait("every replica to be in sync", in_sync)
 
     # ---- daemons and faults
@@ -213,22 +224,25 @@ class Soak:
             self.down.discard(name)
 
     def check_daemons(self):
-        for name, node in self.cluster.data()["nodes"].items():
+        nodes = {f"{'peer ' if cluster is not self.cluster else ''}{name}": node
+                 for cluster in self.clusters for name, node in cluster.data()["nodes"].items()}
+        for name, node in nodes.items():
             try:
                 alive = pathlib.Path(f"/proc/{node['pid']}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
             except OSError:
                 alive = False
             self.expect(alive or name in self.down, "crash", f"{name} has exited; see {node['log']}")
 
-    def begin(self, name, end, steps=(3, 25)):
+    def begin(self, name, end, steps=(3, 25), reported=()):
         assert name not in self.faults
-        self.faults[name] = Fault(end, self.steps + self.rng.randint(*steps))
+        self.faults[name] = Fault(end, self.steps + self.rng.randint(*steps), reported)
 
     def end(self, *names):
         """Ends those of the faults that are active."""
         for name in names:
             if name in self.faults:
                 self.log(f"end of the fault {name}")
+                self.faults[name].reported = ()
                 self.faults[name].end()
                 del self.faults[name]
 
@@ -262,6 +276,7 @@ class Soak:
         except Refused as refusal:
             self.log(f"  refused, as the model allows: {refusal}")
             self.refused[chosen.name] += 1
+            self.messages.append(str(refusal))
 
     def call_hooks(self, moment):
         for function in HOOKS[moment]:
@@ -284,6 +299,8 @@ class Soak:
         while self.steps < last and time.monotonic() < deadline:
             self.step()
             self.check_daemons()
+            for function in HOOKS["watch"]:
+                function(self)
             self.end(*[name for name, fault in self.faults.items() if fault.last_step <= self.steps])
 
     def run(self, seconds):
@@ -303,7 +320,8 @@ class Soak:
     def summary(self):
         counts = (f"{a.name}={self.completed[a.name]}" + (f"+{n} refused" if (n := self.refused[a.name]) else "")
                   for a in self.actions)
-        return f"seed {self.seed}: {self.steps} actions in {time.monotonic() - self.began:.0f} s\n{', '.join(counts)}"
+        return "\n".join([f"seed {self.seed}: {self.steps} actions in {time.monotonic() - self.began:.0f} s",
+                          ", ".join(counts), *sorted(self.notes)])
 
     def failure_report(self):
         lines = (self.dir / "actions.log").read_text().splitlines()[-25:]

@@ -5,6 +5,8 @@ import signal
 
 from engine import action
 
+REPORTED = {"sds": ("SDS_DOWN",), "mdm": ("MDM_UNREACHABLE",), "sdt": ("TARGET_NODE_DOWN",)}
+
 
 def break_daemon(soak, fault, name, sig, returned):
     pid = soak.cluster.data()["nodes"][name]["pid"]
@@ -21,7 +23,7 @@ def break_daemon(soak, fault, name, sig, returned):
         soak.log(f"  {sig.name} to {name}")
         os.kill(pid, sig)
     soak.down |= {name} if sig != signal.SIGSTOP else set()
-    soak.begin(fault, end)
+    soak.begin(fault, end, reported=REPORTED[fault])
     soak.during_next_action(strike)
 
 
@@ -33,7 +35,7 @@ def break_sds(soak, sig):
 
 
 def wait_sds_returned(soak):
-    soak.wait("every SDS to be up", lambda: all(s["state"] != "down" for s in soak.query("sds", "list")["sds"]))
+    soak.wait_sdss_up()
     soak.wait("pending unmaps", lambda: not soak.reasons("UNMAP_PENDING"))
 
 
@@ -54,6 +56,17 @@ def stop_sds(soak):
 @action(0.5, when=all_sdss_up, fault=True)
 def pause_sds(soak):
     break_sds(soak, signal.SIGSTOP)
+
+
+def can_rebuild(soak):
+    lost = "sds" in soak.faults and soak.faults["sds"].reported == REPORTED["sds"]
+    return lost and "full" not in soak.faults and ("drain" not in soak.faults or "nearly full" in soak.state)
+
+
+@action(8, when=can_rebuild, fault=True)
+def await_rebuild(soak):
+    """The spare is a quarter of the pool, so the other three SDSs must have room."""
+    soak.wait("the rebuild", lambda: not soak.query("status")["degraded_pgs"], "space")
 
 
 def mdms(soak):

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Grows the PG count, and migrates volumes to a second pool that exists during the fault "drain"."""
 from engine import action
+from features import replication, targets, vhost
 from features.data import BACKGROUND
 from features.volumes import purge_volume
 
@@ -26,7 +27,10 @@ def order(soak, name, *args):
 
 
 def movable(soak):
-    return [v.name for v in soak.model.volumes] + ([BACKGROUND] if BACKGROUND in soak.model.private else [])
+    private = [name for name in (BACKGROUND, targets.NAME, vhost.NAME) if name in soak.model.private]
+    if replication.is_running(soak):
+        private.append(replication.session(soak).volume.name)
+    return [v.name for v in soak.model.volumes] + private
 
 
 def remove_pool(soak):

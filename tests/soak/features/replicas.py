@@ -48,6 +48,6 @@ def lose_site(soak):
               lambda: is_settled(soak) and not soak.query("pool", "show", "pool1")["pending_pgs"])
     soak.down |= set(lost)
     soak.cluster.control("kill", *lost, "--host")
-    soak.begin("sds", restart)
+    soak.begin("sds", restart, reported=("PG_DEGRADED",))
     soak.wait("the loss of the site to be noticed",
               lambda: all(soak.query("sds", "show", name)["state"] == "down" for name in lost))

@@ -1,127 +1,213 @@
 # SPDX-License-Identifier: MIT
-"""Replicates a volume to a second cluster while other faults strike the first, and ends with a failover and back.
+"""Replicates a volume to a second cluster throughout, and compares every recovery point with the source's history.
 
-The session counts as the fault "replication", because its snapshots would keep a checkpoint from settling.
+While the fault "away" is active, the group is failed over: the peer is its source, and the main cluster its target.
 """
-import atexit
 import subprocess
-import types
+import time
 
-import disk
-from engine import action
+from disk import SECTOR, Disk
+from engine import action, check, cleanup, watch
 from lib.cluster import DevCluster
-from lib.replication import SMALL, write
+from lib.replication import write
 from lib.snapshots import contents
 from model import MIB, Volume
 
 GROUP = "soak"
-PORT_OFFSET = 51
+PEER_SHAPE = ("--mdm", "1", "--sds", "3", "--pgs", "32", "--device-size", "256MiB", "--sdr", "1")
+# Scheduled points come every half RPO, and must be compared before they expire.
+RPO_S, KEEP, COMPARE_EVERY_S = 40, 8, 10
+
+
+def peer(soak):
+    if "peer" not in soak.state:
+        cluster = soak.state["peer"] = DevCluster(soak.dir / "peer" / "cluster", *PEER_SHAPE)
+        soak.clusters.append(cluster)
+        cluster.ashlar("pool", "set", "pool1", "--rebuild-grace", "3600", "--slow-times", "0")
+        cluster.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "unlimited")
+        soak.ashlar("peer", "add", "dr", stdin=cluster.ashlar("peer", "token", "--name", "main")["token"])
+        soak.state["backup is usable"] = False
+    return soak.state["peer"]
+
+
+def at_peer(soak, *args):
+    soak.log(f"  peer: ashlar {' '.join(map(str, args))}")
+    try:
+        return peer(soak).ashlar(*args, timeout=soak.hang_s)
+    except subprocess.TimeoutExpired:
+        return soak.expect(False, "hang", f"at the peer: ashlar {args}")
+
+
+def is_between(image, old, new):
+    """A point that was taken during a write may have any of its sectors."""
+    return image in (old, new) or all(image[at:at + SECTOR] in (old[at:at + SECTOR], new[at:at + SECTOR])
+                                      for at in range(0, len(image), SECTOR))
 
 
 class Session:
+    """`history` has the source's contents after each write, from those of the last compared point on."""
+
     def __init__(self, soak):
         self.soak, self.volume = soak, Volume(soak.model.new_name("replicated"), bytes(4 * MIB))
-        self.state_dir = soak.dir / self.volume.name / "sdr"
-        self.state_dir.mkdir(parents=True)
-        token = self.state_dir / "join-token"
-        token.touch(mode=0o600)
-        token.write_text(soak.ashlar("token", "create", "--kind", "sdr", "--name", self.volume.name)["token"])
-        self.daemon = None
-        self.start_daemon()
-        self.remote = DevCluster(soak.dir / self.volume.name / "remote", *SMALL, "--sdr", "1")
-        atexit.register(self.remote.down)  # after a failed run
+        self.history, self.away = [self.volume.data], False
+        self.compared, self.compared_at = 0, time.monotonic()
+        self.may_be_damaged = 0  # an accepted loss may have changed the points up to this number
 
-    def start_daemon(self):
-        cluster = self.soak.cluster
-        with open(self.state_dir.with_name("sdr.log"), "ab") as log:
-            self.daemon = types.SimpleNamespace(proc=subprocess.Popen(  # pylint: disable=consider-using-with
-                [f"{cluster.bin}/ashlar-sdr", "--name", self.volume.name, "--state-dir", self.state_dir, "--listen",
-                 f"127.0.0.1:{cluster.data()['base_port'] + PORT_OFFSET}"], env=cluster.env, stderr=log))
-        cluster.servers.append(self.daemon)
+    def at_source(self, *args):
+        return at_peer(self.soak, *args) if self.away else self.soak.ashlar(*args)
 
-    def kill_daemon(self):
-        self.soak.expect(self.daemon.proc.poll() is None, "crash", f"ashlar-sdr exited; see {self.state_dir.parent}")
-        self.daemon.proc.kill()
-        self.daemon.proc.wait()
-        self.soak.cluster.servers.remove(self.daemon)
+    def at_target(self, *args):
+        return self.soak.ashlar(*args) if self.away else at_peer(self.soak, *args)
 
-    def group(self):
-        return self.soak.query("replication", "show", GROUP)
+    def points(self):
+        show = ("replication", "show", GROUP)
+        return (self.soak.query(*show) if self.away else peer(self.soak).ashlar(*show))["points"]
 
-    def compare(self):
-        self.soak.expect(contents(self.remote, self.volume.name) == self.volume.data, "data",
-                         f"the replica of {self.volume.name} differs")
+    def change(self):
+        rng = self.soak.rng
+        for _ in range(rng.randint(1, 3)):
+            length = rng.choice((SECTOR, 4096, 65536, MIB))
+            offset = rng.randrange(0, len(self.volume.data) - length + 1, SECTOR)
+            is_trim = rng.random() < 0.2
+            if self.away:
+                data = bytes(length) if is_trim else rng.randbytes(length)
+                write(peer(self.soak), self.volume.name, (offset, length if is_trim else data))
+                self.volume.data = self.volume.data[:offset] + data + self.volume.data[offset + length:]
+            else:
+                self.volume.disk.submit("trim" if is_trim else "write", offset, length)
+                self.volume.disk.drain()
+            self.history.append(self.volume.data)
 
-    def fail_over_and_back(self):
-        self.volume.disk.detach()
-        self.soak.ashlar("replication", "failover", GROUP)
-        self.compare()
-        block = self.soak.rng.randbytes(4096)
-        write(self.remote, self.volume.name, (0, block))
-        self.remote.ashlar("replication", "failover", GROUP, timeout=self.soak.hang_s)
-        self.volume.data = block + self.volume.data[len(block):]
-        disk.verify(self.soak, self.volume)
+    def read_snapshot(self, name):
+        if not self.away:
+            return contents(peer(self.soak), name)
+        disk = Disk(self.soak, Volume(name, self.volume.data), read_only=True)
+        image = disk.read(0, len(self.volume.data))
+        disk.detach()
+        return image
 
-    def end(self):
-        soak = self.soak
-        soak.end("full", "mdm", "sds")
-        self.fail_over_and_back()
-        soak.ashlar("replication", "delete", GROUP)
-        soak.ashlar("volume", "delete", self.volume.name, "--purge")
-        self.kill_daemon()
-        soak.ashlar("peer", "remove", "dr")
-        soak.ashlar("security", "revoke", "--kind", "sdr", "--name", self.volume.name)
-        atexit.unregister(self.remote.down)
-        self.remote.down()
+    def compare_points(self):
+        """Each new point is a state that the source had, and none is older than the one before."""
+        self.compared_at = time.monotonic()
+        for point in self.points():
+            if point["number"] <= self.compared:
+                continue
+            self.compared = point["number"]
+            if point.get("damaged") and point["number"] <= self.may_be_damaged:
+                continue
+            self.soak.log(f"  comparing recovery point {point['number']}")
+            image = self.read_snapshot(point["snapshots"][0])
+            steps = zip(self.history, [*self.history[1:], self.history[-1]])
+            index = next((i for i, step in enumerate(steps) if is_between(image, *step)), None)
+            self.soak.expect(index is not None, "data", f"recovery point {point['number']} differs from the source")
+            del self.history[:index]
+
+    def sync(self, *options):
+        """The point that this requests has every completed write."""
+        number = self.at_source("replication", "sync", GROUP, *options)["id"]
+        self.soak.wait("a recovery point", lambda: any(point["number"] >= number for point in self.points()))
+        self.compare_points()
+        newest = self.points()[-1]
+        self.soak.expect(self.read_snapshot(newest["snapshots"][0]) == self.volume.data, "data",
+                         f"recovery point {newest['number']} differs from the source")
+
+    def fail_over(self):
+        self.soak.end("full", "mdm", "sds", "peer")
+        self.compare_points()
+        if not self.away:
+            self.volume.disk.detach()
+        self.at_source("replication", "failover", GROUP)
+        self.compare_points()
+        self.away = not self.away
+        self.history = [self.volume.data]
+        if self.away:
+            self.soak.expect(contents(peer(self.soak), self.volume.name) == self.volume.data, "data",
+                             f"{self.volume.name} differs after the failover")
+        else:
+            Disk(self.soak, self.volume).verify()
+
+
+def session(soak):
+    return soak.state["replication"]
 
 
 def is_running(soak):
-    return "replication" in soak.faults
+    return "replication" in soak.state
 
 
-@action(0.3, when=lambda soak: not soak.faults, fault=True)
+def has_room(soak):
+    return is_running(soak) and "full" not in soak.faults
+
+
+@action(50, when=lambda soak: not is_running(soak) and not soak.faults, fault=True)
 def start(soak):
-    session = soak.state["replication"] = Session(soak)
     soak.model.private |= {"replicated*", "_sdr-*", "_replication-*"}
     soak.wait("an active daemon", lambda: soak.query("replication", "daemons")["daemons"])
-    soak.ashlar("peer", "add", "dr", stdin=session.remote.ashlar("peer", "token")["token"])
-    soak.ashlar("volume", "create", session.volume.name, "--pool", "pool1", "--size", len(session.volume.data))
-    soak.ashlar("replication", "create", GROUP, "--peer", "dr", "--volume", session.volume.name, "--rpo", "4s")
-    disk.Disk(soak, session.volume)
-    soak.begin("replication", session.end, steps=(30, 80))
+    peer(soak)
+    new = soak.state["replication"] = Session(soak)
+    soak.ashlar("volume", "create", new.volume.name, "--size", len(new.volume.data))
+    soak.ashlar("replication", "create", GROUP, "--peer", "dr", "--volume", new.volume.name, "--rpo", f"{RPO_S}s",
+                "--keep", KEEP)
+    Disk(soak, new.volume)
+    soak.wait("the first recovery point", lambda: soak.query("replication", "show", GROUP)["point"])
 
 
-@action(8, when=is_running)
+@action(6, when=is_running)
 def change(soak):
-    replicated = soak.state["replication"].volume.disk
-    replicated.submit_random()
-    replicated.drain()
+    session(soak).change()
 
 
-@action(3, when=lambda soak: is_running(soak) and "full" not in soak.faults)
-def compare(soak):
-    session = soak.state["replication"]
-    point = soak.ashlar("replication", "sync", GROUP)["id"]
-    soak.wait("a recovery point", lambda: (session.group()["point"] or 0) >= point)
-    session.compare()
+@action(4, when=has_room)
+def sync(soak):
+    session(soak).sync()
 
 
-@action(1, when=lambda soak: is_running(soak) and "full" not in soak.faults)
+@watch
+def compare_scheduled_points(soak):
+    if is_running(soak) and time.monotonic() > session(soak).compared_at + COMPARE_EVERY_S:
+        session(soak).compare_points()
+
+
+@check
+def target_follows(soak):
+    if is_running(soak):
+        session(soak).sync()
+
+
+@action(0.5, when=lambda soak: is_running(soak) and "away" not in soak.faults, fault=True)
+def fail_over(soak):
+    session(soak).fail_over()
+    soak.begin("away", session(soak).fail_over, steps=(20, 60))
+
+
+@action(0.5, when=has_room)
 def relabel(soak):
-    session = soak.state["replication"]
-    name, value = session.volume.name, str(soak.rng.randrange(1 << 32))
-    soak.ashlar("volume", "label", name, "--set", f"soak={value}")
+    name, value = session(soak).volume.name, str(soak.rng.randrange(1 << 32))
+    session(soak).at_source("volume", "label", name, "--set", f"soak={value}")
+    target = soak.query if session(soak).away else peer(soak).ashlar
     soak.wait("the label at the target", lambda: any(
-        v["name"] == name for v in session.remote.ashlar("volume", "list", "--label", f"soak={value}")["volumes"]))
+        v["name"] == name for v in target("volume", "list", "--label", f"soak={value}")["volumes"]))
+
+
+@action(0.2, when=is_running, fault=True)
+def discard_points(soak):
+    session(soak).at_source("replication", "pause", GROUP, "--discard")
+    session(soak).at_source("replication", "resume", GROUP)
 
 
 @action(0.5, when=is_running, fault=True)
-def discard_points(soak):
-    soak.ashlar("replication", "pause", GROUP, "--discard")
-    soak.ashlar("replication", "resume", GROUP)
-
-
-@action(1, when=is_running, fault=True)
 def restart_daemon(soak):
-    soak.state["replication"].kill_daemon()
-    soak.state["replication"].start_daemon()
+    cluster = soak.rng.choice(soak.clusters)
+    cluster.control("kill", "sdr1")
+    cluster.control("start", "sdr1")
+
+
+@cleanup
+def delete_group(soak):
+    if old := soak.state.pop("replication", None):
+        old.volume.disk.detach()
+        for run in (soak.ashlar, lambda *args: at_peer(soak, *args)):
+            run("replication", "delete", GROUP)
+            run("volume", "delete", old.volume.name, "--mode", "whole-vtree", "--purge")
+        soak.wait_equal("bytes in use at the peer", lambda: peer(soak).ashlar("pool", "show", "pool1")["used_bytes"],
+                        0, "space")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""Fills the pool. While the fault "full" is active, writes may fail with ENOSPC."""
+"""Fills the pool. While the fault "full" is active, writes may fail with ENOSPC; in a nearly full pool, none may."""
 import errno
+import time
 
 import nbd
 
@@ -9,6 +10,7 @@ from engine import action
 from model import MIB, Volume
 
 FILLER_MIB = 640  # more than the pool holds
+NEARLY_FULL = 0.85  # of what the fullest device holds besides its spare
 
 
 class Unchecked:
@@ -18,11 +20,11 @@ class Unchecked:
         return FILLER_MIB * MIB
 
 
-@action(0.6, when=lambda soak: not {"full", "drain"} & soak.faults.keys(), fault=True)
-def fill_pool(soak):
+def create_filler(soak):
+    """Returns its Disk, and the function that deletes it."""
     name = soak.model.new_name("filler")
 
-    def end():
+    def delete():
         soak.ashlar("volume", "delete", name, "--purge")
         soak.model.private.remove(name)
         soak.wait("the filler's space", lambda: all(
@@ -31,14 +33,50 @@ def fill_pool(soak):
         soak.wait("the pool to report free space", lambda: not soak.reasons("FULL"), "space")
     soak.model.private.add(name)
     soak.ashlar("volume", "create", name, "--size", f"{FILLER_MIB}MiB")
-    soak.begin("full", end, steps=(5, 20))
-    disk, refused = Disk(soak, Volume(name, Unchecked())), 0
-    for first in range(0, FILLER_MIB, 32):
-        for cookie in [disk.handle.aio_pwrite(b"f" * 4096, chunk * MIB) for chunk in range(first, first + 32)]:
-            try:
-                disk.complete("a write", cookie)
-            except nbd.Error as error:
-                assert error.errnum == errno.ENOSPC
-                refused += 1
+    return Disk(soak, Volume(name, Unchecked())), delete
+
+
+def allocate(disk, chunks):
+    """Returns how many of them were refused."""
+    refused = 0
+    for cookie in [disk.handle.aio_pwrite(b"f" * 4096, chunk * MIB) for chunk in chunks]:
+        try:
+            disk.complete("a write", cookie)
+        except nbd.Error as error:
+            assert error.errnum == errno.ENOSPC
+            refused += 1
+    return refused
+
+
+@action(0.6, when=lambda soak: not {"full", "drain"} & soak.faults.keys(), fault=True)
+def fill_pool(soak):
+    disk, delete = create_filler(soak)
+    soak.begin("full", delete, steps=(5, 20), reported=("POOL_FULL", "POOL_NEAR_FULL", "POOL_HIGH"))
+    refused = sum(allocate(disk, range(first, first + 32)) for first in range(0, FILLER_MIB, 32))
     soak.expect(refused, "space", "the pool accepted more than it can hold")
     disk.detach()
+
+
+def headroom_mib(soak):
+    """Of the fullest device, up to NEARLY_FULL. The SDSs report their usage every second."""
+    time.sleep(1.2)
+    share = NEARLY_FULL * (1 - soak.query("pool", "show", "pool1")["spare_percent"] / 100)
+    return min(share * d["capacity_bytes"] - d["used_bytes"] for d in soak.query("device", "list")["devices"]) / MIB
+
+
+@action(0.6, when=lambda soak: not {"full", "drain", "sds", "mdm"} & soak.faults.keys(), fault=True)
+def nearly_fill_pool(soak):
+    """Counts as the fault "drain", because it leaves no room for the actions that reduce the capacity."""
+    def end():
+        del soak.state["nearly full"]
+        delete()
+    soak.wait_in_sync()
+    soak.wait("the rebalance", lambda: not soak.query("rebuild", "list")["work"])
+    disk, delete = create_filler(soak)
+    first = 0
+    while (count := int(1.5 * headroom_mib(soak))) > 8:  # a device has about half of the chunks
+        soak.expect(not allocate(disk, range(first, first + count)), "space", "ENOSPC in a pool that has room")
+        first += count
+    disk.detach()
+    soak.state["nearly full"] = True
+    soak.begin("drain", end, steps=(30, 60))

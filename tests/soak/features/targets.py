@@ -80,6 +80,7 @@ def start(soak):
 @action(10, when=lambda soak: not running(soak) and not soak.faults)
 def publish(soak):
     soak.state[NAME] = Published(soak)
+    soak.state["backup is usable"] = False
 
 
 @action(4, when=running)

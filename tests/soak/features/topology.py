@@ -32,7 +32,7 @@ def maintain_sds(soak):
     soak.ashlar("sds", "enter-maintenance", name, "--wait", *soak.rng.choice(([], ["--protected"])))
     soak.down.add(name)
     soak.cluster.control("stop", name)
-    soak.begin("sds", end)
+    soak.begin("sds", end, reported=("SDS_MAINTENANCE",))
 
 
 @action(0.5)

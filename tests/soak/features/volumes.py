@@ -131,4 +131,5 @@ def space_returns(soak):
     inventory(soak)
     soak.wait_equal("bytes in use, by device", lambda: devices_in_use(soak), {}, "space")
     soak.wait_equal("merges", lambda: soak.query("snapshot", "merges")["merges"], [], "space")
-    soak.wait_equal("health reasons", lambda: soak.query("status")["reasons"], [], "state")
+    soak.wait_equal("health reasons", lambda: [r for r in soak.reasons("") if r["code"] not in soak.lasting], [],
+                    "state")

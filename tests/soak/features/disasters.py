@@ -1,0 +1,98 @@
+# SPDX-License-Identifier: MIT
+"""Restarts the whole cluster, and restores its MDMs from a backup, while clients run and writes are in flight."""
+import json
+import shutil
+
+import disk
+from engine import action
+from features.daemons import wait_mdms_returned, wait_sds_returned
+from features.health import back_up
+from features.targets import all_up
+
+
+def every_daemon_runs(soak):
+    return not {"sds", "mdm", "sdt"} & soak.faults.keys()
+
+
+def submit_writes(soak):
+    disks = disk.writable_disks(soak)
+    for target in disks:
+        target.submit_random()
+        target.handle.poll(0)
+    return disks
+
+
+def wait_recovered(soak, disks):
+    wait_mdms_returned(soak)
+    soak.wait_in_sync()
+    wait_sds_returned(soak)
+    soak.wait("every target node to be up", lambda: all_up(soak))
+    for target in disks:
+        target.drain()
+        target.verify()
+
+
+@action(0.3, when=every_daemon_runs, fault=True)
+def restart_cluster(soak):
+    """All daemons crash at once, or stop in any order after `system shutdown`."""
+    names = list(soak.cluster.data()["nodes"])
+    soak.rng.shuffle(names)
+    disks = submit_writes(soak)
+    if soak.rng.random() < 0.5:
+        soak.log("  SIGKILL to every daemon")
+        soak.cluster.control("kill", "all", "--host")
+    else:
+        soak.ashlar("system", "shutdown")
+        soak.cluster.control("stop", *names)
+    soak.rng.shuffle(names)
+    soak.log(f"  starting {names}")
+    soak.start(*names)
+    wait_recovered(soak, disks)
+
+
+@action(0.5)
+def back_up_mdms(soak):
+    back_up(soak)
+
+
+def address(node):
+    return f"{node['ip']}:{node['port']}"
+
+
+def add_members(soak, nodes):
+    for name in ("mdm2", "tb1"):
+        token = soak.dir / "cluster" / name / "state" / "join-token"
+        token.touch(0o600)
+        token.write_text(soak.ashlar("token", "create", "--kind", "mdm", "--name", name)["token"])
+    soak.start("mdm2", "tb1")
+    mdm, tie_breaker = (f"{name}={address(nodes[name])}/{nodes[name]['ip']}:{nodes[name]['raft_port']}"
+                        for name in ("mdm2", "tb1"))
+    switch = ("mdm", "switch", "--to", "3", "--add-mdm", mdm, "--add-tb", tie_breaker)
+    soak.wait("the new MDMs", lambda: not soak.attempt(*switch, "--dry-run").returncode)
+    soak.ashlar(*switch)
+
+
+@action(0.3, when=lambda soak: every_daemon_runs(soak) and "clock" not in soak.faults, fault=True)
+def restore_mdms(soak):
+    """Follows the manual, with the last backup that has the current CA, peers and publications."""
+    soak.wait_equal("the rotation", lambda: soak.query("security", "status")["pending"] or None, None, "hang")
+    if not soak.state.get("backup is usable") or soak.reasons("BACKUP_OUTDATED"):
+        back_up(soak)
+    nodes, names = soak.cluster.data()["nodes"], soak.daemons("mdm")
+    soak.cluster.control("kill", *names)
+    disks = submit_writes(soak)
+    for name in names:
+        shutil.rmtree(soak.dir / "cluster" / name / "state")
+        (soak.dir / "cluster" / name / "state").mkdir()
+    state = soak.dir / "cluster" / "mdm1" / "state"
+    done = soak.cluster.run("--state-dir", state, "--import-backup", soak.state["backup"], program="ashlar-mdm")
+    soak.expect(done.returncode == 0, "refusal", done.stderr)
+    soak.start("mdm1")
+    restore, as_root = ("mdm", "restore", "--address", address(nodes["mdm1"])), {
+        "ASHLAR_CREDENTIALS": str(state / "credentials")}
+    soak.wait_equal("the blockers of the restore", lambda: json.loads(
+        soak.attempt(*restore, env=as_root).stdout or "{}").get("blockers"), [], "hang")
+    soak.ashlar(*restore, "--apply", env=as_root)
+    soak.wait_equal("the rotation", lambda: soak.query("security", "status")["pending"] or None, None, "hang")
+    add_members(soak, nodes)
+    wait_recovered(soak, disks)

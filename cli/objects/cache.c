@@ -8,6 +8,9 @@
 
 #define SDS_OPT CLI_NAME_OPT("sds", "SDS that has the cache"), .required = true
 #define PATH_OPT(text) .name = "path", .type = CLI_TEXT, .arg = "PATH", .help = text
+#define ID_OPT                                                                                     \
+	.name = "id", .type = CLI_NUMBER, .arg = "ID", .min = 1, .max = INT64_MAX,                 \
+	.help = "the cache's ID in `ashlar cache list`, instead of --path"
 #define MODE_OPT(text)                                                                             \
 	.name = "mode", .type = CLI_CHOICE, .choices = "read|write-back", .help = text
 #define WAIT_OPT(text) .name = "wait", .type = CLI_FLAG, .help = text
@@ -63,14 +66,34 @@ static void take_back(const struct cli_args *a, uint64_t id)
 	Pb__CmdCacheRemove c = PB__CMD_CACHE_REMOVE__INIT;
 	struct ash_error err;
 	Pb__Reply *reply;
-	bool unused;
+	struct cli_cache_outcome outcome;
 
 	c.path = cli_text(a, "path");
 	c.force = true;
 	reply = cli_change(a, PB__COMMAND__C_CACHE_REMOVE, &c, &err);
 	if (reply)
-		cli_cache_wait(a, id, &unused);
+		cli_cache_wait(a, id, &outcome);
 	pb__reply__free_unpacked(reply, NULL);
+}
+
+static void describe_change(const struct cli_args *a, const struct cli_cache_outcome *outcome,
+			    const char *done, char *text, size_t room)
+{
+	const char *given = cli_text(a, "path");
+	bool by_id = cli_has(a, "id") && cli_given(a, "id");
+	char cache[300] = "RAM cache", warning[400] = "";
+
+	if (*outcome->path || *given)
+		snprintf(cache, sizeof(cache), "cache %.255s",
+			 *outcome->path ? outcome->path : given);
+	else if (by_id)
+		snprintf(cache, sizeof(cache), "cache %llu",
+			 (unsigned long long)cli_number(a, "id"));
+	if (outcome->path_reused)
+		snprintf(warning, sizeof(warning),
+			 "; disks have changed names, and %.255s is now another one that is in use",
+			 given);
+	snprintf(text, room, "%s of SDS \"%s\" %s%s", cache, cli_text(a, "sds"), done, warning);
 }
 
 /* Says "cache PATH of SDS S @done". */
@@ -79,20 +102,18 @@ static int change(const struct cli_args *a, Pb__Command__CCase c_case, void *bod
 {
 	struct ash_error err;
 	Pb__Reply *reply = cli_change(a, c_case, body, &err);
-	bool unused = false;
-	char text[500];
+	struct cli_cache_outcome outcome = {0};
+	char text[1000];
 	int code;
 
 	if (!reply)
 		return cli_fail(a, &err);
 	err = ash_error_ok();
 	if (wait && reply->r_case == PB__REPLY__R_ADMIN)
-		err = cli_cache_wait(a, reply->admin->id, &unused);
-	if (unused && c_case == PB__COMMAND__C_CACHE_ADD)
+		err = cli_cache_wait(a, reply->admin->id, &outcome);
+	if (outcome.unused && c_case == PB__COMMAND__C_CACHE_ADD)
 		take_back(a, reply->admin->id);
-	snprintf(text, sizeof(text), "%s%.255s of SDS \"%s\" %s",
-		 cli_given(a, "path") ? "cache " : "RAM cache", cli_text(a, "path"),
-		 cli_text(a, "sds"), done);
+	describe_change(a, &outcome, done, text, sizeof(text));
 	code = ash_failed(&err) ? cli_fail(a, &err) : cli_show_change(a, reply, text);
 	pb__reply__free_unpacked(reply, NULL);
 	return code;
@@ -134,6 +155,7 @@ static int add(const struct cli_args *a)
 static const struct cli_opt set_opts[] = {
 	{SDS_OPT},
 	{PATH_OPT("cache to change")},
+	{ID_OPT},
 	{MODE_OPT("new mode; read drains it first")},
 	{CLI_NAME_OPT("attach", "give a free share to this device"), .many = true},
 	{CLI_NAME_OPT("detach", "drain and free this device's share"), .many = true},
@@ -146,16 +168,24 @@ static const struct cli_opt set_opts[] = {
 	{0},
 };
 
+static struct ash_error check_named(const struct cli_args *a)
+{
+	if (cli_given(a, "path") == cli_given(a, "id"))
+		return ash_error_make(ASH_E_USAGE, "cache %s: name the cache with --path or --id",
+				      a->verb->verb);
+	return ash_error_ok();
+}
+
 static struct ash_error check_set(const struct cli_args *a)
 {
 	bool of_ssd = cli_given(a, "mode") || cli_given(a, "attach") || cli_given(a, "detach") ||
 		      cli_given(a, "new-path");
 
-	if (of_ssd && !cli_given(a, "path"))
-		return ash_error_make(ASH_E_USAGE, "cache set: name the cache with --path");
-	if (!of_ssd && cli_given(a, "ram") && cli_given(a, "path"))
-		return ash_error_make(ASH_E_USAGE, "cache set: --ram takes no --path");
-	if (!of_ssd && !cli_given(a, "ram"))
+	if (of_ssd)
+		return check_named(a);
+	if (cli_given(a, "ram") && (cli_given(a, "path") || cli_given(a, "id")))
+		return ash_error_make(ASH_E_USAGE, "cache set: --ram takes no --path or --id");
+	if (!cli_given(a, "ram"))
 		return ash_error_make(
 			ASH_E_USAGE, "cache set: nothing to change; see `ashlar cache set --help`");
 	return ash_error_ok();
@@ -174,6 +204,7 @@ static int set(const struct cli_args *a)
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	c.path = cli_text(a, "path");
+	c.id = cli_number(a, "id");
 	c.mode = mode_of(a);
 	c.new_path = cli_text(a, "new-path");
 	c.attach = attach.id;
@@ -187,7 +218,11 @@ static int set(const struct cli_args *a)
 
 static const struct cli_opt remove_opts[] = {
 	{SDS_OPT},
-	{PATH_OPT("cache to remove"), .required = true},
+	{PATH_OPT("cache to remove")},
+	{ID_OPT},
+	{.name = "lost",
+	 .type = CLI_FLAG,
+	 .help = "the SSD is gone: also remove the devices that failed with it"},
 	{CLI_FORCE("skip devices that are not up; they cannot open without the SSD")},
 	{WAIT_OPT("wait until the removal is complete")},
 	{0},
@@ -198,7 +233,13 @@ static int remove_cache(const struct cli_args *a)
 	Pb__CmdCacheRemove c = PB__CMD_CACHE_REMOVE__INIT;
 	bool wait = cli_given(a, "wait");
 	const char *done = wait ? "removed" : "is being removed; keep the SSD while it is listed";
+	struct ash_error err = check_named(a);
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	if (cli_given(a, "lost"))
+		return cli_cache_remove_lost(a);
+	c.id = cli_number(a, "id");
 	c.path = cli_text(a, "path");
 	c.force = cli_given(a, "force");
 	if (c.force)
@@ -225,7 +266,8 @@ const struct cli_verb cli_cache_verbs[] = {
 	 "among all its devices if it has none, and gets at most half of the host's memory.",
 	 "ashlar cache set --sds sds1 --path /dev/nvme1n1 --mode read --wait", set_opts, set, NULL},
 	{"cache", "remove", "Drain and remove a cache",
-	 "Dirty data is written back first, online. The removal continues after restarts.",
+	 "Dirty data is written back first, online. The removal continues after restarts.\n"
+	 "--lost prints the commands that add the disks of the removed devices again.",
 	 "ashlar cache remove --sds sds1 --path /dev/nvme1n1 --wait", remove_opts, remove_cache,
 	 NULL},
 	{0},

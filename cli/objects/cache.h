@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* ashlar cache: the verbs (cache.c), their rows (cache_show.c) and their waits (cache_wait.c). */
+/* ashlar cache: the verbs (cache.c), their rows, their waits, and the removal of a lost SSD. */
 #ifndef ASHLAR_CLI_OBJECTS_CACHE_H
 #define ASHLAR_CLI_OBJECTS_CACHE_H
 
@@ -25,10 +25,24 @@ void cli_cache_counters(json_t *row, const Pb__CacheStats *stats);
 int cli_cache_list(const struct cli_args *a);
 
 /**
+ * struct cli_cache_outcome - what a wait has seen of the cache.
+ * @unused: it failed before it was formatted.
+ * @path: where its SSD was last reported; empty if it was gone at once.
+ * @path_reused: the verb's --path now belongs to another cache or an open device.
+ */
+struct cli_cache_outcome {
+	bool unused, path_reused;
+	char path[256];
+};
+
+/**
  * cli_cache_wait() - wait until every device has carried out the orders for cache @id.
- * @ret_unused: the cache has failed before it was formatted.
  * Return: also ok once the cache is gone; an error if a share has failed.
  */
-struct ash_error cli_cache_wait(const struct cli_args *a, uint64_t id, bool *ret_unused);
+struct ash_error cli_cache_wait(const struct cli_args *a, uint64_t id,
+				struct cli_cache_outcome *ret_outcome);
+
+/* `cache remove --lost`. Returns the exit code. */
+int cli_cache_remove_lost(const struct cli_args *a);
 
 #endif

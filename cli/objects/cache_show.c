@@ -3,11 +3,17 @@
 #include "cli/objects/cache.h"
 
 static const struct cli_col cols[] = {
-	{"SDS", "sds", CLI_COL_TEXT},		{"PATH", "path", CLI_COL_TEXT},
-	{"MODE", "mode", CLI_COL_TEXT},		{"STATE", "state", CLI_COL_TEXT},
-	{"SIZE", "size_bytes", CLI_COL_SIZE},	{"USED", "used_bytes", CLI_COL_SIZE},
-	{"DIRTY", "dirty_bytes", CLI_COL_SIZE}, {"HIT %", "hit_percent", CLI_COL_DECIMAL},
-	{"DEVICES", "devices", CLI_COL_LIST},	{0},
+	{"SDS", "sds", CLI_COL_TEXT},
+	{"PATH", "path", CLI_COL_TEXT},
+	{"MODE", "mode", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},
+	{"SIZE", "size_bytes", CLI_COL_SIZE},
+	{"USED", "used_bytes", CLI_COL_SIZE},
+	{"DIRTY", "dirty_bytes", CLI_COL_SIZE},
+	{"HIT %", "hit_percent", CLI_COL_DECIMAL},
+	{"ID", "id", CLI_COL_NUMBER},
+	{"DEVICES", "devices", CLI_COL_LIST},
+	{0},
 };
 
 enum cli_share_state cli_share_state(const Pb__Device *dev)
@@ -96,8 +102,13 @@ static json_t *ssd_row(const struct cli_facts *f, const Pb__Sds *sds, const Pb__
 		state = cli_share_state(dev) > state ? cli_share_state(dev) : state;
 		error = *dev->cache->error ? dev->cache->error : error;
 		encrypted |= dev->cache->encrypted;
-		if (stats_of(f, dev, false))
-			add_stats(&sum, stats_of(f, dev, false));
+		if (!stats_of(f, dev, false))
+			continue;
+		add_stats(&sum, stats_of(f, dev, false));
+		if (stats_of(f, dev, false)->stalled) {
+			state = CLI_SHARE_FAILED;
+			error = "it does not answer";
+		}
 	}
 	row = json_pack("{s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:I, s:b, s:b, s:o}", "id",
 			cli_json_number(cache->id), "sds", cli_json_text(sds->name), "kind", "ssd",

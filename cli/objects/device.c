@@ -287,6 +287,10 @@ static const struct cli_opt move_opts[] = {
 	 .type = CLI_TEXT,
 	 .arg = "PATH",
 	 .help = "its path there (default: unchanged)"},
+	{.name = "cache-path",
+	 .type = CLI_TEXT,
+	 .arg = "PATH",
+	 .help = "path of its cache SSD, which has moved along"},
 	{0},
 };
 
@@ -294,6 +298,7 @@ static int move(const struct cli_args *a)
 {
 	Pb__CmdDeviceMove c = PB__CMD_DEVICE_MOVE__INIT;
 
+	c.cache_path = cli_text(a, "cache-path");
 	c.path = cli_text(a, "path");
 	return cli_command(
 		a, PB__COMMAND__C_DEVICE_MOVE, &c,
@@ -342,7 +347,8 @@ const struct cli_verb cli_device_verbs[] = {
 	 rename_opts, cli_rename, &object},
 	{"device", "move", "Reassign a disk, with its data, to another SDS or path",
 	 "The device must be down, and stays in its pool. Replicas whose mirror is in the new fault\n"
-	 "unit are rebuilt elsewhere. To use an enlarged disk, see `ashlar-sds --grow`.",
+	 "unit are rebuilt elsewhere. A disk with a write-back cache needs that SSD too.\n"
+	 "To use an enlarged disk, see `ashlar-sds --grow`.",
 	 "ashlar device move sds1-d1 --sds sds2", move_opts, move, NULL},
 	{0},
 };

@@ -3,6 +3,9 @@
 #ifndef ASHLAR_COMMON_MAP_MEDIA_H
 #define ASHLAR_COMMON_MAP_MEDIA_H
 
+#include <stdbool.h>
+#include <string.h>
+
 #include "proto/mgmt/ashlar.pb-c.h"
 
 /* The device's override, else its pool's, else as detected. MEDIA_UNSET until it was opened. */
@@ -23,6 +26,14 @@ static inline unsigned ash_pool_media(const Pb__Pool *pool, Pb__Device *const *d
 		if (devices[i]->pool == pool->id)
 			mask |= ash_device_media(devices[i], pool);
 	return mask;
+}
+
+/* Whether the device has failed for want of its write-back cache, and not for its disk. */
+static inline bool ash_device_lacks_cache(const Pb__Device *dev)
+{
+	return dev->state == PB__DEVICE_STATE__DEVICE_FAILED && dev->cache &&
+	       dev->cache->state == PB__CACHE_STATE__CACHE_FAILED &&
+	       !strcmp(dev->cache->error, dev->failure);
 }
 
 /* Of a Pb__Media or such a mask. */

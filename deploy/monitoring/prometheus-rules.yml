@@ -44,7 +44,7 @@ groups:
         expr: max without (instance) (ashlar_system_health_reasons{code="CACHE_FAILED"}) > 0
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "{{ $value }} devices cannot use their SSD cache; see ashlar cache list"}
+        annotations: {summary: "{{ $value }} SSD caches have failed; see ashlar status"}
       - alert: AshlarCacheNotDraining
         expr: >-
           max without (instance) (ashlar_device_cache_dirty_bytes) > 0

@@ -8,8 +8,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/log.h"
 #include "sds/core/store/store_format.h"
 #include "sds/shell/open_disk.h"
+
+#define BACKUP_LABEL_OFFSET (SDS_SSD_MARGIN_BYTES / 2)
 
 /* The shares are written with O_DIRECT, so the page cache may be out of date. */
 static bool read_block(int fd, uint64_t offset, uint8_t block[ASH_BLOCK_BYTES])
@@ -27,11 +30,53 @@ static int write_block(int fd, uint64_t offset, const uint8_t block[ASH_BLOCK_BY
 	return n == ASH_BLOCK_BYTES ? 0 : -EIO;
 }
 
-int sds_ssd_read_label(int fd, struct sds_ssd_label *ret_label)
+static int label_at(int fd, uint64_t offset, struct sds_ssd_label *ret_label)
 {
 	uint8_t block[ASH_BLOCK_BYTES];
 
-	return read_block(fd, 0, block) ? sds_ssd_label_decode(block, ret_label) : -EIO;
+	return read_block(fd, offset, block) ? sds_ssd_label_decode(block, ret_label) : -EIO;
+}
+
+/* A first block with other contents means that the SSD was wiped or reused: no backup counts. */
+int sds_ssd_read_label(int fd, struct sds_ssd_label *ret_label)
+{
+	int err = label_at(fd, 0, ret_label);
+
+	if ((err == -EIO || err == -EBADMSG) && !label_at(fd, BACKUP_LABEL_OFFSET, ret_label))
+		return 0;
+	return err;
+}
+
+/* Return: 1 if it was written, 0 if it was intact, or -errno. */
+static int mend_block(int fd, uint64_t offset, const uint8_t wanted[ASH_BLOCK_BYTES])
+{
+	uint8_t found[ASH_BLOCK_BYTES];
+	int err;
+
+	if (read_block(fd, offset, found) && !memcmp(found, wanted, sizeof(found)))
+		return 0;
+	err = write_block(fd, offset, wanted);
+	if (err)
+		return err;
+	return fsync(fd) ? -errno : 1;
+}
+
+void sds_ssd_mend_label(const char *path, int fd, const struct sds_ssd_label *label)
+{
+	const uint64_t offsets[] = {BACKUP_LABEL_OFFSET, 0};
+	uint8_t block[ASH_BLOCK_BYTES];
+
+	sds_ssd_label_encode(label, block);
+	for (size_t i = 0; i < sizeof(offsets) / sizeof(offsets[0]); i++) {
+		int result = mend_block(fd, offsets[i], block);
+
+		if (result < 0)
+			ash_log(ASH_LOG_WARN,
+				"event=cache_label_not_written path=%s offset=%llu why=\"%s\"",
+				path, (unsigned long long)offsets[i], strerror(-result));
+		else if (result && !offsets[i])
+			ash_log(ASH_LOG_WARN, "event=cache_label_repaired path=%s", path);
+	}
 }
 
 bool sds_ssd_is_bound(int fd)

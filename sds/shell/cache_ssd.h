@@ -7,8 +7,10 @@
 
 #include "sds/core/cache/cache_format.h"
 
-/* Return: as sds_ssd_label_decode(), or -EIO. */
+/* Falls back to the backup if the label is damaged. Return: as sds_ssd_label_decode(), or -EIO. */
 int sds_ssd_read_label(int fd, struct sds_ssd_label *ret_label);
+/* Rewrites whichever of the label and its backup differs from @label. Failures are only logged. */
+void sds_ssd_mend_label(const char *path, int fd, const struct sds_ssd_label *label);
 /* Whether it is a cache on which a device may have its only current copy of some blocks. */
 bool sds_ssd_is_bound(int fd);
 /**

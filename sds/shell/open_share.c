@@ -23,11 +23,28 @@
 
 /* ------------------------------------------------------------ the SSDs of this process */
 
+/* The same for all names of a disk. */
+struct disk_id {
+	dev_t dev;
+	ino_t inode; /* 0: a block device */
+};
+
+static struct disk_id disk_id_of(const struct stat *st)
+{
+	if (S_ISBLK(st->st_mode))
+		return (struct disk_id){.dev = st->st_rdev};
+	return (struct disk_id){.dev = st->st_dev, .inode = st->st_ino};
+}
+
+static bool is_same_disk(struct disk_id a, struct disk_id b)
+{
+	return a.dev == b.dev && a.inode == b.inode;
+}
+
 /* A share is held until its last operation has completed, so that none lands on the next user. */
 struct ssd {
 	struct ash_list link;
-	dev_t dev;
-	ino_t inode;	       /* 0: a block device */
+	struct disk_id id;
 	unsigned users;	       /* with @held, under registry_lock */
 	uint64_t held;	       /* bit per share */
 	pthread_mutex_t setup; /* for @fd and the label; held across I/O, never by a reactor */
@@ -39,21 +56,19 @@ static struct ash_list registry = {&registry, &registry};
 
 static struct ssd *ssd_get(const struct stat *st)
 {
-	dev_t dev = S_ISBLK(st->st_mode) ? st->st_rdev : st->st_dev;
-	ino_t inode = S_ISBLK(st->st_mode) ? 0 : st->st_ino;
+	struct disk_id id = disk_id_of(st);
 	struct ssd *ssd = NULL;
 
 	pthread_mutex_lock(&registry_lock);
 	ash_list_each(l, &registry) {
 		struct ssd *known = ash_container_of(l, struct ssd, link);
 
-		if (known->dev == dev && known->inode == inode)
+		if (is_same_disk(known->id, id))
 			ssd = known;
 	}
 	if (!ssd) {
 		ssd = ash_xcalloc(1, sizeof(*ssd));
-		*ssd = (struct ssd){
-			.dev = dev, .inode = inode, .setup = PTHREAD_MUTEX_INITIALIZER, .fd = -1};
+		*ssd = (struct ssd){.id = id, .setup = PTHREAD_MUTEX_INITIALIZER, .fd = -1};
 		ash_list_push_back(&registry, &ssd->link);
 	}
 	ssd->users++;
@@ -121,7 +136,7 @@ static bool is_wanted(struct opening *o, int fd)
 }
 
 /* Only reads: another disk may have got the name, and must not be locked. */
-static bool has_label(struct opening *o, const char *path)
+static bool has_label(struct opening *o, const char *path, struct disk_id *ret_id)
 {
 	struct stat st;
 	bool found;
@@ -133,32 +148,67 @@ static bool has_label(struct opening *o, const char *path)
 	found = fd >= 0 && is_wanted(o, fd);
 	if (fd >= 0)
 		close(fd);
+	if (found)
+		*ret_id = disk_id_of(&st);
 	return found;
 }
 
+struct search {
+	struct opening *opening;
+	struct disk_id id;
+	char *first, *second; /* paths of different disks that have the label */
+};
+
 static void try_other_path(void *arg, const char *path)
 {
-	struct opening *o = arg;
+	struct search *s = arg;
+	struct disk_id id;
 
-	if (!o->result || !has_label(o, path))
+	if (s->second || !has_label(s->opening, path, &id))
 		return;
-	free(o->path);
-	o->path = ash_xstrdup(path);
-	o->result = 0;
+	if (!s->first) {
+		s->first = ash_xstrdup(path);
+		s->id = id;
+	} else if (!is_same_disk(s->id, id)) {
+		s->second = ash_xstrdup(path);
+	}
 }
 
-/* The kernel's names change between boots, so all remembered paths are candidates. */
-static int locate(struct opening *o)
+static int not_found(struct opening *o)
 {
-	if (has_label(o, o->path))
-		return 0;
-	o->result = -ENODATA;
-	sds_paths_each(o->state_dir, try_other_path, o);
-	if (!o->result || o->order.format)
-		return 0;
+	if (!*o->path) {
+		snprintf(o->message, sizeof(o->message),
+			 "no known path has its SSD; name it with `ashlar cache add --device`");
+		return -ENOENT;
+	}
 	if (access(o->path, R_OK))
 		return refuse(o, -errno, strerror(errno));
 	return refuse(o, -ENODATA, "it does not have this cache's label");
+}
+
+/*
+ * The kernel's names change between boots, so all remembered paths are candidates. Between an SSD
+ * and a copy of it, only the ordered path decides.
+ */
+static int locate(struct opening *o)
+{
+	struct search s = {.opening = o};
+
+	if (has_label(o, o->path, &s.id))
+		return 0;
+	sds_paths_each(o->state_dir, try_other_path, &s);
+	if (!s.first)
+		return o->order.format ? 0 : not_found(o);
+	if (s.second) {
+		snprintf(o->message, sizeof(o->message), "both %s and %s have its label", s.first,
+			 s.second);
+		free(s.first);
+		free(s.second);
+		return -ENOTUNIQ;
+	}
+	free(o->path);
+	o->path = s.first;
+	return 0;
 }
 
 static int set_up(struct opening *o)
@@ -182,6 +232,7 @@ static int set_up(struct opening *o)
 		return err;
 	if (o->order.share >= o->label.shares)
 		return refuse(o, -EBADMSG, "its label has too few shares");
+	sds_ssd_mend_label(o->path, ssd->fd, &o->label);
 	if (ssd_hold(ssd, share, share) & share)
 		return refuse(o, -EBUSY, "earlier I/O on it has not completed");
 	o->held = share;
@@ -240,7 +291,8 @@ static void drop(struct ash_aside *a)
 static void worked(struct ash_aside *a)
 {
 	struct opening *o = ash_container_of(a, struct opening, aside);
-	struct sds_share share = {.encrypted = o->encrypted, .message = o->message};
+	struct sds_share share = {
+		.path = o->path, .encrypted = o->encrypted, .message = o->message};
 	struct ash_error err = {0};
 	int result = o->result;
 

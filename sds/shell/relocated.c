@@ -47,7 +47,12 @@ void sds_find_relocated(const struct sds_opener *opener, const Pb__Map *map, uin
 		struct note *note;
 		int err;
 
-		if (!dev->relocated || dev->sds != self)
+		if (dev->sds != self)
+			continue;
+		/* A new order for its cache may tell a failed device where the SSD is. */
+		if (dev->cache && dev->cache->order == dev->version)
+			sds_scan_reset_backoff(opener->scan);
+		if (!dev->relocated)
 			continue;
 		sds_scan_add(opener->scan, dev->path);
 		sds_scan_reset_backoff(opener->scan);

@@ -21,7 +21,6 @@ struct disk {
 	bool block;	    /* a block device, not a file */
 	bool cache_watched; /* no flushes, as the kernel calls its cache safe */
 	bool gone;	    /* what was on it is not there any more, or not safe: all I/O fails */
-	bool deleted_told;
 	void (*closed)(void *arg);
 	void *closed_arg;
 	char *path;

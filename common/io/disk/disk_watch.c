@@ -84,12 +84,12 @@ static void tell_deleted(struct ash_disks *disks, const struct watched *w)
 	ash_list_each(l, &disks->open) {
 		struct disk *k = ash_container_of(l, struct disk, link);
 
-		if (k->serial != w->serial || k->deleted_told)
+		if (k->serial != w->serial || k->d.deleted)
 			continue;
-		k->deleted_told = true;
+		k->d.deleted = true;
 		ash_log(ASH_LOG_ERROR,
 			"event=disk_deleted path=%s why=\"the file was unlinked and its "
-			"data is lost when this SDS exits; remove the device first\"",
+			"data is lost when this SDS exits; remove the device or cache first\"",
 			k->path);
 	}
 }

@@ -1,57 +1,26 @@
 // SPDX-License-Identifier: MIT
 /* Adding, changing and removing caches. */
-#include <string.h>
-
-#include "common/base/clean.h"
 #include "common/base/size.h"
+#include "common/map/media.h"
 #include "mdm/core/apply/caches.h"
 
 #define SHARES_MAX 60
-#define CACHES_MAX 64
 #define RAM_MIN_BYTES (16ULL << 20)
 #define RAM_MAX_BYTES (1ULL << 40)
-
-Pb__Cache *mdm_cache_at(const Pb__Sds *sds, const char *path)
-{
-	for (size_t i = 0; i < sds->n_caches; i++)
-		if (!strcmp(sds->caches[i]->path, path))
-			return sds->caches[i];
-	return NULL;
-}
 
 static const char *mode_name(Pb__CacheMode mode)
 {
 	return mode == PB__CACHE_MODE__CACHE_READ ? "read" : "write-back";
 }
 
-static struct ash_error no_cache(const Pb__Sds *sds, const char *path)
+/* For a command that has passed its check. NULL if it names none. */
+static Pb__Cache *named_cache(const struct mdm_state *st, const Pb__Sds *sds, uint64_t id,
+			      const char *path)
 {
-	return ash_error_make(ASH_E_NOT_FOUND,
-			      "SDS \"%s\" has no cache at \"%.255s\"; see `ashlar cache list`",
-			      sds->name, path);
-}
+	Pb__Cache *cache = NULL;
+	struct ash_error err = mdm_cache_find(st, sds, id, path, &cache);
 
-static bool uses(const Pb__Device *dev, const Pb__Cache *cache)
-{
-	return dev->cache && dev->cache->id == cache->id;
-}
-
-static struct ash_error check_new_path(const struct mdm_state *st, const Pb__Sds *sds,
-				       const char *path)
-{
-	if (*path != '/' || strlen(path) > 255)
-		return ash_error_make(
-			ASH_E_INVALID,
-			"a cache's path must be absolute and have at most 255 characters");
-	if (mdm_cache_at(sds, path))
-		return ash_error_make(ASH_E_EXISTS, "%s of SDS \"%s\" is already a cache", path,
-				      sds->name);
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->sds == sds->id && !strcmp(dev->path, path))
-			return ash_error_make(ASH_E_EXISTS,
-					      "%s of SDS \"%s\" is already device \"%s\"", path,
-					      sds->name, dev->name);
-	return ash_error_ok();
+	return ash_failed(&err) ? NULL : cache;
 }
 
 static struct ash_error check_attach(const struct mdm_state *st, const Pb__Sds *sds,
@@ -99,7 +68,7 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		return mdm_no_such(PB__KIND__KIND_SDS, c->sds);
 	if (!c->mode || c->mode > PB__CACHE_MODE__CACHE_WRITE_BACK || !mdm_is_uuid(&c->uuid))
 		return ash_error_make(ASH_E_INVALID, "a cache needs the mode read or write-back");
-	err = check_new_path(st, sds, c->path);
+	err = mdm_cache_check_path(st, sds, c->path);
 	if (ash_failed(&err))
 		return err;
 	if (!users)
@@ -108,10 +77,10 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 			"SDS \"%s\" has no hard disk without a cache; name devices with --device, "
 			"or correct their media type with `ashlar device set`",
 			sds->name);
-	if ((c->shares ? c->shares : users) > SHARES_MAX || sds->n_caches >= CACHES_MAX)
+	if ((c->shares ? c->shares : users) > SHARES_MAX || sds->n_caches >= MDM_CACHES_MAX)
 		return ash_error_make(ASH_E_INVALID,
 				      "the limits are %d shares per cache and %d caches per SDS",
-				      SHARES_MAX, CACHES_MAX);
+				      SHARES_MAX, MDM_CACHES_MAX);
 	if (c->shares && c->shares < c->n_devices)
 		return ash_error_make(ASH_E_INVALID, "%zu devices need as many shares, not %u",
 				      c->n_devices, c->shares);
@@ -122,19 +91,13 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 {
 	const Pb__CmdCacheAdd *c = body;
 	Pb__Sds *sds = mdm_sds(st, c->sds);
-	Pb__Cache *cache = ash_xcalloc(1, sizeof(*cache));
+	Pb__Cache *cache = mdm_cache_new(st, sds, &c->uuid, c->path);
 
-	pb__cache__init(cache);
-	cache->id = res->id = mdm_new_id(st);
+	res->id = cache->id;
 	cache->mode = c->mode;
 	cache->shares = c->shares ? c->shares : (uint32_t)users_of(st, c);
 	cache->automatic = !c->n_devices;
 	cache->force = c->force;
-	mdm_set_bytes(&cache->uuid, c->uuid.data, c->uuid.len);
-	mdm_set_string(&cache->path, c->path);
-	sds->caches = ash_xrealloc(sds->caches, (sds->n_caches + 1) * sizeof(Pb__Cache *));
-	sds->caches[sds->n_caches++] = cache;
-	mdm_touch(st, PB__KIND__KIND_SDS, sds);
 	for (size_t i = 0; i < c->n_devices; i++)
 		mdm_cache_attach(st, cache, mdm_device(st, c->devices[i]));
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "CACHE_ADDED", PB__KIND__KIND_SDS, sds->name,
@@ -149,14 +112,14 @@ const struct mdm_verb mdm_verb_cache_add = {add_check, add_apply};
 static struct ash_error check_members(const struct mdm_state *st, const Pb__Sds *sds,
 				      const Pb__Cache *cache, const Pb__CmdCacheSet *c)
 {
-	unsigned free_shares = cache->shares - mdm_cache_users(st, cache);
+	unsigned free_shares = mdm_cache_free_shares(st, cache);
 
 	for (size_t i = 0; i < c->n_detach; i++) {
 		const Pb__Device *dev = mdm_device(st, c->detach[i]);
 
 		if (!dev)
 			return mdm_no_such(PB__KIND__KIND_DEVICE, c->detach[i]);
-		if (!uses(dev, cache))
+		if (!mdm_cache_serves(cache, dev))
 			return ash_error_make(ASH_E_INVALID, "device \"%s\" does not use cache %s",
 					      dev->name, cache->path);
 	}
@@ -169,26 +132,11 @@ static struct ash_error check_members(const struct mdm_state *st, const Pb__Sds 
 	return check_attach(st, sds, c->attach, c->n_attach);
 }
 
-/* An open share is not looked up again, so a wrong path would be listed as the active cache. */
-static struct ash_error check_move(const struct mdm_state *st, const Pb__Sds *sds,
-				   const Pb__Cache *cache, const char *new_path)
-{
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (uses(dev, cache) && sds->up && dev->state == PB__DEVICE_STATE__DEVICE_UP &&
-		    dev->cache->state != PB__CACHE_STATE__CACHE_FAILED)
-			return ash_error_make(
-				ASH_E_IN_USE,
-				"device \"%s\" is using cache %s; its path can change "
-				"only while it has failed or its SDS is down",
-				dev->name, cache->path);
-	return check_new_path(st, sds, new_path);
-}
-
 static struct ash_error set_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdCacheSet *c = body;
 	const Pb__Sds *sds = mdm_sds(st, c->sds);
-	const Pb__Cache *cache;
+	Pb__Cache *cache = NULL;
 	struct ash_error err = ash_error_ok();
 
 	if (!sds)
@@ -196,18 +144,19 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (c->ram_bytes && (c->ram_bytes < RAM_MIN_BYTES || c->ram_bytes > RAM_MAX_BYTES))
 		return ash_error_make(ASH_E_INVALID,
 				      "a RAM cache has 16 MiB to 1 TiB; 0 turns it off");
-	if (!*c->path && !c->mode && !*c->new_path && !c->n_attach && !c->n_detach)
+	if (!c->id && !*c->path && !c->mode && !*c->new_path && !c->n_attach && !c->n_detach)
 		return err;
-	cache = mdm_cache_at(sds, c->path);
+	err = mdm_cache_find(st, sds, c->id, c->path, &cache);
 	if (!cache)
-		return no_cache(sds, c->path);
+		return err;
 	if (c->mode > PB__CACHE_MODE__CACHE_WRITE_BACK)
 		return ash_error_make(ASH_E_INVALID, "cache mode %d is unknown", (int)c->mode);
 	if (!cache->mode && !c->mode && c->n_attach)
 		return ash_error_make(ASH_E_STATE,
-				      "cache %s is being removed; give --mode to keep it", c->path);
+				      "cache %s is being removed; give --mode to keep it",
+				      cache->path);
 	if (*c->new_path)
-		err = check_move(st, sds, cache, c->new_path);
+		err = mdm_cache_check_new_path(st, sds, cache, c->new_path);
 	return ash_failed(&err) ? err : check_members(st, sds, cache, c);
 }
 
@@ -228,11 +177,10 @@ static void set_cache(struct mdm_state *st, const Pb__Sds *sds, Pb__Cache *cache
 	if (c->mode)
 		cache->mode = c->mode;
 	if (*c->new_path)
-		mdm_set_string(&cache->path, c->new_path);
+		mdm_cache_set_path(st, sds->id, cache, c->new_path);
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		if (!uses(dev, cache) || (!c->mode && !*c->new_path))
+		if (!mdm_cache_serves(cache, dev) || (!c->mode && !*c->new_path))
 			continue;
-		mdm_set_string(&dev->cache->path, cache->path);
 		mdm_cache_order(st, dev,
 				dev->cache->mode || revived ? cache->mode : dev->cache->mode);
 	}
@@ -254,7 +202,7 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 {
 	const Pb__CmdCacheSet *c = body;
 	Pb__Sds *sds = mdm_sds(st, c->sds);
-	Pb__Cache *cache = mdm_cache_at(sds, c->path);
+	Pb__Cache *cache = named_cache(st, sds, c->id, c->path);
 	char size[24];
 
 	res->id = cache ? cache->id : sds->id;
@@ -278,20 +226,24 @@ static struct ash_error remove_check(const struct mdm_state *st, const void *bod
 {
 	const Pb__CmdCacheRemove *c = body;
 	const Pb__Sds *sds = mdm_sds(st, c->sds);
-	const Pb__Cache *cache = sds ? mdm_cache_at(sds, c->path) : NULL;
+	Pb__Cache *cache = NULL;
+	struct ash_error err;
 
 	if (!sds)
 		return mdm_no_such(PB__KIND__KIND_SDS, c->sds);
+	err = mdm_cache_find(st, sds, c->id, c->path, &cache);
 	if (!cache)
-		return no_cache(sds, c->path);
+		return err;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (!c->force && uses(dev, cache) && dev->cache->bound &&
+		if (!c->force && mdm_cache_serves(cache, dev) && dev->cache->bound &&
 		    dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
 			return ash_error_make(
 				ASH_E_IN_USE,
 				"cache %s may hold data of failed device \"%s\"; restore the device, or "
-				"first run `ashlar device remove %s`",
-				c->path, dev->name, dev->name);
+				"first run `ashlar device remove %s`%s",
+				cache->path, dev->name, dev->name,
+				ash_device_lacks_cache(dev) ? "; if the SSD is lost, add --lost"
+							    : "");
 	return ash_error_ok();
 }
 
@@ -299,13 +251,13 @@ static void remove_apply(struct mdm_state *st, const void *body, struct mdm_resu
 {
 	const Pb__CmdCacheRemove *c = body;
 	Pb__Sds *sds = mdm_sds(st, c->sds);
-	Pb__Cache *cache = mdm_cache_at(sds, c->path);
+	Pb__Cache *cache = named_cache(st, sds, c->id, c->path);
 
 	res->id = cache->id;
 	cache->mode = PB__CACHE_MODE__CACHE_OFF;
 	mdm_touch(st, PB__KIND__KIND_SDS, sds);
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (uses(dev, cache))
+		if (mdm_cache_serves(cache, dev))
 			release(st, dev, c->force);
 	mdm_caches_settle(st, sds->id);
 }

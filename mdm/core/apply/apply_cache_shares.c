@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/map/media.h"
 #include "mdm/core/apply/caches.h"
+#include "mdm/core/state/gate.h"
 
 Pb__Cache *mdm_cache_of(const struct mdm_state *st, const Pb__Device *dev)
 {
@@ -28,14 +29,38 @@ static uint64_t used_shares(const struct mdm_state *st, const Pb__Cache *cache)
 	uint64_t used = 0;
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->cache && dev->cache->id == cache->id)
+		if (dev->cache && mdm_bytes_equal(&dev->cache->uuid, &cache->uuid))
 			used |= 1ULL << dev->cache->share % 64;
 	return used;
 }
 
 unsigned mdm_cache_users(const struct mdm_state *st, const Pb__Cache *cache)
 {
-	return (unsigned)__builtin_popcountll(used_shares(st, cache));
+	unsigned count = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		count += mdm_cache_serves(cache, dev);
+	return count;
+}
+
+unsigned mdm_cache_free_shares(const struct mdm_state *st, const Pb__Cache *cache)
+{
+	return cache->shares - (unsigned)__builtin_popcountll(used_shares(st, cache));
+}
+
+Pb__Cache *mdm_cache_new(struct mdm_state *st, Pb__Sds *sds, const ProtobufCBinaryData *uuid,
+			 const char *path)
+{
+	Pb__Cache *cache = ash_xcalloc(1, sizeof(*cache));
+
+	pb__cache__init(cache);
+	cache->id = mdm_new_id(st);
+	mdm_set_bytes(&cache->uuid, uuid->data, uuid->len);
+	mdm_set_string(&cache->path, path);
+	sds->caches = ash_xrealloc(sds->caches, (sds->n_caches + 1) * sizeof(Pb__Cache *));
+	sds->caches[sds->n_caches++] = cache;
+	mdm_touch(st, PB__KIND__KIND_SDS, sds);
+	return cache;
 }
 
 void mdm_cache_attach(struct mdm_state *st, const Pb__Cache *cache, Pb__Device *dev)
@@ -93,7 +118,7 @@ static void hand_out(struct mdm_state *st, const Pb__Sds *sds, const Pb__Cache *
 {
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->sds == sds->id && mdm_cache_wanted(st, dev) &&
-		    mdm_cache_users(st, cache) < cache->shares)
+		    mdm_cache_free_shares(st, cache))
 			mdm_cache_attach(st, cache, dev);
 }
 
@@ -111,11 +136,22 @@ void mdm_caches_settle(struct mdm_state *st, uint64_t sds_id)
 	}
 }
 
+/* Whether another device has reported the same failure, with the same consequence. */
+static bool failure_is_known(const struct mdm_state *st, const Pb__Device *dev)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, other)
+		if (other->cache && other->cache->id == dev->cache->id &&
+		    other->cache->state == PB__CACHE_STATE__CACHE_FAILED &&
+		    other->state == dev->state)
+			return mdm_gate_enabled(st, ASH_GATE_CACHE_RECOVERY);
+	return false;
+}
+
 void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, const char *error)
 {
 	Pb__DeviceCache *share = dev->cache;
 
-	if (share->state != PB__CACHE_STATE__CACHE_FAILED)
+	if (share->state != PB__CACHE_STATE__CACHE_FAILED && !failure_is_known(st, dev))
 		mdm_event(st,
 			  dev->state == PB__DEVICE_STATE__DEVICE_FAILED ? PB__SEVERITY__SEV_ERROR
 									: PB__SEVERITY__SEV_WARNING,

@@ -79,6 +79,10 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (other)
 		return ash_error_make(ASH_E_EXISTS, "device %s: its UUID belongs to device \"%s\"",
 				      c->path, other->name);
+	/* A device that is not up may have had the path before the one that is open there. */
+	other = mdm_device_open_at(st, c->sds, c->path);
+	if (other)
+		return is_there(sds, other);
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->sds == c->sds && !strcmp(dev->path, c->path))
 			return is_there(sds, dev);
@@ -375,12 +379,23 @@ static struct ash_error failed_check(const struct mdm_state *st, const void *bod
 	return c->out ? out_check(st, dev) : ash_error_ok();
 }
 
+static const char *outcome_of(const struct mdm_state *st, const Pb__CmdDeviceFailed *c)
+{
+	if (c->cache_lost && mdm_gate_enabled(st, ASH_GATE_CACHE_RECOVERY))
+		return "is offline through no fault of its disk";
+	return c->out ? "was evicted" : "failed";
+}
+
 static void failed_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdDeviceFailed *c = body;
 	Pb__Device *dev = mdm_device(st, c->device);
 
 	res->id = dev->id;
+	if (*c->path) {
+		mdm_set_string(&dev->path, c->path);
+		mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
+	}
 	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
 		return;
 	mdm_rows_lose(st, &dev->id, 1);
@@ -395,7 +410,7 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	mdm_event(st, PB__SEVERITY__SEV_ERROR, c->out ? "DEVICE_FAILED_OUT" : "DEVICE_FAILED",
 		  PB__KIND__KIND_DEVICE, dev->name, "device \"%s\" (%s of SDS \"%s\") %s: %s",
 		  dev->name, dev->path, mdm_name(st, PB__KIND__KIND_SDS, dev->sds),
-		  c->out ? "was evicted" : "failed", *c->reason ? c->reason : "no reason given");
+		  outcome_of(st, c), *c->reason ? c->reason : "no reason given");
 	if (c->cache_lost && dev->cache)
 		mdm_cache_failed(st, dev, c->reason);
 }

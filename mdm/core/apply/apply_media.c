@@ -104,6 +104,11 @@ static bool may_be_bound(const Pb__DeviceCache *share, const Pb__MediaReport *r)
 	return r->bound || share->mode == PB__CACHE_MODE__CACHE_WRITE_BACK;
 }
 
+static bool has_new_path(const Pb__DeviceCache *share, const Pb__MediaReport *r)
+{
+	return *r->path && strcmp(r->path, share->path) != 0;
+}
+
 bool mdm_media_report_is_news(const Pb__Device *dev, const Pb__MediaReport *r)
 {
 	const Pb__DeviceCache *share = dev->cache;
@@ -111,8 +116,8 @@ bool mdm_media_report_is_news(const Pb__Device *dev, const Pb__MediaReport *r)
 	if (dev->detected_media != r->detected || dev->encrypted != r->encrypted)
 		return true;
 	return answers_order(dev, r) &&
-	       (share->state != r->state || strcmp(share->error, r->error) != 0 ||
-		share->bound != may_be_bound(share, r) ||
+	       (has_new_path(share, r) || share->state != r->state ||
+		strcmp(share->error, r->error) != 0 || share->bound != may_be_bound(share, r) ||
 		(r->share_bytes && (share->format || share->encrypted != r->cache_encrypted)));
 }
 
@@ -125,7 +130,8 @@ static struct ash_error report_check(const struct mdm_state *st, const void *bod
 		return mdm_no_such(PB__KIND__KIND_DEVICE, r->device);
 	if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
 		return ash_error_make(ASH_E_STALE, "device \"%s\" is not up", dev->name);
-	if (r->state > PB__CACHE_STATE__CACHE_RELEASED || strlen(r->error) > ERROR_MAX)
+	if (r->state > PB__CACHE_STATE__CACHE_RELEASED || strlen(r->error) > ERROR_MAX ||
+	    (*r->path && (*r->path != '/' || strlen(r->path) > 255)))
 		return ash_error_make(ASH_E_INVALID, "the cache report is malformed");
 	return mdm_check_media(r->detected);
 }
@@ -148,10 +154,28 @@ static void note_formatted(struct mdm_state *st, const Pb__Device *user, uint64_
 	}
 }
 
+static void take_path(struct mdm_state *st, const Pb__Device *dev, const char *path)
+{
+	const char *sds = mdm_name(st, PB__KIND__KIND_SDS, dev->sds);
+	Pb__Cache *cache = mdm_cache_of(st, dev);
+
+	if (!cache)
+		return;
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "CACHE_MOVED", PB__KIND__KIND_SDS, sds,
+		  "cache %s of SDS \"%s\" is now at %s", cache->path, sds, path);
+	mdm_cache_set_path(st, dev->sds, cache, path);
+}
+
 static void take_cache_state(struct mdm_state *st, Pb__Device *dev, const Pb__MediaReport *r)
 {
 	Pb__DeviceCache *share = dev->cache;
 
+	if (has_new_path(share, r)) {
+		take_path(st, dev, r->path);
+		/* The next report ends a removal, so that whoever waits for it sees the path. */
+		if (r->state == PB__CACHE_STATE__CACHE_RELEASED)
+			return;
+	}
 	share->bound = may_be_bound(share, r);
 	if (r->share_bytes) {
 		share->encrypted = r->cache_encrypted;

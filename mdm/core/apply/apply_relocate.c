@@ -217,6 +217,7 @@ static struct ash_error move_check(const struct mdm_state *st, const void *body)
 	const Pb__CmdDeviceMove *c = body;
 	const Pb__Device *dev = mdm_device(st, c->device);
 	const Pb__Sds *to = mdm_sds(st, c->sds);
+	struct ash_error err;
 
 	if (!dev)
 		return mdm_no_such(PB__KIND__KIND_DEVICE, c->device);
@@ -232,13 +233,8 @@ static struct ash_error move_check(const struct mdm_state *st, const void *body)
 			ASH_E_IN_USE,
 			"device \"%s\" is open on SDS \"%s\"; put that SDS into maintenance, stop it and move the disk first",
 			dev->name, mdm_name(st, PB__KIND__KIND_SDS, dev->sds));
-	if (dev->cache && dev->cache->bound && dev->sds != to->id)
-		return ash_error_make(
-			ASH_E_IN_USE,
-			"write-back cache %s may hold data of device \"%s\"; remove the cache while the "
-			"device is up, or remove the device and add it empty",
-			dev->cache->path, dev->name);
-	return check_target(st, dev, to, *c->path ? c->path : dev->path);
+	err = mdm_cache_check_move(st, dev, c);
+	return ash_failed(&err) ? err : check_target(st, dev, to, *c->path ? c->path : dev->path);
 }
 
 static void move_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -254,8 +250,7 @@ static void move_apply(struct mdm_state *st, const void *body, struct mdm_result
 		  "device \"%s\" moved from SDS \"%s\" to %s of SDS \"%s\"", dev->name,
 		  mdm_name(st, PB__KIND__KIND_SDS, dev->sds), dev->path,
 		  mdm_name(st, PB__KIND__KIND_SDS, c->sds));
-	if (from != c->sds)
-		mdm_cache_detach(st, dev);
+	mdm_cache_apply_move(st, dev, c);
 	dev->sds = c->sds;
 	mdm_caches_settle(st, from);
 	dev->reactor = 0;

@@ -5,21 +5,50 @@
 
 #include "mdm/core/apply/apply.h"
 
+#define MDM_CACHES_MAX 64 /* per SDS */
+
 MDM_VERB(cache_add);
 MDM_VERB(cache_set);
 MDM_VERB(cache_remove);
 MDM_VERB(device_media);
 MDM_VERB(media_report);
 
-/* apply_cache.c */
-/* NULL if there is none. */
+/* apply_cache_paths.c. Paths are as last reported, so two disks of an SDS may have the same one. */
+/* The first at @path, or NULL. */
 Pb__Cache *mdm_cache_at(const Pb__Sds *sds, const char *path);
+/* The device that is open at @path, or NULL. */
+const Pb__Device *mdm_device_open_at(const struct mdm_state *st, uint64_t sds, const char *path);
+struct ash_error mdm_cache_find_id(const Pb__Sds *sds, uint64_t id, Pb__Cache **ret_cache);
+/* By @id, or by @path if that is 0. An ambiguous path is refused. */
+struct ash_error mdm_cache_find(const struct mdm_state *st, const Pb__Sds *sds, uint64_t id,
+				const char *path, Pb__Cache **ret_cache);
+/* For a path that a cache is to get: refuses one that another cache or a device has. */
+struct ash_error mdm_cache_check_path(const struct mdm_state *st, const Pb__Sds *sds,
+				      const char *path);
+/* The same, and refuses while the SSD is open. */
+struct ash_error mdm_cache_check_new_path(const struct mdm_state *st, const Pb__Sds *sds,
+					  const Pb__Cache *cache, const char *path);
+/* Records the path in the cache and its shares, without a new order. */
+void mdm_cache_set_path(struct mdm_state *st, uint64_t sds, Pb__Cache *cache, const char *path);
+/* The cache's part of `device move`. The apply function runs while @dev has its former SDS. */
+struct ash_error mdm_cache_check_move(const struct mdm_state *st, const Pb__Device *dev,
+				      const Pb__CmdDeviceMove *c);
+void mdm_cache_apply_move(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceMove *c);
 
 /* apply_cache_shares.c */
 Pb__Cache *mdm_cache_of(const struct mdm_state *st, const Pb__Device *dev);
 /* Whether an automatic cache would serve @dev. */
 bool mdm_cache_wanted(const struct mdm_state *st, const Pb__Device *dev);
+static inline bool mdm_cache_serves(const Pb__Cache *cache, const Pb__Device *dev)
+{
+	return dev->cache && dev->cache->id == cache->id;
+}
 unsigned mdm_cache_users(const struct mdm_state *st, const Pb__Cache *cache);
+/* While an SSD is being moved, the devices that the other SDS still has keep their shares. */
+unsigned mdm_cache_free_shares(const struct mdm_state *st, const Pb__Cache *cache);
+/* Appends an empty cache with a new ID to @sds. */
+Pb__Cache *mdm_cache_new(struct mdm_state *st, Pb__Sds *sds, const ProtobufCBinaryData *uuid,
+			 const char *path);
 /* Gives @dev a share, which must be free. */
 void mdm_cache_attach(struct mdm_state *st, const Pb__Cache *cache, Pb__Device *dev);
 /* Has the SDS bring @dev's share into @mode. */
@@ -28,7 +57,7 @@ void mdm_cache_order(struct mdm_state *st, Pb__Device *dev, Pb__CacheMode mode);
 void mdm_cache_detach(struct mdm_state *st, Pb__Device *dev);
 /* Completes removals, and hands out the free shares of automatic caches. */
 void mdm_caches_settle(struct mdm_state *st, uint64_t sds_id);
-/* Raises an event unless the share had failed already. */
+/* Raises an event unless this failure of the cache is known. */
 void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, const char *error);
 
 /* apply_media.c. @media may be NULL: unchanged. */

@@ -68,6 +68,7 @@ struct ash_error admin_device_failed_resolve(struct mdm_service *svc, const Pb__
 	const Pb__Device *dev = mdm_device(svc->st, cmd->device_failed->device);
 
 	cmd->device_failed->cache_lost = false;
+	mdm_set_string(&cmd->device_failed->path, "");
 	/* An operator means the current incarnation. */
 	if (dev && !cmd->device_failed->incarnation)
 		cmd->device_failed->incarnation = dev->incarnation;

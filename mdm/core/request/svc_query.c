@@ -6,11 +6,12 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "common/map/media.h"
 #include "common/map/thresholds.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/latency_reports.h"
-#include "mdm/core/control/media_reports.h"
+#include "mdm/core/control/media_health.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/replication.h"
 #include "mdm/core/control/rollback.h"
@@ -416,7 +417,8 @@ static void add_servers(struct report *r)
 										 : NULL;
 		char health[300];
 
-		if (rollback_add_reason(r->svc, dev, r->q))
+		/* CACHE_FAILED names the cause instead. */
+		if (rollback_add_reason(r->svc, dev, r->q) || ash_device_lacks_cache(dev))
 			continue;
 		if (leave_held_up(r->svc, dev)) {
 			describe_held_removal(st, dev, health, sizeof(health));
@@ -629,7 +631,7 @@ static void add_status(struct report *r)
 	svc_paths_health(r->svc, r->q);
 	ctl_security_health(r->svc, r->q);
 	add_device_stats(r);
-	media_reports_reasons(r->svc->st, r->q);
+	media_health_report(r->svc, r->q);
 	latency_reports_reasons(r->svc, r->q);
 	svc_access_health(r->svc, r->q);
 	ctl_clock_health(r->svc, r->q);

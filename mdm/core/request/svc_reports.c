@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: MIT
 /* SDS reports about devices, PGs, fences and tombstones. */
+#include <string.h>
+
 #include "common/base/clean.h"
 #include "mdm/core/control/device_identity.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/state/gate.h"
 
 static bool is_registered(struct mdm_session *s, uint64_t id)
 {
@@ -132,6 +135,9 @@ void svc_device_failed(struct mdm_session *s, uint64_t id, const Pb__DeviceFaile
 	c.incarnation = r->incarnation;
 	c.reason = r->reason;
 	c.cache_lost = r->cache_lost && dev && dev->cache;
+	if (c.cache_lost && *r->path == '/' && strlen(r->path) <= 255 &&
+	    mdm_gate_enabled(s->svc->st, ASH_GATE_CACHE_RECOVERY))
+		c.path = r->path;
 	cmd.c_case = PB__COMMAND__C_DEVICE_FAILED;
 	cmd.device_failed = &c;
 	check_and_propose(s, id, &cmd);

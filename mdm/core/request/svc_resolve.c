@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Names that people give, to the ids that commands carry. */
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "mdm/core/apply/apply.h"
@@ -43,10 +44,26 @@ static struct ash_error not_there(int kind, const char *name, const Pb__Domain *
 			      info->noun, name, word);
 }
 
+static struct ash_error ambiguous(const struct mdm_state *st, int kind, const char *name)
+{
+	char domains[300] = "";
+
+	MDM_EACH(st, PB__KIND__KIND_DOMAIN, Pb__Domain, domain) {
+		size_t used = strlen(domains);
+
+		if (mdm_find_name(st, kind, name, domain->id, NULL))
+			snprintf(domains + used, sizeof(domains) - used, "%s%s", used ? " or " : "",
+				 domain->name);
+	}
+	return ash_error_make(
+		ASH_E_INVALID,
+		"%s \"%s\" exists in several protection domains; specify --protection-domain %s",
+		mdm_kind_info(kind)->noun, name, domains);
+}
+
 static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int kind,
 				const char *name, uint64_t *id)
 {
-	const char *noun = mdm_kind_info(kind)->noun;
 	const Pb__Domain *domain = NULL;
 	const Pb__Sds *sds;
 	uint64_t in = 0;
@@ -67,10 +84,7 @@ static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int
 	if (!obj || (kind == PB__KIND__KIND_POOL && ((const Pb__Pool *)obj)->table))
 		return not_there(kind, name, domain);
 	if (many)
-		return ash_error_make(ASH_E_INVALID,
-				      "%s \"%s\" exists in several protection domains; specify "
-				      "--protection-domain",
-				      noun, name);
+		return ambiguous(svc->st, kind, name);
 	*id = mdm_obj_id(obj);
 	return ash_error_ok();
 }

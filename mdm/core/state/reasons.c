@@ -8,7 +8,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/state/state.h"
 
-#define MESSAGE_BYTES 600
+#define MESSAGE_BYTES 1200
 
 void mdm_reason_add(Pb__QueryReply *q, Pb__Health severity, const char *code, const char *kind,
 		    const char *name, const char *fmt, ...)

@@ -41,6 +41,7 @@ struct sds_share_order {
 
 struct sds_share {
 	struct ash_disk *disk; /* the share alone */
+	const char *path;      /* where the SSD was found; NULL: at the ordered path */
 	bool encrypted;
 	const char *message; /* after an error */
 };

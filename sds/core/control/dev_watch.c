@@ -46,11 +46,13 @@ void dev_turn(struct sds *s)
 /* Its copies have to go, those that are the last ones excepted. */
 static void drop_copies(struct sds_dev *dev)
 {
+	const char *why = dev_cache_hangs(dev) ? "cache I/O timed out" : "disk I/O timed out";
+
 	ash_list_each(l, &dev->s->local_pgs) {
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 
 		if ((pg->dev == dev || pg->built == dev) && pg_other_in_sync(pg) >= 0)
-			mdm_accuse(pg, dev->id, dev->label.incarnation, "disk I/O timed out");
+			mdm_accuse(pg, dev->id, dev->label.incarnation, why);
 	}
 }
 
@@ -75,7 +77,8 @@ static void check_hang(struct sds_dev *dev, uint64_t now)
 	dev->s->devs_due = true;
 	if (dev->state != DEV_OPEN)
 		return;
-	if (sds_store_hangs(dev->store))
+	/* A timeout of the SSD does not count against the disk's error budget. */
+	if (!dev_cache_hangs(dev) && sds_store_hangs(dev->store))
 		sds_trace(dev->s, ASH_LOG_WARN, "event=disk_hangs device=%llu path=%s ms=%llu",
 			  (unsigned long long)dev->id, dev->path, (unsigned long long)(late / MS));
 	drop_copies(dev);

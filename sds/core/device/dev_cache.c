@@ -9,6 +9,7 @@
 #include "common/base/uuid.h"
 #include "sds/core/device/device.h"
 
+#define STABLE_NAMES "/dev/disk/"
 #define RETRY_NS (10 * SEC)
 #define RETRY_SOON_NS (300 * MS)
 #define BUSY_NS (3 * SEC)      /* the share's last user may still be closing it */
@@ -37,6 +38,11 @@ static bool is_ordered(const struct ash_map_cache *order, const struct sds_cache
 {
 	return order->order && ash_uuid_equal(order->uuid, link->uuid) &&
 	       order->share == link->share;
+}
+
+static bool reports_recovery(const struct sds *s)
+{
+	return ash_map_features(s->map) & ASH_GATE_CACHE_RECOVERY;
 }
 
 static const struct ash_map_pool *pool_of(const struct sds *s, uint64_t device)
@@ -118,7 +124,7 @@ static void end_wait(struct sds_dev *dev, const char *error)
 	dev->cache.ready = NULL;
 	dev->cache.request = NULL;
 	dev->cache.lost = error != NULL;
-	snprintf(why, sizeof(why), "its write-back cache is unusable: %.120s", error ? error : "");
+	snprintf(why, sizeof(why), "its write-back cache is unusable: %.340s", error ? error : "");
 	ready(dev, error ? why : NULL);
 }
 
@@ -155,6 +161,9 @@ static void attach(struct sds_dev *dev, const struct sds_share *share)
 	c->ssd_encrypted = share->encrypted;
 	c->share_bytes = share->disk->bytes;
 	c->since_ns = 0;
+	c->share = share->disk;
+	c->share_idle_ns = c->share_progress_ns = sds_now(dev->s);
+	snprintf(c->path, sizeof(c->path), "%s", share->path ? share->path : c->listed);
 	if (c->ready) {
 		sds_dcache_recover(c->ssd, share->disk, &dev->label, recovered, dev);
 		return;
@@ -166,8 +175,7 @@ static void attach(struct sds_dev *dev, const struct sds_share *share)
 	}
 	c->error[0] = '\0';
 	sds_trace(dev->s, ASH_LOG_NOTICE, "event=cache_attached device=%llu path=%s share=%llu",
-		  (unsigned long long)dev->id, order_of(dev)->path,
-		  (unsigned long long)c->link.share);
+		  (unsigned long long)dev->id, c->path, (unsigned long long)c->link.share);
 }
 
 static void closed_unused(void *arg)
@@ -206,6 +214,8 @@ static void open_share(struct sds_dev *dev, uint64_t now)
 
 	request->dev = dev;
 	c->request = request;
+	c->path[0] = '\0';
+	snprintf(c->listed, sizeof(c->listed), "%s", order->path);
 	if (c->ready) {
 		request->name = dev->label.cache;
 	} else {
@@ -234,6 +244,49 @@ static void pursue_share(struct sds_dev *dev, uint64_t now)
 		end_wait(dev, error_text(-ETIMEDOUT));
 	else /* one hung thread is enough, so the request stays */
 		snprintf(c->error, sizeof(c->error), "%s", error_text(-ETIMEDOUT));
+}
+
+/* ------------------------------------------------------------ an SSD that hangs */
+
+/* NULL unless the device depends on its share. */
+static const struct ash_disk *needed_share(const struct sds_dev *dev)
+{
+	struct sds_dcache_stats stats;
+
+	sds_dcache_stats(dev->cache.ssd, &stats);
+	return stats.mode && (stats.bound || dev->cache.ready) ? dev->cache.share : NULL;
+}
+
+static void sample_progress(struct sds_dev *dev, uint64_t now)
+{
+	const struct ash_disk *share = needed_share(dev);
+	struct sds_dev_cache *c = &dev->cache;
+	/* After a pause of this process, completions may be waiting. */
+	bool paused = now > c->sampled_ns + dev_deadline_ns(dev->s) / 2;
+
+	c->sampled_ns = now;
+	if (!share || !share->inflight)
+		c->share_idle_ns = now;
+	if (!share || !dev->disk->inflight)
+		c->disk_idle_ns = now;
+	if (!share || !share->inflight || share->completed != c->share_completed || paused)
+		c->share_progress_ns = now;
+	c->share_completed = share ? share->completed : 0;
+}
+
+static bool is_silent(const struct sds_dev_cache *c, uint64_t limit_ns)
+{
+	return c->sampled_ns > c->share_progress_ns + limit_ns;
+}
+
+/* A disk that was idle since the late operation began cannot be holding it. */
+bool dev_cache_hangs(const struct sds_dev *dev)
+{
+	const struct sds_dev_cache *c = &dev->cache;
+	uint64_t window_ns = dev_deadline_ns(dev->s) / 2;
+
+	return is_silent(c, window_ns) || (c->sampled_ns > c->share_idle_ns + window_ns &&
+					   c->sampled_ns <= c->disk_idle_ns + window_ns);
 }
 
 /* ------------------------------------------------------------ the device's life */
@@ -279,18 +332,29 @@ void dev_cache_set_store(struct sds_dev *dev, struct sds_store *store)
 	sds_dcache_set_store(dev->cache.ssd, store);
 }
 
-bool dev_cache_blame(struct sds_dev *dev)
+void dev_cache_blame(struct sds_dev *dev, int error)
 {
 	struct sds_dcache_stats stats = {0};
 
 	if (dev->cache.ssd)
 		sds_dcache_stats(dev->cache.ssd, &stats);
+	if (!stats.error && error == -ETIMEDOUT && dev_cache_hangs(dev))
+		stats.error = error;
 	if (!stats.bound || !stats.error || stats.disk_failed)
-		return false;
+		return;
 	dev->cache.lost = true;
 	snprintf(dev->why, sizeof(dev->why), "its write-back cache failed: %s",
 		 error_text(stats.error));
-	return true;
+}
+
+/* The scan offers a disk under each of its names, so a stable name is never replaced. */
+bool dev_cache_disk_renamed(const struct sds_dev *dev)
+{
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
+
+	return dev->cache.lost && !dev->store && reports_recovery(dev->s) && d && d->cache.order &&
+	       d->sds == dev->s->self && strcmp(d->path, dev->path) != 0 &&
+	       strncmp(d->path, STABLE_NAMES, strlen(STABLE_NAMES)) != 0;
 }
 
 void dev_cache_init(struct sds_dev_cache *c)
@@ -333,6 +397,7 @@ static void steer_ssd(struct sds_dev *dev, uint64_t now)
 
 	if (c->order != order->order) {
 		c->order = order->order;
+		snprintf(c->listed, sizeof(c->listed), "%s", order->path);
 		c->request = NULL;
 		c->since_ns = c->retry_ns = 0;
 		c->error[0] = '\0';
@@ -418,8 +483,12 @@ static void steer_ram(struct sds_dev *dev)
 
 void dev_cache_tick(struct sds_dev *dev, uint64_t now)
 {
+	if (dev->cache.ready || dev->state == DEV_OPEN)
+		sample_progress(dev, now);
 	if (dev->cache.ready && !dev->cache.attached) {
 		pursue_share(dev, now);
+	} else if (dev->cache.ready && is_silent(&dev->cache, PATIENCE_NS)) {
+		end_wait(dev, error_text(-ETIMEDOUT));
 	} else if (dev->state == DEV_OPEN) {
 		steer_ssd(dev, now);
 		steer_ram(dev);
@@ -467,6 +536,23 @@ static Pb__CacheStats *put_stats(const struct sds_dcache_stats *from, Pb__CacheS
 	return from->mode ? to : NULL;
 }
 
+/* Devices may know one SSD by different names: once one has corrected the map, the others yield. */
+static void report_condition(struct sds_dev *dev, Pb__DeviceStats *stats)
+{
+	const struct ash_map_cache *order = order_of(dev);
+	struct sds_dev_cache *c = &dev->cache;
+
+	stats->deleted = dev->disk && dev->disk->deleted;
+	if (stats->ssd_cache) {
+		stats->ssd_cache->deleted = c->share->deleted;
+		stats->ssd_cache->stalled = is_silent(c, dev_deadline_ns(dev->s)) ||
+					    (dev->hangs && dev_cache_hangs(dev));
+	}
+	if (is_ordered(order, &c->link) && !c->error[0] && !strcmp(order->path, c->listed) &&
+	    strcmp(order->path, c->path) != 0)
+		c->media_report.path = c->path;
+}
+
 void dev_cache_report(struct sds_dev *dev, Pb__DeviceStats *stats)
 {
 	struct sds_dev_cache *c = &dev->cache;
@@ -483,6 +569,8 @@ void dev_cache_report(struct sds_dev *dev, Pb__DeviceStats *stats)
 	pb__media_report__init(r);
 	r->detected = c->rotational ? PB__MEDIA__MEDIA_HDD : PB__MEDIA__MEDIA_SSD;
 	r->encrypted = c->encrypted;
+	if (reports_recovery(dev->s))
+		report_condition(dev, stats);
 	if (!c->order || c->order != order_of(dev)->order)
 		return;
 	r->order = c->order;

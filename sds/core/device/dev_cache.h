@@ -24,6 +24,14 @@ struct sds_dev_cache {
 	bool attached, ssd_encrypted;
 	struct sds_cache_link link;
 	uint64_t share_bytes;
+	char path[256];	  /* where the SSD was found */
+	char listed[256]; /* the map's path at that time, or as of @order */
+
+	/* Tell a hanging SSD from a hanging disk. Sampled at each tick. */
+	const struct ash_disk *share;		     /* valid while @ssd has a mode */
+	uint64_t share_idle_ns, disk_idle_ns;	     /* nothing was in flight */
+	uint64_t share_progress_ns, share_completed; /* or an operation had completed */
+	uint64_t sampled_ns;
 
 	uint64_t ram_version, ram_bytes; /* the share of RAM, as of that map */
 	bool ram_attached;
@@ -48,8 +56,12 @@ void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, cons
 struct ash_disk *dev_top_disk(const struct sds_dev *dev);
 /* With the store once it is open, and with NULL before it is closed. */
 void dev_cache_set_store(struct sds_dev *dev, struct sds_store *store);
-/* If the store has failed for its cache: sets dev->why and returns true. */
-bool dev_cache_blame(struct sds_dev *dev);
+/* For a device that hangs: whether it waits for its write-back SSD, and not for its disk. */
+bool dev_cache_hangs(const struct sds_dev *dev);
+/* If the store has failed with @error for its cache: says so in dev->why. */
+void dev_cache_blame(struct sds_dev *dev, int error);
+/* Whether the MDM should learn that the disk of a device that lacks its cache has a new path. */
+bool dev_cache_disk_renamed(const struct sds_dev *dev);
 void dev_cache_tick(struct sds_dev *dev, uint64_t now);
 /* Also takes cache hits out of the latency in @stats, which compares disks with each other. */
 void dev_cache_report(struct sds_dev *dev, Pb__DeviceStats *stats);

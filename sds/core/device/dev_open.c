@@ -42,8 +42,9 @@ static void on_failed(void *owner, int err)
 	if (err == -ETIMEDOUT)
 		snprintf(dev->why, sizeof(dev->why), "disk I/O timed out after %llu s",
 			 (unsigned long long)(DEV_GIVE_UP * dev_deadline_ns(dev->s) / SEC));
-	else if (!dev_cache_blame(dev))
+	else
 		snprintf(dev->why, sizeof(dev->why), "disk error %d (%s)", -err, strerror(-err));
+	dev_cache_blame(dev, err);
 	dev->state = DEV_FAILED;
 	dev->s->devs_due = true;
 	dev_say(dev, ASH_LOG_ERROR, "device_failed");

@@ -16,7 +16,7 @@ bool dev_failure_recorded(const struct sds_dev *dev)
 
 	/* Down is not enough: that may be for our sake, and with us it would be up again. */
 	return !d || d->incarnation != dev->label.incarnation ||
-	       d->state == PB__DEVICE_STATE__DEVICE_FAILED;
+	       (d->state == PB__DEVICE_STATE__DEVICE_FAILED && !dev_cache_disk_renamed(dev));
 }
 
 static bool is_here(const struct sds *s, uint64_t device)
@@ -178,6 +178,8 @@ static void report_failed(struct sds_dev *dev)
 	failed.incarnation = dev->adding ? 0 : dev->label.incarnation;
 	failed.reason = dev->why;
 	failed.cache_lost = dev->cache.lost;
+	if (dev_cache_disk_renamed(dev))
+		failed.path = dev->path;
 	req.r_case = PB__REQUEST__R_DEVICE_FAILED;
 	req.device_failed = &failed;
 	call(dev, &req);

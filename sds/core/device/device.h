@@ -83,7 +83,7 @@ struct sds_dev {
 	bool checked;	    /* the MDM has compared its label; @why is set if it refused */
 	uint64_t report_ns; /* not before */
 	int error;
-	char why[160];
+	char why[400];
 	struct ash_list space_wait;   /* ops that wait for extents */
 	uint32_t parts, leads, built; /* groups: it has a part in, leads, takes a new copy of */
 	uint32_t table_parts;	      /* of @parts, those in migration tables */

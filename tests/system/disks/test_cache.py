@@ -79,9 +79,8 @@ def test_a_cache_is_added_pulled_and_replaced_under_load(make_cluster):
     assert "failed device" in refusal(c, "cache", "remove", "--sds", "sds1", "--path", first)
     c.wait_in_sync()
     paths = [d["path"] for d in devices(c)]
-    while devices(c):
-        follow_advice(c, reason(c, "CACHE_FAILED")["message"])
-    c.ashlar("cache", "remove", "--sds", "sds1", "--path", first, "--wait")
+    follow_advice(c, reason(c, "CACHE_FAILED")["message"])
+    assert not devices(c) and not cache(c, first)
     for path in paths:
         c.ashlar("device", "add", "--sds", "sds1", "--pool", "pool1", "--path", path, "--media", "hdd")
 

@@ -1,0 +1,368 @@
+# SPDX-License-Identifier: MIT
+"""Cache SSDs and disks that are renamed, moved, deleted, damaged or lost. Each test follows the cluster's advice."""
+import concurrent.futures
+import os
+import re
+import shlex
+import shutil
+
+import pytest
+
+from lib.load import Load
+from lib.snapshots import MIB, refused
+from lib.wait import wait_until
+
+pytestmark = pytest.mark.ci
+SMALL = ("--device-size", "256MiB", "--pgs", "32")
+BACKUP_LABEL = MIB // 2
+
+
+def ssd(c, name, size=64 * MIB):
+    path = os.path.join(c.dir, name)
+    with open(path, "wb") as f:
+        f.truncate(size)
+    return path
+
+
+def add_cache(c, path, *devices, sds="sds1", mode="write-back"):
+    named = [word for device in devices for word in ("--device", device)]
+    return c.ashlar("cache", "add", "--sds", sds, "--path", path, "--mode", mode, *named)["id"]
+
+
+def caches(c):
+    return {row["id"]: row for row in c.ashlar("cache", "list")["caches"]}
+
+
+def device(c, name):
+    return c.ashlar("device", "show", name)
+
+
+def wait_state(c, state, *names):
+    wait_until(f"{names} to be {state}", 60, lambda: all(device(c, name)["state"] == state for name in names))
+
+
+def reasons(c, code):
+    return [r["message"] for r in c.status()["reason_details"] if r["code"] == code]
+
+
+def only_reason(c, code, containing=""):
+    found = wait_until(code, 30, lambda: [text for text in reasons(c, code) if containing in text])
+    assert len(found) == 1, found
+    return found[0]
+
+
+def events(c, code):
+    return [e["message"] for e in c.ashlar("event", "list", "--limit", "1000")["events"] if e["code"] == code]
+
+
+def advice(text, containing):
+    """The arguments of the quoted command that contains this text."""
+    return shlex.split(next(command for command in re.findall(r"`ashlar (.*?)`", text) if containing in command))
+
+
+def kill(c, sds):
+    c.control("kill", sds)
+    c.wait_down(sds)
+
+
+def swap(a, b):
+    os.rename(a, a + ".swap")
+    os.rename(b, a)
+    os.rename(a + ".swap", b)
+
+
+def loaded(c, cache_id):
+    """Verified I/O, which has left dirty data in the cache."""
+    c.volume("v", "32MiB")
+    load = Load(c, "v", 1)
+    wait_until("dirty data", 30, lambda: caches(c)[cache_id]["dirty_bytes"])
+    return load
+
+
+def two_caches(make_cluster, *options):
+    c = make_cluster(*SMALL, "--sds", "2", "--devices", "2", *options)
+    a, b = ssd(c, "A"), ssd(c, "B")
+    return c, a, b, add_cache(c, a, "sds1-d1"), add_cache(c, b, "sds1-d2")
+
+
+def test_ssds_that_swap_names_are_listed_and_removed_where_they_are(make_cluster):
+    c, a, b, first, second = two_caches(make_cluster, "--secure")
+    load = loaded(c, first)
+    kill(c, "sds1")
+    swap(a, b)
+    c.control("kill", c.leader())
+    c.control("start", "sds1")
+    wait_state(c, "up", "sds1-d1", "sds1-d2")
+
+    assert c.ashlar("cache", "remove", "--sds", "sds1", "--path", a, "--wait")["id"] == second
+    assert {key: row["path"] for key, row in caches(c).items()} == {first: b}
+    assert len(events(c, "CACHE_MOVED")) == 2
+    os.truncate(a, 0)
+    kill(c, "sds1")
+    c.control("start", "sds1")
+    wait_state(c, "up", "sds1-d1", "sds1-d2")
+    add_cache(c, ssd(c, "A"), "sds1-d2")
+    c.wait_in_sync()
+    load.end()
+
+
+def test_a_removal_that_waited_for_its_sds_says_that_names_changed(make_cluster):
+    c, a, b, first, second = two_caches(make_cluster, "--mdm", "1")
+    kill(c, "sds1")
+    swap(a, b)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        removal = pool.submit(c.run, "cache", "remove", "--sds", "sds1", "--path", a, "--wait", "--timeout", "60")
+        wait_until("the removal to begin", 20, lambda: caches(c)[first]["state"] == "removing")
+        c.control("start", "sds1")
+    assert f'cache {b} of SDS "sds1" removed' in removal.result().stdout
+    assert f"{a} is now another one that is in use" in removal.result().stdout
+    assert {key: row["path"] for key, row in caches(c).items()} == {second: a}
+
+
+def test_a_path_of_two_caches_is_refused(make_cluster):
+    """A dies, and B gets its name at the next boot."""
+    c, a, b, first, second = two_caches(make_cluster, "--mdm", "1")
+    kill(c, "sds1")
+    os.rename(b, a)
+    c.control("start", "sds1")
+    failure = only_reason(c, "CACHE_FAILED")
+    assert f"which is now cache {second}" in only_reason(c, "DISK_PATH_REUSED")
+    for command in ("remove",), ("remove", "--lost"), ("set", "--mode", "read"):
+        assert f"cache {first} and cache {second}" in refused(c, "cache", *command, "--sds", "sds1", "--path", a)
+    assert "has not lost" in refused(c, "cache", "remove", "--sds", "sds1", "--id", str(second), "--lost")
+    assert "no cache with ID" in refused(c, "cache", "remove", "--sds", "sds2", "--id", str(second))
+
+    c.ashlar(*advice(failure, "--lost"))
+    assert {key: row["state"] for key, row in caches(c).items()} == {second: "active"}
+    assert not reasons(c, "DISK_PATH_REUSED")
+
+
+def test_disks_and_an_ssd_that_exchange_names(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--devices", "2")
+    path, one, two = ssd(c, "ssd"), device(c, "sds1-d1")["path"], device(c, "sds1-d2")["path"]
+    cache = add_cache(c, path, "sds1-d1", "sds1-d2")
+    load = loaded(c, cache)
+    kill(c, "sds1")
+    swap(one, two)
+    swap(path, one)
+    c.control("start", "sds1")
+    wait_state(c, "up", "sds1-d1", "sds1-d2")
+    wait_until("the SSD's path", 20, lambda: caches(c)[cache]["path"] == one)
+    assert (device(c, "sds1-d1")["path"], device(c, "sds1-d2")["path"]) == (two, path)
+    c.ashlar("cache", "remove", "--sds", "sds1", "--path", one, "--wait")
+    c.wait_in_sync()
+
+    kill(c, "sds1")
+    os.rename(path, two)  # sds1-d1 dies, and sds1-d2 gets its name
+    c.control("start", "sds1")
+    assert re.match(f'device "sds1-d1".* {two}, which is now device "sds1-d2"', only_reason(c, "DISK_PATH_REUSED"))
+    assert 'device "sds1-d2"' in refused(c, "device", "add", "--sds", "sds1", "--path", two)
+    load.end()
+
+
+def test_a_renamed_ssd_is_found_by_the_advice_and_never_guessed_among_copies(make_cluster):
+    c, a, b, first, second = two_caches(make_cluster, "--mdm", "1")
+    c.ashlar("cache", "remove", "--sds", "sds1", "--id", str(second), "--wait")
+    load = loaded(c, first)
+    kill(c, "sds1")
+    moved = os.path.join(c.dir, "C")
+    os.rename(a, moved)
+    c.control("start", "sds1")
+    command = advice(only_reason(c, "CACHE_FAILED"), "--new-path")
+    c.ashlar(*command[:-1], moved)
+    wait_state(c, "up", "sds1-d1")
+    wait_until("the alert to end", 20, lambda: not reasons(c, "CACHE_FAILED"))
+
+    kill(c, "sds1")
+    shutil.copy(moved, a)
+    os.rename(moved, b)
+    c.control("start", "sds1")
+    failure = only_reason(c, "CACHE_FAILED")
+    assert f"both {a} and {b}" in failure
+    c.ashlar(*advice(failure, "--new-path")[:-1], b)
+    wait_state(c, "up", "sds1-d1")
+    c.wait_in_sync()
+    load.end()
+
+
+@pytest.mark.full
+def test_disks_move_with_their_ssd_out_of_a_dead_server(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "4", "--devices", "2", "--secure")
+    path, names = ssd(c, "ssd"), ("sds3-d1", "sds3-d2")
+    load = loaded(c, add_cache(c, path, *names, sds="sds3"))
+    kill(c, "sds2")
+    load.progress("writes that only sds3 has")
+    kill(c, "sds3")
+    assert c.status()["failed_pgs"]
+    disks = {name: os.path.join(c.dir, f"carried-{name}") for name in names}
+    for name, new in disks.items():
+        os.rename(device(c, name)["path"], new)
+    os.rename(path, path := path + ".carried")
+
+    move = ("device", "move", names[0], "--sds", "sds4", "--path", disks[names[0]])
+    assert "`--cache-path PATH`" in refused(c, *move)
+    for wrong, why in ("relative", "absolute"), (disks[names[0]], "both"), (device(c, "sds4-d1")["path"], "already"):
+        assert why in refused(c, *move, "--cache-path", wrong)
+    c.ashlar(*move, "--cache-path", path)
+    wait_state(c, "up", names[0])
+    # The other share still has the dirty data of the second disk.
+    assert "0 of 2 shares free" in refused(c, "cache", "set", "--sds", "sds4", "--path", path, "--attach", "sds4-d1")
+    c.ashlar("device", "move", names[1], "--sds", "sds4", "--path", disks[names[1]], "--cache-path", path)
+    wait_until("all PGs to be available", 60, lambda: not c.status()["failed_pgs"])
+    load.progress("I/O on the moved disks")
+    assert [(row["sds"], row["path"], row["mode"], row["devices"]) for row in caches(c).values()] == [
+        ("sds4", path, "write-back", list(names))]
+
+    kill(c, "sds4")
+    c.control("start", "sds4")
+    wait_state(c, "up", *names)
+    c.ashlar("cache", "remove", "--sds", "sds4", "--path", path, "--wait")
+    load.end(hang_ms=120_000)
+
+
+def assert_only_the_ssd_is_blamed(c, path, *names):
+    failure = only_reason(c, "CACHE_FAILED", ", ".join(f'"{name}"' for name in names) + " offline")
+    assert failure.startswith(f"write-back cache {path} ")
+    assert not [r for r in c.status()["reason_details"] if r["code"].startswith("DEVICE_")]
+    assert len(events(c, "CACHE_FAILED")) == 1
+    assert ["no fault of its disk" in text for text in events(c, "DEVICE_FAILED")] == [True] * len(names)
+    return failure
+
+
+def breakable_cache(make_cluster):
+    """sds1-d1 is behind an SSD, and both can be broken."""
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--devices", "2", "--breakable", "sds1")
+    path = device(c, "sds1-d2")["path"]
+    c.ashlar("device", "remove", "sds1-d2", "--wait")
+    cache = wait_until("the disk to be closed", 20, lambda: c.run(
+        "cache", "add", "--sds", "sds1", "--path", path, "--mode", "write-back", "--device", "sds1-d1",
+        "--force").returncode == 0 and min(caches(c)))
+    return c, path, cache
+
+
+@pytest.mark.full
+def test_a_hanging_ssd_is_blamed_and_a_hanging_disk_is_not_excused(make_cluster):
+    c, path, cache = breakable_cache(make_cluster)
+    load = loaded(c, cache)
+    c.control("disk", "stick", path)
+    try:
+        assert "does not answer" in assert_only_the_ssd_is_blamed(c, path, "sds1-d1")
+        assert caches(c)[cache]["state"] == "failed"
+    finally:
+        c.control("disk", "well", path)
+    wait_until("the cache to return", 90, lambda: caches(c)[cache]["state"] == "active")
+    c.wait_in_sync()
+    assert device(c, "sds1-d1")["errors"] == 0
+
+    c.control("disk", "stick", device(c, "sds1-d1")["path"])
+    try:
+        wait_state(c, "failed", "sds1-d1")
+        assert "disk I/O timed out" in only_reason(c, "DEVICE_FAILED") and not reasons(c, "CACHE_FAILED")
+    finally:
+        c.control("disk", "well", "sds1")
+    load.end()
+
+
+def test_a_hanging_ssd_with_the_last_replicas_is_named_and_awaited(make_cluster):
+    c, path, cache = breakable_cache(make_cluster)
+    load = loaded(c, cache)
+    kill(c, "sds2")
+    load.progress("I/O on one replica")
+    c.control("disk", "stick", path)
+    try:
+        assert f"cache {path} " in only_reason(c, "CACHE_FAILED", "does not answer")
+        assert caches(c)[cache]["error"] == "it does not answer"
+    finally:
+        c.control("disk", "well", path)
+    wait_until("the alert to end", 20, lambda: not reasons(c, "CACHE_FAILED"))
+    assert device(c, "sds1-d1")["errors"] == 0
+    load.end()
+
+
+def test_a_dead_ssd_is_one_alert_whose_steps_restore_the_disks(make_cluster):
+    """Without the SSD, the disks get other names. The pool has no third server to rebuild on."""
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--devices", "2")
+    path, names = ssd(c, "the ssd"), ("sds1-d1", "sds1-d2")
+    one, two = (device(c, name)["path"] for name in names)
+    load = loaded(c, add_cache(c, path, *names))
+    kill(c, "sds1")
+    os.rename(one, path)
+    os.rename(two, one)
+    c.control("start", "sds1")
+    failure = assert_only_the_ssd_is_blamed(c, path, *names)
+    assert [device(c, name)["path"] for name in names] == [path, one]
+
+    p = c.run(*advice(failure, "--lost"))
+    assert p.returncode == 0, p.stderr
+    for command in re.findall(r"^  ashlar (.*)", p.stdout, re.M):
+        c.ashlar(*shlex.split(command))
+    wait_state(c, "up", *names)
+    assert not caches(c)
+    c.ashlar("wait", "healthy", "--timeout", "60")
+    load.end()
+
+
+def test_an_ssd_with_the_only_current_replicas_is_not_given_up(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+    path = ssd(c, "ssd")
+    cache = add_cache(c, path, "sds1-d1")
+    load = loaded(c, cache)
+    kill(c, "sds2")
+    load.progress("writes that only sds1 has")
+    kill(c, "sds1")
+    os.rename(path, path + ".away")
+    c.control("start", "sds1")
+    failure = only_reason(c, "CACHE_FAILED")
+    assert "keep it" in failure and "--lost" not in failure
+    assert "only current replica" in refused(c, "cache", "remove", "--sds", "sds1", "--id", str(cache), "--lost")
+    c.ashlar(*advice(failure, "--new-path")[:-1], path + ".away")
+    load.progress("I/O with the SSD")
+    load.end(hang_ms=120_000)
+
+
+def test_deleted_files_are_reported_in_time_to_drain_them(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--devices", "2")
+    path = ssd(c, "ssd")
+    load = loaded(c, add_cache(c, path, "sds1-d1", "sds1-d2"))
+    for file, code in (path, "CACHE_FILE_DELETED"), (device(c, "sds1-d2")["path"], "DEVICE_FILE_DELETED"):
+        os.unlink(file)
+        warning = only_reason(c, code, file)
+        c.ashlar(*advice(warning, "remove"))
+        wait_until(f"{code} to end", 60, lambda code=code: not reasons(c, code))
+        assert events(c, code) == [warning]
+    kill(c, "sds1")
+    c.control("start", "sds1")
+    c.ashlar("wait", "healthy", "--timeout", "60")
+    load.end()
+
+
+def block_at(path, offset):
+    with open(path, "rb") as f:
+        return os.pread(f.fileno(), 4096, offset)
+
+
+def overwrite(path, offset, data):
+    with open(path, "r+b") as f:
+        os.pwrite(f.fileno(), data, offset)
+
+
+def test_a_damaged_ssd_label_is_repaired_from_its_backup(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--devices", "2")
+    path, names = ssd(c, "ssd"), ("sds1-d1", "sds1-d2")
+    load = loaded(c, add_cache(c, path, *names))
+    label = block_at(path, 0)
+    # First an SSD of an earlier release, which has no backup.
+    for offset, damage in (BACKUP_LABEL, bytes(4096)), (16, b"damaged"):
+        kill(c, "sds1")
+        overwrite(path, offset, damage)
+        c.control("start", "sds1")
+        wait_state(c, "up", *names)
+        assert block_at(path, 0) == block_at(path, BACKUP_LABEL) == label
+    c.wait_in_sync()
+
+    kill(c, "sds1")
+    overwrite(path, 0, bytes(4096))  # wiped for another use
+    c.control("start", "sds1")
+    only_reason(c, "CACHE_FAILED", "does not have this cache's label")
+    assert block_at(path, 0) == bytes(4096)
+    load.end()

@@ -42,45 +42,79 @@ static uint32_t table_piece(const struct dc_tier *t)
 
 /* ------------------------------------------------------------ recovery */
 
+/* Return: the recovery goes on. */
+static bool skips_damage(struct dc_tier *t, int error)
+{
+	t->cache->table_damaged = true;
+	t->stats.errors++;
+	if (!t->cache->accepts_loss)
+		dc_tier_stop(t, error);
+	return !t->stopped;
+}
+
+/* Loads all entries that are intact. */
 static int load_block(struct dc_tier *t, uint32_t index, const uint8_t *in)
 {
 	uint64_t blocks[SDS_SHARE_TABLE_LINES];
 	int err = sds_share_table_decode(t->header.binding, index, in, blocks);
 
-	for (uint32_t i = 0; !err && i < SDS_SHARE_TABLE_LINES; i++) {
+	for (uint32_t i = 0; i < SDS_SHARE_TABLE_LINES; i++) {
 		uint32_t slot = index * SDS_SHARE_TABLE_LINES + i;
 
 		if (!blocks[i])
 			continue;
 		if (slot >= t->lines.count || blocks[i] < DC_FIRST_BLOCK ||
 		    blocks[i] >= t->cache->disk.bytes / ASH_BLOCK_BYTES ||
-		    dc_line_find(&t->lines, blocks[i]) != DC_NONE)
-			return -EBADMSG;
+		    dc_line_find(&t->lines, blocks[i]) != DC_NONE) {
+			err = -EBADMSG;
+			continue;
+		}
 		dc_line_reserve_at(&t->lines, slot, blocks[i]);
+		t->lines.line[slot].durable = t->lines.line[slot].listed = 1;
 		dc_line_set(&t->lines, slot, DC_DIRTY);
 	}
 	return err;
 }
 
+static void table_read(struct ash_disk_op *op, int result);
+
+static void read_table(struct dc_tier *t)
+{
+	if (table_piece(t)) {
+		meta_submit(t, ASH_DISK_READ, 1 + (uint64_t)t->table_at,
+			    t->table_at < t->singly_end ? 1 : table_piece(t), table_read);
+		return;
+	}
+	t->binding = DC_BOUND;
+	t->ready = true;
+	t->changed = t->cache->table_damaged; /* the header may need a rewrite */
+	t->cache->recovered(t->cache->recovered_arg, 0);
+}
+
 static void table_read(struct ash_disk_op *op, int result)
 {
-	struct dc_tier *t = meta_completed(op, result);
-	int err = 0;
+	struct dc_tier *t = meta_completed(op, result == -EIO ? 0 : result);
+	size_t count = op->bytes / ASH_BLOCK_BYTES;
 
 	if (!t)
 		return;
-	for (size_t i = 0, count = table_piece(t); i < count && !err; i++)
-		err = load_block(t, t->table_at++, t->meta + i * ASH_BLOCK_BYTES);
-	if (err) {
-		dc_tier_stop(t, err);
-	} else if (table_piece(t)) {
-		meta_submit(t, ASH_DISK_READ, 1 + (uint64_t)t->table_at, table_piece(t),
-			    table_read);
-	} else {
-		t->binding = DC_BOUND;
-		t->ready = true;
-		t->cache->recovered(t->cache->recovered_arg, 0);
+	if (result && t->table_at >= t->singly_end) {
+		t->singly_end = t->table_at + table_piece(t);
+		count = 0;
 	}
+	for (size_t i = 0; i < count; i++, t->table_at++) {
+		int err =
+			result ? result : load_block(t, t->table_at, t->meta + i * ASH_BLOCK_BYTES);
+
+		if (!err)
+			continue;
+		if (!skips_damage(t, err))
+			return;
+		if (!t->commit.mend_end)
+			t->commit.mend_at = t->table_at;
+		t->commit.mend_end = t->table_at + 1;
+	}
+	read_table(t);
 }
 
 static int check_header(struct dc_tier *t)
@@ -95,20 +129,23 @@ static int check_header(struct dc_tier *t)
 	    found.seq < t->header.seq || found.seq - t->header.seq > SEQ_AHEAD_MAX)
 		return -ESTALE;
 	if (found.lines != t->lines.count)
-		return -EBADMSG;
+		return -ESTALE;
 	t->header = found;
 	return 0;
 }
 
 static void header_read(struct ash_disk_op *op, int result)
 {
-	struct dc_tier *t = meta_completed(op, result);
-	int err = t ? check_header(t) : 0;
+	struct dc_tier *t = meta_completed(op, result == -EIO ? 0 : result);
+	int err;
 
-	if (err)
+	if (!t)
+		return;
+	err = result ? result : check_header(t);
+	if (err == -ESTALE)
 		dc_tier_stop(t, err);
-	else if (t)
-		meta_submit(t, ASH_DISK_READ, 1, table_piece(t), table_read);
+	else if (!err || skips_damage(t, err))
+		read_table(t);
 }
 
 static void flushed(struct ash_disk_op *op, int result)
@@ -124,6 +161,7 @@ void dc_binding_load(struct dc_tier *t, const struct sds_label *label)
 {
 	t->header.binding = label->cache.binding;
 	t->header.seq = label->cache.seq;
+	t->header.lines = t->lines.count;
 	memcpy(t->header.device_uuid, label->device_uuid, 16);
 	meta_submit(t, ASH_DISK_FLUSH, 0, 0, flushed);
 }
@@ -184,6 +222,7 @@ static void name_in_label(struct dc_tier *t)
 /* Marks the SSD as unused, so that it can be reused. */
 static void unbound(struct dc_tier *t)
 {
+	DC_ASSERT_RULE(CACHE_UNBIND, !t->lines.dirty);
 	t->binding = DC_UNBOUND;
 	t->header.binding = 0;
 	write_header(t);
@@ -203,7 +242,7 @@ static bool is_drained(const struct dc_tier *t)
 	ash_list_each(l, &t->active)
 		if (ash_container_of(l, struct dc_request, link)->absorbs)
 			return false;
-	return !t->lines.dirty && !t->drain.inflight;
+	return !t->lines.dirty && !t->commit.pending && !t->drain.inflight;
 }
 
 static void bound_pulse(struct dc_tier *t, const struct sds_label *label)

@@ -309,6 +309,11 @@ void sds_dcache_set_mode(struct sds_dcache *c, enum sds_dcache_mode mode)
 	c->mode = mode;
 }
 
+void sds_dcache_accept_loss(struct sds_dcache *c)
+{
+	c->accepts_loss = true;
+}
+
 void sds_dcache_disown(struct sds_dcache *c)
 {
 	c->disowned = true;
@@ -343,6 +348,7 @@ void sds_dcache_pulse(struct sds_dcache *c)
 		return;
 	}
 	t->ready = t->ready || earlier_ops_completed(t);
+	dc_flash_mend_table(t);
 	dc_drain_run(t);
 	dc_binding_pulse(t);
 }
@@ -355,6 +361,7 @@ void sds_dcache_stats(const struct sds_dcache *c, struct sds_dcache_stats *ret_s
 	ret_stats->bound = t ? dc_is_bound(t) : c->failed;
 	ret_stats->error = c->error;
 	ret_stats->disk_failed = c->disk_failed;
+	ret_stats->table_damaged = c->table_damaged;
 	ret_stats->served.work = c->served_work;
 	ret_stats->served.wait_ns = c->served_wait_ns;
 	if (!t)
@@ -362,5 +369,6 @@ void sds_dcache_stats(const struct sds_dcache *c, struct sds_dcache_stats *ret_s
 	ret_stats->mode = t->binding >= DC_BOUND ? SDS_DCACHE_WRITE_BACK : SDS_DCACHE_READ;
 	ret_stats->bytes = (uint64_t)t->lines.count * ASH_BLOCK_BYTES;
 	ret_stats->used_bytes = (uint64_t)t->lines.used * ASH_BLOCK_BYTES;
+	ret_stats->lost_blocks = t->lines.lost;
 	ret_stats->dirty_bytes = (uint64_t)t->lines.dirty * ASH_BLOCK_BYTES;
 }

@@ -50,6 +50,11 @@ int sds_dcache_attach_ram(struct sds_dcache *c, uint64_t bytes);
  */
 void sds_dcache_recover(struct sds_dcache *c, struct ash_disk *ssd, const struct sds_label *label,
 			void (*done)(void *arg, int result), void *arg);
+/*
+ * Before sds_dcache_recover(): it skips what is damaged in the header and the table. If it has
+ * (table_damaged in the statistics), the store must be opened with sds_store_salvage().
+ */
+void sds_dcache_accept_loss(struct sds_dcache *c);
 /* The goal that pulses work towards. SDS_DCACHE_OFF drains, then closes the SSD. */
 void sds_dcache_set_mode(struct sds_dcache *c, enum sds_dcache_mode mode);
 /* The disk has left the system: closing marks the share as unused, and drops its dirty data. */
@@ -64,13 +69,17 @@ void sds_dcache_pulse(struct sds_dcache *c);
  * @error: why the last SSD was given up, or 0. If it was bound, the store has failed.
  * @disk_failed: that error came from the disk below, during a write-back.
  * @drain_error: the disk has refused a write-back since the cache was last clean.
+ * @table_damaged: recovery has found the header or the table damaged or unreadable.
+ * @errors: lines that the SSD could not read or write, or returned damaged.
+ * @lost_blocks: dirty lines among them. They fail reads, and stay until they are overwritten.
  * @served: the part of the store's transfers and their wait that never reached the disk below.
  */
 struct sds_dcache_stats {
 	enum sds_dcache_mode mode;
-	bool bound, disk_failed;
+	bool bound, disk_failed, table_damaged;
 	int error, drain_error;
 	uint64_t bytes, used_bytes, dirty_bytes, drained_bytes;
+	uint64_t errors, lost_blocks;
 	uint64_t read_hits, read_misses, write_hits, write_misses;
 	struct {
 		uint64_t work, wait_ns;

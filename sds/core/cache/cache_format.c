@@ -137,17 +137,21 @@ void sds_share_table_encode(uint64_t binding, uint32_t index,
 int sds_share_table_decode(uint64_t binding, uint32_t index, const uint8_t in[ASH_BLOCK_BYTES],
 			   uint64_t ret_blocks[SDS_SHARE_TABLE_LINES])
 {
+	int err = 0;
+
 	for (size_t s = 0; s < SECTORS; s++) {
 		struct disk_sector d;
 
 		memcpy(&d, in + s * SECTOR_BYTES, sizeof(d));
 		if (!matches(ash_get64(d.check),
-			     sector_check(&d, binding, (uint64_t)index * SECTORS + s)))
-			return -EBADMSG;
+			     sector_check(&d, binding, (uint64_t)index * SECTORS + s))) {
+			memset(&d, 0, sizeof(d));
+			err = -EBADMSG;
+		}
 		for (size_t i = 0; i < SECTOR_LINES; i++)
 			ret_blocks[s * SECTOR_LINES + i] = ash_get64(d.block[i]);
 	}
-	return 0;
+	return err;
 }
 
 uint32_t sds_share_lines(uint64_t share_bytes)

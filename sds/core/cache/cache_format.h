@@ -39,6 +39,7 @@ int sds_share_header_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_share_
 void sds_share_table_encode(uint64_t binding, uint32_t index,
 			    const uint64_t blocks[SDS_SHARE_TABLE_LINES],
 			    uint8_t out[ASH_BLOCK_BYTES]);
+/* Also after -EBADMSG, @ret_blocks has the entries of the intact sectors, and 0 for the others. */
 int sds_share_table_decode(uint64_t binding, uint32_t index, const uint8_t in[ASH_BLOCK_BYTES],
 			   uint64_t ret_blocks[SDS_SHARE_TABLE_LINES]);
 

@@ -11,6 +11,9 @@
  *  4. A line leaves the table only after its block is durable on the disk, and keeps its range lock
  *     and its place until that change is durable.
  *  5. Lines are dirty only while the disk's label names the share.
+ *
+ * A dirty line that the SSD cannot return is lost. It stays in the table, to hide the stale block
+ * on the disk, until it is overwritten or the store no longer needs it.
  */
 #ifndef ASHLAR_SDS_CORE_CACHE_CACHE_INT_H
 #define ASHLAR_SDS_CORE_CACHE_CACHE_INT_H
@@ -32,12 +35,17 @@
 #define DC_STREAMS 16U
 #define DC_FIRST_BLOCK 512U /* the labels, below it, are never cached */
 
+/* With a rule switched off, the tests must notice the consequences without this help. */
+#define DC_ASSERT_RULE(rule, condition) assert((condition) || !ASH_RULE(rule))
+
 enum dc_line_state { DC_FREE, DC_RESERVED, DC_CLEAN, DC_DIRTY };
 
 struct dc_line {
 	uint64_t block : 44, pins : 8, state : 2, referenced : 1, crc_known : 1;
-	uint64_t bad : 1; /* its contents are never served; unless dirty, it goes with its last pin
-			   */
+	uint64_t bad : 1;  /* its contents are lost; unless dirty, it is freed with its last pin */
+	uint64_t worn : 1; /* the SSD has failed here: the slot is not used again */
+	/* For assertions: the SSD durably has the block's newest data; its table lists the line. */
+	uint64_t durable : 1, listed : 1;
 	uint32_t crc;
 	uint32_t next; /* in its bucket: index + 1, or 0 */
 };
@@ -48,6 +56,7 @@ struct dc_lines {
 	uint16_t *ghost;   /* tags of blocks that missed recently */
 	uint64_t *regions; /* bitmap: the region may have a dirty line */
 	uint32_t count, used, dirty, hand;
+	uint32_t lost; /* dirty and bad */
 	uint64_t region_count;
 	bool wrapped; /* allocation has begun to evict */
 };
@@ -61,6 +70,7 @@ struct dc_request {
 	uint64_t first, end;	/* the locked blocks */
 	bool shared, admit;	/* its lock; its blocks are to be filled */
 	bool absorbs, drains, retries;
+	bool singly; /* its SSD transfer is repeated line by line */
 	enum dc_wait wait;
 	void (*then)(struct dc_request *r); /* after its SSD transfer or commit */
 	struct dc_request *next_commit;
@@ -71,7 +81,8 @@ struct dc_request {
 	uint64_t at;
 	unsigned count, pending;
 	uint32_t slot[DC_REQUEST_LINES];
-	uint8_t *data; /* the SSD never gets the store's memory, so it can be abandoned */
+	uint32_t failed; /* bitmap: the lines that its last SSD transfer failed for */
+	uint8_t *data;	 /* the SSD never gets the store's memory, so it can be abandoned */
 
 	struct ash_disk_op disk_op, ssd_op[DC_REQUEST_LINES];
 };
@@ -108,8 +119,11 @@ struct dc_tier {
 	unsigned next_stream;
 
 	/* flash.c */
+	uint64_t errors_ns; /* start of the period of @recent_errors */
+	unsigned recent_errors;
 	struct {
 		struct dc_request *head, *tail, *batch;
+		uint32_t mend_at, mend_end; /* damaged table blocks that are to be rewritten */
 		unsigned pending;
 		uint8_t *data;
 		struct ash_disk_op op[DC_COMMIT_BLOCKS];
@@ -121,6 +135,8 @@ struct dc_tier {
 		uint64_t busy_ns;    /* when the store last had an operation at the disk */
 		uint64_t trickle_ns; /* of the next batch on a disk that is never idle */
 		uint64_t pause_ns;
+		uint64_t lost_ns;   /* of the next attempt on lost lines */
+		uint32_t lost_left; /* of that attempt */
 		unsigned inflight, disk_ops;
 		unsigned batch; /* write-backs of that batch that have not started */
 		unsigned turns; /* write-backs that may still overtake the store's operations */
@@ -133,7 +149,7 @@ struct dc_tier {
 	struct sds_share_header header;
 	bool changed, meta_busy;
 	uint64_t header_ns;
-	uint32_t table_at;
+	uint32_t table_at, singly_end; /* table blocks before @singly_end are read one by one */
 	uint8_t *meta;
 	struct ash_disk_op meta_op;
 };
@@ -153,6 +169,7 @@ struct sds_dcache {
 	struct dc_queue refused;
 	struct ash_task task;
 	bool posted, closing, recovery_failed, disowned;
+	bool accepts_loss, table_damaged;
 	void (*recovered)(void *arg, int result);
 	void *recovered_arg;
 	void (*closed)(void *arg);
@@ -219,15 +236,21 @@ uint32_t dc_line_find(const struct dc_lines *l, uint64_t block);
 uint32_t dc_line_reserve(struct dc_lines *l, uint64_t block);
 void dc_line_reserve_at(struct dc_lines *l, uint32_t slot, uint64_t block);
 void dc_line_set(struct dc_lines *l, uint32_t slot, enum dc_line_state state);
+void dc_line_set_bad(struct dc_lines *l, uint32_t slot, bool bad);
 /* Remembers a miss. Return: @block has missed before, recently. */
 bool dc_line_missed(struct dc_lines *l, uint64_t block);
 
 /* flash.c. Callbacks do not run once the tier is stopped. */
-/* Reads the window's lines and verifies them, or writes them. It must have at least one. */
+/*
+ * Reads the window's lines and verifies them, or writes them. It must have at least one. Those that
+ * fail are in r->failed, and become bad and worn.
+ */
 void dc_flash_read(struct dc_request *r, void (*then)(struct dc_request *r));
 void dc_flash_write(struct dc_request *r, bool durable, void (*then)(struct dc_request *r));
 /* Makes the table entries of the window's lines durable. */
 void dc_flash_commit(struct dc_request *r, void (*then)(struct dc_request *r));
+/* Rewrites the damaged table blocks in the background. Needs the store. */
+void dc_flash_mend_table(struct dc_tier *t);
 void dc_table_encode(const struct dc_tier *t, uint32_t index, uint8_t out[ASH_BLOCK_BYTES]);
 void dc_ssd_submit(struct dc_tier *t, struct ash_disk_op *op);
 /* First thing in a completion. Return: whether to go on. */
@@ -243,6 +266,8 @@ void dc_forget(struct dc_tier *t, uint64_t block, uint32_t crc);
 struct dc_request *dc_request_get(struct dc_tier *t, uint64_t first, uint64_t end);
 bool dc_request_is_blocked(const struct dc_request *r);
 void dc_request_end(struct dc_request *r);
+/* Continues a write after dc_drain_evict(). */
+void dc_write_evicted(struct dc_request *r, int result);
 /* Sends r->disk_op to the disk. Its callback starts with dc_disk_completed(). */
 void dc_disk_submit(struct dc_request *r);
 bool dc_disk_completed(struct dc_request *r, int result);
@@ -253,6 +278,8 @@ unsigned dc_window_of_dirty(struct dc_request *r, uint64_t at);
 void dc_drain_run(struct dc_tier *t);
 void dc_drain_note_served(struct dc_tier *t); /* the disk has completed an operation of the store */
 void dc_drain_start(struct dc_request *r);    /* it has got its lock */
+/* Forces r->data of the window's line @i to the disk, and takes the line out of the table. */
+void dc_drain_evict(struct dc_request *r, unsigned i);
 /* Whether @lines more may become dirty. If so, they may oblige the cache to drain as many. */
 bool dc_drain_admits(struct dc_tier *t, unsigned lines, bool hot);
 

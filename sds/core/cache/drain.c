@@ -22,6 +22,7 @@
 #define LONG_IDLE_NS (200 * DC_MS)
 #define TRICKLE_NS (4000 * DC_MS) /* between batches of DEPTH_MAX */
 #define ERROR_PAUSE_NS (1000 * DC_MS)
+#define LOST_RETRY_NS (1000 * DC_MS)
 #define SEARCH_STEPS 4096U /* per turn */
 
 bool dc_drain_admits(struct dc_tier *t, unsigned lines, bool hot)
@@ -58,9 +59,9 @@ static void drained(struct dc_request *r)
 static void written(struct ash_disk_op *op, int result);
 
 /* Forced, because the kernel reports a failed flush to only one caller, who may be the store. */
-static void write_back(struct dc_request *r, bool forced)
+static void write_back(struct dc_request *r, uint64_t i, uint64_t count, bool forced)
 {
-	dc_op_init(&r->disk_op, ASH_DISK_WRITE, r->first, r->data, r->count,
+	dc_op_init(&r->disk_op, ASH_DISK_WRITE, r->at + i, r->data + i * ASH_BLOCK_BYTES, count,
 		   forced && ASH_RULE(CACHE_DRAIN_FIRST));
 	r->disk_op.done = written;
 	r->retries = !forced;
@@ -73,12 +74,35 @@ static void keep_dirty(struct dc_request *r, int error)
 {
 	struct dc_tier *t = r->tier;
 
-	ash_bit_set(t->lines.regions, r->first / DC_REGION_BLOCKS);
+	ash_bit_set(t->lines.regions, r->disk_op.offset / ASH_BLOCK_BYTES / DC_REGION_BLOCKS);
 	t->drain.pause_ns = t->port->turn_ns + ERROR_PAUSE_NS;
 	t->stats.drain_error = error;
 	if (r->retries && t->cache->store)
 		sds_store_doubt_flushes(t->cache->store, false);
-	drained(r);
+	if (r->drains)
+		drained(r);
+	else
+		dc_write_evicted(r, error);
+}
+
+static void evicted(struct dc_request *r)
+{
+	dc_write_evicted(r, 0);
+}
+
+static void make_clean(struct dc_request *r, uint64_t first, uint64_t count)
+{
+	struct dc_tier *t = r->tier;
+
+	DC_ASSERT_RULE(CACHE_DRAIN_FIRST, r->disk_op.fua);
+	for (uint64_t i = first; i < first + count; i++) {
+		dc_line_set(&t->lines, r->slot[i], DC_CLEAN);
+		dc_line_set_bad(&t->lines, r->slot[i], t->lines.line[r->slot[i]].worn);
+	}
+	t->stats.drained_bytes += count * ASH_BLOCK_BYTES;
+	if (!t->lines.dirty)
+		t->stats.drain_error = 0;
+	dc_flash_commit(r, r->drains ? drained : evicted);
 }
 
 /* As in sds_io_again(): if only the forced write fails, the disk has lost its volatile cache. */
@@ -86,13 +110,14 @@ static void written(struct ash_disk_op *op, int result)
 {
 	struct dc_request *r = op->owner;
 	struct dc_tier *t = r->tier;
+	uint64_t first = op->offset / ASH_BLOCK_BYTES - r->at, count = op->bytes / ASH_BLOCK_BYTES;
 
 	t->drain.disk_ops--;
 	if (!dc_disk_completed(r, result))
 		return;
 	if (result == -EIO && t->cache->disk.write_back && !r->retries && t->cache->store) {
 		sds_store_doubt_flushes(t->cache->store, true);
-		write_back(r, false);
+		write_back(r, first, count, false);
 	} else if (result == -ENOSPC ||
 		   (result == -EIO && (r->retries || !t->cache->disk.write_back))) {
 		keep_dirty(r, result);
@@ -100,29 +125,54 @@ static void written(struct ash_disk_op *op, int result)
 		t->cache->disk_failed = true;
 		dc_tier_stop(t, result ? result : -EIO);
 	} else {
-		for (unsigned i = 0; i < r->count; i++)
-			dc_line_set(&t->lines, r->slot[i], DC_CLEAN);
-		t->stats.drained_bytes += op->bytes;
-		if (!t->lines.dirty)
-			t->stats.drain_error = 0;
-		dc_flash_commit(r, drained);
+		make_clean(r, first, count);
 	}
 }
 
+void dc_drain_evict(struct dc_request *r, unsigned i)
+{
+	write_back(r, i, 1, true);
+}
+
+/* The neighbours of a line that has just been lost follow in the next sweep. */
 static void fetched(struct dc_request *r)
 {
-	write_back(r, true);
+	struct dc_tier *t = r->tier;
+
+	if (!r->failed) {
+		write_back(r, 0, r->count, true);
+	} else if (r->count == 1 && t->cache->store &&
+		   sds_store_stranded(t->cache->store, r->first * ASH_BLOCK_BYTES)) {
+		memset(r->data, 0, ASH_BLOCK_BYTES);
+		write_back(r, 0, 1, true);
+	} else {
+		ash_bit_set(t->lines.regions, r->first / DC_REGION_BLOCKS);
+		drained(r);
+	}
 }
 
 void dc_drain_start(struct dc_request *r)
 {
 	unsigned dirty = dc_window_of_dirty(r, r->first);
 
-	assert(dirty == r->count); /* only a write-back cleans lines, and those never overlap */
-	dc_flash_read(r, fetched);
+	if (dirty == r->count) {
+		dc_flash_read(r, fetched);
+		return;
+	}
+	/* A write has evicted a worn line meanwhile. The caller is going through the requests, so
+	 * this one must not end yet: it makes a commit that changes nothing. */
+	ash_bit_set(r->tier->lines.regions, r->first / DC_REGION_BLOCKS);
+	dc_flash_commit(r, drained);
 }
 
 /* ------------------------------------------------------------ the sweep */
+
+static bool is_lost(const struct dc_tier *t, uint64_t block)
+{
+	uint32_t slot = t->lines.lost ? dc_line_find(&t->lines, block) : DC_NONE;
+
+	return slot != DC_NONE && t->lines.line[slot].state == DC_DIRTY && t->lines.line[slot].bad;
+}
 
 static bool is_due(const struct dc_tier *t, uint64_t block)
 {
@@ -163,7 +213,9 @@ static bool seek(struct dc_tier *t)
 			ash_bit_clear(l->regions, region);
 			t->drain.entered = true;
 		}
-		if (is_due(t, *at))
+		if (is_lost(t, *at) && !t->drain.lost_left)
+			ash_bit_set(l->regions, region);
+		else if (is_due(t, *at))
 			return true;
 		t->drain.entered = ++*at % DC_REGION_BLOCKS != 0;
 	}
@@ -179,7 +231,9 @@ static bool drain_next(struct dc_tier *t)
 		return false;
 	first = t->drain.cursor;
 	end = first + 1;
-	while (end % DC_REGION_BLOCKS && end - first < DC_REQUEST_LINES && is_due(t, end))
+	t->drain.lost_left -= is_lost(t, first);
+	while (end % DC_REGION_BLOCKS && end - first < DC_REQUEST_LINES && is_due(t, end) &&
+	       !is_lost(t, first) && !is_lost(t, end))
 		end++;
 	t->drain.cursor = end;
 	t->drain.entered = end % DC_REGION_BLOCKS != 0;
@@ -222,6 +276,11 @@ void dc_drain_run(struct dc_tier *t)
 	} else if (t->port->turn_ns >= t->drain.trickle_ns) {
 		t->drain.batch = DEPTH_MAX;
 	}
-	while (t->lines.dirty && t->drain.inflight < depth(t) && drain_next(t))
+	if (t->port->turn_ns >= t->drain.lost_ns || t->drain.lost_left > t->lines.lost) {
+		t->drain.lost_ns = t->port->turn_ns + LOST_RETRY_NS;
+		t->drain.lost_left = t->lines.lost;
+	}
+	while ((t->lines.dirty > t->lines.lost || t->drain.lost_left) &&
+	       t->drain.inflight < depth(t) && drain_next(t))
 		;
 }

@@ -3,6 +3,10 @@
 #include "common/base/crc.h"
 #include "sds/core/cache/cache_int.h"
 
+/* An SSD with so many new bad lines within the period is given up. */
+#define ERRORS_MAX 64U
+#define ERRORS_PERIOD_NS (600000 * DC_MS)
+
 void dc_ssd_submit(struct dc_tier *t, struct ash_disk_op *op)
 {
 	t->ssd_ops++;
@@ -35,49 +39,88 @@ uint64_t dc_ssd_oldest_ns(const struct dc_tier *t)
 /* ------------------------------------------------------------ lines */
 
 /* Lines that were dirty at a restart have no checksum here; the store verifies those. */
-static bool window_verifies(const struct dc_request *r)
+static bool verifies(const struct dc_request *r, size_t i)
 {
-	for (size_t i = 0; i < r->count; i++) {
-		const struct dc_line *line;
+	const struct dc_line *line = &r->tier->lines.line[r->slot[i]];
+
+	return !line->crc_known ||
+	       line->crc == ash_crc32c_block(r->data + i * ASH_BLOCK_BYTES, false);
+}
+
+static void wear(struct dc_tier *t, uint32_t slot)
+{
+	dc_line_set_bad(&t->lines, slot, true);
+	if (t->lines.line[slot].worn)
+		return;
+	t->lines.line[slot].worn = 1;
+	t->stats.errors++;
+	if (!t->recent_errors || t->port->turn_ns >= t->errors_ns + ERRORS_PERIOD_NS) {
+		t->errors_ns = t->port->turn_ns;
+		t->recent_errors = 0;
+	}
+	t->recent_errors++;
+}
+
+static void judge_lines(struct dc_request *r, const struct ash_disk_op *op)
+{
+	struct dc_lines *l = &r->tier->lines;
+
+	for (unsigned i = 0; i < r->count; i++) {
+		struct dc_line *line;
 
 		if (r->slot[i] == DC_NONE)
 			continue;
-		line = &r->tier->lines.line[r->slot[i]];
-		if (line->crc_known &&
-		    line->crc != ash_crc32c_block(r->data + i * ASH_BLOCK_BYTES, false))
-			return false;
+		line = &l->line[r->slot[i]];
+		if (op->kind == ASH_DISK_READ && !(r->failed >> i & 1) && !verifies(r, i))
+			r->failed |= 1U << i;
+		if (r->failed >> i & 1) {
+			wear(r->tier, r->slot[i]);
+			continue;
+		}
+		if (op->kind == ASH_DISK_WRITE)
+			line->durable = op->fua;
+		if (line->state == DC_DIRTY && line->durable)
+			dc_line_set_bad(l, r->slot[i], false);
 	}
-	return true;
 }
+
+static void submit_lines(struct dc_request *r, unsigned kind, bool fua);
 
 static void transferred(struct ash_disk_op *op, int result)
 {
 	struct dc_request *r = op->owner;
+	struct dc_tier *t = r->tier;
 
 	r->pending--;
-	if (!dc_ssd_completed(r->tier, result) || r->pending)
+	if (result == -EIO)
+		r->failed |= 1U << ((uint8_t *)op->iov1.iov_base - r->data) / ASH_BLOCK_BYTES;
+	if (!dc_ssd_completed(t, result == -EIO ? 0 : result) || r->pending)
 		return;
-	if (op->kind == ASH_DISK_READ && !window_verifies(r))
-		dc_tier_stop(r->tier, -EBADMSG);
+	if (r->failed && !r->singly) {
+		r->singly = true;
+		submit_lines(r, op->kind, op->fua);
+		return;
+	}
+	judge_lines(r, op);
+	if (t->recent_errors >= ERRORS_MAX)
+		dc_tier_stop(t, -EIO);
 	else
 		r->then(r);
 }
 
-static void transfer(struct dc_request *r, unsigned kind, bool fua,
-		     void (*then)(struct dc_request *r))
+static void submit_lines(struct dc_request *r, unsigned kind, bool fua)
 {
 	struct dc_tier *t = r->tier;
 	uint64_t first_line = 1 + (uint64_t)sds_share_table_blocks(t->lines.count);
 
-	r->wait = DC_WAIT_SSD;
-	r->then = then;
+	r->failed = 0;
 	for (size_t i = 0, run; i < r->count; i += run) {
 		struct ash_disk_op *op = &r->ssd_op[r->pending];
 
 		run = 1;
 		if (r->slot[i] == DC_NONE)
 			continue;
-		while (i + run < r->count && r->slot[i + run] == r->slot[i] + run)
+		while (!r->singly && i + run < r->count && r->slot[i + run] == r->slot[i] + run)
 			run++;
 		dc_op_init(op, kind, first_line + r->slot[i], r->data + i * ASH_BLOCK_BYTES, run,
 			   fua);
@@ -87,6 +130,15 @@ static void transfer(struct dc_request *r, unsigned kind, bool fua,
 		dc_ssd_submit(t, op);
 	}
 	assert(r->pending);
+}
+
+static void transfer(struct dc_request *r, unsigned kind, bool fua,
+		     void (*then)(struct dc_request *r))
+{
+	r->wait = DC_WAIT_SSD;
+	r->then = then;
+	r->singly = false;
+	submit_lines(r, kind, fua);
 }
 
 void dc_flash_read(struct dc_request *r, void (*then)(struct dc_request *r))
@@ -104,6 +156,7 @@ void dc_flash_write(struct dc_request *r, bool durable, void (*then)(struct dc_r
 		line = &r->tier->lines.line[r->slot[i]];
 		line->crc = ash_crc32c_block(r->data + i * ASH_BLOCK_BYTES, false);
 		line->crc_known = 1;
+		line->durable = 0;
 	}
 	r->tier->changed |= durable;
 	transfer(r, ASH_DISK_WRITE, durable && ASH_RULE(CACHE_DATA_FIRST), then);
@@ -124,6 +177,17 @@ void dc_table_encode(const struct dc_tier *t, uint32_t index, uint8_t out[ASH_BL
 
 static void commit_run(struct dc_tier *t);
 
+static void note_listed(const struct dc_request *r)
+{
+	for (unsigned i = 0; i < r->count; i++) {
+		struct dc_line *line =
+			r->slot[i] == DC_NONE ? NULL : &r->tier->lines.line[r->slot[i]];
+
+		if (line)
+			line->listed = line->state == DC_DIRTY;
+	}
+}
+
 static void committed(struct ash_disk_op *op, int result)
 {
 	struct dc_tier *t = op->owner;
@@ -132,24 +196,23 @@ static void committed(struct ash_disk_op *op, int result)
 	t->commit.pending--;
 	if (!dc_ssd_completed(t, result) || t->commit.pending)
 		return;
+	DC_ASSERT_RULE(CACHE_COMMIT, op->fua);
 	commit_run(t);
 	for (; r && !t->stopped; r = next) {
 		next = r->next_commit;
+		note_listed(r);
 		r->then(r);
 	}
 }
 
-static void add_table_blocks(const struct dc_request *r, uint32_t *list, unsigned *count)
+static void add_table_block(uint32_t index, uint32_t *list, unsigned *count)
 {
-	for (unsigned i = 0; i < r->count; i++) {
-		uint32_t index = r->slot[i] / SDS_SHARE_TABLE_LINES;
-		unsigned k = *count;
+	unsigned k = *count;
 
-		while (k > 0 && list[k - 1] != index)
-			k--;
-		if (!k && r->slot[i] != DC_NONE)
-			list[(*count)++] = index;
-	}
+	while (k > 0 && list[k - 1] != index)
+		k--;
+	if (!k)
+		list[(*count)++] = index;
 }
 
 /* One batch at a time, so that two versions of a table block are never in flight together. */
@@ -162,14 +225,22 @@ static void commit_run(struct dc_tier *t)
 	if (t->commit.pending)
 		return;
 	for (; r && count + r->count <= DC_COMMIT_BLOCKS; r = r->next_commit) {
-		add_table_blocks(r, list, &count);
+		for (unsigned i = 0; i < r->count; i++)
+			if (r->slot[i] != DC_NONE)
+				add_table_block(r->slot[i] / SDS_SHARE_TABLE_LINES, list, &count);
 		last = r;
 	}
-	if (!last)
+	while (t->cache->store && t->commit.mend_at < t->commit.mend_end &&
+	       count < DC_COMMIT_BLOCKS)
+		add_table_block(t->commit.mend_at++, list, &count);
+	if (!count && !last)
 		return;
-	t->commit.batch = t->commit.head;
+	if (!count) /* requests without lines also wait for a write */
+		add_table_block(0, list, &count);
+	t->commit.batch = last ? t->commit.head : NULL;
 	t->commit.head = r;
-	last->next_commit = NULL;
+	if (last)
+		last->next_commit = NULL;
 	t->commit.pending = count;
 	t->changed = true;
 	for (size_t i = 0; i < count; i++) {
@@ -183,6 +254,11 @@ static void commit_run(struct dc_tier *t)
 		op->owner = t;
 		dc_ssd_submit(t, op);
 	}
+}
+
+void dc_flash_mend_table(struct dc_tier *t)
+{
+	commit_run(t);
 }
 
 void dc_flash_commit(struct dc_request *r, void (*then)(struct dc_request *r))

@@ -54,10 +54,14 @@ void dc_line_set(struct dc_lines *l, uint32_t slot, enum dc_line_state state)
 {
 	struct dc_line *line = &l->line[slot];
 
+	DC_ASSERT_RULE(CACHE_DATA_FIRST, state != DC_DIRTY || line->durable);
+	assert(state != DC_FREE || (line->state != DC_DIRTY && !line->listed && !line->pins));
 	l->dirty -= line->state == DC_DIRTY;
+	l->lost -= line->state == DC_DIRTY && line->bad;
 	line->state = state & 3;
 	if (state == DC_DIRTY) {
 		l->dirty++;
+		line->bad = 0;
 		ash_bit_set(l->regions, line->block / DC_REGION_BLOCKS);
 	} else if (state == DC_FREE) {
 		uint32_t *at = &l->bucket[position(l, line->block)];
@@ -67,6 +71,15 @@ void dc_line_set(struct dc_lines *l, uint32_t slot, enum dc_line_state state)
 		*at = line->next;
 		l->used--;
 	}
+}
+
+void dc_line_set_bad(struct dc_lines *l, uint32_t slot, bool bad)
+{
+	struct dc_line *line = &l->line[slot];
+
+	if (line->state == DC_DIRTY)
+		l->lost = l->lost - line->bad + bad;
+	line->bad = bad;
 }
 
 void dc_line_reserve_at(struct dc_lines *l, uint32_t slot, uint64_t block)
@@ -91,7 +104,7 @@ uint32_t dc_line_reserve(struct dc_lines *l, uint64_t block)
 		}
 		if (line->state == DC_CLEAN && !line->pins && !line->referenced)
 			dc_line_set(l, slot, DC_FREE);
-		if (line->state == DC_FREE) {
+		if (line->state == DC_FREE && !line->worn) {
 			dc_line_reserve_at(l, slot, block);
 			return slot;
 		}

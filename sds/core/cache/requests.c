@@ -74,6 +74,9 @@ static void window_close(struct dc_request *r)
 			continue;
 		line = &l->line[r->slot[i]];
 		line->pins--;
+		assert(line->listed == (line->state == DC_DIRTY));
+		if (line->state == DC_DIRTY && !line->bad && ASH_RULE(CACHE_DATA_FIRST))
+			DC_ASSERT_RULE(CACHE_UPDATE, line->durable);
 		if (line->state == DC_RESERVED ||
 		    (line->state == DC_CLEAN && line->bad && !line->pins))
 			dc_line_set(l, r->slot[i], DC_FREE);
@@ -211,6 +214,25 @@ static void complete(struct dc_request *r, int result)
 	op->done(op, result);
 }
 
+static void fail(struct dc_request *r, int result)
+{
+	complete(r, result);
+	dc_request_end(r);
+}
+
+/* If the SSD has not returned a dirty line, the read fails: the disk's block is stale. */
+static bool fails_for_lost_line(struct dc_request *r)
+{
+	for (unsigned i = 0; r->failed && i < r->count; i++) {
+		if (r->failed >> i & 1 && r->tier->lines.line[r->slot[i]].state == DC_DIRTY) {
+			r->op->by_cache = true;
+			fail(r, -EIO);
+			return true;
+		}
+	}
+	return false;
+}
+
 static void complete_hit(struct dc_request *r)
 {
 	struct sds_dcache *c = r->tier->cache;
@@ -278,7 +300,9 @@ static void complete_and_fill(struct dc_request *r)
 		dc_request_end(r);
 }
 
-static void window_done(struct dc_request *r);
+static void window_read(struct dc_request *r);
+static void window_written(struct dc_request *r);
+static void pass(struct dc_request *r);
 
 /* Dirty lines override what a read got from the disk, and a write must update them. */
 static void next_dirty_window(struct dc_request *r, uint64_t at)
@@ -286,28 +310,70 @@ static void next_dirty_window(struct dc_request *r, uint64_t at)
 	bool read = r->op->kind == ASH_DISK_READ;
 
 	for (; r->tier->lines.dirty && at < r->end; at += DC_REQUEST_LINES) {
-		if (!dc_window_of_dirty(r, at) || !(read || ASH_RULE(CACHE_UPDATE)))
+		if (!dc_window_of_dirty(r, at))
+			continue;
+		for (unsigned i = 0; !read && i < r->count; i++)
+			if (r->slot[i] != DC_NONE)
+				r->tier->lines.line[r->slot[i]].durable = 0;
+		if (!read && !ASH_RULE(CACHE_UPDATE))
 			continue;
 		if (read) {
-			dc_flash_read(r, window_done);
+			dc_flash_read(r, window_read);
 		} else {
 			window_copy(r, false);
-			dc_flash_write(r, true, window_done);
+			dc_flash_write(r, true, window_written);
 		}
 		return;
 	}
 	complete_and_fill(r);
 }
 
-static void window_done(struct dc_request *r)
+static void window_read(struct dc_request *r)
 {
-	if (r->op->kind == ASH_DISK_READ)
-		window_copy(r, true);
+	if (fails_for_lost_line(r))
+		return;
+	window_copy(r, true);
 	next_dirty_window(r, r->at + r->count);
+}
+
+/* Return: the first line of the window that is dirty in a worn slot, or r->count. */
+static unsigned window_find_worn(const struct dc_request *r)
+{
+	const struct dc_line *lines = r->tier->lines.line;
+	unsigned i = 0;
+
+	while (i < r->count && (r->slot[i] == DC_NONE || !lines[r->slot[i]].worn ||
+				lines[r->slot[i]].state != DC_DIRTY))
+		i++;
+	return i;
+}
+
+static void window_written(struct dc_request *r)
+{
+	unsigned worn = window_find_worn(r);
+
+	if (worn < r->count)
+		dc_drain_evict(r, worn);
+	else
+		next_dirty_window(r, r->at + r->count);
+}
+
+void dc_write_evicted(struct dc_request *r, int result)
+{
+	if (result)
+		fail(r, result);
+	else
+		window_written(r);
 }
 
 static void read_hit(struct dc_request *r)
 {
+	if (fails_for_lost_line(r))
+		return;
+	if (r->failed) {
+		pass(r);
+		return;
+	}
 	window_copy(r, true);
 	complete_hit(r);
 }
@@ -428,12 +494,27 @@ static void begin_read(struct dc_request *r, bool small, bool random)
 
 /* ------------------------------------------------------------ writes */
 
+static void invalidate(struct dc_request *r);
+
+static bool label_names_share(const struct dc_tier *t)
+{
+	const struct sds_store *store = t->cache->store;
+
+	return dc_is_bound(t) &&
+	       (!store || sds_store_label(store)->durable_cache.binding == t->header.binding);
+}
+
 static void absorbed(struct dc_request *r)
 {
-	if (window_set(r, DC_DIRTY))
+	if (r->failed) {
+		invalidate(r);
+		pass(r);
+	} else if (window_set(r, DC_DIRTY)) {
+		DC_ASSERT_RULE(CACHE_BIND, label_names_share(r->tier) || !ASH_RULE(CACHE_UNBIND));
 		dc_flash_commit(r, complete_hit);
-	else
+	} else {
 		complete_hit(r);
+	}
 }
 
 /* @found of the window's blocks have lines. */
@@ -442,6 +523,8 @@ static bool may_absorb(struct dc_request *r, unsigned found, bool random, bool h
 	struct dc_tier *t = r->tier;
 	unsigned fresh = r->count;
 
+	if (window_find_worn(r) < r->count)
+		return false;
 	for (unsigned i = 0; i < r->count; i++)
 		fresh -= r->slot[i] != DC_NONE && t->lines.line[r->slot[i]].state == DC_DIRTY;
 	if (!fresh)

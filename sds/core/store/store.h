@@ -22,9 +22,10 @@
 #define SDS_DEVICE_MIN_BYTES (256ull << 20)
 
 /* Incompatible label features: a release that does not know one refuses the device. */
-#define SDS_INCOMPAT_LAYERS (1ull << 1) /* holds snapshot layers */
-#define SDS_INCOMPAT_MARKS (1ull << 2)	/* has mark tables */
-#define SDS_INCOMPAT_CACHED (1ull << 9) /* a write-back cache may hold newer blocks */
+#define SDS_INCOMPAT_LAYERS (1ull << 1)	  /* holds snapshot layers */
+#define SDS_INCOMPAT_MARKS (1ull << 2)	  /* has mark tables */
+#define SDS_INCOMPAT_CACHED (1ull << 9)	  /* a write-back cache may hold newer blocks */
+#define SDS_INCOMPAT_SALVAGE (1ull << 10) /* sds_store_salvage() has not completed */
 
 struct sds_store; /* private: store_int.h */
 
@@ -104,6 +105,13 @@ struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
 				 void (*done)(void *arg, int result, struct sds_store *store),
 				 void *arg);
 
+/*
+ * Right after sds_store_open(): any block of the disk may be stale. The recovery tolerates gaps in
+ * the journal, reads all data, marks every block bad that no checksum of its chunk confirms, and
+ * leaves all chunks unsettled. If it is interrupted, the next opening repeats it.
+ */
+void sds_store_salvage(struct sds_store *store);
+
 /* Waits for operations in flight, checkpoints, writes the clean mark, closes the disk, frees. */
 void sds_store_close(struct sds_store *store, void (*done)(void *arg, int result), void *arg);
 /* The disk does not answer: the store fails. What the disk has not been asked ends with -ENODEV. */
@@ -141,21 +149,15 @@ void sds_store_note_incompat(struct sds_store *store, uint64_t bits);
 void sds_store_note_cache(struct sds_store *store, const struct sds_cache_link *link);
 /* Whether that byte of the disk lies outside the data extents. */
 bool sds_store_is_metadata(const struct sds_store *store, uint64_t offset);
-
-enum sds_stranded_use { SDS_STRANDED_UNUSED, SDS_STRANDED_METADATA, SDS_STRANDED_DATA };
-
 /**
- * sds_store_stranded() - a cache cannot write back the block at @offset. Called repeatedly.
- * @refused: the disk does not take it; otherwise the cache has lost its contents.
- * @evict: the cache is being removed, so metadata must do without it as well.
+ * sds_store_stranded() - a cache has lost the only current copy of the block at @offset.
  *
- * Metadata is written again, or made obsolete. Data is recorded as damaged, for a repair.
+ * Called repeatedly. Metadata is written again, or made obsolete. Data is recorded as damaged,
+ * until a read or a scrub repairs it.
  *
- * Return: SDS_STRANDED_UNUSED once no recovery can depend on the block; SDS_STRANDED_DATA with
- * @ret_block; otherwise SDS_STRANDED_METADATA.
+ * Return: nothing depends on the block any more, so zeros may replace it.
  */
-enum sds_stranded_use sds_store_stranded(struct sds_store *store, uint64_t offset, bool refused,
-					 bool evict, struct sds_lost_block *ret_block);
+bool sds_store_stranded(struct sds_store *store, uint64_t offset);
 /* To be called now and then: writes the label when the disk has had nothing to do for 10 s. One
  * that has vanished, or hangs, would not be missed before somebody needs its copies.
  * Also drives write-back of idle chunks, idle checkpoints, discards and the cache quota. */

@@ -330,6 +330,13 @@ void sds_ckpt_start(struct sds_store *s, uint64_t target)
 	ck->cursor = 0;
 }
 
+void sds_ckpt_start_all(struct sds_store *s)
+{
+	sds_ckpt_start(s, s->j.next_seq);
+	s->ck.keep_block = true;
+	sds_kick(s);
+}
+
 void sds_ckpt_run(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;

@@ -44,9 +44,7 @@ static void checkpoint(struct sds_store *s, uint64_t now)
 	    now < ck->settled_ns + (quiet ? QUIET_CHECKPOINT_NS : BUSY_CHECKPOINT_NS))
 		return;
 	ck->settled_ns = 0;
-	sds_ckpt_start(s, s->j.next_seq);
-	ck->keep_block = true;
-	sds_kick(s);
+	sds_ckpt_start_all(s);
 }
 
 void sds_idle_run(struct sds_store *s)

@@ -15,6 +15,7 @@
  *   store_ops.c     operations from submit to done; store_change.c, store_read.c the kinds
  *   store_gather.c  reads from several nodes
  *   store_open.c    label, format, open, close; store_recover.c replay
+ *   store_stranded.c blocks that a cache has lost; store_salvage.c after losing its table
  *   store_jobs.c    stamps, drops, lists, counters
  *
  * Everything runs in the reactor's thread. Whatever may have unblocked something sets `again`;
@@ -336,6 +337,8 @@ void sds_cache_balance(struct sds_store *s);
 void sds_cache_leave(struct sds_store *s);
 /* A block without a known checksum was read as @crc. Return: the stale page verifies it. */
 bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc);
+/* Has a loaded page written in the background. */
+void sds_page_rewrite(struct sds_store *s, struct sds_page *page);
 /* Writes pages with restored checksums: @all, or those over the limit. */
 void sds_restored_write(struct sds_store *s, bool all);
 
@@ -382,6 +385,8 @@ uint32_t sds_worn_max(const struct sds_store *s);
 bool sds_table_worn(struct sds_store *s, uint32_t block);
 /* No checkpoint may be running. */
 void sds_ckpt_start(struct sds_store *s, uint64_t target);
+/* The same for everything recorded so far. */
+void sds_ckpt_start_all(struct sds_store *s);
 void sds_ckpt_run(struct sds_store *s);
 
 /* ------------------------------------------------------------ index, space */
@@ -611,8 +616,16 @@ struct sds_recovery {
 	unsigned first, count, rolled_back, unverified, skipped;
 	uint64_t *lost; /* bitmap: places of the journal that cannot be read, or written */
 	bool any_lost, single;
-	uint32_t unreadable;		    /* table blocks */
-	uint32_t left, slice;		    /* extents not yet indexed; how many in one turn */
+	uint32_t unreadable;  /* table blocks */
+	uint32_t left, slice; /* extents not yet indexed; how many in one turn */
+	bool salvage;
+	struct {
+		uint32_t ext;
+		unsigned block, count;		/* being read */
+		uint32_t crc[ASH_CHUNK_BLOCKS]; /* 0: none */
+		uint64_t bad_blocks;
+		void (*done)(struct sds_store *s, int result);
+	} check;			    /* store_salvage.c */
 	void (*go_on)(struct sds_store *s); /* in a turn of its own; NULL = waits for the disk */
 };
 
@@ -825,6 +838,10 @@ void sds_store_format_params(struct ash_port *port, struct ash_disk *disk,
 
 /* store_recover.c */
 void sds_recovery_free(struct sds_recovery *r);
+/* store_salvage.c: checks all data of an indexed table. */
+void sds_salvage_data(struct sds_store *s, void (*done)(struct sds_store *s, int result));
+/* Before the entry @ext is indexed: resolves its conflicts with a journal that has gaps. */
+void sds_salvage_entry(struct sds_store *s, uint32_t ext);
 /* store_replay.c: what the journal says about the table; pure but for tracing. */
 int sds_replay(struct sds_store *s, struct sds_recovery *r);
 /* Marks what was hot, builds index and free list, for the next r->slice of r->left extents. */

@@ -133,6 +133,11 @@ static void label_known(struct sds_store *s)
 	}
 	l->incarnation++;
 	l->clean = false;
+	s->recovery->salvage |= (l->incompat & SDS_INCOMPAT_SALVAGE) != 0;
+	if (s->recovery->salvage) {
+		l->incompat |= SDS_INCOMPAT_SALVAGE;
+		s->label.cache_losses++;
+	}
 	memcpy(l->boot_id, s->recovery->boot_id, 16);
 	for (unsigned i = 0; i < 8; i++)
 		l->boot_id[8 + i] ^= (uint8_t)(s->label.cache_losses >> (8 * i));
@@ -482,6 +487,17 @@ static void verify_next(struct sds_store *s)
 	index_next(s);
 }
 
+static void checked(struct sds_store *s, int result)
+{
+	if (result) {
+		finish(s, result);
+		return;
+	}
+	s->recovery->block = 0;
+	s->recovery->singly = 0;
+	write_next(s);
+}
+
 /* A large device takes seconds, in which leases of the others in this reactor would run out. */
 static void index_next(struct sds_store *s)
 {
@@ -494,10 +510,10 @@ static void index_next(struct sds_store *s)
 	} else if (r->left) {
 		r->go_on = index_next;
 		sds_post(s);
+	} else if (r->salvage) {
+		sds_salvage_data(s, checked);
 	} else {
-		r->block = 0;
-		r->singly = 0;
-		write_next(s);
+		checked(s, 0);
 	}
 }
 
@@ -529,6 +545,7 @@ static void first_block_durable(struct sds_store *s, struct sds_jwait *wait)
 		return;
 	}
 	r->begun = true;
+	s->label.label.incompat &= ~SDS_INCOMPAT_SALVAGE;
 	s->j.worn = next_lost(s, r, r->next_seq + 1);
 	s->label.refused = s->j.worn;
 	s->label.refused_end = s->j.worn ? s->j.worn + 1 : 0;

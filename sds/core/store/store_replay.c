@@ -28,6 +28,12 @@ static bool block_at(const struct sds_store *s, const struct sds_recovery *r, ui
 	       h->seq % s->label.geo.journal_blocks == pos;
 }
 
+static bool has_block(const struct sds_store *s, const struct sds_recovery *r, uint64_t seq,
+		      struct sds_jhdr *h)
+{
+	return block_at(s, r, seq % s->label.geo.journal_blocks, h) && h->seq == seq;
+}
+
 bool sds_journal_lost(const struct sds_store *s, const struct sds_recovery *r, uint64_t seq)
 {
 	return ash_bit_get(r->lost, seq % s->label.geo.journal_blocks);
@@ -88,14 +94,14 @@ static int find_range(struct sds_store *s, struct sds_recovery *r, uint64_t *ret
 		return -EBADMSG; /* format and every opening write one */
 	outdo(s, opening);
 	end = find_end(s, r, newest, tail);
-	for (seq = tail; r->any_lost && seq < end; seq++)
+	for (seq = tail; r->any_lost && !r->salvage && seq < end; seq++)
 		if (sds_journal_lost(s, r, seq)) {
 			sds_store_trace(s, ASH_LOG_ERROR, "event=journal_unreadable block=%llu",
 					(unsigned long long)seq);
 			return -EBADMSG;
 		}
 	for (seq = tail; seq <= newest && !never_counted(s, tail, seq); seq++)
-		if (!block_at(s, r, seq % s->label.geo.journal_blocks, &h) || h.seq != seq)
+		if (!has_block(s, r, seq, &h) && !r->salvage)
 			break;
 	if (seq <= durable) {
 		sds_store_trace(s, ASH_LOG_ERROR, "event=journal_damaged block=%llu durable=%llu",
@@ -197,8 +203,7 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 	if (err)
 		return err;
 	for (seq = first; seq <= last; seq++) {
-		sds_jblock_decode(ring_block(s, r, seq), &h);
-		if (h.sealed > r->sealed)
+		if (has_block(s, r, seq, &h) && h.sealed > r->sealed)
 			r->sealed = h.sealed;
 	}
 	r->fw_last = r->sealed;
@@ -208,7 +213,8 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 		size_t pos = 0;
 		uint64_t fw_no;
 
-		sds_jblock_decode(block, &h);
+		if (!has_block(s, r, seq, &h))
+			continue; /* only in a salvage */
 		fw_no = h.fw_first;
 		while (sds_jblock_next(block, &h, &pos, &rec)) {
 			err = apply(s, r, &rec, fw_no);
@@ -256,6 +262,8 @@ static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 {
 	const struct sds_entry *e = &s->ext[i].e;
 
+	if (r->salvage)
+		sds_salvage_entry(s, i);
 	/* nothing reaches the table before the journal */
 	if (ash_bit_get(r->damaged, i) || e->seq >= r->next_seq || e->birth > e->seq ||
 	    !fits_its_table(s, i)) {

@@ -13,12 +13,8 @@
 /* Pages wait so that one write covers all the pieces in which a chunk is compared. */
 #define RESTORED_PAGES_MAX 64u
 
-static void trust(struct sds_store *s, struct sds_page *page, unsigned block)
+void sds_page_rewrite(struct sds_store *s, struct sds_page *page)
 {
-	ash_bit_clear(page->provisional, block);
-	ash_bit_set(page->known, block);
-	if (page->ext == SDS_NONE || !ASH_RULE(CSUM_PERSIST))
-		return;
 	page->dirty = true;
 	if (!ash_list_empty(&page->restored))
 		return;
@@ -26,6 +22,14 @@ static void trust(struct sds_store *s, struct sds_page *page, unsigned block)
 	ash_list_push_back(&s->pages.restored, &page->restored);
 	s->pages.restored_count++;
 	sds_kick(s);
+}
+
+static void trust(struct sds_store *s, struct sds_page *page, unsigned block)
+{
+	ash_bit_clear(page->provisional, block);
+	ash_bit_set(page->known, block);
+	if (page->ext != SDS_NONE && ASH_RULE(CSUM_PERSIST))
+		sds_page_rewrite(s, page);
 }
 
 bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc)

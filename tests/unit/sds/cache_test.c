@@ -203,8 +203,8 @@ static void a_corrupt_read_cache_costs_nothing(void **state)
 	for (uint64_t block = 0; block < SSD_BLOCKS; block++)
 		simdisk_rot(r.ssd, block * ASH_BLOCK_BYTES, 0);
 	assert_int_equal(io(ASH_DISK_READ, 5, 1), 0);
-	assert_int_equal(stats().error, -EBADMSG);
-	assert_true(!r.store->failed);
+	assert_int_equal(stats().errors, 1);
+	assert_true(!stats().error && !r.store->failed);
 	rig_done(&r);
 }
 
@@ -233,7 +233,7 @@ static void a_hung_read_cache_is_abandoned(void **state)
 
 static int fail_all(void *arg, const struct ash_disk_op *op)
 {
-	return -EIO;
+	return -ENODEV;
 }
 
 static void a_lost_write_back_cache_fails_the_store(void **state)

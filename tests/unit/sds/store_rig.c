@@ -95,11 +95,17 @@ static void open_store(void *arg, int result)
 	static const uint8_t boot[16] = {1, 2, 3};
 	struct rig *r = arg;
 	struct ash_disk *disk = r->dcache ? sds_dcache_disk(r->dcache) : simdisk_handle(r->disk);
+	struct sds_dcache_stats stats = {0};
 
-	if (result)
+	if (result) {
 		on_result(r, result);
-	else
-		r->store = sds_store_open(&r->w.port, disk, boot, on_open, r);
+		return;
+	}
+	r->store = sds_store_open(&r->w.port, disk, boot, on_open, r);
+	if (r->dcache)
+		sds_dcache_stats(r->dcache, &stats);
+	if (stats.table_damaged)
+		sds_store_salvage(r->store);
 }
 
 static void open_begin(struct rig *r)
@@ -111,6 +117,8 @@ static void open_begin(struct rig *r)
 	if (r->ssd) {
 		forget_cache(r);
 		r->dcache = sds_dcache_new(&r->w.port, simdisk_handle(r->disk), &r->retired);
+		if (r->accept_loss)
+			sds_dcache_accept_loss(r->dcache);
 		simdisk_peek(r->disk, SDS_LABEL_A_OFFSET, a);
 		simdisk_peek(r->disk, SDS_LABEL_B_OFFSET, b);
 		sds_label_choose(a, 0, b, 0, &full);

@@ -22,9 +22,10 @@ struct rig {
 	uint8_t state[ASH_CHUNK_BLOCKS];
 	struct sds_store_op op; /* of the last call */
 	uint64_t gen, shrunk_at;
-	bool all;     /* operations may take kept extents */
-	bool fua;     /* they are forced to the medium */
-	bool regions; /* as in sds_store_op */
+	bool accept_loss; /* a damaged cache table is abandoned */
+	bool all;	  /* operations may take kept extents */
+	bool fua;	  /* they are forced to the medium */
+	bool regions;	  /* as in sds_store_op */
 	const uint64_t *sources;
 };
 

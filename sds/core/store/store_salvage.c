@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Recovery of a disk on which unknown blocks are stale, because a write-back cache has lost part of
+ * its table.
+ *
+ * A stale data block may hold what a former owner of its extent wrote, and a stale entry may name
+ * such an owner. So a block is kept only if it matches a checksum page of its own chunk. The others
+ * are marked bad at once: a checksum alone would not protect them after the next crash.
+ */
+#include "common/base/bitmap.h"
+#include "common/base/crc.h"
+#include "common/base/log.h"
+#include "sds/core/store/store_int.h"
+
+void sds_store_salvage(struct sds_store *s)
+{
+	s->recovery->salvage = true;
+}
+
+/* ------------------------------------------------------------ entries */
+
+static void unindex(struct sds_store *s, uint32_t ext)
+{
+	sds_index_remove(s, ext);
+	sds_node_gave(s, ext);
+	s->stats.unsettled--;
+	s->ext[ext].e.flags = 0;
+	if (sds_is_mark(s, ext))
+		s->marks.free[s->marks.free_count++] = ext;
+	else
+		s->free[s->free_count++] = ext;
+}
+
+void sds_salvage_entry(struct sds_store *s, uint32_t ext)
+{
+	struct sds_recovery *r = s->recovery;
+	struct sds_entry *e = &s->ext[ext].e;
+	uint32_t other;
+
+	if (e->seq >= r->next_seq)
+		r->next_seq = e->seq + 1;
+	if (!(e->flags & SDS_EXT_USED))
+		return;
+	ash_bit_set(r->changed, ext / SDS_ENTRIES_PER_BLOCK);
+	e->flags |= SDS_EXT_UNSETTLED;
+	e->clean = 0;
+	/* Of two entries for one chunk, the older one was freed by a record that is lost. */
+	other = sds_index_find(s, e->node, e->chunk);
+	if (other != SDS_NONE && s->ext[other].e.seq > e->seq)
+		e->flags = 0;
+	else if (other != SDS_NONE)
+		unindex(s, other);
+}
+
+/* ------------------------------------------------------------ data */
+
+static void next_extent(struct sds_store *s);
+static void data_read(struct ash_disk_op *d, int result);
+
+static void submit(struct sds_store *s, uint64_t offset, unsigned blocks,
+		   void (*done)(struct ash_disk_op *d, int result))
+{
+	struct sds_recovery *r = s->recovery;
+
+	r->io.d.buf_index = -1;
+	sds_io_submit(s, &r->io, ASH_DISK_READ, offset, r->buf, (uint64_t)blocks * ASH_BLOCK_BYTES,
+		      false, done);
+}
+
+/* NULL if the salvage does not go on. */
+static struct sds_store *ended(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+
+	if (sds_io_end(s, sds_io_of(d)))
+		return NULL;
+	if (!result || result == -EIO)
+		return s;
+	s->recovery->check.done(s, result);
+	return NULL;
+}
+
+static void read_data(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	submit(s, sds_data_offset(s, r->check.ext, r->check.block), r->check.count, data_read);
+}
+
+static void data_read(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d, result);
+	struct sds_recovery *r;
+	struct sds_entry *e;
+
+	if (!s)
+		return;
+	r = s->recovery;
+	e = &s->ext[r->check.ext].e;
+	if (result && r->check.count > 1) {
+		r->check.count = 1;
+		read_data(s);
+		return;
+	}
+	for (size_t i = 0; i < r->check.count; i++, r->check.block++) {
+		uint32_t crc = r->check.crc[r->check.block];
+
+		if (sds_entry_state(e, r->check.block) != ASH_BLK_DATA ||
+		    (!result && crc &&
+		     crc == ash_crc32c(r->buf + i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES)))
+			continue;
+		sds_entry_set_state(e, r->check.block, ASH_BLK_BAD);
+		r->check.bad_blocks++;
+	}
+	if (r->check.block < ASH_CHUNK_BLOCKS) {
+		read_data(s);
+		return;
+	}
+	r->check.ext++;
+	next_extent(s);
+}
+
+static void page_read(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d, result);
+	const struct sds_entry *e;
+	struct sds_recovery *r;
+	struct sds_csum page;
+
+	if (!s)
+		return;
+	r = s->recovery;
+	e = &s->ext[r->check.ext].e;
+	memset(r->check.crc, 0, sizeof(r->check.crc));
+	if (!result && !sds_csum_decode(r->buf, &page) && page.node == e->node &&
+	    page.chunk == e->chunk && page.birth == e->birth)
+		memcpy(r->check.crc, page.crc, sizeof(r->check.crc));
+	r->check.block = 0;
+	r->check.count = ASH_CHUNK_BLOCKS;
+	read_data(s);
+}
+
+static void next_extent(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	while (r->check.ext < s->high && !(s->ext[r->check.ext].e.flags & SDS_EXT_USED))
+		r->check.ext++;
+	if (r->check.ext < s->high) {
+		submit(s, sds_csum_offset(s, r->check.ext), 1, page_read);
+		return;
+	}
+	sds_store_trace(s, ASH_LOG_WARN, "event=salvaged bad_blocks=%llu",
+			(unsigned long long)r->check.bad_blocks);
+	r->check.done(s, 0);
+}
+
+void sds_salvage_data(struct sds_store *s, void (*done)(struct sds_store *s, int result))
+{
+	sds_store_trace(s, ASH_LOG_WARN, "event=salvaging extents=%u", s->used);
+	s->recovery->check.done = done;
+	next_extent(s);
+}

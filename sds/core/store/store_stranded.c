@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: MIT
+/* Blocks whose only current copy a write-back cache has lost. */
+#include "sds/core/store/store_int.h"
+
+static void checkpoint(struct sds_store *s)
+{
+	if (!s->ck.target)
+		sds_ckpt_start_all(s);
+}
+
+static bool journal_stranded(struct sds_store *s, uint64_t position)
+{
+	const struct sds_journal *j = &s->j;
+	uint64_t ahead = (position + j->blocks - j->durable_tail % j->blocks) % j->blocks;
+
+	if (j->durable_tail + ahead >= j->next_seq)
+		return true;
+	checkpoint(s);
+	return false;
+}
+
+static bool table_stranded(struct sds_store *s, uint32_t block)
+{
+	uint32_t first = block * SDS_ENTRIES_PER_BLOCK;
+
+	if (first < s->marks.base ? first >= s->high : block >= sds_table_end(s))
+		return true;
+	sds_table_dirty(s, first);
+	checkpoint(s);
+	return false;
+}
+
+/* Without the page its blocks are unverified, as after any damage to it. */
+static bool page_stranded(struct sds_store *s, uint32_t ext)
+{
+	struct sds_page *page = ext < s->high ? sds_page_of(s, ext) : NULL;
+
+	if (!page || page->state != SDS_PAGE_LOADED)
+		return true;
+	sds_page_rewrite(s, page);
+	return false;
+}
+
+static bool data_stranded(struct sds_store *s, uint32_t ext, unsigned block)
+{
+	const struct sds_ext *e = &s->ext[ext];
+
+	if (ext >= s->high)
+		return true;
+	if (e->e.flags == SDS_EXT_MARK_TABLE)
+		return table_stranded(s, (uint32_t)(s->label.geo.table_blocks +
+						    e->e.chunk * SDS_MARK_TABLE_BLOCKS + block));
+	if ((e->e.flags & SDS_EXT_USED) && sds_entry_state(&e->e, block) == ASH_BLK_DATA) {
+		sds_health_damaged(&s->health, ext, block);
+		return false;
+	}
+	/* Until the change is durable, a recovery could find the block in use. */
+	return !e->io && !e->freeing;
+}
+
+bool sds_store_stranded(struct sds_store *s, uint64_t offset)
+{
+	const struct sds_geo *g = &s->label.geo;
+	uint64_t journal = (offset - g->journal_offset) / ASH_BLOCK_BYTES;
+	uint64_t table = (offset - g->table_offset) / ASH_BLOCK_BYTES;
+	uint64_t page = (offset - g->csum_offset) / ASH_BLOCK_BYTES;
+	uint64_t data = (offset - g->data_offset) / ASH_BLOCK_BYTES;
+
+	if (s->failed || s->closing)
+		return false;
+	if (journal < g->journal_blocks)
+		return journal_stranded(s, journal);
+	if (table < g->table_blocks)
+		return table_stranded(s, (uint32_t)table);
+	if (page < g->extents)
+		return page_stranded(s, (uint32_t)page);
+	if (data / ASH_CHUNK_BLOCKS < g->extents)
+		return data_stranded(s, (uint32_t)(data / ASH_CHUNK_BLOCKS),
+				     data % ASH_CHUNK_BLOCKS);
+	return true;
+}

@@ -1,0 +1,343 @@
+// SPDX-License-Identifier: MIT
+/* A store on a cache whose SSD has bad sectors. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/base/crc.h"
+#include "sds/core/cache/cache_format.h"
+#include "tests/unit/sds/store_rig.h"
+
+#define SSD_BLOCKS 2000U
+#define BLOCK ((uint64_t)ASH_BLOCK_BYTES)
+#define FIRST_LINE (1 + sds_share_table_blocks(sds_share_lines(SSD_BLOCKS * BLOCK)))
+#define PULSE_NS 20000000ULL
+#define CHUNKS 8U
+#define CHUNK_BLOCKS 16U
+
+static struct rig r;
+
+static struct sds_dcache_stats stats(void)
+{
+	struct sds_dcache_stats s;
+
+	sds_dcache_stats(r.dcache, &s);
+	return s;
+}
+
+static void pulse(unsigned count)
+{
+	while (count-- > 0) {
+		r.w.port.turn_ns = r.w.now_ns += PULSE_NS;
+		sds_store_pulse(r.store);
+		sds_dcache_pulse(r.dcache);
+		while (r.w.tasks || simdisk_handle(r.disk)->inflight ||
+		       simdisk_handle(r.ssd)->inflight)
+			simworld_step(&r.w);
+		ash_timers_run(&r.w.timers, r.w.now_ns);
+	}
+}
+
+static void begin(uint64_t seed, enum sds_dcache_mode mode)
+{
+	rig_init(&r, seed, 64 << 20, true);
+	r.ssd = simdisk_new_second(&r.w, SSD_BLOCKS * BLOCK, true);
+	assert_int_equal(rig_format(&r, &(struct sds_format_params){.extents = 50}), 0);
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(rig_attach_cache(&r), 0);
+	sds_dcache_set_mode(r.dcache, mode);
+	pulse(10);
+	assert_int_equal(stats().mode, mode);
+}
+
+/* Every byte of a block is its tag. */
+static int put(uint64_t node, uint64_t chunk, unsigned first, unsigned count, uint8_t tag)
+{
+	memset(r.data, tag, count * BLOCK);
+	for (unsigned i = 0; i < count; i++)
+		r.crc[i] = ash_crc32c(r.data, BLOCK);
+	return rig_op(&r, SDS_STORE_WRITE, node, chunk, first, count);
+}
+
+/* Return: the tag, or -errno. */
+static int get(uint64_t node, uint64_t chunk, unsigned block)
+{
+	int err = rig_op(&r, SDS_STORE_READ, node, chunk, block, 1);
+
+	return err ? err : r.data[0];
+}
+
+static bool has_tag(const uint8_t *page, uint8_t tag)
+{
+	return page[0] == tag && !memcmp(page, page + 1, BLOCK - 1);
+}
+
+static uint64_t line_of(uint8_t tag)
+{
+	uint8_t page[ASH_BLOCK_BYTES];
+
+	for (uint64_t at = FIRST_LINE * BLOCK; at < SSD_BLOCKS * BLOCK; at += BLOCK) {
+		simdisk_peek(r.ssd, at, page);
+		if (has_tag(page, tag))
+			return at;
+	}
+	fail();
+	return 0;
+}
+
+/* Without its store, the cache absorbs writes but drains nothing. */
+static void stop_draining(void)
+{
+	sds_dcache_set_store(r.dcache, NULL);
+}
+
+static void remove_cache(void)
+{
+	sds_dcache_set_store(r.dcache, r.store);
+	sds_dcache_set_mode(r.dcache, SDS_DCACHE_OFF);
+	pulse(400);
+}
+
+static void reopen(void)
+{
+	rig_cut(&r);
+	assert_int_equal(rig_open(&r), 0);
+}
+
+static void an_unreadable_clean_line_is_read_from_the_disk(void **state)
+{
+	begin(1, SDS_DCACHE_WRITE_BACK);
+	assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+	pulse(20);
+	assert_int_equal(stats().dirty_bytes, 0);
+	simdisk_medium_error(r.ssd, line_of('a'));
+	assert_int_equal(get(1, 0, 0), 'a');
+	assert_int_equal(get(1, 0, 0), 'a');
+	assert_true(stats().errors == 1 && !stats().error);
+	rig_done(&r);
+}
+
+static void a_lost_dirty_line_costs_one_block(void **state)
+{
+	struct sds_store_stats store;
+
+	for (unsigned unreadable = 0; unreadable < 2; unreadable++) {
+		begin(2, SDS_DCACHE_WRITE_BACK);
+		assert_int_equal(put(1, 0, 0, 3, 'o'), 0);
+		pulse(20);
+		stop_draining();
+		r.fua = true;
+		for (unsigned i = 0; i < 3; i++)
+			assert_int_equal(put(1, 0, i, 1, (uint8_t)('a' + i)), 0);
+		if (unreadable)
+			simdisk_medium_error(r.ssd, line_of('b'));
+		else
+			simdisk_rot(r.ssd, line_of('b'), 9);
+		remove_cache();
+		assert_true(stats().bound && stats().lost_blocks == 1 && stats().errors == 1);
+		assert_int_equal(stats().dirty_bytes, BLOCK);
+		assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 0, 3), -EIO);
+		assert_int_equal(r.op.bad_block, 1);
+		sds_store_stats(r.store, &store);
+		assert_int_equal(store.recent_errors, 0);
+		reopen();
+		assert_int_equal(get(1, 0, 0), 'a');
+		assert_int_equal(get(1, 0, 1), unreadable ? -EIO : -EBADMSG);
+		assert_int_equal(get(1, 0, 2), 'c');
+		assert_int_equal(put(1, 0, 1, 1, 'r'), 0);
+		remove_cache();
+		assert_int_equal(stats().mode, SDS_DCACHE_OFF);
+		assert_int_equal(get(1, 0, 1), 'r');
+		rig_done(&r);
+	}
+}
+
+static void a_lost_line_of_a_freed_block_is_dropped(void **state)
+{
+	begin(3, SDS_DCACHE_WRITE_BACK);
+	assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+	simdisk_medium_error(r.ssd, line_of('a'));
+	pulse(20);
+	assert_int_equal(stats().lost_blocks, 1);
+	assert_int_equal(rig_op(&r, SDS_STORE_DROP, 1, 0, 0, 0), 0);
+	remove_cache();
+	assert_int_equal(stats().mode, SDS_DCACHE_OFF);
+	rig_done(&r);
+}
+
+static void dirty_all_metadata(void)
+{
+	stop_draining();
+	for (unsigned chunk = 0; chunk < CHUNKS; chunk++)
+		assert_int_equal(put(1, chunk, 0, 1, 'd'), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_MASK, 2, 0, 0, 1), 0);
+	assert_int_equal(rig_flush(&r), 0);
+	sds_ckpt_start_all(r.store);
+	r.store->al.draining = true;
+	while (simworld_step(&r.w))
+		;
+}
+
+static void lost_metadata_is_written_again(void **state)
+{
+	uint8_t page[ASH_BLOCK_BYTES];
+
+	begin(4, SDS_DCACHE_WRITE_BACK);
+	dirty_all_metadata();
+	assert_int_equal(put(1, CHUNKS, 0, 1, 'd'), 0); /* only in the journal */
+	for (uint64_t at = FIRST_LINE * BLOCK; at < SSD_BLOCKS * BLOCK; at += BLOCK) {
+		simdisk_peek(r.ssd, at, page);
+		if (!has_tag(page, 0) && !has_tag(page, 'd'))
+			simdisk_medium_error(r.ssd, at);
+	}
+	sds_dcache_set_store(r.dcache, r.store);
+	pulse(20);
+	assert_true(stats().errors >= 3 * CHUNKS / 2);
+	remove_cache();
+	assert_true(!r.store->failed && !stats().error);
+	assert_int_equal(stats().mode, SDS_DCACHE_OFF);
+	reopen();
+	for (unsigned chunk = 0; chunk <= CHUNKS; chunk++)
+		assert_int_equal(get(1, chunk, 0), 'd');
+	assert_int_equal(sds_store_chunks_of(r.store, 2), 1);
+	rig_done(&r);
+}
+
+static int refuse_line(void *arg, const struct ash_disk_op *op)
+{
+	uint64_t at = *(uint64_t *)arg;
+
+	return op->kind == ASH_DISK_WRITE && at - op->offset < op->bytes ? -EIO : 0;
+}
+
+static void a_write_that_the_ssd_refuses_goes_to_the_disk(void **state)
+{
+	uint64_t at;
+
+	begin(5, SDS_DCACHE_WRITE_BACK);
+	assert_int_equal(put(1, 0, 0, 2, 'a'), 0);
+	at = line_of('a');
+	simdisk_set_fault(r.ssd, refuse_line, &at);
+	r.fua = true;
+	assert_int_equal(put(1, 0, 0, 2, 'b'), 0);
+	assert_true(stats().errors == 1 && !stats().lost_blocks);
+	reopen();
+	assert_int_equal(get(1, 0, 0), 'b');
+	assert_int_equal(get(1, 0, 1), 'b');
+	rig_done(&r);
+}
+
+static void an_ssd_with_many_bad_lines_is_given_up(void **state)
+{
+	begin(6, SDS_DCACHE_READ);
+	assert_int_equal(put(1, 0, 0, ASH_CHUNK_BLOCKS, 'a'), 0);
+	for (unsigned block = 0; block < ASH_CHUNK_BLOCKS; block += 2)
+		assert_int_equal(get(1, 0, block), 'a');
+	pulse(1);
+	for (uint64_t at = FIRST_LINE * BLOCK; at < SSD_BLOCKS * BLOCK; at += BLOCK)
+		simdisk_medium_error(r.ssd, at);
+	for (unsigned block = 0; block < ASH_CHUNK_BLOCKS; block += 2)
+		assert_int_equal(get(1, 0, block), 'a');
+	assert_true(stats().error == -EIO && !r.store->failed);
+	rig_done(&r);
+}
+
+static void a_bad_read_of_the_disk_is_not_cached(void **state)
+{
+	uint64_t at;
+
+	begin(7, SDS_DCACHE_READ);
+	assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+	at = sds_data_offset(r.store, sds_index_find(r.store, 1, 0), 0);
+	simdisk_rot(r.disk, at, 9);
+	assert_int_equal(get(1, 0, 0), -EBADMSG);
+	simdisk_rot(r.disk, at, 9);
+	assert_int_equal(get(1, 0, 0), 'a');
+	rig_done(&r);
+}
+
+/* Node 1 keeps a chunk. Its other extents go to node 2, whose writes stay in the cache. */
+static void reuse_extents(void)
+{
+	for (unsigned chunk = 0; chunk <= CHUNKS; chunk++)
+		assert_int_equal(put(1, chunk, 0, 2 * CHUNK_BLOCKS, '1'), 0);
+	pulse(500);
+	stop_draining();
+	for (unsigned chunk = 0; chunk < CHUNKS; chunk++) {
+		assert_int_equal(rig_op(&r, SDS_STORE_DROP, 1, chunk, 0, 0), 0);
+		for (unsigned block = 0; block < CHUNK_BLOCKS; block++)
+			assert_int_equal(put(2, chunk, block, 1, '2'), 0);
+	}
+	assert_int_equal(rig_flush(&r), 0);
+}
+
+/* Return: the number of blocks that are marked bad. */
+static unsigned check_owners(void)
+{
+	unsigned bad = 0;
+
+	for (unsigned i = 0; i < 2 * CHUNKS * CHUNK_BLOCKS; i++) {
+		uint64_t node = 1 + i % 2;
+		int tag = get(node, i / 2 / CHUNK_BLOCKS, i / 2 % CHUNK_BLOCKS);
+
+		assert_true(tag == -ENODATA || tag == 0 || tag == '0' + (int)node);
+		bad += tag == -ENODATA;
+	}
+	assert_int_equal(get(1, CHUNKS, 0), '1');
+	return bad;
+}
+
+/* In turn each table sector in use, a whole block, and the header; with a crash in the salvage. */
+static void an_abandoned_table_exposes_no_other_data(void **state)
+{
+	unsigned bad = 0;
+
+	for (unsigned i = 0; i < 40; i++) {
+		struct sds_chunk_info info;
+
+		begin(100 + i, SDS_DCACHE_WRITE_BACK);
+		reuse_extents();
+		rig_cut(&r);
+		if (i % 8 < 6)
+			simdisk_rot(r.ssd, BLOCK, i % 8 * 512 * 8);
+		else
+			simdisk_medium_error(r.ssd, i % 2 * BLOCK);
+		assert_int_equal(rig_open(&r), i % 8 < 6 ? -EBADMSG : -EIO);
+		assert_true(stats().table_damaged);
+		rig_cut(&r);
+		r.accept_loss = true;
+		rig_open_begin(&r, 10 + 5 * i);
+		reopen();
+		assert_true(sds_store_lookup(r.store, 1, CHUNKS, &info) && info.unsettled);
+		bad += check_owners();
+		pulse(100);
+		r.accept_loss = false;
+		for (unsigned k = 0; k < 2 * CHUNKS; k++) /* a crash then distrusts the checksums */
+			assert_int_equal(
+				put(1 + k % 2, k / 2, CHUNK_BLOCKS - 1, 1, (uint8_t)('1' + k % 2)),
+				0);
+		reopen();
+		check_owners();
+		rig_done(&r);
+	}
+	assert_true(bad > 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(an_unreadable_clean_line_is_read_from_the_disk),
+		cmocka_unit_test(a_lost_dirty_line_costs_one_block),
+		cmocka_unit_test(a_lost_line_of_a_freed_block_is_dropped),
+		cmocka_unit_test(lost_metadata_is_written_again),
+		cmocka_unit_test(a_write_that_the_ssd_refuses_goes_to_the_disk),
+		cmocka_unit_test(an_ssd_with_many_bad_lines_is_given_up),
+		cmocka_unit_test(a_bad_read_of_the_disk_is_not_cached),
+		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

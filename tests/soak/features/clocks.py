@@ -24,11 +24,16 @@ def install_clocks(soak):
     secure_snapshot(soak)
 
 
+def last_move(soak):
+    return soak.query("event", "list", "--code", "CLOCK_MOVED", "--limit", "1")["events"]
+
+
 @action(1, when=lambda soak: "clock" not in soak.faults, fault=True)
 def jump(soak):
     clocks = soak.state["clocks"]
     names = soak.rng.choice(([leader(soak)], soak.daemons("mdm"), [soak.rng.choice(list(clocks))], list(clocks)))
     offset_s = soak.rng.choice((10 * YEAR, 40 * DAY, 3600, -3600, -40 * DAY, -10 * YEAR))
+    moved = last_move(soak)
 
     def step(seconds):
         soak.log(f"  clock of {names}: {seconds:+} s")
@@ -38,6 +43,8 @@ def jump(soak):
 
     def end():
         step(0)
+        if last_move(soak) != moved:  # after an MDM outage, cluster time has followed the wrong clocks
+            soak.ashlar("clock", "accept")
         soak.wait("the skew to clear", lambda: not soak.reasons("CLOCK"), "state")
     soak.begin("clock", end, steps=(10, 40))
     step(offset_s)

@@ -8,7 +8,7 @@ from engine import action, check, cleanup, setup, watch
 READ_ONLY = re.compile(r"status|\S+ (list\S*|show|status|merges|daemons)\b.*")
 # Advice that changes the cluster but not the model. Actions follow the rest themselves, where they can undo it.
 HARMLESS = re.compile(r"scrub start .*|target resume-node .*|replication (sync|verify) .*")
-PLACEHOLDER = re.compile(r"\b[A-Z]{2,}\b|\.\.\.")
+METAVARIABLE = re.compile(r"\b[A-Z]{2,}\b|\.\.\.")
 
 
 @setup
@@ -70,7 +70,7 @@ def follow_advice(soak):
                 back_up(soak)
             elif words[:2] == ["pool", "set"] and "--spare" in words[:-1]:
                 try_spare(soak, words)
-            elif (READ_ONLY.fullmatch(command) or HARMLESS.fullmatch(command)) and not PLACEHOLDER.search(command):
+            elif (READ_ONLY.fullmatch(command) or HARMLESS.fullmatch(command)) and not METAVARIABLE.search(command):
                 soak.ashlar(*words)
             else:
                 done = soak.cluster.run(*words[:2], "--help")

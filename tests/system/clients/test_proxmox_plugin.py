@@ -31,7 +31,8 @@ class Node:
                    "cluster": {"guests": self.guests, "quorate": 1}, "device_wait_s": 0}
         folders = ("deploy/proxmox", "tests/proxmox/cluster", "tests/proxmox/storage")
         done = subprocess.run(["perl", "-T", *(f"-I{ROOT}/{each}" for each in folders), f"{ROOT}/tests/proxmox/driver"],
-                              input=json.dumps(request), env=self.cluster.env | {"PATH": f"{self.cluster.bin}:/usr/bin"},
+                              input=json.dumps(request),
+                              env=self.cluster.env | {"PATH": f"{self.cluster.bin}:/usr/bin"},
                               text=True, stdout=subprocess.PIPE, timeout=120, check=True)
         reply = json.loads(done.stdout)
         if "error" in reply:

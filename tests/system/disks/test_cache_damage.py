@@ -66,7 +66,8 @@ def write_and_cache(c, h):
 
 def wait_on_disks(c, blocks):
     for sds in SERVERS:
-        wait_until(f"all blocks to be on the disk of {sds}", 30, lambda: all(places(disk(c, sds), data) for data in blocks.values()))
+        wait_until(f"all blocks to be on the disk of {sds}", 30,
+                   lambda: all(places(disk(c, sds), data) for data in blocks.values()))
 
 
 def rot_all(path, blocks):
@@ -87,7 +88,8 @@ def test_a_scrub_repairs_the_disk_behind_a_cache(make_cluster, mode):
         rot_all(disk(c, sds), blocks)
         scrub(c)
         wait_on_disks(c, blocks)
-        wait_until("each error to count once", 20, lambda: c.ashlar("device", "show", f"{sds}-d1")["repaired_blocks"] == 2 * len(blocks))
+        wait_until("each error to count once", 20,
+                   lambda: c.ashlar("device", "show", f"{sds}-d1")["repaired_blocks"] == 2 * len(blocks))
     assert c.ashlar("scrub", "show", "--pool", "pool1")["lost_blocks"] == 0
 
 

@@ -71,10 +71,10 @@ def swap(a, b):
     os.rename(a + ".swap", b)
 
 
-def loaded(c, cache_id):
+def loaded(c, cache_id, **how):
     """Verified I/O, which has left dirty data in the cache."""
     c.volume("v", "32MiB")
-    load = Load(c, "v", 1)
+    load = Load(c, "v", 1, **how)
     wait_until("dirty data", 30, lambda: caches(c)[cache_id]["dirty_bytes"])
     return load
 
@@ -306,7 +306,7 @@ def test_an_ssd_with_the_only_current_replicas_is_not_given_up(make_cluster):
     c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
     path = ssd(c, "ssd")
     cache = add_cache(c, path, "sds1-d1")
-    load = loaded(c, cache)
+    load = loaded(c, cache, fua=True)  # when the last replica's device fails, a flush reports unflushed writes as lost
     kill(c, "sds2")
     load.progress("writes that only sds1 has")
     kill(c, "sds1")

@@ -15,7 +15,7 @@ const MODES: field.Option<pb.CacheMode>[] = [
 const MODE_HINT = "Losing a read cache costs only speed. Losing a write-back cache fails its disks, which are rebuilt.";
 
 export function cacheSummary(all: (pb.CacheStats | null | undefined)[]) {
-  const sum = (key: keyof pb.CacheStats) => all.reduce((total, stats) => total + (stats?.[key] ?? 0), 0);
+  const sum = (key: keyof pb.CacheStats) => all.reduce((total, stats) => total + Number(stats?.[key] ?? 0), 0);
   const reads = sum("read_hits") + sum("read_misses");
   if (!sum("bytes")) return "No statistics yet";
   return [

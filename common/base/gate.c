@@ -65,6 +65,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_CACHE_RECOVERY, "cache-recovery",
 	 "tracking renamed SSDs, moving a disk with its cache, abandoning a damaged cache table",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_LEDGER, "ledger", "pools that keep their capacity when a lost device is removed",
+	 ASH_GATE_MDM, 0},
 	{ASH_GATE_TARGET_OPTIONS, "target-options",
 	 "iSCSI block sizes, identifier formats, target CHAP names and Unicode names", ASH_GATE_MDM,
 	 0},

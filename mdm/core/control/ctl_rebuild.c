@@ -10,9 +10,11 @@
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/tables.h"
 
-static uint64_t grace_ns(const struct repair *r)
+uint32_t rebuild_grace_ms(const struct repair *r, uint64_t device)
 {
-	return r->pool->rebuild_grace_ms * SVC_MS;
+	const Pb__Device *dev = mdm_device(r->svc->st, device);
+
+	return (dev ? mdm_pool(r->svc->st, dev->pool) : r->pool)->rebuild_grace_ms;
 }
 
 bool rebuild_gone(const struct repair *r, uint64_t device)
@@ -20,16 +22,17 @@ bool rebuild_gone(const struct repair *r, uint64_t device)
 	const Pb__Device *dev = mdm_device(r->svc->st, device);
 	const struct svc_dev *known = ash_htab_get(&r->svc->devs, device);
 	uint64_t cut_ns = links_cut_ns(r->svc, device);
+	uint64_t grace_ns = rebuild_grace_ms(r, device) * SVC_MS;
 
 	if (!dev || dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
 		return true;
 	if (!known || mdm_is_away(r->svc->st, device))
 		return false;
 	if (!known->usable)
-		return r->now - known->gone_ns >= grace_ns(r);
-	if (cut_ns && r->now - cut_ns >= grace_ns(r))
+		return r->now - known->gone_ns >= grace_ns;
+	if (cut_ns && r->now - cut_ns >= grace_ns)
 		return true;
-	return known->readd_ns > r->now + grace_ns(r);
+	return known->readd_ns > r->now + grace_ns;
 }
 
 bool rebuild_lost(const struct repair *r, uint64_t device)

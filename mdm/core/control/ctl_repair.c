@@ -107,7 +107,7 @@ bool repair_parted(const struct repair *r, const struct mdm_row *row, uint64_t d
 {
 	uint32_t ms = links_silent_ms(r->svc, row->replica[row->primary - 1].device, device);
 
-	return ms && ms >= r->pool->rebuild_grace_ms;
+	return ms && ms >= rebuild_grace_ms(r, device);
 }
 
 enum past { STAYED, RESTARTED, COLD };
@@ -127,12 +127,13 @@ static enum past past_of(const struct repair *r, const struct mdm_row *row, uint
  * have waited since @since. */
 static bool others_lost(const struct repair *r, const struct mdm_row *row, uint64_t since)
 {
-	bool late = r->now - since >= r->pool->rebuild_grace_ms * SVC_MS;
+	for (unsigned i = 0; i < row->last_count; i++) {
+		bool late = r->now - since >= rebuild_grace_ms(r, row->last[i]) * SVC_MS;
 
-	for (unsigned i = 0; i < row->last_count; i++)
 		if (!repair_usable(r, row->last[i]) && !rebuild_gone(r, row->last[i]) &&
 		    !(late && mdm_is_away(r->svc->st, row->last[i])))
 			return false;
+	}
 	return true;
 }
 

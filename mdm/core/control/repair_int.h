@@ -76,6 +76,8 @@ bool repair_parted(const struct repair *r, const struct mdm_row *row, uint64_t d
 bool repair_may_save(const struct repair *r, const struct mdm_row *row,
 		     const struct mdm_replica *c);
 
+/* That of the device's own pool, also where a migration table is being repaired. */
+uint32_t rebuild_grace_ms(const struct repair *r, uint64_t device);
 /* Nobody serves with what the device holds soon enough: it failed, was removed, has been away for
  * longer than the pool's grace period, or has to stay away for longer after accusations. */
 bool rebuild_gone(const struct repair *r, uint64_t device);

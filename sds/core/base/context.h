@@ -78,8 +78,9 @@ struct sds {
 	/* device/ */
 	const struct sds_dev_events *dev_events;
 	struct ash_list devs;
-	uint64_t space_ns; /* when to look at what is kept on devices */
-	bool devs_due;	   /* look at devices */
+	uint64_t space_ns;	/* when to look at what is kept on devices */
+	uint64_t space_version; /* of the map at the last look; 0 = the ledger has changed */
+	bool devs_due;		/* look at devices */
 
 	/* pg/ */
 	const struct sds_pg_events *pg_events;

@@ -55,6 +55,20 @@ struct sds_prune_state {
 	bool busy;
 };
 
+/* space.c. Sizes are in extents unless they say otherwise. */
+struct dev_space {
+	/* From the MDM's ledger; see pb.IncomingBytes. */
+	uint64_t incoming, replica_bytes;
+	uint32_t absent;
+	bool strict;
+	/* From the map and the PGs. */
+	uint32_t new_parts;	 /* replicas of its pool that are being built from nothing */
+	uint64_t arrived;	 /* what those have received */
+	uint64_t unwritten;	 /* promised to thick volumes */
+	uint64_t unwritten_new;	 /* of that, in @new_parts */
+	uint64_t keep, keep_min; /* not for thin volumes; arrivals lower it to @keep_min at most */
+};
+
 struct sds_dev {
 	struct ash_list link;
 	struct sds *s;
@@ -87,10 +101,9 @@ struct sds_dev {
 	struct ash_list space_wait;   /* ops that wait for extents */
 	uint32_t parts, leads, built; /* groups: it has a part in, leads, takes a new copy of */
 	uint32_t table_parts;	      /* of @parts, those in migration tables */
-	uint64_t keep;		      /* extents that are not for everybody (space.c) */
-	uint64_t incoming;	      /* of these, for migrations into its pool; set by the MDM */
-	uint64_t refused;	      /* writes that found no room, since it was opened */
-	uint64_t listed;	      /* extents in use when the MDM was told of which volumes */
+	struct dev_space space;
+	uint64_t refused; /* writes that found no room, since it was opened */
+	uint64_t listed;  /* extents in use when the MDM was told of which volumes */
 	uint64_t found_ns, retry_ns;
 	unsigned tries;
 	bool strays_due, strays_later; /* stray.c: look for some; some cannot be freed yet */
@@ -188,6 +201,8 @@ void dev_find_missing(struct sds *s); /* the map has them as up, and they are no
 
 /* space.c: free extents that are not for everybody */
 void space_tick(struct sds *s, uint64_t now);
+/* One of the device's new parts has taken an extent. */
+void space_arrived(struct sds_dev *dev);
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
 /* Pure. Extents of a device that are the pool's spare; and those of a volume of so many chunks that
  * it has still to write on a device with so many copies of the pool's groups. */

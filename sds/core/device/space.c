@@ -4,10 +4,16 @@
  * copies that have to be made anew; and what thick volumes have not written yet, for these were
  * promised their size. A copy that is being built takes whatever there is. So does a thick volume:
  * all of them together fit beside the spare, but a device may get more than its share of them.
+ *
+ * While replicas are missing or misplaced, the MDM's ledger replaces the spare by a limit for each
+ * replica that the device holds.
  */
+#include <sys/param.h>
+
 #include "sds/core/device/device.h"
 
 #define LOOK_MS 1000
+#define CHANGE_MS 100 /* between two looks while the map or the ledger changes */
 
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct)
 {
@@ -37,7 +43,7 @@ static uint32_t parts_in(const struct sds_dev *dev, const struct ash_map_pool *p
 
 	if (!pool->vtree)
 		return dev->parts - dev->table_parts;
-	/* Until a migrating replica is in sync, the MDM reserves its space: dev->incoming. */
+	/* Until a migrating replica is in sync, the MDM reserves its space: space.incoming. */
 	for (const struct ash_row *row = pool->rows; row < pool->rows + pool->pg_count; row++)
 		for (unsigned i = 0; i < row->replicas; i++)
 			parts += row->replica[i].device == dev->id &&
@@ -49,44 +55,98 @@ static uint32_t parts_in(const struct sds_dev *dev, const struct ash_map_pool *p
 static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 {
 	const struct ash_map_pool *pool = ash_map_pool(s->map, vol->pool);
-	uint64_t head = overwritten_layer(s, vol);
+	uint64_t head = overwritten_layer(s, vol), chunks = vol->size / ASH_CHUNK_BYTES;
 
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state == DEV_OPEN && pool && ash_map_pool_spans(pool, dev->label.pool))
-			dev->keep += space_unwritten(
-				vol->size / ASH_CHUNK_BYTES, parts_in(dev, pool), pool->pg_count,
-				head ? sds_store_extents_of(dev->store, head) : 0);
+		if (dev->state != DEV_OPEN || !pool || !ash_map_pool_spans(pool, dev->label.pool))
+			continue;
+		dev->space.unwritten +=
+			space_unwritten(chunks, parts_in(dev, pool), pool->pg_count,
+					head ? sds_store_extents_of(dev->store, head) : 0);
+		if (!pool->vtree)
+			dev->space.unwritten_new += chunks * dev->space.new_parts / pool->pg_count;
 	}
 }
 
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 {
+	static const Pb__IncomingBytes none = PB__INCOMING_BYTES__INIT;
+
+	if (reply->incoming_unknown)
+		return;
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+		const Pb__IncomingBytes *entry = &none;
+		struct dev_space *space = &dev->space;
+		uint64_t incoming;
 
-		dev->incoming = 0;
 		for (size_t i = 0; i < reply->n_incoming; i++)
 			if (reply->incoming[i]->device == dev->id)
-				dev->incoming = reply->incoming[i]->bytes / ASH_CHUNK_BYTES;
+				entry = reply->incoming[i];
+		incoming = (entry->bytes + ASH_CHUNK_BYTES - 1) / ASH_CHUNK_BYTES;
+		if (space->incoming != incoming || space->replica_bytes != entry->replica_bytes ||
+		    space->strict != !!entry->strict || space->absent != entry->absent_replicas)
+			s->space_version = 0;
+		space->incoming = incoming;
+		space->replica_bytes = entry->replica_bytes;
+		space->strict = entry->strict;
+		space->absent = entry->absent_replicas;
 	}
+}
+
+/* Not left to the next look: until then the extent would count both as used and as kept. */
+void space_arrived(struct sds_dev *dev)
+{
+	struct dev_space *space = &dev->space;
+
+	space->arrived++;
+	if (space->strict && space->keep > space->keep_min)
+		sds_store_keep(dev->store, --space->keep);
+}
+
+/* What data and thick reservations may fill. */
+static uint64_t fill_limit(const struct sds_dev *dev, uint32_t spare_pct)
+{
+	const struct dev_space *space = &dev->space;
+	uint64_t extents = dev->label.extents, normal = extents - space_spare(extents, spare_pct);
+	uint64_t replicas = dev->parts - dev->table_parts + space->absent, limit;
+
+	if (space->strict)
+		limit = (replicas - space->new_parts) * space->replica_bytes / ASH_CHUNK_BYTES +
+			space->arrived + space->unwritten_new;
+	else
+		limit = MAX(normal, replicas * space->replica_bytes / ASH_CHUNK_BYTES);
+	return MIN(limit, extents - space_spare(extents, 0));
+}
+
+static void set_keep(struct sds *s, struct sds_dev *dev)
+{
+	const struct ash_map_pool *pool = ash_map_pool(s->map, dev->label.pool);
+	uint32_t spare_pct = pool ? pool->spare_pct : 0;
+	struct dev_space *space = &dev->space;
+	uint64_t reserved = space->unwritten + space->incoming;
+
+	space->keep = dev->label.extents - fill_limit(dev, spare_pct) + reserved;
+	space->keep_min = space_spare(dev->label.extents, 0) + reserved;
+	sds_store_keep(dev->store, space->keep);
 }
 
 void space_tick(struct sds *s, uint64_t now)
 {
 	const struct ash_map_volume *vol = NULL;
+	uint64_t version = ash_map_version(s->map);
+	uint64_t early_ns = s->space_version != version ? (LOOK_MS - CHANGE_MS) * MS : 0;
 
-	if (now < s->space_ns)
+	if (now + early_ns < s->space_ns)
 		return;
 	s->space_ns = now + LOOK_MS * MS;
+	s->space_version = version;
 	ash_list_each(l, &s->devs) {
-		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
-		const struct ash_map_pool *pool = ash_map_pool(s->map, dev->label.pool);
+		struct dev_space *space = &ash_container_of(l, struct sds_dev, link)->space;
 
-		if (dev->state == DEV_OPEN)
-			dev->keep = space_spare(dev->label.extents, pool ? pool->spare_pct : 0) +
-				    dev->incoming;
+		space->unwritten = space->unwritten_new = 0;
 	}
 	while ((vol = ash_map_next_volume(s->map, vol ? vol->id : 0)))
 		if (!vol->thin)
@@ -95,6 +155,6 @@ void space_tick(struct sds *s, uint64_t now)
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
 		if (dev->state == DEV_OPEN)
-			sds_store_keep(dev->store, dev->keep);
+			set_keep(s, dev);
 	}
 }

@@ -84,6 +84,11 @@ static void changed(struct sds_op *op, int err)
 	if (op->pg->log.active && op->h.op <= ASH_OP_REPL_UNDO)
 		log_change(op, err);
 	op->dev->refused += err == -ENOSPC;
+	if (!err && op->dev == op->pg->built && op->pg->built_new &&
+	    op->sop.kind == SDS_STORE_WRITE && !op->sop.existed) {
+		op->pg->arrived++;
+		space_arrived(op->dev);
+	}
 	/* The primary says so, too, if it can: should it be lost now, we would lead with that. */
 	if (err == -EIO && op->pg->role == ROLE_SECONDARY && op->dev == op->pg->dev)
 		pg_leave(op->pg);

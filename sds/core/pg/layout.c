@@ -66,6 +66,7 @@ static void copy(struct sds_pg *to, const struct sds_pg *from)
 	to->folded_seq = from->folded_seq;
 	to->log.term_gen = from->log.term_gen;
 	inherit_debts(to, from);
+	to->built_new = from->built_new && !to->pool->vtree;
 	pg_count_parts(to, 1);
 	if (to->role != ROLE_NONE)
 		ash_list_push_back(&to->s->local_pgs, &to->local);

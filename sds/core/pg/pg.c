@@ -324,6 +324,7 @@ static struct sds_dev *part(const struct sds_pg *pg, uint8_t state, unsigned *re
  * the one in sync is what we are, the other one is built beside it. */
 static void find_role(struct sds_pg *pg)
 {
+	const struct sds_dev *was_built = pg->built;
 	unsigned at = 0, built_at = 0;
 
 	pg->role = ROLE_NONE;
@@ -333,6 +334,9 @@ static void find_role(struct sds_pg *pg)
 		return;
 	pg->dev = part(pg, ASH_REPLICA_IN_SYNC, &at);
 	pg->built = part(pg, ASH_REPLICA_BUILDING, &built_at);
+	pg->built_new = pg->built && !pg->pool->vtree && !pg->row.replica[built_at].left_gen;
+	if (pg->built != was_built)
+		pg->arrived = 0;
 	if (pg->dev) {
 		pg->role = pg->row.primary == at ? ROLE_PRIMARY : ROLE_SECONDARY;
 	} else if (pg->built) {
@@ -373,6 +377,10 @@ void pg_count_parts(struct sds_pg *pg, int step)
 	}
 	if (pg->built)
 		pg->built->built += (uint32_t)step;
+	if (pg->built && pg->built_new) {
+		pg->built->space.new_parts += (uint32_t)step;
+		pg->built->space.arrived += (uint64_t)step * pg->arrived;
+	}
 }
 
 bool pg_asks_for_work(const struct ash_row *row)

@@ -11,6 +11,8 @@
 
 /* ---------------------------------------------------------------- scratch.c */
 
+#define CLI_SCRATCH_ADDRESS "exists for one command only" /* marks its SDC */
+
 /*
  * A client that exists for one command only, so that it takes nothing from the host's own client,
  * and the volume it works on: one made for it, or one that was there.
@@ -18,6 +20,7 @@
 struct cli_scratch {
 	char volume[64], pool[64], domain[64], sdc[64], guid[40];
 	uint64_t size_bytes, pool_id;
+	uint64_t volume_id; /* of one that was there */
 	bool made_sdc, made_volume, mapped;
 	bool purge; /* the pool has an undelete retention, which implies the snapshots feature */
 };

@@ -66,7 +66,7 @@ static struct ash_error add_client(const struct cli_args *a, const char *prefix,
 	ash_uuid_format(guid, s->guid);
 	snprintf(s->sdc, sizeof(s->sdc), "%s-%.8s", prefix, s->guid);
 	c.name = s->sdc;
-	c.address = (char *)"exists for one command only";
+	c.address = (char *)CLI_SCRATCH_ADDRESS;
 	c.guid = (ProtobufCBinaryData){16, guid};
 	/* Set before the answer: the request may have arrived without one. */
 	s->made_sdc = true;
@@ -146,11 +146,8 @@ static struct ash_error add_volume(const struct cli_args *a, struct cli_scratch 
 static struct ash_error take_volume(const Pb__Map *map, const char *volume, bool force,
 				    struct cli_scratch *s, bool *ret_shared)
 {
-	const Pb__Volume *v = NULL;
+	const Pb__Volume *v = cli_volume_named(map, volume);
 
-	for (size_t i = 0; i < map->n_volumes; i++)
-		if (!strcmp(map->volumes[i]->name, volume))
-			v = map->volumes[i];
 	if (!v)
 		return ash_error_make(ASH_E_NOT_FOUND,
 				      "there is no volume \"%s\"; see `ashlar volume list`",
@@ -158,6 +155,7 @@ static struct ash_error take_volume(const Pb__Map *map, const char *volume, bool
 	snprintf(s->volume, sizeof(s->volume), "%s", volume);
 	snprintf(s->pool, sizeof(s->pool), "%s", cli_pool_name(map, v->pool));
 	s->size_bytes = v->size;
+	s->volume_id = v->id;
 	for (size_t i = 0; i < map->n_mappings; i++) {
 		if (map->mappings[i]->volume != v->id)
 			continue;
@@ -199,6 +197,7 @@ struct ash_error cli_scratch_make(const struct cli_args *a, const char *prefix, 
 	pb__reply__free_unpacked(reply, NULL);
 	if (ash_failed(&err))
 		return err;
+	c.volume = s->volume_id;
 	c.shared = shared;
 	s->mapped = true;
 	return change(a, PB__COMMAND__C_MAP, &c, s, NULL);
@@ -220,8 +219,8 @@ static bool removed(const struct cli_args *a, struct cli_scratch *s, Pb__Kind ki
 	if (!ash_failed(&err) || err.code == ASH_E_NOT_FOUND)
 		return true;
 	fprintf(stderr,
-		"ashlar: the temporary %s \"%s\" was not removed: %s; remove it with: "
-		"ashlar %s %s --name %s --force\n",
+		"ashlar: the temporary %s \"%s\" was not removed: %s; run "
+		"`ashlar %s %s --name %s --force`\n",
 		volume ? "volume" : "client", volume ? s->volume : s->sdc, err.message,
 		volume ? "volume" : "sdc", volume ? "delete" : "remove",
 		volume ? s->volume : s->sdc);

@@ -82,6 +82,10 @@ Pb__Reply *cli_ask(const struct cli_args *a, const char *mdms, Pb__Request *req,
 	Pb__Reply *reply;
 
 	*ret_err = ash_error_ok();
+	if (req->r_case == PB__REQUEST__R_ADMIN) {
+		req->admin->expected = a->expected;
+		req->admin->n_expected = a->expected_count;
+	}
 	if (left) {
 		reply = cli_call(&opts, req, any, left, ret_err);
 		if (reply && reply->r_case == PB__REPLY__R_QUERY)

@@ -371,6 +371,16 @@ const char *cli_pool_name(const Pb__Map *map, uint64_t id);
 const char *cli_volume_name(const Pb__Map *map, uint64_t id);
 const char *cli_sdc_name(const Pb__Map *map, uint64_t id);
 
+/* The refusal of a pool's or fault set's @name that several protection domains have. */
+struct ash_error cli_ambiguous(const Pb__Map *map, Pb__Kind kind, const char *name);
+/* Whether several protection domains have a pool or fault set of that name. */
+bool cli_is_ambiguous(const Pb__Map *map, Pb__Kind kind, const char *name);
+/* Of the domain that has the pool; "" when there is none of that id. */
+const char *cli_pool_domain_name(const Pb__Map *map, uint64_t pool);
+/* NULL if there is none. */
+const Pb__Volume *cli_volume_named(const Pb__Map *map, const char *name);
+/* Fails unless every NAME@ID of the command line is true now. */
+struct ash_error cli_check_expected(const struct cli_args *a);
 /* The pool of that name, in @domain if that is not "". */
 struct ash_error cli_find_pool(const Pb__Map *map, const char *name, const char *domain,
 			       const Pb__Pool **ret_pool);

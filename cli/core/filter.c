@@ -61,6 +61,30 @@ static struct ash_error check_exists(const struct cli_args *a, const char *noun)
 	return err;
 }
 
+static bool spans_domains(const json_t *rows)
+{
+	const json_t *first = json_object_get(json_array_get(rows, 0), "protection_domain");
+
+	for (size_t i = 1; first && i < json_array_size(rows); i++)
+		if (!json_equal(first,
+				json_object_get(json_array_get(rows, i), "protection_domain")))
+			return true;
+	return false;
+}
+
+/* Only a warning, because scripts of earlier releases list the pools of all domains this way. */
+static void warn_of_namesakes(const struct cli_args *a, const char *option, Pb__Kind kind)
+{
+	struct ash_error err;
+	Pb__Reply *reply =
+		cli_has(a, option) && cli_given(a, option) ? cli_query(a, "map", &err) : NULL;
+
+	if (reply && cli_is_ambiguous(reply->query->map, kind, cli_text(a, option)))
+		cli_line(stderr, "ashlar: warning: ",
+			 cli_ambiguous(reply->query->map, kind, cli_text(a, option)).message);
+	pb__reply__free_unpacked(reply, NULL);
+}
+
 struct ash_error cli_filter_rows(const struct cli_args *a, json_t *rows)
 {
 	struct ash_error err = ash_error_ok();
@@ -73,6 +97,10 @@ struct ash_error cli_filter_rows(const struct cli_args *a, json_t *rows)
 				json_array_remove(rows, i);
 		if (o->type == CLI_NAME && !json_array_size(rows))
 			err = check_exists(a, o->name);
+	}
+	if (spans_domains(rows)) {
+		warn_of_namesakes(a, "pool", PB__KIND__KIND_POOL);
+		warn_of_namesakes(a, "fault-set", PB__KIND__KIND_FAULT_SET);
 	}
 	return err;
 }

@@ -97,6 +97,74 @@ NAME_OF(cli_pool_name, Pb__Pool, pools)
 NAME_OF(cli_volume_name, Pb__Volume, volumes)
 NAME_OF(cli_sdc_name, Pb__Sdc, sdcs)
 
+const char *cli_pool_domain_name(const Pb__Map *map, uint64_t pool)
+{
+	const Pb__Pool *found = cli_find(map->pools, map->n_pools, pool);
+
+	return found ? cli_domain_name(map, found->domain) : "";
+}
+
+const Pb__Volume *cli_volume_named(const Pb__Map *map, const char *name)
+{
+	for (size_t i = 0; i < map->n_volumes; i++)
+		if (!strcmp(map->volumes[i]->name, name))
+			return map->volumes[i];
+	return NULL;
+}
+
+/* The MDM repeats this with a change, so that no rename can come between. */
+struct ash_error cli_check_expected(const struct cli_args *a)
+{
+	struct ash_error err = ash_error_ok();
+	Pb__Reply *reply = a->expected_count ? cli_query(a, "map", &err) : NULL;
+
+	for (size_t i = 0; reply && i < a->expected_count && !ash_failed(&err); i++) {
+		const Pb__Map *map = reply->query->map;
+		const Pb__NamedVolume *v = a->expected[i];
+
+		err = ash_name_check_id(v->name, v->id, cli_volume_name(map, v->id));
+	}
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
+static bool domain_has(const Pb__Map *map, uint64_t domain, Pb__Kind kind, const char *name)
+{
+	for (size_t i = 0; kind == PB__KIND__KIND_POOL && i < map->n_pools; i++)
+		if (map->pools[i]->domain == domain && !strcmp(map->pools[i]->name, name))
+			return true;
+	for (size_t i = 0; kind == PB__KIND__KIND_FAULT_SET && i < map->n_fault_sets; i++)
+		if (map->fault_sets[i]->domain == domain && !strcmp(map->fault_sets[i]->name, name))
+			return true;
+	return false;
+}
+
+bool cli_is_ambiguous(const Pb__Map *map, Pb__Kind kind, const char *name)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < map->n_domains; i++)
+		count += domain_has(map, map->domains[i]->id, kind, name);
+	return count > 1;
+}
+
+struct ash_error cli_ambiguous(const Pb__Map *map, Pb__Kind kind, const char *name)
+{
+	char domains[300] = "";
+
+	for (size_t i = 0; i < map->n_domains; i++) {
+		size_t used = strlen(domains);
+
+		if (domain_has(map, map->domains[i]->id, kind, name))
+			snprintf(domains + used, sizeof(domains) - used, "%s%s", used ? " or " : "",
+				 map->domains[i]->name);
+	}
+	return ash_error_make(
+		ASH_E_INVALID,
+		"%s \"%s\" exists in several protection domains; specify --protection-domain %s",
+		kind == PB__KIND__KIND_POOL ? "storage pool" : "fault set", name, domains);
+}
+
 struct ash_error cli_find_pool(const Pb__Map *map, const char *name, const char *domain,
 			       const Pb__Pool **ret_pool)
 {
@@ -108,10 +176,7 @@ struct ash_error cli_find_pool(const Pb__Map *map, const char *name, const char 
 		    (*domain && strcmp(cli_domain_name(map, p->domain), domain)))
 			continue;
 		if (*ret_pool)
-			return ash_error_make(ASH_E_INVALID,
-					      "storage pool \"%s\" exists in several protection "
-					      "domains; specify --protection-domain",
-					      name);
+			return cli_ambiguous(map, PB__KIND__KIND_POOL, name);
 		*ret_pool = p;
 	}
 	if (!*ret_pool)

@@ -104,6 +104,17 @@ static bool is_meant(const struct cli_args *a, const json_t *row)
 	       (!*domain || !its || !strcmp(its, domain));
 }
 
+static struct ash_error ambiguous(const struct cli_args *a, const char *name)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+
+	if (reply)
+		err = cli_ambiguous(reply->query->map, a->verb->object->kind, name);
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
 int cli_show(const struct cli_args *a)
 {
 	const struct cli_object *o = a->verb->object;
@@ -120,10 +131,7 @@ int cli_show(const struct cli_args *a)
 		return cli_show_object(a, one, o->field_cols);
 	json_decref(one);
 	if (found)
-		err = ash_error_make(ASH_E_INVALID,
-				     "%s \"%s\" exists in several protection domains; specify "
-				     "--protection-domain",
-				     o->noun, name);
+		err = ambiguous(a, name);
 	else
 		err = ash_error_make(ASH_E_NOT_FOUND, "there is no %s \"%s\"; see `ashlar %s list`",
 				     o->noun, name, a->verb->noun);

@@ -126,8 +126,10 @@ static int leading(int argc, char **argv)
 
 static int run_parsed(struct cli_args *a)
 {
-	struct ash_error err = cli_imply(a);
+	struct ash_error err = cli_check_expected(a);
 
+	if (!ash_failed(&err))
+		err = cli_imply(a);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++)

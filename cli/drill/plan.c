@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/bench/load.h"
 #include "cli/drill/drill.h"
 #include "common/base/clean.h"
 #include "common/map/replicas.h"
@@ -55,11 +56,7 @@ static struct ash_error find_servers(const Pb__Map *map, const char *domain, str
 		    (by_set && !is_in(map, s->domain, domain)))
 			continue;
 		if (by_set && set && set != s->fault_set)
-			return ash_error_make(
-				ASH_E_INVALID,
-				"fault set \"%s\" exists in several protection domains; "
-				"specify --protection-domain",
-				p->name);
+			return cli_ambiguous(map, PB__KIND__KIND_FAULT_SET, p->name);
 		set = s->fault_set;
 		add_target(p, s->id, s->name, s->control_address);
 	}
@@ -284,6 +281,10 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 	const Pb__Pool *where;
 
 	*p = (struct drill_plan){.kind = kind};
+	/* A named SDS, device or fault set implies its domain. */
+	if (pool && !*domain && (!*name || kind == DRILL_MDM || kind == DRILL_SITE) &&
+	    cli_is_ambiguous(map, PB__KIND__KIND_POOL, pool))
+		return cli_ambiguous(map, PB__KIND__KIND_POOL, pool);
 	if (kind == DRILL_SDS && !*name) {
 		name = first_server(map, pool, domain);
 		if (!*name)
@@ -366,16 +367,17 @@ static struct ash_error check_mdms(const struct drill_plan *p, const Pb__QueryRe
 	return ash_error_ok();
 }
 
-/* Its name is all that is known of it: a client that exists for one command. */
+/* A drill is known by its client. The address tells that from a host with such a name. */
 struct ash_error drill_plan_alone(const Pb__Map *map, const char *own)
 {
 	for (size_t i = 0; i < map->n_sdcs && strcmp(map->sdcs[i]->name, own); i++)
-		if (!strncmp(map->sdcs[i]->name, "drill-", 6))
+		if (!strncmp(map->sdcs[i]->name, "drill-", 6) &&
+		    !strcmp(map->sdcs[i]->address, CLI_SCRATCH_ADDRESS))
 			return ash_error_make(
 				ASH_E_STATE,
 				"another drill is running, or was killed and has left its "
-				"client \"%s\" behind; to clean up: ashlar volume delete "
-				"--volume %s --force; ashlar sdc remove --sdc %s",
+				"client \"%s\" behind; to clean up, run `ashlar volume delete "
+				"--volume %s --force` and `ashlar sdc remove --sdc %s`",
 				map->sdcs[i]->name, map->sdcs[i]->name, map->sdcs[i]->name);
 	return ash_error_ok();
 }

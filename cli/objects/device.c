@@ -252,6 +252,8 @@ static json_t *row(const struct cli_facts *f, const void *object)
 
 	if (*d->out)
 		json_object_set_new(row, "failed_out", cli_json_text(d->out));
+	json_object_set_new(row, "protection_domain",
+			    cli_json_text(cli_pool_domain_name(f->map, d->pool)));
 	json_object_set_new(row, "reactor", cli_json_number(d->reactor));
 	json_object_set_new(row, "model", text_or_null(d->model));
 	json_object_set_new(row, "serial", text_or_null(d->serial));
@@ -309,6 +311,7 @@ static int move(const struct cli_args *a)
 static const struct cli_opt list_opts[] = {
 	{CLI_FILTER("sds", "sds", "only of this SDS")},
 	{CLI_FILTER_POOL},
+	{CLI_FILTER_DOMAIN},
 	{.name = "state",
 	 .type = CLI_CHOICE,
 	 .choices = "adding|up|down|failed|removing",

@@ -62,8 +62,8 @@ static struct ash_error not_yet(const struct cli_args *a, const Pb__QueryReply *
 			return ash_error_make(
 				ASH_E_UNREACHABLE,
 				"MDM \"%s\" has not joined after %u s%s%s; the join "
-				"continues in the background; to cancel: ashlar mdm remove "
-				"--name %s",
+				"continues in the background; to cancel, run `ashlar mdm remove "
+				"--name %s`",
 				q->mdms[i]->name, a->timeout_ms / 1000,
 				*q->mdms[i]->why ? ": " : "", q->mdms[i]->why, q->mdms[i]->name);
 	return ash_error_make(ASH_E_UNREACHABLE,

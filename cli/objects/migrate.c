@@ -75,26 +75,35 @@ static struct ash_error describe(const Pb__MigrationStatus *m, struct cli_progre
 	return ash_error_ok();
 }
 
-struct ash_error cli_migrate_progress(const struct cli_args *a, const Pb__QueryReply *status,
+void cli_migrate_subject(const struct cli_args *a, const Pb__Map *map, uint64_t *ret_volume,
+			 uint64_t *ret_pool)
+{
+	const Pb__Volume *vol = cli_volume_named(map, cli_text(a, "volume"));
+	const Pb__Pool *pool;
+
+	if (!vol)
+		return;
+	*ret_volume = vol->id;
+	if (!cli_find_pool(map, cli_text(a, "pool"), cli_pool_domain_name(map, vol->pool), &pool)
+		     .code)
+		*ret_pool = pool->id;
+}
+
+struct ash_error cli_migrate_progress(uint64_t volume, uint64_t pool, const Pb__QueryReply *status,
 				      const Pb__Map *map, struct cli_progress *p)
 {
-	const char *name = cli_text(a, "volume"), *pool;
-	const Pb__Volume *vol = NULL;
+	const Pb__Volume *vol = cli_find(map->volumes, map->n_volumes, volume);
 
-	for (size_t i = 0; i < map->n_volumes; i++)
-		if (!strcmp(map->volumes[i]->name, name))
-			vol = map->volumes[i];
 	if (!vol)
-		return ash_error_make(ASH_E_STATE, "volume \"%s\" was deleted or renamed", name);
+		return ash_error_make(ASH_E_STATE, "the volume was deleted");
 	for (size_t i = 0; i < status->n_migrations; i++)
 		if (status->migrations[i]->vtree == vol->vtree)
 			return describe(status->migrations[i], p);
-	pool = cli_pool_name(map, vol->pool);
-	if (cli_given(a, "pool") && strcmp(pool, cli_text(a, "pool")) != 0)
+	if (pool && vol->pool != pool)
 		return ash_error_make(ASH_E_STATE,
 				      "the migration was cancelled; volume \"%s\" is in storage "
 				      "pool \"%s\"",
-				      name, pool);
+				      vol->name, cli_pool_name(map, vol->pool));
 	return ash_error_ok();
 }
 

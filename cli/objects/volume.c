@@ -76,21 +76,20 @@ static int change(const struct cli_args *a, Pb__CmdVolumeSet *c, const char *tex
 }
 
 /* For --size +SIZE. */
-static struct ash_error add_current_size(const struct cli_args *a, uint64_t *size)
+static struct ash_error add_current_size(const struct cli_args *a, Pb__CmdVolumeSet *c)
 {
 	const char *name = cli_text(a, "volume");
 	struct ash_error err;
 	Pb__Reply *reply = cli_query(a, "map", &err);
+	const Pb__Volume *v = reply ? cli_volume_named(reply->query->map, name) : NULL;
 
-	if (!reply)
-		return err;
-	err = ash_error_make(ASH_E_NOT_FOUND, "volume \"%s\" not found; see `ashlar volume list`",
-			     name);
-	for (size_t i = 0; i < reply->query->map->n_volumes; i++)
-		if (!strcmp(reply->query->map->volumes[i]->name, name)) {
-			*size += reply->query->map->volumes[i]->size;
-			err = ash_error_ok();
-		}
+	if (v) {
+		c->volume = v->id;
+		c->size += v->size;
+	} else if (reply) {
+		err = ash_error_make(ASH_E_NOT_FOUND,
+				     "volume \"%s\" not found; see `ashlar volume list`", name);
+	}
 	pb__reply__free_unpacked(reply, NULL);
 	return err;
 }
@@ -102,7 +101,7 @@ static int resize(const struct cli_args *a)
 
 	c.size = cli_number(a, "size");
 	if (*cli_text(a, "size") == '+') {
-		struct ash_error err = add_current_size(a, &c.size);
+		struct ash_error err = add_current_size(a, &c);
 
 		if (ash_failed(&err))
 			return cli_fail(a, &err);
@@ -239,6 +238,7 @@ static const struct cli_object object = {
 
 static const struct cli_opt list_opts[] = {
 	{CLI_FILTER_POOL},
+	{CLI_FILTER_DOMAIN},
 	{CLI_FILTER("sdc", "mapped_to", "only those mapped to this client")},
 	{.name = "type",
 	 .type = CLI_CHOICE,

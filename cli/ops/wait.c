@@ -16,6 +16,8 @@
 struct wait {
 	const struct cli_args *args;
 	enum cli_goal goal;
+	uint64_t subject;	      /* id of the volume, device, SDS or fault set */
+	uint64_t pool;		      /* target of a migration; 0: any */
 	uint64_t settle_ms;	      /* how long the goal must hold */
 	struct cli_progress progress; /* of the last poll */
 };
@@ -99,13 +101,56 @@ static void check_rebalanced(struct wait *w, const Pb__QueryReply *status)
 
 /* ---------------------------------------------------------------- goals of one object */
 
-static bool is_subject(const struct cli_args *a, const Pb__Map *map, const Pb__Sds *sds)
+static bool is_of_system(enum cli_goal goal)
 {
-	if (cli_has(a, "sds"))
-		return !strcmp(sds->name, cli_text(a, "sds"));
-	return !strcmp(cli_fault_set_name(map, sds->fault_set), cli_text(a, "fault-set")) &&
-	       (!cli_given(a, "protection-domain") ||
-		!strcmp(cli_domain_name(map, sds->domain), cli_text(a, "protection-domain")));
+	return goal == CLI_GOAL_HEALTHY || goal == CLI_GOAL_REBALANCED;
+}
+
+static uint64_t sds_or_fault_set(const struct cli_args *a, const Pb__Map *map)
+{
+	for (size_t i = 0; i < map->n_sdss; i++) {
+		const Pb__Sds *sds = map->sdss[i];
+
+		if (cli_has(a, "sds")) {
+			if (!strcmp(sds->name, cli_text(a, "sds")))
+				return sds->id;
+		} else if (!strcmp(cli_fault_set_name(map, sds->fault_set),
+				   cli_text(a, "fault-set")) &&
+			   (!cli_given(a, "protection-domain") ||
+			    !strcmp(cli_domain_name(map, sds->domain),
+				    cli_text(a, "protection-domain")))) {
+			return sds->fault_set;
+		}
+	}
+	return 0;
+}
+
+/* Before the command: a name may be gone, or another object's, by the end of the wait. */
+static struct ash_error find_subject(const struct cli_args *a, struct wait *w)
+{
+	struct ash_error err = ash_error_ok();
+	Pb__Reply *reply = is_of_system(w->goal) ? NULL : cli_query(a, "map", &err);
+	const Pb__Map *map = reply ? reply->query->map : NULL;
+
+	if (!map)
+		return err;
+	if (w->goal == CLI_GOAL_MIGRATED) {
+		cli_migrate_subject(a, map, &w->subject, &w->pool);
+	} else if (cli_has(a, "device")) {
+		for (size_t i = 0; i < map->n_devices; i++)
+			if (!strcmp(map->devices[i]->name, cli_text(a, "device")))
+				w->subject = map->devices[i]->id;
+	} else {
+		w->subject = sds_or_fault_set(a, map);
+	}
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
+}
+
+/* All objects have their ids from one counter. */
+static bool is_subject(const struct wait *w, const Pb__Sds *sds)
+{
+	return w->subject && (sds->id == w->subject || sds->fault_set == w->subject);
 }
 
 static struct ash_error check_removal(struct wait *w, const Pb__QueryReply *status,
@@ -141,16 +186,14 @@ static struct ash_error check_object(struct wait *w, const Pb__QueryReply *statu
 	struct ash_error err = ash_error_ok();
 
 	if (w->goal == CLI_GOAL_MIGRATED)
-		return cli_migrate_progress(w->args, status, map, &w->progress);
+		return cli_migrate_progress(w->subject, w->pool, status, map, &w->progress);
 	if (cli_has(w->args, "device")) {
-		for (size_t i = 0; i < map->n_devices; i++)
-			if (!strcmp(map->devices[i]->name, cli_text(w->args, "device")))
-				err = check_removal(w, status, map->devices[i]->name,
-						    map->devices[i]->leaving);
-		return err;
+		const Pb__Device *device = cli_find(map->devices, map->n_devices, w->subject);
+
+		return device ? check_removal(w, status, device->name, device->leaving) : err;
 	}
 	for (size_t i = 0; i < map->n_sdss && !ash_failed(&err); i++)
-		if (is_subject(w->args, map, map->sdss[i]))
+		if (is_subject(w, map->sdss[i]))
 			err = check_sds(w, status, map->sdss[i]);
 	/* Maintenance also ends when a device stays down or is full; the next server must wait. */
 	if (w->goal == CLI_GOAL_RESYNCED && !*w->progress.pending &&
@@ -173,7 +216,7 @@ static uint64_t settle_ms(const Pb__Map *map)
 
 static struct ash_error poll_once(struct wait *w)
 {
-	bool of_system = w->goal == CLI_GOAL_HEALTHY || w->goal == CLI_GOAL_REBALANCED;
+	bool of_system = is_of_system(w->goal);
 	struct cli_args step = cli_within(w->args, QUERY_MS);
 	struct ash_error err;
 	Pb__Reply *status = cli_query(&step, "status", &err), *map = NULL;
@@ -203,13 +246,13 @@ static struct ash_error poll_once(struct wait *w)
 	return err;
 }
 
-static struct ash_error wait_for(const struct cli_args *a, enum cli_goal goal)
+static struct ash_error wait_for(const struct cli_args *a, struct wait w)
 {
 	const struct timespec interval = {.tv_nsec = POLL_MS * 1000000L};
 	uint64_t answered_ms = cli_now_ms(), met_ms = UINT64_MAX, next_line_ms = 0;
 	struct cli_args args = *a;
-	struct wait w = {.args = &args, .goal = goal};
 
+	w.args = &args;
 	do {
 		struct ash_error err;
 
@@ -248,6 +291,7 @@ static const char *const reached[] = {
 int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)
 {
 	static const char *const conflicts[] = {"cancel", "no-wait"};
+	struct wait w = {.goal = goal};
 	struct ash_error err;
 	int code;
 
@@ -258,11 +302,12 @@ int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)
 					     conflicts[i]);
 			return cli_fail(a, &err);
 		}
-	code = a->verb->run(a);
+	err = find_subject(a, &w);
+	code = ash_failed(&err) ? cli_fail(a, &err) : a->verb->run(a);
 	if (code)
 		return code;
 	fflush(a->out);
-	err = wait_for(a, goal);
+	err = wait_for(a, w);
 	cli_progress_clear();
 	/* With --json, the command has already printed its one document. */
 	if (ash_failed(&err)) {
@@ -282,7 +327,7 @@ static int wait_verb(const struct cli_args *a)
 {
 	enum cli_goal goal =
 		!strcmp(a->verb->verb, "healthy") ? CLI_GOAL_HEALTHY : CLI_GOAL_REBALANCED;
-	struct ash_error err = wait_for(a, goal);
+	struct ash_error err = wait_for(a, (struct wait){.goal = goal});
 
 	cli_progress_clear();
 	if (ash_failed(&err))

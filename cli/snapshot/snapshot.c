@@ -466,6 +466,7 @@ static int delete_snapshot(const struct cli_args *a)
 static const struct cli_opt list_opts[] = {
 	{CLI_FILTER("volume", "parent", "only the snapshots of this volume"), .bare = true},
 	{CLI_FILTER_POOL},
+	{CLI_FILTER_DOMAIN},
 	{CLI_NAMES_ONLY},
 	{CLI_FILTER_LABEL},
 	{0},

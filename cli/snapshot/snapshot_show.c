@@ -51,6 +51,8 @@ json_t *cli_add_vtree_fields(json_t *row, const struct cli_facts *f, const Pb__V
 
 	if (v->type != PB__VOLUME_TYPE__VOLUME_BASE)
 		json_object_set_new(row, "type", json_string(clone ? "clone" : "snapshot"));
+	json_object_set_new(row, "protection_domain",
+			    cli_json_text(cli_pool_domain_name(f->map, v->pool)));
 	json_object_set_new(row, "vtree", cli_json_number(v->vtree));
 	json_object_set_new(row, "parent",
 			    v->parent ? cli_json_text(cli_volume_name(f->map, v->parent))

@@ -14,7 +14,11 @@ const struct cli_opt cli_undelete_opts[] = {
 	{0},
 };
 
-const struct cli_opt cli_purge_opts[] = {{DELETED}, {ID}, {0}};
+const struct cli_opt cli_purge_opts[] = {
+	{CLI_NAME_OPT("volume", "the only deleted volume of this name"), .bare = true},
+	{ID},
+	{0},
+};
 
 int cli_volume_undelete(const struct cli_args *a)
 {

@@ -45,3 +45,15 @@ struct ash_error ash_name_check(const char *what, const char *name)
 				what, printable(name, shown, sizeof(shown)), i + 1);
 	return ash_error_ok();
 }
+
+struct ash_error ash_name_check_id(const char *name, uint64_t id, const char *current)
+{
+	if (*current && !strcmp(name, current))
+		return ash_error_ok();
+	if (*current)
+		return ash_error_make(ASH_E_NOT_FOUND, "volume %llu is named \"%s\", not \"%.63s\"",
+				      (unsigned long long)id, current, name);
+	return ash_error_make(ASH_E_NOT_FOUND,
+			      "there is no volume \"%.63s\" with id %llu; see `ashlar volume list`",
+			      name, (unsigned long long)id);
+}

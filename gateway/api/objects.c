@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Lookup and representation of objects of any type. */
 #include <assert.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -117,7 +118,9 @@ const struct gw_object *api_by_name(struct gw_request *r, const struct api_type 
 			continue;
 		if (found) {
 			gw_fail(r, 400, GW_E_SYNTAX,
-				"The name exists in several protection domains");
+				"The name exists in several protection domains; it matches the IDs "
+				"%016" PRIx64 " and %016" PRIx64,
+				found->id, o->id);
 			return NULL;
 		}
 		found = o;

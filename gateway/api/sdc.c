@@ -64,7 +64,9 @@ const struct gw_object *api_sdc_by_ip(struct gw_request *r, const char *ip)
 			continue;
 		if (found) {
 			gw_fail(r, 400, GW_E_SYNTAX,
-				"Several SDCs have this IP address; use the GUID");
+				"Several SDCs have this IP address, among them %s and %s; use the GUID",
+				gw_name_from_cluster(found->name).text,
+				gw_name_from_cluster(o->name).text);
 			return NULL;
 		}
 		found = o;

@@ -337,8 +337,8 @@ void shell_unjoined_request(struct mdm_shell *sh, struct shell_peer *p, const Pb
 	} else {
 		err = ash_error_make(
 			ASH_E_STATE,
-			"MDM \"%s\" belongs to no system yet; create one with: ashlar "
-			"system create --name NAME --mdm %s=%s/%s; if it lost its state, "
+			"MDM \"%s\" belongs to no system yet; create one with `ashlar "
+			"system create --name NAME --mdm %s=%s/%s`; if it lost its state, "
 			"re-add it with `ashlar mdm replace`; if all MDMs did, see `ashlar mdm restore --help`",
 			sh->name, sh->name, sh->listen_text, sh->raft_text);
 		shell_reply_error(p, req->id, &err);

@@ -111,6 +111,7 @@ static void import_increment(struct ash_session *s, struct ash_stream *stream,
 {
 	const Pb__Volume *volume = ash_session_find(s, target->volume);
 	uint64_t base = check_increment(s, stream, volume, target->force);
+	uint64_t id = volume ? volume->id : 0;
 
 	if (!volume)
 		s->err = ash_error_make(ASH_E_NOT_FOUND,
@@ -121,6 +122,14 @@ static void import_increment(struct ash_session *s, struct ash_stream *stream,
 	receive(s, stream);
 	ash_session_refresh(s); /* hours may have passed */
 	volume = ash_session_find(s, target->volume);
+	if (volume && volume->id != id) {
+		s->err =
+			ash_error_make(ASH_E_STATE,
+				       "another volume was named \"%s\" during the import; nothing "
+				       "was changed",
+				       target->volume);
+		return;
+	}
 	check_increment(s, stream, volume, target->force);
 	ash_session_publish_onto(s, volume ? volume->id : 0, &stream->names);
 }

@@ -14,13 +14,14 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("ASHLAR_BIN", ROOT / "build" / "bin"))
-SOURCES = ("cli", "common", "deploy", "gateway", "mdm", "sdc", "sdc-kmod", "sds", "simulate")
+SOURCES = ("cli", "common", "deploy", "gateway", "mdm", "sdc", "sdc-kmod", "sdr", "sds", "sdt", "simulate")
 NOT_OURS = {"node_modules", "dist", "__pycache__"}
 BUILT_IN = {"help", "version", "--help", "--version", "OBJECT"}
-DAEMONS = ("ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway")
+DAEMONS = ("ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway", "ashlar-sdr", "ashlar-sdt")
 
 C_TOKEN = re.compile(r"""/\*.*?\*/|//[^\n]*|'(?:\\.|[^'\\])+'|((?:"(?:\\.|[^"\\])*"(?:\s|\\\n)*)+)""", re.S)
 QUOTED = re.compile(r"(\b[Rr]un:?\s+)?`(ashlar(?:-[a-z]+)?\s[^`]+)`")
+OPTION = re.compile(r"(?<![\w-])--[a-z][a-z0-9-]*")
 VALUE = re.compile(r"%[-#0-9.*]*(?:ll|l|z)?[sudx](?:%%)?|\$?\{[^{}]*\}|\$\(.*?\)|\$[][\w>{}-]+"
                    r"|(?<![\w:-])[A-Z][A-Z_]*(?![\w:]*[a-z0-9])")
 
@@ -55,6 +56,15 @@ def files():
         for folder, folders, names in os.walk(ROOT / top):
             folders[:] = set(folders) - NOT_OURS
             yield from (Path(folder, name) for name in names)
+
+
+def messages():
+    """(place, value) of each string in the C sources."""
+    for path in files():
+        text = path.read_text(encoding="utf-8") if path.suffix in (".c", ".h") else ""
+        for offset, string in c_strings(text):
+            line = text.count("\n", 0, offset) + 1
+            yield f"{path.relative_to(ROOT)}:{line}", string
 
 
 def words_of(command):
@@ -102,6 +112,25 @@ class Commands(unittest.TestCase):
             wrong = [(where, option) for where, command, _ in self.found if command.split()[0] == daemon
                      for option in re.findall(r"--[a-z-]+", command) if option not in usage.stdout + "--help"]
             self.assertEqual(wrong, [], daemon)
+
+    def test_messages_name_the_domain_of_a_pool_or_fault_set(self):
+        """Each protection domain may have one of that name."""
+        subject = re.compile(r"ashlar (pool|fault-set|scrub) \S+ (--pool |--fault-set )?%s")
+        named = [entry[:2] for entry in self.found if subject.match(entry[1])]
+        self.assertTrue(named)
+        self.assertEqual([entry for entry in named if "--protection-domain %s" not in entry[1]], [])
+
+    def test_messages_quote_their_commands(self):
+        """The other tests would miss a command without backticks."""
+        unquoted = re.compile(r"((?<!Usage):|\brun|\bwith|\bsee) ashlar ")
+        self.assertEqual([where for where, string in messages() if unquoted.search(string)], [])
+
+    def test_the_options_that_the_mdm_advises_exist(self):
+        usage = subprocess.run([BIN / "ashlar-mdm", "--help"], capture_output=True, text=True, check=True, timeout=60)
+        known = set(OPTION.findall(usage.stdout + (ROOT / "docs" / "commands.md").read_text(encoding="utf-8")))
+        wrong = [(where, option) for where, string in messages() if where.startswith("mdm/core/")
+                 for option in OPTION.findall(string) if option not in known]
+        self.assertEqual(wrong, [])
 
     def test_wrong_commands_are_detected(self):
         source = 'f("run `ashlar pool "\n  "set --spare %u%%`"); /* `ashlar comment` */'

@@ -82,7 +82,8 @@ class Command:
         option = self.one_of(*(f"{PREFIXES[kind]}_{key}" for key in ["name", "id", *extra]))
         found = self.matches(kind, option.rpartition("_")[2], self[option], domain)
         if len(found) != 1:
-            raise Refusal(f"--{option} {self[option]} matches {len(found)} objects")
+            which = ", ".join(f"{each['name']} (ID {each['id']})" for each in found)
+            raise Refusal(f"--{option} {self[option]} matches {len(found)} objects" + (which and f": {which}"))
         return found[0]
 
     def id(self, kind: str) -> str:

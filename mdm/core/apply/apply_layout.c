@@ -24,9 +24,10 @@ struct ash_error mdm_check_device_site(const struct mdm_state *st, const Pb__Poo
 	if (!*site)
 		return ash_error_make(
 			ASH_E_STATE,
-			"storage pool \"%s\": SDS \"%s\" has no site; run `ashlar fault-set set-site %s --site SITE`",
+			"storage pool \"%s\": SDS \"%s\" has no site; run `ashlar fault-set set-site %s --protection-domain %s --site SITE`",
 			pool->name, sds->name,
-			mdm_name(st, PB__KIND__KIND_FAULT_SET, sds->fault_set));
+			mdm_name(st, PB__KIND__KIND_FAULT_SET, sds->fault_set),
+			mdm_name(st, PB__KIND__KIND_DOMAIN, sds->domain));
 	return ash_error_make(
 		ASH_E_STATE,
 		"storage pool \"%s\": SDS \"%s\" is at site \"%s\", which is not among the pool's sites",

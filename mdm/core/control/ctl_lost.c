@@ -33,20 +33,22 @@ static void report_sds(struct mdm_service *svc, const struct snapshot_report *re
 {
 	for (size_t i = 0; i < report->lost_count && named->count < VOLUMES_MAX; i++) {
 		const Pb__Volume *vol = nearest_reader(svc->st, report->lost[i].node);
+		const Pb__Pool *pool = vol ? mdm_pool(svc->st, vol->pool) : NULL;
 
-		if (!vol || mdm_count(named, vol->id) > 1)
+		if (!pool || mdm_count(named, vol->id) > 1)
 			continue;
 		mdm_reason_add(
 			q, MDM_WARNING, "BLOCKS_LOST", "volume", vol->name,
 			"volume \"%s\" has blocks with no valid replica, one at offset %" PRIu64
 			"; %s. `ashlar snapshot export %s "
 			"--skip-unreadable --output FILE` lists all and saves the rest; "
-			"`ashlar scrub start %s` checks again",
+			"`ashlar scrub start %s --protection-domain %s` checks again",
 			vol->name, report->lost[i].offset,
 			vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT
 				? "overwrite them in the snapshot's source, and replace the snapshot"
 				: "overwrite them or restore the volume",
-			vol->name, mdm_name(svc->st, PB__KIND__KIND_POOL, vol->pool));
+			vol->name, pool->name,
+			mdm_name(svc->st, PB__KIND__KIND_DOMAIN, pool->domain));
 	}
 }
 

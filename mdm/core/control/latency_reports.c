@@ -7,7 +7,7 @@
 #include "mdm/core/state/reasons.h"
 
 #define EVENT_INTERVAL_MS 3600000ULL /* per pool, while it lasts or recurs */
-#define MESSAGE_BYTES 480
+#define MESSAGE_BYTES 600
 
 /* Return: the policy whose bound @dev of @pool exceeds, or NULL. */
 static const Pb__Policy *exceeded(const struct mdm_service *svc, const Pb__Pool *pool,
@@ -54,10 +54,12 @@ static bool describe(const struct mdm_service *svc, const Pb__Pool *pool,
 		"down to its minimum rate; reduce the load or that rate, or raise the bound: ",
 		policy->max_p99_us / 1000.0, device, more,
 		policy == pool->rebuild ? "rebuild" : "rebalance");
-	snprintf(message + at, MESSAGE_BYTES - (size_t)at,
-		 policy == pool->rebuild ? "`ashlar pool set-rebuild-policy %s --policy %s`"
-					 : "`ashlar pool set-rebalance-policy %s --policy %s`",
-		 pool->name, limits);
+	snprintf(
+		message + at, MESSAGE_BYTES - (size_t)at,
+		policy == pool->rebuild
+			? "`ashlar pool set-rebuild-policy %s --policy %s --protection-domain %s`"
+			: "`ashlar pool set-rebalance-policy %s --policy %s --protection-domain %s`",
+		pool->name, limits, mdm_name(svc->st, PB__KIND__KIND_DOMAIN, pool->domain));
 	return true;
 }
 

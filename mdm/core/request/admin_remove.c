@@ -40,9 +40,10 @@ static struct ash_error trusts_damaged(const struct svc_call *call, int kind, ui
 	return ash_error_make(
 		ASH_E_IN_USE,
 		"%s \"%s\" is needed: the other replicas of %u of its PGs have damaged "
-		"blocks; `ashlar scrub start --pool %s` repairs them, then try again; or %s",
+		"blocks; `ashlar scrub start --pool %s --protection-domain %s` repairs them, then try again; or %s",
 		mdm_kind_info(kind)->noun, mdm_name(call->svc->st, kind, id), groups,
 		others->pool->name,
+		mdm_name(call->svc->st, PB__KIND__KIND_DOMAIN, others->pool->domain),
 		removes ? "remove it without --force: its data moves first"
 			: "use --force: these blocks are unreadable while it is down");
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/name.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/state/tables.h"
@@ -61,6 +62,15 @@ static struct ash_error ambiguous(const struct mdm_state *st, int kind, const ch
 		mdm_kind_info(kind)->noun, name, domains);
 }
 
+/* A volume migrates within its domain. Return: that domain, if it has a pool named @pool. */
+static uint64_t domain_of_namesake(const struct mdm_state *st, const char *volume, const char *pool)
+{
+	const Pb__Volume *vol = mdm_find_name(st, PB__KIND__KIND_VOLUME, volume, 0, NULL);
+	uint64_t domain = vol ? mdm_pool(st, vol->pool)->domain : 0;
+
+	return mdm_find_name(st, PB__KIND__KIND_POOL, pool, domain, NULL) ? domain : 0;
+}
+
 static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int kind,
 				const char *name, uint64_t *id)
 {
@@ -79,6 +89,8 @@ static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int
 		/* An SDS's pools and fault set are in its domain. */
 		sds = mdm_find_name(svc->st, PB__KIND__KIND_SDS, r->sds, 0, NULL);
 		in = sds ? sds->domain : 0;
+	} else if (kind == PB__KIND__KIND_POOL && *r->volume) {
+		in = domain_of_namesake(svc->st, r->volume, name);
 	}
 	obj = mdm_find_name(svc->st, kind, name, in, &many);
 	if (!obj || (kind == PB__KIND__KIND_POOL && ((const Pb__Pool *)obj)->table))
@@ -144,11 +156,26 @@ struct ash_error svc_resolve_name(struct mdm_service *svc, const Pb__Admin *r, i
 	return *id || !*name ? refuse_table(svc->st, kind, *id) : look_up(svc, r, kind, name, id);
 }
 
+static struct ash_error check_expected(const struct mdm_state *st, const Pb__Admin *r)
+{
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; i < r->n_expected && !ash_failed(&err); i++) {
+		const Pb__Volume *vol = mdm_volume(st, r->expected[i]->id);
+
+		err = ash_name_check_id(r->expected[i]->name, r->expected[i]->id,
+					vol ? vol->name : "");
+	}
+	return err;
+}
+
 struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
 	const struct mdm_command *command = mdm_command_of(cmd);
-	struct ash_error err = ash_error_ok();
+	struct ash_error err = check_expected(svc->st, r);
 
+	if (ash_failed(&err))
+		return err;
 	for (size_t i = 0; i < MDM_COMMAND_NAMES && command->names[i].kind; i++) {
 		const struct mdm_command_name *f = &command->names[i];
 		uint64_t *id = (uint64_t *)(void *)((char *)cmd->domain_add + f->offset);

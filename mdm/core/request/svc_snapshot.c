@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/request/svc_snapshot.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/clean.h"
@@ -61,20 +62,48 @@ static struct ash_error resolve_revert(const struct mdm_state *st, const Pb__Adm
 	return ash_failed(&err) ? err : look_up_volume(st, r->volume, &c->volume);
 }
 
-static struct ash_error resolve_deleted(const struct mdm_state *st, const char *name, uint64_t *id)
+static struct ash_error deleted_namesakes(const struct mdm_state *st, const char *name)
 {
-	uint64_t latest = 0;
+	char ids[200] = "";
 
-	if (*id)
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol) {
+		size_t used = strlen(ids);
+
+		if (!strcmp(vol->name, name) && used < sizeof(ids) - 32)
+			snprintf(ids + used, sizeof(ids) - used, "%s--id %llu", used ? " or " : "",
+				 (unsigned long long)vol->id);
+	}
+	return ash_error_make(ASH_E_INVALID,
+			      "several deleted volumes are named \"%s\"; see `ashlar volume "
+			      "list-deleted`, and give %s instead of the name",
+			      name, ids);
+}
+
+/*
+ * An undelete reverses the last deletion of the name. A purge cannot be undone, and snapshots of
+ * different volumes are not successors of each other, so neither picks one.
+ */
+static struct ash_error resolve_deleted(const struct mdm_state *st, const char *name,
+					Pb__CmdUndelete *c)
+{
+	const Pb__Volume *latest = NULL;
+
+	if (c->volume)
 		return ash_error_ok();
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol) {
-		if (strcmp(vol->name, name) || vol->deleted_version < latest)
+		if (strcmp(vol->name, name))
 			continue;
-		latest = vol->deleted_version;
-		*id = vol->id;
+		if (latest && (c->purge || (vol->vtree != latest->vtree &&
+					    vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT &&
+					    latest->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT)))
+			return deleted_namesakes(st, name);
+		if (!latest || vol->deleted_version >= latest->deleted_version)
+			latest = vol;
 	}
-	if (*id)
+	if (latest) {
+		c->volume = latest->id;
 		return ash_error_ok();
+	}
 	return ash_error_make(ASH_E_NOT_FOUND,
 			      "no deleted volume \"%s\" is retained; see `ashlar volume "
 			      "list-deleted` and `ashlar pool set --undelete-retention`",
@@ -117,7 +146,7 @@ struct ash_error admin_snapshot_policy_resolve(struct mdm_service *svc, const Pb
 struct ash_error admin_undelete_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					Pb__Command *cmd)
 {
-	return resolve_deleted(svc->st, r->volume, &cmd->undelete->volume);
+	return resolve_deleted(svc->st, r->volume, cmd->undelete);
 }
 
 /* ---------------------------------------------------------------- capacity */

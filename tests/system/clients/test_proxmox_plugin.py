@@ -23,7 +23,7 @@ class Node:
     """A Proxmox VE node that is the SDC sdc1 of `cluster`, with one storage."""
 
     def __init__(self, cluster, namespace):
-        self.cluster, self.guests = cluster, {}
+        self.cluster, self.guests, self.bin = cluster, {}, cluster.bin
         self.config = f"ashlar: ashlar\n\tashlar-pool pool1\n\tashlar-namespace {namespace}\n"
 
     def __call__(self, function, *args):
@@ -32,7 +32,7 @@ class Node:
         folders = ("deploy/proxmox", "tests/proxmox/cluster", "tests/proxmox/storage")
         done = subprocess.run(["perl", "-T", *(f"-I{ROOT}/{each}" for each in folders), f"{ROOT}/tests/proxmox/driver"],
                               input=json.dumps(request),
-                              env=self.cluster.env | {"PATH": f"{self.cluster.bin}:/usr/bin"},
+                              env=self.cluster.env | {"PATH": f"{self.bin}:/usr/bin"},
                               text=True, stdout=subprocess.PIPE, timeout=120, check=True)
         reply = json.loads(done.stdout)
         if "error" in reply:
@@ -98,6 +98,25 @@ def test_an_undeleted_snapshot_does_not_replace_its_successor(cluster):
     node.follow(advice, "yesterday")
     node("volume_snapshot_rollback", disk, "daily")
     assert contents(cluster, "snap.vm-100-disk-0") == b"n" * MIB
+
+
+def test_a_volume_that_takes_a_disks_name_during_an_operation_is_left_alone(cluster, tmp_path):
+    node = Node(cluster, "race")
+    disk = node.alloc(100)
+    cluster.ashlar("volume", "create", "bystander", "--size", "1MiB")
+    wrapper = tmp_path / "ashlar"
+    wrapper.write_text(f"""#!/bin/sh
+        PATH={cluster.bin}
+        [ "$2" = delete ] && ashlar volume rename race.vm-100-disk-0 moved >&2 &&
+            ashlar volume rename bystander race.vm-100-disk-0 >&2
+        exec ashlar "$@"
+        """)
+    wrapper.chmod(0o755)
+    node.bin = tmp_path
+    assert 'is named "moved"' in node.refusal("vdisk_free", disk)
+    node.bin = cluster.bin
+    node("vdisk_free", disk)
+    assert names(cluster, "race") == [] and cluster.ashlar("volume", "show", "race.vm-100-disk-0")
 
 
 def test_clones_and_copies_do_not_take_a_disks_labels(cluster):

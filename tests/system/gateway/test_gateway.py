@@ -12,7 +12,7 @@ from urllib.parse import quote, urlsplit
 import pytest
 
 from lib.cluster import DevCluster
-from lib.gateway import SMALL, Api, fio_argv, gateway_argv, refusal, second_gateway, spawn
+from lib.gateway import SMALL, Api, ApiError, fio_argv, gateway_argv, refusal, second_gateway, spawn
 from lib.wait import wait_until
 
 TYPES = ("System", "ProtectionDomain", "FaultSet", "StoragePool", "Sds", "Device", "Sdc", "Volume", "VTree", "User",
@@ -171,6 +171,8 @@ def test_topology_changes(api):
     fault_set = api.create("FaultSet", protectionDomainId=domain, name="rack")
     pool = api.create("StoragePool", protectionDomainId=domain, name="pool1", pgCount=16)
     assert refusal(api.id_of, "StoragePool", "pool1") == (400, 0)
+    with pytest.raises(ApiError, match=f"matches the IDs .* and {pool}"):
+        api.id_of("StoragePool", "pool1")
     assert api.get(f"/api/types/Pool/instances/getByName::{domain},pool1") == pool
     api.act("StoragePool", pool, "setStoragePoolName", name="pool2")
     api.act("StoragePool", pool, "setSparePercentage", sparePercentage="34")

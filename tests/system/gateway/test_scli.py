@@ -151,7 +151,7 @@ def test_topology(scli, cluster):
     scli(f"--add_sds {domain} --sds_name new --sds_ip 127.0.0.9 --fault_set_name rack", "created SDS new. Object ID")
     scli("--rename_sds --sds_ip 127.0.0.9 --new_name newer")
     scli(f"--query_fault_set {domain} --fault_set_name rack", "Name: newer State: Disconnected")
-    scli("--remove_sds --sds_ip 127.0.0.1", "matches 3 objects", 7)
+    scli("--remove_sds --sds_ip 127.0.0.1", f"matches 3 objects: sds1 .ID {ID}., sds2", 7)
     scli("--remove_sds --sds_name newer")
     path = f"{cluster.dir}/sds1/extra.img"
     with open(path, "wb") as file:

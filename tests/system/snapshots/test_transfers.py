@@ -94,6 +94,23 @@ def test_source_stays_the_users_during_an_export(c, tmp_path):
     assert_contents(c, {"s": DATA})
 
 
+def test_an_increment_is_not_applied_to_a_clone_that_has_taken_the_name(c):
+    c.ashlar("snapshot", "create", "s1", "--volume", "v")
+    with attached(c, "v") as disk:
+        disk.pwrite(b"b" * MIB, 0)
+    c.ashlar("snapshot", "create", "s2", "--volume", "v")
+    subprocess.run(["ashlar", "snapshot", "import", "r", "--name", "r1"], env=c.env, input=export(c, "s1"), check=True,
+                   timeout=120)
+    c.ashlar("volume", "clone", "r1", "clone")
+    increment = export(c, "s2", "--from", "s1")
+    with stalled(c, "import", "r", "--name", "r2", "--force", feed=increment[:-8]) as running:
+        wait_until("the import", 30, lambda: transfers(c))
+        c.ashlar("volume", "rename", "r", "r-old")
+        c.ashlar("volume", "rename", "clone", "r")
+        assert b"another volume was named" in running.communicate(increment[-8:], 60)[1]
+    assert_contents(c, {"r": DATA, "r-old": DATA})
+
+
 def test_export_of_a_volume_pipes_into_its_own_cluster(c):
     subprocess.run("ashlar snapshot export v | ashlar snapshot import r", shell=True, env=c.env, check=True,
                    timeout=120)

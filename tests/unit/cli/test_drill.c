@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "cli/bench/load.h"
 #include "cli/drill/drill.h"
 #include "common/base/clean.h"
 
@@ -338,13 +339,14 @@ static void a_copy_in_maintenance_is_no_copy(void **state)
 static void of_two_drills_the_first_goes_on(void **state)
 {
 	Pb__Sdc sdc[3], *sdcs[] = {&sdc[0], &sdc[1], &sdc[2]};
-	static const char *const names[] = {"host1", "drill-b", "drill-a"};
+	static const char *const names[] = {"drill-rig" /* a host */, "drill-b", "drill-a"};
 	struct ash_error err;
 
 	for (int i = 0; i < 3; i++) {
 		pb__sdc__init(&sdc[i]);
 		sdc[i].id = 50 + (uint64_t)i;
 		sdc[i].name = (char *)names[i];
+		sdc[i].address = (char *)(i ? CLI_SCRATCH_ADDRESS : "10.0.0.1");
 	}
 	sys.map.sdcs = sdcs;
 	sys.map.n_sdcs = 3;

@@ -367,7 +367,7 @@ static void the_last_good_copy_is_not_removed(void **state)
 	for (int maintenance = 0; maintenance < 2; maintenance++) {
 		assert_int_equal(take_out_soon(&d, cli, good, maintenance), ASH_E_IN_USE);
 		SAYS(cli, "1 of its PGs");
-		SAYS(cli, "`ashlar scrub start --pool pool1`");
+		SAYS(cli, "`ashlar scrub start --pool pool1 --protection-domain pd1`");
 	}
 	/* The damaged one may go. */
 	assert_int_equal(take_out_soon(&d, cli, partner, false), 0);

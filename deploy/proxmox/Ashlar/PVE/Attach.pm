@@ -12,7 +12,7 @@ use File::Path qw(make_path);
 use List::Util qw(uniq);
 use Time::HiRes qw(clock_gettime sleep CLOCK_MONOTONIC);
 
-use Ashlar::PVE::Cli qw(ashlar ashlar_retry untaint);
+use Ashlar::PVE::Cli qw(ashlar ashlar_retry exactly untaint);
 use PVE::Cluster;
 use PVE::INotify;
 use PVE::Tools qw(run_command);
@@ -117,22 +117,22 @@ my sub sdc_of ($scfg, $node = PVE::INotify::nodename()) {
 
 # This node's mapping or undef, then those of the other SDCs.
 my sub mappings ($scfg, $volume) {
-    my $all = ashlar($scfg, qw(mapping list --volume), $volume->{name})->{mappings};
+    my $all = ashlar($scfg, qw(mapping list --volume), exactly($volume))->{mappings};
     my ($own) = grep { $_->{sdc} eq sdc_of($scfg) } @$all;
 
     return ($own, grep { $_->{sdc} ne sdc_of($scfg) } @$all);
 }
 
 my sub map_here ($scfg, $volume, @options) {
-    ashlar_retry($scfg, 'exists', qw(volume map), $volume->{name}, sdc_of($scfg), qw(--probe off), @options);
+    ashlar_retry($scfg, 'exists', qw(volume map), exactly($volume), sdc_of($scfg), qw(--probe off), @options);
 }
 
 my sub unmap ($scfg, $volume, $sdc, @options) {
-    return ashlar_retry($scfg, 'not-found', qw(volume unmap), $volume->{name}, $sdc, @options);
+    return ashlar_retry($scfg, 'not-found', qw(volume unmap), exactly($volume), $sdc, @options);
 }
 
 my sub make_exclusive ($scfg, $volume, $sdc) {
-    ashlar_retry($scfg, '', qw(mapping set), $volume->{name}, $sdc, '--exclusive');
+    ashlar_retry($scfg, '', qw(mapping set), exactly($volume), $sdc, '--exclusive');
 }
 
 # Only the guest's owner may fence. A node without quorum may have lost the guest without knowing.
@@ -156,7 +156,7 @@ my sub is_migrating ($vmid) {
 my sub take_over ($scfg, $volume, $own, @others) {
     warn "fencing SDC '$_->{sdc}' from volume '$volume->{name}'\n" for @others;
     if (!$own && @others == 1 && !$others[0]{read_only}) {
-        ashlar_retry($scfg, '', qw(mapping move), $volume->{name}, '--from', $others[0]{sdc}, '--to', sdc_of($scfg));
+        ashlar_retry($scfg, '', qw(mapping move), exactly($volume), '--from', $others[0]{sdc}, '--to', sdc_of($scfg));
         return;
     }
     unmap($scfg, $volume, $_->{sdc}) for @others;
@@ -219,7 +219,8 @@ sub detach ($scfg, $volume, $link) {
 }
 
 my sub sds_down ($scfg, $volume) {
-    my %in_pool = map { $_->{sds} => 1 } ashlar($scfg, qw(device list --pool), $volume->{pool})->{devices}->@*;
+    my @pool = ('--pool', $volume->{pool}, '--protection-domain', $volume->{protection_domain});
+    my %in_pool = map { $_->{sds} => 1 } ashlar($scfg, qw(device list), @pool)->{devices}->@*;
 
     return grep { $in_pool{$_} } map { $_->{state} eq 'down' ? $_->{name} : () } ashlar($scfg, qw(sds list))->{sds}->@*;
 }

@@ -8,7 +8,7 @@ use Exporter qw(import);
 use JSON qw(decode_json);
 use PVE::Tools qw(run_command);
 
-our @EXPORT_OK = qw(ashlar ashlar_retry untaint);
+our @EXPORT_OK = qw(ashlar ashlar_retry exactly untaint);
 
 # Returns the parsed reply, which has the member "error" on failure.
 my sub call ($scfg, @args) {
@@ -35,6 +35,11 @@ my sub checked ($reply) {
 # The Proxmox VE daemons run in taint mode. No argument passes through a shell.
 sub untaint ($text) {
     return $text =~ /\A([ -~]*)\z/ ? $1 : die "unprintable character in '$text'\n";
+}
+
+# The argument for a row of `ashlar volume list`. A volume that has taken its name since is refused.
+sub exactly ($volume) {
+    return "$volume->{name}\@$volume->{id}";
 }
 
 sub ashlar ($scfg, @args) {

@@ -11,7 +11,7 @@ use IO::Handle;
 use List::Util qw(first min);
 
 use Ashlar::PVE::Attach;
-use Ashlar::PVE::Cli qw(ashlar ashlar_retry untaint);
+use Ashlar::PVE::Cli qw(ashlar ashlar_retry exactly untaint);
 
 use base qw(PVE::Storage::Plugin);
 
@@ -161,8 +161,8 @@ my sub detach_everywhere ($class, $scfg, $volume, $volname, $snapname = undef) {
 
 # The label decides, so an interruption leaves at most an outdated Ashlar name.
 my sub relabel ($scfg, $volume, $volname) {
-    ashlar_retry($scfg, '', qw(volume label), $volume->{name}, '--set', "pve/volume=$volname");
-    eval { ashlar($scfg, qw(volume rename), $volume->{name}, free_name($scfg, $volname)); 1 } or warn $@;
+    ashlar_retry($scfg, '', qw(volume label), exactly($volume), '--set', "pve/volume=$volname");
+    eval { ashlar($scfg, qw(volume rename), exactly($volume), free_name($scfg, $volname)); 1 } or warn $@;
 }
 
 my sub replication_group ($scfg, $volume) {
@@ -185,7 +185,7 @@ my sub require_deletable ($scfg, $disk, @snapshots) {
 }
 
 my sub delete_volume ($scfg, $volume) {
-    ashlar_retry($scfg, 'not-found', qw(volume delete), $volume->{name});
+    ashlar_retry($scfg, 'not-found', qw(volume delete), exactly($volume));
 }
 
 my sub whole_mib ($bytes) {
@@ -289,7 +289,7 @@ sub volume_resize ($class, $scfg, $storeid, $volname, $bytes, $running = 0, $sna
     die "a snapshot cannot be resized\n" if $snapname;
     my $volume = get_volume($scfg, $volname);
 
-    ashlar_retry($scfg, '', qw(volume resize), $volume->{name}, '--size', whole_mib($bytes));
+    ashlar_retry($scfg, '', qw(volume resize), exactly($volume), '--size', whole_mib($bytes));
     Ashlar::PVE::Attach::await_size($scfg, $volume, $bytes);
     return 1;
 }
@@ -327,7 +327,7 @@ sub volume_snapshot ($class, $scfg, $storeid, $volname, $snapname, @) {
 
     die "snapshot '$snapname' of volume '$volname' already exists\n" if find_volume($scfg, $volname, $snapname);
     ashlar(
-        $scfg, qw(snapshot create), free_name($scfg, $volname, $snapname), '--volume', $disk->{name}, '--read-only',
+        $scfg, qw(snapshot create), free_name($scfg, $volname, $snapname), '--volume', exactly($disk), '--read-only',
         label_options($scfg, 'snapshot-of' => $disk->{id}, snapshot => $snapname),
     );
     return;
@@ -360,7 +360,7 @@ sub volume_snapshot_rollback ($class, $scfg, $storeid, $volname, $snapname, @) {
     my ($disk, $snapshot) = (get_volume($scfg, $volname), get_volume($scfg, $volname, $snapname));
 
     detach_everywhere($class, $scfg, $disk, $volname);
-    ashlar($scfg, qw(snapshot revert), $snapshot->{name}, '--volume', $disk->{name});
+    ashlar($scfg, qw(snapshot revert), exactly($snapshot), '--volume', exactly($disk));
     return;
 }
 
@@ -373,7 +373,7 @@ sub create_base ($class, $storeid, $scfg, $volname, @) {
     detach_everywhere($class, $scfg, $volume, $volname);
     relabel($scfg, $volume, $base);
     # Last, because the guest's configuration must learn the new name. Templates are mapped read-only anyway.
-    eval { ashlar_retry($scfg, '', qw(snapshot set), get_volume($scfg, $base)->{name}, qw(--read-only on)); 1 } or warn $@;
+    eval { ashlar_retry($scfg, '', qw(snapshot set), exactly(get_volume($scfg, $base)), qw(--read-only on)); 1 } or warn $@;
     return $base;
 }
 
@@ -383,7 +383,7 @@ sub clone_image ($class, $scfg, $storeid, $volname, $vmid, $snapname = undef, @)
     my $source = get_volume($scfg, $volname, $snapname);
     my $name = $class->find_free_diskname($storeid, $scfg, $vmid, 'raw');
 
-    ashlar($scfg, qw(volume clone), $source->{name}, free_name($scfg, $name), label_options($scfg, volume => $name));
+    ashlar($scfg, qw(volume clone), exactly($source), free_name($scfg, $name), label_options($scfg, volume => $name));
     return $name;
 }
 

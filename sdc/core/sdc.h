@@ -88,8 +88,6 @@ void sdc_abort(struct sdc_vol *vol);
 /* Waits for I/O in flight, not for limits. */
 void sdc_close(struct sdc_vol *vol, void (*done)(void *arg), void *arg);
 void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info);
-/* How long its oldest I/O has waited, not counting the wait for QoS limits; 0 without I/O. */
-uint64_t sdc_vol_waiting_ms(const struct sdc_vol *vol);
 /*
  * The longest time for which a request of @vol has waited while its SDS completed no other request.
  * Unlike the age of an I/O, it stays low under any load. Below one second it is an upper bound.

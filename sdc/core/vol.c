@@ -229,13 +229,6 @@ void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info)
 	memcpy(ret_info->serial, vol->serial, sizeof(vol->serial));
 }
 
-uint64_t sdc_vol_waiting_ms(const struct sdc_vol *vol)
-{
-	const struct io_priv *oldest = ash_list_first(&vol->ios, struct io_priv, all);
-
-	return ash_list_empty(&vol->ios) ? 0 : (sdc_now(vol->sdc) - oldest->admitted_ns) / MS;
-}
-
 void sdc_vol_watch(struct sdc_vol *vol, void (*changed)(void *arg), void *arg)
 {
 	vol->watch = changed;

@@ -15,7 +15,7 @@
 
 #define OPEN_MS 5000
 #define RETRY_MS 500
-#define ISOLATED_MS 3000 /* an I/O has waited so long, and so has a heartbeat */
+#define ISOLATED_MS 3000 /* without progress of its I/O, and without a heartbeat reply */
 #define STALLED_MS 7000	 /* then the MDM is told */
 
 enum state { CLOSED, OPENING, STARTING, SERVING, RELEASING, STOPPING, CLOSING };
@@ -170,12 +170,12 @@ static void on_released(struct sdt_drain *drain)
 	settle(ash_container_of(drain, struct volume, release));
 }
 
-/* How long its oldest I/O has waited for the SDSs. */
-static uint64_t waiting_ms(const struct volume *v)
+/* Time without progress. The age of an I/O would also grow with its size and with the load. */
+static uint64_t stalled_ms(const struct volume *v)
 {
 	if (v->state < STARTING || v->state > RELEASING)
 		return 0;
-	return MAX(sdc_vol_waiting_ms(v->data.vol), sdc_vol_waiting_ms(v->reservations.vol));
+	return MAX(sdc_vol_stalled_ms(v->data.vol), sdc_vol_stalled_ms(v->reservations.vol));
 }
 
 /*
@@ -184,7 +184,7 @@ static uint64_t waiting_ms(const struct volume *v)
  */
 static void check_progress(struct volume *v)
 {
-	if (waiting_ms(v) <= ISOLATED_MS) {
+	if (stalled_ms(v) <= ISOLATED_MS) {
 		if (!v->unit->lu)
 			sdt_unit_serve(v->unit, &v->lu);
 	} else if (v->unit->lu && now_ms(v) - v->daemon->answered_ms > ISOLATED_MS) {
@@ -284,7 +284,7 @@ static void step_open(struct volume *v)
 
 static void step(struct volume *v)
 {
-	bool stalled = waiting_ms(v) > STALLED_MS;
+	bool stalled = stalled_ms(v) > STALLED_MS;
 
 	if (stalled && !v->stalled)
 		ash_log(ASH_LOG_WARN, "event=sdt_stalled volume=%s", v->name);

@@ -2,6 +2,7 @@
 """An iSCSI initiator on libiscsi that never retries, so tests see every status and lost connection."""
 import ctypes as c
 import functools
+import select
 import struct
 
 from lib.wait import wait_until
@@ -65,6 +66,15 @@ class Session:
         if self.context:
             library().iscsi_destroy_context(self.context)
         self.context = None
+
+    def idle(self, stop):
+        """Sends nothing but the answers to the target's pings, until the event `stop` is set."""
+        lib = library()
+        while not stop.is_set():
+            poller = select.poll()
+            poller.register(lib.iscsi_get_fd(self.context), lib.iscsi_which_events(self.context))
+            for _, events in poller.poll(100):
+                lib.iscsi_service(self.context, events)
 
     def send(self, cdb, out=b"", length=0):
         """Returns the status, and sets `sense` and `data`."""

@@ -118,6 +118,7 @@ struct iscsi_conn {
 	struct iscsi_params params;
 	bool full_feature, discovery;
 	bool header_digest, data_digest; /* in effect */
+	uint64_t pinged_ms;
 	uint32_t stat_sn, exp_cmd_sn, max_cmd_sn;
 
 	/* The PDU being received. */
@@ -159,7 +160,7 @@ size_t iscsi_seal(struct iscsi_conn *c, uint8_t *header, uint32_t data_bytes, bo
 void iscsi_put_digest(uint8_t *digest, const uint8_t *data, size_t bytes);
 /* Starts the reply to the current PDU. */
 void iscsi_reply_header(const struct iscsi_conn *c, uint8_t *header, enum iscsi_opcode opcode);
-/* Sends a copy, with a StatSN. */
+/* Sends a copy. It takes a StatSN, unless it is a ping. */
 void iscsi_send(struct iscsi_conn *c, const uint8_t *header, const void *data, size_t bytes);
 /* Rejects the current PDU and closes the connection. */
 void iscsi_fail(struct iscsi_conn *c, enum iscsi_reject reason, const char *why);

@@ -147,7 +147,17 @@ static const Pb__Portal *portal_of(const Pb__TargetNode *node, unsigned index)
 	return first;
 }
 
-/* True if this node serves the target. Otherwise it redirects, waits or refuses. */
+static bool serves(const struct sdt_unit *unit)
+{
+	return unit->lu && sdt_lu_serving(unit->lu);
+}
+
+static bool is_authenticated(const struct iscsi_conn *c)
+{
+	return c->login.auth == AUTH_DONE || !iscsi_needs_authentication(c);
+}
+
+/* True if the login continues here. Otherwise it redirects, waits or refuses. */
 static bool route(struct iscsi_conn *c)
 {
 	struct sdt_unit *unit = c->conn.unit;
@@ -156,10 +166,13 @@ static bool route(struct iscsi_conn *c)
 	uint64_t now = sdt_now_ms(unit->node) + 1, since = c->login.waiting_since_ms;
 
 	c->login.waiting_since_ms = 0;
-	if (unit->lu && sdt_lu_serving(unit->lu))
+	if (serves(unit))
 		return true;
 	if (portal && owner != unit->node->self && owner->up && !unit->pub->next_owner) {
-		sdt_unit_redirected(unit);
+		if (!is_authenticated(c) && (c->login.auth != AUTH_UNDECIDED ||
+					     sdt_unit_wants_proof(unit, c->conn.peer_host)))
+			return true;
+		sdt_unit_redirected(unit, c->conn.peer_host, is_authenticated(c));
 		iscsi_text_add_address(&c->reply, portal);
 		reply(c, LOGIN_MOVED_TEMPORARILY, 0);
 	} else if (since && now - since >= OWNER_WAIT_MS) {
@@ -176,8 +189,7 @@ static bool negotiate(struct iscsi_conn *c)
 {
 	struct iscsi_login *login = &c->login;
 
-	if (login->stage == SECURITY ? !iscsi_authenticate(c)
-				     : login->auth != AUTH_DONE && iscsi_needs_authentication(c))
+	if (login->stage == SECURITY ? !iscsi_authenticate(c) : !is_authenticated(c))
 		return refuse(c, LOGIN_AUTHENTICATION_FAILED, "authentication failed");
 	for (const char *pair = NULL; (pair = iscsi_text_next(&c->request, pair));)
 		if (!iscsi_negotiate(c, pair) || c->reply.bytes > ISCSI_TEXT_BYTES / 2)
@@ -200,7 +212,9 @@ static void advance(struct iscsi_conn *c)
 
 	if ((!c->discovery && !route(c)) || !negotiate(c))
 		return;
-	if (c->header[1] & TRANSIT && (login->auth == AUTH_UNDECIDED || login->auth == AUTH_DONE)) {
+	/* A node that only authenticates needs another request, which it then redirects. */
+	if (c->header[1] & TRANSIT && (login->auth == AUTH_UNDECIDED || login->auth == AUTH_DONE) &&
+	    (c->discovery || serves(c->conn.unit) || (c->header[1] & 3) != FULL_FEATURE)) {
 		login->stage = c->header[1] & 3;
 		flags |= TRANSIT | login->stage;
 	}

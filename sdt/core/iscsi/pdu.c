@@ -7,6 +7,8 @@
 #include "sdt/core/iscsi/iscsi_int.h"
 
 #define DISCOVERY_IDLE_MS 60000
+#define PING_MS 3000	     /* leaves time for the answer within SDT_QUIET_MS */
+#define PING_TAG 0x80000000u /* no R2T has it */
 
 /* ---------------------------------------------------------------- sending */
 
@@ -46,8 +48,9 @@ void iscsi_send(struct iscsi_conn *c, const uint8_t *header, const void *data, s
 {
 	size_t padded = iscsi_padded((uint32_t)bytes), at;
 	ash_auto_free uint8_t *pdu = ash_xcalloc(1, ISCSI_HEADER_BYTES + padded + 8);
+	bool status = header[0] != ISCSI_NOP_IN || be_get32(header + AT_TASK_TAG) != ISCSI_NO_TAG;
 
-	at = iscsi_seal(c, memcpy(pdu, header, ISCSI_HEADER_BYTES), (uint32_t)bytes, true);
+	at = iscsi_seal(c, memcpy(pdu, header, ISCSI_HEADER_BYTES), (uint32_t)bytes, status);
 	if (bytes)
 		memcpy(pdu + at, data, bytes);
 	if (bytes && c->data_digest) {
@@ -85,6 +88,21 @@ static void on_nop(struct iscsi_conn *c)
 	/* The limit keeps the replies to an initiator that does not read them small. */
 	iscsi_send(c, header, c->data,
 		   MIN(c->data_bytes, c->conn.out_count < 16 ? c->params.send_segment_bytes : 512));
+}
+
+/* Some initiators send nothing while they are idle, and would count as lost. */
+static void ping_if_idle(struct iscsi_conn *c, uint64_t now_ms)
+{
+	uint8_t header[ISCSI_HEADER_BYTES] = {ISCSI_NOP_IN, ISCSI_FINAL};
+
+	if (now_ms < MAX(c->conn.unit->heard_ms, c->conn.heard_ms) + PING_MS ||
+	    c->pinged_ms >= c->conn.heard_ms)
+		return;
+	c->pinged_ms = now_ms;
+	be_put(header + AT_TASK_TAG, 4, ISCSI_NO_TAG);
+	be_put(header + AT_TRANSFER_TAG, 4, PING_TAG);
+	be_put(header + AT_STAT_SN, 4, c->stat_sn);
+	iscsi_send(c, header, NULL, 0);
 }
 
 static void on_logout(struct iscsi_conn *c)
@@ -274,6 +292,8 @@ static void on_changed(struct sdt_conn *conn)
 static void on_tick(struct sdt_conn *conn, uint64_t now_ms)
 {
 	iscsi_login_resume(iscsi_of(conn));
+	if (iscsi_of(conn)->scsi.nexus.active)
+		ping_if_idle(iscsi_of(conn), now_ms);
 	if (iscsi_of(conn)->discovery && now_ms - conn->heard_ms > DISCOVERY_IDLE_MS)
 		sdt_conn_close(conn);
 }

@@ -178,15 +178,23 @@ static void flush_then_complete(struct sdc_request *req, int status)
 static void deallocate_next(struct sdc_request *req, int status)
 {
 	struct sdt_cmd *cmd = sdt_cmd_of(req, req);
-	const struct sdt_range *range;
+	uint64_t offset, bytes;
 
-	while (cmd->progress < cmd->range_count && !cmd->ranges[cmd->progress].bytes)
-		cmd->progress++;
-	if (cmd->progress == cmd->range_count) {
+	while (cmd->range_at < cmd->range_count &&
+	       cmd->progress == cmd->ranges[cmd->range_at].bytes) {
+		cmd->range_at++;
+		cmd->progress = 0;
+	}
+	if (cmd->range_at == cmd->range_count) {
 		flush_then_complete(req, status);
 	} else if (!interrupted(cmd, status)) {
-		range = &cmd->ranges[cmd->progress++];
-		issue(cmd, SDC_DISCARD, range->offset, range->bytes, NULL, deallocate_next);
+		offset = cmd->ranges[cmd->range_at].offset + cmd->progress;
+		bytes = cmd->ranges[cmd->range_at].bytes - cmd->progress;
+		/* Steps end at chunk boundaries, so that every whole chunk is freed. */
+		if (bytes > SDT_DEALLOCATE_BYTES)
+			bytes = SDT_DEALLOCATE_BYTES - offset % SDT_DEALLOCATE_BYTES;
+		cmd->progress += bytes;
+		issue(cmd, SDC_DISCARD, offset, bytes, NULL, deallocate_next);
 	}
 }
 
@@ -318,7 +326,7 @@ void sdt_cmd_submit(struct sdt_nexus *nexus, struct sdt_cmd *cmd)
 	cmd->lock_start = UINT64_MAX;
 	cmd->exclusive = cmd->aborted = false;
 	cmd->status = 0;
-	cmd->extent_count = 0;
+	cmd->extent_count = cmd->range_at = 0;
 	ash_list_push_back(&lu->commands, &cmd->link);
 
 	/* Another nexus's lost() callback may submit before this one has been ended. */

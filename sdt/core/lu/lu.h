@@ -27,6 +27,8 @@
 #define SDT_STORE_BYTES (1u << 20)
 /* The longest compare-and-write to advertise: a longer write could be torn by a takeover. */
 #define SDT_ATOMIC_BYTES SDT_SECTOR_BYTES
+/* The longest deallocation to advertise. A longer one runs in such steps, so it can be aborted. */
+#define SDT_DEALLOCATE_BYTES (512u << 20)
 
 struct sdt_lu;
 struct sdt_nexus;
@@ -86,7 +88,9 @@ struct sdt_cmd {
 	struct sdt_nexus *nexus;
 	struct ash_list link;	    /* in lu->commands */
 	struct ash_list queue_link; /* in the queue that it waits in */
-	uint64_t sequence, progress;
+	uint64_t sequence;
+	uint64_t progress; /* bytes issued, of the command or of ranges[range_at] */
+	unsigned range_at;
 	uint64_t lock_start, lock_end;
 	uint8_t stage;
 	bool exclusive, aborted;

@@ -23,7 +23,6 @@
 #define SDT_DISCOVERIES_MAX 512
 #define SDT_PEER_DISCOVERIES_MAX 16
 #define SDT_NAME_MAX 223 /* of an IQN or NQN */
-#define SDT_HOST_BYTES 48
 #define SDT_OUT_IOVS 4
 
 /**

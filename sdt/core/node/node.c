@@ -16,6 +16,7 @@
 #define LOG_LINES 100	     /* per window */
 #define AWAITED_FROM_MS 4000 /* after a redirection; both are below SDT_QUIET_MS */
 #define AWAITED_UNTIL_MS 6000
+#define PROOF_MS 180000 /* longer than a host takes to give up on the owner and to come back */
 #define SMALLEST_BUFFER_BYTES 4096u
 #define CACHE_BYTES (64ull << 20)
 
@@ -144,23 +145,62 @@ const Pb__TargetNode *sdt_unit_owner(const struct sdt_unit *unit)
 
 /* ---------------------------------------------------------------- reachability */
 
-void sdt_unit_redirected(struct sdt_unit *unit)
+void sdt_unit_redirected(struct sdt_unit *unit, const char *host, bool authenticated)
 {
+	struct sdt_sighting *s = authenticated ? &unit->redirected : &unit->suspected;
 	uint64_t now = sdt_now_ms(unit->node);
 
-	if (!unit->redirected_ms || now - unit->redirected_ms > AWAITED_UNTIL_MS)
-		unit->redirected_ms = now;
+	if (authenticated && sdt_unit_wants_proof(unit, host))
+		unit->unreached.at_ms = 0;
+	if (s->at_ms && now - s->at_ms <= AWAITED_UNTIL_MS)
+		return;
+	s->at_ms = now;
+	snprintf(s->host, sizeof(s->host), "%s", host);
+}
+
+static bool is_overdue(const struct sdt_sighting *login, uint64_t now)
+{
+	return login->at_ms && now - login->at_ms >= AWAITED_FROM_MS &&
+	       now - login->at_ms <= AWAITED_UNTIL_MS;
 }
 
 bool sdt_unit_is_awaited(const struct sdt_unit *unit)
 {
-	uint64_t now = sdt_now_ms(unit->node), age = now - unit->redirected_ms;
+	uint64_t now = sdt_now_ms(unit->node);
 
 	return (unit->connected_ms && now - unit->connected_ms >= AWAITED_FROM_MS) ||
-	       (unit->redirected_ms && age >= AWAITED_FROM_MS && age <= AWAITED_UNTIL_MS);
+	       is_overdue(&unit->redirected, now);
 }
 
-/* An NVMe connection counts while it is open, since a lost host's keep-alive expires. */
+bool sdt_unit_is_suspected(const struct sdt_unit *unit)
+{
+	return is_overdue(&unit->suspected, sdt_now_ms(unit->node));
+}
+
+void sdt_node_unreached(struct sdt_node *node, const uint64_t *volumes, size_t count)
+{
+	size_t at = 0;
+
+	ash_list_each(l, &node->units) {
+		struct sdt_unit *unit = ash_container_of(l, struct sdt_unit, link);
+
+		while (at < count && volumes[at] < unit->volume)
+			at++;
+		if (at < count && volumes[at] == unit->volume && sdt_unit_is_suspected(unit))
+			unit->unreached = unit->suspected;
+	}
+}
+
+bool sdt_unit_wants_proof(const struct sdt_unit *unit, const char *host)
+{
+	return unit->unreached.at_ms && sdt_now_ms(unit->node) - unit->unreached.at_ms < PROOF_MS &&
+	       strcmp(unit->unreached.host, host) == 0;
+}
+
+/*
+ * An NVMe connection counts while it is open, since a lost host's keep-alive expires. An idle iSCSI
+ * session is pinged.
+ */
 static void note_hosts(struct sdt_unit *unit, uint64_t now)
 {
 	bool connected = false;

@@ -15,10 +15,17 @@
 #include "proto/mgmt/target.pb-c.h"
 
 #define SDT_PROTOCOLS 3 /* indexed by Pb__TargetProtocol */
+#define SDT_HOST_BYTES 48
 
 struct sdt_conn;
 struct sdt_lu;
 struct sdt_node;
+
+/* Something that a host did. */
+struct sdt_sighting {
+	uint64_t at_ms; /* 0: never */
+	char host[SDT_HOST_BYTES];
+};
 
 /**
  * struct sdt_unit - a publication, which is one iSCSI target or one NVMe subsystem. Every node has
@@ -35,10 +42,12 @@ struct sdt_unit {
 
 	struct ash_list link;
 	uint64_t volume;
-	bool held;		/* for a planned move: its connections receive no input */
-	uint64_t heard_ms;	/* when a host was last heard, or service began */
-	uint64_t connected_ms;	/* since when a host is logged in; 0: none is */
-	uint64_t redirected_ms; /* when a login was sent to the owner */
+	bool held;			/* for a planned move: its connections receive no input */
+	uint64_t heard_ms;		/* when a host was last heard, or service began */
+	uint64_t connected_ms;		/* since when a host is logged in; 0: none is */
+	struct sdt_sighting redirected; /* an authenticated login was sent to the owner */
+	struct sdt_sighting suspected;	/* the same before its authentication */
+	struct sdt_sighting unreached;	/* that login did not arrive */
 	void *shell;
 };
 
@@ -94,8 +103,16 @@ struct sdt_unit *sdt_unit_find(struct sdt_node *node, Pb__TargetProtocol protoco
 /* The node that serves @unit or soon will; NULL if none. */
 const Pb__TargetNode *sdt_unit_owner(const struct sdt_unit *unit);
 
-/* A login was sent to the owner. */
-void sdt_unit_redirected(struct sdt_unit *unit);
+/*
+ * A login of @host was sent to the owner. Anybody can cause that, so it is evidence against the
+ * owner only if @authenticated, which includes initiators that have no secret.
+ */
+void sdt_unit_redirected(struct sdt_unit *unit, const char *host, bool authenticated);
+/*
+ * Whether @host must authenticate before it is redirected, because its last login did not arrive.
+ * That is the exception, since libiscsi cannot follow a redirection that comes after CHAP.
+ */
+bool sdt_unit_wants_proof(const struct sdt_unit *unit, const char *host);
 
 /* 4 KiB aligned, at most 8 MiB, contents undefined. Protocols bound how many they hold. */
 void *sdt_buffer_get(struct sdt_node *node, uint32_t bytes);
@@ -123,6 +140,10 @@ void sdt_unit_hold(struct sdt_unit *unit, bool held);
  */
 #define SDT_QUIET_MS 7000
 bool sdt_unit_is_awaited(const struct sdt_unit *unit);
+/* The same for a host that has not authenticated. */
+bool sdt_unit_is_suspected(const struct sdt_unit *unit);
+/* The owners of these suspected @volumes, in ascending order, are quiet. */
+void sdt_node_unreached(struct sdt_node *node, const uint64_t *volumes, size_t count);
 /* Every SDT_TICK_MS: deadlines, and freeing what is no longer used. */
 #define SDT_TICK_MS 200
 void sdt_node_tick(struct sdt_node *node);

@@ -9,7 +9,7 @@
 
 #define SCSI_REPLY_BYTES 4096u
 #define SCSI_WRITE_SAME_MAX_SECTORS 32768u
-#define SCSI_UNMAP_MAX_SECTORS (1u << 20)
+#define SCSI_UNMAP_MAX_SECTORS (SDT_DEALLOCATE_BYTES / SDT_SECTOR_BYTES)
 #define SCSI_UNMAP_MAX_RANGES 256u
 
 /* Sense key, additional sense code and qualifier. */

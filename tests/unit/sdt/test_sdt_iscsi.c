@@ -146,6 +146,52 @@ static void idle_strangers_are_bounded_in_number_and_time(void **state)
 	assert_non_null(a.peer.conn);
 }
 
+static void an_idle_session_is_pinged_once_per_answer(void **state)
+{
+	uint8_t answer[ISCSI_HEADER_BYTES] = {ISCSI_NOP_OUT | ISCSI_IMMEDIATE, ISCSI_FINAL};
+	const uint8_t *ping;
+	uint32_t stat_sn;
+
+	node_rig_advance(rig, SDT_QUIET_MS / 2);
+	ping = iscsi_host_reap(&a);
+	assert_int_equal(ping[0], ISCSI_NOP_IN);
+	assert_int_not_equal(be_get32(ping + AT_TRANSFER_TAG), ISCSI_NO_TAG);
+	stat_sn = be_get32(ping + AT_STAT_SN);
+	memcpy(answer + AT_TASK_TAG, ping + AT_TASK_TAG, 8);
+	iscsi_host_send(&a, answer, NULL, 0);
+	node_rig_advance(rig, SDT_QUIET_MS);
+	assert_true(rig->now_ms - node_rig_unit(rig)->heard_ms < SDT_QUIET_MS);
+	assert_int_equal(be_get32(iscsi_host_reap(&a) + AT_STAT_SN), stat_sn);
+	assert_null(iscsi_host_reap(&a));
+	assert_non_null(iscsi_host_reap(&b));
+	assert_null(iscsi_host_reap(&b));
+}
+
+static void only_an_authenticated_login_accuses_the_owner(void **state)
+{
+	struct sdt_unit *unit = node_rig_unit(rig);
+
+	node_rig_serve(rig, false);
+	rig->pub.owner = rig->nodes[1].sdc;
+	node_rig_update(rig);
+	assert_int_equal(iscsi_host_login(rig, &a, HOST_WITH_SECRET, false),
+			 LOGIN_MOVED_TEMPORARILY);
+	assert_int_equal(iscsi_host_login(rig, &b, 1, false), LOGIN_MOVED_TEMPORARILY);
+	node_rig_advance(rig, 5000);
+	assert_true(sdt_unit_is_awaited(unit));
+	node_rig_advance(rig, 5000);
+
+	iscsi_host_login(rig, &a, HOST_WITH_SECRET, false);
+	node_rig_advance(rig, 5000);
+	assert_true(sdt_unit_is_suspected(unit) && !sdt_unit_is_awaited(unit));
+	sdt_node_unreached(&rig->node, &unit->volume, 1);
+	assert_false(sdt_unit_wants_proof(unit, "192.0.2.10"));
+	assert_int_equal(iscsi_host_login(rig, &a, HOST_WITH_SECRET, false),
+			 LOGIN_AUTHENTICATION_FAILED);
+	node_rig_advance(rig, 5000);
+	assert_false(sdt_unit_is_awaited(unit));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -156,6 +202,8 @@ int main(void)
 		TEST(a_reset_stops_a_write_that_awaits_its_data),
 		TEST(a_full_pool_is_reported_and_a_fence_is_not),
 		TEST(a_login_waits_for_a_takeover_or_is_redirected),
+		TEST(an_idle_session_is_pinged_once_per_answer),
+		TEST(only_an_authenticated_login_accuses_the_owner),
 		TEST(the_security_stage_cannot_be_skipped),
 		TEST(idle_strangers_are_bounded_in_number_and_time),
 	};

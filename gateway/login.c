@@ -29,7 +29,7 @@ static Pb__Reply *ask_principal(struct gw_request *r, Pb__Request *req, struct a
 
 	if (!reply || (reply->r_case == PB__REPLY__R_PRINCIPAL && reply->principal->user))
 		return reply;
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	*ret_err = ash_error_make(ASH_E_INTERNAL, "Incomplete reply from the MDM");
 	return NULL;
 }
@@ -60,7 +60,7 @@ static bool load_standing(struct gw_request *r)
 	gw->mode = reply ? reply->principal->mode : PB__SECURITY_MODE__SECURITY_OPEN;
 	gw->enrolled = reply && reply->principal->kind == ASH_ID_GATEWAY;
 	gw->standing_due_ns = ash_clock_ns() + STANDING_NS;
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return true;
 }
 
@@ -113,7 +113,7 @@ static bool cluster_login(struct gw_request *r, struct gw_login *login)
 	if (reply->principal->ticket.len == ASH_TICKET_BYTES)
 		memcpy(r->user.ticket, reply->principal->ticket.data, ASH_TICKET_BYTES);
 	set_user(&r->user, reply->principal);
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	login->token[0] = TICKET_PREFIX;
 	sodium_bin2hex(login->token + 1, sizeof(login->token) - 1, r->user.ticket,
 		       ASH_TICKET_BYTES);
@@ -183,7 +183,7 @@ static bool resume_ticket(struct gw_request *r, const char *hex)
 	if (!reply)
 		return err.code == ASH_E_DENIED ? invalid_session(r) : gw_fail_mdm(r, &err);
 	set_user(&r->user, reply->principal);
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return true;
 }
 

@@ -111,7 +111,7 @@ bool gw_change(struct gw_request *r, const Pb__Request *req)
 
 	if (!reply)
 		return gw_fail_mdm(r, &err);
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return true;
 }
 
@@ -129,7 +129,7 @@ Pb__Reply *gw_access_list(struct gw_request *r, Pb__AccessList list)
 	reply = gw_call(r, &req, &err);
 	if (reply && reply->r_case == PB__REPLY__R_ACCESS)
 		return reply;
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	gw_fail_mdm(r, &err);
 	return NULL;
 }

@@ -5,6 +5,8 @@
 #include <gnutls/crypto.h>
 #include <stdlib.h>
 
+#include "common/base/pb.h"
+
 bool ash_hmac_sha256(const uint8_t key[ASH_AUTH_KEY_BYTES], const void *data, size_t bytes,
 		     uint8_t ret_mac[ASH_AUTH_PROOF_BYTES])
 {
@@ -47,18 +49,13 @@ bool ash_domain_keys_valid(const Pb__DomainKeys *domain)
 int ash_keyring_update(struct ash_keyring *ring, const Pb__DataKeys *keys)
 {
 	Pb__DataKeys *copy;
-	uint8_t *packed;
 
 	if (ring->keys && keys->version < ring->keys->version)
 		return -ESTALE;
 	for (size_t i = 0; i < keys->n_domains; i++)
 		if (!ash_domain_keys_valid(keys->domains[i]))
 			return -EINVAL;
-	packed = malloc(pb__data_keys__get_packed_size(keys) + 1);
-	if (!packed)
-		return -ENOMEM;
-	copy = pb__data_keys__unpack(NULL, pb__data_keys__pack(keys, packed), packed);
-	free(packed);
+	copy = ash_pb_try_clone(keys);
 	if (!copy)
 		return -ENOMEM;
 	ash_keyring_done(ring);

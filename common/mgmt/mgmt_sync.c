@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/pb.h"
 #include "common/mgmt/mgmt_int.h"
 
 #define CHECK_S 0.05
@@ -61,8 +62,6 @@ static void ask(struct sync *s);
 static void on_done(void *arg, int result, const Pb__Reply *reply)
 {
 	struct sync *s = arg;
-	size_t n;
-	uint8_t *copy;
 
 	if (result == -ECONNRESET && ash_mgmt_is_repeatable(s->req)) {
 		ask(s);
@@ -70,12 +69,7 @@ static void on_done(void *arg, int result, const Pb__Reply *reply)
 	}
 	if (result == 0) {
 		/* The answer is only lent to us. */
-		n = pb__reply__get_packed_size(reply);
-		copy = malloc(n ? n : 1);
-		if (copy)
-			pb__reply__pack(reply, copy);
-		s->reply = copy ? pb__reply__unpack(NULL, n, copy) : NULL;
-		free(copy);
+		s->reply = ash_pb_try_clone(reply);
 		if (!s->reply)
 			result = -ENOMEM;
 	}

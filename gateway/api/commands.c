@@ -51,7 +51,7 @@ bool api_request(struct api_call *c, const Pb__Request *req)
 		return gw_fail_mdm(c->r, &err);
 	if (reply->r_case == PB__REPLY__R_ADMIN)
 		read_result(c, reply->admin);
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return true;
 }
 

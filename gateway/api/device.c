@@ -54,7 +54,7 @@ static bool fail_rejected(struct api_call *c, const Pb__Device *device)
 	if (!device->incarnation)
 		api_command(c, PB__COMMAND__C_REMOVE, &cmd);
 	gw_fail(c->r, 500, GW_E_DEVICE_PATH, "%s", why);
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return false;
 }
 

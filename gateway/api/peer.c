@@ -67,7 +67,7 @@ bool api_replication_reload(struct gw_request *r)
 		gw_table_insert(&r->derived[GW_GROUPS], group);
 		add_pairs(&r->derived[GW_PAIRS], status->groups[i]);
 	}
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return true;
 }
 

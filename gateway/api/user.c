@@ -32,7 +32,7 @@ static const struct gw_table *users(struct gw_request *r)
 		user.role = local.role;
 		add_user(&r->users, &user);
 	}
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return &r->users;
 }
 
@@ -169,6 +169,6 @@ bool api_query_syslog(struct api_call *c)
 							 t->tcp ? "tcp" : "udp"));
 	}
 	gw_set(c->result, "servers", servers);
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return true;
 }

@@ -53,7 +53,7 @@ struct gw_view *gw_cache_view(struct gw_cache *cache, struct ash_error *ret_err)
 		view = publish(cache, session, base, reply->map);
 	else if (reply)
 		*ret_err = ash_error_make(ASH_E_STATE, "This MDM is not attached to a system.");
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	gw_view_unref(base);
 	return view;
 }
@@ -75,7 +75,7 @@ static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret
 	/* An MDM that predates I/O statistics rejects the query as invalid. */
 	rates = gw_link_query(link, "io-rates", 0, ret_err);
 	if (!rates && ret_err->code != ASH_E_INVALID) {
-		gw_pb_free(reply);
+		ash_pb_free(reply);
 		return NULL;
 	}
 	sample = ash_xcalloc(1, sizeof(*sample));
@@ -93,7 +93,7 @@ static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret
 		index_entry(sample, q->sdc_sessions[i]->sdc, q->sdc_sessions[i]);
 	if (rates)
 		ash_iostat_load(&sample->rates, rates->query->io, rates->query->n_io);
-	gw_pb_free(rates);
+	ash_pb_free(rates);
 	return sample;
 }
 
@@ -146,7 +146,7 @@ void gw_sample_unref(struct gw_sample *sample)
 		return;
 	ash_iostat_done(&sample->rates);
 	ash_htab_done(&sample->by_id);
-	gw_pb_free(sample->reply);
+	ash_pb_free(sample->reply);
 	free(sample);
 }
 

@@ -40,30 +40,12 @@ struct call {
 	sem_t done;
 };
 
-void *gw_pb_clone(const void *message)
-{
-	const ProtobufCMessage *m = message;
-	uint8_t *packed = ash_xcalloc(protobuf_c_message_get_packed_size(m) + 1, 1);
-	void *copy = protobuf_c_message_unpack(m->descriptor, NULL,
-					       protobuf_c_message_pack(m, packed), packed);
-
-	free(packed);
-	if (!copy)
-		abort();
-	return copy;
-}
-
-void gw_pb_free(void *message)
-{
-	protobuf_c_message_free_unpacked(message, NULL);
-}
-
 static void on_reply(void *arg, int result, const Pb__Reply *reply)
 {
 	struct call *call = arg;
 
 	call->result = result;
-	call->reply = result ? NULL : gw_pb_clone(reply);
+	call->reply = result ? NULL : ash_pb_clone(reply);
 	call->refusal = ash_mgmt_refusal(call->link->mgmt);
 	sem_post(&call->done);
 }
@@ -228,7 +210,7 @@ Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash
 	if (!call.reply->error || !call.reply->error->code)
 		return call.reply;
 	*ret_err = ash_error_make(call.reply->error->code, "%s", call.reply->error->message);
-	gw_pb_free(call.reply);
+	ash_pb_free(call.reply);
 	return NULL;
 }
 
@@ -246,7 +228,7 @@ Pb__Reply *gw_link_query(struct gw_link *link, const char *what, uint32_t limit,
 	reply = gw_link_call(link, &req, ret_err);
 	if (!reply || reply->r_case == PB__REPLY__R_QUERY)
 		return reply;
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	*ret_err = ash_error_make(ASH_E_INTERNAL, "Incomplete reply to the MDM query %s", what);
 	return NULL;
 }
@@ -260,7 +242,7 @@ bool gw_link_confirm_leader(struct gw_link *link, struct ash_error *ret_err)
 	req.r_case = PB__REQUEST__R_ADMIN;
 	req.admin = &empty;
 	*ret_err = ash_error_make(ASH_E_INTERNAL, "The MDM accepted an empty command");
-	gw_pb_free(gw_link_call(link, &req, ret_err));
+	ash_pb_free(gw_link_call(link, &req, ret_err));
 	return ret_err->code == ASH_E_INVALID;
 }
 
@@ -274,10 +256,10 @@ bool gw_link_has_leader(struct gw_link *link, uint32_t timeout_ms)
 	req.r_case = PB__REQUEST__R_ADMIN;
 	req.admin = &empty;
 	submit_and_wait(link, &call);
-	gw_pb_free(call.reply);
+	ash_pb_free(call.reply);
 	if (call.result != -EBUSY)
 		return !call.result;
-	gw_pb_free(call_on_new_connection(&link->opts, &req, false, timeout_ms, &err));
+	ash_pb_free(call_on_new_connection(&link->opts, &req, false, timeout_ms, &err));
 	return err.code != ASH_E_UNREACHABLE;
 }
 

@@ -6,6 +6,7 @@
 #ifndef ASHLAR_GATEWAY_CLUSTER_LINK_H
 #define ASHLAR_GATEWAY_CLUSTER_LINK_H
 
+#include "common/base/pb.h"
 #include "common/mgmt/mgmt.h"
 
 #define GW_ADDRESS_BYTES 128
@@ -18,7 +19,7 @@ struct gw_link *gw_link_start(const char *mdms, const char *state_dir, struct as
 /* No call may be in flight. */
 void gw_link_stop(struct gw_link *link);
 /*
- * Blocks until the reply arrives; free it with gw_pb_free(). NULL on refusal or timeout. Reads are
+ * Blocks until the reply arrives; free it with ash_pb_free(). NULL on refusal or timeout. Reads are
  * retried after a failover; changes are not, because they may have been committed.
  */
 Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash_error *ret_err);
@@ -37,9 +38,5 @@ Pb__Reply *gw_link_call_member(struct gw_link *link, const char *address, const 
 			       struct ash_error *ret_err);
 /* Changes with every reconnect. */
 unsigned gw_link_session(struct gw_link *link);
-
-void *gw_pb_clone(const void *message);
-/* Accepts NULL. */
-void gw_pb_free(void *message);
 
 #endif

@@ -32,7 +32,7 @@ struct gw_object *gw_object_new(const void *pb)
 	const char *const *name;
 
 	o->refs = 1;
-	o->pb = gw_pb_clone(pb);
+	o->pb = ash_pb_clone(pb);
 	o->id = id ? *id : system_id(pb);
 	name = field(o->pb, "name");
 	o->name = name ? *name : NULL;
@@ -84,7 +84,7 @@ static void object_unref(struct gw_object *o)
 {
 	if (--o->refs)
 		return;
-	gw_pb_free(o->pb);
+	ash_pb_free(o->pb);
 	free(o);
 }
 

@@ -504,10 +504,10 @@ bool gw_serve_metrics(struct gw_request *r)
 	write_caches(&w, r->view);
 	if (totals)
 		write_io(&w, totals->query);
-	gw_pb_free(totals);
+	ash_pb_free(totals);
 	targets = gw_link_query(r->gw->cache.link, "targets", 0, &err);
 	if (targets) /* an MDM before 0.3.0 refuses the query */
 		write_targets(&w, targets->query->targets);
-	gw_pb_free(targets);
+	ash_pb_free(targets);
 	return true;
 }

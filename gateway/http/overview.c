@@ -297,7 +297,7 @@ bool gw_serve_events(struct gw_request *r)
 		gw_set_text(json, "message", e->message);
 		json_array_append_new(list, json);
 	}
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return gw_send(r, list);
 }
 
@@ -326,6 +326,6 @@ bool gw_serve_audit(struct gw_request *r)
 		gw_set_bool(json, "denied", record->denied);
 		json_array_append_new(list, json);
 	}
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return gw_send(r, list);
 }

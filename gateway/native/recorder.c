@@ -181,7 +181,7 @@ void gw_recorder_take(struct gw_recorder *rec, struct gw_link *link, const struc
 	rec->totals = totals;
 	rec->totals_ns = reply ? ns : 0;
 	rec->session = session;
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	if (now_s() - rec->saved_s >= SAVE_S)
 		save(rec);
 }

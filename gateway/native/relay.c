@@ -79,11 +79,11 @@ bool gw_serve_mdm(struct gw_request *r)
 	if (!req)
 		return gw_fail(r, 400, GW_E_SYNTAX, "%s", err.message);
 	reply = relay(r, req);
-	gw_pb_free(req);
+	ash_pb_free(req);
 	if (!reply)
 		return false;
 	gw_pb_write(r->out, reply);
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return true;
 }
 
@@ -101,7 +101,7 @@ static bool describe_cluster(struct gw_request *r, struct ash_token *token, bool
 	if (!reply)
 		return false;
 	if (reply->r_case != PB__REPLY__R_SECURITY) {
-		gw_pb_free(reply);
+		ash_pb_free(reply);
 		return gw_fail(r, 500, GW_E_STATE, "Incomplete reply from the MDM");
 	}
 	s = reply->security;
@@ -111,7 +111,7 @@ static bool describe_cluster(struct gw_request *r, struct ash_token *token, bool
 			 sizeof(token->mdms) - strlen(token->mdms), "%s%s", i ? "," : "",
 			 s->mdm_addresses[i]);
 	*ret_rotating = s->phase == PB__TRUST_PHASE__TRUST_ACCEPT;
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return true;
 }
 
@@ -139,7 +139,7 @@ static bool mint(struct gw_request *r, const Pb__SecurityChange *wanted)
 	reply = relay(r, &req);
 	if (!reply)
 		return false;
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return gw_send(r, json_pack("{s:s, s:b}", "token", ash_token_format(&token, text),
 				    "rotating", rotating));
 }
@@ -154,6 +154,6 @@ bool gw_serve_token(struct gw_request *r)
 		return gw_fail(r, 400, GW_E_SYNTAX, "%s", err.message);
 	ok = wanted->token ? mint(r, wanted)
 			   : gw_fail(r, 400, GW_E_SYNTAX, "Missing parameter token");
-	gw_pb_free(wanted);
+	ash_pb_free(wanted);
 	return ok;
 }

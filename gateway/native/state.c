@@ -65,7 +65,7 @@ bool gw_serve_state(struct gw_request *r)
 	if (r->leaderless && gw_watch_last_state(r->gw->watch, &last)) {
 		write_state(r, last.map, last.status->query, last.outage);
 		gw_map_text_unref(last.map);
-		gw_pb_free(last.status);
+		ash_pb_free(last.status);
 		return true;
 	}
 	if (!gw_load_cluster(r))

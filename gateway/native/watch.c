@@ -46,7 +46,7 @@ static void keep_map(struct gw_watch *w, struct gw_map_text *map, unsigned sessi
 static void keep_status(struct gw_watch *w, Pb__Reply *status, bool from_leader)
 {
 	pthread_mutex_lock(&w->lock);
-	gw_pb_free(w->status);
+	ash_pb_free(w->status);
 	w->status = status;
 	w->status_from_leader = from_leader;
 	w->leader_ns = ash_clock_ns();
@@ -86,7 +86,7 @@ struct gw_map_text *gw_watch_map(struct gw_watch *w, const struct gw_view *view,
 		map = gw_map_text_new(reply->query->map);
 		keep_map(w, map, session);
 	}
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	pthread_mutex_unlock(&w->fetching);
 	return map;
 }
@@ -104,7 +104,7 @@ static void follow_leader(struct gw_watch *w)
 	view = gw_cache_view(w->cache, &err);
 	sample = view ? gw_cache_sample(w->cache, view, &err) : NULL;
 	if (sample) {
-		keep_status(w, gw_pb_clone(sample->reply), true);
+		keep_status(w, ash_pb_clone(sample->reply), true);
 		gw_recorder_take(w->recorder, w->cache->link, view, sample);
 	}
 	if (sample && now >= w->map_due_ns) {
@@ -131,7 +131,7 @@ static Pb__Reply *ask(struct gw_watch *w, const char *address, const char *what,
 	reply = gw_link_call_member(w->cache->link, address, &req, ret_err);
 	if (!reply || reply->r_case == PB__REPLY__R_QUERY)
 		return reply;
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	*ret_err = ash_error_make(ASH_E_INTERNAL, "Incomplete reply from the MDM");
 	return NULL;
 }
@@ -152,7 +152,7 @@ static json_t *probe(struct gw_watch *w, const Pb__MdmStatus *member, uint64_t *
 		gw_set_text(json, "state", reply->query->mdms[i]->state);
 		*ret_applied = reply->query->mdms[i]->applied + 1;
 	}
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return json;
 }
 
@@ -198,7 +198,7 @@ static void take_followers_map(struct gw_watch *w, const char *follower)
 		keep_map(w, text, 0);
 		gw_map_text_unref(text);
 	}
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 }
 
 /* Takes over @members. */
@@ -249,7 +249,7 @@ static void watch_free(struct gw_watch *w)
 {
 	gw_recorder_free(w->recorder);
 	gw_map_text_unref(w->map);
-	gw_pb_free(w->status);
+	ash_pb_free(w->status);
 	json_decref(w->members);
 	free(w);
 }
@@ -302,7 +302,7 @@ bool gw_watch_last_state(struct gw_watch *w, struct gw_last_state *ret_state)
 		json_int_t seconds = (json_int_t)((ash_clock_ns() - w->leader_ns) / SECOND_NS);
 
 		ret_state->map = gw_map_text_ref(w->map);
-		ret_state->status = gw_pb_clone(w->status);
+		ret_state->status = ash_pb_clone(w->status);
 		ret_state->outage =
 			json_pack("{s:o, s:o}", "seconds",
 				  w->status_from_leader ? json_integer(seconds) : json_null(),

@@ -203,7 +203,7 @@ static Pb__Reply *ask_events(struct snmp_watch *w, uint64_t after, uint32_t limi
 	reply = gw_link_call(w->cache.link, &req, &err);
 	if (reply && reply->r_case == PB__REPLY__R_QUERY)
 		return reply;
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	return NULL;
 }
 
@@ -218,7 +218,7 @@ static void forward_events(struct snmp_watch *w)
 		w->follows_events = true;
 		w->last_event = newest;
 	}
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 	reply = newest > w->last_event ? ask_events(w, w->last_event, EVENTS_MAX) : NULL;
 	for (size_t i = 0; reply && i < reply->query->n_events; i++) {
 		const Pb__Event *event = reply->query->events[i];
@@ -231,7 +231,7 @@ static void forward_events(struct snmp_watch *w)
 		mib_put_event(&trap->values, event);
 		queue(w, trap);
 	}
-	gw_pb_free(reply);
+	ash_pb_free(reply);
 }
 
 static bool read_cluster(struct snmp_watch *w, struct snmp_values *values,
@@ -255,7 +255,7 @@ static bool read_cluster(struct snmp_watch *w, struct snmp_values *values,
 		forward_events(w);
 	}
 	ash_iostat_done(&totals);
-	gw_pb_free(io);
+	ash_pb_free(io);
 	gw_sample_unref(sample);
 	gw_view_unref(view);
 	return values->count;

@@ -166,7 +166,7 @@ struct mdm_port {
 			      const Pb__CmdMdmAddress *cmd, mdm_port_done done, void *arg);
 	/* Fills reachable/state/applied of members for status. May be NULL. */
 	void (*member_status)(struct mdm_port *port, Pb__MdmStatus *status);
-	/* Cryptography; NULL in the simulator. Free the messages with mdm_pb_free(). */
+	/* Cryptography; NULL in the simulator. Free the messages with ash_pb_free(). */
 	void (*random_bytes)(struct mdm_port *port, void *buf, size_t bytes);
 	void (*sha256)(const void *data, size_t bytes, uint8_t ret_digest[ASH_DIGEST_BYTES]);
 	void (*hmac)(const void *key, size_t key_bytes, const void *data, size_t bytes,

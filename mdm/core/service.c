@@ -240,7 +240,7 @@ void mdm_session_free(struct mdm_session *s)
 		}
 	}
 	if (s->paths)
-		mdm_pb_free(s->paths);
+		ash_pb_free(s->paths);
 	free(s);
 }
 

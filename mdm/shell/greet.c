@@ -33,7 +33,7 @@ static void free_greeting(struct greeting *g)
 {
 	ash_mgmt_free(g->mgmt);
 	if (g->joiner)
-		mdm_pb_free(g->joiner);
+		ash_pb_free(g->joiner);
 	ash_list_remove(&g->node);
 	free(g);
 }
@@ -196,7 +196,7 @@ void shell_greet(struct mdm_port *port, const Pb__MdmMember *m, bool only_ask, m
 {
 	struct greeting *g = query_features(port->shell, m, done, arg);
 
-	g->joiner = mdm_pb_clone(m);
+	g->joiner = ash_pb_clone(m);
 	g->only_ask = only_ask;
 }
 

@@ -49,7 +49,7 @@ static void reap(struct shell_passwords *w)
 	w->running = false;
 	ev_async_stop(w->sh->loop, &w->finished);
 	explicit_bzero(w->password, sizeof(w->password));
-	mdm_pb_free(w->params);
+	ash_pb_free(w->params);
 	w->params = NULL;
 }
 
@@ -76,7 +76,7 @@ static void derive(struct mdm_port *port, const uint8_t *password, size_t bytes,
 	w->life = sh->life;
 	w->done = done;
 	w->arg = arg;
-	w->params = mdm_pb_clone(params);
+	w->params = ash_pb_clone(params);
 	memcpy(w->password, password, bytes);
 	w->password_bytes = bytes;
 	w->ok = false;

@@ -169,7 +169,7 @@ static void finish(struct shell_recovery *r)
 	answer(r);
 	r->sh->recovery = NULL;
 	mdm_recovery_free(r->core);
-	mdm_pb_free(r->change);
+	ash_pb_free(r->change);
 	free(r);
 }
 
@@ -232,7 +232,7 @@ void shell_recovery_free(struct mdm_shell *sh)
 	ash_timer_cancel(&sh->timers, &r->timer);
 	sh->recovery = NULL;
 	mdm_recovery_free(r->core);
-	mdm_pb_free(r->change);
+	ash_pb_free(r->change);
 	free(r);
 }
 
@@ -321,7 +321,7 @@ bool shell_recover(struct mdm_shell *sh, struct shell_peer *p, const Pb__Request
 	r->was_tie_breaker = sh->opts.tie_breaker;
 	r->asker = p;
 	r->request = req->id;
-	r->change = mdm_pb_clone(change);
+	r->change = ash_pb_clone(change);
 	ash_log(ASH_LOG_WARN, "event=recovery_begins id=%llu", (unsigned long long)sh->who.id);
 	err = begin(r);
 	if (ash_failed(&err))

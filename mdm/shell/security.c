@@ -31,7 +31,7 @@ static Pb__Authority *new_authority(struct mdm_port *port)
 	ash_cert_generate(NULL, &pair);
 	ca.certificate = (ProtobufCBinaryData){pair.certificate.bytes, pair.certificate.data};
 	ca.private_key = (ProtobufCBinaryData){pair.private_key.bytes, pair.private_key.data};
-	return mdm_pb_clone(&ca);
+	return ash_pb_clone(&ca);
 }
 
 static Pb__Grant *make_grant(const struct mdm_state *st, const struct ash_der *cert)
@@ -47,7 +47,7 @@ static Pb__Grant *make_grant(const struct mdm_state *st, const struct ash_der *c
 	grant.authorities = authorities;
 	grant.n_authorities = sec->n_authorities;
 	grant.epoch = sec->epoch;
-	return mdm_pb_clone(&grant);
+	return ash_pb_clone(&grant);
 }
 
 static bool load_signer(const struct mdm_state *st, enum ash_identity_kind kind,
@@ -117,7 +117,7 @@ static struct ash_error derive_credentials(const struct mdm_state *st, struct as
 		return ash_error_make(ASH_E_INTERNAL, "the cluster CA is unusable");
 	grant = make_grant(st, &cert);
 	err = ash_credentials_accept(own, grant);
-	mdm_pb_free(grant);
+	ash_pb_free(grant);
 	if (ash_failed(&err))
 		return err;
 	own->revision = sec->revision;

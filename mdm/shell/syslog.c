@@ -196,7 +196,7 @@ static void release(struct link *l)
 	if (!l->target)
 		return;
 	disconnect(l);
-	mdm_pb_free(l->target);
+	ash_pb_free(l->target);
 	l->target = NULL;
 }
 
@@ -218,7 +218,7 @@ static struct link *link_for(struct shell_syslog *s, const Pb__SyslogTarget *t)
 			unused = l;
 	}
 	if (unused)
-		*unused = (struct link){.target = mdm_pb_clone(t),
+		*unused = (struct link){.target = ash_pb_clone(t),
 					.fd = -1,
 					.queued.local = s->local_seen,
 					.delivered.local = s->local_seen};

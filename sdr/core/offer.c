@@ -11,37 +11,14 @@
 #define VOLUMES_MAX 1024
 #define BLOCK_BYTES 4096
 
-static void *repack(const ProtobufCMessage *m)
-{
-	ash_auto_free uint8_t *packed =
-		ash_xrealloc(NULL, protobuf_c_message_get_packed_size(m) + 1);
-
-	return protobuf_c_message_unpack(m->descriptor, NULL, protobuf_c_message_pack(m, packed),
-					 packed);
-}
-
 /* protobuf-c accepts an overlong field number 0, and then packs what it cannot unpack. */
 void *sdr_pb_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *data, size_t bytes)
 {
 	void *message = protobuf_c_message_unpack(type, NULL, bytes, data);
-	void *copy = message ? repack(message) : NULL;
+	void *copy = message ? ash_pb_try_clone(message) : NULL;
 
-	sdr_pb_free(message);
+	ash_pb_free(message);
 	return copy;
-}
-
-void *sdr_pb_clone(const void *message)
-{
-	void *copy = message ? repack(message) : NULL;
-
-	if (message && !copy)
-		abort();
-	return copy;
-}
-
-void sdr_pb_free(void *message)
-{
-	protobuf_c_message_free_unpacked(message, NULL);
 }
 
 /* These copy field by field, so that neither other state nor unknown fields cross the link. */
@@ -60,7 +37,7 @@ static Pb__ReplicationGroup *copy_settings(const Pb__ReplicationGroup *g, uint64
 	s.version = g->version;
 	s.domain = g->domain;
 	s.remote_domain = g->remote_domain;
-	return sdr_pb_clone(&s);
+	return ash_pb_clone(&s);
 }
 
 static void copy_labels(Pb__ReplicationMember *to, const Pb__ReplicationMember *from)
@@ -71,7 +48,7 @@ static void copy_labels(Pb__ReplicationMember *to, const Pb__ReplicationMember *
 
 		label.key = from->labels[i]->key;
 		label.value = from->labels[i]->value;
-		to->labels[to->n_labels++] = sdr_pb_clone(&label);
+		to->labels[to->n_labels++] = ash_pb_clone(&label);
 	}
 }
 
@@ -91,7 +68,7 @@ static Pb__ReplicationGroup *copy_with_members(const Pb__ReplicationGroup *g, ui
 		m.name = g->members[i]->name;
 		m.remote_name = *m.name ? g->members[i]->remote_name : m.remote_name;
 		m.has_labels = g->members[i]->has_labels;
-		s->members[s->n_members] = sdr_pb_clone(&m);
+		s->members[s->n_members] = ash_pb_clone(&m);
 		copy_labels(s->members[s->n_members++], g->members[i]);
 	}
 	return s;
@@ -101,12 +78,12 @@ static Pb__ReplicationTransfer *new_transfer(const Pb__RecoveryPoint *of, uint64
 					     size_t room)
 {
 	Pb__ReplicationTransfer *t =
-		sdr_pb_clone(&(Pb__ReplicationTransfer)PB__REPLICATION_TRANSFER__INIT);
+		ash_pb_clone(&(Pb__ReplicationTransfer)PB__REPLICATION_TRANSFER__INIT);
 	Pb__RecoveryPoint point = PB__RECOVERY_POINT__INIT;
 
 	point.id = of->id;
 	point.number = of->number;
-	t->point = sdr_pb_clone(&point);
+	t->point = ash_pb_clone(&point);
 	t->base_point = base_point;
 	t->volumes = ash_xcalloc(room + 1, sizeof(*t->volumes));
 	return t;
@@ -120,7 +97,7 @@ static Pb__TransferVolume *add_volume(Pb__ReplicationTransfer *t, uint64_t key, 
 	v.key = key;
 	v.size = size;
 	v.name = (char *)name;
-	return t->volumes[t->n_volumes++] = sdr_pb_clone(&v);
+	return t->volumes[t->n_volumes++] = ash_pb_clone(&v);
 }
 
 static bool base_has(const Pb__OfferBase *base, uint64_t key)
@@ -135,7 +112,7 @@ static bool base_has(const Pb__OfferBase *base, uint64_t key)
 
 Pb__Announcement *sdr_announcement_make(const Pb__ReplicationGroup *g)
 {
-	Pb__Announcement *a = sdr_pb_clone(&(Pb__Announcement)PB__ANNOUNCEMENT__INIT);
+	Pb__Announcement *a = ash_pb_clone(&(Pb__Announcement)PB__ANNOUNCEMENT__INIT);
 
 	a->settings = copy_with_members(g, 0);
 	a->create = !g->common;
@@ -144,7 +121,7 @@ Pb__Announcement *sdr_announcement_make(const Pb__ReplicationGroup *g)
 
 static Pb__OfferBase *describe_base(const Pb__RecoveryPoint *point)
 {
-	Pb__OfferBase *base = sdr_pb_clone(&(Pb__OfferBase)PB__OFFER_BASE__INIT);
+	Pb__OfferBase *base = ash_pb_clone(&(Pb__OfferBase)PB__OFFER_BASE__INIT);
 
 	base->point = point->id;
 	base->keys = ash_xcalloc(point->n_volumes + 1, sizeof(*base->keys));
@@ -156,7 +133,7 @@ static Pb__OfferBase *describe_base(const Pb__RecoveryPoint *point)
 
 Pb__Offer *sdr_offer_make(const Pb__ReplicationGroup *g, uint64_t unix_ms)
 {
-	Pb__Offer *offer = sdr_pb_clone(&(Pb__Offer)PB__OFFER__INIT);
+	Pb__Offer *offer = ash_pb_clone(&(Pb__Offer)PB__OFFER__INIT);
 	const Pb__RecoveryPoint *point = ash_group_pending(g);
 
 	offer->settings = copy_settings(g, 0);
@@ -186,7 +163,7 @@ Pb__CmdSdr *sdr_offer_attach(const Pb__ReplicationGroup *g, const Pb__Offer *off
 	if (!wanted || wanted->n_volumes != offered->n_volumes)
 		return NULL;
 	base = ASH_PB_FIND(offer, bases, point, wanted->base_point);
-	c = sdr_pb_clone(&(Pb__CmdSdr)PB__CMD_SDR__INIT);
+	c = ash_pb_clone(&(Pb__CmdSdr)PB__CMD_SDR__INIT);
 	c->op = PB__SDR_OP__SDR_ATTACH;
 	c->group = g->id;
 	c->transfer = new_transfer(offered->point, base ? base->point : 0, offered->n_volumes);
@@ -203,7 +180,7 @@ Pb__CmdSdr *sdr_offer_attach(const Pb__ReplicationGroup *g, const Pb__Offer *off
 		if (w->key != o->key || MAX(w->done_bytes, w->seeded_bytes) > o->size ||
 		    (w->done_bytes | w->seeded_bytes) % BLOCK_BYTES ||
 		    (w->incremental && !base_has(base, o->key))) {
-			sdr_pb_free(c);
+			ash_pb_free(c);
 			return NULL;
 		}
 	}
@@ -218,7 +195,7 @@ Pb__CmdSdr *sdr_announcement_accept(const Pb__Announcement *a, uint64_t peer)
 
 	if (!a->settings || !a->settings->uid || a->settings->n_members > VOLUMES_MAX)
 		return NULL;
-	c = sdr_pb_clone(&(Pb__CmdSdr)PB__CMD_SDR__INIT);
+	c = ash_pb_clone(&(Pb__CmdSdr)PB__CMD_SDR__INIT);
 	c->op = PB__SDR_OP__SDR_ANNOUNCE;
 	c->flag = a->create;
 	c->settings = copy_with_members(a->settings, peer);
@@ -243,7 +220,7 @@ bool sdr_offer_is_committed(const Pb__ReplicationGroup *g, const Pb__Offer *offe
 
 Pb__CmdSdr *sdr_offer_begin(const Pb__ReplicationGroup *g, const Pb__Offer *offer, uint64_t peer)
 {
-	Pb__CmdSdr *c = sdr_pb_clone(&(Pb__CmdSdr)PB__CMD_SDR__INIT);
+	Pb__CmdSdr *c = ash_pb_clone(&(Pb__CmdSdr)PB__CMD_SDR__INIT);
 	const Pb__ReplicationTransfer *offered = offer->transfer;
 	const Pb__OfferBase *base = NULL;
 

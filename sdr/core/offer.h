@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The source announces a group and offers its points, and the target chooses the base of each.
- * Nothing that the peer sends is trusted. Returned messages are for sdr_pb_free().
+ * Nothing that the peer sends is trusted. Returned messages are for ash_pb_free().
  */
 #ifndef ASHLAR_SDR_CORE_OFFER_H
 #define ASHLAR_SDR_CORE_OFFER_H
 
 #include "common/base/err.h"
+#include "common/base/pb.h"
 #include "common/map/verification.h"
 #include "proto/mgmt/sdr_link.pb-c.h"
 
@@ -14,10 +15,6 @@
 
 /* NULL if it is malformed, which includes what could not be copied. */
 void *sdr_pb_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *data, size_t bytes);
-/* A deep copy; NULL for NULL. */
-void *sdr_pb_clone(const void *message);
-/* NULL is allowed. */
-void sdr_pb_free(void *message);
 
 /* ---------------------------------------------------------------- the source */
 

@@ -29,8 +29,8 @@ static struct ash_error exchange(struct sdr_link *link, const Pb__ReplicationGro
 		reply = sdr_link_reply(link, &err);
 	if (reply)
 		err = sdr_peer_update_view(link->task, reply->view);
-	sdr_pb_free(reply);
-	sdr_pb_free(request.announcement);
+	ash_pb_free(reply);
+	ash_pb_free(request.announcement);
 	return err;
 }
 
@@ -57,7 +57,7 @@ void sdr_announce(struct sdr_task *task)
 		sdr_group_note(task->daemon, task->uid, &err);
 	if (g && is_refusal(err.code))
 		note_refusal(task->daemon, g);
-	sdr_pb_free(g);
+	ash_pb_free(g);
 }
 
 struct ash_error sdr_accept_announcement(struct sdr_link *link, const Pb__Announcement *a)
@@ -66,6 +66,6 @@ struct ash_error sdr_accept_announcement(struct sdr_link *link, const Pb__Announ
 	struct ash_error err = c ? sdr_daemon_command(link->task->daemon, c)
 				 : ash_error_make(ASH_E_INVALID, "the announcement is malformed");
 
-	sdr_pb_free(c);
+	ash_pb_free(c);
 	return ash_failed(&err) ? err : sdr_peer_answer_view(link);
 }

@@ -106,7 +106,7 @@ struct sdr_daemon {
 struct ash_error sdr_daemon_refresh(struct sdr_daemon *d);
 /* Sends @command as the active daemon. On success the daemon's state includes its effect. */
 struct ash_error sdr_daemon_command(struct sdr_daemon *d, Pb__CmdSdr *command);
-/* Copies, for sdr_pb_free(). The last two are NULL if there is none. */
+/* Copies, for ash_pb_free(). The last two are NULL if there is none. */
 Pb__SdrReply *sdr_daemon_info(struct sdr_daemon *d);
 Pb__ReplicationGroup *sdr_daemon_group(struct sdr_daemon *d, uint64_t uid);
 Pb__Peer *sdr_daemon_peer(struct sdr_daemon *d, uint64_t id);

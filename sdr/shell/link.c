@@ -159,7 +159,7 @@ Pb__LinkReply *sdr_link_reply(struct sdr_link *link, struct ash_error *ret_err)
 	*ret_err = ash_error_make(reply->code == ASH_E_UNREACHABLE ? ASH_E_STATE : reply->code,
 				  "the peer reports: %.400s", reply->message);
 	sdr_make_printable(ret_err->message);
-	sdr_pb_free(reply);
+	ash_pb_free(reply);
 	return NULL;
 }
 
@@ -344,9 +344,9 @@ static struct ash_error say_hello(struct sdr_link *link, const Pb__Peer *peer)
 	request.hello = &hello;
 	sdr_link_set_timeout(link, HELLO_MS);
 	err = sdr_link_send(link, &request);
-	sdr_pb_free(own);
+	ash_pb_free(own);
 	if (!ash_failed(&err))
-		sdr_pb_free(sdr_link_reply(link, &err));
+		ash_pb_free(sdr_link_reply(link, &err));
 	return err;
 }
 

@@ -37,7 +37,7 @@ static void on_reply(void *arg, int result, const Pb__Reply *reply)
 {
 	struct call *call = arg;
 
-	call->reply = sdr_pb_clone(result ? NULL : reply);
+	call->reply = ash_pb_clone(result ? NULL : reply);
 	call->refusal = ash_mgmt_refusal(call->mdm->mgmt);
 	sem_post(&call->done);
 }
@@ -154,6 +154,6 @@ Pb__Reply *sdr_mdm_call(struct sdr_mdm *mdm, const Pb__Request *request, uint32_
 				     : ash_error_ok();
 	if (!ash_failed(ret_err))
 		return call.reply;
-	sdr_pb_free(call.reply);
+	ash_pb_free(call.reply);
 	return NULL;
 }

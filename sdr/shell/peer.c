@@ -54,7 +54,7 @@ struct ash_error sdr_peer_connect(struct sdr_link *link)
 	pthread_mutex_unlock(&d->lock);
 	if (peer)
 		err = sdr_link_connect(link, peer, address);
-	sdr_pb_free(peer);
+	ash_pb_free(peer);
 	return err;
 }
 
@@ -65,7 +65,7 @@ static struct ash_error note_contact(struct sdr_daemon *d, uint64_t id, char **a
 	bool news = peer && sdr_peer_has_news(peer, addresses, count);
 	Pb__CmdSdr c = PB__CMD_SDR__INIT;
 
-	sdr_pb_free(peer);
+	ash_pb_free(peer);
 	seen.id = id;
 	seen.addresses = addresses;
 	seen.n_addresses = count;
@@ -96,8 +96,8 @@ static void keep_view(struct sdr_peer *record, const Pb__PeerView *view)
 	if (!record->view)
 		record->polled_ns =
 			MAX(record->polled_ns, now - MIN(now, ASH_PEER_UNHEARD_MS * SDR_MS));
-	sdr_pb_free(record->view);
-	record->view = sdr_pb_clone(view);
+	ash_pb_free(record->view);
+	record->view = ash_pb_clone(view);
 	record->view->unheard_ms = (now - record->polled_ns) / SDR_MS;
 }
 
@@ -148,7 +148,7 @@ static void record_loss(struct sdr_task *task, const Pb__Peer *peer, const struc
 		SDR_EACH_TASK(d, other)
 		if (other->peer == task->peer && other->kind == SDR_TASK_RECEIVE)
 			sdr_task_cancel(other);
-		sdr_pb_free(record->view);
+		ash_pb_free(record->view);
 		record->view = NULL;
 	}
 	if (record && !task->cancelled) {
@@ -167,13 +167,13 @@ static bool is_listed(struct sdr_task *task, const char *address)
 
 	for (size_t i = 0; peer && i < peer->n_addresses; i++)
 		listed |= !strcmp(peer->addresses[i], address);
-	sdr_pb_free(peer);
+	ash_pb_free(peer);
 	return listed;
 }
 
 static Pb__LinkViewQuery *make_query(struct sdr_daemon *d, uint64_t peer)
 {
-	Pb__LinkViewQuery *query = sdr_pb_clone(&(Pb__LinkViewQuery)PB__LINK_VIEW_QUERY__INIT);
+	Pb__LinkViewQuery *query = ash_pb_clone(&(Pb__LinkViewQuery)PB__LINK_VIEW_QUERY__INIT);
 
 	query->handovers = ash_xcalloc(ASH_REPLICATION_GROUPS_MAX, sizeof(*query->handovers));
 	pthread_mutex_lock(&d->lock);
@@ -181,7 +181,7 @@ static Pb__LinkViewQuery *make_query(struct sdr_daemon *d, uint64_t peer)
 		Pb__GroupView own = sdr_group_view(d->state->groups[i], "");
 
 		if (d->state->groups[i]->peer == peer && own.handover)
-			query->handovers[query->n_handovers++] = sdr_pb_clone(&own);
+			query->handovers[query->n_handovers++] = ash_pb_clone(&own);
 	}
 	pthread_mutex_unlock(&d->lock);
 	return query;
@@ -201,7 +201,7 @@ static struct ash_error poll_views(struct sdr_link *link, const Pb__Peer *peer, 
 		sdr_link_set_timeout(link, VIEW_TIMEOUT_MS);
 		request.view = make_query(task->daemon, peer->id);
 		err = sdr_link_send(link, &request);
-		sdr_pb_free(request.view);
+		ash_pb_free(request.view);
 		reply = ash_failed(&err) ? NULL : sdr_link_reply(link, &err);
 		if (reply && !sanitize(reply->view))
 			err = ash_error_make(ASH_E_INVALID, "its answer is malformed");
@@ -210,7 +210,7 @@ static struct ash_error poll_views(struct sdr_link *link, const Pb__Peer *peer, 
 			note_contact(task->daemon, peer->id, reply->view->addresses,
 				     reply->view->n_addresses);
 		}
-		sdr_pb_free(reply);
+		ash_pb_free(reply);
 		if (!ash_failed(&err) && !is_listed(task, address))
 			err = ash_error_make(ASH_E_STATE,
 					     "its addresses were changed; reconnecting");
@@ -254,7 +254,7 @@ void sdr_peer_watch(struct sdr_task *task)
 			return;
 		err = watch_once(task, peer);
 		record_loss(task, peer, &err);
-		sdr_pb_free(peer);
+		ash_pb_free(peer);
 	} while (sdr_task_sleep(task, ash_clock_ns() + RECONNECT_MS * SDR_MS));
 }
 
@@ -333,7 +333,7 @@ static Pb__PeerView *make_view(struct sdr_daemon *d, uint64_t peer)
 	head.addresses = d->info->addresses;
 	head.n_addresses = d->info->n_addresses;
 	head.activation = d->sdc;
-	view = sdr_pb_clone(&head);
+	view = ash_pb_clone(&head);
 	view->groups = ash_xcalloc(d->state->n_groups + 1, sizeof(*view->groups));
 	for (size_t i = 0; i < d->state->n_groups; i++) {
 		const Pb__ReplicationGroup *g = d->state->groups[i];
@@ -342,7 +342,7 @@ static Pb__PeerView *make_view(struct sdr_daemon *d, uint64_t peer)
 
 		err.message[ERROR_MAX] = '\0';
 		if (g->peer == peer)
-			view->groups[view->n_groups++] = sdr_pb_clone(&own);
+			view->groups[view->n_groups++] = ash_pb_clone(&own);
 	}
 	return view;
 }
@@ -359,7 +359,7 @@ struct ash_error sdr_peer_answer_view(struct sdr_link *link)
 	if (!reply.view)
 		return ash_error_make(ASH_E_STATE, "its daemon cannot reach its MDM leader");
 	err = sdr_link_send(link, &reply);
-	sdr_pb_free(reply.view);
+	ash_pb_free(reply.view);
 	return err;
 }
 
@@ -411,7 +411,7 @@ static bool serve_request(struct sdr_link *link)
 	} else {
 		err = ash_error_make(ASH_E_UNSUPPORTED, "the request is unknown to its version");
 	}
-	sdr_pb_free(request);
+	ash_pb_free(request);
 	if (ash_failed(&err))
 		sdr_link_refuse(link, &err);
 	return !transfer && !ash_failed(&err);

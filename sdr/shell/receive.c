@@ -146,7 +146,7 @@ static struct ash_error read_seed_end(struct receiver *r, uint64_t *ret_offset)
 				  ? request->seed_end->offset
 				  : UINT64_MAX;
 
-	sdr_pb_free(request);
+	ash_pb_free(request);
 	if (ash_failed(&r->link->err))
 		return r->link->err;
 	if (offset > r->volume->size || offset % BLOCK_BYTES ||
@@ -268,10 +268,10 @@ static struct ash_error accept_offer(struct receiver *r, const Pb__Offer *offer)
 	struct ash_error err = sdr_daemon_command(r->task->daemon, c);
 	Pb__LinkReply reply = PB__LINK_REPLY__INIT;
 
-	sdr_pb_free(c);
+	ash_pb_free(c);
 	if (ash_failed(&err))
 		return err;
-	sdr_pb_free(r->group);
+	ash_pb_free(r->group);
 	r->group = sdr_daemon_group(r->task->daemon, r->task->uid);
 	reply.wanted = sdr_offer_wanted(r->group, offer);
 	if (!reply.wanted)
@@ -280,7 +280,7 @@ static struct ash_error accept_offer(struct receiver *r, const Pb__Offer *offer)
 	r->task->begun = true;
 	pthread_mutex_unlock(&r->task->daemon->lock);
 	r->link->err = sdr_link_send(r->link, &reply);
-	sdr_pb_free(reply.wanted);
+	ash_pb_free(reply.wanted);
 	return ash_failed(&r->link->err) ? r->link->err : receive_volumes(r);
 }
 
@@ -310,7 +310,7 @@ static void confirm(struct sdr_link *link, const Pb__Offer *offer)
 	reply.seeding = sdr_offer_missing(g, offer, &reply.n_seeding);
 	sdr_link_send(link, &reply);
 	free(reply.seeding);
-	sdr_pb_free(g);
+	ash_pb_free(g);
 }
 
 void sdr_receive(struct sdr_link *link, const Pb__Offer *offer)
@@ -328,7 +328,7 @@ void sdr_receive(struct sdr_link *link, const Pb__Offer *offer)
 		r.buffer = ash_xrealloc(NULL, ASH_STREAM_DATA_MAX);
 		err = handle_offer(&r, offer);
 		free(r.buffer);
-		sdr_pb_free(r.group);
+		ash_pb_free(r.group);
 		release_group(r.task);
 	}
 	if (ash_failed(&err))

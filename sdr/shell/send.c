@@ -80,7 +80,7 @@ static void start_seeding(struct sender *s)
 	uint64_t ms = sdr_seeding_ms(s->group, info->unix_ms);
 
 	s->seeding_ns = ms == UINT64_MAX ? ms : ash_clock_ns() + ms * SDR_MS;
-	sdr_pb_free(info);
+	ash_pb_free(info);
 }
 
 /* The changes in the part of which the target has the base, then the data after it. */
@@ -147,16 +147,16 @@ static struct ash_error attach(struct sender *s, const Pb__Offer *offer,
 	if (!c)
 		return ash_error_make(ASH_E_INVALID, "the peer's answer does not fit the offer");
 	err = sdr_daemon_command(s->task->daemon, c);
-	sdr_pb_free(c);
+	ash_pb_free(c);
 	if (ash_failed(&err))
 		return err;
 	g = sdr_daemon_group(s->task->daemon, s->task->uid);
 	if (!g || !ash_group_is_source(g) || !g->transfer ||
 	    g->transfer->point->id != s->task->step.point) {
-		sdr_pb_free(g);
+		ash_pb_free(g);
 		return ash_error_make(ASH_E_STALE, "the replication group has changed");
 	}
-	sdr_pb_free(s->group);
+	ash_pb_free(s->group);
 	s->group = g;
 	return err;
 }
@@ -215,11 +215,11 @@ static struct ash_error offer_and_send(struct sender *s)
 		if (!ash_failed(&err))
 			err = await_commit(s, send_volumes(s));
 	} else {
-		s->committed = sdr_pb_clone(reply);
+		s->committed = ash_pb_clone(reply);
 	}
-	sdr_pb_free(reply);
-	sdr_pb_free(request.offer);
-	sdr_pb_free(info);
+	ash_pb_free(reply);
+	ash_pb_free(request.offer);
+	ash_pb_free(info);
 	return err;
 }
 
@@ -265,6 +265,6 @@ void sdr_send(struct sdr_task *task)
 		err = record_delivery(&s);
 	if (!task->cancelled || !ash_failed(&err))
 		sdr_group_note(task->daemon, task->uid, &err);
-	sdr_pb_free(s.committed);
-	sdr_pb_free(s.group);
+	ash_pb_free(s.committed);
+	ash_pb_free(s.group);
 }

@@ -54,7 +54,7 @@ static void follow_peers(struct sdr_daemon *d, const Pb__Replication *state)
 	for (struct sdr_peer *p = d->peers; p < end; p++) {
 		if (ASH_PB_FIND(state, peers, id, p->id))
 			continue;
-		sdr_pb_free(p->view);
+		ash_pb_free(p->view);
 		*p = (struct sdr_peer){0};
 	}
 	for (size_t i = 0; i < state->n_peers; i++) {
@@ -139,7 +139,7 @@ static void report_peers(struct sdr_daemon *d, Pb__SdrReport *report)
 		r.error = p->err.message;
 		r.rtt_us = p->rtt_us;
 		if (p->id)
-			report->peers[report->n_peers++] = sdr_pb_clone(&r);
+			report->peers[report->n_peers++] = ash_pb_clone(&r);
 	}
 }
 
@@ -162,7 +162,7 @@ static void report_groups(struct sdr_daemon *d, Pb__SdrReport *report)
 			r.size_bytes = transfer->size_bytes;
 			r.link_bytes = transfer->link_bytes;
 		}
-		report->groups[report->n_groups++] = sdr_pb_clone(&r);
+		report->groups[report->n_groups++] = ash_pb_clone(&r);
 	}
 }
 
@@ -178,7 +178,7 @@ static Pb__ReplicationIdentity *offer_identity(struct sdr_daemon *d)
 	id.private_key = (ProtobufCBinaryData){c->own.private_key.bytes, c->own.private_key.data};
 	id.certificate = (ProtobufCBinaryData){c->own.certificate.bytes, c->own.certificate.data};
 	id.key = (ProtobufCBinaryData){ASH_KEY_BYTES, c->identity.key};
-	return sdr_pb_clone(&id);
+	return ash_pb_clone(&id);
 }
 
 static Pb__SdrReport *make_report(struct sdr_daemon *d)
@@ -188,7 +188,7 @@ static Pb__SdrReport *make_report(struct sdr_daemon *d)
 	head.name = (char *)d->name;
 	head.address = (char *)d->address;
 	head.guid = (ProtobufCBinaryData){sizeof(d->guid), d->guid};
-	report = sdr_pb_clone(&head);
+	report = ash_pb_clone(&head);
 	pthread_mutex_lock(&d->lock);
 	if (d->state) {
 		report->revision = d->state->revision;
@@ -207,14 +207,14 @@ static void take_reply(struct sdr_daemon *d, Pb__SdrReply *reply, uint64_t asked
 
 	pthread_mutex_lock(&d->lock);
 	if (reply->state || !reply->active) {
-		sdr_pb_free(d->state);
+		ash_pb_free(d->state);
 		d->state = reply->state;
 		reply->state = NULL;
 		follow_peers(d, d->state ? d->state : &none);
 		follow_groups(d, d->state ? d->state : &none);
 	}
-	sdr_pb_free(d->info);
-	d->info = sdr_pb_clone(reply);
+	ash_pb_free(d->info);
+	d->info = ash_pb_clone(reply);
 	d->info_ns = asked_ns;
 	pthread_mutex_unlock(&d->lock);
 	if (reply->active) { /* it may be in use now, and must not come back after a removal */
@@ -243,8 +243,8 @@ struct ash_error sdr_daemon_refresh(struct sdr_daemon *d)
 		ash_log(ASH_LOG_WARN, "event=heartbeat_failed why=\"%s\"", err.message);
 	d->refresh_err = err;
 	pthread_mutex_unlock(&d->refreshing);
-	sdr_pb_free(request.sdr_report);
-	sdr_pb_free(reply);
+	ash_pb_free(request.sdr_report);
+	ash_pb_free(reply);
 	return err;
 }
 
@@ -256,7 +256,7 @@ struct ash_error sdr_daemon_command(struct sdr_daemon *d, Pb__CmdSdr *command)
 	command->sdc = d->sdc;
 	request.r_case = PB__REQUEST__R_SDR;
 	request.sdr = command;
-	sdr_pb_free(sdr_mdm_call(d->mdm, &request, COMMAND_TIMEOUT_MS, &err));
+	ash_pb_free(sdr_mdm_call(d->mdm, &request, COMMAND_TIMEOUT_MS, &err));
 	return ash_failed(&err) ? err : sdr_daemon_refresh(d);
 }
 
@@ -267,7 +267,7 @@ Pb__SdrReply *sdr_daemon_info(struct sdr_daemon *d)
 	Pb__SdrReply *info;
 
 	pthread_mutex_lock(&d->lock);
-	info = sdr_pb_clone(d->info);
+	info = ash_pb_clone(d->info);
 	info->unix_ms = sdr_daemon_unix_ms(d);
 	pthread_mutex_unlock(&d->lock);
 	return info;
@@ -278,7 +278,7 @@ Pb__ReplicationGroup *sdr_daemon_group(struct sdr_daemon *d, uint64_t uid)
 	Pb__ReplicationGroup *g;
 
 	pthread_mutex_lock(&d->lock);
-	g = d->state ? sdr_pb_clone(ASH_PB_FIND(d->state, groups, uid, uid)) : NULL;
+	g = d->state ? ash_pb_clone(ASH_PB_FIND(d->state, groups, uid, uid)) : NULL;
 	pthread_mutex_unlock(&d->lock);
 	return g;
 }
@@ -288,7 +288,7 @@ Pb__Peer *sdr_daemon_peer(struct sdr_daemon *d, uint64_t id)
 	Pb__Peer *peer;
 
 	pthread_mutex_lock(&d->lock);
-	peer = d->state ? sdr_pb_clone(ASH_PB_FIND(d->state, peers, id, id)) : NULL;
+	peer = d->state ? ash_pb_clone(ASH_PB_FIND(d->state, peers, id, id)) : NULL;
 	pthread_mutex_unlock(&d->lock);
 	return peer;
 }

@@ -58,21 +58,6 @@ struct sds_group {
 	Pb__PathReport *paths[SDS_REACTORS_MAX];
 };
 
-void *group_clone(const void *message)
-{
-	const ProtobufCMessage *from = message;
-	size_t bytes = protobuf_c_message_get_packed_size(from);
-	uint8_t *packed = ash_xcalloc(1, bytes + 1);
-	ProtobufCMessage *copy;
-
-	protobuf_c_message_pack(from, packed);
-	copy = protobuf_c_message_unpack(from->descriptor, NULL, bytes, packed);
-	free(packed);
-	if (!copy)
-		abort(); /* out of memory on the control plane */
-	return copy;
-}
-
 static struct letter *letter_new(struct member *member)
 {
 	struct letter *letter = ash_xcalloc(1, sizeof(*letter));
@@ -142,7 +127,7 @@ static void member_call(struct ash_ctl *ctl, const Pb__Request *req, uint32_t ti
 	struct letter *call = letter_new(member);
 
 	call->task.fn = hub_receive;
-	call->request = group_clone(req);
+	call->request = ash_pb_clone(req);
 	call->reached = ((struct sds *)ctl->owner)->network->probe.reached;
 	call->timeout_ms = timeout_ms;
 	call->done = done;
@@ -173,7 +158,7 @@ static void post_all(struct sds_group *group, void (*fn)(struct ash_task *task),
 static void answer(struct letter *call, int result, const Pb__Reply *reply)
 {
 	call->result = result;
-	call->reply = result ? NULL : group_clone(reply);
+	call->reply = result ? NULL : ash_pb_clone(reply);
 	post(call, deliver);
 }
 
@@ -181,7 +166,7 @@ static void post_push(struct member *member, const Pb__Push *push)
 {
 	struct letter *letter = letter_new(member);
 
-	letter->push = group_clone(push);
+	letter->push = ash_pb_clone(push);
 	post(letter, deliver);
 }
 
@@ -344,13 +329,13 @@ static void gather(struct sds_group *group, struct letter *call)
 static void complete_paths(struct sds_group *group, unsigned reactor, Pb__PathReport *report)
 {
 	pb__path_report__free_unpacked(group->paths[reactor], NULL);
-	group->paths[reactor] = group_clone(report);
+	group->paths[reactor] = ash_pb_clone(report);
 	for (unsigned i = 0; i < group->reactors; i++) {
 		Pb__PathReport *other;
 
 		if (i == reactor || !group->paths[i])
 			continue;
-		other = group_clone(group->paths[i]);
+		other = ash_pb_clone(group->paths[i]);
 		group_merge_paths(report, other);
 		pb__path_report__free_unpacked(other, NULL);
 	}

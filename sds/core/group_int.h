@@ -3,10 +3,8 @@
 #ifndef ASHLAR_SDS_CORE_GROUP_INT_H
 #define ASHLAR_SDS_CORE_GROUP_INT_H
 
+#include "common/base/pb.h"
 #include "sds/core/group.h"
-
-/* A deep copy of a protobuf message. */
-void *group_clone(const void *message);
 
 /* group_map.c: a counted reference to one revision of the map. */
 struct group_map;

@@ -77,7 +77,7 @@ int group_map_publish(struct group_map **newest, const Pb__Map *update)
 	map = ash_xcalloc(1, sizeof(*map));
 	urcu_ref_init(&map->ref);
 	map->revision = revision;
-	map->update = group_clone(update);
+	map->update = ash_pb_clone(update);
 	*newest = group_map_get(map);
 	rcu_assign_pointer(old->next, map);
 	group_map_put(old);

@@ -6,18 +6,14 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
+#include "common/base/pb.h"
 #include "sdt/shell/daemon.h"
 
 #define CALL_MS 1000
 
 static void take_view(struct sdt_daemon *d, const Pb__Targets *view)
 {
-	ash_auto_free uint8_t *packed = ash_xcalloc(1, pb__targets__get_packed_size(view) + 1);
-	Pb__Targets *copy = pb__targets__unpack(NULL, pb__targets__pack(view, packed), packed);
-
-	if (!copy)
-		abort();
-	sdt_node_update(&d->node, copy, sdc_id(d->client.sdc));
+	sdt_node_update(&d->node, ash_pb_clone(view), sdc_id(d->client.sdc));
 	d->step_wanted = d->heartbeat_wanted = true;
 }
 

@@ -74,7 +74,7 @@ static void derive(struct mdm_port *port, const uint8_t *password, size_t bytes,
 
 static Pb__Grant *certify(struct mdm_port *port, const struct ash_identity *identity)
 {
-	return mdm_pb_clone(&(Pb__Grant)PB__GRANT__INIT);
+	return ash_pb_clone(&(Pb__Grant)PB__GRANT__INIT);
 }
 
 static void propose(struct mdm_port *port, const uint8_t *cmd, size_t bytes,
@@ -123,7 +123,7 @@ static void settle(void)
 		FUZZ_CHECK(cmd && mdm_pb_is_known(cmd) && !cmd->access->password.len);
 		mdm_apply(w.st, cmd, w.applied + 1, &result);
 		w.log[w.applied].done(w.log[w.applied].arg, 0, &result);
-		mdm_pb_free(cmd);
+		ash_pb_free(cmd);
 	}
 	FUZZ_CHECK(!w.unanswered);
 }
@@ -154,7 +154,7 @@ static void run(struct mdm_session **sessions, const uint8_t *data, size_t size)
 		req = pb__request__unpack(NULL, bytes, data + HEADER);
 		if (req && fuzz_pb_repacks(&req->base))
 			handle(sessions[(data[0] & 0x7f) % ASH_ID_KINDS], req);
-		mdm_pb_free(req);
+		ash_pb_free(req);
 		if (!(data[0] & 0x80))
 			settle();
 		data += HEADER + bytes;
@@ -184,7 +184,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	w = (struct world){.st = mdm_state_new()};
 	sys.features = ASH_GATE_SUPPORTED;
 	sys.security_mode = PB__SECURITY_MODE__SECURITY_ENFORCED;
-	w.st->system = mdm_pb_clone(&sys);
+	w.st->system = ash_pb_clone(&sys);
 	svc = mdm_service_new(&port, w.st, 1, false);
 	mdm_service_role(svc, true, NULL);
 	for (unsigned kind = 0; kind < ASH_ID_KINDS; kind++) {

@@ -41,7 +41,7 @@ static void restore(const struct mdm_state *backup)
 {
 	Pb__MdmMember self = PB__MDM_MEMBER__INIT;
 	struct mdm_restoration r = {.self = &self};
-	Pb__RestorePlan *plan = mdm_pb_clone(&(Pb__RestorePlan)PB__RESTORE_PLAN__INIT);
+	Pb__RestorePlan *plan = ash_pb_clone(&(Pb__RestorePlan)PB__RESTORE_PLAN__INIT);
 	Pb__Restore asked = PB__RESTORE__INIT;
 	struct mdm_state *st = NULL;
 	struct ash_error err;
@@ -59,7 +59,7 @@ static void restore(const struct mdm_state *backup)
 	if (st)
 		check_can_start(st);
 	mdm_state_free(st);
-	mdm_pb_free(plan);
+	ash_pb_free(plan);
 	free(asked.lost_sds);
 }
 

@@ -40,15 +40,15 @@ static void try_token(const uint8_t *data, size_t bytes)
 	mdm_peer_token_format(peer, text);
 	again = mdm_peer_token_parse(&(ProtobufCBinaryData){strlen(text), (uint8_t *)text});
 	FUZZ_CHECK(again && mdm_bytes_equal(&peer->key, &again->key));
-	sdr_pb_free(peer);
-	sdr_pb_free(again);
+	ash_pb_free(peer);
+	ash_pb_free(again);
 }
 
 static int submit(struct site *s, Pb__CmdSdr *c)
 {
 	int code = c ? site_daemon_command(s, c) : ASH_E_INVALID;
 
-	sdr_pb_free(c);
+	ash_pb_free(c);
 	return code;
 }
 
@@ -62,7 +62,7 @@ static void try_offer(struct site *s, const Pb__Offer *offer)
 	if (sdr_offer_is_committed(g, offer, s->peer) ||
 	    submit(s, sdr_offer_begin(g, offer, s->peer)))
 		return;
-	sdr_pb_free(sdr_offer_wanted(g, offer));
+	ash_pb_free(sdr_offer_wanted(g, offer));
 	for (size_t i = 0; i < offer->transfer->n_volumes; i++)
 		ends[i] = offer->transfer->volumes[i]->partial_bytes;
 	if (offer->age_ms % 2 == 0)
@@ -86,7 +86,7 @@ static void follow_plan(struct site *s, const Pb__ReplicationGroup *g, const Pb_
 		Pb__Offer *offer = sdr_offer_make(g, s->unix_ms);
 
 		submit(s, sdr_offer_attach(g, offer, reply->wanted));
-		sdr_pb_free(offer);
+		ash_pb_free(offer);
 	} else if (op == PB__SDR_OP__SDR_TAKE || op == PB__SDR_OP__SDR_SAVE) {
 		site_cut(s, op, g->id, 0);
 	} else if (step.action == SDR_COMMAND) {
@@ -111,12 +111,12 @@ static void try_frame(struct site *s, const uint8_t *header, size_t bytes)
 	}
 	/* The daemon copies a view by packing it. */
 	if (message && type == &pb__link_reply__descriptor)
-		sdr_pb_free(sdr_pb_clone(((Pb__LinkReply *)message)->view));
+		ash_pb_free(ash_pb_clone(((Pb__LinkReply *)message)->view));
 	if (message && type == &pb__link_request__descriptor)
 		try_request(s, message);
 	else if (message && site_group(s))
 		follow_plan(s, site_group(s), message);
-	sdr_pb_free(message);
+	ash_pb_free(message);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -76,8 +76,8 @@ static void keep_local(struct mdm_service *svc, struct record *r)
 	Pb__AuditRecord **slot = &a->local[a->local_count++ % ACCESS_LOCAL_RECORDS];
 
 	r->pb.unix_ms = svc_unix_ms(svc);
-	mdm_pb_free(*slot);
-	*slot = mdm_pb_clone(&r->pb);
+	ash_pb_free(*slot);
+	*slot = ash_pb_clone(&r->pb);
 	/* A caller chooses these two, and must not be able to forge fields of the log line. */
 	for (char *quote; (quote = strchr(r->actor, '"')) || (quote = strchr(r->action, '"'));)
 		*quote = '\'';

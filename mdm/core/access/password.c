@@ -58,7 +58,7 @@ static Pb__PasswordHash *new_hash(struct mdm_port *port)
 	hash.ticket_key = (ProtobufCBinaryData){sizeof(key), key};
 	hash.memory_kib = MEMORY_KIB;
 	hash.passes = PASSES;
-	return mdm_pb_clone(&hash);
+	return ash_pb_clone(&hash);
 }
 
 /* The user's cache entry, or one that belongs to no existing user. */
@@ -85,7 +85,7 @@ static void refund(uint64_t *bucket)
 static void finish(struct job *job, const struct ash_error *err)
 {
 	job->done(job->arg, err, ash_failed(err) ? NULL : job->hash);
-	mdm_pb_free(job->hash);
+	ash_pb_free(job->hash);
 	explicit_bzero(job, sizeof(*job));
 	free(job);
 }
@@ -280,6 +280,6 @@ void password_verify(struct mdm_service *svc, const char *name, const char *sour
 	if (!room)
 		return fail(done, arg, busy());
 	/* An unknown name takes as long as a known one. */
-	job.hash = stored ? mdm_pb_clone(stored) : new_hash(svc->port);
+	job.hash = stored ? ash_pb_clone(stored) : new_hash(svc->port);
 	enqueue(svc, &job, password);
 }

@@ -16,7 +16,7 @@
 
 #define APPEND_COPY(owner, list, item)                                                             \
 	((owner)->list = mdm_list_grow((owner)->list, (owner)->n_##list),                          \
-	 (owner)->list[(owner)->n_##list++] = mdm_pb_clone(item))
+	 (owner)->list[(owner)->n_##list++] = ash_pb_clone(item))
 
 static void remove_item(void *list, size_t *count, void *item)
 {
@@ -27,7 +27,7 @@ static void remove_item(void *list, size_t *count, void *item)
 		if (items[i] != item)
 			items[kept++] = items[i];
 	*count = kept;
-	mdm_pb_free(item);
+	ash_pb_free(item);
 }
 
 static struct ash_error too_many(const char *what, int limit)
@@ -88,8 +88,8 @@ static void set_user(struct mdm_state *st, const Pb__AccessChange *c, struct mdm
 	}
 	if (!c->user->password)
 		return;
-	mdm_pb_free(user->password);
-	user->password = mdm_pb_clone(c->user->password);
+	ash_pb_free(user->password);
+	user->password = ash_pb_clone(c->user->password);
 	user->temporary = c->user->temporary;
 	mdm_user_end_sessions(user);
 }

@@ -7,7 +7,7 @@
 
 static void remove_extra(Pb__Sds *sds, size_t i)
 {
-	mdm_pb_free(sds->extra_addresses[i]);
+	ash_pb_free(sds->extra_addresses[i]);
 	for (sds->n_extra_addresses--; i < sds->n_extra_addresses; i++)
 		sds->extra_addresses[i] = sds->extra_addresses[i + 1];
 }
@@ -129,7 +129,7 @@ static struct ash_error address_check(const struct mdm_state *st, const void *bo
 
 static void add_extra(const struct subject *s, const Pb__SdsAddress *address)
 {
-	Pb__SdsAddress *extra = mdm_pb_clone(address);
+	Pb__SdsAddress *extra = ash_pb_clone(address);
 	Pb__Sds *sds = s->sds;
 
 	extra->port = s->port;

@@ -71,13 +71,13 @@ static void annotate_apply(struct mdm_state *st, const void *body, struct mdm_re
 	list = ash_xrealloc(*a.list, (*a.count + c->n_set + 1) * sizeof(*list));
 	for (size_t i = 0; i < *a.count; i++) {
 		if (replaces(c, list[i]))
-			mdm_pb_free(list[i]);
+			ash_pb_free(list[i]);
 		else
 			list[count++] = list[i];
 	}
 	for (size_t i = 0; i < c->n_set; i++)
 		if (*c->set[i]->value)
-			list[count++] = mdm_pb_clone(c->set[i]);
+			list[count++] = ash_pb_clone(c->set[i]);
 	*a.list = list;
 	*a.count = count;
 	res->id = c->id;

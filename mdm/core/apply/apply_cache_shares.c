@@ -99,7 +99,7 @@ void mdm_cache_detach(struct mdm_state *st, Pb__Device *dev)
 {
 	if (!dev->cache)
 		return;
-	mdm_pb_free(dev->cache);
+	ash_pb_free(dev->cache);
 	dev->cache = NULL;
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 }
@@ -108,7 +108,7 @@ static void forget_cache(struct mdm_state *st, Pb__Sds *sds, size_t at)
 {
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "CACHE_REMOVED", PB__KIND__KIND_SDS, sds->name,
 		  "cache %s of SDS \"%s\" was removed", sds->caches[at]->path, sds->name);
-	mdm_pb_free(sds->caches[at]);
+	ash_pb_free(sds->caches[at]);
 	for (sds->n_caches--; at < sds->n_caches; at++)
 		sds->caches[at] = sds->caches[at + 1];
 	mdm_touch(st, PB__KIND__KIND_SDS, sds);

@@ -120,7 +120,7 @@ static void apply(struct mdm_state *st, const void *body, struct mdm_result *res
 	const Pb__CmdClock *c = body;
 
 	if (!st->secrets->clock)
-		st->secrets->clock = mdm_pb_clone(mdm_clock(st));
+		st->secrets->clock = ash_pb_clone(mdm_clock(st));
 	if ((c->op == OP(ACCEPT) || c->op == OP(RESUME)) && c->offset_ms)
 		jump(st, st->secrets->clock, c);
 	else

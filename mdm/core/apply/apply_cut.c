@@ -49,7 +49,7 @@ static uint64_t hash_primaries(const struct mdm_state *st, const Pb__Cut *cut)
 /* Removes the cut from the state, and returns a copy for finish(). */
 static Pb__Cut *take_cut(struct mdm_state *st, const Pb__Cut *cut)
 {
-	Pb__Cut *copy = mdm_pb_clone(cut);
+	Pb__Cut *copy = ash_pb_clone(cut);
 
 	mdm_remove(st, PB__KIND__KIND_CUT, copy->id);
 	return copy;
@@ -62,7 +62,7 @@ static void finish(struct mdm_state *st, Pb__Cut *cut)
 	for (size_t i = 0; i < cut->n_members; i++)
 		mdm_count(&vtrees, mdm_layer(st, cut->members[i]->layer)->vtree);
 	mdm_vtrees_settle(st, &vtrees);
-	mdm_pb_free(cut);
+	ash_pb_free(cut);
 }
 
 /* A switch is never undone: the surplus layer is merged, and an unswitched head is reused. */
@@ -191,7 +191,7 @@ static Pb__Cut *new_cut(struct mdm_state *st)
 
 	cut.id = mdm_new_id(st);
 	cut.phase = PB__CUT_PHASE__CUT_PREPARE;
-	return mdm_pb_clone(&cut);
+	return ash_pb_clone(&cut);
 }
 
 static void add_member(struct mdm_state *st, Pb__Cut *cut, Pb__Volume *vol)
@@ -203,7 +203,7 @@ static void add_member(struct mdm_state *st, Pb__Cut *cut, Pb__Volume *vol)
 	member.layer = vol->layer;
 	member.idle = !mdm_volume_mapping(st, vol->id, true);
 	cut->members = mdm_list_grow(cut->members, cut->n_members);
-	cut->members[cut->n_members++] = mdm_pb_clone(&member);
+	cut->members[cut->n_members++] = ash_pb_clone(&member);
 	if (mdm_volume_frozen(st, vol))
 		return;
 	/* A reused head may date from a time when the volume was mapped. */
@@ -244,7 +244,7 @@ static void snapshot_apply(struct mdm_state *st, const void *body, struct mdm_re
 	const Pb__CmdSnapshot *c = body;
 	Pb__Cut *cut = new_cut(st);
 
-	cut->snapshot = mdm_pb_clone(c);
+	cut->snapshot = ash_pb_clone(c);
 	for (size_t i = 0; i < c->n_defs; i++)
 		add_member(st, cut, mdm_volume(st, c->defs[i]->volume));
 	begin(st, cut, res);
@@ -265,7 +265,7 @@ static void revert_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	const Pb__CmdRevert *c = body;
 	Pb__Cut *cut = new_cut(st);
 
-	cut->revert = mdm_pb_clone(c);
+	cut->revert = ash_pb_clone(c);
 	add_member(st, cut, mdm_volume(st, c->source));
 	begin(st, cut, res);
 }

@@ -131,7 +131,7 @@ void mdm_group_reset_verification(Pb__ReplicationGroup *g)
 {
 	g->after_loss = ash_group_is_source(g) && ash_point_is_damaged(ash_group_newest(g));
 	if (g->verification)
-		mdm_pb_free(g->verification);
+		ash_pb_free(g->verification);
 	g->verification = NULL;
 	/* Repairs go in one direction. Without them, a point that differs is no base. */
 	for (size_t i = 0; i < g->n_points; i++)

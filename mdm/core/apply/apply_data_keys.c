@@ -40,7 +40,7 @@ static void add_secret(struct mdm_state *st, const Pb__CmdDataSecret *c)
 	Pb__DataKey secret = PB__DATA_KEY__INIT;
 
 	if (!ring) {
-		ring = mdm_pb_clone(&(Pb__DomainKeys)PB__DOMAIN_KEYS__INIT);
+		ring = ash_pb_clone(&(Pb__DomainKeys)PB__DOMAIN_KEYS__INIT);
 		ring->domain = c->domain;
 		data->domains = mdm_list_grow(data->domains, data->n_domains);
 		data->domains[data->n_domains++] = ring;
@@ -50,7 +50,7 @@ static void add_secret(struct mdm_state *st, const Pb__CmdDataSecret *c)
 	ring->keys = ash_xrealloc(ring->keys, ASH_AUTH_GENERATIONS * sizeof(Pb__DataKey *));
 	if (ring->n_keys++)
 		ring->keys[1] = ring->keys[0];
-	ring->keys[0] = mdm_pb_clone(&secret);
+	ring->keys[0] = ash_pb_clone(&secret);
 	ring->rotation_due = false;
 }
 
@@ -59,7 +59,7 @@ static void retire_secret(struct mdm_state *st, uint64_t domain)
 	const char *name = mdm_name(st, PB__KIND__KIND_DOMAIN, domain);
 	Pb__DomainKeys *ring = mdm_data_domain(st, domain);
 
-	mdm_pb_free(ring->keys[--ring->n_keys]);
+	ash_pb_free(ring->keys[--ring->n_keys]);
 	ring->forced = ring->forced && ring->rotation_due;
 	mdm_data_touch(st);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "DATA_SECRET_ROTATED", PB__KIND__KIND_DOMAIN, name,
@@ -83,7 +83,7 @@ static void lend(struct mdm_state *st, const Pb__DataLoan *loan)
 	Pb__DataSecrets *data = st->secrets->data;
 
 	data->loans = mdm_list_grow(data->loans, data->n_loans);
-	data->loans[data->n_loans++] = mdm_pb_clone(loan);
+	data->loans[data->n_loans++] = ash_pb_clone(loan);
 }
 
 static void recall(struct mdm_state *st, Pb__DataLoan *loan)
@@ -103,7 +103,7 @@ static void recall(struct mdm_state *st, Pb__DataLoan *loan)
 		if (data->loans[i] != loan)
 			data->loans[kept++] = data->loans[i];
 	data->n_loans = kept;
-	mdm_pb_free(loan);
+	ash_pb_free(loan);
 }
 
 static void apply(struct mdm_state *st, const void *body, struct mdm_result *res)

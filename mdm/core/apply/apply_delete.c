@@ -115,7 +115,7 @@ static void remove_volume(struct mdm_state *st, struct batch *batch, Pb__Volume 
 		mdm_policy_remove_source(st, vol, false);
 	if (!purge && !vol->owner && mdm_pool(st, vol->pool)->undelete_s) {
 		mdm_layer_ensure(st, vol);
-		retained = retain(st, mdm_pb_clone(vol));
+		retained = retain(st, ash_pb_clone(vol));
 	}
 	if (!vol->layer)
 		mdm_add_tombstone(st, vol->pool, vol->node, vol->placement);
@@ -261,7 +261,7 @@ static void undelete_apply(struct mdm_state *st, const void *body, struct mdm_re
 
 	res->id = deleted->id;
 	if (!c->purge) {
-		Pb__Volume *vol = mdm_pb_clone(deleted);
+		Pb__Volume *vol = ash_pb_clone(deleted);
 
 		if (*c->name)
 			mdm_set_string(&vol->name, c->name);

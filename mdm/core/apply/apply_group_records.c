@@ -148,7 +148,7 @@ static void read_headers(const struct mdm_state *st, Pb__Replication *r)
 				abort();
 		}
 		if (record)
-			mdm_pb_free(record);
+			ash_pb_free(record);
 	}
 	ash_htab_done(&newest);
 }
@@ -172,7 +172,7 @@ static void add_part(Pb__ReplicationGroup *g, const Pb__ReplicationGroup *record
 
 Pb__Replication *mdm_group_records_read(const struct mdm_state *st)
 {
-	Pb__Replication *r = mdm_pb_clone(&(Pb__Replication)PB__REPLICATION__INIT);
+	Pb__Replication *r = ash_pb_clone(&(Pb__Replication)PB__REPLICATION__INIT);
 
 	read_headers(st, r);
 	/* Volumes are in the order of their creation, so the points come out oldest first. */
@@ -183,7 +183,7 @@ Pb__Replication *mdm_group_records_read(const struct mdm_state *st)
 		if (g)
 			add_part(g, record, vol->id);
 		if (record)
-			mdm_pb_free(record);
+			ash_pb_free(record);
 	}
 	return r;
 }

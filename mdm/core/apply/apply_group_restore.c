@@ -97,7 +97,7 @@ static const Pb__Volume *snapshot_shown(const struct mdm_state *st, uint64_t mem
  */
 static bool adopt_shown_point(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t unix_ms)
 {
-	Pb__RecoveryPoint *point = mdm_pb_clone(&(Pb__RecoveryPoint)PB__RECOVERY_POINT__INIT);
+	Pb__RecoveryPoint *point = ash_pb_clone(&(Pb__RecoveryPoint)PB__RECOVERY_POINT__INIT);
 	const Pb__Volume *snapshot = NULL;
 
 	for (size_t i = 0; i < g->n_members; i++) {
@@ -122,7 +122,7 @@ static bool adopt_shown_point(struct mdm_state *st, Pb__ReplicationGroup *g, uin
 		point->received = point->retained = true;
 		MDM_LIST_ADD(g, points, point);
 	}
-	mdm_pb_free(point);
+	ash_pb_free(point);
 	return snapshot;
 }
 
@@ -167,9 +167,9 @@ void mdm_group_repair(struct mdm_state *st, Pb__ReplicationGroup *g)
 static void take_over_history(Pb__ReplicationGroup *g, const Pb__ReplicationGroup *old)
 {
 	if (old->verified)
-		g->verified = mdm_pb_clone(old->verified);
+		g->verified = ash_pb_clone(old->verified);
 	if (old->totals)
-		g->totals = mdm_pb_clone(old->totals);
+		g->totals = ash_pb_clone(old->totals);
 	for (size_t i = 0; i < old->n_diverged_snapshots; i++)
 		mdm_ids_append(&g->diverged_snapshots, &g->n_diverged_snapshots,
 			       old->diverged_snapshots[i]);
@@ -200,7 +200,7 @@ static void replace_by_records(struct mdm_state *st, Pb__Replication *r)
 			mdm_group_changed(st,
 					  g); /* so that the source announces its labels again */
 	}
-	mdm_pb_free(found);
+	ash_pb_free(found);
 }
 
 /* The hidden volumes of groups that the restored state lacks. */

@@ -87,7 +87,7 @@ static bool set_label(Pb__Volume *vol, const Pb__VolumeLabel *label)
 	vol->labels = ash_xrealloc(vol->labels, (vol->n_labels + 1) * sizeof(*vol->labels));
 	memmove(vol->labels + at + 1, vol->labels + at,
 		(vol->n_labels - at) * sizeof(*vol->labels));
-	vol->labels[at] = mdm_pb_clone(label);
+	vol->labels[at] = ash_pb_clone(label);
 	vol->n_labels++;
 	return true;
 }
@@ -141,7 +141,7 @@ static void label_apply(struct mdm_state *st, const void *body, struct mdm_resul
 	res->id = vol->id;
 	for (size_t i = 0; i < before; i++) {
 		if (removes(c, vol->labels[i]->key))
-			mdm_pb_free(vol->labels[i]);
+			ash_pb_free(vol->labels[i]);
 		else
 			vol->labels[kept++] = vol->labels[i];
 	}

@@ -23,13 +23,13 @@ void mdm_layer_ensure(struct mdm_state *st, Pb__Volume *vol)
 	root.placement = vol->placement;
 	root.size = vol->size;
 	root.thick = !vol->thin;
-	mdm_add(st, PB__KIND__KIND_LAYER, mdm_pb_clone(&root));
+	mdm_add(st, PB__KIND__KIND_LAYER, ash_pb_clone(&root));
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 }
 
 uint64_t mdm_layer_add_child(struct mdm_state *st, uint64_t parent)
 {
-	Pb__Layer *child = mdm_pb_clone(mdm_layer(st, parent));
+	Pb__Layer *child = ash_pb_clone(mdm_layer(st, parent));
 
 	child->id = mdm_new_id(st);
 	child->parent = parent;

@@ -130,9 +130,9 @@ static bool set_limits(Pb__Limits **field, const Pb__Limits *l)
 	    l->iops_per_gib == was->iops_per_gib &&
 	    l->bytes_per_s_per_gib == was->bytes_per_s_per_gib)
 		return false;
-	*field = mdm_pb_clone(l);
+	*field = ash_pb_clone(l);
 	if (old)
-		mdm_pb_free(old);
+		ash_pb_free(old);
 	return true;
 }
 
@@ -343,7 +343,7 @@ static void add_fence(struct mdm_state *st, const Pb__Mapping *m)
 	if (f->n_pending_sds)
 		mdm_add(st, PB__KIND__KIND_FENCE, f);
 	else
-		mdm_pb_free(f);
+		ash_pb_free(f);
 }
 
 void mdm_mapping_fence(struct mdm_state *st, const Pb__Mapping *m)

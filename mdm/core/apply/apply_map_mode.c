@@ -105,7 +105,7 @@ static void move_apply(struct mdm_state *st, const void *body, struct mdm_result
 		res->id = mdm_find_mapping(st, c->volume, c->sdc)->id;
 		return;
 	}
-	m = mdm_pb_clone(old);
+	m = ash_pb_clone(old);
 	mdm_apply_unmap(st, old, false);
 	m->id = res->id = mdm_new_id(st);
 	m->sdc = c->sdc;

@@ -19,7 +19,7 @@ void mdm_migration_remove(struct mdm_state *st, Pb__Pool *source, Pb__Migration 
 		if (source->migrations[i] != m)
 			source->migrations[kept++] = source->migrations[i];
 	source->n_migrations = kept;
-	mdm_pb_free(m);
+	ash_pb_free(m);
 	mdm_touch(st, PB__KIND__KIND_POOL, source);
 }
 
@@ -178,7 +178,7 @@ static void enqueue(struct mdm_state *st, const Pb__Volume *vol, Pb__Pool *targe
 	m.started_unix_s = st->unix_ms / 1000;
 	source->migrations =
 		(Pb__Migration **)mdm_list_grow((void *)source->migrations, source->n_migrations);
-	source->migrations[source->n_migrations++] = mdm_pb_clone(&m);
+	source->migrations[source->n_migrations++] = ash_pb_clone(&m);
 	mdm_touch(st, PB__KIND__KIND_POOL, source);
 	target->had_volume = true;
 	mdm_touch(st, PB__KIND__KIND_POOL, target);

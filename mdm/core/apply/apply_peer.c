@@ -19,13 +19,13 @@ void mdm_list_drop(void **list, size_t *count, void *item)
 		if (list[i] != item)
 			list[kept++] = list[i];
 	*count = kept;
-	mdm_pb_free(item);
+	ash_pb_free(item);
 }
 
 Pb__Replication *mdm_replication_touch(struct mdm_state *st)
 {
 	if (!st->secrets->replication)
-		st->secrets->replication = mdm_pb_clone(mdm_replication(st));
+		st->secrets->replication = ash_pb_clone(mdm_replication(st));
 	st->secrets->replication->revision = st->making;
 	st->changed = true;
 	return st->secrets->replication;
@@ -206,7 +206,7 @@ static struct ash_error check_add(const struct mdm_state *st, const Pb__CmdPeer 
 			"that is not a peer token; get one with `ashlar peer token` on "
 			"the other cluster");
 	err = check_remote(st, remote, c->name);
-	mdm_pb_free(remote);
+	ash_pb_free(remote);
 	return err;
 }
 
@@ -268,7 +268,7 @@ static void remove_peer(struct mdm_state *st, Pb__Replication *r, Pb__Peer *peer
 	while (r->n_invitations)
 		MDM_LIST_DROP(r, invitations, r->invitations[0]);
 	if (r->identity)
-		mdm_pb_free(r->identity);
+		ash_pb_free(r->identity);
 	r->identity = NULL;
 }
 
@@ -287,7 +287,7 @@ static void peer_apply(struct mdm_state *st, const void *body, struct mdm_result
 
 		peer = put_remote(st, remote, c->name);
 		mdm_set_bytes(&peer->secret, remote->secret.data, remote->secret.len);
-		mdm_pb_free(remote);
+		ash_pb_free(remote);
 	}
 	res->id = peer->id;
 	if (c->op == OP(REMOVE)) {

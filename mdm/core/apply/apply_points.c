@@ -107,7 +107,7 @@ void mdm_replication_move_times(struct mdm_state *st, int64_t offset_ms, bool co
 void mdm_group_count_cycle(Pb__ReplicationGroup *g, uint64_t link_bytes, uint64_t duration_ms)
 {
 	if (!g->totals)
-		g->totals = mdm_pb_clone(&(Pb__ReplicationTotals)PB__REPLICATION_TOTALS__INIT);
+		g->totals = ash_pb_clone(&(Pb__ReplicationTotals)PB__REPLICATION_TOTALS__INIT);
 	g->totals->cycles++;
 	g->totals->bytes += link_bytes;
 	g->totals->last_bytes = link_bytes;

@@ -220,8 +220,8 @@ static void set_policy(Pb__Policy **field, const Pb__Policy *value)
 	if (!value)
 		return;
 	if (*field)
-		mdm_pb_free(*field);
-	*field = mdm_pb_clone(value);
+		ash_pb_free(*field);
+	*field = ash_pb_clone(value);
 }
 
 static void set_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -250,8 +250,8 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	set_policy(&pool->rebalance, c->rebalance);
 	if (c->budget) {
 		if (pool->budget)
-			mdm_pb_free(pool->budget);
-		pool->budget = mdm_pb_clone(c->budget);
+			ash_pb_free(pool->budget);
+		pool->budget = ash_pb_clone(c->budget);
 	}
 	mdm_touch(st, PB__KIND__KIND_POOL, pool);
 }

@@ -258,13 +258,13 @@ static void publish_apply(struct mdm_state *st, const void *body, struct mdm_res
 	mdm_targets_edit(st);
 	res->id = c->volume;
 	for (size_t i = 0; i < c->n_initiators; i++) {
-		Pb__Initiator merged = with_kept_settings(pub, c, i), *copy = mdm_pb_clone(&merged);
+		Pb__Initiator merged = with_kept_settings(pub, c, i), *copy = ash_pb_clone(&merged);
 		size_t at = find_initiator(pub, copy->name);
 
 		if (at < pub->n_initiators && changes_secret(pub->initiators[at], copy))
 			pub->revoked = st->making;
 		if (at < pub->n_initiators)
-			mdm_pb_free(pub->initiators[at]);
+			ash_pb_free(pub->initiators[at]);
 		else
 			pub->initiators = mdm_list_grow(pub->initiators, pub->n_initiators++);
 		pub->initiators[at] = copy;
@@ -301,7 +301,7 @@ static void publication_remove(struct mdm_state *st, Pb__Publication *pub)
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_UNPUBLISHED", PB__KIND__KIND_VOLUME,
 		  volume_name(st, pub->volume), "volume \"%s\" is no longer published as %s",
 		  volume_name(st, pub->volume), pub->target_name);
-	mdm_pb_free(pub);
+	ash_pb_free(pub);
 }
 
 static struct ash_error unpublish_check(const struct mdm_state *st, const void *body)
@@ -335,7 +335,7 @@ static void unpublish_apply(struct mdm_state *st, const void *body, struct mdm_r
 
 		if (at == pub->n_initiators) /* named twice */
 			continue;
-		mdm_pb_free(pub->initiators[at]);
+		ash_pb_free(pub->initiators[at]);
 		memmove(&pub->initiators[at], &pub->initiators[at + 1],
 			(--pub->n_initiators - at) * sizeof(void *));
 	}

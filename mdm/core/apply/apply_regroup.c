@@ -95,8 +95,8 @@ static void copy_rows(struct mdm_rows *to, uint32_t first, const struct mdm_rows
 static void place(Pb__Placement **field, const Pb__Placement *placement)
 {
 	if (*field)
-		mdm_pb_free(*field);
-	*field = mdm_pb_clone(placement);
+		ash_pb_free(*field);
+	*field = ash_pb_clone(placement);
 }
 
 static void place_volumes(struct mdm_state *st, int kind, uint64_t vtree, uint64_t pool,
@@ -221,7 +221,7 @@ static Pb__Pool *add_table(struct mdm_state *st, const Pb__Pool *source, const P
 	table.replicas_since = source->replicas_since;
 	table.had_volume = table.fixed_pgs = true;
 	table.table = &link;
-	mdm_add(st, PB__KIND__KIND_POOL, mdm_pb_clone(&table));
+	mdm_add(st, PB__KIND__KIND_POOL, ash_pb_clone(&table));
 	return mdm_pool(st, table.id);
 }
 

@@ -49,7 +49,7 @@ static void activate(struct mdm_state *st, const Pb__CmdSdr *c, struct mdm_resul
 	r->active_sdc = res->id;
 	mdm_set_string(&r->active_name, c->name);
 	if (!r->identity)
-		r->identity = mdm_pb_clone(c->identity);
+		r->identity = ash_pb_clone(c->identity);
 	mdm_replication_event(st, PB__SEVERITY__SEV_INFO, "SDR_ACTIVATED", "sdr", c->name,
 			      "replication daemon \"%s\" is now the active one", c->name);
 }

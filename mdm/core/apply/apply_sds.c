@@ -200,12 +200,12 @@ static bool same_endpoints(const Pb__Sds *sds, const Pb__CmdSdsRegister *c)
 static void set_endpoints(Pb__Sds *sds, const Pb__CmdSdsRegister *c)
 {
 	for (size_t i = 0; i < sds->n_endpoints; i++)
-		mdm_pb_free(sds->endpoints[i]);
+		ash_pb_free(sds->endpoints[i]);
 	free(sds->endpoints);
 	sds->n_endpoints = c->n_endpoints;
 	sds->endpoints = ash_xcalloc(c->n_endpoints, sizeof(*sds->endpoints));
 	for (size_t i = 0; i < c->n_endpoints; i++)
-		sds->endpoints[i] = mdm_pb_clone(c->endpoints[i]);
+		sds->endpoints[i] = ash_pb_clone(c->endpoints[i]);
 }
 
 /* It listens at another address than it did: else the old one could not be given to another

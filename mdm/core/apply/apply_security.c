@@ -155,13 +155,13 @@ static void enter_phase(struct mdm_state *st, Pb__TrustPhase phase)
 static void add_authority(Pb__Security *sec, const Pb__Authority *authority)
 {
 	sec->authorities = mdm_list_grow(sec->authorities, sec->n_authorities);
-	sec->authorities[sec->n_authorities++] = mdm_pb_clone(authority);
+	sec->authorities[sec->n_authorities++] = ash_pb_clone(authority);
 }
 
 static void add_credential(struct mdm_state *st, const Pb__Credential *asked)
 {
 	Pb__Security *sec = st->secrets->security;
-	Pb__Credential *c = mdm_pb_clone(asked);
+	Pb__Credential *c = ash_pb_clone(asked);
 
 	c->enrolled_unix_ms = st->unix_ms;
 	sec->credentials = mdm_list_grow(sec->credentials, sec->n_credentials);
@@ -171,7 +171,7 @@ static void add_credential(struct mdm_state *st, const Pb__Credential *asked)
 static void enable(struct mdm_state *st, const Pb__SecurityChange *c)
 {
 	if (st->secrets->security)
-		mdm_pb_free(st->secrets->security);
+		ash_pb_free(st->secrets->security);
 	st->secrets->security = ash_xcalloc(1, sizeof(Pb__Security));
 	pb__security__init(st->secrets->security);
 	for (size_t i = 0; i < c->n_credentials; i++) {
@@ -192,7 +192,7 @@ static void drop_superseded(struct mdm_state *st)
 		if (!c->revoked || c->kind == ASH_ID_MDM || !mdm_is_uuid(&c->uuid) ||
 		    mdm_credential_previous(st, c) == c)
 			continue;
-		mdm_pb_free(c);
+		ash_pb_free(c);
 		memmove(sec->credentials + i, sec->credentials + i + 1,
 			(--sec->n_credentials - i) * sizeof(void *));
 	}
@@ -203,7 +203,7 @@ static void retire_authorities(struct mdm_state *st)
 	Pb__Security *sec = st->secrets->security;
 
 	for (size_t i = 0; i + 1 < sec->n_authorities; i++)
-		mdm_pb_free(sec->authorities[i]);
+		ash_pb_free(sec->authorities[i]);
 	sec->authorities[0] = sec->authorities[sec->n_authorities - 1];
 	sec->n_authorities = 1;
 	if (mdm_security_mode(st) == MODE(OPEN))
@@ -245,7 +245,7 @@ static void advance(struct mdm_state *st, const Pb__SecurityChange *c)
 	} else if (sec->phase == PHASE(ACCEPT)) {
 		/* They pin the old CA. */
 		while (sec->n_tokens)
-			mdm_pb_free(sec->tokens[--sec->n_tokens]);
+			ash_pb_free(sec->tokens[--sec->n_tokens]);
 		end_acceptance(st);
 		enter_phase(st, PHASE(USE));
 	} else {

@@ -41,7 +41,7 @@ static void set_member_site(struct mdm_state *st, uint64_t mdm, const char *site
 		if (old->mdm != mdm && mdm_find(st, PB__KIND__KIND_MDM, old->mdm))
 			system->mdm_sites[kept++] = old;
 		else
-			mdm_pb_free(old);
+			ash_pb_free(old);
 	}
 	system->mdm_sites = ash_xrealloc(system->mdm_sites, (kept + 1) * sizeof(Pb__MdmSite *));
 	system->mdm_sites[kept] = ash_xcalloc(1, sizeof(Pb__MdmSite));

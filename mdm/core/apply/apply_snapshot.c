@@ -70,7 +70,7 @@ Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, ui
 	vol.layer = layer;
 	vol.type = PB__VOLUME_TYPE__VOLUME_SNAPSHOT;
 	vol.parent = source->id;
-	return mdm_pb_clone(&vol);
+	return ash_pb_clone(&vol);
 }
 
 /* ---------------------------------------------------------------- snapshots and clones */

@@ -163,8 +163,8 @@ static void take_settings(struct mdm_state *st, Pb__SnapshotPolicy *policy,
 	if (c->interval_s)
 		policy->interval_s = c->interval_s;
 	if (c->schedule) {
-		mdm_pb_free(policy->schedule);
-		policy->schedule = *c->schedule->zone_rule ? mdm_pb_clone(c->schedule) : NULL;
+		ash_pb_free(policy->schedule);
+		policy->schedule = *c->schedule->zone_rule ? ash_pb_clone(c->schedule) : NULL;
 	}
 	if (c->interval_s || c->paused || c->schedule)
 		policy->slot_unix_s = st->unix_ms / 1000;
@@ -186,7 +186,7 @@ static void policy_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	Pb__Volume *vol = mdm_volume(st, c->volume);
 
 	if (c->action == ACTION(CREATE)) {
-		policy = mdm_pb_clone(&empty);
+		policy = ash_pb_clone(&empty);
 		policy->id = mdm_new_id(st);
 		mdm_add(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy);
 	}

@@ -43,7 +43,7 @@ static void drop_unused(struct mdm_state *st, const Pb__ReplicationGroup *g)
 void mdm_transfer_end(struct mdm_state *st, Pb__ReplicationGroup *g)
 {
 	if (g->transfer)
-		mdm_pb_free(g->transfer);
+		ash_pb_free(g->transfer);
 	g->transfer = NULL;
 	drop_unused(st, g);
 }
@@ -155,7 +155,7 @@ static uint64_t add_reader(struct mdm_state *st, const Pb__ReplicationGroup *g, 
 static void attach(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__ReplicationTransfer *t)
 {
 	mdm_transfer_drop(st, g);
-	g->transfer = mdm_pb_clone(t);
+	g->transfer = ash_pb_clone(t);
 	for (size_t i = 0; i < t->n_volumes; i++) {
 		Pb__TransferVolume *v = g->transfer->volumes[i];
 		Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, v->key);
@@ -439,7 +439,7 @@ static void stage_volume(struct mdm_state *st, const Pb__ReplicationGroup *g, co
 
 static uint64_t begin(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
 {
-	Pb__ReplicationTransfer *t = mdm_pb_clone(c->transfer);
+	Pb__ReplicationTransfer *t = ash_pb_clone(c->transfer);
 	bool joins = false;
 
 	mdm_group_forget_missing(st, g);
@@ -454,7 +454,7 @@ static uint64_t begin(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__C
 		stage_volume(st, g, c, t->volumes[i], joins);
 	mdm_seeds_drop(g);
 	if (g->transfer)
-		mdm_pb_free(g->transfer);
+		ash_pb_free(g->transfer);
 	g->transfer = t;
 	drop_unused(st, g);
 	return g->id;

@@ -97,7 +97,7 @@ static Pb__MdmMember *with_extra_addresses(const struct mdm_state *st, const Pb_
 		if (!old && !strcmp(other->raft_address, listed->raft_address))
 			old = other;
 	bare.n_extra_client_addresses = bare.n_extra_raft_addresses = 0;
-	m = mdm_pb_clone(&bare);
+	m = ash_pb_clone(&bare);
 	for (size_t i = 0; old && i < mdm_extra_addresses(old); i++)
 		if (strcmp(old->extra_raft_addresses[i], m->raft_address) &&
 		    strcmp(old->extra_client_addresses[i], m->client_address))
@@ -116,7 +116,7 @@ static void put_member(struct mdm_state *st, Pb__MdmMember *m)
 	if (credential)
 		mdm_set_string(&credential->name, m->name);
 	if (old)
-		mdm_pb_free(mdm_table_take(t, old->id));
+		ash_pb_free(mdm_table_take(t, old->id));
 	mdm_add(st, PB__KIND__KIND_MDM, m);
 }
 

@@ -14,7 +14,7 @@ static const char *node_name(const struct mdm_state *st, uint64_t sdc)
 Pb__Targets *mdm_targets_edit(struct mdm_state *st)
 {
 	if (!st->secrets->targets)
-		st->secrets->targets = mdm_pb_clone(mdm_targets(st));
+		st->secrets->targets = ash_pb_clone(mdm_targets(st));
 	st->changed = true;
 	return st->secrets->targets;
 }
@@ -110,7 +110,7 @@ static void node_remove(Pb__Targets *t, Pb__TargetNode *node)
 		if (t->nodes[i] != node)
 			t->nodes[kept++] = t->nodes[i];
 	t->n_nodes = kept;
-	mdm_pb_free(node);
+	ash_pb_free(node);
 }
 
 static void node_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -225,7 +225,7 @@ static void update_node(struct mdm_state *st, const Pb__TargetNode *c)
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "TARGET_NODE_CUT_OFF", PB__KIND__KIND_SDC,
 			  name, "target node \"%s\" is cut off from the %s", name,
 			  c->fault == PB__TARGET_FAULT__FAULT_HOSTS ? "hosts" : "SDSs");
-	copy = mdm_pb_clone(c);
+	copy = ash_pb_clone(c);
 	old = *node;
 	node->up = c->up;
 	node->fault = c->fault;
@@ -233,7 +233,7 @@ static void update_node(struct mdm_state *st, const Pb__TargetNode *c)
 	node->n_portals = copy->n_portals;
 	copy->portals = old.portals;
 	copy->n_portals = old.n_portals;
-	mdm_pb_free(copy);
+	ash_pb_free(copy);
 }
 
 static void change_owner(struct mdm_state *st, const Pb__OwnerChange *c)

@@ -64,7 +64,7 @@ void mdm_token_delete(struct mdm_state *st, Pb__JoinToken *token)
 		if (sec->tokens[i] != token)
 			sec->tokens[kept++] = sec->tokens[i];
 	sec->n_tokens = kept;
-	mdm_pb_free(token);
+	ash_pb_free(token);
 }
 
 void mdm_token_add(struct mdm_state *st, const Pb__JoinToken *token)
@@ -76,7 +76,7 @@ void mdm_token_add(struct mdm_state *st, const Pb__JoinToken *token)
 		    (!i && sec->n_tokens >= TOKENS_MAX))
 			mdm_token_delete(st, sec->tokens[i]);
 	sec->tokens = mdm_list_grow(sec->tokens, sec->n_tokens);
-	sec->tokens[sec->n_tokens++] = mdm_pb_clone(token);
+	sec->tokens[sec->n_tokens++] = ash_pb_clone(token);
 }
 
 Pb__Credential *mdm_credential_previous(const struct mdm_state *st, const Pb__Credential *c)

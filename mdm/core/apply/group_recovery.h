@@ -55,7 +55,7 @@ void mdm_group_note_displaced(struct mdm_state *st, const Pb__ReplicationGroup *
 
 /* Updates Volume.replication_record of every volume. */
 void mdm_group_records_write(struct mdm_state *st);
-/* The groups that the records describe, for mdm_pb_free(). Nothing else in it is set. */
+/* The groups that the records describe, for ash_pb_free(). Nothing else in it is set. */
 Pb__Replication *mdm_group_records_read(const struct mdm_state *st);
 
 /* ---------------------------------------------------------------- apply_group_restore.c */

@@ -18,7 +18,7 @@ MDM_VERB(sdr);
 #define MDM_LIST_ADD(message, list, item)                                                          \
 	({                                                                                         \
 		(message)->list = mdm_list_grow((message)->list, (message)->n_##list);             \
-		(message)->list[(message)->n_##list++] = mdm_pb_clone(item);                       \
+		(message)->list[(message)->n_##list++] = ash_pb_clone(item);                       \
 	})
 /* Removes @item from a repeated field, and frees it. */
 #define MDM_LIST_DROP(message, list, item)                                                         \

@@ -122,7 +122,7 @@ void ctl_clock_health(struct mdm_service *svc, Pb__QueryReply *q)
 	status.skewed = !mdm_clocks_agree(status.offset_ms);
 	status.sds_count = (uint32_t)svc->st->table[PB__KIND__KIND_SDS].count;
 	status.sds_agreeing = count_agreeing_sdss(svc);
-	q->clock = mdm_pb_clone(&status);
+	q->clock = ash_pb_clone(&status);
 	if (status.skewed && svc_serves(svc))
 		mdm_reason_add(q, MDM_WARNING, "CLOCK_SKEW", "mdm", name,
 			       "the clock of MDM \"%s\" is %s %s cluster time and is ignored; "

@@ -24,7 +24,7 @@ struct cut_job *cut_job_find(struct mdm_service *svc, uint64_t request)
 void cut_job_free(struct cut_job *job)
 {
 	ash_list_remove(&job->node);
-	mdm_pb_free(job->cmd);
+	ash_pb_free(job->cmd);
 	free(job);
 }
 
@@ -178,7 +178,7 @@ void cut_job_start(struct mdm_service *svc, const struct mdm_principal *by, cons
 	if (cut_job_find(svc, request))
 		return;
 	job = ash_xcalloc(1, sizeof(*job));
-	job->cmd = mdm_pb_clone(cmd);
+	job->cmd = ash_pb_clone(cmd);
 	job->by = *by;
 	job->request = request;
 	job->deadline_ns = svc_now(svc) + JOB_MS * SVC_MS;

@@ -38,8 +38,8 @@ static void add_laggard(struct laggards *list, const struct mdm_state *st, uint6
 void data_keys_heartbeat(struct svc_sds *known, const Pb__DataAuthReport *report)
 {
 	if (known->data_auth)
-		mdm_pb_free(known->data_auth);
-	known->data_auth = report ? mdm_pb_clone(report) : NULL;
+		ash_pb_free(known->data_auth);
+	known->data_auth = report ? ash_pb_clone(report) : NULL;
 }
 
 static const Pb__DataAuthReport *report_of(const struct mdm_service *svc, const Pb__Sds *sds)
@@ -196,12 +196,12 @@ void data_keys_status(struct mdm_service *svc, Pb__SecurityStatus *status)
 
 void data_keys_health(struct mdm_service *svc, Pb__QueryReply *reply)
 {
-	Pb__SecurityStatus *status = mdm_pb_clone(&(Pb__SecurityStatus)PB__SECURITY_STATUS__INIT);
+	Pb__SecurityStatus *status = ash_pb_clone(&(Pb__SecurityStatus)PB__SECURITY_STATUS__INIT);
 
 	if (svc_serves(svc))
 		data_keys_status(svc, status);
 	for (size_t i = 0; i < status->n_pending; i++)
 		mdm_reason_add(reply, MDM_WARNING, "DATA_KEYS_PENDING", NULL, NULL, "%s",
 			       status->pending[i]);
-	mdm_pb_free(status);
+	ash_pb_free(status);
 }

@@ -421,7 +421,7 @@ static void report_merges(const struct tally *t)
 		m.bytes_total = *total;
 		m.waiting = !m.bytes_left && mdm_run_waits(t->svc->st, u->layer);
 		t->q->merges = mdm_list_grow(t->q->merges, t->q->n_merges);
-		t->q->merges[t->q->n_merges++] = mdm_pb_clone(&m);
+		t->q->merges[t->q->n_merges++] = ash_pb_clone(&m);
 	}
 	for (size_t at = 0; (total = ash_htab_next(&before, &at, NULL));)
 		free(total);

@@ -221,7 +221,7 @@ static void add_work(Pb__QueryReply *q, const Pb__MigrationStatus *s)
 	work.seconds_left = s->seconds_left;
 	work.waiting = *s->waiting ? s->pgs_left : 0;
 	q->work = (Pb__Work **)mdm_list_grow((void *)q->work, q->n_work);
-	q->work[q->n_work++] = mdm_pb_clone(&work);
+	q->work[q->n_work++] = ash_pb_clone(&work);
 }
 
 static const char *state_of(const Pb__Migration *m)
@@ -278,7 +278,7 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 		add_work(q, &s);
 	q->migrations =
 		(Pb__MigrationStatus **)mdm_list_grow((void *)q->migrations, q->n_migrations);
-	q->migrations[q->n_migrations++] = mdm_pb_clone(&s);
+	q->migrations[q->n_migrations++] = ash_pb_clone(&s);
 }
 
 static void report_growth(struct mdm_service *svc, Pb__QueryReply *q, Pb__PoolStatus *s)

@@ -19,7 +19,7 @@ void replication_forget(struct mdm_service *svc)
 {
 	for (size_t i = 0; svc->replication && i < SDR_DAEMONS_MAX; i++)
 		if (svc->replication->daemons[i].report)
-			mdm_pb_free(svc->replication->daemons[i].report);
+			ash_pb_free(svc->replication->daemons[i].report);
 	free(svc->replication);
 	svc->replication = NULL;
 }
@@ -109,9 +109,9 @@ static void remember(struct mdm_service *svc, const Pb__SdrReport *report)
 				d = other;
 	}
 	if (d->report)
-		mdm_pb_free(d->report);
+		ash_pb_free(d->report);
 	keyless.identity = NULL;
-	*d = (struct sdr_record){mdm_pb_clone(&keyless), svc_now(svc)};
+	*d = (struct sdr_record){ash_pb_clone(&keyless), svc_now(svc)};
 }
 
 bool replication_heartbeat(struct mdm_service *svc, const Pb__SdrReport *report)

@@ -217,7 +217,7 @@ static void end_phase(struct mdm_service *svc)
 	change.n_authorities = ca != NULL;
 	propose(svc, &change);
 	if (ca)
-		mdm_pb_free(ca);
+		ash_pb_free(ca);
 }
 
 void ctl_security(struct mdm_service *svc, uint64_t now)

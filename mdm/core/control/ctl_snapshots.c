@@ -36,9 +36,9 @@ static void free_report(void *value)
 
 	if (!report)
 		return;
-	clear_table(&report->cuts, mdm_pb_free);
-	clear_table(&report->merges, mdm_pb_free);
-	clear_table(&report->drains, mdm_pb_free);
+	clear_table(&report->cuts, ash_pb_free);
+	clear_table(&report->merges, ash_pb_free);
+	clear_table(&report->drains, ash_pb_free);
 	free(report->lost);
 	free(report);
 }
@@ -89,7 +89,7 @@ const struct snapshot_report *snapshots_report(struct mdm_service *svc, uint64_t
 
 static void put_copy(struct ash_htab *table, uint64_t key, const void *message)
 {
-	if (!ash_htab_get(table, key) && ash_htab_put(table, key, mdm_pb_clone(message)))
+	if (!ash_htab_get(table, key) && ash_htab_put(table, key, ash_pb_clone(message)))
 		abort();
 }
 
@@ -228,7 +228,7 @@ static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy
 			continue;
 		def.volume = vol->id;
 		c.defs = mdm_list_grow(c.defs, c.n_defs);
-		c.defs[c.n_defs++] = mdm_pb_clone(&def);
+		c.defs[c.n_defs++] = ash_pb_clone(&def);
 	}
 	if (!c.n_defs)
 		return;
@@ -241,7 +241,7 @@ static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy
 	cut_job_start(svc, &(struct mdm_principal){0}, &cmd, c.request);
 	cut_job_find(svc, c.request)->late = late;
 	for (size_t i = 0; i < c.n_defs; i++)
-		mdm_pb_free(c.defs[i]);
+		ash_pb_free(c.defs[i]);
 	free(c.defs);
 }
 

@@ -39,7 +39,7 @@ struct svc_target_node *targets_record(struct mdm_service *svc, const Pb__Target
 	struct svc_target_node *record = &targets_of(svc)->nodes[node->index];
 
 	if (record->sdc != node->sdc) {
-		mdm_pb_free(record->report);
+		ash_pb_free(record->report);
 		*record = (struct svc_target_node){.sdc = node->sdc, .heard_ns = svc_now(svc)};
 	}
 	return record;
@@ -52,8 +52,8 @@ void targets_forget(struct mdm_service *svc)
 	if (!t)
 		return;
 	for (size_t i = 0; i <= MDM_TARGET_NODES_MAX; i++)
-		mdm_pb_free(t->nodes[i].report);
-	mdm_pb_free(t->view);
+		ash_pb_free(t->nodes[i].report);
+	ash_pb_free(t->view);
 	ash_htab_done(&t->moves);
 	free(t);
 	svc->targets = NULL;

@@ -123,7 +123,7 @@ static size_t drop_temporary(const struct mdm_state *st, void **list, size_t cou
 
 	for (size_t i = 0; i < count; i++) {
 		if (is_temporary(st, *(const uint64_t *)((const char *)list[i] + offset)))
-			mdm_pb_free(list[i]);
+			ash_pb_free(list[i]);
 		else
 			list[kept++] = list[i];
 	}

@@ -116,12 +116,12 @@ static void push_sdc(struct mdm_session *s, const Pb__Sdc *sdc, Pb__DataKeys key
 	}
 	if (keys.n_domains)
 		record_loan(s);
-	derived = mdm_pb_clone(&keys);
+	derived = ash_pb_clone(&keys);
 	for (size_t i = 0; i < derived->n_domains; i++)
 		for (size_t k = 0; k < derived->domains[i]->n_keys; k++)
 			ash_key_derive(derived->domains[i]->keys[k]->key.data, &owner);
 	send_keys(s, derived);
-	mdm_pb_free(derived);
+	ash_pb_free(derived);
 }
 
 void data_keys_push(struct mdm_session *s)

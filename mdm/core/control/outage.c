@@ -141,7 +141,7 @@ static void end_outage(struct svc_outage *o)
 		o->ended_ns = svc_now(o->svc);
 	o->seen_leader = true;
 	o->no_leader_ns = 0;
-	mdm_pb_free(o->notice);
+	ash_pb_free(o->notice);
 	o->notice = NULL;
 }
 
@@ -161,7 +161,7 @@ static void raise_notice(struct svc_outage *o)
 	e.code = (char *)"MDM_QUORUM_LOST";
 	e.object = object;
 	e.message = text;
-	o->notice = mdm_pb_clone(&e);
+	o->notice = ash_pb_clone(&e);
 	o->notices++;
 	svc_trace(svc, ASH_LOG_ERROR, "event=quorum_lost after_s=%d", NO_LEADER_MS / 1000);
 }
@@ -364,6 +364,6 @@ void outage_done(struct mdm_service *svc)
 {
 	ash_timer_cancel(svc->port->timers, &svc->outage->timer);
 	forget_faults(svc->outage);
-	mdm_pb_free(svc->outage->notice);
+	ash_pb_free(svc->outage->notice);
 	free(svc->outage);
 }

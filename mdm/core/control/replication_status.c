@@ -264,7 +264,7 @@ void replication_report(struct mdm_service *svc, Pb__QueryReply *q, bool detaile
 
 	if (!r->revision && !detailed)
 		return;
-	q->replication = mdm_pb_clone(&(Pb__ReplicationStatus)PB__REPLICATION_STATUS__INIT);
+	q->replication = ash_pb_clone(&(Pb__ReplicationStatus)PB__REPLICATION_STATUS__INIT);
 	for (size_t i = 0; i < SDR_DAEMONS_MAX; i++) {
 		const Pb__SdrReport *report = replication_daemon(svc, i);
 		Pb__SdrStatus s = PB__SDR_STATUS__INIT;

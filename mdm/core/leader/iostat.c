@@ -58,8 +58,8 @@ void mdm_iostat_take(struct mdm_service *svc, uint64_t sds, const Pb__IoReport *
 		return;
 	previous = ash_htab_remove(&io->reports, sds);
 	if (previous)
-		mdm_pb_free(previous);
-	if (report->n_counters && ash_htab_put(&io->reports, sds, mdm_pb_clone(report)))
+		ash_pb_free(previous);
+	if (report->n_counters && ash_htab_put(&io->reports, sds, ash_pb_clone(report)))
 		abort();
 	aggregate(svc->st, &io->totals, report, 1000);
 	if (svc_now(svc) >= io->sweep_ns)
@@ -70,7 +70,7 @@ static void copy_to_reply(const struct ash_iostat *t, Pb__QueryReply *q)
 {
 	q->io = ash_iostat_list(t, &q->n_io);
 	for (size_t i = 0; i < q->n_io; i++)
-		q->io[i] = mdm_pb_clone(q->io[i]);
+		q->io[i] = ash_pb_clone(q->io[i]);
 }
 
 void mdm_iostat_rates(struct mdm_service *svc, Pb__QueryReply *q)
@@ -98,7 +98,7 @@ void mdm_iostat_forget(struct mdm_iostat *io)
 	Pb__IoReport *report;
 
 	for (size_t cursor = 0; (report = ash_htab_next(&io->reports, &cursor, NULL));)
-		mdm_pb_free(report);
+		ash_pb_free(report);
 	ash_htab_done(&io->reports);
 	ash_iostat_done(&io->totals);
 	memset(io, 0, sizeof(*io));

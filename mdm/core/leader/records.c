@@ -51,7 +51,7 @@ void svc_forget_records(struct mdm_service *svc)
 
 	for (at = 0; (sds = ash_htab_next(&svc->sdss, &at, NULL));) {
 		for (size_t i = 0; i < sds->resyncs; i++)
-			mdm_pb_free(sds->resync[i]);
+			ash_pb_free(sds->resync[i]);
 		free(sds->resync);
 		free(sds->unheard);
 		pb__data_auth_report__free_unpacked(sds->data_auth, NULL);

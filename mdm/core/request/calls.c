@@ -55,12 +55,12 @@ void call_free(struct svc_call *call)
 {
 	ash_list_remove(&call->node);
 	if (call->cmd)
-		mdm_pb_free(call->cmd);
+		ash_pb_free(call->cmd);
 	for (size_t i = 0; i < call->answers_count; i++)
 		if (call->answers[i])
-			mdm_pb_free(call->answers[i]);
+			ash_pb_free(call->answers[i]);
 	if (call->reg)
-		mdm_pb_free(call->reg);
+		ash_pb_free(call->reg);
 	free(call->answers);
 	free(call->wait_sds);
 	free(call);

@@ -194,7 +194,7 @@ static void check_sds(struct planner *p, const Pb__Sds *sds)
 	snprintf(who, sizeof(who), "SDS \"%s\"", sds->name);
 	check_version(p, who, source.seen_version, domain_version(p, sds->domain));
 	p->plan->sources = mdm_list_grow(p->plan->sources, p->plan->n_sources);
-	p->plan->sources[p->plan->n_sources++] = mdm_pb_clone(&source);
+	p->plan->sources[p->plan->n_sources++] = ash_pb_clone(&source);
 }
 
 /* Without any report from a domain, nothing says how old the backup's view of it is. */

@@ -28,7 +28,7 @@ void restore_note_identity(struct mdm_session *s)
 		if (mdm_bytes_equal(&r->newcomers[i]->key, &c.key))
 			return;
 	r->newcomers = mdm_list_grow(r->newcomers, r->newcomer_count);
-	r->newcomers[r->newcomer_count++] = mdm_pb_clone(&c);
+	r->newcomers[r->newcomer_count++] = ash_pb_clone(&c);
 }
 
 bool restore_was_refused(const struct mdm_restoration *r, enum ash_identity_kind kind,

@@ -17,7 +17,7 @@ void svc_access_done(struct mdm_service *svc)
 {
 	password_cancel_all(svc);
 	for (size_t i = 0; i < ACCESS_LOCAL_RECORDS; i++)
-		mdm_pb_free(svc->access->local[i]);
+		ash_pb_free(svc->access->local[i]);
 	free(svc->access);
 }
 
@@ -54,7 +54,7 @@ static void send_own_map(struct mdm_session *s, const Pb__Request *req)
 		reply.map = query.map;
 	}
 	svc_reply(s, req->id, &reply);
-	mdm_pb_free(query.map);
+	ash_pb_free(query.map);
 }
 
 bool mdm_service_authorize(struct mdm_service *svc, struct mdm_session *s, const Pb__Request *req)
@@ -95,7 +95,7 @@ struct svc_call *svc_access_call(struct mdm_session *s, uint64_t id, const Pb__A
 
 	cmd.c_case = PB__COMMAND__C_ACCESS;
 	cmd.access = (Pb__AccessChange *)change;
-	call->cmd = mdm_pb_clone(&cmd);
+	call->cmd = ash_pb_clone(&cmd);
 	if (old) {
 		call->cmd->access->user->id = old->id;
 		call->cmd->access->user->generation = old->generation;
@@ -127,7 +127,7 @@ static void on_hashed(void *arg, const struct ash_error *err, Pb__PasswordHash *
 		return;
 	if (ash_failed(err))
 		return svc_call_error(call, err);
-	call->cmd->access->user->password = mdm_pb_clone(hash);
+	call->cmd->access->user->password = ash_pb_clone(hash);
 	svc_call_propose(call, call->cmd, on_changed);
 }
 
@@ -184,7 +184,7 @@ static void list_users(const Pb__Access *a, Pb__Access *out)
 	for (size_t i = 0; i < a->n_users; i++) {
 		Pb__User user = svc_public_user(a->users[i]);
 
-		out->users[out->n_users++] = mdm_pb_clone(&user);
+		out->users[out->n_users++] = ash_pb_clone(&user);
 	}
 }
 
@@ -200,7 +200,7 @@ static void list_exceptions(const struct mdm_state *st, Pb__Access *out)
 		if (sdc)
 			e.sdc_name = sdc->name;
 		if (sdc || !e.sdc)
-			out->exceptions[out->n_exceptions++] = mdm_pb_clone(&e);
+			out->exceptions[out->n_exceptions++] = ash_pb_clone(&e);
 	}
 }
 
@@ -213,7 +213,7 @@ static void list_syslog(const struct mdm_service *svc, Pb__Access *out)
 		Pb__SyslogTarget target = *a->syslog[i];
 
 		target.error = svc->access->syslog_error[i];
-		out->syslog[out->n_syslog++] = mdm_pb_clone(&target);
+		out->syslog[out->n_syslog++] = ash_pb_clone(&target);
 	}
 }
 
@@ -238,7 +238,7 @@ static void list_audit(const struct mdm_service *svc, const Pb__AccessQuery *r, 
 	out->audit = all;
 	out->n_audit = count < limit ? count : limit;
 	for (size_t i = 0; i < out->n_audit; i++)
-		all[i] = mdm_pb_clone(all[r->changes_only ? i : count - out->n_audit + i]);
+		all[i] = ash_pb_clone(all[r->changes_only ? i : count - out->n_audit + i]);
 }
 
 void svc_access_query(struct mdm_session *s, uint64_t id, const Pb__AccessQuery *r)
@@ -249,7 +249,7 @@ void svc_access_query(struct mdm_session *s, uint64_t id, const Pb__AccessQuery 
 	if (ash_failed(&err))
 		return svc_reply_error(s, id, &err);
 	reply.r_case = PB__REPLY__R_ACCESS;
-	reply.access = mdm_pb_clone(&(Pb__Access)PB__ACCESS__INIT);
+	reply.access = ash_pb_clone(&(Pb__Access)PB__ACCESS__INIT);
 	if (r->list == PB__ACCESS_LIST__LIST_USERS)
 		list_users(mdm_access(s->svc->st), reply.access);
 	else if (r->list == PB__ACCESS_LIST__LIST_EXCEPTIONS)
@@ -259,7 +259,7 @@ void svc_access_query(struct mdm_session *s, uint64_t id, const Pb__AccessQuery 
 	else if (r->list == PB__ACCESS_LIST__LIST_AUDIT)
 		list_audit(s->svc, r, reply.access);
 	svc_reply(s, id, &reply);
-	mdm_pb_free(reply.access);
+	ash_pb_free(reply.access);
 }
 
 void svc_access_health(const struct mdm_service *svc, Pb__QueryReply *q)

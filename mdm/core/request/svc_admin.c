@@ -164,7 +164,7 @@ void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r)
 	call = svc_call_new(s, id);
 	call->asked_ns = svc_now(svc);
 	call->deadline_ns = call->asked_ns + SVC_ADMIN_MS * SVC_MS;
-	call->cmd = mdm_pb_clone(r->command);
+	call->cmd = ash_pb_clone(r->command);
 	err = svc_resolve(svc, r, call->cmd);
 	if (ash_failed(&err)) {
 		svc_call_error(call, &err);

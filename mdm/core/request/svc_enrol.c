@@ -38,7 +38,7 @@ static void reply_grant(struct mdm_session *s, uint64_t id, struct ash_identity 
 	certify(s->svc, &identity, &reply);
 	svc_reply(s, id, &reply);
 	if (reply.grant)
-		mdm_pb_free(reply.grant);
+		ash_pb_free(reply.grant);
 }
 
 static void on_recorded(struct mdm_service *svc, void *arg, int result,
@@ -58,7 +58,7 @@ static void on_recorded(struct mdm_service *svc, void *arg, int result,
 	}
 	svc_call_reply(call, &reply);
 	if (reply.grant)
-		mdm_pb_free(reply.grant);
+		ash_pb_free(reply.grant);
 }
 
 static void record(struct mdm_session *s, uint64_t id, Pb__SecurityOp op, Pb__Credential *c)

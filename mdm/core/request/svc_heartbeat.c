@@ -93,11 +93,11 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		latency_reports_take(svc, dev);
 	}
 	for (size_t i = 0; i < known->resyncs; i++)
-		mdm_pb_free(known->resync[i]);
+		ash_pb_free(known->resync[i]);
 	known->resyncs = r->n_resync < MDM_PG_MAX ? r->n_resync : MDM_PG_MAX;
 	known->resync = ash_xrealloc(known->resync, (known->resyncs + 1) * sizeof(*known->resync));
 	for (size_t i = 0; i < known->resyncs; i++)
-		known->resync[i] = mdm_pb_clone(r->resync[i]);
+		known->resync[i] = ash_pb_clone(r->resync[i]);
 	known->worst_turn_ms = r->worst_turn_ms;
 	slow_sds_heartbeat(svc, sds, r);
 	links_take(svc, known, r);

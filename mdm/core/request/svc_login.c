@@ -22,7 +22,7 @@ static void login_free(struct login *l)
 {
 	wipe(l->request->password);
 	wipe(l->request->new_password);
-	mdm_pb_free(l->request);
+	ash_pb_free(l->request);
 	free(l);
 }
 
@@ -80,7 +80,7 @@ static void grant(struct login *l, bool record)
 	reply.r_case = PB__REPLY__R_PRINCIPAL;
 	reply.principal = &body;
 	svc_call_reply(l->call, &reply);
-	mdm_pb_free(body.grant);
+	ash_pb_free(body.grant);
 	login_free(l);
 }
 
@@ -103,7 +103,7 @@ static void on_hashed(void *arg, const struct ash_error *err, Pb__PasswordHash *
 
 	if (!resume(l, err))
 		return;
-	call->cmd->access->user->password = mdm_pb_clone(hash);
+	call->cmd->access->user->password = ash_pb_clone(hash);
 	call->principal.audited = true;
 	call->flying++;
 	audit_propose(call->svc, &call->principal, call->cmd, on_changed, l);
@@ -161,7 +161,7 @@ void svc_login(struct mdm_session *s, uint64_t id, const Pb__Login *r)
 	change.op = PB__ACCESS_OP__ACCESS_USER_SET;
 	change.user = &user;
 	l = ash_xcalloc(1, sizeof(*l));
-	l->request = mdm_pb_clone(r);
+	l->request = ash_pb_clone(r);
 	l->call = svc_access_call(s, id, &change);
 	l->call->flying++;
 	p = &l->call->principal;

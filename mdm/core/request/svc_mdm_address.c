@@ -62,7 +62,7 @@ void svc_mdm_address(struct mdm_session *s, uint64_t id, const Pb__MdmMember *as
 	body.remove = remove;
 	cmd.c_case = PB__COMMAND__C_MDM_ADDRESS;
 	cmd.mdm_address = &body;
-	call->cmd = mdm_pb_clone(&cmd);
+	call->cmd = ash_pb_clone(&cmd);
 	call->deadline_ns = svc_now(svc) + SVC_MS * SVC_ADMIN_MS;
 	call->give_up = svc_give_up;
 	call->flying++;

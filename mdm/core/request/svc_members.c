@@ -29,7 +29,7 @@ struct change {
 
 static void end_change(struct change *c)
 {
-	mdm_pb_free(c->set);
+	ash_pb_free(c->set);
 	free(c);
 }
 
@@ -57,7 +57,7 @@ static struct ash_error check_removed(const struct mdm_state *st, const char *na
 
 static void put_new(struct change *c, const struct mdm_state *st, const Pb__MdmMember *m)
 {
-	Pb__MdmMember *copy = mdm_pb_clone(m);
+	Pb__MdmMember *copy = ash_pb_clone(m);
 
 	/* An id is given by older programs only. Those below were used: who had one may still
 	 * believe in it. Those far above would use up the numbers. */
@@ -80,7 +80,7 @@ static struct ash_error make_list(struct change *c, const struct mdm_state *st,
 	MDM_EACH(st, PB__KIND__KIND_MDM, Pb__MdmMember, m) {
 		c->set->before[c->set->n_before++] = m->id;
 		if (!is_removed(r, m->name))
-			c->set->members[c->set->n_members++] = mdm_pb_clone(m);
+			c->set->members[c->set->n_members++] = ash_pb_clone(m);
 	}
 	for (size_t i = 0; i < r->n_remove && !ash_failed(&err); i++)
 		err = check_removed(st, r->remove[i]);

@@ -57,7 +57,7 @@ static void drop_earlier_reports(const struct mdm_session *s)
 
 		if (other->paths && other->sds == s->sds && other->sdc == s->sdc &&
 		    memcmp(other->process, s->process, sizeof(s->process)) == 0) {
-			mdm_pb_free(other->paths);
+			ash_pb_free(other->paths);
 			other->paths = NULL;
 		}
 	}
@@ -75,10 +75,10 @@ void svc_path_report(struct mdm_session *s, uint64_t id, const Pb__PathReport *r
 		return;
 	}
 	if (s->paths)
-		mdm_pb_free(s->paths);
+		ash_pb_free(s->paths);
 	else
 		drop_earlier_reports(s);
-	s->paths = mdm_pb_clone(r);
+	s->paths = ash_pb_clone(r);
 	s->paths->reporter = reporter;
 	s->paths_ns = svc_now(s->svc);
 	for (size_t i = 0; i < r->n_listeners && i < ASH_ADDRESSES_MAX; i++)
@@ -128,7 +128,7 @@ void svc_paths_list(struct mdm_service *svc, uint64_t after, Pb__QueryReply *q)
 	for (size_t i = 0; i < count; i++) {
 		if (paths > PAGE_PATHS && list[i]->reporter != list[i - 1]->reporter)
 			break;
-		list[i] = mdm_pb_clone(list[i]);
+		list[i] = ash_pb_clone(list[i]);
 		paths += list[i]->n_paths;
 		q->n_path_reports++;
 	}

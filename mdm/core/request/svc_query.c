@@ -294,7 +294,7 @@ static void add_pool(struct report *r, const Pb__Pool *pool)
 	mdm_set_string(&s->name, pool->name);
 	count_groups(r, pool, s);
 	if (pool->table) { /* it has health, but no capacity */
-		mdm_pb_free(s);
+		ash_pb_free(s);
 		return;
 	}
 	groups_capacity(r->svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
@@ -483,7 +483,7 @@ static void add_device_stats(struct report *r)
 		if (!d || !d->reported)
 			continue;
 		r->q->devices = mdm_list_grow(r->q->devices, r->q->n_devices);
-		r->q->devices[r->q->n_devices++] = mdm_pb_clone(&d->stats);
+		r->q->devices[r->q->n_devices++] = ash_pb_clone(&d->stats);
 	}
 	count_copies(r);
 	MDM_EACH(r->svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
@@ -491,7 +491,7 @@ static void add_device_stats(struct report *r)
 
 		for (size_t i = 0; known && i < known->resyncs; i++) {
 			r->q->resync = mdm_list_grow(r->q->resync, r->q->n_resync);
-			r->q->resync[r->q->n_resync++] = mdm_pb_clone(known->resync[i]);
+			r->q->resync[r->q->n_resync++] = ash_pb_clone(known->resync[i]);
 		}
 	}
 }
@@ -606,7 +606,7 @@ static void add_events(struct report *r, uint64_t after, uint32_t limit)
 		from = st->events_count - limit;
 	for (size_t i = from; i < st->events_count && i - from < limit; i++) {
 		r->q->events = mdm_list_grow(r->q->events, r->q->n_events);
-		r->q->events[r->q->n_events++] = mdm_pb_clone(st->events[i]);
+		r->q->events[r->q->n_events++] = ash_pb_clone(st->events[i]);
 	}
 }
 
@@ -655,7 +655,7 @@ static void add_system(struct report *r)
 	Pb__Map map = PB__MAP__INIT;
 
 	map.system = r->svc->st->system;
-	r->q->map = mdm_pb_clone(&map);
+	r->q->map = ash_pb_clone(&map);
 }
 
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
@@ -697,7 +697,7 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 			"\"%s\" cannot be asked for; ask for status, map, events, paths or mdm",
 			query->what);
 		svc_reply_error(s, id, &err);
-		mdm_pb_free(r.q);
+		ash_pb_free(r.q);
 		return;
 	}
 	if (!query->temporary)
@@ -705,5 +705,5 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 	reply.r_case = PB__REPLY__R_QUERY;
 	reply.query = r.q;
 	svc_reply(s, id, &reply);
-	mdm_pb_free(r.q);
+	ash_pb_free(r.q);
 }

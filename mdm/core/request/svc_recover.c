@@ -59,7 +59,7 @@ void mdm_recovery_free(struct mdm_recovery *r)
 		return;
 	recover_trail_done(&r->trail);
 	if (r->self)
-		mdm_pb_free(r->self);
+		ash_pb_free(r->self);
 	free(r->lost.id);
 	free(r->lost_devices.id);
 	free(r->heard);
@@ -381,7 +381,7 @@ void mdm_service_recover(struct mdm_service *svc, struct mdm_recovery *r, const 
 {
 	svc->recovery = r;
 	r->svc = svc;
-	r->self = mdm_pb_clone(self);
+	r->self = ash_pb_clone(self);
 	r->asked = asked;
 	r->done = done;
 	r->arg = arg;

@@ -71,7 +71,7 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 
 static Pb__CmdSnapshot *snapshot_for(struct mdm_service *svc, const Pb__CmdSdr *r)
 {
-	Pb__CmdSnapshot *c = mdm_pb_clone(&(Pb__CmdSnapshot)PB__CMD_SNAPSHOT__INIT);
+	Pb__CmdSnapshot *c = ash_pb_clone(&(Pb__CmdSnapshot)PB__CMD_SNAPSHOT__INIT);
 	Pb__ReplicationCut cut = PB__REPLICATION_CUT__INIT;
 	ash_auto_free uint64_t *volumes = NULL;
 	size_t count;
@@ -83,7 +83,7 @@ static Pb__CmdSnapshot *snapshot_for(struct mdm_service *svc, const Pb__CmdSdr *
 	cut.unix_ms = svc_unix_ms(svc);
 	cut.link_bytes = r->totals ? r->totals->last_bytes : 0;
 	cut.duration_ms = r->totals ? r->totals->last_ms : 0;
-	c->replication = mdm_pb_clone(&cut);
+	c->replication = ash_pb_clone(&cut);
 	volumes = mdm_replication_cut_volumes(svc->st, &cut, &count);
 	for (size_t i = 0; i < count; i++)
 		MDM_LIST_ADD(c, defs, &(Pb__SnapshotDef)PB__SNAPSHOT_DEF__INIT)->volume =
@@ -129,7 +129,7 @@ void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 		return;
 	}
 	call = svc_call_new(s, id);
-	call->cmd = mdm_pb_clone(&(Pb__Command)PB__COMMAND__INIT);
+	call->cmd = ash_pb_clone(&(Pb__Command)PB__COMMAND__INIT);
 	if (r->op == SDR_OP(TAKE) || r->op == SDR_OP(SAVE) || r->op == SDR_OP(COMMIT)) {
 		call->cmd->c_case = PB__COMMAND__C_SNAPSHOT;
 		call->cmd->snapshot = snapshot_for(s->svc, r);
@@ -137,7 +137,7 @@ void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 		return;
 	}
 	call->cmd->c_case = PB__COMMAND__C_SDR;
-	call->cmd->sdr = mdm_pb_clone(r);
+	call->cmd->sdr = ash_pb_clone(r);
 	if (!mdm_gate_enabled(s->svc->st, ASH_GATE_REPLICATION_RECOVERY))
 		drop_announced_names(call->cmd->sdr->settings);
 	if (!mdm_has_verification(s->svc->st))

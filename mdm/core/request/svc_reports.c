@@ -247,7 +247,7 @@ static void on_pgs(struct mdm_service *svc, void *arg, int result, const struct 
 	/* Those refused here have an answer already; the rest are in order. */
 	for (size_t i = 0; i < call->answers_count && next < res->answers_count; i++)
 		if (!call->answers[i])
-			call->answers[i] = mdm_pb_clone(res->answers[next++]);
+			call->answers[i] = ash_pb_clone(res->answers[next++]);
 	answer_pgs(call);
 }
 
@@ -272,7 +272,7 @@ static Pb__PgAnswer *defer_change(const Pb__PgChange *c)
 
 	answer.action = c->action;
 	answer.why = (char *)"a shutdown is pending";
-	return mdm_pb_clone(&answer);
+	return ash_pb_clone(&answer);
 }
 
 void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r)
@@ -308,7 +308,7 @@ void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r)
 		} else if (shutdown_defers(svc, r->changes[i])) {
 			call->answers[i] = defer_change(r->changes[i]);
 		} else {
-			batch->changes[batch->n_changes++] = mdm_pb_clone(r->changes[i]);
+			batch->changes[batch->n_changes++] = ash_pb_clone(r->changes[i]);
 			if (r->changes[i]->action == PB__PG_ACTION__PG_DROP)
 				judge(s, batch->changes[batch->n_changes - 1]);
 		}

@@ -39,7 +39,7 @@ void restore_begin(struct mdm_service *svc, const Pb__MdmMember *self, restore_c
 		   void *arg)
 {
 	svc->restoration = ash_xcalloc(1, sizeof(*svc->restoration));
-	*svc->restoration = (struct mdm_restoration){.self = mdm_pb_clone(self),
+	*svc->restoration = (struct mdm_restoration){.self = ash_pb_clone(self),
 						     .commit = commit,
 						     .arg = arg,
 						     .started_ns = svc_now(svc)};
@@ -50,18 +50,18 @@ void restore_free(struct mdm_restoration *r)
 	if (!r)
 		return;
 	for (size_t i = 0; i < r->witness_count; i++) {
-		mdm_pb_free(r->witnesses[i].reg);
+		ash_pb_free(r->witnesses[i].reg);
 		free(r->witnesses[i].upload.data);
 	}
 	for (size_t i = 0; i < r->map_count; i++)
 		free(r->maps[i].file.data);
 	for (size_t i = 0; i < r->newcomer_count; i++)
-		mdm_pb_free(r->newcomers[i]);
+		ash_pb_free(r->newcomers[i]);
 	free(r->newcomers);
 	free(r->refused);
 	free(r->witnesses);
 	free(r->maps);
-	mdm_pb_free(r->self);
+	ash_pb_free(r->self);
 	free(r);
 }
 
@@ -144,7 +144,7 @@ static const struct restore_witness *hear_sds(struct mdm_service *svc, const Pb_
 		w->upload.bytes = 0;
 	}
 	pb__sds_register__free_unpacked(w->reg, NULL);
-	w->reg = mdm_pb_clone(&kept);
+	w->reg = ash_pb_clone(&kept);
 	w->heard_ns = svc_now(svc);
 	w->seen = max64(w->seen, kept.saved_version);
 	if (mdm_bytes_equal(&reg->system, &svc->st->system->uuid))
@@ -182,7 +182,7 @@ static void answer_restore(struct mdm_session *s, uint64_t id, const Pb__Request
 	else
 		svc_reply(s, id, &reply);
 	mdm_state_free(st);
-	mdm_pb_free(plan);
+	ash_pb_free(plan);
 }
 
 static void refuse(struct mdm_session *s, uint64_t id, const struct restore_witness *w)

@@ -349,7 +349,7 @@ void svc_sds_register(struct mdm_session *s, uint64_t id, const Pb__SdsRegister 
 		return;
 	}
 	call = svc_call_new(s, id);
-	call->reg = mdm_pb_clone(r);
+	call->reg = ash_pb_clone(r);
 	call->deadline_ns = svc_now(svc) + REGISTER_WAIT_MS * SVC_MS;
 	if (call->deadline_ns < svc->search_ns + VERDICT_MS * SVC_MS)
 		call->deadline_ns = svc->search_ns + VERDICT_MS * SVC_MS;

@@ -48,7 +48,7 @@ static void list_holders(struct mdm_service *svc, Pb__SecurityStatus *status)
 	status->credentials = ash_xcalloc(sec->n_credentials + 1, sizeof(void *));
 	status->tokens = ash_xcalloc(sec->n_tokens + 1, sizeof(void *));
 	for (size_t i = 0; i < sec->n_credentials; i++) {
-		Pb__Credential *c = mdm_pb_clone(sec->credentials[i]);
+		Pb__Credential *c = ash_pb_clone(sec->credentials[i]);
 
 		mdm_set_string(&c->name, mdm_credential_name(svc->st, sec->credentials[i]));
 		mdm_set_bytes(&c->token_hash, NULL, 0);
@@ -61,11 +61,11 @@ static void list_holders(struct mdm_service *svc, Pb__SecurityStatus *status)
 		    !mdm_token_is_current(&token, svc_unix_ms(svc)))
 			continue;
 		token.hash.len = MDM_TOKEN_ID_BYTES;
-		status->tokens[status->n_tokens++] = mdm_pb_clone(&token);
+		status->tokens[status->n_tokens++] = ash_pb_clone(&token);
 	}
 }
 
-/* Free the result with mdm_pb_free(). */
+/* Free the result with ash_pb_free(). */
 static Pb__SecurityStatus *collect_status(struct mdm_service *svc)
 {
 	const Pb__Authority *ca = mdm_security_signer(svc->st, ASH_ID_MDM);
@@ -99,7 +99,7 @@ void svc_security_status(struct mdm_session *s, uint64_t id)
 	reply.r_case = PB__REPLY__R_SECURITY;
 	reply.security = collect_status(s->svc);
 	svc_reply(s, id, &reply);
-	mdm_pb_free(reply.security);
+	ash_pb_free(reply.security);
 }
 
 static struct ash_error check_blockers(struct mdm_service *svc)
@@ -112,7 +112,7 @@ static struct ash_error check_blockers(struct mdm_service *svc)
 	for (size_t i = 0; i < count && i < BLOCKERS_NAMED; i++)
 		snprintf(list + strlen(list), sizeof(list) - strlen(list), "%s; ",
 			 status->blockers[i]);
-	mdm_pb_free(status);
+	ash_pb_free(status);
 	if (!count)
 		return ash_error_ok();
 	return ash_error_make(ASH_E_STATE,
@@ -136,7 +136,7 @@ void svc_security_propose(struct mdm_session *s, uint64_t id, Pb__SecurityChange
 		return;
 	}
 	call = svc_call_new(s, id);
-	call->cmd = mdm_pb_clone(&cmd);
+	call->cmd = ash_pb_clone(&cmd);
 	call->deadline_ns = svc_now(s->svc) + SVC_ADMIN_MS * SVC_MS;
 	call->give_up = svc_give_up;
 	svc_call_propose(call, &cmd, done);

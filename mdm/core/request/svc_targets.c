@@ -13,7 +13,7 @@
 /* A copy of the state, with names and sizes. */
 static Pb__Targets *describe(const struct mdm_state *st)
 {
-	Pb__Targets *t = mdm_pb_clone(mdm_targets(st));
+	Pb__Targets *t = ash_pb_clone(mdm_targets(st));
 
 	for (size_t i = 0; i < t->n_nodes; i++)
 		mdm_set_string(&t->nodes[i]->name,
@@ -37,7 +37,7 @@ static Pb__Targets *current_view(struct mdm_service *svc)
 
 	if (t->view && t->view_version == svc->st->version)
 		return t->view;
-	mdm_pb_free(t->view);
+	ash_pb_free(t->view);
 	t->view = describe(svc->st);
 	t->view_version = svc->st->version;
 	packed = ash_xcalloc(1, pb__targets__get_packed_size(t->view) + 1);
@@ -97,8 +97,8 @@ void svc_target_heartbeat(struct mdm_session *s, uint64_t id, const Pb__TargetHe
 		return;
 	}
 	record = targets_record(s->svc, mdm_target_node(s->svc->st, s->sdc));
-	mdm_pb_free(record->report);
-	record->report = mdm_pb_clone(r);
+	ash_pb_free(record->report);
+	record->report = ash_pb_clone(r);
 	record->heard_ns = svc_now(s->svc);
 	memcpy(record->process, s->process, 16);
 	view = current_view(s->svc);
@@ -137,7 +137,7 @@ Pb__Targets *svc_targets_list(struct mdm_service *svc)
 
 		for (size_t c = 0; node->up && report && c < report->n_counters; c++) {
 			node->counters = mdm_list_grow(node->counters, node->n_counters);
-			node->counters[node->n_counters++] = mdm_pb_clone(report->counters[c]);
+			node->counters[node->n_counters++] = ash_pb_clone(report->counters[c]);
 		}
 	}
 	for (size_t i = 0; i < t->n_publications; i++) {

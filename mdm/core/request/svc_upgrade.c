@@ -90,7 +90,7 @@ static bool find_blockers(struct upgrade *u)
 
 static void upgrade_free(struct upgrade *u)
 {
-	mdm_pb_free(u->report);
+	ash_pb_free(u->report);
 	free(u);
 }
 

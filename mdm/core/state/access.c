@@ -13,7 +13,7 @@ const Pb__Access *mdm_access(const struct mdm_state *st)
 Pb__Access *mdm_access_modify(struct mdm_state *st)
 {
 	if (!st->secrets->access)
-		st->secrets->access = mdm_pb_clone(&empty);
+		st->secrets->access = ash_pb_clone(&empty);
 	return st->secrets->access;
 }
 
@@ -79,7 +79,7 @@ void mdm_user_end_sessions(Pb__User *user)
 {
 	user->generation++;
 	while (user->n_ended)
-		mdm_pb_free(user->ended[--user->n_ended]);
+		ash_pb_free(user->ended[--user->n_ended]);
 }
 
 uint64_t mdm_audit_last(const struct mdm_state *st)
@@ -99,13 +99,13 @@ size_t mdm_audit_after(const struct mdm_state *st, uint64_t seq)
 
 void mdm_audit_append(struct mdm_state *st, const Pb__AuditRecord *record)
 {
-	Pb__AuditRecord *copy = mdm_pb_clone(record);
+	Pb__AuditRecord *copy = ash_pb_clone(record);
 	Pb__Access *a = mdm_access_modify(st);
 
 	copy->seq = mdm_audit_last(st) + 1;
 	copy->unix_ms = st->unix_ms;
 	if (a->n_audit >= MDM_AUDIT_MAX) {
-		mdm_pb_free(a->audit[0]);
+		ash_pb_free(a->audit[0]);
 		memmove(a->audit, a->audit + 1, --a->n_audit * sizeof(*a->audit));
 	}
 	a->audit = mdm_list_grow(a->audit, a->n_audit);

@@ -51,7 +51,7 @@ bool mdm_data_secrets_valid(const struct mdm_state *st)
 Pb__DataSecrets *mdm_data_touch(struct mdm_state *st)
 {
 	if (!st->secrets->data)
-		st->secrets->data = mdm_pb_clone(mdm_data_secrets(st));
+		st->secrets->data = ash_pb_clone(mdm_data_secrets(st));
 	st->secrets->data->version = st->making;
 	st->changed = true;
 	return st->secrets->data;
@@ -118,7 +118,7 @@ Pb__DataCredential *mdm_data_rekey(struct mdm_state *st, uint64_t node)
 	Pb__DataSecrets *data = mdm_data_touch(st);
 
 	if (!record) {
-		record = mdm_pb_clone(&(Pb__DataCredential)PB__DATA_CREDENTIAL__INIT);
+		record = ash_pb_clone(&(Pb__DataCredential)PB__DATA_CREDENTIAL__INIT);
 		data->credentials = mdm_list_grow(data->credentials, data->n_credentials);
 		data->credentials[data->n_credentials++] = record;
 	}
@@ -164,7 +164,7 @@ void mdm_data_forget(struct mdm_state *st, int kind, const void *obj)
 	for (size_t i = 0; kind == PB__KIND__KIND_DOMAIN && data && i < data->n_domains; i++) {
 		if (data->domains[i]->domain != mdm_obj_id(obj))
 			continue;
-		mdm_pb_free(data->domains[i]);
+		ash_pb_free(data->domains[i]);
 		data->domains[i] = data->domains[--data->n_domains];
 		return;
 	}

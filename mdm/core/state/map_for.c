@@ -29,7 +29,7 @@ struct cut {
 #define PUT(cut, field, obj)                                                                       \
 	do {                                                                                       \
 		(cut)->map->field = mdm_list_grow((cut)->map->field, (cut)->map->n_##field);       \
-		(cut)->map->field[(cut)->map->n_##field++] = mdm_pb_clone(obj);                    \
+		(cut)->map->field[(cut)->map->n_##field++] = ash_pb_clone(obj);                    \
 	} while (0)
 
 static void need(struct ash_htab *t, uint64_t id, bool all)
@@ -93,7 +93,7 @@ static void put_layout(struct cut *cut)
 	const struct mdm_state *st = cut->st;
 
 	if (st->system && st->system->version > cut->have)
-		cut->map->system = mdm_pb_clone(st->system);
+		cut->map->system = ash_pb_clone(st->system);
 	MDM_EACH(st, PB__KIND__KIND_MDM, Pb__MdmMember, m)
 		if (m->version > cut->have)
 			PUT(cut, mdms, m);

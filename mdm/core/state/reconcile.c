@@ -14,7 +14,7 @@ static struct mdm_state *state_from(Pb__Map *map, struct ash_error *ret_err)
 	struct mdm_state *st = mdm_restore(data, pb__map__pack(map, data), ret_err);
 
 	free(data);
-	mdm_pb_free(map);
+	ash_pb_free(map);
 	return st;
 }
 
@@ -40,8 +40,8 @@ struct mdm_state *mdm_backup_read(const struct ash_map_file *file, struct ash_er
 
 void mdm_drop_keys(struct mdm_state *st)
 {
-	mdm_pb_free(st->secrets->security);
-	mdm_pb_free(st->secrets->data);
+	ash_pb_free(st->secrets->security);
+	ash_pb_free(st->secrets->data);
 	st->secrets->security = NULL;
 	st->secrets->data = NULL;
 	st->system->security_mode = PB__SECURITY_MODE__SECURITY_OPEN;
@@ -90,8 +90,8 @@ static void replace_domain(Pb__Map *map, const struct mdm_state *backup,
 		drop_global_objects(newer);
 	}
 	ash_map_pb_merge(map, newer);
-	mdm_pb_free(old);
-	mdm_pb_free(newer);
+	ash_pb_free(old);
+	ash_pb_free(newer);
 }
 
 static bool cut_is_complete(const Pb__Map *map, const Pb__Cut *cut)
@@ -219,7 +219,7 @@ static void add_change(Pb__RestorePlan *plan, const struct mdm_state *st, int ki
 	change.name = name;
 	change.change = (char *)what;
 	plan->changes = mdm_list_grow(plan->changes, plan->n_changes);
-	plan->changes[plan->n_changes++] = mdm_pb_clone(&change);
+	plan->changes[plan->n_changes++] = ash_pb_clone(&change);
 }
 
 static void diff_kind(const struct mdm_state *backup, const struct mdm_state *st, int kind,

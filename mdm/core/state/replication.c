@@ -169,5 +169,5 @@ Pb__Peer *mdm_peer_token_parse(const ProtobufCBinaryData *token)
 	peer.system = (ProtobufCBinaryData){16, bytes};
 	peer.key = (ProtobufCBinaryData){ASH_KEY_BYTES, bytes + 16};
 	peer.secret = (ProtobufCBinaryData){ASH_PEER_SECRET_BYTES, bytes + 16 + ASH_KEY_BYTES};
-	return mdm_pb_clone(&peer);
+	return ash_pb_clone(&peer);
 }

@@ -27,7 +27,7 @@ const Pb__RecoveryPoint *mdm_group_recoverable(const Pb__ReplicationGroup *g);
 struct ash_error mdm_check_peer_addresses(char *const *addresses, size_t count);
 /* @remote: system, key, secret and addresses. Returns @text. */
 const char *mdm_peer_token_format(const Pb__Peer *remote, char text[MDM_PEER_TOKEN_TEXT]);
-/* The same fields, for mdm_pb_free(); NULL if @token is malformed. */
+/* The same fields, for ash_pb_free(); NULL if @token is malformed. */
 Pb__Peer *mdm_peer_token_parse(const ProtobufCBinaryData *token);
 
 #endif

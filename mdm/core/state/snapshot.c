@@ -101,7 +101,7 @@ uint8_t *mdm_snapshot(const struct mdm_state *st, size_t *ret_bytes)
 	data = ash_xcalloc(1, *ret_bytes + 1);
 	pb__snapshot_trailer__pack(&trailer, data + pb__map__pack(&map, data));
 	for (size_t i = 0; i < map.n_rows; i++)
-		mdm_pb_free(map.rows[i]);
+		ash_pb_free(map.rows[i]);
 	free(map.rows);
 	return data;
 }
@@ -251,7 +251,7 @@ static void take_secrets(struct mdm_state *st, Pb__Map *map)
 		mdm_pb_unpack(&pb__secrets__descriptor, field->data + prefix, field->len - prefix);
 	if (!secrets)
 		return;
-	mdm_pb_free(st->secrets);
+	ash_pb_free(st->secrets);
 	st->secrets = secrets;
 	free(field->data);
 	map->base.n_unknown_fields = 0;

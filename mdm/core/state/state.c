@@ -27,21 +27,21 @@ void mdm_state_free(struct mdm_state *st)
 		return;
 	for (int kind = 0; kind < MDM_KINDS; kind++) {
 		for (size_t i = 0; i < st->table[kind].count; i++)
-			mdm_pb_free(st->table[kind].obj[i]);
+			ash_pb_free(st->table[kind].obj[i]);
 		free(st->table[kind].obj);
 	}
 	for (size_t i = 0; i < st->rows_count; i++)
 		mdm_rows_free(st->rows[i]);
 	free(st->rows);
 	for (size_t i = 0; i < st->events_count; i++)
-		mdm_pb_free(st->events[i]);
+		ash_pb_free(st->events[i]);
 	free(st->events);
 	for (size_t i = 0; i < st->removed_count; i++)
-		mdm_pb_free(st->removed[i]);
+		ash_pb_free(st->removed[i]);
 	free(st->removed);
 	if (st->system)
-		mdm_pb_free(st->system);
-	mdm_pb_free(st->secrets);
+		ash_pb_free(st->system);
+	ash_pb_free(st->secrets);
 	free(st);
 }
 
@@ -181,7 +181,7 @@ static void record_removal(struct mdm_state *st, int kind, uint64_t id)
 	/* A quarter at once; all of one version go together, or a delta would miss some. */
 	st->removed_floor = st->removed[MDM_REMOVED_MAX / 4]->version;
 	while (drop < st->removed_count && st->removed[drop]->version <= st->removed_floor)
-		mdm_pb_free(st->removed[drop++]);
+		ash_pb_free(st->removed[drop++]);
 	st->removed_count -= drop;
 	memmove(st->removed, st->removed + drop, st->removed_count * sizeof(*st->removed));
 }
@@ -189,7 +189,7 @@ static void record_removal(struct mdm_state *st, int kind, uint64_t id)
 void mdm_forget_removals(struct mdm_state *st)
 {
 	for (size_t i = 0; i < st->removed_count; i++)
-		mdm_pb_free(st->removed[i]);
+		ash_pb_free(st->removed[i]);
 	st->removed_count = 0;
 	st->removed_floor = st->making;
 }
@@ -200,7 +200,7 @@ void mdm_remove(struct mdm_state *st, int kind, uint64_t id)
 
 	assert(obj);
 	mdm_data_forget(st, kind, obj);
-	mdm_pb_free(obj);
+	ash_pb_free(obj);
 	record_removal(st, kind, id);
 	st->changed = true;
 }
@@ -225,7 +225,7 @@ void mdm_event(struct mdm_state *st, Pb__Severity severity, const char *code, in
 	mdm_set_string(&e->object, object);
 	mdm_set_string(&e->message, text);
 	if (st->events_count == MDM_EVENTS_MAX) {
-		mdm_pb_free(st->events[0]);
+		ash_pb_free(st->events[0]);
 		memmove(st->events, st->events + 1, (MDM_EVENTS_MAX - 1) * sizeof(*st->events));
 		st->events_count--;
 	}

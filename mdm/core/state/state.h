@@ -9,6 +9,7 @@
 #ifndef ASHLAR_MDM_CORE_STATE_H
 #define ASHLAR_MDM_CORE_STATE_H
 
+#include "common/base/pb.h"
 #include "mdm/core/mdm.h"
 #include "mdm/core/placement/placement.h"
 #include "proto/wire/wire.h"
@@ -99,12 +100,9 @@ void *mdm_table_find(const struct mdm_table *t, uint64_t id);
 void mdm_table_put(struct mdm_table *t, void *obj);
 void *mdm_table_take(struct mdm_table *t, uint64_t id);
 
-/* Deep copy, to be freed with protobuf_c_message_free_unpacked(). */
-void *mdm_pb_clone(const void *message);
 /* NULL: the bytes are no such message. That is the same on every member, so it may never mean that
- * this one is out of memory: that ends the process. mdm_pb_free() frees. */
+ * this one is out of memory: that ends the process. ash_pb_free() frees. */
 void *mdm_pb_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *data, size_t bytes);
-void mdm_pb_free(void *message);
 void mdm_set_string(char **field, const char *value);
 void mdm_set_bytes(ProtobufCBinaryData *field, const void *data, size_t bytes);
 static inline bool mdm_bytes_equal(const ProtobufCBinaryData *a, const ProtobufCBinaryData *b)

@@ -144,25 +144,6 @@ void *mdm_pb_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *data,
 	return protobuf_c_message_unpack(type, &memory, bytes, data);
 }
 
-void *mdm_pb_clone(const void *message)
-{
-	const ProtobufCMessage *m = message;
-	size_t bytes = protobuf_c_message_get_packed_size(m);
-	uint8_t *data = ash_xcalloc(1, bytes + 1);
-	ProtobufCMessage *copy;
-
-	protobuf_c_message_pack(m, data);
-	copy = mdm_pb_unpack(m->descriptor, data, bytes);
-	free(data);
-	assert(copy); /* what we packed ourselves unpacks */
-	return copy;
-}
-
-void mdm_pb_free(void *message)
-{
-	protobuf_c_message_free_unpacked(message, NULL);
-}
-
 void mdm_set_string(char **field, const char *value)
 {
 	char *old = *field;

@@ -122,7 +122,7 @@ static void hide_rows(Pb__Map *map, uint64_t table)
 
 	for (size_t i = 0; i < map->n_rows; i++) {
 		if (map->rows[i]->pool == table)
-			mdm_pb_free(map->rows[i]);
+			ash_pb_free(map->rows[i]);
 		else
 			map->rows[kept++] = map->rows[i];
 	}
@@ -139,7 +139,7 @@ void mdm_tables_hide(Pb__Map *map)
 			continue;
 		}
 		hide_rows(map, map->pools[i]->id);
-		mdm_pb_free(map->pools[i]);
+		ash_pb_free(map->pools[i]);
 	}
 	map->n_pools = kept;
 }

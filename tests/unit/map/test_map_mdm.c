@@ -233,7 +233,7 @@ static void save_delta(struct mdm_domain_map *saved, const struct mdm_state *st)
 	if (delta->version > saved->version)
 		ash_map_file_add(&saved->file, delta);
 	saved->version = delta->version;
-	mdm_pb_free(delta);
+	ash_pb_free(delta);
 }
 
 static void assert_same_objects(const struct mdm_state *a, const struct mdm_state *b)
@@ -244,7 +244,7 @@ static void assert_same_objects(const struct mdm_state *a, const struct mdm_stat
 
 	for (size_t i = 0; i < 2; i++) {
 		ash_map_file_add(&files[i], maps[i]);
-		mdm_pb_free(maps[i]);
+		ash_pb_free(maps[i]);
 	}
 	assert_int_equal(files[0].bytes, files[1].bytes);
 	assert_memory_equal(files[0].data, files[1].data, files[0].bytes);

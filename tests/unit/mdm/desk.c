@@ -59,7 +59,7 @@ static void port_reply(struct mdm_port *port, struct mdm_session *s, const Pb__R
 		desk_of(port)->now += desk_of(port)->map_ns;
 	if (c->reply)
 		pb__reply__free_unpacked(c->reply, NULL);
-	c->reply = mdm_pb_clone(reply);
+	c->reply = ash_pb_clone(reply);
 	c->replies++;
 }
 
@@ -73,7 +73,7 @@ static void port_push(struct mdm_port *port, struct mdm_session *s, const Pb__Pu
 	desk_of(port)->now += desk_of(port)->map_ns;
 	if (c->map)
 		pb__map__free_unpacked(c->map, NULL);
-	c->map = mdm_pb_clone(push->map);
+	c->map = ash_pb_clone(push->map);
 }
 
 static void port_transfer(struct mdm_port *port, uint64_t to, mdm_port_done done, void *arg)

@@ -5,10 +5,10 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/command.h"
 
-/* The member @f of pb.Command with an empty body. Free it with mdm_pb_free(). */
+/* The member @f of pb.Command with an empty body. Free it with ash_pb_free(). */
 static Pb__Command *empty_command(const ProtobufCFieldDescriptor *f)
 {
-	Pb__Command *cmd = mdm_pb_clone(&(Pb__Command)PB__COMMAND__INIT);
+	Pb__Command *cmd = ash_pb_clone(&(Pb__Command)PB__COMMAND__INIT);
 
 	cmd->c_case = (Pb__Command__CCase)f->id;
 	cmd->domain_add = (void *)protobuf_c_message_unpack(f->descriptor, NULL, 0, NULL);
@@ -29,7 +29,7 @@ static void each_command(struct desk_client *c, void (*check)(struct desk_client
 		if (!mdm_command_of(cmd))
 			fail_msg("\"%s\" has no descriptor in mdm/core/commands.c", f->name);
 		check(c, cmd);
-		mdm_pb_free(cmd);
+		ash_pb_free(cmd);
 		count++;
 	}
 	assert_true(count >= 51);

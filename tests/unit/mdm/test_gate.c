@@ -113,7 +113,7 @@ static void old_or_offline_mdm_blocks(void **state)
 {
 	struct desk d;
 	struct desk_client *cli = open_legacy(&d);
-	Pb__MdmMember *peer = mdm_pb_clone(mdm_find(d.c.st, PB__KIND__KIND_MDM, 1));
+	Pb__MdmMember *peer = ash_pb_clone(mdm_find(d.c.st, PB__KIND__KIND_MDM, 1));
 
 	peer->id = d.c.st->next_id++;
 	mdm_set_string(&peer->name, "mdm2");

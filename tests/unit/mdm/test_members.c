@@ -326,7 +326,7 @@ static void two_administrators_at_once(void **state)
 	COMMAND(cmd, c, MdmSet, MDM_SET, CMD_MDM_SET, mdm_set);
 
 	start(&w, 3);
-	c.members = (Pb__MdmMember *[]){mdm_pb_clone(listed(&w, 11))};
+	c.members = (Pb__MdmMember *[]){ash_pb_clone(listed(&w, 11))};
 	c.n_members = 1;
 	c.before = (uint64_t *)old;
 	c.n_before = 3;
@@ -334,7 +334,7 @@ static void two_administrators_at_once(void **state)
 	assert_int_equal(run(&w.c, &cmd), ASH_E_STATE);
 	assert_non_null(strstr(w.c.res.err.message, "changed concurrently"));
 	assert_non_null(listed(&w, 10));
-	mdm_pb_free(c.members[0]);
+	ash_pb_free(c.members[0]);
 	free_cluster(&w.c);
 }
 

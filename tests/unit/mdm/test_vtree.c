@@ -291,7 +291,7 @@ static void cuts_reach_only_their_domains(void **state)
 		map = mdm_map_for(c.st, MDM_FOR_SDS, c.sds[0], 0);
 		mdm_sds(c.st, c.sds[0])->domain -= elsewhere;
 		assert_int_equal(map->n_cuts, !elsewhere);
-		mdm_pb_free(map);
+		ash_pb_free(map);
 	}
 }
 
@@ -332,7 +332,7 @@ static void largest_groups_are_created_and_deleted(void **state)
 
 static void recovery_switches_prepared_heads(void **state)
 {
-	Pb__MdmMember *member = mdm_pb_clone(mdm_find(c.st, PB__KIND__KIND_MDM, 1));
+	Pb__MdmMember *member = ash_pb_clone(mdm_find(c.st, PB__KIND__KIND_MDM, 1));
 	uint64_t head;
 	COMMAND(cmd, body, Recover, RECOVER, CMD_RECOVER, recover);
 

@@ -139,16 +139,16 @@ void restore(struct site *s, const Pb__Replication *backup)
 {
 	COMMAND(cmd, body, Recover, RECOVER, CMD_RECOVER, recover);
 	struct mdm_state *st = s->c.st;
-	Pb__MdmMember *self = mdm_pb_clone(st->table[PB__KIND__KIND_MDM].obj[0]);
+	Pb__MdmMember *self = ash_pb_clone(st->table[PB__KIND__KIND_MDM].obj[0]);
 
-	mdm_pb_free(st->secrets->replication);
-	st->secrets->replication = mdm_pb_clone(backup);
+	ash_pb_free(st->secrets->replication);
+	st->secrets->replication = ash_pb_clone(backup);
 	body.dr_epoch = st->system->dr_epoch + 1;
 	self->id = ((uint64_t)body.dr_epoch << MDM_EPOCH_SHIFT) + 1;
 	body.member = self;
 	mdm_groups_adopt_records(st);
 	assert_int_equal(site_run(s, &cmd), 0);
 	mdm_groups_restore(st, false);
-	mdm_pb_free(self);
+	ash_pb_free(self);
 	check_state(st);
 }

@@ -100,7 +100,7 @@ void site_init(struct site *s, struct site *other)
 
 void site_done(struct site *s)
 {
-	sdr_pb_free(s->view);
+	ash_pb_free(s->view);
 	ash_htab_done(&s->blocks);
 	free_cluster(&s->c);
 }
@@ -220,8 +220,8 @@ void site_poll(struct site *s)
 		group = sdr_group_view(g, "");
 	view.groups = &list;
 	view.n_groups = g != NULL;
-	sdr_pb_free(s->view);
-	s->view = sdr_pb_clone(&view);
+	ash_pb_free(s->view);
+	s->view = ash_pb_clone(&view);
 }
 
 static int announce(struct site *s)
@@ -230,8 +230,8 @@ static int announce(struct site *s)
 	Pb__CmdSdr *c = sdr_announcement_accept(a, s->other->peer);
 	int code = site_daemon_command(s->other, c);
 
-	sdr_pb_free(a);
-	sdr_pb_free(c);
+	ash_pb_free(a);
+	ash_pb_free(c);
 	if (!code)
 		site_poll(s);
 	return code;
@@ -265,7 +265,7 @@ int site_commit(struct site *s, const Pb__ReplicationGroup *g, const uint64_t *e
 	c.op = SDR_OP(PROGRESS);
 	c.group = g->id;
 	c.point = g->transfer->point->id;
-	c.transfer = sdr_pb_clone(g->transfer);
+	c.transfer = ash_pb_clone(g->transfer);
 	for (size_t i = 0; i < c.transfer->n_volumes; i++) {
 		Pb__TransferVolume *v = c.transfer->volumes[i];
 
@@ -274,7 +274,7 @@ int site_commit(struct site *s, const Pb__ReplicationGroup *g, const uint64_t *e
 		v->partial_bytes = v->partial ? ends[i] : 0;
 	}
 	code = site_daemon_command(s, &c);
-	sdr_pb_free(c.transfer);
+	ash_pb_free(c.transfer);
 	return code ? code : site_cut(s, SDR_OP(COMMIT), c.group, c.point);
 }
 
@@ -286,15 +286,15 @@ static int transfer(struct site *s, const Pb__Offer *offer)
 	Pb__ReplicationTransfer *wanted;
 	uint64_t ends[MDM_GROUP_MAX];
 
-	sdr_pb_free(c);
+	ash_pb_free(c);
 	if (code)
 		return code;
 	wanted = sdr_offer_wanted(target, offer);
 	c = sdr_offer_attach(g, offer, wanted);
 	assert_non_null(c);
 	code = site_daemon_command(s, c);
-	sdr_pb_free(c);
-	sdr_pb_free(wanted);
+	ash_pb_free(c);
+	ash_pb_free(wanted);
 	for (size_t i = 0; !code && i < g->transfer->n_volumes; i++)
 		ends[i] = copy_volume(s, g->transfer->volumes[i], target->transfer->volumes[i]);
 	return code ? code : site_commit(s->other, target, ends);
@@ -308,7 +308,7 @@ static int send_point(struct site *s, Pb__CmdSdr *c)
 	ash_auto_free uint64_t *keys =
 		sdr_offer_missing(site_group(s->other), offer, &c->n_seeding);
 
-	sdr_pb_free(offer);
+	ash_pb_free(offer);
 	c->op = SDR_OP(DELIVERED);
 	c->seeding = keys;
 	return code ? code : site_daemon_command(s, c);

@@ -98,7 +98,7 @@ static Pb__ReplicationGroup *make_source(size_t points)
 	g.rpo_s = 60;
 	g.points = list;
 	g.last_number = g.n_points = points;
-	return sdr_pb_clone(&g);
+	return ash_pb_clone(&g);
 }
 
 static void a_point_is_due_every_half_rpo_while_the_peer_can_take_it(void **state)
@@ -119,7 +119,7 @@ static void a_point_is_due_every_half_rpo_while_the_peer_can_take_it(void **stat
 	assert_int_equal(sdr_plan(g, &view, 1030000).action, SDR_IDLE);
 	view.n_groups = 0;
 	assert_int_equal(sdr_plan(g, &view, 1030000).action, SDR_IDLE);
-	sdr_pb_free(g);
+	ash_pb_free(g);
 }
 
 static bool attaches(const Pb__ReplicationGroup *g, const Pb__Offer *offer,
@@ -128,7 +128,7 @@ static bool attaches(const Pb__ReplicationGroup *g, const Pb__Offer *offer,
 	Pb__CmdSdr *c = sdr_offer_attach(g, offer, wanted);
 	bool fits = c != NULL;
 
-	sdr_pb_free(c);
+	ash_pb_free(c);
 	return fits;
 }
 
@@ -154,9 +154,9 @@ static void the_target_gets_only_what_was_offered(void **state)
 	added->done_bytes = 0;
 	added->key++;
 	assert_false(attaches(g, offer, wanted));
-	sdr_pb_free(begin);
-	sdr_pb_free(offer);
-	sdr_pb_free(g);
+	ash_pb_free(begin);
+	ash_pb_free(offer);
+	ash_pb_free(g);
 }
 
 int main(void)

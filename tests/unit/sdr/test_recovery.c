@@ -66,13 +66,13 @@ static void upgrade(struct site *s)
 
 static Pb__Replication *back_up(const struct site *s)
 {
-	return mdm_pb_clone(mdm_replication(s->c.st));
+	return ash_pb_clone(mdm_replication(s->c.st));
 }
 
 static void restore_and_free(struct site *s, Pb__Replication *backup)
 {
 	restore(s, backup);
-	mdm_pb_free(backup);
+	ash_pb_free(backup);
 }
 
 /* ---------------------------------------------------------------- restores */
@@ -181,7 +181,7 @@ static void an_upgrade_repairs_what_an_earlier_release_has_restored(void **state
 	backup = back_up(b);
 	write_points(a, 2, 5);
 	backup->active_sdc = mdm_replication(b->c.st)->active_sdc;
-	mdm_pb_free(b->c.st->secrets->replication);
+	ash_pb_free(b->c.st->secrets->replication);
 	b->c.st->secrets->replication = backup;
 	upgrade(b);
 	assert_int_equal(forced(b, OP(PROMOTE), 0), 0);
@@ -437,7 +437,7 @@ static void labels_that_overflow_an_announcement_are_omitted(void **state)
 	announcement = sdr_announcement_make(site_group(a));
 	assert_in_range(pb__announcement__get_packed_size(announcement), 200U << 10, 255U << 10);
 	assert_false(site_group(a)->members[64]->has_labels);
-	sdr_pb_free(announcement);
+	ash_pb_free(announcement);
 }
 
 static void snapshot_names_keep_their_volume_and_number(void **state)

@@ -343,7 +343,7 @@ static struct site *recover(const struct history *h)
 /* Even a backup without any group is enough, because the volumes' records describe it. */
 static void assert_survives_restore(struct site *s)
 {
-	Pb__Replication *backup = mdm_pb_clone(mdm_replication(s->c.st));
+	Pb__Replication *backup = ash_pb_clone(mdm_replication(s->c.st));
 	const Pb__ReplicationGroup *was = backup->groups[0], *g;
 
 	backup->n_groups = 0;
@@ -357,7 +357,7 @@ static void assert_survives_restore(struct site *s)
 	for (size_t i = 0; i < g->n_points; i++)
 		assert_true(g->points[i]->id == was->points[i]->id &&
 			    g->points[i]->n_volumes == was->points[i]->n_volumes);
-	mdm_pb_free(backup);
+	ash_pb_free(backup);
 }
 
 static void live_through(uint64_t seed)

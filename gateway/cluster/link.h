@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * The session with the MDM leader, shared by all request threads. While it drains for a CA
- * rotation, each new call opens a connection of its own.
- */
+/* The session with the MDM leader, shared by all request threads. */
 #ifndef ASHLAR_GATEWAY_CLUSTER_LINK_H
 #define ASHLAR_GATEWAY_CLUSTER_LINK_H
 

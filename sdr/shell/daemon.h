@@ -11,11 +11,11 @@
 
 #include "common/base/clock.h"
 #include "common/base/list.h"
+#include "common/mgmt/threaded.h"
 #include "common/tls/credentials.h"
 #include "sdc/transfer/transfer.h"
 #include "sdr/core/offer.h"
 #include "sdr/core/plan.h"
-#include "sdr/shell/mdm.h"
 
 #define SDR_MS 1000000ULL
 #define SDR_DEFAULT_PORT 7611
@@ -83,7 +83,7 @@ struct sdr_group {
 struct sdr_daemon {
 	const char *name, *address, *mdms, *state_dir;
 	uint8_t guid[16];
-	struct sdr_mdm *mdm;
+	struct ash_mgmt_thread *mdm;
 	uint64_t sdc;
 	struct ash_credentials *identity;
 	struct ash_cluster *cluster;

@@ -19,6 +19,7 @@
 
 #define TICK_MS 50
 #define HEARTBEAT_MS 250
+#define TRUST_POLL_MS 2000
 #define STOP_MS 3000
 #define LOCK_WAIT_MS 5000
 #define MMAP_THRESHOLD_BYTES (128 << 10)
@@ -136,11 +137,13 @@ static void stop(struct sdr_daemon *d)
 			_exit(0);
 		poll(NULL, 0, TICK_MS);
 	}
-	sdr_mdm_stop(d->mdm);
+	ash_mgmt_thread_stop(d->mdm);
 }
 
 static struct ash_error serve(void)
 {
+	static const struct ash_mgmt_trust_poll trust_poll = {"system", TRUST_POLL_MS,
+							      TRUST_POLL_MS, .anonymous = true};
 	static struct sdr_daemon d = {.lock = PTHREAD_MUTEX_INITIALIZER,
 				      .refreshing = PTHREAD_MUTEX_INITIALIZER};
 	struct ash_mgmt_opts opts = {.role = "cli", .name = "ashlar-sdr", .kind = ASH_ID_SDR};
@@ -159,7 +162,7 @@ static struct ash_error serve(void)
 	ash_list_init(&d.tasks);
 	opts.mdms = d.mdms;
 	opts.state_dir = d.state_dir;
-	d.mdm = sdr_mdm_start(&opts, &err);
+	d.mdm = ash_mgmt_thread_start(&opts, &trust_poll, &err);
 	if (!d.mdm)
 		return err;
 	ash_log(ASH_LOG_NOTICE, "event=sdr_ready name=%s address=%s", d.name, d.address);

@@ -226,38 +226,38 @@ static void take_reply(struct sdr_daemon *d, Pb__SdrReply *reply, uint64_t asked
 struct ash_error sdr_daemon_refresh(struct sdr_daemon *d)
 {
 	Pb__Request request = PB__REQUEST__INIT;
-	struct ash_error err;
-	Pb__Reply *reply;
+	struct ash_mgmt_outcome o;
 	uint64_t asked_ns;
 
 	pthread_mutex_lock(&d->refreshing);
 	request.r_case = PB__REQUEST__R_SDR_REPORT;
 	request.sdr_report = make_report(d);
 	asked_ns = ash_clock_ns();
-	reply = sdr_mdm_call(d->mdm, &request, HEARTBEAT_TIMEOUT_MS, &err);
-	if (reply && reply->r_case == PB__REPLY__R_SDR)
-		take_reply(d, reply->sdr, asked_ns);
-	else if (reply)
-		err = ash_error_make(ASH_E_INTERNAL, "the MDM's reply is incomplete");
-	if (ash_failed(&err) && strcmp(err.message, d->refresh_err.message) != 0)
-		ash_log(ASH_LOG_WARN, "event=heartbeat_failed why=\"%s\"", err.message);
-	d->refresh_err = err;
+	o = ash_mgmt_thread_call(d->mdm, &request, HEARTBEAT_TIMEOUT_MS);
+	if (o.reply && o.reply->r_case == PB__REPLY__R_SDR)
+		take_reply(d, o.reply->sdr, asked_ns);
+	else if (o.reply)
+		o.err = ash_error_make(ASH_E_INTERNAL, "the MDM's reply is incomplete");
+	if (ash_failed(&o.err) && strcmp(o.err.message, d->refresh_err.message) != 0)
+		ash_log(ASH_LOG_WARN, "event=heartbeat_failed why=\"%s\"", o.err.message);
+	d->refresh_err = o.err;
 	pthread_mutex_unlock(&d->refreshing);
 	ash_pb_free(request.sdr_report);
-	ash_pb_free(reply);
-	return err;
+	ash_pb_free(o.reply);
+	return o.err;
 }
 
 struct ash_error sdr_daemon_command(struct sdr_daemon *d, Pb__CmdSdr *command)
 {
 	Pb__Request request = PB__REQUEST__INIT;
-	struct ash_error err;
+	struct ash_mgmt_outcome o;
 
 	command->sdc = d->sdc;
 	request.r_case = PB__REQUEST__R_SDR;
 	request.sdr = command;
-	ash_pb_free(sdr_mdm_call(d->mdm, &request, COMMAND_TIMEOUT_MS, &err));
-	return ash_failed(&err) ? err : sdr_daemon_refresh(d);
+	o = ash_mgmt_thread_call(d->mdm, &request, COMMAND_TIMEOUT_MS);
+	ash_pb_free(o.reply);
+	return ash_failed(&o.err) ? o.err : sdr_daemon_refresh(d);
 }
 
 /* ---------------------------------------------------------------- copies for tasks */

@@ -4,7 +4,7 @@ ashlar_dependency(MICROHTTPD libmicrohttpd)
 ashlar_dependency(SODIUM libsodium)
 
 # What ashlar-gateway shares with ashlar-snmp.
-ashlar_library(ashlar_gateway_base daemon.c cluster/cache.c cluster/link.c cluster/view.c)
+ashlar_library(ashlar_gateway_base cluster/cache.c cluster/link.c cluster/view.c)
 target_link_libraries(ashlar_gateway_base PUBLIC ashlar_mgmt ashlar_map Threads::Threads)
 
 ashlar_folder_sources(api api)

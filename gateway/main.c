@@ -7,9 +7,9 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
+#include "common/io/host/daemon.h"
 #include "gateway/api/api.h"
 #include "gateway/credentials.h"
-#include "gateway/daemon.h"
 #include "gateway/http/server.h"
 #include "gateway/native/watch.h"
 
@@ -74,18 +74,18 @@ static bool parse_proxies(const char *list, struct gateway *gw)
 
 static struct ash_error configure(struct gateway *gw, struct gw_server_opts *opts)
 {
-	const char *version = gw_daemon_setting("api-version");
+	const char *version = ash_daemon_setting("api-version");
 	struct ash_error err;
 
-	opts->cert_path = gw_daemon_setting("tls-cert");
-	opts->key_path = gw_daemon_setting("tls-key");
+	opts->cert_path = ash_daemon_setting("tls-cert");
+	opts->key_path = ash_daemon_setting("tls-key");
 	gw->tls = opts->cert_path;
 	gw->api_version = version;
-	gw->console_dir = gw_daemon_setting("console-dir") ? gw_daemon_setting("console-dir")
-							   : default_console_dir();
-	if (ash_endpoint_parse(gw_daemon_setting("listen"), DEFAULT_PORT, &opts->listen, &err))
+	gw->console_dir = ash_daemon_setting("console-dir") ? ash_daemon_setting("console-dir")
+							    : default_console_dir();
+	if (ash_endpoint_parse(ash_daemon_setting("listen"), DEFAULT_PORT, &opts->listen, &err))
 		return ash_error_make(ASH_E_USAGE, "--listen: %s", err.message);
-	if (!parse_proxies(gw_daemon_setting("trusted-proxy"), gw))
+	if (!parse_proxies(ash_daemon_setting("trusted-proxy"), gw))
 		return ash_error_make(
 			ASH_E_USAGE,
 			"--trusted-proxy takes up to %d IP addresses, separated by commas",
@@ -99,10 +99,10 @@ static struct ash_error configure(struct gateway *gw, struct gw_server_opts *opt
 			"plain HTTP is allowed on loopback only; use --tls-cert and --tls-key");
 	if (strcmp(version, "2.5") && strcmp(version, "3.6") && strcmp(version, "4.5"))
 		return ash_error_make(ASH_E_USAGE, "--api-version must be 2.5, 3.6 or 4.5");
-	err = gw_daemon_seconds("token-lifetime", 24, &gw->token_lifetime_s);
+	err = ash_daemon_seconds("token-lifetime", 24, &gw->token_lifetime_s);
 	return ash_failed(&err)
 		       ? err
-		       : gw_daemon_seconds("request-timeout", 24, &opts->request_timeout_s);
+		       : ash_daemon_seconds("request-timeout", 24, &opts->request_timeout_s);
 }
 
 struct running {
@@ -128,7 +128,7 @@ static struct ash_error serve_http(struct gateway *gw, const struct gw_server_op
 		return err;
 	ash_log(ASH_LOG_NOTICE, "event=gateway_ready url=%s://%s", gw->tls ? "https" : "http",
 		ash_endpoint_text(&opts->listen, address, sizeof(address)));
-	gw_daemon_serve(1, tick, &(struct running){server, gw->auth});
+	ash_daemon_serve(1, tick, &(struct running){server, gw->auth});
 	gw_server_stop(server);
 	return ash_error_ok();
 }
@@ -139,20 +139,20 @@ static struct ash_error serve(void)
 			     .recall.lock = PTHREAD_MUTEX_INITIALIZER};
 	struct gw_server_opts opts = {0};
 	struct ash_error err = configure(&gw, &opts);
-	const char *users = gw_daemon_setting("credentials");
+	const char *users = ash_daemon_setting("credentials");
 
 	gw.auth = ash_failed(&err) ? NULL
 				   : gw_auth_new(users, !strcmp(users, DEFAULT_CREDENTIALS), &err);
 	if (!gw.auth)
 		return err;
-	gw_daemon_block_signals();
+	ash_daemon_block_signals();
 	sem_init(&gw.workers, 0, WORKERS);
 	sem_init(&gw.monitors, 0, MONITORS);
 	gw_api_init();
 	gw.cache.link =
-		gw_link_start(gw_daemon_setting("mdm"), gw_daemon_setting("state-dir"), &err);
+		gw_link_start(ash_daemon_setting("mdm"), ash_daemon_setting("state-dir"), &err);
 	if (gw.cache.link) {
-		gw.watch = gw_watch_start(&gw.cache, gw_daemon_setting("state-dir"));
+		gw.watch = gw_watch_start(&gw.cache, ash_daemon_setting("state-dir"));
 		err = gw.watch ? serve_http(&gw, &opts)
 			       : ash_error_make(ASH_E_INTERNAL, "cannot start a thread");
 		if (gw.watch)
@@ -173,22 +173,22 @@ static struct ash_error set_user(void)
 	if (!password)
 		return ash_error_make(ASH_E_USAGE, "no password on standard input");
 	password[strcspn(password, "\r\n")] = '\0';
-	return gw_credentials_set_user(gw_daemon_setting("credentials"),
-				       gw_daemon_setting("set-user"), gw_daemon_setting("role"),
+	return gw_credentials_set_user(ash_daemon_setting("credentials"),
+				       ash_daemon_setting("set-user"), ash_daemon_setting("role"),
 				       password);
 }
 
 static struct ash_error run(void)
 {
-	if (gw_daemon_setting("role") && !gw_daemon_setting("set-user"))
+	if (ash_daemon_setting("role") && !ash_daemon_setting("set-user"))
 		return ash_error_make(ASH_E_USAGE, "--role needs --set-user");
 	if (sodium_init() < 0)
 		return ash_error_make(ASH_E_INTERNAL, "cannot initialize libsodium");
-	if (gw_daemon_setting("set-user"))
+	if (ash_daemon_setting("set-user"))
 		return set_user();
-	if (gw_daemon_setting("remove-user"))
-		return gw_credentials_remove_user(gw_daemon_setting("credentials"),
-						  gw_daemon_setting("remove-user"));
+	if (ash_daemon_setting("remove-user"))
+		return gw_credentials_remove_user(ash_daemon_setting("credentials"),
+						  ash_daemon_setting("remove-user"));
 	return serve();
 }
 
@@ -201,5 +201,5 @@ static void *json_allocate(size_t bytes)
 int main(int argc, char **argv)
 {
 	json_set_alloc_funcs(json_allocate, free);
-	return gw_daemon_main(&gateway_program, argc, argv, run);
+	return ash_daemon_main(&gateway_program, argc, argv, run);
 }

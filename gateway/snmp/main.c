@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar-snmp */
-#include "gateway/daemon.h"
+#include "common/io/host/daemon.h"
 #include "gateway/snmp/agent.h"
 
 static const struct ash_option options[] = {
@@ -30,7 +30,7 @@ static struct ash_error serve(struct gw_link *link, unsigned interval_s)
 
 	if (!watch)
 		return ash_error_make(ASH_E_INTERNAL, "cannot start the polling thread");
-	gw_daemon_serve(0, turn, watch);
+	ash_daemon_serve(0, turn, watch);
 	snmp_watch_stop(watch);
 	return ash_error_ok();
 }
@@ -38,16 +38,16 @@ static struct ash_error serve(struct gw_link *link, unsigned interval_s)
 static struct ash_error run(void)
 {
 	uint64_t interval_s = 0;
-	struct ash_error err = gw_daemon_seconds("interval", 1, &interval_s);
+	struct ash_error err = ash_daemon_seconds("interval", 1, &interval_s);
 	struct gw_link *link;
 
 	if (ash_failed(&err))
 		return err;
-	gw_daemon_block_signals();
-	err = snmp_agent_start(gw_daemon_setting("agentx"), gw_daemon_setting("oid"));
+	ash_daemon_block_signals();
+	err = snmp_agent_start(ash_daemon_setting("agentx"), ash_daemon_setting("oid"));
 	if (ash_failed(&err))
 		return err;
-	link = gw_link_start(gw_daemon_setting("mdm"), gw_daemon_setting("state-dir"), &err);
+	link = gw_link_start(ash_daemon_setting("mdm"), ash_daemon_setting("state-dir"), &err);
 	if (link) {
 		err = serve(link, (unsigned)interval_s);
 		gw_link_stop(link);
@@ -58,5 +58,5 @@ static struct ash_error run(void)
 
 int main(int argc, char **argv)
 {
-	return gw_daemon_main(&program, argc, argv, run);
+	return ash_daemon_main(&program, argc, argv, run);
 }

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: MIT
 #include "sdc/export/service.h"
 
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
 #include "common/map/keyring.h"
 #include "common/map/map.h"
@@ -206,13 +203,6 @@ static void on_turn(void *arg)
 	svc->front->turn(svc);
 }
 
-static void watch_signal(struct sdc_service *svc, ev_signal *w, int signum)
-{
-	ev_signal_init(w, on_signal, signum);
-	w->data = svc;
-	ev_signal_start(loop_of(svc), w);
-}
-
 static struct ash_error serve(struct sdc_service *svc)
 {
 	const struct sdc_service_opts *o = svc->opts;
@@ -220,8 +210,7 @@ static struct ash_error serve(struct sdc_service *svc)
 
 	svc->client.on_turn = on_turn;
 	svc->client.on_turn_arg = svc;
-	watch_signal(svc, &svc->term, SIGTERM);
-	watch_signal(svc, &svc->intr, SIGINT);
+	ash_daemon_watch_signals(&svc->signals, loop_of(svc), on_signal, svc);
 	ev_timer_init(&svc->mode_wait, on_mode_wait, MODE_WAIT_S, 0.);
 	for (size_t i = 0; i < o->volume_count; i++)
 		sdc_attachment_init(&svc->attachments[i], &svc->client, o->volumes[i], &events,
@@ -254,17 +243,6 @@ static const char *usage_error(const struct sdc_service_opts *o)
 	return NULL;
 }
 
-/* The usual soft limit of 1,024 is too low for a connection to each of many exports. */
-static void raise_file_limit(void)
-{
-	struct rlimit limit;
-
-	if (getrlimit(RLIMIT_NOFILE, &limit))
-		return;
-	limit.rlim_cur = limit.rlim_max;
-	setrlimit(RLIMIT_NOFILE, &limit);
-}
-
 int sdc_service_run(struct sdc_service *svc)
 {
 	const struct sdc_service_opts *o = svc->opts;
@@ -278,9 +256,7 @@ int sdc_service_run(struct sdc_service *svc)
 
 	if (usage)
 		return sdc_service_fail(svc, EXIT_USAGE, usage);
-	signal(SIGPIPE, SIG_IGN);
-	ash_memory_secure(ASH_OOM_DAEMON);
-	raise_file_limit();
+	ash_daemon_prepare_io();
 	svc->attachments = ash_xcalloc(o->volume_count, sizeof(*svc->attachments));
 	err = sdc_identity_find(o->guid, o->sdc_name, o->state_dir, o->mdms, &client.id);
 	if (!ash_failed(&err))

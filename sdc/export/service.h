@@ -6,6 +6,7 @@
 #ifndef ASHLAR_SDC_EXPORT_SERVICE_H
 #define ASHLAR_SDC_EXPORT_SERVICE_H
 
+#include "common/io/host/daemon.h"
 #include "sdc/export/attachment.h"
 #include "sdc/export/options.h"
 
@@ -44,7 +45,7 @@ struct sdc_service {
 	bool stopping;
 	bool bound; /* an earlier process left a binding */
 	int code;
-	ev_signal term, intr;
+	struct ash_daemon_signals signals;
 	ev_timer grace, mode_wait;
 };
 

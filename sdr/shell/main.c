@@ -3,14 +3,12 @@
 #include <limits.h>
 #include <malloc.h>
 #include <poll.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/signalfd.h>
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
-#include "common/base/options.h"
+#include "common/io/host/daemon.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/notify.h"
 #include "common/io/host/sock.h"
@@ -42,13 +40,6 @@ static const struct ash_program program = {
 	"takes over when that one fails.\n",
 	NULL, .options = options};
 
-static struct ash_conf conf;
-
-static const char *setting(const char *name)
-{
-	return ash_conf_get(&conf, name, NULL);
-}
-
 static bool is_wildcard(const struct ash_endpoint *at)
 {
 	static const uint8_t any6[16], any4[16] = {[10] = 0xff, [11] = 0xff};
@@ -61,17 +52,18 @@ static struct ash_error configure(struct sdr_daemon *d, struct ash_endpoint *ret
 	static char host[HOST_NAME_MAX + 1] = "sdr", address[SDR_ADDRESS_BYTES];
 	struct ash_error err = ash_error_ok();
 
-	if (ash_endpoint_parse(setting("listen"), SDR_DEFAULT_PORT, ret_listen, &err))
+	if (ash_endpoint_parse(ash_daemon_setting("listen"), SDR_DEFAULT_PORT, ret_listen, &err))
 		return ash_error_make(ASH_E_USAGE, "--listen: %s", err.message);
-	if (!setting("advertise") && (is_wildcard(ret_listen) || !ret_listen->port))
+	if (!ash_daemon_setting("advertise") && (is_wildcard(ret_listen) || !ret_listen->port))
 		return ash_error_make(ASH_E_USAGE, "--listen %s needs --advertise",
-				      setting("listen"));
+				      ash_daemon_setting("listen"));
 	gethostname(host, sizeof(host) - 1);
-	d->name = setting("name") ? setting("name") : host;
-	d->address = setting("advertise") ? setting("advertise")
-					  : ash_endpoint_text(ret_listen, address, sizeof(address));
-	d->mdms = setting("mdm");
-	d->state_dir = setting("state-dir");
+	d->name = ash_daemon_setting("name") ? ash_daemon_setting("name") : host;
+	d->address = ash_daemon_setting("advertise")
+			     ? ash_daemon_setting("advertise")
+			     : ash_endpoint_text(ret_listen, address, sizeof(address));
+	d->mdms = ash_daemon_setting("mdm");
+	d->state_dir = ash_daemon_setting("state-dir");
 	ash_crypto_random(d->guid, sizeof(d->guid));
 	err = ash_name_check("--name", d->name);
 	err.code = ash_failed(&err) ? ASH_E_USAGE : ASH_OK;
@@ -88,18 +80,6 @@ static struct ash_error open_state_dir(const char *path, int *ret_lock)
 	snprintf(credentials, sizeof(credentials), "%s/" ASH_CREDENTIALS_FILE, path);
 	setenv("ASHLAR_CREDENTIALS", credentials, 1);
 	return ash_failed(&err) ? err : ash_state_lock(&dir, "lock", LOCK_WAIT_MS, ret_lock);
-}
-
-static int catch_signals(void)
-{
-	sigset_t stop;
-
-	signal(SIGPIPE, SIG_IGN);
-	sigemptyset(&stop);
-	sigaddset(&stop, SIGINT);
-	sigaddset(&stop, SIGTERM);
-	pthread_sigmask(SIG_BLOCK, &stop, NULL);
-	return signalfd(-1, &stop, SFD_CLOEXEC);
 }
 
 static void run_until_signal(struct sdr_daemon *d, int listener, int signals)
@@ -147,11 +127,13 @@ static struct ash_error serve(void)
 	static struct sdr_daemon d = {.lock = PTHREAD_MUTEX_INITIALIZER,
 				      .refreshing = PTHREAD_MUTEX_INITIALIZER};
 	struct ash_mgmt_opts opts = {.role = "cli", .name = "ashlar-sdr", .kind = ASH_ID_SDR};
-	ash_auto_close int lock = -1, listener = -1, signals = catch_signals();
+	ash_auto_close int lock = -1, listener = -1, signals = -1;
 	struct ash_endpoint at;
 	struct ash_error err = configure(&d, &at);
 	uint16_t port;
 
+	ash_daemon_block_signals();
+	signals = ash_daemon_signal_fd();
 	if (!ash_failed(&err))
 		err = open_state_dir(d.state_dir, &lock);
 	if (ash_failed(&err))
@@ -174,17 +156,7 @@ static struct ash_error serve(void)
 
 int main(int argc, char **argv)
 {
-	struct ash_error err;
-
-	ash_log_init("ashlar-sdr");
 	/* Returns the buffers of a transfer to the system, instead of to one thread's arena. */
 	mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
-	err = ash_options_read(&program, argc, argv, &conf);
-	if (ash_failed(&err))
-		err = ash_error_make(ASH_E_USAGE, "%s; see 'ashlar-sdr --help'", err.message);
-	else if (!ash_options_inform(&program, &conf))
-		err = serve();
-	if (ash_failed(&err))
-		fprintf(stderr, "ashlar-sdr: %s\n", err.message);
-	return ash_code_exit(err.code);
+	return ash_daemon_main(&program, argc, argv, serve);
 }

@@ -292,7 +292,7 @@ static struct ash_error doubt_about_point(const struct mdm_state *st, const Pb__
 
 	if (g && (c->op == OP(PROMOTE) || c->op == OP(TEST)))
 		point = c->point ? ASH_PB_FIND(g, points, number, c->point) : ash_group_newest(g);
-	if (!ash_point_is_damaged(point) && !ash_point_differs(point))
+	if (!point || (!ash_point_is_damaged(point) && !ash_point_differs(point)))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_STATE, "recovery point %llu %s; check the volumes before use",
 			      (unsigned long long)point->number,

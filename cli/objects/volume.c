@@ -8,6 +8,7 @@
 #include "cli/objects/migrate.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/transfer/verbs.h"
+#include "common/base/gate.h"
 #include "common/base/size.h"
 
 #define VOLUME(text) CLI_NAME_OPT("volume", text), .required = true, .bare = true
@@ -133,6 +134,49 @@ static int rename_volume(const struct cli_args *a)
 	return change(a, &c, text);
 }
 
+/* ---------------------------------------------------------------- serial number */
+
+static const struct cli_opt serial_opts[] = {
+	{VOLUME("volume or snapshot")},
+	{.name = "serial",
+	 .type = CLI_NAME,
+	 .arg = "SERIAL",
+	 .required = true,
+	 .bare = true,
+	 .help = "up to 20 characters, as in a name"},
+	{0},
+};
+
+static void warn_of_shared_serial(const struct cli_args *a, const Pb__Map *map)
+{
+	for (size_t i = 0; i < map->n_volumes; i++)
+		if (!strcmp(map->volumes[i]->serial, cli_text(a, "serial")) &&
+		    strcmp(map->volumes[i]->name, cli_text(a, "volume")) != 0)
+			fprintf(stderr,
+				"ashlar: warning: volume \"%s\" has this serial number too; do not "
+				"give both to one guest\n",
+				map->volumes[i]->name);
+}
+
+static int set_serial(const struct cli_args *a)
+{
+	Pb__CmdVolumeSet c = PB__CMD_VOLUME_SET__INIT;
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+	const Pb__System *system = reply ? reply->query->map->system : NULL;
+
+	/* An MDM of an earlier release would ignore the field, or stop on it. */
+	if (system && system->features & ASH_GATE_SERIALS)
+		warn_of_shared_serial(a, reply->query->map);
+	else if (reply)
+		err = ash_error_make(ASH_E_UNSUPPORTED,
+				     "the feature \"serials\" is not enabled; update every MDM and "
+				     "SDS, then run `ashlar system upgrade`");
+	pb__reply__free_unpacked(reply, NULL);
+	c.serial = cli_text(a, "serial");
+	return ash_failed(&err) ? cli_fail(a, &err) : change(a, &c, "has the new serial number");
+}
+
 /* ---------------------------------------------------------------- map, unmap */
 
 static const struct cli_opt map_opts[] = {
@@ -199,6 +243,7 @@ static const struct cli_col show_cols[] = {
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
 	{"Limits", "limits", CLI_COL_LIST},
 	{"Labels", "labels", CLI_COL_PAIRS},
+	{"Serial number", "serial", CLI_COL_TEXT},
 	{0},
 };
 
@@ -222,6 +267,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 		v->thin ? "thin" : "thick", "mapped_to", cli_mapped(f, v->id), "limits",
 		cli_limits_of(f, v->id), "created_unix_s", cli_json_number(v->created_unix_s));
 
+	json_object_set_new(fields, "serial", *v->serial ? cli_json_text(v->serial) : json_null());
 	return cli_add_vtree_fields(fields, f, v);
 }
 
@@ -266,6 +312,9 @@ const struct cli_verb cli_volume_verbs[] = {
 	 resize_opts, resize, NULL},
 	{"volume", "rename", "Rename a volume", NULL, "ashlar volume rename v1 database",
 	 rename_opts, rename_volume, NULL},
+	{"volume", "set-serial", "Set the serial number that a vhost-user guest sees",
+	 "The guest sees it once `ashlar vhost` and the guest have been restarted.",
+	 "ashlar volume set-serial v1 database", serial_opts, set_serial, NULL},
 	{"volume", "label", "Set or remove labels of a volume or snapshot",
 	 "Ashlar only stores labels. Snapshots and clones do not inherit them.",
 	 "ashlar volume label v1 --set owner=web --remove stage", cli_label_opts, cli_volume_label,

@@ -67,6 +67,7 @@ static Pb__ReplicationGroup *copy_with_members(const Pb__ReplicationGroup *g, ui
 		m.label = g->members[i]->label;
 		m.name = g->members[i]->name;
 		m.remote_name = *m.name ? g->members[i]->remote_name : m.remote_name;
+		m.serial = g->members[i]->serial;
 		m.has_labels = g->members[i]->has_labels;
 		s->members[s->n_members] = ash_pb_clone(&m);
 		copy_labels(s->members[s->n_members++], g->members[i]);

@@ -5,6 +5,7 @@
 #include "common/base/name.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/apply/serials.h"
 #include "mdm/core/state/targets.h"
 
 static bool is_to_adopt(const Pb__ReplicationGroup *g, const Pb__ReplicationMember *m)
@@ -47,8 +48,10 @@ static struct ash_error check_member(const struct mdm_state *st, const Pb__Repli
 				      "a target volume is given twice, or malformed");
 	if ((*m->name && ash_name_check("volume", m->name).code) ||
 	    (*m->name && *m->remote_name && ash_name_check("volume", m->remote_name).code) ||
+	    (*m->serial && mdm_serial_check(st, m->serial).code) ||
 	    mdm_labels_check(m->labels, m->n_labels).code)
-		return ash_error_make(ASH_E_INVALID, "a volume's name or labels are malformed");
+		return ash_error_make(ASH_E_INVALID,
+				      "a volume's name, serial number or labels are malformed");
 	if (!is_to_adopt(g, m))
 		return ash_error_ok();
 	if (!peer->remote_control)

@@ -5,6 +5,7 @@
 #include "common/base/clean.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
 
@@ -266,6 +267,7 @@ static void undelete_apply(struct mdm_state *st, const void *body, struct mdm_re
 		if (*c->name)
 			mdm_set_string(&vol->name, c->name);
 		vol->purge_unix_s = vol->deleted_version = 0;
+		mdm_serial_yield(st, vol);
 		restore_ancestry(st, vol);
 		mdm_add(st, PB__KIND__KIND_VOLUME, vol);
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_UNDELETED", PB__KIND__KIND_VOLUME,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* The names and labels of replicated volumes, and the names of recovery points' snapshots. */
+/* The names, labels and serial numbers of replicated volumes, and the names of their points. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -96,7 +96,7 @@ static bool collect_labels(const struct mdm_state *st, const Pb__ReplicationGrou
 
 	for (size_t i = 0; i < g->n_members; i++)
 		bytes += MEMBER_BYTES + strlen(g->members[i]->label) + strlen(g->members[i]->name) +
-			 strlen(g->members[i]->remote_name);
+			 strlen(g->members[i]->remote_name) + strlen(g->members[i]->serial);
 	for (size_t i = 0; i < g->n_members; i++) {
 		Pb__ReplicationMember *m = g->members[i];
 		const Pb__Volume *vol = mdm_volume(st, m->volume);
@@ -242,6 +242,36 @@ static bool rename_displaced(struct mdm_state *st, const Pb__ReplicationGroup *g
 	return renamed;
 }
 
+/* ---------------------------------------------------------------- serial numbers */
+
+/* Return: the next announcement differs from the last. */
+static bool collect_serials(const struct mdm_state *st, const Pb__ReplicationGroup *g)
+{
+	bool changed = false;
+
+	for (size_t i = 0; i < g->n_members; i++) {
+		const char *serial = mdm_volume(st, g->members[i]->volume)->serial;
+
+		if (!strcmp(g->members[i]->serial, serial))
+			continue;
+		mdm_set_string(&g->members[i]->serial, serial);
+		changed = true;
+	}
+	return changed;
+}
+
+/* A number that a guest may have read in this cluster stays. */
+static void follow_serial(struct mdm_state *st, const Pb__ReplicationMember *m,
+			  const Pb__ReplicationMember *theirs)
+{
+	Pb__Volume *vol = mdm_volume(st, m->volume);
+
+	if (!vol || *vol->serial || !*theirs->serial)
+		return;
+	mdm_set_string(&vol->serial, theirs->serial);
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+}
+
 /* ---------------------------------------------------------------- both roles */
 
 static void sync_source(struct mdm_state *st, Pb__ReplicationGroup *g, bool renamed)
@@ -249,6 +279,7 @@ static void sync_source(struct mdm_state *st, Pb__ReplicationGroup *g, bool rena
 	while (g->n_announced)
 		MDM_LIST_DROP(g, announced, g->announced[g->n_announced - 1]);
 	renamed |= rename_displaced(st, g);
+	renamed |= collect_serials(st, g);
 	if (collect_labels(st, g) || renamed)
 		mdm_group_changed(st, g);
 }
@@ -264,6 +295,8 @@ static void sync_target(struct mdm_state *st, const Pb__ReplicationGroup *g)
 		renamed[i] = theirs && follow_name(m, theirs);
 		if (theirs && theirs->has_labels)
 			follow_labels(st, m, theirs);
+		if (theirs)
+			follow_serial(st, m, theirs);
 	}
 	rename_displaced(st, g);
 	for (size_t i = 0; i < g->n_members; i++)

@@ -130,7 +130,8 @@ void mdm_groups_settle(struct mdm_state *st, const Pb__Command *cmd)
 	const Pb__Replication *r = st->secrets->replication;
 	bool affects_names = cmd->c_case == PB__COMMAND__C_VOLUME_SET ||
 			     cmd->c_case == PB__COMMAND__C_VOLUME_LABEL ||
-			     cmd->c_case == PB__COMMAND__C_VOLUME_DELETE;
+			     cmd->c_case == PB__COMMAND__C_VOLUME_DELETE ||
+			     (cmd->c_case == PB__COMMAND__C_OPEN && cmd->open->assign_serial);
 
 	/* A restore settles the groups itself, once it has rebuilt them. */
 	if (!r || !mdm_groups_have_recovery(st) || cmd->c_case == PB__COMMAND__C_RECOVER)

@@ -11,6 +11,7 @@
 #include "common/shared/limiter.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/regroup.h"
+#include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/mapping_probe.h"
@@ -313,6 +314,8 @@ static void open_apply(struct mdm_state *st, const void *body, struct mdm_result
 	m->fixed_layout = c->fixed_layout;
 	m->published = is_published(st, m);
 	mdm_touch(st, PB__KIND__KIND_MAPPING, m);
+	if (c->assign_serial)
+		mdm_serial_assign(st, mdm_volume(st, c->volume));
 }
 
 const struct mdm_verb mdm_verb_open = {open_check, open_apply};

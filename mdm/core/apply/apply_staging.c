@@ -283,7 +283,8 @@ static struct ash_error check_offered(const struct mdm_state *st, const Pb__Repl
 		return ash_error_make(
 			ASH_E_NOT_FOUND,
 			"there is no single storage pool \"%s\" for new volumes; name one "
-			"at the source with `ashlar replication set --pool`",
+			"at the source with `ashlar replication set --pool`. If several protection "
+			"domains have that name, use `ashlar pool rename` at the target",
 			c->settings->remote_pool);
 	add = new_member(pool, v, mdm_group_copy_name(st, g, v, name));
 	add.size -= MIN(add.size, staged_size(g, v->key));

@@ -6,6 +6,7 @@
 #include "common/base/gate.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/regroup.h"
+#include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/security.h"
 
@@ -194,6 +195,8 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 		mdm_layout_enable(st, body);
 	if (added & ASH_GATE_PLANNED_STOPS)
 		mdm_mappings_note_published(st);
+	if (added & ASH_GATE_SERIALS)
+		mdm_serials_enable(st);
 	if (added & ASH_GATE_LAYER_RECLAIM)
 		mdm_vtrees_settle_all(st); /* marks the forks */
 	st->system->version = st->making;

@@ -8,6 +8,7 @@
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
@@ -173,6 +174,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		err = mdm_check_name(st, PB__KIND__KIND_VOLUME, c->name, 0, vol->id);
 	if (!ash_failed(&err) && c->publish)
 		err = mdm_check_publish(st, vol);
+	if (!ash_failed(&err) && *c->serial)
+		err = mdm_serial_check(st, c->serial);
 	if (ash_failed(&err) || !c->size || c->size == vol->size)
 		return err;
 	err = check_size(vol->name, c->size);
@@ -201,6 +204,8 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	res->id = vol->id;
 	if (*c->name)
 		mdm_set_string(&vol->name, c->name);
+	if (*c->serial)
+		mdm_set_string(&vol->serial, c->serial);
 	if (c->publish)
 		vol->owner = 0;
 	if (c->size)

@@ -98,6 +98,7 @@ static void drop_announced_names(const Pb__ReplicationGroup *settings)
 		Pb__ReplicationMember *m = settings->members[i];
 
 		mdm_set_string(&m->name, "");
+		mdm_set_string(&m->serial, "");
 		m->has_labels = false;
 		while (m->n_labels)
 			MDM_LIST_DROP(m, labels, m->labels[0]);
@@ -261,9 +262,18 @@ struct ash_error admin_replication_resolve(struct mdm_service *svc, const Pb__Ad
 
 static struct ash_error check_remote_pool(const Pb__PeerView *view, const char *pool, bool needed)
 {
+	size_t matches = 0;
+
 	for (size_t i = 0; i < view->n_pools; i++)
-		if (!strcmp(view->pools[i], pool))
-			return ash_error_ok();
+		matches += !strcmp(view->pools[i], pool);
+	if (matches == 1)
+		return ash_error_ok();
+	if (matches)
+		return ash_error_make(
+			ASH_E_INVALID,
+			"the peer has a storage pool \"%s\" in %zu protection domains; "
+			"give one another name there, with `ashlar pool rename`",
+			pool, matches);
 	if (*pool)
 		return ash_error_make(ASH_E_NOT_FOUND,
 				      "the peer has no storage pool \"%s\"; see `ashlar peer list`",

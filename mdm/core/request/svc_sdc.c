@@ -207,6 +207,7 @@ static void answer_open(struct svc_call *call)
 	body.node = vol->node;
 	body.size = vol->size;
 	body.epoch = call->epoch;
+	body.serial = vol->serial;
 	body.read_only = call->read_only || m->read_only;
 	reply.r_case = PB__REPLY__R_OPEN_VOLUME;
 	reply.open_volume = &body;
@@ -267,6 +268,8 @@ void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r
 	c.renews = r->renews;
 	c.legacy_client = (mdm_gate_features(svc->st) & ~s->features & ASH_GATE_REACTORS) != 0;
 	c.fixed_layout = (mdm_gate_features(svc->st) & ~s->features & ASH_GATE_LAYOUT) != 0;
+	c.assign_serial = r->needs_serial && vol && !*vol->serial &&
+			  mdm_gate_enabled(svc->st, ASH_GATE_SERIALS);
 	cmd.c_case = PB__COMMAND__C_OPEN;
 	cmd.open = &c;
 	if (!ash_failed(&err))

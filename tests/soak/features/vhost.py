@@ -22,6 +22,7 @@ class Guest:
         self.server = vhost.Server(soak.cluster, self.host, [NAME])
         self.client = vhost.Client(self.server.socket(NAME), queues=2)
         self.finish(self.client.submit(vhost.WRITE, 0, bytes(self.data)))
+        self.serial = self.client.serial()
 
     def end_server(self, server):
         self.soak.expect(server.end() == 0, "crash", f"see {server.path}")
@@ -106,6 +107,8 @@ def migrate(soak):
     guest.write_some()
     guest.client.migrate(guest.server.socket(NAME))
     guest.end_server(old_server)
+    stored = soak.ashlar("volume", "show", NAME)["serial"]
+    soak.expect(stored == guest.serial, "data", f"the serial number {guest.serial} has become {stored}")
     soak.ashlar("volume", "unmap", NAME, old_host)
     soak.ashlar("mapping", "set", NAME, guest.host, "--exclusive")
     remove_host(soak, old_host)

@@ -245,6 +245,37 @@ static void new_fields_of_old_commands_are_gated(void **state)
 	assert_int_equal(d.proposed, proposed);
 }
 
+static void a_change_is_refused_if_the_name_has_passed_to_another_volume(void **state)
+{
+	COMMAND(cmd, c, VolumeSet, VOLUME_SET, CMD_VOLUME_SET, volume_set);
+	ADMIN(admin, cmd);
+	Pb__NamedVolume meant = PB__NAMED_VOLUME__INIT, *list = &meant;
+
+	admin.volume = meant.name = (char *)"v1";
+	meant.id = vol->id;
+	admin.expected = &list;
+	admin.n_expected = 1;
+	c.name = (char *)"old";
+	assert_int_equal(desk_admin(cli, &admin), 0);
+	assert_int_equal(add_volume(&d.c, "v1", vol->pool, vol->size, true), 0);
+	c.name = (char *)"older";
+	assert_int_equal(desk_admin(cli, &admin), ASH_E_NOT_FOUND);
+	SAYS(cli, "is named \"old\", not \"v1\"");
+}
+
+static void a_serial_number_is_not_proposed_before_its_feature(void **state)
+{
+	COMMAND(cmd, c, VolumeSet, VOLUME_SET, CMD_VOLUME_SET, volume_set);
+	ADMIN(admin, cmd);
+	uint64_t proposed = d.proposed;
+
+	d.c.st->system->features &= ~ASH_GATE_SERIALS;
+	c.volume = vol->id;
+	c.serial = (char *)"s";
+	assert_int_equal(desk_admin(cli, &admin), ASH_E_UNSUPPORTED);
+	assert_int_equal(d.proposed, proposed);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -258,6 +289,8 @@ int main(void)
 		TEST(labels_are_sorted_replaced_and_removed),
 		TEST(labels_have_limits),
 		TEST(new_fields_of_old_commands_are_gated),
+		TEST(a_change_is_refused_if_the_name_has_passed_to_another_volume),
+		TEST(a_serial_number_is_not_proposed_before_its_feature),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -151,11 +151,15 @@ void sdc_expedite(struct sdc_vol *vol, struct sdc_io *io);
 struct sdc_extent {
 	uint64_t bytes;
 	bool data;   /* false: reads as zeros */
-	bool zeroed; /* sdc_changed_blocks() only */
+	bool zeroed; /* sdc_changed_blocks() and sdc_block_marks() only */
 };
 void sdc_block_status(struct sdc_vol *vol, uint64_t offset, uint64_t bytes,
 		      void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n),
 		      void *arg);
+/* The same, with @zeroed for zeros that keep their space or hide a snapshot's data. */
+void sdc_block_marks(struct sdc_vol *vol, uint64_t offset, uint64_t bytes,
+		     void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n),
+		     void *arg);
 /*
  * Like sdc_block_status(), but an extent is @data or @zeroed only if it may differ from @base.
  * @base is NULL (all zeros) or shares the vtree, and stays open until @done.

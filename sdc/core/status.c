@@ -13,6 +13,7 @@ struct status_call {
 	uint64_t *data, *zeroed; /* a bit per block */
 	const struct sdc_vol *base;
 	bool identical; /* compared with itself */
+	bool marks;	/* reports zero marks */
 	void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n);
 	void *arg;
 };
@@ -31,7 +32,7 @@ void sdc_status_reply(struct sdc_req *req, const uint8_t *states, uint32_t block
 		/* A bad block is not zeros either: who reads it shall hear of it. */
 		if (states[i] == ASH_BLK_DATA || states[i] == ASH_BLK_BAD)
 			ash_bit_set(c->data, first + i);
-		else if (c->base && states[i] == ASH_BLK_ZERO)
+		else if ((c->base || c->marks) && states[i] == ASH_BLK_ZERO)
 			ash_bit_set(c->zeroed, first + i);
 }
 
@@ -81,9 +82,10 @@ int sdc_check_base(const struct sdc_vol *vol, const struct sdc_vol *base)
 	return a->vtree == b->vtree ? 0 : -EXDEV;
 }
 
-void sdc_changed_blocks(
-	struct sdc_vol *vol, const struct sdc_vol *base, uint64_t offset, uint64_t bytes,
-	void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n), void *arg)
+static void query(struct sdc_vol *vol, const struct sdc_vol *base, bool marks, uint64_t offset,
+		  uint64_t bytes,
+		  void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n),
+		  void *arg)
 {
 	struct status_call *c = ash_xcalloc(1, sizeof(*c));
 	uint64_t blocks = 1;
@@ -96,6 +98,7 @@ void sdc_changed_blocks(
 	/* Only a second volume in the vtree proves that the SDSs know DIFF. */
 	c->identical = base && base->node == vol->node;
 	c->base = c->identical ? NULL : base;
+	c->marks = marks;
 	c->done = done;
 	c->arg = arg;
 	c->io = (struct sdc_io){
@@ -107,5 +110,19 @@ void sdc_block_status(struct sdc_vol *vol, uint64_t offset, uint64_t bytes,
 		      void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n),
 		      void *arg)
 {
-	sdc_changed_blocks(vol, NULL, offset, bytes, done, arg);
+	query(vol, NULL, false, offset, bytes, done, arg);
+}
+
+void sdc_block_marks(struct sdc_vol *vol, uint64_t offset, uint64_t bytes,
+		     void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n),
+		     void *arg)
+{
+	query(vol, NULL, true, offset, bytes, done, arg);
+}
+
+void sdc_changed_blocks(
+	struct sdc_vol *vol, const struct sdc_vol *base, uint64_t offset, uint64_t bytes,
+	void (*done)(void *arg, int status, const struct sdc_extent *ext, unsigned n), void *arg)
+{
+	query(vol, base, false, offset, bytes, done, arg);
 }

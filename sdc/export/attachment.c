@@ -26,7 +26,8 @@ static void backend_status(void *backend, uint64_t offset, uint64_t bytes,
 	sdc_block_status(((struct sdc_attachment *)backend)->vol, offset, bytes, done, arg);
 }
 
-static const struct sdc_export_ops backend = {backend_submit, backend_status};
+static const struct sdc_export_ops backend = {.submit = backend_submit,
+					      .block_status = backend_status};
 
 /* ------------------------------------------------------------ why the volume was lost */
 

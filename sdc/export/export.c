@@ -191,3 +191,19 @@ void sdc_session_submit(struct sdc_session *session, struct sdc_request *req)
 	}
 	start(exp, req);
 }
+
+void sdc_request_cancel(struct sdc_request *req)
+{
+	struct sdc_export *exp = req->session->exp;
+
+	if (exp->ops->cancel)
+		exp->ops->cancel(exp->backend, &req->io);
+}
+
+void sdc_request_expedite(struct sdc_request *req)
+{
+	struct sdc_export *exp = req->session->exp;
+
+	if (exp->ops->expedite)
+		exp->ops->expedite(exp->backend, &req->io);
+}

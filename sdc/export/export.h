@@ -31,6 +31,9 @@ struct sdc_export_ops {
 			     void (*done)(void *arg, int status, const struct sdc_extent *ext,
 					  unsigned n),
 			     void *arg);
+	/* As sdc_cancel() and sdc_expedite(). Either may be NULL. */
+	void (*cancel)(void *backend, struct sdc_io *io);
+	void (*expedite)(void *backend, struct sdc_io *io);
 };
 
 /* What a name cannot be: unique across clusters, and unchanged by a rename. */
@@ -81,8 +84,8 @@ struct sdc_session {
 };
 
 /**
- * struct sdc_request - one command. It cannot be cancelled: an abort, a reset or the removal of
- * its memory must wait for @done.
+ * struct sdc_request - one command. An abort, a reset or the removal of its memory must wait for
+ * @done.
  * @io: the front end sets kind, fua, no_unmap, offset, bytes, iov and iovcnt; see struct sdc_io.
  * @done: 0 or -errno. May submit and may free the request.
  * @extents, extent_count: the result of SDC_BLOCK_STATUS, valid during @done.
@@ -130,5 +133,11 @@ void sdc_session_begin(struct sdc_session *session, struct sdc_export *exp,
 void sdc_session_end(struct sdc_session *session);
 /* @session must be active. @req->done is never called before this returns. */
 void sdc_session_submit(struct sdc_session *session, struct sdc_request *req);
+/*
+ * For a request in flight; both do nothing unless it waits for a QoS limit. It then completes with
+ * -ECANCELED, from a later turn, or goes ahead of the others.
+ */
+void sdc_request_cancel(struct sdc_request *req);
+void sdc_request_expedite(struct sdc_request *req);
 
 #endif

@@ -45,6 +45,7 @@ struct sdt_daemon {
 /* Binds "ADDRESS[=ADVERTISED]" without accepting yet. */
 struct ash_error sdt_portal_add(struct sdt_daemon *d, const struct sdt_protocol *protocol,
 				const char *text, uint16_t default_port);
+/* May be called again. */
 void sdt_portals_start(struct sdt_daemon *d);
 /* Closes the listeners; connections stay. */
 void sdt_portals_close(struct sdt_daemon *d);

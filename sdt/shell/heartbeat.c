@@ -48,13 +48,13 @@ static void on_reply(void *arg, int result, const Pb__Reply *reply)
 		return;
 	if (reply->targets->version != d->node.view->version)
 		take_view(d, reply->targets);
+	sdt_node_unreached(&d->node, reply->targets->unreached, reply->targets->n_unreached);
 	d->refusal[0] = '\0';
 	d->answered_ms = sdt_now_ms(&d->node);
 	d->answers++;
 	d->step_wanted = true;
-	if (d->accepting)
+	if (d->answers > 1)
 		return;
-	/* Earlier logins would be told that their target does not exist, and give up. */
 	sdt_portals_start(d);
 	ash_log(ASH_LOG_NOTICE, "event=sdt_ready portals=%u", d->portal_count);
 }
@@ -65,6 +65,7 @@ static void send_with_units(struct sdt_daemon *d, Pb__TargetHeartbeat *body)
 	ash_auto_free Pb__UnitReport *units = ash_xcalloc(room, sizeof(*units));
 	ash_auto_free Pb__UnitReport **list = ash_xcalloc(room, sizeof(void *));
 	ash_auto_free uint64_t *awaited = ash_xcalloc(room, sizeof(*awaited));
+	ash_auto_free uint64_t *suspected = ash_xcalloc(room, sizeof(*suspected));
 	struct ash_ctl *ctl = ash_mgmt_ctl(d->client.mgmt);
 	Pb__Request req = PB__REQUEST__INIT;
 
@@ -76,14 +77,39 @@ static void send_with_units(struct sdt_daemon *d, Pb__TargetHeartbeat *body)
 			body->n_units++;
 		else if (unit->pub && sdt_unit_is_awaited(unit))
 			awaited[body->n_awaited++] = unit->volume;
+		else if (unit->pub && sdt_unit_is_suspected(unit))
+			suspected[body->n_suspected++] = unit->volume;
 	}
 	body->units = list;
 	body->awaited = awaited;
+	body->suspected = suspected;
 	req.r_case = PB__REQUEST__R_TARGET_HEARTBEAT;
 	req.target_heartbeat = body;
 	ctl->ops->call(ctl, &req, CALL_MS, on_reply, d);
 	body->units = NULL;
-	body->awaited = NULL;
+	body->awaited = body->suspected = NULL;
+}
+
+/* Return: how many. They borrow from @node. */
+static size_t list_refusals(struct sdt_node *node, Pb__RefusedLogin logins[SDT_REFUSALS],
+			    Pb__RefusedLogin *list[SDT_REFUSALS])
+{
+	size_t count = 0;
+
+	for (struct sdt_refusal *r = node->refusals; r < node->refusals + SDT_REFUSALS; r++) {
+		Pb__RefusedLogin *login = &logins[count];
+
+		if (!r->volume)
+			continue;
+		pb__refused_login__init(login);
+		login->volume = r->volume;
+		login->initiator = r->initiator;
+		login->address = r->login.host;
+		login->reason = (char *)r->why;
+		login->age_ms = sdt_now_ms(node) - r->login.at_ms;
+		list[count++] = login;
+	}
+	return count;
 }
 
 void sdt_heartbeat(struct sdt_daemon *d)
@@ -91,6 +117,7 @@ void sdt_heartbeat(struct sdt_daemon *d)
 	Pb__TargetCounters *counters[] = {&d->node.counters[PB__TARGET_PROTOCOL__TARGET_ISCSI],
 					  &d->node.counters[PB__TARGET_PROTOCOL__TARGET_NVME_TCP]};
 	Pb__TargetHeartbeat body = PB__TARGET_HEARTBEAT__INIT;
+	Pb__RefusedLogin refused[SDT_REFUSALS], *refused_list[SDT_REFUSALS];
 	Pb__Portal *portals[SDT_PORTALS_MAX];
 
 	d->heartbeat_wanted = d->heartbeat_in_flight;
@@ -104,6 +131,8 @@ void sdt_heartbeat(struct sdt_daemon *d)
 	body.n_portals = d->portal_count;
 	body.counters = counters;
 	body.n_counters = 2;
+	body.refused = refused_list;
+	body.n_refused = list_refusals(&d->node, refused, refused_list);
 	body.stopping = d->stopping;
 	body.quiet = sdt_now_ms(&d->node) - d->node.heard_ms >= SDT_QUIET_MS;
 	if (d->node.self && d->node.self->fault == PB__TARGET_FAULT__FAULT_STORAGE)

@@ -21,6 +21,7 @@
 #define HANDOVER_MS 15000 /* for the MDM to move the volumes at shutdown */
 #define CLOSE_MS 10000	  /* then, for I/O in flight */
 #define MDM_GONE_MS 3000
+#define FIRST_VIEW_MS 2000 /* connections wait so long for it; later ones are turned away */
 
 static const struct {
 	const struct sdt_protocol *protocol; /* its name is the option */
@@ -55,7 +56,7 @@ static const struct ash_program program = {
 	NULL, .options = options, .default_conf = "/etc/ashlar/sdt.conf"};
 
 static struct sdt_daemon sdt;
-static uint64_t stop_deadline_ms;
+static uint64_t started_ms, stop_deadline_ms;
 static bool stopped;
 
 /* ---------------------------------------------------------------- what the core needs */
@@ -149,6 +150,8 @@ static void on_signal(struct ev_loop *loop, ev_signal *w, int revents)
 static void on_tick(struct ev_loop *loop, ev_timer *w, int revents)
 {
 	sdt_node_tick(&sdt.node);
+	if (now_ms(&sdt.node) - started_ms >= FIRST_VIEW_MS)
+		sdt_portals_start(&sdt);
 	sdt.step_wanted = sdt.heartbeat_wanted = true;
 }
 
@@ -173,6 +176,7 @@ static void run(void)
 
 	sdt.loop = ash_reactor_loop(sdt.client.reactor);
 	sdt_node_init(&sdt.node, &ops);
+	started_ms = now_ms(&sdt.node);
 	sdt.client.on_turn = on_turn;
 	ev_signal_init(&term, on_signal, SIGTERM);
 	ev_signal_init(&intr, on_signal, SIGINT);
@@ -222,6 +226,9 @@ static struct ash_error start(const struct ash_conf *conf)
 		files.rlim_cur = files.rlim_max;
 		setrlimit(RLIMIT_NOFILE, &files);
 	}
+	/* They name the host's ordinary client, which is another SDC. */
+	unsetenv("ASHLAR_SDC_GUID");
+	unsetenv("ASHLAR_SDC_NAME");
 	err = add_portals(conf);
 	if (!ash_failed(&err))
 		err = sdc_identity_find(ash_conf_get(conf, "guid", NULL),

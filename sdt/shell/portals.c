@@ -177,6 +177,8 @@ struct ash_error sdt_portal_add(struct sdt_daemon *d, const struct sdt_protocol 
 
 void sdt_portals_start(struct sdt_daemon *d)
 {
+	if (d->accepting || d->closing)
+		return;
 	for (unsigned i = 0; i < d->portal_count; i++) {
 		struct sdt_portal *portal = &d->portals[i];
 

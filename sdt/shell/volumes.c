@@ -42,6 +42,7 @@ struct volume {
 	uint64_t opened_after; /* daemon->answers when it was opened */
 	bool stalled;
 	struct sdt_drain release;
+	uint64_t leave_ms; /* when hosts that were asked to log out are disconnected */
 	char why[ASH_ERROR_TEXT];
 };
 
@@ -77,12 +78,22 @@ static void submit(void *backend, struct sdc_io *io)
 	sdc_submit(((struct part *)backend)->vol, io);
 }
 
+static void cancel(void *backend, struct sdc_io *io)
+{
+	sdc_cancel(((struct part *)backend)->vol, io);
+}
+
+static void expedite(void *backend, struct sdc_io *io)
+{
+	sdc_expedite(((struct part *)backend)->vol, io);
+}
+
 static void block_status(void *backend, uint64_t offset, uint64_t bytes,
 			 void (*done)(void *arg, int status, const struct sdc_extent *ext,
 				      unsigned n),
 			 void *arg)
 {
-	sdc_block_status(((struct part *)backend)->vol, offset, bytes, done, arg);
+	sdc_block_marks(((struct part *)backend)->vol, offset, bytes, done, arg);
 }
 
 static void on_changed(void *arg)
@@ -117,7 +128,7 @@ static void on_open(void *arg, int result, struct sdc_vol *vol, const char *mess
 
 static void open_part(struct volume *v, struct part *part, uint64_t id, bool read_only)
 {
-	static const struct sdc_export_ops ops = {submit, block_status};
+	static const struct sdc_export_ops ops = {submit, block_status, cancel, expedite};
 
 	part->volume = v;
 	sdc_export_init(&part->exp, v->name, &ops, part);
@@ -180,11 +191,12 @@ static uint64_t stalled_ms(const struct volume *v)
 
 /*
  * A partitioned node cannot learn that it was fenced, and its initiators would wait for their
- * command timeouts. So it sends them away until its I/O completes again.
+ * command timeouts. So it sends them away until its I/O completes again. Without an MDM quorum
+ * no other node can have taken over, so they might as well wait here.
  */
 static void check_progress(struct volume *v)
 {
-	if (stalled_ms(v) <= ISOLATED_MS) {
+	if (stalled_ms(v) <= ISOLATED_MS || ash_mgmt_lacks_quorum(v->daemon->client.mgmt)) {
 		if (!v->unit->lu)
 			sdt_unit_serve(v->unit, &v->lu);
 	} else if (v->unit->lu && now_ms(v) - v->daemon->answered_ms > ISOLATED_MS) {
@@ -255,6 +267,26 @@ static void serve(struct volume *v)
 		(unsigned long long)v->generation);
 }
 
+/* Hosts are asked to log out only now, so that every executed command has its status. */
+static void step_drained(struct volume *v)
+{
+	bool has_sessions = v->unit->pub->protocol == PB__TARGET_PROTOCOL__TARGET_ISCSI &&
+			    !ash_list_empty(&v->lu.nexuses);
+
+	if (v->unit->leaving) {
+		if (!has_sessions || now_ms(v) >= v->leave_ms)
+			begin_stop(v);
+	} else if (!must_release(v)) {
+		v->state = SERVING;
+		sdt_unit_hold(v->unit, false);
+	} else if (has_sessions) {
+		v->leave_ms = now_ms(v) + SDT_LOGOUT_MS;
+		sdt_unit_leave(v->unit);
+	} else {
+		begin_stop(v);
+	}
+}
+
 static void step_open(struct volume *v)
 {
 	if (is_lost(v) || (v->state == STARTING && must_release(v))) {
@@ -264,14 +296,8 @@ static void step_open(struct volume *v)
 		if (sdt_lu_serving(&v->lu) && v->daemon->answers > v->opened_after)
 			serve(v);
 	} else if (v->state == RELEASING) {
-		if (v->pending)
-			return;
-		if (must_release(v)) {
-			begin_stop(v);
-			return;
-		}
-		v->state = SERVING;
-		sdt_unit_hold(v->unit, false);
+		if (!v->pending)
+			step_drained(v);
 	} else if (must_release(v)) {
 		v->state = RELEASING;
 		v->pending++;

@@ -7,10 +7,11 @@ import struct
 
 from lib.wait import wait_until
 
-GOOD, CHECK_CONDITION, CONFLICT = 0, 2, 0x18
+GOOD, CHECK_CONDITION, CONFLICT, TASK_ABORTED = 0, 2, 0x18, 0x40
 UNIT_ATTENTION, MISCOMPARE = 6, 0x0e
 REGISTER, RESERVE, PREEMPT_AND_ABORT = 0, 1, 5
 WRITE_EXCLUSIVE_REGISTRANTS = 5
+CALLBACK = c.CFUNCTYPE(None, c.c_void_p, c.c_int, c.c_void_p, c.c_void_p)
 
 
 class Disconnected(Exception):
@@ -38,15 +39,19 @@ def library():
 
 
 class Session:
-    """`chap` and `target_chap` are (name, secret). Sessions of one initiator have the same ISID."""
+    """`chap` and `target_chap` are (name, secret). Sessions of one initiator have the same ISID.
+
+    Without a `target`, it is a discovery session."""
 
     def __init__(self, initiator, portal, target, chap=None, target_chap=None):
         lib = library()
         self.context = c.c_void_p(lib.iscsi_create_context(initiator.encode()))
         self.sense = self.data = None
+        self.statuses = []  # of queued commands
+        self.on_status = CALLBACK(lambda _context, status, *_: self.statuses.append(status))
         lib.iscsi_set_isid_random(self.context, 1, 0)
         lib.iscsi_set_targetname(self.context, target.encode())
-        lib.iscsi_set_session_type(self.context, 2)
+        lib.iscsi_set_session_type(self.context, 2 if target else 1)
         lib.iscsi_set_header_digest(self.context, 3)
         lib.iscsi_set_noautoreconnect(self.context, 1)
         lib.iscsi_set_timeout(self.context, 20)
@@ -88,6 +93,18 @@ class Session:
         lib.scsi_free_scsi_task(task)
         return status
 
+    def queue_read(self, lba):
+        """Returns the task, which is sent with the next command that waits."""
+        task = library().scsi_create_task(16, struct.pack(">BxQIxx", 0x88, lba, 1), 1, 512)
+        assert library().iscsi_scsi_command_async(self.context, 0, task, self.on_status, None, None) == 0
+        return task
+
+    def abort(self, task):
+        assert library().iscsi_task_mgmt_abort_task_sync(self.context, task) == 0
+
+    def reset(self):
+        assert library().iscsi_task_mgmt_lun_reset_sync(self.context, 0) == 0
+
     def command(self, cdb, out=b"", length=0):
         """Repeats the command after a unit attention."""
         while (status := self.send(cdb, out, length)) == CHECK_CONDITION and self.sense[0] == UNIT_ATTENTION:
@@ -113,6 +130,13 @@ class Session:
     def keys(self):
         data = self.query(struct.pack(">B6xHx", 0x5e, 4096), 4096)
         return [key for key, in struct.iter_unpack(">Q", data[8:])]
+
+    def vital_data(self, page):
+        return self.query(struct.pack(">BBBHx", 0x12, 1, page, 1024), 1024)
+
+    def lba_status(self, lba):
+        """0: mapped, 1: deallocated, 2: anchored."""
+        return self.query(struct.pack(">BBQIxx", 0x9e, 0x12, lba, 24), 24)[20]
 
     def size(self):
         return (struct.unpack_from(">Q", self.query(struct.pack(">BB8xIxx", 0x9e, 0x10, 32), 32))[0] + 1) * 512

@@ -5,6 +5,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
 
 static const char *node_name(const struct mdm_state *st, uint64_t sdc)
 {
@@ -169,6 +170,7 @@ static struct ash_error move_check(const struct mdm_state *st, const void *body)
 	const Pb__CmdTargetMove *c = body;
 	const Pb__Publication *pub = mdm_publication(st, c->volume);
 	const Pb__TargetNode *node = mdm_target_node(st, c->sdc);
+	uint64_t pool;
 
 	if (!pub)
 		return mdm_not_published(st, c->volume);
@@ -188,6 +190,16 @@ static struct ash_error move_check(const struct mdm_state *st, const void *body)
 				      "target node \"%s\" is down, cut off from the SDSs or has no "
 				      "%s portal; see `ashlar target list-nodes`",
 				      node_name(st, c->sdc), mdm_protocol_name(pub->protocol));
+	/* Older MDMs accept the command, so until the upgrade the leader cancels the move instead.
+	 */
+	pool = c->sdc == pub->owner ? 0 : mdm_publication_outage(st, pub);
+	if (pool && mdm_gate_enabled(st, ASH_GATE_TARGET_OPTIONS))
+		return ash_error_make(
+			ASH_E_STATE,
+			"volume \"%s\" cannot move while pool \"%s\" has unavailable PGs, "
+			"because its owner could not be fenced; see `ashlar status`",
+			mdm_name(st, PB__KIND__KIND_VOLUME, c->volume),
+			mdm_name(st, PB__KIND__KIND_POOL, pool));
 	return ash_error_ok();
 }
 

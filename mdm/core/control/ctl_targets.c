@@ -11,7 +11,6 @@
 #include "mdm/core/control/targets.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
-#include "mdm/core/state/tables.h"
 
 #define LOOK_MS 100
 #define STALL_MS 400	      /* a longer gap between looks is this MDM's fault */
@@ -118,12 +117,10 @@ static bool is_up(struct plan *p, const Pb__TargetNode *node, const struct svc_t
 	return silent_ms < DISCONNECTED_MS || targets_node_is_alive(p->svc, record);
 }
 
-/* With PGs unavailable a fence may not complete, so a move could only make the outage worse. */
 static bool may_move(const struct plan *p, const Pb__Publication *pub)
 {
-	const Pb__Volume *vol = mdm_volume(p->svc->st, pub->volume);
-
-	return vol && mdm_pool_available(p->svc->st, MDM_PLACED_BY(vol));
+	return !mdm_publication_is_stale(p->svc->st, pub) &&
+	       !mdm_publication_outage(p->svc->st, pub);
 }
 
 static int compare_id(const void *key, const void *element)
@@ -273,7 +270,7 @@ static void continue_move(struct plan *p, const Pb__Publication *pub)
 
 	if (!since_ms && ash_htab_put(moves, pub->volume, (void *)now_ms))
 		abort();
-	if (!can_serve(next, pub) || wants_to_leave(p, next))
+	if (!can_serve(next, pub) || wants_to_leave(p, next) || !may_move(p, pub))
 		change(p, pub, NULL, true);
 	else if ((report && report->released) || (since_ms && now_ms - since_ms >= RELEASE_MS))
 		change(p, pub, next, false);
@@ -334,6 +331,22 @@ static void balance(struct plan *p)
 	}
 }
 
+/* A move has ended only when the new owner serves. */
+static bool all_are_served(struct plan *p)
+{
+	const Pb__Targets *t = mdm_targets(p->svc->st);
+
+	for (size_t i = 0; i < t->n_publications; i++) {
+		const Pb__Publication *pub = t->publications[i];
+		const Pb__UnitReport *report = targets_unit_report(p->svc, pub);
+
+		if (!(report && report->served) && may_move(p, pub) &&
+		    can_serve(mdm_target_node(p->svc->st, pub->owner), pub))
+			return false;
+	}
+	return true;
+}
+
 static void look_at_volumes(struct plan *p)
 {
 	const Pb__Targets *t = mdm_targets(p->svc->st);
@@ -346,7 +359,7 @@ static void look_at_volumes(struct plan *p)
 	}
 	if (!moving)
 		ash_htab_done(&p->svc->targets->moves);
-	if (!moving && !p->cmd.n_changes)
+	if (!moving && !p->cmd.n_changes && all_are_served(p))
 		balance(p);
 }
 
@@ -402,7 +415,7 @@ static void release_fences(struct mdm_service *svc)
 			c.sds = fence->pending_sds[i];
 			if (sds && !sds->up && snapshots_of(svc)->in_flight < FENCE_PROPOSALS_MAX &&
 			    fences_publication(svc->st, fence) &&
-			    fence_sds_is_superseded(svc->st, c.sds))
+			    fence_sds_is_superseded(svc->st, fence, c.sds))
 				snapshots_propose(svc, PB__COMMAND__C_FENCE_DONE, &c);
 		}
 	}

@@ -61,15 +61,19 @@ static void expire_leases(struct mdm_service *svc, uint64_t now)
 /* ---------------------------------------------------------------- their fences */
 
 /*
- * A failed SDS may only be partitioned. But once all PGs of its pools have other primaries, its
- * writes reach no replica in sync, and it learns of the unmap before it serves again.
+ * A failed SDS may only be partitioned. But once all PGs of the volume have other primaries, its
+ * writes reach no replica in sync, and it learns of the unmap before it serves again. The pool of a
+ * deleted volume is unknown, so all pools of the SDS count.
  */
-bool fence_sds_is_superseded(const struct mdm_state *st, uint64_t id)
+bool fence_sds_is_superseded(const struct mdm_state *st, const Pb__Fence *fence, uint64_t id)
 {
 	const Pb__Sds *sds = mdm_sds(st, id);
 
 	if (!sds || sds->up)
 		return false;
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->node == fence->node)
+			return mdm_pool_available(st, MDM_PLACED_BY(vol));
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		MDM_EACH_TABLE(st, dev->pool, rows)
 			if (dev->sds == id && mdm_pool(st, rows->pool)->had_volume &&
@@ -89,7 +93,7 @@ static void release_fences(struct mdm_service *svc)
 		for (size_t i = 0; i < fence->n_pending_sds; i++) {
 			c.sds = fence->pending_sds[i];
 			if (snapshots_of(svc)->in_flight < PROPOSALS_MAX &&
-			    fence_sds_is_superseded(svc->st, c.sds))
+			    fence_sds_is_superseded(svc->st, fence, c.sds))
 				snapshots_propose(svc, PB__COMMAND__C_FENCE_DONE, &c);
 		}
 	}

@@ -37,6 +37,6 @@ void targets_forget(struct mdm_service *svc);
 void targets_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* ctl_temporary.c: the SDS is down, and its writes can no longer reach an in-sync replica. */
-bool fence_sds_is_superseded(const struct mdm_state *st, uint64_t id);
+bool fence_sds_is_superseded(const struct mdm_state *st, const Pb__Fence *fence, uint64_t id);
 
 #endif

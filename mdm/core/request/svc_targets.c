@@ -4,11 +4,24 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/base/hash.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/state/replication.h"
 
 #define FOLLOW_MS 8000
 #define HOST_MAX_BYTES 45
+
+/* The recovery point that a replication target shows; 0 for other volumes. */
+static uint64_t contents_of(const struct mdm_state *st, const Pb__Publication *pub)
+{
+	const Pb__ReplicationGroup *g =
+		pub->read_only ? mdm_group_of_member(st, pub->volume) : NULL;
+
+	return g && g->role == PB__REPLICATION_ROLE__REPLICATION_TARGET && g->n_points
+		       ? g->points[g->n_points - 1]->id
+		       : 0;
+}
 
 /* A copy of the state, with names and sizes. */
 static Pb__Targets *describe(const struct mdm_state *st)
@@ -24,6 +37,8 @@ static Pb__Targets *describe(const struct mdm_state *st)
 
 		mdm_set_string(&pub->volume_name, mdm_name(st, PB__KIND__KIND_VOLUME, pub->volume));
 		pub->size = vol ? vol->size : 0;
+		pub->thick = vol && !vol->thin;
+		pub->contents = contents_of(st, pub);
 	}
 	return t;
 }
@@ -60,6 +75,21 @@ static bool portals_are_valid(const Pb__TargetHeartbeat *r)
 	return r->n_portals <= MDM_PORTALS_MAX;
 }
 
+/* An older node would ignore them, and so present another disk. */
+static bool options_are_used(const Pb__Targets *t)
+{
+	for (size_t i = 0; i < t->n_publications; i++) {
+		const Pb__Publication *pub = t->publications[i];
+
+		if (pub->physical_block_bytes || pub->naa)
+			return true;
+		for (size_t n = 0; n < pub->n_initiators; n++)
+			if (*pub->initiators[n]->target_user)
+				return true;
+	}
+	return false;
+}
+
 static struct ash_error check_heartbeat(struct mdm_session *s, const Pb__TargetHeartbeat *r)
 {
 	const Pb__TargetNode *node = mdm_target_node(s->svc->st, s->sdc);
@@ -76,6 +106,11 @@ static struct ash_error check_heartbeat(struct mdm_session *s, const Pb__TargetH
 	if (!portals_are_valid(r))
 		return ash_error_make(ASH_E_INVALID, "a node has at most %d portals, all numeric",
 				      MDM_PORTALS_MAX);
+	if (!(s->features & ASH_GATE_TARGET_OPTIONS) && options_are_used(mdm_targets(s->svc->st)))
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"publications use the feature target-options; upgrade ashlar-sdt on \"%s\"",
+			name);
 	record = targets_record(s->svc, node);
 	if (memcmp(record->process, s->process, 16) != 0 && targets_node_is_alive(s->svc, record))
 		return ash_error_make(ASH_E_IN_USE,
@@ -85,10 +120,27 @@ static struct ash_error check_heartbeat(struct mdm_session *s, const Pb__TargetH
 	return ash_error_ok();
 }
 
+/* Fills @ret_list with the suspected volumes whose owner hears no host. Return: their number. */
+static size_t find_unreached(struct mdm_service *svc, const Pb__TargetHeartbeat *r,
+			     uint64_t ret_list[MDM_PUBLICATIONS_MAX])
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < r->n_suspected && i < MDM_PUBLICATIONS_MAX; i++) {
+		const Pb__Publication *pub = mdm_publication(svc->st, r->suspected[i]);
+		const Pb__UnitReport *unit = pub ? targets_unit_report(svc, pub) : NULL;
+
+		if (unit && unit->quiet)
+			ret_list[count++] = pub->volume;
+	}
+	return count;
+}
+
 void svc_target_heartbeat(struct mdm_session *s, uint64_t id, const Pb__TargetHeartbeat *r)
 {
 	struct ash_error err = check_heartbeat(s, r);
-	Pb__Targets unchanged = PB__TARGETS__INIT, *view;
+	Pb__Targets answer = PB__TARGETS__INIT, *view;
+	uint64_t unreached[MDM_PUBLICATIONS_MAX];
 	Pb__Reply reply = PB__REPLY__INIT;
 	struct svc_target_node *record;
 
@@ -102,9 +154,13 @@ void svc_target_heartbeat(struct mdm_session *s, uint64_t id, const Pb__TargetHe
 	record->heard_ns = svc_now(s->svc);
 	memcpy(record->process, s->process, 16);
 	view = current_view(s->svc);
-	unchanged.version = view->version;
+	if (r->have_version != view->version)
+		answer = *view;
+	answer.version = view->version;
+	answer.unreached = unreached;
+	answer.n_unreached = find_unreached(s->svc, r, unreached);
 	reply.r_case = PB__REPLY__R_TARGETS;
-	reply.targets = r->have_version == view->version ? &unchanged : view;
+	reply.targets = &answer;
 	svc_reply(s, id, &reply);
 }
 
@@ -127,6 +183,24 @@ static void hide_secrets(Pb__Initiator *initiator)
 	mdm_set_bytes(&initiator->target_secret, NULL, 0);
 }
 
+/* Gives each publication of @t the newest refusal that a node reports. */
+static void add_refusals(struct mdm_service *svc, Pb__Targets *t, const Pb__TargetNode *node)
+{
+	const struct svc_target_node *record = targets_record(svc, node);
+
+	for (size_t i = 0; record->report && i < record->report->n_refused; i++) {
+		Pb__RefusedLogin login = *record->report->refused[i];
+		Pb__Publication *pub = ASH_PB_FIND(t, publications, volume, login.volume);
+
+		login.age_ms += (svc_now(svc) - record->heard_ns) / SVC_MS;
+		login.node = node->name;
+		if (!pub || (pub->refused && pub->refused->age_ms <= login.age_ms))
+			continue;
+		ash_pb_free(pub->refused);
+		pub->refused = ash_pb_clone(&login);
+	}
+}
+
 Pb__Targets *svc_targets_list(struct mdm_service *svc)
 {
 	Pb__Targets *t = describe(svc->st);
@@ -135,6 +209,7 @@ Pb__Targets *svc_targets_list(struct mdm_service *svc)
 		Pb__TargetNode *node = t->nodes[i];
 		const Pb__TargetHeartbeat *report = targets_record(svc, node)->report;
 
+		add_refusals(svc, t, node);
 		for (size_t c = 0; node->up && report && c < report->n_counters; c++) {
 			node->counters = mdm_list_grow(node->counters, node->n_counters);
 			node->counters[node->n_counters++] = ash_pb_clone(report->counters[c]);
@@ -204,7 +279,8 @@ static const char *pending(struct svc_call *call)
 		return "the volume is not served yet; see `ashlar status`";
 	if (cmd->c_case == PB__COMMAND__C_TARGET_MOVE && pub && cmd->target_move->sdc &&
 	    pub->owner != cmd->target_move->sdc)
-		return "the move was cancelled because the node is stopping or down";
+		return "the move was cancelled because the node is stopping or down, or the pool "
+		       "is unavailable";
 	return nodes_have_view(call->svc) ? ""
 					  : "not every target node has confirmed the change yet";
 }

@@ -3,6 +3,9 @@
 
 #include <stdlib.h>
 
+#include "mdm/core/state/tables.h"
+#include "mdm/core/state/vtree.h"
+
 const Pb__Targets *mdm_targets(const struct mdm_state *st)
 {
 	static const Pb__Targets none = PB__TARGETS__INIT;
@@ -106,6 +109,17 @@ bool mdm_volume_is_fenced(const struct mdm_state *st, uint64_t volume)
 		if (vol && fence->node == vol->node)
 			return false;
 	return true;
+}
+
+uint64_t mdm_publication_outage(const struct mdm_state *st, const Pb__Publication *pub)
+{
+	const Pb__Volume *parts[] = {mdm_volume(st, pub->volume),
+				     mdm_volume(st, pub->reservations)};
+
+	for (size_t i = 0; i < 2; i++)
+		if (parts[i] && !mdm_pool_available(st, MDM_PLACED_BY(parts[i])))
+			return parts[i]->pool;
+	return 0;
 }
 
 bool mdm_publication_is_stale(const struct mdm_state *st, const Pb__Publication *pub)

@@ -45,6 +45,12 @@ const Pb__TargetNode *mdm_target_choose(const struct mdm_state *st,
 /* False while an SDS may still execute I/O of a former owner of @volume. */
 bool mdm_volume_is_fenced(const struct mdm_state *st, uint64_t volume);
 
+/*
+ * A pool of @pub's two volumes that has unavailable PGs, or 0. A fence may not complete in such a
+ * pool, so a move could only make the outage worse.
+ */
+uint64_t mdm_publication_outage(const struct mdm_state *st, const Pb__Publication *pub);
+
 /* After an MDM restore, publications are as old as the backup, but volumes and mappings are not. */
 bool mdm_publication_is_stale(const struct mdm_state *st, const Pb__Publication *pub);
 bool mdm_reservations_are_orphan(const struct mdm_state *st, const Pb__Volume *vol);

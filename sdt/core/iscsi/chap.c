@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* The security stage: CHAP in one or both directions. The target's CHAP name is its IQN. */
+/* The security stage: CHAP in one or both directions. */
 #include <gnutls/crypto.h>
 #include <stdio.h>
 #include <strings.h>
@@ -13,23 +13,28 @@ static const char *const algorithm_names[] = {"5", "6", "7", NULL};
 static const gnutls_digest_algorithm_t algorithms[] = {GNUTLS_DIG_MD5, GNUTLS_DIG_SHA1,
 						       GNUTLS_DIG_SHA256};
 
-/* Discovery needs no secret, but accepts that of the initiator's first volume that has one. */
-static const struct sdt_unit *unit_with_secret(const struct iscsi_conn *c)
+/* Discovery needs no secret, but accepts that of any of the initiator's volumes. */
+static const Pb__Initiator *credentials_for(const struct iscsi_conn *c, const struct sdt_unit *unit)
 {
-	ash_list_each(l, &c->conn.node->units) {
-		const struct sdt_unit *unit = ash_container_of(l, struct sdt_unit, link);
-		const Pb__Initiator *initiator = sdt_unit_initiator(unit, c->conn.initiator);
+	const Pb__Initiator *initiator = c->discovery || unit == c->conn.unit
+						 ? sdt_unit_initiator(unit, c->conn.initiator)
+						 : NULL;
 
-		if (initiator && initiator->secret.len && unit->pub->protocol == sdt_iscsi.id &&
-		    (c->discovery || unit == c->conn.unit))
-			return unit;
-	}
-	return NULL;
+	return initiator && initiator->secret.len && unit->pub->protocol == sdt_iscsi.id ? initiator
+											 : NULL;
+}
+
+static bool has_secret(const struct iscsi_conn *c)
+{
+	ash_list_each(l, &c->conn.node->units)
+		if (credentials_for(c, ash_container_of(l, struct sdt_unit, link)))
+			return true;
+	return false;
 }
 
 bool iscsi_needs_authentication(const struct iscsi_conn *c)
 {
-	return !c->discovery && unit_with_secret(c);
+	return !c->discovery && has_secret(c);
 }
 
 /* ---------------------------------------------------------------- binary values */
@@ -89,7 +94,7 @@ static bool choose_method(struct iscsi_conn *c, const char *offered)
 
 	if (!iscsi_needs_authentication(c) && iscsi_list_choose(offered, none) == 0)
 		c->login.auth = AUTH_DONE;
-	else if (unit_with_secret(c) && iscsi_list_choose(offered, chap) == 0)
+	else if (has_secret(c) && iscsi_list_choose(offered, chap) == 0)
 		c->login.auth = AUTH_CHAP_CHOSEN;
 	else
 		return false;
@@ -135,22 +140,28 @@ static bool prove_target(struct iscsi_conn *c, const char *name, const Pb__Initi
 
 static bool check_response(struct iscsi_conn *c)
 {
-	const struct sdt_unit *unit = unit_with_secret(c);
-	const Pb__Initiator *initiator = unit ? sdt_unit_initiator(unit, c->conn.initiator) : NULL;
 	const char *user = iscsi_text_get(&c->request, "CHAP_N");
 	uint8_t given[BINARY_MAX_BYTES], expected[ISCSI_CHALLENGE_BYTES];
 	size_t bytes = digest_bytes(c);
 
-	if (!initiator || !user ||
-	    strcmp(user, *initiator->user ? initiator->user : initiator->name) != 0 ||
-	    decode(iscsi_text_get(&c->request, "CHAP_R"), given) != bytes ||
-	    !respond(c, c->login.chap_id, &initiator->secret, c->login.challenge, bytes,
-		     expected) ||
-	    gnutls_memcmp(given, expected, bytes) != 0 ||
-	    !prove_target(c, unit->pub->target_name, initiator))
+	if (!user || decode(iscsi_text_get(&c->request, "CHAP_R"), given) != bytes)
 		return false;
-	c->login.auth = AUTH_DONE;
-	return true;
+	ash_list_each(l, &c->conn.node->units) {
+		const struct sdt_unit *unit = ash_container_of(l, struct sdt_unit, link);
+		const Pb__Initiator *known = credentials_for(c, unit);
+
+		if (known && strcmp(user, *known->user ? known->user : known->name) == 0 &&
+		    respond(c, c->login.chap_id, &known->secret, c->login.challenge, bytes,
+			    expected) &&
+		    gnutls_memcmp(given, expected, bytes) == 0 &&
+		    prove_target(c,
+				 *known->target_user ? known->target_user : unit->pub->target_name,
+				 known)) {
+			c->login.auth = AUTH_DONE;
+			return true;
+		}
+	}
+	return false;
 }
 
 bool iscsi_authenticate(struct iscsi_conn *c)

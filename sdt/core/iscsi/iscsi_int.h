@@ -34,6 +34,7 @@ enum iscsi_opcode {
 	ISCSI_DATA_IN = 0x25,
 	ISCSI_LOGOUT_RESPONSE = 0x26,
 	ISCSI_R2T = 0x31,
+	ISCSI_ASYNC_MESSAGE = 0x32,
 	ISCSI_REJECT = 0x3f,
 };
 
@@ -43,6 +44,9 @@ enum iscsi_opcode {
 #define ISCSI_CONTINUE 0x40
 #define ISCSI_READS 0x40
 #define ISCSI_WRITES 0x20
+#define ISCSI_ATTRIBUTE_MASK 0x07
+
+enum iscsi_attribute { ISCSI_UNTAGGED, ISCSI_SIMPLE, ISCSI_ORDERED, ISCSI_HEAD_OF_QUEUE };
 
 /* Offsets in the header. */
 enum {
@@ -62,7 +66,9 @@ enum {
 	AT_CDB = 32,
 	AT_DATA_SN = 36,
 	AT_LOGIN_STATUS = 36,
+	AT_ASYNC_EVENT = 36,
 	AT_OFFSET = 40,
+	AT_ASYNC_SECONDS = 42,
 	AT_RESIDUAL = 44,
 	AT_DESIRED_LENGTH = 44,
 };
@@ -83,7 +89,6 @@ enum iscsi_login_status {
 	LOGIN_MISSING_PARAMETER = 0x0207,
 	LOGIN_UNSUPPORTED_SESSION_TYPE = 0x0209,
 	LOGIN_NO_SUCH_SESSION = 0x020a,
-	LOGIN_UNAVAILABLE = 0x0301,
 	LOGIN_OUT_OF_RESOURCES = 0x0302,
 };
 
@@ -118,7 +123,9 @@ struct iscsi_conn {
 	struct iscsi_params params;
 	bool full_feature, discovery;
 	bool header_digest, data_digest; /* in effect */
+	bool logout_requested;
 	uint64_t pinged_ms;
+	uint64_t contents; /* Publication.contents, as the initiator knows it */
 	uint32_t stat_sn, exp_cmd_sn, max_cmd_sn;
 
 	/* The PDU being received. */
@@ -131,7 +138,10 @@ struct iscsi_conn {
 	struct iscsi_task *receiving;
 
 	struct ash_list tasks, spare_tasks;
-	uint32_t task_count; /* that have no status yet */
+	uint32_t task_count;	/* that have no status yet */
+	uint32_t waiting_count; /* of those: for a buffer or for their turn */
+	uint32_t barrier_count; /* of those: ORDERED or HEAD OF QUEUE */
+	bool resuming;
 	uint32_t next_transfer_tag;
 	uint64_t buffer_bytes;
 	unsigned managements; /* that wait for commands */
@@ -204,6 +214,8 @@ void iscsi_data_out(struct iscsi_conn *c);
 bool iscsi_tasks_abort(struct iscsi_conn *c, uint32_t tag);
 /* Another nexus aborted this one's commands: those that await data will not be executed. */
 void iscsi_tasks_doom(struct iscsi_conn *c);
+/* Continues the tasks that no longer have to wait. */
+void iscsi_tasks_resume(struct iscsi_conn *c);
 void iscsi_tasks_free(struct iscsi_conn *c);
 
 /* manage.c */

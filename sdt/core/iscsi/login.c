@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: MIT
 /* The login phase: identification, redirection to the owner, and the start of a session. */
+#include <arpa/inet.h>
 #include <ctype.h>
 #include <stdio.h>
 
-#include "common/base/log.h"
 #include "sdt/core/iscsi/iscsi_int.h"
 
 #define OWNER_WAIT_MS 5000 /* a login waits so long for a takeover to finish */
 #define TRANSIT 0x80
+#define SUBNET_BITS_V4 24
+#define SUBNET_BITS_V6 64
 
 enum stage { SECURITY = 0, OPERATIONAL = 1, FULL_FEATURE = 3 };
 
@@ -30,14 +32,17 @@ static void reply(struct iscsi_conn *c, enum iscsi_login_status status, uint8_t 
 /* Returns false. */
 static bool refuse(struct iscsi_conn *c, enum iscsi_login_status status, const char *why)
 {
-	char name[SDT_NAME_MAX + 1];
-
-	sdt_conn_counters(&c->conn)->login_failures++;
-	sdt_log(c->conn.node, ASH_LOG_WARN,
-		"event=sdt_login_refused protocol=iscsi peer=%s initiator=%s why=\"%s\"",
-		c->conn.peer_host, sdt_printable(c->conn.initiator, name, sizeof(name)), why);
+	sdt_conn_refused(&c->conn, c->conn.unit, c->conn.initiator, why);
 	iscsi_text_clear(&c->reply);
 	reply(c, status, 0);
+	return false;
+}
+
+/* For a temporary outage. ESXi may take any status as the permanent loss of the device. */
+static bool hang_up(struct iscsi_conn *c, const char *why)
+{
+	sdt_conn_refused(&c->conn, c->conn.unit, c->conn.initiator, why);
+	sdt_conn_finish(&c->conn);
 	return false;
 }
 
@@ -84,6 +89,7 @@ static void begin_session(struct iscsi_conn *c)
 		}
 	}
 	c->scsi.unit = c->conn.unit;
+	c->contents = c->conn.unit->pub->contents;
 	scsi_attention_raise(&c->scsi, SCSI_UA_POWER_ON);
 	sdt_nexus_begin(&c->scsi.nexus, c->conn.unit->lu, port, &ops);
 }
@@ -126,30 +132,59 @@ static bool identify(struct iscsi_conn *c)
 	if (!c->discovery)
 		unit = sdt_unit_find(c->conn.node, sdt_iscsi.id, target, initiator);
 	sdt_conn_bind(&c->conn, unit, initiator);
-	if (!unit && !c->discovery)
-		return refuse(c, LOGIN_NOT_FOUND, "no such target is published to this initiator");
+	if (!c->conn.node->self)
+		return hang_up(c, "the MDM has not admitted this node");
+	if (!unit && !c->discovery) {
+		sdt_conn_refused(&c->conn, sdt_unit_named(c->conn.node, sdt_iscsi.id, target),
+				 initiator, "no such target is published to this initiator");
+		reply(c, LOGIN_NOT_FOUND, 0);
+		return false;
+	}
 	c->login.identified = true;
 	return true;
 }
 
-/* Portals with the same index are assumed to be on the same network. */
-static const Pb__Portal *portal_of(const Pb__TargetNode *node, unsigned index)
+/* 0 for different families; otherwise it grows with the common prefix, up to that of a subnet. */
+static unsigned closeness(const char *a, const char *b)
 {
-	const Pb__Portal *first = NULL;
+	bool v6 = strchr(a, ':');
+	uint8_t x[16], y[16];
+	unsigned bits = 0;
+
+	if (inet_pton(v6 ? AF_INET6 : AF_INET, a, x) != 1 ||
+	    inet_pton(v6 ? AF_INET6 : AF_INET, b, y) != 1)
+		return 0;
+	while (bits < (v6 ? SUBNET_BITS_V6 : SUBNET_BITS_V4) &&
+	       !((x[bits / 8] ^ y[bits / 8]) & 0x80 >> bits % 8))
+		bits++;
+	return 1 + bits;
+}
+
+/* The one closest to @conn's portal. Among equals the same index wins, which spreads the paths. */
+static const Pb__Portal *portal_of(const Pb__TargetNode *node, const struct sdt_conn *conn)
+{
+	const Pb__Portal *best = NULL;
+	unsigned index = 0, best_score = 0;
 
 	for (size_t i = 0; i < node->n_portals; i++) {
-		if (node->portals[i]->protocol != sdt_iscsi.id)
+		const Pb__Portal *portal = node->portals[i];
+		unsigned score;
+
+		if (portal->protocol != sdt_iscsi.id)
 			continue;
-		if (index-- == 0)
-			return node->portals[i];
-		first = first ? first : node->portals[i];
+		score = 2 * closeness(conn->local_host, portal->host) +
+			(index++ == conn->portal_index);
+		if (!best || score > best_score) {
+			best = portal;
+			best_score = score;
+		}
 	}
-	return first;
+	return best;
 }
 
 static bool serves(const struct sdt_unit *unit)
 {
-	return unit->lu && sdt_lu_serving(unit->lu);
+	return unit->lu && sdt_lu_serving(unit->lu) && !unit->leaving;
 }
 
 static bool is_authenticated(const struct iscsi_conn *c)
@@ -162,7 +197,7 @@ static bool route(struct iscsi_conn *c)
 {
 	struct sdt_unit *unit = c->conn.unit;
 	const Pb__TargetNode *owner = sdt_unit_owner(unit);
-	const Pb__Portal *portal = owner ? portal_of(owner, c->conn.portal_index) : NULL;
+	const Pb__Portal *portal = owner ? portal_of(owner, &c->conn) : NULL;
 	uint64_t now = sdt_now_ms(unit->node) + 1, since = c->login.waiting_since_ms;
 
 	c->login.waiting_since_ms = 0;
@@ -176,7 +211,7 @@ static bool route(struct iscsi_conn *c)
 		iscsi_text_add_address(&c->reply, portal);
 		reply(c, LOGIN_MOVED_TEMPORARILY, 0);
 	} else if (since && now - since >= OWNER_WAIT_MS) {
-		refuse(c, LOGIN_UNAVAILABLE, "no node serves the volume");
+		hang_up(c, "no node serves the volume");
 	} else {
 		c->login.waiting_since_ms = since ? since : now;
 	}

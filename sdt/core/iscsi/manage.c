@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* Task management. I/O cannot be cancelled, so a response waits until it has ended. */
+/* Task management. A response waits for the aborted I/O that has already left the node. */
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -99,6 +99,7 @@ void iscsi_management(struct iscsi_conn *c)
 	m->conn = c;
 	m->function = c->header[1] & 0x7f;
 	m->drain.done = on_drained;
+	m->drain.aborted_only = true;
 	iscsi_reply_header(c, m->response, ISCSI_MANAGEMENT_RESPONSE);
 	m->response[2] = perform(c, m->function);
 	if (m->response[2] != COMPLETE) {

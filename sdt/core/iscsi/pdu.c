@@ -105,6 +105,18 @@ static void ping_if_idle(struct iscsi_conn *c, uint64_t now_ms)
 	iscsi_send(c, header, NULL, 0);
 }
 
+static void request_logout(struct iscsi_conn *c)
+{
+	enum { LOGOUT_REQUESTED = 1 };
+	uint8_t header[ISCSI_HEADER_BYTES] = {ISCSI_ASYNC_MESSAGE, ISCSI_FINAL};
+
+	c->logout_requested = true;
+	be_put(header + AT_TASK_TAG, 4, ISCSI_NO_TAG);
+	header[AT_ASYNC_EVENT] = LOGOUT_REQUESTED;
+	be_put(header + AT_ASYNC_SECONDS, 2, SDT_LOGOUT_MS / 1000);
+	iscsi_send(c, header, NULL, 0);
+}
+
 static void on_logout(struct iscsi_conn *c)
 {
 	enum { FOR_RECOVERY = 2, RECOVERY_NOT_SUPPORTED = 2 };
@@ -286,12 +298,23 @@ static void on_accepted(struct sdt_conn *conn)
 
 static void on_changed(struct sdt_conn *conn)
 {
-	iscsi_login_resume(iscsi_of(conn));
+	struct iscsi_conn *c = iscsi_of(conn);
+
+	iscsi_login_resume(c);
+	if (!c->scsi.nexus.active)
+		return;
+	if (conn->unit->pub && c->contents != conn->unit->pub->contents) {
+		c->contents = conn->unit->pub->contents;
+		scsi_attention_raise(&c->scsi, SCSI_UA_MEDIUM_CHANGED);
+	}
+	if (conn->unit->leaving && !c->logout_requested)
+		request_logout(c);
 }
 
 static void on_tick(struct sdt_conn *conn, uint64_t now_ms)
 {
 	iscsi_login_resume(iscsi_of(conn));
+	iscsi_tasks_resume(iscsi_of(conn)); /* after a cancelled move */
 	if (iscsi_of(conn)->scsi.nexus.active)
 		ping_if_idle(iscsi_of(conn), now_ms);
 	if (iscsi_of(conn)->discovery && now_ms - conn->heard_ms > DISCOVERY_IDLE_MS)

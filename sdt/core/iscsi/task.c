@@ -5,12 +5,14 @@
 #include "common/base/clean.h"
 #include "sdt/core/iscsi/iscsi_int.h"
 
-#define SESSION_BYTES (64u << 20) /* of buffers; beyond it, commands get TASK SET FULL */
-#define IMMEDIATE_TASKS 16	  /* beyond the window */
+#define SESSION_BYTES (64u << 20) /* of buffers; beyond it, large transfers wait */
+#define SMALL_BYTES 4096u
+#define IMMEDIATE_TASKS 16 /* beyond the window */
 
 enum { HAS_STATUS = 0x01, UNDERFLOW = 0x02, OVERFLOW = 0x04 };
 
-enum stage { RECEIVING, EXECUTING, SENDING, ENDED };
+/* WAITING: for its buffer, or for its turn. */
+enum stage { RECEIVING, WAITING, EXECUTING, SENDING, ENDED };
 
 /* It has one PDU in the output queue at a time. */
 struct iscsi_task {
@@ -43,6 +45,17 @@ static uint32_t expected_bytes(const struct iscsi_task *t)
 	return be_get32(t->request + AT_EXPECTED_LENGTH);
 }
 
+static unsigned attribute(const struct iscsi_task *t)
+{
+	return t->request[1] & ISCSI_ATTRIBUTE_MASK;
+}
+
+/* Later SIMPLE tasks wait for it. */
+static bool is_barrier(const struct iscsi_task *t)
+{
+	return attribute(t) == ISCSI_ORDERED || attribute(t) == ISCSI_HEAD_OF_QUEUE;
+}
+
 /* ---------------------------------------------------------------- lifecycle */
 
 static void recycle(struct iscsi_task *t)
@@ -58,8 +71,10 @@ static void recycle(struct iscsi_task *t)
 /* Frees its place in the window. */
 static void end(struct iscsi_task *t)
 {
-	t->stage = ENDED;
+	t->conn->waiting_count -= t->stage == WAITING;
+	t->conn->barrier_count -= is_barrier(t);
 	t->conn->task_count--;
+	t->stage = ENDED;
 }
 
 static void drop(struct iscsi_task *t)
@@ -96,13 +111,14 @@ bool iscsi_tasks_abort(struct iscsi_conn *c, uint32_t tag)
 			sdt_cmd_abort(&t->scsi.cmd);
 		}
 	}
+	iscsi_tasks_resume(c);
 	return found;
 }
 
 void iscsi_tasks_doom(struct iscsi_conn *c)
 {
 	ash_list_each(l, &c->tasks)
-		if (task_at(l)->stage == RECEIVING)
+		if (task_at(l)->stage <= WAITING)
 			task_at(l)->silenced = true;
 }
 
@@ -115,10 +131,12 @@ static void on_sent(struct sdt_conn *conn, struct sdt_out *out)
 	struct iscsi_task *t = ash_container_of(out, struct iscsi_task, out);
 
 	t->queued = false;
-	if (t->stage == ENDED)
+	if (t->stage == ENDED) {
 		recycle(t);
-	else if (t->stage == SENDING && sdt_conn_is_open(conn))
+		iscsi_tasks_resume(iscsi_of(conn));
+	} else if (t->stage == SENDING && sdt_conn_is_open(conn)) {
 		send_result(t);
+	}
 }
 
 static uint8_t *begin_pdu(struct iscsi_task *t, enum iscsi_opcode opcode)
@@ -219,12 +237,14 @@ static void on_done(struct scsi_task *scsi)
 		sdt_conn_close(&c->conn);
 	if (t->silenced || !sdt_conn_is_open(&c->conn)) {
 		drop(t);
+		iscsi_tasks_resume(c);
 		iscsi_settle(c);
 		return;
 	}
 	t->stage = SENDING;
 	t->offset = 0;
 	send_result(t);
+	iscsi_tasks_resume(c);
 }
 
 /* ---------------------------------------------------------------- receiving */
@@ -247,13 +267,59 @@ static void request_data(struct iscsi_task *t)
 	send_pdu(t, NULL, 0);
 }
 
-static void on_task_data(struct iscsi_conn *c)
+static bool lacks_buffer(const struct iscsi_task *t)
 {
-	struct iscsi_task *t = c->receiving;
+	return t->stage <= WAITING && t->allocated_bytes < t->scsi.buffer_bytes;
+}
 
-	t->offset += c->data_bytes;
-	if (t->offset < t->burst_end)
-		return;
+/* In order of arrival, so that no task holds the memory that an older one needs. */
+static bool may_allocate(const struct iscsi_task *t)
+{
+	const struct iscsi_conn *c = t->conn;
+
+	if (t->scsi.buffer_bytes <= SMALL_BYTES)
+		return true;
+	if (c->buffer_bytes + t->scsi.buffer_bytes > SESSION_BYTES)
+		return false;
+	for (struct ash_list *l = t->link.prev; c->waiting_count && l != &c->tasks; l = l->prev)
+		if (lacks_buffer(task_at(l)))
+			return false;
+	return true;
+}
+
+/* Keeps the immediate data. */
+static void allocate(struct iscsi_task *t, uint32_t bytes)
+{
+	struct iscsi_conn *c = t->conn;
+	uint8_t *buffer = sdt_buffer_get(c->conn.node, bytes);
+
+	if (t->scsi.buffer) {
+		memcpy(buffer, t->scsi.buffer, t->allocated_bytes);
+		sdt_buffer_put(c->conn.node, t->scsi.buffer, t->allocated_bytes);
+	}
+	c->buffer_bytes += bytes - t->allocated_bytes;
+	t->scsi.buffer = buffer;
+	t->allocated_bytes = bytes;
+}
+
+/* Task attributes order the tasks of one session. */
+static bool has_its_turn(const struct iscsi_task *t)
+{
+	const struct iscsi_conn *c = t->conn;
+
+	if (c->conn.unit->held || c->conn.unit->leaving)
+		return false;
+	if (!c->barrier_count || attribute(t) == ISCSI_HEAD_OF_QUEUE)
+		return true;
+	for (struct ash_list *l = t->link.prev; l != &c->tasks; l = l->prev)
+		if (task_at(l)->stage <= EXECUTING && (is_barrier(t) || is_barrier(task_at(l))))
+			return false;
+	return true;
+}
+
+/* For a task that expects no data now. */
+static void proceed(struct iscsi_task *t)
+{
 	if (t->silenced) { /* by another nexus, so the initiator must be told */
 		scsi_task_refuse(&t->scsi, SCSI_TASK_ABORTED);
 		t->silenced = false;
@@ -261,12 +327,46 @@ static void on_task_data(struct iscsi_conn *c)
 	}
 	if (t->refused) {
 		on_done(&t->scsi);
+		return;
+	}
+	if (lacks_buffer(t) && may_allocate(t))
+		allocate(t, t->scsi.buffer_bytes);
+	if (lacks_buffer(t) || (t->offset >= t->scsi.receive_bytes && !has_its_turn(t))) {
+		t->stage = WAITING;
+		t->conn->waiting_count++;
 	} else if (t->offset < t->scsi.receive_bytes) {
 		request_data(t);
 	} else {
 		t->stage = EXECUTING;
 		scsi_task_execute(&t->scsi);
 	}
+}
+
+/* A task that proceeds can only make way for later ones, and stays in the list until it is sent. */
+void iscsi_tasks_resume(struct iscsi_conn *c)
+{
+	if (!c->waiting_count || c->resuming)
+		return;
+	c->resuming = true;
+	ash_list_each_safe(l, &c->tasks) {
+		struct iscsi_task *t = task_at(l);
+
+		if (t->stage != WAITING || !c->scsi.nexus.active || !sdt_conn_is_open(&c->conn))
+			continue;
+		t->stage = RECEIVING;
+		c->waiting_count--;
+		proceed(t);
+	}
+	c->resuming = false;
+}
+
+static void on_task_data(struct iscsi_conn *c)
+{
+	struct iscsi_task *t = c->receiving;
+
+	t->offset += c->data_bytes;
+	if (t->offset >= t->burst_end)
+		proceed(t);
 }
 
 static struct iscsi_task *task_new(struct iscsi_conn *c)
@@ -277,10 +377,12 @@ static struct iscsi_task *task_new(struct iscsi_conn *c)
 	ash_list_push_back(&c->tasks, &t->link);
 	c->task_count++;
 	memcpy(t->request, c->header, ISCSI_HEADER_BYTES);
+	c->barrier_count += is_barrier(t);
 	t->conn = c;
 	t->stage = RECEIVING;
 	t->silenced = false;
-	t->offset = t->burst_end = t->data_sn = 0;
+	t->allocated_bytes = t->offset = t->burst_end = t->data_sn = 0;
+	t->scsi.buffer = NULL;
 	t->transfer_tag = ISCSI_NO_TAG;
 	t->out.release = on_sent;
 	t->scsi.nexus = &c->scsi;
@@ -315,15 +417,13 @@ void iscsi_command(struct iscsi_conn *c)
 	}
 	sdt_conn_counters(&c->conn)->commands++;
 	t = c->receiving = task_new(c);
-	t->refused = !scsi_task_prepare(&t->scsi);
-	if (!t->refused && c->buffer_bytes + t->scsi.buffer_bytes > SESSION_BYTES) {
-		scsi_task_refuse(&t->scsi, SCSI_TASK_SET_FULL);
-		t->refused = true;
-	}
-	t->allocated_bytes = t->refused ? 0 : MAX(t->scsi.buffer_bytes, c->data_bytes);
-	t->scsi.buffer =
-		t->allocated_bytes ? sdt_buffer_get(c->conn.node, t->allocated_bytes) : NULL;
-	c->buffer_bytes += t->allocated_bytes;
+	t->refused = attribute(t) > ISCSI_HEAD_OF_QUEUE;
+	if (t->refused)
+		scsi_task_refuse_attribute(&t->scsi);
+	else
+		t->refused = !scsi_task_prepare(&t->scsi);
+	if (!t->refused && c->data_bytes)
+		allocate(t, MAX(may_allocate(t) ? t->scsi.buffer_bytes : 0, c->data_bytes));
 	iscsi_receive(c, t->scsi.buffer, on_task_data);
 }
 

@@ -184,8 +184,10 @@ void iscsi_text_request(struct iscsi_conn *c)
 		iscsi_fail(c, REJECT_PROTOCOL_ERROR, "invalid text request");
 		return;
 	}
-	bytes = MIN(c->reply.bytes - c->reply_sent,
-		    MIN(c->params.send_segment_bytes, ISCSI_TEXT_BYTES));
+	/* libiscsi cannot read a continued reply. Only one large PDU waits for the initiator. */
+	bytes = MIN(c->reply.bytes - c->reply_sent, c->params.send_segment_bytes);
+	if (c->conn.out_count)
+		bytes = MIN(bytes, ISCSI_TEXT_BYTES);
 	iscsi_reply_header(c, header, ISCSI_TEXT_RESPONSE);
 	if (c->reply_sent + bytes < c->reply.bytes)
 		header[1] = ISCSI_CONTINUE;

@@ -35,6 +35,27 @@ static void make_exclusive(struct sdt_cmd *cmd)
 	cmd->exclusive = true;
 }
 
+static bool overlaps(const struct sdt_cmd *earlier, const struct sdt_cmd *cmd)
+{
+	return earlier->stage <= SDT_STAGE_RUNNING && earlier->lock_start < cmd->lock_end &&
+	       cmd->lock_start < earlier->lock_end;
+}
+
+/* Cluster file systems renew their locks by compare-and-write, so it must not starve. */
+static void make_urgent(struct sdt_lu *lu, struct sdt_cmd *cmd)
+{
+	cmd->urgent = true;
+	for (struct ash_list *l = lu->commands.next; l != &cmd->link; l = l->next) {
+		struct sdt_cmd *earlier = sdt_cmd_of(l, link);
+
+		if (earlier->urgent || !overlaps(earlier, cmd))
+			continue;
+		earlier->urgent = true;
+		if (earlier->stage == SDT_STAGE_RUNNING)
+			sdc_request_expedite(&earlier->req);
+	}
+}
+
 static bool must_wait(const struct sdt_lu *lu, const struct sdt_cmd *cmd)
 {
 	if (!lu->exclusive_count)
@@ -42,8 +63,7 @@ static bool must_wait(const struct sdt_lu *lu, const struct sdt_cmd *cmd)
 	for (struct ash_list *l = cmd->link.prev; l != &lu->commands; l = l->prev) {
 		const struct sdt_cmd *earlier = sdt_cmd_of(l, link);
 
-		if ((earlier->exclusive || cmd->exclusive) && earlier->stage <= SDT_STAGE_RUNNING &&
-		    earlier->lock_start < cmd->lock_end && cmd->lock_start < earlier->lock_end)
+		if ((earlier->exclusive || cmd->exclusive) && overlaps(earlier, cmd))
 			return true;
 	}
 	return false;
@@ -123,8 +143,10 @@ void sdt_cmd_abort(struct sdt_cmd *cmd)
 	if (cmd->stage == SDT_STAGE_BLOCKED || cmd->stage == SDT_STAGE_QUEUED) {
 		ash_list_remove(&cmd->queue_link);
 		sdt_cmd_finish(cmd, -ECANCELED);
-	} else if (cmd->stage == SDT_STAGE_RUNNING && changes_data(cmd->op)) {
-		make_exclusive(cmd);
+	} else if (cmd->stage == SDT_STAGE_RUNNING) {
+		if (changes_data(cmd->op))
+			make_exclusive(cmd);
+		sdc_request_cancel(&cmd->req);
 	}
 }
 
@@ -145,6 +167,8 @@ static void issue(struct sdt_cmd *cmd, uint8_t kind, uint64_t offset, uint64_t b
 	io->iovcnt = data != NULL;
 	cmd->req.done = done;
 	sdc_session_submit(&cmd->nexus->lu->session, &cmd->req);
+	if (cmd->urgent)
+		sdc_request_expedite(&cmd->req);
 }
 
 static void on_last_step(struct sdc_request *req, int status)
@@ -324,7 +348,7 @@ void sdt_cmd_submit(struct sdt_nexus *nexus, struct sdt_cmd *cmd)
 	cmd->sequence = lu->sequence++;
 	cmd->progress = cmd->lock_end = 0;
 	cmd->lock_start = UINT64_MAX;
-	cmd->exclusive = cmd->aborted = false;
+	cmd->exclusive = cmd->aborted = cmd->urgent = false;
 	cmd->status = 0;
 	cmd->extent_count = cmd->range_at = 0;
 	ash_list_push_back(&lu->commands, &cmd->link);
@@ -347,8 +371,10 @@ void sdt_cmd_submit(struct sdt_nexus *nexus, struct sdt_cmd *cmd)
 		sdt_cmd_finish(cmd, r);
 		return;
 	}
-	if (cmd->op == SDT_COMPARE_AND_WRITE)
+	if (cmd->op == SDT_COMPARE_AND_WRITE) {
 		make_exclusive(cmd);
+		make_urgent(lu, cmd);
+	}
 	if (must_wait(lu, cmd)) {
 		cmd->stage = SDT_STAGE_BLOCKED;
 		ash_list_push_back(&lu->blocked, &cmd->queue_link);

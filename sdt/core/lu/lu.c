@@ -22,7 +22,8 @@ static bool drained(const struct sdt_lu *lu, const struct sdt_drain *drain)
 
 		if (cmd->sequence >= drain->before)
 			break;
-		if (!drain->nexus || cmd->nexus == drain->nexus)
+		if ((!drain->nexus || cmd->nexus == drain->nexus) &&
+		    (cmd->aborted || !drain->aborted_only))
 			return false;
 	}
 	return true;

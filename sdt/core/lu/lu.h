@@ -94,6 +94,7 @@ struct sdt_cmd {
 	uint64_t lock_start, lock_end;
 	uint8_t stage;
 	bool exclusive, aborted;
+	bool urgent; /* goes ahead of the I/O that waits for a QoS limit */
 	int status;
 	struct sdc_request req;
 };
@@ -128,6 +129,7 @@ struct sdt_nexus {
 /* Waits for commands; see sdt_lu_drain(). */
 struct sdt_drain {
 	void (*done)(struct sdt_drain *drain);
+	bool aborted_only; /* other commands do not count */
 
 	struct ash_list link;
 	const struct sdt_nexus *nexus;
@@ -216,7 +218,7 @@ int sdt_nexus_release(struct sdt_nexus *nexus);
 
 /* @nexus must be active. Checks the range, write protection and reservations. */
 void sdt_cmd_submit(struct sdt_nexus *nexus, struct sdt_cmd *cmd);
-/* A submitted command completes with -ECANCELED, once its I/O in flight has ended. */
+/* A submitted command completes with -ECANCELED, once the I/O that has left the node has ended. */
 void sdt_cmd_abort(struct sdt_cmd *cmd);
 void sdt_nexus_abort(struct sdt_nexus *nexus);
 /* Aborts the commands of every nexus and releases RESERVE(6). Persistent reservations stay. */

@@ -308,6 +308,38 @@ bool sdt_conn_login(struct sdt_conn *conn)
 	return true;
 }
 
+/* The volume's own slot, or else the oldest. */
+static struct sdt_refusal *refusal_slot(struct sdt_node *node, uint64_t volume)
+{
+	struct sdt_refusal *oldest = node->refusals;
+
+	for (struct sdt_refusal *r = node->refusals; r < node->refusals + SDT_REFUSALS; r++) {
+		if (r->volume == volume)
+			return r;
+		if (r->login.at_ms < oldest->login.at_ms)
+			oldest = r;
+	}
+	return oldest;
+}
+
+void sdt_conn_refused(struct sdt_conn *conn, const struct sdt_unit *unit, const char *initiator,
+		      const char *why)
+{
+	struct sdt_refusal r = {.login.at_ms = sdt_now_ms(conn->node), .why = why};
+
+	sdt_conn_counters(conn)->login_failures++;
+	sdt_printable(initiator, r.initiator, sizeof(r.initiator));
+	sdt_log(conn->node, ASH_LOG_WARN,
+		"event=sdt_login_refused protocol=%s peer=%s initiator=%s target=%s why=\"%s\"",
+		conn->protocol->name, conn->peer_host, r.initiator,
+		unit && unit->pub ? unit->pub->target_name : "-", why);
+	if (!unit)
+		return;
+	r.volume = unit->volume;
+	memcpy(r.login.host, conn->peer_host, sizeof(r.login.host));
+	*refusal_slot(conn->node, unit->volume) = r;
+}
+
 /* ---------------------------------------------------------------- closing */
 
 void sdt_conn_finish(struct sdt_conn *conn)

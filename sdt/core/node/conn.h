@@ -22,7 +22,6 @@
 /* Discovery is not authenticated. Beyond these, the oldest such session is closed. */
 #define SDT_DISCOVERIES_MAX 512
 #define SDT_PEER_DISCOVERIES_MAX 16
-#define SDT_NAME_MAX 223 /* of an IQN or NQN */
 #define SDT_OUT_IOVS 4
 
 /**
@@ -132,6 +131,9 @@ void sdt_conn_bind(struct sdt_conn *conn, struct sdt_unit *unit, const char *ini
  * initiator may see some unit. False: it has too many connections, and must be refused.
  */
 bool sdt_conn_login(struct sdt_conn *conn);
+/* Counts and logs a refused login, and keeps it for @unit, which may be NULL. @why is a literal. */
+void sdt_conn_refused(struct sdt_conn *conn, const struct sdt_unit *unit, const char *initiator,
+		      const char *why);
 
 /* Stops input, sends what is queued, then closes; after two seconds at the latest. */
 void sdt_conn_finish(struct sdt_conn *conn);

@@ -117,17 +117,25 @@ const Pb__Initiator *sdt_unit_initiator(const struct sdt_unit *unit, const char 
 	return NULL;
 }
 
-struct sdt_unit *sdt_unit_find(struct sdt_node *node, Pb__TargetProtocol protocol,
-			       const char *target_name, const char *initiator)
+struct sdt_unit *sdt_unit_named(struct sdt_node *node, Pb__TargetProtocol protocol,
+				const char *target_name)
 {
 	ash_list_each(l, &node->units) {
 		struct sdt_unit *unit = ash_container_of(l, struct sdt_unit, link);
 
 		if (unit->pub && unit->pub->protocol == protocol &&
 		    same_name(protocol, unit->pub->target_name, target_name))
-			return sdt_unit_initiator(unit, initiator) ? unit : NULL;
+			return unit;
 	}
 	return NULL;
+}
+
+struct sdt_unit *sdt_unit_find(struct sdt_node *node, Pb__TargetProtocol protocol,
+			       const char *target_name, const char *initiator)
+{
+	struct sdt_unit *unit = sdt_unit_named(node, protocol, target_name);
+
+	return unit && sdt_unit_initiator(unit, initiator) ? unit : NULL;
 }
 
 static const Pb__TargetNode *find_node(const Pb__Targets *view, uint64_t sdc)
@@ -289,6 +297,7 @@ void sdt_node_update(struct sdt_node *node, Pb__Targets *view, uint64_t self)
 void sdt_unit_serve(struct sdt_unit *unit, struct sdt_lu *lu)
 {
 	unit->lu = lu;
+	unit->leaving = false;
 	unit->heard_ms = sdt_now_ms(unit->node);
 	ash_list_each(l, &unit->conns)
 		notify(ash_container_of(l, struct sdt_conn, unit_link));
@@ -299,6 +308,14 @@ void sdt_unit_hold(struct sdt_unit *unit, bool held)
 	unit->held = held;
 	ash_list_each(l, &unit->conns)
 		sdt_conn_touch(ash_container_of(l, struct sdt_conn, unit_link));
+}
+
+void sdt_unit_leave(struct sdt_unit *unit)
+{
+	unit->leaving = true;
+	sdt_unit_hold(unit, false);
+	ash_list_each(l, &unit->conns)
+		notify(ash_container_of(l, struct sdt_conn, unit_link));
 }
 
 /* ---------------------------------------------------------------- lifecycle */

@@ -16,6 +16,8 @@
 
 #define SDT_PROTOCOLS 3 /* indexed by Pb__TargetProtocol */
 #define SDT_HOST_BYTES 48
+#define SDT_NAME_MAX 223 /* of an IQN or NQN */
+#define SDT_REFUSALS 64
 
 struct sdt_conn;
 struct sdt_lu;
@@ -42,13 +44,22 @@ struct sdt_unit {
 
 	struct ash_list link;
 	uint64_t volume;
-	bool held;			/* for a planned move: its connections receive no input */
-	uint64_t heard_ms;		/* when a host was last heard, or service began */
+	bool held;	   /* for a planned move: its connections receive no input */
+	bool leaving;	   /* after that: its hosts are asked to log out, and no command starts */
+	uint64_t heard_ms; /* when a host was last heard, or service began */
 	uint64_t connected_ms;		/* since when a host is logged in; 0: none is */
 	struct sdt_sighting redirected; /* an authenticated login was sent to the owner */
 	struct sdt_sighting suspected;	/* the same before its authentication */
 	struct sdt_sighting unreached;	/* that login did not arrive */
 	void *shell;
+};
+
+/* The last login to a volume that was refused. */
+struct sdt_refusal {
+	uint64_t volume; /* 0: unused */
+	struct sdt_sighting login;
+	char initiator[SDT_NAME_MAX + 1]; /* printable */
+	const char *why;
 };
 
 struct sdt_node_ops {
@@ -63,7 +74,7 @@ struct sdt_node_ops {
  * struct sdt_node
  * @view: all nodes and publications; never NULL, and replaced by every update.
  * @self: this node in @view; NULL until the MDM has answered.
- * @counters: protocols count login_failures, digest_errors and commands; conn.c counts the rest.
+ * @counters: protocols count digest_errors and commands; conn.c counts the rest.
  */
 struct sdt_node {
 	const struct sdt_node_ops *ops;
@@ -72,6 +83,7 @@ struct sdt_node {
 	struct ash_list units; /* struct sdt_unit.link, by volume; includes unpublished ones */
 	struct ash_list conns; /* struct sdt_conn.link, oldest first */
 	Pb__TargetCounters counters[SDT_PROTOCOLS];
+	struct sdt_refusal refusals[SDT_REFUSALS];
 
 	struct ash_list dirty;
 	uint32_t anonymous; /* connections that have not logged in */
@@ -100,6 +112,9 @@ const Pb__Initiator *sdt_unit_initiator(const struct sdt_unit *unit, const char 
 /* NULL if there is no such target or @initiator may not see it; the peer must not learn which. */
 struct sdt_unit *sdt_unit_find(struct sdt_node *node, Pb__TargetProtocol protocol,
 			       const char *target_name, const char *initiator);
+/* The same for any initiator. */
+struct sdt_unit *sdt_unit_named(struct sdt_node *node, Pb__TargetProtocol protocol,
+				const char *target_name);
 /* The node that serves @unit or soon will; NULL if none. */
 const Pb__TargetNode *sdt_unit_owner(const struct sdt_unit *unit);
 
@@ -134,6 +149,9 @@ void sdt_node_update(struct sdt_node *node, Pb__Targets *view, uint64_t self);
 void sdt_unit_serve(struct sdt_unit *unit, struct sdt_lu *lu);
 /* Stops or resumes the input of the unit's connections. */
 void sdt_unit_hold(struct sdt_unit *unit, bool held);
+/* Ends a hold, so that iSCSI hosts can log out. Service must end after SDT_LOGOUT_MS. */
+#define SDT_LOGOUT_MS 1000
+void sdt_unit_leave(struct sdt_unit *unit);
 /*
  * Hosts cannot reach an owner that is quiet while its volume is awaited at another node: a host
  * that came there had the time to reach the owner too.

@@ -6,7 +6,6 @@
 #include <gnutls/gnutls.h>
 #include <sys/param.h>
 
-#include "common/base/log.h"
 #include "sdt/core/nvme/nvme_int.h"
 
 #define SECURITY_PROTOCOL 0xe90101u /* SECP, SPSP1 and SPSP0 */
@@ -149,12 +148,7 @@ static int check_reply(struct nvme_queue *q, const uint8_t *msg, uint32_t bytes)
 
 static void log_failure(struct nvme_queue *q, const char *why)
 {
-	char host[SDT_NAME_MAX + 1];
-
-	sdt_conn_counters(&q->conn)->login_failures++;
-	sdt_log(q->conn.node, ASH_LOG_WARN,
-		"event=sdt_login_refused protocol=nvme-tcp peer=%s initiator=%s why=\"%s\"",
-		q->conn.peer_host, sdt_printable(q->conn.initiator, host, sizeof(host)), why);
+	sdt_conn_refused(&q->conn, q->conn.unit, q->conn.initiator, why);
 }
 
 static void fail(struct nvme_queue *q, enum failure failure)

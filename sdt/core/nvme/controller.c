@@ -73,7 +73,8 @@ static void update_namespace(struct nvme_controller *ctrl)
 	size_bytes = data ? data->size_bytes : unit->pub->size;
 	read_only = unit->pub->read_only || (data && data->read_only);
 	/* Volumes never shrink, but the view may be older than the volume's last open. */
-	if (size_bytes <= ctrl->size_bytes && read_only == ctrl->read_only)
+	if (size_bytes <= ctrl->size_bytes && read_only == ctrl->read_only &&
+	    unit->pub->contents == ctrl->contents)
 		return;
 	if (ctrl->size_bytes) {
 		ctrl->namespace_changed = true;
@@ -82,6 +83,7 @@ static void update_namespace(struct nvme_controller *ctrl)
 	if (size_bytes > ctrl->size_bytes)
 		ctrl->size_bytes = size_bytes;
 	ctrl->read_only = read_only;
+	ctrl->contents = unit->pub->contents;
 }
 
 static void access_changed(struct nvme_controller *ctrl)

@@ -2,7 +2,6 @@
 /* Fabrics commands: Connect and the controller's properties. */
 #include <sys/param.h>
 
-#include "common/base/log.h"
 #include "sdt/core/nvme/nvme_int.h"
 
 /* Byte offsets in the Connect command and in its data. */
@@ -70,18 +69,13 @@ static int create_controller(struct nvme_request *req, struct nvme_controller **
 static int bind_host(struct sdt_conn *conn, const char *subsystem, const char *host)
 {
 	struct sdt_unit *unit = NULL;
-	char a[SDT_NAME_MAX + 1], b[SDT_NAME_MAX + 1];
 
 	if (!conn->node->self)
 		return NVME_CONNECT_BUSY;
 	if (strcmp(subsystem, NVME_DISCOVERY_NQN) != 0) {
-		unit = sdt_unit_find(conn->node, sdt_nvme.id, subsystem, host);
-		if (!unit) {
-			sdt_log(conn->node, ASH_LOG_WARN,
-				"event=sdt_login_refused protocol=nvme-tcp peer=%s initiator=%s "
-				"target=%s why=\"not published to this host\"",
-				conn->peer_host, sdt_printable(host, a, sizeof(a)),
-				sdt_printable(subsystem, b, sizeof(b)));
+		unit = sdt_unit_named(conn->node, sdt_nvme.id, subsystem);
+		if (!unit || !sdt_unit_initiator(unit, host)) {
+			sdt_conn_refused(conn, unit, host, "not published to this host");
 			return NVME_CONNECT_INVALID_HOST;
 		}
 	}
@@ -137,7 +131,8 @@ static int execute_connect(struct nvme_request *req)
 	status = connect_queue(req);
 	if (status == NVME_OK)
 		return NVME_OK;
-	sdt_conn_counters(conn)->login_failures++;
+	if (status != NVME_CONNECT_INVALID_HOST) /* which bind_host() has counted */
+		sdt_conn_counters(conn)->login_failures++;
 	nvme_respond(req, status);
 	sdt_conn_finish(conn);
 	return NVME_DEFERRED;

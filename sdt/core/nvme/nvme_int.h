@@ -133,7 +133,7 @@ struct nvme_controller {
 	bool heard;
 
 	/* What the host is told. */
-	uint64_t size_bytes;
+	uint64_t size_bytes, contents;
 	bool read_only, namespace_changed;
 	uint64_t change_count; /* of the ANA or discovery log */
 	uint64_t discovery_hash;

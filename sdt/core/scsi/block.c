@@ -6,7 +6,8 @@
 #define PATTERN_BYTES (256u << 10)
 #define RANGE_BYTES 16
 
-enum { SAME_NO_DATA = 0x01, SAME_UNMAP = 0x08 };
+enum { SAME_NO_DATA = 0x01, SAME_UNMAP = 0x08, SAME_ANCHOR = 0x10 };
+enum { MAPPED, DEALLOCATED, ANCHORED };
 enum { CHECK_NOTHING, CHECK_DATA };
 
 _Static_assert(sizeof(struct sdt_range) == RANGE_BYTES, "descriptors are converted in place");
@@ -143,6 +144,8 @@ enum scsi_sense scsi_prepare_write_same(struct scsi_task *task)
 		scsi_cdb_bytes(task->cdb[0]) == 16 ? SAME_UNMAP | SAME_NO_DATA : SAME_UNMAP;
 	enum scsi_sense sense = scsi_prepare_range(task);
 
+	if (scsi_publication(task)->thick && task->cdb[1] & SAME_UNMAP)
+		allowed |= SAME_ANCHOR;
 	if (task->cdb[1] & ~allowed || !task->cmd.bytes)
 		return SENSE_INVALID_FIELD_IN_CDB;
 	if (sense)
@@ -171,7 +174,7 @@ enum scsi_sense scsi_prepare_unmap(struct scsi_task *task)
 {
 	uint32_t bytes = (uint32_t)be_get(task->cdb + 7, 2);
 
-	if (task->cdb[1] & 1) /* ANCHOR */
+	if (task->cdb[1] & 1 && !scsi_publication(task)->thick) /* ANCHOR */
 		return SENSE_INVALID_FIELD_IN_CDB;
 	return bytes && bytes < 8 ? SENSE_PARAMETER_LIST_LENGTH : scsi_expect(task, bytes);
 }
@@ -216,6 +219,8 @@ static void on_allocation(struct sdt_cmd *cmd, int status)
 {
 	struct scsi_task *task = scsi_task_of(cmd);
 	size_t room = MIN(MAX(task->transfer_bytes, 8 + RANGE_BYTES), task->buffer_bytes), at = 8;
+	const Pb__Publication *pub = scsi_publication(task);
+	uint8_t unmapped = pub && pub->thick ? ANCHORED : DEALLOCATED; /* it keeps its space */
 	uint64_t offset = cmd->offset;
 
 	if (status) {
@@ -225,7 +230,8 @@ static void on_allocation(struct sdt_cmd *cmd, int status)
 	for (unsigned i = 0; i < cmd->extent_count && at + RANGE_BYTES <= room; i++) {
 		be_put(task->buffer + at, 8, offset / SDT_SECTOR_BYTES);
 		be_put(task->buffer + at + 8, 4, cmd->extents[i].bytes / SDT_SECTOR_BYTES);
-		task->buffer[at + 12] = !cmd->extents[i].data;
+		task->buffer[at + 12] =
+			cmd->extents[i].data || cmd->extents[i].zeroed ? MAPPED : unmapped;
 		offset += cmd->extents[i].bytes;
 		at += RANGE_BYTES;
 	}
@@ -261,14 +267,13 @@ void scsi_read_capacity10(struct scsi_task *task)
 	scsi_reply(task, 8);
 }
 
-/*
- * A physical block is one sector. With larger ones, libiscsi's conformance test expects GET LBA
- * STATUS to skip a partial block, which SBC forbids. Block Limits asks for 4 KiB transfers instead.
- */
 void scsi_read_capacity16(struct scsi_task *task)
 {
+	uint32_t physical = MAX(scsi_publication(task)->physical_block_bytes, SDT_SECTOR_BYTES);
+
 	be_put(task->buffer, 8, scsi_sectors(task) - 1);
 	be_put(task->buffer + 8, 4, SDT_SECTOR_BYTES);
+	task->buffer[13] = (uint8_t)__builtin_ctz(physical / SDT_SECTOR_BYTES);
 	task->buffer[14] = 0xc0; /* LBPME, LBPRZ */
 	scsi_reply(task, 32);
 }

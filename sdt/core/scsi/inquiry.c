@@ -14,6 +14,7 @@
 
 enum { BINARY = 1, ASCII = 2, UTF8 = 3, ISCSI_PROTOCOL = 0x50 };
 enum { T10_VENDOR = 1, NAA = 3, RELATIVE_PORT = 4, NAME_STRING = 8 };
+enum { RESOURCE_PROVISIONED = 1, THIN = 2 };
 enum { OF_PORT = 0x90, OF_DEVICE = 0xa0 }; /* with the protocol identifier valid */
 
 static size_t standard_data(uint8_t *data)
@@ -66,16 +67,29 @@ static uint8_t *put_name(uint8_t *at, uint8_t owner, const char *name, const cha
 	return put_designator(at, ISCSI_PROTOCOL | UTF8, owner | NAME_STRING, (bytes + 4) & ~3ul);
 }
 
+/* Return: its size. */
+static size_t put_naa(const Pb__Publication *pub, uint8_t *naa)
+{
+	uint8_t uuid[16];
+
+	get_uuid(pub, uuid);
+	if (pub->naa == 3) { /* locally assigned; the halves name the system and the volume */
+		be_put(naa, 8, be_get(uuid, 8) ^ be_get(uuid + 8, 8));
+		naa[0] = 0x30 | (naa[0] & 0x0f);
+		return 8;
+	}
+	memcpy(naa, uuid, sizeof(uuid));
+	naa[0] = 0x60; /* with a locally administered company identifier */
+	naa[1] = 0x20 | (naa[1] & 0x0f);
+	return sizeof(uuid);
+}
+
 static size_t identification(const Pb__Publication *pub, uint8_t *page)
 {
 	static const char vendor[8] = VENDOR;
 	uint8_t *at = page + 4;
 
-	/* NAA 6, with a locally administered company identifier. */
-	get_uuid(pub, at + 4);
-	at[4] = 0x60;
-	at[5] = 0x20 | (at[5] & 0x0f);
-	at = put_designator(at, BINARY, NAA, 16);
+	at = put_designator(at, BINARY, NAA, put_naa(pub, at + 4));
 	memcpy(at + 4, vendor, sizeof(vendor));
 	serial_number(pub, at + sizeof(vendor));
 	at = put_designator(at, ASCII, T10_VENDOR, sizeof(vendor) + SERIAL_BYTES);
@@ -87,7 +101,7 @@ static size_t identification(const Pb__Publication *pub, uint8_t *page)
 
 static size_t extended_inquiry(const Pb__Publication *pub, uint8_t *page)
 {
-	page[5] = 0x01; /* SIMPSUP */
+	page[5] = 0x07; /* HEADSUP, ORDSUP, SIMPSUP */
 	return 64;
 }
 
@@ -115,7 +129,9 @@ static size_t characteristics(const Pb__Publication *pub, uint8_t *page)
 static size_t provisioning(const Pb__Publication *pub, uint8_t *page)
 {
 	page[5] = 0xe4; /* LBPU, LBPWS, LBPWS10, LBPRZ */
-	page[6] = 0x02; /* thin */
+	if (pub->thick)
+		page[5] |= 0x02; /* ANC_SUP */
+	page[6] = pub->thick ? RESOURCE_PROVISIONED : THIN;
 	return 8;
 }
 
@@ -155,7 +171,7 @@ void scsi_inquiry(struct scsi_task *task)
 		return;
 	}
 	if (vital)
-		bytes = vital_data(task->nexus->unit->pub, task->cdb[2], task->buffer);
+		bytes = vital_data(scsi_publication(task), task->cdb[2], task->buffer);
 	else if (!task->cdb[2])
 		bytes = standard_data(task->buffer);
 	task->buffer[0] = task->lun ? NO_DEVICE : 0;

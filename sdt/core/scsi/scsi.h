@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * A SCSI disk (SPC-4, SBC-3) at LUN 0, on top of a logical unit. A transport prepares each task,
- * which tells it what data to move, then executes it. Every task has the SIMPLE attribute.
+ * which tells it what data to move, then executes it. It also orders the tasks.
  *
  * Context: one reactor.
  */
@@ -19,7 +19,6 @@ enum scsi_status {
 	SCSI_GOOD = 0x00,
 	SCSI_CHECK_CONDITION = 0x02,
 	SCSI_RESERVATION_CONFLICT = 0x18,
-	SCSI_TASK_SET_FULL = 0x28,
 	SCSI_TASK_ABORTED = 0x40,
 };
 
@@ -31,6 +30,7 @@ enum scsi_attention {
 	SCSI_UA_RESERVATIONS_RELEASED,
 	SCSI_UA_REGISTRATIONS_PREEMPTED,
 	SCSI_UA_CAPACITY_CHANGED,
+	SCSI_UA_MEDIUM_CHANGED,
 };
 
 /* An I_T nexus. */
@@ -84,7 +84,9 @@ bool scsi_task_prepare(struct scsi_task *task);
 void scsi_task_execute(struct scsi_task *task);
 /* Ends a prepared task with @status instead. */
 void scsi_task_refuse(struct scsi_task *task, enum scsi_status status);
-/* The same, because part of its data was lost in transit. The initiator retries it. */
+/* Instead of scsi_task_prepare(), for an unsupported task attribute. */
+void scsi_task_refuse_attribute(struct scsi_task *task);
+/* Ends a prepared task because part of its data was lost in transit. The initiator retries it. */
 void scsi_task_lose_data(struct scsi_task *task);
 
 #endif

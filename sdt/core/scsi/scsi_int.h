@@ -27,6 +27,7 @@ enum scsi_sense {
 	SENSE_INVALID_PARAMETER = 0x052600,
 	SENSE_INVALID_RELEASE = 0x052604,
 	SENSE_SAVING_NOT_SUPPORTED = 0x053900,
+	SENSE_INVALID_MESSAGE = 0x054900,
 	SENSE_NO_REGISTRATION_RESOURCES = 0x055504,
 	SENSE_WRITE_PROTECTED = 0x072700,
 	SENSE_SPACE_ALLOCATION_FAILED = 0x072707,
@@ -65,6 +66,11 @@ static inline unsigned scsi_cdb_bytes(uint8_t opcode)
 static inline struct sdt_lu *scsi_lu(const struct scsi_task *task)
 {
 	return task->nexus->nexus.lu;
+}
+
+static inline const Pb__Publication *scsi_publication(const struct scsi_task *task)
+{
+	return task->nexus->unit->pub;
 }
 
 static inline uint64_t scsi_sectors(const struct scsi_task *task)

@@ -30,6 +30,12 @@ static void set_sense(struct scsi_task *task, unsigned sense)
 	format_sense(task->sense, sense);
 }
 
+void scsi_task_refuse_attribute(struct scsi_task *task)
+{
+	task->fenced = false;
+	set_sense(task, SENSE_INVALID_MESSAGE);
+}
+
 void scsi_task_lose_data(struct scsi_task *task)
 {
 	set_sense(task, SENSE_PROTOCOL_CRC_ERROR);
@@ -45,6 +51,7 @@ static unsigned take_attention(struct scsi_nexus *nexus)
 		[SCSI_UA_RESERVATIONS_RELEASED] = 0x062a04,
 		[SCSI_UA_REGISTRATIONS_PREEMPTED] = 0x062a05,
 		[SCSI_UA_CAPACITY_CHANGED] = 0x062a09,
+		[SCSI_UA_MEDIUM_CHANGED] = 0x062800,
 	};
 	unsigned sense;
 

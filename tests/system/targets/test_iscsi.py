@@ -96,6 +96,51 @@ def test_only_named_and_authenticated_initiators_get_in(cluster, tmp_path):
     cluster.ashlar("volume", "remove", "chap")
 
 
+def test_aborts_and_lock_renewals_do_not_wait_for_a_qos_limit(cluster):
+    pub = publish(cluster, "limited")
+    session = iscsi.connect(HOSTS[0], pub)
+    cluster.ashlar("mapping", "set", "limited", pub["owner"], "--iops-limit", "10")
+
+    def backlog():
+        session.statuses.clear()
+        tasks = [session.queue_read(8) for _ in range(120)]
+        assert session.command(bytes(6)) == iscsi.GOOD
+        return len(session.statuses) < 60 and tasks
+    session.read(0)
+    session.abort(wait_until("the limit to apply", 60, backlog)[-1])
+    assert session.compare_and_write(0, bytes(512), b"x" * 512) == iscsi.GOOD
+    iscsi.connect(HOSTS[1], pub).reset()
+    session.command(bytes(6))
+    assert session.statuses.count(iscsi.GOOD) < 110 and session.statuses.count(iscsi.TASK_ABORTED) > 0
+    session.close()
+    cluster.ashlar("target", "unpublish", "limited")
+
+
+@pytest.mark.parametrize("kind, unmapped, provisioning", [((), 1, 2), (("--thick",), 2, 1)])
+def test_provisioning_is_reported(cluster, kind, unmapped, provisioning):
+    name = f"provisioned{provisioning}"
+    cluster.ashlar("volume", "create", name, "--size", "8MiB", *kind)
+    pub = cluster.ashlar("target", "publish", name, "--protocol", "iscsi", "--initiator", HOSTS[0], "--insecure")
+    session = iscsi.connect(HOSTS[0], pub)
+    assert session.vital_data(0xb2)[6] == provisioning and session.lba_status(0) == unmapped
+    for flags, status in ((0, 0), (0x08, unmapped)):  # WRITE SAME of zeros, then the same with UNMAP
+        assert session.command(struct.pack(">BBQIxx", 0x93, flags, 0, 2048), bytes(512)) == iscsi.GOOD
+        assert session.lba_status(0) == status
+    session.close()
+    cluster.ashlar("target", "unpublish", name)
+
+
+@pytest.mark.ci
+def test_libiscsi_discovers_many_volumes(cluster):
+    host, names = "iqn.2026-01.com.example:many", [f"many{i}" for i in range(80)]
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        pubs = list(pool.map(lambda name: publish(cluster, name, "--initiator", host, "--insecure", size="8MiB"),
+                             names))
+        listed = re.findall(r"Target:(\S+)", discover(pubs[0]["portals"][0], host))
+        list(pool.map(lambda name: cluster.ashlar("target", "unpublish", name), names))
+    assert set(listed) == {pub["target"] for pub in pubs}
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("family", ["SCSI", "iSCSI"])
 def test_conformance(cluster, family):

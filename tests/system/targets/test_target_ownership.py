@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What must not move a volume or close its sessions, and which moves may begin."""
+import contextlib
+import os
 import pathlib
 import struct
 import threading
@@ -64,6 +66,30 @@ def test_a_long_deallocation_is_no_stall(start):
     assert not accusations(cluster)
 
 
+def test_another_pools_outage_blocks_no_move_or_takeover(start, tmp_path):
+    cluster = start("--sds", "5", "--replicas", "3", "--device-size", "256MiB")
+    cluster.ashlar("pool", "create", "scratch", "--pg-count", "16")
+    for sds in ("sds1", "sds2"):
+        (tmp_path / sds).touch()
+        os.truncate(tmp_path / sds, 256 << 20)
+        cluster.ashlar("device", "add", "--sds", sds, "--pool", "scratch", "--path", tmp_path / sds)
+    cluster.wait_in_sync()
+    gold, blocked, data = publish(cluster, "gold"), publish(cluster, "blocked", pool="scratch"), os.urandom(512)
+    assert iscsi.connect(A, gold).write(0, data) == iscsi.GOOD
+    cluster.control("kill", "sds1", "sds2")
+    cluster.wait_down("sds1")
+    cluster.wait_down("sds2")
+
+    refused = cluster.run("target", "move", "blocked", other_node(blocked))
+    assert refused.returncode and 'pool "scratch" has unavailable PGs' in refused.stderr
+    wait_served(cluster, "blocked", blocked["owner"])
+    cluster.ashlar("target", "move", "gold", other_node(gold))
+    wait_served(cluster, "gold", other_node(gold))
+    cluster.control("kill", other_node(gold))
+    wait_served(cluster, "gold", gold["owner"])
+    assert iscsi.connect(A, gold).read(0) == data
+
+
 def test_logins_without_the_secret_fence_nobody(start):
     def knock():
         for pub in (idle, unused):
@@ -93,3 +119,52 @@ def test_an_idle_session_that_answers_pings_keeps_its_owner(start):
         stop.set()
         answering.join()
     assert session.write(0, bytes(512)) == iscsi.GOOD
+
+
+def test_a_volume_follows_an_authenticated_host_that_never_reaches_its_owner(start):
+    def logged_in():
+        with contextlib.suppress(iscsi.Disconnected):
+            return iscsi.Session(A, pub["portals"][1], pub["target"], chap=(A, SECRET))
+        return None
+    cluster = start("--sds", "2")
+    pub = publish_with_chap(cluster, "v")
+    assert wait_until("a login", 60, logged_in, pause=1).write(0, bytes(512)) == iscsi.GOOD
+    wait_served(cluster, "v", other_node(pub))
+
+
+def test_without_a_quorum_sessions_stay_and_a_restarted_node_turns_logins_away(start):
+    cluster = start("--sds", "2")
+    pub = publish(cluster, "v")
+    session = iscsi.connect(A, pub)
+    assert session.write(0, bytes(512)) == iscsi.GOOD
+    cluster.control("kill", "mdm1")
+    cluster.control("pause", "sds1", "sds2")
+    resuming = threading.Timer(4.5, cluster.control, ("resume", "sds1", "sds2"))
+    resuming.start()
+    try:
+        assert session.read(0) == bytes(512)
+    finally:
+        resuming.join()
+
+    cluster.control("kill", pub["owner"])
+    cluster.control("start", pub["owner"])
+
+    def turned_away():
+        with pytest.raises(iscsi.Disconnected):
+            iscsi.Session(A, pub["portals"][0], pub["target"])
+        return "has not admitted this node" in pathlib.Path(cluster.dir, pub["owner"], "log").read_text("utf-8")
+    wait_until("a refusal", 10, turned_away)
+    cluster.control("start", "mdm1")
+    assert iscsi.connect(A, pub).read(0) == bytes(512)
+
+
+@pytest.mark.parametrize("variable", ["ASHLAR_SDC_GUID", "ASHLAR_SDC_NAME"])
+def test_a_node_ignores_the_identity_of_the_hosts_client(start, monkeypatch, variable):
+    def state():
+        return cluster.ashlar("target", "list-nodes")["nodes"][0]["state"]
+    cluster = start("--sds", "2")
+    cluster.control("kill", "sdt1")
+    wait_until("sdt1 to be down", 10, lambda: state() == "down")
+    monkeypatch.setenv(variable, cluster.env.get(variable, "sdc1"))
+    cluster.control("start", "sdt1")
+    wait_until("sdt1 to be up", 10, lambda: state() == "up")

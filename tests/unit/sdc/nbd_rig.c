@@ -125,7 +125,7 @@ mem_status(void *backend, uint64_t offset, uint64_t bytes,
 	w.count++;
 }
 
-static const struct sdc_export_ops ops = {mem_submit, mem_status};
+static const struct sdc_export_ops ops = {.submit = mem_submit, .block_status = mem_status};
 
 /* ------------------------------------------------------------ the server's thread */
 

@@ -26,7 +26,7 @@ void iscsi_host_send(struct iscsi_host *h, uint8_t *header, const void *data, ui
 const uint8_t *iscsi_host_reap(struct iscsi_host *h);
 /* Reconnects and logs in without security. Return: the login status; -1 without a reply. */
 int iscsi_host_login(struct node_rig *rig, struct iscsi_host *h, unsigned initiator, bool digests);
-/* @flags: ISCSI_READS or ISCSI_WRITES. */
+/* @flags: ISCSI_READS or ISCSI_WRITES, and the task attribute. */
 void iscsi_host_command(struct iscsi_host *h, uint32_t tag, const uint8_t cdb[16], uint8_t flags,
 			uint32_t expected_bytes, const void *data, uint32_t bytes);
 /* Answers the last R2T. */

@@ -180,7 +180,7 @@ int lu_rig_restart(struct lu_rig *rig)
 
 static void volume_init(struct lu_rig *rig, struct lu_rig_volume *volume, uint64_t size_bytes)
 {
-	static const struct sdc_export_ops ops = {submit, block_status};
+	static const struct sdc_export_ops ops = {.submit = submit, .block_status = block_status};
 
 	volume->rig = rig;
 	volume->mem = ash_xcalloc(1, size_bytes);

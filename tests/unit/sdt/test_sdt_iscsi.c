@@ -192,6 +192,150 @@ static void only_an_authenticated_login_accuses_the_owner(void **state)
 	assert_false(sdt_unit_is_awaited(unit));
 }
 
+static void a_login_that_no_node_can_serve_gets_no_status(void **state)
+{
+	node_rig_serve(rig, false);
+	assert_int_equal(iscsi_host_login(rig, &a, 0, false), -1);
+	node_rig_advance(rig, 6000);
+	assert_null(iscsi_host_reap(&a));
+	assert_null(a.peer.conn);
+	assert_string_equal(rig->node.refusals[0].why, "no node serves the volume");
+
+	rig->nodes[0].sdc = 99; /* this node was removed */
+	node_rig_update(rig);
+	assert_int_equal(iscsi_host_login(rig, &a, 0, false), -1);
+	assert_null(a.peer.conn);
+}
+
+/* The login arrives at 192.0.2.1, the first portal of its node. */
+static void assert_redirection(const char *first, const char *second, const char *expected)
+{
+	Pb__Portal portals[2] = {rig->portals[1], rig->portals[1]};
+
+	portals[0].host = (char *)first;
+	portals[1].host = (char *)second;
+	rig->nodes[1].portals = (Pb__Portal *[]){&portals[0], &portals[1]};
+	rig->nodes[1].n_portals = 2;
+	rig->pub.owner = rig->nodes[1].sdc;
+	node_rig_update(rig);
+	assert_int_equal(iscsi_host_login(rig, &a, 0, false), LOGIN_MOVED_TEMPORARILY);
+	assert_non_null(strstr((const char *)a.data, expected));
+}
+
+static void a_redirection_stays_in_its_family_and_subnet(void **state)
+{
+	node_rig_serve(rig, false);
+	assert_redirection("192.0.3.2", "192.0.2.200", "=192.0.2.200:");
+	assert_redirection("2001:db8::1", "10.0.0.1", "=10.0.0.1:");
+	assert_redirection("192.0.2.200", "192.0.2.2", "=192.0.2.200:");
+}
+
+static uint32_t next_tag(struct iscsi_host *h)
+{
+	const uint8_t *header = iscsi_host_reap(h);
+
+	assert_non_null(header);
+	assert_int_equal(header[3], SCSI_GOOD);
+	return be_get32(header + AT_TASK_TAG);
+}
+
+static void an_ordered_command_separates_older_and_newer_ones(void **state)
+{
+	static const uint8_t write_same[16] = {0x93, [12] = 8},
+			     read_last[16] = {0x28, 0, 0, 0, 7, 0xff, [8] = 1};
+
+	iscsi_host_command(&a, 2, write_same, ISCSI_WRITES | ISCSI_SIMPLE, 512, NULL, 0);
+	assert_int_equal(iscsi_host_reap(&a)[0], ISCSI_R2T);
+	iscsi_host_command(&a, 3, read_last, ISCSI_READS | ISCSI_ORDERED, 512, NULL, 0);
+	iscsi_host_command(&a, 4, ready, ISCSI_SIMPLE, 0, NULL, 0);
+	assert_null(iscsi_host_reap(&a));
+	iscsi_host_command(&a, 5, ready, ISCSI_HEAD_OF_QUEUE, 0, NULL, 0);
+	assert_int_equal(next_tag(&a), 5);
+	iscsi_host_data(&a, 0, sector, 512);
+	assert_int_equal(next_tag(&a), 2);
+	assert_int_equal(next_tag(&a), 3);
+	assert_memory_equal(a.data, sector, 512);
+	assert_int_equal(next_tag(&a), 4);
+
+	iscsi_host_command(&a, 6, ready, 4 /* ACA */, 0, NULL, 0);
+	assert_int_equal(status_of(&a), SCSI_CHECK_CONDITION);
+	assert_int_equal(be_get(a.data + 14, 2), 0x4900);
+}
+
+static void aborts_reach_commands_that_wait_for_their_turn(void **state)
+{
+	iscsi_host_command(&a, 2, write_one, ISCSI_WRITES | ISCSI_ORDERED, 512, NULL, 0);
+	assert_int_equal(iscsi_host_reap(&a)[0], ISCSI_R2T);
+	iscsi_host_command(&a, 3, ready, 0, 0, NULL, 0);
+	manage(&a, 1, 2);
+	assert_int_equal(next_tag(&a), 3);
+	assert_int_equal(iscsi_host_reap(&a)[0], ISCSI_MANAGEMENT_RESPONSE);
+
+	rig->lu->data.hold = true;
+	iscsi_host_command(&a, 4, read_one, ISCSI_READS | ISCSI_ORDERED, 512, NULL, 0);
+	iscsi_host_command(&a, 5, write_one, ISCSI_WRITES, 512, sector, 512);
+	manage(&b, 5, ISCSI_NO_TAG);
+	rig->lu->data.hold = false;
+	node_rig_run(rig);
+	assert_int_equal(status_of(&a), SCSI_TASK_ABORTED);
+	assert_int_equal(status_of(&a), SCSI_TASK_ABORTED);
+	assert_int_equal(rig->lu->data.mem[0], 0);
+}
+
+static void a_full_window_of_large_writes_waits_for_buffers(void **state)
+{
+	static const uint8_t write_all[16] = {0x2a, [7] = 8};
+	static uint8_t rest[ISCSI_SEGMENT_BYTES];
+	const uint8_t *header;
+	unsigned done = 0;
+
+	for (uint32_t tag = 0; tag < ISCSI_WINDOW; tag++)
+		iscsi_host_command(&a, tag, write_all, ISCSI_WRITES, 1 << 20, sector, 512);
+	assert_true(iscsi_of(a.peer.conn)->buffer_bytes < 65u << 20);
+	while ((header = iscsi_host_reap(&a))) {
+		if (header[0] == ISCSI_R2T) {
+			iscsi_host_data(&a, be_get32(header + AT_OFFSET), rest,
+					be_get32(header + AT_DESIRED_LENGTH));
+			continue;
+		}
+		assert_int_equal(header[3], SCSI_GOOD);
+		assert_memory_equal(rig->lu->data.mem, sector, 512);
+		done++;
+	}
+	assert_int_equal(done, ISCSI_WINDOW);
+	assert_int_equal(iscsi_of(a.peer.conn)->buffer_bytes, 0);
+}
+
+static void a_planned_move_asks_for_a_logout_and_starts_nothing(void **state)
+{
+	uint8_t logout[ISCSI_HEADER_BYTES] = {ISCSI_LOGOUT, ISCSI_FINAL};
+	const uint8_t *header;
+
+	sdt_unit_leave(node_rig_unit(rig));
+	node_rig_update(rig);
+	header = iscsi_host_reap(&a);
+	assert_int_equal(header[0], ISCSI_ASYNC_MESSAGE);
+	assert_int_equal(header[AT_ASYNC_EVENT], 1);
+	iscsi_host_command(&a, 2, write_one, ISCSI_WRITES, 512, sector, 512);
+	node_rig_advance(rig, SDT_TICK_MS);
+	iscsi_host_send(&a, logout, NULL, 0);
+	assert_int_equal(iscsi_host_reap(&a)[0], ISCSI_LOGOUT_RESPONSE);
+	assert_int_equal(rig->lu->data.mem[0], 0);
+	assert_int_equal(iscsi_host_login(rig, &a, 0, false), -1);
+}
+
+static void a_new_recovery_point_raises_a_unit_attention(void **state)
+{
+	rig->pub.contents = 7;
+	node_rig_update(rig);
+	iscsi_host_command(&a, 2, ready, 0, 0, NULL, 0);
+	assert_int_equal(status_of(&a), SCSI_CHECK_CONDITION);
+	assert_int_equal(be_get(a.data + 14, 2), 0x2800);
+	node_rig_update(rig);
+	iscsi_host_command(&a, 3, ready, 0, 0, NULL, 0);
+	assert_int_equal(status_of(&a), SCSI_GOOD);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -204,6 +348,13 @@ int main(void)
 		TEST(a_login_waits_for_a_takeover_or_is_redirected),
 		TEST(an_idle_session_is_pinged_once_per_answer),
 		TEST(only_an_authenticated_login_accuses_the_owner),
+		TEST(a_login_that_no_node_can_serve_gets_no_status),
+		TEST(a_redirection_stays_in_its_family_and_subnet),
+		TEST(an_ordered_command_separates_older_and_newer_ones),
+		TEST(aborts_reach_commands_that_wait_for_their_turn),
+		TEST(a_full_window_of_large_writes_waits_for_buffers),
+		TEST(a_planned_move_asks_for_a_logout_and_starts_nothing),
+		TEST(a_new_recovery_point_raises_a_unit_attention),
 		TEST(the_security_stage_cannot_be_skipped),
 		TEST(idle_strangers_are_bounded_in_number_and_time),
 	};

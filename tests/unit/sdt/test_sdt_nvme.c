@@ -297,6 +297,15 @@ static void secrets_and_dh_values_are_validated(void **state)
 		assert_int_equal(nvme_dh_bytes(group) % 128, 0);
 }
 
+static void a_new_recovery_point_is_announced(void **state)
+{
+	assert_int_equal(read_log(&admin, NVME_LOG_ANA)[32], 1);
+	assert_int_equal(host_execute(&admin, AWAIT_EVENT), HOST_NO_REPLY);
+	rig->pub.contents = 7;
+	node_rig_update(rig);
+	assert_event(&admin, NVME_LOG_CHANGED_NAMESPACES);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -305,6 +314,7 @@ int main(void)
 		TEST(ana_follows_ownership),
 		TEST(deposed_owner_disconnects_instead_of_failing),
 		TEST(resize_is_announced),
+		TEST(a_new_recovery_point_is_announced),
 		TEST(keep_alive_expires_unless_the_unit_is_held),
 		TEST(buffers_are_bounded_and_every_command_completes),
 		TEST(solicited_data_must_be_contiguous),

@@ -14,7 +14,7 @@ class DevCluster(Cluster):
 
     def __init__(self, directory, *options):
         super().__init__(directory)
-        self.logs = os.path.join(self.dir, "..", "logs")
+        self.logs = os.path.join(os.path.dirname(self.dir), "logs")  # short, because it holds sockets
         os.makedirs(self.logs, exist_ok=True)
         self.servers = []  # whoever has a @proc that is to end with the cluster
         self.ports, base = claim_base()

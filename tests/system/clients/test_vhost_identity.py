@@ -97,7 +97,7 @@ def test_a_socket_refuses_a_recreated_volume_and_takes_back_the_undeleted_one(cl
 
 
 def serial_in_a_new_guest(cluster, name):
-    server = vhost.Server(cluster, f"boot-{uuid.uuid4().hex[:8]}", [name], sockets=["disk"])
+    server = vhost.Server(cluster, uuid.uuid4().hex[:8], [name], sockets=["disk"])
     guest = vhost.Client(server.socket("disk"))
     serial = guest.serial()
     guest.close()

@@ -51,6 +51,18 @@ static void acknowledge(struct sds_preq *preq)
 	preq->answered(preq, &(struct ash_msg){.h.status = ASH_ST_OK});
 }
 
+/* Completes the reply to @client. Returns its status, or -1 if there is none. */
+static int take_status(struct wire *client)
+{
+	int status;
+
+	if (!client->answer)
+		return -1;
+	status = client->answer->h.status;
+	client->answer->sent(client->answer);
+	return status;
+}
+
 static void a_new_primary_serves_only_after_reconciliation(void **state)
 {
 	struct ash_msg read = {.h = {.op = ASH_OP_READ,
@@ -85,9 +97,7 @@ static void a_new_primary_serves_only_after_reconciliation(void **state)
 	rewrite = &x->s.repair->reconciles.job[0].op->change.slot[0].preq;
 	acknowledge(rewrite);
 	pass(x, 1000);
-	assert_non_null(client.answer);
-	assert_int_equal(client.answer->h.status, ASH_ST_OK);
-	client.answer->sent(client.answer);
+	assert_int_equal(take_status(&client), ASH_ST_OK);
 	reconcile_free_all(&x->s);
 	side_free(x);
 }

@@ -1,17 +1,13 @@
 // SPDX-License-Identifier: MIT
 /* ashlar-sdt: serves published volumes over iSCSI and NVMe/TCP. */
 #include <gnutls/crypto.h>
-#include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
-#include "common/base/options.h"
 #include "common/base/units.h"
-#include "common/io/host/memory.h"
+#include "common/io/host/daemon.h"
 #include "common/io/host/notify.h"
 #include "sdt/core/iscsi/iscsi.h"
 #include "sdt/core/nvme/nvme.h"
@@ -171,18 +167,15 @@ static void on_turn(void *arg)
 static void run(void)
 {
 	static const struct sdt_node_ops ops = {now_ms, random_bytes, log_line};
-	static ev_signal term, intr;
+	static struct ash_daemon_signals signals;
 	static ev_timer tick;
 
 	sdt.loop = ash_reactor_loop(sdt.client.reactor);
 	sdt_node_init(&sdt.node, &ops);
 	started_ms = now_ms(&sdt.node);
 	sdt.client.on_turn = on_turn;
-	ev_signal_init(&term, on_signal, SIGTERM);
-	ev_signal_init(&intr, on_signal, SIGINT);
+	ash_daemon_watch_signals(&signals, sdt.loop, on_signal, NULL);
 	ev_timer_init(&tick, on_tick, 0., SDT_TICK_MS / 1000.);
-	ev_signal_start(sdt.loop, &term);
-	ev_signal_start(sdt.loop, &intr);
 	ev_timer_start(sdt.loop, &tick);
 	ash_notify("READY=1");
 	ash_reactor_run(sdt.client.reactor);
@@ -190,7 +183,7 @@ static void run(void)
 
 /* ---------------------------------------------------------------- startup */
 
-static struct ash_error add_portals(const struct ash_conf *conf)
+static struct ash_error add_portals(void)
 {
 	struct ash_error err = ash_error_ok();
 
@@ -199,7 +192,7 @@ static struct ash_error add_portals(const struct ash_conf *conf)
 		const char *text;
 
 		for (size_t i = 0;
-		     !ash_failed(&err) && (text = ash_conf_nth(conf, protocol->name, i)); i++)
+		     !ash_failed(&err) && (text = ash_daemon_setting_nth(protocol->name, i)); i++)
 			err = sdt_portal_add(&sdt, protocol, text, protocols[p].port);
 	}
 	if (!ash_failed(&err) && !sdt.portal_count)
@@ -208,51 +201,39 @@ static struct ash_error add_portals(const struct ash_conf *conf)
 	return err;
 }
 
-static struct ash_error start(const struct ash_conf *conf)
+static struct ash_error start(void)
 {
-	struct sdc_client_opts opts = {.mdms = ash_conf_get(conf, "mdm", NULL),
-				       .state_dir = ash_conf_get(conf, "state-dir", NULL)};
-	const char *spin = ash_conf_get(conf, "spin-us", NULL);
+	struct sdc_client_opts opts = {.mdms = ash_daemon_setting("mdm"),
+				       .state_dir = ash_daemon_setting("state-dir")};
+	const char *spin = ash_daemon_setting("spin-us");
 	struct ash_quantity us;
 	struct ash_error err;
-	struct rlimit files;
 
 	if (ash_quantity_parse(spin, ASH_UNIT_US, &us) || us.value > 10000)
 		return ash_error_make(ASH_E_USAGE, "--spin-us %s: expected 0 to 10000", spin);
 	opts.spin_us = (uint32_t)us.value;
-	signal(SIGPIPE, SIG_IGN);
-	ash_memory_secure(ASH_OOM_DAEMON);
-	if (!getrlimit(RLIMIT_NOFILE, &files)) {
-		files.rlim_cur = files.rlim_max;
-		setrlimit(RLIMIT_NOFILE, &files);
-	}
-	/* They name the host's ordinary client, which is another SDC. */
-	unsetenv("ASHLAR_SDC_GUID");
-	unsetenv("ASHLAR_SDC_NAME");
-	err = add_portals(conf);
+	ash_daemon_prepare_io();
+	err = add_portals();
 	if (!ash_failed(&err))
-		err = sdc_identity_find(ash_conf_get(conf, "guid", NULL),
-					ash_conf_get(conf, "sdc-name", NULL), opts.state_dir,
-					opts.mdms, &opts.id);
+		err = sdc_identity_find(ash_daemon_setting("guid"), ash_daemon_setting("sdc-name"),
+					opts.state_dir, opts.mdms, &opts.id);
 	return ash_failed(&err) ? err : sdc_client_init(&sdt.client, &opts);
+}
+
+static struct ash_error serve(void)
+{
+	struct ash_error err = start();
+
+	if (err.code == ASH_E_USAGE)
+		return ash_error_make(err.code, "%s; see 'ashlar-sdt --help'", err.message);
+	if (ash_failed(&err))
+		return err;
+	run();
+	sdc_client_done(&sdt.client);
+	return ash_error_ok();
 }
 
 int main(int argc, char **argv)
 {
-	static struct ash_conf conf;
-	struct ash_error err = ash_options_read(&program, argc, argv, &conf);
-
-	ash_log_init(program.name);
-	if (!ash_failed(&err) && ash_options_inform(&program, &conf))
-		return 0;
-	if (!ash_failed(&err))
-		err = start(&conf);
-	if (ash_failed(&err)) {
-		fprintf(stderr, "ashlar-sdt: %s%s\n", err.message,
-			err.code == ASH_E_USAGE ? "; see 'ashlar-sdt --help'" : "");
-		return ash_code_exit(err.code);
-	}
-	run();
-	sdc_client_done(&sdt.client);
-	return 0;
+	return ash_daemon_main(&program, argc, argv, serve);
 }

@@ -14,7 +14,7 @@ kept = set()  # directories that existed when a test failed
 def pytest_collection_modifyitems(items):
     for item in items:
         long_only = item.get_closest_marker("long_only")
-        if long_only or hasattr(item.module, "LONG"):
+        if long_only:
             item.add_marker(pytest.mark.long)
         if long_only and not LONG:
             item.add_marker(pytest.mark.skip(reason="takes minutes; set ASHLAR_TEST_LONG=1"))

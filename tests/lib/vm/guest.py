@@ -168,7 +168,9 @@ class Guest:
         line = ("console=ttyS0 panic=-1 loglevel=6 rdinit=/init net.ifnames=0 mitigations=off nokaslr no_timer_check "
                 "rcupdate.rcu_cpu_stall_timeout=120 " + self.append)
         threads, more = ("single", ["-icount", "shift=0"]) if self.counted else ("multi", [])
-        argv = ["qemu-system-x86_64", "-accel", f"tcg,thread={threads}", *more, "-cpu", "max,-erms" if self.counted else "max", "-smp", str(self.cpus),
+        kvm = os.environ.get("ASHLAR_VM_KVM") == "1" and not self.counted  # only the emulator counts instructions
+        accel = "kvm" if kvm else f"tcg,thread={threads}"
+        argv = ["qemu-system-x86_64", "-accel", accel, *more, "-cpu", "max,-erms" if self.counted else "max", "-smp", str(self.cpus),
                 "-m", str(self.memory_mib), "-display", "none", "-monitor", "none", "-no-reboot", "-nodefaults",
                 "-serial", f"file:{self.console_path}", "-serial", "stdio", "-kernel", self.image, "-initrd", initrd,
                 "-append", line, "-device", "virtio-rng-pci",

@@ -53,6 +53,7 @@ def chunks_of(path):
 
 
 @pytest.mark.parametrize("tool", ["nbdcopy", "qemu-img"])
+@pytest.mark.long
 def test_image_survives(cluster, image, tmp_path, tool):
     name = f"img-{tool}"
     cluster.volume(name, str(os.path.getsize(image)))

@@ -4,6 +4,7 @@ import random
 import subprocess
 
 import nbd
+import pytest
 
 from lib.env import BIN, LONG
 from lib.wait import goes_on, wait_until
@@ -41,6 +42,7 @@ def test_a_removed_server_is_added_again(make_cluster):
     c.wait_in_sync()
 
 
+@pytest.mark.long
 def test_a_server_killed_while_it_starts(make_cluster, tmp_path):
     """One server is killed again and again within two seconds after its start, under writes. It always starts, the
     writes never fail, and in the end everything is in sync and every acknowledged write is there."""
@@ -62,6 +64,7 @@ def test_a_server_killed_while_it_starts(make_cluster, tmp_path):
     assert p.returncode == 0, p.stdout + p.stderr
 
 
+@pytest.mark.long
 def test_all_stopped_and_started_in_any_order(make_cluster):
     """A planned stop of everything, and a start in another order: all copies come back each time, and nothing is copied."""
     c = make_cluster("--device-size", "512MiB", "--pgs", "64", "--sds", "3")
@@ -140,6 +143,7 @@ class ManyVolumes:
         self.procs = []
 
 
+@pytest.mark.long
 def test_very_many_volumes_come_back_together(make_cluster):
     """All MDMs and clients with hundreds of volumes end at once. A minute after their start every volume is served."""
     c = make_cluster("--device-size", "512MiB", "--pgs", "64", "--sds", "2")

@@ -90,6 +90,7 @@ def restart_servers(c, load):
         load.goes_on()
 
 
+@pytest.mark.long
 def test_everything_is_replaced_and_restarted(make_cluster, tmp_path):
     """From one MDM to three, five, three, and one, which is none of the first: servers and clients, which were only ever told
     of the first, find it, even when they are started anew. The volume grows again and again meanwhile."""

@@ -7,6 +7,8 @@ import signal
 import subprocess
 import time
 
+import pytest
+
 from lib.env import BIN, LONG
 from lib.load import Load
 from lib.replicas import compare_copies
@@ -30,6 +32,7 @@ def lose_and_return(cluster, victim, load):
     cluster.wait_in_sync(60)
 
 
+@pytest.mark.long
 def test_fio_verify_while_servers_die(cluster):
     """One server at a time is killed while fio writes and verifies; it stays away for a while and returns."""
     cluster.volume("fio", "256MiB")
@@ -50,6 +53,7 @@ def test_fio_verify_while_servers_die(cluster):
     server.stop()
 
 
+@pytest.mark.long
 def test_mixed_operations_against_a_model(cluster):
     """Overlapping writes, trims, zeroes, FUA and flushes through libnbd against a model, a server killed in the middle."""
     cluster.volume("model", "128MiB")
@@ -66,6 +70,7 @@ def test_mixed_operations_against_a_model(cluster):
     server.stop()
 
 
+@pytest.mark.long
 def test_all_killed_at_once(make_cluster, tmp_path):
     """Every daemon dies at one moment under write load, again and again: each acknowledged write is there,
     two full reads are identical, and both copies of every block are equal."""

@@ -43,12 +43,14 @@ def suffer(cluster, kind, seed, record):
 
 @pytest.mark.parametrize("turn", range(TURNS))
 @pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.long
 def test_fault(net, kind, turn, record_property):
     suffer(net, kind, turn, record_property)
 
 
 @pytest.mark.parametrize("turn", range(TURNS))
 @pytest.mark.parametrize("kind", DISK_KINDS)
+@pytest.mark.long
 def test_disk_fault(make_cluster, kind, turn, record_property):
     """A cluster of its own: a disk that was failed for good comes back empty."""
     c = make_cluster("--sds", "6", "--fault-sets", "3", "--device-size", "1GiB", "--pgs", "256", "--breakable", "sds1")
@@ -139,5 +141,6 @@ def test_of_two_servers_the_one_stays_that_clients_reach(make_cluster, record_pr
 
 
 @pytest.mark.parametrize("seed", range(100, 100 + RANDOM))
+@pytest.mark.long
 def test_random_faults(net, seed, record_property):
     suffer(net, random.Random(seed).choice(list(KINDS)), seed, record_property)

@@ -7,6 +7,8 @@ import subprocess
 import threading
 import time
 
+import pytest
+
 from lib.env import BIN, LONG
 from lib.replicas import compare_copies
 from lib.wait import wait_until
@@ -18,6 +20,7 @@ def used(cluster, fault_set=None):
     return sum(d["used_bytes"] or 0 for d in cluster.ashlar("device", "list")["devices"] if fault_set in (None, sets[d["sds"]]))
 
 
+@pytest.mark.long
 def test_a_fault_set_is_lost_for_good(make_cluster, tmp_path):
     """Two servers of six at one moment."""
     c = make_cluster("--sds", "6", "--fault-sets", "3", "--device-size", "1GiB", "--pgs", "64")
@@ -89,7 +92,7 @@ def test_a_restart_compares_only_what_was_changed_lately(make_cluster, tmp_path)
         return sum(d["resync_compared_bytes"] or 0 for d in c.ashlar("device", "list")["devices"] if d["sds"] == "sds1")
 
     load("old")
-    time.sleep(75)
+    time.sleep(75)  # that minute, and a margin; no command shows the agreement
     load("new")
     before = compared()
     c.control("stop", "sds2")

@@ -478,6 +478,7 @@ def test_a_change_of_members_that_cannot_end_well_is_refused(make, tmp_path):
     assert said.returncode == 1 and f'start "{follower.name}"' in said.stderr, said.stderr
 
 
+@pytest.mark.long
 def test_a_switch_survives_the_death_of_the_leader(make, tmp_path):
     """The leader is killed at any moment of it. The next one goes on, or nothing has begun: then it is asked for again."""
     c = make(3)

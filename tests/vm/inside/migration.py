@@ -1,16 +1,15 @@
 # SPDX-License-Identifier: MIT
 """In the guest: block devices stay in use while their pool grows and their vtree migrates, and daemons are killed."""
-import concurrent.futures
 import mmap
 import os
 import signal
 import sys
-import threading
 
 sys.dont_write_bytecode = True
 
 import client  # noqa: E402
 from client import ashlar, ashlar_json, wait_until  # noqa: E402
+from lib.load import Threads  # noqa: E402
 
 CHUNKS = 16
 BLOCK = 4096
@@ -43,21 +42,22 @@ class Device:
         client.detach(self.name)
 
 
-class Load:
+class Rounds(Threads):
     def __init__(self, device):
-        self.device, self.rounds, self.stop = device, 0, threading.Event()
+        self.rounds = 0
+        super().__init__([device])
 
-    def run(self):
+    def work(self, device):
         while not self.stop.is_set():
-            self.device.write(self.rounds % 256, range(CHUNKS))
+            device.write(self.rounds % 256, range(CHUNKS))
             self.stop.wait(0.5)
-            assert self.device.read() == [self.rounds % 256] * CHUNKS, f"round {self.rounds}"
+            assert device.read() == [self.rounds % 256] * CHUNKS, f"round {self.rounds}"
             self.rounds += 1
 
     def progress(self, what):
         """A whole round begins and ends."""
         before = self.rounds
-        wait_until(what, 120, lambda: self.rounds > before + 1)
+        wait_until(what, 120, lambda: self.check() or self.rounds > before + 1)
 
 
 def migrations():
@@ -110,19 +110,16 @@ class Migration(client.Case):
         expected[volume] = values
         ashlar("volume", "clone", "s3", "clone")
         clone = Device("clone")
-        load = Load(clone)
-        with concurrent.futures.ThreadPoolExecutor(1) as threads:
-            running = threads.submit(load.run)
-            try:
-                self.migrate_with_failures(load, "pool1", "pool2", "sds1")
-                ashlar("pool", "set", "pool2", "--pgs", "64")
-                wait_until("the split", 60, lambda: ashlar_json("pool", "show", "pool2")["pgs"] == 64)
-                self.assertEqual({device: device.read() for device in expected}, expected)
-                self.migrate_with_failures(load, "pool2", "pool1", "sds2")
-                self.assertEqual({device: device.read() for device in expected}, expected)
-            finally:
-                load.stop.set()
-                running.result()
+        load = Rounds(clone)
+        try:
+            self.migrate_with_failures(load, "pool1", "pool2", "sds1")
+            ashlar("pool", "set", "pool2", "--pgs", "64")
+            wait_until("the split", 60, lambda: ashlar_json("pool", "show", "pool2")["pgs"] == 64)
+            self.assertEqual({device: device.read() for device in expected}, expected)
+            self.migrate_with_failures(load, "pool2", "pool1", "sds2")
+            self.assertEqual({device: device.read() for device in expected}, expected)
+        finally:
+            load.finish()
         for device in (clone, *expected):
             device.detach()
 

@@ -139,6 +139,9 @@ class Tidy:
                 self.check_links(path, text)
             if path == "docs/internals/invariants.md":
                 self.check_tests(path, text)
+            if path == "tests/system/combinations/README.md":
+                self.check_tests(path, text)
+                self.check_combinations(path, text)
             if path == "docs/monitoring.md":
                 self.check_events(path, text)
         for path, text in layers.check(self.files, self.read, strip_c):
@@ -218,6 +221,16 @@ class Tidy:
         for match in re.finditer(r"`([a-z_0-9]{10,})`", text):
             if match.group(1) not in words:
                 self.say(path, line_of(text, match.start()), f"there is no test {match.group(1)}")
+
+    def check_combinations(self, path, text):
+        """Every cell of the first table is a key of the second."""
+        pairs, legend = ([[cell.strip() for cell in row.split("|")[1:-1]] for row in table.splitlines()]
+                         for table in re.findall(r"(?:^\|.*\n)+", text, re.M))
+        keys = {"-"} | {row[0] for row in legend[2:] if "`" in row[1]}
+        for feature, *cells in pairs[2:]:
+            for column, cell in zip(pairs[0][1:], cells + [""] * len(pairs[0])):
+                if cell not in keys:
+                    self.say(path, 0, f"no test for {feature} with {column}")
 
     def check_events(self, path, text):
         """Events and health reasons that the system can have are explained, and no others."""

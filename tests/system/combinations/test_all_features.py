@@ -1,0 +1,200 @@
+# SPDX-License-Identifier: MIT
+"""Every data service on the same volumes of a secure cluster, under one fault at a time.
+
+Each front end has a volume behind write-back caches. It is snapshotted, backed up and replicated while it migrates
+between a three-replica pool and a stretched pool.
+"""
+import contextlib
+import errno
+import os
+import pathlib
+import random
+import struct
+
+import nbd
+import pytest
+
+from lib import iscsi, nvme_tcp, vhost
+from lib.clock import DAY, restart_with_clock
+from lib.migration import POOLS, add_pool, migrations, set_pace, speed_up
+from lib.replication import pair, sync, wait_group
+from lib.snapshots import MIB, assert_contents, attached, refused
+from lib.wait import wait_until
+
+pytestmark = pytest.mark.full
+
+SIZE, BLOCK = 4 * MIB, 4096
+IQN, NQN = "iqn.2026-01.com.example:a", "nqn.2026-01.com.example:a"
+SMALL = ("--pgs", "16", "--device-size", "512MiB", "--sdr", "1")
+
+
+def publish(c, protocol, host):
+    c.ashlar("target", "publish", protocol, "--protocol", protocol, "--initiator", host, "--insecure")
+    return c.ashlar("target", "show", protocol)
+
+
+class Iscsi:
+    def __init__(self, c):
+        self.session = iscsi.connect(IQN, publish(c, "iscsi", IQN))
+
+    def read(self, offset, length):
+        return self.session.read(offset // 512, length // 512)
+
+    def write(self, offset, data):
+        assert self.session.write(offset // 512, data) == iscsi.GOOD
+        assert self.session.command(struct.pack("B9x", 0x35)) == iscsi.GOOD  # SYNCHRONIZE CACHE
+
+
+def nvme_host(c):
+    urls = publish(c, "nvme-tcp", NQN)["urls"]
+    wait_until("the node to know the publication", 20, lambda: nvme_tcp.discover(urls[0], NQN))
+    return nvme_tcp.Multipath(urls, NQN)
+
+
+def vhost_guest(c):
+    host = vhost.add_host(c, "hv")
+    c.ashlar("volume", "map", "vhost", "hv")
+    return vhost.Client(vhost.Server(c, "hv", ["vhost"], sdc=host).socket("vhost"))
+
+
+FRONT_ENDS = {"iscsi": Iscsi, "nvme-tcp": nvme_host, "vhost": vhost_guest}
+
+
+class Stack:
+    def __init__(self, make_cluster):
+        self.c = c = make_cluster(*SMALL, "--secure", "--sites", "--targets", "1")
+        self.dr = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+        self.rng, self.rounds, self.frozen = random.Random(1), 0, {}
+        self.data = {name: bytearray(SIZE) for name in FRONT_ENDS}
+        pair(c, self.dr)
+        add_pool(c, "--pgs", "16", "--replicas", "3")
+        self.add_caches()
+        for name in FRONT_ENDS:
+            c.ashlar("volume", "create", name, "--size", SIZE, "--pool", "pool2")
+        self.hosts = {name: connect(c) for name, connect in FRONT_ENDS.items()}
+        self.members = [word for name in FRONT_ENDS for word in ("--volume", name)]
+        c.ashlar("replication", "create", "g", "--peer", "dr", "--rpo", "1h", *self.members)
+
+    def add_caches(self):
+        c = self.c
+        for pool in POOLS:
+            c.ashlar("pool", "set", pool, "--media", "hdd")
+        for sds in c.ashlar("sds", "list", "--names")["sds"]:
+            with open(os.path.join(c.dir, f"{sds}.ssd"), "wb") as f:
+                f.truncate(64 * MIB)
+            c.ashlar("cache", "add", "--sds", sds, "--path", f.name, "--mode", "write-back")
+
+    def work(self):
+        """Writes through each front end, then takes a snapshot, an incremental backup and a recovery point."""
+        for name, host in self.hosts.items():
+            for chunk in range(0, SIZE, MIB):
+                at, block = chunk + BLOCK * self.rng.randrange(MIB // BLOCK), self.rng.randbytes(BLOCK)
+                host.write(at, block)
+                self.data[name][at:at + BLOCK] = block
+            snapshot, stream = f"{name}-{self.rounds}", os.path.join(self.c.dir, f"{name}-{self.rounds}.stream")
+            self.c.ashlar("snapshot", "create", snapshot, "--volume", name)
+            self.frozen[snapshot] = bytes(self.data[name])
+            base = ("--from", f"{name}-{self.rounds - 1}") if self.rounds else ()
+            for c, args in ((self.c, ("export", snapshot, "--output", stream, *base)),
+                            (self.dr, ("import", f"restored-{name}", "--input", stream, "--name", snapshot,
+                                       *(() if base else ("--pool", "pool1"))))):
+                done = c.run("snapshot", *args)
+                assert done.returncode == 0, done.stderr
+        sync(self.c)
+        self.rounds += 1
+
+    def start_migrations(self):
+        """They stay paused until finish(), so that the fault meets them."""
+        set_pace(self.c, "favor-app", "--bandwidth", "1MiB")
+        for name in FRONT_ENDS:
+            self.c.ashlar("volume", "migrate", name, "--pool", "pool1")
+            wait_until(f"{name} to migrate", 20, lambda: all(m["state"] != "queued" for m in migrations(self.c)))
+            self.c.ashlar("volume", "migrate", name, "--pause")
+
+    def finish(self):
+        c = self.c
+        assert len(migrations(c)) == len(FRONT_ENDS)
+        speed_up(c)
+        for name in FRONT_ENDS:
+            c.ashlar("volume", "migrate", name, "--resume")
+        wait_until("the migrations to end", 60, lambda: not migrations(c))
+        c.wait_in_sync()
+        self.work()
+        for name, host in self.hosts.items():
+            assert c.ashlar("volume", "show", name)["pool"] == "pool1"
+            assert b"".join(host.read(at, 65536) for at in range(0, SIZE, 65536)) == self.data[name], name
+        assert all(row["write_hits"] for row in c.ashlar("cache", "list")["caches"] if row["sds"] != "sds1")
+        assert_contents(self.dr, self.data | {f"restored-{name}": data for name, data in self.data.items()})
+        assert_contents(c, {name: data for name, data in self.frozen.items() if name.endswith("-0")})
+
+
+@contextlib.contextmanager
+def sds_down_and_rotation(c):
+    """The SDS that is down keeps the rotation pending."""
+    c.control("kill", "sds1")
+    c.wait_down("sds1")
+    c.ashlar("security", "rotate", "--no-wait")
+    yield
+    assert c.ashlar("security", "status")["pending"]
+    c.control("start", "sds1")
+
+
+@contextlib.contextmanager
+def new_leader_with_wrong_clock(c):
+    leader = c.leader()
+    restart_with_clock(c, *({"mdm1", "mdm2"} - {leader}), offset_s=DAY)
+    c.control("kill", leader)
+    wait_until("another leader", 20, lambda: c.leader() not in (None, leader))
+    wait_group(c, role="source")
+    yield
+    c.control("start", leader)
+
+
+@contextlib.contextmanager
+def servers_crash_together(c):
+    c.control("kill", "sds", "mdm", "sdr")
+    c.control("start", "sds", "mdm", "sdr")
+    wait_until("a leader", 30, c.leader)
+    c.wait_in_sync()
+    yield
+
+
+@contextlib.contextmanager
+def pools_were_full(c):
+    for pool in POOLS:
+        c.ashlar("volume", "create", f"fill-{pool}", "--size", "2GiB", "--pool", pool)
+        with attached(c, f"fill-{pool}") as disk, pytest.raises(nbd.Error) as failure:
+            for at in range(0, disk.get_size(), MIB):
+                disk.pwrite(b"x" * BLOCK, at)
+        assert failure.value.errnum == errno.ENOSPC
+    for name in FRONT_ENDS:
+        stream = pathlib.Path(c.dir, f"{name}-full.stream")
+        assert c.run("snapshot", "export", f"{name}-0", "--output", stream).returncode == 0
+        assert stream.stat().st_size == pathlib.Path(c.dir, f"{name}-0.stream").stat().st_size
+    for pool in POOLS:
+        c.ashlar("volume", "delete", f"fill-{pool}", "--force", "--purge")
+        wait_until("the space to return", 30, lambda p=pool: c.ashlar("pool", "show", p)["used_bytes"] < 100 * MIB)
+    yield
+
+
+@pytest.mark.parametrize("fault", [sds_down_and_rotation, new_leader_with_wrong_clock, servers_crash_together,
+                                   pools_were_full])
+def test_all_services_survive(make_cluster, fault):
+    stack = Stack(make_cluster)
+    stack.work()
+    stack.start_migrations()
+    with fault(stack.c):
+        stack.work()
+    stack.finish()
+
+
+def test_a_volume_has_one_front_end(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--targets", "1")
+    c.volume("mapped", "1MiB")
+    for protocol, host, other, other_host in (("iscsi", IQN, "nvme-tcp", NQN), ("nvme-tcp", NQN, "iscsi", IQN)):
+        c.ashlar("volume", "create", protocol, "--size", "1MiB")
+        publish(c, protocol, host)
+        second = ("target", "publish", protocol, "--protocol", other, "--initiator", other_host)
+        assert "is published" in refused(c, *second)
+        assert "is published" in refused(c, "volume", "map", protocol, "sdc1")
+        assert "is mapped" in refused(c, "target", "publish", "mapped", "--protocol", protocol, "--initiator", host)

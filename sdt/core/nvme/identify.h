@@ -4,16 +4,9 @@
 #ifndef ASHLAR_SDT_CORE_NVME_IDENTIFY_H
 #define ASHLAR_SDT_CORE_NVME_IDENTIFY_H
 
-#include <stddef.h>
-#include <stdint.h>
+#include "sdt/core/nvme/spec.h"
 
 #define NVME_IDENTIFY_BYTES 4096u
-#define NVME_UUID_BYTES 16u
-
-/* Fields that this target leaves zero are not named. */
-#define NVME_UNUSED(first, last) uint8_t unused##first[(last) - (first) + 1]
-#define NVME_AT(type, field, offset)                                                               \
-	_Static_assert(offsetof(struct type, field) == (offset), #type "." #field)
 
 struct nvme_id_controller {
 	NVME_UNUSED(0, 3);

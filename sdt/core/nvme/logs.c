@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Log pages, including the discovery log. */
+#include "sdt/core/nvme/logs.h"
+
 #include <stdio.h>
 #include <sys/param.h>
 
@@ -8,9 +10,10 @@
 
 #define RETAIN_EVENT (1u << 15)
 #define GROUPS_ONLY (1u << 8)
-#define PAGE_BYTES 4096u
-#define DISCOVERY_RECORD_BYTES 1024u /* the header, and each entry */
 
+enum { TRANSPORT_TCP = 3 };
+enum { FAMILY_IPV4 = 1, FAMILY_IPV6 = 2 };
+enum { SUBSYSTEM_NVM = 2 };
 enum { ANA_OPTIMIZED = 1, ANA_INACCESSIBLE = 3 };
 enum { EFFECT_SUPPORTED = 1, EFFECT_CHANGES_DATA = 2 };
 
@@ -20,12 +23,13 @@ struct window {
 	uint64_t offset, bytes;
 };
 
-static void copy_out(const struct window *w, uint64_t offset, const uint8_t *data, uint64_t bytes)
+static void copy_out(const struct window *w, uint64_t offset, const void *data, uint64_t bytes)
 {
 	uint64_t start = MAX(offset, w->offset), end = MIN(offset + bytes, w->offset + w->bytes);
 
 	if (start < end)
-		memcpy(w->data + (start - w->offset), data + (start - offset), end - start);
+		memcpy(w->data + (start - w->offset), (const uint8_t *)data + (start - offset),
+		       end - start);
 }
 
 /* ------------------------------------------------------------ discovery */
@@ -48,24 +52,24 @@ bool nvme_discovery_knows_host(const struct sdt_conn *conn)
 	return false;
 }
 
-static void put_entry(uint8_t *entry, const Pb__Publication *pub, const Pb__Portal *portal,
-		      uint16_t port_id)
+static void put_entry(struct nvme_discovery_entry *entry, const Pb__Publication *pub,
+		      const Pb__Portal *portal, uint16_t port_id)
 {
 	char service[16];
 
-	memset(entry, 0, DISCOVERY_RECORD_BYTES);
-	entry[0] = 3;				      /* TRTYPE: TCP */
-	entry[1] = strchr(portal->host, ':') ? 2 : 1; /* ADRFAM */
-	entry[2] = 2;				      /* SUBTYPE: NVM subsystem */
-	/* TREQ: flow control is optional. "TLS not required" would make nvme-cli 2.3 use TLS. */
-	entry[3] = 0x04;
-	nvme_put16(entry + 4, port_id);
-	nvme_put16(entry + 6, UINT16_MAX);	   /* CNTLID: dynamic */
-	nvme_put16(entry + 8, NVME_QUEUE_ENTRIES); /* ASQSZ */
+	memset(entry, 0, sizeof(*entry));
+	entry->trtype = TRANSPORT_TCP;
+	entry->adrfam = strchr(portal->host, ':') ? FAMILY_IPV6 : FAMILY_IPV4;
+	entry->subtype = SUBSYSTEM_NVM;
+	/* Flow control is optional. "TLS not required" would make nvme-cli 2.3 use TLS. */
+	entry->treq = 0x04;
+	entry->portid = htole16(port_id);
+	entry->cntlid = UINT16_MAX; /* dynamic */
+	entry->asqsz = htole16(NVME_QUEUE_ENTRIES);
 	snprintf(service, sizeof(service), "%u", portal->port);
-	nvme_put_text(entry + 32, 32, service);
-	snprintf((char *)entry + 256, 256, "%s", pub->target_name);
-	nvme_put_text(entry + 512, 256, portal->host);
+	nvme_put_text(entry->trsvcid, sizeof(entry->trsvcid), service);
+	snprintf(entry->subnqn, sizeof(entry->subnqn), "%s", pub->target_name);
+	nvme_put_text(entry->traddr, sizeof(entry->traddr), portal->host);
 }
 
 struct listing {
@@ -77,7 +81,7 @@ static void list_portals(struct listing *list, const Pb__Publication *pub,
 			 const Pb__TargetNode *node)
 {
 	const struct window *w = list->window;
-	uint8_t entry[DISCOVERY_RECORD_BYTES];
+	struct nvme_discovery_entry entry;
 
 	for (size_t i = 0; i < node->n_portals; i++) {
 		uint64_t offset = (list->count + 1) * sizeof(entry);
@@ -87,11 +91,11 @@ static void list_portals(struct listing *list, const Pb__Publication *pub,
 		list->count++;
 		if (w && (offset + sizeof(entry) <= w->offset || offset >= w->offset + w->bytes))
 			continue;
-		put_entry(entry, pub, node->portals[i], node->index << 8 | i);
+		put_entry(&entry, pub, node->portals[i], node->index << 8 | i);
 		if (w)
-			copy_out(w, offset, entry, sizeof(entry));
+			copy_out(w, offset, &entry, sizeof(entry));
 		else
-			list->hash = list->hash * 31 + ash_hash64(entry, sizeof(entry));
+			list->hash = list->hash * 31 + ash_hash64(&entry, sizeof(entry));
 	}
 }
 
@@ -121,12 +125,12 @@ static int get_discovery_log(struct nvme_request *req, const struct window *w)
 {
 	struct nvme_controller *ctrl = req->queue->controller;
 	struct listing list = {.window = w};
-	uint8_t header[16];
+	struct nvme_discovery_header header;
 
 	list_entries(&list, &req->queue->conn);
-	nvme_put64(header, ctrl->change_count);
-	nvme_put64(header + 8, list.count);
-	copy_out(w, 0, header, sizeof(header));
+	header.genctr = htole64(ctrl->change_count);
+	header.numrec = htole64(list.count);
+	copy_out(w, 0, &header, sizeof(header));
 	/* Even if asked to retain it: some hosts always ask, and would miss every later change. */
 	nvme_event_clear(ctrl, NVME_EVENT_DISCOVERY);
 	return NVME_OK;
@@ -134,20 +138,20 @@ static int get_discovery_log(struct nvme_request *req, const struct window *w)
 
 /* ------------------------------------------------------------ I/O controllers */
 
-static void put_health(uint8_t *page, const struct nvme_controller *ctrl)
+static void put_health(struct nvme_health_log *log, const struct nvme_controller *ctrl)
 {
 	const struct sdt_lu_stats *stats = ctrl->nexus.active ? &ctrl->nexus.lu->stats : NULL;
 
-	page[3] = 100; /* available spare, percent */
+	log->available_spare = 100; /* percent */
 	if (!stats)
 		return;
-	nvme_put64(page + 32, howmany(stats->read_bytes, 1000 * SDT_SECTOR_BYTES));
-	nvme_put64(page + 48, howmany(stats->write_bytes, 1000 * SDT_SECTOR_BYTES));
-	nvme_put64(page + 64, stats->reads);
-	nvme_put64(page + 80, stats->writes);
+	log->data_units_read = htole64(howmany(stats->read_bytes, 1000 * SDT_SECTOR_BYTES));
+	log->data_units_written = htole64(howmany(stats->write_bytes, 1000 * SDT_SECTOR_BYTES));
+	log->host_read_commands = htole64(stats->reads);
+	log->host_write_commands = htole64(stats->writes);
 }
 
-static void put_effects(uint8_t *page)
+static void put_effects(struct nvme_effects_log *log)
 {
 	static const uint8_t admin[] = {NVME_GET_LOG_PAGE, NVME_IDENTIFY,     NVME_ABORT,
 					NVME_SET_FEATURES, NVME_GET_FEATURES, NVME_ASYNC_EVENT,
@@ -161,39 +165,35 @@ static void put_effects(uint8_t *page)
 					   NVME_RESERVATION_ACQUIRE,
 					   NVME_RESERVATION_RELEASE};
 	static const uint8_t changing[] = {NVME_WRITE, NVME_WRITE_ZEROES, NVME_DATASET_MANAGEMENT};
-	uint8_t *io = page + 1024;
 
 	for (size_t i = 0; i < sizeof(admin); i++)
-		page[4 * admin[i]] = EFFECT_SUPPORTED;
+		log->acs[admin[i]] = htole32(EFFECT_SUPPORTED);
 	for (size_t i = 0; i < sizeof(harmless); i++)
-		io[4 * harmless[i]] = EFFECT_SUPPORTED;
+		log->iocs[harmless[i]] = htole32(EFFECT_SUPPORTED);
 	for (size_t i = 0; i < sizeof(changing); i++)
-		io[4 * changing[i]] = EFFECT_SUPPORTED | EFFECT_CHANGES_DATA;
+		log->iocs[changing[i]] = htole32(EFFECT_SUPPORTED | EFFECT_CHANGES_DATA);
 }
 
-static void put_ana(uint8_t *page, const struct nvme_controller *ctrl, bool groups_only)
+static void put_ana(struct nvme_ana_log *log, const struct nvme_controller *ctrl, bool groups_only)
 {
-	uint8_t *group = page + 16;
-
-	nvme_put64(page, ctrl->change_count);
-	nvme_put16(page + 8, 1);
-	nvme_put32(group, NVME_ANA_GROUP);
-	nvme_put32(group + 4, !groups_only);
-	nvme_put64(group + 8, ctrl->change_count);
-	group[16] = ctrl->nexus.active ? ANA_OPTIMIZED : ANA_INACCESSIBLE;
+	log->chgcnt = log->group_chgcnt = htole64(ctrl->change_count);
+	log->ngrps = htole16(1);
+	log->grpid = htole32(NVME_ANA_GROUP);
+	log->nnsids = htole32(!groups_only);
+	log->state = ctrl->nexus.active ? ANA_OPTIMIZED : ANA_INACCESSIBLE;
 	if (!groups_only)
-		nvme_put32(group + 32, NVME_NSID);
+		log->nsid = htole32(NVME_NSID);
 }
 
 /* Reading removes the oldest notification. */
-static void put_reservation_notice(uint8_t *page, struct nvme_controller *ctrl)
+static void put_reservation_notice(struct nvme_reservation_log *log, struct nvme_controller *ctrl)
 {
 	if (!ctrl->notice_count)
 		return;
-	nvme_put64(page, ctrl->notices[0].number);
-	page[8] = ctrl->notices[0].type;
-	page[9] = --ctrl->notice_count;
-	nvme_put32(page + 12, NVME_NSID);
+	log->lpc = htole64(ctrl->notices[0].number);
+	log->rnlpt = ctrl->notices[0].type;
+	log->nalp = --ctrl->notice_count;
+	log->nsid = htole32(NVME_NSID);
 	memmove(ctrl->notices, ctrl->notices + 1, ctrl->notice_count * sizeof(*ctrl->notices));
 }
 
@@ -202,7 +202,7 @@ static int get_controller_log(struct nvme_request *req, uint8_t id, const struct
 	struct nvme_controller *ctrl = req->queue->controller;
 	bool retain = nvme_dword(req, 10) & RETAIN_EVENT;
 	enum nvme_event event = NVME_EVENTS;
-	uint8_t page[PAGE_BYTES] = {0};
+	union nvme_controller_log page = {.bytes = {0}};
 
 	if (w->offset > sizeof(page))
 		return NVME_INVALID_FIELD;
@@ -210,32 +210,32 @@ static int get_controller_log(struct nvme_request *req, uint8_t id, const struct
 	case NVME_LOG_ERRORS:
 		break;
 	case NVME_LOG_HEALTH:
-		put_health(page, ctrl);
+		put_health(&page.health, ctrl);
 		break;
 	case NVME_LOG_FIRMWARE:
-		page[0] = 1; /* active slot */
-		nvme_put_text(page + 8, 8, ASHLAR_VERSION);
+		page.firmware.afi = 1; /* active slot */
+		nvme_put_text(page.firmware.frs1, sizeof(page.firmware.frs1), ASHLAR_VERSION);
 		break;
 	case NVME_LOG_CHANGED_NAMESPACES:
-		nvme_put32(page, ctrl->namespace_changed ? NVME_NSID : 0);
+		page.changed_nsid = htole32(ctrl->namespace_changed ? NVME_NSID : 0);
 		ctrl->namespace_changed &= retain;
 		event = NVME_EVENT_NAMESPACE;
 		break;
 	case NVME_LOG_EFFECTS:
-		put_effects(page);
+		put_effects(&page.effects);
 		break;
 	case NVME_LOG_ANA:
-		put_ana(page, ctrl, nvme_dword(req, 10) & GROUPS_ONLY);
+		put_ana(&page.ana, ctrl, nvme_dword(req, 10) & GROUPS_ONLY);
 		event = NVME_EVENT_ANA;
 		break;
 	case NVME_LOG_RESERVATIONS:
-		put_reservation_notice(page, ctrl);
+		put_reservation_notice(&page.reservation, ctrl);
 		event = NVME_EVENT_RESERVATION;
 		break;
 	default:
 		return NVME_INVALID_LOG_PAGE;
 	}
-	copy_out(w, 0, page, sizeof(page));
+	copy_out(w, 0, &page, sizeof(page));
 	if (event != NVME_EVENTS && !retain)
 		nvme_event_clear(ctrl, event);
 	return NVME_OK;

@@ -10,6 +10,32 @@
 #define REPORT_RECORD_BYTES 64u /* the header, and each registrant */
 #define NO_CONTROLLER 0xffffu
 
+/* The extended report: this header, then a record per registrant. Integers are little-endian. */
+struct report_header {
+	uint32_t gen;
+	uint8_t rtype;
+	uint8_t regctl[2]; /* unaligned */
+	NVME_UNUSED(7, 8);
+	uint8_t ptpls;
+	NVME_UNUSED(10, 63);
+};
+
+struct report_record {
+	uint16_t cntlid;
+	uint8_t rcsts;
+	NVME_UNUSED(3, 7);
+	uint64_t rkey;
+	uint8_t hostid[NVME_UUID_BYTES];
+	NVME_UNUSED(32, 63);
+};
+
+NVME_AT(report_header, regctl, 5);
+NVME_AT(report_header, ptpls, 9);
+NVME_AT(report_record, rkey, 8);
+NVME_AT(report_record, hostid, 16);
+_Static_assert(sizeof(struct report_header) == REPORT_RECORD_BYTES, "size");
+_Static_assert(sizeof(struct report_record) == REPORT_RECORD_BYTES, "size");
+
 /* Indexed by NVMe's reservation type. */
 static const uint8_t types[] = {
 	SDT_PR_NONE,
@@ -85,7 +111,7 @@ static uint16_t controller_id(const struct sdt_lu *lu, const char *initiator)
 	return NO_CONTROLLER;
 }
 
-static void put_record(struct nvme_request *req, unsigned index, const uint8_t *record)
+static void put_record(struct nvme_request *req, unsigned index, const void *record)
 {
 	uint64_t offset = index * REPORT_RECORD_BYTES;
 
@@ -97,24 +123,24 @@ static void put_record(struct nvme_request *req, unsigned index, const uint8_t *
 void nvme_reservation_report(struct nvme_request *req)
 {
 	const struct sdt_lu *lu = req->queue->controller->nexus.lu;
-	uint8_t header[REPORT_RECORD_BYTES] = {0};
+	struct report_header header = {.gen = htole32(lu->pr.generation)};
 
-	nvme_put32(header, lu->pr.generation);
 	for (size_t type = 0; type < sizeof(types); type++)
 		if (types[type] == lu->pr.type)
-			header[4] = type;
-	nvme_put16(header + 5, lu->pr.count);
-	header[9] = 1; /* PTPLS: the state always persists */
-	put_record(req, 0, header);
+			header.rtype = type;
+	nvme_put16(header.regctl, lu->pr.count);
+	header.ptpls = 1; /* the state always persists */
+	put_record(req, 0, &header);
 	for (unsigned i = 0; i < lu->pr.count; i++) {
 		const struct sdt_registrant *r = &lu->pr.registrants[i];
-		uint8_t record[REPORT_RECORD_BYTES] = {0};
+		struct report_record record = {
+			.cntlid = htole16(controller_id(lu, r->initiator)),
+			.rcsts = r->holder,
+			.rkey = htole64(r->key),
+		};
 
-		nvme_put16(record, controller_id(lu, r->initiator));
-		record[2] = r->holder;
-		nvme_put64(record + 8, r->key);
-		ash_uuid_parse(r->initiator, record + 16);
-		put_record(req, i + 1, record);
+		ash_uuid_parse(r->initiator, record.hostid);
+		put_record(req, i + 1, &record);
 	}
 }
 

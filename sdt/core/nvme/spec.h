@@ -4,6 +4,7 @@
 #define ASHLAR_SDT_CORE_NVME_SPEC_H
 
 #include <endian.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -25,6 +26,12 @@ NVME_ACCESSORS(16)
 NVME_ACCESSORS(32)
 NVME_ACCESSORS(64)
 
+/* For structures. Fields that this target leaves zero are not named. */
+#define NVME_UNUSED(first, last) uint8_t unused##first[(last) - (first) + 1]
+#define NVME_AT(type, field, offset)                                                               \
+	_Static_assert(offsetof(struct type, field) == (offset), #type "." #field)
+
+#define NVME_UUID_BYTES 16u
 #define NVME_VERSION 0x10400u
 #define NVME_DISCOVERY_NQN "nqn.2014-08.org.nvmexpress.discovery"
 #define NVME_NSID_ALL 0xffffffffu

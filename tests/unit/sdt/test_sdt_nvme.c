@@ -4,6 +4,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -306,6 +307,43 @@ static void a_new_recovery_point_is_announced(void **state)
 	assert_event(&admin, NVME_LOG_CHANGED_NAMESPACES);
 }
 
+/* The offsets are the specification's, independent of the target's structures. */
+static void log_pages_have_the_specified_layout(void **state)
+{
+	const uint8_t *page;
+	uint64_t revision;
+
+	assert_int_equal(host_execute(&io, SECTOR(NVME_READ, 0)), NVME_OK);
+	for (unsigned i = 0; i < 2; i++)
+		assert_int_equal(host_execute(&io, SECTOR(NVME_WRITE, 0, .capsule_data = ones)), 0);
+	page = read_log(&admin, NVME_LOG_HEALTH);
+	assert_memory_equal(
+		page, ((uint8_t[512]){[3] = 100, [32] = 1, [48] = 1, [64] = 1, [80] = 2}), 512);
+	host_execute(&admin, COMMAND(.opcode = NVME_IDENTIFY, .dwords = {1}, .bytes = 4096));
+	revision = nvme_get64(admin.data + 64);
+	page = read_log(&admin, NVME_LOG_FIRMWARE);
+	assert_int_equal(nvme_get64(page), 1);
+	assert_int_equal(nvme_get64(page + 8), revision);
+	page = read_log(&admin, NVME_LOG_EFFECTS);
+	assert_int_equal(nvme_get32(page + 4 * NVME_IDENTIFY), 1);
+	assert_int_equal(nvme_get32(page + 1024 + 4 * NVME_READ), 1);
+	assert_int_equal(nvme_get32(page + 1024 + 4 * NVME_WRITE), 3);
+	page = read_log(&admin, NVME_LOG_ANA);
+	assert_memory_equal(page + 8, ((uint8_t[16]){1, [8] = NVME_ANA_GROUP, [12] = 1}), 16);
+	assert_int_equal(nvme_get64(page + 24), nvme_get64(page));
+	assert_memory_equal(page + 32, ((uint8_t[24]){1, [16] = NVME_NSID}), 24);
+
+	host_open(rig, &admin2, 0);
+	assert_int_equal(host_connect(&admin2, NVME_DISCOVERY_NQN, host_names[0], 0, 0xffff), 0);
+	host_enable(&admin2);
+	page = read_log(&admin2, NVME_LOG_DISCOVERY) + 1024;
+	assert_memory_equal(page, ((uint8_t[]){3, 1, 2, 4, 0, rig->nodes[0].index, 0xff, 0xff}), 8);
+	assert_int_equal(nvme_get16(page + 8), NVME_QUEUE_ENTRIES);
+	assert_int_equal(strtoul((const char *)page + 32, NULL, 10), rig->portals[0].port);
+	assert_string_equal((const char *)page + 256, HOST_SUBSYSTEM);
+	assert_memory_equal(page + 512, "192.0.2.1 ", 10);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -327,6 +365,7 @@ int main(void)
 		TEST(queue_cannot_join_another_hosts_controller),
 		TEST(unauthenticated_host_can_do_nothing_for_long),
 		TEST(secrets_and_dh_values_are_validated),
+		TEST(log_pages_have_the_specified_layout),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

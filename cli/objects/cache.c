@@ -160,6 +160,11 @@ static const struct cli_opt set_opts[] = {
 	{CLI_NAME_OPT("attach", "give a free share to this device"), .many = true},
 	{CLI_NAME_OPT("detach", "drain and free this device's share"), .many = true},
 	{.name = "new-path", .type = CLI_TEXT, .arg = "PATH", .help = "where the same SSD is now"},
+	{CLI_NAME_OPT("abandon", "salvage this device without the damaged part of its share"),
+	 .many = true},
+	{.name = "accept-data-loss",
+	 .type = CLI_FLAG,
+	 .help = "with --abandon: even if PGs have no other current replica"},
 	{.name = "ram",
 	 .type = CLI_SIZE,
 	 .arg = "SIZE",
@@ -179,8 +184,10 @@ static struct ash_error check_named(const struct cli_args *a)
 static struct ash_error check_set(const struct cli_args *a)
 {
 	bool of_ssd = cli_given(a, "mode") || cli_given(a, "attach") || cli_given(a, "detach") ||
-		      cli_given(a, "new-path");
+		      cli_given(a, "new-path") || cli_given(a, "abandon");
 
+	if (cli_given(a, "accept-data-loss") && !cli_given(a, "abandon"))
+		return ash_error_make(ASH_E_USAGE, "cache set: --accept-data-loss needs --abandon");
 	if (of_ssd)
 		return check_named(a);
 	if (cli_given(a, "ram") && (cli_given(a, "path") || cli_given(a, "id")))
@@ -195,12 +202,14 @@ static int set(const struct cli_args *a)
 {
 	Pb__CmdCacheSet c = PB__CMD_CACHE_SET__INIT;
 	struct ash_error err = check_set(a);
-	struct devices attach = {0}, detach = {0};
+	struct devices attach = {0}, detach = {0}, abandon = {0};
 
 	if (!ash_failed(&err))
 		err = read_devices(a, "attach", &attach);
 	if (!ash_failed(&err))
 		err = read_devices(a, "detach", &detach);
+	if (!ash_failed(&err))
+		err = read_devices(a, "abandon", &abandon);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	c.path = cli_text(a, "path");
@@ -211,6 +220,9 @@ static int set(const struct cli_args *a)
 	c.n_attach = attach.count;
 	c.detach = detach.id;
 	c.n_detach = detach.count;
+	c.abandon = abandon.id;
+	c.n_abandon = abandon.count;
+	c.accept_loss = cli_given(a, "accept-data-loss");
 	c.has_ram = cli_given(a, "ram");
 	c.ram_bytes = cli_number(a, "ram");
 	return change(a, PB__COMMAND__C_CACHE_SET, &c, cli_given(a, "wait"), "changed");

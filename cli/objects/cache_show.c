@@ -53,7 +53,7 @@ void cli_cache_counters(json_t *row, const Pb__CacheStats *stats)
 		{"used_bytes", s->used_bytes},	     {"dirty_bytes", s->dirty_bytes},
 		{"drained_bytes", s->drained_bytes}, {"read_hits", s->read_hits},
 		{"read_misses", s->read_misses},     {"write_hits", s->write_hits},
-		{"write_misses", s->write_misses},
+		{"write_misses", s->write_misses},   {"bad_blocks", s->errors},
 	};
 
 	for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++)
@@ -72,6 +72,7 @@ static void add_stats(Pb__CacheStats *sum, const Pb__CacheStats *s)
 	sum->read_misses += s->read_misses;
 	sum->write_hits += s->write_hits;
 	sum->write_misses += s->write_misses;
+	sum->errors += s->errors;
 }
 
 /* The counters of an open device's SSD or RAM cache, or NULL. */

@@ -5,6 +5,7 @@
 #include "cli/core/progress.h"
 #include "cli/objects/cache.h"
 #include "common/base/size.h"
+#include "common/map/media.h"
 
 #define QUERY_MS 5000
 #define NO_LEADER_MS 60000
@@ -14,6 +15,14 @@ struct wait {
 	struct cli_cache_outcome outcome;
 	struct cli_progress progress;
 };
+
+/* The share keeps its error until the reopened device has reported. */
+static bool is_being_salvaged(const Pb__Device *dev)
+{
+	return ash_cache_is_damaged(dev->cache->error) &&
+	       (dev->cache->abandon == dev->incarnation ||
+		dev->state == PB__DEVICE_STATE__DEVICE_UP);
+}
 
 static struct ash_error check(struct wait *w, const Pb__Map *map, const Pb__QueryReply *status)
 {
@@ -30,6 +39,10 @@ static struct ash_error check(struct wait *w, const Pb__Map *map, const Pb__Quer
 
 		if (state <= CLI_SHARE_ACTIVE || dev->cache->id != w->id)
 			continue;
+		if (is_being_salvaged(dev)) {
+			snprintf(pending, room, "salvaging device \"%s\"", dev->name);
+			continue;
+		}
 		if (state == CLI_SHARE_FAILED) {
 			w->outcome.unused = dev->cache->format;
 			return ash_error_make(ASH_E_STATE, "device \"%s\" cannot use the cache: %s",

@@ -95,6 +95,7 @@ struct ash_map_cache {
 	uint32_t share, shares;
 	uint8_t mode; /* Pb__CacheMode */
 	bool format, force;
+	bool damaged; /* the MDM knows: see ash_cache_is_damaged() */
 	char path[256];
 };
 /* Whether the rows of @table may name devices of @pool. */

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/map_int.h"
+#include "common/map/media.h"
 #include "common/map/replicas.h"
 #include "common/shared/chunk_pg.h"
 
@@ -175,6 +176,7 @@ static void fill_cache(struct ash_map_cache *o, const Pb__DeviceCache *pb)
 	o->share = pb->share;
 	o->shares = pb->shares;
 	o->mode = (uint8_t)pb->mode;
+	o->damaged = ash_cache_is_damaged(pb->error);
 	o->format = pb->format;
 	o->force = pb->force;
 	take_text(o->path, sizeof(o->path), pb->path);

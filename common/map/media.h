@@ -36,6 +36,14 @@ static inline bool ash_device_lacks_cache(const Pb__Device *dev)
 	       !strcmp(dev->cache->error, dev->failure);
 }
 
+/* How an SDS reports a write-back cache that keeps its device closed until it is abandoned. */
+#define ASH_CACHE_DAMAGED "its table or the metadata in it is damaged"
+
+static inline bool ash_cache_is_damaged(const char *error)
+{
+	return error && strstr(error, ASH_CACHE_DAMAGED);
+}
+
 /* Of a Pb__Media or such a mask. */
 static inline const char *ash_media_name(unsigned media)
 {

@@ -144,7 +144,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (c->ram_bytes && (c->ram_bytes < RAM_MIN_BYTES || c->ram_bytes > RAM_MAX_BYTES))
 		return ash_error_make(ASH_E_INVALID,
 				      "a RAM cache has 16 MiB to 1 TiB; 0 turns it off");
-	if (!c->id && !*c->path && !c->mode && !*c->new_path && !c->n_attach && !c->n_detach)
+	if (!c->id && !*c->path && !c->mode && !*c->new_path && !c->n_attach && !c->n_detach &&
+	    !c->n_abandon)
 		return err;
 	err = mdm_cache_find(st, sds, c->id, c->path, &cache);
 	if (!cache)
@@ -157,6 +158,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 				      cache->path);
 	if (*c->new_path)
 		err = mdm_cache_check_new_path(st, sds, cache, c->new_path);
+	if (!ash_failed(&err))
+		err = mdm_cache_check_abandon(st, cache, c);
 	return ash_failed(&err) ? err : check_members(st, sds, cache, c);
 }
 
@@ -174,6 +177,7 @@ static void set_cache(struct mdm_state *st, const Pb__Sds *sds, Pb__Cache *cache
 {
 	bool revived = c->mode && !cache->mode;
 
+	mdm_cache_apply_abandon(st, c);
 	if (c->mode)
 		cache->mode = c->mode;
 	if (*c->new_path)

@@ -396,8 +396,10 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		mdm_set_string(&dev->path, c->path);
 		mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 	}
-	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
+	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED) {
+		mdm_cache_note_damage(st, dev, c);
 		return;
+	}
 	mdm_rows_lose(st, &dev->id, 1);
 	dev->state = PB__DEVICE_STATE__DEVICE_FAILED;
 	if (c->out)

@@ -60,6 +60,13 @@ void mdm_caches_settle(struct mdm_state *st, uint64_t sds_id);
 /* Raises an event unless this failure of the cache is known. */
 void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, const char *error);
 
+/* apply_cache_damage.c: `cache set --abandon`. */
+struct ash_error mdm_cache_check_abandon(const struct mdm_state *st, const Pb__Cache *cache,
+					 const Pb__CmdCacheSet *c);
+void mdm_cache_apply_abandon(struct mdm_state *st, const Pb__CmdCacheSet *c);
+/* A device that had failed already reports @c: records if its cache's damage begins or ends. */
+void mdm_cache_note_damage(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c);
+
 /* apply_media.c. @media may be NULL: unchanged. */
 struct ash_error mdm_check_media(Pb__Media media);
 struct ash_error mdm_check_pool_media(const struct mdm_state *st, const Pb__Pool *pool,

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A copy in sync may have a block that its disk can neither read nor write: only the others have it
- * then. The copy leaves its group and is built again, which gives the chunk another place on the
- * disk. First it hands over, so that no client waits for that. One group of a pool at a time, while
- * nothing else is being repaired; and not in trust of a copy that has damaged blocks itself, or
- * whose server may be dead.
+ * A copy in sync may have a block that its disk can neither read nor write, or that is stranded in
+ * its write-back cache. The copy leaves its group and is built again, which gives the chunk another
+ * place on the disk. First it hands over, so that no client waits for that. One group of a pool at
+ * a time, while nothing else is being repaired; and not in trust of a copy that has damaged blocks
+ * itself, or whose server may be dead.
  */
 #include "common/base/clean.h"
 #include "mdm/core/control/repair_int.h"
@@ -60,8 +60,7 @@ void worn_look(struct repair *r, const struct mdm_rows *rows)
 			continue;
 		if (repair_part(r, rows, pg, device, to)) {
 			r->list[r->n - 1]->reason =
-				"its disk has unreadable and unwritable blocks, which are "
-				"being relocated";
+				"its disk or cache has bad blocks, which are being replaced";
 			svc_dev(r->svc, device)->worn_ns = r->now + AGAIN_MS * SVC_MS;
 		}
 		return;

@@ -43,7 +43,7 @@ static const Pb__DeviceStats *stats_of(const struct mdm_service *svc, const Pb__
 	return &d->stats;
 }
 
-/* ---------------------------------------------------------------- deleted files */
+/* ---------------------------------------------------------------- warnings */
 
 static void describe_deleted_disk(const struct mdm_state *st, const Pb__Device *dev,
 				  char text[TEXT_BYTES])
@@ -154,6 +154,26 @@ static void report_lost(const struct mdm_state *st, const Pb__Sds *sds, const Pb
 		lost->names, sds->name, id, if_lost);
 }
 
+static void report_damaged(const struct mdm_state *st, const Pb__Sds *sds, const Pb__Cache *cache,
+			   const Pb__Device *dev, Pb__QueryReply *q)
+{
+	char advice[400] = "The device is being salvaged, which reads all its data";
+	bool needed = mdm_device_needed(st, dev);
+
+	if (dev->cache->abandon != dev->incarnation)
+		snprintf(advice, sizeof(advice),
+			 "%s `ashlar cache set --sds %s --id %llu --abandon %s%s`",
+			 needed ? "Some PGs have no other current replica: start any SDS that is "
+				  "down, or unmap the pool's volumes and run"
+				: "To salvage and resynchronize the device, run",
+			 sds->name, (unsigned long long)cache->id, dev->name,
+			 needed ? " --accept-data-loss" : "");
+	mdm_reason_add(q, MDM_DEGRADED, "CACHE_FAILED", "device", dev->name,
+		       "write-back cache %s of SDS \"%s\" is damaged and takes device \"%s\" "
+		       "offline; the disk is not at fault. %s",
+		       cache->path, sds->name, dev->name, advice);
+}
+
 static void report_bypassed(const Pb__Sds *sds, const Pb__Cache *cache,
 			    const struct affected *bypassed, Pb__QueryReply *q)
 {
@@ -180,7 +200,9 @@ static void report_cache(const struct mdm_service *svc, const Pb__Sds *sds, cons
 		if (!mdm_cache_serves(cache, dev))
 			continue;
 		stats = stats_of(svc, dev);
-		if (ash_device_lacks_cache(dev))
+		if (ash_device_lacks_cache(dev) && ash_cache_is_damaged(dev->cache->error))
+			report_damaged(svc->st, sds, cache, dev, q);
+		else if (ash_device_lacks_cache(dev))
 			add_affected(&lost, dev);
 		else if (dev->cache->state == PB__CACHE_STATE__CACHE_FAILED)
 			add_affected(&bypassed, dev);

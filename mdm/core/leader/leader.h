@@ -160,7 +160,7 @@ struct svc_dev {
 	Pb__CacheStats ssd_cache, ram_cache; /* media_reports.c: @stats points here */
 	uint64_t media_ns;		     /* its next proposal waits until then */
 	uint64_t cache_located;		     /* the incarnation that confirmed its SSD's path */
-	bool disk_deleted, ssd_deleted;	     /* media_health.c: the event was raised */
+	bool disk_deleted, ssd_deleted, ssd_errors; /* media_health.c: the event was raised */
 	uint64_t *nodes, *extents;
 	size_t node_count;
 	uint32_t *damaged; /* groups with blocks there that are known not to be good */

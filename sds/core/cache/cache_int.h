@@ -13,7 +13,8 @@
  *  5. Lines are dirty only while the disk's label names the share.
  *
  * A dirty line that the SSD cannot return is lost. It stays in the table, to hide the stale block
- * on the disk, until it is overwritten or the store no longer needs it.
+ * on the disk, until it is overwritten or the store no longer needs it. So does a line of data that
+ * the disk refuses; it is still served, but not to a scrub or a resync.
  */
 #ifndef ASHLAR_SDS_CORE_CACHE_CACHE_INT_H
 #define ASHLAR_SDS_CORE_CACHE_CACHE_INT_H
@@ -42,8 +43,10 @@ enum dc_line_state { DC_FREE, DC_RESERVED, DC_CLEAN, DC_DIRTY };
 
 struct dc_line {
 	uint64_t block : 44, pins : 8, state : 2, referenced : 1, crc_known : 1;
-	uint64_t bad : 1;  /* its contents are lost; unless dirty, it is freed with its last pin */
-	uint64_t worn : 1; /* the SSD has failed here: the slot is not used again */
+	uint64_t bad : 1;   /* its contents are lost; unless dirty, it is freed with its last pin */
+	uint64_t worn : 1;  /* the SSD has failed here: the slot is not used again */
+	uint64_t alone : 1; /* its last write-back failed, so the next one has no neighbours */
+	uint64_t refused : 1; /* that has failed too: the disk has a bad place there */
 	/* For assertions: the SSD durably has the block's newest data; its table lists the line. */
 	uint64_t durable : 1, listed : 1;
 	uint32_t crc;

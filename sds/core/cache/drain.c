@@ -69,6 +69,30 @@ static void write_back(struct dc_request *r, uint64_t i, uint64_t count, bool fo
 	dc_disk_submit(r);
 }
 
+/* Return: the line has left the cache, because the store no longer needs its block. */
+static bool note_refusal(struct dc_request *r)
+{
+	struct dc_tier *t = r->tier;
+	struct dc_line *line = &t->lines.line[r->slot[0]];
+	bool again = r->count == 1 && line->alone;
+	enum sds_refused verdict;
+
+	for (unsigned i = 0; i < r->count; i++)
+		t->lines.line[r->slot[i]].alone = 1;
+	if (!again || !t->cache->store)
+		return false;
+	verdict = sds_store_refused(t->cache->store, r->first * ASH_BLOCK_BYTES);
+	line->refused = verdict == SDS_REFUSED_MOVES;
+	if (verdict != SDS_REFUSED_UNUSED)
+		return false;
+	dc_line_set(&t->lines, r->slot[0], DC_CLEAN);
+	dc_line_set_bad(&t->lines, r->slot[0], true);
+	if (!t->lines.dirty)
+		t->stats.drain_error = 0;
+	dc_flash_commit(r, drained);
+	return true;
+}
+
 /* The disk has a bad place there, or is a sparse file without room. The SSD serves the blocks. */
 static void keep_dirty(struct dc_request *r, int error)
 {
@@ -79,10 +103,10 @@ static void keep_dirty(struct dc_request *r, int error)
 	t->stats.drain_error = error;
 	if (r->retries && t->cache->store)
 		sds_store_doubt_flushes(t->cache->store, false);
-	if (r->drains)
-		drained(r);
-	else
+	if (!r->drains)
 		dc_write_evicted(r, error);
+	else if (error != -EIO || !note_refusal(r))
+		drained(r);
 }
 
 static void evicted(struct dc_request *r)
@@ -174,6 +198,13 @@ static bool is_lost(const struct dc_tier *t, uint64_t block)
 	return slot != DC_NONE && t->lines.line[slot].state == DC_DIRTY && t->lines.line[slot].bad;
 }
 
+static bool drains_alone(const struct dc_tier *t, uint64_t block)
+{
+	const struct dc_line *line = &t->lines.line[dc_line_find(&t->lines, block)];
+
+	return line->bad || line->alone;
+}
+
 static bool is_due(const struct dc_tier *t, uint64_t block)
 {
 	uint32_t slot = dc_line_find(&t->lines, block);
@@ -233,7 +264,7 @@ static bool drain_next(struct dc_tier *t)
 	end = first + 1;
 	t->drain.lost_left -= is_lost(t, first);
 	while (end % DC_REGION_BLOCKS && end - first < DC_REQUEST_LINES && is_due(t, end) &&
-	       !is_lost(t, first) && !is_lost(t, end))
+	       !drains_alone(t, first) && !drains_alone(t, end))
 		end++;
 	t->drain.cursor = end;
 	t->drain.entered = end % DC_REGION_BLOCKS != 0;

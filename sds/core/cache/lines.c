@@ -59,6 +59,7 @@ void dc_line_set(struct dc_lines *l, uint32_t slot, enum dc_line_state state)
 	l->dirty -= line->state == DC_DIRTY;
 	l->lost -= line->state == DC_DIRTY && line->bad;
 	line->state = state & 3;
+	line->alone = line->refused = 0;
 	if (state == DC_DIRTY) {
 		l->dirty++;
 		line->bad = 0;

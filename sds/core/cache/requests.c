@@ -220,12 +220,21 @@ static void fail(struct dc_request *r, int result)
 	dc_request_end(r);
 }
 
-/* If the SSD has not returned a dirty line, the read fails: the disk's block is stale. */
+/*
+ * If the SSD has not returned a dirty line, the read fails: the disk's block is stale. An uncached
+ * read also fails for a line that the disk refuses, so that the repair gives it another place.
+ */
 static bool fails_for_lost_line(struct dc_request *r)
 {
-	for (unsigned i = 0; r->failed && i < r->count; i++) {
-		if (r->failed >> i & 1 && r->tier->lines.line[r->slot[i]].state == DC_DIRTY) {
-			r->op->by_cache = true;
+	for (unsigned i = 0; i < r->count; i++) {
+		const struct dc_line *line =
+			r->slot[i] == DC_NONE ? NULL : &r->tier->lines.line[r->slot[i]];
+		bool failed = r->failed >> i & 1;
+
+		if (!line || line->state != DC_DIRTY || (!failed && !line->refused))
+			continue;
+		r->op->by_cache = true;
+		if (failed || r->op->uncached) {
 			fail(r, -EIO);
 			return true;
 		}
@@ -312,9 +321,12 @@ static void next_dirty_window(struct dc_request *r, uint64_t at)
 	for (; r->tier->lines.dirty && at < r->end; at += DC_REQUEST_LINES) {
 		if (!dc_window_of_dirty(r, at))
 			continue;
-		for (unsigned i = 0; !read && i < r->count; i++)
-			if (r->slot[i] != DC_NONE)
-				r->tier->lines.line[r->slot[i]].durable = 0;
+		for (unsigned i = 0; !read && i < r->count; i++) {
+			if (r->slot[i] == DC_NONE)
+				continue;
+			r->tier->lines.line[r->slot[i]].durable = 0;
+			r->tier->lines.line[r->slot[i]].refused = 0;
+		}
 		if (!read && !ASH_RULE(CACHE_UPDATE))
 			continue;
 		if (read) {
@@ -525,8 +537,13 @@ static bool may_absorb(struct dc_request *r, unsigned found, bool random, bool h
 
 	if (window_find_worn(r) < r->count)
 		return false;
-	for (unsigned i = 0; i < r->count; i++)
-		fresh -= r->slot[i] != DC_NONE && t->lines.line[r->slot[i]].state == DC_DIRTY;
+	for (unsigned i = 0; i < r->count; i++) {
+		if (r->slot[i] == DC_NONE)
+			continue;
+		if (t->lines.line[r->slot[i]].refused)
+			return false; /* the store must see the disk's error */
+		fresh -= t->lines.line[r->slot[i]].state == DC_DIRTY;
+	}
 	if (!fresh)
 		return true;
 	return random && dc_absorbs(t) && dc_drain_admits(t, fresh, hot) &&

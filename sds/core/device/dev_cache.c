@@ -7,9 +7,11 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/base/uuid.h"
+#include "common/map/media.h"
 #include "sds/core/device/device.h"
 
 #define STABLE_NAMES "/dev/disk/"
+#define UNUSABLE "its write-back cache is unusable: "
 #define RETRY_NS (10 * SEC)
 #define RETRY_SOON_NS (300 * MS)
 #define BUSY_NS (3 * SEC)      /* the share's last user may still be closing it */
@@ -116,6 +118,24 @@ static void give_up(struct sds_dev *dev, const char *why, uint64_t now)
 	c->attached = false;
 }
 
+/* The operator's consent ends when the MDM has admitted another opening. */
+static bool is_abandoned(const struct sds_dev *dev)
+{
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
+
+	return d && d->cache.abandon && d->cache.abandon == d->incarnation;
+}
+
+/* Openings that failed have raised the label's incarnation; the report is about the MDM's. */
+static void note_lost(struct sds_dev *dev)
+{
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
+
+	dev->cache.lost = true;
+	if (d && d->incarnation < dev->label.incarnation)
+		dev->label.incarnation = d->incarnation;
+}
+
 static void end_wait(struct sds_dev *dev, const char *error)
 {
 	void (*ready)(struct sds_dev * dev, const char *error) = dev->cache.ready;
@@ -123,16 +143,24 @@ static void end_wait(struct sds_dev *dev, const char *error)
 
 	dev->cache.ready = NULL;
 	dev->cache.request = NULL;
-	dev->cache.lost = error != NULL;
-	snprintf(why, sizeof(why), "its write-back cache is unusable: %.340s", error ? error : "");
+	if (error)
+		note_lost(dev);
+	snprintf(why, sizeof(why), UNUSABLE "%.340s", error ? error : "");
 	ready(dev, error ? why : NULL);
 }
 
 static void recovered(void *arg, int result)
 {
 	struct sds_dev *dev = arg;
+	struct sds_dcache_stats stats;
 
-	if (dev->cache.ready)
+	if (!dev->cache.ready)
+		return;
+	sds_dcache_stats(dev->cache.ssd, &stats);
+	dev->cache.salvages = stats.table_damaged && !result;
+	if (stats.table_damaged && (result == -EIO || result == -EBADMSG))
+		end_wait(dev, ASH_CACHE_DAMAGED);
+	else
 		end_wait(dev, result ? error_text(result) : NULL);
 }
 
@@ -165,6 +193,8 @@ static void attach(struct sds_dev *dev, const struct sds_share *share)
 	c->share_idle_ns = c->share_progress_ns = sds_now(dev->s);
 	snprintf(c->path, sizeof(c->path), "%s", share->path ? share->path : c->listed);
 	if (c->ready) {
+		if (is_abandoned(dev))
+			sds_dcache_accept_loss(c->ssd);
 		sds_dcache_recover(c->ssd, share->disk, &dev->label, recovered, dev);
 		return;
 	}
@@ -309,6 +339,34 @@ void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, cons
 	}
 	c->ready = ready;
 	open_share(dev, sds_now(s));
+}
+
+bool dev_cache_lost_data(const struct sds_dev *dev)
+{
+	struct sds_dcache_stats stats;
+
+	sds_dcache_stats(dev->cache.ssd, &stats);
+	return stats.lost_blocks || dev->cache.salvages;
+}
+
+const char *dev_cache_try_salvage(struct sds_dev *dev)
+{
+	bool tried = dev->cache.salvages;
+
+	if (!tried && is_abandoned(dev)) {
+		dev->cache.salvages = true;
+		return NULL;
+	}
+	note_lost(dev);
+	return tried ? UNUSABLE "too much is lost for a salvage" : UNUSABLE ASH_CACHE_DAMAGED;
+}
+
+bool dev_cache_damage_is_news(const struct sds_dev *dev)
+{
+	const struct ash_map_cache *order = order_of(dev);
+
+	return dev->cache.lost && !dev->store && reports_recovery(dev->s) && order->order &&
+	       ash_cache_is_damaged(dev->why) != order->damaged;
 }
 
 struct ash_disk *dev_top_disk(const struct sds_dev *dev)
@@ -533,6 +591,7 @@ static Pb__CacheStats *put_stats(const struct sds_dcache_stats *from, Pb__CacheS
 	to->read_misses = from->read_misses;
 	to->write_hits = from->write_hits;
 	to->write_misses = from->write_misses;
+	to->errors = from->errors;
 	return from->mode ? to : NULL;
 }
 
@@ -551,6 +610,18 @@ static void report_condition(struct sds_dev *dev, Pb__DeviceStats *stats)
 	if (is_ordered(order, &c->link) && !c->error[0] && !strcmp(order->path, c->listed) &&
 	    strcmp(order->path, c->path) != 0)
 		c->media_report.path = c->path;
+}
+
+static const char *drain_obstacle(const struct sds_dcache_stats *stats)
+{
+	if (stats->drain_error == -ENOSPC)
+		return "the disk's file system is full";
+	if (stats->drain_error)
+		return "the disk refuses some blocks; if that lasts, remove the device";
+	if (stats->lost_blocks)
+		return "the SSD has lost some blocks; they are repaired once their PGs have another "
+		       "good replica, or when they are overwritten";
+	return "";
 }
 
 void dev_cache_report(struct sds_dev *dev, Pb__DeviceStats *stats)
@@ -578,11 +649,8 @@ void dev_cache_report(struct sds_dev *dev, Pb__DeviceStats *stats)
 	r->bound = ssd.bound;
 	if (r->state == PB__CACHE_STATE__CACHE_FAILED)
 		r->error = (char *)c->error;
-	else if (r->state == PB__CACHE_STATE__CACHE_DRAINING && ssd.drain_error)
-		r->error =
-			ssd.drain_error == -ENOSPC
-				? (char *)"the disk's file system is full"
-				: (char *)"the disk refuses some blocks; if that lasts, remove the device";
+	else if (r->state == PB__CACHE_STATE__CACHE_DRAINING)
+		r->error = (char *)drain_obstacle(&ssd);
 	if (c->attached && is_ordered(order_of(dev), &c->link)) {
 		r->cache_encrypted = c->ssd_encrypted;
 		r->share_bytes = c->share_bytes;

@@ -14,7 +14,8 @@ struct sds_dev_cache {
 	bool rotational, encrypted;   /* of the disk, as detected */
 	/* Set while the device waits for the share that its label names. */
 	void (*ready)(struct sds_dev *dev, const char *error);
-	bool lost; /* the device has failed for want of that share */
+	bool lost;     /* the device has failed for want of that share */
+	bool salvages; /* the store is opened without what the share has lost */
 
 	uint64_t order;	     /* of the map, that the following members answer */
 	const void *request; /* the one of @requests that counts, or NULL */
@@ -52,6 +53,12 @@ const char *dev_unencrypted(const struct sds *s, uint64_t id, const char *path);
  * run before this returns. After an @error the disk can only be closed.
  */
 void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, const char *error));
+/* After the store has failed to open: whether that is due to what the SSD has lost. */
+bool dev_cache_lost_data(const struct sds_dev *dev);
+/* Then: NULL if the store is to be opened again, for a salvage; else why the device fails. */
+const char *dev_cache_try_salvage(struct sds_dev *dev);
+/* Whether the MDM has yet to learn that this failed device's cache is damaged, or no longer. */
+bool dev_cache_damage_is_news(const struct sds_dev *dev);
 /* The disk for the store, and for closing. */
 struct ash_disk *dev_top_disk(const struct sds_dev *dev);
 /* With the store once it is open, and with NULL before it is closed. */

@@ -77,6 +77,8 @@ static void use_cache(struct sds *s, struct sds_store *store)
 		sds_store_use_cache(store, s->cache);
 }
 
+static void caches_ready(struct sds_dev *dev, const char *error);
+
 static void opened(void *arg, int result, struct sds_store *store)
 {
 	struct sds_dev *dev = arg;
@@ -85,6 +87,11 @@ static void opened(void *arg, int result, struct sds_store *store)
 	struct sds_store_stats stats;
 
 	dev->store = store;
+	if ((result == -EIO || result == -EBADMSG) && dev_cache_lost_data(dev)) {
+		dev->store = NULL;
+		caches_ready(dev, dev_cache_try_salvage(dev));
+		return;
+	}
 	if (result) {
 		char why[160];
 
@@ -140,6 +147,8 @@ static void caches_ready(struct sds_dev *dev, const char *error)
 	}
 	power_of(dev, power);
 	dev->store = sds_store_open(dev->s->port, dev_top_disk(dev), power, opened, dev);
+	if (dev->store && dev->cache.salvages)
+		sds_store_salvage(dev->store);
 }
 
 static void open_store(struct sds_dev *dev)

@@ -16,7 +16,8 @@ bool dev_failure_recorded(const struct sds_dev *dev)
 
 	/* Down is not enough: that may be for our sake, and with us it would be up again. */
 	return !d || d->incarnation != dev->label.incarnation ||
-	       (d->state == PB__DEVICE_STATE__DEVICE_FAILED && !dev_cache_disk_renamed(dev));
+	       (d->state == PB__DEVICE_STATE__DEVICE_FAILED && !dev_cache_disk_renamed(dev) &&
+		!dev_cache_damage_is_news(dev));
 }
 
 static bool is_here(const struct sds *s, uint64_t device)

@@ -29,6 +29,21 @@ static void found(void *arg, uint64_t node, uint64_t chunk)
 		add(f->in, pg->pg);
 }
 
+/* No client may ever read such a block, and it keeps its cache from draining. */
+static void note_stranded(struct sds_dev *dev)
+{
+	uint64_t node, chunk;
+	struct sds_pg *pg;
+
+	if (!sds_store_take_stranded(dev->store, &node, &chunk))
+		return;
+	pg = pg_of(dev->s, node, chunk);
+	if (!pg || pg->dev != dev || pg->role == ROLE_BUILDING)
+		return;
+	pg_distrust(pg, dev);
+	pg->worn = dev->damage.worn = true;
+}
+
 /* A little with each tick, for the table of a large disk is long; then a rest of many times that
  * long, for it costs the same when nobody uses the disk. */
 void damage_tick(struct sds_dev *dev, uint64_t now)
@@ -36,6 +51,7 @@ void damage_tick(struct sds_dev *dev, uint64_t now)
 	struct sds_damage *d = &dev->damage;
 	struct found f = {dev, &d->next};
 
+	note_stranded(dev);
 	if (now < d->next_ns)
 		return;
 	if (!d->cursor) {

@@ -153,11 +153,20 @@ bool sds_store_is_metadata(const struct sds_store *store, uint64_t offset);
  * sds_store_stranded() - a cache has lost the only current copy of the block at @offset.
  *
  * Called repeatedly. Metadata is written again, or made obsolete. Data is recorded as damaged,
- * until a read or a scrub repairs it.
+ * and its chunk is reported by sds_store_take_stranded().
  *
  * Return: nothing depends on the block any more, so zeros may replace it.
  */
 bool sds_store_stranded(struct sds_store *store, uint64_t offset);
+enum sds_refused {
+	SDS_REFUSED_STAYS,  /* metadata, which has no other place */
+	SDS_REFUSED_MOVES,  /* data: treated as by sds_store_stranded() */
+	SDS_REFUSED_UNUSED, /* nothing depends on the block any more */
+};
+/* The disk refuses a cache's write-back of the block at @offset. Called repeatedly. */
+enum sds_refused sds_store_refused(struct sds_store *store, uint64_t offset);
+/* The chunk whose data those two have met last, which needs a resync. False: none since. */
+bool sds_store_take_stranded(struct sds_store *store, uint64_t *ret_node, uint64_t *ret_chunk);
 /* To be called now and then: writes the label when the disk has had nothing to do for 10 s. One
  * that has vanished, or hangs, would not be missed before somebody needs its copies.
  * Also drives write-back of idle chunks, idle checkpoints, discards and the cache quota. */

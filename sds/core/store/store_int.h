@@ -713,6 +713,10 @@ struct sds_store {
 	uint8_t close_step;
 	struct sds_store_stats stats;
 	struct sds_health health;
+	struct {
+		uint64_t node, chunk;
+		bool known;
+	} stranded; /* see sds_store_take_stranded() */
 };
 
 static inline void sds_ext_unpin(struct sds_store *s, uint32_t ext)

@@ -234,7 +234,7 @@ static void table_done(struct ash_disk_op *d, int result)
 		return;
 	}
 	r->unreadable += result != 0;
-	if (r->unreadable > sds_worn_max(s)) {
+	if (r->unreadable > sds_worn_max(s) && !r->salvage) {
 		finish(s, result);
 		return;
 	}

@@ -37,6 +37,11 @@ void sds_salvage_entry(struct sds_store *s, uint32_t ext)
 	struct sds_entry *e = &s->ext[ext].e;
 	uint32_t other;
 
+	if (ash_bit_get(r->damaged, ext)) { /* its chunk is lost */
+		*e = (struct sds_entry){0};
+		ash_bit_clear(r->damaged, ext);
+		ash_bit_set(r->changed, ext / SDS_ENTRIES_PER_BLOCK);
+	}
 	if (e->seq >= r->next_seq)
 		r->next_seq = e->seq + 1;
 	if (!(e->flags & SDS_EXT_USED))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* Blocks whose only current copy a write-back cache has lost. */
+/* Blocks whose only current copy a write-back cache has lost, or cannot write back. */
 #include "sds/core/store/store_int.h"
 
 static void checkpoint(struct sds_store *s)
@@ -52,6 +52,9 @@ static bool data_stranded(struct sds_store *s, uint32_t ext, unsigned block)
 						    e->e.chunk * SDS_MARK_TABLE_BLOCKS + block));
 	if ((e->e.flags & SDS_EXT_USED) && sds_entry_state(&e->e, block) == ASH_BLK_DATA) {
 		sds_health_damaged(&s->health, ext, block);
+		s->stranded.node = e->e.node;
+		s->stranded.chunk = e->e.chunk;
+		s->stranded.known = true;
 		return false;
 	}
 	/* Until the change is durable, a recovery could find the block in use. */
@@ -78,4 +81,29 @@ bool sds_store_stranded(struct sds_store *s, uint64_t offset)
 		return data_stranded(s, (uint32_t)(data / ASH_CHUNK_BLOCKS),
 				     data % ASH_CHUNK_BLOCKS);
 	return true;
+}
+
+enum sds_refused sds_store_refused(struct sds_store *s, uint64_t offset)
+{
+	uint64_t data = (offset - s->label.geo.data_offset) / ASH_BLOCK_BYTES;
+	uint32_t ext = (uint32_t)(data / ASH_CHUNK_BLOCKS);
+
+	if (s->failed || s->closing || sds_store_is_metadata(s, offset) ||
+	    s->ext[ext].e.flags == SDS_EXT_MARK_TABLE)
+		return SDS_REFUSED_STAYS;
+	if (ext < s->high && (s->ext[ext].e.flags & SDS_EXT_USED) &&
+	    sds_entry_state(&s->ext[ext].e, data % ASH_CHUNK_BLOCKS) == ASH_BLK_DATA)
+		sds_ill(s, SDS_ILL_WRITE, ext, data % ASH_CHUNK_BLOCKS);
+	return data_stranded(s, ext, data % ASH_CHUNK_BLOCKS) ? SDS_REFUSED_UNUSED
+							      : SDS_REFUSED_MOVES;
+}
+
+bool sds_store_take_stranded(struct sds_store *s, uint64_t *ret_node, uint64_t *ret_chunk)
+{
+	bool known = s->stranded.known;
+
+	*ret_node = s->stranded.node;
+	*ret_chunk = s->stranded.chunk;
+	s->stranded.known = false;
+	return known;
 }

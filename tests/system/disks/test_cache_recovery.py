@@ -6,15 +6,17 @@ import re
 import shlex
 import shutil
 
+import nbd
 import pytest
 
 from lib.load import Load
-from lib.snapshots import MIB, refused
+from lib.snapshots import MIB, contents, refused
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.ci
 SMALL = ("--device-size", "256MiB", "--pgs", "32")
 BACKUP_LABEL = MIB // 2
+FIRST_TABLE = MIB + 4096
 
 
 def ssd(c, name, size=64 * MIB):
@@ -366,3 +368,60 @@ def test_a_damaged_ssd_label_is_repaired_from_its_backup(make_cluster):
     only_reason(c, "CACHE_FAILED", "does not have this cache's label")
     assert block_at(path, 0) == bytes(4096)
     load.end()
+
+
+def test_a_damaged_table_is_abandoned_without_loss_while_another_replica_is_current(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "2", "--secure")
+    path = ssd(c, "ssd")
+    cache = add_cache(c, path, "sds1-d1")
+    load = loaded(c, cache)
+    named = ("cache", "set", "--sds", "sds1", "--id", str(cache))
+    assert "nothing to abandon" in refused(c, *named, "--abandon", "sds1-d1")
+    assert "does not use" in refused(c, *named, "--abandon", "sds2-d1")
+    assert "needs --abandon" in refused(c, *named, "--accept-data-loss")
+    for _ in range(2):  # the consent is for one opening
+        kill(c, "sds1")
+        overwrite(path, FIRST_TABLE, b"damaged!" * 512)
+        c.control("start", "sds1")
+        command = advice(only_reason(c, "CACHE_FAILED", "is damaged"), "--abandon")
+        assert "--accept-data-loss" not in command
+        c.ashlar(*command, "--wait", "--timeout", "60")
+        assert caches(c)[cache]["state"] == "active"
+        c.wait_in_sync()
+    assert not events(c, "DATA_GIVEN_UP")
+    kill(c, "sds2")
+    load.progress("I/O on the salvaged device alone")
+    load.end()
+
+
+def test_a_damaged_table_with_the_only_current_replicas_needs_accepted_loss(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+    path, data = ssd(c, "ssd"), os.urandom(4 * MIB)
+    c.volume("v", "8MiB")
+    kill(c, "sds2")
+    server, h = c.nbd("v"), nbd.NBD()
+    h.connect_uri(server.uri)
+    h.pwrite(data, 0)
+    h.flush()
+    h.shutdown()
+    server.stop()
+    c.control("stop", "sds1")  # cleanly, so that its checksums are on the disk
+    c.control("start", "sds1")
+    wait_state(c, "up", "sds1-d1")
+    add_cache(c, path, "sds1-d1")
+    kill(c, "sds1")
+    os.rename(path, path + ".away")
+    c.control("start", "sds1")
+    only_reason(c, "CACHE_FAILED", "keep it")
+    overwrite(path + ".away", FIRST_TABLE, b"damaged!" * 512)
+    os.rename(path + ".away", path)
+
+    command = advice(only_reason(c, "CACHE_FAILED", "is damaged"), "--accept-data-loss")
+    assert "pass --accept-data-loss" in refused(c, *command[:-1])
+    assert "unmap them" in refused(c, *command)
+    c.ashlar("volume", "unmap", "v", "sdc1", "--force")
+    c.ashlar(*command, "--wait", "--timeout", "60")
+    assert len(events(c, "DATA_GIVEN_UP")) == 1
+    c.control("start", "sds2")
+    c.wait_in_sync()
+    assert contents(c, "v")[:len(data)] == data

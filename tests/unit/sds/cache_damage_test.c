@@ -230,6 +230,26 @@ static void a_write_that_the_ssd_refuses_goes_to_the_disk(void **state)
 	rig_done(&r);
 }
 
+static void a_line_that_the_disk_refuses_is_served_until_its_chunk_is_gone(void **state)
+{
+	uint64_t at, node = 0, chunk = 0;
+
+	begin(8, SDS_DCACHE_WRITE_BACK);
+	stop_draining();
+	assert_int_equal(put(1, 7, 0, 3, 'a'), 0);
+	at = sds_data_offset(r.store, sds_index_find(r.store, 1, 7), 1);
+	simdisk_set_fault(r.disk, refuse_line, &at);
+	remove_cache();
+	assert_true(stats().bound && !stats().errors);
+	assert_int_equal(stats().dirty_bytes, BLOCK);
+	assert_true(sds_store_take_stranded(r.store, &node, &chunk) && node == 1 && chunk == 7);
+	assert_int_equal(get(1, 7, 1), 'a');
+	assert_int_equal(rig_op(&r, SDS_STORE_DROP, 1, 7, 0, 0), 0);
+	remove_cache();
+	assert_int_equal(stats().mode, SDS_DCACHE_OFF);
+	rig_done(&r);
+}
+
 static void an_ssd_with_many_bad_lines_is_given_up(void **state)
 {
 	begin(6, SDS_DCACHE_READ);
@@ -334,6 +354,7 @@ int main(void)
 		cmocka_unit_test(a_lost_line_of_a_freed_block_is_dropped),
 		cmocka_unit_test(lost_metadata_is_written_again),
 		cmocka_unit_test(a_write_that_the_ssd_refuses_goes_to_the_disk),
+		cmocka_unit_test(a_line_that_the_disk_refuses_is_served_until_its_chunk_is_gone),
 		cmocka_unit_test(an_ssd_with_many_bad_lines_is_given_up),
 		cmocka_unit_test(a_bad_read_of_the_disk_is_not_cached),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/crc.h"
 #include "sds/core/cache/cache_format.h"
 #include "tests/unit/sds/store_rig.h"
 
@@ -304,10 +305,24 @@ static int fail_block_5(void *arg, const struct ash_disk_op *op)
 		       : 0;
 }
 
+/* The cache drops a refused block that the store does not use. */
+static void give_block_5_to_the_store(void)
+{
+	uint64_t block = FIRST + 5 - r.store->label.geo.data_offset / ASH_BLOCK_BYTES;
+
+	memset(r.data, 1, ASH_BLOCK_BYTES);
+	r.crc[0] = ash_crc32c(r.data, ASH_BLOCK_BYTES);
+	for (unsigned chunk = 0; chunk <= block / ASH_CHUNK_BLOCKS; chunk++)
+		assert_int_equal(rig_op(&r, SDS_STORE_WRITE, 1, chunk, block % ASH_CHUNK_BLOCKS, 1),
+				 0);
+	pulse(100);
+}
+
 static void a_block_that_cannot_be_drained_stays_cached(void **state)
 {
 	for (unsigned write_back = 0; write_back < 2; write_back++) {
 		begin(SDS_DCACHE_WRITE_BACK, write_back);
+		give_block_5_to_the_store();
 		simdisk_set_fault(r.disk, fail_block_5, NULL);
 		assert_int_equal(io(ASH_DISK_WRITE, 5, 1), 0);
 		assert_int_equal(io(ASH_DISK_WRITE, 500, 1), 0);

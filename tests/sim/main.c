@@ -96,7 +96,7 @@ static void usage(FILE *to)
 	fprintf(to,
 		"usage: ashlar-sim [--seed N] [--runs M] [--ops N] [--jobs J] [--scenario NAME]\n"
 		"                  [--leave-out RULE] [--trace] [--twice] [--all-hit] [--keep-going]\n"
-		"                  [--canary lie|repl|queue] [--reactors] [--layout NAME]\n"
+		"                  [--canary lie|repl|queue] [--reactors] [--caches] [--layout NAME]\n"
 		"  --seed N         first seed (1)\n"
 		"  --runs M         how many seeds (1)\n"
 		"  --ops N          client operations per seed (2000)\n"
@@ -107,6 +107,7 @@ static void usage(FILE *to)
 		"  --all-hit        fail if a kind of fault never happened\n"
 		"  --keep-going     do not stop at the first seed that fails\n"
 		"  --reactors       only clusters whose SDSs have two reactors and two disks\n"
+		"  --caches         every seed has SSD and RAM caches\n"
 		"  --layout NAME    pools: pairs (default), three (replicas), sites, or mixed (the last two)\n"
 		"  --canary KIND    plant an error that must be found\n"
 		"scenarios, or a list of faults:\n");
@@ -360,21 +361,14 @@ static bool leave_out(const char *name)
 }
 
 static const struct option longs[] = {
-	{"seed", required_argument, NULL, 's'},
-	{"runs", required_argument, NULL, 'r'},
-	{"ops", required_argument, NULL, 'o'},
-	{"jobs", required_argument, NULL, 'j'},
-	{"scenario", required_argument, NULL, 'c'},
-	{"leave-out", required_argument, NULL, 'l'},
-	{"canary", required_argument, NULL, 'k'},
-	{"trace", no_argument, NULL, 't'},
-	{"twice", no_argument, NULL, '2'},
-	{"all-hit", no_argument, NULL, 'a'},
-	{"keep-going", no_argument, NULL, 'g'},
-	{"reactors", no_argument, NULL, 'R'},
-	{"layout", required_argument, NULL, 'Y'},
-	{"help", no_argument, NULL, 'h'},
-	{0},
+	{"seed", required_argument, NULL, 's'},	    {"runs", required_argument, NULL, 'r'},
+	{"ops", required_argument, NULL, 'o'},	    {"jobs", required_argument, NULL, 'j'},
+	{"scenario", required_argument, NULL, 'c'}, {"leave-out", required_argument, NULL, 'l'},
+	{"canary", required_argument, NULL, 'k'},   {"trace", no_argument, NULL, 't'},
+	{"twice", no_argument, NULL, '2'},	    {"all-hit", no_argument, NULL, 'a'},
+	{"keep-going", no_argument, NULL, 'g'},	    {"reactors", no_argument, NULL, 'R'},
+	{"caches", no_argument, NULL, 'C'},	    {"layout", required_argument, NULL, 'Y'},
+	{"help", no_argument, NULL, 'h'},	    {0},
 };
 
 static int parse(int argc, char **argv, struct opts *o)
@@ -430,6 +424,9 @@ static int parse(int argc, char **argv, struct opts *o)
 			break;
 		case 'R':
 			o->run.reactors = true;
+			break;
+		case 'C':
+			o->run.caches = true;
 			break;
 		case 'g':
 			o->keep_going = true;

@@ -300,9 +300,7 @@ static void without_network(struct run *r)
 
 static void with_outage(struct run *r)
 {
-	bool worn = r->w.n.write_error || r->w.n.meta_error || r->w.n.worn;
-
-	if (!(r->kinds & 1ull << FAULT_OUTAGE) || layout_is_pairs(&r->c->shape) || worn ||
+	if (!(r->kinds & 1ull << FAULT_OUTAGE) || layout_is_pairs(&r->c->shape) ||
 	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
 		return;
 	even_out(r);
@@ -312,9 +310,7 @@ static void with_outage(struct run *r)
 
 static void with_stranded_writes(struct run *r)
 {
-	bool worn = r->w.n.write_error || r->w.n.meta_error || r->w.n.worn;
-
-	if (!(r->kinds & 1ull << FAULT_DIVERGE) || layout_is_pairs(&r->c->shape) || worn ||
+	if (!(r->kinds & 1ull << FAULT_DIVERGE) || layout_is_pairs(&r->c->shape) ||
 	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
 		return;
 	even_out(r);
@@ -451,6 +447,8 @@ static void share_volumes(struct sim_shape *shape)
 
 static bool has_caches(const struct sim_run_opts *opts)
 {
+	if (opts->caches)
+		return true;
 	if (opts->layout == LAYOUT_PAIRS)
 		return !few_kinds(opts->kinds) && opts->seed % 10 == 7;
 	return opts->layout == LAYOUT_MIXED && opts->seed / 2 % 2;
@@ -482,10 +480,6 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	if (has_late(&shape) && sim_chance(w, 600))
 		faults.gap_ns += 3 * SIM_S; /* so that copies move in the midst of it */
 	faults.kinds = draw_kinds(w, opts->kinds);
-	/* These aim at places of the disk that a cache hides, or keep it from draining. */
-	if (has_caches(opts))
-		faults.kinds &= ~(1ull << FAULT_BITROT | 1ull << FAULT_META_ERROR |
-				  1ull << FAULT_WRITE_ERROR);
 	r->c = sim_cluster_new(w, &shape);
 	w->n.two_pools += shape.pools > 1;
 	w->n.two_domains += shape.domains > 1;
@@ -538,7 +532,7 @@ static void work(struct run *r)
 		return;
 	snapshots_stop(r->snapshots);
 	faults_heal(r->faults);
-	caches_finish(r->caches);
+	caches_calm(r->caches);
 	load_pause(r->load, true);
 	security_finish(&r->security);
 	end_maintenance(r);
@@ -554,6 +548,7 @@ static void work(struct run *r)
 	without_network(r);
 	with_outage(r);
 	with_stranded_writes(r);
+	caches_finish(r->caches);
 	even_out(r);
 	no_strays(r);
 }

@@ -15,7 +15,7 @@ enum sim_canary {
 
 struct sim_run_opts {
 	uint64_t seed, ops;
-	bool trace, reactors;
+	bool trace, reactors, caches;
 	uint64_t kinds; /* faults allowed, bit per fault_kind */
 	enum sim_layout layout;
 	enum sim_canary canary;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
+#include "common/map/media.h"
 #include "mdm/core/state/state.h"
 
 #define PATH "/dev/ssd"
@@ -15,7 +16,7 @@ struct caches {
 	struct checks *checks;
 	struct sim_event act, plug;
 	struct sim_sds *pulled;
-	bool finishing;
+	bool calm, finishing;
 };
 
 static const Pb__Sds *recorded(const struct sim_sds *s)
@@ -109,18 +110,33 @@ static void pull(struct caches *k, struct sim_sds *s)
 	sim_in(w, &k->plug, 10 * SIM_MS + sim_below(w, sim_chance(w, 500) ? SIM_S : 12 * SIM_S));
 }
 
-/* As the shell's scan does for a device that has failed with its cache. */
-static void rescan(struct sim_sds *s)
-{
-	for (unsigned d = 0; s->p && !s->p->paused && d < s->c->shape.disks; d++) {
-		const struct ash_map_device *dev = ash_map_device(s->c->map, s->device[d]);
+/* ------------------------------------------------------------ the operator */
 
-		if (dev && !dev->out && !sim_disk_is_open(s->disk[d]))
-			sim_sds_scan_disk(s, d);
-	}
+static void on_abandoned(void *arg, int code, uint64_t id)
+{
+	((struct sim_world *)arg)->n.cache_abandoned += !code;
 }
 
-/* ------------------------------------------------------------ the operator */
+/* Follows the advice of the status. The MDM refuses it while that would lose data. */
+static void abandon_damage(struct sim_sds *s)
+{
+	for (unsigned d = 0; d < s->c->shape.disks; d++) {
+		const Pb__Device *dev = mdm_device(sim_mdm_state(s->c->mdm), s->device[d]);
+		Pb__Command cmd = PB__COMMAND__INIT;
+		Pb__CmdCacheSet c = PB__CMD_CACHE_SET__INIT;
+
+		if (!dev || !ash_device_lacks_cache(dev) || !ash_cache_is_damaged(dev->failure) ||
+		    dev->cache->abandon == dev->incarnation)
+			continue;
+		c.sds = s->id;
+		c.id = dev->cache->id;
+		c.abandon = &s->device[d];
+		c.n_abandon = 1;
+		cmd.c_case = PB__COMMAND__C_CACHE_SET;
+		cmd.cache_set = &c;
+		sim_admin_ask(s->c, &cmd, on_abandoned, s->c->w);
+	}
+}
 
 static void act(struct caches *k, struct sim_sds *s, const Pb__Sds *sds)
 {
@@ -150,15 +166,16 @@ static void on_act(struct sim_event *event)
 	for (unsigned i = 0; i < c->shape.sdss; i++) {
 		const Pb__Sds *sds = recorded(&c->sds[i]);
 
-		if (sds && !k->finishing && i == chosen)
+		if (sds)
+			abandon_damage(&c->sds[i]);
+		if (sds && !k->calm && i == chosen)
 			act(k, &c->sds[i], sds);
-		else if (sds && k->finishing && sds->n_caches)
+		else if (sds && sds->n_caches &&
+			 (k->finishing || (k->calm && k->pulled == &c->sds[i])))
 			remove_cache(&c->sds[i], true);
 		else if (sds && k->finishing && sds->ram_cache_bytes)
 			set(&c->sds[i], PB__CACHE_MODE__CACHE_OFF, 0);
 	}
-	if (k->pulled && sim_chance(c->w, 300))
-		rescan(k->pulled);
 	sim_in(c->w, &k->act, sim_between(c->w, 100 * SIM_MS, 900 * SIM_MS));
 }
 
@@ -198,12 +215,19 @@ static bool all_removed(struct sim_cluster *c)
 	return true;
 }
 
+void caches_calm(struct caches *k)
+{
+	if (!k)
+		return;
+	k->calm = true;
+	sim_in(k->c->w, &k->plug, 1);
+}
+
 void caches_finish(struct caches *k)
 {
 	if (!k || k->c->w->failed)
 		return;
 	k->finishing = true;
-	sim_in(k->c->w, &k->plug, 1);
 	if (!sim_run_until(k->c, all_removed, FINISH_NS) && !k->c->w->failed)
 		sim_fail(k->c->w, "liveness", "caches are not removed within 200 s");
 }

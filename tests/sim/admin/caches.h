@@ -11,7 +11,9 @@ struct caches;
 
 /* Gives every SDS an SSD. They must exist until the cluster is freed. */
 struct caches *caches_new(struct sim_cluster *c, struct checks *checks);
-/* Ends the faults and removes all caches; fails the run if that does not complete. */
+/* Ends the faults and the changes. The caches stay, except for an SSD that was pulled. */
+void caches_calm(struct caches *k);
+/* Then removes all caches; fails the run if that does not complete. */
 void caches_finish(struct caches *k);
 void caches_free(struct caches *k); /* NULL is fine, here and above */
 

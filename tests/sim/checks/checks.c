@@ -417,6 +417,7 @@ static void start_read(struct checks *k, struct copy *copy, struct sim_sds *s, u
 		return;
 	}
 	copy->op.kind = SDS_STORE_READ;
+	copy->op.uncached = true; /* a cache must not hide a bad disk block from the check */
 	copy->op.node = node;
 	copy->op.chunk = chunk;
 	copy->op.first_block = (uint16_t)block;

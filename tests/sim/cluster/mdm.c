@@ -581,7 +581,7 @@ void sim_mdm_propose(struct sim_mdm *mdm, const Pb__Command *cmd)
 	uint8_t *data;
 	size_t bytes;
 
-	if (mdm->leader < 0)
+	if (mdm->leader < 0 || mdm->loss.running) /* during a recovery it accepts no changes */
 		return;
 	m = &mdm->member[mdm->leader];
 	bytes = pb__command__get_packed_size(cmd);

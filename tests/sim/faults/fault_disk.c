@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Disks: damaged, slow, stuck, pulled out. */
+#include <string.h>
+
 #include "tests/sim/faults/faults_int.h"
 
 /* From the history's volume to the one in use; false: that one is deleted. */
@@ -26,6 +28,18 @@ static bool is_client_data(void *arg, const uint8_t page[4096])
 	return false;
 }
 
+bool fault_is_no_client_data(void *arg, const uint8_t page[SIM_PAGE])
+{
+	const struct faults *f = arg;
+	unsigned volume;
+	uint64_t lba;
+
+	for (unsigned s = 0; s < 8; s++)
+		if (hist_recognise(f->c->history, page + s * 512, &volume, &lba))
+			return false;
+	return memcmp(page, page + 1, SIM_PAGE - 1) != 0; /* zeros may be a client's */
+}
+
 static void identify(struct faults *f, struct sim_disk *disk, uint64_t at, unsigned *ret_volume,
 		     uint64_t *ret_lba)
 {
@@ -38,7 +52,7 @@ static void identify(struct faults *f, struct sim_disk *disk, uint64_t at, unsig
 			break;
 }
 
-static uint64_t pick_block(struct faults *f, struct sim_disk *disk)
+uint64_t fault_pick_block(struct faults *f, struct sim_disk *disk)
 {
 	uint64_t at = sim_disk_pick_page(disk, is_client_data, f), lba = 0;
 	unsigned volume = 0;
@@ -58,7 +72,7 @@ void fault_medium_error(struct faults *f)
 	unsigned n = (unsigned)sim_between(f->c->w, 1, 4);
 
 	while (n--) {
-		uint64_t at = pick_block(f, disk);
+		uint64_t at = fault_pick_block(f, disk);
 
 		if (at == UINT64_MAX)
 			return;
@@ -112,7 +126,7 @@ void fault_write_error(struct faults *f, struct sim_disk *disk)
 	struct sim_world *w = f->c->w;
 
 	if (sim_chance(w, 500)) {
-		uint64_t at = pick_block(f, disk);
+		uint64_t at = fault_pick_block(f, disk);
 
 		w->n.write_error += at != UINT64_MAX;
 		if (at != UINT64_MAX)
@@ -126,14 +140,12 @@ void fault_write_error(struct faults *f, struct sim_disk *disk)
 	sim_disk_refuse(disk, w->now + 100 * SIM_MS + sim_below(w, 3 * SIM_S), refuses, f);
 }
 
-void fault_bitrot(struct faults *f)
+void fault_rot_disk(struct faults *f, struct sim_disk *disk)
 {
-	struct sim_sds *s = &f->c->sds[f->rot_sds];
-	struct sim_disk *disk = s->disk[sim_below(f->c->w, f->c->shape.disks)];
 	unsigned n = (unsigned)sim_between(f->c->w, 1, 4);
 
 	while (n--) {
-		uint64_t at = pick_block(f, disk), lba = 0;
+		uint64_t at = fault_pick_block(f, disk), lba = 0;
 		unsigned volume = 0;
 
 		if (at == UINT64_MAX)
@@ -141,6 +153,11 @@ void fault_bitrot(struct faults *f)
 		identify(f, disk, at, &volume, &lba);
 		fault_rot_block(f, disk, at, volume, lba);
 	}
+}
+
+void fault_bitrot(struct faults *f)
+{
+	fault_rot_disk(f, f->c->sds[f->rot_sds].disk[sim_below(f->c->w, f->c->shape.disks)]);
 }
 
 void fault_slow_disk(struct faults *f, struct sim_disk *disk)
@@ -218,7 +235,7 @@ void fault_disk_init(struct faults *f)
 
 	f->plug.fn = on_plug;
 	f->look.fn = on_look;
-	if (f->opts.kinds & kinds)
+	if (f->opts.kinds & kinds || f->c->sds[0].share[0])
 		sim_in(f->c->w, &f->look, SCAN_NS);
 }
 

@@ -618,6 +618,7 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 	fault_sds_init(f);
 	fault_disk_init(f);
 	fault_meta_init(f);
+	fault_cache_init(f);
 	fault_net_init(f);
 	fault_report_init(f);
 	fault_roles_init(f);
@@ -641,6 +642,7 @@ static void stop(struct faults *f)
 	fault_sds_cancel(f);
 	fault_exit_cancel(f);
 	fault_meta_cancel(f);
+	fault_cache_cancel(f);
 	fault_report_cancel(f);
 	fault_roles_cancel(f);
 }
@@ -650,6 +652,7 @@ void faults_free(struct faults *f)
 	stop(f);
 	sim_cancel(f->c->w, &f->sdc_return);
 	fault_sds_free(f);
+	fault_cache_free(f);
 	sim_cancel(f->c->w, &f->heal_cut);
 	sim_cancel(f->c->w, &f->plug);
 	sim_cancel(f->c->w, &f->look);

@@ -60,6 +60,16 @@ struct meta_fault {
 	struct sim_event death;
 };
 
+/* Damage to caches and behind them. */
+struct cache_fault {
+	struct faults *f;
+	struct sim_event next;
+	unsigned left;
+	struct sim_disk *share; /* with an unreadable sector of metadata; NULL: none yet */
+	struct sim_sds *s;
+	uint64_t place, until;
+};
+
 /* The latest exit that the host of an SDS has reported, or will report. */
 struct exit_report {
 	struct sim_event event;
@@ -101,6 +111,7 @@ struct faults {
 	struct sim_sds *pulled; /* whose; NULL: none was */
 	unsigned pulled_disk;
 	struct meta_fault meta;
+	struct cache_fault cache;
 	unsigned refusals; /* writes that disks still refuse */
 	struct old_report report;
 	/* A second fault that waits for what the system makes of the first. */
@@ -178,7 +189,16 @@ void fault_meta_init(struct faults *f);
 void fault_meta_cancel(struct faults *f);
 void fault_meta_error(struct faults *f, struct sim_sds *s);
 
+/* fault_cache.c */
+void fault_cache_init(struct faults *f);
+void fault_cache_cancel(struct faults *f);
+void fault_cache_free(struct faults *f);
+
 /* fault_disk.c */
+bool fault_is_no_client_data(void *arg, const uint8_t page[SIM_PAGE]); /* @arg: struct faults */
+/* The offset of some client data, which the checker now takes for damaged; UINT64_MAX: none. */
+uint64_t fault_pick_block(struct faults *f, struct sim_disk *disk);
+void fault_rot_disk(struct faults *f, struct sim_disk *disk); /* one of f->rot_sds */
 void fault_disk_init(struct faults *f);
 void fault_disk_heal(struct faults *f); /* what was pulled out is back */
 void fault_pull_disk(struct faults *f, struct sim_sds *s);

@@ -88,6 +88,9 @@ struct sim_slot {
 	X(stuck_disk)                                                                              \
 	X(cache_added)                                                                             \
 	X(cache_pulled)                                                                            \
+	X(cache_abandoned)                                                                         \
+	X(ssd_bad_line)                                                                            \
+	X(ssd_meta_error)                                                                          \
 	X(pulled_disk)                                                                             \
 	X(medium_error)                                                                            \
 	X(write_error)                                                                             \

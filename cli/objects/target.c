@@ -7,6 +7,7 @@
 
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
+#include "common/base/password.h"
 #include "common/io/host/file.h"
 
 #define SECRET_FILE_BYTES 1024
@@ -53,12 +54,53 @@ static const struct cli_opt publish_opts[] = {
 	 .type = CLI_TEXT,
 	 .arg = "NAME",
 	 .help = "CHAP name of these initiators (default: their IQN)"},
+	{.name = "target-chap-user",
+	 .type = CLI_TEXT,
+	 .arg = "NAME",
+	 .help = "CHAP name of the target, for mutual authentication (default: its IQN)"},
+	{.name = "physical-block",
+	 .type = CLI_CHOICE,
+	 .choices = "512|4096",
+	 .help = "iSCSI: bytes per physical block, by which hosts align (default: 512)"},
+	{.name = "naa",
+	 .type = CLI_CHOICE,
+	 .choices = "6|3",
+	 .help = "iSCSI: format of the disk's identifier; 3 is locally assigned (default: 6)"},
 	{.name = "read-only", .type = CLI_FLAG, .help = "refuse writes from all initiators"},
 	{.name = "insecure",
 	 .type = CLI_FLAG,
 	 .help = "allow no secret on a secure cluster, and drop earlier secrets that are not given"},
 	{0},
 };
+
+/* Keeps the first line, without what editors add invisibly. */
+static struct ash_error clean_secret(const char *option, ProtobufCBinaryData *secret)
+{
+	char *text = (char *)secret->data;
+	size_t bom = secret->len >= strlen(ASH_BOM) ? ash_bom_bytes(text) : 0, end = bom, rest;
+
+	for (; end < secret->len && text[end] != '\n' && text[end] != '\r'; end++)
+		if (iscntrl((unsigned char)text[end]))
+			return ash_error_make(
+				ASH_E_USAGE,
+				"--%s: the secret contains a control character; save the file as plain UTF-8, not UTF-16",
+				option);
+	if (end == bom)
+		return ash_error_make(ASH_E_USAGE, "--%s: the first line of the file is empty",
+				      option);
+	for (rest = end; rest < secret->len && isspace((unsigned char)text[rest]);)
+		rest++;
+	if (rest < secret->len)
+		fprintf(stderr, "ashlar: warning: --%s: only the first line is the secret\n",
+			option);
+	secret->len = end - bom;
+	memmove(text, text + bom, secret->len);
+	if (ash_password_has_outer_space(text, secret->len))
+		fprintf(stderr,
+			"ashlar: warning: --%s: the secret begins or ends with white space, which the host must send too\n",
+			option);
+	return ash_error_ok();
+}
 
 /* The caller frees @ret_secret->data. */
 static struct ash_error read_secret(const struct cli_args *a, const char *option,
@@ -73,12 +115,9 @@ static struct ash_error read_secret(const struct cli_args *a, const char *option
 	if (result) /* without the path, which may be the secret itself by mistake */
 		return ash_error_make(ASH_E_USAGE, "--%s: cannot read the file: %s", option,
 				      strerror(-result));
-	while (ret_secret->len && (ret_secret->data[ret_secret->len - 1] == '\n' ||
-				   ret_secret->data[ret_secret->len - 1] == '\r'))
-		ret_secret->len--;
 	if (!ret_secret->len)
 		return ash_error_make(ASH_E_USAGE, "--%s: %s is empty", option, path);
-	return ash_error_ok();
+	return clean_secret(option, ret_secret);
 }
 
 static Pb__Reply *send_publish(const struct cli_args *a, const Pb__Initiator *common,
@@ -99,6 +138,10 @@ static Pb__Reply *send_publish(const struct cli_args *a, const Pb__Initiator *co
 	c.initiators = list;
 	c.n_initiators = names->count;
 	c.read_only = cli_given(a, "read-only");
+	if (cli_given(a, "physical-block"))
+		c.physical_block_bytes = cli_number(a, "physical-block") ? 4096 : 512;
+	if (cli_given(a, "naa"))
+		c.naa = cli_number(a, "naa") ? 3 : 6;
 	c.insecure = cli_given(a, "insecure");
 	return cli_change(a, PB__COMMAND__C_PUBLISH, &c, ret_err);
 }
@@ -111,6 +154,7 @@ static int publish(const struct cli_args *a)
 	int code;
 
 	common.user = cli_text(a, "chap-user");
+	common.target_user = cli_text(a, "target-chap-user");
 	if (!ash_failed(&err))
 		err = read_secret(a, "target-secret-file", &common.target_secret);
 	if (!ash_failed(&err))

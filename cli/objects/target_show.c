@@ -88,6 +88,21 @@ static const char *chap_user(const Pb__Initiator *initiator)
 	return *initiator->user ? initiator->user : initiator->name;
 }
 
+static const char *target_chap_user(const Pb__Publication *pub, const Pb__Initiator *initiator)
+{
+	return *initiator->target_user ? initiator->target_user : pub->target_name;
+}
+
+static json_t *refusal_of(const Pb__RefusedLogin *login)
+{
+	if (!login)
+		return json_null();
+	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "initiator", cli_json_text(login->initiator),
+			 "address", cli_json_text(login->address), "node",
+			 cli_json_text(login->node), "reason", cli_json_text(login->reason),
+			 "age_s", cli_json_number(login->age_ms / 1000));
+}
+
 static json_t *initiators_of(const Pb__Publication *pub)
 {
 	json_t *list = json_array();
@@ -102,6 +117,9 @@ static json_t *initiators_of(const Pb__Publication *pub)
 
 		if (is_iscsi(pub) && c->has_secret)
 			json_object_set_new(row, "chap_user", cli_json_text(chap_user(c)));
+		if (is_iscsi(pub) && c->has_target_secret)
+			json_object_set_new(row, "target_chap_user",
+					    cli_json_text(target_chap_user(pub, c)));
 		json_array_append_new(list, row);
 	}
 	return list;
@@ -177,7 +195,8 @@ static void print_iscsi(FILE *out, const Pb__Publication *pub, const Pb__Initiat
 		print_setting(out, pub, "node.session.auth.password", "SECRET");
 	}
 	if (initiator->has_target_secret) {
-		print_setting(out, pub, "node.session.auth.username_in", pub->target_name);
+		print_setting(out, pub, "node.session.auth.username_in",
+			      target_chap_user(pub, initiator));
 		print_setting(out, pub, "node.session.auth.password_in", "TARGET_SECRET");
 	}
 	print_setting(out, pub, "node.startup", "automatic");
@@ -221,6 +240,14 @@ static int print_publication(const struct cli_args *a, const Pb__Targets *t,
 {
 	json_t *row = publication_row(t, pub);
 
+	json_object_set_new(row, "last_refused_login", refusal_of(pub->refused));
+	if (is_iscsi(pub)) {
+		json_object_set_new(row, "physical_block_bytes",
+				    cli_json_number(pub->physical_block_bytes
+							    ? pub->physical_block_bytes
+							    : 512));
+		json_object_set_new(row, "naa", cli_json_number(pub->naa ? pub->naa : 6));
+	}
 	if (a->json) {
 		json_object_set_new(row, "note", cli_json_text(note));
 		return cli_show_json(a, row);
@@ -228,6 +255,10 @@ static int print_publication(const struct cli_args *a, const Pb__Targets *t,
 	cli_fields(a->out, row, show_cols);
 	fputc('\n', a->out);
 	cli_table(a->out, json_object_get(row, "initiators"), initiator_cols);
+	if (pub->refused)
+		fprintf(a->out, "\nLast refused login: %s from %s at %s, %llu s ago: %s\n",
+			pub->refused->initiator, pub->refused->address, pub->refused->node,
+			(unsigned long long)pub->refused->age_ms / 1000, pub->refused->reason);
 	if (pub->n_initiators) {
 		const Pb__Initiator *initiator = example_initiator(a, pub);
 

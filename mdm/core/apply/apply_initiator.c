@@ -18,6 +18,43 @@ static bool is_plain(const char *name)
 	return strlen(name) <= NAME_MAX_BYTES && !name[strspn(name, ALPHANUMERIC ".:-_@")];
 }
 
+/* Controls, spaces, punctuation and invisible characters, which RFC 3722 prohibits or removes. */
+static bool is_prohibited(uint32_t code)
+{
+	return code < 0xc0 || (code >= 0x2000 && code <= 0x206f) ||
+	       (code >= 0x3000 && code <= 0x3002) || (code >= 0xd800 && code <= 0xf8ff) ||
+	       (code >= 0xfe00 && code <= 0xffff) || code > 0x10ffff;
+}
+
+/* As is_plain(), with other letters in UTF-8. */
+static bool is_unicode_name(const char *name)
+{
+	static const uint32_t smallest[] = {0, 0x80, 0x800, 0x10000};
+	const char *at = name;
+
+	while (*(at += strspn(at, ALPHANUMERIC ".:-_@"))) {
+		uint8_t lead = (uint8_t)*at++;
+		unsigned more = lead >= 0xf0 ? 3 : lead >= 0xe0 ? 2 : 1;
+		uint32_t code = lead & (0x3f >> more);
+
+		if (lead < 0xc0 || lead > 0xf4)
+			return false;
+		for (unsigned i = 0; i < more; i++, at++) {
+			if ((*at & 0xc0) != 0x80)
+				return false;
+			code = code << 6 | (*at & 0x3f);
+		}
+		if (code < smallest[more] || is_prohibited(code))
+			return false;
+	}
+	return at - name <= NAME_MAX_BYTES;
+}
+
+bool mdm_initiator_needs_options(const Pb__Initiator *c)
+{
+	return *c->target_user || !is_plain(c->name);
+}
+
 static bool has_prefix(const char *name, const char *prefix)
 {
 	return strncasecmp(name, prefix, 4) == 0 && name[4];
@@ -79,8 +116,10 @@ static struct ash_error check_nvme(const Pb__Initiator *c)
 		return ash_error_make(
 			ASH_E_INVALID,
 			"\"%.223s\" is not a host NQN; see /etc/nvme/hostnqn on the host", c->name);
-	if (*c->user)
-		return ash_error_make(ASH_E_INVALID, "NVMe/TCP has no CHAP user; omit --chap-user");
+	if (*c->user || *c->target_user)
+		return ash_error_make(
+			ASH_E_INVALID,
+			"NVMe/TCP has no CHAP user; omit --chap-user and --target-chap-user");
 	if ((c->secret.len && !is_nvme_key(&c->secret)) ||
 	    (c->target_secret.len && !is_nvme_key(&c->target_secret)))
 		return ash_error_make(
@@ -95,13 +134,15 @@ static struct ash_error check_iscsi(const Pb__Initiator *c)
 {
 	struct ash_error err;
 
-	if (!is_plain(c->name) || !(has_prefix(c->name, "iqn.") || has_prefix(c->name, "eui.") ||
-				    has_prefix(c->name, "naa.")))
-		return ash_error_make(ASH_E_INVALID,
-				      "\"%.223s\" is not an iSCSI name; see "
-				      "/etc/iscsi/initiatorname.iscsi on the host",
-				      c->name);
-	if (!is_plain(c->user))
+	if (!is_unicode_name(c->name) ||
+	    !(has_prefix(c->name, "iqn.") || has_prefix(c->name, "eui.") ||
+	      has_prefix(c->name, "naa.")))
+		return ash_error_make(
+			ASH_E_INVALID,
+			"\"%.223s\" is not an iSCSI name; see "
+			"/etc/iscsi/initiatorname.iscsi on Linux, or Get-InitiatorPort on Windows",
+			c->name);
+	if (!is_plain(c->user) || !is_plain(c->target_user))
 		return ash_error_make(ASH_E_INVALID,
 				      "a CHAP user has at most %d letters, digits and .:-_@",
 				      NAME_MAX_BYTES);
@@ -121,6 +162,11 @@ struct ash_error mdm_check_initiator(Pb__TargetProtocol protocol, const Pb__Init
 				      "initiator %s: a target secret or CHAP user also needs "
 				      "--secret-file",
 				      c->name);
+	if (*c->target_user && !c->target_secret.len)
+		return ash_error_make(
+			ASH_E_INVALID,
+			"initiator %s: --target-chap-user also needs --target-secret-file",
+			c->name);
 	if (c->secret.len && mdm_bytes_equal(&c->secret, &c->target_secret))
 		return ash_error_make(
 			ASH_E_INVALID,

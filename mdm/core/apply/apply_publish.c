@@ -10,8 +10,11 @@
 #include "common/base/uuid.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
 
 #define RESERVATIONS_BYTES (1u << 20)
+#define DEFAULT_BLOCK_BYTES 512
+#define DEFAULT_NAA 6
 
 static const char *volume_name(const struct mdm_state *st, uint64_t id)
 {
@@ -64,6 +67,8 @@ static Pb__Initiator with_kept_settings(const Pb__Publication *pub, const Pb__Cm
 		return initiator;
 	if (!*initiator.user)
 		initiator.user = pub->initiators[at]->user;
+	if (!*initiator.target_user)
+		initiator.target_user = pub->initiators[at]->target_user;
 	if (!initiator.target_secret.len)
 		initiator.target_secret = pub->initiators[at]->target_secret;
 	return initiator;
@@ -143,6 +148,9 @@ static struct ash_error check_initiators(const struct mdm_state *st, const Pb__C
 		size_t at = pub ? find_initiator(pub, initiator->name) : 0;
 		bool known = pub && at < pub->n_initiators;
 
+		if (!ash_failed(&err) && mdm_initiator_needs_options(initiator))
+			err = mdm_gate_require(st, ASH_GATE_TARGET_OPTIONS,
+					       "a Unicode name or target CHAP name");
 		if (ash_failed(&err))
 			return err;
 		count += !known;
@@ -172,6 +180,36 @@ static struct ash_error check_initiators(const struct mdm_state *st, const Pb__C
 	return ash_error_ok();
 }
 
+/* A publication stores 0 for the default. */
+static uint32_t unless_default(uint32_t value, uint32_t default_value)
+{
+	return value == default_value ? 0 : value;
+}
+
+static struct ash_error check_options(const struct mdm_state *st, const Pb__CmdPublish *c,
+				      const Pb__Publication *pub)
+{
+	uint32_t block = unless_default(c->physical_block_bytes, DEFAULT_BLOCK_BYTES);
+	uint32_t naa = unless_default(c->naa, DEFAULT_NAA);
+
+	if (!c->physical_block_bytes && !c->naa)
+		return ash_error_ok();
+	if (c->protocol != PB__TARGET_PROTOCOL__TARGET_ISCSI)
+		return ash_error_make(ASH_E_INVALID,
+				      "--physical-block and --naa apply only to iSCSI");
+	if ((block && block != 4096) || (naa && naa != 3))
+		return ash_error_make(ASH_E_INVALID,
+				      "--physical-block is 512 or 4096, and --naa is 6 or 3");
+	if (pub && ((c->physical_block_bytes && block != pub->physical_block_bytes) ||
+		    (c->naa && naa != pub->naa)))
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"the block size and identifier of volume \"%s\" cannot change "
+			"under its hosts; run `ashlar target unpublish %s` first",
+			volume_name(st, c->volume), volume_name(st, c->volume));
+	return mdm_gate_require(st, ASH_GATE_TARGET_OPTIONS, "a block size or identifier format");
+}
+
 static struct ash_error publish_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdPublish *c = body;
@@ -192,7 +230,9 @@ static struct ash_error publish_check(const struct mdm_state *st, const void *bo
 				      volume_name(st, c->volume),
 				      pub->read_only ? "read-only" : "writable",
 				      pub->read_only ? "add" : "omit");
-	err = check_initiators(st, c, pub);
+	err = check_options(st, c, pub);
+	if (!ash_failed(&err))
+		err = check_initiators(st, c, pub);
 	return ash_failed(&err) || pub ? err : check_new(st, c);
 }
 
@@ -235,6 +275,8 @@ static Pb__Publication *publication_add(struct mdm_state *st, const Pb__CmdPubli
 	pub->volume = c->volume;
 	pub->protocol = c->protocol;
 	pub->read_only = c->read_only;
+	pub->physical_block_bytes = unless_default(c->physical_block_bytes, DEFAULT_BLOCK_BYTES);
+	pub->naa = unless_default(c->naa, DEFAULT_NAA);
 	pub->reservations = added.id;
 	set_identity(st, pub);
 	t->publications = mdm_list_grow(t->publications, t->n_publications);

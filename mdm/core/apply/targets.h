@@ -28,6 +28,8 @@ struct ash_error mdm_not_published(const struct mdm_state *st, uint64_t volume);
 void mdm_publications_sweep(struct mdm_state *st);
 
 /* apply_initiator.c */
+/* Whether a valid @initiator needs the feature target-options. */
+bool mdm_initiator_needs_options(const Pb__Initiator *initiator);
 struct ash_error mdm_check_initiator(Pb__TargetProtocol protocol, const Pb__Initiator *initiator);
 
 #endif

@@ -88,14 +88,18 @@ static bool respond(const struct iscsi_conn *c, uint8_t id, const ProtobufCBinar
 
 /* ---------------------------------------------------------------- the exchange */
 
+/* The initiator's order decides: one that authenticates the target may offer None after CHAP. */
 static bool choose_method(struct iscsi_conn *c, const char *offered)
 {
 	static const char *const none[] = {"None", NULL}, *const chap[] = {"CHAP", NULL};
+	static const char *const either[] = {"CHAP", "None", NULL};
+	bool optional = !iscsi_needs_authentication(c) && iscsi_list_choose(offered, none) == 0;
 
-	if (!iscsi_needs_authentication(c) && iscsi_list_choose(offered, none) == 0)
-		c->login.auth = AUTH_DONE;
-	else if (has_secret(c) && iscsi_list_choose(offered, chap) == 0)
+	c->login.chap_optional = optional;
+	if (has_secret(c) && iscsi_list_choose(offered, optional ? either : chap) == 0)
 		c->login.auth = AUTH_CHAP_CHOSEN;
+	else if (optional)
+		c->login.auth = AUTH_DONE;
 	else
 		return false;
 	iscsi_text_add(&c->reply, "AuthMethod", c->login.auth == AUTH_DONE ? "None" : "CHAP");
@@ -161,7 +165,10 @@ static bool check_response(struct iscsi_conn *c)
 			return true;
 		}
 	}
-	return false;
+	/* As with None. But the target proves itself only to an authenticated initiator. */
+	if (c->login.chap_optional && !iscsi_text_get(&c->request, "CHAP_C"))
+		c->login.auth = AUTH_DONE;
+	return c->login.auth == AUTH_DONE;
 }
 
 bool iscsi_authenticate(struct iscsi_conn *c)

@@ -110,6 +110,7 @@ struct iscsi_login {
 	uint8_t stage, isid[6];
 	uint64_t waiting_since_ms; /* for an owner; 0: not waiting */
 	enum iscsi_auth auth;
+	bool chap_optional; /* the initiator also offered None, and needs no secret */
 	int algorithm;
 	uint8_t chap_id, challenge[ISCSI_CHALLENGE_BYTES];
 };

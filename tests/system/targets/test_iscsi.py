@@ -96,6 +96,41 @@ def test_only_named_and_authenticated_initiators_get_in(cluster, tmp_path):
     cluster.ashlar("volume", "remove", "chap")
 
 
+def test_options_and_secrets_from_a_windows_host(cluster, tmp_path):
+    host, secret, mutual = "iqn.1991-05.com.microsoft:büro", tmp_path / "host", tmp_path / "target"
+    options = ("--initiator", host, "--secret-file", secret, "--target-secret-file", mutual)
+    mutual.write_text("target-secret-01")
+    pubs = []
+    for number, more in enumerate(((), ("--naa", "3", "--physical-block", "4096"))):
+        secret.write_bytes(b"\xef\xbb\xbfcorrecthorse1%d\r\nsecond line\r\n" % number)
+        pubs.append(publish(cluster, f"windows{number}", *options, "--target-chap-user", "array", *more))
+    for number, (pub, naa, exponent) in enumerate(zip(pubs, (6, 3), (0, 3), strict=True)):
+        chap = {"chap": (host, f"correcthorse1{number}"), "target_chap": ("array", "target-secret-01")}
+        iscsi.Session(host, pub["portals"][0], "", **chap).close()
+        session = iscsi.connect(host, pub, **chap)
+        assert session.vital_data(0x83)[8] >> 4 == naa
+        assert session.query(struct.pack(">BB8xIxx", 0x9e, 0x10, 32), 32)[13] == exponent
+        session.close()
+
+    portal, wrong = pubs[0]["portals"][0], (host, "a-wrong-secret")
+    iscsi.Session(host, portal, "", chap=wrong).close()  # libiscsi also offers None
+    with pytest.raises(iscsi.Disconnected, match="Authentication failure"):
+        iscsi.Session(host, portal, "", chap=wrong, target_chap=("array", "target-secret-01"))
+    with pytest.raises(iscsi.Disconnected, match="Authentication failure"):
+        iscsi.Session(host, portal, pubs[0]["target"], chap=wrong)
+    refused = wait_until("the refusal", 10, lambda: cluster.ashlar("target", "show", "windows0")["last_refused_login"])
+    assert refused["reason"] == "authentication failed"
+
+    def again(*more):
+        return cluster.run("target", "publish", "windows0", "--protocol", "iscsi", *options, *more).stderr
+    assert "unpublish windows0" in again("--naa", "3")
+    assert "not an iSCSI name" in again("--initiator", host + "\u200b")
+    for content, words in (("correcthorse12".encode("utf-16"), "UTF-16"), (b"\ncorrecthorse12", "is empty"),
+                           (b"correcthorse12 \n", "white space")):
+        secret.write_bytes(content)
+        assert words in again()
+
+
 def test_aborts_and_lock_renewals_do_not_wait_for_a_qos_limit(cluster):
     pub = publish(cluster, "limited")
     session = iscsi.connect(HOSTS[0], pub)

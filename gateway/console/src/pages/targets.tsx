@@ -6,7 +6,7 @@ import { action, Actions, prompt } from "../forms";
 import { isReadOnly, isSnapshot, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
 import { useQuery } from "../query";
-import { Alert, Badge, Card, Facts, Item, Link, Message } from "../widgets";
+import { Alert, Badge, Card, Copyable, Facts, Item, Link, Message } from "../widgets";
 import { confirm, labelOf } from "./common-prompts";
 
 const PROTOCOLS: field.Option<pb.TargetProtocol>[] = [
@@ -14,34 +14,81 @@ const PROTOCOLS: field.Option<pb.TargetProtocol>[] = [
   ["TARGET_NVME_TCP", "NVMe/TCP"],
 ];
 
+const MULTIPATH_NOTE =
+  "Failover needs multipathd, with `/usr/share/doc/ashlar/multipath/ashlar.conf` from a cluster node.";
+
 const endpoint = ({ host, port }: pb.Portal) => (host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`);
 
-const INITIATOR_FIELDS = {
+function secretField(label: string): field.Field<string> {
+  return {
+    ...field.password(label, 1, "None"),
+    parse: (value) => {
+      if (/[\p{Cc}\uFEFF]/u.test(value)) field.fail("The secret contains an invisible character");
+      return { value, preview: value !== value.trim() ? "Begins or ends with a space" : "" };
+    },
+  };
+}
+
+/** A host is offered mutual authentication from the start if the volume's other hosts use it. */
+const initiatorFields = (isIscsi: (texts: field.Texts) => boolean, mutual = false) => ({
   initiator: field.text("Initiator", { hint: "Its IQN or host NQN. No other initiator sees the volume." }),
-  secret: field.password("Initiator secret (CHAP or DH-HMAC-CHAP)", 1, "None"),
-  targetSecret: field.when(
-    (texts) => !!texts.secret,
-    field.password("Target secret, for mutual authentication", 1, "None"),
+  secret: secretField("Initiator secret (CHAP or DH-HMAC-CHAP)"),
+  user: field.when((texts) => isIscsi(texts) && !!texts.secret, field.text("CHAP name", { empty: "Its IQN" })),
+  targetSecret: field.when((texts) => mutual || !!texts.secret, {
+    ...secretField("Target secret, for mutual authentication"),
+    hint: mutual ? "Other initiators of this volume have one. Without it, this one is one-way." : undefined,
+  }),
+  targetUser: field.when(
+    (texts) => isIscsi(texts) && !!texts.targetSecret,
+    field.text("CHAP name of the target", { empty: "Its IQN" }),
   ),
   insecure: field.when(
     (texts) => !texts.secret,
     field.checkbox("Allow it without a secret, even in a secured cluster"),
   ),
-};
+});
+
+const choosesIscsi = (texts: field.Texts) => texts.protocol !== "TARGET_NVME_TCP";
 
 interface Admission {
   initiator: string;
   secret: string;
+  user?: string;
   targetSecret?: string;
+  targetUser?: string;
   insecure?: boolean;
 }
 
-function admitted(cluster: Cluster, { initiator, secret, targetSecret = "", insecure }: Admission) {
+function admitted(cluster: Cluster, { initiator, secret, user, targetSecret = "", targetUser, insecure }: Admission) {
   if (!secret && !insecure && cluster.map.system?.security_mode === "SECURITY_ENFORCED")
     field.fail(
       "The cluster enforces security, and any host could claim this name. Give a secret, or allow it without.",
     );
-  return { initiators: [{ name: initiator, secret: hex(secret), target_secret: hex(targetSecret) }], insecure };
+  const secrets = { secret: hex(secret), target_secret: hex(targetSecret) };
+  return { initiators: [{ name: initiator, user, target_user: targetUser, ...secrets }], insecure };
+}
+
+const authentication = (each: pb.Initiator) =>
+  each.has_target_secret ? "mutual" : each.has_secret ? "one-way" : "no secret";
+
+/** What `ashlar target show` prints for a Linux host. */
+function connectCommands({ protocol, target_name }: pb.Publication, host: pb.Initiator, portals: pb.Portal[]) {
+  if (protocol === "TARGET_NVME_TCP")
+    return portals.map(
+      (portal) =>
+        `nvme connect -t tcp -a ${portal.host} -s ${portal.port} -n ${target_name} --hostnqn ${host.name} ` +
+        "--ctrl-loss-tmo=-1 --reconnect-delay=1 --keep-alive-tmo=5" +
+        (host.has_secret ? " --dhchap-secret SECRET" : "") +
+        (host.has_target_secret ? " --dhchap-ctrl-secret TARGET_SECRET" : ""),
+    );
+  const node = `iscsiadm -m node -T ${target_name}`;
+  const auth = (name: string, value: string) => `${node} -o update -n node.session.auth.${name} -v ${value}`;
+  const lines = portals.map((portal) => `${node} -p ${endpoint(portal)},1 -o new`);
+  if (host.has_secret)
+    lines.push(auth("authmethod", "CHAP"), auth("username", host.user || host.name), auth("password", "SECRET"));
+  if (host.has_target_secret)
+    lines.push(auth("username_in", host.target_user || target_name), auth("password_in", "TARGET_SECRET"));
+  return [...lines, `${node} -o update -n node.startup -v automatic`, `${node} --login`];
 }
 
 export const publish = (cluster: Cluster, volume?: pb.Volume) =>
@@ -57,21 +104,27 @@ export const publish = (cluster: Cluster, volume?: pb.Volume) =>
         { hint: "It must not be mapped to a client." },
       ),
       protocol: field.choice("Protocol", PROTOCOLS),
-      ...INITIATOR_FIELDS,
+      ...initiatorFields(choosesIscsi),
+      large: field.when(choosesIscsi, field.checkbox("Report 4 KiB physical blocks")),
+      local: field.when(choosesIscsi, field.checkbox("Use a locally assigned identifier (NAA 3)")),
       read_only: field.checkbox("Read-only", { initial: volume && isReadOnly(volume) }),
     },
-    submit: async ({ volume, protocol, read_only, ...initiator }) => {
-      const outcome = await command({ publish: { volume, protocol, read_only, ...admitted(cluster, initiator) } });
+    submit: async ({ volume, protocol, read_only, large, local, ...initiator }) => {
+      const options = { read_only, physical_block_bytes: large ? 4096 : 0, naa: local ? 3 : 0 };
+      const outcome = await command({ publish: { volume, protocol, ...options, ...admitted(cluster, initiator) } });
       location.hash = "targets";
       return outcome;
     },
   });
 
-const addInitiator = (cluster: Cluster, { volume, volume_name, protocol, read_only }: pb.Publication) =>
+const addInitiator = (cluster: Cluster, { volume, volume_name, protocol, read_only, initiators }: pb.Publication) =>
   prompt({
     title: `Add an initiator to ${volume_name}`,
     verb: "Add initiator",
-    fields: INITIATOR_FIELDS,
+    fields: initiatorFields(
+      () => protocol === "TARGET_ISCSI",
+      initiators.some((each) => each.has_target_secret),
+    ),
     submit: (initiator) => command({ publish: { volume, protocol, read_only, ...admitted(cluster, initiator) } }),
   });
 
@@ -186,9 +239,26 @@ export function Published({
           Sessions: unit.sessions,
           "Target name": unit.target_name,
           Portals: portals.map(endpoint).join(", ") || "–",
-          Initiators: unit.initiators.map((each) => each.name + (each.has_secret ? "" : " (no secret)")).join(", "),
+          Initiators: unit.initiators.map((each) => `${each.name} (${authentication(each)})`).join(", "),
+          "Last refused login": unit.refused
+            ? `${unit.refused.initiator} from ${unit.refused.address}: ${unit.refused.reason}`
+            : "–",
         }}
       />
+      <details>
+        <summary>Commands for Linux hosts</summary>
+        {unit.protocol === "TARGET_ISCSI" && (
+          <p class="muted">
+            <Message text={MULTIPATH_NOTE} />
+          </p>
+        )}
+        {unit.initiators.map((host) => (
+          <div key={host.name}>
+            <p>{host.name}</p>
+            <Copyable label={`Commands for ${host.name}`} text={connectCommands(unit, host, portals).join("\n")} />
+          </div>
+        ))}
+      </details>
     </Item>
   );
 }

@@ -213,6 +213,9 @@ static struct ash_error start(void)
 		return ash_error_make(ASH_E_USAGE, "--spin-us %s: expected 0 to 10000", spin);
 	opts.spin_us = (uint32_t)us.value;
 	ash_daemon_prepare_io();
+	/* They name the host's ordinary client, which is another SDC. */
+	unsetenv("ASHLAR_SDC_GUID");
+	unsetenv("ASHLAR_SDC_NAME");
 	err = add_portals();
 	if (!ash_failed(&err))
 		err = sdc_identity_find(ash_daemon_setting("guid"), ash_daemon_setting("sdc-name"),

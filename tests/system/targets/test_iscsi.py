@@ -166,6 +166,16 @@ def test_provisioning_is_reported(cluster, kind, unmapped, provisioning):
 
 
 @pytest.mark.ci
+def test_a_node_ignores_the_identity_of_the_hosts_client(cluster, monkeypatch):
+    cluster.control("kill", "sdt1")
+    wait_until("sdt1 to be down", 10, lambda: cluster.ashlar("target", "list-nodes")["nodes"][0]["state"] == "down")
+    monkeypatch.setenv("ASHLAR_SDC_GUID", "5b0e7b3e-9f3c-4c59-9d6e-0d1f6a4b8c21")
+    monkeypatch.setenv("ASHLAR_SDC_NAME", "sdc1")
+    cluster.control("start", "sdt1")
+    all_up(cluster)
+
+
+@pytest.mark.ci
 def test_libiscsi_discovers_many_volumes(cluster):
     host, names = "iqn.2026-01.com.example:many", [f"many{i}" for i in range(80)]
     with concurrent.futures.ThreadPoolExecutor(8) as pool:

@@ -156,15 +156,3 @@ def test_without_a_quorum_sessions_stay_and_a_restarted_node_turns_logins_away(s
     wait_until("a refusal", 10, turned_away)
     cluster.control("start", "mdm1")
     assert iscsi.connect(A, pub).read(0) == bytes(512)
-
-
-@pytest.mark.parametrize("variable", ["ASHLAR_SDC_GUID", "ASHLAR_SDC_NAME"])
-def test_a_node_ignores_the_identity_of_the_hosts_client(start, monkeypatch, variable):
-    def state():
-        return cluster.ashlar("target", "list-nodes")["nodes"][0]["state"]
-    cluster = start("--sds", "2")
-    cluster.control("kill", "sdt1")
-    wait_until("sdt1 to be down", 10, lambda: state() == "down")
-    monkeypatch.setenv(variable, cluster.env.get(variable, "sdc1"))
-    cluster.control("start", "sdt1")
-    wait_until("sdt1 to be up", 10, lambda: state() == "up")

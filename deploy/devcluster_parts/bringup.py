@@ -97,10 +97,15 @@ def start_node(cluster, name):
 
 
 def ashlar(cluster, *argv, timeout=60):
-    """Runs the CLI; returns its JSON."""
+    """Runs the CLI; returns its JSON. A busy machine can cost the MDM its leadership, so unknown outcomes are retried."""
     env = dict(os.environ, ASHLAR_MDM=cluster.mdm_list(), **security.environment(cluster))
-    p = subprocess.run([f"{cluster.data['bin']}/ashlar", *argv, "--json"], env=env, capture_output=True,
-                       text=True, timeout=timeout)
+    for attempt in range(3):
+        p = subprocess.run([f"{cluster.data['bin']}/ashlar", *argv, "--json"], env=env, capture_output=True,
+                           text=True, timeout=timeout)
+        if attempt and p.returncode == 1 and "already" in p.stderr:
+            return {}
+        if "the outcome of the change is unknown" not in p.stderr:
+            break
     if p.returncode != 0:
         raise Refused(f"ashlar {' '.join(argv)}: {p.stderr.strip() or p.stdout.strip()}")
     return json.loads(p.stdout) if p.stdout.strip() else {}

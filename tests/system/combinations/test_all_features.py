@@ -6,9 +6,11 @@ between a three-replica pool and a stretched pool.
 """
 import contextlib
 import errno
+import json
 import os
 import pathlib
 import random
+import shutil
 import struct
 
 import nbd
@@ -18,6 +20,7 @@ from lib import iscsi, nvme_tcp, vhost
 from lib.clock import DAY, restart_with_clock
 from lib.migration import POOLS, add_pool, migrations, set_pace, speed_up
 from lib.replication import pair, sync, wait_group
+from lib.rot import places, rot
 from lib.snapshots import MIB, assert_contents, attached, refused
 from lib.wait import wait_until
 
@@ -44,6 +47,9 @@ class Iscsi:
         assert self.session.write(offset // 512, data) == iscsi.GOOD
         assert self.session.command(struct.pack("B9x", 0x35)) == iscsi.GOOD  # SYNCHRONIZE CACHE
 
+    def close(self):
+        self.session.close()
+
 
 def nvme_host(c):
     urls = publish(c, "nvme-tcp", NQN)["urls"]
@@ -52,9 +58,10 @@ def nvme_host(c):
 
 
 def vhost_guest(c):
-    host = vhost.add_host(c, "hv")
-    c.ashlar("volume", "map", "vhost", "hv")
-    return vhost.Client(vhost.Server(c, "hv", ["vhost"], sdc=host).socket("vhost"))
+    name = f"hv{len(c.servers)}"
+    host = vhost.add_host(c, name)
+    c.ashlar("volume", "map", "vhost", name)
+    return vhost.Client(vhost.Server(c, name, ["vhost"], sdc=host).socket("vhost"))
 
 
 FRONT_ENDS = {"iscsi": Iscsi, "nvme-tcp": nvme_host, "vhost": vhost_guest}
@@ -65,6 +72,7 @@ class Stack:
         self.c = c = make_cluster(*SMALL, "--secure", "--sites", "--targets", "1")
         self.dr = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
         self.rng, self.rounds, self.frozen = random.Random(1), 0, {}
+        self.full_stream_round, self.written = 0, []
         self.data = {name: bytearray(SIZE) for name in FRONT_ENDS}
         pair(c, self.dr)
         add_pool(c, "--pgs", "16", "--replicas", "3")
@@ -74,6 +82,11 @@ class Stack:
         self.hosts = {name: connect(c) for name, connect in FRONT_ENDS.items()}
         self.members = [word for name in FRONT_ENDS for word in ("--volume", name)]
         c.ashlar("replication", "create", "g", "--peer", "dr", "--rpo", "1h", *self.members)
+        self.backup = pathlib.Path(c.dir, "mdm.backup")
+        c.ashlar("mdm", "backup", self.backup)
+
+    def read(self, name):
+        return b"".join(self.hosts[name].read(at, 65536) for at in range(0, SIZE, 65536))
 
     def add_caches(self):
         c = self.c
@@ -91,12 +104,14 @@ class Stack:
                 at, block = chunk + BLOCK * self.rng.randrange(MIB // BLOCK), self.rng.randbytes(BLOCK)
                 host.write(at, block)
                 self.data[name][at:at + BLOCK] = block
+                self.written.append(block)
             snapshot, stream = f"{name}-{self.rounds}", os.path.join(self.c.dir, f"{name}-{self.rounds}.stream")
             self.c.ashlar("snapshot", "create", snapshot, "--volume", name)
             self.frozen[snapshot] = bytes(self.data[name])
-            base = ("--from", f"{name}-{self.rounds - 1}") if self.rounds else ()
+            base = ("--from", f"{name}-{self.rounds - 1}") if self.rounds > self.full_stream_round else ()
+            restored = f"restored{self.full_stream_round}-{name}"
             for c, args in ((self.c, ("export", snapshot, "--output", stream, *base)),
-                            (self.dr, ("import", f"restored-{name}", "--input", stream, "--name", snapshot,
+                            (self.dr, ("import", restored, "--input", stream, "--name", snapshot,
                                        *(() if base else ("--pool", "pool1"))))):
                 done = c.run("snapshot", *args)
                 assert done.returncode == 0, done.stderr
@@ -120,17 +135,19 @@ class Stack:
         wait_until("the migrations to end", 60, lambda: not migrations(c))
         c.wait_in_sync()
         self.work()
-        for name, host in self.hosts.items():
+        for name in self.hosts:
             assert c.ashlar("volume", "show", name)["pool"] == "pool1"
-            assert b"".join(host.read(at, 65536) for at in range(0, SIZE, 65536)) == self.data[name], name
+            assert self.read(name) == self.data[name], name
         assert all(row["write_hits"] for row in c.ashlar("cache", "list")["caches"] if row["sds"] != "sds1")
-        assert_contents(self.dr, self.data | {f"restored-{name}": data for name, data in self.data.items()})
+        restored = {f"restored{self.full_stream_round}-{name}": data for name, data in self.data.items()}
+        assert_contents(self.dr, self.data | restored)
         assert_contents(c, {name: data for name, data in self.frozen.items() if name.endswith("-0")})
 
 
 @contextlib.contextmanager
-def sds_down_and_rotation(c):
+def sds_down_and_rotation(stack):
     """The SDS that is down keeps the rotation pending."""
+    c = stack.c
     c.control("kill", "sds1")
     c.wait_down("sds1")
     c.ashlar("security", "rotate", "--no-wait")
@@ -140,7 +157,8 @@ def sds_down_and_rotation(c):
 
 
 @contextlib.contextmanager
-def new_leader_with_wrong_clock(c):
+def new_leader_with_wrong_clock(stack):
+    c = stack.c
     leader = c.leader()
     restart_with_clock(c, *({"mdm1", "mdm2"} - {leader}), offset_s=DAY)
     c.control("kill", leader)
@@ -151,7 +169,8 @@ def new_leader_with_wrong_clock(c):
 
 
 @contextlib.contextmanager
-def servers_crash_together(c):
+def servers_crash_together(stack):
+    c = stack.c
     c.control("kill", "sds", "mdm", "sdr")
     c.control("start", "sds", "mdm", "sdr")
     wait_until("a leader", 30, c.leader)
@@ -160,7 +179,8 @@ def servers_crash_together(c):
 
 
 @contextlib.contextmanager
-def pools_were_full(c):
+def pools_were_full(stack):
+    c = stack.c
     for pool in POOLS:
         c.ashlar("volume", "create", f"fill-{pool}", "--size", "2GiB", "--pool", pool)
         with attached(c, f"fill-{pool}") as disk, pytest.raises(nbd.Error) as failure:
@@ -177,13 +197,88 @@ def pools_were_full(c):
     yield
 
 
+@contextlib.contextmanager
+def mdms_are_restored(stack):
+    """The backup is older than the snapshots, the recovery point and the migrations."""
+    c = stack.c
+    state = pathlib.Path(c.dir, "mdm1", "state")
+    c.control("kill", "mdm")
+    shutil.rmtree(state)
+    state.mkdir()
+    assert c.run("--state-dir", state, "--import-backup", stack.backup, program="ashlar-mdm").returncode == 0
+    c.control("start", "mdm1")
+    c.env["ASHLAR_CREDENTIALS"] = str(state / "credentials")
+    restore = ("mdm", "restore", "--address", "{ip}:{port}".format(**c.data()["nodes"]["mdm1"]))
+    wait_until("the plan", 40, lambda: json.loads(c.run(*restore, "--json").stdout or "{}").get("blockers") == [])
+    c.ashlar(*restore, "--apply")
+    wait_until("a leader", 20, c.leader)
+    c.wait_in_sync()
+    yield
+
+
+@contextlib.contextmanager
+def one_server_rots(stack):
+    """Every block that was written decays on the disks and the SSD of one SDS."""
+    c = stack.c
+    paths = [device["path"] for device in c.ashlar("device", "list", "--sds", "sds2")["devices"]]
+    found = {path: [at for block in stack.written for at in places(path, block)]
+             for path in (*paths, os.path.join(c.dir, "sds2.ssd"))}
+    assert any(found.values())
+    for path, offsets in found.items():
+        rot(path, offsets)
+    yield
+
+
+@contextlib.contextmanager
+def data_loss_is_accepted(stack):
+    """The migrations' source pool loses two disks while a third is stale, so a chunk may return to earlier contents."""
+    c, lost = stack.c, ("sds2", "sds3")
+    earlier = {name: bytes(data) for name, data in stack.data.items()}
+    c.control("kill", "sds1")
+    c.wait_down("sds1")
+    stack.work()
+    for host in stack.hosts.values():
+        host.close()
+    for name in ("iscsi", "nvme-tcp"):
+        c.ashlar("target", "unpublish", name)
+    for mapping in c.ashlar("mapping", "list", "--volume", "vhost")["mappings"]:
+        c.ashlar("volume", "unmap", "vhost", mapping["sdc"])
+    c.control("kill", *lost)
+    c.control("start", "sds1")
+    for sds in lost:
+        c.wait_down(sds)
+    wait_until("the devices of sds1", 30,
+               lambda: all(d["state"] == "up" for d in c.ashlar("device", "list", "--sds", "sds1")["devices"]))
+    devices = [device for device in c.ashlar("device", "list", "--pool", "pool2")["devices"] if device["sds"] in lost]
+    for device in devices:
+        c.ashlar("device", "remove", device["name"], "--accept-data-loss")
+        os.truncate(device["path"], 0)
+        os.truncate(device["path"], 512 * MIB)
+    c.control("start", *lost)
+    for device in devices:
+        wait_until("the device to be added again", 60, lambda d=device: not c.run(
+            "device", "add", "--sds", d["sds"], "--pool", d["pool"], "--path", d["path"]).returncode)
+    c.wait_in_sync()
+    stack.hosts = {name: connect(c) for name, connect in FRONT_ENDS.items()}
+    now = {name: stack.read(name) for name in FRONT_ENDS}
+    assert now != stack.data
+    for name in FRONT_ENDS:
+        for chunk in (slice(at, at + MIB) for at in range(0, SIZE, MIB)):
+            assert now[name][chunk] in (earlier[name][chunk], stack.data[name][chunk]), (name, chunk)
+        stack.data[name][:] = now[name]
+        incremental = ("snapshot", "export", f"{name}-1", "--from", f"{name}-0")
+        assert "data loss" in refused(c, *incremental, "--output", os.path.join(c.dir, "refused.stream"))
+    stack.full_stream_round = stack.rounds
+    yield
+
+
 @pytest.mark.parametrize("fault", [sds_down_and_rotation, new_leader_with_wrong_clock, servers_crash_together,
-                                   pools_were_full])
+                                   pools_were_full, mdms_are_restored, one_server_rots, data_loss_is_accepted])
 def test_all_services_survive(make_cluster, fault):
     stack = Stack(make_cluster)
     stack.work()
     stack.start_migrations()
-    with fault(stack.c):
+    with fault(stack):
         stack.work()
     stack.finish()
 

@@ -215,7 +215,7 @@ static void tell_spare(const struct simu_world *w, struct simulate_result *ret)
 
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		mdm_capacity(st, pool, pool->spare_pct, &cap);
-		ret->spare_needed = cap.largest_unit;
+		ret->spare_needed = cap.spare_needed;
 		ret->spare_there = cap.spare;
 	}
 }

@@ -289,11 +289,14 @@ static const struct cli_col show_cols[] = {
 	{"Uses RAM caches", "ram_cache", CLI_COL_FLAG},
 	{"Raw capacity", "raw_bytes", CLI_COL_SIZE},
 	{"  spare", "spare_bytes", CLI_COL_SIZE},
+	{"  spare spent", "spare_spent_bytes", CLI_COL_SIZE},
 	{"Usable", "usable_bytes", CLI_COL_SIZE},
 	{"  used", "used_bytes", CLI_COL_SIZE},
 	{"    exclusive", "exclusive_bytes", CLI_COL_SIZE},
 	{"    shared", "shared_bytes", CLI_COL_SIZE},
 	{"    reclaimable", "reclaimable_bytes", CLI_COL_SIZE},
+	{"  reserved, thick", "reserved_thick_bytes", CLI_COL_SIZE},
+	{"  reserved, migration", "reserved_migration_bytes", CLI_COL_SIZE},
 	{"  free", "free_bytes", CLI_COL_SIZE},
 	{"  provisioned", "provisioned_bytes", CLI_COL_SIZE},
 	{"Overprovision limit", "overprovision", CLI_COL_NUMBER},
@@ -333,6 +336,7 @@ static void add_use(json_t *row, const Pb__QueryReply *status, uint64_t pool)
 			continue;
 		json_object_set_new(row, "raw_bytes", cli_json_number(c->raw));
 		json_object_set_new(row, "spare_bytes", cli_json_number(c->spare));
+		json_object_set_new(row, "spare_spent_bytes", cli_json_number(c->spare_spent));
 		json_object_set_new(row, "usable_bytes", cli_json_number(c->usable));
 		json_object_set_new(row, "used_bytes", cli_json_known(!c->untold, c->used));
 		json_object_set_new(row, "exclusive_bytes",
@@ -340,6 +344,10 @@ static void add_use(json_t *row, const Pb__QueryReply *status, uint64_t pool)
 		json_object_set_new(row, "shared_bytes", cli_json_known(!c->untold, c->shared));
 		json_object_set_new(row, "reclaimable_bytes",
 				    cli_json_known(!c->untold, c->reclaimable));
+		json_object_set_new(row, "reserved_thick_bytes",
+				    cli_json_known(!c->untold, c->reserved_thick));
+		json_object_set_new(row, "reserved_migration_bytes",
+				    cli_json_known(!c->untold, c->reserved_migration));
 		json_object_set_new(row, "free_bytes", cli_json_known(!c->untold, c->free));
 		json_object_set_new(row, "provisioned_bytes", cli_json_number(c->provisioned));
 		json_object_set_new(row, "degraded_pgs", json_integer(s->degraded_pgs));

@@ -25,11 +25,14 @@ static json_t *capacity(const Pb__CapacityUse *c)
 	static const Pb__CapacityUse none = PB__CAPACITY_USE__INIT;
 
 	c = c ? c : &none;
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "raw", cli_json_number(c->raw), "spare",
-			 cli_json_number(c->spare), "used", cli_json_known(!c->untold, c->used),
-			 "usable", cli_json_number(c->usable), "free",
-			 cli_json_known(!c->untold, c->free), "provisioned",
-			 cli_json_number(c->provisioned));
+	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "raw",
+			 cli_json_number(c->raw), "spare", cli_json_number(c->spare), "used",
+			 cli_json_known(!c->untold, c->used), "usable", cli_json_number(c->usable),
+			 "free", cli_json_known(!c->untold, c->free), "provisioned",
+			 cli_json_number(c->provisioned), "spare_spent",
+			 cli_json_number(c->spare_spent), "reserved_thick",
+			 cli_json_known(!c->untold, c->reserved_thick), "reserved_migration",
+			 cli_json_known(!c->untold, c->reserved_migration));
 }
 
 static json_t *resync(const Pb__QueryReply *q)

@@ -96,6 +96,10 @@ static void check_rebalanced(struct wait *w, const Pb__QueryReply *status)
 	count_work(w, status, "migration", NULL);
 	if (status->n_work)
 		PENDING(w, "%s in progress", status->work[0]->kind);
+	for (size_t i = 0; status->n_work && i < status->n_migrations; i++)
+		if (!strcmp(status->migrations[i]->state, "paused"))
+			PENDING(w, "the migration of volume \"%s\" is paused",
+				status->migrations[i]->volume);
 	check_redundancy(w, status);
 }
 

@@ -113,6 +113,7 @@
 	X(LAYOUT_OPS, "operations in flight follow their chunks into another PG")                  \
 	X(LAYOUT_DIRTY, "a client's unflushed writes follow their chunks into another PG")         \
 	X(FOLD_EQUAL, "a migration ends only when its PGs have the replicas of the target's")      \
+	X(SPARE_ONCE, "a spare that a rebuild has used is not reserved again")                     \
 	X(FLUSH_PEERS, "a flush reaches every copy")                                               \
 	X(FLUSH_WHOLE, "a client that shares a volume flushes what others have written, too")      \
 	X(RELAY_PATH, "what was sent by way of another SDS is sent again only with a higher path") \

@@ -19,7 +19,10 @@
 #define ASH_RPO_MIN_S 2
 #define ASH_RPO_MAX_S (30 * 86400)
 /* A hidden volume by its id. No user can choose such a name. */
-#define ASH_REPLICATION_VOLUME_FORMAT "_replication-%llu"
+#define ASH_REPLICATION_VOLUME_PREFIX "_replication-"
+#define ASH_REPLICATION_VOLUME_FORMAT ASH_REPLICATION_VOLUME_PREFIX "%llu"
+/* Of the usable capacity, what a transfer may fill. The rest is for other volumes. */
+#define ASH_RECEIVING_PCT 95u
 #define ASH_TARGET_FULL_TEXT                                                                       \
 	"the target's storage pool is full, or over 95 %%; complete recovery points are intact. "  \
 	"Add devices or delete volumes there"

@@ -37,8 +37,11 @@ static json_t *capacity_json(const Pb__CapacityUse *c)
 	json = json_object();
 	gw_set_number(json, "raw", c->raw);
 	gw_set_number(json, "spare", c->spare);
+	gw_set_number(json, "spareSpent", c->spare_spent);
 	gw_set_number(json, "usable", c->usable);
 	gw_set_number(json, "used", c->used);
+	gw_set_number(json, "reservedThick", c->reserved_thick);
+	gw_set_number(json, "reservedMigration", c->reserved_migration);
 	gw_set_number(json, "free", c->free);
 	gw_set_number(json, "provisioned", c->provisioned);
 	return json;

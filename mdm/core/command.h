@@ -32,7 +32,7 @@ struct mdm_command_name {
  * @resolve: resolves other names, checks gated fields, and stamps times and random values.
  * @start: takes over the call and answers it; the members below are then unused.
  * @takes_room: true if the command consumes capacity. Such commands wait until the usage of every
- *	SDS is known, and are proposed one at a time.
+ *	SDS is known, need ledger_admit(), and are proposed one at a time.
  * @prepare: runs preliminary steps, then calls svc_admin_propose() or answers.
  * @must_wait: true while the outcome of the checks may still change; polled until the deadline.
  * @check_leader: checks unreplicated state after @verb's check has passed. Setting *@ret_wait

@@ -8,6 +8,7 @@
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/device_identity.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/outage.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/rollback.h"
@@ -62,6 +63,7 @@ static void on_tick(struct ash_timer *timer)
 	access_tick(svc, now);
 	links_look(svc, now);
 	ctl_place(svc, now);
+	ledger_tick(svc, now);
 	ctl_repair(svc, now);
 	ctl_regroup(svc, now);
 	ctl_leave(svc, now);

@@ -129,6 +129,9 @@ struct ash_error mdm_check_rest(const struct mdm_state *st, const Pb__Pool *pool
  * wait for that; "" if it is not. */
 const char *mdm_or_force(const struct mdm_state *st, int kind, uint64_t id);
 void mdm_apply_leave(struct mdm_state *st, int kind, uint64_t id, bool leaves);
+/* Before the object's devices go: @pools keep their capacity, and its other pools shrink. */
+void mdm_apply_spend_spare(struct mdm_state *st, int kind, uint64_t id, const uint64_t *pools,
+			   size_t count);
 
 /* Parts of removal, one per family. */
 /* Copies would be lost or have to move: it cannot go at once. */

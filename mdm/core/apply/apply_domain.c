@@ -264,6 +264,8 @@ static void remove_apply(struct mdm_state *st, const void *body, struct mdm_resu
 
 	snprintf(name, sizeof(name), "%s", mdm_obj_name((int)c->kind, obj));
 	res->id = c->id;
+	if (c->kind == PB__KIND__KIND_DEVICE || c->kind == PB__KIND__KIND_SDS)
+		mdm_apply_spend_spare(st, (int)c->kind, c->id, c->spend_spare, c->n_spend_spare);
 	if (has_to_leave(st, c)) {
 		mdm_apply_leave(st, (int)c->kind, c->id, true);
 		return;

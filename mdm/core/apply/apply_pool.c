@@ -230,8 +230,10 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	Pb__Pool *pool = mdm_pool(st, c->pool);
 
 	res->id = pool->id;
-	if (c->has_spare)
+	if (c->has_spare) {
 		pool->spare_pct = c->spare_pct;
+		pool->raw_before_loss = 0;
+	}
 	if (c->has_zero_padding)
 		pool->zero_padding = c->zero_padding;
 	if (*c->name)

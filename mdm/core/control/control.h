@@ -101,21 +101,11 @@ const char *ctl_members_why(const struct mdm_service *svc, uint64_t id);
 /* A copy could not be built for want of room; already applied. */
 void room_refused(struct mdm_service *svc, const Pb__PgChange *c);
 void room_watch(struct mdm_service *svc, const Pb__Pool *pool);
-/* May the command promise a thick volume so much? OK also for other commands. */
-struct ash_error room_check_volume(struct mdm_service *svc, const Pb__Command *cmd);
-/* May the command raise a pool's spare so far? */
-struct ash_error room_check_spare(struct mdm_service *svc, const Pb__Command *cmd);
-/* Does the data fit with more replicas, or spread over sites? */
-struct ash_error room_check_layout(struct mdm_service *svc, const Pb__CmdPoolSet *set);
-struct ash_error room_check_fault_set(struct mdm_service *svc, const Pb__CmdSdsFaultSet *c);
 /* All servers that are up have told this leader what they hold. */
 bool room_known(const struct mdm_service *svc);
 /* Adds what volumes have allocated to the numbers that @by_node has for their nodes (uint64_t,
  * bytes): their extents on the devices of the pool, two of which make one chunk. @pool 0 = all. */
 void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node);
-/* What a pool holds and what thick volumes were promised of it, in bytes of one copy. @ret_known:
- * some device has told how much that is. */
-uint64_t room_taken(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known);
 /* Groups that take no new data, because a device with a copy of theirs has only left what is kept.
  */
 uint32_t room_closed_groups(const struct mdm_service *svc, const Pb__Pool *pool);
@@ -135,10 +125,6 @@ uint32_t groups_naming(struct mdm_service *svc, uint64_t device);
 double groups_weight(struct mdm_service *svc, const Pb__Device *dev);
 /* All devices that hold something of the pool have said how full they are, since this MDM leads. */
 bool groups_told(struct mdm_service *svc, const Pb__Pool *pool);
-/* As mdm_capacity_without, and without devices that are away and whose copies are all made anew
- * elsewhere: what was used there is used on the others now. */
-void groups_capacity(struct mdm_service *svc, const Pb__Pool *pool, uint32_t spare_pct, int kind,
-		     uint64_t id, struct mdm_capacity *ret_cap);
 
 /* ctl_leave.c */
 void ctl_leave(struct mdm_service *svc, uint64_t now);
@@ -146,10 +132,6 @@ void ctl_leave(struct mdm_service *svc, uint64_t now);
  * volumes were promised more than the rest can hold. */
 bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev);
 void leave_tell(struct mdm_service *svc, Pb__QueryReply *q);
-/* Does what the pools hold fit into the rest? */
-struct ash_error leave_check_room(struct mdm_service *svc, int kind, uint64_t id);
-
-struct ash_error maintain_check_room(struct mdm_service *svc, const Pb__CmdMaintain *c);
 
 /* ctl_maintain.c */
 void ctl_maintain(struct mdm_service *svc, uint64_t now);

@@ -192,9 +192,10 @@ static bool has_room(const struct repair *r, const struct mdm_row *row, const st
 	uint64_t copies = d->filling * r->copy_bytes + room_of_copy(r, row);
 	uint64_t kept = all / 100 * LAST_ROOM_PCT;
 
-	/* A migration gives the pool no room back, so it uses only what is reserved for it. */
-	if (r->pool->table && d->stats.kept > kept + d->incoming_bytes)
-		kept = d->stats.kept - d->incoming_bytes;
+	/* A migration that has outgrown its pool gets only what is reserved for it. */
+	if (r->pool->table && d->stats.kept > kept + d->ledger.incoming &&
+	    svc_pool(r->svc, mdm_device(r->svc->st, d->id)->pool)->ledger.overcommitted)
+		kept = d->stats.kept - d->ledger.incoming;
 	return !d->reported || d->stats.free >= copies + copies / 4 + kept;
 }
 

@@ -3,6 +3,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/snapshots.h"
 
 #define JOB_MS 8000	 /* no attempt begins later */
@@ -135,7 +136,7 @@ static void begin_attempt(struct mdm_service *svc, struct cut_job *job)
 {
 	job->err = mdm_check(svc->st, job->cmd);
 	if (!ash_failed(&job->err))
-		job->err = layer_use_check(svc, job->cmd);
+		job->err = ledger_admit(svc, job->cmd);
 	if (ash_failed(&job->err)) {
 		job->finished = job->err.code != ASH_E_STATE;
 		return;

@@ -40,6 +40,7 @@ void ctl_start(struct mdm_service *svc)
 	svc->repair_ns = svc->watch_ns = svc->transfer_ns = svc->linked_ns = 0;
 	svc->transfer_ms = 0;
 	svc->shutdown = (struct svc_shutdown){0};
+	svc->ledger = (struct svc_ledger){0};
 	svc->leader_site = (struct svc_leader_site){0};
 	svc->repairing = svc->removing = svc->maintaining = false;
 	svc_backoff_clear(&svc->repair_backoff);

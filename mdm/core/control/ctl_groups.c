@@ -15,11 +15,17 @@ static bool comes_back(const struct mdm_replica *r)
 	       (r->state == ASH_REPLICA_BUILDING && r->left_gen != 0);
 }
 
-/* A new copy in the place of one that is away begins empty; all others take room. */
+static bool has_data(const struct mdm_replica *r)
+{
+	return r->state == ASH_REPLICA_IN_SYNC || r->left_gen != 0;
+}
+
+/* A new copy in the place of one that is away or missing begins empty; all others take room. */
 static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struct mdm_row *row,
 		      struct svc_pool *p)
 {
-	unsigned there = 0, filling = 0, away = 0, replicas = ash_pool_replicas(pool);
+	unsigned there = 0, filling = 0, away = 0, with_data = 0,
+		 replicas = ash_pool_replicas(pool);
 	bool extra = mdm_row_has_surplus(pool, row);
 
 	for (unsigned i = 0; i < row->replicas; i++) {
@@ -27,14 +33,17 @@ static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struc
 
 		d->groups[row->replica[i].state]++;
 		d->unsettled |= extra || comes_back(&row->replica[i]);
+		d->ledger.pgs[row->replica[i].state] += !pool->table;
+		with_data += has_data(&row->replica[i]);
 		if (!d->counts)
 			away++;
-		else if (row->replica[i].state == ASH_REPLICA_BUILDING)
+		else if (row->replica[i].state == ASH_REPLICA_BUILDING && !row->replica[i].left_gen)
 			filling++;
 		else
 			there++;
 	}
-	there += away ? 0 : filling;
+	there += away || there < replicas ? 0 : filling;
+	p->ledger.short_pgs += with_data < replicas;
 	p->copies_there += there;
 	p->copies_due += there > replicas ? there : replicas;
 }
@@ -63,6 +72,7 @@ void groups_count(struct mdm_service *svc)
 		struct svc_dev *d = svc_dev(svc, dev->id);
 
 		memset(d->groups, 0, sizeof(d->groups));
+		memset(d->ledger.pgs, 0, sizeof(d->ledger.pgs));
 		d->unsettled = false;
 		d->counts = mdm_device_usable(svc->st, dev);
 	}
@@ -71,7 +81,7 @@ void groups_count(struct mdm_service *svc)
 		const struct mdm_rows *rows = mdm_rows(svc->st, pool->id);
 		struct svc_pool *p = svc_pool(svc, pool->id);
 
-		p->copies_there = p->copies_due = 0;
+		p->copies_there = p->copies_due = p->ledger.short_pgs = 0;
 		for (uint32_t pg = 0; pg < rows->pg_count && pool->had_volume; pg++)
 			count_row(svc, pool, &rows->row[pg], p);
 	}
@@ -110,28 +120,4 @@ bool groups_told(struct mdm_service *svc, const Pb__Pool *pool)
 			return false;
 	}
 	return true;
-}
-
-struct left_out {
-	struct mdm_service *svc;
-	const Pb__Pool *pool;
-	int kind;
-	uint64_t id;
-};
-
-static bool is_left_out(void *arg, const Pb__Device *dev)
-{
-	const struct left_out *o = arg;
-
-	return mdm_belongs(o->svc->st, dev, o->kind, o->id) ||
-	       (o->pool->had_volume && !mdm_device_usable(o->svc->st, dev) &&
-		!groups_naming(o->svc, dev->id));
-}
-
-void groups_capacity(struct mdm_service *svc, const Pb__Pool *pool, uint32_t spare_pct, int kind,
-		     uint64_t id, struct mdm_capacity *ret_cap)
-{
-	struct left_out o = {svc, pool, kind, id};
-
-	mdm_capacity_but(svc->st, pool, spare_pct, is_left_out, &o, ret_cap);
 }

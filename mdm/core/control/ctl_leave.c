@@ -6,8 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "common/base/size.h"
-#include "mdm/core/control/control.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/state/tables.h"
 
 /* Who serves the group, or did so last and may just be restarting; 0 = nobody ever did. */
@@ -45,9 +44,10 @@ bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev)
 	const Pb__Pool *pool = mdm_pool(svc->st, dev->pool);
 	struct mdm_capacity cap;
 
-	if (!dev->leaving || !mdm_device_usable(svc->st, dev) || groups_naming(svc, dev->id))
+	if (!dev->leaving || !mdm_device_usable(svc->st, dev))
 		return false;
-	groups_capacity(svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
+	cap = ledger_limits(svc, pool, NULL).present;
+	mdm_capacity_add_volumes(svc->st, pool, &cap);
 	return cap.thick > cap.usable;
 }
 
@@ -179,69 +179,4 @@ void leave_tell(struct mdm_service *svc, Pb__QueryReply *q)
 		add_device(svc, dev, &g);
 		tell(q, "device", dev->name, &g);
 	}
-}
-
-/* ---------------------------------------------------------------- room */
-
-/* Rounded, unless that hides the difference. */
-static void write_both(uint64_t a, uint64_t b, char ret_a[24], char ret_b[24])
-{
-	ash_size_format(a, ret_a, 24);
-	ash_size_format(b, ret_b, 24);
-	if (!strcmp(ret_a, ret_b)) {
-		ash_size_exact(a, ret_a, 24);
-		ash_size_exact(b, ret_b, 24);
-	}
-}
-
-/* What the pools hold is known to the leader only. */
-static struct ash_error check_room(struct mdm_service *svc, int kind, uint64_t id, bool spare)
-{
-	const struct mdm_state *st = svc->st;
-
-	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		struct mdm_capacity cap, now;
-		struct ash_error err;
-		char used_text[24], usable[24];
-		uint64_t taken;
-		bool known;
-
-		uint32_t pct = spare ? pool->spare_pct : 0;
-
-		groups_capacity(svc, pool, pct, PB__KIND__KIND_NONE, 0, &now);
-		groups_capacity(svc, pool, pct, kind, id, &cap);
-		if (cap.raw == now.raw || !pool->had_volume)
-			continue;
-		/* Also for what has no copy yet, and could go at once: others may be leaving that
-		 * need it. */
-		err = spare ? mdm_check_rest(st, pool, kind, id) : ash_error_ok();
-		if (ash_failed(&err))
-			return err;
-		taken = spare ? room_taken(svc, pool, &known)
-			      : ctl_pool_used(svc, pool->id, &known);
-		if (!known || taken <= cap.writable)
-			continue;
-		write_both(taken, cap.writable, used_text, usable);
-		return ash_error_make(
-			ASH_E_CAPACITY,
-			"%s \"%s\" cannot be removed: storage pool \"%s\" holds %s, and %s "
-			"would be usable without it (after %u %% spare); add devices, "
-			"delete volumes, or lower the spare%s",
-			mdm_kind_info(kind)->noun, mdm_name(st, kind, id), pool->name, used_text,
-			usable, pct, mdm_or_force(st, kind, id));
-	}
-	return ash_error_ok();
-}
-
-struct ash_error leave_check_room(struct mdm_service *svc, int kind, uint64_t id)
-{
-	return check_room(svc, kind, id, true);
-}
-
-/* Extra copies are what the spare is for. */
-struct ash_error maintain_check_room(struct mdm_service *svc, const Pb__CmdMaintain *c)
-{
-	if (c->mode != PB__MAINTENANCE__MAINTENANCE_PROTECTED)
-		return ash_error_ok();
-	return check_room(svc, (int)c->kind, c->id, false);
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
-/* The capacity that migrations need, and their progress. ctl_balance.c moves their replicas. */
+/* The progress of migrations. ctl_balance.c moves their replicas. */
 #include "common/base/clean.h"
 #include "common/base/name.h"
-#include "common/base/size.h"
 #include "common/map/replicas.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/vtree.h"
@@ -12,61 +12,6 @@
 #include <stdlib.h>
 
 #define STALLED_MS 10000
-#define RESERVE_MS 1000
-
-/* ---------------------------------------------------------------- capacity */
-
-static void count_node(struct ash_htab *by_node, uint64_t node, uint64_t *sum)
-{
-	if (ash_htab_put(by_node, node, sum))
-		abort();
-}
-
-uint64_t migrate_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool)
-{
-	struct ash_htab by_node = {0};
-	uint64_t sum = 0;
-
-	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (vol->vtree == vtree && !vol->layer)
-			count_node(&by_node, vol->node, &sum);
-	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
-		if (layer->vtree == vtree)
-			count_node(&by_node, layer->id, &sum);
-	room_allocated(svc, pool, &by_node);
-	ash_htab_done(&by_node);
-	return sum;
-}
-
-/* What its thick volume was promised and has not written, in any pool. */
-static uint64_t unwritten(struct mdm_service *svc, uint64_t vtree)
-{
-	struct ash_htab by_node = {0};
-	uint64_t promised = 0, written = 0;
-
-	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		if (vol->vtree != vtree || vol->thin)
-			continue;
-		promised += vol->size;
-		if (!mdm_volume_frozen(svc->st, vol))
-			count_node(&by_node, mdm_volume_layer(vol), &written);
-	}
-	if (by_node.count)
-		room_allocated(svc, 0, &by_node);
-	ash_htab_done(&by_node);
-	return promised > written ? promised - written : 0;
-}
-
-uint64_t migrate_incoming(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	uint64_t sum = 0;
-
-	MDM_EACH_MIGRATION(svc->st, source, m)
-		if (m->target == pool->id && !m->cancelled)
-			sum += migrate_allocated(svc, m->vtree, source->id) +
-			       unwritten(svc, m->vtree);
-	return sum;
-}
 
 static bool has_in_sync(const struct mdm_row *row, uint64_t device)
 {
@@ -74,89 +19,6 @@ static bool has_in_sync(const struct mdm_row *row, uint64_t device)
 
 	return i >= 0 && row->replica[i].state == ASH_REPLICA_IN_SYNC;
 }
-
-static uint64_t size_of(struct mdm_service *svc, const Pb__Migration *m)
-{
-	return migrate_allocated(svc, m->vtree, 0) + unwritten(svc, m->vtree);
-}
-
-/* Charges @bytes to the devices of @goal, except for the PGs that they have in @rows, if given. */
-static void charge(struct mdm_service *svc, const struct mdm_rows *goal,
-		   const struct mdm_rows *rows, uint64_t bytes)
-{
-	uint32_t pgs = rows ? rows->pg_count : goal->pg_count;
-
-	bytes += bytes / 4; /* PGs differ in size; the balancer wants the same margin */
-	for (uint32_t pg = 0; pg < pgs; pg++) {
-		const struct mdm_row *to = &goal->row[pg & (goal->pg_count - 1)];
-
-		for (unsigned i = 0; i < to->replicas; i++)
-			if (!rows || !has_in_sync(&rows->row[pg], to->replica[i].device))
-				svc_dev(svc, to->replica[i].device)->incoming_bytes += bytes / pgs;
-	}
-}
-
-static void reserve_in(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	const struct mdm_rows *goal = mdm_rows(svc->st, pool->id);
-	uint64_t queued = 0;
-
-	MDM_EACH_MIGRATION(svc->st, source, m) {
-		if ((m->cancelled ? source->id : m->target) != pool->id)
-			continue;
-		if (m->table)
-			charge(svc, goal, mdm_rows(svc->st, m->table), size_of(svc, m));
-		else
-			queued += size_of(svc, m);
-	}
-	if (queued)
-		charge(svc, goal, NULL, queued);
-}
-
-void migrate_reserve(struct mdm_service *svc, uint64_t now)
-{
-	size_t migrations = 0;
-
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		migrations += pool->n_migrations;
-	if (migrations == svc->regroup.reserved_for &&
-	    (!migrations || now < svc->regroup.reserve_ns))
-		return;
-	svc->regroup.reserved_for = migrations;
-	svc->regroup.reserve_ns = now + RESERVE_MS * SVC_MS;
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		svc_dev(svc, dev->id)->incoming_bytes = 0;
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		reserve_in(svc, pool);
-}
-
-struct ash_error migrate_check_room(struct mdm_service *svc, const Pb__CmdMigrate *c)
-{
-	const Pb__Volume *vol = mdm_volume(svc->st, c->volume);
-	const Pb__Pool *target = mdm_pool(svc->st, c->pool);
-	char needed_text[24], free_text[24];
-	uint64_t needed, taken, available;
-	struct mdm_capacity cap;
-	bool known;
-
-	if (mdm_migration(mdm_pool(svc->st, vol->pool), vol->vtree))
-		return ash_error_ok();
-	groups_capacity(svc, target, target->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
-	needed = migrate_allocated(svc, vol->vtree, vol->pool) + unwritten(svc, vol->vtree);
-	taken = room_taken(svc, target, &known);
-	available = cap.writable > taken ? cap.writable - taken : 0;
-	if (needed <= available)
-		return ash_error_ok();
-	return ash_error_make(ASH_E_CAPACITY,
-			      "volume \"%s\" needs %s with its snapshots and clones, and storage "
-			      "pool \"%s\" has %s free; %s",
-			      vol->name, ash_size_format(needed, needed_text, sizeof(needed_text)),
-			      target->name,
-			      ash_size_format(available, free_text, sizeof(free_text)),
-			      room_advice(svc->st, target->id));
-}
-
-/* ---------------------------------------------------------------- progress */
 
 /* Return: the goal has PGs that are degraded or moving. */
 static bool count_progress(struct mdm_service *svc, const Pb__Pool *table, Pb__MigrationStatus *s)
@@ -186,21 +48,57 @@ static bool count_progress(struct mdm_service *svc, const Pb__Pool *table, Pb__M
 	return unsettled;
 }
 
-static struct ash_error stall_reason(struct mdm_service *svc, const Pb__Pool *table, bool unsettled)
+/* An SDS that is down and that the rows of @pool still name, or NULL. */
+static const Pb__Sds *awaited_sds(const struct mdm_state *st, uint64_t pool)
 {
-	const char *goal = mdm_table_goal(svc->st, table)->name;
+	const struct mdm_rows *rows = mdm_rows(st, pool);
+
+	for (const struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
+		for (unsigned i = 0; i < row->replicas; i++) {
+			const Pb__Sds *sds =
+				mdm_sds(st, mdm_device(st, row->replica[i].device)->sds);
+
+			if (!sds->up)
+				return sds;
+		}
+	return NULL;
+}
+
+static struct ash_error stall_reason(struct mdm_service *svc, const Pb__Pool *table,
+				     const char *volume, bool unsettled)
+{
+	const Pb__Pool *goal = mdm_table_goal(svc->st, table);
 	uint64_t active_ns = svc_pool(svc, table->id)->active_ns;
+	char way_out[2 * ASH_NAME_MAX + 80];
+	const Pb__Sds *sds;
 
 	if (!active_ns || svc_now(svc) - active_ns < STALLED_MS * SVC_MS)
 		return ash_error_ok();
+	sds = awaited_sds(svc->st, table->id);
+	if (!sds)
+		sds = awaited_sds(svc->st, goal->id);
+	if (sds)
+		return ash_error_make(ASH_E_STATE,
+				      "SDS \"%s\" is down; start it, or wait until its replicas "
+				      "are rebuilt (`ashlar pool set --rebuild-grace`)",
+				      sds->name);
 	if (unsettled)
 		return ash_error_make(ASH_E_STATE, "storage pool \"%s\" is degraded or rebalancing",
-				      goal);
+				      goal->name);
+	if (goal->id == table->table->source)
+		snprintf(way_out, sizeof(way_out),
+			 "go on with `ashlar volume migrate %s --pool %s`", volume,
+			 mdm_name(svc->st, PB__KIND__KIND_POOL, table->table->target));
+	else
+		snprintf(way_out, sizeof(way_out), "run `ashlar volume migrate %s --cancel`",
+			 volume);
+	if (svc_pool(svc, goal->id)->ledger.overcommitted)
+		return ash_error_make(ASH_E_STATE, "storage pool \"%s\" is full: %s; or %s",
+				      goal->name, room_advice(svc->st, goal->id), way_out);
 	return ash_error_make(ASH_E_STATE,
 			      "no replica can move: a device of storage pool \"%s\" is full, or an "
-			      "SDS is down, partitioned or in maintenance; fix that, or see "
-			      "`ashlar volume migrate --cancel`",
-			      goal);
+			      "SDS is partitioned or in maintenance; fix that, or %s",
+			      goal->name, way_out);
 }
 
 static void add_work(Pb__QueryReply *q, const Pb__MigrationStatus *s)
@@ -246,6 +144,13 @@ static void attribute_to_published(const struct mdm_state *st, Pb__MigrationStat
 	s->state = (char *)"finishing";
 }
 
+static bool is_retained(const struct mdm_state *st, uint64_t vtree)
+{
+	const Pb__Volume *vol = mdm_vtree_volume(st, vtree);
+
+	return vol && !mdm_volume(st, vol->id);
+}
+
 static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *source,
 			     const Pb__Migration *m)
 {
@@ -262,9 +167,9 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 	s.state = (char *)state_of(m);
 	attribute_to_published(svc->st, &s);
 	s.started_unix_s = m->started_unix_s;
-	s.bytes_left = s.bytes_total = migrate_allocated(svc, m->vtree, 0);
+	s.bytes_left = s.bytes_total = ledger_allocated(svc, m->vtree, 0);
 	if (table)
-		why = stall_reason(svc, table, count_progress(svc, table, &s));
+		why = stall_reason(svc, table, s.volume, count_progress(svc, table, &s));
 	else if (svc_serves(svc))
 		why = regroup_migration_blocker(svc, source, m);
 	if (m->paused)
@@ -274,6 +179,13 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 	if (*s.waiting && why.code != ASH_E_STALE)
 		mdm_reason_add(q, MDM_WARNING, "MIGRATION_WAITING", "volume", s.volume,
 			       "the migration of volume \"%s\" waits: %s", s.volume, s.waiting);
+	if (m->paused && is_retained(svc->st, m->vtree))
+		mdm_reason_add(
+			q, MDM_WARNING, "MIGRATION_WAITING", "volume", s.volume,
+			"the migration of deleted volume \"%s\" is paused and holds space in "
+			"both pools; undelete the volume to resume it, or purge it "
+			"(`ashlar volume list-deleted`)",
+			s.volume);
 	if (table)
 		add_work(q, &s);
 	q->migrations =

@@ -9,6 +9,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "common/shared/chunk_pg.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/tables.h"
 
@@ -305,6 +306,24 @@ bool plan_conflicts(const struct repair *r, const struct mdm_row *row, uint64_t 
 	       plan_site_full(r, row, mdm_pool_site_of(r->svc->st, r->pool, device), 0);
 }
 
+/* Whether the device can take @bytes and one more replica, and still hold its thick share. */
+static bool has_space(const struct repair *r, const Pb__Device *dev, const struct svc_dev *d,
+		      uint64_t bytes)
+{
+	const Pb__Pool *pool = mdm_pool(r->svc->st, dev->pool);
+	const struct ledger_pool *p = &svc_pool(r->svc, pool->id)->ledger;
+	const uint32_t *own = d->ledger.pgs;
+	uint32_t pgs = r->pool->table ? own[ASH_REPLICA_IN_SYNC] + own[ASH_REPLICA_BUILDING]
+				      : d->copies + 1;
+	uint64_t margin = ledger_margin(r->svc, pool, pgs, 0);
+
+	/* The last report of its free space may be from before its newest replicas were built. */
+	if (!r->pool->table && p->has_thick && pgs * p->taken_per_pg + margin > dev->capacity)
+		return false;
+	bytes += p->unwritten / pool->pg_count * pgs + margin;
+	return !d->reported || d->stats.free >= bytes;
+}
+
 struct svc_dev *plan_room_on(const struct repair *r, uint64_t device, bool leaving, uint64_t bytes)
 {
 	const Pb__Device *dev = mdm_device(r->svc->st, device);
@@ -313,9 +332,7 @@ struct svc_dev *plan_room_on(const struct repair *r, uint64_t device, bool leavi
 	if (!dev || !d || !d->usable || !may_hold(r, dev) || dev->leaving != leaving ||
 	    mdm_is_away(r->svc->st, device) || r->now < d->readd_ns)
 		return NULL;
-	if (d->reported && d->stats.free < d->filling * r->copy_bytes + bytes)
-		return NULL;
-	return d;
+	return has_space(r, dev, d, d->filling * r->copy_bytes + bytes) ? d : NULL;
 }
 
 struct svc_dev *plan_taker(const struct repair *r, const struct mdm_row *row, uint64_t device,

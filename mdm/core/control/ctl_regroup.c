@@ -210,10 +210,8 @@ void ctl_regroup(struct mdm_service *svc, uint64_t now)
 		g->since_ns = now;
 	if (!mdm_gate_enabled(svc->st, ASH_GATE_LAYOUT))
 		return;
-	if (slow) {
+	if (slow)
 		g->queue_ns = now + QUEUE_LOOK_MS * SVC_MS;
-		migrate_reserve(svc, now);
-	}
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		if (slow)
 			watch_count(svc, pool, now);

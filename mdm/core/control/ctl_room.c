@@ -8,13 +8,11 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
-#include "common/base/size.h"
 #include "common/map/map.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/control/group_health.h"
-#include "mdm/core/control/regroup.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/repair_int.h"
-#include "mdm/core/control/snapshots.h"
 
 #define SIZES_MS 60000	 /* sizes are forgotten so long after the last one was told */
 #define FULL_MS 30000	 /* until a copy that returned is tried again where it had no room */
@@ -113,134 +111,12 @@ void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_hta
 	}
 }
 
-/* What thick volumes of the pool were promised and have not written. */
-static uint64_t unwritten(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	const struct mdm_state *st = svc->st;
-	uint64_t *used = ash_xcalloc(st->table[PB__KIND__KIND_VOLUME].count + 1, sizeof(*used));
-	struct ash_htab by_node = {0};
-	uint64_t sum = 0;
-
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (vol->pool == pool->id && !vol->thin && !mdm_volume_frozen(st, vol) &&
-		    ash_htab_put(&by_node, mdm_volume_layer(vol), &used[vol_i]))
-			abort();
-	if (by_node.count)
-		room_allocated(svc, pool->id, &by_node);
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (vol->pool == pool->id && !vol->thin && vol->size > used[vol_i])
-			sum += vol->size - used[vol_i];
-	ash_htab_done(&by_node);
-	free(used);
-	return sum;
-}
-
 bool room_known(const struct mdm_service *svc)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (mdm_device_usable(svc->st, dev) && !links_known(svc, dev->id))
 			return false;
 	return true;
-}
-
-uint64_t room_taken(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
-{
-	return ctl_pool_used(svc, pool->id, ret_known) + unwritten(svc, pool) +
-	       layer_use_promised(svc, pool->id) + migrate_incoming(svc, pool);
-}
-
-/*
- * Thick volumes get room that nobody uses and nobody was promised. Only the leader knows what is in
- * use, so they are refused here, and not when they are applied. Whoever replays the log has to come
- * to the state that the others have.
- */
-struct ash_error room_check_volume(struct mdm_service *svc, const Pb__Command *cmd)
-{
-	const Pb__CmdVolumeAdd *add =
-		cmd->c_case == PB__COMMAND__C_VOLUME_ADD ? cmd->volume_add : NULL;
-	const Pb__CmdVolumeSet *set =
-		cmd->c_case == PB__COMMAND__C_VOLUME_SET ? cmd->volume_set : NULL;
-	const Pb__Volume *vol = set ? mdm_volume(svc->st, set->volume) : NULL;
-	const Pb__Pool *pool = mdm_pool(svc->st, add ? add->pool : vol ? vol->pool : 0);
-	uint64_t more = add ? add->size : vol && set->size > vol->size ? set->size - vol->size : 0;
-	char size[24], usable[24], text[24];
-	struct mdm_capacity cap;
-	uint64_t taken;
-	bool known;
-
-	if (!pool || !more || (add ? add->thin : vol->thin))
-		return ash_error_ok();
-	groups_capacity(svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
-	taken = room_taken(svc, pool, &known);
-	if (taken <= cap.writable && more <= cap.writable - taken)
-		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_CAPACITY,
-		"volume \"%s\": %s more do not fit into storage pool \"%s\": %s are usable "
-		"(%u %% are kept free), and %s of that are in use or reserved for thick "
-		"volumes; create it thin, %s",
-		add ? add->name : vol->name, ash_size_exact(more, size, sizeof(size)), pool->name,
-		ash_size_format(cap.writable, usable, sizeof(usable)),
-		ash_kept_pct(pool->spare_pct), ash_size_format(taken, text, sizeof(text)),
-		room_advice(svc->st, pool->id));
-}
-
-/* Data servers refuse applications what belongs to the spare, from one moment to the next. So what
- * the pool holds has to fit beside it. */
-struct ash_error room_check_spare(struct mdm_service *svc, const Pb__Command *cmd)
-{
-	const Pb__CmdPoolSet *set = cmd->c_case == PB__COMMAND__C_POOL_SET ? cmd->pool_set : NULL;
-	const Pb__Pool *pool = set && set->has_spare ? mdm_pool(svc->st, set->pool) : NULL;
-	struct mdm_capacity cap;
-	char usable[24], text[24];
-	uint64_t taken;
-	bool known;
-
-	if (!pool || set->spare_pct <= pool->spare_pct)
-		return ash_error_ok();
-	groups_capacity(svc, pool, set->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
-	taken = room_taken(svc, pool, &known);
-	if (!known || taken <= cap.writable)
-		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_CAPACITY,
-		"storage pool \"%s\": with %u %% spare %s would be usable, and %s are in "
-		"use or reserved for thick volumes, so that writes that need new space "
-		"would fail; choose less spare, %s",
-		pool->name, set->spare_pct, ash_size_format(cap.writable, usable, sizeof(usable)),
-		ash_size_format(taken, text, sizeof(text)), room_advice(svc->st, pool->id));
-}
-
-struct ash_error room_check_layout(struct mdm_service *svc, const Pb__CmdPoolSet *set)
-{
-	const Pb__Pool *pool = mdm_pool(svc->st, set->pool);
-	char usable[24], text[24], shortfall[MDM_SHORTFALL_BYTES];
-	struct mdm_capacity cap;
-	uint64_t taken;
-	Pb__Pool then;
-	bool known;
-
-	if (!pool || !pool->had_volume || !mdm_layout_needs_more(pool, set->layout))
-		return ash_error_ok();
-	then = mdm_pool_with_layout(pool, set->layout);
-	groups_capacity(svc, &then, set->has_spare ? set->spare_pct : pool->spare_pct,
-			PB__KIND__KIND_NONE, 0, &cap);
-	if (mdm_capacity_shortfall(&then, &cap, shortfall))
-		return ash_error_make(
-			ASH_E_CAPACITY,
-			"without its lost devices, storage pool \"%s\" has %s; restore or replace them first",
-			pool->name, shortfall);
-	taken = room_taken(svc, pool, &known);
-	if (!known || taken <= cap.writable)
-		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_CAPACITY,
-		"storage pool \"%s\": with %s replicas%s %s would be usable, and %s are in use or "
-		"reserved for thick volumes; add devices or delete volumes first",
-		pool->name, mdm_replicas_word(&then),
-		mdm_pool_is_stretched(&then) ? " across its sites" : "",
-		ash_size_format(cap.writable, usable, sizeof(usable)),
-		ash_size_format(taken, text, sizeof(text)));
 }
 
 /* ---------------------------------------------------------------- events */
@@ -305,10 +181,7 @@ static void tell_stuck(struct mdm_service *svc, const Pb__Pool *pool, struct svc
 		       "rebuild of %u degraded PGs is blocked: no device in another fault "
 		       "unit is up and has free space; restore the lost devices, add "
 		       "devices, or delete volumes%s",
-		       p->stuck,
-		       mdm_pool_is_stretched(pool)
-			       ? "; if a site is lost for good, see `ashlar pool set --sites none`"
-			       : "");
+		       p->stuck, ledger_rebuild_advice(svc, pool));
 }
 
 void room_watch(struct mdm_service *svc, const Pb__Pool *pool)
@@ -318,25 +191,4 @@ void room_watch(struct mdm_service *svc, const Pb__Pool *pool)
 
 	tell_full(svc, pool, p, now);
 	tell_stuck(svc, pool, p, now);
-}
-
-struct ash_error room_check_fault_set(struct mdm_service *svc, const Pb__CmdSdsFaultSet *c)
-{
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		struct mdm_capacity now, then;
-		char used[24], usable[24];
-		bool known;
-		uint64_t taken = room_taken(svc, pool, &known);
-
-		mdm_capacity(svc->st, pool, pool->spare_pct, &now);
-		mdm_capacity_moved(svc->st, pool, PB__KIND__KIND_SDS, c->sds,
-				   c->fault_set ? c->fault_set : c->sds, &then);
-		if (then.writable < now.writable && taken > then.writable)
-			return ash_error_make(
-				ASH_E_CAPACITY,
-				"storage pool \"%s\" holds %s, and only %s could be mirrored across the new fault units; add devices first",
-				pool->name, ash_size_format(taken, used, sizeof(used)),
-				ash_size_format(then.writable, usable, sizeof(usable)));
-	}
-	return ash_error_ok();
 }

@@ -5,13 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/map/thresholds.h"
 #include "mdm/core/control/control.h"
-#include "mdm/core/control/regroup.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/state/reasons.h"
 
 #define WATCH_MS 2000
-#define CALM_PCT 5 /* below a threshold by this much before it can warn again */
 #define TRANSFER_MS 1000
 #define TRANSFER_MAX_MS 30000
 
@@ -22,7 +20,7 @@ uint64_t ctl_pool_used(struct mdm_service *svc, uint64_t pool, bool *ret_known)
 
 	*ret_known = false;
 	if (table)
-		return migrate_allocated(svc, table->vtree, 0);
+		return ledger_allocated(svc, table->vtree, 0);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
 
@@ -63,46 +61,15 @@ void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity 
 	svc_propose(svc, &cmd, ignore, NULL);
 }
 
-static void tell(struct mdm_service *svc, const Pb__Pool *pool, int level, uint64_t pct)
-{
-	bool critical = level == 2;
-
-	ctl_pool_event(svc, pool, critical ? PB__SEVERITY__SEV_CRITICAL : PB__SEVERITY__SEV_WARNING,
-		       critical ? "POOL_CRITICAL" : "POOL_HIGH",
-		       "%llu %% of the usable capacity is in use; %s%s", (unsigned long long)pct,
-		       critical ? "writes that need space will soon fail: " : "plan to add devices",
-		       critical ? room_advice(svc->st, pool->id) : "");
-}
-
-static void watch_pool(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	struct ash_thresholds t = ash_thresholds_of(svc->st->system, pool);
-	struct svc_pool *p = svc_pool(svc, pool->id);
-	struct mdm_capacity cap;
-	uint64_t used, pct;
-	bool known;
-	int level;
-
-	room_watch(svc, pool);
-	used = room_taken(svc, pool, &known);
-	groups_capacity(svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
-	if (!known || !cap.writable)
-		return;
-	pct = used * 100 / cap.writable;
-	level = pct >= t.critical_pct ? 2 : pct >= t.high_pct ? 1 : 0;
-	if (level > p->level)
-		tell(svc, pool, level, pct);
-	if (level > p->level || pct + CALM_PCT < (p->level == 2 ? t.critical_pct : t.high_pct))
-		p->level = level;
-}
-
 void ctl_watch(struct mdm_service *svc, uint64_t now)
 {
 	if (now < svc->watch_ns)
 		return;
 	svc->watch_ns = now + WATCH_MS * SVC_MS;
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		watch_pool(svc, pool);
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		room_watch(svc, pool);
+		ledger_watch(svc, pool);
+	}
 }
 
 static void on_handed(void *arg, const struct ash_error *err)

@@ -24,6 +24,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/tables.h"
@@ -436,16 +437,6 @@ static bool has_last_good_copy(const struct look *l, int kind, uint64_t id)
 	return others.damaged || others.silent;
 }
 
-/* What is kept for copies that are lost may be used. */
-static bool others_have_room(const struct look *l, int kind, uint64_t id)
-{
-	struct mdm_capacity cap;
-	bool known;
-
-	groups_capacity(l->svc, l->pool, 0, kind, id, &cap);
-	return ctl_pool_used(l->svc, l->pool->id, &known) <= cap.writable;
-}
-
 /* Why the device stays although it is over its budget; NULL: it has to go. */
 static const char *why_not(struct look *l, const struct sample *x, bool slow)
 {
@@ -454,7 +445,7 @@ static const char *why_not(struct look *l, const struct sample *x, bool slow)
 
 	if (l->units - 1 < OTHERS_MIN)
 		return "its replicas cannot be rebuilt in another fault unit";
-	if (!others_have_room(l, kind, id))
+	if (!ledger_fits_without(l->svc, l->pool, kind, id))
 		return "the other devices lack space for its replicas (add devices or "
 		       "delete volumes)";
 	if (mdm_device_needed(l->svc->st, x->dev))

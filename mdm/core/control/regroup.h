@@ -21,14 +21,6 @@ struct ash_error regroup_migration_blocker(struct mdm_service *svc, const Pb__Po
 
 /* ---------------------------------------------------------------- ctl_migrate.c */
 
-/* What the vtree has allocated on the devices of @pool (0 = all), in bytes of one replica. */
-uint64_t migrate_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool);
-/* What migrations will still add to the pool's usage, in bytes of one replica. */
-uint64_t migrate_incoming(struct mdm_service *svc, const Pb__Pool *pool);
-/* Updates svc_dev.incoming_bytes, which heartbeat replies pass to the SDSs. */
-void migrate_reserve(struct mdm_service *svc, uint64_t now);
-/* Refuses the start of a migration whose data does not fit into the target. */
-struct ash_error migrate_check_room(struct mdm_service *svc, const Pb__CmdMigrate *c);
 /* Adds the migrations to a status, and pending growth to its pools. */
 void regroup_report(struct mdm_service *svc, Pb__QueryReply *q);
 

@@ -89,13 +89,6 @@ void cut_abandon_orphans(struct mdm_service *svc);
 
 /* ---------------------------------------------------------------- ctl_layer_use.c */
 
-/* Checks a snapshot, revert or undelete against the space in use. OK for other commands. */
-struct ash_error layer_use_check(struct mdm_service *svc, const Pb__Command *cmd);
-/* What the snapshots and reverts in progress were promised in @pool. */
-uint64_t layer_use_promised(struct mdm_service *svc, uint64_t pool);
-/* Adds to a status that has its volumes and pools: shared space, merges and warnings. */
-/* Refuses more data for a replication target whose pool is nearly full. */
-struct ash_error layer_use_check_receiving(struct mdm_service *svc, const Pb__ReplicationGroup *g);
 /* The space that its incomplete recovery points take. */
 uint64_t layer_use_staged(struct mdm_service *svc, const Pb__ReplicationGroup *g);
 void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q);

@@ -133,6 +133,29 @@ struct svc_sds {
 	bool comes_back;
 };
 
+/* The capacity ledger's entries; see control/ledger_devices.c. */
+struct ledger_device {
+	uint32_t pgs[ASH_REPLICA_IN_SYNC + 1]; /* of its pool, by the state of its replica */
+	uint64_t incoming, replica_bytes;      /* see pb.IncomingBytes */
+	bool strict;
+};
+
+struct ledger_pool {
+	uint64_t capacity, reserved;
+	uint64_t unwritten;    /* by thick volumes */
+	uint64_t remainders;   /* of their sizes, for ash_thick_margin() */
+	uint64_t taken_per_pg; /* with the data; falls slowly, since reports lag during a rebuild */
+	uint32_t short_pgs;    /* with fewer replicas that hold data than the pool wants */
+	bool has_thick, overcommitted, spent_told;
+};
+
+struct svc_ledger {
+	uint64_t limits_ns, charges_ns; /* next updates */
+	size_t migrations;		/* at the last one */
+	bool stale;			/* an admitted command was applied since */
+	bool known;			/* all SDSs have reported to this leader */
+};
+
 struct svc_dev {
 	uint64_t id;
 	bool usable;
@@ -145,7 +168,7 @@ struct svc_dev {
 	/* Of one round: copies that it has, of them new ones being filled, and copies of others
 	 * that are built from its own. */
 	uint32_t copies, filling, feeding;
-	uint64_t incoming_bytes; /* ctl_migrate.c: reserved for migrations into its pool */
+	struct ledger_device ledger;
 	bool reported;
 	struct svc_label { /* rollback.c */
 		uint64_t incarnation, seq, changed_seq;
@@ -212,7 +235,8 @@ struct svc_pool {
 	 * group lacked one. */
 	uint64_t copies_there, copies_due;
 	struct svc_work work[SVC_WORKS];
-	bool was_degraded;    /* the end of the rebuild is still to be reported */
+	bool was_degraded; /* the end of the rebuild is still to be reported */
+	struct ledger_pool ledger;
 	uint32_t auto_pgs;    /* ctl_regroup.c: the count that its devices call for; 0 = none */
 	uint64_t auto_pgs_ns; /* when it grows to that */
 	uint64_t active_ns;   /* of a migration table: when a replica was last on the move */
@@ -266,7 +290,6 @@ struct svc_member_try {
 struct svc_regroup {
 	uint64_t since_ns;   /* first tick of this leadership */
 	uint64_t queue_ns;   /* next look at queued migrations and at PG counts */
-	uint64_t reserve_ns; /* next update of the devices' incoming bytes */
 	size_t reserved_for; /* number of migrations at the last one */
 	bool flying;
 };
@@ -334,6 +357,7 @@ struct mdm_service {
 	uint64_t trust_epoch, trust_epoch_ns; /* and since when this leader has seen that epoch */
 	struct svc_clock clock;
 	struct svc_regroup regroup;
+	struct svc_ledger ledger;
 	struct svc_shutdown shutdown;
 	struct svc_leader_site leader_site;
 };

@@ -45,7 +45,6 @@ void admin_device_add_applied(struct svc_call *call);
 struct ash_error admin_device_failed_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					     Pb__Command *cmd);
 struct ash_error admin_accept_rollback_check(const struct svc_call *call, bool *ret_wait);
-struct ash_error admin_sds_fault_set_check(const struct svc_call *call, bool *ret_wait);
 bool admin_sds_reinstall_must_wait(const struct svc_call *call);
 bool admin_device_move_must_wait(const struct svc_call *call);
 
@@ -53,16 +52,14 @@ bool admin_device_move_must_wait(const struct svc_call *call);
 struct ash_error admin_maintain_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					Pb__Command *cmd);
 bool admin_maintain_takes_room(const Pb__Command *cmd);
-struct ash_error admin_maintain_check(const struct svc_call *call, bool *ret_wait);
+struct ash_error admin_check_others(const struct svc_call *call, bool *ret_silent);
 void admin_maintain_applied(struct svc_call *call);
 struct ash_error admin_remove_resolve(struct mdm_service *svc, const Pb__Admin *r,
 				      Pb__Command *cmd);
 bool admin_remove_takes_room(const Pb__Command *cmd);
-struct ash_error admin_remove_check(const struct svc_call *call, bool *ret_wait);
 void admin_remove_applied(struct svc_call *call);
 struct ash_error admin_leave_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
 bool admin_leave_takes_room(const Pb__Command *cmd);
-struct ash_error admin_leave_check(const struct svc_call *call, bool *ret_wait);
 void admin_forget_idle_pools(struct svc_call *call);
 
 /* admin_volume.c */
@@ -71,14 +68,12 @@ struct ash_error admin_pool_add_resolve(struct mdm_service *svc, const Pb__Admin
 struct ash_error admin_pool_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					Pb__Command *cmd);
 bool admin_pool_set_takes_room(const Pb__Command *cmd);
-struct ash_error admin_pool_set_check(const struct svc_call *call, bool *ret_wait);
 struct ash_error admin_volume_label_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					    Pb__Command *cmd);
 struct ash_error admin_volume_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					  Pb__Command *cmd);
 bool admin_volume_add_takes_room(const Pb__Command *cmd);
 bool admin_volume_set_takes_room(const Pb__Command *cmd);
-struct ash_error admin_volume_check(const struct svc_call *call, bool *ret_wait);
 void admin_volume_add_prepare(struct svc_call *call);
 
 /* admin_mapping.c */
@@ -96,7 +91,6 @@ void admin_map_set_applied(struct svc_call *call);
 void admin_pool_set_applied(struct svc_call *call);
 bool admin_migrate_takes_room(const Pb__Command *cmd);
 bool admin_migrate_must_wait(const struct svc_call *call);
-struct ash_error admin_migrate_check(const struct svc_call *call, bool *ret_wait);
 void admin_migrate_applied(struct svc_call *call);
 
 #endif

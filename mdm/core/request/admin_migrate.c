@@ -62,11 +62,6 @@ bool admin_migrate_must_wait(const struct svc_call *call)
 	       !ctl_place_settled(call->svc, call->cmd->migrate->pool);
 }
 
-struct ash_error admin_migrate_check(const struct svc_call *call, bool *ret_wait)
-{
-	return migrate_check_room(call->svc, call->cmd->migrate);
-}
-
 void admin_migrate_applied(struct svc_call *call)
 {
 	const struct mdm_state *st = call->svc->st;

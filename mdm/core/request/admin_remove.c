@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "common/base/plural.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/state/tables.h"
 
@@ -70,7 +71,7 @@ static struct ash_error ends_others(const struct svc_call *call, int kind, uint6
 }
 
 /* The other copies are trusted from then on, and what these are like only the leader knows. */
-static struct ash_error check_others(const struct svc_call *call, bool *ret_silent)
+struct ash_error admin_check_others(const struct svc_call *call, bool *ret_silent)
 {
 	uint64_t id = 0;
 	int kind = parts_at_once(call->cmd, &id);
@@ -145,13 +146,6 @@ bool admin_maintain_takes_room(const Pb__Command *cmd)
 	return cmd->maintain->mode == PB__MAINTENANCE__MAINTENANCE_PROTECTED;
 }
 
-struct ash_error admin_maintain_check(const struct svc_call *call, bool *ret_wait)
-{
-	struct ash_error err = check_others(call, ret_wait);
-
-	return ash_failed(&err) ? err : maintain_check_room(call->svc, call->cmd->maintain);
-}
-
 void admin_maintain_applied(struct svc_call *call)
 {
 	if (call->cmd->maintain->mode == PB__MAINTENANCE__MAINTENANCE_NONE) {
@@ -172,21 +166,16 @@ static bool holds_replicas(const Pb__CmdRemove *c)
 
 struct ash_error admin_remove_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
+	struct ash_error err = svc_resolve_object(svc, r, (int)cmd->remove->kind, &cmd->remove->id);
+
 	cmd->remove->at_once = true;
-	return svc_resolve_object(svc, r, (int)cmd->remove->kind, &cmd->remove->id);
+	ledger_stamp_removal(svc, cmd);
+	return err;
 }
 
 bool admin_remove_takes_room(const Pb__Command *cmd)
 {
 	return !cmd->remove->force && holds_replicas(cmd->remove);
-}
-
-struct ash_error admin_remove_check(const struct svc_call *call, bool *ret_wait)
-{
-	const Pb__CmdRemove *c = call->cmd->remove;
-
-	return c->force ? check_others(call, ret_wait)
-			: leave_check_room(call->svc, (int)c->kind, c->id);
 }
 
 void admin_remove_applied(struct svc_call *call)
@@ -202,19 +191,15 @@ void admin_remove_applied(struct svc_call *call)
 
 struct ash_error admin_leave_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
-	return svc_resolve_object(svc, r, (int)cmd->leave->kind, &cmd->leave->id);
+	struct ash_error err = svc_resolve_object(svc, r, (int)cmd->leave->kind, &cmd->leave->id);
+
+	ledger_stamp_removal(svc, cmd);
+	return err;
 }
 
 bool admin_leave_takes_room(const Pb__Command *cmd)
 {
 	return !cmd->leave->stay;
-}
-
-struct ash_error admin_leave_check(const struct svc_call *call, bool *ret_wait)
-{
-	const Pb__CmdLeave *c = call->cmd->leave;
-
-	return c->stay ? ash_error_ok() : leave_check_room(call->svc, (int)c->kind, c->id);
 }
 
 /* ---------------------------------------------------------------- pools without volumes */

@@ -81,11 +81,6 @@ struct ash_error admin_accept_rollback_check(const struct svc_call *call, bool *
 				     mdm_device(call->svc->st, call->cmd->accept_rollback->device));
 }
 
-struct ash_error admin_sds_fault_set_check(const struct svc_call *call, bool *ret_wait)
-{
-	return room_check_fault_set(call->svc, call->cmd->sds_fault_set);
-}
-
 /* The command needs the SDS to be down, and it may have been stopped a moment ago. */
 static bool awaits_failure(const struct svc_call *call, uint64_t id)
 {

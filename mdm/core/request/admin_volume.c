@@ -41,13 +41,6 @@ bool admin_pool_set_takes_room(const Pb__Command *cmd)
 	return cmd->pool_set->has_spare || cmd->pool_set->layout;
 }
 
-struct ash_error admin_pool_set_check(const struct svc_call *call, bool *ret_wait)
-{
-	struct ash_error err = room_check_spare(call->svc, call->cmd);
-
-	return ash_failed(&err) ? err : room_check_layout(call->svc, call->cmd->pool_set);
-}
-
 /* ---------------------------------------------------------------- labels */
 
 struct ash_error svc_check_labels(const struct mdm_state *st, Pb__VolumeLabel *const *labels,
@@ -103,11 +96,6 @@ bool admin_volume_add_takes_room(const Pb__Command *cmd)
 bool admin_volume_set_takes_room(const Pb__Command *cmd)
 {
 	return cmd->volume_set->size > 0;
-}
-
-struct ash_error admin_volume_check(const struct svc_call *call, bool *ret_wait)
-{
-	return room_check_volume(call->svc, call->cmd);
 }
 
 /* The first volume of a pool comes when its groups have found their places for good. */

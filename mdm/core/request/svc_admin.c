@@ -2,6 +2,7 @@
 /* Requests of administrators. Each is answered within a bounded time. */
 #include <string.h>
 
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/request/admin.h"
 
 /* ---------------------------------------------------------------- answers */
@@ -57,6 +58,7 @@ static bool waits_for_room(struct svc_call *call)
 static void room_is_taken(struct mdm_service *svc)
 {
 	svc->taking_room = false;
+	svc->ledger.stale = true;
 	ash_list_each_safe(it, &svc->calls) {
 		struct svc_call *call = ash_container_of(it, struct svc_call, node);
 
@@ -105,6 +107,8 @@ void svc_admin_propose(struct svc_call *call)
 	err = mdm_check(call->svc->st, cmd);
 	if (!ash_failed(&err) && command->check_leader)
 		err = command->check_leader(call, &wait);
+	if (!ash_failed(&err) && takes_room(cmd))
+		err = ledger_admit(call->svc, cmd);
 	/* Who misses some heartbeats is soon heard again, or known to be dead. */
 	if (wait && svc_now(call->svc) < call->deadline_ns) {
 		call->poll = call->give_up = svc_admin_propose;

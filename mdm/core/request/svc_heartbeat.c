@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/latency_reports.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/media_reports.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
@@ -126,28 +127,6 @@ static bool lacks_nodes(const struct mdm_service *svc, const Pb__Heartbeat *r)
 	return false;
 }
 
-/* The caller frees @hb->incoming, which also holds the elements. */
-static void tell_incoming(struct mdm_service *svc, const Pb__Heartbeat *r, Pb__HeartbeatReply *hb)
-{
-	Pb__IncomingBytes *next;
-
-	if (!svc->regroup.reserved_for || !r->n_devices)
-		return;
-	hb->incoming =
-		(Pb__IncomingBytes **)ash_xcalloc(r->n_devices, sizeof(void *) + sizeof(*next));
-	next = (Pb__IncomingBytes *)(hb->incoming + r->n_devices);
-	for (size_t i = 0; i < r->n_devices; i++) {
-		const struct svc_dev *dev = ash_htab_get(&svc->devs, r->devices[i]->device);
-
-		if (!dev || !dev->incoming_bytes)
-			continue;
-		pb__incoming_bytes__init(next);
-		next->device = dev->id;
-		next->bytes = dev->incoming_bytes;
-		hb->incoming[hb->n_incoming++] = next++;
-	}
-}
-
 /* Answered at once, whatever waits for the log. */
 void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 {
@@ -164,7 +143,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		mdm_iostat_take(svc, sds->id, r->io);
 		hb.count_clients = links_ask_clients(svc, sds->id);
 		hb.list_nodes = lacks_nodes(svc, r);
-		tell_incoming(svc, r, &hb);
+		ledger_tell_sds(svc, r, &hb);
 	}
 	reply.r_case = PB__REPLY__R_HEARTBEAT;
 	reply.heartbeat = &hb;

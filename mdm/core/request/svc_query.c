@@ -7,10 +7,10 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/map/media.h"
-#include "common/map/thresholds.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/latency_reports.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/media_health.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/replication.h"
@@ -70,9 +70,7 @@ static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 			"delete volumes%s",
 			p->stuck,
 			mdm_pool_is_stretched(pool) ? " at the site that lacks a replica" : "",
-			mdm_pool_is_stretched(pool)
-				? "; if the site is lost for good, see `ashlar pool set --sites none`"
-				: "");
+			ledger_rebuild_advice(r->svc, pool));
 	if (p->no_extra)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "MAINTENANCE_BLOCKED", s,
@@ -93,22 +91,13 @@ static bool waits_for_maintenance(const struct mdm_state *st, const struct mdm_r
 	return false;
 }
 
-struct placing {
-	const struct mdm_state *st;
-};
-
-static bool is_down(void *arg, const Pb__Device *dev)
-{
-	return !mdm_device_usable(((const struct placing *)arg)->st, dev);
-}
-
 static void tell_unplaced(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s,
 			  uint32_t unplaced)
 {
 	char shortfall[MDM_SHORTFALL_BYTES];
 	struct mdm_capacity cap;
 
-	mdm_capacity_but(r->svc->st, pool, 0, is_down, &(struct placing){r->svc->st}, &cap);
+	mdm_capacity_up(r->svc->st, pool, &cap);
 	if (!mdm_capacity_shortfall(pool, &cap, shortfall))
 		mdm_reason_add_pool(r->q, MDM_WARNING, "PG_UNPLACED", s,
 				    "%u of %u PGs are not placed yet: placement is in progress",
@@ -202,59 +191,13 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 	r->q->failed_pgs += s->failed_pgs;
 }
 
-static uint64_t percent_of(uint64_t part, uint64_t whole)
-{
-	return whole ? (part * 100 + whole - 1) / whole : 0;
-}
-
-static void warn_capacity(struct report *r, const Pb__Pool *pool, const struct mdm_capacity *cap,
-			  Pb__PoolStatus *s)
-{
-	struct ash_thresholds limits = ash_thresholds_of(r->svc->st->system, pool);
-	unsigned long long taken_pct = ash_taken_pct(s->capacity);
-	uint32_t closed = room_closed_groups(r->svc, pool);
-	unsigned replicas = ash_pool_replicas(pool);
-	unsigned long long per_device = cap->devices ? replicas * s->pgs / cap->devices : 0;
-	char spare[24], unit[24];
-
-	if (cap->devices && cap->units == 1)
-		mdm_reason_add_pool(r->q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
-				    "all devices are in one fault unit; %s replicas need %s",
-				    mdm_replicas_word(pool), mdm_replicas_word(pool));
-	if (cap->units > replicas && cap->spare < cap->largest_unit)
-		mdm_reason_add_pool(
-			r->q, MDM_WARNING, "POOL_SPARE_LOW", s,
-			"spare of %s is below the largest fault unit, %s, so its loss may "
-			"not be fully rebuilt; run `ashlar pool set --pool %s --spare %llu%% --protection-domain %s`",
-			ash_size_format(cap->spare, spare, sizeof(spare)),
-			ash_size_format(cap->largest_unit, unit, sizeof(unit)), pool->name,
-			(unsigned long long)percent_of(cap->largest_unit, cap->raw),
-			mdm_name(r->svc->st, PB__KIND__KIND_DOMAIN, pool->domain));
-	if (cap->devices && per_device < MDM_REPLICAS_GOOD)
-		mdm_reason_add_pool(
-			r->q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
-			"only %llu replicas per device (%d recommended): devices will fill "
-			"unevenly; run `ashlar pool set --pool %s --pgs %u --protection-domain %s`",
-			per_device, MDM_REPLICAS_GOOD, pool->name,
-			regroup_good_count(pool, cap->devices),
-			mdm_name(r->svc->st, PB__KIND__KIND_DOMAIN, pool->domain));
-	if (closed)
-		mdm_reason_add_pool(r->q, MDM_DEGRADED, "POOL_FULL", s,
-				    "%u of %u PGs are full: a device has only spare and reserved "
-				    "capacity left; %s",
-				    closed, s->pgs, room_advice(r->svc->st, pool->id));
-	if (taken_pct >= limits.critical_pct)
-		mdm_reason_add_pool(r->q, MDM_WARNING, "POOL_NEAR_FULL", s,
-				    "%llu %% of the usable capacity is in use", taken_pct);
-	else if (taken_pct >= limits.high_pct)
-		mdm_reason_add_pool(r->q, MDM_WARNING, "POOL_HIGH", s,
-				    "%llu %% of the usable capacity is in use", taken_pct);
-}
-
 static void add_capacity(Pb__CapacityUse *sum, const Pb__CapacityUse *c)
 {
 	sum->raw += c->raw;
 	sum->spare += c->spare;
+	sum->spare_spent += c->spare_spent;
+	sum->reserved_thick += c->reserved_thick;
+	sum->reserved_migration += c->reserved_migration;
 	sum->used += c->used;
 	sum->usable += c->usable;
 	sum->free += c->free;
@@ -285,9 +228,6 @@ static void add_volume_use(struct report *r)
 static void add_pool(struct report *r, const Pb__Pool *pool)
 {
 	Pb__PoolStatus *s = ash_xcalloc(1, sizeof(*s));
-	struct mdm_capacity cap;
-	uint64_t taken;
-	bool known;
 
 	pb__pool_status__init(s);
 	s->pool = pool->id;
@@ -297,18 +237,7 @@ static void add_pool(struct report *r, const Pb__Pool *pool)
 		ash_pb_free(s);
 		return;
 	}
-	groups_capacity(r->svc, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &cap);
-	s->capacity = ash_xcalloc(1, sizeof(*s->capacity));
-	pb__capacity_use__init(s->capacity);
-	s->capacity->raw = cap.raw;
-	s->capacity->spare = cap.spare;
-	s->capacity->usable = cap.writable;
-	s->capacity->used = ctl_pool_used(r->svc, pool->id, &known);
-	s->capacity->provisioned = cap.thick + cap.thin;
-	s->capacity->untold = !svc_serves(r->svc) || !groups_told(r->svc, pool);
-	taken = room_taken(r->svc, pool, &known);
-	s->capacity->free = cap.writable > taken ? cap.writable - taken : 0;
-	warn_capacity(r, pool, &cap, s);
+	ledger_report(r->svc, pool, r->q, s);
 	if (svc_serves(r->svc))
 		progress_tell(r->svc, pool, r->q);
 	add_capacity(r->q->capacity, s->capacity);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/request/svc_replication.h"
+#include "mdm/core/control/ledger.h"
 
 #include <stdio.h>
 
@@ -61,7 +62,7 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	for (size_t i = 0; body.active && i < mdm_replication(st)->n_groups; i++) {
 		const Pb__ReplicationGroup *g = mdm_replication(st)->groups[i];
 
-		if (g->transfer && layer_use_check_receiving(s->svc, g).code)
+		if (g->transfer && ledger_admit_receiving(s->svc, g).code)
 			full_groups[body.n_full_groups++] = g->id;
 	}
 	reply.r_case = PB__REPLY__R_SDR;
@@ -112,6 +113,17 @@ static void drop_verification_fields(Pb__CmdSdr *c)
 		c->settings->verify_interval_s = 0;
 }
 
+static struct ash_error admit_offer(struct mdm_service *svc, const Pb__ReplicationGroup *g,
+				    const Pb__CmdSdr *r)
+{
+	struct ash_error err = ledger_admit_receiving(svc, g);
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	cmd.c_case = PB__COMMAND__C_SDR;
+	cmd.sdr = (Pb__CmdSdr *)r;
+	return ash_failed(&err) ? err : ledger_admit(svc, &cmd);
+}
+
 void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 {
 	struct ash_error err = mdm_gate_require(s->svc->st, ASH_GATE_REPLICATION, "replication");
@@ -122,7 +134,7 @@ void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 	struct svc_call *call;
 
 	if (!ash_failed(&err) && receiver)
-		err = layer_use_check_receiving(s->svc, receiver);
+		err = admit_offer(s->svc, receiver, r);
 	if (!ash_failed(&err) && (r->op == SDR_OP(ACTIVATE) || r->op == SDR_OP(RPO)))
 		err = ash_error_make(ASH_E_INVALID, "only the MDM leader proposes that");
 	if (ash_failed(&err)) {

@@ -71,6 +71,14 @@ static uint64_t domain_of_namesake(const struct mdm_state *st, const char *volum
 	return mdm_find_name(st, PB__KIND__KIND_POOL, pool, domain, NULL) ? domain : 0;
 }
 
+static bool is_retained(const struct mdm_state *st, const char *name)
+{
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (!strcmp(vol->name, name))
+			return true;
+	return false;
+}
+
 static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int kind,
 				const char *name, uint64_t *id)
 {
@@ -93,6 +101,12 @@ static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int
 		in = domain_of_namesake(svc->st, r->volume, name);
 	}
 	obj = mdm_find_name(svc->st, kind, name, in, &many);
+	if (!obj && kind == PB__KIND__KIND_VOLUME && is_retained(svc->st, name))
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"there is no volume \"%s\", only a deleted one; `ashlar volume "
+			"undelete %s` restores it",
+			name, name);
 	if (!obj || (kind == PB__KIND__KIND_POOL && ((const Pb__Pool *)obj)->table))
 		return not_there(kind, name, domain);
 	if (many)

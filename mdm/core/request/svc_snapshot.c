@@ -156,11 +156,6 @@ bool admin_undelete_takes_room(const Pb__Command *cmd)
 	return !cmd->undelete->purge;
 }
 
-struct ash_error admin_undelete_check(const struct svc_call *call, bool *ret_wait)
-{
-	return layer_use_check(call->svc, call->cmd);
-}
-
 /* ---------------------------------------------------------------- waiting for the cut */
 
 static uint64_t *request_of(const Pb__Command *cmd)

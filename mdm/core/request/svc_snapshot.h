@@ -20,7 +20,6 @@ struct ash_error admin_snapshot_policy_resolve(struct mdm_service *svc, const Pb
 struct ash_error admin_undelete_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					Pb__Command *cmd);
 bool admin_undelete_takes_room(const Pb__Command *cmd);
-struct ash_error admin_undelete_check(const struct svc_call *call, bool *ret_wait);
 void admin_cut_start(struct svc_call *call);
 
 #endif

@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "common/base/htab.h"
 #include "common/map/map.h"
 #include "mdm/core/state/sites.h"
 #include "mdm/core/state/tables.h"
@@ -12,6 +14,7 @@
 
 struct unit {
 	uint64_t id, bytes;
+	uint64_t largest_sds, largest_device;
 	unsigned site;
 };
 
@@ -66,53 +69,88 @@ bool mdm_capacity_shortfall(const Pb__Pool *pool, const struct mdm_capacity *cap
 	return cap->units < ash_pool_replicas(pool);
 }
 
-void mdm_capacity(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
-		  struct mdm_capacity *ret_cap)
+/* What remains of @cap->data if @unit loses @bytes. */
+static uint64_t without(const Pb__Pool *pool, struct unit *units, const struct mdm_capacity *cap,
+			struct unit *unit, uint64_t bytes)
 {
-	mdm_capacity_without(st, pool, spare_pct, PB__KIND__KIND_NONE, 0, ret_cap);
+	uint64_t rest;
+
+	unit->bytes -= bytes;
+	rest = replicated(pool, units, cap->units, cap->raw - bytes);
+	unit->bytes += bytes;
+	return rest;
 }
 
-struct object {
-	const struct mdm_state *st;
-	int kind;
-	uint64_t id;
-};
-
-static bool belongs(void *arg, const Pb__Device *dev)
+/* A unit that the layout cannot do without still rebuilds one of its SDSs, or of its devices. */
+static uint64_t largest_part(const struct unit *unit)
 {
-	const struct object *o = arg;
-
-	return mdm_belongs(o->st, dev, o->kind, o->id);
+	if (unit->largest_sds < unit->bytes)
+		return unit->largest_sds;
+	return unit->largest_device < unit->bytes ? unit->largest_device : 0;
 }
 
-void mdm_capacity_without(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
-			  int kind, uint64_t id, struct mdm_capacity *ret_cap)
+/* What remains of @cap->data after the worst loss at @site that can be rebuilt. */
+static uint64_t after_worst_loss(const Pb__Pool *pool, struct unit *units,
+				 const struct mdm_capacity *cap, unsigned site)
 {
-	struct object o = {st, kind, id};
+	bool all_needed = cap->site_units[site] == 1 || cap->units <= ash_pool_replicas(pool);
+	struct unit *largest = NULL;
+	uint64_t rest = cap->data;
 
-	mdm_capacity_but(st, pool, spare_pct, belongs, &o, ret_cap);
+	for (struct unit *u = units; u < units + cap->units; u++) {
+		if (u->site != site)
+			continue;
+		if (all_needed)
+			rest = least(rest, without(pool, units, cap, u, largest_part(u)));
+		else if (!largest || u->bytes > largest->bytes)
+			largest = u;
+	}
+	return largest ? without(pool, units, cap, largest, largest->bytes) : rest;
 }
 
-/* The devices that are @gone count in fault unit @to, or not at all if that is 0. */
-static void add_up(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
-		   bool (*gone)(void *arg, const Pb__Device *dev), void *arg, uint64_t to,
-		   struct mdm_capacity *ret_cap)
+/* A stretched pool rebuilds within a site, so a unit's share of its site counts, not of the pool.
+ */
+static void find_spare_needed(const Pb__Pool *pool, struct unit *units, struct mdm_capacity *cap)
+{
+	uint64_t rest = cap->data, data_mib = cap->data >> 20, lost_mib;
+
+	for (unsigned site = 0; site < MDM_SITES_MAX; site++)
+		rest = least(rest, after_worst_loss(pool, units, cap, site));
+	lost_mib = (cap->data - rest) >> 20;
+	if (!lost_mib)
+		return;
+	cap->spare_needed_pct = (uint32_t)((lost_mib * 100 + data_mib - 1) / data_mib);
+	cap->spare_needed = (uint64_t)((double)cap->raw / (double)data_mib * (double)lost_mib);
+}
+
+static void add_device(struct unit *unit, const Pb__Device *dev, struct ash_htab *sds_bytes)
+{
+	uint64_t bytes = (uintptr_t)ash_htab_get(sds_bytes, dev->sds) + dev->capacity;
+
+	if (bytes && ash_htab_put(sds_bytes, dev->sds, (void *)(uintptr_t)bytes))
+		abort();
+	unit->bytes += dev->capacity;
+	unit->largest_sds = MAX(unit->largest_sds, bytes);
+	unit->largest_device = MAX(unit->largest_device, dev->capacity);
+}
+
+void mdm_capacity_of(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
+		     uint64_t (*unit_of)(void *arg, const Pb__Device *dev), void *arg,
+		     struct mdm_capacity *ret_cap)
 {
 	struct mdm_capacity cap = {0};
 	struct unit *units = ash_xcalloc(st->table[PB__KIND__KIND_SDS].count + 1, sizeof(*units));
+	struct ash_htab sds_bytes = {0};
 	size_t count = 0;
-	uint64_t data;
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		uint64_t unit = mdm_unit_of(st, dev->id);
+		uint64_t unit;
 		size_t i;
 
-		/* A device that is down for a while keeps counting: what it holds is promised. */
 		if (dev->pool != pool->id || dev->state == PB__DEVICE_STATE__DEVICE_ADDING ||
-		    dev->state == PB__DEVICE_STATE__DEVICE_FAILED || dev->leaving)
+		    dev->leaving)
 			continue;
-		if (gone(arg, dev))
-			unit = to;
+		unit = unit_of(arg, dev);
 		if (!unit)
 			continue;
 		for (i = 0; i < count && units[i].id != unit; i++)
@@ -124,41 +162,82 @@ static void add_up(const struct mdm_state *st, const Pb__Pool *pool, uint32_t sp
 				(struct unit){.id = unit, .site = site < 0 ? 0 : (unsigned)site};
 			cap.site_units[units[i].site]++;
 		}
-		units[i].bytes += dev->capacity;
-		if (units[i].bytes > cap.largest_unit)
-			cap.largest_unit = units[i].bytes;
+		add_device(&units[i], dev, &sds_bytes);
 		cap.raw += dev->capacity;
 		cap.devices++;
 	}
 	cap.units = (uint32_t)count;
 	/* Exactly: else the share of one of four equal units comes out below a quarter of all. */
 	cap.spare = cap.raw / 100 * spare_pct + cap.raw % 100 * spare_pct / 100;
-	data = replicated(pool, units, count, cap.raw);
-	cap.usable = data / 100 * (100 - spare_pct);
-	cap.writable = data / 100 * (100 - ash_kept_pct(spare_pct));
+	cap.data = replicated(pool, units, count, cap.raw);
+	cap.usable = cap.data / 100 * (100 - spare_pct);
+	cap.writable = cap.data / 100 * (100 - ash_kept_pct(spare_pct));
+	find_spare_needed(pool, units, &cap);
+	ash_htab_done(&sds_bytes);
 	free(units);
+	*ret_cap = cap;
+}
+
+void mdm_capacity_add_volumes(const struct mdm_state *st, const Pb__Pool *pool,
+			      struct mdm_capacity *cap)
+{
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		if (!mdm_volume_counts_in(st, vol, pool->id) || !mdm_volume_provisioned(vol))
 			continue;
 		if (vol->thin)
-			cap.thin += vol->size;
+			cap->thin += vol->size;
 		else
-			cap.thick += vol->size;
+			cap->thick += vol->size;
 	}
-	*ret_cap = cap;
 }
 
-void mdm_capacity_but(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
-		      bool (*gone)(void *arg, const Pb__Device *dev), void *arg,
-		      struct mdm_capacity *ret_cap)
+/* The object's devices count in fault unit @to, or not at all if that is 0. */
+struct object {
+	const struct mdm_state *st;
+	int kind;
+	uint64_t id, to;
+};
+
+/* A device that is down for a while keeps counting: what it holds is promised. */
+static uint64_t unit_unless_failed(void *arg, const Pb__Device *dev)
 {
-	add_up(st, pool, spare_pct, gone, arg, 0, ret_cap);
+	const struct object *o = arg;
+
+	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
+		return 0;
+	return mdm_belongs(o->st, dev, o->kind, o->id) ? o->to : mdm_unit_of(o->st, dev->id);
+}
+
+static uint64_t unit_if_up(void *arg, const Pb__Device *dev)
+{
+	const struct object *o = arg;
+
+	return mdm_device_usable(o->st, dev) ? mdm_unit_of(o->st, dev->id) : 0;
+}
+
+void mdm_capacity(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
+		  struct mdm_capacity *ret_cap)
+{
+	mdm_capacity_without(st, pool, spare_pct, PB__KIND__KIND_NONE, 0, ret_cap);
+}
+
+void mdm_capacity_without(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
+			  int kind, uint64_t id, struct mdm_capacity *ret_cap)
+{
+	mdm_capacity_of(st, pool, spare_pct, unit_unless_failed, &(struct object){st, kind, id, 0},
+			ret_cap);
+	mdm_capacity_add_volumes(st, pool, ret_cap);
 }
 
 void mdm_capacity_moved(const struct mdm_state *st, const Pb__Pool *pool, int kind, uint64_t id,
 			uint64_t unit, struct mdm_capacity *ret_cap)
 {
-	struct object o = {st, kind, id};
+	mdm_capacity_of(st, pool, pool->spare_pct, unit_unless_failed,
+			&(struct object){st, kind, id, unit}, ret_cap);
+	mdm_capacity_add_volumes(st, pool, ret_cap);
+}
 
-	add_up(st, pool, pool->spare_pct, belongs, &o, unit, ret_cap);
+void mdm_capacity_up(const struct mdm_state *st, const Pb__Pool *pool, struct mdm_capacity *ret_cap)
+{
+	mdm_capacity_of(st, pool, pool->spare_pct, unit_if_up, &(struct object){.st = st}, ret_cap);
 }

@@ -227,10 +227,12 @@ void mdm_rows_adopt(struct mdm_state *st, uint64_t device, uint64_t incarnation)
 struct mdm_capacity {
 	uint64_t raw;	       /* all devices in service or expected back */
 	uint64_t spare;	       /* of raw, held back */
+	uint64_t data;	       /* the most whose replicas fit, without any spare */
 	uint64_t usable;       /* without the spare, one copy counted; for what is applied */
 	uint64_t writable;     /* of that, without what else data servers keep free */
 	uint64_t thick, thin;  /* sizes of volumes */
-	uint64_t largest_unit; /* raw bytes of the largest fault unit */
+	uint64_t spare_needed; /* of raw, to rebuild any one fault unit of a full pool */
+	uint32_t spare_needed_pct;
 	uint32_t units, devices;
 	uint32_t site_units[MDM_SITES_MAX]; /* by the pool's sites; without sites all are in [0] */
 };
@@ -246,9 +248,15 @@ void mdm_capacity_without(const struct mdm_state *st, const Pb__Pool *pool, uint
 /* As if that device or SDS were part of fault unit @unit. */
 void mdm_capacity_moved(const struct mdm_state *st, const Pb__Pool *pool, int kind, uint64_t id,
 			uint64_t unit, struct mdm_capacity *ret_cap);
-/* As if all devices were gone of which @gone says so. */
-void mdm_capacity_but(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
-		      bool (*gone)(void *arg, const Pb__Device *dev), void *arg,
-		      struct mdm_capacity *ret_cap);
+/* Of the devices that are up. */
+void mdm_capacity_up(const struct mdm_state *st, const Pb__Pool *pool,
+		     struct mdm_capacity *ret_cap);
+/* Each device counts in the fault unit that @unit_of returns, or not at all for 0. Failed devices
+ * are offered too. The sizes of volumes are left 0. */
+void mdm_capacity_of(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
+		     uint64_t (*unit_of)(void *arg, const Pb__Device *dev), void *arg,
+		     struct mdm_capacity *ret_cap);
+void mdm_capacity_add_volumes(const struct mdm_state *st, const Pb__Pool *pool,
+			      struct mdm_capacity *cap);
 
 #endif

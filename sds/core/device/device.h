@@ -66,6 +66,8 @@ struct dev_space {
 	uint64_t arrived;	 /* what those have received */
 	uint64_t unwritten;	 /* promised to thick volumes */
 	uint64_t unwritten_new;	 /* of that, in @new_parts */
+	uint64_t remainders;	 /* of their sizes, for ash_thick_margin() */
+	uint64_t keep_receiving; /* beyond @keep */
 	uint64_t keep, keep_min; /* not for thin volumes; arrivals lower it to @keep_min at most */
 };
 
@@ -203,6 +205,8 @@ void dev_find_missing(struct sds *s); /* the map has them as up, and they are no
 void space_tick(struct sds *s, uint64_t now);
 /* One of the device's new parts has taken an extent. */
 void space_arrived(struct sds_dev *dev);
+/* Whether the device has only left what a replication transfer must leave to other volumes. */
+bool space_stops_receiving(const struct sds_dev *dev);
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
 /* Pure. Extents of a device that are the pool's spare; and those of a volume of so many chunks that
  * it has still to write on a device with so many copies of the pool's groups. */

@@ -66,7 +66,7 @@ struct sds_dev *dev_by_id(const struct sds *s, uint64_t device)
 void stray_due(struct sds_dev *dev)
 {
 	dev->strays_due = true;
-	dev->stray_cursor = 0;
+	dev->stray_cursor = dev->stray_ns = 0;
 }
 
 void dev_say(struct sds_dev *dev, int level, const char *event)

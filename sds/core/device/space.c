@@ -6,10 +6,13 @@
  * all of them together fit beside the spare, but a device may get more than its share of them.
  *
  * While replicas are missing or misplaced, the MDM's ledger replaces the spare by a limit for each
- * replica that the device holds.
+ * replica that the device holds. See docs/internals/capacity.md.
  */
 #include <sys/param.h>
 
+#include "common/base/switches.h"
+#include "common/map/replication.h"
+#include "common/map/thick.h"
 #include "sds/core/device/device.h"
 
 #define LOOK_MS 1000
@@ -65,6 +68,7 @@ static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 		dev->space.unwritten +=
 			space_unwritten(chunks, parts_in(dev, pool), pool->pg_count,
 					head ? sds_store_extents_of(dev->store, head) : 0);
+		dev->space.remainders += ash_thick_remainder(chunks, pool->pg_count);
 		if (!pool->vtree)
 			dev->space.unwritten_new += chunks * dev->space.new_parts / pool->pg_count;
 	}
@@ -118,7 +122,7 @@ static uint64_t fill_limit(const struct sds_dev *dev, uint32_t spare_pct)
 			space->arrived + space->unwritten_new;
 	else
 		limit = MAX(normal, replicas * space->replica_bytes / ASH_CHUNK_BYTES);
-	return MIN(limit, extents - space_spare(extents, 0));
+	return MIN(limit, ASH_RULE(SPARE_ONCE) ? extents - space_spare(extents, 0) : normal);
 }
 
 static void set_keep(struct sds *s, struct sds_dev *dev)
@@ -126,11 +130,25 @@ static void set_keep(struct sds *s, struct sds_dev *dev)
 	const struct ash_map_pool *pool = ash_map_pool(s->map, dev->label.pool);
 	uint32_t spare_pct = pool ? pool->spare_pct : 0;
 	struct dev_space *space = &dev->space;
-	uint64_t reserved = space->unwritten + space->incoming;
+	uint64_t reserved = space->unwritten + space->incoming, limit = fill_limit(dev, spare_pct);
+	uint64_t margin = pool ? ash_thick_margin(space->remainders, dev->parts - dev->table_parts,
+						  pool->pg_count)
+			       : 0;
 
-	space->keep = dev->label.extents - fill_limit(dev, spare_pct) + reserved;
-	space->keep_min = space_spare(dev->label.extents, 0) + reserved;
+	space->keep = MAX(dev->label.extents - limit, margin) + reserved;
+	space->keep_receiving = limit * (100 - ASH_RECEIVING_PCT) / 100;
+	space->keep_min = MAX(space_spare(dev->label.extents, 0), margin) + reserved;
 	sds_store_keep(dev->store, space->keep);
+}
+
+bool space_stops_receiving(const struct sds_dev *dev)
+{
+	struct sds_store_stats st;
+
+	sds_store_stats(dev->store, &st);
+	return st.used + st.retired + st.mark_tables + dev->space.keep +
+		       dev->space.keep_receiving >=
+	       st.extents;
 }
 
 void space_tick(struct sds *s, uint64_t now)
@@ -146,7 +164,7 @@ void space_tick(struct sds *s, uint64_t now)
 	ash_list_each(l, &s->devs) {
 		struct dev_space *space = &ash_container_of(l, struct sds_dev, link)->space;
 
-		space->unwritten = space->unwritten_new = 0;
+		space->unwritten = space->unwritten_new = space->remainders = 0;
 	}
 	while ((vol = ash_map_next_volume(s->map, vol ? vol->id : 0)))
 		if (!vol->thin)

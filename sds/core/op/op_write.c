@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/crc.h"
+#include "common/map/replication.h"
 #include "sds/core/op/op.h"
 
 /* ------------------------------------------------------------ steps */
@@ -350,6 +351,15 @@ bool space_takes_all(const struct sds_op *op)
 	return layer ? chain_is_thick(op->s, layer) : is_thick(op->s, op->h.node);
 }
 
+static bool is_receiving(const struct sds_op *op)
+{
+	const struct ash_map_volume *vol =
+		op->ses ? ash_map_volume_by_node(op->s->map, op->h.node) : NULL;
+
+	return vol && !strncmp(vol->name, ASH_REPLICATION_VOLUME_PREFIX,
+			       strlen(ASH_REPLICATION_VOLUME_PREFIX));
+}
+
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 {
 	int r;
@@ -359,6 +369,11 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 		return;
 	}
 	r = sds_store_reserve(op->dev->store, op_layer(op), op->chunk, false);
+	if (r == 0 && is_receiving(op) && space_stops_receiving(op->dev)) {
+		sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
+		op_finish(op, ASH_ST_NOSPACE);
+		return;
+	}
 	if (r == -ENOSPC && space_takes_all(op))
 		r = sds_store_reserve(op->dev->store, op_layer(op), op->chunk, true);
 	if (r == -EAGAIN) {

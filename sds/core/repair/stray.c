@@ -123,7 +123,7 @@ static void look(struct sds *s, struct sds_dev *dev, uint64_t now)
 		return;
 	dev->strays_due = dev->strays_later;
 	dev->strays_later = false;
-	dev->stray_ns = now + AGAIN_MS * MS;
+	dev->stray_ns = dev->strays_due ? now + AGAIN_MS * MS : 0;
 }
 
 void stray_turn(struct sds *s)

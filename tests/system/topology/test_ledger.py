@@ -1,15 +1,196 @@
 # SPDX-License-Identifier: MIT
 """The capacity ledger where features meet: lost servers, layout changes, migrations and sites on well-filled pools."""
+import errno
+import re
+
+import nbd
 import pytest
 
-from lib.migration import add_pool
-from lib.replication import write
-from lib.snapshots import MIB
+from lib.migration import add_pool, migrations, set_pace, speed_up, start_slowly
+from lib.replication import events, pair, reasons, wait_group, write
+from lib.snapshots import MIB, assert_contents, attached, refused
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.ci
 
 SMALL = ("--mdm", "1", "--device-size", "256MiB")
+
+
+def pool(c, name="pool1"):
+    return c.ashlar("pool", "show", name)
+
+
+def reason(c, code):
+    return wait_until(code, 60, lambda: next(
+        (r["message"] for r in c.status()["reason_details"] if r["code"] == code), None))
+
+
+def allocate(c, volume, chunks):
+    """Writes a block to each chunk, and returns how many were not refused."""
+    written = 0
+    with attached(c, volume) as disk:
+        for chunk in chunks:
+            try:
+                disk.pwrite(b"a" * 4096, chunk * MIB)
+                written += 1
+            except nbd.Error as error:
+                assert error.errnum == errno.ENOSPC
+    return written
+
+
+def fill_to(c, percent):
+    """Creates thin volume `filler`, writes so much of the usable capacity, and returns the number of chunks."""
+    chunks = pool(c)["usable_bytes"] * percent // 100 // MIB
+    c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", "pool1")
+    assert allocate(c, "filler", range(chunks)) == chunks
+    wait_until("the usage to be reported", 20, lambda: c.allocated("filler") == chunks * MIB)
+    return chunks
+
+
+def lose(c, sds):
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1")
+    c.control("kill", sds)
+    c.wait_down(sds)
+
+
+def wait_rebuilt(c):
+    wait_until("the rebuild", 40, lambda: not pool(c)["degraded_pgs"] and "POOL_SPARE_LOW" in events(c))
+
+
+@pytest.mark.parametrize("removed", [False, True])
+def test_a_spare_that_a_rebuild_has_used_is_not_reserved_again(make_cluster, removed):
+    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "34")
+    usable = pool(c)["usable_bytes"]
+    chunks = fill_to(c, 90)
+    lose(c, "sds3")
+    wait_rebuilt(c)
+    if removed:
+        c.ashlar("sds", "remove", "sds3", "--force")
+        assert "choose less spare" in refused(c, "pool", "set", "pool1", "--spare", "34%")
+    assert ("removed devices" if removed else "out of service") in reason(c, "POOL_SPARE_LOW")
+    more = range(chunks, usable * 97 // 100 // MIB)
+    assert allocate(c, "filler", more) == len(more)
+    assert pool(c)["usable_bytes"] == usable and pool(c)["spare_spent_bytes"] > 200 * MIB
+    assert "POOL_FULL" not in reasons(c)
+
+    if removed:
+        advice = re.search("`ashlar (pool set .*)`", reason(c, "POOL_SPARE_LOW"))[1].split()
+        c.ashlar("volume", "delete", "filler", "--purge")
+        wait_until("the space to be free", 30, lambda: pool(c)["used_bytes"] == 0)
+        c.ashlar(*advice)
+    else:
+        c.control("start", "sds3")
+    wait_until("the spare to be back", 60, lambda: "POOL_SPARE_LOW" not in reasons(c))
+
+
+def test_a_rebuild_leaves_a_thick_volume_its_space(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "10")
+    chunks = pool(c)["free_bytes"] // MIB
+    c.ashlar("volume", "create", "thick", "--size", chunks * MIB, "--thick")
+    assert allocate(c, "thick", range(chunks // 2)) == chunks // 2
+    wait_until("the usage to be reported", 20, lambda: c.allocated("thick") == chunks // 2 * MIB)
+    lose(c, "sds3")
+    assert "thick volumes have reserved" in reason(c, "REBUILD_BLOCKED")
+    assert allocate(c, "thick", range(chunks)) == chunks
+
+
+def test_the_spare_advised_for_a_stretched_pool_suffices(make_cluster):
+    c = make_cluster("--device-size", "256MiB", "--sds", "4", "--sites", "--spare", "10", "--pgs", "64")
+    advice = re.search("`ashlar (pool set .*)`", reason(c, "POOL_SPARE_LOW"))[1]
+    assert "--spare 50%" in advice
+    c.ashlar(*advice.split())
+    assert "POOL_SPARE_LOW" not in reasons(c)
+    fill_to(c, 95)
+    lose(c, "sds2")
+    wait_rebuilt(c)
+    assert "POOL_FULL" not in reasons(c)
+
+
+def test_a_site_keeps_its_last_disk(make_cluster):
+    c = make_cluster("--device-size", "256MiB", "--sds", "4", "--sites", "--pgs", "16")
+    c.ashlar("volume", "create", "v", "--size", "8MiB")
+    nodes = c.data()["nodes"]
+    west, east = ([n for n in nodes if n.startswith("sds") and nodes[n]["site"] == site] for site in ("west", "east"))
+    c.control("kill", *west)
+    for sds in west:
+        c.wait_down(sds)
+    c.ashlar("device", "move", f"{west[0]}-d1", "--sds", east[0], "--path", f"{c.dir}/first")
+    move = ("device", "move", f"{west[1]}-d1", "--sds", east[1], "--path", f"{c.dir}/second")
+    assert 'no device at site "west"' in refused(c, *move)
+    c.ashlar("pool", "set", "pool1", "--sites", "none")
+    c.ashlar(*move)
+
+
+def test_a_rebuild_that_lacks_a_third_fault_unit_advises_two_replicas(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "3", "--replicas", "3", "--pgs", "16")
+    c.ashlar("volume", "create", "v", "--size", "8MiB")
+    lose(c, "sds3")
+    assert "`ashlar pool set --replicas 2`" in reason(c, "REBUILD_BLOCKED")
+    c.ashlar("pool", "set", "pool1", "--replicas", "2")
+    wait_until("the PGs to be protected", 30, lambda: not pool(c)["degraded_pgs"])
+
+
+def test_thin_writes_leave_room_for_a_third_replica(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "4", "--pgs", "64")
+    c.ashlar("volume", "create", "v", "--size", "1GiB")
+    write(c, "v", (0, b"v" * (160 * MIB)))
+    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
+    c.ashlar("pool", "set", "pool1", "--replicas", "3")
+    wait_until("the first new replicas", 30, lambda: pool(c)["building_pgs"])
+    free = pool(c)["usable_bytes"] // MIB - 160
+    assert free * 0.7 < allocate(c, "v", range(160, 500)) < free * 1.1
+    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "unlimited")
+    wait_until("the third replicas", 90, lambda: not pool(c)["pending_pgs"])
+    assert pool(c)["used_bytes"] < pool(c)["usable_bytes"] * 1.03
+
+
+@pytest.mark.parametrize("provisioning", [(), ("--thick",)])
+def test_a_migration_can_be_cancelled_after_its_source_was_filled(make_cluster, provisioning):
+    c = make_cluster(*SMALL, "--sds", "3", "--spare", "10", "--pgs", "64")
+    data = b"v" * (160 * MIB)
+    c.ashlar("volume", "create", "v", "--size", len(data), *provisioning)
+    write(c, "v", (0, data))
+    add_pool(c, "--pgs", "32", device_mib=256)
+    set_pace(c, "favor-app", "--bandwidth", "10MiB")
+    c.ashlar("volume", "migrate", "v", "--pool", "pool2")
+    wait_until("half of the data to move", 60, lambda: migrations(c)[0]["percent"] > 50, pause=0.1)
+    c.ashlar("volume", "migrate", "v", "--pause")
+    wait_until("the source to be charged", 20, lambda: pool(c)["reserved_migration_bytes"] > 60 * MIB)
+    c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", "pool1")
+    assert allocate(c, "filler", range(400)) < (pool(c)["usable_bytes"] - len(data)) // MIB * 1.1
+    speed_up(c)
+    c.ashlar("volume", "migrate", "v", "--cancel", "--wait", "--timeout", "90", timeout=110)
+    assert_contents(c, {"v": data})
+
+
+def test_a_paused_migration_of_a_deleted_volume_is_reported(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "16")
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
+    c.ashlar("volume", "create", "v", "--size", "64MiB")
+    write(c, "v", (0, b"v" * (64 * MIB)))
+    add_pool(c, "--pgs", "16", device_mib=256)
+    start_slowly(c, "v", "pool2")
+    c.ashlar("volume", "migrate", "v", "--pause")
+    c.ashlar("volume", "delete", "v")
+    assert 'deleted volume "v" is paused' in reason(c, "MIGRATION_WAITING")
+    assert "is paused" in c.run("wait", "rebalanced", "--timeout", "1").stderr
+    advice = re.search("`ashlar (volume undelete v)`", refused(c, "volume", "migrate", "v", "--cancel"))[1]
+    c.ashlar(*advice.split())
+    speed_up(c)
+    c.ashlar("volume", "migrate", "v", "--cancel", "--wait", "--timeout", "60", timeout=80)
+
+
+def test_a_replication_target_stops_at_95_percent(make_cluster):
+    main = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "64", "--sdr", "1")
+    dr = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--sdr", "1")
+    pair(main, dr)
+    fill_to(dr, 85)
+    main.ashlar("volume", "create", "a", "--size", "64MiB")
+    write(main, "a", (0, b"a" * (64 * MIB)))
+    main.ashlar("replication", "create", "g", "--peer", "dr", "--volume", "a", "--rpo", "1h")
+    wait_group(main, error="pool is full")
+    wait_until("the usage to be reported", 20, lambda: pool(dr)["used_bytes"] > pool(dr)["usable_bytes"] * 0.9)
+    assert pool(dr)["used_bytes"] < pool(dr)["usable_bytes"] * 0.965
 
 
 def test_a_migration_waits_for_a_dead_source_only_for_the_source_s_grace_period(make_cluster):
@@ -23,5 +204,6 @@ def test_a_migration_waits_for_a_dead_source_only_for_the_source_s_grace_period(
     c.control("kill", "sds4")
     c.wait_down("sds4")
     c.ashlar("volume", "migrate", "v", "--pool", "pool2")
+    assert 'SDS "sds4" is down' in reason(c, "MIGRATION_WAITING")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1")
     wait_until("the migration", 60, lambda: c.ashlar("volume", "show", "v")["pool"] == "pool2")

@@ -336,11 +336,14 @@ static void what_is_promised_keeps_who_leaves(void **state)
 		primaries_work(&d, &built);
 	}
 	assert_int_equal(in_state(&d, 2), GROUPS);
-	assert_int_equal(copies_on(&d, d.c.dev[1], false), 0);
-	assert_non_null(mdm_device(d.c.st, d.c.dev[1]));
+	/* The others cannot hold all of the volume, so it keeps the replicas that do not fit. */
+	assert_int_not_equal(copies_on(&d, d.c.dev[1], false), 0);
 	assert_true(desk_status_says(&d, "thick volumes need its capacity"));
 	assert_int_equal(desk_open_device(&d, &desk_servers[2], d.c.dev[2], 2), 0);
-	desk_pass(&d, 1000);
+	for (unsigned i = 0; i < 100; i++) {
+		desk_pass(&d, 100);
+		primaries_work(&d, &built);
+	}
 	assert_null(mdm_device(d.c.st, d.c.dev[1]));
 	desk_close(&d);
 }

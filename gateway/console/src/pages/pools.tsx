@@ -152,6 +152,10 @@ function Details({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
           of={{
             Raw: capacity && bytes(capacity.raw),
             Used: capacity && bytes(capacity.used),
+            "Reserved for thick volumes": !!capacity?.reserved_thick && bytes(capacity.reserved_thick),
+            "Reserved for migrations": !!capacity?.reserved_migration && bytes(capacity.reserved_migration),
+            Spare: capacity && bytes(capacity.spare),
+            "Spare spent": !!capacity?.spare_spent && bytes(capacity.spare_spent),
             Provisioned: capacity && bytes(capacity.provisioned),
             "Held by deleted data": capacity && bytes(capacity.reclaimable),
             "Degraded PGs": status && count(status.degraded_pgs),

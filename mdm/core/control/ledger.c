@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: MIT
+/* The account of a pool: its capacity, and everything that is charged to it. */
+#include "mdm/core/control/ledger.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/control/repair_int.h"
+#include "mdm/core/state/tables.h"
+#include "mdm/core/state/vtree.h"
+
+/* ---------------------------------------------------------------- capacity */
+
+enum device_class {
+	DEVICE_SERVING, /* or down within its grace period */
+	DEVICE_LOST,	/* its replicas are being rebuilt elsewhere */
+	DEVICE_GONE,	/* failed, or down and without a replica */
+};
+
+struct view {
+	struct mdm_service *svc;
+	const Pb__Pool *pool;
+	const struct ledger_change *change;
+	enum device_class up_to;
+	bool any_lost, lost_replicas;
+};
+
+static enum device_class class_of(const struct view *v, const Pb__Device *dev)
+{
+	const struct repair r = {.svc = v->svc, .now = svc_now(v->svc), .pool = v->pool};
+	const struct svc_dev *d = svc_dev(v->svc, dev->id);
+
+	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
+		return DEVICE_GONE;
+	if (!v->pool->had_volume)
+		return DEVICE_SERVING;
+	if (!mdm_device_usable(v->svc->st, dev) && !groups_naming(v->svc, dev->id))
+		return DEVICE_GONE;
+	/* Without either, the repair controller has not looked at the device yet. */
+	if ((d->usable || d->gone_ns) && rebuild_gone(&r, dev->id))
+		return DEVICE_LOST;
+	return maintain_protects(v->svc->st, dev->id) ? DEVICE_LOST : DEVICE_SERVING;
+}
+
+static uint64_t unit_in_view(void *arg, const Pb__Device *dev)
+{
+	struct view *v = arg;
+	const struct ledger_change *c = v->change;
+	enum device_class class = class_of(v, dev);
+	uint64_t unit = mdm_unit_of(v->svc->st, dev->id);
+
+	if (c && mdm_belongs(v->svc->st, dev, c->kind, c->id)) {
+		if (c->lost)
+			class = DEVICE_GONE;
+		else
+			unit = c->unit;
+	}
+	if (class != DEVICE_SERVING) {
+		v->any_lost = true;
+		v->lost_replicas |= groups_naming(v->svc, dev->id) > 0;
+	}
+	return class <= v->up_to ? unit : 0;
+}
+
+static struct mdm_capacity capacity_up_to(struct view *v, enum device_class class)
+{
+	struct mdm_capacity cap;
+
+	v->up_to = class;
+	mdm_capacity_of(v->svc->st, v->pool, v->pool->spare_pct, unit_in_view, v, &cap);
+	return cap;
+}
+
+static bool is_complete(const Pb__Pool *pool, const struct mdm_capacity *cap)
+{
+	char text[MDM_SHORTFALL_BYTES];
+
+	return !mdm_capacity_shortfall(pool, cap, text);
+}
+
+/* The spare replaces lost devices: the pool keeps its capacity as long as the others hold it. */
+static void spend_spare(struct view *v, struct ledger_limits *l)
+{
+	const Pb__Pool *pool = v->pool;
+	struct mdm_capacity rest = capacity_up_to(v, DEVICE_SERVING);
+	uint64_t data = MAX(l->configured.data, pool->raw_before_loss / ash_pool_replicas(pool));
+	uint64_t promised = data / 100 * (100 - ash_kept_pct(pool->spare_pct)), most, spare;
+
+	l->pg_bytes = promised / pool->pg_count;
+	if (!is_complete(pool, &rest))
+		rest = l->present; /* nothing can be rebuilt until a device returns */
+	if (!rest.data || rest.data >= data)
+		return;
+	most = rest.data / 100 * (100 - ash_kept_pct(0));
+	spare = MAX(l->configured.spare, pool->raw_before_loss / 100 * pool->spare_pct);
+	l->capacity = MIN(promised, most);
+	l->pg_bytes = l->capacity / pool->pg_count;
+	l->spare = (uint64_t)((double)rest.raw * (double)(most - l->capacity) / (double)rest.data);
+	l->spare_spent = spare - MIN(spare, l->spare);
+}
+
+struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool,
+				   const struct ledger_change *change)
+{
+	struct view v = {.svc = svc, .pool = pool, .change = change};
+	struct ledger_limits l = {.present = capacity_up_to(&v, DEVICE_LOST)};
+
+	l.configured = l.present;
+	l.capacity = l.present.writable;
+	l.pg_bytes = l.capacity / pool->pg_count;
+	l.spare = l.present.spare;
+	l.lost_replicas = v.lost_replicas;
+	if (pool->had_volume && (v.any_lost || pool->raw_before_loss)) {
+		l.configured = capacity_up_to(&v, DEVICE_GONE);
+		spend_spare(&v, &l);
+	}
+	return l;
+}
+
+/* ---------------------------------------------------------------- charges */
+
+static void count_node(struct ash_htab *by_node, uint64_t node, uint64_t *sum)
+{
+	if (ash_htab_put(by_node, node, sum))
+		abort();
+}
+
+uint64_t ledger_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool)
+{
+	struct ash_htab by_node = {0};
+	uint64_t sum = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->vtree == vtree && !vol->layer)
+			count_node(&by_node, vol->node, &sum);
+	MDM_EACH(svc->st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->vtree == vtree && !vol->layer)
+			count_node(&by_node, vol->node, &sum);
+	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+		if (layer->vtree == vtree)
+			count_node(&by_node, layer->id, &sum);
+	room_allocated(svc, pool, &by_node);
+	ash_htab_done(&by_node);
+	return sum;
+}
+
+/* Of the thick volumes of @pool, or else of @vtree. */
+static uint64_t unwritten(struct mdm_service *svc, const Pb__Pool *pool, uint64_t vtree)
+{
+	const struct mdm_state *st = svc->st;
+	ash_auto_free uint64_t *written =
+		ash_xcalloc(st->table[PB__KIND__KIND_VOLUME].count + 1, sizeof(*written));
+	struct ash_htab by_node = {0};
+	uint64_t sum = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (!vol->thin && (pool ? vol->pool == pool->id : vol->vtree == vtree) &&
+		    !mdm_volume_frozen(st, vol))
+			count_node(&by_node, mdm_volume_layer(vol), &written[vol_i]);
+	if (by_node.count)
+		room_allocated(svc, pool && !pool->n_migrations ? pool->id : 0, &by_node);
+	ash_htab_done(&by_node);
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (!vol->thin && (pool ? vol->pool == pool->id : vol->vtree == vtree))
+			sum += vol->size - MIN(vol->size, written[vol_i]);
+	return sum;
+}
+
+uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree)
+{
+	return unwritten(svc, NULL, vtree);
+}
+
+/* Each side is charged for the data on the other, so the migration can end in either direction. */
+static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
+			      struct ledger_account *a)
+{
+	MDM_EACH_MIGRATION(svc->st, source, m) {
+		uint64_t thick;
+
+		if (source->id == pool->id && m->table)
+			a->migrations += ledger_allocated(svc, m->vtree, m->target);
+		if (m->target != pool->id)
+			continue;
+		thick = ledger_unwritten(svc, m->vtree);
+		a->unwritten += thick;
+		a->migrations += thick;
+		if (!m->cancelled)
+			a->migrations += ledger_allocated(svc, m->vtree, source->id);
+	}
+}
+
+struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct ledger_account a = {.limits = ledger_limits(svc, pool, NULL)};
+
+	a.used = ctl_pool_used(svc, pool->id, &a.known);
+	a.thick = a.unwritten = unwritten(svc, pool, 0) + ledger_pending(svc, pool);
+	charge_migrations(svc, pool, &a);
+	a.taken = a.used + a.thick + a.migrations;
+	a.free = a.limits.capacity - MIN(a.taken, a.limits.capacity);
+	return a;
+}

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The capacity ledger: what a pool can hold, what it has promised, and whether a command fits. It
+ * is derived from the map and the SDSs' reports, so a new leader has it with their first
+ * heartbeats. Sizes are bytes of one replica unless they say raw. See docs/internals/capacity.md.
+ */
+#ifndef ASHLAR_MDM_CORE_CONTROL_LEDGER_H
+#define ASHLAR_MDM_CORE_CONTROL_LEDGER_H
+
+#include "common/map/map.h"
+#include "mdm/core/control/control.h"
+
+/* ---------------------------------------------------------------- ledger.c */
+
+/* A change to evaluate: a device, SDS or fault set is removed, unless a member says otherwise. */
+struct ledger_change {
+	int kind;
+	uint64_t id;
+	uint64_t unit; /* it moves to this fault unit */
+	bool lost;     /* the spare stands in for it */
+};
+
+struct ledger_limits {
+	struct mdm_capacity present;	/* devices in service or expected back; no volume sizes */
+	struct mdm_capacity configured; /* the lost ones too */
+	uint64_t capacity;		/* for data and reservations */
+	uint64_t pg_bytes;		/* per PG; also if the layout cannot be restored */
+	uint64_t spare, spare_spent;	/* raw */
+	bool lost_replicas;		/* PGs still name a lost device */
+};
+
+struct ledger_account {
+	struct ledger_limits limits;
+	uint64_t used;	     /* counted as if no PG lacked a replica */
+	uint64_t thick;	     /* unwritten, or to be reserved again by a snapshot in progress */
+	uint64_t migrations; /* to complete those into the pool, and to cancel those out of it */
+	uint64_t unwritten;  /* @thick, and the thick volumes' part of @migrations */
+	uint64_t taken, free;
+	bool known; /* some device has reported its usage */
+};
+
+/* @pool may be a modified copy, such as one with another layout. @change may be NULL. */
+struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool,
+				   const struct ledger_change *change);
+struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool);
+/* What the vtree has allocated on the devices of @pool; 0 = of all pools. */
+uint64_t ledger_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool);
+/* What its thick volumes have yet to write. */
+uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree);
+
+/* ---------------------------------------------------------------- ledger_claims.c */
+
+/* What a command reserves in one pool. */
+struct ledger_claim {
+	const char *volume; /* NULL: nothing. @bytes can be 0 even so, because usage reports lag */
+	uint64_t bytes;
+};
+
+struct ledger_claim ledger_claim(struct mdm_service *svc, const Pb__Command *cmd,
+				 const Pb__Pool *pool);
+/* The claims of admitted commands that the map does not show yet. */
+uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool);
+
+/* ---------------------------------------------------------------- ledger_admit.c */
+
+/**
+ * ledger_admit() - decide whether a command that passed mdm_check() fits.
+ *
+ * Only the leader knows what is in use, so the decision precedes the proposal and is not repeated
+ * when the command is applied.
+ * Return: ASH_E_CAPACITY; ASH_E_STATE if a retry may succeed; code 0 also if it takes no space.
+ */
+struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd);
+/* Fails while a pool of the replication target is too full to receive. */
+struct ash_error ledger_admit_receiving(struct mdm_service *svc, const Pb__ReplicationGroup *g);
+/* Whether the pool's other devices can hold everything if the spare is used. */
+bool ledger_fits_without(struct mdm_service *svc, const Pb__Pool *pool, int kind, uint64_t id);
+/* Sets spend_spare in a command that removes devices. */
+void ledger_stamp_removal(struct mdm_service *svc, Pb__Command *cmd);
+
+/* ---------------------------------------------------------------- ledger_devices.c */
+
+/* Brings the devices' entries up to date. */
+void ledger_tick(struct mdm_service *svc, uint64_t now);
+/* What a device with @pgs of the pool's PGs leaves free beyond its average share of thick space. */
+uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pgs, uint64_t claim);
+/* Adds the entries to a heartbeat's reply. The caller frees @reply->incoming. */
+void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__HeartbeatReply *reply);
+
+/* ---------------------------------------------------------------- ledger_report.c */
+
+/* Fills @s->capacity and adds the pool's capacity warnings. */
+void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
+		   Pb__PoolStatus *s);
+/* Raises the events about the fill level and the spare. */
+void ledger_watch(struct mdm_service *svc, const Pb__Pool *pool);
+/* What an operator can do about PGs that no device can take, as the end of a message. */
+const char *ledger_rebuild_advice(struct mdm_service *svc, const Pb__Pool *pool);
+
+#endif

@@ -1,0 +1,248 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Enforcement. Thin writes do not ask the MDM, so the ledger gives each device an entry, which its
+ * SDS turns into extents that thin volumes may not take (sds/core/device/space.c).
+ */
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "common/map/thick.h"
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/state/tables.h"
+
+#define LIMITS_MS 250
+#define CHARGES_MS 1000 /* they take a pass over every device's volumes */
+#define EXCESS_PCT 1	/* of the capacity, by which the charges may exceed it */
+
+/* ---------------------------------------------------------------- migrations */
+
+static bool has_in_sync(const struct mdm_row *row, uint64_t device)
+{
+	int i = mdm_row_find(row, device);
+
+	return i >= 0 && row->replica[i].state == ASH_REPLICA_IN_SYNC;
+}
+
+/* Spreads @bytes over the devices of @pool, except for the PGs that they have in @table, if any. */
+static void spread(struct mdm_service *svc, uint64_t pool, uint64_t table, uint64_t bytes)
+{
+	const struct mdm_rows *goal = mdm_rows(svc->st, pool);
+	const struct mdm_rows *rows = table ? mdm_rows(svc->st, table) : NULL;
+	uint32_t pgs = rows ? rows->pg_count : goal->pg_count;
+
+	for (uint32_t pg = 0; pg < pgs; pg++) {
+		const struct mdm_row *to = &goal->row[pg & (goal->pg_count - 1)];
+
+		for (unsigned i = 0; i < to->replicas; i++)
+			if (!rows || !has_in_sync(&rows->row[pg], to->replica[i].device))
+				svc_dev(svc, to->replica[i].device)->ledger.incoming += bytes / pgs;
+	}
+}
+
+static void reserve_migrations(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t queued = 0;
+
+	MDM_EACH_MIGRATION(svc->st, source, m) {
+		bool is_goal = (m->cancelled ? source->id : m->target) == pool->id;
+		uint64_t bytes;
+
+		if (!is_goal && (source != pool || !m->table))
+			continue;
+		bytes = ledger_allocated(svc, m->vtree, 0) + ledger_unwritten(svc, m->vtree);
+		if (is_goal)
+			bytes += bytes / 4; /* PGs differ in size; the balancer wants this margin */
+		if (m->table)
+			spread(svc, pool->id, m->table, bytes);
+		else
+			queued += bytes;
+	}
+	if (queued)
+		spread(svc, pool->id, 0, queued);
+}
+
+static void count_thick(const struct mdm_state *st, const Pb__Pool *pool, struct ledger_pool *p)
+{
+	p->remainders = 0;
+	p->has_thick = false;
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		if (vol->thin || !mdm_volume_counts_in(st, vol, pool->id))
+			continue;
+		p->remainders += ash_thick_remainder(vol->size / ASH_CHUNK_BYTES, pool->pg_count);
+		p->has_thick = true;
+	}
+}
+
+uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pgs, uint64_t claim)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	uint64_t added = ash_thick_remainder(claim / ASH_CHUNK_BYTES, pool->pg_count);
+
+	return MIN(ash_thick_margin(p->remainders + added, pgs, pool->pg_count) * ASH_CHUNK_BYTES,
+		   p->unwritten + claim);
+}
+
+static void update_charges(struct mdm_service *svc)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		svc_dev(svc, dev->id)->ledger.incoming = 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+		struct ledger_account a;
+
+		if (pool->table)
+			continue;
+		a = ledger_account(svc, pool);
+		count_thick(svc->st, pool, p);
+		p->reserved = a.taken - a.used;
+		p->unwritten = a.unwritten;
+		p->taken_per_pg = MAX((a.used + a.unwritten) / pool->pg_count,
+				      p->taken_per_pg - p->taken_per_pg / 16);
+		p->overcommitted = a.taken > a.limits.capacity / 100 * (100 + EXCESS_PCT);
+		reserve_migrations(svc, pool);
+	}
+}
+
+/* ---------------------------------------------------------------- limits */
+
+static bool is_draining(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && dev->leaving && groups_naming(svc, dev->id))
+			return true;
+	return false;
+}
+
+/* Replicas have to be built, and will need the space that their devices have free now. */
+static bool owes_replicas(struct mdm_service *svc, const Pb__Pool *pool,
+			  const struct ledger_limits *limits)
+{
+	const struct svc_pool *p = svc_pool(svc, pool->id);
+
+	return limits->lost_replicas || p->ledger.short_pgs || is_draining(svc, pool) ||
+	       (mdm_pool_is_stretched(pool) && p->work[SVC_REBALANCE].left);
+}
+
+/* The in-sync replicas on the devices of a site, or of a pool without sites. */
+struct site_load {
+	uint64_t replicas, mib;
+};
+
+static struct site_load *load_at(struct mdm_service *svc, const Pb__Pool *pool,
+				 const Pb__Device *dev, struct site_load loads[MDM_SITES_MAX])
+{
+	return &loads[MAX(mdm_pool_site_of(svc->st, pool, dev->id), 0)];
+}
+
+static void count_loads(struct mdm_service *svc, const Pb__Pool *pool,
+			struct site_load loads[MDM_SITES_MAX])
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		struct site_load *load;
+
+		if (dev->pool != pool->id || dev->leaving || !mdm_device_usable(svc->st, dev))
+			continue;
+		load = load_at(svc, pool, dev, loads);
+		load->replicas += svc_dev(svc, dev->id)->ledger.pgs[ASH_REPLICA_IN_SYNC];
+		load->mib += dev->capacity >> 20;
+	}
+}
+
+/* A few PGs say little about the pool. */
+static bool has_half_its_share(const Pb__Pool *pool, const Pb__Device *dev, const struct svc_dev *d,
+			       const struct site_load *load)
+{
+	uint64_t twice = 2ull * d->ledger.pgs[ASH_REPLICA_IN_SYNC];
+
+	if (dev->leaving)
+		return twice >= d->had_groups;
+	return twice >= pool->pg_count ||
+	       twice * load->mib >= load->replicas * (dev->capacity >> 20);
+}
+
+static void limit_devices(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct ledger_limits limits = ledger_limits(svc, pool, NULL);
+	struct svc_pool *p = svc_pool(svc, pool->id);
+	struct site_load loads[MDM_SITES_MAX] = {0};
+	bool owes = pool->had_volume && owes_replicas(svc, pool, &limits);
+	bool unsettled = owes || limits.spare_spent || p->work[SVC_REBALANCE].left;
+
+	p->ledger.capacity = limits.capacity;
+	count_loads(svc, pool, loads);
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		struct svc_dev *d = svc_dev(svc, dev->id);
+		struct ledger_device *e = &d->ledger;
+		uint64_t normal = dev->capacity / 100 * (100 - ash_kept_pct(pool->spare_pct));
+		uint32_t named = e->pgs[ASH_REPLICA_IN_SYNC];
+
+		if (dev->pool != pool->id)
+			continue;
+		named += e->pgs[ASH_REPLICA_BUILDING] + e->pgs[ASH_REPLICA_ABSENT];
+		/* Rounding alone gives a device up to one replica more than its share. */
+		e->replica_bytes = unsettled || named * limits.pg_bytes > normal + limits.pg_bytes
+					   ? limits.pg_bytes
+					   : 0;
+		e->strict = owes && limits.pg_bytes &&
+			    has_half_its_share(pool, dev, d, load_at(svc, pool, dev, loads));
+	}
+}
+
+static bool all_reported(struct mdm_service *svc)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = svc_dev(svc, dev->id);
+
+		if (mdm_device_usable(svc->st, dev) && d->stats.used && !d->node_count)
+			return false;
+	}
+	return room_known(svc);
+}
+
+void ledger_tick(struct mdm_service *svc, uint64_t now)
+{
+	struct svc_ledger *l = &svc->ledger;
+	size_t migrations = 0;
+
+	if (now < l->limits_ns && !l->stale)
+		return;
+	l->limits_ns = now + LIMITS_MS * SVC_MS;
+	groups_count(svc);
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		migrations += pool->n_migrations;
+		if (!pool->table)
+			limit_devices(svc, pool);
+	}
+	if (now < l->charges_ns && migrations == l->migrations && l->known && !l->stale)
+		return;
+	l->stale = false;
+	l->charges_ns = now + CHARGES_MS * SVC_MS;
+	l->migrations = migrations;
+	l->known = l->known || all_reported(svc);
+	update_charges(svc);
+}
+
+void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__HeartbeatReply *reply)
+{
+	Pb__IncomingBytes *next = NULL;
+
+	reply->incoming_unknown = !svc->ledger.known;
+	for (size_t i = 0; i < beat->n_devices; i++) {
+		const struct svc_dev *d = ash_htab_get(&svc->devs, beat->devices[i]->device);
+
+		if (!d || (!d->ledger.incoming && !d->ledger.replica_bytes))
+			continue;
+		if (!next) {
+			reply->incoming = (Pb__IncomingBytes **)ash_xcalloc(
+				beat->n_devices, sizeof(void *) + sizeof(*next));
+			next = (Pb__IncomingBytes *)(reply->incoming + beat->n_devices);
+		}
+		pb__incoming_bytes__init(next);
+		next->device = d->id;
+		next->bytes = d->ledger.incoming;
+		next->replica_bytes = d->ledger.replica_bytes;
+		next->strict = d->ledger.strict;
+		next->absent_replicas = d->ledger.pgs[ASH_REPLICA_ABSENT];
+		reply->incoming[reply->n_incoming++] = next++;
+	}
+}

@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: MIT
+/* The ledger in the status and in events. */
+#include "common/base/clean.h"
+#include "common/base/size.h"
+#include "common/map/thresholds.h"
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/regroup.h"
+#include "mdm/core/state/reasons.h"
+
+#define CALM_PCT 5 /* below a threshold by this much before it can warn again */
+
+/* ---------------------------------------------------------------- status */
+
+static const char *domain_of(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	return mdm_name(svc->st, PB__KIND__KIND_DOMAIN, pool->domain);
+}
+
+static const char *scope_of_loss(const Pb__Pool *pool, const struct mdm_capacity *cap)
+{
+	if (cap->units <= ash_pool_replicas(pool))
+		return "the largest SDS's or device's share of its fault unit";
+	return mdm_pool_is_stretched(pool) ? "the largest fault unit's share of its site"
+					   : "the largest fault unit";
+}
+
+static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool, const struct ledger_limits *l,
+		       Pb__QueryReply *q, Pb__PoolStatus *s)
+{
+	const struct mdm_capacity *cap = &l->configured;
+	char spare[24], other[24];
+
+	ash_size_format(l->spare, spare, sizeof(spare));
+	ash_size_format(l->spare_spent, other, sizeof(other));
+	if (l->spare_spent && pool->raw_before_loss / ash_pool_replicas(pool) > cap->data)
+		mdm_reason_add_pool(
+			q, MDM_WARNING, "POOL_SPARE_LOW", s,
+			"%s of the spare replace removed devices and %s are left, so another loss "
+			"may not be fully rebuilt; add devices, or free space and run `ashlar pool "
+			"set --pool %s --spare %u%% --protection-domain %s`",
+			other, spare, pool->name, pool->spare_pct, domain_of(svc, pool));
+	else if (l->spare_spent)
+		mdm_reason_add_pool(
+			q, MDM_WARNING, "POOL_SPARE_LOW", s,
+			"%s of the spare replace devices that are out of service and %s are left, "
+			"so another loss may not be fully rebuilt; restore or replace them",
+			other, spare);
+	else if (pool->spare_pct < cap->spare_needed_pct)
+		mdm_reason_add_pool(
+			q, MDM_WARNING, "POOL_SPARE_LOW", s,
+			"spare of %s is below %s, %s, so its loss may "
+			"not be fully rebuilt; run `ashlar pool set --pool %s --spare %u%% --protection-domain %s`",
+			spare, scope_of_loss(pool, cap),
+			ash_size_format(cap->spare_needed, other, sizeof(other)), pool->name,
+			cap->spare_needed_pct, domain_of(svc, pool));
+}
+
+static void warn_devices(struct mdm_service *svc, const Pb__Pool *pool,
+			 const struct ledger_limits *l, Pb__QueryReply *q, Pb__PoolStatus *s)
+{
+	const struct mdm_capacity *cap = &l->present;
+	uint32_t per_device = cap->devices ? ash_pool_replicas(pool) * s->pgs / cap->devices : 0;
+
+	if (cap->devices && cap->units == 1)
+		mdm_reason_add_pool(q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
+				    "all devices are in one fault unit; %s replicas need %s",
+				    mdm_replicas_word(pool), mdm_replicas_word(pool));
+	warn_spare(svc, pool, l, q, s);
+	if (cap->devices && per_device < MDM_REPLICAS_GOOD)
+		mdm_reason_add_pool(
+			q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
+			"only %u replicas per device (%d recommended): devices will fill "
+			"unevenly; run `ashlar pool set --pool %s --pgs %u --protection-domain %s`",
+			per_device, MDM_REPLICAS_GOOD, pool->name,
+			regroup_good_count(pool, cap->devices), domain_of(svc, pool));
+}
+
+static void warn_fill(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
+		      Pb__PoolStatus *s)
+{
+	struct ash_thresholds limits = ash_thresholds_of(svc->st->system, pool);
+	unsigned long long taken_pct = ash_taken_pct(s->capacity);
+	uint32_t closed = room_closed_groups(svc, pool);
+
+	if (closed)
+		mdm_reason_add_pool(q, MDM_DEGRADED, "POOL_FULL", s,
+				    "%u of %u PGs are full: a device has only spare and reserved "
+				    "capacity left; %s",
+				    closed, s->pgs, room_advice(svc->st, pool->id));
+	if (taken_pct >= limits.critical_pct)
+		mdm_reason_add_pool(q, MDM_WARNING, "POOL_NEAR_FULL", s,
+				    "%llu %% of the usable capacity is in use", taken_pct);
+	else if (taken_pct >= limits.high_pct)
+		mdm_reason_add_pool(q, MDM_WARNING, "POOL_HIGH", s,
+				    "%llu %% of the usable capacity is in use", taken_pct);
+}
+
+void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
+		   Pb__PoolStatus *s)
+{
+	struct ledger_account a = ledger_account(svc, pool);
+	Pb__CapacityUse *c = s->capacity = ash_xcalloc(1, sizeof(*c));
+	struct mdm_capacity volumes = {0};
+
+	mdm_capacity_add_volumes(svc->st, pool, &volumes);
+	pb__capacity_use__init(c);
+	c->raw = a.limits.present.raw;
+	c->spare = a.limits.spare;
+	c->spare_spent = a.limits.spare_spent;
+	c->usable = a.limits.capacity;
+	c->used = a.used;
+	c->reserved_thick = a.thick;
+	c->reserved_migration = a.migrations;
+	c->free = a.free;
+	c->provisioned = volumes.thick + volumes.thin;
+	c->untold = !svc_serves(svc) || !groups_told(svc, pool);
+	warn_devices(svc, pool, &a.limits, q, s);
+	warn_fill(svc, pool, q, s);
+}
+
+const char *ledger_rebuild_advice(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct mdm_capacity up;
+
+	if (mdm_pool_is_stretched(pool))
+		return "; if the site is lost for good, see `ashlar pool set --sites none`";
+	if (pool->table)
+		return "";
+	mdm_capacity_up(svc->st, pool, &up);
+	if (up.units < ash_pool_replicas(pool) && up.units >= ASH_REPLICAS_DEFAULT)
+		return "; to continue with two fault units, run `ashlar pool set --replicas 2`";
+	if (up.units >= ash_pool_replicas(pool) && svc_pool(svc, pool->id)->ledger.has_thick)
+		return "; a rebuild does not take what thick volumes have reserved";
+	return "";
+}
+
+/* ---------------------------------------------------------------- events */
+
+static void watch_fill(struct mdm_service *svc, const Pb__Pool *pool, uint64_t pct)
+{
+	struct ash_thresholds t = ash_thresholds_of(svc->st->system, pool);
+	struct svc_pool *p = svc_pool(svc, pool->id);
+	int level = pct >= t.critical_pct ? 2 : pct >= t.high_pct ? 1 : 0;
+
+	if (level > p->level && level == 2)
+		ctl_pool_event(svc, pool, PB__SEVERITY__SEV_CRITICAL, "POOL_CRITICAL",
+			       "%llu %% of the usable capacity is in use; writes that need space "
+			       "will soon fail: %s",
+			       (unsigned long long)pct, room_advice(svc->st, pool->id));
+	else if (level > p->level)
+		ctl_pool_event(svc, pool, PB__SEVERITY__SEV_WARNING, "POOL_HIGH",
+			       "%llu %% of the usable capacity is in use; plan to add devices",
+			       (unsigned long long)pct);
+	if (level > p->level || pct + CALM_PCT < (p->level == 2 ? t.critical_pct : t.high_pct))
+		p->level = level;
+}
+
+/* Raised when the rebuild is over, and so never for protected maintenance. */
+static void watch_spare(struct mdm_service *svc, const Pb__Pool *pool,
+			const struct ledger_limits *l)
+{
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	char spent[24], left[24];
+
+	if (!l->spare_spent)
+		p->spent_told = false;
+	if (!l->spare_spent || l->lost_replicas || p->spent_told)
+		return;
+	p->spent_told = true;
+	ctl_pool_event(svc, pool, PB__SEVERITY__SEV_WARNING, "POOL_SPARE_LOW",
+		       "%s of the spare replace lost devices and %s are left; restore or replace "
+		       "the devices",
+		       ash_size_format(l->spare_spent, spent, sizeof(spent)),
+		       ash_size_format(l->spare, left, sizeof(left)));
+}
+
+void ledger_watch(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct ledger_account a;
+
+	if (pool->table)
+		return;
+	a = ledger_account(svc, pool);
+	if (!a.known || !a.limits.capacity)
+		return;
+	watch_fill(svc, pool, a.taken * 100 / a.limits.capacity);
+	watch_spare(svc, pool, &a.limits);
+}

@@ -13,7 +13,7 @@ endif()
 
 # The whole system needs all cores.
 if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
-  ashlar_folder_sources(sources cluster load admin faults checks)
+  ashlar_folder_sources(sources cluster load admin faults checks capacity)
   list(FILTER sources EXCLUDE REGEX /checks/history.c$)
   ashlar_library(ashlar_simcluster ${sources})
   target_link_libraries(ashlar_simcluster PUBLIC
@@ -40,6 +40,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_reactors unit 600 --runs 8 --jobs 2 --reactors --scenario pause,sds_crash,cut_off,snapshots)
   sim_test(sim_layouts unit 600 --runs 12 --jobs 2 --layout mixed)
   sim_test(sim_layouts_long slow 3600 --runs 600 --jobs 2 --layout mixed)
+  sim_test(sim_capacity unit 600 --runs 20 --jobs 2 --capacity-only)
   sim_test(sim_deterministic unit 600 --runs 6 --jobs 2 --twice)
   sim_test(sim_long slow 3600 --runs 1000 --jobs 2 --all-hit)
   # What is planted must be found, and by the right check.

@@ -97,6 +97,7 @@ static void usage(FILE *to)
 		"usage: ashlar-sim [--seed N] [--runs M] [--ops N] [--jobs J] [--scenario NAME]\n"
 		"                  [--leave-out RULE] [--trace] [--twice] [--all-hit] [--keep-going]\n"
 		"                  [--canary lie|repl|queue] [--reactors] [--caches] [--layout NAME]\n"
+		"                  [--capacity | --capacity-only]\n"
 		"  --seed N         first seed (1)\n"
 		"  --runs M         how many seeds (1)\n"
 		"  --ops N          client operations per seed (2000)\n"
@@ -108,6 +109,8 @@ static void usage(FILE *to)
 		"  --keep-going     do not stop at the first seed that fails\n"
 		"  --reactors       only clusters whose SDSs have two reactors and two disks\n"
 		"  --caches         every seed has SSD and RAM caches\n"
+		"  --capacity       every seed, not one in eight, ends with a run that checks the ledger\n"
+		"  --capacity-only  every seed is only such a run\n"
 		"  --layout NAME    pools: pairs (default), three (replicas), sites, or mixed (the last two)\n"
 		"  --canary KIND    plant an error that must be found\n"
 		"scenarios, or a list of faults:\n");
@@ -367,6 +370,7 @@ static const struct option longs[] = {
 	{"canary", required_argument, NULL, 'k'},   {"trace", no_argument, NULL, 't'},
 	{"twice", no_argument, NULL, '2'},	    {"all-hit", no_argument, NULL, 'a'},
 	{"keep-going", no_argument, NULL, 'g'},	    {"reactors", no_argument, NULL, 'R'},
+	{"capacity", no_argument, NULL, 'P'},	    {"capacity-only", no_argument, NULL, 'O'},
 	{"caches", no_argument, NULL, 'C'},	    {"layout", required_argument, NULL, 'Y'},
 	{"help", no_argument, NULL, 'h'},	    {0},
 };
@@ -427,6 +431,12 @@ static int parse(int argc, char **argv, struct opts *o)
 			break;
 		case 'C':
 			o->run.caches = true;
+			break;
+		case 'P':
+			o->run.capacity = SIM_CAPACITY_ALL;
+			break;
+		case 'O':
+			o->run.capacity = SIM_CAPACITY_ONLY;
 			break;
 		case 'g':
 			o->keep_going = true;

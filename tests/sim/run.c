@@ -9,6 +9,7 @@
 #include "tests/sim/admin/regroup.h"
 #include "tests/sim/admin/security.h"
 #include "tests/sim/admin/snapshots.h"
+#include "tests/sim/capacity/capacity.h"
 #include "tests/sim/checks/room.h"
 #include "tests/sim/faults/cut_off.h"
 #include "tests/sim/faults/integrity.h"
@@ -577,7 +578,23 @@ static void end_snapshots(struct run *r)
 	}
 }
 
-bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)
+static void add_outcome(const struct sim_world *w, struct sim_outcome *o)
+{
+	o->failed = w->failed;
+	o->failed_at_ns = w->failed_at;
+	o->hash += w->hash;
+	o->events += w->events;
+	o->sim_ns += w->now;
+	o->mdm_recoveries[0] += w->mdm_recoveries[0];
+	o->mdm_recoveries[1] += w->mdm_recoveries[1];
+#define ADD(name) o->n.name += w->n.name;
+	SIM_COUNTERS(ADD)
+#undef ADD
+	snprintf(o->check, sizeof(o->check), "%s", w->check);
+	snprintf(o->verdict, sizeof(o->verdict), "%s", w->verdict);
+}
+
+static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outcome)
 {
 	struct run *r = calloc(1, sizeof(*r));
 
@@ -606,17 +623,7 @@ bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)
 	if (!r->w.failed)
 		checks_maps(r->checks);
 	wind_up(r);
-	*ret_outcome = (struct sim_outcome){
-		.failed = r->w.failed,
-		.seed = opts->seed,
-		.hash = r->w.hash,
-		.events = r->w.events,
-		.failed_at_ns = r->w.failed_at,
-		.sim_ns = r->w.now,
-		.mdm_recoveries = {r->w.mdm_recoveries[0], r->w.mdm_recoveries[1]},
-		.n = r->w.n};
-	snprintf(ret_outcome->check, sizeof(ret_outcome->check), "%s", r->w.check);
-	snprintf(ret_outcome->verdict, sizeof(ret_outcome->verdict), "%s", r->w.verdict);
+	add_outcome(&r->w, outcome);
 	if (r->w.failed)
 		return false; /* whatever is broken shall not be taken apart */
 	faults_free(r->faults);
@@ -634,4 +641,37 @@ bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)
 	sim_world_done(&r->w);
 	free(r);
 	return true;
+}
+
+static bool run_capacity(const struct sim_run_opts *opts, struct sim_outcome *outcome)
+{
+	struct sim_world *w = calloc(1, sizeof(*w));
+	bool mixed = opts->layout == LAYOUT_PAIRS && opts->seed % 3 == 0;
+
+	if (!w)
+		abort();
+	sim_world_init(w, opts->seed);
+	w->tracing = opts->trace;
+	capacity_run(w, mixed ? LAYOUT_MIXED : opts->layout);
+	add_outcome(w, outcome);
+	if (w->failed)
+		return false;
+	sim_world_done(w);
+	free(w);
+	return true;
+}
+
+static bool has_capacity_run(const struct sim_run_opts *opts)
+{
+	if (opts->capacity != SIM_CAPACITY_SOME)
+		return true;
+	return !opts->canary && !few_kinds(opts->kinds) && opts->seed % 8 == 0;
+}
+
+bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)
+{
+	*ret_outcome = (struct sim_outcome){.seed = opts->seed};
+	if (opts->capacity != SIM_CAPACITY_ONLY && !run_faults(opts, ret_outcome))
+		return false;
+	return !has_capacity_run(opts) || run_capacity(opts, ret_outcome);
 }

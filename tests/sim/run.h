@@ -13,12 +13,20 @@ enum sim_canary {
 	SIM_CANARY_QUEUE, /* clients retry on another queue after a failover */
 };
 
+/* Which seeds have a capacity run after their run with faults. */
+enum sim_capacity {
+	SIM_CAPACITY_SOME,
+	SIM_CAPACITY_ALL,
+	SIM_CAPACITY_ONLY, /* in its place */
+};
+
 struct sim_run_opts {
 	uint64_t seed, ops;
 	bool trace, reactors, caches;
 	uint64_t kinds; /* faults allowed, bit per fault_kind */
 	enum sim_layout layout;
 	enum sim_canary canary;
+	enum sim_capacity capacity;
 };
 
 struct sim_outcome {

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A capacity run: a cluster of its own, whose pools a random operator keeps nearly full. The
+ * operator gives any command that takes or frees space, whether it fits or not, and checks what the
+ * ledger promises for those that were admitted.
+ */
+#ifndef ASHLAR_TESTS_SIM_CAPACITY_H
+#define ASHLAR_TESTS_SIM_CAPACITY_H
+
+#include "tests/sim/cluster/layout.h"
+
+/* Builds a cluster in @w and runs it. Frees it unless a check has failed. */
+void capacity_run(struct sim_world *w, enum sim_layout layout);
+
+#endif

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: MIT */
+/* Shared by the files of a capacity run. Every function runs the world until it is done. */
+#ifndef ASHLAR_TESTS_SIM_CAPACITY_INT_H
+#define ASHLAR_TESTS_SIM_CAPACITY_INT_H
+
+#include "mdm/core/state/tables.h"
+#include "tests/sim/capacity/capacity.h"
+
+#define CAPACITY_VOLUMES 6
+
+struct capacity {
+	struct sim_cluster *c;
+	struct sim_world *w;
+	Pb__QueryReply *status;		   /* the latest */
+	uint64_t cursor[CAPACITY_VOLUMES]; /* the next chunk to write */
+	unsigned lost;			   /* SDSs that were killed, a bit each */
+	bool covered;			   /* the advised spare was there when they were lost */
+	uint64_t usable[SIM_POOLS_MAX];	   /* at that time; 0 = the operator has changed it since */
+};
+
+/* ---------------------------------------------------------------- writer.c */
+
+struct written {
+	uint64_t chunks; /* tried */
+	unsigned refused;
+	uint64_t refused_chunk; /* the first */
+};
+
+/* Writes a block to @count chunks from @first on, wrapping around; gives up after some ENOSPC. */
+struct written writer_write(struct capacity *k, const char *volume, uint64_t first, uint64_t count);
+void writer_discard(struct capacity *k, const char *volume, uint64_t first, uint64_t count);
+
+/* ---------------------------------------------------------------- promises.c */
+
+void capacity_pass(struct capacity *k, uint64_t ns);
+/* The leader's; waits for one. */
+const struct mdm_state *capacity_state(struct capacity *k);
+/* Return: admitted. */
+bool capacity_order(struct capacity *k, Pb__Command *cmd);
+void capacity_trace_devices(struct capacity *k);
+/* Asks for a new status. Valid until the next call. */
+const Pb__PoolStatus *capacity_status(struct capacity *k, uint64_t pool);
+/* The spare that the status advises for the pool; 0 = none. */
+uint32_t capacity_advised_spare(struct capacity *k, uint64_t pool);
+/* To be called before the SDSs in @sdss, a bit each, are killed. */
+void promise_before_loss(struct capacity *k, unsigned sdss);
+void capacity_restore_lost(struct capacity *k);
+/* Lifts the throttles. Everything that was admitted must complete, and must have fitted. */
+void promise_completion(struct capacity *k);
+/* Writes as writer_write(). Only a thin volume in a full pool may be refused. */
+struct written promise_write(struct capacity *k, const Pb__Volume *vol, uint64_t first,
+			     uint64_t count);
+
+/* ---------------------------------------------------------------- orders.c */
+
+void orders_set_pace(struct capacity *k, uint64_t pool, bool slow);
+void orders_steer(struct capacity *k, const Pb__Volume *vol, Pb__MigrateAction action);
+
+#endif

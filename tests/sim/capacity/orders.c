@@ -1,0 +1,392 @@
+// SPDX-License-Identifier: MIT
+/* The operator of a capacity run: random commands, writes and failures. */
+#include <string.h>
+#include <sys/param.h>
+
+#include "tests/sim/capacity/capacity_int.h"
+
+#define STEPS 30
+#define MIB (1ull << 20)
+
+#define COMMAND(which, WHICH, Type, CASE)                                                          \
+	Pb__Command cmd = PB__COMMAND__INIT;                                                       \
+	Pb__##Type which = PB__##WHICH##__INIT;                                                    \
+	cmd.c_case = PB__COMMAND__C_##CASE;                                                        \
+	cmd.which = &which
+
+struct name {
+	char text[16];
+};
+
+static struct name name_of(char prefix, unsigned slot)
+{
+	struct name n;
+
+	snprintf(n.text, sizeof(n.text), "%c%u", prefix, slot);
+	return n;
+}
+
+/* 'v' is the slot's volume and 's' its snapshot. Valid until the world runs. */
+static const Pb__Volume *find(struct capacity *k, char prefix, unsigned slot)
+{
+	return mdm_find_name(capacity_state(k), PB__KIND__KIND_VOLUME, name_of(prefix, slot).text,
+			     0, NULL);
+}
+
+static uint64_t any_pool(struct capacity *k)
+{
+	return k->c->pool[sim_below(k->w, k->c->shape.pools)];
+}
+
+/* A part of the free space, all of it, or a little too much. */
+static uint64_t draw_bytes(struct capacity *k, uint64_t pool)
+{
+	uint64_t free_mib = capacity_status(k, pool)->capacity->free / MIB;
+	uint64_t pct = sim_chance(k->w, 200) ? 100 : sim_between(k->w, 10, 110);
+
+	return MAX(free_mib * pct / 100, 1) * MIB;
+}
+
+/* ---------------------------------------------------------------- volumes */
+
+static bool remove_object(struct capacity *k, Pb__Kind kind, uint64_t id, bool force)
+{
+	COMMAND(remove, CMD_REMOVE, CmdRemove, REMOVE);
+
+	remove.kind = kind;
+	remove.id = id;
+	remove.force = force;
+	return capacity_order(k, &cmd);
+}
+
+static void map_volume(struct capacity *k, unsigned slot)
+{
+	COMMAND(map, CMD_MAP, CmdMap, MAP);
+
+	map.volume = find(k, 'v', slot)->id;
+	map.sdc = k->c->sdc[0].id;
+	capacity_order(k, &cmd);
+}
+
+static bool is_mapped(struct capacity *k, const Pb__Volume *vol)
+{
+	return mdm_find_mapping(capacity_state(k), vol->id, k->c->sdc[0].id);
+}
+
+static void create(struct capacity *k, unsigned slot)
+{
+	struct name name = name_of('v', slot);
+	COMMAND(volume_add, CMD_VOLUME_ADD, CmdVolumeAdd, VOLUME_ADD);
+
+	volume_add.name = name.text;
+	volume_add.pool = any_pool(k);
+	volume_add.thin = sim_chance(k->w, 600);
+	volume_add.size =
+		volume_add.thin ? k->c->shape.sdss * k->c->shape.disks * k->c->shape.disk_bytes / 2
+				: draw_bytes(k, volume_add.pool);
+	k->cursor[slot] = 0;
+	capacity_order(k, &cmd);
+}
+
+static void destroy(struct capacity *k, unsigned slot)
+{
+	const Pb__Volume *vol = find(k, 'v', slot);
+	uint64_t id = vol->id;
+
+	remove_object(k, PB__KIND__KIND_MAPPING,
+		      mdm_find_mapping(capacity_state(k), id, k->c->sdc[0].id)->id, true);
+	remove_object(k, PB__KIND__KIND_VOLUME, id, false);
+}
+
+static void resize(struct capacity *k, unsigned slot)
+{
+	const Pb__Volume *vol = find(k, 'v', slot);
+	COMMAND(volume_set, CMD_VOLUME_SET, CmdVolumeSet, VOLUME_SET);
+
+	volume_set.volume = vol->id;
+	volume_set.size = vol->size;
+	volume_set.size += draw_bytes(k, vol->pool);
+	capacity_order(k, &cmd);
+}
+
+static void toggle_snapshot(struct capacity *k, unsigned slot)
+{
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
+	struct name name = name_of('s', slot);
+	COMMAND(snapshot, CMD_SNAPSHOT, CmdSnapshot, SNAPSHOT);
+
+	if (find(k, 's', slot)) {
+		remove_object(k, PB__KIND__KIND_VOLUME, find(k, 's', slot)->id, false);
+		return;
+	}
+	def.volume = find(k, 'v', slot)->id;
+	def.name = name.text;
+	snapshot.n_defs = 1;
+	snapshot.defs = &defs;
+	if (capacity_order(k, &cmd))
+		k->cursor[slot] = 0;
+}
+
+/* A thin volume's growth is not admitted, so the ledger promises nothing for it while it migrates.
+ */
+static bool may_write(struct capacity *k, const Pb__Volume *vol)
+{
+	return !vol->thin || !mdm_migration(mdm_pool(capacity_state(k), vol->pool), vol->vtree);
+}
+
+static void write_chunks(struct capacity *k, unsigned slot, uint64_t count)
+{
+	const Pb__Volume *vol = find(k, 'v', slot);
+
+	if (vol && is_mapped(k, vol) && may_write(k, vol))
+		k->cursor[slot] +=
+			promise_write(k, vol, k->cursor[slot], MIN(count, vol->size / MIB)).chunks;
+}
+
+static void write_some(struct capacity *k, unsigned slot)
+{
+	write_chunks(k, slot, draw_bytes(k, find(k, 'v', slot)->pool) / MIB);
+}
+
+static void write_all(struct capacity *k, unsigned slot)
+{
+	write_chunks(k, slot, UINT64_MAX);
+}
+
+static void discard(struct capacity *k, unsigned slot)
+{
+	uint64_t count = MIN(k->cursor[slot], find(k, 'v', slot)->size / MIB);
+
+	count = count * sim_between(k->w, 10, 60) / 100;
+	k->cursor[slot] -= count;
+	writer_discard(k, name_of('v', slot).text, k->cursor[slot], count);
+}
+
+void orders_steer(struct capacity *k, const Pb__Volume *vol, Pb__MigrateAction action)
+{
+	COMMAND(migrate, CMD_MIGRATE, CmdMigrate, MIGRATE);
+
+	migrate.volume = vol->id;
+	migrate.action = action;
+	migrate.pool = k->c->pool[vol->pool == k->c->pool[0]];
+	sim_trace(k->w, "event=migrate volume=%s action=%d", vol->name, (int)action);
+	capacity_order(k, &cmd);
+}
+
+static void migrate(struct capacity *k, unsigned slot)
+{
+	if (k->c->shape.pools < 2)
+		return;
+	capacity_pass(k, 2 * SIM_S); /* its size is known from reports */
+	MDM_EACH_MIGRATION(capacity_state(k), source, m) {
+		const Pb__Volume *vol = mdm_vtree_volume(capacity_state(k), m->vtree);
+
+		if (!vol || sim_chance(k->w, 300))
+			continue;
+		orders_steer(
+			k, vol,
+			(Pb__MigrateAction)sim_below(k->w, PB__MIGRATE_ACTION__MIGRATE_CANCEL + 1));
+		return;
+	}
+	orders_steer(k, find(k, 'v', slot), PB__MIGRATE_ACTION__MIGRATE_START);
+}
+
+/* ---------------------------------------------------------------- pools */
+
+/* A chunk holds one block, so the slow pace is about 16 chunks per second. */
+void orders_set_pace(struct capacity *k, uint64_t pool, bool slow)
+{
+	Pb__Policy policy = PB__POLICY__INIT;
+	COMMAND(pool_set, CMD_POOL_SET, CmdPoolSet, POOL_SET);
+
+	policy.kind = slow ? PB__POLICY_KIND__POLICY_FAVOR_APP : PB__POLICY_KIND__POLICY_UNLIMITED;
+	policy.concurrent_per_device = 1;
+	policy.bw_kib_per_s = slow ? 1024 : 0;
+	pool_set.pool = pool;
+	pool_set.rebuild = pool_set.rebalance = &policy;
+	pool_set.rebuild_grace_ms = (uint32_t)sim_between(k->w, 1, 30) * 100;
+	capacity_order(k, &cmd);
+}
+
+static void change_pace(struct capacity *k, unsigned slot)
+{
+	orders_set_pace(k, any_pool(k), sim_chance(k->w, 800));
+}
+
+static void set_spare(struct capacity *k, uint64_t pool, uint32_t pct)
+{
+	COMMAND(pool_set, CMD_POOL_SET, CmdPoolSet, POOL_SET);
+
+	pool_set.pool = pool;
+	pool_set.has_spare = true;
+	pool_set.spare_pct = pct;
+	if (pct && !k->lost)
+		capacity_order(k, &cmd);
+}
+
+static void change_spare(struct capacity *k, unsigned slot)
+{
+	uint64_t pool = any_pool(k);
+
+	set_spare(k, pool,
+		  sim_chance(k->w, 700) ? capacity_advised_spare(k, pool)
+					: (uint32_t)sim_between(k->w, 5, 60));
+}
+
+/* The operator has changed the pools during a loss: the spare is no longer the advised one. */
+static void reshape(struct capacity *k, bool admitted)
+{
+	k->covered &= !admitted;
+}
+
+static void change_replicas(struct capacity *k, unsigned slot)
+{
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	COMMAND(pool_set, CMD_POOL_SET, CmdPoolSet, POOL_SET);
+
+	pool_set.pool = any_pool(k);
+	pool_set.layout = &layout;
+	layout.replicas = ash_map_pool(k->c->map, pool_set.pool)->replicas == 2 ? 3 : 2;
+	sim_trace(k->w, "event=replicas count=%u", layout.replicas);
+	reshape(k, capacity_order(k, &cmd));
+}
+
+static void drain_device(struct capacity *k, unsigned slot)
+{
+	const struct sim_sds *s = &k->c->sds[sim_below(k->w, k->c->shape.sdss)];
+	const Pb__Device *dev =
+		mdm_device(capacity_state(k), s->device[sim_below(k->w, k->c->shape.disks)]);
+
+	if (dev && s->p)
+		reshape(k, remove_object(k, PB__KIND__KIND_DEVICE, dev->id, false));
+}
+
+/* ---------------------------------------------------------------- failures */
+
+static void lose_or_restore(struct capacity *k, unsigned slot)
+{
+	const struct sim_shape *shape = &k->c->shape;
+	unsigned one = (unsigned)sim_below(k->w, shape->sdss), sdss = 0;
+	bool whole_set = sim_chance(k->w, 700);
+
+	if (k->lost) {
+		if (sim_chance(k->w, 400))
+			capacity_restore_lost(k);
+		return;
+	}
+	for (unsigned i = 0; i < shape->sdss; i++)
+		if (k->c->sds[i].p &&
+		    (i == one || (whole_set && shape->fault_set_of[i] == shape->fault_set_of[one])))
+			sdss |= 1U << i;
+	if (!sim_all_in_sync(k->c))
+		promise_completion(k);
+	promise_before_loss(k, sdss);
+	if (!sim_all_in_sync(k->c))
+		return;
+	sim_trace(k->w, "event=loss sdss=%#x covered=%d", sdss, k->covered);
+	k->w->n.sds_lost++;
+	k->lost = sdss;
+	for (unsigned i = 0; i < shape->sdss; i++)
+		if (sdss >> i & 1)
+			sim_sds_kill(&k->c->sds[i], false);
+}
+
+static void remove_lost(struct capacity *k, unsigned slot)
+{
+	if (!k->lost || !k->covered)
+		return;
+	promise_completion(k);
+	for (unsigned i = 0; i < k->c->shape.sdss; i++)
+		if (k->lost >> i & 1 && remove_object(k, PB__KIND__KIND_SDS, k->c->sds[i].id, true))
+			k->lost &= ~(1U << i);
+}
+
+static void fail_over(struct capacity *k, unsigned slot)
+{
+	sim_mdm_failover(k->c->mdm, true);
+	capacity_pass(k, sim_between(k->w, 1, 5) * SIM_S);
+}
+
+static void settle(struct capacity *k, unsigned slot)
+{
+	promise_completion(k);
+}
+
+/* ---------------------------------------------------------------- the run */
+
+static const struct {
+	void (*run)(struct capacity *k, unsigned slot);
+	unsigned weight;
+} orders[] = {
+	{write_some, 20},     {write_all, 14},	 {discard, 6},	       {destroy, 6},
+	{resize, 5},	      {migrate, 16},	 {toggle_snapshot, 7}, {change_pace, 5},
+	{change_replicas, 5}, {change_spare, 3}, {drain_device, 3},    {lose_or_restore, 8},
+	{remove_lost, 2},     {fail_over, 2},	 {settle, 3},
+};
+
+static void step(struct capacity *k)
+{
+	unsigned slot = (unsigned)sim_below(k->w, CAPACITY_VOLUMES), total = 0, i = 0;
+
+	if (!find(k, 'v', slot))
+		create(k, slot);
+	if (!k->w->failed && find(k, 'v', slot) && !is_mapped(k, find(k, 'v', slot)))
+		map_volume(k, slot);
+	if (k->w->failed || !find(k, 'v', slot) || !is_mapped(k, find(k, 'v', slot)))
+		return;
+	for (size_t n = 0; n < sizeof(orders) / sizeof(orders[0]); n++)
+		total += orders[n].weight;
+	for (uint64_t at = sim_below(k->w, total); at >= orders[i].weight; i++)
+		at -= orders[i].weight;
+	orders[i].run(k, slot);
+	capacity_pass(k, sim_between(k->w, 500 * SIM_MS, 3 * SIM_S));
+}
+
+static void draw_shape(struct sim_world *w, struct sim_shape *s, enum sim_layout layout)
+{
+	do {
+		*s = (struct sim_shape){.mdms = SIM_MDMS,
+					.sdss = (unsigned)sim_between(w, 3, SIM_SDS_MAX),
+					.disks = 1,
+					.sdcs = 1,
+					.pg_count = 64,
+					.disk_bytes = 256 * MIB,
+					.lease_ms = 600,
+					.domains = 1,
+					.pools = 1};
+		if (sim_chance(w, 600))
+			s->disks = s->pools = 2;
+		s->reactors = s->disks > 1 && sim_chance(w, 300);
+		s->units = s->fault_sets =
+			sim_chance(w, 700) ? s->sdss : (unsigned)sim_between(w, 3, s->sdss);
+		for (unsigned i = 0; i < s->sdss; i++)
+			s->fault_set_of[i] = i % s->fault_sets;
+	} while (!layout_shape(w, s, layout));
+}
+
+void capacity_run(struct sim_world *w, enum sim_layout layout)
+{
+	struct capacity k = {.w = w};
+	struct sim_shape shape;
+
+	draw_shape(w, &shape, layout);
+	sim_trace(w, "event=capacity_run sdss=%u sets=%u pools=%u replicas=%u sites=%u", shape.sdss,
+		  shape.fault_sets, shape.pools, shape.replicas, shape.sites);
+	k.c = sim_cluster_new(w, &shape);
+	for (unsigned i = 0; i < shape.pools && !w->failed; i++) {
+		orders_set_pace(&k, k.c->pool[i], sim_chance(w, 600));
+		if (sim_chance(w, 800))
+			set_spare(&k, k.c->pool[i], capacity_advised_spare(&k, k.c->pool[i]));
+	}
+	for (unsigned i = 0; i < STEPS && !w->failed; i++)
+		step(&k);
+	for (unsigned slot = 0; slot < CAPACITY_VOLUMES && !w->failed; slot++)
+		write_all(&k, slot);
+	if (!w->failed)
+		promise_completion(&k);
+	capacity_trace_devices(&k);
+	if (w->failed)
+		return;
+	mdm_pb_free(k.status);
+	sim_cluster_free(k.c);
+}

@@ -1,0 +1,334 @@
+// SPDX-License-Identifier: MIT
+/* The ledger's invariants, as an operator sees them: through the status, and through ENOSPC. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/sim/capacity/capacity_int.h"
+
+#define COMPLETE_WITHIN_S 300
+#define REPORTS_NS (4 * SIM_S) /* until usage has reached the MDM, and its limits the SDSs */
+/* Of the usable capacity. Devices hold whole PGs and PGs whole chunks, so one fills up first. */
+#define UNEVEN_PCT 12
+#define EXCESS_PCT 4
+/* A replica of a PG is about 4% of one of these devices, and so more than the rebalance reserve. */
+#define BRIM_PCT 5
+#define BRIM_PGS 4
+#define BRIM_AFTER_S 30
+
+static unsigned long long mib(uint64_t bytes)
+{
+	return bytes >> 20;
+}
+
+void capacity_pass(struct capacity *k, uint64_t ns)
+{
+	uint64_t until = k->w->now + ns;
+
+	while (k->w->now < until && !k->w->failed && sim_step(k->w))
+		;
+}
+
+const struct mdm_state *capacity_state(struct capacity *k)
+{
+	while (!sim_mdm_state(k->c->mdm) && sim_step(k->w))
+		;
+	return sim_mdm_state(k->c->mdm);
+}
+
+bool capacity_order(struct capacity *k, Pb__Command *cmd)
+{
+	bool refused, admitted = !k->w->failed && sim_admin(k->c, cmd, &refused);
+
+	sim_trace(k->w, "event=order command=%s admitted=%d",
+		  protobuf_c_message_descriptor_get_field(&pb__command__descriptor, cmd->c_case)
+			  ->name,
+		  admitted);
+	return admitted;
+}
+
+/* ---------------------------------------------------------------- the status */
+
+struct question {
+	struct capacity *k;
+	bool answered, told;
+};
+
+static void on_status(void *arg, int result, const Pb__Reply *reply)
+{
+	struct question *q = arg;
+
+	q->answered = true;
+	if (result || reply->r_case != PB__REPLY__R_QUERY)
+		return;
+	mdm_pb_free(q->k->status);
+	q->k->status = mdm_pb_clone(reply->query);
+	q->told = !reply->query->capacity->untold;
+}
+
+static void ask_status(struct capacity *k)
+{
+	struct ash_ctl *ctl = sim_ctl_port(k->c->operator_ctl);
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Query query = PB__QUERY__INIT;
+	struct question q = {.k = k};
+
+	req.r_case = PB__REQUEST__R_QUERY;
+	req.query = &query;
+	for (unsigned tries = 0; !q.told && !k->w->failed; tries++) {
+		if (tries == COMPLETE_WITHIN_S)
+			sim_fail(k->w, "liveness", "the MDM does not learn the pools' usage");
+		capacity_pass(k, tries ? SIM_S : 0);
+		q.answered = false;
+		ctl->ops->call(ctl, &req, 10000, on_status, &q);
+		while (!q.answered && sim_step(k->w))
+			;
+	}
+}
+
+void capacity_trace_devices(struct capacity *k)
+{
+	if (!k->w->tracing || !sim_mdm_state(k->c->mdm))
+		return;
+	MDM_EACH(sim_mdm_state(k->c->mdm), PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct mdm_rows *rows = mdm_rows(sim_mdm_state(k->c->mdm), dev->pool);
+		const struct sim_sds *s = sim_sds_of_device(k->c, dev->id, NULL);
+		unsigned pgs[ASH_REPLICA_IN_SYNC + 1] = {0};
+		struct sds_store_stats stats = {0};
+
+		if (s->p && sim_store(s, dev->id))
+			sds_store_stats(sim_store(s, dev->id), &stats);
+		for (const struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
+			if (mdm_row_find(row, dev->id) >= 0)
+				pgs[row->replica[mdm_row_find(row, dev->id)].state]++;
+		sim_trace(
+			k->w,
+			"event=dev name=%s used=%llu extents=%llu in_sync=%u building=%u absent=%u",
+			dev->name, (unsigned long long)stats.used,
+			(unsigned long long)stats.extents, pgs[ASH_REPLICA_IN_SYNC],
+			pgs[ASH_REPLICA_BUILDING], pgs[ASH_REPLICA_ABSENT]);
+	}
+}
+
+const Pb__PoolStatus *capacity_status(struct capacity *k, uint64_t pool)
+{
+	const Pb__PoolStatus *s;
+	size_t i = 0;
+
+	ask_status(k);
+	while (k->status->pools[i]->pool != pool)
+		i++;
+	s = k->status->pools[i];
+	sim_trace(k->w,
+		  "event=ledger pool=%s usable=%llu used=%llu thick=%llu migration=%llu free=%llu "
+		  "spent=%llu",
+		  s->name, mib(s->capacity->usable), mib(s->capacity->used),
+		  mib(s->capacity->reserved_thick), mib(s->capacity->reserved_migration),
+		  mib(s->capacity->free), mib(s->capacity->spare_spent));
+	return s;
+}
+
+uint32_t capacity_advised_spare(struct capacity *k, uint64_t pool)
+{
+	const Pb__PoolStatus *s = capacity_status(k, pool);
+
+	for (size_t i = 0; i < s->n_warnings; i++)
+		if (strstr(s->warnings[i], "is below the largest "))
+			return (uint32_t)strtoul(strstr(s->warnings[i], "--spare ") + 8, NULL, 10);
+	return 0;
+}
+
+/* ---------------------------------------------------------------- the advised spare suffices */
+
+/* The fault sets in which the pool keeps a device without the SDSs in @sdss, a bit each. */
+static unsigned sets_left(struct capacity *k, uint64_t pool, unsigned sdss)
+{
+	unsigned sets = 0;
+
+	MDM_EACH(capacity_state(k), PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		unsigned sds = sim_sds_of_device(k->c, dev->id, NULL)->index;
+
+		if (dev->pool == pool && !dev->leaving && !(sdss >> sds & 1))
+			sets |= 1U << k->c->shape.fault_set_of[sds];
+	}
+	return sets;
+}
+
+void promise_before_loss(struct capacity *k, unsigned sdss)
+{
+	k->covered = true;
+	for (unsigned i = 0; i < k->c->shape.pools; i++) {
+		const Pb__CapacityUse *c = capacity_status(k, k->c->pool[i])->capacity;
+
+		k->usable[i] = c->usable;
+		if (c->spare_spent || capacity_advised_spare(k, k->c->pool[i]) ||
+		    !layout_fits(k->c, i, sets_left(k, k->c->pool[i], sdss)))
+			k->covered = false;
+	}
+}
+
+void capacity_restore_lost(struct capacity *k)
+{
+	for (unsigned i = 0; i < k->c->shape.sdss; i++)
+		if (k->lost >> i & 1)
+			sim_sds_start(&k->c->sds[i]);
+	k->lost = 0;
+}
+
+/* ---------------------------------------------------------------- what was admitted completes */
+
+static bool is_brimful(const Pb__PoolStatus *s)
+{
+	return s->capacity->free <= s->capacity->usable / 100 * BRIM_PCT;
+}
+
+/* In a pool that is full to the brim, the last few replicas may not fit in one piece. */
+static bool only_remnants_left(struct capacity *k)
+{
+	for (size_t i = 0; i < k->status->n_pools; i++) {
+		const Pb__PoolStatus *s = k->status->pools[i];
+
+		if (s->degraded_pgs > (is_brimful(s) ? BRIM_PGS : 0))
+			return false;
+	}
+	for (size_t i = 0; i < k->status->n_pools; i++)
+		if (is_brimful(k->status->pools[i]) && k->status->pools[i]->capacity->spare_spent)
+			return true;
+	return false;
+}
+
+/* What has yet to complete, or NULL. */
+static const char *pending(struct capacity *k)
+{
+	ask_status(k);
+	MDM_EACH_MIGRATION(capacity_state(k), source, m) {
+		const Pb__Volume *vol = mdm_vtree_volume(capacity_state(k), m->vtree);
+
+		if (!m->paused || !vol)
+			return m->cancelled ? "the cancellation of a migration" : "a migration";
+		orders_steer(k, vol, PB__MIGRATE_ACTION__MIGRATE_RESUME);
+		return "a paused migration";
+	}
+	MDM_EACH(capacity_state(k), PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		unsigned sds = sim_sds_of_device(k->c, dev->id, NULL)->index;
+
+		if (dev->leaving)
+			return "the removal of a device";
+		if (mdm_device_usable(capacity_state(k), dev) == (k->lost >> sds & 1))
+			return "the start or the failure of an SDS";
+	}
+	if (!sim_all_in_sync(k->c))
+		return "a rebuild or a change of the replica count";
+	if (k->status->n_work)
+		return k->status->work[0]->kind;
+	/* A tombstone stays until every SDS has confirmed it. */
+	if (k->status->n_merges || (!k->lost && ash_map_next_tombstone(k->c->map, 0)))
+		return "a deletion";
+	return NULL;
+}
+
+/* What the pool's stores hold, in bytes of one replica. */
+static uint64_t stored(struct capacity *k, uint64_t pool)
+{
+	uint64_t extents = 0;
+
+	MDM_EACH(capacity_state(k), PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct sim_sds *s = sim_sds_of_device(k->c, dev->id, NULL);
+		struct sds_store_stats stats;
+
+		if (dev->pool != pool || !s->p || !sim_store(s, dev->id))
+			continue;
+		sds_store_stats(sim_store(s, dev->id), &stats);
+		extents += stats.used;
+	}
+	return extents * ASH_CHUNK_BYTES / ash_map_pool(k->c->map, pool)->replicas;
+}
+
+static void check_account(struct capacity *k, unsigned pool)
+{
+	const Pb__PoolStatus *s = capacity_status(k, k->c->pool[pool]);
+	const Pb__CapacityUse *c = s->capacity;
+	uint64_t data = stored(k, s->pool), slack = c->usable / 100 * EXCESS_PCT;
+
+	if (k->w->failed)
+		return;
+	if (data + c->reserved_thick > c->usable + slack)
+		sim_fail(k->w, "ledger", "%s holds %llu MiB and reserves %llu, but %llu are usable",
+			 s->name, mib(data), mib(c->reserved_thick), mib(c->usable));
+	else if (c->used + slack < data)
+		sim_fail(k->w, "ledger", "%s holds %llu MiB, but the ledger counts %llu", s->name,
+			 mib(data), mib(c->used));
+	else if (k->lost && c->usable < k->usable[pool])
+		sim_fail(k->w, "ledger",
+			 "with the advised spare, a loss has cut %s from %llu to %llu MiB", s->name,
+			 mib(k->usable[pool]), mib(c->usable));
+}
+
+void promise_completion(struct capacity *k)
+{
+	const char *what = NULL;
+
+	if (!k->covered)
+		capacity_restore_lost(k);
+	for (unsigned i = 0; i < k->c->shape.pools; i++)
+		orders_set_pace(k, k->c->pool[i], false);
+	for (unsigned s = 0, calm = 0; calm < REPORTS_NS / SIM_S && !k->w->failed; s++) {
+		capacity_pass(k, SIM_S);
+		what = pending(k);
+		calm = what ? 0 : calm + 1;
+		if (what && s == BRIM_AFTER_S && only_remnants_left(k))
+			capacity_restore_lost(k);
+		if (!what || s < COMPLETE_WITHIN_S)
+			continue;
+		for (size_t i = 0; i < k->status->n_reasons; i++)
+			sim_trace(k->w, "event=reason text=\"%s\"", k->status->reasons[i]);
+		sim_fail(k->w, "ledger", "%s does not complete within %u s", what, s);
+	}
+	for (unsigned i = 0; i < k->c->shape.pools && !k->w->failed; i++)
+		check_account(k, i);
+}
+
+/* ---------------------------------------------------------------- ENOSPC */
+
+static bool is_full(struct capacity *k, uint64_t pool)
+{
+	const Pb__CapacityUse *c = capacity_status(k, pool)->capacity;
+
+	return c->free <= c->usable / 100 * UNEVEN_PCT;
+}
+
+/* Replicas on the move take space twice, so a refusal counts only if it outlasts them. */
+static void check_refusal(struct capacity *k, const char *name, uint64_t pool, uint64_t chunk)
+{
+	const Pb__PoolStatus *s;
+
+	capacity_pass(k, REPORTS_NS);
+	if (is_full(k, pool))
+		return;
+	promise_completion(k);
+	if (k->w->failed || !writer_write(k, name, chunk, 1).refused || is_full(k, pool))
+		return;
+	s = capacity_status(k, pool);
+	sim_fail(k->w, "ledger", "%s gets ENOSPC while %llu of the %llu MiB of %s are free", name,
+		 mib(s->capacity->free), mib(s->capacity->usable), s->name);
+}
+
+struct written promise_write(struct capacity *k, const Pb__Volume *vol, uint64_t first,
+			     uint64_t count)
+{
+	uint64_t pool = vol->pool;
+	bool thin = vol->thin;
+	struct written result;
+	char name[64];
+
+	snprintf(name, sizeof(name), "%s", vol->name);
+	result = writer_write(k, name, first, count);
+	if (!result.refused || k->w->failed)
+		return result;
+	k->w->n.nospace_seen++;
+	if (thin)
+		check_refusal(k, name, pool, result.refused_chunk);
+	else
+		sim_fail(k->w, "ledger", "thick volume %s gets ENOSPC in chunk %llu", name,
+			 (unsigned long long)result.refused_chunk);
+	return result;
+}

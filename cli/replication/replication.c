@@ -10,7 +10,8 @@
 #include "cli/core/terminal.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
-#include "common/map/replication.h"
+#include "common/base/size.h"
+#include "common/map/verification.h"
 
 #define OP(name) PB__REPLICATION_OP__REPLICATION_##name
 #define POLL_MS 100
@@ -27,6 +28,10 @@
 #define KEEP                                                                                       \
 	.name = "keep", .type = CLI_NUMBER, .arg = "N", .min = 1, .max = ASH_REPLICATION_KEEP_MAX, \
 	.help = "recovery points that the target keeps"
+#define VERIFY_INTERVAL                                                                            \
+	.name = "verify-interval", .type = CLI_NUMBER, .arg = "SECONDS", .max = ASH_VERIFY_MAX_S,  \
+	.period = CLI_PERIOD_INTERVAL,                                                             \
+	.help = "time between verifications (default 30d); 0 for none"
 #define POINT                                                                                      \
 	.name = "point", .type = CLI_NUMBER, .arg = "N", .min = 1, .max = INT64_MAX,               \
 	.help = "recovery point to use (default: the newest)"
@@ -40,6 +45,7 @@ static const struct cli_opt create_opts[] = {
 	{POOL},
 	{RPO, .required = true},
 	{KEEP},
+	{VERIFY_INTERVAL},
 	{0},
 };
 static const struct cli_opt name_opts[] = {{GROUP}, {0}};
@@ -51,7 +57,8 @@ static const struct cli_opt pause_opts[] = {
 static const struct cli_opt set_opts[] = {
 	{GROUP}, {CLI_NAME_OPT("new-name", "rename the group in this cluster")},
 	{RPO},	 {KEEP},
-	{POOL},	 {0},
+	{POOL},	 {VERIFY_INTERVAL},
+	{0},
 };
 static const struct cli_opt add_opts[] = {{GROUP}, {NEW_VOLUMES, .bare = true}, {0}};
 static const struct cli_opt remove_opts[] = {
@@ -64,6 +71,12 @@ static const struct cli_opt sync_opts[] = {
 	{FLAG("wait", "wait until the target has every write acknowledged so far")},
 	{FLAG("restart", "abandon the recovery point that is being sent")},
 	{FLAG("full", "send all data again, instead of the changes")},
+	{0},
+};
+static const struct cli_opt verify_opts[] = {
+	{GROUP},
+	{FLAG("wait", "wait for the result, and fail unless the copies are equal")},
+	{FLAG("cancel", "end the running verification")},
 	{0},
 };
 static const struct cli_opt delete_opts[] = {
@@ -147,6 +160,8 @@ static Pb__Reply *send_op(const struct cli_args *a, Pb__ReplicationOp op, struct
 	c.rpo_s = (uint32_t)number(a, "rpo");
 	c.keep = (uint32_t)number(a, "keep");
 	c.point = number(a, "point");
+	if (flag(a, "verify-interval"))
+		c.verify_interval_s = (uint32_t)number(a, "verify-interval") ?: ASH_VERIFY_NEVER;
 	c.force = flag(a, "force") || flag(a, "restart") || flag(a, "discard");
 	c.full = flag(a, "full");
 	c.keep_points = flag(a, "keep-points");
@@ -194,6 +209,43 @@ static bool is_synced(const Pb__GroupStatus *g, uint64_t point, struct ash_error
 	return ash_failed(err);
 }
 
+static struct ash_error verdict(const Pb__GroupStatus *g)
+{
+	const Pb__Verification *pass = g->verified;
+	char size[24];
+
+	if (pass->differing_bytes)
+		return ash_error_make(
+			ASH_E_STATE,
+			"replication group \"%s\" differs at the peer in %s, which the "
+			"next recovery point repairs; see `ashlar replication show %s`",
+			g->name, ash_size_format(pass->differing_bytes, size, sizeof(size)),
+			g->name);
+	if (pass->unreadable_bytes)
+		return ash_error_make(
+			ASH_E_STATE,
+			"this cluster cannot read %s of replication group \"%s\"; the "
+			"rest is equal at the peer. See `ashlar status`",
+			ash_size_format(pass->unreadable_bytes, size, sizeof(size)), g->name);
+	return ash_error_ok();
+}
+
+static bool is_verified(const Pb__GroupStatus *g, uint64_t pass, struct ash_error *err)
+{
+	if (g->verified && g->verified->number >= pass) {
+		*err = verdict(g);
+		return true;
+	}
+	if (!g->verification || g->verification->number != pass)
+		*err = ash_error_make(ASH_E_STATE,
+				      "the verification was cancelled, or the group has changed");
+	else if (!strcmp(g->state, "paused") || !strcmp(g->state, "conflict"))
+		*err = ash_error_make(ASH_E_STATE,
+				      "the verification waits until the group replicates again: %s",
+				      *g->error ? g->error : g->state);
+	return ash_failed(err);
+}
+
 static bool is_failed_over(const Pb__GroupStatus *g, uint64_t id, struct ash_error *err)
 {
 	if (!strcmp(g->state, "failover"))
@@ -232,6 +284,12 @@ static bool look(const struct cli_args *a, goal_fn *reached, uint64_t id, struct
 						   g->progress ? g->progress->size_bytes : 0};
 		snprintf(p->pending, sizeof(p->pending), "%s%s%.400s", g->state,
 			 *g->error ? ": " : "", g->error);
+	}
+	if (g && reached == is_verified && !strcmp(g->state, "replicating")) {
+		p->bytes_done = g->verify_done_bytes;
+		p->bytes_total = g->verify_size_bytes;
+		snprintf(p->pending, sizeof(p->pending), "verifying%s%.400s",
+			 *g->verify_error ? ": " : "", g->verify_error);
 	}
 	pb__reply__free_unpacked(reply, NULL);
 	return over;
@@ -288,7 +346,8 @@ static int set(const struct cli_args *a)
 {
 	struct ash_error err;
 
-	if (flag(a, "new-name") || flag(a, "rpo") || flag(a, "keep") || flag(a, "pool"))
+	if (flag(a, "new-name") || flag(a, "rpo") || flag(a, "keep") || flag(a, "pool") ||
+	    flag(a, "verify-interval"))
 		return run_op(a, OP(SET), "changed");
 	err = ash_error_make(ASH_E_USAGE, "nothing to change; example: `%s`", a->verb->example);
 	return cli_fail(a, &err);
@@ -320,6 +379,19 @@ static int sync_group(const struct cli_args *a)
 {
 	return flag(a, "wait") ? run_and_await(a, OP(SYNC), is_synced, "is synchronized")
 			       : run_op(a, OP(SYNC), "will send a new recovery point");
+}
+
+static int verify(const struct cli_args *a)
+{
+	struct ash_error err =
+		ash_error_make(ASH_E_USAGE, "--wait and --cancel exclude each other");
+
+	if (flag(a, "cancel"))
+		return flag(a, "wait")
+			       ? cli_fail(a, &err)
+			       : run_op(a, OP(CANCEL_VERIFY), "is no longer being verified");
+	return flag(a, "wait") ? run_and_await(a, OP(VERIFY), is_verified, "is equal at the peer")
+			       : run_op(a, OP(VERIFY), "is being verified");
 }
 
 static int delete_group(const struct cli_args *a)
@@ -398,6 +470,10 @@ const struct cli_verb cli_replication_verbs[] = {
 	 "ashlar replication remove-volume erp archive", remove_opts, remove_volume, NULL},
 	{"replication", "sync", "Send a recovery point now", NULL,
 	 "ashlar replication sync erp --wait", sync_opts, sync_group, NULL},
+	{"replication", "verify", "Compare a replication group with its copy at the peer",
+	 "Run it on the source. Both clusters read the newest recovery point and exchange hashes, between\n"
+	 "the cycles. The next point resends what differs. A verification that is running continues.",
+	 "ashlar replication verify erp --wait", verify_opts, verify, NULL},
 	{"replication", "pause", "Stop sending or accepting recovery points",
 	 "A running transfer stops, and later resumes where it was. On the source, --discard frees the space\n"
 	 "that the recovery points hold. The target keeps its points, and the next transfer is a full copy.",

@@ -40,6 +40,14 @@ static const struct cli_col show_cols[] = {
 	{"Cycles", "cycles", CLI_COL_NUMBER},
 	{"  last size", "last_cycle_bytes", CLI_COL_SIZE},
 	{"  last seconds", "last_cycle_seconds", CLI_COL_DECIMAL},
+	{"Verification interval", "verify_interval_seconds", CLI_COL_SECONDS},
+	{"  position", "verification.done_bytes", CLI_COL_SIZE},
+	{"  of", "verification.size_bytes", CLI_COL_SIZE},
+	{"  error", "verify_error", CLI_COL_TEXT},
+	{"Last verified", "verified.finished", CLI_COL_TEXT},
+	{"  compared", "verified.compared_bytes", CLI_COL_SIZE},
+	{"  differed", "verified.differing_bytes", CLI_COL_SIZE},
+	{"  unreadable", "verified.unreadable_bytes", CLI_COL_SIZE},
 	{"Test clones", "test_volumes", CLI_COL_LIST},
 	{"Diverged snapshots", "diverged_snapshots", CLI_COL_LIST},
 	{0},
@@ -56,6 +64,13 @@ static const struct cli_col point_cols[] = {
 	{"TIME", "time", CLI_COL_TEXT},
 	{"CONDITION", "condition", CLI_COL_TEXT},
 	{"SNAPSHOTS", "snapshots", CLI_COL_LIST},
+	{0},
+};
+
+static const struct cli_col difference_cols[] = {
+	{"VOLUME", "volume", CLI_COL_TEXT},
+	{"OFFSET", "offset", CLI_COL_NUMBER},
+	{"SIZE", "bytes", CLI_COL_SIZE},
 	{0},
 };
 
@@ -115,6 +130,47 @@ static json_t *transfer_json(const Pb__GroupReport *p)
 			 cli_json_number(p->link_bytes));
 }
 
+static json_t *difference_rows(const Pb__GroupStatus *g, const Pb__Verification *pass)
+{
+	json_t *rows = json_array();
+
+	for (size_t i = 0; i < pass->n_differences; i++) {
+		const Pb__Difference *d = pass->differences[i];
+		const Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, d->key);
+
+		json_array_append_new(rows, json_pack("{s:o, s:o, s:o}", "volume",
+						      text_or_null(m ? m->volume_name : ""),
+						      "offset", cli_json_number(d->offset), "bytes",
+						      cli_json_number(d->bytes)));
+	}
+	return rows;
+}
+
+static json_t *pass_json(const Pb__GroupStatus *g, const Pb__Verification *pass)
+{
+	json_t *r;
+
+	if (!pass)
+		return json_null();
+	r = json_object();
+	json_object_set_new(r, "number", cli_json_number(pass->number));
+	json_object_set_new(r, "requested", json_boolean(pass->requested));
+	json_object_set_new(r, "compared_bytes", cli_json_number(pass->compared_bytes));
+	json_object_set_new(r, "differing_bytes", cli_json_number(pass->differing_bytes));
+	json_object_set_new(r, "unreadable_bytes", cli_json_number(pass->unreadable_bytes));
+	json_object_set_new(r, "link_bytes", cli_json_number(pass->link_bytes));
+	json_object_set_new(r, "differences", difference_rows(g, pass));
+	if (pass == g->verified) {
+		json_object_set_new(r, "finished",
+				    cli_json_unix_time(pass->finished_unix_ms / 1000));
+		return r;
+	}
+	json_object_set_new(r, "started", cli_json_unix_time(pass->started_unix_ms / 1000));
+	json_object_set_new(r, "done_bytes", cli_json_number(g->verify_done_bytes));
+	json_object_set_new(r, "size_bytes", cli_json_number(g->verify_size_bytes));
+	return r;
+}
+
 static json_t *group_row(const Pb__GroupStatus *g)
 {
 	static const Pb__ReplicationTotals none = PB__REPLICATION_TOTALS__INIT;
@@ -147,6 +203,11 @@ static json_t *group_row(const Pb__GroupStatus *g)
 			    cli_json_texts(g->unprotected, g->n_unprotected));
 	json_object_set_new(r, "volume_count", cli_json_number(g->n_members));
 	json_object_set_new(r, "transfer", transfer_json(g->progress));
+	json_object_set_new(r, "verify_interval_seconds",
+			    cli_json_known(g->verify_interval_s != 0, g->verify_interval_s));
+	json_object_set_new(r, "verify_error", text_or_null(g->verify_error));
+	json_object_set_new(r, "verification", pass_json(g, g->verification));
+	json_object_set_new(r, "verified", pass_json(g, g->verified));
 	json_object_set_new(r, "cycles", cli_json_number(totals->cycles));
 	json_object_set_new(r, "total_bytes", cli_json_number(totals->bytes));
 	json_object_set_new(r, "last_cycle_bytes", cli_json_number(totals->last_bytes));
@@ -232,6 +293,23 @@ static json_t *pair_rows(const Pb__GroupStatus *g)
 	return rows;
 }
 
+/* Those of the running pass, if it has found any. */
+static void print_differences(const struct cli_args *a, const Pb__GroupStatus *g)
+{
+	const Pb__Verification *running = g->verification;
+	const Pb__Verification *pass = running && running->n_differences ? running : g->verified;
+	json_t *rows;
+
+	if (!pass || !pass->n_differences)
+		return;
+	rows = difference_rows(g, pass);
+	fputs(pass->n_differences < ASH_DIFFERENCES_SHOWN ? "Differences found:\n"
+							  : "First differences found:\n",
+	      a->out);
+	cli_table(a->out, rows, difference_cols);
+	json_decref(rows);
+}
+
 static int show_group(const struct cli_args *a, const Pb__GroupStatus *g, const Pb__Map *map)
 {
 	json_t *r = group_row(g);
@@ -254,6 +332,7 @@ static int show_group(const struct cli_args *a, const Pb__GroupStatus *g, const 
 		fputs("Recovery points:\n", a->out);
 		cli_table(a->out, json_object_get(r, "points"), point_cols);
 	}
+	print_differences(a, g);
 	json_decref(r);
 	return cli_written(a);
 }

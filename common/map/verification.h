@@ -9,7 +9,7 @@
 #define ASH_VERIFY_DEFAULT_S (30 * 86400)
 #define ASH_VERIFY_MIN_S 2
 #define ASH_VERIFY_MAX_S (366 * 86400)
-#define ASH_REPAIRS_MAX 256	 /* ranges per slice; with more, the volume is sent in full */
+#define ASH_REPAIRS_MAX 256	 /* ranges per volume; with more, the volume is sent in full */
 #define ASH_DIFFERENCES_SHOWN 16 /* per pass */
 
 /* Whether a source may send the changes since @v, together with v->repairs. */
@@ -45,8 +45,24 @@ static inline uint64_t ash_verified_bytes(const Pb__Verification *pass, const Pb
 	return v->key < pass->key ? v->size : 0;
 }
 
+/* The target has only a part of a volume that is seeding. */
+static inline bool ash_verify_covers(const Pb__ReplicationGroup *g, const Pb__PointVolume *v)
+{
+	const Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, v->key);
+
+	return m && !m->seeding;
+}
+
+/* A source's differences wait for a regular point only while their pass is running. */
+static inline bool ash_repair_is_due(const Pb__ReplicationGroup *g)
+{
+	return ash_point_differs(ash_group_point(g, g->common)) &&
+	       !(g->verification && g->verification->point == g->common);
+}
+
 /* The volume of @point in which @pass continues; NULL if it has passed all. */
-static inline const Pb__PointVolume *ash_verify_next(const Pb__Verification *pass,
+static inline const Pb__PointVolume *ash_verify_next(const Pb__ReplicationGroup *g,
+						     const Pb__Verification *pass,
 						     const Pb__RecoveryPoint *point)
 {
 	const Pb__PointVolume *next = NULL;
@@ -54,7 +70,8 @@ static inline const Pb__PointVolume *ash_verify_next(const Pb__Verification *pas
 	for (size_t i = 0; i < point->n_volumes; i++) {
 		const Pb__PointVolume *v = point->volumes[i];
 
-		if (ash_verified_bytes(pass, v) < v->size && (!next || v->key < next->key))
+		if (ash_verified_bytes(pass, v) < v->size && (!next || v->key < next->key) &&
+		    ash_verify_covers(g, v))
 			next = v;
 	}
 	return next;

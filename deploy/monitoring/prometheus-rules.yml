@@ -85,6 +85,24 @@ groups:
         expr: max without (instance) (ashlar_replication_conflict) > 0
         labels: {severity: critical}
         annotations: {summary: "Both clusters are the source of replication group {{ $labels.group }}"}
+      - alert: AshlarReplicationDiffers
+        expr: max without (instance) (ashlar_replication_differing_bytes) > 0
+        labels: {severity: warning}
+        annotations: {summary: "A verification found differences in replication group {{ $labels.group }}; see ashlar status"}
+      - alert: AshlarReplicationPointDamaged
+        expr: max without (instance) (ashlar_replication_point_damaged) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "The newest recovery point of replication group {{ $labels.group }} may be wrong; see ashlar replication show"}
+      - alert: AshlarReplicationVolumeUnprotected
+        expr: max without (instance) (ashlar_replication_unprotected_volumes) > 0
+        labels: {severity: critical}
+        annotations: {summary: "A volume has left replication group {{ $labels.group }} and is not replicated"}
+      - alert: AshlarReplicationNeedsAttention
+        expr: max without (instance) (ashlar_system_health_reasons{code=~"PEER_ONE_WAY|REPLICATION_(VERIFY_STALLED|NAME_TAKEN|LABELS_OMITTED|HOLDS_SPACE)"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Replication reports {{ $labels.code }}; see ashlar status"}
       - alert: AshlarPoolNearFull
         expr: max without (instance) (ashlar_pool_free_bytes / ashlar_pool_usable_bytes) < 0.2
         for: 5m

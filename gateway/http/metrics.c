@@ -397,7 +397,19 @@ static const struct field group_fields[] = {
 	{"conflict", "1 if both clusters are the source.", 0},
 	{"cycles_total", "Recovery points sent or received.", 0},
 	{"bytes_total", "Bytes on the link for those.", 0},
+	{"unprotected_volumes", "Volumes that have left the group without being removed.", 0},
+	{"point_damaged", "1 if the newest recovery point may be damaged, or differs.", 0},
+	{"verifying", "1 while a verification runs.", 0},
+	{"verified_timestamp_seconds", "End of the last complete verification, or 0.", 0},
+	{"differing_bytes", "Differences found by the running or the last verification.", 0},
 };
+
+static uint64_t differing_bytes(const Pb__GroupStatus *g)
+{
+	if (g->verification && g->verification->differing_bytes)
+		return g->verification->differing_bytes;
+	return g->verified ? g->verified->differing_bytes : 0;
+}
 
 static uint64_t group_value(const Pb__GroupStatus *g, size_t field)
 {
@@ -410,6 +422,11 @@ static uint64_t group_value(const Pb__GroupStatus *g, size_t field)
 		!strcmp(g->state, "conflict"),
 		g->totals ? g->totals->cycles : 0,
 		g->totals ? g->totals->bytes : 0,
+		g->n_unprotected,
+		*g->damage != '\0',
+		g->verification != NULL,
+		g->verified ? g->verified->finished_unix_ms / 1000 : 0,
+		differing_bytes(g),
 	};
 
 	return values[field];

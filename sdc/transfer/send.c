@@ -18,6 +18,19 @@ static void open_sources(struct ash_session *s, const struct ash_transfer_source
 		ash_session_open_source(s, ASH_SIDE_BASE, source->base);
 }
 
+/* Reverted blocks appear in no list of changes. */
+static void check_intact(struct ash_session *s, const char *name, const char *advice)
+{
+	const Pb__Volume *base = name ? ash_session_find(s, name) : NULL;
+
+	if (base && base->damaged_version && ash_session_ok(s))
+		s->err = ash_error_make(ASH_E_STATE,
+					"--from %s: a data loss may have changed the base, so an "
+					"increment would not fit its copies; %s a new snapshot "
+					"without --from",
+					base->name, advice);
+}
+
 struct ash_error ash_transfer_diff(const struct ash_transfer_env *env,
 				   const struct ash_transfer_source *source, ash_change_fn *visit,
 				   void *arg)
@@ -27,6 +40,7 @@ struct ash_error ash_transfer_diff(const struct ash_transfer_env *env,
 
 	ash_session_begin(&s, env, "diff");
 	open_sources(&s, source);
+	check_intact(&s, source->base, "list");
 	delta = ash_session_delta(&s);
 	if (ash_session_ok(&s))
 		s.err = ash_delta_walk(&delta, env, visit, arg);
@@ -45,15 +59,10 @@ static void check_base(struct ash_session *s, const struct ash_transfer_source *
 			ASH_E_STATE,
 			"--from %s: the base must be a snapshot that was never mapped writable",
 			base->name);
-	else if (base->damaged_version)
-		s->err = ash_error_make(ASH_E_STATE,
-					"--from %s: a data loss may have changed the base, so an "
-					"increment would not fit its copies; export a new snapshot "
-					"without --from",
-					base->name);
 	else if (base->size > v->size)
 		s->err = ash_error_make(ASH_E_STATE, "--from %s: the base is larger than \"%s\"",
 					base->name, v->name);
+	check_intact(s, source->base, "export");
 }
 
 static struct ash_error write_extent(void *stream, const struct ash_stream_extent *extent)

@@ -33,6 +33,7 @@ static Pb__ReplicationGroup *copy_settings(const Pb__ReplicationGroup *g, uint64
 	s.epoch = g->epoch;
 	s.rpo_s = g->rpo_s;
 	s.keep = g->keep;
+	s.verify_interval_s = g->verify_interval_s;
 	s.remote_pool = g->remote_pool;
 	s.version = g->version;
 	s.domain = g->domain;
@@ -144,9 +145,13 @@ Pb__Offer *sdr_offer_make(const Pb__ReplicationGroup *g, uint64_t unix_ms)
 	for (size_t i = 0; i < point->n_volumes; i++) {
 		const Pb__PointVolume *v = point->volumes[i];
 		const Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, v->key);
+		const Pb__PointVolume *base =
+			ash_point_volume(ash_group_point(g, g->common), v->key);
+		Pb__TransferVolume *offered =
+			add_volume(offer->transfer, v->key, v->size, m ? m->remote_name : "");
 
-		add_volume(offer->transfer, v->key, v->size, m ? m->remote_name : "")
-			->remote_volume = m ? m->volume : 0;
+		offered->remote_volume = m ? m->volume : 0;
+		offered->repairs = base && base->n_repairs;
 	}
 	offer->bases = ash_xcalloc(BASES_MAX, sizeof(*offer->bases));
 	for (size_t i = g->n_points - 1; i-- > 0 && offer->n_bases < BASES_MAX;)
@@ -174,6 +179,7 @@ Pb__CmdSdr *sdr_offer_attach(const Pb__ReplicationGroup *g, const Pb__Offer *off
 						   strlen(w->name) <= ASH_NAME_MAX ? w->name : "");
 
 		v->incremental = w->incremental;
+		v->repairs = o->repairs;
 		v->done_bytes = w->done_bytes;
 		v->remote_volume = w->remote_volume;
 		v->seeding = w->seeding;
@@ -238,6 +244,7 @@ Pb__CmdSdr *sdr_offer_begin(const Pb__ReplicationGroup *g, const Pb__Offer *offe
 		Pb__TransferVolume *v = add_volume(c->transfer, o->key, o->size, o->name);
 
 		v->remote_volume = o->remote_volume;
+		v->repairs = o->repairs;
 		/* The MDM withdraws this where its own side of the base is unusable. */
 		v->incremental = base_has(base, o->key);
 	}

@@ -41,7 +41,8 @@ static bool point_is_due(const Pb__ReplicationGroup *g, uint64_t unix_ms)
 	const Pb__RecoveryPoint *newest = ash_group_newest(g);
 
 	return !newest || g->failover || g->wanted_number > g->last_number ||
-	       unix_ms >= newest->unix_ms + g->rpo_s * 500ULL || unix_ms + 60000 < newest->unix_ms;
+	       ash_repair_is_due(g) || unix_ms >= newest->unix_ms + g->rpo_s * 500ULL ||
+	       unix_ms + 60000 < newest->unix_ms;
 }
 
 static struct sdr_step step_for_claim(const Pb__ReplicationGroup *g, Pb__SdrOp op, uint64_t claim)

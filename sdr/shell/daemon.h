@@ -23,15 +23,18 @@
 #define SDR_STALL_MS 60000 /* a transfer without progress is restarted */
 /* Per direction. With the queue depth, this bounds the daemon's memory. */
 #define SDR_TRANSFERS_MAX 6
+#define SDR_SLICES_MAX 2 /* of verifications, as the source */
 #define SDR_QUEUE_DEPTH 8
 
 enum sdr_task_kind {
 	SDR_TASK_WATCH,	  /* polls a peer's view */
 	SDR_TASK_COMMAND, /* one step of a group, or its announcement */
 	SDR_TASK_SEND,
-	SDR_TASK_GREET, /* an inbound connection; it becomes one of the following */
-	SDR_TASK_SERVE, /* answers a peer's polls */
+	SDR_TASK_COMPARE, /* one slice of a verification */
+	SDR_TASK_GREET,	  /* an inbound connection; it becomes one of the following */
+	SDR_TASK_SERVE,	  /* answers a peer's polls */
 	SDR_TASK_RECEIVE,
+	SDR_TASK_DIGEST, /* the target's side of a slice */
 };
 
 /* Members that are not atomic change only under the daemon's lock. */
@@ -71,6 +74,12 @@ struct sdr_group {
 	struct ash_error err;
 	unsigned failures;
 	uint64_t retry_ns;
+	/* A verification that fails does not hold up the cycles. */
+	struct sdr_slice_record {
+		struct ash_error err;
+		unsigned failures;
+		uint64_t next_ns;
+	} slice;
 };
 
 /**
@@ -97,7 +106,7 @@ struct sdr_daemon {
 	struct ash_list tasks;
 	struct sdr_peer peers[ASH_PEERS_MAX];
 	struct sdr_group groups[ASH_REPLICATION_GROUPS_MAX];
-	size_t turn; /* the group that may start a task first */
+	size_t turn, slice_turn; /* the group that may start a transfer first, and a slice */
 };
 
 /* ---------------------------------------------------------------- state.c */
@@ -120,6 +129,7 @@ bool sdr_daemon_is_current(const struct sdr_daemon *d);
 uint64_t sdr_daemon_unix_ms(const struct sdr_daemon *d);
 struct sdr_peer *sdr_peer_record(struct sdr_daemon *d, uint64_t id);
 struct sdr_group *sdr_group_record(struct sdr_daemon *d, uint64_t uid);
+bool sdr_daemon_may_compare(struct sdr_daemon *d, uint64_t uid);
 /* Why the group makes no progress; code 0 if it does. */
 struct ash_error sdr_group_error(struct sdr_daemon *d, uint64_t uid);
 
@@ -168,6 +178,12 @@ void sdr_peer_pace(struct sdr_task *task, uint32_t bytes);
 void sdr_send(struct sdr_task *task);
 /* Answers the offer, and receives the point. */
 void sdr_receive(struct sdr_link *link, const Pb__Offer *offer);
+
+/* ---------------------------------------------------------------- compare.c, digests.c */
+
+void sdr_compare(struct sdr_task *task);
+/* Answers the requests of one slice. The caller sends an error to the peer. */
+struct ash_error sdr_serve_digests(struct sdr_link *link, const Pb__Comparison *request);
 
 /* ---------------------------------------------------------------- announce.c */
 

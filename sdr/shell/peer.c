@@ -146,7 +146,8 @@ static void record_loss(struct sdr_task *task, const Pb__Peer *peer, const struc
 	record = sdr_peer_record(d, task->peer);
 	if (record && record->view) {
 		SDR_EACH_TASK(d, other)
-		if (other->peer == task->peer && other->kind == SDR_TASK_RECEIVE)
+		if (other->peer == task->peer &&
+		    (other->kind == SDR_TASK_RECEIVE || other->kind == SDR_TASK_DIGEST))
 			sdr_task_cancel(other);
 		ash_pb_free(record->view);
 		record->view = NULL;
@@ -333,6 +334,7 @@ static Pb__PeerView *make_view(struct sdr_daemon *d, uint64_t peer)
 	head.addresses = d->info->addresses;
 	head.n_addresses = d->info->n_addresses;
 	head.activation = d->sdc;
+	head.verification = d->state->recovery; /* one upgrade enables both features */
 	view = ash_pb_clone(&head);
 	view->groups = ash_xcalloc(d->state->n_groups + 1, sizeof(*view->groups));
 	for (size_t i = 0; i < d->state->n_groups; i++) {
@@ -408,6 +410,8 @@ static bool serve_request(struct sdr_link *link)
 		err = sdr_peer_answer_view(link);
 	} else if (request->r_case == PB__LINK_REQUEST__R_ANNOUNCEMENT) {
 		err = sdr_accept_announcement(link, request->announcement);
+	} else if (request->r_case == PB__LINK_REQUEST__R_COMPARISON) {
+		err = sdr_serve_digests(link, request->comparison);
 	} else {
 		err = ash_error_make(ASH_E_UNSUPPORTED, "the request is unknown to its version");
 	}

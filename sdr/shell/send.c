@@ -21,8 +21,9 @@ struct sender {
 	const Pb__TransferVolume *volume; /* being sent */
 	uint64_t passed_bytes;		  /* the sizes of those before it */
 	struct ash_error unreadable;
-	uint64_t seeding_ns; /* deadline of the volumes that are seeding; 0 before the first */
-	uint64_t end_bytes;  /* of the stream: below the volume's size once that has passed */
+	uint64_t seeding_ns;	 /* deadline of the volumes that are seeding; 0 before the first */
+	uint64_t repaired_bytes; /* offset up to which a repair was sent */
+	uint64_t end_bytes;	 /* of the stream: below the volume's size once that has passed */
 	Pb__LinkReply *committed;
 };
 
@@ -83,13 +84,58 @@ static void start_seeding(struct sender *s)
 	ash_pb_free(info);
 }
 
+static struct ash_error write_zeros_until(struct sender *s, uint64_t offset)
+{
+	const struct ash_stream_extent hole = {s->repaired_bytes, offset - s->repaired_bytes, NULL};
+
+	return hole.bytes ? write_extent(s, &hole) : ash_error_ok();
+}
+
+/* The target may have data where the source has holes. */
+static struct ash_error write_repair(void *arg, const struct ash_stream_extent *extent)
+{
+	struct sender *s = arg;
+	struct ash_error err = write_zeros_until(s, extent->offset);
+
+	s->repaired_bytes = extent->offset + extent->bytes;
+	return ash_failed(&err) ? err : write_extent(s, extent);
+}
+
+/* The changes of @delta, and in full the ranges in which the target's base differs. */
+static struct ash_error write_changes(struct sender *s, struct ash_delta delta,
+				      struct ash_meter *meter)
+{
+	const Pb__PointVolume *base = ash_point_volume(
+		ash_group_point(s->group, s->group->transfer->base_point), s->volume->key);
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; base && i < base->n_repairs && !ash_failed(&err); i++) {
+		const Pb__Difference *r = base->repairs[i];
+		struct ash_delta before = delta;
+		const struct ash_delta repair = {delta.volume, NULL,
+						 MIN(r->offset + r->bytes, delta.size_bytes),
+						 MAX(r->offset, delta.start_bytes)};
+
+		if (repair.start_bytes >= repair.size_bytes)
+			continue;
+		before.size_bytes = s->repaired_bytes = repair.start_bytes;
+		err = ash_delta_read(&before, meter, write_extent, s);
+		if (!ash_failed(&err))
+			err = ash_delta_read(&repair, meter, write_repair, s);
+		if (!ash_failed(&err))
+			err = write_zeros_until(s, repair.size_bytes);
+		delta.start_bytes = repair.size_bytes;
+	}
+	return ash_failed(&err) ? err : ash_delta_read(&delta, meter, write_extent, s);
+}
+
 /* The changes in the part of which the target has the base, then the data after it. */
 static struct ash_error write_extents(struct sender *s, const Pb__TransferVolume *v)
 {
 	uint64_t based_bytes = !v->incremental ? 0 : v->seeded_bytes ? v->seeded_bytes : v->size;
 	struct ash_delta delta = {s->task->open[0], s->task->open[1], based_bytes, v->done_bytes};
 	struct ash_meter meter = {.env = &s->env};
-	struct ash_error err = ash_delta_read(&delta, &meter, write_extent, s);
+	struct ash_error err = write_changes(s, delta, &meter);
 
 	s->end_bytes = v->size;
 	if (ash_failed(&err) || based_bytes == v->size)

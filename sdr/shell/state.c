@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
+#include "sdr/core/slice.h"
 #include "sdr/shell/daemon.h"
 
 #define HEARTBEAT_TIMEOUT_MS 2000
@@ -76,6 +77,8 @@ static void follow_groups(struct sdr_daemon *d, const Pb__Replication *state)
 
 		if (r->uid && (!g || g->role != r->role || g->version != r->version))
 			*r = (struct sdr_group){0};
+		if (g && !g->verification)
+			r->slice = (struct sdr_slice_record){0};
 	}
 	for (size_t i = 0; i < state->n_groups; i++) {
 		const Pb__ReplicationGroup *g = state->groups[i];
@@ -95,7 +98,8 @@ void sdr_group_note(struct sdr_daemon *d, uint64_t uid, const struct ash_error *
 	pthread_mutex_lock(&d->lock);
 	r = sdr_group_record(d, uid);
 	if (r && !ash_failed(err)) {
-		*r = (struct sdr_group){.uid = uid, .role = r->role, .version = r->version};
+		*r = (struct sdr_group){
+			.uid = uid, .role = r->role, .version = r->version, .slice = r->slice};
 	} else if (r) {
 		/* Once is no fault: the state moves on while a step is in flight. */
 		bool shown = err->code != ASH_E_STALE || r->failures > 2;
@@ -109,6 +113,14 @@ void sdr_group_note(struct sdr_daemon *d, uint64_t uid, const struct ash_error *
 		r->retry_ns = ash_clock_ns() + sdr_backoff_ms(r->failures++) * SDR_MS;
 	}
 	pthread_mutex_unlock(&d->lock);
+}
+
+bool sdr_daemon_may_compare(struct sdr_daemon *d, uint64_t uid)
+{
+	const Pb__ReplicationGroup *g = d->state ? ASH_PB_FIND(d->state, groups, uid, uid) : NULL;
+	const struct sdr_peer *peer = g ? sdr_peer_record(d, g->peer) : NULL;
+
+	return peer && sdr_slice_is_possible(g, peer->view);
 }
 
 struct ash_error sdr_group_error(struct sdr_daemon *d, uint64_t uid)
@@ -156,6 +168,8 @@ static void report_groups(struct sdr_daemon *d, Pb__SdrReport *report)
 		r.group = g->id;
 		r.error = err.message;
 		r.refused_version = record ? record->refused_version : 0;
+		if (record && record->slice.failures > 2)
+			r.verify_error = (char *)record->slice.err.message;
 		if (transfer) {
 			r.transferring = true;
 			r.done_bytes = transfer->done_bytes;
@@ -187,6 +201,7 @@ static Pb__SdrReport *make_report(struct sdr_daemon *d)
 
 	head.name = (char *)d->name;
 	head.address = (char *)d->address;
+	head.verification = true;
 	head.guid = (ProtobufCBinaryData){sizeof(d->guid), d->guid};
 	report = ash_pb_clone(&head);
 	pthread_mutex_lock(&d->lock);

@@ -5,10 +5,12 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
+#include "sdr/core/slice.h"
 #include "sdr/shell/daemon.h"
 
 #define COMMANDS_MAX 16
 #define GREETINGS_MAX 32
+#define SLICE_GRACE_MS 5000			   /* for opening and closing it */
 #define INITIAL_COPIES_MAX (SDR_TRANSFERS_MAX / 2) /* they must not delay the other groups */
 
 /* ---------------------------------------------------------------- activation */
@@ -77,6 +79,16 @@ static bool is_full(const struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 	return false;
 }
 
+/* A slice that hangs gives way to the group's next point. */
+static bool slice_is_obsolete(struct sdr_daemon *d, const struct sdr_task *task,
+			      const Pb__ReplicationGroup *g)
+{
+	if (!sdr_daemon_may_compare(d, task->uid))
+		return true;
+	return plan(d, g).action != SDR_IDLE &&
+	       ash_clock_ns() > task->started_ns + (sdr_slice_ms(g) + SLICE_GRACE_MS) * SDR_MS;
+}
+
 static bool is_obsolete(struct sdr_daemon *d, const struct sdr_task *task)
 {
 	const Pb__ReplicationGroup *g = ASH_PB_FIND(d->state, groups, uid, task->uid);
@@ -85,10 +97,13 @@ static bool is_obsolete(struct sdr_daemon *d, const struct sdr_task *task)
 
 	if (task->peer && (!peer || !sdr_peer_has_key(peer, task->key)))
 		return true;
-	if (task->kind != SDR_TASK_SEND && task->kind != SDR_TASK_RECEIVE)
+	if (task->kind != SDR_TASK_SEND && task->kind != SDR_TASK_RECEIVE &&
+	    task->kind != SDR_TASK_COMPARE && task->kind != SDR_TASK_DIGEST)
 		return false;
 	if (ash_clock_ns() > task->progress_ns + SDR_STALL_MS * SDR_MS)
 		return true;
+	if (task->kind == SDR_TASK_COMPARE || task->kind == SDR_TASK_DIGEST)
+		return task->kind == SDR_TASK_COMPARE && slice_is_obsolete(d, task, g);
 	if (task->kind == SDR_TASK_RECEIVE)
 		return task->begun && (!g || g->paused || ash_group_is_source(g) || is_full(d, g));
 	if (!g)
@@ -137,6 +152,33 @@ static bool may_send(struct sdr_daemon *d, bool initial)
 	       (!initial || initial_copies < INITIAL_COPIES_MAX);
 }
 
+static bool is_busy(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
+{
+	SDR_EACH_TASK(d, task)
+	if (task->uid == g->uid)
+		return true;
+	return false;
+}
+
+/* Return: it has started one. */
+static bool start_slice(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
+{
+	const Pb__Peer *peer = ASH_PB_FIND(d->state, peers, id, g->peer);
+	const struct sdr_group *record = sdr_group_record(d, g->uid);
+	struct sdr_step step;
+	struct sdr_task model;
+
+	if (!g->verification || !peer || !record || ash_clock_ns() < record->slice.next_ns ||
+	    is_busy(d, g) || sdr_tasks_count(d, SDR_TASK_COMPARE) >= SDR_SLICES_MAX)
+		return false;
+	step = plan(d, g);
+	if (!sdr_slice_is_next(g, sdr_peer_record(d, g->peer)->view, &step))
+		return false;
+	model = task_for(peer, SDR_TASK_COMPARE, sdr_compare);
+	model.uid = g->uid;
+	return sdr_task_start(d, &model);
+}
+
 /* Return: it has started a transfer. */
 static bool advance_group(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 {
@@ -146,10 +188,8 @@ static bool advance_group(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 	bool sends = step.action == SDR_SEND;
 	struct sdr_task model;
 
-	if (step.action == SDR_IDLE || !peer || !record || ash_clock_ns() < record->retry_ns)
-		return false;
-	SDR_EACH_TASK(d, task)
-	if (task->uid == g->uid)
+	if (step.action == SDR_IDLE || !peer || !record || ash_clock_ns() < record->retry_ns ||
+	    is_busy(d, g))
 		return false;
 	if (sends ? !may_send(d, !g->common) : sdr_tasks_count(d, SDR_TASK_COMMAND) >= COMMANDS_MAX)
 		return false;
@@ -164,7 +204,7 @@ static bool advance_group(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 
 static void manage_tasks(struct sdr_daemon *d)
 {
-	size_t first = d->turn;
+	size_t first = d->turn, first_slice = d->slice_turn;
 
 	sdr_tasks_reap(d);
 	SDR_EACH_TASK(d, task)
@@ -172,6 +212,9 @@ static void manage_tasks(struct sdr_daemon *d)
 		sdr_task_cancel(task);
 	for (size_t i = 0; i < d->state->n_peers; i++)
 		watch_peer(d, d->state->peers[i]);
+	for (size_t i = first_slice; i < first_slice + d->state->n_groups; i++)
+		if (start_slice(d, d->state->groups[i % d->state->n_groups]))
+			d->slice_turn = i % d->state->n_groups + 1;
 	for (size_t i = first; i < first + d->state->n_groups; i++)
 		if (advance_group(d, d->state->groups[i % d->state->n_groups]))
 			d->turn = i % d->state->n_groups + 1;

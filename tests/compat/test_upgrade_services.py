@@ -209,11 +209,15 @@ def test_replication_with_one_site_upgraded(cluster_of, first):
     dr.ashlar("volume", "map", point["snapshots"][0], "sdc1", "--read-only")
     assert read(dr, point["snapshots"][0], NEW) == oldest
     dr.ashlar("volume", "unmap", point["snapshots"][0], "sdc1")
-    fail_over(main, dr)
-    fail_over(dr, main)
+    for source, target in ((main, dr), (dr, main)):
+        if source is upgraded:
+            source.dev.ashlar("replication", "verify", "g")
+            replication.wait_group(source.dev, verify_error="cannot verify; update that cluster")
+        fail_over(source, target)
 
     upgrade_site(released)
     cycle(main, dr)
+    assert not replication.verify(main.dev)["differing_bytes"]
     for c in (main, dr):
         for command in (("replication", "show", "g"), ("replication", "daemons"), ("peer", "list")):
             assert json_paths(c.ashlar(*command)) <= json_paths(c.ashlar(*command, build=NEW)), command

@@ -6,6 +6,7 @@
  */
 #include "mdm/core/apply/replication.h"
 #include "sdr/core/frame.h"
+#include "sdr/core/slice.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pbmutate.h"
 #include "tests/unit/sdr/site.h"
@@ -69,12 +70,44 @@ static void try_offer(struct site *s, const Pb__Offer *offer)
 		site_commit(s, g, ends);
 }
 
+static void try_comparison(struct site *s, const Pb__Comparison *request,
+			   const Pb__ComparisonEnd *end)
+{
+	struct ash_error err;
+	Pb__CmdSdr *slice = sdr_slice_accept(site_group(s), request, s->peer, &err);
+
+	if (slice && !site_daemon_command(s, slice)) {
+		slice->reader = sdr_slice_reader(slice, site_group(s));
+		sdr_slice_accept_end(slice, end);
+		site_daemon_command(s, slice);
+	}
+	ash_pb_free(slice);
+}
+
+/* As the end of a slice of the newest point. */
+static void try_comparison_end(struct site *s, const Pb__ComparisonEnd *end)
+{
+	const Pb__RecoveryPoint *point = site_group(s) ? ash_group_newest(site_group(s)) : NULL;
+	Pb__Comparison request = PB__COMPARISON__INIT;
+
+	if (!point || !point->n_volumes)
+		return;
+	request.point = point->id;
+	request.key = point->volumes[0]->key;
+	request.size = point->volumes[0]->size;
+	try_comparison(s, &request, end);
+}
+
 static void try_request(struct site *s, const Pb__LinkRequest *request)
 {
 	if (request->r_case == PB__LINK_REQUEST__R_ANNOUNCEMENT)
 		submit(s, sdr_announcement_accept(request->announcement, s->peer));
 	if (request->r_case == PB__LINK_REQUEST__R_OFFER && sdr_offer_is_valid(request->offer))
 		try_offer(s, request->offer);
+	if (request->r_case == PB__LINK_REQUEST__R_COMPARISON)
+		try_comparison(s, request->comparison, NULL);
+	if (request->r_case == PB__LINK_REQUEST__R_COMPARISON_END)
+		try_comparison_end(s, request->comparison_end);
 }
 
 static void follow_plan(struct site *s, const Pb__ReplicationGroup *g, const Pb__LinkReply *reply)
@@ -82,6 +115,8 @@ static void follow_plan(struct site *s, const Pb__ReplicationGroup *g, const Pb_
 	struct sdr_step step = sdr_plan(g, reply->view, s->unix_ms);
 	Pb__SdrOp op = step.command.op;
 
+	if (sdr_digests_are_valid(reply->digests, 0, SITE_VOLUME_BYTES))
+		FUZZ_CHECK(reply->digests->n_chunks <= 1);
 	if (step.action == SDR_SEND) {
 		Pb__Offer *offer = sdr_offer_make(g, s->unix_ms);
 

@@ -13,6 +13,7 @@ import threading
 import time
 
 from lib.ports import free_ports
+from lib.rot import places
 from lib.snapshots import MIB, attached
 from lib.wait import wait_until
 
@@ -21,12 +22,12 @@ BLOCK = 4096
 
 
 class Link:
-    """Relays TCP connections to one daemon. Can delay, limit, damage and drop them; counts the bytes towards it."""
+    """Relays TCP connections to one daemon. Can delay, limit, damage and drop them; counts the bytes each way."""
 
     def __init__(self, port, delay_s=0.0, bytes_per_s=0):
         self.port, self.delay_s, self.bytes_per_s = port, delay_s, bytes_per_s
         self.bytes, self.is_cut, self.damage_at, self.busy_until = 0, False, None, 0.0
-        self.sockets = set()
+        self.sockets, self.bytes_back = set(), 0
         self.listener = socket.create_server(("127.0.0.1", free_ports(1)[0]))
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
@@ -61,6 +62,7 @@ class Link:
                 has_room = not queue or (queue[-1][1] and len(queue) < 32)
                 if select.select([source] if has_room else [], [], [], wait)[0]:
                     data = source.recv(1 << 16)
+                    self.bytes_back += 0 if inbound else len(data)
                     queue.append(self.admit(data) if inbound else (time.monotonic() + self.delay_s, data))
                 while queue and queue[0][0] <= time.monotonic():
                     if not (data := queue.popleft()[1]):
@@ -123,6 +125,25 @@ def wait_group(c, name="g", seconds=30, **fields):
 
 def sync(c, name="g", seconds=100):
     c.ashlar("replication", "sync", name, "--wait", "--timeout", seconds, timeout=seconds + 20)
+
+
+def verify(c, name="g", seconds=100):
+    """Returns the result, whatever it is."""
+    done = c.run("replication", "verify", name, "--wait", "--timeout", seconds, timeout=seconds + 20)
+    result = group(c, name)["verified"]
+    assert result, done.stderr
+    assert (done.returncode != 0) == bool(result["differing_bytes"] or result["unreadable_bytes"]), done.stderr
+    return result
+
+
+def damage(c, how, *blocks):
+    """Applies lib.rot's @how to every replica of the blocks, which must have unique contents."""
+    paths = [device["path"] for device in c.ashlar("device", "list")["devices"]]
+    for block in blocks:
+        found = {path: places(path, block) for path in paths}
+        assert sum(map(len, found.values())) >= 2, found
+        for path, offsets in found.items():
+            how(path, offsets)
 
 
 def wait_copied(c, name="g", seconds=120):

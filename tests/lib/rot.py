@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterable
 
 MIB = 1 << 20
+CRC32C_POLYNOMIAL = 0x105EC76F1
 
 
 def places(path: str, pattern: bytes) -> list[int]:
@@ -26,4 +27,13 @@ def rot(path: str, offsets: Iterable[int]) -> None:
             f.seek(at + 1000)
             f.write(b"rot")
         f.flush()
+        os.fsync(f.fileno())
+
+
+def forge(path: str, offsets: Iterable[int]) -> None:
+    """Changes five bytes in the block at each offset, so that it keeps its checksum."""
+    with open(path, "r+b") as f:
+        for at in offsets:
+            old = int.from_bytes(os.pread(f.fileno(), 5, at + 1000), "little")
+            os.pwrite(f.fileno(), (old ^ CRC32C_POLYNOMIAL).to_bytes(5, "little"), at + 1000)
         os.fsync(f.fileno())

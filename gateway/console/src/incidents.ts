@@ -73,6 +73,20 @@ const ADVICE: Record<string, [title: string, next: string]> = {
     "Both clusters are the source",
     "Open the group on the cluster whose data is to be replaced, and choose Fail back.",
   ],
+  PEER_ONE_WAY: ["A peer cannot connect to this cluster", "Open the link in both directions before a failover."],
+  REPLICATION_DIFFERS: [
+    "A replica differed from its source",
+    "The next recovery point repairs it. Then verify the group again on its source.",
+  ],
+  REPLICATION_VERIFY_STALLED: ["A verification is stalled", "Remove the cause named here; it continues by itself."],
+  REPLICATION_POINTS_DAMAGED: ["Recovery points may be damaged", "Let the full copy complete."],
+  REPLICATION_VOLUME_UNPROTECTED: [
+    "A volume is no longer replicated",
+    "Add it to its group again on the source, or accept that by removing it.",
+  ],
+  REPLICATION_NAME_TAKEN: ["A replica has another name", "Rename or delete the volume that has its name."],
+  REPLICATION_LABELS_OMITTED: ["Labels are not replicated", "Remove some labels of the group's volumes."],
+  REPLICATION_HOLDS_SPACE: ["Recovery points fill a pool", "Add devices, or run the command named here."],
   UNMAP_PENDING: ["An unmap is not confirmed", "Restore the servers that are down."],
 };
 

@@ -6,6 +6,7 @@
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/apply/serials.h"
+#include "mdm/core/apply/verification.h"
 #include "mdm/core/state/targets.h"
 
 static bool is_to_adopt(const Pb__ReplicationGroup *g, const Pb__ReplicationMember *m)
@@ -93,6 +94,8 @@ struct ash_error mdm_check_announcement(const struct mdm_state *st, const Pb__Re
 		return ash_error_make(ASH_E_INVALID, "the announcement is malformed");
 	err = mdm_check_group_settings(s->rpo_s, s->keep, s->remote_pool);
 	if (!ash_failed(&err))
+		err = mdm_check_verify_interval(st, s->verify_interval_s);
+	if (!ash_failed(&err))
 		err = check_group(st, g, c);
 	for (size_t i = 0; i < s->n_members && !ash_failed(&err); i++)
 		err = check_member(st, g, s, i);
@@ -168,6 +171,8 @@ void mdm_apply_announcement(struct mdm_state *st, Pb__ReplicationGroup *g, const
 		g->created_unix_ms = st->unix_ms; /* the lag counts from here */
 	g->version = s->version;
 	g->rpo_s = s->rpo_s;
+	if (s->verify_interval_s) /* a source of 0.3.0 sends none */
+		g->verify_interval_s = s->verify_interval_s;
 	g->keep = g->common && is_from_other_epoch(st, g, s) ? MAX(g->keep, s->keep) : s->keep;
 	g->domain = s->remote_domain;
 	g->remote_domain = s->domain;

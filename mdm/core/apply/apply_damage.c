@@ -130,15 +130,13 @@ void mdm_group_request_full_copy(Pb__ReplicationGroup *g)
 void mdm_group_reset_verification(Pb__ReplicationGroup *g)
 {
 	g->after_loss = ash_group_is_source(g) && ash_point_is_damaged(ash_group_newest(g));
-	if (g->verification)
-		ash_pb_free(g->verification);
-	g->verification = NULL;
-	/* Repairs go in one direction. Without them, a point that differs is no base. */
+	mdm_verification_stop(g);
+	/* Repairs go in one direction, and the peer may not know all of the differences. */
 	for (size_t i = 0; i < g->n_points; i++)
 		for (size_t k = 0; k < g->points[i]->n_volumes; k++) {
 			Pb__PointVolume *v = g->points[i]->volumes[k];
 
-			while (v->n_repairs)
-				MDM_LIST_DROP(v, repairs, v->repairs[v->n_repairs - 1]);
+			mdm_point_volume_drop_repairs(v);
+			v->resend |= v->differs;
 		}
 }

@@ -97,6 +97,12 @@ void mdm_replication_move_times(struct mdm_state *st, int64_t offset_ms, bool co
 		move_time(&g->created_unix_ms, offset_ms);
 		if (g->handover_unix_ms)
 			move_time(&g->handover_unix_ms, offset_ms);
+		if (g->verify_unix_ms)
+			move_time(&g->verify_unix_ms, offset_ms);
+		if (g->verified)
+			move_time(&g->verified->finished_unix_ms, offset_ms);
+		if (g->verification)
+			move_time(&g->verification->started_unix_ms, offset_ms);
 		if (g->transfer)
 			move_point(g->transfer->point, offset_ms, unconfirmed_ms);
 		for (size_t k = 0; k < g->n_points; k++)

@@ -142,6 +142,7 @@ static struct ash_error check_removal(const struct mdm_state *st, const Pb__Repl
 
 void mdm_group_release(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationMember *m)
 {
+	mdm_reader_drop(st, g);
 	for (size_t i = g->n_points; i-- > 0;) {
 		Pb__RecoveryPoint *point = g->points[i];
 		Pb__PointVolume *entry = ash_point_volume(point, m->key);
@@ -155,6 +156,8 @@ void mdm_group_release(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__Replic
 		mdm_point_drop(st, g, point);
 	}
 	MDM_LIST_DROP(g, members, m);
+	if (!g->n_members)
+		mdm_verification_stop(g);
 }
 
 /* Either cluster may accept that volumes have left the group. */
@@ -202,7 +205,7 @@ static struct ash_error check_create(const struct mdm_state *st, const Pb__CmdRe
 	return ash_failed(&err) ? err : check_new_members(st, c, 0);
 }
 
-static struct ash_error check_source(const struct mdm_state *st, const Pb__ReplicationGroup *g)
+struct ash_error mdm_check_source(const struct mdm_state *st, const Pb__ReplicationGroup *g)
 {
 	if (!ash_group_is_source(g))
 		return ash_error_make(ASH_E_STATE,
@@ -225,14 +228,14 @@ struct ash_error mdm_check_not_empty(const Pb__ReplicationGroup *g)
 static struct ash_error check_change(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				     const Pb__CmdReplication *c)
 {
-	struct ash_error err = check_source(st, g);
+	struct ash_error err = mdm_check_source(st, g);
 
 	if (c->op == OP(SET) && c->paused == PB__TOGGLE__TOGGLE_ON && g->failover)
 		return ash_error_make(ASH_E_STATE,
 				      "replication group \"%s\" is failing over; first run `ashlar "
 				      "replication failover %s --cancel`",
 				      g->name, g->name);
-	if (c->op == OP(SET) && ash_failed(&err) && (c->rpo_s || *c->pool))
+	if (c->op == OP(SET) && ash_failed(&err) && (c->rpo_s || *c->pool || c->verify_interval_s))
 		return err;
 	if (c->op == OP(SET))
 		return *c->name ? mdm_check_group_name(st, c->name, g->id) : ash_error_ok();
@@ -263,6 +266,8 @@ static struct ash_error replication_check(const struct mdm_state *st, const void
 				       "keeping recovery points");
 	if (!ash_failed(&err) && c->full)
 		err = mdm_gate_require(st, ASH_GATE_VERIFICATION, "a full copy");
+	if (!ash_failed(&err))
+		err = mdm_check_verify_interval(st, c->verify_interval_s);
 	if (ash_failed(&err))
 		return err;
 	if ((unsigned)c->pause_kind > PB__PAUSE_KIND__PAUSE_SWITCHOVER ||
@@ -276,6 +281,8 @@ static struct ash_error replication_check(const struct mdm_state *st, const void
 			"there is no such replication group; see `ashlar replication list`");
 	if (c->op == OP(DELETE) || names_only_unprotected(g, c))
 		return err;
+	if (c->op == OP(VERIFY) || c->op == OP(CANCEL_VERIFY))
+		return mdm_check_verify(st, g, c->op);
 	return (unsigned)c->op <= OP(SYNC) ? check_change(st, g, c) : mdm_check_failover(st, g, c);
 }
 
@@ -302,7 +309,9 @@ static void take_settings(struct mdm_state *st, Pb__ReplicationGroup *g,
 		g->rpo_s = c->rpo_s;
 	if (c->keep)
 		g->keep = c->keep;
-	if (ash_group_is_source(g) && (c->rpo_s || c->keep))
+	if (c->verify_interval_s)
+		g->verify_interval_s = c->verify_interval_s;
+	if (ash_group_is_source(g) && (c->rpo_s || c->keep || c->verify_interval_s))
 		mdm_group_changed(st, g);
 	if (!ash_group_is_source(g) && c->keep && g->common)
 		mdm_points_expire(st, g, g->keep);
@@ -374,6 +383,10 @@ static void replication_apply(struct mdm_state *st, const void *body, struct mdm
 		res->id = request_point(st, g, c->force || c->full);
 		if (c->full)
 			mdm_group_request_full_copy(g);
+		break;
+	case OP(VERIFY):
+	case OP(CANCEL_VERIFY):
+		res->id = mdm_apply_verify(st, g, c->op);
 		break;
 	default:
 		mdm_apply_failover(st, g, c);

@@ -5,7 +5,7 @@
 
 #include "common/base/name.h"
 #include "common/base/uuid.h"
-#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/verification.h"
 
 #define KEY_TEXT_MAX 1024
 
@@ -38,6 +38,8 @@ static void activate(struct mdm_state *st, const Pb__CmdSdr *c, struct mdm_resul
 	remove.kind = PB__KIND__KIND_SDC;
 	remove.id = r->active_sdc;
 	remove.force = true;
+	for (size_t i = 0; i < r->n_groups; i++)
+		mdm_reader_drop(st, r->groups[i]);
 	if (mdm_sdc(st, r->active_sdc))
 		mdm_verb_remove.apply(st, &remove, res);
 	snprintf(name, sizeof(name), "_sdr-%.30s-%llu", c->name, (unsigned long long)st->next_id);
@@ -94,7 +96,8 @@ static struct ash_error sdr_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdSdr *c = body;
 	const Pb__ReplicationGroup *g = group_of(st, c);
-	struct ash_error err = c->op == SDR_OP(RPO) ? ash_error_ok() : mdm_check_daemon(st, c->sdc);
+	bool by_leader = c->op == SDR_OP(RPO) || c->op == SDR_OP(VERIFY);
+	struct ash_error err = by_leader ? ash_error_ok() : mdm_check_daemon(st, c->sdc);
 
 	if (c->op == SDR_OP(ACTIVATE))
 		return check_activate(st, c);
@@ -108,6 +111,8 @@ static struct ash_error sdr_check(const struct mdm_state *st, const void *body)
 		return mdm_check_give_way(st, g, c->version);
 	if (c->op == SDR_OP(BEGIN) || (g && (c->op == SDR_OP(ATTACH) || c->op == SDR_OP(PROGRESS))))
 		return mdm_check_staging(st, g, c);
+	if (g && c->op >= SDR_OP(COMPARE) && c->op <= SDR_OP(VERIFY))
+		return mdm_check_comparison(st, g, c);
 	if (!g || !is_current(g, c))
 		return ash_error_make(ASH_E_STALE, "the replication group has changed");
 	return err;
@@ -146,6 +151,7 @@ static void deliver(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Cmd
 		MDM_GROUP_EVENT(st, INFO, "REPLICATION_INITIALIZED", g,
 				"the initial copy of replication group \"%s\" is complete",
 				g->name);
+	mdm_group_note_repaired(st, g);
 	g->common = c->point;
 	g->took_over = g->after_loss = false;
 	note_seeding(g, c);
@@ -235,6 +241,11 @@ static void sdr_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		break;
 	case SDR_OP(END_CLAIM):
 		g->claim = 0;
+		break;
+	case SDR_OP(COMPARE):
+	case SDR_OP(COMPARED):
+	case SDR_OP(VERIFY):
+		mdm_apply_comparison(st, g, c);
 		break;
 	default:
 		mdm_apply_staging(st, g, c, res);

@@ -27,10 +27,11 @@ static Pb__Volume *hidden_volume(const struct mdm_state *st, const Pb__Replicati
 }
 
 /* Deletes the hidden volumes that neither g->transfer nor g->seeds names. */
-static void drop_unused(struct mdm_state *st, const Pb__ReplicationGroup *g)
+static void drop_unused(struct mdm_state *st, Pb__ReplicationGroup *g)
 {
 	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
 
+	mdm_reader_drop(st, g);
 	for (size_t i = volumes->count; i-- > 0;) {
 		Pb__Volume *vol = volumes->obj[i];
 
@@ -142,8 +143,8 @@ static struct ash_error check_attach(const struct mdm_state *st, const Pb__Repli
 	return ash_error_ok();
 }
 
-static uint64_t add_reader(struct mdm_state *st, const Pb__ReplicationGroup *g, uint64_t point,
-			   uint64_t key)
+uint64_t mdm_reader_add(struct mdm_state *st, const Pb__ReplicationGroup *g, uint64_t point,
+			uint64_t key)
 {
 	Pb__Volume *vol = add_hidden_copy(st, g, snapshot_in(st, g, point, key), 0);
 
@@ -164,8 +165,8 @@ static void attach(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Repl
 			m->remote_volume = v->remote_volume;
 		if (m && mdm_groups_have_recovery(st) && !ash_name_check("volume", v->name).code)
 			mdm_set_string(&m->peer_name, v->name);
-		v->volume = add_reader(st, g, t->point->id, v->key);
-		v->base_volume = v->incremental ? add_reader(st, g, t->base_point, v->key) : 0;
+		v->volume = mdm_reader_add(st, g, t->point->id, v->key);
+		v->base_volume = v->incremental ? mdm_reader_add(st, g, t->base_point, v->key) : 0;
 	}
 }
 
@@ -418,6 +419,15 @@ static bool use_seed(struct mdm_state *st, const Pb__ReplicationGroup *g,
 	return true;
 }
 
+/* The source does not know of a difference if its daemon died after telling the target. */
+static bool is_trusted_base(const Pb__ReplicationGroup *g, uint64_t point,
+			    const Pb__TransferVolume *v)
+{
+	const Pb__PointVolume *base = ash_point_volume(ash_group_point(g, point), v->key);
+
+	return !base->resend && (!base->differs || v->repairs);
+}
+
 /* @joins: other volumes of the transfer have a copy. */
 static void stage_volume(struct mdm_state *st, const Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
 			 Pb__TransferVolume *v, bool joins)
@@ -426,7 +436,8 @@ static void stage_volume(struct mdm_state *st, const Pb__ReplicationGroup *g, co
 	bool has_base = v->incremental;
 
 	v->incremental = has_base && base && !base->damaged_version && base->size <= v->size &&
-			 member_volume(st, g, v->key);
+			 member_volume(st, g, v->key) &&
+			 is_trusted_base(g, c->transfer->base_point, v);
 	v->base_volume = v->done_bytes = v->seeded_bytes = v->partial_bytes = 0;
 	v->partial = false;
 	if (!resume(st, g, c->transfer, v, has_base) &&

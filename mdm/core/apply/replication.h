@@ -48,6 +48,7 @@ struct ash_error mdm_check_group_name(const struct mdm_state *st, const char *na
 struct ash_error mdm_check_group_settings(uint32_t rpo_s, uint32_t keep, const char *pool);
 Pb__ReplicationGroup *mdm_group_add(struct mdm_state *st, const char *name, uint64_t uid,
 				    uint64_t peer);
+struct ash_error mdm_check_source(const struct mdm_state *st, const Pb__ReplicationGroup *g);
 struct ash_error mdm_check_not_empty(const Pb__ReplicationGroup *g);
 void mdm_group_delete(struct mdm_state *st, Pb__ReplicationGroup *g);
 /* The volume stays, as an ordinary one. Its snapshots leave the points. */
@@ -93,6 +94,9 @@ void mdm_seeds_drop(Pb__ReplicationGroup *g);
 /* Takes one volume out of the transfer and the seeds. The others keep their progress. */
 void mdm_transfer_drop_volume(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t key);
 void mdm_volume_hide_name(Pb__Volume *vol);
+/* Maps a hidden, read-only copy of a point's snapshot to the daemon, and returns its id. */
+uint64_t mdm_reader_add(struct mdm_state *st, const Pb__ReplicationGroup *g, uint64_t point,
+			uint64_t key);
 
 /* ---------------------------------------------------------------- apply_points.c */
 

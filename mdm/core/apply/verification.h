@@ -26,4 +26,24 @@ void mdm_group_request_full_copy(Pb__ReplicationGroup *g);
 /* The group's role has just changed. */
 void mdm_group_reset_verification(Pb__ReplicationGroup *g);
 
+/* ---------------------------------------------------------------- apply_verify.c */
+
+/* 0 is accepted. */
+struct ash_error mdm_check_verify_interval(const struct mdm_state *st, uint32_t seconds);
+/* REPLICATION_VERIFY and REPLICATION_CANCEL_VERIFY. Returns the number of the pass. */
+struct ash_error mdm_check_verify(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				  Pb__ReplicationOp op);
+uint64_t mdm_apply_verify(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationOp op);
+/* SDR_VERIFY, SDR_COMPARE and SDR_COMPARED. */
+struct ash_error mdm_check_comparison(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				      const Pb__CmdSdr *c);
+void mdm_apply_comparison(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c);
+/* Ends the running pass, if there is one, without a result. */
+void mdm_verification_stop(Pb__ReplicationGroup *g);
+/* Ends the running slice, if there is one, without a result. */
+void mdm_reader_drop(struct mdm_state *st, Pb__ReplicationGroup *g);
+/* The source's pending point is about to become the common one. */
+void mdm_group_note_repaired(struct mdm_state *st, Pb__ReplicationGroup *g);
+void mdm_point_volume_drop_repairs(Pb__PointVolume *v);
+
 #endif

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Chooses the active replication daemon, and logs when a group leaves or regains its RPO. */
 #include "common/base/clean.h"
-#include "mdm/core/control/replication.h"
+#include "mdm/core/control/group_integrity.h"
 
 #define RESTART_MS 1000 /* suffices if the new daemon has the silent one's address */
 #define LOOK_MS 500
@@ -134,6 +134,16 @@ bool replication_heartbeat(struct mdm_service *svc, const Pb__SdrReport *report)
 	return false;
 }
 
+static void schedule_verification(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	Pb__CmdSdr c = PB__CMD_SDR__INIT;
+
+	c.op = SDR_OP(VERIFY);
+	c.group = g->id;
+	if (group_integrity_is_due(svc, g))
+		propose(svc, &c);
+}
+
 void replication_tick(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Replication *r = mdm_replication(svc->st);
@@ -146,6 +156,7 @@ void replication_tick(struct mdm_service *svc, uint64_t now)
 		Pb__CmdSdr c = PB__CMD_SDR__INIT;
 		struct ash_error obstacle;
 
+		schedule_verification(svc, r->groups[i]);
 		c.flag = replication_violates_rpo(svc, r->groups[i]);
 		if (c.flag == r->groups[i]->rpo_violated)
 			continue;

@@ -249,6 +249,10 @@ def test_fail_over_a_replication_group(make_cluster, page):
     page.do("Edit", keep="3")
     page.do("Sync now")
     page.wait("a new point", lambda: page.all("//*[@aria-label='Recovery points']//strong[.!='Point 1']"), 30)
+    page.do("Verify")
+    page.shows("compared, no difference", 30)
+    page.do("Edit", verify_interval_s="")
+    page.shows("On request only")
 
     replication.write(main, "db", (0, b"last" * MIB))
     main.ashlar("volume", "map", "db", "sdc1", "--iops-limit", "500")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The replication metrics of a real gateway, judged by Prometheus with the shipped alert rules."""
 import json
+import os
 import pathlib
 import subprocess
 
@@ -9,7 +10,8 @@ import yaml
 
 from lib.env import ROOT
 from lib.gateway import Api
-from lib.replication import SMALL, pair, sync
+from lib.replication import BLOCK, SMALL, damage, pair, sync, verify, write
+from lib.rot import forge
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
@@ -45,6 +47,16 @@ def test_alerts(make_cluster, tmp_path):
     main.ashlar("replication", "create", "g", "--peer", "dr", "--rpo", "1h", "--volume", "a")
     sync(main)
     assert_firing(tmp_path, scrape(api, f"ashlar_replication_stalled{labels} 0", "ashlar_replication_daemons 1"))
+
+    block = os.urandom(BLOCK)
+    write(main, "a", (0, block))
+    sync(main)
+    damage(dr, forge, block)
+    verify(main)
+    metrics = scrape(api, f"ashlar_replication_differing_bytes{labels} {BLOCK}",
+                     f"ashlar_replication_point_damaged{labels} 0")
+    assert_firing(tmp_path, metrics, "AshlarReplicationDiffers")
+    verify(main)
 
     dr.control("kill", "sdr")
     main.ashlar("replication", "set", "g", "--rpo", "2s")

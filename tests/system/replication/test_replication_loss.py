@@ -4,16 +4,18 @@ import os
 import pathlib
 import re
 import subprocess
+import time
 
 import pytest
 
 from lib.env import ROOT
-from lib.replication import BLOCK, events, group, pair, reasons, sync, wait_group, write
+from lib.replication import BLOCK, events, group, pair, reasons, sync, verify, wait_group, write
 from lib.snapshots import MIB, assert_contents, contents, refused
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.ci
 SIZE = 16 * MIB
+LABEL_WINDOW_S = 2  # a younger image does not count as rolled back
 
 
 def start(make_cluster, *options):
@@ -90,6 +92,38 @@ def test_loss_at_the_source_during_a_transfer(sites):
     assert "REPLICATION_POINT_KEPT" in events(dr) and "REPLICATION_POINTS_DAMAGED" not in reasons(main)
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("site", ["source", "target"])
+def test_accepted_rollback(sites, site, tmp_path):
+    main, dr = sites
+    c = main if site == "source" else dr
+    disks = {device["name"]: device["path"] for device in c.ashlar("device", "list")["devices"]}
+    for name, path in disks.items():
+        subprocess.run(["cp", "--sparse=always", path, tmp_path / name], check=True)
+    write(main, "v", (0, os.urandom(SIZE)))
+    sync(main)
+    c.ashlar("snapshot", "create", "base", "--volume", "v")
+    time.sleep(LABEL_WINDOW_S)
+    for sds in ("sds2", "sds1"):
+        c.control("stop", sds)
+        c.wait_down(sds)
+    for name, path in disks.items():
+        os.rename(tmp_path / name, path)
+    c.control("start", "sds1", "sds2")
+    wait_until("the rollback to be noticed", 30, lambda: events(c).count("DEVICE_ROLLED_BACK") >= 2)
+    c.ashlar("device", "accept-rollback", "sds1-d1", "--accept-data-loss")
+    wait_until("the PGs to be served", 30, lambda: not c.status()["failed_pgs"])
+    c.ashlar("device", "accept-rollback", "sds2-d1")
+    c.wait_in_sync()
+
+    assert {"REPLICATION_POINTS_DAMAGED", "SNAPSHOTS_DAMAGED"} <= set(events(c))
+    assert "data loss" in refused(c, "snapshot", "export", "v", "--from", "base", "--output", tmp_path / "no")
+    write(main, "v", (0, os.urandom(BLOCK)))
+    sync(main)
+    assert_contents(dr, {"v": contents(main, "v")})
+    assert not verify(main)["differing_bytes"]
+
+
 def test_exports_imports_and_nightly_backups(make_cluster, tmp_path):
     c = start(make_cluster)
     manual = pathlib.Path(ROOT, "docs", "backup.md").read_text(encoding="utf-8")
@@ -120,6 +154,7 @@ def test_exports_imports_and_nightly_backups(make_cluster, tmp_path):
 
     assert "damaged" in c.ashlar("snapshot", "show", "monday")["flags"]
     assert "data loss" in refused(c, "snapshot", "export", "v", "--from", "tuesday", "--output", tmp_path / "no")
+    assert "data loss" in refused(c, "snapshot", "diff", "v", "--from", "tuesday")
     increment = ("--input", tmp_path / "tuesday", "--name", "next")
     assert "data loss" in refused(c, "snapshot", "import", "copy", *increment)
     # A new export of the damaged snapshot must not pass for the old one.

@@ -7,7 +7,9 @@ import time
 
 import pytest
 
-from lib.replication import BLOCK, SMALL, group, pair, peak_memory_mib, route, sync, wait_copied, write
+from lib.replication import (BLOCK, SMALL, damage, group, pair, peak_memory_mib, route, sync, verify, wait_copied,
+                             wait_group, write)
+from lib.rot import forge
 from lib.snapshots import MIB, attached, wait_space
 
 pytestmark = pytest.mark.full
@@ -57,6 +59,32 @@ def test_sparse_16_tib_volume(sites):
         for chunk in chunks:
             assert disk.pread(MIB, chunk * MIB) == b"".join(
                 changes.get(chunk * MIB + at) or data[at:at + BLOCK] for at in range(0, MIB, BLOCK))
+
+
+def test_verification_of_a_sparse_16_tib_volume(sites):
+    main, dr = sites
+    data, block = os.urandom(MIB), os.urandom(BLOCK)
+    chunks = random.Random(1).sample(range(16 << 20), 1024)
+    offset = chunks[0] * MIB + 77 * BLOCK
+    main.ashlar("volume", "create", "v", "--size", "16TiB")
+    write(main, "v", *[(chunk * MIB, data) for chunk in chunks], (offset, block))
+    initial_copy(main)
+    damage(dr, forge, block)
+    with attached(dr, "v", "--read-only") as disk:
+        assert disk.pread(BLOCK, offset) != block
+    link, = route(main, "dr", dr)
+    before = link.bytes + link.bytes_back
+    seconds = timed(lambda: verify(main, seconds=300))
+    result = group(main)["verified"]
+    assert result["differences"] == [{"volume": "v", "offset": offset, "bytes": BLOCK}]
+    assert result["compared_bytes"] == 1024 * MIB
+    wait_group(main, damage=None)
+    sent = link.bytes + link.bytes_back - before
+    print(f"verification {seconds:.1f} s, {result['link_bytes']} bytes; with the repair, TLS and polls {sent} bytes "
+          f"({sent / (1024 * MIB):.4%}); peak memory {max(map(peak_memory_mib, sites)):.0f} MiB")
+    assert sent < 1024 * MIB // 100
+    with attached(dr, "v", "--read-only") as disk:
+        assert disk.pread(MIB, chunks[0] * MIB) == data[:77 * BLOCK] + block + data[78 * BLOCK:]
 
 
 def test_100_mbit_link_with_50_ms(sites):

@@ -4,3 +4,5 @@ ashlar_unit_test(test_sdr_sites SOURCES test_sites.c pair.c site.c ../mdm/cmd.c
   LIBS ashlar_sdr_core ashlar_mdm_core)
 ashlar_unit_test(test_sdr_recovery SOURCES test_recovery.c pair.c site.c ../mdm/cmd.c
   LIBS ashlar_sdr_core ashlar_mdm_core)
+ashlar_unit_test(test_sdr_verify SOURCES test_verify.c pair.c site.c ../mdm/cmd.c
+  LIBS ashlar_sdr_core ashlar_mdm_core)

@@ -237,6 +237,14 @@ static int announce(struct site *s)
 	return code;
 }
 
+static bool is_repaired(const Pb__ReplicationGroup *g, uint64_t key, size_t block)
+{
+	const Pb__PointVolume *base =
+		ash_point_volume(ash_group_point(g, g->transfer->base_point), key);
+
+	return base && ASH_PB_FIND(base, repairs, offset, block * BLOCK_BYTES);
+}
+
 /* A volume that is seeding gains one block per point. Returns the offset at which it ends. */
 static uint64_t copy_volume(struct site *s, const Pb__TransferVolume *from,
 			    const Pb__TransferVolume *to)
@@ -250,7 +258,9 @@ static uint64_t copy_volume(struct site *s, const Pb__TransferVolume *from,
 	if (from->seeding && sdr_seeding_ms(site_group(s), s->unix_ms) != UINT64_MAX)
 		end = MIN(MAX(based, done) + 1, SITE_BLOCKS);
 	for (size_t i = done; i < end; i++)
-		if (i < based ? point.block[i] != base.block[i] : to->wipe || point.block[i])
+		if (i < based ? point.block[i] != base.block[i] ||
+					is_repaired(site_group(s), from->key, i)
+			      : to->wipe || point.block[i])
 			store(s->other, to->volume, i, point.block[i]);
 	copy = site_read(s->other, to->volume);
 	assert_memory_equal(&copy, &point, end * sizeof(*point.block));

@@ -12,6 +12,8 @@ type Group = pb.GroupStatus;
 
 const RPO_MAX_S = 30 * 86400;
 const KEEP_MAX = 100;
+const VERIFY_MAX_S = 366 * 86400;
+const VERIFY_NEVER = 0xffffffff;
 
 const send = (group: Group, op: pb.ReplicationOp, more?: Draft<pb.CmdReplication>) =>
   command({ replication: { op, group: group.id, ...more } });
@@ -125,9 +127,27 @@ export const edit = (group: Group) =>
         group.role === "REPLICATION_SOURCE",
         field.text("Pool at the peer, for added volumes", { current: group.remote_pool, empty: "Unchanged" }),
       ),
+      verify_interval_s: field.onlyIf(
+        group.role === "REPLICATION_SOURCE",
+        field.seconds("Verification interval", { current: group.verify_interval_s, zero: "Never", max: VERIFY_MAX_S }),
+      ),
       paused: field.checkbox("Paused", { current: group.paused }),
     },
-    submit: (_, { paused, ...changed }) => send(group, "REPLICATION_SET", { ...changed, paused: toggle(paused) }),
+    submit: (_, { paused, verify_interval_s: interval, ...changed }) =>
+      send(group, "REPLICATION_SET", {
+        ...changed,
+        paused: toggle(paused),
+        verify_interval_s: interval === 0 ? VERIFY_NEVER : interval,
+      }),
+  });
+
+export const sync = (group: Group) =>
+  prompt({
+    title: `Sync now: ${group.name}`,
+    verb: "Sync now",
+    text: "A recovery point is taken and sent without delay.",
+    fields: { full: field.checkbox("Send all data again, instead of the changes") },
+    submit: (values) => send(group, "REPLICATION_SYNC", values),
   });
 
 export const changeVolumes = (cluster: Cluster, group: Group, verb: "Add" | "Remove") =>

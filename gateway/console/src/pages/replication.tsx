@@ -26,7 +26,10 @@ function actionsOf(cluster: Cluster, group: pb.GroupStatus): ActionList {
   const simple = (verb: string, op: pb.ReplicationOp, text: string) =>
     action(verb, "frontend", () => prompts.simple(group, verb, op, text));
   const source = [
-    simple("Sync now", "REPLICATION_SYNC", "A recovery point is taken and sent without delay."),
+    action("Sync now", "frontend", () => prompts.sync(group)),
+    group.verification
+      ? simple("Cancel verification", "REPLICATION_CANCEL_VERIFY", "Differences found so far are still repaired.")
+      : simple("Verify", "REPLICATION_VERIFY", "Both clusters read the newest recovery point and compare hashes."),
     action("Add volumes", "frontend", () => prompts.changeVolumes(cluster, group, "Add")),
     action("Remove volumes", "frontend", () => prompts.changeVolumes(cluster, group, "Remove")),
     group.state === "failover"
@@ -47,6 +50,40 @@ function actionsOf(cluster: Cluster, group: pb.GroupStatus): ActionList {
   ];
 }
 
+function resultOf(pass: pb.Verification) {
+  const parts = [
+    `${bytes(pass.compared_bytes)} compared`,
+    pass.differing_bytes ? `${bytes(pass.differing_bytes)} differed` : "no difference",
+    pass.unreadable_bytes && `${bytes(pass.unreadable_bytes)} unreadable at the source`,
+  ];
+  return parts.filter(Boolean).join(", ");
+}
+
+function Verification({ group }: { group: pb.GroupStatus }) {
+  const { verification, verified } = group;
+  return (
+    <Card title="Verification">
+      <Alert message={group.verify_error} />
+      {verification && (
+        <progress value={group.verify_done_bytes} max={group.verify_size_bytes || 1} aria-label="Verification" />
+      )}
+      <Facts
+        of={{
+          Interval: group.verify_interval_s ? exactDuration(group.verify_interval_s) : "On request only",
+          Running: !!verification && resultOf(verification),
+          "Last verified": verified ? dateTime(verified.finished_unix_ms) : "Never",
+          Result: !!verified && resultOf(verified),
+        }}
+      />
+    </Card>
+  );
+}
+
+function titleOf(group: pb.GroupStatus, { number }: pb.RecoveryPoint) {
+  if (group.damaged_points.includes(number)) return `Point ${count(number)} (may be damaged)`;
+  return `Point ${count(number)}${group.differing_points.includes(number) ? " (may differ at the peer)" : ""}`;
+}
+
 function Details({ cluster, group }: { cluster: Cluster; group: pb.GroupStatus }) {
   const { progress, totals } = group;
   return (
@@ -54,6 +91,7 @@ function Details({ cluster, group }: { cluster: Cluster; group: pb.GroupStatus }
       <Back to="replication" />
       <Card title={group.name} badge={stateOf(cluster, group)} aside={<Actions list={actionsOf(cluster, group)} />}>
         <Alert message={group.error} />
+        <Alert message={group.damage} />
         {progress?.transferring && (
           <progress value={progress.done_bytes} max={progress.size_bytes || 1} aria-label="Transfer" />
         )}
@@ -61,6 +99,7 @@ function Details({ cluster, group }: { cluster: Cluster; group: pb.GroupStatus }
           of={{
             ...factsOf(FACTS, group),
             Volumes: <Links to="volumes" ids={group.members.map((member) => member.volume)} most={64} />,
+            "No longer replicated": group.unprotected.length > 0 && group.unprotected.join(", "),
             "Pool at the peer": isSource(group) && (group.remote_pool || undefined),
             "Points kept": group.keep,
             "Last cycle": !!totals?.cycles && `${bytes(totals.last_bytes)} in ${duration(totals.last_ms / 1000)}`,
@@ -71,10 +110,11 @@ function Details({ cluster, group }: { cluster: Cluster; group: pb.GroupStatus }
           }}
         />
       </Card>
+      <Verification group={group} />
       <Card title="Recovery points">
         {!group.points.length && <p class="muted">None yet.</p>}
         {[...group.points].reverse().map((point) => (
-          <Item key={point.number} title={`Point ${count(point.number)}`} aside={dateTime(point.unix_ms)} />
+          <Item key={point.number} title={titleOf(group, point)} aside={dateTime(point.unix_ms)} />
         ))}
       </Card>
     </>

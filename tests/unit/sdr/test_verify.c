@@ -1,0 +1,303 @@
+// SPDX-License-Identifier: MIT
+/* Verification between two sites: slices, repairs, and what happens between a slice's steps. */
+#include <string.h>
+
+#include "mdm/core/apply/verification.h"
+#include "sdr/core/slice.h"
+#include "tests/unit/sdr/pair.h"
+
+#define STRIDE (SITE_VOLUME_BYTES / SITE_BLOCKS)
+
+/* The two commands of a slice whose chunk has been compared. */
+struct slice {
+	struct site *source;
+	Pb__CmdSdr *own, *theirs;
+};
+
+static void hash(const void *data, size_t bytes, uint8_t ret_digest[ASH_DIGEST_BYTES])
+{
+	memcpy(ret_digest, data, ASH_DIGEST_BYTES); /* the tests' blocks differ only there */
+}
+
+static void describe(struct site *s, Pb__CmdSdr *c, struct sdr_chunk *ret_chunk)
+{
+	uint64_t block[ASH_BLOCK_BYTES / sizeof(uint64_t)] = {0};
+	struct image image;
+
+	assert_int_equal(site_daemon_command(s, c), 0);
+	c->reader = sdr_slice_reader(c, site_group(s));
+	image = site_read(s, c->reader);
+	memset(ret_chunk, 0, sizeof(*ret_chunk));
+	for (size_t i = 0; i < SITE_BLOCKS; i++) {
+		block[0] = image.block[i];
+		sdr_chunk_add(ret_chunk, hash, i * STRIDE, block, sizeof(block));
+	}
+}
+
+static bool slice_is_next(struct site *s)
+{
+	struct sdr_step step;
+
+	site_poll(s);
+	s->view->verification = true;
+	step = sdr_plan(site_group(s), s->view, s->unix_ms);
+	return sdr_slice_is_next(site_group(s), s->view, &step);
+}
+
+static struct slice compare(struct site *s)
+{
+	Pb__Comparison request = PB__COMPARISON__INIT;
+	struct slice slice = {.source = s, .own = sdr_slice_begin(site_group(s))};
+	struct sdr_chunk own, theirs;
+	struct ash_error err;
+
+	assert_true(slice_is_next(s));
+	request.point = slice.own->point;
+	request.key = slice.own->key;
+	request.size = SITE_VOLUME_BYTES;
+	slice.theirs = sdr_slice_accept(site_group(s->other), &request, s->other->peer, &err);
+	describe(s, slice.own, &own);
+	describe(s->other, slice.theirs, &theirs);
+	if (!slice.own->verification->offset)
+		sdr_slice_compare(slice.own, 0, &own, &theirs);
+	return slice;
+}
+
+/* Returns the source's code. */
+static int conclude(struct slice slice, bool at_target, bool at_source)
+{
+	Pb__ComparisonEnd end = sdr_slice_end(slice.own, site_group(slice.source), 1);
+	int code;
+
+	sdr_slice_accept_end(slice.theirs, at_target ? &end : NULL);
+	site_daemon_command(slice.source->other, slice.theirs);
+	code = at_source ? site_daemon_command(slice.source, slice.own) : 0;
+	ash_pb_free(slice.own);
+	ash_pb_free(slice.theirs);
+	return code;
+}
+
+static void start(struct site *s)
+{
+	assert_int_equal(site_order(s, OP(VERIFY), NULL), 0);
+}
+
+static uint64_t verify(struct site *s)
+{
+	start(s);
+	while (site_group(s)->verification)
+		assert_int_equal(conclude(compare(s), true, true), 0);
+	return site_group(s)->verified->differing_bytes;
+}
+
+/* Changes a block below the target's newest point. */
+static void corrupt(struct site *s, const char *name, size_t block)
+{
+	uint64_t layer = mdm_volume(s->c.st, named(s, name))->layer;
+
+	assert_int_equal(ash_htab_put(&s->blocks, layer * SITE_BLOCKS + block, (void *)667), 0);
+}
+
+static const Pb__PointVolume *newest_entry(const struct site *s)
+{
+	return ash_group_newest(site_group(s))->volumes[0];
+}
+
+static void assert_no_hidden_volumes(const struct site *s)
+{
+	assert_null(site_group(s)->reader);
+	MDM_EACH(s->c.st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		assert_int_equal(vol->owner, 0);
+}
+
+static void add_second_volume(void)
+{
+	assert_int_equal(change_member(a, OP(ADD_VOLUMES), site_add_volume(a, "w"), 0), 0);
+	assert_replicates(a);
+}
+
+static void a_difference_is_repaired_without_a_request(void **state)
+{
+	assert_int_equal(verify(a), 0);
+	corrupt(b, "v", 0);
+	corrupt(b, "v", 2);
+	assert_int_equal(verify(a), 2 * ASH_BLOCK_BYTES);
+	assert_int_equal(newest_entry(a)->n_repairs, 2);
+	assert_true(newest_entry(b)->differs);
+	assert_int_equal(site_group(b)->verified->differing_bytes, 2 * ASH_BLOCK_BYTES);
+	assert_no_hidden_volumes(a);
+	assert_no_hidden_volumes(b);
+
+	start(a);
+	assert_false(slice_is_next(a));
+	site_settle(a);
+	assert_int_equal(value(b, "v"), 1);
+	assert_false(newest_entry(a)->differs || newest_entry(b)->differs);
+	assert_int_equal(verify(a), 0);
+}
+
+static void a_difference_that_only_one_site_records_is_repaired(void **state)
+{
+	for (int at_target = 0; at_target < 2; at_target++) {
+		corrupt(b, "v", 1);
+		start(a);
+		assert_int_equal(conclude(compare(a), at_target, !at_target), 0);
+		assert_replicates(a);
+		assert_no_hidden_volumes(a);
+	}
+}
+
+static void a_cancelled_pass_keeps_its_findings(void **state)
+{
+	struct slice slice;
+
+	corrupt(b, "v", 1);
+	start(a);
+	slice = compare(a);
+	assert_int_equal(site_order(a, OP(CANCEL_VERIFY), NULL), 0);
+	start(a);
+	assert_int_equal(conclude(slice, false, true), 0);
+	assert_null(site_group(a)->verified);
+	assert_int_equal(site_group(a)->verification->offset, 0);
+	assert_replicates(a);
+}
+
+static void a_failover_carries_the_repair(void **state)
+{
+	corrupt(b, "v", 3);
+	verify(a);
+	start(a);
+	assert_int_equal(site_order(a, OP(FAILOVER), NULL), 0);
+	assert_false(slice_is_next(a));
+	site_settle(a);
+	assert_null(site_group(a)->verification);
+	assert_int_equal(site_read(b, named(b, "v")).block[3], 0);
+	assert_replicates(b);
+	assert_int_equal(verify(b), 0);
+}
+
+static void a_failback_does_not_build_on_a_point_that_differs(void **state)
+{
+	corrupt(b, "v", 3);
+	start(a);
+	conclude(compare(a), false, true);
+	assert_int_equal(forced(b, OP(PROMOTE), 0), 0);
+	site_settle(a);
+	assert_int_equal(forced(a, OP(FAILBACK), 0), 0);
+	site_settle(a);
+	assert_replicates(b);
+}
+
+static void a_data_loss_voids_the_running_slice(void **state)
+{
+	struct slice slice;
+
+	start(a);
+	slice = compare(a);
+	mdm_note_loss(a->c.st, a->c.pool);
+	assert_int_equal(conclude(slice, false, true), ASH_E_STALE);
+	assert_false(slice_is_next(a));
+	assert_replicates(a);
+	assert_int_equal(verify(a), 0);
+}
+
+static void slices_and_cycles_alternate(void **state)
+{
+	add_second_volume();
+	start(a);
+	a->unix_ms += 3600000;
+	assert_int_equal(conclude(compare(a), true, true), 0);
+	assert_false(slice_is_next(a));
+	assert_true(site_step(a));
+	assert_false(slice_is_next(a));
+	assert_true(site_step(a));
+	a->unix_ms += 3600000;
+	assert_int_equal(conclude(compare(a), true, true), 0);
+	assert_null(site_group(a)->verification);
+}
+
+static void a_pass_completes_when_its_last_volume_is_removed(void **state)
+{
+	const Pb__ReplicationGroup *g = site_group(a);
+
+	add_second_volume();
+	start(a);
+	conclude(compare(a), true, true);
+	change_member(a, OP(REMOVE_VOLUMES),
+		      g->members[g->members[0]->key == g->verification->key]->volume, 0);
+	assert_replicates(a);
+	assert_int_equal(conclude(compare(a), true, true), 0);
+	assert_true(g->verified && site_group(b)->verified);
+
+	start(a);
+	change_member(a, OP(REMOVE_VOLUMES), g->members[0]->volume, 0);
+	assert_null(g->verification);
+}
+
+static void repairs_survive_a_restore(void **state)
+{
+	Pb__Replication *backup = ash_pb_clone(mdm_replication(a->c.st));
+
+	corrupt(b, "v", 1);
+	start(a);
+	conclude(compare(a), false, true);
+	restore(a, backup);
+	ash_pb_free(backup);
+	assert_int_equal(newest_entry(a)->n_repairs, 1);
+	assert_replicates(a);
+}
+
+static void malformed_results_are_refused(void **state)
+{
+	struct slice slice;
+
+	corrupt(b, "v", 1);
+	start(a);
+	slice = compare(a);
+	slice.own->differences[0]->bytes = SITE_VOLUME_BYTES;
+	assert_int_equal(conclude(slice, true, true), ASH_E_INVALID);
+	assert_false(newest_entry(a)->differs || newest_entry(b)->differs);
+}
+
+static void batches_must_ascend_within_the_volume(void **state)
+{
+	const uint64_t mib = ASH_CHUNK_BYTES;
+	Pb__Digests batch = PB__DIGESTS__INIT;
+	uint8_t digests[2 * ASH_DIGEST_BYTES];
+	uint64_t chunks[] = {2, 3};
+
+	batch.chunks = chunks;
+	batch.n_chunks = 2;
+	batch.digests = (ProtobufCBinaryData){sizeof(digests), digests};
+	batch.end = 4 * mib;
+	assert_true(sdr_digests_are_valid(&batch, 2 * mib, 8 * mib));
+	assert_false(sdr_digests_are_valid(NULL, 0, 8 * mib));
+	assert_false(sdr_digests_are_valid(&batch, 3 * mib, 8 * mib));
+	assert_false(sdr_digests_are_valid(&batch, 0, 3 * mib));
+	for (chunks[1] = 2; chunks[1] <= 4; chunks[1] += 2)
+		assert_false(sdr_digests_are_valid(&batch, 0, 8 * mib));
+	batch.n_chunks = 0;
+	assert_false(sdr_digests_are_valid(&batch, 0, 8 * mib));
+	batch.digests.len = 0;
+	assert_false(sdr_digests_are_valid(&batch, 4 * mib, 8 * mib));
+	assert_true(sdr_digests_are_valid(&batch, 4 * mib, 4 * mib));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_difference_is_repaired_without_a_request),
+		TEST(a_difference_that_only_one_site_records_is_repaired),
+		TEST(a_cancelled_pass_keeps_its_findings),
+		TEST(a_failover_carries_the_repair),
+		TEST(a_failback_does_not_build_on_a_point_that_differs),
+		TEST(a_data_loss_voids_the_running_slice),
+		TEST(slices_and_cycles_alternate),
+		TEST(a_pass_completes_when_its_last_volume_is_removed),
+		TEST(repairs_survive_a_restore),
+		TEST(malformed_results_are_refused),
+		cmocka_unit_test(batches_must_ascend_within_the_volume),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -283,7 +283,10 @@ static bool look(const struct cli_args *a, goal_fn *reached, uint64_t id, struct
 					   .bytes_total =
 						   g->progress ? g->progress->size_bytes : 0};
 		snprintf(p->pending, sizeof(p->pending), "%s%s%.400s", g->state,
-			 *g->error ? ": " : "", g->error);
+			 *g->error   ? ": "
+			 : g->queued ? ", queued behind other groups"
+				     : "",
+			 g->error);
 	}
 	if (g && reached == is_verified && !strcmp(g->state, "replicating")) {
 		p->bytes_done = g->verify_done_bytes;

@@ -25,6 +25,7 @@ static const struct cli_col show_cols[] = {
 	{"  pool", "pool", CLI_COL_TEXT},
 	{"State", "state", CLI_COL_TEXT},
 	{"  error", "error", CLI_COL_TEXT},
+	{"  waits for a transfer slot", "queued", CLI_COL_FLAG},
 	{"  damage", "damage", CLI_COL_TEXT},
 	{"RPO", "rpo_seconds", CLI_COL_SECONDS},
 	{"  lag", "lag_seconds", CLI_COL_SECONDS},
@@ -191,6 +192,7 @@ static json_t *group_row(const Pb__GroupStatus *g)
 	json_object_set_new(r, "state", cli_json_text(g->state));
 	json_object_set_new(r, "phase", text_or_null(g->phase));
 	json_object_set_new(r, "error", text_or_null(g->error));
+	json_object_set_new(r, "queued", json_boolean(g->queued));
 	json_object_set_new(r, "damage", text_or_null(g->damage));
 	json_object_set_new(r, "rpo_seconds", cli_json_number(g->rpo_s));
 	json_object_set_new(r, "lag_seconds", cli_json_number(g->lag_ms / 1000));

@@ -21,9 +21,10 @@
 #define SDR_DEFAULT_PORT 7611
 #define SDR_ADDRESS_BYTES 104
 #define SDR_STALL_MS 60000 /* a transfer without progress is restarted */
-/* Per direction. With the queue depth, this bounds the daemon's memory. */
+/* Per direction, shared by all peers. With the queue depth, this bounds the daemon's memory. */
 #define SDR_TRANSFERS_MAX 6
-#define SDR_SLICES_MAX 2 /* of verifications, as the source */
+#define SDR_PEER_TRANSFERS 2 /* that a peer gets in any case: a cycle and an initial copy */
+#define SDR_SLICES_MAX 2     /* of verifications, as the source */
 #define SDR_QUEUE_DEPTH 8
 
 enum sdr_task_kind {
@@ -74,6 +75,7 @@ struct sdr_group {
 	struct ash_error err;
 	unsigned failures;
 	uint64_t retry_ns;
+	bool queued; /* its point waits for a transfer slot */
 	/* A verification that fails does not hold up the cycles. */
 	struct sdr_slice_record {
 		struct ash_error err;
@@ -147,6 +149,7 @@ bool sdr_task_start(struct sdr_daemon *d, const struct sdr_task *model);
 void sdr_task_cancel(struct sdr_task *task);
 void sdr_tasks_reap(struct sdr_daemon *d);
 size_t sdr_tasks_count(struct sdr_daemon *d, enum sdr_task_kind kind);
+size_t sdr_tasks_of_peer(struct sdr_daemon *d, enum sdr_task_kind kind, uint64_t peer);
 /* The running transfer of that group, or NULL. */
 struct sdr_task *sdr_task_transfer(struct sdr_daemon *d, uint64_t uid);
 

@@ -106,13 +106,10 @@ static struct ash_error serve_slice(struct digester *d)
 static struct ash_error take_slot(struct sdr_task *task)
 {
 	struct sdr_daemon *d = task->daemon;
-	size_t running = 0;
 
 	pthread_mutex_lock(&d->lock);
-	SDR_EACH_TASK(d, other)
-	running += other->kind == SDR_TASK_DIGEST && other->peer == task->peer;
 	/* The source may have abandoned as many as it runs. */
-	if (running < 2UL * SDR_SLICES_MAX)
+	if (sdr_tasks_of_peer(d, SDR_TASK_DIGEST, task->peer) < 2UL * SDR_SLICES_MAX)
 		task->kind = SDR_TASK_DIGEST;
 	pthread_mutex_unlock(&d->lock);
 	return task->kind == SDR_TASK_DIGEST

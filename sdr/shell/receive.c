@@ -243,7 +243,9 @@ static struct ash_error take_group(struct sdr_task *task, uint64_t uid)
 		replaces = other && other->kind == SDR_TASK_RECEIVE && other->peer == task->peer;
 		if (replaces)
 			sdr_task_cancel(other);
-		if (!other && sdr_tasks_count(d, SDR_TASK_RECEIVE) < SDR_TRANSFERS_MAX) {
+		if (!other &&
+		    (sdr_tasks_count(d, SDR_TASK_RECEIVE) < SDR_TRANSFERS_MAX ||
+		     sdr_tasks_of_peer(d, SDR_TASK_RECEIVE, task->peer) < SDR_PEER_TRANSFERS)) {
 			task->kind = SDR_TASK_RECEIVE;
 			task->uid = uid;
 		}

@@ -47,14 +47,18 @@ static void on_unreadable(void *arg, uint64_t offset, uint64_t bytes)
 {
 	struct sender *s = arg;
 	const Pb__ReplicationMember *m = ASH_PB_FIND(s->group, members, key, s->volume->key);
+	bool named = m && *m->name; /* not before feature replication-recovery */
 
 	if (!ash_failed(&s->unreadable))
 		s->unreadable = ash_error_make(
 			ASH_E_STATE,
-			"no replica can read %" PRIu64 " bytes at offset %" PRIu64
-			" of volume \"%s\"; "
+			"no replica can read %" PRIu64 " bytes at offset %" PRIu64 " of %s \"%s\"; "
 			"overwrite or discard them, and run `ashlar replication sync %s --restart`",
-			bytes, offset, m ? m->remote_name : "?", s->group->name);
+			bytes, offset, named ? "volume" : "the source of the peer's volume",
+			named ? m->name
+			: m   ? m->remote_name
+			      : "?",
+			s->group->name);
 }
 
 /* An unreadable range arrives here as zeros, which must never reach the target. */

@@ -168,6 +168,7 @@ static void report_groups(struct sdr_daemon *d, Pb__SdrReport *report)
 		r.group = g->id;
 		r.error = err.message;
 		r.refused_version = record ? record->refused_version : 0;
+		r.queued = record && record->queued;
 		if (record && record->slice.failures > 2)
 			r.verify_error = (char *)record->slice.err.message;
 		if (transfer) {

@@ -142,14 +142,19 @@ static void run_command(struct sdr_task *task)
 	sdr_group_note(task->daemon, task->uid, &err);
 }
 
-static bool may_send(struct sdr_daemon *d, bool initial)
+/* A slow peer may hold all shared slots, so each peer can always run one transfer of each kind. */
+static bool may_send(struct sdr_daemon *d, uint64_t peer, bool initial)
 {
-	size_t initial_copies = 0;
+	size_t initial_copies = 0, alike = 0;
 
 	SDR_EACH_TASK(d, task)
-	initial_copies += task->initial;
-	return sdr_tasks_count(d, SDR_TASK_SEND) < SDR_TRANSFERS_MAX &&
-	       (!initial || initial_copies < INITIAL_COPIES_MAX);
+	{
+		initial_copies += task->initial;
+		alike += task->kind == SDR_TASK_SEND && task->peer == peer &&
+			 task->initial == initial;
+	}
+	return !alike || (sdr_tasks_count(d, SDR_TASK_SEND) < SDR_TRANSFERS_MAX &&
+			  (!initial || initial_copies < INITIAL_COPIES_MAX));
 }
 
 static bool is_busy(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
@@ -183,15 +188,17 @@ static bool start_slice(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 static bool advance_group(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 {
 	const Pb__Peer *peer = ASH_PB_FIND(d->state, peers, id, g->peer);
-	const struct sdr_group *record = sdr_group_record(d, g->uid);
+	struct sdr_group *record = sdr_group_record(d, g->uid);
 	struct sdr_step step = plan(d, g);
 	bool sends = step.action == SDR_SEND;
 	struct sdr_task model;
 
+	if (record)
+		record->queued = sends && !is_busy(d, g) && !may_send(d, g->peer, !g->common);
 	if (step.action == SDR_IDLE || !peer || !record || ash_clock_ns() < record->retry_ns ||
 	    is_busy(d, g))
 		return false;
-	if (sends ? !may_send(d, !g->common) : sdr_tasks_count(d, SDR_TASK_COMMAND) >= COMMANDS_MAX)
+	if (sends ? record->queued : sdr_tasks_count(d, SDR_TASK_COMMAND) >= COMMANDS_MAX)
 		return false;
 	model = sends ? task_for(peer, SDR_TASK_SEND, sdr_send)
 		      : task_for(peer, SDR_TASK_COMMAND,

@@ -72,6 +72,15 @@ size_t sdr_tasks_count(struct sdr_daemon *d, enum sdr_task_kind kind)
 	return count;
 }
 
+size_t sdr_tasks_of_peer(struct sdr_daemon *d, enum sdr_task_kind kind, uint64_t peer)
+{
+	size_t count = 0;
+
+	SDR_EACH_TASK(d, task)
+	count += task->kind == kind && task->peer == peer && !task->finished;
+	return count;
+}
+
 struct sdr_task *sdr_task_transfer(struct sdr_daemon *d, uint64_t uid)
 {
 	SDR_EACH_TASK(d, task)

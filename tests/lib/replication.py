@@ -83,9 +83,9 @@ class Link:
         self.is_cut = False
 
 
-def pair(main, dr):
-    token = dr.ashlar("peer", "token", "--name", "main")["token"]
-    subprocess.run([f"{main.bin}/ashlar", "peer", "add", "dr"], input=token, env=main.env, text=True,
+def pair(main, dr, name="dr", own_name="main"):
+    token = dr.ashlar("peer", "token", "--name", own_name)["token"]
+    subprocess.run([f"{main.bin}/ashlar", "peer", "add", name], input=token, env=main.env, text=True,
                    timeout=60, check=True)
     wait_connected(dr)
     return token

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: MIT
-/* Chooses the active replication daemon, and logs when a group leaves or regains its RPO. */
+/* Chooses the active replication daemon, and logs when a group stalls or misses its RPO. */
+#include <stdio.h>
+
 #include "common/base/clean.h"
 #include "mdm/core/control/group_integrity.h"
 
 #define RESTART_MS 1000 /* suffices if the new daemon has the silent one's address */
 #define LOOK_MS 500
+#define STALL_MS 5000 /* a shorter one is not logged */
 
 static struct svc_replication *records(struct mdm_service *svc)
 {
@@ -144,6 +147,44 @@ static void schedule_verification(struct mdm_service *svc, const Pb__Replication
 		propose(svc, &c);
 }
 
+static void log_stall(struct mdm_service *svc, const Pb__ReplicationGroup *g, const char *cause)
+{
+	char object[128], text[2 * ASH_ERROR_TEXT];
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdEvent c = PB__CMD_EVENT__INIT;
+	Pb__Event e = PB__EVENT__INIT;
+
+	snprintf(object, sizeof(object), "replication-group:%s", g->name);
+	snprintf(text, sizeof(text), "replication group \"%s\" is stalled: %s", g->name, cause);
+	e.code = (char *)"REPLICATION_STALLED";
+	e.severity = PB__SEVERITY__SEV_WARNING;
+	e.object = object;
+	e.message = text;
+	c.event = &e;
+	cmd.c_case = PB__COMMAND__C_EVENT;
+	cmd.event = &c;
+	records(svc)->in_flight++;
+	svc_propose(svc, &cmd, on_applied, NULL);
+}
+
+/* The RPO event may be days away, and an initial copy has none. */
+static void watch_for_stall(struct mdm_service *svc, const Pb__ReplicationGroup *g,
+			    struct group_stall *stall, uint64_t now)
+{
+	struct ash_error cause = replication_stall(svc, g);
+	uint64_t cycles = g->totals ? g->totals->cycles : 0;
+
+	/* Retries may clear the cause for a while, so only a completed cycle ends a stall. */
+	if (stall->group != g->id || stall->cycles != cycles)
+		*stall = (struct group_stall){.group = g->id, .cycles = cycles, .fine_ns = now};
+	if (!ash_failed(&cause))
+		stall->fine_ns = now;
+	if (stall->logged || now < stall->fine_ns + STALL_MS * SVC_MS)
+		return;
+	stall->logged = true;
+	log_stall(svc, g, cause.message);
+}
+
 void replication_tick(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Replication *r = mdm_replication(svc->st);
@@ -157,10 +198,11 @@ void replication_tick(struct mdm_service *svc, uint64_t now)
 		struct ash_error obstacle;
 
 		schedule_verification(svc, r->groups[i]);
+		watch_for_stall(svc, r->groups[i], &own->stalls[i], now);
 		c.flag = replication_violates_rpo(svc, r->groups[i]);
 		if (c.flag == r->groups[i]->rpo_violated)
 			continue;
-		obstacle = replication_obstacle(svc, r->groups[i]);
+		obstacle = replication_delay(svc, r->groups[i]);
 		c.op = SDR_OP(RPO);
 		c.group = r->groups[i]->id;
 		c.text = r->groups[i]->paused ? (char *)"it is paused" : obstacle.message;

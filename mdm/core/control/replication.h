@@ -14,7 +14,12 @@ struct svc_replication {
 		Pb__SdrReport *report; /* NULL: the record is free */
 		uint64_t heard_ns;
 	} daemons[SDR_DAEMONS_MAX];
-	uint64_t since_ns; /* this leader has listened */
+	struct group_stall {
+		uint64_t group, cycles;
+		uint64_t fine_ns; /* when it last had no obstacle */
+		bool logged;
+	} stalls[ASH_REPLICATION_GROUPS_MAX]; /* in the order of the groups */
+	uint64_t since_ns;		      /* this leader has listened */
 	uint64_t look_ns;
 	unsigned in_flight;
 };
@@ -39,6 +44,10 @@ uint64_t replication_lag_ms(struct mdm_service *svc, const Pb__ReplicationGroup 
 bool replication_violates_rpo(struct mdm_service *svc, const Pb__ReplicationGroup *g);
 /* Why the group does not replicate, and what to do; code 0 if it does. */
 struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__ReplicationGroup *g);
+/* The same, unless it is paused or another event reports the cause. */
+struct ash_error replication_stall(struct mdm_service *svc, const Pb__ReplicationGroup *g);
+/* The obstacle, or why it is late although nothing fails. */
+struct ash_error replication_delay(struct mdm_service *svc, const Pb__ReplicationGroup *g);
 /* Sets q->replication and adds warnings. @detailed: with the snapshots of every point. */
 void replication_report(struct mdm_service *svc, Pb__QueryReply *q, bool detailed);
 

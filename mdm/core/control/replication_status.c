@@ -8,6 +8,7 @@
 #include "mdm/core/state/reasons.h"
 
 #define NO_DAEMON "no replication daemon is running; start ashlar-sdr"
+#define QUEUED "it waits for the transfers of other groups"
 
 uint64_t replication_lag_ms(struct mdm_service *svc, const Pb__ReplicationGroup *g)
 {
@@ -116,6 +117,14 @@ struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__Replica
 	return ash_error_ok();
 }
 
+struct ash_error replication_delay(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	const Pb__GroupReport *own = group_report(svc, g);
+	struct ash_error err = replication_obstacle(svc, g);
+
+	return !ash_failed(&err) && own && own->queued ? ash_error_make(ASH_E_STATE, QUEUED) : err;
+}
+
 static const char *group_state(struct mdm_service *svc, const Pb__ReplicationGroup *g, bool stalled)
 {
 	const Pb__GroupView *view = peer_view(svc, g);
@@ -135,6 +144,17 @@ static const char *group_state(struct mdm_service *svc, const Pb__ReplicationGro
 	return g->common ? "replicating" : "initializing";
 }
 
+struct ash_error replication_stall(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	struct ash_error err = replication_obstacle(svc, g);
+	const char *state = group_state(svc, g, ash_failed(&err));
+	/* An outage concerns every group, so it is logged only where no RPO event will follow. */
+	bool is_outage =
+		err.code == ASH_E_UNREACHABLE && (mdm_group_recoverable(g) || !g->n_members);
+
+	return is_outage || g->conflict || !strcmp(state, "paused") ? ash_error_ok() : err;
+}
+
 static void warn_about_group(Pb__QueryReply *q, const Pb__GroupStatus *s, int obstacle)
 {
 	char lag[ASH_QUANTITY_TEXT], rpo[ASH_QUANTITY_TEXT];
@@ -146,12 +166,12 @@ static void warn_about_group(Pb__QueryReply *q, const Pb__GroupStatus *s, int ob
 		mdm_reason_add(q, MDM_WARNING, "REPLICATION_STALLED", "replication-group", s->name,
 			       "replication group \"%s\" is stalled: %s", s->name, s->error);
 	if (s->rpo_violated)
-		mdm_reason_add(q, MDM_WARNING, "REPLICATION_RPO_VIOLATED", "replication-group",
-			       s->name,
-			       "replication group \"%s\" lags by %s, more than its RPO of %s; see "
-			       "`ashlar replication show %s`",
-			       s->name, ash_duration_format(s->lag_ms / 1000, lag),
-			       ash_duration_format(s->rpo_s, rpo), s->name);
+		mdm_reason_add(
+			q, MDM_WARNING, "REPLICATION_RPO_VIOLATED", "replication-group", s->name,
+			"replication group \"%s\" lags by %s, more than its RPO of %s%s; see "
+			"`ashlar replication show %s`",
+			s->name, ash_duration_format(s->lag_ms / 1000, lag),
+			ash_duration_format(s->rpo_s, rpo), s->queued ? ": " QUEUED : "", s->name);
 }
 
 /* The result borrows from the state and from @obstacle. */
@@ -188,6 +208,7 @@ static Pb__GroupStatus describe_group(struct mdm_service *svc, const Pb__Replica
 	s.rpo_violated = replication_violates_rpo(svc, g);
 	s.point = point ? point->number : 0;
 	s.progress = report && report->transferring ? (Pb__GroupReport *)report : NULL;
+	s.queued = report && report->queued;
 	s.totals = g->totals;
 	s.test_volumes = g->test_volumes;
 	s.n_test_volumes = g->n_test_volumes;

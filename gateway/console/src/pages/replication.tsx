@@ -101,6 +101,7 @@ function Details({ cluster, group }: { cluster: Cluster; group: pb.GroupStatus }
             Volumes: <Links to="volumes" ids={group.members.map((member) => member.volume)} most={64} />,
             "No longer replicated": group.unprotected.length > 0 && group.unprotected.join(", "),
             "Pool at the peer": isSource(group) && (group.remote_pool || undefined),
+            Transfer: group.queued && "Waits for those of other groups",
             "Points kept": group.keep,
             "Last cycle": !!totals?.cycles && `${bytes(totals.last_bytes)} in ${duration(totals.last_ms / 1000)}`,
             "Test clones": group.test_volumes.length > 0 && <Links to="volumes" ids={group.test_volumes} />,

@@ -258,6 +258,7 @@ static const struct mdm_command *const commands[] = {
 		.feature = ASH_GATE_TARGETS,
 		.what = "publishing a volume",
 		.names = {NAME(Publish, volume, VOLUME)},
+		.check_leader = admin_publish_check,
 		.applied = admin_target_applied),
 	COMMAND(UNPUBLISH, unpublish, .rights = MDM_FRONTEND,
 		.feature = ASH_GATE_TARGETS,

@@ -10,6 +10,7 @@ struct svc_target_node {
 	uint64_t sdc;
 	Pb__TargetHeartbeat *report; /* the latest; NULL if this leader has none */
 	uint8_t process[16];	     /* that sent it */
+	uint64_t features;	     /* that the process supports */
 	uint64_t heard_ns;	     /* or when this record was made */
 	uint64_t steady_ns;	     /* since when it is up and not stopping; 0: it is not */
 	uint64_t stalled_ns;	     /* since when it reports a stall in an available pool */

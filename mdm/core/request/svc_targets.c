@@ -75,17 +75,23 @@ static bool portals_are_valid(const Pb__TargetHeartbeat *r)
 	return r->n_portals <= MDM_PORTALS_MAX;
 }
 
+static bool has_target_user(Pb__Initiator *const *initiators, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (*initiators[i]->target_user)
+			return true;
+	return false;
+}
+
 /* An older node would ignore them, and so present another disk. */
 static bool options_are_used(const Pb__Targets *t)
 {
 	for (size_t i = 0; i < t->n_publications; i++) {
 		const Pb__Publication *pub = t->publications[i];
 
-		if (pub->physical_block_bytes || pub->naa)
+		if (pub->physical_block_bytes || pub->naa ||
+		    has_target_user(pub->initiators, pub->n_initiators))
 			return true;
-		for (size_t n = 0; n < pub->n_initiators; n++)
-			if (*pub->initiators[n]->target_user)
-				return true;
 	}
 	return false;
 }
@@ -153,6 +159,7 @@ void svc_target_heartbeat(struct mdm_session *s, uint64_t id, const Pb__TargetHe
 	record->report = ash_pb_clone(r);
 	record->heard_ns = svc_now(s->svc);
 	memcpy(record->process, s->process, 16);
+	record->features = s->features;
 	view = current_view(s->svc);
 	if (r->have_version != view->version)
 		answer = *view;
@@ -229,6 +236,29 @@ Pb__Targets *svc_targets_list(struct mdm_service *svc)
 }
 
 /* ---------------------------------------------------------------- commands */
+
+struct ash_error admin_publish_check(const struct svc_call *call, bool *ret_wait)
+{
+	const Pb__CmdPublish *c = call->cmd->publish;
+	const Pb__Targets *t = mdm_targets(call->svc->st);
+
+	if (c->physical_block_bytes != 4096 && c->naa != 3 &&
+	    !has_target_user(c->initiators, c->n_initiators))
+		return ash_error_ok();
+	for (size_t i = 0; i < t->n_nodes; i++) {
+		const struct svc_target_node *record = targets_record(call->svc, t->nodes[i]);
+
+		if (!t->nodes[i]->up || record->features & ASH_GATE_TARGET_OPTIONS)
+			continue;
+		*ret_wait = !record->report; /* this leader has yet to hear it */
+		return ash_error_make(
+			ASH_E_STATE,
+			"target node \"%s\" does not support the feature target-options; "
+			"upgrade ashlar-sdt there, or omit the option",
+			mdm_name(call->svc->st, PB__KIND__KIND_SDC, t->nodes[i]->sdc));
+	}
+	return ash_error_ok();
+}
 
 static bool is_settled(struct mdm_service *svc, const Pb__Publication *pub)
 {

@@ -12,6 +12,8 @@ Pb__Targets *svc_targets_list(struct mdm_service *svc);
 /* ASH_E_STALE, which clients retry, while a former owner of a published volume is not fenced. */
 struct ash_error svc_target_check_open(const struct mdm_state *st, uint64_t volume);
 
+/* Refuses options that would shut out a node which is up but too old for them. */
+struct ash_error admin_publish_check(const struct svc_call *call, bool *ret_wait);
 /* Answers a command on nodes or publications once the nodes have followed it. */
 void admin_target_applied(struct svc_call *call);
 

@@ -128,7 +128,7 @@ const char *ledger_rebuild_advice(struct mdm_service *svc, const Pb__Pool *pool)
 		return "";
 	mdm_capacity_up(svc->st, pool, &up);
 	if (up.units < ash_pool_replicas(pool) && up.units >= ASH_REPLICAS_DEFAULT)
-		return "; to continue with two fault units, run `ashlar pool set --replicas 2`";
+		return "; to continue with two fault units, see `ashlar pool set --replicas 2`";
 	if (up.units >= ash_pool_replicas(pool) && svc_pool(svc, pool->id)->ledger.has_thick)
 		return "; a rebuild does not take what thick volumes have reserved";
 	return "";

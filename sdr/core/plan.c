@@ -186,3 +186,20 @@ uint64_t sdr_rate_take(uint64_t *clock_ns, uint64_t now_ns, uint64_t bytes_per_s
 	*clock_ns = bytes_per_s ? start_ns + bytes * 1000000000ULL / bytes_per_s : 0;
 	return bytes_per_s ? start_ns : 0;
 }
+
+uint64_t sdr_intake_unreported(struct sdr_intake *intake, uint64_t now_ns)
+{
+	uint64_t second = now_ns / 1000000000, passed = second - intake->second, sum = 0;
+
+	for (size_t i = SDR_INTAKE_SECONDS; i-- > 0;) {
+		intake->bytes[i] = i >= passed ? intake->bytes[i - passed] : 0;
+		sum += intake->bytes[i];
+	}
+	intake->second = second;
+	return sum;
+}
+
+void sdr_intake_add(struct sdr_intake *intake, uint64_t bytes)
+{
+	intake->bytes[0] += bytes;
+}

@@ -46,4 +46,17 @@ uint32_t sdr_backoff_ms(unsigned failures);
  */
 uint64_t sdr_rate_take(uint64_t *clock_ns, uint64_t now_ns, uint64_t bytes_per_s, uint32_t bytes);
 
+#define SDR_INTAKE_SECONDS 4 /* after three, the SDSs have reported an allocation */
+
+/* What the daemon has recently allocated in a pool. It starts zeroed. */
+struct sdr_intake {
+	uint64_t second; /* of bytes[0] */
+	uint64_t bytes[SDR_INTAKE_SECONDS];
+};
+
+/* What the pool's reported usage may still lack. */
+uint64_t sdr_intake_unreported(struct sdr_intake *intake, uint64_t now_ns);
+/* Call it after sdr_intake_unreported(). */
+void sdr_intake_add(struct sdr_intake *intake, uint64_t bytes);
+
 #endif

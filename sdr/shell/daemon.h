@@ -108,6 +108,10 @@ struct sdr_daemon {
 	struct ash_list tasks;
 	struct sdr_peer peers[ASH_PEERS_MAX];
 	struct sdr_group groups[ASH_REPLICATION_GROUPS_MAX];
+	struct sdr_pool {
+		uint64_t id;
+		struct sdr_intake intake;
+	} pools[SDR_TRANSFERS_MAX + SDR_PEER_TRANSFERS * ASH_PEERS_MAX];
 	size_t turn, slice_turn; /* the group that may start a transfer first, and a slice */
 };
 
@@ -181,6 +185,14 @@ void sdr_peer_pace(struct sdr_task *task, uint32_t bytes);
 void sdr_send(struct sdr_task *task);
 /* Answers the offer, and receives the point. */
 void sdr_receive(struct sdr_link *link, const Pb__Offer *offer);
+
+/* ---------------------------------------------------------------- intake.c */
+
+/*
+ * Books @bytes against the room of the pools in which the group with the id @group receives.
+ * Return: false if the usage reports must catch up first.
+ */
+bool sdr_intake_book(struct sdr_daemon *d, uint64_t group, uint64_t bytes);
 
 /* ---------------------------------------------------------------- compare.c, digests.c */
 

@@ -334,7 +334,7 @@ static Pb__PeerView *make_view(struct sdr_daemon *d, uint64_t peer)
 	head.addresses = d->info->addresses;
 	head.n_addresses = d->info->n_addresses;
 	head.activation = d->sdc;
-	head.verification = d->state->recovery; /* one upgrade enables both features */
+	head.verification = d->info->verification;
 	view = ash_pb_clone(&head);
 	view->groups = ash_xcalloc(d->state->n_groups + 1, sizeof(*view->groups));
 	for (size_t i = 0; i < d->state->n_groups; i++) {

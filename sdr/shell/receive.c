@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "proto/wire/wire.h"
 #include "sdc/transfer/pump.h"
 #include "sdr/shell/link.h"
 
@@ -19,6 +20,7 @@ struct receiver {
 	Pb__TransferVolume *volume;  /* being received */
 	struct ash_pump *pump;	     /* NULL until the volume is written */
 	uint64_t queued_bytes;	     /* offset up to which the pump has everything */
+	uint64_t booked_bytes;	     /* and up to which its chunks count as allocated */
 	uint64_t passed_bytes, checkpoint_ns;
 	void *buffer;
 };
@@ -113,6 +115,21 @@ static struct ash_error begin_stream(struct receiver *r, struct ash_stream *stre
 	return err;
 }
 
+/* A data extent may allocate every chunk that it touches. */
+static struct ash_error await_room(struct receiver *r, const struct ash_stream_extent *extent)
+{
+	uint64_t start = MAX(r->booked_bytes, extent->offset - extent->offset % ASH_CHUNK_BYTES);
+	uint64_t end = roundup(extent->offset + extent->bytes, (uint64_t)ASH_CHUNK_BYTES);
+
+	if (!extent->data || end <= start)
+		return ash_error_ok();
+	while (!sdr_intake_book(r->task->daemon, r->group->id, end - start))
+		if (!sdr_task_sleep(r->task, ash_clock_ns() + WAIT_MS * SDR_MS))
+			return ash_error_make(ASH_E_STATE, "interrupted");
+	r->booked_bytes = end;
+	return ash_error_ok();
+}
+
 static struct ash_error read_stream(struct receiver *r)
 {
 	struct ash_stream_extent extent = {0};
@@ -124,6 +141,8 @@ static struct ash_error read_stream(struct receiver *r)
 		if (ash_failed(&err) || !extent.bytes)
 			break;
 		err = open_volume(r);
+		if (!ash_failed(&err))
+			err = await_room(r, &extent);
 		if (!ash_failed(&err))
 			err = ash_pump_write(r->pump, &extent);
 		if (ash_failed(&err))
@@ -176,6 +195,7 @@ static struct ash_error receive_volume(struct receiver *r, Pb__TransferVolume *v
 
 	r->volume = v;
 	r->queued_bytes = v->done_bytes;
+	r->booked_bytes = 0;
 	if (v->wipe)
 		err = wipe(r);
 	if (!ash_failed(&err))

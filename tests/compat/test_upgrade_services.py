@@ -211,13 +211,13 @@ def test_replication_with_one_site_upgraded(cluster_of, first):
     dr.ashlar("volume", "unmap", point["snapshots"][0], "sdc1")
     for source, target in ((main, dr), (dr, main)):
         if source is upgraded:
-            source.dev.ashlar("replication", "verify", "g")
-            replication.wait_group(source.dev, verify_error="cannot verify; update that cluster")
+            done = source.attempt("replication", "verify", "g", build=NEW)
+            assert done.returncode and "cannot verify; update that cluster" in done.stderr, done.stderr
         fail_over(source, target)
 
     upgrade_site(released)
     cycle(main, dr)
-    assert not replication.verify(main.dev)["differing_bytes"]
+    main.ashlar("replication", "verify", "g", "--wait", build=NEW)
     for c in (main, dr):
         for command in (("replication", "show", "g"), ("replication", "daemons"), ("peer", "list")):
             assert json_paths(c.ashlar(*command)) <= json_paths(c.ashlar(*command, build=NEW)), command

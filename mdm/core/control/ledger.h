@@ -73,6 +73,9 @@ uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool);
 struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd);
 /* Fails while a pool of the replication target is too full to receive. */
 struct ash_error ledger_admit_receiving(struct mdm_service *svc, const Pb__ReplicationGroup *g);
+/* What the target may still allocate in @pool before that; UINT64_MAX if no limit applies. */
+uint64_t ledger_receiving_room(struct mdm_service *svc, const Pb__ReplicationGroup *g,
+			       uint64_t pool);
 /* Whether the pool's other devices can hold everything if the spare is used. */
 bool ledger_fits_without(struct mdm_service *svc, const Pb__Pool *pool, int kind, uint64_t id);
 /* Sets spend_spare in a command that removes devices. */

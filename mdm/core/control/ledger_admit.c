@@ -236,17 +236,23 @@ static bool receives_into(const struct mdm_state *st, const Pb__ReplicationGroup
 }
 
 /* Every heartbeat of the daemon asks this for every group, so it reads the last tick's result. */
+uint64_t ledger_receiving_room(struct mdm_service *svc, const Pb__ReplicationGroup *g,
+			       uint64_t pool)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool)->ledger;
+	uint64_t limit = p->capacity / 100 * ASH_RECEIVING_PCT;
+	bool known;
+
+	if (ash_group_is_source(g) || !p->capacity || !receives_into(svc->st, g, pool))
+		return UINT64_MAX;
+	return limit - MIN(limit, ctl_pool_used(svc, pool, &known) + p->reserved);
+}
+
 struct ash_error ledger_admit_receiving(struct mdm_service *svc, const Pb__ReplicationGroup *g)
 {
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-		bool known;
-
-		if (!ash_group_is_source(g) && receives_into(svc->st, g, pool->id) &&
-		    is_over(ctl_pool_used(svc, pool->id, &known) + p->reserved, p->capacity,
-			    ASH_RECEIVING_PCT))
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (!ledger_receiving_room(svc, g, pool->id))
 			return ash_error_make(ASH_E_CAPACITY, ASH_TARGET_FULL_TEXT);
-	}
 	return ash_error_ok();
 }
 

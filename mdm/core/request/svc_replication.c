@@ -8,6 +8,7 @@
 #include "common/base/name.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/control/group_health.h"
+#include "mdm/core/control/group_integrity.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/svc_snapshot.h"
 #include "mdm/core/state/gate.h"
@@ -26,6 +27,20 @@ static size_t daemon_addresses(struct mdm_service *svc, char *ret_addresses[SDR_
 }
 
 /* ---------------------------------------------------------------- the daemon */
+
+/* The caller frees body->rooms and its elements. */
+static void add_rooms(struct mdm_service *svc, const Pb__ReplicationGroup *g, Pb__SdrReply *body)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		Pb__ReceivingRoom room = PB__RECEIVING_ROOM__INIT;
+
+		room.group = g->id;
+		room.pool = pool->id;
+		room.bytes = ledger_receiving_room(svc, g, pool->id);
+		if (room.bytes != UINT64_MAX)
+			MDM_LIST_ADD(body, rooms, &room);
+	}
+}
 
 void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 {
@@ -50,6 +65,7 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 		body.state = st->secrets->replication;
 	body.unix_ms = svc_unix_ms(s->svc);
 	body.outage_ms = group_health_outage_ms(s->svc, &body.outage_end_unix_ms);
+	body.verification = mdm_has_verification(st);
 	body.system = st->system->uuid;
 	body.system_name = st->system->name;
 	body.addresses = addresses;
@@ -62,12 +78,18 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	for (size_t i = 0; body.active && i < mdm_replication(st)->n_groups; i++) {
 		const Pb__ReplicationGroup *g = mdm_replication(st)->groups[i];
 
-		if (g->transfer && ledger_admit_receiving(s->svc, g).code)
+		if (!g->transfer)
+			continue;
+		add_rooms(s->svc, g, &body);
+		if (ledger_admit_receiving(s->svc, g).code)
 			full_groups[body.n_full_groups++] = g->id;
 	}
 	reply.r_case = PB__REPLY__R_SDR;
 	reply.sdr = &body;
 	svc_reply(s, id, &reply);
+	for (size_t i = 0; i < body.n_rooms; i++)
+		ash_pb_free(body.rooms[i]);
+	free(body.rooms);
 }
 
 static Pb__CmdSnapshot *snapshot_for(struct mdm_service *svc, const Pb__CmdSdr *r)
@@ -111,6 +133,8 @@ static void drop_verification_fields(Pb__CmdSdr *c)
 	c->after_loss = false;
 	if (c->settings)
 		c->settings->verify_interval_s = 0;
+	for (size_t i = 0; c->transfer && i < c->transfer->n_volumes; i++)
+		c->transfer->volumes[i]->repairs = false;
 }
 
 static struct ash_error admit_offer(struct mdm_service *svc, const Pb__ReplicationGroup *g,
@@ -135,7 +159,8 @@ void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 
 	if (!ash_failed(&err) && receiver)
 		err = admit_offer(s->svc, receiver, r);
-	if (!ash_failed(&err) && (r->op == SDR_OP(ACTIVATE) || r->op == SDR_OP(RPO)))
+	if (!ash_failed(&err) &&
+	    (r->op == SDR_OP(ACTIVATE) || r->op == SDR_OP(RPO) || r->op == SDR_OP(VERIFY)))
 		err = ash_error_make(ASH_E_INVALID, "only the MDM leader proposes that");
 	if (ash_failed(&err)) {
 		svc_reply_error(s, id, &err);
@@ -347,6 +372,11 @@ struct ash_error admin_replication_check(const struct svc_call *call, bool *ret_
 	const Pb__GroupView *view;
 	struct ash_error err;
 
+	if (c->op == OP(VERIFY) && g) {
+		err = group_integrity_support(call->svc, g);
+		*ret_wait = ash_failed(&err); /* the peer may have just been upgraded */
+		return err;
+	}
 	if (c->op != OP(FAILOVER) || !g)
 		return link && link->view
 			       ? check_remote_pool(link->view, c->pool, !g && c->n_members)

@@ -51,6 +51,17 @@ def test_a_slow_peer_does_not_hold_up_the_others(make_cluster):
     assert len(set(groups(dr, "transfer")) & set(slow)) == 6
 
 
+def test_a_fast_transfer_stops_at_95_percent(make_cluster):
+    main, dr = start(make_cluster, "--device-size", "1GiB"), start(make_cluster)
+    pair(main, dr)
+    usable = dr.ashlar("pool", "show", "pool1")["usable_bytes"]
+    replicate(main, "g", size=usable // MIB * MIB + 64 * MIB)
+    write(main, "g", *[(at, b"x" * BLOCK) for at in range(0, usable + 32 * MIB, MIB)])
+    main.ashlar("replication", "sync", "g")
+    wait_group(main, seconds=60, state="stalled", error="pool is full")
+    assert 0.94 * usable < dr.ashlar("pool", "show", "pool1")["used_bytes"] <= 0.95 * usable + 2 * MIB
+
+
 def test_an_unreadable_block_is_reported_under_its_own_volume(make_cluster):
     main, dr = start(make_cluster), start(make_cluster)
     pair(main, dr)

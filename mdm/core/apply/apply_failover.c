@@ -75,7 +75,8 @@ static struct ash_error check_no_writers(const struct mdm_state *st, const Pb__R
 	return err;
 }
 
-static struct ash_error check_planned(const struct mdm_state *st, const Pb__ReplicationGroup *g)
+static struct ash_error check_planned(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				      const Pb__CmdReplication *c)
 {
 	if (!ash_group_is_source(g))
 		return ash_error_make(
@@ -98,7 +99,8 @@ static struct ash_error check_planned(const struct mdm_state *st, const Pb__Repl
 	return g->n_members ? check_no_writers(st, g) : mdm_check_not_empty(g);
 }
 
-static void begin_planned(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__PauseKind hold)
+static void begin_planned(struct mdm_state *st, Pb__ReplicationGroup *g,
+			  const Pb__CmdReplication *c, struct mdm_result *res)
 {
 	if (g->failover)
 		return;
@@ -106,7 +108,24 @@ static void begin_planned(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__Pau
 	for (size_t i = 0; i < g->n_points; i++)
 		g->points[i]->final = false;
 	g->failover = true;
-	g->pause_kind = hold;
+	g->pause_kind = c->pause_kind;
+}
+
+static struct ash_error check_cancel(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				     const Pb__CmdReplication *c)
+{
+	if (g->failover)
+		return ash_error_ok();
+	return ash_error_make(ASH_E_STATE, "replication group \"%s\" %s", g->name,
+			      g->handover ? "has already been handed over to its peer"
+					  : "is not failing over");
+}
+
+static void cancel_planned(struct mdm_state *st, Pb__ReplicationGroup *g,
+			   const Pb__CmdReplication *c, struct mdm_result *res)
+{
+	g->failover = false;
+	g->pause_kind = PB__PAUSE_KIND__PAUSE_PLAIN;
 }
 
 static struct ash_error check_failback(const struct mdm_state *st, const Pb__ReplicationGroup *g,
@@ -150,7 +169,14 @@ static void fail_back(struct mdm_state *st, Pb__ReplicationGroup *g)
 			g->name, mdm_group_peer_name(st, g));
 }
 
-static struct ash_error check_hand_back(const struct mdm_state *st, const Pb__ReplicationGroup *g)
+static void apply_failback(struct mdm_state *st, Pb__ReplicationGroup *g,
+			   const Pb__CmdReplication *c, struct mdm_result *res)
+{
+	fail_back(st, g);
+}
+
+static struct ash_error check_hand_back(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+					const Pb__CmdReplication *c)
 {
 	if (!ash_group_is_source(g) || !g->took_over || g->conflict || !g->common)
 		return ash_error_make(ASH_E_STATE, "replication group \"%s\" is not failed over",
@@ -158,7 +184,8 @@ static struct ash_error check_hand_back(const struct mdm_state *st, const Pb__Re
 	return check_no_writers(st, g);
 }
 
-static void hand_back(struct mdm_state *st, Pb__ReplicationGroup *g)
+static void hand_back(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+		      struct mdm_result *res)
 {
 	uint64_t point = g->common;
 
@@ -324,20 +351,34 @@ static void promote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t numb
 	release_later_members(st, g, point);
 }
 
-static struct ash_error check_claim(const struct mdm_state *st, const Pb__ReplicationGroup *g,
-				    uint64_t peer_version)
+static void apply_promote(struct mdm_state *st, Pb__ReplicationGroup *g,
+			  const Pb__CmdReplication *c, struct mdm_result *res)
 {
-	if (!peer_version || g->handover || !(g->conflict || g->took_over || ASH_GROUP_IS_HELD(g)))
+	promote(st, g, c->point);
+}
+
+static struct ash_error check_claim(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				    const Pb__CmdReplication *c)
+{
+	if (!c->peer_version || g->handover ||
+	    !(g->conflict || g->took_over || ASH_GROUP_IS_HELD(g)))
 		return ash_error_make(ASH_E_STATE, "replication group \"%s\" is not failed over",
 				      g->name);
 	return ash_group_is_source(g) ? ash_error_ok() : check_point(st, g, 0);
 }
 
-static void claim(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t peer_version)
+static void claim(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+		  struct mdm_result *res)
 {
 	if (!ash_group_is_source(g))
 		promote(st, g, 0);
-	g->claim = peer_version;
+	g->claim = c->peer_version;
+}
+
+static void end_claim(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+		      struct mdm_result *res)
+{
+	g->claim = 0;
 }
 
 /* ---------------------------------------------------------------- test failover */
@@ -378,7 +419,8 @@ static struct ash_error check_test(const struct mdm_state *st, const Pb__Replica
 	return err;
 }
 
-static void begin_test(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
+static void begin_test(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+		       struct mdm_result *res)
 {
 	uint64_t consistency_group = mdm_new_id(st);
 	char name[CLONE_NAME_BYTES];
@@ -401,7 +443,7 @@ static void begin_test(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__
 }
 
 static struct ash_error check_end_test(const struct mdm_state *st, const Pb__ReplicationGroup *g,
-				       bool force)
+				       const Pb__CmdReplication *c)
 {
 	struct ash_error err = ash_error_ok();
 
@@ -410,11 +452,12 @@ static struct ash_error check_end_test(const struct mdm_state *st, const Pb__Rep
 				      g->name);
 	for (size_t i = 0; i < g->n_test_volumes && !ash_failed(&err); i++)
 		if (mdm_volume(st, g->test_volumes[i]))
-			err = mdm_check_delete(st, mdm_volume(st, g->test_volumes[i]), force);
+			err = mdm_check_delete(st, mdm_volume(st, g->test_volumes[i]), c->force);
 	return err;
 }
 
-static void end_test(struct mdm_state *st, Pb__ReplicationGroup *g)
+static void end_test(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+		     struct mdm_result *res)
 {
 	while (g->n_test_volumes) {
 		Pb__Volume *clone = mdm_volume(st, g->test_volumes[--g->n_test_volumes]);
@@ -426,68 +469,19 @@ static void end_test(struct mdm_state *st, Pb__ReplicationGroup *g)
 
 /* ---------------------------------------------------------------- dispatch */
 
-struct ash_error mdm_check_failover(const struct mdm_state *st, const Pb__ReplicationGroup *g,
-				    const Pb__CmdReplication *c)
+const struct mdm_group_op *mdm_failover_op(Pb__ReplicationOp op)
 {
-	switch (c->op) {
-	case OP(FAILOVER):
-		return check_planned(st, g);
-	case OP(CANCEL_FAILOVER):
-		if (g->failover)
-			return ash_error_ok();
-		return ash_error_make(ASH_E_STATE, "replication group \"%s\" %s", g->name,
-				      g->handover ? "has already been handed over to its peer"
-						  : "is not failing over");
-	case OP(PROMOTE):
-		return check_promote(st, g, c);
-	case OP(FAILBACK):
-		return check_failback(st, g, c);
-	case OP(TEST):
-		return check_test(st, g, c);
-	case OP(END_TEST):
-		return check_end_test(st, g, c->force);
-	case OP(CLAIM):
-		return check_claim(st, g, c->peer_version);
-	case OP(END_CLAIM):
-		return ash_error_ok();
-	case OP(HAND_BACK):
-		return check_hand_back(st, g);
-	default:
-		return ash_error_make(ASH_E_INVALID, "unknown replication operation %d",
-				      (int)c->op);
-	}
-}
+	static const struct mdm_group_op ops[] = {
+		[OP(FAILOVER)] = {check_planned, begin_planned},
+		[OP(CANCEL_FAILOVER)] = {check_cancel, cancel_planned},
+		[OP(PROMOTE)] = {check_promote, apply_promote},
+		[OP(FAILBACK)] = {check_failback, apply_failback},
+		[OP(TEST)] = {check_test, begin_test},
+		[OP(END_TEST)] = {check_end_test, end_test},
+		[OP(CLAIM)] = {check_claim, claim},
+		[OP(END_CLAIM)] = {NULL, end_claim},
+		[OP(HAND_BACK)] = {check_hand_back, hand_back},
+	};
 
-void mdm_apply_failover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
-{
-	mdm_group_forget_missing(st, g);
-	switch (c->op) {
-	case OP(FAILOVER):
-		begin_planned(st, g, c->pause_kind);
-		break;
-	case OP(CANCEL_FAILOVER):
-		g->failover = false;
-		g->pause_kind = PB__PAUSE_KIND__PAUSE_PLAIN;
-		break;
-	case OP(CLAIM):
-		claim(st, g, c->peer_version);
-		break;
-	case OP(END_CLAIM):
-		g->claim = 0;
-		break;
-	case OP(HAND_BACK):
-		hand_back(st, g);
-		break;
-	case OP(PROMOTE):
-		promote(st, g, c->point);
-		break;
-	case OP(FAILBACK):
-		fail_back(st, g);
-		break;
-	case OP(TEST):
-		begin_test(st, g, c);
-		break;
-	default:
-		end_test(st, g);
-	}
+	return (unsigned)op < sizeof(ops) / sizeof(ops[0]) && ops[op].apply ? &ops[op] : NULL;
 }

@@ -107,8 +107,8 @@ static struct ash_error check_new_members(const struct mdm_state *st, const Pb__
 	return err;
 }
 
-static void add_members(const struct mdm_state *st, Pb__ReplicationGroup *g,
-			const Pb__CmdReplication *c)
+static void add_members(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+			struct mdm_result *res)
 {
 	if (!g->n_members)
 		g->created_unix_ms = st->unix_ms; /* the lag counts from here */
@@ -166,11 +166,11 @@ static bool names_only_unprotected(const Pb__ReplicationGroup *g, const Pb__CmdR
 	for (size_t i = 0; i < c->n_members; i++)
 		if (!mdm_group_lists_unprotected(g, c->members[i]->volume))
 			return false;
-	return c->op == OP(REMOVE_VOLUMES) && c->n_members;
+	return c->n_members;
 }
 
 static void remove_members(struct mdm_state *st, Pb__ReplicationGroup *g,
-			   const Pb__CmdReplication *c)
+			   const Pb__CmdReplication *c, struct mdm_result *res)
 {
 	bool keeps_members = names_only_unprotected(g, c);
 
@@ -191,7 +191,8 @@ static void remove_members(struct mdm_state *st, Pb__ReplicationGroup *g,
 
 /* ---------------------------------------------------------------- CmdReplication */
 
-static struct ash_error check_create(const struct mdm_state *st, const Pb__CmdReplication *c)
+static struct ash_error check_create(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				     const Pb__CmdReplication *c)
 {
 	struct ash_error err = mdm_check_group_name(st, c->name, 0);
 
@@ -225,65 +226,70 @@ struct ash_error mdm_check_not_empty(const Pb__ReplicationGroup *g)
 			      g->name);
 }
 
-static struct ash_error check_change(const struct mdm_state *st, const Pb__ReplicationGroup *g,
-				     const Pb__CmdReplication *c)
+static struct ash_error check_set(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				  const Pb__CmdReplication *c)
 {
 	struct ash_error err = mdm_check_source(st, g);
 
-	if (c->op == OP(SET) && c->paused == PB__TOGGLE__TOGGLE_ON && g->failover)
+	if (c->paused == PB__TOGGLE__TOGGLE_ON && g->failover)
 		return ash_error_make(ASH_E_STATE,
 				      "replication group \"%s\" is failing over; first run `ashlar "
 				      "replication failover %s --cancel`",
 				      g->name, g->name);
-	if (c->op == OP(SET) && ash_failed(&err) && (c->rpo_s || *c->pool || c->verify_interval_s))
+	if (ash_failed(&err) && (c->rpo_s || *c->pool || c->verify_interval_s))
 		return err;
-	if (c->op == OP(SET))
-		return *c->name ? mdm_check_group_name(st, c->name, g->id) : ash_error_ok();
+	return *c->name ? mdm_check_group_name(st, c->name, g->id) : ash_error_ok();
+}
+
+static struct ash_error check_sync(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				   const Pb__CmdReplication *c)
+{
+	struct ash_error err = mdm_check_source(st, g);
+
 	if (ash_failed(&err))
 		return err;
-	if (c->op == OP(SYNC) && g->paused)
+	if (g->paused)
 		return ash_error_make(ASH_E_STATE,
 				      "replication group \"%s\" is paused; run `ashlar replication "
 				      "resume %s`",
 				      g->name, g->name);
-	if (c->op == OP(SYNC))
-		return mdm_check_not_empty(g);
-	if (g->failover)
-		return ash_error_make(ASH_E_STATE, "replication group \"%s\" is failing over",
-				      g->name);
-	return c->op == OP(ADD_VOLUMES) ? check_new_members(st, c, g->n_members)
-					: check_removal(st, g, c);
+	return mdm_check_not_empty(g);
 }
 
-static struct ash_error replication_check(const struct mdm_state *st, const void *body)
+static struct ash_error check_members_may_change(const struct mdm_state *st,
+						 const Pb__ReplicationGroup *g)
 {
-	const Pb__CmdReplication *c = body;
-	const Pb__ReplicationGroup *g = mdm_group(st, c->group);
-	struct ash_error err = mdm_check_group_settings(c->rpo_s, c->keep, c->pool);
+	struct ash_error err = mdm_check_source(st, g);
 
-	if (!ash_failed(&err) && c->keep_points)
-		err = mdm_gate_require(st, ASH_GATE_REPLICATION_RECOVERY,
-				       "keeping recovery points");
-	if (!ash_failed(&err) && c->full)
-		err = mdm_gate_require(st, ASH_GATE_VERIFICATION, "a full copy");
-	if (!ash_failed(&err))
-		err = mdm_check_verify_interval(st, c->verify_interval_s);
-	if (ash_failed(&err))
-		return err;
-	if ((unsigned)c->pause_kind > PB__PAUSE_KIND__PAUSE_SWITCHOVER ||
-	    (c->pause_kind && ash_pause_holds(c->pause_kind) != (c->op == OP(FAILOVER))))
-		return ash_error_make(ASH_E_INVALID, "that kind of pause does not fit the command");
-	if (c->op == OP(CREATE))
-		return check_create(st, c);
-	if (!g)
-		return ash_error_make(
-			ASH_E_NOT_FOUND,
-			"there is no such replication group; see `ashlar replication list`");
-	if (c->op == OP(DELETE) || names_only_unprotected(g, c))
-		return err;
-	if (c->op == OP(VERIFY) || c->op == OP(CANCEL_VERIFY))
-		return mdm_check_verify(st, g, c->op);
-	return (unsigned)c->op <= OP(SYNC) ? check_change(st, g, c) : mdm_check_failover(st, g, c);
+	if (!ash_failed(&err) && g->failover)
+		return ash_error_make(ASH_E_STATE, "replication group \"%s\" is failing over",
+				      g->name);
+	return err;
+}
+
+static struct ash_error check_add_volumes(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+					  const Pb__CmdReplication *c)
+{
+	struct ash_error err = check_members_may_change(st, g);
+
+	return ash_failed(&err) ? err : check_new_members(st, c, g->n_members);
+}
+
+static struct ash_error check_remove_volumes(const struct mdm_state *st,
+					     const Pb__ReplicationGroup *g,
+					     const Pb__CmdReplication *c)
+{
+	struct ash_error err = check_members_may_change(st, g);
+
+	if (names_only_unprotected(g, c))
+		return ash_error_ok();
+	return ash_failed(&err) ? err : check_removal(st, g, c);
+}
+
+static struct ash_error check_verify(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				     const Pb__CmdReplication *c)
+{
+	return mdm_check_verify(st, g, c->op);
 }
 
 /* Pausing does not end a hold, and nothing changes the one that a failover has asked for. */
@@ -299,8 +305,10 @@ static void set_pause(Pb__ReplicationGroup *g, const Pb__CmdReplication *c)
 }
 
 static void take_settings(struct mdm_state *st, Pb__ReplicationGroup *g,
-			  const Pb__CmdReplication *c)
+			  const Pb__CmdReplication *c, struct mdm_result *res)
 {
+	bool discard = c->force;
+
 	if (*c->name)
 		mdm_set_string(&g->name, c->name);
 	if (*c->pool)
@@ -315,9 +323,9 @@ static void take_settings(struct mdm_state *st, Pb__ReplicationGroup *g,
 		mdm_group_changed(st, g);
 	if (!ash_group_is_source(g) && c->keep && g->common)
 		mdm_points_expire(st, g, g->keep);
-	if (!ash_group_is_source(g) && c->force)
+	if (!ash_group_is_source(g) && discard)
 		mdm_transfer_drop(st, g);
-	if (ash_group_is_source(g) && c->force && mdm_groups_have_recovery(st))
+	if (ash_group_is_source(g) && discard && mdm_groups_have_recovery(st))
 		mdm_group_discard_points(st, g);
 	set_pause(g, c);
 }
@@ -349,6 +357,88 @@ static uint64_t request_point(struct mdm_state *st, Pb__ReplicationGroup *g, boo
 	return number;
 }
 
+static void apply_create(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+			 struct mdm_result *res)
+{
+	g->domain = c->domain;
+	g->remote_domain = c->remote_domain;
+	take_settings(st, g, c, res);
+	add_members(st, g, c, res);
+}
+
+static void apply_delete(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+			 struct mdm_result *res)
+{
+	for (size_t i = 0; i < g->n_points; i++)
+		g->points[i]->retained |= c->keep_points;
+	mdm_group_delete(st, g);
+}
+
+static void apply_sync(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+		       struct mdm_result *res)
+{
+	bool restart = c->force || c->full;
+
+	res->id = request_point(st, g, restart);
+	if (c->full)
+		mdm_group_request_full_copy(g);
+}
+
+static void apply_verify(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+			 struct mdm_result *res)
+{
+	res->id = mdm_apply_verify(st, g, c->op);
+}
+
+/* ---------------------------------------------------------------- dispatch */
+
+/* NULL if @op is unknown. */
+static const struct mdm_group_op *op_of(Pb__ReplicationOp op)
+{
+	static const struct mdm_group_op ops[] = {
+		[OP(CREATE)] = {check_create, apply_create},
+		[OP(SET)] = {check_set, take_settings},
+		[OP(DELETE)] = {NULL, apply_delete},
+		[OP(ADD_VOLUMES)] = {check_add_volumes, add_members},
+		[OP(REMOVE_VOLUMES)] = {check_remove_volumes, remove_members},
+		[OP(SYNC)] = {check_sync, apply_sync},
+		[OP(VERIFY)] = {check_verify, apply_verify},
+		[OP(CANCEL_VERIFY)] = {check_verify, apply_verify},
+	};
+
+	return (unsigned)op < sizeof(ops) / sizeof(ops[0]) && ops[op].apply ? &ops[op]
+									    : mdm_failover_op(op);
+}
+
+static struct ash_error replication_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdReplication *c = body;
+	const Pb__ReplicationGroup *g = mdm_group(st, c->group);
+	const struct mdm_group_op *op = op_of(c->op);
+	struct ash_error err = mdm_check_group_settings(c->rpo_s, c->keep, c->pool);
+
+	if (!ash_failed(&err) && c->keep_points)
+		err = mdm_gate_require(st, ASH_GATE_REPLICATION_RECOVERY,
+				       "keeping recovery points");
+	if (!ash_failed(&err) && c->full)
+		err = mdm_gate_require(st, ASH_GATE_VERIFICATION, "a full copy");
+	if (!ash_failed(&err))
+		err = mdm_check_verify_interval(st, c->verify_interval_s);
+	if (ash_failed(&err))
+		return err;
+	if ((unsigned)c->pause_kind > PB__PAUSE_KIND__PAUSE_SWITCHOVER ||
+	    (c->pause_kind && ash_pause_holds(c->pause_kind) != (c->op == OP(FAILOVER))))
+		return ash_error_make(ASH_E_INVALID, "that kind of pause does not fit the command");
+	if (!g && c->op != OP(CREATE))
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"there is no such replication group; see `ashlar replication list`");
+	if (!op)
+		return ash_error_make(ASH_E_INVALID, "unknown replication operation %d",
+				      (int)c->op);
+	return op->check ? op->check(st, g, c) : err;
+}
+
 static void replication_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdReplication *c = body;
@@ -358,39 +448,9 @@ static void replication_apply(struct mdm_state *st, const void *body, struct mdm
 
 	mdm_replication_touch(st);
 	res->id = g->id;
-	switch (c->op) {
-	case OP(CREATE):
-		g->domain = c->domain;
-		g->remote_domain = c->remote_domain;
-		take_settings(st, g, c);
-		add_members(st, g, c);
-		break;
-	case OP(SET):
-		take_settings(st, g, c);
-		break;
-	case OP(DELETE):
-		for (size_t i = 0; i < g->n_points; i++)
-			g->points[i]->retained |= c->keep_points;
-		mdm_group_delete(st, g);
-		break;
-	case OP(ADD_VOLUMES):
-		add_members(st, g, c);
-		break;
-	case OP(REMOVE_VOLUMES):
-		remove_members(st, g, c);
-		break;
-	case OP(SYNC):
-		res->id = request_point(st, g, c->force || c->full);
-		if (c->full)
-			mdm_group_request_full_copy(g);
-		break;
-	case OP(VERIFY):
-	case OP(CANCEL_VERIFY):
-		res->id = mdm_apply_verify(st, g, c->op);
-		break;
-	default:
-		mdm_apply_failover(st, g, c);
-	}
+	if (mdm_failover_op(c->op))
+		mdm_group_forget_missing(st, g);
+	op_of(c->op)->apply(st, g, c, res);
 }
 
 const struct mdm_verb mdm_verb_replication = {replication_check, replication_apply};

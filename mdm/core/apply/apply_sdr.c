@@ -11,7 +11,8 @@
 
 /* ---------------------------------------------------------------- activation */
 
-static struct ash_error check_activate(const struct mdm_state *st, const Pb__CmdSdr *c)
+static struct ash_error check_activate(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				       const Pb__CmdSdr *c)
 {
 	const Pb__Replication *r = mdm_replication(st);
 	const Pb__ReplicationIdentity *id = c->identity;
@@ -28,7 +29,8 @@ static struct ash_error check_activate(const struct mdm_state *st, const Pb__Cmd
 }
 
 /* Removing the old daemon's SDC removes its mappings, which fences its writes. */
-static void activate(struct mdm_state *st, const Pb__CmdSdr *c, struct mdm_result *res)
+static void activate(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		     struct mdm_result *res)
 {
 	Pb__Replication *r = mdm_replication_touch(st);
 	Pb__CmdRemove remove = PB__CMD_REMOVE__INIT;
@@ -65,60 +67,67 @@ static Pb__ReplicationGroup *group_of(const struct mdm_state *st, const Pb__CmdS
 	return c->settings ? ASH_PB_FIND(mdm_replication(st), groups, uid, c->settings->uid) : NULL;
 }
 
-static bool is_current(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+static bool at_point(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
 {
 	const Pb__RecoveryPoint *newest = ash_group_newest(g);
-	bool at_point = newest && newest->id == c->point;
 
-	switch (c->op) {
-	case SDR_OP(RPO):
-		return !g->rpo_violated != !c->flag;
-	case SDR_OP(DELIVERED):
-		return at_point && ash_group_pending(g);
-	case SDR_OP(DEMOTE):
-		return at_point && g->failover && newest->final && g->common == c->point;
-	case SDR_OP(ACCEPT_HANDOVER):
-		return at_point && !ash_group_is_source(g) && g->common == c->point && !g->handover;
-	case SDR_OP(END_HANDOVER):
-		return g->handover && g->epoch == c->epoch;
-	case SDR_OP(CONFLICT):
-		return ash_group_is_source(g) && g->epoch == c->epoch && !g->conflict != !c->flag;
-	case SDR_OP(FORGET):
-		return !ash_group_is_source(g) && !g->n_members;
-	case SDR_OP(END_CLAIM):
-		return g->claim == c->version;
-	default:
-		return false;
-	}
+	return newest && newest->id == c->point;
 }
 
-static struct ash_error sdr_check(const struct mdm_state *st, const void *body)
+static bool rpo_changes(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
 {
-	const Pb__CmdSdr *c = body;
-	const Pb__ReplicationGroup *g = group_of(st, c);
-	bool by_leader = c->op == SDR_OP(RPO) || c->op == SDR_OP(VERIFY);
-	struct ash_error err = by_leader ? ash_error_ok() : mdm_check_daemon(st, c->sdc);
-
-	if (c->op == SDR_OP(ACTIVATE))
-		return check_activate(st, c);
-	if (ash_failed(&err))
-		return err;
-	if (c->op == SDR_OP(PAIR) || c->op == SDR_OP(PEER_SEEN))
-		return mdm_check_pairing(st, c);
-	if (c->op == SDR_OP(ANNOUNCE))
-		return mdm_check_announcement(st, g, c);
-	if (g && c->op == SDR_OP(GIVE_WAY))
-		return mdm_check_give_way(st, g, c->version);
-	if (c->op == SDR_OP(BEGIN) || (g && (c->op == SDR_OP(ATTACH) || c->op == SDR_OP(PROGRESS))))
-		return mdm_check_staging(st, g, c);
-	if (g && c->op >= SDR_OP(COMPARE) && c->op <= SDR_OP(VERIFY))
-		return mdm_check_comparison(st, g, c);
-	if (!g || !is_current(g, c))
-		return ash_error_make(ASH_E_STALE, "the replication group has changed");
-	return err;
+	return !g->rpo_violated != !c->flag;
 }
 
-static void note_rpo(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+static bool is_pending(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	return at_point(g, c) && ash_group_pending(g);
+}
+
+static bool may_demote(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	return at_point(g, c) && g->failover && ash_group_newest(g)->final && g->common == c->point;
+}
+
+static bool may_take_over(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	return at_point(g, c) && !ash_group_is_source(g) && g->common == c->point && !g->handover;
+}
+
+static bool is_handing_over(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	return g->handover && g->epoch == c->epoch;
+}
+
+static bool conflict_changes(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	return ash_group_is_source(g) && g->epoch == c->epoch && !g->conflict != !c->flag;
+}
+
+static bool is_empty_target(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	return !ash_group_is_source(g) && !g->n_members;
+}
+
+static bool is_claiming(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	return g->claim == c->version;
+}
+
+static struct ash_error check_pairing(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				      const Pb__CmdSdr *c)
+{
+	return mdm_check_pairing(st, c);
+}
+
+static struct ash_error check_give_way(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				       const Pb__CmdSdr *c)
+{
+	return mdm_check_give_way(st, g, c->version);
+}
+
+static void note_rpo(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		     struct mdm_result *res)
 {
 	g->rpo_violated = c->flag;
 	if (c->flag)
@@ -145,7 +154,8 @@ static void note_seeding(Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
 	}
 }
 
-static void deliver(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+static void deliver(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		    struct mdm_result *res)
 {
 	if (!g->common)
 		MDM_GROUP_EVENT(st, INFO, "REPLICATION_INITIALIZED", g,
@@ -161,21 +171,23 @@ static void deliver(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Cmd
 		mdm_group_count_cycle(g, c->totals->last_bytes, c->totals->last_ms);
 }
 
-static void demote(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t point)
+static void demote(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		   struct mdm_result *res)
 {
 	Pb__PauseKind kind = g->pause_kind;
 
 	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_TARGET);
 	g->pause_kind = kind;
 	g->paused |= ash_pause_holds(kind);
-	g->handover = point;
+	g->handover = c->point;
 	g->epoch++;
 	MDM_GROUP_EVENT(st, INFO, "REPLICATION_FAILOVER", g,
 			"replication group \"%s\" was handed over to peer \"%s\"", g->name,
 			mdm_group_peer_name(st, g));
 }
 
-static void accept_handover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+static void accept_handover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+			    struct mdm_result *res)
 {
 	mdm_group_set_role(st, g, PB__REPLICATION_ROLE__REPLICATION_SOURCE);
 	g->epoch = c->epoch;
@@ -187,15 +199,112 @@ static void accept_handover(struct mdm_state *st, Pb__ReplicationGroup *g, const
 		g->name, mdm_group_peer_name(st, g));
 }
 
-static void note_conflict(struct mdm_state *st, Pb__ReplicationGroup *g, bool conflict)
+static void note_conflict(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+			  struct mdm_result *res)
 {
-	g->conflict = conflict;
+	g->conflict = c->flag;
 	g->wanted_number = g->last_number + 1; /* the side that fails back waits for it */
-	if (conflict)
+	if (g->conflict)
 		MDM_GROUP_EVENT(st, ERROR, "REPLICATION_CONFLICT", g,
 				"this cluster and peer \"%s\" are both the source of replication "
 				"group \"%s\"; nothing is replicated until one of them fails back",
 				mdm_group_peer_name(st, g), g->name);
+}
+
+static void pair(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		 struct mdm_result *res)
+{
+	mdm_apply_pairing(st, c, res);
+}
+
+static void announce(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		     struct mdm_result *res)
+{
+	mdm_apply_announcement(st, g, c);
+}
+
+static void end_handover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+			 struct mdm_result *res)
+{
+	g->handover = 0;
+}
+
+static void forget(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		   struct mdm_result *res)
+{
+	mdm_group_delete(st, g);
+}
+
+static void give_way(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		     struct mdm_result *res)
+{
+	mdm_give_way(st, g);
+}
+
+static void end_claim(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		      struct mdm_result *res)
+{
+	g->claim = 0;
+}
+
+static void compare(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		    struct mdm_result *res)
+{
+	mdm_apply_comparison(st, g, c);
+}
+
+/* ---------------------------------------------------------------- dispatch */
+
+struct op {
+	void (*apply)(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		      struct mdm_result *res);
+	struct ash_error (*check)(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				  const Pb__CmdSdr *c);
+	/* Instead of a check: is the group still in the state that the sender saw? */
+	bool (*is_current)(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c);
+	bool by_leader;	    /* the leader proposes it, not the active daemon */
+	bool without_group; /* @g may be NULL */
+};
+
+/* SDR_TAKE, SDR_SAVE and SDR_COMMIT have no row, because they are logged as snapshots. */
+static const struct op ops[] = {
+	[SDR_OP(ACTIVATE)] = {activate, check_activate, .by_leader = true, .without_group = true},
+	[SDR_OP(RPO)] = {note_rpo, .is_current = rpo_changes, .by_leader = true},
+	[SDR_OP(PAIR)] = {pair, check_pairing, .without_group = true},
+	[SDR_OP(PEER_SEEN)] = {pair, check_pairing, .without_group = true},
+	[SDR_OP(ATTACH)] = {mdm_apply_staging, mdm_check_staging},
+	[SDR_OP(DELIVERED)] = {deliver, .is_current = is_pending},
+	[SDR_OP(DEMOTE)] = {demote, .is_current = may_demote},
+	[SDR_OP(ACCEPT_HANDOVER)] = {accept_handover, .is_current = may_take_over},
+	[SDR_OP(END_HANDOVER)] = {end_handover, .is_current = is_handing_over},
+	[SDR_OP(CONFLICT)] = {note_conflict, .is_current = conflict_changes},
+	[SDR_OP(BEGIN)] = {mdm_apply_staging, mdm_check_staging, .without_group = true},
+	[SDR_OP(PROGRESS)] = {mdm_apply_staging, mdm_check_staging},
+	[SDR_OP(ANNOUNCE)] = {announce, mdm_check_announcement, .without_group = true},
+	[SDR_OP(FORGET)] = {forget, .is_current = is_empty_target},
+	[SDR_OP(GIVE_WAY)] = {give_way, check_give_way},
+	[SDR_OP(END_CLAIM)] = {end_claim, .is_current = is_claiming},
+	[SDR_OP(COMPARE)] = {compare, mdm_check_comparison},
+	[SDR_OP(COMPARED)] = {compare, mdm_check_comparison},
+	[SDR_OP(VERIFY)] = {compare, mdm_check_comparison, .by_leader = true},
+};
+
+static struct ash_error sdr_check(const struct mdm_state *st, const void *body)
+{
+	static const struct op unknown;
+	const Pb__CmdSdr *c = body;
+	const struct op *op =
+		(unsigned)c->op < sizeof(ops) / sizeof(ops[0]) ? &ops[c->op] : &unknown;
+	const Pb__ReplicationGroup *g = group_of(st, c);
+	struct ash_error err = op->by_leader ? ash_error_ok() : mdm_check_daemon(st, c->sdc);
+
+	if (ash_failed(&err))
+		return err;
+	if (op->check && (g || op->without_group))
+		return op->check(st, g, c);
+	if (!g || !op->is_current || !op->is_current(g, c))
+		return ash_error_make(ASH_E_STALE, "the replication group has changed");
+	return err;
 }
 
 static void sdr_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -204,52 +313,7 @@ static void sdr_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	Pb__ReplicationGroup *g = group_of(st, c);
 
 	mdm_replication_touch(st);
-	switch (c->op) {
-	case SDR_OP(ACTIVATE):
-		activate(st, c, res);
-		break;
-	case SDR_OP(PAIR):
-	case SDR_OP(PEER_SEEN):
-		mdm_apply_pairing(st, c, res);
-		break;
-	case SDR_OP(RPO):
-		note_rpo(st, g, c);
-		break;
-	case SDR_OP(DELIVERED):
-		deliver(st, g, c);
-		break;
-	case SDR_OP(DEMOTE):
-		demote(st, g, c->point);
-		break;
-	case SDR_OP(ACCEPT_HANDOVER):
-		accept_handover(st, g, c);
-		break;
-	case SDR_OP(END_HANDOVER):
-		g->handover = 0;
-		break;
-	case SDR_OP(CONFLICT):
-		note_conflict(st, g, c->flag);
-		break;
-	case SDR_OP(ANNOUNCE):
-		mdm_apply_announcement(st, g, c);
-		break;
-	case SDR_OP(FORGET):
-		mdm_group_delete(st, g);
-		break;
-	case SDR_OP(GIVE_WAY):
-		mdm_give_way(st, g);
-		break;
-	case SDR_OP(END_CLAIM):
-		g->claim = 0;
-		break;
-	case SDR_OP(COMPARE):
-	case SDR_OP(COMPARED):
-	case SDR_OP(VERIFY):
-		mdm_apply_comparison(st, g, c);
-		break;
-	default:
-		mdm_apply_staging(st, g, c, res);
-	}
+	ops[c->op].apply(st, g, c, res);
 }
 
 const struct mdm_verb mdm_verb_sdr = {sdr_check, sdr_apply};

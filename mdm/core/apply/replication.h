@@ -24,6 +24,14 @@ MDM_VERB(sdr);
 #define MDM_LIST_DROP(message, list, item)                                                         \
 	mdm_list_drop((void **)(message)->list, &(message)->n_##list, item)
 
+/* One operation of CmdReplication. Without a check, it is always allowed. */
+struct mdm_group_op {
+	struct ash_error (*check)(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				  const Pb__CmdReplication *c);
+	void (*apply)(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+		      struct mdm_result *res);
+};
+
 /* ---------------------------------------------------------------- apply_peer.c */
 
 void mdm_list_drop(void **list, size_t *count, void *item);
@@ -65,10 +73,8 @@ void mdm_apply_announcement(struct mdm_state *st, Pb__ReplicationGroup *g, const
 
 /* ---------------------------------------------------------------- apply_failover.c */
 
-/* The operations from REPLICATION_FAILOVER on. */
-struct ash_error mdm_check_failover(const struct mdm_state *st, const Pb__ReplicationGroup *g,
-				    const Pb__CmdReplication *c);
-void mdm_apply_failover(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c);
+/* NULL unless @op changes or tests the group's role. */
+const struct mdm_group_op *mdm_failover_op(Pb__ReplicationOp op);
 void mdm_group_set_role(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationRole role);
 /* SDR_GIVE_WAY */
 struct ash_error mdm_check_give_way(const struct mdm_state *st, const Pb__ReplicationGroup *g,

@@ -5,6 +5,7 @@ import { capitalize, duration, plural } from "./format";
 import { action, Actions, prompt } from "./forms";
 import { incidentsOf, isAcknowledged, locate, type Incident } from "./incidents";
 import { byId, isSnapshot, lacksSpace, mappingsOf, type Cluster, type Reason } from "./model";
+import { recoveryActions } from "./pages/cache-prompts";
 import { replaceDisk } from "./pages/disk-prompts";
 import { Mdms } from "./pages/mdms";
 import type * as pb from "./proto";
@@ -125,6 +126,7 @@ function Details({ cluster, incident }: { cluster: Cluster; incident: Incident }
 function IncidentItem({ cluster, incident }: { cluster: Cluster; incident: Incident }) {
   const folded = isAcknowledged(incident);
   const actions = [
+    ...recoveryActions(cluster, incident.cache),
     ...incident.failed
       .slice(0, 3)
       .map((disk) => action(`Replace ${disk.name}`, "backend", () => replaceDisk(cluster, disk), { primary: true })),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 // Groups the MDM's health reasons by their cause, and says what to do next.
+import { cacheAdvice, cacheFailure, lacksCache, type CacheFailure } from "./cache-failures";
 import { duration, listed, plural } from "./format";
 import { byId, displayName, groupBy, nameOf, poolStatus, type Cluster, type Reason } from "./model";
 import type * as pb from "./proto";
@@ -18,6 +19,8 @@ export interface Incident {
   pools: pb.Pool[];
   /** Disks to replace. */
   failed: pb.Device[];
+  /** The first SSD to recover. */
+  cache?: CacheFailure;
 }
 
 /** Titles and next steps by reason code. Other reasons have their advice in the message. */
@@ -50,6 +53,8 @@ const ADVICE: Record<string, [title: string, next: string]> = {
   CLOCK_SKEW: ["The MDM leader's clock is wrong", "Correct it, or see `ashlar clock accept --help`."],
   SYSLOG_UNREACHABLE: ["A syslog server is unreachable", "Restore it; the backlog follows by itself."],
   CACHE_FAILED: ["An SSD cache has failed", "Restore the SSD, or remove the cache on its server's page."],
+  CACHE_ERRORS: ["An SSD cache has bad blocks", "Remove the cache on its server's page, then replace the SSD."],
+  CACHE_FILE_DELETED: ["A cache's file was deleted", "Remove the cache on its server's page before that server stops."],
   TARGET_NODE_DOWN: ["A target node is down", "Start `ashlar-sdt` on it, or remove it under Targets."],
   PG_GROWTH_WAITING: ["A PG split is waiting", "Remove the cause named here; it continues by itself."],
   MIGRATION_WAITING: ["A migration is waiting", "Remove the cause named here, or cancel it on the volume's page."],
@@ -123,6 +128,20 @@ const deviceOf = (cluster: Cluster, reason: Reason) => byId(cluster.map.devices,
 const serverOf = (cluster: Cluster, reason: Reason) =>
   byId(cluster.map.sdss, deviceOf(cluster, reason)?.sds ?? locate(cluster, reason.object)?.id);
 
+/** The write-back cache that this reason is about, if it keeps disks offline. */
+function cacheOf(cluster: Cluster, reason: Reason) {
+  const disk = reason.code === "CACHE_FAILED" ? deviceOf(cluster, reason) : undefined;
+  return disk && lacksCache(disk) ? cacheFailure(cluster, disk.cache?.id) : undefined;
+}
+
+/** A cache has one reason for each disk whose share is damaged. */
+function cachesOf(cluster: Cluster, reasons: Reason[]) {
+  const all = reasons.flatMap((reason) => cacheOf(cluster, reason) ?? []);
+  return [...new Map(all.map((failure) => [failure.cache.id, failure])).values()];
+}
+
+const isCause = (cluster: Cluster, reason: Reason) => CAUSES.test(reason.code) || !!cacheOf(cluster, reason);
+
 /** Two domains may have pools of one name, so the pool must also have that kind of trouble. */
 function poolsOf(cluster: Cluster, reason: Reason) {
   const named = cluster.map.pools.filter((pool) => pool.name === displayName(reason.object.replace("pool:", "")));
@@ -138,7 +157,9 @@ function titleOf(cluster: Cluster, causes: Reason[]) {
     causes.filter((reason) => pattern.test(reason.code)).map((reason) => locate(cluster, reason.object)?.name ?? "");
   const sentence = (subjects: string[], noun: string, one: string, many: string) =>
     subjects.length > 1 ? `${noun}s ${listed(subjects)} ${many}` : subjects.length && `${noun} ${subjects[0]} ${one}`;
+  const ssds = cachesOf(cluster, causes).map(({ cache, sds }) => `${cache.path} of ${sds.name}`);
   const parts = [
+    sentence(ssds, "cache SSD", "has failed", "have failed"),
     sentence(names(/SDS_DOWN/), "server", "is down", "are down"),
     sentence(names(/SDS_PARTITIONED/), "server", "is partitioned", "are partitioned"),
     sentence(names(/^DEVICE/), "disk", "is out of service", "are out of service"),
@@ -153,13 +174,16 @@ function nextStep(cluster: Cluster, causes: Reason[], effects: Reason[], pools: 
     ({ id, pool, state }) => state !== "DEVICE_UP" && byId(pools, pool) && cluster.map.unavailable.devices.includes(id),
   );
   const sources = needed.map((device) =>
-    byId(cluster.map.sdss, device.sds)?.up ? `disk ${device.name}` : nameOf(cluster, device.sds),
+    byId(cluster.map.sdss, device.sds)?.up
+      ? `${lacksCache(device) ? "the cache SSD of " : ""}disk ${device.name}`
+      : nameOf(cluster, device.sds),
   );
   if (has("PG_UNAVAILABLE"))
     return `Bring back ${listed([...new Set(sources)], 6) || "the servers that failed last"}: the only current replicas
       are there. Do not remove or replace them. Blocked I/O resumes by itself.`;
   const countdown = Math.max(0, ...pools.map((pool) => poolStatus(cluster, pool.id)?.rebuild_in_s ?? 0));
   const steps = [
+    ...cachesOf(cluster, causes).map(cacheAdvice),
     has("SDS_DOWN") && "Check the server and `systemctl status ashlar-sds`. If it is lost for good, remove it.",
     has("SDS_PARTITIONED") && "Check the network between the servers.",
     has("DEVICE_DOWN") && "Check that the server still has the disk at its path.",
@@ -176,7 +200,7 @@ function nextStep(cluster: Cluster, causes: Reason[], effects: Reason[], pools: 
 /** Failed hardware of one protection domain, with its effect on the pools. */
 function hardwareIncident(cluster: Cluster, domain: number, reasons: Reason[]): Incident {
   const effects = reasons.filter((reason) => EFFECTS.test(reason.code));
-  const hardware = reasons.filter((reason) => CAUSES.test(reason.code));
+  const hardware = reasons.filter((reason) => isCause(cluster, reason));
   const follows = (reason: Reason) =>
     reason.code === "DEVICE_DOWN" &&
     hardware.some((other) => other.code === "SDS_DOWN" && serverOf(cluster, other) === serverOf(cluster, reason));
@@ -190,7 +214,7 @@ function hardwareIncident(cluster: Cluster, domain: number, reasons: Reason[]): 
     (pool) => pool.domain === domain,
   );
   const failed = causes
-    .filter((reason) => /FAILED|EVICTED/.test(reason.code))
+    .filter((reason) => /DEVICE_(FAILED|EVICTED)/.test(reason.code))
     .flatMap((reason) => deviceOf(cluster, reason) ?? [])
     .filter((device) => !cluster.map.unavailable.devices.includes(device.id));
   return {
@@ -201,6 +225,7 @@ function hardwareIncident(cluster: Cluster, domain: number, reasons: Reason[]): 
     next: nextStep(cluster, causes, effects, pools),
     pools,
     failed,
+    cache: cachesOf(cluster, causes)[0],
   };
 }
 
@@ -224,7 +249,7 @@ export const isAcknowledged = (incident: Incident) => incident.lines.flat().ever
 /** The most severe first. */
 export function incidentsOf(cluster: Cluster) {
   const domainOf = (reason: Reason) => {
-    if (CAUSES.test(reason.code)) return serverOf(cluster, reason)?.domain;
+    if (isCause(cluster, reason)) return serverOf(cluster, reason)?.domain;
     return EFFECTS.test(reason.code) ? poolsOf(cluster, reason)[0]?.domain : undefined;
   };
   const full = cluster.reasons.filter(({ code }) => code === "POOL_FULL").map(({ object }) => object);

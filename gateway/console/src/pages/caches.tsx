@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: MIT
 import { command } from "../api";
+import { cacheFailure } from "../cache-failures";
 import * as field from "../fields";
-import { bytes } from "../format";
+import { bytes, plural } from "../format";
 import { action, Actions, prompt } from "../forms";
 import { deviceStats, type Cluster } from "../model";
 import type * as pb from "../proto";
 import { Alert, Badge, Card, Item, Links } from "../widgets";
+import { recoveryActions } from "./cache-prompts";
 import { labelOf } from "./common-prompts";
 
 const MODES: field.Option<pb.CacheMode>[] = [
@@ -22,6 +24,7 @@ export function cacheSummary(all: (pb.CacheStats | null | undefined)[]) {
     `${bytes(sum("used_bytes"))} of ${bytes(sum("bytes"))} used`,
     `${bytes(sum("dirty_bytes"))} dirty`,
     reads ? `${Math.round((100 * sum("read_hits")) / reads)}% read hits` : "no reads yet",
+    ...(sum("errors") ? [plural(sum("errors"), "bad block")] : []),
   ].join(", ");
 }
 
@@ -43,16 +46,16 @@ const addCache = (sds: pb.Sds, disks: pb.Device[]) =>
     submit: (values) => command({ cache_add: { sds: sds.id, ...values } }),
   });
 
-const setMode = (sds: pb.Sds, { path, mode }: pb.Cache) =>
+const setMode = (sds: pb.Sds, { id, path, mode }: pb.Cache) =>
   prompt({
     title: `Mode of ${path}`,
     verb: "Save",
     edits: true,
     fields: { mode: field.choice("Mode", MODES, { current: mode, hint: MODE_HINT }) },
-    submit: (values) => command({ cache_set: { sds: sds.id, path, ...values } }),
+    submit: (values) => command({ cache_set: { sds: sds.id, id, ...values } }),
   });
 
-const removeCache = (sds: pb.Sds, { path }: pb.Cache) =>
+const removeCache = (sds: pb.Sds, { id, path }: pb.Cache) =>
   prompt({
     title: `Remove the cache ${path}?`,
     verb: "Remove",
@@ -61,7 +64,7 @@ const removeCache = (sds: pb.Sds, { path }: pb.Cache) =>
     fields: {
       force: field.checkbox("Do not wait for disks that are down", { hint: "They may be unable to open afterwards." }),
     },
-    submit: (values) => command({ cache_remove: { sds: sds.id, path, ...values } }),
+    submit: (values) => command({ cache_remove: { sds: sds.id, id, ...values } }),
   });
 
 const setRam = (sds: pb.Sds) =>
@@ -98,6 +101,7 @@ export function Caches({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
         const served = disks.filter((disk) => disk.cache?.id === cache.id);
         const ids = served.map(({ id }) => id);
         const list = [
+          ...recoveryActions(cluster, cacheFailure(cluster, cache.id)),
           cache.mode !== "CACHE_OFF" && action("Mode", "backend", () => setMode(sds, cache)),
           action("Remove", "backend", () => removeCache(sds, cache)),
         ];

@@ -21,7 +21,7 @@ async function whyFailed(device: pb.Device) {
 }
 
 /** The server formats the disk after the MDM has answered. Returns a note if that has not happened yet. */
-async function addAndWait(cluster: Cluster, device_add: Draft<pb.CmdDeviceAdd>) {
+export async function addAndWait(cluster: Cluster, device_add: Draft<pb.CmdDeviceAdd>) {
   const { id, note } = await command({ device_add });
   for (const end = Date.now() + FORMAT_WAIT_MS; !note && Date.now() < end;) {
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: MIT
+import { cacheFailure, lacksCache } from "../cache-failures";
 import { bytes, count, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
 import { byId, deviceState, deviceStats, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
 import { badge, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
 import { Alert, Back, Card, Facts, Usage } from "../widgets";
+import { recoveryActions } from "./cache-prompts";
 import { cacheSummary } from "./caches";
 import { cancelRemoval, drain, labelOf, MEDIA, rename } from "./common-prompts";
 import * as prompts from "./disk-prompts";
@@ -72,7 +74,9 @@ function Details({ cluster, device }: { cluster: Cluster; device: pb.Device }) {
   const stats = deviceStats(cluster, device.id);
   const broken = device.state === "DEVICE_FAILED";
   const actions = [
-    action("Replace", "backend", () => prompts.replaceDisk(cluster, device), { primary: broken }),
+    ...(lacksCache(device)
+      ? recoveryActions(cluster, cacheFailure(cluster, device.cache?.id))
+      : [action("Replace", "backend", () => prompts.replaceDisk(cluster, device), { primary: broken })]),
     !!device.out && action("Readmit", "backend", () => prompts.readmit(device)),
     action("Rename", "backend", () => rename("KIND_DEVICE", device)),
     action("Media type", "backend", () => prompts.setMedia(device)),

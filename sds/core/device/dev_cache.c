@@ -617,7 +617,8 @@ static const char *drain_obstacle(const struct sds_dcache_stats *stats)
 	if (stats->drain_error == -ENOSPC)
 		return "the disk's file system is full";
 	if (stats->drain_error)
-		return "the disk refuses some blocks; if that lasts, remove the device";
+		return "the disk refuses some blocks; if that lasts, overwrite the blocks that a "
+		       "scrub reports as lost, or remove the device";
 	if (stats->lost_blocks)
 		return "the SSD has lost some blocks; they are repaired once their PGs have another "
 		       "good replica, or when they are overwritten";

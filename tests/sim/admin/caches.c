@@ -228,7 +228,11 @@ void caches_finish(struct caches *k)
 	if (!k || k->c->w->failed)
 		return;
 	k->finishing = true;
-	if (!sim_run_until(k->c, all_removed, FINISH_NS) && !k->c->w->failed)
+	if (sim_run_until(k->c, all_removed, FINISH_NS / 2) || k->c->w->failed)
+		return;
+	/* A stranded line waits while its PG has lost blocks, and `cache list` says what to do. */
+	load_overwrite_lost(checks_load(k->checks));
+	if (!sim_run_until(k->c, all_removed, FINISH_NS / 2) && !k->c->w->failed)
 		sim_fail(k->c->w, "liveness", "caches are not removed within 200 s");
 }
 

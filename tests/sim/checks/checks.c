@@ -640,6 +640,11 @@ void checks_maps(struct checks *k)
 	pb__map__free_unpacked(full, NULL);
 }
 
+struct load *checks_load(const struct checks *k)
+{
+	return k->load;
+}
+
 struct checks *checks_new(struct sim_cluster *c, struct load *load)
 {
 	struct checks *k = calloc(1, sizeof(*k));

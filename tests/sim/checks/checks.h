@@ -13,6 +13,7 @@ struct checks;
 /* Watches every committed row and, from time to time, what each SDS would serve. */
 struct checks *checks_new(struct sim_cluster *c, struct load *load);
 void checks_free(struct checks *k);
+struct load *checks_load(const struct checks *k);
 
 /* Before SDSs crash, or (@power) their hosts: which data may go with the caches. @down: by index.
  */

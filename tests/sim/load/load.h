@@ -82,6 +82,8 @@ bool load_drained(const struct load *load);
 
 /* Starts to read every volume wholly, through one SDC each; load_idle() says when it is done. */
 void load_read_all(struct load *load);
+/* Likewise overwrites the blocks on which errors are expected, as the manual advises. */
+void load_overwrite_lost(struct load *load);
 /* Closes all volumes; load_idle() says when. */
 void load_close_all(struct load *load);
 

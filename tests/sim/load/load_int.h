@@ -53,6 +53,7 @@ struct handle {
 	struct sim_item item; /* opens or closes, in a turn of the client */
 	struct slot *slot;    /* depth of them, the last is for whole reads */
 	uint64_t read_at;     /* whole read: next sector, UINT64_MAX = not running */
+	bool overwrites;      /* that pass writes the lost blocks instead */
 };
 
 /* DAMAGED: on one replica. LOST: perhaps on all. */

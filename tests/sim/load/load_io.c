@@ -360,6 +360,25 @@ void load_kick_slots(struct handle *h)
 			sim_in(w, &h->slot[i].think, sim_below(w, 2 * SIM_MS));
 }
 
+static void overwrite_next(struct handle *h, struct slot *s)
+{
+	struct load *load = h->load;
+	uint64_t lba = h->read_at, end = known_sectors(h);
+
+	while (lba < end && !load_errors_expected(load, h->volume, lba, 8))
+		lba += 8;
+	h->read_at = lba < end ? lba + 8 : UINT64_MAX;
+	if (lba >= end)
+		return;
+	s->io = (struct sdc_io){
+		.kind = SDC_WRITE, .offset = lba * SIM_SECTOR, .bytes = 8ull * SIM_SECTOR};
+	s->op = hist_begin(load->c->history, HIST_WRITE, load->c->volume_history[h->volume],
+			   h->sdc->index, lba, 8, false);
+	hist_fill(load->c->history, s->op, s->data);
+	set_iov(load->c->w, s, s->io.bytes);
+	submit(s);
+}
+
 /* Lost on the way, it is read from the beginning once it is open again. */
 static void read_next(struct handle *h)
 {
@@ -380,6 +399,10 @@ static void read_next(struct handle *h)
 		h->read_at = UINT64_MAX;
 		return;
 	}
+	if (h->overwrites) {
+		overwrite_next(h, s);
+		return;
+	}
 	memset(&s->io, 0, sizeof(s->io));
 	s->io.kind = SDC_READ;
 	s->io.offset = h->read_at * SIM_SECTOR;
@@ -392,7 +415,7 @@ static void read_next(struct handle *h)
 	submit(s);
 }
 
-void load_read_all(struct load *load)
+static void begin_passes(struct load *load, bool overwrite)
 {
 	struct sim_cluster *c = load->c;
 
@@ -402,8 +425,19 @@ void load_read_all(struct load *load)
 		if (c->shape.shared[v])
 			i = (unsigned)sim_below(c->w, c->shape.sdcs);
 		load->handle[i][v].read_at = 0;
+		load->handle[i][v].overwrites = overwrite;
 		load_push_slot(&load->handle[i][v].slot[load->opts.depth]);
 	}
+}
+
+void load_read_all(struct load *load)
+{
+	begin_passes(load, false);
+}
+
+void load_overwrite_lost(struct load *load)
+{
+	begin_passes(load, true);
 }
 
 void load_make_slots(struct handle *h)

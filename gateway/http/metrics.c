@@ -283,6 +283,9 @@ static void write_caches(struct writer *w, const struct gw_view *view)
 		 offsetof(Pb__CacheStats, write_hits)},
 		{"cache_write_misses_total", "Writes passed on.",
 		 offsetof(Pb__CacheStats, write_misses)},
+		{"cache_bad_blocks_total",
+		 "Blocks that the cache could not read or write, or returned damaged.",
+		 offsetof(Pb__CacheStats, errors)},
 	};
 
 	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {

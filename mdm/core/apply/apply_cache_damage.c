@@ -66,6 +66,11 @@ void mdm_cache_apply_abandon(struct mdm_state *st, const Pb__CmdCacheSet *c)
 			continue;
 		dev->cache->abandon = dev->incarnation;
 		mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "CACHE_ABANDONED", PB__KIND__KIND_DEVICE,
+			  dev->name,
+			  "the damaged part of cache %s was abandoned; device \"%s\" is salvaged "
+			  "and resynchronized",
+			  dev->cache->path, dev->name);
 		if (!needs)
 			continue;
 		mdm_note_loss(st, dev->pool);

@@ -62,6 +62,16 @@ static void describe_deleted_ssd(const Pb__Sds *sds, const Pb__Cache *cache, cha
 		 cache->path, sds->name, sds->name, (unsigned long long)cache->id);
 }
 
+static void describe_errors(const Pb__Sds *sds, const Pb__Cache *cache, uint64_t errors,
+			    char text[TEXT_BYTES])
+{
+	snprintf(text, TEXT_BYTES,
+		 "the SSD of cache %s of SDS \"%s\" has %llu bad block%s; to replace it, first run "
+		 "`ashlar cache remove --sds %s --id %llu --wait`",
+		 cache->path, sds->name, (unsigned long long)errors, errors == 1 ? "" : "s",
+		 sds->name, (unsigned long long)cache->id);
+}
+
 static void on_raised(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
 }
@@ -98,6 +108,7 @@ void media_health_announce(struct mdm_service *svc, const Pb__Device *dev)
 	const Pb__Cache *cache = mdm_cache_of(svc->st, dev);
 	struct svc_dev *d = svc_dev(svc, dev->id);
 	bool ssd_deleted = cache && d->stats.ssd_cache && d->stats.ssd_cache->deleted;
+	uint64_t errors = cache && d->stats.ssd_cache ? d->stats.ssd_cache->errors : 0;
 	char text[TEXT_BYTES];
 
 	if (d->stats.deleted && !d->disk_deleted) {
@@ -108,6 +119,11 @@ void media_health_announce(struct mdm_service *svc, const Pb__Device *dev)
 		describe_deleted_ssd(mdm_sds(svc->st, dev->sds), cache, text);
 		raise_warning(svc, dev, "CACHE_FILE_DELETED", text);
 	}
+	if (errors && !d->ssd_errors) {
+		describe_errors(mdm_sds(svc->st, dev->sds), cache, errors, text);
+		raise_warning(svc, dev, "CACHE_ERRORS", text);
+	}
+	d->ssd_errors = errors;
 	d->disk_deleted = d->stats.deleted;
 	d->ssd_deleted = ssd_deleted;
 }
@@ -191,7 +207,8 @@ static void report_bypassed(const Pb__Sds *sds, const Pb__Cache *cache,
 static void report_cache(const struct mdm_service *svc, const Pb__Sds *sds, const Pb__Cache *cache,
 			 Pb__QueryReply *q)
 {
-	struct affected lost = {0}, stalled = {0}, bypassed = {0}, deleted = {0};
+	struct affected lost = {0}, stalled = {0}, bypassed = {0}, deleted = {0}, worn = {0};
+	uint64_t errors = 0;
 	char text[TEXT_BYTES];
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
@@ -200,6 +217,10 @@ static void report_cache(const struct mdm_service *svc, const Pb__Sds *sds, cons
 		if (!mdm_cache_serves(cache, dev))
 			continue;
 		stats = stats_of(svc, dev);
+		if (stats && stats->ssd_cache && stats->ssd_cache->errors) {
+			add_affected(&worn, dev);
+			errors += stats->ssd_cache->errors;
+		}
 		if (ash_device_lacks_cache(dev) && ash_cache_is_damaged(dev->cache->error))
 			report_damaged(svc->st, sds, cache, dev, q);
 		else if (ash_device_lacks_cache(dev))
@@ -221,6 +242,11 @@ static void report_cache(const struct mdm_service *svc, const Pb__Sds *sds, cons
 			cache->path, sds->name, stalled.count == 1 ? "" : "s", stalled.names);
 	else if (bypassed.count)
 		report_bypassed(sds, cache, &bypassed, q);
+	if (worn.count) {
+		describe_errors(sds, cache, errors, text);
+		mdm_reason_add(q, MDM_WARNING, "CACHE_ERRORS", "device", worn.first->name, "%s",
+			       text);
+	}
 	if (!deleted.count)
 		return;
 	describe_deleted_ssd(sds, cache, text);

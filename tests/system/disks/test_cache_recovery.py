@@ -10,6 +10,7 @@ import nbd
 import pytest
 
 from lib.load import Load
+from lib.rot import places, rot
 from lib.snapshots import MIB, contents, refused
 from lib.wait import wait_until
 
@@ -388,7 +389,7 @@ def test_a_damaged_table_is_abandoned_without_loss_while_another_replica_is_curr
         c.ashlar(*command, "--wait", "--timeout", "60")
         assert caches(c)[cache]["state"] == "active"
         c.wait_in_sync()
-    assert not events(c, "DATA_GIVEN_UP")
+    assert len(events(c, "CACHE_ABANDONED")) == 2 and not events(c, "DATA_GIVEN_UP")
     kill(c, "sds2")
     load.progress("I/O on the salvaged device alone")
     load.end()
@@ -425,3 +426,22 @@ def test_a_damaged_table_with_the_only_current_replicas_needs_accepted_loss(make
     c.control("start", "sds2")
     c.wait_in_sync()
     assert contents(c, "v")[:len(data)] == data
+
+
+def test_a_bad_ssd_sector_costs_no_block_and_raises_a_warning(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+    path, data = ssd(c, "ssd"), b"a cached block. " * 256
+    cache = add_cache(c, path, "sds1-d1", mode="read")
+    c.volume("v", "8MiB")
+    kill(c, "sds2")
+    h = nbd.NBD()
+    h.connect_uri(c.nbd("v").uri)
+    h.pwrite(data, 0)
+    rot(path, wait_until("the block to be cached", 20, lambda: h.pread(4096, 0) and places(path, data)))
+    assert h.pread(4096, 0) == data
+    warning = only_reason(c, "CACHE_ERRORS", "1 bad block;")
+    assert (caches(c)[cache]["state"], caches(c)[cache]["bad_blocks"]) == ("active", 1)
+    assert device(c, "sds1-d1")["errors"] == 0
+    wait_until("the event", 20, lambda: events(c, "CACHE_ERRORS") == [warning])
+    c.ashlar(*advice(warning, "remove"))
+    assert not reasons(c, "CACHE_ERRORS")

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
-"""Adds, switches and removes SSD and RAM caches, which stay in place during the other actions and faults."""
+"""Adds, switches, damages and removes SSD and RAM caches, which stay in place during the other actions and faults."""
 import os
+import re
+import shlex
 
 from engine import Violation, action, check, cleanup, setup
 
 SSD_BYTES = 20 << 20
+FIRST_TABLE = (1 << 20) + 4096
 
 
 def listed(soak):
@@ -38,6 +41,33 @@ def change_ssd_cache(soak):
     elif row["mode"] != "off":
         soak.ashlar("cache", "remove", "--sds", sds, "--path", row["path"],
                     took_effect=lambda: listed(soak).get(sds, {"mode": "off"})["mode"] == "off")
+
+
+@action(0.3, when=lambda soak: not soak.faults, fault=True)
+def damage_table(soak):
+    """The other replicas are current, so the advised salvage must lose nothing."""
+    sds = soak.rng.choice(soak.daemons("sds"))
+    caches_settle(soak)
+    if row := listed(soak).get(sds):
+        soak.ashlar("cache", "remove", "--sds", sds, "--id", row["id"], "--wait")
+    add(soak, sds, "write-back")
+    soak.wait("the new cache", lambda: listed(soak)[sds]["state"] == "active")
+    soak.step(faults=False)
+    soak.wait_in_sync()
+    caches_settle(soak)
+    row = listed(soak).get(sds)
+    if not row or row["mode"] != "write-back":
+        return
+    soak.cluster.control("kill", sds)
+    soak.cluster.wait_down(sds)
+    with open(row["path"], "r+b") as f:
+        f.seek(FIRST_TABLE)
+        f.write(b"damaged!" * 512)
+    soak.start(sds)
+    advice = soak.wait("the advice", lambda: re.search(r"`ashlar ([^`]*--abandon [^`]*)`", str(soak.reasons("CACHE"))))
+    soak.expect("--accept-data-loss" not in advice[1], "state", f"needless loss is advised: {advice[1]}")
+    soak.ashlar(*shlex.split(advice[1]), "--wait")
+    soak.wait_in_sync()
 
 
 @action(0.3)

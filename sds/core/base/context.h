@@ -79,6 +79,7 @@ struct sds {
 	const struct sds_dev_events *dev_events;
 	struct ash_list devs;
 	uint64_t space_ns;	/* when to look at what is kept on devices */
+	uint64_t space_cost_ns; /* estimated, of the last look */
 	uint64_t space_version; /* of the map at the last look; 0 = the ledger has changed */
 	bool devs_due;		/* look at devices */
 

@@ -16,7 +16,9 @@
 #include "sds/core/device/device.h"
 
 #define LOOK_MS 1000
-#define CHANGE_MS 100 /* between two looks while the map or the ledger changes */
+#define CHANGE_MS 100  /* between two looks while the map or the ledger changes */
+#define STEP_NS 100    /* about what a look costs per volume, and per device of a thick one */
+#define GAP_FACTOR 200 /* early looks are this many times their cost apart */
 
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct)
 {
@@ -63,6 +65,7 @@ static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
+		s->space_cost_ns += STEP_NS;
 		if (dev->state != DEV_OPEN || !pool || !ash_map_pool_spans(pool, dev->label.pool))
 			continue;
 		dev->space.unwritten +=
@@ -155,20 +158,24 @@ void space_tick(struct sds *s, uint64_t now)
 {
 	const struct ash_map_volume *vol = NULL;
 	uint64_t version = ash_map_version(s->map);
-	uint64_t early_ns = s->space_version != version ? (LOOK_MS - CHANGE_MS) * MS : 0;
+	uint64_t gap_ns = MIN(MAX(CHANGE_MS * MS, s->space_cost_ns * GAP_FACTOR), LOOK_MS * MS);
+	uint64_t early_ns = s->space_version != version ? LOOK_MS * MS - gap_ns : 0;
 
 	if (now + early_ns < s->space_ns)
 		return;
 	s->space_ns = now + LOOK_MS * MS;
 	s->space_version = version;
+	s->space_cost_ns = 0;
 	ash_list_each(l, &s->devs) {
 		struct dev_space *space = &ash_container_of(l, struct sds_dev, link)->space;
 
 		space->unwritten = space->unwritten_new = space->remainders = 0;
 	}
-	while ((vol = ash_map_next_volume(s->map, vol ? vol->id : 0)))
+	while ((vol = ash_map_next_volume(s->map, vol ? vol->id : 0))) {
+		s->space_cost_ns += STEP_NS;
 		if (!vol->thin)
 			keep_for(s, vol);
+	}
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 

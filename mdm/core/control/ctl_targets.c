@@ -14,6 +14,7 @@
 
 #define LOOK_MS 100
 #define STALL_MS 400	      /* a longer gap between looks is this MDM's fault */
+#define OVERDUE_MS 600	      /* silence after which a node is given no volume */
 #define DISCONNECTED_MS 1000  /* silence after which a node without a session has failed */
 #define NODE_SILENT_MS 2500   /* the same with a session */
 #define NEW_LEADER_MS 6000    /* the same for a node that has yet to find this leader */
@@ -104,7 +105,7 @@ struct plan {
 	Pb__TargetNode nodes[MDM_TARGET_NODES_MAX], *node_list[MDM_TARGET_NODES_MAX];
 	Pb__OwnerChange changes[CHANGES_MAX], *change_list[CHANGES_MAX];
 	struct mdm_target_load load;
-	uint64_t stopping, unsteady; /* bits by TargetNode.index */
+	uint64_t stopping, unsteady, overdue; /* bits by TargetNode.index */
 	bool sweep;
 };
 
@@ -117,10 +118,32 @@ static bool is_up(struct plan *p, const Pb__TargetNode *node, const struct svc_t
 	return silent_ms < DISCONNECTED_MS || targets_node_is_alive(p->svc, record);
 }
 
+static uint64_t find_overdue(const struct plan *p)
+{
+	const Pb__Targets *t = mdm_targets(p->svc->st);
+	uint64_t overdue = 0;
+
+	for (size_t i = 0; i < t->n_nodes; i++) {
+		const struct svc_target_node *record = targets_record(p->svc, t->nodes[i]);
+
+		if (!record->report || p->now - record->heard_ns >= OVERDUE_MS * SVC_MS)
+			overdue |= 1ull << t->nodes[i]->index;
+	}
+	return overdue;
+}
+
 static bool may_move(const struct plan *p, const Pb__Publication *pub)
 {
 	return !mdm_publication_is_stale(p->svc->st, pub) &&
 	       !mdm_publication_outage(p->svc->st, pub);
+}
+
+/* If the MDM loses all nodes at once, the last to count as down must not displace the owners. */
+static const Pb__TargetNode *choose(const struct plan *p, const Pb__Publication *pub,
+				    uint64_t excluded, bool last_resort)
+{
+	return mdm_target_choose(p->svc->st, &p->load, pub->protocol, excluded | p->overdue,
+				 last_resort);
 }
 
 static int compare_id(const void *key, const void *element)
@@ -144,8 +167,7 @@ static const Pb__TargetNode *reached_instead(struct plan *p, const Pb__Publicati
 		    bsearch(&pub->volume, r->awaited, r->n_awaited, sizeof(uint64_t), compare_id))
 			awaiting |= 1ull << t->nodes[i]->index;
 	}
-	return awaiting ? mdm_target_choose(p->svc->st, &p->load, pub->protocol, ~awaiting, false)
-			: NULL;
+	return awaiting ? choose(p, pub, ~awaiting, false) : NULL;
 }
 
 /* In an unavailable pool, a stall is not the node's fault. */
@@ -286,7 +308,7 @@ static void look_at_volume(struct plan *p, const Pb__Publication *pub)
 	const Pb__UnitReport *report = targets_unit_report(p->svc, pub);
 
 	if (!can_serve(owner, pub)) {
-		to = mdm_target_choose(st, &p->load, pub->protocol, p->stopping, true);
+		to = choose(p, pub, p->stopping, true);
 		/* An unreachable owner may go on serving, unless it admits the wrong hosts. */
 		if (to || (owner && pub->revoked))
 			change(p, pub, to ? to : owner, false);
@@ -295,16 +317,14 @@ static void look_at_volume(struct plan *p, const Pb__Publication *pub)
 	} else if (pub->next_owner) {
 		continue_move(p, pub);
 	} else if (is_stalled(p, pub) && stall_is_confirmed(p, targets_record(p->svc, owner))) {
-		to = mdm_target_choose(st, &p->load, pub->protocol,
-				       p->stopping | 1ull << owner->index, true);
+		to = choose(p, pub, p->stopping | 1ull << owner->index, true);
 		if (to)
 			change(p, pub, to, false);
 	} else if ((to = reached_instead(p, pub)) && may_move(p, pub)) {
 		change(p, pub, to, false)->pin = true; /* other hosts may reach the old owner */
 	} else if (wants_to_leave(p, owner)) {
-		to = mdm_target_choose(st, &p->load, pub->protocol,
-				       p->stopping | 1ull << owner->index,
-				       p->stopping >> owner->index & 1);
+		to = choose(p, pub, p->stopping | 1ull << owner->index,
+			    p->stopping >> owner->index & 1);
 		if (to && may_move(p, pub))
 			change(p, pub, to, true);
 	}
@@ -319,8 +339,7 @@ static void balance(struct plan *p)
 	for (size_t i = t->n_publications; i-- > 0;) {
 		const Pb__Publication *pub = t->publications[i];
 		const Pb__TargetNode *owner = mdm_target_node(st, pub->owner);
-		const Pb__TargetNode *to =
-			mdm_target_choose(st, &p->load, pub->protocol, p->unsteady, false);
+		const Pb__TargetNode *to = choose(p, pub, p->unsteady, false);
 
 		if (!pub->pinned && owner && to &&
 		    p->load.volumes[owner->index] > p->load.volumes[to->index] + 1 &&
@@ -454,6 +473,7 @@ void targets_tick(struct mdm_service *svc, uint64_t now)
 	for (size_t i = 0; i < targets->n_nodes; i++)
 		targets_record(svc, targets->nodes[i]);
 	p.now = svc_now(svc); /* not before any record's time */
+	p.overdue = find_overdue(&p);
 	mdm_target_load(svc->st, &p.load);
 	for (size_t i = 0; i < targets->n_nodes; i++)
 		look_at_node(&p, targets->nodes[i]);

@@ -125,6 +125,58 @@ static void a_new_secret_keeps_the_other_settings_and_awaits_the_owner(void **st
 	assert_int_equal(pub->revoked, 0);
 }
 
+static struct desk_client *connect_node(uint64_t id)
+{
+	struct desk_client *c = desk_client(&d, "sdc", id, id);
+	Pb__SdcRegister reg = PB__SDC_REGISTER__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	uint8_t guid[16];
+
+	uuid_of(id, guid);
+	reg.guid = (ProtobufCBinaryData){sizeof(guid), guid};
+	req.r_case = PB__REQUEST__R_SDC_REGISTER;
+	req.sdc_register = &reg;
+	assert_int_equal(desk_ask(c, &req), 0);
+	return c;
+}
+
+/* For @ms, each node of @speaking (a bit per node) sends heartbeats. */
+static void pass(struct desk_client *clients[2], unsigned speaking, unsigned ms)
+{
+	Pb__TargetHeartbeat beat = PB__TARGET_HEARTBEAT__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Portal portal = PB__PORTAL__INIT;
+
+	portal.protocol = PB__TARGET_PROTOCOL__TARGET_ISCSI;
+	portal.host = (char *)"192.0.2.1";
+	portal.port = 3260;
+	beat.portals = (Pb__Portal *[]){&portal};
+	beat.n_portals = 1;
+	req.r_case = PB__REQUEST__R_TARGET_HEARTBEAT;
+	req.target_heartbeat = &beat;
+	for (unsigned passed = 0; passed < ms; passed += 200) {
+		for (unsigned i = 0; i < 2; i++)
+			if (speaking >> i & 1)
+				assert_int_equal(desk_ask(clients[i], &req), 0);
+		desk_pass(&d, 200);
+	}
+}
+
+static void an_owner_is_not_fenced_for_a_node_that_is_silent_too(void **state)
+{
+	const Pb__Publication *pub = mdm_publication(d.c.st, volume);
+	struct desk_client *clients[2] = {connect_node(80), connect_node(81)};
+	uint64_t generation = pub->generation;
+
+	pass(clients, 3, 1000);
+	pass(clients, 2, 400);
+	pass(clients, 0, 5000);
+	assert_false(mdm_target_node(d.c.st, nodes[0])->up);
+	assert_int_equal(pub->generation, generation);
+	pass(clients, 2, 1000);
+	assert_int_equal(pub->owner, nodes[1]);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -133,6 +185,7 @@ int main(void)
 		TEST(both_volumes_move_and_a_stale_decision_is_ignored),
 		TEST(a_new_secret_keeps_the_other_settings_and_awaits_the_owner),
 		TEST(only_orphan_reservation_volumes_are_swept),
+		TEST(an_owner_is_not_fenced_for_a_node_that_is_silent_too),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -308,7 +308,9 @@ def test_publish_a_volume(make_cluster, page):
     page.go("Volumes", "db", "Publish")
     page.fill(initiator=HOST + ENTER)
     page.shows("enforces security")
-    page.fill(secret="initiator-secret")
+    page.fill(secret="initiator-secret ")
+    page.shows("Begins or ends with a space")
+    page.fill(secret="initiator-secret", user="host1", targetSecret="the-target-secret", targetUser="array", large=True)
     assert page.inspect("publish") == []
     page.confirm()
     page.shows("Served", 20)
@@ -323,11 +325,25 @@ def test_publish_a_volume(make_cluster, page):
     page.wait("the move", lambda: page.all(f"//dd[.='{other}']") and unit()["state"] == "served", 20)
     target = page.find("//div[dt='Target name']/dd").text
     portal = page.find("//div[dt='Portals']/dd").text.split(", ")[list(nodes).index(other)]
-    session = iscsi.Session(HOST, portal, target, chap=(HOST, "initiator-secret"))
+    session = iscsi.Session(HOST, portal, target, chap=("host1", "initiator-secret"),
+                            target_chap=("array", "the-target-secret"))
     assert session.write(0, b"x" * 512) == iscsi.GOOD
     session.close()
+    assert unit()["physical_block_bytes"] == 4096
+    page.shows(f"{HOST} (mutual)")
+    page.find("//summary[.='Commands for Linux hosts']").send_keys(ENTER)
+    commands = page.find(f"//textarea[@aria-label='Commands for {HOST}']").get_attribute("value").splitlines()
+    printed = [line.strip() for line in cluster.run("target", "show", "db").stdout.splitlines()]
+    assert sorted(commands) == sorted(line for line in printed if line.startswith("iscsiadm"))
+    with pytest.raises(iscsi.Disconnected):
+        iscsi.Session(HOST, portal, target, chap=("host1", "a-wrong-secret"))
+    page.shows("authentication failed", 20)
+    assert page.inspect("targets") == []
 
-    page.do("Add initiator: db", initiator=HOST + "b", insecure=True)
+    page.press("Add initiator: db")
+    page.shows("Without it, this one is one-way")
+    page.fill(initiator=HOST + "b", insecure=True)
+    page.confirm()
     page.shows(f"{HOST}b (no secret)")
     page.press("db")
     page.shows("Publication")

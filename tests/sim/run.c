@@ -652,7 +652,7 @@ static bool run_capacity(const struct sim_run_opts *opts, struct sim_outcome *ou
 		abort();
 	sim_world_init(w, opts->seed);
 	w->tracing = opts->trace;
-	capacity_run(w, mixed ? LAYOUT_MIXED : opts->layout);
+	capacity_run(w, mixed ? LAYOUT_MIXED : opts->layout, opts->caches || opts->seed % 5 == 1);
 	add_outcome(w, outcome);
 	if (w->failed)
 		return false;

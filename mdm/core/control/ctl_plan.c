@@ -5,6 +5,7 @@
  * nothing moves to and fro.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
@@ -313,15 +314,21 @@ static bool has_space(const struct repair *r, const Pb__Device *dev, const struc
 	const Pb__Pool *pool = mdm_pool(r->svc->st, dev->pool);
 	const struct ledger_pool *p = &svc_pool(r->svc, pool->id)->ledger;
 	const uint32_t *own = d->ledger.pgs;
-	uint32_t pgs = r->pool->table ? own[ASH_REPLICA_IN_SYNC] + own[ASH_REPLICA_BUILDING]
-				      : d->copies + 1;
-	uint64_t margin = ledger_margin(r->svc, pool, pgs, 0);
+	uint32_t pgs = (uint32_t)((d->copies + 1ull) * pool->pg_count / r->pool->pg_count);
+	uint64_t margin;
 
+	if (!p->has_thick)
+		return !d->reported || d->stats.free >= bytes;
+	if (r->pool->table)
+		pgs = MAX(pgs, own[ASH_REPLICA_IN_SYNC] + own[ASH_REPLICA_BUILDING]);
+	margin = ledger_margin(r->svc, pool, pgs, 0);
 	/* The last report of its free space may be from before its newest replicas were built. */
-	if (!r->pool->table && p->has_thick && pgs * p->taken_per_pg + margin > dev->capacity)
+	if (!r->pool->table && pgs * p->taken_per_pg + margin > dev->capacity)
 		return false;
-	bytes += p->unwritten / pool->pg_count * pgs + margin;
-	return !d->reported || d->stats.free >= bytes;
+	bytes += ledger_unreported_pgs(d) * r->copy_bytes;
+	bytes += MIN(bytes / 4, p->unwritten); /* PGs differ in size */
+	return !d->reported ||
+	       d->stats.free >= bytes + p->unwritten / pool->pg_count * pgs + margin;
 }
 
 struct svc_dev *plan_room_on(const struct repair *r, uint64_t device, bool leaving, uint64_t bytes)

@@ -58,7 +58,7 @@ struct ledger_claim {
 
 struct ledger_claim ledger_claim(struct mdm_service *svc, const Pb__Command *cmd,
 				 const Pb__Pool *pool);
-/* The claims of admitted commands that the map does not show yet. */
+/* What is promised, but shown neither by the map nor by the usage reports yet. */
 uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool);
 
 /* ---------------------------------------------------------------- ledger_admit.c */
@@ -87,6 +87,8 @@ void ledger_stamp_removal(struct mdm_service *svc, Pb__Command *cmd);
 void ledger_tick(struct mdm_service *svc, uint64_t now);
 /* What a device with @pgs of the pool's PGs leaves free beyond its average share of thick space. */
 uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pgs, uint64_t claim);
+/* Its replicas that came into sync after its last heartbeat. */
+uint32_t ledger_unreported_pgs(const struct svc_dev *d);
 /* Adds the entries to a heartbeat's reply. The caller frees @reply->incoming. */
 void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__HeartbeatReply *reply);
 

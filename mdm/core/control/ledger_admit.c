@@ -105,6 +105,24 @@ static const Pb__Device *overfull_device(struct mdm_service *svc, const Pb__Pool
 	return NULL;
 }
 
+/* Replicas that were built since their devices' last heartbeats make the usage look smaller. */
+static void charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
+			      struct ledger_account *a)
+{
+	const struct svc_pool *p = svc_pool(svc, pool->id);
+	uint64_t before = p->ledger.taken_per_pg * pool->pg_count, now = a->used + a->unwritten;
+	uint64_t replicas = 0, bytes;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id)
+			replicas += ledger_unreported_pgs(svc_dev(svc, dev->id));
+	if (before <= now || replicas >= p->copies_there)
+		return;
+	bytes = MIN(before - now, a->used / (p->copies_there - replicas) * replicas);
+	a->taken += bytes;
+	a->free -= MIN(a->free, bytes);
+}
+
 static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *cmd,
 				    const Pb__Pool *pool)
 {
@@ -120,6 +138,7 @@ static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *
 			"the free space of storage pool \"%s\" is not known yet; try again",
 			pool->name);
 	a = ledger_account(svc, pool);
+	charge_unreported(svc, pool, &a);
 	/* Also for an empty claim: use by layer lags, and a new leader has none. The sum is right.
 	 */
 	if (a.taken > a.limits.capacity || claim.bytes > a.free)
@@ -260,7 +279,11 @@ struct ash_error ledger_admit_receiving(struct mdm_service *svc, const Pb__Repli
 
 static bool overflows(const struct ledger_account *now, const struct ledger_limits *then)
 {
-	return now->known && then->capacity < now->limits.capacity && now->taken > then->capacity;
+	uint64_t whole = then->configured.writable; /* once lost devices are back */
+
+	return now->known && now->taken > then->capacity &&
+	       (then->capacity < now->limits.capacity ||
+		(whole < now->limits.configured.writable && now->taken > whole));
 }
 
 static struct ash_error admit_pool_set(struct mdm_service *svc, const Pb__CmdPoolSet *c,

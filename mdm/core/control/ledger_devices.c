@@ -12,7 +12,8 @@
 
 #define LIMITS_MS 250
 #define CHARGES_MS 1000 /* they take a pass over every device's volumes */
-#define EXCESS_PCT 1	/* of the capacity, by which the charges may exceed it */
+#define HOLD_MS 3000
+#define EXCESS_PCT 1 /* of the capacity, by which the charges may exceed it */
 
 /* ---------------------------------------------------------------- migrations */
 
@@ -82,7 +83,17 @@ uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t p
 		   p->unwritten + claim);
 }
 
-static void update_charges(struct mdm_service *svc)
+static void note_taken(struct svc_pool *pool, uint64_t per_pg, uint64_t now)
+{
+	struct ledger_pool *p = &pool->ledger;
+
+	if (p->replicas != pool->copies_there)
+		p->hold_ns = now + HOLD_MS * SVC_MS;
+	p->replicas = pool->copies_there;
+	p->taken_per_pg = now < p->hold_ns ? MAX(per_pg, p->taken_per_pg) : per_pg;
+}
+
+static void update_charges(struct mdm_service *svc, uint64_t now)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		svc_dev(svc, dev->id)->ledger.incoming = 0;
@@ -96,8 +107,7 @@ static void update_charges(struct mdm_service *svc)
 		count_thick(svc->st, pool, p);
 		p->reserved = a.taken - a.used;
 		p->unwritten = a.unwritten;
-		p->taken_per_pg = MAX((a.used + a.unwritten) / pool->pg_count,
-				      p->taken_per_pg - p->taken_per_pg / 16);
+		note_taken(svc_pool(svc, pool->id), (a.used + a.unwritten) / pool->pg_count, now);
 		p->overcommitted = a.taken > a.limits.capacity / 100 * (100 + EXCESS_PCT);
 		reserve_migrations(svc, pool);
 	}
@@ -105,10 +115,12 @@ static void update_charges(struct mdm_service *svc)
 
 /* ---------------------------------------------------------------- limits */
 
-static bool is_draining(struct mdm_service *svc, const Pb__Pool *pool)
+/* A silent SDS counts: when it fails, writes resume before new limits could arrive. */
+static bool is_losing_devices(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id && dev->leaving && groups_naming(svc, dev->id))
+		if (dev->pool == pool->id && (dev->leaving || svc_is_silent(svc, dev->sds)) &&
+		    groups_naming(svc, dev->id))
 			return true;
 	return false;
 }
@@ -119,7 +131,7 @@ static bool owes_replicas(struct mdm_service *svc, const Pb__Pool *pool,
 {
 	const struct svc_pool *p = svc_pool(svc, pool->id);
 
-	return limits->lost_replicas || p->ledger.short_pgs || is_draining(svc, pool) ||
+	return limits->lost_replicas || p->ledger.short_pgs || is_losing_devices(svc, pool) ||
 	       (mdm_pool_is_stretched(pool) && p->work[SVC_REBALANCE].left);
 }
 
@@ -202,10 +214,13 @@ static bool all_reported(struct mdm_service *svc)
 void ledger_tick(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_ledger *l = &svc->ledger;
-	size_t migrations = 0;
+	size_t migrations = 0, silent = 0;
 
-	if (now < l->limits_ns && !l->stale)
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		silent += svc_is_silent(svc, sds->id);
+	if (now < l->limits_ns && !l->stale && silent == l->silent_sdss)
 		return;
+	l->silent_sdss = silent;
 	l->limits_ns = now + LIMITS_MS * SVC_MS;
 	groups_count(svc);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
@@ -219,7 +234,14 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 	l->charges_ns = now + CHARGES_MS * SVC_MS;
 	l->migrations = migrations;
 	l->known = l->known || all_reported(svc);
-	update_charges(svc);
+	update_charges(svc, now);
+}
+
+uint32_t ledger_unreported_pgs(const struct svc_dev *d)
+{
+	uint32_t in_sync = d->ledger.pgs[ASH_REPLICA_IN_SYNC];
+
+	return in_sync - MIN(in_sync, d->ledger.reported_pgs);
 }
 
 void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__HeartbeatReply *reply)
@@ -228,8 +250,10 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__Hea
 
 	reply->incoming_unknown = !svc->ledger.known;
 	for (size_t i = 0; i < beat->n_devices; i++) {
-		const struct svc_dev *d = ash_htab_get(&svc->devs, beat->devices[i]->device);
+		struct svc_dev *d = ash_htab_get(&svc->devs, beat->devices[i]->device);
 
+		if (d)
+			d->ledger.reported_pgs = d->ledger.pgs[ASH_REPLICA_IN_SYNC];
 		if (!d || (!d->ledger.incoming && !d->ledger.replica_bytes))
 			continue;
 		if (!next) {

@@ -137,6 +137,7 @@ struct svc_sds {
 struct ledger_device {
 	uint32_t pgs[ASH_REPLICA_IN_SYNC + 1]; /* of its pool, by the state of its replica */
 	uint64_t incoming, replica_bytes;      /* see pb.IncomingBytes */
+	uint32_t reported_pgs;		       /* in sync at its last heartbeat */
 	bool strict;
 };
 
@@ -144,14 +145,16 @@ struct ledger_pool {
 	uint64_t capacity, reserved;
 	uint64_t unwritten;    /* by thick volumes */
 	uint64_t remainders;   /* of their sizes, for ash_thick_margin() */
-	uint64_t taken_per_pg; /* with the data; falls slowly, since reports lag during a rebuild */
+	uint64_t taken_per_pg; /* with the data */
+	uint64_t hold_ns;      /* it does not fall before then: reports lag while replicas change */
+	uint64_t replicas;     /* that existed at the last update */
 	uint32_t short_pgs;    /* with fewer replicas that hold data than the pool wants */
 	bool has_thick, overcommitted, spent_told;
 };
 
 struct svc_ledger {
 	uint64_t limits_ns, charges_ns; /* next updates */
-	size_t migrations;		/* at the last one */
+	size_t migrations, silent_sdss; /* at the last one */
 	bool stale;			/* an admitted command was applied since */
 	bool known;			/* all SDSs have reported to this leader */
 };

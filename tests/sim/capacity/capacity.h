@@ -9,7 +9,8 @@
 
 #include "tests/sim/cluster/layout.h"
 
-/* Builds a cluster in @w and runs it. Frees it unless a check has failed. */
-void capacity_run(struct sim_world *w, enum sim_layout layout);
+/* Builds a cluster in @w and runs it. Frees it unless a check has failed.
+ * @media: with SSD caches, and bit rot and write errors on the disks behind them. */
+void capacity_run(struct sim_world *w, enum sim_layout layout, bool media);
 
 #endif

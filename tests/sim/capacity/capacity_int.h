@@ -7,6 +7,7 @@
 #include "tests/sim/capacity/capacity.h"
 
 #define CAPACITY_VOLUMES 6
+#define CAPACITY_FILL 0xa5 /* every byte that the client writes */
 
 struct capacity {
 	struct sim_cluster *c;
@@ -16,7 +17,13 @@ struct capacity {
 	unsigned lost;			   /* SDSs that were killed, a bit each */
 	bool covered;			   /* the advised spare was there when they were lost */
 	uint64_t usable[SIM_POOLS_MAX];	   /* at that time; 0 = the operator has changed it since */
+	unsigned faulty, refusals; /* the SDS whose disks are damaged; writes yet to fail there */
+	bool damaged;
 };
+
+/* ---------------------------------------------------------------- media.c */
+
+void media_damage(struct capacity *k);
 
 /* ---------------------------------------------------------------- writer.c */
 

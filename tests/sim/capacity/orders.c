@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "tests/sim/admin/caches.h"
 #include "tests/sim/capacity/capacity_int.h"
 
 #define STEPS 30
@@ -257,7 +258,8 @@ static void drain_device(struct capacity *k, unsigned slot)
 	const Pb__Device *dev =
 		mdm_device(capacity_state(k), s->device[sim_below(k->w, k->c->shape.disks)]);
 
-	if (dev && s->p)
+	/* A pool without volumes may be taken apart. */
+	if (dev && s->p && dev->pool == find(k, 'v', slot)->pool)
 		reshape(k, remove_object(k, PB__KIND__KIND_DEVICE, dev->id, false));
 }
 
@@ -266,7 +268,7 @@ static void drain_device(struct capacity *k, unsigned slot)
 static void lose_or_restore(struct capacity *k, unsigned slot)
 {
 	const struct sim_shape *shape = &k->c->shape;
-	unsigned one = (unsigned)sim_below(k->w, shape->sdss), sdss = 0;
+	unsigned one = k->damaged ? k->faulty : (unsigned)sim_below(k->w, shape->sdss), sdss = 0;
 	bool whole_set = sim_chance(k->w, 700);
 
 	if (k->lost) {
@@ -350,7 +352,7 @@ static void draw_shape(struct sim_world *w, struct sim_shape *s, enum sim_layout
 					.disks = 1,
 					.sdcs = 1,
 					.pg_count = 64,
-					.disk_bytes = 256 * MIB,
+					.disk_bytes = 512 * MIB,
 					.lease_ms = 600,
 					.domains = 1,
 					.pools = 1};
@@ -364,22 +366,31 @@ static void draw_shape(struct sim_world *w, struct sim_shape *s, enum sim_layout
 	} while (!layout_shape(w, s, layout));
 }
 
-void capacity_run(struct sim_world *w, enum sim_layout layout)
+void capacity_run(struct sim_world *w, enum sim_layout layout, bool media)
 {
 	struct capacity k = {.w = w};
+	struct caches *caches = NULL;
 	struct sim_shape shape;
 
 	draw_shape(w, &shape, layout);
 	sim_trace(w, "event=capacity_run sdss=%u sets=%u pools=%u replicas=%u sites=%u", shape.sdss,
 		  shape.fault_sets, shape.pools, shape.replicas, shape.sites);
 	k.c = sim_cluster_new(w, &shape);
+	k.faulty = (unsigned)sim_below(w, shape.sdss);
+	if (media && !w->failed) {
+		caches = caches_new(k.c, NULL);
+		caches_calm(caches);
+	}
 	for (unsigned i = 0; i < shape.pools && !w->failed; i++) {
 		orders_set_pace(&k, k.c->pool[i], sim_chance(w, 600));
 		if (sim_chance(w, 800))
 			set_spare(&k, k.c->pool[i], capacity_advised_spare(&k, k.c->pool[i]));
 	}
-	for (unsigned i = 0; i < STEPS && !w->failed; i++)
+	for (unsigned i = 0; i < STEPS && !w->failed; i++) {
+		if (media && sim_chance(w, 400))
+			media_damage(&k);
 		step(&k);
+	}
 	for (unsigned slot = 0; slot < CAPACITY_VOLUMES && !w->failed; slot++)
 		write_all(&k, slot);
 	if (!w->failed)
@@ -388,5 +399,6 @@ void capacity_run(struct sim_world *w, enum sim_layout layout)
 	if (w->failed)
 		return;
 	mdm_pb_free(k.status);
+	caches_free(caches);
 	sim_cluster_free(k.c);
 }

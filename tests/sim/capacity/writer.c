@@ -114,7 +114,7 @@ static struct written run(struct capacity *k, uint8_t kind, const char *volume, 
 	j.block = aligned_alloc(BLOCK_BYTES, BLOCK_BYTES);
 	if (!j.block)
 		abort();
-	memset(j.block, 0xa5, BLOCK_BYTES);
+	memset(j.block, CAPACITY_FILL, BLOCK_BYTES);
 	snprintf(j.name, sizeof(j.name), "%s", volume);
 	sim_proc_push(k->c->sdc[0].p, &j.start);
 	while (!j.over && !k->w->failed && k->w->now < until && sim_step(k->w))

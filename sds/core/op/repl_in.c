@@ -8,6 +8,7 @@
 
 #include "common/base/crc.h"
 #include "common/base/hash.h"
+#include "common/map/thick.h"
 #include "sds/core/op/op.h"
 #include "sds/core/store/regions.h"
 
@@ -123,11 +124,41 @@ static unsigned store_kind(const struct ash_hdr *h)
 	}
 }
 
+static bool only_promised_left(const struct sds_op *op)
+{
+	const struct sds_dev *dev = op->dev;
+	const struct ash_map_pool *pool = ash_map_pool(op->s->map, dev->label.pool);
+	struct sds_store_stats st;
+	uint64_t margin;
+
+	if (!dev->space.unwritten || !pool)
+		return false;
+	margin = ash_thick_margin(dev->space.remainders, dev->parts - dev->table_parts,
+				  pool->pg_count);
+	sds_store_stats(dev->store, &st);
+	return st.used + st.retired + st.mark_tables + dev->space.unwritten + margin >= st.extents;
+}
+
+/* Thin data for a new replica, which needs an extent that thick volumes were promised. */
+static bool takes_promised(struct sds_op *op)
+{
+	if (op->h.op != ASH_OP_XFER || op->dev != op->pg->built || !op->pg->built_new ||
+	    !only_promised_left(op) || space_takes_all(op) ||
+	    sds_store_reserve(op->dev->store, op_layer(op), op->chunk, true))
+		return false;
+	sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
+	return true;
+}
+
 static void change_begin(struct sds_op *op)
 {
 	unsigned kind = store_kind(&op->h);
 	bool data = kind == SDS_STORE_WRITE;
 
+	if (data && takes_promised(op)) {
+		op_finish(op, ASH_ST_NOSPACE);
+		return;
+	}
 	op_store(op, kind, op->first, op->blocks, data ? op->data : NULL, data ? op->crc : NULL,
 		 changed);
 }

@@ -193,6 +193,8 @@ void sdr_receive(struct sdr_link *link, const Pb__Offer *offer);
  * Return: false if the usage reports must catch up first.
  */
 bool sdr_intake_book(struct sdr_daemon *d, uint64_t group, uint64_t bytes);
+/* What the group may still allocate in the fullest of those pools. */
+uint64_t sdr_intake_room(struct sdr_daemon *d, uint64_t group);
 
 /* ---------------------------------------------------------------- compare.c, digests.c */
 

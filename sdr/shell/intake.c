@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* A pool's usage is known only with a delay, so a fast transfer slows down before the pool's limit.
  */
+#include <sys/param.h>
+
 #include "sdr/shell/daemon.h"
 
 /* NULL if all records are in use. */
@@ -49,4 +51,25 @@ bool sdr_intake_book(struct sdr_daemon *d, uint64_t group, uint64_t bytes)
 		book(d, group, bytes, now_ns);
 	pthread_mutex_unlock(&d->lock);
 	return fits;
+}
+
+uint64_t sdr_intake_room(struct sdr_daemon *d, uint64_t group)
+{
+	uint64_t least = UINT64_MAX, now_ns;
+
+	pthread_mutex_lock(&d->lock);
+	now_ns = ash_clock_ns();
+	for (size_t i = 0; i < d->info->n_rooms; i++) {
+		const Pb__ReceivingRoom *room = d->info->rooms[i];
+		struct sdr_intake *intake;
+		uint64_t booked;
+
+		if (room->group != group)
+			continue;
+		intake = intake_of(d, room->pool, now_ns);
+		booked = intake ? sdr_intake_unreported(intake, now_ns) : 0;
+		least = MIN(least, room->bytes - MIN(room->bytes, booked));
+	}
+	pthread_mutex_unlock(&d->lock);
+	return least;
 }

@@ -11,6 +11,8 @@
 #define CHECKPOINT_MS 3000 /* at most so much of a transfer is repeated after a crash */
 #define WAIT_MS 20
 #define BLOCK_BYTES 4096
+#define REWRITE_SHARE                                                                              \
+	(SDR_TRANSFERS_MAX + 2) /* of the room, which all transfers may claim at once */
 
 struct receiver {
 	struct sdr_task *task;
@@ -21,7 +23,12 @@ struct receiver {
 	struct ash_pump *pump;	     /* NULL until the volume is written */
 	uint64_t queued_bytes;	     /* offset up to which the pump has everything */
 	uint64_t booked_bytes;	     /* and up to which its chunks count as allocated */
+	uint64_t old_bytes;	     /* the chunks that the volume had before a full copy, */
+	uint64_t counted_bytes;	     /* up to this offset */
 	uint64_t passed_bytes, checkpoint_ns;
+	struct ash_stream stream;
+	struct ash_stream_extent next; /* read from the stream into @buffer, and not yet applied */
+	bool ended;
 	void *buffer;
 };
 
@@ -84,27 +91,55 @@ static struct ash_error discard_data(void *arg, uint64_t offset, const struct as
 	return ash_pump_write(r->pump, &(struct ash_stream_extent){offset, change->bytes, NULL});
 }
 
-/* A full stream leaves out the holes. */
-static struct ash_error wipe(struct receiver *r)
+static struct ash_error count_chunks(void *arg, uint64_t offset, const struct ash_change *change)
 {
-	uint64_t from = MAX(r->volume->done_bytes, r->volume->seeded_bytes);
+	struct receiver *r = arg;
+	uint64_t start = MAX(r->counted_bytes, offset - offset % ASH_CHUNK_BYTES);
+
+	r->task->progress_ns = ash_clock_ns();
+	if (change->kind != ASH_CHANGED_DATA)
+		return ash_error_ok();
+	r->counted_bytes = roundup(offset + change->bytes, (uint64_t)ASH_CHUNK_BYTES);
+	r->old_bytes += r->counted_bytes - start;
+	return ash_error_ok();
+}
+
+/*
+ * A full stream leaves out the holes, so the volume's old data is discarded first. The recovery
+ * points keep its space, though. If a second copy might not fit, the data stays, and *@ret_kept is
+ * set to the range that the stream must be compared with.
+ */
+static struct ash_error clear_old_data(struct receiver *r, struct ash_delta *ret_kept)
+{
+	struct ash_delta old = {.start_bytes = MAX(r->volume->done_bytes, r->volume->seeded_bytes)};
 	struct ash_error err = open_volume(r);
 	struct ash_volume_info info;
 
 	if (ash_failed(&err))
 		return err;
-	ash_volume_info(r->task->open[0], &info);
-	err = ash_delta_walk(&(struct ash_delta){r->task->open[0], NULL, info.size_bytes, from},
-			     &r->env, discard_data, r);
+	old.volume = r->task->open[0];
+	ash_volume_info(old.volume, &info);
+	old.size_bytes = info.size_bytes;
+	r->counted_bytes = r->old_bytes = 0;
+	/* No point holds the data of a volume that is seeding. */
+	if (!r->volume->seeding && !r->volume->seeded_bytes)
+		err = ash_delta_walk(&old, &r->env, count_chunks, r);
+	if (r->old_bytes > sdr_intake_room(r->task->daemon, r->group->id) / REWRITE_SHARE)
+		*ret_kept = old;
+	else if (!ash_failed(&err))
+		err = ash_delta_walk(&old, &r->env, discard_data, r);
 	return ash_failed(&err) ? err : ash_pump_drain(r->pump);
 }
 
-static struct ash_error begin_stream(struct receiver *r, struct ash_stream *stream)
+static struct ash_error begin_stream(struct receiver *r)
 {
+	struct ash_stream *stream = &r->stream;
 	char id[ASH_STREAM_ID_BYTES];
 	struct ash_error err;
 
 	*stream = (struct ash_stream){.io = &r->link->io, .next_offset = r->volume->done_bytes};
+	r->next.bytes = 0;
+	r->ended = false;
 	sdr_link_next_stream(r->link);
 	sdr_stream_id(r->group->transfer->point->id, r->volume->key, id);
 	err = ash_stream_read_begin(stream);
@@ -130,31 +165,110 @@ static struct ash_error await_room(struct receiver *r, const struct ash_stream_e
 	return ash_error_ok();
 }
 
-static struct ash_error read_stream(struct receiver *r)
+/* Return: r->next has a part of the stream. Otherwise that has ended, or *@err is set. */
+static bool peek(struct receiver *r, struct ash_error *err)
 {
-	struct ash_stream_extent extent = {0};
-	struct ash_stream stream;
-	struct ash_error err = begin_stream(r, &stream);
+	if (!ash_failed(err) && !r->next.bytes && !r->ended) {
+		*err = ash_stream_read(&r->stream, r->buffer, &r->next);
+		r->ended = !r->next.bytes;
+	}
+	return !ash_failed(err) && !r->ended;
+}
 
-	while (!ash_failed(&err)) {
-		err = ash_stream_read(&stream, r->buffer, &extent);
-		if (ash_failed(&err) || !extent.bytes)
-			break;
-		err = open_volume(r);
-		if (!ash_failed(&err))
-			err = await_room(r, &extent);
-		if (!ash_failed(&err))
-			err = ash_pump_write(r->pump, &extent);
+/* Removes the part before @end_bytes from r->next. */
+static struct ash_stream_extent take(struct receiver *r, uint64_t end_bytes)
+{
+	struct ash_stream_extent part = r->next;
+
+	part.bytes = MIN(part.bytes, end_bytes - part.offset);
+	r->next.offset += part.bytes;
+	r->next.bytes -= part.bytes;
+	if (part.data)
+		r->next.data = (const char *)part.data + part.bytes;
+	return part;
+}
+
+/* The volume has everything before @end_bytes, or the pump has. */
+static struct ash_error pass(struct receiver *r, uint64_t end_bytes)
+{
+	/* Only the stream's end record may complete a volume. */
+	if (end_bytes < r->volume->size)
+		r->queued_bytes = end_bytes;
+	r->task->done_bytes = r->passed_bytes + r->queued_bytes;
+	return ash_clock_ns() >= r->checkpoint_ns ? checkpoint(r) : ash_error_ok();
+}
+
+static struct ash_error write_extent(struct receiver *r, struct ash_stream_extent extent)
+{
+	struct ash_error err = open_volume(r);
+
+	if (!ash_failed(&err))
+		err = await_room(r, &extent);
+	if (!ash_failed(&err))
+		err = ash_pump_write(r->pump, &extent);
+	return ash_failed(&err) ? err : pass(r, extent.offset + extent.bytes);
+}
+
+static struct ash_error write_until(struct receiver *r, uint64_t end_bytes)
+{
+	struct ash_error err = ash_error_ok();
+
+	while (peek(r, &err) && r->next.offset < end_bytes)
+		err = write_extent(r, take(r, end_bytes));
+	return err;
+}
+
+/* Applies a full stream up to the end of @old, which is data that the volume has. */
+static struct ash_error replace_extent(void *arg, const struct ash_stream_extent *old)
+{
+	struct receiver *r = arg;
+	struct ash_error err = write_until(r, old->offset);
+	uint64_t at = old->offset, end = at + old->bytes;
+
+	while (at < end && !ash_failed(&err)) {
+		uint64_t hole_end = peek(r, &err) ? MIN(r->next.offset, end) : end;
+		struct ash_stream_extent part = {at, hole_end - at, NULL};
+
 		if (ash_failed(&err))
 			break;
-		/* Only the stream's end record may complete a volume. */
-		if (extent.offset + extent.bytes < r->volume->size)
-			r->queued_bytes = extent.offset + extent.bytes;
-		r->task->done_bytes = r->passed_bytes + r->queued_bytes;
-		if (ash_clock_ns() >= r->checkpoint_ns)
-			err = checkpoint(r);
+		if (!part.bytes)
+			part = take(r, end);
+		if (part.data &&
+		    !memcmp(part.data, (const char *)old->data + (at - old->offset), part.bytes))
+			err = pass(r, at + part.bytes);
+		else
+			err = write_extent(r, part);
+		at += part.bytes;
 	}
 	return err;
+}
+
+/* The range is compared as zeros, so it must become zeros. The pump keeps any error. */
+static void on_unreadable(void *arg, uint64_t offset, uint64_t bytes)
+{
+	struct receiver *r = arg;
+
+	ash_pump_write(r->pump, &(struct ash_stream_extent){offset, bytes, NULL});
+	ash_pump_drain(r->pump);
+}
+
+static void on_progress(void *arg, const struct ash_transfer_progress *progress)
+{
+	((struct receiver *)arg)->task->progress_ns = ash_clock_ns();
+}
+
+static struct ash_error read_stream(struct receiver *r)
+{
+	struct ash_error err = ash_error_ok();
+	struct ash_delta old = {0};
+
+	if (r->volume->wipe)
+		err = clear_old_data(r, &old);
+	if (!ash_failed(&err))
+		err = begin_stream(r);
+	if (!ash_failed(&err) && old.volume)
+		err = ash_delta_read(&old, &(struct ash_meter){.env = &r->env}, replace_extent, r);
+	return ash_failed(&err) ? err : write_until(r, UINT64_MAX);
 }
 
 /* Sets *@ret_offset to where the source has stopped. */
@@ -190,16 +304,13 @@ static struct ash_error complete_volume(struct receiver *r, uint64_t end_bytes)
 
 static struct ash_error receive_volume(struct receiver *r, Pb__TransferVolume *v)
 {
-	struct ash_error err = ash_error_ok();
 	uint64_t end_bytes = v->size;
+	struct ash_error err;
 
 	r->volume = v;
 	r->queued_bytes = v->done_bytes;
 	r->booked_bytes = 0;
-	if (v->wipe)
-		err = wipe(r);
-	if (!ash_failed(&err))
-		err = read_stream(r);
+	err = read_stream(r);
 	if (!ash_failed(&err) && v->seeding)
 		err = read_seed_end(r, &end_bytes);
 	if (!ash_failed(&err)) {
@@ -337,10 +448,13 @@ static void confirm(struct sdr_link *link, const Pb__Offer *offer)
 
 void sdr_receive(struct sdr_link *link, const Pb__Offer *offer)
 {
-	struct receiver r = {
-		.task = link->task,
-		.link = link,
-		.env = {.queue_depth = SDR_QUEUE_DEPTH, .cancelled = is_cancelled, .arg = &r}};
+	struct receiver r = {.task = link->task,
+			     .link = link,
+			     .env = {.queue_depth = SDR_QUEUE_DEPTH,
+				     .cancelled = is_cancelled,
+				     .progress = on_progress,
+				     .unreadable = on_unreadable,
+				     .arg = &r}};
 	struct ash_error err = sdr_offer_is_valid(offer)
 				       ? take_group(r.task, offer->settings->uid)
 				       : ash_error_make(ASH_E_INVALID, "the offer is malformed");

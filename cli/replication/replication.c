@@ -211,6 +211,7 @@ static bool is_synced(const Pb__GroupStatus *g, uint64_t point, struct ash_error
 
 static struct ash_error verdict(const Pb__GroupStatus *g)
 {
+	const Pb__ReplicationMember *seeding = ASH_PB_FIND(g, members, seeding, true);
 	const Pb__Verification *pass = g->verified;
 	char size[24];
 
@@ -227,6 +228,13 @@ static struct ash_error verdict(const Pb__GroupStatus *g)
 			"this cluster cannot read %s of replication group \"%s\"; the "
 			"rest is equal at the peer. See `ashlar status`",
 			ash_size_format(pass->unreadable_bytes, size, sizeof(size)), g->name);
+	if (seeding)
+		return ash_error_make(
+			ASH_E_STATE,
+			"volume \"%s\" is still being copied and was not compared; the rest is "
+			"equal at the peer. To wait for the copy, run `ashlar replication sync %s "
+			"--wait`",
+			seeding->volume_name, g->name);
 	return ash_error_ok();
 }
 
@@ -475,7 +483,7 @@ const struct cli_verb cli_replication_verbs[] = {
 	 "ashlar replication sync erp --wait", sync_opts, sync_group, NULL},
 	{"replication", "verify", "Compare a replication group with its copy at the peer",
 	 "Run it on the source. Both clusters read the newest recovery point and exchange hashes, between\n"
-	 "the cycles. The next point resends what differs. A verification that is running continues.",
+	 "the cycles. The next point resends what differs. A verification that was requested earlier continues.",
 	 "ashlar replication verify erp --wait", verify_opts, verify, NULL},
 	{"replication", "pause", "Stop sending or accepting recovery points",
 	 "A running transfer stops, and later resumes where it was. On the source, --discard frees the space\n"

@@ -88,6 +88,9 @@ uint64_t mdm_apply_verify(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__Rep
 				g->name);
 		return g->verify_number;
 	}
+	/* A scheduled pass may have read most of the data days ago. */
+	if (g->verification && !g->verification->requested && !g->verification->differing_bytes)
+		mdm_verification_stop(g);
 	if (!g->verification)
 		start_pass(st, g);
 	g->verification->requested = true;

@@ -161,6 +161,22 @@ def test_a_pass_survives_faults_on_secure_clusters(make_cluster):
 
 
 @pytest.mark.ci
+def test_a_volume_that_is_being_added_is_not_reported_as_equal(make_cluster):
+    main, dr = start(make_cluster)
+    replicate(main, dr, 2 * MIB)
+    main.ashlar("volume", "create", "big", "--size", 32 * MIB)
+    write(main, "big", (0, os.urandom(32 * MIB)))
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", 256 * KIB)
+    main.ashlar("replication", "set", "g", "--rpo", "3s")
+    main.ashlar("replication", "add-volume", "g", "big")
+    wait_group(main, seeding_volumes=["big"])
+    assert '"big" is still being copied' in refused(main, "replication", "verify", "g", "--wait")
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", "1GiB")
+    sync(main)
+    assert verify(main)["compared_bytes"] == 33 * MIB
+
+
+@pytest.mark.ci
 def test_cancel_pause_and_failover(make_cluster):
     main, dr = start(make_cluster, "--device-size", "1GiB")
     replicate(main, dr, 2 * MIB, "--verify-interval", "7d")

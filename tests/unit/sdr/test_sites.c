@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* The replication protocol between two clusters: members, role changes, and random histories. */
 #include "common/base/prng.h"
+#include "mdm/core/apply/verification.h"
 #include "mdm/core/state/vtree.h"
 #include "tests/unit/sdr/pair.h"
+#include "tests/unit/sdr/slices.h"
 
 #define HISTORIES 150
 #define HISTORY_STEPS 120
@@ -218,7 +220,7 @@ static void a_claim_does_not_survive_another_promotion(void **state)
 struct history {
 	struct ash_prng rng;
 	uint64_t written;
-	bool promoted; /* by force, so that writes may be lost */
+	bool promoted; /* by force, or blocks were damaged, so writes may be lost */
 	struct image truth;
 };
 
@@ -295,6 +297,50 @@ static void operate(struct history *h, struct site *s, bool may_force)
 	}
 }
 
+/* Some layer of @volume, or the node of one that has none. */
+static uint64_t random_layer(struct history *h, const struct site *s, uint64_t volume)
+{
+	const Pb__Volume *vol = mdm_volume(s->c.st, volume);
+	uint64_t id = vol->layer;
+
+	while (id && mdm_layer(s->c.st, id)->parent && ash_prng_below(&h->rng, 2))
+		id = mdm_layer(s->c.st, id)->parent;
+	return id ? id : vol->node;
+}
+
+static void lose_data(struct history *h, struct site *s)
+{
+	MDM_EACH(s->c.st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		site_corrupt(s, random_layer(h, s, vol->id), ash_prng_below(&h->rng, SITE_BLOCKS),
+			     ++h->written);
+	mdm_note_loss(s->c.st, s->c.pool);
+	assert_int_equal(set(s, 0, PB__TOGGLE__TOGGLE_KEEP), 0); /* writes the records */
+	h->promoted = true;
+}
+
+/* A slice finds a block that has changed at the peer, and at least one site records that. */
+static void find_difference(struct history *h, struct site *s)
+{
+	uint64_t sides = 1 + ash_prng_below(&h->rng, 3);
+	const Pb__PointVolume *copy;
+	Pb__CmdSdr *next;
+
+	a->commands_left = b->commands_left = 0;
+	if (ash_prng_below(&h->rng, 2))
+		site_order(s, OP(CANCEL_VERIFY), NULL);
+	if (site_order(s, OP(VERIFY), NULL) || !slice_is_next(s))
+		return;
+	next = sdr_slice_begin(site_group(s));
+	copy = ash_point_volume(ash_group_point(site_group(s->other), next->point), next->key);
+	if (copy && !next->verification->offset) {
+		site_corrupt(s->other, mdm_volume(s->other->c.st, copy->snapshot)->layer,
+			     ash_prng_below(&h->rng, SITE_BLOCKS), ++h->written);
+		conclude(compare(s), sides & 1, sides & 2);
+		h->promoted = true;
+	}
+	ash_pb_free(next);
+}
+
 /* A volume that a promotion has released is in the way when the peer sends its namesake. */
 static void rename_released(struct site *s)
 {
@@ -364,7 +410,7 @@ static void live_through(uint64_t seed)
 {
 	struct history h = {.written = 1, .truth = site_read(a, first)};
 	struct site *s;
-	bool restores = seed % 4 >= 2;
+	bool restores = seed % 4 >= 2, damages = seed % 8 >= 4;
 	struct image last;
 
 	ash_prng_seed(&h.rng, seed);
@@ -378,6 +424,10 @@ static void live_through(uint64_t seed)
 			s->commands_left = 1 + (unsigned)ash_prng_below(&h.rng, 3);
 		if (restores && !ash_prng_below(&h.rng, 30))
 			assert_survives_restore(s);
+		if (damages && !ash_prng_below(&h.rng, 60))
+			lose_data(&h, s);
+		if (damages && !ash_prng_below(&h.rng, 3))
+			find_difference(&h, s);
 		if (choice < 4)
 			site_step(s);
 		else if (choice < 6)
@@ -401,7 +451,7 @@ static void live_through(uint64_t seed)
 
 /*
  * Operators and daemons act in any order, on outdated views, daemons die between commands,
- * and the MDM state is restored.
+ * the MDM state is restored, and blocks change without a write.
  */
 static void random_histories_lose_nothing_and_converge(void **state)
 {

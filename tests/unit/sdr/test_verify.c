@@ -1,81 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* Verification between two sites: slices, repairs, and what happens between a slice's steps. */
-#include <string.h>
-
 #include "mdm/core/apply/verification.h"
-#include "sdr/core/slice.h"
 #include "tests/unit/sdr/pair.h"
-
-#define STRIDE (SITE_VOLUME_BYTES / SITE_BLOCKS)
-
-/* The two commands of a slice whose chunk has been compared. */
-struct slice {
-	struct site *source;
-	Pb__CmdSdr *own, *theirs;
-};
-
-static void hash(const void *data, size_t bytes, uint8_t ret_digest[ASH_DIGEST_BYTES])
-{
-	memcpy(ret_digest, data, ASH_DIGEST_BYTES); /* the tests' blocks differ only there */
-}
-
-static void describe(struct site *s, Pb__CmdSdr *c, struct sdr_chunk *ret_chunk)
-{
-	uint64_t block[ASH_BLOCK_BYTES / sizeof(uint64_t)] = {0};
-	struct image image;
-
-	assert_int_equal(site_daemon_command(s, c), 0);
-	c->reader = sdr_slice_reader(c, site_group(s));
-	image = site_read(s, c->reader);
-	memset(ret_chunk, 0, sizeof(*ret_chunk));
-	for (size_t i = 0; i < SITE_BLOCKS; i++) {
-		block[0] = image.block[i];
-		sdr_chunk_add(ret_chunk, hash, i * STRIDE, block, sizeof(block));
-	}
-}
-
-static bool slice_is_next(struct site *s)
-{
-	struct sdr_step step;
-
-	site_poll(s);
-	s->view->verification = true;
-	step = sdr_plan(site_group(s), s->view, s->unix_ms);
-	return sdr_slice_is_next(site_group(s), s->view, &step);
-}
-
-static struct slice compare(struct site *s)
-{
-	Pb__Comparison request = PB__COMPARISON__INIT;
-	struct slice slice = {.source = s, .own = sdr_slice_begin(site_group(s))};
-	struct sdr_chunk own, theirs;
-	struct ash_error err;
-
-	assert_true(slice_is_next(s));
-	request.point = slice.own->point;
-	request.key = slice.own->key;
-	request.size = SITE_VOLUME_BYTES;
-	slice.theirs = sdr_slice_accept(site_group(s->other), &request, s->other->peer, &err);
-	describe(s, slice.own, &own);
-	describe(s->other, slice.theirs, &theirs);
-	if (!slice.own->verification->offset)
-		sdr_slice_compare(slice.own, 0, &own, &theirs);
-	return slice;
-}
-
-/* Returns the source's code. */
-static int conclude(struct slice slice, bool at_target, bool at_source)
-{
-	Pb__ComparisonEnd end = sdr_slice_end(slice.own, site_group(slice.source), 1);
-	int code;
-
-	sdr_slice_accept_end(slice.theirs, at_target ? &end : NULL);
-	site_daemon_command(slice.source->other, slice.theirs);
-	code = at_source ? site_daemon_command(slice.source, slice.own) : 0;
-	ash_pb_free(slice.own);
-	ash_pb_free(slice.theirs);
-	return code;
-}
+#include "tests/unit/sdr/slices.h"
 
 static void start(struct site *s)
 {
@@ -90,12 +17,9 @@ static uint64_t verify(struct site *s)
 	return site_group(s)->verified->differing_bytes;
 }
 
-/* Changes a block below the target's newest point. */
 static void corrupt(struct site *s, const char *name, size_t block)
 {
-	uint64_t layer = mdm_volume(s->c.st, named(s, name))->layer;
-
-	assert_int_equal(ash_htab_put(&s->blocks, layer * SITE_BLOCKS + block, (void *)667), 0);
+	site_corrupt(s, mdm_volume(s->c.st, named(s, name))->layer, block, 666);
 }
 
 static const Pb__PointVolume *newest_entry(const struct site *s)
@@ -160,6 +84,20 @@ static void a_cancelled_pass_keeps_its_findings(void **state)
 	assert_null(site_group(a)->verified);
 	assert_int_equal(site_group(a)->verification->offset, 0);
 	assert_replicates(a);
+}
+
+static void a_request_reads_again_what_a_scheduled_pass_has_passed(void **state)
+{
+	Pb__CmdSdr schedule = PB__CMD_SDR__INIT;
+
+	add_second_volume();
+	schedule.op = SDR_OP(VERIFY);
+	schedule.group = site_group(a)->id;
+	assert_int_equal(site_daemon_command(a, &schedule), 0);
+	assert_int_equal(conclude(compare(a), true, true), 0);
+	corrupt(b, site_group(a)->members[0]->key == site_group(a)->verification->key ? "v" : "w",
+		1);
+	assert_int_equal(verify(a), ASH_BLOCK_BYTES);
 }
 
 static void a_failover_carries_the_repair(void **state)
@@ -289,6 +227,7 @@ int main(void)
 		TEST(a_difference_is_repaired_without_a_request),
 		TEST(a_difference_that_only_one_site_records_is_repaired),
 		TEST(a_cancelled_pass_keeps_its_findings),
+		TEST(a_request_reads_again_what_a_scheduled_pass_has_passed),
 		TEST(a_failover_carries_the_repair),
 		TEST(a_failback_does_not_build_on_a_point_that_differs),
 		TEST(a_data_loss_voids_the_running_slice),

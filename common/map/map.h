@@ -144,6 +144,7 @@ struct ash_map_volume {
 	uint64_t layer;	     /* holds its contents; @node in a vtree without layer objects */
 	uint64_t next_layer; /* prepared child of @layer that is not switched to yet, or 0 */
 	bool thin;
+	bool damaged; /* see pb.Volume.damaged_version */
 	char name[64];
 	uint64_t version;
 };

@@ -345,6 +345,7 @@ static int volume_fill(struct ash_map *map, void *obj, const void *p)
 	o->size = pb->size;
 	o->first_pg = pb->first_pg;
 	o->thin = pb->thin;
+	o->damaged = pb->damaged_version != 0;
 	take_text(o->name, sizeof(o->name), pb->name);
 	return ash_htab_put(&map->table[MAP_VOLUME].by_key, o->node, o);
 }

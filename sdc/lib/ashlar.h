@@ -184,7 +184,8 @@ struct ash_change {
  * @base: any volume of the same snapshot tree, open on the same cluster; NULL = all zeros.
  * @ret_changes: in order, together as long as the range; free() them.
  *
- * Reads no data, so a block rewritten with the same contents counts as changed.
+ * Reads no data, so a block rewritten with the same contents counts as changed. So does every block
+ * if an accepted data loss has flagged @base as damaged.
  * Return: 0; -EXDEV @base is of another tree; -errno as of an I/O.
  */
 int ash_changed_blocks(struct ash_volume *volume, struct ash_volume *base, uint64_t offset,

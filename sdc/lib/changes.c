@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
+#include "common/map/map.h"
 #include "proto/wire/wire.h"
 #include "sdc/lib/ashlar_int.h"
 
@@ -28,10 +29,12 @@ struct piece {
 struct page {
 	struct ash_task task;
 	struct wait wait;
+	const struct sdc *sdc;
 	struct sdc_vol *vol;
 	const struct sdc_vol *base;
+	enum ash_change_kind unlisted;
 	uint64_t offset, end; /* @end is lowered to what the page covers */
-	struct piece *pieces; /* ascending; the rest of the page is unchanged */
+	struct piece *pieces; /* ascending; the rest of the page is @unlisted */
 	size_t count, started, in_flight;
 	int status;
 };
@@ -57,7 +60,7 @@ static void on_blocks(void *arg, int status, const struct sdc_extent *ext, unsig
 	struct page *p = piece->page;
 
 	for (unsigned i = 0; i < n; i++) {
-		enum ash_change_kind kind = ext[i].data ? ASH_CHANGED_DATA : ASH_UNCHANGED;
+		enum ash_change_kind kind = ext[i].data ? ASH_CHANGED_DATA : p->unlisted;
 
 		append(&piece->changes, ext[i].bytes, ext[i].zeroed ? ASH_CHANGED_ZERO : kind);
 	}
@@ -103,11 +106,25 @@ static void on_chunks(void *arg, int status, const uint64_t *chunks, size_t coun
 	start_pieces(p);
 }
 
+/* Reverted blocks appear in no list of changes, so any block may differ from copies of the base. */
+static void drop_damaged_base(struct page *p)
+{
+	struct sdc_vol_info info;
+
+	sdc_vol_info(p->base, &info);
+	if (!ash_map_volume_by_node(sdc_map(p->sdc), info.node)->damaged)
+		return;
+	p->base = NULL;
+	p->unlisted = ASH_CHANGED_ZERO;
+}
+
 static void start_page(struct ash_task *task)
 {
 	struct page *p = ash_container_of(task, struct page, task);
 
 	p->status = p->base ? sdc_check_base(p->vol, p->base) : 0;
+	if (!p->status && p->base)
+		drop_damaged_base(p);
 	if (!p->status && p->end - p->offset > PIECE_BYTES && sdc_can_list(p->vol)) {
 		sdc_changed_chunks(p->vol, p->base, p->offset / ASH_CHUNK_BYTES,
 				   howmany(p->end, ASH_CHUNK_BYTES), on_chunks, p);
@@ -124,8 +141,10 @@ static int list_page(struct ash_volume *volume, struct ash_volume *base, uint64_
 		     uint64_t end, struct changes *all)
 {
 	struct page p = {.task.fn = start_page,
+			 .sdc = volume->cluster->client.sdc,
 			 .vol = volume->vol,
 			 .base = base ? base->vol : NULL,
+			 .unlisted = ASH_UNCHANGED,
 			 .offset = *offset,
 			 .end = end};
 	int status;
@@ -134,13 +153,13 @@ static int list_page(struct ash_volume *volume, struct ash_volume *base, uint64_
 	ash_reactor_send(volume->cluster->client.reactor, &p.task);
 	status = wait_end(volume->cluster, &p.wait);
 	for (const struct piece *piece = p.pieces; piece < p.pieces + p.count; piece++) {
-		append(all, piece->offset - *offset, ASH_UNCHANGED);
+		append(all, piece->offset - *offset, p.unlisted);
 		for (size_t i = 0; i < piece->changes.count; i++)
 			append(all, piece->changes.list[i].bytes, piece->changes.list[i].kind);
 		*offset = piece->offset + piece->bytes;
 		free(piece->changes.list);
 	}
-	append(all, p.end - *offset, ASH_UNCHANGED);
+	append(all, p.end - *offset, p.unlisted);
 	*offset = p.end;
 	free(p.pieces);
 	return status;

@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+from lib.changed_blocks import changed_blocks
 from lib.env import ROOT
 from lib.replication import BLOCK, events, group, pair, reasons, sync, verify, wait_group, write
 from lib.snapshots import MIB, assert_contents, contents, refused
@@ -122,6 +123,18 @@ def test_accepted_rollback(sites, site, tmp_path):
     sync(main)
     assert_contents(dr, {"v": contents(main, "v")})
     assert not verify(main)["differing_bytes"]
+
+
+def test_a_program_that_lists_changes_gets_every_block(make_cluster):
+    c = start(make_cluster)
+    c.ashlar("volume", "create", "v", "--size", "256MiB")
+    write(c, "v", (0, os.urandom(MIB)))
+    kill(c, "sds2")
+    write(c, "v", (0, os.urandom(2 * MIB)))
+    c.ashlar("snapshot", "create", "before", "--volume", "v")
+    assert changed_blocks(c, "v", "before") == [["unchanged", 256 * MIB]]
+    lose_writes_since_sds2_died(c)
+    assert changed_blocks(c, "v", "before") == [["data", MIB], ["zero", 255 * MIB]]
 
 
 def test_exports_imports_and_nightly_backups(make_cluster, tmp_path):

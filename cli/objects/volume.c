@@ -241,6 +241,7 @@ static const struct cli_col show_cols[] = {
 	{"Type", "type", CLI_COL_TEXT},
 	{"Parent", "parent", CLI_COL_TEXT},
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
+	{"Unmap pending", "unmap_pending", CLI_COL_LIST},
 	{"Limits", "limits", CLI_COL_LIST},
 	{"Labels", "labels", CLI_COL_PAIRS},
 	{"Serial number", "serial", CLI_COL_TEXT},
@@ -256,6 +257,22 @@ static json_t *allocated(const Pb__QueryReply *status, const Pb__Volume *v)
 			      use ? (use->allocated < v->size ? use->allocated : v->size) : 0);
 }
 
+/* The clients that some SDS has not fenced yet. A temporary or removed one has no name. */
+static json_t *unmap_pending(const Pb__Map *map, const Pb__Volume *v)
+{
+	json_t *names = json_array();
+
+	for (size_t i = 0; i < map->n_fences; i++) {
+		const Pb__Sdc *sdc;
+
+		if (map->fences[i]->node != v->node)
+			continue;
+		sdc = cli_find(map->sdcs, map->n_sdcs, map->fences[i]->sdc);
+		json_array_append_new(names, json_string(sdc && !sdc->temporary ? sdc->name : ""));
+	}
+	return names;
+}
+
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__Volume *v = object;
@@ -268,6 +285,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 		cli_limits_of(f, v->id), "created_unix_s", cli_json_number(v->created_unix_s));
 
 	json_object_set_new(fields, "serial", *v->serial ? cli_json_text(v->serial) : json_null());
+	json_object_set_new(fields, "unmap_pending", unmap_pending(f->map, v));
 	return cli_add_vtree_fields(fields, f, v);
 }
 

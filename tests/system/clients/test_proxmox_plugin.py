@@ -11,7 +11,7 @@ import pytest
 
 from lib.env import ROOT
 from lib.replication import SMALL, pair, sync, write
-from lib.snapshots import MIB, contents
+from lib.snapshots import MIB, connect, contents
 from lib.wait import wait_until
 
 
@@ -156,6 +156,28 @@ def test_a_secure_snapshot_stops_a_free_before_it_deletes_anything(cluster):
     cluster.ashlar("snapshot", "set", "secure.vm-100-disk-0.second", "--secure-for", "1h")
     assert "is secure" in node.refusal("vdisk_free", disk)
     assert len(names(cluster, "secure")) == 3
+
+
+@pytest.mark.ci
+def test_the_check_before_a_rollback_knows_that_an_sds_is_down(make_cluster):
+    cluster = make_cluster(*SMALL)
+    node, volume = Node(cluster, "prod"), "prod.vm-100-disk-0"
+    disk = node.alloc(100)
+    node("volume_snapshot", disk, "s")
+    write(cluster, volume, (0, b"n" * MIB))
+    cluster.ashlar("volume", "map", volume, "sdc1")
+    server = cluster.nbd(volume)
+    connect(server.uri).shutdown()
+    server.stop()
+    node("volume_rollback_is_possible", disk, "s")
+    cluster.control("kill", "sds1")
+    cluster.wait_down("sds1")
+    assert "confirm the unmap" in node.refusal("volume_rollback_is_possible", disk, "s")
+    node.refusal("volume_snapshot_rollback", disk, "s")
+    node.follow(node.refusal("volume_rollback_is_possible", disk, "s"))
+    node("volume_rollback_is_possible", disk, "s")
+    node("volume_snapshot_rollback", disk, "s")
+    assert contents(cluster, volume) == bytes(MIB)
 
 
 @pytest.mark.ci

@@ -29,6 +29,7 @@ static void forget_all(struct mdm_service *svc)
 	acknowledge_forget(svc);
 	svc_forget_records(svc);
 	health_forget(svc);
+	ledger_forget(svc);
 	snapshots_forget(svc);
 	replication_forget(svc);
 	targets_forget(svc);

@@ -103,9 +103,6 @@ void room_refused(struct mdm_service *svc, const Pb__PgChange *c);
 void room_watch(struct mdm_service *svc, const Pb__Pool *pool);
 /* All servers that are up have told this leader what they hold. */
 bool room_known(const struct mdm_service *svc);
-/* Adds what volumes have allocated to the numbers that @by_node has for their nodes (uint64_t,
- * bytes): their extents on the devices of the pool, two of which make one chunk. @pool 0 = all. */
-void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node);
 /* Groups that take no new data, because a device with a copy of theirs has only left what is kept.
  */
 uint32_t room_closed_groups(const struct mdm_service *svc, const Pb__Pool *pool);
@@ -123,13 +120,20 @@ uint32_t groups_naming(struct mdm_service *svc, uint64_t device);
  * Exactly 1 while no group lacks a copy.
  */
 double groups_weight(struct mdm_service *svc, const Pb__Device *dev);
+/* The weight of the pool's devices that count. */
+double groups_pool_weight(struct mdm_service *svc, uint64_t pool);
 /* All devices that hold something of the pool have said how full they are, since this MDM leads. */
 bool groups_told(struct mdm_service *svc, const Pb__Pool *pool);
 
+/* node_use.c */
+/* Adds what volumes have allocated to the numbers that @by_node has for their nodes (uint64_t,
+ * bytes): their extents on the devices of the pool, two of which make one chunk. @pool 0 = all. */
+void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node);
+
 /* ctl_leave.c */
 void ctl_leave(struct mdm_service *svc, uint64_t now);
-/* It is being removed, and empty; but something else was lost since that began, and now thick
- * volumes were promised more than the rest can hold. */
+/* It is being removed; but something else was lost since that began, and now thick volumes were
+ * promised more than the rest can hold. */
 bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev);
 void leave_tell(struct mdm_service *svc, Pb__QueryReply *q);
 

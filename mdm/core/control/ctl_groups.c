@@ -6,7 +6,7 @@
  */
 #include <string.h>
 
-#include "mdm/core/control/control.h"
+#include "mdm/core/control/node_use.h"
 
 /* It was in sync, and is to be again. One that is new on the device comes from elsewhere. */
 static bool comes_back(const struct mdm_replica *r)
@@ -91,16 +91,21 @@ void groups_count(struct mdm_service *svc)
 		d->counts |= !svc_pool(svc, dev->pool)->copies_there;
 		note_leaving(d, dev->leaving || maintain_protects(svc->st, dev->id));
 	}
+	node_use_recount(svc);
+}
+
+double groups_pool_weight(struct mdm_service *svc, uint64_t pool)
+{
+	const struct svc_pool *p = svc_pool(svc, pool);
+
+	groups_count(svc);
+	return p->copies_there ? (double)p->copies_due / (double)p->copies_there : 1;
 }
 
 double groups_weight(struct mdm_service *svc, const Pb__Device *dev)
 {
-	const struct svc_pool *p = svc_pool(svc, dev->pool);
-
 	groups_count(svc);
-	if (!svc_dev(svc, dev->id)->counts)
-		return 0;
-	return p->copies_there ? (double)p->copies_due / (double)p->copies_there : 1;
+	return svc_dev(svc, dev->id)->counts ? groups_pool_weight(svc, dev->pool) : 0;
 }
 
 uint32_t groups_naming(struct mdm_service *svc, uint64_t device)

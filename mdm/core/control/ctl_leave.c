@@ -39,16 +39,25 @@ static bool may_be_needed(const struct mdm_state *st, const Pb__Device *dev)
 	return false;
 }
 
-bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev)
+/* Depends only on the map, and is asked for every device of a leaving fault set. */
+static bool thick_exceeds_rest(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	const Pb__Pool *pool = mdm_pool(svc->st, dev->pool);
+	struct svc_pool *p = svc_pool(svc, pool->id);
 	struct mdm_capacity cap;
 
-	if (!dev->leaving || !mdm_device_usable(svc->st, dev))
-		return false;
-	cap = ledger_limits(svc, pool, NULL).present;
-	mdm_capacity_add_volumes(svc->st, pool, &cap);
-	return cap.thick > cap.usable;
+	if (p->leave_version != svc->st->version) {
+		cap = ledger_limits(svc, pool, NULL).present;
+		mdm_capacity_add_volumes(svc->st, pool, &cap);
+		p->leave_version = svc->st->version;
+		p->leave_blocked = cap.thick > cap.usable;
+	}
+	return p->leave_blocked;
+}
+
+bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev)
+{
+	return dev->leaving && mdm_device_usable(svc->st, dev) &&
+	       thick_exceeds_rest(svc, mdm_pool(svc->st, dev->pool));
 }
 
 static bool can_go(struct mdm_service *svc, const Pb__Device *dev)

@@ -92,25 +92,6 @@ uint32_t room_closed_groups(const struct mdm_service *svc, const Pb__Pool *pool)
 	return n;
 }
 
-void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node)
-{
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
-		double share;
-
-		if (!d || (pool && dev->pool != pool))
-			continue;
-		share = groups_weight(svc, dev) * ASH_CHUNK_BYTES /
-			ash_pool_replicas(mdm_pool(svc->st, dev->pool));
-		for (size_t i = 0; i < d->node_count; i++) {
-			uint64_t *bytes = ash_htab_get(by_node, d->nodes[i]);
-
-			if (bytes)
-				*bytes += (uint64_t)((double)d->extents[i] * share);
-		}
-	}
-}
-
 bool room_known(const struct mdm_service *svc)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)

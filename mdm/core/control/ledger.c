@@ -120,33 +120,8 @@ struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool
 
 /* ---------------------------------------------------------------- charges */
 
-static void count_node(struct ash_htab *by_node, uint64_t node, uint64_t *sum)
-{
-	if (ash_htab_put(by_node, node, sum))
-		abort();
-}
-
-uint64_t ledger_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool)
-{
-	struct ash_htab by_node = {0};
-	uint64_t sum = 0;
-
-	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (vol->vtree == vtree && !vol->layer)
-			count_node(&by_node, vol->node, &sum);
-	MDM_EACH(svc->st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
-		if (vol->vtree == vtree && !vol->layer)
-			count_node(&by_node, vol->node, &sum);
-	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
-		if (layer->vtree == vtree)
-			count_node(&by_node, layer->id, &sum);
-	room_allocated(svc, pool, &by_node);
-	ash_htab_done(&by_node);
-	return sum;
-}
-
-/* Of the thick volumes of @pool, or else of @vtree. */
-static uint64_t unwritten(struct mdm_service *svc, const Pb__Pool *pool, uint64_t vtree)
+/* What the thick volumes of @pool have yet to write. */
+static uint64_t unwritten(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	const struct mdm_state *st = svc->st;
 	ash_auto_free uint64_t *written =
@@ -155,21 +130,15 @@ static uint64_t unwritten(struct mdm_service *svc, const Pb__Pool *pool, uint64_
 	uint64_t sum = 0;
 
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (!vol->thin && (pool ? vol->pool == pool->id : vol->vtree == vtree) &&
-		    !mdm_volume_frozen(st, vol))
-			count_node(&by_node, mdm_volume_layer(vol), &written[vol_i]);
-	if (by_node.count)
-		room_allocated(svc, pool && !pool->n_migrations ? pool->id : 0, &by_node);
+		if (!vol->thin && vol->pool == pool->id && !mdm_volume_frozen(st, vol) &&
+		    ash_htab_put(&by_node, mdm_volume_layer(vol), &written[vol_i]))
+			abort();
+	room_allocated(svc, pool->n_migrations ? 0 : pool->id, &by_node);
 	ash_htab_done(&by_node);
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (!vol->thin && (pool ? vol->pool == pool->id : vol->vtree == vtree))
+		if (!vol->thin && vol->pool == pool->id)
 			sum += vol->size - MIN(vol->size, written[vol_i]);
 	return sum;
-}
-
-uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree)
-{
-	return unwritten(svc, NULL, vtree);
 }
 
 /* Each side is charged for the data on the other, so the migration can end in either direction. */
@@ -196,7 +165,7 @@ struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *po
 	struct ledger_account a = {.limits = ledger_limits(svc, pool, NULL)};
 
 	a.used = ctl_pool_used(svc, pool->id, &a.known);
-	a.thick = a.unwritten = unwritten(svc, pool, 0) + ledger_pending(svc, pool);
+	a.thick = a.unwritten = unwritten(svc, pool) + ledger_pending(svc, pool);
 	charge_migrations(svc, pool, &a);
 	a.taken = a.used + a.thick + a.migrations;
 	a.free = a.limits.capacity - MIN(a.taken, a.limits.capacity);

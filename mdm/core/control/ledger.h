@@ -43,10 +43,15 @@ struct ledger_account {
 struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool,
 				   const struct ledger_change *change);
 struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool);
+
+/* ---------------------------------------------------------------- ledger_vtrees.c */
+
 /* What the vtree has allocated on the devices of @pool; 0 = of all pools. */
 uint64_t ledger_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool);
 /* What its thick volumes have yet to write. */
 uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree);
+/* Frees what those two remember of the map. */
+void ledger_forget(struct mdm_service *svc);
 
 /* ---------------------------------------------------------------- ledger_claims.c */
 

@@ -179,11 +179,9 @@ static uint64_t freed_unattributed(struct mdm_service *svc, const Pb__Pool *pool
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = svc_dev(svc, dev->id);
-		uint64_t listed = 0;
+		uint64_t listed = d->listed_extents * ASH_CHUNK_BYTES;
 
-		for (size_t i = 0; dev->pool == pool->id && i < d->node_count; i++)
-			listed += d->extents[i] * ASH_CHUNK_BYTES;
-		if (listed > d->stats.used)
+		if (dev->pool == pool->id && listed > d->stats.used)
 			bytes += groups_weight(svc, dev) * (double)(listed - d->stats.used);
 	}
 	if (bytes > 0)

@@ -11,7 +11,7 @@
 #include "mdm/core/state/tables.h"
 
 #define LIMITS_MS 250
-#define CHARGES_MS 1000 /* they take a pass over every device's volumes */
+#define CHARGES_MS 1000 /* they take a pass over the volumes */
 #define HOLD_MS 3000
 #define EXCESS_PCT 1 /* of the capacity, by which the charges may exceed it */
 

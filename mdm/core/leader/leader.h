@@ -187,9 +187,11 @@ struct svc_dev {
 	uint64_t media_ns;		     /* its next proposal waits until then */
 	uint64_t cache_located;		     /* the incarnation that confirmed its SSD's path */
 	bool disk_deleted, ssd_deleted, ssd_errors; /* media_health.c: the event was raised */
-	uint64_t *nodes, *extents;
+	uint64_t *nodes, *extents;		    /* node_use.c */
 	size_t node_count;
-	uint32_t *damaged; /* groups with blocks there that are known not to be good */
+	uint64_t listed_extents; /* their sum */
+	uint64_t summed_in;	 /* the pool whose sums include them; 0 = none */
+	uint32_t *damaged;	 /* groups with blocks there that are known not to be good */
 	size_t damaged_count;
 	uint32_t
 		*worn; /* groups whose copy there has blocks that can neither be read nor written */
@@ -240,6 +242,9 @@ struct svc_pool {
 	struct svc_work work[SVC_WORKS];
 	bool was_degraded; /* the end of the rebuild is still to be reported */
 	struct ledger_pool ledger;
+	struct ash_htab extents; /* node_use.c: by node; the number itself is the value */
+	uint64_t leave_version;	 /* ctl_leave.c: of the map for which @leave_blocked holds */
+	bool leave_blocked;
 	uint32_t auto_pgs;    /* ctl_regroup.c: the count that its devices call for; 0 = none */
 	uint64_t auto_pgs_ns; /* when it grows to that */
 	uint64_t active_ns;   /* of a migration table: when a replica was last on the move */
@@ -349,6 +354,8 @@ struct mdm_service {
 	uint64_t linked_ns;			   /* when links_look() was there */
 	uint64_t groups_version;		   /* of what is counted in devs */
 	struct svc_backoff repair_backoff, place_backoff, remove_backoff, maintain_backoff;
+	struct ash_htab vtrees; /* ledger_vtrees.c: their nodes, as of @vtrees_version */
+	uint64_t vtrees_version;
 	struct ash_htab health; /* of devices, health.c */
 	uint64_t health_ns;
 	uint64_t label_seqs_ns; /* rollback.c: next replication */

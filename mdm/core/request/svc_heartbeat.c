@@ -8,25 +8,10 @@
 #include "mdm/core/control/latency_reports.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/media_reports.h"
+#include "mdm/core/control/node_use.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
-
-static void take_nodes(struct svc_dev *dev, const Pb__DeviceStats *from)
-{
-	/* The slow report has all nodes; without any a device in use sent the short one. */
-	if (!from->n_nodes && from->used)
-		return;
-	free(dev->nodes);
-	free(dev->extents);
-	dev->node_count = from->n_nodes;
-	dev->nodes = ash_xcalloc(from->n_nodes, sizeof(*dev->nodes));
-	dev->extents = ash_xcalloc(from->n_nodes, sizeof(*dev->extents));
-	for (size_t i = 0; i < from->n_nodes; i++) {
-		dev->nodes[i] = from->nodes[i]->node;
-		dev->extents[i] = from->nodes[i]->extents;
-	}
-}
 
 /* The counters begin anew with each process. */
 static uint64_t grown(uint64_t from, uint64_t to)
@@ -74,7 +59,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 			continue;
 		d = svc_dev(svc, dev->id);
 		rollback_heard(svc, dev, from);
-		take_nodes(d, from);
+		node_use_take(svc, d, from);
 		take_damaged(svc, d, from);
 		if (d->reported)
 			take_moved(svc, dev->pool, &d->stats, from);

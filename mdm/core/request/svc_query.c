@@ -301,9 +301,9 @@ static void describe_held_removal(const struct mdm_state *st, const Pb__Device *
 	const Pb__Sds *sds = mdm_sds(st, dev->sds);
 
 	snprintf(text, room,
-		 sds->leaving ? "is drained, but thick volumes need its capacity: add devices, "
+		 sds->leaving ? "cannot leave: thick volumes need its capacity; add devices, "
 				"delete volumes, or run `ashlar sds remove %s --cancel`"
-			      : "is drained, but thick volumes need its capacity: add devices, "
+			      : "cannot leave: thick volumes need its capacity; add devices, "
 				"delete volumes, or run `ashlar device remove %s --cancel`",
 		 sds->leaving ? sds->name : dev->name);
 }

@@ -5,12 +5,14 @@
  * device, or with each heartbeat, all of this would take longer than the tests may.
  */
 #include "desk.h"
-#include "mdm/core/control/control.h"
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/state/tables.h"
 
 #define UNITS 40
 #define SDSS 400
 #define DISKS 10 /* of each */
 #define PGS 32768
+#define VOLUMES 1000 /* with data on every device */
 
 struct large {
 	struct desk d;
@@ -191,6 +193,78 @@ static void a_fault_set_leaves(void **state)
 	must(c, &leave);
 }
 
+static void report_volumes(struct large *l)
+{
+	static Pb__NodeUse uses[VOLUMES], *list[VOLUMES];
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Heartbeat hb = PB__HEARTBEAT__INIT;
+	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT, *devices = &stats;
+
+	MDM_EACH(l->d.c.st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		if (stats.n_nodes == VOLUMES)
+			continue;
+		list[stats.n_nodes] = &uses[stats.n_nodes];
+		pb__node_use__init(list[stats.n_nodes]);
+		uses[stats.n_nodes].node = vol->node;
+		uses[stats.n_nodes++].extents = 1;
+	}
+	stats.nodes = list;
+	stats.used = (uint64_t)VOLUMES << 20;
+	stats.free = (1ull << 40) - stats.used;
+	hb.devices = &devices;
+	hb.n_devices = 1;
+	req.r_case = PB__REQUEST__R_HEARTBEAT;
+	req.heartbeat = &hb;
+	MDM_EACH(l->d.c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		if (dev->pool != l->d.c.pool)
+			continue;
+		stats.device = dev->id;
+		hb.sds = dev->sds;
+		hb.session = mdm_sds(l->d.c.st, dev->sds)->session;
+		mdm_service_request(l->d.svc, l->all->s, &req);
+	}
+}
+
+static uint64_t add_target_pool(struct large *l)
+{
+	struct cluster *c = &l->d.c;
+	uint64_t pool = add_pool(c, "target", c->domain, 16);
+
+	for (unsigned i = 0; i < 3; i++) {
+		uint64_t dev = add_device(c, l->sds[i], pool, 900 + i);
+
+		assert_int_equal(open_device(c, dev, 1, dev, 1ull << 42), 0);
+	}
+	pass(l, 4000);
+	return pool;
+}
+
+/* The ledger charges each of them every second, and with every command that takes space. */
+static void migrations_are_queued(void **state)
+{
+	struct large *l = *state;
+	struct cluster *c = &l->d.c;
+	const uint64_t volume_bytes = (uint64_t)SDSS * DISKS / 2 << 20;
+	COMMAND(cmd, m, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+	char name[16];
+
+	m.pool = add_target_pool(l);
+	for (unsigned i = 0; i < VOLUMES; i++) {
+		snprintf(name, sizeof(name), "volume%u", i);
+		assert_int_equal(add_volume(c, name, c->pool, 2 * volume_bytes, false), 0);
+		m.volume = c->res.id;
+		if (i < MDM_MIGRATIONS_QUEUED_MAX)
+			must(c, &cmd);
+	}
+	report_volumes(l);
+	for (unsigned i = 0; i < 30; i++) {
+		l->d.svc->ledger.stale = true;
+		ledger_tick(l->d.svc, l->d.now);
+		assert_int_equal(svc_pool(l->d.svc, m.pool)->ledger.reserved,
+				 2 * volume_bytes * MDM_MIGRATIONS_QUEUED_MAX);
+	}
+}
+
 static void power_cut(struct large *l)
 {
 	static Pb__CmdSdsState one[SDSS], *also[SDSS];
@@ -256,6 +330,8 @@ int main(void)
 		cmocka_unit_test(all_servers_are_restarted),
 		cmocka_unit_test(clients_follow_a_restart),
 	};
+	const struct CMUnitTest with_volumes[] = {cmocka_unit_test(migrations_are_queued)};
 
-	return cmocka_run_group_tests(tests, open_large, close_large);
+	return cmocka_run_group_tests(tests, open_large, close_large) +
+	       cmocka_run_group_tests(with_volumes, open_large, close_large);
 }

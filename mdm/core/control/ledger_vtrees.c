@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: MIT
+/* The space of a vtree, which is what a migration is charged for. */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/state/tables.h"
+#include "mdm/core/state/vtree.h"
+
+struct vtree_nodes {
+	struct ash_htab all, thick_heads; /* for room_allocated(), into @bytes */
+	uint64_t bytes, thick_size;
+};
+
+static void put(struct ash_htab *t, uint64_t key, void *value)
+{
+	if (ash_htab_put(t, key, value))
+		abort();
+}
+
+void ledger_forget(struct mdm_service *svc)
+{
+	struct vtree_nodes *t;
+
+	for (size_t at = 0; (t = ash_htab_next(&svc->vtrees, &at, NULL));) {
+		ash_htab_done(&t->all);
+		ash_htab_done(&t->thick_heads);
+		free(t);
+	}
+	ash_htab_done(&svc->vtrees);
+}
+
+static void add_vtree(struct mdm_service *svc, uint64_t vtree)
+{
+	if (!ash_htab_get(&svc->vtrees, vtree))
+		put(&svc->vtrees, vtree, ash_xcalloc(1, sizeof(struct vtree_nodes)));
+}
+
+static void add_volume(struct mdm_service *svc, const Pb__Volume *vol, bool reserves)
+{
+	struct vtree_nodes *t = ash_htab_get(&svc->vtrees, vol->vtree);
+
+	if (!t)
+		return;
+	if (!vol->layer)
+		put(&t->all, vol->node, &t->bytes);
+	if (reserves)
+		t->thick_size += vol->size;
+	if (reserves && !mdm_volume_frozen(svc->st, vol))
+		put(&t->thick_heads, mdm_volume_layer(vol), &t->bytes);
+}
+
+/* Hundreds of migrations may be queued: one pass over the map serves them all until it changes. */
+static void list_vtrees(struct mdm_service *svc, uint64_t also)
+{
+	ledger_forget(svc);
+	svc->vtrees_version = svc->st->version;
+	add_vtree(svc, also);
+	MDM_EACH_MIGRATION(svc->st, source, m)
+		add_vtree(svc, m->vtree);
+	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		add_volume(svc, vol, !vol->thin);
+	MDM_EACH(svc->st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		add_volume(svc, vol, false);
+	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer) {
+		struct vtree_nodes *t = ash_htab_get(&svc->vtrees, layer->vtree);
+
+		if (t)
+			put(&t->all, layer->id, &t->bytes);
+	}
+}
+
+static struct vtree_nodes *nodes_of(struct mdm_service *svc, uint64_t vtree)
+{
+	struct vtree_nodes *t;
+
+	if (svc->vtrees_version != svc->st->version || !ash_htab_get(&svc->vtrees, vtree))
+		list_vtrees(svc, vtree);
+	t = ash_htab_get(&svc->vtrees, vtree);
+	t->bytes = 0;
+	return t;
+}
+
+uint64_t ledger_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool)
+{
+	struct vtree_nodes *t = nodes_of(svc, vtree);
+
+	room_allocated(svc, pool, &t->all);
+	return t->bytes;
+}
+
+uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree)
+{
+	struct vtree_nodes *t = nodes_of(svc, vtree);
+
+	room_allocated(svc, 0, &t->thick_heads);
+	return t->thick_size - MIN(t->thick_size, t->bytes);
+}

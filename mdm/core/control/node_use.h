@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The extents of each node (a volume or a layer), summed per pool. The SDSs of a large system
+ * report tens of millions of entries, so the sums follow the reports instead of being computed on
+ * demand.
+ */
+#ifndef ASHLAR_MDM_CORE_CONTROL_NODE_USE_H
+#define ASHLAR_MDM_CORE_CONTROL_NODE_USE_H
+
+#include "mdm/core/control/control.h"
+
+/* Takes the list of nodes from a device's report, if it has one. */
+void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceStats *from);
+/* After groups_count(): the sums include exactly the devices that count. */
+void node_use_recount(struct mdm_service *svc);
+
+#endif

@@ -68,6 +68,12 @@ static const Pb__PointVolume *next_volume(const Pb__ReplicationGroup *g)
 	return next ? next : last;
 }
 
+/* A pass on an older point would leave out an added volume, without anybody knowing. */
+static bool has_every_member(const Pb__ReplicationGroup *g, const Pb__RecoveryPoint *point)
+{
+	return point->n_volumes >= g->n_members;
+}
+
 bool sdr_slice_is_possible(const Pb__ReplicationGroup *g, const Pb__PeerView *peer)
 {
 	const Pb__GroupView *view = peer ? ASH_PB_FIND(peer, groups, uid, g->uid) : NULL;
@@ -76,7 +82,7 @@ bool sdr_slice_is_possible(const Pb__ReplicationGroup *g, const Pb__PeerView *pe
 	if (!view || !peer->verification || !ash_group_is_source(g) || !next_volume(g))
 		return false;
 	if (g->paused || g->failover || g->conflict || g->claim || view->paused || view->diverged ||
-	    view->role == g->role || ash_group_pending(g))
+	    view->role == g->role || ash_group_pending(g) || !has_every_member(g, point))
 		return false;
 	/* What is known to be wrong is replaced first. */
 	return !ash_point_is_damaged(point) && view->damaged_point != point->id &&

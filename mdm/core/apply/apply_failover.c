@@ -96,6 +96,14 @@ static struct ash_error check_planned(const struct mdm_state *st, const Pb__Repl
 				      "replication group \"%s\" is paused; run `ashlar replication "
 				      "resume %s`",
 				      g->name, g->name);
+	/* The final point repairs only what was found, and the rest would become the original. */
+	if (!g->failover && g->verification && g->verification->differing_bytes)
+		return ash_error_make(
+			ASH_E_STATE,
+			"a verification of replication group \"%s\" has found differences at the "
+			"peer, and may find more; first run `ashlar replication verify %s --wait`, or "
+			"accept that risk with `ashlar replication verify %s --cancel`",
+			g->name, g->name, g->name);
 	return g->n_members ? check_no_writers(st, g) : mdm_check_not_empty(g);
 }
 

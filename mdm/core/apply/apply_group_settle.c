@@ -59,6 +59,13 @@ void mdm_group_lose_forgotten(struct mdm_state *st, Pb__ReplicationGroup *g,
 void mdm_group_remove_member(struct mdm_state *st, Pb__ReplicationGroup *g,
 			     Pb__ReplicationMember *m)
 {
+	const Pb__PointVolume *copy = ash_point_volume(ash_group_point(g, g->common), m->key);
+
+	if (copy && (copy->differs || copy->damaged))
+		MDM_GROUP_EVENT(st, WARNING, "REPLICATION_COPY_UNREPAIRED", g,
+				"volume \"%s\" leaves replication group \"%s\" before its repair; "
+				"the copy that stays at the target may differ from the source",
+				mdm_name(st, PB__KIND__KIND_VOLUME, m->volume), g->name);
 	if (mdm_groups_have_recovery(st))
 		MDM_GROUP_EVENT(st, INFO, "REPLICATION_VOLUME_REMOVED", g,
 				"volume \"%s\" was removed from replication group \"%s\"",

@@ -81,6 +81,12 @@ void mdm_verification_stop(Pb__ReplicationGroup *g)
 uint64_t mdm_apply_verify(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationOp op)
 {
 	if (op == OP(CANCEL_VERIFY)) {
+		/* A difference is a result, and is reported until a whole pass finds none. */
+		if (g->verification->differing_bytes) {
+			ash_pb_free(g->verified);
+			g->verified = ash_pb_clone(g->verification);
+			g->verified->finished_unix_ms = st->unix_ms;
+		}
 		mdm_verification_stop(g);
 		g->verify_unix_ms = st->unix_ms;
 		MDM_GROUP_EVENT(st, INFO, "REPLICATION_VERIFY_CANCELLED", g,
@@ -216,6 +222,14 @@ void mdm_group_note_repaired(struct mdm_state *st, Pb__ReplicationGroup *g)
 		return;
 	for (size_t i = 0; i < old->n_volumes; i++)
 		mdm_point_volume_drop_repairs(old->volumes[i]);
+	if (g->took_over) {
+		MDM_GROUP_EVENT(st, WARNING, "REPLICATION_COPY_UNREPAIRED", g,
+				"replication group \"%s\" was promoted at a recovery point that "
+				"differed from its source; peer \"%s\" has its former contents "
+				"only in the snapshots VOLUME-diverged-N",
+				g->name, mdm_group_peer_name(st, g));
+		return;
+	}
 	MDM_GROUP_EVENT(st, INFO, "REPLICATION_REPAIRED", g,
 			"recovery point %" PRIu64 " of replication group \"%s\" has repaired the "
 			"differences",

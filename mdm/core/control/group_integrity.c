@@ -81,12 +81,18 @@ static void warn_about_differences(const struct mdm_state *st, Pb__QueryReply *q
 	const Pb__Verification *pass = running && running->differing_bytes ? running : g->verified;
 	char size[24];
 
-	if (ash_point_differs(mdm_group_recoverable(g))) {
+	if (g->took_over && ash_point_differs(mdm_group_recoverable(g))) {
+		WARN(q, "REPLICATION_DIFFERS", g,
+		     "replication group \"%s\" was promoted at a recovery point that differs from "
+		     "its source, and nothing repairs that; check the volumes. A failback of peer "
+		     "\"%s\" keeps its contents there as snapshots",
+		     g->name, mdm_group_peer_name(st, g));
+	} else if (ash_point_differs(mdm_group_recoverable(g))) {
 		WARN(q, "REPLICATION_DIFFERS", g,
 		     "replication group \"%s\": the newest recovery point differs from its copy at "
 		     "peer \"%s\"; the next point repairs the target. See `ashlar replication show %s`",
 		     g->name, mdm_group_peer_name(st, g), g->name);
-	} else if (pass && pass->differing_bytes) {
+	} else if (pass && pass->differing_bytes && g->n_members) {
 		WARN(q, "REPLICATION_DIFFERS", g,
 		     "replication group \"%s\": a verification found %s that differed, and a newer "
 		     "recovery point has repaired that; to confirm it, run `ashlar replication "

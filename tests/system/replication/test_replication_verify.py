@@ -191,10 +191,14 @@ def test_cancel_pause_and_failover(make_cluster):
     wait_progress(main)
     main.ashlar("replication", "verify", "g", "--cancel")
     assert group(main)["verification"] is None and "REPLICATION_VERIFY_CANCELLED" in events(main)
+    wait_group(main, damage=None)
+    assert "REPLICATION_DIFFERS" in reasons(main)
 
     main.ashlar("replication", "verify", "g")
+    wait_until("a difference", 60, lambda: group(main)["verification"]["differing_bytes"], 0.05)
+    assert "verify g --cancel" in refused(main, "replication", "failover", "g")
+    main.ashlar("replication", "verify", "g", "--cancel")
     main.ashlar("replication", "failover", "g")
-    assert group(main)["verification"] is None is group(main)["verified"]
     wait_group(dr, role="source", verify_interval_seconds=7 * DAY)
     dr.ashlar("peer", "set", "main", "--bandwidth-limit", "1GiB")
     dr.ashlar("replication", "set", "g", "--rpo", "1h")
@@ -205,6 +209,25 @@ def test_cancel_pause_and_failover(make_cluster):
     for c in (dr, main):
         c.ashlar("replication", "delete", "g", "--yes")
         delete_everything(c)
+
+
+@pytest.mark.ci
+def test_promotion_of_a_point_that_differs(make_cluster):
+    main, dr = start(make_cluster)
+    blocks = replicate(main, dr, 4 * MIB)
+    right = contents(main, "v")
+    damage(dr, forge, blocks[0])
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", 64 * KIB)
+    write(main, "v", (2 * MIB, os.urandom(2 * MIB)))  # holds up the point that would repair
+    assert verify(main)["differing_bytes"]
+    dr.ashlar("replication", "promote", "g", "--force")
+    assert any("nothing repairs that" in reason["message"] for reason in dr.status()["reason_details"])
+    wait_group(main, state="conflict")
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", "1GiB")
+    main.ashlar("replication", "failback", "g", "--force")
+    sync(dr)
+    assert "REPLICATION_COPY_UNREPAIRED" in events(dr) and "REPLICATION_REPAIRED" not in events(dr)
+    assert contents(main, group(main)["diverged_snapshots"][0])[:MIB] == right[:MIB] != contents(main, "v")[:MIB]
 
 
 @pytest.mark.full

@@ -114,6 +114,42 @@ static void a_failover_carries_the_repair(void **state)
 	assert_int_equal(verify(b), 0);
 }
 
+static void a_failover_waits_for_a_pass_that_has_found_differences(void **state)
+{
+	add_second_volume();
+	corrupt(b, "v", 3);
+	corrupt(b, "w", 3);
+	start(a);
+	assert_int_equal(conclude(compare(a), true, true), 0);
+	assert_int_equal(site_order(a, OP(FAILOVER), NULL), ASH_E_STATE);
+	assert_int_equal(conclude(compare(a), true, true), 0);
+	assert_int_equal(site_order(a, OP(FAILOVER), NULL), 0);
+	site_settle(a);
+	assert_int_equal(site_read(b, named(b, "v")).block[3], 0);
+	assert_int_equal(site_read(b, named(b, "w")).block[3], 0);
+}
+
+static void a_pass_waits_for_the_point_of_an_added_volume(void **state)
+{
+	assert_int_equal(change_member(a, OP(ADD_VOLUMES), site_add_volume(a, "w"), 0), 0);
+	start(a);
+	while (ash_group_point(site_group(a), site_group(a)->common)->n_volumes < 2) {
+		assert_false(slice_is_next(a));
+		assert_true(site_step(a));
+	}
+	assert_true(slice_is_next(a));
+}
+
+static void removing_a_volume_before_its_repair_warns(void **state)
+{
+	const struct mdm_state *st = a->c.st;
+
+	corrupt(b, "v", 1);
+	verify(a);
+	assert_int_equal(change_member(a, OP(REMOVE_VOLUMES), named(a, "v"), 0), 0);
+	assert_string_equal(st->events[st->events_count - 2]->code, "REPLICATION_COPY_UNREPAIRED");
+}
+
 static void a_failback_does_not_build_on_a_point_that_differs(void **state)
 {
 	corrupt(b, "v", 3);
@@ -229,6 +265,9 @@ int main(void)
 		TEST(a_cancelled_pass_keeps_its_findings),
 		TEST(a_request_reads_again_what_a_scheduled_pass_has_passed),
 		TEST(a_failover_carries_the_repair),
+		TEST(a_failover_waits_for_a_pass_that_has_found_differences),
+		TEST(a_pass_waits_for_the_point_of_an_added_volume),
+		TEST(removing_a_volume_before_its_repair_warns),
 		TEST(a_failback_does_not_build_on_a_point_that_differs),
 		TEST(a_data_loss_voids_the_running_slice),
 		TEST(slices_and_cycles_alternate),

@@ -6,7 +6,7 @@ The peer is the group's target, or its source after a failover. Its grace period
 import os
 
 from engine import action
-from features.replication import at_peer, is_running, peer, session
+from features.replication import at_peer, has_room, is_running, peer, session
 from lib.replication import restore
 from lib.snapshots import contents
 
@@ -44,6 +44,9 @@ def accept_loss(soak):
     group, stale = session(soak), soak.state.pop("stale at the peer")
     lost = soak.rng.choice([name for name in SDSS if name != stale])
     device, = peer(soak).ashlar("device", "list", "--sds", lost)["devices"]
+    if has_room(soak):  # gives the peer something to lose
+        group.change()
+        group.sync()
     group.compare_points()
     kill(soak, lost)
     restart(soak, stale)

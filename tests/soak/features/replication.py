@@ -65,7 +65,7 @@ class Session:
 
     def change(self):
         rng = self.soak.rng
-        for _ in range(rng.randint(1, 3)):
+        for _ in range(rng.randint(1, 6)):
             length = rng.choice((SECTOR, 4096, 65536, MIB))
             offset = rng.randrange(0, len(self.volume.data) - length + 1, SECTOR)
             is_trim = rng.random() < 0.2

@@ -64,8 +64,7 @@ struct dev_space {
 	/* From the map and the PGs. */
 	uint32_t new_parts;	 /* replicas of its pool that are being built from nothing */
 	uint64_t arrived;	 /* what those have received */
-	uint64_t unwritten;	 /* promised to thick volumes */
-	uint64_t unwritten_new;	 /* of that, in @new_parts */
+	uint64_t unwritten_new;	 /* promised to thick volumes in @new_parts */
 	uint64_t remainders;	 /* of their sizes, for ash_thick_margin() */
 	uint64_t keep_receiving; /* beyond @keep */
 	uint64_t keep, keep_min; /* not for thin volumes; arrivals lower it to @keep_min at most */
@@ -208,9 +207,7 @@ void space_arrived(struct sds_dev *dev);
 /* Whether the device has only left what a replication transfer must leave to other volumes. */
 bool space_stops_receiving(const struct sds_dev *dev);
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
-/* Pure. Extents of a device that are the pool's spare; and those of a volume of so many chunks that
- * it has still to write on a device with so many copies of the pool's groups. */
+/* Pure. Extents of a device that are the pool's spare. */
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct);
-uint64_t space_unwritten(uint64_t chunks, uint32_t copies, uint32_t groups, uint64_t written);
 
 #endif

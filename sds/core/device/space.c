@@ -25,13 +25,6 @@ uint64_t space_spare(uint64_t extents, uint32_t spare_pct)
 	return extents * ash_kept_pct(spare_pct) / 100;
 }
 
-uint64_t space_unwritten(uint64_t chunks, uint32_t copies, uint32_t groups, uint64_t written)
-{
-	uint64_t share = chunks * copies / groups;
-
-	return share > written ? share - written : 0;
-}
-
 /* The layer whose extents the volume overwrites in place; 0 if it will need a new head. */
 static uint64_t overwritten_layer(const struct sds *s, const struct ash_map_volume *vol)
 {
@@ -56,7 +49,7 @@ static uint32_t parts_in(const struct sds_dev *dev, const struct ash_map_pool *p
 	return parts;
 }
 
-/* Adds what the volume was promised and has not taken on the devices of its pool. */
+/* The stores track what it has taken of its share, so a discard frees nothing for others. */
 static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 {
 	const struct ash_map_pool *pool = ash_map_pool(s->map, vol->pool);
@@ -68,9 +61,7 @@ static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 		s->space_cost_ns += STEP_NS;
 		if (dev->state != DEV_OPEN || !pool || !ash_map_pool_spans(pool, dev->label.pool))
 			continue;
-		dev->space.unwritten +=
-			space_unwritten(chunks, parts_in(dev, pool), pool->pg_count,
-					head ? sds_store_extents_of(dev->store, head) : 0);
+		sds_store_promise(dev->store, head, chunks * parts_in(dev, pool) / pool->pg_count);
 		dev->space.remainders += ash_thick_remainder(chunks, pool->pg_count);
 		if (!pool->vtree)
 			dev->space.unwritten_new += chunks * dev->space.new_parts / pool->pg_count;
@@ -133,14 +124,14 @@ static void set_keep(struct sds *s, struct sds_dev *dev)
 	const struct ash_map_pool *pool = ash_map_pool(s->map, dev->label.pool);
 	uint32_t spare_pct = pool ? pool->spare_pct : 0;
 	struct dev_space *space = &dev->space;
-	uint64_t reserved = space->unwritten + space->incoming, limit = fill_limit(dev, spare_pct);
+	uint64_t limit = fill_limit(dev, spare_pct);
 	uint64_t margin = pool ? ash_thick_margin(space->remainders, dev->parts - dev->table_parts,
 						  pool->pg_count)
 			       : 0;
 
-	space->keep = MAX(dev->label.extents - limit, margin) + reserved;
+	space->keep = MAX(dev->label.extents - limit, margin) + space->incoming;
 	space->keep_receiving = limit * (100 - ASH_RECEIVING_PCT) / 100;
-	space->keep_min = MAX(space_spare(dev->label.extents, 0), margin) + reserved;
+	space->keep_min = MAX(space_spare(dev->label.extents, 0), margin) + space->incoming;
 	sds_store_keep(dev->store, space->keep);
 }
 
@@ -149,7 +140,7 @@ bool space_stops_receiving(const struct sds_dev *dev)
 	struct sds_store_stats st;
 
 	sds_store_stats(dev->store, &st);
-	return st.used + st.retired + st.mark_tables + dev->space.keep +
+	return st.used + st.retired + st.mark_tables + sds_store_kept(dev->store) +
 		       dev->space.keep_receiving >=
 	       st.extents;
 }
@@ -167,9 +158,11 @@ void space_tick(struct sds *s, uint64_t now)
 	s->space_version = version;
 	s->space_cost_ns = 0;
 	ash_list_each(l, &s->devs) {
-		struct dev_space *space = &ash_container_of(l, struct sds_dev, link)->space;
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		space->unwritten = space->unwritten_new = space->remainders = 0;
+		dev->space.unwritten_new = dev->space.remainders = 0;
+		if (dev->state == DEV_OPEN)
+			sds_store_forget_promises(dev->store);
 	}
 	while ((vol = ash_map_next_volume(s->map, vol ? vol->id : 0))) {
 		s->space_cost_ns += STEP_NS;

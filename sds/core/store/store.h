@@ -264,6 +264,13 @@ int sds_store_reserve(struct sds_store *store, uint64_t node, uint64_t chunk, bo
 void sds_store_unreserve(struct sds_store *store, uint64_t node, uint64_t chunk);
 /* So many free extents are left to operations with @all. May be more than there are. */
 void sds_store_keep(struct sds_store *store, uint64_t extents);
+/*
+ * Keeps more: as many extents as @node lacks of @extents, which follows each allocation and
+ * discard. Promises to one node add up. Node 0 never has an extent.
+ */
+void sds_store_promise(struct sds_store *store, uint64_t node, uint64_t extents);
+void sds_store_forget_promises(struct sds_store *store);
+/* Both kinds together. */
 uint64_t sds_store_kept(const struct sds_store *store);
 /* Chunks of one node, and those among them that have an extent. */
 uint64_t sds_store_chunks_of(const struct sds_store *store, uint64_t node);

@@ -6,6 +6,7 @@
  * so its arrays become resident only as the device fills, and it grows without a full rehash.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/bitmap.h"
 #include "sds/core/store/store_int.h"
@@ -41,6 +42,7 @@ void sds_index_done(struct sds_store *s)
 	free(s->unsettled);
 	ash_htab_done(&s->nodes);
 	ash_htab_done(&s->regions);
+	ash_htab_done(&s->promises);
 }
 
 static uint32_t bucket_of(const struct sds_store *s, uint64_t node, uint64_t chunk)
@@ -205,7 +207,7 @@ static void resv_remove(struct sds_store *s, struct sds_resv *r)
  * will be; -ENOSPC. */
 static int one_more(const struct sds_store *s, bool all)
 {
-	uint64_t not_ours = (uint64_t)s->held + (all ? 0 : s->keep);
+	uint64_t not_ours = (uint64_t)s->held + (all ? 0 : sds_store_kept(s));
 
 	if (sds_space_free(s) > not_ours)
 		return 0;
@@ -273,29 +275,70 @@ void sds_store_keep(struct sds_store *s, uint64_t extents)
 	s->keep = keep;
 }
 
+static uint64_t owed_to(const struct sds_store *s, uint64_t node)
+{
+	uint64_t promised = s->promises.count ? (uintptr_t)ash_htab_get(&s->promises, node) : 0;
+
+	return promised ? promised - MIN(promised, sds_store_extents_of(s, node)) : 0;
+}
+
+void sds_store_promise(struct sds_store *s, uint64_t node, uint64_t extents)
+{
+	uintptr_t sum = (uintptr_t)ash_htab_get(&s->promises, node) + extents;
+
+	if (!extents)
+		return;
+	s->owed -= owed_to(s, node);
+	if (ash_htab_put(&s->promises, node, (void *)sum))
+		abort();
+	s->owed += owed_to(s, node);
+}
+
+void sds_store_forget_promises(struct sds_store *s)
+{
+	size_t count = s->promises.count; /* about as many will follow */
+
+	if (s->owed && (s->q_space.head || s->space_asked)) {
+		s->wake_space = true;
+		sds_kick(s);
+	}
+	s->owed = 0;
+	ash_htab_done(&s->promises);
+	if (count && ash_htab_reserve(&s->promises, count))
+		abort();
+}
+
 uint64_t sds_store_kept(const struct sds_store *s)
 {
-	return s->keep;
+	return MIN(s->keep + s->owed, s->extents);
 }
 
 /* ------------------------------------------------------------ space */
 
 void sds_node_took(struct sds_store *s, uint32_t ext)
 {
-	count_up(&s->nodes, s->ext[ext].e.node);
+	uint64_t node = s->ext[ext].e.node;
+
+	s->owed -= owed_to(s, node);
+	count_up(&s->nodes, node);
 	if (sds_is_mark(s, ext))
-		count_up(&s->marks.nodes, s->ext[ext].e.node);
+		count_up(&s->marks.nodes, node);
 	else
 		s->used++;
+	s->owed += owed_to(s, node);
 }
 
 void sds_node_gave(struct sds_store *s, uint32_t ext)
 {
-	count_down(&s->nodes, s->ext[ext].e.node);
+	uint64_t node = s->ext[ext].e.node;
+
+	s->owed -= owed_to(s, node);
+	count_down(&s->nodes, node);
 	if (sds_is_mark(s, ext))
-		count_down(&s->marks.nodes, s->ext[ext].e.node);
+		count_down(&s->marks.nodes, node);
 	else
 		s->used--;
+	s->owed += owed_to(s, node);
 }
 
 uint64_t sds_store_chunks_of(const struct sds_store *s, uint64_t node)

@@ -658,9 +658,11 @@ struct sds_store {
 	uint32_t bucket_mask; /* `high` rounded up to a power of two, minus one */
 	struct sds_resv *resv;
 	uint32_t resv_count;
-	uint32_t mark;		 /* see sds_store_mark(); never 0 */
-	struct ash_htab nodes;	 /* sds_use_*() of each node: the number itself is the value */
-	struct ash_htab regions; /* chunks by node and region, likewise; for sds_store_skip() */
+	uint32_t mark;		  /* see sds_store_mark(); never 0 */
+	struct ash_htab nodes;	  /* sds_use_*() of each node: the number itself is the value */
+	struct ash_htab regions;  /* chunks by node and region, likewise; for sds_store_skip() */
+	struct ash_htab promises; /* extents by node, likewise */
+	uint64_t owed;		  /* what those nodes lack of them */
 	struct sds_journal j;
 	struct sds_al al;
 	struct sds_pages pages;

@@ -549,11 +549,6 @@ static void test_what_is_kept(void **state)
 	assert_int_equal(space_spare(1000, 25), 270);
 	assert_int_equal(space_spare(1000, 0), 20); /* so that copies can move */
 	assert_int_equal(space_spare(0, 25), 0);
-	/* A thick volume of 640 chunks, on a device with 16 of 64 copies. */
-	assert_int_equal(space_unwritten(640, 16, 64, 0), 160);
-	assert_int_equal(space_unwritten(640, 16, 64, 100), 60);
-	assert_int_equal(space_unwritten(640, 16, 64, 161), 0);
-	assert_int_equal(space_unwritten(640, 0, 64, 0), 0);
 }
 
 /* ------------------------------------------------------------ what ticks look after */

@@ -209,6 +209,30 @@ static void kept_extents_are_not_for_everybody(void **state)
 	rig_done(&r);
 }
 
+static void a_promise_follows_allocations_and_discards(void **state)
+{
+	struct rig r;
+
+	begin(&r, false);
+	sds_store_promise(r.store, 2, 3);
+	sds_store_promise(r.store, 2, 1);
+	sds_store_promise(r.store, 0, 1);
+	assert_int_equal(sds_store_kept(r.store), 5);
+	for (uint64_t c = 0; c < 4; c++)
+		assert_int_equal(rig_op(&r, SDS_STORE_WRITE, 2, c, 0, 1), 0);
+	assert_int_equal(sds_store_kept(r.store), 1);
+	for (uint64_t c = 0; c < 7; c++)
+		assert_int_equal(put(&r, c, 0, 1, 1), 0);
+	for (uint64_t c = 0; c < 4; c++)
+		assert_int_equal(rig_op(&r, SDS_STORE_DROP, 2, c, 0, 0), 0);
+	assert_int_equal(put(&r, 99, 0, 1, 1), -ENOSPC);
+	assert_int_equal(sds_store_reserve(r.store, 1, 99, false), -ENOSPC);
+	sds_store_forget_promises(r.store);
+	assert_int_equal(sds_store_kept(r.store), 0);
+	assert_int_equal(put(&r, 99, 0, 1, 1), 0);
+	rig_done(&r);
+}
+
 static void on_status(void *arg, int status)
 {
 	struct rig *r = arg;
@@ -523,6 +547,7 @@ int main(void)
 		cmocka_unit_test(full_device_says_so),
 		cmocka_unit_test(a_write_without_space_leaves_no_reservation),
 		cmocka_unit_test(kept_extents_are_not_for_everybody),
+		cmocka_unit_test(a_promise_follows_allocations_and_discards),
 		cmocka_unit_test(stamps_and_settling),
 		cmocka_unit_test(stamps_share_blocks_of_the_journal),
 		cmocka_unit_test(a_flush_asks_the_disk_only_if_something_was_written),

@@ -110,7 +110,7 @@ static struct ash_error check_devices(const struct mdm_state *st, const Pb__Pool
 		if (ash_failed(&err))
 			return err;
 	}
-	mdm_capacity(st, then, then->spare_pct, &cap);
+	mdm_capacity_promised(st, then, &cap);
 	if (cap.devices && mdm_capacity_shortfall(then, &cap, missing))
 		return ash_error_make(ASH_E_CAPACITY,
 				      "storage pool \"%s\" has %s; add devices first", then->name,

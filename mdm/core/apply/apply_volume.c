@@ -47,7 +47,7 @@ struct ash_error mdm_check_room(const struct mdm_state *st, const Pb__Pool *pool
 	char size[24], used[24], usable[24];
 	uint64_t limit;
 
-	mdm_capacity(st, pool, pool->spare_pct, &cap);
+	mdm_capacity_promised(st, pool, &cap);
 	ash_size_exact(more, size, sizeof(size));
 	ash_size_format(cap.usable, usable, sizeof(usable));
 	if (!thin && (cap.thick > cap.usable || more > cap.usable - cap.thick)) {
@@ -56,7 +56,7 @@ struct ash_error mdm_check_room(const struct mdm_state *st, const Pb__Pool *pool
 			ASH_E_CAPACITY,
 			"volume \"%s\": %s more do not fit into storage pool \"%s\": %s "
 			"are usable (after %u %% spare) and thick volumes hold %s; add "
-			"devices, or create it thin",
+			"devices or delete thick volumes, or create new volumes thin",
 			name, size, pool->name, usable, pool->spare_pct, used);
 	}
 	limit = cap.usable * ratio;

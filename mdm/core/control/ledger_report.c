@@ -75,9 +75,22 @@ static void warn_devices(struct mdm_service *svc, const Pb__Pool *pool,
 			regroup_good_count(pool, cap->devices), domain_of(svc, pool));
 }
 
-static void warn_fill(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
-		      Pb__PoolStatus *s)
+/* A device that is added to the wrong fault unit does not enlarge the pool. */
+static const char *where_to_add(const Pb__Pool *pool, const struct mdm_capacity *cap)
 {
+	if (!cap->data || cap->data * ash_pool_replicas(pool) >= cap->raw - cap->raw / 50)
+		return "";
+	if (mdm_pool_is_stretched(pool))
+		return "; add devices to the smaller sites or fault units, since the largest "
+		       "already has more capacity than they can mirror";
+	return "; add devices to the smaller fault units, since the largest already has more "
+	       "capacity than they can mirror";
+}
+
+static void warn_fill(struct mdm_service *svc, const Pb__Pool *pool, const struct ledger_limits *l,
+		      Pb__QueryReply *q, Pb__PoolStatus *s)
+{
+	const char *where = where_to_add(pool, &l->configured);
 	struct ash_thresholds limits = ash_thresholds_of(svc->st->system, pool);
 	unsigned long long taken_pct = ash_taken_pct(s->capacity);
 	uint32_t closed = room_closed_groups(svc, pool);
@@ -89,10 +102,10 @@ static void warn_fill(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryRe
 				    closed, s->pgs, room_advice(svc->st, pool->id));
 	if (taken_pct >= limits.critical_pct)
 		mdm_reason_add_pool(q, MDM_WARNING, "POOL_NEAR_FULL", s,
-				    "%llu %% of the usable capacity is in use", taken_pct);
+				    "%llu %% of the usable capacity is in use%s", taken_pct, where);
 	else if (taken_pct >= limits.high_pct)
 		mdm_reason_add_pool(q, MDM_WARNING, "POOL_HIGH", s,
-				    "%llu %% of the usable capacity is in use", taken_pct);
+				    "%llu %% of the usable capacity is in use%s", taken_pct, where);
 }
 
 void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
@@ -115,7 +128,7 @@ void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply
 	c->provisioned = volumes.thick + volumes.thin;
 	c->untold = !svc_serves(svc) || !groups_told(svc, pool);
 	warn_devices(svc, pool, &a.limits, q, s);
-	warn_fill(svc, pool, q, s);
+	warn_fill(svc, pool, &a.limits, q, s);
 }
 
 const char *ledger_rebuild_advice(struct mdm_service *svc, const Pb__Pool *pool)

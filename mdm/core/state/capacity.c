@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/htab.h"
 #include "common/map/map.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/sites.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
@@ -219,6 +220,27 @@ void mdm_capacity(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spa
 		  struct mdm_capacity *ret_cap)
 {
 	mdm_capacity_without(st, pool, spare_pct, PB__KIND__KIND_NONE, 0, ret_cap);
+}
+
+static uint64_t unit_even_if_failed(void *arg, const Pb__Device *dev)
+{
+	const struct object *o = arg;
+
+	return mdm_unit_of(o->st, dev->id);
+}
+
+void mdm_capacity_promised(const struct mdm_state *st, const Pb__Pool *pool,
+			   struct mdm_capacity *ret_cap)
+{
+	struct mdm_capacity all;
+	uint64_t data;
+
+	mdm_capacity(st, pool, pool->spare_pct, ret_cap);
+	if (!pool->had_volume || !mdm_gate_enabled(st, ASH_GATE_LEDGER))
+		return;
+	mdm_capacity_of(st, pool, 0, unit_even_if_failed, &(struct object){.st = st}, &all);
+	data = MAX(all.data, pool->raw_before_loss / ash_pool_replicas(pool));
+	ret_cap->usable = least(data / 100 * (100 - pool->spare_pct), ret_cap->data);
 }
 
 void mdm_capacity_without(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,

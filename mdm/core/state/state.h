@@ -242,7 +242,13 @@ bool mdm_capacity_shortfall(const Pb__Pool *pool, const struct mdm_capacity *cap
 			    char buf[MDM_SHORTFALL_BYTES]);
 void mdm_capacity(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
 		  struct mdm_capacity *ret_cap);
-/* The same, as if that device, SDS or fault set were gone. */
+/*
+ * The same for the checks of commands that the ledger admits. With that feature, @usable includes
+ * the failed and removed devices that the spare may replace; the ledger knows whether it does.
+ */
+void mdm_capacity_promised(const struct mdm_state *st, const Pb__Pool *pool,
+			   struct mdm_capacity *ret_cap);
+/* As if that device, SDS or fault set were gone. */
 void mdm_capacity_without(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
 			  int kind, uint64_t id, struct mdm_capacity *ret_cap);
 /* As if that device or SDS were part of fault unit @unit. */

@@ -207,3 +207,59 @@ def test_a_migration_waits_for_a_dead_source_only_for_the_source_s_grace_period(
     assert 'SDS "sds4" is down' in reason(c, "MIGRATION_WAITING")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1")
     wait_until("the migration", 60, lambda: c.ashlar("volume", "show", "v")["pool"] == "pool2")
+
+
+def test_the_free_space_of_a_pool_that_runs_on_its_spare_can_be_reserved(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "4", "--pgs", "64", "--spare", "25")
+    c.ashlar("volume", "create", "a", "--size", "288MiB", "--thick")
+    lose(c, "sds4")
+    wait_rebuilt(c)
+    c.ashlar("sds", "remove", "sds4")
+    c.ashlar("volume", "resize", "a", "--size", "304MiB")
+    c.ashlar("volume", "create", "b", "--size", "16MiB", "--thick")
+    assert "do not fit" in refused(c, "volume", "create", "c", "--size", "48MiB", "--thick")
+    c.ashlar("volume", "create", "thin", "--size", "3GiB")  # within ten times the usable capacity
+    assert allocate(c, "a", range(304)) == 304 and allocate(c, "b", range(16)) == 16
+
+
+def test_two_replicas_can_be_chosen_after_the_spare_was_used(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "4", "--replicas", "3", "--pgs", "64", "--spare", "25")
+    c.ashlar("volume", "create", "v", "--size", "208MiB", "--thick")
+    lose(c, "sds4")
+    wait_rebuilt(c)
+    c.ashlar("sds", "remove", "sds4")
+    lose(c, "sds3")
+    c.ashlar("sds", "remove", "sds3", "--force")
+    assert "`ashlar pool set --replicas 2`" in reason(c, "REBUILD_BLOCKED")
+    c.ashlar("pool", "set", "pool1", "--replicas", "2")
+    assert allocate(c, "v", range(208)) == 208
+
+
+def test_status_says_where_a_device_would_add_capacity(make_cluster, tmp_path):
+    def add_device(sds):
+        with open(tmp_path / sds, "wb") as f:
+            f.truncate(256 * MIB)
+        c.ashlar("device", "add", "--sds", sds, "--pool", "pool1", "--path", tmp_path / sds)
+
+    c = make_cluster(*SMALL, "--sds", "2", "--pgs", "64")
+    c.ashlar("volume", "create", "v", "--size", "184MiB", "--thick")
+    usable = pool(c)["usable_bytes"]
+    assert "smaller fault units" not in reason(c, "POOL_HIGH")
+    add_device("sds1")
+    wait_until("the advice", 20, lambda: "smaller fault units" in reason(c, "POOL_HIGH"))
+    assert pool(c)["usable_bytes"] == usable
+    add_device("sds2")
+    wait_until("the pool to grow", 20, lambda: "POOL_HIGH" not in reasons(c))
+
+
+def test_a_thick_volume_keeps_what_it_discards(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64")
+    c.ashlar("volume", "create", "thick", "--size", "160MiB", "--thick")
+    assert allocate(c, "thick", range(160)) == 160
+    chunks = fill_to(c, 45)
+    with attached(c, "thick") as disk:
+        for _ in range(3):
+            disk.trim(160 * MIB, 0)
+            assert allocate(c, "filler", range(chunks, chunks + 160)) < 40
+            for chunk in range(160):
+                disk.pwrite(b"t" * 4096, chunk * MIB)

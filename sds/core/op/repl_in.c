@@ -129,14 +129,14 @@ static bool only_promised_left(const struct sds_op *op)
 	const struct sds_dev *dev = op->dev;
 	const struct ash_map_pool *pool = ash_map_pool(op->s->map, dev->label.pool);
 	struct sds_store_stats st;
-	uint64_t margin;
+	uint64_t margin, owed = sds_store_owed(dev->store);
 
-	if (!dev->space.unwritten || !pool)
+	if (!owed || !pool)
 		return false;
 	margin = ash_thick_margin(dev->space.remainders, dev->parts - dev->table_parts,
 				  pool->pg_count);
 	sds_store_stats(dev->store, &st);
-	return st.used + st.retired + st.mark_tables + dev->space.unwritten + margin >= st.extents;
+	return st.used + st.retired + st.mark_tables + owed + margin >= st.extents;
 }
 
 /* Thin data for a new replica, which needs an extent that thick volumes were promised. */

@@ -308,6 +308,11 @@ void sds_store_forget_promises(struct sds_store *s)
 		abort();
 }
 
+uint64_t sds_store_owed(const struct sds_store *s)
+{
+	return s->owed;
+}
+
 uint64_t sds_store_kept(const struct sds_store *s)
 {
 	return MIN(s->keep + s->owed, s->extents);

@@ -56,6 +56,8 @@ static uint64_t unit_in_view(void *arg, const Pb__Device *dev)
 		else
 			unit = c->unit;
 	}
+	if (c && c->up_only && !mdm_device_usable(v->svc->st, dev))
+		class = DEVICE_GONE;
 	if (class != DEVICE_SERVING) {
 		v->any_lost = true;
 		v->lost_replicas |= groups_naming(v->svc, dev->id) > 0;

@@ -123,6 +123,19 @@ static void charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
 	a->free -= MIN(a->free, bytes);
 }
 
+/* A pool's first volume places the PGs, on the devices that are up at that moment. */
+static bool overfills_first_placement(struct mdm_service *svc, const Pb__Pool *pool, uint64_t bytes)
+{
+	Pb__Pool then = *pool;
+	uint64_t capacity;
+
+	if (pool->had_volume)
+		return false;
+	then.spare_pct = 0;
+	capacity = ledger_limits(svc, &then, &(struct ledger_change){.up_only = true}).capacity;
+	return capacity && bytes > capacity;
+}
+
 static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *cmd,
 				    const Pb__Pool *pool)
 {
@@ -143,6 +156,12 @@ static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *
 	 */
 	if (a.taken > a.limits.capacity || claim.bytes > a.free)
 		return refuse_claim(svc, cmd, pool, &a, claim);
+	if (overfills_first_placement(svc, pool, a.taken + claim.bytes))
+		return ash_error_make(
+			ASH_E_CAPACITY,
+			"volume \"%s\": the devices of storage pool \"%s\" that are up cannot hold "
+			"%s; restore the others first (see `ashlar device list`)",
+			claim.volume, pool->name, rounded(claim.bytes).text);
 	dev = overfull_device(svc, pool, a.thick + a.migrations, claim.bytes);
 	if (!dev)
 		return ash_error_ok();

@@ -85,8 +85,10 @@ static void changed(struct sds_op *op, int err)
 	if (op->pg->log.active && op->h.op <= ASH_OP_REPL_UNDO)
 		log_change(op, err);
 	op->dev->refused += err == -ENOSPC;
+	/* The device's limit already includes what a thick volume was promised. */
 	if (!err && op->dev == op->pg->built && op->pg->built_new &&
-	    op->sop.kind == SDS_STORE_WRITE && !op->sop.existed) {
+	    op->sop.kind == SDS_STORE_WRITE && !op->sop.existed &&
+	    !sds_store_owed_to(op->dev->store, op_layer(op))) {
 		op->pg->arrived++;
 		space_arrived(op->dev);
 	}

@@ -272,6 +272,7 @@ void sds_store_promise(struct sds_store *store, uint64_t node, uint64_t extents)
 void sds_store_forget_promises(struct sds_store *store);
 /* What the nodes still lack of their promises. */
 uint64_t sds_store_owed(const struct sds_store *store);
+uint64_t sds_store_owed_to(const struct sds_store *store, uint64_t node);
 /* Both kinds together. */
 uint64_t sds_store_kept(const struct sds_store *store);
 /* Chunks of one node, and those among them that have an extent. */

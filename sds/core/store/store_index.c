@@ -275,7 +275,7 @@ void sds_store_keep(struct sds_store *s, uint64_t extents)
 	s->keep = keep;
 }
 
-static uint64_t owed_to(const struct sds_store *s, uint64_t node)
+uint64_t sds_store_owed_to(const struct sds_store *s, uint64_t node)
 {
 	uint64_t promised = s->promises.count ? (uintptr_t)ash_htab_get(&s->promises, node) : 0;
 
@@ -288,10 +288,10 @@ void sds_store_promise(struct sds_store *s, uint64_t node, uint64_t extents)
 
 	if (!extents)
 		return;
-	s->owed -= owed_to(s, node);
+	s->owed -= sds_store_owed_to(s, node);
 	if (ash_htab_put(&s->promises, node, (void *)sum))
 		abort();
-	s->owed += owed_to(s, node);
+	s->owed += sds_store_owed_to(s, node);
 }
 
 void sds_store_forget_promises(struct sds_store *s)
@@ -324,26 +324,26 @@ void sds_node_took(struct sds_store *s, uint32_t ext)
 {
 	uint64_t node = s->ext[ext].e.node;
 
-	s->owed -= owed_to(s, node);
+	s->owed -= sds_store_owed_to(s, node);
 	count_up(&s->nodes, node);
 	if (sds_is_mark(s, ext))
 		count_up(&s->marks.nodes, node);
 	else
 		s->used++;
-	s->owed += owed_to(s, node);
+	s->owed += sds_store_owed_to(s, node);
 }
 
 void sds_node_gave(struct sds_store *s, uint32_t ext)
 {
 	uint64_t node = s->ext[ext].e.node;
 
-	s->owed -= owed_to(s, node);
+	s->owed -= sds_store_owed_to(s, node);
 	count_down(&s->nodes, node);
 	if (sds_is_mark(s, ext))
 		count_down(&s->marks.nodes, node);
 	else
 		s->used--;
-	s->owed += owed_to(s, node);
+	s->owed += sds_store_owed_to(s, node);
 }
 
 uint64_t sds_store_chunks_of(const struct sds_store *s, uint64_t node)

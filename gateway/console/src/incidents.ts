@@ -29,6 +29,7 @@ const ADVICE: Record<string, [title: string, next: string]> = {
   POOL_HIGH: ["A pool is filling up", "Plan to add disks."],
   POOL_NEAR_FULL: ["A pool is nearly full", "Add disks, or delete volumes and snapshots."],
   POOL_SPARE_LOW: ["Spare capacity is low", "Open the pool and raise its spare under Settings, or add disks."],
+  POOL_SPARE_SPENT: ["Spare capacity is in use", "Restore or replace the lost disks."],
   POOL_TOO_FEW_PGS: ["A pool has too few PGs", "Open the pool and raise the count under PGs."],
   POOL_SINGLE_FAULT_UNIT: ["A pool has one fault unit", "Add disks on another server or fault set."],
   PG_UNPLACED: ["A pool is not ready", "It needs disks on as many servers or fault sets as it has replicas."],
@@ -97,7 +98,7 @@ const ADVICE: Record<string, [title: string, next: string]> = {
 
 const CAUSES = /^(SDS_(DOWN|PARTITIONED|MAINTENANCE)|DEVICE_(DOWN|FAILED|EVICTED|ROLLED_BACK))$/;
 const EFFECTS = /^(PG_(UNAVAILABLE|DEGRADED|MAINTENANCE)|REBUILD_(DELAYED|BLOCKED)|MAINTENANCE_BLOCKED)$/;
-const CAPACITY = /^POOL_(NEAR_FULL|SPARE_LOW)$/;
+const CAPACITY = /^POOL_(NEAR_FULL|SPARE_LOW|SPARE_SPENT)$/;
 export const SEVERITIES: Severity[] = ["critical", "degraded", "warning"];
 
 function severityOf(reasons: Reason[]): Severity {

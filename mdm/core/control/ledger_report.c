@@ -34,14 +34,14 @@ static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool, const stru
 	ash_size_format(l->spare_spent, other, sizeof(other));
 	if (l->spare_spent && pool->raw_before_loss / ash_pool_replicas(pool) > cap->data)
 		mdm_reason_add_pool(
-			q, MDM_WARNING, "POOL_SPARE_LOW", s,
+			q, MDM_WARNING, "POOL_SPARE_SPENT", s,
 			"%s of the spare replace removed devices and %s are left, so another loss "
 			"may not be fully rebuilt; add devices, or free space and run `ashlar pool "
 			"set --pool %s --spare %u%% --protection-domain %s`",
 			other, spare, pool->name, pool->spare_pct, domain_of(svc, pool));
 	else if (l->spare_spent)
 		mdm_reason_add_pool(
-			q, MDM_WARNING, "POOL_SPARE_LOW", s,
+			q, MDM_WARNING, "POOL_SPARE_SPENT", s,
 			"%s of the spare replace devices that are out of service and %s are left, "
 			"so another loss may not be fully rebuilt; restore or replace them",
 			other, spare);
@@ -180,7 +180,7 @@ static void watch_spare(struct mdm_service *svc, const Pb__Pool *pool,
 	if (!l->spare_spent || l->lost_replicas || p->spent_told)
 		return;
 	p->spent_told = true;
-	ctl_pool_event(svc, pool, PB__SEVERITY__SEV_WARNING, "POOL_SPARE_LOW",
+	ctl_pool_event(svc, pool, PB__SEVERITY__SEV_WARNING, "POOL_SPARE_SPENT",
 		       "%s of the spare replace lost devices and %s are left; restore or replace "
 		       "the devices",
 		       ash_size_format(l->spare_spent, spent, sizeof(spent)),

@@ -54,7 +54,7 @@ def lose(c, sds):
 
 
 def wait_rebuilt(c):
-    wait_until("the rebuild", 40, lambda: not pool(c)["degraded_pgs"] and "POOL_SPARE_LOW" in events(c))
+    wait_until("the rebuild", 40, lambda: not pool(c)["degraded_pgs"] and "POOL_SPARE_SPENT" in events(c))
 
 
 @pytest.mark.parametrize("removed", [False, True])
@@ -67,20 +67,20 @@ def test_a_spare_that_a_rebuild_has_used_is_not_reserved_again(make_cluster, rem
     if removed:
         c.ashlar("sds", "remove", "sds3", "--force")
         assert "choose less spare" in refused(c, "pool", "set", "pool1", "--spare", "34%")
-    assert ("removed devices" if removed else "out of service") in reason(c, "POOL_SPARE_LOW")
+    assert ("removed devices" if removed else "out of service") in reason(c, "POOL_SPARE_SPENT")
     more = range(chunks, usable * 97 // 100 // MIB)
     assert allocate(c, "filler", more) == len(more)
     assert pool(c)["usable_bytes"] == usable and pool(c)["spare_spent_bytes"] > 200 * MIB
     assert "POOL_FULL" not in reasons(c)
 
     if removed:
-        advice = re.search("`ashlar (pool set .*)`", reason(c, "POOL_SPARE_LOW"))[1].split()
+        advice = re.search("`ashlar (pool set .*)`", reason(c, "POOL_SPARE_SPENT"))[1].split()
         c.ashlar("volume", "delete", "filler", "--purge")
         wait_until("the space to be free", 30, lambda: pool(c)["used_bytes"] == 0)
         c.ashlar(*advice)
     else:
         c.control("start", "sds3")
-    wait_until("the spare to be back", 60, lambda: "POOL_SPARE_LOW" not in reasons(c))
+    wait_until("the spare to be back", 60, lambda: "POOL_SPARE_SPENT" not in reasons(c))
 
 
 def test_a_rebuild_leaves_a_thick_volume_its_space(make_cluster):

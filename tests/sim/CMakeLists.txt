@@ -43,6 +43,10 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_layouts unit 600 --runs 12 --jobs 2 --layout mixed)
   sim_test(sim_layouts_long slow 3600 --runs 600 --jobs 2 --layout mixed)
   sim_test(sim_capacity unit 600 --runs 20 --jobs 2 --capacity-only)
+  # Rare histories that once failed.
+  sim_test(sim_thick_data_arrives_once unit 600 --seed 832 --caches --capacity)
+  sim_test(sim_first_volume_with_an_sds_down unit 600 --seed 2273 --caches --capacity)
+  sim_test(sim_block_unwritable_on_all_replicas unit 600 --seed 1237 --caches)
   sim_test(sim_deterministic unit 600 --runs 6 --jobs 2 --twice)
   sim_test(sim_long slow 3600 --runs 1000 --jobs 2 --all-hit)
   # What is planted must be found, and by the right check.

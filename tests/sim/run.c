@@ -549,7 +549,7 @@ static void work(struct run *r)
 	without_network(r);
 	with_outage(r);
 	with_stranded_writes(r);
-	caches_finish(r->caches);
+	caches_remove(r->caches);
 	even_out(r);
 	no_strays(r);
 }
@@ -576,6 +576,14 @@ static void end_snapshots(struct run *r)
 			sim_fail(&r->w, "leftovers", "%s has several layers and no snapshot",
 				 vol->name);
 	}
+}
+
+static void end_caches(struct run *r)
+{
+	if (!caches_finish(r->caches))
+		return;
+	even_out(r);
+	no_strays(r);
 }
 
 static void add_outcome(const struct sim_world *w, struct sim_outcome *o)
@@ -608,6 +616,7 @@ static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outc
 	begin(r, opts);
 	work(r);
 	end_snapshots(r);
+	end_caches(r);
 	read_everything(r);
 	if (!r->w.failed)
 		checks_compare_copies(r->checks);

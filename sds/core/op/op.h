@@ -321,6 +321,8 @@ void repl_undo(struct sds_op *op, struct sds_slot *slot);
 void repl_row_changed(struct sds_op *op, struct sds_slot *slot);
 /* repl_in.c: a copy's receiving */
 void repl_message(struct sds_session *ses, struct ash_msg *msg);
+/* Leaves the PG, and notes the chunk so that the next resync can move it to another extent. */
+void op_leave_after_write_error(struct sds_op *op);
 
 /* relay.c: what a client sends by way of another SDS, because it cannot reach the one it is for */
 /* A client asks us to pass a message on. */

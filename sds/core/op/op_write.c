@@ -147,7 +147,7 @@ static void local_failed(struct sds_op *op)
 		return;
 	missed_by_building(op);
 	if (leaves) {
-		pg_leave(op->pg);
+		op_leave_after_write_error(op);
 		op_finish(op, ASH_ST_RETRY);
 		return;
 	}

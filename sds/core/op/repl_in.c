@@ -70,6 +70,25 @@ static void log_change(const struct sds_op *op, int err)
 						      .blocks = op->blocks});
 }
 
+void op_leave_after_write_error(struct sds_op *op)
+{
+	op->pg->unwritable_layer = op_layer(op);
+	op->pg->unwritable_chunk = op->chunk;
+	pg_leave(op->pg);
+}
+
+/*
+ * A write that failed on every replica leaves the resync no data to send, so the resync would not
+ * meet the bad sector. The write's next attempt would, and would degrade the PG again.
+ */
+static bool resync_would_keep_bad_extent(const struct sds_op *op, unsigned kind)
+{
+	const struct sds_pg *pg = op->pg;
+
+	return op->h.op == ASH_OP_XFER && kind != SDS_STORE_WRITE && op->dev == pg->built &&
+	       op_layer(op) == pg->unwritable_layer && op->chunk == pg->unwritable_chunk;
+}
+
 /* What a thick volume was promised is looked for only when there is nothing else. */
 static void changed(struct sds_op *op, int err)
 {
@@ -94,7 +113,7 @@ static void changed(struct sds_op *op, int err)
 	}
 	/* The primary says so, too, if it can: should it be lost now, we would lead with that. */
 	if (err == -EIO && op->pg->role == ROLE_SECONDARY && op->dev == op->pg->dev)
-		pg_leave(op->pg);
+		op_leave_after_write_error(op);
 	op_finish(op, status_of(err));
 }
 
@@ -157,6 +176,11 @@ static void change_begin(struct sds_op *op)
 	unsigned kind = store_kind(&op->h);
 	bool data = kind == SDS_STORE_WRITE;
 
+	if (resync_would_keep_bad_extent(op, kind)) {
+		op->pg->unwritable_layer = 0;
+		give_place_up(op);
+		return;
+	}
 	if (data && takes_promised(op)) {
 		op_finish(op, ASH_ST_NOSPACE);
 		return;

@@ -60,6 +60,8 @@ struct sds_pg {
 	bool blocked;	     /* a local write failed: nothing begins before a newer gen */
 	bool worn;	     /* has a block that @dev can neither read nor write */
 	struct sds_dev *dev; /* role not NONE */
+	/* The chunk whose write error made the replica leave; layer 0 = none. */
+	uint64_t unwritable_layer, unwritable_chunk;
 	/* A copy is being built on it: ours (role BUILDING), or one that takes the place of ours,
 	 * which is on another of our devices, when it joins. NULL = neither. */
 	struct sds_dev *built;

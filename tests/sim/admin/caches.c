@@ -223,17 +223,23 @@ void caches_calm(struct caches *k)
 	sim_in(k->c->w, &k->plug, 1);
 }
 
-void caches_finish(struct caches *k)
+void caches_remove(struct caches *k)
 {
 	if (!k || k->c->w->failed)
 		return;
 	k->finishing = true;
-	if (sim_run_until(k->c, all_removed, FINISH_NS / 2) || k->c->w->failed)
-		return;
+	sim_run_until(k->c, all_removed, FINISH_NS / 2);
+}
+
+bool caches_finish(struct caches *k)
+{
+	if (!k || k->c->w->failed || all_removed(k->c))
+		return false;
 	/* A stranded line waits while its PG has lost blocks, and `cache list` says what to do. */
 	load_overwrite_lost(checks_load(k->checks));
 	if (!sim_run_until(k->c, all_removed, FINISH_NS / 2) && !k->c->w->failed)
 		sim_fail(k->c->w, "liveness", "caches are not removed within 200 s");
+	return true;
 }
 
 void caches_free(struct caches *k)

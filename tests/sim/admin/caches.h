@@ -13,8 +13,10 @@ struct caches;
 struct caches *caches_new(struct sim_cluster *c, struct checks *checks);
 /* Ends the faults and the changes. The caches stay, except for an SSD that was pulled. */
 void caches_calm(struct caches *k);
-/* Then removes all caches; fails the run if that does not complete. */
-void caches_finish(struct caches *k);
+/* Then removes the caches. One may stay while a snapshot has a lost block in its PG. */
+void caches_remove(struct caches *k);
+/* After the snapshots are gone; fails the run if a cache stays. False: none was left. */
+bool caches_finish(struct caches *k);
 void caches_free(struct caches *k); /* NULL is fine, here and above */
 
 #endif

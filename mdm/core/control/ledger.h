@@ -18,7 +18,7 @@ struct ledger_change {
 	uint64_t id;
 	uint64_t unit; /* it moves to this fault unit */
 	bool lost;     /* the spare stands in for it */
-	bool up_only; /* every device that is down counts as lost */
+	bool up_only;  /* every device that is down counts as lost */
 };
 
 struct ledger_limits {

@@ -11,14 +11,18 @@ ashlar_folder_sources(api api)
 ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c request.c ${api}
   http/certificate.c http/files.c http/metrics.c http/overview.c http/routes.c http/server.c http/session.c)
 ashlar_folder_sources(native_sources native)
-target_sources(ashlar-gateway PRIVATE recall.c ${native_sources})
-target_link_libraries(ashlar-gateway PRIVATE m ashlar_gateway_base PkgConfig::JANSSON PkgConfig::MICROHTTPD
+ashlar_folder_sources(v1_sources v1 v1/resources)
+set_source_files_properties(${v1_sources} PROPERTIES COMPILE_OPTIONS -Wno-missing-field-initializers)
+target_sources(ashlar-gateway PRIVATE recall.c ${native_sources} ${v1_sources})
+target_link_libraries(ashlar-gateway PRIVATE m ashlar_gateway_base ashlar_attr_json PkgConfig::MICROHTTPD
   PkgConfig::SODIUM)
 target_compile_definitions(ashlar-gateway PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 
 set(catalog ${CMAKE_CURRENT_SOURCE_DIR}/api/catalog.json)
 set_source_files_properties(api/objects.c PROPERTIES
   COMPILE_DEFINITIONS GW_CATALOG_PATH="${catalog}" OBJECT_DEPENDS ${catalog})
+
+add_test(NAME api_tables COMMAND ashlar-gateway --openapi)
 
 install(TARGETS ashlar-gateway RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 add_subdirectory(snmp)

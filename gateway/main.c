@@ -12,6 +12,7 @@
 #include "gateway/credentials.h"
 #include "gateway/http/server.h"
 #include "gateway/native/watch.h"
+#include "gateway/v1/serve.h"
 
 #define DEFAULT_PORT 4443
 #define WORKERS 32
@@ -39,13 +40,15 @@ static const struct ash_option options[] = {
 	{"role", "ROLE", .help = "for --set-user: Administrator (default) or Monitor",
 	 .kind = ASH_OPTION_FLAG},
 	{"remove-user", "NAME", .help = "remove a local user and exit", .kind = ASH_OPTION_FLAG},
+	{"openapi", .help = "print the native API's OpenAPI document and exit",
+	 .kind = ASH_OPTION_FLAG},
 	{0},
 };
 
 static const struct ash_program gateway_program = {
 	"ashlar-gateway",
 	"usage: ashlar-gateway [OPTIONS]\n\n"
-	"Serves the ScaleIO REST API, Prometheus metrics and the console.\n",
+	"Serves the native API, the ScaleIO REST API, Prometheus metrics and the console.\n",
 	NULL, .options = options};
 
 /* Relative to the program, so that it works in a build tree and under any prefix. */
@@ -178,8 +181,20 @@ static struct ash_error set_user(void)
 				       password);
 }
 
+static struct ash_error print_openapi(void)
+{
+	struct ash_error err;
+	json_auto_t *document = v1_openapi(&err);
+
+	if (document && (json_dumpf(document, stdout, JSON_INDENT(1)) || fflush(stdout)))
+		return ash_error_make(ASH_E_STATE, "cannot write to standard output");
+	return err;
+}
+
 static struct ash_error run(void)
 {
+	if (ash_daemon_setting("openapi"))
+		return print_openapi();
 	if (ash_daemon_setting("role") && !ash_daemon_setting("set-user"))
 		return ash_error_make(ASH_E_USAGE, "--role needs --set-user");
 	if (sodium_init() < 0)

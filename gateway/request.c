@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/base/clean.h"
+#include "common/attr/json.h"
 
 #define AUDIT_RECORDS_MAX 1000
 
@@ -18,6 +18,7 @@ bool gw_fail(struct gw_request *r, unsigned status, enum gw_code code, const cha
 	va_end(ap);
 	json_decref(r->error);
 	r->status = status;
+	r->refusal = ASH_OK;
 	r->error = json_pack("{s:o, s:i, s:i}", "message", gw_json_text(message), "httpStatusCode",
 			     status, "errorCode", code);
 	return false;
@@ -49,8 +50,11 @@ bool gw_fail_mdm(struct gw_request *r, const struct ash_error *err)
 	const char *denial = gw_after(err->message, "permission denied: ");
 
 	if (err->code == ASH_E_DENIED && denial)
-		return gw_fail(r, 403, GW_E_DENIED, "Permission denied: %s", denial);
-	return gw_fail(r, code == GW_E_COMMUNICATION ? 503 : 500, code, "%s", err->message);
+		gw_fail(r, 403, GW_E_DENIED, "Permission denied: %s", denial);
+	else
+		gw_fail(r, code == GW_E_COMMUNICATION ? 503 : 500, code, "%s", err->message);
+	r->refusal = err->code;
+	return false;
 }
 
 void gw_clear_error(struct gw_request *r)
@@ -136,18 +140,7 @@ Pb__Reply *gw_access_list(struct gw_request *r, Pb__AccessList list)
 
 json_t *gw_json_text(const char *text)
 {
-	json_t *value = json_string(text);
-	char *ascii;
-
-	if (value)
-		return value;
-	ascii = ash_xstrdup(text);
-	for (char *c = ascii; *c; c++)
-		if (*c & 0x80)
-			*c = '?';
-	value = json_string(ascii);
-	free(ascii);
-	return value;
+	return ash_json_text(text);
 }
 
 json_t *gw_json_id(uint64_t id)

@@ -99,6 +99,7 @@ struct gw_request {
 	bool https; /* the client uses TLS, to this gateway or to a trusted proxy */
 	const char *data;
 	size_t data_bytes;
+	json_t *query; /* of the native API: strings; a repeated parameter is an empty array */
 	/* Set by the router, as far as the route needs them. */
 	bool leaderless;
 	char follower[GW_ADDRESS_BYTES]; /* if not empty, gw_call() asks this MDM */
@@ -116,6 +117,7 @@ struct gw_request {
 	const char *content_type;
 	char set_cookie[256];
 	json_t *error; /* replaces what was written to @out */
+	int refusal;   /* enum ash_code, if @error is the MDM's */
 	bool audit;
 };
 

@@ -173,16 +173,21 @@ const Pb__SdcSession *gw_sample_session(const struct gw_sample *sample, uint64_t
 	return lookup(sample, sdc, &pb__sdc_session__descriptor);
 }
 
+const Pb__VolumeUse *gw_sample_volume(const struct gw_sample *sample, uint64_t id)
+{
+	return lookup(sample, id, &pb__volume_use__descriptor);
+}
+
 uint64_t gw_sample_allocated_bytes(const struct gw_sample *sample, uint64_t volume)
 {
-	const Pb__VolumeUse *use = lookup(sample, volume, &pb__volume_use__descriptor);
+	const Pb__VolumeUse *use = gw_sample_volume(sample, volume);
 
 	return use ? use->allocated : 0;
 }
 
 uint64_t gw_sample_exclusive_bytes(const struct gw_sample *sample, uint64_t volume)
 {
-	const Pb__VolumeUse *use = lookup(sample, volume, &pb__volume_use__descriptor);
+	const Pb__VolumeUse *use = gw_sample_volume(sample, volume);
 
 	return use ? use->exclusive : 0;
 }

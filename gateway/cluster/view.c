@@ -25,18 +25,24 @@ static uint64_t system_id(const Pb__System *sys)
 	return id;
 }
 
-struct gw_object *gw_object_new(const void *pb)
+struct gw_object *gw_object_with_id(const void *pb, uint64_t id)
 {
 	struct gw_object *o = ash_xcalloc(1, sizeof(*o));
-	const uint64_t *id = field(pb, "id");
 	const char *const *name;
 
 	o->refs = 1;
 	o->pb = ash_pb_clone(pb);
-	o->id = id ? *id : system_id(pb);
+	o->id = id;
 	name = field(o->pb, "name");
 	o->name = name ? *name : NULL;
 	return o;
+}
+
+struct gw_object *gw_object_new(const void *pb)
+{
+	const uint64_t *id = field(pb, "id");
+
+	return gw_object_with_id(pb, id ? *id : system_id(pb));
 }
 
 static int compare(uint64_t a, uint64_t b)

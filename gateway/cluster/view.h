@@ -37,6 +37,8 @@ struct gw_view {
 
 /* Copies @pb. */
 struct gw_object *gw_object_new(const void *pb);
+/* The same for a message that has no id of its own. */
+struct gw_object *gw_object_with_id(const void *pb, uint64_t id);
 /* Empty, with @room for objects. */
 struct gw_table gw_table_new(size_t room);
 /* Takes over @o. */

@@ -9,6 +9,7 @@
 #include "gateway/deadline.h"
 #include "gateway/native/native.h"
 #include "gateway/native/watch.h"
+#include "gateway/v1/serve.h"
 
 #define ANONYMOUS_BODY_BYTES 4096
 #define WORKER_WAIT_S 10
@@ -56,6 +57,8 @@ const struct gw_route gw_routes[] = {
 	{"POST", "/ashlar/token", GW_TOKEN, gw_serve_token, "For the console: create a join token"},
 	{"POST", "/ashlar/parse", GW_TOKEN, gw_serve_parse,
 	 "For the console: read a value as the CLI does"},
+	{"GET", V1_PREFIX "openapi.json", GW_PUBLIC, v1_serve_openapi,
+	 "The description of the native API"},
 	{"GET", "/metrics", GW_TOKEN_OR_PASSWORD, gw_serve_metrics, "Prometheus metrics"},
 	{"GET", "/healthz", GW_PUBLIC, serve_health, "200 if this gateway reaches the MDM leader"},
 	{"GET", "/openapi.json", GW_PUBLIC, gw_serve_openapi, "This description"},
@@ -65,6 +68,7 @@ const struct gw_route gw_routes[] = {
 static const struct gw_route *find_route(const char *path)
 {
 	static const struct gw_route objects = {.access = GW_TOKEN, .handle = gw_serve_objects};
+	static const struct gw_route native = {.access = GW_TOKEN, .handle = v1_serve};
 	static const struct gw_route files = {.method = "GET", .handle = gw_serve_file};
 
 	for (const struct gw_route *route = gw_routes; route->path; route++) {
@@ -73,6 +77,8 @@ static const struct gw_route *find_route(const char *path)
 		if (rest && (!*rest || !strcmp(rest, "/")))
 			return route;
 	}
+	if (gw_after(path, V1_PREFIX))
+		return &native;
 	return gw_after(path, "/api/") ? &objects : &files;
 }
 
@@ -144,6 +150,8 @@ void gw_route(struct gw_request *r)
 	if (!strcmp(r->method, "HEAD"))
 		r->method = "GET";
 	dispatch(r, find_route(r->path));
+	if (r->error && gw_after(r->path, V1_PREFIX))
+		r->status = v1_problem_status(r);
 	log_request(r);
 	json_decref(r->body);
 	gw_table_done(&r->users);

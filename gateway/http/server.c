@@ -12,6 +12,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "gateway/http/routes.h"
+#include "gateway/v1/serve.h"
 
 #define CONNECTIONS_MAX 400u /* each takes two descriptors */
 #define CONNECTIONS_PER_ADDRESS 256u
@@ -176,6 +177,27 @@ static bool has_long_header(struct MHD_Connection *conn)
 	return info && info->header_size > HEADER_BYTES;
 }
 
+static json_t *unescaped(const char *text)
+{
+	ash_auto_free char *copy = ash_xstrdup(text ? text : "");
+	size_t length = MHD_http_unescape(copy);
+
+	for (size_t i = 0; i < length; i++)
+		if (!copy[i])
+			copy[i] = '?';
+	return gw_json_text(copy);
+}
+
+static enum MHD_Result add_argument(void *query, enum MHD_ValueKind kind, const char *key,
+				    const char *value)
+{
+	json_auto_t *name = unescaped(key);
+	const char *text = json_string_value(name);
+
+	gw_set(query, text, json_object_get(query, text) ? json_array() : unescaped(value));
+	return MHD_YES;
+}
+
 static void route(struct MHD_Connection *conn, struct gw_request *r)
 {
 	const char *authorization = header(conn, "Authorization");
@@ -190,7 +212,12 @@ static void route(struct MHD_Connection *conn, struct gw_request *r)
 	r->accept = header(conn, "Accept");
 	r->peer = client_address(conn, r->gw, address);
 	r->https = r->gw->tls || (is_from_proxy(conn, r->gw) && proxy_uses_tls(conn));
+	if (gw_after(r->path, V1_PREFIX)) {
+		r->query = json_object();
+		MHD_get_connection_values(conn, MHD_GET_ARGUMENT_KIND, add_argument, r->query);
+	}
 	gw_route(r);
+	json_decref(r->query);
 	r->peer = NULL;
 	MHD_free(user);
 	MHD_free(password);
@@ -250,10 +277,12 @@ static enum MHD_Result respond(struct gw_server *server, struct MHD_Connection *
 	if (fclose(r.out) || (bytes > BODY_BYTES && server->unsent_bytes > UNSENT_BYTES))
 		gw_fail(&r, 503, GW_E_COMMUNICATION, "The gateway is overloaded; retry later");
 	if (r.error) {
+		r.content_type = NULL;
+		if (gw_after(path, V1_PREFIX))
+			v1_make_problem(&r);
 		free(text);
 		text = json_dumps(r.error, JSON_COMPACT);
 		bytes = text ? strlen(text) : 0;
-		r.content_type = NULL;
 		json_decref(r.error);
 	}
 	x->response_bytes += bytes;

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: MIT */
+/* The attribute tables that several programs use. Each has a file in tables/. */
+#ifndef ASHLAR_COMMON_ATTR_TABLES_H
+#define ASHLAR_COMMON_ATTR_TABLES_H
+
+#include "common/attr/attr.h"
+#include "common/base/gate.h"
+#include "proto/mgmt/ashlar.pb-c.h"
+
+/* A figure of the object's status. */
+#define ASH_FIGURE(name, what, path, help) name, ASH_ATTR_NUMBER, help, what, .reported = path
+
+extern const struct ash_attr_table ash_pool_table;
+extern const struct ash_attr_table ash_volume_table;
+
+#endif

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+#include "common/attr/tables.h"
+#include "common/base/serial.h"
+
+/* clang-format off */
+static const struct ash_attr attrs[] = {
+	{"name", ASH_ATTR_NAME, "Unique among volumes and snapshots", .flags = ASH_ATTR_REQUIRED,
+	 .option = "name", .stored = "name", .input = "volume_add.name", .patch = "volume_set.name"},
+	{"pool_id", ASH_ATTR_ID, "The pool that holds it", .flags = ASH_ATTR_REQUIRED,
+	 .refers = "pool", .stored = "pool", .input = "volume_add.pool"},
+	{"size_bytes", ASH_ATTR_NUMBER, "Size; it can only grow", ASH_UNIT_BYTES, ASH_ATTR_REQUIRED,
+	 .min = 1 << 20, .max = 1ull << 50, .step = 1 << 20,
+	 .option = "size", .stored = "size", .input = "volume_add.size", .patch = "volume_set.size"},
+	{"thick", ASH_ATTR_BOOL, "Reserve the full capacity",
+	 .flags = ASH_ATTR_ALWAYS_SENT | ASH_ATTR_FILTER, ASH_DEFAULT(false),
+	 .option = "thick", .stored = "!thin", .input = "!volume_add.thin"},
+	{"labels", ASH_ATTR_LABELS, "Labels; a patch merges them, and a null value removes one",
+	 .feature = ASH_GATE_ATTACHMENTS, .option = "label", .stored = "labels",
+	 .input = "volume_add.labels", .patch = "volume_label.set"},
+	{"serial", ASH_ATTR_NAME, "The serial number that a vhost-user guest sees",
+	 .flags = ASH_ATTR_NULLABLE, .max = ASH_SERIAL_MAX, .feature = ASH_GATE_SERIALS,
+	 .option = "serial", .stored = "serial", .patch = "volume_set.serial"},
+	{"type", ASH_ATTR_CHOICE, "How it was made", .choices = "volume|snapshot|clone",
+	 .stored = "type"},
+	{"parent_id", ASH_ATTR_ID, "Its source, or that one's nearest remaining ancestor",
+	 .flags = ASH_ATTR_NULLABLE, .refers = "volume", .stored = "parent"},
+	{"vtree_id", ASH_ATTR_ID, "The same for all volumes that can share data", .stored = "vtree"},
+	{"consistency_group_id", ASH_ATTR_ID, "The same for snapshots that were taken together",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "group"},
+	{"read_only", ASH_ATTR_BOOL, "Allow only read-only mappings of a snapshot",
+	 .feature = ASH_GATE_SNAPSHOTS, .stored = "read_only", .patch = "snapshot_set.read_only"},
+	{"locked", ASH_ATTR_BOOL, "Exempt a policy's snapshot from expiry and deletion",
+	 .feature = ASH_GATE_SNAPSHOTS, .stored = "locked", .patch = "snapshot_set.locked"},
+	{"secure_until_unix_s", ASH_ATTR_NUMBER, "It cannot be deleted or changed before this time",
+	 ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE, .stored = "secure_until_unix_s"},
+	{"modified", ASH_ATTR_BOOL, "A snapshot or clone that was mapped writable or reverted",
+	 .stored = "modified"},
+	{"origin", ASH_ATTR_TEXT, "Free text from the creator of a snapshot",
+	 .flags = ASH_ATTR_NULLABLE | ASH_ATTR_FILTER, .stored = "origin"},
+	{"snapshot_policy_id", ASH_ATTR_ID, "The policy that takes snapshots of it",
+	 .flags = ASH_ATTR_NULLABLE, .refers = "snapshot-policy", .stored = "source_policy"},
+	{"created_by_policy_id", ASH_ATTR_ID, "The policy that took this snapshot and will expire it",
+	 .flags = ASH_ATTR_NULLABLE, .refers = "snapshot-policy", .stored = "policy"},
+	{"created_unix_s", ASH_ATTR_NUMBER, "Time of creation", ASH_UNIT_UNIX_S,
+	 .stored = "created_unix_s"},
+	{ASH_FIGURE("allocated_bytes", ASH_UNIT_BYTES, "allocated", "Data that it can read")},
+	{ASH_FIGURE("exclusive_bytes", ASH_UNIT_BYTES, "exclusive",
+		    "Data that no other volume shares")},
+	{ASH_FIGURE("shared_bytes", ASH_UNIT_BYTES, "shared", "Data that other volumes share")},
+	{0},
+};
+/* clang-format on */
+
+const struct ash_attr_table ash_volume_table = {
+	"volume",
+	"volumes",
+	"A block device. Snapshots and clones are volumes too",
+	&pb__volume__descriptor,
+	&pb__volume_use__descriptor,
+	attrs};

@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: MIT
+/* Turns checked input into MDM requests, and answers with the outcome. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/size.h"
+#include "gateway/v1/v1.h"
+
+/* ---------------------------------------------------------------- templates */
+
+static bool constant_of(const ProtobufCFieldDescriptor *type, const char *text,
+			uint64_t *ret_number)
+{
+	const ProtobufCEnumValue *value;
+
+	if (type->type != PROTOBUF_C_TYPE_ENUM)
+		return ash_field_is_number(type) && !ash_u64_parse(text, 0, UINT64_MAX, ret_number);
+	value = protobuf_c_enum_descriptor_get_value_by_name(type->descriptor, text);
+	*ret_number = value ? (uint64_t)value->value : 0;
+	return value;
+}
+
+/* @entry is PATH or PATH=VALUE, and is cut at the equals sign. */
+static bool assign(Pb__Request *req, char *entry, uint64_t id, const char *name)
+{
+	const char *path = strsep(&entry, "=");
+	const ProtobufCFieldDescriptor *type = ash_field_type(&pb__request__descriptor, path);
+	struct ash_field field;
+	uint64_t number = id;
+
+	if (!type || !entry != (type->type == PROTOBUF_C_TYPE_MESSAGE))
+		return false;
+	field = ash_field_make(req, path);
+	if (!entry)
+		return ash_field_add_message(field);
+	if (type->type == PROTOBUF_C_TYPE_STRING) {
+		ash_field_add_text(field, strcmp(entry, "$name") ? entry : name);
+		return true;
+	}
+	if (strcmp(entry, "$id") ? !constant_of(type, entry, &number) : !ash_field_is_number(type))
+		return false;
+	return ash_field_add_number(field, number);
+}
+
+/* With a @command, only the entries that start there. */
+static Pb__Request *build(const struct v1_call *c, const char *template, const char *command)
+{
+	Pb__Request *req = ash_message_new(&pb__request__descriptor);
+	ash_auto_free char *copy = ash_xstrdup(template);
+	const struct gw_object *o = c->object;
+	char *rest = copy, *entry;
+
+	while ((entry = strsep(&rest, " ")))
+		if ((!command || ash_path_starts_at(entry, command)) &&
+		    !assign(req, entry, o ? o->id : 0, o && o->name ? o->name : ""))
+			abort();
+	return req;
+}
+
+Pb__Request *v1_request(const struct v1_call *c, const char *template)
+{
+	return build(c, template, NULL);
+}
+
+struct ash_error v1_verify_template(const char *template)
+{
+	ash_auto_free char *copy = ash_xstrdup(template);
+	char *rest = copy, *entry;
+
+	while ((entry = strsep(&rest, " "))) {
+		Pb__Request *req = ash_message_new(&pb__request__descriptor);
+		bool ok = assign(req, entry, 1, "");
+
+		ash_pb_free(req);
+		if (!ok)
+			return ash_error_make(ASH_E_INTERNAL, "cannot assign %s", entry);
+	}
+	return ash_error_ok();
+}
+
+/* ---------------------------------------------------------------- sending */
+
+/* The MDM's refusals name no field, but some can be about only one. */
+static const char *field_of(const struct v1_call *c, int code)
+{
+	if (code == ASH_E_EXISTS && v1_given(c, "name"))
+		return "name";
+	if (code == ASH_E_INVALID && json_object_size(c->args) == 1)
+		return json_object_iter_key(json_object_iter(c->args));
+	return NULL;
+}
+
+bool v1_send(struct v1_call *c, const Pb__Request *req)
+{
+	struct ash_error err;
+
+	ash_pb_free(c->reply);
+	c->reply = gw_call(c->r, req, &err);
+	if (c->action && !c->action->reads && !c->resource->keeps_sample)
+		gw_cache_expire_sample(&c->r->gw->cache);
+	if (!c->reply) {
+		gw_fail_mdm(c->r, &err);
+		if (field_of(c, err.code))
+			gw_set_text(c->r->error, "field", field_of(c, err.code));
+		return false;
+	}
+	if (c->reply->r_case != PB__REPLY__R_ADMIN)
+		return true;
+	c->created = c->reply->admin->n_ids ? c->reply->admin->ids[0] : c->reply->admin->id;
+	if (*c->reply->admin->note)
+		gw_set_text(c->result, "note", c->reply->admin->note);
+	return true;
+}
+
+static bool send_input(struct v1_call *c, const struct ash_attr *attrs, enum ash_attr_use use,
+		       const json_t *values, const char *command)
+{
+	Pb__Request *req = build(c, c->action->request, command);
+	struct ash_attr_refusal refusal;
+	bool ok = ash_attrs_write(attrs, use, values, command, req, &refusal) ||
+		  v1_fail_input(c, &refusal);
+
+	ok = ok && (!c->action->prepare || c->action->prepare(c, req)) && v1_send(c, req);
+	ash_pb_free(req);
+	return ok;
+}
+
+/* ---------------------------------------------------------------- patches */
+
+static bool in_one_message(const char *path, const char *other)
+{
+	size_t length = (size_t)(strrchr(path, '.') - path) + 1;
+
+	return !strncmp(path, other, length) && !strchr(other + length, '.');
+}
+
+/* Adds the current values of the attributes that the MDM would reset with a given one. */
+static json_t *complete_groups(const struct v1_call *c)
+{
+	const struct ash_attr *attrs = c->resource->table->attrs;
+	json_t *values = json_copy(c->args);
+
+	for (const struct ash_attr *given = attrs; given->name; given++) {
+		if (!(given->flags & ASH_ATTR_GROUPED) || !v1_given(c, given->name))
+			continue;
+		for (const struct ash_attr *attr = attrs; attr->name; attr++)
+			if (attr->flags & ASH_ATTR_GROUPED && !v1_given(c, attr->name) &&
+			    in_one_message(given->patch, attr->patch))
+				gw_set(values, attr->name,
+				       ash_attr_read(attr, c->object->pb, NULL));
+	}
+	return values;
+}
+
+static bool is_first_of_command(const struct v1_call *c, const struct ash_attr *attr)
+{
+	for (const struct ash_attr *a = c->resource->table->attrs; a != attr; a++)
+		if (a->patch && v1_given(c, a->name) && ash_path_starts_at(a->patch, attr->patch))
+			return false;
+	return attr->patch && v1_given(c, attr->name);
+}
+
+static bool fail_partway(struct v1_call *c, const struct ash_attr *refused)
+{
+	const char *message = json_string_value(json_object_get(c->r->error, "message"));
+
+	gw_set(c->r->error, "message",
+	       json_sprintf("%s (%s was not changed, but other attributes were)", message,
+			    refused->name));
+	return false;
+}
+
+/* One command after another, in the order of the table. */
+static bool send_patch(struct v1_call *c)
+{
+	const struct ash_attr *attrs = c->resource->table->attrs;
+	json_auto_t *values = complete_groups(c);
+	bool changed = false;
+
+	for (const struct ash_attr *attr = attrs; attr->name; attr++) {
+		if (!attr->patch || !is_first_of_command(c, attr))
+			continue;
+		if (!send_input(c, attrs, ASH_FOR_PATCH, values, attr->patch))
+			return changed && fail_partway(c, attr);
+		changed = true;
+	}
+	return true;
+}
+
+/* ---------------------------------------------------------------- the outcome */
+
+static bool send_action(struct v1_call *c)
+{
+	if (c->action->run)
+		return c->action->run(c);
+	if (c->action == c->resource->patch)
+		return send_patch(c);
+	if (c->action == c->resource->create)
+		return send_input(c, c->resource->table->attrs, ASH_FOR_CREATE, c->args, NULL);
+	return send_input(c, c->action->params, ASH_FOR_ACTION, c->args, NULL);
+}
+
+static bool answer_with(struct v1_call *c, const struct v1_resource *resource, uint64_t id)
+{
+	const struct gw_table *table = v1_objects(c, resource);
+	const struct gw_object *o = table ? gw_table_find(table, id) : NULL;
+	json_t *json;
+
+	if (!o)
+		return table && v1_fail(c, V1_GONE, NULL,
+					"The change succeeded, but %s %" PRIu64 " no longer exists",
+					resource->table->name, id);
+	json = v1_describe(c, resource, o);
+	json_object_update(json, c->result);
+	return gw_send(c->r, json);
+}
+
+bool v1_perform(struct v1_call *c)
+{
+	const struct v1_action *action = c->action;
+	const struct v1_resource *made =
+		action == c->resource->create ? c->resource : action->returns;
+	bool patch = action == c->resource->patch;
+	uint64_t subject = c->object ? c->object->id : 0;
+
+	if (!send_action(c))
+		return false;
+	if (!action->reads && (made || patch || action->finish) && !v1_reload(c))
+		return false;
+	if (action->finish && !action->finish(c))
+		return false;
+	if (patch)
+		return answer_with(c, c->resource, subject);
+	if (!made)
+		return gw_send(c->r, json_incref(c->result));
+	c->r->status = 201;
+	return answer_with(c, made, c->created);
+}

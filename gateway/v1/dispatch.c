@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: MIT
+/* Finds the resource, the object and the action that a path denotes. */
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "gateway/v1/v1.h"
+
+/* COLLECTION[/ID][/actions][/NAME]. Absent parts are NULL. */
+struct target {
+	const char *collection, *id, *name;
+	bool changes;
+};
+
+static bool unknown_path(struct v1_call *c)
+{
+	return v1_fail(c, V1_NOT_FOUND, NULL, "Unknown path; see " V1_PREFIX "reference");
+}
+
+static bool is_method(const struct v1_call *c, const char *method)
+{
+	return !strcmp(c->r->method, method);
+}
+
+static bool wrong_method(struct v1_call *c)
+{
+	return v1_fail(c, V1_METHOD_NOT_ALLOWED, NULL, "This path does not take %.10s",
+		       c->r->method);
+}
+
+static const struct v1_resource *find_resource(const char *name)
+{
+	for (const struct v1_resource *const *resource = v1_resources; *resource; resource++)
+		if (!strcmp(name, (*resource)->singleton ? (*resource)->table->name
+							 : (*resource)->table->plural))
+			return *resource;
+	return NULL;
+}
+
+static const struct v1_action *find_action(const struct v1_resource *resource,
+					   const struct target *t)
+{
+	for (const struct v1_action *a = resource->actions; a && a->name; a++)
+		if (!strcmp(a->name, t->name) && a->reads != t->changes &&
+		    (resource->singleton || a->collection == !t->id))
+			return a;
+	return NULL;
+}
+
+/* @rest follows the collection, and is cut into its parts. */
+static bool parse_target(const struct v1_resource *resource, char *rest, struct target *t)
+{
+	const char *part = strsep(&rest, "/");
+
+	if (part && !resource->singleton && strcmp(part, "actions") != 0) {
+		struct target whole = {.name = part};
+
+		if (rest || !find_action(resource, &whole)) {
+			t->id = part;
+			part = strsep(&rest, "/");
+		}
+	}
+	t->changes = part && rest && !strcmp(part, "actions");
+	t->name = t->changes ? strsep(&rest, "/") : part;
+	return !rest;
+}
+
+static bool find_object(struct v1_call *c, const char *id)
+{
+	const struct gw_table *table = v1_objects(c, c->resource);
+
+	if (!table)
+		return false;
+	c->object = id ? gw_table_find(table, ash_id_parse(id)) : table->objects[0];
+	return c->object || v1_fail(c, V1_NOT_FOUND, NULL, "There is no %s with the id %.40s",
+				    c->resource->table->name, id ? id : "");
+}
+
+static bool refuse_query(struct v1_call *c)
+{
+	const char *name = json_object_iter_key(json_object_iter(c->r->query));
+
+	return !name || v1_fail(c, V1_INVALID, name, "%.60s is not a query parameter here", name);
+}
+
+static bool read_input(struct v1_call *c)
+{
+	const struct v1_action *action = c->action;
+	const struct v1_resource *resource = c->resource;
+	const char *member = json_object_iter_key(json_object_iter(c->r->body));
+
+	if (action->reads || action == resource->remove) {
+		c->args = v1_typed_query(c, action->params);
+		if (member)
+			return v1_fail(c, V1_INVALID, member, "%.60s belongs in the query", member);
+		return v1_check_input(c, action->params, ASH_FOR_ACTION);
+	}
+	c->args = json_incref(c->r->body);
+	if (!refuse_query(c))
+		return false;
+	if (action == resource->create || action == resource->patch)
+		return v1_check_input(c, resource->table->attrs,
+				      action == resource->create ? ASH_FOR_CREATE : ASH_FOR_PATCH);
+	return v1_check_input(c, action->params, ASH_FOR_ACTION);
+}
+
+/* The MDM does not know a gateway-local user, so the gateway enforces that user's role. */
+static bool check_role(struct v1_call *c)
+{
+	const struct gw_user *user = &c->r->user;
+
+	return c->action->reads || user->has_ticket || user->role != ASH_USER_MONITOR ||
+	       v1_fail(c, V1_FORBIDDEN, NULL, "Permission denied: the Monitor role is read-only");
+}
+
+static bool check_feature(struct v1_call *c)
+{
+	uint64_t missing = c->action->feature & ~v1_features(c);
+	char names[ASH_GATE_NAMES_BYTES];
+
+	return !missing || v1_fail(c, V1_UNSUPPORTED, NULL,
+				   "This needs the feature \"%s\"; update every MDM and SDS, then "
+				   "run `ashlar system upgrade`",
+				   ash_gate_names(missing, names));
+}
+
+static const struct v1_action *action_of_method(const struct v1_call *c, bool has_subject)
+{
+	if (!has_subject)
+		return is_method(c, "POST") ? c->resource->create : NULL;
+	if (is_method(c, "PATCH"))
+		return c->resource->patch;
+	return is_method(c, "DELETE") ? c->resource->remove : NULL;
+}
+
+static bool serve_target(struct v1_call *c, const struct target *t)
+{
+	bool has_subject = t->id || c->resource->singleton;
+
+	if (!t->name && is_method(c, "GET")) {
+		if (!has_subject)
+			return v1_list(c);
+		return refuse_query(c) && find_object(c, t->id) &&
+		       gw_send(c->r, v1_describe(c, c->resource, c->object));
+	}
+	c->action = t->name ? find_action(c->resource, t) : action_of_method(c, has_subject);
+	if (!c->action)
+		return t->name ? unknown_path(c) : wrong_method(c);
+	if (t->name && !is_method(c, c->action->reads ? "GET" : "POST"))
+		return wrong_method(c);
+	c->r->audit = !c->action->reads;
+	return check_role(c) && (!has_subject || find_object(c, t->id)) && check_feature(c) &&
+	       read_input(c) && v1_perform(c);
+}
+
+static bool serve_path(struct v1_call *c, char *path)
+{
+	struct target t = {.collection = strsep(&path, "/")};
+
+	if (!strcmp(t.collection, "operations")) {
+		if (!is_method(c, "GET"))
+			return wrong_method(c);
+		return (!path || refuse_query(c)) && gw_load_cluster(c->r) &&
+		       v1_serve_operations(c, path);
+	}
+	c->resource = find_resource(t.collection);
+	if (!c->resource || !parse_target(c->resource, path, &t))
+		return unknown_path(c);
+	return gw_load_cluster(c->r) && serve_target(c, &t);
+}
+
+bool v1_serve(struct gw_request *r)
+{
+	ash_auto_free char *path = ash_xstrdup(r->path + strlen(V1_PREFIX));
+	struct v1_call c = {.r = r, .result = json_object()};
+	bool ok = serve_path(&c, path);
+
+	v1_unload(&c);
+	ash_pb_free(c.reply);
+	json_decref(c.args);
+	json_decref(c.result);
+	return ok;
+}

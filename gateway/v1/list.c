@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: MIT
+/* Lists, with filters and pagination. Pages are in the order of the ids. */
+#include <string.h>
+
+#include "gateway/v1/v1.h"
+
+const struct ash_attr v1_page_params[] = {
+	{"limit", ASH_ATTR_NUMBER, "Most items in the page", .min = 1, .max = V1_PAGE_MAX,
+	 ASH_DEFAULT(V1_PAGE_DEFAULT)},
+	{"after", ASH_ATTR_ID, "The value of \"next\" in the previous page"},
+	{0},
+};
+
+/* @wanted is KEY or KEY=VALUE. */
+static bool has_label(const json_t *labels, const char *wanted)
+{
+	size_t length = strcspn(wanted, "=");
+	const char *value = json_string_value(json_object_getn(labels, wanted, length));
+
+	return value && (!wanted[length] || !strcmp(value, wanted + length + 1));
+}
+
+static bool matches(const struct ash_attr *attr, const json_t *value, const json_t *wanted)
+{
+	if (attr->type == ASH_ATTR_LABELS)
+		return has_label(value, json_string_value(wanted));
+	for (size_t i = 0; i < json_array_size(value); i++)
+		if (json_equal(json_array_get(value, i), wanted))
+			return true;
+	return json_equal(value, wanted);
+}
+
+/* Returns the object's JSON if it passes. Stored attributes are tested without building that. */
+static json_t *filter(struct v1_call *c, const struct gw_object *o, json_t *filters)
+{
+	const struct ash_attr *attrs = c->resource->table->attrs;
+	json_auto_t *json = NULL;
+	const char *name;
+	json_t *wanted;
+
+	json_object_foreach(filters, name, wanted) {
+		const struct ash_attr *attr = ash_attr_find(attrs, name);
+		json_auto_t *value = NULL;
+
+		if (!attr->stored && !json)
+			json = v1_describe(c, c->resource, o);
+		value = attr->stored ? ash_attr_read(attr, o->pb, NULL)
+				     : json_incref(json_object_get(json, name));
+		if (!matches(attr, value, wanted))
+			return NULL;
+	}
+	return json ? json_incref(json) : v1_describe(c, c->resource, o);
+}
+
+static bool check_filter(struct v1_call *c, const struct ash_attr *attr, json_t *wanted)
+{
+	struct ash_attr one[] = {{attr->name, attr->type, .choices = attr->choices}, {0}};
+	json_auto_t *values = json_pack("{s:O}", attr->name, wanted);
+	struct ash_attr_refusal refusal;
+
+	if (attr->type == ASH_ATTR_LABELS)
+		one->type = ASH_ATTR_TEXT;
+	return ash_attrs_check(one, ASH_FOR_ACTION, values, &(struct ash_attr_context){0},
+			       &refusal) ||
+	       v1_fail_input(c, &refusal);
+}
+
+/* Moves the filters from c->args to @filters. */
+static bool read_query(struct v1_call *c, json_t *filters)
+{
+	json_auto_t *values = v1_typed_query(c, c->resource->table->attrs);
+
+	c->args = v1_typed_query(c, v1_page_params);
+	for (const struct ash_attr *attr = c->resource->table->attrs; attr->name; attr++) {
+		json_t *wanted = json_object_get(values, attr->name);
+
+		if (!wanted || !ash_attr_is_filter(attr))
+			continue;
+		if (!check_filter(c, attr, wanted))
+			return false;
+		json_object_set(filters, attr->name, wanted);
+		json_object_del(c->args, attr->name);
+	}
+	return v1_check_input(c, v1_page_params, ASH_FOR_ACTION);
+}
+
+bool v1_list(struct v1_call *c)
+{
+	json_auto_t *filters = json_object(), *items = json_array();
+	uint64_t limit, after, last = 0, next = 0;
+	const struct gw_table *table;
+
+	if (!read_query(c, filters) || !(table = v1_objects(c, c->resource)))
+		return false;
+	limit = v1_given(c, "limit") ? v1_number(c, "limit") : V1_PAGE_DEFAULT;
+	after = v1_id(c, "after");
+	for (size_t i = 0; i < table->count && !next; i++) {
+		const struct gw_object *o = table->objects[i];
+		json_auto_t *json = o->id > after ? filter(c, o, filters) : NULL;
+
+		if (!json)
+			continue;
+		if (json_array_size(items) == limit)
+			next = last;
+		else
+			json_array_append(items, json);
+		last = o->id;
+	}
+	return !c->r->error &&
+	       gw_send(c->r, json_pack("{s:O, s:o}", "items", items, "next", ash_json_id(next)));
+}

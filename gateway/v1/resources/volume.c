@@ -1,0 +1,227 @@
+// SPDX-License-Identifier: MIT
+/* Volumes, which include snapshots and clones, and their migration. */
+#include <string.h>
+
+#include "gateway/v1/v1.h"
+
+#define DURATION_MAX_S (3650 * 86400ull)
+
+/* NULL while the SDSs have not reported their usage to the leader. */
+static const void *report(struct v1_call *c, const struct gw_object *o)
+{
+	static const Pb__VolumeUse nothing = PB__VOLUME_USE__INIT;
+	const Pb__PoolStatus *pool = gw_sample_pool(c->r->sample, ((Pb__Volume *)o->pb)->pool);
+	const Pb__VolumeUse *use = gw_sample_volume(c->r->sample, o->id);
+
+	if (!pool || !pool->capacity || pool->capacity->untold)
+		return NULL;
+	return use ? use : &nothing;
+}
+
+/* A third replica counts for a while, as does the MDM's estimate for an SDS that is down. */
+static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
+{
+	const Pb__VolumeUse *use = report(c, o);
+	const Pb__Volume *volume = o->pb;
+
+	if (use && use->allocated > volume->size)
+		gw_set_number(json, "allocated_bytes", volume->size);
+}
+
+static bool check_patch(struct v1_call *c, Pb__Request *req)
+{
+	if (json_is_null(json_object_get(c->args, "serial")))
+		return v1_fail(c, V1_INVALID, "serial", "serial can be changed, but not removed");
+	if (v1_given(c, "size_bytes") &&
+	    v1_number(c, "size_bytes") < ((Pb__Volume *)c->object->pb)->size)
+		return v1_fail(c, V1_INVALID, "size_bytes", "size_bytes can only grow");
+	return true;
+}
+
+/* ---------------------------------------------------------------- migration */
+
+static const Pb__MigrationStatus *migration_of(const struct v1_call *c, uint64_t vtree)
+{
+	const Pb__QueryReply *status = c->r->sample->status;
+
+	for (size_t i = 0; i < status->n_migrations; i++)
+		if (status->migrations[i]->vtree == vtree)
+			return status->migrations[i];
+	return NULL;
+}
+
+/* The goal is the pool in which the volume is to end up. */
+static bool poll_migration(struct v1_call *c, uint64_t id, uint64_t pool, struct v1_progress *p)
+{
+	const struct gw_object *o = gw_view_find(c->r->view, GW_KIND(VOLUME), id);
+	const Pb__Volume *volume = o ? o->pb : NULL;
+	const Pb__MigrationStatus *m = volume ? migration_of(c, volume->vtree) : NULL;
+
+	if (!m) {
+		p->state = volume && volume->pool == pool ? V1_SUCCEEDED : V1_FAILED;
+		if (p->state == V1_FAILED)
+			snprintf(p->detail, sizeof(p->detail), "%s",
+				 volume ? "the migration was cancelled" : "the volume was deleted");
+		return true;
+	}
+	*p = (struct v1_progress){strcmp(m->state, "paused") ? V1_RUNNING : V1_PAUSED,
+				  m->pgs - m->pgs_left,
+				  m->pgs,
+				  m->bytes_per_s,
+				  m->seconds_left,
+				  "PGs"};
+	snprintf(p->detail, sizeof(p->detail), "%s", *m->waiting ? m->waiting : m->state);
+	return true;
+}
+
+static uint64_t goal_of(const Pb__MigrationStatus *m)
+{
+	return strcmp(m->state, "cancelling") ? m->target : m->source;
+}
+
+extern const struct v1_operation v1_migration;
+
+/* A migration is listed under the oldest volume of its vtree. */
+static bool list_migrations(struct v1_call *c)
+{
+	const Pb__QueryReply *status = c->r->sample->status;
+
+	for (size_t i = 0; i < status->n_migrations; i++) {
+		GW_EACH(c->r->view, GW_KIND(VOLUME), o) {
+			if (((Pb__Volume *)o->pb)->vtree != status->migrations[i]->vtree)
+				continue;
+			if (!v1_list_operation(c, &v1_migration, o->id,
+					       goal_of(status->migrations[i])))
+				return false;
+			break;
+		}
+	}
+	return true;
+}
+
+const struct v1_operation v1_migration = {"migration", "volume", poll_migration, list_migrations};
+
+static bool name_migration(struct v1_call *c)
+{
+	const Pb__MigrationStatus *m;
+	const Pb__Volume *volume;
+
+	gw_cache_expire_sample(&c->r->gw->cache);
+	if (!v1_reload(c))
+		return false;
+	if (!c->object)
+		return true;
+	volume = c->object->pb;
+	m = migration_of(c, volume->vtree);
+	return v1_started(c, &v1_migration, volume->id, m ? goal_of(m) : volume->pool);
+}
+
+/* ---------------------------------------------------------------- snapshots */
+
+static bool show_group(struct v1_call *c)
+{
+	json_t *ids = json_array();
+
+	for (size_t i = 0; i < c->reply->admin->n_ids; i++)
+		json_array_append_new(ids, ash_json_id(c->reply->admin->ids[i]));
+	gw_set(c->result, "consistency_group_id", ash_json_id(c->reply->admin->id));
+	gw_set(c->result, "volume_ids", ids);
+	return true;
+}
+
+/* clang-format off */
+#define COPY_PARAMS \
+	{"name", ASH_ATTR_NAME, "Name of the new volume; generated if absent", \
+	 .input = "snapshot.defs.name"}, \
+	{"labels", ASH_ATTR_LABELS, "Its labels", .feature = ASH_GATE_ATTACHMENTS, \
+	 .input = "snapshot.defs.labels"}
+#define PROTECTION_PARAMS \
+	{"read_only", ASH_ATTR_BOOL, "Allow only read-only mappings", ASH_DEFAULT(false), \
+	 .input = "snapshot.read_only"}, \
+	{"secure_seconds", ASH_ATTR_NUMBER, "Irrevocably prevent deletion and change for this long", \
+	 ASH_UNIT_S, .min = 1, .max = DURATION_MAX_S, .input = "snapshot.secure_s"}
+
+static const struct ash_attr group_member[] = {
+	{"volume_id", ASH_ATTR_ID, "The source", .flags = ASH_ATTR_REQUIRED, .refers = "volume",
+	 .stored = "volume"},
+	{"name", ASH_ATTR_NAME, "Name of its snapshot; generated if absent", .stored = "name"},
+	{"labels", ASH_ATTR_LABELS, "Labels of its snapshot", .feature = ASH_GATE_ATTACHMENTS,
+	 .stored = "labels"},
+	{0},
+};
+
+static const struct ash_attr delete_params[] = {
+	{"mode", ASH_ATTR_CHOICE, "Which volumes of its vtree to delete",
+	 .choices = "only-me|including-descendants|descendants-only|whole-vtree", ASH_DEFAULT(0),
+	 .input = "volume_delete.mode"},
+	{"force", ASH_ATTR_BOOL, "Unmap them first", ASH_DEFAULT(false),
+	 .input = "volume_delete.force"},
+	{"purge", ASH_ATTR_BOOL, "Ignore the pool's undelete retention", ASH_DEFAULT(false),
+	 .input = "volume_delete.purge"},
+	{0},
+};
+
+static const struct v1_action actions[] = {
+	{"snapshot", "Take a snapshot",
+	 ASH_ATTRS(COPY_PARAMS, PROTECTION_PARAMS,
+		   {"origin", ASH_ATTR_TEXT, "Free text", .max = 255, .input = "snapshot.defs.origin"}),
+	 "snapshot.defs.volume=$id", ASH_GATE_SNAPSHOTS, .returns = &v1_volume},
+	{"snapshot", "Take snapshots of several volumes at one instant, as a consistency group",
+	 ASH_ATTRS({"members", ASH_ATTR_OBJECT, "The volumes", .members = group_member,
+		    .flags = ASH_ATTR_REQUIRED | ASH_ATTR_LIST, .input = "snapshot.defs"},
+		   PROTECTION_PARAMS),
+	 "snapshot", ASH_GATE_SNAPSHOTS, .collection = true, .finish = show_group,
+	 .result = ASH_ATTRS({"consistency_group_id", ASH_ATTR_ID, "The new group"},
+			     {"volume_ids", ASH_ATTR_ID, "The snapshots, in the order of the members",
+			      .flags = ASH_ATTR_LIST, .refers = "volume"})},
+	{"delete-group", "Delete all snapshots of a consistency group",
+	 ASH_ATTRS({"consistency_group_id", ASH_ATTR_ID, "The group", .flags = ASH_ATTR_REQUIRED,
+		    .input = "volume_delete.group"},
+		   {"force", ASH_ATTR_BOOL, "Unmap them first", ASH_DEFAULT(false),
+		    .input = "volume_delete.force"},
+		   {"purge", ASH_ATTR_BOOL, "Ignore the pool's undelete retention", ASH_DEFAULT(false),
+		    .input = "volume_delete.purge"}),
+	 "volume_delete", ASH_GATE_SNAPSHOTS, .collection = true},
+	{"clone", "Create a thin clone", ASH_ATTRS(COPY_PARAMS),
+	 "snapshot.defs.volume=$id snapshot.clone=1", ASH_GATE_SNAPSHOTS, .returns = &v1_volume},
+	{"revert", "Give an unmapped volume the contents of another one of its vtree",
+	 ASH_ATTRS({"source_id", ASH_ATTR_ID, "The volume or snapshot whose contents it gets",
+		    .flags = ASH_ATTR_REQUIRED, .refers = "volume", .input = "revert.source"}),
+	 "revert.volume=$id", ASH_GATE_SNAPSHOTS},
+	{"secure", "Irrevocably protect a snapshot from deletion and change, or extend that",
+	 ASH_ATTRS({"seconds", ASH_ATTR_NUMBER, "From now", ASH_UNIT_S, ASH_ATTR_REQUIRED, .min = 1,
+		    .max = DURATION_MAX_S, .input = "snapshot_set.secure_s"}),
+	 "snapshot_set.volume=$id", ASH_GATE_SNAPSHOTS},
+	{"migrate", "Move a volume with its snapshots and clones to another pool, online",
+	 ASH_ATTRS({"pool_id", ASH_ATTR_ID, "The target, in the same protection domain",
+		    .flags = ASH_ATTR_REQUIRED, .refers = "pool", .input = "migrate.pool"},
+		   {"allow_unencrypted", ASH_ATTR_BOOL,
+		    "Allow leaving a pool that requires encryption for one that does not",
+		    ASH_DEFAULT(false), .input = "migrate.allow_unencrypted"}),
+	 "migrate.volume=$id", ASH_GATE_LAYOUT, .finish = name_migration},
+	{"pause-migration", "Stop copying", NULL, "migrate.volume=$id migrate.action=MIGRATE_PAUSE",
+	 ASH_GATE_LAYOUT, .finish = name_migration},
+	{"resume-migration", "Continue a paused migration", NULL,
+	 "migrate.volume=$id migrate.action=MIGRATE_RESUME", ASH_GATE_LAYOUT,
+	 .finish = name_migration},
+	{"cancel-migration", "Move the data back to the source pool", NULL,
+	 "migrate.volume=$id migrate.action=MIGRATE_CANCEL", ASH_GATE_LAYOUT,
+	 .finish = name_migration},
+	{0},
+};
+/* clang-format on */
+
+const struct v1_resource v1_volume = {
+	.table = &ash_volume_table,
+	.kind = GW_KIND(VOLUME),
+	.keeps_sample = true,
+	.report = report,
+	.describe = describe,
+	.create = V1_ACTION(.help = "Create a volume", .request = "volume_add"),
+	.patch = V1_ACTION(.help = "Change a volume", .prepare = check_patch,
+			   .request = "volume_set.volume=$id volume_label.volume=$id "
+				      "snapshot_set.volume=$id"),
+	.remove = V1_ACTION(.help = "Delete a volume and its data", .params = delete_params,
+			    .request = "volume_delete.volume=$id", .feature = ASH_GATE_SNAPSHOTS),
+	.actions = actions,
+};

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Resources of the native API. They are declared, and code is needed only for what a table cannot
+ * say. Functions that return false have set the error response. See docs/internals/api.md.
+ */
+#ifndef ASHLAR_GATEWAY_V1_V1_H
+#define ASHLAR_GATEWAY_V1_V1_H
+
+#include "common/attr/json.h"
+#include "common/attr/tables.h"
+#include "gateway/v1/serve.h"
+
+#define V1_PAGE_DEFAULT 100
+#define V1_PAGE_MAX 1000
+#define V1_LOADED_MAX 8
+
+/* The stable error codes. problem.c has their names and HTTP statuses. */
+enum v1_problem {
+	V1_INVALID = 1,
+	V1_UNAUTHENTICATED,
+	V1_FORBIDDEN,
+	V1_PASSWORD_CHANGE_REQUIRED,
+	V1_NOT_FOUND,
+	V1_METHOD_NOT_ALLOWED,
+	V1_ALREADY_EXISTS,
+	V1_IN_USE,
+	V1_INSUFFICIENT_CAPACITY,
+	V1_WRONG_STATE,
+	V1_UNSUPPORTED,
+	V1_GONE,
+	V1_TOO_LARGE,
+	V1_TOO_MANY_REQUESTS,
+	V1_INTERNAL,
+	V1_UNAVAILABLE,
+	V1_PROBLEMS
+};
+
+struct v1_resource;
+
+/**
+ * struct v1_call - one request.
+ * @object: the subject; NULL when creating and in an action on the collection.
+ * @args: the checked input.
+ * @reply: the MDM's reply to the last v1_send().
+ * @created: the id of the object to answer with; v1_send() sets it from a pb.AdminReply.
+ * @result: members of the response besides the object's.
+ */
+struct v1_call {
+	struct gw_request *r;
+	const struct v1_resource *resource;
+	const struct v1_action *action;
+	const struct gw_object *object;
+	json_t *args, *result;
+	Pb__Reply *reply;
+	uint64_t created;
+	struct v1_loaded {
+		const struct v1_resource *resource;
+		struct gw_table table;
+	} loaded[V1_LOADED_MAX];
+};
+
+/**
+ * struct v1_action - POST to .../actions/@name, or a resource's creation, patch or deletion.
+ * @params: of an action or deletion. Creation and patch take the resource's attributes.
+ * @request: the constant part of the MDM request, such as "migrate.volume=$id
+ *	migrate.action=MIGRATE_PAUSE". $id and $name are the subject's. A message alone creates it.
+ *	A patch lists every command that its attributes need; those that have input are sent.
+ * @feature: gate bits without which it is refused.
+ * @collection: it has no subject.
+ * @reads: it is a GET of .../@name, which takes @params from the query and changes nothing.
+ * @prepare: completes or checks a request before it is sent.
+ * @run: replaces building and sending the request.
+ * @finish: runs after a success, with the view of the cluster that includes the change.
+ * @returns: the response is the new object c->created of this resource.
+ * @result: otherwise the response has these members, which code sets in c->result. With @returns,
+ *	or in a creation, they are added to the object's.
+ */
+struct v1_action {
+	const char *name, *help;
+	const struct ash_attr *params;
+	const char *request;
+	uint64_t feature;
+	bool collection, reads;
+	bool (*prepare)(struct v1_call *c, Pb__Request *req);
+	bool (*run)(struct v1_call *c);
+	bool (*finish)(struct v1_call *c);
+	const struct v1_resource *returns;
+	const struct ash_attr *result;
+};
+
+#define V1_ACTION(...) (&(const struct v1_action){__VA_ARGS__})
+
+/**
+ * struct v1_resource
+ * @kind: the table of the view that has its objects, unless there is @load.
+ * @load: inserts the objects into @table, which is empty, with v1_insert().
+ * @singleton: there is one object, at the table's name and without an id in its path.
+ * @keeps_sample: changes come in bursts and affect no status, so the cached one stays valid.
+ * @report: the message for the attributes that are reported, or NULL.
+ * @describe: sets or corrects attributes in @json.
+ * @actions: ends with a NULL name. Like the three before it, it may be NULL.
+ */
+struct v1_resource {
+	const struct ash_attr_table *table;
+	Pb__Kind kind;
+	bool (*load)(struct v1_call *c, struct gw_table *table);
+	bool singleton, keeps_sample;
+	const void *(*report)(struct v1_call *c, const struct gw_object *o);
+	void (*describe)(struct v1_call *c, const struct gw_object *o, json_t *json);
+	const struct v1_action *create, *patch, *remove, *actions;
+};
+
+enum v1_state { V1_RUNNING, V1_PAUSED, V1_SUCCEEDED, V1_FAILED };
+
+/* @done and @total count @unit, such as "PGs". A total or a time of 0 is unknown. */
+struct v1_progress {
+	enum v1_state state;
+	uint64_t done, total, bytes_per_s, seconds_left;
+	const char *unit;
+	char detail[ASH_ERROR_TEXT]; /* what it does or waits for, or why it failed */
+};
+
+/**
+ * struct v1_operation - a kind of long work. An operation's id names its kind, its subject and its
+ * goal, and its state is derived from the cluster's. Every gateway can therefore report it.
+ * @subject: the table of the object that it works on.
+ * @poll: fills in @progress, which starts as zeros.
+ * @list: calls v1_list_operation() for those in progress.
+ */
+struct v1_operation {
+	const char *name, *subject;
+	bool (*poll)(struct v1_call *c, uint64_t subject, uint64_t goal,
+		     struct v1_progress *progress);
+	bool (*list)(struct v1_call *c);
+};
+
+/* registry.c; both end with NULL. */
+extern const struct v1_resource *const v1_resources[];
+extern const struct v1_operation *const v1_operations[];
+extern const struct v1_resource v1_pool, v1_volume;
+
+/* problem.c. @field may be NULL. All return false. */
+bool v1_fail(struct v1_call *c, enum v1_problem problem, const char *field, const char *fmt, ...)
+	__attribute__((format(printf, 4, 5)));
+bool v1_fail_input(struct v1_call *c, const struct ash_attr_refusal *refusal);
+json_t *v1_problem_schema(void);
+
+/* objects.c */
+/* NULL if loading fails. The objects stay valid until the next v1_reload(). */
+const struct gw_table *v1_objects(struct v1_call *c, const struct v1_resource *resource);
+/* Copies @pb. An object without an id of its own gets one from v1_id_of() of what identifies it. */
+void v1_insert(struct gw_table *table, uint64_t id, const void *pb);
+uint64_t v1_id_of(const void *identity, size_t bytes);
+/* Loads the current view and forgets the loaded objects. c->object becomes NULL if it is gone. */
+bool v1_reload(struct v1_call *c);
+void v1_unload(struct v1_call *c);
+json_t *v1_describe(struct v1_call *c, const struct v1_resource *resource,
+		    const struct gw_object *o);
+uint64_t v1_features(const struct v1_call *c);
+
+/* input.c */
+/* Converts the query's strings to the types of @attrs, as far as they fit. */
+json_t *v1_typed_query(const struct v1_call *c, const struct ash_attr *attrs);
+bool v1_check_input(struct v1_call *c, const struct ash_attr *attrs, enum ash_attr_use use);
+/* 0, false and "" for what is not given. */
+bool v1_given(const struct v1_call *c, const char *name);
+uint64_t v1_number(const struct v1_call *c, const char *name);
+uint64_t v1_id(const struct v1_call *c, const char *name);
+bool v1_flag(const struct v1_call *c, const char *name);
+const char *v1_text(const struct v1_call *c, const char *name);
+
+/* list.c */
+extern const struct ash_attr v1_page_params[];
+bool v1_list(struct v1_call *c);
+
+/* change.c */
+/* Runs c->action on checked input, and answers. */
+bool v1_perform(struct v1_call *c);
+/* A request from a template; free it with ash_pb_free(). */
+Pb__Request *v1_request(const struct v1_call *c, const char *template);
+struct ash_error v1_verify_template(const char *template);
+/* Sends @req with the caller's rights. Sets c->reply. */
+bool v1_send(struct v1_call *c, const Pb__Request *req);
+
+/* operations.c */
+extern const struct ash_attr v1_operation_attrs[], v1_operation_params[];
+/* Names the operation in the response to a change. Returns true. */
+bool v1_started(struct v1_call *c, const struct v1_operation *kind, uint64_t subject,
+		uint64_t goal);
+bool v1_list_operation(struct v1_call *c, const struct v1_operation *kind, uint64_t subject,
+		       uint64_t goal);
+/* @id is NULL for the list. */
+bool v1_serve_operations(struct v1_call *c, const char *id);
+
+/* schema.c */
+enum v1_view { V1_OUTPUT, V1_INPUT };
+json_t *v1_attr_schema(const struct ash_attr *attr, enum v1_view view, enum ash_attr_use use);
+json_t *v1_object_schema(const struct ash_attr *attrs, enum v1_view view, enum ash_attr_use use);
+
+#endif

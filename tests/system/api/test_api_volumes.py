@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: MIT
+"""Pools and volumes through the native API, and the conventions that all its resources share."""
+import pytest
+
+from lib.cluster import DevCluster
+from lib.gateway import SMALL, Api, add_pool
+from lib.native_api import Native, problem
+
+MIB = 1 << 20
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    made = DevCluster(tmp_path_factory.mktemp("api") / "cluster", *SMALL, "--gateway", "--secure")
+    yield made
+    made.down()
+
+
+@pytest.fixture(scope="module")
+def api(cluster):
+    return Native(cluster)
+
+
+@pytest.fixture(scope="module")
+def pool(api):
+    return api.named("/pools", "pool1")
+
+
+def create(api, pool, name, **more):
+    return api.post("/volumes", name=name, pool_id=pool["id"], size_bytes=8 * MIB, **more)
+
+
+def test_a_pool_gets_the_defaults_of_the_document(api, pool):
+    made = api.post("/pools", name="defaults", protection_domain_id=pool["protection_domain_id"])
+    properties = api.document["components"]["schemas"]["Pool"]["properties"]
+    defaults = {name: schema["x-default"] for name, schema in properties.items() if "x-default" in schema}
+    assert len(defaults) > 15 and {name: made[name] for name in defaults} == defaults
+    api.delete(f"/pools/{made['id']}")
+    assert problem(api.get, f"/pools/{made['id']}") == ("not_found", None)
+
+
+def test_a_patch_changes_only_what_it_names(cluster, api, pool):
+    made = api.post("/pools", name="patched", protection_domain_id=pool["protection_domain_id"], pgs=16,
+                    spare_percent=0, ram_cache=False)
+    assert (made["pgs"], made["spare_percent"], made["ram_cache"]) == (16, 0, False)
+    path = f"/pools/{made['id']}"
+    settings = api.document["components"]["schemas"]["PoolUpdateRequest"]["properties"]
+    for change in ({"slow_times": 5}, {"max_errors_per_hour": 0}, {"spare_percent": 20, "auto_pgs": False},
+                   {"spare_percent": 0, "undelete_retention_seconds": 60}, {"undelete_retention_seconds": 0},
+                   {"media": "hdd", "ram_cache": True}, {"media": "auto"},
+                   {"name": "renamed", "scrub_paused": True, "scrub_bandwidth_bytes": 2 * MIB, "alert_high_percent": 70},
+                   {"scrub_paused": False}):
+        before, after = api.get(path), api.patch(path, **change)
+        assert {name: after[name] for name in settings} == {name: before[name] for name in settings} | change
+    rebuild = api.patch(path, rebuild={"policy": "dynamic", "app_iops": 50})["rebuild"]
+    assert {name: value for name, value in rebuild.items() if value} == {
+        "policy": "dynamic", "concurrent": 1, "bandwidth_bytes": 10 * MIB, "app_iops": 50, "quiet_ms": 10000}
+    shown = cluster.ashlar("pool", "show", "renamed")
+    assert (shown["id"], shown["budget"]["slow_times"], shown["rebuild"]["app_iops"]) == (int(made["id"]), 5, 50)
+    api.post(f"{path}/actions/scrub")
+
+
+@pytest.mark.parametrize("change, field", [
+    ({"spare_percent": 91}, "spare_percent"), ({"spare_percent": -1}, "spare_percent"),
+    ({"spare_percent": "10"}, "spare_percent"), ({"spare_percent": None}, "spare_percent"), ({"pgs": 100}, "pgs"),
+    ({"colour": 1}, "colour"), ({"raw_bytes": 1}, "raw_bytes"), ({"sites": ["a", "b c"]}, "sites[1]"),
+    ({"rebuild": {}}, "rebuild.policy"), ({"rebuild": {"policy": "unlimited", "quiet_ms": 1}}, "rebuild.quiet_ms"),
+    ({"rebuild": {"policy": "latency-target"}}, "rebuild.max_p99_us"), ({"slow_times": 1}, "slow_times"),
+], ids=str)
+def test_bad_input_names_the_field(api, pool, change, field):
+    assert problem(api.patch, f"/pools/{pool['id']}", **change) == ("invalid", field)
+
+
+def test_errors_outside_the_tables_are_problems_too(cluster, api, pool):
+    assert problem(api.get, "/nothing") == problem(api.get, "/pools/x") == ("not_found", None)
+    assert problem(api.call, "PUT", "/pools") == ("method_not_allowed", None)
+    assert problem(api.call, "POST", "/pools", data="{") == ("invalid", None)
+    assert problem(api.call, "POST", "/pools", data=" " * 300_000) == ("too_large", None)
+    assert problem(api.get, "/pools", limit=1001) == ("invalid", "limit")
+    assert problem(api.get, "/pools?name=a&name=b") == ("invalid", "name")
+    assert problem(Native(cluster, token="wrong").get, "/pools") == ("unauthenticated", None)
+    assert problem(create, api, {"id": "999999"}, "nowhere") == ("not_found", "pool_id")
+    assert problem(api.delete, f"/pools/{pool['id']}") == ("in_use", None)
+
+
+def test_the_life_of_a_volume(api, pool):
+    volume = create(api, pool, "life", labels={"a": "1", "b": "2"})
+    path = f"/volumes/{volume['id']}"
+    assert (volume["thick"], volume["type"]) == (False, "volume")
+    assert problem(create, api, pool, "life") == ("already_exists", "name")
+    volume = api.patch(path, size_bytes=16 * MIB, labels={"a": None, "c": "3"}, serial="s1")
+    assert (volume["size_bytes"], volume["labels"], volume["serial"]) == (16 * MIB, {"b": "2", "c": "3"}, "s1")
+    assert problem(api.patch, path, size_bytes=MIB) == ("invalid", "size_bytes")
+    snapshot = api.post(f"{path}/actions/snapshot", name="life-1", read_only=True)
+    clone = api.post(f"/volumes/{snapshot['id']}/actions/clone", name="life-2")
+    assert (snapshot["read_only"], snapshot["parent_id"], clone["type"]) == (True, volume["id"], "clone")
+    api.post(f"{path}/actions/revert", source_id=snapshot["id"])
+    group = api.post("/volumes/actions/snapshot", members=[{"volume_id": volume["id"]}, {"volume_id": clone["id"]}])
+    members = api.all("/volumes", consistency_group_id=group["consistency_group_id"])
+    assert [member["id"] for member in members] == group["volume_ids"]
+    api.post("/volumes/actions/delete-group", consistency_group_id=group["consistency_group_id"])
+    assert len(api.all("/volumes", vtree_id=volume["vtree_id"])) == 3
+    api.delete(path, mode="whole-vtree")
+    assert not api.all("/volumes", vtree_id=volume["vtree_id"])
+
+
+def test_filters_and_pages(api, pool):
+    ids = [create(api, pool, f"page{i}", labels={"page": str(i % 2)}, thick=i == 4)["id"] for i in range(5)]
+    first = api.get("/volumes", labels="page", limit=2)
+    assert ([item["id"] for item in first["items"]], first["next"]) == (ids[:2], ids[1])
+    api.delete(f"/volumes/{ids[1]}")
+    assert [item["id"] for item in api.all("/volumes", labels="page", limit=1, after=first["next"])] == ids[2:]
+    assert [item["name"] for item in api.all("/volumes", labels="page=0", thick=False)] == ["page0", "page2"]
+    assert api.get("/volumes", labels="page", limit=4)["next"] is None
+
+
+def test_a_migration_is_an_operation(cluster, api, pool):
+    target = str(int(add_pool(cluster, Api(cluster), "target"), 16))
+    path = f"/volumes/{create(api, pool, 'moving')['id']}"
+    started = api.post(f"{path}/actions/migrate", pool_id=target)
+    operation = api.wait(started)
+    assert (operation["state"], operation["percent"], api.get(path)["pool_id"]) == ("succeeded", 100, target)
+    assert not api.all("/operations", kind="migration")
+    api.delete(path)
+    assert api.wait(started)["detail"] == "the volume was deleted"

@@ -10,6 +10,7 @@
 /* A figure of the object's status. */
 #define ASH_FIGURE(name, what, path, help) name, ASH_ATTR_NUMBER, help, what, .reported = path
 
+extern const struct ash_attr_table ash_domain_table;
 extern const struct ash_attr_table ash_pool_table;
 extern const struct ash_attr_table ash_volume_table;
 

@@ -75,3 +75,12 @@ uint64_t v1_features(const struct v1_call *c)
 {
 	return ((const Pb__System *)gw_view_system(c->r->view)->pb)->features;
 }
+
+uint64_t v1_count(const struct v1_call *c, Pb__Kind kind, uint64_t owner)
+{
+	uint64_t count = 0;
+
+	GW_EACH(c->r->view, kind, o)
+		count += gw_view_belongs(c->r->view, kind, o, owner);
+	return count;
+}

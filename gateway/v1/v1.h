@@ -157,6 +157,8 @@ void v1_unload(struct v1_call *c);
 json_t *v1_describe(struct v1_call *c, const struct v1_resource *resource,
 		    const struct gw_object *o);
 uint64_t v1_features(const struct v1_call *c);
+/* Of the objects that belong to @owner, as in gw_view_belongs(). */
+uint64_t v1_count(const struct v1_call *c, Pb__Kind kind, uint64_t owner);
 
 /* input.c */
 /* Converts the query's strings to the types of @attrs, as far as they fit. */

@@ -21,6 +21,8 @@ target_compile_definitions(ashlar-gateway PRIVATE ASHLAR_VERSION="${PROJECT_VERS
 set(catalog ${CMAKE_CURRENT_SOURCE_DIR}/api/catalog.json)
 set_source_files_properties(api/objects.c PROPERTIES
   COMPILE_DEFINITIONS GW_CATALOG_PATH="${catalog}" OBJECT_DEPENDS ${catalog})
+set(style ${CMAKE_CURRENT_SOURCE_DIR}/v1/reference.css)
+set_source_files_properties(v1/reference.c PROPERTIES COMPILE_DEFINITIONS V1_STYLE_PATH="${style}" OBJECT_DEPENDS ${style})
 
 add_test(NAME api_tables COMMAND ashlar-gateway --openapi)
 

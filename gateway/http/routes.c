@@ -59,6 +59,8 @@ const struct gw_route gw_routes[] = {
 	 "For the console: read a value as the CLI does"},
 	{"GET", V1_PREFIX "openapi.json", GW_PUBLIC, v1_serve_openapi,
 	 "The description of the native API"},
+	{"GET", V1_PREFIX "reference", GW_PUBLIC, v1_serve_reference, "The same as a web page"},
+	{"GET", V1_PREFIX "reference.css", GW_PUBLIC, v1_serve_reference_style, "Its style sheet"},
 	{"GET", "/metrics", GW_TOKEN_OR_PASSWORD, gw_serve_metrics, "Prometheus metrics"},
 	{"GET", "/healthz", GW_PUBLIC, serve_health, "200 if this gateway reaches the MDM leader"},
 	{"GET", "/openapi.json", GW_PUBLIC, gw_serve_openapi, "This description"},

@@ -9,6 +9,8 @@
 
 bool v1_serve(struct gw_request *r);
 bool v1_serve_openapi(struct gw_request *r);
+bool v1_serve_reference(struct gw_request *r);
+bool v1_serve_reference_style(struct gw_request *r);
 /* The HTTP status that the native API has for r->error. */
 unsigned v1_problem_status(const struct gw_request *r);
 /* Rewrites r->error and r->status as RFC 9457 problem details. */

@@ -13,5 +13,8 @@
 extern const struct ash_attr_table ash_domain_table;
 extern const struct ash_attr_table ash_pool_table;
 extern const struct ash_attr_table ash_volume_table;
+extern const struct ash_attr_table ash_snapshot_policy_table;
+extern const struct ash_attr_table ash_sdc_table;
+extern const struct ash_attr_table ash_mapping_table;
 
 #endif

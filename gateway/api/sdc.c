@@ -65,7 +65,8 @@ const struct gw_object *api_sdc_by_ip(struct gw_request *r, const char *ip)
 		if (found) {
 			gw_fail(r, 400, GW_E_SYNTAX,
 				"Several SDCs have this IP address, among them %s and %s; use the GUID",
-				ash_name_decode(found->name).text, ash_name_decode(o->name).text);
+				gw_name_from_cluster(found->name).text,
+				gw_name_from_cluster(o->name).text);
 			return NULL;
 		}
 		found = o;

@@ -181,6 +181,8 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 		[GW_KIND(VOLUME)] = {map->volumes, map->n_volumes},
 		[GW_KIND(SDC)] = {map->sdcs, map->n_sdcs},
 		[GW_KIND(MAPPING)] = {map->mappings, map->n_mappings},
+		[GW_KIND(FENCE)] = {map->fences, map->n_fences},
+		[GW_KIND(DELETED_VOLUME)] = {map->deleted_volumes, map->n_deleted_volumes},
 		[GW_KIND(MDM)] = {map->mdms, map->n_mdms},
 		[GW_KIND(SNAPSHOT_POLICY)] = {map->snapshot_policies, map->n_snapshot_policies},
 	};

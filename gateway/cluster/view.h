@@ -9,7 +9,7 @@
 #include "proto/mgmt/ashlar.pb-c.h"
 
 #define GW_KIND(name) PB__KIND__KIND_##name
-#define GW_KINDS (GW_KIND(SNAPSHOT_POLICY) + 1)
+#define GW_KINDS (GW_KIND(DELETED_VOLUME) + 1)
 
 struct gw_object {
 	atomic_uint refs;

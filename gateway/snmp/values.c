@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "common/base/real_name.h"
 
 #define TEXT_BYTES 255
 
@@ -39,13 +38,13 @@ void snmp_put_number64(struct snmp_row *row, uint64_t value)
 
 void snmp_put_text(struct snmp_row *row, const char *text)
 {
-	char *copy = ash_names_display(ash_xstrdup(text));
-	size_t length = strnlen(copy, TEXT_BYTES);
+	size_t length = strnlen(text, TEXT_BYTES);
+	char *copy;
 
-	while (length && (copy[length] & 0xc0) == 0x80) /* inside a UTF-8 sequence */
+	while (length && (text[length] & 0xc0) == 0x80) /* inside a UTF-8 sequence */
 		length--;
-	copy[length] = '\0';
-	put(row, SNMP_TEXT, 0)->text = copy;
+	copy = ash_xcalloc(length + 1, 1);
+	put(row, SNMP_TEXT, 0)->text = memcpy(copy, text, length);
 }
 
 void snmp_skip(struct snmp_row *row, unsigned columns)

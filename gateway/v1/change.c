@@ -81,6 +81,20 @@ struct ash_error v1_verify_template(const char *template)
 
 /* ---------------------------------------------------------------- sending */
 
+Pb__Reply *v1_query(struct v1_call *c, const char *template)
+{
+	struct ash_error err = ash_error_make(ASH_E_INTERNAL, "Incomplete reply from the MDM");
+	Pb__Request *req = v1_request(c, template);
+	Pb__Reply *reply = gw_call(c->r, req, &err);
+
+	ash_pb_free(req);
+	if (reply && reply->r_case == PB__REPLY__R_QUERY)
+		return reply;
+	ash_pb_free(reply);
+	gw_fail_mdm(c->r, &err);
+	return NULL;
+}
+
 /* The MDM's refusals name no field, but some can be about only one. */
 static const char *field_of(const struct v1_call *c, int code)
 {
@@ -139,6 +153,7 @@ static bool in_one_message(const char *path, const char *other)
 static json_t *complete_groups(const struct v1_call *c)
 {
 	const struct ash_attr *attrs = c->resource->table->attrs;
+	const void *stored = c->object ? c->object->pb : NULL;
 	json_t *values = json_copy(c->args);
 
 	for (const struct ash_attr *given = attrs; given->name; given++) {
@@ -147,8 +162,7 @@ static json_t *complete_groups(const struct v1_call *c)
 		for (const struct ash_attr *attr = attrs; attr->name; attr++)
 			if (attr->flags & ASH_ATTR_GROUPED && !v1_given(c, attr->name) &&
 			    in_one_message(given->patch, attr->patch))
-				gw_set(values, attr->name,
-				       ash_attr_read(attr, c->object->pb, NULL));
+				gw_set(values, attr->name, ash_attr_read(attr, stored, NULL));
 	}
 	return values;
 }
@@ -192,13 +206,12 @@ static bool send_patch(struct v1_call *c)
 
 static bool send_action(struct v1_call *c)
 {
+	enum ash_attr_use use;
+	const struct ash_attr *attrs = v1_input_of(c->resource, c->action, &use);
+
 	if (c->action->run)
 		return c->action->run(c);
-	if (c->action == c->resource->patch)
-		return send_patch(c);
-	if (c->action == c->resource->create)
-		return send_input(c, c->resource->table->attrs, ASH_FOR_CREATE, c->args, NULL);
-	return send_input(c, c->action->params, ASH_FOR_ACTION, c->args, NULL);
+	return use == ASH_FOR_PATCH ? send_patch(c) : send_input(c, attrs, use, c->args, NULL);
 }
 
 static bool answer_with(struct v1_call *c, const struct v1_resource *resource, uint64_t id)

@@ -87,6 +87,8 @@ static bool read_input(struct v1_call *c)
 	const struct v1_action *action = c->action;
 	const struct v1_resource *resource = c->resource;
 	const char *member = json_object_iter_key(json_object_iter(c->r->body));
+	enum ash_attr_use use;
+	const struct ash_attr *attrs = v1_input_of(resource, action, &use);
 
 	if (action->reads || action == resource->remove) {
 		c->args = v1_typed_query(c, action->params);
@@ -95,12 +97,7 @@ static bool read_input(struct v1_call *c)
 		return v1_check_input(c, action->params, ASH_FOR_ACTION);
 	}
 	c->args = json_incref(c->r->body);
-	if (!refuse_query(c))
-		return false;
-	if (action == resource->create || action == resource->patch)
-		return v1_check_input(c, resource->table->attrs,
-				      action == resource->create ? ASH_FOR_CREATE : ASH_FOR_PATCH);
-	return v1_check_input(c, action->params, ASH_FOR_ACTION);
+	return refuse_query(c) && v1_check_input(c, attrs, use);
 }
 
 /* The MDM does not know a gateway-local user, so the gateway enforces that user's role. */

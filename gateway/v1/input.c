@@ -40,6 +40,18 @@ static bool exists(void *call, const char *table, uint64_t id)
 	return true;
 }
 
+const struct ash_attr *v1_input_of(const struct v1_resource *resource,
+				   const struct v1_action *action, enum ash_attr_use *ret_use)
+{
+	if (action == resource->patch)
+		*ret_use = ASH_FOR_PATCH;
+	else if (action == resource->create && !action->params)
+		*ret_use = ASH_FOR_CREATE;
+	else
+		*ret_use = ASH_FOR_ACTION;
+	return *ret_use == ASH_FOR_ACTION ? action->params : resource->table->attrs;
+}
+
 bool v1_check_input(struct v1_call *c, const struct ash_attr *attrs, enum ash_attr_use use)
 {
 	struct ash_attr_context context = {v1_features(c), exists, c};

@@ -157,6 +157,8 @@ static void add_action(struct document *d, struct place *p, const struct v1_reso
 	bool create = action == resource->create, patch = action == resource->patch;
 	const struct v1_resource *shown = create || patch ? resource : action->returns;
 	char name[TEXT_BYTES], features[ASH_GATE_NAMES_BYTES];
+	enum ash_attr_use use;
+	const struct ash_attr *attrs = v1_input_of(resource, action, &use);
 	json_t *operation, *body;
 
 	p->summary = action->help;
@@ -166,13 +168,9 @@ static void add_action(struct document *d, struct place *p, const struct v1_reso
 		gw_set_text(operation, "x-feature", ash_gate_names(action->feature, features));
 	if (action->reads || action == resource->remove)
 		return add_query(operation, action->params);
-	if (create || patch)
-		body = v1_object_schema(resource->table->attrs, V1_INPUT,
-					create ? ASH_FOR_CREATE : ASH_FOR_PATCH);
-	else if (action->params)
-		body = v1_object_schema(action->params, V1_INPUT, ASH_FOR_ACTION);
-	else
+	if (!attrs)
 		return;
+	body = v1_object_schema(attrs, V1_INPUT, use);
 	body = named(d, camel(name, p->noun, p->verb, "request"), body);
 	gw_set(operation, "requestBody",
 	       json_pack("{s:b, s:o}", "required", true, "content",

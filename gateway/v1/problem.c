@@ -94,12 +94,16 @@ bool v1_fail_input(struct v1_call *c, const struct ash_attr_refusal *refusal)
 static enum v1_problem problem_of(const struct gw_request *r)
 {
 	enum v1_problem problem = json_integer_value(json_object_get(r->error, "problem"));
+	json_int_t code = json_integer_value(json_object_get(r->error, "errorCode"));
 
 	if (problem)
 		return problem;
+	/* Denied to every role, such as the deletion of a secure snapshot. */
+	if (r->refusal == ASH_E_DENIED && code != GW_E_DENIED)
+		return V1_WRONG_STATE;
 	if (r->refusal)
 		return of_refusal(r->refusal);
-	return of_status(r->status, json_integer_value(json_object_get(r->error, "errorCode")));
+	return of_status(r->status, code);
 }
 
 unsigned v1_problem_status(const struct gw_request *r)

@@ -61,7 +61,8 @@ struct v1_call {
 
 /**
  * struct v1_action - POST to .../actions/@name, or a resource's creation, patch or deletion.
- * @params: of an action or deletion. Creation and patch take the resource's attributes.
+ * @params: of an action or deletion. A patch takes the resource's attributes, as does a creation
+ *	without @params.
  * @request: the constant part of the MDM request, such as "migrate.volume=$id
  *	migrate.action=MIGRATE_PAUSE". $id and $name are the subject's. A message alone creates it.
  *	A patch lists every command that its attributes need; those that have input are sent.
@@ -138,6 +139,9 @@ struct v1_operation {
 extern const struct v1_resource *const v1_resources[];
 extern const struct v1_operation *const v1_operations[];
 extern const struct v1_resource v1_pool, v1_volume;
+extern const struct v1_resource v1_deleted_volume, v1_snapshot_policy, v1_transfer;
+extern const struct v1_resource v1_sdc, v1_mapping, v1_target, v1_target_node;
+extern const struct v1_operation v1_merge, v1_fence, v1_serve_target, v1_drain_node;
 
 /* problem.c. @field may be NULL. All return false. */
 bool v1_fail(struct v1_call *c, enum v1_problem problem, const char *field, const char *fmt, ...)
@@ -163,6 +167,9 @@ uint64_t v1_count(const struct v1_call *c, Pb__Kind kind, uint64_t owner);
 /* input.c */
 /* Converts the query's strings to the types of @attrs, as far as they fit. */
 json_t *v1_typed_query(const struct v1_call *c, const struct ash_attr *attrs);
+/* The rows that describe the input of @action. */
+const struct ash_attr *v1_input_of(const struct v1_resource *resource,
+				   const struct v1_action *action, enum ash_attr_use *ret_use);
 bool v1_check_input(struct v1_call *c, const struct ash_attr *attrs, enum ash_attr_use use);
 /* 0, false and "" for what is not given. */
 bool v1_given(const struct v1_call *c, const char *name);
@@ -181,6 +188,8 @@ bool v1_perform(struct v1_call *c);
 /* A request from a template; free it with ash_pb_free(). */
 Pb__Request *v1_request(const struct v1_call *c, const char *template);
 struct ash_error v1_verify_template(const char *template);
+/* The reply to a pb.Query from a template, or NULL; free it with ash_pb_free(). */
+Pb__Reply *v1_query(struct v1_call *c, const char *template);
 /* Sends @req with the caller's rights. Sets c->reply. */
 bool v1_send(struct v1_call *c, const Pb__Request *req);
 

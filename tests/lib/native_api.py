@@ -13,7 +13,8 @@ PREFIX = "/ashlar/v1"
 class Problem(Exception):
     def __init__(self, body):
         super().__init__(body)
-        self.status, self.code, self.detail, self.field = body["status"], body["code"], body["detail"], body.get("field")
+        self.status, self.code, self.detail = body["status"], body["code"], body["detail"]
+        self.field = body.get("field")
 
 
 def closed(schema):

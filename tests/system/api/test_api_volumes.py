@@ -48,8 +48,8 @@ def test_a_patch_changes_only_what_it_names(cluster, api, pool):
     for change in ({"slow_times": 5}, {"max_errors_per_hour": 0}, {"spare_percent": 20, "auto_pgs": False},
                    {"spare_percent": 0, "undelete_retention_seconds": 60}, {"undelete_retention_seconds": 0},
                    {"media": "hdd", "ram_cache": True}, {"media": "auto"},
-                   {"name": "renamed", "scrub_paused": True, "scrub_bandwidth_bytes": 2 * MIB, "alert_high_percent": 70},
-                   {"scrub_paused": False}):
+                   {"name": "renamed", "scrub_paused": True, "scrub_bandwidth_bytes": 2 * MIB},
+                   {"scrub_paused": False, "alert_high_percent": 70}):
         before, after = api.get(path), api.patch(path, **change)
         assert {name: after[name] for name in settings} == {name: before[name] for name in settings} | change
     rebuild = api.patch(path, rebuild={"policy": "dynamic", "app_iops": 50})["rebuild"]

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+/* Clients, and the mappings of volumes to them. */
+#include "common/attr/tables.h"
+#include "common/shared/limiter.h"
+
+/* clang-format off */
+static const struct ash_attr sdc[] = {
+	{"name", ASH_ATTR_NAME, "Unique among the clients", .flags = ASH_ATTR_REQUIRED,
+	 .option = "name", .stored = "name", .input = "sdc_add.name", .patch = "rename.name"},
+	{"guid", ASH_ATTR_UUID, "The GUID that the client prints at startup",
+	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_FILTER,
+	 .option = "guid", .stored = "guid", .input = "sdc_add.guid"},
+	{"address", ASH_ATTR_TEXT, "Free-form location, for display only", .flags = ASH_ATTR_NULLABLE,
+	 .option = "address", .stored = "address", .input = "sdc_add.address"},
+	{"connected_from", ASH_ATTR_TEXT, "Its connections to the MDM leader", .flags = ASH_ATTR_LIST},
+	{0},
+};
+
+#define LIMIT(field, least) \
+	ASH_ATTR_NULLABLE, .min = (least), .max = ASH_LIMIT_MAX, .stored = "limits." field, \
+	.input = "map.limits." field, .patch = "map_set.limits." field, .present = "map_set.has_" field
+
+static const struct ash_attr mapping[] = {
+	{"volume_id", ASH_ATTR_ID, "The volume", .flags = ASH_ATTR_REQUIRED, .refers = "volume",
+	 .stored = "volume", .input = "map.volume"},
+	{"sdc_id", ASH_ATTR_ID, "The client that may open it", .flags = ASH_ATTR_REQUIRED,
+	 .refers = "sdc", .stored = "sdc", .input = "map.sdc"},
+	{"read_only", ASH_ATTR_BOOL, "Refuse writes, also those of a client that has it open",
+	 .flags = ASH_ATTR_FILTER, ASH_DEFAULT(false),
+	 .option = "read-only", .stored = "read_only", .input = "map.read_only",
+	 .patch = "map_set.read_only"},
+	{"shared", ASH_ATTR_BOOL, "Allow several clients; a patch can only end sharing",
+	 .flags = ASH_ATTR_FILTER, ASH_DEFAULT(false),
+	 .option = "shared", .stored = "shared", .input = "map.shared",
+	 .patch = "!map_set.exclusive"},
+	{"probe", ASH_ATTR_BOOL, "Let the client's host scan the volume's contents",
+	 .feature = ASH_GATE_MAPPING_PROBE, .option = "probe", .input = "map.probe",
+	 .patch = "map_set.probe"},
+	{"iops_limit", ASH_ATTR_NUMBER, "IOPS limit", ASH_UNIT_PER_S,
+	 LIMIT("iops", ASH_LIMIT_IOPS_MIN), .option = "iops-limit"},
+	{"bandwidth_limit_bytes", ASH_ATTR_NUMBER, "Bandwidth limit", ASH_UNIT_BYTES_PER_S,
+	 LIMIT("bytes_per_s", ASH_LIMIT_BYTES_MIN), .option = "bandwidth-limit"},
+	{"iops_per_gib", ASH_ATTR_NUMBER, "IOPS limit per GiB of volume size", ASH_UNIT_PER_S,
+	 LIMIT("iops_per_gib", 1), .option = "iops-per-gib"},
+	{"bandwidth_per_gib_bytes", ASH_ATTR_NUMBER, "Bandwidth limit per GiB of volume size",
+	 ASH_UNIT_BYTES_PER_S, LIMIT("bytes_per_s_per_gib", 1024), .option = "bandwidth-per-gib"},
+	{"effective_iops_limit", ASH_ATTR_NUMBER, "The lower of the two IOPS limits",
+	 ASH_UNIT_PER_S, ASH_ATTR_NULLABLE},
+	{"effective_bandwidth_limit_bytes", ASH_ATTR_NUMBER, "The lower of the two bandwidth limits",
+	 ASH_UNIT_BYTES_PER_S, ASH_ATTR_NULLABLE},
+	{0},
+};
+
+const struct ash_attr_table ash_sdc_table = {
+	"sdc", "sdcs", "A client host", &pb__sdc__descriptor, NULL, sdc};
+
+const struct ash_attr_table ash_mapping_table = {
+	"mapping", "mappings", "The right of a client to open a volume, with its limits",
+	&pb__mapping__descriptor, NULL, mapping};
+/* clang-format on */

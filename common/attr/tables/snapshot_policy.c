@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: MIT
+#include "common/attr/tables.h"
+
+#define DAY_S 86400ull
+
+/* clang-format off */
+#define SETTING(field) \
+	.stored = "" field, .input = "snapshot_policy." field, .patch = "snapshot_policy." field
+
+static const struct ash_attr schedule[] = {
+	{"at_seconds", ASH_ATTR_NUMBER, "Time after local midnight", ASH_UNIT_S, ASH_ATTR_REQUIRED,
+	 .max = DAY_S - 60, .step = 60, .stored = "at_s"},
+	{"weekday", ASH_ATTR_CHOICE, "For an interval of whole weeks", .flags = ASH_ATTR_NULLABLE,
+	 .choices = "|mon|tue|wed|thu|fri|sat|sun", .stored = "weekday"},
+	{"zone", ASH_ATTR_TEXT, "Time zone, such as UTC or Europe/Berlin", .flags = ASH_ATTR_REQUIRED,
+	 .min = 1, .max = 64, .stored = "zone"},
+	{0},
+};
+
+static const struct ash_attr attrs[] = {
+	{"name", ASH_ATTR_NAME, "Unique among the policies", .flags = ASH_ATTR_REQUIRED,
+	 .option = "name", SETTING("name")},
+	{"every_seconds", ASH_ATTR_NUMBER, "Interval between snapshots", ASH_UNIT_S, ASH_ATTR_REQUIRED,
+	 .min = 1, .max = 3650 * DAY_S, .option = "every", SETTING("interval_s")},
+	{"keep", ASH_ATTR_NUMBER, "Snapshots to retain, per level; lowering it deletes snapshots",
+	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_LIST, .min = 1, .max = 200, .max_items = 6,
+	 .option = "keep", SETTING("keep")},
+	{"schedule", ASH_ATTR_OBJECT, "Aligns the snapshots with local time",
+	 .flags = ASH_ATTR_NULLABLE, .members = schedule, .feature = ASH_GATE_SCHEDULES,
+	 SETTING("schedule")},
+	{"paused", ASH_ATTR_BOOL, "Take no snapshots", ASH_DEFAULT(false),
+	 .option = "paused", SETTING("paused")},
+	{"read_only", ASH_ATTR_BOOL, "Its snapshots allow only read-only mappings", ASH_DEFAULT(false),
+	 .option = "read-only", SETTING("read_only")},
+	{"secure", ASH_ATTR_BOOL, "Its snapshots cannot be deleted or changed before they expire",
+	 ASH_DEFAULT(false), .option = "secure", SETTING("secure")},
+	{"volume_ids", ASH_ATTR_ID, "The volumes that it takes snapshots of", .flags = ASH_ATTR_LIST,
+	 .refers = "volume"},
+	{"last_unix_s", ASH_ATTR_NUMBER, "Time of the last snapshots", ASH_UNIT_UNIX_S,
+	 ASH_ATTR_NULLABLE, .stored = "published_unix_s"},
+	{"next_unix_s", ASH_ATTR_NUMBER, "Time of the next ones", ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE},
+	{"failures", ASH_ATTR_NUMBER, "Failed attempts so far", .stored = "failures"},
+	{"last_failure_unix_s", ASH_ATTR_NUMBER, "Time of the last failure", ASH_UNIT_UNIX_S,
+	 ASH_ATTR_NULLABLE, .stored = "failed_unix_s"},
+	{"last_error", ASH_ATTR_TEXT, "Why the last attempt failed; null after a success",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "error"},
+	{0},
+};
+
+const struct ash_attr_table ash_snapshot_policy_table = {
+	"snapshot-policy", "snapshot-policies",
+	"Takes periodic snapshots of its volumes, as a consistency group, and expires them",
+	&pb__snapshot_policy__descriptor, NULL, attrs};
+/* clang-format on */

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: MIT */
+/* The states of published volumes and target nodes, from the query "targets". */
+#ifndef ASHLAR_COMMON_MAP_PUBLICATION_H
+#define ASHLAR_COMMON_MAP_PUBLICATION_H
+
+#include <stdio.h>
+#include <string.h>
+
+#include "proto/mgmt/ashlar.pb-c.h"
+
+#define ASH_PORTAL_TEXT 64
+
+static inline const char *ash_portal_format(const Pb__Portal *portal, char text[ASH_PORTAL_TEXT])
+{
+	snprintf(text, ASH_PORTAL_TEXT, strchr(portal->host, ':') ? "[%s]:%u" : "%s:%u",
+		 portal->host, portal->port);
+	return text;
+}
+
+/* @owner may be NULL. */
+static inline const char *ash_publication_state(const Pb__Publication *pub,
+						const Pb__TargetNode *owner)
+{
+	if (!owner || !owner->up)
+		return "down";
+	if (pub->next_owner)
+		return "moving";
+	if (pub->served)
+		return "served";
+	return pub->fenced ? "opening" : "fencing";
+}
+
+static inline const char *ash_target_node_state(const Pb__TargetNode *node)
+{
+	if (!node->up)
+		return "down";
+	if (node->fault)
+		return node->fault == PB__TARGET_FAULT__FAULT_HOSTS ? "no-hosts" : "no-storage";
+	return "up";
+}
+
+#endif

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/core/cli.h"
+#include "cli/core/resolve.h"
 #include "common/base/clean.h"
 
 #define TIMEOUT_S 20
@@ -51,21 +51,15 @@ static const struct cli_opt *find_option(const struct cli_opt *opts, const char 
 /* Cuts the id off a volume's NAME@ID. Anything else is left for the check of the name. */
 static void take_id(struct cli_args *a, const struct cli_opt *o, char *text)
 {
-	char *at = strchr(text, '@');
+	char *at = strrchr(text, '@');
 	size_t digits = at ? strspn(at + 1, "0123456789") : 0;
-	Pb__NamedVolume *v;
 
 	if (o->type != CLI_NAME ||
 	    cli_word_index("volume|snapshot", o->name, strlen(o->name)) < 0 || !digits ||
 	    digits > ID_DIGITS_MAX || at[1 + digits])
 		return;
 	*at = '\0';
-	v = ash_xcalloc(1, sizeof(*v));
-	pb__named_volume__init(v);
-	v->name = text;
-	v->id = strtoull(at + 1, NULL, 10);
-	a->expected = ash_xrealloc(a->expected, (a->expected_count + 1) * sizeof(*a->expected));
-	a->expected[a->expected_count++] = v;
+	cli_expect_volume(a, text, strtoull(at + 1, NULL, 10));
 }
 
 static struct ash_error take(struct cli_args *a, const struct cli_opt *o, char *text)
@@ -74,7 +68,7 @@ static struct ash_error take(struct cli_args *a, const struct cli_opt *o, char *
 	struct ash_error err;
 
 	take_id(a, o, text);
-	err = cli_value_parse(o, text, v);
+	err = cli_needs_resolving(a->verb, o, text) ? ash_error_ok() : cli_value_parse(o, text, v);
 	if (ash_failed(&err))
 		return err;
 	if (v->text && !o->many && o->type != CLI_FLAG)
@@ -259,6 +253,9 @@ void cli_args_done(struct cli_args *a)
 	for (size_t i = 0; i < a->expected_count; i++)
 		free(a->expected[i]);
 	free(a->expected);
+	for (size_t i = 0; i < a->kept_count; i++)
+		free(a->kept[i]);
+	free(a->kept);
 }
 
 const struct cli_value *cli_value(const struct cli_args *a, const char *name)

@@ -196,6 +196,8 @@ static void name_objects(const struct cli_args *a, Pb__Admin *admin)
 		{"sdc", &admin->sdc},
 	};
 
+	if (a->domain)
+		admin->domain = a->domain;
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		if (cli_has(a, names[i].option))
 			*names[i].name = cli_text(a, names[i].option);

@@ -117,8 +117,11 @@ struct cli_args {
 	const char *mdms;		/* NULL: from the environment */
 	uint32_t timeout_ms;
 	uint64_t deadline_ms;	    /* end of the whole command, as cli_now_ms() */
-	Pb__NamedVolume **expected; /* the volumes that were given as NAME@ID */
+	Pb__NamedVolume **expected; /* the volumes that were given as NAME@ID or id:N */
 	size_t expected_count;
+	char *domain; /* that an id:N has selected, for a verb without --protection-domain */
+	char **kept;  /* owns the names that replaced an id:N or a real name */
+	size_t kept_count;
 	FILE *out;
 };
 
@@ -226,8 +229,10 @@ struct cli_col {
 /* Both take @rows or @object over from nobody: they only read. */
 void cli_table(FILE *out, const json_t *rows, const struct cli_col *cols);
 void cli_fields(FILE *out, const json_t *object, const struct cli_col *cols);
-/* A line of text that may have come from others: a disk's label, say. */
+/* A line of text that may have come from others: a disk's label, say. Shows real names. */
 void cli_line(FILE *out, const char *before, const char *text);
+/* To an object that has an id and a name. The next two functions do this themselves. */
+json_t *cli_add_display_name(json_t *object);
 /* {"<key>": rows} or a table. Frees @rows. Returns 0, or 4 when the output cannot be written. */
 int cli_show_list(const struct cli_args *a, const char *key, json_t *rows,
 		  const struct cli_col *cols);

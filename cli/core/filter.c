@@ -4,13 +4,19 @@
 #include <strings.h>
 
 #include "cli/core/cli.h"
+#include "common/base/clean.h"
+#include "common/base/real_name.h"
 
 /* Names are case-sensitive; states and codes are not. */
 static bool is_value(const struct cli_opt *o, const json_t *field, const char *text)
 {
 	const char *value = json_string_value(field);
+	ash_auto_free char *shown = NULL;
 
-	return value && !(o->type == CLI_NAME ? strcmp(value, text) : strcasecmp(value, text));
+	if (!value || o->type == CLI_NAME)
+		return value && !strcmp(value, text);
+	shown = ash_names_display(ash_xstrdup(value));
+	return !strcasecmp(value, text) || !strcasecmp(shown, text);
 }
 
 static bool matches(const struct cli_opt *o, const json_t *row, const char *text)

@@ -2,7 +2,7 @@
 /* From argv to the verb. */
 #include <string.h>
 
-#include "cli/core/cli.h"
+#include "cli/core/resolve.h"
 #include "common/base/clean.h"
 
 static int usage(const struct ash_error *err)
@@ -126,8 +126,12 @@ static int leading(int argc, char **argv)
 
 static int run_parsed(struct cli_args *a)
 {
-	struct ash_error err = cli_check_expected(a);
+	struct ash_error err = cli_resolve(a);
 
+	if (err.code == ASH_E_USAGE)
+		return usage(&err);
+	if (!ash_failed(&err))
+		err = cli_check_expected(a);
 	if (!ash_failed(&err))
 		err = cli_imply(a);
 	if (ash_failed(&err))

@@ -5,6 +5,7 @@
 
 #include "cli/core/cli.h"
 #include "common/base/clean.h"
+#include "common/base/real_name.h"
 #include "common/base/size.h"
 #include "common/base/uuid.h"
 
@@ -60,7 +61,7 @@ static void copy_clean(char *buf, size_t room, const char *text)
 	char before = 0, next;
 
 	snprintf(buf, room, "%s", text && *text ? text : "-");
-	for (char *c = buf; *c; c++, before = next) {
+	for (char *c = ash_names_display(buf); *c; c++, before = next) {
 		next = *c;
 		*c = clean(before, next);
 	}
@@ -68,9 +69,11 @@ static void copy_clean(char *buf, size_t room, const char *text)
 
 void cli_line(FILE *out, const char *before, const char *text)
 {
+	ash_auto_free char *shown = ash_names_display(ash_xstrdup(text));
+
 	fputs(before, out);
-	for (size_t i = 0; text[i]; i++)
-		fputc(clean(i ? text[i - 1] : 0, text[i]), out);
+	for (size_t i = 0; shown[i]; i++)
+		fputc(clean(i ? shown[i - 1] : 0, shown[i]), out);
 	fputc('\n', out);
 }
 
@@ -241,9 +244,21 @@ int cli_show_json(const struct cli_args *a, json_t *value)
 	return cli_written(a);
 }
 
+json_t *cli_add_display_name(json_t *object)
+{
+	const char *name = json_string_value(json_object_get(object, "name"));
+
+	if (name && json_object_get(object, "id"))
+		json_object_set_new(object, "display_name",
+				    cli_json_text(ash_name_display(name).text));
+	return object;
+}
+
 int cli_show_list(const struct cli_args *a, const char *key, json_t *rows,
 		  const struct cli_col *cols)
 {
+	for (size_t i = 0; a->json && i < json_array_size(rows); i++)
+		cli_add_display_name(json_array_get(rows, i));
 	if (a->json)
 		return cli_show_json(a, json_pack("{s:o}", key, rows));
 	cli_table(a->out, rows, cols);
@@ -254,7 +269,7 @@ int cli_show_list(const struct cli_args *a, const char *key, json_t *rows,
 int cli_show_object(const struct cli_args *a, json_t *object, const struct cli_col *cols)
 {
 	if (a->json)
-		return cli_show_json(a, object);
+		return cli_show_json(a, cli_add_display_name(object));
 	cli_fields(a->out, object, cols);
 	json_decref(object);
 	return cli_written(a);

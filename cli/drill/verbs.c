@@ -83,6 +83,15 @@ static json_t *make_rows(const Pb__Map *map, const struct drill_means *means)
 		bool possible;
 
 		drill_means_lack(means, (enum drill_kind)k, note, sizeof(note));
+		if (!json_array_size(names) && (k == DRILL_SITE || k == DRILL_FAULT_SET))
+			snprintf(
+				note, sizeof(note), "%s",
+				k == DRILL_SITE
+					? "no fault set has a site; see `ashlar fault-set set-site --help`"
+					: "there is no fault set; see `ashlar fault-set create --help`");
+		else if (!json_array_size(names) && !*note)
+			snprintf(note, sizeof(note), "there is no %s that the commands reach",
+				 info->noun);
 		possible = !*note;
 		if (possible && k == DRILL_DEVICE && json_array_size(names) < map->n_devices)
 			snprintf(note, sizeof(note), "only on SDSs listed in device-sds in %s",

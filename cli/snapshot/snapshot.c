@@ -10,6 +10,7 @@
 #include "cli/objects/labels.h"
 #include "cli/transfer/verbs.h"
 #include "common/base/clean.h"
+#include "common/base/real_name.h"
 #include "common/base/units.h"
 
 #define RESENDS 3
@@ -229,8 +230,11 @@ static int create(const struct cli_args *a)
 		return usage(a, "give one name, or one for each --volume");
 	for (size_t i = 0; i < volumes->count; i++) {
 		struct member *m = &members[i];
+		char suffix[ASH_NAME_MAX + 2];
 
-		snprintf(m->name, sizeof(m->name), "%s-%s", volumes->list[i], names->text);
+		snprintf(suffix, sizeof(suffix), "-%s", names->text);
+		if (!ash_name_derive(volumes->list[i], NULL, suffix, m->name))
+			snprintf(m->name, sizeof(m->name), "%s%s", volumes->list[i], suffix);
 		pb__snapshot_def__init(&m->def);
 		m->def.volume_name = volumes->list[i];
 		m->def.name = names->count == volumes->count ? names->list[i] : m->name;

@@ -7,6 +7,8 @@
 
 #include "cli/transfer/env.h"
 #include "cli/transfer/verbs.h"
+#include "common/base/clean.h"
+#include "common/base/real_name.h"
 #include "common/base/size.h"
 #include "sdc/transfer/stream_fd.h"
 
@@ -54,6 +56,7 @@ static struct ash_error find_pool(const struct cli_args *a, uint64_t *ret_pool)
 static int report(const struct cli_args *a, const struct ash_transfer_result *result,
 		  const char *from, const char *done, const char *volume)
 {
+	ash_auto_free char *shown = NULL;
 	char size[24], losses[80];
 
 	if (a->json)
@@ -62,7 +65,9 @@ static int report(const struct cli_args *a, const struct ash_transfer_result *re
 				     "data_bytes", cli_json_number(result->progress.data_bytes),
 				     "unreadable_bytes",
 				     cli_json_number(result->progress.unreadable_bytes)));
-	fprintf(a->out, "\"%s\" %s volume \"%s\", %s of data%s\n", from, done, volume,
+	shown = ash_names_display(ash_xstrdup(from));
+	fprintf(a->out, "\"%s\" %s volume \"%s\", %s of data%s\n", shown, done,
+		ash_name_display(volume).text,
 		ash_size_format(result->progress.data_bytes, size, sizeof(size)),
 		cli_transfer_losses(result, losses, sizeof(losses)));
 	return cli_written(a);

@@ -104,14 +104,15 @@ const struct gw_object *api_by_name(struct gw_request *r, const struct api_type 
 {
 	const struct gw_object *found = NULL;
 	const struct gw_table *all = api_table(r, type);
-	struct gw_name stored;
+	struct ash_name stored;
 
 	if (!all)
 		return NULL;
-	if (gw_name_is_valid(name)) {
-		stored = gw_name_to_cluster(name);
+	if (gw_name_is_valid(name))
+		stored = ash_name_encode(name);
+	/* A derived name, such as that of a scheduled snapshot, can be longer. */
+	if (gw_name_is_valid(name) || ash_name_from_display(name, &stored))
 		name = stored.text;
-	}
 	GW_EACH_IN(all, o) {
 		if (strcmp(o->name, name) ||
 		    (owner && !gw_view_belongs(r->view, type->kind, o, owner)))

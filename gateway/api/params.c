@@ -45,7 +45,7 @@ static json_t *parse_number(struct gw_request *r, const struct api_param *p, con
 static json_t *parse_name(struct gw_request *r, const char *text)
 {
 	if (gw_name_is_printable(text))
-		return json_string(gw_name_to_cluster(text).text);
+		return json_string(ash_name_encode(text).text);
 	if (strlen(text) > GW_NAME_MAX)
 		gw_fail(r, 500, GW_E_LONG_NAME, "The name is longer than %d bytes", GW_NAME_MAX);
 	else

@@ -65,8 +65,7 @@ const struct gw_object *api_sdc_by_ip(struct gw_request *r, const char *ip)
 		if (found) {
 			gw_fail(r, 400, GW_E_SYNTAX,
 				"Several SDCs have this IP address, among them %s and %s; use the GUID",
-				gw_name_from_cluster(found->name).text,
-				gw_name_from_cluster(o->name).text);
+				ash_name_decode(found->name).text, ash_name_decode(o->name).text);
 			return NULL;
 		}
 		found = o;

@@ -51,7 +51,7 @@ static void family(struct writer *w, Pb__Kind kind, const char *name, const char
 
 static void label(struct writer *w, const char *key, const char *stored)
 {
-	struct gw_name value = gw_name_from_cluster(stored);
+	struct ash_name value = ash_name_decode(stored);
 
 	fprintf(w->out, "%c%s=\"", w->has_labels ? ',' : '{', key);
 	for (const char *c = value.text; *c; c++) {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/real_name.h"
 
 #define TEXT_BYTES 255
 
@@ -38,13 +39,13 @@ void snmp_put_number64(struct snmp_row *row, uint64_t value)
 
 void snmp_put_text(struct snmp_row *row, const char *text)
 {
-	size_t length = strnlen(text, TEXT_BYTES);
-	char *copy;
+	char *copy = ash_names_display(ash_xstrdup(text));
+	size_t length = strnlen(copy, TEXT_BYTES);
 
-	while (length && (text[length] & 0xc0) == 0x80) /* inside a UTF-8 sequence */
+	while (length && (copy[length] & 0xc0) == 0x80) /* inside a UTF-8 sequence */
 		length--;
-	copy = ash_xcalloc(length + 1, 1);
-	put(row, SNMP_TEXT, 0)->text = memcpy(copy, text, length);
+	copy[length] = '\0';
+	put(row, SNMP_TEXT, 0)->text = copy;
 }
 
 void snmp_skip(struct snmp_row *row, unsigned columns)

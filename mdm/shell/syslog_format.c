@@ -5,6 +5,7 @@
 #include <syslog.h>
 #include <time.h>
 
+#include "common/base/real_name.h"
 #include "mdm/core/access/access.h"
 #include "mdm/shell/access.h"
 
@@ -53,6 +54,26 @@ static void put_header(char *message, const struct syslog_origin *origin, unsign
 		put(message, " seq=\"%llu\"", (unsigned long long)seq);
 }
 
+/* With real names, escaped. */
+static char *displayed(const char *text, char *buf, size_t room)
+{
+	char copy[SYSLOG_MESSAGE_BYTES];
+
+	snprintf(copy, sizeof(copy), "%s", text);
+	return access_escape(ash_names_display(copy), buf, room);
+}
+
+/* @detail is escaped already, but the real names in it are not. */
+static size_t put_detail(char *message, const char *detail)
+{
+	char copy[SYSLOG_MESSAGE_BYTES];
+
+	snprintf(copy, sizeof(copy), "%s", detail);
+	for (const unsigned char *c = (const void *)ash_names_display(copy); *c; c++)
+		put(message, *c > '~' ? "\\x%02x" : "%c", *c);
+	return strlen(message);
+}
+
 size_t syslog_format_event(const struct syslog_origin *origin, const Pb__Event *event,
 			   char ret_message[SYSLOG_MESSAGE_BYTES])
 {
@@ -61,8 +82,8 @@ size_t syslog_format_event(const struct syslog_origin *origin, const Pb__Event *
 
 	put_header(ret_message, origin, severities[event->severity & 3], event->unix_ms,
 		   event->code, event->seq);
-	put_param(ret_message, "object", access_escape(event->object, text, sizeof(text)));
-	return put(ret_message, "] %s", access_escape(event->message, text, sizeof(text)));
+	put_param(ret_message, "object", displayed(event->object, text, sizeof(text)));
+	return put(ret_message, "] %s", displayed(event->message, text, sizeof(text)));
 }
 
 size_t syslog_format_audit(const struct syslog_origin *origin, const Pb__AuditRecord *record,
@@ -78,7 +99,7 @@ size_t syslog_format_audit(const struct syslog_origin *origin, const Pb__AuditRe
 	put_param(ret_message, "action", record->action);
 	put_param(ret_message, "result", result);
 	/* Many receivers drop structured data. The trustworthy fields come first. */
-	return put(ret_message, "] %s from %s: %s by %s%s%s", result,
-		   *record->source ? record->source : "-", record->action, record->actor,
-		   *record->detail ? ": " : "", record->detail);
+	put(ret_message, "] %s from %s: %s by %s%s", result, *record->source ? record->source : "-",
+	    record->action, record->actor, *record->detail ? ": " : "");
+	return put_detail(ret_message, record->detail);
 }

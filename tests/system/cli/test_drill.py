@@ -135,7 +135,9 @@ def test_commands_that_fail(three, tmp_path):
     assert os.path.exists(began), "it may have broken something nevertheless"
     p = three.run("drill", "run", "device", "--name", "sds1-d1")
     assert p.returncode == 2 and "--stop-command" in p.stderr and "--breakable" in p.stderr
-    notes = {r["kind"]: r["note"] for r in three.ashlar("drill", "list")["drills"]}
+    drills = three.ashlar("drill", "list")["drills"]
+    notes = {r["kind"]: r["note"] for r in drills}
+    assert all(r["names"] for r in drills if r["possible"]) and "no fault set has a site" in notes["site"]
     assert "devcluster up --breakable" in notes["device"] and "devcluster up --netns" in notes["network"]
     p = three.run("drill", "run", "sds", "--name", "sds1", "--report", str(began))  # which is a file
     assert p.returncode == 1 and "--report" in p.stderr and "workload started" not in p.stderr

@@ -104,3 +104,33 @@ def test_a_wait_follows_its_object_through_a_rename(make_cluster):
     c.ashlar("device", "rename", "sds1-d1", "renamed")
     c.ashlar("device", "remove", "renamed", "--cancel")
     assert 'the removal of "renamed" was cancelled' in removal.communicate()[1]
+
+
+def test_commands_take_and_show_the_real_name(cluster):
+    real, stored = "SQL Data 01", "b64.U1FMIERhdGEgMDE"
+    create(cluster, stored)
+    create(cluster, "logs")
+    shown = cluster.ashlar("volume", "show", real)
+    assert (shown["name"], shown["display_name"]) == (stored, real)
+    cluster.ashlar("snapshot", "create", "monday", "--volume", real, "--volume", "logs")
+    assert cluster.ashlar("snapshot", "show", f"{real}-monday")["parent"] == stored
+    for line in (("volume", "list"), ("snapshot", "list", real), ("volume", "map", real, "sdc1"), ("mapping", "list"),
+                 ("audit", "list")):
+        text = cluster.run(*line).stdout
+        assert real in text and "b64." not in text, line
+    assert f'"{real}"' in refused(cluster, "volume", "delete", stored)
+    cluster.ashlar("volume", "delete", real, "--force")
+    assert "is not a valid name" in refused(cluster, "volume", "show", real)
+
+
+def test_ids_stand_for_names(cluster, namesakes):
+    volume, sdc = create(cluster, "numbered"), cluster.ashlar("sdc", "show", "sdc1")["id"]
+    cluster.ashlar("volume", "map", f"id:{volume}", f"id:{sdc}")
+    assert cluster.ashlar("volume", "show", f"id:{volume}")["mapped_to"] == ["sdc1"]
+    assert f"there is no volume with id {sdc}" in refused(cluster, "volume", "delete", f"id:{sdc}", "--force")
+    for noun, key in (("pool", "pools"), ("fault-set", "fault_sets"), ("mdm", "mdms"), ("device", "devices")):
+        for row in cluster.ashlar(noun, "list")[key]:
+            assert cluster.ashlar(noun, "show", f"id:{row['id']}")["id"] == row["id"]
+    other = next(row["id"] for row in cluster.ashlar("fault-set", "list")["fault_sets"]
+                 if row["protection_domain"] == "pd2")
+    assert "different protection domains" in refused(cluster, "sds", "set-fault-set", "sds1", f"id:{other}")

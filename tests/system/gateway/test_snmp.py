@@ -89,14 +89,15 @@ def agrees(cluster, snmp):
 def test_a_walk_agrees_with_the_status_and_a_dead_sds_sends_traps(make_cluster, home):
     cluster = make_cluster(*SMALL, "--secure")
     snmp = Snmp(cluster, home)
-    cluster.volume("v", "64MiB")
-    server = cluster.nbd("v")
+    cluster.volume("b64.U1FMIERhdGEgMDE", "64MiB")
+    server = cluster.nbd("b64.U1FMIERhdGEgMDE")
     subprocess.run(fio_argv(server.uri, "--rw=randwrite", "--number_ios=300"), check=True, capture_output=True,
                    timeout=60)
     snmp.wait("ashlarIoWriteOperations.system.1", "300")
     values = wait_until("agreement", 30, lambda: agrees(cluster, snmp))
     assert int(values["ashlarUsedCapacity.0"]) > 0 and values["ashlarIoWriteBytes.system.1"] == str(300 * 4096)
     assert sorted(column(values, "ashlarSdsName").values()) == ["sds1", "sds2", "sds3"]
+    assert list(column(values, "ashlarVolumeName").values()) == ["SQL Data 01"]
     assert list(column(values, "ashlarVolumeSize").values()) == [str(64 << 20)]
     assert list(column(values, "ashlarMdmIsLeader").values()).count("true") == 1
     assert snmp.walk("snmpbulkwalk").keys() == values.keys()

@@ -124,6 +124,9 @@ def test_rsyslog(cluster, tmp_path):
     cluster.ashlar("syslog", "add", f"127.0.0.1:{rsyslog.udp}", "--protocol", "udp", "--facility", "17")
     Connection(cluster, "", source="127.0.0.5").login('eve" result="ok"]\r\n<13>1 \\ü')
     cluster.volume("logged", "1MiB")
+    cluster.volume("b64.WsO8cmljaCAx", "1MiB")
+    wait_until("the real name", 30, lambda: any(r"volume=Z\xc3\xbcrich 1 sdc=sdc1" in record["msg"]
+                                                for record in rsyslog.records(action="map")))
     for name, facility in (("imtcp", "local0"), ("imudp", "local1")):
         assert rsyslog.wait(inputname=name, source="127.0.0.5").items() >= {
             "protocol-version": "1", "app-name": "ashlar", "pri-text": f"{facility}.warning", "result": "denied",

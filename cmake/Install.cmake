@@ -6,6 +6,7 @@ set(ASHLAR_ENV_DIR /etc/default CACHE PATH "Where the units look for their setti
 
 add_custom_target(programs DEPENDS ashlar_program_cli ashlar-sdt ashlar-mdm ashlar-sds ashlar-sdc ashlar-gateway ashlar-sdr ashlar_shared
   ashlar-snmp)
+add_dependencies(programs python-client)
 
 install(TARGETS ashlar_program_cli RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(TARGETS ashlar-mdm ashlar-sds ashlar-sdc ashlar-sdt RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})

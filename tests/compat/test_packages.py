@@ -25,6 +25,7 @@ test "$(systemctl is-enabled ashlar-sds)" = disabled
 printf '#include <ashlar.h>\\nvoid *use = ash_connect; int main(void) { return 0; }' >/mnt/user.c
 cc /mnt/user.c $(pkg-config --cflags --libs ashlar) -o /mnt/user
 /mnt/user
+/usr/bin/python3 -c 'from ashlar_api import Client'
 
 mkdir /mnt/bin
 ln -s /usr/bin/ashlar /usr/sbin/ashlar-* /mnt/bin
@@ -43,6 +44,7 @@ mkdir -p /var/lib/ashlar
 cp -a /mnt/cluster/mdm1/state /var/lib/ashlar/mdm
 dpkg --purge $(for deb in /mnt/*.deb; do dpkg-deb --field $deb Package; done)
 test ! -e /usr/sbin/ashlar-mdm
+test ! -e /usr/lib/python3/dist-packages/ashlar_api
 test -s /var/lib/ashlar/mdm/identity
 """
 

@@ -68,6 +68,8 @@ class Files(unittest.TestCase):
                          "etc/default/ashlar-mdm", "etc/default/ashlar-sds", "etc/default/ashlar-sdc",
                          "etc/default/ashlar-nbd", "etc/default/ashlar-vhost", "usr/lib/udev/rules.d/60-ashlar.rules"):
                 self.assertTrue(os.path.isfile(root.path(name)), name)
+            for name in ("client.py", "transport.py", "py.typed"):
+                self.assertTrue(os.path.isfile(root.path("usr/lib/python3/dist-packages/ashlar_api", name)), name)
             completed = run("bash", "--norc", "-c", """source "$1"; COMP_LINE="$2 volume cr" COMP_POINT=${#COMP_LINE}
                 COMP_WORDS=($COMP_LINE) COMP_CWORD=2; _ashlar; echo "${COMPREPLY[*]}" """, "bash",
                             root.path("usr/share/bash-completion/completions/ashlar"), root.path("usr/bin/ashlar"))

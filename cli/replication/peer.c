@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar peer */
+#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -8,7 +9,8 @@
 #include "common/map/replication.h"
 
 #define OP(name) PB__PEER_OP__PEER_##name
-#define TOKEN_BYTES 2048
+#define TOKEN_BYTES 4096
+#define NEXT_LINE_MS 200
 #define PAIRING_MS 15000
 #define PEER CLI_SUBJECT("peer", "name of the peer")
 #define LIMIT                                                                                      \
@@ -35,8 +37,9 @@ static const struct cli_opt set_opts[] = {
 	 .arg = "HOST:PORT",
 	 .many = true,
 	 .help = "of one of its daemons; or auto, to learn them from the peer"},
-	{CLI_TOGGLE("remote-control",
-		    "let it choose unused volumes as targets, and order a failback")},
+	{CLI_TOGGLE(
+		"remote-control",
+		"let it choose unused volumes as targets, change shared groups, and order a failback")},
 	{0},
 };
 
@@ -99,6 +102,49 @@ static struct ash_error await_pairing(const struct cli_args *a, uint64_t id)
 	return err;
 }
 
+/*
+ * A token may be wrapped over several lines; the MDM removes the white space. Its addresses follow
+ * the "@". After a line of those, or on a terminal, the end of the input is not waited for.
+ */
+static size_t read_token(char token[TOKEN_BYTES])
+{
+	struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+	size_t length = 0;
+
+	while (length < TOKEN_BYTES) {
+		const char *addresses = memchr(token, '@', length);
+		bool may_end =
+			(addresses && memchr(addresses, '\n', length - (addresses - token))) ||
+			(length && isatty(STDIN_FILENO));
+		ssize_t got = poll(&input, 1, may_end ? NEXT_LINE_MS : -1) > 0
+				      ? read(STDIN_FILENO, token + length, TOKEN_BYTES - length)
+				      : 0;
+
+		if (got <= 0)
+			break;
+		length += (size_t)got;
+	}
+	return length;
+}
+
+/* Text after the token, such as a message from ssh, begins at a line with several words. */
+static size_t token_length(const char *text, size_t length)
+{
+	const char *addresses = memchr(text, '@', length);
+	size_t line = 0, words = 0;
+
+	for (size_t i = addresses ? (size_t)(addresses - text) : length; i < length; i++) {
+		if (text[i] == '\n') {
+			line = i;
+			words = 0;
+		} else if (line && text[i] > ' ' && strchr(" \t\n", text[i - 1]) && text[i - 1] &&
+			   ++words > 1) {
+			return line;
+		}
+	}
+	return length;
+}
+
 static int add_peer(const struct cli_args *a)
 {
 	Pb__CmdPeer c = PB__CMD_PEER__INIT;
@@ -106,10 +152,12 @@ static int add_peer(const struct cli_args *a)
 	struct cli_args fresh = *a;
 	struct ash_error err;
 	Pb__Reply *reply;
+	size_t length;
 
 	if (isatty(STDIN_FILENO))
 		fputs("Token from `ashlar peer token` on the other cluster: ", stderr);
-	if (!fgets(token, sizeof(token), stdin)) {
+	length = token_length(token, read_token(token));
+	if (!length) {
 		err = ash_error_make(ASH_E_USAGE, "no token on standard input; example: `%s`",
 				     a->verb->example);
 		return cli_fail(a, &err);
@@ -117,7 +165,7 @@ static int add_peer(const struct cli_args *a)
 	fresh.deadline_ms = cli_now_ms() + a->timeout_ms;
 	c.op = OP(ADD);
 	c.name = cli_text(a, "name");
-	c.token = (ProtobufCBinaryData){strlen(token), (uint8_t *)token};
+	c.token = (ProtobufCBinaryData){length, (uint8_t *)token};
 	c.bytes_per_s = cli_number(a, "bandwidth-limit");
 	reply = send_peer(&fresh, &c, &err);
 	if (reply && reply->r_case == PB__REPLY__R_ADMIN)
@@ -204,6 +252,59 @@ static int list_peers(const struct cli_args *a)
 	return cli_list_rows(a, rows);
 }
 
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"System", "system", CLI_COL_TEXT},
+	{"State", "state", CLI_COL_TEXT},
+	{"  error", "error", CLI_COL_TEXT},
+	{"  round trip in ms", "rtt_ms", CLI_COL_DECIMAL},
+	{"Addresses", "addresses", CLI_COL_LIST},
+	{"Bandwidth limit per second", "bandwidth_limit", CLI_COL_SIZE},
+	{"Has remote control", "remote_control", CLI_COL_FLAG},
+	{"Storage pools", "pools", CLI_COL_LIST},
+	{"Replication groups", "replication_groups", CLI_COL_LIST},
+	{0},
+};
+
+/* NULL if there is none. */
+static json_t *describe_peer(const Pb__ReplicationStatus *status, const char *name)
+{
+	for (size_t i = 0; i < status->n_peers; i++) {
+		json_t *r, *groups;
+
+		if (strcmp(status->peers[i]->name, name) != 0)
+			continue;
+		r = peer_row(status->peers[i]);
+		json_object_set_new(r, "replication_groups", groups = json_array());
+		for (size_t k = 0; k < status->n_groups; k++)
+			if (status->groups[k]->peer == status->peers[i]->id)
+				json_array_append_new(groups,
+						      cli_json_text(status->groups[k]->name));
+		return r;
+	}
+	return NULL;
+}
+
+static int show_peer(const struct cli_args *a)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_replication_query(a, &err);
+	json_t *r = reply ? describe_peer(reply->query->replication, cli_text(a, "peer")) : NULL;
+
+	if (reply && !r)
+		err = ash_error_make(ASH_E_NOT_FOUND,
+				     "there is no peer \"%s\"; see `ashlar peer list`",
+				     cli_text(a, "peer"));
+	pb__reply__free_unpacked(reply, NULL);
+	if (!r)
+		return cli_fail(a, &err);
+	if (a->json)
+		return cli_show_json(a, r);
+	cli_fields(a->out, r, show_cols);
+	json_decref(r);
+	return cli_written(a);
+}
+
 static const struct cli_object object = {
 	.noun = "peer", .option = "peer", .key = "peers", .cols = cols};
 
@@ -217,6 +318,8 @@ const struct cli_verb cli_peer_verbs[] = {
 	 "ashlar peer add paris", add_opts, add_peer, NULL},
 	{"peer", "list", "List peer clusters", NULL, "ashlar peer list", cli_list_opts, list_peers,
 	 &object},
+	{"peer", "show", "Show a peer cluster and its replication groups", NULL,
+	 "ashlar peer show paris", name_opts, show_peer, NULL},
 	{"peer", "set", "Change a peer's name, bandwidth limit, addresses or rights", NULL,
 	 "ashlar peer set paris --bandwidth-limit 100Mbit", set_opts, set_peer, NULL},
 	{"peer", "remove", "Remove a peer that has no replication groups",

@@ -16,6 +16,7 @@
 #define OP(name) PB__REPLICATION_OP__REPLICATION_##name
 #define POLL_MS 100
 #define PEER_NEWS_MS 3000 /* until a cluster knows that its peer has resumed */
+#define PEER_ANSWER_MS 5000
 #define GROUP CLI_SUBJECT("group", "name of the replication group")
 #define VOLUMES(text)                                                                              \
 	.name = "volume", .type = CLI_TEXT, .arg = "VOLUME", .required = true, .many = true,       \
@@ -46,6 +47,7 @@ static const struct cli_opt create_opts[] = {
 	{RPO, .required = true},
 	{KEEP},
 	{VERIFY_INTERVAL},
+	{FLAG("no-wait", "do not wait for the peer to accept the first copy")},
 	{0},
 };
 static const struct cli_opt name_opts[] = {{GROUP}, {0}};
@@ -71,6 +73,7 @@ static const struct cli_opt sync_opts[] = {
 	{FLAG("wait", "wait until the target has every write acknowledged so far")},
 	{FLAG("restart", "abandon the recovery point that is being sent")},
 	{FLAG("full", "send all data again, instead of the changes")},
+	{FLAG("cancel", "withdraw --full, and send only the changes")},
 	{0},
 };
 static const struct cli_opt verify_opts[] = {
@@ -207,6 +210,17 @@ static bool is_synced(const Pb__GroupStatus *g, uint64_t point, struct ash_error
 		*err = ash_error_make(ASH_E_STATE, "replication group \"%s\" no longer sends: %s",
 				      g->name, *g->error ? g->error : g->state);
 	return ash_failed(err);
+}
+
+static bool is_copied(const Pb__GroupStatus *g, uint64_t point, struct ash_error *err)
+{
+	if (!g->full_withdrawn)
+		return is_synced(g, point, err);
+	*err = ash_error_make(ASH_E_STATE,
+			      "the full copy of replication group \"%s\" was withdrawn, on request "
+			      "or because of unreadable blocks; see `ashlar event list`",
+			      g->name);
+	return true;
 }
 
 static struct ash_error verdict(const Pb__GroupStatus *g)
@@ -346,11 +360,48 @@ static int run_and_await(const struct cli_args *a, Pb__ReplicationOp op, goal_fn
 	return cli_show_outcome(a, reply, &err, "replication group \"%s\" %s", group_name(a), done);
 }
 
+/* Only the peer knows whether its names are free. Returns why the new group is stalled, if so. */
+static struct ash_error await_first_offer(const struct cli_args *a, uint64_t id)
+{
+	struct cli_args step = cli_within(a, PEER_ANSWER_MS);
+	struct ash_error ignored, stall = ash_error_ok();
+	bool answered;
+
+	do {
+		Pb__Reply *reply = cli_replication_query(&step, &ignored);
+		const Pb__GroupStatus *g =
+			reply ? ASH_PB_FIND(reply->query->replication, groups, id, id) : NULL;
+
+		if (g && *g->error)
+			stall = ash_error_make(ASH_E_STATE, "%s", g->error);
+		answered = !g || *g->error || g->point || g->queued ||
+			   (g->progress && g->progress->size_bytes);
+		pb__reply__free_unpacked(reply, NULL);
+	} while (!answered && cli_pause(&step));
+	return stall;
+}
+
+static char *replace_note(char *old, const char *text)
+{
+	if (old != protobuf_c_empty_string)
+		free(old);
+	return ash_xstrdup(text);
+}
+
 /* ---------------------------------------------------------------- verbs */
 
 static int create(const struct cli_args *a)
 {
-	return run_op(a, OP(CREATE), "created; its initial copy runs in the background");
+	struct ash_error err, stall = ash_error_ok();
+	Pb__Reply *reply = send_op(a, OP(CREATE), &err);
+
+	if (reply && reply->r_case == PB__REPLY__R_ADMIN && !flag(a, "no-wait"))
+		stall = await_first_offer(a, reply->admin->id);
+	if (reply && ash_failed(&stall))
+		reply->admin->note = replace_note(reply->admin->note, stall.message);
+	return cli_show_outcome(a, reply, &err, "replication group \"%s\" created%s", group_name(a),
+				ash_failed(&stall) ? ", but it is stalled"
+						   : "; its initial copy runs in the background");
 }
 
 static int set(const struct cli_args *a)
@@ -388,8 +439,18 @@ static int remove_volume(const struct cli_args *a)
 
 static int sync_group(const struct cli_args *a)
 {
-	return flag(a, "wait") ? run_and_await(a, OP(SYNC), is_synced, "is synchronized")
-			       : run_op(a, OP(SYNC), "will send a new recovery point");
+	struct ash_error err =
+		ash_error_make(ASH_E_USAGE, "--full and --cancel exclude each other");
+	Pb__ReplicationOp op = flag(a, "cancel") ? OP(CANCEL_FULL) : OP(SYNC);
+
+	if (flag(a, "cancel") && flag(a, "full"))
+		return cli_fail(a, &err);
+	if (flag(a, "wait"))
+		return run_and_await(a, op, flag(a, "full") ? is_copied : is_synced,
+				     "is synchronized");
+	return run_op(a, op,
+		      flag(a, "cancel") ? "will send only the changes"
+					: "will send a new recovery point");
 }
 
 static int verify(const struct cli_args *a)
@@ -451,7 +512,7 @@ static int test(const struct cli_args *a)
 
 	if (flag(a, "end"))
 		return run_op(a, OP(END_TEST), "is no longer being tested; its clones are deleted");
-	snprintf(done, sizeof(done), "is being tested; its clones are named VOLUME-%s",
+	snprintf(done, sizeof(done), "is being tested; the names of its clones end in -%s",
 		 flag(a, "suffix") ? cli_text(a, "suffix") : "test");
 	return run_op(a, OP(TEST), done);
 }
@@ -504,7 +565,8 @@ const struct cli_verb cli_replication_verbs[] = {
 	 "kept as snapshots, and only the peer's changes are transferred. To move the application back,\n"
 	 "then run `replication failover` on the peer.",
 	 "ashlar replication failback erp --force", failback_opts, failback, NULL},
-	{"replication", "test", "Clone a recovery point while replication continues", NULL,
+	{"replication", "test", "Clone a recovery point while replication continues",
+	 "A volume's name is shortened with a hash if necessary; `replication show` lists the clones.",
 	 "ashlar replication test erp", test_opts, test, NULL},
 	{"replication", "delete", "Delete a replication group in this cluster",
 	 "The volumes remain and become writable. The peer keeps its side until it is deleted there.",

@@ -26,12 +26,14 @@ static const struct cli_col show_cols[] = {
 	{"State", "state", CLI_COL_TEXT},
 	{"  error", "error", CLI_COL_TEXT},
 	{"  waits for a transfer slot", "queued", CLI_COL_FLAG},
+	{"  full copy requested", "full_copy_requested", CLI_COL_FLAG},
 	{"  damage", "damage", CLI_COL_TEXT},
 	{"RPO", "rpo_seconds", CLI_COL_SECONDS},
 	{"  lag", "lag_seconds", CLI_COL_SECONDS},
 	{"  violated", "rpo_violated", CLI_COL_FLAG},
 	{"Volumes", "volumes", CLI_COL_LIST},
 	{"  being copied", "seeding_volumes", CLI_COL_LIST},
+	{"  larger than their source", "oversized_volumes", CLI_COL_LIST},
 	{"  no longer replicated", "unprotected_volumes", CLI_COL_LIST},
 	{"Points to keep", "keep", CLI_COL_NUMBER},
 	{"Transferred", "transfer.link_bytes", CLI_COL_SIZE},
@@ -178,11 +180,14 @@ static json_t *group_row(const Pb__GroupStatus *g)
 	const Pb__ReplicationTotals *totals = g->totals ? g->totals : &none;
 	bool source = g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
 	json_t *r = json_object(), *volumes = json_array(), *seeding = json_array();
+	json_t *oversized = json_array();
 
 	for (size_t i = 0; i < g->n_members; i++) {
 		json_array_append_new(volumes, cli_json_text(g->members[i]->volume_name));
 		if (g->members[i]->seeding || g->members[i]->blank)
 			json_array_append(seeding, json_array_get(volumes, i));
+		if (g->members[i]->source_size)
+			json_array_append(oversized, json_array_get(volumes, i));
 	}
 	json_object_set_new(r, "id", cli_json_number(g->id));
 	json_object_set_new(r, "name", cli_json_text(g->name));
@@ -193,6 +198,7 @@ static json_t *group_row(const Pb__GroupStatus *g)
 	json_object_set_new(r, "phase", text_or_null(g->phase));
 	json_object_set_new(r, "error", text_or_null(g->error));
 	json_object_set_new(r, "queued", json_boolean(g->queued));
+	json_object_set_new(r, "full_copy_requested", json_boolean(g->full_requested));
 	json_object_set_new(r, "damage", text_or_null(g->damage));
 	json_object_set_new(r, "rpo_seconds", cli_json_number(g->rpo_s));
 	json_object_set_new(r, "lag_seconds", cli_json_number(g->lag_ms / 1000));
@@ -201,6 +207,7 @@ static json_t *group_row(const Pb__GroupStatus *g)
 	json_object_set_new(r, "keep", cli_json_number(g->keep));
 	json_object_set_new(r, "volumes", volumes);
 	json_object_set_new(r, "seeding_volumes", seeding);
+	json_object_set_new(r, "oversized_volumes", oversized);
 	json_object_set_new(r, "unprotected_volumes",
 			    cli_json_texts(g->unprotected, g->n_unprotected));
 	json_object_set_new(r, "volume_count", cli_json_number(g->n_members));

@@ -18,6 +18,22 @@ static inline bool ash_point_volume_is_base(const Pb__PointVolume *v)
 	return v && !v->damaged && !v->resend && (!v->differs || v->n_repairs);
 }
 
+/* Whether only a request for a full copy keeps @v from being a base. */
+static inline bool ash_point_volume_is_resent(const Pb__PointVolume *v)
+{
+	return v && v->resend && !v->damaged && (!v->differs || v->n_repairs);
+}
+
+static inline bool ash_full_copy_is_requested(const Pb__ReplicationGroup *g)
+{
+	const Pb__RecoveryPoint *base = ash_group_point(g, g->common);
+
+	for (size_t i = 0; ash_group_is_source(g) && base && i < base->n_volumes; i++)
+		if (ash_point_volume_is_resent(base->volumes[i]))
+			return true;
+	return false;
+}
+
 /* @point may be NULL. */
 static inline bool ash_point_is_damaged(const Pb__RecoveryPoint *point)
 {

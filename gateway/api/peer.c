@@ -89,8 +89,7 @@ const struct gw_table *api_cached_pairs(struct gw_request *r)
 	return t;
 }
 
-const Pb__GroupStatus *api_group_await(struct api_call *c, uint64_t uid,
-				       bool (*reached)(const Pb__GroupStatus *g))
+const Pb__GroupStatus *api_group_await(struct api_call *c, uint64_t uid, api_group_goal *reached)
 {
 	uint64_t deadline_ns = ash_clock_ns() + WAIT_NS;
 
@@ -102,7 +101,7 @@ const Pb__GroupStatus *api_group_await(struct api_call *c, uint64_t uid,
 			api_fail_not_found(c->r, &api_replication_group);
 			break;
 		}
-		if (reached(o->pb) || ash_clock_ns() >= deadline_ns)
+		if (reached(c, o->pb) || ash_clock_ns() >= deadline_ns)
 			return o->pb;
 		nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
 	}

@@ -4,6 +4,8 @@
 
 #include <inttypes.h>
 
+#include "common/base/gate.h"
+
 #define GROUP "ReplicationConsistencyGroup"
 #define KIND(name) PB__PAUSE_KIND__PAUSE_##name
 
@@ -43,6 +45,18 @@ bool api_group_submit(struct api_call *c, uint64_t group, Pb__ReplicationOp op,
 	return api_command(c, PB__COMMAND__C_REPLICATION, cmd);
 }
 
+static bool can_forward(struct api_call *c)
+{
+	return api_has_feature(c->r, ASH_GATE_REPLICATION_RECOVERY);
+}
+
+bool api_group_submit_to_source(struct api_call *c, const Pb__GroupStatus *g, Pb__ReplicationOp op,
+				Pb__CmdReplication *cmd)
+{
+	cmd->forward = !api_group_is_source(g) && can_forward(c);
+	return api_group_submit(c, g->id, op, cmd);
+}
+
 bool api_group_order(struct api_call *c, Pb__ReplicationOp op, bool force)
 {
 	Pb__CmdReplication cmd = PB__CMD_REPLICATION__INIT;
@@ -51,7 +65,7 @@ bool api_group_order(struct api_call *c, Pb__ReplicationOp op, bool force)
 	return api_group_submit(c, ((const Pb__GroupStatus *)c->object->pb)->id, op, &cmd);
 }
 
-bool api_group_is_answered(const Pb__GroupStatus *g)
+bool api_group_is_answered(const struct api_call *c, const Pb__GroupStatus *g)
 {
 	return g->announced || g->refused;
 }
@@ -197,16 +211,26 @@ static bool create(struct api_call *c)
 		       "The Replication Consistency Group already exists");
 }
 
-static bool set(struct api_call *c)
+static bool rename_group(struct api_call *c)
 {
 	Pb__CmdReplication cmd = PB__CMD_REPLICATION__INIT;
 
-	if (api_has(c, "rpoInSeconds") && !api_number(c, "rpoInSeconds"))
-		return gw_fail(c->r, 500, GW_E_RANGE, "rpoInSeconds must be positive");
 	cmd.name = api_text(c, "newName");
-	cmd.rpo_s = api_number(c, "rpoInSeconds");
 	return api_group_submit(c, ((const Pb__GroupStatus *)c->object->pb)->id,
 				REPLICATION_OP(SET), &cmd);
+}
+
+/* A target shows the new RPO once the source has announced it. */
+static bool set_rpo(struct api_call *c)
+{
+	Pb__CmdReplication cmd = PB__CMD_REPLICATION__INIT;
+	const Pb__GroupStatus *g = c->object->pb;
+
+	cmd.rpo_s = api_number(c, "rpoInSeconds");
+	if (!cmd.rpo_s)
+		return gw_fail(c->r, 500, GW_E_RANGE, "rpoInSeconds must be positive");
+	return api_group_submit_to_source(c, g, REPLICATION_OP(SET), &cmd) &&
+	       (!cmd.forward || api_group_await(c, g->uid, api_group_is_answered));
 }
 
 /* Resuming a group that is failed over would be a reverse. */
@@ -245,21 +269,43 @@ static bool terminate(struct api_call *c)
 	return set_pause(c, api_number(c, "on"), KIND(INACTIVE));
 }
 
+/* For a step that the action can do without. A refusal of the role is repeated by the next. */
+static bool try_at_source(struct api_call *c, const Pb__GroupStatus *g, Pb__ReplicationOp op)
+{
+	bool done = api_group_submit_to_source(c, g, op,
+					       &(Pb__CmdReplication)PB__CMD_REPLICATION__INIT);
+
+	if (!done)
+		gw_clear_error(c->r);
+	return done;
+}
+
 static bool remove_group(struct api_call *c)
 {
 	const Pb__GroupStatus *g = c->object->pb;
+	bool follows = !g->n_members;
 
-	if (g->n_members)
+	/* A source would announce its empty group again. */
+	if (follows && !api_group_is_source(g))
+		follows = can_forward(c) && try_at_source(c, g, REPLICATION_OP(DELETE));
+	if (!follows)
 		gw_set_text(c->result, "note",
 			    "the peer keeps its group until it is removed there too");
-	return api_group_order(c, REPLICATION_OP(DELETE), false);
+	if (api_group_order(c, REPLICATION_OP(DELETE), false))
+		return true;
+	/* A target may already have followed its source. */
+	if (c->refusal == ASH_E_NOT_FOUND)
+		gw_clear_error(c->r);
+	return c->refusal == ASH_E_NOT_FOUND;
 }
 
 static bool sync_now(struct api_call *c)
 {
-	bool empty = !((const Pb__GroupStatus *)c->object->pb)->n_members;
+	Pb__CmdReplication cmd = PB__CMD_REPLICATION__INIT;
+	const Pb__GroupStatus *g = c->object->pb;
 
-	if (!(empty ? api_already_set(c) : api_group_order(c, REPLICATION_OP(SYNC), false)))
+	if (!(g->n_members ? api_group_submit_to_source(c, g, REPLICATION_OP(SYNC), &cmd)
+			   : api_already_set(c)))
 		return false;
 	gw_set(c->result, "syncNowKey", json_sprintf("%" PRIu64, c->created));
 	return true;
@@ -274,6 +320,38 @@ static bool query_sync(struct api_call *c)
 				    !ASH_PB_FIND(g, members, seeding, true)
 			    ? "Done"
 			    : "InProgress");
+	return true;
+}
+
+static bool has_requested_point(const struct api_call *c, const Pb__GroupStatus *g)
+{
+	return g->point >= c->created && !ASH_PB_FIND(g, members, seeding, true);
+}
+
+/* As in ScaleIO, they are at the target. A point that takes too long is not waited for. */
+static bool create_snapshots(struct api_call *c)
+{
+	Pb__CmdReplication cmd = PB__CMD_REPLICATION__INIT;
+	const Pb__GroupStatus *g = c->object->pb;
+	bool current;
+
+	if (!can_forward(c))
+		return gw_fail(c->r, 500, GW_E_STATE,
+			       "Snapshots of a group need the feature replication-recovery; run "
+			       "`ashlar system upgrade`");
+	current = try_at_source(c, g, REPLICATION_OP(SYNC));
+	if (current && !(g = api_group_await(c, g->uid, has_requested_point)))
+		return false;
+	current = current && has_requested_point(c, g);
+	cmd.forward = api_group_is_source(g);
+	if (!api_group_submit(c, g->id, REPLICATION_OP(SNAPSHOT), &cmd))
+		return false;
+	gw_set_id(c->result, "snapshotGroupId", c->created);
+	if (!current && !json_object_get(c->result, "note"))
+		gw_set(c->result, "note",
+		       json_sprintf("no new recovery point has arrived; the snapshots are of "
+				    "point %" PRIu64 ", which is %" PRIu64 " s old",
+				    g->point, g->lag_ms / 1000));
 	return true;
 }
 
@@ -305,8 +383,8 @@ static const struct api_param create_params[] = {
 
 static const struct api_action actions[] = {
 	{"remove" GROUP, remove_group, NULL},
-	{"rename" GROUP, set, API_NEW_NAME("newName")},
-	{"Modify" GROUP "Rpo", set, API_PARAMS({"rpoInSeconds", API_NUMBER, .required = true})},
+	{"rename" GROUP, rename_group, API_NEW_NAME("newName")},
+	{"Modify" GROUP "Rpo", set_rpo, API_PARAMS({"rpoInSeconds", API_NUMBER, .required = true})},
 	{"pause" GROUP, pause_group, pause_params},
 	{"resume" GROUP, pause_group, NULL},
 	{"freezeApply" GROUP, freeze, on},
@@ -316,6 +394,7 @@ static const struct api_action actions[] = {
 	{"syncNow" GROUP, sync_now, NULL},
 	{"querySyncNow" GROUP, query_sync,
 	 API_PARAMS({"syncNowKey", API_NUMBER, .required = true})},
+	{"create" GROUP "Snapshots", create_snapshots, API_PARAMS({"force", .type = API_BOOL})},
 	{"switchover" GROUP, api_switch_over, NULL},
 	{"failover" GROUP, api_fail_over, NULL},
 	{"reverse" GROUP, api_reverse, NULL},

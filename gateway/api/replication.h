@@ -32,19 +32,22 @@ bool api_replication_reload(struct gw_request *r);
 const struct gw_table *api_cached_pairs(struct gw_request *r);
 /* The id that the peer's own gateway reports for its system. */
 uint64_t api_peer_system(const Pb__PeerStatus *peer);
+typedef bool api_group_goal(const struct api_call *c, const Pb__GroupStatus *g);
 /*
  * Polls until @reached, for a few seconds at most. Replaces the tables, and with them c->object.
  * Returns the group as last seen, or NULL after setting the error response.
  */
-const Pb__GroupStatus *api_group_await(struct api_call *c, uint64_t uid,
-				       bool (*reached)(const Pb__GroupStatus *g));
+const Pb__GroupStatus *api_group_await(struct api_call *c, uint64_t uid, api_group_goal *reached);
 
 /* replication.c */
 bool api_group_submit(struct api_call *c, uint64_t group, Pb__ReplicationOp op,
 		      Pb__CmdReplication *cmd);
+/* For an operation of the source. On the target, the peer carries it out. */
+bool api_group_submit_to_source(struct api_call *c, const Pb__GroupStatus *g, Pb__ReplicationOp op,
+				Pb__CmdReplication *cmd);
 /* For the call's object, and an operation without arguments. */
 bool api_group_order(struct api_call *c, Pb__ReplicationOp op, bool force);
-bool api_group_is_answered(const Pb__GroupStatus *g);
+bool api_group_is_answered(const struct api_call *c, const Pb__GroupStatus *g);
 /* Fails with the reason why the peer has not done its part, after undoing ours with @op. */
 bool api_group_undo(struct api_call *c, const Pb__GroupStatus *g, Pb__ReplicationOp op,
 		    Pb__CmdReplication *cmd);

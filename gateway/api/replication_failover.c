@@ -42,7 +42,7 @@ void api_describe_failover(const Pb__GroupStatus *g, json_t *json)
 	gw_set_text(json, "remoteDisasterRecoveryState", recovery);
 }
 
-static bool is_handed_over(const Pb__GroupStatus *g)
+static bool is_handed_over(const struct api_call *c, const Pb__GroupStatus *g)
 {
 	return !is_pending(g);
 }
@@ -79,7 +79,7 @@ bool api_fail_over(struct api_call *c)
 	return api_group_order(c, REPLICATION_OP(PROMOTE), true);
 }
 
-static bool claim_has_ended(const Pb__GroupStatus *g)
+static bool claim_has_ended(const struct api_call *c, const Pb__GroupStatus *g)
 {
 	return !g->claiming && !api_group_is_in(g, "conflict") && !is_held(g);
 }
@@ -92,12 +92,12 @@ static bool keep_local_volumes(struct api_call *c)
 	if (!api_group_order(c, REPLICATION_OP(CLAIM), false))
 		return false;
 	g = api_group_await(c, g->uid, claim_has_ended);
-	return g && (claim_has_ended(g) ||
+	return g && (claim_has_ended(c, g) ||
 		     api_group_undo(c, g, REPLICATION_OP(END_CLAIM),
 				    &(Pb__CmdReplication)PB__CMD_REPLICATION__INIT));
 }
 
-static bool is_resumed(const Pb__GroupStatus *g)
+static bool is_resumed(const struct api_call *c, const Pb__GroupStatus *g)
 {
 	return !is_pending(g) && !is_failed_over(g);
 }

@@ -84,7 +84,7 @@ static bool remove_pair(struct api_call *c)
 	const Pb__GroupStatus *g = c->object->pb;
 
 	member.volume = c->object->id;
-	if (!api_group_submit(c, g->id, REPLICATION_OP(REMOVE_VOLUMES), &cmd))
+	if (!api_group_submit_to_source(c, g, REPLICATION_OP(REMOVE_VOLUMES), &cmd))
 		return false;
 	g = api_group_await(c, g->uid, api_group_is_answered);
 	if (g && !g->announced)

@@ -209,6 +209,24 @@ Pb__CmdSdr *sdr_announcement_accept(const Pb__Announcement *a, uint64_t peer)
 	return c;
 }
 
+Pb__CmdSdr *sdr_order_accept(const Pb__PeerOrder *order, uint64_t peer)
+{
+	Pb__PeerOrder known = PB__PEER_ORDER__INIT;
+	Pb__CmdSdr c = PB__CMD_SDR__INIT;
+	Pb__Peer sender = PB__PEER__INIT;
+
+	known.uid = order->uid;
+	known.op = order->op;
+	known.rpo_s = order->rpo_s;
+	known.keys = order->keys;
+	known.n_keys = order->n_keys;
+	sender.id = peer;
+	c.op = PB__SDR_OP__SDR_ORDER;
+	c.order = &known;
+	c.remote = &sender;
+	return ash_pb_clone(&c);
+}
+
 bool sdr_offer_is_valid(const Pb__Offer *offer)
 {
 	for (size_t i = 0; i < offer->n_bases; i++)

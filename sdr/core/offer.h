@@ -40,4 +40,7 @@ Pb__ReplicationTransfer *sdr_offer_wanted(const Pb__ReplicationGroup *g, const P
 uint64_t *sdr_offer_missing(const Pb__ReplicationGroup *g, const Pb__Offer *offer,
 			    size_t *ret_count);
 
+/* The command for an order from @peer, for ash_pb_free(). */
+Pb__CmdSdr *sdr_order_accept(const Pb__PeerOrder *order, uint64_t peer);
+
 #endif

@@ -67,5 +67,5 @@ struct ash_error sdr_accept_announcement(struct sdr_link *link, const Pb__Announ
 				 : ash_error_make(ASH_E_INVALID, "the announcement is malformed");
 
 	ash_pb_free(c);
-	return ash_failed(&err) ? err : sdr_peer_answer_view(link);
+	return ash_failed(&err) ? err : sdr_peer_answer_view(link, 0);
 }

@@ -169,6 +169,7 @@ static void note_outcome(const struct comparer *c, const struct ash_error *err)
 			ash_log(ASH_LOG_WARN, "event=comparison_failed group=%s why=\"%s\"",
 				c->group->name, err->message);
 		record->slice.err = *err;
+		record->slice.hung = now > c->task->progress_ns + SDR_IDLE_MS * SDR_MS;
 		record->slice.next_ns = now + sdr_backoff_ms(record->slice.failures++) * SDR_MS;
 	}
 	pthread_mutex_unlock(&d->lock);

@@ -20,6 +20,7 @@
 #define SDR_MS 1000000ULL
 #define SDR_DEFAULT_PORT 7611
 #define SDR_ADDRESS_BYTES 104
+#define SDR_IDLE_MS 15000  /* a transfer or slice without progress is reported */
 #define SDR_STALL_MS 60000 /* a transfer without progress is restarted */
 /* Per direction, shared by all peers. With the queue depth, this bounds the daemon's memory. */
 #define SDR_TRANSFERS_MAX 6
@@ -30,6 +31,7 @@
 enum sdr_task_kind {
 	SDR_TASK_WATCH,	  /* polls a peer's view */
 	SDR_TASK_COMMAND, /* one step of a group, or its announcement */
+	SDR_TASK_ORDER,
 	SDR_TASK_SEND,
 	SDR_TASK_COMPARE, /* one slice of a verification */
 	SDR_TASK_GREET,	  /* an inbound connection; it becomes one of the following */
@@ -49,8 +51,9 @@ struct sdr_task {
 	uint64_t peer, uid; /* 0 where it has none */
 	uint8_t key[ASH_KEY_BYTES];
 	Pb__CmdSdr step;
-	bool initial; /* SEND: the group's first copy */
-	bool begun;   /* RECEIVE: the daemon's state has its transfer */
+	Pb__PeerOrder *order; /* ORDER; owned */
+	bool initial;	      /* SEND: the group's first copy */
+	bool begun;	      /* RECEIVE: the daemon's state has its transfer */
 	uint64_t started_ns;
 	struct ash_volume *open[2];
 	atomic_bool cancelled, finished;
@@ -80,6 +83,7 @@ struct sdr_group {
 	struct sdr_slice_record {
 		struct ash_error err;
 		unsigned failures;
+		bool hung; /* the last one ended without progress */
 		uint64_t next_ns;
 	} slice;
 };
@@ -88,6 +92,7 @@ struct sdr_group {
  * struct sdr_daemon
  * @refreshing: serializes heartbeats. It is taken before @lock, which guards the members after it.
  * @info: the last heartbeat's reply, received at @info_ns.
+ * @orders, @answers: from the heartbeats and not started yet; for the next heartbeat.
  * @state: NULL while this daemon is a standby.
  * @sdc, @identity, @cluster: of the current activation. They change only while no task runs.
  */
@@ -105,6 +110,9 @@ struct sdr_daemon {
 	Pb__SdrReply *info;
 	uint64_t info_ns;
 	Pb__Replication *state;
+	Pb__PeerOrder **orders;
+	Pb__PeerAnswer **answers;
+	size_t orders_count, answers_count;
 	struct ash_list tasks;
 	struct sdr_peer peers[ASH_PEERS_MAX];
 	struct sdr_group groups[ASH_REPLICATION_GROUPS_MAX];
@@ -121,6 +129,9 @@ struct sdr_daemon {
 struct ash_error sdr_daemon_refresh(struct sdr_daemon *d);
 /* Sends @command as the active daemon. On success the daemon's state includes its effect. */
 struct ash_error sdr_daemon_command(struct sdr_daemon *d, Pb__CmdSdr *command);
+/* The same, with the id in the MDM's reply. */
+struct ash_error sdr_daemon_command_for_id(struct sdr_daemon *d, Pb__CmdSdr *command,
+					   uint64_t *ret_id);
 /* Copies, for ash_pb_free(). The last two are NULL if there is none. */
 Pb__SdrReply *sdr_daemon_info(struct sdr_daemon *d);
 Pb__ReplicationGroup *sdr_daemon_group(struct sdr_daemon *d, uint64_t uid);
@@ -176,7 +187,7 @@ void sdr_peer_serve(struct sdr_task *task);
 struct ash_error sdr_peer_connect(struct sdr_link *link);
 /* Takes a view that came with a reply, so that the plan does not wait for the next poll. */
 struct ash_error sdr_peer_update_view(struct sdr_task *task, Pb__PeerView *view);
-struct ash_error sdr_peer_answer_view(struct sdr_link *link);
+struct ash_error sdr_peer_answer_view(struct sdr_link *link, uint64_t result);
 /* Waits until the bandwidth limit of the task's peer allows @bytes. */
 void sdr_peer_pace(struct sdr_task *task, uint32_t bytes);
 
@@ -207,6 +218,15 @@ struct ash_error sdr_serve_digests(struct sdr_link *link, const Pb__Comparison *
 void sdr_announce(struct sdr_task *task);
 /* Answers with the view that results. */
 struct ash_error sdr_accept_announcement(struct sdr_link *link, const Pb__Announcement *a);
+
+/* ---------------------------------------------------------------- order.c */
+
+void sdr_send_order(struct sdr_task *task);
+/* Answers with the result and the view. */
+struct ash_error sdr_accept_order(struct sdr_link *link, const Pb__PeerOrder *order);
+/* Queues an answer for the MDM. The caller holds the lock. */
+void sdr_order_answer(struct sdr_daemon *d, uint64_t id, const struct ash_error *err,
+		      uint64_t result);
 
 /* ---------------------------------------------------------------- supervise.c */
 

@@ -343,13 +343,15 @@ static Pb__PeerView *make_view(struct sdr_daemon *d, uint64_t peer)
 		Pb__GroupView own = sdr_group_view(g, err.message);
 
 		err.message[ERROR_MAX] = '\0';
+		for (size_t k = 0; k < d->info->n_unavailable_groups; k++)
+			own.unavailable |= d->info->unavailable_groups[k] == g->id;
 		if (g->peer == peer)
 			view->groups[view->n_groups++] = ash_pb_clone(&own);
 	}
 	return view;
 }
 
-struct ash_error sdr_peer_answer_view(struct sdr_link *link)
+struct ash_error sdr_peer_answer_view(struct sdr_link *link, uint64_t result)
 {
 	struct sdr_daemon *d = link->task->daemon;
 	Pb__LinkReply reply = PB__LINK_REPLY__INIT;
@@ -360,6 +362,7 @@ struct ash_error sdr_peer_answer_view(struct sdr_link *link)
 	pthread_mutex_unlock(&d->lock);
 	if (!reply.view)
 		return ash_error_make(ASH_E_STATE, "its daemon cannot reach its MDM leader");
+	reply.result = result;
 	err = sdr_link_send(link, &reply);
 	ash_pb_free(reply.view);
 	return err;
@@ -407,9 +410,11 @@ static bool serve_request(struct sdr_link *link)
 			err = sdr_link_send(link, &(Pb__LinkReply)PB__LINK_REPLY__INIT);
 	} else if (request->r_case == PB__LINK_REQUEST__R_VIEW) {
 		note_poll(link->task, request->view);
-		err = sdr_peer_answer_view(link);
+		err = sdr_peer_answer_view(link, 0);
 	} else if (request->r_case == PB__LINK_REQUEST__R_ANNOUNCEMENT) {
 		err = sdr_accept_announcement(link, request->announcement);
+	} else if (request->r_case == PB__LINK_REQUEST__R_ORDER) {
+		err = sdr_accept_order(link, request->order);
 	} else if (request->r_case == PB__LINK_REQUEST__R_COMPARISON) {
 		err = sdr_serve_digests(link, request->comparison);
 	} else {

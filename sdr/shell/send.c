@@ -291,6 +291,20 @@ static struct ash_error record_delivery(struct sender *s)
 	return sdr_daemon_command(s->task->daemon, &c);
 }
 
+/* The target has these blocks in its base, unless they are among the changes. */
+static struct ash_error withdraw_full_copy(struct sender *s)
+{
+	const Pb__RecoveryPoint *base = ash_group_point(s->group, s->group->common);
+	Pb__CmdSdr c = s->task->step;
+
+	c.op = PB__SDR_OP__SDR_UNREADABLE;
+	c.key = s->volume->key;
+	if (!ash_point_volume_is_resent(ash_point_volume(base, c.key)) ||
+	    sdr_daemon_command(s->task->daemon, &c).code)
+		return s->unreadable;
+	return ash_error_make(ASH_E_STALE, "the transfer starts again, with the changes only");
+}
+
 void sdr_send(struct sdr_task *task)
 {
 	struct sender s = {.task = task,
@@ -311,6 +325,8 @@ void sdr_send(struct sdr_task *task)
 	if (err.code == ASH_E_UNREACHABLE)
 		ash_error_wrap(&err, "the transfer was interrupted, and will resume: ");
 	sdr_link_done(&s.link);
+	if (ash_failed(&s.unreadable))
+		err = withdraw_full_copy(&s);
 	if (!ash_failed(&err))
 		err = record_delivery(&s);
 	if (!task->cancelled || !ash_failed(&err))

@@ -11,7 +11,6 @@
 #define COMMAND_TIMEOUT_MS 20000 /* the MDM gives up first, and says why */
 #define LEASE_MS 5000		 /* as the MDM's: by then another daemon may be active */
 #define SETTLED_MS 5000		 /* a transfer that runs so long has overcome the last error */
-#define IDLE_MS 15000
 
 bool sdr_daemon_is_current(const struct sdr_daemon *d)
 {
@@ -129,7 +128,7 @@ struct ash_error sdr_group_error(struct sdr_daemon *d, uint64_t uid)
 	const struct sdr_group *r = sdr_group_record(d, uid);
 	uint64_t progress_ns = transfer ? transfer->progress_ns : 0, now = ash_clock_ns();
 
-	if (transfer && now > progress_ns + IDLE_MS * SDR_MS)
+	if (transfer && now > progress_ns + SDR_IDLE_MS * SDR_MS)
 		return ash_error_make(ASH_E_STATE,
 				      "the transfer makes no progress; check the link, "
 				      "and `ashlar status` on both clusters");
@@ -155,6 +154,17 @@ static void report_peers(struct sdr_daemon *d, Pb__SdrReport *report)
 	}
 }
 
+/* A slice that fails at once may succeed at the next attempt. One that hangs is reported early. */
+static const char *verify_error(struct sdr_daemon *d, const struct sdr_group *record)
+{
+	SDR_EACH_TASK(d, task)
+	if (task->kind == SDR_TASK_COMPARE && task->uid == record->uid && !task->finished &&
+	    ash_clock_ns() > task->progress_ns + SDR_IDLE_MS * SDR_MS)
+		return "the comparison makes no progress; check the link, and `ashlar status` on "
+		       "both clusters";
+	return record->slice.failures > 2 || record->slice.hung ? record->slice.err.message : "";
+}
+
 static void report_groups(struct sdr_daemon *d, Pb__SdrReport *report)
 {
 	report->groups = ash_xcalloc(d->state->n_groups + 1, sizeof(*report->groups));
@@ -169,8 +179,8 @@ static void report_groups(struct sdr_daemon *d, Pb__SdrReport *report)
 		r.error = err.message;
 		r.refused_version = record ? record->refused_version : 0;
 		r.queued = record && record->queued;
-		if (record && record->slice.failures > 2)
-			r.verify_error = (char *)record->slice.err.message;
+		if (record)
+			r.verify_error = (char *)verify_error(d, record);
 		if (transfer) {
 			r.transferring = true;
 			r.done_bytes = transfer->done_bytes;
@@ -213,8 +223,24 @@ static Pb__SdrReport *make_report(struct sdr_daemon *d)
 	} else {
 		report->identity = offer_identity(d);
 	}
+	report->answers = d->answers;
+	report->n_answers = d->answers_count;
+	d->answers = NULL;
+	d->answers_count = 0;
 	pthread_mutex_unlock(&d->lock);
 	return report;
+}
+
+/* A standby drops those that it has not started, so that none takes effect much later. */
+static void take_orders(struct sdr_daemon *d, Pb__SdrReply *reply)
+{
+	while (!reply->active && d->orders_count)
+		ash_pb_free(d->orders[--d->orders_count]);
+	for (size_t i = 0; i < reply->n_orders; i++) {
+		d->orders = ash_xrealloc(d->orders, (d->orders_count + 1) * sizeof(*d->orders));
+		d->orders[d->orders_count++] = reply->orders[i];
+	}
+	reply->n_orders = 0;
 }
 
 static void take_reply(struct sdr_daemon *d, Pb__SdrReply *reply, uint64_t asked_ns)
@@ -229,6 +255,7 @@ static void take_reply(struct sdr_daemon *d, Pb__SdrReply *reply, uint64_t asked
 		follow_peers(d, d->state ? d->state : &none);
 		follow_groups(d, d->state ? d->state : &none);
 	}
+	take_orders(d, reply);
 	ash_pb_free(d->info);
 	d->info = ash_pb_clone(reply);
 	d->info_ns = asked_ns;
@@ -263,7 +290,8 @@ struct ash_error sdr_daemon_refresh(struct sdr_daemon *d)
 	return o.err;
 }
 
-struct ash_error sdr_daemon_command(struct sdr_daemon *d, Pb__CmdSdr *command)
+struct ash_error sdr_daemon_command_for_id(struct sdr_daemon *d, Pb__CmdSdr *command,
+					   uint64_t *ret_id)
 {
 	Pb__Request request = PB__REQUEST__INIT;
 	struct ash_mgmt_outcome o;
@@ -272,8 +300,17 @@ struct ash_error sdr_daemon_command(struct sdr_daemon *d, Pb__CmdSdr *command)
 	request.r_case = PB__REQUEST__R_SDR;
 	request.sdr = command;
 	o = ash_mgmt_thread_call(d->mdm, &request, COMMAND_TIMEOUT_MS);
+	if (o.reply && o.reply->r_case == PB__REPLY__R_ADMIN)
+		*ret_id = o.reply->admin->id;
 	ash_pb_free(o.reply);
 	return ash_failed(&o.err) ? o.err : sdr_daemon_refresh(d);
+}
+
+struct ash_error sdr_daemon_command(struct sdr_daemon *d, Pb__CmdSdr *command)
+{
+	uint64_t id;
+
+	return sdr_daemon_command_for_id(d, command, &id);
 }
 
 /* ---------------------------------------------------------------- copies for tasks */

@@ -177,6 +177,10 @@ static bool start_slice(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 	    is_busy(d, g) || sdr_tasks_count(d, SDR_TASK_COMPARE) >= SDR_SLICES_MAX)
 		return false;
 	step = plan(d, g);
+	/* A source that cannot take its next point, as in a full pool, compares between attempts.
+	 */
+	if (step.command.op == PB__SDR_OP__SDR_TAKE && ash_clock_ns() < record->retry_ns)
+		step.action = SDR_IDLE;
 	if (!sdr_slice_is_next(g, sdr_peer_record(d, g->peer)->view, &step))
 		return false;
 	model = task_for(peer, SDR_TASK_COMPARE, sdr_compare);
@@ -209,6 +213,25 @@ static bool advance_group(struct sdr_daemon *d, const Pb__ReplicationGroup *g)
 	return sdr_task_start(d, &model) && sends;
 }
 
+/* Takes @order. */
+static void start_order(struct sdr_daemon *d, Pb__PeerOrder *order)
+{
+	const Pb__ReplicationGroup *g = ASH_PB_FIND(d->state, groups, uid, order->uid);
+	const Pb__Peer *peer = g ? ASH_PB_FIND(d->state, peers, id, g->peer) : NULL;
+	struct ash_error err = ash_error_make(
+		ASH_E_STATE, "the replication daemon is busy, or the group has changed; try again");
+
+	if (peer && sdr_tasks_count(d, SDR_TASK_ORDER) < COMMANDS_MAX) {
+		struct sdr_task model = task_for(peer, SDR_TASK_ORDER, sdr_send_order);
+
+		model.order = order;
+		if (sdr_task_start(d, &model))
+			return;
+	}
+	sdr_order_answer(d, order->id, &err, 0);
+	ash_pb_free(order);
+}
+
 static void manage_tasks(struct sdr_daemon *d)
 {
 	size_t first = d->turn, first_slice = d->slice_turn;
@@ -219,6 +242,8 @@ static void manage_tasks(struct sdr_daemon *d)
 		sdr_task_cancel(task);
 	for (size_t i = 0; i < d->state->n_peers; i++)
 		watch_peer(d, d->state->peers[i]);
+	while (d->orders_count)
+		start_order(d, d->orders[--d->orders_count]);
 	for (size_t i = first_slice; i < first_slice + d->state->n_groups; i++)
 		if (start_slice(d, d->state->groups[i % d->state->n_groups]))
 			d->slice_turn = i % d->state->n_groups + 1;

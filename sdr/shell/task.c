@@ -59,6 +59,7 @@ void sdr_tasks_reap(struct sdr_daemon *d)
 			continue;
 		pthread_join(task->thread, NULL);
 		ash_list_remove(node);
+		ash_pb_free(task->order);
 		free(task);
 	}
 }

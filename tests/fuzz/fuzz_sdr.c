@@ -104,6 +104,8 @@ static void try_request(struct site *s, const Pb__LinkRequest *request)
 		submit(s, sdr_announcement_accept(request->announcement, s->peer));
 	if (request->r_case == PB__LINK_REQUEST__R_OFFER && sdr_offer_is_valid(request->offer))
 		try_offer(s, request->offer);
+	if (request->r_case == PB__LINK_REQUEST__R_ORDER)
+		submit(s, sdr_order_accept(request->order, s->peer));
 	if (request->r_case == PB__LINK_REQUEST__R_COMPARISON)
 		try_comparison(s, request->comparison, NULL);
 	if (request->r_case == PB__LINK_REQUEST__R_COMPARISON_END)

@@ -125,6 +125,17 @@ void mdm_group_request_full_copy(Pb__ReplicationGroup *g)
 	for (size_t i = 0; i < g->n_points; i++)
 		for (size_t k = 0; k < g->points[i]->n_volumes; k++)
 			g->points[i]->volumes[k]->resend = true;
+	g->full_withdrawn = false;
+}
+
+void mdm_group_withdraw_full_copy(Pb__ReplicationGroup *g)
+{
+	const Pb__RecoveryPoint *base = ash_group_point(g, g->common);
+
+	for (size_t i = 0; i < base->n_volumes; i++)
+		if (ash_point_volume_is_resent(base->volumes[i]))
+			base->volumes[i]->resend = false;
+	g->full_withdrawn = true;
 }
 
 void mdm_group_reset_verification(Pb__ReplicationGroup *g)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* Changes of a replication group's role, and test failover. */
+/* Changes of a replication group's role, and the uses of a target's recovery points. */
 #include <stdio.h>
 
 #include "common/base/clean.h"
@@ -9,7 +9,6 @@
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/state/targets.h"
 
-#define OP(name) PB__REPLICATION_OP__REPLICATION_##name
 #define CLONE_NAME_BYTES (2 * ASH_NAME_MAX + 3) /* holds a name that is too long, to refuse it */
 
 /* A cut that began earlier may have missed writes, yet would count as taken in the new state. */
@@ -391,17 +390,45 @@ static void end_claim(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__C
 
 /* ---------------------------------------------------------------- test failover */
 
-/* Returns the snapshot to clone, or NULL if the point lacks that member. */
-static const Pb__Volume *clone_of(const struct mdm_state *st, const Pb__ReplicationGroup *g,
-				  const Pb__CmdReplication *c, size_t member,
-				  char ret_name[CLONE_NAME_BYTES])
+/* NULL if the chosen point lacks that member. */
+static const Pb__Volume *snapshot_of(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				     const Pb__CmdReplication *c, size_t member)
 {
 	const Pb__ReplicationMember *m = g->members[member];
 	const Pb__PointVolume *entry = ash_point_volume(chosen_point(g, c->point), m->key);
 
-	snprintf(ret_name, CLONE_NAME_BYTES, "%.63s-%.64s",
-		 mdm_name(st, PB__KIND__KIND_VOLUME, m->volume), *c->suffix ? c->suffix : "test");
 	return entry && mdm_volume(st, m->volume) ? mdm_volume(st, entry->snapshot) : NULL;
+}
+
+/* VOLUME-SUFFIX, shortened with a hash if necessary. Returns @buf. */
+static char *clone_name(const struct mdm_state *st, const Pb__ReplicationMember *m,
+			const Pb__CmdReplication *c, char buf[CLONE_NAME_BYTES])
+{
+	const char *volume = mdm_name(st, PB__KIND__KIND_VOLUME, m->volume);
+	char suffix[ASH_NAME_MAX + 3];
+
+	snprintf(suffix, sizeof(suffix), "-%.64s", *c->suffix ? c->suffix : "test");
+	snprintf(buf, CLONE_NAME_BYTES, "%.63s%s", volume, suffix);
+	if (strlen(buf) > ASH_NAME_MAX && strlen(suffix) <= MDM_HASHED_SUFFIX_MAX &&
+	    mdm_groups_have_recovery(st))
+		mdm_hashed_volume_name(st, volume, suffix, buf);
+	return buf;
+}
+
+static struct ash_error check_clone_name(const struct mdm_state *st, const char *name)
+{
+	if (strlen(name) > ASH_NAME_MAX)
+		return ash_error_make(
+			ASH_E_INVALID,
+			"the clone's name \"%s\" has more than %d characters; choose a "
+			"shorter suffix with --suffix",
+			name, ASH_NAME_MAX);
+	if (mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL))
+		return ash_error_make(
+			ASH_E_EXISTS,
+			"volume \"%s\" already exists; choose other names for the clones with --suffix",
+			name);
+	return mdm_check_name(st, PB__KIND__KIND_VOLUME, name, 0, 0);
 }
 
 static struct ash_error check_test(const struct mdm_state *st, const Pb__ReplicationGroup *g,
@@ -417,10 +444,10 @@ static struct ash_error check_test(const struct mdm_state *st, const Pb__Replica
 					      "`ashlar replication test %s --end`",
 					      g->name, g->name);
 	for (size_t i = 0; i < g->n_members && !ash_failed(&err); i++) {
-		const Pb__Volume *snapshot = clone_of(st, g, c, i, name);
+		const Pb__Volume *snapshot = snapshot_of(st, g, c, i);
 
 		if (snapshot)
-			err = mdm_check_name(st, PB__KIND__KIND_VOLUME, name, 0, 0);
+			err = check_clone_name(st, clone_name(st, g->members[i], c, name));
 		if (snapshot && !ash_failed(&err))
 			err = mdm_check_vtree_room(st, snapshot, 1);
 	}
@@ -436,12 +463,15 @@ static void begin_test(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__
 	g->test_volumes = ash_xrealloc(g->test_volumes, (g->n_members + 1) * sizeof(uint64_t));
 	g->n_test_volumes = 0;
 	for (size_t i = 0; i < g->n_members; i++) {
-		const Pb__Volume *snapshot = clone_of(st, g, c, i, name);
+		const Pb__Volume *snapshot = snapshot_of(st, g, c, i);
 		Pb__Volume *clone =
 			snapshot ? mdm_volume_derive(st, snapshot, snapshot->layer) : NULL;
 
 		if (!clone)
 			continue;
+		/* An earlier clone's shortened name may happen to be this one's. */
+		if (check_clone_name(st, clone_name(st, g->members[i], c, name)).code)
+			mdm_hashed_volume_name(st, "clone", "", name);
 		mdm_set_string(&clone->name, name);
 		clone->type = PB__VOLUME_TYPE__VOLUME_CLONE;
 		clone->group = consistency_group;
@@ -475,21 +505,55 @@ static void end_test(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Cm
 	}
 }
 
-/* ---------------------------------------------------------------- dispatch */
+/* ---------------------------------------------------------------- snapshots of a point */
 
-const struct mdm_group_op *mdm_failover_op(Pb__ReplicationOp op)
+static struct ash_error check_snapshot(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				       const Pb__CmdReplication *c)
 {
-	static const struct mdm_group_op ops[] = {
-		[OP(FAILOVER)] = {check_planned, begin_planned},
-		[OP(CANCEL_FAILOVER)] = {check_cancel, cancel_planned},
-		[OP(PROMOTE)] = {check_promote, apply_promote},
-		[OP(FAILBACK)] = {check_failback, apply_failback},
-		[OP(TEST)] = {check_test, begin_test},
-		[OP(END_TEST)] = {check_end_test, end_test},
-		[OP(CLAIM)] = {check_claim, claim},
-		[OP(END_CLAIM)] = {NULL, end_claim},
-		[OP(HAND_BACK)] = {check_hand_back, hand_back},
-	};
+	struct ash_error err = mdm_gate_require(st, ASH_GATE_REPLICATION_RECOVERY,
+						"a snapshot of a recovery point");
 
-	return (unsigned)op < sizeof(ops) / sizeof(ops[0]) && ops[op].apply ? &ops[op] : NULL;
+	if (!ash_failed(&err))
+		err = check_point(st, g, c->point);
+	for (size_t i = 0; i < g->n_members && !ash_failed(&err); i++)
+		if (snapshot_of(st, g, c, i))
+			err = mdm_check_vtree_room(st, snapshot_of(st, g, c, i), 1);
+	return err;
 }
+
+static void snapshot_point(struct mdm_state *st, Pb__ReplicationGroup *g,
+			   const Pb__CmdReplication *c, struct mdm_result *res)
+{
+	char name[ASH_NAME_MAX + 1];
+
+	res->id = mdm_new_id(st);
+	for (size_t i = 0; i < g->n_members; i++) {
+		const Pb__Volume *original = snapshot_of(st, g, c, i);
+		Pb__Volume *copy =
+			original ? mdm_volume_derive(st, original, original->layer) : NULL;
+
+		if (!copy)
+			continue;
+		copy->parent = g->members[i]->volume;
+		copy->group = res->id;
+		copy->damaged_version = original->damaged_version;
+		mdm_point_snapshot_name(st, mdm_name(st, PB__KIND__KIND_VOLUME, copy->parent),
+					"kept", chosen_point(g, c->point)->number, name);
+		mdm_set_string(&copy->name, name);
+		mdm_add(st, PB__KIND__KIND_VOLUME, copy);
+	}
+}
+
+/* ---------------------------------------------------------------- operations */
+
+const struct mdm_group_op mdm_op_failover = {check_planned, begin_planned, .uses_points = true};
+const struct mdm_group_op mdm_op_cancel_failover = {check_cancel, cancel_planned,
+						    .uses_points = true};
+const struct mdm_group_op mdm_op_promote = {check_promote, apply_promote, .uses_points = true};
+const struct mdm_group_op mdm_op_failback = {check_failback, apply_failback, .uses_points = true};
+const struct mdm_group_op mdm_op_claim = {check_claim, claim, .uses_points = true};
+const struct mdm_group_op mdm_op_end_claim = {NULL, end_claim, .uses_points = true};
+const struct mdm_group_op mdm_op_hand_back = {check_hand_back, hand_back, .uses_points = true};
+const struct mdm_group_op mdm_op_test = {check_test, begin_test, .uses_points = true};
+const struct mdm_group_op mdm_op_end_test = {check_end_test, end_test, .uses_points = true};
+const struct mdm_group_op mdm_op_snapshot = {check_snapshot, snapshot_point, .uses_points = true};

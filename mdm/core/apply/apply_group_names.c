@@ -18,9 +18,8 @@ static bool is_taken(const struct mdm_state *st, const char *name)
 	return mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL);
 }
 
-/* "@stem-HASH@suffix", with as much of @stem as fits. Equal stems get equal hashes if possible. */
-static char *hashed_name(const struct mdm_state *st, const char *stem, const char *suffix,
-			 char buf[ASH_NAME_MAX + 1])
+char *mdm_hashed_volume_name(const struct mdm_state *st, const char *stem, const char *suffix,
+			     char buf[ASH_NAME_MAX + 1])
 {
 	int room = ASH_NAME_MAX - 1 - HASH_DIGITS - (int)strlen(suffix);
 	uint64_t hash = ash_hash64(stem, strlen(stem));
@@ -42,7 +41,7 @@ char *mdm_point_snapshot_name(const struct mdm_state *st, const char *volume, co
 	    !is_taken(st, buf))
 		return buf;
 	snprintf(suffix, sizeof(suffix), "-%.*s-%" PRIu64, SHORT_LABEL_BYTES, label, number);
-	return hashed_name(st, volume, suffix, buf);
+	return mdm_hashed_volume_name(st, volume, suffix, buf);
 }
 
 bool mdm_group_may_displace(const struct mdm_state *st, const Pb__ReplicationGroup *g)
@@ -56,7 +55,7 @@ char *mdm_group_copy_name(const struct mdm_state *st, const Pb__ReplicationGroup
 	if (!mdm_group_may_displace(st, g) || ash_name_check("volume", v->name).code ||
 	    !is_taken(st, v->name))
 		return v->name;
-	return hashed_name(st, v->name, "", buf);
+	return mdm_hashed_volume_name(st, v->name, "", buf);
 }
 
 void mdm_group_note_displaced(struct mdm_state *st, const Pb__ReplicationGroup *g,

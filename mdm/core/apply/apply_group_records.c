@@ -45,12 +45,31 @@ static Pb__ReplicationGroup header_of(const Pb__ReplicationGroup *g)
 	return header;
 }
 
+/* A running pass is recorded without its position, which changes with every slice. */
+static void add_passes(Pb__ReplicationGroup *record, const Pb__ReplicationGroup *g,
+		       Pb__Verification *running, Pb__Verification *last)
+{
+	if (g->verification) {
+		pb__verification__init(record->verification = running);
+		running->number = g->verification->number;
+		running->started_unix_ms = g->verification->started_unix_ms;
+		running->requested = g->verification->requested;
+	}
+	if (g->verified) {
+		*last = *g->verified;
+		last->n_differences = 0;
+		record->verified = last;
+	}
+}
+
 static void write_members(struct writer *w, const Pb__ReplicationGroup *g)
 {
 	Pb__RecoveryPoint *common = ash_group_point(g, g->common);
 	Pb__ReplicationGroup record = header_of(g);
 	Pb__ReplicationMember member, *list = &member;
+	Pb__Verification running, last;
 
+	add_passes(&record, g, &running, &last);
 	record.points = &common;
 	record.n_points = common && !common->n_volumes; /* no snapshot records a discarded point */
 	record.members = &list;
@@ -143,6 +162,8 @@ static void read_headers(const struct mdm_state *st, Pb__Replication *r)
 			if (other)
 				MDM_LIST_DROP(r, groups, ASH_PB_FIND(r, groups, uid, record->uid));
 			header = header_of(record);
+			header.verification = record->verification;
+			header.verified = record->verified;
 			MDM_LIST_ADD(r, groups, &header);
 			if (ash_htab_put(&newest, record->uid, vol))
 				abort();

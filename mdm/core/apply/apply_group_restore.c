@@ -166,8 +166,11 @@ void mdm_group_repair(struct mdm_state *st, Pb__ReplicationGroup *g)
 
 static void take_over_history(Pb__ReplicationGroup *g, const Pb__ReplicationGroup *old)
 {
-	if (old->verified)
+	/* Only the backup has the list of differences. */
+	if (old->verified && (!g->verified || g->verified->number == old->verified->number)) {
+		ash_pb_free(g->verified);
 		g->verified = ash_pb_clone(old->verified);
+	}
 	if (old->totals)
 		g->totals = ash_pb_clone(old->totals);
 	for (size_t i = 0; i < old->n_diverged_snapshots; i++)

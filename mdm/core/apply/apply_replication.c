@@ -256,6 +256,21 @@ static struct ash_error check_sync(const struct mdm_state *st, const Pb__Replica
 	return mdm_check_not_empty(g);
 }
 
+static struct ash_error check_cancel_full(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+					  const Pb__CmdReplication *c)
+{
+	struct ash_error err = mdm_gate_require(st, ASH_GATE_VERIFICATION, "a full copy");
+
+	if (!ash_failed(&err))
+		err = mdm_check_source(st, g);
+	if (ash_failed(&err) || ash_full_copy_is_requested(g))
+		return err;
+	return ash_error_make(ASH_E_STATE,
+			      "no full copy of replication group \"%s\" was requested; one that "
+			      "lacks a sound base cannot be withdrawn",
+			      g->name);
+}
+
 static struct ash_error check_members_may_change(const struct mdm_state *st,
 						 const Pb__ReplicationGroup *g)
 {
@@ -384,6 +399,15 @@ static void apply_sync(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__
 		mdm_group_request_full_copy(g);
 }
 
+static void cancel_full(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
+			struct mdm_result *res)
+{
+	res->id = request_point(st, g, true);
+	mdm_group_withdraw_full_copy(g);
+	MDM_GROUP_EVENT(st, INFO, "REPLICATION_FULL_COPY_WITHDRAWN", g,
+			"the full copy of replication group \"%s\" was withdrawn", g->name);
+}
+
 static void apply_verify(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
 			 struct mdm_result *res)
 {
@@ -392,22 +416,44 @@ static void apply_verify(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb
 
 /* ---------------------------------------------------------------- dispatch */
 
+#define ROW(checker, applier) (&(const struct mdm_group_op){.check = (checker), .apply = (applier)})
+
+static const struct mdm_group_op *const ops[] = {
+	[OP(CREATE)] = ROW(check_create, apply_create),
+	[OP(SET)] = ROW(check_set, take_settings),
+	[OP(DELETE)] = ROW(NULL, apply_delete),
+	[OP(ADD_VOLUMES)] = ROW(check_add_volumes, add_members),
+	[OP(REMOVE_VOLUMES)] = ROW(check_remove_volumes, remove_members),
+	[OP(SYNC)] = ROW(check_sync, apply_sync),
+	[OP(CANCEL_FULL)] = ROW(check_cancel_full, cancel_full),
+	[OP(VERIFY)] = ROW(check_verify, apply_verify),
+	[OP(CANCEL_VERIFY)] = ROW(check_verify, apply_verify),
+	[OP(FAILOVER)] = &mdm_op_failover,
+	[OP(CANCEL_FAILOVER)] = &mdm_op_cancel_failover,
+	[OP(PROMOTE)] = &mdm_op_promote,
+	[OP(FAILBACK)] = &mdm_op_failback,
+	[OP(CLAIM)] = &mdm_op_claim,
+	[OP(END_CLAIM)] = &mdm_op_end_claim,
+	[OP(HAND_BACK)] = &mdm_op_hand_back,
+	[OP(TEST)] = &mdm_op_test,
+	[OP(END_TEST)] = &mdm_op_end_test,
+	[OP(SNAPSHOT)] = &mdm_op_snapshot,
+};
+
 /* NULL if @op is unknown. */
 static const struct mdm_group_op *op_of(Pb__ReplicationOp op)
 {
-	static const struct mdm_group_op ops[] = {
-		[OP(CREATE)] = {check_create, apply_create},
-		[OP(SET)] = {check_set, take_settings},
-		[OP(DELETE)] = {NULL, apply_delete},
-		[OP(ADD_VOLUMES)] = {check_add_volumes, add_members},
-		[OP(REMOVE_VOLUMES)] = {check_remove_volumes, remove_members},
-		[OP(SYNC)] = {check_sync, apply_sync},
-		[OP(VERIFY)] = {check_verify, apply_verify},
-		[OP(CANCEL_VERIFY)] = {check_verify, apply_verify},
-	};
+	return (unsigned)op < sizeof(ops) / sizeof(ops[0]) ? ops[op] : NULL;
+}
 
-	return (unsigned)op < sizeof(ops) / sizeof(ops[0]) && ops[op].apply ? &ops[op]
-									    : mdm_failover_op(op);
+/* The peer checks the rest. */
+static struct ash_error check_forward(const struct mdm_state *st, const Pb__CmdReplication *c)
+{
+	if (!mdm_group_op_can_be_ordered(c->op) || *c->name || *c->pool || c->keep || c->paused ||
+	    c->force || c->full || c->verify_interval_s || c->point || c->keep_points ||
+	    c->n_members > MDM_GROUP_MAX)
+		return ash_error_make(ASH_E_INVALID, "that command cannot be sent to the peer");
+	return mdm_gate_require(st, ASH_GATE_REPLICATION_RECOVERY, "a command for the peer");
 }
 
 static struct ash_error replication_check(const struct mdm_state *st, const void *body)
@@ -436,6 +482,8 @@ static struct ash_error replication_check(const struct mdm_state *st, const void
 	if (!op)
 		return ash_error_make(ASH_E_INVALID, "unknown replication operation %d",
 				      (int)c->op);
+	if (c->forward)
+		return check_forward(st, c);
 	return op->check ? op->check(st, g, c) : err;
 }
 
@@ -445,12 +493,15 @@ static void replication_apply(struct mdm_state *st, const void *body, struct mdm
 	Pb__ReplicationGroup *g = c->op == OP(CREATE)
 					  ? mdm_group_add(st, c->name, c->request, c->peer)
 					  : mdm_group(st, c->group);
+	const struct mdm_group_op *op = op_of(c->op);
 
-	mdm_replication_touch(st);
 	res->id = g->id;
-	if (mdm_failover_op(c->op))
+	if (c->forward)
+		return;
+	mdm_replication_touch(st);
+	if (op->uses_points)
 		mdm_group_forget_missing(st, g);
-	op_of(c->op)->apply(st, g, c, res);
+	op->apply(st, g, c, res);
 }
 
 const struct mdm_verb mdm_verb_replication = {replication_check, replication_apply};

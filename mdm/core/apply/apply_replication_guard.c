@@ -44,6 +44,15 @@ bool mdm_replica_may_grow(const struct mdm_state *st, const Pb__Volume *vol)
 	return !holder_of(st, vol) && !(g && g->failover);
 }
 
+uint64_t mdm_replica_source_size(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				 const Pb__ReplicationMember *m)
+{
+	const Pb__Volume *vol = ash_group_is_source(g) ? NULL : mdm_volume(st, m->volume);
+	const Pb__PointVolume *entry = vol ? ash_point_volume(ash_group_newest(g), m->key) : NULL;
+
+	return entry && entry->size < vol->size ? entry->size : 0;
+}
+
 struct ash_error mdm_check_replica_delete(const struct mdm_state *st, const Pb__Volume *vol)
 {
 	const Pb__ReplicationGroup *g = holder_of(st, vol);

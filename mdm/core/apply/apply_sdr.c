@@ -62,6 +62,9 @@ static void activate(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__Cm
 
 static Pb__ReplicationGroup *group_of(const struct mdm_state *st, const Pb__CmdSdr *c)
 {
+	if (c->op == SDR_OP(ORDER))
+		return c->order ? ASH_PB_FIND(mdm_replication(st), groups, uid, c->order->uid)
+				: NULL;
 	if (c->op != SDR_OP(BEGIN) && c->op != SDR_OP(ANNOUNCE))
 		return mdm_group(st, c->group);
 	return c->settings ? ASH_PB_FIND(mdm_replication(st), groups, uid, c->settings->uid) : NULL;
@@ -287,6 +290,8 @@ static const struct op ops[] = {
 	[SDR_OP(COMPARE)] = {compare, mdm_check_comparison},
 	[SDR_OP(COMPARED)] = {compare, mdm_check_comparison},
 	[SDR_OP(VERIFY)] = {compare, mdm_check_comparison, .by_leader = true},
+	[SDR_OP(UNREADABLE)] = {compare, mdm_check_comparison},
+	[SDR_OP(ORDER)] = {mdm_apply_order, mdm_check_order, .without_group = true},
 };
 
 static struct ash_error sdr_check(const struct mdm_state *st, const void *body)

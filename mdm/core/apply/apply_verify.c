@@ -236,6 +236,39 @@ void mdm_group_note_repaired(struct mdm_state *st, Pb__ReplicationGroup *g)
 			ash_group_newest(g)->number, g->name);
 }
 
+/* ---------------------------------------------------------------- unreadable full copies */
+
+static Pb__PointVolume *base_of(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	return ash_point_volume(ash_group_point(g, g->common), c->key);
+}
+
+static struct ash_error check_unreadable(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	const Pb__RecoveryPoint *pending = ash_group_pending(g);
+
+	return pending && pending->id == c->point && ash_point_volume_is_resent(base_of(g, c))
+		       ? ash_error_ok()
+		       : CHANGED;
+}
+
+/* A pass has the same effect, except that the target keeps the blocks that the source has lost. */
+static void verify_instead(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
+{
+	const Pb__ReplicationMember *m = ASH_PB_FIND(g, members, key, c->key);
+
+	base_of(g, c)->resend = false;
+	g->full_withdrawn = true;
+	if (g->verification && !g->verification->differing_bytes)
+		mdm_verification_stop(g);
+	mdm_apply_verify(st, g, OP(VERIFY));
+	MDM_GROUP_EVENT(st, WARNING, "REPLICATION_FULL_COPY_WITHDRAWN", g,
+			"the full copy of volume \"%s\" in replication group \"%s\" was withdrawn, "
+			"because no replica can read some of its blocks; a verification now "
+			"compares the rest, and resends what differs",
+			mdm_name(st, PB__KIND__KIND_VOLUME, m ? m->volume : 0), g->name);
+}
+
 /* ---------------------------------------------------------------- slices */
 
 static const Pb__PointVolume *entry_of(const Pb__ReplicationGroup *g, const Pb__CmdSdr *c)
@@ -295,6 +328,8 @@ struct ash_error mdm_check_comparison(const struct mdm_state *st, const Pb__Repl
 		return err;
 	if (c->op == SDR_OP(VERIFY))
 		return g->verification ? CHANGED : mdm_check_verify(st, g, OP(VERIFY));
+	if (c->op == SDR_OP(UNREADABLE))
+		return check_unreadable(g, c);
 	return c->op == SDR_OP(COMPARE) ? check_compare(st, g, c) : check_compared(g, c);
 }
 
@@ -338,6 +373,8 @@ void mdm_apply_comparison(struct mdm_state *st, Pb__ReplicationGroup *g, const P
 {
 	if (c->op == SDR_OP(VERIFY))
 		start_pass(st, g);
+	else if (c->op == SDR_OP(UNREADABLE))
+		verify_instead(st, g, c);
 	else if (c->op == SDR_OP(COMPARE))
 		begin_slice(st, g, c);
 	else

@@ -45,6 +45,10 @@ bool mdm_group_may_displace(const struct mdm_state *st, const Pb__ReplicationGro
 /* The name for the copy @v of a new member: the offered one, or a free one in @buf. */
 char *mdm_group_copy_name(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 			  const Pb__TransferVolume *v, char buf[ASH_NAME_MAX + 1]);
+#define MDM_HASHED_SUFFIX_MAX 48
+/* A free "@stem-HASH@suffix", with as much of @stem as fits. Returns @buf. */
+char *mdm_hashed_volume_name(const struct mdm_state *st, const char *stem, const char *suffix,
+			     char buf[ASH_NAME_MAX + 1]);
 /* "@volume-@label-@number", shortened or made unique with a hash. Returns @buf. */
 char *mdm_point_snapshot_name(const struct mdm_state *st, const char *volume, const char *label,
 			      uint64_t number, char buf[ASH_NAME_MAX + 1]);

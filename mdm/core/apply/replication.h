@@ -30,6 +30,7 @@ struct mdm_group_op {
 				  const Pb__CmdReplication *c);
 	void (*apply)(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdReplication *c,
 		      struct mdm_result *res);
+	bool uses_points; /* references to missing volumes are dropped before it is applied */
 };
 
 /* ---------------------------------------------------------------- apply_peer.c */
@@ -73,13 +74,23 @@ void mdm_apply_announcement(struct mdm_state *st, Pb__ReplicationGroup *g, const
 
 /* ---------------------------------------------------------------- apply_failover.c */
 
-/* NULL unless @op changes or tests the group's role. */
-const struct mdm_group_op *mdm_failover_op(Pb__ReplicationOp op);
+extern const struct mdm_group_op mdm_op_failover, mdm_op_cancel_failover, mdm_op_promote,
+	mdm_op_failback, mdm_op_claim, mdm_op_end_claim, mdm_op_hand_back, mdm_op_test,
+	mdm_op_end_test, mdm_op_snapshot;
 void mdm_group_set_role(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationRole role);
 /* SDR_GIVE_WAY */
 struct ash_error mdm_check_give_way(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				    uint64_t claim);
 void mdm_give_way(struct mdm_state *st, Pb__ReplicationGroup *g);
+
+/* ---------------------------------------------------------------- apply_group_orders.c */
+
+bool mdm_group_op_can_be_ordered(Pb__ReplicationOp op);
+/* SDR_ORDER. @g: the group with the order's uid, or NULL. */
+struct ash_error mdm_check_order(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				 const Pb__CmdSdr *c);
+void mdm_apply_order(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
+		     struct mdm_result *res);
 
 /* ---------------------------------------------------------------- apply_staging.c */
 
@@ -136,5 +147,8 @@ struct ash_error mdm_check_replica_writable(const struct mdm_state *st, const Pb
 struct ash_error mdm_check_replica_delete(const struct mdm_state *st, const Pb__Volume *vol);
 /* A target may grow ahead of its source, which is the order in which ScaleIO's clients resize. */
 bool mdm_replica_may_grow(const struct mdm_state *st, const Pb__Volume *vol);
+/* The size of @m in the newest point, if it is a target that is larger than that; otherwise 0. */
+uint64_t mdm_replica_source_size(const struct mdm_state *st, const Pb__ReplicationGroup *g,
+				 const Pb__ReplicationMember *m);
 
 #endif

@@ -23,6 +23,8 @@ void mdm_note_loss(struct mdm_state *st, uint64_t pool);
 void mdm_group_keep_intact_point(struct mdm_state *st, Pb__ReplicationGroup *g);
 /* No present point of the source remains a base. */
 void mdm_group_request_full_copy(Pb__ReplicationGroup *g);
+/* The delivered point is a base again, where nothing else is wrong with it. */
+void mdm_group_withdraw_full_copy(Pb__ReplicationGroup *g);
 /* The group's role has just changed. */
 void mdm_group_reset_verification(Pb__ReplicationGroup *g);
 
@@ -34,7 +36,7 @@ struct ash_error mdm_check_verify_interval(const struct mdm_state *st, uint32_t 
 struct ash_error mdm_check_verify(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				  Pb__ReplicationOp op);
 uint64_t mdm_apply_verify(struct mdm_state *st, Pb__ReplicationGroup *g, Pb__ReplicationOp op);
-/* SDR_VERIFY, SDR_COMPARE and SDR_COMPARED. */
+/* SDR_VERIFY, SDR_COMPARE, SDR_COMPARED and SDR_UNREADABLE. */
 struct ash_error mdm_check_comparison(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				      const Pb__CmdSdr *c);
 void mdm_apply_comparison(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c);

@@ -8,6 +8,7 @@
 #include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/tables.h"
 
 #define HANDOVER_MS 10000 /* it normally takes two polls */
 #define WARN(q, code, g, ...)                                                                      \
@@ -59,6 +60,49 @@ struct ash_error group_health_failover(struct mdm_service *svc, const Pb__Replic
 		"clusters; on that cluster, see `ashlar replication show %s`, or run "
 		"`ashlar replication promote %s --force`",
 		peer, g->name, g->name);
+}
+
+/* ---------------------------------------------------------------- unavailable PGs */
+
+static bool has_unavailable_pgs(const struct mdm_rows *rows)
+{
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+		if (rows->row[pg].replicas && !rows->row[pg].primary)
+			return true;
+	return false;
+}
+
+static bool places_member(const struct mdm_state *st, const struct mdm_rows *rows,
+			  const Pb__ReplicationGroup *g)
+{
+	for (size_t i = 0; i < g->n_members; i++) {
+		const Pb__Volume *vol = mdm_volume(st, g->members[i]->volume);
+
+		if (vol && MDM_PLACED_BY(vol) == rows->pool)
+			return true;
+	}
+	return false;
+}
+
+const Pb__Pool *group_health_unavailable(const struct mdm_state *st, const Pb__ReplicationGroup *g)
+{
+	for (size_t i = 0; i < st->rows_count; i++)
+		if (has_unavailable_pgs(st->rows[i]) && places_member(st, st->rows[i], g))
+			return mdm_pool(st, st->rows[i]->pool);
+	return NULL;
+}
+
+void group_health_list_unavailable(const struct mdm_state *st, uint64_t **ids, size_t *count)
+{
+	const Pb__Replication *r = mdm_replication(st);
+
+	for (size_t i = 0; r->n_groups && i < st->rows_count; i++) {
+		if (!has_unavailable_pgs(st->rows[i]))
+			continue;
+		for (size_t k = 0; k < r->n_groups; k++)
+			if (places_member(st, st->rows[i], r->groups[k]))
+				mdm_ids_append(ids, count, r->groups[k]->id);
+	}
 }
 
 /* ---------------------------------------------------------------- space */

@@ -19,4 +19,9 @@ void group_health_report(struct mdm_service *svc, Pb__QueryReply *q, const Pb__R
 /* How to free space in a pool in which a source keeps recovery points; otherwise NULL. */
 const char *group_health_room_advice(const struct mdm_state *st, uint64_t pool);
 
+/* A pool or migration table that has unavailable PGs and a volume of @g, or NULL. */
+const Pb__Pool *group_health_unavailable(const struct mdm_state *st, const Pb__ReplicationGroup *g);
+/* Appends the ids of all such groups. */
+void group_health_list_unavailable(const struct mdm_state *st, uint64_t **ids, size_t *count);
+
 #endif

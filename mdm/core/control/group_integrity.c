@@ -3,6 +3,7 @@
 
 #include "common/base/size.h"
 #include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/control/group_health.h"
 #include "mdm/core/state/reasons.h"
 
 #define FUTURE_MS 60000 /* a restore can put the last verification in the future */
@@ -113,17 +114,42 @@ static void report_progress(const Pb__ReplicationGroup *g, Pb__GroupStatus *s)
 	}
 }
 
-static void report_verification(struct mdm_service *svc, Pb__QueryReply *q,
-				const Pb__ReplicationGroup *g, Pb__GroupStatus *s)
+/* A read of an unavailable PG waits, so the daemon would report only a timeout, and late. */
+static struct ash_error verify_obstacle(struct mdm_service *svc, const Pb__ReplicationGroup *g,
+					const Pb__GroupView *view)
 {
 	const Pb__SdrReport *daemon = replication_active(svc);
 	const Pb__GroupReport *report = daemon ? ASH_PB_FIND(daemon, groups, group, g->id) : NULL;
-	struct ash_error support = group_integrity_support(svc, g);
+	const Pb__Pool *pool = g->verification ? group_health_unavailable(svc->st, g) : NULL;
+	struct ash_error err = group_integrity_support(svc, g);
+
+	if (ash_failed(&err))
+		return err;
+	if (pool)
+		return ash_error_make(ASH_E_STATE,
+				      "%s \"%s\" has unavailable PGs; see `ashlar status`",
+				      mdm_pool_noun(pool->name), pool->name);
+	if (g->verification && view && view->unavailable)
+		return ash_error_make(
+			ASH_E_STATE,
+			"peer \"%s\" has unavailable PGs; on that cluster, see `ashlar status`",
+			mdm_group_peer_name(svc->st, g));
+	return report && *report->verify_error
+		       ? ash_error_make(ASH_E_STATE, "%s", report->verify_error)
+		       : err;
+}
+
+static void report_verification(struct mdm_service *svc, Pb__QueryReply *q,
+				const Pb__ReplicationGroup *g, const Pb__GroupView *view,
+				Pb__GroupStatus *s)
+{
+	struct ash_error obstacle = verify_obstacle(svc, g, view);
 
 	s->verify_interval_s = ash_verify_interval_s(g);
 	s->verified = ash_pb_clone(g->verified);
-	mdm_set_string(&s->verify_error,
-		       report && !ash_failed(&support) ? report->verify_error : support.message);
+	s->full_requested = ash_full_copy_is_requested(g);
+	s->full_withdrawn = g->full_withdrawn;
+	mdm_set_string(&s->verify_error, obstacle.message);
 	warn_about_differences(svc->st, q, g);
 	if (!g->verification)
 		return;
@@ -141,5 +167,5 @@ void group_integrity_report(struct mdm_service *svc, Pb__QueryReply *q,
 {
 	report_damage(q, g, view, s);
 	if (mdm_has_verification(svc->st))
-		report_verification(svc, q, g, s);
+		report_verification(svc, q, g, view, s);
 }

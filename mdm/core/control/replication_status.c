@@ -144,6 +144,20 @@ static const char *group_state(struct mdm_service *svc, const Pb__ReplicationGro
 	return g->common ? "replicating" : "initializing";
 }
 
+/* The RPO applies only from the first point on, so no other warning would ever follow. */
+static struct ash_error paused_without_point(struct mdm_service *svc, const Pb__ReplicationGroup *g)
+{
+	const Pb__GroupView *view = peer_view(svc, g);
+
+	if (!(g->paused || (view && view->paused)) || mdm_group_recoverable(g) ||
+	    !(g->n_members || g->n_announced || g->transfer))
+		return ash_error_ok();
+	return ash_error_make(ASH_E_STATE,
+			      "it is paused and has no recovery point, so its volumes are not "
+			      "protected; %srun `ashlar replication resume %s`",
+			      g->paused ? "" : "on the peer, ", g->name);
+}
+
 struct ash_error replication_stall(struct mdm_service *svc, const Pb__ReplicationGroup *g)
 {
 	struct ash_error err = replication_obstacle(svc, g);
@@ -152,19 +166,23 @@ struct ash_error replication_stall(struct mdm_service *svc, const Pb__Replicatio
 	bool is_outage =
 		err.code == ASH_E_UNREACHABLE && (mdm_group_recoverable(g) || !g->n_members);
 
-	return is_outage || g->conflict || !strcmp(state, "paused") ? ash_error_ok() : err;
+	if (!strcmp(state, "paused"))
+		return paused_without_point(svc, g);
+	return is_outage || g->conflict ? ash_error_ok() : err;
 }
 
-static void warn_about_group(Pb__QueryReply *q, const Pb__GroupStatus *s, int obstacle)
+static void warn_about_group(struct mdm_service *svc, Pb__QueryReply *q,
+			     const Pb__ReplicationGroup *g, const Pb__GroupStatus *s)
 {
+	struct ash_error stall = replication_stall(svc, g);
 	char lag[ASH_QUANTITY_TEXT], rpo[ASH_QUANTITY_TEXT];
 
 	if (!strcmp(s->state, "conflict"))
 		mdm_reason_add(q, MDM_WARNING, "REPLICATION_CONFLICT", "replication-group", s->name,
 			       "replication group \"%s\": %s", s->name, s->error);
-	else if (obstacle && obstacle != ASH_E_UNREACHABLE && strcmp(s->state, "paused") != 0)
+	else if (ash_failed(&stall) && stall.code != ASH_E_UNREACHABLE)
 		mdm_reason_add(q, MDM_WARNING, "REPLICATION_STALLED", "replication-group", s->name,
-			       "replication group \"%s\" is stalled: %s", s->name, s->error);
+			       "replication group \"%s\" is stalled: %s", s->name, stall.message);
 	if (s->rpo_violated)
 		mdm_reason_add(
 			q, MDM_WARNING, "REPLICATION_RPO_VIOLATED", "replication-group", s->name,
@@ -229,6 +247,7 @@ static void add_group(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Repl
 
 		m.volume_name = (char *)mdm_name(svc->st, PB__KIND__KIND_VOLUME, m.volume);
 		m.n_labels = 0;
+		m.source_size = mdm_replica_source_size(svc->st, g, &m);
 		MDM_LIST_ADD(s, members, &m);
 	}
 	for (size_t i = 0; i < g->n_points; i++) {
@@ -238,7 +257,7 @@ static void add_group(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Repl
 		MDM_LIST_ADD(s, points, &point);
 	}
 	s->staged_bytes = detailed ? layer_use_staged(svc, g) : 0;
-	warn_about_group(q, s, obstacle.code);
+	warn_about_group(svc, q, g, s);
 	group_health_report(svc, q, g, s);
 	group_integrity_report(svc, q, g, peer_view(svc, g), s);
 }

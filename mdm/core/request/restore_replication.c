@@ -43,6 +43,8 @@ static void describe_group(const struct mdm_state *backup, struct mdm_state *st,
 		     "the backup lacks the peer of replication group \"%s\"; its recovery points "
 		     "are usable, but it cannot replicate",
 		     g->name);
+	if (g->verification && mdm_groups_have_recovery(st))
+		warn(plan, "the verification of replication group \"%s\" starts again", g->name);
 	MDM_GROUP_EVENT(st, WARNING, "REPLICATION_RESTORED", g,
 			"replication group \"%s\" was restored from %s as the %s, with %zu volumes "
 			"and %zu recovery points",

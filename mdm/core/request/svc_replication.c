@@ -6,10 +6,12 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "common/base/size.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/control/group_health.h"
 #include "mdm/core/control/group_integrity.h"
 #include "mdm/core/control/snapshots.h"
+#include "mdm/core/request/group_orders.h"
 #include "mdm/core/request/svc_snapshot.h"
 #include "mdm/core/state/gate.h"
 
@@ -84,12 +86,21 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 		if (ledger_admit_receiving(s->svc, g).code)
 			full_groups[body.n_full_groups++] = g->id;
 	}
+	if (body.active) {
+		group_health_list_unavailable(st, &body.unavailable_groups,
+					      &body.n_unavailable_groups);
+		group_orders_exchange(s->svc, r, &body);
+	}
 	reply.r_case = PB__REPLY__R_SDR;
 	reply.sdr = &body;
 	svc_reply(s, id, &reply);
 	for (size_t i = 0; i < body.n_rooms; i++)
 		ash_pb_free(body.rooms[i]);
+	for (size_t i = 0; i < body.n_orders; i++)
+		ash_pb_free(body.orders[i]);
 	free(body.rooms);
+	free(body.orders);
+	free(body.unavailable_groups);
 }
 
 static Pb__CmdSnapshot *snapshot_for(struct mdm_service *svc, const Pb__CmdSdr *r)
@@ -196,13 +207,26 @@ static struct ash_error resolve_peer(const struct mdm_state *st, const char *nam
 	return ash_error_ok();
 }
 
+/* A token is printable ASCII. Mail and editors add line breaks, byte order marks, or UTF-16. */
+static void clean_token(ProtobufCBinaryData *token)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < token->len; i++)
+		if (token->data[i] > ' ' && token->data[i] <= '~')
+			token->data[kept++] = token->data[i];
+	token->len = kept;
+}
+
 struct ash_error admin_peer_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
 	uint8_t secret[ASH_PEER_SECRET_BYTES];
 	Pb__CmdPeer *c = cmd->peer;
 
-	if (c->op == PB__PEER_OP__PEER_ADD)
+	if (c->op == PB__PEER_OP__PEER_ADD) {
+		clean_token(&c->token);
 		return ash_error_ok();
+	}
 	if (c->op != PB__PEER_OP__PEER_TOKEN)
 		return resolve_peer(svc->st, r->name, &c->peer);
 	if (!svc->port->random_bytes)
@@ -337,7 +361,7 @@ static struct ash_error doubt_about_point(const struct mdm_state *st, const Pb__
 	const Pb__ReplicationGroup *g = mdm_group(st, c->group);
 	const Pb__RecoveryPoint *point = NULL;
 
-	if (g && (c->op == OP(PROMOTE) || c->op == OP(TEST)))
+	if (g && (c->op == OP(PROMOTE) || c->op == OP(TEST) || c->op == OP(SNAPSHOT)))
 		point = c->point ? ASH_PB_FIND(g, points, number, c->point) : ash_group_newest(g);
 	if (!point || (!ash_point_is_damaged(point) && !ash_point_differs(point)))
 		return ash_error_ok();
@@ -357,8 +381,30 @@ void admin_replication_applied(struct svc_call *call)
 	struct ash_error doubt = doubt_about_point(st, call->cmd->replication);
 	char note[2 * ASH_ERROR_TEXT];
 
+	if (call->cmd->replication->forward) {
+		group_orders_hold(call);
+		return;
+	}
 	snprintf(note, sizeof(note), "%s%s%s", doubt.message,
 		 released && ash_failed(&doubt) ? "; " : "", released ? last->message : "");
+	svc_admin_answer(call, note);
+}
+
+void admin_replica_resized(struct svc_call *call)
+{
+	const struct mdm_state *st = call->svc->st;
+	const Pb__CmdVolumeSet *c = call->cmd->volume_set;
+	const Pb__ReplicationGroup *g = c->size ? mdm_group_of_member(st, c->volume) : NULL;
+	const Pb__ReplicationMember *m = g ? ASH_PB_FIND(g, members, volume, c->volume) : NULL;
+	uint64_t source_size = m ? mdm_replica_source_size(st, g, m) : 0;
+	char note[ASH_ERROR_TEXT] = "", size[24];
+
+	if (source_size)
+		snprintf(note, sizeof(note),
+			 "it is a target of replication group \"%s\", and its source still has %s; "
+			 "resize that on peer \"%s\" too",
+			 g->name, ash_size_exact(source_size, size, sizeof(size)),
+			 mdm_group_peer_name(st, g));
 	svc_admin_answer(call, note);
 }
 
@@ -372,6 +418,8 @@ struct ash_error admin_replication_check(const struct svc_call *call, bool *ret_
 	const Pb__GroupView *view;
 	struct ash_error err;
 
+	if (c->forward && g)
+		return group_orders_check(call->svc, g, ret_wait);
 	if (c->op == OP(VERIFY) && g) {
 		err = group_integrity_support(call->svc, g);
 		*ret_wait = ash_failed(&err); /* the peer may have just been upgraded */

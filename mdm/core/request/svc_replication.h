@@ -18,5 +18,7 @@ struct ash_error admin_replication_resolve(struct mdm_service *svc, const Pb__Ad
 struct ash_error admin_replication_check(const struct svc_call *call, bool *ret_wait);
 bool admin_replication_must_wait(const struct svc_call *call);
 void admin_replication_applied(struct svc_call *call);
+/* For CmdVolumeSet: warns if a target has outgrown its source. */
+void admin_replica_resized(struct svc_call *call);
 
 #endif

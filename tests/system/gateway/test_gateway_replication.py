@@ -8,7 +8,7 @@ import pytest
 
 from lib.env import ROOT
 from lib.gateway import Api, ApiError, Scli, qemu_io, refusal
-from lib.replication import SMALL, pair
+from lib.replication import SMALL, events, pair
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
@@ -150,6 +150,56 @@ def test_every_way_into_and_out_of_a_failover(sites):
             site.wait_group(failoverType="None", replicationDirection=direction, ashlarState="replicating")
         source.sync()
         target.assert_replica(new if end == "reverse" else old)
+
+
+def test_one_gateway_manages_the_group_in_both_directions(sites):
+    near, far = sites
+
+    def snapshot(site):
+        return site.act(KIND, site.id_of(KIND, "g"), f"create{KIND}Snapshots", force="false")
+
+    def assert_kept(target, result, pattern):
+        volume, = (v for v in target.all("Volume") if v["consistencyGroupId"] == result["snapshotGroupId"])
+        assert volume["ancestorVolumeId"] == target.id_of("Volume", "v")
+        target.io(volume["name"], f"read -P {pattern} 0 64k")
+        assert target.system("removeConsistencyGroupSnapshots", snapGroupId=result["snapshotGroupId"])
+
+    def set_rpo(site, seconds):
+        return site.act(KIND, site.id_of(KIND, "g"), f"Modify{KIND}Rpo", rpoInSeconds=str(seconds))
+
+    far.grant_control()
+    near.add_group(far)
+    near.add_pair(near.volume("v"), far.volume("v"))
+    near.io("v", "write -P 1 0 64k")
+    kept = snapshot(near)
+    near.io("v", "write -P 2 0 64k")
+    near.sync()
+    assert "note" not in kept
+    assert_kept(far, kept, 1)
+    with pytest.raises(ApiError, match="has not granted remote control"):
+        set_rpo(far, 600)
+    assert "no new recovery point" in (kept := snapshot(far))["note"]
+    assert_kept(far, kept, 2)
+
+    near.order("switchover")
+    near.wait_group(failoverState="Done")
+    near.order("reverse")
+    near.wait_group(replicationDirection="RemoteToLocal", ashlarState="replicating")
+    set_rpo(near, 600)
+    assert [site.all(KIND)[0]["rpoInSeconds"] for site in sites] == [600, 600]
+    with pytest.raises(ApiError, match="the RPO must be"):
+        set_rpo(near, 1)
+    far.io("v", "write -P 3 0 64k")
+    near.sync()
+    near.assert_replica(3)
+    far.io("v", "write -P 4 0 64k")
+    assert_kept(near, snapshot(near), 4)
+
+    near.act("ReplicationPair", near.all("ReplicationPair")[0]["id"], "removeReplicationPair")
+    assert near.all("ReplicationPair") == [] == far.all("ReplicationPair")
+    near.order("remove")
+    assert near.all(KIND) == [] == far.all(KIND)
+    assert events(far.cluster).count("REPLICATION_REMOTE_CHANGE") == 4
 
 
 def test_cinder_driver(sites, tmp_path):

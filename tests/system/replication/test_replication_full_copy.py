@@ -4,9 +4,9 @@ import os
 
 import pytest
 
-from lib.replication import BLOCK, SMALL, damage, group, pair, route, sync, verify, write
+from lib.replication import BLOCK, SMALL, damage, events, group, pair, route, sync, verify, wait_group, write
 from lib.rot import forge, rot
-from lib.snapshots import MIB, assert_contents, contents
+from lib.snapshots import MIB, assert_contents, contents, refused
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.ci
@@ -52,3 +52,34 @@ def test_target_that_is_more_than_half_full(make_cluster):
     sync(main)
     assert_contents(dr, {"v": contents(main, "v")})
     assert used(dr) <= size + 16 * MIB
+
+
+def test_a_full_copy_is_withdrawn_on_request_and_at_unreadable_blocks(make_cluster):
+    main, dr = (make_cluster(*SMALL, "--sdr", "1", "--device-size", "256MiB") for _ in range(2))
+    data = os.urandom(8 * MIB)
+    pair(main, dr)
+    main.ashlar("volume", "create", "v", "--size", len(data))
+    write(main, "v", (0, data))
+    main.ashlar("replication", "create", "g", "--peer", "dr", "--volume", "v", "--rpo", "1h")
+    sync(main)
+    assert "no full copy" in refused(main, "replication", "sync", "g", "--cancel")
+
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", "64KiB")
+    main.ashlar("replication", "sync", "g", "--full")
+    wait_until("a part of the copy", 30, lambda: (group(main)["transfer"] or {}).get("link_bytes", 0) > 8 * BLOCK, 0.1)
+    assert group(main)["full_copy_requested"]
+    write(main, "v", (0, bytes(BLOCK)))
+    main.ashlar("replication", "sync", "g", "--cancel", "--wait", "--timeout", 60, timeout=80)
+    assert group(main)["last_cycle_bytes"] < 2 * BLOCK and not group(main)["full_copy_requested"]
+    assert_contents(dr, {"v": bytes(BLOCK) + data[BLOCK:]})
+
+    main.ashlar("peer", "set", "dr", "--bandwidth-limit", "0")
+    damage(main, rot, data[4 * MIB:][:BLOCK])
+    damage(dr, forge, data[6 * MIB:][:BLOCK])
+    write(main, "v", (0, data[:BLOCK]))
+    assert "was withdrawn" in refused(main, "replication", "sync", "g", "--full", "--wait")
+    result = wait_until("the verification", 60, lambda: group(main)["verified"], 0.1)
+    assert result["unreadable_bytes"] == BLOCK == result["differing_bytes"]
+    wait_group(main, state="replicating", damage=None)
+    assert events(main).count("REPLICATION_FULL_COPY_WITHDRAWN") == 2
+    assert_contents(dr, {"v": data})

@@ -2,6 +2,7 @@
 """Verification finds the differences that no checksum shows, and the next recovery point repairs them."""
 import os
 
+import nbd
 import pytest
 
 from lib.clock import DAY, restart_with_clock
@@ -231,6 +232,66 @@ def test_promotion_of_a_point_that_differs(make_cluster):
 
 
 @pytest.mark.full
+def test_a_pending_rotation_and_unavailable_pgs(make_cluster):
+    sites = main, dr = start(make_cluster, "--secure")
+    blocks = replicate(main, dr, 32 * MIB)
+    damage(dr, forge, blocks[5])
+    for c in sites:
+        c.ashlar("pool", "set", "pool1", "--rebuild-grace", "3600")
+        c.control("kill", "sds1")
+        c.wait_down("sds1")
+        c.ashlar("security", "rotate", "--no-wait")
+    assert ranges(verify(main)) == [("v", 5, 1)]
+    wait_repaired(main, dr, "v")
+
+    for c, cause in ((main, 'pool "pool1" has unavailable PGs'), (dr, 'peer "dr" has unavailable PGs')):
+        c.control("kill", "sds2")
+        c.wait_down("sds2")
+        main.ashlar("replication", "verify", "g")
+        wait_group(main, seconds=10, verify_error=cause)
+        assert cause in refused(main, "replication", "verify", "g", "--wait", "--timeout", 2)
+        assert "REPLICATION_VERIFY_STALLED" in reasons(main)
+        c.control("start", "sds2")
+        assert not verify(main)["differing_bytes"]
+    assert all(c.ashlar("security", "status")["pending"] for c in sites)
+
+
+def fill(c):
+    c.ashlar("volume", "create", "hog", "--size", "1GiB")
+    with attached(c, "hog") as disk, pytest.raises(nbd.Error, match="No space"):
+        for at in range(0, 1024 * MIB, MIB):
+            disk.pwrite(b"h" * BLOCK, at)
+    wait_until("the pool to be reported as full", 20,
+               lambda: (pool := c.ashlar("pool", "show", "pool1"))["used_bytes"] > 0.95 * pool["usable_bytes"], 0.1)
+
+
+@pytest.mark.ci
+def test_full_pools(make_cluster):
+    sites = main, dr = start(make_cluster)
+    blocks = replicate(main, dr, 4 * MIB)
+    main.ashlar("volume", "create", "w", "--size", MIB)
+    main.ashlar("replication", "add-volume", "g", "w")
+    sync(main)
+    write(main, "w", (0, b"w" * BLOCK))  # or the next point would need no space
+    for c in sites:
+        fill(c)
+    assert verify(main)["compared_bytes"] == 2 * MIB
+
+    # The source cannot take the point that is due. That must not hold up the pass.
+    main.ashlar("replication", "sync", "g")
+    wait_group(main, state="stalled", error="cannot take a snapshot")
+    damage(dr, forge, blocks[5])
+    assert ranges(verify(main, seconds=30)) == [("v", 5, 1)]
+    main.ashlar("volume", "delete", "hog")
+    wait_group(main, state="stalled", error="pool is full")
+    assert "pool is full" in refused(main, "replication", "verify", "g", "--wait", "--timeout", 2)
+    assert "REPLICATION_DIFFERS" in reasons(main) & reasons(dr)
+    dr.ashlar("volume", "delete", "hog")
+    wait_repaired(main, dr, "v")
+    assert not verify(main)["differing_bytes"]
+
+
+@pytest.mark.full
 def test_schedule_outage_and_restore(make_cluster, tmp_path):
     main, dr = start(make_cluster)
     blocks = replicate(main, dr, 4 * MIB, "--verify-interval", 0)
@@ -246,9 +307,13 @@ def test_schedule_outage_and_restore(make_cluster, tmp_path):
 
     main.ashlar("replication", "set", "g", "--verify-interval", "1d")
     number = verify(main)["number"]
-    restore(main, tmp_path / "backup")
+    dr.control("kill", "sdr1")
+    main.ashlar("replication", "verify", "g")
+    assert 'the verification of replication group "g" starts again' in restore(main, tmp_path / "backup")["warnings"]
+    assert group(main)["verified"]["number"] == number and group(main)["verify_interval_seconds"] == DAY
+    dr.control("start", "sdr1")
     wait_connected(main)
-    assert group(main)["verify_interval_seconds"] == DAY and verify(main)["number"] == number + 1
+    wait_until("the requested pass", 60, lambda: group(main)["verified"]["number"] == number + 1, 0.1)
     restart_with_clock(main, *main.data()["nodes"], offset_s=2 * DAY)
     wait_until("a leader", 20, main.leader)
     wait_until("the pass that the outage has made due", 60, lambda: group(main)["verified"]["number"] == number + 2)

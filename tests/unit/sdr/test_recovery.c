@@ -471,6 +471,46 @@ static void snapshot_names_keep_their_volume_and_number(void **state)
 	}
 }
 
+/* From the other site. It names the first member. */
+static int order(struct site *s, Pb__ReplicationOp op, uint64_t peer)
+{
+	Pb__PeerOrder given = PB__PEER_ORDER__INIT;
+	uint64_t key = site_group(s)->n_members ? site_group(s)->members[0]->key : 0;
+	Pb__CmdSdr *c;
+	int code;
+
+	given.uid = site_group(s)->uid;
+	given.op = op;
+	given.keys = &key;
+	given.n_keys = 1;
+	c = sdr_order_accept(&given, peer);
+	code = site_daemon_command(s, c);
+	ash_pb_free(c);
+	return code;
+}
+
+static void a_peer_needs_remote_control_and_has_few_orders(void **state)
+{
+	assert_int_equal(order(a, OP(SYNC), a->peer), ASH_E_DENIED);
+	site_grant_control(a);
+	site_grant_control(b);
+	assert_int_equal(order(a, OP(SYNC), a->peer + 1), ASH_E_NOT_FOUND);
+	assert_int_equal(order(a, OP(ADD_VOLUMES), a->peer), ASH_E_INVALID);
+	assert_int_equal(order(a, OP(FAILOVER), a->peer), ASH_E_INVALID);
+	assert_int_equal(order(b, OP(PROMOTE), b->peer), ASH_E_INVALID);
+	assert_int_equal(order(b, OP(DELETE), b->peer), ASH_E_IN_USE);
+	assert_int_equal(order(b, OP(REMOVE_VOLUMES), b->peer), ASH_E_STATE);
+
+	assert_int_equal(order(b, OP(SNAPSHOT), b->peer), 0);
+	put(a, "v", 2);
+	assert_replicates(a);
+	assert_int_equal(value(b, "v-kept-1"), 1);
+	for (int repeat = 0; repeat < 2; repeat++)
+		assert_int_equal(order(a, OP(REMOVE_VOLUMES), a->peer), 0);
+	assert_int_equal(order(a, OP(DELETE), a->peer), 0);
+	assert_null(site_group(a));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -492,6 +532,7 @@ int main(void)
 		TEST(labels_follow_and_local_ones_stay),
 		TEST(labels_arrive_once_the_target_is_upgraded_and_has_room),
 		TEST(labels_that_overflow_an_announcement_are_omitted),
+		TEST(a_peer_needs_remote_control_and_has_few_orders),
 		TEST(snapshot_names_keep_their_volume_and_number),
 	};
 

@@ -221,6 +221,48 @@ static void repairs_survive_a_restore(void **state)
 	assert_replicates(a);
 }
 
+static void a_pass_and_the_last_result_survive_a_restore(void **state)
+{
+	Pb__Replication *backup = ash_pb_clone(mdm_replication(a->c.st));
+
+	add_second_volume();
+	corrupt(b, "v", 1);
+	verify(a);
+	assert_replicates(a);
+	start(a);
+	assert_int_equal(conclude(compare(a), true, true), 0);
+	restore(a, backup);
+	ash_pb_free(backup);
+	assert_int_equal(site_group(a)->verified->differing_bytes, ASH_BLOCK_BYTES);
+	assert_true(site_group(a)->verification->requested);
+	assert_int_equal(site_group(a)->verification->number, 2);
+	assert_int_equal(site_group(a)->verification->offset, 0);
+}
+
+static void request_full_copy(void)
+{
+	Pb__CmdReplication c = empty();
+
+	c.full = true;
+	assert_int_equal(site_order(a, OP(SYNC), &c), 0);
+}
+
+static void only_a_requested_full_copy_can_be_withdrawn(void **state)
+{
+	assert_int_equal(site_order(a, OP(CANCEL_FULL), NULL), ASH_E_STATE);
+	corrupt(b, "v", 1);
+	verify(a);
+	request_full_copy();
+	assert_int_equal(site_order(b, OP(CANCEL_FULL), NULL), ASH_E_STATE);
+	assert_int_equal(site_order(a, OP(CANCEL_FULL), NULL), 0);
+	assert_true(ash_point_volume_is_base(newest_entry(a)));
+	assert_replicates(a);
+
+	request_full_copy();
+	mdm_note_loss(a->c.st, a->c.pool);
+	assert_int_equal(site_order(a, OP(CANCEL_FULL), NULL), ASH_E_STATE);
+}
+
 static void malformed_results_are_refused(void **state)
 {
 	struct slice slice;
@@ -273,6 +315,8 @@ int main(void)
 		TEST(slices_and_cycles_alternate),
 		TEST(a_pass_completes_when_its_last_volume_is_removed),
 		TEST(repairs_survive_a_restore),
+		TEST(a_pass_and_the_last_result_survive_a_restore),
+		TEST(only_a_requested_full_copy_can_be_withdrawn),
 		TEST(malformed_results_are_refused),
 		cmocka_unit_test(batches_must_ascend_within_the_volume),
 	};

@@ -8,12 +8,12 @@ import types
 import nbd
 import pytest
 
+from lib.labels import wait_outdated
 from lib.ports import free_ports
 from lib.wait import wait_until
 
 MIB = 1 << 20
 CHUNKS = 16
-LABEL_WINDOW_S = 2
 REPLICATION_WINDOW_S = 7
 
 
@@ -32,7 +32,7 @@ class Scene:
             subprocess.run(["cp", "-r", "--sparse=always", f"{cluster.dir}/{sds}/state", self.disk(sds), images / sds],
                            check=True)
         self.fill(b"new ")
-        time.sleep(LABEL_WINDOW_S)
+        wait_outdated(cluster, {f"{sds}-d1": images / sds / "dev1.img" for sds in ("sds1", "sds2")})
 
     def connect(self):
         self.server = self.c.nbd("v")
@@ -86,7 +86,8 @@ class Scene:
 
 @pytest.fixture(name="scene")
 def fixture_scene(make_cluster, tmp_path):
-    return Scene(make_cluster("--mdm", "1", "--sds", "2", "--device-size", "256MiB", "--pgs", "16"), tmp_path)
+    cluster = make_cluster("--mdm", "1", "--sds", "2", "--device-size", "256MiB", "--pgs", "16", "--gateway")
+    return Scene(cluster, tmp_path)
 
 
 def test_a_clone_is_refused_and_the_real_server_returns(scene):

@@ -4,19 +4,18 @@ import os
 import pathlib
 import re
 import subprocess
-import time
 
 import pytest
 
 from lib.changed_blocks import changed_blocks
 from lib.env import ROOT
+from lib.labels import wait_outdated
 from lib.replication import BLOCK, events, group, pair, reasons, sync, verify, wait_group, write
 from lib.snapshots import MIB, assert_contents, contents, refused
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.ci
 SIZE = 16 * MIB
-LABEL_WINDOW_S = 2  # a younger image does not count as rolled back
 
 
 def start(make_cluster, *options):
@@ -38,7 +37,7 @@ def lose_writes_since_sds2_died(c):
 
 @pytest.fixture(name="sites")
 def fixture_sites(make_cluster):
-    main, dr = start(make_cluster, "--sdr", "1"), start(make_cluster, "--sdr", "1")
+    main, dr = (start(make_cluster, "--sdr", "1", "--gateway") for _ in range(2))
     pair(main, dr)
     main.ashlar("volume", "create", "v", "--size", SIZE)
     write(main, "v", (0, os.urandom(SIZE)))
@@ -104,7 +103,7 @@ def test_accepted_rollback(sites, site, tmp_path):
     write(main, "v", (0, os.urandom(SIZE)))
     sync(main)
     c.ashlar("snapshot", "create", "base", "--volume", "v")
-    time.sleep(LABEL_WINDOW_S)
+    wait_outdated(c, {name: tmp_path / name for name in disks})
     for sds in ("sds2", "sds1"):
         c.control("stop", sds)
         c.wait_down(sds)

@@ -76,11 +76,15 @@ class Page:
         self.press(*labels, scope="//main")
 
     def fill(self, **values):
-        """A select takes the start of an option's text, and a checkbox a bool."""
+        """A select takes the start of an option's text, a checkbox a bool, and a picker a list to search for."""
         for name, value in values.items():
             field = self.find(f"//*[@name='{name}']")
             if isinstance(value, bool):
                 field.send_keys("" if field.is_selected() == value else " ")
+            elif isinstance(value, list):
+                for item in value:
+                    self.fill(**{name: item})
+                    self.find(f"//dialog//label[.='{item}']/input").send_keys(" ")
             elif field.tag_name == "select":
                 field.find_element("xpath", f"option[starts-with(., '{value}')]").click()
             else:

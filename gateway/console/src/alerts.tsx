@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
 import { change } from "./api";
-import { capitalize, duration, plural } from "./format";
+import { capitalize, duration, listed, plural } from "./format";
 import { action, Actions, prompt } from "./forms";
 import { incidentsOf, isAcknowledged, locate, type Incident } from "./incidents";
 import { byId, isSnapshot, lacksSpace, mappingsOf, type Cluster, type Reason } from "./model";
@@ -30,6 +30,19 @@ function Strip(props: { tone: string; title: string; link?: boolean; children?: 
   );
 }
 
+/** A target is healthy by itself, even when its source is lost. */
+function LateReplication({ cluster, link }: { cluster: Cluster; link: boolean }) {
+  const late = incidentsOf(cluster)
+    .flatMap((incident) => incident.lines.flat())
+    .filter((reason) => reason.code === "REPLICATION_RPO_VIOLATED" && !reason.acknowledged_by);
+  const lost = cluster.status.replication?.peers.filter((peer) => peer.groups && peer.state !== "connected") ?? [];
+  return late.length ? (
+    <Strip tone="warn" title={`The RPO is violated for ${plural(late.length, "replication group")}.`} link={link}>
+      {lost.length > 0 && `There is no connection to ${listed(lost.map((peer) => peer.name))}.`}
+    </Strip>
+  ) : null;
+}
+
 /** On every page. An acknowledgement hides it unless data or the quorum is lost. */
 export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Error; link: boolean }) {
   const worst = incidentsOf(cluster).find((each) => each.severity === "critical" || !isAcknowledged(each));
@@ -47,7 +60,7 @@ export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Err
         {cluster.outage.seconds !== null && `, from ${duration(cluster.outage.seconds)} ago`}.
       </Strip>
     );
-  if (!worst || worst.severity === "warning") return null;
+  if (!worst || worst.severity === "warning") return <LateReplication cluster={cluster} link={link} />;
   if (cluster.status.failed_pgs)
     return (
       <Strip tone="bad" title="Data is unavailable." link={link}>

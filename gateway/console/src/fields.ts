@@ -13,7 +13,7 @@ export interface Parsed<T> {
 
 export interface Field<T> {
   label: string;
-  control: "text" | "password" | "area" | "checkbox" | "select";
+  control: "text" | "password" | "area" | "checkbox" | "select" | "picker";
   initial: string;
   hint?: string;
   /** A hint that depends on the text. */
@@ -22,6 +22,8 @@ export interface Field<T> {
   /** The present setting. While the text is untouched, it is the field's value. */
   current?: { value: T };
   options?: (texts: Texts) => Option<string>[];
+  /** A picker's items. Its text is the chosen values, separated by commas. */
+  items?: Option<string>[];
   shown?: (texts: Texts) => boolean;
   /** Gets the text trimmed, except a password's. Throws an error for the operator. */
   parse: (text: string) => Parsed<T> | Promise<Parsed<T>>;
@@ -200,6 +202,19 @@ export function pick<T extends string | number>(...definition: Parameters<typeof
     parse: (chosen) => (chosen || !definition[1].length ? field.parse(chosen) : fail("Choose one")),
   };
 }
+
+/** One or more ids, in the order in which they were chosen. */
+export const several = (label: string, choices: Option<number>[]): Field<number[]> => ({
+  label,
+  control: "picker",
+  initial: "",
+  items: choices.map(([id, shown]) => [String(id), shown]),
+  explain: (chosen) => (chosen ? `${count(chosen.split(",").length)} chosen` : ""),
+  parse: (chosen) =>
+    chosen
+      ? { value: chosen.split(",").map(Number) }
+      : fail(choices.length ? "Choose at least one" : "There is nothing to choose from"),
+});
 
 export const named = (objects: { id: number; name: string }[]) =>
   objects.map((object): Option<number> => [object.id, object.name]);

@@ -6,6 +6,7 @@ import { ClusterContext, may, type Right } from "./model";
 import { Alert, Message } from "./widgets";
 
 const PREVIEW_DELAY_MS = 250;
+const ITEMS_SHOWN = 100;
 
 type Fields = Record<string, Field<unknown>>;
 type Values<F extends Fields> = { [Key in keyof F]: F[Key] extends Field<infer T> ? T : never };
@@ -75,7 +76,42 @@ interface InputProps {
 
 const AUTOCOMPLETE: Texts = { username: "username", password: "current-password", oldPassword: "current-password" };
 
-function Control({ name, field, text, options, error, onText, id }: InputProps & { id: string }) {
+/** Chosen items stay visible whatever the search. */
+function Picker({ name, field, text, error, onText, id }: InputProps & { id: string }) {
+  const [search, setSearch] = useState("");
+  const chosen = text ? text.split(",") : [];
+  const matches = (field.items ?? []).filter(([, label]) => label.toLowerCase().includes(search.trim().toLowerCase()));
+  const shown = new Set([...chosen, ...matches.slice(0, ITEMS_SHOWN).map(([value]) => value)]);
+  const toggle = (value: string) =>
+    onText((chosen.includes(value) ? chosen.filter((each) => each !== value) : [...chosen, value]).join(","));
+  return (
+    <>
+      <input
+        {...{ name, id, "aria-describedby": `${id}-help`, "aria-invalid": !!error }}
+        type="search"
+        placeholder="Search"
+        autocomplete="off"
+        value={search}
+        onInput={(event) => setSearch(event.currentTarget.value)}
+      />
+      <div class="items" role="group" aria-label={field.label}>
+        {field.items
+          ?.filter(([value]) => shown.has(value))
+          .map(([value, label]) => (
+            <label key={value}>
+              <input type="checkbox" checked={chosen.includes(value)} onChange={() => toggle(value)} />
+              {label}
+            </label>
+          ))}
+        {!matches.length && <span class="muted">Nothing matches.</span>}
+        {matches.length > ITEMS_SHOWN && <span class="muted">Search to find the others.</span>}
+      </div>
+    </>
+  );
+}
+
+function Control(props: InputProps & { id: string }) {
+  const { name, field, text, options, error, onText, id } = props;
   const common = { name, id, "aria-describedby": `${id}-help`, "aria-invalid": !!error };
   const onInput = (event: { currentTarget: { value: string } }) => onText(event.currentTarget.value);
   const typed = { ...common, value: text, placeholder: field.placeholder, spellcheck: false, onInput };
@@ -98,6 +134,7 @@ function Control({ name, field, text, options, error, onText, id }: InputProps &
         onChange={(event) => onText(event.currentTarget.checked ? "on" : "")}
       />
     );
+  if (field.control === "picker") return <Picker {...props} />;
   if (field.control === "area") return <textarea {...typed} rows={4} />;
   const autocomplete = AUTOCOMPLETE[name] ?? (field.control === "password" ? "new-password" : "off");
   return <input {...typed} type={field.control} autocomplete={autocomplete} autocapitalize="off" />;

@@ -142,9 +142,10 @@ def test_mappings_groups_and_policies(make_cluster, page):
     assert [each["sdcName"] for each in api.show("Volume", db)["mappedSdcInfo"]] == ["sdc1"]
 
     page.go("Snapshots", "Take snapshots")
-    page.fill(volumes="db, logs" + ENTER)
-    page.shows('There is no volume "logs"')
-    page.fill(volumes="db, log", read_only="Writable")
+    page.fill(volumes="logs" + ENTER)
+    page.shows("Nothing matches")
+    page.shows("Choose at least one")
+    page.fill(volumes=["db", "log"], read_only="Writable")
     page.confirm()
     first, second = (each for each in api.all("Volume") if each["volumeType"] == "Snapshot")
     assert first["consistencyGroupId"] == second["consistencyGroupId"] and first["accessModeLimit"] == "ReadWrite"
@@ -242,10 +243,13 @@ def test_fail_over_a_replication_group(make_cluster, page):
     page.do("Edit: dr", bytes_per_s="1Gbit", remote_control=True)
     assert main.ashlar("peer", "list")["peers"][0]["remote_control"]
     page.shows("up to 119.2 MiB/s")
-    page.do("Create group", name="erp", volumes="db", rpo_s="1h")
+    page.press("Create group")
+    page.fill(name="erp", volumes=["db"], rpo_s="1h")
+    assert page.inspect("replication-group") == []
+    page.confirm()
     page.press("erp")
     page.shows("Replicating", 30)
-    page.do("Add volumes", volumes="log")
+    page.do("Add volumes", volumes=["log"])
     page.do("Edit", keep="3")
     page.do("Sync now")
     page.wait("a new point", lambda: page.all("//*[@aria-label='Recovery points']//strong[.!='Point 1']"), 30)
@@ -298,6 +302,30 @@ def test_fail_over_a_replication_group(make_cluster, page):
     page.do("Delete", confirmation="erp")
     page.do("Remove: dr")
     assert main.ashlar("peer", "list")["peers"] == []
+
+
+def test_fail_over_a_published_volume_and_lose_the_source(make_cluster, page):
+    main, dr = (make_cluster(*replication.SMALL, "--sdr", "1", "--targets", "1", "--gateway") for _ in range(2))
+    replication.pair(main, dr)
+    main.ashlar("volume", "create", "lun1", "--size", "4MiB")
+    main.ashlar("target", "publish", "lun1", "--protocol", "iscsi", "--initiator", HOST)
+    main.ashlar("replication", "create", "g", "--peer", "dr", "--volume", "lun1", "--rpo", "1h")
+    replication.sync(main)
+    page.sign_in(Api(main))
+    page.go("Replication", "g")
+    page.shows("Replicating")
+    page.press("Fail over")
+    page.shows("Unpublish lun1")
+    page.shows("Publish lun1 again at dr")
+    page.fill(unmap=True, confirmation="g")
+    page.confirm()
+    replication.wait_group(dr, role="source")
+
+    dr.ashlar("replication", "set", "g", "--rpo", "2s")
+    replication.wait_group(main, rpo_seconds=2)
+    dr.control("kill", "sdr")
+    page.go("Volumes")
+    page.shows("The RPO is violated for 1 replication group. There is no connection to dr.", 30)
 
 
 def test_publish_a_volume(make_cluster, page):

@@ -2,7 +2,7 @@
 import { command, type Draft } from "../api";
 import * as field from "../fields";
 import { prompt } from "../forms";
-import { poolLabel, type Cluster, type Named } from "../model";
+import { isSnapshot, poolLabel, type Cluster, type Named } from "../model";
 import type * as pb from "../proto";
 
 export const confirm = (title: string, verb: string, text: string, body: Draft<pb.Command>, danger = false) =>
@@ -53,10 +53,15 @@ export const poolOptions = (cluster: Cluster, pools = cluster.map.pools) =>
 
 export const domainChoice = (cluster: Cluster) => field.choice("Protection domain", field.named(cluster.map.domains));
 
-export const volumeNames = (cluster: Cluster, label = "Volumes, separated by commas") =>
-  field.list(
-    label,
-    (name) => cluster.map.volumes.find((each) => each.name === name)?.id ?? field.fail(`There is no volume "${name}"`),
+/** Snapshots come last, since they are rarely meant. */
+export const volumePicker = (cluster: Cluster, offered: (volume: pb.Volume) => boolean = () => true) =>
+  field.several(
+    "Volumes",
+    field.named(
+      cluster.map.volumes
+        .filter((volume) => !volume.owner && offered(volume))
+        .sort((a, b) => Number(isSnapshot(a)) - Number(isSnapshot(b)) || a.name.localeCompare(b.name)),
+    ),
   );
 
 export const MEDIA: field.Option<pb.Media>[] = [

@@ -3,10 +3,10 @@ import { command, hex, toggle, type Draft } from "../api";
 import * as field from "../fields";
 import { capitalize, dateTime, listed } from "../format";
 import { prompt, type Outcome } from "../forms";
-import { byId, loadCluster, nameOf, type Cluster } from "../model";
+import { byId, isSnapshot, loadCluster, nameOf, type Cluster } from "../model";
 import type * as pb from "../proto";
 import { Copyable } from "../widgets";
-import { confirm, volumeNames } from "./common-prompts";
+import { confirm, volumePicker } from "./common-prompts";
 
 type Group = pb.GroupStatus;
 
@@ -22,6 +22,23 @@ const members = (volumes: number[]) => volumes.map((volume) => ({ volume }));
 const rpo = (current?: number) =>
   field.seconds("Recovery point objective", { current, initial: 300, min: 2, max: RPO_MAX_S });
 const limit = (current?: number) => field.rate("Bandwidth limit", { current, zero: "Unlimited" });
+
+/** Those that the MDM is likely to accept. The status does not name the snapshots of recovery points. */
+function newMembers(cluster: Cluster) {
+  const groups = cluster.status.replication?.groups ?? [];
+  const taken = new Set(groups.flatMap((group) => group.members.map((member) => member.volume)));
+  const isPoint = (volume: pb.Volume) => isSnapshot(volume) && volume.read_only && taken.has(volume.parent);
+  return volumePicker(
+    cluster,
+    (volume) => !taken.has(volume.id) && !volume.policy && !volume.secure_until_unix_s && !isPoint(volume),
+  );
+}
+
+const presentMembers = (cluster: Cluster, group: Group) =>
+  volumePicker(
+    cluster,
+    ({ id, name }) => group.members.some((member) => member.volume === id) || group.unprotected.includes(name),
+  );
 
 const pointChoice = (group: Group) =>
   field.choice("Recovery point", [
@@ -72,7 +89,7 @@ export const editPeer = (peer: pb.PeerStatus) =>
       bytes_per_s: limit(peer.bytes_per_s),
       remote_control: field.checkbox("Remote control", {
         current: peer.remote_control,
-        hint: "It may choose unused volumes here as targets, and order a failback.",
+        hint: "It may choose unused volumes here as targets, change the groups that it shares, and order a failback.",
       }),
       addresses: field.list("Addresses of its daemons", String, {
         current: peer.addresses,
@@ -105,7 +122,7 @@ export const create = (cluster: Cluster, peers: pb.PeerStatus[]) =>
     fields: {
       name: field.name(),
       peer: field.choice("Peer", field.named(peers)),
-      volumes: volumeNames(cluster),
+      volumes: newMembers(cluster),
       pool: field.text("Pool at the peer", { initial: peers[0]?.pools[0] }),
       rpo_s: rpo(),
       keep: field.number("Recovery points to keep", { zero: "Default", max: KEEP_MAX }),
@@ -154,7 +171,7 @@ export const changeVolumes = (cluster: Cluster, group: Group, verb: "Add" | "Rem
   prompt({
     title: `${verb} volumes of ${group.name}`,
     verb: `${verb} volumes`,
-    fields: { volumes: volumeNames(cluster) },
+    fields: { volumes: verb === "Add" ? newMembers(cluster) : presentMembers(cluster, group) },
     submit: ({ volumes }) =>
       send(group, verb === "Add" ? "REPLICATION_ADD_VOLUMES" : "REPLICATION_REMOVE_VOLUMES", {
         members: members(volumes),
@@ -173,11 +190,14 @@ function obstacle({ status }: Cluster, id: number, state: string) {
   return group.state === state ? "" : `The group's state is ${group.state}. ${capitalize(group.error)}`;
 }
 
-/** A source gives up its role only without writable mappings. */
-function writersOf(cluster: Cluster, group: Group, state: "replicating" | "conflict") {
-  const writers = cluster.map.mappings.filter(
-    (mapping) => !mapping.read_only && group.members.some((member) => member.volume === mapping.volume),
-  );
+/** A source gives up its role only without writable mappings and publications. */
+function writersOf(cluster: Cluster, group: Group, publications: pb.Publication[], state: "replicating" | "conflict") {
+  const writes = (use: { volume: number; read_only: boolean }) =>
+    !use.read_only && group.members.some((member) => member.volume === use.volume);
+  const published = publications.filter(writes).map(({ volume }) => volume);
+  const mapped = ({ map }: Cluster) => map.mappings.filter((each) => writes(each) && !published.includes(each.volume));
+  const writers = mapped(cluster);
+  const names = (volumes: number[]) => listed(volumes.map((volume) => nameOf(cluster, volume)));
   const describe = (mappings: pb.Mapping[]) =>
     listed(mappings.map(({ volume, sdc }) => `${nameOf(cluster, volume)} from ${nameOf(cluster, sdc)}`));
   const restore = async (removed: pb.Mapping[]) => {
@@ -194,7 +214,11 @@ function writersOf(cluster: Cluster, group: Group, state: "replicating" | "confl
     const now = await loadCluster(cluster);
     const why = obstacle(now, group.id, state);
     if (why) throw new Error(`Nothing was unmapped. ${why}`);
+    // An unpublish cannot be undone, because the secrets cannot be read.
+    const others = mapped(now).filter((each) => !writers.some(({ id }) => id === each.id));
+    if (published.length && others.length) throw new Error(`Nothing was unmapped. Also unmap ${describe(others)}.`);
     const removed = [];
+    const unpublished = [];
     try {
       for (const { volume, sdc } of writers) {
         const mapping = now.mappings.get(volume)?.find((each) => each.sdc === sdc);
@@ -202,19 +226,29 @@ function writersOf(cluster: Cluster, group: Group, state: "replicating" | "confl
         await command({ unmap: { volume, sdc } });
         removed.push(mapping);
       }
+      for (const volume of published) {
+        await command({ unpublish: { volume } });
+        unpublished.push(volume);
+      }
       return await request();
     } catch (error) {
-      throw new Error(`${(error as Error).message}. ${await restore(removed)}`);
+      const lost = unpublished.length ? `To keep using ${names(unpublished)} here, publish again.` : "";
+      throw new Error(`${(error as Error).message}. ${await restore(removed)} ${lost}`);
     }
   };
+  const steps = [writers.length && `unmap ${describe(writers)}`, published.length && `unpublish ${names(published)}`];
+  const label = capitalize(steps.filter(Boolean).join(", and "));
+  const hint = published.length
+    ? `Publications are not replicated. Publish ${names(published)} again at ${group.peer_name}.`
+    : undefined;
   return {
-    field: field.onlyIf(writers.length > 0, field.checkbox(`Unmap ${describe(writers)}`)),
+    field: field.onlyIf(!!label, field.checkbox(label, { hint })),
     send: (unmap: boolean | undefined, request: () => Promise<Outcome>) => (unmap ? unmapAndSend(request) : request()),
   };
 }
 
-export function failover(cluster: Cluster, group: Group) {
-  const writers = writersOf(cluster, group, "replicating");
+export function failover(cluster: Cluster, group: Group, publications: pb.Publication[]) {
+  const writers = writersOf(cluster, group, publications, "replicating");
   return prompt({
     title: `Fail over ${group.name} to ${group.peer_name}?`,
     verb: "Fail over",
@@ -237,8 +271,8 @@ export const promote = (group: Group) =>
     submit: ({ point }) => send(group, "REPLICATION_PROMOTE", { point, force: true }),
   });
 
-export function failback(cluster: Cluster, group: Group) {
-  const writers = writersOf(cluster, group, "conflict");
+export function failback(cluster: Cluster, group: Group, publications: pb.Publication[]) {
+  const writers = writersOf(cluster, group, publications, "conflict");
   return prompt({
     title: `Make ${group.name} a copy of ${group.peer_name}?`,
     verb: "Fail back",

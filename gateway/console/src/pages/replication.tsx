@@ -6,6 +6,7 @@ import type * as pb from "../proto";
 import { badge, factsOf, numeric, Table, type Column } from "../table";
 import { Alert, Back, Badge, Card, Facts, Item, Link, Links, Message } from "../widgets";
 import * as prompts from "./replication-prompts";
+import { useTargets } from "./targets";
 
 const isSource = (group: pb.GroupStatus) => group.role === "REPLICATION_SOURCE";
 
@@ -22,11 +23,13 @@ const FACTS: Column<pb.GroupStatus>[] = [
   numeric("RPO", (group) => group.rpo_s, exactDuration),
 ];
 
-function actionsOf(cluster: Cluster, group: pb.GroupStatus): ActionList {
+function actionsOf(cluster: Cluster, group: pb.GroupStatus, targets: ReturnType<typeof useTargets>): ActionList {
+  const loading = { blocked: targets.loaded || targets.error ? undefined : "Loading the publications" };
   const simple = (verb: string, op: pb.ReplicationOp, text: string) =>
     action(verb, "frontend", () => prompts.simple(group, verb, op, text));
   const source = [
     action("Sync now", "frontend", () => prompts.sync(group)),
+    group.full_requested && simple("Withdraw full copy", "REPLICATION_CANCEL_FULL", "Only the changes are sent."),
     group.verification
       ? simple("Cancel verification", "REPLICATION_CANCEL_VERIFY", "Differences found so far are still repaired.")
       : simple("Verify", "REPLICATION_VERIFY", "Both clusters read the newest recovery point and compare hashes."),
@@ -34,8 +37,9 @@ function actionsOf(cluster: Cluster, group: pb.GroupStatus): ActionList {
     action("Remove volumes", "frontend", () => prompts.changeVolumes(cluster, group, "Remove")),
     group.state === "failover"
       ? simple("Cancel failover", "REPLICATION_CANCEL_FAILOVER", "This cluster stays the source.")
-      : action("Fail over", "frontend", () => prompts.failover(cluster, group)),
-    group.state === "conflict" && action("Fail back", "frontend", () => prompts.failback(cluster, group)),
+      : action("Fail over", "frontend", () => prompts.failover(cluster, group, targets.publications), loading),
+    group.state === "conflict" &&
+      action("Fail back", "frontend", () => prompts.failback(cluster, group, targets.publications), loading),
   ];
   const target = [
     group.test_volumes.length
@@ -86,10 +90,12 @@ function titleOf(group: pb.GroupStatus, { number }: pb.RecoveryPoint) {
 
 function Details({ cluster, group }: { cluster: Cluster; group: pb.GroupStatus }) {
   const { progress, totals } = group;
+  const actions = actionsOf(cluster, group, useTargets(cluster));
+  const oversized = group.members.filter((member) => member.source_size).map((member) => member.volume);
   return (
     <>
       <Back to="replication" />
-      <Card title={group.name} badge={stateOf(cluster, group)} aside={<Actions list={actionsOf(cluster, group)} />}>
+      <Card title={group.name} badge={stateOf(cluster, group)} aside={<Actions list={actions} />}>
         <Alert message={group.error} />
         <Alert message={group.damage} />
         {progress?.transferring && (
@@ -99,6 +105,7 @@ function Details({ cluster, group }: { cluster: Cluster; group: pb.GroupStatus }
           of={{
             ...factsOf(FACTS, group),
             Volumes: <Links to="volumes" ids={group.members.map((member) => member.volume)} most={64} />,
+            "Larger than their source": oversized.length > 0 && <Links to="volumes" ids={oversized} />,
             "No longer replicated": group.unprotected.length > 0 && group.unprotected.join(", "),
             "Pool at the peer": isSource(group) && (group.remote_pool || undefined),
             Transfer: group.queued && "Waits for those of other groups",

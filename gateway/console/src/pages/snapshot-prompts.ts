@@ -5,7 +5,7 @@ import { dateTime, listed, plural } from "../format";
 import { prompt } from "../forms";
 import { isSnapshot, mappingsOf, nowMs, type Cluster } from "../model";
 import type * as pb from "../proto";
-import { confirm, volumeNames } from "./common-prompts";
+import { confirm, volumePicker } from "./common-prompts";
 import { retention } from "./volume-prompts";
 
 const WEEKDAYS = ["", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
@@ -49,7 +49,7 @@ export const snapshotGroup = (cluster: Cluster) =>
     verb: "Take snapshots",
     text: "All volumes are captured at the same instant.",
     fields: {
-      volumes: volumeNames(cluster),
+      volumes: volumePicker(cluster),
       read_only: access(),
       secure_s: secureFor(cluster, "Secure for", "Not secure"),
     },

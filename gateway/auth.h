@@ -21,7 +21,8 @@ struct gw_user {
 	bool temporary;			  /* must change the password */
 	uint64_t session, expires_unix_s; /* of a verified token */
 	unsigned char key[32]; /* signs a local user's tokens; changes with the password */
-	bool has_ticket;       /* a cluster user */
+	bool has_ticket;       /* a cluster user or an API key, whose rights the MDM checks */
+	bool is_api_key;       /* @ticket starts with its secret */
 	uint8_t ticket[ASH_TICKET_BYTES];
 };
 

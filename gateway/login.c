@@ -7,6 +7,7 @@
 #include "common/base/clock.h"
 #include "common/base/hash.h"
 #include "common/base/identity.h"
+#include "common/tls/api_key.h"
 
 #define TICKET_PREFIX 'T' /* not a hexadecimal digit, so no local token starts with it */
 #define STANDING_NS 1000000000ull
@@ -187,10 +188,35 @@ static bool resume_ticket(struct gw_request *r, const char *hex)
 	return true;
 }
 
+static bool resume_api_key(struct gw_request *r, const char *text)
+{
+	struct ash_error err;
+	Pb__Reply *reply;
+
+	if (ash_api_key_parse(text, r->user.ticket))
+		return gw_fail(r, 401, GW_E_SESSION, "Permission denied: the API key is malformed");
+	if (r->gw->mode == PB__SECURITY_MODE__SECURITY_OPEN)
+		return gw_fail(r, 401, GW_E_SESSION,
+			       "Permission denied: the cluster is open, and accepts no API keys");
+	if (!require_enrolment(r))
+		return false;
+	r->user.has_ticket = r->user.is_api_key = true;
+	reply = who_am_i(r, &err);
+	if (!reply && err.code == ASH_E_DENIED)
+		return gw_fail(r, 401, GW_E_SESSION, "Permission denied: %s", err.message);
+	if (!reply)
+		return gw_fail_mdm(r, &err);
+	set_user(&r->user, reply->principal);
+	ash_pb_free(reply);
+	return true;
+}
+
 bool gw_login_resume(struct gw_request *r, const char *token)
 {
 	if (!token)
 		return invalid_session(r);
+	if (gw_after(token, ASH_API_KEY_PREFIX))
+		return load_standing(r) && resume_api_key(r, token);
 	if (!load_standing(r) || (*token == TICKET_PREFIX && !resume_ticket(r, token + 1)))
 		return false;
 	if (!r->user.has_ticket && (r->gw->mode == PB__SECURITY_MODE__SECURITY_ENFORCED ||
@@ -206,6 +232,8 @@ bool gw_logout(struct gw_request *r, bool everywhere)
 
 	req.r_case = PB__REQUEST__R_LOGOUT;
 	req.logout = &body;
+	if (r->user.is_api_key) /* it has no session, and ScaleIO clients always log out */
+		return true;
 	if (everywhere && r->user.has_ticket)
 		return gw_change(r, &req);
 	return gw_auth_revoke(r->gw->auth, &r->user,

@@ -96,7 +96,8 @@ Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_erro
 	delegation.source = (char *)r->peer;
 	delegation.follower = *r->follower != '\0';
 	if (r->user.has_ticket)
-		delegation.ticket = (ProtobufCBinaryData){sizeof(r->user.ticket), r->user.ticket};
+		delegation.ticket = (ProtobufCBinaryData){
+			r->user.is_api_key ? ASH_API_KEY_BYTES : ASH_TICKET_BYTES, r->user.ticket};
 	if (r->user.has_ticket || req->r_case == PB__REQUEST__R_LOGIN)
 		delegated.delegation = &delegation;
 	if (!*r->follower)

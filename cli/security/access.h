@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Shared by the commands for logins, users, exceptions, syslog and the audit log. */
+/* Shared by the commands for logins, users, API keys, exceptions, syslog and the audit log. */
 #ifndef ASHLAR_CLI_ACCESS_H
 #define ASHLAR_CLI_ACCESS_H
 
@@ -9,7 +9,8 @@
 #include "common/base/role.h"
 
 extern const struct cli_verb cli_login_verbs[], cli_logout_verbs[], cli_whoami_verbs[],
-	cli_user_verbs[], cli_exception_verbs[], cli_syslog_verbs[], cli_audit_verbs[];
+	cli_user_verbs[], cli_api_key_verbs[], cli_exception_verbs[], cli_syslog_verbs[],
+	cli_audit_verbs[];
 
 extern const struct cli_opt cli_login_opts[];
 int cli_passwd(const struct cli_args *a);

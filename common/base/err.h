@@ -26,6 +26,7 @@ enum ash_code {
 	ASH_E_INTERNAL = 11,
 	ASH_E_UNSUPPORTED = 12, /* version or feature */
 	ASH_E_USAGE = 13,
+	ASH_E_KEY_REUSED = 14, /* an idempotency key, for a different request */
 };
 
 #define ASH_ERROR_TEXT 512

@@ -70,6 +70,10 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_TARGET_OPTIONS, "target-options",
 	 "iSCSI block sizes, identifier formats, target CHAP names and Unicode names", ASH_GATE_MDM,
 	 0},
+	{ASH_GATE_API_KEYS, "api-keys", "API keys for programs that use the gateway", ASH_GATE_MDM,
+	 0},
+	{ASH_GATE_IDEMPOTENCY, "idempotency",
+	 "idempotency keys, which make API requests safe to retry", ASH_GATE_MDM, 0},
 	{0},
 };
 

@@ -6,8 +6,9 @@
 #include <stdint.h>
 #include <string.h>
 
-#define ASH_KEY_BYTES 32    /* Ed25519 public key */
-#define ASH_DIGEST_BYTES 32 /* SHA-256 */
+#define ASH_KEY_BYTES 32	  /* Ed25519 public key */
+#define ASH_DIGEST_BYTES 32	  /* SHA-256 */
+#define ASH_REQUEST_HASH_BYTES 16 /* of a request with an idempotency key */
 
 /* Stored in the MDM's log. */
 enum ash_identity_kind {
@@ -19,6 +20,7 @@ enum ash_identity_kind {
 	ASH_ID_SCRIPT = 5,
 	ASH_ID_USER = 6, /* logged in with a password; not enrolled */
 	ASH_ID_SDR = 7,
+	ASH_ID_API_KEY = 8, /* only through a gateway; never in a certificate */
 	ASH_ID_KINDS
 };
 
@@ -37,16 +39,16 @@ struct ash_identity {
 
 static inline const char *ash_identity_kind_name(unsigned kind)
 {
-	static const char *const names[] = {"anonymous", "mdm",	   "sds",  "sdc",
-					    "gateway",	 "script", "user", "sdr"};
+	static const char *const names[] = {"anonymous", "mdm",	 "sds", "sdc",	  "gateway",
+					    "script",	 "user", "sdr", "api-key"};
 
 	return kind < ASH_ID_KINDS ? names[kind] : "unknown";
 }
 
-/* ASH_ID_ANONYMOUS if @name is unknown. */
+/* ASH_ID_ANONYMOUS unless @name is a kind that certificates have. */
 static inline enum ash_identity_kind ash_identity_kind_parse(const char *name)
 {
-	for (enum ash_identity_kind kind = ASH_ID_MDM; kind < ASH_ID_KINDS; kind++)
+	for (enum ash_identity_kind kind = ASH_ID_MDM; kind < ASH_ID_API_KEY; kind++)
 		if (!strcmp(name, ash_identity_kind_name(kind)))
 			return kind;
 	return ASH_ID_ANONYMOUS;

@@ -26,6 +26,8 @@ enum ash_user_role {
 #define ASH_PASSWORD_MAX_BYTES 256
 #define ASH_SESSION_MAX_S 86400
 #define ASH_TICKET_BYTES 64
+#define ASH_API_KEY_BYTES 32
+#define ASH_API_KEY_LIFETIME_MAX_S (3660 * 86400ull)
 
 static inline const char *ash_role_name(unsigned role)
 {

@@ -38,13 +38,14 @@ static bool identify(struct gw_request *r, enum gw_access access)
 	    gw_recall_find(&r->gw->recall, r->token, &r->user))
 		return true;
 	if (gw_login_resume(r, r->token)) {
-		if (r->token == r->cookie)
+		if (r->token == r->cookie && !r->user.is_api_key)
 			gw_recall_add(&r->gw->recall, r->token, &r->user);
 		return true;
 	}
 	if (r->status == 401 && r->token)
 		gw_recall_remove(&r->gw->recall, r->token);
-	if (access != GW_TOKEN_OR_PASSWORD || r->status != 401 || !r->basic_user || !*r->basic_user)
+	if (access != GW_TOKEN_OR_PASSWORD || r->status != 401 || !r->basic_user ||
+	    !*r->basic_user || r->user.is_api_key)
 		return false;
 	gw_clear_error(r);
 	return gw_login(r, &login);
@@ -114,6 +115,9 @@ bool gw_serve_set_password(struct gw_request *r)
 				 .lifetime_s = GW_SESSION_S,
 				 .interactive = true};
 
+	if (user.is_api_key)
+		return gw_fail(r, 403, GW_E_DENIED,
+			       "Permission denied: an API key has no password");
 	if (!login.password || !login.new_password)
 		return gw_fail(r, 400, GW_E_SYNTAX, "Missing parameter oldPassword or newPassword");
 	if (!gw_login(r, &login))

@@ -38,6 +38,8 @@ struct mdm_command_name {
  * @check_leader: checks unreplicated state after @verb's check has passed. Setting *@ret_wait
  *	repeats the checks until the deadline.
  * @applied: answers with svc_admin_answer() after a successful apply, at once or from call->poll.
+ *	It also answers a repeat with the same idempotency key. The objects may be gone by then, and
+ *	call->cmd has only its numeric fields.
  */
 struct mdm_command {
 	const struct mdm_verb *verb;

@@ -19,6 +19,7 @@
 #include "mdm/core/request/restore.h"
 #include "mdm/core/request/security.h"
 #include "mdm/core/request/svc_access.h"
+#include "mdm/core/request/svc_receipt.h"
 #include "mdm/core/request/svc_replication.h"
 #include "mdm/core/request/svc_targets.h"
 
@@ -433,6 +434,6 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 		return;
 	}
 	mdm_pb_forget_unknown((void *)req);
-	if (!dispatch_sds(s, req) && !dispatch_access(s, req))
+	if (!svc_receipt_answers(s, req) && !dispatch_sds(s, req) && !dispatch_access(s, req))
 		dispatch(s, req);
 }

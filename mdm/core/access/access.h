@@ -110,7 +110,8 @@ void access_security_status(struct mdm_service *svc, Pb__SecurityStatus *status)
 
 /* ---------------------------------------------------------------- audit.c */
 
-/* svc_propose() with an audit record if @by->audited. A record supplied in @cmd is dropped. */
+/* svc_propose() with the audit record and the receipt that @by calls for, instead of those in @cmd.
+ */
 void audit_propose(struct mdm_service *svc, const struct mdm_principal *by, const Pb__Command *cmd,
 		   svc_done done, void *arg);
 /* Proposes a record by itself. False if none is needed; then @done does not run. */
@@ -127,6 +128,13 @@ void audit_local(struct mdm_service *svc, const struct mdm_principal *by, const 
 void audit_report_suppressed(struct mdm_service *svc);
 /* The first local record from number *@cursor on, which it advances; NULL after the last. */
 Pb__AuditRecord *audit_next_local(const struct mdm_service *svc, uint64_t *cursor);
+
+/* ---------------------------------------------------------------- idempotency.c */
+
+/* Sets p->idempotency. @given has a fingerprint of the right length. */
+void idempotency_bind(struct mdm_principal *p, const Pb__Idempotency *given);
+/* For pb.Command.receipt; NULL if @by has no idempotency key. Free it with ash_pb_free(). */
+Pb__Receipt *idempotency_receipt(const struct mdm_principal *by, const Pb__Command *cmd);
 
 /* ---------------------------------------------------------------- describe.c */
 

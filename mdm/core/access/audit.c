@@ -54,11 +54,13 @@ void audit_propose(struct mdm_service *svc, const struct mdm_principal *by, cons
 	struct record r;
 
 	stamped.audit = NULL;
+	stamped.receipt = idempotency_receipt(by, cmd);
 	if (by->audited && mdm_gate_enabled(svc->st, ASH_GATE_SECURITY)) {
 		record_message(&r, svc->st, by, cmd);
 		stamped.audit = &r.pb;
 	}
 	svc_propose(svc, &stamped, done, arg);
+	ash_pb_free(stamped.receipt);
 }
 
 void audit_into(struct mdm_state *st, const struct mdm_principal *by, const Pb__Request *req)

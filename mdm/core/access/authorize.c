@@ -192,7 +192,8 @@ static void apply_permissive_mode(struct mdm_session *s, const Pb__Request *req,
 	unsigned anonymous = MDM_READ | MDM_FRONTEND | MDM_BACKEND, own = p->kind ? p->rights : 0;
 	bool client_lookup = !*s->name && (needed & MDM_AS_SDC); /* libashlar finds its GUID */
 
-	if (p->problem || p->kind == ASH_ID_USER || p->kind == ASH_ID_SCRIPT)
+	if (p->problem || p->kind == ASH_ID_USER || p->kind == ASH_ID_SCRIPT ||
+	    p->kind == ASH_ID_API_KEY)
 		return;
 	p->rights |= anonymous;
 	if ((needed & anonymous) && !(needed & own) && !client_lookup && s->role == SVC_CLI &&
@@ -244,6 +245,15 @@ static unsigned security_role_at_stake(const struct mdm_state *st, const Pb__Sec
 	}
 }
 
+static unsigned api_key_role(const struct mdm_state *st, const Pb__AccessChange *c)
+{
+	const Pb__ApiKey *key = c->op == PB__ACCESS_OP__ACCESS_API_KEY_CREATE
+					? c->api_key
+					: mdm_api_key_find(st, c->api_key);
+
+	return key ? key->role : ASH_USER_NO_ROLE;
+}
+
 /* The highest role that @req grants or affects. */
 static unsigned role_at_stake(const struct mdm_state *st, const Pb__Request *req)
 {
@@ -252,6 +262,8 @@ static unsigned role_at_stake(const struct mdm_state *st, const Pb__Request *req
 
 	if (req->r_case == PB__REQUEST__R_SECURITY)
 		return security_role_at_stake(st, req->security);
+	if (req->r_case == PB__REQUEST__R_ACCESS && req->access->api_key && !user)
+		return api_key_role(st, req->access);
 	if (old && old->role > user->role)
 		return old->role;
 	return user ? user->role : ASH_USER_NO_ROLE;
@@ -299,6 +311,13 @@ static struct ash_error check(struct mdm_session *s, const Pb__Request *req, uns
 		return lacks(s, needed);
 	if (role && !(p->rights & access_rights_to_grant(role)))
 		return lacks(s, access_rights_to_grant(role));
+	if (req->r_case == PB__REQUEST__R_ACCESS &&
+	    req->access->op == PB__ACCESS_OP__ACCESS_API_KEY_CREATE &&
+	    (access_role_rights(role) & ~access_role_rights(p->role)))
+		return ash_error_make(
+			ASH_E_DENIED,
+			"an API key with role %s would have rights that role %s lacks",
+			ash_role_name(role), ash_role_name(p->role));
 	if (changes_role(s, req))
 		return deny("a registered connection cannot change its role");
 	why = needed & AS_NODE ? check_claim(s, p, request_claim(s, req)) : NULL;

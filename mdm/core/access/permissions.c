@@ -49,6 +49,7 @@ static const struct access_permission table[] = {
 	ALLOW("query.*", MDM_READ),
 	ALLOW("admin", MDM_READ), /* without a command, it tests for leadership */
 	ALLOW("upgrade.dry_run", MDM_READ),
+	ALLOW("receipt", MDM_READ), /* only its own */
 
 	ALLOW("who_am_i", MDM_ANYBODY),
 	ALLOW("login", MDM_ANYBODY),
@@ -74,14 +75,17 @@ static const struct access_permission table[] = {
 	ALLOW("mdm_change.outdated", MDM_AS_MDM),
 	ALLOW("mdm_change.check-address", MDM_AS_MDM),
 
-	/* Users and tokens are further limited by access_rights_to_grant(). */
+	/* Users, API keys and tokens are further limited by access_rights_to_grant(). */
 	ALLOW("access_query.users", MDM_ADMINISTER | MDM_SECURE),
+	ALLOW("access_query.api_keys", MDM_ADMINISTER | MDM_SECURE),
 	ALLOW("access_query.audit", MDM_ADMINISTER | MDM_SECURE),
 	ALLOW("access_query.exceptions", MDM_ADMINISTER | MDM_SECURE),
 	ALLOW("access_query.syslog", MDM_READ),
 	CHANGE("access.user_create", MDM_ADMINISTER | MDM_SECURE),
 	CHANGE("access.user_set", MDM_ADMINISTER | MDM_SECURE),
 	CHANGE("access.user_delete", MDM_ADMINISTER | MDM_SECURE),
+	CHANGE("access.api_key_create", MDM_ADMINISTER | MDM_SECURE),
+	CHANGE("access.api_key_delete", MDM_ADMINISTER | MDM_SECURE),
 	CHANGE("access.exception_add", MDM_SECURE),
 	CHANGE("access.exception_remove", MDM_SECURE),
 	CHANGE("access.syslog_add", MDM_SECURE),

@@ -112,6 +112,36 @@ static void identify_ticket(struct mdm_service *svc, ProtobufCBinaryData ticket,
 	identify_user(svc, &t, p);
 }
 
+static void identify_api_key(struct mdm_service *svc, ProtobufCBinaryData secret,
+			     struct mdm_principal *p)
+{
+	const Pb__Access *a = mdm_access(svc->st);
+	const Pb__ApiKey *key = NULL;
+	uint8_t hash[ASH_DIGEST_BYTES];
+
+	p->kind = ASH_ID_API_KEY;
+	*p->name = '\0';
+	if (a->n_api_keys)
+		svc->port->sha256(secret.data, secret.len, hash);
+	/* The time that comparing hashes takes reveals nothing about a secret. */
+	for (size_t i = 0; i < a->n_api_keys && !key; i++)
+		if (mdm_bytes_equal(&a->api_keys[i]->hash,
+				    &(ProtobufCBinaryData){sizeof(hash), hash}))
+			key = a->api_keys[i];
+	if (!key) {
+		p->problem = "the API key is unknown or was deleted";
+		return;
+	}
+	snprintf(p->name, sizeof(p->name), "%s", key->name);
+	if (mdm_api_key_has_expired(key, svc_unix_ms(svc))) {
+		p->problem = "the API key has expired";
+		return;
+	}
+	p->api_key = key->id;
+	p->role = key->role;
+	p->expires_unix_s = key->expires_unix_s;
+}
+
 static void identify_anonymous(const struct mdm_state *st, struct mdm_principal *p)
 {
 	const Pb__Access *a = mdm_access(st);
@@ -204,6 +234,8 @@ void access_identify(struct mdm_session *s, const Pb__Delegation *delegation,
 	}
 	if (delegation && p.kind != ASH_ID_GATEWAY)
 		p.problem = "only an enrolled gateway can act for a user";
+	else if (delegation && delegation->ticket.len == ASH_API_KEY_BYTES)
+		identify_api_key(s->svc, delegation->ticket, &p);
 	else if (delegation && delegation->ticket.len)
 		identify_ticket(s->svc, delegation->ticket, &p);
 	else if (p.kind == ASH_ID_USER)

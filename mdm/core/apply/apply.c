@@ -15,6 +15,7 @@
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/receipts.h"
 
 struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command)
 {
@@ -73,13 +74,18 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 	st->unix_ms = mdm_command_unix_ms(st, cmd);
 	st->changed = false;
 	st->making = st->version + 1;
-	res.err = mdm_check(st, cmd);
+	if (cmd->receipt)
+		res.err = mdm_receipt_check(st, cmd->receipt);
+	if (!ash_failed(&res.err))
+		res.err = mdm_check(st, cmd);
 	if (!ash_failed(&res.err)) {
 		mdm_command_of(cmd)->verb->apply(st, cmd->domain_add, &res);
 		mdm_cuts_revalidate(st);
 		mdm_groups_settle(st, cmd);
 		if (cmd->audit)
 			mdm_audit_append(st, cmd->audit);
+		if (cmd->receipt && !ash_failed(&res.err))
+			mdm_receipt_record(st, cmd->receipt, &res);
 		if (st->changed) {
 			st->version = st->making;
 			st->mark = mark_of(cmd, index);

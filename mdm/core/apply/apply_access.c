@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* Users, exceptions and syslog targets. Only SDC exceptions change the map. */
+/* Users, API keys, exceptions and syslog targets. Only SDC exceptions change the map. */
 #include <arpa/inet.h>
 #include <string.h>
 
@@ -118,6 +118,72 @@ static void log_out(struct mdm_state *st, const Pb__AccessChange *c, struct mdm_
 		mdm_user_end_sessions(user);
 }
 
+/* ---------------------------------------------------------------- API keys */
+
+static struct ash_error check_new_api_key(const struct mdm_state *st, const Pb__ApiKey *key)
+{
+	const Pb__Access *a = mdm_access(st);
+
+	if (!key->role || key->role >= ASH_USER_ROLES)
+		return ash_error_make(ASH_E_INVALID,
+				      "the role must be one of " ASH_USER_ROLE_CHOICES);
+	if (key->lifetime_s > ASH_API_KEY_LIFETIME_MAX_S)
+		return ash_error_make(ASH_E_INVALID,
+				      "an API key expires within 10 years, or never");
+	if (key->hash.len != ASH_DIGEST_BYTES)
+		return ash_error_make(ASH_E_INVALID, "the API key is malformed");
+	if (mdm_api_key_named(st, key->name))
+		return ash_error_make(ASH_E_EXISTS, "API key \"%s\" already exists", key->name);
+	for (size_t i = 0; i < a->n_api_keys; i++)
+		if (mdm_bytes_equal(&a->api_keys[i]->hash, &key->hash))
+			return ash_error_make(ASH_E_INVALID, "the API key's secret is not new");
+	if (a->n_api_keys >= MDM_API_KEYS_MAX)
+		return too_many("API keys", MDM_API_KEYS_MAX);
+	return ash_name_check("API key", key->name);
+}
+
+static struct ash_error check_api_key(const struct mdm_state *st, const Pb__AccessChange *c)
+{
+	struct ash_error err = mdm_gate_require(st, ASH_GATE_API_KEYS, "an API key");
+	const Pb__ApiKey *key = c->api_key;
+
+	if (ash_failed(&err))
+		return err;
+	if (c->op == OP(API_KEY_CREATE))
+		return check_new_api_key(st, key);
+	if (mdm_api_key_find(st, key))
+		return err;
+	if (!*key->name)
+		return ash_error_make(ASH_E_NOT_FOUND, "there is no API key with id %llu",
+				      (unsigned long long)key->id);
+	return ash_error_make(ASH_E_NOT_FOUND,
+			      "there is no API key \"%.63s\"; see `ashlar api-key list`",
+			      key->name);
+}
+
+static void create_api_key(struct mdm_state *st, const Pb__AccessChange *c, struct mdm_result *res)
+{
+	Pb__Access *a = mdm_access_modify(st);
+	Pb__ApiKey *key = APPEND_COPY(a, api_keys, c->api_key);
+
+	key->id = res->id = mdm_new_id(st);
+	key->created_unix_s = st->unix_ms / 1000;
+	key->expires_unix_s = key->lifetime_s ? key->created_unix_s + key->lifetime_s : 0;
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "API_KEY_CREATED", 0, st->system->name,
+		  "API key \"%s\" was created with role %s", key->name, ash_role_name(key->role));
+}
+
+static void delete_api_key(struct mdm_state *st, const Pb__AccessChange *c, struct mdm_result *res)
+{
+	Pb__ApiKey *key = mdm_api_key_find(st, c->api_key);
+	Pb__Access *a = mdm_access_modify(st);
+
+	res->id = key->id;
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "API_KEY_DELETED", 0, st->system->name,
+		  "API key \"%s\" was deleted", key->name);
+	remove_item(a->api_keys, &a->n_api_keys, key);
+}
+
 /* ---------------------------------------------------------------- exceptions */
 
 static struct ash_error check_exception(const struct mdm_state *st, const Pb__AccessChange *c)
@@ -210,6 +276,8 @@ static const struct op {
 	[OP(USER_SET)] = {check_user, set_user},
 	[OP(USER_DELETE)] = {check_user, delete_user},
 	[OP(LOGOUT)] = {check_user, log_out},
+	[OP(API_KEY_CREATE)] = {check_api_key, create_api_key},
+	[OP(API_KEY_DELETE)] = {check_api_key, delete_api_key},
 	[OP(EXCEPTION_ADD)] = {check_exception, change_exception},
 	[OP(EXCEPTION_REMOVE)] = {check_exception, change_exception},
 	[OP(SYSLOG_ADD)] = {check_syslog, change_syslog},
@@ -223,10 +291,12 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 	const struct op *op = (unsigned)c->op < sizeof(ops) / sizeof(ops[0]) ? &ops[c->op] : NULL;
 
 	if (!op || c->password.len || (op->check == check_user) != !!c->user ||
+	    (op->check == check_api_key) != !!c->api_key ||
 	    (op->check == check_exception) != !!c->exception ||
 	    (op->check == check_syslog) != !!c->syslog)
 		return ash_error_make(ASH_E_INVALID, "malformed access change");
-	if ((c->user || c->exception) && mdm_security_mode(st) == PB__SECURITY_MODE__SECURITY_OPEN)
+	if ((c->user || c->api_key || c->exception) &&
+	    mdm_security_mode(st) == PB__SECURITY_MODE__SECURITY_OPEN)
 		return ash_error_make(ASH_E_STATE,
 				      "the cluster is open; run `ashlar security enable` first");
 	return op->check ? op->check(st, c) : ash_error_ok();

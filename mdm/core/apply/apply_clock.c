@@ -55,6 +55,12 @@ static void limit_access(struct mdm_state *st, int64_t offset_ms)
 
 	for (size_t i = 0; i < access->n_users; i++)
 		mdm_user_end_sessions(access->users[i]);
+	for (size_t i = 0; i < access->n_api_keys; i++) {
+		Pb__ApiKey *key = access->api_keys[i];
+
+		if (key->expires_unix_s)
+			key->expires_unix_s = moved(key->expires_unix_s, offset_ms / 1000 - 1);
+	}
 	for (size_t i = 0; i < sec->n_tokens; i++)
 		sec->tokens[i]->expires_unix_ms = moved(sec->tokens[i]->expires_unix_ms, offset_ms);
 }

@@ -352,6 +352,8 @@ static void security_apply(struct mdm_state *st, const void *body, struct mdm_re
 		break;
 	case OP(TOKEN_CREATE):
 		mdm_token_add(st, c->token);
+		for (size_t i = 0; i < MDM_TOKEN_ID_BYTES; i++)
+			res->id = res->id << 8 | c->token->hash.data[i];
 		break;
 	case OP(TOKEN_DELETE):
 		mdm_token_delete(st, mdm_token_find(st, &c->token->hash));

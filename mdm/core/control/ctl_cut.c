@@ -51,13 +51,13 @@ static void on_applied(struct mdm_service *svc, void *arg, int result, const str
 static void propose(struct mdm_service *svc, struct cut_job *job, Pb__Command *cmd)
 {
 	uint64_t *request = ash_xcalloc(1, sizeof(*request));
+	struct mdm_principal by = job->by;
 
 	*request = job->request;
 	job->in_flight = true;
-	if (cmd == job->cmd)
-		audit_propose(svc, &job->by, cmd, on_applied, request);
-	else
-		svc_propose(svc, cmd, on_applied, request);
+	by.audited &= cmd == job->cmd;
+	by.idempotency.request = job->request;
+	audit_propose(svc, &by, cmd, on_applied, request);
 }
 
 /* ---------------------------------------------------------------- one attempt */

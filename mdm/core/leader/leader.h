@@ -265,6 +265,7 @@ struct svc_call {
 	uint64_t asked_ns; /* when an administrator's request came */
 	bool answered;
 	bool made;	 /* what was asked for is done, and the call waits for what comes of it */
+	bool replayed;	 /* by an earlier attempt with the same idempotency key */
 	unsigned flying; /* proposals that will still call back */
 	void (*poll)(struct svc_call *call);
 	void (*give_up)(struct svc_call *call);

@@ -23,9 +23,23 @@ enum mdm_right {
 };
 
 /**
+ * struct mdm_idempotency - a request's pb.Idempotency, bound to its principal.
+ * @given: false if it has none.
+ * @request: the number of its snapshot or revert, else 0.
+ */
+struct mdm_idempotency {
+	bool given;
+	uint32_t step;
+	uint64_t owner, receipt, attempt, request;
+	uint8_t fingerprint[ASH_REQUEST_HASH_BYTES];
+	char memo[96];
+};
+
+/**
  * struct mdm_principal - recomputed for each request, so that changes apply at once.
  * @via: name of the gateway that acts for the user, or empty.
  * @user, @session, @expires_unix_s: of a valid login, else 0.
+ * @api_key: id of a valid API key, else 0. It sets @expires_unix_s too.
  * @problem: why its credentials give it no rights, or NULL.
  * @audited: the commands proposed for this request are audited.
  */
@@ -34,9 +48,10 @@ struct mdm_principal {
 	enum ash_user_role role;
 	unsigned rights;
 	char name[64], via[64], source[MDM_IP_TEXT];
-	uint64_t user, session, expires_unix_s;
+	uint64_t user, session, api_key, expires_unix_s;
 	const char *problem;
 	bool audited;
+	struct mdm_idempotency idempotency;
 };
 
 #endif

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "common/base/plural.h"
+#include "mdm/core/access/access.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/state/tables.h"
@@ -242,6 +243,7 @@ static void on_forgotten(struct mdm_service *svc, void *arg, int result,
 /* Else the last two fault sets could never go: two copies of nothing would need them. */
 void admin_forget_idle_pools(struct svc_call *call)
 {
+	struct mdm_principal by = call->principal;
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__CmdLeave c = PB__CMD_LEAVE__INIT;
 
@@ -254,5 +256,7 @@ void admin_forget_idle_pools(struct svc_call *call)
 	cmd.c_case = PB__COMMAND__C_LEAVE;
 	cmd.leave = &c;
 	call->give_up = svc_give_up;
-	svc_call_propose(call, &cmd, on_forgotten);
+	by.idempotency.given = false; /* the receipt belongs to the removal itself */
+	call->flying++;
+	audit_propose(call->svc, &by, &cmd, on_forgotten, call);
 }

@@ -66,7 +66,7 @@ void restore_security_plan(const struct mdm_restoration *r, const struct mdm_sta
 	if (mdm_security_mode(backup))
 		mdm_security_note(
 			&plan->warnings, &plan->n_warnings,
-			"users and revocations return to the state of the backup; repeat later changes, and take a new backup once the CA has been rotated");
+			"users, API keys and revocations return to the state of the backup; repeat later changes, and take a new backup once the CA has been rotated");
 	else if (mdm_security_mode(st))
 		mdm_security_note(
 			&plan->warnings, &plan->n_warnings,

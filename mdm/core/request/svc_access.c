@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/request/svc_access.h"
 
+#include <stdio.h>
+#include <sys/param.h>
+
 #include "common/base/clean.h"
+#include "common/base/plural.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
 
 #define AUDIT_DEFAULT 100
+#define DAY_S 86400ull
 
 void svc_access_init(struct mdm_service *svc)
 {
@@ -151,17 +156,45 @@ static struct ash_error resolve_and_check(const struct mdm_state *st, Pb__Comman
 	return ash_failed(&err) ? err : mdm_check(st, cmd);
 }
 
+/* A deletion gets the id of the key that was authorized, in case its name is reused meanwhile. */
+static Pb__ApiKey resolve_api_key(const struct mdm_session *s, const Pb__AccessChange *r,
+				  char *actor)
+{
+	const Pb__ApiKey *old = mdm_api_key_find(s->svc->st, r->api_key);
+	Pb__ApiKey key = PB__API_KEY__INIT;
+
+	key.name = r->api_key->name;
+	if (r->op != PB__ACCESS_OP__ACCESS_API_KEY_CREATE) {
+		key.id = old ? old->id : r->api_key->id;
+		key.name = old ? old->name : key.name;
+		return key;
+	}
+	key.role = r->api_key->role;
+	key.hash = r->api_key->hash;
+	key.lifetime_s = r->api_key->lifetime_s;
+	key.created_by = actor;
+	return key;
+}
+
 void svc_access_change(struct mdm_session *s, uint64_t id, const Pb__AccessChange *r)
 {
 	Pb__AccessChange change = *r;
 	struct svc_call *call;
 	struct ash_error err;
+	Pb__ApiKey key;
 	Pb__User user;
+	char actor[80];
 
 	change.password = (ProtobufCBinaryData){0};
 	if (r->user) {
 		user = svc_public_user(r->user);
 		change.user = &user;
+	}
+	if (r->api_key) {
+		snprintf(actor, sizeof(actor), "%s:%s", ash_identity_kind_name(s->principal.kind),
+			 s->principal.name);
+		key = resolve_api_key(s, r, actor);
+		change.api_key = &key;
 	}
 	call = svc_access_call(s, id, &change);
 	err = resolve_and_check(s->svc->st, call->cmd);
@@ -185,6 +218,21 @@ static void list_users(const Pb__Access *a, Pb__Access *out)
 		Pb__User user = svc_public_user(a->users[i]);
 
 		out->users[out->n_users++] = ash_pb_clone(&user);
+	}
+}
+
+static void list_api_keys(struct mdm_service *svc, Pb__Access *out)
+{
+	const Pb__Access *a = mdm_access(svc->st);
+	uint64_t unix_ms = svc_unix_ms(svc);
+
+	out->api_keys = ash_xcalloc(a->n_api_keys + 1, sizeof(*out->api_keys));
+	for (size_t i = 0; i < a->n_api_keys; i++) {
+		Pb__ApiKey key = *a->api_keys[i];
+
+		key.hash = (ProtobufCBinaryData){0};
+		key.expired = mdm_api_key_has_expired(&key, unix_ms);
+		out->api_keys[out->n_api_keys++] = ash_pb_clone(&key);
 	}
 }
 
@@ -252,6 +300,8 @@ void svc_access_query(struct mdm_session *s, uint64_t id, const Pb__AccessQuery 
 	reply.access = ash_pb_clone(&(Pb__Access)PB__ACCESS__INIT);
 	if (r->list == PB__ACCESS_LIST__LIST_USERS)
 		list_users(mdm_access(s->svc->st), reply.access);
+	else if (r->list == PB__ACCESS_LIST__LIST_API_KEYS)
+		list_api_keys(s->svc, reply.access);
 	else if (r->list == PB__ACCESS_LIST__LIST_EXCEPTIONS)
 		list_exceptions(s->svc->st, reply.access);
 	else if (r->list == PB__ACCESS_LIST__LIST_SYSLOG)
@@ -262,11 +312,29 @@ void svc_access_query(struct mdm_session *s, uint64_t id, const Pb__AccessQuery 
 	ash_pb_free(reply.access);
 }
 
-void svc_access_health(const struct mdm_service *svc, Pb__QueryReply *q)
+/* Warns in the last tenth of a key's lifetime. One that lasts less than a week is meant to expire.
+ */
+static void warn_of_expiry(const Pb__ApiKey *key, uint64_t unix_ms, Pb__QueryReply *q)
+{
+	unsigned long long left_s = key->expires_unix_s - unix_ms / 1000;
+
+	if (key->lifetime_s < 7 * DAY_S || mdm_api_key_has_expired(key, unix_ms) ||
+	    left_s > MIN(key->lifetime_s / 10, 14 * DAY_S))
+		return;
+	mdm_reason_add(
+		q, MDM_WARNING, "API_KEY_EXPIRING", "api-key", key->name,
+		"API key \"%s\" expires within %llu day%s; give its programs a new key, then "
+		"run `ashlar api-key delete %s`",
+		key->name, ASH_PLURAL((left_s + DAY_S - 1) / DAY_S), key->name);
+}
+
+void svc_access_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const Pb__Access *a = mdm_access(svc->st);
 	size_t exceptions = 0;
 
+	for (size_t i = 0; i < a->n_api_keys && !access_is_open(svc); i++)
+		warn_of_expiry(a->api_keys[i], svc_unix_ms(svc), q);
 	for (size_t i = 0; i < a->n_syslog && i < MDM_SYSLOG_MAX; i++)
 		if (*svc->access->syslog_error[i])
 			mdm_reason_add(q, MDM_WARNING, "SYSLOG_UNREACHABLE", "syslog",

@@ -16,6 +16,8 @@ void svc_admin_answer(struct svc_call *call, const char *note)
 	body.uuid.data = call->result_uuid;
 	body.uuid.len = 16;
 	body.note = (char *)note;
+	body.replayed = call->replayed;
+	body.memo = call->principal.idempotency.memo;
 	reply.r_case = PB__REPLY__R_ADMIN;
 	reply.admin = &body;
 	svc_call_reply(call, &reply);

@@ -207,6 +207,7 @@ void svc_who_am_i(struct mdm_session *s, uint64_t id)
 
 		return svc_reply_error(s, id, &err);
 	}
+	user.id = p->api_key;
 	user.name = p->name;
 	user.role = p->role;
 	if (p->user)

@@ -166,20 +166,10 @@ static uint64_t *request_of(const Pb__Command *cmd)
 
 static void answer(struct svc_call *call, uint64_t request)
 {
-	const struct mdm_state *st = call->svc->st;
 	Pb__AdminReply body = PB__ADMIN_REPLY__INIT;
 	Pb__Reply reply = PB__REPLY__INIT;
 
-	body.ids = ash_xcalloc(st->table[PB__KIND__KIND_VOLUME].count + 1, sizeof(*body.ids));
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		if (vol->revert_request == request)
-			body.id = vol->id;
-		if (vol->request != request)
-			continue;
-		body.ids[body.n_ids++] = vol->id;
-		if (!body.id)
-			body.id = vol->group;
-	}
+	body.ids = mdm_request_result(call->svc->st, request, &body.id, &body.n_ids);
 	reply.r_case = PB__REPLY__R_ADMIN;
 	reply.admin = &body;
 	svc_call_reply(call, &reply);

@@ -37,6 +37,26 @@ Pb__User *mdm_user_named(const struct mdm_state *st, const char *name)
 	return NULL;
 }
 
+Pb__ApiKey *mdm_api_key_named(const struct mdm_state *st, const char *name)
+{
+	const Pb__Access *a = mdm_access(st);
+
+	for (size_t i = 0; i < a->n_api_keys; i++)
+		if (!strcmp(a->api_keys[i]->name, name))
+			return a->api_keys[i];
+	return NULL;
+}
+
+Pb__ApiKey *mdm_api_key_find(const struct mdm_state *st, const Pb__ApiKey *wanted)
+{
+	const Pb__Access *a = mdm_access(st);
+
+	for (size_t i = 0; i < a->n_api_keys; i++)
+		if (a->api_keys[i]->id == wanted->id)
+			return a->api_keys[i];
+	return wanted->id ? NULL : mdm_api_key_named(st, wanted->name);
+}
+
 Pb__AccessException *mdm_exception(const struct mdm_state *st, const char *address, uint64_t sdc)
 {
 	const Pb__Access *a = mdm_access(st);

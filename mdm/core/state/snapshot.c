@@ -8,6 +8,7 @@
 #include "common/base/gate.h"
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/data_keys.h"
+#include "mdm/core/state/receipts.h"
 #include "mdm/core/state/state.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
@@ -218,6 +219,8 @@ static const char *take_all(struct mdm_state *st, Pb__Map *map)
 		why = check_links(st);
 	if (!why)
 		why = take_rows(st, map);
+	if (!why)
+		why = mdm_receipts_load(st);
 	st->removed = map->removed;
 	st->removed_count = map->n_removed;
 	st->events = map->events;

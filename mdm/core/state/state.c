@@ -42,6 +42,7 @@ void mdm_state_free(struct mdm_state *st)
 	if (st->system)
 		ash_pb_free(st->system);
 	ash_pb_free(st->secrets);
+	ash_htab_done(&st->receipts);
 	free(st);
 }
 

@@ -9,6 +9,7 @@
 #ifndef ASHLAR_MDM_CORE_STATE_H
 #define ASHLAR_MDM_CORE_STATE_H
 
+#include "common/base/htab.h"
 #include "common/base/pb.h"
 #include "mdm/core/mdm.h"
 #include "mdm/core/placement/placement.h"
@@ -73,7 +74,8 @@ struct mdm_state {
 	Pb__Removed **removed; /* by version */
 	size_t removed_count;
 	uint64_t removed_floor;
-	Pb__Secrets *secrets; /* never NULL */
+	Pb__Secrets *secrets;	  /* never NULL */
+	struct ash_htab receipts; /* index of secrets->receipts, by id */
 };
 
 /* ---------------------------------------------------------------- table.c: objects of any kind */

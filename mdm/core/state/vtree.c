@@ -3,6 +3,7 @@
 
 #include "common/map/schedule.h"
 
+#include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
@@ -71,6 +72,25 @@ bool mdm_request_done(const struct mdm_state *st, uint64_t request)
 		if (request && (vol->request == request || vol->revert_request == request))
 			return true;
 	return false;
+}
+
+uint64_t *mdm_request_result(const struct mdm_state *st, uint64_t request, uint64_t *ret_id,
+			     size_t *ret_count)
+{
+	uint64_t *ids = ash_xcalloc(st->table[PB__KIND__KIND_VOLUME].count + 1, sizeof(*ids));
+
+	*ret_id = 0;
+	*ret_count = 0;
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		if (vol->revert_request == request)
+			*ret_id = vol->id;
+		if (vol->request != request)
+			continue;
+		ids[(*ret_count)++] = vol->id;
+		if (!*ret_id)
+			*ret_id = vol->group;
+	}
+	return ids;
 }
 
 bool mdm_pool_in_sync(const struct mdm_state *st, uint64_t pool)

@@ -63,6 +63,10 @@ bool mdm_cut_has_pool(const Pb__Cut *cut, uint64_t pool);
 bool mdm_pool_has_cut(const struct mdm_state *st, uint64_t pool);
 /* True once the CmdSnapshot or CmdRevert with this request number has taken effect. */
 bool mdm_request_done(const struct mdm_state *st, uint64_t request);
+/* The ids of the snapshots that it made; free() them. *@ret_id: their group, or the reverted
+ * volume. */
+uint64_t *mdm_request_result(const struct mdm_state *st, uint64_t request, uint64_t *ret_id,
+			     size_t *ret_count);
 /* Every PG of the pool has a primary, and no replica is absent or building. */
 bool mdm_pool_in_sync(const struct mdm_state *st, uint64_t pool);
 /* Every PG of the pool has a primary. */

@@ -28,11 +28,12 @@ ALLOWED = {
     "sdc_register open_volume target_heartbeat": FRONTEND | {"sdc"},
     "path_report": FRONTEND | {"sds", "sdc"},
     "query.map": READERS | {"sdc"},
-    "query.* security_status security.status access_query.syslog": READERS,
+    "query.* security_status security.status access_query.syslog receipt": READERS,
     "mdm_change.enter mdm_change.outdated mdm_change.check-address": {"mdm"},
     "mdm_change.recover backup restore /clock.*": SUPER,
     "mdm_change.add mdm_change.remove mdm_change.switch mdm_change.rename": ADMIN,
-    "access.user_* access_query.users access_query.audit access_query.exceptions": ADMIN | SECURITY,
+    "access.user_* access.api_key_* access_query.users access_query.api_keys access_query.audit "
+    "access_query.exceptions": ADMIN | SECURITY,
     "security.enable security.set_mode security.token_* security.revoke security.rotate access.exception_* "
     "access.syslog_add access.syslog_remove": SECURITY,
     "/volume_add /volume_set /volume_delete /undelete /snapshot /snapshot_set /snapshot_policy /revert /sdc_add "
@@ -145,13 +146,16 @@ def test_nodes(cluster, kind):
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_roles_of_logins_scripts_and_gateway_sessions(cluster, role, tmp_path):
+def test_roles_of_logins_scripts_api_keys_and_gateway_sessions(cluster, role, tmp_path):
     assert mistakes(Connection(cluster, new_session(cluster, role, role).credentials), {role}) == []
     cluster.ashlar("security", "issue", "--name", role, "--role", role, "--out", f"{tmp_path}/script")
     assert mistakes(Connection(cluster, f"{tmp_path}/script"), {role}) == []
     gateway = connect(cluster, "gateway")
     delegation = {"ticket": gateway.call(login={"name": role, "password": PASSWORD.encode()}).principal.ticket}
     assert denied(connect(cluster, "sds").call(query={}, delegation=delegation))
+    key = cluster.ashlar("api-key", "create", role, "--role", role)["key"]
+    wrong = mistakes(gateway, {role}, {"ticket": bytes.fromhex(key.removeprefix("ashlar_key_"))})
+    assert [action for action, _ in wrong] == ["renew", "logout"]
     assert mistakes(gateway, {role}, delegation) == []
     assert mistakes(gateway, {"anonymous"}, delegation) == [], "the ticket outlived its logout"
 

@@ -36,3 +36,4 @@ ashlar_unit_test(test_mdm_commands SOURCES test_commands.c desk.c cmd.c LIBS ash
 ashlar_unit_test(test_mdm_device_details SOURCES test_device_details.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_attachments SOURCES test_attachments.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_targets SOURCES test_targets.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_receipts SOURCES test_receipts.c desk.c cmd.c LIBS ashlar_mdm_core)

@@ -125,6 +125,46 @@ static void failures_publish_nothing_and_name_the_sds(void **state)
 	assert_int_equal(COUNT(CUT), 0);
 }
 
+static int ask_snapshot_with_key(void)
+{
+	uint8_t fingerprint[ASH_REQUEST_HASH_BYTES] = {0};
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
+	Pb__Idempotency key = PB__IDEMPOTENCY__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	COMMAND(cmd, body, Snapshot, SNAPSHOT, CMD_SNAPSHOT, snapshot);
+	ADMIN(admin, cmd);
+
+	def.volume = vol->id;
+	body.defs = &defs;
+	body.n_defs = 1;
+	key.fingerprint = (ProtobufCBinaryData){sizeof(fingerprint), fingerprint};
+	req.r_case = PB__REQUEST__R_ADMIN;
+	req.admin = &admin;
+	req.idempotency = &key;
+	return desk_ask(cli, &req);
+}
+
+static void an_idempotency_key_counts_once_the_snapshot_is_published(void **state)
+{
+	uint64_t id;
+
+	stuck_at = PHASE(PREPARE);
+	assert_int_equal(ask_snapshot_with_key(), -1);
+	pass(500);
+	assert_int_equal(ask_snapshot_with_key(), ASH_E_UNREACHABLE);
+	fail_over();
+	stuck_at = PHASE(RELEASE);
+	assert_int_equal(ask_snapshot_with_key(), -1);
+	pass(3000);
+	assert_int_equal(COUNT(VOLUME), 2);
+	id = cli->reply->admin->ids[0];
+	assert_int_equal(remove_object(&d.c, PB__KIND__KIND_VOLUME, id, false), 0);
+	assert_int_equal(ask_snapshot_with_key(), 0);
+	assert_int_equal(cli->reply->admin->n_ids, 1);
+	assert_int_equal(cli->reply->admin->ids[0], id);
+	assert_int_equal(COUNT(VOLUME) + COUNT(CUT), 1);
+}
+
 static void a_request_takes_effect_once_across_failovers(void **state)
 {
 	stuck_at = PHASE(PREPARE);
@@ -288,6 +328,7 @@ int main(int argc, char **argv)
 		TEST(every_sds_confirms_every_phase),
 		TEST(failures_publish_nothing_and_name_the_sds),
 		TEST(a_request_takes_effect_once_across_failovers),
+		TEST(an_idempotency_key_counts_once_the_snapshot_is_published),
 		TEST(nothing_is_proposed_without_the_feature),
 		TEST(thick_volume_cannot_take_the_space_of_a_running_snapshot),
 		TEST(snapshot_cannot_take_the_space_of_an_uncommitted_volume),

@@ -27,6 +27,7 @@ SHAPE = ("--secure", "--sds", "4", "--pgs", "64", "--device-size", "256MiB", "--
 HANG_S = 120
 STEPS_PER_CHECKPOINT = 150
 CHECKPOINTS_PER_CLEANUP = 4
+SLOW_S = 30  # the summary lists the steps that took longer
 UNKNOWN_OUTCOME = "connection lost before the answer|the change may still take effect"
 ALREADY_DONE = "already|is not mapped|there is no |no deleted volume"
 
@@ -50,6 +51,7 @@ class Action:
     weight: float
     when: collections.abc.Callable
     fault: bool
+    meets: tuple[str, ...]
 
 
 @dataclasses.dataclass
@@ -63,11 +65,14 @@ ACTIONS = []
 HOOKS = collections.defaultdict(list)
 
 
-def action(weight=1, when=lambda soak: True, fault=False):
-    """Registers f(soak). `when(soak)` says whether it is possible now."""
+def action(weight=1, when=lambda soak: True, fault=False, meets=()):
+    """Registers f(soak). `when(soak)` says whether it is possible now.
+
+    `meets` names faults that most other actions never touch. During those, this one is five times as likely.
+    """
     def register(function):
         name = f"{function.__module__.rpartition('.')[2]}.{function.__name__}"
-        ACTIONS.append(Action(name, function, weight, when, fault))
+        ACTIONS.append(Action(name, function, weight, when, fault, meets))
         return function
     return register
 
@@ -187,9 +192,10 @@ class Soak:
         if not condition:
             raise Violation(check, text)
 
-    def wait(self, what, test, check="hang"):
-        last = poll(self.hang_s, test, pause=0.05)
-        self.expect(last, check, f"waited {self.hang_s} s for {what}")
+    def wait(self, what, test, check="hang", extra_s=0):
+        """`extra_s` is the time that the work takes by design."""
+        last = poll(self.hang_s + extra_s, test, pause=0.05)
+        self.expect(last, check, f"waited {self.hang_s + extra_s} s for {what}")
         return last
 
     def wait_equal(self, what, look, expected, check):
@@ -243,7 +249,9 @@ class Soak:
             if name in self.faults:
                 self.log(f"end of the fault {name}")
                 self.faults[name].reported = ()
+                began = time.monotonic()
                 self.faults[name].end()
+                self.note_if_slow(f"end of the fault {name}", began)
                 del self.faults[name]
 
     def during_next_action(self, strike):
@@ -260,16 +268,22 @@ class Soak:
 
     # ---- the run
 
-    def choose(self, faults):
+    def weight(self, candidate):
         """Prefers actions that have not completed yet, so that a short run covers most of them."""
+        factor = 5 if self.faults.keys() & candidate.meets else 1
+        return factor * candidate.weight + (0 if self.completed[candidate.name] else 4)
+
+    def choose(self, faults):
         possible = [a for a in self.actions if (faults or not a.fault) and a.when(self)]
-        return self.rng.choices(possible, [a.weight + (0 if self.completed[a.name] else 4) for a in possible])[0]
+        return self.rng.choices(possible, list(map(self.weight, possible)))[0]
 
     def step(self, faults=True):
         self.steps += 1
         self.rng = random.Random(f"{self.seed}/{self.steps}")
         chosen = self.choose(faults)
-        self.log(chosen.name + (f"  [{' '.join(self.faults)}]" if self.faults else ""))
+        title = chosen.name + (f"  [{' '.join(self.faults)}]" if self.faults else "")
+        self.log(title)
+        began = time.monotonic()
         try:
             chosen.run(self)
             self.completed[chosen.name] += 1
@@ -277,6 +291,11 @@ class Soak:
             self.log(f"  refused, as the model allows: {refusal}")
             self.refused[chosen.name] += 1
             self.messages.append(str(refusal))
+        self.note_if_slow(title, began)
+
+    def note_if_slow(self, what, began):
+        if (seconds := time.monotonic() - began) > SLOW_S:
+            self.notes.add(f"step {self.steps} took {seconds:.0f} s: {what}")
 
     def call_hooks(self, moment):
         for function in HOOKS[moment]:

@@ -8,6 +8,7 @@ from engine import action, check, cleanup, setup, watch
 READ_ONLY = re.compile(r"status|\S+ (list\S*|show|status|merges|daemons)\b.*")
 # Advice that changes the cluster but not the model. Actions follow the rest themselves, where they can undo it.
 HARMLESS = re.compile(r"scrub start .*|target resume-node .*|replication (sync|verify) .*")
+REMEDY = re.compile(r"pool set .*--pgs \d+.*|cache remove --sds \S+ --id \d+ --wait|replication pause \S+ --discard")
 METAVARIABLE = re.compile(r"\b[A-Z]{2,}\b|\.\.\.")
 
 
@@ -57,6 +58,32 @@ def try_spare(soak, words):
     soak.ashlar("pool", "set", name, "--spare", f"{before[name]}%")
 
 
+def try_remedy(soak, command):
+    """Unless an action has removed the cause, or a daemon that the remedy needs is down. Then it may come again."""
+    def is_advised():
+        return f"`ashlar {command}`" in str(soak.query("status")["reasons"])
+    if {"sds", "mdm"} & soak.faults.keys() or not is_advised():
+        soak.state["advised"].remove(command)
+        return
+    words = shlex.split(command)
+    soak.ashlar(*words)
+    if "--pgs" not in words:  # a paused migration may hold up the growth
+        soak.wait("the advice to end", lambda: not is_advised(), "state")
+    if words[:2] == ["replication", "pause"]:
+        soak.ashlar("replication", "resume", words[2])
+
+
+def try_grace(soak):
+    """The advice leaves the value open. A short grace period must end the wait that a long one has begun."""
+    pools = soak.query("pool", "list")["pools"]
+    for seconds in (3600, 1):
+        for pool in pools:
+            soak.ashlar("pool", "set", pool["name"], "--rebuild-grace", seconds)
+    soak.wait("the grace period to end", lambda: not soak.reasons("REBUILD_DELAYED"), "state")
+    for pool in pools:
+        soak.ashlar("pool", "set", pool["name"], "--rebuild-grace", pool["rebuild_grace_seconds"])
+
+
 @watch
 def follow_advice(soak):
     """Runs each advised command once. One that is only named, or has placeholders, must at least exist."""
@@ -70,12 +97,17 @@ def follow_advice(soak):
                 back_up(soak)
             elif words[:2] == ["pool", "set"] and "--spare" in words[:-1]:
                 try_spare(soak, words)
+            elif REMEDY.fullmatch(command):
+                try_remedy(soak, command)
+            elif command == "pool set --rebuild-grace":
+                try_grace(soak)
             elif (READ_ONLY.fullmatch(command) or HARMLESS.fullmatch(command)) and not METAVARIABLE.search(command):
                 soak.ashlar(*words)
             else:
                 done = soak.cluster.run(*words[:2], "--help")
                 soak.expect(done.returncode == 0, "refusal", f"`ashlar {command}` is advised: {done.stderr}")
-                soak.notes.add(f"advice that was not run: ashlar {command}")
+                if words[2:] != ["--help"]:
+                    soak.notes.add(f"advice that was not run: ashlar {command}")
 
 
 @cleanup

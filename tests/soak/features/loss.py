@@ -6,7 +6,7 @@ The peer is the group's target, or its source after a failover. Its grace period
 import os
 
 from engine import action
-from features.replication import at_peer, has_room, is_running, peer, session
+from features.replication import at_peer, is_running, peer, session
 from lib.replication import restore
 from lib.snapshots import contents
 
@@ -27,7 +27,7 @@ def restart(soak, name):
         device["state"] == "up" for device in peer(soak).ashlar("device", "list", "--sds", name)["devices"]))
 
 
-@action(1.5, when=lambda soak: is_running(soak) and "peer" not in soak.faults, fault=True)
+@action(3, when=lambda soak: is_running(soak) and "peer" not in soak.faults, fault=True)
 def kill_sds(soak):
     def end():
         if stale := soak.state.pop("stale at the peer", None):
@@ -35,18 +35,15 @@ def kill_sds(soak):
         peer(soak).wait_in_sync(soak.hang_s)
     name = soak.state["stale at the peer"] = soak.rng.choice(SDSS)
     kill(soak, name)
-    soak.begin("peer", end, steps=(20, 60))
+    soak.begin("peer", end, steps=(30, 80))
 
 
-@action(2, when=lambda soak: "peer" in soak.faults, fault=True)
+@action(6, when=lambda soak: "peer" in soak.faults, fault=True)
 def accept_loss(soak):
     """A second disk is lost for good, and the first one's stale replicas take its place."""
     group, stale = session(soak), soak.state.pop("stale at the peer")
     lost = soak.rng.choice([name for name in SDSS if name != stale])
     device, = peer(soak).ashlar("device", "list", "--sds", lost)["devices"]
-    if has_room(soak):  # gives the peer something to lose
-        group.change()
-        group.sync()
     group.compare_points()
     kill(soak, lost)
     restart(soak, stale)

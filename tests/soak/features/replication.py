@@ -16,7 +16,8 @@ from model import MIB, Volume
 GROUP = "soak"
 PEER_SHAPE = ("--mdm", "1", "--sds", "3", "--pgs", "32", "--device-size", "256MiB", "--sdr", "1")
 # Scheduled points come every half RPO, and must be compared before they expire.
-RPO_S, KEEP, COMPARE_EVERY_S = 40, 8, 10
+RPO_S, KEEP, COMPARE_EVERY_S = 40, 6, 10
+SIZE = 6 * MIB  # a chunk on most pairs of the peer's SDSs
 
 
 def peer(soak):
@@ -48,9 +49,10 @@ class Session:
     """`history` has the source's contents after each write, from those of the last compared point on."""
 
     def __init__(self, soak):
-        self.soak, self.volume = soak, Volume(soak.model.new_name("replicated"), bytes(4 * MIB))
+        self.soak, self.volume = soak, Volume(soak.model.new_name("replicated"), bytes(SIZE))
         self.history, self.away = [self.volume.data], False
         self.compared, self.compared_at = 0, time.monotonic()
+        self.images = {}  # of the compared points, by number
         self.may_be_damaged = 0  # an accepted loss may have changed the points up to this number
 
     def at_source(self, *args):
@@ -64,19 +66,21 @@ class Session:
         return (self.soak.query(*show) if self.away else peer(self.soak).ashlar(*show))["points"]
 
     def change(self):
-        rng = self.soak.rng
-        for _ in range(rng.randint(1, 6)):
-            length = rng.choice((SECTOR, 4096, 65536, MIB))
+        rng, pieces = self.soak.rng, []
+        for _ in range(rng.randint(1, 12)):
+            length = rng.choice((SECTOR, 4096, 4096, 65536, 65536, MIB))
             offset = rng.randrange(0, len(self.volume.data) - length + 1, SECTOR)
             is_trim = rng.random() < 0.2
             if self.away:
                 data = bytes(length) if is_trim else rng.randbytes(length)
-                write(peer(self.soak), self.volume.name, (offset, length if is_trim else data))
+                pieces.append((offset, length if is_trim else data))
                 self.volume.data = self.volume.data[:offset] + data + self.volume.data[offset + length:]
             else:
                 self.volume.disk.submit("trim" if is_trim else "write", offset, length)
                 self.volume.disk.drain()
             self.history.append(self.volume.data)
+        if pieces:
+            write(peer(self.soak), self.volume.name, *pieces)
 
     def read_snapshot(self, name):
         if not self.away:
@@ -86,6 +90,9 @@ class Session:
         disk.detach()
         return image
 
+    def is_excused(self, point):
+        return point["condition"] == "damaged" and point["number"] <= self.may_be_damaged
+
     def compare_points(self):
         """Each new point is a state that the source had, and none is older than the one before."""
         self.compared_at = time.monotonic()
@@ -93,14 +100,23 @@ class Session:
             if point["number"] <= self.compared:
                 continue
             self.compared = point["number"]
-            if point.get("damaged") and point["number"] <= self.may_be_damaged:
+            if self.is_excused(point):
                 continue
             self.soak.log(f"  comparing recovery point {point['number']}")
-            image = self.read_snapshot(point["snapshots"][0])
+            image = self.images[point["number"]] = self.read_snapshot(point["snapshots"][0])
             steps = zip(self.history, [*self.history[1:], self.history[-1]])
             index = next((i for i, step in enumerate(steps) if is_between(image, *step)), None)
             self.soak.expect(index is not None, "data", f"recovery point {point['number']} differs from the source")
             del self.history[:index]
+
+    def reread_point(self):
+        """A point never changes, unless the target reports it as damaged. The oldest two may expire meanwhile."""
+        points = self.points()[2 - KEEP:]
+        self.images = {p["number"]: self.images[p["number"]] for p in points if p["number"] in self.images}
+        if points := [p for p in points if p["number"] in self.images and not self.is_excused(p)]:
+            point = self.soak.rng.choice(points)
+            self.soak.expect(self.read_snapshot(point["snapshots"][0]) == self.images[point["number"]], "data",
+                             f"recovery point {point['number']} has changed")
 
     def sync(self, *options):
         """The point that this requests has every completed write."""
@@ -152,14 +168,21 @@ def start(soak):
     soak.wait("the first recovery point", lambda: soak.query("replication", "show", GROUP)["point"])
 
 
-@action(6, when=is_running)
+@action(6, when=is_running, meets=("peer",))
 def change(soak):
     session(soak).change()
 
 
-@action(4, when=has_room)
+@action(4, when=has_room, meets=("peer",))
 def sync(soak):
+    if soak.rng.random() < 0.7:  # otherwise most of these points are empty
+        session(soak).change()
     session(soak).sync()
+
+
+@action(2, when=is_running)
+def reread_point(soak):
+    session(soak).reread_point()
 
 
 @watch

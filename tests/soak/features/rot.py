@@ -46,7 +46,9 @@ def scrub(soak):
         return next(pool for pool in soak.query("scrub", "list")["pools"] if pool["name"] == "pool1")["rounds"]
     before = soak.wait("the scrub's counters", lambda: [n] if (n := rounds()) is not None else None)[0]
     soak.ashlar("scrub", "start", "--pool", "pool1")
-    soak.wait("the scrub", lambda: (rounds() or 0) > before)
+    # Beside client I/O, a device scrubs 1 MiB/s.
+    most_mib = max(device["used_bytes"] or 0 for device in soak.query("device", "list")["devices"]) // MIB
+    soak.wait("the scrub", lambda: (rounds() or 0) > before, extra_s=most_mib)
 
 
 @action(1, when=lambda soak: running(soak) and not {"sds", "drain", "mdm"} & soak.faults.keys(), fault=True)

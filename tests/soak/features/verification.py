@@ -45,3 +45,12 @@ def full_copy(soak):
 def copies_are_equal(soak):
     if is_running(soak):
         verify_and_wait(soak)
+
+
+@check
+def no_pass_has_differed(soak):
+    """The next point repairs a difference, and the next pass replaces the result."""
+    if is_running(soak):
+        for run in (soak.query, peer(soak).ashlar):
+            found = [e for e in run("event", "list", "--limit", "1000")["events"] if e["code"] == "REPLICATION_DIFFERS"]
+            soak.expect(not found, "data", f"a verification has found differences: {found}")

@@ -48,13 +48,17 @@ static void is_equal(struct sds_pg *pg, uint32_t mark)
 static void go_through(struct sds *s, struct sds_dev *dev, unsigned *look)
 {
 	struct sds_chunk_info info;
+	unsigned cleared = 0;
 
 	while (sds_store_next_unsettled(dev->store, &dev->equal_cursor, look, &info)) {
 		const struct sds_pg *pg = pg_of(s, info.node, info.chunk);
 
 		if (pg && pg->dev == dev && pg->equal)
-			sds_store_equal(dev->store, info.node, info.chunk, pg->equal);
+			cleared += sds_store_equal(dev->store, info.node, info.chunk, pg->equal);
 	}
+	if (cleared)
+		sds_trace(s, ASH_LOG_DEBUG, "event=dirty_flags_cleared device=%llu chunks=%u",
+			  (unsigned long long)dev->id, cleared);
 	if (dev->equal_cursor)
 		return;
 	dev->equal_ns = dev->equal_again ? sds_now(s) + GATHER_MS * MS : 0;

@@ -2,15 +2,16 @@
 """A fault set is lost for good: what it held is made anew on the others, under load. When it returns after all it gets a new
 share."""
 import os
+import re
 import struct
 import subprocess
 import threading
-import time
 
 import pytest
 
 from lib.env import BIN, LONG
 from lib.replicas import compare_copies
+from lib.topology import log
 from lib.wait import wait_until
 
 
@@ -78,8 +79,9 @@ def test_a_server_that_was_away_gets_only_what_changed(make_cluster, tmp_path):
     compare_copies(c, tmp_path)
 
 
-def test_a_restart_compares_only_what_was_changed_lately(make_cluster, tmp_path):
-    """Once a minute servers agree on what is equal: a short restart then costs little, however much was ever written."""
+def test_a_restart_compares_only_what_was_changed_lately(make_cluster, tmp_path, monkeypatch):
+    """Every 20 s servers agree on what is equal: a short restart then costs little, however much was ever written."""
+    monkeypatch.setenv("ASHLAR_LOG", "debug")
     c = make_cluster("--sds", "2", "--device-size", "512MiB", "--pgs", "16", "--mdm", "1")
     c.volume("old", "128MiB")
     c.volume("new", "4MiB")
@@ -91,8 +93,11 @@ def test_a_restart_compares_only_what_was_changed_lately(make_cluster, tmp_path)
     def compared():
         return sum(d["resync_compared_bytes"] or 0 for d in c.ashlar("device", "list")["devices"] if d["sds"] == "sds1")
 
+    def cleared(sds):
+        return sum(map(int, re.findall(r"event=dirty_flags_cleared .*chunks=(\d+)", log(c, sds))))
+
     load("old")
-    time.sleep(75)  # that minute, and a margin; no command shows the agreement
+    wait_until("the servers to agree", 60, lambda: min(cleared("sds1"), cleared("sds2")) >= 128, 0.5)
     load("new")
     before = compared()
     c.control("stop", "sds2")

@@ -2,8 +2,7 @@
 /* ashlar sds */
 #include "cli/core/cli.h"
 #include "common/io/host/endpoint.h"
-
-#define PORT 7072
+#include "common/map/hardware.h"
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NEW_NAME("name of the new SDS")},
@@ -24,7 +23,7 @@ static struct ash_error read_address(const struct cli_args *a, char *buf, size_t
 	struct ash_endpoint ep = {0};
 	struct ash_error err = ash_error_ok();
 
-	if (ash_endpoint_parse(text, PORT, &ep, &err))
+	if (ash_endpoint_parse(text, ASH_SDS_DEFAULT_PORT, &ep, &err))
 		ash_error_wrap(&err, "--address: ");
 	else if (!ep.port)
 		err = ash_error_make(ASH_E_USAGE,
@@ -81,15 +80,6 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
-static const char *state_of(const Pb__Sds *sds)
-{
-	if (sds->leaving)
-		return "removing";
-	if (sds->up)
-		return "up";
-	return sds->session.len ? "down" : "never-seen";
-}
-
 static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"Id", "id", CLI_COL_NUMBER},
@@ -114,7 +104,7 @@ static json_t *row(const struct cli_facts *f, const void *object)
 
 	return json_pack("{s:o, s:o, s:s, s:s, s:o, s:o, s:o, s:I, s:o}", "id",
 			 cli_json_number(sds->id), "name", cli_json_text(sds->name), "state",
-			 state_of(sds), "maintenance", cli_maintenance_name(sds),
+			 ash_sds_state_name(sds), "maintenance", ash_sds_maintenance_name(sds),
 			 "protection_domain", cli_json_text(cli_domain_name(f->map, sds->domain)),
 			 "fault_set", cli_json_text(cli_fault_set_name(f->map, sds->fault_set)),
 			 "address", cli_json_text(sds->control_address), "devices",

@@ -4,6 +4,7 @@
 #include "common/base/address.h"
 #include "common/base/gate.h"
 #include "common/io/host/endpoint.h"
+#include "common/map/hardware.h"
 
 #define SDS_OPT CLI_NAME_OPT("sds", "the SDS"), .required = true
 #define ADDRESS_OPT                                                                                \
@@ -148,18 +149,13 @@ static int list_addresses(const struct cli_args *a)
 	rows = json_array();
 	for (size_t i = 0; i < reply->query->map->n_sdss; i++) {
 		const Pb__Sds *sds = reply->query->map->sdss[i];
-		Pb__SdsAddress primary = PB__SDS_ADDRESS__INIT;
 
-		if (!sds->n_endpoints || !matches(a, "sds", sds->name))
-			continue;
-		primary.ip = sds->endpoints[0]->ip;
-		primary.port = sds->endpoints[0]->port;
-		primary.role = sds->primary_role;
-		primary.transports = sds->primary_rdma ? ASH_TRANSPORTS_ALL : ASH_TRANSPORT_TCP;
-		json_array_append_new(rows, address_row(sds, &primary, true));
-		for (size_t k = 0; k < sds->n_extra_addresses; k++)
-			json_array_append_new(rows,
-					      address_row(sds, sds->extra_addresses[k], false));
+		for (size_t k = 0; k < ash_sds_address_count(sds) && matches(a, "sds", sds->name);
+		     k++) {
+			Pb__SdsAddress address = ash_sds_address_at(sds, k);
+
+			json_array_append_new(rows, address_row(sds, &address, k == 0));
+		}
 	}
 	pb__reply__free_unpacked(reply, NULL);
 	return cli_show_list(a, "addresses", rows, cols);
@@ -183,10 +179,7 @@ static void append_paths(const struct cli_args *a, const Pb__Map *map, const Pb_
 				cli_json_text(*sds ? sds : sdc), "from_kind", *sds ? "sds" : "sdc",
 				"to", cli_json_text(to), "address", json_address(&at->ip, at->port),
 				"transport", ash_transport_text(at->transport), "state",
-				path->fault == ASH_FAULT_NO_DEVICE && path->state == ASH_PATH_DOWN
-					? "unavailable"
-					: ash_path_state_text(path->state),
-				"active", path->active, "sent_bytes",
+				ash_path_status_name(path), "active", path->active, "sent_bytes",
 				cli_json_number(path->sent_bytes), "received_bytes",
 				cli_json_number(path->received_bytes), "reason",
 				ash_path_fault_text(path->fault), "age_ms",

@@ -25,19 +25,3 @@ int cli_exit_maintenance(const struct cli_args *a)
 			   "%s \"%s\" is leaving maintenance; its replicas are resynchronizing",
 			   o->noun, cli_text(a, o->option));
 }
-
-const char *cli_maintenance_name(const Pb__Sds *sds)
-{
-	if (sds->maintenance_ends)
-		return "ending";
-	switch (sds->maintenance) {
-	case PB__MAINTENANCE__MAINTENANCE_NONE:
-		return "none";
-	case PB__MAINTENANCE__MAINTENANCE_INSTANT:
-		return "instant";
-	case PB__MAINTENANCE__MAINTENANCE_PROTECTED:
-		return "protected";
-	default:
-		return "unknown";
-	}
-}

@@ -4,9 +4,7 @@
 
 #include "cli/core/cli.h"
 #include "common/base/address.h"
-#include "common/shared/client/path.h"
-
-#define DEFAULT_DURATION_MS 250u
+#include "common/map/hardware.h"
 
 static const struct cli_opt test_opts[] = {
 	{CLI_NAME_OPT("from", "only paths from this SDS")},
@@ -72,24 +70,20 @@ static void add_row(struct survey *survey, const Pb__Endpoint *at, const Pb__Net
 	survey->failed += !ok;
 }
 
-static void test_path(struct survey *survey, const Pb__SdsAddress *address, uint32_t transport)
+static void test_path(struct survey *survey, Pb__Endpoint *endpoint)
 {
 	Pb__NetworkTest test = PB__NETWORK_TEST__INIT;
-	Pb__Endpoint endpoint = PB__ENDPOINT__INIT;
 	Pb__Request request = PB__REQUEST__INIT;
 	struct cli_args step = *survey->a;
 	Pb__Reply *reply;
 
 	if (ash_failed(&survey->err))
 		return;
-	endpoint.ip = address->ip;
-	endpoint.port = address->port;
-	endpoint.transport = transport;
 	test.from = survey->from->id;
 	test.to = survey->to->id;
-	test.endpoint = &endpoint;
+	test.endpoint = endpoint;
 	test.duration_ms = cli_given(&step, "duration") ? (uint32_t)cli_number(&step, "duration")
-							: DEFAULT_DURATION_MS;
+							: ASH_NETWORK_TEST_MS;
 	request.r_case = PB__REQUEST__R_NETWORK_TEST;
 	request.network_test = &test;
 	if (!step.timeout_given) /* the default applies to each path */
@@ -98,57 +92,26 @@ static void test_path(struct survey *survey, const Pb__SdsAddress *address, uint
 	if (!reply)
 		return;
 	if (reply->r_case == PB__REPLY__R_NETWORK_RESULT)
-		add_row(survey, &endpoint, reply->network_result);
+		add_row(survey, endpoint, reply->network_result);
 	else
 		survey->err = ash_error_make(ASH_E_INTERNAL, "the MDM's reply has no test result");
 	pb__reply__free_unpacked(reply, NULL);
 }
 
-static bool offers_rdma(const Pb__Sds *sds)
-{
-	for (size_t i = 0; i < sds->n_extra_addresses; i++)
-		if (sds->extra_addresses[i]->transports & ASH_TRANSPORT_RDMA)
-			return true;
-	return sds->primary_rdma;
-}
-
-/* Return: false if peers do not use the address. */
-static bool test_address(struct survey *survey, const Pb__SdsAddress *address)
-{
-	if (address->ip.len != 16 || (address->role != PB__ADDRESS_ROLE__ADDRESS_BOTH &&
-				      address->role != PB__ADDRESS_ROLE__ADDRESS_SDS))
-		return false;
-	if (cli_given(survey->a, "transport")) {
-		test_path(survey, address,
-			  cli_number(survey->a, "transport") ? ASH_TRANSPORT_RDMA
-							     : ASH_TRANSPORT_TCP);
-		return true;
-	}
-	test_path(survey, address, ASH_TRANSPORT_TCP);
-	if ((address->transports & ASH_TRANSPORT_RDMA) && offers_rdma(survey->from))
-		test_path(survey, address, ASH_TRANSPORT_RDMA);
-	return true;
-}
-
 static void test_pair(struct survey *survey)
 {
-	Pb__SdsAddress primary = PB__SDS_ADDRESS__INIT;
-	const Pb__Sds *to = survey->to;
-	bool tested;
+	Pb__Endpoint paths[ASH_NETWORK_PATHS_MAX];
+	uint32_t transport = 0;
+	size_t count;
 
 	if (!survey->a->json && isatty(STDERR_FILENO))
-		fprintf(stderr, "testing %s -> %s\n", survey->from->name, to->name);
-	primary.ip = to->endpoints[0]->ip;
-	primary.port = to->endpoints[0]->port;
-	primary.role = to->primary_role;
-	primary.transports = to->primary_rdma ? ASH_TRANSPORTS_ALL : ASH_TRANSPORT_TCP;
-	tested = test_address(survey, &primary);
-	for (size_t i = 0; i < to->n_extra_addresses; i++)
-		tested |= test_address(survey, to->extra_addresses[i]);
-	/* Peers fall back to the primary address, whatever its role. */
-	primary.role = PB__ADDRESS_ROLE__ADDRESS_BOTH;
-	if (!tested)
-		test_address(survey, &primary);
+		fprintf(stderr, "testing %s -> %s\n", survey->from->name, survey->to->name);
+	if (cli_given(survey->a, "transport"))
+		transport =
+			cli_number(survey->a, "transport") ? ASH_TRANSPORT_RDMA : ASH_TRANSPORT_TCP;
+	count = ash_network_paths(survey->from, survey->to, transport, paths);
+	for (size_t i = 0; i < count; i++)
+		test_path(survey, &paths[i]);
 }
 
 static bool selected(const struct cli_args *a, const char *option, const Pb__Sds *sds)

@@ -5,7 +5,7 @@
 #include "cli/core/cli.h"
 #include "cli/core/terminal.h"
 #include "common/base/clean.h"
-#include "common/map/iostat.h"
+#include "common/map/io_summary.h"
 
 #define DEFAULT_ROWS 10
 #define SAMPLE_MS 1000
@@ -37,27 +37,20 @@ static const struct cli_col cols[] = {
 static void add_row(json_t *rows, const struct ash_iostat *rates, uint64_t id, const char *name,
 		    bool device)
 {
-	const Pb__IoCounter *r =
-		ash_iostat_find(rates, id, device ? PB__IO_OP__IO_DEVICE_READ : PB__IO_OP__IO_READ);
-	const Pb__IoCounter *w = ash_iostat_find(
-		rates, id, device ? PB__IO_OP__IO_DEVICE_WRITE : PB__IO_OP__IO_WRITE);
-	uint64_t buckets[ASH_IOSTAT_BUCKETS] = {0};
-	Pb__IoCounter both = {.buckets = buckets, .n_buckets = ASH_IOSTAT_BUCKETS};
+	struct ash_io_summary io = ash_io_summary(rates, id, device);
 	json_t *row;
 
-	ash_iostat_add(&both, r, 1000);
-	ash_iostat_add(&both, w, 1000);
-	if (id && !both.ops && !both.errors)
+	if (id && !io.iops && !io.errors_per_s)
 		return;
 	row = json_pack("{s:o}", "name", cli_json_text(name));
-	json_object_set_new(row, "iops", cli_json_number(both.ops));
-	json_object_set_new(row, "read_iops", cli_json_number(r->ops));
-	json_object_set_new(row, "write_iops", cli_json_number(w->ops));
-	json_object_set_new(row, "read_bytes_per_s", cli_json_number(r->bytes));
-	json_object_set_new(row, "write_bytes_per_s", cli_json_number(w->bytes));
-	json_object_set_new(row, "mean_latency_us", cli_json_number(ash_iostat_mean_us(&both)));
-	json_object_set_new(row, "p99_latency_us", cli_json_number(ash_iostat_p99_us(&both)));
-	json_object_set_new(row, "errors_per_s", cli_json_number(both.errors));
+	json_object_set_new(row, "iops", cli_json_number(io.iops));
+	json_object_set_new(row, "read_iops", cli_json_number(io.read_iops));
+	json_object_set_new(row, "write_iops", cli_json_number(io.write_iops));
+	json_object_set_new(row, "read_bytes_per_s", cli_json_number(io.read_bytes_per_s));
+	json_object_set_new(row, "write_bytes_per_s", cli_json_number(io.write_bytes_per_s));
+	json_object_set_new(row, "mean_latency_us", cli_json_number(io.mean_latency_us));
+	json_object_set_new(row, "p99_latency_us", cli_json_number(io.p99_latency_us));
+	json_object_set_new(row, "errors_per_s", cli_json_number(io.errors_per_s));
 	json_array_append_new(rows, row);
 }
 

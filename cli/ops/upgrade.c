@@ -1,11 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "cli/ops/upgrade.h"
 
-#include <string.h>
-
 #include "common/base/gate.h"
-
-#define BLOCKERS_NAMED 3
+#include "common/map/upgrade.h"
 
 const struct cli_opt cli_upgrade_opts[] = {
 	{.name = "dry-run",
@@ -35,43 +32,6 @@ json_t *cli_json_features(uint64_t features)
 	return list;
 }
 
-static const char *type_of(const Pb__Component *c)
-{
-	if (c->kind == PB__KIND__KIND_MDM)
-		return "MDM";
-	return c->kind == PB__KIND__KIND_SDS ? "SDS" : "SDC";
-}
-
-static const char *state_of(const Pb__Component *c)
-{
-	if (!c->connected)
-		return "offline";
-	return c->missing ? "outdated" : "current";
-}
-
-static struct ash_error check_blockers(const Pb__UpgradeReply *r)
-{
-	char list[300] = "", more[40] = "";
-	size_t count = 0;
-
-	for (size_t i = 0; i < r->n_components; i++) {
-		const Pb__Component *c = r->components[i];
-		size_t at = strlen(list);
-
-		if (c->blocks && count++ < BLOCKERS_NAMED)
-			snprintf(list + at, sizeof(list) - at, "%s%s \"%s\" is %s", at ? ", " : "",
-				 type_of(c), c->name, state_of(c));
-	}
-	if (!count)
-		return ash_error_ok();
-	if (count > BLOCKERS_NAMED)
-		snprintf(more, sizeof(more), " (and %zu more)", count - BLOCKERS_NAMED);
-	return ash_error_make(ASH_E_STATE,
-			      "cannot enable new features: %s%s; update and start every MDM and "
-			      "SDS first (`ashlar system upgrade --dry-run` lists them)",
-			      list, more);
-}
-
 static json_t *components(const Pb__UpgradeReply *r)
 {
 	json_t *rows = json_array();
@@ -79,11 +39,11 @@ static json_t *components(const Pb__UpgradeReply *r)
 	for (size_t i = 0; i < r->n_components; i++) {
 		const Pb__Component *c = r->components[i];
 
-		json_array_append_new(rows,
-				      json_pack("{s:s, s:o, s:s, s:b, s:o}", "type", type_of(c),
-						"name", cli_json_text(c->name), "state",
-						state_of(c), "blocks_upgrade", c->blocks,
-						"missing_features", cli_json_features(c->missing)));
+		json_array_append_new(
+			rows, json_pack("{s:s, s:o, s:s, s:b, s:o}", "type", ash_component_type(c),
+					"name", cli_json_text(c->name), "state",
+					ash_component_state(c), "blocks_upgrade", c->blocks,
+					"missing_features", cli_json_features(c->missing)));
 	}
 	return rows;
 }
@@ -107,9 +67,7 @@ static int show(const struct cli_args *a, const Pb__UpgradeReply *r, bool ready)
 	else
 		cli_line(a->out, "", "all features are already enabled");
 	if ((r->added | pending) & ASH_GATE_REACTORS)
-		cli_line(
-			a->out, "note: ",
-			"with reactors, a restarted SDS may also listen on the three ports after its own; extend its firewall rules to them");
+		cli_line(a->out, "note: ", ASH_UPGRADE_REACTORS_NOTE);
 	if (cli_given(a, "dry-run"))
 		return cli_show_list(a, "components", components(r), cols);
 	return cli_written(a);
@@ -134,7 +92,7 @@ int cli_upgrade(const struct cli_args *a)
 	if (!reply)
 		return cli_fail(a, &err);
 	if (reply->r_case == PB__REPLY__R_UPGRADE) {
-		err = check_blockers(reply->upgrade);
+		err = ash_upgrade_check(reply->upgrade);
 		code = ash_failed(&err) && !upgrade.dry_run
 			       ? cli_fail(a, &err)
 			       : show(a, reply->upgrade, !ash_failed(&err));

@@ -6,12 +6,11 @@
 #include "cli/core/cli.h"
 #include "cli/core/progress.h"
 #include "cli/objects/migrate.h"
-#include "common/base/plural.h"
+#include "common/map/wait.h"
 
 #define POLL_MS 250
 #define QUERY_MS 20000
 #define NO_LEADER_MS 60000 /* ends a wait that has no --timeout */
-#define SETTLE_MIN_MS 2000
 
 struct wait {
 	const struct cli_args *args;
@@ -23,85 +22,6 @@ struct wait {
 };
 
 #define PENDING(w, ...) snprintf((w)->progress.pending, sizeof((w)->progress.pending), __VA_ARGS__)
-
-/* Adds the work of @kind on @object to the progress; NULL matches any. True if there is some. */
-static bool count_work(struct wait *w, const Pb__QueryReply *status, const char *kind,
-		       const char *object)
-{
-	struct cli_progress *p = &w->progress;
-	bool found = false;
-
-	for (size_t i = 0; i < status->n_work; i++) {
-		const Pb__Work *work = status->work[i];
-		const char *colon = strchr(work->object, ':');
-
-		if ((kind && strcmp(work->kind, kind) != 0) ||
-		    (object && (!colon || strcmp(colon + 1, object) != 0)))
-			continue;
-		found = true;
-		p->pgs_done += work->groups_done;
-		p->pgs_left += work->groups_left + work->primaries_left;
-		p->bytes_per_s += work->bytes_per_s;
-		if (work->seconds_left > p->seconds_left)
-			p->seconds_left = work->seconds_left;
-	}
-	return found;
-}
-
-/* ---------------------------------------------------------------- goals of the whole system */
-
-static void check_redundancy(struct wait *w, const Pb__QueryReply *status)
-{
-	bool any_device = status->capacity && status->capacity->raw;
-
-	for (size_t i = 0; i < status->n_pools; i++) {
-		const Pb__PoolStatus *pool = status->pools[i];
-
-		if (any_device && pool->capacity && !pool->capacity->raw)
-			continue; /* an unused pool must not block work on the others */
-		if (pool->pending_pgs)
-			PENDING(w, "storage pool \"%s\": %u PG%s awaiting the new layout",
-				pool->name, ASH_PLURAL(pool->pending_pgs));
-		/* By text: during an upgrade the leader may send no reason codes. */
-		for (size_t k = 0; k < pool->n_warnings; k++)
-			if (strstr(pool->warnings[k], "not placed"))
-				PENDING(w, "storage pool \"%s\": %s", pool->name,
-					pool->warnings[k]);
-	}
-	if (status->failed_pgs)
-		PENDING(w, "%u PG%s unavailable", ASH_PLURAL(status->failed_pgs));
-	else if (cli_one_copy(status))
-		PENDING(w, "%u PG%s degraded", ASH_PLURAL(cli_one_copy(status)));
-}
-
-static void check_healthy(struct wait *w, const Pb__QueryReply *status)
-{
-	count_work(w, status, "rebuild", NULL);
-	check_redundancy(w, status);
-	if (status->health == PB__HEALTH__HEALTH_OK)
-		return;
-	PENDING(w, "health is not ok");
-	/* The last reason wins: causes (an SDS is down) follow their effects (degraded PGs). */
-	for (size_t i = 0; i < status->n_reasons; i++)
-		if (i >= status->n_reason_details ||
-		    status->reason_details[i]->severity != PB__HEALTH__HEALTH_OK)
-			PENDING(w, "%s", status->reasons[i]);
-}
-
-static void check_rebalanced(struct wait *w, const Pb__QueryReply *status)
-{
-	/* A removal's PGs are among those of the rebalance. */
-	count_work(w, status, "rebuild", NULL);
-	count_work(w, status, "rebalance", NULL);
-	count_work(w, status, "migration", NULL);
-	if (status->n_work)
-		PENDING(w, "%s in progress", status->work[0]->kind);
-	for (size_t i = 0; status->n_work && i < status->n_migrations; i++)
-		if (!strcmp(status->migrations[i]->state, "paused"))
-			PENDING(w, "the migration of volume \"%s\" is paused",
-				status->migrations[i]->volume);
-	check_redundancy(w, status);
-}
 
 /* ---------------------------------------------------------------- goals of one object */
 
@@ -157,65 +77,54 @@ static bool is_subject(const struct wait *w, const Pb__Sds *sds)
 	return w->subject && (sds->id == w->subject || sds->fault_set == w->subject);
 }
 
-static struct ash_error check_removal(struct wait *w, const Pb__QueryReply *status,
-				      const char *name, bool leaving)
-{
-	count_work(w, status, "removal", name);
-	PENDING(w, "draining %s", name);
-	return leaving ? ash_error_ok()
-		       : ash_error_make(ASH_E_STATE, "the removal of \"%s\" was cancelled", name);
-}
-
-static struct ash_error check_sds(struct wait *w, const Pb__QueryReply *status, const Pb__Sds *sds)
-{
-	bool in_maintenance = sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE, busy;
-
-	if (w->goal == CLI_GOAL_REMOVED)
-		return check_removal(w, status, sds->name, sds->leaving);
-	busy = count_work(w, status, "maintenance", sds->name);
-	if ((in_maintenance && !sds->maintenance_ends) != (w->goal == CLI_GOAL_STOPPABLE))
-		return ash_error_make(ASH_E_STATE,
-				      "another command changed the maintenance mode of SDS \"%s\"",
-				      sds->name);
-	if (w->goal == CLI_GOAL_STOPPABLE && busy)
-		PENDING(w, "moving I/O off %s", sds->name);
-	else if (w->goal == CLI_GOAL_RESYNCED && in_maintenance)
-		PENDING(w, "resynchronizing %s", sds->name);
-	return ash_error_ok();
-}
-
-static struct ash_error check_object(struct wait *w, const Pb__QueryReply *status,
-				     const Pb__Map *map)
+static struct ash_error check_object(const struct wait *w, const Pb__QueryReply *status,
+				     const Pb__Map *map, struct ash_wait *state)
 {
 	struct ash_error err = ash_error_ok();
 
-	if (w->goal == CLI_GOAL_MIGRATED)
-		return cli_migrate_progress(w->subject, w->pool, status, map, &w->progress);
 	if (cli_has(w->args, "device")) {
 		const Pb__Device *device = cli_find(map->devices, map->n_devices, w->subject);
 
-		return device ? check_removal(w, status, device->name, device->leaving) : err;
+		return device ? ash_wait_removal(state, status, device->name, device->leaving)
+			      : err;
 	}
-	for (size_t i = 0; i < map->n_sdss && !ash_failed(&err); i++)
-		if (is_subject(w, map->sdss[i]))
-			err = check_sds(w, status, map->sdss[i]);
-	/* Maintenance also ends when a device stays down or is full; the next server must wait. */
-	if (w->goal == CLI_GOAL_RESYNCED && !*w->progress.pending &&
-	    (status->degraded_pgs || status->failed_pgs)) {
-		count_work(w, status, "rebuild", NULL);
-		check_redundancy(w, status);
+	for (size_t i = 0; i < map->n_sdss && !ash_failed(&err); i++) {
+		const Pb__Sds *sds = map->sdss[i];
+
+		if (is_subject(w, sds) && w->goal == CLI_GOAL_REMOVED)
+			err = ash_wait_removal(state, status, sds->name, sds->leaving);
+		else if (is_subject(w, sds))
+			err = ash_wait_maintenance(state, status, sds,
+						   w->goal == CLI_GOAL_STOPPABLE);
 	}
+	if (w->goal == CLI_GOAL_RESYNCED)
+		ash_wait_resynced(state, status);
 	return err;
 }
 
 /* ---------------------------------------------------------------- polling */
 
-/* A daemon that has just stopped still counts as up until the MDM's failure detector fires. */
-static uint64_t settle_ms(const Pb__Map *map)
+static struct ash_error check_goal(struct wait *w, const Pb__QueryReply *status, const Pb__Map *map)
 {
-	uint64_t detect_ms = map->system ? 2ULL * map->system->fail_after_ms : 0;
+	struct ash_error err = ash_error_ok();
+	struct ash_wait state = {0};
 
-	return detect_ms > SETTLE_MIN_MS ? detect_ms : SETTLE_MIN_MS;
+	if (w->goal == CLI_GOAL_HEALTHY)
+		ash_wait_healthy(&state, status);
+	else if (w->goal == CLI_GOAL_REBALANCED)
+		ash_wait_rebalanced(&state, status);
+	else if (map && w->goal != CLI_GOAL_MIGRATED)
+		err = check_object(w, status, map, &state);
+	w->progress = (struct cli_progress){.pgs_done = state.pgs_done,
+					    .pgs_left = state.pgs_left,
+					    .bytes_per_s = state.bytes_per_s,
+					    .seconds_left = state.seconds_left};
+	if (w->goal == CLI_GOAL_MIGRATED)
+		err = cli_migrate_progress(w->subject, w->pool, status, map, &w->progress);
+	ash_wait_reports(&state, status);
+	if (!*w->progress.pending)
+		PENDING(w, "%s", state.pending);
+	return err;
 }
 
 static struct ash_error poll_once(struct wait *w)
@@ -233,18 +142,9 @@ static struct ash_error poll_once(struct wait *w)
 			pb__reply__free_unpacked(status, NULL);
 			return err;
 		}
-		w->settle_ms = of_system ? settle_ms(map->query->map) : 0;
+		w->settle_ms = of_system ? ash_wait_settle_ms(map->query->map->system) : 0;
 	}
-	w->progress = (struct cli_progress){0};
-	if (!of_system)
-		err = check_object(w, status->query, map->query->map);
-	else if (w->goal == CLI_GOAL_HEALTHY)
-		check_healthy(w, status->query);
-	else
-		check_rebalanced(w, status->query);
-	/* A new leader, or a tie-breaker, lists no work because it knows of none. */
-	if (!*w->progress.pending && status->query->capacity && status->query->capacity->untold)
-		PENDING(w, "not all SDSs have reported to the MDM leader");
+	err = check_goal(w, status->query, map ? map->query->map : NULL);
 	pb__reply__free_unpacked(status, NULL);
 	pb__reply__free_unpacked(map, NULL);
 	return err;

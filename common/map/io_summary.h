@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+/* The I/O rates of one object, with reads and writes together. */
+#ifndef ASHLAR_COMMON_MAP_IO_SUMMARY_H
+#define ASHLAR_COMMON_MAP_IO_SUMMARY_H
+
+#include "common/map/iostat.h"
+
+struct ash_io_summary {
+	uint64_t iops, read_iops, write_iops, read_bytes_per_s, write_bytes_per_s;
+	uint64_t mean_latency_us, p99_latency_us, errors_per_s;
+};
+
+/* @id 0 is the system. */
+static inline struct ash_io_summary ash_io_summary(const struct ash_iostat *rates, uint64_t id,
+						   bool device)
+{
+	const Pb__IoCounter *r =
+		ash_iostat_find(rates, id, device ? PB__IO_OP__IO_DEVICE_READ : PB__IO_OP__IO_READ);
+	const Pb__IoCounter *w = ash_iostat_find(
+		rates, id, device ? PB__IO_OP__IO_DEVICE_WRITE : PB__IO_OP__IO_WRITE);
+	uint64_t buckets[ASH_IOSTAT_BUCKETS] = {0};
+	Pb__IoCounter both = {.buckets = buckets, .n_buckets = ASH_IOSTAT_BUCKETS};
+
+	ash_iostat_add(&both, r, 1000);
+	ash_iostat_add(&both, w, 1000);
+	return (struct ash_io_summary){.iops = both.ops,
+				       .read_iops = r->ops,
+				       .write_iops = w->ops,
+				       .read_bytes_per_s = r->bytes,
+				       .write_bytes_per_s = w->bytes,
+				       .mean_latency_us = ash_iostat_mean_us(&both),
+				       .p99_latency_us = ash_iostat_p99_us(&both),
+				       .errors_per_s = both.errors};
+}
+
+#endif

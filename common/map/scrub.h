@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+/* A pool's scrub, summed over the reports of its devices. */
+#ifndef ASHLAR_COMMON_MAP_SCRUB_H
+#define ASHLAR_COMMON_MAP_SCRUB_H
+
+#include <stdbool.h>
+
+#include "proto/mgmt/ashlar.pb-c.h"
+
+/* Starts as zeros. */
+struct ash_scrub_sum {
+	uint64_t devices, done_bytes, total_bytes, rounds, different_blocks, lost_blocks;
+	bool running; /* a round that was started by command has data left */
+};
+
+static inline void ash_scrub_sum_add(struct ash_scrub_sum *sum, const Pb__Pool *pool,
+				     const Pb__DeviceStats *s)
+{
+	sum->done_bytes += s->scrub_done < s->scrub_total ? s->scrub_done : s->scrub_total;
+	sum->total_bytes += s->scrub_total;
+	sum->different_blocks += s->scrub_differing;
+	sum->lost_blocks += s->scrub_lost;
+	if (!sum->devices++ || s->scrub_rounds < sum->rounds)
+		sum->rounds = s->scrub_rounds;
+	sum->running |= s->scrub_total && pool->scrub && s->scrub_run != pool->scrub->run;
+}
+
+static inline const char *ash_scrub_state_name(const struct ash_scrub_sum *sum,
+					       const Pb__Pool *pool)
+{
+	if (!pool->scrub)
+		return "unknown";
+	if (pool->scrub->paused)
+		return "paused";
+	return sum->running ? "running" : "scheduled";
+}
+
+#endif

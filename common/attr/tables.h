@@ -10,7 +10,11 @@
 /* A figure of the object's status. */
 #define ASH_FIGURE(name, what, path, help) name, ASH_ATTR_NUMBER, help, what, .reported = path
 
-extern const struct ash_attr_table ash_domain_table;
+extern const struct ash_attr_table ash_system_table, ash_mdm_table;
+extern const struct ash_attr_table ash_domain_table, ash_fault_set_table;
+extern const struct ash_attr_table ash_sds_table, ash_sds_address_table;
+extern const struct ash_attr_table ash_device_table, ash_cache_table;
+extern const struct ash_attr ash_cache_statistics[]; /* of pb.CacheStats */
 extern const struct ash_attr_table ash_pool_table;
 extern const struct ash_attr_table ash_volume_table;
 extern const struct ash_attr_table ash_snapshot_policy_table;

@@ -99,18 +99,27 @@ static bool list(struct v1_call *c)
 	gw_set(c->result, "next", json_null());
 	for (const struct v1_operation *const *kind = v1_operations; *kind; kind++)
 		if ((!v1_given(c, "kind") || !strcmp(v1_text(c, "kind"), (*kind)->name)) &&
-		    !(*kind)->list(c))
+		    (*kind)->list && !(*kind)->list(c))
 			return false;
 	return gw_send(c->r, json_incref(c->result));
 }
 
-/* A cached sample may predate a change that was made through another gateway. */
-static bool load_current_sample(struct v1_call *c)
+/* While another request is refreshing the sample, the cache hands out the previous one. */
+bool v1_load_current_sample(struct v1_call *c)
 {
-	if (c->r->sample->map_version >= c->r->view->version)
-		return true;
-	gw_cache_expire_sample(&c->r->gw->cache);
-	return v1_reload(c);
+	struct gw_request *r = c->r;
+	struct gw_sample *sample;
+	struct ash_error err;
+
+	while (r->sample->map_version < r->view->version) {
+		gw_cache_expire_sample(&r->gw->cache);
+		sample = gw_cache_sample(&r->gw->cache, r->view, &err);
+		if (!sample)
+			return gw_fail_mdm(r, &err);
+		gw_sample_unref(r->sample);
+		r->sample = sample;
+	}
+	return true;
 }
 
 bool v1_serve_operations(struct v1_call *c, const char *id)
@@ -120,7 +129,7 @@ bool v1_serve_operations(struct v1_call *c, const char *id)
 	uint64_t goal, subject = ash_id_parse(strsep(&rest, "."));
 	json_t *json;
 
-	if (!load_current_sample(c))
+	if (!v1_load_current_sample(c))
 		return false;
 	if (!id)
 		return list(c);

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Every resource and kind of operation, in the order of the reference. */
-#include "gateway/v1/v1.h"
+#include "gateway/v1/resources/storage.h"
 
-extern const struct v1_resource v1_domain;
 extern const struct v1_operation v1_migration;
 
 /* clang-format off */
@@ -17,6 +16,17 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_target_node,
 	&v1_pool,
 	&v1_domain,
+	&v1_fault_set,
+	&v1_sds,
+	&v1_sds_address,
+	&v1_device,
+	&v1_cache,
+	&v1_scrub,
+	&v1_path,
+	&v1_system,
+	&v1_mdm,
+	&v1_clock,
+	&v1_event,
 	NULL,
 };
 
@@ -26,6 +36,24 @@ const struct v1_operation *const v1_operations[] = {
 	&v1_serve_target,
 	&v1_drain_node,
 	&v1_migration,
+	&v1_rebuild,
+	&v1_rebalance,
+	&v1_layout_change,
+	&v1_scrub_round,
+	&v1_device_addition,
+	&v1_device_removal,
+	&v1_sds_removal,
+	&v1_fault_set_clearing,
+	&v1_sds_maintenance_entry,
+	&v1_sds_maintenance_exit,
+	&v1_fault_set_maintenance_entry,
+	&v1_fault_set_maintenance_exit,
+	&v1_cache_change,
+	&v1_cache_removal,
+	&v1_mdm_change,
+	&v1_shutdown,
+	&v1_wait_healthy,
+	&v1_wait_rebalanced,
 	NULL,
 };
 /* clang-format on */

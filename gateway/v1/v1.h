@@ -126,7 +126,7 @@ struct v1_progress {
  * goal, and its state is derived from the cluster's. Every gateway can therefore report it.
  * @subject: the table of the object that it works on.
  * @poll: fills in @progress, which starts as zeros.
- * @list: calls v1_list_operation() for those in progress.
+ * @list: calls v1_list_operation() for those in progress; NULL if they are not listed.
  */
 struct v1_operation {
 	const char *name, *subject;
@@ -200,6 +200,8 @@ bool v1_started(struct v1_call *c, const struct v1_operation *kind, uint64_t sub
 		uint64_t goal);
 bool v1_list_operation(struct v1_call *c, const struct v1_operation *kind, uint64_t subject,
 		       uint64_t goal);
+/* Replaces a sample that is older than the view, which would lack work that has just begun. */
+bool v1_load_current_sample(struct v1_call *c);
 /* @id is NULL for the list. */
 bool v1_serve_operations(struct v1_call *c, const char *id);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "gateway/v1/v1.h"
+#include "gateway/v1/resources/storage.h"
 
 static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/map/thresholds.h"
-#include "gateway/v1/v1.h"
+#include "gateway/v1/resources/storage.h"
 
 static const void *report(struct v1_call *c, const struct gw_object *o)
 {
@@ -23,7 +23,8 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 }
 
 static const struct v1_action actions[] = {
-	{"scrub", "Scrub all its data now", .request = "scrub.pool=$id scrub.start=1"},
+	{"scrub", "Scrub all its data now", .request = "scrub.pool=$id scrub.start=1",
+	 .finish = v1_name_scrub},
 	{0},
 };
 
@@ -33,7 +34,7 @@ const struct v1_resource v1_pool = {
 	.report = report,
 	.describe = describe,
 	.create = V1_ACTION(.help = "Create a pool", .request = "pool_add"),
-	.patch = V1_ACTION(.help = "Change a pool",
+	.patch = V1_ACTION(.help = "Change a pool", .finish = v1_name_layout_change,
 			   .request = "pool_set.pool=$id scrub.pool=$id thresholds.pool=$id"),
 	.remove = V1_ACTION(.help = "Delete an empty pool",
 			    .request = "remove.kind=KIND_POOL remove.id=$id"),

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: MIT
+#include "common/map/caches.h"
+#include "common/map/hardware.h"
+#include "common/map/media.h"
+#include "gateway/v1/resources/storage.h"
+
+static const void *report(struct v1_call *c, const struct gw_object *o)
+{
+	return gw_sample_device(c->r->sample, o->id);
+}
+
+static const void *find(const struct v1_call *c, Pb__Kind kind, uint64_t id)
+{
+	const struct gw_object *o = gw_view_find(c->r->view, kind, id);
+
+	return o ? o->pb : NULL;
+}
+
+static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
+{
+	const Pb__DeviceStats *stats = report(c, o);
+	const Pb__Device *dev = o->pb;
+	const Pb__Sds *sds = find(c, GW_KIND(SDS), dev->sds);
+	Pb__Media media = ash_device_media(dev, find(c, GW_KIND(POOL), dev->pool));
+
+	gw_set(json, "protection_domain_id", ash_json_id(sds ? sds->domain : 0));
+	gw_set_text(json, "state", ash_device_state_name(dev));
+	if (media)
+		gw_set_text(json, "effective_media", ash_media_name(media));
+	if (dev->detected_media)
+		gw_set_bool(json, "encrypted", dev->encrypted);
+	if (dev->cache)
+		gw_set_text(json, "cache_state", ash_share_state_name(ash_share_state(dev)));
+	if (!stats)
+		return;
+	if (dev->cache)
+		gw_set(json, "cache_statistics", v1_cache_statistics(stats->ssd_cache));
+	gw_set_number(json, "resync_compared_bytes", stats->rebuild_bytes + stats->rebalance_bytes);
+	gw_set_number(json, "errors", ash_device_errors(stats));
+	if (stats->work)
+		gw_set_number(json, "wait_us", stats->wait_ns / stats->work / 1000);
+}
+
+/* ---------------------------------------------------------------- formatting */
+
+static bool poll_addition(struct v1_call *c, uint64_t id, uint64_t goal, struct v1_progress *p)
+{
+	const Pb__Device *dev = find(c, GW_KIND(DEVICE), id);
+	const Pb__Sds *sds = dev ? find(c, GW_KIND(SDS), dev->sds) : NULL;
+
+	if (!sds)
+		return v1_set_state(p, V1_FAILED, "the device was removed");
+	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
+		return v1_set_state(p, V1_FAILED,
+				    "%.400s; delete the device before adding it again",
+				    *dev->failure ? dev->failure
+						  : "its SDS could not open it (see the events)");
+	if (dev->state == PB__DEVICE_STATE__DEVICE_ADDING)
+		return v1_set_state(p, V1_RUNNING, "SDS \"%s\" is %s", sds->name,
+				    sds->up ? "formatting it" : "not up");
+	p->state = V1_SUCCEEDED;
+	return true;
+}
+
+static bool list_additions(struct v1_call *c)
+{
+	GW_EACH(c->r->view, GW_KIND(DEVICE), o)
+		if (((Pb__Device *)o->pb)->state == PB__DEVICE_STATE__DEVICE_ADDING &&
+		    !v1_list_operation(c, &v1_device_addition, o->id, 0))
+			return false;
+	return true;
+}
+
+const struct v1_operation v1_device_addition = {"device-addition", "device", poll_addition,
+						list_additions};
+
+static bool name_addition(struct v1_call *c)
+{
+	return v1_started(c, &v1_device_addition, c->created, 0);
+}
+
+/* clang-format off */
+static const struct v1_action actions[] = {
+	{"cancel-removal", "Keep a device that is being drained", NULL,
+	 "leave.kind=KIND_DEVICE leave.id=$id leave.stay=1"},
+	{"readmit", "Return an evicted device to service", NULL, "device_readmit.device=$id"},
+	{"accept-rollback", "Use a disk that was restored from a snapshot; it is resynced in full",
+	 ASH_ATTRS({"accept_data_loss", ASH_ATTR_BOOL,
+		    "Revert PGs that have no other replica up to the disk's old data",
+		    ASH_DEFAULT(false), .input = "accept_rollback.accept_loss"}),
+	 "accept_rollback.device=$id", ASH_GATE_ROLLBACK_DETECTION},
+	{"move", "Reassign a device that is down, with its data, to another SDS or path",
+	 ASH_ATTRS({"sds_id", ASH_ATTR_ID, "The SDS that has the disk now",
+		    .flags = ASH_ATTR_REQUIRED, .refers = "sds", .input = "device_move.sds"},
+		   {"path", ASH_ATTR_TEXT, "Its path there; unchanged if absent", .min = 1, .max = 255,
+		    .input = "device_move.path"},
+		   {"cache_path", ASH_ATTR_TEXT, "The path of its cache SSD, which has moved along",
+		    .min = 1, .max = 255, .feature = ASH_GATE_CACHE_RECOVERY,
+		    .input = "device_move.cache_path"}),
+	 "device_move.device=$id", ASH_GATE_RELOCATION},
+	{0},
+};
+/* clang-format on */
+
+const struct v1_resource v1_device = {
+	.table = &ash_device_table,
+	.kind = GW_KIND(DEVICE),
+	.report = report,
+	.describe = describe,
+	.create = V1_ACTION(.help = "Add a disk to a pool; it is formatted and loses its contents",
+			    .request = "device_add", .finish = name_addition),
+	.patch = V1_ACTION(.help = "Change a device",
+			   .request = "rename.kind=KIND_DEVICE rename.id=$id "
+				      "device_media.device=$id"),
+	.remove = V1_ACTION(.help = "Drain and remove a device", .params = v1_removal_params,
+			    .prepare = v1_prepare_removal,
+			    .request = "remove.kind=KIND_DEVICE remove.id=$id"),
+	.actions = actions,
+};

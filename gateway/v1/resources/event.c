@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: MIT
+#include <string.h>
+
+#include "gateway/v1/resources/storage.h"
+
+#define SEVERITIES "info|warning|error|critical"
+
+/* clang-format off */
+#define EVENT_ATTRS \
+	{"unix_ms", ASH_ATTR_NUMBER, "When it happened", ASH_UNIT_UNIX_MS, .stored = "unix_ms"}, \
+	{"severity", ASH_ATTR_CHOICE, "How serious it is", .choices = SEVERITIES, \
+	 .stored = "severity"}, \
+	{"code", ASH_ATTR_TEXT, "Stable, such as SDS_DOWN", .flags = ASH_ATTR_FILTER, \
+	 .stored = "code"}, \
+	{"object", ASH_ATTR_TEXT, "KIND:NAME at that time, such as device:sds1-d1", \
+	 .flags = ASH_ATTR_FILTER, .stored = "object"}, \
+	{"message", ASH_ATTR_TEXT, "For people", .stored = "message"}
+
+static const struct ash_attr attrs[] = {EVENT_ATTRS, {0}};
+static const struct ash_attr item[] = {
+	{"id", ASH_ATTR_ID, "Its sequence number", .stored = "seq"},
+	EVENT_ATTRS,
+	{0},
+};
+
+static const struct ash_attr_table event_table = {
+	"event", "events",
+	"One of the MDM's recent events. Its id is a sequence number, so \"after\" follows new ones",
+	&pb__event__descriptor, NULL, attrs};
+/* clang-format on */
+
+bool v1_load_events(struct v1_call *c)
+{
+	ash_pb_free(c->reply);
+	c->reply = v1_query(c, "/query.what=events /query.limit=100000");
+	return c->reply;
+}
+
+static bool load(struct v1_call *c, struct gw_table *table)
+{
+	if (!v1_load_events(c))
+		return false;
+	for (size_t i = 0; i < c->reply->query->n_events; i++)
+		v1_insert(table, c->reply->query->events[i]->seq, c->reply->query->events[i]);
+	return true;
+}
+
+static bool has_text(const struct v1_call *c, const char *name, const char *text)
+{
+	return !v1_given(c, name) || !strcmp(v1_text(c, name), text);
+}
+
+static bool is_wanted(const struct v1_call *c, const Pb__Event *e)
+{
+	return e->unix_ms >= v1_number(c, "since_unix_ms") &&
+	       (int)e->severity >= ash_choice_index(SEVERITIES, v1_text(c, "min_severity")) &&
+	       has_text(c, "code", e->code) && has_text(c, "object", e->object);
+}
+
+static bool read_latest(struct v1_call *c)
+{
+	uint64_t limit = v1_given(c, "limit") ? v1_number(c, "limit") : V1_PAGE_DEFAULT;
+	json_t *items;
+
+	if (!v1_load_events(c))
+		return false;
+	items = json_array();
+	for (size_t i = c->reply->query->n_events; i-- && json_array_size(items) < limit;)
+		if (is_wanted(c, c->reply->query->events[i]))
+			json_array_append_new(
+				items, ash_attrs_read(item, c->reply->query->events[i], NULL));
+	gw_set(c->result, "items", items);
+	return true;
+}
+
+/* clang-format off */
+static const struct v1_action actions[] = {
+	{"latest", "Get the newest events",
+	 ASH_ATTRS({"limit", ASH_ATTR_NUMBER, "Most items", .min = 1, .max = V1_PAGE_MAX,
+		    ASH_DEFAULT(V1_PAGE_DEFAULT)},
+		   {"since_unix_ms", ASH_ATTR_NUMBER, "Only from this time on", ASH_UNIT_UNIX_MS},
+		   {"min_severity", ASH_ATTR_CHOICE, "Only of this severity or worse",
+		    .choices = SEVERITIES},
+		   {"code", ASH_ATTR_TEXT, "Only with this code", .max = 255},
+		   {"object", ASH_ATTR_TEXT, "Only about this KIND:NAME", .max = 255}),
+	 .collection = true, .reads = true, .run = read_latest,
+	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "The newest first", .flags = ASH_ATTR_LIST,
+			      .members = item})},
+	{0},
+};
+/* clang-format on */
+
+const struct v1_resource v1_event = {.table = &event_table, .load = load, .actions = actions};

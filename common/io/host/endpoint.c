@@ -131,6 +131,12 @@ static int parse(const char *text, uint16_t default_port, bool resolve, struct a
 		return -EINVAL;
 	}
 	err = look_up(host, resolve, &ep, &why);
+	if (err && !resolve) {
+		*ret_err = ash_error_make(
+			ASH_E_INVALID,
+			"\"%s\" is not an IP address; host names are not allowed here", text);
+		return -EINVAL;
+	}
 	if (err) {
 		*ret_err =
 			ash_error_make(ASH_E_UNREACHABLE, "\"%s\": cannot resolve host \"%s\": %s",

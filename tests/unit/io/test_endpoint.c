@@ -51,7 +51,7 @@ static void test_refused(void **state)
 
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
 		assert_true(ash_endpoint_parse_numeric(bad[i], 1, &ep, &err) < 0);
-		assert_true(ash_failed(&err));
+		assert_int_equal(err.code, ASH_E_INVALID);
 		assert_non_null(strstr(err.message, bad[i]));
 	}
 	assert_int_equal(ash_endpoint_parse_numeric("1.2.3.4", 0, &ep, &err), -EINVAL);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/hash.h"
 #include "common/base/htab.h"
 #include "gateway/cluster/link.h"
 
@@ -25,6 +26,11 @@ static uint64_t system_id(const Pb__System *sys)
 	return id;
 }
 
+static wchar_t hash_name(const char *name)
+{
+	return name ? (wchar_t)(ash_hash64(name, strlen(name)) & INT32_MAX) : 0;
+}
+
 struct gw_object *gw_object_with_id(const void *pb, uint64_t id)
 {
 	struct gw_object *o = ash_xcalloc(1, sizeof(*o));
@@ -35,6 +41,7 @@ struct gw_object *gw_object_with_id(const void *pb, uint64_t id)
 	o->id = id;
 	name = field(o->pb, "name");
 	o->name = name ? *name : NULL;
+	o->name_hash = hash_name(o->name);
 	return o;
 }
 
@@ -86,6 +93,24 @@ const struct gw_object *gw_table_find(const struct gw_table *t, uint64_t id)
 	return found ? *found : NULL;
 }
 
+size_t gw_table_seek_name(const struct gw_table *t, size_t from, const char *name)
+{
+	wchar_t hash = hash_name(name);
+
+	for (; from < t->count; from++) {
+		if (t->name_hashes) {
+			const wchar_t *hit = wmemchr(t->name_hashes + from, hash, t->count - from);
+
+			if (!hit)
+				break;
+			from = (size_t)(hit - t->name_hashes);
+		}
+		if (t->objects[from]->name && !strcmp(t->objects[from]->name, name))
+			return from;
+	}
+	return t->count;
+}
+
 static void object_unref(struct gw_object *o)
 {
 	if (--o->refs)
@@ -99,6 +124,7 @@ void gw_table_done(struct gw_table *t)
 	for (size_t i = 0; i < t->count; i++)
 		object_unref(t->objects[i]);
 	free(t->objects);
+	free(t->name_hashes);
 }
 
 static struct gw_table merge(const struct gw_table *old, void *const *changed, size_t count,
@@ -155,6 +181,14 @@ static void drop_internal(struct gw_view *view, Pb__Kind kind)
 	t->objects[kept] = NULL;
 }
 
+/* Every change makes a new view, so this is an array: a hash table would cost more to build. */
+static void index_names(struct gw_table *t)
+{
+	t->name_hashes = ash_xcalloc(t->count + 1, sizeof(*t->name_hashes));
+	for (size_t i = 0; i < t->count; i++)
+		t->name_hashes[i] = t->objects[i]->name_hash;
+}
+
 static void index_mappings(struct gw_view *view)
 {
 	const struct gw_table *t = &view->table[GW_KIND(MAPPING)];
@@ -163,6 +197,13 @@ static void index_mappings(struct gw_view *view)
 	for (size_t i = 0; i < t->count; i++)
 		view->mappings_by_volume[i] = t->objects[i]->pb;
 	qsort(view->mappings_by_volume, t->count, sizeof(*view->mappings_by_volume), by_volume);
+}
+
+/* An empty delta stands for a change that the map does not show, such as a replication role. */
+static bool has_only_volumes(const Pb__Map *map)
+{
+	return map->base_version && (map->n_volumes || map->n_mappings || map->n_removed) &&
+	       !map->system && !map->n_pools && !map->n_sdss && !map->n_devices && !map->n_rows;
 }
 
 struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
@@ -192,6 +233,7 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 		base = &empty;
 	view->refs = 1;
 	view->version = map->version;
+	view->layout_version = has_only_volumes(map) ? base->layout_version : map->version;
 	for (unsigned kind = 0; kind < GW_KINDS; kind++) {
 		struct ash_htab removed = {0};
 
@@ -206,6 +248,7 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 	drop_internal(view, GW_KIND(VOLUME));
 	drop_internal(view, GW_KIND(SDC));
 	drop_internal(view, GW_KIND(MAPPING));
+	index_names(&view->table[GW_KIND(VOLUME)]);
 	index_mappings(view);
 	return view;
 }

@@ -5,6 +5,7 @@
 
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <wchar.h>
 
 #include "proto/mgmt/ashlar.pb-c.h"
 
@@ -15,18 +16,21 @@ struct gw_object {
 	atomic_uint refs;
 	uint64_t id;
 	const char *name; /* NULL for mappings */
+	wchar_t name_hash;
 	void *pb;
 };
 
 /* Sorted by id and terminated by NULL. */
 struct gw_table {
 	struct gw_object **objects;
+	wchar_t *name_hashes; /* of a view's volumes, for wmemchr(); else NULL */
 	size_t count;
 };
 
 struct gw_view {
 	atomic_uint refs;
 	uint64_t version;
+	uint64_t layout_version; /* since then, the map changed only in volumes and mappings */
 	struct gw_table table[GW_KINDS]; /* KIND_NONE holds the system */
 	const Pb__Mapping **mappings_by_volume;
 };
@@ -44,6 +48,8 @@ struct gw_table gw_table_new(size_t room);
 /* Takes over @o. */
 void gw_table_insert(struct gw_table *t, struct gw_object *o);
 const struct gw_object *gw_table_find(const struct gw_table *t, uint64_t id);
+/* The index of the first object from @from on that has @name, or else t->count. */
+size_t gw_table_seek_name(const struct gw_table *t, size_t from, const char *name);
 /* Accepts a zeroed table. */
 void gw_table_done(struct gw_table *t);
 

@@ -84,17 +84,35 @@ static bool read_query(struct v1_call *c, json_t *filters)
 	return v1_check_input(c, v1_page_params, ASH_FOR_ACTION);
 }
 
+/* The name that all matches have, if the filter "name" is about gw_object.name. */
+static const char *wanted_name(const struct v1_call *c, const json_t *filters)
+{
+	const struct ash_attr *attr = ash_attr_find(c->resource->table->attrs, "name");
+
+	if (!attr || !attr->stored || strcmp(attr->stored, "name") != 0)
+		return NULL;
+	return json_string_value(json_object_get(filters, "name"));
+}
+
+static size_t seek(const struct gw_table *table, size_t from, const char *name)
+{
+	return name ? gw_table_seek_name(table, from, name) : from;
+}
+
 bool v1_list(struct v1_call *c)
 {
 	json_auto_t *filters = json_object(), *items = json_array();
 	uint64_t limit, after, last = 0, next = 0;
 	const struct gw_table *table;
+	const char *name;
 
 	if (!read_query(c, filters) || !(table = v1_objects(c, c->resource)))
 		return false;
 	limit = v1_given(c, "limit") ? v1_number(c, "limit") : V1_PAGE_DEFAULT;
 	after = v1_id(c, "after");
-	for (size_t i = 0; i < table->count && !next; i++) {
+	name = wanted_name(c, filters);
+	for (size_t i = seek(table, 0, name); i < table->count && !next;
+	     i = seek(table, i + 1, name)) {
 		const struct gw_object *o = table->objects[i];
 		json_auto_t *json = o->id > after ? filter(c, o, filters) : NULL;
 

@@ -269,6 +269,10 @@ Pb__Map *mdm_map_for(const struct mdm_state *st, enum mdm_audience audience, uin
 		cut.domain = sds ? sds->domain : NO_DOMAIN; /* removed meanwhile: nothing is its */
 	if (audience == MDM_FOR_SDS && mdm_domain(st, id))
 		cut.domain = id; /* what any SDS of this domain gets */
+	cut.map->place_version = mdm_place_version(st, cut.domain);
+	/* Gateways ask with every request, and mostly nothing has changed. */
+	if (audience == MDM_FOR_ADMIN && cut.have && cut.have == st->version)
+		return cut.map;
 	find_needs(&cut);
 	put_layout(&cut);
 	put_servers(&cut);
@@ -277,7 +281,6 @@ Pb__Map *mdm_map_for(const struct mdm_state *st, enum mdm_audience audience, uin
 	put_snapshots(&cut);
 	put_rows(&cut);
 	put_removed(&cut);
-	cut.map->place_version = mdm_place_version(st, cut.domain);
 	ash_htab_done(&cut.pools);
 	ash_htab_done(&cut.volumes);
 	ash_htab_done(&cut.sdss);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A client of the native API for tests. It checks every reply against the OpenAPI document."""
+import functools
 import re
 
 import jsonschema
@@ -27,6 +28,17 @@ def closed(schema):
     return {"additionalProperties": False} | copy if copy.get("type") in ("object", ["object", "null"]) else copy
 
 
+def inlined(value, document):
+    """With every reference replaced by its target."""
+    if isinstance(value, list):
+        return [inlined(item, document) for item in value]
+    if not isinstance(value, dict):
+        return value
+    if "$ref" in value:
+        return inlined(functools.reduce(dict.get, value["$ref"].split("/")[1:], document), document)
+    return {key: inlined(item, document) for key, item in value.items()}
+
+
 class Native:
     def __init__(self, cluster, url=None, login=None, token=None):
         env = cluster.env
@@ -37,12 +49,13 @@ class Native:
         login = login or (env["ASHLAR_GATEWAY_USER"], env["ASHLAR_GATEWAY_PASSWORD"])
         self.token = token or self.session.get(f"{self.url}/api/login", auth=login, timeout=60).json()
         self.document = self.session.get(f"{self.url}{PREFIX}/openapi.json", timeout=60).json()
-        self.components = closed(self.document["components"])
+        self.validators = {}
         self.called = set()
 
     def operation_of(self, method, path):
         """A literal path wins over a template."""
-        for template in sorted(self.document["paths"], key=lambda template: "{id}" in template):
+        alike = (template for template in self.document["paths"] if (PREFIX + path).startswith(template.split("{")[0]))
+        for template in sorted(alike, key=lambda template: "{id}" in template):
             if re.fullmatch(re.escape(template).replace(r"\{id\}", "[^/]+"), PREFIX + path):
                 return self.document["paths"][template].get(method.lower())
         return None
@@ -53,10 +66,12 @@ class Native:
             described = operation["responses"][str(response.status_code)]
             self.called.add(operation["operationId"])
         else:
-            described = self.components["responses"]["Problem"]
+            described = self.document["components"]["responses"]["Problem"]
             assert response.json()["status"] == response.status_code
         schema = described["content"][response.headers["Content-Type"]]["schema"]
-        jsonschema.Draft202012Validator(schema | {"components": self.components}).validate(response.json())
+        if (key := str(schema)) not in self.validators:
+            self.validators[key] = jsonschema.Draft202012Validator(closed(inlined(schema, self.document)))
+        self.validators[key].validate(response.json())
 
     def raw(self, method, path, headers=None, **options):
         headers = {"Authorization": f"Bearer {self.token}"} | (headers or {})

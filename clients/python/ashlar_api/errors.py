@@ -19,6 +19,7 @@ class ApiError(AshlarError):
 
     def __init__(self, problem: Mapping[str, Any]) -> None:
         super().__init__(problem)
+        self.problem = problem
         self.code = problem["code"]
         self.status: int = problem["status"]
         self.detail: str = problem.get("detail", "")

@@ -15,14 +15,18 @@ def sequence_number(path):
     return max(struct.unpack_from("<Q", head, at + SEQUENCE_OFFSET)[0] for at in LABEL_OFFSETS)
 
 
-def wait_outdated(c, images):
-    """Until the MDM has heard of a newer label than each image has. @images: paths by device name. Needs a gateway."""
+def wait_outdated(c, images, replicated=False):
+    """Until the MDM has heard of a newer label than each image has. @images: paths by device name. Needs a gateway.
+
+    With @replicated, the number must be in the Raft log, where it survives the leader.
+    """
     ids = {device["name"]: device["id"] for device in c.ashlar("device", "list")["devices"]}
     imaged = {ids[name]: sequence_number(path) for name, path in images.items()}
     session = Session(c)
 
     def are_outdated():
-        stats = session.post("mdm", query={"what": "status"})["query"]["devices"]
-        heard = {int(each["device"]): int(each["label_seq"]) for each in stats}
+        reply = session.post("mdm", query={"what": "map" if replicated else "status"})["query"]
+        devices, key = (reply["map"]["devices"], "id") if replicated else (reply["devices"], "device")
+        heard = {int(each[key]): int(each["label_seq"]) for each in devices}
         return all(heard.get(device, 0) > number for device, number in imaged.items())
     wait_until("the MDM to hear of newer labels", 30, are_outdated, 0.1)

@@ -2,7 +2,6 @@
 """Images of a running server, as a clone or a snapshot makes them, never serve old data."""
 import os
 import subprocess
-import time
 import types
 
 import nbd
@@ -14,7 +13,6 @@ from lib.wait import wait_until
 
 MIB = 1 << 20
 CHUNKS = 16
-REPLICATION_WINDOW_S = 7
 
 
 class Scene:
@@ -109,7 +107,7 @@ def test_a_clone_is_refused_and_the_real_server_returns(scene):
 def test_a_rollback_is_refused_after_an_mdm_restart_until_it_is_accepted(scene):
     assert "no rollback to accept" in scene.c.run("device", "accept-rollback", "sds1-d1").stderr
     scene.restart("sds2")
-    time.sleep(REPLICATION_WINDOW_S)
+    wait_outdated(scene.c, {"sds1-d1": scene.images / "sds1" / "dev1.img"}, replicated=True)
     scene.stop("sds1")
     scene.c.control("kill", "mdm1")
     scene.c.control("start", "mdm1")

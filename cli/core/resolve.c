@@ -37,6 +37,8 @@ static const struct kind kinds[] = {
 	{"group", "replication group", "replication list", "groups", IN_REPLICATION, 0},
 	{"peer", "peer", "peer list", "peers", IN_REPLICATION, 0},
 	{"user", "user", "user list", "users", IN_ACCESS, PB__ACCESS_LIST__LIST_USERS},
+	{"api-key", "API key", "api-key list", "api_keys", IN_ACCESS,
+	 PB__ACCESS_LIST__LIST_API_KEYS},
 };
 
 /* The first match counts. NULL matches every noun or verb; "a|b" either. */

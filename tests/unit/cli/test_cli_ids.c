@@ -22,6 +22,7 @@ static const struct {
 	{"group", "groups"},
 	{"peer", "peers"},
 	{"user", "users"},
+	{"api-key", "api_keys"},
 };
 #define KINDS (sizeof(kinds) / sizeof(kinds[0]))
 #define FIRST_ID 10

@@ -4,6 +4,7 @@
 
 #include "cli/objects/cache.h"
 #include "common/base/clean.h"
+#include "common/map/caches.h"
 #include "common/map/media.h"
 
 #define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:+@"
@@ -44,25 +45,14 @@ static struct ash_error find_cache(const struct cli_args *a, const Pb__Map *map,
 	return ash_error_ok();
 }
 
-static bool uses(const Pb__Device *dev, const Pb__Cache *cache)
-{
-	return dev->cache && dev->cache->id == cache->id;
-}
-
 static struct ash_error check_lost(const Pb__Map *map, const Pb__Cache *cache)
 {
-	for (size_t i = 0; i < map->n_devices; i++) {
-		const Pb__Device *dev = map->devices[i];
+	struct ash_error err = ash_error_ok();
 
-		if (uses(dev, cache) && dev->cache->bound &&
-		    dev->state != PB__DEVICE_STATE__DEVICE_FAILED &&
-		    dev->cache->state != PB__CACHE_STATE__CACHE_FAILED)
-			return ash_error_make(
-				ASH_E_STATE,
-				"device \"%s\" has not lost cache %s; nothing was removed",
-				dev->name, cache->path);
-	}
-	return ash_error_ok();
+	for (size_t i = 0; i < map->n_devices && !ash_failed(&err); i++)
+		if (ash_device_uses_cache(map->devices[i], cache->id))
+			err = ash_cache_check_lost(map->devices[i], cache->path);
+	return err;
 }
 
 static void put_shell_word(FILE *out, const char *word)
@@ -118,7 +108,7 @@ static struct ash_error remove_devices(const struct cli_args *a, const Pb__Map *
 		Pb__CmdRemove c = PB__CMD_REMOVE__INIT;
 		struct ash_error err;
 
-		if (!uses(dev, cache) || !ash_device_lacks_cache(dev))
+		if (!ash_device_uses_cache(dev, cache->id) || !ash_device_lacks_cache(dev))
 			continue;
 		c.kind = PB__KIND__KIND_DEVICE;
 		c.id = dev->id;

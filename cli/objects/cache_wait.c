@@ -4,8 +4,7 @@
 
 #include "cli/core/progress.h"
 #include "cli/objects/cache.h"
-#include "common/base/size.h"
-#include "common/map/media.h"
+#include "common/map/caches.h"
 
 #define QUERY_MS 5000
 #define NO_LEADER_MS 60000
@@ -16,54 +15,22 @@ struct wait {
 	struct cli_progress progress;
 };
 
-/* The share keeps its error until the reopened device has reported. */
-static bool is_being_salvaged(const Pb__Device *dev)
-{
-	return ash_cache_is_damaged(dev->cache->error) &&
-	       (dev->cache->abandon == dev->incarnation ||
-		dev->state == PB__DEVICE_STATE__DEVICE_UP);
-}
-
 static struct ash_error check(struct wait *w, const Pb__Map *map, const Pb__QueryReply *status)
 {
-	char *pending = w->progress.pending, size[24];
-	size_t room = sizeof(w->progress.pending);
-	uint64_t dirty = 0;
+	struct ash_error err = ash_error_ok();
+	struct ash_cache_wait shares = {0};
 
-	*pending = '\0';
-	for (size_t i = 0; i < map->n_devices; i++) {
+	for (size_t i = 0; i < map->n_devices && !ash_failed(&err); i++) {
 		const Pb__Device *dev = map->devices[i];
-		const Pb__DeviceStats *stats =
-			cli_find(status->devices, status->n_devices, dev->id);
-		enum cli_share_state state = cli_share_state(dev);
 
-		if (state <= CLI_SHARE_ACTIVE || dev->cache->id != w->id)
-			continue;
-		if (is_being_salvaged(dev)) {
-			snprintf(pending, room, "salvaging device \"%s\"", dev->name);
-			continue;
-		}
-		if (state == CLI_SHARE_FAILED) {
-			w->outcome.unused = dev->cache->format;
-			return ash_error_make(ASH_E_STATE, "device \"%s\" cannot use the cache: %s",
-					      dev->name, dev->cache->error);
-		}
-		if (*dev->cache->error)
-			return ash_error_make(ASH_E_STATE,
-					      "draining to device \"%s\" is held up: %s", dev->name,
-					      dev->cache->error);
-		if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
-			snprintf(pending, room, "device \"%s\" is not up", dev->name);
-		else if (!*pending)
-			snprintf(pending, room, "waiting for device \"%s\"", dev->name);
-		if (dev->state == PB__DEVICE_STATE__DEVICE_UP && state != CLI_SHARE_PENDING &&
-		    stats && stats->ssd_cache)
-			dirty += stats->ssd_cache->dirty_bytes;
+		if (ash_device_uses_cache(dev, w->id))
+			err = ash_cache_wait_add(
+				&shares, dev,
+				cli_find(status->devices, status->n_devices, dev->id));
 	}
-	if (dirty)
-		snprintf(pending, room, "draining, %s left",
-			 ash_size_format(dirty, size, sizeof(size)));
-	return ash_error_ok();
+	w->outcome.unused = shares.unused;
+	snprintf(w->progress.pending, sizeof(w->progress.pending), "%s", shares.pending);
+	return err;
 }
 
 /* An SDS that was down finds out only now whether its disks have changed names. */

@@ -65,6 +65,7 @@ def test_the_ram_cache(api):
     assert api.patch(path, ram_cache_bytes=0)["ram_cache_state"] is None
 
 
+@pytest.mark.full
 def test_an_ssd_that_is_damaged_moved_and_lost(cluster, api):
     def restart_after(mishap):
         cluster.control("kill", "sds1")
@@ -86,7 +87,9 @@ def test_an_ssd_that_is_damaged_moved_and_lost(cluster, api):
     succeeds(api, api.post(f"{path}/actions/abandon", device_ids=cache["device_ids"]))
     restart_after(lambda: os.rename(ssd, ssd + ".away"))
     succeeds(api, api.patch(path, path=ssd + ".away"))
-    restart_after(lambda: os.unlink(ssd + ".away"))
+    restart_after(lambda: os.rename(ssd + ".away", ssd + ".third"))
+    cluster.ashlar("cache", "set", "--sds", "sds1", "--id", cache["id"], "--new-path", ssd + ".third", "--wait")
+    restart_after(lambda: os.unlink(ssd + ".third"))
     assert problem(api.delete, path) == ("in_use", None)
     outcome = api.post(f"{path}/actions/remove-lost")
     succeeds(api, outcome)

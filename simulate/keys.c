@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/attr/settings.h"
 #include "common/base/clean.h"
 #include "common/base/conf.h"
 #include "common/base/size.h"
@@ -304,16 +305,7 @@ struct ash_error simulate_policy(const char *text, Pb__Policy *ret)
 			"latency-target, with limits as in favor-app,bandwidth=50MiB",
 			text);
 	pb__policy__init(ret);
-	ret->kind = (Pb__PolicyKind)kind;
-	ret->concurrent_per_device = 1;
-	if (kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
-		ret->concurrent_per_device = SIMULATE_TARGET_CONCURRENT;
-		ret->min_kib_per_s = SIMULATE_TARGET_MIN_KIB_PER_S;
-	}
-	if (kind == PB__POLICY_KIND__POLICY_FAVOR_APP || kind == PB__POLICY_KIND__POLICY_DYNAMIC_BW)
-		ret->bw_kib_per_s = 10240;
-	if (kind == PB__POLICY_KIND__POLICY_DYNAMIC_BW)
-		ret->quiet_ms = 10000;
+	ash_members_init(ash_setting_row(&ash_pool_table, "rebuild")->members, kind, ret);
 	while (!ash_failed(&err) && (pair = strsep(&rest, ",")))
 		err = take_limit(text, pair, ret);
 	if (!ash_failed(&err) && kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET && !ret->max_p99_us)
@@ -467,9 +459,9 @@ struct simulate *simulate_new(void)
 				     .server = 2048 * MIB};
 	s->replicas = ASH_REPLICAS_DEFAULT;
 	s->pgs = 4096;
-	s->spare = 10;
+	s->spare = ash_setting_default(&ash_pool_table, "spare_percent");
 	s->used = 50;
-	s->grace_s = 60;
+	s->grace_s = ash_setting_default(&ash_pool_table, "rebuild_grace_ms") / 1000;
 	s->latency_us = 50;
 	s->app_io = 8192;
 	s->app_reads = 70;

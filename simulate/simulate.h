@@ -18,10 +18,6 @@
 #include "common/base/units.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
-/* Defaults of latency-target. */
-#define SIMULATE_TARGET_CONCURRENT 8
-#define SIMULATE_TARGET_MIN_KIB_PER_S 1024
-
 /* Parses "favor-app,concurrent=2,bandwidth=50MiB"; omitted limits get their defaults. */
 struct ash_error simulate_policy(const char *text, Pb__Policy *ret);
 /* Parses a latency bound; a bare number means milliseconds. */

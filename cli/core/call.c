@@ -203,20 +203,26 @@ static void name_objects(const struct cli_args *a, Pb__Admin *admin)
 			*names[i].name = cli_text(a, names[i].option);
 }
 
+Pb__Reply *cli_admin(const struct cli_args *a, Pb__Admin admin, struct ash_error *ret_err)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+
+	name_objects(a, &admin);
+	req.r_case = PB__REQUEST__R_ADMIN;
+	req.admin = &admin;
+	return cli_ask(a, NULL, &req, false, ret_err);
+}
+
 Pb__Reply *cli_change(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
 		      struct ash_error *ret_err)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__Admin admin = PB__ADMIN__INIT;
-	Pb__Request req = PB__REQUEST__INIT;
 
 	cmd.c_case = c_case;
 	cmd.domain_add = body; /* bodies share one place */
 	admin.command = &cmd;
-	name_objects(a, &admin);
-	req.r_case = PB__REQUEST__R_ADMIN;
-	req.admin = &admin;
-	return cli_ask(a, NULL, &req, false, ret_err);
+	return cli_admin(a, admin, ret_err);
 }
 
 int cli_command(const struct cli_args *a, Pb__Command__CCase c_case, void *body, const char *what,

@@ -285,6 +285,8 @@ Pb__Reply *cli_query(const struct cli_args *a, const char *what, struct ash_erro
  */
 Pb__Reply *cli_query_any(const struct cli_args *a, const char *what,
 			 struct ash_error *ret_no_leader, struct ash_error *ret_err);
+/* Sends @admin with the names that the verb's options give. NULL and *ret_err if refused. */
+Pb__Reply *cli_admin(const struct cli_args *a, Pb__Admin admin, struct ash_error *ret_err);
 /* Sends the command of kind @c_case, as cli_command does. NULL and *ret_err when it was refused. */
 Pb__Reply *cli_change(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
 		      struct ash_error *ret_err);

@@ -3,62 +3,9 @@
 
 #include <string.h>
 
-#include "common/base/name.h"
-
 static bool is_none(const char *text)
 {
 	return !strcmp(text, "none");
-}
-
-static struct ash_error read_sites(const char *text, struct cli_layout *l)
-{
-	char *rest = l->text, *site;
-
-	if (is_none(text))
-		return ash_error_ok();
-	snprintf(l->text, sizeof(l->text), "%s", text);
-	while ((site = strsep(&rest, ","))) {
-		struct ash_error err = ash_name_check("site", site);
-
-		if (ash_failed(&err))
-			return err;
-		if (l->pb.n_sites == ASH_REPLICAS_MAX)
-			return ash_error_make(ASH_E_INVALID,
-					      "--sites: a pool can span at most three sites");
-		l->site[l->pb.n_sites++] = site;
-	}
-	return ash_error_ok();
-}
-
-struct ash_error cli_layout_read(const struct cli_args *a, struct cli_layout *storage,
-				 Pb__PoolLayout **ret_layout)
-{
-	Pb__PoolLayout *pb = &storage->pb;
-	struct ash_error err = ash_error_ok();
-
-	pb__pool_layout__init(pb);
-	pb->replicas = (uint32_t)cli_number(a, "replicas");
-	pb->has_sites = cli_given(a, "sites");
-	pb->sites = storage->site;
-	pb->has_preferred_site = cli_given(a, "preferred-site");
-	if (!is_none(cli_text(a, "preferred-site")))
-		pb->preferred_site = cli_text(a, "preferred-site");
-	if (pb->has_sites)
-		err = read_sites(cli_text(a, "sites"), storage);
-	if (!ash_failed(&err))
-		*ret_layout = pb->replicas || pb->has_sites || pb->has_preferred_site ? pb : NULL;
-	return err;
-}
-
-void cli_layout_show(json_t *row, const Pb__Pool *pool)
-{
-	json_t *sites = json_array();
-
-	for (size_t i = 0; i < pool->n_sites; i++)
-		json_array_append_new(sites, cli_json_text(pool->sites[i]));
-	json_object_set_new(row, "replicas", json_integer(ash_pool_replicas(pool)));
-	json_object_set_new(row, "sites", sites);
-	json_object_set_new(row, "preferred_site", cli_json_text(pool->preferred_site));
 }
 
 static int set_site(const struct cli_args *a, Pb__Kind kind, uint64_t id, const char *noun,

@@ -2,7 +2,7 @@
 /* ashlar mapping */
 #include <string.h>
 
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 #include "cli/objects/limits.h"
 #include "cli/snapshot/snapshot.h"
 
@@ -86,39 +86,33 @@ static int show(const struct cli_args *a)
 static const struct cli_opt set_opts[] = {
 	{CLI_NAME_OPT("volume", "mapped volume"), .required = true, .bare = true},
 	{CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true},
-	{CLI_TOGGLE("read-only", "refuse writes, also those of a client that has it open")},
 	{.name = "exclusive", .type = CLI_FLAG, .help = "end sharing; it must be the only mapping"},
-	CLI_PROBE_OPT,
-	CLI_LIMIT_OPTS,
+	{.name = "shared", .type = CLI_ABSENT},
 	{0},
 };
 
+static struct cli_settings set_settings = {.lenient = true};
+
+__attribute__((constructor)) static void read_table(void)
+{
+	cli_settings_init(&set_settings, ash_mapping_table.attrs, ASH_FOR_PATCH, "map_set",
+			  set_opts);
+}
+
 static int set(const struct cli_args *a)
 {
-	Pb__CmdMapSet c = PB__CMD_MAP_SET__INIT;
-	Pb__Limits limits;
+	json_auto_t *values = json_object();
+	struct ash_error err;
+	char text[200];
 
-	cli_limits_read(a, &limits);
-	c.limits = &limits;
-	c.has_iops = cli_given(a, "iops-limit");
-	c.has_bytes_per_s = cli_given(a, "bandwidth-limit");
-	c.has_iops_per_gib = cli_given(a, "iops-per-gib");
-	c.has_bytes_per_s_per_gib = cli_given(a, "bandwidth-per-gib");
-	c.probe = cli_probe_read(a);
-	c.read_only = cli_toggle(a, "read-only");
-	c.exclusive = cli_given(a, "exclusive");
-	if (!c.probe && !c.read_only && !c.exclusive && !c.has_iops && !c.has_bytes_per_s &&
-	    !c.has_iops_per_gib && !c.has_bytes_per_s_per_gib) {
-		struct ash_error err = ash_error_make(
-			ASH_E_USAGE,
-			"mapping set: nothing to change; use --read-only, --exclusive, --iops-limit, "
-			"--bandwidth-limit, --iops-per-gib, --bandwidth-per-gib or --probe");
-
+	if (cli_given(a, "exclusive"))
+		json_object_set_new(values, "shared", json_false());
+	err = cli_settings_read(a, &set_settings, values);
+	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	}
-	return cli_command(a, PB__COMMAND__C_MAP_SET, &c,
-			   "mapping of volume \"%s\" to SDC \"%s\" changed", cli_text(a, "volume"),
-			   cli_text(a, "sdc"));
+	snprintf(text, sizeof(text), "mapping of volume \"%s\" to SDC \"%s\" changed",
+		 cli_text(a, "volume"), cli_text(a, "sdc"));
+	return cli_settings_send(a, &set_settings, NULL, NULL, values, text);
 }
 
 static const struct cli_opt move_opts[] = {
@@ -163,8 +157,8 @@ const struct cli_verb cli_mapping_verbs[] = {
 	{"mapping", "set", "Change the settings of a mapping",
 	 "Limits take effect immediately. Omitted limits are unchanged. If both an absolute and a\n"
 	 "per-GiB limit are set, the lower one applies.",
-	 "ashlar mapping set v1 sdc1 --iops-limit 500 --bandwidth-limit 20MiB", set_opts, set,
-	 NULL},
+	 "ashlar mapping set v1 sdc1 --iops-limit 500 --bandwidth-limit 20MiB", set_settings.opts,
+	 set, NULL},
 	{"mapping", "move", "Move a volume to another client and fence the old one",
 	 "The move is atomic, keeps the mapping's settings, and fails if another client holds the\n"
 	 "volume. It can be repeated safely. The new mapping is exclusive.",

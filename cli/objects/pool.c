@@ -2,55 +2,33 @@
 /* ashlar pool */
 #include <string.h>
 
-#include "cli/core/cli.h"
-#include "cli/objects/layout.h"
+#include "cli/core/settings.h"
 #include "cli/objects/media.h"
 #include "cli/objects/policy.h"
-#include "cli/snapshot/snapshot.h"
-#include "common/base/units.h"
+#include "common/base/pb.h"
 
-#define SPARE_PCT 10
-#define OVERPROVISION 10
-#define POLICIES "unlimited|limit-concurrent|favor-app|dynamic"
+static struct cli_settings create_settings, set_settings, policy_settings;
 
 static const struct cli_opt create_opts[] = {
-	{CLI_NEW_NAME("name of the new pool")},
-	{CLI_DOMAIN("parent domain"), .implied = true},
-	{.name = "pg-count",
-	 .alias = "pgs",
-	 .type = CLI_NUMBER,
-	 .arg = "N",
-	 .min = 16,
-	 .max = 65536,
-	 .help = "number of PGs, a power of two; can be raised later"},
-	{.name = "spare",
-	 .type = CLI_PERCENT,
-	 .arg = "PERCENT",
-	 .max = 90,
-	 .help = "capacity kept free for rebuilds (default 10%)"},
-	CLI_LAYOUT_OPTS,
-	CLI_POOL_MEDIA_OPTS,
-	{.name = "zero-padding",
-	 .type = CLI_FLAG,
-	 .help = "no effect: unwritten blocks always read as zeros"},
-	{0},
+	{CLI_NEW_NAME("name of the new pool")},	    {CLI_DOMAIN("parent domain"), .implied = true},
+	{.name = "pg-count", .alias = "pgs"},	    {.name = "sites", .arg = "SITE,SITE"},
+	{.name = "zero-padding", .type = CLI_FLAG}, {0},
 };
 
 static int create(const struct cli_args *a)
 {
-	Pb__CmdPoolAdd c = PB__CMD_POOL_ADD__INIT;
-	Pb__PoolMedia media;
-	struct cli_layout layout;
-	struct ash_error err = cli_layout_read(a, &layout, &c.layout);
+	json_auto_t *values = json_object();
+	struct ash_error err = cli_settings_read(a, &create_settings, values);
+	Pb__Reply *reply = ash_failed(&err) ? NULL : cli_query(a, "map", &err);
+	char text[200];
+	int code;
 
-	if (ash_failed(&err))
+	if (!reply)
 		return cli_fail(a, &err);
-	c.name = cli_text(a, "name");
-	c.pg_count = (uint32_t)cli_number(a, "pg-count");
-	c.spare_pct = cli_given(a, "spare") ? (uint32_t)cli_number(a, "spare") : SPARE_PCT;
-	c.zero_padding = cli_given(a, "zero-padding");
-	c.media = cli_pool_media_read(a, &media);
-	return cli_command(a, PB__COMMAND__C_POOL_ADD, &c, "storage pool \"%s\" created", c.name);
+	snprintf(text, sizeof(text), "storage pool \"%s\" created", cli_text(a, "name"));
+	code = cli_settings_send(a, &create_settings, reply->query->map, NULL, values, text);
+	ash_pb_free(reply);
+	return code;
 }
 
 /* ---------------------------------------------------------------- set */
@@ -59,186 +37,86 @@ static const struct cli_opt set_opts[] = {
 	{CLI_NAME_OPT("pool", "pool to change"), .required = true, .bare = true},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{CLI_NAME_OPT("name", "new name")},
-	{.name = "pg-count",
-	 .alias = "pgs",
-	 .type = CLI_NUMBER,
-	 .arg = "N",
-	 .min = 16,
-	 .max = 65536,
-	 .help = "raise the number of PGs to this power of two, online"},
-	{.name = "auto-pgs",
-	 .type = CLI_CHOICE,
-	 .choices = CLI_SWITCH,
-	 .help = "raise it automatically when devices have too few (default on)"},
-	{.name = "spare",
-	 .type = CLI_PERCENT,
-	 .arg = "PERCENT",
-	 .max = 90,
-	 .help = "capacity kept free for rebuilds"},
-	CLI_LAYOUT_OPTS,
-	CLI_POOL_MEDIA_OPTS,
-	{.name = "zero-padding",
-	 .type = CLI_CHOICE,
-	 .choices = "off|on",
-	 .help = "no effect; can be set only while the pool has no device"},
-	{.name = "rebuild-grace",
-	 .type = CLI_NUMBER,
-	 .arg = "SECONDS",
-	 .min = 1,
-	 .max = 86400,
-	 .help = "delay between an SDS going down and its rebuild"},
-	{.name = "max-errors",
-	 .type = CLI_NUMBER,
-	 .arg = "N",
-	 .min = 0,
-	 .max = 1000000,
-	 .help = "evict a device at this many errors per hour (0: never)"},
-	{.name = "slow-times",
-	 .type = CLI_NUMBER,
-	 .arg = "N",
-	 .min = 0,
-	 .max = 1000000,
-	 .help = "evict a device this many times slower than its peers (0: never)"},
-	{.name = "slow-seconds",
-	 .type = CLI_NUMBER,
-	 .arg = "SECONDS",
-	 .min = 5,
-	 .max = 86400,
-	 .help = "how long a device must be slow before eviction"},
-	{CLI_PROTECTION("undelete-retention", 0,
-			"keep deleted volumes this long, such as 7d (default 0)")},
-	{.name = "overprovision",
-	 .type = CLI_NUMBER,
-	 .arg = "N",
-	 .min = 1,
-	 .max = 1000,
-	 .help = "provision up to N times the usable capacity (default 10)"},
+	{.name = "pg-count", .alias = "pgs"},
+	{.name = "sites", .arg = "SITE,SITE"},
+	{.name = "rebuild-grace", .arg = "SECONDS"},
+	{.name = "undelete-retention", .period = CLI_PERIOD_PROTECTION},
 	{0},
 };
 
-static struct ash_error find_pool(const struct cli_args *a, const Pb__Map *map,
-				  const Pb__Pool **ret_pool)
+static int change(const struct cli_args *a, const json_t *values, const char *text)
 {
-	return cli_find_pool(map, cli_text(a, "pool"), cli_text(a, "protection-domain"), ret_pool);
-}
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(a, "map", &err);
+	const Pb__Pool *pool;
+	int code;
 
-/* The pool's budget with what is given in place of what it has. False: nothing is. */
-static bool read_budget(const struct cli_args *a, const Pb__Pool *pool, Pb__Budget *ret_budget)
-{
-	bool errors = cli_given(a, "max-errors"), times = cli_given(a, "slow-times"),
-	     seconds = cli_given(a, "slow-seconds");
-
-	pb__budget__init(ret_budget);
-	/* What counts for a pool of a version that stored none. */
-	ret_budget->errors_per_hour = 50;
-	ret_budget->slow_times = 10;
-	ret_budget->slow_s = 60;
-	if (pool->budget)
-		*ret_budget = *pool->budget;
-	if (errors)
-		ret_budget->errors_per_hour = (uint32_t)cli_number(a, "max-errors");
-	if (times)
-		ret_budget->slow_times = (uint32_t)cli_number(a, "slow-times");
-	if (seconds)
-		ret_budget->slow_s = (uint32_t)cli_number(a, "slow-seconds");
-	return errors || times || seconds;
-}
-
-static int send_set(const struct cli_args *a, const Pb__Pool *pool)
-{
-	Pb__CmdPoolSet c = PB__CMD_POOL_SET__INIT;
-	char period[ASH_QUANTITY_TEXT], retention[120] = "";
-	Pb__Budget budget;
-	Pb__PoolMedia media;
-	struct cli_layout layout;
-	struct ash_error err = cli_layout_read(a, &layout, &c.layout);
-
-	if (ash_failed(&err))
+	if (!reply)
 		return cli_fail(a, &err);
-	c.pool = pool->id;
-	c.name = cli_text(a, "name");
-	c.has_spare = cli_given(a, "spare");
-	c.spare_pct = (uint32_t)cli_number(a, "spare");
-	c.has_zero_padding = cli_given(a, "zero-padding");
-	c.zero_padding = cli_number(a, "zero-padding");
-	c.media = cli_pool_media_read(a, &media);
-	c.rebuild_grace_ms = (uint32_t)cli_number(a, "rebuild-grace") * 1000;
-	c.has_undelete = cli_given(a, "undelete-retention");
-	c.undelete_s = cli_number(a, "undelete-retention");
-	c.overprovision = (uint32_t)cli_number(a, "overprovision");
-	c.pg_count = (uint32_t)cli_number(a, "pg-count");
-	if (cli_given(a, "auto-pgs"))
-		c.auto_pgs =
-			cli_number(a, "auto-pgs") ? PB__TOGGLE__TOGGLE_ON : PB__TOGGLE__TOGGLE_OFF;
-	if (read_budget(a, pool, &budget))
-		c.budget = &budget;
-	if (c.undelete_s)
-		snprintf(retention, sizeof(retention), "; deleted volumes are retained for %s",
-			 ash_duration_format(c.undelete_s, period));
-	else if (c.has_undelete)
-		snprintf(retention, sizeof(retention), "; deleted volumes are not retained");
-	return cli_command(a, PB__COMMAND__C_POOL_SET, &c, "storage pool \"%s\" changed%s",
-			   cli_text(a, "pool"), retention);
+	err = cli_find_pool(reply->query->map, cli_text(a, "pool"),
+			    cli_text(a, "protection-domain"), &pool);
+	code = ash_failed(&err)
+		       ? cli_fail(a, &err)
+		       : cli_settings_send(a, &set_settings, reply->query->map, pool, values, text);
+	ash_pb_free(reply);
+	return code;
 }
 
 static int set(const struct cli_args *a)
 {
-	struct ash_error err;
-	const Pb__Pool *pool;
-	Pb__Reply *reply;
-	size_t given = 0;
-	int code;
+	char period[ASH_QUANTITY_TEXT], retention[120] = "", text[300];
+	json_auto_t *values = json_object();
+	struct ash_error err = cli_settings_read(a, &set_settings, values);
 
-	for (const struct cli_opt *o = set_opts + 2; o->name; o++)
-		given += cli_given(a, o->name);
-	if (!given) {
-		err = ash_error_make(ASH_E_USAGE,
-				     "pool set: nothing to change; see `ashlar pool set --help`");
+	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	}
-	reply = cli_query(a, "map", &err);
-	if (!reply)
-		return cli_fail(a, &err);
-	err = find_pool(a, reply->query->map, &pool);
-	code = ash_failed(&err) ? cli_fail(a, &err) : send_set(a, pool);
-	pb__reply__free_unpacked(reply, NULL);
-	return code;
+	if (cli_number(a, "undelete-retention"))
+		snprintf(retention, sizeof(retention), "; deleted volumes are retained for %s",
+			 ash_duration_format(cli_number(a, "undelete-retention"), period));
+	else if (cli_given(a, "undelete-retention"))
+		snprintf(retention, sizeof(retention), "; deleted volumes are not retained");
+	snprintf(text, sizeof(text), "storage pool \"%s\" changed%s", cli_text(a, "pool"),
+		 retention);
+	return change(a, values, text);
 }
 
 /* ---------------------------------------------------------------- policies */
 
-static int send_policy(const struct cli_args *a, const Pb__Pool *pool, Pb__Policy *p)
-{
-	bool rebuild = !strcmp(a->verb->verb, "set-rebuild-policy");
-	Pb__CmdPoolSet c = PB__CMD_POOL_SET__INIT;
-
-	c.pool = pool->id;
-	if (rebuild)
-		c.rebuild = p;
-	else
-		c.rebalance = p;
-	return cli_command(a, PB__COMMAND__C_POOL_SET, &c, "storage pool \"%s\": %s policy is %s",
-			   cli_text(a, "pool"), rebuild ? "rebuild" : "rebalance",
-			   cli_text(a, "policy"));
-}
+static const struct cli_opt policy_opts[] = {
+	{CLI_SUBJECT("pool", "pool to change")},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{.name = "policy",
+	 .type = CLI_CHOICE,
+	 .choices = ASH_POLICY_KINDS,
+	 .settings = true,
+	 .required = true,
+	 .help = "throttling policy; limits may follow, as in favor-app,concurrent=2"},
+	{.name = "max-p99",
+	 .type = CLI_TEXT,
+	 .arg = "MS",
+	 .help = "application p99 latency to stay within, such as 10ms or 500us"},
+	{.name = "app-bandwidth", .min = 128 << 10},
+	{0},
+};
 
 static int set_policy(const struct cli_args *a)
 {
-	Pb__Policy policy;
-	struct ash_error err = cli_policy_read(a, &policy);
-	const Pb__Pool *pool;
-	Pb__Reply *reply;
-	int code;
+	const char *work = !strcmp(a->verb->verb, "set-rebuild-policy") ? "rebuild" : "rebalance";
+	json_t *policy = json_object();
+	json_auto_t *values = json_pack("{s:o}", work, policy);
+	struct ash_error err = cli_settings_read(a, &policy_settings, policy);
+	uint32_t p99_us = 0;
+	char text[200];
 
+	if (!ash_failed(&err) && cli_given(a, "max-p99"))
+		err = cli_policy_max_p99(a, &p99_us);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	reply = cli_query(a, "map", &err);
-	if (!reply)
-		return cli_fail(a, &err);
-	err = find_pool(a, reply->query->map, &pool);
-	code = ash_failed(&err) ? cli_fail(a, &err) : send_policy(a, pool, &policy);
-	pb__reply__free_unpacked(reply, NULL);
-	return code;
+	if (p99_us)
+		json_object_set_new(policy, "max_p99_us", json_integer(p99_us));
+	snprintf(text, sizeof(text), "storage pool \"%s\": %s policy is %s", cli_text(a, "pool"),
+		 work, cli_text(a, "policy"));
+	return change(a, values, text);
 }
 
 /* ---------------------------------------------------------------- delete, list */
@@ -299,9 +177,6 @@ static const struct cli_col show_cols[] = {
 	{"  reserved, migration", "reserved_migration_bytes", CLI_COL_SIZE},
 	{"  free", "free_bytes", CLI_COL_SIZE},
 	{"  provisioned", "provisioned_bytes", CLI_COL_SIZE},
-	{"Overprovision limit", "overprovision", CLI_COL_NUMBER},
-	{"Undelete retention (s)", "undelete_retention_seconds", CLI_COL_NUMBER},
-	{"Zero padding (ignored)", "zero_padding", CLI_COL_FLAG},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
 	{"  automatic growth", "auto_pgs", CLI_COL_FLAG},
 	{"  growing to", "pg_goal", CLI_COL_NUMBER},
@@ -312,9 +187,9 @@ static const struct cli_col show_cols[] = {
 	{"  unavailable", "failed_pgs", CLI_COL_NUMBER},
 	{"  resynchronizing", "building_pgs", CLI_COL_NUMBER},
 	{"Rebuild grace (s)", "rebuild_grace_seconds", CLI_COL_NUMBER},
-	{"Evict at errors/h", "budget.errors_per_hour", CLI_COL_NUMBER},
-	{"  or times slower", "budget.slow_times", CLI_COL_NUMBER},
-	{"  for (s)", "budget.slow_seconds", CLI_COL_NUMBER},
+	{"Evict at errors/h", "max_errors_per_hour", CLI_COL_NUMBER},
+	{"  or times slower", "slow_times", CLI_COL_NUMBER},
+	{"  for (s)", "slow_seconds", CLI_COL_NUMBER},
 	POLICY_COLS("Rebuild", "rebuild"),
 	POLICY_COLS("Rebalance", "rebalance"),
 	{0},
@@ -365,34 +240,42 @@ static void add_use(json_t *row, const Pb__QueryReply *status, uint64_t pool)
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__Pool *p = object;
-	json_t *row = json_pack(
-		"{s:o, s:o, s:o, s:I, s:I, s:b, s:I, s:I, s:o, s:o}", "id", cli_json_number(p->id),
-		"name", cli_json_text(p->name), "protection_domain",
-		cli_json_text(cli_domain_name(f->map, p->domain)), "pgs", (json_int_t)p->pg_count,
-		"spare_percent", (json_int_t)p->spare_pct, "zero_padding", p->zero_padding,
-		"rebuild_grace_ms", (json_int_t)p->rebuild_grace_ms, "rebuild_grace_seconds",
-		(json_int_t)(p->rebuild_grace_ms + 999) / 1000, "rebuild",
-		cli_policy_json(p->rebuild), "rebalance", cli_policy_json(p->rebalance));
+	/* These are not attributes, or were released in another form. */
+	json_t *row =
+		json_pack("{s:o, s:o, s:o, s:o, s:I, s:o, s:o}", "id", cli_json_number(p->id),
+			  "name", cli_json_text(p->name), "protection_domain",
+			  cli_json_text(cli_domain_name(f->map, p->domain)), "preferred_site",
+			  cli_json_text(p->preferred_site), "rebuild_grace_seconds",
+			  (json_int_t)(p->rebuild_grace_ms + 999) / 1000, "rebuild",
+			  cli_policy_json(p->rebuild), "rebalance", cli_policy_json(p->rebalance));
 
-	if (p->budget)
-		json_object_set_new(row, "budget",
-				    json_pack("{s:I, s:I, s:I}", "errors_per_hour",
-					      (json_int_t)p->budget->errors_per_hour, "slow_times",
-					      (json_int_t)p->budget->slow_times, "slow_seconds",
-					      (json_int_t)p->budget->slow_s));
-	json_object_set_new(row, "undelete_retention_seconds", cli_json_number(p->undelete_s));
-	json_object_set_new(row, "overprovision",
-			    json_integer(p->overprovision ? p->overprovision : OVERPROVISION));
-	json_object_set_new(row, "auto_pgs", json_boolean(!p->fixed_pgs));
-	cli_layout_show(row, p);
 	cli_pool_media_show(row, f->map, p);
+	cli_settings_show(row, ash_pool_table.attrs, p);
+	json_object_set_new(row, "budget",
+			    json_pack("{s:O, s:O, s:O}", "errors_per_hour",
+				      json_object_get(row, "max_errors_per_hour"), "slow_times",
+				      json_object_get(row, "slow_times"), "slow_seconds",
+				      json_object_get(row, "slow_seconds")));
 	add_use(row, f->status, p->id);
 	return row;
 }
 
+static struct cli_settings_fields fields;
+
+__attribute__((constructor)) static void read_table(void)
+{
+	const struct ash_attr *attrs = ash_pool_table.attrs;
+
+	cli_settings_init(&create_settings, attrs, ASH_FOR_CREATE, "pool_add", create_opts);
+	cli_settings_init(&set_settings, attrs, ASH_FOR_PATCH, "pool_set", set_opts);
+	cli_settings_init(&policy_settings, ash_attr_find(attrs, "rebuild")->members,
+			  ASH_FOR_ACTION, NULL, policy_opts);
+	cli_settings_fields_init(&fields, attrs, show_cols, "rebuild_grace_ms");
+}
+
 static const struct cli_object object = {
 	CLI_IN_MAP(pools), .noun = "storage pool", .option = "pool", .kind = PB__KIND__KIND_POOL,
-	.key = "pools",	   .with_status = true,	   .cols = cols,     .field_cols = show_cols,
+	.key = "pools",	   .with_status = true,	   .cols = cols,     .field_cols = fields.cols,
 	.row = row,
 };
 
@@ -423,7 +306,8 @@ const struct cli_verb cli_pool_verbs[] = {
 	{"pool", "create", "Create a storage pool",
 	 "A pool is divided into placement groups (PGs), each with two or three replicas in different\n"
 	 "fault sets. The spare should be at least the capacity share of the largest fault set.",
-	 "ashlar pool create pool1 --protection-domain pd1 --spare 25%", create_opts, create, NULL},
+	 "ashlar pool create pool1 --protection-domain pd1 --spare 25%", create_settings.opts,
+	 create, &object},
 	{"pool", "list", "List storage pools and their capacity", NULL, "ashlar pool list",
 	 list_opts, cli_list, &object},
 	{"pool", "show", "Show a storage pool", NULL, "ashlar pool show pool1", show_opts, cli_show,
@@ -431,15 +315,15 @@ const struct cli_verb cli_pool_verbs[] = {
 	{"pool", "set", "Change a storage pool",
 	 "A change of --replicas or --sites runs online, under the rebalance policy. `ashlar wait\n"
 	 "healthy` returns when it is complete.",
-	 "ashlar pool set pool1 --spare 20% --rebuild-grace 120", set_opts, set, NULL},
+	 "ashlar pool set pool1 --spare 20% --rebuild-grace 120", set_settings.opts, set, &object},
 	{"pool", "set-rebuild-policy", "Set the rebuild throttling policy",
 	 POLICY_MORE "Default: limit-concurrent with --concurrent 1.",
-	 "ashlar pool set-rebuild-policy pool1 --policy unlimited", cli_policy_opts, set_policy,
-	 NULL},
+	 "ashlar pool set-rebuild-policy pool1 --policy unlimited", policy_settings.opts,
+	 set_policy, &object},
 	{"pool", "set-rebalance-policy", "Set the rebalance throttling policy",
 	 POLICY_MORE "Default: favor-app with --concurrent 1 and --bandwidth 10MiB/s.",
 	 "ashlar pool set-rebalance-policy pool1 --policy favor-app --bandwidth 20MiB",
-	 cli_policy_opts, set_policy, NULL},
+	 policy_settings.opts, set_policy, &object},
 	{"pool", "delete", "Delete an empty storage pool", NULL, "ashlar pool delete pool1",
 	 delete_opts, cli_remove, &object},
 	{"pool", "rename", "Rename a storage pool", NULL, "ashlar pool rename pool1 flash",

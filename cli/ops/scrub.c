@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* ashlar scrub: reading and comparing all copies in the background. */
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 
 #define DAY_S 86400u
-#define MIN_BANDWIDTH (1u << 20)
 
 static const struct cli_opt pool_opts[] = {
 	{CLI_SUBJECT("pool", "storage pool")},
@@ -46,39 +45,28 @@ static int resume(const struct cli_args *a)
 static const struct cli_opt set_opts[] = {
 	{CLI_SUBJECT("pool", "pool to change")},
 	{CLI_DOMAIN_IF_SEVERAL},
-	{.name = "days",
-	 .type = CLI_NUMBER,
-	 .arg = "DAYS",
-	 .min = 1,
-	 .max = 365,
-	 .help = "scrub interval (initially 14 days)"},
-	{.name = "bandwidth",
-	 .type = CLI_RATE,
-	 .arg = "RATE",
-	 .help = "bandwidth limit per device (initially 20MiB/s)"},
+	{.name = "days", .arg = "DAYS"},
 	{0},
 };
 
+static struct cli_settings settings;
+
+__attribute__((constructor)) static void read_table(void)
+{
+	cli_settings_init(&settings, ash_pool_table.attrs, ASH_FOR_PATCH, "scrub", set_opts);
+}
+
 static int set(const struct cli_args *a)
 {
-	Pb__CmdScrub c = PB__CMD_SCRUB__INIT;
-	struct ash_error err;
+	json_auto_t *values = json_object();
+	struct ash_error err = cli_settings_read(a, &settings, values);
+	char text[200];
 
-	if (!cli_given(a, "days") && !cli_given(a, "bandwidth")) {
-		err = ash_error_make(ASH_E_USAGE,
-				     "scrub set: nothing to change; use --days or --bandwidth");
+	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	}
-	if (cli_given(a, "bandwidth") && (cli_number(a, "bandwidth") < MIN_BANDWIDTH ||
-					  cli_number(a, "bandwidth") >> 10 > UINT32_MAX)) {
-		err = ash_error_make(ASH_E_USAGE,
-				     "scrub set: --bandwidth %s is out of range: 1MiB/s to 3TiB/s",
-				     cli_text(a, "bandwidth"));
-		return cli_fail(a, &err);
-	}
-	c.period_s = (uint32_t)cli_number(a, "days") * DAY_S;
-	c.bw_kib_per_s = (uint32_t)(cli_number(a, "bandwidth") >> 10);
-	return send_change(a, &c, "settings changed");
+	snprintf(text, sizeof(text), "storage pool \"%s\": scrub settings changed",
+		 cli_text(a, "pool"));
+	return cli_settings_send(a, &settings, NULL, NULL, values, text);
 }
 
 /* ---------------------------------------------------------------- list, show */
@@ -186,6 +174,6 @@ const struct cli_verb cli_scrub_verbs[] = {
 	{"scrub", "resume", "Resume scrubbing", NULL, "ashlar scrub resume pool1", pool_opts,
 	 resume, NULL},
 	{"scrub", "set", "Set the scrub interval and bandwidth limit", NULL,
-	 "ashlar scrub set pool1 --days 7 --bandwidth 50MiB", set_opts, set, NULL},
+	 "ashlar scrub set pool1 --days 7 --bandwidth 50MiB", settings.opts, set, NULL},
 	{0},
 };

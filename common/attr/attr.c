@@ -15,6 +15,13 @@ const struct ash_attr *ash_attr_find(const struct ash_attr *attrs, const char *n
 	return NULL;
 }
 
+const struct ash_attr *ash_attr_first_choice(const struct ash_attr *attrs)
+{
+	while (attrs->name && attrs->type != ASH_ATTR_CHOICE)
+		attrs++;
+	return attrs;
+}
+
 bool ash_attr_accepts(const struct ash_attr *attr, enum ash_attr_use use)
 {
 	if (use == ASH_FOR_PATCH)
@@ -34,6 +41,11 @@ bool ash_attr_is_filter(const struct ash_attr *attr)
 bool ash_attr_may_be_null(const struct ash_attr *attr)
 {
 	return attr->flags & ASH_ATTR_NULLABLE || attr->reported || attr->only_with;
+}
+
+bool ash_attr_zero_is_default(const struct ash_attr *attr)
+{
+	return attr->has_default && attr->min && !(attr->flags & ASH_ATTR_NULLABLE);
 }
 
 uint64_t ash_attr_max(const struct ash_attr *attr)
@@ -70,7 +82,7 @@ struct ash_error ash_attr_check_number(const struct ash_attr *attr, uint64_t val
 	return ash_error_ok();
 }
 
-const char *ash_attr_unit_name(enum ash_attr_unit unit)
+const char *ash_attr_unit_name(unsigned unit)
 {
 	static const char *const names[] = {
 		[ASH_UNIT_BYTES] = "bytes",

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/base/units.h"
 
 #define ASH_ATTR_NUMBER_MAX ((1ull << 53) - 1) /* what every JSON reader holds exactly */
 #define ASH_ATTR_TEXT_MAX 4096u
@@ -29,15 +30,12 @@ enum ash_attr_type {
 	ASH_ATTR_OBJECT, /* a message, described by @members and always replaced as a whole */
 };
 
+/* Besides ASH_UNIT_BYTES, ASH_UNIT_PERCENT, ASH_UNIT_MS and ASH_UNIT_US of enum ash_unit. */
 enum ash_attr_unit {
-	ASH_UNIT_NONE,
-	ASH_UNIT_BYTES,
-	ASH_UNIT_BYTES_PER_S,
-	ASH_UNIT_PER_S,
-	ASH_UNIT_PERCENT,
-	ASH_UNIT_S,
-	ASH_UNIT_MS,
-	ASH_UNIT_US,
+	ASH_UNIT_NONE = ASH_UNIT_COUNT,
+	ASH_UNIT_BYTES_PER_S = ASH_UNIT_RATE,
+	ASH_UNIT_S = ASH_UNIT_SECONDS,
+	ASH_UNIT_PER_S = ASH_UNIT_DAYS + 1,
 	ASH_UNIT_UNIX_S,
 	ASH_UNIT_UNIX_MS,
 };
@@ -54,6 +52,7 @@ enum ash_attr_flag {
 	ASH_ATTR_GROUPED = 1 << 7, /* the MDM replaces the whole message that holds @patch */
 	ASH_ATTR_POWER_OF_TWO = 1 << 8,
 	ASH_ATTR_FILTER = 1 << 9, /* lists filter by it, as by all ids, names, choices and labels */
+	ASH_ATTR_STORED_BY_CODE = 1 << 10, /* ash_settings_store() does not copy it */
 };
 
 /* What a set of input values is for. */
@@ -62,13 +61,15 @@ enum ash_attr_use { ASH_FOR_CREATE, ASH_FOR_PATCH, ASH_FOR_ACTION };
 /**
  * struct ash_attr - one row of a table. A table ends with a NULL @name.
  * @help: a sentence without its full stop. It states neither the range nor the default.
+ * @label: its title in forms and in the CLI's output, without the unit; else @name is used.
  * @max: 0 means the type's limit.
  * @step: the value is a multiple of it.
  * @scale: the value is that of the field times @scale, which also implies @step.
  * @choices: "off|on". An empty choice skips an index, which reads as null.
  * @refers: the table of the object that an id denotes.
  * @fallback: the default if @has_default: a number, a boolean or the index of a choice. It is also
- *	shown for a stored 0 below @min, and for a field in an absent message.
+ *	shown for a stored 0 below @min, and for a field in an absent message. In an object it is
+ *the index of the members' first choice.
  * @feature: gate bits without which the attribute cannot be given.
  * @only_with: the values of the table's first choice to which the attribute applies. With the
  *	others it is refused, and reads as null.
@@ -87,7 +88,7 @@ struct ash_attr {
 	const char *name;
 	enum ash_attr_type type;
 	const char *help;
-	enum ash_attr_unit unit;
+	unsigned unit;
 	unsigned flags;
 	uint64_t min, max, step, scale;
 	unsigned max_items;
@@ -96,7 +97,7 @@ struct ash_attr {
 	bool has_default;
 	uint64_t fallback;
 	uint64_t feature;
-	const char *only_with, *option;
+	const char *only_with, *option, *label;
 	const char *stored, *reported, *input, *patch, *present;
 };
 
@@ -112,17 +113,20 @@ struct ash_attr_table {
 
 /* @attrs may be NULL. NULL if there is no such row. */
 const struct ash_attr *ash_attr_find(const struct ash_attr *attrs, const char *name);
+/* The row that only_with refers to, or the table's end. */
+const struct ash_attr *ash_attr_first_choice(const struct ash_attr *attrs);
 bool ash_attr_accepts(const struct ash_attr *attr, enum ash_attr_use use);
 bool ash_attr_is_filter(const struct ash_attr *attr);
 /* Whether its output can be null. */
 bool ash_attr_may_be_null(const struct ash_attr *attr);
+bool ash_attr_zero_is_default(const struct ash_attr *attr);
 /* Of a number, or of the bytes of a text or name. */
 uint64_t ash_attr_max(const struct ash_attr *attr);
 uint64_t ash_attr_step(const struct ash_attr *attr);
 unsigned ash_attr_max_items(const struct ash_attr *attr);
 /* The message continues the attribute's name: "must be from 0 to 90". */
 struct ash_error ash_attr_check_number(const struct ash_attr *attr, uint64_t value);
-const char *ash_attr_unit_name(enum ash_attr_unit unit);
+const char *ash_attr_unit_name(unsigned unit);
 
 /* -1 if @text is not among @choices. */
 int ash_choice_index(const char *choices, const char *text);

@@ -173,3 +173,23 @@ struct ash_field ash_field_make(void *root, const char *path)
 {
 	return walk_from(root, path, true);
 }
+
+struct ash_field ash_field_flag(struct ash_field field)
+{
+	const ProtobufCMessage *message = field.message;
+	char name[PATH_BYTES];
+
+	snprintf(name, sizeof(name), "has_%s", field.type->name);
+	field.type = protobuf_c_message_descriptor_get_field_by_name(message->descriptor, name);
+	return field;
+}
+
+bool ash_path_starts_at(const char *path, const char *command)
+{
+	size_t length;
+
+	path += *path == '!';
+	command += *command == '!';
+	length = strcspn(command, ".= ");
+	return strcspn(path, ".= ") == length && !memcmp(path, command, length);
+}

@@ -25,6 +25,10 @@ const ProtobufCFieldDescriptor *ash_field_type(const ProtobufCMessageDescriptor 
 struct ash_field ash_field_find(const void *root, const char *path);
 /* Allocates the messages on the way. ash_pb_free() of @root frees what these functions add. */
 struct ash_field ash_field_make(void *root, const char *path);
+/* The flag has_NAME beside a field whose message is present. It has no type if there is none. */
+struct ash_field ash_field_flag(struct ash_field field);
+/* Whether the first name of @path is @command. */
+bool ash_path_starts_at(const char *path, const char *command);
 void *ash_message_new(const ProtobufCMessageDescriptor *type);
 
 /* 0 or 1 unless the field is repeated. */

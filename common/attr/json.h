@@ -39,8 +39,8 @@ bool ash_attr_applies(const struct ash_attr *attrs, const struct ash_attr *attr,
 bool ash_attrs_write(const struct ash_attr *attrs, enum ash_attr_use use, const json_t *values,
 		     const char *command, Pb__Request *request,
 		     struct ash_attr_refusal *ret_refusal);
-/* Whether the first name of @path is @command. */
-bool ash_path_starts_at(const char *path, const char *command);
+/* A copy of @values, with those of @stored that the MDM would reset together with a given one. */
+json_t *ash_attrs_complete(const struct ash_attr *attrs, const json_t *values, const void *stored);
 
 /* Never NULL. Either message may be NULL; what has no value is JSON null. */
 json_t *ash_attr_read(const struct ash_attr *attr, const void *stored, const void *reported);

@@ -34,8 +34,7 @@ bool ash_attr_applies(const struct ash_attr *attrs, const struct ash_attr *attr,
 
 	if (!attr->only_with)
 		return true;
-	while (attrs->name && attrs->type != ASH_ATTR_CHOICE)
-		attrs++;
+	attrs = ash_attr_first_choice(attrs);
 	choice = attrs->name ? json_string_value(json_object_get(values, attrs->name)) : NULL;
 	return !choice || ash_choice_index(attr->only_with, choice) >= 0;
 }

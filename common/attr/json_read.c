@@ -49,8 +49,25 @@ static json_t *show_number(const struct ash_attr *attr, uint64_t number)
 	}
 }
 
+static json_t *default_object(const struct ash_attr *attr)
+{
+	const struct ash_attr *choice = ash_attr_first_choice(attr->members);
+	json_t *object = json_pack("{s:o}", choice->name, show_number(choice, attr->fallback));
+
+	for (const struct ash_attr *m = attr->members; m->name; m++)
+		if (m != choice)
+			json_object_set_new(
+				object, m->name,
+				m->has_default && ash_attr_applies(attr->members, m, object)
+					? show_number(m, m->fallback)
+					: json_null());
+	return object;
+}
+
 json_t *ash_attr_default(const struct ash_attr *attr)
 {
+	if (attr->has_default && attr->type == ASH_ATTR_OBJECT)
+		return default_object(attr);
 	return attr->has_default ? show_number(attr, attr->fallback) : json_null();
 }
 
@@ -60,7 +77,7 @@ static json_t *read_number(const struct ash_attr *attr, struct ash_field field, 
 	uint64_t number = ash_field_number(field, index);
 	bool toggle = attr->type == ASH_ATTR_BOOL && field.type->type == PROTOBUF_C_TYPE_ENUM;
 
-	if (!number && attr->has_default && (attr->min || toggle))
+	if (!number && (ash_attr_zero_is_default(attr) || (toggle && attr->has_default)))
 		return ash_attr_default(attr);
 	if (attr->type == ASH_ATTR_BOOL)
 		return json_boolean((toggle ? number == PB__TOGGLE__TOGGLE_ON : number != 0) !=

@@ -7,16 +7,6 @@
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
 
-bool ash_path_starts_at(const char *path, const char *command)
-{
-	size_t length;
-
-	path += *path == '!';
-	command += *command == '!';
-	length = strcspn(command, ".= ");
-	return strcspn(path, ".= ") == length && !memcmp(path, command, length);
-}
-
 static uint64_t number_of(const struct ash_attr *attr, const ProtobufCFieldDescriptor *type,
 			  const json_t *value, bool negated)
 {
@@ -61,11 +51,7 @@ static void write_uuid(ProtobufCBinaryData *bytes, const char *text)
 
 static void mark_present(const struct ash_attr *attr, void *root, struct ash_field field)
 {
-	const ProtobufCMessage *message = field.message;
-	char name[80];
-
-	snprintf(name, sizeof(name), "has_%s", field.type->name);
-	field.type = protobuf_c_message_descriptor_get_field_by_name(message->descriptor, name);
+	field = ash_field_flag(field);
 	if (field.type)
 		ash_field_add_number(field, true);
 	/* A row's @present belongs to its patch, if it has one. */
@@ -143,4 +129,28 @@ bool ash_attrs_write(const struct ash_attr *attrs, enum ash_attr_use use, const 
 		return false;
 	}
 	return true;
+}
+
+static bool in_one_message(const char *path, const char *other)
+{
+	size_t length = (size_t)(strrchr(path, '.') - path) + 1;
+
+	return !strncmp(path, other, length) && !strchr(other + length, '.');
+}
+
+json_t *ash_attrs_complete(const struct ash_attr *attrs, const json_t *values, const void *stored)
+{
+	json_t *complete = json_copy((json_t *)values);
+
+	for (const struct ash_attr *given = attrs; stored && given->name; given++) {
+		if (!(given->flags & ASH_ATTR_GROUPED) || !json_object_get(values, given->name))
+			continue;
+		for (const struct ash_attr *attr = attrs; attr->name; attr++)
+			if (attr->flags & ASH_ATTR_GROUPED &&
+			    !json_object_get(values, attr->name) &&
+			    in_one_message(given->patch, attr->patch))
+				json_object_set_new(complete, attr->name,
+						    ash_attr_read(attr, stored, NULL));
+	}
+	return complete;
 }

@@ -3,15 +3,11 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "common/attr/settings.h"
 #include "common/base/gate.h"
 #include "common/map/thresholds.h"
 #include "gateway/api/api_int.h"
 
-#define DEFAULT_SPARE_PCT 10
-#define DEFAULT_KIB_PER_S 10240
-#define TARGET_MIN_KIB_PER_S 1024
-#define TARGET_CONCURRENT 8
-#define DEFAULT_QUIET_MS 10000
 #define SCALEIO_SCANNER_KIB_PER_S 1024
 
 static const Pb__Policy no_policy = PB__POLICY__INIT;
@@ -129,7 +125,8 @@ static bool create(struct api_call *c)
 
 	cmd.name = api_new_name(c);
 	cmd.domain = api_number(c, "protectionDomainId");
-	cmd.spare_pct = number_or(c, "sparePercentage", DEFAULT_SPARE_PCT);
+	cmd.spare_pct = number_or(c, "sparePercentage",
+				  (uint32_t)ash_setting_default(&ash_pool_table, "spare_percent"));
 	cmd.pg_count = api_number(c, "pgCount");
 	cmd.zero_padding = true;
 	cmd.media = api_new_pool_media(c, &media, settings);
@@ -161,32 +158,31 @@ static Pb__Policy read_policy(const struct api_call *c, const Pb__Policy *curren
 {
 	const Pb__Policy *old = current ? current : &no_policy;
 	Pb__Policy p = PB__POLICY__INIT;
+	bool target, same;
 
-	p.kind = api_number(c, "policy");
+	ash_members_init(ash_setting_row(&ash_pool_table, "rebuild")->members,
+			 api_number(c, "policy"), &p);
+	target = p.kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET;
+	same = old->kind == p.kind;
+	if (old->concurrent_per_device && (same || !target))
+		p.concurrent_per_device = old->concurrent_per_device;
 	p.concurrent_per_device =
-		number_or(c, "numOfConcurrentIosPerDevice",
-			  old->concurrent_per_device ? old->concurrent_per_device : 1);
-	if (p.kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET) {
+		number_or(c, "numOfConcurrentIosPerDevice", p.concurrent_per_device);
+	if (target) {
 		p.max_p99_us = number_or(c, "maxP99InUsec", old->max_p99_us);
-		p.min_kib_per_s =
-			number_or(c, "minBwPerDeviceInKbps",
-				  old->kind == p.kind ? old->min_kib_per_s : TARGET_MIN_KIB_PER_S);
-		if (old->kind != p.kind)
-			p.concurrent_per_device =
-				number_or(c, "numOfConcurrentIosPerDevice", TARGET_CONCURRENT);
+		p.min_kib_per_s = number_or(c, "minBwPerDeviceInKbps",
+					    same ? old->min_kib_per_s : p.min_kib_per_s);
 		return p;
 	}
 	if (p.kind >= PB__POLICY_KIND__POLICY_FAVOR_APP)
-		p.bw_kib_per_s =
-			number_or(c, "bwLimitPerDeviceInKbps",
-				  old->bw_kib_per_s ? old->bw_kib_per_s : DEFAULT_KIB_PER_S);
+		p.bw_kib_per_s = number_or(c, "bwLimitPerDeviceInKbps",
+					   old->bw_kib_per_s ? old->bw_kib_per_s : p.bw_kib_per_s);
 	if (p.kind == PB__POLICY_KIND__POLICY_DYNAMIC_BW) {
 		p.app_iops_threshold =
 			number_or(c, "appIopsPerDeviceThreshold", old->app_iops_threshold);
 		p.app_bw_kib_per_s =
 			number_or(c, "appBwPerDeviceThresholdInKbps", old->app_bw_kib_per_s);
-		p.quiet_ms = number_or(c, "quietPeriodInMsec",
-				       old->kind == p.kind ? old->quiet_ms : DEFAULT_QUIET_MS);
+		p.quiet_ms = number_or(c, "quietPeriodInMsec", same ? old->quiet_ms : p.quiet_ms);
 	}
 	return p;
 }

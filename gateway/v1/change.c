@@ -142,31 +142,6 @@ static bool send_input(struct v1_call *c, const struct ash_attr *attrs, enum ash
 
 /* ---------------------------------------------------------------- patches */
 
-static bool in_one_message(const char *path, const char *other)
-{
-	size_t length = (size_t)(strrchr(path, '.') - path) + 1;
-
-	return !strncmp(path, other, length) && !strchr(other + length, '.');
-}
-
-/* Adds the current values of the attributes that the MDM would reset with a given one. */
-static json_t *complete_groups(const struct v1_call *c)
-{
-	const struct ash_attr *attrs = c->resource->table->attrs;
-	const void *stored = c->object ? c->object->pb : NULL;
-	json_t *values = json_copy(c->args);
-
-	for (const struct ash_attr *given = attrs; given->name; given++) {
-		if (!(given->flags & ASH_ATTR_GROUPED) || !v1_given(c, given->name))
-			continue;
-		for (const struct ash_attr *attr = attrs; attr->name; attr++)
-			if (attr->flags & ASH_ATTR_GROUPED && !v1_given(c, attr->name) &&
-			    in_one_message(given->patch, attr->patch))
-				gw_set(values, attr->name, ash_attr_read(attr, stored, NULL));
-	}
-	return values;
-}
-
 static bool is_first_of_command(const struct v1_call *c, const struct ash_attr *attr)
 {
 	for (const struct ash_attr *a = c->resource->table->attrs; a != attr; a++)
@@ -189,7 +164,7 @@ static bool fail_partway(struct v1_call *c, const struct ash_attr *refused)
 static bool send_patch(struct v1_call *c)
 {
 	const struct ash_attr *attrs = c->resource->table->attrs;
-	json_auto_t *values = complete_groups(c);
+	json_auto_t *values = ash_attrs_complete(attrs, c->args, c->object ? c->object->pb : NULL);
 	bool changed = false;
 
 	for (const struct ash_attr *attr = attrs; attr->name; attr++) {

@@ -96,6 +96,8 @@ static void annotate(json_t *schema, const struct ash_attr *attr)
 
 	if (attr->help)
 		gw_set_text(schema, "description", attr->help);
+	if (attr->label)
+		gw_set_text(schema, "x-label", attr->label);
 	if (attr->unit)
 		gw_set_text(schema, "x-unit", ash_attr_unit_name(attr->unit));
 	if (attr->has_default)

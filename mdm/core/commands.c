@@ -176,11 +176,9 @@ static const struct mdm_command *const commands[] = {
 
 	/* Pools */
 	COMMAND(POOL_ADD, pool_add, .rights = MDM_BACKEND,
-		.names = {NAME(PoolAdd, domain, DOMAIN)},
-		.resolve = admin_pool_add_resolve),
+		.names = {NAME(PoolAdd, domain, DOMAIN)}),
 	COMMAND(POOL_SET, pool_set, .rights = MDM_BACKEND,
 		.names = {NAME(PoolSet, pool, POOL)},
-		.resolve = admin_pool_set_resolve,
 		.takes_room = admin_pool_set_takes_room,
 		.applied = admin_pool_set_applied),
 	COMMAND(SCRUB, scrub, .rights = MDM_BACKEND,

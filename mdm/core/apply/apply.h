@@ -113,8 +113,6 @@ void mdm_put_members(struct mdm_state *st, Pb__MdmMember **members, size_t count
 /* apply_sds.c: they are down; what their devices held in sync is lost. */
 void mdm_close_sdss(struct mdm_state *st, Pb__Sds *const *sdss, size_t count);
 
-Pb__Scrub *mdm_scrub_new(void); /* what a new pool has */
-
 /* Is the SDS registered just so, and up? */
 bool mdm_sds_is_registered(const struct mdm_state *st, const Pb__CmdSdsRegister *c,
 			   uint64_t *ret_sds);

@@ -51,17 +51,10 @@ struct ash_error mdm_check_pool_media(const struct mdm_state *st, const Pb__Pool
 	return err;
 }
 
-void mdm_apply_pool_media(struct mdm_state *st, Pb__Pool *pool, const Pb__PoolMedia *media)
+void mdm_pool_media_stored(struct mdm_state *st, const Pb__PoolMedia *media)
 {
-	if (!media)
+	if (!media || !media->has_media)
 		return;
-	if (media->require_encryption)
-		pool->require_encryption = media->require_encryption == PB__TOGGLE__TOGGLE_ON;
-	if (media->ram_cache)
-		pool->no_ram_cache = media->ram_cache == PB__TOGGLE__TOGGLE_OFF;
-	if (!media->has_media)
-		return;
-	pool->media = media->media;
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		mdm_caches_settle(st, sds->id);
 }

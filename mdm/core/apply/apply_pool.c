@@ -3,17 +3,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/attr/settings.h"
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/regroup.h"
-#include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 
+/* Every member repeats the checks in this file, so their limits are frozen. The leader also checks
+ * the attribute table. */
 #define SPARE_PCT_MAX 90
-#define REBUILD_GRACE_MS 60000
-#define REBALANCE_KIB_PER_S 10240
 #define POLICY_KIB_PER_S_MIN 128 /* less would hardly end */
 
 static struct ash_error check_spare(const char *name, uint32_t pct)
@@ -26,6 +26,11 @@ static struct ash_error check_spare(const char *name, uint32_t pct)
 }
 
 /* ---------------------------------------------------------------- add */
+
+static uint32_t default_pgs(void)
+{
+	return (uint32_t)ash_setting_default(&ash_pool_table, "pgs");
+}
 
 static struct ash_error add_check(const struct mdm_state *st, const void *body)
 {
@@ -43,36 +48,13 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		return ash_error_make(
 			ASH_E_INVALID,
 			"storage pool \"%s\": %u PGs; use a power of two from %d to %d "
-			"(default %d)",
-			c->name, c->pg_count, MDM_PG_MIN, MDM_PG_MAX, MDM_PG_DEFAULT);
+			"(default %u)",
+			c->name, c->pg_count, MDM_PG_MIN, MDM_PG_MAX, default_pgs());
 	empty.name = c->name;
 	err = check_spare(c->name, c->spare_pct);
 	if (!ash_failed(&err))
 		err = mdm_check_pool_media(st, &empty, c->media);
 	return ash_failed(&err) ? err : mdm_check_layout(st, &empty, c->layout);
-}
-
-static Pb__Policy *new_policy(Pb__PolicyKind kind, uint32_t kib_per_s)
-{
-	Pb__Policy *p = ash_xcalloc(1, sizeof(*p));
-
-	pb__policy__init(p);
-	p->kind = kind;
-	p->concurrent_per_device = 1;
-	p->bw_kib_per_s = kib_per_s;
-	return p;
-}
-
-/* When a device is failed out by itself. */
-static Pb__Budget *new_budget(void)
-{
-	Pb__Budget *b = ash_xcalloc(1, sizeof(*b));
-
-	pb__budget__init(b);
-	b->errors_per_hour = 50;
-	b->slow_times = 10;
-	b->slow_s = 60;
-	return b;
 }
 
 static void add_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -82,23 +64,16 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 
 	pb__pool__init(pool);
 	pool->id = res->id = mdm_new_id(st);
-	pool->domain = c->domain;
-	mdm_set_string(&pool->name, c->name);
-	pool->pg_count = c->pg_count ? c->pg_count : MDM_PG_DEFAULT;
+	ash_settings_init(&ash_pool_table, pool);
+	ash_settings_store(&ash_pool_table, "pool_add", c, pool);
+	pool->pg_count = c->pg_count ? c->pg_count : default_pgs();
 	pool->pg_shift = (uint32_t)__builtin_ctz(pool->pg_count);
-	pool->spare_pct = c->spare_pct;
-	pool->zero_padding = c->zero_padding;
-	pool->rebuild = new_policy(PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT, 0);
-	pool->rebalance = new_policy(PB__POLICY_KIND__POLICY_FAVOR_APP, REBALANCE_KIB_PER_S);
-	pool->rebuild_grace_ms = REBUILD_GRACE_MS;
-	pool->budget = new_budget();
-	pool->scrub = mdm_scrub_new();
 	mdm_add(st, PB__KIND__KIND_POOL, pool);
 	mdm_rows_add(st, pool->id, pool->pg_count);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "POOL_ADDED", PB__KIND__KIND_POOL, c->name,
 		  "storage pool \"%s\" was created with %u PGs", c->name, pool->pg_count);
 	mdm_apply_layout(st, pool, c->layout);
-	mdm_apply_pool_media(st, pool, c->media);
+	mdm_pool_media_stored(st, c->media);
 }
 
 const struct mdm_verb mdm_verb_pool_add = {add_check, add_apply};
@@ -201,8 +176,6 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		err = check_budget(pool, c->budget);
 	if (!ash_failed(&err))
 		err = mdm_check_pool_growth(st, c);
-	if (!ash_failed(&err))
-		err = mdm_check_pool_snapshots(c);
 	if (ash_failed(&err) || !c->has_zero_padding || c->zero_padding == pool->zero_padding)
 		return err;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
@@ -215,46 +188,20 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	return err;
 }
 
-static void set_policy(Pb__Policy **field, const Pb__Policy *value)
-{
-	if (!value)
-		return;
-	if (*field)
-		ash_pb_free(*field);
-	*field = ash_pb_clone(value);
-}
-
 static void set_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdPoolSet *c = body;
 	Pb__Pool *pool = mdm_pool(st, c->pool);
 
 	res->id = pool->id;
-	if (c->has_spare) {
-		pool->spare_pct = c->spare_pct;
+	ash_settings_store(&ash_pool_table, "pool_set", c, pool);
+	if (c->has_spare)
 		pool->raw_before_loss = 0;
-	}
-	if (c->has_zero_padding)
-		pool->zero_padding = c->zero_padding;
-	if (*c->name)
-		mdm_set_string(&pool->name, c->name);
-	if (c->rebuild_grace_ms)
-		pool->rebuild_grace_ms = c->rebuild_grace_ms;
-	if (c->has_undelete)
-		pool->undelete_s = c->undelete_s;
-	if (c->overprovision)
-		pool->overprovision = c->overprovision;
+	if (c->pg_count)
+		pool->pg_goal = c->pg_count > pool->pg_count ? c->pg_count : 0;
 	mdm_apply_layout(st, pool, c->layout);
-	mdm_apply_pool_media(st, pool, c->media);
-	mdm_apply_pool_growth(st, pool, c);
+	mdm_pool_media_stored(st, c->media);
 	mdm_tables_follow_goals(st);
-	set_policy(&pool->rebuild, c->rebuild);
-	set_policy(&pool->rebalance, c->rebalance);
-	if (c->budget) {
-		if (pool->budget)
-			ash_pb_free(pool->budget);
-		pool->budget = ash_pb_clone(c->budget);
-	}
 	mdm_touch(st, PB__KIND__KIND_POOL, pool);
 }
 

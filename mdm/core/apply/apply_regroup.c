@@ -33,14 +33,6 @@ struct ash_error mdm_check_pool_growth(const struct mdm_state *st, const Pb__Cmd
 	return mdm_gate_require(st, ASH_GATE_LAYOUT, "changing the PG count");
 }
 
-void mdm_apply_pool_growth(struct mdm_state *st, Pb__Pool *pool, const Pb__CmdPoolSet *c)
-{
-	if (c->pg_count)
-		pool->pg_goal = c->pg_count > pool->pg_count ? c->pg_count : 0;
-	if (c->auto_pgs)
-		pool->fixed_pgs = c->auto_pgs != PB__TOGGLE__TOGGLE_ON;
-}
-
 /* ---------------------------------------------------------------- conditions */
 
 /* An SDS derives a PG's state from its predecessor's, so it must not miss two changes in a row. */

@@ -10,7 +10,6 @@
 #include "mdm/core/apply/vtree.h"
 
 #define ORIGIN_MAX 255
-#define OVERPROVISION_MAX 1000
 
 static struct ash_error check_duration(uint64_t seconds)
 {
@@ -377,12 +376,3 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 }
 
 const struct mdm_verb mdm_verb_snapshot_set = {set_check, set_apply};
-
-struct ash_error mdm_check_pool_snapshots(const Pb__CmdPoolSet *c)
-{
-	if (c->overprovision > OVERPROVISION_MAX)
-		return ash_error_make(ASH_E_INVALID,
-				      "an overprovisioning ratio of %u is outside 1 to %d",
-				      c->overprovision, OVERPROVISION_MAX);
-	return check_duration(c->undelete_s);
-}

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/attr/settings.h"
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/shared/chunk_pg.h"
@@ -42,7 +43,7 @@ static struct ash_error check_size(const char *name, uint64_t size)
 struct ash_error mdm_check_room(const struct mdm_state *st, const Pb__Pool *pool, const char *name,
 				bool thin, uint64_t more)
 {
-	uint32_t ratio = pool->overprovision ? pool->overprovision : MDM_OVERPROVISION;
+	uint32_t ratio = (uint32_t)ash_setting(&ash_pool_table, "overprovision", pool);
 	struct mdm_capacity cap;
 	char size[24], used[24], usable[24];
 	uint64_t limit;

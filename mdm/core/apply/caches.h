@@ -71,7 +71,8 @@ void mdm_cache_note_damage(struct mdm_state *st, Pb__Device *dev, const Pb__CmdD
 struct ash_error mdm_check_media(Pb__Media media);
 struct ash_error mdm_check_pool_media(const struct mdm_state *st, const Pb__Pool *pool,
 				      const Pb__PoolMedia *media);
-void mdm_apply_pool_media(struct mdm_state *st, Pb__Pool *pool, const Pb__PoolMedia *media);
+/* Lets the caches follow a pool's new media type. */
+void mdm_pool_media_stored(struct mdm_state *st, const Pb__PoolMedia *media);
 /* Whether applying @report would change anything. */
 bool mdm_media_report_is_news(const Pb__Device *dev, const Pb__MediaReport *report);
 

@@ -24,7 +24,6 @@ struct ash_error mdm_check_no_migration_into(const struct mdm_state *st, uint64_
 
 /* The PG count and the automatic growth of a CmdPoolSet. */
 struct ash_error mdm_check_pool_growth(const struct mdm_state *st, const Pb__CmdPoolSet *c);
-void mdm_apply_pool_growth(struct mdm_state *st, Pb__Pool *pool, const Pb__CmdPoolSet *c);
 
 /* ---------------------------------------------------------------- apply_old_clients.c */
 

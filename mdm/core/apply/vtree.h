@@ -82,7 +82,6 @@ struct ash_error mdm_check_vtree_room(const struct mdm_state *st, const Pb__Volu
 /* The refusal for a volume that still has the fence @f of an unmap. */
 struct ash_error mdm_fence_unconfirmed(const struct mdm_state *st, const Pb__Volume *vol,
 				       const Pb__Fence *f);
-struct ash_error mdm_check_pool_snapshots(const Pb__CmdPoolSet *c);
 /* @cut has left the state and its layers are frozen. The caller settles the vtrees. */
 void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut);
 void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut);

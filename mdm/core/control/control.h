@@ -86,7 +86,6 @@ void health_look_at_others(struct mdm_service *svc, int kind, uint64_t id, uint6
 			   struct health_others *ret);
 /* Adds a reason for each slow SDS. */
 void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q);
-const Pb__Budget *health_budget(const Pb__Pool *pool);
 /* What is wrong with the device, after its name; false: nothing. */
 bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room);
 

@@ -23,6 +23,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/attr/settings.h"
 #include "common/base/clean.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/snapshots.h"
@@ -86,11 +87,9 @@ struct look {
 	size_t judged;
 };
 
-static const Pb__Budget defaults = {.errors_per_hour = 50, .slow_times = 10, .slow_s = 60};
-
-const Pb__Budget *health_budget(const Pb__Pool *pool)
+static uint32_t setting(const struct look *l, const char *name)
 {
-	return pool->budget ? pool->budget : &defaults;
+	return (uint32_t)ash_setting(&ash_pool_table, name, l->pool);
 }
 
 static struct svc_health *health_of(struct mdm_service *svc, uint64_t id)
@@ -248,7 +247,7 @@ static uint32_t times_slower(const struct look *l, const struct sample *x, uint3
 /* Devices that are slow in several fault units excuse each other. */
 static void weigh(struct look *l)
 {
-	uint32_t limit = health_budget(l->pool)->slow_times;
+	uint32_t limit = setting(l, "slow_times");
 	const struct unit *unit = NULL;
 	bool several = false;
 
@@ -486,15 +485,16 @@ static bool timeouts_are_shared(const struct look *l, const struct sample *x, ui
 static bool is_sick(const struct look *l, const struct sample *x, bool *ret_slow, char *text,
 		    size_t room)
 {
-	const Pb__Budget *b = health_budget(l->pool);
+	uint32_t max_errors = setting(l, "max_errors_per_hour");
 
 	*ret_slow = false;
-	if (b->errors_per_hour && x->stats->recent_errors >= b->errors_per_hour &&
-	    !timeouts_are_shared(l, x, b->errors_per_hour)) {
+	if (max_errors && x->stats->recent_errors >= max_errors &&
+	    !timeouts_are_shared(l, x, max_errors)) {
 		snprintf(text, room, "%u errors within an hour", x->stats->recent_errors);
 		return true;
 	}
-	if (!b->slow_times || !x->h->times || x->h->slow_ms / 1000 < b->slow_s)
+	if (!x->h->times || !setting(l, "slow_times") ||
+	    x->h->slow_ms / 1000 < setting(l, "slow_seconds"))
 		return false;
 	*ret_slow = true;
 	if (x->h->by_server) {
@@ -640,10 +640,12 @@ void health_watch(struct mdm_service *svc, uint64_t now)
 
 void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q)
 {
+	uint64_t limit = ash_setting_default(&ash_pool_table, "slow_times");
+
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		const struct svc_sds *known = ash_htab_get(&svc->sdss, sds->id);
 
-		if (sds->up && known && known->slow.times >= defaults.slow_times)
+		if (sds->up && known && known->slow.times >= limit)
 			mdm_reason_add(
 				q, MDM_WARNING, "SDS_SLOW", "sds", sds->name,
 				"SDS \"%s\" responds in %u ms, %u times slower than its peers; "

@@ -63,10 +63,6 @@ bool admin_leave_takes_room(const Pb__Command *cmd);
 void admin_forget_idle_pools(struct svc_call *call);
 
 /* admin_volume.c */
-struct ash_error admin_pool_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
-					Pb__Command *cmd);
-struct ash_error admin_pool_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
-					Pb__Command *cmd);
 bool admin_pool_set_takes_room(const Pb__Command *cmd);
 struct ash_error admin_volume_label_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					    Pb__Command *cmd);

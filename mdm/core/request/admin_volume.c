@@ -6,36 +6,6 @@
 
 /* ---------------------------------------------------------------- pools */
 
-/* mdm_check_layout() repeats this, but an older MDM must never see the field in the log. */
-static struct ash_error gate_layout(const struct mdm_service *svc, const Pb__PoolLayout *layout)
-{
-	return layout ? mdm_gate_require(svc->st, ASH_GATE_REPLICAS, "choosing replicas or sites")
-		      : ash_error_ok();
-}
-
-struct ash_error admin_pool_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
-					Pb__Command *cmd)
-{
-	return gate_layout(svc, cmd->pool_add->layout);
-}
-
-struct ash_error admin_pool_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
-					Pb__Command *cmd)
-{
-	const Pb__CmdPoolSet *c = cmd->pool_set;
-	struct ash_error err = gate_layout(svc, c->layout);
-
-	if (ash_failed(&err))
-		return err;
-	if (c->pg_count || c->auto_pgs)
-		err = mdm_gate_require(svc->st, ASH_GATE_LAYOUT, "changing the PG count");
-	if (ash_failed(&err))
-		return err;
-	if (svc->st->system && (c->has_undelete || c->undelete_s || c->overprovision))
-		return mdm_gate_require(svc->st, ASH_GATE_SNAPSHOTS, "this command");
-	return ash_error_ok();
-}
-
 bool admin_pool_set_takes_room(const Pb__Command *cmd)
 {
 	return cmd->pool_set->has_spare || cmd->pool_set->layout;

@@ -4,9 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/attr/settings.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
 
 static const char *name_given(const Pb__Admin *r, int kind)
@@ -183,6 +185,17 @@ static struct ash_error check_expected(const struct mdm_state *st, const Pb__Adm
 	return err;
 }
 
+static struct ash_error check_settings(const struct mdm_state *st, const Pb__Command *cmd)
+{
+	struct ash_error err = ash_settings_check(cmd, mdm_gate_features(st)), own;
+
+	if (!ash_failed(&err) || mdm_command_of(cmd)->start)
+		return err;
+	/* If the command's own check refuses too, its message is the more specific one. */
+	own = mdm_check(st, cmd);
+	return ash_failed(&own) ? own : err;
+}
+
 struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
 	const struct mdm_command *command = mdm_command_of(cmd);
@@ -200,5 +213,7 @@ struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Co
 	}
 	if (command->feature)
 		err = mdm_check_feature(svc->st, command);
-	return ash_failed(&err) || !command->resolve ? err : command->resolve(svc, r, cmd);
+	if (!ash_failed(&err) && command->resolve)
+		err = command->resolve(svc, r, cmd);
+	return ash_failed(&err) ? err : check_settings(svc->st, cmd);
 }

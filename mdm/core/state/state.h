@@ -20,11 +20,9 @@
 #define MDM_REMOVED_MAX 4096 /* deltas reach back this many removals */
 #define MDM_VOLUME_MAX (1ull << 50)
 #define MDM_DEVICE_MIN (256ull << 20)
-#define MDM_OVERPROVISION 10 /* thin volumes of a pool: up to this many times its usable bytes */
 #define MDM_REPLICAS_GOOD 32 /* below this many replicas per device the balance gets coarse */
 #define MDM_PG_MIN 16
 #define MDM_PG_MAX 65536
-#define MDM_PG_DEFAULT 4096
 #define MDM_NO_ROW UINT32_MAX
 #define MDM_ENDPOINTS_MAX 64 /* reactors of an SDS; map readers have no room for more */
 

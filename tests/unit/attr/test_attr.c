@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: MIT
+/* The way of a value from JSON into a command, through the leader's check and into an object. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/attr/json.h"
+#include "common/attr/settings.h"
+#include "common/base/pb.h"
+
+#define POOL ash_pool_table.attrs
+
+static json_t *parse(const char *text)
+{
+	json_t *json = json_loads(text, JSON_DECODE_ANY, NULL);
+
+	assert_non_null(json);
+	return json;
+}
+
+/* Does not check @text. */
+static Pb__Request *request_of(enum ash_attr_use use, const char *text, uint64_t features)
+{
+	Pb__Request *req = ash_message_new(&pb__request__descriptor);
+	json_auto_t *values = parse(text);
+	struct ash_attr_refusal refusal;
+
+	assert_true(ash_attrs_write(POOL, use, values, NULL, req, &refusal));
+	return req;
+}
+
+static Pb__Pool *new_pool(void)
+{
+	Pb__Pool *pool = ash_message_new(&pb__pool__descriptor);
+
+	ash_settings_init(&ash_pool_table, pool);
+	return pool;
+}
+
+static void store(Pb__Pool *pool, const Pb__Request *req)
+{
+	const Pb__Command *cmd = req->admin->command;
+
+	ash_settings_store(&ash_pool_table,
+			   cmd->c_case == PB__COMMAND__C_SCRUB ? "scrub" : "pool_set",
+			   cmd->domain_add, pool);
+}
+
+static void enforced_tables_are_consistent(void **state)
+{
+	for (const struct ash_attr_table *const *t = ash_enforced_tables; *t; t++)
+		assert_string_equal(
+			ash_attrs_verify((*t)->attrs, (*t)->stored_type, (*t)->reported_type)
+				.message,
+			"");
+}
+
+static void mistakes_in_rows_are_found(void **state)
+{
+	struct ash_attr rows[2] = {{.name = "a", .type = ASH_ATTR_NUMBER, .help = "A"}};
+
+	rows[0].stored = "budget.slow_s";
+	assert_int_equal(ash_attrs_verify(rows, &pb__pool__descriptor, NULL).code, 0);
+	rows[0].stored = "budget.missing";
+	assert_int_equal(ash_attrs_verify(rows, &pb__pool__descriptor, NULL).code, ASH_E_INTERNAL);
+	rows[0].stored = "name";
+	assert_int_equal(ash_attrs_verify(rows, &pb__pool__descriptor, NULL).code, ASH_E_INTERNAL);
+}
+
+/* A pool from before the setting, or from before its gate, has 0 in the field. */
+static void a_gated_setting_reads_as_its_default_when_it_is_zero(void **state)
+{
+	Pb__Pool empty = PB__POOL__INIT;
+
+	for (const struct ash_attr *attr = POOL; attr->name; attr++) {
+		json_auto_t *value = ash_attr_read(attr, &empty, NULL);
+		json_auto_t *fallback = ash_attr_default(attr);
+
+		if (attr->feature && attr->has_default && !json_equal(value, fallback))
+			fail_msg("0 in the field of %s does not stand for its default", attr->name);
+	}
+}
+
+static json_t *extreme(const struct ash_attr *attr, bool high)
+{
+	size_t length = 0;
+	const char *choice;
+
+	if (attr->type == ASH_ATTR_BOOL)
+		return json_boolean(high);
+	if (attr->type == ASH_ATTR_NUMBER)
+		return json_integer((json_int_t)(high ? ash_attr_max(attr) : attr->min));
+	choice = ash_choice_at(attr->choices, high, &length);
+	return json_stringn(choice, length);
+}
+
+static void change_and_compare(Pb__Pool *pool, const struct ash_attr *attr, bool high)
+{
+	json_auto_t *given = json_pack("{s:o}", attr->name, extreme(attr, high));
+	json_auto_t *complete = ash_attrs_complete(POOL, given, pool);
+	json_auto_t *expected = ash_attrs_read(POOL, pool, NULL), *found = NULL;
+	Pb__Request *req = ash_message_new(&pb__request__descriptor);
+	struct ash_attr_refusal refusal;
+
+	assert_true(ash_attrs_write(POOL, ASH_FOR_PATCH, complete, NULL, req, &refusal));
+	assert_string_equal(ash_settings_check(req->admin->command, ASH_GATE_SUPPORTED).message,
+			    "");
+	assert_int_equal(ash_settings_check(req->admin->command, ~attr->feature).code,
+			 attr->feature ? ASH_E_UNSUPPORTED : 0);
+	store(pool, req);
+	json_object_update(expected, given);
+	found = ash_attrs_read(POOL, pool, NULL);
+	if (!json_equal(found, expected))
+		fail_msg("changing %s gave %s", attr->name, json_dumps(found, 0));
+	ash_pb_free(req);
+}
+
+static void every_plain_setting_changes_alone_and_only_with_its_feature(void **state)
+{
+	Pb__Pool *pool = new_pool();
+	unsigned count = 0;
+
+	for (const struct ash_attr *attr = POOL; attr->name; attr++) {
+		if (!attr->patch || !attr->stored || attr->flags & ASH_ATTR_STORED_BY_CODE ||
+		    (attr->type != ASH_ATTR_BOOL && attr->type != ASH_ATTR_NUMBER &&
+		     attr->type != ASH_ATTR_CHOICE))
+			continue;
+		change_and_compare(pool, attr, true);
+		change_and_compare(pool, attr, false);
+		count++;
+	}
+	assert_true(count >= 15);
+	ash_pb_free(pool);
+}
+
+static void the_leader_refuses_what_a_row_excludes(void **state)
+{
+	static const char *const cases[][2] = {
+		{"{\"overprovision\": 1001}", "the pool's overprovision must be from 1 to 1000"},
+		{"{\"pgs\": 48}", "the pool's pgs must be a power of two"},
+		{"{\"scrub_bandwidth_bytes\": 1024}", "scrub_bandwidth_bytes must be from 1048576"},
+		{"{\"rebuild\": {\"policy\": \"dynamic\", \"concurrent\": 1025}}",
+		 "rebuild.concurrent must be from 1 to 1024"},
+	};
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		Pb__Request *req = request_of(ASH_FOR_PATCH, cases[i][0], 0);
+		struct ash_error err = ash_settings_check(req->admin->command, ASH_GATE_SUPPORTED);
+
+		assert_int_equal(err.code, ASH_E_INVALID);
+		if (!strstr(err.message, cases[i][1]))
+			fail_msg("%s: %s", cases[i][0], err.message);
+		ash_pb_free(req);
+	}
+}
+
+static void the_leader_refuses_an_unknown_choice(void **state)
+{
+	Pb__Request *req = request_of(ASH_FOR_PATCH, "{\"media\": \"hdd\"}", 0);
+
+	req->admin->command->pool_set->media->media++;
+	assert_string_equal(ash_settings_check(req->admin->command, ASH_GATE_SUPPORTED).message,
+			    "the pool's media must be one of auto|ssd|hdd");
+	ash_pb_free(req);
+}
+
+static void input_is_refused_with_its_field(void **state)
+{
+	static const char *const cases[][2] = {
+		{"{\"spare_percent\": 91}", "spare_percent"},
+		{"{\"spare_percent\": \"9\"}", "spare_percent"},
+		{"{\"sites\": [\"a\", \"-\"]}", "sites[1]"},
+		{"{\"raw_bytes\": 1}", "raw_bytes"},
+		{"{\"colour\": 1}", "colour"},
+		{"{\"rebuild\": {\"policy\": \"unlimited\", \"quiet_ms\": 1}}", "rebuild.quiet_ms"},
+		{"{\"rebuild\": {\"policy\": \"latency-target\"}}", "rebuild.max_p99_us"},
+	};
+	struct ash_attr_context context = {.features = ASH_GATE_SUPPORTED};
+	struct ash_attr_refusal refusal;
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		json_auto_t *values = parse(cases[i][0]);
+
+		assert_false(ash_attrs_check(POOL, ASH_FOR_PATCH, values, &context, &refusal));
+		assert_string_equal(refusal.field, cases[i][1]);
+	}
+}
+
+static void no_bandwidth_limit_is_not_the_default_one(void **state)
+{
+	Pb__Request *req =
+		request_of(ASH_FOR_PATCH,
+			   "{\"rebuild\": {\"policy\": \"favor-app\", \"bandwidth_bytes\": null}}",
+			   ASH_GATE_SUPPORTED);
+	Pb__Pool *pool = new_pool();
+	json_auto_t *policy = NULL;
+
+	store(pool, req);
+	assert_int_equal(pool->rebuild->bw_kib_per_s, 0);
+	policy = ash_attr_read(ash_attr_find(POOL, "rebuild"), pool, NULL);
+	assert_true(json_is_null(json_object_get(policy, "bandwidth_bytes")));
+	ash_pb_free(pool);
+	ash_pb_free(req);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(enforced_tables_are_consistent),
+		cmocka_unit_test(mistakes_in_rows_are_found),
+		cmocka_unit_test(a_gated_setting_reads_as_its_default_when_it_is_zero),
+		cmocka_unit_test(every_plain_setting_changes_alone_and_only_with_its_feature),
+		cmocka_unit_test(the_leader_refuses_what_a_row_excludes),
+		cmocka_unit_test(the_leader_refuses_an_unknown_choice),
+		cmocka_unit_test(input_is_refused_with_its_field),
+		cmocka_unit_test(no_bandwidth_limit_is_not_the_default_one),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -15,31 +15,36 @@ export class ApiError extends Error {
   }
 }
 
-async function request<T>(path: string, body: object, change: boolean): Promise<T> {
+async function request<T>(path: string, body: object | undefined, change: boolean, method = "POST"): Promise<T> {
   const unreachable = () => {
     throw new ApiError(0, `No answer from the gateway${change ? "; the outcome is unknown" : ""}`);
   };
   const response = await fetch(path, {
-    method: "POST",
+    method,
     headers: { "X-Ashlar-Request": "1", "Content-Type": "application/json" },
     body: JSON.stringify(body),
     signal: AbortSignal.timeout(change ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS),
   }).catch(unreachable);
-  const value = (await response.json().catch(unreachable)) as T & { message: string };
-  if (!response.ok) throw new ApiError(response.status, value.message);
+  const value = (await response.json().catch(unreachable)) as T & { message?: string; detail: string };
+  if (!response.ok) throw new ApiError(response.status, value.message ?? value.detail);
   return value;
 }
 
 export const read = <T>(path: string, body: object) => request<T>(path, body, false);
 
 /** Sends a change, then refreshes everything on screen. */
-export async function post<T>(path: string, body: object = {}) {
+export async function post<T>(path: string, body: object = {}, method?: string) {
   try {
-    return await request<T>(path, body, true);
+    return await request<T>(path, body, true, method);
   } finally {
     changes.dispatchEvent(new Event("change"));
   }
 }
+
+/** These two use the native API. */
+export const rest = <T>(path: string) => request<T>(`/ashlar/v1/${path}`, undefined, false, "GET");
+export const restChange = (method: "POST" | "PATCH", path: string, body: object) =>
+  post<{ id: string; note?: string }>(`/ashlar/v1/${path}`, body, method);
 
 /** A message in which any field may be left out. */
 export type Draft<T> = T extends (infer Item)[]

@@ -244,6 +244,14 @@ let open: ((prompt: Prompt) => void) | undefined;
 /** A prompt is fixed when it opens, so a refresh cannot change what the operator confirms. */
 export const ask = (prompt: Prompt) => open?.(prompt);
 
+const failure = (title: string, error: Error) =>
+  prompt({ title, verb: "Close", text: <Alert message={error.message} />, submit: () => Promise.resolve() });
+
+function askWhenReady(title: string, wanted: Prompt | Promise<Prompt>) {
+  if (wanted instanceof Promise) wanted.then(ask, (error: Error) => ask(failure(title, error)));
+  else ask(wanted);
+}
+
 export function Dialog() {
   const [prompt, setPrompt] = useState<Prompt>();
   const dialog = useRef<HTMLDialogElement>(null);
@@ -270,13 +278,14 @@ export function Dialog() {
 export interface Action {
   label: string;
   right: Right;
-  prompt: () => Prompt;
+  /** It may first have to load something. */
+  prompt: () => Prompt | Promise<Prompt>;
   primary?: boolean;
   /** Why it is not possible now. */
   blocked?: string;
 }
 
-export const action = (label: string, right: Right, prompt: () => Prompt, more?: Partial<Action>): Action => ({
+export const action = (label: string, right: Right, prompt: Action["prompt"], more?: Partial<Action>): Action => ({
   label,
   right,
   prompt,
@@ -298,7 +307,7 @@ export function Actions({ list, of }: { list: ActionList; of?: string }) {
           disabled={!!(cluster.outage ?? blocked)}
           title={cluster.outage ? "Changes need an MDM leader" : blocked}
           aria-label={of && `${label}: ${of}`}
-          onClick={() => ask(prompt())}
+          onClick={() => askWhenReady(label, prompt())}
         >
           {label}
         </button>

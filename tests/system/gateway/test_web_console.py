@@ -57,7 +57,8 @@ def test_fields_follow_the_cli(make_cluster, page):
     cluster = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
     page.sign_in(Api(cluster))
     page.go("Pools", "pool1")
-    page.do("Edit settings", undelete_s="7d", overprovision="100")
+    page.do("Edit settings", undelete_retention_seconds="7d", overprovision="100", rebuild_grace_ms="120")
+    assert cluster.ashlar("pool", "show", "pool1")["rebuild_grace_seconds"] == 120
     page.go("Volumes", "Create volume")
     page.fill(name="my vol", size="1,5" + ENTER)
     page.shows("contains a comma")
@@ -84,7 +85,7 @@ def test_fields_follow_the_cli(make_cluster, page):
     page.go("Volumes", "db")
     page.do("Limits")
     assert changes(cluster) == before
-    page.do("Limits", iops="5k")
+    page.do("Limits", iops_limit="5k")
     page.shows("5,000 IOPS, 3,000 IOPS per GiB, 11.9 MiB/s")
 
     page.do("Take snapshot", name="s1")
@@ -107,9 +108,9 @@ def test_fields_follow_the_cli(make_cluster, page):
     assert cluster.ashlar("volume", "show", "restored")["size_bytes"] == (2 << 40) + GIB
 
     page.go("Pools", "pool1")
-    page.do("Rebuild policy", kind="Latency target", p99="20")
+    page.do("Rebuild policy", policy="Latency target", max_p99_us="20")
     page.shows("p99 within 20 ms")
-    page.do("Scrubbing", days="7", bandwidth="50MiB/s")
+    page.do("Scrubbing", scrub_interval_seconds="7", scrub_bandwidth_bytes="50MiB/s")
     page.shows("Every 7 d, 50 MiB/s")
     page.do("Replicas", replicas="3")
     assert cluster.ashlar("pool", "show", "pool1")["replicas"] == 3
@@ -203,7 +204,7 @@ def test_migrate_a_volume_and_grow_a_pool(make_cluster, page):
             page.go("Pools", pool)
             page.do("Rebalance policy", **policy)
         page.go("Volumes", "db")
-    set_pace(kind="Favor", bandwidth="1MiB/s")
+    set_pace(policy="Favor", bandwidth_bytes="1MiB/s")
     page.do("Migrate", pool="gold")
     page.shows("From pool1 to gold")
     page.do("Pause migration")
@@ -215,12 +216,12 @@ def test_migrate_a_volume_and_grow_a_pool(make_cluster, page):
     page.do("Migrate", pool="gold")
     page.do("Pause migration")
     page.do("Resume migration")
-    set_pace(kind="Unlimited")
+    set_pace(policy="Unlimited")
     page.lacks("From pool1 to gold", 60)
     assert cluster.ashlar("volume", "show", "db")["pool"] == "gold"
 
     page.press("gold", scope="//main")
-    page.do("PGs", pg_count="128", automatic=False)
+    page.do("PGs", pgs="128", auto_pgs=False)
     page.shows("128, fixed", 30)
     assert cluster.ashlar("pool", "show", "gold")["pgs"] == 128
     load.progress("I/O after the migration and the split")
@@ -469,10 +470,10 @@ def test_caches_pools_and_mdms(make_cluster, page):
     wait_until("the cache to go", 30, lambda: ssd not in str(cluster.ashlar("cache", "list")))
 
     page.go("Pools")
-    page.do("Create pool", name="gold", replicas="3", spare_pct="25%", pg_count="64")
-    page.do("Alerts", high_pct="70")
+    page.do("Create pool", name="gold", replicas="3", spare_percent="25%", pgs="64")
+    page.do("Alerts", alert_high_percent="70")
     page.shows("70% and 90%")
-    page.do("Eviction", errors_per_hour="", slow_s="2m")
+    page.do("Eviction", max_errors_per_hour="", slow_seconds="2m")
     pool = cluster.ashlar("pool", "show", "gold")
     assert (pool["replicas"], pool["spare_percent"], pool["pgs"]) == (3, 25, 64)
     assert pool["budget"] == {"errors_per_hour": 0, "slow_times": 10, "slow_seconds": 120}

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
 import { command } from "../api";
+import { editor, type Resource } from "../attributes";
 import * as field from "../fields";
 import { count, rate } from "../format";
 import { action, Actions, prompt } from "../forms";
@@ -9,7 +10,6 @@ import type * as pb from "../proto";
 import { Item } from "../widgets";
 import { confirm } from "./common-prompts";
 
-const LIMIT_MAX = 2 ** 40;
 const UNLIMITED: pb.Limits = { iops: 0, bytes_per_s: 0, iops_per_gib: 0, bytes_per_s_per_gib: 0 };
 const ACCESS: field.Option<boolean>[] = [
   [false, "Read-write"],
@@ -39,33 +39,18 @@ export function map(cluster: Cluster, volume: pb.Volume) {
   });
 }
 
-function limits(cluster: Cluster, mapping: pb.Mapping) {
-  const now = mapping.limits ?? UNLIMITED;
-  const common = { zero: "Unlimited", max: LIMIT_MAX };
-  return prompt({
+const LIMITS = ["iops_limit", "iops_per_gib", "bandwidth_limit_bytes", "bandwidth_per_gib_bytes"];
+const MAPPING: Resource = {
+  noun: "Mapping",
+  plural: "mappings",
+  styles: Object.fromEntries(LIMITS.map((name) => [name, { none: "Unlimited" }])),
+};
+
+const limits = (cluster: Cluster, mapping: pb.Mapping) =>
+  editor(MAPPING, mapping.id, (name) => LIMITS.includes(name), {
     title: `Limits of ${nameOf(cluster, mapping.sdc)} on ${nameOf(cluster, mapping.volume)}`,
-    verb: "Set limits",
-    edits: true,
     text: "Where a limit is given both ways, the lower one counts.",
-    fields: {
-      iops: field.number("IOPS", { ...common, current: now.iops, min: 10 }),
-      iops_per_gib: field.number("IOPS per GiB of the volume", { ...common, current: now.iops_per_gib }),
-      bytes_per_s: field.rate("Bandwidth", { ...common, current: now.bytes_per_s, min: 2 ** 20 }),
-      bytes_per_s_per_gib: field.rate("Bandwidth per GiB", { ...common, current: now.bytes_per_s_per_gib }),
-    },
-    submit: (_, changed) =>
-      command({
-        map_set: {
-          mapping: mapping.id,
-          limits: changed,
-          has_iops: "iops" in changed,
-          has_iops_per_gib: "iops_per_gib" in changed,
-          has_bytes_per_s: "bytes_per_s" in changed,
-          has_bytes_per_s_per_gib: "bytes_per_s_per_gib" in changed,
-        },
-      }),
   });
-}
 
 const unmap = (cluster: Cluster, { volume, sdc }: pb.Mapping) =>
   confirm(

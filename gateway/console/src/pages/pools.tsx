@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
+import { usePoll } from "../api";
+import { loadSchema } from "../attributes";
 import { Charts } from "../chart";
 import { bytes, count, duration, exactDuration, micros, rate, yesNo } from "../format";
 import { action, Actions, type ActionList, type Prompt } from "../forms";
@@ -64,6 +66,13 @@ function describePolicy(policy: pb.Policy | null) {
   return parts.filter(Boolean).join(", ");
 }
 
+const describeScrub = ({ paused, period_s, bw_kib_per_s }: pb.Scrub) =>
+  paused ? "Paused" : `Every ${exactDuration(period_s)}, ${rate(bw_kib_per_s * 1024)}`;
+const describeErrors = ({ errors_per_hour }: pb.Budget) =>
+  errors_per_hour ? `At ${count(errors_per_hour)} an hour` : "Never";
+const describeSlowness = ({ slow_times, slow_s }: pb.Budget) =>
+  slow_times ? `${slow_times} times, for ${exactDuration(slow_s)}` : "Never";
+
 function scrubProgress(cluster: Cluster, pool: pb.Pool) {
   const all = cluster.map.devices.filter((each) => each.pool === pool.id).map(({ id }) => deviceStats(cluster, id));
   const sum = (key: "scrub_done" | "scrub_total") => all.reduce((total, stats) => total + (stats?.[key] ?? 0), 0);
@@ -77,23 +86,27 @@ const Group = (props: { title: string; actions: ActionList; of: Record<string, C
 );
 
 function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
-  const edit = (label: string, prompt: (pool: pb.Pool) => Prompt) => action(label, "backend", () => prompt(pool));
+  const edit = (label: string, prompt: (pool: pb.Pool) => Prompt | Promise<Prompt>) =>
+    action(label, "backend", () => prompt(pool));
+  const { data: schema } = usePoll("schema", 10_000, () => loadSchema("Pool"));
+  const overprovision = pool.overprovision || (schema?.properties?.overprovision?.["x-default"] as number | undefined);
   const scrubNow = () =>
     confirm(`Scrub ${pool.name} now?`, "Start", "All replicas are read and compared, within the bandwidth limit.", {
       scrub: { pool: pool.id, start: true },
     });
-  const [budget, scrub, alerts] = [prompts.budgetOf(pool), prompts.scrubOf(pool), thresholdsOf(cluster, pool)];
+  const { budget, scrub } = pool;
+  const alerts = thresholdsOf(cluster, pool);
   const waiting = poolStatus(cluster, pool.id)?.growth_waiting;
   return (
     <div class="grid wide">
       <Group
         title="Settings"
-        actions={[edit("Edit settings", prompts.settings), edit("Alerts", () => prompts.thresholds(cluster, pool))]}
+        actions={[edit("Edit settings", prompts.settings), edit("Alerts", prompts.thresholds)]}
         of={{
           Spare: `${pool.spare_pct}%`,
           "Rebuild grace period": exactDuration(pool.rebuild_grace_ms / 1000),
           "Deleted volumes": pool.undelete_s ? `Kept for ${exactDuration(pool.undelete_s)}` : "Not kept",
-          Overprovisioning: `Up to ${prompts.overprovisionOf(pool)} times`,
+          Overprovisioning: overprovision && `Up to ${overprovision} times`,
           "Capacity alerts": `${alerts.high}% and ${alerts.critical}%`,
         }}
       />
@@ -122,12 +135,10 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
         title="Disk health"
         actions={[edit("Scrubbing", prompts.scrub), edit("Scrub now", scrubNow), edit("Eviction", prompts.eviction)]}
         of={{
-          Scrub: scrub.paused ? "Paused" : `Every ${exactDuration(scrub.period_s)}, ${rate(scrub.bw_kib_per_s * 1024)}`,
+          Scrub: !!scrub && describeScrub(scrub),
           "This pass": scrubProgress(cluster, pool),
-          "Evict for errors": budget.errors_per_hour ? `At ${count(budget.errors_per_hour)} an hour` : "Never",
-          "Evict if slow": budget.slow_times
-            ? `${budget.slow_times} times, for ${exactDuration(budget.slow_s)}`
-            : "Never",
+          "Evict for errors": !!budget && describeErrors(budget),
+          "Evict if slow": !!budget && describeSlowness(budget),
         }}
       />
     </div>

@@ -39,6 +39,9 @@ bool ash_attr_applies(const struct ash_attr *attrs, const struct ash_attr *attr,
 bool ash_attrs_write(const struct ash_attr *attrs, enum ash_attr_use use, const json_t *values,
 		     const char *command, Pb__Request *request,
 		     struct ash_attr_refusal *ret_refusal);
+/* Names the defaults that ash_attrs_write() has filled in, if the MDM can replace them. */
+void ash_attrs_mark_defaults(const struct ash_attr *attrs, enum ash_attr_use use,
+			     const json_t *values, uint64_t features, Pb__Request *request);
 /* A copy of @values, with those of @stored that the MDM would reset together with a given one. */
 json_t *ash_attrs_complete(const struct ash_attr *attrs, const json_t *values, const void *stored);
 

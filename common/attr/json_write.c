@@ -5,6 +5,7 @@
 
 #include "common/attr/json.h"
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/base/uuid.h"
 
 static uint64_t number_of(const struct ash_attr *attr, const ProtobufCFieldDescriptor *type,
@@ -129,6 +130,37 @@ bool ash_attrs_write(const struct ash_attr *attrs, enum ash_attr_use use, const 
 		return false;
 	}
 	return true;
+}
+
+static bool is_filled_in(const struct ash_attr *attrs, const struct ash_attr *attr,
+			 const json_t *values)
+{
+	return attr->flags & ASH_ATTR_ALWAYS_SENT && !json_object_get(values, attr->name) &&
+	       ash_attr_applies(attrs, attr, values);
+}
+
+static void mark_default(Pb__Request *request, const char *name, const char *member)
+{
+	char text[128];
+
+	snprintf(text, sizeof(text), "%s%s%s", name, *member ? "." : "", member);
+	ash_field_add_text(ash_field_make(request, "/admin.defaults"), text);
+}
+
+void ash_attrs_mark_defaults(const struct ash_attr *attrs, enum ash_attr_use use,
+			     const json_t *values, uint64_t features, Pb__Request *request)
+{
+	if (!(features & ASH_GATE_ATTRIBUTES) || request->r_case != PB__REQUEST__R_ADMIN)
+		return;
+	for (const struct ash_attr *attr = attrs; attr && attr->name; attr++) {
+		const json_t *object = json_object_get(values, attr->name);
+
+		if (use != ASH_FOR_PATCH && is_filled_in(attrs, attr, values))
+			mark_default(request, attr->name, "");
+		for (const struct ash_attr *m = attr->members; m && m->name; m++)
+			if (json_is_object(object) && is_filled_in(attr->members, m, object))
+				mark_default(request, attr->name, m->name);
+	}
 }
 
 static bool in_one_message(const char *path, const char *other)

@@ -252,6 +252,44 @@ void ash_settings_init(const struct ash_attr_table *table, void *stored)
 	}
 }
 
+static bool is_resettable(const struct ash_attr *attr, struct ash_field field)
+{
+	return attr->flags & ASH_ATTR_ALWAYS_SENT && ash_field_is_number(field.type) &&
+	       field.type->label != PROTOBUF_C_LABEL_REPEATED;
+}
+
+static void reset_member(const struct ash_attr *members, const char *name, void *message)
+{
+	const struct ash_attr *m = ash_attr_find(members, name);
+
+	if (m && m->stored && is_resettable(m, ash_field_find(message, m->stored)) &&
+	    applies(members, m, message))
+		put_default(m, message);
+}
+
+static void reset(const struct ash_attr_table *table, Pb__Command *cmd, const char *name)
+{
+	char text[NAME_BYTES], *member = text;
+	const struct ash_attr *attr;
+	struct value v;
+
+	snprintf(text, sizeof(text), "%s", name);
+	attr = ash_attr_find(table->attrs, strsep(&member, "."));
+	if (!attr || !find_value(attr, name_of_command(cmd), cmd->domain_add, &v))
+		return;
+	if (!member && is_resettable(attr, v.field))
+		put_number(attr, v.field, v.negated, default_of(attr));
+	else if (member && attr->members && ash_field_count(v.field))
+		reset_member(attr->members, member, *(void **)ash_field_at(v.field, 0));
+}
+
+void ash_settings_reset(Pb__Command *cmd, char *const *names, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		for (const struct ash_attr_table *const *t = ash_enforced_tables; *t; t++)
+			reset(*t, cmd, names[i]);
+}
+
 /* ---------------------------------------------------------------- stored values */
 
 static void store(const struct ash_attr *attr, const struct value *v, void *stored)

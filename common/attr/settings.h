@@ -20,6 +20,8 @@ extern const struct ash_attr_table *const ash_enforced_tables[];
  * the command's own check. For the leader only: the result may differ between releases.
  */
 struct ash_error ash_settings_check(const Pb__Command *cmd, uint64_t features);
+/* Sets the named ASH_ATTR_ALWAYS_SENT values of @cmd to their defaults. Ignores other names. */
+void ash_settings_reset(Pb__Command *cmd, char *const *names, size_t count);
 
 /*
  * The next two skip rows with ASH_ATTR_STORED_BY_CODE. Their results are part of the log's meaning,

@@ -74,6 +74,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 0},
 	{ASH_GATE_IDEMPOTENCY, "idempotency",
 	 "idempotency keys, which make API requests safe to retry", ASH_GATE_MDM, 0},
+	{ASH_GATE_ATTRIBUTES, "attributes", "defaults that the MDM chooses for every client",
+	 ASH_GATE_MDM, 0},
 	{0},
 };
 

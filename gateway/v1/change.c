@@ -135,6 +135,8 @@ static bool send_input(struct v1_call *c, const struct ash_attr *attrs, enum ash
 	bool ok = ash_attrs_write(attrs, use, values, command, req, &refusal) ||
 		  v1_fail_input(c, &refusal);
 
+	if (use != ASH_FOR_ACTION)
+		ash_attrs_mark_defaults(attrs, use, values, v1_features(c), req);
 	ok = ok && (!c->action->prepare || c->action->prepare(c, req)) && v1_send(c, req);
 	ash_pb_free(req);
 	return ok;

@@ -211,6 +211,7 @@ struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Co
 		if (ash_failed(&err))
 			return err;
 	}
+	ash_settings_reset(cmd, r->defaults, r->n_defaults);
 	if (command->feature)
 		err = mdm_check_feature(svc->st, command);
 	if (!ash_failed(&err) && command->resolve)

@@ -30,6 +30,7 @@ static Pb__Request *request_of(enum ash_attr_use use, const char *text, uint64_t
 	struct ash_attr_refusal refusal;
 
 	assert_true(ash_attrs_write(POOL, use, values, NULL, req, &refusal));
+	ash_attrs_mark_defaults(POOL, use, values, features, req);
 	return req;
 }
 
@@ -199,11 +200,50 @@ static void no_bandwidth_limit_is_not_the_default_one(void **state)
 	Pb__Pool *pool = new_pool();
 	json_auto_t *policy = NULL;
 
+	ash_settings_reset(req->admin->command, req->admin->defaults, req->admin->n_defaults);
 	store(pool, req);
 	assert_int_equal(pool->rebuild->bw_kib_per_s, 0);
 	policy = ash_attr_read(ash_attr_find(POOL, "rebuild"), pool, NULL);
 	assert_true(json_is_null(json_object_get(policy, "bandwidth_bytes")));
 	ash_pb_free(pool);
+	ash_pb_free(req);
+}
+
+static void the_mdm_replaces_the_defaults_of_another_release(void **state)
+{
+	Pb__Request *req = request_of(ASH_FOR_PATCH,
+				      "{\"rebuild\": {\"policy\": \"dynamic\", \"quiet_ms\": 7}}",
+				      ASH_GATE_ATTRIBUTES);
+	Pb__Policy *policy = req->admin->command->pool_set->rebuild;
+	char *strange[] = {(char *)"",
+			   (char *)"name",
+			   (char *)"rebuild",
+			   (char *)"name.x",
+			   (char *)"rebalance.concurrent",
+			   (char *)"rebuild.min_bandwidth_bytes"};
+
+	assert_int_equal(req->admin->n_defaults, 2);
+	policy->concurrent_per_device = policy->bw_kib_per_s = 999;
+	ash_settings_reset(req->admin->command, strange, sizeof(strange) / sizeof(strange[0]));
+	assert_true(policy->bw_kib_per_s == 999 && !policy->min_kib_per_s);
+	assert_null(req->admin->command->pool_set->rebalance);
+	ash_settings_reset(req->admin->command, req->admin->defaults, req->admin->n_defaults);
+	assert_int_equal(policy->concurrent_per_device, 1);
+	assert_int_equal(policy->bw_kib_per_s, 10240);
+	assert_int_equal(policy->quiet_ms, 7);
+	ash_pb_free(req);
+}
+
+/* An MDM of 0.3.0 refuses a request with a field that it does not know. */
+static void an_older_mdm_gets_the_values_and_no_names(void **state)
+{
+	Pb__Request *req = request_of(ASH_FOR_CREATE, "{\"name\": \"p\"}",
+				      ASH_GATE_SUPPORTED & ~ASH_GATE_ATTRIBUTES);
+
+	assert_int_equal(req->admin->n_defaults, 0);
+	assert_int_equal(req->admin->command->pool_add->spare_pct, 10);
+	assert_null(req->admin->command->pool_add->layout);
+	assert_null(req->admin->command->pool_add->media);
 	ash_pb_free(req);
 }
 
@@ -218,6 +258,8 @@ int main(void)
 		cmocka_unit_test(the_leader_refuses_an_unknown_choice),
 		cmocka_unit_test(input_is_refused_with_its_field),
 		cmocka_unit_test(no_bandwidth_limit_is_not_the_default_one),
+		cmocka_unit_test(the_mdm_replaces_the_defaults_of_another_release),
+		cmocka_unit_test(an_older_mdm_gets_the_values_and_no_names),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

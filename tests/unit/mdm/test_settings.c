@@ -112,6 +112,30 @@ static void the_extremes_of_released_gateways_are_accepted(void **state)
 	desk_close(&d);
 }
 
+static void the_leader_chooses_the_defaults(void **state)
+{
+	char *defaults[] = {(char *)"spare_percent"};
+	struct desk_client *cli;
+	struct desk d;
+
+	COMMAND(cmd, add, PoolAdd, POOL_ADD, CMD_POOL_ADD, pool_add);
+	ADMIN(admin, cmd);
+	desk_cluster(&d, 3);
+	cli = desk_client(&d, "cli", 0, 0);
+	add.domain = d.c.domain;
+	add.pg_count = 16;
+	add.spare_pct = 33;
+	add.name = (char *)"given";
+	assert_int_equal(desk_admin(cli, &admin), 0);
+	assert_int_equal(mdm_pool(d.c.st, cli->reply->admin->id)->spare_pct, 33);
+	add.name = (char *)"default";
+	admin.defaults = defaults;
+	admin.n_defaults = 1;
+	assert_int_equal(desk_admin(cli, &admin), 0);
+	assert_int_equal(mdm_pool(d.c.st, cli->reply->admin->id)->spare_pct, 10);
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -119,6 +143,7 @@ int main(void)
 		cmocka_unit_test(ranges_stay_within_what_older_members_apply),
 		cmocka_unit_test(the_leader_checks_before_it_proposes),
 		cmocka_unit_test(the_extremes_of_released_gateways_are_accepted),
+		cmocka_unit_test(the_leader_chooses_the_defaults),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

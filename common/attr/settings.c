@@ -10,7 +10,17 @@
 #define NAME_BYTES 128
 
 const struct ash_attr_table *const ash_enforced_tables[] = {
-	&ash_pool_table, &ash_volume_table, &ash_mapping_table, &ash_snapshot_policy_table, NULL,
+	&ash_system_table,
+	&ash_fault_set_table,
+	&ash_sds_table,
+	&ash_sds_address_table,
+	&ash_device_table,
+	&ash_cache_table,
+	&ash_pool_table,
+	&ash_volume_table,
+	&ash_mapping_table,
+	&ash_snapshot_policy_table,
+	NULL,
 };
 
 /* ---------------------------------------------------------------- values in commands */

@@ -10,7 +10,7 @@
 #include "cli/core/terminal.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
-#include "common/base/size.h"
+#include "common/map/group_goal.h"
 #include "common/map/verification.h"
 
 #define OP(name) PB__REPLICATION_OP__REPLICATION_##name
@@ -189,170 +189,57 @@ static int run_op(const struct cli_args *a, Pb__ReplicationOp op, const char *do
 
 /* ---------------------------------------------------------------- waiting */
 
-/* Whether the wait is over. Sets *@err if it has failed. @id: from the command's reply. */
-typedef bool goal_fn(const Pb__GroupStatus *g, uint64_t id, struct ash_error *err);
-
-static bool is_source(const Pb__GroupStatus *g)
+static struct ash_goal look(const struct cli_args *a, enum ash_goal_kind kind, uint64_t id)
 {
-	return g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
-}
-
-static bool is_seeding(const Pb__GroupStatus *g)
-{
-	return ASH_PB_FIND(g, members, seeding, true);
-}
-
-static bool is_synced(const Pb__GroupStatus *g, uint64_t point, struct ash_error *err)
-{
-	if (g->point >= point && is_source(g) && !is_seeding(g))
-		return true;
-	if (!is_source(g) || !strcmp(g->state, "paused") || !strcmp(g->state, "conflict"))
-		*err = ash_error_make(ASH_E_STATE, "replication group \"%s\" no longer sends: %s",
-				      g->name, *g->error ? g->error : g->state);
-	return ash_failed(err);
-}
-
-static bool is_copied(const Pb__GroupStatus *g, uint64_t point, struct ash_error *err)
-{
-	if (!g->full_withdrawn)
-		return is_synced(g, point, err);
-	*err = ash_error_make(ASH_E_STATE,
-			      "the full copy of replication group \"%s\" was withdrawn, on request "
-			      "or because of unreadable blocks; see `ashlar event list`",
-			      g->name);
-	return true;
-}
-
-static struct ash_error verdict(const Pb__GroupStatus *g)
-{
-	const Pb__ReplicationMember *seeding = ASH_PB_FIND(g, members, seeding, true);
-	const Pb__Verification *pass = g->verified;
-	char size[24];
-
-	if (pass->differing_bytes)
-		return ash_error_make(
-			ASH_E_STATE,
-			"replication group \"%s\" differs at the peer in %s, which the "
-			"next recovery point repairs; see `ashlar replication show %s`",
-			g->name, ash_size_format(pass->differing_bytes, size, sizeof(size)),
-			g->name);
-	if (pass->unreadable_bytes)
-		return ash_error_make(
-			ASH_E_STATE,
-			"this cluster cannot read %s of replication group \"%s\"; the "
-			"rest is equal at the peer. See `ashlar status`",
-			ash_size_format(pass->unreadable_bytes, size, sizeof(size)), g->name);
-	if (seeding)
-		return ash_error_make(
-			ASH_E_STATE,
-			"volume \"%s\" is still being copied and was not compared; the rest is "
-			"equal at the peer. To wait for the copy, run `ashlar replication sync %s "
-			"--wait`",
-			seeding->volume_name, g->name);
-	return ash_error_ok();
-}
-
-static bool is_verified(const Pb__GroupStatus *g, uint64_t pass, struct ash_error *err)
-{
-	if (g->verified && g->verified->number >= pass) {
-		*err = verdict(g);
-		return true;
-	}
-	if (!g->verification || g->verification->number != pass)
-		*err = ash_error_make(ASH_E_STATE,
-				      "the verification was cancelled, or the group has changed");
-	else if (!strcmp(g->state, "paused") || !strcmp(g->state, "conflict"))
-		*err = ash_error_make(ASH_E_STATE,
-				      "the verification waits until the group replicates again: %s",
-				      *g->error ? g->error : g->state);
-	return ash_failed(err);
-}
-
-static bool is_failed_over(const Pb__GroupStatus *g, uint64_t id, struct ash_error *err)
-{
-	if (!strcmp(g->state, "failover"))
-		return false;
-	if (is_source(g))
-		*err = ash_error_make(ASH_E_STATE, "the failover did not complete: %s",
-				      *g->error ? g->error : "it was cancelled");
-	return true;
-}
-
-static bool is_failed_back(const Pb__GroupStatus *g, uint64_t id, struct ash_error *err)
-{
-	if (is_source(g))
-		*err = ash_error_make(ASH_E_STATE, "the group was promoted again meanwhile");
-	else if (!strcmp(g->state, "paused"))
-		*err = ash_error_make(ASH_E_STATE,
-				      "the failback continues once the group is resumed; on the "
-				      "cluster that paused it, run `ashlar replication resume %s`",
-				      g->name);
-	return ash_failed(err) || strcmp(g->state, "failback") != 0;
-}
-
-static bool look(const struct cli_args *a, goal_fn *reached, uint64_t id, struct cli_progress *p,
-		 struct ash_error *ret_err)
-{
+	struct ash_goal goal = {.state = ASH_GOAL_FAILED};
 	struct cli_args step = cli_afresh(a);
-	Pb__Reply *reply = cli_replication_query(&step, ret_err);
+	Pb__Reply *reply = cli_replication_query(&step, &goal.why);
 	const Pb__GroupStatus *g =
-		reply ? cli_replication_find(reply->query->replication, group_name(a), ret_err)
+		reply ? cli_replication_find(reply->query->replication, group_name(a), &goal.why)
 		      : NULL;
-	bool over = !g || reached(g, id, ret_err);
 
-	if (g) {
-		*p = (struct cli_progress){.bytes_done = g->progress ? g->progress->done_bytes : 0,
-					   .bytes_total =
-						   g->progress ? g->progress->size_bytes : 0};
-		snprintf(p->pending, sizeof(p->pending), "%s%s%.400s", g->state,
-			 *g->error   ? ": "
-			 : g->queued ? ", queued behind other groups"
-				     : "",
-			 g->error);
-	}
-	if (g && reached == is_verified && !strcmp(g->state, "replicating")) {
-		p->bytes_done = g->verify_done_bytes;
-		p->bytes_total = g->verify_size_bytes;
-		snprintf(p->pending, sizeof(p->pending), "verifying%s%.400s",
-			 *g->verify_error ? ": " : "", g->verify_error);
-	}
+	if (g)
+		goal = ash_group_goal(g, kind, id);
 	pb__reply__free_unpacked(reply, NULL);
-	return over;
+	return goal;
 }
 
 /* Without --timeout it waits as long as it takes, and keeps saying for what. */
-static struct ash_error await(const struct cli_args *a, goal_fn *reached, uint64_t id)
+static struct ash_error await(const struct cli_args *a, enum ash_goal_kind kind, uint64_t id)
 {
 	uint64_t next_line_ms = cli_now_ms() + CLI_PROGRESS_LINE_MS;
 	uint64_t informed_ms = cli_now_ms() + PEER_NEWS_MS;
-	struct cli_progress progress = {0};
-	struct ash_error err;
+	struct ash_goal goal = look(a, kind, id);
 
-	while (!look(a, reached, id, &progress, &err) ||
-	       (ash_failed(&err) && !strncmp(progress.pending, "paused", strlen("paused")) &&
-		cli_now_ms() < informed_ms)) {
+	while (goal.state == ASH_GOAL_PENDING ||
+	       (goal.state == ASH_GOAL_PAUSED && cli_now_ms() < informed_ms)) {
+		struct cli_progress progress = {.bytes_done = goal.done_bytes,
+						.bytes_total = goal.size_bytes};
+
 		if (a->timeout_given && !cli_left_ms(a)) {
-			err = ash_error_make(
+			goal.why = ash_error_make(
 				ASH_E_STATE,
 				"--timeout expired, but it continues; the state is %.400s",
-				progress.pending);
+				goal.activity);
 			break;
 		}
+		snprintf(progress.pending, sizeof(progress.pending), "%.450s", goal.activity);
 		cli_progress_show(&progress, &next_line_ms);
 		nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+		goal = look(a, kind, id);
 	}
 	cli_progress_clear();
-	return err;
+	return goal.why;
 }
 
-static int run_and_await(const struct cli_args *a, Pb__ReplicationOp op, goal_fn *reached,
+static int run_and_await(const struct cli_args *a, Pb__ReplicationOp op, enum ash_goal_kind kind,
 			 const char *done)
 {
 	struct ash_error err;
 	Pb__Reply *reply = send_op(a, op, &err);
 
 	if (reply && reply->r_case == PB__REPLY__R_ADMIN)
-		err = await(a, reached, reply->admin->id);
+		err = await(a, kind, reply->admin->id);
 	if (ash_failed(&err)) {
 		pb__reply__free_unpacked(reply, NULL);
 		reply = NULL;
@@ -446,7 +333,7 @@ static int sync_group(const struct cli_args *a)
 	if (flag(a, "cancel") && flag(a, "full"))
 		return cli_fail(a, &err);
 	if (flag(a, "wait"))
-		return run_and_await(a, op, flag(a, "full") ? is_copied : is_synced,
+		return run_and_await(a, op, flag(a, "full") ? ASH_GOAL_FULL_COPY : ASH_GOAL_SYNC,
 				     "is synchronized");
 	return run_op(a, op,
 		      flag(a, "cancel") ? "will send only the changes"
@@ -462,8 +349,9 @@ static int verify(const struct cli_args *a)
 		return flag(a, "wait")
 			       ? cli_fail(a, &err)
 			       : run_op(a, OP(CANCEL_VERIFY), "is no longer being verified");
-	return flag(a, "wait") ? run_and_await(a, OP(VERIFY), is_verified, "is equal at the peer")
-			       : run_op(a, OP(VERIFY), "is being verified");
+	return flag(a, "wait")
+		       ? run_and_await(a, OP(VERIFY), ASH_GOAL_VERIFY, "is equal at the peer")
+		       : run_op(a, OP(VERIFY), "is being verified");
 }
 
 static int delete_group(const struct cli_args *a)
@@ -488,7 +376,7 @@ static int failover(const struct cli_args *a)
 			      "stays here; its volumes can be mapped again");
 	if (flag(a, "no-wait"))
 		return run_op(a, OP(FAILOVER), "is failing over");
-	return run_and_await(a, OP(FAILOVER), is_failed_over,
+	return run_and_await(a, OP(FAILOVER), ASH_GOAL_FAILOVER,
 			     "has failed over; map its volumes on the peer");
 }
 
@@ -502,7 +390,7 @@ static int failback(const struct cli_args *a)
 	if (flag(a, "no-wait"))
 		return run_op(a, OP(FAILBACK), "is failing back");
 	return run_and_await(
-		a, OP(FAILBACK), is_failed_back,
+		a, OP(FAILBACK), ASH_GOAL_FAILBACK,
 		"now replicates from the peer; the former contents are kept as snapshots");
 }
 

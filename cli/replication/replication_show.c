@@ -258,13 +258,6 @@ static json_t *volume_names(const Pb__Map *map, const uint64_t *ids, size_t coun
 	return names;
 }
 
-static const char *condition_of(const Pb__RecoveryPoint *p)
-{
-	if (ash_point_is_damaged(p))
-		return "damaged";
-	return ash_point_differs(p) ? "differs" : "ok";
-}
-
 static json_t *point_rows(const Pb__GroupStatus *g, const Pb__Map *map)
 {
 	json_t *rows = json_array();
@@ -279,21 +272,18 @@ static json_t *point_rows(const Pb__GroupStatus *g, const Pb__Map *map)
 				      json_pack("{s:o, s:o, s:s, s:o}", "number",
 						cli_json_number(p->number), "time",
 						cli_json_unix_time(p->unix_ms / 1000), "condition",
-						condition_of(p), "snapshots", names));
+						ash_point_condition(p), "snapshots", names));
 	}
 	return rows;
 }
 
-/* A source knows the name that it has asked for until a transfer tells it the actual one. */
 static json_t *pair_rows(const Pb__GroupStatus *g)
 {
-	bool source = g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
 	json_t *rows = json_array();
 
 	for (size_t i = 0; i < g->n_members; i++) {
 		const Pb__ReplicationMember *m = g->members[i];
-		const char *name =
-			!*m->peer_name && source && !m->existing ? m->remote_name : m->peer_name;
+		const char *name = ash_member_peer_name(g, m);
 
 		json_array_append_new(rows, json_pack("{s:o, s:o}", "volume",
 						      cli_json_text(m->volume_name), "peer_volume",

@@ -77,6 +77,15 @@ static inline uint64_t ash_outage_since(uint64_t then_ms, uint64_t now_ms, uint6
 	return then_ms <= end_ms || then_ms > now_ms ? outage_ms : 0;
 }
 
+/* A source knows the name that it has asked for until a transfer tells it the actual one. */
+static inline const char *ash_member_peer_name(const Pb__GroupStatus *g,
+					       const Pb__ReplicationMember *m)
+{
+	bool is_source = g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE;
+
+	return !*m->peer_name && is_source && !m->existing ? m->remote_name : m->peer_name;
+}
+
 /* @point may be NULL. */
 static inline Pb__PointVolume *ash_point_volume(const Pb__RecoveryPoint *point, uint64_t key)
 {

@@ -45,6 +45,13 @@ static inline bool ash_point_differs(const Pb__RecoveryPoint *point)
 	return point && ASH_PB_FIND(point, volumes, differs, true);
 }
 
+static inline const char *ash_point_condition(const Pb__RecoveryPoint *point)
+{
+	if (ash_point_is_damaged(point))
+		return "damaged";
+	return ash_point_differs(point) ? "differs" : "ok";
+}
+
 /* 0: the group has no schedule. */
 static inline uint32_t ash_verify_interval_s(const Pb__ReplicationGroup *g)
 {

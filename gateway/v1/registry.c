@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Every resource and kind of operation, in the order of the reference. */
+#include "gateway/v1/resources/replication.h"
 #include "gateway/v1/resources/storage.h"
 
 extern const struct v1_operation v1_migration;
@@ -27,6 +28,9 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_mdm,
 	&v1_clock,
 	&v1_event,
+	&v1_peer,
+	&v1_replication_group,
+	&v1_replication_daemon,
 	NULL,
 };
 
@@ -54,6 +58,12 @@ const struct v1_operation *const v1_operations[] = {
 	&v1_shutdown,
 	&v1_wait_healthy,
 	&v1_wait_rebalanced,
+	&v1_pairing,
+	&v1_replication_sync,
+	&v1_replication_full_copy,
+	&v1_replication_verify,
+	&v1_replication_failover,
+	&v1_replication_failback,
 	NULL,
 };
 /* clang-format on */

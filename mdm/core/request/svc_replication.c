@@ -257,6 +257,15 @@ void admin_peer_applied(struct svc_call *call)
 	char token[MDM_PEER_TOKEN_TEXT] = "", *addresses[SDR_DAEMONS_MAX];
 	Pb__Peer self = PB__PEER__INIT;
 
+	/* The receipt of an idempotency key does not store the secret. */
+	if (call->cmd->peer->op == PB__PEER_OP__PEER_TOKEN && !call->cmd->peer->token.len) {
+		struct ash_error err = ash_error_make(
+			ASH_E_STATE, "an earlier attempt has created the token, which is shown "
+				     "only once; create another");
+
+		svc_call_error(call, &err);
+		return;
+	}
 	if (call->cmd->peer->op == PB__PEER_OP__PEER_TOKEN && identity) {
 		self.system = call->svc->st->system->uuid;
 		self.key = identity->key;

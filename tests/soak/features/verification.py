@@ -41,6 +41,17 @@ def full_copy(soak):
     session(soak).sync("--full")
 
 
+@action(0.3, when=lambda soak: is_running(soak) and not soak.faults.keys() - {"away"})
+def withdraw_full_copy(soak):
+    """The pause keeps the copy from completing first."""
+    session(soak).at_target("replication", "pause", GROUP)
+    session(soak).at_source("replication", "sync", GROUP, "--full")
+    if at_source(soak)["full_copy_requested"]:
+        session(soak).at_source("replication", "sync", GROUP, "--cancel")
+    session(soak).at_target("replication", "resume", GROUP)
+    session(soak).sync()
+
+
 @check
 def copies_are_equal(soak):
     if is_running(soak):

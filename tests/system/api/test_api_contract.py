@@ -1,0 +1,318 @@
+# SPDX-License-Identifier: MIT
+"""Every operation of the OpenAPI document: with every role, and with bad input. Native checks each reply's schema."""
+import contextlib
+import copy
+import fnmatch
+import json
+import os
+import pathlib
+import random
+import re
+import socket
+import warnings
+
+import jsonschema
+import pytest
+
+from lib.access import PASSWORD, ROLES, create_user
+from lib.api_examples import MISSING, Examples
+from lib.cluster import DevCluster
+from lib.env import LONG
+from lib.native_api import Native
+from lib.replication import SMALL, pair
+
+pytestmark = pytest.mark.ci
+
+SUPER = {"SuperUser"}
+SECURITY, ADMIN = SUPER | {"Security"}, SUPER | {"Administrator"}
+FRONTEND, BACKEND = ADMIN | {"Configure", "FrontendConfig"}, ADMIN | {"Configure", "BackendConfig"}
+EVERYONE = set(ROLES)
+
+# The roles of docs/users.md. Those that may change a collection, where all may read it:
+CHANGERS = {
+    "volumes deleted-volumes snapshot-policies transfers sdcs mappings targets target-nodes": FRONTEND,
+    "replication-groups": FRONTEND,
+    "pools protection-domains fault-sets sdss sds-addresses devices caches system": BACKEND,
+    "mdms": ADMIN,
+    "peers": ADMIN | SECURITY,
+    "alerts": EVERYONE - {"Monitor"},
+    "clock": SUPER,
+    "status events scrubs paths operations replication-daemons": set(),
+}
+# Exceptions and other collections, by METHOD:PATH. The first match counts.
+ALLOWED = {
+    "POST:/mdms/*-leadership POST:/mdms/*-address": BACKEND,
+}
+
+
+def allowed(operation):
+    """None if the tables do not say."""
+    for patterns, roles in ALLOWED.items():
+        if any(fnmatch.fnmatch(f"{operation.method}:{operation.path}", pattern) for pattern in patterns.split()):
+            return roles
+    return next((roles if operation.changes else EVERYONE for collections, roles in CHANGERS.items()
+                 if operation.collection in collections.split()), None)
+
+
+def stated(cluster):
+    """A new collection is left alone until the tables have it: its operations might end the tests' logins."""
+    operations = cluster.examples.operations.values()
+    if missing := [operation.name for operation in operations if allowed(operation) is None]:
+        warnings.warn(f"not tested until their roles are stated: {missing}")
+    return [operation for operation in operations if allowed(operation) is not None]
+
+
+def make_examples(cluster, stack):
+    api = Native(cluster, login=("SuperUser", PASSWORD))
+    pool = api.named("/pools", "pool1")["id"]
+
+    def address():
+        """Of a port that is ours, and refuses connections."""
+        held = stack.enter_context(socket.socket())
+        held.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{held.getsockname()[1]}"
+
+    def deleted_volume():
+        api.patch(f"/pools/{pool}", undelete_retention_seconds=3600)
+        volume = examples.make("volumes")
+        api.delete(f"/volumes/{volume}")
+        return volume
+
+    def disk():
+        path = pathlib.Path(cluster.logs, f"{examples.name()}.img")
+        with path.open("wb") as file:
+            file.truncate(1 << 30)
+        return str(path)
+
+    def sds(name):
+        return api.named("/sdss", name)["id"]
+
+    def device():
+        """In a pool without data, on an SDS that runs."""
+        domain = api.get(f"/pools/{pool}")["protection_domain_id"]
+        return {"sds_id": sds("sds1"), "pool_id": examples.create("create_pool", protection_domain_id=domain),
+                "path": disk()}
+
+    def cache():
+        added = api.post("/devices", **device())
+        api.wait(added)
+        return {"sds_id": added["sds_id"], "path": disk(), "mode": "read", "device_ids": [added["id"]]}
+
+    initiator = {"name": "iqn.2004-10.com.example:host", "secret": "host-secret-0123"}
+    inputs = {
+        "create_volume": lambda: {"pool_id": pool},
+        "create_pool": lambda: {"pgs": 16},
+        "create_target": lambda: {"initiators": [initiator]},
+        "remove_initiators_target": lambda: {"initiators": [initiator["name"]]},
+        "create_snapshot_policy": lambda: {"paused": True, "every_seconds": 3600},
+        "create_sds": lambda: {"address": address()},
+        "create_sds_address": lambda: {"sds_id": sds("sds3"), "address": address()},
+        "create_device": device,
+        "create_cache": cache,
+        "test_network_sds": lambda: {"to_sds_id": sds("sds2"), "duration_ms": 10},
+        "accept_clock": lambda: {"caller_unix_ms": 1},
+        "create_replication_group": lambda: {"members": [{"volume_id": examples.make("volumes")}], "rpo_seconds": 3600},
+    }
+    examples = Examples(api, inputs, {
+        "deleted-volumes": deleted_volume,
+        "test_network_sds": lambda: sds("sds1"),
+        "get_operation": lambda: f"migration.{examples.subject('volumes')}.{pool}",
+    })
+    return examples
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    options = (*SMALL, "--device-size", "64GiB", "--secure", "--sdr", "1")
+    with contextlib.ExitStack() as stack:
+        made = DevCluster(tmp_path_factory.mktemp("contract") / "cluster", *options, "--gateway", "--targets", "1")
+        stack.callback(made.down)
+        peer = DevCluster(tmp_path_factory.mktemp("contract-peer") / "cluster", *options)
+        stack.callback(peer.down)
+        pair(made, peer)
+        for role in ROLES:
+            create_user(made, role, role)
+        made.examples = make_examples(made, stack)
+        made.roles = {role: Native(made, login=(role, PASSWORD)) for role in ROLES}
+        yield made
+
+
+def outcome(response):
+    return "ok" if response.ok else response.json()["code"]
+
+
+# ---------------------------------------------------------------- bad input
+
+SEED = int(os.environ.get("ASHLAR_SEED", 1))
+# No text is a host name, an address or an absolute path.
+TEXTS = ["", " ", "no such thing", "%s%n %", "a\nb", "\x01\x7f", "ü 💾", "\" ' \\", "-1 ", "1 e9", "!" * 64, "é" * 3000]
+VALUES = [None, True, 0, -1, 1.5, 2**31, 2**32, 2**53, 2**63 - 1, -2**63, 1e300, [], [None], [[]], [0, "a b"], {},
+          {"a b": {}}, {"": ""}, *TEXTS]
+BAD_IDS = ["0", "-1", "01", "1.0", "1e3", "%20", "%00", "%ff", "..%2f", "18446744073709551616", "9" * 3000, "a.1.", "é"]
+BAD_BODIES = [b"{", b"[]", b"1", b'"a"', b'{"a":1,"a":2}', b'{"\xff":1}', b'{"a":"\\u0000"}', b'{"a":"\\ud800"}',
+              b'{"a":1' + b"0" * 30 + b"}", b'{"a":NaN}', b"[" * 100_000, b"{}{}", b"\0"]
+BAD_HEADERS = ["", "x", "Bearer", "Bearer T", "Bearer " + "f" * 5000, "Basic !", "\xe9 \xff", "a\tb", '"', "x" * 40_000]
+
+
+def candidates(schema):
+    """Values of every type, and those at and around the schema's limits."""
+    edges = [schema[key] + step for key in ("minimum", "maximum") if key in schema for step in (-1, 0, 1)]
+    edges += ["!" * (schema[key] + step) for key in ("minLength", "maxLength") if key in schema for step in (-1, 0, 1)]
+    edges += [[None] * (schema["maxItems"] + 1)] if "maxItems" in schema else []
+    return edges + schema.get("enum", []) + VALUES
+
+
+def places(schema, path=()):
+    """The path and the schema of every member and item, at any depth."""
+    for key, inner in [*schema.get("properties", {}).items(), *([(0, schema["items"])] if "items" in schema else [])]:
+        yield (*path, key), inner
+        yield from places(inner, (*path, key))
+
+
+def replaced(examples, schema, values, path, value):
+    if not path:
+        return value
+    values = copy.copy(values or examples.value(schema))
+    inner = schema["items"] if path[0] == 0 else schema["properties"][path[0]]
+    present = values[0] if path[0] == 0 else values.get(path[0])
+    values[path[0]] = replaced(examples, inner, present, path[1:], value)
+    return values
+
+
+def is_valid(operation, schema, value):
+    if not operation.in_body:
+        if "integer" in schema["type"] and re.fullmatch("[0-9]+", value):
+            value = int(value)
+        elif "boolean" in schema["type"]:
+            value = {"true": True, "false": False}.get(value, value)
+    checker = jsonschema.FormatChecker(["uuid"])
+    return jsonschema.Draft202012Validator(schema, format_checker=checker).is_valid(value)
+
+
+class Abuse:
+    """Of one operation. Each method yields its mistakes."""
+
+    def __init__(self, cluster, operation):
+        self.examples, self.operation, self.monitor = cluster.examples, operation, cluster.roles["Monitor"]
+        self.api, self.random = cluster.examples.api, random.Random(f"{SEED} {operation.name}")
+        if operation.method == "POST" and operation.path == f"/{operation.collection}":
+            self.examples.subject(operation.collection)  # shows whether the test can make such objects
+        self.subject = self.examples.subject_of(operation)
+        self.values = self.examples.input(operation, self.subject)
+        # Otherwise a refusal may be about the missing object.
+        self.complete = MISSING not in json.dumps([self.subject, self.values])
+
+    def some(self, choices, count=1):
+        return choices if LONG else self.random.sample(choices, min(count, len(choices)))
+
+    def refused(self, what, field, values, **options):
+        response = self.operation.send(self.api, self.subject, values, **options)
+        named = not response.ok and re.match(re.escape(field) + r"($|[.[])", response.json().get("field", ""))
+        if not 400 <= response.status_code < 500 or (self.complete and not (named and outcome(response) == "invalid")):
+            yield f"{what!r:.200}", response.text[:300]
+
+    def wrong_values(self):
+        """What the schema rejects must be refused by name. What it accepts must not break anything."""
+        operation = self.operation
+        # Only objects that the test makes get arbitrary settings.
+        spare = operation.method != "DELETE" and any(
+            collection == operation.collection and (ident == self.subject or operation.path == f"/{collection}")
+            for collection, ident in self.examples.made)
+        for path, schema in self.some(list(places(operation.schema)), 12):
+            choices = candidates(schema)
+            if not operation.in_body:
+                choices = [value if isinstance(value, str) else json.dumps(value) for value in choices]
+            self.random.shuffle(choices)
+            valid, invalid = [], []
+            for value in choices if LONG else choices[:8]:
+                (valid if is_valid(operation, schema, value) else invalid).append(value)
+            field = "".join("[0]" if key == 0 else f".{key}" for key in path)[1:]
+            for value in self.some(invalid):
+                if value is not None or "x-only-with" not in schema:
+                    values = replaced(self.examples, operation.schema, self.values, path, value)
+                    yield from self.refused((field, value), field, values)
+            for value in self.some(valid):
+                fresh = {"name": self.examples.name()} if "name" in self.values else {}
+                values = replaced(self.examples, operation.schema, self.values | fresh, path, value)
+                response = operation.send(self.api if spare or not operation.changes else self.monitor, self.subject,
+                                          values)
+                if response.status_code >= 500:
+                    yield f"{(field, value)!r:.200}", response.text[:300]
+
+    def wrong_members(self):
+        unknown = self.some(["colour", "Name", "a b", "ü", "%n"])[0]
+        yield from self.refused("an unknown member", unknown, self.values | {unknown: 1})
+        for name in self.some(self.operation.schema["required"]):
+            rest = {key: value for key, value in self.values.items() if key != name}
+            yield from self.refused("a missing member", name, rest)
+        if self.operation.in_body:
+            yield from self.refused("a query", "force", self.values, params={"force": "true"})
+        for name in self.some([] if self.operation.in_body else list(self.operation.schema["properties"])):
+            yield from self.refused("a repeated parameter", name, self.values | {name: ["1", "1"]})
+
+    def wrong_envelopes(self):
+        """With an unknown member, so that no request takes effect."""
+        operation, values = self.operation, self.values | {"colour": 1}
+        cases = [(ident, {}, 404) for ident in self.some(BAD_IDS) if self.subject]
+        if operation.changes:
+            cases += [(self.subject, {"json": None, "data": body}, 400) for body in self.some(BAD_BODIES)]
+        for name in [*self.some(["Authorization", "Content-Type", "Accept", "Cookie"]), *operation.headers]:
+            cases += [(self.subject, {"headers": {name: value}}, None) for value in self.some(BAD_HEADERS)]
+        for subject, options, status in cases:
+            response = operation.send(self.api, subject, self.values if status == 404 else values, **options)
+            if not 400 <= response.status_code < 500 or status not in (None, response.status_code):
+                yield f"{(subject, options)!r:.200}", response.text[:300]
+
+
+def test_bad_input_is_refused_by_name(cluster):
+    """ASHLAR_SEED chooses other cases, and ASHLAR_TEST_LONG=1 all."""
+    mistakes, pids = [], cluster.pids()
+    for operation in stated(cluster):
+        abuse = Abuse(cluster, operation)
+        for check in (abuse.wrong_members, abuse.wrong_envelopes, abuse.wrong_values):
+            mistakes += [(operation.name, *mistake) for mistake in check()]
+    assert not mistakes, "\n".join(map(str, mistakes))
+    assert [name for name, pid in pids.items() if not os.path.exists(f"/proc/{pid}/exe")] == []
+
+
+# ---------------------------------------------------------------- roles
+
+def try_roles(cluster, operation, expected):
+    """Those that must be refused come first, while the object is unchanged, and share one input."""
+    examples, outcomes = cluster.examples, {}
+    subject = values = None
+    for role in sorted(ROLES, key=lambda role: role in expected):
+        for _ in range(2):  # the object may have been deleted or, like an alert, have ended by itself
+            if values is None:
+                subject = examples.subject_of(operation)
+                values = examples.input(operation, subject)
+            outcomes[role] = outcome(operation.send(cluster.roles[role], subject, values))
+            if outcomes[role] != "not_found" or examples.subject_of(operation) == subject:
+                break
+            values = None
+    return outcomes
+
+
+def test_every_operation_with_every_role(cluster):
+    """The gateway refuses some requests before the MDM sees them. Those must be few, and the same for every role."""
+    operations = sorted(stated(cluster), key=lambda each: (each.changes, each.method == "DELETE"))
+    mistakes, unreached = {}, {}
+    for operation in operations:
+        outcomes = try_roles(cluster, operation, allowed(operation))
+        admitted = {role for role in ROLES if outcomes[role] != "forbidden"}
+        if {"internal", "unavailable", "unauthenticated"} & set(outcomes.values()):
+            mistakes[operation.name] = outcomes
+        elif len(set(outcomes.values())) == 1 and outcomes["SuperUser"] not in ("ok", "forbidden"):
+            unreached[operation.name] = outcomes["SuperUser"]
+        elif admitted != allowed(operation):
+            mistakes[operation.name] = outcomes
+    succeeded = set().union(*(api.called for api in cluster.roles.values()))
+    print(f"{len(operations)} operations, {len(succeeded)} succeeded; refused before authorization: {unreached}")
+    assert not mistakes, "\n".join(map(str, mistakes.items()))
+    assert len(unreached) <= len(operations) // 10, unreached
+
+
+def test_every_operation_needs_a_token(cluster):
+    anonymous = Native(cluster, token="none")
+    assert {outcome(operation.send(anonymous, MISSING, {})) for operation in stated(cluster)
+            if not operation.public} == {"unauthenticated"}

@@ -341,7 +341,6 @@ int cli_mdm_recover(const struct cli_args *a);
 /* Verbs of SDSs and fault sets. */
 int cli_enter_maintenance(const struct cli_args *a);
 int cli_exit_maintenance(const struct cli_args *a);
-const char *cli_maintenance_name(const Pb__Sds *sds);
 #define CLI_ENTER_OPTS                                                                             \
 	{.name = "protected",                                                                      \
 	 .type = CLI_FLAG,                                                                         \

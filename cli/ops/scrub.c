@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar scrub: reading and comparing all copies in the background. */
+#include "common/map/scrub.h"
+
 #include "cli/core/settings.h"
 
 #define DAY_S 86400u
@@ -97,53 +99,34 @@ static const struct cli_col show_cols[] = {
 	{0},
 };
 
-struct sum {
-	uint64_t done, total, rounds, differing, lost;
-	bool asked; /* a start is not carried out everywhere yet */
-};
-
-static struct sum sum_of(const struct cli_facts *f, const Pb__Pool *pool)
+static struct ash_scrub_sum sum_of(const struct cli_facts *f, const Pb__Pool *pool)
 {
-	struct sum sum = {.rounds = UINT64_MAX};
+	struct ash_scrub_sum sum = {0};
 
 	for (size_t i = 0; i < f->status->n_devices; i++) {
 		const Pb__DeviceStats *s = f->status->devices[i];
-		uint64_t of = 0;
+		const Pb__Device *dev = cli_find(f->map->devices, f->map->n_devices, s->device);
 
-		for (size_t k = 0; k < f->map->n_devices; k++)
-			if (f->map->devices[k]->id == s->device)
-				of = f->map->devices[k]->pool;
-		if (of != pool->id)
-			continue;
-		sum.done += s->scrub_done < s->scrub_total ? s->scrub_done : s->scrub_total;
-		sum.total += s->scrub_total;
-		sum.differing += s->scrub_differing;
-		sum.lost += s->scrub_lost;
-		if (s->scrub_rounds < sum.rounds)
-			sum.rounds = s->scrub_rounds;
-		sum.asked |= s->scrub_total && pool->scrub && s->scrub_run != pool->scrub->run;
+		if (dev && dev->pool == pool->id)
+			ash_scrub_sum_add(&sum, pool, s);
 	}
-	if (sum.rounds == UINT64_MAX)
-		sum.rounds = 0;
 	return sum;
 }
 
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__Pool *p = object;
-	struct sum sum = sum_of(f, p);
-	const char *state = !p->scrub	       ? "unknown"
-			    : p->scrub->paused ? "paused"
-			    : sum.asked	       ? "running"
-					       : "scheduled";
+	struct ash_scrub_sum sum = sum_of(f, p);
+	const char *state = ash_scrub_state_name(&sum, p);
 	bool told = cli_told(f->status, p->id);
 	json_t *row = json_pack(
 		"{s:o, s:o, s:o, s:s, s:o, s:o, s:o, s:o, s:o}", "id", cli_json_number(p->id),
 		"name", cli_json_text(p->name), "protection_domain",
 		cli_json_text(cli_domain_name(f->map, p->domain)), "state", state, "done_bytes",
-		cli_json_known(told, sum.done), "total_bytes", cli_json_known(told, sum.total),
-		"rounds", cli_json_known(told, sum.rounds), "different_blocks",
-		cli_json_known(told, sum.differing), "lost_blocks", cli_json_known(told, sum.lost));
+		cli_json_known(told, sum.done_bytes), "total_bytes",
+		cli_json_known(told, sum.total_bytes), "rounds", cli_json_known(told, sum.rounds),
+		"different_blocks", cli_json_known(told, sum.different_blocks), "lost_blocks",
+		cli_json_known(told, sum.lost_blocks));
 
 	if (p->scrub) {
 		json_object_set_new(row, "days", cli_json_number(p->scrub->period_s / DAY_S));

@@ -101,6 +101,8 @@ def test_io_rates_and_scrub(cluster, api):
     scrub = api.get(f"/scrubs/{pool}")
     assert scrub["rounds"] and (scrub["state"], scrub["different_blocks"], scrub["lost_blocks"]) == ("scheduled", 0, 0)
     assert [item["pool_id"] for item in api.all("/scrubs")] == [pool]
+    shown = cluster.ashlar("scrub", "show", "pool1")
+    assert (shown["state"], shown["lost_blocks"]) == ("scheduled", 0) and shown["rounds"] >= scrub["rounds"]
 
 
 def test_the_life_of_a_device(cluster, api):

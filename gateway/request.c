@@ -3,10 +3,14 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <time.h>
 
 #include "common/attr/json.h"
+#include "common/base/clock.h"
 
 #define AUDIT_RECORDS_MAX 1000
+#define RESEND_NS 20000000000ull /* no attempt begins later */
+#define RESEND_PAUSE_NS 50000000
 
 bool gw_fail(struct gw_request *r, unsigned status, enum gw_code code, const char *fmt, ...)
 {
@@ -87,7 +91,7 @@ bool gw_load_cluster(struct gw_request *r)
 	return r->sample || gw_fail_mdm(r, &err);
 }
 
-Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err)
+static Pb__Reply *call_once(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err)
 {
 	Pb__Delegation delegation = PB__DELEGATION__INIT;
 	Pb__Request delegated = *req;
@@ -109,6 +113,54 @@ Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_erro
 	return reply;
 }
 
+static Pb__Reply *call_with_key(struct gw_request *r, const Pb__Request *req, uint32_t step,
+				struct ash_error *ret_err)
+{
+	uint64_t deadline_ns = ash_clock_ns() + RESEND_NS;
+	Pb__Idempotency key = r->idempotency.pb;
+	Pb__Request keyed = *req;
+	Pb__Reply *reply;
+
+	key.step = step;
+	keyed.idempotency = &key;
+	while (!(reply = call_once(r, &keyed, ret_err))) {
+		if (ret_err->code != ASH_E_UNREACHABLE)
+			return NULL;
+		if (ash_clock_ns() >= deadline_ns) {
+			*ret_err = ash_error_make(
+				ASH_E_UNREACHABLE,
+				"The MDM leader has not confirmed the change; repeat the request with the same " GW_IDEMPOTENCY_HEADER);
+			return NULL;
+		}
+		nanosleep(&(struct timespec){.tv_nsec = RESEND_PAUSE_NS}, NULL);
+	}
+	gw_idempotency_note_success(&r->idempotency, step, reply);
+	return reply;
+}
+
+Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err)
+{
+	uint32_t step = gw_idempotency_step(&r->idempotency, req);
+
+	r->idempotency.sent |= step != 0;
+	return step ? call_with_key(r, req, step, ret_err) : call_once(r, req, ret_err);
+}
+
+Pb__Reply *gw_call_receipt(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err)
+{
+	uint32_t step = req ? gw_idempotency_step(&r->idempotency, req) : 0;
+	Pb__Request query = PB__REQUEST__INIT;
+	Pb__Ping empty = PB__PING__INIT;
+
+	if (req && !step) {
+		*ret_err = ash_error_make(ASH_E_NOT_FOUND, "This change leaves no receipt");
+		return NULL;
+	}
+	query.r_case = PB__REQUEST__R_RECEIPT;
+	query.receipt = &empty;
+	return call_with_key(r, &query, step, ret_err);
+}
+
 bool gw_change(struct gw_request *r, const Pb__Request *req)
 {
 	struct ash_error err;
@@ -120,23 +172,29 @@ bool gw_change(struct gw_request *r, const Pb__Request *req)
 	return true;
 }
 
-Pb__Reply *gw_access_list(struct gw_request *r, Pb__AccessList list)
+Pb__Reply *gw_access_query(struct gw_request *r, Pb__AccessQuery *query)
 {
 	struct ash_error err = ash_error_make(ASH_E_INTERNAL, "Incomplete reply from the MDM");
-	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Reply *reply;
 
-	query.list = list;
-	query.limit = AUDIT_RECORDS_MAX;
 	req.r_case = PB__REQUEST__R_ACCESS_QUERY;
-	req.access_query = &query;
+	req.access_query = query;
 	reply = gw_call(r, &req, &err);
 	if (reply && reply->r_case == PB__REPLY__R_ACCESS)
 		return reply;
 	ash_pb_free(reply);
 	gw_fail_mdm(r, &err);
 	return NULL;
+}
+
+Pb__Reply *gw_access_list(struct gw_request *r, Pb__AccessList list)
+{
+	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
+
+	query.list = list;
+	query.limit = AUDIT_RECORDS_MAX;
+	return gw_access_query(r, &query);
 }
 
 json_t *gw_json_text(const char *text)

@@ -10,6 +10,7 @@
 #include "gateway/auth.h"
 #include "gateway/cluster/cache.h"
 #include "gateway/http/certificate.h"
+#include "gateway/native/idempotency.h"
 #include "gateway/recall.h"
 
 #define GW_PROXIES_MAX 16
@@ -94,7 +95,7 @@ struct gw_request {
 	struct gateway *gw;
 	/* Input. Absent headers are NULL. */
 	const char *method, *path, *peer;
-	const char *basic_user, *basic_password, *bearer, *cookie, *accept;
+	const char *basic_user, *basic_password, *bearer, *cookie, *accept, *idempotency_key;
 	bool csrf_header;
 	bool https; /* the client uses TLS, to this gateway or to a trusted proxy */
 	const char *data;
@@ -105,6 +106,7 @@ struct gw_request {
 	char follower[GW_ADDRESS_BYTES]; /* if not empty, gw_call() asks this MDM */
 	const char *token;
 	struct gw_user user;
+	struct gw_idempotency idempotency;
 	json_t *body;
 	struct gw_view *view;
 	struct gw_sample *sample;
@@ -130,11 +132,16 @@ void gw_clear_error(struct gw_request *r);
 bool gw_send(struct gw_request *r, json_t *value);
 /* Loads r->view and r->sample, or sets the error response. */
 bool gw_load_cluster(struct gw_request *r);
-/* gw_link_call() with the rights of r->user, who appears in the audit log. */
+/* gw_link_call() with the rights of r->user, who appears in the audit log. With r->idempotency, a
+ * change is made at most once, and is resent after a failover. */
 Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err);
+/* The outcome of @req if an earlier attempt made it, or with NULL that of the last change under
+ * r->idempotency. Otherwise ASH_E_NOT_FOUND. */
+Pb__Reply *gw_call_receipt(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err);
 /* These use gw_call() and set the error response. A list is in reply->access. */
 bool gw_change(struct gw_request *r, const Pb__Request *req);
 Pb__Reply *gw_access_list(struct gw_request *r, Pb__AccessList list);
+Pb__Reply *gw_access_query(struct gw_request *r, Pb__AccessQuery *query);
 
 /* Never NULL: bytes of a text that is not UTF-8 become question marks. */
 json_t *gw_json_text(const char *text);

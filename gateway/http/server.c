@@ -210,6 +210,7 @@ static void route(struct MHD_Connection *conn, struct gw_request *r)
 	r->cookie = MHD_lookup_connection_value(conn, MHD_COOKIE_KIND, GW_COOKIE);
 	r->csrf_header = header(conn, GW_CSRF_HEADER);
 	r->accept = header(conn, "Accept");
+	r->idempotency_key = header(conn, GW_IDEMPOTENCY_HEADER);
 	r->peer = client_address(conn, r->gw, address);
 	r->https = r->gw->tls || (is_from_proxy(conn, r->gw) && proxy_uses_tls(conn));
 	if (gw_after(r->path, V1_PREFIX)) {
@@ -244,6 +245,8 @@ static enum MHD_Result queue(struct MHD_Connection *conn, const struct gw_reques
 	/* Never Basic: a browser would cache the password and send it with cross-site requests. */
 	if (r->status == 401)
 		MHD_add_response_header(response, "WWW-Authenticate", "Bearer");
+	if (r->idempotency.replayed)
+		MHD_add_response_header(response, GW_REPLAYED_HEADER, "true");
 	if (*r->set_cookie)
 		MHD_add_response_header(response, "Set-Cookie", r->set_cookie);
 	result = MHD_queue_response(conn, r->status, response);

@@ -2,8 +2,7 @@
 /* Passes requests in JSON to the MDM, which validates and authorizes them. */
 #include <string.h>
 
-#include "common/tls/cert.h"
-#include "common/tls/token.h"
+#include "gateway/native/join_token.h"
 #include "gateway/native/native.h"
 #include "gateway/native/pb_json.h"
 
@@ -40,7 +39,7 @@ static bool check(struct gw_request *r, const Pb__Request *req)
 	bool reads_audit = req->r_case == PB__REQUEST__R_ACCESS_QUERY &&
 			   req->access_query->list != PB__ACCESS_LIST__LIST_SYSLOG;
 
-	if (use_of(req) == REFUSED || req->delegation)
+	if (use_of(req) == REFUSED || req->delegation || req->idempotency)
 		return gw_fail(r, 400, GW_E_UNSUPPORTED, "The gateway does not relay this request");
 	r->audit = use_of(req) == CHANGES;
 	if (r->user.has_ticket)
@@ -87,51 +86,17 @@ bool gw_serve_mdm(struct gw_request *r)
 	return true;
 }
 
-/* Sets what the token's holder needs to find and to trust the MDMs. */
-static bool describe_cluster(struct gw_request *r, struct ash_token *token, bool *ret_rotating)
-{
-	Pb__Request req = PB__REQUEST__INIT;
-	Pb__Ping empty = PB__PING__INIT;
-	const Pb__SecurityStatus *s;
-	Pb__Reply *reply;
-
-	req.r_case = PB__REQUEST__R_SECURITY_STATUS;
-	req.security_status = &empty;
-	reply = relay(r, &req);
-	if (!reply)
-		return false;
-	if (reply->r_case != PB__REPLY__R_SECURITY) {
-		ash_pb_free(reply);
-		return gw_fail(r, 500, GW_E_STATE, "Incomplete reply from the MDM");
-	}
-	s = reply->security;
-	ash_cert_fingerprint(s->ca_certificate.data, s->ca_certificate.len, token->ca_fingerprint);
-	for (size_t i = 0; i < s->n_mdm_addresses; i++)
-		snprintf(token->mdms + strlen(token->mdms),
-			 sizeof(token->mdms) - strlen(token->mdms), "%s%s", i ? "," : "",
-			 s->mdm_addresses[i]);
-	*ret_rotating = s->phase == PB__TRUST_PHASE__TRUST_ACCEPT;
-	ash_pb_free(reply);
-	return true;
-}
-
-/* Only the hash of the secret goes to the MDM. */
 static bool mint(struct gw_request *r, const Pb__SecurityChange *wanted)
 {
-	struct ash_token token = {.kind = wanted->token->kind};
 	Pb__SecurityChange change = *wanted;
 	Pb__JoinToken terms = *wanted->token;
 	Pb__Request req = PB__REQUEST__INIT;
-	uint8_t hash[ASH_DIGEST_BYTES];
-	char text[ASH_TOKEN_TEXT];
-	bool rotating = false;
+	struct gw_join_token token;
 	Pb__Reply *reply;
 
-	if (!describe_cluster(r, &token, &rotating))
+	if (!gw_join_token_generate(r, terms.kind, &token))
 		return false;
-	ash_crypto_random(token.secret, sizeof(token.secret));
-	ash_crypto_sha256(token.secret, sizeof(token.secret), hash);
-	terms.hash = (ProtobufCBinaryData){sizeof(hash), hash};
+	terms.hash = (ProtobufCBinaryData){sizeof(token.hash), token.hash};
 	change.op = PB__SECURITY_OP__SECURITY_TOKEN_CREATE;
 	change.token = &terms;
 	req.r_case = PB__REQUEST__R_SECURITY;
@@ -140,8 +105,7 @@ static bool mint(struct gw_request *r, const Pb__SecurityChange *wanted)
 	if (!reply)
 		return false;
 	ash_pb_free(reply);
-	return gw_send(r, json_pack("{s:s, s:b}", "token", ash_token_format(&token, text),
-				    "rotating", rotating));
+	return gw_send(r, json_pack("{s:s, s:b}", "token", token.text, "rotating", token.rotating));
 }
 
 bool gw_serve_token(struct gw_request *r)

@@ -107,23 +107,23 @@ static const char *field_of(const struct v1_call *c, int code)
 
 bool v1_send(struct v1_call *c, const Pb__Request *req)
 {
+	const char *operation = json_string_value(json_object_get(c->result, "operation_id"));
 	struct ash_error err;
+	Pb__Reply *reply;
 
-	ash_pb_free(c->reply);
-	c->reply = gw_call(c->r, req, &err);
+	/* A repeat cannot work the operation out once the subject is gone. */
+	c->r->idempotency.pb.memo = (char *)operation;
+	reply = gw_call(c->r, req, &err);
+	c->r->idempotency.pb.memo = NULL;
 	if (c->action && !c->action->reads && !c->resource->keeps_sample)
 		gw_cache_expire_sample(&c->r->gw->cache);
-	if (!c->reply) {
+	if (!reply) {
 		gw_fail_mdm(c->r, &err);
 		if (field_of(c, err.code))
 			gw_set_text(c->r->error, "field", field_of(c, err.code));
 		return false;
 	}
-	if (c->reply->r_case != PB__REPLY__R_ADMIN)
-		return true;
-	c->created = c->reply->admin->n_ids ? c->reply->admin->ids[0] : c->reply->admin->id;
-	if (*c->reply->admin->note)
-		gw_set_text(c->result, "note", c->reply->admin->note);
+	v1_take_reply(c, reply);
 	return true;
 }
 
@@ -137,7 +137,9 @@ static bool send_input(struct v1_call *c, const struct ash_attr *attrs, enum ash
 
 	if (use != ASH_FOR_ACTION)
 		ash_attrs_mark_defaults(attrs, use, values, v1_features(c), req);
-	ok = ok && (!c->action->prepare || c->action->prepare(c, req)) && v1_send(c, req);
+	if (ok)
+		ok = !c->action->prepare || c->action->prepare(c, req) ? v1_send(c, req)
+								       : v1_recall(c, req);
 	ash_pb_free(req);
 	return ok;
 }
@@ -187,7 +189,7 @@ static bool send_action(struct v1_call *c)
 	const struct ash_attr *attrs = v1_input_of(c->resource, c->action, &use);
 
 	if (c->action->run)
-		return c->action->run(c);
+		return c->action->run(c) || (!c->r->idempotency.sent && v1_recall(c, NULL));
 	return use == ASH_FOR_PATCH ? send_patch(c) : send_input(c, attrs, use, c->args, NULL);
 }
 
@@ -197,25 +199,28 @@ static bool answer_with(struct v1_call *c, const struct v1_resource *resource, u
 	const struct gw_object *o = table ? gw_table_find(table, id) : NULL;
 	json_t *json;
 
-	if (!o)
-		return table && v1_fail(c, V1_GONE, NULL,
-					"The change succeeded, but %s %" PRIu64 " no longer exists",
-					resource->table->name, id);
+	if (!table)
+		return false;
+	if (!o) {
+		v1_fail(c, V1_GONE, NULL,
+			"The change succeeded, but %s %" PRIu64 " no longer exists",
+			resource->table->name, id);
+		if (id)
+			gw_set(c->r->error, "id", ash_json_id(id));
+		return false;
+	}
 	json = v1_describe(c, resource, o);
 	json_object_update(json, c->result);
 	return gw_send(c->r, json);
 }
 
-bool v1_perform(struct v1_call *c)
+bool v1_answer(struct v1_call *c, uint64_t subject)
 {
 	const struct v1_action *action = c->action;
 	const struct v1_resource *made =
 		action == c->resource->create ? c->resource : action->returns;
 	bool patch = action == c->resource->patch;
-	uint64_t subject = c->object ? c->object->id : 0;
 
-	if (!send_action(c))
-		return false;
 	if (!action->reads && (made || patch || action->finish) && !v1_reload(c))
 		return false;
 	if (action->finish && !action->finish(c))
@@ -226,4 +231,11 @@ bool v1_perform(struct v1_call *c)
 		return gw_send(c->r, json_incref(c->result));
 	c->r->status = 201;
 	return answer_with(c, made, c->created);
+}
+
+bool v1_perform(struct v1_call *c)
+{
+	uint64_t subject = c->object ? c->object->id : 0;
+
+	return send_action(c) && v1_answer(c, subject);
 }

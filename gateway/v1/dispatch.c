@@ -105,7 +105,8 @@ static bool check_role(struct v1_call *c)
 {
 	const struct gw_user *user = &c->r->user;
 
-	return c->action->reads || user->has_ticket || user->role != ASH_USER_MONITOR ||
+	return c->action->reads || c->action->personal || user->has_ticket ||
+	       user->role != ASH_USER_MONITOR ||
 	       v1_fail(c, V1_FORBIDDEN, NULL, "Permission denied: the Monitor role is read-only");
 }
 
@@ -129,6 +130,32 @@ static const struct v1_action *action_of_method(const struct v1_call *c, bool ha
 	return is_method(c, "DELETE") ? c->resource->remove : NULL;
 }
 
+/* The input of a repeat may refer to objects that have been deleted since the first attempt. */
+static bool accept_input(struct v1_call *c)
+{
+	if (read_input(c))
+		return true;
+	if (c->is_repeat || !v1_recall(c, NULL))
+		return false;
+	json_decref(c->args);
+	return read_input(c);
+}
+
+static bool serve_action(struct v1_call *c, const struct target *t, bool has_subject)
+{
+	if (!check_role(c) || !v1_read_key(c))
+		return false;
+	if (has_subject && !find_object(c, t->id))
+		return v1_recall(c, NULL) && accept_input(c) && v1_answer(c, ash_id_parse(t->id));
+	if (!check_feature(c) || !accept_input(c))
+		return false;
+	/* Hooks expect the objects in the input to exist, and only these two can have steps left.
+	 */
+	if (c->is_repeat && !c->action->run && c->action != c->resource->patch)
+		return v1_answer(c, c->object ? c->object->id : 0);
+	return v1_perform(c);
+}
+
 static bool serve_target(struct v1_call *c, const struct target *t)
 {
 	bool has_subject = t->id || c->resource->singleton;
@@ -145,8 +172,7 @@ static bool serve_target(struct v1_call *c, const struct target *t)
 	if (t->name && !is_method(c, c->action->reads ? "GET" : "POST"))
 		return wrong_method(c);
 	c->r->audit = !c->action->reads;
-	return check_role(c) && (!has_subject || find_object(c, t->id)) && check_feature(c) &&
-	       read_input(c) && v1_perform(c);
+	return serve_action(c, t, has_subject);
 }
 
 static bool serve_path(struct v1_call *c, char *path)

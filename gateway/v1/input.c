@@ -34,6 +34,8 @@ static bool exists(void *call, const char *table, uint64_t id)
 {
 	struct v1_call *c = call;
 
+	if (c->is_repeat) /* they did exist */
+		return true;
 	for (const struct v1_resource *const *resource = v1_resources; *resource; resource++)
 		if (!strcmp((*resource)->table->name, table) && !(*resource)->load)
 			return gw_view_find(c->r->view, (*resource)->kind, id);

@@ -166,6 +166,10 @@ static void add_action(struct document *d, struct place *p, const struct v1_reso
 				  response_of(d, p, action, shown));
 	if (action->feature)
 		gw_set_text(operation, "x-feature", ash_gate_names(action->feature, features));
+	if (v1_takes_key(action))
+		add_parameter(operation, "header", &v1_key_header);
+	if (action->anonymous)
+		gw_set(operation, "security", json_array());
 	if (action->reads || action == resource->remove)
 		return add_query(operation, action->params);
 	if (!attrs)

@@ -22,6 +22,8 @@ static const struct {
 	[V1_UNSUPPORTED] = {"unsupported", 409, "The cluster lacks a feature that this needs"},
 	[V1_GONE] = {"gone", 410, "The change succeeded, but its object has since been deleted"},
 	[V1_TOO_LARGE] = {"too_large", 413, "The request is too large"},
+	[V1_IDEMPOTENCY_KEY_REUSED] = {"idempotency_key_reused", 422,
+				       "The idempotency key was used for a different request"},
 	[V1_TOO_MANY_REQUESTS] = {"too_many_requests", 429, "There are too many requests"},
 	[V1_INTERNAL] = {"internal", 500, "An internal error occurred"},
 	[V1_UNAVAILABLE] = {"unavailable", 503,
@@ -50,6 +52,8 @@ static enum v1_problem of_refusal(int code)
 		return V1_UNAVAILABLE;
 	case ASH_E_DENIED:
 		return V1_FORBIDDEN;
+	case ASH_E_KEY_REUSED:
+		return V1_IDEMPOTENCY_KEY_REUSED;
 	case ASH_E_UNSUPPORTED:
 		return V1_UNSUPPORTED;
 	default:
@@ -118,10 +122,11 @@ void v1_make_problem(struct gw_request *r)
 
 	r->status = problems[problem].status;
 	r->content_type = "application/problem+json";
-	r->error = json_pack("{s:s+, s:s, s:i, s:O, s:s, s:O*}", "type", V1_PREFIX "reference#",
-			     problems[problem].code, "title", problems[problem].title, "status",
-			     r->status, "detail", json_object_get(error, "message"), "code",
-			     problems[problem].code, "field", json_object_get(error, "field"));
+	r->error = json_pack(
+		"{s:s+, s:s, s:i, s:O, s:s, s:O*, s:O*}", "type", V1_PREFIX "reference#",
+		problems[problem].code, "title", problems[problem].title, "status", r->status,
+		"detail", json_object_get(error, "message"), "code", problems[problem].code,
+		"field", json_object_get(error, "field"), "id", json_object_get(error, "id"));
 }
 
 json_t *v1_problem_schema(void)
@@ -133,10 +138,13 @@ json_t *v1_problem_schema(void)
 			  {"detail", ASH_ATTR_TEXT, "What went wrong, for people"},
 			  {"code", ASH_ATTR_TEXT, "What went wrong, for programs; stable"});
 	const struct ash_attr field = {"field", ASH_ATTR_TEXT, "The input that was refused"};
+	const struct ash_attr id = {"id", ASH_ATTR_ID, "With the code gone: the deleted object"};
 	json_t *schema = v1_object_schema(attrs, V1_OUTPUT, ASH_FOR_ACTION), *codes = json_object();
 
 	gw_set(json_object_get(schema, "properties"), field.name,
 	       v1_attr_schema(&field, V1_OUTPUT, ASH_FOR_ACTION));
+	gw_set(json_object_get(schema, "properties"), id.name,
+	       v1_attr_schema(&id, V1_OUTPUT, ASH_FOR_ACTION));
 	for (enum v1_problem problem = V1_INVALID; problem < V1_PROBLEMS; problem++)
 		gw_set(codes, problems[problem].code,
 		       json_pack("{s:i, s:s}", "status", problems[problem].status, "title",

@@ -29,6 +29,7 @@ enum v1_problem {
 	V1_UNSUPPORTED,
 	V1_GONE,
 	V1_TOO_LARGE,
+	V1_IDEMPOTENCY_KEY_REUSED,
 	V1_TOO_MANY_REQUESTS,
 	V1_INTERNAL,
 	V1_UNAVAILABLE,
@@ -44,6 +45,7 @@ struct v1_resource;
  * @reply: the MDM's reply to the last v1_send().
  * @created: the id of the object to answer with; v1_send() sets it from a pb.AdminReply.
  * @result: members of the response besides the object's.
+ * @is_repeat: v1_recall() has found that an earlier attempt made a change.
  */
 struct v1_call {
 	struct gw_request *r;
@@ -53,6 +55,7 @@ struct v1_call {
 	json_t *args, *result;
 	Pb__Reply *reply;
 	uint64_t created;
+	bool is_repeat;
 	struct v1_loaded {
 		const struct v1_resource *resource;
 		struct gw_table table;
@@ -69,6 +72,8 @@ struct v1_call {
  * @feature: gate bits without which it is refused.
  * @collection: it has no subject.
  * @reads: it is a GET of .../@name, which takes @params from the query and changes nothing.
+ * @personal: it concerns the caller's own session. Every role may, and it takes no idempotency key.
+ * @anonymous: it needs no token; routes.c must agree.
  * @prepare: completes or checks a request before it is sent.
  * @run: replaces building and sending the request.
  * @finish: runs after a success, with the view of the cluster that includes the change.
@@ -81,7 +86,7 @@ struct v1_action {
 	const struct ash_attr *params;
 	const char *request;
 	uint64_t feature;
-	bool collection, reads;
+	bool collection, reads, personal, anonymous;
 	bool (*prepare)(struct v1_call *c, Pb__Request *req);
 	bool (*run)(struct v1_call *c);
 	bool (*finish)(struct v1_call *c);
@@ -185,6 +190,8 @@ bool v1_list(struct v1_call *c);
 /* change.c */
 /* Runs c->action on checked input, and answers. */
 bool v1_perform(struct v1_call *c);
+/* Answers after c->action has succeeded on the object @subject, which may be gone. */
+bool v1_answer(struct v1_call *c, uint64_t subject);
 /* A request from a template; free it with ash_pb_free(). */
 Pb__Request *v1_request(const struct v1_call *c, const char *template);
 struct ash_error v1_verify_template(const char *template);
@@ -192,6 +199,24 @@ struct ash_error v1_verify_template(const char *template);
 Pb__Reply *v1_query(struct v1_call *c, const char *template);
 /* Sends @req with the caller's rights. Sets c->reply. */
 bool v1_send(struct v1_call *c, const Pb__Request *req);
+
+/* repeat.c */
+extern const struct ash_attr v1_key_header;
+bool v1_takes_key(const struct v1_action *action);
+/* Activates the request's idempotency key, if it has one. */
+bool v1_read_key(struct v1_call *c);
+/* v1_send() in a loop over objects, of which a repeat may find fewer. @id names the current one. */
+bool v1_send_for(struct v1_call *c, uint64_t id, const Pb__Request *req);
+/* Takes over the MDM's reply to a change. */
+void v1_take_reply(struct v1_call *c, Pb__Reply *reply);
+/*
+ * For use after a check of the gateway has failed. If an earlier attempt with this key made the
+ * change @req, or with NULL any change, clears the error, takes that reply and returns true.
+ */
+bool v1_recall(struct v1_call *c, const Pb__Request *req);
+/* For @finish: the new secret @member of the result is not the one that an earlier attempt stored.
+ */
+bool v1_withhold_secret(struct v1_call *c, const char *member);
 
 /* operations.c */
 extern const struct ash_attr v1_operation_attrs[], v1_operation_params[];

@@ -62,6 +62,11 @@ static void weak_mac(const void *key, size_t key_bytes, const void *data, size_t
 	*ret_mac = (uint8_t)(ash_hash64(key, key_bytes) + ash_hash64(data, bytes));
 }
 
+static void weak_hash(const void *data, size_t bytes, uint8_t ret_digest[ASH_DIGEST_BYTES])
+{
+	weak_mac("", 0, data, bytes, ret_digest);
+}
+
 static void derive(struct mdm_port *port, const uint8_t *password, size_t bytes,
 		   const Pb__PasswordHash *params, void (*done)(void *arg, const uint8_t *derived),
 		   void *arg)
@@ -100,6 +105,8 @@ static void reply(struct mdm_port *port, struct mdm_session *s, const Pb__Reply 
 	FUZZ_CHECK(r->r_case != PB__REPLY__R_PRINCIPAL || !r->principal->user->password);
 	for (size_t i = 0; list && i < list->n_users; i++)
 		FUZZ_CHECK(!list->users[i]->password);
+	for (size_t i = 0; list && i < list->n_api_keys; i++)
+		FUZZ_CHECK(!list->api_keys[i]->hash.len);
 	for (size_t i = 0; list && i < list->n_audit; i++) {
 		check_printable(list->audit[i]->actor);
 		check_printable(list->audit[i]->source);
@@ -139,7 +146,7 @@ static void handle(struct mdm_session *s, const Pb__Request *req)
 		return;
 	FUZZ_CHECK(s->identity.kind || mdm_access(w.st)->n_exceptions ||
 		   (access_permission(req, action, &row) && row.rights == MDM_ANYBODY));
-	if (req->r_case >= PB__REQUEST__R_LOGIN && req->r_case <= PB__REQUEST__R_ACCESS_QUERY)
+	if (req->r_case >= PB__REQUEST__R_LOGIN && req->r_case <= PB__REQUEST__R_RECEIPT)
 		mdm_service_request(s->svc, s, req);
 	else
 		w.unanswered--;
@@ -171,6 +178,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 				.unix_ms = fixed_clock,
 				.rand64 = fixed_clock,
 				.random_bytes = random_bytes,
+				.sha256 = weak_hash,
 				.hmac = weak_mac,
 				.derive = derive,
 				.certify = certify,

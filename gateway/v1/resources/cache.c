@@ -187,7 +187,7 @@ static bool remove_device(struct v1_call *c, const Pb__Device *dev, json_t *remo
 	bool ok;
 
 	req->admin->command->remove->id = dev->id;
-	ok = v1_send(c, req);
+	ok = v1_send_for(c, dev->id, req);
 	ash_pb_free(req);
 	if (ok)
 		json_array_append_new(removed, ash_attrs_read(removed_device, dev, NULL));

@@ -130,10 +130,6 @@ const char *mdm_peer_token_format(const Pb__Peer *remote, char text[MDM_PEER_TOK
 	const ProtobufCBinaryData parts[] = {remote->system, remote->key, remote->secret};
 	size_t at = (size_t)snprintf(text, MDM_PEER_TOKEN_TEXT, TOKEN_PREFIX);
 
-	if (!remote->secret.len) { /* a repeat with the same idempotency key */
-		*text = '\0';
-		return text;
-	}
 	for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
 		for (size_t k = 0; k < parts[i].len; k++)
 			at += (size_t)snprintf(text + at, MDM_PEER_TOKEN_TEXT - at, "%02x",

@@ -12,6 +12,7 @@ import pytest
 from lib.access import PASSWORD, SECURE, Shell, new_session
 from lib.cluster import DevCluster
 from lib.gateway import Api
+from lib.native_api import Native, problem
 from lib.nbd_server import Server
 from lib.site import Site
 from lib.wait import wait_until
@@ -160,6 +161,33 @@ def lose_mdms(s, backup):
 
 def blockers(c, restore):
     return json.loads(c.run(*restore, "--json", "--timeout", "2").stdout).get("blockers", ["no plan"])
+
+
+@pytest.mark.ci
+def test_a_restore_returns_api_keys_and_idempotency_keys_to_the_backup(make_cluster):
+    s = Site(make_cluster, "--secure", "--gateway", sdss=2)
+    c, backup = s.c, s.dir / "backup"
+
+    def client(name):
+        return Native(c, token=c.ashlar("api-key", "create", name, "--role", "Configure")["key"])
+
+    def create(name):
+        body = {"name": name, "pool_id": pool, "size_bytes": 1 << 20}
+        return kept.call("POST", "/volumes", json=body, headers={"Idempotency-Key": name})["id"]
+    kept, deleted = client("kept"), client("deleted")
+    pool = kept.named("/pools", "pool1")["id"]
+    before = create("before")
+    c.ashlar("mdm", "backup", str(backup))
+    later = client("later")
+    c.ashlar("api-key", "delete", "deleted")
+    create("after")
+    s.write()
+    restore = lose_mdms(s, backup)
+    wait_until("every SDS to report", 30, lambda: not blockers(c, restore))
+    assert "API keys" in str(c.ashlar(*restore, "--apply")["warnings"])
+    wait_until("the gateway", 60, lambda: deleted.raw("GET", "/volumes").ok)
+    assert problem(later.get, "/volumes")[0] == "unauthenticated"
+    assert create("before") == before and problem(create, "after")[0] == "already_exists"
 
 
 @pytest.mark.full

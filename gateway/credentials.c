@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "gateway/credentials.h"
+#include "common/base/user_name.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -32,7 +33,7 @@ static const char *find_defect(json_t *file)
 	if (strlen(key) != KEY_DIGITS || strspn(key, "0123456789abcdef") != KEY_DIGITS)
 		return "token_key must have 64 hexadecimal digits";
 	json_object_foreach(users, name, user) {
-		if (ash_name_check("user", name).code ||
+		if (ash_user_name_check(name).code ||
 		    json_unpack(user, "{s:s, s:s}", "role", &role, "hash", &hash) ||
 		    !is_role(role) ||
 		    crypto_pwhash_str_needs_rehash(hash, 1, crypto_pwhash_MEMLIMIT_MIN) < 0)
@@ -134,7 +135,7 @@ struct ash_error gw_credentials_set_user(const char *path, const char *name, con
 {
 	const char *password = line + ash_bom_bytes(line);
 	json_auto_t *utf8 = json_string(password);
-	struct ash_error err = ash_name_check("user", name);
+	struct ash_error err = ash_user_name_check(name);
 	char hash[crypto_pwhash_STRBYTES];
 	size_t length = strlen(password);
 

@@ -7,6 +7,7 @@
 #include "cli/core/cli.h"
 #include "common/base/name.h"
 #include "common/base/units.h"
+#include "common/base/user_name.h"
 #include "common/base/uuid.h"
 
 #define MIB (1ULL << 20)
@@ -181,7 +182,9 @@ struct ash_error cli_value_parse(const struct cli_opt *o, const char *text, stru
 		return bad_value(o, text, "is empty");
 	switch (o->type) {
 	case CLI_NAME:
-		if (ash_name_check(o->name, text).code)
+		if ((strcmp(o->name, "user") ? ash_name_check(o->name, text)
+					     : ash_user_name_check(text))
+			    .code)
 			return bad_value(
 				o, text,
 				"is not a valid name; use 1 to 63 characters of A-Z a-z 0-9 . _ -, starting with a letter or digit");

@@ -76,6 +76,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 "idempotency keys, which make API requests safe to retry", ASH_GATE_MDM, 0},
 	{ASH_GATE_ATTRIBUTES, "attributes", "defaults that the MDM chooses for every client",
 	 ASH_GATE_MDM, 0},
+	{ASH_GATE_NAMES, "names", "UTF-8 label values, @ in user names, readable derived names",
+	 ASH_GATE_MDM, 0},
 	{0},
 };
 

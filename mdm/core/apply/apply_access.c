@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/name.h"
+#include "common/base/user_name.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/clock.h"
@@ -58,8 +59,10 @@ static struct ash_error check_user(const struct mdm_state *st, const Pb__AccessC
 		return ash_error_make(ASH_E_EXISTS, "user \"%s\" already exists", u->name);
 	if (create && mdm_access(st)->n_users >= MDM_USERS_MAX)
 		return too_many("users", MDM_USERS_MAX);
+	if (create && strchr(u->name, '@') && !mdm_gate_enabled(st, ASH_GATE_NAMES))
+		return mdm_gate_require(st, ASH_GATE_NAMES, "a user name with \"@\"");
 	if (create)
-		return ash_name_check("user", u->name);
+		return ash_user_name_check(u->name);
 	if (!old)
 		return ash_error_make(ASH_E_NOT_FOUND,
 				      "there is no user \"%.63s\"; see `ashlar user list`",

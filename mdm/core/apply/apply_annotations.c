@@ -43,7 +43,7 @@ static bool replaces(const Pb__CmdAnnotate *c, const Pb__VolumeLabel *old)
 static struct ash_error annotate_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdAnnotate *c = body;
-	struct ash_error err = mdm_labels_check(c->set, c->n_set);
+	struct ash_error err = mdm_labels_check(st, c->set, c->n_set);
 	struct annotated a = find(st, c);
 	size_t bytes = mdm_labels_bytes(c->set, c->n_set);
 

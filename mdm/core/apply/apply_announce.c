@@ -50,7 +50,7 @@ static struct ash_error check_member(const struct mdm_state *st, const Pb__Repli
 	if ((*m->name && ash_name_check("volume", m->name).code) ||
 	    (*m->name && *m->remote_name && ash_name_check("volume", m->remote_name).code) ||
 	    (*m->serial && mdm_serial_check(st, m->serial).code) ||
-	    mdm_labels_check(m->labels, m->n_labels).code)
+	    mdm_labels_check(st, m->labels, m->n_labels).code)
 		return ash_error_make(ASH_E_INVALID,
 				      "a volume's name, serial number or labels are malformed");
 	if (!is_to_adopt(g, m))

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/targets.h"
@@ -54,7 +55,8 @@ void mdm_volume_retain_contents(struct mdm_state *st, const Pb__Volume *vol)
 	if (!mdm_pool(st, vol->pool)->undelete_s)
 		return;
 	copy = mdm_volume_derive(st, vol, vol->layer);
-	snprintf(name, sizeof(name), "%.49s-before-revert", vol->name);
+	if (!mdm_name_derive(st, vol->name, NULL, "-before-revert", name))
+		snprintf(name, sizeof(name), "%.49s-before-revert", vol->name);
 	mdm_set_string(&copy->name, name);
 	retain(st, copy);
 }

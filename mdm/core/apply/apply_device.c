@@ -8,6 +8,7 @@
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
+#include "mdm/core/apply/derived_name.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
 
@@ -101,7 +102,13 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 static void own_name(const struct mdm_state *st, const Pb__Sds *sds, char *buf, size_t room)
 {
 	for (unsigned i = 1;; i++) {
-		snprintf(buf, room, "%.56s-d%u", sds->name, i);
+		char suffix[16], derived[ASH_NAME_MAX + 1];
+
+		snprintf(suffix, sizeof(suffix), "-d%u", i);
+		if (mdm_name_derive(st, sds->name, NULL, suffix, derived))
+			snprintf(buf, room, "%s", derived);
+		else
+			snprintf(buf, room, "%.56s%s", sds->name, suffix);
 		if (!mdm_find_name(st, PB__KIND__KIND_DEVICE, buf, 0, NULL))
 			return;
 	}

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/verification.h"
@@ -408,6 +409,10 @@ static char *clone_name(const struct mdm_state *st, const Pb__ReplicationMember 
 	char suffix[ASH_NAME_MAX + 3];
 
 	snprintf(suffix, sizeof(suffix), "-%.64s", *c->suffix ? c->suffix : "test");
+	/* Names that had to be shortened could collide, so those get a hash below. */
+	if (strlen(ash_name_decode(volume).text) + strlen(suffix) <= ASH_REAL_NAME_MAX &&
+	    mdm_name_derive(st, volume, NULL, suffix, buf))
+		return buf;
 	snprintf(buf, CLONE_NAME_BYTES, "%.63s%s", volume, suffix);
 	if (strlen(buf) > ASH_NAME_MAX && strlen(suffix) <= MDM_HASHED_SUFFIX_MAX &&
 	    mdm_groups_have_recovery(st))

@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/hash.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/group_recovery.h"
 
 #define ANNOUNCEMENT_BYTES (250U << 10) /* it must fit into one frame of the link */
@@ -24,10 +25,15 @@ char *mdm_hashed_volume_name(const struct mdm_state *st, const char *stem, const
 	int room = ASH_NAME_MAX - 1 - HASH_DIGITS - (int)strlen(suffix);
 	uint64_t hash = ash_hash64(stem, strlen(stem));
 
-	do
-		snprintf(buf, ASH_NAME_MAX + 1, "%.*s-%0*" PRIx64 "%s", room, stem, HASH_DIGITS,
+	do {
+		char tail[ASH_NAME_MAX + 1];
+
+		snprintf(tail, sizeof(tail), "-%0*" PRIx64 "%s", HASH_DIGITS,
 			 hash++ & ((1U << 4 * HASH_DIGITS) - 1), suffix);
-	while (is_taken(st, buf));
+		if (!mdm_name_derive(st, stem, NULL, tail, buf))
+			memcpy(mempcpy(buf, stem, strnlen(stem, (size_t)room)), tail,
+			       strlen(tail) + 1);
+	} while (is_taken(st, buf));
 	return buf;
 }
 
@@ -36,8 +42,9 @@ char *mdm_point_snapshot_name(const struct mdm_state *st, const char *volume, co
 {
 	char suffix[SHORT_LABEL_BYTES + 24];
 
-	if (snprintf(buf, ASH_NAME_MAX + 1, "%s-%s-%" PRIu64, volume, label, number) <=
-		    ASH_NAME_MAX &&
+	snprintf(suffix, sizeof(suffix), "-%" PRIu64, number);
+	if ((mdm_name_derive(st, volume, label, suffix, buf) ||
+	     snprintf(buf, ASH_NAME_MAX + 1, "%s-%s%s", volume, label, suffix) <= ASH_NAME_MAX) &&
 	    !is_taken(st, buf))
 		return buf;
 	snprintf(suffix, sizeof(suffix), "-%.*s-%" PRIu64, SHORT_LABEL_BYTES, label, number);

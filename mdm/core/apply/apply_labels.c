@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/real_name.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/state/gate.h"
 
 #define KEY_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-/"
 #define ENCODING_BYTES 12 /* tags and lengths of one label */
@@ -27,17 +29,20 @@ static struct ash_error check_key(const char *key)
 			      MDM_LABEL_KEY_MAX);
 }
 
-static struct ash_error check_value(const Pb__VolumeLabel *label)
+static struct ash_error check_value(const struct mdm_state *st, const Pb__VolumeLabel *label)
 {
 	size_t length = 0;
 
+	if (strlen(label->value) > MDM_LABEL_VALUE_MAX || !ash_text_is_printable(label->value))
+		return ash_error_make(
+			ASH_E_INVALID,
+			"label \"%s\": a value may have up to %d bytes of printable UTF-8",
+			label->key, MDM_LABEL_VALUE_MAX);
 	while (label->value[length] >= ' ' && label->value[length] <= '~')
 		length++;
-	if (!label->value[length] && length <= MDM_LABEL_VALUE_MAX)
-		return ash_error_ok();
-	return ash_error_make(ASH_E_INVALID,
-			      "label \"%s\": a value may have up to %d printable ASCII characters",
-			      label->key, MDM_LABEL_VALUE_MAX);
+	return label->value[length]
+		       ? mdm_gate_require(st, ASH_GATE_NAMES, "a label value that is not ASCII")
+		       : ash_error_ok();
 }
 
 static struct ash_error check_count(size_t count)
@@ -48,14 +53,15 @@ static struct ash_error check_count(size_t count)
 			      count);
 }
 
-struct ash_error mdm_labels_check(Pb__VolumeLabel *const *labels, size_t count)
+struct ash_error mdm_labels_check(const struct mdm_state *st, Pb__VolumeLabel *const *labels,
+				  size_t count)
 {
 	struct ash_error err = check_count(count);
 
 	for (size_t i = 0; i < count && !ash_failed(&err); i++) {
 		err = check_key(labels[i]->key);
 		if (!ash_failed(&err))
-			err = check_value(labels[i]);
+			err = check_value(st, labels[i]);
 		if (!ash_failed(&err) && contains(labels, i, labels[i]->key))
 			err = ash_error_make(ASH_E_INVALID, "label \"%s\" is given twice",
 					     labels[i]->key);
@@ -113,7 +119,7 @@ static struct ash_error label_check(const struct mdm_state *st, const void *body
 {
 	const Pb__CmdVolumeLabel *c = body;
 	const Pb__Volume *vol = mdm_volume(st, c->volume);
-	struct ash_error err = mdm_labels_check(c->set, c->n_set);
+	struct ash_error err = mdm_labels_check(st, c->set, c->n_set);
 	size_t count = c->n_set;
 
 	if (!vol)

@@ -6,6 +6,7 @@
 #include "common/base/crc.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
 
@@ -171,8 +172,13 @@ static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Vo
 	char name[ASH_NAME_MAX + 1];
 
 	do {
-		snprintf(name, sizeof(name), "%.28s-%.13s-%llu", mdm_volume(st, snap->parent)->name,
-			 policy ? policy->name : "snap", number++);
+		const char *source = mdm_volume(st, snap->parent)->name;
+		const char *label = policy ? policy->name : "snap";
+		char suffix[22];
+
+		snprintf(suffix, sizeof(suffix), "-%llu", number++);
+		if (!mdm_name_derive(st, source, label, suffix, name))
+			snprintf(name, sizeof(name), "%.28s-%.13s%s", source, label, suffix);
 	} while (note_name(names, name) && name_is_taken(st, cut->snapshot, name));
 	mdm_set_string(&snap->name, name);
 }

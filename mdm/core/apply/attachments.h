@@ -15,7 +15,8 @@ MDM_VERB(volume_label);
 
 /* apply_labels.c */
 /* Checks the syntax and count, and that no key repeats. */
-struct ash_error mdm_labels_check(Pb__VolumeLabel *const *labels, size_t count);
+struct ash_error mdm_labels_check(const struct mdm_state *st, Pb__VolumeLabel *const *labels,
+				  size_t count);
 /* Adds or replaces labels. The caller touches @vol. Return: true if something changed. */
 bool mdm_labels_set(Pb__Volume *vol, Pb__VolumeLabel *const *labels, size_t count);
 /* An upper bound on their encoded size. */

@@ -22,7 +22,7 @@ struct ash_error svc_check_labels(const struct mdm_state *st, Pb__VolumeLabel *c
 		return ash_error_ok();
 	err = mdm_gate_require(st, ASH_GATE_ATTACHMENTS, "a volume label");
 	if (!ash_failed(&err))
-		err = mdm_labels_check(labels, count);
+		err = mdm_labels_check(st, labels, count);
 	if (ash_failed(&err))
 		return err;
 	if (!*total_bytes) {

@@ -7,6 +7,7 @@ import pytest
 
 from lib import migration
 from lib.snapshots import attached, refused
+from lib.wait import wait_until
 
 
 @pytest.fixture
@@ -134,3 +135,15 @@ def test_ids_stand_for_names(cluster, namesakes):
     other = next(row["id"] for row in cluster.ashlar("fault-set", "list")["fault_sets"]
                  if row["protection_domain"] == "pd2")
     assert "different protection domains" in refused(cluster, "sds", "set-fault-set", "sds1", f"id:{other}")
+
+
+def test_labels_take_utf8_and_derived_names_start_from_the_real_one(cluster):
+    create(cluster, "b64.WsO8cmljaCAx")
+    cluster.ashlar("volume", "label", "Zürich 1", "--set", "site=Zürich")
+    assert cluster.ashlar("volume", "list", "--label", "site=Zürich")["volumes"][0]["labels"] == {"site": "Zürich"}
+    assert "printable" in refused(cluster, "volume", "label", "Zürich 1", "--set", "site=a\u202eb")
+    cluster.ashlar("snapshot-policy", "create", "often", "--every", "1s", "--keep", "2")
+    cluster.ashlar("snapshot-policy", "add-volume", "often", "Zürich 1")
+    taken = wait_until("a snapshot", 60, lambda: cluster.ashlar("snapshot", "list", "Zürich 1")["snapshots"])
+    cluster.ashlar("snapshot-policy", "set", "often", "--every", "1d")
+    assert re.fullmatch(r"Zürich 1-often-\d+", taken[0]["display_name"])

@@ -74,6 +74,11 @@ def test_granting_roles(cluster, tmp_path):
         officer(*args, fails="one of: SuperUser")
 
 
+def test_a_user_name_may_be_an_email_address(cluster):
+    shell = new_session(cluster, "ann@example.com", "Monitor")
+    assert "ann@example.com" in str(shell("whoami"))
+
+
 def test_rate_limit(cluster):
     create_user(cluster, "carol", "Monitor")
     parallel, guesser = Connection(cluster, ""), Connection(cluster, "", source="127.0.0.9")

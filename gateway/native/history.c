@@ -10,6 +10,7 @@
 #define POINTS 750 /* per tier: an hour, a day and a month, and a little more */
 #define FORECAST_MIN_S 600
 #define FORECAST_MAX_S (7 * 86400ll)
+#define FORECAST_PARTS 5
 #define AGE_MAX_S (3650 * 86400ll)
 
 enum { IOPS, BYTES, MEAN, P99, IO_VALUES };
@@ -214,7 +215,8 @@ json_t *gw_history_json(const struct gw_history *h, uint64_t id, int64_t now_s, 
 			 "rows", s ? rows_json(&s->tier[tier], now_s, span_s) : json_array());
 }
 
-static struct gw_forecast fit(const struct tier *t, int64_t now_s)
+/* Of the points from @from_s to @to_s. */
+static struct gw_forecast fit(const struct tier *t, int64_t from_s, int64_t to_s)
 {
 	double n = 0, mean_x = 0, mean_y = 0, xx = 0, xy = 0;
 	int64_t first_s = 0, last_s = 0;
@@ -222,9 +224,9 @@ static struct gw_forecast fit(const struct tier *t, int64_t now_s)
 
 	/* Welford's method: sums of squares of petabytes would lose the slope to rounding. */
 	for (size_t i = 0; point_at(t, i, &p); i++) {
-		double x = (double)(p.time_s - now_s), dx = x - mean_x;
+		double x = (double)(p.time_s - to_s), dx = x - mean_x;
 
-		if (isnan(p.value[TAKEN]) || now_s - p.time_s > FORECAST_MAX_S)
+		if (isnan(p.value[TAKEN]) || p.time_s < from_s || p.time_s > to_s)
 			continue;
 		if (n++ == 0)
 			first_s = p.time_s;
@@ -237,20 +239,51 @@ static struct gw_forecast fit(const struct tier *t, int64_t now_s)
 	return (struct gw_forecast){xx > 0 ? xy / xx : 0, last_s - first_s};
 }
 
+static int by_value(const void *a, const void *b)
+{
+	return (*(const double *)a > *(const double *)b) -
+	       (*(const double *)a < *(const double *)b);
+}
+
+/* The median slope of the parts of the last @span_s, which a single step does not move. */
+static double typical_slope(const struct tier *t, int64_t now_s, int64_t span_s)
+{
+	double slopes[FORECAST_PARTS] = {0};
+	size_t count = 0;
+
+	for (int64_t i = 0; i < FORECAST_PARTS; i++) {
+		struct gw_forecast part = fit(t, now_s - span_s * (i + 1) / FORECAST_PARTS,
+					      now_s - span_s * i / FORECAST_PARTS);
+
+		if (part.basis_s)
+			slopes[count++] = part.bytes_per_s;
+	}
+	qsort(slopes, count, sizeof(*slopes), by_value);
+	return slopes[count ? (count - 1) / 2 : 0];
+}
+
 bool gw_history_forecast(const struct gw_history *h, uint64_t id, int64_t now_s,
 			 struct gw_forecast *ret_forecast)
 {
 	const struct series *s = find(h, id);
+	const struct tier *tier = NULL;
 	struct gw_forecast best = {0};
+	double typical;
 
 	for (unsigned i = 0; s && i < TIERS; i++) {
-		struct gw_forecast f = fit(&s->tier[i], now_s);
+		struct gw_forecast f = fit(&s->tier[i], now_s - FORECAST_MAX_S, now_s);
 
-		if (f.basis_s > best.basis_s)
-			best = f;
+		if (f.basis_s <= best.basis_s)
+			continue;
+		best = f;
+		tier = &s->tier[i];
 	}
-	if (best.basis_s < FORECAST_MIN_S)
+	if (!tier || best.basis_s < FORECAST_MIN_S)
 		return false;
+	/* Growth that most of the period does not show was a step, such as an import. */
+	typical = typical_slope(tier, now_s, best.basis_s);
+	if (best.bytes_per_s > 0 && typical < best.bytes_per_s / 4)
+		best.bytes_per_s = typical;
 	*ret_forecast = best;
 	return true;
 }

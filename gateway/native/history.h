@@ -27,7 +27,7 @@ struct gw_history_sample {
 };
 
 struct gw_forecast {
-	double bytes_per_s; /* least-squares slope of the taken capacity */
+	double bytes_per_s; /* slope of the taken capacity, without single steps */
 	int64_t basis_s;    /* the span of history that it rests on */
 };
 

@@ -111,6 +111,23 @@ static void forecast_finds_the_slope_of_a_large_pool(void **state)
 	gw_history_free(h);
 }
 
+static void a_single_step_is_no_trend(void **state)
+{
+	for (int64_t step_s = 20; step_s < 720; step_s += 35) {
+		struct gw_history_sample s = {.has_capacity = true, .usable_bytes = 8 * GIB};
+		struct gw_history *h = gw_history_new();
+		struct gw_forecast f;
+
+		for (int64_t now = 0; now <= 720; now += 5) {
+			s.taken_bytes = now < step_s ? 0 : now < step_s + 20 ? GIB / 2 : GIB;
+			gw_history_add(h, 1, now, &s);
+		}
+		assert_true(gw_history_forecast(h, 1, 720, &f));
+		assert_true(f.bytes_per_s < 1);
+		gw_history_free(h);
+	}
+}
+
 static void saved_history_survives_another_clock(void **state)
 {
 	struct gw_history *h = gw_history_new(), *again = gw_history_new();
@@ -175,6 +192,7 @@ int main(void)
 		cmocka_unit_test(p99_is_that_of_the_whole_step),
 		cmocka_unit_test(unknown_is_not_zero),
 		cmocka_unit_test(forecast_finds_the_slope_of_a_large_pool),
+		cmocka_unit_test(a_single_step_is_no_trend),
 		cmocka_unit_test(saved_history_survives_another_clock),
 		cmocka_unit_test(damaged_rows_are_skipped),
 		cmocka_unit_test(the_number_of_series_is_bounded),

@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "common/base/clock.h"
+#include "common/base/size.h"
 #include "gateway/api/api_int.h"
 
 #define OPEN_WAIT_NS 20000000000ull
@@ -99,13 +100,14 @@ bool api_add_device(struct api_call *c)
 
 static bool set_capacity_limit(struct api_call *c)
 {
-	uint64_t gib = ((const Pb__Device *)c->object->pb)->capacity / API_GIB;
+	uint64_t capacity = ((const Pb__Device *)c->object->pb)->capacity;
+	char size[24];
 
-	if (api_number(c, "capacityLimitInGB") == gib)
+	if (api_number(c, "capacityLimitInGB") == capacity / API_GIB)
 		return api_already_set(c);
 	return gw_fail(c->r, 500, GW_E_UNSUPPORTED,
-		       "Ashlar uses all %llu GB of the device; add a partition to use less",
-		       (unsigned long long)gib);
+		       "Ashlar uses all %s of the device; add a partition to use less",
+		       ash_size_format(capacity, size, sizeof(size)));
 }
 
 const struct api_param api_device_params[] = {

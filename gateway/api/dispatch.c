@@ -11,9 +11,16 @@ static bool unknown_url(struct gw_request *r)
 	return gw_fail(r, 404, GW_E_SYNTAX, "Unknown URL");
 }
 
-static bool unsupported(struct gw_request *r, const char *what)
+static bool unsupported(struct gw_request *r, const char *type)
 {
-	return gw_fail(r, 500, GW_E_UNSUPPORTED, "Ashlar does not support %s", what);
+	const char *advice = "";
+
+	if (!strcmp(type, "Host") || !strcmp(type, "ScsiInitiator"))
+		advice = "; hosts get access to a volume with `ashlar target publish`";
+	else if (!strcmp(type, "Sdt"))
+		advice = "; see `ashlar target add-node --help` and `ashlar target publish --help`";
+	return gw_fail(r, 500, GW_E_UNSUPPORTED, "Ashlar does not support this operation on %s%s",
+		       type, advice);
 }
 
 static bool is_get(const struct gw_request *r)
@@ -165,7 +172,7 @@ static bool serve_type(struct gw_request *r, const char *name, char *rest)
 	if (rest ? type == &api_sdc && !strcmp(rest, "action/queryAllApprovedSdc") : is_get(r))
 		return send_list(r, name, gw_view_system(r->view)->id);
 	if (!type || (!rest && !type->create.run))
-		return unsupported(r, "this operation on that type");
+		return unsupported(r, name);
 	if (!rest)
 		return run(r, type, NULL, &type->create);
 	if (gw_after(rest, "action/"))
@@ -194,7 +201,7 @@ static bool serve_instance(struct gw_request *r, const char *name, const char *i
 	const struct gw_object *o;
 
 	if (!type)
-		return unsupported(r, "this operation on that type");
+		return unsupported(r, name);
 	o = type == &api_system && !id ? gw_view_system(r->view) : api_by_id(r, type, id);
 	if (!o)
 		return false;

@@ -9,7 +9,7 @@ import requests
 
 from lib.clock import YEAR, FakeClock
 from lib.cluster import DevCluster
-from lib.gateway import Api, gateway_argv, refusal, second_gateway, spawn
+from lib.gateway import Api, ApiError, gateway_argv, refusal, second_gateway, spawn
 from lib.ports import free_ports
 from lib.wait import wait_until
 
@@ -114,3 +114,12 @@ def test_scli_reads_passwords_like_the_cli(cluster):
     for line in (b"--version\r\n", b"\xef\xbb\xbf--version\r\n"):
         assert scli(cluster, *login, stdin=line).stdout.startswith(b"Logged in")
     assert b"needs a value" in scli(cluster, "--login", "--password", "--username", "dash").stderr
+
+
+def test_refusals_say_what_to_do_instead(cluster):
+    api = Api(cluster)
+    for kind in ("Host", "Sdt"):
+        with pytest.raises(ApiError, match="ashlar target publish"):
+            api.create(kind, name="host1")
+    with pytest.raises(ApiError, match=r"uses all [1-9][\d.]* [MG]iB of the device"):
+        api.act("Device", api.all("Device")[0]["id"], "setDeviceCapacityLimit", capacityLimitInGB="100")

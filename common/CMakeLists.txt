@@ -3,6 +3,7 @@ add_subdirectory(base)  # ashlar_base: containers, errors, timers, checksums; al
 target_sources(ashlar_base PRIVATE shared/client/path.c)
 add_subdirectory(map)   # ashlar_map
 add_subdirectory(attr)  # ashlar_attr: attribute tables
+add_subdirectory(health)  # ashlar_health: states and alerts, for the CLI and the gateway
 add_subdirectory(tls)   # ashlar_tls: certificates, credentials files, TLS sessions
 add_subdirectory(io)    # ashlar_io: reactor, TCP, disks, control sockets
 add_subdirectory(mgmt)  # ashlar_mgmt: control-plane client

@@ -5,7 +5,7 @@ ashlar_dependency(SODIUM libsodium)
 
 # What ashlar-gateway shares with ashlar-snmp.
 ashlar_library(ashlar_gateway_base cluster/cache.c cluster/link.c cluster/view.c)
-target_link_libraries(ashlar_gateway_base PUBLIC ashlar_mgmt ashlar_map Threads::Threads)
+target_link_libraries(ashlar_gateway_base PUBLIC ashlar_mgmt ashlar_map ashlar_health Threads::Threads)
 
 ashlar_folder_sources(api api)
 ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c request.c ${api}

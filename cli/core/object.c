@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/core/cli.h"
+#include "cli/core/states.h"
 
 const struct cli_opt cli_list_opts[] = {
 	{CLI_NAMES_ONLY},
@@ -21,15 +21,26 @@ static void *const *objects(const struct cli_object *o, const Pb__QueryReply *q,
 	return *(void *const *const *)(const void *)(base + o->list_at);
 }
 
+static bool lists_volumes(const struct cli_object *o)
+{
+	return !strcmp(o->from, "map") && o->list_at == offsetof(Pb__Map, volumes);
+}
+
+/* @states: of volumes; NULL for other objects. */
 static json_t *make_rows(const struct cli_object *o, const Pb__QueryReply *q,
-			 const struct cli_facts *facts)
+			 const struct cli_facts *facts, const struct ash_states *states)
 {
 	json_t *rows = json_array();
 	size_t count;
 	void *const *list = objects(o, q, &count);
 
-	for (size_t i = 0; i < count; i++)
-		json_array_append_new(rows, o->row(facts, list[i]));
+	for (size_t i = 0; i < count; i++) {
+		json_t *row = o->row(facts, list[i]);
+
+		if (row && states)
+			cli_add_volume_state(row, states, list[i]);
+		json_array_append_new(rows, row);
+	}
 	return rows;
 }
 
@@ -40,11 +51,15 @@ json_t *cli_rows(const struct cli_args *a, struct ash_error *ret_err)
 	Pb__Reply *status = reply && o->with_status ? cli_query(a, "status", ret_err) : NULL;
 	struct cli_facts facts = {.map = reply ? reply->query->map : NULL,
 				  .status = status ? status->query : NULL};
+	struct cli_states states = {0};
 	json_t *rows = NULL;
 
+	if (status && lists_volumes(o))
+		*ret_err = cli_states_load(a, status->query, true, &states);
 	cli_mappings_order(facts.map, o->kind == PB__KIND__KIND_SDC, &facts.mappings);
-	if (reply && (status || !o->with_status))
-		rows = make_rows(o, reply->query, &facts);
+	if (reply && !ash_failed(ret_err))
+		rows = make_rows(o, reply->query, &facts, states.index);
+	cli_states_done(&states);
 	free(facts.mappings.list);
 	if (reply)
 		pb__reply__free_unpacked(reply, NULL);

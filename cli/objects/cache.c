@@ -266,6 +266,13 @@ static const struct cli_opt list_opts[] = {
 	{0},
 };
 
+static const struct cli_opt show_opts[] = {
+	{SDS_OPT, .bare = true, .filter = "sds"},
+	{PATH_OPT("the cache's SSD, or RAM (default: the SDS's only cache)"), .bare = true},
+	{ID_OPT},
+	{0},
+};
+
 const struct cli_verb cli_cache_verbs[] = {
 	{"cache", "add", "Speed up an SDS's hard disks with an SSD",
 	 "The SSD is formatted and split into equal shares, one for each device. Without --device,\n"
@@ -273,6 +280,8 @@ const struct cli_verb cli_cache_verbs[] = {
 	 "ashlar cache add --sds sds1 --path /dev/nvme1n1 --mode write-back", add_opts, add, NULL},
 	{"cache", "list", "List caches with state, dirty data and read hit rate", NULL,
 	 "ashlar cache list --sds sds1", list_opts, cli_cache_list, NULL},
+	{"cache", "show", "Show a cache with its counters and its error", NULL,
+	 "ashlar cache show sds1 /dev/nvme1n1", show_opts, cli_cache_show, NULL},
 	{"cache", "set", "Change a cache's mode or devices, or size the RAM cache",
 	 "Giving --mode also cancels a removal. The RAM cache is split among the SDS's hard disks, or\n"
 	 "among all its devices if it has none, and gets at most half of the host's memory.",

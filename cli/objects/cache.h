@@ -23,6 +23,7 @@ const char *cli_share_state_name(enum cli_share_state state);
 /* Adds sizes, counters and the hit rate to @row; null if @stats is NULL. */
 void cli_cache_counters(json_t *row, const Pb__CacheStats *stats);
 int cli_cache_list(const struct cli_args *a);
+int cli_cache_show(const struct cli_args *a);
 
 /**
  * struct cli_cache_outcome - what a wait has seen of the cache.

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "cli/core/cli.h"
+#include "cli/objects/device_replace.h"
 #include "cli/objects/media.h"
 #include "cli/snapshot/snapshot.h"
 
@@ -346,6 +347,11 @@ const struct cli_verb cli_device_verbs[] = {
 	 "Its replicas first move to other devices, online. The remaining devices must have enough\n"
 	 "capacity, in at least two fault units.",
 	 "ashlar device remove sds1-d1", remove_opts, cli_remove, &object},
+	{"device", "replace", "Add a new disk in place of a device",
+	 "Insert the new disk first. It is formatted and added to the device's pool, and the old device\n"
+	 "is then drained and removed. The new disk may have the path of the old one if that has failed.",
+	 "ashlar device replace sds1-d1 --path /dev/nvme1n1 --wait", cli_device_replace_opts,
+	 cli_device_replace, NULL},
 	{"device", "rename", "Rename a device", NULL, "ashlar device rename sds1-d1 sds1-bay3",
 	 rename_opts, cli_rename, &object},
 	{"device", "move", "Reassign a disk, with its data, to another SDS or path",

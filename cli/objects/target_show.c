@@ -2,6 +2,7 @@
 /* ashlar target: publications, target nodes, and the commands that connect a host. */
 #include <string.h>
 
+#include "cli/core/states.h"
 #include "cli/objects/target.h"
 
 #define ADDRESS_BYTES 64
@@ -72,17 +73,6 @@ static const Pb__TargetNode *owner_of(const Pb__Targets *t, const Pb__Publicatio
 	return NULL;
 }
 
-static const char *state_of(const Pb__Publication *pub, const Pb__TargetNode *owner)
-{
-	if (!owner || !owner->up)
-		return "down";
-	if (pub->next_owner)
-		return "moving";
-	if (pub->served)
-		return "served";
-	return pub->fenced ? "opening" : "fencing";
-}
-
 static const char *chap_user(const Pb__Initiator *initiator)
 {
 	return *initiator->user ? initiator->user : initiator->name;
@@ -126,7 +116,8 @@ static json_t *initiators_of(const Pb__Publication *pub)
 }
 
 /* The owner's portals come first. */
-static json_t *publication_row(const Pb__Targets *t, const Pb__Publication *pub)
+static json_t *publication_row(const struct ash_states *states, const Pb__Targets *t,
+			       const Pb__Publication *pub)
 {
 	const Pb__TargetNode *owner = owner_of(t, pub);
 	json_t *portals = add_portals(json_array(), owner, pub->protocol), *urls = json_array();
@@ -145,8 +136,9 @@ static json_t *publication_row(const Pb__Targets *t, const Pb__Publication *pub)
 			 cli_json_text(pub->target_name), "uuid", cli_json_uuid(&pub->uuid),
 			 "read_only", pub->read_only, "owner",
 			 cli_json_text(owner ? owner->name : ""), "pinned", pub->pinned, "state",
-			 state_of(pub, owner), "sessions", cli_json_number(pub->sessions),
-			 "initiators", initiators_of(pub), "portals", portals, "urls", urls);
+			 ash_publication_state(states, pub, owner), "sessions",
+			 cli_json_number(pub->sessions), "initiators", initiators_of(pub),
+			 "portals", portals, "urls", urls);
 }
 
 static const char *node_state(const Pb__TargetNode *node)
@@ -238,8 +230,13 @@ static const Pb__Initiator *example_initiator(const struct cli_args *a, const Pb
 static int print_publication(const struct cli_args *a, const Pb__Targets *t,
 			     const Pb__Publication *pub, const char *note)
 {
-	json_t *row = publication_row(t, pub);
+	cli_auto_states struct cli_states states = {0};
+	struct ash_error err = cli_states_load(a, NULL, false, &states);
+	json_t *row;
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	row = publication_row(states.index, t, pub);
 	json_object_set_new(row, "last_refused_login", refusal_of(pub->refused));
 	if (is_iscsi(pub)) {
 		json_object_set_new(row, "physical_block_bytes",
@@ -313,8 +310,9 @@ int cli_target_show(const struct cli_args *a)
 
 static int list(const struct cli_args *a, bool nodes)
 {
-	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "targets", &err);
+	cli_auto_states struct cli_states states = {0};
+	struct ash_error err = nodes ? ash_error_ok() : cli_states_load(a, NULL, false, &states);
+	Pb__Reply *reply = ash_failed(&err) ? NULL : cli_query(a, "targets", &err);
 	const Pb__Targets *t;
 	json_t *rows;
 
@@ -324,11 +322,12 @@ static int list(const struct cli_args *a, bool nodes)
 	rows = json_array();
 	for (size_t i = 0; i < (nodes ? t->n_nodes : t->n_publications); i++) {
 		if (cli_given(a, "names") && !a->json)
-			cli_line(a->out, "",
-				 nodes ? t->nodes[i]->name : t->publications[i]->volume_name);
+			fprintf(a->out, "%s\n",
+				nodes ? t->nodes[i]->name : t->publications[i]->volume_name);
 		else
-			json_array_append_new(rows, nodes ? node_row(t, t->nodes[i])
-							  : publication_row(t, t->publications[i]));
+			json_array_append_new(
+				rows, nodes ? node_row(t, t->nodes[i])
+					    : publication_row(states.index, t, t->publications[i]));
 	}
 	pb__reply__free_unpacked(reply, NULL);
 	if (!cli_given(a, "names") || a->json)

@@ -10,6 +10,7 @@
 #include "cli/transfer/verbs.h"
 #include "common/base/gate.h"
 #include "common/base/size.h"
+#include "common/health/states.h"
 
 #define VOLUME(text) CLI_NAME_OPT("volume", text), .required = true, .bare = true
 #define SDC CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true
@@ -224,15 +225,21 @@ static int unmap(const struct cli_args *a)
 /* ---------------------------------------------------------------- list, show */
 
 static const struct cli_col cols[] = {
-	{"NAME", "name", CLI_COL_TEXT},	      {"POOL", "pool", CLI_COL_TEXT},
-	{"SIZE", "size_bytes", CLI_COL_SIZE}, {"ALLOCATED", "allocated_bytes", CLI_COL_SIZE},
-	{"TYPE", "type", CLI_COL_TEXT},	      {"MAPPED TO", "mapped_to", CLI_COL_LIST},
-	{"LIMITS", "limits", CLI_COL_LIST},   {0},
+	{"NAME", "name", CLI_COL_TEXT},
+	{"POOL", "pool", CLI_COL_TEXT},
+	{"SIZE", "size_bytes", CLI_COL_SIZE},
+	{"ALLOCATED", "allocated_bytes", CLI_COL_SIZE},
+	{"TYPE", "type", CLI_COL_TEXT},
+	{"MAPPED TO", "mapped_to", CLI_COL_LIST},
+	{"LIMITS", "limits", CLI_COL_LIST},
+	{"STATE", "state", CLI_COL_TEXT},
+	{0},
 };
 
 static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"Id", "id", CLI_COL_NUMBER},
+	{"State", "state", CLI_COL_TEXT},
 	{"Storage pool", "pool", CLI_COL_TEXT},
 	{"Size", "size_bytes", CLI_COL_SIZE},
 	{"Allocated", "allocated_bytes", CLI_COL_SIZE},
@@ -243,6 +250,12 @@ static const struct cli_col show_cols[] = {
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
 	{"Unmap pending", "unmap_pending", CLI_COL_LIST},
 	{"Limits", "limits", CLI_COL_LIST},
+	{"Published over", "publication.protocol", CLI_COL_TEXT},
+	{"  target", "publication.target", CLI_COL_TEXT},
+	{"Replication group", "replication.group", CLI_COL_TEXT},
+	{"  role", "replication.role", CLI_COL_TEXT},
+	{"  peer", "replication.peer", CLI_COL_TEXT},
+	{"Snapshot policy", "snapshot_policy", CLI_COL_TEXT},
 	{"Labels", "labels", CLI_COL_PAIRS},
 	{"Serial number", "serial", CLI_COL_TEXT},
 	{0},
@@ -309,6 +322,11 @@ static const struct cli_opt list_opts[] = {
 	 .choices = "thin|thick|snapshot|clone",
 	 .filter = "type",
 	 .help = "only of this type"},
+	{.name = "state",
+	 .type = CLI_CHOICE,
+	 .choices = ASH_VOLUME_STATES,
+	 .filter = "state",
+	 .help = "only in this state"},
 	{CLI_NAMES_ONLY},
 	{CLI_FILTER_LABEL},
 	{0},

@@ -2,11 +2,16 @@
 /* ashlar status: is all well, and if not, why. */
 #include <string.h>
 
-#include "cli/core/cli.h"
+#include "cli/core/states.h"
 #include "cli/replication/replication.h"
 #include "cli/security/security.h"
 #include "cli/snapshot/snapshot.h"
+#include "common/base/clean.h"
+#include "common/base/pb.h"
 #include "common/base/size.h"
+#include "common/health/alerts.h"
+
+#define MAP_MS 3000 /* from an MDM that has just answered without a leader */
 
 const char *cli_health_name(Pb__Health health)
 {
@@ -89,6 +94,67 @@ static json_t *reason_details(const Pb__QueryReply *q)
 	return details;
 }
 
+static json_t *text_or_null(const char *text)
+{
+	return *text ? cli_json_text(text) : json_null();
+}
+
+static json_t *ids_json(const uint64_t *ids, size_t count)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < count; i++)
+		json_array_append_new(list, cli_json_number(ids[i]));
+	return list;
+}
+
+static json_t *alert_json(const Pb__Alert *alert)
+{
+	json_t *reasons = json_array();
+
+	for (size_t i = 0; i < alert->n_reasons; i++) {
+		const Pb__AlertReason *r = alert->reasons[i];
+
+		json_array_append_new(reasons, json_pack("{s:o, s:s, s:s, s:o, s:o, s:o}", "code",
+							 cli_json_text(r->code), "severity",
+							 r->severity, "role", r->role, "object",
+							 text_or_null(r->object), "object_id",
+							 cli_json_known(r->object_id, r->object_id),
+							 "message", cli_json_text(r->message)));
+	}
+	return json_pack(
+		"{s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "key", cli_json_text(alert->key),
+		"severity", alert->severity, "title", cli_json_text(alert->title), "next_step",
+		text_or_null(alert->next_step), "acknowledged_by",
+		text_or_null(alert->acknowledged_by), "reasons", reasons, "pool_ids",
+		ids_json(alert->pools, alert->n_pools), "failed_device_ids",
+		ids_json(alert->failed_devices, alert->n_failed_devices), "failed_cache_id",
+		cli_json_known(alert->failed_cache, alert->failed_cache));
+}
+
+/* Also corrects the states of the groups. The status is worth showing even if no map arrives. */
+static json_t *alerts_json(const struct cli_args *a, Pb__QueryReply *q, bool leader)
+{
+	struct cli_args step = leader ? *a : cli_within(a, MAP_MS);
+	struct ash_error err;
+	Pb__Reply *reply = q->n_reasons ? cli_query_tables(&step, !leader, &err) : NULL;
+	const Pb__Map *map = reply ? reply->query->map : NULL;
+	struct ash_states *states = ash_states_new(q, map, NULL);
+	Pb__Alerts *alerts = ash_alerts_new(q, map, states, leader);
+	json_t *list = json_array();
+
+	if (q->n_reasons && !reply)
+		cli_line(stderr,
+			 "ashlar: warning: the causes of the alerts are unknown: ", err.message);
+	cli_set_group_states(states, q->replication);
+	for (size_t i = 0; i < alerts->n_alerts; i++)
+		json_array_append_new(list, alert_json(alerts->alerts[i]));
+	ash_pb_free(alerts);
+	ash_states_free(states);
+	ash_pb_free(reply);
+	return list;
+}
+
 static json_t *to_json(const Pb__QueryReply *q)
 {
 	json_t *reasons = json_array();
@@ -142,9 +208,31 @@ static void warn_unless_enforced(FILE *out, const char *mode)
 			mode);
 }
 
+static const char *text_of(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
+}
+
+static void print_alert(FILE *out, const json_t *alert)
+{
+	const char *next = text_of(alert, "next_step"), *by = text_of(alert, "acknowledged_by");
+	const json_t *reason;
+	char before[32];
+	size_t i;
+
+	snprintf(before, sizeof(before), "  [%s] ", text_of(alert, "severity"));
+	cli_line(out, before, text_of(alert, "title"));
+	json_array_foreach(json_object_get(alert, "reasons"), i, reason)
+		cli_line(out, "  - ", text_of(reason, "message"));
+	if (next)
+		cli_line(out, "    Next step: ", next);
+	if (by)
+		cli_line(out, "    Acknowledged by ", by);
+}
+
 static void for_people(const struct cli_args *a, const json_t *status)
 {
-	const json_t *reasons = json_object_get(status, "reasons"), *item;
+	const json_t *alerts = json_object_get(status, "alerts"), *item;
 	const json_t *resync = json_object_get(status, "resync");
 	size_t i;
 
@@ -164,9 +252,12 @@ static void for_people(const struct cli_args *a, const json_t *status)
 		fputs("Replication:\n", a->out);
 		cli_table(a->out, json_object_get(status, "replication"), cli_replication_cols);
 	}
-	if (json_array_size(reasons))
+	if (json_array_size(alerts))
 		fputs("Warnings:\n", a->out);
-	json_array_foreach(reasons, i, item) cli_line(a->out, "  - ", json_string_value(item));
+	json_array_foreach(alerts, i, item) print_alert(a->out, item);
+	if (json_integer_value(json_object_get(status, "failed_pgs")))
+		fputs("For the volumes whose I/O waits, see `ashlar volume list --state blocked`.\n",
+		      a->out);
 	warn_unless_enforced(a->out, json_string_value(json_object_get(status, "security")));
 }
 
@@ -177,7 +268,6 @@ static void as_known_without_leader(json_t *status, const struct ash_error *no_l
 	/* Its map may be old: who waits for a 0 before the next restart must not find one here. */
 	static const char *const old[] = {"degraded_pgs", "one_copy_pgs", "maintenance_pgs",
 					  "failed_pgs"};
-	json_t *reasons = json_object_get(status, "reasons");
 
 	for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++)
 		json_object_set_new(json_object_get(status, "capacity"), unknown[i], json_null());
@@ -188,14 +278,30 @@ static void as_known_without_leader(json_t *status, const struct ash_error *no_l
 	json_object_del(status, "merges");
 	if (!strcmp(json_string_value(json_object_get(status, "health")), "ok"))
 		json_object_set_new(status, "health", json_string("degraded"));
-	json_array_insert_new(
-		reasons, 0,
-		json_string("no MDM leader is reachable: configuration changes and SDS "
-			    "failover are suspended"));
-	json_array_insert_new(json_object_get(status, "reason_details"), 0,
-			      reason_detail("MDM_NO_LEADER", PB__HEALTH__HEALTH_DEGRADED, "",
-					    json_string_value(json_array_get(reasons, 0))));
 	json_object_set_new(status, "error", cli_json_error(no_leader));
+}
+
+/* Puts @item first in an array of pointers. */
+static void *prepend(void *list, size_t *count, void *item)
+{
+	void **grown = ash_xrealloc(list, (*count + 1) * sizeof(*grown));
+
+	memmove(grown + 1, grown, (*count)++ * sizeof(*grown));
+	grown[0] = item;
+	return grown;
+}
+
+static void add_no_leader(Pb__QueryReply *q)
+{
+	Pb__ReasonDetail detail = PB__REASON_DETAIL__INIT;
+
+	detail.code = (char *)"MDM_NO_LEADER";
+	detail.severity = PB__HEALTH__HEALTH_DEGRADED;
+	q->reason_details = prepend(q->reason_details, &q->n_reason_details, ash_pb_clone(&detail));
+	q->reasons =
+		prepend(q->reasons, &q->n_reasons,
+			ash_xstrdup("no MDM leader is reachable: configuration changes and SDS "
+				    "failover are suspended"));
 }
 
 static int status(const struct cli_args *a)
@@ -207,7 +313,10 @@ static int status(const struct cli_args *a)
 
 	if (!reply)
 		return cli_fail(a, &err);
+	if (ash_failed(&no_leader))
+		add_no_leader(reply->query);
 	value = to_json(reply->query);
+	json_object_set_new(value, "alerts", alerts_json(a, reply->query, !ash_failed(&no_leader)));
 	json_object_set_new(value, "merges", merges(reply->query));
 	json_object_set_new(value, "replication", cli_replication_rows(reply->query->replication));
 	if (reply->query->map && reply->query->map->system)

@@ -2,6 +2,7 @@
 /* ashlar replication list, show and daemons */
 #include <string.h>
 
+#include "cli/core/states.h"
 #include "cli/replication/replication.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/map/verification.h"
@@ -233,10 +234,27 @@ json_t *cli_replication_rows(const Pb__ReplicationStatus *status)
 	return rows;
 }
 
+/* With the states that people see. */
+static Pb__Reply *query_groups(const struct cli_args *a, struct ash_error *ret_err)
+{
+	cli_auto_states struct cli_states states = {0};
+	Pb__Reply *reply = cli_replication_query(a, ret_err);
+
+	if (!reply || !reply->query->replication->n_groups)
+		return reply;
+	*ret_err = cli_states_load(a, NULL, false, &states);
+	if (ash_failed(ret_err)) {
+		pb__reply__free_unpacked(reply, NULL);
+		return NULL;
+	}
+	cli_set_group_states(states.index, reply->query->replication);
+	return reply;
+}
+
 int cli_replication_list(const struct cli_args *a)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_replication_query(a, &err);
+	Pb__Reply *reply = query_groups(a, &err);
 	json_t *rows = reply ? cli_replication_rows(reply->query->replication) : NULL;
 
 	pb__reply__free_unpacked(reply, NULL);
@@ -339,7 +357,7 @@ static int show_group(const struct cli_args *a, const Pb__GroupStatus *g, const 
 int cli_replication_show(const struct cli_args *a)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_replication_query(a, &err);
+	Pb__Reply *reply = query_groups(a, &err);
 	const Pb__GroupStatus *g =
 		reply ? cli_replication_find(reply->query->replication, cli_text(a, "group"), &err)
 		      : NULL;

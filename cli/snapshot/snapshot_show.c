@@ -84,6 +84,7 @@ static const struct cli_col cols[] = {
 static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"Id", "id", CLI_COL_NUMBER},
+	{"State", "state", CLI_COL_TEXT},
 	{"Parent", "parent", CLI_COL_TEXT},
 	{"Children", "children", CLI_COL_LIST},
 	{"Storage pool", "pool", CLI_COL_TEXT},
@@ -98,6 +99,7 @@ static const struct cli_col show_cols[] = {
 	{"Policy", "snapshot_policy", CLI_COL_TEXT},
 	{"Origin", "origin", CLI_COL_TEXT},
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
+	{"Published over", "publication.protocol", CLI_COL_TEXT},
 	{"Labels", "labels", CLI_COL_PAIRS},
 	{0},
 };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The states of published volumes and target nodes, from the query "targets". */
+/* The portals and states of target nodes, from the query "targets". */
 #ifndef ASHLAR_COMMON_MAP_PUBLICATION_H
 #define ASHLAR_COMMON_MAP_PUBLICATION_H
 
@@ -15,19 +15,6 @@ static inline const char *ash_portal_format(const Pb__Portal *portal, char text[
 	snprintf(text, ASH_PORTAL_TEXT, strchr(portal->host, ':') ? "[%s]:%u" : "%s:%u",
 		 portal->host, portal->port);
 	return text;
-}
-
-/* @owner may be NULL. */
-static inline const char *ash_publication_state(const Pb__Publication *pub,
-						const Pb__TargetNode *owner)
-{
-	if (!owner || !owner->up)
-		return "down";
-	if (pub->next_owner)
-		return "moving";
-	if (pub->served)
-		return "served";
-	return pub->fenced ? "opening" : "fencing";
 }
 
 static inline const char *ash_target_node_state(const Pb__TargetNode *node)

@@ -64,6 +64,44 @@ static void index_entry(struct gw_sample *sample, uint64_t id, void *entry)
 		abort();
 }
 
+Pb__Reply *gw_cache_full_map(struct gw_link *link, struct ash_error *ret_err)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Query query = PB__QUERY__INIT;
+	Pb__Reply *reply;
+
+	query.what = (char *)"map";
+	query.tables = true;
+	req.r_case = PB__REQUEST__R_QUERY;
+	req.query = &query;
+	reply = gw_link_call(link, &req, ret_err);
+	if (!reply || (reply->r_case == PB__REPLY__R_QUERY && reply->query->map))
+		return reply;
+	ash_pb_free(reply);
+	*ret_err = ash_error_make(ASH_E_INTERNAL, "Incomplete reply from the MDM");
+	return NULL;
+}
+
+/* An MDM that predates targets rejects their query as invalid. */
+static bool add_states(struct gw_link *link, struct gw_sample *sample, struct ash_error *ret_err)
+{
+	Pb__Reply *map = NULL;
+
+	sample->targets_reply = gw_link_query(link, "targets", 0, ret_err);
+	if (!sample->targets_reply && ret_err->code != ASH_E_INVALID)
+		return false;
+	if (ash_states_need_map(sample->status)) {
+		map = gw_cache_full_map(link, ret_err);
+		if (!map)
+			return false;
+	}
+	sample->targets = sample->targets_reply ? sample->targets_reply->query->targets : NULL;
+	sample->states =
+		ash_states_new(sample->status, map ? map->query->map : NULL, sample->targets);
+	ash_pb_free(map);
+	return true;
+}
+
 static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret_err)
 {
 	Pb__Reply *rates, *reply = gw_link_query(link, "status", 0, ret_err);
@@ -94,7 +132,10 @@ static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret
 	if (rates)
 		ash_iostat_load(&sample->rates, rates->query->io, rates->query->n_io);
 	ash_pb_free(rates);
-	return sample;
+	if (add_states(link, sample, ret_err))
+		return sample;
+	gw_sample_unref(sample);
+	return NULL;
 }
 
 /* One request refreshes an expired sample; the others use it for a little longer. */
@@ -146,6 +187,8 @@ void gw_sample_unref(struct gw_sample *sample)
 		return;
 	ash_iostat_done(&sample->rates);
 	ash_htab_done(&sample->by_id);
+	ash_states_free(sample->states);
+	ash_pb_free(sample->targets_reply);
 	ash_pb_free(sample->reply);
 	free(sample);
 }

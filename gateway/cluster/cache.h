@@ -5,6 +5,7 @@
 
 #include <pthread.h>
 
+#include "common/health/states.h"
 #include "common/map/iostat.h"
 #include "gateway/cluster/link.h"
 #include "gateway/cluster/view.h"
@@ -18,6 +19,9 @@ struct gw_sample {
 	const Pb__QueryReply *status;
 	struct ash_htab by_id;
 	struct ash_iostat rates;
+	Pb__Reply *targets_reply;
+	const Pb__Targets *targets; /* NULL if the MDM has none */
+	struct ash_states *states;
 };
 
 struct gw_cache {
@@ -36,6 +40,8 @@ struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *
 				  struct ash_error *ret_err);
 /* Makes the next gw_cache_sample() ask the MDM. */
 void gw_cache_expire_sample(struct gw_cache *cache);
+/* The map with its rows and the tables of migrations, in ->query->map. Never cached. */
+Pb__Reply *gw_cache_full_map(struct gw_link *link, struct ash_error *ret_err);
 void gw_cache_done(struct gw_cache *cache);
 
 /* Accepts NULL. */

@@ -13,15 +13,13 @@
 
 struct gw_map_text;
 
-/*
- * Replaces the PG rows and migration tables by the section "unavailable": blocked volumes, and the
- * devices needed.
- */
-struct gw_map_text *gw_map_text_new(const Pb__Map *map);
+/* Takes over @reply, which has a map. The text omits the PG rows and migration tables. */
+struct gw_map_text *gw_map_text_new(Pb__Reply *reply);
 /* Both accept NULL. */
 struct gw_map_text *gw_map_text_ref(struct gw_map_text *text);
 void gw_map_text_unref(struct gw_map_text *text);
 uint64_t gw_map_text_version(const struct gw_map_text *text);
+const Pb__Map *gw_map_text_map(const struct gw_map_text *text);
 /* Writes the members "hashes" and "map". @have is an earlier "hashes", or NULL. */
 void gw_map_text_write(const struct gw_map_text *text, const json_t *have, FILE *out);
 

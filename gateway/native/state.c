@@ -2,6 +2,7 @@
 /* Everything that the console shows, in one response, and the history for its charts. */
 #include <inttypes.h>
 
+#include "gateway/native/health.h"
 #include "gateway/native/native.h"
 #include "gateway/native/pb_json.h"
 #include "gateway/native/watch.h"
@@ -34,7 +35,8 @@ static void write_rates(FILE *out, const struct ash_iostat *rates)
 
 /* Takes over @outage. */
 static void write_state(struct gw_request *r, const struct gw_map_text *map,
-			const Pb__QueryReply *status, json_t *outage)
+			const Pb__QueryReply *status, const struct ash_states *states,
+			json_t *outage)
 {
 	static const struct ash_iostat unknown;
 	Pb__QueryReply shown = *status;
@@ -52,6 +54,9 @@ static void write_state(struct gw_request *r, const struct gw_map_text *map,
 	fputs(",\"status\":", r->out);
 	gw_pb_write(r->out, &shown);
 	fputc(',', r->out);
+	gw_health_write(r->out, status, gw_map_text_map(map), r->sample ? r->sample->targets : NULL,
+			states, r->sample);
+	fputc(',', r->out);
 	gw_map_text_write(map, json_object_get(r->body, "have"), r->out);
 	fputc('}', r->out);
 }
@@ -63,7 +68,11 @@ bool gw_serve_state(struct gw_request *r)
 	struct ash_error err;
 
 	if (r->leaderless && gw_watch_last_state(r->gw->watch, &last)) {
-		write_state(r, last.map, last.status->query, last.outage);
+		struct ash_states *states =
+			ash_states_new(last.status->query, gw_map_text_map(last.map), NULL);
+
+		write_state(r, last.map, last.status->query, states, last.outage);
+		ash_states_free(states);
 		gw_map_text_unref(last.map);
 		ash_pb_free(last.status);
 		return true;
@@ -73,7 +82,7 @@ bool gw_serve_state(struct gw_request *r)
 	map = gw_watch_map(r->gw->watch, r->view, &err);
 	if (!map)
 		return gw_fail_mdm(r, &err);
-	write_state(r, map, r->sample->status, json_null());
+	write_state(r, map, r->sample->status, r->sample->states, json_null());
 	gw_map_text_unref(map);
 	return true;
 }

@@ -53,18 +53,6 @@ static void keep_status(struct gw_watch *w, Pb__Reply *status, bool from_leader)
 	pthread_mutex_unlock(&w->lock);
 }
 
-static Pb__Reply *fetch_map(struct gw_watch *w, struct ash_error *ret_err)
-{
-	Pb__Request req = PB__REQUEST__INIT;
-	Pb__Query query = PB__QUERY__INIT;
-
-	query.what = (char *)"map";
-	query.tables = true;
-	req.r_case = PB__REQUEST__R_QUERY;
-	req.query = &query;
-	return gw_link_call(w->cache->link, &req, ret_err);
-}
-
 struct gw_map_text *gw_watch_map(struct gw_watch *w, const struct gw_view *view,
 				 struct ash_error *ret_err)
 {
@@ -81,12 +69,11 @@ struct gw_map_text *gw_watch_map(struct gw_watch *w, const struct gw_view *view,
 		map = gw_map_text_ref(w->map);
 	pthread_mutex_unlock(&w->lock);
 	if (!map)
-		reply = fetch_map(w, ret_err);
-	if (reply && reply->r_case == PB__REPLY__R_QUERY && reply->query->map) {
-		map = gw_map_text_new(reply->query->map);
+		reply = gw_cache_full_map(w->cache->link, ret_err);
+	if (reply) {
+		map = gw_map_text_new(reply);
 		keep_map(w, map, session);
 	}
-	ash_pb_free(reply);
 	pthread_mutex_unlock(&w->fetching);
 	return map;
 }
@@ -193,12 +180,13 @@ static void take_followers_map(struct gw_watch *w, const char *follower)
 	newer = map && map->system && (!w->map || gw_map_text_version(w->map) < map->version);
 	pthread_mutex_unlock(&w->lock);
 	if (newer) {
-		struct gw_map_text *text = gw_map_text_new(map);
+		struct gw_map_text *text = gw_map_text_new(reply);
 
 		keep_map(w, text, 0);
 		gw_map_text_unref(text);
+	} else {
+		ash_pb_free(reply);
 	}
-	ash_pb_free(reply);
 }
 
 /* Takes over @members. */

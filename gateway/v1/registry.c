@@ -3,10 +3,13 @@
 #include "gateway/v1/resources/replication.h"
 #include "gateway/v1/resources/storage.h"
 
+extern const struct v1_resource v1_status, v1_alert;
 extern const struct v1_operation v1_migration;
 
 /* clang-format off */
 const struct v1_resource *const v1_resources[] = {
+	&v1_status,
+	&v1_alert,
 	&v1_volume,
 	&v1_deleted_volume,
 	&v1_snapshot_policy,

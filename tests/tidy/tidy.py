@@ -18,7 +18,7 @@ import layers
 # Room -> prefixes of what it may include besides itself. The first prefix that fits a path is its
 # room, so that longer ones stand first.
 COMMON = ["common/base/", "common/shared/", "common/port/", "common/map/", "common/io/",
-          "common/mgmt/", "common/tls/", "common/attr/"]
+          "common/mgmt/", "common/tls/", "common/attr/", "common/health/"]
 CORE = ["common/base/", "common/shared/", "common/port/", "common/map/", "common/attr/", "proto/"]
 # Front ends reach volumes only through sdc/export. The CLI sees sdc/NAME/NAME.h of each.
 FRONT_ENDS = ["nbd", "vhost"]
@@ -31,7 +31,8 @@ ROOMS = [
     ("common/base/", ["common/shared/", "proto/wire/"]),
     ("common/port/", ["common/base/", "common/shared/", "proto/"]),
     ("common/map/", ["common/port/", "common/base/", "common/shared/", "proto/"]),
-    ("common/attr/", ["common/map/", "common/base/", "common/shared/", "proto/"]),
+    ("common/health/", ["common/map/", "common/base/", "common/shared/", "proto/"]),
+    ("common/attr/", ["common/health/states.h", "common/map/", "common/base/", "common/shared/", "proto/"]),
     ("common/tls/", ["common/base/", "proto/"]),
     ("common/io/", ["common/tls/", "common/port/", "common/base/", "common/shared/", "proto/"]),
     ("common/mgmt/", ["common/io/", "common/tls/", "common/port/", "common/base/", "common/shared/", "proto/"]),
@@ -58,10 +59,10 @@ ROOMS = [
     ("tests/", [""]),
 ]
 GENERATED = {"proto/mgmt/target.pb-c.h", "proto/mgmt/ashlar.pb-c.h", "proto/mgmt/replication.pb-c.h",
-             "proto/mgmt/sdr_link.pb-c.h", "compat/found.h"}
+             "proto/mgmt/sdr_link.pb-c.h", "proto/mgmt/alert.pb-c.h", "compat/found.h"}
 
 PURE = ("mdm/core/", "sds/core/", "sdc/core/", "sdr/core/", "sdt/core/", "common/map/", "common/shared/",
-        "common/port/", "common/attr/")
+        "common/port/", "common/attr/", "common/health/")
 PURE_CALLS = (
     "time clock_gettime gettimeofday clock nanosleep clock_nanosleep "
     "socket bind listen accept connect send sendto sendmsg recv recvfrom recvmsg poll select "

@@ -73,7 +73,7 @@ static const struct ash_attr attrs[] = {
 	{"shared_id", ASH_ATTR_ID, "The same for the group in both clusters", .stored = "uid"},
 	{"role", ASH_ATTR_CHOICE, "Of this cluster", .choices = "source|target", .stored = "role"},
 	{"state", ASH_ATTR_CHOICE, "What it is doing",
-	 .choices = "empty|initializing|replicating|paused|stalled|failover|failback|conflict",
+	 .choices = "empty|initializing|replicating|paused|stalled|failover|failback|conflict|blocked",
 	 .stored = "state"},
 	{"phase", ASH_ATTR_TEXT, "The step of a role change; for diagnosis",
 	 .flags = ASH_ATTR_NULLABLE, .stored = "phase"},

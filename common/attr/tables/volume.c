@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
 #include "common/base/serial.h"
+#include "common/health/states.h"
 
 /* clang-format off */
 static const struct ash_attr attrs[] = {
 	{"name", ASH_ATTR_NAME, "Unique among volumes and snapshots", .flags = ASH_ATTR_REQUIRED,
 	 .option = "name", .stored = "name", .input = "volume_add.name", .patch = "volume_set.name"},
+	{"display_name", ASH_ATTR_TEXT, "The name as people see it, which differs if the ScaleIO API chose it",
+	 .flags = ASH_ATTR_FILTER},
+	{"state", ASH_ATTR_CHOICE, "The first of these that applies", .choices = ASH_VOLUME_STATES},
 	{"pool_id", ASH_ATTR_ID, "The pool that holds it", .flags = ASH_ATTR_REQUIRED,
 	 .refers = "pool", .stored = "pool", .input = "volume_add.pool"},
 	{"size_bytes", ASH_ATTR_NUMBER, "Size; it can only grow", ASH_UNIT_BYTES, ASH_ATTR_REQUIRED,
@@ -41,6 +45,14 @@ static const struct ash_attr attrs[] = {
 	 .flags = ASH_ATTR_NULLABLE, .refers = "snapshot-policy", .stored = "source_policy"},
 	{"created_by_policy_id", ASH_ATTR_ID, "The policy that took this snapshot and will expire it",
 	 .flags = ASH_ATTR_NULLABLE, .refers = "snapshot-policy", .stored = "policy"},
+	{"publication_protocol", ASH_ATTR_CHOICE, "How it is published", .flags = ASH_ATTR_NULLABLE,
+	 .choices = "iscsi|nvme-tcp"},
+	{"publication_target", ASH_ATTR_TEXT, "The IQN or NQN under which it is published",
+	 .flags = ASH_ATTR_NULLABLE},
+	{"replication_group_id", ASH_ATTR_ID, "The group that replicates it", .flags = ASH_ATTR_NULLABLE,
+	 .refers = "replication-group"},
+	{"replication_role", ASH_ATTR_CHOICE, "That group's role; a target cannot be written",
+	 .flags = ASH_ATTR_NULLABLE, .choices = "source|target"},
 	{"created_unix_s", ASH_ATTR_NUMBER, "Time of creation", ASH_UNIT_UNIX_S,
 	 .stored = "created_unix_s"},
 	{ASH_FIGURE("allocated_bytes", ASH_UNIT_BYTES, "allocated", "Data that it can read")},

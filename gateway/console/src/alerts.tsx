@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
 import { change } from "./api";
-import { capitalize, duration, listed, plural } from "./format";
+import { cacheFailure } from "./cache-failures";
+import { duration, listed, plural } from "./format";
 import { action, Actions, prompt } from "./forms";
-import { incidentsOf, isAcknowledged, locate, type Incident } from "./incidents";
-import { byId, isSnapshot, lacksSpace, mappingsOf, type Cluster, type Reason } from "./model";
+import { linesOf, placeOf } from "./incidents";
+import { byId, isSnapshot, mappingsOf, volumeState, type Cluster } from "./model";
 import { recoveryActions } from "./pages/cache-prompts";
 import { replaceDisk } from "./pages/disk-prompts";
 import { Mdms } from "./pages/mdms";
@@ -32,8 +33,8 @@ function Strip(props: { tone: string; title: string; link?: boolean; children?: 
 
 /** A target is healthy by itself, even when its source is lost. */
 function LateReplication({ cluster, link }: { cluster: Cluster; link: boolean }) {
-  const late = incidentsOf(cluster)
-    .flatMap((incident) => incident.lines.flat())
+  const late = cluster.alerts
+    .flatMap((alert) => alert.reasons)
     .filter((reason) => reason.code === "REPLICATION_RPO_VIOLATED" && !reason.acknowledged_by);
   const lost = cluster.status.replication?.peers.filter((peer) => peer.groups && peer.state !== "connected") ?? [];
   return late.length ? (
@@ -45,8 +46,8 @@ function LateReplication({ cluster, link }: { cluster: Cluster; link: boolean })
 
 /** On every page. An acknowledgement hides it unless data or the quorum is lost. */
 export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Error; link: boolean }) {
-  const worst = incidentsOf(cluster).find((each) => each.severity === "critical" || !isAcknowledged(each));
-  const blocked = volumesWhere(cluster, ({ id }) => cluster.blocked.has(id));
+  const worst = cluster.alerts.find((each) => each.severity === "critical" || !each.acknowledged_by);
+  const blocked = volumesWhere(cluster, (volume) => volumeState(cluster, volume) === "blocked");
   if (error)
     return (
       <Strip tone="bad" title={`${error.message}.`}>
@@ -64,30 +65,30 @@ export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Err
   if (cluster.status.failed_pgs)
     return (
       <Strip tone="bad" title="Data is unavailable." link={link}>
-        I/O is blocked on {plural(blocked.length, "volume")}. {capitalize(worst.title)}.
+        I/O is blocked on {plural(blocked.length, "volume")}. {worst.title}.
       </Strip>
     );
   return (
-    <Strip tone={worst.severity === "critical" ? "bad" : "warn"} title={`${capitalize(worst.title)}.`} link={link}>
+    <Strip tone={worst.severity === "critical" ? "bad" : "warn"} title={`${worst.title}.`} link={link}>
       {cluster.status.degraded_pgs > 0 && "Redundancy is reduced."}
     </Strip>
   );
 }
 
-const acknowledge = (incident: Incident, undo: boolean) =>
+const acknowledge = (alert: pb.Alert, undo: boolean) =>
   prompt({
     title: undo ? "Show this alert again?" : "Acknowledge this alert?",
     verb: undo ? "Show again" : "Acknowledge",
-    text: `${incident.title}. An acknowledged alert is folded for all users until it changes or the MDM leader does.
+    text: `${alert.title}. An acknowledged alert is folded for all users until it changes or the MDM leader does.
       Health, metrics and events are not affected.`,
     submit: async () => {
-      for (const { code, object } of incident.lines.flat()) await change({ acknowledge: { code, object, undo } });
+      for (const { code, object } of alert.reasons) await change({ acknowledge: { code, object, undo } });
     },
   });
 
-function Line({ cluster, reasons: [cause, ...followers] }: { cluster: Cluster; reasons: Reason[] }) {
-  const object = locate(cluster, cause!.object);
-  const disks = followers.flatMap((reason) => locate(cluster, reason.object)?.id ?? []);
+function Line({ cluster, reasons: [cause, ...followers] }: { cluster: Cluster; reasons: pb.AlertReason[] }) {
+  const object = placeOf(cluster, cause!);
+  const disks = followers.map((reason) => reason.object_id);
   return (
     <li>
       {object && [<Link key="object" {...object} />, ": "]}
@@ -97,17 +98,19 @@ function Line({ cluster, reasons: [cause, ...followers] }: { cluster: Cluster; r
   );
 }
 
-function Details({ cluster, incident }: { cluster: Cluster; incident: Incident }) {
-  const inPools = (volume: { pool: number }) => !!byId(incident.pools, volume.pool);
-  const blocked = volumesWhere(cluster, (volume) => inPools(volume) && cluster.blocked.has(volume.id));
-  const exposed = volumesWhere(cluster, (volume) => inPools(volume) && !cluster.blocked.has(volume.id));
-  const starved = volumesWhere(cluster, (volume) => incident.key === "POOL_FULL" && lacksSpace(cluster, volume));
-  const lines = incident.lines.map((reasons, index) => <Line key={index} cluster={cluster} reasons={reasons} />);
+function Details({ cluster, alert }: { cluster: Cluster; alert: pb.Alert }) {
+  const affected = (wanted: (state: string) => boolean) =>
+    volumesWhere(cluster, (volume) => alert.pools.includes(volume.pool) && wanted(volumeState(cluster, volume)));
+  const full = alert.key === "POOL_FULL";
+  const blocked = affected((state) => !full && state === "blocked");
+  const exposed = affected((state) => !full && state !== "blocked");
+  const starved = affected((state) => full && state === "pool full");
+  const lines = linesOf(alert).map((reasons, index) => <Line key={index} cluster={cluster} reasons={reasons} />);
   return (
     <>
-      {incident.next && (
+      {alert.next_step && (
         <p>
-          <strong>Next step:</strong> <Message text={incident.next} />
+          <strong>Next step:</strong> <Message text={alert.next_step} />
         </p>
       )}
       {blocked.length > 0 && (
@@ -136,25 +139,26 @@ function Details({ cluster, incident }: { cluster: Cluster; incident: Incident }
   );
 }
 
-function IncidentItem({ cluster, incident }: { cluster: Cluster; incident: Incident }) {
-  const folded = isAcknowledged(incident);
+function AlertItem({ cluster, alert }: { cluster: Cluster; alert: pb.Alert }) {
+  const folded = !!alert.acknowledged_by;
   const actions = [
-    ...recoveryActions(cluster, incident.cache),
-    ...incident.failed
+    ...recoveryActions(cluster, cacheFailure(cluster, alert.failed_cache)),
+    ...alert.failed_devices
       .slice(0, 3)
+      .flatMap((id) => byId(cluster.map.devices, id) ?? [])
       .map((disk) => action(`Replace ${disk.name}`, "backend", () => replaceDisk(cluster, disk), { primary: true })),
-    action(folded ? "Show again" : "Acknowledge", "acknowledge", () => acknowledge(incident, folded)),
+    action(folded ? "Show again" : "Acknowledge", "acknowledge", () => acknowledge(alert, folded)),
   ];
   return (
     <div class="item">
       <div class="row">
         <h3>
-          <Badge state={incident.severity} /> {capitalize(incident.title)}
+          <Badge state={alert.severity} /> {alert.title}
         </h3>
         <Actions list={actions} />
       </div>
-      {folded && <p class="muted">Acknowledged by {incident.lines[0]?.[0]?.acknowledged_by}.</p>}
-      {!folded && <Details cluster={cluster} incident={incident} />}
+      {folded && <p class="muted">Acknowledged by {alert.acknowledged_by}.</p>}
+      {!folded && <Details cluster={cluster} alert={alert} />}
     </div>
   );
 }
@@ -171,7 +175,10 @@ export const QuorumAdvice = () => (
 );
 
 export function Alerts({ cluster }: { cluster: Cluster }) {
-  const incidents = incidentsOf(cluster);
+  // During an outage, standing warnings would push its figures off a small screen.
+  const urgent = !!cluster.outage || cluster.alerts.some(({ severity }) => severity !== "warning");
+  const folded = cluster.alerts.filter(({ severity }) => urgent && severity === "warning");
+  const item = (alert: pb.Alert) => <AlertItem key={alert.key} cluster={cluster} alert={alert} />;
   return (
     <>
       {cluster.outage && (
@@ -179,11 +186,15 @@ export function Alerts({ cluster }: { cluster: Cluster }) {
           <QuorumAdvice />
         </Mdms>
       )}
-      {incidents.length > 0 && (
+      {cluster.alerts.length > 0 && (
         <Card title={cluster.outage ? "Last known alerts" : "Alerts"}>
-          {incidents.map((incident) => (
-            <IncidentItem key={incident.key} cluster={cluster} incident={incident} />
-          ))}
+          {cluster.alerts.filter((alert) => !folded.includes(alert)).map(item)}
+          {folded.length > 0 && (
+            <details class="warnings">
+              <summary>{plural(folded.length, "warning")}</summary>
+              {folded.map(item)}
+            </details>
+          )}
         </Card>
       )}
     </>

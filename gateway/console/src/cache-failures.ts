@@ -24,7 +24,7 @@ export const lacksCache = ({ state, cache, failure }: pb.Device) =>
 
 const isDamaged = (disk: pb.Device) => disk.failure.includes(DAMAGED);
 
-export function cacheFailure({ map }: Cluster, id?: number): CacheFailure | undefined {
+export function cacheFailure({ map, states }: Cluster, id?: number): CacheFailure | undefined {
   const disks = map.devices.filter((disk) => disk.cache?.id === id && lacksCache(disk));
   const sds = byId(map.sdss, disks[0]?.sds);
   const cache = sds && byId(sds.caches, id);
@@ -35,14 +35,7 @@ export function cacheFailure({ map }: Cluster, id?: number): CacheFailure | unde
       disks,
       damaged: disks.filter((disk) => isDamaged(disk) && disk.cache?.abandon !== disk.incarnation),
       lost: !disks.every(isDamaged),
-      needed: disks.some((disk) => map.unavailable.devices.includes(disk.id)),
+      needed: disks.some((disk) => states.neededDevices.includes(disk.id)),
     }
   );
-}
-
-export function cacheAdvice({ sds, cache, damaged, lost, needed }: CacheFailure) {
-  const name = `${cache.path} in ${sds.name}`;
-  if (!lost) return damaged.length ? `Salvage the disks behind ${name}.` : "Wait for the salvage.";
-  const otherwise = needed ? "Keep it: some PGs have no other current replica." : "If it is lost, give it up.";
-  return `Restore the SSD ${name}, or give its new path; its disks are sound. ${otherwise}`;
 }

@@ -17,7 +17,17 @@ export interface Io {
   p99Us: number;
 }
 
-type ClusterMap = pb.Map & { unavailable: { volumes: number[]; devices: number[] } };
+/** See common/health/states.h. */
+interface States {
+  /** Of volumes, pools and replication groups, by id. Volumes that are available are left out. */
+  objects: Record<number, string>;
+  /** By volume. */
+  publications: Record<number, string>;
+  /** Disks with the only current replica of an unavailable PG. */
+  neededDevices: number[];
+  /** Pools that refuse writes which allocate. */
+  fullPools: number[];
+}
 
 interface State {
   user: { name: string; role: string; clusterUser: boolean };
@@ -27,20 +37,15 @@ interface State {
   rates: (Io & { id: number })[];
   status: pb.QueryReply;
   hashes: Record<string, string>;
-  map: ClusterMap;
-}
-
-export interface Reason extends pb.ReasonDetail {
-  message: string;
+  map: pb.Map;
+  alerts: pb.Alert[];
+  states: States;
 }
 
 export interface Cluster extends State {
   name: string;
-  reasons: Reason[];
   names: Map<number, string>;
   io: Map<number, Io>;
-  blocked: Set<number>;
-  /** Pools that refuse writes which allocate. */
   full: Set<number>;
   /** By volume. */
   mappings: Map<number, pb.Mapping[]>;
@@ -54,18 +59,21 @@ export interface PageProps {
 
 export const ClusterContext = createContext<Cluster>(undefined as never);
 
-/** The ScaleIO API stores names that Ashlar does not allow in this form; see gateway/names.c. */
+/** As ash_name_display() in common/base/real_name.h. */
 export function displayName(stored: string) {
   if (!stored.startsWith("b64.")) return stored;
   try {
     const binary = atob(stored.slice(4).replaceAll("-", "+").replaceAll("_", "/"));
     const name = new TextDecoder("utf-8", { fatal: true }).decode(Uint8Array.from(binary, (c) => c.charCodeAt(0)));
-    // A name that would pass for an ordinary one, such as "db ", is shown as the CLI shows it.
-    return /^\s*[A-Za-z0-9][\w.-]*\s*$|^\s*$|[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u.test(name) ? stored : name;
+    // A name that would pass for an ordinary one, such as "db ", keeps its stored form.
+    return /^\s*([A-Za-z0-9][\w.-]*|id:\d+)?\s*$|[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u.test(name) ? stored : name;
   } catch {
     return stored;
   }
 }
+
+/** Replaces the stored names in a message. */
+export const displayNames = (text: string) => text.replace(/(?<![\w.-])b64\.[\w-]+(?!\.?[\w-])/g, displayName);
 
 export function groupBy<T, Key>(items: T[], key: (item: T) => Key) {
   const groups = new Map<Key, T[]>();
@@ -90,39 +98,21 @@ function sumRates(rates: State["rates"]) {
   return io;
 }
 
-/** A reason has only the pool's name, which two domains may use; it then means the fuller pool. */
-function fullPools({ pools, reason_details }: pb.QueryReply) {
-  const room = ({ capacity }: pb.PoolStatus) => (capacity?.usable ? capacity.free / capacity.usable : 1);
-  const reasons = reason_details.filter(({ code }) => code === "POOL_FULL");
-  const full = [...groupBy(reasons, ({ object }) => object)].flatMap(([object, { length }]) =>
-    pools
-      .filter(({ name }) => object === `pool:${name}`)
-      .sort((a, b) => room(a) - room(b))
-      .slice(0, length),
-  );
-  return new Set(full.map(({ pool }) => pool));
-}
-
 const NAMED = ["domains", "fault_sets", "sdss", "devices", "pools", "volumes", "sdcs", "snapshot_policies"] as const;
 
 /** The gateway sends only the parts of the map that differ from `last`. */
 export async function loadCluster(last?: Cluster): Promise<Cluster> {
   const state = await read<State>("/ashlar/state", { have: last?.hashes });
   for (const list of [...NAMED, "deleted_volumes"] as const)
-    for (const object of (state.map as Partial<ClusterMap>)[list] ?? []) object.name = displayName(object.name);
+    for (const object of (state.map as Partial<pb.Map>)[list] ?? []) object.name = displayName(object.name);
   const map = { ...last?.map, ...state.map };
-  const unknown = { code: "", object: "", severity: state.status.health, acknowledged_by: "" };
   return {
     ...state,
     map,
     name: displayName(map.system?.name ?? ""),
-    reasons: state.status.reasons
-      .map((message, index) => ({ ...unknown, ...state.status.reason_details[index], message }))
-      .filter((reason) => !state.outage || !reason.code.startsWith("MDM_")),
     names: new Map(NAMED.flatMap((list) => map[list].map((object) => [object.id, object.name] as const))),
     io: sumRates(state.rates),
-    blocked: new Set(map.unavailable.volumes),
-    full: fullPools(state.status),
+    full: new Set(state.states.fullPools),
     mappings: groupBy(map.mappings, (mapping) => mapping.volume),
     volumeUse: new Map(state.status.volumes.map((use) => [use.volume, use])),
   };
@@ -157,9 +147,8 @@ export const deviceStats = (cluster: Cluster, id: number) => cluster.status.devi
 export const mappingsOf = (cluster: Cluster, volume: pb.Volume) => cluster.mappings.get(volume.id) ?? [];
 export const isSnapshot = (volume: pb.Volume) => volume.type === "VOLUME_SNAPSHOT";
 export const isReadOnly = (volume: pb.Volume) => volume.read_only || volume.secure_until_unix_s > 0;
-/** The MDM reserves a thick volume's capacity, so a full pool does not affect it. */
-export const lacksSpace = (cluster: Cluster, volume: pb.Volume) =>
-  cluster.full.has(volume.pool) && !isReadOnly(volume) && (volume.thin || volume.type !== "VOLUME_BASE");
+export const volumeState = (cluster: Cluster, { id }: pb.Volume) =>
+  cluster.states.objects[id]?.replace("-", " ") ?? "available";
 export const replicasOf = (pool: pb.Pool) => pool.replicas || 2;
 
 /** Undefined until a new leader has heard from every device. */

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useContext, useState } from "preact/hooks";
 import { bytes, capitalize, count, duration, rate } from "./format";
-import { ClusterContext, nameOf } from "./model";
+import { ClusterContext, displayNames, nameOf } from "./model";
 import type * as pb from "./proto";
 
 export function Card(props: { title: string; badge?: string; aside?: ComponentChildren; children: ComponentChildren }) {
@@ -22,7 +22,7 @@ export function Card(props: { title: string; badge?: string; aside?: ComponentCh
 const TONES = Object.entries({
   good: "healthy up connected leader active available replicating served running",
   warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
-    cancelling migrating initializing failover failback pairing moving drained candidate`,
+    cancelling migrating initializing failover failback pairing moving opening fencing drained candidate`,
   bad: `failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum cut-off
     full pool-full damaged`,
 }).map(([tone, states]) => ({ tone, states: states.split(/\s+/) }));
@@ -43,7 +43,7 @@ export const Message = ({ text }: { text: string }) => (
   <>
     {capitalize(text)
       .split("`")
-      .map((part, index) => (index % 2 ? <code key={index}>{part}</code> : part))}
+      .map((part, index) => (index % 2 ? <code key={index}>{part}</code> : displayNames(part)))}
   </>
 );
 

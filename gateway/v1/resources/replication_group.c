@@ -73,6 +73,7 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 	const Pb__GroupStatus *g = o->pb;
 
 	describe_members(g, json);
+	gw_set_text(json, "state", ash_group_state(c->r->sample->states, g));
 	gw_set(json, "unprotected_volume_ids", unprotected_ids(c, g));
 	if (!g->verify_interval_s)
 		gw_set(json, "verify_interval_seconds", json_null());

@@ -140,7 +140,8 @@ static void describe_target(struct v1_call *c, const struct gw_object *o, json_t
 		if (nodes->objects[i] != owner)
 			add_portals(portals, nodes->objects[i]->pb, pub->protocol);
 	gw_set(json, "portals", portals);
-	gw_set_text(json, "state", ash_publication_state(pub, owner ? owner->pb : NULL));
+	gw_set_text(json, "state",
+		    ash_publication_state(c->r->sample->states, pub, owner ? owner->pb : NULL));
 }
 
 static void copy_secret(const json_t *initiator, const char *name, ProtobufCBinaryData *ret_secret)
@@ -248,7 +249,7 @@ static const struct ash_attr target[] = {
 	{PHYSICAL_BLOCK, .stored = "physical_block_bytes"},
 	{NAA, .stored = "naa"},
 	{"state", ASH_ATTR_CHOICE, "Whether hosts can use it",
-	 .choices = "served|moving|fencing|opening|down"},
+	 .choices = ASH_PUBLICATION_STATES},
 	{"node_id", ASH_ATTR_ID, "The node that owns it", .flags = ASH_ATTR_NULLABLE,
 	 .refers = "target-node", .stored = "owner"},
 	{"pinned", ASH_ATTR_BOOL, "It is not moved for balance", .stored = "pinned"},

@@ -147,7 +147,7 @@ def test_malformed_pdu_closes_only_its_connection(subsystem):
 
 def test_authentication(subsystem, tmp_path):
     secret, target_secret = nvme.new_secret(0), nvme.new_secret(3)
-    (tmp_path / "host").write_text(secret)
+    (tmp_path / "host").write_bytes(f"\ufeff{secret}\r\n".encode())
     (tmp_path / "target").write_text(target_secret)
     subsystem.publish("--initiator", C, "--secret-file", tmp_path / "host", "--target-secret-file", tmp_path / "target")
     url = subsystem.urls()[0]

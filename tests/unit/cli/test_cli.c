@@ -455,13 +455,13 @@ static void test_status_without_a_leader(void **state)
 	free(text);
 	assert_int_equal(fake.timeout_ms[0], 5000);
 	text = run("status --timeout 4", 3);
-	assert_int_equal(fake.timeout_ms[2], 2000);
 	assert_int_equal(fake.timeout_ms[3], 2000);
+	assert_int_equal(fake.timeout_ms[4], 2000);
 	assert_non_null(strstr(text, "SDS \"sds2\" is down"));
 	assert_non_null(strstr(text, "no MDM leader is reachable"));
 	free(text);
 	free(run("volume list", 3)); /* what may be out of date is shown by nobody else */
-	assert_int_equal(fake.count, 5);
+	assert_int_equal(fake.count, 7);
 }
 
 static void test_status_does_not_ask_twice_when_nobody_is_there(void **state)
@@ -529,8 +529,9 @@ static void test_volume_list(void **state)
 	assert_int_equal(json_integer_value(json_object_get(v, "allocated_bytes")), 5 << 20);
 	json_decref(value);
 	text = run("volume list", 0);
-	assert_string_equal(text, "NAME  POOL    SIZE  ALLOCATED  TYPE  MAPPED TO  LIMITS\n"
-				  "v1    pool1  1 GiB      5 MiB  thin  sdc1       -\n");
+	assert_string_equal(text,
+			    "NAME  POOL    SIZE  ALLOCATED  TYPE  MAPPED TO  LIMITS  STATE\n"
+			    "v1    pool1  1 GiB      5 MiB  thin  sdc1       -       available\n");
 	free(text);
 	text = run("volume list --names", 0);
 	assert_string_equal(text, "v1\n");
@@ -591,7 +592,7 @@ static void test_limits_are_shown_as_they_count(void **state)
 		      "v1      sdc1  no         no             300           20 MiB  default-on\n");
 	free(text);
 	text = run("volume list", 0);
-	assert_non_null(strstr(text, " sdc1: 300 IOPS 20 MiB/s\n"));
+	assert_non_null(strstr(text, " sdc1: 300 IOPS 20 MiB/s  available\n"));
 	free(text);
 	text = run("sdc list", 0);
 	assert_non_null(strstr(text, " v1: 300 IOPS 20 MiB/s\n"));

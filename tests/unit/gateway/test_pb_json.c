@@ -8,7 +8,6 @@
 
 #include <cmocka.h>
 
-#include "common/shared/chunk_pg.h"
 #include "gateway/native/map_text.h"
 #include "gateway/native/pb_json.h"
 
@@ -114,35 +113,27 @@ static void nesting_is_bounded(void **state)
 	assert_non_null(strstr(err.message, "too deeply"));
 }
 
-static void only_volumes_in_unavailable_pgs_are_blocked(void **state)
+static struct gw_map_text *map_text(const char *reply)
 {
+	json_auto_t *json = json_loads(reply, 0, NULL);
 	struct ash_error err;
-	Pb__Map *map = read_text(
-		&pb__map__descriptor,
-		"{'pools': [{'id': 1, 'pg_count': 16, 'pg_shift': 4, 'had_volume': true}], "
-		"'rows': [{'pool': 1, 'replicas': [{}], 'last_in_sync': [8, 9]}], 'volumes': ["
-		"{'id': 2, 'pool': 1, 'size': 1048576}, {'id': 3, 'pool': 1, 'size': 1048576, "
-		"'first_pg': 1}, {'id': 4, 'pool': 1, 'size': 1099511627776}, "
-		"{'id': 5, 'pool': 6, 'size': 1099511627776}]}",
-		&err);
-	json_auto_t *expected = json_loads("{\"volumes\": [2, 4], \"devices\": [8, 9]}", 0, NULL);
-	json_auto_t *first = NULL, *second = NULL;
-	struct gw_map_text *text;
 
-	map->rows[0]->pg = ash_chunk_pg(0, 0, 4, 16);
-	text = gw_map_text_new(map);
-	first = written(NULL, text, NULL);
-	assert_true(json_equal(json_object_get(json_object_get(first, "map"), "unavailable"),
-			       expected));
+	return gw_map_text_new(gw_pb_read(&pb__reply__descriptor, json, &err));
+}
+
+static void only_the_changed_sections_of_a_map_are_sent(void **state)
+{
+	struct gw_map_text *text = map_text("{\"query\": {\"map\": {\"rows\": [{\"pg\": 1}]}}}");
+	json_auto_t *first = written(NULL, text, NULL), *second = NULL;
+
+	assert_non_null(json_object_get(json_object_get(first, "map"), "volumes"));
 	assert_null(json_object_get(json_object_get(first, "map"), "rows"));
 	gw_map_text_unref(text);
 
-	map->rows[0]->primary = 1;
-	text = gw_map_text_new(map);
+	text = map_text("{\"query\": {\"map\": {\"volumes\": [{\"id\": 1}]}}}");
 	second = written(NULL, text, json_object_get(first, "hashes"));
 	assert_int_equal(json_object_size(json_object_get(second, "map")), 1);
 	gw_map_text_unref(text);
-	pb__map__free_unpacked(map, NULL);
 }
 
 int main(void)
@@ -151,7 +142,7 @@ int main(void)
 		cmocka_unit_test(every_type_round_trips),
 		cmocka_unit_test(bad_input_names_the_member),
 		cmocka_unit_test(nesting_is_bounded),
-		cmocka_unit_test(only_volumes_in_unavailable_pgs_are_blocked),
+		cmocka_unit_test(only_the_changed_sections_of_a_map_are_sent),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 import { capitalize, dateTime } from "../format";
-import type { PageProps } from "../model";
+import { displayNames, type PageProps } from "../model";
 import type * as pb from "../proto";
 import { useQuery } from "../query";
 import { badge, Table, type Column } from "../table";
@@ -60,7 +60,7 @@ const COLUMNS: Column<pb.AuditRecord & { index: number }>[] = [
     class: "wrap",
   },
   badge("Result", (record) => (record.denied ? "denied" : "done")),
-  { title: "Detail", value: (record) => record.detail, class: "prose" },
+  { title: "Detail", value: (record) => displayNames(record.detail), class: "prose" },
 ];
 
 export function Audit({ cluster }: PageProps) {

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { Alerts } from "../alerts";
 import { Charts } from "../chart";
 import { bytes, count, plural } from "../format";
-import { isSnapshot, known, poolLabel, sdsState, type Cluster, type PageProps } from "../model";
+import { isSnapshot, known, poolLabel, sdsState, volumeState, type Cluster, type PageProps } from "../model";
 import { Card, DataMovement, Item, Link } from "../widgets";
 import { PoolUsage } from "./pools";
 
@@ -45,7 +45,7 @@ function Figures({ cluster }: { cluster: Cluster }) {
   const servers = sdss.filter((sds) => sdsState(cluster, sds) === "up").length;
   const disks = devices.filter((device) => device.state === "DEVICE_UP").length;
   const snapshots = volumes.filter(isSnapshot).length;
-  const blocked = volumes.filter((volume) => !isSnapshot(volume) && cluster.blocked.has(volume.id)).length;
+  const blocked = volumes.filter((volume) => !isSnapshot(volume) && volumeState(cluster, volume) === "blocked").length;
   return (
     <div class="grid figures">
       <Protection cluster={cluster} />

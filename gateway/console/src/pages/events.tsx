@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 import { dateTime } from "../format";
 import { locate } from "../incidents";
-import { displayName, type Cluster, type PageProps } from "../model";
+import { displayName, displayNames, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
 import { useQuery } from "../query";
 import { badge, Table, type Column } from "../table";
@@ -11,7 +11,7 @@ function EventTable({ cluster, object }: { cluster: Cluster; object?: string }) 
   const { data, error } = useQuery(cluster, { query: { what: "events", limit: 1000 } });
   const subject = (event: pb.Event) => {
     const found = locate(cluster, event.object);
-    return found ? <Link {...found} /> : event.object.replace(/^[^:]*:/, "") || "–";
+    return found ? <Link {...found} /> : displayName(event.object.replace(/^[^:]*:/, "")) || "–";
   };
   const columns: Column<pb.Event>[] = [
     { title: "Time", value: (event) => event.seq, render: (event) => dateTime(event.unix_ms), class: "muted" },
@@ -20,7 +20,7 @@ function EventTable({ cluster, object }: { cluster: Cluster; object?: string }) 
     ...(object ? [] : [{ title: "Object", value: (event: pb.Event) => event.object, render: subject, class: "wrap" }]),
     {
       title: "Message",
-      value: (event) => event.message,
+      value: (event) => displayNames(event.message),
       render: (event) => <Message text={event.message} />,
       class: "prose",
     },

@@ -17,14 +17,7 @@ const DAY_S = 86400;
 const SOON_S = 14 * DAY_S;
 const HORIZON_S = 5 * 365 * DAY_S;
 
-function poolState(cluster: Cluster, pool: pb.Pool) {
-  const status = poolStatus(cluster, pool.id);
-  if (status?.failed_pgs) return "blocked";
-  if (cluster.full.has(pool.id)) return "full";
-  if (status?.degraded_pgs) return "degraded";
-  if (status?.maintenance_pgs) return "maintenance";
-  return status?.capacity?.usable ? "healthy" : "waiting";
-}
+const poolState = (cluster: Cluster, pool: pb.Pool) => cluster.states.objects[pool.id] ?? "waiting";
 
 function Forecast({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
   const capacity = known(poolStatus(cluster, pool.id)?.capacity);

@@ -11,9 +11,8 @@ import { useTargets } from "./targets";
 const isSource = (group: pb.GroupStatus) => group.role === "REPLICATION_SOURCE";
 
 function stateOf(cluster: Cluster, group: pb.GroupStatus) {
-  if (group.state !== "replicating") return group.state;
-  if (group.members.some((member) => cluster.blocked.has(member.volume))) return "blocked";
-  return group.rpo_violated ? "late" : group.state;
+  const state = cluster.states.objects[group.id] ?? group.state;
+  return state === "replicating" && group.rpo_violated ? "late" : state;
 }
 
 const FACTS: Column<pb.GroupStatus>[] = [

@@ -223,8 +223,7 @@ export function Published({
     action("Owner", "frontend", () => move(unit, nodes)),
     action("Unpublish", "frontend", () => unpublish(unit)),
   ];
-  const service = unit.next_owner ? "moving" : unit.served ? "served" : "waiting";
-  const state = cluster.blocked.has(unit.volume) ? "blocked" : service;
+  const state = cluster.states.publications[unit.volume] ?? "opening";
   const portals = nodes.flatMap((node) => node.portals).filter((portal) => portal.protocol === unit.protocol);
   return (
     <Item

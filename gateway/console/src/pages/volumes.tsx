@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: MIT
 import { bytes, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
-import { locate } from "../incidents";
-import { byId, isReadOnly, isSnapshot, lacksSpace, mappingsOf, nameOf, poolStatus } from "../model";
+import { byId, displayName, isReadOnly, isSnapshot, mappingsOf, nameOf, volumeState } from "../model";
 import type { Cluster, PageProps } from "../model";
 import type * as pb from "../proto";
 import { badge, controls, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
 import { rename } from "./common-prompts";
+import { editLabels, labelText } from "./labels";
 import { map, MappingItem } from "./mappings";
 import { protect, removeGroup } from "./snapshot-prompts";
 import { SnapshotsOf } from "./snapshots";
@@ -16,15 +16,6 @@ import * as prompts from "./volume-prompts";
 
 const migrationOf = (cluster: Cluster, volume: pb.Volume) =>
   cluster.status.migrations.find((each) => each.vtree === volume.vtree);
-
-export function volumeState(cluster: Cluster, volume: pb.Volume) {
-  if (cluster.blocked.has(volume.id)) return "blocked";
-  if (cluster.reasons.some(({ code, object }) => code === "BLOCKS_LOST" && locate(cluster, object)?.id === volume.id))
-    return "damaged";
-  if (lacksSpace(cluster, volume)) return "pool full";
-  if (poolStatus(cluster, volume.pool)?.degraded_pgs) return "degraded";
-  return migrationOf(cluster, volume) ? "migrating" : "available";
-}
 
 function typeOf(volume: pb.Volume) {
   if (volume.type === "VOLUME_BASE") return volume.thin ? "Thin" : "Thick";
@@ -57,6 +48,7 @@ function Migration({ volume, status }: { volume: pb.Volume; status: pb.Migration
 
 function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
   const mappings = mappingsOf(cluster, volume);
+  const state = volumeState(cluster, volume);
   const migration = migrationOf(cluster, volume);
   const { nodes, publications } = useTargets(cluster);
   const unit = publications.find((each) => each.volume === volume.id);
@@ -64,9 +56,11 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
   const replication = cluster.status.replication?.groups.find(({ members }) =>
     members.some((member) => member.volume === volume.id),
   );
+  const policy = volume.policy || volume.source_policy;
   const actions = [
     action("Rename", "frontend", () => rename("KIND_VOLUME", volume)),
     action("Resize", "frontend", () => prompts.resize(volume)),
+    action("Labels", "frontend", () => editLabels(volume)),
     isSnapshot(volume) && action("Protect", "frontend", () => protect(cluster, volume)),
     !migration && cluster.map.pools.length > 1 && action("Migrate", "frontend", () => prompts.migrate(cluster, volume)),
     action("Delete", "frontend", () => prompts.remove(cluster, volume), {
@@ -81,8 +75,8 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
   return (
     <>
       <Back to="volumes" />
-      <Card title={volume.name} badge={volumeState(cluster, volume)} aside={<Actions list={actions} />}>
-        <Alert message={cluster.blocked.has(volume.id) ? "I/O to parts of this volume waits for a replica." : ""} />
+      <Card title={volume.name} badge={state} aside={<Actions list={actions} />}>
+        <Alert message={state === "blocked" ? "I/O to parts of this volume waits for a replica." : ""} />
         <Facts
           of={{
             ...factsOf(facts(cluster), volume),
@@ -91,7 +85,12 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
             "Read-only": volume.type !== "VOLUME_BASE" && yesNo(isReadOnly(volume)),
             Locked: volume.policy > 0 && yesNo(volume.locked),
             "Secure until": volume.secure_until_unix_s > 0 && dateTime(volume.secure_until_unix_s * 1000),
-            Replication: replication && <Link to="replication" {...replication} />,
+            Replication: replication && (
+              <Link to="replication" id={replication.id} name={displayName(replication.name)} />
+            ),
+            "Replication role": replication && (replication.role === "REPLICATION_SOURCE" ? "Source" : "Target"),
+            "Snapshot policy": policy > 0 && nameOf(cluster, policy),
+            Labels: volume.labels.length > 0 && labelText(volume),
           }}
         />
       </Card>
@@ -153,6 +152,8 @@ export function Volumes({ cluster, id }: PageProps) {
     },
     ...facts(cluster),
   ];
+  if (cluster.map.volumes.some(({ labels }) => labels.length))
+    columns.push({ title: "Labels", value: labelText, class: "wrap" });
   // The list stays mounted, so that its search survives a visit to a volume.
   return (
     <>

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: MIT
+/* Titles and next steps, worded for every interface. Other reasons have advice in their message. */
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/health/health_int.h"
+
+static const struct {
+	const char *code, *title, *next_step;
+} advice[] = {
+	{"POOL_FULL", "A pool is full",
+	 "Writes that allocate fail. Add disks, or delete volumes and snapshots."},
+	{"POOL_HIGH", "A pool is filling up", "Plan to add disks."},
+	{"POOL_NEAR_FULL", "A pool is nearly full", "Add disks, or delete volumes and snapshots."},
+	{"POOL_SPARE_LOW", "Spare capacity is low", "Raise the pool's spare, or add disks."},
+	{"POOL_SPARE_SPENT", "Spare capacity is in use", "Restore or replace the lost disks."},
+	{"POOL_TOO_FEW_PGS", "A pool has too few PGs", "Raise the pool's PG count."},
+	{"POOL_SINGLE_FAULT_UNIT", "A pool has one fault unit",
+	 "Add disks on another server or fault set."},
+	{"PG_UNPLACED", "A pool is not ready",
+	 "It needs disks on as many servers or fault sets as it has replicas."},
+	{"PG_LAYOUT_PENDING", "A pool is changing its replicas", "Wait for the data to move."},
+	{"SITE_QUORUM_AT_RISK", "A site failure would end the quorum",
+	 "Spread the MDMs over three sites."},
+	{"BLOCKS_LOST", "Blocks are lost", "Overwrite them, or restore the volume from a backup."},
+	{"SNAPSHOT_POLICY_FAILING", "Scheduled snapshots fail",
+	 "Remove the cause named here; the next slot is tried anyway."},
+	{"SDS_UNREGISTERED", "A server has not connected",
+	 "Start `ashlar-sds` on it, and compare its address with `--listen`."},
+	{"SDS_SLOW", "A server is slow",
+	 "Check its CPU load and network before its disks are evicted."},
+	{"SDS_NOT_LISTENING", "A server cannot listen",
+	 "Configure the address on the host, or free the port."},
+	{"DEVICE_ERRORS", "A disk has errors",
+	 "Watch it, or replace it. It is evicted at the pool's threshold."},
+	{"DEVICE_SLOW", "A disk is slow",
+	 "Watch it, or replace it. It is evicted at the pool's threshold."},
+	{"DEVICE_REMOVAL_BLOCKED", "A disk cannot be removed",
+	 "Add disks, delete volumes, or cancel the removal."},
+	{"PATH_DOWN", "A network path is down",
+	 "Find the link with `ashlar path list`. Traffic returns by itself."},
+	{"PATH_MTU_MISMATCH", "MTUs differ on a path",
+	 "Compare the MTU of the host and its switch port."},
+	{"MDM_UNREACHABLE", "An MDM is down",
+	 "Another MDM failure can end the quorum. Start `ashlar-mdm` on that host."},
+	{"MDM_JOINING", "An MDM is joining",
+	 "Wait, start `ashlar-mdm` on that host, or remove it."},
+	{"MDM_EVEN_COUNT", "The number of MDMs is even", "Add or remove one."},
+	{"CLOCK_SKEW", "The MDM leader's clock is wrong",
+	 "Correct it, or see `ashlar clock accept --help`."},
+	{"SYSLOG_UNREACHABLE", "A syslog server is unreachable",
+	 "Restore it; the backlog follows by itself."},
+	{"CACHE_FAILED", "An SSD cache has failed", "Restore the SSD, or remove the cache."},
+	{"CACHE_ERRORS", "An SSD cache has bad blocks", "Remove the cache, then replace the SSD."},
+	{"CACHE_FILE_DELETED", "A cache's file was deleted",
+	 "Remove the cache before its server stops."},
+	{"TARGET_NODE_DOWN", "A target node is down",
+	 "Start `ashlar-sdt` on it, or remove the node."},
+	{"PG_GROWTH_WAITING", "A PG split is waiting",
+	 "Remove the cause named here; it continues by itself."},
+	{"MIGRATION_WAITING", "A migration is waiting",
+	 "Remove the cause named here, or cancel the migration."},
+	{"TARGET_NODE_CUT_OFF", "A target node is cut off",
+	 "Repair its network. Until then the other nodes serve its volumes."},
+	{"TARGET_NODE_DRAINED", "A target node is drained", "Resume it when the work is done."},
+	{"TARGET_UNSERVED", "A published volume is not served",
+	 "Start a target node, or restore the servers that are down."},
+	{"SDR_DOWN", "No replication daemon runs",
+	 "Start `ashlar-sdr`. Until then no recovery point is sent or received."},
+	{"PEER_UNREACHABLE", "A peer is unreachable",
+	 "Check the link and its `ashlar-sdr`. Promote a group only in a disaster."},
+	{"REPLICATION_RPO_VIOLATED", "Replication is behind its RPO",
+	 "Fix the group's error, or raise the bandwidth or the RPO."},
+	{"REPLICATION_STALLED", "Replication is stalled",
+	 "Remove the cause named here; the transfer is retried by itself."},
+	{"REPLICATION_CONFLICT", "Both clusters are the source",
+	 "Fail back on the cluster whose data is to be replaced."},
+	{"PEER_ONE_WAY", "A peer cannot connect to this cluster",
+	 "Open the link in both directions before a failover."},
+	{"REPLICATION_DIFFERS", "A replica differed from its source",
+	 "The next recovery point repairs it. Then verify the group again on its source."},
+	{"REPLICATION_VERIFY_STALLED", "A verification is stalled",
+	 "Remove the cause named here; it continues by itself."},
+	{"REPLICATION_POINTS_DAMAGED", "Recovery points may be damaged",
+	 "Let the full copy complete."},
+	{"REPLICATION_VOLUME_UNPROTECTED", "A volume is no longer replicated",
+	 "Add it to its group again on the source, or accept that by removing it."},
+	{"REPLICATION_NAME_TAKEN", "A replica has another name",
+	 "Rename or delete the volume that has its name."},
+	{"REPLICATION_LABELS_OMITTED", "Labels are not replicated",
+	 "Remove some labels of the group's volumes."},
+	{"REPLICATION_HOLDS_SPACE", "Recovery points fill a pool",
+	 "Add devices, or run the command named here."},
+	{"UNMAP_PENDING", "An unmap is not confirmed", "Restore the servers that are down."},
+	{"MDM_NO_LEADER", "No MDM leads",
+	 "Start `ashlar-mdm` on the hosts that are down, or repair the network between them."},
+	{"UNKNOWN", "The MDM reports a problem", ""},
+};
+
+/* "MDM_PATH_DOWN" becomes "MDM path down". */
+static void words_of(const char *code, char *text, size_t room)
+{
+	size_t length;
+
+	snprintf(text, room, "%s", code);
+	for (char *word = text; *word; word += length) {
+		char padded[16];
+
+		length = strcspn(word, "_");
+		snprintf(padded, sizeof(padded), " %.*s ", length < 8 ? (int)length : 8, word);
+		for (size_t i = word == text; i < length; i++)
+			if (!strstr(" API CA MDM PG RPO SDC SDS ", padded))
+				word[i] = (char)tolower((unsigned char)word[i]);
+		if (word[length])
+			word[length++] = ' ';
+	}
+}
+
+void health_advise(const char *code, size_t causes, Pb__Alert *alert)
+{
+	char words[100], title[200];
+	const char *known = words;
+
+	words_of(code, words, sizeof(words));
+	for (size_t i = 0; i < sizeof(advice) / sizeof(advice[0]); i++) {
+		if (strcmp(advice[i].code, code) != 0)
+			continue;
+		known = advice[i].title;
+		alert->next_step = ash_xstrdup(advice[i].next_step);
+	}
+	if (causes > 1)
+		snprintf(title, sizeof(title), "%s (%zu alerts)", known, causes);
+	alert->title = ash_xstrdup(causes > 1 ? title : known);
+}

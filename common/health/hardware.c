@@ -1,0 +1,324 @@
+// SPDX-License-Identifier: MIT
+/* One alert for the failed hardware of a protection domain, with its effect on the pools. */
+#include <ctype.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "common/base/real_name.h"
+#include "common/health/health_int.h"
+#include "common/map/media.h"
+#include "common/map/replication.h"
+
+#define SERVER_FAULTS "SDS_DOWN|SDS_PARTITIONED|SDS_MAINTENANCE"
+#define DISK_FAULTS "DEVICE_DOWN|DEVICE_FAILED|DEVICE_EVICTED|DEVICE_ROLLED_BACK"
+#define EFFECTS                                                                                    \
+	"PG_UNAVAILABLE|PG_DEGRADED|PG_MAINTENANCE|REBUILD_DELAYED|REBUILD_BLOCKED|"               \
+	"MAINTENANCE_BLOCKED"
+#define TITLE_NAMES 3
+#define STEP_NAMES 6
+
+struct incident {
+	const struct health *h;
+	const struct health_group *g;
+	Pb__Alert *alert;
+	struct health_reason **cause;
+	size_t causes;
+};
+
+/* ---------------------------------------------------------------- text */
+
+static __attribute__((format(printf, 3, 4))) void append(char *text, const char *separator,
+							 const char *fmt, ...)
+{
+	size_t at = strlen(text);
+	va_list ap;
+
+	snprintf(text + at, HEALTH_TEXT_BYTES - at, "%s", at ? separator : "");
+	at = strlen(text);
+	va_start(ap, fmt);
+	vsnprintf(text + at, HEALTH_TEXT_BYTES - at, fmt, ap);
+	va_end(ap);
+}
+
+/* Counts all names, and keeps the first. */
+struct names {
+	char name[STEP_NAMES + 1][200];
+	size_t count;
+	char joined[HEALTH_TEXT_BYTES];
+};
+
+static __attribute__((format(printf, 2, 3))) void add_name(struct names *n, const char *fmt, ...)
+{
+	va_list ap;
+
+	va_start(ap, fmt);
+	if (n->count <= STEP_NAMES)
+		vsnprintf(n->name[n->count], sizeof(n->name[0]), fmt, ap);
+	va_end(ap);
+	n->count++;
+}
+
+/* "a, b, c and 4 more" */
+static const char *join(struct names *n, size_t most)
+{
+	size_t shown = n->count > most + 1 ? most : n->count;
+
+	for (size_t i = 0; i < shown; i++)
+		append(n->joined, i + 1 == n->count ? " and " : ", ", "%s", n->name[i]);
+	if (shown < n->count)
+		append(n->joined, " and ", "%zu more", n->count - shown);
+	return n->joined;
+}
+
+static char *finish(char *text)
+{
+	*text = (char)toupper((unsigned char)*text);
+	return ash_names_display(ash_xstrdup(text));
+}
+
+/* ---------------------------------------------------------------- causes */
+
+/* The write-back cache that the reason is about, if it keeps disks offline. */
+static const Pb__Cache *cache_of(const struct health_reason *r)
+{
+	if (!r->device || !r->sds || !health_is(r, "CACHE_FAILED") ||
+	    !ash_device_lacks_cache(r->device))
+		return NULL;
+	return ASH_PB_FIND(r->sds, caches, id, r->device->cache->id);
+}
+
+static bool is_cause(const struct health_reason *r)
+{
+	return r->sds && (health_is(r, SERVER_FAULTS "|" DISK_FAULTS) || cache_of(r));
+}
+
+uint64_t health_domain_of(const struct health_reason *r)
+{
+	if (is_cause(r))
+		return r->sds->domain;
+	return r->pool && health_is(r, EFFECTS) ? r->pool->domain : 0;
+}
+
+/* The reason SDS_DOWN that explains @r, or NULL. */
+static const struct health_reason *server_of(const struct health_group *g,
+					     const struct health_reason *r)
+{
+	for (size_t i = 0; health_is(r, "DEVICE_DOWN") && i < g->count; i++)
+		if (g->reason[i]->sds == r->sds && health_is(g->reason[i], "SDS_DOWN"))
+			return g->reason[i];
+	return NULL;
+}
+
+static void add_cause(struct incident *in, struct health_reason *r)
+{
+	const struct health_group *g = in->g;
+	Pb__Alert *alert = in->alert;
+
+	in->cause[in->causes++] = r;
+	health_add_reason(alert, r, "cause");
+	for (size_t i = 0; health_is(r, "SDS_DOWN") && i < g->count; i++)
+		if (g->reason[i]->sds == r->sds && health_is(g->reason[i], "DEVICE_DOWN"))
+			health_add_reason(alert, g->reason[i], "part");
+	if (health_is(r, "DEVICE_FAILED|DEVICE_EVICTED") &&
+	    !ash_device_is_needed(in->h->states, r->id))
+		health_add_id(&alert->failed_devices, &alert->n_failed_devices, r->id);
+	if (cache_of(r) && !alert->failed_cache)
+		alert->failed_cache = cache_of(r)->id;
+}
+
+/* A cache has one reason for each disk whose share is damaged; this is true of the first. */
+static bool introduces_cache(const struct incident *in, size_t index)
+{
+	const Pb__Cache *cache = cache_of(in->cause[index]);
+
+	for (size_t i = 0; cache && i < index; i++)
+		if (cache_of(in->cause[i]) == cache)
+			return false;
+	return cache;
+}
+
+/* ---------------------------------------------------------------- the title */
+
+static void add_clause(char *title, struct names *n, const char *noun, const char *one,
+		       const char *many)
+{
+	if (n->count)
+		append(title, "; ", "%s%s %s %s", noun, n->count > 1 ? "s" : "",
+		       join(n, TITLE_NAMES), n->count > 1 ? many : one);
+}
+
+static char *title_of(const struct incident *in)
+{
+	static const struct {
+		const char *codes, *noun, *one, *many;
+	} clauses[] = {
+		{"SDS_DOWN", "server", "is down", "are down"},
+		{"SDS_PARTITIONED", "server", "is partitioned", "are partitioned"},
+		{DISK_FAULTS, "disk", "is out of service", "are out of service"},
+		{"SDS_MAINTENANCE", "server", "is in maintenance", "are in maintenance"},
+	};
+	char title[HEALTH_TEXT_BYTES] = "";
+	struct names n = {0};
+
+	for (size_t i = 0; i < in->causes; i++)
+		if (introduces_cache(in, i))
+			add_name(&n, "%s of %s", cache_of(in->cause[i])->path,
+				 in->cause[i]->sds->name);
+	add_clause(title, &n, "cache SSD", "has failed", "have failed");
+	for (size_t c = 0; c < sizeof(clauses) / sizeof(clauses[0]); c++) {
+		n = (struct names){0};
+		for (size_t i = 0; i < in->causes; i++)
+			if (health_is(in->cause[i], clauses[c].codes))
+				add_name(&n, "%s", strchr(in->cause[i]->detail->object, ':') + 1);
+		add_clause(title, &n, clauses[c].noun, clauses[c].one, clauses[c].many);
+	}
+	if (!*title)
+		append(title, "", "Redundancy is being restored");
+	return finish(title);
+}
+
+/* ---------------------------------------------------------------- the next step */
+
+static bool has(const struct incident *in, const char *code)
+{
+	for (size_t i = 0; i < in->alert->n_reasons; i++)
+		if (!strcmp(in->alert->reasons[i]->code, code) &&
+		    strcmp(in->alert->reasons[i]->role, "part") != 0)
+			return true;
+	return false;
+}
+
+static void advise_outage(const struct incident *in, char *text)
+{
+	uint64_t domain = health_domain_of(in->g->reason[0]);
+	const Pb__Map *map = in->h->map;
+	struct names n = {0};
+
+	for (size_t s = 0; s < map->n_sdss; s++) {
+		const Pb__Sds *sds = map->sdss[s];
+		bool needed = false;
+
+		for (size_t i = 0; sds->domain == domain && i < map->n_devices; i++) {
+			const Pb__Device *d = map->devices[i];
+
+			if (d->sds != sds->id || d->state == PB__DEVICE_STATE__DEVICE_UP ||
+			    !ash_device_is_needed(in->h->states, d->id))
+				continue;
+			needed = true;
+			if (sds->up)
+				add_name(&n, "%sdisk %s",
+					 ash_device_lacks_cache(d) ? "the cache SSD of " : "",
+					 d->name);
+		}
+		if (needed && !sds->up)
+			add_name(&n, "%s", sds->name);
+	}
+	append(text, " ",
+	       "Bring back %s: the only current replicas are there. Do not remove or replace them. "
+	       "Blocked I/O resumes by itself.",
+	       n.count ? join(&n, STEP_NAMES) : "the servers that failed last");
+}
+
+static void advise_cache(const struct incident *in, const struct health_reason *r, char *text)
+{
+	const Pb__Cache *cache = cache_of(r);
+	bool lost = false, damaged = false, needed = false;
+
+	for (size_t i = 0; i < in->h->map->n_devices; i++) {
+		const Pb__Device *d = in->h->map->devices[i];
+
+		if (!ash_device_lacks_cache(d) || d->cache->id != cache->id)
+			continue;
+		lost |= !ash_cache_is_damaged(d->failure);
+		damaged |= ash_cache_is_damaged(d->failure) && d->cache->abandon != d->incarnation;
+		needed |= ash_device_is_needed(in->h->states, d->id);
+	}
+	if (lost)
+		append(text, " ",
+		       "Restore the SSD %s in %s, or give its new path; its disks are sound. %s",
+		       cache->path, r->sds->name,
+		       needed ? "Keep it: some PGs have no other current replica."
+			      : "If it is lost, give it up.");
+	else if (damaged)
+		append(text, " ", "Salvage the disks behind %s in %s.", cache->path, r->sds->name);
+	else
+		append(text, " ", "Wait for the salvage.");
+}
+
+/* Pools can have different grace periods. */
+static void add_countdowns(const struct incident *in, char *text)
+{
+	for (size_t i = 0; i < in->alert->n_pools; i++) {
+		const Pb__PoolStatus *p =
+			ASH_PB_FIND(in->h->status, pools, pool, in->alert->pools[i]);
+		bool minutes = p && p->rebuild_in_s >= 120;
+
+		if (!p || (!p->rebuild_in_s && (!p->building_pgs || in->alert->n_pools == 1)))
+			continue;
+		append(text, " ", "The rebuild%s%s", in->alert->n_pools > 1 ? " of " : "",
+		       in->alert->n_pools > 1 ? p->name : "");
+		if (p->rebuild_in_s)
+			append(text, " ", "starts in %u %s.",
+			       minutes ? (p->rebuild_in_s + 59) / 60 : p->rebuild_in_s,
+			       minutes ? "min" : "s");
+		else
+			append(text, " ", "is running.");
+	}
+}
+
+static char *next_step(const struct incident *in)
+{
+	static const char *const steps[][2] = {
+		{"SDS_DOWN",
+		 "Check the server and `systemctl status ashlar-sds`. If it is lost for "
+		 "good, remove it."},
+		{"SDS_PARTITIONED", "Check the network between the servers."},
+		{"DEVICE_DOWN", "Check that the server still has the disk at its path."},
+		{"DEVICE_FAILED", "Replace the failed disk."},
+		{"DEVICE_EVICTED",
+		 "Replace the evicted disk, or fix its cable or controller and readmit it."},
+		{"DEVICE_ROLLED_BACK",
+		 "Put the original disk back, or see `ashlar device accept-rollback --help`."},
+		{"SDS_MAINTENANCE", "Exit maintenance when the work is done."},
+		{"REBUILD_BLOCKED",
+		 "The rebuild needs disks with free space in another fault unit."},
+	};
+	char text[HEALTH_TEXT_BYTES] = "";
+
+	if (has(in, "PG_UNAVAILABLE")) {
+		advise_outage(in, text);
+		return finish(text);
+	}
+	for (size_t i = 0; i < in->causes; i++)
+		if (introduces_cache(in, i))
+			advise_cache(in, in->cause[i], text);
+	for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++)
+		if (has(in, steps[i][0]))
+			append(text, " ", "%s", steps[i][1]);
+	if (in->h->current)
+		add_countdowns(in, text);
+	if (!*text)
+		append(text, "", "Wait for the rebuild.");
+	return finish(text);
+}
+
+void health_describe_hardware(const struct health *h, const struct health_group *g,
+			      Pb__Alert *alert)
+{
+	ash_auto_free struct health_reason **causes = ash_xcalloc(g->count, sizeof(*causes));
+	struct incident in = {.h = h, .g = g, .alert = alert, .cause = causes};
+
+	for (size_t i = 0; i < g->count; i++)
+		if (is_cause(g->reason[i]) && !server_of(g, g->reason[i]))
+			add_cause(&in, g->reason[i]);
+	for (size_t i = 0; i < g->count; i++) {
+		if (!g->reason[i]->pool)
+			continue;
+		health_add_reason(alert, g->reason[i], "effect");
+		health_add_id(&alert->pools, &alert->n_pools, g->reason[i]->id);
+	}
+	alert->title = title_of(&in);
+	alert->next_step = next_step(&in);
+}

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ASHLAR_COMMON_HEALTH_HEALTH_INT_H
+#define ASHLAR_COMMON_HEALTH_HEALTH_INT_H
+
+#include "common/base/htab.h"
+#include "common/health/alerts.h"
+
+#define HEALTH_TEXT_BYTES 2048
+
+/* A reason with the objects that it is about. */
+struct health_reason {
+	const Pb__ReasonDetail *detail;
+	const char *message;
+	uint64_t id;
+	const Pb__Sds *sds; /* also of @device */
+	const Pb__Device *device;
+	const Pb__Pool *pool;
+	char key[64]; /* of its alert */
+	bool shown;
+};
+
+struct health {
+	const Pb__QueryReply *status;
+	const Pb__Map *map;
+	const struct ash_states *states;
+	bool current;
+	struct ash_htab named; /* the map's objects, by the hash of "KIND:NAME" */
+};
+
+/* The reasons of one alert. */
+struct health_group {
+	struct health_reason **reason;
+	size_t count;
+};
+
+/* objects.c */
+/* The name in @object if that is of @kind, such as "sds"; otherwise NULL. */
+const char *health_name_in(const char *object, const char *kind);
+/* The pool that reason @index is about, or 0. */
+uint64_t health_pool_of(const Pb__QueryReply *status, size_t index);
+void health_index_names(struct health *h);
+void health_locate(const struct health *h, size_t index, struct health_reason *reason);
+
+/* alerts.c */
+bool health_is(const struct health_reason *reason, const char *codes); /* "A|B" */
+void health_add_reason(Pb__Alert *alert, struct health_reason *reason, const char *role);
+/* Unless it is there already. */
+void health_add_id(uint64_t **ids, size_t *count, uint64_t id);
+
+/* hardware.c */
+/* The protection domain, if it is a fault of hardware or its effect on a pool; otherwise 0. */
+uint64_t health_domain_of(const struct health_reason *reason);
+void health_describe_hardware(const struct health *h, const struct health_group *g,
+			      Pb__Alert *alert);
+
+/* advice.c */
+/* The title and next step for @causes reasons of @code. */
+void health_advise(const char *code, size_t causes, Pb__Alert *alert);
+
+#endif

@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: MIT
+/* The cluster's health, and its alerts. */
+#include <string.h>
+
+#include "gateway/native/health.h"
+#include "gateway/v1/v1.h"
+
+/* ---------------------------------------------------------------- status */
+
+/* clang-format off */
+static const struct ash_attr status_attrs[] = {
+	{"health", ASH_ATTR_CHOICE, "Degraded if redundancy or capacity is impaired, failed if data is unavailable",
+	 .choices = "ok|degraded|failed", .stored = "health"},
+	{"pgs", ASH_ATTR_NUMBER, "Placement groups of all pools", .stored = "pgs"},
+	{"degraded_pgs", ASH_ATTR_NUMBER, "PGs that lack a replica after a failure", .stored = "degraded_pgs"},
+	{"failed_pgs", ASH_ATTR_NUMBER, "PGs that are unavailable", .stored = "failed_pgs"},
+	{"raw_bytes", ASH_ATTR_NUMBER, "Capacity of all devices", ASH_UNIT_BYTES, .stored = "capacity.raw"},
+	{"usable_bytes", ASH_ATTR_NUMBER, "Capacity for data, without its replicas and the spare", ASH_UNIT_BYTES,
+	 .stored = "capacity.usable"},
+	{"provisioned_bytes", ASH_ATTR_NUMBER, "Sum of the sizes of the volumes", ASH_UNIT_BYTES,
+	 .stored = "capacity.provisioned"},
+	{ASH_FIGURE("used_bytes", ASH_UNIT_BYTES, "used", "Stored data")},
+	{ASH_FIGURE("free_bytes", ASH_UNIT_BYTES, "free", "What thin volumes can still write")},
+	{0},
+};
+/* clang-format on */
+
+static const struct ash_attr_table status_table = {
+	"status",
+	"status",
+	"The health and capacity of the cluster. Its alerts say what is wrong",
+	&pb__query_reply__descriptor,
+	&pb__capacity_use__descriptor,
+	status_attrs};
+
+static bool load_status(struct v1_call *c, struct gw_table *table)
+{
+	const Pb__QueryReply *status = c->r->sample->status;
+	Pb__QueryReply totals = PB__QUERY_REPLY__INIT;
+
+	totals.health = status->health;
+	totals.pgs = status->pgs;
+	totals.degraded_pgs = status->degraded_pgs;
+	totals.failed_pgs = status->failed_pgs;
+	totals.capacity = status->capacity;
+	v1_insert(table, gw_view_system(c->r->view)->id, &totals);
+	return true;
+}
+
+static const void *report_usage(struct v1_call *c, const struct gw_object *o)
+{
+	const Pb__CapacityUse *capacity = ((const Pb__QueryReply *)o->pb)->capacity;
+
+	return capacity && !capacity->untold ? capacity : NULL;
+}
+
+const struct v1_resource v1_status = {
+	.table = &status_table,
+	.load = load_status,
+	.singleton = true,
+	.report = report_usage,
+};
+
+/* ---------------------------------------------------------------- alerts */
+
+/* clang-format off */
+static const struct ash_attr reason_attrs[] = {
+	{"code", ASH_ATTR_TEXT, "A stable code, such as SDS_DOWN", .stored = "code"},
+	{"severity", ASH_ATTR_CHOICE, "Its effect on the health; a warning has none",
+	 .choices = "warning|degraded|failed", .stored = "severity"},
+	{"role", ASH_ATTR_CHOICE, "A part belongs to the cause before it, as a disk to its server",
+	 .choices = "cause|part|effect", .stored = "role"},
+	{"object", ASH_ATTR_TEXT, "The kind and name of its object, such as sds:sds1",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "object"},
+	{"object_id", ASH_ATTR_ID, "That object", .flags = ASH_ATTR_NULLABLE, .stored = "object_id"},
+	{"message", ASH_ATTR_TEXT, "For people", .stored = "message"},
+	{0},
+};
+
+static const struct ash_attr alert_attrs[] = {
+	{"key", ASH_ATTR_TEXT, "The code of its reasons, or DOMAIN_ and an id for the hardware of a protection domain",
+	 .flags = ASH_ATTR_FILTER, .stored = "key"},
+	{"severity", ASH_ATTR_CHOICE, "Critical if I/O blocks or fails", .choices = ASH_ALERT_SEVERITIES,
+	 .stored = "severity"},
+	{"title", ASH_ATTR_TEXT, "The cause, for people", .stored = "title"},
+	{"next_step", ASH_ATTR_TEXT, "What to do, unless the messages say it", .flags = ASH_ATTR_NULLABLE,
+	 .stored = "next_step"},
+	{"acknowledged_by", ASH_ATTR_TEXT, "Who has seen all its reasons", .flags = ASH_ATTR_NULLABLE,
+	 .stored = "acknowledged_by"},
+	{"reasons", ASH_ATTR_OBJECT, "The MDM's health reasons, causes first", .flags = ASH_ATTR_LIST,
+	 .max_items = 1u << 20, .members = reason_attrs, .stored = "reasons"},
+	{"pool_ids", ASH_ATTR_ID, "The pools that lack replicas or space because of it",
+	 .flags = ASH_ATTR_LIST, .refers = "pool", .stored = "pools"},
+	{"failed_device_ids", ASH_ATTR_ID, "The devices that can be replaced without losing data",
+	 .flags = ASH_ATTR_LIST, .stored = "failed_devices"},
+	{"failed_cache_id", ASH_ATTR_ID, "The first write-back cache that keeps devices offline",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "failed_cache"},
+	{0},
+};
+/* clang-format on */
+
+static const struct ash_attr_table alert_table = {
+	"alert", "alerts",   "Health reasons that have one cause", &pb__alert__descriptor,
+	NULL,	 alert_attrs};
+
+static bool load_alerts(struct v1_call *c, struct gw_table *table)
+{
+	Pb__Alerts *alerts = gw_alerts(c->r);
+
+	if (!alerts)
+		return false;
+	for (size_t i = 0; i < alerts->n_alerts; i++) {
+		const Pb__Alert *alert = alerts->alerts[i];
+
+		v1_insert(table, v1_id_of(alert->key, strlen(alert->key)), alert);
+	}
+	ash_pb_free(alerts);
+	return true;
+}
+
+static bool mark_reasons(struct v1_call *c, bool undo)
+{
+	const Pb__Alert *alert = c->object->pb;
+	Pb__Acknowledge mark = PB__ACKNOWLEDGE__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	bool ok = true;
+
+	req.r_case = PB__REQUEST__R_ACKNOWLEDGE;
+	req.acknowledge = &mark;
+	mark.undo = undo;
+	for (size_t i = 0; ok && i < alert->n_reasons; i++) {
+		mark.code = alert->reasons[i]->code;
+		mark.object = alert->reasons[i]->object;
+		ok = v1_send(c, &req);
+	}
+	return ok;
+}
+
+static bool acknowledge(struct v1_call *c)
+{
+	return mark_reasons(c, false);
+}
+
+static bool unacknowledge(struct v1_call *c)
+{
+	return mark_reasons(c, true);
+}
+
+static const struct v1_action alert_actions[] = {
+	{"acknowledge", "Mark it as seen, until it gains a reason or the MDM leader changes",
+	 .run = acknowledge},
+	{"unacknowledge", "Withdraw the acknowledgement", .run = unacknowledge},
+	{0},
+};
+
+const struct v1_resource v1_alert = {
+	.table = &alert_table,
+	.load = load_alerts,
+	.actions = alert_actions,
+};

@@ -1,0 +1,57 @@
+# SPDX-License-Identifier: MIT
+"""`ashlar device replace` and `ashlar cache show`."""
+import os
+
+import pytest
+
+from lib.load import Load
+from lib.snapshots import MIB, refused
+from lib.wait import wait_until
+
+
+def new_disk(path, size=256 * MIB):
+    with open(path, "wb") as file:
+        file.truncate(size)
+    return path
+
+
+def paths(c):
+    return {device["path"]: device["state"] for device in c.ashlar("device", "list", "--sds", "sds1")["devices"]}
+
+
+def restart_after(c, change):
+    c.control("kill", "sds1")
+    c.wait_down("sds1")
+    change()
+    c.control("start", "sds1")
+
+
+@pytest.mark.ci
+def test_replacing_a_working_an_absent_and_a_cached_disk(make_cluster):
+    c = make_cluster("--mdm", "1", "--sds", "3", "--device-size", "256MiB", "--pgs", "32")
+    c.volume("v", "32MiB")
+    load = Load(c, "v", 1)
+    (old,), new = paths(c), new_disk(os.path.join(c.dir, "new"))
+    assert "still works" in refused(c, "device", "replace", "sds1-d1", "--path", old)
+    assert "stays" in refused(c, "device", "replace", "sds1-d1", "--path", f"{new}-missing")
+    assert paths(c) == {old: "up"}
+    added = c.ashlar("device", "replace", "sds1-d1", "--path", new, "--wait", "--timeout", "120")["id"]
+    assert paths(c) == {new: "up"}
+
+    c.wait_in_sync()
+    c.control("kill", "sds1")
+    c.wait_down("sds1")
+    assert "has not failed" in refused(c, "device", "replace", f"id:{added}", "--path", new)
+    c.control("start", "sds1")
+    wait_until("the device to return", 60, lambda: paths(c) == {new: "up"})
+
+    ssd = new_disk(os.path.join(c.dir, "ssd"), 64 * MIB)
+    assert "no such cache" in refused(c, "cache", "show", "sds1")
+    c.ashlar("cache", "add", "--sds", "sds1", "--path", ssd, "--mode", "write-back", "--device", f"id:{added}")
+    assert c.ashlar("cache", "show", "sds1", ssd)["state"] == "active"
+    c.wait_in_sync()
+    restart_after(c, lambda: os.unlink(ssd))
+    wait_until("the cache to fail", 60, lambda: c.ashlar("cache", "show", "sds1")["state"] == "failed")
+    wait_until("its alert", 60, lambda: f"Cache SSD {ssd} of sds1 has failed" in c.run("status").stdout)
+    assert "is sound" in refused(c, "device", "replace", f"id:{added}", "--path", new)
+    load.end()

@@ -50,6 +50,8 @@ static const struct {
 	{"MDM_EVEN_COUNT", "The number of MDMs is even", "Add or remove one."},
 	{"CLOCK_SKEW", "The MDM leader's clock is wrong",
 	 "Correct it, or see `ashlar clock accept --help`."},
+	{"API_KEY_EXPIRING", "An API key expires soon",
+	 "Give its programs a new key, then delete it."},
 	{"SYSLOG_UNREACHABLE", "A syslog server is unreachable",
 	 "Restore it; the backlog follows by itself."},
 	{"CACHE_FAILED", "An SSD cache has failed", "Restore the SSD, or remove the cache."},

@@ -67,10 +67,20 @@ const struct gw_route gw_routes[] = {
 	{0},
 };
 
+static const struct gw_route *native_route(const char *path)
+{
+	static const struct gw_route login = {"POST", .access = GW_PUBLIC, .handle = v1_serve};
+	static const struct gw_route session = {.access = GW_ANY_TOKEN, .handle = v1_serve};
+	static const struct gw_route other = {.access = GW_TOKEN, .handle = v1_serve};
+
+	if (!strcmp(path, "session/actions/login"))
+		return &login;
+	return !strcmp(path, "session") || gw_after(path, "session/") ? &session : &other;
+}
+
 static const struct gw_route *find_route(const char *path)
 {
 	static const struct gw_route objects = {.access = GW_TOKEN, .handle = gw_serve_objects};
-	static const struct gw_route native = {.access = GW_TOKEN, .handle = v1_serve};
 	static const struct gw_route files = {.method = "GET", .handle = gw_serve_file};
 
 	for (const struct gw_route *route = gw_routes; route->path; route++) {
@@ -80,7 +90,7 @@ static const struct gw_route *find_route(const char *path)
 			return route;
 	}
 	if (gw_after(path, V1_PREFIX))
-		return &native;
+		return native_route(gw_after(path, V1_PREFIX));
 	return gw_after(path, "/api/") ? &objects : &files;
 }
 

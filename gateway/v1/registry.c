@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Every resource and kind of operation, in the order of the reference. */
+#include "gateway/v1/resources/access.h"
 #include "gateway/v1/resources/replication.h"
 #include "gateway/v1/resources/storage.h"
 
@@ -34,6 +35,15 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_peer,
 	&v1_replication_group,
 	&v1_replication_daemon,
+	&v1_session,
+	&v1_user,
+	&v1_api_key,
+	&v1_security,
+	&v1_credential,
+	&v1_join_token,
+	&v1_exception,
+	&v1_audit_record,
+	&v1_syslog_server,
 	NULL,
 };
 
@@ -67,6 +77,8 @@ const struct v1_operation *const v1_operations[] = {
 	&v1_replication_verify,
 	&v1_replication_failover,
 	&v1_replication_failback,
+	&v1_rotation,
+	&v1_revocation,
 	NULL,
 };
 /* clang-format on */

@@ -73,6 +73,11 @@ def test_every_kind_of_change_happens_once(cluster, api, other):
     mapping = twice(api, other, "POST", "/mappings", volume_id=made["id"], sdc_id=api.named("/sdcs", "sdc1")["id"])
     assert api.wait(twice(api, other, "DELETE", f"/mappings/{mapping['id']}"))["state"] == "succeeded"
     twice(api, other, "DELETE", path, mode="whole-vtree")
+    assert len(api.all("/audit-records", action="volume_delete")) == 1
+    user = twice(api, other, "POST", "/users", name="once", role="Monitor", password=PASSWORD)
+    twice(api, other, "DELETE", f"/users/{user['id']}")
+    server = twice(api, other, "POST", "/syslog-servers", address="127.0.0.1", port=cluster.ports.getsockname()[1])
+    twice(api, other, "DELETE", f"/syslog-servers/{server['id']}")
 
 
 def test_a_repeat_succeeds_after_its_preconditions_have_ended(api, other):
@@ -121,8 +126,21 @@ def test_a_key_belongs_to_one_request_of_one_caller(cluster, api):
     assert second(api)[1]["code"] == missing(api)[1]["code"] == "idempotency_key_reused"
     create_user(cluster, "bob", "Configure")
     assert second(Native(cluster, login=("bob", PASSWORD)), replayed=False)[0] == 201
+    user = Keyed("POST", "/users", name="carol", role="Monitor", password=PASSWORD)
+    assert user(api)[0] == 201
+    user.input["json"]["password"] += "!"
+    assert user(api)[0] == 422
     for second.key in ("", "k" * 256, "é"):
         assert second(api)[1]["field"] == "Idempotency-Key"
+
+
+@pytest.mark.parametrize("path, secret, body", [("/api-keys", "key", {"name": "secret", "role": "Monitor"}),
+                                                ("/join-tokens", "token", {"kind": "sds"})])
+def test_a_repeat_has_no_secret(api, other, path, secret, body):
+    request = Keyed("POST", path, **body)
+    first, second = request(api)[1], request(other)[1]
+    assert first[secret] and second[secret] is None and "only once" in second["note"]
+    assert [item["id"] for item in api.all(path, **body)] == [first["id"]] == [second["id"]]
 
 
 def test_simultaneous_attempts_agree(cluster, api, other):
@@ -180,3 +198,4 @@ def test_200_creations_through_leader_and_gateway_kills(cluster, api, other):
     print(len(failures), "attempts failed")
     listed = {item["name"]: item["id"] for item in other.all("/volumes", labels="run=kills")}
     assert len(listed) == count and dict(answers) == {name: [id_, id_] for name, id_ in listed.items()}
+    assert len([r for r in other.all("/audit-records", action="volume_add") if "kills" in r["detail"]]) == count

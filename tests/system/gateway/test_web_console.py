@@ -496,6 +496,10 @@ def test_users_and_roles(make_cluster, page):
     page.go("Clients")
     assert page.secret("Add client", name="host1", guid="6ba7b810-9dad-41d1-80b4-00c04fd430c8")
     page.go("Access")
+    assert page.secret("Create API key", name="csi", role="FrontendConfig", lifetime="90 d").startswith("ashlar_key_")
+    assert [k["role"] for k in cluster.ashlar("api-key", "list")["api_keys"] if k["expires"]] == ["FrontendConfig"]
+    page.do("Delete: csi")
+    assert not cluster.ashlar("api-key", "list")["api_keys"]
     assert page.secret("Create token", kind="Replication daemon", name="host5")
     assert [each["kind"] for each in cluster.ashlar("token", "list")["tokens"] if each["name"] == "host5"] == ["sdr"]
     token, = (each["id"] for each in cluster.ashlar("token", "list")["tokens"] if each["name"] == "host1")

@@ -10,6 +10,7 @@ import pytest
 from lib.access import PASSWORD, Shell, new_session
 from lib.clock import DAY, YEAR, restart_with_clock
 from lib.gateway import Api, refusal
+from lib.native_api import Native, problem
 from lib.wait import wait_until
 
 SMALL = ("--sds", "2", "--pgs", "16")
@@ -114,6 +115,26 @@ def test_outage_that_all_hosts_confirm(make_cluster):
     wait_until("the event", 30, lambda: c.leader() and events(c)[-1] == "CLOCK_SKEW")
     wait_until("the SDSs", 30, lambda: c.ashlar("clock", "show")["sds_agreeing"] == 2)
     assert c.ashlar("clock", "show")["skewed"] and ends_in(c, "vault", 4 * DAY)
+
+
+@pytest.mark.ci
+def test_api_keys_expire_by_cluster_time(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
+    short, long = (Native(c, token=c.ashlar("api-key", "create", name, "--role", "Monitor", "--expires", period)["key"])
+                   for name, period in (("short", "1d"), ("long", "100d")))
+    clock = restart_with_clock(c, "mdm1", offset_s=95 * DAY)
+    wait_offset(c, 95 * DAY)
+    wait_until("the gateway", 30, lambda: short.raw("GET", "/session").ok)
+    assert "API_KEY_EXPIRING" not in str(c.status())
+    for offset_s in (0, -95 * DAY):  # accepted by mistake, then corrected
+        if offset_s:
+            clock.set(0)
+            wait_offset(c, offset_s)
+        c.ashlar("clock", "accept", "--force")
+        assert problem(short.get, "/session")[0] == "unauthenticated" and long.get("/session")
+        assert 'API key "long" expires within 5 days' in c.run("status").stdout
+    c.ashlar("api-key", "delete", "long")
+    assert "API_KEY_EXPIRING" not in str(c.status())
 
 
 @pytest.mark.full

@@ -7,6 +7,7 @@ import type * as pb from "../proto";
 import { useQuery } from "../query";
 import { controls, Table, type Column } from "../table";
 import { Alert, Badge, Card, Item, Message } from "../widgets";
+import { ApiKeys } from "./api-keys";
 import { grantable, rightOver, ROLES, Tokens } from "./tokens";
 
 const PASSWORD_FIELDS = {
@@ -157,6 +158,7 @@ export function Access({ cluster }: PageProps) {
         </p>
       )}
       {!isOpen(cluster) && may(cluster, "users") && <Users cluster={cluster} />}
+      {!isOpen(cluster) && may(cluster, "users") && <ApiKeys cluster={cluster} />}
       <Syslog cluster={cluster} />
       {!isOpen(cluster) && <Tokens cluster={cluster} />}
     </>

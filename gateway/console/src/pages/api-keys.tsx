@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: MIT
+import { change, post } from "../api";
+import * as field from "../fields";
+import { dateTime } from "../format";
+import { action, prompt } from "../forms";
+import type { Cluster } from "../model";
+import type * as pb from "../proto";
+import { useQuery } from "../query";
+import { controls, numeric, Table, type Column } from "../table";
+import { Alert, Copyable } from "../widgets";
+import { grantable, rightOver, ROLES } from "./tokens";
+
+/** A key has no right that its creator lacks. */
+const creatable = (cluster: Cluster) =>
+  grantable(cluster).filter(
+    ([, name]) => cluster.user.role !== "Security" || name === "Monitor" || name === "Security",
+  );
+
+const create = (cluster: Cluster) =>
+  prompt({
+    title: "Create an API key",
+    verb: "Create",
+    fields: {
+      name: field.name(),
+      role: field.choice("Role", creatable(cluster)),
+      lifetime: field.protection("Lifetime", { zero: "Unlimited" }),
+    },
+    submit: async ({ name, role, lifetime }) => {
+      const body = { name, role: ROLES[role], lifetime_seconds: lifetime || null };
+      const { key } = await post<{ key: string }>("/ashlar/v1/api-keys", body);
+      return {
+        result: (
+          <>
+            <p>Send this key as a bearer token. It is shown only once.</p>
+            <Copyable label="API key" text={key} />
+          </>
+        ),
+      };
+    },
+  });
+
+const remove = ({ id, name }: pb.ApiKey) =>
+  prompt({
+    title: `Delete API key ${name}?`,
+    verb: "Delete",
+    danger: true,
+    text: "Programs that use it lose access at once.",
+    submit: () => change({ access: { op: "ACCESS_API_KEY_DELETE", api_key: { id } } }),
+  });
+
+function expiry(key: pb.ApiKey) {
+  if (!key.expires_unix_s) return "Never";
+  return key.expired ? "Expired" : dateTime(key.expires_unix_s * 1000);
+}
+
+const COLUMNS: Column<pb.ApiKey>[] = [
+  { title: "Name", value: (key) => key.name },
+  { title: "Role", value: (key) => ROLES[key.role] ?? "" },
+  { title: "Created by", value: (key) => key.created_by },
+  numeric("Created", (key) => key.created_unix_s * 1000, dateTime),
+  { title: "Expires", value: expiry },
+  controls(
+    (key) => key.name,
+    (key) => [action("Delete", rightOver(key.role), () => remove(key))],
+  ),
+];
+
+export function ApiKeys({ cluster }: { cluster: Cluster }) {
+  const { data, error } = useQuery(cluster, { access_query: { list: "LIST_API_KEYS" } });
+  if (error && !data) return <Alert message={error} />;
+  return (
+    <Table
+      title="API keys"
+      noun="API keys"
+      rows={data?.access?.api_keys}
+      columns={COLUMNS}
+      rowKey={(key) => key.id}
+      actions={[action("Create API key", "users", () => create(cluster))]}
+    />
+  );
+}

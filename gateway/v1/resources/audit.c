@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: MIT
+/* The audit log, and the syslog servers that receive it. */
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "gateway/v1/resources/access.h"
+
+#define SYSLOG_PORT 514
+#define FACILITY_LOCAL0 16
+
+/* ---------------------------------------------------------------- the audit log */
+
+static uint32_t limit_of(const struct v1_call *c)
+{
+	return v1_given(c, "limit") ? (uint32_t)v1_number(c, "limit") : V1_PAGE_DEFAULT;
+}
+
+/* Asks only for the records that the request can need. c->args is a list's query without filters.
+ */
+static bool load_records(struct v1_call *c, struct gw_table *table)
+{
+	uint64_t id = ash_id_parse(strrchr(c->r->path, '/') + 1);
+	bool filtered = json_object_size(c->r->query) > json_object_size(c->args);
+	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
+	Pb__Reply *reply;
+
+	query.list = PB__ACCESS_LIST__LIST_AUDIT;
+	query.changes_only = true;
+	query.after = id ? id - 1 : v1_id(c, "after");
+	query.limit = filtered ? UINT32_MAX : limit_of(c) + 1;
+	reply = v1_access_query(c, &query);
+	if (!reply)
+		return false;
+	for (size_t i = 0; i < reply->access->n_audit; i++)
+		v1_insert(table, reply->access->audit[i]->seq, reply->access->audit[i]);
+	ash_pb_free(reply);
+	return true;
+}
+
+/* clang-format off */
+#define TEXT(name, help) {name, ASH_ATTR_TEXT, help, .flags = ASH_ATTR_FILTER, .stored = (name)}
+#define RECORD \
+	{"time_unix_ms", ASH_ATTR_NUMBER, "In cluster time", ASH_UNIT_UNIX_MS, .stored = "unix_ms"}, \
+	TEXT("actor", "Such as user:alice or api-key:csi"), \
+	TEXT("source", "The actor's IP address"), \
+	{"via", ASH_ATTR_TEXT, "The gateway", .flags = ASH_ATTR_NULLABLE | ASH_ATTR_FILTER, \
+	 .stored = "via"}, \
+	TEXT("action", "Such as volume_add"), \
+	{"detail", ASH_ATTR_TEXT, "The parameters, or why it was denied", .stored = "detail"}
+
+static const struct ash_attr record_attrs[] = {RECORD, {0}};
+
+static const struct ash_attr recent_attrs[] = {
+	{"id", ASH_ATTR_ID, "Null for logins, logouts and denials", .flags = ASH_ATTR_NULLABLE,
+	 .stored = "seq"},
+	RECORD,
+	{"denied", ASH_ATTR_BOOL, "The request was refused", .stored = "denied"},
+	{0},
+};
+/* clang-format on */
+
+static bool list_recent(struct v1_call *c)
+{
+	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
+	Pb__Reply *reply;
+	json_t *items;
+
+	query.list = PB__ACCESS_LIST__LIST_AUDIT;
+	query.limit = limit_of(c);
+	reply = v1_access_query(c, &query);
+	if (!reply)
+		return false;
+	items = json_array();
+	for (size_t i = 0; i < reply->access->n_audit; i++)
+		json_array_append_new(items,
+				      ash_attrs_read(recent_attrs, reply->access->audit[i], NULL));
+	gw_set(c->result, "items", items);
+	ash_pb_free(reply);
+	return true;
+}
+
+/* clang-format off */
+static const struct v1_action record_actions[] = {
+	{"recent", "Get the newest records, with the logins and denials that the MDM leader has seen",
+	 ASH_ATTRS({"limit", ASH_ATTR_NUMBER, "Most records", .min = 1, .max = V1_PAGE_MAX,
+		    ASH_DEFAULT(V1_PAGE_DEFAULT)}),
+	 .collection = true, .reads = true, .run = list_recent,
+	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "Oldest first", .flags = ASH_ATTR_LIST,
+			      .members = recent_attrs})},
+	{0},
+};
+
+static const struct ash_attr_table record_table = {
+	"audit-record", "audit-records", "One of the last 10,000 changes; ids count up without gaps",
+	&pb__audit_record__descriptor, NULL, record_attrs};
+
+const struct v1_resource v1_audit_record = {
+	.table = &record_table,
+	.load = load_records,
+	.actions = record_actions,
+};
+/* clang-format on */
+
+/* ---------------------------------------------------------------- syslog servers */
+
+static bool load_servers(struct v1_call *c, struct gw_table *table)
+{
+	Pb__Reply *reply = v1_access_list(c, PB__ACCESS_LIST__LIST_SYSLOG);
+
+	if (!reply)
+		return false;
+	for (size_t i = 0; i < reply->access->n_syslog; i++) {
+		const Pb__SyslogTarget *t = reply->access->syslog[i];
+
+		v1_insert(table, v1_address_id(t->address, t->port), t);
+	}
+	ash_pb_free(reply);
+	return true;
+}
+
+static bool prepare_add(struct v1_call *c, Pb__Request *req)
+{
+	return v1_set_address(c, &req->access->syslog->address);
+}
+
+static bool name_server(struct v1_call *c)
+{
+	c->created = v1_address_id(v1_text(c, "address"),
+				   v1_given(c, "port") ? v1_number(c, "port") : SYSLOG_PORT);
+	return true;
+}
+
+static bool prepare_remove(struct v1_call *c, Pb__Request *req)
+{
+	const Pb__SyslogTarget *t = c->object->pb;
+
+	req->access->syslog->address = ash_xstrdup(t->address);
+	req->access->syslog->port = t->port;
+	return true;
+}
+
+/* clang-format off */
+static const struct ash_attr server_attrs[] = {
+	{"address", ASH_ATTR_TEXT, "Its IP address",
+	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_BY_CODE | ASH_ATTR_FILTER, .min = 2,
+	 .max = INET6_ADDRSTRLEN - 1, .stored = "address"},
+	{"port", ASH_ATTR_NUMBER, "Its port", .flags = ASH_ATTR_ALWAYS_SENT, .min = 1,
+	 .max = UINT16_MAX, ASH_DEFAULT(SYSLOG_PORT), .stored = "port", .input = "/access.syslog.port"},
+	{"protocol", ASH_ATTR_CHOICE, "The transport", .flags = ASH_ATTR_ALWAYS_SENT,
+	 .choices = "udp|tcp", ASH_DEFAULT(1), .stored = "tcp", .input = "/access.syslog.tcp"},
+	{"facility", ASH_ATTR_NUMBER, "The syslog facility; 16 is local0",
+	 .flags = ASH_ATTR_ALWAYS_SENT, .min = 1, .max = 23, ASH_DEFAULT(FACILITY_LOCAL0),
+	 .stored = "facility", .input = "/access.syslog.facility"},
+	{"error", ASH_ATTR_TEXT, "Why the MDM leader cannot send to it", .flags = ASH_ATTR_NULLABLE,
+	 .stored = "error"},
+	{0},
+};
+
+static const struct ash_attr_table server_table = {
+	"syslog-server", "syslog-servers",
+	"Receives events and audit records. Its id follows from its address and port",
+	&pb__syslog_target__descriptor, NULL, server_attrs};
+
+const struct v1_resource v1_syslog_server = {
+	.table = &server_table,
+	.load = load_servers,
+	.create = V1_ACTION(.help = "Start forwarding to a server",
+			    .request = "/access.op=ACCESS_SYSLOG_ADD", .prepare = prepare_add,
+			    .finish = name_server),
+	.remove = V1_ACTION(.help = "Stop forwarding to it",
+			    .request = "/access.op=ACCESS_SYSLOG_REMOVE /access.syslog",
+			    .prepare = prepare_remove),
+};
+/* clang-format on */

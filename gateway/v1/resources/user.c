@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: MIT
+/* Users and API keys. */
+#include <string.h>
+
+#include "common/tls/api_key.h"
+#include "gateway/v1/resources/access.h"
+
+/* ---------------------------------------------------------------- users */
+
+static bool load_users(struct v1_call *c, struct gw_table *table)
+{
+	Pb__Reply *reply = v1_access_list(c, PB__ACCESS_LIST__LIST_USERS);
+
+	if (!reply)
+		return false;
+	for (size_t i = 0; i < reply->access->n_users; i++)
+		v1_insert(table, reply->access->users[i]->id, reply->access->users[i]);
+	ash_pb_free(reply);
+	return true;
+}
+
+static bool add_password(struct v1_call *c, Pb__Request *req)
+{
+	const char *password = v1_text(c, "password");
+
+	v1_set_bytes(&req->access->password, password, strlen(password));
+	return v1_require_cluster_user(c, req);
+}
+
+/* clang-format off */
+#define PASSWORD \
+	{"password", ASH_ATTR_TEXT, "The new password", .min = ASH_PASSWORD_MIN_BYTES, \
+	 .max = ASH_PASSWORD_MAX_BYTES, \
+	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_WRITE_ONLY | ASH_ATTR_BY_CODE}
+#define TEMPORARY \
+	"temporary_password", ASH_ATTR_BOOL, "The password allows nothing but changing it", \
+	ASH_DEFAULT(false), .input = "/access.user.temporary"
+
+static const struct ash_attr user_attrs[] = {
+	{"name", ASH_ATTR_NAME, "Unique among users", .flags = ASH_ATTR_REQUIRED, .stored = "name",
+	 .input = "/access.user.name"},
+	{"role", ASH_ATTR_CHOICE, "What the user may do; a change applies to existing sessions too",
+	 .flags = ASH_ATTR_REQUIRED, .choices = V1_ROLES, .stored = "role",
+	 .input = "/access.user.role", .patch = "/access.user.role"},
+	PASSWORD,
+	{TEMPORARY, .stored = "temporary"},
+	{0},
+};
+
+static const struct ash_attr_table user_table = {
+	"user", "users", "A person who logs in to a secured cluster", &pb__user__descriptor, NULL,
+	user_attrs};
+
+#define SET_USER "/access.op=ACCESS_USER_SET /access.user.name=$name"
+
+static const struct v1_action user_actions[] = {
+	{"reset-password", "Set the user's password, and end their sessions",
+	 ASH_ATTRS(PASSWORD, {TEMPORARY}), SET_USER, .prepare = add_password},
+	{0},
+};
+
+const struct v1_resource v1_user = {
+	.table = &user_table,
+	.load = load_users,
+	.keeps_sample = true,
+	.create = V1_ACTION(.help = "Create a user", .request = "/access.op=ACCESS_USER_CREATE",
+			    .prepare = add_password),
+	.patch = V1_ACTION(.help = "Change a user's role", .request = SET_USER,
+			   .prepare = v1_require_cluster_user),
+	.remove = V1_ACTION(.help = "Delete a user, and end their sessions",
+			    .request = "/access.op=ACCESS_USER_DELETE /access.user.name=$name",
+			    .prepare = v1_require_cluster_user),
+	.actions = user_actions,
+};
+/* clang-format on */
+
+/* ---------------------------------------------------------------- API keys */
+
+static bool load_keys(struct v1_call *c, struct gw_table *table)
+{
+	Pb__Reply *reply;
+
+	if (!(v1_features(c) & ASH_GATE_API_KEYS)) /* an older MDM does not know the list */
+		return true;
+	reply = v1_access_list(c, PB__ACCESS_LIST__LIST_API_KEYS);
+	if (!reply)
+		return false;
+	for (size_t i = 0; i < reply->access->n_api_keys; i++)
+		v1_insert(table, reply->access->api_keys[i]->id, reply->access->api_keys[i]);
+	ash_pb_free(reply);
+	return true;
+}
+
+static bool generate_key(struct v1_call *c, Pb__Request *req)
+{
+	uint8_t hash[ASH_DIGEST_BYTES];
+	char text[ASH_API_KEY_TEXT];
+
+	ash_api_key_generate(text, hash);
+	v1_set_bytes(&req->access->api_key->hash, hash, sizeof(hash));
+	gw_set_text(c->result, "key", text);
+	return v1_require_cluster_user(c, req);
+}
+
+static bool show_key_once(struct v1_call *c)
+{
+	return v1_withhold_secret(c, "key");
+}
+
+/* clang-format off */
+static const struct ash_attr key_attrs[] = {
+	{"name", ASH_ATTR_NAME, "Unique among API keys; the audit log shows it",
+	 .flags = ASH_ATTR_REQUIRED, .stored = "name", .input = "/access.api_key.name"},
+	{"role", ASH_ATTR_CHOICE, "What the key may do; no more than its creator may",
+	 .flags = ASH_ATTR_REQUIRED, .choices = V1_ROLES, .stored = "role",
+	 .input = "/access.api_key.role"},
+	{"lifetime_seconds", ASH_ATTR_NUMBER, "From its creation; null if it never expires",
+	 ASH_UNIT_S, ASH_ATTR_NULLABLE, .min = 1, .max = ASH_API_KEY_LIFETIME_MAX_S,
+	 .stored = "lifetime_s", .input = "/access.api_key.lifetime_s"},
+	{"created_unix_s", ASH_ATTR_NUMBER, "Time of creation", ASH_UNIT_UNIX_S,
+	 .stored = "created_unix_s"},
+	{"created_by", ASH_ATTR_TEXT, "Its creator, as an actor of the audit log",
+	 .flags = ASH_ATTR_FILTER, .stored = "created_by"},
+	{"expires_unix_s", ASH_ATTR_NUMBER, "In cluster time", ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE,
+	 .stored = "expires_unix_s"},
+	{"expired", ASH_ATTR_BOOL, "It is no longer accepted", .flags = ASH_ATTR_FILTER,
+	 .stored = "expired"},
+	{0},
+};
+
+static const struct ash_attr_table key_table = {
+	"api-key", "api-keys", "A bearer token for a program, in a secured cluster",
+	&pb__api_key__descriptor, NULL, key_attrs};
+
+const struct v1_resource v1_api_key = {
+	.table = &key_table,
+	.load = load_keys,
+	.create = V1_ACTION(.help = "Create an API key", .request = "/access.op=ACCESS_API_KEY_CREATE",
+			    .feature = ASH_GATE_API_KEYS, .prepare = generate_key,
+			    .finish = show_key_once,
+			    .result = ASH_ATTRS({"key", ASH_ATTR_TEXT,
+						 "The secret; null in a repeat with the same idempotency key",
+						 .flags = ASH_ATTR_NULLABLE})),
+	.remove = V1_ACTION(.help = "Revoke an API key at once, on every gateway",
+			    .request = "/access.op=ACCESS_API_KEY_DELETE /access.api_key.id=$id",
+			    .feature = ASH_GATE_API_KEYS, .prepare = v1_require_cluster_user),
+};
+/* clang-format on */

@@ -68,6 +68,48 @@ static uint32_t clean_of(const struct sds_chunk_info *a, const struct sds_chunk_
 	return b->unsettled && ASH_RULE(RESYNC_UNION) ? clean & b->clean : clean;
 }
 
+static int compare_by_chunk(const void *a, const void *b)
+{
+	const struct sds_chunk_info *x = a, *y = b;
+
+	if (x->chunk != y->chunk)
+		return x->chunk < y->chunk ? -1 : 1;
+	return order(x, y);
+}
+
+static bool has(const struct sync_list *sorted, const struct sds_chunk_info *info)
+{
+	return sorted->count && bsearch(info, sorted->entry, sorted->count, sizeof(*info), compare);
+}
+
+/*
+ * A full target must free extents before it takes new ones. The layers of a chunk stay together,
+ * oldest first, so that data which a merge has moved is copied before it is freed.
+ */
+static void free_first(struct sync_list *set, const struct sync_list *mine)
+{
+	struct sync_list rest = {0};
+	uint32_t first = 0;
+
+	qsort(set->entry, set->count, sizeof(*set->entry), compare_by_chunk);
+	for (uint32_t at = 0, end = 0; at < set->count;) {
+		uint32_t freed = 0, taken = 0;
+
+		for (; end < set->count && set->entry[end].chunk == set->entry[at].chunk; end++) {
+			freed += !has(mine, &set->entry[end]);
+			taken += set->entry[end].lacking;
+		}
+		for (; at < end; at++)
+			if (freed && freed >= taken)
+				set->entry[first++] = set->entry[at];
+			else
+				sync_list_add(&rest, &set->entry[at]);
+	}
+	for (uint32_t i = 0; i < rest.count; i++)
+		set->entry[first + i] = rest.entry[i];
+	sync_list_done(&rest);
+}
+
 /*
  * Changed since the copy left; or possibly different, by the marks of either side, whether or not
  * it restarted; or in one inventory only. @left_gen 0: never in sync, so everything.
@@ -80,6 +122,7 @@ uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t lef
 {
 	struct sync_list suspects = {0};
 	uint32_t m = 0, t = 0;
+	bool frees = false;
 
 	sort(mine);
 	sort(theirs);
@@ -93,6 +136,7 @@ uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t lef
 			want(set, o < 0 ? a : b, o < 0, false, 0);
 			m += o < 0;
 			t += o > 0;
+			frees |= o > 0;
 			continue;
 		}
 		marked = (a->unsettled && ASH_RULE(RESYNC_HOT)) ||
@@ -104,6 +148,8 @@ uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t lef
 		m++;
 		t++;
 	}
+	if (frees)
+		free_first(set, mine);
 	for (uint32_t i = 0; i < suspects.count; i++)
 		sync_list_add(set, &suspects.entry[i]);
 	sync_list_done(&suspects);

@@ -324,6 +324,32 @@ static void test_resync_set(void **state)
 	sync_list_done(&theirs);
 }
 
+static void add_in_layer(struct sync_list *list, uint64_t layer, uint64_t chunk)
+{
+	sync_list_add(list, &(struct sds_chunk_info){.node = layer, .chunk = chunk});
+}
+
+static void test_resync_frees_before_it_allocates(void **state)
+{
+	static const uint64_t order[][2] = {{1, 2}, {2, 2}, {1, 3}, {2, 3}, {2, 4}, {1, 1}};
+	struct sync_list mine = {0}, theirs = {0}, set = {0};
+
+	add_in_layer(&mine, 1, 1);			/* written */
+	for (uint64_t chunk = 2; chunk <= 3; chunk++) { /* merged */
+		add_in_layer(&mine, 1, chunk);
+		add_in_layer(&theirs, 2, chunk);
+	}
+	add_in_layer(&theirs, 2, 4); /* discarded */
+	assert_int_equal(sync_set(&mine, &theirs, 10, &set), 6);
+	for (unsigned i = 0; i < set.count && i < 6; i++) {
+		assert_int_equal(set.entry[i].node, order[i][0]);
+		assert_int_equal(set.entry[i].chunk, order[i][1]);
+	}
+	sync_list_done(&set);
+	sync_list_done(&mine);
+	sync_list_done(&theirs);
+}
+
 /* ------------------------------------------------------------ left alone */
 
 static struct ash_row row_of(uint64_t gen, uint64_t shrunk_at, unsigned in_sync)
@@ -815,6 +841,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(test_leases_are_asked_for_in_time),
 		cmocka_unit_test(test_resync_regions),
 		cmocka_unit_test(test_resync_set),
+		cmocka_unit_test(test_resync_frees_before_it_allocates),
 		cmocka_unit_test(test_who_may_have_led),
 		cmocka_unit_test(test_what_is_kept),
 		cmocka_unit_test(test_who_asks_for_work),

@@ -4,9 +4,11 @@
  * all devices, after a change of the map, instead of one for each that somebody asks for. An MDM
  * that looks for longer than a moment is taken for dead.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "mdm/core/control/node_use.h"
+#include "mdm/core/state/sites.h"
 
 /* It was in sync, and is to be again. One that is new on the device comes from elsewhere. */
 static bool comes_back(const struct mdm_replica *r)
@@ -20,9 +22,21 @@ static bool has_data(const struct mdm_replica *r)
 	return r->state == ASH_REPLICA_IN_SYNC || r->left_gen != 0;
 }
 
+/* @site_bits: by device. */
+static bool lacks_site(const Pb__Pool *pool, const struct mdm_row *row,
+		       const struct ash_htab *site_bits)
+{
+	uintptr_t sites = 0;
+
+	for (unsigned i = 0; i < row->replicas && pool->n_sites; i++)
+		if (has_data(&row->replica[i]))
+			sites |= (uintptr_t)ash_htab_get(site_bits, row->replica[i].device);
+	return sites != (1U << pool->n_sites) - 1;
+}
+
 /* A new copy in the place of one that is away or missing begins empty; all others take room. */
 static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struct mdm_row *row,
-		      struct svc_pool *p)
+		      const struct ash_htab *site_bits, struct svc_pool *p)
 {
 	unsigned there = 0, filling = 0, away = 0, with_data = 0,
 		 replicas = ash_pool_replicas(pool);
@@ -43,7 +57,7 @@ static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struc
 			there++;
 	}
 	there += away || there < replicas ? 0 : filling;
-	p->ledger.short_pgs += with_data < replicas;
+	p->ledger.short_pgs += with_data < replicas || lacks_site(pool, row, site_bits);
 	p->copies_there += there;
 	p->copies_due += there > replicas ? there : replicas;
 }
@@ -65,12 +79,17 @@ static void note_leaving(struct svc_dev *d, bool leaving)
 
 void groups_count(struct mdm_service *svc)
 {
+	struct ash_htab site_bits = {0};
+
 	if (svc->groups_version == svc->st->version)
 		return;
 	svc->groups_version = svc->st->version;
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = svc_dev(svc, dev->id);
+		int site = mdm_pool_site_of(svc->st, mdm_pool(svc->st, dev->pool), dev->id);
 
+		if (site >= 0 && ash_htab_put(&site_bits, dev->id, (void *)((uintptr_t)1 << site)))
+			abort();
 		memset(d->groups, 0, sizeof(d->groups));
 		memset(d->ledger.pgs, 0, sizeof(d->ledger.pgs));
 		d->unsettled = false;
@@ -83,8 +102,9 @@ void groups_count(struct mdm_service *svc)
 
 		p->copies_there = p->copies_due = p->ledger.short_pgs = 0;
 		for (uint32_t pg = 0; pg < rows->pg_count && pool->had_volume; pg++)
-			count_row(svc, pool, &rows->row[pg], p);
+			count_row(svc, pool, &rows->row[pg], &site_bits, p);
 	}
+	ash_htab_done(&site_bits);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = svc_dev(svc, dev->id);
 

@@ -33,15 +33,15 @@ static void found(void *arg, uint64_t node, uint64_t chunk)
 static void note_stranded(struct sds_dev *dev)
 {
 	uint64_t node, chunk;
-	struct sds_pg *pg;
 
-	if (!sds_store_take_stranded(dev->store, &node, &chunk))
-		return;
-	pg = pg_of(dev->s, node, chunk);
-	if (!pg || pg->dev != dev || pg->role == ROLE_BUILDING)
-		return;
-	pg_distrust(pg, dev);
-	pg->worn = dev->damage.worn = true;
+	while (sds_store_take_stranded(dev->store, &node, &chunk)) {
+		struct sds_pg *pg = pg_of(dev->s, node, chunk);
+
+		if (!pg || pg->dev != dev || pg->role == ROLE_BUILDING)
+			continue;
+		pg_distrust(pg, dev);
+		pg->worn = dev->damage.worn = true;
+	}
 }
 
 /* A little with each tick, for the table of a large disk is long; then a rest of many times that

@@ -165,7 +165,7 @@ enum sds_refused {
 };
 /* The disk refuses a cache's write-back of the block at @offset. Called repeatedly. */
 enum sds_refused sds_store_refused(struct sds_store *store, uint64_t offset);
-/* The chunk whose data those two have met last, which needs a resync. False: none since. */
+/* The next chunk whose data those two have met, which needs a resync. False: there is none. */
 bool sds_store_take_stranded(struct sds_store *store, uint64_t *ret_node, uint64_t *ret_chunk);
 /* To be called now and then: writes the label when the disk has had nothing to do for 10 s. One
  * that has vanished, or hangs, would not be missed before somebody needs its copies.

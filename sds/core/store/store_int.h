@@ -633,6 +633,7 @@ struct sds_recovery {
 bool sds_journal_lost(const struct sds_store *s, const struct sds_recovery *r, uint64_t seq);
 
 #define SDS_SKIP_MAX 64u
+#define SDS_STRANDED_MAX 64u /* an SSD with more bad blocks is given up */
 /* The first block of the journal was refused. It may have any number that is higher than all
  * before, so that a place that is worn out does not keep the device closed. Return: the next is
  * tried. */
@@ -717,8 +718,8 @@ struct sds_store {
 	struct sds_health health;
 	struct {
 		uint64_t node, chunk;
-		bool known;
-	} stranded; /* see sds_store_take_stranded() */
+	} stranded[SDS_STRANDED_MAX]; /* see sds_store_take_stranded() */
+	unsigned stranded_count;
 };
 
 static inline void sds_ext_unpin(struct sds_store *s, uint32_t ext)

@@ -41,6 +41,17 @@ static bool page_stranded(struct sds_store *s, uint32_t ext)
 	return false;
 }
 
+static void note_chunk(struct sds_store *s, uint64_t node, uint64_t chunk)
+{
+	for (unsigned i = 0; i < s->stranded_count; i++)
+		if (s->stranded[i].node == node && s->stranded[i].chunk == chunk)
+			return;
+	if (s->stranded_count == SDS_STRANDED_MAX)
+		return; /* the cache reports it again */
+	s->stranded[s->stranded_count].node = node;
+	s->stranded[s->stranded_count++].chunk = chunk;
+}
+
 static bool data_stranded(struct sds_store *s, uint32_t ext, unsigned block)
 {
 	const struct sds_ext *e = &s->ext[ext];
@@ -52,9 +63,7 @@ static bool data_stranded(struct sds_store *s, uint32_t ext, unsigned block)
 						    e->e.chunk * SDS_MARK_TABLE_BLOCKS + block));
 	if ((e->e.flags & SDS_EXT_USED) && sds_entry_state(&e->e, block) == ASH_BLK_DATA) {
 		sds_health_damaged(&s->health, ext, block);
-		s->stranded.node = e->e.node;
-		s->stranded.chunk = e->e.chunk;
-		s->stranded.known = true;
+		note_chunk(s, e->e.node, e->e.chunk);
 		return false;
 	}
 	/* Until the change is durable, a recovery could find the block in use. */
@@ -100,10 +109,10 @@ enum sds_refused sds_store_refused(struct sds_store *s, uint64_t offset)
 
 bool sds_store_take_stranded(struct sds_store *s, uint64_t *ret_node, uint64_t *ret_chunk)
 {
-	bool known = s->stranded.known;
-
-	*ret_node = s->stranded.node;
-	*ret_chunk = s->stranded.chunk;
-	s->stranded.known = false;
-	return known;
+	if (!s->stranded_count)
+		return false;
+	s->stranded_count--;
+	*ret_node = s->stranded[s->stranded_count].node;
+	*ret_chunk = s->stranded[s->stranded_count].chunk;
+	return true;
 }

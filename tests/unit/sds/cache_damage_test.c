@@ -168,6 +168,25 @@ static void a_lost_line_of_a_freed_block_is_dropped(void **state)
 	rig_done(&r);
 }
 
+static void every_chunk_with_a_lost_line_is_reported(void **state)
+{
+	uint64_t node, chunk, reported = 0;
+
+	begin(9, SDS_DCACHE_WRITE_BACK);
+	stop_draining();
+	for (unsigned i = 0; i < CHUNKS; i++) {
+		assert_int_equal(put(1, i, 0, 1, (uint8_t)('a' + i)), 0);
+		simdisk_medium_error(r.ssd, line_of((uint8_t)('a' + i)));
+	}
+	sds_dcache_set_store(r.dcache, r.store);
+	pulse(100);
+	assert_int_equal(stats().lost_blocks, CHUNKS);
+	while (sds_store_take_stranded(r.store, &node, &chunk))
+		reported += 1U << chunk;
+	assert_int_equal(reported, (1U << CHUNKS) - 1);
+	rig_done(&r);
+}
+
 static void dirty_all_metadata(void)
 {
 	stop_draining();
@@ -352,6 +371,7 @@ int main(void)
 		cmocka_unit_test(an_unreadable_clean_line_is_read_from_the_disk),
 		cmocka_unit_test(a_lost_dirty_line_costs_one_block),
 		cmocka_unit_test(a_lost_line_of_a_freed_block_is_dropped),
+		cmocka_unit_test(every_chunk_with_a_lost_line_is_reported),
 		cmocka_unit_test(lost_metadata_is_written_again),
 		cmocka_unit_test(a_write_that_the_ssd_refuses_goes_to_the_disk),
 		cmocka_unit_test(a_line_that_the_disk_refuses_is_served_until_its_chunk_is_gone),

@@ -83,8 +83,11 @@ void latency_reports_reasons(const struct mdm_service *svc, Pb__QueryReply *q)
 {
 	char message[MESSAGE_BYTES];
 
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		if (describe(svc, pool, message))
-			mdm_reason_add(q, MDM_WARNING, "LATENCY_BOUND_EXCEEDED", "pool", pool->name,
-				       "storage pool \"%s\": %s", pool->name, message);
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		if (!describe(svc, pool, message))
+			continue;
+		mdm_reason_add(q, MDM_WARNING, "LATENCY_BOUND_EXCEEDED", "pool", pool->name,
+			       "storage pool \"%s\": %s", pool->name, message);
+		mdm_reasons_qualify_pool(svc->st, q, q->n_reasons - 1, pool);
+	}
 }

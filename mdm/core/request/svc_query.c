@@ -228,6 +228,7 @@ static void add_volume_use(struct report *r)
 static void add_pool(struct report *r, const Pb__Pool *pool)
 {
 	Pb__PoolStatus *s = ash_xcalloc(1, sizeof(*s));
+	size_t first = r->q->n_reasons;
 
 	pb__pool_status__init(s);
 	s->pool = pool->id;
@@ -240,6 +241,7 @@ static void add_pool(struct report *r, const Pb__Pool *pool)
 	ledger_report(r->svc, pool, r->q, s);
 	if (svc_serves(r->svc))
 		progress_tell(r->svc, pool, r->q);
+	mdm_reasons_qualify_pool(r->svc->st, r->q, first, pool);
 	add_capacity(r->q->capacity, s->capacity);
 	r->q->pools = mdm_list_grow(r->q->pools, r->q->n_pools);
 	r->q->pools[r->q->n_pools++] = s;

@@ -55,3 +55,32 @@ void mdm_reason_add_pool(Pb__QueryReply *q, Pb__Health severity, const char *cod
 	mdm_reason_add(q, severity, code, "pool", pool->name, "%s \"%s\": %s",
 		       mdm_pool_noun(pool->name), pool->name, text);
 }
+
+static bool has_namesake(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, other)
+		if (other->id != pool->id && !strcmp(other->name, pool->name))
+			return true;
+	return false;
+}
+
+void mdm_reasons_qualify_pool(const struct mdm_state *st, Pb__QueryReply *q, size_t first,
+			      const Pb__Pool *pool)
+{
+	char name[MESSAGE_BYTES], text[2 * MESSAGE_BYTES];
+
+	if (first == q->n_reasons || !has_namesake(st, pool))
+		return;
+	snprintf(name, sizeof(name), "pool \"%s\"", pool->name);
+	for (size_t i = first; i < q->n_reasons; i++) {
+		const char *rest = strstr(q->reasons[i], name);
+
+		if (!rest)
+			continue;
+		rest += strlen(name);
+		snprintf(text, sizeof(text), "%.*s in protection domain \"%s\"%s",
+			 (int)(rest - q->reasons[i]), q->reasons[i],
+			 mdm_name(st, PB__KIND__KIND_DOMAIN, pool->domain), rest);
+		mdm_set_string(&q->reasons[i], text);
+	}
+}

@@ -30,4 +30,9 @@ void mdm_reason_add_pool(Pb__QueryReply *q, Pb__Health severity, const char *cod
 			 Pb__PoolStatus *pool, const char *fmt, ...)
 	__attribute__((format(printf, 5, 6)));
 
+struct mdm_state;
+/* Adds @pool's protection domain to the reasons from @first on, if its name is ambiguous. */
+void mdm_reasons_qualify_pool(const struct mdm_state *st, Pb__QueryReply *q, size_t first,
+			      const Pb__Pool *pool);
+
 #endif

@@ -92,6 +92,19 @@ static void groups_that_are_about_to_be_placed(void **state)
 	desk_close(&d);
 }
 
+static void reasons_name_the_domain_of_an_ambiguous_pool(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 2);
+	add_pool(&d.c, "twin", add_domain(&d.c, "east"), 16);
+	assert_true(desk_status_says(&d, "storage pool \"twin\": 16 of 16 PGs"));
+	add_pool(&d.c, "twin", add_domain(&d.c, "west"), 32);
+	assert_true(desk_status_says(&d, "\"twin\" in protection domain \"east\": 16 of 16 PGs"));
+	assert_true(desk_status_says(&d, "\"twin\" in protection domain \"west\": 32 of 32 PGs"));
+	desk_close(&d);
+}
+
 static bool asked_for_nodes(struct desk *d, struct desk_server *s)
 {
 	desk_pass(d, 200);
@@ -463,6 +476,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(status_tells_health_and_capacity),
 		cmocka_unit_test(groups_that_are_about_to_be_placed),
+		cmocka_unit_test(reasons_name_the_domain_of_an_ambiguous_pool),
 		cmocka_unit_test(lists_that_are_missing_are_asked_for),
 		cmocka_unit_test(a_new_leader_has_to_hear_how_full_it_is),
 		cmocka_unit_test(one_that_serves_among_tie_breakers_is_told),

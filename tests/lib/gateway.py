@@ -125,6 +125,14 @@ def add_pool(cluster, api, name):
     return pool
 
 
+def metric(api, name, **labels):
+    """The sample of `ashlar_NAME` that has these labels, or None."""
+    for line in api.raw("GET", "/metrics").text.splitlines():
+        if line.startswith(f"ashlar_{name}{{") and all(f'{key}="{value}"' in line for key, value in labels.items()):
+            return int(line.rsplit(" ", 1)[1])
+    return None
+
+
 def refusal(function, *args, **options):
     """(HTTP status, errorCode) of a call that must fail."""
     try:

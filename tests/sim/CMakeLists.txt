@@ -46,6 +46,8 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   # Rare histories that once failed.
   sim_test(sim_thick_data_arrives_once unit 600 --seed 832 --caches --capacity)
   sim_test(sim_first_volume_with_an_sds_down unit 600 --seed 2273 --caches --capacity)
+  sim_test(sim_full_replica_returns_after_a_merge unit 600 --seed 1220 --caches --capacity-only)
+  sim_test(sim_pgs_lack_a_site_without_a_plan unit 600 --seed 1584 --caches --capacity-only)
   sim_test(sim_block_unwritable_on_all_replicas unit 600 --seed 1237 --caches)
   sim_test(sim_deterministic unit 600 --runs 6 --jobs 2 --twice)
   sim_test(sim_long slow 3600 --runs 1000 --jobs 2 --all-hit)

@@ -205,9 +205,11 @@ static void report_growth(struct mdm_service *svc, Pb__QueryReply *q, Pb__PoolSt
 	if (!ash_failed(&why))
 		return;
 	mdm_set_string(&s->growth_waiting, why.message);
-	if (why.code != ASH_E_STALE)
-		mdm_reason_add_pool(q, MDM_WARNING, "PG_GROWTH_WAITING", s,
-				    "growth to %u PGs waits: %s", s->pg_goal, why.message);
+	if (why.code == ASH_E_STALE)
+		return;
+	mdm_reason_add_pool(q, MDM_WARNING, "PG_GROWTH_WAITING", s, "growth to %u PGs waits: %s",
+			    s->pg_goal, why.message);
+	mdm_reasons_qualify_pool(svc->st, q, q->n_reasons - 1, pool);
 }
 
 void regroup_report(struct mdm_service *svc, Pb__QueryReply *q)

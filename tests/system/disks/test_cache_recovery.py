@@ -9,6 +9,7 @@ import shutil
 import nbd
 import pytest
 
+from lib.gateway import Api, metric
 from lib.load import Load
 from lib.rot import places, rot
 from lib.snapshots import MIB, contents, refused
@@ -429,7 +430,7 @@ def test_a_damaged_table_with_the_only_current_replicas_needs_accepted_loss(make
 
 
 def test_a_bad_ssd_sector_costs_no_block_and_raises_a_warning(make_cluster):
-    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--gateway")
     path, data = ssd(c, "ssd"), b"a cached block. " * 256
     cache = add_cache(c, path, "sds1-d1", mode="read")
     c.volume("v", "8MiB")
@@ -443,5 +444,7 @@ def test_a_bad_ssd_sector_costs_no_block_and_raises_a_warning(make_cluster):
     assert (caches(c)[cache]["state"], caches(c)[cache]["bad_blocks"]) == ("active", 1)
     assert device(c, "sds1-d1")["errors"] == 0
     wait_until("the event", 20, lambda: events(c, "CACHE_ERRORS") == [warning])
+    api = Api(c)
+    wait_until("the metric", 20, lambda: metric(api, "device_cache_bad_blocks_total", device="sds1-d1") == 1)
     c.ashlar(*advice(warning, "remove"))
     assert not reasons(c, "CACHE_ERRORS")

@@ -6,6 +6,7 @@ import re
 import nbd
 import pytest
 
+from lib.gateway import Api, metric
 from lib.migration import add_pool, migrations, set_pace, speed_up, start_slowly
 from lib.replication import events, pair, reasons, wait_group, write
 from lib.snapshots import MIB, assert_contents, attached, refused
@@ -23,6 +24,12 @@ def pool(c, name="pool1"):
 def reason(c, code):
     return wait_until(code, 60, lambda: next(
         (r["message"] for r in c.status()["reason_details"] if r["code"] == code), None))
+
+
+def assert_metric(c, field, least):
+    api = Api(c)
+    wait_until(f"pool_{field}", 20,
+               lambda: least <= (metric(api, f"pool_{field}", pool="pool1") or 0) == pool(c)[field])
 
 
 def allocate(c, volume, chunks):
@@ -59,7 +66,7 @@ def wait_rebuilt(c):
 
 @pytest.mark.parametrize("removed", [False, True])
 def test_a_spare_that_a_rebuild_has_used_is_not_reserved_again(make_cluster, removed):
-    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "34")
+    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "34", "--gateway")
     usable = pool(c)["usable_bytes"]
     chunks = fill_to(c, 90)
     lose(c, "sds3")
@@ -71,6 +78,7 @@ def test_a_spare_that_a_rebuild_has_used_is_not_reserved_again(make_cluster, rem
     more = range(chunks, usable * 97 // 100 // MIB)
     assert allocate(c, "filler", more) == len(more)
     assert pool(c)["usable_bytes"] == usable and pool(c)["spare_spent_bytes"] > 200 * MIB
+    assert_metric(c, "spare_spent_bytes", 200 * MIB)
     assert "POOL_FULL" not in reasons(c)
 
     if removed:
@@ -84,11 +92,12 @@ def test_a_spare_that_a_rebuild_has_used_is_not_reserved_again(make_cluster, rem
 
 
 def test_a_rebuild_leaves_a_thick_volume_its_space(make_cluster):
-    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "10")
+    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "10", "--gateway")
     chunks = pool(c)["free_bytes"] // MIB
     c.ashlar("volume", "create", "thick", "--size", chunks * MIB, "--thick")
     assert allocate(c, "thick", range(chunks // 2)) == chunks // 2
     wait_until("the usage to be reported", 20, lambda: c.allocated("thick") == chunks // 2 * MIB)
+    assert_metric(c, "reserved_thick_bytes", chunks // 2 * MIB)
     lose(c, "sds3")
     assert "thick volumes have reserved" in reason(c, "REBUILD_BLOCKED")
     assert allocate(c, "thick", range(chunks)) == chunks
@@ -146,7 +155,7 @@ def test_thin_writes_leave_room_for_a_third_replica(make_cluster):
 
 @pytest.mark.parametrize("provisioning", [(), ("--thick",)])
 def test_a_migration_can_be_cancelled_after_its_source_was_filled(make_cluster, provisioning):
-    c = make_cluster(*SMALL, "--sds", "3", "--spare", "10", "--pgs", "64")
+    c = make_cluster(*SMALL, "--sds", "3", "--spare", "10", "--pgs", "64", "--gateway")
     data = b"v" * (160 * MIB)
     c.ashlar("volume", "create", "v", "--size", len(data), *provisioning)
     write(c, "v", (0, data))
@@ -156,10 +165,35 @@ def test_a_migration_can_be_cancelled_after_its_source_was_filled(make_cluster, 
     wait_until("half of the data to move", 60, lambda: migrations(c)[0]["percent"] > 50, pause=0.1)
     c.ashlar("volume", "migrate", "v", "--pause")
     wait_until("the source to be charged", 20, lambda: pool(c)["reserved_migration_bytes"] > 60 * MIB)
+    assert_metric(c, "reserved_migration_bytes", 60 * MIB)
     c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", "pool1")
     assert allocate(c, "filler", range(400)) < (pool(c)["usable_bytes"] - len(data)) // MIB * 1.1
     speed_up(c)
     c.ashlar("volume", "migrate", "v", "--cancel", "--wait", "--timeout", "90", timeout=110)
+    assert_contents(c, {"v": data})
+
+
+@pytest.mark.full
+def test_a_stalled_cancellation_advises_to_go_on(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "3", "--spare", "10", "--pgs", "64")
+    data = b"v" * (144 * MIB)
+    c.ashlar("volume", "create", "v", "--size", len(data))
+    write(c, "v", (0, data))
+    fill_to(c, 42)
+    add_pool(c, "--pgs", "64", device_mib=256)
+    set_pace(c, "favor-app", "--bandwidth", "10MiB")
+    c.ashlar("volume", "migrate", "v", "--pool", "pool2")
+    wait_until("half of the data to move", 60, lambda: migrations(c)[0]["percent"] > 50, pause=0.1)
+    c.ashlar("volume", "migrate", "v", "--pause")
+    speed_up(c)
+    c.ashlar("device", "remove", "sds3-d1", "--force")  # the source can no longer hold both volumes
+    wait_until("the rebuild", 60, lambda: not c.status()["degraded_pgs"])
+    c.ashlar("volume", "migrate", "v", "--cancel")
+    advice = wait_until("the advice", 90, lambda: re.search(
+        '"pool1" is full: .* go on with `ashlar (.*)`', migrations(c)[0]["waiting"] or ""))[1]
+    assert advice in reason(c, "MIGRATION_WAITING")
+    c.ashlar(*advice.split(), "--wait", "--timeout", "90", timeout=110)
+    assert c.ashlar("volume", "show", "v")["pool"] == "pool2"
     assert_contents(c, {"v": data})
 
 

@@ -7,6 +7,7 @@
 #include "common/base/name.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/serials.h"
+#include "mdm/core/apply/verification.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/security.h"
 
@@ -181,6 +182,14 @@ static struct ash_error upgrade_check(const struct mdm_state *st, const void *bo
 	return ash_error_ok();
 }
 
+/* The device that was lost may be gone, and with it the name of its pool. */
+static void note_earlier_loss(struct mdm_state *st)
+{
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (!pool->table)
+			mdm_note_loss(st, pool->id);
+}
+
 static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	uint64_t added = ((const Pb__CmdUpgrade *)body)->features & ~st->system->features;
@@ -199,6 +208,8 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 		mdm_serials_enable(st);
 	if (added & ASH_GATE_LAYER_RECLAIM)
 		mdm_vtrees_settle_all(st); /* marks the forks */
+	if ((added & ASH_GATE_VERIFICATION) && ((const Pb__CmdUpgrade *)body)->after_loss)
+		note_earlier_loss(st);
 	st->system->version = st->making;
 	st->changed = true;
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "SYSTEM_UPGRADED", 0, st->system->name,

@@ -138,6 +138,28 @@ static uint64_t *list_sdcs_with(const Pb__UpgradeReply *report, uint64_t feature
 	return sdcs;
 }
 
+/* Messages are matched in the wording of every release. */
+static bool tells_of_loss(const Pb__Event *e)
+{
+	if (!strcmp(e->code, "DATA_GIVEN_UP"))
+		return !strstr(e->message, ": 0 ");
+	if (!strcmp(e->code, "ROLLBACK_ACCEPTED"))
+		return e->severity == PB__SEVERITY__SEV_CRITICAL;
+	if (!strcmp(e->code, "SYSTEM_RECOVERED"))
+		return !strstr(e->message, ", 0 SDSs");
+	return !strcmp(e->code, "SYSTEM_RESTORED") && strstr(e->message, "data loss was accepted");
+}
+
+/* The leader decides, because members of different releases have recorded different events. */
+static bool has_unflagged_loss(const struct mdm_state *st)
+{
+	for (size_t i = 0; i < st->events_count && !mdm_gate_enabled(st, ASH_GATE_VERIFICATION);
+	     i++)
+		if (tells_of_loss(st->events[i]))
+			return true;
+	return false;
+}
+
 static void decide(struct upgrade *u)
 {
 	struct mdm_service *svc = u->call->svc;
@@ -164,6 +186,7 @@ static void decide(struct upgrade *u)
 		return;
 	}
 	body.features = ASH_GATE_SUPPORTED;
+	body.after_loss = has_unflagged_loss(svc->st);
 	body.reactor_sdcs = list_sdcs_with(u->report, ASH_GATE_REACTORS, &body.n_reactor_sdcs);
 	body.layout_sdcs = list_sdcs_with(u->report, ASH_GATE_LAYOUT, &body.n_layout_sdcs);
 	cmd.c_case = PB__COMMAND__C_UPGRADE;

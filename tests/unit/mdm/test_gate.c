@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The feature gate: what blocks `system upgrade`, and who is refused after it. */
 #include "desk.h"
+#include "mdm/core/state/vtree.h"
 
 static uint64_t peer_features;
 static bool peer_reachable;
@@ -100,6 +101,48 @@ static void offline_sds_blocks_unless_forced(void **state)
 	desk_close(&d);
 }
 
+static uint64_t add_snapshot(struct cluster *c)
+{
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
+	const struct mdm_table *volumes = &c->st->table[PB__KIND__KIND_VOLUME];
+	COMMAND(cmd, body, Snapshot, SNAPSHOT, CMD_SNAPSHOT, snapshot);
+	COMMAND(step_cmd, step, CutStep, CUT_STEP, CMD_CUT_STEP, cut_step);
+
+	assert_int_equal(add_volume(c, "v", c->pool, 8 << 20, true), 0);
+	def.volume = c->res.id;
+	body.defs = &defs;
+	body.n_defs = 1;
+	must(c, &cmd);
+	for (const Pb__Cut *cut; (cut = mdm_cut_of(c->st, def.volume));) {
+		step.cut = cut->id;
+		step.phase = cut->phase + 1;
+		must(c, &step_cmd);
+	}
+	return mdm_obj_id(volumes->obj[volumes->count - 1]);
+}
+
+static void upgrade_flags_the_snapshots_of_an_earlier_loss(void **state)
+{
+	for (int lost = 0; lost < 2; lost++) {
+		struct desk d;
+		uint64_t snapshot;
+
+		desk_cluster(&d, 3);
+		snapshot = add_snapshot(&d.c);
+		d.c.st->system->features &= ~ASH_GATE_VERIFICATION;
+		assert_int_equal(fail_device(&d.c, d.c.dev[1], 1), 0);
+		assert_int_equal(fail_device(&d.c, d.c.dev[0], 1), 0);
+		assert_int_equal(open_device(&d.c, d.c.dev[1], 2, 2, 1ull << 30), 0);
+		if (lost)
+			assert_int_equal(give_up(&d.c, PB__KIND__KIND_DEVICE, d.c.dev[0]), 0);
+		assert_int_equal(mdm_volume(d.c.st, snapshot)->damaged_version, 0);
+		assert_int_equal(upgrade(desk_client(&d, "cli", 0, 0), false, false)->added,
+				 ASH_GATE_VERIFICATION);
+		assert_int_equal(mdm_volume(d.c.st, snapshot)->damaged_version != 0, lost);
+		desk_close(&d);
+	}
+}
+
 static void member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64_t *ret_features,
 			    mdm_port_done done, void *arg)
 {
@@ -152,6 +195,7 @@ int main(void)
 		cmocka_unit_test(new_cluster_has_every_feature),
 		cmocka_unit_test(old_sds_blocks_and_old_client_does_not),
 		cmocka_unit_test(offline_sds_blocks_unless_forced),
+		cmocka_unit_test(upgrade_flags_the_snapshots_of_an_earlier_loss),
 		cmocka_unit_test(old_or_offline_mdm_blocks),
 		cmocka_unit_test(future_features_stop_this_mdm),
 	};

@@ -20,7 +20,7 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 	const Pb__System *system = gw_view_system(c->r->view)->pb;
 
 	for (size_t i = 0; i < system->n_mdm_sites; i++)
-		if (system->mdm_sites[i]->mdm == o->id)
+		if (system->mdm_sites[i]->mdm == o->id && *system->mdm_sites[i]->site)
 			gw_set_text(json, "site", system->mdm_sites[i]->site);
 }
 

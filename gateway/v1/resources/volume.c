@@ -44,12 +44,17 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 		gw_set_number(json, "allocated_bytes", volume->size);
 }
 
+/* A patch may repeat what the volume shows, also of attributes that do not apply to it. */
 static bool check_patch(struct v1_call *c, Pb__Request *req)
 {
-	if (json_is_null(json_object_get(c->args, "serial")))
+	Pb__Command *cmd = req->admin->command;
+	const Pb__Volume *volume = c->object->pb;
+
+	if (cmd->c_case == PB__COMMAND__C_SNAPSHOT_SET && !volume->policy && !v1_flag(c, "locked"))
+		cmd->snapshot_set->locked = 0;
+	if (json_is_null(json_object_get(c->args, "serial")) && *volume->serial)
 		return v1_fail(c, V1_INVALID, "serial", "serial can be changed, but not removed");
-	if (v1_given(c, "size_bytes") &&
-	    v1_number(c, "size_bytes") < ((Pb__Volume *)c->object->pb)->size)
+	if (v1_given(c, "size_bytes") && v1_number(c, "size_bytes") < volume->size)
 		return v1_fail(c, V1_INVALID, "size_bytes", "size_bytes can only grow");
 	return true;
 }
@@ -66,13 +71,36 @@ static const Pb__MigrationStatus *migration_of(const struct v1_call *c, uint64_t
 	return NULL;
 }
 
+/* From the view, which the sample may precede or follow. */
+static const Pb__Migration *order_of(const struct v1_call *c, const Pb__Volume *volume)
+{
+	const struct gw_object *o = gw_view_find(c->r->view, GW_KIND(POOL), volume->pool);
+	const Pb__Pool *pool = o ? o->pb : NULL;
+
+	for (size_t i = 0; pool && i < pool->n_migrations; i++)
+		if (pool->migrations[i]->vtree == volume->vtree)
+			return pool->migrations[i];
+	return NULL;
+}
+
 /* The goal is the pool in which the volume is to end up. */
+static uint64_t goal_of(const struct v1_call *c, const Pb__Volume *volume)
+{
+	const Pb__Migration *order = order_of(c, volume);
+
+	return order && !order->cancelled ? order->target : volume->pool;
+}
+
 static bool poll_migration(struct v1_call *c, uint64_t id, uint64_t pool, struct v1_progress *p)
 {
 	const struct gw_object *o = gw_view_find(c->r->view, GW_KIND(VOLUME), id);
 	const Pb__Volume *volume = o ? o->pb : NULL;
 	const Pb__MigrationStatus *m = volume ? migration_of(c, volume->vtree) : NULL;
 
+	if (!m && volume && order_of(c, volume)) { /* it has ended since the view was loaded */
+		snprintf(p->detail, sizeof(p->detail), "finishing");
+		return true;
+	}
 	if (!m) {
 		p->state = volume && volume->pool == pool ? V1_SUCCEEDED : V1_FAILED;
 		if (p->state == V1_FAILED)
@@ -90,11 +118,6 @@ static bool poll_migration(struct v1_call *c, uint64_t id, uint64_t pool, struct
 	return true;
 }
 
-static uint64_t goal_of(const Pb__MigrationStatus *m)
-{
-	return strcmp(m->state, "cancelling") ? m->target : m->source;
-}
-
 extern const struct v1_operation v1_migration;
 
 /* A migration is listed under the oldest volume of its vtree. */
@@ -106,8 +129,7 @@ static bool list_migrations(struct v1_call *c)
 		GW_EACH(c->r->view, GW_KIND(VOLUME), o) {
 			if (((Pb__Volume *)o->pb)->vtree != status->migrations[i]->vtree)
 				continue;
-			if (!v1_list_operation(c, &v1_migration, o->id,
-					       goal_of(status->migrations[i])))
+			if (!v1_list_operation(c, &v1_migration, o->id, goal_of(c, o->pb)))
 				return false;
 			break;
 		}
@@ -119,17 +141,7 @@ const struct v1_operation v1_migration = {"migration", "volume", poll_migration,
 
 static bool name_migration(struct v1_call *c)
 {
-	const Pb__MigrationStatus *m;
-	const Pb__Volume *volume;
-
-	gw_cache_expire_sample(&c->r->gw->cache);
-	if (!v1_reload(c))
-		return false;
-	if (!c->object)
-		return true;
-	volume = c->object->pb;
-	m = migration_of(c, volume->vtree);
-	return v1_started(c, &v1_migration, volume->id, m ? goal_of(m) : volume->pool);
+	return !c->object || v1_started(c, &v1_migration, c->object->id, goal_of(c, c->object->pb));
 }
 
 /* ---------------------------------------------------------------- snapshots */

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Pools and volumes through the native API, and the conventions that all its resources share."""
+import concurrent.futures
+import threading
+
 import pytest
 
 from lib.cluster import DevCluster
 from lib.gateway import SMALL, Api, add_pool
-from lib.native_api import Native, problem
+from lib.native_api import PREFIX, Native, problem
 
 MIB = 1 << 20
 
@@ -114,8 +117,26 @@ def test_filters_and_pages(api, pool):
     assert api.get("/volumes", labels="page", limit=4)["next"] is None
 
 
-def test_a_migration_is_an_operation(cluster, api, pool):
-    target = str(int(add_pool(cluster, Api(cluster), "target"), 16))
+def test_a_patch_may_repeat_what_an_object_shows(api, pool):
+    volume = create(api, pool, "repeated")
+    snapshot = api.post(f"/volumes/{volume['id']}/actions/snapshot")
+    for kind, shown in (("Pool", pool), ("Volume", volume), ("Volume", snapshot), ("Mdm", api.all("/mdms")[0])):
+        names = api.document["components"]["schemas"][f"{kind}UpdateRequest"]["properties"]
+        settings = {name: shown[name] for name in names}
+        patched = api.patch(f"/{kind.lower()}s/{shown['id']}", **settings)
+        assert {name: patched[name] for name in names} == settings
+    path = f"/volumes/{volume['id']}"
+    api.patch(path, serial="kept")
+    assert problem(api.patch, path, serial=None) == ("invalid", "serial")
+    assert problem(api.patch, path, locked=True) == ("invalid", "locked")
+
+
+@pytest.fixture(scope="module")
+def target(cluster):
+    return str(int(add_pool(cluster, Api(cluster), "target"), 16))
+
+
+def test_a_migration_is_an_operation(api, pool, target):
     path = f"/volumes/{create(api, pool, 'moving')['id']}"
     started = api.post(f"{path}/actions/migrate", pool_id=target)
     operation = api.wait(started)
@@ -123,3 +144,22 @@ def test_a_migration_is_an_operation(cluster, api, pool):
     assert not api.all("/operations", kind="migration")
     api.delete(path)
     assert api.wait(started)["detail"] == "the volume was deleted"
+
+
+def test_a_migration_succeeds_while_other_requests_refresh_the_status(cluster, api, pool, target):
+    path, over = f"/volumes/{create(api, pool, 'restless')['id']}", threading.Event()
+
+    def read(reader):
+        while not over.is_set():  # without the check of the schema, which would be too slow to race
+            assert reader.session.get(f"{api.url}{PREFIX}/system", auth=("", api.token), timeout=60).ok
+
+    with concurrent.futures.ThreadPoolExecutor(3) as threads:
+        readers = [threads.submit(read, Native(cluster, token=api.token)) for _ in range(3)]
+        try:
+            for goal in (target, pool["id"]) * 4:
+                operation = api.wait(api.post(f"{path}/actions/migrate", pool_id=goal))
+                assert (operation["state"], api.get(path)["pool_id"]) == ("succeeded", goal)
+        finally:
+            over.set()
+    for reader in readers:
+        reader.result()

@@ -3,13 +3,13 @@
 import contextlib
 import copy
 import fnmatch
+import itertools
 import json
 import os
 import pathlib
 import random
 import re
 import socket
-import warnings
 
 import jsonschema
 import pytest
@@ -37,11 +37,14 @@ CHANGERS = {
     "peers": ADMIN | SECURITY,
     "alerts": EVERYONE - {"Monitor"},
     "clock": SUPER,
+    "security credentials join-tokens exceptions syslog-servers": SECURITY,
+    "session": EVERYONE,
     "status events scrubs paths operations replication-daemons": set(),
 }
 # Exceptions and other collections, by METHOD:PATH. The first match counts.
 ALLOWED = {
     "POST:/mdms/*-leadership POST:/mdms/*-address": BACKEND,
+    "*:/users* *:/api-keys* *:/audit-records* GET:/exceptions*": ADMIN | SECURITY,
 }
 
 
@@ -55,11 +58,9 @@ def allowed(operation):
 
 
 def stated(cluster):
-    """A new collection is left alone until the tables have it: its operations might end the tests' logins."""
-    operations = cluster.examples.operations.values()
-    if missing := [operation.name for operation in operations if allowed(operation) is None]:
-        warnings.warn(f"not tested until their roles are stated: {missing}")
-    return [operation for operation in operations if allowed(operation) is not None]
+    operations = list(cluster.examples.operations.values())
+    assert [operation.name for operation in operations if allowed(operation) is None] == [], "state their roles"
+    return operations
 
 
 def make_examples(cluster, stack):
@@ -98,6 +99,15 @@ def make_examples(cluster, stack):
         api.wait(added)
         return {"sds_id": added["sds_id"], "path": disk(), "mode": "read", "device_ids": [added["id"]]}
 
+    def credential():
+        name = examples.name()
+        cluster.ashlar("security", "issue", "--name", name, "--role", "Monitor", "--out", f"{cluster.logs}/{name}.pem")
+        return api.named("/credentials", name)["id"]
+
+    def syslog_server():
+        return {"address": "127.0.0.1", "port": int(address().partition(":")[2]), "protocol": "tcp"}
+
+    exceptions = (f"127.0.{number // 200 + 1}.{number % 200 + 1}" for number in itertools.count())
     initiator = {"name": "iqn.2004-10.com.example:host", "secret": "host-secret-0123"}
     inputs = {
         "create_volume": lambda: {"pool_id": pool},
@@ -110,11 +120,15 @@ def make_examples(cluster, stack):
         "create_device": device,
         "create_cache": cache,
         "test_network_sds": lambda: {"to_sds_id": sds("sds2"), "duration_ms": 10},
+        "create_join_token": lambda: {"kind": "sdc"},
+        "create_exception": lambda: {"address": next(exceptions), "role": "Monitor"},
+        "create_syslog_server": syslog_server,
         "accept_clock": lambda: {"caller_unix_ms": 1},
         "create_replication_group": lambda: {"members": [{"volume_id": examples.make("volumes")}], "rpo_seconds": 3600},
     }
     examples = Examples(api, inputs, {
         "deleted-volumes": deleted_volume,
+        "credentials": credential,
         "test_network_sds": lambda: sds("sds1"),
         "get_operation": lambda: f"migration.{examples.subject('volumes')}.{pool}",
     })
@@ -208,14 +222,16 @@ class Abuse:
     def refused(self, what, field, values, **options):
         response = self.operation.send(self.api, self.subject, values, **options)
         named = not response.ok and re.match(re.escape(field) + r"($|[.[])", response.json().get("field", ""))
+        if self.operation.public and outcome(response) == "too_large":  # bodies are small before a login
+            return
         if not 400 <= response.status_code < 500 or (self.complete and not (named and outcome(response) == "invalid")):
             yield f"{what!r:.200}", response.text[:300]
 
     def wrong_values(self):
         """What the schema rejects must be refused by name. What it accepts must not break anything."""
         operation = self.operation
-        # Only objects that the test makes get arbitrary settings.
-        spare = operation.method != "DELETE" and any(
+        # Only objects that the test makes get arbitrary settings, and syslog goes only to the test's ports.
+        spare = operation.method != "DELETE" and operation.collection != "syslog-servers" and any(
             collection == operation.collection and (ident == self.subject or operation.path == f"/{collection}")
             for collection, ident in self.examples.made)
         for path, schema in self.some(list(places(operation.schema)), 12):
@@ -293,9 +309,26 @@ def try_roles(cluster, operation, expected):
     return outcomes
 
 
+def test_every_role_manages_its_own_session(cluster):
+    """With users of their own, because these operations end sessions."""
+    anonymous, called = Native(cluster, token="none"), set()
+    for role in ROLES:
+        create_user(cluster, f"own-{role}", role)
+        api = Native(cluster, token=anonymous.post("/session/actions/login", name=f"own-{role}",
+                                                   password=PASSWORD)["token"])
+        assert api.get("/session")["role"] == role
+        api.token = api.post("/session/actions/change-password", old_password=PASSWORD,
+                             new_password=f"new {PASSWORD}")["token"]
+        api.post("/session/actions/logout")
+        assert outcome(api.raw("GET", "/session")) == "unauthenticated"
+        called = api.called | anonymous.called
+    assert called == {each.name for each in stated(cluster) if each.collection == "session"}
+
+
 def test_every_operation_with_every_role(cluster):
     """The gateway refuses some requests before the MDM sees them. Those must be few, and the same for every role."""
-    operations = sorted(stated(cluster), key=lambda each: (each.changes, each.method == "DELETE"))
+    operations = sorted((each for each in stated(cluster) if each.collection != "session"),
+                        key=lambda each: (each.collection == "security", each.changes, each.method == "DELETE"))
     mistakes, unreached = {}, {}
     for operation in operations:
         outcomes = try_roles(cluster, operation, allowed(operation))

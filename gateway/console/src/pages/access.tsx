@@ -24,7 +24,11 @@ const createUser = (cluster: Cluster) =>
   prompt({
     title: "Create a user",
     verb: "Create",
-    fields: { name: field.name(), role: field.choice("Role", grantable(cluster)), ...PASSWORD_FIELDS },
+    fields: {
+      name: field.text("Name", {}, (name) => field.checkName(name.replace("@", "."))),
+      role: field.choice("Role", grantable(cluster)),
+      ...PASSWORD_FIELDS,
+    },
     submit: ({ name, role, temporary, ...typed }) =>
       change({ access: { op: "ACCESS_USER_CREATE", user: { name, role, temporary }, password: secret(typed) } }),
   });

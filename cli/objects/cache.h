@@ -4,22 +4,10 @@
 #define ASHLAR_CLI_OBJECTS_CACHE_H
 
 #include "cli/core/cli.h"
+#include "common/map/caches.h"
 
 extern const struct cli_verb cli_cache_verbs[];
 
-/* A cache shows the highest state of its shares. */
-enum cli_share_state {
-	CLI_SHARE_NONE,
-	CLI_SHARE_ACTIVE,
-	CLI_SHARE_OFFLINE,
-	CLI_SHARE_PENDING,
-	CLI_SHARE_DRAINING,
-	CLI_SHARE_REMOVING,
-	CLI_SHARE_FAILED,
-};
-
-enum cli_share_state cli_share_state(const Pb__Device *dev);
-const char *cli_share_state_name(enum cli_share_state state);
 /* Adds sizes, counters and the hit rate to @row; null if @stats is NULL. */
 void cli_cache_counters(json_t *row, const Pb__CacheStats *stats);
 int cli_cache_list(const struct cli_args *a);

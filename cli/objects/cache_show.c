@@ -40,36 +40,11 @@ static const struct cli_col show_cols[] = {
 	{0},
 };
 
-enum cli_share_state cli_share_state(const Pb__Device *dev)
-{
-	if (!dev->cache)
-		return CLI_SHARE_NONE;
-	if (dev->cache->state == PB__CACHE_STATE__CACHE_FAILED)
-		return CLI_SHARE_FAILED;
-	if (!dev->cache->mode)
-		return CLI_SHARE_REMOVING;
-	if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
-		return CLI_SHARE_OFFLINE;
-	if (dev->cache->state == PB__CACHE_STATE__CACHE_DRAINING)
-		return CLI_SHARE_DRAINING;
-	return dev->cache->state == PB__CACHE_STATE__CACHE_ACTIVE ? CLI_SHARE_ACTIVE
-								  : CLI_SHARE_PENDING;
-}
-
-const char *cli_share_state_name(enum cli_share_state state)
-{
-	static const char *const names[] = {"unused",	"active",   "offline", "pending",
-					    "draining", "removing", "failed"};
-
-	return names[state];
-}
-
 void cli_cache_counters(json_t *row, const Pb__CacheStats *stats)
 {
 	static const Pb__CacheStats none = PB__CACHE_STATS__INIT;
 	const Pb__CacheStats *s = stats ? stats : &none;
-	uint64_t reads = s->read_hits + s->read_misses;
-	uint64_t permille = reads ? s->read_hits * 1000 / reads : 0;
+	double hits = ash_cache_hit_percent(s);
 	const struct {
 		const char *key;
 		uint64_t value;
@@ -82,93 +57,58 @@ void cli_cache_counters(json_t *row, const Pb__CacheStats *stats)
 
 	for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++)
 		json_object_set_new(row, counts[i].key, cli_json_known(stats, counts[i].value));
-	json_object_set_new(row, "hit_percent",
-			    reads ? json_real((double)permille / 10) : json_null());
+	json_object_set_new(row, "hit_percent", hits >= 0 ? json_real(hits) : json_null());
 }
 
-static void add_stats(Pb__CacheStats *sum, const Pb__CacheStats *s)
+static const Pb__DeviceStats *stats_of(const struct cli_facts *f, const Pb__Device *dev)
 {
-	sum->bytes += s->bytes;
-	sum->used_bytes += s->used_bytes;
-	sum->dirty_bytes += s->dirty_bytes;
-	sum->drained_bytes += s->drained_bytes;
-	sum->read_hits += s->read_hits;
-	sum->read_misses += s->read_misses;
-	sum->write_hits += s->write_hits;
-	sum->write_misses += s->write_misses;
-	sum->errors += s->errors;
-}
-
-/* The counters of an open device's SSD or RAM cache, or NULL. */
-static const Pb__CacheStats *stats_of(const struct cli_facts *f, const Pb__Device *dev, bool ram)
-{
-	const Pb__DeviceStats *stats = cli_find(f->status->devices, f->status->n_devices, dev->id);
-
-	if (!stats || dev->state != PB__DEVICE_STATE__DEVICE_UP)
-		return NULL;
-	return ram ? stats->ram_cache : stats->ssd_cache;
+	return cli_find(f->status->devices, f->status->n_devices, dev->id);
 }
 
 static json_t *ssd_row(const struct cli_facts *f, const Pb__Sds *sds, const Pb__Cache *cache)
 {
 	static const char *const modes[] = {"off", "read", "write-back"};
-	enum cli_share_state state = CLI_SHARE_NONE;
-	Pb__CacheStats sum = PB__CACHE_STATS__INIT;
+	struct ash_cache_sum sum = ASH_CACHE_SUM_INIT;
 	json_t *devices = json_array(), *row;
-	const char *error = NULL;
-	bool encrypted = false;
 
 	for (size_t i = 0; i < f->map->n_devices; i++) {
 		const Pb__Device *dev = f->map->devices[i];
 
-		if (!dev->cache || dev->cache->id != cache->id)
+		if (!ash_device_uses_cache(dev, cache->id))
 			continue;
 		json_array_append_new(devices, cli_json_text(dev->name));
-		state = cli_share_state(dev) > state ? cli_share_state(dev) : state;
-		error = *dev->cache->error ? dev->cache->error : error;
-		encrypted |= dev->cache->encrypted;
-		if (!stats_of(f, dev, false))
-			continue;
-		add_stats(&sum, stats_of(f, dev, false));
-		if (stats_of(f, dev, false)->stalled) {
-			state = CLI_SHARE_FAILED;
-			error = "it does not answer";
-		}
+		ash_cache_sum_add(&sum, dev, stats_of(f, dev));
 	}
 	row = json_pack("{s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:I, s:b, s:b, s:o}", "id",
 			cli_json_number(cache->id), "sds", cli_json_text(sds->name), "kind", "ssd",
 			"path", cli_json_text(cache->path), "mode",
 			cache->mode < 3 ? modes[cache->mode] : "unknown", "state",
-			cli_share_state_name(state), "error",
-			error ? cli_json_text(error) : json_null(), "size_bytes",
+			ash_share_state_name(sum.state), "error",
+			sum.error ? cli_json_text(sum.error) : json_null(), "size_bytes",
 			cli_json_known(cache->bytes, cache->bytes * cache->shares), "shares",
 			(json_int_t)cache->shares, "automatic", cache->automatic, "encrypted",
-			encrypted, "devices", devices);
-	cli_cache_counters(row, sum.bytes ? &sum : NULL);
+			sum.encrypted, "devices", devices);
+	cli_cache_counters(row, sum.stats.bytes ? &sum.stats : NULL);
 	return row;
 }
 
 static json_t *ram_row(const struct cli_facts *f, const Pb__Sds *sds)
 {
-	Pb__CacheStats sum = PB__CACHE_STATS__INIT;
+	struct ash_cache_sum sum = ASH_CACHE_SUM_INIT;
 	json_t *devices = json_array(), *row;
-	enum cli_share_state state;
 
 	for (size_t i = 0; i < f->map->n_devices; i++) {
 		const Pb__Device *dev = f->map->devices[i];
 
-		if (dev->sds != sds->id || !stats_of(f, dev, true))
-			continue;
-		json_array_append_new(devices, cli_json_text(dev->name));
-		add_stats(&sum, stats_of(f, dev, true));
+		if (dev->sds == sds->id && ash_cache_sum_add_ram(&sum, dev, stats_of(f, dev)))
+			json_array_append_new(devices, cli_json_text(dev->name));
 	}
-	state = sum.bytes ? CLI_SHARE_ACTIVE : CLI_SHARE_NONE;
 	row = json_pack("{s:o, s:s, s:s, s:s, s:s, s:o, s:o}", "sds", cli_json_text(sds->name),
 			"kind", "ram", "path", "RAM", "mode", "read", "state",
-			cli_share_state_name(sds->up ? state : CLI_SHARE_OFFLINE), "size_bytes",
-			cli_json_number(sum.bytes ? sum.bytes : sds->ram_cache_bytes), "devices",
-			devices);
-	cli_cache_counters(row, sum.bytes ? &sum : NULL);
+			ash_share_state_name(sds->up ? sum.state : ASH_SHARE_OFFLINE), "size_bytes",
+			cli_json_number(sum.stats.bytes ? sum.stats.bytes : sds->ram_cache_bytes),
+			"devices", devices);
+	cli_cache_counters(row, sum.stats.bytes ? &sum.stats : NULL);
 	return row;
 }
 

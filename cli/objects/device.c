@@ -6,6 +6,7 @@
 #include "cli/objects/device_replace.h"
 #include "cli/objects/media.h"
 #include "cli/snapshot/snapshot.h"
+#include "common/map/hardware.h"
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NAME_OPT("sds", "SDS that has the disk"), .required = true},
@@ -175,26 +176,6 @@ static int accept_rollback(const struct cli_args *a)
 			   cli_text(a, "device"));
 }
 
-static const char *state_of(const Pb__Device *d)
-{
-	if (d->leaving)
-		return "removing";
-	switch (d->state) {
-	case PB__DEVICE_STATE__DEVICE_ADDING:
-		return "adding";
-	case PB__DEVICE_STATE__DEVICE_UP:
-		return "up";
-	case PB__DEVICE_STATE__DEVICE_DOWN:
-		return "down";
-	case PB__DEVICE_STATE__DEVICE_FAILED:
-		return "failed";
-	case PB__DEVICE_STATE__DEVICE_REMOVING:
-		return "removing";
-	default:
-		return "unknown";
-	}
-}
-
 static const Pb__DeviceStats *stats_of(const Pb__QueryReply *status, uint64_t device)
 {
 	static const Pb__DeviceStats none = PB__DEVICE_STATS__INIT;
@@ -242,11 +223,12 @@ static json_t *row(const struct cli_facts *f, const void *object)
 
 	json_t *row = json_pack(
 		"{s:o, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "id",
-		cli_json_number(d->id), "name", cli_json_text(d->name), "state", state_of(d), "sds",
-		cli_json_text(cli_sds_name(f->map, d->sds)), "pool",
-		cli_json_text(cli_pool_name(f->map, d->pool)), "path", cli_json_text(d->path),
-		"capacity_bytes", cli_json_number(d->capacity), "used_bytes",
-		cli_json_known(told, s->used), "size_bytes", cli_json_number(d->size), "errors",
+		cli_json_number(d->id), "name", cli_json_text(d->name), "state",
+		ash_device_state_name(d), "sds", cli_json_text(cli_sds_name(f->map, d->sds)),
+		"pool", cli_json_text(cli_pool_name(f->map, d->pool)), "path",
+		cli_json_text(d->path), "capacity_bytes", cli_json_number(d->capacity),
+		"used_bytes", cli_json_known(told, s->used), "size_bytes", cli_json_number(d->size),
+		"errors",
 		cli_json_known(told, s->checksum_errors + s->medium_errors + s->write_errors +
 					     s->timeouts),
 		"write_back", d->write_back, "uuid", cli_json_uuid(&d->uuid));

@@ -29,7 +29,7 @@ void cli_device_media_show(json_t *row, const Pb__Map *map, const Pb__Device *de
 			    dev->detected_media ? json_boolean(dev->encrypted) : json_null());
 	if (dev->cache) {
 		cache = json_pack("{s:o, s:s}", "path", cli_json_text(dev->cache->path), "state",
-				  cli_share_state_name(cli_share_state(dev)));
+				  ash_share_state_name(ash_share_state(dev)));
 		cli_cache_counters(cache, stats->ssd_cache);
 	}
 	json_object_set_new(row, "cache", cache);

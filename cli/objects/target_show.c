@@ -4,8 +4,7 @@
 
 #include "cli/core/states.h"
 #include "cli/objects/target.h"
-
-#define ADDRESS_BYTES 64
+#include "common/map/publication.h"
 
 static const struct cli_col list_cols[] = {
 	{"VOLUME", "volume", CLI_COL_TEXT},
@@ -47,21 +46,14 @@ static bool is_iscsi(const Pb__Publication *pub)
 	return pub->protocol == PB__TARGET_PROTOCOL__TARGET_ISCSI;
 }
 
-static const char *address_of(const Pb__Portal *portal, char text[ADDRESS_BYTES])
-{
-	snprintf(text, ADDRESS_BYTES, strchr(portal->host, ':') ? "[%s]:%u" : "%s:%u", portal->host,
-		 portal->port);
-	return text;
-}
-
 static json_t *add_portals(json_t *list, const Pb__TargetNode *node, Pb__TargetProtocol protocol)
 {
-	char text[ADDRESS_BYTES];
+	char text[ASH_PORTAL_TEXT];
 
 	for (size_t i = 0; node && i < node->n_portals; i++)
 		if (node->portals[i]->protocol == protocol)
-			json_array_append_new(list,
-					      cli_json_text(address_of(node->portals[i], text)));
+			json_array_append_new(
+				list, cli_json_text(ash_portal_format(node->portals[i], text)));
 	return list;
 }
 
@@ -141,15 +133,6 @@ static json_t *publication_row(const struct ash_states *states, const Pb__Target
 			 "portals", portals, "urls", urls);
 }
 
-static const char *node_state(const Pb__TargetNode *node)
-{
-	if (!node->up)
-		return "down";
-	if (node->fault)
-		return node->fault == PB__TARGET_FAULT__FAULT_HOSTS ? "no-hosts" : "no-storage";
-	return "up";
-}
-
 static json_t *node_row(const Pb__Targets *t, const Pb__TargetNode *node)
 {
 	uint64_t sessions = 0;
@@ -158,7 +141,7 @@ static json_t *node_row(const Pb__Targets *t, const Pb__TargetNode *node)
 		sessions += node->counters[i]->sessions;
 	return json_pack("{s:o, s:o, s:s, s:b, s:I, s:o, s:o, s:o}", "id",
 			 cli_json_number(node->sdc), "name", cli_json_text(node->name), "state",
-			 node_state(node), "drained", node->drained, "volumes",
+			 ash_target_node_state(node), "drained", node->drained, "volumes",
 			 CLI_COUNT(t, publications, owner, node->sdc), "sessions",
 			 cli_json_number(sessions), "iscsi_portals",
 			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_ISCSI),

@@ -10,12 +10,4 @@ void *ash_pb_try_clone(const void *message);
 /* Frees a copy or an unpacked message. Accepts NULL. */
 void ash_pb_free(void *message);
 
-/* Deprecated names. */
-#define gw_pb_clone ash_pb_clone
-#define gw_pb_free ash_pb_free
-#define mdm_pb_clone ash_pb_clone
-#define mdm_pb_free ash_pb_free
-#define sdr_pb_clone ash_pb_clone
-#define sdr_pb_free ash_pb_free
-
 #endif

@@ -66,7 +66,7 @@ static struct ash_error check_add(const struct mdm_state *st, const Pb__CmdSdsAd
 			return ash_error_make(ASH_E_EXISTS,
 					      "address %s already belongs to SDS \"%s\"", s->text,
 					      other->name);
-	if (mdm_address_count(s->sds) >= ASH_ADDRESSES_MAX)
+	if (ash_sds_address_count(s->sds) >= ASH_ADDRESSES_MAX)
 		return ash_error_make(
 			ASH_E_STATE, "SDS \"%s\" has the maximum of %d addresses; remove one first",
 			s->sds->name, ASH_ADDRESSES_MAX);
@@ -78,8 +78,8 @@ static struct ash_error check_roles(const struct subject *s, unsigned role)
 {
 	bool served[ASH_ROLE_NONE + 1] = {false};
 
-	for (size_t i = 0; i < mdm_address_count(s->sds); i++) {
-		Pb__SdsAddress address = mdm_address_at(s->sds, i);
+	for (size_t i = 0; i < ash_sds_address_count(s->sds); i++) {
+		Pb__SdsAddress address = ash_sds_address_at(s->sds, i);
 		unsigned its_role = (int)i == s->index ? role : (unsigned)address.role;
 
 		if (address.transports && its_role < ASH_ROLE_NONE)

@@ -24,7 +24,7 @@ static void publish_transports(struct mdm_service *svc, uint64_t id, Pb__SdsAddr
 	Pb__Command cmd = PB__COMMAND__INIT;
 	struct ash_error err;
 
-	if (index < 0 || mdm_address_at(sds, (size_t)index).transports ==
+	if (index < 0 || ash_sds_address_at(sds, (size_t)index).transports ==
 				 (listener->transports | (index ? 0 : ASH_TRANSPORT_TCP)))
 		return;
 	body.sds = id;
@@ -202,9 +202,9 @@ static void blame_addresses(Pb__QueryReply *q, const Pb__Sds *sds, struct tally 
 {
 	char text[ASH_ADDRESS_TEXT];
 
-	for (size_t i = 0; tally && i < 2 * mdm_address_count(sds); i++) {
+	for (size_t i = 0; tally && i < 2 * ash_sds_address_count(sds); i++) {
 		const struct votes *votes = &tally->votes[i / 2][i % 2];
-		Pb__SdsAddress address = mdm_address_at(sds, i / 2);
+		Pb__SdsAddress address = ash_sds_address_at(sds, i / 2);
 
 		if (!is_majority(votes))
 			continue;

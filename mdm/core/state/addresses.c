@@ -5,28 +5,10 @@
 #include "common/base/address.h"
 #include "mdm/core/state/addresses.h"
 
-size_t mdm_address_count(const Pb__Sds *sds)
-{
-	return sds->n_endpoints ? 1 + sds->n_extra_addresses : 0;
-}
-
-Pb__SdsAddress mdm_address_at(const Pb__Sds *sds, size_t index)
-{
-	Pb__SdsAddress primary = PB__SDS_ADDRESS__INIT;
-
-	if (index)
-		return *sds->extra_addresses[index - 1];
-	primary.ip = sds->endpoints[0]->ip;
-	primary.port = sds->endpoints[0]->port;
-	primary.role = sds->primary_role;
-	primary.transports = sds->primary_rdma ? ASH_TRANSPORTS_ALL : ASH_TRANSPORT_TCP;
-	return primary;
-}
-
 int mdm_address_find(const Pb__Sds *sds, const ProtobufCBinaryData *ip, uint32_t port)
 {
-	for (size_t i = 0; ip->len == 16 && i < mdm_address_count(sds); i++) {
-		Pb__SdsAddress address = mdm_address_at(sds, i);
+	for (size_t i = 0; ip->len == 16 && i < ash_sds_address_count(sds); i++) {
+		Pb__SdsAddress address = ash_sds_address_at(sds, i);
 
 		if (address.port == port && mdm_bytes_equal(&address.ip, ip))
 			return (int)i;

@@ -3,13 +3,10 @@
 #ifndef ASHLAR_MDM_CORE_ADDRESSES_H
 #define ASHLAR_MDM_CORE_ADDRESSES_H
 
+#include "common/map/hardware.h"
 #include "common/shared/client/path.h"
 #include "mdm/core/state/state.h"
 
-/* 0 until the SDS has registered. */
-size_t mdm_address_count(const Pb__Sds *sds);
-/* Its ip points into @sds. */
-Pb__SdsAddress mdm_address_at(const Pb__Sds *sds, size_t index);
 /* Return: the index, or -1. */
 int mdm_address_find(const Pb__Sds *sds, const ProtobufCBinaryData *ip, uint32_t port);
 /* The SDS with the extra address @text (IP:PORT), or NULL. */

@@ -398,7 +398,7 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media)
 	capacity_trace_devices(&k);
 	if (w->failed)
 		return;
-	mdm_pb_free(k.status);
+	ash_pb_free(k.status);
 	caches_free(caches);
 	sim_cluster_free(k.c);
 }

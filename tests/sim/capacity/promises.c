@@ -60,8 +60,8 @@ static void on_status(void *arg, int result, const Pb__Reply *reply)
 	q->answered = true;
 	if (result || reply->r_case != PB__REPLY__R_QUERY)
 		return;
-	mdm_pb_free(q->k->status);
-	q->k->status = mdm_pb_clone(reply->query);
+	ash_pb_free(q->k->status);
+	q->k->status = ash_pb_clone(reply->query);
 	q->told = !reply->query->capacity->untold;
 }
 

@@ -19,7 +19,7 @@ static uint64_t start(struct cluster *c)
 
 static int add_extra(struct cluster *c, uint64_t sds, size_t ip_bytes)
 {
-	Pb__SdsAddress address = mdm_address_at(mdm_sds(c->st, sds), 0);
+	Pb__SdsAddress address = ash_sds_address_at(mdm_sds(c->st, sds), 0);
 	COMMAND(cmd, body, SdsAddress, SDS_ADDRESS, CMD_SDS_ADDRESS, sds_address);
 
 	address.ip.len = ip_bytes;
@@ -38,7 +38,7 @@ static void refused_if_malformed_or_before_the_upgrade(void **state)
 	assert_int_equal(add_extra(&c, sds, 4), ASH_E_INVALID);
 	c.st->system->features = 0;
 	assert_int_equal(add_extra(&c, sds, 16), ASH_E_UNSUPPORTED);
-	assert_int_equal(mdm_address_count(mdm_sds(c.st, sds)), 1);
+	assert_int_equal(ash_sds_address_count(mdm_sds(c.st, sds)), 1);
 	free_cluster(&c);
 }
 
@@ -49,10 +49,10 @@ static void survives_a_restart_and_can_become_primary(void **state)
 
 	assert_int_equal(add_extra(&c, sds, 16), 0);
 	assert_int_equal(register_sds(&c, 1, 2), 0);
-	assert_int_equal(mdm_address_count(mdm_sds(c.st, sds)), 2);
-	assert_int_equal(mdm_address_at(mdm_sds(c.st, sds), 1).transports, 0);
+	assert_int_equal(ash_sds_address_count(mdm_sds(c.st, sds)), 2);
+	assert_int_equal(ash_sds_address_at(mdm_sds(c.st, sds), 1).transports, 0);
 	assert_int_equal(register_sds_at(&c, 1, 3, EXTRA_PORT), 0);
-	assert_int_equal(mdm_address_count(mdm_sds(c.st, sds)), 1);
+	assert_int_equal(ash_sds_address_count(mdm_sds(c.st, sds)), 1);
 	free_cluster(&c);
 }
 
@@ -65,7 +65,7 @@ static void a_new_sds_cannot_take_it(void **state)
 	char name[] = "sds2";
 
 	assert_int_equal(add_extra(&c, sds, 16), 0);
-	ash_address_text(mdm_address_at(mdm_sds(c.st, sds), 1).ip.data, EXTRA_PORT, text);
+	ash_address_text(ash_sds_address_at(mdm_sds(c.st, sds), 1).ip.data, EXTRA_PORT, text);
 	body.name = name;
 	body.domain = c.domain;
 	body.control_address = text;

@@ -253,13 +253,8 @@ class Transport:
 
     def _key_for(self, given: str | None, deadline: float) -> str | None:
         if not self._has_idempotency:
-            try:
-                system = self._send(_Request("GET", f"{PREFIX}/system"), deadline)
-            except ApiError as error:
-                if error.status != 404:
-                    raise
-                system = {}
-            self._has_idempotency = "idempotency" in system.get("features", ())
+            system = self._send(_Request("GET", f"{PREFIX}/system"), deadline)
+            self._has_idempotency = "idempotency" in system["features"]
         if given is None:
             return str(uuid.uuid4()) if self._has_idempotency else None
         if not self._has_idempotency:
@@ -277,7 +272,12 @@ class Transport:
             request.body = json.dumps(_given(body), allow_nan=False, default=_plain).encode()
         if keyed:
             request.key = self._key_for(idempotency_key, deadline)
-        return self._send(request, deadline)
+        try:
+            return self._send(request, deadline)
+        except ApiError as error:
+            if error.code == "unsupported":  # an MDM restore can take the feature away
+                self._has_idempotency = False
+            raise
 
     def _pages(self, path: str, query: Mapping[str, object] | None = None, *, timeout: float | None) -> Iterator[Any]:
         query, seen = dict(query or {}), set()

@@ -193,14 +193,9 @@ def test_it_fails_over_from_dead_and_silent_gateways(cluster, connect, create, s
     assert client.update_volume(volume["id"], name="failed-over")["name"] == "failed-over"
 
 
-def test_a_call_ends_by_its_deadline(ashlar_api, connect, create, proxy, silent):
+def test_a_call_ends_by_its_deadline(ashlar_api, connect, create, silent):
     with pytest.raises(ashlar_api.UnreachableError, match="timed out"):
         create(connect(f"http://{silent}"), "never", timeout=0.3)
-    client = connect(proxy.url)
-    create(client, "logged-in")
-    proxy.fault = Relay.drip
-    with pytest.raises(ashlar_api.OutcomeUnknownError, match="timed out"):
-        create(client, "dripping", timeout=3)
 
 
 @pytest.mark.parametrize("fault", [Relay.drop, Relay.truncate, Relay.bad_gateway], ids=lambda fault: fault.__name__)
@@ -210,6 +205,28 @@ def test_without_the_feature_a_change_is_not_repeated(ashlar_api, api, connect, 
         create(connect(proxy.url, proxy.url), f"once-{fault.__name__}")
     assert (proxy.changes, caught.value.idempotency_key) == ([None], None)
     assert list(api.list_volumes(name=f"once-{fault.__name__}"))
+
+
+@pytest.mark.parametrize("fault", [Relay.drop, Relay.truncate, Relay.bad_gateway], ids=lambda fault: fault.__name__)
+def test_a_change_is_retried_with_its_key(api, connect, create, proxy, fault):
+    client, proxy.fault = connect(proxy.url), fault
+    volume = create(client, f"retried-{fault.__name__}")
+    proxy.fault = fault
+    snapshot = client.snapshot_volume(volume["id"])
+    assert [each["id"] for each in api.list_volumes(parent_id=volume["id"])] == [snapshot["id"]]
+    proxy.fault = fault
+    client.delete_volume(snapshot["id"])
+    assert proxy.changes[::2] == proxy.changes[1::2] and len(set(proxy.changes) - {None}) == 3
+
+
+def test_an_unknown_outcome_is_resolved_with_its_key_and_an_api_key(ashlar_api, cluster, api, connect, create, proxy):
+    key = cluster.ashlar("api-key", "create", "driver", "--role", "FrontendConfig")["key"]
+    client = connect(proxy.url, user=None, password=None, api_key=key)
+    proxy.fault = Relay.drip
+    with pytest.raises(ashlar_api.OutcomeUnknownError, match="timed out") as caught:
+        create(client, "resolved", timeout=3)
+    volume = create(client, "resolved", idempotency_key=caught.value.idempotency_key)
+    assert [each["id"] for each in api.list_volumes(name="resolved")] == [volume["id"]] and proxy.logins == 0
 
 
 @pytest.mark.ci

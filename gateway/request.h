@@ -110,6 +110,7 @@ struct gw_request {
 	json_t *body;
 	struct gw_view *view;
 	struct gw_sample *sample;
+	bool routine_sample; /* it may be a few seconds old, if only volumes and mappings changed */
 	/* Built on first use. */
 	struct gw_table users, vtrees, derived[GW_DERIVED];
 	const Pb__Volume **volumes_by_vtree;

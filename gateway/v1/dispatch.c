@@ -188,6 +188,7 @@ static bool serve_path(struct v1_call *c, char *path)
 	c->resource = find_resource(t.collection);
 	if (!c->resource || !parse_target(c->resource, path, &t))
 		return unknown_path(c);
+	c->r->routine_sample = c->resource->keeps_sample;
 	return gw_load_cluster(c->r) && serve_target(c, &t);
 }
 

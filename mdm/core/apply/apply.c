@@ -34,7 +34,9 @@ struct ash_error mdm_check(const struct mdm_state *st, const Pb__Command *cmd)
 		return ash_error_make(ASH_E_UNSUPPORTED,
 				      "command %d is unknown to this MDM; update the MDMs first",
 				      (int)cmd->c_case);
-	err = mdm_check_feature(st, command);
+	err = cmd->receipt ? mdm_receipt_check(st, cmd->receipt) : ash_error_ok();
+	if (!ash_failed(&err))
+		err = mdm_check_feature(st, command);
 	if (!ash_failed(&err))
 		err = mdm_check_target_use(st, cmd);
 	if (ash_failed(&err) || !command->verb->check)
@@ -74,10 +76,7 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 	st->unix_ms = mdm_command_unix_ms(st, cmd);
 	st->changed = false;
 	st->making = st->version + 1;
-	if (cmd->receipt)
-		res.err = mdm_receipt_check(st, cmd->receipt);
-	if (!ash_failed(&res.err))
-		res.err = mdm_check(st, cmd);
+	res.err = mdm_check(st, cmd);
 	if (!ash_failed(&res.err)) {
 		mdm_command_of(cmd)->verb->apply(st, cmd->domain_add, &res);
 		mdm_cuts_revalidate(st);

@@ -69,9 +69,9 @@ const char *cli_group_title(const struct cli_verb *verbs)
 		const struct cli_verb *first;
 		const char *title;
 	} groups[] = {
-		{cli_status_verbs, "Monitoring"}, {cli_volume_verbs, "Volumes and hosts"},
-		{cli_domain_verbs, "Storage"},	  {cli_system_verbs, "Cluster and network"},
-		{cli_login_verbs, "Security"},	  {cli_bench_verbs, "Planning and testing"},
+		{cli_status_verbs, "Monitoring"},	   {cli_volume_verbs, "Volumes and hosts"},
+		{cli_domain_verbs, "Storage and cluster"}, {cli_login_verbs, "Security"},
+		{cli_bench_verbs, "Planning and testing"},
 	};
 
 	for (size_t i = 0; i < sizeof(groups) / sizeof(groups[0]); i++)

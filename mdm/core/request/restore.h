@@ -73,4 +73,7 @@ struct ash_error restore_plan(struct mdm_restoration *r, const struct mdm_state 
 			      const Pb__Restore *asked, uint64_t now_ns, uint64_t unix_ms,
 			      Pb__RestorePlan *plan, struct mdm_state **ret_state);
 
+/* Renumbers the audit record of the restore, so that no lost record's number is used again. */
+void restore_skip_audit_numbers(struct mdm_state *st);
+
 #endif

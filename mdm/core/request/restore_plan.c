@@ -12,6 +12,8 @@
 #include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/request/restore.h"
+#include "mdm/core/state/access.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/recover.h"
 #include "mdm/core/state/targets.h"
 
@@ -393,4 +395,13 @@ struct ash_error restore_plan(struct mdm_restoration *r, const struct mdm_state 
 	free(p.lost_sds.id);
 	free(p.lost_devices.id);
 	return err;
+}
+
+void restore_skip_audit_numbers(struct mdm_state *st)
+{
+	const Pb__Access *a = mdm_access(st);
+
+	/* MDMs of earlier releases take the numbers to be consecutive. */
+	if (a->n_audit && mdm_gate_enabled(st, ASH_GATE_API_KEYS))
+		a->audit[a->n_audit - 1]->seq += st->system->dr_epoch * EVENT_SEQ_GAP;
 }

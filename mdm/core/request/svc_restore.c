@@ -172,6 +172,7 @@ static void answer_restore(struct mdm_session *s, uint64_t id, const Pb__Request
 			   &st);
 	if (st && asked->apply) {
 		audit_into(st, &s->principal, req);
+		restore_skip_audit_numbers(st);
 		err = r->commit(r->arg, st);
 		plan->applied = r->committed = !ash_failed(&err);
 	}

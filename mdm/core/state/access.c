@@ -111,10 +111,18 @@ uint64_t mdm_audit_last(const struct mdm_state *st)
 
 size_t mdm_audit_after(const struct mdm_state *st, uint64_t seq)
 {
-	uint64_t last = mdm_audit_last(st), newer = last > seq ? last - seq : 0;
-	size_t count = mdm_access(st)->n_audit;
+	const Pb__Access *a = mdm_access(st);
+	size_t first = 0, end = a->n_audit;
 
-	return newer < count ? count - newer : 0;
+	while (first < end) { /* a restore leaves a gap in the numbers */
+		size_t middle = first + (end - first) / 2;
+
+		if (a->audit[middle]->seq <= seq)
+			first = middle + 1;
+		else
+			end = middle;
+	}
+	return first;
 }
 
 void mdm_audit_append(struct mdm_state *st, const Pb__AuditRecord *record)

@@ -9,7 +9,7 @@ import uuid
 import nbd
 import pytest
 
-from lib.access import PASSWORD, SECURE, Shell, new_session
+from lib.access import PASSWORD, SECURE, Shell, audit, new_session
 from lib.cluster import DevCluster
 from lib.gateway import Api
 from lib.native_api import Native, problem
@@ -182,12 +182,14 @@ def test_a_restore_returns_api_keys_and_idempotency_keys_to_the_backup(make_clus
     c.ashlar("api-key", "delete", "deleted")
     create("after")
     s.write()
+    last_read = max(record["seq"] or 0 for record in audit(c))
     restore = lose_mdms(s, backup)
     wait_until("every SDS to report", 30, lambda: not blockers(c, restore))
     assert "API keys" in str(c.ashlar(*restore, "--apply")["warnings"])
     wait_until("the gateway", 60, lambda: deleted.raw("GET", "/volumes").ok)
     assert problem(later.get, "/volumes")[0] == "unauthenticated"
     assert create("before") == before and problem(create, "after")[0] == "already_exists"
+    assert c.ashlar("audit", "list", "--after", str(last_read))["audit"][0]["action"] == "restore"
 
 
 @pytest.mark.full

@@ -336,9 +336,10 @@ int cli_settings_send(const struct cli_args *a, const struct cli_settings *s, co
 		ash_field_add_number(ash_field_make(body, a->verb->object->option),
 				     ash_field_number(ash_field_find(stored, "id"), 0));
 	if (ash_attrs_write(s->attrs, s->use, complete, s->command, req, &refusal)) {
-		if (map && map->system)
-			ash_attrs_mark_defaults(s->attrs, s->use, complete, map->system->features,
-						req);
+		uint64_t features = map && map->system ? map->system->features : 0;
+
+		ash_attrs_mark_defaults(s->attrs, s->use, complete, features, req);
+		ash_attrs_mark_copies(s->attrs, values, features, req);
 		code = send_request(a, req, text);
 	} else {
 		ash_error_wrap(&refusal.error, "%s ", refusal.field);

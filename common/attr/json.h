@@ -44,6 +44,9 @@ void ash_attrs_mark_defaults(const struct ash_attr *attrs, enum ash_attr_use use
 			     const json_t *values, uint64_t features, Pb__Request *request);
 /* A copy of @values, with those of @stored that the MDM would reset together with a given one. */
 json_t *ash_attrs_complete(const struct ash_attr *attrs, const json_t *values, const void *stored);
+/* Names those copies in the command's field "unchanged", so that they undo no concurrent change. */
+void ash_attrs_mark_copies(const struct ash_attr *attrs, const json_t *values, uint64_t features,
+			   Pb__Request *request);
 
 /* Never NULL. Either message may be NULL; what has no value is JSON null. */
 json_t *ash_attr_read(const struct ash_attr *attr, const void *stored, const void *reported);

@@ -186,3 +186,16 @@ json_t *ash_attrs_complete(const struct ash_attr *attrs, const json_t *values, c
 	}
 	return complete;
 }
+
+void ash_attrs_mark_copies(const struct ash_attr *attrs, const json_t *values, uint64_t features,
+			   Pb__Request *request)
+{
+	if (!(features & ASH_GATE_ATTRIBUTES))
+		return;
+	for (const struct ash_attr *attr = attrs; attr && attr->name; attr++)
+		if (attr->flags & ASH_ATTR_GROUPED && !json_object_get(values, attr->name) &&
+		    ash_field_find(request, attr->patch).message)
+			ash_field_add_text(
+				ash_field_make(request->admin->command->domain_add, "unchanged"),
+				attr->name);
+}

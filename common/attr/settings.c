@@ -323,13 +323,27 @@ static void store(const struct ash_attr *attr, const struct value *v, void *stor
 	}
 }
 
+static bool is_a_copy(const struct ash_attr *attr, const void *body)
+{
+	struct ash_field names;
+
+	if (!(attr->flags & ASH_ATTR_GROUPED))
+		return false;
+	names = ash_field_find(body, "unchanged");
+	for (size_t i = 0; i < ash_field_count(names); i++)
+		if (!strcmp(*(char **)ash_field_at(names, i), attr->name))
+			return true;
+	return false;
+}
+
 void ash_settings_store(const struct ash_attr_table *table, const char *command, const void *body,
 			void *stored)
 {
 	struct value v;
 
 	for (const struct ash_attr *attr = table->attrs; attr->name; attr++)
-		if (is_stored_by_row(attr) && find_value(attr, command, body, &v) && v.given)
+		if (is_stored_by_row(attr) && find_value(attr, command, body, &v) && v.given &&
+		    !is_a_copy(attr, body))
 			store(attr, &v, stored);
 }
 

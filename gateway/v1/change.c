@@ -137,6 +137,8 @@ static bool send_input(struct v1_call *c, const struct ash_attr *attrs, enum ash
 
 	if (use != ASH_FOR_ACTION)
 		ash_attrs_mark_defaults(attrs, use, values, v1_features(c), req);
+	if (use == ASH_FOR_PATCH)
+		ash_attrs_mark_copies(attrs, c->args, v1_features(c), req);
 	if (ok)
 		ok = !c->action->prepare || c->action->prepare(c, req) ? v1_send(c, req)
 								       : v1_recall(c, req);

@@ -172,6 +172,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		err = check_policy(st, pool, "rebalance", c->rebalance);
 	if (!ash_failed(&err))
 		err = mdm_check_pool_media(st, pool, c->media);
+	if (!ash_failed(&err) && c->n_unchanged)
+		err = mdm_gate_require(st, ASH_GATE_ATTRIBUTES, "changing part of an error budget");
 	if (!ash_failed(&err) && c->budget)
 		err = check_budget(pool, c->budget);
 	if (!ash_failed(&err))
@@ -194,6 +196,8 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	Pb__Pool *pool = mdm_pool(st, c->pool);
 
 	res->id = pool->id;
+	if (!pool->budget) /* there is nothing to leave unchanged */
+		pool->budget = ash_pb_clone(c->budget);
 	ash_settings_store(&ash_pool_table, "pool_set", c, pool);
 	if (c->has_spare)
 		pool->raw_before_loss = 0;

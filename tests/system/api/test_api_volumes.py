@@ -63,6 +63,17 @@ def test_a_patch_changes_only_what_it_names(cluster, api, pool):
     api.post(f"{path}/actions/scrub")
 
 
+def test_simultaneous_patches_of_the_error_budget_both_apply(cluster, api, pool):
+    made = api.post("/pools", name="raced", protection_domain_id=pool["protection_domain_id"], pgs=16)
+    path, other = f"/pools/{made['id']}", Native(cluster)
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        for value in range(20, 50):
+            first = threads.submit(other.patch, path, slow_times=value)
+            api.patch(path, max_errors_per_hour=value)
+            first.result()
+            assert api.get(path).items() >= {"slow_times": value, "max_errors_per_hour": value}.items()
+
+
 @pytest.mark.parametrize("change, field", [
     ({"spare_percent": 91}, "spare_percent"), ({"spare_percent": -1}, "spare_percent"),
     ({"spare_percent": "10"}, "spare_percent"), ({"spare_percent": None}, "spare_percent"), ({"pgs": 100}, "pgs"),

@@ -9,6 +9,7 @@
 
 #define MS 1000000ULL
 #define IDLE_MS 10000U /* without traffic, healthy paths are no longer probed */
+#define FORCED_INTERVAL_MS 250U
 
 enum probe_state { PROBE_HELLO, PROBE_ECHO, PROBE_IDLE, PROBE_CLOSING };
 
@@ -365,6 +366,26 @@ void ash_monitor_suspect(struct ash_monitor *monitor)
 	ash_paths_suspect(&monitor->paths, monitor->used_ms);
 	if (ash_paths_deadline_ms(&monitor->paths) <= monitor->used_ms)
 		run_soon(monitor);
+}
+
+void ash_monitor_probe_now(struct ash_monitor *monitor)
+{
+	uint64_t now = now_ms(monitor);
+
+	if (now < monitor->next_forced_ms)
+		return;
+	monitor->next_forced_ms = now + FORCED_INTERVAL_MS;
+	if (monitor->paths.count == 1)
+		monitor->paths.next_suspect_ms = 0;
+	ash_monitor_suspect(monitor);
+}
+
+bool ash_monitor_awaits_echo(const struct ash_monitor *monitor)
+{
+	ash_list_each(l, &monitor->probes)
+		if (ash_container_of(l, struct probe, link)->state == PROBE_ECHO)
+			return true;
+	return ash_paths_mtu_suspected(&monitor->paths);
 }
 
 void ash_monitor_count(struct ash_monitor *monitor, struct ash_path_use *use,

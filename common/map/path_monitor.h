@@ -38,7 +38,7 @@ struct ash_monitor {
 	uint64_t sds, version;
 	enum ash_transport_mode mode;
 	uint32_t spread;
-	uint64_t used_ms;
+	uint64_t used_ms, next_forced_ms;
 	bool stopped;
 	struct ash_timer timer;
 	struct ash_list probes;
@@ -81,6 +81,10 @@ bool ash_monitor_should_move(const struct ash_monitor *monitor, const struct ash
 void ash_monitor_heard(struct ash_monitor *monitor, const struct ash_path_use *use);
 void ash_monitor_failed(struct ash_monitor *monitor, const struct ash_path_use *use, int error);
 void ash_monitor_suspect(struct ash_monitor *monitor);
+/* The same for a decision that waits for the result: a sole path's rate limit does not apply. */
+void ash_monitor_probe_now(struct ash_monitor *monitor);
+/* A full-size probe is in flight, or one was lost and the probe that decides is still to come. */
+bool ash_monitor_awaits_echo(const struct ash_monitor *monitor);
 /* Adds the traffic of @conn (may be NULL) to its path: before a report, and in on_down. */
 void ash_monitor_count(struct ash_monitor *monitor, struct ash_path_use *use,
 		       const struct ash_conn *conn);

@@ -33,6 +33,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_mdm_loss unit 600 --runs 8 --jobs 2 --scenario mdm_loss)
   # Among them two pools on the same servers, one of them without a volume.
   sim_test(sim_cut_off unit 600 --runs 15 --jobs 2 --scenario cut_off)
+  sim_test(sim_mtu unit 600 --seed 11 --runs 16 --jobs 2 --scenario mtu)
   sim_test(sim_link_cut unit 600 --runs 6 --jobs 2 --scenario link_cut)
   # Clocks of data servers stand still: in each seed, with two clients at least that share volumes.
   sim_test(sim_vm_pause unit 600 --runs 30 --jobs 2 --scenario vm_pause)

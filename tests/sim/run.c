@@ -285,18 +285,29 @@ static void without_clients(struct run *r)
 		scrub_moves_on(r->c, r->load);
 }
 
+/* Where a disk is worn out a copy may be away at any moment: I/O waits for the other one. */
+static bool has_worn_disks(const struct run *r)
+{
+	return r->w.n.write_error || r->w.n.meta_error || r->w.n.worn;
+}
+
 static void without_network(struct run *r)
 {
-	/* Where a disk is worn out a copy may be away at that moment: I/O waits for the other one.
-	 */
-	bool worn = r->w.n.write_error || r->w.n.meta_error || r->w.n.worn;
-
-	if (!(r->kinds & 1ull << FAULT_CUT_OFF) || worn ||
+	if (!(r->kinds & 1ull << FAULT_CUT_OFF) || has_worn_disks(r) ||
 	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 100))
 		return;
 	rest(r);
 	if (!r->w.failed)
 		cut_off_is_noticed(r->c, r->load);
+}
+
+static void with_small_mtu(struct run *r)
+{
+	if (r->kinds != 1ull << FAULT_MTU || has_worn_disks(r))
+		return;
+	rest(r);
+	if (!r->w.failed)
+		mtu_mismatch_is_noticed(r->c, r->load);
 }
 
 static void with_outage(struct run *r)
@@ -547,6 +558,7 @@ static void work(struct run *r)
 	while_down(r);
 	without_clients(r);
 	without_network(r);
+	with_small_mtu(r);
 	with_outage(r);
 	with_stranded_writes(r);
 	caches_remove(r->caches);

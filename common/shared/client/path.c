@@ -27,6 +27,7 @@
 #define CONNECT_TIMEOUT_MS 2000U
 /* The stall and two lost echoes must end before the 2 s after which a primary drops a replica. */
 #define ECHO_TIMEOUT_MS 450U
+#define FIRST_ECHO_MAX_MS 1000U /* one lost SYN would otherwise delay the verdict by 8 s */
 #define RETRY_INTERVAL_MS 1000U
 #define QUICK_RETRIES 30U  /* then a failed path is probed every CHECK_INTERVAL_MS */
 #define LOST_ECHOES_MTU 2U /* one proves nothing: the SDS may have stopped just after HELLO */
@@ -385,6 +386,8 @@ void ash_paths_probe_connected(struct ash_paths *set, uint32_t id, uint64_t now_
 	path->probe_stage = STAGE_ECHO;
 	/* Scaled by the handshake, so that a congested path is not taken for an MTU mismatch. */
 	path->probe_timeout_ms = now_ms + ECHO_TIMEOUT_MS + 8 * (now_ms - path->probe_began_ms);
+	if (!path->lost_echoes && path->probe_timeout_ms > now_ms + FIRST_ECHO_MAX_MS)
+		path->probe_timeout_ms = now_ms + FIRST_ECHO_MAX_MS;
 }
 
 /* @winner proves that the SDS responds, so probes that started no later should finish soon. */

@@ -44,6 +44,10 @@ void links_tell_ties(struct mdm_service *svc, const Pb__Sds *sds, Pb__QueryReply
 /* The first says that the second does not answer: is it the first that nobody reaches? As of the
  * last look. */
 bool links_blame(struct mdm_service *svc, uint64_t accuser, uint64_t accused);
+/* Heartbeats that are due may still change the answer of links_blame(). Never for a dead SDS. */
+bool links_await_evidence(struct mdm_service *svc, uint64_t accuser, uint64_t accused);
+/* Adds a reason if @sds is judged to be the isolated side of a partition. */
+void links_tell_cut(struct mdm_service *svc, const Pb__Sds *sds, Pb__QueryReply *q);
 /* Since when the device's server is cut off from the others; 0 = it is not. */
 uint64_t links_cut_ns(const struct mdm_service *svc, uint64_t device);
 /* The servers of two devices do not hear each other, and more clients reach that of @other. */

@@ -10,10 +10,12 @@
  * Where two halves do not hear each other, or just two servers, both have the same trouble. So each
  * is asked how many clients it reaches: of two copies the one leaves that would be of less use.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/control.h"
 #include "mdm/core/state/reasons.h"
@@ -23,6 +25,9 @@
 #define SETTLE_MS 3000 /* after its start clients and peers should have found a server */
 #define TIE_MS 3000    /* after which a broken link without a losing side is reported */
 #define FRESH_MS 20    /* a look is good for so long, however many ask */
+#define VERDICT_MS 1200 /* for both ends of a link to report it and to count their clients twice   \
+			 */
+#define LATE_MS 1000	/* a peer reports an SDS that has died only later than this */
 
 void links_forget(struct svc_sds *known)
 {
@@ -273,6 +278,46 @@ void links_tell_ties(struct mdm_service *svc, const Pb__Sds *sds, Pb__QueryReply
 	}
 }
 
+static uint32_t sole_replicas(const struct mdm_state *st, uint64_t sds)
+{
+	uint32_t count = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		const struct mdm_rows *rows = mdm_rows(st, pool->id);
+
+		for (uint32_t pg = 0; pool->had_volume && pg < rows->pg_count; pg++) {
+			const struct mdm_row *row = &rows->row[pg];
+
+			count += mdm_row_in_sync(row) == 1 &&
+				 mdm_device(st, row->replica[row->primary - 1].device)->sds == sds;
+		}
+	}
+	return count;
+}
+
+void links_tell_cut(struct mdm_service *svc, const Pb__Sds *sds, Pb__QueryReply *q)
+{
+	const struct svc_sds *known = ash_htab_get(&svc->sdss, sds->id);
+	char stranded[256] = "";
+	uint32_t sole;
+
+	if (!known || (!known->cut.ns && !known->yields.ns))
+		return;
+	sole = sole_replicas(svc->st, sds->id);
+	if (sole)
+		snprintf(stranded, sizeof(stranded),
+			 ". It has the only in-sync replica of %u PG%s, whose I/O may wait until "
+			 "its link or MTU is repaired; restarting it does not help, and removing "
+			 "it loses data",
+			 ASH_PLURAL(sole));
+	mdm_reason_add(q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
+		       "SDS \"%s\" is partitioned from %u peers %s: check the network between the "
+		       "SDSs%s",
+		       sds->name, known->cut_peers,
+		       known->cut.ns ? "but reachable from the MDM" : "that more clients can reach",
+		       stranded);
+}
+
 static bool is_broken(struct mdm_service *svc, uint64_t a, uint64_t b)
 {
 	return alive(svc, a) && alive(svc, b) &&
@@ -286,6 +331,47 @@ bool links_blame(struct mdm_service *svc, uint64_t accuser, uint64_t accused)
 
 	return is_broken(svc, accuser, accused) &&
 	       (worse(a, b) || (a->yields.ns && gives_way(a, b)));
+}
+
+/* Whether or not the MDM has heard those peers. */
+static bool misses_two_units(struct mdm_service *svc, const struct svc_sds *known)
+{
+	uint64_t unit = 0;
+
+	for (size_t i = 0; i < known->unheards; i++) {
+		const Pb__Sds *peer = mdm_sds(svc->st, known->unheard[i].sds);
+
+		if (!peer || !peer->up)
+			continue;
+		if (unit && unit != mdm_unit_of_sds(peer))
+			return true;
+		unit = mdm_unit_of_sds(peer);
+	}
+	return false;
+}
+
+/*
+ * A dropped replica misses the next write and cannot be taken back, so a wrong guess leaves the PG
+ * to an SDS that nobody reaches.
+ */
+bool links_await_evidence(struct mdm_service *svc, uint64_t accuser, uint64_t accused)
+{
+	const struct svc_sds *a = svc_sds(svc, accuser), *b = svc_sds(svc, accused);
+	uint64_t now = svc_now(svc), torn_ns = a->torn_ns > b->torn_ns ? a->torn_ns : b->torn_ns;
+	bool named = names(a, accused) != NULL;
+
+	if (now - b->heard_ns >= LATE_MS * SVC_MS)
+		return false;
+	if (!a->told_ns || svc_is_silent(svc, accuser))
+		return true;
+	/* To a new leader, one that has yet to register looks like one that has died. */
+	if (svc_is_silent(svc, accused))
+		return named && (b->heard || misses_two_units(svc, a));
+	if (!is_broken(svc, accuser, accused) || links_blame(svc, accuser, accused) ||
+	    links_blame(svc, accused, accuser))
+		return false;
+	/* The last look may predate the heartbeat that named the link. */
+	return !a->torn_ns || !b->torn_ns || now - torn_ns < VERDICT_MS * SVC_MS;
 }
 
 bool links_ask_clients(struct mdm_service *svc, uint64_t sds)

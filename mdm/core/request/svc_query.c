@@ -313,7 +313,6 @@ static void describe_held_removal(const struct mdm_state *st, const Pb__Device *
 static void add_servers(struct report *r)
 {
 	const struct mdm_state *st = r->svc->st;
-	const struct svc_sds *cut;
 
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		if (sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE)
@@ -321,18 +320,7 @@ static void add_servers(struct report *r)
 				       "SDS \"%s\" %s maintenance%s", sds->name,
 				       sds->maintenance_ends ? "is leaving" : "is in",
 				       sds->up ? "" : ", and is down");
-		cut = ash_htab_get(&r->svc->sdss, sds->id);
-		if (cut && cut->cut.ns) {
-			mdm_reason_add(r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
-				       "SDS \"%s\" is partitioned from %u peers but reachable "
-				       "from the MDM: check the network between the SDSs",
-				       sds->name, cut->cut_peers);
-		} else if (cut && cut->yields.ns) {
-			mdm_reason_add(r->q, MDM_DEGRADED, "SDS_PARTITIONED", "sds", sds->name,
-				       "SDS \"%s\" is partitioned from %u peers that more clients "
-				       "can reach: check the network between the SDSs",
-				       sds->name, cut->cut_peers);
-		}
+		links_tell_cut(r->svc, sds, r->q);
 		links_tell_ties(r->svc, sds, r->q);
 		if (sds->up || mdm_sds_is_away(sds))
 			continue;

@@ -177,6 +177,31 @@ static const char *may_report(struct mdm_session *s, const Pb__PgChange *c)
 	return primary ? NULL : "only the primary may say so";
 }
 
+/* The row, if @c would drop an in-sync secondary whose device is up; else NULL. */
+static const struct mdm_row *disputed_row(const struct mdm_state *st, const Pb__PgChange *c)
+{
+	const struct mdm_rows *rows = mdm_rows(st, c->pool);
+	const struct mdm_row *row;
+	int at;
+
+	if (c->action != PB__PG_ACTION__PG_DROP || !rows || c->pg >= rows->pg_count)
+		return NULL;
+	row = &rows->row[c->pg];
+	at = mdm_row_find(row, c->device);
+	if (at < 0 || row->replica[at].state != ASH_REPLICA_IN_SYNC || !row->primary ||
+	    row->primary == at + 1 || !mdm_device_usable(st, mdm_device(st, c->device)))
+		return NULL;
+	return row;
+}
+
+static bool awaits_evidence(struct mdm_session *s, const Pb__PgChange *c)
+{
+	const struct mdm_state *st = s->svc->st;
+	uint64_t accused = disputed_row(st, c) ? mdm_device(st, c->device)->sds : 0;
+
+	return accused && accused != s->sds && links_await_evidence(s->svc, s->sds, accused);
+}
+
 /*
  * Whose copy leaves when a primary says that another does not answer. If it is the primary that the
  * others do not reach, its own does: they can go on with two copies, and it cannot.
@@ -184,18 +209,10 @@ static const char *may_report(struct mdm_session *s, const Pb__PgChange *c)
 static void judge(struct mdm_session *s, Pb__PgChange *c)
 {
 	const struct mdm_state *st = s->svc->st;
-	const struct mdm_rows *rows = mdm_rows(st, c->pool);
+	const struct mdm_row *row = disputed_row(st, c);
 	const struct mdm_replica *own;
-	const struct mdm_row *row;
-	int at;
 
-	if (!rows || c->pg >= rows->pg_count)
-		return;
-	row = &rows->row[c->pg];
-	at = mdm_row_find(row, c->device);
-	if (at < 0 || row->replica[at].state != ASH_REPLICA_IN_SYNC || !row->primary ||
-	    row->primary == at + 1 || !mdm_device_usable(st, mdm_device(st, c->device)) ||
-	    !links_blame(s->svc, s->sds, mdm_device(st, c->device)->sds))
+	if (!row || !links_blame(s->svc, s->sds, mdm_device(st, c->device)->sds))
 		return;
 	own = &row->replica[row->primary - 1];
 	c->device = own->device;
@@ -266,12 +283,12 @@ static Pb__PgAnswer *refuse_change(const struct mdm_state *st, const Pb__PgChang
 }
 
 /* An answer without a map entry is not final: the SDS repeats the request. */
-static Pb__PgAnswer *defer_change(const Pb__PgChange *c)
+static Pb__PgAnswer *defer_change(const Pb__PgChange *c, const char *why)
 {
 	Pb__PgAnswer answer = PB__PG_ANSWER__INIT;
 
 	answer.action = c->action;
-	answer.why = (char *)"a shutdown is pending";
+	answer.why = (char *)why;
 	return ash_pb_clone(&answer);
 }
 
@@ -306,11 +323,12 @@ void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r)
 		if (why) {
 			call->answers[i] = refuse_change(svc->st, r->changes[i], why);
 		} else if (shutdown_defers(svc, r->changes[i])) {
-			call->answers[i] = defer_change(r->changes[i]);
+			call->answers[i] = defer_change(r->changes[i], "a shutdown is pending");
+		} else if (awaits_evidence(s, r->changes[i])) {
+			call->answers[i] = defer_change(r->changes[i], "a link may be at fault");
 		} else {
 			batch->changes[batch->n_changes++] = ash_pb_clone(r->changes[i]);
-			if (r->changes[i]->action == PB__PG_ACTION__PG_DROP)
-				judge(s, batch->changes[batch->n_changes - 1]);
+			judge(s, batch->changes[batch->n_changes - 1]);
 		}
 	}
 	if (batch->n_changes)

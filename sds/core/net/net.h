@@ -84,6 +84,7 @@ struct sds_peer {
 	uint8_t reactor;
 	struct ash_monitor monitor;
 	uint64_t mtu_blocked_ns; /* since when no path carries full-size messages; 0 = one does */
+	uint64_t overdue_since_ns, overdue_ns; /* first and last call of paths_may_report() */
 	struct sds_link data, ctl, relay;
 	struct sds_lease lease;
 	uint64_t heard_ns, way_ns; /* what the last question took, to and fro */

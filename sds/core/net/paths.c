@@ -6,6 +6,11 @@
 #include "sds/core/net/net.h"
 
 #define SURVEY_INTERVAL_MS 10000U
+#define VERDICT_SURVEY_MS 1000U /* an earlier survey may predate the fault */
+#define MTU_HOLD_MS 2000U	/* for the survey, and for the MDM to count clients */
+#define PASS_VALID_MS 500U
+#define PROBE_AHEAD_MS 400U   /* of a timeout, so that the report of a hung disk need not wait */
+#define CONNECT_HOLD_MS 2500U /* a probe that cannot connect gives no verdict */
 #define LINKS 3
 
 static struct sds_link *link_at(struct sds_peer *peer, unsigned i)
@@ -29,14 +34,19 @@ static void keys(struct ash_monitor *monitor, struct ash_auth_keys *ret_keys)
 	auth_own_keys(ash_container_of(monitor, struct sds_peer, monitor)->s, ret_keys);
 }
 
-void paths_survey(struct sds *s)
+static void survey(struct sds *s, uint64_t interval_ms)
 {
-	if (sds_now(s) < s->network->next_survey_ns)
+	if (s->network->surveyed_ns && sds_now(s) < s->network->surveyed_ns + interval_ms * MS)
 		return;
-	s->network->next_survey_ns = sds_now(s) + SURVEY_INTERVAL_MS * MS;
+	s->network->surveyed_ns = sds_now(s);
 	for (struct sds_peer *peer = s->peers; peer; peer = peer->next)
 		if (peer->shared)
-			ash_monitor_suspect(&peer->monitor);
+			ash_monitor_probe_now(&peer->monitor);
+}
+
+void paths_survey(struct sds *s)
+{
+	survey(s, SURVEY_INTERVAL_MS);
 }
 
 static void paths_changed(struct ash_monitor *monitor, bool news)
@@ -50,6 +60,8 @@ static void paths_changed(struct ash_monitor *monitor, bool news)
 	/* The peer is not silent while its links fail over. */
 	if (monitor->paths.count > 1 && monitor->passed_ns > peer->heard_ns)
 		peer->heard_ns = monitor->passed_ns;
+	if (blocked && !peer->mtu_blocked_ns)
+		survey(s, VERDICT_SURVEY_MS);
 	if (!blocked || !peer->mtu_blocked_ns)
 		peer->mtu_blocked_ns = blocked ? sds_now(s) : 0;
 	if (ash_paths_mtu_suspected(&monitor->paths))
@@ -91,8 +103,68 @@ static bool is_stalled(const struct sds_link *link, uint64_t now)
 	       now >= ash_list_first(&link->inflight, struct sds_preq, link)->sent_ns + limit_ns;
 }
 
+static bool passed_within(const struct sds_peer *peer, uint64_t ms, uint64_t now)
+{
+	return peer->monitor.passed_ns && now < peer->monitor.passed_ns + ms * MS;
+}
+
+static bool nears_timeout(const struct sds_link *link, uint64_t now)
+{
+	return !ash_list_empty(&link->inflight) &&
+	       now + PROBE_AHEAD_MS * MS >=
+		       ash_list_first(&link->inflight, struct sds_preq, link)->sent_ns +
+			       dev_deadline_ns(link->peer->s);
+}
+
+/* Small messages have failed too, and for so long that our heartbeats have told the MDM. */
+static bool is_long_silent(const struct sds_peer *peer, uint64_t now)
+{
+	return peer_silent(peer, now) && now >= peer->heard_ns + dev_deadline_ns(peer->s) * 3 / 4;
+}
+
+static void keep_verdict_fresh(struct sds_peer *peer, uint64_t now)
+{
+	if (!peer->mtu_blocked_ns && !is_long_silent(peer, now) &&
+	    !passed_within(peer, PASS_VALID_MS / 2, now))
+		ash_monitor_probe_now(&peer->monitor);
+}
+
+static bool has_verdict(struct sds_peer *peer, uint64_t now)
+{
+	if (!peer->overdue_ns || now > peer->overdue_ns + SEC)
+		peer->overdue_since_ns = now;
+	peer->overdue_ns = now;
+	if (!(peer->features & ASH_FEATURE_PROBE) || peer->mtu_blocked_ns ||
+	    is_long_silent(peer, now))
+		return true;
+	keep_verdict_fresh(peer, now);
+	return passed_within(peer, PASS_VALID_MS, now) ||
+	       (now >= peer->overdue_since_ns + CONNECT_HOLD_MS * MS &&
+		!ash_monitor_awaits_echo(&peer->monitor));
+}
+
+bool paths_may_report(struct sds *s, uint64_t sds)
+{
+	uint64_t now = s->port->turn_ns;
+	bool shared = false, verdict = false;
+
+	for (unsigned reactor = 0; reactor < s->peer_reactors; reactor++) {
+		struct sds_peer *peer = peer_find(s, sds, reactor);
+
+		if (!peer)
+			continue;
+		if (peer->mtu_blocked_ns && now < peer->mtu_blocked_ns + MTU_HOLD_MS * MS)
+			return false;
+		shared |= peer->shared;
+		verdict |= peer->shared && has_verdict(peer, now);
+	}
+	return verdict || !shared;
+}
+
 void paths_check_stall(struct sds_peer *peer, uint64_t now)
 {
+	if (nears_timeout(&peer->data, now))
+		keep_verdict_fresh(peer, now);
 	for (unsigned i = 0; i < LINKS; i++)
 		if (is_stalled(link_at(peer, i), now))
 			ash_monitor_suspect(&peer->monitor);

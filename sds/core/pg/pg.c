@@ -657,17 +657,10 @@ static bool is_accused_already(struct sds *s, struct sds_peer *peer, uint64_t de
 	return false;
 }
 
-/* The faulty port may be ours: the MDM needs the survey of all peers to drop the right replica. */
-static bool awaits_mtu_verdict(const struct sds *s, const struct sds_peer *peer)
-{
-	return peer && peer->mtu_blocked_ns && sds_now(s) < peer->mtu_blocked_ns + 2 * SEC;
-}
-
 void pg_accuse(struct sds *s, uint64_t sds, uint64_t device, const char *reason)
 {
-	for (unsigned reactor = 0; reactor < s->peer_reactors; reactor++)
-		if (awaits_mtu_verdict(s, peer_find(s, sds, reactor)))
-			return;
+	if (!paths_may_report(s, sds))
+		return;
 	for (unsigned reactor = 0; reactor < s->peer_reactors; reactor++)
 		if (is_accused_already(s, peer_find(s, sds, reactor), device))
 			return;

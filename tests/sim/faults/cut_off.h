@@ -14,5 +14,7 @@ void cut_off(struct sim_cluster *c, const struct sim_sds *s);
 
 /* At rest: happens for a while, under load. No I/O may wait for long. */
 void cut_off_is_noticed(struct sim_cluster *c, struct load *load);
+/* The same when one SDS's links lose all large messages, whenever the probes notice it. */
+void mtu_mismatch_is_noticed(struct sim_cluster *c, struct load *load);
 
 #endif

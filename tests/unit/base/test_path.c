@@ -158,6 +158,34 @@ static void only_a_full_size_probe_clears_an_mtu_mismatch(void **state)
 	assert_int_equal(chosen(&r, 0)->state, ASH_PATH_UP);
 }
 
+/* Return: the id of the probe, whose handshake took @ms. */
+static uint32_t connect_slowly(struct rig *r, unsigned ms)
+{
+	uint32_t id = ash_paths_next_probe(&r->set, r->now);
+
+	r->now += ms;
+	ash_paths_probe_connected(&r->set, id, r->now);
+	return id;
+}
+
+static void a_slow_handshake_extends_only_the_deciding_probe(void **state)
+{
+	struct rig r;
+	uint32_t id;
+
+	start(&r, 1, ASH_TRANSPORT_TCP, ASH_MODE_AUTO);
+	ash_paths_suspect(&r.set, r.now);
+	id = connect_slowly(&r, 1000);
+	r.now += 1000;
+	assert_int_equal(ash_paths_expired_probe(&r.set, r.now), id);
+	assert_true(ash_paths_mtu_suspected(&r.set));
+	connect_slowly(&r, 1000);
+	r.now += 8000;
+	assert_int_equal(ash_paths_expired_probe(&r.set, r.now), ASH_PATH_NONE);
+	ash_paths_probe_done(&r.set, id, 0, r.now);
+	assert_int_equal(chosen(&r, 0)->state, ASH_PATH_UP);
+}
+
 static void updates_keep_paths_and_retire_ids(void **state)
 {
 	struct rig r;
@@ -236,6 +264,7 @@ int main(void)
 		cmocka_unit_test(only_a_full_size_probe_clears_an_mtu_mismatch),
 		cmocka_unit_test(a_failed_setup_spares_a_path_that_carries_replies),
 		cmocka_unit_test(acknowledgements_excuse_a_setup_but_no_lost_echo),
+		cmocka_unit_test(a_slow_handshake_extends_only_the_deciding_probe),
 		cmocka_unit_test(updates_keep_paths_and_retire_ids),
 	};
 

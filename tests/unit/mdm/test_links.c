@@ -5,6 +5,7 @@
 #include "mdm/core/control/control.h"
 
 #define GRACE_MS 60000
+#define TIMEOUT_MS 1500 /* from naming a silent peer to a write's timeout */
 
 /* What each of them does not hear any more, both ways. */
 static void cut(unsigned one, unsigned others)
@@ -535,7 +536,7 @@ static void another_place_is_found(struct desk *d, uint32_t clients, uint32_t lo
 	both = shared(d, 0, 1, ASH_REPLICA_IN_SYNC);
 	assert_true(both > 0);
 	cut(0, 0x2);
-	desk_pass(d, 1000);
+	desk_pass(d, TIMEOUT_MS);
 	accuse(d);
 	/* Neither is anything built where it does not arrive, nor elsewhere too soon. */
 	pass_and_build(d, GRACE_MS - 5000);
@@ -575,7 +576,7 @@ static void what_is_built_in_vain_goes_elsewhere(void **state)
 	desk_cluster(&d, 3);
 	desk_volume(&d, NULL);
 	cut(0, 0x2);
-	desk_pass(&d, 1000);
+	desk_pass(&d, TIMEOUT_MS);
 	assert_true(accuse(&d) > 0);
 	heal();
 	desk_pass(&d, 3000);
@@ -615,7 +616,7 @@ static void one_link_says_nothing_so_the_primary_is_believed(void **state)
 	desk_cluster(&d, 4);
 	desk_volume(&d, NULL);
 	cut(0, 0x2);
-	desk_pass(&d, 500);
+	desk_pass(&d, TIMEOUT_MS);
 	for (uint32_t pg = 0; pg < 16; pg++)
 		p[pg] = primary(&d, pg);
 	assert_true(accuse(&d) > 0);
@@ -634,7 +635,8 @@ static void the_dead_accuse_nobody(void **state)
 	desk_volume(&d, NULL);
 	cut(3, 0x7);
 	desk_servers[3].alive = false;
-	desk_pass(&d, 500);
+	d.c.st->system->fail_after_ms = GRACE_MS;
+	desk_pass(&d, TIMEOUT_MS);
 	for (uint32_t pg = 0; pg < 16; pg++)
 		p[pg] = primary(&d, pg);
 	for (unsigned i = 0; i < 3; i++)
@@ -673,6 +675,119 @@ static void a_silent_disk_is_not_the_network(void **state)
 	desk_close(&d);
 }
 
+/* @server reports the secondaries of all its PGs. Return: how many reports were applied. */
+static unsigned report_secondaries(struct desk *d, unsigned server)
+{
+	unsigned n = 0;
+
+	for (uint32_t pg = 0; pg < 16; pg++) {
+		bool applied;
+
+		if (primary(d, pg) != d->c.dev[server] || mdm_row_in_sync(row(d, pg)) < 2)
+			continue;
+		assert_int_equal(report(d, &desk_servers[server], PB__PG_ACTION__PG_DROP, pg,
+					secondary(d, pg), &applied),
+				 0);
+		n += applied;
+	}
+	return n;
+}
+
+/* Server 0 is the faulty one, and repeats its reports as an SDS does. */
+static void expect_it_to_lose_every_pg(struct desk *d)
+{
+	for (unsigned i = 0; i < 100; i++) {
+		report_secondaries(d, 0);
+		desk_pass(d, 20);
+	}
+	assert_int_equal(copies_left(d, d->c.dev[0]), 0);
+	assert_int_equal(in_state(d, 0), 0);
+	assert_false(desk_status_says(d, "only in-sync replica of"));
+	desk_close(d);
+}
+
+static void a_report_waits_for_the_client_counts(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 2);
+	desk_volume(&d, NULL);
+	cut(0, 0x2);
+	reach(0, 0, 3);
+	reach(1, 3, 0);
+	desk_pass(&d, 200);
+	expect_it_to_lose_every_pg(&d);
+}
+
+static void a_report_waits_for_the_second_broken_link(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	cut(0, 0x2);
+	desk_pass(&d, 700);
+	for (uint32_t pg = 0; pg < 16; pg++) {
+		bool applied;
+
+		if (primary(&d, pg) == d.c.dev[0] && secondary(&d, pg) == d.c.dev[1])
+			report(&d, &desk_servers[0], PB__PG_ACTION__PG_DROP, pg, d.c.dev[1],
+			       &applied);
+	}
+	cut(0, 0x4);
+	desk_pass(&d, 200);
+	expect_it_to_lose_every_pg(&d);
+}
+
+static void a_report_waits_for_a_late_heartbeat(void **state)
+{
+	for (unsigned late = 0; late < 2; late++) {
+		struct desk d;
+
+		desk_cluster(&d, 3);
+		desk_volume(&d, NULL);
+		desk_servers[late].next_ns = d.now + 700 * DESK_MS;
+		cut(0, 0x6);
+		desk_pass(&d, 450);
+		expect_it_to_lose_every_pg(&d);
+	}
+}
+
+static void a_new_leader_waits_for_heartbeats(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	mdm_service_role(d.svc, false, NULL);
+	mdm_service_role(d.svc, true, "127.0.0.1:6611");
+	cut(0, 0x6);
+	for (unsigned i = 0; i < 3; i++) {
+		assert_int_equal(desk_register(&d, &desk_servers[i]), 0);
+		desk_servers[i].next_ns = d.now + (i ? 600 : 50) * DESK_MS;
+	}
+	expect_it_to_lose_every_pg(&d);
+}
+
+/* The other replicas were dropped first, for a reason of their own. */
+static void health_names_an_isolated_sole_replica(void **state)
+{
+	struct desk d;
+	char text[64];
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	snprintf(text, sizeof(text), "only in-sync replica of %u PGs", report_secondaries(&d, 0));
+	cut(0, 0x6);
+	desk_pass(&d, 5000);
+	assert_true(desk_status_says(&d, text));
+	heal();
+	pass_and_build(&d, 10000);
+	assert_int_equal(in_state(&d, 2), 16);
+	assert_false(desk_status_says(&d, "partitioned"));
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -702,6 +817,11 @@ int main(void)
 		cmocka_unit_test(one_link_says_nothing_so_the_primary_is_believed),
 		cmocka_unit_test(the_dead_accuse_nobody),
 		cmocka_unit_test(a_silent_disk_is_not_the_network),
+		cmocka_unit_test(a_report_waits_for_the_client_counts),
+		cmocka_unit_test(a_report_waits_for_the_second_broken_link),
+		cmocka_unit_test(a_report_waits_for_a_late_heartbeat),
+		cmocka_unit_test(a_new_leader_waits_for_heartbeats),
+		cmocka_unit_test(health_names_an_isolated_sole_replica),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,6 +3,7 @@
 #include "mdm/core/control/control.h"
 #include "moves.h"
 
+#define TIMEOUT_MS 1500 /* from naming a silent peer to a write's timeout */
 #define GRACE_MS 60000
 #define LONG_MS 30000
 
@@ -122,7 +123,7 @@ static void a_new_leader_gives_up_nothing(void **state)
 	desk_cluster(&d, 3);
 	desk_volume(&d, NULL);
 	cut(0, 1);
-	desk_pass(&d, 1000);
+	desk_pass(&d, TIMEOUT_MS);
 	for (uint32_t pg = 0; pg < GROUPS; pg++)
 		if (on(&d, pg, 0) && on(&d, pg, 1))
 			report(&d, &desk_servers[primary(&d, pg)], PB__PG_ACTION__PG_DROP, pg,
@@ -173,7 +174,7 @@ static void what_the_primary_hears_is_enough(void **state)
 	for (uint32_t pg = 0; pg < GROUPS; pg++)
 		led += primary(&d, pg) == 0;
 	desk_servers[1].unheard = 1;
-	desk_pass(&d, 1000);
+	desk_pass(&d, TIMEOUT_MS);
 	for (uint32_t pg = 0; pg < GROUPS; pg++)
 		if (primary(&d, pg) == 0)
 			report(&d, &desk_servers[0], PB__PG_ACTION__PG_DROP, pg, d.c.dev[1],

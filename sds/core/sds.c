@@ -241,6 +241,7 @@ void sds_free(struct sds *s)
 	sds_cache_put(s->cache);
 	ash_iostat_done(&s->iostat.deltas);
 	sds_locks_done(&s->locks);
+	ash_htab_done(&s->table_sizes);
 	ash_htab_done(&s->pool_by_id);
 	ash_htab_done(&s->peer_by_id);
 	free(s->owner);

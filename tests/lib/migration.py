@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """A second pool for a dev cluster, and migrations to it."""
 import pathlib
+import threading
 
+from lib.snapshots import MIB, attached
 from lib.wait import wait_until
 
 POOLS = ("pool1", "pool2")
@@ -39,6 +41,27 @@ def start_slowly(c, volume, pool):
     set_pace(c, "favor-app", "--bandwidth", "2MiB")
     c.ashlar("volume", "migrate", volume, "--pool", pool)
     wait_until("some progress", 40, lambda: migrations(c)[0]["percent"] > 5)
+
+
+def start_and_pause(c, volume, pool, percent):
+    """Pauses the migration after `percent`. A reader keeps its pace limited, so that it cannot complete first."""
+    def read(disk):
+        while not paused.wait(0.02):
+            for chunk in range(32):
+                disk.pread(4096, chunk * MIB)
+
+    paused = threading.Event()
+    set_pace(c, "favor-app", "--bandwidth", "10MiB")
+    with attached(c, volume, "--read-only") as disk:
+        reader = threading.Thread(target=read, args=(disk,))
+        reader.start()
+        try:
+            c.ashlar("volume", "migrate", volume, "--pool", pool)
+            wait_until(f"{percent}% of the data to move", 90, lambda: migrations(c)[0]["percent"] > percent, pause=0.1)
+            c.ashlar("volume", "migrate", volume, "--pause")
+        finally:
+            paused.set()
+            reader.join()
 
 
 def wait_moved(c, volume, pool, source):

@@ -323,7 +323,7 @@ static bool has_space(const struct repair *r, const Pb__Device *dev, const struc
 		pgs = MAX(pgs, own[ASH_REPLICA_IN_SYNC] + own[ASH_REPLICA_BUILDING]);
 	margin = ledger_margin(r->svc, pool, pgs, 0);
 	/* The last report of its free space may be from before its newest replicas were built. */
-	if (!r->pool->table && pgs * p->taken_per_pg + margin > dev->capacity)
+	if (!r->pool->table && pgs * (p->committed / pool->pg_count) + margin > dev->capacity)
 		return false;
 	bytes += ledger_unreported_pgs(d) * r->copy_bytes;
 	bytes += MIN(bytes / 4, p->unwritten); /* PGs differ in size */

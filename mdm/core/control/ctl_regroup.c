@@ -136,6 +136,7 @@ struct ash_error regroup_migration_blocker(struct mdm_service *svc, const Pb__Po
 static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
 	svc->regroup.flying = false;
+	svc->ledger.stale = true;
 }
 
 static void try_step(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Migration *m)

@@ -143,6 +143,28 @@ static uint64_t unwritten(struct mdm_service *svc, const Pb__Pool *pool)
 	return sum;
 }
 
+/*
+ * What has left @source. Its usage falls before the reports by layer show where the data went, so
+ * whatever it has freed since then counts too, unless @pending covers that already.
+ */
+static uint64_t departed(struct mdm_service *svc, const Pb__Pool *source, uint64_t pending)
+{
+	uint64_t arrived = 0, settled = 0, left = 0, freed;
+
+	for (size_t i = 0; i < source->n_migrations; i++) {
+		const Pb__Migration *m = source->migrations[i];
+
+		if (!m->table)
+			continue;
+		arrived += ledger_allocated(svc, m->vtree, m->target);
+		left += ledger_allocated(svc, m->vtree, source->id);
+		settled += svc_pool(svc, m->table)->ledger.table.settled;
+	}
+	freed = left ? ledger_freed(svc, source) : 0;
+	left -= MIN(left, freed - MIN(freed, pending));
+	return MAX(arrived, settled - MIN(settled, left));
+}
+
 /* Each side is charged for the data on the other, so the migration can end in either direction. */
 static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
 			      struct ledger_account *a)
@@ -150,8 +172,6 @@ static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
 	MDM_EACH_MIGRATION(svc->st, source, m) {
 		uint64_t thick;
 
-		if (source->id == pool->id && m->table)
-			a->migrations += ledger_allocated(svc, m->vtree, m->target);
 		if (m->target != pool->id)
 			continue;
 		thick = ledger_unwritten(svc, m->vtree);
@@ -165,9 +185,11 @@ static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
 struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	struct ledger_account a = {.limits = ledger_limits(svc, pool, NULL)};
+	uint64_t pending = ledger_pending(svc, pool);
 
 	a.used = ctl_pool_used(svc, pool->id, &a.known);
-	a.thick = a.unwritten = unwritten(svc, pool) + ledger_pending(svc, pool);
+	a.thick = a.unwritten = unwritten(svc, pool) + pending;
+	a.migrations = departed(svc, pool, pending);
 	charge_migrations(svc, pool, &a);
 	a.taken = a.used + a.thick + a.migrations;
 	a.free = a.limits.capacity - MIN(a.taken, a.limits.capacity);

@@ -51,7 +51,9 @@ struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *po
 uint64_t ledger_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool);
 /* What its thick volumes have yet to write. */
 uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree);
-/* Frees what those two remember of the map. */
+/* Brings the ledger_table of a running migration up to date. */
+void ledger_sample(struct mdm_service *svc, const Pb__Migration *m, uint64_t now);
+/* Frees what these functions remember of the map. */
 void ledger_forget(struct mdm_service *svc);
 
 /* ---------------------------------------------------------------- ledger_claims.c */
@@ -64,6 +66,8 @@ struct ledger_claim {
 
 struct ledger_claim ledger_claim(struct mdm_service *svc, const Pb__Command *cmd,
 				 const Pb__Pool *pool);
+/* What the devices of @pool have freed since their last reports by layer. */
+uint64_t ledger_freed(struct mdm_service *svc, const Pb__Pool *pool);
 /* What is promised, but shown neither by the map nor by the usage reports yet. */
 uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool);
 
@@ -97,6 +101,8 @@ uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t p
 uint32_t ledger_unreported_pgs(const struct svc_dev *d);
 /* Adds the entries to a heartbeat's reply. The caller frees @reply->incoming. */
 void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__HeartbeatReply *reply);
+/* Adds the sizes of @domain's running migrations. The caller frees @reply->migrations. */
+void ledger_tell_sizes(struct mdm_service *svc, uint64_t domain, Pb__HeartbeatReply *reply);
 
 /* ---------------------------------------------------------------- ledger_report.c */
 

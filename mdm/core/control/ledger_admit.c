@@ -110,7 +110,7 @@ static void charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
 			      struct ledger_account *a)
 {
 	const struct svc_pool *p = svc_pool(svc, pool->id);
-	uint64_t before = p->ledger.taken_per_pg * pool->pg_count, now = a->used + a->unwritten;
+	uint64_t before = p->ledger.committed, now = a->used + a->unwritten;
 	uint64_t replicas = 0, bytes;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)

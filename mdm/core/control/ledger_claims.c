@@ -168,13 +168,9 @@ struct ledger_claim ledger_claim(struct mdm_service *svc, const Pb__Command *cmd
 	}
 }
 
-/*
- * A device reports its total more often than its use by layer. What a thick volume has discarded
- * in between is missing from the total and not yet unwritten, but must not appear free.
- */
-static uint64_t freed_unattributed(struct mdm_service *svc, const Pb__Pool *pool)
+/* A device reports its total more often than its use by layer. */
+uint64_t ledger_freed(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	struct mdm_capacity volumes = {0};
 	double bytes = 0;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
@@ -184,15 +180,24 @@ static uint64_t freed_unattributed(struct mdm_service *svc, const Pb__Pool *pool
 		if (dev->pool == pool->id && listed > d->stats.used)
 			bytes += groups_weight(svc, dev) * (double)(listed - d->stats.used);
 	}
-	if (bytes > 0)
+	return (uint64_t)bytes / ash_pool_replicas(pool);
+}
+
+/* What a thick volume has just discarded is not yet unwritten, but must not appear free. */
+static uint64_t freed_by_thick(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct mdm_capacity volumes = {0};
+	uint64_t bytes = ledger_freed(svc, pool);
+
+	if (bytes)
 		mdm_capacity_add_volumes(svc->st, pool, &volumes);
-	return MIN((uint64_t)bytes / ash_pool_replicas(pool), volumes.thick);
+	return MIN(bytes, volumes.thick);
 }
 
 uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	const Pb__Replication *replication = mdm_replication(svc->st);
-	uint64_t sum = freed_unattributed(svc, pool);
+	uint64_t sum = freed_by_thick(svc, pool);
 
 	ash_list_each(it, &snapshots_of(svc)->jobs) {
 		const struct cut_job *job = ash_container_of(it, struct cut_job, node);

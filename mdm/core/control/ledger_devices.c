@@ -27,6 +27,7 @@ static bool has_in_sync(const struct mdm_row *row, uint64_t device)
 /* Spreads @bytes over the devices of @pool, except for the PGs that they have in @table, if any. */
 static void spread(struct mdm_service *svc, uint64_t pool, uint64_t table, uint64_t bytes)
 {
+	bool is_source = table && mdm_pool(svc->st, table)->table->source == pool;
 	const struct mdm_rows *goal = mdm_rows(svc->st, pool);
 	const struct mdm_rows *rows = table ? mdm_rows(svc->st, table) : NULL;
 	uint32_t pgs = rows ? rows->pg_count : goal->pg_count;
@@ -34,9 +35,14 @@ static void spread(struct mdm_service *svc, uint64_t pool, uint64_t table, uint6
 	for (uint32_t pg = 0; pg < pgs; pg++) {
 		const struct mdm_row *to = &goal->row[pg & (goal->pg_count - 1)];
 
-		for (unsigned i = 0; i < to->replicas; i++)
-			if (!rows || !has_in_sync(&rows->row[pg], to->replica[i].device))
-				svc_dev(svc, to->replica[i].device)->ledger.incoming += bytes / pgs;
+		for (unsigned i = 0; i < to->replicas; i++) {
+			struct ledger_device *e = &svc_dev(svc, to->replica[i].device)->ledger;
+
+			if (rows && has_in_sync(&rows->row[pg], to->replica[i].device))
+				continue;
+			e->incoming += bytes / pgs;
+			e->returning += is_source ? bytes / pgs : 0;
+		}
 	}
 }
 
@@ -50,7 +56,8 @@ static void reserve_migrations(struct mdm_service *svc, const Pb__Pool *pool)
 
 		if (!is_goal && (source != pool || !m->table))
 			continue;
-		bytes = ledger_allocated(svc, m->vtree, 0) + ledger_unwritten(svc, m->vtree);
+		bytes = m->table ? svc_pool(svc, m->table)->ledger.table.bytes
+				 : ledger_allocated(svc, m->vtree, 0) + ledger_unwritten(svc, m->vtree);
 		if (is_goal)
 			bytes += bytes / 4; /* PGs differ in size; the balancer wants this margin */
 		if (m->table)
@@ -83,20 +90,26 @@ uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t p
 		   p->unwritten + claim);
 }
 
-static void note_taken(struct svc_pool *pool, uint64_t per_pg, uint64_t now)
+static void note_committed(struct svc_pool *pool, uint64_t bytes, uint64_t now)
 {
 	struct ledger_pool *p = &pool->ledger;
 
 	if (p->replicas != pool->copies_there)
 		p->hold_ns = now + HOLD_MS * SVC_MS;
 	p->replicas = pool->copies_there;
-	p->taken_per_pg = now < p->hold_ns ? MAX(per_pg, p->taken_per_pg) : per_pg;
+	p->committed = now < p->hold_ns ? MAX(bytes, p->committed) : bytes;
 }
 
 static void update_charges(struct mdm_service *svc, uint64_t now)
 {
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		svc_dev(svc, dev->id)->ledger.incoming = 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		struct ledger_device *e = &svc_dev(svc, dev->id)->ledger;
+
+		e->incoming = e->returning = 0;
+	}
+	MDM_EACH_MIGRATION(svc->st, source, m)
+		if (m->table)
+			ledger_sample(svc, m, now);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 		struct ledger_account a;
@@ -107,7 +120,7 @@ static void update_charges(struct mdm_service *svc, uint64_t now)
 		count_thick(svc->st, pool, p);
 		p->reserved = a.taken - a.used;
 		p->unwritten = a.unwritten;
-		note_taken(svc_pool(svc, pool->id), (a.used + a.unwritten) / pool->pg_count, now);
+		note_committed(svc_pool(svc, pool->id), a.used + a.unwritten, now);
 		p->overcommitted = a.taken > a.limits.capacity / 100 * (100 + EXCESS_PCT);
 		reserve_migrations(svc, pool);
 	}
@@ -264,9 +277,31 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__Hea
 		pb__incoming_bytes__init(next);
 		next->device = d->id;
 		next->bytes = d->ledger.incoming;
+		next->returning_bytes = d->ledger.returning;
 		next->replica_bytes = d->ledger.replica_bytes;
 		next->strict = d->ledger.strict;
 		next->absent_replicas = d->ledger.pgs[ASH_REPLICA_ABSENT];
 		reply->incoming[reply->n_incoming++] = next++;
+	}
+}
+
+void ledger_tell_sizes(struct mdm_service *svc, uint64_t domain, Pb__HeartbeatReply *reply)
+{
+	Pb__MigrationSize *next;
+	size_t count = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		count += pool->table && pool->domain == domain;
+	if (!count)
+		return;
+	reply->migrations = (Pb__MigrationSize **)ash_xcalloc(count, sizeof(void *) + sizeof(*next));
+	next = (Pb__MigrationSize *)(reply->migrations + count);
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		if (!pool->table || pool->domain != domain)
+			continue;
+		pb__migration_size__init(next);
+		next->table = pool->id;
+		next->bytes = svc_pool(svc, pool->id)->ledger.table.bytes;
+		reply->migrations[reply->n_migrations++] = next++;
 	}
 }

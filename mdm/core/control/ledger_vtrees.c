@@ -8,6 +8,8 @@
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
+#define PERIOD_MS 3000 /* in which every SDS reports its use by layer */
+
 struct vtree_nodes {
 	struct ash_htab all, thick_heads; /* for room_allocated(), into @bytes */
 	uint64_t bytes, thick_size;
@@ -96,4 +98,24 @@ uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree)
 
 	room_allocated(svc, 0, &t->thick_heads);
 	return t->thick_size - MIN(t->thick_size, t->bytes);
+}
+
+/*
+ * The SDSs report at different times, so a replica that has just moved counts twice or not at all.
+ * The settled size changes only as far as all samples of a period agree.
+ */
+void ledger_sample(struct mdm_service *svc, const Pb__Migration *m, uint64_t now)
+{
+	struct ledger_table *t = &svc_pool(svc, m->table)->ledger.table;
+	uint64_t bytes = ledger_allocated(svc, m->vtree, 0);
+
+	t->least = t->end_ns ? MIN(t->least, bytes) : bytes;
+	t->most = MAX(t->most, bytes);
+	if (now >= t->end_ns) {
+		t->settled = MIN(MAX(t->settled, t->least), t->most);
+		t->least = t->most = bytes;
+		/* A new leader follows the reports until it has them all. */
+		t->end_ns = svc->ledger.known ? now + PERIOD_MS * SVC_MS : 0;
+	}
+	t->bytes = MAX(bytes, t->settled) + ledger_unwritten(svc, m->vtree);
 }

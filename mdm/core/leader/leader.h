@@ -137,15 +137,25 @@ struct svc_sds {
 struct ledger_device {
 	uint32_t pgs[ASH_REPLICA_IN_SYNC + 1]; /* of its pool, by the state of its replica */
 	uint64_t incoming, replica_bytes;      /* see pb.IncomingBytes */
+	uint64_t returning;		       /* likewise */
 	uint32_t reported_pgs;		       /* in sync at its last heartbeat */
 	bool strict;
 };
 
+/* The vtree of a running migration. */
+struct ledger_table {
+	uint64_t bytes;	      /* see pb.MigrationSize */
+	uint64_t settled;     /* its allocation, without the noise of replicas that move */
+	uint64_t least, most; /* of the samples in the period that ends at @end_ns */
+	uint64_t end_ns;
+};
+
 struct ledger_pool {
+	struct ledger_table table; /* if it is one */
 	uint64_t capacity, reserved;
 	uint64_t unwritten;    /* by thick volumes */
 	uint64_t remainders;   /* of their sizes, for ash_thick_margin() */
-	uint64_t taken_per_pg; /* with the data */
+	uint64_t committed;    /* @unwritten and the data */
 	uint64_t hold_ns;      /* it does not fall before then: reports lag while replicas change */
 	uint64_t replicas;     /* that existed at the last update */
 	uint32_t short_pgs;    /* with fewer replicas that hold data than the pool wants */

@@ -81,6 +81,7 @@ struct sds {
 	uint64_t space_ns;	/* when to look at what is kept on devices */
 	uint64_t space_cost_ns; /* estimated, of the last look */
 	uint64_t space_version; /* of the map at the last look; 0 = the ledger has changed */
+	struct ash_htab table_sizes; /* table: bytes; see pb.MigrationSize */
 	bool devs_due;		/* look at devices */
 
 	/* pg/ */

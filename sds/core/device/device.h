@@ -58,7 +58,7 @@ struct sds_prune_state {
 /* space.c. Sizes are in extents unless they say otherwise. */
 struct dev_space {
 	/* From the MDM's ledger; see pb.IncomingBytes. */
-	uint64_t incoming, replica_bytes;
+	uint64_t incoming, returning, replica_bytes;
 	uint32_t absent;
 	bool strict;
 	/* From the map and the PGs. */
@@ -204,6 +204,8 @@ void dev_find_missing(struct sds *s); /* the map has them as up, and they are no
 void space_tick(struct sds *s, uint64_t now);
 /* One of the device's new parts has taken an extent. */
 void space_arrived(struct sds_dev *dev);
+/* An extent of a PG of pool or table @pool is being freed, because its replica has moved. */
+void space_departed(struct sds_dev *dev, uint64_t pool);
 /* Whether the device has only left what a replication transfer must leave to other volumes. */
 bool space_stops_receiving(const struct sds_dev *dev);
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);

@@ -8,6 +8,7 @@
  * While replicas are missing or misplaced, the MDM's ledger replaces the spare by a limit for each
  * replica that the device holds. See docs/internals/capacity.md.
  */
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/base/switches.h"
@@ -18,6 +19,7 @@
 #define LOOK_MS 1000
 #define CHANGE_MS 100  /* between two looks while the map or the ledger changes */
 #define STEP_NS 100    /* about what a look costs per volume, and per device of a thick one */
+#define ROW_NS 10 /* and per row of a migration */
 #define GAP_FACTOR 200 /* early looks are this many times their cost apart */
 
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct)
@@ -35,6 +37,14 @@ static uint64_t overwritten_layer(const struct sds *s, const struct ash_map_volu
 	return layer && layer->merge_into ? layer->merge_into : vol->layer;
 }
 
+static bool has_in_sync(const struct ash_row *row, const struct sds_dev *dev)
+{
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].device == dev->id)
+			return row->replica[i].state == ASH_REPLICA_IN_SYNC;
+	return false;
+}
+
 static uint32_t parts_in(const struct sds_dev *dev, const struct ash_map_pool *pool)
 {
 	uint32_t parts = 0;
@@ -43,9 +53,7 @@ static uint32_t parts_in(const struct sds_dev *dev, const struct ash_map_pool *p
 		return dev->parts - dev->table_parts;
 	/* Until a migrating replica is in sync, the MDM reserves its space: space.incoming. */
 	for (const struct ash_row *row = pool->rows; row < pool->rows + pool->pg_count; row++)
-		for (unsigned i = 0; i < row->replicas; i++)
-			parts += row->replica[i].device == dev->id &&
-				 row->replica[i].state == ASH_REPLICA_IN_SYNC;
+		parts += has_in_sync(row, dev);
 	return parts;
 }
 
@@ -68,12 +76,50 @@ static void keep_for(struct sds *s, const struct ash_map_volume *vol)
 	}
 }
 
+/* The bytes that would come back to the device if its pool's migrations were cancelled. */
+static uint64_t returning_bytes(struct sds *s, const struct sds_dev *dev,
+				const struct ash_map_pool *pool)
+{
+	uint64_t sum = 0, id;
+	void *bytes;
+
+	for (size_t at = 0; (bytes = ash_htab_next(&s->table_sizes, &at, &id));) {
+		const struct ash_map_pool *table = ash_map_pool(s->map, id);
+
+		if (!table || table->source != pool->id)
+			continue;
+		s->space_cost_ns += (uint64_t)table->pg_count * ROW_NS;
+		for (uint32_t pg = 0; pg < table->pg_count; pg++)
+			if (has_in_sync(&pool->rows[pg & (pool->pg_count - 1)], dev) &&
+			    !has_in_sync(&table->rows[pg], dev))
+				sum += (uintptr_t)bytes / table->pg_count;
+	}
+	return sum;
+}
+
+static void set_table_sizes(struct sds *s, const Pb__HeartbeatReply *reply)
+{
+	for (size_t i = 0; i < reply->n_migrations; i++)
+		if (reply->migrations[i]->bytes !=
+		    (uintptr_t)ash_htab_get(&s->table_sizes, reply->migrations[i]->table))
+			s->space_version = 0;
+	ash_htab_done(&s->table_sizes);
+	for (size_t i = 0; i < reply->n_migrations; i++) {
+		const Pb__MigrationSize *m = reply->migrations[i];
+
+		if (m->table && m->bytes &&
+		    ash_htab_put(&s->table_sizes, m->table, (void *)(uintptr_t)m->bytes))
+			abort();
+	}
+}
+
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 {
 	static const Pb__IncomingBytes none = PB__INCOMING_BYTES__INIT;
 
 	if (reply->incoming_unknown)
 		return;
+	set_table_sizes(s, reply);
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 		const Pb__IncomingBytes *entry = &none;
@@ -88,6 +134,7 @@ void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 		    space->strict != !!entry->strict || space->absent != entry->absent_replicas)
 			s->space_version = 0;
 		space->incoming = incoming;
+		space->returning = entry->returning_bytes;
 		space->replica_bytes = entry->replica_bytes;
 		space->strict = entry->strict;
 		space->absent = entry->absent_replicas;
@@ -102,6 +149,16 @@ void space_arrived(struct sds_dev *dev)
 	space->arrived++;
 	if (space->strict && space->keep > space->keep_min)
 		sds_store_keep(dev->store, --space->keep);
+}
+
+/* Not left to the next look either: until then a thin volume could take the extent. */
+void space_departed(struct sds_dev *dev, uint64_t pool)
+{
+	const struct sds *s = dev->s;
+	const struct ash_map_pool *table = ash_map_pool(s->map, pool);
+
+	if (table && table->source == dev->label.pool && s->space_version != ash_map_version(s->map))
+		sds_store_keep(dev->store, ++dev->space.keep);
 }
 
 /* What data and thick reservations may fill. */
@@ -128,10 +185,13 @@ static void set_keep(struct sds *s, struct sds_dev *dev)
 	uint64_t margin = pool ? ash_thick_margin(space->remainders, dev->parts - dev->table_parts,
 						  pool->pg_count)
 			       : 0;
+	uint64_t returning = pool ? returning_bytes(s, dev, pool) : 0;
+	uint64_t incoming =
+		space->incoming + (returning - MIN(returning, space->returning)) / ASH_CHUNK_BYTES;
 
-	space->keep = MAX(dev->label.extents - limit, margin) + space->incoming;
+	space->keep = MAX(dev->label.extents - limit, margin) + incoming;
 	space->keep_receiving = limit * (100 - ASH_RECEIVING_PCT) / 100;
-	space->keep_min = MAX(space_spare(dev->label.extents, 0), margin) + space->incoming;
+	space->keep_min = MAX(space_spare(dev->label.extents, 0), margin) + incoming;
 	sds_store_keep(dev->store, space->keep);
 }
 

@@ -65,10 +65,12 @@ static void begin(struct sds_op *op)
 	op->dev = dev_by_id(s, s->repair->stray.device);
 	op->pg = op->dev ? pg_of(s, op->h.node, op->chunk) : NULL;
 	if (!op->dev || !dev_admitted(op->dev) || !dev_answers(op->dev) || s->stopping ||
-	    judge(s, op->dev, op->h.node, op->chunk) != FREE)
+	    judge(s, op->dev, op->h.node, op->chunk) != FREE) {
 		over(s);
-	else
-		op_store(op, SDS_STORE_DROP, 0, ASH_CHUNK_BLOCKS, NULL, NULL, freed);
+		return;
+	}
+	space_departed(op->dev, op->pg->pool->id);
+	op_store(op, SDS_STORE_DROP, 0, ASH_CHUNK_BLOCKS, NULL, NULL, freed);
 }
 
 /* Return: an operation is out, or none can be had now. */

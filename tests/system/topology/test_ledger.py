@@ -7,7 +7,7 @@ import nbd
 import pytest
 
 from lib.gateway import Api, metric
-from lib.migration import add_pool, migrations, set_pace, speed_up, start_slowly
+from lib.migration import add_pool, migrations, speed_up, start_and_pause
 from lib.replication import events, pair, reasons, wait_group, write
 from lib.snapshots import MIB, assert_contents, attached, refused
 from lib.wait import wait_until
@@ -45,12 +45,16 @@ def allocate(c, volume, chunks):
     return written
 
 
+def wait_reported(c, volume, size):
+    wait_until("the usage to be reported", 20, lambda: c.allocated(volume) == size)
+
+
 def fill_to(c, percent):
     """Creates thin volume `filler`, writes so much of the usable capacity, and returns the number of chunks."""
     chunks = pool(c)["usable_bytes"] * percent // 100 // MIB
     c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", "pool1")
     assert allocate(c, "filler", range(chunks)) == chunks
-    wait_until("the usage to be reported", 20, lambda: c.allocated("filler") == chunks * MIB)
+    wait_reported(c, "filler", chunks * MIB)
     return chunks
 
 
@@ -96,7 +100,7 @@ def test_a_rebuild_leaves_a_thick_volume_its_space(make_cluster):
     chunks = pool(c)["free_bytes"] // MIB
     c.ashlar("volume", "create", "thick", "--size", chunks * MIB, "--thick")
     assert allocate(c, "thick", range(chunks // 2)) == chunks // 2
-    wait_until("the usage to be reported", 20, lambda: c.allocated("thick") == chunks // 2 * MIB)
+    wait_reported(c, "thick", chunks // 2 * MIB)
     assert_metric(c, "reserved_thick_bytes", chunks // 2 * MIB)
     lose(c, "sds3")
     assert "thick volumes have reserved" in reason(c, "REBUILD_BLOCKED")
@@ -143,6 +147,7 @@ def test_thin_writes_leave_room_for_a_third_replica(make_cluster):
     c = make_cluster(*SMALL, "--sds", "4", "--pgs", "64")
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     write(c, "v", (0, b"v" * (160 * MIB)))
+    wait_reported(c, "v", 160 * MIB)
     c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
     c.ashlar("pool", "set", "pool1", "--replicas", "3")
     wait_until("the first new replicas", 30, lambda: pool(c)["building_pgs"])
@@ -159,11 +164,9 @@ def test_a_migration_can_be_cancelled_after_its_source_was_filled(make_cluster, 
     data = b"v" * (160 * MIB)
     c.ashlar("volume", "create", "v", "--size", len(data), *provisioning)
     write(c, "v", (0, data))
+    wait_reported(c, "v", len(data))
     add_pool(c, "--pgs", "32", device_mib=256)
-    set_pace(c, "favor-app", "--bandwidth", "10MiB")
-    c.ashlar("volume", "migrate", "v", "--pool", "pool2")
-    wait_until("half of the data to move", 60, lambda: migrations(c)[0]["percent"] > 50, pause=0.1)
-    c.ashlar("volume", "migrate", "v", "--pause")
+    start_and_pause(c, "v", "pool2", 50)
     wait_until("the source to be charged", 20, lambda: pool(c)["reserved_migration_bytes"] > 60 * MIB)
     assert_metric(c, "reserved_migration_bytes", 60 * MIB)
     c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", "pool1")
@@ -179,12 +182,10 @@ def test_a_stalled_cancellation_advises_to_go_on(make_cluster):
     data = b"v" * (144 * MIB)
     c.ashlar("volume", "create", "v", "--size", len(data))
     write(c, "v", (0, data))
+    wait_reported(c, "v", len(data))
     fill_to(c, 42)
     add_pool(c, "--pgs", "64", device_mib=256)
-    set_pace(c, "favor-app", "--bandwidth", "10MiB")
-    c.ashlar("volume", "migrate", "v", "--pool", "pool2")
-    wait_until("half of the data to move", 60, lambda: migrations(c)[0]["percent"] > 50, pause=0.1)
-    c.ashlar("volume", "migrate", "v", "--pause")
+    start_and_pause(c, "v", "pool2", 50)
     speed_up(c)
     c.ashlar("device", "remove", "sds3-d1", "--force")  # the source can no longer hold both volumes
     wait_until("the rebuild", 60, lambda: not c.status()["degraded_pgs"])
@@ -203,8 +204,7 @@ def test_a_paused_migration_of_a_deleted_volume_is_reported(make_cluster):
     c.ashlar("volume", "create", "v", "--size", "64MiB")
     write(c, "v", (0, b"v" * (64 * MIB)))
     add_pool(c, "--pgs", "16", device_mib=256)
-    start_slowly(c, "v", "pool2")
-    c.ashlar("volume", "migrate", "v", "--pause")
+    start_and_pause(c, "v", "pool2", 5)
     c.ashlar("volume", "delete", "v")
     assert 'deleted volume "v" is paused' in reason(c, "MIGRATION_WAITING")
     assert "is paused" in c.run("wait", "rebalanced", "--timeout", "1").stderr

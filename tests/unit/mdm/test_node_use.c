@@ -209,12 +209,58 @@ static void reversing_a_cancellation_needs_space(void **state)
 	desk_close(&d);
 }
 
+static void report_node(struct desk *d, unsigned server, uint64_t node, uint64_t extents)
+{
+	Pb__NodeUse use = PB__NODE_USE__INIT;
+
+	use.node = node;
+	use.extents = extents;
+	report_use(d, server, d->c.dev[server], &use, 1);
+}
+
+static uint64_t taken(struct desk *d, uint64_t pool)
+{
+	return ledger_account(d->svc, mdm_pool(d->c.st, pool)).taken;
+}
+
+/* The source's devices report what they have freed before the target's list what they have got. */
+static void the_source_stays_charged_while_reports_lag(void **state)
+{
+	uint64_t target, node, vtree, table;
+	struct desk d;
+
+	target = open_two_pools(&d);
+	assert_int_equal(add_volume(&d.c, "thin", d.c.pool, 1024 * MIB, true), 0);
+	node = mdm_volume(d.c.st, d.c.res.id)->node;
+	vtree = mdm_volume(d.c.st, d.c.res.id)->vtree;
+	for (unsigned i = 0; i < 3; i++)
+		report_node(&d, i, node, 400);
+	assert_int_equal(migrate(desk_client(&d, "cli", 55, 56), mdm_vtree_volume(d.c.st, vtree)->id,
+				 PB__MIGRATE_ACTION__MIGRATE_START, target),
+			 0);
+	desk_pass(&d, 2000);
+	table = mdm_migration(mdm_pool(d.c.st, d.c.pool), vtree)->table;
+	assert_int_equal(taken(&d, d.c.pool), 600 * MIB);
+
+	report_node(&d, 0, node, 200);
+	svc_dev(d.svc, d.c.dev[1])->stats.used -= 100 * MIB; /* a heartbeat without a list */
+	desk_pass(&d, 1500);
+	assert_int_equal(taken(&d, d.c.pool), 600 * MIB);
+	assert_int_equal(svc_pool(d.svc, table)->ledger.table.bytes, 600 * MIB);
+
+	report_node(&d, 1, node, 300);
+	desk_pass(&d, 8000); /* nothing has arrived, so the data was discarded */
+	assert_int_equal(taken(&d, d.c.pool), 450 * MIB);
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(sums_follow_reports_and_devices),
 		cmocka_unit_test(a_vtree_is_charged_for_its_current_size),
 		cmocka_unit_test(reversing_a_cancellation_needs_space),
+		cmocka_unit_test(the_source_stays_charged_while_reports_lag),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* How often a reactor recomputes what its devices withhold from thin volumes. */
+/* What a reactor's devices withhold from thin volumes, and how often it recomputes that. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -58,11 +58,82 @@ static void a_large_system_looks_once_a_second(void **state)
 	assert_int_equal(looks_in_ten_seconds(30000), 10);
 }
 
+#define TABLE 2
+#define PGS 4
+
+/* The device has all PGs of its pool, and those of a migration from @moved on. */
+static void map_migration(struct side *x, uint32_t moved)
+{
+	Pb__Pool pools[2] = {PB__POOL__INIT, PB__POOL__INIT}, *list[] = {&pools[0], &pools[1]};
+	Pb__MigrationTable table = PB__MIGRATION_TABLE__INIT;
+	Pb__Map pb = PB__MAP__INIT;
+
+	pb.version = ash_map_version(x->s.map) + 1;
+	pb.pools = list;
+	pb.n_pools = 2;
+	table.vtree = NODE;
+	table.source = POOL;
+	pools[1].table = &table;
+	for (unsigned i = 0; i < 2; i++) {
+		pools[i].id = i ? TABLE : POOL;
+		pools[i].pg_count = PGS;
+		pools[i].version = pb.version;
+	}
+	assert_int_equal(ash_map_apply(x->s.map, &pb, NULL), 0);
+	for (uint32_t pg = 0; pg < PGS; pg++) {
+		ash_map_pool(x->s.map, POOL)->rows[pg] = x->row;
+		ash_map_pool(x->s.map, TABLE)->rows[pg] = x->row;
+		ash_map_pool(x->s.map, TABLE)->rows[pg].replica[0].device = pg < moved ? THIRD : MINE;
+	}
+}
+
+/* The vtree has 3 extents per PG. */
+static void hear_ledger(struct side *x, uint32_t moved)
+{
+	Pb__IncomingBytes entry = PB__INCOMING_BYTES__INIT, *entries = &entry;
+	Pb__MigrationSize size = PB__MIGRATION_SIZE__INIT, *sizes = &size;
+	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+
+	entry.device = MINE;
+	entry.bytes = entry.returning_bytes = 3ull * moved * ASH_CHUNK_BYTES;
+	size.table = TABLE;
+	size.bytes = 3ull * PGS * ASH_CHUNK_BYTES;
+	reply.incoming = &entries;
+	reply.migrations = &sizes;
+	reply.n_incoming = reply.n_migrations = 1;
+	space_set_incoming(&x->s, &reply);
+}
+
+static void what_a_migration_frees_is_withheld_before_the_mdm_says_so(void **state)
+{
+	struct side *x = side_new(0);
+
+	map_migration(x, 0);
+	hear_ledger(x, 0);
+	space_tick(&x->s, SEC);
+	assert_int_equal(sds_store_kept(x->dev.store), 0);
+
+	map_migration(x, 2);
+	space_departed(&x->dev, TABLE);
+	space_departed(&x->dev, POOL);
+	assert_int_equal(sds_store_kept(x->dev.store), 1);
+	space_tick(&x->s, 2 * SEC);
+	space_departed(&x->dev, TABLE);
+	assert_int_equal(sds_store_kept(x->dev.store), 6);
+
+	hear_ledger(x, 2);
+	space_tick(&x->s, 3 * SEC);
+	assert_int_equal(sds_store_kept(x->dev.store), 6);
+	ash_htab_done(&x->s.table_sizes);
+	side_free(x);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_small_system_follows_changes_at_once),
 		cmocka_unit_test(a_large_system_looks_once_a_second),
+		cmocka_unit_test(what_a_migration_frees_is_withheld_before_the_mdm_says_so),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,6 +31,7 @@ static void forget_all(struct mdm_service *svc)
 	svc_forget_records(svc);
 	health_forget(svc);
 	ledger_forget(svc);
+	ledger_forget_growth(svc);
 	snapshots_forget(svc);
 	replication_forget(svc);
 	targets_forget(svc);

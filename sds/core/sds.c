@@ -242,6 +242,7 @@ void sds_free(struct sds *s)
 	ash_iostat_done(&s->iostat.deltas);
 	sds_locks_done(&s->locks);
 	ash_htab_done(&s->table_sizes);
+	ash_htab_done(&s->growth_limits);
 	ash_htab_done(&s->pool_by_id);
 	ash_htab_done(&s->peer_by_id);
 	free(s->owner);

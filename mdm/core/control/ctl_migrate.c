@@ -186,6 +186,7 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 			"both pools; undelete the volume to resume it, or purge it "
 			"(`ashlar volume list-deleted`)",
 			s.volume);
+	ledger_warn_growth(svc, q, source, m, s.volume);
 	if (table)
 		add_work(q, &s);
 	q->migrations =

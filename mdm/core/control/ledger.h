@@ -51,6 +51,8 @@ struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *po
 uint64_t ledger_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool);
 /* What its thick volumes have yet to write. */
 uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree);
+/* The sizes of its thin volumes, together. */
+uint64_t ledger_thin_size(struct mdm_service *svc, uint64_t vtree);
 /* Brings the ledger_table of a running migration up to date. */
 void ledger_sample(struct mdm_service *svc, const Pb__Migration *m, uint64_t now);
 /* Frees what these functions remember of the map. */
@@ -103,6 +105,17 @@ uint32_t ledger_unreported_pgs(const struct svc_dev *d);
 void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__HeartbeatReply *reply);
 /* Adds the sizes of @domain's running migrations. The caller frees @reply->migrations. */
 void ledger_tell_sizes(struct mdm_service *svc, uint64_t domain, Pb__HeartbeatReply *reply);
+
+/* ---------------------------------------------------------------- ledger_growth.c */
+
+/* Derives the limits from the charges of the last tick. */
+void ledger_limit_growth(struct mdm_service *svc);
+void ledger_forget_growth(struct mdm_service *svc);
+/* Adds the limits of @domain's migrating vtrees. The caller frees @reply->growth. */
+void ledger_tell_growth(struct mdm_service *svc, uint64_t domain, Pb__HeartbeatReply *reply);
+/* Adds a health reason if the limit makes SDSs refuse writes to @volume. */
+void ledger_warn_growth(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *source,
+			const Pb__Migration *m, const char *volume);
 
 /* ---------------------------------------------------------------- ledger_report.c */
 

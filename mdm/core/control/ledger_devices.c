@@ -57,7 +57,8 @@ static void reserve_migrations(struct mdm_service *svc, const Pb__Pool *pool)
 		if (!is_goal && (source != pool || !m->table))
 			continue;
 		bytes = m->table ? svc_pool(svc, m->table)->ledger.table.bytes
-				 : ledger_allocated(svc, m->vtree, 0) + ledger_unwritten(svc, m->vtree);
+				 : ledger_allocated(svc, m->vtree, 0) +
+					   ledger_unwritten(svc, m->vtree);
 		if (is_goal)
 			bytes += bytes / 4; /* PGs differ in size; the balancer wants this margin */
 		if (m->table)
@@ -118,6 +119,7 @@ static void update_charges(struct mdm_service *svc, uint64_t now)
 			continue;
 		a = ledger_account(svc, pool);
 		count_thick(svc->st, pool, p);
+		p->taken = a.taken;
 		p->reserved = a.taken - a.used;
 		p->unwritten = a.unwritten;
 		note_committed(svc_pool(svc, pool->id), a.used + a.unwritten, now);
@@ -248,6 +250,7 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 	l->migrations = migrations;
 	l->known = l->known || all_reported(svc);
 	update_charges(svc, now);
+	ledger_limit_growth(svc);
 }
 
 uint32_t ledger_unreported_pgs(const struct svc_dev *d)
@@ -294,7 +297,8 @@ void ledger_tell_sizes(struct mdm_service *svc, uint64_t domain, Pb__HeartbeatRe
 		count += pool->table && pool->domain == domain;
 	if (!count)
 		return;
-	reply->migrations = (Pb__MigrationSize **)ash_xcalloc(count, sizeof(void *) + sizeof(*next));
+	reply->migrations =
+		(Pb__MigrationSize **)ash_xcalloc(count, sizeof(void *) + sizeof(*next));
 	next = (Pb__MigrationSize *)(reply->migrations + count);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		if (!pool->table || pool->domain != domain)

@@ -12,7 +12,7 @@
 
 struct vtree_nodes {
 	struct ash_htab all, thick_heads; /* for room_allocated(), into @bytes */
-	uint64_t bytes, thick_size;
+	uint64_t bytes, thick_size, thin_size;
 };
 
 static void put(struct ash_htab *t, uint64_t key, void *value)
@@ -39,8 +39,9 @@ static void add_vtree(struct mdm_service *svc, uint64_t vtree)
 		put(&svc->vtrees, vtree, ash_xcalloc(1, sizeof(struct vtree_nodes)));
 }
 
-static void add_volume(struct mdm_service *svc, const Pb__Volume *vol, bool reserves)
+static void add_volume(struct mdm_service *svc, const Pb__Volume *vol, bool deleted)
 {
+	bool reserves = !vol->thin && !deleted;
 	struct vtree_nodes *t = ash_htab_get(&svc->vtrees, vol->vtree);
 
 	if (!t)
@@ -49,6 +50,8 @@ static void add_volume(struct mdm_service *svc, const Pb__Volume *vol, bool rese
 		put(&t->all, vol->node, &t->bytes);
 	if (reserves)
 		t->thick_size += vol->size;
+	if (vol->thin && !deleted)
+		t->thin_size += vol->size;
 	if (reserves && !mdm_volume_frozen(svc->st, vol))
 		put(&t->thick_heads, mdm_volume_layer(vol), &t->bytes);
 }
@@ -62,9 +65,9 @@ static void list_vtrees(struct mdm_service *svc, uint64_t also)
 	MDM_EACH_MIGRATION(svc->st, source, m)
 		add_vtree(svc, m->vtree);
 	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		add_volume(svc, vol, !vol->thin);
-	MDM_EACH(svc->st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
 		add_volume(svc, vol, false);
+	MDM_EACH(svc->st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		add_volume(svc, vol, true);
 	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer) {
 		struct vtree_nodes *t = ash_htab_get(&svc->vtrees, layer->vtree);
 
@@ -98,6 +101,11 @@ uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree)
 
 	room_allocated(svc, 0, &t->thick_heads);
 	return t->thick_size - MIN(t->thick_size, t->bytes);
+}
+
+uint64_t ledger_thin_size(struct mdm_service *svc, uint64_t vtree)
+{
+	return nodes_of(svc, vtree)->thin_size;
 }
 
 /*

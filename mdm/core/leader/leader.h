@@ -152,17 +152,23 @@ struct ledger_table {
 
 struct ledger_pool {
 	struct ledger_table table; /* if it is one */
-	uint64_t capacity, reserved;
-	uint64_t unwritten;    /* by thick volumes */
-	uint64_t remainders;   /* of their sizes, for ash_thick_margin() */
-	uint64_t committed;    /* @unwritten and the data */
-	uint64_t hold_ns;      /* it does not fall before then: reports lag while replicas change */
-	uint64_t replicas;     /* that existed at the last update */
-	uint32_t short_pgs;    /* with fewer replicas that hold data than the pool wants */
+	uint64_t capacity, reserved, taken;
+	uint64_t unwritten;  /* by thick volumes */
+	uint64_t remainders; /* of their sizes, for ash_thick_margin() */
+	uint64_t committed;  /* @unwritten and the data */
+	uint64_t hold_ns;    /* it does not fall before then: reports lag while replicas change */
+	uint64_t replicas;   /* that existed at the last update */
+	uint32_t short_pgs;  /* with fewer replicas that hold data than the pool wants */
 	bool has_thick, overcommitted, spent_told;
 };
 
+struct ledger_growth {
+	uint64_t domain, vtree, bytes; /* see pb.GrowthLimit */
+};
+
 struct svc_ledger {
+	struct ledger_growth *growth;
+	size_t growth_count;
 	uint64_t limits_ns, charges_ns; /* next updates */
 	size_t migrations, silent_sdss; /* at the last one */
 	bool stale;			/* an admitted command was applied since */

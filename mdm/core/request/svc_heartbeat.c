@@ -130,12 +130,14 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		hb.list_nodes = lacks_nodes(svc, r);
 		ledger_tell_sds(svc, r, &hb);
 		ledger_tell_sizes(svc, sds->domain, &hb);
+		ledger_tell_growth(svc, sds->domain, &hb);
 	}
 	reply.r_case = PB__REPLY__R_HEARTBEAT;
 	reply.heartbeat = &hb;
 	svc_reply(s, id, &reply);
 	free((void *)hb.incoming);
 	free((void *)hb.migrations);
+	free((void *)hb.growth);
 	if (hb.registered)
 		svc_calls_hear(svc);
 }

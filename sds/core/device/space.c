@@ -19,7 +19,7 @@
 #define LOOK_MS 1000
 #define CHANGE_MS 100  /* between two looks while the map or the ledger changes */
 #define STEP_NS 100    /* about what a look costs per volume, and per device of a thick one */
-#define ROW_NS 10 /* and per row of a migration */
+#define ROW_NS 10      /* and per row of a migration */
 #define GAP_FACTOR 200 /* early looks are this many times their cost apart */
 
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct)
@@ -113,6 +113,18 @@ static void set_table_sizes(struct sds *s, const Pb__HeartbeatReply *reply)
 	}
 }
 
+static void set_growth_limits(struct sds *s, const Pb__HeartbeatReply *reply)
+{
+	ash_htab_done(&s->growth_limits);
+	for (size_t i = 0; i < reply->n_growth; i++) {
+		uintptr_t extents = reply->growth[i]->bytes / ASH_CHUNK_BYTES;
+
+		if (reply->growth[i]->vtree &&
+		    ash_htab_put(&s->growth_limits, reply->growth[i]->vtree, (void *)(extents + 1)))
+			abort();
+	}
+}
+
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 {
 	static const Pb__IncomingBytes none = PB__INCOMING_BYTES__INIT;
@@ -120,6 +132,7 @@ void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 	if (reply->incoming_unknown)
 		return;
 	set_table_sizes(s, reply);
+	set_growth_limits(s, reply);
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 		const Pb__IncomingBytes *entry = &none;
@@ -157,7 +170,8 @@ void space_departed(struct sds_dev *dev, uint64_t pool)
 	const struct sds *s = dev->s;
 	const struct ash_map_pool *table = ash_map_pool(s->map, pool);
 
-	if (table && table->source == dev->label.pool && s->space_version != ash_map_version(s->map))
+	if (table && table->source == dev->label.pool &&
+	    s->space_version != ash_map_version(s->map))
 		sds_store_keep(dev->store, ++dev->space.keep);
 }
 

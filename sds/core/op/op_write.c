@@ -360,8 +360,17 @@ static bool is_receiving(const struct sds_op *op)
 			       strlen(ASH_REPLICATION_VOLUME_PREFIX));
 }
 
+/* The device has an extent for the operation. Return: whether it may take it, as a status. */
+static uint16_t admit_extent(struct sds_op *op)
+{
+	if (is_receiving(op) && space_stops_receiving(op->dev))
+		return ASH_ST_NOSPACE;
+	return growth_admit(op);
+}
+
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 {
+	uint16_t status;
 	int r;
 
 	if (!op_leads(op)) {
@@ -369,9 +378,10 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 		return;
 	}
 	r = sds_store_reserve(op->dev->store, op_layer(op), op->chunk, false);
-	if (r == 0 && is_receiving(op) && space_stops_receiving(op->dev)) {
+	status = r == 0 ? admit_extent(op) : ASH_ST_OK;
+	if (status != ASH_ST_OK) {
 		sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
-		op_finish(op, ASH_ST_NOSPACE);
+		op_finish(op, status);
 		return;
 	}
 	if (r == -ENOSPC && space_takes_all(op))

@@ -49,6 +49,12 @@ struct sds_pool {
 	struct sds_pg *grown[PG_DOUBLINGS]; /* [k]: those from 2^k on, if a split added them */
 };
 
+/* What migrating thin volumes have allocated in the current period (op/growth.c). */
+struct sds_growth {
+	uint64_t end_ns, extents;
+	uint64_t layer, chunk; /* the last */
+};
+
 struct sds_pg {
 	struct sds *s;
 	struct sds_pool *pool;
@@ -67,6 +73,7 @@ struct sds_pg {
 	struct sds_dev *built;
 	bool built_new;		  /* from nothing, and not for a migration */
 	uint64_t arrived;	  /* extents that such a replica has taken */
+	struct sds_growth growth; /* primary */
 	struct ash_list local;	  /* s->local_pgs */
 	struct ash_list unrest;	  /* s->restless: we lead it, and its row asks for a change */
 	struct ash_list inflight; /* changes begun, oldest first */

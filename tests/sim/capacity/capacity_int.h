@@ -6,6 +6,7 @@
 #include "mdm/core/state/tables.h"
 #include "tests/sim/capacity/capacity.h"
 
+#define REPORTS_NS (4 * SIM_S) /* until usage has reached the MDM, and its limits the SDSs */
 #define CAPACITY_VOLUMES 6
 #define CAPACITY_FILL 0xa5 /* every byte that the client writes */
 

@@ -128,20 +128,25 @@ static void toggle_snapshot(struct capacity *k, unsigned slot)
 		k->cursor[slot] = 0;
 }
 
-/* A thin volume's growth is not admitted, so the ledger promises nothing for it while it migrates.
- */
-static bool may_write(struct capacity *k, const Pb__Volume *vol)
+static bool is_migrating(struct capacity *k, const Pb__Volume *vol)
 {
-	return !vol->thin || !mdm_migration(mdm_pool(capacity_state(k), vol->pool), vol->vtree);
+	return mdm_migration(mdm_pool(capacity_state(k), vol->pool), vol->vtree);
 }
 
+/* A migrating thin volume and the other volumes learn from reports what each has taken. */
 static void write_chunks(struct capacity *k, unsigned slot, uint64_t count)
 {
 	const Pb__Volume *vol = find(k, 'v', slot);
+	uint64_t pause_ns;
 
-	if (vol && is_mapped(k, vol) && may_write(k, vol))
-		k->cursor[slot] +=
-			promise_write(k, vol, k->cursor[slot], MIN(count, vol->size / MIB)).chunks;
+	if (!vol || !is_mapped(k, vol))
+		return;
+	pause_ns = vol->thin && is_migrating(k, vol) ? REPORTS_NS : 0;
+	capacity_pass(k, pause_ns);
+	vol = find(k, 'v', slot);
+	k->cursor[slot] +=
+		promise_write(k, vol, k->cursor[slot], MIN(count, vol->size / MIB)).chunks;
+	capacity_pass(k, pause_ns);
 }
 
 static void write_some(struct capacity *k, unsigned slot)

@@ -6,7 +6,6 @@
 #include "tests/sim/capacity/capacity_int.h"
 
 #define COMPLETE_WITHIN_S 300
-#define REPORTS_NS (4 * SIM_S) /* until usage has reached the MDM, and its limits the SDSs */
 /* Of the usable capacity. Devices hold whole PGs and PGs whole chunks, so one fills up first. */
 #define UNEVEN_PCT 12
 #define EXCESS_PCT 4
@@ -300,12 +299,18 @@ static bool is_full(struct capacity *k, uint64_t pool)
 static void check_refusal(struct capacity *k, const char *name, uint64_t pool, uint64_t chunk)
 {
 	const Pb__PoolStatus *s;
+	const Pb__Volume *vol;
 
 	capacity_pass(k, REPORTS_NS);
 	if (is_full(k, pool))
 		return;
 	promise_completion(k);
-	if (k->w->failed || !writer_write(k, name, chunk, 1).refused || is_full(k, pool))
+	if (k->w->failed)
+		return;
+	/* A migration may have ended meanwhile. */
+	vol = mdm_find_name(capacity_state(k), PB__KIND__KIND_VOLUME, name, 0, NULL);
+	pool = vol->pool;
+	if (!writer_write(k, name, chunk, 1).refused || is_full(k, pool))
 		return;
 	s = capacity_status(k, pool);
 	sim_fail(k->w, "ledger", "%s gets ENOSPC while %llu of the %llu MiB of %s are free", name,

@@ -177,6 +177,29 @@ def test_a_migration_can_be_cancelled_after_its_source_was_filled(make_cluster, 
 
 
 @pytest.mark.full
+def test_a_migrating_thin_volume_does_not_outgrow_its_target(make_cluster):
+    def is_warned():
+        return any('"pool2": volume "v" needs space here' in r["message"] for r in c.status()["reason_details"])
+
+    c = make_cluster(*SMALL, "--sds", "3", "--spare", "10", "--pgs", "16")
+    c.ashlar("volume", "create", "v", "--size", "1GiB")
+    write(c, "v", (0, b"v" * (64 * MIB)))
+    wait_reported(c, "v", 64 * MIB)
+    add_pool(c, "--pgs", "16", "--spare", "34%", device_mib=256)
+    wait_until("pool2", 20, lambda: (pool(c, "pool2")["free_bytes"] or 0) > 220 * MIB)
+    c.ashlar("volume", "create", "thick", "--size", "128MiB", "--thick", "--pool", "pool2")
+    room = pool(c, "pool2")["free_bytes"] // MIB - 64
+    start_and_pause(c, "v", "pool2", 5)
+    assert room // 3 < allocate(c, "v", range(64, 256)) <= room
+    wait_until("the warning", 20, is_warned)
+    assert allocate(c, "v", range(64)) == 64
+    speed_up(c)
+    c.ashlar("volume", "migrate", "v", "--resume", "--wait", "--timeout", "90", timeout=110)
+    assert not is_warned()
+    assert allocate(c, "thick", range(128)) == 128
+
+
+@pytest.mark.full
 def test_a_stalled_cancellation_advises_to_go_on(make_cluster):
     c = make_cluster(*SMALL, "--sds", "3", "--spare", "10", "--pgs", "64")
     data = b"v" * (144 * MIB)

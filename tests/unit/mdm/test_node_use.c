@@ -235,7 +235,8 @@ static void the_source_stays_charged_while_reports_lag(void **state)
 	vtree = mdm_volume(d.c.st, d.c.res.id)->vtree;
 	for (unsigned i = 0; i < 3; i++)
 		report_node(&d, i, node, 400);
-	assert_int_equal(migrate(desk_client(&d, "cli", 55, 56), mdm_vtree_volume(d.c.st, vtree)->id,
+	assert_int_equal(migrate(desk_client(&d, "cli", 55, 56),
+				 mdm_vtree_volume(d.c.st, vtree)->id,
 				 PB__MIGRATE_ACTION__MIGRATE_START, target),
 			 0);
 	desk_pass(&d, 2000);

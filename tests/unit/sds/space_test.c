@@ -83,7 +83,8 @@ static void map_migration(struct side *x, uint32_t moved)
 	for (uint32_t pg = 0; pg < PGS; pg++) {
 		ash_map_pool(x->s.map, POOL)->rows[pg] = x->row;
 		ash_map_pool(x->s.map, TABLE)->rows[pg] = x->row;
-		ash_map_pool(x->s.map, TABLE)->rows[pg].replica[0].device = pg < moved ? THIRD : MINE;
+		ash_map_pool(x->s.map, TABLE)->rows[pg].replica[0].device =
+			pg < moved ? THIRD : MINE;
 	}
 }
 

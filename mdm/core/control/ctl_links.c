@@ -25,9 +25,11 @@
 #define SETTLE_MS 3000 /* after its start clients and peers should have found a server */
 #define TIE_MS 3000    /* after which a broken link without a losing side is reported */
 #define FRESH_MS 20    /* a look is good for so long, however many ask */
-#define VERDICT_MS 1200 /* for both ends of a link to report it and to count their clients twice   \
-			 */
-#define LATE_MS 1000	/* a peer reports an SDS that has died only later than this */
+
+/* Time for both ends of a link to report it and to count their clients twice. */
+#define VERDICT_MS 1200
+/* Peers take longer than this to report an SDS that has died. */
+#define LATE_MS 1000
 
 void links_forget(struct svc_sds *known)
 {

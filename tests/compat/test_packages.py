@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The Debian packages build, pass lintian, install, serve verified I/O, and keep their data when purged."""
+import gzip
 import os
 import subprocess
 
@@ -51,6 +52,11 @@ test -s /var/lib/ashlar/mdm/identity
 
 def test_lintian_reports_no_errors(packages):
     assert subprocess.run(["lintian", "--fail-on", "error", *packages.glob("*.changes")], check=False).returncode == 0
+
+
+def test_the_man_page_describes_the_commands_of_objects(packages, tmp_path):
+    subprocess.run(["dpkg-deb", "--extract", *packages.glob("ashlar-common_*.deb"), tmp_path], check=True)
+    assert b'.SS "volume create"' in gzip.decompress((tmp_path / "usr/share/man/man1/ashlar.1.gz").read_bytes())
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")

@@ -21,6 +21,24 @@ struct ash_error ash_error_make(int code, const char *fmt, ...)
 	return err;
 }
 
+struct ash_error ash_error_for(const char *field, int code, const char *fmt, ...)
+{
+	struct ash_error err = {.code = code};
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(err.message, sizeof(err.message), fmt, ap);
+	va_end(ap);
+	return ash_error_in(field, err);
+}
+
+struct ash_error ash_error_in(const char *field, struct ash_error err)
+{
+	if (ash_failed(&err))
+		snprintf(err.field, sizeof(err.field), "%s", field);
+	return err;
+}
+
 void ash_error_wrap(struct ash_error *err, const char *fmt, ...)
 {
 	char old[ASH_ERROR_TEXT];

@@ -30,15 +30,23 @@ enum ash_code {
 };
 
 #define ASH_ERROR_TEXT 512
+#define ASH_ERROR_FIELD 44
 
 struct ash_error {
 	int code; /* enum ash_code */
 	char message[ASH_ERROR_TEXT];
+	char field[ASH_ERROR_FIELD]; /* the refused input, as in pb.Error; may be empty */
 };
 
 struct ash_error ash_error_ok(void);
 struct ash_error ash_error_make(int code, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
+/* A refusal of the input @field. */
+struct ash_error ash_error_for(const char *field, int code, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
+#define ash_error_invalid(field, ...) ash_error_for(field, ASH_E_INVALID, __VA_ARGS__)
+/* Returns @err. If that is a failure, its field becomes @field. */
+struct ash_error ash_error_in(const char *field, struct ash_error err);
 /* Puts a prefix before the message ("sds \"sds1\": "). */
 void ash_error_wrap(struct ash_error *err, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));

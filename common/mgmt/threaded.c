@@ -45,7 +45,8 @@ static void on_reply(void *arg, int result, const Pb__Reply *reply)
 			o->err =
 				ash_error_make(ASH_E_UNREACHABLE, "the MDM leader does not answer");
 	} else if (reply->error && reply->error->code) {
-		o->err = ash_error_make(reply->error->code, "%s", reply->error->message);
+		o->err = ash_error_for(reply->error->field, reply->error->code, "%s",
+				       reply->error->message);
 	} else {
 		o->reply = ash_pb_clone(reply);
 	}

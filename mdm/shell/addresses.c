@@ -291,9 +291,9 @@ bool shell_answer_address_check(struct mdm_shell *sh, struct shell_peer *p, cons
 
 	if (!c || !c->member || strcmp(c->op, "check-address") != 0)
 		return false;
-	err = check_local(sh, c->member->client_address, false);
+	err = ash_error_in("client_address", check_local(sh, c->member->client_address, false));
 	if (!ash_failed(&err))
-		err = check_local(sh, c->member->raft_address, true);
+		err = ash_error_in("raft_address", check_local(sh, c->member->raft_address, true));
 	if (ash_failed(&err))
 		ash_error_wrap(&err, "MDM \"%s\": ", sh->name);
 	shell_reply_error(p, req->id, &err); /* code 0 is success */

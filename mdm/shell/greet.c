@@ -73,7 +73,8 @@ static void on_answer(void *arg, int result, const Pb__Reply *reply)
 			"no MDM answers at %s; start \"%s\" there, or correct its address",
 			g->address, g->name);
 	else if (reply->error && reply->error->code)
-		g->err = ash_error_make(reply->error->code, "%s", reply->error->message);
+		g->err = ash_error_for(reply->error->field, reply->error->code, "%s",
+				       reply->error->message);
 	over(g);
 }
 

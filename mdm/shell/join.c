@@ -28,6 +28,7 @@ void shell_reply_error(struct shell_peer *p, uint64_t id, const struct ash_error
 
 	e.code = err->code;
 	e.message = (char *)err->message;
+	e.field = (char *)err->field;
 	reply.id = id;
 	reply.error = &e;
 	ash_ctl_peer_reply(p->peer, &reply);
@@ -78,30 +79,30 @@ static struct ash_error check_member(const Pb__MdmMember *m)
 	struct ash_endpoint ep;
 	char text[64];
 
-	if (!ash_failed(&err))
-		ash_endpoint_parse_numeric(m->client_address, 6611, &ep, &err);
-	if (!ash_failed(&err))
-		ash_endpoint_parse_numeric(m->raft_address, 9011, &ep, &err);
+	if (!ash_failed(&err) && ash_endpoint_parse_numeric(m->client_address, 6611, &ep, &err))
+		return ash_error_in("client_address", err);
+	if (!ash_failed(&err) && ash_endpoint_parse_numeric(m->raft_address, 9011, &ep, &err))
+		return ash_error_in("raft_address", err);
 	if (!ash_failed(&err) &&
 	    strcmp(ash_endpoint_text(&ep, text, sizeof(text)), m->raft_address))
-		err = ash_error_make(ASH_E_INVALID,
-				     "MDM \"%s\": write the Raft address %.60s as %s", m->name,
-				     m->raft_address, text);
+		err = ash_error_invalid("raft_address",
+					"MDM \"%s\": write the Raft address %.60s as %s", m->name,
+					m->raft_address, text);
 	if (!ash_failed(&err) && strlen(m->client_address) > 63)
-		err = ash_error_make(ASH_E_INVALID, "MDM \"%s\": address too long", m->name);
+		err = ash_error_invalid("client_address", "MDM \"%s\": address too long", m->name);
 	return err;
 }
 
 static struct ash_error check_self(struct mdm_shell *sh, const Pb__MdmMember *m)
 {
 	if (strcmp(m->raft_address, sh->raft_text))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"raft_address",
 			"MDM \"%s\" was started with --raft %s, not %s; use the same address here",
 			sh->name, sh->raft_text, m->raft_address);
 	if ((m->role == PB__MDM_ROLE__MDM_TIE_BREAKER) != sh->opts.tie_breaker)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"role|client_address",
 			"\"%s\" was started %s --tie-breaker; list it as %s, or restart it "
 			"in the other role",
 			sh->name, sh->opts.tie_breaker ? "with" : "without",
@@ -200,8 +201,8 @@ static struct ash_error check_entry(struct mdm_shell *sh, const Pb__MdmMember *m
 	struct ash_error err = check_member(m);
 
 	if (!ash_failed(&err) && strcmp(m->name, sh->name))
-		err = ash_error_make(
-			ASH_E_INVALID,
+		err = ash_error_invalid(
+			"name",
 			"the MDM at %s was started with --name %s, not %s; the names must match",
 			sh->listen_text, sh->name, m->name);
 	if (!ash_failed(&err))

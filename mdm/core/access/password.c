@@ -200,8 +200,9 @@ void password_hash(struct mdm_service *svc, ProtobufCBinaryData password, passwo
 
 	if (password.len < ASH_PASSWORD_MIN_BYTES || password.len > ASH_PASSWORD_MAX_BYTES)
 		return fail(done, arg,
-			    ash_error_make(ASH_E_INVALID, "a password has %d to %d bytes",
-					   ASH_PASSWORD_MIN_BYTES, ASH_PASSWORD_MAX_BYTES));
+			    ash_error_invalid("password|new_password",
+					      "a password has %d to %d bytes",
+					      ASH_PASSWORD_MIN_BYTES, ASH_PASSWORD_MAX_BYTES));
 	if (!has_room(svc, &job))
 		return fail(done, arg, busy());
 	job.hash = new_hash(svc->port);

@@ -119,14 +119,14 @@ struct ash_error mdm_check_name(const struct mdm_state *st, int kind, const char
 				uint64_t domain, uint64_t self)
 {
 	const char *noun = mdm_kind_info(kind)->noun;
-	struct ash_error err = ash_name_check(noun, name);
+	struct ash_error err = ash_error_in("name", ash_name_check(noun, name));
 	const void *other;
 
 	if (ash_failed(&err))
 		return err;
 	other = mdm_find_name(st, kind, name, domain, NULL);
 	if (other && mdm_obj_id(other) != self)
-		return ash_error_make(ASH_E_EXISTS, "%s \"%s\" already exists; choose another name",
-				      noun, name);
+		return ash_error_for("name", ASH_E_EXISTS,
+				     "%s \"%s\" already exists; choose another name", noun, name);
 	return err;
 }

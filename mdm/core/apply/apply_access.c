@@ -41,7 +41,7 @@ static struct ash_error check_ip(const char *text)
 	struct in6_addr ip;
 
 	if (inet_pton(strchr(text, ':') ? AF_INET6 : AF_INET, text, &ip) != 1)
-		return ash_error_make(ASH_E_INVALID, "\"%.60s\" is not an IP address", text);
+		return ash_error_invalid("address", "\"%.60s\" is not an IP address", text);
 	return ash_error_ok();
 }
 
@@ -53,14 +53,14 @@ static struct ash_error check_user(const struct mdm_state *st, const Pb__AccessC
 	bool create = c->op == OP(USER_CREATE);
 
 	if (u->role >= ASH_USER_ROLES || (create && !u->role))
-		return ash_error_make(ASH_E_INVALID,
-				      "the role must be one of " ASH_USER_ROLE_CHOICES);
+		return ash_error_invalid("role", "the role must be one of " ASH_USER_ROLE_CHOICES);
 	if (create && old)
-		return ash_error_make(ASH_E_EXISTS, "user \"%s\" already exists", u->name);
+		return ash_error_for("name", ASH_E_EXISTS, "user \"%s\" already exists", u->name);
 	if (create && mdm_access(st)->n_users >= MDM_USERS_MAX)
 		return too_many("users", MDM_USERS_MAX);
 	if (create && strchr(u->name, '@') && !mdm_gate_enabled(st, ASH_GATE_NAMES))
-		return mdm_gate_require(st, ASH_GATE_NAMES, "a user name with \"@\"");
+		return ash_error_in("name",
+				    mdm_gate_require(st, ASH_GATE_NAMES, "a user name with \"@\""));
 	if (create)
 		return ash_user_name_check(u->name);
 	if (!old)
@@ -128,15 +128,15 @@ static struct ash_error check_new_api_key(const struct mdm_state *st, const Pb__
 	const Pb__Access *a = mdm_access(st);
 
 	if (!key->role || key->role >= ASH_USER_ROLES)
-		return ash_error_make(ASH_E_INVALID,
-				      "the role must be one of " ASH_USER_ROLE_CHOICES);
+		return ash_error_invalid("role", "the role must be one of " ASH_USER_ROLE_CHOICES);
 	if (key->lifetime_s > ASH_API_KEY_LIFETIME_MAX_S)
-		return ash_error_make(ASH_E_INVALID,
-				      "an API key expires within 10 years, or never");
+		return ash_error_invalid("lifetime_s",
+					 "an API key expires within 10 years, or never");
 	if (key->hash.len != ASH_DIGEST_BYTES)
 		return ash_error_make(ASH_E_INVALID, "the API key is malformed");
 	if (mdm_api_key_named(st, key->name))
-		return ash_error_make(ASH_E_EXISTS, "API key \"%s\" already exists", key->name);
+		return ash_error_for("name", ASH_E_EXISTS, "API key \"%s\" already exists",
+				     key->name);
 	for (size_t i = 0; i < a->n_api_keys; i++)
 		if (mdm_bytes_equal(&a->api_keys[i]->hash, &key->hash))
 			return ash_error_make(ASH_E_INVALID, "the API key's secret is not new");
@@ -199,12 +199,13 @@ static struct ash_error check_exception(const struct mdm_state *st, const Pb__Ac
 				     ASH_E_NOT_FOUND,
 				     "there is no such exception; see `ashlar exception list`");
 	if (!e->role == !e->sdc || e->role > ASH_USER_CONFIGURE)
-		return ash_error_make(ASH_E_INVALID,
-				      "an exception names either an SDC or a role up to Configure");
+		return ash_error_invalid(
+			"role|sdc", "an exception names either an SDC or a role up to Configure");
 	if (e->sdc && !mdm_sdc(st, e->sdc))
 		return mdm_no_such(PB__KIND__KIND_SDC, e->sdc);
 	if (old)
-		return ash_error_make(ASH_E_EXISTS, "%s already has such an exception", e->address);
+		return ash_error_for("address", ASH_E_EXISTS, "%s already has such an exception",
+				     e->address);
 	if (mdm_access(st)->n_exceptions >= MDM_EXCEPTIONS_MAX)
 		return too_many("exceptions", MDM_EXCEPTIONS_MAX);
 	return check_ip(e->address);
@@ -241,12 +242,13 @@ static struct ash_error check_syslog(const struct mdm_state *st, const Pb__Acces
 				     ASH_E_NOT_FOUND,
 				     "there is no such syslog server; see `ashlar syslog list`");
 	if (!t->port || t->port > UINT16_MAX || !t->facility || t->facility > FACILITY_MAX)
-		return ash_error_make(ASH_E_INVALID,
-				      "a syslog server needs a port, and a facility from 1 to %d",
-				      FACILITY_MAX);
+		return ash_error_invalid(
+			"port|facility",
+			"a syslog server needs a port, and a facility from 1 to %d", FACILITY_MAX);
 	if (old)
-		return ash_error_make(ASH_E_EXISTS, "syslog server %s port %u already exists",
-				      t->address, t->port);
+		return ash_error_for("address", ASH_E_EXISTS,
+				     "syslog server %s port %u already exists", t->address,
+				     t->port);
 	if (mdm_access(st)->n_syslog >= MDM_SYSLOG_MAX)
 		return too_many("syslog servers", MDM_SYSLOG_MAX);
 	return check_ip(t->address);

@@ -56,16 +56,16 @@ static struct ash_error check_add(const struct mdm_state *st, const Pb__CmdSdsAd
 				  const struct subject *s)
 {
 	if (!is_unicast(c->address->ip.data))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"address",
 			"%s is not a unicast address; give the address of an interface of SDS \"%s\"",
 			s->text, s->sds->name);
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, other)
 		if (mdm_address_find(other, &c->address->ip, s->port) >= 0 ||
 		    (other != s->sds && strcmp(other->control_address, s->text) == 0))
-			return ash_error_make(ASH_E_EXISTS,
-					      "address %s already belongs to SDS \"%s\"", s->text,
-					      other->name);
+			return ash_error_for("address", ASH_E_EXISTS,
+					     "address %s already belongs to SDS \"%s\"", s->text,
+					     other->name);
 	if (ash_sds_address_count(s->sds) >= ASH_ADDRESSES_MAX)
 		return ash_error_make(
 			ASH_E_STATE, "SDS \"%s\" has the maximum of %d addresses; remove one first",

@@ -32,16 +32,17 @@ static struct ash_error check_attach(const struct mdm_state *st, const Pb__Sds *
 		if (!dev)
 			return mdm_no_such(PB__KIND__KIND_DEVICE, ids[i]);
 		if (dev->sds != sds->id)
-			return ash_error_make(ASH_E_INVALID,
-					      "device \"%s\" does not belong to SDS \"%s\"",
-					      dev->name, sds->name);
+			return ash_error_invalid("device_ids",
+						 "device \"%s\" does not belong to SDS \"%s\"",
+						 dev->name, sds->name);
 		if (dev->cache)
-			return ash_error_make(ASH_E_EXISTS, "device \"%s\" already uses cache %s",
-					      dev->name, dev->cache->path);
+			return ash_error_for("device_ids", ASH_E_EXISTS,
+					     "device \"%s\" already uses cache %s", dev->name,
+					     dev->cache->path);
 		for (size_t k = 0; k < i; k++)
 			if (ids[k] == ids[i])
-				return ash_error_make(ASH_E_INVALID, "device \"%s\" is named twice",
-						      dev->name);
+				return ash_error_invalid("device_ids",
+							 "device \"%s\" is named twice", dev->name);
 	}
 	return ash_error_ok();
 }
@@ -67,7 +68,7 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (!sds)
 		return mdm_no_such(PB__KIND__KIND_SDS, c->sds);
 	if (!c->mode || c->mode > PB__CACHE_MODE__CACHE_WRITE_BACK || !mdm_is_uuid(&c->uuid))
-		return ash_error_make(ASH_E_INVALID, "a cache needs the mode read or write-back");
+		return ash_error_invalid("mode", "a cache needs the mode read or write-back");
 	err = mdm_cache_check_path(st, sds, c->path);
 	if (ash_failed(&err))
 		return err;
@@ -78,12 +79,12 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 			"or correct their media type with `ashlar device set`",
 			sds->name);
 	if ((c->shares ? c->shares : users) > SHARES_MAX || sds->n_caches >= MDM_CACHES_MAX)
-		return ash_error_make(ASH_E_INVALID,
-				      "the limits are %d shares per cache and %d caches per SDS",
-				      SHARES_MAX, MDM_CACHES_MAX);
+		return ash_error_invalid("shares|device_ids|sds",
+					 "the limits are %d shares per cache and %d caches per SDS",
+					 SHARES_MAX, MDM_CACHES_MAX);
 	if (c->shares && c->shares < c->n_devices)
-		return ash_error_make(ASH_E_INVALID, "%zu devices need as many shares, not %u",
-				      c->n_devices, c->shares);
+		return ash_error_invalid("shares", "%zu devices need as many shares, not %u",
+					 c->n_devices, c->shares);
 	return check_attach(st, sds, c->devices, c->n_devices);
 }
 
@@ -120,8 +121,9 @@ static struct ash_error check_members(const struct mdm_state *st, const Pb__Sds 
 		if (!dev)
 			return mdm_no_such(PB__KIND__KIND_DEVICE, c->detach[i]);
 		if (!mdm_cache_serves(cache, dev))
-			return ash_error_make(ASH_E_INVALID, "device \"%s\" does not use cache %s",
-					      dev->name, cache->path);
+			return ash_error_invalid("device_ids",
+						 "device \"%s\" does not use cache %s", dev->name,
+						 cache->path);
 	}
 	if (c->n_attach > free_shares)
 		return ash_error_make(
@@ -142,8 +144,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (!sds)
 		return mdm_no_such(PB__KIND__KIND_SDS, c->sds);
 	if (c->ram_bytes && (c->ram_bytes < RAM_MIN_BYTES || c->ram_bytes > RAM_MAX_BYTES))
-		return ash_error_make(ASH_E_INVALID,
-				      "a RAM cache has 16 MiB to 1 TiB; 0 turns it off");
+		return ash_error_invalid("ram_bytes",
+					 "a RAM cache has 16 MiB to 1 TiB; 0 turns it off");
 	if (!c->id && !*c->path && !c->mode && !*c->new_path && !c->n_attach && !c->n_detach &&
 	    !c->n_abandon)
 		return err;
@@ -151,7 +153,7 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (!cache)
 		return err;
 	if (c->mode > PB__CACHE_MODE__CACHE_WRITE_BACK)
-		return ash_error_make(ASH_E_INVALID, "cache mode %d is unknown", (int)c->mode);
+		return ash_error_invalid("mode", "cache mode %d is unknown", (int)c->mode);
 	if (!cache->mode && !c->mode && c->n_attach)
 		return ash_error_make(ASH_E_STATE,
 				      "cache %s is being removed; give --mode to keep it",

@@ -23,8 +23,8 @@ static struct ash_error check_device(const struct mdm_state *st, const Pb__Cache
 	uint32_t needs = mdm_device_needed(st, dev);
 
 	if (!mdm_cache_serves(cache, dev))
-		return ash_error_make(ASH_E_INVALID, "device \"%s\" does not use cache %s",
-				      dev->name, cache->path);
+		return ash_error_invalid("device_ids", "device \"%s\" does not use cache %s",
+					 dev->name, cache->path);
 	if (!ash_device_lacks_cache(dev) || !ash_cache_is_damaged(dev->cache->error))
 		return ash_error_make(ASH_E_STATE,
 				      "device \"%s\" has not failed for damage in cache %s, so "

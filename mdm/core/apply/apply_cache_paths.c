@@ -85,17 +85,17 @@ struct ash_error mdm_cache_check_path(const struct mdm_state *st, const Pb__Sds 
 				      const char *path)
 {
 	if (*path != '/' || strlen(path) > 255)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"cache_path|path",
 			"a cache's path must be absolute and have at most 255 characters");
 	if (mdm_cache_at(sds, path))
-		return ash_error_make(ASH_E_EXISTS, "%s of SDS \"%s\" is already a cache", path,
-				      sds->name);
+		return ash_error_for("cache_path|path", ASH_E_EXISTS,
+				     "%s of SDS \"%s\" is already a cache", path, sds->name);
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->sds == sds->id && !strcmp(dev->path, path))
-			return ash_error_make(ASH_E_EXISTS,
-					      "%s of SDS \"%s\" is already device \"%s\"", path,
-					      sds->name, dev->name);
+			return ash_error_for("cache_path|path", ASH_E_EXISTS,
+					     "%s of SDS \"%s\" is already device \"%s\"", path,
+					     sds->name, dev->name);
 	return ash_error_ok();
 }
 
@@ -180,8 +180,7 @@ static struct ash_error check_carried(const struct mdm_state *st, const Pb__Devi
 			"device \"%s\" is still using cache %s on SDS \"%s\"; stop that SDS and move the SSD first",
 			user->name, from->path, mdm_name(st, PB__KIND__KIND_SDS, dev->sds));
 	if (to->n_caches >= MDM_CACHES_MAX)
-		return ash_error_make(ASH_E_INVALID, "the limit is %d caches per SDS",
-				      MDM_CACHES_MAX);
+		return ash_error_invalid("sds", "the limit is %d caches per SDS", MDM_CACHES_MAX);
 	return mdm_cache_check_path(st, to, path);
 }
 
@@ -193,13 +192,14 @@ struct ash_error mdm_cache_check_move(const struct mdm_state *st, const Pb__Devi
 
 	if (!*c->cache_path)
 		return check_left_behind(st, dev, to);
-	err = mdm_gate_require(st, ASH_GATE_CACHE_RECOVERY, "moving a disk with its cache");
+	err = ash_error_in("cache_path", mdm_gate_require(st, ASH_GATE_CACHE_RECOVERY,
+							  "moving a disk with its cache"));
 	if (ash_failed(&err))
 		return err;
 	if (!strcmp(c->cache_path, *c->path ? c->path : dev->path))
-		return ash_error_make(ASH_E_INVALID,
-				      "%.255s is given for both the disk and the SSD",
-				      c->cache_path);
+		return ash_error_invalid("cache_path",
+					 "%.255s is given for both the disk and the SSD",
+					 c->cache_path);
 	return check_carried(st, dev, to, c->cache_path);
 }
 

@@ -19,8 +19,8 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 		return ash_error_make(ASH_E_STALE, "cluster time was changed concurrently; see "
 						   "`ashlar clock show`");
 	if (c->elapsed && c->offset_ms < 0)
-		return ash_error_make(ASH_E_INVALID,
-				      "the leader's clock is behind cluster time; omit --elapsed");
+		return ash_error_invalid(
+			"elapsed", "the leader's clock is behind cluster time; omit --elapsed");
 	return ash_error_ok();
 }
 

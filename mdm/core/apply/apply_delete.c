@@ -164,8 +164,8 @@ static struct ash_error delete_check(const struct mdm_state *st, const void *bod
 
 	if ((unsigned)c->mode > PB__DELETE_MODE__DELETE_WHOLE_VTREE ||
 	    (c->group && (c->mode || c->volume)))
-		return ash_error_make(ASH_E_INVALID,
-				      "give either a volume and a removal mode, or a group");
+		return ash_error_invalid("mode",
+					 "give either a volume and a removal mode, or a group");
 	if (!c->group && !named)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, c->volume);
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
@@ -179,8 +179,8 @@ static struct ash_error delete_check(const struct mdm_state *st, const void *bod
 			return err;
 	}
 	if (c->group && !found)
-		return ash_error_make(
-			ASH_E_NOT_FOUND,
+		return ash_error_for(
+			"group", ASH_E_NOT_FOUND,
 			"there is no consistency group %llu; see `ashlar snapshot list`",
 			(unsigned long long)c->group);
 	return ash_error_ok();

@@ -19,13 +19,13 @@ static struct ash_error is_there(const Pb__Sds *sds, const Pb__Device *dev)
 	bool failed = dev->state == PB__DEVICE_STATE__DEVICE_FAILED;
 
 	if (failed || (sds->up && dev->state == PB__DEVICE_STATE__DEVICE_DOWN))
-		return ash_error_make(ASH_E_EXISTS,
-				      "%s of SDS \"%s\" is already device \"%s\", which %s; to "
-				      "add it again, first run `ashlar device remove --device %s`",
-				      dev->path, sds->name, dev->name,
-				      failed ? "has failed" : "is down", dev->name);
-	return ash_error_make(ASH_E_EXISTS, "%s of SDS \"%s\" is already device \"%s\"", dev->path,
-			      sds->name, dev->name);
+		return ash_error_for("path", ASH_E_EXISTS,
+				     "%s of SDS \"%s\" is already device \"%s\", which %s; to "
+				     "add it again, first run `ashlar device remove --device %s`",
+				     dev->path, sds->name, dev->name,
+				     failed ? "has failed" : "is down", dev->name);
+	return ash_error_for("path", ASH_E_EXISTS, "%s of SDS \"%s\" is already device \"%s\"",
+			     dev->path, sds->name, dev->name);
 }
 
 static struct ash_error add_check(const struct mdm_state *st, const void *body)
@@ -49,30 +49,29 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 				      "--cancel` keeps it",
 				      sds->name, sds->name);
 	if (sds->domain != pool->domain)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"pool",
 			"SDS \"%s\" is in protection domain \"%s\", storage pool \"%s\" in "
 			"\"%s\"; the domains must match",
 			sds->name, mdm_name(st, PB__KIND__KIND_DOMAIN, sds->domain), pool->name,
 			mdm_name(st, PB__KIND__KIND_DOMAIN, pool->domain));
 	if (!*c->path)
-		return ash_error_make(ASH_E_INVALID,
-				      "no path is given for a device of SDS \"%s\"; give --path",
-				      sds->name);
+		return ash_error_invalid("path",
+					 "no path is given for a device of SDS \"%s\"; give --path",
+					 sds->name);
 	if (*c->path != '/')
-		return ash_error_make(ASH_E_INVALID,
-				      "device path \"%.255s\" of SDS \"%s\" does not begin "
-				      "with /; use the absolute path on that server",
-				      c->path, sds->name);
+		return ash_error_invalid("path",
+					 "device path \"%.255s\" of SDS \"%s\" does not begin "
+					 "with /; use the absolute path on that server",
+					 c->path, sds->name);
 	if (strlen(c->path) >= 256)
-		return ash_error_make(ASH_E_INVALID,
-				      "a device path of SDS \"%s\" has %zu characters; the "
-				      "limit is 255",
-				      sds->name, strlen(c->path));
+		return ash_error_invalid("path",
+					 "a device path of SDS \"%s\" has %zu characters; the "
+					 "limit is 255",
+					 sds->name, strlen(c->path));
 	if (c->reactor >= MDM_ENDPOINTS_MAX)
-		return ash_error_make(ASH_E_INVALID,
-				      "device %s: reactor %u is out of range 0 to %d", c->path,
-				      c->reactor, MDM_ENDPOINTS_MAX - 1);
+		return ash_error_invalid("reactor", "device %s: reactor %u is out of range 0 to %d",
+					 c->path, c->reactor, MDM_ENDPOINTS_MAX - 1);
 	if (!mdm_is_uuid(&c->uuid))
 		return ash_error_make(ASH_E_INVALID, "device %s: the UUID has %zu bytes, not 16",
 				      c->path, c->uuid.len);
@@ -88,8 +87,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		if (dev->sds == c->sds && !strcmp(dev->path, c->path))
 			return is_there(sds, dev);
 	if (mdm_cache_at(sds, c->path))
-		return ash_error_make(ASH_E_EXISTS, "%s of SDS \"%s\" is a cache", c->path,
-				      sds->name);
+		return ash_error_for("path", ASH_E_EXISTS, "%s of SDS \"%s\" is a cache", c->path,
+				     sds->name);
 	elsewhere = mdm_check_media(c->media);
 	if (ash_failed(&elsewhere))
 		return elsewhere;

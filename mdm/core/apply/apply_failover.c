@@ -252,8 +252,8 @@ static struct ash_error check_point(const struct mdm_state *st, const Pb__Replic
 			"is not complete",
 			g->name);
 	if (!chosen_point(g, number))
-		return ash_error_make(
-			ASH_E_NOT_FOUND,
+		return ash_error_for(
+			"point", ASH_E_NOT_FOUND,
 			"there is no recovery point %llu; see `ashlar replication show %s`",
 			(unsigned long long)number, g->name);
 	return ash_error_ok();
@@ -423,14 +423,14 @@ static char *clone_name(const struct mdm_state *st, const Pb__ReplicationMember 
 static struct ash_error check_clone_name(const struct mdm_state *st, const char *name)
 {
 	if (strlen(name) > ASH_NAME_MAX)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"suffix",
 			"the clone's name \"%s\" has more than %d characters; choose a "
 			"shorter suffix with --suffix",
 			name, ASH_NAME_MAX);
 	if (mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL))
-		return ash_error_make(
-			ASH_E_EXISTS,
+		return ash_error_for(
+			"suffix", ASH_E_EXISTS,
 			"volume \"%s\" already exists; choose other names for the clones with --suffix",
 			name);
 	return mdm_check_name(st, PB__KIND__KIND_VOLUME, name, 0, 0);

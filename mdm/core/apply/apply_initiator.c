@@ -64,9 +64,9 @@ static struct ash_error check_chap(const Pb__Initiator *c, const ProtobufCBinary
 {
 	if (!secret->len || (secret->len >= CHAP_MIN_BYTES && secret->len <= CHAP_MAX_BYTES))
 		return ash_error_ok();
-	return ash_error_make(ASH_E_INVALID,
-			      "initiator %s: a CHAP secret has %d to %d characters, not %zu",
-			      c->name, CHAP_MIN_BYTES, CHAP_MAX_BYTES, secret->len);
+	return ash_error_invalid("initiators",
+				 "initiator %s: a CHAP secret has %d to %d characters, not %zu",
+				 c->name, CHAP_MIN_BYTES, CHAP_MAX_BYTES, secret->len);
 }
 
 static uint32_t crc32_ieee(const uint8_t *data, size_t bytes)
@@ -113,17 +113,17 @@ static bool is_nvme_key(const ProtobufCBinaryData *text)
 static struct ash_error check_nvme(const Pb__Initiator *c)
 {
 	if (!is_plain(c->name) || !has_prefix(c->name, "nqn."))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"initiators",
 			"\"%.223s\" is not a host NQN; see /etc/nvme/hostnqn on the host", c->name);
 	if (*c->user || *c->target_user)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"initiators",
 			"NVMe/TCP has no CHAP user; omit --chap-user and --target-chap-user");
 	if ((c->secret.len && !is_nvme_key(&c->secret)) ||
 	    (c->target_secret.len && !is_nvme_key(&c->target_secret)))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"initiators",
 			"initiator %s: the secret is not a valid DHHC-1 key; create one "
 			"with `nvme gen-dhchap-key`",
 			c->name);
@@ -137,15 +137,15 @@ static struct ash_error check_iscsi(const Pb__Initiator *c)
 	if (!is_unicode_name(c->name) ||
 	    !(has_prefix(c->name, "iqn.") || has_prefix(c->name, "eui.") ||
 	      has_prefix(c->name, "naa.")))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"initiators",
 			"\"%.223s\" is not an iSCSI name; see "
 			"/etc/iscsi/initiatorname.iscsi on Linux, or Get-InitiatorPort on Windows",
 			c->name);
 	if (!is_plain(c->user) || !is_plain(c->target_user))
-		return ash_error_make(ASH_E_INVALID,
-				      "a CHAP user has at most %d letters, digits and .:-_@",
-				      NAME_MAX_BYTES);
+		return ash_error_invalid("initiators",
+					 "a CHAP user has at most %d letters, digits and .:-_@",
+					 NAME_MAX_BYTES);
 	err = check_chap(c, &c->secret);
 	return ash_failed(&err) ? err : check_chap(c, &c->target_secret);
 }
@@ -158,18 +158,18 @@ struct ash_error mdm_check_initiator(Pb__TargetProtocol protocol, const Pb__Init
 	if (ash_failed(&err))
 		return err;
 	if (!c->secret.len && (c->target_secret.len || *c->user))
-		return ash_error_make(ASH_E_INVALID,
-				      "initiator %s: a target secret or CHAP user also needs "
-				      "--secret-file",
-				      c->name);
+		return ash_error_invalid("initiators",
+					 "initiator %s: a target secret or CHAP user also needs "
+					 "--secret-file",
+					 c->name);
 	if (*c->target_user && !c->target_secret.len)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"initiators",
 			"initiator %s: --target-chap-user also needs --target-secret-file",
 			c->name);
 	if (c->secret.len && mdm_bytes_equal(&c->secret, &c->target_secret))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"initiators",
 			"initiator %s: the initiator's and the target's secrets must differ",
 			c->name);
 	return err;

@@ -24,9 +24,9 @@ static struct ash_error check_key(const char *key)
 
 	if (length && length <= MDM_LABEL_KEY_MAX && strspn(key, KEY_CHARACTERS) == length)
 		return ash_error_ok();
-	return ash_error_make(ASH_E_INVALID,
-			      "a label key must have 1 to %d letters, digits, '.', '_', '-' or '/'",
-			      MDM_LABEL_KEY_MAX);
+	return ash_error_invalid(
+		"labels", "a label key must have 1 to %d letters, digits, '.', '_', '-' or '/'",
+		MDM_LABEL_KEY_MAX);
 }
 
 static struct ash_error check_value(const struct mdm_state *st, const Pb__VolumeLabel *label)
@@ -34,14 +34,15 @@ static struct ash_error check_value(const struct mdm_state *st, const Pb__Volume
 	size_t length = 0;
 
 	if (strlen(label->value) > MDM_LABEL_VALUE_MAX || !ash_text_is_printable(label->value))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"labels",
 			"label \"%s\": a value may have up to %d bytes of printable UTF-8",
 			label->key, MDM_LABEL_VALUE_MAX);
 	while (label->value[length] >= ' ' && label->value[length] <= '~')
 		length++;
 	return label->value[length]
-		       ? mdm_gate_require(st, ASH_GATE_NAMES, "a label value that is not ASCII")
+		       ? ash_error_in("labels", mdm_gate_require(st, ASH_GATE_NAMES,
+								 "a label value that is not ASCII"))
 		       : ash_error_ok();
 }
 
@@ -49,8 +50,8 @@ static struct ash_error check_count(size_t count)
 {
 	if (count <= MDM_LABELS_MAX)
 		return ash_error_ok();
-	return ash_error_make(ASH_E_INVALID, "a volume may have %d labels, not %zu", MDM_LABELS_MAX,
-			      count);
+	return ash_error_invalid("labels", "a volume may have %d labels, not %zu", MDM_LABELS_MAX,
+				 count);
 }
 
 struct ash_error mdm_labels_check(const struct mdm_state *st, Pb__VolumeLabel *const *labels,
@@ -63,8 +64,8 @@ struct ash_error mdm_labels_check(const struct mdm_state *st, Pb__VolumeLabel *c
 		if (!ash_failed(&err))
 			err = check_value(st, labels[i]);
 		if (!ash_failed(&err) && contains(labels, i, labels[i]->key))
-			err = ash_error_make(ASH_E_INVALID, "label \"%s\" is given twice",
-					     labels[i]->key);
+			err = ash_error_invalid("labels", "label \"%s\" is given twice",
+						labels[i]->key);
 	}
 	return err;
 }
@@ -127,8 +128,8 @@ static struct ash_error label_check(const struct mdm_state *st, const void *body
 	for (size_t i = 0; i < c->n_remove && !ash_failed(&err); i++) {
 		err = check_key(c->remove[i]);
 		if (!ash_failed(&err) && contains(c->set, c->n_set, c->remove[i]))
-			err = ash_error_make(ASH_E_INVALID, "label \"%s\" is both set and removed",
-					     c->remove[i]);
+			err = ash_error_invalid("labels", "label \"%s\" is both set and removed",
+						c->remove[i]);
 	}
 	if (ash_failed(&err))
 		return err;

@@ -78,20 +78,20 @@ static struct ash_error check_sites(const Pb__Pool *then)
 	struct ash_error err = ash_error_ok();
 
 	if (then->n_sites == 1 || then->n_sites > ash_pool_replicas(then))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"sites|replicas",
 			"storage pool \"%s\": %s replicas cannot span %zu site%s; a stretched pool needs at least two sites and a replica for each",
 			then->name, mdm_replicas_word(then), then->n_sites,
 			then->n_sites == 1 ? "" : "s");
 	for (size_t i = 0; i < then->n_sites && !ash_failed(&err); i++)
 		err = mdm_pool_site(then, then->sites[i]) == (int)i
 			      ? mdm_check_site_name(then->sites[i])
-			      : ash_error_make(ASH_E_INVALID, "site \"%s\" is listed twice",
-					       then->sites[i]);
+			      : ash_error_invalid("sites", "site \"%s\" is listed twice",
+						  then->sites[i]);
 	if (!ash_failed(&err) && *then->preferred_site &&
 	    mdm_pool_site(then, then->preferred_site) < 0)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"preferred_site|sites",
 			"storage pool \"%s\": preferred site \"%s\" is not among the pool's sites",
 			then->name, then->preferred_site);
 	return err;
@@ -137,13 +137,14 @@ struct ash_error mdm_check_layout(const struct mdm_state *st, const Pb__Pool *po
 
 	if (!layout)
 		return ash_error_ok();
-	err = mdm_gate_require(st, ASH_GATE_REPLICAS, "choosing replicas or sites");
+	err = ash_error_in("replicas|sites|preferred_site",
+			   mdm_gate_require(st, ASH_GATE_REPLICAS, "choosing replicas or sites"));
 	if (ash_failed(&err))
 		return err;
 	if (layout->replicas &&
 	    (layout->replicas < ASH_REPLICAS_DEFAULT || layout->replicas > ASH_REPLICAS_MAX))
-		return ash_error_make(ASH_E_INVALID, "storage pool \"%s\": %u replicas; use 2 or 3",
-				      pool->name, layout->replicas);
+		return ash_error_invalid("replicas", "storage pool \"%s\": %u replicas; use 2 or 3",
+					 pool->name, layout->replicas);
 	err = check_sites(&then);
 	/* Relaxing a layout must stay possible after devices or a site have been lost. */
 	if (!ash_failed(&err) && mdm_layout_needs_more(pool, layout))

@@ -28,29 +28,28 @@ static struct ash_error sdc_check(const struct mdm_state *st, const void *body)
 	const Pb__Sdc *other;
 
 	if (!mdm_is_uuid(&c->guid))
-		return ash_error_make(ASH_E_INVALID,
-				      "SDC \"%s\": the GUID has %zu bytes, not 16; use --guid "
-				      "as the SDC prints it",
-				      c->name, c->guid.len);
+		return ash_error_invalid("guid",
+					 "SDC \"%s\": the GUID has %zu bytes, not 16; use --guid "
+					 "as the SDC prints it",
+					 c->name, c->guid.len);
 	if (ash_uuid_is_zero(c->guid.data))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"guid",
 			"SDC \"%s\": an all-zero GUID is invalid; use the --guid that the "
 			"SDC prints",
 			c->name);
 	if (strlen(c->address) > 255)
-		return ash_error_make(
-			ASH_E_INVALID,
-			"SDC \"%s\": the address has %zu characters; the limit is 255", c->name,
-			strlen(c->address));
+		return ash_error_invalid(
+			"address", "SDC \"%s\": the address has %zu characters; the limit is 255",
+			c->name, strlen(c->address));
 	if (c->temporary && !mdm_gate_enabled(st, ASH_GATE_TRANSFERS))
 		return mdm_gate_require(st, ASH_GATE_TRANSFERS, "a temporary SDC");
 	if (c->unclaimed && !mdm_gate_enabled(st, ASH_GATE_SETTINGS))
 		return mdm_gate_require(st, ASH_GATE_SETTINGS, "adding an SDC by its address");
 	other = mdm_find_sdc_guid(st, &c->guid);
 	if (other)
-		return ash_error_make(
-			ASH_E_EXISTS,
+		return ash_error_for(
+			"guid", ASH_E_EXISTS,
 			"SDC \"%s\": its GUID belongs to SDC \"%s\"; use that, or remove it first",
 			c->name, other->name);
 	return mdm_check_name(st, PB__KIND__KIND_SDC, c->name, 0, 0);
@@ -150,15 +149,16 @@ static struct ash_error map_check(const struct mdm_state *st, const void *body)
 	if (!mdm_sdc(st, c->sdc))
 		return mdm_no_such(PB__KIND__KIND_SDC, c->sdc);
 	if (vol->owner != (mdm_sdc_is_temporary(st, c->sdc) ? c->sdc : 0))
-		return ash_error_make(ASH_E_INVALID,
-				      "volume \"%s\" cannot be mapped to SDC \"%s\": the temporary "
-				      "objects of a transfer work only with each other",
-				      vol->name, SDC_NAME(st, c->sdc));
+		return ash_error_invalid(
+			"volume",
+			"volume \"%s\" cannot be mapped to SDC \"%s\": the temporary "
+			"objects of a transfer work only with each other",
+			vol->name, SDC_NAME(st, c->sdc));
 	if (mdm_find_mapping(st, c->volume, c->sdc))
-		return ash_error_make(ASH_E_EXISTS,
-				      "volume \"%s\" is already mapped to SDC \"%s\"; to change "
-				      "the mapping, see `ashlar mapping set --help`",
-				      vol->name, SDC_NAME(st, c->sdc));
+		return ash_error_for("sdc", ASH_E_EXISTS,
+				     "volume \"%s\" is already mapped to SDC \"%s\"; to change "
+				     "the mapping, see `ashlar mapping set --help`",
+				     vol->name, SDC_NAME(st, c->sdc));
 	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
 		if (m->volume == c->volume && !c->shared)
 			return ash_error_make(

@@ -38,7 +38,7 @@ struct ash_error mdm_map_mode_check(const struct mdm_state *st, const Pb__Mappin
 	struct ash_error err = c->exclusive ? check_only_mapping(st, m) : ash_error_ok();
 
 	if ((unsigned)c->read_only > PB__TOGGLE__TOGGLE_ON)
-		return ash_error_make(ASH_E_INVALID, "unknown access mode %d", c->read_only);
+		return ash_error_invalid("read_only", "unknown access mode %d", c->read_only);
 	if (!ash_failed(&err) && m->read_only && c->read_only == PB__TOGGLE__TOGGLE_OFF)
 		err = mdm_check_writable(st, mdm_volume(st, m->volume));
 	return err;
@@ -79,13 +79,12 @@ static struct ash_error move_check(const struct mdm_state *st, const void *body)
 	if (!mdm_sdc(st, c->from_sdc))
 		return mdm_no_such(PB__KIND__KIND_SDC, c->from_sdc);
 	if (c->from_sdc == c->sdc)
-		return ash_error_make(ASH_E_INVALID,
-				      "a mapping must move to another SDC than \"%s\"",
-				      sdc_name(st, c->sdc));
+		return ash_error_invalid("sdc", "a mapping must move to another SDC than \"%s\"",
+					 sdc_name(st, c->sdc));
 	if (!m)
-		return ash_error_make(ASH_E_NOT_FOUND,
-				      "volume \"%s\" is not mapped; run `ashlar volume map %s %s`",
-				      vol->name, vol->name, sdc_name(st, c->sdc));
+		return ash_error_for("volume", ASH_E_NOT_FOUND,
+				     "volume \"%s\" is not mapped; run `ashlar volume map %s %s`",
+				     vol->name, vol->name, sdc_name(st, c->sdc));
 	err = check_only_mapping(st, m);
 	if (ash_failed(&err) || m->sdc == c->from_sdc || m->sdc == c->sdc)
 		return err;

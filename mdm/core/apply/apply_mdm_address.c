@@ -20,22 +20,23 @@ static struct ash_error check_unused(const struct mdm_state *st, const char *add
 		if (!strcmp(m->client_address, address) || !strcmp(m->raft_address, address) ||
 		    find(m->extra_client_addresses, mdm_extra_addresses(m), address) >= 0 ||
 		    find(m->extra_raft_addresses, mdm_extra_addresses(m), address) >= 0)
-			return ash_error_make(ASH_E_EXISTS, "MDM \"%s\" already has the address %s",
-					      m->name, address);
+			return ash_error_for("client_address", ASH_E_EXISTS,
+					     "MDM \"%s\" already has the address %s", m->name,
+					     address);
 	return ash_error_ok();
 }
 
 static struct ash_error check_removal(const Pb__MdmMember *m, const char *address)
 {
 	if (!strcmp(m->client_address, address))
-		return ash_error_make(ASH_E_INVALID,
-				      "%s is the primary address of MDM \"%s\"; change it with "
-				      "`ashlar mdm replace` or `ashlar-mdm --readdress`",
-				      address, m->name);
+		return ash_error_invalid("client_address",
+					 "%s is the primary address of MDM \"%s\"; change it with "
+					 "`ashlar mdm replace` or `ashlar-mdm --readdress`",
+					 address, m->name);
 	if (find(m->extra_client_addresses, mdm_extra_addresses(m), address) < 0)
-		return ash_error_make(ASH_E_NOT_FOUND,
-				      "MDM \"%s\" has no address %s; see `ashlar mdm list`",
-				      m->name, address);
+		return ash_error_for("client_address", ASH_E_NOT_FOUND,
+				     "MDM \"%s\" has no address %s; see `ashlar mdm list`", m->name,
+				     address);
 	return ash_error_ok();
 }
 
@@ -54,8 +55,9 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 				      "MDM \"%s\" already has the maximum of %d addresses", m->name,
 				      MDM_ADDRESSES_MAX);
 	if (!strcmp(c->client_address, c->raft_address))
-		return ash_error_make(ASH_E_INVALID, "the client and Raft addresses are both %s",
-				      c->client_address);
+		return ash_error_invalid("raft_address",
+					 "the client and Raft addresses are both %s",
+					 c->client_address);
 	err = check_unused(st, c->client_address);
 	return ash_failed(&err) ? err : check_unused(st, c->raft_address);
 }

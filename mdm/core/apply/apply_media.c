@@ -10,7 +10,7 @@
 struct ash_error mdm_check_media(Pb__Media media)
 {
 	if (media > PB__MEDIA__MEDIA_HDD)
-		return ash_error_make(ASH_E_INVALID, "media type %d is unknown", (int)media);
+		return ash_error_invalid("media", "media type %d is unknown", (int)media);
 	return ash_error_ok();
 }
 
@@ -165,7 +165,7 @@ static void take_cache_state(struct mdm_state *st, Pb__Device *dev, const Pb__Me
 
 	if (has_new_path(share, r)) {
 		take_path(st, dev, r->path);
-		/* The next report ends a removal, so that whoever waits for it sees the path. */
+		/* The next report ends a removal, so that a waiting client sees the path. */
 		if (r->state == PB__CACHE_STATE__CACHE_RELEASED)
 			return;
 	}

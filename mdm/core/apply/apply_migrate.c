@@ -106,14 +106,15 @@ static struct ash_error check_target(const struct mdm_state *st, const Pb__Volum
 	struct ash_error err;
 
 	if (target == source)
-		return ash_error_make(ASH_E_EXISTS,
-				      "volume \"%s\" is already in storage pool \"%s\"", vol->name,
-				      target->name);
+		return ash_error_for("pool", ASH_E_EXISTS,
+				     "volume \"%s\" is already in storage pool \"%s\"", vol->name,
+				     target->name);
 	if (target->domain != source->domain)
-		return ash_error_make(ASH_E_INVALID,
-				      "volume \"%s\" cannot migrate to another protection domain; "
-				      "see `ashlar volume copy --help`",
-				      vol->name);
+		return ash_error_invalid(
+			"pool",
+			"volume \"%s\" cannot migrate to another protection domain; "
+			"see `ashlar volume copy --help`",
+			vol->name);
 	if (source->require_encryption && !target->require_encryption && !allow_unencrypted)
 		return ash_error_make(
 			ASH_E_STATE,

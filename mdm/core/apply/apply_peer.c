@@ -62,8 +62,8 @@ static struct ash_error check_name(const struct mdm_state *st, const char *name,
 	const Pb__Peer *other = mdm_remote_named(st, name);
 
 	if (other && other != self)
-		return ash_error_make(ASH_E_EXISTS,
-				      "peer \"%s\" already exists; choose another name", name);
+		return ash_error_for("name", ASH_E_EXISTS,
+				     "peer \"%s\" already exists; choose another name", name);
 	return ash_name_check("peer", name);
 }
 
@@ -75,21 +75,20 @@ static struct ash_error check_remote(const struct mdm_state *st, const Pb__Peer 
 	const Pb__Peer *known = mdm_remote_of_system(st, &remote->system);
 
 	if (!mdm_is_uuid(&remote->system) || remote->key.len != ASH_KEY_BYTES)
-		return ash_error_make(ASH_E_INVALID, "the peer's identity is malformed");
+		return ash_error_invalid("token", "the peer's identity is malformed");
 	if (mdm_bytes_equal(&remote->system, &st->system->uuid))
-		return ash_error_make(ASH_E_INVALID,
-				      "the token is from this cluster; give it to the other one");
+		return ash_error_invalid(
+			"token", "the token is from this cluster; give it to the other one");
 	for (size_t i = 0; i < r->n_peers; i++)
 		if (r->peers[i] != known && mdm_bytes_equal(&r->peers[i]->key, &remote->key))
 			known = r->peers[i];
 	if (known &&
 	    (strcmp(known->name, name) != 0 || !mdm_bytes_equal(&known->system, &remote->system)))
-		return ash_error_make(
-			ASH_E_EXISTS,
-			"that cluster is already known as peer \"%s\"; to pair again, "
-			"use this name with `ashlar peer token --name` or `ashlar "
-			"peer add`",
-			known->name);
+		return ash_error_for("name", ASH_E_EXISTS,
+				     "that cluster is already known as peer \"%s\"; to pair again, "
+				     "use this name with `ashlar peer token --name` or `ashlar "
+				     "peer add`",
+				     known->name);
 	if (!known && r->n_peers >= ASH_PEERS_MAX)
 		return ash_error_make(ASH_E_CAPACITY, "a cluster has at most %d peers",
 				      ASH_PEERS_MAX);
@@ -201,10 +200,9 @@ static struct ash_error check_add(const struct mdm_state *st, const Pb__CmdPeer 
 	struct ash_error err;
 
 	if (!remote)
-		return ash_error_make(
-			ASH_E_INVALID,
-			"that is not a peer token; get one with `ashlar peer token` on "
-			"the other cluster");
+		return ash_error_invalid(
+			"token", "that is not a peer token; get one with `ashlar peer token` on "
+				 "the other cluster");
 	err = check_remote(st, remote, c->name);
 	ash_pb_free(remote);
 	return err;
@@ -220,8 +218,8 @@ static struct ash_error peer_check(const struct mdm_state *st, const void *body)
 	if (ash_failed(&err))
 		return err;
 	if (c->bytes_per_s && c->bytes_per_s < ASH_PEER_RATE_MIN)
-		return ash_error_make(ASH_E_INVALID,
-				      "the bandwidth limit is below 64 KiB/s; use 0 for no limit");
+		return ash_error_invalid(
+			"bytes_per_s", "the bandwidth limit is below 64 KiB/s; use 0 for no limit");
 	if (c->op == OP(TOKEN) && c->token.len != ASH_PEER_SECRET_BYTES)
 		return ash_error_make(ASH_E_INVALID, "the token's secret is malformed");
 	if (c->op == OP(TOKEN))

@@ -19,9 +19,9 @@
 static struct ash_error check_spare(const char *name, uint32_t pct)
 {
 	if (pct > SPARE_PCT_MAX)
-		return ash_error_make(ASH_E_INVALID,
-				      "storage pool \"%s\": spare of %u %% is outside 0..%d %%",
-				      name, pct, SPARE_PCT_MAX);
+		return ash_error_invalid("spare_pct",
+					 "storage pool \"%s\": spare of %u %% is outside 0..%d %%",
+					 name, pct, SPARE_PCT_MAX);
 	return ash_error_ok();
 }
 
@@ -45,8 +45,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		return err;
 	if (c->pg_count && (c->pg_count < MDM_PG_MIN || c->pg_count > MDM_PG_MAX ||
 			    (c->pg_count & (c->pg_count - 1))))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"pg_count",
 			"storage pool \"%s\": %u PGs; use a power of two from %d to %d "
 			"(default %u)",
 			c->name, c->pg_count, MDM_PG_MIN, MDM_PG_MAX, default_pgs());
@@ -130,18 +130,18 @@ static struct ash_error check_spare_fits(const struct mdm_state *st, const Pb__P
 	mdm_capacity(st, pool, pct, &cap);
 	if (cap.thick <= cap.usable)
 		return err;
-	return ash_error_make(ASH_E_CAPACITY,
-			      "storage pool \"%s\": with %u %% spare %s would be usable, but thick "
-			      "volumes hold %s; add devices or choose less spare",
-			      pool->name, pct, ash_size_format(cap.usable, usable, sizeof(usable)),
-			      ash_size_format(cap.thick, thick, sizeof(thick)));
+	return ash_error_for("spare_pct", ASH_E_CAPACITY,
+			     "storage pool \"%s\": with %u %% spare %s would be usable, but thick "
+			     "volumes hold %s; add devices or choose less spare",
+			     pool->name, pct, ash_size_format(cap.usable, usable, sizeof(usable)),
+			     ash_size_format(cap.thick, thick, sizeof(thick)));
 }
 
 static struct ash_error check_budget(const Pb__Pool *pool, const Pb__Budget *b)
 {
 	if (b->slow_times == 1 || (b->slow_times && !b->slow_s))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"slow_times|slow_s",
 			"storage pool \"%s\": an eviction threshold of %u times slower for "
 			"%u s is too low; use at least 2 and 1, or 0 times to disable it",
 			pool->name, b->slow_times, b->slow_s);
@@ -167,9 +167,9 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (!ash_failed(&err) && *c->name)
 		err = mdm_check_name(st, PB__KIND__KIND_POOL, c->name, pool->domain, pool->id);
 	if (!ash_failed(&err) && c->rebuild)
-		err = check_policy(st, pool, "rebuild", c->rebuild);
+		err = ash_error_in("rebuild", check_policy(st, pool, "rebuild", c->rebuild));
 	if (!ash_failed(&err) && c->rebalance)
-		err = check_policy(st, pool, "rebalance", c->rebalance);
+		err = ash_error_in("rebalance", check_policy(st, pool, "rebalance", c->rebalance));
 	if (!ash_failed(&err))
 		err = mdm_check_pool_media(st, pool, c->media);
 	if (!ash_failed(&err) && c->n_unchanged)
@@ -182,8 +182,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		return err;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id)
-			return ash_error_make(
-				ASH_E_STATE,
+			return ash_error_for(
+				"zero_padding", ASH_E_STATE,
 				"storage pool \"%s\": zero padding can be changed only while the pool "
 				"has no device, and it has \"%s\"",
 				pool->name, dev->name);

@@ -140,8 +140,8 @@ static struct ash_error check_initiators(const struct mdm_state *st, const Pb__C
 	size_t count = pub ? pub->n_initiators : 0;
 
 	if (!c->n_initiators)
-		return ash_error_make(ASH_E_INVALID,
-				      "name at least one initiator with --initiator");
+		return ash_error_invalid("initiators",
+					 "name at least one initiator with --initiator");
 	for (size_t i = 0; i < c->n_initiators; i++) {
 		const Pb__Initiator merged = with_kept_settings(pub, c, i), *initiator = &merged;
 		struct ash_error err = mdm_check_initiator(c->protocol, initiator);
@@ -164,8 +164,8 @@ static struct ash_error check_initiators(const struct mdm_state *st, const Pb__C
 				"--insecure",
 				initiator->name);
 		if (known && pub->initiators[at]->secret.len)
-			return ash_error_make(
-				ASH_E_INVALID,
+			return ash_error_invalid(
+				"initiators",
 				"initiator %s has a secret; add --secret-file, or remove "
 				"the secret with --insecure",
 				initiator->name);
@@ -195,11 +195,11 @@ static struct ash_error check_options(const struct mdm_state *st, const Pb__CmdP
 	if (!c->physical_block_bytes && !c->naa)
 		return ash_error_ok();
 	if (c->protocol != PB__TARGET_PROTOCOL__TARGET_ISCSI)
-		return ash_error_make(ASH_E_INVALID,
-				      "--physical-block and --naa apply only to iSCSI");
+		return ash_error_invalid("physical_block_bytes|naa",
+					 "--physical-block and --naa apply only to iSCSI");
 	if ((block && block != 4096) || (naa && naa != 3))
-		return ash_error_make(ASH_E_INVALID,
-				      "--physical-block is 512 or 4096, and --naa is 6 or 3");
+		return ash_error_invalid("physical_block_bytes|naa",
+					 "--physical-block is 512 or 4096, and --naa is 6 or 3");
 	if (pub && ((c->physical_block_bytes && block != pub->physical_block_bytes) ||
 		    (c->naa && naa != pub->naa)))
 		return ash_error_make(
@@ -220,7 +220,7 @@ static struct ash_error publish_check(const struct mdm_state *st, const void *bo
 		return mdm_no_such(PB__KIND__KIND_VOLUME, c->volume);
 	if (c->protocol != PB__TARGET_PROTOCOL__TARGET_ISCSI &&
 	    c->protocol != PB__TARGET_PROTOCOL__TARGET_NVME_TCP)
-		return ash_error_make(ASH_E_INVALID, "unknown protocol %d", c->protocol);
+		return ash_error_invalid("protocol", "unknown protocol %d", c->protocol);
 	if (pub && pub->protocol != c->protocol)
 		return mdm_check_unpublished(st, c->volume);
 	if (pub && !pub->read_only != !c->read_only)
@@ -355,8 +355,8 @@ static struct ash_error unpublish_check(const struct mdm_state *st, const void *
 		return mdm_not_published(st, c->volume);
 	for (size_t i = 0; i < c->n_initiators; i++)
 		if (find_initiator(pub, c->initiators[i]) == pub->n_initiators)
-			return ash_error_make(
-				ASH_E_NOT_FOUND,
+			return ash_error_for(
+				"initiators", ASH_E_NOT_FOUND,
 				"volume \"%s\" is not published to %.223s; see `ashlar "
 				"target show %s`",
 				volume_name(st, c->volume), c->initiators[i],

@@ -22,15 +22,15 @@ struct ash_error mdm_check_pool_growth(const struct mdm_state *st, const Pb__Cmd
 	if (!c->pg_count && !c->auto_pgs)
 		return ash_error_ok();
 	if (c->pg_count && c->pg_count < pool->pg_count)
-		return ash_error_make(ASH_E_INVALID,
-				      "storage pool \"%s\" has %u PGs, and the count can only grow",
-				      pool->name, pool->pg_count);
+		return ash_error_invalid(
+			"pg_count", "storage pool \"%s\" has %u PGs, and the count can only grow",
+			pool->name, pool->pg_count);
 	if (c->pg_count > MDM_PG_MAX || (c->pg_count & (c->pg_count - 1)))
-		return ash_error_make(
-			ASH_E_INVALID,
-			"storage pool \"%s\": %u PGs; use a power of two from %u to %d", pool->name,
-			c->pg_count, pool->pg_count, MDM_PG_MAX);
-	return mdm_gate_require(st, ASH_GATE_LAYOUT, "changing the PG count");
+		return ash_error_invalid(
+			"pg_count", "storage pool \"%s\": %u PGs; use a power of two from %u to %d",
+			pool->name, c->pg_count, pool->pg_count, MDM_PG_MAX);
+	return ash_error_in("pg_count",
+			    mdm_gate_require(st, ASH_GATE_LAYOUT, "changing the PG count"));
 }
 
 /* ---------------------------------------------------------------- conditions */

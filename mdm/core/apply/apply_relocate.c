@@ -51,13 +51,14 @@ static struct ash_error reinstall_check(const struct mdm_state *st, const void *
 			"SDS \"%s\" is up; only one that is down can get a new identity",
 			sds->name);
 	if (strlen(c->address) >= 64)
-		return ash_error_make(ASH_E_INVALID, "the address is too long; use IP:PORT");
+		return ash_error_invalid("address", "the address is too long; use IP:PORT");
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, other)
 		if (other != sds && *c->address &&
 		    (!strcmp(other->control_address, c->address) ||
 		     mdm_extra_address_owner(st, c->address) == other))
-			return ash_error_make(ASH_E_EXISTS, "address %s belongs to SDS \"%s\"",
-					      c->address, other->name);
+			return ash_error_for("address", ASH_E_EXISTS,
+					     "address %s belongs to SDS \"%s\"", c->address,
+					     other->name);
 	return err;
 }
 
@@ -138,8 +139,8 @@ static struct ash_error fault_set_check(const struct mdm_state *st, const void *
 	if (!to)
 		return mdm_no_such(PB__KIND__KIND_FAULT_SET, c->fault_set);
 	if (to->domain != sds->domain)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"fault_set",
 			"fault set \"%s\" and SDS \"%s\" are in different protection domains",
 			to->name, sds->name);
 	err = check_capacity(st, PB__KIND__KIND_SDS, sds->id, to->id);
@@ -191,20 +192,20 @@ static struct ash_error check_target(const struct mdm_state *st, const Pb__Devic
 	if (ash_failed(&err))
 		return err;
 	if (to->domain != mdm_pool(st, dev->pool)->domain)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"sds",
 			"SDS \"%s\" is in another protection domain; remove device \"%s\" and add it there empty",
 			to->name, dev->name);
 	if (to->leaving)
 		return ash_error_make(ASH_E_STATE, "SDS \"%s\" is being removed", to->name);
 	if (*path != '/' || strlen(path) > 255)
-		return ash_error_make(ASH_E_INVALID,
-				      "--path must be absolute and have at most 255 characters");
+		return ash_error_invalid("path",
+					 "--path must be absolute and have at most 255 characters");
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, other)
 		if (other != dev && other->sds == to->id && mdm_device_usable(st, other) &&
 		    !strcmp(other->path, path))
-			return ash_error_make(
-				ASH_E_EXISTS,
+			return ash_error_for(
+				"path", ASH_E_EXISTS,
 				"%s of SDS \"%s\" is device \"%s\"; give the disk's new --path",
 				path, to->name, other->name);
 	if (mdm_device_needed(st, dev))

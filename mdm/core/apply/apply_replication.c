@@ -14,9 +14,9 @@ struct ash_error mdm_check_group_name(const struct mdm_state *st, const char *na
 	const Pb__ReplicationGroup *other = mdm_group_named(st, name);
 
 	if (other && other->id != self)
-		return ash_error_make(
-			ASH_E_EXISTS,
-			"replication group \"%s\" already exists; choose another name", name);
+		return ash_error_for("name", ASH_E_EXISTS,
+				     "replication group \"%s\" already exists; choose another name",
+				     name);
 	if (!self && mdm_replication(st)->n_groups >= ASH_REPLICATION_GROUPS_MAX)
 		return ash_error_make(ASH_E_CAPACITY, "a cluster has at most %d replication groups",
 				      ASH_REPLICATION_GROUPS_MAX);
@@ -26,12 +26,11 @@ struct ash_error mdm_check_group_name(const struct mdm_state *st, const char *na
 struct ash_error mdm_check_group_settings(uint32_t rpo_s, uint32_t keep, const char *pool)
 {
 	if (rpo_s && (rpo_s < ASH_RPO_MIN_S || rpo_s > ASH_RPO_MAX_S))
-		return ash_error_make(ASH_E_INVALID, "the RPO must be %d s to 30 days",
-				      ASH_RPO_MIN_S);
+		return ash_error_invalid("rpo_s", "the RPO must be %d s to 30 days", ASH_RPO_MIN_S);
 	if (keep > ASH_REPLICATION_KEEP_MAX)
-		return ash_error_make(ASH_E_INVALID, "a target keeps 1 to %d recovery points",
-				      ASH_REPLICATION_KEEP_MAX);
-	return *pool ? ash_name_check("storage pool", pool) : ash_error_ok();
+		return ash_error_invalid("keep", "a target keeps 1 to %d recovery points",
+					 ASH_REPLICATION_KEEP_MAX);
+	return *pool ? ash_error_in("pool", ash_name_check("storage pool", pool)) : ash_error_ok();
 }
 
 Pb__ReplicationGroup *mdm_group_add(struct mdm_state *st, const char *name, uint64_t uid,
@@ -74,24 +73,24 @@ static struct ash_error check_new_member(const struct mdm_state *st, const Pb__C
 	if (!vol || vol->owner)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, m->volume);
 	if (other)
-		return ash_error_make(ASH_E_EXISTS,
-				      "volume \"%s\" already belongs to replication group \"%s\"",
-				      vol->name, other->name);
+		return ash_error_for("members", ASH_E_EXISTS,
+				     "volume \"%s\" already belongs to replication group \"%s\"",
+				     vol->name, other->name);
 	if (vol->policy || vol->secure_until_unix_s || mdm_group_of_snapshot(st, vol->id))
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"members",
 			"\"%s\" is a secure snapshot or one that expires; replicate its volume "
 			"or a clone, or use `ashlar snapshot export`",
 			vol->name);
 	if (strlen(m->label) > ASH_NAME_MAX)
-		return ash_error_make(ASH_E_INVALID, "the name of the pair is too long");
+		return ash_error_invalid("members", "the name of the pair is too long");
 	for (size_t i = 0; i < at; i++)
 		if (c->members[i]->volume == m->volume ||
 		    !strcmp(target_name(st, c->members[i]), target_name(st, m)))
-			return ash_error_make(ASH_E_INVALID,
-					      "volume \"%s\" or its target name is given twice",
-					      vol->name);
-	return ash_name_check("target volume", target_name(st, m));
+			return ash_error_invalid("members",
+						 "volume \"%s\" or its target name is given twice",
+						 vol->name);
+	return ash_error_in("members", ash_name_check("target volume", target_name(st, m)));
 }
 
 static struct ash_error check_new_members(const struct mdm_state *st, const Pb__CmdReplication *c,
@@ -100,8 +99,8 @@ static struct ash_error check_new_members(const struct mdm_state *st, const Pb__
 	struct ash_error err = ash_error_ok();
 
 	if (c->n_members + present > MDM_GROUP_MAX)
-		return ash_error_make(ASH_E_INVALID, "a replication group has at most %d volumes",
-				      MDM_GROUP_MAX);
+		return ash_error_invalid("members", "a replication group has at most %d volumes",
+					 MDM_GROUP_MAX);
 	for (size_t i = 0; i < c->n_members && !ash_failed(&err); i++)
 		err = check_new_member(st, c, i);
 	return err;
@@ -133,8 +132,9 @@ static struct ash_error check_removal(const struct mdm_state *st, const Pb__Repl
 	for (size_t i = 0; i < c->n_members; i++)
 		if (!ASH_PB_FIND(g, members, volume, c->members[i]->volume) &&
 		    !mdm_group_lists_unprotected(g, c->members[i]->volume))
-			return ash_error_make(
-				ASH_E_NOT_FOUND, "volume \"%s\" is not in replication group \"%s\"",
+			return ash_error_for(
+				"members", ASH_E_NOT_FOUND,
+				"volume \"%s\" is not in replication group \"%s\"",
 				mdm_name(st, PB__KIND__KIND_VOLUME, c->members[i]->volume),
 				g->name);
 	return ash_error_ok();
@@ -197,10 +197,10 @@ static struct ash_error check_create(const struct mdm_state *st, const Pb__Repli
 	struct ash_error err = mdm_check_group_name(st, c->name, 0);
 
 	if (!mdm_remote(st, c->peer))
-		return ash_error_make(ASH_E_NOT_FOUND,
-				      "there is no such peer; see `ashlar peer list`");
+		return ash_error_for("peer", ASH_E_NOT_FOUND,
+				     "there is no such peer; see `ashlar peer list`");
 	if (!c->rpo_s)
-		return ash_error_make(ASH_E_INVALID, "a replication group needs an RPO");
+		return ash_error_invalid("rpo_s", "a replication group needs an RPO");
 	if (ASH_PB_FIND(mdm_replication(st), groups, uid, c->request))
 		return ash_error_make(ASH_E_EXISTS, "this request has already been carried out");
 	return ash_failed(&err) ? err : check_new_members(st, c, 0);

@@ -63,8 +63,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (c->fault_set && !fs)
 		return mdm_no_such(PB__KIND__KIND_FAULT_SET, c->fault_set);
 	if (fs && fs->domain != c->domain)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"fault_set",
 			"fault set \"%s\" is in protection domain \"%s\", not \"%s\"; name a fault "
 			"set of the SDS's own domain",
 			fs->name, mdm_name(st, PB__KIND__KIND_DOMAIN, fs->domain),
@@ -73,13 +73,13 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		return ash_error_make(ASH_E_INVALID, "SDS \"%s\": the UUID has %zu bytes, not 16",
 				      c->name, c->uuid.len);
 	if (strlen(c->control_address) > 240)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"control_address",
 			"SDS \"%s\": the address has %zu characters; the limit is 240", c->name,
 			strlen(c->control_address));
 	if (!c->uuid.len && !*c->control_address)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"control_address",
 			"SDS \"%s\": neither address nor UUID is given; use --address "
 			"HOST[:PORT], where it listens for data",
 			c->name);
@@ -92,8 +92,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (!other)
 		other = mdm_extra_address_owner(st, address);
 	if (other)
-		return ash_error_make(
-			ASH_E_EXISTS,
+		return ash_error_for(
+			"control_address", ASH_E_EXISTS,
 			"SDS \"%s\": address %s belongs to SDS \"%s\"; remove that or use "
 			"another address; if that server was reinstalled, run `ashlar sds reinstall %s`",
 			c->name, address, other->name, other->name);

@@ -18,8 +18,8 @@ static bool is_taken(const struct mdm_state *st, const char *serial)
 struct ash_error mdm_serial_check(const struct mdm_state *st, const char *serial)
 {
 	if (strlen(serial) > ASH_SERIAL_MAX || ash_name_check("", serial).code)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"serial",
 			"a serial number has 1 to %d characters of A-Z a-z 0-9 . _ -, "
 			"and begins with a letter or digit",
 			ASH_SERIAL_MAX);

@@ -32,9 +32,8 @@ static struct ash_error shutdown_check(const struct mdm_state *st, const void *b
 	if ((unsigned)c->op > OP(RESTARTED))
 		return ash_error_make(ASH_E_INVALID, "unknown shutdown operation %d", (int)c->op);
 	if (c->op == OP(BEGIN) && (!c->seconds || c->seconds > WINDOW_MAX_S))
-		return ash_error_make(ASH_E_INVALID,
-				      "a shutdown window of %u s is outside 1 s to 1 day",
-				      c->seconds);
+		return ash_error_invalid(
+			"seconds", "a shutdown window of %u s is outside 1 s to 1 day", c->seconds);
 	if (c->op == OP(COUNT_DOWN) && (!c->version || c->version != st->system->shutdown_version))
 		return ash_error_make(ASH_E_STALE, "that shutdown is no longer pending");
 	return ash_error_ok();

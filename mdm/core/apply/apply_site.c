@@ -9,8 +9,8 @@
 struct ash_error mdm_check_site_name(const char *site)
 {
 	if (!strcmp(site, "none"))
-		return ash_error_make(ASH_E_INVALID, "\"none\" cannot be the name of a site");
-	return ash_name_check("site", site);
+		return ash_error_invalid("site|sites", "\"none\" cannot be the name of a site");
+	return ash_error_in("site|sites", ash_name_check("site", site));
 }
 
 static struct ash_error site_check(const struct mdm_state *st, const void *body)

@@ -15,8 +15,8 @@
 static struct ash_error check_duration(uint64_t seconds)
 {
 	if (seconds > MDM_DURATION_MAX_S)
-		return ash_error_make(ASH_E_INVALID,
-				      "the retention is above the limit of 10 years");
+		return ash_error_invalid("secure_s",
+					 "the retention is above the limit of 10 years");
 	return ash_error_ok();
 }
 
@@ -49,8 +49,8 @@ static struct ash_error check_labels(const struct mdm_state *st, const char *nam
 				     const char *origin)
 {
 	if (strlen(origin) > ORIGIN_MAX)
-		return ash_error_make(ASH_E_INVALID, "the origin is longer than %d bytes",
-				      ORIGIN_MAX);
+		return ash_error_invalid("origin", "the origin is longer than %d bytes",
+					 ORIGIN_MAX);
 	return *name ? mdm_check_name(st, PB__KIND__KIND_VOLUME, name, 0, 0) : ash_error_ok();
 }
 
@@ -84,8 +84,8 @@ static struct ash_error check_source(const struct mdm_state *st, const Pb__CmdSn
 	if (!*def->publish_as && (!vol->owner || vol->owner == c->owner))
 		return ash_error_ok();
 	if (!*def->publish_as)
-		return ash_error_make(ASH_E_INVALID, "volume \"%s\" belongs to a transfer",
-				      vol->name);
+		return ash_error_invalid("volume", "volume \"%s\" belongs to a transfer",
+					 vol->name);
 	if (!vol->owner || c->owner || c->n_defs != 1 || !*def->name ||
 	    !strcmp(def->name, def->publish_as))
 		return ash_error_make(ASH_E_INVALID,
@@ -108,11 +108,10 @@ static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnaps
 		return ash_error_make(ASH_E_STALE, "volume \"%s\" has left the policy", vol->name);
 	for (size_t i = 0; i < at; i++) {
 		if (c->defs[i]->volume == def->volume)
-			return ash_error_make(ASH_E_INVALID, "volume \"%s\" is given twice",
-					      vol->name);
+			return ash_error_invalid("defs", "volume \"%s\" is given twice", vol->name);
 		if (*def->name && !strcmp(c->defs[i]->name, def->name))
-			return ash_error_make(ASH_E_EXISTS, "the name \"%s\" is given twice",
-					      def->name);
+			return ash_error_for("defs", ASH_E_EXISTS, "the name \"%s\" is given twice",
+					     def->name);
 	}
 	err = check_labels(st, def->name, def->origin);
 	if (!ash_failed(&err))
@@ -131,8 +130,8 @@ struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSna
 	if (c->replication)
 		return mdm_check_replication_cut(st, c);
 	if (!c->n_defs || c->n_defs > MDM_GROUP_MAX)
-		return ash_error_make(ASH_E_INVALID, "a snapshot needs 1 to %d volumes, not %zu",
-				      MDM_GROUP_MAX, c->n_defs);
+		return ash_error_invalid("defs", "a snapshot needs 1 to %d volumes, not %zu",
+					 MDM_GROUP_MAX, c->n_defs);
 	if (c->policy && (!policy || policy->paused || policy->slot_unix_s >= c->slot_unix_s))
 		return ash_error_make(ASH_E_STALE, "the policy no longer needs this snapshot");
 	if (!ash_failed(&err))
@@ -280,10 +279,11 @@ struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRever
 	if (!vol || !source)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, source ? c->volume : c->source);
 	if (vol == source || vol->vtree != source->vtree)
-		return ash_error_make(ASH_E_INVALID,
-				      "volume \"%s\" cannot be reverted to \"%s\": the source must "
-				      "be another volume of its vtree; see `ashlar snapshot list`",
-				      vol->name, source->name);
+		return ash_error_invalid(
+			"source",
+			"volume \"%s\" cannot be reverted to \"%s\": the source must "
+			"be another volume of its vtree; see `ashlar snapshot list`",
+			vol->name, source->name);
 	if (!ash_failed(&err))
 		err = mdm_check_writable(st, vol);
 	if (!ash_failed(&err) && source->size > vol->size)
@@ -350,15 +350,15 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (!vol)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, c->volume);
 	if (c->locked && !vol->policy)
-		return ash_error_make(ASH_E_INVALID,
-				      "\"%s\" belongs to no snapshot policy, so it has no lock",
-				      vol->name);
+		return ash_error_invalid("locked",
+					 "\"%s\" belongs to no snapshot policy, so it has no lock",
+					 vol->name);
 	if (c->secure_s && (vol->type == PB__VOLUME_TYPE__VOLUME_BASE || vol->owner))
-		return ash_error_make(ASH_E_INVALID, "\"%s\" is no snapshot and cannot be secured",
-				      vol->name);
+		return ash_error_invalid("secure_s", "\"%s\" is no snapshot and cannot be secured",
+					 vol->name);
 	if (c->secure_s && mdm_group_of_member(st, vol->id))
-		return ash_error_make(ASH_E_INVALID, "\"%s\" is replicated and cannot be secured",
-				      vol->name);
+		return ash_error_invalid("secure_s", "\"%s\" is replicated and cannot be secured",
+					 vol->name);
 	if (writer && (c->secure_s || c->read_only == PB__TOGGLE__TOGGLE_ON))
 		return ash_error_make(
 			ASH_E_IN_USE,

@@ -41,10 +41,10 @@ static struct ash_error check_schedule(const struct mdm_state *st, const Pb__Cmd
 		return c->schedule ? mdm_gate_require(st, ASH_GATE_SCHEDULES, "a time of day")
 				   : ash_error_ok();
 	if (c->schedule || !policy)
-		return ash_error_make(ASH_E_INVALID, "%s", why);
-	return ash_error_make(ASH_E_INVALID,
-			      "%s; first run `ashlar snapshot-policy set %s --at none`", why,
-			      policy->name);
+		return ash_error_invalid("schedule", "%s", why);
+	return ash_error_invalid("interval_s",
+				 "%s; first run `ashlar snapshot-policy set %s --at none`", why,
+				 policy->name);
 }
 
 static struct ash_error check_settings(const struct mdm_state *st, const Pb__CmdSnapshotPolicy *c)
@@ -54,7 +54,7 @@ static struct ash_error check_settings(const struct mdm_state *st, const Pb__Cmd
 	struct ash_error err;
 
 	if ((create && !c->interval_s) || c->interval_s > MDM_DURATION_MAX_S)
-		return ash_error_make(ASH_E_INVALID, "the interval must be 1 s to 10 years");
+		return ash_error_invalid("interval_s", "the interval must be 1 s to 10 years");
 	err = check_schedule(st, c);
 	if (ash_failed(&err))
 		return err;
@@ -63,10 +63,11 @@ static struct ash_error check_settings(const struct mdm_state *st, const Pb__Cmd
 		total += c->keep[i];
 	}
 	if (!valid || c->n_keep > LEVELS_MAX || total > KEEP_MAX)
-		return ash_error_make(ASH_E_INVALID,
-				      "a policy has 1 to %d retention levels, which keep at least "
-				      "one snapshot each and at most %d in total",
-				      LEVELS_MAX, KEEP_MAX);
+		return ash_error_invalid(
+			"keep",
+			"a policy has 1 to %d retention levels, which keep at least "
+			"one snapshot each and at most %d in total",
+			LEVELS_MAX, KEEP_MAX);
 	if (!create && !*c->name)
 		return ash_error_ok();
 	return mdm_check_name(st, PB__KIND__KIND_SNAPSHOT_POLICY, c->name, 0,
@@ -83,16 +84,16 @@ static struct ash_error check_source(const struct mdm_state *st, const Pb__CmdSn
 	if (c->action == ACTION(REMOVE_VOLUME)) {
 		if (vol->source_policy == policy->id)
 			return ash_error_ok();
-		return ash_error_make(ASH_E_NOT_FOUND,
-				      "volume \"%s\" is not in snapshot policy \"%s\"", vol->name,
-				      policy->name);
+		return ash_error_for("volume", ASH_E_NOT_FOUND,
+				     "volume \"%s\" is not in snapshot policy \"%s\"", vol->name,
+				     policy->name);
 	}
 	if (vol->source_policy || vol->policy)
-		return ash_error_make(ASH_E_EXISTS,
-				      "volume \"%s\" already belongs to snapshot policy \"%s\"",
-				      vol->name,
-				      mdm_name(st, PB__KIND__KIND_SNAPSHOT_POLICY,
-					       vol->policy ? vol->policy : vol->source_policy));
+		return ash_error_for("volume", ASH_E_EXISTS,
+				     "volume \"%s\" already belongs to snapshot policy \"%s\"",
+				     vol->name,
+				     mdm_name(st, PB__KIND__KIND_SNAPSHOT_POLICY,
+					      vol->policy ? vol->policy : vol->source_policy));
 	if (count_sources(st, policy->id) >= MDM_GROUP_MAX)
 		return ash_error_make(ASH_E_CAPACITY,
 				      "snapshot policy \"%s\" has reached the limit of %d volumes",

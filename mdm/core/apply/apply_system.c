@@ -23,8 +23,8 @@ struct ash_error mdm_check_members(Pb__MdmMember **members, size_t count)
 	size_t managers = 0;
 
 	if (!count || count > MEMBERS_MAX)
-		return ash_error_make(ASH_E_INVALID, "%zu MDMs are given; a system has 1 to %d",
-				      count, MEMBERS_MAX);
+		return ash_error_invalid("add", "%zu MDMs are given; a system has 1 to %d", count,
+					 MEMBERS_MAX);
 	for (size_t i = 0; i < count; i++) {
 		struct ash_error err = ash_name_check("MDM", members[i]->name);
 
@@ -37,19 +37,19 @@ struct ash_error mdm_check_members(Pb__MdmMember **members, size_t count)
 		for (size_t k = 0; k < i; k++) {
 			if (members[k]->id == members[i]->id ||
 			    !strcmp(members[k]->name, members[i]->name))
-				return ash_error_make(ASH_E_EXISTS, "MDM \"%s\" is given twice",
-						      members[i]->name);
+				return ash_error_for("name", ASH_E_EXISTS,
+						     "MDM \"%s\" is given twice", members[i]->name);
 			if (*members[i]->raft_address &&
 			    !strcmp(members[k]->raft_address, members[i]->raft_address))
-				return ash_error_make(ASH_E_EXISTS,
-						      "MDMs \"%s\" and \"%s\" have one address, %s",
-						      members[k]->name, members[i]->name,
-						      members[i]->raft_address);
+				return ash_error_for("raft_address", ASH_E_EXISTS,
+						     "MDMs \"%s\" and \"%s\" have one address, %s",
+						     members[k]->name, members[i]->name,
+						     members[i]->raft_address);
 		}
 	}
 	if (!managers)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"remove_ids",
 			"only tie-breakers given; a system needs at least one manager");
 	return ash_error_ok();
 }

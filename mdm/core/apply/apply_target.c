@@ -24,9 +24,9 @@ static struct ash_error no_such_node(const struct mdm_state *st, uint64_t sdc)
 {
 	if (!mdm_sdc(st, sdc))
 		return mdm_no_such(PB__KIND__KIND_SDC, sdc);
-	return ash_error_make(ASH_E_NOT_FOUND,
-			      "SDC \"%s\" is not a target node; see `ashlar target list-nodes`",
-			      node_name(st, sdc));
+	return ash_error_for("sdc", ASH_E_NOT_FOUND,
+			     "SDC \"%s\" is not a target node; see `ashlar target list-nodes`",
+			     node_name(st, sdc));
 }
 
 /* ---------------------------------------------------------------- nodes */

@@ -19,10 +19,10 @@ static struct ash_error thresholds_check(const struct mdm_state *st, const void 
 	if (c->pool && !mdm_pool(st, c->pool))
 		return mdm_no_such(PB__KIND__KIND_POOL, c->pool);
 	if (t.high_pct >= t.critical_pct || t.critical_pct > 99)
-		return ash_error_make(ASH_E_INVALID,
-				      "the high threshold (%u%%) must be below the critical one "
-				      "(%u%%), and that below 100%%",
-				      t.high_pct, t.critical_pct);
+		return ash_error_invalid("high_pct|critical_pct",
+					 "the high threshold (%u%%) must be below the critical one "
+					 "(%u%%), and that below 100%%",
+					 t.high_pct, t.critical_pct);
 	return ash_error_ok();
 }
 

@@ -40,15 +40,14 @@ struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinT
 	if (token->kind == ASH_ID_SDR && !mdm_gate_enabled(st, ASH_GATE_REPLICATION))
 		return mdm_gate_require(st, ASH_GATE_REPLICATION, "a replication daemon");
 	if ((token->kind == ASH_ID_SCRIPT) != (token->role != 0))
-		return ash_error_make(ASH_E_INVALID,
-				      "a script token needs --role, and other kinds take none");
+		return ash_error_invalid("role",
+					 "a script token needs --role, and other kinds take none");
 	if (!*token->name && !has_uuid(token->kind))
-		return ash_error_make(ASH_E_INVALID, "a token of kind %s needs --name",
-				      ash_identity_kind_name(token->kind));
+		return ash_error_invalid("name", "a token of kind %s needs --name",
+					 ash_identity_kind_name(token->kind));
 	if (*token->name && (token->adopt || token->uses_left > 1))
-		return ash_error_make(
-			ASH_E_INVALID,
-			"a token with --name enrols one holder; omit --uses and --adopt");
+		return ash_error_invalid(
+			"name", "a token with --name enrols one holder; omit --uses and --adopt");
 	if (token->adopt && mdm_security_mode(st) != PB__SECURITY_MODE__SECURITY_PERMISSIVE)
 		return ash_error_make(ASH_E_STATE,
 				      "--adopt works in permissive mode only; use --name");

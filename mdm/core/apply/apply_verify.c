@@ -18,9 +18,9 @@ struct ash_error mdm_check_verify_interval(const struct mdm_state *st, uint32_t 
 		return ash_error_ok();
 	if (seconds != ASH_VERIFY_NEVER &&
 	    (seconds < ASH_VERIFY_MIN_S || seconds > ASH_VERIFY_MAX_S))
-		return ash_error_make(ASH_E_INVALID,
-				      "the verification interval must be %d s to 366 days",
-				      ASH_VERIFY_MIN_S);
+		return ash_error_invalid("verify_interval_s",
+					 "the verification interval must be %d s to 366 days",
+					 ASH_VERIFY_MIN_S);
 	return mdm_gate_require(st, ASH_GATE_VERIFICATION, "verification");
 }
 

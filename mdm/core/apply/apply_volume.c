@@ -19,23 +19,24 @@ static struct ash_error check_size(const char *name, uint64_t size)
 	char text[24];
 
 	if (size && size < ASH_BLOCK_BYTES)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"size",
 			"volume \"%s\": size %llu bytes is not a multiple of 1 MiB; add a "
 			"unit, as in --size %lluGiB",
 			name, (unsigned long long)size, (unsigned long long)size);
 	if (!size || size % ASH_CHUNK_BYTES)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"size",
 			"volume \"%s\": size %llu bytes is not a multiple of 1 MiB; try "
 			"--size %lluMiB",
 			name, (unsigned long long)size,
 			(unsigned long long)(size / ASH_CHUNK_BYTES + 1));
 	if (size > MDM_VOLUME_MAX)
-		return ash_error_make(ASH_E_INVALID,
-				      "volume \"%s\": size %s is above the limit of 1 PiB; create "
-				      "several volumes",
-				      name, ash_size_exact(size, text, sizeof(text)));
+		return ash_error_invalid(
+			"size",
+			"volume \"%s\": size %s is above the limit of 1 PiB; create "
+			"several volumes",
+			name, ash_size_exact(size, text, sizeof(text)));
 	return ash_error_ok();
 }
 
@@ -183,8 +184,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (ash_failed(&err))
 		return err;
 	if (c->size < vol->size)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"size",
 			"volume \"%s\" has %s and cannot shrink to %s; a volume can only "
 			"grow",
 			vol->name, ash_size_exact(vol->size, now, sizeof(now)),

@@ -265,7 +265,7 @@ static bool is_open(const struct mdm_state *st, const Pb__Cache *cache)
 	return false;
 }
 
-/* Whoever replaces @missing by its last path would pull a disk that is in use. */
+/* An operator who replaces @missing by its last path would pull a disk that is in use. */
 static void report_path(const struct mdm_state *st, const Pb__Sds *sds, const char *missing,
 			const char *path, Pb__QueryReply *q)
 {

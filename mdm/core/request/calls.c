@@ -23,6 +23,7 @@ void svc_reply_error(struct mdm_session *s, uint64_t id, const struct ash_error 
 
 	e.code = err->code;
 	e.message = (char *)err->message;
+	e.field = (char *)err->field;
 	reply.error = &e;
 	if (s && err->code == ASH_E_NOT_LEADER && !s->svc->leader)
 		reply.leader_address = s->svc->leader_address;

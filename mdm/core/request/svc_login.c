@@ -133,15 +133,15 @@ static struct ash_error check_login(const struct mdm_session *s, const Pb__Login
 		return ash_error_make(ASH_E_INVALID,
 				      "a login needs a public key or an enrolled gateway");
 	if (r->lifetime_s > ASH_SESSION_MAX_S)
-		return ash_error_make(ASH_E_INVALID, "a session lasts at most %d s",
-				      ASH_SESSION_MAX_S);
+		return ash_error_invalid("lifetime_s", "a session lasts at most %d s",
+					 ASH_SESSION_MAX_S);
 	if (strlen(r->name) > ASH_PASSWORD_MAX_BYTES ||
 	    r->new_password.len > ASH_PASSWORD_MAX_BYTES)
 		return ash_error_make(ASH_E_INVALID, "the name or password exceeds %d bytes",
 				      ASH_PASSWORD_MAX_BYTES);
 	if (r->new_password.len && mdm_bytes_equal(&r->password, &r->new_password))
-		return ash_error_make(ASH_E_INVALID,
-				      "the new password must differ from the old one");
+		return ash_error_invalid("new_password",
+					 "the new password must differ from the old one");
 	if (r->new_password.len && !svc_serves(s->svc))
 		return svc_not_leader(s->svc);
 	return ash_error_ok();

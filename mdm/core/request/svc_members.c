@@ -104,10 +104,11 @@ static struct ash_error check_some_left(const struct change *c, const struct mdm
 	MDM_EACH(st, PB__KIND__KIND_MDM, Pb__MdmMember, m)
 		snprintf(all + strlen(all), sizeof(all) - strlen(all), "%s\"%s\"", *all ? ", " : "",
 			 m->name);
-	return ash_error_make(ASH_E_INVALID,
-			      "no MDM would be left without %s: to replace it, first let another "
-			      "join (`ashlar mdm add`)",
-			      all);
+	return ash_error_invalid(
+		"remove_ids",
+		"no MDM would be left without %s: to replace it, first let another "
+		"join (`ashlar mdm add`)",
+		all);
 }
 
 static struct ash_error check_mode(const struct change *c, const struct mdm_state *st,
@@ -117,8 +118,8 @@ static struct ash_error check_mode(const struct change *c, const struct mdm_stat
 
 	if (!mode || left == mode)
 		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_INVALID,
+	return ash_error_invalid(
+		"mode",
 		"%zu MDMs would be left, not %u: of %zu now, %zu would leave and %zu join; "
 		"name those that %s",
 		left, mode, have, have + c->joins - left, c->joins,
@@ -195,12 +196,14 @@ static void ask_next(struct change *c);
 
 static void on_asked(void *arg, const struct ash_error *err)
 {
+	/* Unless the joiner names other input, the address is not that of an MDM that can join. */
+	struct ash_error refusal = *err->field ? *err : ash_error_in("client_address", *err);
 	struct change *c = arg;
 
 	if (!svc_call_back(c->call)) {
 		end_change(c);
 	} else if (ash_failed(err)) {
-		svc_call_error(c->call, err);
+		svc_call_error(c->call, &refusal);
 		end_change(c);
 	} else {
 		c->asked++;
@@ -253,8 +256,8 @@ static void rename_member(struct mdm_session *s, uint64_t id, const char *from, 
 	if (!ash_failed(&err) && strcmp(from, to))
 		err = mdm_check_name(st, PB__KIND__KIND_MDM, to, 0, 0);
 	if (!ash_failed(&err) && strcmp(from, to) && mdm_credential_named(st, ASH_ID_MDM, to))
-		err = ash_error_make(ASH_E_EXISTS,
-				     "another MDM has enrolled as \"%s\"; choose another name", to);
+		err = ash_error_for("name", ASH_E_EXISTS,
+				    "another MDM has enrolled as \"%s\"; choose another name", to);
 	if (ash_failed(&err)) {
 		svc_reply_error(s, id, &err);
 		return;

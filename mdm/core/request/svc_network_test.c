@@ -45,11 +45,11 @@ static struct ash_error check_test(const struct mdm_service *svc, const Pb__Netw
 	if (test->from == test->to || !test->endpoint ||
 	    (test->endpoint->transport != ASH_TRANSPORT_TCP &&
 	     test->endpoint->transport != ASH_TRANSPORT_RDMA))
-		return ash_error_make(ASH_E_INVALID,
-				      "a network test needs two SDSs, an address and a transport");
+		return ash_error_invalid(
+			"to_sds_id", "a network test needs two SDSs, an address and a transport");
 	if (!test->duration_ms || test->duration_ms > DURATION_MAX_MS)
-		return ash_error_make(ASH_E_INVALID, "a network test lasts from 1 to %u ms",
-				      DURATION_MAX_MS);
+		return ash_error_invalid("duration_ms", "a network test lasts from 1 to %u ms",
+					 DURATION_MAX_MS);
 	return ash_error_ok();
 }
 

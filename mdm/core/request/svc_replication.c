@@ -339,19 +339,19 @@ static struct ash_error check_remote_pool(const Pb__PeerView *view, const char *
 	if (matches == 1)
 		return ash_error_ok();
 	if (matches)
-		return ash_error_make(
-			ASH_E_INVALID,
+		return ash_error_invalid(
+			"pool",
 			"the peer has a storage pool \"%s\" in %zu protection domains; "
 			"give one another name there, with `ashlar pool rename`",
 			pool, matches);
 	if (*pool)
-		return ash_error_make(ASH_E_NOT_FOUND,
-				      "the peer has no storage pool \"%s\"; see `ashlar peer list`",
-				      pool);
+		return ash_error_for("pool", ASH_E_NOT_FOUND,
+				     "the peer has no storage pool \"%s\"; see `ashlar peer list`",
+				     pool);
 	if (needed && view->n_pools != 1)
-		return ash_error_make(ASH_E_INVALID,
-				      "the peer has %zu storage pools; name one with --pool",
-				      view->n_pools);
+		return ash_error_invalid("pool",
+					 "the peer has %zu storage pools; name one with --pool",
+					 view->n_pools);
 	return ash_error_ok();
 }
 

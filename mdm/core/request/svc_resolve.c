@@ -193,6 +193,8 @@ static struct ash_error check_settings(const struct mdm_state *st, const Pb__Com
 		return err;
 	/* If the command's own check refuses too, its message is the more specific one. */
 	own = mdm_check(st, cmd);
+	if (own.code == err.code && !*own.field)
+		return ash_error_in(err.field, own);
 	return ash_failed(&own) ? own : err;
 }
 

@@ -164,7 +164,8 @@ static struct ash_error check_request(struct mdm_session *s, const Pb__SecurityC
 	if (has_leader_fields(r))
 		return ash_error_make(ASH_E_INVALID, "the security request is malformed");
 	if (r->ttl_ms > MDM_TOKEN_TTL_MAX_MS)
-		return ash_error_make(ASH_E_INVALID, "a token is valid for at most 366 days");
+		return ash_error_invalid("lifetime_seconds",
+					 "a token is valid for at most 366 days");
 	if (r->mode == PB__SECURITY_MODE__SECURITY_ENFORCED && !r->force)
 		return check_blockers(s->svc);
 	return ash_error_ok();

@@ -15,7 +15,7 @@ struct ash_error mdm_probe_check(const struct mdm_state *st, const Pb__Command *
 	if (probe == PB__MAPPING_PROBE__PROBE_UNSET)
 		return ash_error_ok();
 	if (probe > PB__MAPPING_PROBE__PROBE_ON)
-		return ash_error_make(ASH_E_INVALID, "unknown probe setting %u", probe);
+		return ash_error_invalid("probe", "unknown probe setting %u", probe);
 	return mdm_gate_require(st, ASH_GATE_MAPPING_PROBE, "--probe");
 }
 

@@ -111,16 +111,15 @@ static bool port_is_valid(const char *address)
 struct ash_error mdm_check_peer_addresses(char *const *addresses, size_t count)
 {
 	if (count > ASH_PEER_ADDRESSES_MAX)
-		return ash_error_make(ASH_E_INVALID, "a peer has at most %d addresses",
-				      ASH_PEER_ADDRESSES_MAX);
+		return ash_error_invalid("addresses", "a peer has at most %d addresses",
+					 ASH_PEER_ADDRESSES_MAX);
 	for (size_t i = 0; i < count; i++) {
 		size_t length = strspn(addresses[i], ADDRESS_CHARACTERS);
 
 		if (!length || length > ADDRESS_MAX || addresses[i][length] ||
 		    !port_is_valid(addresses[i]))
-			return ash_error_make(ASH_E_INVALID,
-					      "address %zu is malformed; expected HOST:PORT",
-					      i + 1);
+			return ash_error_invalid(
+				"addresses", "address %zu is malformed; expected HOST:PORT", i + 1);
 	}
 	return ash_error_ok();
 }

@@ -166,6 +166,14 @@ static bool is_internal(const struct gw_view *view, Pb__Kind kind, const void *p
 	       !gw_view_find(view, GW_KIND(SDC), mapping->sdc);
 }
 
+static bool any_internal(const struct gw_view *view, Pb__Kind kind, const void *list, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (is_internal(view, kind, ((void *const *)list)[i]))
+			return true;
+	return false;
+}
+
 static void drop_internal(struct gw_view *view, Pb__Kind kind)
 {
 	struct gw_table *t = &view->table[kind];
@@ -189,11 +197,17 @@ static void index_names(struct gw_table *t)
 		t->name_hashes[i] = t->objects[i]->name_hash;
 }
 
-static void index_mappings(struct gw_view *view)
+static void index_mappings(struct gw_view *view, const struct gw_view *base)
 {
-	const struct gw_table *t = &view->table[GW_KIND(MAPPING)];
+	const struct gw_table *t = &view->table[GW_KIND(MAPPING)],
+			      *old = &base->table[GW_KIND(MAPPING)];
+	size_t bytes = t->count * sizeof(void *);
 
 	view->mappings_by_volume = ash_xcalloc(t->count + 1, sizeof(*view->mappings_by_volume));
+	if (t->count && t->count == old->count && !memcmp(t->objects, old->objects, bytes)) {
+		memcpy(view->mappings_by_volume, base->mappings_by_volume, bytes);
+		return;
+	}
 	for (size_t i = 0; i < t->count; i++)
 		view->mappings_by_volume[i] = t->objects[i]->pb;
 	qsort(view->mappings_by_volume, t->count, sizeof(*view->mappings_by_volume), by_volume);
@@ -245,11 +259,16 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 					  changed[kind].count, &removed);
 		ash_htab_done(&removed);
 	}
-	drop_internal(view, GW_KIND(VOLUME));
-	drop_internal(view, GW_KIND(SDC));
-	drop_internal(view, GW_KIND(MAPPING));
+	/* @base has nothing internal, and a pass over every mapping is slow. */
+	if (map->n_removed || any_internal(view, GW_KIND(VOLUME), map->volumes, map->n_volumes) ||
+	    any_internal(view, GW_KIND(SDC), map->sdcs, map->n_sdcs) ||
+	    any_internal(view, GW_KIND(MAPPING), map->mappings, map->n_mappings)) {
+		drop_internal(view, GW_KIND(VOLUME));
+		drop_internal(view, GW_KIND(SDC));
+		drop_internal(view, GW_KIND(MAPPING));
+	}
 	index_names(&view->table[GW_KIND(VOLUME)]);
-	index_mappings(view);
+	index_mappings(view, base);
 	return view;
 }
 

@@ -43,7 +43,7 @@ def remaining(deadline: float) -> float:
 
 
 class _Stream(io.RawIOBase):
-    """A socket as http.client needs it. A socket's own timeout would start anew with every byte that arrives."""
+    """A socket as http.client needs it. A socket's own timeout would restart with every byte that arrives."""
 
     def __init__(self, sock: socket.socket, deadline: float) -> None:
         self._sock, self._deadline = sock, deadline

@@ -9,7 +9,6 @@
 #include "common/base/clock.h"
 
 #define AUDIT_RECORDS_MAX 1000
-#define ROUTINE_NS 7000000000ull /* native/watch.c takes a sample at least this often */
 #define RESEND_NS 20000000000ull /* no attempt begins later */
 #define RESEND_PAUSE_NS 50000000
 
@@ -81,23 +80,6 @@ bool gw_send(struct gw_request *r, json_t *value)
 	return true;
 }
 
-/* A new sample lists every volume, which is too much for a request about one. */
-static struct gw_sample *load_sample(struct gw_request *r, struct ash_error *ret_err)
-{
-	struct gw_cache *cache = &r->gw->cache;
-	struct gw_sample *sample;
-
-	pthread_mutex_lock(&cache->lock);
-	sample = r->routine_sample && cache->sample_due_ns ? cache->sample : NULL;
-	if (sample && sample->map_version >= r->view->layout_version &&
-	    ash_clock_ns() < sample->taken_ns + ROUTINE_NS)
-		sample->refs++;
-	else
-		sample = NULL;
-	pthread_mutex_unlock(&cache->lock);
-	return sample ? sample : gw_cache_sample(cache, r->view, ret_err);
-}
-
 bool gw_load_cluster(struct gw_request *r)
 {
 	struct ash_error err;
@@ -105,7 +87,11 @@ bool gw_load_cluster(struct gw_request *r)
 	/* Only the leader verifies a ticket. */
 	if (r->user.has_ticket || gw_link_confirm_leader(r->gw->cache.link, &err))
 		r->view = gw_cache_view(&r->gw->cache, &err);
-	r->sample = r->view ? load_sample(r, &err) : NULL;
+	r->sample = NULL;
+	if (r->view)
+		r->sample = r->routine_sample
+				    ? gw_cache_routine_sample(&r->gw->cache, r->view, &err)
+				    : gw_cache_sample(&r->gw->cache, r->view, &err);
 	return r->sample || gw_fail_mdm(r, &err);
 }
 
@@ -142,7 +128,8 @@ static Pb__Reply *call_with_key(struct gw_request *r, const Pb__Request *req, ui
 	key.step = step;
 	keyed.idempotency = &key;
 	while (!(reply = call_once(r, &keyed, ret_err))) {
-		if (ret_err->code != ASH_E_UNREACHABLE)
+		/* With a field, the leader has answered: an address in the input is unreachable. */
+		if (ret_err->code != ASH_E_UNREACHABLE || *ret_err->field)
 			return NULL;
 		if (ash_clock_ns() >= deadline_ns) {
 			*ret_err = ash_error_make(

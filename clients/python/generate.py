@@ -62,6 +62,10 @@ def camel(words: str) -> str:
     return "".join(word[:1].upper() + word[1:] for word in re.split(r"[\W_]", words))
 
 
+def snake(name: str) -> str:
+    return re.sub(r"(?=[A-Z])", "_", name).lower()
+
+
 def is_name(name: str) -> bool:
     return name.isidentifier() and not keyword.iskeyword(name)
 
@@ -184,7 +188,8 @@ class Generator:
         lines = [operation["summary"] + "."]
         if arguments:
             lines += ["", *(f"{a.name}: {a.help}" for a in arguments)]
-        return (f"\n    def {operation['operationId']}(\n" + "".join(f"        {part},\n" for part in signature)
+        return (f"\n    def {snake(operation['operationId'])}(\n"
+                + "".join(f"        {part},\n" for part in signature)
                 + f"    ) -> {f'Iterator[{result}]' if paged else result}:\n" + docstring(lines, " " * 8)
                 + f"        return {value}\n")
 

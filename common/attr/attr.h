@@ -53,6 +53,7 @@ enum ash_attr_flag {
 	ASH_ATTR_POWER_OF_TWO = 1 << 8,
 	ASH_ATTR_FILTER = 1 << 9, /* lists filter by it, as by all ids, names, choices and labels */
 	ASH_ATTR_STORED_BY_CODE = 1 << 10, /* ash_settings_store() does not copy it */
+	ASH_ATTR_USER_NAME = 1 << 11,	   /* a name that may have an "@" */
 };
 
 /* What a set of input values is for. */
@@ -65,11 +66,12 @@ enum ash_attr_use { ASH_FOR_CREATE, ASH_FOR_PATCH, ASH_FOR_ACTION };
  * @max: 0 means the type's limit.
  * @step: the value is a multiple of it.
  * @scale: the value is that of the field times @scale, which also implies @step.
+ * @null_number: what a request holds for null, if its 0 means "unchanged".
  * @choices: "off|on". An empty choice skips an index, which reads as null.
  * @refers: the table of the object that an id denotes.
  * @fallback: the default if @has_default: a number, a boolean or the index of a choice. It is also
  *	shown for a stored 0 below @min, and for a field in an absent message. In an object it is
- *the index of the members' first choice.
+ *	the index of the members' first choice.
  * @feature: gate bits without which the attribute cannot be given.
  * @only_with: the values of the table's first choice to which the attribute applies. With the
  *	others it is refused, and reads as null.
@@ -90,7 +92,7 @@ struct ash_attr {
 	const char *help;
 	unsigned unit;
 	unsigned flags;
-	uint64_t min, max, step, scale;
+	uint64_t min, max, step, scale, null_number;
 	unsigned max_items;
 	const char *choices, *refers;
 	const struct ash_attr *members;

@@ -6,8 +6,8 @@
 
 #include "common/attr/json.h"
 #include "common/base/gate.h"
-#include "common/base/name.h"
 #include "common/base/size.h"
+#include "common/base/user_name.h"
 #include "common/base/uuid.h"
 
 #define INVALID(...) ash_error_make(ASH_E_INVALID, __VA_ARGS__)
@@ -65,6 +65,13 @@ static struct ash_error check_text(const struct ash_attr *attr, const char *text
 {
 	if (!text)
 		return INVALID("must be a string");
+	if (attr->flags & ASH_ATTR_USER_NAME) {
+		if (!ash_user_name_check(text).code)
+			return ash_error_ok();
+		return INVALID("must be 1 to %d characters of A-Z a-z 0-9 . _ - with at most "
+			       "one @, and start with a letter or digit",
+			       ASH_NAME_MAX);
+	}
 	if (attr->type == ASH_ATTR_NAME &&
 	    (ash_name_check("", text).code || strlen(text) > ash_attr_max(attr)))
 		return INVALID("must be 1 to %" PRIu64

@@ -12,7 +12,7 @@ static uint64_t number_of(const struct ash_attr *attr, const ProtobufCFieldDescr
 			  const json_t *value, bool negated)
 {
 	if (json_is_null(value))
-		return 0;
+		return attr->null_number;
 	switch (attr->type) {
 	case ASH_ATTR_BOOL:
 		return (json_is_true(value) != negated) + (type->type == PROTOBUF_C_TYPE_ENUM);

@@ -11,6 +11,8 @@
 
 const struct ash_attr_table *const ash_enforced_tables[] = {
 	&ash_system_table,
+	&ash_mdm_table,
+	&ash_domain_table,
 	&ash_fault_set_table,
 	&ash_sds_table,
 	&ash_sds_address_table,
@@ -18,8 +20,17 @@ const struct ash_attr_table *const ash_enforced_tables[] = {
 	&ash_cache_table,
 	&ash_pool_table,
 	&ash_volume_table,
+	&ash_sdc_table,
 	&ash_mapping_table,
 	&ash_snapshot_policy_table,
+	&ash_target_node_table,
+	&ash_peer_table,
+	&ash_replication_group_table,
+	&ash_user_table,
+	&ash_api_key_table,
+	&ash_join_token_table,
+	&ash_exception_table,
+	&ash_syslog_server_table,
 	NULL,
 };
 
@@ -126,6 +137,8 @@ static struct ash_error check_number(const struct ash_attr *attr, uint64_t numbe
 {
 	struct ash_attr range = *attr;
 
+	if (number == attr->null_number)
+		return ash_error_ok();
 	if (!range.max) /* the limit of JSON numbers does not bind other senders */
 		range.max = UINT64_MAX;
 	if (attr->scale && __builtin_mul_overflow(number, attr->scale, &number))
@@ -187,22 +200,54 @@ static struct ash_error check_value(const struct ash_attr *attr, const struct va
 }
 /* NOLINTEND(misc-no-recursion) */
 
-struct ash_error ash_settings_check(const Pb__Command *cmd, uint64_t features)
+/* @root is the first name of the paths that lead into @body. */
+static struct ash_error check_body(const char *root, const void *body, uint64_t features)
 {
-	const char *command = name_of_command(cmd);
 	struct ash_error err;
 	struct value v;
 
 	for (const struct ash_attr_table *const *table = ash_enforced_tables; *table; table++)
 		for (const struct ash_attr *attr = (*table)->attrs; attr->name; attr++) {
-			if (!find_value(attr, command, cmd->domain_add, &v))
+			if (!find_value(attr, root, body, &v))
 				continue;
 			err = check_value(attr, &v, features);
 			if (ash_failed(&err)) {
 				ash_error_wrap(&err, "the %s's ", (*table)->name);
-				return err;
+				return ash_error_in(attr->name, err);
 			}
 		}
+	return ash_error_ok();
+}
+
+struct ash_error ash_settings_check(const Pb__Command *cmd, uint64_t features)
+{
+	return check_body(name_of_command(cmd), cmd->domain_add, features);
+}
+
+struct ash_error ash_settings_check_request(const Pb__Request *req, uint64_t features)
+{
+	const ProtobufCFieldDescriptor *member =
+		protobuf_c_message_descriptor_get_field(&pb__request__descriptor, req->r_case);
+	char root[NAME_BYTES];
+
+	/* All members of the oneof are pointers at the same offset. */
+	if (!member || !req->hello)
+		return ash_error_ok();
+	snprintf(root, sizeof(root), "/%s", member->name);
+	return check_body(root, req->hello, features);
+}
+
+struct ash_error ash_settings_verify(const struct ash_attr_table *table)
+{
+	for (const struct ash_attr_table *const *t = ash_enforced_tables; *t; t++)
+		if (*t == table)
+			return ash_error_ok();
+	for (const struct ash_attr *attr = table->attrs; attr->name; attr++)
+		if (attr->input || attr->patch)
+			return ash_error_make(
+				ASH_E_INTERNAL,
+				"%s is writable, but its table is not in ash_enforced_tables",
+				attr->name);
 	return ash_error_ok();
 }
 

@@ -20,6 +20,10 @@ extern const struct ash_attr_table *const ash_enforced_tables[];
  * the command's own check. For the leader only: the result may differ between releases.
  */
 struct ash_error ash_settings_check(const Pb__Command *cmd, uint64_t features);
+/* The same for the rows whose path begins with a slash. */
+struct ash_error ash_settings_check_request(const Pb__Request *req, uint64_t features);
+/* Fails if a row of @table leads into a request, but the MDM does not enforce the table. */
+struct ash_error ash_settings_verify(const struct ash_attr_table *table);
 /* Sets the named ASH_ATTR_ALWAYS_SENT values of @cmd to their defaults. Ignores other names. */
 void ash_settings_reset(Pb__Command *cmd, char *const *names, size_t count);
 

@@ -7,6 +7,7 @@
 #include "common/base/clock.h"
 
 #define SAMPLE_NS 900000000ull
+#define ROUTINE_NS 7000000000ull /* native/watch.c takes a sample at least this often */
 
 /* After a reconnect the map is loaded in full: disaster recovery may have rewritten history. */
 static struct gw_view *cached_view(struct gw_cache *cache, unsigned session)
@@ -166,6 +167,22 @@ struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *
 	cache->sample = sample;
 	pthread_mutex_unlock(&cache->lock);
 	return sample;
+}
+
+struct gw_sample *gw_cache_routine_sample(struct gw_cache *cache, const struct gw_view *view,
+					  struct ash_error *ret_err)
+{
+	struct gw_sample *sample;
+
+	pthread_mutex_lock(&cache->lock);
+	sample = cache->sample_due_ns ? cache->sample : NULL;
+	if (sample && sample->map_version >= view->layout_version &&
+	    ash_clock_ns() < sample->taken_ns + ROUTINE_NS)
+		sample->refs++;
+	else
+		sample = NULL;
+	pthread_mutex_unlock(&cache->lock);
+	return sample ? sample : gw_cache_sample(cache, view, ret_err);
 }
 
 void gw_cache_expire_sample(struct gw_cache *cache)

@@ -38,6 +38,12 @@ struct gw_view *gw_cache_view(struct gw_cache *cache, struct ash_error *ret_err)
 /* About one second old at most. */
 struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *view,
 				  struct ash_error *ret_err);
+/*
+ * Up to seven seconds old, if only volumes and mappings have changed since. A new sample lists
+ * every volume, which is too much for a request about one.
+ */
+struct gw_sample *gw_cache_routine_sample(struct gw_cache *cache, const struct gw_view *view,
+					  struct ash_error *ret_err);
 /* Makes the next gw_cache_sample() ask the MDM. */
 void gw_cache_expire_sample(struct gw_cache *cache);
 /* The map with its rows and the tables of migrations, in ->query->map. Never cached. */

@@ -95,16 +95,6 @@ Pb__Reply *v1_query(struct v1_call *c, const char *template)
 	return NULL;
 }
 
-/* The MDM's refusals name no field, but some can be about only one. */
-static const char *field_of(const struct v1_call *c, int code)
-{
-	if (code == ASH_E_EXISTS && v1_given(c, "name"))
-		return "name";
-	if (code == ASH_E_INVALID && json_object_size(c->args) == 1)
-		return json_object_iter_key(json_object_iter(c->args));
-	return NULL;
-}
-
 bool v1_send(struct v1_call *c, const Pb__Request *req)
 {
 	const char *operation = json_string_value(json_object_get(c->result, "operation_id"));
@@ -117,12 +107,8 @@ bool v1_send(struct v1_call *c, const Pb__Request *req)
 	c->r->idempotency.pb.memo = NULL;
 	if (c->action && !c->action->reads && !c->resource->keeps_sample)
 		gw_cache_expire_sample(&c->r->gw->cache);
-	if (!reply) {
-		gw_fail_mdm(c->r, &err);
-		if (field_of(c, err.code))
-			gw_set_text(c->r->error, "field", field_of(c, err.code));
-		return false;
-	}
+	if (!reply)
+		return v1_fail_refused(c, &err);
 	v1_take_reply(c, reply);
 	return true;
 }

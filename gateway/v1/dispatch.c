@@ -110,17 +110,6 @@ static bool check_role(struct v1_call *c)
 	       v1_fail(c, V1_FORBIDDEN, NULL, "Permission denied: the Monitor role is read-only");
 }
 
-static bool check_feature(struct v1_call *c)
-{
-	uint64_t missing = c->action->feature & ~v1_features(c);
-	char names[ASH_GATE_NAMES_BYTES];
-
-	return !missing || v1_fail(c, V1_UNSUPPORTED, NULL,
-				   "This needs the feature \"%s\"; update every MDM and SDS, then "
-				   "run `ashlar system upgrade`",
-				   ash_gate_names(missing, names));
-}
-
 static const struct v1_action *action_of_method(const struct v1_call *c, bool has_subject)
 {
 	if (!has_subject)
@@ -147,7 +136,7 @@ static bool serve_action(struct v1_call *c, const struct target *t, bool has_sub
 		return false;
 	if (has_subject && !find_object(c, t->id))
 		return v1_recall(c, NULL) && accept_input(c) && v1_answer(c, ash_id_parse(t->id));
-	if (!check_feature(c) || !accept_input(c))
+	if (!v1_require_feature(c, c->action->feature, NULL) || !accept_input(c))
 		return false;
 	/* Hooks expect the objects in the input to exist, and only these two can have steps left.
 	 */

@@ -63,6 +63,17 @@ bool v1_check_input(struct v1_call *c, const struct ash_attr *attrs, enum ash_at
 	       v1_fail_input(c, &refusal);
 }
 
+bool v1_require_feature(struct v1_call *c, uint64_t feature, const char *field)
+{
+	uint64_t missing = feature & ~v1_features(c);
+	char names[ASH_GATE_NAMES_BYTES];
+
+	return !missing || v1_fail(c, V1_UNSUPPORTED, field,
+				   "%s needs the feature \"%s\"; update every MDM and SDS, then "
+				   "run `ashlar system upgrade`",
+				   field ?: "This", ash_gate_names(missing, names));
+}
+
 bool v1_given(const struct v1_call *c, const char *name)
 {
 	return json_object_get(c->args, name);

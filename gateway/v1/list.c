@@ -54,7 +54,9 @@ static json_t *filter(struct v1_call *c, const struct gw_object *o, json_t *filt
 
 static bool check_filter(struct v1_call *c, const struct ash_attr *attr, json_t *wanted)
 {
-	struct ash_attr one[] = {{attr->name, attr->type, .choices = attr->choices}, {0}};
+	struct ash_attr one[] = {{attr->name, attr->type, .flags = attr->flags & ASH_ATTR_USER_NAME,
+				  .choices = attr->choices},
+				 {0}};
 	json_auto_t *values = json_pack("{s:O}", attr->name, wanted);
 	struct ash_attr_refusal refusal;
 

@@ -11,10 +11,11 @@ struct document {
 	json_t *paths, *schemas, *tags;
 };
 
-/* Where an operation goes, and the words of its operationId. */
+/* Where an operation goes, and the words of its operationId unless it has an @id. */
 struct place {
 	const char *tag, *method, *verb, *noun, *summary;
 	char path[TEXT_BYTES];
+	const char *id;
 };
 
 static const struct ash_attr id_attr = {"id", ASH_ATTR_ID, "Stable and never reused"};
@@ -83,11 +84,10 @@ static json_t *add_operation(struct document *d, const struct place *p, const ch
 	json_t *operation;
 	char name[TEXT_BYTES];
 
-	snprintf(name, sizeof(name), "%s_%s", p->verb, p->noun);
-	for (char *c = name; (c = strchr(c, '-')); c++)
-		*c = '_';
+	camel(name, p->verb, p->noun, "");
+	*name = (char)tolower(*name);
 	operation = json_pack("{s:s, s:[s], s:s, s:[], s:{s:{s:s, s:o}, s:{s:s}, s:{s:s}}}",
-			      "operationId", name, "tags", p->tag, "summary", p->summary,
+			      "operationId", p->id ?: name, "tags", p->tag, "summary", p->summary,
 			      "parameters", "responses", status, "description", "Success",
 			      "content", content_of("application/json", schema), "4XX", "$ref",
 			      "#/components/responses/Problem", "5XX", "$ref",
@@ -162,6 +162,7 @@ static void add_action(struct document *d, struct place *p, const struct v1_reso
 	json_t *operation, *body;
 
 	p->summary = action->help;
+	p->id = action->id;
 	operation = add_operation(d, p, shown && !patch ? "201" : "200",
 				  response_of(d, p, action, shown));
 	if (action->feature)
@@ -203,8 +204,12 @@ static void add_list(struct document *d, const struct v1_resource *resource)
 	operation = add_operation(d, &p, "200", page_of(d, resource->table->name));
 	add_query(operation, v1_page_params);
 	for (const struct ash_attr *attr = resource->table->attrs; attr->name; attr++) {
-		struct ash_attr filter = {attr->name, attr->type, "Only those with this value",
-					  .choices = attr->choices, .refers = attr->refers};
+		struct ash_attr filter = {attr->name,
+					  attr->type,
+					  "Only those with this value",
+					  .flags = attr->flags & ASH_ATTR_USER_NAME,
+					  .choices = attr->choices,
+					  .refers = attr->refers};
 
 		if (attr->type == ASH_ATTR_LABELS)
 			filter = (struct ash_attr){attr->name, ASH_ATTR_TEXT,
@@ -275,6 +280,9 @@ static struct ash_error verify_action(const struct v1_action *action)
 		return ash_error_ok();
 	if (!action->help || (!action->request && !action->run))
 		return ash_error_make(ASH_E_INTERNAL, "an action lacks its help or its request");
+	/* "cancel-removal" and "sds" would give cancelRemovalSds. */
+	if (action->name && !action->id && (action->reads || strchr(action->name, '-')))
+		return ash_error_make(ASH_E_INTERNAL, "%s needs an operationId", action->name);
 	err = ash_attrs_verify(action->params, NULL, NULL);
 	return err.code || !action->request ? err : v1_verify_template(action->request);
 }
@@ -285,6 +293,8 @@ static struct ash_error verify(const struct v1_resource *resource)
 	const struct ash_attr_table *t = resource->table;
 	struct ash_error err = ash_attrs_verify(t->attrs, t->stored_type, t->reported_type);
 
+	if (!err.code)
+		err = ash_settings_verify(t);
 	for (size_t i = 0; i < sizeof(standard) / sizeof(standard[0]) && !err.code; i++)
 		err = verify_action(standard[i]);
 	for (const struct v1_action *a = resource->actions; a && a->name && !err.code; a++)

@@ -27,6 +27,8 @@ bool v1_read_key(struct v1_call *c)
 
 	if (!r->idempotency_key || !v1_takes_key(c->action))
 		return true;
+	if (!v1_require_feature(c, v1_key_header.feature, GW_IDEMPOTENCY_HEADER))
+		return false;
 	request = json_pack("[s, o, O, O]", r->method, gw_json_text(r->path), r->query, r->body);
 	err = gw_idempotency_init(&r->idempotency, r->idempotency_key, request,
 				  json_object_get(r->body, "password"),

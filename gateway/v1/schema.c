@@ -6,6 +6,7 @@
 #include "gateway/v1/v1.h"
 
 #define NAME_PATTERN "^[A-Za-z0-9][A-Za-z0-9._-]*$"
+#define USER_PATTERN "^[A-Za-z0-9][A-Za-z0-9._-]*(@[A-Za-z0-9._-]*)?$"
 #define ID_PATTERN "^[1-9][0-9]{0,19}$"
 
 static json_t *choices_of(const char *choices)
@@ -45,7 +46,8 @@ static json_t *text_schema(const struct ash_attr *attr, enum v1_view view)
 		gw_set_number(schema, "minLength", attr->min);
 	gw_set_number(schema, "maxLength", ash_attr_max(attr));
 	if (attr->type == ASH_ATTR_NAME)
-		gw_set_text(schema, "pattern", NAME_PATTERN);
+		gw_set_text(schema, "pattern",
+			    attr->flags & ASH_ATTR_USER_NAME ? USER_PATTERN : NAME_PATTERN);
 	return schema;
 }
 

@@ -7,7 +7,7 @@
 #define ASHLAR_GATEWAY_V1_V1_H
 
 #include "common/attr/json.h"
-#include "common/attr/tables.h"
+#include "common/attr/settings.h"
 #include "gateway/v1/serve.h"
 
 #define V1_PAGE_DEFAULT 100
@@ -64,6 +64,7 @@ struct v1_call {
 
 /**
  * struct v1_action - POST to .../actions/@name, or a resource's creation, patch or deletion.
+ * @id: its OpenAPI operationId, if its name and the resource's do not make a natural one.
  * @params: of an action or deletion. A patch takes the resource's attributes, as does a creation
  *	without @params.
  * @request: the constant part of the MDM request, such as "migrate.volume=$id
@@ -92,6 +93,7 @@ struct v1_action {
 	bool (*finish)(struct v1_call *c);
 	const struct v1_resource *returns;
 	const struct ash_attr *result;
+	const char *id;
 };
 
 #define V1_ACTION(...) (&(const struct v1_action){__VA_ARGS__})
@@ -154,6 +156,10 @@ bool v1_fail(struct v1_call *c, enum v1_problem problem, const char *field, cons
 bool v1_fail_input(struct v1_call *c, const struct ash_attr_refusal *refusal);
 json_t *v1_problem_schema(void);
 
+/* refusal.c */
+/* For an error of the MDM. Names the input of c->action that it is about. Returns false. */
+bool v1_fail_refused(struct v1_call *c, const struct ash_error *err);
+
 /* objects.c */
 /* NULL if loading fails. The objects stay valid until the next v1_reload(). */
 const struct gw_table *v1_objects(struct v1_call *c, const struct v1_resource *resource);
@@ -176,6 +182,8 @@ json_t *v1_typed_query(const struct v1_call *c, const struct ash_attr *attrs);
 const struct ash_attr *v1_input_of(const struct v1_resource *resource,
 				   const struct v1_action *action, enum ash_attr_use *ret_use);
 bool v1_check_input(struct v1_call *c, const struct ash_attr *attrs, enum ash_attr_use use);
+/* @field is the input that needs it, or NULL for the whole request. */
+bool v1_require_feature(struct v1_call *c, uint64_t feature, const char *field);
 /* 0, false and "" for what is not given. */
 bool v1_given(const struct v1_call *c, const char *name);
 uint64_t v1_number(const struct v1_call *c, const char *name);

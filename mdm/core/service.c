@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/attr/settings.h"
 #include "common/base/clean.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
@@ -22,6 +23,7 @@
 #include "mdm/core/request/svc_receipt.h"
 #include "mdm/core/request/svc_replication.h"
 #include "mdm/core/request/svc_targets.h"
+#include "mdm/core/state/gate.h"
 
 /* ---------------------------------------------------------------- life */
 
@@ -387,6 +389,21 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 	}
 }
 
+/* No field of an administrator's change may be ignored. svc_resolve() checks a pb.Command's rows.
+ */
+static struct ash_error check_change(const struct mdm_service *svc, const Pb__Request *req)
+{
+	if (req->r_case != PB__REQUEST__R_ADMIN && req->r_case != PB__REQUEST__R_MDM_CHANGE &&
+	    req->r_case != PB__REQUEST__R_ACCESS && req->r_case != PB__REQUEST__R_SECURITY &&
+	    req->r_case != PB__REQUEST__R_UPGRADE)
+		return ash_error_ok();
+	if (!mdm_pb_is_known(req))
+		return ash_error_make(ASH_E_UNSUPPORTED,
+				      "this MDM is older than the client and does not support "
+				      "the request; update the MDMs first");
+	return ash_settings_check_request(req, mdm_gate_features(svc->st));
+}
+
 void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const Pb__Request *req)
 {
 	struct ash_error err;
@@ -423,14 +440,8 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 		svc_reply_error(s, req->id, &err);
 		return;
 	}
-	/* An administrator means all that he says. Others say more than is needed. */
-	if ((req->r_case == PB__REQUEST__R_ADMIN || req->r_case == PB__REQUEST__R_MDM_CHANGE ||
-	     req->r_case == PB__REQUEST__R_ACCESS || req->r_case == PB__REQUEST__R_SECURITY ||
-	     req->r_case == PB__REQUEST__R_UPGRADE) &&
-	    !mdm_pb_is_known(req)) {
-		err = ash_error_make(ASH_E_UNSUPPORTED,
-				     "this MDM is older than the client and does not support "
-				     "the request; update the MDMs first");
+	err = check_change(svc, req);
+	if (ash_failed(&err)) {
 		svc_reply_error(s, req->id, &err);
 		return;
 	}

@@ -70,7 +70,7 @@ class Examples:
         return f"example{next(self.numbers)}"
 
     def reference(self, noun):
-        getter = self.operations.get(f"get_{noun.replace('-', '_')}")
+        getter = self.operations.get(f"get{noun.title().replace('-', '')}")
         if not getter:
             return MISSING
         return self.make(getter.collection) if noun in CONSUMED else self.subject(getter.collection)

@@ -68,6 +68,7 @@ static const struct ash_attr attrs[] = {
 	{"verify_interval_seconds", ASH_ATTR_NUMBER, "Time between verifications; null for none",
 	 ASH_UNIT_S, ASH_ATTR_NULLABLE, .min = ASH_VERIFY_MIN_S, .max = ASH_VERIFY_MAX_S,
 	 ASH_DEFAULT(ASH_VERIFY_DEFAULT_S), .feature = ASH_GATE_VERIFICATION,
+	 .null_number = ASH_VERIFY_NEVER,
 	 .option = "verify-interval", .stored = "verify_interval_s",
 	 .input = "replication.verify_interval_s", .patch = "replication.verify_interval_s"},
 	{"shared_id", ASH_ATTR_ID, "The same for the group in both clusters", .stored = "uid"},

@@ -5,8 +5,6 @@
 
 #include "gateway/v1/v1.h"
 
-#define V1_ROLES "|" ASH_USER_ROLE_CHOICES /* by enum ash_user_role */
-
 extern const struct v1_resource v1_session, v1_user, v1_api_key, v1_security, v1_credential,
 	v1_join_token, v1_exception, v1_audit_record, v1_syslog_server;
 extern const struct v1_operation v1_rotation, v1_revocation;

@@ -5,9 +5,6 @@
 #include "common/base/clean.h"
 #include "gateway/v1/resources/access.h"
 
-#define SYSLOG_PORT 514
-#define FACILITY_LOCAL0 16
-
 /* ---------------------------------------------------------------- the audit log */
 
 static uint32_t limit_of(const struct v1_call *c)
@@ -86,7 +83,7 @@ static const struct v1_action record_actions[] = {
 		    ASH_DEFAULT(V1_PAGE_DEFAULT)}),
 	 .collection = true, .reads = true, .run = list_recent,
 	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "Oldest first", .flags = ASH_ATTR_LIST,
-			      .members = recent_attrs})},
+			      .members = recent_attrs}), .id = "getRecentAuditRecords"},
 	{0},
 };
 
@@ -125,8 +122,9 @@ static bool prepare_add(struct v1_call *c, Pb__Request *req)
 
 static bool name_server(struct v1_call *c)
 {
-	c->created = v1_address_id(v1_text(c, "address"),
-				   v1_given(c, "port") ? v1_number(c, "port") : SYSLOG_PORT);
+	uint64_t port = v1_number(c, "port") ?: ash_setting_default(c->resource->table, "port");
+
+	c->created = v1_address_id(v1_text(c, "address"), port);
 	return true;
 }
 
@@ -140,29 +138,8 @@ static bool prepare_remove(struct v1_call *c, Pb__Request *req)
 }
 
 /* clang-format off */
-static const struct ash_attr server_attrs[] = {
-	{"address", ASH_ATTR_TEXT, "Its IP address",
-	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_BY_CODE | ASH_ATTR_FILTER, .min = 2,
-	 .max = INET6_ADDRSTRLEN - 1, .stored = "address"},
-	{"port", ASH_ATTR_NUMBER, "Its port", .flags = ASH_ATTR_ALWAYS_SENT, .min = 1,
-	 .max = UINT16_MAX, ASH_DEFAULT(SYSLOG_PORT), .stored = "port", .input = "/access.syslog.port"},
-	{"protocol", ASH_ATTR_CHOICE, "The transport", .flags = ASH_ATTR_ALWAYS_SENT,
-	 .choices = "udp|tcp", ASH_DEFAULT(1), .stored = "tcp", .input = "/access.syslog.tcp"},
-	{"facility", ASH_ATTR_NUMBER, "The syslog facility; 16 is local0",
-	 .flags = ASH_ATTR_ALWAYS_SENT, .min = 1, .max = 23, ASH_DEFAULT(FACILITY_LOCAL0),
-	 .stored = "facility", .input = "/access.syslog.facility"},
-	{"error", ASH_ATTR_TEXT, "Why the MDM leader cannot send to it", .flags = ASH_ATTR_NULLABLE,
-	 .stored = "error"},
-	{0},
-};
-
-static const struct ash_attr_table server_table = {
-	"syslog-server", "syslog-servers",
-	"Receives events and audit records. Its id follows from its address and port",
-	&pb__syslog_target__descriptor, NULL, server_attrs};
-
 const struct v1_resource v1_syslog_server = {
-	.table = &server_table,
+	.table = &ash_syslog_server_table,
 	.load = load_servers,
 	.create = V1_ACTION(.help = "Start forwarding to a server",
 			    .request = "/access.op=ACCESS_SYSLOG_ADD", .prepare = prepare_add,

@@ -266,7 +266,8 @@ static const struct v1_action actions[] = {
 	 removal_params, .feature = ASH_GATE_CACHES, .run = run_remove_lost,
 	 .result = ASH_ATTRS({"removed_devices", ASH_ATTR_OBJECT,
 			      "Their disks are sound. Post each to /devices to add it again, empty",
-			      .flags = ASH_ATTR_LIST, .members = removed_device})},
+			      .flags = ASH_ATTR_LIST, .members = removed_device}),
+	 .id = "removeLostCache"},
 	{0},
 };
 /* clang-format on */

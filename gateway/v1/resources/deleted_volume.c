@@ -52,14 +52,15 @@ static const struct ash_attr_table table = {
 static const struct v1_action actions[] = {
 	{"undelete", "Restore it, without its mappings and its snapshot policy",
 	 ASH_ATTRS({"name", ASH_ATTR_NAME, "Restore it under another name", .input = "undelete.name"}),
-	 "undelete.volume=$id", .returns = &v1_volume},
+	 "undelete.volume=$id", .returns = &v1_volume, .id = "undeleteVolume"},
 	{0},
 };
 
 const struct v1_resource v1_deleted_volume = {
 	.table = &table,
 	.kind = GW_KIND(DELETED_VOLUME),
-	.remove = V1_ACTION(.help = "Purge it before its retention ends",
+	.remove = V1_ACTION(.id = "purgeDeletedVolume",
+			    .help = "Purge it before its retention ends",
 			    .request = "undelete.volume=$id undelete.purge=1"),
 	.actions = actions,
 };

@@ -82,13 +82,13 @@ static bool name_addition(struct v1_call *c)
 /* clang-format off */
 static const struct v1_action actions[] = {
 	{"cancel-removal", "Keep a device that is being drained", NULL,
-	 "leave.kind=KIND_DEVICE leave.id=$id leave.stay=1"},
+	 "leave.kind=KIND_DEVICE leave.id=$id leave.stay=1", .id = "cancelDeviceRemoval"},
 	{"readmit", "Return an evicted device to service", NULL, "device_readmit.device=$id"},
 	{"accept-rollback", "Use a disk that was restored from a snapshot; it is resynced in full",
 	 ASH_ATTRS({"accept_data_loss", ASH_ATTR_BOOL,
 		    "Revert PGs that have no other replica up to the disk's old data",
 		    ASH_DEFAULT(false), .input = "accept_rollback.accept_loss"}),
-	 "accept_rollback.device=$id", ASH_GATE_ROLLBACK_DETECTION},
+	 "accept_rollback.device=$id", ASH_GATE_ROLLBACK_DETECTION, .id = "acceptDeviceRollback"},
 	{"move", "Reassign a device that is down, with its data, to another SDS or path",
 	 ASH_ATTRS({"sds_id", ASH_ATTR_ID, "The SDS that has the disk now",
 		    .flags = ASH_ATTR_REQUIRED, .refers = "sds", .input = "device_move.sds"},

@@ -85,7 +85,7 @@ static const struct v1_action actions[] = {
 		   {"object", ASH_ATTR_TEXT, "Only about this KIND:NAME", .max = 255}),
 	 .collection = true, .reads = true, .run = read_latest,
 	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "The newest first", .flags = ASH_ATTR_LIST,
-			      .members = item})},
+			      .members = item}), .id = "getLatestEvents"},
 	{0},
 };
 /* clang-format on */

@@ -43,25 +43,8 @@ static bool prepare_remove(struct v1_call *c, Pb__Request *req)
 }
 
 /* clang-format off */
-static const struct ash_attr attrs[] = {
-	{"address", ASH_ATTR_TEXT, "The IP address from which the caller connects",
-	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_BY_CODE | ASH_ATTR_FILTER, .min = 2,
-	 .max = INET6_ADDRSTRLEN - 1, .stored = "address"},
-	{"role", ASH_ATTR_CHOICE, "Admit commands of this role", .flags = ASH_ATTR_NULLABLE,
-	 .choices = "|Monitor|FrontendConfig|BackendConfig|Configure", .stored = "role",
-	 .input = "/access.exception.role"},
-	{"sdc_id", ASH_ATTR_ID, "Admit this client instead", .flags = ASH_ATTR_NULLABLE,
-	 .refers = "sdc", .stored = "sdc", .input = "/access.exception.sdc"},
-	{0},
-};
-
-static const struct ash_attr_table table = {
-	"exception", "exceptions",
-	"Admits a caller without credentials. Its id follows from its address and client",
-	&pb__access_exception__descriptor, NULL, attrs};
-
 const struct v1_resource v1_exception = {
-	.table = &table,
+	.table = &ash_exception_table,
 	.load = load,
 	.create = V1_ACTION(.help = "Admit anyone who can use or spoof the address",
 			    .request = "/access.op=ACCESS_EXCEPTION_ADD /access.exception",

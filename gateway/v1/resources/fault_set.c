@@ -20,13 +20,14 @@ static bool name_clearing(struct v1_call *c, Pb__Request *req)
 static const struct v1_action actions[] = {
 	{"enter-maintenance", "Move I/O off its SDSs; they can be stopped when the operation succeeds",
 	 v1_maintenance_params, "maintain.kind=KIND_FAULT_SET maintain.id=$id",
-	 .prepare = v1_prepare_maintenance},
+	 .prepare = v1_prepare_maintenance, .id = "enterFaultSetMaintenance"},
 	{"exit-maintenance", "Resynchronize its SDSs and return them to service", NULL,
-	 "maintain.kind=KIND_FAULT_SET maintain.id=$id", .prepare = v1_prepare_maintenance},
+	 "maintain.kind=KIND_FAULT_SET maintain.id=$id", .prepare = v1_prepare_maintenance,
+	 .id = "exitFaultSetMaintenance"},
 	{"clear", "Drain and remove all its SDSs; the empty fault set remains", NULL,
 	 "leave.kind=KIND_FAULT_SET leave.id=$id", .prepare = name_clearing},
 	{"cancel-clear", "Keep the SDSs that are still being drained", NULL,
-	 "leave.kind=KIND_FAULT_SET leave.id=$id leave.stay=1"},
+	 "leave.kind=KIND_FAULT_SET leave.id=$id leave.stay=1", .id = "cancelFaultSetClearing"},
 	{0},
 };
 /* clang-format on */

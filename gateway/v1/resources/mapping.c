@@ -103,11 +103,11 @@ static const struct v1_action mapping_actions[] = {
 		   REFERENCE("from_sdc_id", "sdc", "map_move.from_sdc", "The client that holds it"),
 		   REFERENCE("sdc_id", "sdc", "map_move.sdc", "The client that gets it")),
 	 "map_move", ASH_GATE_ATTACHMENTS, .collection = true, .finish = name_fence,
-	 .returns = &v1_mapping},
+	 .returns = &v1_mapping, .id = "moveMapping"},
 	{"unmap", "Unmap by volume and client; with force, also give up a pending fence",
 	 ASH_ATTRS(REFERENCE("volume_id", "volume", "unmap.volume", "The volume"),
 		   REFERENCE("sdc_id", "sdc", "unmap.sdc", "The client"), FORCE),
-	 "unmap", .collection = true, .finish = name_fence},
+	 "unmap", .collection = true, .finish = name_fence, .id = "unmapVolume"},
 	{0},
 };
 

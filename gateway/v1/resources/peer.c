@@ -94,7 +94,8 @@ static const struct v1_action actions[] = {
 	 ASH_ATTRS({"name", ASH_ATTR_NAME, "What to call that cluster; by default its system name",
 		    .input = "peer.name"}),
 	 "peer.op=PEER_TOKEN", ASH_GATE_REPLICATION, .collection = true, .finish = show_token,
-	 .result = ASH_ATTRS({"token", ASH_ATTR_TEXT, "A secret that works once, within 24 hours"})},
+	 .result = ASH_ATTRS({"token", ASH_ATTR_TEXT, "A secret that works once, within 24 hours"}),
+	 .id = "createPeerToken"},
 	{0},
 };
 

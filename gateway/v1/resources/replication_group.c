@@ -111,14 +111,12 @@ static bool show_points(struct v1_call *c)
 
 /* ---------------------------------------------------------------- changes */
 
-/* In the command, 0 and "" mean that a setting stays. */
-static bool translate_nulls(struct v1_call *c, Pb__Request *req)
+/* In the command, "" means that the pool stays. */
+static bool check_pool_name(struct v1_call *c, Pb__Request *req)
 {
 	if (c->object && json_is_null(json_object_get(c->args, "peer_pool_name")))
 		return v1_fail(c, V1_INVALID, "peer_pool_name",
 			       "peer_pool_name can be changed, but not removed");
-	if (json_is_null(json_object_get(c->args, "verify_interval_seconds")))
-		req->admin->command->replication->verify_interval_s = ASH_VERIFY_NEVER;
 	return true;
 }
 
@@ -130,7 +128,7 @@ static bool check_creation(struct v1_call *c, Pb__Request *req)
 		return v1_fail(c, V1_NOT_FOUND, "peer_id",
 			       "peer_id is %s, but there is no peer with that id",
 			       v1_text(c, "peer_id"));
-	return peers && translate_nulls(c, req);
+	return peers && check_pool_name(c, req);
 }
 
 static bool name_first_copy(struct v1_call *c)
@@ -214,36 +212,39 @@ static const struct v1_action actions[] = {
 	{"recovery-points", "List the recovery points in this cluster", .reads = true,
 	 .run = show_points,
 	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "Oldest first", .flags = ASH_ATTR_LIST,
-			      .members = point_attrs})},
+			      .members = point_attrs}), .id = "getRecoveryPoints"},
 	{"add-volumes", "At the source: add volumes, which join the points once they are copied",
-	 MEMBERS(ash_replication_member_attrs), OP(ADD_VOLUMES)},
+	 MEMBERS(ash_replication_member_attrs), OP(ADD_VOLUMES),
+	 .id = "addVolumesToReplicationGroup"},
 	{"remove-volumes", "At the source: take volumes out; the target keeps its copies",
-	 MEMBERS(leaving_member), OP(REMOVE_VOLUMES)},
+	 MEMBERS(leaving_member), OP(REMOVE_VOLUMES), .id = "removeVolumesFromReplicationGroup"},
 	{"sync", "At the source: send a recovery point with every write acknowledged so far",
 	 ASH_ATTRS({FORCE("restart", "Abandon the point that is being sent")},
 		   {"full", ASH_ATTR_BOOL, "Send all data again, instead of the changes",
 		    ASH_DEFAULT(false), .feature = ASH_GATE_VERIFICATION, .input = "replication.full"}),
 	 OP(SYNC), .finish = name_sync},
 	{"cancel-full-copy", "At the source: withdraw a requested full copy, and send the changes",
-	 NULL, OP(CANCEL_FULL), ASH_GATE_VERIFICATION, .finish = name_sync},
+	 NULL, OP(CANCEL_FULL), ASH_GATE_VERIFICATION, .finish = name_sync,
+	 .id = "cancelReplicationFullCopy"},
 	{"verify", "At the source: compare both copies. The operation fails unless they are equal",
 	 NULL, OP(VERIFY), ASH_GATE_VERIFICATION, .finish = name_verification},
 	{"cancel-verify", "End the running verification", NULL, OP(CANCEL_VERIFY),
-	 ASH_GATE_VERIFICATION},
+	 ASH_GATE_VERIFICATION, .id = "cancelReplicationVerification"},
 	{"pause", "Stop sending or accepting recovery points",
 	 ASH_ATTRS({FORCE("discard", "Free the target's incomplete point, or all of the source's")}),
 	 OP(SET) " replication.paused=TOGGLE_ON"},
 	{"resume", "Resume a group that was paused in this cluster", NULL,
 	 OP(SET) " replication.paused=TOGGLE_OFF"},
 	{"failover", "At the source: hand the unmapped volumes over to the peer without data loss",
-	 NULL, OP(FAILOVER), .finish = name_failover},
-	{"cancel-failover", "Keep the volumes here after all", NULL, OP(CANCEL_FAILOVER)},
+	 NULL, OP(FAILOVER), .finish = name_failover, .id = "failOverReplicationGroup"},
+	{"cancel-failover", "Keep the volumes here after all", NULL, OP(CANCEL_FAILOVER),
+	 .id = "cancelReplicationFailover"},
 	{"promote", "At the target: become the source, after a disaster",
 	 ASH_ATTRS({FORCE("force", "Accept the loss of the writes since the point; needed")}, {POINT}),
 	 OP(PROMOTE)},
 	{"failback", "At the old source: become a target of the promoted peer",
 	 ASH_ATTRS({FORCE("force", "Confirm that this cluster's volumes are replaced; needed")}),
-	 OP(FAILBACK), .finish = name_failback},
+	 OP(FAILBACK), .finish = name_failback, .id = "failBackReplicationGroup"},
 	{"test", "At the target: clone a recovery point while replication continues",
 	 ASH_ATTRS({POINT},
 		   {"suffix", ASH_ATTR_NAME, "The clones' names end in it; by default test",
@@ -252,7 +253,7 @@ static const struct v1_action actions[] = {
 	 .result = ASH_ATTRS({"volume_ids", ASH_ATTR_ID, "The clones", .flags = ASH_ATTR_LIST,
 			      .refers = "volume"})},
 	{"end-test", "Delete the clones of a test", ASH_ATTRS({FORCE("force", "Unmap them first")}),
-	 OP(END_TEST)},
+	 OP(END_TEST), .id = "endReplicationTest"},
 	{0},
 };
 
@@ -271,7 +272,7 @@ const struct v1_resource v1_replication_group = {
 			    .request = "replication.op=REPLICATION_CREATE",
 			    .prepare = check_creation, .finish = name_first_copy),
 	.patch = V1_ACTION(.help = "Change a replication group", .request = OP(SET),
-			   .prepare = translate_nulls),
+			   .prepare = check_pool_name),
 	.remove = V1_ACTION(.help = "Delete a replication group in this cluster; its volumes remain",
 			    .params = delete_params, .request = OP(DELETE)),
 	.actions = actions,

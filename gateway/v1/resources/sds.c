@@ -50,17 +50,19 @@ static bool normalize_address(struct v1_call *c, Pb__Request *req)
 static const struct v1_action actions[] = {
 	{"enter-maintenance", "Move I/O off it; it can be stopped when the operation succeeds",
 	 v1_maintenance_params, "maintain.kind=KIND_SDS maintain.id=$id",
-	 .prepare = v1_prepare_maintenance},
+	 .prepare = v1_prepare_maintenance, .id = "enterSdsMaintenance"},
 	{"exit-maintenance", "Resynchronize it and return it to service", NULL,
-	 "maintain.kind=KIND_SDS maintain.id=$id", .prepare = v1_prepare_maintenance},
+	 "maintain.kind=KIND_SDS maintain.id=$id", .prepare = v1_prepare_maintenance,
+	 .id = "exitSdsMaintenance"},
 	{"cancel-removal", "Keep an SDS that is being drained", NULL,
-	 "leave.kind=KIND_SDS leave.id=$id leave.stay=1"},
+	 "leave.kind=KIND_SDS leave.id=$id leave.stay=1", .id = "cancelSdsRemoval"},
 	{"reinstall", "Let the next ashlar-sds at its address take over a down SDS and its devices",
 	 ASH_ATTRS({"address", ASH_ATTR_TEXT, "Its new IP[:PORT]; unchanged if absent", .min = 1,
 		    .max = 63, .input = "sds_reinstall.address"}),
 	 "sds_reinstall.sds=$id", ASH_GATE_RELOCATION, .prepare = normalize_address},
 	{"test-network", "Measure its paths to another SDS; this competes with application I/O",
-	 v1_network_test_params, .run = v1_test_network, .result = v1_network_test_result},
+	 v1_network_test_params, .run = v1_test_network, .result = v1_network_test_result,
+	 .id = "testSdsNetwork"},
 	{0},
 };
 /* clang-format on */

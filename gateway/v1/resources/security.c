@@ -6,8 +6,6 @@
 #include "gateway/native/join_token.h"
 #include "gateway/v1/resources/access.h"
 
-#define KINDS "|mdm|sds|sdc|gateway|script||sdr" /* by enum ash_identity_kind */
-#define DAY_S 86400ull
 #define TOKEN_ID_BYTES 4
 #define TOKEN_ID_BASE (1ull << 32) /* so that no id is 0 */
 
@@ -125,7 +123,7 @@ static const struct v1_action status_actions[] = {
 	 .prepare = v1_require_cluster_user},
 	{"rotate", "Replace the CA and the data-path secrets. Unused join tokens become invalid",
 	 ASH_ATTRS(FORCE("Do not wait for absent holders, who must then enrol again")),
-	 "/security.op=SECURITY_ROTATE", .prepare = prepare_rotation},
+	 "/security.op=SECURITY_ROTATE", .prepare = prepare_rotation, .id = "rotateCa"},
 	{0},
 };
 
@@ -177,9 +175,9 @@ static bool prepare_revocation(struct v1_call *c, Pb__Request *req)
 
 /* clang-format off */
 static const struct ash_attr credential_attrs[] = {
-	{"kind", ASH_ATTR_CHOICE, "Of its holder", .choices = KINDS, .stored = "kind"},
+	{"kind", ASH_ATTR_CHOICE, "Of its holder", .choices = ASH_IDENTITY_CHOICES, .stored = "kind"},
 	{"name", ASH_ATTR_NAME, "Of its holder", .stored = "name"},
-	{"role", ASH_ATTR_CHOICE, "Of a script", .flags = ASH_ATTR_NULLABLE, .choices = V1_ROLES,
+	{"role", ASH_ATTR_CHOICE, "Of a script", .flags = ASH_ATTR_NULLABLE, .choices = ASH_ROLE_CHOICES,
 	 .stored = "role"},
 	{"state", ASH_ATTR_CHOICE, "A renewal is due until the holder has the current CA",
 	 .choices = "current|renewal-due|revoked"},
@@ -249,14 +247,16 @@ static bool check_terms(struct v1_call *c, const Pb__JoinToken *t)
 
 static bool mint(struct v1_call *c, Pb__Request *req)
 {
+	uint64_t lifetime_s = v1_number(c, "lifetime_seconds");
 	Pb__JoinToken *terms = req->security->token;
 	struct gw_join_token token;
 
 	if (!check_terms(c, terms) || !v1_require_cluster_user(c, req) ||
 	    !gw_join_token_generate(c->r, terms->kind, &token))
 		return false;
-	req->security->ttl_ms =
-		1000 * (v1_given(c, "lifetime_seconds") ? v1_number(c, "lifetime_seconds") : DAY_S);
+	if (!lifetime_s)
+		lifetime_s = ash_setting_default(c->resource->table, "lifetime_seconds");
+	req->security->ttl_ms = 1000 * lifetime_s;
 	v1_set_bytes(&terms->hash, token.hash, sizeof(token.hash));
 	gw_set_text(c->result, "token", token.text);
 	if (token.rotating)
@@ -282,32 +282,8 @@ static bool prepare_deletion(struct v1_call *c, Pb__Request *req)
 }
 
 /* clang-format off */
-static const struct ash_attr token_attrs[] = {
-	{"kind", ASH_ATTR_CHOICE, "What it enrols", .flags = ASH_ATTR_REQUIRED, .choices = KINDS,
-	 .stored = "kind", .input = "/security.token.kind"},
-	{"name", ASH_ATTR_NAME, "The only holder that it admits; null admits any new SDS or SDC",
-	 .flags = ASH_ATTR_NULLABLE, .stored = "name", .input = "/security.token.name"},
-	{"role", ASH_ATTR_CHOICE, "Of a script", .flags = ASH_ATTR_NULLABLE, .choices = V1_ROLES,
-	 .stored = "role", .input = "/security.token.role"},
-	{"uses_left", ASH_ATTR_NUMBER, "How many nodes it can enrol", .flags = ASH_ATTR_ALWAYS_SENT,
-	 .min = 1, .max = 65536, ASH_DEFAULT(1), .stored = "uses_left",
-	 .input = "/security.token.uses_left"},
-	{"adopt", ASH_ATTR_BOOL, "In permissive mode, also admit existing nodes that never enrolled",
-	 ASH_DEFAULT(false), .stored = "adopt", .input = "/security.token.adopt"},
-	{"lifetime_seconds", ASH_ATTR_NUMBER, "From its creation", ASH_UNIT_S,
-	 ASH_ATTR_WRITE_ONLY | ASH_ATTR_BY_CODE, .min = 1, .max = 366 * DAY_S, ASH_DEFAULT(DAY_S)},
-	{"expires_unix_ms", ASH_ATTR_NUMBER, "In cluster time", ASH_UNIT_UNIX_MS,
-	 .stored = "expires_unix_ms"},
-	{"short_id", ASH_ATTR_TEXT, "Its id in `ashlar token list`", .flags = ASH_ATTR_FILTER},
-	{0},
-};
-
-static const struct ash_attr_table token_table = {
-	"join-token", "join-tokens", "Lets a node or script enrol. Only usable tokens are shown",
-	&pb__join_token__descriptor, NULL, token_attrs};
-
 const struct v1_resource v1_join_token = {
-	.table = &token_table,
+	.table = &ash_join_token_table,
 	.load = load_tokens,
 	.keeps_sample = true,
 	.describe = describe_token,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The caller: who it is, logging in and out, and its own password. */
+#include <string.h>
+
 #include "gateway/login.h"
 #include "gateway/v1/resources/access.h"
 
@@ -62,6 +64,9 @@ static bool change_password(struct v1_call *c)
 	if (user.is_api_key)
 		return v1_fail(c, V1_FORBIDDEN, NULL,
 			       "Permission denied: an API key has no password");
+	if (!strcmp(login.password, login.new_password))
+		return v1_fail(c, V1_INVALID, "new_password",
+			       "new_password must differ from old_password");
 	if (start_session(c, &login))
 		return true;
 	c->r->user = user; /* for the log */
@@ -70,7 +75,7 @@ static bool change_password(struct v1_call *c)
 }
 
 /* clang-format off */
-#define ROLE "role", ASH_ATTR_CHOICE, "What the caller may do", .choices = V1_ROLES
+#define ROLE "role", ASH_ATTR_CHOICE, "What the caller may do", .choices = ASH_ROLE_CHOICES
 #define TEMPORARY "temporary_password", ASH_ATTR_BOOL, "The password allows nothing but changing it"
 #define SECRET(name, help, shortest) \
 	{name, ASH_ATTR_TEXT, help, .flags = ASH_ATTR_REQUIRED | ASH_ATTR_WRITE_ONLY, \
@@ -100,15 +105,15 @@ static const struct ash_attr new_session[] = {
 
 static const struct v1_action actions[] = {
 	{"login", "Exchange a name and a password for a token",
-	 ASH_ATTRS({"name", ASH_ATTR_NAME, "The user", .flags = ASH_ATTR_REQUIRED},
+	 ASH_ATTRS({"name", ASH_ATTR_NAME, "The user", .flags = ASH_ATTR_REQUIRED | ASH_ATTR_USER_NAME},
 		   SECRET("password", "Their password", 1), LIFETIME),
-	 .personal = true, .anonymous = true, .run = log_in, .result = new_session},
+	 .personal = true, .anonymous = true, .run = log_in, .result = new_session, .id = "logIn"},
 	{"logout", "End the session on every gateway; a gateway's own user's only on this one",
-	 .personal = true, .run = log_out},
+	 .personal = true, .run = log_out, .id = "logOut"},
 	{"change-password", "Change your own password. This ends all your sessions and starts a new one",
 	 ASH_ATTRS(SECRET("old_password", "The current password", 1),
 		   SECRET("new_password", "The new password", ASH_PASSWORD_MIN_BYTES), LIFETIME),
-	 .personal = true, .run = change_password, .result = new_session},
+	 .personal = true, .run = change_password, .result = new_session, .id = "changePassword"},
 	{0},
 };
 

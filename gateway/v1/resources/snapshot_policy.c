@@ -42,13 +42,14 @@ static bool add_zone_rule(struct v1_call *c, Pb__Request *req)
 	 .input = "snapshot_policy.volume"}
 
 static const struct v1_action actions[] = {
-	{"add-volume", "Take snapshots of a further volume", ASH_ATTRS(VOLUME), REQUEST("ADD_VOLUME")},
+	{"add-volume", "Take snapshots of a further volume", ASH_ATTRS(VOLUME), REQUEST("ADD_VOLUME"),
+	 .id = "addVolumeToSnapshotPolicy"},
 	{"remove-volume", "Stop taking snapshots of a volume",
 	 ASH_ATTRS(VOLUME,
 		   {"delete_snapshots", ASH_ATTR_BOOL,
 		    "Delete its snapshots, except mapped, locked and secure ones", ASH_DEFAULT(false),
 		    .input = "snapshot_policy.delete_snapshots"}),
-	 REQUEST("REMOVE_VOLUME")},
+	 REQUEST("REMOVE_VOLUME"), .id = "removeVolumeFromSnapshotPolicy"},
 	{0},
 };
 

@@ -268,7 +268,7 @@ static const struct v1_action target_actions[] = {
 	 ASH_ATTRS({"initiators", ASH_ATTR_TEXT, "IQNs or host NQNs",
 		    .flags = ASH_ATTR_REQUIRED | ASH_ATTR_LIST, .min = 1, .max = 223,
 		    .max_items = INITIATORS_MAX, .input = "unpublish.initiators"}),
-	 "unpublish.volume=$id"},
+	 "unpublish.volume=$id", .id = "removeTargetInitiators"},
 	{"move", "Move it to another node, and pin it there",
 	 ASH_ATTRS({"node_id", ASH_ATTR_ID, "The node", .flags = ASH_ATTR_REQUIRED,
 		    .refers = "target-node", .input = "target_move.sdc"}),
@@ -316,23 +316,6 @@ static bool prepare_drain(struct v1_call *c, Pb__Request *req)
 }
 
 /* clang-format off */
-static const struct ash_attr node[] = {
-	{"sdc_id", ASH_ATTR_ID, "The client that runs ashlar-sdt, whose id the node shares",
-	 .flags = ASH_ATTR_REQUIRED, .refers = "sdc", .stored = "sdc", .input = "target_node.sdc"},
-	{"name", ASH_ATTR_NAME, "The name of that client", .stored = "name"},
-	{"state", ASH_ATTR_CHOICE, "Whether it can serve", .choices = "up|down|no-hosts|no-storage"},
-	{"drained", ASH_ATTR_BOOL, "It owns volumes only while no other node can", .stored = "drained"},
-	{"volumes", ASH_ATTR_NUMBER, "Volumes that it owns"},
-	{"sessions", ASH_ATTR_NUMBER, "Sessions that are logged in"},
-	{"iscsi_portals", ASH_ATTR_TEXT, "Its iSCSI addresses", .flags = ASH_ATTR_LIST},
-	{"nvme_tcp_portals", ASH_ATTR_TEXT, "Its NVMe/TCP addresses", .flags = ASH_ATTR_LIST},
-	{0},
-};
-
-static const struct ash_attr_table node_table = {
-	"target-node", "target-nodes", "A client that serves published volumes to other hosts",
-	&pb__target_node__descriptor, NULL, node};
-
 static const struct v1_action node_actions[] = {
 	{"drain", "Move all volumes off it. Stop it only once the operation has succeeded", NULL,
 	 "target_node.op=NODE_DRAIN target_node.sdc=$id", .prepare = prepare_drain},
@@ -341,7 +324,7 @@ static const struct v1_action node_actions[] = {
 };
 
 const struct v1_resource v1_target_node = {
-	.table = &node_table,
+	.table = &ash_target_node_table,
 	.load = load_nodes,
 	.describe = describe_node,
 	.create = V1_ACTION(.help = "Allow a client to run ashlar-sdt and receive all secrets",

@@ -28,39 +28,17 @@ static bool add_password(struct v1_call *c, Pb__Request *req)
 }
 
 /* clang-format off */
-#define PASSWORD \
-	{"password", ASH_ATTR_TEXT, "The new password", .min = ASH_PASSWORD_MIN_BYTES, \
-	 .max = ASH_PASSWORD_MAX_BYTES, \
-	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_WRITE_ONLY | ASH_ATTR_BY_CODE}
-#define TEMPORARY \
-	"temporary_password", ASH_ATTR_BOOL, "The password allows nothing but changing it", \
-	ASH_DEFAULT(false), .input = "/access.user.temporary"
-
-static const struct ash_attr user_attrs[] = {
-	{"name", ASH_ATTR_NAME, "Unique among users", .flags = ASH_ATTR_REQUIRED, .stored = "name",
-	 .input = "/access.user.name"},
-	{"role", ASH_ATTR_CHOICE, "What the user may do; a change applies to existing sessions too",
-	 .flags = ASH_ATTR_REQUIRED, .choices = V1_ROLES, .stored = "role",
-	 .input = "/access.user.role", .patch = "/access.user.role"},
-	PASSWORD,
-	{TEMPORARY, .stored = "temporary"},
-	{0},
-};
-
-static const struct ash_attr_table user_table = {
-	"user", "users", "A person who logs in to a secured cluster", &pb__user__descriptor, NULL,
-	user_attrs};
-
 #define SET_USER "/access.op=ACCESS_USER_SET /access.user.name=$name"
 
 static const struct v1_action user_actions[] = {
 	{"reset-password", "Set the user's password, and end their sessions",
-	 ASH_ATTRS(PASSWORD, {TEMPORARY}), SET_USER, .prepare = add_password},
+	 ASH_ATTRS({ASH_PASSWORD_COLUMNS}, {ASH_TEMPORARY_COLUMNS}), SET_USER, .prepare = add_password,
+	 .id = "resetUserPassword"},
 	{0},
 };
 
 const struct v1_resource v1_user = {
-	.table = &user_table,
+	.table = &ash_user_table,
 	.load = load_users,
 	.keeps_sample = true,
 	.create = V1_ACTION(.help = "Create a user", .request = "/access.op=ACCESS_USER_CREATE",
@@ -108,32 +86,8 @@ static bool show_key_once(struct v1_call *c)
 }
 
 /* clang-format off */
-static const struct ash_attr key_attrs[] = {
-	{"name", ASH_ATTR_NAME, "Unique among API keys; the audit log shows it",
-	 .flags = ASH_ATTR_REQUIRED, .stored = "name", .input = "/access.api_key.name"},
-	{"role", ASH_ATTR_CHOICE, "What the key may do; no more than its creator may",
-	 .flags = ASH_ATTR_REQUIRED, .choices = V1_ROLES, .stored = "role",
-	 .input = "/access.api_key.role"},
-	{"lifetime_seconds", ASH_ATTR_NUMBER, "From its creation; null if it never expires",
-	 ASH_UNIT_S, ASH_ATTR_NULLABLE, .min = 1, .max = ASH_API_KEY_LIFETIME_MAX_S,
-	 .stored = "lifetime_s", .input = "/access.api_key.lifetime_s"},
-	{"created_unix_s", ASH_ATTR_NUMBER, "Time of creation", ASH_UNIT_UNIX_S,
-	 .stored = "created_unix_s"},
-	{"created_by", ASH_ATTR_TEXT, "Its creator, as an actor of the audit log",
-	 .flags = ASH_ATTR_FILTER, .stored = "created_by"},
-	{"expires_unix_s", ASH_ATTR_NUMBER, "In cluster time", ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE,
-	 .stored = "expires_unix_s"},
-	{"expired", ASH_ATTR_BOOL, "It is no longer accepted", .flags = ASH_ATTR_FILTER,
-	 .stored = "expired"},
-	{0},
-};
-
-static const struct ash_attr_table key_table = {
-	"api-key", "api-keys", "A bearer token for a program, in a secured cluster",
-	&pb__api_key__descriptor, NULL, key_attrs};
-
 const struct v1_resource v1_api_key = {
-	.table = &key_table,
+	.table = &ash_api_key_table,
 	.load = load_keys,
 	.create = V1_ACTION(.help = "Create an API key", .request = "/access.op=ACCESS_API_KEY_CREATE",
 			    .feature = ASH_GATE_API_KEYS, .prepare = generate_key,

@@ -91,7 +91,7 @@ def make_examples(cluster, stack):
     def device():
         """In a pool without data, on an SDS that runs."""
         domain = api.get(f"/pools/{pool}")["protection_domain_id"]
-        return {"sds_id": sds("sds1"), "pool_id": examples.create("create_pool", protection_domain_id=domain),
+        return {"sds_id": sds("sds1"), "pool_id": examples.create("createPool", protection_domain_id=domain),
                 "path": disk()}
 
     def cache():
@@ -110,27 +110,27 @@ def make_examples(cluster, stack):
     exceptions = (f"127.0.{number // 200 + 1}.{number % 200 + 1}" for number in itertools.count())
     initiator = {"name": "iqn.2004-10.com.example:host", "secret": "host-secret-0123"}
     inputs = {
-        "create_volume": lambda: {"pool_id": pool},
-        "create_pool": lambda: {"pgs": 16},
-        "create_target": lambda: {"initiators": [initiator]},
-        "remove_initiators_target": lambda: {"initiators": [initiator["name"]]},
-        "create_snapshot_policy": lambda: {"paused": True, "every_seconds": 3600},
-        "create_sds": lambda: {"address": address()},
-        "create_sds_address": lambda: {"sds_id": sds("sds3"), "address": address()},
-        "create_device": device,
-        "create_cache": cache,
-        "test_network_sds": lambda: {"to_sds_id": sds("sds2"), "duration_ms": 10},
-        "create_join_token": lambda: {"kind": "sdc"},
-        "create_exception": lambda: {"address": next(exceptions), "role": "Monitor"},
-        "create_syslog_server": syslog_server,
-        "accept_clock": lambda: {"caller_unix_ms": 1},
-        "create_replication_group": lambda: {"members": [{"volume_id": examples.make("volumes")}], "rpo_seconds": 3600},
+        "createVolume": lambda: {"pool_id": pool},
+        "createPool": lambda: {"pgs": 16},
+        "createTarget": lambda: {"initiators": [initiator]},
+        "removeTargetInitiators": lambda: {"initiators": [initiator["name"]]},
+        "createSnapshotPolicy": lambda: {"paused": True, "every_seconds": 3600},
+        "createSds": lambda: {"address": address()},
+        "createSdsAddress": lambda: {"sds_id": sds("sds3"), "address": address()},
+        "createDevice": device,
+        "createCache": cache,
+        "testSdsNetwork": lambda: {"to_sds_id": sds("sds2"), "duration_ms": 10},
+        "createJoinToken": lambda: {"kind": "sdc"},
+        "createException": lambda: {"address": next(exceptions), "role": "Monitor"},
+        "createSyslogServer": syslog_server,
+        "acceptClock": lambda: {"caller_unix_ms": 1},
+        "createReplicationGroup": lambda: {"members": [{"volume_id": examples.make("volumes")}], "rpo_seconds": 3600},
     }
     examples = Examples(api, inputs, {
         "deleted-volumes": deleted_volume,
         "credentials": credential,
-        "test_network_sds": lambda: sds("sds1"),
-        "get_operation": lambda: f"migration.{examples.subject('volumes')}.{pool}",
+        "testSdsNetwork": lambda: sds("sds1"),
+        "getOperation": lambda: f"migration.{examples.subject('volumes')}.{pool}",
     })
     return examples
 
@@ -228,7 +228,7 @@ class Abuse:
             yield f"{what!r:.200}", response.text[:300]
 
     def wrong_values(self):
-        """What the schema rejects must be refused by name. What it accepts must not break anything."""
+        """What the schema rejects must be refused by name. So must what only the MDM finds wrong."""
         operation = self.operation
         # Only objects that the test makes get arbitrary settings, and syslog goes only to the test's ports.
         spare = operation.method != "DELETE" and operation.collection != "syslog-servers" and any(
@@ -252,7 +252,8 @@ class Abuse:
                 values = replaced(self.examples, operation.schema, self.values | fresh, path, value)
                 response = operation.send(self.api if spare or not operation.changes else self.monitor, self.subject,
                                           values)
-                if response.status_code >= 500:
+                nameless = outcome(response) in ("invalid", "already_exists") and "field" not in response.json()
+                if response.status_code >= 500 or nameless:
                     yield f"{(field, value)!r:.200}", response.text[:300]
 
     def wrong_members(self):

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Every command of the CLI has operations in the native API, or a reason to have none."""
 import json
+import pathlib
 import re
 import subprocess
 
@@ -12,27 +13,36 @@ VERBS = {"create": "create", "add": "create", "show": "get", "set": "update", "r
 NOUNS = {"snapshot": "volume", "replication": "replication-group", "token": "join-token", "syslog": "syslog-server",
          "audit": "audit-record"}
 OTHERS = {
-    "get_status": ["status"], "io_rates_system": ["top"], "work_system": ["rebuild list"],
-    "wait_system": ["wait healthy", "wait rebalanced"], "test_network_sds": ["network test"],
-    "update_volume": ["volume resize", "volume set-serial", "volume label"], "snapshot_volume": ["snapshot create"],
-    "create_mapping": ["volume map"], "delete_mapping": ["volume unmap"], "move_mappings": ["mapping move"],
-    "list_operations": ["volume list-migrations", "snapshot merges"], "list_transfers": ["snapshot transfers"],
-    "list_deleted_volumes": ["volume list-deleted"], "undelete_deleted_volume": ["volume undelete"],
-    "delete_deleted_volume": ["volume purge"],
-    "create_target": ["target publish"], "delete_target": ["target unpublish"],
-    "create_target_node": ["target add-node"], "delete_target_node": ["target remove-node"],
-    "list_target_nodes": ["target list-nodes"], "drain_target_node": ["target drain-node"],
-    "resume_target_node": ["target resume-node"],
-    "update_pool": ["pool set-rebuild-policy", "pool set-rebalance-policy", "scrub set", "scrub pause", "scrub resume"],
-    "scrub_pool": ["scrub start"], "update_sds": ["sds set-fault-set"],
-    "create_device delete_device": ["device replace"],
-    "switch_mdms": ["mdm switch"], "transfer_leadership_mdm": ["mdm transfer"], "create_token_peers": ["peer token"],
-    "add_volumes_replication_group": ["replication add-volume"],
-    "remove_volumes_replication_group": ["replication remove-volume"],
-    "list_replication_daemons": ["replication daemons"],
-    "login_session": ["login"], "logout_session": ["logout"], "get_session": ["whoami"],
-    "change_password_session": ["user passwd"], "get_security": ["security status"],
-    "revoke_credential": ["security revoke"],
+    "getStatus": ["status"], "getIoRates": ["top"], "getSystemWork": ["rebuild list"],
+    "waitForSystem": ["wait healthy", "wait rebalanced"], "testSdsNetwork": ["network test"],
+    "updateVolume": ["volume resize", "volume set-serial", "volume label"], "snapshotVolume": ["snapshot create"],
+    "createMapping": ["volume map"], "deleteMapping": ["volume unmap"], "moveMapping": ["mapping move"],
+    "listOperations": ["volume list-migrations", "snapshot merges"], "listTransfers": ["snapshot transfers"],
+    "listDeletedVolumes": ["volume list-deleted"], "undeleteVolume": ["volume undelete"],
+    "purgeDeletedVolume": ["volume purge"],
+    "createTarget": ["target publish"], "deleteTarget": ["target unpublish"],
+    "createTargetNode": ["target add-node"], "deleteTargetNode": ["target remove-node"],
+    "listTargetNodes": ["target list-nodes"], "drainTargetNode": ["target drain-node"],
+    "resumeTargetNode": ["target resume-node"],
+    "updatePool": ["pool set-rebuild-policy", "pool set-rebalance-policy", "scrub set", "scrub pause", "scrub resume"],
+    "scrubPool": ["scrub start"], "updateSds": ["sds set-fault-set"],
+    "createDevice deleteDevice": ["device replace"],
+    "switchMdms": ["mdm switch"], "transferLeadershipToMdm": ["mdm transfer"], "createPeerToken": ["peer token"],
+    "addVolumesToReplicationGroup": ["replication add-volume"],
+    "removeVolumesFromReplicationGroup": ["replication remove-volume"],
+    "listReplicationDaemons": ["replication daemons"],
+    "logIn": ["login"], "logOut": ["logout"], "getSession": ["whoami"],
+    "changePassword": ["user passwd"], "getSecurity": ["security status"],
+    "revokeCredential": ["security revoke"], "rotateCa": ["security rotate"],
+    "resetUserPassword": ["user reset-password"], "shutDownSystem": ["system shutdown"],
+    "acceptDeviceRollback": ["device accept-rollback"],
+    "enterSdsMaintenance": ["sds enter-maintenance"], "exitSdsMaintenance": ["sds exit-maintenance"],
+    "enterFaultSetMaintenance": ["fault-set enter-maintenance"],
+    "exitFaultSetMaintenance": ["fault-set exit-maintenance"],
+    "addMdmAddress": ["mdm add-address"], "removeMdmAddress": ["mdm remove-address"],
+    "failOverReplicationGroup": ["replication failover"], "failBackReplicationGroup": ["replication failback"],
+    "addVolumeToSnapshotPolicy": ["snapshot-policy add-volume"],
+    "removeVolumeFromSnapshotPolicy": ["snapshot-policy remove-volume"],
 }
 WITHOUT = {
     "moves data through its host": ["nbd", "vhost", "bench", "volume copy", "snapshot diff", "snapshot export",
@@ -56,7 +66,7 @@ def operations_of(command):
     noun = NOUNS.get(noun, noun)
     if verb == "list":
         noun = re.sub("(?<=ss)$", "e", re.sub("(?<=c)y$", "ie", noun)) + "s"
-    return [f"{VERBS.get(verb, verb)}_{noun}".replace("-", "_")]
+    return [re.sub("-(.)", lambda match: match[1].upper(), f"{VERBS.get(verb, verb)}-{noun}")]
 
 
 def test_the_api_covers_the_cli():
@@ -66,3 +76,13 @@ def test_the_api_covers_the_cli():
     excused = {command for each in WITHOUT.values() for command in each}
     assert excused | {command for each in OTHERS.values() for command in each} <= commands
     assert [command for command in sorted(commands - excused) if not known.issuperset(operations_of(command))] == []
+
+
+def test_operation_ids_are_unique_and_stable():
+    """They name the functions of generated clients. A released line of the file must never change."""
+    paths = json.loads(output("ashlar-gateway", "--openapi"))["paths"]
+    found = [[operation["operationId"], method.upper(), path.removeprefix("/ashlar/v1")]
+             for path, item in paths.items() for method, operation in item.items()]
+    pinned = pathlib.Path(__file__).with_name("operation_ids.txt").read_text().splitlines()
+    assert sorted(found) == sorted(line.split() for line in pinned if not line.startswith("#"))
+    assert len({name.lower() for name, _, _ in found}) == len(found)

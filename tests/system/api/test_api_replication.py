@@ -44,7 +44,7 @@ def pair(main, dr):
     for site in (main, dr):
         daemon, = wait_until("the daemon", 20, lambda site=site: site.all("/replication-daemons", state="active"))
         assert site.get(f"/replication-daemons/{daemon['id']}") == daemon
-    assert problem(main.post, "/peers", name="dr", token="nonsense")[0] == "invalid"
+    assert problem(main.post, "/peers", name="dr", token="nonsense") == ("invalid", "token")
     peer = main.post("/peers", name="dr", token=dr.post("/peers/actions/create-token", name="main")["token"])
     main.complete(peer)
     wait_until("both links", 20, lambda: all(site.all("/peers", state="connected") for site in (main, dr)))
@@ -65,6 +65,7 @@ def check_settings(main, dr):
         dr.group(**change)
     assert problem(main.patch, main.path(), rpo_seconds=1) == ("invalid", "rpo_seconds")
     assert problem(main.patch, main.path(), peer_pool_name=None) == ("invalid", "peer_pool_name")
+    assert problem(main.patch, main.path(), keep=2, peer_pool_name="absent") == ("not_found", "peer_pool_name")
     assert problem(dr.patch, dr.path(), rpo_seconds=60)[0] == "wrong_state"
 
 

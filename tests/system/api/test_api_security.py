@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from lib.access import PASSWORD, SECURE, Shell
+from lib.access import PASSWORD, SECURE, Connection, Shell
 from lib.cluster import DevCluster
 from lib.native_api import Native, problem
 from lib.wait import wait_until
@@ -48,6 +48,24 @@ def test_users_and_their_sessions(cluster, api):
     alice.token = alice.post(LOGIN, name="alice", password=PASSWORD)["token"]
     api.delete(path)
     assert problem(alice.get, "/session")[0] == "unauthenticated" and not api.all("/users", name="alice")
+
+
+def test_a_user_name_with_an_at_sign(cluster, api):
+    user = api.post("/users", name="carol@example.com", role="Monitor", password=PASSWORD)
+    carol = Native(cluster, token=api.post(LOGIN, name=user["name"], password=PASSWORD)["token"])
+    assert carol.get("/session")["name"] == api.named("/users", "carol@example.com")["name"]
+    assert problem(api.post, "/users", name="a@b@c", role="Monitor", password=PASSWORD) == ("invalid", "name")
+    assert problem(carol.post, "/session/actions/change-password", old_password=PASSWORD,
+                   new_password=PASSWORD) == ("invalid", "new_password")
+    api.delete(f"/users/{user['id']}")
+
+
+def test_the_mdm_checks_the_tables_for_other_senders(cluster):
+    connection = Connection(cluster, cluster.env["ASHLAR_CREDENTIALS"])
+    for field, change in (("role", {"op": "ACCESS_USER_CREATE", "user": {"name": "dave", "role": 99}}),
+                          ("port", {"op": "ACCESS_SYSLOG_ADD", "syslog": {"address": "127.0.0.1", "port": 1 << 16}})):
+        error = connection.call(access=change).error
+        assert error.field == field and f"'s {field} must be " in error.message
 
 
 def test_api_keys(cluster, api):

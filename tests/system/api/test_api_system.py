@@ -87,11 +87,14 @@ def test_mdm_membership(cluster, api, tmp_path):
             return False
 
     first = path_of(api, "/mdms", "mdm1")
+    first_raft = api.get(first)["raft_address"]
     added = api.post("/mdms", **new("m2"))
     succeeds(api, added)
     second = f"/mdms/{added['id']}"
     change = {"add": [new("t1", True) | {"role": "tie-breaker"}]}
-    assert problem(api.post, "/mdms/actions/switch", size=5, **change) == ("invalid", None)
+    assert problem(api.post, "/mdms/actions/switch", size=5, **change) == ("invalid", "size")
+    for field, wrong in (("name", "t3"), ("role", "manager"), ("raft_address", first_raft)):
+        assert problem(api.post, "/mdms", **change["add"][0] | {field: wrong})[1] == field
     assert api.post("/mdms/actions/switch", size=3, dry_run=True, **change) == {} and len(roles()) == 2
     succeeds(api, api.post("/mdms/actions/switch", size=3, **change))
     succeeds(api, api.post(f"{path_of(api, '/mdms', 't1')}/actions/replace", **new("t2", True)))

@@ -128,7 +128,8 @@ def silent():
 
 def test_every_operation_is_a_method_and_every_code_an_exception(ashlar_api, cluster):
     document = Native(cluster).document
-    names = [operation["operationId"] for item in document["paths"].values() for operation in item.values()]
+    names = [re.sub("(?=[A-Z])", "_", operation["operationId"]).lower()
+             for item in document["paths"].values() for operation in item.values()]
     methods = [name for name, _ in inspect.getmembers(ashlar_api.Client, inspect.isfunction) if name[0] != "_"]
     assert methods == sorted([*names, "close", "wait"])
     assert {error.code for error in ashlar_api.ApiError.__subclasses__()} == set(

@@ -169,6 +169,77 @@ static void the_leader_refuses_an_unknown_choice(void **state)
 	ash_pb_free(req);
 }
 
+static struct ash_error check_number_at(const char *path, uint64_t number, uint64_t features)
+{
+	Pb__Request *req = ash_message_new(&pb__request__descriptor);
+	struct ash_error err = ash_error_make(ASH_E_INVALID, "too large for the field");
+
+	if (ash_field_add_number(ash_field_make(req, path), number))
+		err = *path == '/' ? ash_settings_check_request(req, features)
+				   : ash_settings_check(req->admin->command, features);
+	ash_pb_free(req);
+	return err;
+}
+
+/* Returns whether the row has a range. */
+static bool check_range_at(const struct ash_attr *attr, const char *path)
+{
+	uint64_t scale = attr->scale ?: 1, least = attr->min / scale, most = attr->max / scale;
+
+	if (!path || attr->type != ASH_ATTR_NUMBER || (least < 2 && !most))
+		return false;
+	assert_string_equal(check_number_at(path, least, ASH_GATE_SUPPORTED).message, "");
+	assert_string_equal(check_number_at(path, most, ASH_GATE_SUPPORTED).message, "");
+	if (least > 1)
+		assert_string_equal(check_number_at(path, least - 1, ASH_GATE_SUPPORTED).field,
+				    attr->name);
+	if (most)
+		assert_int_equal(check_number_at(path, most + 1, ASH_GATE_SUPPORTED).code,
+				 ASH_E_INVALID);
+	if (attr->feature)
+		assert_int_equal(check_number_at(path, most ?: least, ~attr->feature).code,
+				 ASH_E_UNSUPPORTED);
+	return true;
+}
+
+static void the_leader_checks_every_range_of_every_table(void **state)
+{
+	unsigned count = 0;
+
+	for (const struct ash_attr_table *const *t = ash_enforced_tables; *t; t++)
+		for (const struct ash_attr *attr = (*t)->attrs; attr->name; attr++)
+			count += check_range_at(attr, attr->input) +
+				 check_range_at(attr, attr->patch);
+	assert_true(count >= 40);
+}
+
+static void the_leader_accepts_the_number_for_null(void **state)
+{
+	const struct ash_attr *attrs = ash_replication_group_table.attrs;
+	json_auto_t *values = parse("{\"verify_interval_seconds\": null}");
+	Pb__Request *req = ash_message_new(&pb__request__descriptor);
+	struct ash_attr_refusal refusal;
+
+	assert_true(ash_attrs_write(attrs, ASH_FOR_PATCH, values, NULL, req, &refusal));
+	assert_int_equal(req->admin->command->replication->verify_interval_s, UINT32_MAX);
+	assert_int_equal(ash_settings_check(req->admin->command, ASH_GATE_SUPPORTED).code, ASH_OK);
+	assert_int_equal(ash_settings_check(req->admin->command, ~ASH_GATE_VERIFICATION).code,
+			 ASH_E_UNSUPPORTED);
+	ash_pb_free(req);
+}
+
+/* The test api_tables applies this to every resource of the API. */
+static void a_writable_table_must_be_enforced(void **state)
+{
+	struct ash_attr rows[2] = {{.name = "a", .stored = "name"}};
+	const struct ash_attr_table table = {.name = "new", .attrs = rows};
+
+	assert_int_equal(ash_settings_verify(&table).code, ASH_OK);
+	rows[0].patch = "rename.name";
+	assert_int_equal(ash_settings_verify(&table).code, ASH_E_INTERNAL);
+	assert_int_equal(ash_settings_verify(&ash_user_table).code, ASH_OK);
+}
+
 static void input_is_refused_with_its_field(void **state)
 {
 	static const char *const cases[][2] = {
@@ -256,6 +327,9 @@ int main(void)
 		cmocka_unit_test(every_plain_setting_changes_alone_and_only_with_its_feature),
 		cmocka_unit_test(the_leader_refuses_what_a_row_excludes),
 		cmocka_unit_test(the_leader_refuses_an_unknown_choice),
+		cmocka_unit_test(the_leader_checks_every_range_of_every_table),
+		cmocka_unit_test(the_leader_accepts_the_number_for_null),
+		cmocka_unit_test(a_writable_table_must_be_enforced),
 		cmocka_unit_test(input_is_refused_with_its_field),
 		cmocka_unit_test(no_bandwidth_limit_is_not_the_default_one),
 		cmocka_unit_test(the_mdm_replaces_the_defaults_of_another_release),

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: MIT
+#include "common/attr/tables.h"
+
+/* clang-format off */
+static const struct ash_attr attrs[] = {
+	{"name", ASH_ATTR_NAME, "Unique among API keys; the audit log shows it",
+	 .flags = ASH_ATTR_REQUIRED, .stored = "name", .input = "/access.api_key.name"},
+	{"role", ASH_ATTR_CHOICE, "What the key may do; no more than its creator may",
+	 .flags = ASH_ATTR_REQUIRED, .choices = ASH_ROLE_CHOICES, .stored = "role",
+	 .input = "/access.api_key.role"},
+	{"lifetime_seconds", ASH_ATTR_NUMBER, "From its creation; null if it never expires",
+	 ASH_UNIT_S, ASH_ATTR_NULLABLE, .min = 1, .max = ASH_API_KEY_LIFETIME_MAX_S,
+	 .stored = "lifetime_s", .input = "/access.api_key.lifetime_s"},
+	{"created_unix_s", ASH_ATTR_NUMBER, "Time of creation", ASH_UNIT_UNIX_S,
+	 .stored = "created_unix_s"},
+	{"created_by", ASH_ATTR_TEXT, "Its creator, as an actor of the audit log",
+	 .flags = ASH_ATTR_FILTER, .stored = "created_by"},
+	{"expires_unix_s", ASH_ATTR_NUMBER, "In cluster time", ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE,
+	 .stored = "expires_unix_s"},
+	{"expired", ASH_ATTR_BOOL, "It is no longer accepted", .flags = ASH_ATTR_FILTER,
+	 .stored = "expired"},
+	{0},
+};
+
+const struct ash_attr_table ash_api_key_table = {
+	"api-key", "api-keys", "A bearer token for a program, in a secured cluster",
+	&pb__api_key__descriptor, NULL, attrs};
+/* clang-format on */

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: MIT
+#include "common/attr/tables.h"
+
+#define DAY_S 86400ull
+
+/* clang-format off */
+static const struct ash_attr attrs[] = {
+	{"kind", ASH_ATTR_CHOICE, "What it enrols", .flags = ASH_ATTR_REQUIRED,
+	 .choices = ASH_IDENTITY_CHOICES, .stored = "kind", .input = "/security.token.kind"},
+	{"name", ASH_ATTR_NAME, "The only holder that it admits; null admits any new SDS or SDC",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "name", .input = "/security.token.name"},
+	{"role", ASH_ATTR_CHOICE, "Of a script", .flags = ASH_ATTR_NULLABLE, .choices = ASH_ROLE_CHOICES,
+	 .stored = "role", .input = "/security.token.role"},
+	{"uses_left", ASH_ATTR_NUMBER, "How many nodes it can enrol", .flags = ASH_ATTR_ALWAYS_SENT,
+	 .min = 1, .max = UINT32_MAX, ASH_DEFAULT(1), .stored = "uses_left",
+	 .input = "/security.token.uses_left"},
+	{"adopt", ASH_ATTR_BOOL, "In permissive mode, also admit existing nodes that never enrolled",
+	 ASH_DEFAULT(false), .stored = "adopt", .input = "/security.token.adopt"},
+	{"lifetime_seconds", ASH_ATTR_NUMBER, "From its creation", ASH_UNIT_S,
+	 ASH_ATTR_WRITE_ONLY | ASH_ATTR_BY_CODE, .min = 1, .max = 366 * DAY_S, ASH_DEFAULT(DAY_S)},
+	{"expires_unix_ms", ASH_ATTR_NUMBER, "In cluster time", ASH_UNIT_UNIX_MS,
+	 .stored = "expires_unix_ms"},
+	{"short_id", ASH_ATTR_TEXT, "Its id in `ashlar token list`", .flags = ASH_ATTR_FILTER},
+	{0},
+};
+
+const struct ash_attr_table ash_join_token_table = {
+	"join-token", "join-tokens", "Lets a node or script enrol. Only usable tokens are shown",
+	&pb__join_token__descriptor, NULL, attrs};
+/* clang-format on */

@@ -28,8 +28,8 @@ FAULT_GUESTS = ("tests/vm/test_kmod.py::test_faults", "tests/vm/test_kmod_rdma.p
                 "tests/vm/test_rdma_user.py::test_libashlar[faults]",
                 "tests/vm/test_targets.py::test_ext4_while_the_owner_fails")
 OTHER_GUESTS = (*FULL, *(f"--deselect={test}" for test in FAULT_GUESTS))
-DAEMONS = ("ashlar_program_cli", "ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway", "ashlar_shared",
-           "ashlar-sdr", "ashlar-sdt", "ashlar-snmp")
+INSTALLED = ("ashlar_program_cli", "ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway", "ashlar_shared",
+             "ashlar-sdr", "ashlar-sdt", "ashlar-snmp", "python-client")
 
 
 @dataclasses.dataclass
@@ -136,7 +136,7 @@ def threaded_tests():
 def tsan(steps):
     """Unit tests with threads under TSan"""
     names = list(threaded_tests())
-    steps.build("tsan", *names, *DAEMONS)
+    steps.build("tsan", *names, *INSTALLED)
     steps.ctest("tsan", "-L", "unit", "-LE", "slow", "-R", f"^({'|'.join(names)}|test_install)$")
 
 

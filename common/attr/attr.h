@@ -61,7 +61,8 @@ enum ash_attr_use { ASH_FOR_CREATE, ASH_FOR_PATCH, ASH_FOR_ACTION };
 
 /**
  * struct ash_attr - one row of a table. A table ends with a NULL @name.
- * @help: a sentence without its full stop. It states neither the range nor the default.
+ * @help: a sentence without its full stop. It states neither the range nor the default. Further
+ *	sentences are for the API alone: the CLI and the console show only the first.
  * @label: its title in forms and in the CLI's output, without the unit; else @name is used.
  * @max: 0 means the type's limit.
  * @step: the value is a multiple of it.

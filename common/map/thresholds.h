@@ -5,6 +5,9 @@
 
 #include "proto/mgmt/ashlar.pb-c.h"
 
+#define ASH_ALERT_HIGH_PCT 80U
+#define ASH_ALERT_CRITICAL_PCT 90U
+
 struct ash_thresholds {
 	uint32_t high_pct, critical_pct;
 };
@@ -16,7 +19,7 @@ static inline struct ash_thresholds ash_thresholds_of(const Pb__System *sys, con
 		return (struct ash_thresholds){pool->alert_high_pct, pool->alert_critical_pct};
 	if (sys->alert_high_pct)
 		return (struct ash_thresholds){sys->alert_high_pct, sys->alert_critical_pct};
-	return (struct ash_thresholds){80, 90};
+	return (struct ash_thresholds){ASH_ALERT_HIGH_PCT, ASH_ALERT_CRITICAL_PCT};
 }
 
 /* What the thresholds apply to: data, and the capacity reserved for thick volumes. Rounded down. */

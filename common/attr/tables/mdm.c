@@ -3,7 +3,7 @@
 
 /* clang-format off */
 static const struct ash_attr attrs[] = {
-	{"name", ASH_ATTR_NAME, "Its --name", .flags = ASH_ATTR_REQUIRED, .option = "name",
+	{"name", ASH_ATTR_NAME, "The --name of its ashlar-mdm", .flags = ASH_ATTR_REQUIRED, .option = "name",
 	 .stored = "name", .input = "/mdm_change.add.name", .patch = "/mdm_change.member.name"},
 	{"role", ASH_ATTR_CHOICE, "A tie-breaker runs with --tie-breaker, and only votes",
 	 .choices = "manager|tie-breaker", ASH_DEFAULT(0),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
+#include "common/map/thresholds.h"
 
 /* clang-format off */
 static const struct ash_attr attrs[] = {
@@ -8,10 +9,12 @@ static const struct ash_attr attrs[] = {
 	{"alert_high_percent", ASH_ATTR_NUMBER,
 	 "Usage that raises a warning, in pools without thresholds of their own",
 	 ASH_UNIT_PERCENT, .min = 1, .max = 98, .feature = ASH_GATE_SETTINGS,
-	 .patch = "thresholds.high_pct"},
+	 ASH_DEFAULT(ASH_ALERT_HIGH_PCT), .option = "high", .patch = "thresholds.high_pct",
+	 .label = "Warning at"},
 	{"alert_critical_percent", ASH_ATTR_NUMBER, "Usage that raises a critical alert in those pools",
 	 ASH_UNIT_PERCENT, .min = 2, .max = 99, .feature = ASH_GATE_SETTINGS,
-	 .patch = "thresholds.critical_pct"},
+	 ASH_DEFAULT(ASH_ALERT_CRITICAL_PCT), .option = "critical",
+	 .patch = "thresholds.critical_pct", .label = "Critical at"},
 	{"uuid", ASH_ATTR_UUID, "Its identity", .stored = "uuid"},
 	{"lease_ms", ASH_ATTR_NUMBER, "Duration of read leases", ASH_UNIT_MS, .stored = "lease_ms"},
 	{"fail_after_ms", ASH_ATTR_NUMBER, "Silence after which an SDS is down", ASH_UNIT_MS,

@@ -74,6 +74,10 @@ struct cli_opt {
 	uint64_t min, max;
 	const char *alias;   /* other spellings: "sds|device" */
 	const char *choices; /* "on|off"; help shows them in place of @arg */
+	/* For cli_settings_init(): */
+	const char *attr; /* the row that it stands for, if that names another option or none */
+	bool adapted;	  /* the verb converts its value itself */
+	bool verbatim;	  /* "none" is a name like any other */
 };
 
 /* Options that many verbs have; { } and what is special about one stand where they are used. */

@@ -13,11 +13,13 @@
 
 #define NONE "none" /* an empty list, or no name */
 
-static bool has_option(const struct cli_settings *s, const struct ash_attr *attr)
+static const struct cli_settings *all_settings;
+
+static bool leads_into_command(const struct cli_settings *s, const struct ash_attr *attr)
 {
 	const char *path = s->use == ASH_FOR_PATCH ? attr->patch : attr->input;
 
-	return attr->option && (!s->command || (path && ash_path_starts_at(path, s->command)));
+	return !s->command || (path && ash_path_starts_at(path, s->command));
 }
 
 static const struct cli_opt *find(const struct cli_opt *opts, const char *name)
@@ -25,6 +27,34 @@ static const struct cli_opt *find(const struct cli_opt *opts, const char *name)
 	while (opts->name && strcmp(opts->name, name) != 0)
 		opts++;
 	return opts->name ? opts : NULL;
+}
+
+static bool has_option(const struct cli_settings *s, const struct ash_attr *attr)
+{
+	return attr->option && leads_into_command(s, attr);
+}
+
+const struct cli_opt *cli_settings_option(const struct cli_opt *opts, const struct ash_attr *attr)
+{
+	for (const struct cli_opt *o = opts; o->name; o++)
+		if (o->attr && !strcmp(o->attr, attr->name))
+			return o;
+	return attr->option ? find(opts, attr->option) : NULL;
+}
+
+/* NULL unless the row concerns the verb. */
+static const struct cli_opt *option_in(const struct cli_settings *s, const struct ash_attr *attr)
+{
+	return leads_into_command(s, attr) ? cli_settings_option(s->opts, attr) : NULL;
+}
+
+const struct cli_settings *cli_settings_of(const struct cli_verb *verb)
+{
+	const struct cli_settings *s = all_settings;
+
+	while (s && s->opts != verb->opts)
+		s = s->next;
+	return s;
 }
 
 /* ---------------------------------------------------------------- units */
@@ -97,7 +127,12 @@ static struct cli_opt option_of_number(const struct ash_attr *attr)
 
 static struct cli_opt option_of(const struct ash_attr *attr)
 {
-	if (attr->flags & ASH_ATTR_LIST)
+	bool list = attr->flags & ASH_ATTR_LIST;
+
+	if (attr->type == ASH_ATTR_ID)
+		return (struct cli_opt){
+			.type = CLI_NAME, .arg = "NAME", .many = list, .adapted = true};
+	if (list)
 		return (struct cli_opt){.type = CLI_TEXT, .arg = "NAME,NAME"};
 	switch (attr->type) {
 	case ASH_ATTR_NUMBER:
@@ -109,6 +144,11 @@ static struct cli_opt option_of(const struct ash_attr *attr)
 					.choices = attr->choices + strspn(attr->choices, "|")};
 	case ASH_ATTR_NAME:
 		return (struct cli_opt){.type = CLI_NAME, .arg = "NAME"};
+	case ASH_ATTR_UUID:
+		return (struct cli_opt){.type = CLI_GUID, .arg = "GUID"};
+	case ASH_ATTR_LABELS:
+		return (struct cli_opt){
+			.type = CLI_TEXT, .arg = "KEY=VALUE", .many = true, .adapted = true};
 	default:
 		return (struct cli_opt){.type = CLI_TEXT, .arg = "TEXT"};
 	}
@@ -124,6 +164,15 @@ static void adjust(struct cli_opt *o, const struct cli_opt *own)
 	o->alias = own->alias;
 	o->period = own->period;
 	o->min = own->min;
+	o->name = own->name;
+	o->attr = own->attr;
+	o->required |= own->required;
+	o->many |= own->many;
+	o->adapted |= own->adapted;
+	o->bare = own->bare;
+	o->relative = own->relative;
+	o->valued = own->valued;
+	o->verbatim = own->verbatim;
 }
 
 __attribute__((format(printf, 2, 3))) static void append(char *help, const char *fmt, ...)
@@ -136,8 +185,10 @@ __attribute__((format(printf, 2, 3))) static void append(char *help, const char 
 	va_end(ap);
 }
 
-static bool takes_none(const struct ash_attr *attr)
+static bool takes_none(const struct ash_attr *attr, const struct cli_opt *o)
 {
+	if (o->adapted || o->verbatim)
+		return false;
 	return attr->flags & ASH_ATTR_LIST ||
 	       (attr->type == ASH_ATTR_NAME && attr->flags & ASH_ATTR_NULLABLE);
 }
@@ -149,18 +200,31 @@ static bool states_range(const struct ash_attr *attr, const struct cli_opt *o)
 	       (o->type == CLI_PERCENT || (o->type == CLI_NUMBER && o->max < INT32_MAX));
 }
 
+static bool zero_is_none(const struct ash_attr *attr, const struct cli_opt *o)
+{
+	return attr->type == ASH_ATTR_NUMBER && attr->flags & ASH_ATTR_NULLABLE && !o->min;
+}
+
 static void write_help(const struct cli_settings *s, const struct ash_attr *attr,
 		       const struct cli_opt *o, char *help)
 {
 	char low[ASH_QUANTITY_TEXT], high[ASH_QUANTITY_TEXT];
 	bool range = states_range(attr, o), fallback = attr->has_default && o->type != CLI_FLAG &&
 						       !(s->use == ASH_FOR_PATCH && attr->input);
+	const char *more = strstr(attr->help, ". ");
 
-	append(help, "%s%s", attr->help, takes_none(attr) ? ", or " NONE : "");
+	range &= !zero_is_none(attr, o);
+	append(help, "%.*s%s", more ? (int)(more - attr->help) : CLI_HELP_BYTES, attr->help,
+	       takes_none(attr, o) ? ", or " NONE : "");
 	if (!isupper((unsigned char)help[1]))
 		help[0] = (char)tolower((unsigned char)help[0]);
-	if (s->lenient && attr->type == ASH_ATTR_NUMBER && attr->flags & ASH_ATTR_NULLABLE)
+	if (zero_is_none(attr, o))
 		append(help, ", at least %s; 0 for none", format(attr, attr->min, low));
+	if (o->type == CLI_SIZE && attr->step)
+		append(help, " (a multiple of %s%s)", format(attr, attr->step, low),
+		       o->relative ? "; +SIZE adds to it" : "");
+	if (attr->type == ASH_ATTR_NAME && attr->max)
+		append(help, " (up to %" PRIu64 " characters)", attr->max);
 	if (range)
 		append(help, " (%s to %s", format(attr, o->min * factor(attr, o), low),
 		       format(attr, o->max * factor(attr, o), high));
@@ -184,13 +248,15 @@ static void add_option(struct cli_settings *s, size_t at, const struct ash_attr 
 
 	assert(at < CLI_OPTS_MAX);
 	*o = option_of(attr);
-	if (own)
-		adjust(o, own);
 	o->name = attr->option;
 	o->required =
 		attr->flags & ASH_ATTR_REQUIRED && s->use != ASH_FOR_PATCH && !attr->only_with;
-	if (attr->type == ASH_ATTR_NUMBER && !s->lenient) {
-		o->min = o->min ? o->min : (attr->min + factor(attr, o) - 1) / factor(attr, o);
+	if (own)
+		adjust(o, own);
+	if (attr->type == ASH_ATTR_NUMBER && o->type != CLI_TEXT && !s->lenient) {
+		/* An adapter turns 0 into the request's value for none. */
+		if (!o->min && !(o->adapted && attr->flags & ASH_ATTR_NULLABLE))
+			o->min = (attr->min + factor(attr, o) - 1) / factor(attr, o);
 		o->max = ash_attr_max(attr) / factor(attr, o);
 	}
 	write_help(s, attr, o, s->help[at]);
@@ -200,17 +266,35 @@ static void add_option(struct cli_settings *s, size_t at, const struct ash_attr 
 void cli_settings_init(struct cli_settings *s, const struct ash_attr *attrs, enum ash_attr_use use,
 		       const char *command, const struct cli_opt *own)
 {
+	const struct cli_opt *next = own;
 	size_t count = 0;
 
 	s->attrs = attrs;
 	s->use = use;
 	s->command = command;
-	for (const struct cli_opt *o = own; o->name; o++)
-		if (o->help)
-			s->opts[count++] = *o;
-	for (const struct ash_attr *attr = attrs; attr->name; attr++)
-		if (has_option(s, attr) && !find(s->opts, attr->option))
-			add_option(s, count++, attr, find(own, attr->option));
+	s->next = all_settings;
+	all_settings = s;
+	for (; next->name && next->help; next++)
+		s->opts[count++] = *next;
+	for (const struct ash_attr *attr = attrs; attr->name; attr++) {
+		const struct cli_opt *o = cli_settings_option(own, attr);
+
+		if (has_option(s, attr) && (o ? !o->help : !s->listed_only) &&
+		    !cli_settings_option(s->opts, attr))
+			add_option(s, count++, attr, o);
+	}
+	for (; next->name; next++)
+		if (next->help) {
+			assert(count < CLI_OPTS_MAX);
+			s->opts[count++] = *next;
+		}
+}
+
+void cli_settings_extend(struct cli_settings *s, const struct cli_settings *base,
+			 const struct ash_attr *attrs)
+{
+	s->base = base;
+	cli_settings_init(s, attrs, base->use, base->command, base->opts);
 }
 
 /* ---------------------------------------------------------------- values */
@@ -243,20 +327,22 @@ static json_t *read_value(const struct ash_attr *attr, const struct cli_opt *o,
 		choice = ash_choice_at(o->choices, v->number, &length);
 		return json_stringn(choice, length);
 	default:
-		return takes_none(attr) && !strcmp(v->text, NONE) ? json_null()
-								  : cli_json_text(v->text);
+		/* A path need not be UTF-8. */
+		return takes_none(attr, o) && !strcmp(v->text, NONE) ? json_null()
+								     : json_string_nocheck(v->text);
 	}
 }
 
-/* The parser has checked counts and durations. The MDM checks sizes and percentages. */
-static struct ash_error check_rate(const struct cli_args *a, const struct ash_attr *attr,
-				   const struct cli_opt *o)
+/* The parser has checked counts and durations. The MDM checks sizes, and percentages above 0. */
+static struct ash_error check_range(const struct cli_args *a, const struct ash_attr *attr,
+				    const struct cli_opt *o)
 {
-	uint64_t rate = cli_number(a, o->name);
+	uint64_t value = cli_number(a, o->name);
 	char low[ASH_QUANTITY_TEXT], high[ASH_QUANTITY_TEXT];
 
-	rate -= rate % ash_attr_step(attr);
-	if (o->type != CLI_RATE || (rate >= o->min && rate <= ash_attr_max(attr)))
+	value -= value % ash_attr_step(attr);
+	if ((o->type != CLI_RATE && (o->type != CLI_PERCENT || value)) ||
+	    (value >= o->min && value <= ash_attr_max(attr)))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_USAGE, "--%s %.100s is out of range: %s to %s", o->name,
 			      cli_text(a, o->name), format(attr, o->min, low),
@@ -264,11 +350,11 @@ static struct ash_error check_rate(const struct cli_args *a, const struct ash_at
 }
 
 /* Several rows can share an option, each for other choices. */
-static bool option_applies(const struct cli_settings *s, const char *option, const json_t *values)
+static bool option_applies(const struct cli_settings *s, const struct cli_opt *o,
+			   const json_t *values)
 {
 	for (const struct ash_attr *attr = s->attrs; attr->name; attr++)
-		if (has_option(s, attr) && !strcmp(attr->option, option) &&
-		    ash_attr_applies(s->attrs, attr, values))
+		if (option_in(s, attr) == o && ash_attr_applies(s->attrs, attr, values))
 			return true;
 	return false;
 }
@@ -277,10 +363,10 @@ static struct ash_error read_row(const struct cli_args *a, const struct cli_sett
 				 const struct ash_attr *attr, json_t *values)
 {
 	const char *selector = ash_attr_first_choice(s->attrs)->option;
-	const struct cli_opt *o = find(s->opts, attr->option);
+	const struct cli_opt *o = option_in(s, attr);
 	bool given = cli_given(a, o->name);
 
-	if (given && !option_applies(s, o->name, values))
+	if (given && !option_applies(s, o, values))
 		return ash_error_make(ASH_E_USAGE, "--%s does not apply to --%s %s", o->name,
 				      selector, cli_text(a, selector));
 	if (!ash_attr_applies(s->attrs, attr, values))
@@ -290,28 +376,84 @@ static struct ash_error read_row(const struct cli_args *a, const struct cli_sett
 				      cli_text(a, selector), o->name);
 	if (!given)
 		return ash_error_ok();
-	if (attr->type != ASH_ATTR_NUMBER || o->type != CLI_TEXT)
+	if (!o->adapted)
 		json_object_set_new(values, attr->name, read_value(attr, o, cli_value(a, o->name)));
-	return s->lenient ? ash_error_ok() : check_rate(a, attr, o);
+	return s->lenient ? ash_error_ok() : check_range(a, attr, o);
 }
 
-struct ash_error cli_settings_read(const struct cli_args *a, const struct cli_settings *s,
-				   json_t *values)
+static struct ash_error read_rows(const struct cli_args *a, const struct cli_settings *s,
+				  json_t *values)
 {
 	struct ash_error err = ash_error_ok();
 
 	for (const struct ash_attr *attr = s->attrs; attr->name && !ash_failed(&err); attr++)
-		if (has_option(s, attr))
+		if (option_in(s, attr))
 			err = read_row(a, s, attr, values);
-	if (!ash_failed(&err) && s->use == ASH_FOR_PATCH && !json_object_size(values))
-		err = ash_error_make(ASH_E_USAGE, "nothing to change; see `ashlar %s %s --help`",
-				     a->verb->noun, a->verb->verb);
 	if (ash_failed(&err))
 		ash_error_wrap(&err, "%s %s: ", a->verb->noun, a->verb->verb);
 	return err;
 }
 
+struct ash_error cli_settings_read(const struct cli_args *a, const struct cli_settings *s,
+				   json_t *values)
+{
+	const char *noun = a->verb->noun, *verb = a->verb->verb;
+	struct ash_error err = read_rows(a, s, values);
+
+	if (!ash_failed(&err) && s->use == ASH_FOR_PATCH && !json_object_size(values))
+		return ash_error_make(ASH_E_USAGE,
+				      "%s %s: nothing to change; see `ashlar %s %s --help`", noun,
+				      verb, noun, verb);
+	return err;
+}
+
+bool cli_settings_given(const struct cli_args *a, const struct cli_settings *s)
+{
+	for (; s; s = s->base)
+		for (const struct ash_attr *attr = s->attrs; attr->name; attr++)
+			if (option_in(s, attr) && cli_given(a, option_in(s, attr)->name))
+				return true;
+	return false;
+}
+
 /* ---------------------------------------------------------------- requests */
+
+static struct ash_error write_rows(const struct cli_settings *s, const json_t *values,
+				   Pb__Request *req)
+{
+	struct ash_attr_refusal refusal;
+
+	if (ash_attrs_write(s->attrs, s->use, values, s->command, req, &refusal))
+		return ash_error_ok();
+	ash_error_wrap(&refusal.error, "%s ", refusal.field);
+	return refusal.error;
+}
+
+struct ash_error cli_settings_fill(const struct cli_args *a, void *body, Pb__Request **ret_owner)
+{
+	const struct cli_settings *s = cli_settings_of(a->verb);
+	struct ash_error err = ash_error_ok();
+	const ProtobufCMessage *filled;
+
+	assert(s);
+	*ret_owner = ash_message_new(&pb__request__descriptor);
+	filled = ash_field_add_message(ash_field_make(*ret_owner, s->command));
+	assert(filled->descriptor == ((ProtobufCMessage *)body)->descriptor);
+	for (; s && !ash_failed(&err); s = s->base) {
+		json_auto_t *values = json_object();
+
+		err = read_rows(a, s, values);
+		if (!ash_failed(&err))
+			err = write_rows(s, values, *ret_owner);
+	}
+	memcpy(body, filled, filled->descriptor->sizeof_message);
+	return err;
+}
+
+void cli_request_free(Pb__Request **req)
+{
+	ash_pb_free(*req);
+}
 
 static int send_request(const struct cli_args *a, Pb__Request *req, const char *text)
 {
@@ -329,21 +471,20 @@ int cli_settings_send(const struct cli_args *a, const struct cli_settings *s, co
 	json_auto_t *complete = ash_attrs_complete(s->attrs, values, stored);
 	Pb__Request *req = ash_message_new(&pb__request__descriptor);
 	void *body = ash_field_add_message(ash_field_make(req, s->command));
-	struct ash_attr_refusal refusal;
+	struct ash_error err = write_rows(s, complete, req);
 	int code;
 
 	if (stored)
 		ash_field_add_number(ash_field_make(body, a->verb->object->option),
 				     ash_field_number(ash_field_find(stored, "id"), 0));
-	if (ash_attrs_write(s->attrs, s->use, complete, s->command, req, &refusal)) {
+	if (!ash_failed(&err)) {
 		uint64_t features = map && map->system ? map->system->features : 0;
 
 		ash_attrs_mark_defaults(s->attrs, s->use, complete, features, req);
 		ash_attrs_mark_copies(s->attrs, values, features, req);
 		code = send_request(a, req, text);
 	} else {
-		ash_error_wrap(&refusal.error, "%s ", refusal.field);
-		code = cli_fail(a, &refusal.error);
+		code = cli_fail(a, &err);
 	}
 	ash_pb_free(req);
 	return code;

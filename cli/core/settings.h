@@ -14,27 +14,58 @@
  * struct cli_settings - the options of one verb. A constructor fills it with cli_settings_init().
  * @command: the verb has the options of the rows that lead into it; NULL for all rows.
  * @lenient: set it beforehand to leave all ranges to the MDM, and to let 0 stand for null.
+ * @listed_only: set it beforehand if other verbs have the options that @own does not mention.
+ * @base: set by cli_settings_extend().
  * @opts: for struct cli_verb.
  */
 struct cli_settings {
 	const struct ash_attr *attrs;
 	enum ash_attr_use use;
 	const char *command;
-	bool lenient;
+	bool lenient, listed_only;
+	const struct cli_settings *base, *next;
 	struct cli_opt opts[CLI_OPTS_MAX + 1];
 	char help[CLI_OPTS_MAX][CLI_HELP_BYTES];
 };
 
 /*
- * The entries of @own that have a help text come first, and replace a row's option of that name.
- * The others adjust a row's option: its alias, type, minimum, period, or unit of time in @arg.
+ * An entry of @own with a help text is an option by itself, and replaces a row's option of that
+ * name. The others adjust a row's option: its name (with @attr), alias, type, minimum, period, or
+ * unit of time in @arg, and the flags. The rows' options take the place of the first such entry.
  */
 void cli_settings_init(struct cli_settings *s, const struct ash_attr *attrs, enum ash_attr_use use,
 		       const char *command, const struct cli_opt *own);
+/* The options of @base, followed by those that another table has for the same command. */
+void cli_settings_extend(struct cli_settings *s, const struct cli_settings *base,
+			 const struct ash_attr *attrs);
+
+/* Defines @name and its constructor. Further arguments initialize its members. */
+#define CLI_SETTINGS(name, table, use, command, own, ...)                                          \
+	static struct cli_settings name;                                                           \
+	__attribute__((constructor)) static void name##_init(void)                                 \
+	{                                                                                          \
+		cli_settings_init(&(name), (table).attrs, use, command, own);                      \
+	}                                                                                          \
+	static struct cli_settings name = {.attrs = NULL, __VA_ARGS__}
+
+/* NULL if the verb's options do not come from a table. */
+const struct cli_settings *cli_settings_of(const struct cli_verb *verb);
+/* The option among @opts that stands for @attr, or NULL. */
+const struct cli_opt *cli_settings_option(const struct cli_opt *opts, const struct ash_attr *attr);
+/* Whether the option of any row is given. */
+bool cli_settings_given(const struct cli_args *a, const struct cli_settings *s);
 
 /*
- * Adds the given options to @values, as attributes. The verb itself adds a number whose option it
- * has declared as text. A change without any value is a usage error.
+ * Overwrites @body, the message of the verb's command, with the given options, except adapted ones.
+ * It then points into *ret_owner, which must start as NULL and is set after an error too.
+ */
+struct ash_error cli_settings_fill(const struct cli_args *a, void *body, Pb__Request **ret_owner);
+void cli_request_free(Pb__Request **req);
+#define cli_auto_request __attribute__((cleanup(cli_request_free)))
+
+/*
+ * Adds the given options to @values, as attributes, except adapted ones. A change without any value
+ * is a usage error.
  */
 struct ash_error cli_settings_read(const struct cli_args *a, const struct cli_settings *s,
 				   json_t *values);

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "cli/core/settings.h"
+
 #define DEVICES_MAX 64
 
 #define SDS_OPT CLI_NAME_OPT("sds", "SDS that has the cache"), .required = true
@@ -11,22 +13,12 @@
 #define ID_OPT                                                                                     \
 	.name = "id", .type = CLI_NUMBER, .arg = "ID", .min = 1, .max = INT64_MAX,                 \
 	.help = "the cache's ID in `ashlar cache list`, instead of --path"
-#define MODE_OPT(text)                                                                             \
-	.name = "mode", .type = CLI_CHOICE, .choices = "read|write-back", .help = text
 #define WAIT_OPT(text) .name = "wait", .type = CLI_FLAG, .help = text
 
 struct devices {
 	uint64_t id[DEVICES_MAX];
 	size_t count;
 };
-
-static Pb__CacheMode mode_of(const struct cli_args *a)
-{
-	if (!cli_given(a, "mode"))
-		return PB__CACHE_MODE__CACHE_OFF;
-	return cli_number(a, "mode") ? PB__CACHE_MODE__CACHE_WRITE_BACK
-				     : PB__CACHE_MODE__CACHE_READ;
-}
 
 static struct ash_error find_device(const Pb__Map *map, const char *name, uint64_t *ret_id)
 {
@@ -121,34 +113,26 @@ static int change(const struct cli_args *a, Pb__Command__CCase c_case, void *bod
 
 static const struct cli_opt add_opts[] = {
 	{SDS_OPT},
-	{PATH_OPT("SSD, partition or file on that server"), .required = true},
-	{MODE_OPT("losing a write-back cache fails its devices"), .required = true},
-	{CLI_NAME_OPT("device", "device to serve (default: the SDS's hard disks)"), .many = true},
-	{.name = "shares",
-	 .type = CLI_NUMBER,
-	 .arg = "N",
-	 .min = 1,
-	 .max = 60,
-	 .help = "split it for this many devices (default: those it serves now)"},
-	{CLI_FORCE("overwrite an existing file system or other signature")},
+	{.name = "path", .arg = "PATH"},
+	{.name = "force", .type = CLI_FLAG},
 	{.name = "no-wait", .type = CLI_FLAG, .help = "do not wait until the devices use it"},
 	{0},
 };
+CLI_SETTINGS(add_settings, ash_cache_table, ASH_FOR_CREATE, "cache_add", add_opts);
 
 static int add(const struct cli_args *a)
 {
 	Pb__CmdCacheAdd c = PB__CMD_CACHE_ADD__INIT;
-	struct devices devices;
-	struct ash_error err = read_devices(a, "device", &devices);
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
+	struct devices devices = {0};
 
+	if (!ash_failed(&err))
+		err = read_devices(a, "device", &devices);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	c.path = cli_text(a, "path");
-	c.mode = mode_of(a);
 	c.devices = devices.id;
 	c.n_devices = devices.count;
-	c.shares = (uint32_t)cli_number(a, "shares");
-	c.force = cli_given(a, "force");
 	return change(a, PB__COMMAND__C_CACHE_ADD, &c, !cli_given(a, "no-wait"), "added");
 }
 
@@ -156,22 +140,31 @@ static const struct cli_opt set_opts[] = {
 	{SDS_OPT},
 	{PATH_OPT("cache to change")},
 	{ID_OPT},
-	{MODE_OPT("new mode; read drains it first")},
+	{.name = "mode"},
 	{CLI_NAME_OPT("attach", "give a free share to this device"), .many = true},
 	{CLI_NAME_OPT("detach", "drain and free this device's share"), .many = true},
-	{.name = "new-path", .type = CLI_TEXT, .arg = "PATH", .help = "where the same SSD is now"},
+	{.name = "new-path",
+	 .type = CLI_TEXT,
+	 .arg = "PATH",
+	 .attr = "path",
+	 .help = "where the same SSD is now"},
 	{CLI_NAME_OPT("abandon", "salvage this device without the damaged part of its share"),
 	 .many = true},
 	{.name = "accept-data-loss",
 	 .type = CLI_FLAG,
 	 .help = "with --abandon: even if PGs have no other current replica"},
-	{.name = "ram",
-	 .type = CLI_SIZE,
-	 .arg = "SIZE",
-	 .help = "size of the SDS's RAM read cache (0: none); needs no --path"},
 	{WAIT_OPT("wait until the change is complete")},
 	{0},
 };
+
+static struct cli_settings ssd_settings, set_settings;
+
+__attribute__((constructor)) static void read_tables(void)
+{
+	cli_settings_init(&ssd_settings, ash_cache_table.attrs, ASH_FOR_PATCH, "cache_set",
+			  set_opts);
+	cli_settings_extend(&set_settings, &ssd_settings, ash_sds_table.attrs);
+}
 
 static struct ash_error check_named(const struct cli_args *a)
 {
@@ -183,8 +176,8 @@ static struct ash_error check_named(const struct cli_args *a)
 
 static struct ash_error check_set(const struct cli_args *a)
 {
-	bool of_ssd = cli_given(a, "mode") || cli_given(a, "attach") || cli_given(a, "detach") ||
-		      cli_given(a, "new-path") || cli_given(a, "abandon");
+	bool of_ssd = cli_settings_given(a, &ssd_settings) || cli_given(a, "attach") ||
+		      cli_given(a, "detach") || cli_given(a, "abandon");
 
 	if (cli_given(a, "accept-data-loss") && !cli_given(a, "abandon"))
 		return ash_error_make(ASH_E_USAGE, "cache set: --accept-data-loss needs --abandon");
@@ -192,7 +185,7 @@ static struct ash_error check_set(const struct cli_args *a)
 		return check_named(a);
 	if (cli_given(a, "ram") && (cli_given(a, "path") || cli_given(a, "id")))
 		return ash_error_make(ASH_E_USAGE, "cache set: --ram takes no --path or --id");
-	if (!cli_given(a, "ram"))
+	if (!cli_settings_given(a, &set_settings))
 		return ash_error_make(
 			ASH_E_USAGE, "cache set: nothing to change; see `ashlar cache set --help`");
 	return ash_error_ok();
@@ -201,9 +194,12 @@ static struct ash_error check_set(const struct cli_args *a)
 static int set(const struct cli_args *a)
 {
 	Pb__CmdCacheSet c = PB__CMD_CACHE_SET__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
 	struct ash_error err = check_set(a);
 	struct devices attach = {0}, detach = {0}, abandon = {0};
 
+	if (!ash_failed(&err))
+		err = cli_settings_fill(a, &c, &owner);
 	if (!ash_failed(&err))
 		err = read_devices(a, "attach", &attach);
 	if (!ash_failed(&err))
@@ -214,8 +210,6 @@ static int set(const struct cli_args *a)
 		return cli_fail(a, &err);
 	c.path = cli_text(a, "path");
 	c.id = cli_number(a, "id");
-	c.mode = mode_of(a);
-	c.new_path = cli_text(a, "new-path");
 	c.attach = attach.id;
 	c.n_attach = attach.count;
 	c.detach = detach.id;
@@ -223,8 +217,6 @@ static int set(const struct cli_args *a)
 	c.abandon = abandon.id;
 	c.n_abandon = abandon.count;
 	c.accept_loss = cli_given(a, "accept-data-loss");
-	c.has_ram = cli_given(a, "ram");
-	c.ram_bytes = cli_number(a, "ram");
 	return change(a, PB__COMMAND__C_CACHE_SET, &c, cli_given(a, "wait"), "changed");
 }
 
@@ -277,15 +269,18 @@ const struct cli_verb cli_cache_verbs[] = {
 	{"cache", "add", "Speed up an SDS's hard disks with an SSD",
 	 "The SSD is formatted and split into equal shares, one for each device. Without --device,\n"
 	 "hard disks that are added later get the shares that are free.",
-	 "ashlar cache add --sds sds1 --path /dev/nvme1n1 --mode write-back", add_opts, add, NULL},
+	 "ashlar cache add --sds sds1 --path /dev/nvme1n1 --mode write-back", add_settings.opts,
+	 add, NULL},
 	{"cache", "list", "List caches with state, dirty data and read hit rate", NULL,
 	 "ashlar cache list --sds sds1", list_opts, cli_cache_list, NULL},
 	{"cache", "show", "Show a cache with its counters and its error", NULL,
 	 "ashlar cache show sds1 /dev/nvme1n1", show_opts, cli_cache_show, NULL},
 	{"cache", "set", "Change a cache's mode or devices, or size the RAM cache",
-	 "Giving --mode also cancels a removal. The RAM cache is split among the SDS's hard disks, or\n"
-	 "among all its devices if it has none, and gets at most half of the host's memory.",
-	 "ashlar cache set --sds sds1 --path /dev/nvme1n1 --mode read --wait", set_opts, set, NULL},
+	 "--mode read drains the cache first, and any --mode cancels a removal. --ram needs no --path.\n"
+	 "The RAM cache is split among the SDS's hard disks, or among all its devices if it has none,\n"
+	 "and gets at most half of the host's memory.",
+	 "ashlar cache set --sds sds1 --path /dev/nvme1n1 --mode read --wait", set_settings.opts,
+	 set, NULL},
 	{"cache", "remove", "Drain and remove a cache",
 	 "Dirty data is written back first, online. The removal continues after restarts.\n"
 	 "--lost prints the commands that add the disks of the removed devices again.",

@@ -2,7 +2,7 @@
 /* ashlar device */
 #include <unistd.h>
 
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 #include "cli/objects/device_replace.h"
 #include "cli/objects/media.h"
 #include "cli/snapshot/snapshot.h"
@@ -11,19 +11,15 @@
 static const struct cli_opt add_opts[] = {
 	{CLI_NAME_OPT("sds", "SDS that has the disk"), .required = true},
 	{CLI_NAME_OPT("pool", "where to add it"), .implied = true},
-	{.name = "path",
-	 .type = CLI_TEXT,
-	 .arg = "PATH",
-	 .help = "block device or file on that server",
-	 .required = true},
 	{CLI_NAME_OPT("name", "default: SDS-d1, SDS-d2, ...")},
+	{.name = "path", .arg = "PATH"},
+	{.name = "force", .type = CLI_FLAG},
 	{CLI_DOMAIN("domain of the pool")},
-	{CLI_MEDIA_OPT("media type (default auto: the pool's, or as detected)")},
-	{CLI_FORCE("overwrite an existing file system or other signature")},
 	{.name = "no-wait", .type = CLI_FLAG, .help = "do not wait for the SDS to format it"},
 	{CLI_WAIT(CLI_GOAL_REBALANCED, "also wait for the rebalance")},
 	{0},
 };
+CLI_SETTINGS(add_settings, ash_device_table, ASH_FOR_CREATE, "device_add", add_opts);
 
 /* A note says that the SDS is not up: people should know what takes so long. */
 static struct ash_error wait_for(const struct cli_args *a, const Pb__AdminReply *added)
@@ -56,15 +52,14 @@ static void find_name(const struct cli_args *a, const Pb__Reply *added, char *bu
 static int add(const struct cli_args *a)
 {
 	Pb__CmdDeviceAdd c = PB__CMD_DEVICE_ADD__INIT;
-	struct ash_error err;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 	Pb__Reply *reply;
 	char text[500], name[80] = "";
 	int code;
 
-	c.name = cli_text(a, "name");
-	c.path = cli_text(a, "path");
-	c.force = cli_given(a, "force");
-	c.media = (Pb__Media)cli_number(a, "media");
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	reply = cli_change(a, PB__COMMAND__C_DEVICE_ADD, &c, &err);
 	if (reply && reply->r_case == PB__REPLY__R_ADMIN && !cli_given(a, "no-wait"))
 		err = wait_for(a, reply->admin);
@@ -261,9 +256,10 @@ static const struct cli_opt rename_opts[] = {
 
 static const struct cli_opt set_opts[] = {
 	{CLI_SUBJECT("device", "device to change")},
-	{CLI_MEDIA_OPT("media type; auto is the pool's, or as detected"), .required = true},
+	{.name = "media", .required = true},
 	{0},
 };
+CLI_SETTINGS(set_settings, ash_device_table, ASH_FOR_PATCH, "device_media", set_opts);
 
 static const struct cli_opt move_opts[] = {
 	{CLI_SUBJECT("device", "device whose disk has moved")},
@@ -308,14 +304,15 @@ const struct cli_verb cli_device_verbs[] = {
 	{"device", "add", "Add a disk to a storage pool",
 	 "The disk is formatted and its contents are lost. A disk with a file system or another known\n"
 	 "signature is refused without --force.",
-	 "ashlar device add --sds sds1 --pool pool1 --path /dev/nvme0n1", add_opts, add, NULL},
+	 "ashlar device add --sds sds1 --pool pool1 --path /dev/nvme0n1", add_settings.opts, add,
+	 NULL},
 	{"device", "list", "List devices with state and usage", NULL, "ashlar device list --json",
 	 list_opts, cli_list, &object},
 	{"device", "show", "Show a device with its serial number, errors and last failure", NULL,
 	 "ashlar device show sds1-d1", show_opts, cli_show, &object},
 	{"device", "set", "Override a device's media type",
 	 "Caches follow at once. The device's I/O scheduling follows when it is next opened.",
-	 "ashlar device set sds1-d1 --media hdd", set_opts, cli_device_set, NULL},
+	 "ashlar device set sds1-d1 --media hdd", set_settings.opts, cli_device_set, NULL},
 	{"device", "readmit", "Return an evicted device to service",
 	 "A device with too many errors, or much slower than its peers, is evicted automatically\n"
 	 "(`ashlar pool set --max-errors`, `--slow-times`) and stays closed until it is readmitted.",

@@ -1,17 +1,21 @@
 // SPDX-License-Identifier: MIT
 /* ashlar protection-domain */
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("name of the new domain")},
 	{0},
 };
+CLI_SETTINGS(create_settings, ash_domain_table, ASH_FOR_CREATE, "domain_add", create_opts);
 
 static int create(const struct cli_args *a)
 {
 	Pb__CmdDomainAdd c = PB__CMD_DOMAIN_ADD__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 
-	c.name = cli_text(a, "name");
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	return cli_command(a, PB__COMMAND__C_DOMAIN_ADD, &c, "protection domain \"%s\" created",
 			   c.name);
 }
@@ -69,7 +73,7 @@ static const struct cli_opt rename_opts[] = {
 const struct cli_verb cli_domain_verbs[] = {
 	{"protection-domain", "create", "Create a protection domain",
 	 "Data never leaves its protection domain; SDSs, fault sets and pools belong to one.",
-	 "ashlar protection-domain create pd1", create_opts, create, NULL},
+	 "ashlar protection-domain create pd1", create_settings.opts, create, NULL},
 	{"protection-domain", "list", "List protection domains", NULL,
 	 "ashlar protection-domain list", cli_list_opts, cli_list, &object},
 	{"protection-domain", "show", "Show a protection domain", NULL,

@@ -1,20 +1,24 @@
 // SPDX-License-Identifier: MIT
 /* ashlar fault-set */
+#include "cli/core/settings.h"
 #include "cli/objects/layout.h"
 
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("name of the new fault set")},
 	{CLI_DOMAIN("parent domain"), .implied = true},
-	{CLI_NAME_OPT("site", "its site, for stretched pools")},
+	{.name = "site", .verbatim = true},
 	{0},
 };
+CLI_SETTINGS(create_settings, ash_fault_set_table, ASH_FOR_CREATE, "fault_set_add", create_opts);
 
 static int create(const struct cli_args *a)
 {
 	Pb__CmdFaultSetAdd c = PB__CMD_FAULT_SET_ADD__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 
-	c.name = cli_text(a, "name");
-	c.site = cli_text(a, "site");
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	return cli_command(a, PB__COMMAND__C_FAULT_SET_ADD, &c, "fault set \"%s\" created", c.name);
 }
 
@@ -102,10 +106,11 @@ static const struct cli_object object = {
 
 static const struct cli_opt site_opts[] = {
 	{CLI_SUBJECT("fault-set", "fault set to change")},
-	CLI_SITE_OPT,
+	{CLI_SITE_OPT},
 	{CLI_DOMAIN_IF_SEVERAL},
 	{0},
 };
+CLI_SETTINGS(site_settings, ash_fault_set_table, ASH_FOR_PATCH, "site", site_opts);
 
 static const struct cli_opt rename_opts[] = {
 	{CLI_RENAME_FROM("fault-set")},
@@ -124,7 +129,8 @@ const struct cli_verb cli_fault_set_verbs[] = {
 	{"fault-set", "create", "Create a fault set",
 	 "The SDSs of a fault set may fail together (a rack, a power feed). The replicas of a PG\n"
 	 "are always in different fault sets.",
-	 "ashlar fault-set create rack1 --protection-domain pd1", create_opts, create, NULL},
+	 "ashlar fault-set create rack1 --protection-domain pd1", create_settings.opts, create,
+	 NULL},
 	{"fault-set", "enter-maintenance", "Put a fault set into maintenance mode", CLI_ENTER_MORE,
 	 "ashlar fault-set enter-maintenance rack1", enter_opts, cli_enter_maintenance, &object},
 	{"fault-set", "exit-maintenance", "Take a fault set out of maintenance mode", NULL,
@@ -140,7 +146,8 @@ const struct cli_verb cli_fault_set_verbs[] = {
 	 delete_opts, cli_remove, &object},
 	{"fault-set", "set-site", "Set the site of a fault set",
 	 "A stretched pool keeps a replica at each of its sites; see `ashlar pool create --help`.",
-	 "ashlar fault-set set-site rack1 --site east", site_opts, cli_fault_set_set_site, NULL},
+	 "ashlar fault-set set-site rack1 --site east", site_settings.opts, cli_fault_set_set_site,
+	 NULL},
 	{"fault-set", "rename", "Rename a fault set", NULL, "ashlar fault-set rename rack1 rack7",
 	 rename_opts, cli_rename, &object},
 	{0},

@@ -86,6 +86,7 @@ const struct cli_opt cli_label_opts[] = {
 	 .type = CLI_TEXT,
 	 .arg = "KEY=VALUE",
 	 .many = true,
+	 .attr = "labels",
 	 .help = "add a label, or replace its value"},
 	{.name = "remove", .type = CLI_TEXT, .arg = "KEY", .many = true, .help = "remove a label"},
 	{0},

@@ -3,21 +3,21 @@
 
 #include <string.h>
 
-static bool is_none(const char *text)
-{
-	return !strcmp(text, "none");
-}
+#include "cli/core/settings.h"
 
 static int set_site(const struct cli_args *a, Pb__Kind kind, uint64_t id, const char *noun,
 		    const char *name)
 {
 	Pb__CmdSite c = PB__CMD_SITE__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	c.kind = kind;
 	c.id = id;
-	if (is_none(cli_text(a, "site")))
+	if (!*c.site)
 		return cli_command(a, PB__COMMAND__C_SITE, &c, "%s \"%s\" has no site", noun, name);
-	c.site = cli_text(a, "site");
 	return cli_command(a, PB__COMMAND__C_SITE, &c, "%s \"%s\" is at site \"%s\"", noun, name,
 			   c.site);
 }

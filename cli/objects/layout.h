@@ -5,9 +5,7 @@
 
 #include "cli/core/cli.h"
 
-/* clang-format off */
-#define CLI_SITE_OPT {CLI_NAME_OPT("site", "its site, or none"), .required = true, .bare = true}
-/* clang-format on */
+#define CLI_SITE_OPT .name = "site", .required = true, .bare = true
 
 int cli_fault_set_set_site(const struct cli_args *a);
 int cli_mdm_set_site(const struct cli_args *a);

@@ -7,15 +7,6 @@
 #include "common/base/size.h"
 #include "common/shared/limiter.h"
 
-void cli_limits_read(const struct cli_args *a, Pb__Limits *ret_limits)
-{
-	pb__limits__init(ret_limits);
-	ret_limits->iops = cli_number(a, "iops-limit");
-	ret_limits->bytes_per_s = cli_number(a, "bandwidth-limit");
-	ret_limits->iops_per_gib = cli_number(a, "iops-per-gib");
-	ret_limits->bytes_per_s_per_gib = cli_number(a, "bandwidth-per-gib");
-}
-
 /* Those that count now, for the volume's present size. */
 static void in_force(const Pb__Map *map, const Pb__Mapping *m, uint64_t *ret_iops,
 		     uint64_t *ret_bytes_per_s)

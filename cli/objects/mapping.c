@@ -86,18 +86,14 @@ static int show(const struct cli_args *a)
 static const struct cli_opt set_opts[] = {
 	{CLI_NAME_OPT("volume", "mapped volume"), .required = true, .bare = true},
 	{CLI_NAME_OPT("sdc", "client"), .required = true, .bare = true},
-	{.name = "exclusive", .type = CLI_FLAG, .help = "end sharing; it must be the only mapping"},
-	{.name = "shared", .type = CLI_ABSENT},
+	{.name = "exclusive",
+	 .type = CLI_FLAG,
+	 .attr = "shared",
+	 .adapted = true,
+	 .help = "end sharing; it must be the only mapping"},
 	{0},
 };
-
-static struct cli_settings set_settings = {.lenient = true};
-
-__attribute__((constructor)) static void read_table(void)
-{
-	cli_settings_init(&set_settings, ash_mapping_table.attrs, ASH_FOR_PATCH, "map_set",
-			  set_opts);
-}
+CLI_SETTINGS(set_settings, ash_mapping_table, ASH_FOR_PATCH, "map_set", set_opts, .lenient = true);
 
 static int set(const struct cli_args *a)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar mdm */
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 #include "cli/objects/layout.h"
 #include "cli/ops/backup.h"
 
@@ -72,9 +72,10 @@ static const struct cli_object object = {
 
 static const struct cli_opt site_opts[] = {
 	{CLI_NEW_NAME("MDM to change")},
-	CLI_SITE_OPT,
+	{CLI_SITE_OPT},
 	{0},
 };
+CLI_SETTINGS(site_settings, ash_mdm_table, ASH_FOR_PATCH, "site", site_opts);
 
 static const struct cli_opt transfer_opts[] = {
 	{CLI_NAME_OPT("to", "new leader (default: the most up-to-date manager)"), .bare = true},
@@ -93,21 +94,18 @@ static const struct cli_opt remove_opts[] = {
 	{0},
 };
 static const struct cli_opt add_opts[] = {
-	{CLI_NEW_NAME("the --name of the running ashlar-mdm")},
-	{.name = "address",
-	 .type = CLI_TEXT,
-	 .arg = "IP:PORT",
-	 .help = "its --listen address",
-	 .required = true},
-	{.name = "raft",
-	 .type = CLI_TEXT,
-	 .arg = "IP:PORT",
-	 .help = "its --raft address",
-	 .required = true},
-	{.name = "tie-breaker", .type = CLI_FLAG, .help = "it runs with --tie-breaker"},
+	{.name = "name", .bare = true},
+	{.name = "address", .arg = "IP:PORT"},
+	{.name = "raft", .arg = "IP:PORT"},
+	{.name = "tie-breaker",
+	 .type = CLI_FLAG,
+	 .attr = "role",
+	 .adapted = true,
+	 .help = "it runs with --tie-breaker"},
 	DRY_RUN,
 	{0},
 };
+CLI_SETTINGS(add_settings, ash_mdm_table, ASH_FOR_CREATE, "/mdm_change", add_opts);
 static const struct cli_opt replace_opts[] = {
 	{CLI_NEW_NAME("MDM to replace; it may be down")},
 	{.name = "with",
@@ -196,8 +194,8 @@ const struct cli_verb cli_mdm_verbs[] = {
 	 "ashlar mdm replace mdm2 --with mdm4=10.0.0.4:6611/10.0.0.4:9011", replace_opts,
 	 cli_mdm_replace, NULL},
 	{"mdm", "add", "Add a running, uninitialized MDM", NULL,
-	 "ashlar mdm add mdm3 --address 10.0.0.3:6611 --raft 10.0.0.3:9011", add_opts, cli_mdm_add,
-	 NULL},
+	 "ashlar mdm add mdm3 --address 10.0.0.3:6611 --raft 10.0.0.3:9011", add_settings.opts,
+	 cli_mdm_add, NULL},
 	{"mdm", "remove", "Remove an MDM", NULL, "ashlar mdm remove mdm3", remove_opts,
 	 cli_mdm_remove, NULL},
 	{"mdm", "add-address", "Add an address on a redundant network to an MDM",
@@ -217,7 +215,7 @@ const struct cli_verb cli_mdm_verbs[] = {
 	 "ashlar mdm recover --address 10.0.0.3:6611", recover_opts, cli_mdm_recover, NULL},
 	{"mdm", "set-site", "Set the site of an MDM",
 	 "A stretched pool requires that the MDMs keep a quorum and a manager when one site is lost.",
-	 "ashlar mdm set-site tb1 --site north", site_opts, cli_mdm_set_site, NULL},
+	 "ashlar mdm set-site tb1 --site north", site_settings.opts, cli_mdm_set_site, NULL},
 	{"mdm", "rename", "Rename an MDM", NULL, "ashlar mdm rename mdm1 meta1", rename_opts,
 	 cli_mdm_rename, NULL},
 	{"mdm", "backup", "Save the MDM state to a file",

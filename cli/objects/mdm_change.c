@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 
 #define JOIN_MAX 5 /* a cluster has no more members */
 
@@ -172,16 +172,15 @@ int cli_mdm_replace(const struct cli_args *a)
 int cli_mdm_add(const struct cli_args *a)
 {
 	struct change c = {.pb = PB__MDM_CHANGE__INIT};
-	Pb__MdmMember *m = &c.member[0].pb;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c.pb, &owner);
 
-	pb__mdm_member__init(m);
-	m->name = cli_text(a, "name");
-	m->client_address = cli_text(a, "address");
-	m->raft_address = cli_text(a, "raft");
-	m->role = cli_given(a, "tie-breaker") ? PB__MDM_ROLE__MDM_TIE_BREAKER
-					      : PB__MDM_ROLE__MDM_MANAGER;
-	c.add[c.pb.n_add++] = m;
-	return carry_out(a, &c, ash_error_ok());
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	c.add[0] = c.pb.add[0];
+	if (cli_given(a, "tie-breaker"))
+		c.add[0]->role = PB__MDM_ROLE__MDM_TIE_BREAKER;
+	return carry_out(a, &c, err);
 }
 
 int cli_mdm_remove(const struct cli_args *a)

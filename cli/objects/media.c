@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/objects/media.h"
 
+#include "cli/core/settings.h"
 #include "cli/objects/cache.h"
 #include "common/map/media.h"
 
@@ -38,8 +39,11 @@ void cli_device_media_show(json_t *row, const Pb__Map *map, const Pb__Device *de
 int cli_device_set(const struct cli_args *a)
 {
 	Pb__CmdDeviceMedia c = PB__CMD_DEVICE_MEDIA__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 
-	c.media = (Pb__Media)cli_number(a, "media");
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	return cli_command(a, PB__COMMAND__C_DEVICE_MEDIA, &c, "device \"%s\" has media type %s",
 			   cli_text(a, "device"), c.media ? ash_media_name(c.media) : "auto");
 }

@@ -5,10 +5,6 @@
 
 #include "cli/core/cli.h"
 
-/* The choices are in the order of Pb__Media. */
-#define CLI_MEDIA_OPT(text)                                                                        \
-	.name = "media", .type = CLI_CHOICE, .choices = "auto|ssd|hdd", .help = text
-
 void cli_pool_media_show(json_t *row, const Pb__Map *map, const Pb__Pool *pool);
 /* @stats may be empty. */
 void cli_device_media_show(json_t *row, const Pb__Map *map, const Pb__Device *dev,

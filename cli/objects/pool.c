@@ -6,6 +6,7 @@
 #include "cli/objects/media.h"
 #include "cli/objects/policy.h"
 #include "common/base/pb.h"
+#include "common/map/thresholds.h"
 
 static struct cli_settings create_settings, set_settings, policy_settings;
 
@@ -80,6 +81,26 @@ static int set(const struct cli_args *a)
 	return change(a, values, text);
 }
 
+static const struct cli_opt alert_opts[] = {
+	{CLI_SUBJECT("pool", "pool to change")},
+	{CLI_DOMAIN_IF_SEVERAL},
+	{0},
+};
+CLI_SETTINGS(alert_settings, ash_pool_table, ASH_FOR_PATCH, "thresholds", alert_opts);
+
+static int set_alerts(const struct cli_args *a)
+{
+	json_auto_t *values = json_object();
+	struct ash_error err = cli_settings_read(a, &alert_settings, values);
+	char text[200];
+
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	snprintf(text, sizeof(text), "storage pool \"%s\": capacity alerts changed",
+		 cli_text(a, "pool"));
+	return cli_settings_send(a, &alert_settings, NULL, NULL, values, text);
+}
+
 /* ---------------------------------------------------------------- policies */
 
 static const struct cli_opt policy_opts[] = {
@@ -94,6 +115,7 @@ static const struct cli_opt policy_opts[] = {
 	{.name = "max-p99",
 	 .type = CLI_TEXT,
 	 .arg = "MS",
+	 .adapted = true,
 	 .help = "application p99 latency to stay within, such as 10ms or 500us"},
 	{.name = "app-bandwidth", .min = 128 << 10},
 	{0},
@@ -186,6 +208,8 @@ static const struct cli_col show_cols[] = {
 	{"  awaiting new layout", "pending_pgs", CLI_COL_NUMBER},
 	{"  unavailable", "failed_pgs", CLI_COL_NUMBER},
 	{"  resynchronizing", "building_pgs", CLI_COL_NUMBER},
+	{"Capacity warning at (%)", "alert_high_percent", CLI_COL_NUMBER},
+	{"  critical at (%)", "alert_critical_percent", CLI_COL_NUMBER},
 	{"Rebuild grace (s)", "rebuild_grace_seconds", CLI_COL_NUMBER},
 	{"Evict at errors/h", "max_errors_per_hour", CLI_COL_NUMBER},
 	{"  or times slower", "slow_times", CLI_COL_NUMBER},
@@ -256,6 +280,13 @@ static json_t *row(const struct cli_facts *f, const void *object)
 				      json_object_get(row, "max_errors_per_hour"), "slow_times",
 				      json_object_get(row, "slow_times"), "slow_seconds",
 				      json_object_get(row, "slow_seconds")));
+	if (f->map->system) {
+		struct ash_thresholds alerts = ash_thresholds_of(f->map->system, p);
+
+		json_object_set_new(row, "alert_high_percent", json_integer(alerts.high_pct));
+		json_object_set_new(row, "alert_critical_percent",
+				    json_integer(alerts.critical_pct));
+	}
 	add_use(row, f->status, p->id);
 	return row;
 }
@@ -324,6 +355,10 @@ const struct cli_verb cli_pool_verbs[] = {
 	 POLICY_MORE "Default: favor-app with --concurrent 1 and --bandwidth 10MiB/s.",
 	 "ashlar pool set-rebalance-policy pool1 --policy favor-app --bandwidth 20MiB",
 	 policy_settings.opts, set_policy, &object},
+	{"pool", "set-alerts", "Set the usage at which a pool raises capacity alerts",
+	 "Until then the pool follows `ashlar system set-alerts`.",
+	 "ashlar pool set-alerts pool1 --high 70% --critical 85%", alert_settings.opts, set_alerts,
+	 NULL},
 	{"pool", "delete", "Delete an empty storage pool", NULL, "ashlar pool delete pool1",
 	 delete_opts, cli_remove, &object},
 	{"pool", "rename", "Rename a storage pool", NULL, "ashlar pool rename pool1 flash",

@@ -1,30 +1,22 @@
 // SPDX-License-Identifier: MIT
 /* ashlar sdc */
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 #include "cli/objects/limits.h"
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NEW_NAME("client name")},
-	{.name = "guid",
-	 .type = CLI_GUID,
-	 .arg = "GUID",
-	 .help = "GUID that the client prints at startup",
-	 .required = true},
-	{.name = "address",
-	 .type = CLI_TEXT,
-	 .arg = "TEXT",
-	 .help = "free-form location, for display only"},
 	{0},
 };
+CLI_SETTINGS(add_settings, ash_sdc_table, ASH_FOR_CREATE, "sdc_add", add_opts);
 
 static int add(const struct cli_args *a)
 {
 	Pb__CmdSdcAdd c = PB__CMD_SDC_ADD__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 
-	c.name = cli_text(a, "name");
-	c.address = cli_text(a, "address");
-	c.guid.data = (uint8_t *)cli_value(a, "guid")->guid;
-	c.guid.len = 16;
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	return cli_command(a, PB__COMMAND__C_SDC_ADD, &c, "SDC \"%s\" added", c.name);
 }
 
@@ -96,7 +88,8 @@ static const struct cli_opt rename_opts[] = {
 const struct cli_verb cli_sdc_verbs[] = {
 	{"sdc", "add", "Register a client",
 	 "A client is identified by its GUID and can open only the volumes mapped to it.",
-	 "ashlar sdc add sdc1 --guid 6ba7b810-9dad-41d1-80b4-00c04fd430c8", add_opts, add, NULL},
+	 "ashlar sdc add sdc1 --guid 6ba7b810-9dad-41d1-80b4-00c04fd430c8", add_settings.opts, add,
+	 NULL},
 	{"sdc", "list", "List clients and their volumes",
 	 "CONNECTED-FROM lists the client's connections to the MDM leader. ADDRESS is the text from\n"
 	 "`ashlar sdc add --address`.",

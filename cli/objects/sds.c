@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar sds */
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 #include "common/io/host/endpoint.h"
 #include "common/map/hardware.h"
 
@@ -8,13 +8,10 @@ static const struct cli_opt add_opts[] = {
 	{CLI_NEW_NAME("name of the new SDS")},
 	{CLI_DOMAIN("where to add it"), .implied = true},
 	{CLI_NAME_OPT("fault-set", "fault set (default: the SDS is its own fault unit)")},
-	{.name = "address",
-	 .type = CLI_TEXT,
-	 .arg = "IP[:PORT]",
-	 .help = "its --advertise or --listen address (default port 7072)",
-	 .required = true},
+	{.name = "address", .arg = "IP[:PORT]", .adapted = true},
 	{0},
 };
+CLI_SETTINGS(add_settings, ash_sds_table, ASH_FOR_CREATE, "sds_add", add_opts);
 
 /* The SDS tells its address in numbers: only written the same way can the two be compared. */
 static struct ash_error read_address(const struct cli_args *a, char *buf, size_t room)
@@ -37,12 +34,14 @@ static struct ash_error read_address(const struct cli_args *a, char *buf, size_t
 static int add(const struct cli_args *a)
 {
 	Pb__CmdSdsAdd c = PB__CMD_SDS_ADD__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 	char address[64];
-	struct ash_error err = read_address(a, address, sizeof(address));
 
+	if (!ash_failed(&err))
+		err = read_address(a, address, sizeof(address));
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	c.name = cli_text(a, "name");
 	c.control_address = address;
 	return cli_command(a, PB__COMMAND__C_SDS_ADD, &c, "SDS \"%s\" added", c.name);
 }
@@ -178,7 +177,7 @@ const struct cli_verb cli_sds_verbs[] = {
 	{"sds", "add", "Add a data server (SDS)",
 	 "Start ashlar-sds on the server; it waits until it has been added.",
 	 "ashlar sds add sds1 --protection-domain pd1 --fault-set rack1 --address 10.0.0.11:7072",
-	 add_opts, add, NULL},
+	 add_settings.opts, add, NULL},
 	{"sds", "enter-maintenance", "Put an SDS into maintenance mode", CLI_ENTER_MORE,
 	 "ashlar sds enter-maintenance sds1", enter_opts, cli_enter_maintenance, &object},
 	{"sds", "exit-maintenance", "Take an SDS out of maintenance mode", NULL,

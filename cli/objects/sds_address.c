@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar sds-address, ashlar path */
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 #include "common/base/address.h"
 #include "common/base/gate.h"
 #include "common/io/host/endpoint.h"
@@ -10,22 +10,16 @@
 #define ADDRESS_OPT                                                                                \
 	.name = "address", .type = CLI_TEXT, .arg = "IP[:PORT]", .required = true,                 \
 	.help = "the port defaults to that of the primary address"
-/* In the order of enum ash_address_role. */
-#define ROLE_OPT(text)                                                                             \
-	.name = "role", .type = CLI_CHOICE, .choices = "both|sdc|sds|none", .help = text
 
-static const struct cli_opt add_opts[] = {
-	{SDS_OPT},
-	{ADDRESS_OPT},
-	{ROLE_OPT("who connects to it (default both)")},
-	{0},
-};
+static const struct cli_opt add_opts[] = {{SDS_OPT}, {ADDRESS_OPT}, {0}};
+CLI_SETTINGS(add_settings, ash_sds_address_table, ASH_FOR_CREATE, "sds_address", add_opts);
 static const struct cli_opt set_opts[] = {
 	{SDS_OPT},
 	{ADDRESS_OPT},
-	{ROLE_OPT("who connects to it"), .required = true},
+	{.name = "role", .required = true},
 	{0},
 };
+CLI_SETTINGS(set_settings, ash_sds_address_table, ASH_FOR_PATCH, "sds_address", set_opts);
 static const struct cli_opt remove_opts[] = {{SDS_OPT}, {ADDRESS_OPT}, {0}};
 static const struct cli_opt list_opts[] = {{CLI_NAME_OPT("sds", "only this SDS")}, {0}};
 static const struct cli_opt path_opts[] = {
@@ -47,9 +41,16 @@ static int change(const struct cli_args *a, Pb__AddressAction action, const char
 	Pb__CmdSdsAddress command = PB__CMD_SDS_ADDRESS__INIT;
 	Pb__SdsAddress address = PB__SDS_ADDRESS__INIT;
 	const char *text = cli_text(a, "address");
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = ash_error_ok();
 	struct ash_endpoint endpoint;
-	struct ash_error err;
 
+	if (action != PB__ADDRESS_ACTION__ADDRESS_REMOVE)
+		err = cli_settings_fill(a, &command, &owner);
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	if (command.address)
+		address = *command.address;
 	if (ash_endpoint_parse_numeric(text, 1, &endpoint, &err) || !endpoint.port) {
 		err = ash_error_make(
 			ASH_E_USAGE,
@@ -58,8 +59,6 @@ static int change(const struct cli_args *a, Pb__AddressAction action, const char
 	}
 	address.ip = (ProtobufCBinaryData){sizeof(endpoint.ip), endpoint.ip};
 	address.port = names_port(text) ? endpoint.port : 0;
-	if (cli_has(a, "role"))
-		address.role = (Pb__AddressRole)cli_number(a, "role");
 	command.action = action;
 	command.address = &address;
 	return cli_command(a, PB__COMMAND__C_SDS_ADDRESS, &command, "SDS \"%s\": address %s %s",
@@ -251,7 +250,8 @@ const struct cli_verb cli_sds_address_verbs[] = {
 	{"sds-address", "add", "Add an address to a running SDS",
 	 "Clients and peers use the address once the SDS listens on it. If it cannot,\n"
 	 "`ashlar status` shows the reason.",
-	 "ashlar sds-address add --sds sds1 --address 10.0.1.11", add_opts, add_address, NULL},
+	 "ashlar sds-address add --sds sds1 --address 10.0.1.11", add_settings.opts, add_address,
+	 NULL},
 	{"sds-address", "list", "List SDS addresses with their roles and transports", NULL,
 	 "ashlar sds-address list", list_opts, list_addresses, NULL},
 	{"sds-address", "remove", "Remove an address from an SDS",
@@ -259,8 +259,8 @@ const struct cli_verb cli_sds_address_verbs[] = {
 	 "ashlar sds-address remove --sds sds1 --address 10.0.1.11", remove_opts, remove_address,
 	 NULL},
 	{"sds-address", "set", "Change the role of an address", NULL,
-	 "ashlar sds-address set --sds sds1 --address 10.0.1.11 --role sds", set_opts, set_address,
-	 NULL},
+	 "ashlar sds-address set --sds sds1 --address 10.0.1.11 --role sds", set_settings.opts,
+	 set_address, NULL},
 	{0},
 };
 

@@ -9,11 +9,12 @@
 #include <sys/random.h>
 #include <time.h>
 
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 #include "cli/ops/upgrade.h"
 #include "cli/security/security.h"
 #include "common/base/units.h"
 #include "common/base/uuid.h"
+#include "common/map/thresholds.h"
 
 #define MEMBERS_MAX 5
 #define STEP_MS 5000
@@ -290,6 +291,8 @@ static const struct cli_col cols[] = {
 	{"Devices", "devices", CLI_COL_NUMBER},
 	{"Volumes", "volumes", CLI_COL_NUMBER},
 	{"SDCs", "sdcs", CLI_COL_NUMBER},
+	{"Capacity warning at (%)", "alert_high_percent", CLI_COL_NUMBER},
+	{"  critical at (%)", "alert_critical_percent", CLI_COL_NUMBER},
 	{"Features", "features", CLI_COL_LIST},
 	{"Map version", "map_version", CLI_COL_NUMBER},
 	{0},
@@ -298,19 +301,21 @@ static const struct cli_col cols[] = {
 static json_t *to_json(const Pb__Map *map)
 {
 	const Pb__System *s = map->system;
+	struct ash_thresholds alerts = ash_thresholds_of(s, NULL);
 	json_t *mdms = json_array();
 
 	for (size_t i = 0; i < map->n_mdms; i++)
 		json_array_append_new(mdms, cli_json_text(map->mdms[i]->name));
-	return json_pack("{s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o}",
-			 "name", cli_json_text(s->name), "uuid", cli_json_uuid(&s->uuid), "mdms",
-			 mdms, "lease_ms", (json_int_t)s->lease_ms, "fail_after_ms",
-			 (json_int_t)s->fail_after_ms, "protection_domains",
-			 (json_int_t)map->n_domains, "sds", (json_int_t)map->n_sdss, "devices",
-			 (json_int_t)map->n_devices, "volumes", (json_int_t)map->n_volumes, "sdcs",
-			 (json_int_t)map->n_sdcs, "map_version", cli_json_number(map->version),
-			 "features", cli_json_features(s->features), "created_features",
-			 cli_json_features(s->created_features));
+	return json_pack(
+		"{s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:i, s:i}",
+		"name", cli_json_text(s->name), "uuid", cli_json_uuid(&s->uuid), "mdms", mdms,
+		"lease_ms", (json_int_t)s->lease_ms, "fail_after_ms", (json_int_t)s->fail_after_ms,
+		"protection_domains", (json_int_t)map->n_domains, "sds", (json_int_t)map->n_sdss,
+		"devices", (json_int_t)map->n_devices, "volumes", (json_int_t)map->n_volumes,
+		"sdcs", (json_int_t)map->n_sdcs, "map_version", cli_json_number(map->version),
+		"features", cli_json_features(s->features), "created_features",
+		cli_json_features(s->created_features), "alert_high_percent", (int)alerts.high_pct,
+		"alert_critical_percent", (int)alerts.critical_pct);
 }
 
 static int create(const struct cli_args *a)
@@ -403,6 +408,19 @@ static const struct cli_opt rename_opts[] = {
 	{0},
 };
 
+static const struct cli_opt alert_opts[] = {{0}};
+CLI_SETTINGS(alert_settings, ash_system_table, ASH_FOR_PATCH, "thresholds", alert_opts);
+
+static int set_alerts(const struct cli_args *a)
+{
+	json_auto_t *values = json_object();
+	struct ash_error err = cli_settings_read(a, &alert_settings, values);
+
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	return cli_settings_send(a, &alert_settings, NULL, NULL, values, "capacity alerts changed");
+}
+
 const struct cli_verb cli_system_verbs[] = {
 	{"system", "create", "Create a system from running MDMs",
 	 "First start ashlar-mdm on 1, 3 or 5 servers (tie-breakers with --tie-breaker).\n"
@@ -423,5 +441,8 @@ const struct cli_verb cli_system_verbs[] = {
 	 NULL, show, NULL},
 	{"system", "rename", "Rename the system", NULL, "ashlar system rename prod", rename_opts,
 	 cli_rename, NULL},
+	{"system", "set-alerts", "Set the usage at which pools raise capacity alerts", NULL,
+	 "ashlar system set-alerts --high 70% --critical 85%", alert_settings.opts, set_alerts,
+	 NULL},
 	{0},
 };

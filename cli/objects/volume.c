@@ -2,7 +2,7 @@
 /* ashlar volume */
 #include <string.h>
 
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 #include "cli/objects/labels.h"
 #include "cli/objects/limits.h"
 #include "cli/objects/migrate.h"
@@ -20,31 +20,26 @@
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("name of the new volume")},
 	{CLI_NAME_OPT("pool", "storage pool"), .implied = true},
-	{.name = "size",
-	 .type = CLI_SIZE,
-	 .arg = "SIZE",
-	 .help = "a multiple of 1 MiB",
-	 .required = true},
-	{.name = "thick", .type = CLI_FLAG, .help = "reserve the full capacity (default: thin)"},
+	{.name = "thick", .type = CLI_FLAG},
 	{CLI_DOMAIN("domain of the pool")},
-	{CLI_LABEL_OPT},
 	{0},
 };
+CLI_SETTINGS(create_settings, ash_volume_table, ASH_FOR_CREATE, "volume_add", create_opts);
 
 static int create(const struct cli_args *a)
 {
 	Pb__CmdVolumeAdd c = PB__CMD_VOLUME_ADD__INIT;
 	cli_auto_labels struct cli_labels labels = {0};
-	struct ash_error err = cli_labels_read(a, "label", &labels);
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 	char size[24];
 
+	if (!ash_failed(&err))
+		err = cli_labels_read(a, "label", &labels);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	c.labels = labels.list;
 	c.n_labels = labels.count;
-	c.name = cli_text(a, "name");
-	c.size = cli_number(a, "size");
-	c.thin = !cli_given(a, "thick");
 	return cli_command(a, PB__COMMAND__C_VOLUME_ADD, &c, "volume \"%s\" created, %s, %s",
 			   c.name, ash_size_exact(c.size, size, sizeof(size)),
 			   c.thin ? "thin" : "thick");
@@ -62,14 +57,11 @@ static const struct cli_opt delete_opts[] = {
 
 static const struct cli_opt resize_opts[] = {
 	{VOLUME("volume to grow")},
-	{.name = "size",
-	 .type = CLI_SIZE,
-	 .arg = "SIZE",
-	 .required = true,
-	 .relative = true,
-	 .help = "new size, or +SIZE to add; a multiple of 1 MiB"},
+	{.name = "size", .required = true, .relative = true},
 	{0},
 };
+CLI_SETTINGS(resize_settings, ash_volume_table, ASH_FOR_PATCH, "volume_set", resize_opts,
+	     .listed_only = true);
 
 static int change(const struct cli_args *a, Pb__CmdVolumeSet *c, const char *text)
 {
@@ -99,22 +91,17 @@ static struct ash_error add_current_size(const struct cli_args *a, Pb__CmdVolume
 static int resize(const struct cli_args *a)
 {
 	Pb__CmdVolumeSet c = PB__CMD_VOLUME_SET__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 	char size[24], text[64];
 
-	c.size = cli_number(a, "size");
-	if (*cli_text(a, "size") == '+') {
-		struct ash_error err = add_current_size(a, &c);
-
-		if (ash_failed(&err))
-			return cli_fail(a, &err);
-	}
-	if (!c.size) { /* the MDM takes 0 for "as it is" */
-		struct ash_error err =
-			ash_error_make(ASH_E_USAGE, "--size %s: a volume must be at least 1 MiB",
-				       cli_text(a, "size"));
-
+	if (!ash_failed(&err) && *cli_text(a, "size") == '+')
+		err = add_current_size(a, &c);
+	if (!ash_failed(&err) && !c.size) /* the MDM takes 0 for "as it is" */
+		err = ash_error_make(ASH_E_USAGE, "--size %s: a volume must be at least 1 MiB",
+				     cli_text(a, "size"));
+	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	}
 	snprintf(text, sizeof(text), "resized to %s", ash_size_exact(c.size, size, sizeof(size)));
 	return change(a, &c, text);
 }
@@ -139,14 +126,11 @@ static int rename_volume(const struct cli_args *a)
 
 static const struct cli_opt serial_opts[] = {
 	{VOLUME("volume or snapshot")},
-	{.name = "serial",
-	 .type = CLI_NAME,
-	 .arg = "SERIAL",
-	 .required = true,
-	 .bare = true,
-	 .help = "up to 20 characters, as in a name"},
+	{.name = "serial", .arg = "SERIAL", .required = true, .bare = true, .verbatim = true},
 	{0},
 };
+CLI_SETTINGS(serial_settings, ash_volume_table, ASH_FOR_PATCH, "volume_set", serial_opts,
+	     .listed_only = true);
 
 static void warn_of_shared_serial(const struct cli_args *a, const Pb__Map *map)
 {
@@ -162,8 +146,9 @@ static void warn_of_shared_serial(const struct cli_args *a, const Pb__Map *map)
 static int set_serial(const struct cli_args *a)
 {
 	Pb__CmdVolumeSet c = PB__CMD_VOLUME_SET__INIT;
-	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
+	Pb__Reply *reply = ash_failed(&err) ? NULL : cli_query(a, "map", &err);
 	const Pb__System *system = reply ? reply->query->map->system : NULL;
 
 	/* An MDM of an earlier release would ignore the field, or stop on it. */
@@ -174,7 +159,6 @@ static int set_serial(const struct cli_args *a)
 				     "the feature \"serials\" is not enabled; update every MDM and "
 				     "SDS, then run `ashlar system upgrade`");
 	pb__reply__free_unpacked(reply, NULL);
-	c.serial = cli_text(a, "serial");
 	return ash_failed(&err) ? cli_fail(a, &err) : change(a, &c, "has the new serial number");
 }
 
@@ -183,25 +167,22 @@ static int set_serial(const struct cli_args *a)
 static const struct cli_opt map_opts[] = {
 	{VOLUME("volume to map")},
 	{SDC},
-	{.name = "read-only", .type = CLI_FLAG, .help = "map read-only"},
-	{.name = "shared",
-	 .type = CLI_FLAG,
-	 .help = "allow several clients (cluster file system, live migration)"},
-	CLI_PROBE_OPT,
-	CLI_LIMIT_OPTS,
+	{.name = "read-only", .type = CLI_FLAG},
+	{.name = "shared", .type = CLI_FLAG},
 	{0},
 };
+CLI_SETTINGS(map_settings, ash_mapping_table, ASH_FOR_CREATE, "map", map_opts, .lenient = true);
 
 static int map(const struct cli_args *a)
 {
 	Pb__CmdMap c = PB__CMD_MAP__INIT;
-	Pb__Limits limits;
+	Pb__Limits none = PB__LIMITS__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 
-	cli_limits_read(a, &limits);
-	c.limits = &limits;
-	c.read_only = cli_given(a, "read-only");
-	c.probe = cli_probe_read(a);
-	c.shared = cli_given(a, "shared");
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	c.limits = c.limits ? c.limits : &none;
 	return cli_command(a, PB__COMMAND__C_MAP, &c, "volume \"%s\" mapped to SDC \"%s\"",
 			   cli_text(a, "volume"), cli_text(a, "sdc"));
 }
@@ -335,7 +316,7 @@ static const struct cli_opt list_opts[] = {
 const struct cli_verb cli_volume_verbs[] = {
 	{"volume", "create", "Create a volume",
 	 "Creating a pool's first volume waits a few seconds for its devices to come up.",
-	 "ashlar volume create v1 --pool pool1 --size 16GiB", create_opts, create, NULL},
+	 "ashlar volume create v1 --pool pool1 --size 16GiB", create_settings.opts, create, NULL},
 	{"volume", "clone", "Create a thin clone of a snapshot or volume",
 	 "The clone shares its source's data and pool. Either can be changed or deleted without\n"
 	 "affecting the other.",
@@ -345,19 +326,19 @@ const struct cli_verb cli_volume_verbs[] = {
 	{"volume", "show", "Show a volume", NULL, "ashlar volume show v1", show_opts, cli_show,
 	 &object},
 	{"volume", "resize", "Grow a volume", NULL, "ashlar volume resize v1 --size 32GiB",
-	 resize_opts, resize, NULL},
+	 resize_settings.opts, resize, NULL},
 	{"volume", "rename", "Rename a volume", NULL, "ashlar volume rename v1 database",
 	 rename_opts, rename_volume, NULL},
 	{"volume", "set-serial", "Set the serial number that a vhost-user guest sees",
 	 "The guest sees it once `ashlar vhost` and the guest have been restarted.",
-	 "ashlar volume set-serial v1 database", serial_opts, set_serial, NULL},
+	 "ashlar volume set-serial v1 database", serial_settings.opts, set_serial, NULL},
 	{"volume", "label", "Set or remove labels of a volume or snapshot",
 	 "Ashlar only stores labels. Snapshots and clones do not inherit them.",
 	 "ashlar volume label v1 --set owner=web --remove stage", cli_label_opts, cli_volume_label,
 	 NULL},
 	{"volume", "map", "Map a volume to a client",
 	 "Limits can be changed later: `ashlar mapping set`.", "ashlar volume map v1 sdc1",
-	 map_opts, map, NULL},
+	 map_settings.opts, map, NULL},
 	{"volume", "unmap", "Unmap a volume from a client",
 	 "SDSs reported as pending have not yet confirmed the fence and may still accept I/O from\n"
 	 "the client.",

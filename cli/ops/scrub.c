@@ -50,13 +50,7 @@ static const struct cli_opt set_opts[] = {
 	{.name = "days", .arg = "DAYS"},
 	{0},
 };
-
-static struct cli_settings settings;
-
-__attribute__((constructor)) static void read_table(void)
-{
-	cli_settings_init(&settings, ash_pool_table.attrs, ASH_FOR_PATCH, "scrub", set_opts);
-}
+CLI_SETTINGS(settings, ash_pool_table, ASH_FOR_PATCH, "scrub", set_opts);
 
 static int set(const struct cli_args *a)
 {

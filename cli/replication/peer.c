@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/core/settings.h"
 #include "cli/replication/replication.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/map/replication.h"
@@ -13,9 +14,6 @@
 #define NEXT_LINE_MS 200
 #define PAIRING_MS 15000
 #define PEER CLI_SUBJECT("peer", "name of the peer")
-#define LIMIT                                                                                      \
-	.name = "bandwidth-limit", .type = CLI_RATE, .arg = "RATE",                                \
-	.help = "of what is sent to it, such as 50MiB or 100Mbit; 0 = none"
 
 static const struct cli_opt token_opts[] = {
 	{CLI_NAME_OPT("name", "what to call the other cluster (default: its system name)")},
@@ -24,24 +22,22 @@ static const struct cli_opt token_opts[] = {
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NEW_NAME("what to call the cluster that made the token")},
-	{LIMIT},
 	{0},
 };
+CLI_SETTINGS(add_settings, ash_peer_table, ASH_FOR_CREATE, "peer", add_opts, .lenient = true);
 
 static const struct cli_opt set_opts[] = {
 	{PEER},
-	{CLI_NAME_OPT("new-name", "rename the peer")},
-	{LIMIT},
+	{CLI_NAME_OPT("new-name", "rename the peer"), .attr = "name"},
 	{.name = "address",
 	 .type = CLI_TEXT,
 	 .arg = "HOST:PORT",
 	 .many = true,
+	 .adapted = true,
 	 .help = "of one of its daemons; or auto, to learn them from the peer"},
-	{CLI_TOGGLE(
-		"remote-control",
-		"let it choose unused volumes as targets, change shared groups, and order a failback")},
 	{0},
 };
+CLI_SETTINGS(set_settings, ash_peer_table, ASH_FOR_PATCH, "peer", set_opts, .lenient = true);
 
 static const struct cli_opt name_opts[] = {{PEER}, {0}};
 
@@ -150,10 +146,13 @@ static int add_peer(const struct cli_args *a)
 	Pb__CmdPeer c = PB__CMD_PEER__INIT;
 	char token[TOKEN_BYTES] = "";
 	struct cli_args fresh = *a;
-	struct ash_error err;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 	Pb__Reply *reply;
 	size_t length;
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	if (isatty(STDIN_FILENO))
 		fputs("Token from `ashlar peer token` on the other cluster: ", stderr);
 	length = token_length(token, read_token(token));
@@ -164,9 +163,7 @@ static int add_peer(const struct cli_args *a)
 	}
 	fresh.deadline_ms = cli_now_ms() + a->timeout_ms;
 	c.op = OP(ADD);
-	c.name = cli_text(a, "name");
 	c.token = (ProtobufCBinaryData){length, (uint8_t *)token};
-	c.bytes_per_s = cli_number(a, "bandwidth-limit");
 	reply = send_peer(&fresh, &c, &err);
 	if (reply && reply->r_case == PB__REPLY__R_ADMIN)
 		err = await_pairing(&fresh, reply->admin->id);
@@ -181,19 +178,18 @@ static int set_peer(const struct cli_args *a)
 {
 	const struct cli_value *addresses = cli_value(a, "address");
 	Pb__CmdPeer c = PB__CMD_PEER__INIT;
-	struct ash_error err;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	c.op = OP(SET);
-	c.name = cli_text(a, "new-name");
-	c.has_limit = cli_given(a, "bandwidth-limit");
-	c.bytes_per_s = cli_number(a, "bandwidth-limit");
-	c.remote_control = cli_toggle(a, "remote-control");
 	c.has_addresses = cli_given(a, "address");
 	if (strcmp(cli_text(a, "address"), "auto") != 0) {
 		c.addresses = addresses->list;
 		c.n_addresses = addresses->count;
 	}
-	if (*c.name || c.has_limit || c.has_addresses || c.remote_control)
+	if (cli_settings_given(a, &set_settings))
 		return cli_show_outcome(a, send_peer(a, &c, &err), &err, "peer \"%s\" changed",
 					cli_text(a, "peer"));
 	err = ash_error_make(ASH_E_USAGE, "nothing to change; example: `%s`", a->verb->example);
@@ -315,13 +311,13 @@ const struct cli_verb cli_peer_verbs[] = {
 	{"peer", "add", "Pair with the cluster whose token is on standard input",
 	 "Afterwards each cluster can replicate volumes to the other. To pair again, repeat it with the\n"
 	 "same name.",
-	 "ashlar peer add paris", add_opts, add_peer, NULL},
+	 "ashlar peer add paris", add_settings.opts, add_peer, NULL},
 	{"peer", "list", "List peer clusters", NULL, "ashlar peer list", cli_list_opts, list_peers,
 	 &object},
 	{"peer", "show", "Show a peer cluster and its replication groups", NULL,
 	 "ashlar peer show paris", name_opts, show_peer, NULL},
 	{"peer", "set", "Change a peer's name, bandwidth limit, addresses or rights", NULL,
-	 "ashlar peer set paris --bandwidth-limit 100Mbit", set_opts, set_peer, NULL},
+	 "ashlar peer set paris --bandwidth-limit 100Mbit", set_settings.opts, set_peer, NULL},
 	{"peer", "remove", "Remove a peer that has no replication groups",
 	 "It can no longer connect. Remove this cluster on the peer too.",
 	 "ashlar peer remove paris", name_opts, remove_peer, NULL},

@@ -7,6 +7,7 @@
 
 #include "cli/bench/load.h"
 #include "cli/core/progress.h"
+#include "cli/core/settings.h"
 #include "cli/core/terminal.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
@@ -22,17 +23,8 @@
 	.name = "volume", .type = CLI_TEXT, .arg = "VOLUME", .required = true, .many = true,       \
 	.help = (text)
 #define NEW_VOLUMES VOLUMES("volume to replicate, or VOLUME=NAME for another name at the target")
-#define POOL CLI_NAME_OPT("pool", "the peer's storage pool for new volumes, if it has several")
-#define RPO                                                                                        \
-	.name = "rpo", .type = CLI_NUMBER, .arg = "SECONDS", .min = ASH_RPO_MIN_S,                 \
-	.max = ASH_RPO_MAX_S, .help = "greatest acceptable lag, such as 30s or 5m"
-#define KEEP                                                                                       \
-	.name = "keep", .type = CLI_NUMBER, .arg = "N", .min = 1, .max = ASH_REPLICATION_KEEP_MAX, \
-	.help = "recovery points that the target keeps"
-#define VERIFY_INTERVAL                                                                            \
-	.name = "verify-interval", .type = CLI_NUMBER, .arg = "SECONDS", .max = ASH_VERIFY_MAX_S,  \
-	.period = CLI_PERIOD_INTERVAL,                                                             \
-	.help = "time between verifications (default 30d); 0 for none"
+#define POOL .name = "pool", .verbatim = true
+#define VERIFY_INTERVAL .name = "verify-interval", .period = CLI_PERIOD_INTERVAL, .adapted = true
 #define POINT                                                                                      \
 	.name = "point", .type = CLI_NUMBER, .arg = "N", .min = 1, .max = INT64_MAX,               \
 	.help = "recovery point to use (default: the newest)"
@@ -42,14 +34,14 @@
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("name of the new group, in both clusters")},
 	{CLI_NAME_OPT("peer", "cluster to replicate to"), .required = true},
-	{NEW_VOLUMES},
+	{NEW_VOLUMES, .attr = "members", .adapted = true},
 	{POOL},
-	{RPO, .required = true},
-	{KEEP},
 	{VERIFY_INTERVAL},
 	{FLAG("no-wait", "do not wait for the peer to accept the first copy")},
 	{0},
 };
+CLI_SETTINGS(create_settings, ash_replication_group_table, ASH_FOR_CREATE, "replication",
+	     create_opts);
 static const struct cli_opt name_opts[] = {{GROUP}, {0}};
 static const struct cli_opt pause_opts[] = {
 	{GROUP},
@@ -57,11 +49,11 @@ static const struct cli_opt pause_opts[] = {
 	{0},
 };
 static const struct cli_opt set_opts[] = {
-	{GROUP}, {CLI_NAME_OPT("new-name", "rename the group in this cluster")},
-	{RPO},	 {KEEP},
+	{GROUP}, {CLI_NAME_OPT("new-name", "rename the group in this cluster"), .attr = "name"},
 	{POOL},	 {VERIFY_INTERVAL},
 	{0},
 };
+CLI_SETTINGS(set_settings, ash_replication_group_table, ASH_FOR_PATCH, "replication", set_opts);
 static const struct cli_opt add_opts[] = {{GROUP}, {NEW_VOLUMES, .bare = true}, {0}};
 static const struct cli_opt remove_opts[] = {
 	{GROUP},
@@ -144,8 +136,12 @@ static Pb__Reply *send_op(const struct cli_args *a, Pb__ReplicationOp op, struct
 	ash_auto_free Pb__ReplicationMember *members = ash_xcalloc(count + 1, sizeof(*members));
 	ash_auto_free Pb__ReplicationMember **list = ash_xcalloc(count + 1, sizeof(*list));
 	Pb__CmdReplication c = PB__CMD_REPLICATION__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
 	Pb__Reply *reply;
 
+	*ret_err = cli_settings_of(a->verb) ? cli_settings_fill(a, &c, &owner) : ash_error_ok();
+	if (ash_failed(ret_err))
+		return NULL;
 	for (size_t i = 0; i < count; i++) {
 		char *rest = ash_xstrdup(cli_value(a, "volume")->list[i]);
 
@@ -156,12 +152,8 @@ static Pb__Reply *send_op(const struct cli_args *a, Pb__ReplicationOp op, struct
 	c.op = op;
 	c.members = list;
 	c.n_members = count;
-	c.name = text(a, op == OP(CREATE) ? "name" : "new-name");
 	c.peer_name = text(a, "peer");
-	c.pool = text(a, "pool");
 	c.suffix = text(a, "suffix");
-	c.rpo_s = (uint32_t)number(a, "rpo");
-	c.keep = (uint32_t)number(a, "keep");
 	c.point = number(a, "point");
 	if (flag(a, "verify-interval"))
 		c.verify_interval_s = (uint32_t)number(a, "verify-interval") ?: ASH_VERIFY_NEVER;
@@ -295,8 +287,7 @@ static int set(const struct cli_args *a)
 {
 	struct ash_error err;
 
-	if (flag(a, "new-name") || flag(a, "rpo") || flag(a, "keep") || flag(a, "pool") ||
-	    flag(a, "verify-interval"))
+	if (cli_settings_given(a, &set_settings))
 		return run_op(a, OP(SET), "changed");
 	err = ash_error_make(ASH_E_USAGE, "nothing to change; example: `%s`", a->verb->example);
 	return cli_fail(a, &err);
@@ -415,7 +406,7 @@ const struct cli_verb cli_replication_verbs[] = {
 	 "The peer creates thin volumes of the same names. Every half RPO it receives a recovery point that\n"
 	 "is crash-consistent across the group, and keeps one unless --keep says more.",
 	 "ashlar replication create erp --peer paris --volume data --volume log --rpo 5m",
-	 create_opts, create, NULL},
+	 create_settings.opts, create, NULL},
 	{"replication", "list", "List replication groups with their lag", NULL,
 	 "ashlar replication list", cli_list_opts, cli_replication_list, &object},
 	{"replication", "show", "Show a replication group and its recovery points", NULL,
@@ -423,7 +414,7 @@ const struct cli_verb cli_replication_verbs[] = {
 	{"replication", "set", "Change a replication group",
 	 "Run it on the source; the target follows. On the target, --keep holds until the source changes\n"
 	 "the group.",
-	 "ashlar replication set erp --rpo 1m --keep 24", set_opts, set, NULL},
+	 "ashlar replication set erp --rpo 1m --keep 24", set_settings.opts, set, NULL},
 	{"replication", "add-volume", "Add volumes to a replication group", NULL,
 	 "ashlar replication add-volume erp archive", add_opts, add_volume, NULL},
 	{"replication", "remove-volume", "Take volumes out of a replication group", NULL,

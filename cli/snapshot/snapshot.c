@@ -7,6 +7,7 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "cli/core/settings.h"
 #include "cli/objects/labels.h"
 #include "cli/transfer/verbs.h"
 #include "common/base/clean.h"
@@ -14,14 +15,6 @@
 #include "common/base/units.h"
 
 #define RESENDS 3
-
-Pb__Toggle cli_toggle(const struct cli_args *a, const char *option)
-{
-	if (!cli_has(a, option) || !cli_given(a, option))
-		return PB__TOGGLE__TOGGLE_KEEP;
-	return cli_switch_value(cli_text(a, option)) ? PB__TOGGLE__TOGGLE_ON
-						     : PB__TOGGLE__TOGGLE_OFF;
-}
 
 Pb__Reply *cli_change_named(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
 			    char *volume, char *name, struct ash_error *ret_err)
@@ -328,26 +321,27 @@ static int revert(const struct cli_args *a)
 
 static const struct cli_opt set_opts[] = {
 	{CLI_SUBJECT("snapshot", "snapshot to change")},
-	{CLI_TOGGLE("read-only", "allow only read-only mappings")},
-	{CLI_TOGGLE("locked", "exempt a policy's snapshot from expiry")},
+	{.name = "read-only"},
 	{CLI_PROTECTION("secure-for", 1, "forbid deletion and changes for at least this long")},
 	{SECURE_UNTIL},
 	{0},
 };
+CLI_SETTINGS(set_settings, ash_volume_table, ASH_FOR_PATCH, "snapshot_set", set_opts);
 
 static int set(const struct cli_args *a)
 {
 	Pb__CmdSnapshotSet c = PB__CMD_SNAPSHOT_SET__INIT;
 	char *name = cli_text(a, "snapshot");
-	struct ash_error err = read_secure_period(a, &c.secure_s);
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 	Pb__Reply *reply;
 	int code;
 
+	if (!ash_failed(&err))
+		err = read_secure_period(a, &c.secure_s);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	c.read_only = cli_toggle(a, "read-only");
-	c.locked = cli_toggle(a, "locked");
-	if (!c.read_only && !c.locked && !c.secure_s)
+	if (!cli_settings_given(a, &set_settings) && !c.secure_s)
 		return usage(a, "nothing to change");
 	reply = cli_change_named(a, PB__COMMAND__C_SNAPSHOT_SET, &c, name, name, &err);
 	code = cli_show_outcome(a, reply, &err, "snapshot \"%s\" changed", name);
@@ -493,7 +487,7 @@ const struct cli_verb cli_snapshot_verbs[] = {
 	{"snapshot", "show", "Show a snapshot", NULL, "ashlar snapshot show s1", show_opts,
 	 cli_show, &cli_snapshot_object},
 	{"snapshot", "set", "Protect a snapshot", NULL, "ashlar snapshot set s1 --read-only on",
-	 set_opts, set, NULL},
+	 set_settings.opts, set, NULL},
 	{"snapshot", "rename", "Rename a snapshot", NULL,
 	 "ashlar snapshot rename s1 before-upgrade", rename_opts, rename_snapshot, NULL},
 	{"snapshot", "clone", "Create a thin, writable clone of a snapshot",

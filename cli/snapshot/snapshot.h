@@ -11,8 +11,6 @@
 	.max = 3650 * 86400ull, .help = (text)
 #define CLI_PROTECTION(option, least, text)                                                        \
 	CLI_DURATION(option, least, text), .period = CLI_PERIOD_PROTECTION
-#define CLI_TOGGLE(option, text)                                                                   \
-	.name = (option), .type = CLI_CHOICE, .choices = CLI_SWITCH, .help = (text)
 #define CLI_DELETE_MODE                                                                            \
 	.name = "mode", .type = CLI_CHOICE,                                                        \
 	.choices = "only-me|including-descendants|descendants-only|whole-vtree",                   \
@@ -23,8 +21,6 @@ extern const struct cli_verb cli_snapshot_verbs[], cli_snapshot_policy_verbs[];
 
 /* ---------------------------------------------------------------- snapshot.c */
 
-/* The value of a CLI_TOGGLE option or a flag, which the verb need not have. */
-Pb__Toggle cli_toggle(const struct cli_args *a, const char *option);
 /* As cli_change(), with Admin.volume and Admin.name given. */
 Pb__Reply *cli_change_named(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
 			    char *volume, char *name, struct ash_error *ret_err);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/core/settings.h"
 #include "cli/core/terminal.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/plural.h"
@@ -14,45 +15,41 @@
 #define POLICY                                                                                     \
 	CLI_NAME_OPT("snapshot-policy", "name of the policy"), .alias = "policy|name",             \
 							       .required = true, .bare = true
-#define EVERY                                                                                      \
-	CLI_DURATION("every", 1, "interval, such as 15m, 4h, hourly, daily or weekly"),            \
-		.alias = "interval", .period = CLI_PERIOD_INTERVAL
+#define EVERY .name = "every", .alias = "interval", .period = CLI_PERIOD_INTERVAL
 #define AT(text)                                                                                   \
-	.name = "at", .type = CLI_TEXT, .arg = "TIME",                                             \
+	.name = "at", .type = CLI_TEXT, .arg = "TIME", .attr = "schedule", .adapted = true,        \
 	.help = "time of day, such as 02:00 or \"sun 02:00\"" text
 #define ZONE                                                                                       \
 	.name = "zone", .type = CLI_TEXT, .arg = "ZONE", .alias = "time-zone|timezone",            \
 	.help = "time zone of --at, such as Europe/Berlin (default UTC)"
-#define KEEP                                                                                       \
-	.name = "keep", .type = CLI_TEXT, .arg = "N[,N...]",                                       \
-	.help = "snapshots to retain, per level"
-#define READ_ONLY_HELP "its snapshots allow only read-only mappings"
-#define SECURE_HELP "its snapshots cannot be deleted or changed before they expire"
+#define KEEP .name = "keep", .arg = "N[,N...]", .adapted = true
+#define FLAG(option) .name = (option), .type = CLI_FLAG, .valued = true
 
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("name of the new policy")},
-	{EVERY, .required = true},
-	{KEEP, .required = true},
+	{EVERY},
+	{KEEP},
+	{FLAG("paused")},
+	{FLAG("read-only")},
+	{FLAG("secure")},
 	{AT("")},
 	{ZONE},
-	{.name = "read-only", .type = CLI_FLAG, .valued = true, .help = READ_ONLY_HELP},
-	{.name = "secure", .type = CLI_FLAG, .valued = true, .help = SECURE_HELP},
 	{0},
 };
+CLI_SETTINGS(create_settings, ash_snapshot_policy_table, ASH_FOR_CREATE, "snapshot_policy",
+	     create_opts);
 
 static const struct cli_opt set_opts[] = {
 	{POLICY},
-	{CLI_NAME_OPT("new-name", "rename the policy")},
+	{CLI_NAME_OPT("new-name", "rename the policy"), .attr = "name"},
 	{EVERY},
 	{KEEP},
 	{AT("; or none")},
 	{ZONE},
-	{CLI_TOGGLE("paused", "take no snapshots")},
-	{CLI_TOGGLE("read-only", READ_ONLY_HELP)},
-	{CLI_TOGGLE("secure", SECURE_HELP)},
 	{.name = "yes", .type = CLI_FLAG, .help = "do not ask before --keep deletes snapshots"},
 	{0},
 };
+CLI_SETTINGS(set_settings, ash_snapshot_policy_table, ASH_FOR_PATCH, "snapshot_policy", set_opts);
 
 static const struct cli_opt rename_opts[] = {
 	{CLI_RENAME_FROM("snapshot-policy"), .alias = "policy"},
@@ -210,23 +207,20 @@ static int change_settings(const struct cli_args *a, const Pb__CmdSnapshotPolicy
 static int configure(const struct cli_args *a)
 {
 	Pb__CmdSnapshotPolicy c = PB__CMD_SNAPSHOT_POLICY__INIT;
-	bool create = a->verb->opts == create_opts;
+	bool create = a->verb->opts == create_settings.opts;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
 	uint32_t keep[LEVELS_MAX];
-	struct ash_error err;
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	c.action = create ? ACTION(CREATE) : ACTION(SET);
-	c.name = cli_text(a, create ? "name" : "new-name");
-	c.interval_s = cli_number(a, "every");
 	c.keep = keep;
-	c.paused = cli_toggle(a, "paused");
-	c.read_only = cli_toggle(a, "read-only");
-	c.secure = cli_toggle(a, "secure");
 	if (!parse_keep(cli_text(a, "keep"), &c))
 		err = ash_error_make(ASH_E_USAGE,
 				     "--keep %.100s: expected 1 to %d counts, such as 24 or 24,7,4",
 				     cli_text(a, "keep"), LEVELS_MAX);
-	else if (!*c.name && !c.interval_s && !c.n_keep && !c.paused && !c.read_only && !c.secure &&
-		 !cli_given(a, "at") && !cli_given(a, "zone"))
+	else if (!create && !cli_settings_given(a, &set_settings) && !cli_given(a, "zone"))
 		err = ash_error_make(ASH_E_USAGE, "nothing to change; example: `%s`",
 				     a->verb->example);
 	else
@@ -360,9 +354,10 @@ const struct cli_verb cli_snapshot_policy_verbs[] = {
 	{"snapshot-policy", "create", "Create a snapshot schedule",
 	 "The policy snapshots its volumes as one consistency group. --every 1h --keep 24,7,4 retains\n"
 	 "24 hourly, 7 daily and 4 weekly snapshots. Add volumes with `snapshot-policy add-volume`.\n"
-	 "--every daily --at 02:00 --zone Europe/Berlin follows local time.",
-	 "ashlar snapshot-policy create hourly --every 1h --keep 24,7", create_opts, configure,
-	 NULL},
+	 "--every daily --at 02:00 --zone Europe/Berlin follows local time. --every also takes hourly\n"
+	 "and weekly.",
+	 "ashlar snapshot-policy create hourly --every 1h --keep 24,7", create_settings.opts,
+	 configure, NULL},
 	{"snapshot-policy", "list", "List snapshot policies", NULL, "ashlar snapshot-policy list",
 	 cli_list_opts, cli_list, &object},
 	{"snapshot-policy", "show", "Show a snapshot policy", NULL,
@@ -370,7 +365,7 @@ const struct cli_verb cli_snapshot_policy_verbs[] = {
 	{"snapshot-policy", "set", "Change, pause or resume a snapshot policy",
 	 "A smaller --keep deletes existing snapshots at once, and they cannot be undeleted. On a terminal\n"
 	 "the command asks first.",
-	 "ashlar snapshot-policy set hourly --paused on", set_opts, configure, NULL},
+	 "ashlar snapshot-policy set hourly --paused on", set_settings.opts, configure, NULL},
 	{"snapshot-policy", "rename", "Rename a snapshot policy", NULL,
 	 "ashlar snapshot-policy rename hourly databases", rename_opts, rename_policy, NULL},
 	{"snapshot-policy", "add-volume", "Add a volume to a snapshot policy", NULL,

@@ -4,3 +4,4 @@ ashlar_unit_test(test_cli_simulate SOURCES test_cli_simulate.c fake_mdm.c LIBS a
 ashlar_unit_test(test_cli_lists SOURCES test_cli_lists.c LIBS ashlar_cli)
 ashlar_unit_test(test_drill SOURCES test_drill.c LIBS ashlar_cli)
 ashlar_unit_test(test_cli_ids SOURCES test_cli_ids.c fake_mdm.c LIBS ashlar_cli)
+ashlar_unit_test(test_cli_settings SOURCES test_cli_settings.c fake_mdm.c LIBS ashlar_cli)

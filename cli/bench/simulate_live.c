@@ -7,6 +7,7 @@
 #include "cli/objects/policy.h"
 #include "common/base/clean.h"
 #include "common/map/replicas.h"
+#include "common/map/wait.h"
 #include "simulate/simulate.h"
 
 #define MIB (1ULL << 20)
@@ -152,7 +153,7 @@ static void read_data(struct reader *r, const Pb__QueryReply *status)
 		if (d && d->pool == r->pool->id && d->state == PB__DEVICE_STATE__DEVICE_UP)
 			used += status->devices[i]->used;
 	}
-	if (cli_one_copy(status) || status->n_work)
+	if (ash_pgs_lacking_replica(status) || status->n_work)
 		fputs("ashlar: the cluster is degraded or moving data; check the amount of data below\n",
 		      stderr);
 	set_number(r, "data", at_least(used / ash_pool_replicas(r->pool), MIB));

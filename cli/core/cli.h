@@ -306,9 +306,6 @@ int cli_command(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
 
 /* ---------------------------------------------------------------- status.c */
 
-/* Placement groups with one copy, also those whose other copy is in maintenance: that is no fault,
- * but no safer. */
-uint32_t cli_one_copy(const Pb__QueryReply *status);
 const char *cli_health_name(Pb__Health health);
 
 /* ---------------------------------------------------------------- rebuild.c */

@@ -5,46 +5,34 @@
 
 #include "common/base/clean.h"
 #include "common/base/pb.h"
+#include "common/health/load.h"
+
+static Pb__Reply *ask_leader(void *args, Pb__Request *req, struct ash_error *ret_err)
+{
+	return cli_ask(args, NULL, req, false, ret_err);
+}
+
+static Pb__Reply *ask_any(void *args, Pb__Request *req, struct ash_error *ret_err)
+{
+	return cli_ask(args, NULL, req, true, ret_err);
+}
 
 Pb__Reply *cli_query_tables(const struct cli_args *a, bool any, struct ash_error *ret_err)
 {
-	Pb__Request req = PB__REQUEST__INIT;
-	Pb__Query q = PB__QUERY__INIT;
-	Pb__Reply *reply;
-
-	q.what = (char *)"map";
-	q.tables = true;
-	req.r_case = PB__REQUEST__R_QUERY;
-	req.query = &q;
-	reply = cli_ask(a, NULL, &req, any, ret_err);
-	if (!reply || (reply->r_case == PB__REPLY__R_QUERY && reply->query->map))
-		return reply;
-	ash_pb_free(reply);
-	*ret_err = ash_error_make(ASH_E_INTERNAL, "incomplete reply to the query \"map\"");
-	return NULL;
+	return ash_query_full_map(any ? ask_any : ask_leader, (void *)a, ret_err);
 }
 
 struct ash_error cli_states_load(const struct cli_args *a, const Pb__QueryReply *status,
 				 bool with_targets, struct cli_states *ret)
 {
 	struct ash_error err = ash_error_ok();
-	Pb__Reply *map = NULL;
 
 	*ret = (struct cli_states){.status = status ? NULL : cli_query(a, "status", &err)};
 	if (!status && !ret->status)
 		return err;
-	status = status ? status : ret->status->query;
-	if (with_targets)
-		ret->targets = cli_query(a, "targets", &err);
-	if (err.code == ASH_E_INVALID) /* an MDM from before targets */
-		err = ash_error_ok();
-	if (!ash_failed(&err) && ash_states_need_map(status))
-		map = cli_query_tables(a, false, &err);
-	if (!ash_failed(&err))
-		ret->index = ash_states_new(status, map ? map->query->map : NULL,
-					    ret->targets ? ret->targets->query->targets : NULL);
-	ash_pb_free(map);
-	return err;
+	ret->index = ash_states_load(ask_leader, (void *)a, status ? status : ret->status->query,
+				     with_targets ? &ret->targets : NULL, &err);
+	return ret->index ? ash_error_ok() : err;
 }
 
 void cli_states_done(struct cli_states *s)

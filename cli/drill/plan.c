@@ -7,6 +7,7 @@
 #include "cli/drill/drill.h"
 #include "common/base/clean.h"
 #include "common/map/replicas.h"
+#include "common/map/wait.h"
 
 const struct drill_kind_info drill_kinds[DRILL_KINDS] = {
 	[DRILL_SDS] = {"sds", "data server", "Data server", "is killed", "sds"},
@@ -399,7 +400,7 @@ static struct ash_error check_servers(const Pb__Map *map)
 struct ash_error drill_plan_check(const struct drill_plan *p, const Pb__Map *map,
 				  const Pb__QueryReply *status, const Pb__QueryReply *mdms)
 {
-	uint32_t without = status->failed_pgs + cli_one_copy(status);
+	uint32_t without = status->failed_pgs + ash_pgs_lacking_replica(status);
 	struct ash_error err;
 
 	/* In a system that has just begun nothing lies anywhere yet: that is waited for. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "cli/drill/tune.h"
+#include "common/map/wait.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -97,7 +98,7 @@ static struct ash_error wait_balanced(const struct cli_args *a)
 			fewest = left;
 			end_ms = cli_now_ms() + patience_s * 1000;
 		}
-		if (status->query->n_work || cli_one_copy(status->query))
+		if (status->query->n_work || ash_pgs_lacking_replica(status->query))
 			busy_ms = cli_now_ms();
 		pb__reply__free_unpacked(status, NULL);
 		if (busy_ms > end_ms)

@@ -5,6 +5,7 @@
 
 #include "cli/drill/drill.h"
 #include "common/base/clean.h"
+#include "common/map/wait.h"
 
 #define LOOK_MS 1000 /* an MDM that does not answer for so long does not lead */
 
@@ -95,7 +96,7 @@ static void take_status(struct drill_watch *w, const Pb__QueryReply *q, struct d
 
 	l->answered = true;
 	l->degraded = q->degraded_pgs;
-	l->away = cli_one_copy(q) - q->degraded_pgs;
+	l->away = ash_pgs_lacking_replica(q) - q->degraded_pgs;
 	l->failed = q->failed_pgs;
 	l->resyncs = (uint32_t)q->n_resync;
 	l->building = 0;

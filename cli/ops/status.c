@@ -10,6 +10,7 @@
 #include "common/base/pb.h"
 #include "common/base/size.h"
 #include "common/health/alerts.h"
+#include "common/map/wait.h"
 
 #define MAP_MS 3000 /* from an MDM that has just answered without a leader */
 
@@ -59,15 +60,6 @@ static json_t *merges(const Pb__QueryReply *q)
 	for (size_t i = 0; i < q->n_merges; i++)
 		json_array_append_new(rows, cli_merge_object.row(NULL, q->merges[i]));
 	return rows;
-}
-
-uint32_t cli_one_copy(const Pb__QueryReply *q)
-{
-	uint32_t n = q->degraded_pgs;
-
-	for (size_t i = 0; i < q->n_pools; i++)
-		n += q->pools[i]->maintenance_pgs;
-	return n;
 }
 
 static json_t *reason_detail(const char *code, Pb__Health severity, const char *object,
@@ -161,14 +153,14 @@ static json_t *to_json(const Pb__QueryReply *q)
 
 	for (size_t i = 0; i < q->n_reasons; i++)
 		json_array_append_new(reasons, cli_json_text(q->reasons[i]));
-	return json_pack("{s:s, s:o, s:o, s:I, s:I, s:o, s:o, s:I, s:o, s:o, s:o, s:o}", "health",
-			 cli_health_name(q->health), "reasons", reasons, "reason_details",
-			 reason_details(q), "pgs", (json_int_t)q->pgs, "degraded_pgs",
-			 (json_int_t)q->degraded_pgs, "one_copy_pgs",
-			 cli_json_number(cli_one_copy(q)), "maintenance_pgs",
-			 cli_json_number(cli_one_copy(q) - q->degraded_pgs), "failed_pgs",
-			 (json_int_t)q->failed_pgs, "capacity", capacity(q->capacity), "resync",
-			 resync(q), "work", cli_work(q), "leader", cli_json_text(q->leader));
+	return json_pack(
+		"{s:s, s:o, s:o, s:I, s:I, s:o, s:o, s:I, s:o, s:o, s:o, s:o}", "health",
+		cli_health_name(q->health), "reasons", reasons, "reason_details", reason_details(q),
+		"pgs", (json_int_t)q->pgs, "degraded_pgs", (json_int_t)q->degraded_pgs,
+		"one_copy_pgs", cli_json_number(ash_pgs_lacking_replica(q)), "maintenance_pgs",
+		cli_json_number(ash_pgs_lacking_replica(q) - q->degraded_pgs), "failed_pgs",
+		(json_int_t)q->failed_pgs, "capacity", capacity(q->capacity), "resync", resync(q),
+		"work", cli_work(q), "leader", cli_json_text(q->leader));
 }
 
 static const struct cli_col cols[] = {

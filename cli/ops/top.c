@@ -6,6 +6,7 @@
 #include "cli/core/terminal.h"
 #include "common/base/clean.h"
 #include "common/map/io_summary.h"
+#include "common/map/wait.h"
 
 #define DEFAULT_ROWS 10
 #define SAMPLE_MS 1000
@@ -110,15 +111,16 @@ static json_t *health_json(const Pb__QueryReply *status)
 {
 	return json_pack("{s:s, s:o, s:o, s:o, s:o}", "health", cli_health_name(status->health),
 			 "degraded_pgs", cli_json_number(status->degraded_pgs), "maintenance_pgs",
-			 cli_json_number(cli_one_copy(status) - status->degraded_pgs), "failed_pgs",
-			 cli_json_number(status->failed_pgs), "work", cli_work(status));
+			 cli_json_number(ash_pgs_lacking_replica(status) - status->degraded_pgs),
+			 "failed_pgs", cli_json_number(status->failed_pgs), "work",
+			 cli_work(status));
 }
 
 static void print_health(FILE *out, const Pb__QueryReply *status, const json_t *work)
 {
 	fprintf(out, "Health %s; PGs: %u degraded, %u in maintenance, %u unavailable\n",
 		cli_health_name(status->health), status->degraded_pgs,
-		cli_one_copy(status) - status->degraded_pgs, status->failed_pgs);
+		ash_pgs_lacking_replica(status) - status->degraded_pgs, status->failed_pgs);
 	if (json_array_size(work))
 		cli_table(out, work, cli_work_cols);
 	fputc('\n', out);

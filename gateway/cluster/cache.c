@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/clock.h"
+#include "common/health/load.h"
 
 #define SAMPLE_NS 900000000ull
 #define ROUTINE_NS 7000000000ull /* native/watch.c takes a sample at least this often */
@@ -65,42 +66,22 @@ static void index_entry(struct gw_sample *sample, uint64_t id, void *entry)
 		abort();
 }
 
-Pb__Reply *gw_cache_full_map(struct gw_link *link, struct ash_error *ret_err)
+static Pb__Reply *ask(void *link, Pb__Request *req, struct ash_error *ret_err)
 {
-	Pb__Request req = PB__REQUEST__INIT;
-	Pb__Query query = PB__QUERY__INIT;
-	Pb__Reply *reply;
-
-	query.what = (char *)"map";
-	query.tables = true;
-	req.r_case = PB__REQUEST__R_QUERY;
-	req.query = &query;
-	reply = gw_link_call(link, &req, ret_err);
-	if (!reply || (reply->r_case == PB__REPLY__R_QUERY && reply->query->map))
-		return reply;
-	ash_pb_free(reply);
-	*ret_err = ash_error_make(ASH_E_INTERNAL, "Incomplete reply from the MDM");
-	return NULL;
+	return gw_link_call(link, req, ret_err);
 }
 
-/* An MDM that predates targets rejects their query as invalid. */
+Pb__Reply *gw_cache_full_map(struct gw_link *link, struct ash_error *ret_err)
+{
+	return ash_query_full_map(ask, link, ret_err);
+}
+
 static bool add_states(struct gw_link *link, struct gw_sample *sample, struct ash_error *ret_err)
 {
-	Pb__Reply *map = NULL;
-
-	sample->targets_reply = gw_link_query(link, "targets", 0, ret_err);
-	if (!sample->targets_reply && ret_err->code != ASH_E_INVALID)
-		return false;
-	if (ash_states_need_map(sample->status)) {
-		map = gw_cache_full_map(link, ret_err);
-		if (!map)
-			return false;
-	}
-	sample->targets = sample->targets_reply ? sample->targets_reply->query->targets : NULL;
 	sample->states =
-		ash_states_new(sample->status, map ? map->query->map : NULL, sample->targets);
-	ash_pb_free(map);
-	return true;
+		ash_states_load(ask, link, sample->status, &sample->targets_reply, ret_err);
+	sample->targets = sample->targets_reply ? sample->targets_reply->query->targets : NULL;
+	return sample->states;
 }
 
 static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret_err)

@@ -458,7 +458,7 @@ struct simulate *simulate_new(void)
 				     .network = 1100 * MIB,
 				     .server = 2048 * MIB};
 	s->replicas = ASH_REPLICAS_DEFAULT;
-	s->pgs = 4096;
+	s->pgs = ash_setting_default(&ash_pool_table, "pgs");
 	s->spare = ash_setting_default(&ash_pool_table, "spare_percent");
 	s->used = 50;
 	s->grace_s = ash_setting_default(&ash_pool_table, "rebuild_grace_ms") / 1000;
@@ -466,8 +466,8 @@ struct simulate *simulate_new(void)
 	s->app_io = 8192;
 	s->app_reads = 70;
 	s->event = LOSE_SDS;
-	s->rebuild = ash_xstrdup("limit-concurrent");
-	s->rebalance = ash_xstrdup("favor-app");
+	s->rebuild = ash_xstrdup(policy_names[ash_setting_default(&ash_pool_table, "rebuild")]);
+	s->rebalance = ash_xstrdup(policy_names[ash_setting_default(&ash_pool_table, "rebalance")]);
 	return s;
 }
 

@@ -5,12 +5,34 @@
 #include <string.h>
 
 #include "cli/bench/simulate_live.h"
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 
 #define SETTING(option, what, text)                                                                \
 	{                                                                                          \
 		.name = option, .type = CLI_TEXT, .arg = what, .help = text                        \
 	}
+
+enum { REPLICAS, PGS, SPARE, GRACE, REBUILD, REBALANCE, POOL_SETTINGS };
+
+static char pool_help[POOL_SETTINGS][CLI_HELP_BYTES];
+
+/* The model starts with the settings of a new pool. */
+__attribute__((constructor)) static void write_pool_help(void)
+{
+	static const char *const rows[POOL_SETTINGS][2] = {
+		[REPLICAS] = {"replicas", "replicas of each block, 2 or 3"},
+		[PGS] = {"pgs", "placement groups"},
+		[SPARE] = {"spare_percent", "capacity kept free for rebuilds"},
+		[GRACE] = {"rebuild_grace_ms", "rebuild grace period"},
+		[REBUILD] = {"rebuild", "rebuild policy"},
+		[REBALANCE] = {"rebalance", "rebalance policy"},
+	};
+	char value[ASH_QUANTITY_TEXT];
+
+	for (size_t i = 0; i < POOL_SETTINGS; i++)
+		snprintf(pool_help[i], CLI_HELP_BYTES, "%s (default %s)", rows[i][1],
+			 cli_settings_default(ash_setting_row(&ash_pool_table, rows[i][0]), value));
+}
 
 static const struct cli_opt opts[] = {
 	{.name = "description",
@@ -38,17 +60,13 @@ static const struct cli_opt opts[] = {
 	 .arg = "SETTINGS",
 	 .many = true,
 	 .help = "additional server group, such as \"sds=20 device-size=8TiB\""},
-	SETTING("replicas", "N", "replicas of each block: 2 (default) or 3"),
-	{.name = "pgs",
-	 .alias = "pg-count",
-	 .type = CLI_TEXT,
-	 .arg = "N",
-	 .help = "placement groups (default 4096)"},
-	SETTING("spare", "PERCENT", "default 10%"),
+	SETTING("replicas", "N", pool_help[REPLICAS]),
+	{.name = "pgs", .alias = "pg-count", .type = CLI_TEXT, .arg = "N", .help = pool_help[PGS]},
+	SETTING("spare", "PERCENT", pool_help[SPARE]),
 	SETTING("data", "SIZE", "user data before replication, or device fill level (default 50%)"),
-	SETTING("grace", "SECONDS", "rebuild grace period (default 60)"),
-	SETTING("rebuild", "POLICY", "default limit-concurrent"),
-	SETTING("rebalance", "POLICY", "default favor-app"),
+	SETTING("grace", "SECONDS", pool_help[GRACE]),
+	SETTING("rebuild", "POLICY", pool_help[REBUILD]),
+	SETTING("rebalance", "POLICY", pool_help[REBALANCE]),
 	{.name = "compare",
 	 .type = CLI_TEXT,
 	 .arg = "POLICY",

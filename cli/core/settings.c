@@ -112,6 +112,12 @@ static const char *format(const struct ash_attr *attr, uint64_t value, char buf[
 	return buf;
 }
 
+const char *cli_settings_default(const struct ash_attr *attr, char buf[ASH_QUANTITY_TEXT])
+{
+	return format(attr->members ? ash_attr_first_choice(attr->members) : attr, attr->fallback,
+		      buf);
+}
+
 /* ---------------------------------------------------------------- options */
 
 static struct cli_opt option_of_number(const struct ash_attr *attr)

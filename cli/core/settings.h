@@ -48,6 +48,9 @@ void cli_settings_extend(struct cli_settings *s, const struct cli_settings *base
 	}                                                                                          \
 	static struct cli_settings name = {.attrs = NULL, __VA_ARGS__}
 
+/* The default as in a help text, such as "10%". Returns @buf. */
+const char *cli_settings_default(const struct ash_attr *attr, char buf[ASH_QUANTITY_TEXT]);
+
 /* NULL if the verb's options do not come from a table. */
 const struct cli_settings *cli_settings_of(const struct cli_verb *verb);
 /* The option among @opts that stands for @attr, or NULL. */

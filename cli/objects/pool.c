@@ -320,6 +320,22 @@ static const struct cli_object object = {
 	"  latency-target    as fast as application p99 stays within --max-p99, and at least at\n"      \
 	"                    --min-bandwidth\n\n"
 
+static char rebuild_more[sizeof(POLICY_MORE) + 100], rebalance_more[sizeof(rebuild_more)];
+
+static void describe_policies(const char *work, char *text)
+{
+	char name[ASH_QUANTITY_TEXT];
+
+	snprintf(text, sizeof(rebuild_more), "%sDefault: %s.", POLICY_MORE,
+		 cli_settings_default(ash_setting_row(&ash_pool_table, work), name));
+}
+
+__attribute__((constructor)) static void write_policy_help(void)
+{
+	describe_policies("rebuild", rebuild_more);
+	describe_policies("rebalance", rebalance_more);
+}
+
 static const struct cli_opt rename_opts[] = {
 	{CLI_RENAME_FROM("pool")},
 	{CLI_RENAME_TO},
@@ -347,12 +363,10 @@ const struct cli_verb cli_pool_verbs[] = {
 	 "A change of --replicas or --sites runs online, under the rebalance policy. `ashlar wait\n"
 	 "healthy` returns when it is complete.",
 	 "ashlar pool set pool1 --spare 20% --rebuild-grace 120", set_settings.opts, set, &object},
-	{"pool", "set-rebuild-policy", "Set the rebuild throttling policy",
-	 POLICY_MORE "Default: limit-concurrent with --concurrent 1.",
+	{"pool", "set-rebuild-policy", "Set the rebuild throttling policy", rebuild_more,
 	 "ashlar pool set-rebuild-policy pool1 --policy unlimited", policy_settings.opts,
 	 set_policy, &object},
-	{"pool", "set-rebalance-policy", "Set the rebalance throttling policy",
-	 POLICY_MORE "Default: favor-app with --concurrent 1 and --bandwidth 10MiB/s.",
+	{"pool", "set-rebalance-policy", "Set the rebalance throttling policy", rebalance_more,
 	 "ashlar pool set-rebalance-policy pool1 --policy favor-app --bandwidth 20MiB",
 	 policy_settings.opts, set_policy, &object},
 	{"pool", "set-alerts", "Set the usage at which a pool raises capacity alerts",

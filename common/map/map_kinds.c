@@ -8,6 +8,7 @@
 #include "common/map/map_int.h"
 #include "common/map/media.h"
 #include "common/map/replicas.h"
+#include "common/map/scrub.h"
 #include "common/shared/chunk_pg.h"
 
 #define LISTING(kind, field)                                                                       \
@@ -241,7 +242,8 @@ static void fill_policy(struct ash_policy *o, const Pb__Policy *pb)
 }
 static void fill_scrub(struct ash_scrub *o, const Pb__Scrub *pb)
 {
-	*o = (struct ash_scrub){.period_ns = 14 * 86400 * 1000000000ull, .bytes_per_s = 20u << 20};
+	*o = (struct ash_scrub){.period_ns = ASH_SCRUB_DEFAULT_PERIOD_S * 1000000000ull,
+				.bytes_per_s = ASH_SCRUB_DEFAULT_BYTES_PER_S};
 	if (!pb)
 		return;
 	if (pb->period_s)

@@ -7,6 +7,10 @@
 
 #include "proto/mgmt/ashlar.pb-c.h"
 
+/* The pool table's defaults. They also apply to a map whose pool has no scrub settings. */
+#define ASH_SCRUB_DEFAULT_PERIOD_S (14 * 86400ull)
+#define ASH_SCRUB_DEFAULT_BYTES_PER_S (20u << 20)
+
 /* Starts as zeros. */
 struct ash_scrub_sum {
 	uint64_t devices, done_bytes, total_bytes, rounds, different_blocks, lost_blocks;

@@ -4,7 +4,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/attr/settings.h"
+#include "common/map/replicas.h"
 #include "common/map/replication.h"
+#include "common/map/thresholds.h"
 #include "gateway/native/pb_json.h"
 #include "gateway/native/watch.h"
 
@@ -33,6 +36,25 @@ static void set_state(json_t *states, uint64_t id, const char *state)
 
 	snprintf(key, sizeof(key), "%" PRIu64, id);
 	gw_set_text(states, key, state);
+}
+
+/* The settings in effect where the map has 0 for a default. */
+static json_t *pools_json(const Pb__Map *map)
+{
+	json_t *pools = json_array();
+
+	for (size_t i = 0; map->system && i < map->n_pools; i++) {
+		const Pb__Pool *pool = map->pools[i];
+		struct ash_thresholds t = ash_thresholds_of(map->system, pool);
+
+		json_array_append_new(
+			pools,
+			json_pack("{s:I, s:i, s:i, s:i, s:I}", "id", (json_int_t)pool->id,
+				  "replicas", (int)ash_pool_replicas(pool), "high", (int)t.high_pct,
+				  "critical", (int)t.critical_pct, "overprovision",
+				  (json_int_t)ash_setting(&ash_pool_table, "overprovision", pool)));
+	}
+	return pools;
 }
 
 /* Volumes that are available are left out. */
@@ -69,8 +91,8 @@ static json_t *states_json(const Pb__QueryReply *status, const Pb__Map *map,
 		if (ash_device_is_needed(s, map->devices[i]->id))
 			json_array_append_new(needed,
 					      json_integer((json_int_t)map->devices[i]->id));
-	return json_pack("{s:o, s:o, s:o, s:o}", "objects", objects, "publications", published,
-			 "neededDevices", needed, "fullPools", full);
+	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "objects", objects, "publications", published,
+			 "neededDevices", needed, "fullPools", full, "pools", pools_json(map));
 }
 
 /* Without a leader, the gateway probes the MDMs itself, and what the last status says is stale. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/settings.h"
 #include "common/map/replicas.h"
+#include "common/map/scrub.h"
 
 #define KIB 1024
 #define RATE_MAX (UINT32_MAX * 1024ull)
@@ -134,12 +135,12 @@ static const struct ash_attr attrs[] = {
 	 ASH_DEFAULT(PB__POLICY_KIND__POLICY_FAVOR_APP),
 	 .stored = "rebalance", .patch = "pool_set.rebalance", .label = "Rebalance policy"},
 	{"scrub_interval_seconds", ASH_ATTR_NUMBER, "Time in which each block is scrubbed once",
-	 ASH_UNIT_S, .min = 1, .max = 366 * DAY_S, ASH_DEFAULT(14 * DAY_S),
+	 ASH_UNIT_S, .min = 1, .max = 366 * DAY_S, ASH_DEFAULT(ASH_SCRUB_DEFAULT_PERIOD_S),
 	 .option = "days",
 	 .stored = "scrub.period_s", .patch = "scrub.period_s", .label = "Scrub interval"},
 	{"scrub_bandwidth_bytes", ASH_ATTR_NUMBER, "Scrub bandwidth per device",
-	 ASH_UNIT_BYTES_PER_S, .min = 1 << 20, .max = RATE_MAX, .scale = KIB, ASH_DEFAULT(20 << 20),
-	 .option = "bandwidth",
+	 ASH_UNIT_BYTES_PER_S, .min = 1 << 20, .max = RATE_MAX, .scale = KIB,
+	 ASH_DEFAULT(ASH_SCRUB_DEFAULT_BYTES_PER_S), .option = "bandwidth",
 	 .stored = "scrub.bw_kib_per_s", .patch = "scrub.bw_kib_per_s", .label = "Scrub bandwidth"},
 	{"scrub_paused", ASH_ATTR_BOOL, "Pause the scrub", ASH_DEFAULT(false),
 	 .stored = "scrub.paused", .patch = "!scrub.pause", .label = "Scrub paused"},

@@ -27,6 +27,8 @@ interface States {
   neededDevices: number[];
   /** Pools that refuse writes which allocate. */
   fullPools: number[];
+  /** The settings in effect, with the capacity thresholds in percent. */
+  pools: { id: number; replicas: number; high: number; critical: number; overprovision: number }[];
 }
 
 interface State {
@@ -149,7 +151,7 @@ export const isSnapshot = (volume: pb.Volume) => volume.type === "VOLUME_SNAPSHO
 export const isReadOnly = (volume: pb.Volume) => volume.read_only || volume.secure_until_unix_s > 0;
 export const volumeState = (cluster: Cluster, { id }: pb.Volume) =>
   cluster.states.objects[id]?.replace("-", " ") ?? "available";
-export const replicasOf = (pool: pb.Pool) => pool.replicas || 2;
+export const settingsOf = (cluster: Cluster, pool: pb.Pool) => byId(cluster.states.pools, pool.id);
 
 /** Undefined until a new leader has heard from every device. */
 export const known = (capacity?: pb.CapacityUse | null) => (capacity && !capacity.untold ? capacity : undefined);
@@ -157,11 +159,6 @@ export const known = (capacity?: pb.CapacityUse | null) => (capacity && !capacit
 /** Pool names are unique only within a protection domain. */
 export const poolLabel = (cluster: Cluster, pool: pb.Pool) =>
   cluster.map.domains.length > 1 ? `${nameOf(cluster, pool.domain)} / ${pool.name}` : pool.name;
-
-export function thresholdsOf(cluster: Cluster, pool?: pb.Pool) {
-  const source = [pool, cluster.map.system].find((each) => each?.alert_high_pct);
-  return { high: source?.alert_high_pct ?? 80, critical: source?.alert_critical_pct ?? 90 };
-}
 
 export function sdsState(cluster: Cluster, sds: pb.Sds) {
   if (sds.maintenance !== "MAINTENANCE_NONE" && !sds.maintenance_ends) {

@@ -32,6 +32,7 @@ export function Badge({ state }: { state: string }) {
   return <span class={`badge ${tone}`}>{capitalize(state)}</span>;
 }
 
+/** A pool gives its alert thresholds. Disks have none, and are coloured at fixed levels. */
 export function Usage({ used, total, high = 80, critical = 90 }: Record<string, number | undefined>) {
   const percent = total ? (100 * (used ?? 0)) / total : 0;
   const tone = percent >= critical ? "bad" : percent >= high ? "warn" : "";

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
-import { usePoll } from "../api";
-import { loadSchema } from "../attributes";
 import { Charts } from "../chart";
 import { bytes, count, duration, exactDuration, micros, rate, yesNo } from "../format";
 import { action, Actions, type ActionList, type Prompt } from "../forms";
-import { byId, deviceStats, known, poolLabel, poolStatus, replicasOf, thresholdsOf } from "../model";
+import { byId, deviceStats, known, poolLabel, poolStatus, settingsOf } from "../model";
 import type { Cluster, PageProps } from "../model";
 import type * as pb from "../proto";
 import { badge, ioColumns, numeric, Table, type Column } from "../table";
@@ -37,10 +35,16 @@ function Forecast({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
 
 export function PoolUsage({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
   const capacity = known(poolStatus(cluster, pool.id)?.capacity);
-  if (!capacity) return <span class="muted">Usage is not reported yet.</span>;
+  const settings = settingsOf(cluster, pool);
+  if (!capacity || !settings) return <span class="muted">Usage is not reported yet.</span>;
   return (
     <>
-      <Usage used={capacity.usable - capacity.free} total={capacity.usable} {...thresholdsOf(cluster, pool)} />
+      <Usage
+        used={capacity.usable - capacity.free}
+        total={capacity.usable}
+        high={settings.high}
+        critical={settings.critical}
+      />
       <span>
         {bytes(capacity.free)} free of {bytes(capacity.usable)}. <Forecast cluster={cluster} pool={pool} />
       </span>
@@ -81,14 +85,12 @@ const Group = (props: { title: string; actions: ActionList; of: Record<string, C
 function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
   const edit = (label: string, prompt: (pool: pb.Pool) => Prompt | Promise<Prompt>) =>
     action(label, "backend", () => prompt(pool));
-  const { data: schema } = usePoll("schema", 10_000, () => loadSchema("Pool"));
-  const overprovision = pool.overprovision || (schema?.properties?.overprovision?.["x-default"] as number | undefined);
   const scrubNow = () =>
     confirm(`Scrub ${pool.name} now?`, "Start", "All replicas are read and compared, within the bandwidth limit.", {
       scrub: { pool: pool.id, start: true },
     });
   const { budget, scrub } = pool;
-  const alerts = thresholdsOf(cluster, pool);
+  const settings = settingsOf(cluster, pool);
   const waiting = poolStatus(cluster, pool.id)?.growth_waiting;
   return (
     <div class="grid wide">
@@ -99,15 +101,15 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
           Spare: `${pool.spare_pct}%`,
           "Rebuild grace period": exactDuration(pool.rebuild_grace_ms / 1000),
           "Deleted volumes": pool.undelete_s ? `Kept for ${exactDuration(pool.undelete_s)}` : "Not kept",
-          Overprovisioning: overprovision && `Up to ${overprovision} times`,
-          "Capacity alerts": `${alerts.high}% and ${alerts.critical}%`,
+          Overprovisioning: settings && `Up to ${settings.overprovision} times`,
+          "Capacity alerts": settings && `${settings.high}% and ${settings.critical}%`,
         }}
       />
       <Group
         title="Layout"
         actions={[edit("Replicas", prompts.layout), edit("PGs", prompts.growth), edit("Media", prompts.media)]}
         of={{
-          Replicas: replicasOf(pool),
+          Replicas: settings?.replicas,
           Sites: pool.sites.length > 0 && pool.sites.join(", "),
           "Preferred site": pool.preferred_site || false,
           "Placement groups": `${count(pool.pg_count)}, ${pool.fixed_pgs ? "fixed" : "automatic"}`,
@@ -190,7 +192,7 @@ export function Pools({ cluster, id }: PageProps) {
       render: (pool) => <Link to="pools" id={pool.id} name={poolLabel(cluster, pool)} />,
     },
     badge("State", (pool) => poolState(cluster, pool)),
-    numeric("Replicas", replicasOf, String),
+    numeric("Replicas", (pool) => settingsOf(cluster, pool)?.replicas ?? 0, String),
     amount("Usable", "usable"),
     amount("Used", "used"),
     amount("Free", "free"),

@@ -2,6 +2,7 @@
 """Drives the console in Chromium. Screenshots go to build/screenshots."""
 import base64
 import contextlib
+import fcntl
 import os
 import pathlib
 import shutil
@@ -18,12 +19,23 @@ CHROMIUM_FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-r
                   "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
 
 
+def build_console() -> None:
+    """A build first empties the directory that the gateways of other test processes serve, so it runs only once."""
+    source = pathlib.Path(ROOT, "gateway/console")
+    index = BUILD / "share/ashlar/console/index.html"
+    inputs = [*source.glob("*.*"), *source.glob("src/**/*"), *source.glob("public/**/*")]
+    with open(BUILD / "console.lock", "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (AXE.exists() and index.exists()) or any(p.stat().st_mtime > index.stat().st_mtime for p in inputs):
+            subprocess.run([source / "run", "build", BUILD], check=True, timeout=900)
+
+
 @contextlib.contextmanager
 def chromium():
     # Imported here because the default suite collects the tests without Selenium installed.
     from selenium import webdriver
     from selenium.webdriver.chrome.service import Service
-    subprocess.run([f"{ROOT}/gateway/console/run", "build", BUILD], check=True, timeout=900)
+    build_console()
     options = webdriver.ChromeOptions()
     options.binary_location = shutil.which("chromium")
     options.ignore_local_proxy_environment_variables()

@@ -307,6 +307,13 @@ static const struct setter *first_setter(const struct ash_attr_table *table)
 	return NULL;
 }
 
+/* Their rows name no option: the verbs declare their own. */
+static bool has_own_options(const struct ash_attr_table *table)
+{
+	return cli_word_index("user|api-key|join-token|exception|syslog-server|target-node",
+			      table->name, strlen(table->name)) >= 0;
+}
+
 static void every_writable_row_has_an_option(void **state)
 {
 	unsigned failures = 0;
@@ -315,7 +322,7 @@ static void every_writable_row_has_an_option(void **state)
 		if (first_setter(setters[i].table) == &setters[i])
 			failures += check_table(setters[i].table);
 	for (const struct ash_attr_table *const *table = ash_enforced_tables; *table; table++)
-		if (!first_setter(*table))
+		if (!first_setter(*table) && !has_own_options(*table))
 			failures += check_table(*table);
 	assert_int_equal(failures, 0);
 }

@@ -8,4 +8,6 @@ target_link_libraries(ashlar_ctl PUBLIC ashlar_base ashlar_tls ashlar_proto ashl
 # ashlar_io: the reactor, TCP, RDMA, disks.
 ashlar_folder_sources(io_sources reactor disk transport tcp rdma .)
 ashlar_library(ashlar_io ${io_sources} ../shared/rdma_codec.c)
-target_link_libraries(ashlar_io PUBLIC ashlar_ctl PkgConfig::LIBURING PkgConfig::RDMACM PkgConfig::IBVERBS)
+target_link_libraries(ashlar_io PUBLIC ashlar_ctl PkgConfig::LIBURING ${CMAKE_DL_LIBS})
+# Headers only: rdma/library.c loads the libraries at run time.
+target_include_directories(ashlar_io SYSTEM PUBLIC ${RDMACM_INCLUDE_DIRS} ${IBVERBS_INCLUDE_DIRS})

@@ -21,7 +21,7 @@ static pthread_mutex_t process_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static const char *name_of(const struct adapter *adapter)
 {
-	return ibv_get_device_name(adapter->verbs->device);
+	return ash_rdma_lib.ibv_get_device_name(adapter->verbs->device);
 }
 
 static uint32_t entries_of(const struct qp *qp)
@@ -41,7 +41,8 @@ static struct shared_cq *cq_with_room(struct adapter *adapter, uint32_t needed)
 			return cq;
 	}
 	cq = ash_xcalloc(1, sizeof(*cq));
-	cq->cq = ibv_create_cq(adapter->verbs, (int)entries, cq, adapter->channel, vector);
+	cq->cq = ash_rdma_lib.ibv_create_cq(adapter->verbs, (int)entries, cq, adapter->channel,
+					    vector);
 	if (!cq->cq) {
 		free(cq);
 		return NULL;
@@ -153,8 +154,8 @@ static void on_completion_event(struct ev_loop *loop, ev_io *io, int events)
 	void *context;
 
 	adapter->rdma->r->ev_own++;
-	if (ibv_get_cq_event(adapter->channel, &cq, &context) == 0) {
-		ibv_ack_cq_events(cq, 1);
+	if (ash_rdma_lib.ibv_get_cq_event(adapter->channel, &cq, &context) == 0) {
+		ash_rdma_lib.ibv_ack_cq_events(cq, 1);
 		((struct shared_cq *)context)->armed = false;
 	} else if (errno == EIO) {
 		mark_removed(adapter);
@@ -165,7 +166,7 @@ static int query_limits(struct adapter *adapter)
 {
 	const struct ash_transport_opts *opts = &adapter->rdma->opts;
 	struct ibv_device_attr attr;
-	int err = ibv_query_device(adapter->verbs, &attr);
+	int err = ash_rdma_lib.ibv_query_device(adapter->verbs, &attr);
 
 	if (err)
 		return -err;
@@ -194,7 +195,7 @@ static void deregister_slabs(struct adapter *adapter)
 {
 	for (unsigned i = 0; i < ASH_BUF_SIZES; i++) {
 		if (adapter->slab[i])
-			ibv_dereg_mr(adapter->slab[i]);
+			ash_rdma_lib.ibv_dereg_mr(adapter->slab[i]);
 		adapter->slab[i] = NULL;
 	}
 }
@@ -206,7 +207,8 @@ static void register_slabs(struct adapter *adapter)
 	void *base;
 
 	for (unsigned i = 0; ash_bufs_slab(adapter->rdma->r->port.bufs, i, &base, &bytes); i++) {
-		adapter->slab[i] = ibv_reg_mr(adapter->pd, base, bytes, IBV_ACCESS_LOCAL_WRITE);
+		adapter->slab[i] =
+			ash_rdma_lib.ibv_reg_mr(adapter->pd, base, bytes, IBV_ACCESS_LOCAL_WRITE);
 		if (adapter->slab[i])
 			continue;
 		ash_log(ASH_LOG_WARN,
@@ -236,8 +238,9 @@ static int bind_anchor(struct adapter *adapter, struct rdma_cm_id *id)
 
 	addr.src_sin.sin_port = 0; /* at the same offset for IPv6 */
 	adapter->handler.on_event = on_anchor_event;
-	if (rdma_create_id(id->channel, &adapter->anchor, &adapter->handler, RDMA_PS_TCP) ||
-	    rdma_bind_addr(adapter->anchor, &addr.src_addr))
+	if (ash_rdma_lib.rdma_create_id(id->channel, &adapter->anchor, &adapter->handler,
+					RDMA_PS_TCP) ||
+	    ash_rdma_lib.rdma_bind_addr(adapter->anchor, &addr.src_addr))
 		return verbs_error();
 	return adapter->anchor->verbs == adapter->verbs ? 0 : -ENODEV;
 }
@@ -256,10 +259,10 @@ static int adapter_open(struct adapter *adapter, struct rdma_cm_id *id)
 		err = bind_anchor(adapter, id);
 	if (err)
 		return err;
-	adapter->pd = ibv_alloc_pd(adapter->verbs);
+	adapter->pd = ash_rdma_lib.ibv_alloc_pd(adapter->verbs);
 	if (!adapter->pd)
 		return verbs_error();
-	adapter->channel = ibv_create_comp_channel(adapter->verbs);
+	adapter->channel = ash_rdma_lib.ibv_create_comp_channel(adapter->verbs);
 	if (!adapter->channel || fcntl(adapter->channel->fd, F_SETFL, O_NONBLOCK))
 		return verbs_error();
 	ev_io_init(&adapter->channel_io, on_completion_event, adapter->channel->fd, EV_READ);
@@ -301,23 +304,23 @@ static void adapter_free(struct adapter *adapter)
 
 		if (cq->adapter != adapter)
 			continue;
-		ibv_destroy_cq(cq->cq);
+		ash_rdma_lib.ibv_destroy_cq(cq->cq);
 		ash_list_remove(it);
 		free(cq);
 	}
 	deregister_slabs(adapter);
 	/* After a hot unplug the queues cannot be destroyed, which leaves the channel busy. */
-	if (adapter->channel && ibv_destroy_comp_channel(adapter->channel))
+	if (adapter->channel && ash_rdma_lib.ibv_destroy_comp_channel(adapter->channel))
 		close(adapter->channel->fd);
 	if (adapter->pd)
-		ibv_dealloc_pd(adapter->pd);
+		ash_rdma_lib.ibv_dealloc_pd(adapter->pd);
 	pthread_mutex_lock(&process_lock);
 	ash_list_remove(&adapter->process_link);
 	if (adapter->removed)
 		release_removed_device(adapter->verbs);
 	pthread_mutex_unlock(&process_lock);
 	if (adapter->anchor)
-		rdma_destroy_id(adapter->anchor);
+		ash_rdma_lib.rdma_destroy_id(adapter->anchor);
 	ash_list_remove(&adapter->link);
 	free(adapter);
 }

@@ -86,7 +86,7 @@ static uint32_t op_mtu(struct ash_conn *conn)
 	struct ibv_qp_init_attr init;
 	struct ibv_qp_attr attr;
 
-	if (ibv_query_qp(qp_of(conn)->id->qp, &attr, IBV_QP_PATH_MTU, &init))
+	if (ash_rdma_lib.ibv_query_qp(qp_of(conn)->id->qp, &attr, IBV_QP_PATH_MTU, &init))
 		return 0;
 	return 128u << attr.path_mtu; /* IBV_MTU_256 is 1 */
 }
@@ -264,7 +264,7 @@ void ash_rdma_shutdown(struct ash_rdma *rdma)
 	ash_timer_cancel(&rdma->r->own, &rdma->sweep);
 	if (rdma->channel) {
 		ev_io_stop(rdma->r->loop, &rdma->channel_io);
-		rdma_destroy_event_channel(rdma->channel);
+		ash_rdma_lib.rdma_destroy_event_channel(rdma->channel);
 		rdma->channel = NULL;
 	}
 }

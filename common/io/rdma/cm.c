@@ -10,7 +10,6 @@
 #include "common/base/log.h"
 #include "common/io/rdma/rdma_int.h"
 
-#define CM_DEVICE "/dev/infiniband/rdma_cm"
 #define BACKLOG 1024
 /* Accepting registers memory: a burst of connections must not delay heartbeats. */
 #define EVENTS_NS (5 * NS_PER_MS)
@@ -29,7 +28,7 @@ static void dispatch(struct rdma_cm_event *original)
 		memcpy(private_data, param->private_data, param->private_data_len);
 		param->private_data = private_data;
 	}
-	rdma_ack_cm_event(original);
+	ash_rdma_lib.rdma_ack_cm_event(original);
 	handler->on_event(handler, &event);
 }
 
@@ -40,7 +39,8 @@ static void on_channel(struct ev_loop *loop, ev_io *io, int events)
 	uint64_t end = port->now_ns(port) + EVENTS_NS;
 	struct rdma_cm_event *event;
 
-	while (port->now_ns(port) < end && rdma_get_cm_event(rdma->channel, &event) == 0)
+	while (port->now_ns(port) < end &&
+	       ash_rdma_lib.rdma_get_cm_event(rdma->channel, &event) == 0)
 		dispatch(event);
 }
 
@@ -60,14 +60,27 @@ static bool library_inherited(void)
 	return true;
 }
 
+static bool library_missing(void)
+{
+	static bool warned;
+	const char *why = ash_rdma_load();
+
+	if (why && !__atomic_exchange_n(&warned, true, __ATOMIC_RELAXED))
+		ash_log(ASH_LOG_WARN,
+			"event=rdma_unavailable why=\"%s\" note=\"install the RDMA libraries and "
+			"restart; `ashlar host check` names the packages\"",
+			why);
+	return why;
+}
+
 static int open_channel(struct ash_rdma *rdma)
 {
 	if (rdma->channel)
 		return 0;
 	/* Spares hosts without RDMA the library's device scan on every attempt. */
-	if (access(CM_DEVICE, F_OK) || library_inherited())
+	if (access(ASH_RDMA_CM_DEVICE, F_OK) || library_missing() || library_inherited())
 		return -ENODEV;
-	rdma->channel = rdma_create_event_channel();
+	rdma->channel = ash_rdma_lib.rdma_create_event_channel();
 	if (!rdma->channel)
 		return verbs_error();
 	(void)fcntl(rdma->channel->fd, F_SETFL, O_NONBLOCK);
@@ -86,8 +99,8 @@ static int create_id(struct ash_rdma *rdma, const struct ash_endpoint *address,
 
 	if (err)
 		return err;
-	if (rdma_create_id(rdma->channel, id, handler, RDMA_PS_TCP) ||
-	    (tos && rdma_set_option(*id, RDMA_OPTION_ID, RDMA_OPTION_ID_TOS, &tos, 1)))
+	if (ash_rdma_lib.rdma_create_id(rdma->channel, id, handler, RDMA_PS_TCP) ||
+	    (tos && ash_rdma_lib.rdma_set_option(*id, RDMA_OPTION_ID, RDMA_OPTION_ID_TOS, &tos, 1)))
 		return verbs_error();
 	return 0;
 }
@@ -109,7 +122,7 @@ void cm_route_resolved(struct qp *qp)
 	if (qp_setup(qp, NULL))
 		return;
 	param = conn_param(qp, &wire);
-	if (rdma_connect(qp->id, &param))
+	if (ash_rdma_lib.rdma_connect(qp->id, &param))
 		qp_end(qp, verbs_error());
 }
 
@@ -207,8 +220,8 @@ struct ash_conn *ash_rdma_connect(struct ash_rdma *rdma, const struct ash_endpoi
 		ash_sock_address(&any_port, &source);
 	}
 	err = create_id(rdma, to, &qp->handler, &qp->id);
-	if (!err && rdma_resolve_addr(qp->id, from ? (struct sockaddr *)&source : NULL,
-				      (struct sockaddr *)&target, CONNECT_MS))
+	if (!err && ash_rdma_lib.rdma_resolve_addr(qp->id, from ? (struct sockaddr *)&source : NULL,
+						   (struct sockaddr *)&target, CONNECT_MS))
 		err = verbs_error();
 	if (err)
 		qp_end(qp, err);
@@ -238,7 +251,7 @@ static int accept_request(struct qp *qp, const struct rdma_conn_param *request)
 	}
 	param = conn_param(qp, &wire);
 	param.initiator_depth = (uint8_t)MIN(request->initiator_depth, qp->adapter->max_reads);
-	if (rdma_accept(qp->id, &param)) {
+	if (ash_rdma_lib.rdma_accept(qp->id, &param)) {
 		qp_fail(qp, verbs_error(), "cannot accept the connection");
 		return ASH_RDMA_REJECT_RESOURCES;
 	}
@@ -259,7 +272,7 @@ static void on_request(struct ash_rdma *rdma, const struct rdma_cm_event *event)
 	reason = accept_request(qp, &event->param.conn);
 	if (reason) {
 		ash_rdma_reject_encode((enum ash_rdma_reject_reason)reason, &reject);
-		(void)rdma_reject(qp->id, &reject, sizeof(reject));
+		(void)ash_rdma_lib.rdma_reject(qp->id, &reject, sizeof(reject));
 		return;
 	}
 	/* The first message can arrive before the ESTABLISHED event. */
@@ -273,7 +286,7 @@ static void on_request(struct ash_rdma *rdma, const struct rdma_cm_event *event)
 static void listener_close(struct cm_listener *listener)
 {
 	if (listener->id)
-		rdma_destroy_id(listener->id);
+		ash_rdma_lib.rdma_destroy_id(listener->id);
 	if (listener->adapter)
 		adapter_put(listener->adapter);
 	listener->id = NULL;
@@ -305,13 +318,13 @@ static int listener_open(struct cm_listener *listener)
 	if (err)
 		return err;
 	ash_sock_address(&listener->at, &addr);
-	if (rdma_set_option(listener->id, RDMA_OPTION_ID, RDMA_OPTION_ID_REUSEADDR, &on,
-			    sizeof(on)) ||
-	    rdma_bind_addr(listener->id, (struct sockaddr *)&addr))
+	if (ash_rdma_lib.rdma_set_option(listener->id, RDMA_OPTION_ID, RDMA_OPTION_ID_REUSEADDR,
+					 &on, sizeof(on)) ||
+	    ash_rdma_lib.rdma_bind_addr(listener->id, (struct sockaddr *)&addr))
 		return verbs_error();
 	if (listener->id->verbs)
 		err = adapter_get(listener->rdma, listener->id, &listener->adapter);
-	if (!err && rdma_listen(listener->id, BACKLOG))
+	if (!err && ash_rdma_lib.rdma_listen(listener->id, BACKLOG))
 		err = verbs_error();
 	return err;
 }
@@ -372,11 +385,12 @@ static bool adapter_has_address(struct ash_rdma *rdma, const struct ash_endpoint
 
 	any_port.port = 0;
 	ash_sock_address(&any_port, &addr);
-	if (!create_id(rdma, at, NULL, &id) && !rdma_bind_addr(id, (struct sockaddr *)&addr) &&
+	if (!create_id(rdma, at, NULL, &id) &&
+	    !ash_rdma_lib.rdma_bind_addr(id, (struct sockaddr *)&addr) &&
 	    !adapter_get(rdma, id, &adapter))
 		adapter_put(adapter);
 	if (id)
-		rdma_destroy_id(id);
+		ash_rdma_lib.rdma_destroy_id(id);
 	return adapter;
 }
 

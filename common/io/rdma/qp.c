@@ -104,7 +104,7 @@ static int create_queue_pair(struct qp *qp, uint32_t inline_bytes)
 	};
 
 	qp->tx.inline_bytes = inline_bytes;
-	return rdma_create_qp(qp->id, qp->adapter->pd, &attr) ? verbs_error() : 0;
+	return ash_rdma_lib.rdma_create_qp(qp->id, qp->adapter->pd, &attr) ? verbs_error() : 0;
 }
 
 static int setup_failed(struct qp *qp, int err, const char *why)
@@ -120,13 +120,14 @@ int qp_setup(struct qp *qp, const struct ash_rdma_offer *peer)
 
 	if (err)
 		return setup_failed(qp, err, "cannot open the adapter");
-	if (rdma_set_option(qp->id, RDMA_OPTION_ID, RDMA_OPTION_ID_ACK_TIMEOUT, &timeout, 1))
+	if (ash_rdma_lib.rdma_set_option(qp->id, RDMA_OPTION_ID, RDMA_OPTION_ID_ACK_TIMEOUT,
+					 &timeout, 1))
 		return setup_failed(qp, verbs_error(), "cannot set the ACK timeout");
 	qp->offer = choose_offer(qp, peer);
 	if (qp_alloc(qp))
 		return setup_failed(qp, -ENOMEM, "cannot allocate connection buffers");
-	qp->mr = ibv_reg_mr(qp->adapter->pd, qp->tx.staging, qp->memory_bytes,
-			    IBV_ACCESS_LOCAL_WRITE);
+	qp->mr = ash_rdma_lib.ibv_reg_mr(qp->adapter->pd, qp->tx.staging, qp->memory_bytes,
+					 IBV_ACCESS_LOCAL_WRITE);
 	if (!qp->mr)
 		return setup_failed(qp, verbs_error(), "cannot register memory; " MEMLOCK_HINT);
 	err = cq_attach(qp);
@@ -158,7 +159,7 @@ static void complete_error(struct qp *qp, enum ibv_wc_status status)
 		qp_fail(qp, -EBADMSG, "fragment is larger than the receive buffer");
 		break;
 	default:
-		qp_fail(qp, -EIO, ibv_wc_status_str(status));
+		qp_fail(qp, -EIO, ash_rdma_lib.ibv_wc_status_str(status));
 		break;
 	}
 }
@@ -218,8 +219,8 @@ static void release_verbs(struct qp *qp)
 	if (qp->id && qp->id->qp) {
 		int err;
 
-		(void)rdma_disconnect(qp->id); /* fails if it never connected */
-		err = ibv_destroy_qp(qp->id->qp);
+		(void)ash_rdma_lib.rdma_disconnect(qp->id); /* fails if it never connected */
+		err = ash_rdma_lib.ibv_destroy_qp(qp->id->qp);
 		/* EIO: the device was removed, and the kernel has destroyed its queue pairs. */
 		if (err && err != EIO) {
 			ash_log(ASH_LOG_ERROR,
@@ -233,9 +234,9 @@ static void release_verbs(struct qp *qp)
 	if (qp->cq)
 		cq_detach(qp);
 	if (qp->mr)
-		ibv_dereg_mr(qp->mr);
+		ash_rdma_lib.ibv_dereg_mr(qp->mr);
 	if (qp->id)
-		rdma_destroy_id(qp->id);
+		ash_rdma_lib.rdma_destroy_id(qp->id);
 	if (qp->adapter)
 		adapter_put(qp->adapter);
 }

@@ -13,12 +13,12 @@
 #define ASHLAR_COMMON_IO_RDMA_RDMA_INT_H
 
 #include <errno.h>
-#include <rdma/rdma_cma.h>
 #include <sys/param.h>
 
 #include "common/io/host/endpoint.h"
 #include "common/io/rdma/backend.h"
 #include "common/io/rdma/keys.h"
+#include "common/io/rdma/library.h"
 #include "common/io/transport/msg.h"
 #include "common/shared/rdma_codec.h"
 

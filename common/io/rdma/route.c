@@ -25,7 +25,7 @@ static void lookup_work(struct ash_aside *aside)
 {
 	struct route_lookup *lookup = ash_container_of(aside, struct route_lookup, aside);
 
-	if (rdma_resolve_route(lookup->id, CONNECT_MS))
+	if (ash_rdma_lib.rdma_resolve_route(lookup->id, CONNECT_MS))
 		lookup->error = verbs_error();
 	else if (lookup->id->event->event != RDMA_CM_EVENT_ROUTE_RESOLVED)
 		lookup->error = -ENETRESET; /* device removal or bond failover */
@@ -35,7 +35,7 @@ static void lookup_drop(struct ash_aside *aside)
 {
 	struct route_lookup *lookup = ash_container_of(aside, struct route_lookup, aside);
 
-	rdma_destroy_id(lookup->id);
+	ash_rdma_lib.rdma_destroy_id(lookup->id);
 	free(lookup);
 }
 
@@ -53,7 +53,7 @@ static void lookup_done(struct ash_aside *aside)
 	qp->lookup = NULL;
 	qp->id = lookup->id;
 	free(lookup);
-	if (!err && rdma_migrate_id(qp->id, qp->rdma->channel))
+	if (!err && ash_rdma_lib.rdma_migrate_id(qp->id, qp->rdma->channel))
 		err = verbs_error();
 	if (err)
 		qp_end(qp, err);
@@ -80,7 +80,7 @@ int route_lookup_start(struct qp *qp)
 
 	if (peer_is_overdue(qp))
 		return -EHOSTUNREACH;
-	if (rdma_migrate_id(qp->id, NULL))
+	if (ash_rdma_lib.rdma_migrate_id(qp->id, NULL))
 		return verbs_error();
 	lookup = ash_xcalloc(1, sizeof(*lookup));
 	lookup->aside =

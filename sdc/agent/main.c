@@ -16,6 +16,7 @@
 #include "common/io/host/ipoib.h"
 #include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
+#include "common/io/probe.h"
 #include "proto/uapi/ashlar_ctl.h"
 #include "sdc/agent/agent.h"
 #include "sdc/agent/devices.h"
@@ -173,6 +174,11 @@ int main(int argc, char **argv)
 	code = parse(argc, argv, &o);
 	if (code)
 		return code;
+	err = ash_reactor_probe(); /* first: without io_uring, building the module is futile */
+	if (ash_failed(&err)) {
+		fprintf(stderr, "ashlar-sdc: %s\n", err.message);
+		return ash_code_exit(err.code);
+	}
 	ctl = open_ctl();
 	if (ctl < 0)
 		return 4;

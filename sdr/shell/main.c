@@ -13,6 +13,7 @@
 #include "common/io/host/notify.h"
 #include "common/io/host/sock.h"
 #include "common/io/host/state_file.h"
+#include "common/io/probe.h"
 #include "sdr/shell/daemon.h"
 
 #define TICK_MS 50
@@ -136,6 +137,8 @@ static struct ash_error serve(void)
 	signals = ash_daemon_signal_fd();
 	if (!ash_failed(&err))
 		err = open_state_dir(d.state_dir, &lock);
+	if (!ash_failed(&err)) /* a standby must not learn at takeover that it has no io_uring */
+		err = ash_reactor_probe();
 	if (ash_failed(&err))
 		return err;
 	listener = ash_sock_listen(&at, &port, &err);

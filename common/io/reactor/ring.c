@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/io/host/uring.h"
 #include "common/io/reactor/loop.h"
 
 #define REAP_MAX 512
@@ -23,26 +24,6 @@ static int ring_try(struct ash_reactor *r, uint32_t entries, unsigned flags)
 				    .cq_entries = entries * 4};
 
 	return io_uring_queue_init_params(entries, &r->ring, &p);
-}
-
-static struct ash_error explain(int err)
-{
-	if (err == -EPERM)
-		return ash_error_make(ASH_E_STATE,
-				      "io_uring is forbidden here; set kernel.io_uring_disabled=0, "
-				      "and allow io_uring in the container's seccomp profile");
-	if (err == -ENOSYS)
-		return ash_error_make(ASH_E_UNSUPPORTED,
-				      "this kernel has no io_uring; Linux 5.19 or newer is needed");
-	if (err == -EINVAL)
-		return ash_error_make(
-			ASH_E_UNSUPPORTED,
-			"this kernel's io_uring is too old; Linux 5.19 or newer is needed");
-	if (err == -ENOMEM)
-		return ash_error_make(ASH_E_CAPACITY,
-				      "no memory for io_uring; raise the limit of locked memory "
-				      "(ulimit -l, or LimitMEMLOCK= of the unit)");
-	return ash_error_make(ASH_E_INTERNAL, "cannot set up io_uring: %s", strerror(-err));
 }
 
 /* Before Linux 6.13 a file that was taken out is kept as long as anything lasts that began before.
@@ -106,7 +87,7 @@ int ring_init(struct ash_reactor *r, uint32_t entries, struct ash_error *ret_err
 			break;
 	}
 	if (err) {
-		*ret_err = explain(err);
+		*ret_err = ash_uring_explain(err);
 		return err;
 	}
 	r->ring_made = true;
@@ -115,7 +96,7 @@ int ring_init(struct ash_reactor *r, uint32_t entries, struct ash_error *ret_err
 	r->ring_event_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	err = r->ring_event_fd < 0 ? -errno : io_uring_register_eventfd(&r->ring, r->ring_event_fd);
 	if (err) {
-		*ret_err = explain(err);
+		*ret_err = ash_uring_explain(err);
 		return err;
 	}
 	ring_alarm(r, false);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cli/core/cli.h"
+#include "cli/host/host.h"
 #include "cli/objects/cache.h"
 #include "cli/objects/target.h"
 #include "cli/ops/clock.h"
@@ -58,6 +59,7 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_audit_verbs,
 	cli_syslog_verbs,
 	cli_bench_verbs,
+	cli_host_verbs,
 	cli_simulate_verbs,
 	cli_drill_verbs,
 	NULL,
@@ -142,7 +144,7 @@ static void one_noun(FILE *out, const struct cli_verb *verbs)
 
 void cli_help_all(FILE *out)
 {
-	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...] [--json] [--mdm HOST:PORT,...]\n",
+	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...] [--json] [--mdm HOST:PORT,...] [--help]\n",
 	      out);
 	for (size_t i = 0; cli_nouns[i]; i++) {
 		const char *title = cli_group_title(cli_nouns[i]);
@@ -151,10 +153,9 @@ void cli_help_all(FILE *out)
 			fprintf(out, "%s:\n", title);
 		one_noun(out, cli_nouns[i]);
 	}
-	fputs("SDS: data server. SDC: client host. MDM: metadata manager. `ashlar version` shows the version.\n"
-	      "Sizes are binary (16G = 16GB = 16GiB). Rates: 50MiB/s, 10Gbit. Durations: 90s, 1h30m, 7d.\n"
-	      "Exit codes: 0 success, 1 refused, 2 usage error, 3 no MDM leader or timeout, 4 internal error.\n"
-	      "`ashlar OBJECT VERB --help` shows options and an example; `ashlar help --all` lists every command.\n",
+	fputs("SDS: data server. SDC: client host. MDM: metadata manager. Sizes are binary (16G = 16GB = 16GiB).\n"
+	      "Rates: 50MiB/s, 10Gbit. Durations: 90s, 1h30m, 7d. See also `ashlar version`, `ashlar help --all`.\n"
+	      "Exit codes: 0 success, 1 refused, 2 usage error, 3 no MDM leader or timeout, 4 internal error.\n",
 	      out);
 }
 

@@ -49,7 +49,7 @@ WITHOUT = {
                                     "snapshot import"],
     "reads or writes its host's files": ["support-bundle", "security enable", "security join", "security issue",
                                          "token install", "mdm backup", "version"],
-    "runs commands and models on its host": ["drill list", "drill run", "drill tune", "simulate"],
+    "runs commands and models on its host": ["host check", "drill list", "drill run", "drill tune", "simulate"],
     "is for a cluster that is not running": ["system create", "mdm recover", "mdm restore"],
 }
 

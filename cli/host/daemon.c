@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: MIT
+/* Checks of what the daemons need from their host. */
+#include <errno.h>
+#include <glob.h>
+#include <grp.h>
+#include <pwd.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/timex.h>
+#include <unistd.h>
+
+#include "cli/host/host.h"
+#include "common/io/host/uring.h"
+#include "common/io/probe.h"
+#include "common/io/rdma/library.h"
+
+#define SERVICE_ACCOUNT "ashlar"
+#define GROUPS_MAX 256
+#define REACTOR_BUFFER_MIB 64u
+
+static struct host_result io_uring_failure(struct ash_error err)
+{
+	char *remedy = strstr(err.message, "; ");
+
+	if (!remedy)
+		return host_result(HOST_FAILED, "check the resource limits and the kernel log",
+				   "%s", err.message);
+	*remedy = '\0';
+	return host_result(HOST_FAILED, remedy + 2, "%s", err.message);
+}
+
+static bool service_account_is_in(long group)
+{
+	const struct passwd *account = getpwnam(SERVICE_ACCOUNT);
+	gid_t groups[GROUPS_MAX];
+	int count = GROUPS_MAX;
+
+	if (!account || getgrouplist(SERVICE_ACCOUNT, account->pw_gid, groups, &count) < 0)
+		return false;
+	for (int i = 0; i < count; i++)
+		if (groups[i] == group)
+			return true;
+	return false;
+}
+
+struct host_result host_check_io_uring(void)
+{
+	struct ash_error err = ash_reactor_probe();
+
+	if (ash_failed(&err))
+		return io_uring_failure(err);
+	/* Root is exempt from this policy, but the units do not run as root. */
+	if (geteuid() == 0 && ash_uring_policy() == ASH_URING_GROUP_ONLY &&
+	    !service_account_is_in(ash_uring_group()))
+		return io_uring_failure(ash_uring_explain(-EPERM));
+	return host_result(HOST_OK, NULL, "a ring with the daemons' flags was created");
+}
+
+struct host_result host_check_locked_memory(void)
+{
+	const size_t bytes = (size_t)REACTOR_BUFFER_MIB << 20;
+	void *memory = mmap(NULL, bytes, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	bool locked = memory != MAP_FAILED && !mlock2(memory, bytes, MLOCK_ONFAULT);
+	struct rlimit limit = {0};
+
+	if (memory != MAP_FAILED)
+		munmap(memory, bytes);
+	if (locked)
+		return host_result(HOST_OK, NULL, "%u MiB can be locked", REACTOR_BUFFER_MIB);
+	getrlimit(RLIMIT_MEMLOCK, &limit);
+	return host_result(
+		HOST_WARNING,
+		"the systemd units raise the limit themselves; for other processes, raise "
+		"memlock in /etc/security/limits.conf or with `ulimit -l`",
+		"cannot lock %u MiB (limit %llu KiB): disk I/O is slower and RDMA can fail",
+		REACTOR_BUFFER_MIB, (unsigned long long)limit.rlim_cur >> 10);
+}
+
+static const char *rdma_packages(void)
+{
+	switch (host_family()) {
+	case HOST_RED_HAT:
+		return "as root, run `dnf install rdma-core libibverbs librdmacm`";
+	case HOST_OTHER:
+		return "install rdma-core with libibverbs, librdmacm and the adapter's provider";
+	default:
+		return "as root, run `apt install rdma-core ibverbs-providers librdmacm1`";
+	}
+}
+
+/* Counts the matching files that contain @text. */
+static size_t count_files(const char *pattern, const char *text)
+{
+	glob_t files = {0};
+	size_t count = 0;
+	char content[64];
+
+	glob(pattern, GLOB_NOSORT, NULL, &files);
+	for (size_t i = 0; i < files.gl_pathc; i++)
+		count += host_read(files.gl_pathv[i], content, sizeof(content)) &&
+			 strstr(content, text);
+	globfree(&files);
+	return count;
+}
+
+static bool has_provider(void)
+{
+	int count = 0;
+	struct ibv_device **devices = ash_rdma_lib.ibv_get_device_list(&count);
+
+	if (devices)
+		ash_rdma_lib.ibv_free_device_list(devices);
+	return count > 0;
+}
+
+struct host_result host_check_rdma(void)
+{
+	static const char states[] = "/sys/class/infiniband/*/ports/*/state";
+	size_t ports = count_files(states, ""), active = count_files(states, "ACTIVE");
+	const char *why;
+
+	if (!ports)
+		return host_result(HOST_OK, NULL, "no adapter; data uses TCP");
+	why = ash_rdma_load();
+	if (why)
+		return host_result(HOST_WARNING, rdma_packages(), "%s", why);
+	if (!active)
+		return host_result(HOST_WARNING,
+				   "check the cables and, for InfiniBand, the subnet manager",
+				   "no port is active");
+	if (access(ASH_RDMA_CM_DEVICE, R_OK | W_OK))
+		return host_result(
+			HOST_WARNING,
+			"as root, run `modprobe rdma_ucm`; rdma-core's udev rules load it "
+			"at boot and grant access",
+			ASH_RDMA_CM_DEVICE ": %s", strerror(errno));
+	if (!has_provider())
+		return host_result(HOST_WARNING, rdma_packages(),
+				   "libibverbs has no provider for the adapter");
+	return host_result(HOST_OK, NULL, "%zu of %zu ports are active", active, ports);
+}
+
+struct host_result host_check_clock(void)
+{
+	static const char remedy[] = "run an NTP client, such as chrony or systemd-timesyncd; "
+				     "schedules, snapshot protection and logins depend on the date";
+	struct timex clock = {0};
+	int state = adjtimex(&clock);
+
+	if (state < 0)
+		return host_result(HOST_WARNING, remedy, "cannot read the clock's state: %s",
+				   strerror(errno));
+	if (state == TIME_ERROR)
+		return host_result(HOST_WARNING, remedy, "the clock is not synchronized");
+	return host_result(HOST_OK, NULL, "synchronized to within %ld ms", clock.maxerror / 1000);
+}

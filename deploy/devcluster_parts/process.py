@@ -2,10 +2,21 @@
 """Start, find and end the daemons of a dev cluster. A pid is only ever signalled if it still is
 the process that was started: its start time is kept next to it."""
 import contextlib
+import ctypes
 import os
 import select
 import signal
 import subprocess
+
+SYS_PIDFD_OPEN = 434  # on every architecture
+
+
+def pidfd_open(pid: int) -> int:
+    """A Python that was built against old kernel headers has no os.pidfd_open."""
+    fd = ctypes.CDLL(None, use_errno=True).syscall(SYS_PIDFD_OPEN, pid, 0)
+    if fd < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return fd
 
 
 def look(pid):
@@ -58,7 +69,7 @@ def send(node, sig):
 def wait_gone(node, seconds):
     """True once the process has ended, False after that long."""
     try:
-        fd = os.pidfd_open(node["pid"])
+        fd = pidfd_open(node["pid"])
     except ProcessLookupError:
         return True
     try:
@@ -79,7 +90,7 @@ def pause(nodes, seconds):
     try:
         for node in nodes:
             if state_of(node) != "down":
-                fds.append(os.pidfd_open(node["pid"]))
+                fds.append(pidfd_open(node["pid"]))
         select.select(fds, [], [], seconds)
     except ProcessLookupError:
         pass

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The addresses of a dev cluster without network namespaces."""
+from __future__ import annotations
+
 import glob
 import ipaddress
 import json

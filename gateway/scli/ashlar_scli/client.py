@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """REST client. A login is kept in the user's state directory."""
+from __future__ import annotations
+
 import http.client
 import http.cookies
 import json

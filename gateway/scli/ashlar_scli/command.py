@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The verb registry, and a parsed command with the objects that it names."""
+from __future__ import annotations
+
 import dataclasses
 import sys
 from typing import Callable

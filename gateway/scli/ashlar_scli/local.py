@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The MDM cluster as the `ashlar` command sees it, with this host's own credentials."""
+from __future__ import annotations
+
 import json
 import os
 import shutil

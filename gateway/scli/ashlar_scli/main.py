@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Argument parsing: one verb per call, anywhere among the options."""
+from __future__ import annotations
+
 import contextlib
 import sys
 

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Query verbs. Monitoring and configuration tools parse their layout."""
+from __future__ import annotations
+
 from . import local
 from .client import Client, Object
 from .command import DOMAIN, FAULT_SET, POOL, SDC, SDS, VOLUME, Command, verb

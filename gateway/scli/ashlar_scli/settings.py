@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Verbs for the settings of the system, pools, SDSs and SDCs."""
+from __future__ import annotations
+
 from .client import Failure, Refusal
 from .command import DEVICE, POOL, SDC, SDS, Command, verb
 

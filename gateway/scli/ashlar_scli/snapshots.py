@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Snapshots, consistency groups and snapshot policies."""
+from __future__ import annotations
+
 from .client import Failure, Object
 from .command import VOLUME, Command, verb
 from .queries import volume_line

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "common/base/uuid.h"
@@ -73,7 +73,8 @@ static struct ash_error read_record(const struct sds_options *opts, struct recor
 /* True once every thread has exited. @timeout_ms: as for poll(). */
 static bool has_exited(pid_t pid, int timeout_ms)
 {
-	struct pollfd process = {.fd = pidfd_open(pid, 0), .events = POLLIN};
+	/* glibc 2.34 has no wrapper. */
+	struct pollfd process = {.fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN};
 	int ready;
 
 	if (process.fd < 0)

@@ -10,6 +10,8 @@ from . import bringup, disks, drill, gateway, netns, process, replication, secur
 from .state import Cluster, Refused, parse_size
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+# An unpacked release has its programs in bin.
+BIN = os.path.join(ROOT, "bin") if os.path.isfile(os.path.join(ROOT, "LIBRARIES")) else os.path.join(ROOT, "build", "bin")
 MIN_DEVICE = 256 << 20
 
 
@@ -303,7 +305,7 @@ def parser():
     u.add_argument("--replication", action="store_true",
                    help="also start a paired second cluster in DIR/peer; each has two replication daemons unless --sdr is given")
     u.add_argument("--base-port", type=int, default=6600, help="MDMs at +11.., SDSs at +472.., Raft at +2411..")
-    u.add_argument("--bin", default=os.path.join(ROOT, "build", "bin"), help="directory of the Ashlar binaries")
+    u.add_argument("--bin", default=BIN, help="directory of the Ashlar binaries")
     u.add_argument("--keep", action="store_true", help="leave everything running if startup fails")
     d = verb("down", down, "stop the cluster and remove its files")
     d.add_argument("--keep", action="store_true", help="keep the files")

@@ -19,12 +19,13 @@
         set -e
         export DEBIAN_FRONTEND=noninteractive LC_ALL=C
         apt='apt-get -qy -o DPkg::Lock::Timeout=300 --no-install-recommends --no-remove'
+        if [ ! -e /etc/debian_version ]; then [ -e /sbin/cryptsetup ] || dnf install -y cryptsetup; fi
         [ -e /sbin/cryptsetup ] || set -- cryptsetup-bin
         [ -e /lib/systemd/systemd-cryptsetup ] || set -- "$@" systemd-cryptsetup
         [ $# = 0 ] || $apt install "$@" || { $apt update && $apt install "$@"; }
         printf '%s\n' /dev/mapper/*
       register: before
-      changed_when: "'Setting up' in before.stdout"
+      changed_when: "'Setting up' in before.stdout or 'Running transaction' in before.stdout"
       when: disks | length > 0
 
     - name: Prepare and unlock the disks

@@ -2,10 +2,13 @@
 # SPDX-License-Identifier: MIT
 """Ansible module: reports, without changing anything, a host's preflight problems and the state of its daemons."""
 import ctypes
+import fnmatch
+import json
 import os
 import platform
 import re
 import socket
+import struct
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -14,23 +17,82 @@ from ansible.module_utils.basic import AnsibleModule
 
 PORTS = {"mdm": (6611, 9011), "sds": (7072,)}
 SYS_IO_URING_SETUP = 425
+IORING_SETUP_COOP_TASKRUN = 1 << 8
+EXIT_USAGE = 2
 DEVICE_MIN_BYTES = 256 << 20
 
 
-def platform_problems(roles: list[str]) -> Iterator[str]:
-    release = platform.freedesktop_os_release()
-    if (release["ID"], release.get("VERSION_ID")) not in (("debian", "12"), ("debian", "13")):
-        yield f"{release['PRETTY_NAME']} is not Debian 12 or 13"
+def os_release() -> dict[str, str]:
+    return dict(re.findall(r"""^(\w+)=["']?(.*?)["']?$""", Path("/etc/os-release").read_text(), re.M))
+
+
+def package_format(module: Any) -> str:
+    if os.path.exists("/etc/debian_version"):
+        return "deb"
+    return "rpm" if module.get_bin_path("dnf") else ""
+
+
+def platform_problems(form: str, release: bool, roles: list[str], installed: list[str]) -> Iterator[str]:
+    system = os_release()
     if not os.path.isdir("/run/systemd/system"):
         yield "systemd is not running"
-    if [int(part) for part in re.findall(r"\d+", platform.release())[:2]] < [5, 19]:
-        yield f"Linux {platform.release()} is older than 5.19"
-    if {"sds", "nbd", "sdt"} & set(roles):
-        ring = ctypes.CDLL(None).syscall(SYS_IO_URING_SETUP, 1, ctypes.create_string_buffer(120))
+    if not form:
+        yield f"{system.get('PRETTY_NAME')} uses neither apt nor dnf; install the release's tarball by hand"
+    elif not release and system.get("ID") != "debian":
+        yield f"{system.get('PRETTY_NAME')} needs the .{form} file of deploy/make-release in ashlar_packages"
+    if form == "rpm" and "snmp" in roles:
+        yield "the playbook configures snmpd only on hosts with apt; set up the SNMP agent by hand"
+    if release and "ashlar-sdc-scaleio" in installed:
+        yield "the release would remove ashlar-sdc-scaleio, which it does not contain; use the Debian packages here"
+    if not release and "ashlar" in installed:
+        yield "the package ashlar is installed, but ashlar_packages has no release for this host"
+
+
+def io_uring_problems(roles: list[str]) -> Iterator[str]:
+    """For hosts that do not have `ashlar host check` yet."""
+    if set(roles) - {"mdm", "gateway", "snmp"}:
+        parameters = ctypes.create_string_buffer(struct.pack("III", 0, 0, IORING_SETUP_COOP_TASKRUN), 120)
+        ring = ctypes.CDLL(None).syscall(SYS_IO_URING_SETUP, 1, parameters)
         if ring < 0:
-            yield "io_uring is unavailable; check the sysctl kernel.io_uring_disabled"
+            yield "io_uring is unavailable; it needs Linux 5.19 or later, and the sysctl kernel.io_uring_disabled=0"
         else:
             os.close(ring)
+
+
+def capability_problems(module: Any, roles: list[str], installed: bool) -> Iterator[str]:
+    """Before the installation, the kernel client's tools may be missing: the playbook adds them."""
+    program = module.get_bin_path("ashlar")
+    argv = [program, "host", "check", "--json", *(f"--role={role}" for role in roles)]
+    status, output, errors = module.run_command(argv) if program else (EXIT_USAGE, "", "")
+    if status == EXIT_USAGE:  # no CLI, or one before 0.4.0
+        yield from io_uring_problems(roles)
+    elif not output:
+        yield from [f"ashlar host check failed: {errors.strip()}"] if installed else io_uring_problems(roles)
+    else:
+        for check in json.loads(output)["checks"]:
+            text = f"{check['name']}: {check['detail']}; {check['remedy']}"
+            if check["state"] == "failed" and (installed or check["name"] == "io_uring"):
+                yield text
+            elif check["state"] == "warning" and installed:
+                module.warn(f"{socket.gethostname()}: {text}")
+
+
+def header_packages(form: str, kernel: str) -> list[str]:
+    """For the running kernel, and the metapackage that follows its updates."""
+    if form == "rpm":
+        return [f"kernel-devel-{kernel}", "kernel-devel"]
+    if kernel.endswith("-pve"):
+        return [f"proxmox-headers-{kernel}", "proxmox-default-headers"]
+    flavour = re.sub(r"^[^-]*(-\d+)?-", "", kernel)
+    if os_release().get("ID") == "ubuntu" and os_release().get("VERSION_ID") == "22.04" and flavour == "generic":
+        flavour = "generic-hwe-22.04"  # the module does not support that release's default kernel
+    return [f"linux-headers-{kernel}", f"linux-headers-{flavour}"]
+
+
+def release_pattern(module: Any, form: str) -> str:
+    if form == "deb":
+        return f"ashlar_*_{module.run_command(['dpkg', '--print-architecture'])[1].strip()}.deb"
+    return f"ashlar-[0-9]*.{platform.machine()}.rpm"
 
 
 def port_problems(address: str, port: int) -> Iterator[str]:
@@ -60,7 +122,7 @@ def device_aliases(path: str) -> list[str]:
 
 
 def installed_packages(module: Any) -> list[str]:
-    text = module.run_command(["dpkg-query", "-Wf", "${Package} ${db:Status-Status}\n", "ashlar-*", "libashlar*"])[1]
+    text = module.run_command(["dpkg-query", "-Wf", "${Package} ${db:Status-Status}\n", "ashlar*", "libashlar*"])[1]
     return re.findall(r"^(\S+) installed$", text, re.M)
 
 
@@ -81,9 +143,20 @@ def is_outdated(pid: int, settings: str) -> bool:
 
 def main() -> None:
     module = AnsibleModule({"node": {"type": "dict", "required": True}, "address": {"type": "str"},
-                            "adopt": {"type": "bool", "default": False}}, supports_check_mode=True)
-    node = module.params["node"]
-    problems = list(platform_problems(node["roles"]))
+                            "adopt": {"type": "bool", "default": False},
+                            "stage": {"choices": ["preflight", "installed"]},
+                            "files": {"type": "list", "elements": "str", "default": []}},
+                           supports_check_mode=True)
+    node, stage, form = module.params["node"], module.params["stage"], package_format(module)
+    installed = installed_packages(module) if form == "deb" else []
+    releases = fnmatch.filter(module.params["files"], f"*/{release_pattern(module, form)}")
+    problems = list(capability_problems(module, node["roles"], stage == "installed")) if stage else []
+    if stage == "preflight":
+        problems += platform_problems(form, bool(releases), node["roles"], installed)
+    if len(releases) > 1:
+        problems.append(f"{node['package_dir']} must contain only one release for this host: {', '.join(releases)}")
+    if stage == "installed":
+        module.exit_json(changed=False, problems=problems)
     problems += [problem for path in node["devices"] for problem in device_problems(module, path)]
     states: dict[str, list[str]] = {"initialized": [], "enrolled": [], "outdated": []}
     for service in node["services"]:
@@ -99,12 +172,12 @@ def main() -> None:
                              ("outdated", pid and is_outdated(pid, service["settings"]))):
             if holds:
                 states[state].append(role)
-    flavour = re.sub(r"^[^-]*(-\d+)?-", "", platform.release())  # follows kernel updates
-    module.exit_json(changed=False, problems=problems,
-                     packages=sorted({*node["packages"], *installed_packages(module)}),
-                     headers=[f"linux-headers-{name}" for name in (platform.release(), flavour)],
+    module.exit_json(changed=False, problems=problems, format=form, releases=releases,
+                     packages=[] if releases else sorted({*node["packages"], *installed}),
+                     replaces=bool(releases and set(installed) - {"ashlar"}),
+                     headers=header_packages(form, platform.release()),
                      aliases={path: device_aliases(path) for path in node["devices"]},
-                     codename=platform.freedesktop_os_release().get("VERSION_CODENAME"), **states)
+                     codename=os_release().get("VERSION_CODENAME"), **states)
 
 
 if __name__ == "__main__":

@@ -2,10 +2,18 @@
 # Installs packages and settings. Neither restarts a daemon.
 - name: Install the packages
   vars:
-    files: "{{ query('fileglob', *(host_state.packages | map('regex_replace', '^(.+)$', node.package_dir ~ '/\\1_*.deb'))) }}"
+    files: >-
+      {{ host_state.releases
+         or query('fileglob', *(host_state.packages | map('regex_replace', '^(.+)$', node.package_dir ~ '/\1_*.deb'))) }}
     copies: "{{ files | map('basename') | map('regex_replace', '^', '/var/cache/ashlar/') | list }}"
-    # The packages only recommend these: the adapters' user-space drivers, and the loader of their modules.
-    rdma: "{{ ['ibverbs-providers', 'rdma-core'] if node.roles | difference(['mdm', 'snmp', 'gateway']) else [] }}"
+    # The packages only recommend the RDMA libraries, the adapters' user-space drivers and the loader of their modules.
+    rdma: {deb: [librdmacm1, ibverbs-providers, rdma-core], rpm: [librdmacm, libibverbs, rdma-core]}
+    wanted: >-
+      {{ (copies
+          + (rdma[host_state.format] if node.roles | difference(['mdm', 'snmp', 'gateway']) else [])
+          + (['snmpd'] if 'snmp' in node.roles else [])) | map('quote') | join(' ') }}
+    # Installed first, so that the packages find them and build the module.
+    module_tools: "{{ (['dkms'] + host_state.headers if 'sdc' in node.roles else []) | map('quote') | join(' ') }}"
   block:
     - name: Copy the packages
       ansible.builtin.copy:
@@ -26,18 +34,47 @@
           tee /etc/apt/sources.list.d/ashlar-backports.list
       register: backports
       changed_when: backports.stdout != ''
-      when: host_state.codename == 'bookworm' and 'mdm' in node.roles
+      when: host_state.codename == 'bookworm' and 'mdm' in node.roles and not host_state.releases
 
-    # One transaction, because the packages depend on each other's exact version.
+    # One transaction, because the packages depend on each other's exact version. apt may remove packages only
+    # when the release replaces Debian's.
     - name: Run apt
       ansible.builtin.shell: |
         set -e
         export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 LC_ALL=C
-        apt='apt-get -qy -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold --no-install-recommends --no-remove'
-        set -- {{ (copies + rdma + (host_state.headers if 'sdc' in node.roles else [])) | map('quote') | join(' ') }}
-        $apt install "$@" || { $apt update && $apt install "$@"; }
+        apt='apt-get -qy -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold --no-install-recommends'
+        add() { $apt install "$@" || { $apt update && $apt install "$@"; }; }
+        {{ 'add --no-remove ' ~ module_tools if module_tools else '' }}
+        add {{ '' if host_state.replaces else '--no-remove' }} {{ wanted }}
       register: apt
       changed_when: "'Setting up' in apt.stdout"
+      when: host_state.format == 'deb'
+
+    - name: Run dnf
+      ansible.builtin.shell: |
+        set -e
+        add() { LC_ALL=C dnf install -y --setopt=install_weak_deps=False "$@"; }
+        {{ 'add ' ~ module_tools if module_tools else '' }}
+        add {{ wanted }}
+      register: dnf
+      changed_when: "'Running transaction' in dnf.stdout"
+      when: host_state.format == 'rpm'
+
+# The release builds the module when it is installed, but a host can become a kernel client later.
+- name: Build the kernel client
+  ansible.builtin.shell: |
+    modinfo ashlar_sdc >/dev/null 2>&1 && exit
+    /usr/lib/ashlar/package-setup installed && modinfo --filename ashlar_sdc
+  register: module_build
+  changed_when: module_build.stdout != ''
+  when: "'sdc' in node.roles and host_state.releases | length > 0"
+
+- name: Run ashlar host check
+  ashlar_host:
+    node: "{{ node }}"
+    stage: installed
+  register: capabilities
+  failed_when: capabilities.problems is undefined or capabilities.problems | length > 0
 
 - name: Write the settings
   ansible.builtin.copy:

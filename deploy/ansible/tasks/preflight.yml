@@ -17,6 +17,8 @@
     node: "{{ node }}"
     address: "{{ ashlar_address | default(omit) }}"
     adopt: "{{ ashlar_adopt | default(false) }}"
+    stage: preflight
+    files: "{{ query('fileglob', node.package_dir ~ '/ashlar*') }}"
   register: host_state
   failed_when: host_state.problems is undefined or host_state.problems | length > 0
 

@@ -54,3 +54,27 @@ def packages(tmp_path_factory):
     subprocess.run(["dpkg-buildpackage", "--build=binary", "--no-sign"], cwd=out / "source", check=True,
                    env=dict(os.environ, DEB_BUILD_OPTIONS="noautodbgsym"), timeout=3600)
     return out
+
+
+@pytest.fixture(scope="session")
+def old_packages():
+    """The directory of the Debian packages of 0.3.0."""
+    return pathlib.Path(run(TOP / "tests/compat/build-packages", timeout=3600).strip())
+
+
+@pytest.fixture(scope="session")
+def make_release():
+    """Function that packs this build as a self-contained release, and returns the directory."""
+    def make(directory, *options):
+        run(TOP / "deploy/make-release", "--build", TOP / "build", "--output", directory, *options, timeout=3600)
+        directory.chmod(0o755)
+        return directory
+    return make
+
+
+@pytest.fixture(scope="session")
+def portable(make_release, tmp_path_factory):
+    """The directory of the self-contained release; ASHLAR_TEST_RELEASE names one to reuse."""
+    if "ASHLAR_TEST_RELEASE" in os.environ:
+        return pathlib.Path(os.environ["ASHLAR_TEST_RELEASE"])
+    return make_release(tmp_path_factory.mktemp("session-release"))

@@ -196,3 +196,29 @@ def test_install_reboot_upgrade_and_expand(site):
     text = sh("for bundle in ashlar-support/*; do tar -xzOf $bundle; done", cwd=site.shared, errors="replace")
     secrets = re.findall(r"^[A-Za-z0-9+/]{60,}$", first.run("cat /var/lib/ashlar/*/credentials"), re.M)
     assert "host4 ashlar-sds" in text and secrets and not any(secret in text for secret in secrets)
+
+
+@pytest.mark.full
+@pytest.mark.skipif(os.geteuid() != 0, reason="containers need root")
+def test_the_release_replaces_the_packages_of_0_3_0(old_packages, portable, tmp_path):
+    debs = [deb for role in ("common", "mdm", "sds", "sdt", "gateway")
+            for deb in old_packages.glob(f"ashlar-{role}_*.deb")]
+    with contextlib.closing(containers.Network(tmp_path, containers.image("bookworm", debs))) as network:
+        site = Site(network, debs)
+        first = site.first
+        site.play()
+        first.run("ashlar version | grep 0.3.0; ashlar volume create v1 --size 64M; ashlar volume map v1 host1-nbd")
+        first.run(f"systemctl enable --now ashlar-nbd@v1; {FIO} --end_fsync=1")
+
+        sh(f"rm *.deb; cp {portable}/* .", cwd=site.shared / "ashlar-packages")
+        site.add_host()
+        site.inventory["hosts"]["host4"] = {"ashlar_address": "10.0.0.4", "ashlar_fault_set": "rack4"}
+        site.inventory["children"]["ashlar_sds"]["hosts"]["host4"] = None
+        with site.load():
+            site.play()
+        first.run(f"ashlar wait healthy --timeout 3m; systemctl restart ashlar-nbd@v1; {FIO} --verify_only")
+        for host in network.hosts:
+            host.run("systemctl is-enabled ashlar-sds; "
+                     "grep /usr/lib/ashlar/liburing /proc/$(systemctl show -P MainPID ashlar-sds)/maps")
+        again = site.play()
+        assert changes(again) == {0}, again

@@ -85,9 +85,9 @@ def system_ci(steps):
     steps.pytest(*SYSTEM, *CI, *PARALLEL, LIMIT)
 
 
-@stage("ci", minutes=4)
+@stage("ci", minutes=4, packages=("release",))
 def compat(steps):
-    """Upgrades from the earlier releases"""
+    """Upgrades from the earlier releases, and the tarball's quick start"""
     steps.pytest("tests/compat", *NOT_FULL, *PARALLEL, GUEST_LIMIT)
 
 
@@ -159,9 +159,9 @@ def soak(steps):
     steps.command("tests/soak/run", "--seconds", "540")
 
 
-@stage("deep", packages=("integration",))
+@stage("deep", packages=("integration", "release"))
 def compat_full(steps):
-    """Every upgrade order, old modules, packages, Ansible, Debian 13"""
+    """Every upgrade order, old modules, packages, the release, Ansible, Debian 13"""
     steps.pytest("tests/compat", *FULL, FULL_LIMIT)
 
 

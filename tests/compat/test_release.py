@@ -1,0 +1,177 @@
+# SPDX-License-Identifier: MIT
+"""The self-contained release of deploy/make-release, in throwaway roots."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tarfile
+
+import containers
+import pytest
+from containers import CACHE, sh
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
+
+# Runs $SCRIPT in a copy-on-write view of $LOWER without a network. /mnt is the test's directory, /srv the release.
+SANDBOX = """
+mkdir scratch && mount -t tmpfs none scratch && mkdir scratch/upper scratch/work scratch/root
+mount -t overlay none -o lowerdir=$LOWER,upperdir=scratch/upper,workdir=scratch/work scratch/root
+mount --rbind /dev scratch/root/dev
+mount --rbind /sys scratch/root/sys
+mount -t proc none scratch/root/proc
+mount --bind . scratch/root/mnt
+mount --bind -o ro $RELEASE scratch/root/srv
+ip link set lo up
+ulimit -l 8192
+exec chroot $AS scratch/root env -i -C /mnt PATH=/usr/sbin:/usr/bin bash -exo pipefail -c "$SCRIPT"
+"""
+QUICK_START = """
+cd ashlar-*/
+./quickstart
+eval "$(deploy/devcluster env --dir run/quickstart/cluster)"
+scli --login --username admin --password $ASHLAR_GATEWAY_PASSWORD
+scli --query_all_sds | grep sds4
+"""
+WITH_CONSOLE = """
+python3 -c 'import sys, urllib.request as u; print(u.urlopen(sys.argv[1]).read())' $ASHLAR_GATEWAY | grep '<script'
+"""
+AGAIN = """
+deploy/devcluster kill sds1
+./quickstart | grep 'every read returned'
+./quickstart --down
+test ! -e run/quickstart
+"""
+# The commands install, upgrade and uninstall are the package manager's.
+LIFE_CYCLE = """
+tar -xf /srv/*.tar.gz --strip-components=1 --wildcards '*/deploy'
+mkdir bin; for name in mdm sds; do ln -s /usr/sbin/ashlar-$name bin; done; ln -s /usr/bin/ashlar bin
+cluster() { deploy/devcluster "$@" --dir /var/lib/ashlar/cluster; }
+install
+getent passwd ashlar
+test "$(systemctl is-enabled ashlar-sds)" = disabled
+systemd-analyze verify --man=no ashlar-sds.service ashlar-mdm.service
+python3 -c 'import ctypes; ctypes.CDLL("libashlar.so.0").ash_connect'
+scli --help >/dev/null
+echo ASHLAR_MDM=10.0.0.1 >>/etc/default/ashlar-sds
+cluster up --bin /mnt/bin --mdm 1 --sds 2 --pgs 64
+eval "$(cluster env)"
+ashlar volume create v1 --size 16MiB
+ashlar volume map v1 sdc1
+ashlar nbd --volume v1 --socket /mnt/v1.sock &
+timeout 60 sh -c 'until test -S /mnt/v1.sock; do sleep 0.1; done'
+io() { fio --name=io --ioengine=nbd --uri='nbd+unix:///v1?socket=/mnt/v1.sock' --rw=write --bs=64k --size=16M \\
+    --verify=crc32c --verify_fatal=1 --end_fsync=1 --minimal "$@"; }
+io
+upgrade
+grep 10.0.0.1 /etc/default/ashlar-sds
+for name in mdm1 sds1 sds2; do cluster kill $name; cluster start $name; ashlar wait healthy --timeout 3m; done
+io --verify_only
+uninstall
+for path in /usr/sbin/ashlar-sds /usr/lib/ashlar /usr/share/ashlar /usr/lib/systemd/system/ashlar-sds.service; do
+    test ! -e $path
+done
+test -s /var/lib/ashlar/cluster/mdm1/state/identity -a -s /var/lib/ashlar/cluster/sds1/dev1.img
+"""
+MANAGERS = {
+    "deb": "install() { dpkg -i /srv/*.deb; }; upgrade() { dpkg -i next/*.deb; }; uninstall() { dpkg -P ashlar; }",
+    # Debian's RPM database is empty, so the dependencies cannot be checked.
+    "rpm": "install() { rpm -i --nodeps /srv/*.rpm; }; upgrade() { rpm -U --nodeps next/*.rpm; }; "
+           "uninstall() { rpm -q ashlar | grep -- '-2\\.'; rpm -e ashlar; }"}
+
+
+def in_root(lower, release, directory, script, user=""):
+    directory.chmod(0o777)
+    env = dict(os.environ, LOWER=lower, RELEASE=release, SCRIPT=f"export HOME=/mnt\n{script}",
+               AS=user and f"--userspec={user} --groups=")
+    subprocess.run(["unshare", "--mount", "--net", "--pid", "--kill-child", "sh", "-ec", SANDBOX], cwd=directory,
+                   env=env, stdin=subprocess.DEVNULL, timeout=1800, check=True)
+
+
+def quick_start(lower, release, directory, script):
+    sh(f"tar -xf {release}/*.tar.gz; chown -R 65534:65534 ashlar-*", cwd=directory)
+    in_root(lower, release, directory, script, user="65534:65534")
+
+
+@pytest.mark.ci
+def test_the_quick_start_as_an_ordinary_user(make_release, tmp_path):
+    release = make_release(tmp_path / "release", "--format=tar", "--no-console")
+    quick_start("/", release, tmp_path, QUICK_START)
+
+
+@pytest.fixture
+def glibc_2_34():
+    """A root of conda-forge's glibc 2.34, Python 3.9 and shell tools, with none of Ashlar's libraries."""
+    if not shutil.which("micromamba"):
+        pytest.skip("needs micromamba")
+    root = CACHE / "glibc-2.34"
+    if not (root / "complete").exists():
+        sh(f"""rm -rf {root}; mkdir -p {root}; cd {root}
+            micromamba create -qy -p {root}/usr -c conda-forge sysroot_linux-64=2.34 python=3.9 bash coreutils grep sed
+            mkdir -p dev etc mnt proc srv sys tmp; chmod 1777 tmp; ln -s usr/bin bin; ln -s usr/*/sysroot/lib64 lib64
+            mkdir -p .{root}; ln -s /usr .{root}/usr; chmod -R a+rX .; touch complete""")
+    return root
+
+
+@pytest.mark.full
+def test_the_quick_start_on_glibc_2_34_and_python_3_9(glibc_2_34, portable, tmp_path):
+    versions = """python3 -c 'import os, sys; print(os.confstr("CS_GNU_LIBC_VERSION"), sys.version)' | grep '2.34 3.9'
+        for program in ashlar-*/bin/ashlar-{sdc,sdt,sdr}; do $program --version; done"""
+    quick_start(glibc_2_34, portable, tmp_path, versions + QUICK_START + WITH_CONSOLE + AGAIN)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("suite", ["bookworm", "trixie"])
+def test_the_quick_start_on_debian(suite, portable, tmp_path):
+    quick_start(containers.image(suite, []), portable, tmp_path, QUICK_START + WITH_CONSOLE + AGAIN)
+
+
+@pytest.mark.full
+def test_the_formats_agree_and_describe_their_libraries(portable, tmp_path):
+    assert sh("sha256sum --check SHA256SUMS", cwd=portable).count(": OK") == 4
+    sh(f"""mkdir tar deb rpm; tar -xf {portable}/*.tar.gz -C tar --strip-components=1; dpkg-deb -x {portable}/*.deb deb
+        rpm2cpio {portable}/*.rpm | cpio -idm --quiet -D rpm
+        for other in deb rpm; do for top in usr etc; do diff -r --no-dereference tar/$top $other/$top; done; done""",
+       cwd=tmp_path)
+    with tarfile.open(next(portable.glob("*.tar.gz"))) as archive:
+        assert {(member.uid, member.mode) for member in archive if not member.issym()} == {(0, 0o644), (0, 0o755)}
+    usr = tmp_path / "tar/usr"
+    rows = re.findall(r"^(lib\S+|console) +(\S+) +\d\S*$", (portable / "LIBRARIES").read_text(), re.M)
+    assert {name for name, _ in rows} == {"console", *(path.name for path in usr.glob("lib/ashlar/*.so*"))}
+    assert all((usr / f"share/doc/ashlar/licenses/{source}.copyright").stat().st_size for _, source in rows)
+    symbols = sh("objdump -T bin/ashlar sbin/ashlar-[gms]* lib/libashlar.so lib/ashlar/*.so*", cwd=usr)
+    assert max(map(int, re.findall(r"GLIBC_2\.(\d+)", symbols))) == 34
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("form", MANAGERS)
+def test_install_upgrade_and_uninstall(form, portable, make_release, tmp_path):
+    make_release(tmp_path / "next", f"--format={form}", "--revision=2", "--no-console")
+    # This host has rpm, and the minimal system proves that the package needs no other.
+    lower = containers.image("trixie", []) if form == "deb" else "/"
+    in_root(lower, portable, tmp_path, f"rm -f /usr/sbin/dkms; {MANAGERS[form]}\n{LIFE_CYCLE}")
+
+
+@pytest.mark.full
+def test_the_package_builds_and_removes_the_module(portable, tmp_path):
+    in_root("/", portable, tmp_path, """dpkg -i /srv/*.deb; dkms status ashlar-sdc | grep installed
+        dpkg -r ashlar; test -z "$(dkms status ashlar-sdc)" """)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("replace", ["apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold",
+                                     "printf 'ashlar-%s deinstall\\n' common sds | dpkg --set-selections; "
+                                     "dpkg -i --force-confold --force-depends"], ids=["apt", "dpkg"])
+def test_replacing_the_packages_of_0_3_0_keeps_the_units(replace, old_packages, portable, tmp_path):
+    """apt removes the old packages before it unpacks the release, and dpkg afterwards."""
+    for role in ("common", "sds"):
+        shutil.copy(next(old_packages.glob(f"ashlar-{role}_*.deb")), tmp_path)
+    in_root("/", portable, tmp_path, f"""rm -f /usr/sbin/dkms; dpkg -i ashlar-*.deb; systemctl enable ashlar-sds
+        echo ASHLAR_MDM=10.0.0.1 >>/etc/default/ashlar-sds
+        {replace} /srv/*.deb
+        dpkg -P ashlar-common ashlar-sds
+        test -z "$(dpkg --verify ashlar | grep missing | grep -v /usr/share)"
+        test "$(systemctl is-enabled ashlar-sds)" = enabled
+        grep 10.0.0.1 /etc/default/ashlar-sds; ashlar version --json >version""")
+    assert json.loads(pathlib.Path(tmp_path, "version").read_text())["version"] != "0.3.0"

@@ -8,9 +8,10 @@
 struct ash_error admin_cache_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					 Pb__Command *cmd)
 {
+	uint64_t second_half = svc->port->rand64(svc->port);
 	uint8_t uuid[16];
 
-	ash_uuid_from_random(svc->port->rand64(svc->port), svc->port->rand64(svc->port), uuid);
+	ash_uuid_from_random(svc->port->rand64(svc->port), second_half, uuid);
 	mdm_set_bytes(&cmd->cache_add->uuid, uuid, sizeof(uuid));
 	return ash_error_ok();
 }

@@ -9,11 +9,13 @@
 
 static void set_random_uuid(struct mdm_service *svc, ProtobufCBinaryData *field)
 {
+	uint64_t second_half;
 	uint8_t uuid[16];
 
 	if (field->len)
 		return;
-	ash_uuid_from_random(svc->port->rand64(svc->port), svc->port->rand64(svc->port), uuid);
+	second_half = svc->port->rand64(svc->port);
+	ash_uuid_from_random(svc->port->rand64(svc->port), second_half, uuid);
 	mdm_set_bytes(field, uuid, 16);
 }
 

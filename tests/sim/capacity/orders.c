@@ -216,7 +216,9 @@ void orders_set_pace(struct capacity *k, uint64_t pool, bool slow)
 
 static void change_pace(struct capacity *k, unsigned slot)
 {
-	orders_set_pace(k, any_pool(k), sim_chance(k->w, 800));
+	bool slow = sim_chance(k->w, 800);
+
+	orders_set_pace(k, any_pool(k), slow);
 }
 
 static void set_spare(struct capacity *k, uint64_t pool, uint32_t pct)

@@ -163,9 +163,10 @@ void fault_bitrot(struct faults *f)
 void fault_slow_disk(struct faults *f, struct sim_disk *disk)
 {
 	struct sim_world *w = f->c->w;
+	unsigned factor = (unsigned)sim_between(w, 10, 200);
 
 	w->n.slow_disk++;
-	sim_disk_slow(disk, w->now + sim_below(w, 2 * SIM_S), (unsigned)sim_between(w, 10, 200));
+	sim_disk_slow(disk, w->now + sim_below(w, 2 * SIM_S), factor);
 }
 
 void fault_stuck_disk(struct faults *f, struct sim_disk *disk)

@@ -144,8 +144,9 @@ void fault_cut_off(struct faults *f, const struct sim_sds *s)
 void fault_slow_network(struct faults *f)
 {
 	struct sim_world *w = f->c->w;
+	const struct sim_sds *s = fault_any_sds(f);
 
-	f->c->fabric.slow_until[fault_any_sds(f)->host.index] = w->now + sim_below(w, 2 * SIM_S);
+	f->c->fabric.slow_until[s->host.index] = w->now + sim_below(w, 2 * SIM_S);
 	w->n.net_stall++;
 }
 

@@ -200,7 +200,7 @@ void fault_diverge(struct faults *f)
 	struct sim_world *w = c->w;
 	const struct ash_row *row = sim_row(c, sim_any_group(c));
 	struct sim_sds *primary = NULL, *other[ASH_ROW_REPLICAS_MAX], *slow;
-	uint64_t in = SIM_MS + sim_below(w, 200 * SIM_MS);
+	uint64_t in = SIM_MS + sim_below(w, 200 * SIM_MS), held_until;
 	unsigned others = 0;
 
 	for (unsigned i = 0; i < row->replicas; i++) {
@@ -215,14 +215,17 @@ void fault_diverge(struct faults *f)
 	    sim_scheduled(&f->doomed[1].event))
 		return;
 	sim_trace(w, "event=diverge primary=%s", primary->host.name);
-	sim_net_hold(&c->fabric, &primary->host, &other[sim_below(w, others)]->host,
-		     w->now + in + SIM_S + sim_below(w, 2 * SIM_S));
+	held_until = w->now + in + SIM_S + sim_below(w, 2 * SIM_S);
+	sim_net_hold(&c->fabric, &primary->host, &other[sim_below(w, others)]->host, held_until);
 	slow = sim_chance(w, 500) ? other[sim_below(w, others)] : NULL;
 	for (unsigned d = 0; slow && d < c->shape.disks; d++)
 		sim_disk_stick(slow->disk[d], w->now + sim_below(w, 2500 * SIM_MS));
 	doom(f, 0, primary, in, away_ns(w));
-	if (sim_chance(w, 400))
-		doom(f, 1, other[0], in + sim_below(w, 3 * SIM_S), away_ns(w));
+	if (sim_chance(w, 400)) {
+		uint64_t away = away_ns(w);
+
+		doom(f, 1, other[0], in + sim_below(w, 3 * SIM_S), away);
+	}
 	if (sim_chance(w, 800))
 		kill_client(f, in);
 }

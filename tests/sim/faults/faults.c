@@ -95,7 +95,9 @@ struct sim_sds *fault_any_sds(struct faults *f)
 
 struct sim_disk *fault_any_disk(struct faults *f)
 {
-	return fault_any_sds(f)->disk[sim_below(f->c->w, f->c->shape.disks)];
+	struct sim_sds *s = fault_any_sds(f);
+
+	return s->disk[sim_below(f->c->w, f->c->shape.disks)];
 }
 
 bool fault_has_rot(const struct faults *f)
@@ -217,9 +219,10 @@ static void wall_step(struct faults *f)
 {
 	struct sim_world *w = f->c->w;
 	int64_t most = (sim_chance(w, 500) ? 3600ll : 315360000ll) * 1000;
+	int64_t step_ms = (int64_t)sim_below(w, (uint64_t)(2 * most)) - most;
 
 	sim_mdm_wall_step(f->c->mdm, sim_chance(w, 300) ? -1 : (int)sim_below(w, SIM_MDMS),
-			  (int64_t)sim_below(w, (uint64_t)(2 * most)) - most);
+			  step_ms);
 }
 
 static void mdm_fault(struct faults *f, enum fault_kind kind)
@@ -227,10 +230,13 @@ static void mdm_fault(struct faults *f, enum fault_kind kind)
 	struct sim_world *w = f->c->w;
 
 	switch (kind) {
-	case FAULT_MDM_UNREACHABLE:
+	case FAULT_MDM_UNREACHABLE: {
+		bool break_now = sim_chance(w, 500);
+
 		sim_mdm_unreachable(f->c->mdm, w->now + 50 * SIM_MS + sim_below(w, 4 * SIM_S),
-				    sim_chance(w, 500));
+				    break_now);
 		break;
+	}
 	case FAULT_MDM_STALL:
 		sim_mdm_stall(f->c->mdm, w->now + 50 * SIM_MS + sim_below(w, 3 * SIM_S));
 		break;

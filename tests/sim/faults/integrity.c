@@ -102,8 +102,11 @@ void integrity_rot_after_crash(const struct integrity *t)
 	struct sim_sds *s = any_sds(t);
 
 	write_some(t);
-	if (sim_chance(w, 700))
-		crash(t, sim_chance(w, 500) ? s : NULL, sim_chance(w, 500));
+	if (sim_chance(w, 700)) {
+		bool power = sim_chance(w, 500);
+
+		crash(t, sim_chance(w, 500) ? s : NULL, power);
+	}
 	t->settle();
 	pass(t, WINDOW_NS);
 	crash(t, NULL, true);

@@ -44,12 +44,14 @@ static void draw_range(const struct handle *h, uint32_t most, uint64_t *ret_lba,
 		n = (uint32_t)sim_between(w, 64, SLOT_SECTORS);
 	if (n > most)
 		n = most;
-	if (load->c->shape.style == STYLE_PINNED && sim_chance(w, 850))
+	if (load->c->shape.style == STYLE_PINNED && sim_chance(w, 850)) {
 		lba = load->hot[volume][0] + sim_below(w, 12);
-	else if (load->c->shape.style != STYLE_WIDE && sim_chance(w, 700))
-		lba = load->hot[volume][sim_below(w, HOT_PLACES)] + sim_below(w, 96);
-	else
+	} else if (load->c->shape.style != STYLE_WIDE && sim_chance(w, 700)) {
+		lba = load->hot[volume][sim_below(w, HOT_PLACES)];
+		lba += sim_below(w, 96);
+	} else {
 		lba = sim_below(w, total);
+	}
 	if (kind >= 35 && kind < 80)
 		lba &= ~7ull;
 	if (lba + n > total)

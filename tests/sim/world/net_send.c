@@ -304,10 +304,13 @@ static void net_close(struct ash_conn *conn)
 	if (c->state == CLOSED)
 		return;
 	if (c->state != BROKEN) {
-		if (c->peer && !c->f->cut[c->from->index][c->to->index])
-			sim_send_fin(c->peer, sim_travel_ns(c, 0), sim_chance(c->f->w, 300));
-		else if (c->peer)
+		if (c->peer && !c->f->cut[c->from->index][c->to->index]) {
+			bool lost = sim_chance(c->f->w, 300);
+
+			sim_send_fin(c->peer, sim_travel_ns(c, 0), lost);
+		} else if (c->peer) {
 			sim_in(c->f->w, &c->peer->death_event, 1 + sim_below(c->f->w, 10 * SIM_S));
+		}
 	}
 	c->state = CLOSED;
 	sim_drop_packets(c);

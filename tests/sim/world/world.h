@@ -187,7 +187,10 @@ static inline bool sim_scheduled(const struct sim_event *event)
 /* Runs the earliest event; false when none is left or a check has failed. */
 bool sim_step(struct sim_world *w);
 
-/* Random numbers. sim_below(0) is 0. */
+/*
+ * Random numbers. sim_below(0) is 0. Never draw in two arguments of one call or two operands of one
+ * operator: their order of evaluation, and with it the trace, depends on the architecture.
+ */
 static inline uint64_t sim_rand(struct sim_world *w)
 {
 	return ash_prng_next(&w->rng);

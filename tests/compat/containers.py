@@ -38,7 +38,7 @@ def image(suite, packages):
     if packages:
         sh(f"""cp {' '.join(map(str, packages))} {root}/tmp; cp /etc/resolv.conf /etc/hosts {root}/etc
             chroot {root} sh -ec 'apt-get -qq update; apt-get -qq install -d --no-install-recommends /tmp/*.deb \\
-                ibverbs-providers rdma-core'
+                librdmacm1 ibverbs-providers rdma-core'
             rm {root}/tmp/*.deb""")
     return root
 

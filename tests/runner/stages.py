@@ -24,6 +24,7 @@ DATA_PATH = tuple(f"tests/system/{folder}" for folder in ("disks", "faults", "re
 GUESTS = ("tests/vm", "--ignore", "tests/vm/test_console.py", "--ignore", "tests/vm/test_kmod_build.py")  # ctest's
 KMOD_GUESTS = ("tests/vm/test_kmod.py", "tests/vm/test_kmod_kernels.py")
 RDMA_GUESTS = ("tests/vm/test_kmod_rdma.py", "tests/vm/test_rdma_user.py")
+ARM64_GUEST = "tests/vm/test_arm64.py"
 FAULT_GUESTS = ("tests/vm/test_kmod.py::test_faults", "tests/vm/test_kmod_rdma.py::test_one_guest[OneLink]",
                 "tests/vm/test_rdma_user.py::test_libashlar[faults]",
                 "tests/vm/test_targets.py::test_ext4_while_the_owner_fails")
@@ -180,7 +181,14 @@ def vm_rdma(steps):
 @stage("deep", packages=("integration", "initiators"))
 def vm_full(steps):
     """The remaining guest tests: initiators, Proxmox, os-brick, LUKS, the harness"""
-    steps.pytest(*GUESTS, *(f"--ignore={path}" for path in KMOD_GUESTS + RDMA_GUESTS), *OTHER_GUESTS, FULL_LIMIT)
+    elsewhere = (*KMOD_GUESTS, *RDMA_GUESTS, ARM64_GUEST)
+    steps.pytest(*GUESTS, *(f"--ignore={path}" for path in elsewhere), *OTHER_GUESTS, FULL_LIMIT)
+
+
+@stage("deep", packages=("arm64",))
+def arm64(steps):
+    """Cross-compiles for arm64; compares simulator traces, and runs clusters and the kernel client in a guest"""
+    steps.pytest(ARM64_GUEST, FULL_LIMIT)
 
 
 @stage("deep", sanitizer=True, release_build=False)

@@ -92,8 +92,8 @@ def link(first, second):
     first.link_host, second.link_host = 1, 2
 
 
-def build_initrd(modules, path, root="/"):
-    busybox = shutil.which("busybox")
+def build_initrd(modules, path, root="/", busybox="busybox"):
+    busybox = shutil.which(busybox)
     if not busybox:
         raise Refused("busybox is missing; run: deploy/packages/install vm")
     with tempfile.TemporaryDirectory() as top:
@@ -140,6 +140,7 @@ class Guest:
     def __init__(self, out, kernel=None, memory_mib=2048, cpus=2, disks=(), append="", counted=False):
         self.out = out
         self.root = "/"  # holds lib/modules
+        self.busybox = "busybox"
         self.find_kernel(kernel)
         self.memory_mib, self.cpus, self.disks, self.append = memory_mib, cpus, disks, append
         self.counted = counted
@@ -163,6 +164,10 @@ class Guest:
         """Files of what has to be loaded before the host's tree can be mounted, in this order."""
         return module_files(self.kernel, BASE_MODULES, self.root)
 
+    def shares(self):
+        return ["-virtfs", "local,path=/,mount_tag=hostroot,security_model=none,readonly=on,multidevs=remap",
+                "-virtfs", f"local,path={self.out},mount_tag=results,security_model=none,multidevs=remap"]
+
     def argv(self, initrd, disk_files):
         # On a busy host the timer is late while the kernel looks whether there is one: it need not look.
         line = ("console=ttyS0 panic=-1 loglevel=6 rdinit=/init net.ifnames=0 mitigations=off nokaslr no_timer_check "
@@ -175,8 +180,7 @@ class Guest:
                 "-serial", f"file:{self.console_path}", "-serial", "stdio", "-kernel", self.image, "-initrd", initrd,
                 "-append", line, "-device", "virtio-rng-pci",
                 "-netdev", "user,id=n0,restrict=on", "-device", "virtio-net-pci,netdev=n0,romfile=",
-                "-virtfs", "local,path=/,mount_tag=hostroot,security_model=none,readonly=on,multidevs=remap",
-                "-virtfs", f"local,path={self.out},mount_tag=results,security_model=none,multidevs=remap"]
+                *self.shares()]
         if self.link:
             argv += ["-netdev", f"socket,id=n1,fd={self.link.fileno()}",
                      "-device", f"virtio-net-pci,netdev=n1,romfile=,mac=02:00:00:80:00:{self.link_host:02x}"]
@@ -198,7 +202,7 @@ class Guest:
         """Boots the guest and yields its process, which is killed on leaving the block."""
         with tempfile.TemporaryDirectory(prefix="ashlar-vm-") as work:
             initrd = os.path.join(work, "initrd")
-            build_initrd(self.modules(), initrd, self.root)
+            build_initrd(self.modules(), initrd, self.root, self.busybox)
             files = []
             for i, size in enumerate(self.disks):
                 files.append(os.path.join(work, f"disk{i}"))

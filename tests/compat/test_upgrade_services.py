@@ -123,8 +123,9 @@ def test_caches_migration_and_reservation(cluster_of):
     with c.opened("moving") as disk:
         disk.pwrite(os.urandom(SIZE), 0)
     migration.add_pool(c.dev, "--replicas", "3", "--pgs", "32")
-    migration.start_slowly(c.dev, "moving", "pool2")
-    c.ashlar("volume", "migrate", "moving", "--pause")
+    with c.opened("moving") as disk, migration.reading(disk):
+        migration.start_slowly(c.dev, "moving", "pool2")
+        c.ashlar("volume", "migrate", "moving", "--pause")
     expected = write(c, "moving", c.old)
 
     # No replica is complete without its cache. One server returns with the release, so both builds recover a table.
@@ -137,8 +138,9 @@ def test_caches_migration_and_reservation(cluster_of):
     c.restart("mdm2", NEW)
     for leader in ("mdm2", "mdm1"):  # each release steers the migration, and the other applies its entries
         c.make_leader(leader)
-        c.ashlar("volume", "migrate", "moving", "--resume")
-        c.ashlar("volume", "migrate", "moving", "--pause")
+        with c.opened("moving") as disk, migration.reading(disk):
+            c.ashlar("volume", "migrate", "moving", "--resume")
+            c.ashlar("volume", "migrate", "moving", "--pause")
         assert read(c, "moving", NEW) == expected
         expected = write(c, "moving", NEW)
     for name in ("sdt1", "sdt2"):

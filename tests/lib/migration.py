@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A second pool for a dev cluster, and migrations to it."""
+import concurrent.futures
+import contextlib
 import pathlib
 import threading
 
@@ -38,30 +40,37 @@ def migrate(c, volume, pool):
 
 
 def start_slowly(c, volume, pool):
+    """Needs I/O on the volume, or `reading`, to stay slow."""
     set_pace(c, "favor-app", "--bandwidth", "2MiB")
     c.ashlar("volume", "migrate", volume, "--pool", pool)
     wait_until("some progress", 40, lambda: migrations(c)[0]["percent"] > 5)
 
 
-def start_and_pause(c, volume, pool, percent):
-    """Pauses the migration after `percent`. A reader keeps its pace limited, so that it cannot complete first."""
-    def read(disk):
-        while not paused.wait(0.02):
-            for chunk in range(32):
-                disk.pread(4096, chunk * MIB)
+@contextlib.contextmanager
+def reading(disk):
+    """Keeps a migration's pace limited: `favor-app` has no limit on idle devices."""
+    def read():
+        while not done.wait(0.02):
+            for offset in range(0, min(disk.get_size(), 32 * MIB), MIB):
+                disk.pread(4096, offset)
 
-    paused = threading.Event()
-    set_pace(c, "favor-app", "--bandwidth", "10MiB")
-    with attached(c, volume, "--read-only") as disk:
-        reader = threading.Thread(target=read, args=(disk,))
-        reader.start()
+    done = threading.Event()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        reader = pool.submit(read)
         try:
-            c.ashlar("volume", "migrate", volume, "--pool", pool)
-            wait_until(f"{percent}% of the data to move", 90, lambda: migrations(c)[0]["percent"] > percent, pause=0.1)
-            c.ashlar("volume", "migrate", volume, "--pause")
+            yield
         finally:
-            paused.set()
-            reader.join()
+            done.set()
+            reader.result()
+
+
+def start_and_pause(c, volume, pool, percent):
+    """Pauses the migration of an idle volume after `percent`."""
+    set_pace(c, "favor-app", "--bandwidth", "10MiB")
+    with attached(c, volume, "--read-only") as disk, reading(disk):
+        c.ashlar("volume", "migrate", volume, "--pool", pool)
+        wait_until(f"{percent}% of the data to move", 90, lambda: migrations(c)[0]["percent"] > percent, pause=0.1)
+        c.ashlar("volume", "migrate", volume, "--pause")
 
 
 def wait_moved(c, volume, pool, source):

@@ -91,9 +91,10 @@ def test_a_wait_follows_its_object_through_a_rename(make_cluster):
     create(c, "v", "32MiB")
     with attached(c, "v") as disk:
         disk.pwrite(b"v" * (32 << 20), 0)
-    migration.start_slowly(c, "v", "pool2")
-    migrate = waiting(c, "volume", "migrate", "v", "--cancel")
-    assert "cancelled" in migrate.stdout.readline()
+        with migration.reading(disk):
+            migration.start_slowly(c, "v", "pool2")
+            migrate = waiting(c, "volume", "migrate", "v", "--cancel")
+            assert "cancelled" in migrate.stdout.readline()
     c.ashlar("volume", "rename", "v", "w")
     migration.speed_up(c)
     assert "back in the source pool" in migrate.communicate()[0]

@@ -12,7 +12,7 @@ from lib import nvme_tcp as nvme
 from lib.clock import DAY, YEAR, FakeClock, restart_with_clock
 from lib.load import Load
 from lib.crc import crc32c
-from lib.migration import add_pool, grow, migrations, speed_up, start_slowly, wait_moved
+from lib.migration import add_pool, grow, migrations, reading, speed_up, start_slowly, wait_moved
 from lib.site import MIB, Site
 from lib.wait import wait_until
 
@@ -333,8 +333,9 @@ def test_backups_from_before_and_during_a_migration(make_cluster):
     s = Disaster(make_cluster)
     add_pool(s.c, "--pgs", "64")
     grow(s.c, "pool1", 128)
-    start_slowly(s.c, "v", "pool2")
-    s.ashlar("volume", "migrate", "v", "--pause")
+    with s.opened("v") as disk, reading(disk):
+        start_slowly(s.c, "v", "pool2")
+        s.ashlar("volume", "migrate", "v", "--pause")
     s.write()
     during = s.dir / "during"
     s.ashlar("mdm", "backup", str(during))

@@ -7,7 +7,7 @@ import pytest
 
 from lib.clock import YEAR, restart_with_clock
 from lib.load import Load
-from lib.migration import add_pool, grow, migrate, migrations, speed_up, start_slowly, wait_moved
+from lib.migration import add_pool, grow, migrate, migrations, speed_up, start_and_pause, start_slowly, wait_moved
 from lib.replication import reasons, write
 from lib.snapshots import MIB, assert_contents, attached, refused
 from lib.wait import wait_until
@@ -93,8 +93,7 @@ def test_other_volumes_cannot_take_the_space_of_a_migration(make_cluster, provis
     c.ashlar("volume", "create", "v", "--size", len(data), *provisioning)
     write(c, "v", (0, data[:48 * MIB] if provisioning else data))
     add_pool(c, "--pgs", "16", device_mib=256)
-    start_slowly(c, "v", "pool2")
-    c.ashlar("volume", "migrate", "v", "--pause")
+    start_and_pause(c, "v", "pool2", 5)
     fill(c, "pool2")
     c.ashlar("volume", "create", "late", "--size", "64MiB", "--pool", "pool1", "--thick")
     assert "needs 64" in refused(c, "volume", "migrate", "late", "--pool", "pool2")

@@ -210,9 +210,14 @@ struct ash_error ash_secret_file_read(const char *path, char *ret_text, size_t r
 
 	while (n > 0 && bytes < room && (n = read(fd, ret_text + bytes, room - bytes)) > 0)
 		bytes += (size_t)n;
-	if (n < 0 || fstat(fd, &st))
-		return ash_error_make(fd < 0 && access(path, F_OK) ? ASH_E_NOT_FOUND : ASH_E_DENIED,
-				      "cannot read %.300s: %s", path, strerror(errno));
+	if (n < 0 || fstat(fd, &st)) {
+		int why = errno;
+		/* The file may have been created since open(). One in a closed directory is missing. */
+		bool missing = fd < 0 && (why == ENOENT || access(path, F_OK));
+
+		return ash_error_make(missing ? ASH_E_NOT_FOUND : ASH_E_DENIED,
+				      "cannot read %.300s: %s", path, strerror(why));
+	}
 	if (bytes == room)
 		return ash_error_make(ASH_E_INVALID, "%.300s is longer than %zu bytes", path,
 				      room - 1);

@@ -2,6 +2,7 @@
 ashlar_unit_test(test_endpoint SOURCES test_endpoint.c LIBS ashlar_ctl)
 ashlar_unit_test(test_ipoib SOURCES test_ipoib.c LIBS ashlar_ctl)
 ashlar_unit_test(test_state_file SOURCES test_state_file.c LIBS ashlar_ctl)
+ashlar_unit_test(test_secret_file SOURCES test_secret_file.c LIBS ashlar_tls)
 ashlar_unit_test(test_memory SOURCES test_memory.c LIBS ashlar_ctl Threads::Threads)
 ashlar_unit_test(test_ctl SOURCES test_ctl.c LIBS ashlar_ctl)
 ashlar_unit_test(test_mgmt SOURCES test_mgmt.c mgmt_world.c LIBS ashlar_mgmt)

@@ -328,6 +328,34 @@ static bool part_from(struct repair *r, const struct mdm_rows *rows, uint32_t pg
 	return true;
 }
 
+/*
+ * A stale replica at a site that has its share is never resynced. While the other site is down it
+ * would stay in the row, and the ledger would count it as holding the PG's current data.
+ */
+static bool forget_stale_at_full_site(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+
+	if (!mdm_pool_is_stretched(r->pool) || !has_told(r, row))
+		return false;
+	for (const struct mdm_replica *c = row->replica; c < row->replica + row->replicas; c++) {
+		int site = mdm_pool_site_of(r->svc->st, r->pool, c->device);
+
+		if (c->state != ASH_REPLICA_ABSENT || !repair_usable(r, c->device) || site < 0 ||
+		    !plan_site_full(r, row, site, 0) || comes_back(r, row, c))
+			continue;
+		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, c->device);
+		return true;
+	}
+	return false;
+}
+
+static void restore_replicas(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	if (!forget_stale_at_full_site(r, rows, pg))
+		repair_build(r, rows, pg);
+}
+
 static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 {
 	const struct mdm_row *row = &rows->row[pg];
@@ -346,7 +374,7 @@ static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 	else if (!row->primary && row->last_count)
 		activate(r, rows, pg);
 	else if (row->primary && in_sync < required && !building)
-		repair_build(r, rows, pg);
+		restore_replicas(r, rows, pg);
 	else if (row->primary && in_sync < required)
 		rebuild_yield(r, rows, pg);
 }

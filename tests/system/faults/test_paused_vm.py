@@ -5,6 +5,7 @@ import copy
 import json
 import os
 import pathlib
+import signal
 import subprocess
 import time
 import uuid
@@ -51,8 +52,10 @@ def paused_and_cut_off(c, clock):
     c.control("pause", "sds1")
     since = time.monotonic()
     c.control("isolate", "sds1")
+    pid = c.pids()["sds1"]
     yield
     clock.set(since - time.monotonic())
+    os.kill(pid, signal.SIGCONT)  # at once, since any further delay counts against the SDS's leases
 
 
 def fill(handle, byte):
@@ -83,7 +86,6 @@ def test_a_shared_volume_is_never_stale(make_cluster, options):
     with paused_and_cut_off(c, clock):
         fill(writer, b"n")
         client.start_reads()
-    c.control("resume", "sds1")
     stale = poll(2, lambda: b"o" in client.results())
     assert stale == bool(options)
     c.control("rejoin", "sds1")

@@ -82,7 +82,8 @@ def test_another_pools_outage_blocks_no_move_or_takeover(start, tmp_path):
 
     refused = cluster.run("target", "move", "blocked", other_node(blocked))
     assert refused.returncode and 'pool "scratch" has unavailable PGs' in refused.stderr
-    wait_served(cluster, "blocked", blocked["owner"])
+    shown = cluster.ashlar("target", "show", "blocked")
+    assert (shown["owner"], shown["state"]) == (blocked["owner"], "blocked")
     cluster.ashlar("target", "move", "gold", other_node(gold))
     wait_served(cluster, "gold", other_node(gold))
     cluster.control("kill", other_node(gold))

@@ -267,5 +267,9 @@ int main(void)
 	};
 
 	signal(SIGPIPE, SIG_IGN);
+#ifdef __SANITIZE_THREAD__
+	/* libraft formats its unused traces into static buffers, and here three nodes share them. */
+	setenv("UV_THREADPOOL_SIZE", "1", 1);
+#endif
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -212,7 +212,7 @@ struct ash_error ash_secret_file_read(const char *path, char *ret_text, size_t r
 		bytes += (size_t)n;
 	if (n < 0 || fstat(fd, &st)) {
 		int why = errno;
-		/* The file may have been created since open(). One in a closed directory is missing. */
+		/* It may have appeared since open(). One in a closed directory is missing. */
 		bool missing = fd < 0 && (why == ENOENT || access(path, F_OK));
 
 		return ash_error_make(missing ? ASH_E_NOT_FOUND : ASH_E_DENIED,

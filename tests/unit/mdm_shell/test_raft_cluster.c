@@ -268,7 +268,7 @@ int main(void)
 
 	signal(SIGPIPE, SIG_IGN);
 #ifdef __SANITIZE_THREAD__
-	/* libraft formats its unused traces into static buffers, and here three nodes share them. */
+	/* libraft formats unused traces into static buffers, which the three nodes share. */
 	setenv("UV_THREADPOOL_SIZE", "1", 1);
 #endif
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -12,13 +12,14 @@ import pathlib
 import random
 import shutil
 import struct
+import types
 
 import nbd
 import pytest
 
 from lib import iscsi, nvme_tcp, vhost
 from lib.clock import DAY, restart_with_clock
-from lib.migration import POOLS, add_pool, migrations, set_pace, speed_up
+from lib.migration import POOLS, add_pool, migrations, reading, set_pace, speed_up
 from lib.replication import pair, sync, wait_group
 from lib.rot import places, rot
 from lib.snapshots import MIB, assert_contents, attached, refused
@@ -119,12 +120,16 @@ class Stack:
         self.rounds += 1
 
     def start_migrations(self):
-        """They stay paused until finish(), so that the fault meets them."""
+        """They stay paused until finish(), so that the fault meets them. Full, busy volumes move slowly."""
         set_pace(self.c, "favor-app", "--bandwidth", "1MiB")
-        for name in FRONT_ENDS:
-            self.c.ashlar("volume", "migrate", name, "--pool", "pool1")
-            wait_until(f"{name} to migrate", 20, lambda: all(m["state"] != "queued" for m in migrations(self.c)))
-            self.c.ashlar("volume", "migrate", name, "--pause")
+        for name, host in self.hosts.items():
+            self.data[name][:] = self.rng.randbytes(SIZE)
+            for at in range(0, SIZE, 65536):
+                host.write(at, bytes(self.data[name][at:at + 65536]))
+            with reading(types.SimpleNamespace(get_size=lambda: SIZE, pread=lambda n, at, h=host: h.read(at, n))):
+                self.c.ashlar("volume", "migrate", name, "--pool", "pool1")
+                wait_until(f"{name} to migrate", 20, lambda: all(m["state"] != "queued" for m in migrations(self.c)))
+                self.c.ashlar("volume", "migrate", name, "--pause")
 
     def finish(self):
         c = self.c

@@ -2,12 +2,14 @@
 // Forms that are built from the native API's OpenAPI document, and submit to that API.
 import { rest, restChange } from "./api";
 import * as field from "./fields";
-import { capitalize, count } from "./format";
-import { prompt, type Prompt } from "./forms";
+import { capitalize, count, exactBytes } from "./format";
+import { action, prompt, type Outcome, type Prompt } from "./forms";
+import type { Right } from "./model";
 
 const FEW_CHOICES = 4;
 
 export type Values = Record<string, unknown>;
+type Fields = Record<string, field.Field<unknown>>;
 
 export interface Schema {
   type: string | string[];
@@ -17,12 +19,14 @@ export interface Schema {
   maximum?: number;
   multipleOf?: number;
   pattern?: string;
+  format?: string;
   items?: Schema;
   properties?: Record<string, Schema>;
   required?: string[];
   "x-label"?: string;
   "x-unit"?: string;
   "x-default"?: unknown;
+  "x-refers-to"?: string;
   "x-only-with"?: string[];
   "x-power-of-two"?: boolean;
 }
@@ -36,9 +40,16 @@ export interface Style {
   input?: typeof field.number;
   per?: number;
   min?: number;
+  /** The labels of choices, or of "false" and "true" to choose between those. */
   choices?: Record<string, string>;
-  /** Replaces the whole field. */
+  /** What the console proposes for a new object. Unlike a default, it is sent. */
+  initial?: unknown;
+  /** Adds to the field that the document describes. */
+  wrap?: (input: field.Field<unknown>) => field.Field<unknown>;
+  /** Replaces the whole field. Ids may be numbers, and 0 for none. */
   field?: field.Field<unknown>;
+  /** Replaces it by several fields. */
+  parts?: { fields: Fields; value: (values: Values) => unknown };
 }
 
 export type Styles = Record<string, Style | undefined>;
@@ -54,13 +65,16 @@ const INPUTS: Record<string, typeof field.number | undefined> = {
 
 let schemas: Record<string, Schema> | undefined;
 
-export async function loadSchema(name: string) {
+export async function loadSchemas() {
   schemas ??= (await rest<{ components: { schemas: Record<string, Schema> } }>("openapi.json")).components.schemas;
-  return schemas[name] ?? field.fail(`The gateway does not describe ${name}`);
+  return schemas;
 }
 
+const loadSchema = async (name: string) =>
+  (await loadSchemas())[name] ?? field.fail(`The gateway does not describe ${name}`);
+
 const is = (schema: Schema, type: string) => [schema.type].flat().includes(type);
-const words = (name: string) => capitalize(name.replace(/[-_]/g, " "));
+const words = (name: string) => capitalize(name.replace(/_(ids?|bytes|seconds|percent|ms)$/, "").replace(/[-_]/g, " "));
 
 /** `initial` is the default, and `current` the present setting. */
 interface Start<T> {
@@ -69,7 +83,7 @@ interface Start<T> {
   current?: T;
 }
 
-function convert<T>(input: field.Field<T>, to: (value: T) => unknown): field.Field<unknown> {
+export function convert<T>(input: field.Field<T>, to: (value: T) => unknown): field.Field<unknown> {
   return {
     ...input,
     current: input.current && { value: to(input.current.value) },
@@ -105,7 +119,11 @@ function numberField(label: string, schema: Schema, start: Start<number>, style:
     max: max / per,
     zero: style.none ?? (nullable ? "None" : undefined),
   });
-  return convert(typed, (value) => Math.floor(Math.round(value * per) / step) * step || (nullable ? null : 0));
+  return convert(typed, (value) => {
+    // A rate such as 1 Gbit/s is rounded down, but a size is meant exactly.
+    if (schema["x-unit"] === "bytes" && value % step) field.fail(`Give a multiple of ${exactBytes(step)}`);
+    return Math.floor(Math.round(value * per) / step) * step || (nullable ? null : 0);
+  });
 }
 
 /** Of the strings that can be typed, only names have a pattern. */
@@ -115,6 +133,7 @@ function textField(label: string, schema: Schema, start: Start<string>, style: S
   const nullable = is(schema, "null");
   const empty = style.none ?? (nullable ? "None" : undefined);
   const choices = schema.enum?.filter((value) => value !== null);
+  if (schema.format === "uuid") return field.guid(label, start.hint);
   if (!choices)
     return convert(field.text(label, { ...start, empty }, checker(schema)), (text) => text || (nullable ? null : ""));
   return field.choice(
@@ -124,22 +143,47 @@ function textField(label: string, schema: Schema, start: Start<string>, style: S
   );
 }
 
-/** `current` is undefined if there is no present setting. */
-function fieldOf(name: string, schema: Schema, current: unknown, style: Style = {}): field.Field<unknown> {
+function booleanField(label: string, start: Start<boolean>, { choices }: Style) {
+  if (!choices) return field.checkbox(label, start);
+  return field.choice(
+    label,
+    Object.entries(choices).map(([value, shown]): field.Option<boolean> => [value === "true", shown]),
+    start,
+  );
+}
+
+function readItem(schema: Schema | undefined, text: string) {
+  if (!schema || !is(schema, "integer")) return (checker(schema)?.(text), text);
+  const { minimum = 0, maximum = Infinity } = schema;
+  return /^\d+$/.test(text) && Number(text) >= minimum && Number(text) <= maximum
+    ? Number(text)
+    : field.fail(`Give whole numbers from ${count(minimum)} to ${count(maximum)}, separated by commas`);
+}
+
+function describedField(name: string, schema: Schema, current: unknown, style: Style): field.Field<unknown> {
   const label = style.label ?? schema["x-label"] ?? words(name);
   const start = <T>(none: T): Start<T> => ({
-    hint: schema.description && `${schema.description}.`,
-    initial: schema["x-default"] as T | undefined,
+    // Further sentences concern the API alone.
+    hint: schema.description && `${schema.description.split(". ")[0]}.`,
+    initial: (style.initial ?? schema["x-default"]) as T | undefined,
     current: current === null ? none : (current as T | undefined),
   });
-  if (style.field) return style.field;
-  if (is(schema, "boolean")) return field.checkbox(label, start(false));
+  if (is(schema, "boolean")) return booleanField(label, start(false), style);
   if (is(schema, "integer")) return numberField(label, schema, start(0), style);
   if (!is(schema, "array")) return textField(label, schema, start(""), style);
-  return field.list(`${label}, separated by commas`, (item) => (checker(schema.items)?.(item), item), {
-    ...start<string[]>([]),
-    empty: style.none ?? "None",
+  return field.list(`${label}, separated by commas`, (item) => readItem(schema.items, item), {
+    ...start<(string | number)[]>([]),
+    empty: style.none,
   });
+}
+
+const idOf = (id: unknown): unknown => (Array.isArray(id) ? id.map(idOf) : id ? String(Number(id)) : null);
+
+/** `current` is undefined if there is no present setting. */
+function fieldOf(name: string, schema: Schema, current: unknown, style: Style = {}): field.Field<unknown> {
+  if (style.field) return (schema.items ?? schema)["x-refers-to"] ? convert(style.field, idOf) : style.field;
+  const input = describedField(name, schema, current, style);
+  return style.wrap?.(input) ?? input;
 }
 
 /** The fields of an object's members, some of which apply only with certain values of its first choice. */
@@ -153,72 +197,120 @@ function memberFields(schema: Schema, current: Values | undefined, styles: Style
   });
 }
 
-/** The fields of some attributes, and a function that turns their values into a request body. */
-function formOf(schema: Schema, names: string[], object: Values | undefined, styles: Styles) {
-  const attributes = names.map((name) => {
-    const attribute = schema.properties?.[name] ?? field.fail(`The gateway does not know the attribute ${name}`);
-    const prefix = names.length > 1 ? `${name}.` : "";
-    const fields = attribute.properties
-      ? memberFields(attribute, object?.[name] as Values | undefined, styles, prefix)
-      : [[name, fieldOf(name, attribute, object?.[name], styles[name])] as const];
-    return { name, fields, prefix, whole: !!attribute.properties, required: !!schema.required?.includes(name) };
-  });
-  const body = (values: Values, changed: Values) =>
-    Object.fromEntries(
-      attributes
-        .filter(({ fields, required }) => required || fields.some(([key]) => key in changed))
-        .map(({ name, fields, prefix, whole }) => [
-          name,
-          whole ? Object.fromEntries(fields.map(([key]) => [key.slice(prefix.length), values[key]])) : values[name],
-        ]),
-    );
-  return { fields: Object.fromEntries(attributes.flatMap(({ fields }) => fields)), body };
+/** What an empty field means, if it may be empty. */
+function noneOf(schema: Schema, required: boolean, creates: boolean) {
+  if (is(schema, "array")) return required ? undefined : "None";
+  return creates && !required && !is(schema, "null") && schema["x-default"] === undefined ? "Automatic" : undefined;
 }
 
-/** `noun` is like "Pool", and `plural` like "pools". */
+/** The fields of one attribute, and a function that turns their values into its own. */
+function inputOf(name: string, schema: Schema, object: Values | undefined, styles: Styles, prefix: string) {
+  const attribute = schema.properties?.[name] ?? field.fail(`The gateway does not know the attribute ${name}`);
+  const required = !!schema.required?.includes(name);
+  const style = { none: noneOf(attribute, required, !object), ...styles[name] };
+  const always = required || (!object && style.initial !== undefined);
+  if (style.parts) return { name, always, ...style.parts };
+  if (!attribute.properties) {
+    const fields = { [name]: fieldOf(name, attribute, object?.[name], style) };
+    return { name, always, fields, value: (values: Values) => values[name] };
+  }
+  const fields = Object.fromEntries(memberFields(attribute, object?.[name] as Values | undefined, styles, prefix));
+  const value = (values: Values) =>
+    Object.fromEntries(Object.keys(fields).map((key) => [key.slice(prefix.length), values[key]]));
+  return { name, always, fields, value };
+}
+
 export interface Resource {
+  /** As in the names of its schemas, such as "FaultSet". */
   noun: string;
+  /** As in its path, such as "fault-sets". */
   plural: string;
-  styles: Styles;
-}
-
-interface Dialog {
-  title: string;
-  text?: string;
   styles?: Styles;
+  /** The attributes that a creation form leaves to the dialogs of the new object. */
+  later?: string[];
+  /** The attributes of each of its dialogs. All others are in its general settings. */
+  dialogs: Record<string, string[]>;
 }
 
-/** Sends only what differs from the defaults, so that the MDM chooses those. Then opens the new object's page. */
-export async function creation({ noun, plural, styles }: Resource, names: string[], dialog: Dialog): Promise<Prompt> {
-  const schema = await loadSchema(`${noun}CreateRequest`);
-  const { fields, body } = formOf(schema, names, undefined, { ...styles, ...dialog.styles });
+interface Dialog extends Pick<Prompt, "title" | "text" | "danger"> {
+  verb?: string;
+  styles?: Styles;
+  /** Fields that are no attributes. They come last. */
+  more?: Fields;
+  /** Replaces the request. `body` has the attributes to send; the others have all fields, as for a prompt. */
+  send?: (body: Values, values: Values, changed: Values) => Promise<Outcome>;
+}
+
+function formOf(
+  resource: Resource,
+  schema: Schema,
+  names: string[],
+  object: Values | undefined,
+  dialog: Dialog & Required<Pick<Dialog, "verb" | "send">>,
+) {
+  const styles = { ...resource.styles };
+  for (const [name, style] of Object.entries(dialog.styles ?? {})) styles[name] = { ...styles[name], ...style };
+  const inputs = names.map((name) => inputOf(name, schema, object, styles, names.length > 1 ? `${name}.` : ""));
   return prompt({
     ...dialog,
-    verb: "Create",
-    fields,
-    submit: async (values, changed) => {
-      const { id, note } = await restChange("POST", plural, body(values, changed));
-      location.hash = `${plural}/${id}`;
-      return { note };
+    edits: !!object,
+    fields: { ...Object.fromEntries(inputs.flatMap(({ fields }) => Object.entries(fields))), ...dialog.more },
+    submit: (values, changed) => {
+      const given = inputs.filter(({ fields, always }) => always || Object.keys(fields).some((key) => key in changed));
+      return dialog.send(Object.fromEntries(given.map(({ name, value }) => [name, value(values)])), values, changed);
     },
   });
 }
 
-/** Edits the attributes that `select` accepts. `current` replaces values that the API reports. */
-export async function editor(
-  { noun, plural, styles }: Resource,
-  id: number,
-  select: (name: string) => boolean,
-  dialog: Dialog & { current?: Values },
+export const create = ({ plural }: Resource, body: Values) => restChange("POST", plural, body);
+export const update = ({ plural }: Resource, id: number, body: Values) => restChange("PATCH", `${plural}/${id}`, body);
+
+/** Sends only what differs from the defaults, so that the MDM chooses those. The page supplies `fixed`. */
+export async function creation(
+  resource: Resource,
+  { fixed = {}, send = (body) => create(resource, body), ...dialog }: Dialog & { fixed?: Values },
 ): Promise<Prompt> {
-  const [schema, object] = await Promise.all([loadSchema(`${noun}UpdateRequest`), rest<Values>(`${plural}/${id}`)]);
-  const names = Object.keys(schema.properties ?? {}).filter(select);
-  const { fields, body } = formOf(schema, names, { ...object, ...dialog.current }, { ...styles, ...dialog.styles });
-  return prompt({
+  const schema = await loadSchema(`${resource.noun}CreateRequest`);
+  const names = Object.keys(schema.properties ?? {}).filter(
+    (name) => !(name in fixed) && !resource.later?.includes(name),
+  );
+  return formOf(resource, schema, names, undefined, {
+    verb: "Create",
     ...dialog,
-    verb: "Save",
-    edits: true,
-    fields,
-    submit: (values, changed) => restChange("PATCH", `${plural}/${id}`, body(values, changed)),
+    send: (body, ...fields) => send({ ...fixed, ...body }, ...fields),
   });
 }
+
+/** Edits the attributes that `names` lists. `current` replaces values that the API reports. */
+export async function editor(
+  resource: Resource,
+  id: number,
+  names: string[],
+  dialog: Dialog & { current?: Values },
+): Promise<Prompt> {
+  const [schema, object] = await Promise.all([
+    loadSchema(`${resource.noun}UpdateRequest`),
+    rest<Values>(`${resource.plural}/${id}`),
+  ]);
+  return formOf(
+    resource,
+    schema,
+    names,
+    { ...object, ...dialog.current },
+    { verb: "Save", send: (body) => update(resource, id, body), ...dialog },
+  );
+}
+
+function otherAttributes({ noun, dialogs }: Resource, loaded = schemas) {
+  const claimed = Object.values(dialogs).flat();
+  return Object.keys(loaded?.[`${noun}UpdateRequest`]?.properties ?? {}).filter((name) => !claimed.includes(name));
+}
+
+/** Edits the attributes that none of the resource's other dialogs has. */
+export const settings = async (resource: Resource, id: number, dialog: Parameters<typeof editor>[3]) =>
+  editor(resource, id, otherAttributes(resource, await loadSchemas()), dialog);
+
+/** Offers those settings if there are any, so that a new attribute needs no code in the console. */
+export const settingsAction = (resource: Resource, right: Right, { id, name }: { id: number; name: string }) =>
+  otherAttributes(resource).length > 0 &&
+  action("Settings", right, () => settings(resource, id, { title: `Settings of ${name}` }));

@@ -159,7 +159,7 @@ function remote<T>(kind: string, label: string, options: Common<string>, more?: 
 
 export const address = (label: string, port: number, hint?: string) =>
   remote<string>("address", label, { hint }, { port });
-export const guid = (label: string, hint: string) => remote<string>("guid", label, { hint });
+export const guid = (label: string, hint?: string) => remote<string>("guid", label, { hint });
 export const zone = (label: string, initial: string) =>
   remote<{ zone: string; zone_rule: string }>("zone", label, { initial });
 

@@ -3,6 +3,7 @@ import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Banner, QuorumAdvice } from "./alerts";
 import { post, usePoll } from "./api";
+import { loadSchemas } from "./attributes";
 import * as field from "./fields";
 import { ask, Dialog, Form, prompt } from "./forms";
 import { ClusterContext, isOpen, loadCluster, may, type Cluster } from "./model";
@@ -36,6 +37,7 @@ const PAGES = Object.entries({
   Audit,
 });
 const HEALTH = { HEALTH_OK: "healthy", HEALTH_DEGRADED: "degraded", HEALTH_FAILED: "failed" };
+const SCHEMA_RETRY_MS = 10_000;
 const MANY_VOLUMES = 1000;
 
 const brand = () => (
@@ -92,6 +94,7 @@ function useRoute() {
 function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
   const [route, id] = useRoute();
   const [menu, setMenu] = useState(false);
+  usePoll("schemas", SCHEMA_RETRY_MS, loadSchemas);
   const pages = PAGES.filter(([name]) => name !== "Audit" || (may(cluster, "users") && !isOpen(cluster)));
   const [title, Page] = pages.find(([name]) => name.toLowerCase() === route) ?? PAGES[0]!;
   const health = error ? "unknown" : cluster.outage ? "no quorum" : HEALTH[cluster.status.health];

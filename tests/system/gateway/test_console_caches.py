@@ -61,7 +61,7 @@ def test_a_failed_ssd_is_one_alert_whose_actions_restore_its_disks(make_cluster)
         restart_after(c, lambda: os.rename(ssd, renamed))
         expect_alert(ssd, "If it is lost, give it up")
         assert page.inspect("failed-ssd") == []
-        page.do("New path", new_path=renamed)
+        page.do("New path", path=renamed)
         page.shows("Healthy", 90)
 
         restart_after(c, lambda: damage_table(renamed))

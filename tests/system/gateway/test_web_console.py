@@ -60,21 +60,21 @@ def test_fields_follow_the_cli(make_cluster, page):
     page.do("Edit settings", undelete_retention_seconds="7d", overprovision="100", rebuild_grace_ms="120")
     assert cluster.ashlar("pool", "show", "pool1")["rebuild_grace_seconds"] == 120
     page.go("Volumes", "Create volume")
-    page.fill(name="my vol", size="1,5" + ENTER)
+    page.fill(name="my vol", size_bytes="1,5" + ENTER)
     page.shows("contains a comma")
     page.shows("Use 1 to 63 characters")
     assert page.inspect("dialog") == []
     name = "v" * 63
-    page.fill(name=name + " ", size="2TB")
+    page.fill(name=name + " ", size_bytes="2TB")
     page.shows("2 TiB")
     page.confirm()
     assert cluster.ashlar("volume", "show", name)["size_bytes"] == 2 << 40
     page.press(name)
     page.do("Rename", name="db")
-    page.do("Resize", size="+1G")
+    page.do("Resize", size_bytes="+1G")
     cluster.ashlar("volume", "map", "db", "--sdc", "sdc1", "--iops-per-gib", "3000", "--bandwidth-limit", "100Mbit")
     page.go("Snapshots")
-    page.do("Create policy", name="nightly", interval_s="1d", at="02:00", zone="UTC")
+    page.do("Create policy", name="nightly", every_seconds="1d", at="02:00", zone="UTC")
     assert Api(cluster).all("SnapshotPolicy")[0]["cadenceInSec"] == DAY
 
     before = changes(cluster)
@@ -126,7 +126,7 @@ def test_mappings_groups_and_policies(make_cluster, page):
     page.press("Map to client")
     page.find("//dialog//button[@type='submit']").send_keys(ENTER)
     page.shows("Choose one")
-    page.fill(sdc="sdc1")
+    page.fill(sdc_id="sdc1")
     page.confirm()
     page.shows("Read-write, no limits")
     page.press("Map to client")
@@ -162,10 +162,10 @@ def test_mappings_groups_and_policies(make_cluster, page):
         return [only[key] for key in keys]
     page.go("Snapshots")
     page.press("Create policy")
-    page.fill(name="often", interval_s="1", at="monthly 02:00", keep="3" + ENTER)
+    page.fill(name="often", every_seconds="1", at="monthly 02:00", keep="3" + ENTER)
     page.shows("needs a unit")
     page.shows("Give a time of day")
-    page.fill(interval_s="1s", at="")
+    page.fill(every_seconds="1s", at="")
     page.confirm()
     page.go("Volumes", "log")
     page.do("Add to policy")
@@ -174,7 +174,7 @@ def test_mappings_groups_and_policies(make_cluster, page):
     page.do("Pause: often")
     page.shows("Paused")
     page.press("Edit: often")
-    page.fill(interval_s="hourly", keep="1" + ENTER)
+    page.fill(every_seconds="hourly", keep="1" + ENTER)
     page.shows("snapshots for good")
     assert policy("cadenceInSec", "numOfRetainedSnapshotsPerLevel") == [1, [3]]
     page.fill(expire=True)
@@ -241,11 +241,11 @@ def test_fail_over_a_replication_group(make_cluster, page):
     visit(main)
     page.do("Add peer", name="dr", token=token)
     page.shows("Connected", 20)
-    page.do("Edit: dr", bytes_per_s="1Gbit", remote_control=True)
+    page.do("Edit: dr", bandwidth_limit_bytes_per_s="1Gbit", remote_control=True)
     assert main.ashlar("peer", "list")["peers"][0]["remote_control"]
     page.shows("up to 119.2 MiB/s")
     page.press("Create group")
-    page.fill(name="erp", volumes=["db"], rpo_s="1h")
+    page.fill(name="erp", members=["db"], rpo_seconds="1h")
     assert page.inspect("replication-group") == []
     page.confirm()
     page.press("erp")
@@ -256,7 +256,7 @@ def test_fail_over_a_replication_group(make_cluster, page):
     page.wait("a new point", lambda: page.all("//*[@aria-label='Recovery points']//strong[.!='Point 1']"), 30)
     page.do("Verify")
     page.shows("compared, no difference", 30)
-    page.do("Edit", verify_interval_s="")
+    page.do("Edit", verify_interval_seconds="")
     page.shows("On request only")
 
     replication.write(main, "db", (0, b"last" * MIB))
@@ -436,7 +436,7 @@ def test_add_a_server(make_cluster, page):
     page.go("Servers")
     page.do("Add fault set", name="rack9")
     page.shows("Fault set rack9")
-    token = page.secret("Add server", name="sds9", control_address=f"127.0.0.1:{port}", fault_set="rack9")
+    token = page.secret("Add server", name="sds9", address=f"127.0.0.1:{port}", fault_set_id="rack9")
     disk = new_disk(cluster, "sds9/disk.img")
     token_file = pathlib.Path(cluster.dir, "sds9/join-token")
     token_file.touch(mode=0o600)
@@ -462,7 +462,7 @@ def test_caches_pools_and_mdms(make_cluster, page):
     page.do("Add cache", path=ssd, mode="Write-back")
     page.shows("Write-back cache of sds1-d1")
     page.shows("Active")
-    page.do("RAM cache", ram_bytes="16M")
+    page.do("RAM cache", ram_cache_bytes="16M")
     page.shows("RAM, 16 MiB")
     page.do(f"Mode: {ssd}", mode="Read")
     page.shows("Read cache of sds1-d1")
@@ -539,7 +539,7 @@ def test_rotation_failover_wrong_clocks_and_a_full_pool(make_cluster, page):
 
     def create(name):
         page.go("Volumes")
-        page.do("Create volume", name=name, size="8M")
+        page.do("Create volume", name=name, size_bytes="8M")
         assert Api(cluster).volume(f"{name}-api", volumeSizeInKb=None, exactSizeInKb=1024)
         page.shows(f"{name}-api")
     cluster.ashlar("pool", "set", "pool1", "--rebuild-grace", "1h")

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: MIT
 // Recovery from a failed write-back cache.
 import { command } from "../api";
+import { editor } from "../attributes";
 import { lacksCache, type CacheFailure } from "../cache-failures";
 import * as field from "../fields";
 import { listed } from "../format";
 import { action, prompt } from "../forms";
 import { byId, loadCluster, type Cluster } from "../model";
 import type * as pb from "../proto";
+import { CACHE } from "../resources";
 import { addAndWait } from "./disk-prompts";
 
 const namesOf = (disks: pb.Device[]) => listed(disks.map(({ name }) => name));
 
 const locateSsd = ({ sds, cache }: CacheFailure) =>
-  prompt({
+  editor(CACHE, cache.id, CACHE.dialogs.path, {
     title: `New path of the SSD ${cache.path}`,
-    verb: "Save",
     text: "The server checks that it is the same SSD, and reopens its disks within a minute.",
-    fields: { new_path: field.path(`Path on ${sds.name}`) },
-    submit: (values) => command({ cache_set: { sds: sds.id, id: cache.id, ...values } }),
+    styles: { path: { label: `Path on ${sds.name}` } },
   });
 
 /** Skips what an earlier attempt has done. The MDM refuses a disk with the only current replica of a PG. */

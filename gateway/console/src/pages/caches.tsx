@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: MIT
 import { command } from "../api";
+import { creation, editor, settingsAction } from "../attributes";
 import { cacheFailure } from "../cache-failures";
 import * as field from "../fields";
 import { bytes, plural } from "../format";
 import { action, Actions, prompt } from "../forms";
 import { deviceStats, type Cluster } from "../model";
 import type * as pb from "../proto";
+import { CACHE, SDS } from "../resources";
 import { Alert, Badge, Card, Item, Links } from "../widgets";
 import { recoveryActions } from "./cache-prompts";
 import { labelOf } from "./common-prompts";
@@ -14,7 +16,6 @@ const MODES: field.Option<pb.CacheMode>[] = [
   ["CACHE_READ", "Read"],
   ["CACHE_WRITE_BACK", "Write-back"],
 ];
-const MODE_HINT = "Losing a read cache costs only speed. Losing a write-back cache fails its disks, which are rebuilt.";
 
 export function cacheSummary(all: (pb.CacheStats | null | undefined)[]) {
   const sum = (key: keyof pb.CacheStats) => all.reduce((total, stats) => total + Number(stats?.[key] ?? 0), 0);
@@ -29,31 +30,23 @@ export function cacheSummary(all: (pb.CacheStats | null | undefined)[]) {
 }
 
 const addCache = (sds: pb.Sds, disks: pb.Device[]) =>
-  prompt({
+  creation(CACHE, {
     title: `Add an SSD cache to ${sds.name}`,
     verb: "Add cache",
     text: "The SSD is formatted and split evenly among its disks.",
-    fields: {
-      path: field.path("Path of the SSD"),
-      mode: field.choice("Mode", MODES, { hint: MODE_HINT }),
-      devices: field.list(
-        "Disks, separated by commas",
-        (name) => disks.find((disk) => disk.name === name)?.id ?? field.fail(`${sds.name} has no disk "${name}"`),
-        { empty: "All hard disks without a cache" },
-      ),
-      force: field.checkbox("Overwrite an existing file system or other signature"),
+    fixed: { sds_id: String(sds.id) },
+    styles: {
+      device_ids: {
+        field: field.list(
+          "Disks, separated by commas",
+          (name) => disks.find((disk) => disk.name === name)?.id ?? field.fail(`${sds.name} has no disk "${name}"`),
+          { empty: "All hard disks without a cache" },
+        ),
+      },
     },
-    submit: (values) => command({ cache_add: { sds: sds.id, ...values } }),
   });
 
-const setMode = (sds: pb.Sds, { id, path, mode }: pb.Cache) =>
-  prompt({
-    title: `Mode of ${path}`,
-    verb: "Save",
-    edits: true,
-    fields: { mode: field.choice("Mode", MODES, { current: mode, hint: MODE_HINT }) },
-    submit: (values) => command({ cache_set: { sds: sds.id, id, ...values } }),
-  });
+const setMode = ({ id, path }: pb.Cache) => editor(CACHE, id, CACHE.dialogs.mode, { title: `Mode of ${path}` });
 
 const removeCache = (sds: pb.Sds, { id, path }: pb.Cache) =>
   prompt({
@@ -67,14 +60,7 @@ const removeCache = (sds: pb.Sds, { id, path }: pb.Cache) =>
     submit: (values) => command({ cache_remove: { sds: sds.id, id, ...values } }),
   });
 
-const setRam = (sds: pb.Sds) =>
-  prompt({
-    title: `RAM read cache of ${sds.name}`,
-    verb: "Save",
-    edits: true,
-    fields: { ram_bytes: field.size("Size", { current: sds.ram_cache_bytes, zero: "Off", min: 2 ** 20 }) },
-    submit: (values) => command({ cache_set: { sds: sds.id, has_ram: true, ...values } }),
-  });
+const setRam = ({ id, name }: pb.Sds) => editor(SDS, id, SDS.dialogs.ram, { title: `RAM read cache of ${name}` });
 
 function stateOf(cache: pb.Cache, disks: pb.Device[]) {
   const has = (state: pb.CacheState) => disks.some((disk) => disk.cache?.state === state);
@@ -102,7 +88,8 @@ export function Caches({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
         const ids = served.map(({ id }) => id);
         const list = [
           ...recoveryActions(cluster, cacheFailure(cluster, cache.id)),
-          cache.mode !== "CACHE_OFF" && action("Mode", "backend", () => setMode(sds, cache)),
+          cache.mode !== "CACHE_OFF" && action("Mode", "backend", () => setMode(cache)),
+          settingsAction(CACHE, "backend", { id: cache.id, name: cache.path }),
           action("Remove", "backend", () => removeCache(sds, cache)),
         ];
         return (

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
-import { command } from "../api";
-import * as field from "../fields";
+import { create, creation, settingsAction } from "../attributes";
 import { guid } from "../format";
-import { action, Actions, prompt } from "../forms";
+import { action, Actions } from "../forms";
 import { byId, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
+import { SDC } from "../resources";
 import { badge, factsOf, ioColumns, link, Table, type Column } from "../table";
 import { Back, Card, Facts, Link } from "../widgets";
 import { remove, rename } from "./common-prompts";
@@ -19,17 +19,12 @@ function stateOf(cluster: Cluster, sdc: pb.Sdc) {
 }
 
 const addClient = (cluster: Cluster) =>
-  prompt({
+  creation(SDC, {
     title: "Add a client",
     verb: "Add client",
-    fields: {
-      name: field.name(),
-      guid: field.guid("GUID", "The client prints it at startup."),
-      address: field.text("Location", { empty: "Optional; for display only" }),
-    },
-    submit: async (values) => {
-      await command({ sdc_add: { ...values, guid: values.guid.replaceAll("-", "") } });
-      return await enrolment(cluster, "sdc", values.name);
+    send: async (body) => {
+      await create(SDC, body);
+      return await enrolment(cluster, "sdc", body.name as string);
     },
   });
 
@@ -42,7 +37,8 @@ const facts = (cluster: Cluster): Column<pb.Sdc>[] => [
 function Details({ cluster, sdc }: { cluster: Cluster; sdc: pb.Sdc }) {
   const mappings = cluster.map.mappings.filter((mapping) => mapping.sdc === sdc.id);
   const actions = [
-    action("Rename", "frontend", () => rename("KIND_SDC", sdc)),
+    action("Rename", "frontend", () => rename(SDC, sdc)),
+    settingsAction(SDC, "frontend", sdc),
     action("Remove", "frontend", () => remove("KIND_SDC", sdc, "The client loses its access to the cluster."), {
       blocked: mappings.length ? "Unmap its volumes first" : undefined,
     }),

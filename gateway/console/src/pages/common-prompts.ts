@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 import { command, type Draft } from "../api";
+import { editor, type Resource } from "../attributes";
 import * as field from "../fields";
 import { prompt } from "../forms";
 import { isSnapshot, poolLabel, type Cluster, type Named } from "../model";
@@ -8,14 +9,8 @@ import type * as pb from "../proto";
 export const confirm = (title: string, verb: string, text: string, body: Draft<pb.Command>, danger = false) =>
   prompt({ title, verb, text, danger, submit: () => command(body) });
 
-export const rename = (kind: pb.Kind, { id, name }: Named) =>
-  prompt({
-    title: `Rename ${name}`,
-    verb: "Rename",
-    edits: true,
-    fields: { name: field.name("Name", { current: name }) },
-    submit: (values) => command({ rename: { kind, id, ...values } }),
-  });
+export const rename = (resource: Resource, { id, name }: Named) =>
+  editor(resource, id, ["name"], { title: `Rename ${name}`, verb: "Rename", current: { name } });
 
 export const remove = (kind: pb.Kind, { id, name }: Named, text: string) =>
   confirm(`Remove ${name}?`, "Remove", text, { remove: { kind, id } }, true);
@@ -39,19 +34,15 @@ export const cancelRemoval = (kind: pb.Kind, { id, name }: Named) =>
     leave: { kind, id, stay: true },
   });
 
-export const setSite = (kind: pb.Kind, { id, name, site }: Named & { site: string }) =>
-  prompt({
-    title: `Site of ${name}`,
-    verb: "Save",
-    edits: true,
-    fields: { site: field.name("Site", { current: site, empty: "None" }) },
-    submit: (values) => command({ site: { kind, id, ...values } }),
-  });
+export const setSite = (resource: Resource, { id, name }: Named) =>
+  editor(resource, id, ["site"], { title: `Site of ${name}` });
 
 export const poolOptions = (cluster: Cluster, pools = cluster.map.pools) =>
   pools.map((pool): field.Option<number> => [pool.id, poolLabel(cluster, pool)]);
 
-export const domainChoice = (cluster: Cluster) => field.choice("Protection domain", field.named(cluster.map.domains));
+export const domainChoice = (cluster: Cluster) => ({
+  field: field.choice("Protection domain", field.named(cluster.map.domains)),
+});
 
 /** Snapshots come last, since they are rarely meant. */
 export const volumePicker = (cluster: Cluster, offered: (volume: pb.Volume) => boolean = () => true) =>

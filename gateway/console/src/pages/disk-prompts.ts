@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: MIT
 import { command, query, type Draft } from "../api";
+import { create, creation, editor } from "../attributes";
 import * as field from "../fields";
 import { prompt } from "../forms";
 import { byId, loadCluster, nameOf, type Cluster } from "../model";
 import type * as pb from "../proto";
-import { confirm, MEDIA, poolOptions } from "./common-prompts";
+import { DEVICE } from "../resources";
+import { confirm, poolOptions } from "./common-prompts";
 
 const FORMAT_WAIT_MS = 45_000;
 const POLL_MS = 300;
-
-const overwrite = () => field.checkbox("Overwrite an existing file system or other signature");
-const pathField = (label: string) => field.path(label, { hint: "Prefer a stable path under /dev/disk/by-id." });
 
 async function whyFailed(device: pb.Device) {
   const events = (await query({ query: { what: "events" } })).query?.events ?? [];
@@ -21,8 +20,7 @@ async function whyFailed(device: pb.Device) {
 }
 
 /** The server formats the disk after the MDM has answered. Returns a note if that has not happened yet. */
-export async function addAndWait(cluster: Cluster, device_add: Draft<pb.CmdDeviceAdd>) {
-  const { id, note } = await command({ device_add });
+async function awaitFormat(cluster: Cluster, id: number, note = "") {
   for (const end = Date.now() + FORMAT_WAIT_MS; !note && Date.now() < end;) {
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     cluster = await loadCluster(cluster).catch(() => cluster);
@@ -37,22 +35,30 @@ export async function addAndWait(cluster: Cluster, device_add: Draft<pb.CmdDevic
   return note || "Its server has not formatted the disk yet";
 }
 
+export async function addAndWait(cluster: Cluster, device_add: Draft<pb.CmdDeviceAdd>) {
+  const { id, note } = await command({ device_add });
+  return await awaitFormat(cluster, id, note);
+}
+
 export const addDisk = (cluster: Cluster, sds?: pb.Sds) =>
-  prompt({
+  creation(DEVICE, {
     title: sds ? `Add a disk to ${sds.name}` : "Add a disk",
     verb: "Add disk",
-    text: "The disk is formatted and its contents are lost. Data is then rebalanced onto it.",
-    fields: {
-      sds: field.pick("Server", field.named(sds ? [sds] : cluster.map.sdss)),
-      pool: field.pick("Storage pool", poolOptions(cluster), {
-        offered: (id, texts) =>
-          byId(cluster.map.pools, id)?.domain === byId(cluster.map.sdss, Number(texts.sds))?.domain,
-      }),
-      path: pathField("Path on the server"),
-      name: field.name("Name", { empty: "Automatic" }),
-      force: overwrite(),
+    text: `The disk is formatted and its contents are lost. Data is then rebalanced onto it. Prefer a stable path
+      under /dev/disk/by-id.`,
+    styles: {
+      sds_id: { field: field.pick("Server", field.named(sds ? [sds] : cluster.map.sdss)) },
+      pool_id: {
+        field: field.pick("Storage pool", poolOptions(cluster), {
+          offered: (id, texts) =>
+            byId(cluster.map.pools, id)?.domain === byId(cluster.map.sdss, Number(texts.sds_id))?.domain,
+        }),
+      },
     },
-    submit: async (values) => ({ note: await addAndWait(cluster, values) }),
+    send: async (body) => {
+      const { id, note } = await create(DEVICE, body);
+      return { note: await awaitFormat(cluster, Number(id), note) };
+    },
   });
 
 export const replaceDisk = (cluster: Cluster, old: pb.Device) =>
@@ -62,7 +68,10 @@ export const replaceDisk = (cluster: Cluster, old: pb.Device) =>
     danger: true,
     text: `The disk is ${old.path} in ${nameOf(cluster, old.sds)}${old.serial && `, serial ${old.serial}`}.
       Insert the new one first. It is formatted and added to ${nameOf(cluster, old.pool)}; the old one is removed.`,
-    fields: { path: pathField("Path of the new disk"), force: overwrite() },
+    fields: {
+      path: field.path("Path of the new disk", { hint: "Prefer a stable path under /dev/disk/by-id." }),
+      force: field.checkbox("Overwrite an existing file system or other signature"),
+    },
     submit: async (values) => {
       const now = byId((await loadCluster(cluster)).map.devices, old.id);
       const removal = { kind: "KIND_DEVICE", id: old.id } as const;
@@ -91,11 +100,5 @@ export const readmit = (device: pb.Device) =>
     device_readmit: { device: device.id },
   });
 
-export const setMedia = (device: pb.Device) =>
-  prompt({
-    title: `Media type of ${device.name}`,
-    verb: "Save",
-    edits: true,
-    fields: { media: field.choice("Media type", MEDIA, { current: device.media }) },
-    submit: (values) => command({ device_media: { device: device.id, ...values } }),
-  });
+export const setMedia = ({ id, name }: pb.Device) =>
+  editor(DEVICE, id, DEVICE.dialogs.media, { title: `Media type of ${name}` });

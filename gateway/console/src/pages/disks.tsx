@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
+import { settingsAction } from "../attributes";
 import { cacheFailure, lacksCache } from "../cache-failures";
 import { bytes, count, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
 import { byId, deviceState, deviceStats, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
+import { DEVICE } from "../resources";
 import { badge, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
 import { Alert, Back, Card, Facts, Usage } from "../widgets";
 import { recoveryActions } from "./cache-prompts";
@@ -78,8 +80,9 @@ function Details({ cluster, device }: { cluster: Cluster; device: pb.Device }) {
       ? recoveryActions(cluster, cacheFailure(cluster, device.cache?.id))
       : [action("Replace", "backend", () => prompts.replaceDisk(cluster, device), { primary: broken })]),
     !!device.out && action("Readmit", "backend", () => prompts.readmit(device)),
-    action("Rename", "backend", () => rename("KIND_DEVICE", device)),
+    action("Rename", "backend", () => rename(DEVICE, device)),
     action("Media type", "backend", () => prompts.setMedia(device)),
+    settingsAction(DEVICE, "backend", device),
     device.leaving && action("Cancel removal", "backend", () => cancelRemoval("KIND_DEVICE", device)),
     action("Remove", "backend", () => drain("KIND_DEVICE", "disk", device)),
   ];

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
-import { command } from "../api";
-import { editor, type Resource } from "../attributes";
+import { creation, editor, settingsAction } from "../attributes";
 import * as field from "../fields";
 import { count, rate } from "../format";
-import { action, Actions, prompt } from "../forms";
+import { action, Actions } from "../forms";
 import { isReadOnly, mappingsOf, nameOf, type Cluster } from "../model";
 import type * as pb from "../proto";
+import { MAPPING } from "../resources";
 import { Item } from "../widgets";
 import { confirm } from "./common-prompts";
 
@@ -19,7 +19,7 @@ const ACCESS: field.Option<boolean>[] = [
 export function map(cluster: Cluster, volume: pb.Volume) {
   const others = mappingsOf(cluster, volume);
   const shared = others.length > 0;
-  return prompt({
+  return creation(MAPPING, {
     title: `Map ${volume.name}`,
     verb: "Map",
     danger: shared,
@@ -28,27 +28,25 @@ export function map(cluster: Cluster, volume: pb.Volume) {
         This volume is already mapped. Clients that share it without coordination will corrupt its data.
       </p>
     ),
-    fields: {
-      sdc: field.pick(
-        "Client",
-        field.named(cluster.map.sdcs.filter(({ id }) => !others.some(({ sdc }) => sdc === id))),
-      ),
-      read_only: field.choice("Access", ACCESS.slice(isReadOnly(volume) ? 1 : 0)),
+    fixed: { volume_id: String(volume.id), shared },
+    styles: {
+      sdc_id: {
+        field: field.pick(
+          "Client",
+          field.named(cluster.map.sdcs.filter(({ id }) => !others.some(({ sdc }) => sdc === id))),
+        ),
+      },
+      read_only: { field: field.choice("Access", ACCESS.slice(isReadOnly(volume) ? 1 : 0)) },
     },
-    submit: (values) => command({ map: { volume: volume.id, shared, ...values } }),
   });
 }
 
-const LIMITS = ["iops_limit", "iops_per_gib", "bandwidth_limit_bytes", "bandwidth_per_gib_bytes"];
-const MAPPING: Resource = {
-  noun: "Mapping",
-  plural: "mappings",
-  styles: Object.fromEntries(LIMITS.map((name) => [name, { none: "Unlimited" }])),
-};
+const nameOfMapping = (cluster: Cluster, { sdc, volume }: pb.Mapping) =>
+  `${nameOf(cluster, sdc)} on ${nameOf(cluster, volume)}`;
 
 const limits = (cluster: Cluster, mapping: pb.Mapping) =>
-  editor(MAPPING, mapping.id, (name) => LIMITS.includes(name), {
-    title: `Limits of ${nameOf(cluster, mapping.sdc)} on ${nameOf(cluster, mapping.volume)}`,
+  editor(MAPPING, mapping.id, MAPPING.dialogs.limits, {
+    title: `Limits of ${nameOfMapping(cluster, mapping)}`,
     text: "Where a limit is given both ways, the lower one counts.",
   });
 
@@ -76,6 +74,7 @@ export function MappingItem(props: { cluster: Cluster; mapping: pb.Mapping; titl
   const { cluster, mapping } = props;
   const actions = [
     action("Limits", "frontend", () => limits(cluster, mapping)),
+    settingsAction(MAPPING, "frontend", { id: mapping.id, name: nameOfMapping(cluster, mapping) }),
     action("Unmap", "frontend", () => unmap(cluster, mapping)),
   ];
   return (

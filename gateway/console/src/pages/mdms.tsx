@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
-import { change } from "../api";
+import { change, restChange } from "../api";
+import { creation, settingsAction } from "../attributes";
 import * as field from "../fields";
 import { action, Actions, prompt } from "../forms";
 import { byId, type Cluster } from "../model";
 import type * as pb from "../proto";
+import { MDM } from "../resources";
 import { Badge, Card, Item } from "../widgets";
-import { labelOf, setSite } from "./common-prompts";
+import { labelOf, rename, setSite } from "./common-prompts";
 
 const ROLES: field.Option<pb.MdmRole>[] = [
   ["MDM_MANAGER", "Manager"],
@@ -14,18 +16,21 @@ const ROLES: field.Option<pb.MdmRole>[] = [
 ];
 
 const addMdm = (old?: pb.MdmStatus) =>
-  prompt({
+  creation(MDM, {
     title: old ? `Replace ${old.name}` : "Add an MDM",
     verb: old ? "Replace" : "Add MDM",
     text: `Start \`ashlar-mdm\` on the new host first, with an empty state directory and, in a secured cluster, a join
       token. Afterwards update the list of MDM addresses on your hosts.`,
-    fields: {
-      name: field.name(),
-      role: field.choice("Role", ROLES, { initial: old?.role }),
-      client_address: field.address("Client address", 6611),
-      raft_address: field.address("Raft address", 9011),
+    styles: {
+      role: {
+        initial: old?.role === "MDM_TIE_BREAKER" ? "tie-breaker" : undefined,
+        choices: { "tie-breaker": "Tie-breaker" },
+      },
+      client_address: { field: field.address("Client address", 6611) },
+      raft_address: { field: field.address("Raft address", 9011) },
     },
-    submit: (member) => change({ mdm_change: { op: "switch", add: [member], remove: old ? [old.name] : [] } }),
+    send: (member) =>
+      restChange("POST", "mdms/actions/switch", { add: [member], remove_ids: old ? [String(old.id)] : [] }),
   });
 
 const removeMdm = ({ name }: pb.MdmStatus) =>
@@ -58,7 +63,9 @@ export function Mdms({ cluster, children }: { cluster: Cluster; children?: Compo
           const canLead = mdm.role === "MDM_MANAGER" && mdm.reachable && state !== "leader";
           const list = [
             canLead && action("Make leader", "backend", () => makeLeader(mdm)),
-            action("Site", "backend", () => setSite("KIND_MDM", mdm)),
+            action("Site", "backend", () => setSite(MDM, mdm)),
+            action("Rename", "administer", () => rename(MDM, mdm)),
+            settingsAction(MDM, "backend", mdm),
             action("Replace", "administer", () => addMdm(mdm)),
             action("Remove", "administer", () => removeMdm(mdm)),
           ];

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
-import { creation, editor, type Resource, type Styles } from "../attributes";
-import * as field from "../fields";
+import * as attributes from "../attributes";
+import type * as field from "../fields";
 import type { Cluster } from "../model";
 import type * as pb from "../proto";
-
-const DAY_S = 86400;
+import { POOL } from "../resources";
+import { domainChoice } from "./common-prompts";
 
 export const POLICIES: field.Option<pb.PolicyKind>[] = [
   ["POLICY_UNLIMITED", "Unlimited"],
@@ -14,55 +14,23 @@ export const POLICIES: field.Option<pb.PolicyKind>[] = [
   ["POLICY_LATENCY_TARGET", "Latency target"],
 ];
 
-const styles: Styles = {
-  rebuild_grace_ms: { input: field.seconds, per: 1000, min: 1000 },
-  undelete_retention_seconds: { input: field.protection, none: "Not kept" },
-  scrub_interval_seconds: { input: field.days, per: DAY_S },
-  sites: { none: "Not stretched" },
-  media: { choices: { auto: "As detected", ssd: "SSD", hdd: "Hard disk" } },
-  max_errors_per_hour: { none: "Never" },
-  slow_times: { none: "Never" },
-  policy: {
-    choices: {
-      "limit-concurrent": "Limit concurrent I/O",
-      "favor-app": "Favor application I/O",
-      dynamic: "Dynamic throttling",
-    },
-  },
-  bandwidth_bytes: { none: "No limit" },
-  app_iops: { none: "Any" },
-  app_bandwidth_bytes: { none: "Any" },
-};
+const DIALOGS = POOL.dialogs;
 
-const POOL: Resource = { noun: "Pool", plural: "pools", styles };
+const edit = (pool: pb.Pool, names: string[], dialog: Parameters<typeof attributes.editor>[3]) =>
+  attributes.editor(POOL, pool.id, names, dialog);
 
-/** The attributes of each dialog. All others are in the general settings. */
-const DIALOGS = {
-  thresholds: ["alert_high_percent", "alert_critical_percent"],
-  layout: ["replicas", "sites", "preferred_site"],
-  growth: ["pgs", "auto_pgs"],
-  media: ["media", "require_encryption", "ram_cache"],
-  eviction: ["max_errors_per_hour", "slow_times", "slow_seconds"],
-  scrub: ["scrub_interval_seconds", "scrub_bandwidth_bytes", "scrub_paused"],
-  rebuild: ["rebuild"],
-  rebalance: ["rebalance"],
-  rename: ["name"],
-  ignored: ["zero_padding"],
-};
-
-const edit = (pool: pb.Pool, names: string[], dialog: Parameters<typeof editor>[3]) =>
-  editor(POOL, pool.id, (name) => names.includes(name), dialog);
-
-export function create(cluster: Cluster) {
-  const domains = cluster.map.domains.map(({ id, name }): field.Option<string> => [String(id), name]);
-  return creation(POOL, ["name", "protection_domain_id", "replicas", "spare_percent", "pgs"], {
+export const create = (cluster: Cluster) =>
+  attributes.creation(POOL, {
     title: "Create a storage pool",
-    styles: { protection_domain_id: { field: field.choice("Protection domain", domains) } },
+    styles: { protection_domain_id: domainChoice(cluster) },
+    send: async (body) => {
+      const { id, note } = await attributes.create(POOL, body);
+      location.hash = `pools/${id}`;
+      return { note };
+    },
   });
-}
 
-export const settings = (pool: pb.Pool) =>
-  editor(POOL, pool.id, (name) => !Object.values(DIALOGS).flat().includes(name), { title: `Settings of ${pool.name}` });
+export const settings = (pool: pb.Pool) => attributes.settings(POOL, pool.id, { title: `Settings of ${pool.name}` });
 
 export const thresholds = (pool: pb.Pool) =>
   edit(pool, DIALOGS.thresholds, { title: `Capacity alerts of ${pool.name}` });

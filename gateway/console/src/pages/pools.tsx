@@ -6,6 +6,7 @@ import { action, Actions, type ActionList, type Prompt } from "../forms";
 import { byId, deviceStats, known, poolLabel, poolStatus, settingsOf } from "../model";
 import type { Cluster, PageProps } from "../model";
 import type * as pb from "../proto";
+import { POOL } from "../resources";
 import { badge, ioColumns, numeric, Table, type Column } from "../table";
 import { Back, Card, DataMovement, Facts, Link, Usage } from "../widgets";
 import { confirm, labelOf, MEDIA, remove, rename } from "./common-prompts";
@@ -144,7 +145,7 @@ function Details({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
   const status = poolStatus(cluster, pool.id);
   const capacity = known(status?.capacity);
   const actions = [
-    action("Rename", "backend", () => rename("KIND_POOL", pool)),
+    action("Rename", "backend", () => rename(POOL, pool)),
     action("Remove", "backend", () =>
       remove("KIND_POOL", pool, "Only a pool without volumes and disks can be removed."),
     ),

@@ -1,27 +1,21 @@
 // SPDX-License-Identifier: MIT
-import { command, hex, toggle, type Draft } from "../api";
+import { command, toggle, type Draft } from "../api";
+import { convert, creation, settings, update } from "../attributes";
 import * as field from "../fields";
 import { capitalize, dateTime, listed } from "../format";
 import { prompt, type Outcome } from "../forms";
 import { byId, isSnapshot, loadCluster, nameOf, type Cluster } from "../model";
 import type * as pb from "../proto";
+import { GROUP, PEER } from "../resources";
 import { Copyable } from "../widgets";
 import { confirm, volumePicker } from "./common-prompts";
 
 type Group = pb.GroupStatus;
 
-const RPO_MAX_S = 30 * 86400;
-const KEEP_MAX = 100;
-const VERIFY_MAX_S = 366 * 86400;
-const VERIFY_NEVER = 0xffffffff;
-
 const send = (group: Group, op: pb.ReplicationOp, more?: Draft<pb.CmdReplication>) =>
   command({ replication: { op, group: group.id, ...more } });
 
 const members = (volumes: number[]) => volumes.map((volume) => ({ volume }));
-const rpo = (current?: number) =>
-  field.seconds("Recovery point objective", { current, initial: 300, min: 2, max: RPO_MAX_S });
-const limit = (current?: number) => field.rate("Bandwidth limit", { current, zero: "Unlimited" });
 
 /** Those that the MDM is likely to accept. The status does not name the snapshots of recovery points. */
 function newMembers(cluster: Cluster) {
@@ -66,44 +60,9 @@ export const peerToken = () =>
     },
   });
 
-export const addPeer = () =>
-  prompt({
-    title: "Add a peer",
-    verb: "Add peer",
-    fields: {
-      name: field.name("Name for the other cluster"),
-      token: { ...field.text("Its peer token"), control: "area" } as field.Field<string>,
-      bytes_per_s: limit(),
-    },
-    submit: ({ token, ...values }) =>
-      command({ peer: { op: "PEER_ADD", token: hex(token), has_limit: values.bytes_per_s > 0, ...values } }),
-  });
+export const addPeer = () => creation(PEER, { title: "Add a peer", verb: "Add peer" });
 
-export const editPeer = (peer: pb.PeerStatus) =>
-  prompt({
-    title: `Edit ${peer.name}`,
-    verb: "Save",
-    edits: true,
-    fields: {
-      name: field.name("Name", { current: peer.name }),
-      bytes_per_s: limit(peer.bytes_per_s),
-      remote_control: field.checkbox("Remote control", {
-        current: peer.remote_control,
-        hint: "It may choose unused volumes here as targets, change the groups that it shares, and order a failback.",
-      }),
-      addresses: field.list("Addresses of its daemons", String, {
-        current: peer.addresses,
-        empty: "Learned from the peer",
-        hint: "HOST:PORT, separated by commas.",
-      }),
-    },
-    submit: (_, { remote_control, ...changed }) => {
-      const given = { has_limit: "bytes_per_s" in changed, has_addresses: "addresses" in changed };
-      return command({
-        peer: { op: "PEER_SET", peer: peer.id, remote_control: toggle(remote_control), ...given, ...changed },
-      });
-    },
-  });
+export const editPeer = ({ id, name }: pb.PeerStatus) => settings(PEER, id, { title: `Edit ${name}` });
 
 export const removePeer = ({ id, name }: pb.PeerStatus) =>
   confirm(
@@ -115,48 +74,28 @@ export const removePeer = ({ id, name }: pb.PeerStatus) =>
   );
 
 export const create = (cluster: Cluster, peers: pb.PeerStatus[]) =>
-  prompt({
+  creation(GROUP, {
     title: "Create a replication group",
-    verb: "Create",
     text: "Every recovery point is crash-consistent across the group's volumes.",
-    fields: {
-      name: field.name(),
-      peer: field.choice("Peer", field.named(peers)),
-      volumes: newMembers(cluster),
-      pool: field.text("Pool at the peer", { initial: peers[0]?.pools[0] }),
-      rpo_s: rpo(),
-      keep: field.number("Recovery points to keep", { zero: "Default", max: KEEP_MAX }),
+    styles: {
+      peer_id: { field: field.choice("Peer", field.named(peers)) },
+      members: { field: convert(newMembers(cluster), (ids) => ids.map((id) => ({ volume_id: String(id) }))) },
+      peer_pool_name: { initial: peers[0]?.pools[0] },
     },
-    submit: ({ volumes, ...values }) =>
-      command({ replication: { op: "REPLICATION_CREATE", members: members(volumes), ...values } }),
   });
 
-export const edit = (group: Group) =>
-  prompt({
+export function edit(group: Group) {
+  const wrap = (input: field.Field<unknown>) => field.onlyIf(group.role === "REPLICATION_SOURCE", input);
+  return settings(GROUP, group.id, {
     title: `Edit ${group.name}`,
-    verb: "Save",
-    edits: true,
-    fields: {
-      name: field.name("Name", { current: group.name }),
-      rpo_s: rpo(group.rpo_s),
-      keep: field.number("Recovery points to keep", { current: group.keep, max: KEEP_MAX }),
-      pool: field.onlyIf(
-        group.role === "REPLICATION_SOURCE",
-        field.text("Pool at the peer, for added volumes", { current: group.remote_pool, empty: "Unchanged" }),
-      ),
-      verify_interval_s: field.onlyIf(
-        group.role === "REPLICATION_SOURCE",
-        field.seconds("Verification interval", { current: group.verify_interval_s, zero: "Never", max: VERIFY_MAX_S }),
-      ),
-      paused: field.checkbox("Paused", { current: group.paused }),
+    styles: { peer_pool_name: { wrap }, verify_interval_seconds: { wrap } },
+    more: { paused: field.checkbox("Paused", { current: group.paused }) },
+    send: async (body, _, { paused }) => {
+      const outcome = Object.keys(body).length ? await update(GROUP, group.id, body) : undefined;
+      return paused === undefined ? outcome : await send(group, "REPLICATION_SET", { paused: toggle(!!paused) });
     },
-    submit: (_, { paused, verify_interval_s: interval, ...changed }) =>
-      send(group, "REPLICATION_SET", {
-        ...changed,
-        paused: toggle(paused),
-        verify_interval_s: interval === 0 ? VERIFY_NEVER : interval,
-      }),
   });
+}
 
 export const sync = (group: Group) =>
   prompt({

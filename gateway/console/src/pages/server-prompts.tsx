@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
 import { command } from "../api";
+import { create, creation, editor } from "../attributes";
 import * as field from "../fields";
 import { prompt } from "../forms";
 import { byId, type Cluster, type Named } from "../model";
 import type * as pb from "../proto";
+import { DOMAIN, FAULT_SET, SDS } from "../resources";
 import { confirm, domainChoice } from "./common-prompts";
 import { enrolment } from "./tokens";
 
@@ -15,60 +17,50 @@ const faultSets = (sets: pb.FaultSet[]): field.Option<number>[] => [
 ];
 
 export const addServer = (cluster: Cluster) =>
-  prompt({
+  creation(SDS, {
     title: "Add a server",
     verb: "Add server",
     text: "Install and start `ashlar-sds` on the server; it waits until it has been added. Then add its disks.",
-    fields: {
-      name: field.name(),
-      control_address: field.address("Address", SDS_PORT, "Its --advertise or --listen address, as IP[:PORT]."),
-      domain: domainChoice(cluster),
-      fault_set: field.choice("Fault set", faultSets(cluster.map.fault_sets), {
-        offered: (id, texts) => !id || byId(cluster.map.fault_sets, id)?.domain === Number(texts.domain),
-      }),
+    styles: {
+      address: { field: field.address("Address", SDS_PORT, "Its --advertise or --listen address, as IP[:PORT].") },
+      protection_domain_id: domainChoice(cluster),
+      fault_set_id: {
+        field: field.choice("Fault set", faultSets(cluster.map.fault_sets), {
+          offered: (id, texts) =>
+            !id || byId(cluster.map.fault_sets, id)?.domain === Number(texts.protection_domain_id),
+        }),
+      },
     },
-    submit: async (sds_add) => {
-      const { id } = await command({ sds_add });
+    send: async (body) => {
+      const { id } = await create(SDS, body);
       location.hash = `servers/${id}`;
-      return await enrolment(cluster, "sds", sds_add.name);
+      return await enrolment(cluster, "sds", body.name as string);
     },
   });
 
 export const addFaultSet = (cluster: Cluster) =>
-  prompt({
+  creation(FAULT_SET, {
     title: "Add a fault set",
     verb: "Add fault set",
     text: "Servers that can fail together, such as a rack. No two replicas are placed in one fault set.",
-    fields: { name: field.name(), domain: domainChoice(cluster), site: field.name("Site", { empty: "None" }) },
-    submit: (fault_set_add) => command({ fault_set_add }),
+    styles: { protection_domain_id: domainChoice(cluster) },
   });
 
 export const addDomain = () =>
-  prompt({
+  creation(DOMAIN, {
     title: "Add a protection domain",
     verb: "Add domain",
     text: "A group of servers that protect each other's data. A pool belongs to one domain.",
-    fields: { name: field.name() },
-    submit: (domain_add) => command({ domain_add }),
   });
 
-export const setFaultSet = (cluster: Cluster, sds: pb.Sds) =>
-  prompt({
+export function setFaultSet(cluster: Cluster, sds: pb.Sds) {
+  const sets = faultSets(cluster.map.fault_sets.filter((set) => set.domain === sds.domain));
+  return editor(SDS, sds.id, SDS.dialogs.faultSet, {
     title: `Fault set of ${sds.name}`,
-    verb: "Save",
-    edits: true,
     text: "If the server mirrors data of the new fault set, it must be in maintenance. Those replicas are rebuilt.",
-    fields: {
-      fault_set: field.choice(
-        "Fault set",
-        faultSets(cluster.map.fault_sets.filter((set) => set.domain === sds.domain)),
-        {
-          current: sds.fault_set,
-        },
-      ),
-    },
-    submit: (values) => command({ sds_fault_set: { sds: sds.id, ...values } }),
+    styles: { fault_set_id: { field: field.choice("Fault set", sets, { current: sds.fault_set }) } },
   });
+}
 
 export const enterMaintenance = (kind: pb.Kind, { id, name }: Named) =>
   prompt({

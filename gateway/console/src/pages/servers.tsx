@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
+import { settingsAction } from "../attributes";
 import { bytes } from "../format";
 import { action, Actions } from "../forms";
 import { byId, deviceState, deviceStats, nameOf, sdsState, type Cluster, type Named, type PageProps } from "../model";
 import type * as pb from "../proto";
+import { DOMAIN, FAULT_SET, SDS } from "../resources";
 import { factsOf, ioColumns } from "../table";
 import { Back, Badge, Card, Facts, Item, Link, Usage } from "../widgets";
 import { Caches } from "./caches";
@@ -54,8 +56,9 @@ function FaultSet({ cluster, domain, set }: { cluster: Cluster; domain: pb.Domai
   const members = cluster.map.sdss.filter((sds) => sds.domain === domain.id && sds.fault_set === (set?.id ?? 0));
   const actions = set && [
     members.length > 0 && maintenance("KIND_FAULT_SET", set, members),
-    action("Rename", "backend", () => rename("KIND_FAULT_SET", set)),
-    action("Site", "backend", () => setSite("KIND_FAULT_SET", set)),
+    action("Rename", "backend", () => rename(FAULT_SET, set)),
+    action("Site", "backend", () => setSite(FAULT_SET, set)),
+    settingsAction(FAULT_SET, "backend", set),
     !members.length && action("Remove", "backend", () => remove("KIND_FAULT_SET", set, "It has no servers.")),
   ];
   if (!set && !members.length) return null;
@@ -78,7 +81,8 @@ function Domain({ cluster, domain }: { cluster: Cluster; domain: pb.Domain }) {
   const { fault_sets, sdss, pools } = cluster.map;
   const empty = ![...fault_sets, ...sdss, ...pools].some((each) => each.domain === domain.id);
   const actions = [
-    action("Rename", "backend", () => rename("KIND_DOMAIN", domain)),
+    action("Rename", "backend", () => rename(DOMAIN, domain)),
+    settingsAction(DOMAIN, "backend", domain),
     empty && action("Remove", "backend", () => remove("KIND_DOMAIN", domain, "It is empty.")),
   ];
   return (
@@ -99,8 +103,9 @@ function Domain({ cluster, domain }: { cluster: Cluster; domain: pb.Domain }) {
 function Details({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
   const actions = [
     maintenance("KIND_SDS", sds, [sds]),
-    action("Rename", "backend", () => rename("KIND_SDS", sds)),
+    action("Rename", "backend", () => rename(SDS, sds)),
     action("Fault set", "backend", () => prompts.setFaultSet(cluster, sds)),
+    settingsAction(SDS, "backend", sds),
     sds.leaving && action("Cancel removal", "backend", () => cancelRemoval("KIND_SDS", sds)),
     action("Remove", "backend", () => drain("KIND_SDS", "server", sds)),
   ];

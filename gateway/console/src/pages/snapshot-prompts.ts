@@ -1,24 +1,28 @@
 // SPDX-License-Identifier: MIT
-import { command, toggle, type Draft } from "../api";
+import { command, toggle } from "../api";
+import { convert, creation, editor, settings, update, type Style, type Styles } from "../attributes";
 import * as field from "../fields";
 import { dateTime, listed, plural } from "../format";
 import { prompt } from "../forms";
 import { isSnapshot, mappingsOf, nowMs, type Cluster } from "../model";
 import type * as pb from "../proto";
+import { SNAPSHOT_POLICY, VOLUME } from "../resources";
 import { confirm, volumePicker } from "./common-prompts";
 import { retention } from "./volume-prompts";
 
 const WEEKDAYS = ["", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 const NAMED_INTERVALS: field.Texts = { hourly: "1h", daily: "1d", weekly: "1w" };
 
-const access = (current?: boolean) =>
+const ACCESS_HINT = "The console proposes read-only snapshots; the CLI makes writable ones by default.";
+
+const access = () =>
   field.choice(
     "Access",
     [
       [true, "Read-only"],
       [false, "Writable"],
     ],
-    { current, hint: "The console proposes read-only snapshots; the CLI makes writable ones by default." },
+    { hint: ACCESS_HINT },
   );
 
 function secureFor(cluster: Cluster, label: string, zero: string): field.Field<number> {
@@ -57,24 +61,18 @@ export const snapshotGroup = (cluster: Cluster) =>
       command({ snapshot: { defs: volumes.map((volume) => ({ volume })), ...values } }),
   });
 
+/** Sends one command, so that a secure period does not forbid the other changes. */
 export const protect = (cluster: Cluster, volume: pb.Volume) =>
-  prompt({
+  editor(VOLUME, volume.id, VOLUME.dialogs.protect, {
     title: `Protect ${volume.name}`,
-    verb: "Save",
-    edits: true,
-    fields: {
-      read_only: field.checkbox("Read-only", { current: volume.read_only }),
-      locked: field.onlyIf(
-        volume.policy > 0,
-        field.checkbox("Locked", {
-          current: volume.locked,
-          hint: "Its policy does not expire it until it is unlocked.",
-        }),
-      ),
-      secure_s: secureFor(cluster, "Secure from now for", "Unchanged"),
+    styles: { locked: { wrap: (input) => field.onlyIf(volume.policy > 0, input) } },
+    more: { secure_s: secureFor(cluster, "Secure from now for", "Unchanged") },
+    send: (_, __, changed) => {
+      const { read_only, locked, secure_s } = changed as { read_only?: boolean; locked?: boolean; secure_s?: number };
+      return command({
+        snapshot_set: { volume: volume.id, read_only: toggle(read_only), locked: toggle(locked), secure_s },
+      });
     },
-    submit: (_, { read_only, locked, secure_s }) =>
-      command({ snapshot_set: { volume: volume.id, read_only: toggle(read_only), locked: toggle(locked), secure_s } }),
   });
 
 export const clone = (source: pb.Volume) =>
@@ -118,56 +116,55 @@ function readTimeOfDay(text: string) {
   const [, day = "", hour, minute] = /^(?:([a-z]{3,})[ ,]+)?([01]?\d|2[0-3]):([0-5]\d)$/i.exec(text) ?? [];
   const weekday = WEEKDAYS.findIndex((each) => each.toLowerCase().startsWith(day.toLowerCase()));
   if (!hour || weekday < 0) field.fail("Give a time of day, such as 02:00 or Sun 23:30");
-  return { weekday, at_s: Number(hour) * 3600 + Number(minute) * 60 };
-}
-
-function policyFields(policy?: pb.SnapshotPolicy) {
-  const interval = field.protection("Interval", { current: policy?.interval_s, initial: 3600 });
-  const level = (text: string) =>
-    /^[1-9]\d{0,8}$/.test(text) ? Number(text) : field.fail("Give whole numbers above 0, separated by commas");
-  const keep = field.list("Snapshots to keep per level", level, {
-    current: policy?.keep,
-    initial: [24, 7],
-    hint: "With an interval of 1 h, “24, 7” keeps 24 hourly and 7 daily snapshots.",
-  });
-  const zone = policy?.schedule?.zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
   return {
-    interval_s: { ...interval, parse: (text: string) => interval.parse(NAMED_INTERVALS[text.toLowerCase()] ?? text) },
-    keep: {
-      ...keep,
-      parse: async (text: string) => {
-        const { value } = await keep.parse(text);
-        return { value, preview: `${plural(value.length, "level")}, keeping ${listed(value.map(String), 16)}` };
-      },
-    },
-    at: field.text("Time of day", { current: timeOfDay(policy?.schedule), empty: "Any" }, readTimeOfDay),
-    zone: field.when((texts) => !!texts.at?.trim(), field.zone("Time zone", zone)),
-    read_only: access(policy?.read_only),
-    secure: field.checkbox("Secure", {
-      current: policy?.secure,
-      hint: "Nobody can delete a snapshot before it expires.",
-    }),
+    weekday: WEEKDAYS[weekday]?.slice(0, 3).toLowerCase() || null,
+    at_seconds: Number(hour) * 3600 + Number(minute) * 60,
   };
 }
 
-const scheduleOf = (at: string, zone?: Draft<pb.Schedule>) => (at ? { ...readTimeOfDay(at), ...zone } : {});
+function scheduleParts(schedule?: pb.Schedule | null): Style["parts"] {
+  const zone = schedule?.zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
+  return {
+    fields: {
+      at: field.text("Time of day", { current: timeOfDay(schedule), empty: "Any" }, readTimeOfDay),
+      zone: field.when(
+        (texts) => !!texts.at?.trim(),
+        convert(field.zone("Time zone", zone), (read) => read.zone),
+      ),
+    },
+    value: ({ at, zone }) => (at ? { ...readTimeOfDay(at as string), zone } : null),
+  };
+}
+
+const policyStyles = (policy?: pb.SnapshotPolicy): Styles => ({
+  every_seconds: {
+    input: field.protection,
+    initial: 3600,
+    wrap: (input) => ({ ...input, parse: (text) => input.parse(NAMED_INTERVALS[text.toLowerCase()] ?? text) }),
+  },
+  keep: {
+    initial: [24, 7],
+    none: undefined,
+    wrap: (input) => ({
+      ...input,
+      hint: "With an interval of 1 h, “24, 7” keeps 24 hourly and 7 daily snapshots.",
+      parse: async (text) => {
+        const value = (await input.parse(text)).value as number[];
+        return { value, preview: `${plural(value.length, "level")}, keeping ${listed(value.map(String), 16)}` };
+      },
+    }),
+  },
+  schedule: { parts: scheduleParts(policy?.schedule) },
+  read_only: {
+    label: "Access",
+    initial: true,
+    choices: { true: "Read-only", false: "Writable" },
+    wrap: (input) => ({ ...input, hint: ACCESS_HINT }),
+  },
+});
 
 export const createPolicy = () =>
-  prompt({
-    title: "Create snapshot policy",
-    verb: "Create",
-    fields: { name: field.name(), ...policyFields() },
-    submit: ({ at, zone, read_only, secure, ...values }) =>
-      command({
-        snapshot_policy: {
-          ...values,
-          action: "SNAPSHOT_POLICY_CREATE",
-          read_only: toggle(read_only),
-          secure: toggle(secure),
-          schedule: at ? scheduleOf(at, zone) : null,
-        },
-      }),
-  });
+  creation(SNAPSHOT_POLICY, { title: "Create snapshot policy", styles: policyStyles() });
 
 /** How many snapshots the policy would delete with this retention; see ash_schedule_lifetime(). */
 function expiring(cluster: Cluster, policy: pb.SnapshotPolicy, keep: number[]) {
@@ -185,30 +182,18 @@ export function editPolicy(cluster: Cluster, policy: pb.SnapshotPolicy) {
     const keep = (texts.keep ?? "").split(",").map(Number);
     return keep.every(Boolean) && keep.join() !== policy.keep.join() ? expiring(cluster, policy, keep) : 0;
   };
-  return prompt({
+  return settings(SNAPSHOT_POLICY, policy.id, {
     title: `Edit ${policy.name}`,
-    verb: "Save",
-    edits: true,
-    fields: {
-      ...policyFields(policy),
+    styles: policyStyles(policy),
+    more: {
       expire: field.when((texts) => doomed(texts) > 0, field.checkbox("Delete the snapshots beyond the new retention")),
     },
-    submit: ({ at, zone, keep, expire }, changed) => {
+    send: (body, { keep, expire }) => {
       if (expire === false)
         throw new Error(
-          `This deletes ${plural(expiring(cluster, policy, keep), "snapshot")} for good. Confirm it above.`,
+          `This deletes ${plural(expiring(cluster, policy, keep as number[]), "snapshot")} for good. Confirm it above.`,
         );
-      return command({
-        snapshot_policy: {
-          action: "SNAPSHOT_POLICY_SET",
-          policy: policy.id,
-          interval_s: changed.interval_s,
-          keep: changed.keep,
-          read_only: toggle(changed.read_only),
-          secure: toggle(changed.secure),
-          schedule: "at" in changed || "zone" in changed ? scheduleOf(at, zone) : null,
-        },
-      });
+      return update(SNAPSHOT_POLICY, policy.id, body);
     },
   });
 }

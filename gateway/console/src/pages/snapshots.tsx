@@ -3,6 +3,7 @@ import { bytes, dateTime, exactDuration, plural } from "../format";
 import { action, Actions } from "../forms";
 import { byId, isSnapshot, mappingsOf, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
+import { SNAPSHOT_POLICY } from "../resources";
 import { controls, link, numeric, Table, type Column } from "../table";
 import { Alert, Badge, Card, Item, Link, Links } from "../widgets";
 import { rename } from "./common-prompts";
@@ -55,7 +56,7 @@ function Policy({ cluster, policy }: { cluster: Cluster; policy: pb.SnapshotPoli
   const at = policy.schedule ? ` at ${prompts.timeOfDay(policy.schedule)} ${policy.schedule.zone}` : "";
   const actions = [
     action("Edit", "frontend", () => prompts.editPolicy(cluster, policy)),
-    action("Rename", "frontend", () => rename("KIND_SNAPSHOT_POLICY", policy)),
+    action("Rename", "frontend", () => rename(SNAPSHOT_POLICY, policy)),
     action(policy.paused ? "Resume" : "Pause", "frontend", () => prompts.pausePolicy(policy)),
     action("Remove", "frontend", () => prompts.removePolicy(policy)),
   ];

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: MIT
 import { command } from "../api";
+import { creation, editor } from "../attributes";
 import * as field from "../fields";
-import { bytes, exactDuration, listed } from "../format";
+import { exactBytes, exactDuration, listed } from "../format";
 import { prompt } from "../forms";
 import { byId, groupBy, type Cluster } from "../model";
 import type * as pb from "../proto";
+import { VOLUME } from "../resources";
 import { confirm, poolOptions } from "./common-prompts";
-
-const MIB = 2 ** 20;
-const SIZE_MAX = 2 ** 50;
 
 /** What becomes of data that is deleted or replaced. */
 export function retention(cluster: Cluster, volume: pb.Volume) {
@@ -19,35 +18,26 @@ export function retention(cluster: Cluster, volume: pb.Volume) {
 }
 
 export const create = (cluster: Cluster) =>
-  prompt({
+  creation(VOLUME, {
     title: "Create volume",
-    verb: "Create",
-    fields: {
-      name: field.name(),
-      size: field.size("Size", { min: MIB, max: SIZE_MAX, hint: "A volume can grow later, but not shrink." }),
-      pool: field.choice("Storage pool", poolOptions(cluster)),
-      thin: field.choice("Provisioning", [
-        [true, "Thin: allocate on write"],
-        [false, "Thick: reserve the full size"],
-      ]),
-    },
-    submit: (volume_add) => command({ volume_add }),
+    styles: { pool_id: { field: field.choice("Storage pool", poolOptions(cluster)) } },
   });
 
 export function resize(volume: pb.Volume) {
-  const absolute = field.size("New size", { current: volume.size, min: volume.size, max: SIZE_MAX });
-  const increase = field.size("", { min: MIB, max: SIZE_MAX - volume.size });
-  const parse = async (text: string) => {
-    if (!text.startsWith("+")) return await absolute.parse(text);
-    const { value, preview } = await increase.parse(text.slice(1));
-    return { value: volume.size + value, preview: `${preview} more: ${bytes(volume.size + value)}` };
-  };
-  return prompt({
+  const wrap = (absolute: field.Field<unknown>) => ({
+    ...absolute,
+    hint: "A size, or an increase such as +10 GiB. A volume cannot shrink.",
+    parse: async (text: string) => {
+      if (!text.startsWith("+")) return await absolute.parse(text);
+      const increase = await field.size("").parse(text.slice(1));
+      const { value, preview } = await absolute.parse(exactBytes(volume.size + increase.value));
+      return { value, preview: `${increase.preview} more: ${preview}` };
+    },
+  });
+  return editor(VOLUME, volume.id, VOLUME.dialogs.resize, {
     title: `Resize ${volume.name}`,
     verb: "Resize",
-    edits: true,
-    fields: { size: { ...absolute, parse, hint: "A size, or an increase such as +10 GiB. A volume cannot shrink." } },
-    submit: (values) => command({ volume_set: { volume: volume.id, ...values } }),
+    styles: { size_bytes: { label: "New size", min: volume.size, wrap } },
   });
 }
 

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
+import { settingsAction } from "../attributes";
 import { bytes, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
 import { byId, displayName, isReadOnly, isSnapshot, mappingsOf, nameOf, volumeState } from "../model";
 import type { Cluster, PageProps } from "../model";
 import type * as pb from "../proto";
+import { VOLUME } from "../resources";
 import { badge, controls, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
 import { rename } from "./common-prompts";
@@ -58,9 +60,10 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
   );
   const policy = volume.policy || volume.source_policy;
   const actions = [
-    action("Rename", "frontend", () => rename("KIND_VOLUME", volume)),
+    action("Rename", "frontend", () => rename(VOLUME, volume)),
     action("Resize", "frontend", () => prompts.resize(volume)),
     action("Labels", "frontend", () => editLabels(volume)),
+    settingsAction(VOLUME, "frontend", volume),
     isSnapshot(volume) && action("Protect", "frontend", () => protect(cluster, volume)),
     !migration && cluster.map.pools.length > 1 && action("Migrate", "frontend", () => prompts.migrate(cluster, volume)),
     action("Delete", "frontend", () => prompts.remove(cluster, volume), {

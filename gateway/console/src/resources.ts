@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: MIT
+// The resources whose forms come from the OpenAPI document, and how their attributes are divided among dialogs.
+import { convert, type Resource, type Style } from "./attributes";
+import * as field from "./fields";
+
+const DAY_S = 86400;
+const MIB = 2 ** 20;
+
+const rename = ["name"];
+const media: Style = { choices: { auto: "As detected", ssd: "SSD", hdd: "Hard disk" } };
+const unlimited: Style = { none: "Unlimited" };
+const path: Style = {
+  wrap: (input) =>
+    convert(input, (text) =>
+      String(text).startsWith("/") ? text : field.fail("Give an absolute path on that server"),
+    ),
+};
+
+export const DOMAIN = {
+  noun: "ProtectionDomain",
+  plural: "protection-domains",
+  dialogs: { rename },
+} satisfies Resource;
+
+export const FAULT_SET = {
+  noun: "FaultSet",
+  plural: "fault-sets",
+  dialogs: { rename, site: ["site"] },
+} satisfies Resource;
+
+export const MDM = { noun: "Mdm", plural: "mdms", dialogs: { rename, site: ["site"] } } satisfies Resource;
+
+export const SDC = { noun: "Sdc", plural: "sdcs", dialogs: { rename } } satisfies Resource;
+
+export const SDS = {
+  noun: "Sds",
+  plural: "sdss",
+  styles: { ram_cache_bytes: { none: "Off", min: MIB } },
+  dialogs: { rename, faultSet: ["fault_set_id"], ram: ["ram_cache_bytes"] },
+} satisfies Resource;
+
+export const DEVICE = {
+  noun: "Device",
+  plural: "devices",
+  styles: { media, path },
+  dialogs: { rename, media: ["media"] },
+} satisfies Resource;
+
+export const CACHE = {
+  noun: "Cache",
+  plural: "caches",
+  styles: { path, mode: { choices: { "write-back": "Write-back" } } },
+  dialogs: { path: ["path"], mode: ["mode"] },
+} satisfies Resource;
+
+export const POOL = {
+  noun: "Pool",
+  plural: "pools",
+  styles: {
+    rebuild_grace_ms: { input: field.seconds, per: 1000, min: 1000 },
+    undelete_retention_seconds: { input: field.protection, none: "Not kept" },
+    scrub_interval_seconds: { input: field.days, per: DAY_S },
+    sites: { none: "Not stretched" },
+    media,
+    max_errors_per_hour: { none: "Never" },
+    slow_times: { none: "Never" },
+    policy: {
+      choices: {
+        "limit-concurrent": "Limit concurrent I/O",
+        "favor-app": "Favor application I/O",
+        dynamic: "Dynamic throttling",
+      },
+    },
+    bandwidth_bytes: { none: "No limit" },
+    app_iops: { none: "Any" },
+    app_bandwidth_bytes: { none: "Any" },
+  },
+  later: ["sites", "preferred_site", "media", "require_encryption", "ram_cache", "zero_padding"],
+  dialogs: {
+    rename,
+    thresholds: ["alert_high_percent", "alert_critical_percent"],
+    layout: ["replicas", "sites", "preferred_site"],
+    growth: ["pgs", "auto_pgs"],
+    media: ["media", "require_encryption", "ram_cache"],
+    eviction: ["max_errors_per_hour", "slow_times", "slow_seconds"],
+    scrub: ["scrub_interval_seconds", "scrub_bandwidth_bytes", "scrub_paused"],
+    rebuild: ["rebuild"],
+    rebalance: ["rebalance"],
+    ignored: ["zero_padding"],
+  },
+} satisfies Resource;
+
+export const VOLUME = {
+  noun: "Volume",
+  plural: "volumes",
+  styles: {
+    thick: {
+      label: "Provisioning",
+      choices: { false: "Thin: allocate on write", true: "Thick: reserve the full size" },
+    },
+  },
+  later: ["labels"],
+  dialogs: { rename, resize: ["size_bytes"], labels: ["labels"], protect: ["read_only", "locked"] },
+} satisfies Resource;
+
+const limits = ["iops_limit", "bandwidth_limit_bytes", "iops_per_gib", "bandwidth_per_gib_bytes"];
+
+export const MAPPING = {
+  noun: "Mapping",
+  plural: "mappings",
+  styles: Object.fromEntries(limits.map((name) => [name, unlimited])),
+  later: ["probe", ...limits],
+  dialogs: { limits },
+} satisfies Resource;
+
+export const SNAPSHOT_POLICY = {
+  noun: "SnapshotPolicy",
+  plural: "snapshot-policies",
+  dialogs: { rename },
+} satisfies Resource;
+
+export const PEER = {
+  noun: "Peer",
+  plural: "peers",
+  styles: {
+    // A token may have been wrapped over several lines.
+    token: {
+      wrap: (input) => ({
+        ...convert(input, (text) => String(text).replace(/\s/g, "")),
+        control: "area",
+        hint: "From Invite a cluster on the other cluster.",
+      }),
+    },
+    bandwidth_limit_bytes_per_s: unlimited,
+    addresses: { none: "Learned from the peer" },
+  },
+  dialogs: {},
+} satisfies Resource;
+
+export const GROUP = {
+  noun: "ReplicationGroup",
+  plural: "replication-groups",
+  styles: { rpo_seconds: { initial: 300 }, verify_interval_seconds: { none: "Never" } },
+  dialogs: {},
+} satisfies Resource;

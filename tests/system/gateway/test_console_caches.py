@@ -33,7 +33,9 @@ def states(c):
 
 
 def alerts(page):
-    return page.driver.execute_script("return [...document.querySelectorAll('main .item h3')].map((h) => h.innerText)")
+    """Includes the folded warnings, which have no innerText."""
+    return page.driver.execute_script(
+        "return [...document.querySelectorAll('main .item h3')].map((h) => h.textContent)")
 
 
 def test_a_failed_ssd_is_one_alert_whose_actions_restore_its_disks(make_cluster):

@@ -34,6 +34,7 @@ export interface Schema {
 /** What a dialog does differently from the document. */
 export interface Style {
   label?: string;
+  hint?: string;
   /** What 0, null or an empty list means. */
   none?: string;
   /** Reads numbers in a unit that is `per` times the attribute's. */
@@ -164,7 +165,7 @@ function describedField(name: string, schema: Schema, current: unknown, style: S
   const label = style.label ?? schema["x-label"] ?? words(name);
   const start = <T>(none: T): Start<T> => ({
     // Further sentences concern the API alone.
-    hint: schema.description && `${schema.description.split(". ")[0]}.`,
+    hint: style.hint ?? (schema.description && `${schema.description.split(". ")[0]}.`),
     initial: (style.initial ?? schema["x-default"]) as T | undefined,
     current: current === null ? none : (current as T | undefined),
   });
@@ -271,9 +272,10 @@ export async function creation(
   { fixed = {}, send = (body) => create(resource, body), ...dialog }: Dialog & { fixed?: Values },
 ): Promise<Prompt> {
   const schema = await loadSchema(`${resource.noun}CreateRequest`);
-  const names = Object.keys(schema.properties ?? {}).filter(
-    (name) => !(name in fixed) && !resource.later?.includes(name),
-  );
+  const optional = (name: string) => Number(!schema.required?.includes(name));
+  const names = Object.keys(schema.properties ?? {})
+    .filter((name) => !(name in fixed) && !resource.later?.includes(name))
+    .sort((a, b) => optional(a) - optional(b));
   return formOf(resource, schema, names, undefined, {
     verb: "Create",
     ...dialog,

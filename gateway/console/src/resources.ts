@@ -42,14 +42,21 @@ export const SDS = {
 export const DEVICE = {
   noun: "Device",
   plural: "devices",
-  styles: { media, path },
+  styles: { media: { ...media, hint: "A media type of the pool takes the place of the detected one." }, path },
   dialogs: { rename, media: ["media"] },
 } satisfies Resource;
 
 export const CACHE = {
   noun: "Cache",
   plural: "caches",
-  styles: { path, mode: { choices: { "write-back": "Write-back" } } },
+  styles: {
+    path,
+    mode: {
+      choices: { "write-back": "Write-back" },
+      hint: "Losing a read cache costs only speed. Losing a write-back cache fails its disks, which are rebuilt.",
+    },
+    shares: { hint: "Split it for this many disks, to leave room for more." },
+  },
   dialogs: { path: ["path"], mode: ["mode"] },
 } satisfies Resource;
 
@@ -94,8 +101,10 @@ export const VOLUME = {
   noun: "Volume",
   plural: "volumes",
   styles: {
+    size_bytes: { hint: "A volume can grow later, but not shrink." },
     thick: {
       label: "Provisioning",
+      hint: "",
       choices: { false: "Thin: allocate on write", true: "Thick: reserve the full size" },
     },
   },
@@ -128,8 +137,8 @@ export const PEER = {
       wrap: (input) => ({
         ...convert(input, (text) => String(text).replace(/\s/g, "")),
         control: "area",
-        hint: "From Invite a cluster on the other cluster.",
       }),
+      hint: "From Invite a cluster on the other cluster.",
     },
     bandwidth_limit_bytes_per_s: unlimited,
     addresses: { none: "Learned from the peer" },

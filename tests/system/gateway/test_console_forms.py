@@ -108,8 +108,8 @@ def test_forms_send_their_attributes(make_cluster, page):
     cluster = make_cluster(*replication.SMALL, "--gateway")
     page.sign_in(Api(cluster))
     page.go("Volumes", "Create volume")
-    page.fill(name="db", size_bytes="1536K" + ENTER)
-    page.shows("Give a multiple of 1 MiB")
+    page.fill(name="db", size_bytes="512K" + ENTER)
+    page.shows("the minimum is 1 MiB")
     page.fill(size_bytes="4M", thick="Thick")
     page.confirm()
     page.press("db")
@@ -138,7 +138,7 @@ def test_forms_send_their_attributes(make_cluster, page):
     assert cluster.ashlar("mdm", "show", "mdm1")["site"] == "west"
 
     cluster.ashlar("system", "set-alerts", "--high", "60%")
-    page.go("Pools", "pool1")
+    page.go("Pools", "pd1 / pool1")
     page.shows("60% and 90%")
     cluster.ashlar("pool", "set-alerts", "pool1", "--critical", "75%")
     page.shows("60% and 75%")

@@ -159,7 +159,7 @@ const policyStyles = (policy?: pb.SnapshotPolicy): Styles => ({
     label: "Access",
     initial: true,
     choices: { true: "Read-only", false: "Writable" },
-    wrap: (input) => ({ ...input, hint: ACCESS_HINT }),
+    hint: ACCESS_HINT,
   },
 });
 

@@ -19,6 +19,8 @@ static bool leads_into_command(const struct cli_settings *s, const struct ash_at
 {
 	const char *path = s->use == ASH_FOR_PATCH ? attr->patch : attr->input;
 
+	if (!path && s->use == ASH_FOR_CREATE && attr->flags & ASH_ATTR_BY_CODE)
+		return true;
 	return !s->command || (path && ash_path_starts_at(path, s->command));
 }
 
@@ -146,8 +148,7 @@ static struct cli_opt option_of(const struct ash_attr *attr)
 	case ASH_ATTR_BOOL:
 		return (struct cli_opt){.type = CLI_CHOICE, .choices = CLI_SWITCH};
 	case ASH_ATTR_CHOICE:
-		return (struct cli_opt){.type = CLI_CHOICE,
-					.choices = attr->choices + strspn(attr->choices, "|")};
+		return (struct cli_opt){.type = CLI_CHOICE, .choices = attr->choices};
 	case ASH_ATTR_NAME:
 		return (struct cli_opt){.type = CLI_NAME, .arg = "NAME"};
 	case ASH_ATTR_UUID:
@@ -247,6 +248,19 @@ static void write_help(const struct cli_settings *s, const struct ash_attr *attr
 		append(help, ")");
 }
 
+/* Leaves out the empty choices, which only skip an index. Returns @buf. */
+static const char *usable_choices(const char *choices, char buf[CLI_CHOICES_BYTES])
+{
+	size_t used = 0;
+
+	assert(strlen(choices) < CLI_CHOICES_BYTES);
+	for (const char *c = choices; *c; c++)
+		if (*c != '|' || (used && c[1] && c[1] != '|'))
+			buf[used++] = *c;
+	buf[used] = '\0';
+	return buf;
+}
+
 static void add_option(struct cli_settings *s, size_t at, const struct ash_attr *attr,
 		       const struct cli_opt *own)
 {
@@ -259,6 +273,8 @@ static void add_option(struct cli_settings *s, size_t at, const struct ash_attr 
 		attr->flags & ASH_ATTR_REQUIRED && s->use != ASH_FOR_PATCH && !attr->only_with;
 	if (own)
 		adjust(o, own);
+	if (o->choices)
+		o->choices = usable_choices(o->choices, s->choices[at]);
 	if (attr->type == ASH_ATTR_NUMBER && o->type != CLI_TEXT && !s->lenient) {
 		/* An adapter turns 0 into the request's value for none. */
 		if (!o->min && !(o->adapted && attr->flags & ASH_ATTR_NULLABLE))

@@ -9,10 +9,12 @@
 
 #define CLI_FIELDS_MAX 96
 #define CLI_HELP_BYTES 200
+#define CLI_CHOICES_BYTES 128
 
 /**
  * struct cli_settings - the options of one verb. A constructor fills it with cli_settings_init().
- * @command: the verb has the options of the rows that lead into it; NULL for all rows.
+ * @command: the verb has the options of the rows that lead into it, and at creation of those that
+ *	code sends; NULL for all rows.
  * @lenient: set it beforehand to leave all ranges to the MDM, and to let 0 stand for null.
  * @listed_only: set it beforehand if other verbs have the options that @own does not mention.
  * @base: set by cli_settings_extend().
@@ -26,6 +28,7 @@ struct cli_settings {
 	const struct cli_settings *base, *next;
 	struct cli_opt opts[CLI_OPTS_MAX + 1];
 	char help[CLI_OPTS_MAX][CLI_HELP_BYTES];
+	char choices[CLI_OPTS_MAX][CLI_CHOICES_BYTES];
 };
 
 /*

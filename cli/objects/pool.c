@@ -324,10 +324,20 @@ static char rebuild_more[sizeof(POLICY_MORE) + 100], rebalance_more[sizeof(rebui
 
 static void describe_policies(const char *work, char *text)
 {
-	char name[ASH_QUANTITY_TEXT];
+	const struct ash_attr *policy = ash_setting_row(&ash_pool_table, work);
+	char name[ASH_QUANTITY_TEXT], value[ASH_QUANTITY_TEXT];
+	const char *separator = "with";
 
-	snprintf(text, sizeof(rebuild_more), "%sDefault: %s.", POLICY_MORE,
-		 cli_settings_default(ash_setting_row(&ash_pool_table, work), name));
+	snprintf(text, sizeof(rebuild_more), "%sDefault: %s", POLICY_MORE,
+		 cli_settings_default(policy, name));
+	for (const struct ash_attr *m = policy->members; m->name; m++) {
+		if (!m->has_default || !m->only_with || ash_choice_index(m->only_with, name) < 0)
+			continue;
+		snprintf(text + strlen(text), sizeof(rebuild_more) - strlen(text), " %s --%s %s",
+			 separator, m->option, cli_settings_default(m, value));
+		separator = "and";
+	}
+	snprintf(text + strlen(text), sizeof(rebuild_more) - strlen(text), ".");
 }
 
 __attribute__((constructor)) static void write_policy_help(void)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/core/settings.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
 #include "common/base/password.h"
@@ -222,13 +223,25 @@ static const struct cli_opt node_opts[] = {
 	{0},
 };
 
+static const struct cli_opt add_node_opts[] = {
+	{.name = "node", .alias = "name", .bare = true},
+	{0},
+};
+
+CLI_SETTINGS(add_node_settings, ash_target_node_table, ASH_FOR_CREATE, "target_node",
+	     add_node_opts);
+
 static int change_node(const struct cli_args *a, Pb__TargetNodeOp op, const char *done)
 {
 	Pb__CmdTargetNode c = PB__CMD_TARGET_NODE__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
-	struct ash_error err;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err =
+		cli_settings_of(a->verb) ? cli_settings_fill(a, &c, &owner) : ash_error_ok();
 	Pb__Reply *reply;
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	c.op = op;
 	cmd.c_case = PB__COMMAND__C_TARGET_NODE;
 	cmd.target_node = &c;
@@ -293,7 +306,7 @@ const struct cli_verb cli_target_verbs[] = {
 	 "ashlar target move v1 sdt2", move_opts, move, NULL},
 	{"target", "add-node", "Allow an SDC to run ashlar-sdt",
 	 "Target nodes receive the secrets of all initiators and can be given any published volume.",
-	 "ashlar target add-node sdt1", node_opts, add_node, NULL},
+	 "ashlar target add-node sdt1", add_node_settings.opts, add_node, NULL},
 	{"target", "remove-node", "Remove a target node that owns no volume", NULL,
 	 "ashlar target remove-node sdt1", node_opts, remove_node, NULL},
 	{"target", "list-nodes", "List target nodes", NULL, "ashlar target list-nodes", list_opts,

@@ -151,11 +151,6 @@ int cli_access_list(const struct cli_args *a, Pb__AccessList list, const char *k
 	return cli_written(a);
 }
 
-unsigned cli_role(const struct cli_args *a)
-{
-	return cli_has(a, "role") ? ash_role_parse(cli_text(a, "role")) : ASH_USER_NO_ROLE;
-}
-
 struct ash_error cli_access_address(const struct cli_args *a, char ret_ip[INET6_ADDRSTRLEN],
 				    uint32_t *port)
 {

@@ -38,8 +38,6 @@ int cli_access_list(const struct cli_args *a, Pb__AccessList list, const char *k
 		    void (*add_rows)(json_t *rows, const Pb__Access *access),
 		    const struct cli_col *cols);
 
-/* The value of a CLI_CHOICE option "role", or ASH_USER_NO_ROLE. */
-unsigned cli_role(const struct cli_args *a);
 /* Resolves --address. *@port is the default on entry. */
 struct ash_error cli_access_address(const struct cli_args *a, char ret_ip[INET6_ADDRSTRLEN],
 				    uint32_t *port);

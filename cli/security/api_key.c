@@ -1,25 +1,16 @@
 // SPDX-License-Identifier: MIT
 /* ashlar api-key */
 #include "common/tls/api_key.h"
+#include "cli/core/settings.h"
 #include "cli/security/access.h"
 
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("of the key, as shown in the audit log")},
-	{.name = "role",
-	 .type = CLI_CHOICE,
-	 .arg = "ROLE",
-	 .choices = ASH_USER_ROLE_CHOICES,
-	 .required = true,
-	 .help = "what the key may do; no more than you may"},
-	{.name = "expires",
-	 .type = CLI_NUMBER,
-	 .arg = "SECONDS",
-	 .min = 1,
-	 .max = ASH_API_KEY_LIFETIME_MAX_S,
-	 .period = CLI_PERIOD_PROTECTION,
-	 .help = "its lifetime, such as 90d (default: unlimited)"},
+	{.name = "expires", .period = CLI_PERIOD_PROTECTION},
 	{0},
 };
+
+CLI_SETTINGS(create_settings, ash_api_key_table, ASH_FOR_CREATE, "/access.api_key", create_opts);
 
 static const struct cli_opt delete_opts[] = {
 	{CLI_SUBJECT("api-key", "key to delete")},
@@ -31,16 +22,16 @@ static int create(const struct cli_args *a)
 	Pb__AccessChange change = PB__ACCESS_CHANGE__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__ApiKey key = PB__API_KEY__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &key, &owner);
 	uint8_t hash[ASH_DIGEST_BYTES];
 	char text[ASH_API_KEY_TEXT];
-	struct ash_error err;
 	Pb__Reply *reply;
 	uint64_t id;
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	ash_api_key_generate(text, hash);
-	key.name = cli_text(a, "name");
-	key.role = cli_role(a);
-	key.lifetime_s = cli_number(a, "expires");
 	key.hash = (ProtobufCBinaryData){sizeof(hash), hash};
 	change.op = PB__ACCESS_OP__ACCESS_API_KEY_CREATE;
 	change.api_key = &key;
@@ -102,8 +93,8 @@ static int list(const struct cli_args *a)
 const struct cli_verb cli_api_key_verbs[] = {
 	{"api-key", "create", "Print a new key for a program that uses the gateway",
 	 "The key is shown only once. Send it in the header \"Authorization: Bearer KEY\".",
-	 "ashlar api-key create csi --role FrontendConfig --expires 90d", create_opts, create,
-	 NULL},
+	 "ashlar api-key create csi --role FrontendConfig --expires 90d", create_settings.opts,
+	 create, NULL},
 	{"api-key", "list", "List API keys, without their secrets", NULL, "ashlar api-key list",
 	 cli_list_opts, list, NULL},
 	{"api-key", "delete", "Revoke an API key at once, on every gateway", NULL,

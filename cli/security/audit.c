@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar audit, ashlar syslog */
+#include "cli/core/settings.h"
 #include "cli/security/access.h"
-
-#define SYSLOG_PORT 514
-#define FACILITY_LOCAL0 16
 
 static const struct cli_opt audit_opts[] = {
 	{.name = "after",
@@ -62,48 +60,44 @@ const struct cli_verb cli_audit_verbs[] = {
 	{0},
 };
 
-#define SERVER                                                                                     \
-	.name = "address", .type = CLI_TEXT, .arg = "HOST[:PORT]", .required = true, .bare = true, \
-	.help = "syslog server (default port 514)"
+static char server_help[CLI_HELP_BYTES];
 
-static const struct cli_opt add_opts[] = {
-	{SERVER},
-	{.name = "protocol",
-	 .type = CLI_CHOICE,
-	 .choices = "tcp|udp",
-	 .help = "transport (default tcp)"},
-	{.name = "facility",
-	 .type = CLI_NUMBER,
-	 .arg = "NUMBER",
-	 .min = 1,
-	 .max = 23,
-	 .help = "syslog facility (default 16, local0)"},
+__attribute__((constructor)) static void write_server_help(void)
+{
+	char port[ASH_QUANTITY_TEXT];
+
+	snprintf(server_help, sizeof(server_help), "syslog server (default port %s)",
+		 cli_settings_default(ash_setting_row(&ash_syslog_server_table, "port"), port));
+}
+
+static const struct cli_opt server_opts[] = {
+	{.name = "address",
+	 .type = CLI_TEXT,
+	 .arg = "HOST[:PORT]",
+	 .required = true,
+	 .bare = true,
+	 .adapted = true,
+	 .help = server_help},
 	{0},
 };
 
-static const struct cli_opt remove_opts[] = {
-	{SERVER},
-	{0},
-};
+CLI_SETTINGS(add_settings, ash_syslog_server_table, ASH_FOR_CREATE, "/access.syslog", server_opts);
 
 static int change_server(const struct cli_args *a)
 {
 	Pb__SyslogTarget target = PB__SYSLOG_TARGET__INIT;
 	Pb__AccessChange change = PB__ACCESS_CHANGE__INIT;
-	bool add = a->verb->opts == add_opts;
+	cli_auto_request Pb__Request *owner = NULL;
+	bool add = a->verb->opts == add_settings.opts;
+	struct ash_error err = add ? cli_settings_fill(a, &target, &owner) : ash_error_ok();
 	char ip[INET6_ADDRSTRLEN];
-	struct ash_error err;
 
 	target.address = ip;
-	target.port = SYSLOG_PORT;
-	err = cli_access_address(a, ip, &target.port);
+	target.port = (uint32_t)ash_setting_default(&ash_syslog_server_table, "port");
+	if (!ash_failed(&err))
+		err = cli_access_address(a, ip, &target.port);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	if (add) {
-		target.tcp = !cli_number(a, "protocol");
-		target.facility = cli_given(a, "facility") ? (uint32_t)cli_number(a, "facility")
-							   : FACILITY_LOCAL0;
-	}
 	change.op = add ? PB__ACCESS_OP__ACCESS_SYSLOG_ADD : PB__ACCESS_OP__ACCESS_SYSLOG_REMOVE;
 	change.syslog = &target;
 	return cli_access_change(a, &change, "syslog server %s port %u %s", ip, target.port,
@@ -138,10 +132,10 @@ static int list_servers(const struct cli_args *a)
 const struct cli_verb cli_syslog_verbs[] = {
 	{"syslog", "add", "Forward events and audit records to a syslog server",
 	 "The format is RFC 5424, unencrypted. A host name is resolved once, by this command.",
-	 "ashlar syslog add 10.0.0.9:514", add_opts, change_server, NULL},
+	 "ashlar syslog add 10.0.0.9:514", add_settings.opts, change_server, NULL},
 	{"syslog", "list", "List syslog servers", NULL, "ashlar syslog list", NULL, list_servers,
 	 NULL},
 	{"syslog", "remove", "Stop forwarding to a syslog server", NULL,
-	 "ashlar syslog remove 10.0.0.9:514", remove_opts, change_server, NULL},
+	 "ashlar syslog remove 10.0.0.9:514", server_opts, change_server, NULL},
 	{0},
 };

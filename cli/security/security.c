@@ -319,7 +319,7 @@ const struct cli_verb cli_security_verbs[] = {
 	 "ashlar security join --kind sdc", cli_join_opts, cli_security_join, NULL},
 	{"security", "issue", "Write a credentials file for a script",
 	 "Use it with ASHLAR_CREDENTIALS=FILE. Earlier credentials of that name are revoked.",
-	 "ashlar security issue --name nagios --role Monitor --out nagios.pem", cli_issue_opts,
-	 cli_security_issue, NULL},
+	 "ashlar security issue --name nagios --role Monitor --out nagios.pem",
+	 cli_issue_settings.opts, cli_security_issue, NULL},
 	{0},
 };

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_CLI_SECURITY_H
 #define ASHLAR_CLI_SECURITY_H
 
-#include "cli/core/cli.h"
+#include "cli/core/settings.h"
 
 /* Choices in the order of enum ash_identity_kind, from ASH_ID_MDM. */
 #define CLI_KIND(text)                                                                             \
@@ -35,7 +35,8 @@ struct ash_error cli_security_bootstrap(const struct cli_args *a, const char *md
 struct ash_error cli_security_enable(const struct cli_args *a);
 
 /* token.c */
-extern const struct cli_opt cli_join_opts[], cli_issue_opts[];
+extern const struct cli_opt cli_join_opts[];
+extern struct cli_settings cli_issue_settings;
 int cli_security_join(const struct cli_args *a);
 int cli_security_issue(const struct cli_args *a);
 

@@ -13,11 +13,8 @@
 #include "common/mgmt/enrol.h"
 
 #define ID_BYTES 4
-#define DAY_S 86400ull
 #define ROTATION_WAIT_MS 8000
 #define ISSUE_TTL_S 600
-#define ROLE                                                                                       \
-	.name = "role", .type = CLI_CHOICE, .choices = ASH_USER_ROLE_CHOICES, .help = "of a script"
 
 static enum ash_identity_kind kind_of(const struct cli_args *a)
 {
@@ -40,7 +37,7 @@ static Pb__Reply *settled_status(const struct cli_args *a, struct ash_error *ret
 	}
 }
 
-/* Completes @terms from --name and --role. Only the hash of the secret leaves this process. */
+/* Only the hash of the secret leaves this process. */
 static struct ash_error mint(const struct cli_args *a, Pb__JoinToken terms, uint64_t ttl_s,
 			     struct ash_token *token)
 {
@@ -66,8 +63,6 @@ static struct ash_error mint(const struct cli_args *a, Pb__JoinToken terms, uint
 	ash_crypto_random(token->secret, sizeof(token->secret));
 	ash_crypto_sha256(token->secret, sizeof(token->secret), hash);
 	terms.hash = (ProtobufCBinaryData){sizeof(hash), hash};
-	terms.name = cli_text(a, "name");
-	terms.role = cli_given(a, "role") ? ASH_USER_MONITOR + (uint32_t)cli_number(a, "role") : 0;
 	change.op = PB__SECURITY_OP__SECURITY_TOKEN_CREATE;
 	change.token = &terms;
 	change.ttl_ms = ttl_s * 1000;
@@ -79,13 +74,15 @@ static int create(const struct cli_args *a)
 	Pb__JoinToken terms = PB__JOIN_TOKEN__INIT;
 	char text[ASH_TOKEN_TEXT], id[2 * ID_BYTES + 1];
 	uint8_t hash[ASH_DIGEST_BYTES];
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &terms, &owner);
+	uint64_t ttl_s = cli_given(a, "ttl")
+				 ? cli_number(a, "ttl")
+				 : ash_setting_default(&ash_join_token_table, "lifetime_seconds");
 	struct ash_token token;
-	struct ash_error err;
 
-	terms.kind = kind_of(a);
-	terms.adopt = cli_given(a, "adopt");
-	terms.uses_left = cli_given(a, "uses") ? (uint32_t)cli_number(a, "uses") : 1;
-	err = mint(a, terms, cli_given(a, "ttl") ? cli_number(a, "ttl") : DAY_S, &token);
+	if (!ash_failed(&err))
+		err = mint(a, terms, ttl_s, &token);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	ash_token_format(&token, text);
@@ -225,13 +222,14 @@ static int enrol(const struct cli_args *a, const struct ash_holder *h,
 int cli_security_issue(const struct cli_args *a)
 {
 	Pb__JoinToken terms = PB__JOIN_TOKEN__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &terms, &owner);
 	struct ash_holder holder;
 	struct ash_token token;
-	struct ash_error err;
 
 	terms.kind = ASH_ID_SCRIPT;
-	terms.uses_left = 1;
-	err = mint(a, terms, ISSUE_TTL_S, &token);
+	if (!ash_failed(&err))
+		err = mint(a, terms, ISSUE_TTL_S, &token);
 	init_holder(a, ASH_ID_SCRIPT, &holder);
 	return ash_failed(&err) ? cli_fail(a, &err) : enrol(a, &holder, &token);
 }
@@ -313,9 +311,9 @@ const struct cli_opt cli_join_opts[] = {
 	{0},
 };
 
-const struct cli_opt cli_issue_opts[] = {
-	{CLI_NEW_NAME("of the script, as shown in the audit log")},
-	{ROLE, .required = true},
+static const struct cli_opt issue_opts[] = {
+	{CLI_NEW_NAME("of the script, as shown in the audit log"), .verbatim = true},
+	{.name = "role", .required = true},
 	{.name = "out",
 	 .type = CLI_TEXT,
 	 .arg = "FILE",
@@ -324,27 +322,22 @@ const struct cli_opt cli_issue_opts[] = {
 	{0},
 };
 
+struct cli_settings cli_issue_settings = {.listed_only = true};
+
+__attribute__((constructor)) static void init_issue_settings(void)
+{
+	cli_settings_init(&cli_issue_settings, ash_join_token_table.attrs, ASH_FOR_CREATE,
+			  "/security.token", issue_opts);
+}
+
 static const struct cli_opt create_opts[] = {
-	{CLI_KIND("what it enrols"), .required = true},
-	{CLI_NAME_OPT("name", "the holder; without it, any new SDS or SDC")},
-	{ROLE},
-	{.name = "uses",
-	 .type = CLI_NUMBER,
-	 .arg = "N",
-	 .min = 1,
-	 .max = 65536,
-	 .help = "number of nodes that it enrols (default 1)"},
-	{.name = "ttl",
-	 .type = CLI_NUMBER,
-	 .arg = "SECONDS",
-	 .min = 1,
-	 .max = 366 * DAY_S,
-	 .help = "lifetime (default 24h)"},
-	{.name = "adopt",
-	 .type = CLI_FLAG,
-	 .help = "in permissive mode, also existing nodes that never enrolled"},
+	{.name = "name", .verbatim = true},
+	{.name = "adopt", .type = CLI_FLAG},
+	{.name = "ttl", .adapted = true},
 	{0},
 };
+
+CLI_SETTINGS(create_settings, ash_join_token_table, ASH_FOR_CREATE, "/security.token", create_opts);
 
 static const struct cli_opt delete_opts[] = {
 	{.name = "id",
@@ -360,7 +353,7 @@ const struct cli_verb cli_token_verbs[] = {
 	{"token", "create", "Print a join token for a node or script",
 	 "Pass it to `ashlar token install` on the node.\n"
 	 "The daemon enrols itself, without a restart.",
-	 "ashlar token create --kind sds --name sds5", create_opts, create, NULL},
+	 "ashlar token create --kind sds --name sds5", create_settings.opts, create, NULL},
 	{"token", "install", "Store a join token for this host's daemon",
 	 "Reads it from standard input and writes /etc/ashlar/KIND.token for the user ashlar.",
 	 "ashlar token install", NULL, install, NULL},

@@ -2,26 +2,22 @@
 /* ashlar user, ashlar whoami */
 #include <string.h>
 
+#include "cli/core/settings.h"
 #include "cli/security/access.h"
 #include "common/base/identity.h"
 
-#define ROLE                                                                                       \
-	.name = "role", .type = CLI_CHOICE, .arg = "ROLE", .choices = ASH_USER_ROLE_CHOICES,       \
-	.required = true, .help = "what the user may do"
-#define TEMPORARY                                                                                  \
-	.name = "temporary", .type = CLI_FLAG, .help = "the user must change the password first"
+#define TEMPORARY .name = "temporary", .type = CLI_FLAG
 #define PASSWORD_HELP "Prompts for the password, or reads one line of standard input."
 
 static const struct cli_opt create_opts[] = {
 	{CLI_SUBJECT("user", "name of the new user")},
-	{ROLE},
 	{TEMPORARY},
 	{0},
 };
 
 static const struct cli_opt set_opts[] = {
 	{CLI_SUBJECT("user", "user to change")},
-	{ROLE},
+	{.name = "role", .required = true},
 	{0},
 };
 
@@ -30,6 +26,11 @@ static const struct cli_opt reset_opts[] = {
 	{TEMPORARY},
 	{0},
 };
+
+CLI_SETTINGS(create_settings, ash_user_table, ASH_FOR_CREATE, "/access.user", create_opts);
+CLI_SETTINGS(set_settings, ash_user_table, ASH_FOR_PATCH, "/access.user", set_opts);
+CLI_SETTINGS(reset_settings, ash_user_table, ASH_FOR_ACTION, "/access.user", reset_opts,
+	     .listed_only = true);
 
 static const struct cli_opt delete_opts[] = {
 	{CLI_SUBJECT("user", "user to delete")},
@@ -59,22 +60,24 @@ static int change_user(const struct cli_args *a, Pb__AccessOp op, const char *do
 {
 	Pb__AccessChange change = PB__ACCESS_CHANGE__INIT;
 	Pb__User user = PB__USER__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err =
+		cli_settings_of(a->verb) ? cli_settings_fill(a, &user, &owner) : ash_error_ok();
 	struct cli_password password;
 	struct cli_args step = *a;
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	if (cli_has(a, "temporary")) {
-		struct ash_error err = check_authenticated(a);
-
+		err = check_authenticated(a);
 		if (!ash_failed(&err))
 			err = cli_password_read(&password, true);
 		if (ash_failed(&err))
 			return cli_fail(a, &err);
 		change.password = password.bytes;
-		user.temporary = cli_given(a, "temporary");
 		step = cli_restart_timeout(a);
 	}
 	user.name = cli_text(a, "user");
-	user.role = cli_role(a);
 	change.op = op;
 	change.user = &user;
 	return cli_access_change(&step, &change, "user \"%s\" %s", user.name, done);
@@ -158,19 +161,19 @@ static int list(const struct cli_args *a)
 
 const struct cli_verb cli_user_verbs[] = {
 	{"user", "create", "Create a user", PASSWORD_HELP,
-	 "ashlar user create alice --role Configure", create_opts, create, NULL},
+	 "ashlar user create alice --role Configure", create_settings.opts, create, NULL},
 	{"user", "list", "List users and their roles", NULL, "ashlar user list", cli_list_opts,
 	 list, NULL},
 	{"user", "show", "Show a user", NULL, "ashlar user show alice", show_opts, show, NULL},
 	{"user", "set", "Change a user's role", "The change applies to existing sessions too.",
-	 "ashlar user set alice --role Monitor", set_opts, set, NULL},
+	 "ashlar user set alice --role Monitor", set_settings.opts, set, NULL},
 	{"user", "passwd", "Change your own password",
 	 "Prompts for the old and the new password, or reads two lines of standard input. Ends your\n"
 	 "other sessions.",
 	 "ashlar user passwd", cli_login_opts, cli_passwd, NULL},
 	{"user", "reset-password", "Set a user's password and end their sessions",
 	 PASSWORD_HELP "\nRoot on an MDM host can do this without a login.",
-	 "ashlar user reset-password alice --temporary", reset_opts, set, NULL},
+	 "ashlar user reset-password alice --temporary", reset_settings.opts, set, NULL},
 	{"user", "delete", "Delete a user and end their sessions", NULL, "ashlar user delete alice",
 	 delete_opts, delete_user, NULL},
 	{0},

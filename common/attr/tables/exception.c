@@ -5,12 +5,12 @@
 static const struct ash_attr attrs[] = {
 	{"address", ASH_ATTR_TEXT, "The IP address from which the caller connects",
 	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_BY_CODE | ASH_ATTR_FILTER, .min = 2,
-	 .max = ASH_IP_TEXT_MAX, .stored = "address"},
+	 .max = ASH_IP_TEXT_MAX, .option = "address", .stored = "address"},
 	{"role", ASH_ATTR_CHOICE, "Admit commands of this role", .flags = ASH_ATTR_NULLABLE,
-	 .choices = "|Monitor|FrontendConfig|BackendConfig|Configure", .stored = "role",
-	 .input = "/access.exception.role"},
+	 .choices = "|Monitor|FrontendConfig|BackendConfig|Configure", .option = "role",
+	 .stored = "role", .input = "/access.exception.role"},
 	{"sdc_id", ASH_ATTR_ID, "Admit this client instead", .flags = ASH_ATTR_NULLABLE,
-	 .refers = "sdc", .stored = "sdc", .input = "/access.exception.sdc"},
+	 .refers = "sdc", .option = "sdc", .stored = "sdc", .input = "/access.exception.sdc"},
 	{0},
 };
 

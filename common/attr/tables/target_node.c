@@ -3,8 +3,9 @@
 
 /* clang-format off */
 static const struct ash_attr attrs[] = {
-	{"sdc_id", ASH_ATTR_ID, "The client that runs ashlar-sdt, whose id the node shares",
-	 .flags = ASH_ATTR_REQUIRED, .refers = "sdc", .stored = "sdc", .input = "target_node.sdc"},
+	{"sdc_id", ASH_ATTR_ID, "The client that runs ashlar-sdt. The node shares its id",
+	 .flags = ASH_ATTR_REQUIRED, .refers = "sdc", .option = "node", .stored = "sdc",
+	 .input = "target_node.sdc"},
 	{"name", ASH_ATTR_NAME, "The name of that client", .stored = "name"},
 	{"state", ASH_ATTR_CHOICE, "Whether it can serve", .choices = "up|down|no-hosts|no-storage"},
 	{"drained", ASH_ATTR_BOOL, "It owns volumes only while no other node can", .stored = "drained"},

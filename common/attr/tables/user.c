@@ -4,12 +4,12 @@
 /* clang-format off */
 static const struct ash_attr attrs[] = {
 	{"name", ASH_ATTR_NAME, "Unique among users", .flags = ASH_ATTR_REQUIRED | ASH_ATTR_USER_NAME,
-	 .stored = "name", .input = "/access.user.name"},
-	{"role", ASH_ATTR_CHOICE, "What the user may do; a change applies to existing sessions too",
-	 .flags = ASH_ATTR_REQUIRED, .choices = ASH_ROLE_CHOICES, .stored = "role",
+	 .option = "user", .stored = "name", .input = "/access.user.name"},
+	{"role", ASH_ATTR_CHOICE, "What the user may do. A change applies to existing sessions too",
+	 .flags = ASH_ATTR_REQUIRED, .choices = ASH_ROLE_CHOICES, .option = "role", .stored = "role",
 	 .input = "/access.user.role", .patch = "/access.user.role"},
 	{ASH_PASSWORD_COLUMNS},
-	{ASH_TEMPORARY_COLUMNS, .stored = "temporary"},
+	{ASH_TEMPORARY_COLUMNS, .option = "temporary", .stored = "temporary"},
 	{0},
 };
 

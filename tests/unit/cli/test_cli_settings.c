@@ -4,10 +4,12 @@
 #include <unistd.h>
 
 #include "cli/core/settings.h"
+#include "common/base/identity.h"
 #include "fake_mdm.h"
 
 #define LINE_BYTES 600
 #define WORDS_MAX 40
+#define SECRET "from-standard-input"
 
 /**
  * struct setter - a command line that sets attributes.
@@ -81,31 +83,46 @@ static const struct setter setters[] = {
 	PATCH(peer, LINE("peer", "peer set dr")),
 	CREATE(replication_group, LINE("replication", "replication create --no-wait")),
 	PATCH(replication_group, LINE("replication", "replication set g1")),
+	CREATE(target_node, LINE("target_node", "target add-node")),
+	CREATE(user, LINE("/access", "user create"), .rows = "password", .fixed = true),
+	CREATE(user, LINE("/access", "user create")),
+	PATCH(user, LINE("/access", "user set alice")),
+	CREATE(api_key, LINE("/access", "api-key create")),
+	CREATE(join_token, LINE("/security", "token create")),
+	CREATE(exception, LINE("/access", "exception add --role Monitor"), .rows = "address"),
+	CREATE(exception, LINE("/access", "exception add")),
+	CREATE(syslog_server, LINE("/access", "syslog add")),
 };
 #define SETTERS (sizeof(setters) / sizeof(setters[0]))
 
-/* Where the request has a value that is not at the row's path: names, which the MDM resolves. */
+/* Where the request has a value that is not at the row's path: names, and what code sends. */
 static const char *field_of(const struct setter *s, const struct ash_attr *attr)
 {
 	static const struct {
 		const char *row, *path;
+		const struct ash_attr_table *only_in;
 	} elsewhere[] = {
-		{"protection_domain_id", "/admin.domain"},
-		{"fault_set_id", "/admin.fault_set"},
-		{"sds_id", "/admin.sds"},
-		{"pool_id", "/admin.pool"},
-		{"volume_id", "/admin.volume"},
-		{"sdc_id", "/admin.sdc"},
-		{"peer_id", "replication.peer_name"},
-		{"members", "replication.members.volume_name"},
-		{"token", "peer.token"},
+		{"address", "sds_address.address.ip", &ash_sds_address_table},
+		{"address", "/access.exception.address", &ash_exception_table},
+		{"address", "/access.syslog.address", &ash_syslog_server_table},
+		{"sdc_id", "/access.exception.sdc_name", &ash_exception_table},
+		{"lifetime_seconds", "/security.ttl_ms", &ash_join_token_table},
+		{"password", "/access.password", NULL},
+		{"protection_domain_id", "/admin.domain", NULL},
+		{"fault_set_id", "/admin.fault_set", NULL},
+		{"sds_id", "/admin.sds", NULL},
+		{"pool_id", "/admin.pool", NULL},
+		{"volume_id", "/admin.volume", NULL},
+		{"sdc_id", "/admin.sdc", NULL},
+		{"peer_id", "replication.peer_name", NULL},
+		{"members", "replication.members.volume_name", NULL},
+		{"token", "peer.token", NULL},
 	};
 
 	for (size_t i = 0; i < sizeof(elsewhere) / sizeof(elsewhere[0]); i++)
-		if (!strcmp(attr->name, elsewhere[i].row))
+		if (!strcmp(attr->name, elsewhere[i].row) &&
+		    (!elsewhere[i].only_in || elsewhere[i].only_in == s->table))
 			return elsewhere[i].path;
-	if (s->table == &ash_sds_address_table && !strcmp(attr->name, "address"))
-		return "sds_address.address.ip";
 	return s->use == ASH_FOR_PATCH ? attr->patch : attr->input;
 }
 
@@ -147,7 +164,8 @@ static const char *sample_text(const struct cli_opt *o, bool other)
 	static const struct {
 		const char *arg, *text[2];
 	} samples[] = {
-		{"IP[:PORT]|IP:PORT|HOST:PORT", {"10.0.0.1:7", "10.0.0.2:7"}},
+		{"IP[:PORT]|IP:PORT|HOST[:PORT]|HOST:PORT", {"10.0.0.1:7", "10.0.0.2:8"}},
+		{"IP", {"10.0.0.1", "10.0.0.2"}},
 		{"KEY=VALUE", {"a=1", "b=2"}},
 		{"N[,N...]", {"2", "3,4"}},
 		{"TIME", {"01:00", "02:00"}},
@@ -180,14 +198,33 @@ static void add_option(char *line, const struct cli_opt *o, bool other)
 	}
 }
 
+static Pb__Reply *secured_reply(const Pb__Request *req)
+{
+	Pb__Reply *reply = ash_message_new(&pb__reply__descriptor);
+
+	if (req->r_case == PB__REQUEST__R_SECURITY_STATUS) {
+		ash_field_add_message(ash_field_make(reply, "security"));
+		return reply;
+	}
+	ash_field_add_message(ash_field_make(reply, "principal.user"));
+	reply->principal->mode = PB__SECURITY_MODE__SECURITY_PERMISSIVE;
+	reply->principal->kind = ASH_ID_USER;
+	return reply;
+}
+
 static cli_call_fn *plain_call;
 
-/* The fake MDM, with every feature, an MDM and a snapshot policy. */
+/* The fake MDM, with every feature, an MDM, a snapshot policy, and security. */
 static Pb__Reply *richer_call(const struct ash_mgmt_opts *opts, Pb__Request *req, bool any,
 			      uint32_t timeout_ms, struct ash_error *ret_err)
 {
 	Pb__Reply *reply = plain_call(opts, req, any, timeout_ms, ret_err);
 
+	if (req->r_case == PB__REQUEST__R_WHO_AM_I ||
+	    req->r_case == PB__REQUEST__R_SECURITY_STATUS) {
+		pb__reply__free_unpacked(reply, NULL);
+		return secured_reply(req);
+	}
 	if (reply->r_case == PB__REPLY__R_QUERY && reply->query->map) {
 		reply->query->map->system->features = UINT64_MAX;
 		ash_field_add_text(ash_field_make(reply, "query.map.snapshot_policies.name"), "p1");
@@ -225,10 +262,11 @@ static char *sent_value(char *line, const char *path)
 	while (argc < WORDS_MAX && (argv[argc] = strsep(&line, " ")))
 		argc++;
 	assert_int_equal(pipe(token), 0);
-	assert_int_equal(write(token[1], "t", 1), 1);
+	assert_int_equal(write(token[1], SECRET, strlen(SECRET)), strlen(SECRET));
 	dup2(token[0], STDIN_FILENO);
 	close(token[0]);
 	close(token[1]);
+	clearerr(stdin);
 	fake_setup(NULL);
 	fake.takes_ms = 6000; /* ends the waits that follow a change */
 	plain_call = cli_call;
@@ -243,20 +281,24 @@ static char *sent_value(char *line, const char *path)
 	return text;
 }
 
-/* With @varied given (@other), or else left out; a required one has another value then. */
+/* With @varied given (@other), or else left out; a required one or a choice has another value then.
+ */
 static char *value_with(const struct setter *s, const struct ash_attr *attr,
 			const struct cli_opt *varied, bool other)
 {
+	const struct cli_opt *last = NULL;
 	char line[LINE_BYTES];
 
 	snprintf(line, sizeof(line), "%s", s->line);
 	for (const struct ash_attr *a = s->table->attrs; s->use == ASH_FOR_CREATE && a->name; a++) {
 		const struct cli_opt *o = ash_attr_accepts(a, s->use) ? option_of(s, a) : NULL;
 
-		if (o && o != varied && (o->required || o->implied))
+		/* Two rows can share an option. */
+		if (o && o != varied && o != last && (o->required || o->implied))
 			add_option(line, o, false);
+		last = o;
 	}
-	if (varied && (other || varied->required || varied->implied))
+	if (varied && (other || varied->required || varied->implied || varied->type == CLI_CHOICE))
 		add_option(line, varied, other);
 	return sent_value(line, field_of(s, attr));
 }
@@ -307,13 +349,6 @@ static const struct setter *first_setter(const struct ash_attr_table *table)
 	return NULL;
 }
 
-/* Their rows name no option: the verbs declare their own. */
-static bool has_own_options(const struct ash_attr_table *table)
-{
-	return cli_word_index("user|api-key|join-token|exception|syslog-server|target-node",
-			      table->name, strlen(table->name)) >= 0;
-}
-
 static void every_writable_row_has_an_option(void **state)
 {
 	unsigned failures = 0;
@@ -322,7 +357,7 @@ static void every_writable_row_has_an_option(void **state)
 		if (first_setter(setters[i].table) == &setters[i])
 			failures += check_table(setters[i].table);
 	for (const struct ash_attr_table *const *table = ash_enforced_tables; *table; table++)
-		if (!first_setter(*table) && !has_own_options(*table))
+		if (!first_setter(*table))
 			failures += check_table(*table);
 	assert_int_equal(failures, 0);
 }
@@ -339,6 +374,20 @@ static void released_values_keep_their_meaning(void **state)
 		 "4294967295"},
 		{"device add --no-wait --sds s --pool p --path /dev/\xff", "device_add.path",
 		 "/dev/\xff"},
+		{"token create --kind sds --name none", "/security.token.name", "none"},
+		{"token create --kind sdr --name r", "/security.token.kind", "7"},
+		{"token create --kind sds", "/security.token.uses_left", "1"},
+		{"token create --kind sds", "/security.ttl_ms", "86400000"},
+		{"api-key create k --role monitor", "/access.api_key.role", "1"},
+		{"api-key create k --role Monitor", "/access.api_key.lifetime_s", ""},
+		{"user reset-password a@b --temporary", "/access.user.temporary", "1"},
+		{"user reset-password a@b", "/access.user.role", ""},
+		{"syslog add 10.0.0.9", "/access.syslog.port", "514"},
+		{"syslog add 10.0.0.9", "/access.syslog.tcp", "1"},
+		{"syslog add 10.0.0.9 --protocol udp", "/access.syslog.tcp", ""},
+		{"syslog add 10.0.0.9", "/access.syslog.facility", "16"},
+		{"syslog remove 10.0.0.9", "/access.syslog.port", "514"},
+		{"exception remove 10.0.0.7 --sdc h", "/access.exception.sdc_name", "h"},
 	};
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -356,11 +405,20 @@ static void a_threshold_of_zero_is_not_taken_for_unchanged(void **state)
 	assert_int_equal(fake.count, 0);
 }
 
+static void policy_help_states_the_default_limits(void **state)
+{
+	assert_non_null(strstr(cli_find_command("pool", "set-rebuild-policy")->more,
+			       "Default: limit-concurrent with --concurrent 1."));
+	assert_non_null(strstr(cli_find_command("pool", "set-rebalance-policy")->more,
+			       "Default: favor-app with --concurrent 1 and --bandwidth 10MiB/s."));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_writable_row_has_an_option),
 		cmocka_unit_test(released_values_keep_their_meaning),
+		cmocka_unit_test(policy_help_states_the_default_limits),
 		T(a_threshold_of_zero_is_not_taken_for_unchanged),
 	};
 

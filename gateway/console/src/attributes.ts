@@ -263,7 +263,7 @@ function formOf(
   });
 }
 
-export const create = ({ plural }: Resource, body: Values) => restChange("POST", plural, body);
+export const create = <T = object>({ plural }: Resource, body: Values) => restChange<T>("POST", plural, body);
 export const update = ({ plural }: Resource, id: number, body: Values) => restChange("PATCH", `${plural}/${id}`, body);
 
 /** Sends only what differs from the defaults, so that the MDM chooses those. The page supplies `fixed`. */

@@ -152,3 +152,31 @@ export const GROUP = {
   styles: { rpo_seconds: { initial: 300 }, verify_interval_seconds: { none: "Never" } },
   dialogs: {},
 } satisfies Resource;
+
+export const USER = { noun: "User", plural: "users", dialogs: { role: ["role"] } } satisfies Resource;
+
+export const API_KEY = {
+  noun: "ApiKey",
+  plural: "api-keys",
+  styles: { lifetime_seconds: { ...unlimited, input: field.protection, hint: "Such as 90 d." } },
+  dialogs: {},
+} satisfies Resource;
+
+export const JOIN_TOKEN = {
+  noun: "JoinToken",
+  plural: "join-tokens",
+  styles: {
+    name: { label: "Name of the holder", none: "Any new server or client", hint: "" },
+    uses_left: { label: "Uses" },
+  },
+  dialogs: {},
+} satisfies Resource;
+
+export const SYSLOG_SERVER = {
+  noun: "SyslogServer",
+  plural: "syslog-servers",
+  styles: { protocol: { choices: { tcp: "TCP", udp: "UDP" } } },
+  dialogs: {},
+} satisfies Resource;
+
+export const TARGET_NODE = { noun: "TargetNode", plural: "target-nodes", dialogs: {} } satisfies Resource;

@@ -31,16 +31,22 @@ FORMS = {
     "SnapshotPolicy": (["Snapshots", "Create policy"], ["Snapshots"], ["Rename: often", "Edit: often"]),
     "Peer": (["Replication", "Add peer"], ["Replication"], ["Edit: dr"]),
     "ReplicationGroup": (["Replication", "Create group"], ["Replication", "g"], ["Edit"]),
+    "User": (["Access", "Create user"], ["Access"], ["Role: admin"]),
+    "ApiKey": (["Access", "Create API key"], ["Access"], []),
+    "JoinToken": (["Access", "Create token"], ["Access"], []),
+    "SyslogServer": (["Access", "Add syslog server"], ["Access"], []),
+    "TargetNode": (["Targets", "Add node"], ["Targets"], []),
 }
 WITHOUT_FORMS = {"System", "SdsAddress", "Exception"}
-# Their tables belong to the gateway alone, and the console declares their fields itself.
-OWN_FORMS = {"User", "ApiKey", "JoinToken", "SyslogServer", "Target", "TargetNode"}
+# Its table belongs to the gateway alone, and the console declares the fields itself.
+OWN_FORMS = {"Target"}
 # The field that stands for an attribute with members.
-FIELDS = {"schedule": "at", "rebuild": "policy", "rebalance": "policy"}
+FIELDS = {"schedule": "at", "rebuild": "policy", "rebalance": "policy", "password": "newPassword"}
 NO_FIELD = {
     ("Cache", "Create", "sds_id"): "it is the server of the page",
     ("Mapping", "Create", "volume_id"): "it is the volume of the page",
     ("Cache", "Update", "path"): "it is offered for a lost SSD; see test_console_caches.py",
+    ("JoinToken", "Create", "role"): "it appears for a script; see test_users_and_roles",
     ("Pool", "Create", "zero_padding"): "it has no effect",
     ("Pool", "Update", "zero_padding"): "it has no effect",
 }
@@ -67,7 +73,7 @@ def fields_of_dialog(page):
 
 
 def test_every_writable_attribute_has_a_field(make_cluster, page):
-    cluster = make_cluster(*replication.SMALL, "--sdr", "1", "--gateway")
+    cluster = make_cluster(*replication.SMALL, "--sdr", "1", "--gateway", "--secure")
     replication.pair(cluster, make_cluster(*replication.SMALL, "--sdr", "1"))
     ssd = pathlib.Path(cluster.dir, "ssd.img")
     with ssd.open("wb") as file:

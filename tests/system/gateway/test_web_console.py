@@ -388,7 +388,7 @@ def test_publish_a_volume(make_cluster, page):
     page.shows("No volume is published")
     page.do(f"Remove: {first}")
     page.lacks(first)
-    page.do("Add node", sdc=first)
+    page.do("Add node", sdc_id=first)
     page.shows(first)
 
 
@@ -496,22 +496,25 @@ def test_users_and_roles(make_cluster, page):
     page.go("Clients")
     assert page.secret("Add client", name="host1", guid="6ba7b810-9dad-41d1-80b4-00c04fd430c8")
     page.go("Access")
-    assert page.secret("Create API key", name="csi", role="FrontendConfig", lifetime="90 d").startswith("ashlar_key_")
+    assert page.secret("Create API key", name="csi", role="FrontendConfig", lifetime_seconds="90 d").startswith("ashlar_key_")
     assert [k["role"] for k in cluster.ashlar("api-key", "list")["api_keys"] if k["expires"]] == ["FrontendConfig"]
     page.do("Delete: csi")
     assert not cluster.ashlar("api-key", "list")["api_keys"]
     assert page.secret("Create token", kind="Replication daemon", name="host5")
     assert [each["kind"] for each in cluster.ashlar("token", "list")["tokens"] if each["name"] == "host5"] == ["sdr"]
+    assert page.secret("Create token", kind="Script", name="backup")
+    assert [t["role"] for t in cluster.ashlar("token", "list")["tokens"] if t["name"] == "backup"] == ["Monitor"]
     token, = (each["id"] for each in cluster.ashlar("token", "list")["tokens"] if each["name"] == "host1")
     page.do(f"Delete: {token}")
     port, = free_ports(1)
-    page.do("Add syslog server", endpoint=f"127.0.0.1:{port}", tcp="UDP")
+    page.do("Add syslog server", address="127.0.0.1", port=str(port), protocol="UDP")
     page.do(f"Remove: 127.0.0.1 port {port}")
     offered = {"Monitor": set(), "FrontendConfig": {"Create volume"}, "BackendConfig": {"Add server"},
                "Security": {"Create user", "Create token"},
                "Administrator": {"Create volume", "Add server", "Create user"}}
     for role in offered:
-        page.do("Create user", name=role, role=role, newPassword="pässword", repeated="pässword", temporary=False)
+        page.do("Create user", name=role, role=role, newPassword="pässword", repeated="pässword",
+                temporary_password=False)
     page.do("Reset password: Monitor", newPassword="temporary", repeated="temporary")
     page.press("Role: admin")
     page.fill(role="Monitor")

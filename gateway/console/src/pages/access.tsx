@@ -1,36 +1,32 @@
 // SPDX-License-Identifier: MIT
 import { change, hex } from "../api";
+import { creation, type Values } from "../attributes";
 import * as field from "../fields";
 import { action, Actions, prompt } from "../forms";
 import { isOpen, may, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
 import { useQuery } from "../query";
+import { SYSLOG_SERVER, USER } from "../resources";
 import { controls, Table, type Column } from "../table";
 import { Alert, Badge, Card, Item, Message } from "../widgets";
 import { ApiKeys } from "./api-keys";
 import { grantable, rightOver, ROLES, Tokens } from "./tokens";
 
-const PASSWORD_FIELDS = {
-  newPassword: field.password("Password", 8),
-  repeated: field.password("Repeat it"),
-  temporary: field.checkbox("The user must change it at the first login", { initial: true }),
-};
+const PASSWORD_FIELDS = { newPassword: field.password("Password", 8), repeated: field.password("Repeat it") };
+const TEMPORARY = { label: "The user must change it at the first login", initial: true };
 
-function secret({ newPassword, repeated }: { newPassword: string; repeated: string }) {
-  return newPassword === repeated ? hex(newPassword) : field.fail("The passwords differ.");
-}
+const password = ({ newPassword, repeated }: Values) =>
+  newPassword === repeated ? String(newPassword) : field.fail("The passwords differ.");
 
 const createUser = (cluster: Cluster) =>
-  prompt({
+  creation(USER, {
     title: "Create a user",
-    verb: "Create",
-    fields: {
-      name: field.text("Name", {}, (name) => field.checkName(name.replace("@", "."))),
-      role: field.choice("Role", grantable(cluster)),
-      ...PASSWORD_FIELDS,
+    styles: {
+      name: { field: field.text("Name", {}, (name) => field.checkName(name.replace("@", "."))) },
+      role: { field: field.choice("Role", grantable(cluster)) },
+      password: { parts: { fields: PASSWORD_FIELDS, value: password } },
+      temporary_password: { ...TEMPORARY, hint: "" },
     },
-    submit: ({ name, role, temporary, ...typed }) =>
-      change({ access: { op: "ACCESS_USER_CREATE", user: { name, role, temporary }, password: secret(typed) } }),
   });
 
 const ownAccount = (name: string): field.Field<string> => ({
@@ -44,10 +40,10 @@ const setRole = (cluster: Cluster, { name, role }: pb.User) =>
     verb: "Save",
     edits: true,
     fields: {
-      role: field.choice("Role", grantable(cluster), { current: role }),
-      own: field.when((texts) => name === cluster.user.name && Number(texts.role) !== role, ownAccount(name)),
+      role: field.choice("Role", grantable(cluster), { current: ROLES[role] }),
+      own: field.when((texts) => name === cluster.user.name && texts.role !== ROLES[role], ownAccount(name)),
     },
-    submit: (values) => change({ access: { op: "ACCESS_USER_SET", user: { name, role: values.role } } }),
+    submit: (values) => change({ access: { op: "ACCESS_USER_SET", user: { name, role: ROLES.indexOf(values.role) } } }),
   });
 
 const resetPassword = ({ name }: pb.User) =>
@@ -55,9 +51,9 @@ const resetPassword = ({ name }: pb.User) =>
     title: `Reset the password of ${name}`,
     verb: "Reset password",
     text: "This ends all sessions of the user.",
-    fields: PASSWORD_FIELDS,
+    fields: { ...PASSWORD_FIELDS, temporary: field.checkbox(TEMPORARY.label, TEMPORARY) },
     submit: ({ temporary, ...typed }) =>
-      change({ access: { op: "ACCESS_USER_SET", user: { name, temporary }, password: secret(typed) } }),
+      change({ access: { op: "ACCESS_USER_SET", user: { name, temporary }, password: hex(password(typed)) } }),
   });
 
 const deleteUser = (cluster: Cluster, { name }: pb.User) =>
@@ -99,22 +95,10 @@ function Users({ cluster }: { cluster: Cluster }) {
 }
 
 const addSyslog = () =>
-  prompt({
+  creation(SYSLOG_SERVER, {
     title: "Add a syslog server",
     verb: "Add",
     text: "The MDM leader forwards events and audit records to it.",
-    fields: {
-      endpoint: field.address("Address", 514, "IP[:PORT]"),
-      tcp: field.choice("Protocol", [
-        [true, "TCP"],
-        [false, "UDP"],
-      ]),
-      facility: field.number("Facility", { initial: 16, max: 23, hint: "16 is local0." }),
-    },
-    submit: ({ endpoint, ...values }) => {
-      const [, address, port] = /^\[?(.*?)\]?:(\d+)$/.exec(endpoint) ?? [];
-      return change({ access: { op: "ACCESS_SYSLOG_ADD", syslog: { address, port: Number(port), ...values } } });
-    },
   });
 
 const removeSyslog = ({ address, port }: pb.SyslogTarget) =>

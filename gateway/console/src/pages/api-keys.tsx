@@ -1,33 +1,27 @@
 // SPDX-License-Identifier: MIT
-import { change, post } from "../api";
+import { change } from "../api";
+import { create, creation } from "../attributes";
 import * as field from "../fields";
 import { dateTime } from "../format";
 import { action, prompt } from "../forms";
 import type { Cluster } from "../model";
 import type * as pb from "../proto";
 import { useQuery } from "../query";
+import { API_KEY } from "../resources";
 import { controls, numeric, Table, type Column } from "../table";
 import { Alert, Copyable } from "../widgets";
 import { grantable, rightOver, ROLES } from "./tokens";
 
 /** A key has no right that its creator lacks. */
 const creatable = (cluster: Cluster) =>
-  grantable(cluster).filter(
-    ([, name]) => cluster.user.role !== "Security" || name === "Monitor" || name === "Security",
-  );
+  grantable(cluster).filter(([role]) => cluster.user.role !== "Security" || role === "Monitor" || role === "Security");
 
-const create = (cluster: Cluster) =>
-  prompt({
+const createKey = (cluster: Cluster) =>
+  creation(API_KEY, {
     title: "Create an API key",
-    verb: "Create",
-    fields: {
-      name: field.name(),
-      role: field.choice("Role", creatable(cluster)),
-      lifetime: field.protection("Lifetime", { zero: "Unlimited" }),
-    },
-    submit: async ({ name, role, lifetime }) => {
-      const body = { name, role: ROLES[role], lifetime_seconds: lifetime || null };
-      const { key } = await post<{ key: string }>("/ashlar/v1/api-keys", body);
+    styles: { role: { field: field.choice("Role", creatable(cluster)) } },
+    send: async (body) => {
+      const { key } = await create<{ key: string }>(API_KEY, body);
       return {
         result: (
           <>
@@ -75,7 +69,7 @@ export function ApiKeys({ cluster }: { cluster: Cluster }) {
       rows={data?.access?.api_keys}
       columns={COLUMNS}
       rowKey={(key) => key.id}
-      actions={[action("Create API key", "users", () => create(cluster))]}
+      actions={[action("Create API key", "users", () => createKey(cluster))]}
     />
   );
 }

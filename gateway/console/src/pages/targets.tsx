@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: MIT
 import { command, hex } from "../api";
+import { creation } from "../attributes";
 import * as field from "../fields";
 import { bytes, plural } from "../format";
 import { action, Actions, prompt } from "../forms";
 import { isReadOnly, isSnapshot, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
 import { useQuery } from "../query";
+import { TARGET_NODE } from "../resources";
 import { Alert, Badge, Card, Copyable, Facts, Item, Link, Message } from "../widgets";
 import { confirm, labelOf } from "./common-prompts";
 
@@ -159,16 +161,15 @@ const move = ({ volume, volume_name, owner, pinned }: pb.Publication, nodes: pb.
     submit: (values) => command({ target_move: { volume, ...values } }),
   });
 
-const addNode = (cluster: Cluster, nodes: pb.TargetNode[]) =>
-  prompt({
+function addNode(cluster: Cluster, nodes: pb.TargetNode[]) {
+  const others = cluster.map.sdcs.filter(({ id }) => !nodes.some(({ sdc }) => sdc === id));
+  return creation(TARGET_NODE, {
     title: "Add a target node",
     verb: "Add node",
     text: "A client that runs `ashlar-sdt`.",
-    fields: {
-      sdc: field.pick("Client", field.named(cluster.map.sdcs.filter(({ id }) => !nodes.some(({ sdc }) => sdc === id)))),
-    },
-    submit: (values) => command({ target_node: { op: "NODE_ADD", ...values } }),
+    styles: { sdc_id: { field: field.pick("Client", field.named(others)) } },
   });
+}
 
 const FAULTS: Record<pb.TargetFault, string> = {
   FAULT_NONE: "",

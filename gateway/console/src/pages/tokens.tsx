@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: MIT
-import { change, post, type Draft } from "../api";
+import { change } from "../api";
+import { create, creation, type Values } from "../attributes";
 import * as field from "../fields";
 import { dateTime } from "../format";
 import { action, prompt, type Outcome } from "../forms";
 import { isOpen, may, type Cluster, type Right } from "../model";
 import type * as pb from "../proto";
 import { useQuery } from "../query";
+import { JOIN_TOKEN } from "../resources";
 import { controls, numeric, Table, type Column } from "../table";
 import { Alert, Copyable, Message } from "../widgets";
 
-const DAY_S = 86400;
 /** By their numbers in common/base/identity.h and role.h. */
 const KINDS = ["", "mdm", "sds", "sdc", "gateway", "script", "user", "sdr"] as const;
 const KIND_NAMES = ["", "MDM", "Server", "Client", "Gateway", "Script", "", "Replication daemon"];
@@ -17,28 +18,23 @@ export const ROLES = [
   "",
   ..."Monitor FrontendConfig BackendConfig Configure Administrator Security SuperUser".split(" "),
 ];
-const [MDM, SCRIPT] = [KINDS.indexOf("mdm"), KINDS.indexOf("script")];
+const MDM = KINDS.indexOf("mdm");
 
 /** What it takes to grant a role, or to change its holder. */
 export const rightOver = (role: number): Right =>
   role <= ROLES.indexOf("Configure") ? "users" : ROLES[role] === "SuperUser" ? "superuser" : "secure";
 
 export const grantable = (cluster: Cluster) =>
-  ROLES.map((name, role): field.Option<number> => [role, name]).filter(
-    ([role]) => role && may(cluster, rightOver(role)),
-  );
+  ROLES.filter((_, role) => role && may(cluster, rightOver(role))).map((name): field.Option<string> => [name, name]);
 
 const rightOverHolder = ({ kind, role }: { kind: number; role: number }): Right =>
   kind === MDM || rightOver(role) === "superuser" ? "superuser" : "secure";
 
-async function mint(token: Draft<pb.JoinToken>, ttlSeconds: number): Promise<Outcome> {
-  const minted = await post<{ token: string; rotating: boolean }>("/ashlar/token", {
-    token,
-    ttl_ms: ttlSeconds * 1000,
-  });
-  const use = token.kind === SCRIPT ? "`ashlar security join --token-file -`" : "`ashlar token install`";
+async function mint(terms: Values): Promise<Outcome> {
+  const minted = await create<{ token: string }>(JOIN_TOKEN, terms);
+  const use = terms.kind === "script" ? "`ashlar security join --token-file -`" : "`ashlar token install`";
   return {
-    note: minted.rotating ? "A CA rotation is in progress; this token is valid only until it ends." : "",
+    note: minted.note,
     result: (
       <>
         <p>
@@ -55,29 +51,27 @@ export async function enrolment(cluster: Cluster, kind: "sds" | "sdc", name: str
   if (isOpen(cluster)) return;
   if (!may(cluster, "secure"))
     return { note: `${name} needs a join token, which a Security user or a SuperUser can create under Access.` };
-  return await mint({ kind: KINDS.indexOf(kind), name, uses_left: 1 }, DAY_S).catch((error: Error) => ({
+  return await mint({ kind, name }).catch((error: Error) => ({
     note: `${name} needs a join token, which could not be created: ${error.message}`,
   }));
 }
 
+const creatableKinds = (cluster: Cluster) =>
+  KINDS.flatMap((name, kind): field.Option<string>[] =>
+    KIND_NAMES[kind] && may(cluster, rightOverHolder({ kind, role: 0 })) ? [[name, KIND_NAMES[kind]]] : [],
+  );
+
 const createToken = (cluster: Cluster) =>
-  prompt({
+  creation(JOIN_TOKEN, {
     title: "Create a join token",
-    verb: "Create",
-    fields: {
-      kind: field.choice(
-        "For a",
-        KIND_NAMES.map((name, kind): field.Option<number> => [kind, name]).filter(
-          ([kind, name]) => name && may(cluster, rightOverHolder({ kind, role: 0 })),
-        ),
-        { initial: KINDS.indexOf("sds") },
-      ),
-      name: field.name("Name of the holder", { empty: "Any new server or client" }),
-      role: field.when((texts) => Number(texts.kind) === SCRIPT, field.choice("Role", grantable(cluster))),
-      uses_left: field.number("Uses", { initial: 1, max: 65536 }),
-      ttl: field.seconds("Lifetime", { initial: DAY_S, max: 366 * DAY_S }),
+    styles: {
+      kind: { field: field.choice("For a", creatableKinds(cluster), { initial: "sds" }) },
+      role: {
+        field: field.when((texts) => texts.kind === "script", field.choice("Role", grantable(cluster))),
+        initial: "Monitor",
+      },
     },
-    submit: ({ ttl, ...terms }) => mint(terms, ttl),
+    send: mint,
   });
 
 const deleteToken = ({ hash }: pb.JoinToken) =>

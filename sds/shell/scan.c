@@ -38,12 +38,17 @@ struct look {
 	char message[512];
 };
 
+struct pattern {
+	char *text;
+	bool literal;
+};
+
 struct sds_scan {
 	struct ash_reactor *r;
 	void (*found)(void *arg, struct ash_disk *disk, const char *path);
 	void *arg;
 	struct ash_list seen;
-	char **pattern;
+	struct pattern *pattern;
 	size_t patterns;
 	unsigned running;
 };
@@ -73,18 +78,28 @@ void sds_scan_free(struct sds_scan *scan)
 		free(s);
 	}
 	for (size_t i = 0; i < scan->patterns; i++)
-		free(scan->pattern[i]);
+		free(scan->pattern[i].text);
 	free(scan->pattern);
 	free(scan);
 }
 
-void sds_scan_add(struct sds_scan *scan, const char *pattern)
+static void add(struct sds_scan *scan, const char *text, bool literal)
 {
 	for (size_t i = 0; i < scan->patterns; i++)
-		if (!strcmp(scan->pattern[i], pattern))
+		if (scan->pattern[i].literal == literal && !strcmp(scan->pattern[i].text, text))
 			return;
-	scan->pattern = ash_xrealloc(scan->pattern, (scan->patterns + 1) * sizeof(char *));
-	scan->pattern[scan->patterns++] = ash_xstrdup(pattern);
+	scan->pattern = ash_xrealloc(scan->pattern, (scan->patterns + 1) * sizeof(*scan->pattern));
+	scan->pattern[scan->patterns++] = (struct pattern){ash_xstrdup(text), literal};
+}
+
+void sds_scan_add(struct sds_scan *scan, const char *path)
+{
+	add(scan, path, true);
+}
+
+void sds_scan_add_pattern(struct sds_scan *scan, const char *pattern)
+{
+	add(scan, pattern, !strpbrk(pattern, "*?[\\"));
 }
 
 static struct seen *seen_of(struct sds_scan *scan, const char *path)
@@ -205,20 +220,20 @@ static void warn_no_match(struct sds_scan *scan, const char *pattern)
 	s->error = -ENOENT;
 }
 
-static void try_pattern(struct sds_scan *scan, const char *pattern, uint64_t now_ns)
+static void try_pattern(struct sds_scan *scan, struct pattern pattern, uint64_t now_ns)
 {
 	glob_t g;
 
 	/* A plain path is not looked at by glob(), which would wait for a disk that hangs. */
-	if (!strpbrk(pattern, "*?[\\")) {
-		try_path(scan, seen_of(scan, pattern), now_ns);
+	if (pattern.literal) {
+		try_path(scan, seen_of(scan, pattern.text), now_ns);
 		return;
 	}
-	if (glob(pattern, GLOB_NOSORT, NULL, &g) == 0)
+	if (glob(pattern.text, GLOB_NOSORT, NULL, &g) == 0)
 		for (size_t i = 0; i < g.gl_pathc; i++)
 			try_path(scan, seen_of(scan, g.gl_pathv[i]), now_ns);
 	else
-		warn_no_match(scan, pattern);
+		warn_no_match(scan, pattern.text);
 	globfree(&g);
 }
 

@@ -20,8 +20,10 @@ struct sds_scan *sds_scan_new(struct ash_reactor *r,
 			      void *arg);
 /* The reactor runs no more. Paths may still be under way: see common/io/reactor/aside.h. */
 void sds_scan_free(struct sds_scan *scan);
+/* @path is literal, even if it contains wildcard characters. */
+void sds_scan_add(struct sds_scan *scan, const char *path);
 /* Pattern as of glob(3); plain paths are patterns too. */
-void sds_scan_add(struct sds_scan *scan, const char *pattern);
+void sds_scan_add_pattern(struct sds_scan *scan, const char *pattern);
 
 /**
  * sds_scan_run() - look once.

@@ -239,7 +239,7 @@ struct ash_error sds_workers_start(struct sds_workers *all, struct ash_ctl *mdm,
 	}
 	/* Reactor 0 finds all disks, and passes on those of the others. */
 	for (size_t i = 0; (pattern = ash_conf_nth(&all->opts->conf, "devices", i)); i++)
-		sds_scan_add(first->opener.scan, pattern);
+		sds_scan_add_pattern(first->opener.scan, pattern);
 	sds_paths_each(all->opts->state_dir, remembered, first->opener.scan);
 	for (unsigned i = 0; i < all->count && !ash_failed(&err); i++)
 		err = start_thread(&all->worker[i], i);

@@ -521,7 +521,7 @@ static void scan_offers_each_disk_until_it_is_kept(void **state)
 	for (int i = 1; i <= 3; i++)
 		put_labels(in_dir(i == 1 ? "disk1" : i == 2 ? "disk2" : "disk3"), true);
 	assert_int_equal(sds_foreign_check(in_dir("disk3"), false, &held, why, sizeof(why)), 0);
-	sds_scan_add(scan, in_dir("disk*"));
+	sds_scan_add_pattern(scan, in_dir("disk*"));
 	sds_scan_add(scan, in_dir("disk1"));
 	assert_int_equal(scan_now(&w, scan, 100 * SEC_NS), 3);
 	assert_int_equal(w.found, 2);
@@ -560,7 +560,7 @@ static void scan_only_reads_what_is_not_ours(void **state)
 	put_ext2(in_dir("was_ours"));
 	write_file(in_dir("small"), "x");
 	assert_true(inotify_add_watch(watch, dir, IN_CLOSE_WRITE | IN_CLOSE_NOWRITE) >= 0);
-	sds_scan_add(scan, in_dir("*"));
+	sds_scan_add_pattern(scan, in_dir("*"));
 	assert_int_equal(scan_now(&w, scan, 100 * SEC_NS), 4);
 	assert_int_equal(w.found, 0);
 	for (ssize_t n; (n = read(watch, event, sizeof(event))) > 0;)

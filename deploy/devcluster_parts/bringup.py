@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """From empty directories to a healthy pool."""
 import errno
+import glob
 import json
 import os
 import pathlib
@@ -74,7 +75,7 @@ def command_of(cluster, name):
         argv += cluster.data["sds_options"]
     elif cluster.data.get("reactors"):
         argv += ["--reactors", str(cluster.data["reactors"])]
-    return argv + ["--devices", os.path.join(node["dir"], "*.img")]
+    return argv + ["--devices", os.path.join(glob.escape(node["dir"]), "*.img")]
 
 
 def stop_reporter(node):

@@ -2,6 +2,7 @@
 """The verbs of deploy/devcluster."""
 import argparse
 import os
+import shlex
 import shutil
 import signal
 import sys
@@ -100,7 +101,7 @@ def up(args):
             os.unlink(cluster.file)
         raise
     say("the cluster is up; point your shell at it with: eval \"$(deploy/devcluster env"
-        + ("" if cluster.dir == os.path.abspath(default_dir()) else f" --dir {cluster.dir}") + ")\"")
+        + ("" if cluster.dir == os.path.abspath(default_dir()) else f" --dir {shlex.quote(cluster.dir)}") + ")\"")
 
 
 def end(cluster, keep_files):
@@ -126,6 +127,17 @@ def end(cluster, keep_files):
             shutil.rmtree(n["dir"], ignore_errors=True)
 
 
+def end_relocated(cluster: Cluster, keep_files: bool) -> None:
+    """The plan's paths may belong to another cluster, and in a copy so do its processes."""
+    original = Cluster(cluster.origin())
+    if not original.exists() or original.load(relocated_too=True).data["sdc_guid"] != cluster.data["sdc_guid"]:
+        end(cluster, keep_files=True)
+    if not keep_files:
+        security.admin_file(cluster).unlink(missing_ok=True)
+        for name in cluster.nodes:
+            shutil.rmtree(os.path.join(cluster.dir, name), ignore_errors=True)
+
+
 def down(args):
     cluster = Cluster(args.dir)
     if not cluster.exists():
@@ -133,8 +145,10 @@ def down(args):
         return
     if replication.peer_of(cluster).exists():
         down(argparse.Namespace(dir=replication.peer_of(cluster).dir, keep=args.keep))
-    cluster.load()
-    end(cluster, args.keep)
+    if cluster.load(relocated_too=True).origin():
+        end_relocated(cluster, args.keep)
+    else:
+        end(cluster, args.keep)
     os.unlink(cluster.file)
     if os.path.exists(drill.path(cluster)):
         os.unlink(drill.path(cluster))
@@ -159,13 +173,13 @@ def env(args):
     print(f"export ASHLAR_MDM={cluster.mdm_list()}")
     print(f"export ASHLAR_SDC_GUID={cluster.data['sdc_guid']}")
     print("export ASHLAR_SDC_NAME=sdc1")
-    print(f"export ASHLAR_DEVCLUSTER_DIR={cluster.dir}")
-    print(f"export ASHLAR_DRILL_COMMANDS={drill.path(cluster)}")
+    print(f"export ASHLAR_DEVCLUSTER_DIR={shlex.quote(cluster.dir)}")
+    print(f"export ASHLAR_DRILL_COMMANDS={shlex.quote(drill.path(cluster))}")
     if cluster.data.get("transport"):
         print(f"export ASHLAR_TRANSPORT={cluster.data['transport']}")
     for key, value in (security.environment(cluster) | gateway.environment(cluster)).items():
-        print(f"export {key}={value}")
-    print(f"export PATH={cluster.data['bin']}:$PATH")
+        print(f"export {key}={shlex.quote(value)}")
+    print(f"export PATH={shlex.quote(cluster.data['bin'])}:$PATH")
 
 
 def names(cluster, wanted):

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What `ashlar drill` needs to know about a dev cluster: the commands that break its parts and mend them."""
 import os
+import shlex
 
 DEVCLUSTER = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "devcluster")
 
@@ -20,7 +21,7 @@ def write(cluster):
         f.write("# Stop and start commands of `ashlar drill` for this dev cluster.\n")
         for kind, verbs in pairs.items():
             for what, verb in zip(("stop", "start"), verbs):
-                f.write(f"{kind}-{what} = {DEVCLUSTER} {verb.split()[0]} --dir {cluster.dir} "
+                f.write(f"{kind}-{what} = {shlex.quote(DEVCLUSTER)} {verb.split()[0]} --dir {shlex.quote(cluster.dir)} "
                         f"{' '.join([*verb.split()[1:], '{path}' if kind == 'device' else '{name}'])}\n")
         if "network" not in pairs:
             f.write("network-hint = start the cluster with `devcluster up --netns`\n")

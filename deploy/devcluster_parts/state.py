@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import json
 import os
+import shlex
 import uuid
 
 
@@ -40,12 +41,20 @@ class Cluster:
     def exists(self):
         return os.path.exists(self.file)
 
-    def load(self):
+    def load(self, relocated_too=False):
         if not self.exists():
             raise Refused(f"no dev cluster in {self.dir}; start one with: deploy/devcluster up --dir {self.dir}")
         with open(self.file, encoding="utf-8") as f:
             self.data = json.load(f)
+        if not relocated_too and self.origin():
+            raise Refused(f"the cluster in {self.dir} was moved or copied from {self.origin()}, and works only there; "
+                          f"move it back, or remove it with: deploy/devcluster down --dir {shlex.quote(self.dir)}")
         return self
+
+    def origin(self) -> "str | None":
+        """The directory that the plan's paths refer to, if it is not this one."""
+        planned = self.data.get("dir", self.dir)
+        return None if os.path.exists(planned) and os.path.samefile(planned, self.dir) else planned
 
     @contextlib.contextmanager
     def changing(self):
@@ -109,7 +118,7 @@ class Cluster:
             node["dir"] = os.path.join(self.dir, name)
             node["log"] = os.path.join(self.dir, name, "log")
             node["pid"] = 0
-        self.data = {"nodes": nodes, "base_port": base_port, "netns": bool(args.netns),
+        self.data = {"dir": self.dir, "nodes": nodes, "base_port": base_port, "netns": bool(args.netns),
                      "device_bytes": parse_size(args.device_size), "fault_sets": args.fault_sets,
                      "pgs": args.pgs, "spare": args.spare, "replicas": args.replicas,
                      "sdc_guid": str(uuid.uuid4()), "bin": args.bin}

@@ -3,6 +3,7 @@
 import functools
 import json
 import os
+import shutil
 import subprocess
 import types
 
@@ -105,6 +106,44 @@ def test_files_that_were_kept_are_those_of_an_ended_cluster(place):
     assert up(place, *SMALL).returncode == 0
     with open(place / "cluster.json", encoding="utf-8") as f:
         assert sorted(json.load(f)["nodes"]) == ["mdm1", "sds1", "sds2"]
+
+
+@pytest.mark.ci
+def test_a_directory_with_shell_and_wildcard_characters(tmp_path):
+    """Because of the backslash, only the path that the SDS has recorded finds its device after a restart."""
+    odd = tmp_path / "my (1) [a] $b 'c' \\x20"
+    try:
+        assert up(odd, *SMALL).returncode == 0
+        script = """eval "$("$0" env --dir "$1")"; test "$ASHLAR_DEVCLUSTER_DIR" = "$1"
+            for action in stop start; do
+                eval "$(sed -n "s/{name}/sds1/; s/^sds-$action = //p" "$ASHLAR_DRILL_COMMANDS")"
+            done
+            ashlar wait healthy --timeout 2m"""
+        before = daemons(odd)
+        subprocess.run(["bash", "-ec", script, DEVCLUSTER, odd], check=True, timeout=240)
+        assert daemons(odd) != before
+    finally:
+        devcluster("down", odd)
+
+
+def test_a_copied_or_moved_cluster_leaves_the_original_directory_alone(place, tmp_path):
+    other = tmp_path / "other"
+    assert up(place, *SMALL).returncode == 0
+    running = daemons(place)
+    other.mkdir()
+    shutil.copy(place / "cluster.json", other)
+    p = devcluster("kill", other, "all")
+    assert p.returncode == 1 and f"moved or copied from {place}" in p.stderr, p.stderr
+    assert devcluster("down", other).returncode == 0 and not other.exists()
+    assert daemons(place) == running and (place / "sds1/dev1.img").exists()
+    place.rename(other)
+    (place / "sds1").mkdir(parents=True)
+    try:
+        p = devcluster("start", other, "all")
+        assert p.returncode == 1 and "move it back" in p.stderr, p.stderr
+    finally:
+        assert devcluster("down", other).returncode == 0
+    assert not daemons(place) and not other.exists() and (place / "sds1").exists()
 
 
 def test_two_commands_at_once_forget_no_daemon(place):

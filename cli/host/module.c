@@ -51,6 +51,40 @@ struct host_result host_check_kernel_headers(void)
 	return host_result(without_tools(), remedy, "not installed for Linux %s", system.release);
 }
 
+static bool has_module(const char *release)
+{
+	ash_auto_free char *line = NULL;
+	bool found = false;
+	size_t room = 0;
+	char path[128];
+	FILE *file;
+
+	snprintf(path, sizeof(path), "/lib/modules/%s/modules.dep", release);
+	file = fopen(path, "re");
+	if (!file)
+		return false;
+	while (!found && getline(&line, &room, file) > 0)
+		found = strstr(line, "/ashlar_sdc.ko");
+	fclose(file);
+	return found;
+}
+
+/* A failed build does not fail the package's installation, so it is reported here. */
+static struct host_result check_build(void)
+{
+	struct utsname system = {0};
+	char remedy[200];
+
+	uname(&system);
+	if (access("/usr/src/ashlar-sdc-" ASHLAR_VERSION, F_OK) || has_module(system.release))
+		return host_result(HOST_OK, NULL, "installed");
+	snprintf(remedy, sizeof(remedy),
+		 "with the kernel's headers installed, as root run `dkms install ashlar-sdc/%s`",
+		 ASHLAR_VERSION);
+	return host_result(without_tools(), remedy, "the module is not built for Linux %s",
+			   system.release);
+}
+
 struct host_result host_check_dkms(void)
 {
 	static const char *const install[] = {
@@ -62,7 +96,7 @@ struct host_result host_check_dkms(void)
 
 	if (access("/usr/sbin/dkms", F_OK) && access("/usr/bin/dkms", F_OK))
 		return host_result(without_tools(), install[host_family()], "not installed");
-	return host_result(HOST_OK, NULL, "installed");
+	return check_build();
 }
 
 static bool needs_signature(void)

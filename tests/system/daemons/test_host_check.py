@@ -23,7 +23,7 @@ hide() { for path; do [ ! -d "$path" ] || mount -t tmpfs none "$path"; done; }
 sysctl() { hide /proc/sys/kernel; put /proc/sys/kernel/io_uring_disabled $1; put /proc/sys/kernel/io_uring_group -1
     put /proc/sys/kernel/random/boot_id 11111111-2222-3333-4444-555555555555; }
 no_rdma_libraries() { mount --bind /dev/null "$(/sbin/ldconfig -p | sed -n 's/.*librdmacm.so.1 .*=> //p' | head -1)"; }
-hide /sys /lib/modules /var/lib
+hide /sys /lib/modules /var/lib /usr/src
 """
 SECURE_BOOT = r"put /sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c '\6\0\0\0\%d';"
 KEYS = "put /var/lib/dkms/mok.pub 'our\\0key'; put /sys/firmware/efi/mok-variables/MokListRT 'first\\0%s\\0last';"
@@ -106,6 +106,14 @@ def test_kernel_headers_and_dkms():
     assert present["kernel_headers"].startswith("ok") and present["dkms"].startswith("ok")
     assert check("sdc", setup="mkdir -p /sys/module/ashlar_sdc")["kernel_headers"].startswith("warning")
     assert re.match("failed.*Linux 6.1 or later", check("sdc", prefix=["setarch", "--uname-2.6"])["kernel_headers"])
+
+
+def test_a_module_that_was_not_built():
+    version = run([f"{BIN}/ashlar", "version"]).stdout.split()[1]
+    setup = (f"hide /usr/sbin; put /usr/sbin/dkms x; put /usr/src/ashlar-sdc-{version}/dkms.conf x;"
+             f"put /lib/modules/{platform.release()}/modules.dep 'kernel/loop.ko:\\nupdates/dkms/%s.ko.xz:\\n'")
+    assert re.match(f"failed.*not built.*dkms install ashlar-sdc/{version}", check("sdc", setup=setup % "zfs")["dkms"])
+    assert check("sdc", setup=setup % "ashlar_sdc")["dkms"].startswith("ok")
 
 
 @pytest.mark.parametrize("setup, expected", [

@@ -55,7 +55,7 @@ def deb(release: Release, output: pathlib.Path) -> pathlib.Path:
               "Maintainer": re.findall(r"^Maintainer: (.+)", native, re.M)[0], "Section": "admin",
               "Priority": "optional", "Installed-Size": sum(path.stat().st_size for path in files) >> 10,
               "Depends": f"libc6 (>= {GLIBC_VERSION}), systemd | systemd-sysusers | passwd",
-              "Recommends": "python3, tzdata, librdmacm1, ibverbs-providers, rdma-core",
+              "Recommends": "python3, tzdata, libgnutls30t64 | libgnutls30, librdmacm1, ibverbs-providers, rdma-core",
               "Suggests": "dkms, snmpd, cryptsetup-bin", "Conflicts": replaced, "Replaces": replaced,
               "Description": "\n ".join([SUMMARY, *DESCRIPTION])}
     control = {
@@ -63,7 +63,8 @@ def deb(release: Release, output: pathlib.Path) -> pathlib.Path:
         "conffiles": "".join(f"/{path.relative_to(root)}\n" for path in files if path.is_relative_to(root / "etc")),
         "md5sums": "".join(f"{hashlib.md5(path.read_bytes()).hexdigest()}  {path.relative_to(root)}\n"
                            for path in files if path.is_relative_to(root / "usr")),
-        "postinst": f"#!/bin/sh\nexec {SETUP} installed\n",
+        "triggers": "interest-noawait /usr/sbin/dkms\n",
+        "postinst": f'#!/bin/sh\n[ "$1" != triggered ] || exec {SETUP} module\nexec {SETUP} installed\n',
         "prerm": f'#!/bin/sh\ncase $1 in\nupgrade) exec {SETUP} upgrading ;;\nremove) exec {SETUP} removing ;;\nesac\n',
         "postrm": '#!/bin/sh\n[ "$1" = remove ] || exit 0\nldconfig\n'
                   "[ ! -d /run/systemd/system ] || systemctl daemon-reload || true\n"}
@@ -93,6 +94,7 @@ def rpm(release: Release, output: pathlib.Path) -> pathlib.Path:
     root, spec = copy_tree(release, "rpm"), release.scratch / "ashlar.spec"
     description = "\n".join(DESCRIPTION)
     # %posttrans, because an upgrade runs the old package's %preun after the new one's %post.
+    # The file trigger, which matches only directories, builds the module when DKMS or kernel headers come later.
     spec.write_text(f"""Name: ashlar
 Version: {release.version}
 Release: {release.revision}
@@ -100,14 +102,16 @@ Summary: {SUMMARY}
 License: MIT AND GPL-2.0-only AND LicenseRef-bundled
 AutoReqProv: no
 Requires: glibc >= {GLIBC_VERSION}, (systemd or shadow-utils)
-Recommends: python3, tzdata, librdmacm, rdma-core
+Recommends: python3, tzdata, gnutls, librdmacm, rdma-core
 Suggests: dkms, net-snmp, cryptsetup
 %description
 {description}
 %posttrans
 {SETUP} installed
+%transfiletriggerin -- /etc/dkms /usr/src/kernels
+{SETUP} module </dev/null
 %preun
-if [ "$1" = 0 ]; then {SETUP} removing; else {SETUP} upgrading; fi
+if [ "$1" = 0 ]; then {SETUP} removing; else {SETUP} upgrading {release.version}; fi
 %postun
 [ "$1" = 0 ] || exit 0
 /sbin/ldconfig

@@ -11,6 +11,9 @@ GLIBC = (2, 34)
 DIRECTORY = "usr/lib/ashlar"
 # glibc, and Net-SNMP, whose agent library must match the host's snmpd and Perl.
 FROM_HOST = re.compile(r"(ld-linux.*|lib(c|m|dl|pthread|rt|resolv|netsnmp|netsnmpagent))\.so\.\d+")
+# libashlar runs in other programs, and the first library loaded under a soname serves the whole process. A bundled
+# GnuTLS would replace the program's own, so libashlar uses the host's.
+CLIENT_LIBRARY, FROM_CLIENT_HOST = "libashlar.so.", {"libgnutls.so.30"}
 
 
 def elf_files(root: pathlib.Path) -> list[pathlib.Path]:
@@ -50,6 +53,16 @@ def dependencies(programs: list[pathlib.Path]) -> dict[str, pathlib.Path]:
     return dict(sorted(found.items()))
 
 
+def client_view(library: pathlib.Path, directory: pathlib.Path) -> pathlib.Path:
+    """A directory of links to the bundled libraries that libashlar may use."""
+    view = directory / "client"
+    view.mkdir()
+    for name in set(needed(library)) - FROM_CLIENT_HOST:
+        if (directory / name).exists():
+            (view / name).symlink_to(f"../{name}")
+    return view
+
+
 def bundle(root: pathlib.Path) -> dict[str, pathlib.Path]:
     """Copies the libraries into the tree and points every ELF file at them. Returns their sonames and origins."""
     programs = elf_files(root)
@@ -66,7 +79,8 @@ def bundle(root: pathlib.Path) -> dict[str, pathlib.Path]:
         shutil.copyfile(origin, directory / name)
     # DT_RUNPATH in each file: a DT_RPATH would also redirect the dependencies of the host's libraries.
     for path in elf_files(root):
-        run("patchelf", "--set-rpath", f"$ORIGIN/{os.path.relpath(directory, path.parent)}", path)
+        search = client_view(path, directory) if path.name.startswith(CLIENT_LIBRARY) else directory
+        run("patchelf", "--set-rpath", f"$ORIGIN/{os.path.relpath(search, path.parent)}", path)
     return libraries
 
 

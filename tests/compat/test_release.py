@@ -100,6 +100,17 @@ def test_the_quick_start_as_an_ordinary_user(make_release, tmp_path):
     quick_start("/", release, tmp_path, QUICK_START)
 
 
+@pytest.mark.full
+def test_the_quick_start_in_unusual_places(portable, tmp_path):
+    quick_start("/", portable, tmp_path, """umask 077; unset HOME; top='Téléchargements [1]'; mv ashlar-* "$top"
+        "$top/quickstart" --help | grep -- --down
+        chmod a-w "$top"; "$top/quickstart" 2>error && exit 1; grep 'that you can write to' error; chmod u+w "$top"
+        ln -s "$top/quickstart" link; ./link >output
+        (cd "$top"; eval "$(grep -m1 'select this cluster' ../output)"; deploy/devcluster stop all)
+        timeout 300 ./link | grep 'every read returned'
+        ./link --down""")
+
+
 @pytest.fixture
 def glibc_2_34():
     """A root of conda-forge's glibc 2.34, Python 3.9 and shell tools, with none of Ashlar's libraries."""
@@ -157,6 +168,54 @@ def test_install_upgrade_and_uninstall(form, portable, make_release, tmp_path):
 def test_the_package_builds_and_removes_the_module(portable, tmp_path):
     in_root("/", portable, tmp_path, """dpkg -i /srv/*.deb; dkms status ashlar-sdc | grep installed
         dpkg -r ashlar; test -z "$(dkms status ashlar-sdc)" """)
+
+
+def repack_as(version, portable, directory):
+    """Builds the .rpm of another version from the release's files."""
+    from release_parts import formats, tree
+    sh(f"""mkdir -p {directory}/root; cd {directory}/root
+        tar -xf {portable}/*.tar.gz --strip-components=1 --wildcards --no-wildcards-match-slash '*/usr' '*/etc'
+        old=$(basename usr/src/*); mv usr/src/$old usr/src/ashlar-sdc-{version}
+        sed -i "s/${{old##*-}}/{version}/" usr/src/*/dkms.conf usr/lib/ashlar/package-setup""")
+    formats.rpm(tree.Release(version, 1, directory / "root", directory), directory)
+
+
+@pytest.mark.full
+def test_an_rpm_upgrade_leaves_dkms_only_the_new_version(portable, tmp_path, monkeypatch):
+    """The record of a version whose source is gone makes DKMS fail for all modules."""
+    monkeypatch.syspath_prepend(containers.ROOT / "deploy")
+    repack_as("99.0.0", portable, tmp_path / "next")
+    in_root("/", portable, tmp_path, """rm -f /lib/modules/*/build
+        rpm -i --nodeps /srv/*.rpm 2>&1 | grep 'headers are missing'
+        rpm -U --nodeps next/*.rpm; test "$(dkms status ashlar-sdc)" = 'ashlar-sdc/99.0.0: added'
+        rm /usr/sbin/dkms; rpm -e ashlar; test ! -e /var/lib/dkms/ashlar-sdc/99.0.0""")
+
+
+# Each packs the directory late, which has this host's dkms, and installs it.
+LATE_DKMS = {
+    "deb": """mkdir late/DEBIAN; printf '%s\\n' 'Package: late' 'Version: 1' 'Architecture: all' 'Replaces: dkms' \\
+        >late/DEBIAN/control; dpkg-deb -b late; dpkg -i late.deb""",
+    "rpm": """printf '%s\\n' {Name,Summary,License}:late {Version,Release}:1 %description %files \\
+        /usr/sbin/dkms /etc/dkms >late.spec; cp -r --parents /etc/dkms late
+        rpmbuild -bb --buildroot /mnt/late late.spec; rpm -i --nodeps rpmbuild/RPMS/*/late-*.rpm"""}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("form", MANAGERS)
+def test_dkms_installed_after_the_package_gets_the_module(form, portable, tmp_path):
+    in_root("/", portable, tmp_path, f"""{MANAGERS[form]}
+        rm -f /lib/modules/*/build; mkdir -p late/usr/sbin; mv /usr/sbin/dkms late/usr/sbin
+        install; test ! -e /var/lib/dkms/ashlar-sdc
+        {LATE_DKMS[form]}
+        dkms status ashlar-sdc | grep added""")
+
+
+@pytest.mark.full
+def test_libashlar_leaves_a_program_the_gnutls_of_its_host(portable, tmp_path):
+    in_root(containers.image("trixie", []), portable, tmp_path, """dpkg -i /srv/*.deb
+        LD_PRELOAD='libashlar.so.0 libnbd.so.0' LD_BIND_NOW=1 cat /proc/self/maps >maps""")
+    maps = (tmp_path / "maps").read_text()
+    assert "/libashlar.so" in maps and "/libgnutls.so" in maps and "/ashlar/libgnutls.so" not in maps
 
 
 @pytest.mark.full

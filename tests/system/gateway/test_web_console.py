@@ -496,7 +496,8 @@ def test_users_and_roles(make_cluster, page):
     page.go("Clients")
     assert page.secret("Add client", name="host1", guid="6ba7b810-9dad-41d1-80b4-00c04fd430c8")
     page.go("Access")
-    assert page.secret("Create API key", name="csi", role="FrontendConfig", lifetime_seconds="90 d").startswith("ashlar_key_")
+    key = page.secret("Create API key", name="csi", role="FrontendConfig", lifetime_seconds="90 d")
+    assert key.startswith("ashlar_key_")
     assert [k["role"] for k in cluster.ashlar("api-key", "list")["api_keys"] if k["expires"]] == ["FrontendConfig"]
     page.do("Delete: csi")
     assert not cluster.ashlar("api-key", "list")["api_keys"]

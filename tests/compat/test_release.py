@@ -16,16 +16,16 @@ pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
 
 # Runs $SCRIPT in a copy-on-write view of $LOWER without a network. /mnt is the test's directory, /srv the release.
 SANDBOX = """
-mkdir scratch && mount -t tmpfs none scratch && mkdir scratch/upper scratch/work scratch/root
-mount -t overlay none -o lowerdir=$LOWER,upperdir=scratch/upper,workdir=scratch/work scratch/root
-mount --rbind /dev scratch/root/dev
-mount --rbind /sys scratch/root/sys
-mount -t proc none scratch/root/proc
-mount --bind . scratch/root/mnt
-mount --bind -o ro $RELEASE scratch/root/srv
+mkdir layers && mount -t tmpfs none layers && mkdir layers/upper layers/work layers/merged
+mount -t overlay none -o lowerdir=$LOWER,upperdir=layers/upper,workdir=layers/work layers/merged
+mount --rbind /dev layers/merged/dev
+mount --rbind /sys layers/merged/sys
+mount -t proc none layers/merged/proc
+mount --bind . layers/merged/mnt
+mount --bind -o ro $RELEASE layers/merged/srv
 ip link set lo up
 ulimit -l 8192
-exec chroot $AS scratch/root env -i -C /mnt PATH=/usr/sbin:/usr/bin bash -exo pipefail -c "$SCRIPT"
+exec chroot $AS layers/merged env -i -C /mnt PATH=/usr/sbin:/usr/bin bash -exo pipefail -c "$SCRIPT"
 """
 QUICK_START = """
 cd ashlar-*/
@@ -59,8 +59,9 @@ cluster up --bin /mnt/bin --mdm 1 --sds 2 --pgs 64
 eval "$(cluster env)"
 ashlar volume create v1 --size 16MiB
 ashlar volume map v1 sdc1
-ashlar nbd --volume v1 --socket /mnt/v1.sock &
-timeout 60 sh -c 'until test -S /mnt/v1.sock; do sleep 0.1; done'
+: >nbd.log
+ashlar nbd --volume v1 --socket /mnt/v1.sock 2>>nbd.log &
+timeout 60 grep -q event=nbd_ready <(tail -n +1 -f nbd.log)
 io() { fio --name=io --ioengine=nbd --uri='nbd+unix:///v1?socket=/mnt/v1.sock' --rw=write --bs=64k --size=16M \\
     --verify=crc32c --verify_fatal=1 --end_fsync=1 --minimal "$@"; }
 io

@@ -5,7 +5,7 @@ import re
 # Core -> its subfolders, lowest first. Files directly in the core are above all of them.
 LAYERS = {
     "mdm/core/": ["placement", "state", "apply", "leader", "access", "control", "request"],
-    "sds/core/": ["store", "cache", "base", "net", "device", "pg", "op", "repair", "control"],
+    "sds/core/": ["store", "cache", "base", "net", "device", "pg", "shard", "op", "repair", "seal", "control"],
     "common/io/": ["host", "control", "reactor", "disk", "transport", "tcp", "rdma"],
 }
 # Every layer may include this header for its types. Calls are checked separately.

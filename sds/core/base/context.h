@@ -129,7 +129,9 @@ struct sds {
 	bool flush_failed, pflush_failed;
 	uint32_t flushes_said; /* peers with flush_said_ns */
 
+	struct sds_shards *shards;
 	struct sds_repair *repair;
+	struct sds_seal *seal;
 	struct sds_control *control;
 };
 

@@ -24,10 +24,12 @@
 /* Incompatible label features: a release that does not know one refuses the device. */
 #define SDS_INCOMPAT_LAYERS (1ull << 1)	  /* holds snapshot layers */
 #define SDS_INCOMPAT_MARKS (1ull << 2)	  /* has mark tables */
+#define SDS_INCOMPAT_SEALED (1ull << 3)	  /* may hold stubs or shards; set by the store */
 #define SDS_INCOMPAT_CACHED (1ull << 9)	  /* a write-back cache may hold newer blocks */
 #define SDS_INCOMPAT_SALVAGE (1ull << 10) /* sds_store_salvage() has not completed */
 
 struct sds_store; /* private: store_int.h */
+struct sds_stub;  /* store_seal.h */
 
 /* The share of a write-back cache without which a disk must not be opened. @binding 0: none. */
 struct sds_cache_link {
@@ -186,6 +188,8 @@ enum sds_store_kind {
 	 * Equal to ZERO if no mark table can be added. */
 	SDS_STORE_MASK = 9,
 	SDS_STORE_PRUNE = 10, /* a DISCARD that begins once everything done before it is durable */
+	SDS_STORE_STUB = 11,  /* see store_seal.h */
+	SDS_STORE_STRIP = 12, /* likewise */
 };
 
 /**
@@ -238,6 +242,7 @@ struct sds_store_op {
 	uint32_t *crc;
 	uint8_t *state;
 	const uint64_t *sources;
+	const struct sds_stub *stub;
 	int32_t buf_index; /* registered buffer of @data or -1 */
 	void (*done)(struct sds_store_op *op, int status);
 	void *owner;

@@ -93,6 +93,12 @@ void sds_store_stub_use(const struct sds_store *store,
 			void (*fn)(void *arg, uint64_t layer, uint64_t stubs, uint64_t blocks),
 			void *arg);
 
+/*
+ * Whether the blocks of an entry were changed since the last call, or since the store was opened.
+ * @entry is the cursor that sds_store_next() returned with the chunk, minus one.
+ */
+bool sds_store_take_touched(struct sds_store *store, uint64_t entry);
+
 /* ------------------------------------------------------------ shards */
 
 #define SDS_SHARD_BLOCKS_MAX 258U /* all frames of an incompressible chunk, with k = 1 */
@@ -180,8 +186,8 @@ bool sds_store_shard_next(const struct sds_store *store, uint64_t *cursor, unsig
 			  struct sds_shard_info *ret_info);
 /*
  * Tags a shard, in memory only, before its primary is asked about it. A put resets the tag to 0
- * both when it begins and when it takes effect. Use a new tag for each question, so that a late
- * answer frees nothing. Return: the shard exists.
+ * when it is submitted. Use a new tag for each question, so that a late answer frees nothing.
+ * Return: false if the shard does not exist, or a put of it is in flight.
  */
 bool sds_store_shard_doubt(struct sds_store *store, const struct sds_shard_key *key, uint16_t tag);
 /* One byte of memory per shard for the holder's schedule; 0 after a put and after opening. */

@@ -24,7 +24,7 @@ static bool all_zero(const uint8_t *bytes, size_t count)
 static bool op_known(uint8_t op)
 {
 	return (op >= ASH_OP_READ && op <= ASH_OP_LIST) ||
-	       (op >= ASH_OP_REPL_WRITE && op <= ASH_OP_CHANGES);
+	       (op >= ASH_OP_REPL_WRITE && op <= ASH_OP_SHARD_HINT);
 }
 
 size_t ash_hdr_encode(const struct ash_hdr *h, const struct ash_relay *relay, uint8_t *out)
@@ -140,6 +140,8 @@ static bool op_has_range(uint8_t op)
 	case ASH_OP_HASH:
 	case ASH_OP_XFER:
 	case ASH_OP_READ_COPY:
+	case ASH_OP_REPL_STRIP:
+	case ASH_OP_SHARD_GET:
 		return true;
 	default:
 		return false;
@@ -153,6 +155,8 @@ static bool op_of_client(uint8_t op)
 
 static bool range_fits_op(const struct ash_hdr *h)
 {
+	if (h->op == ASH_OP_REPL_STUB)
+		return h->length == ASH_STUB_BYTES && ash_range_ok(h->offset, ASH_CHUNK_BYTES);
 	if (!ash_range_ok(h->offset, h->length))
 		return false;
 	return op_of_client(h->op) ||
@@ -164,17 +168,19 @@ static bool carries_data(const struct ash_hdr *h)
 	bool reply = h->flags & ASH_F_REPLY;
 
 	if (reply)
-		return (h->op == ASH_OP_READ || h->op == ASH_OP_READ_COPY) &&
+		return (h->op == ASH_OP_READ || h->op == ASH_OP_READ_COPY ||
+			(h->op == ASH_OP_SHARD_GET && h->length)) &&
 		       h->status == ASH_ST_OK;
-	return h->op == ASH_OP_WRITE || h->op == ASH_OP_REPL_WRITE ||
-	       (h->op == ASH_OP_XFER && h->status == ASH_BLK_DATA);
+	return h->op == ASH_OP_WRITE || h->op == ASH_OP_REPL_WRITE || h->op == ASH_OP_SHARD_PUT ||
+	       (h->op == ASH_OP_XFER && h->status == ASH_BLK_DATA) ||
+	       (h->op == ASH_OP_REPL_STUB && h->status != ASH_STUB_READ);
 }
 
 /* Requests other than data whose payload is `length` bytes. */
 static bool request_has_aux(uint8_t op)
 {
 	return op == ASH_OP_HELLO || op == ASH_OP_AUTH || op == ASH_OP_LEASE_ASK ||
-	       op == ASH_OP_ROWS;
+	       op == ASH_OP_ROWS || op == ASH_OP_SHARD_CHECK;
 }
 
 static bool is_probe(const struct ash_hdr *h)
@@ -241,6 +247,12 @@ const char *ash_op_text(uint8_t op)
 		[ASH_OP_PING] = "PING",
 		[ASH_OP_AUTH] = "AUTH",
 		[ASH_OP_CHANGES] = "CHANGES",
+		[ASH_OP_REPL_STUB] = "REPL_STUB",
+		[ASH_OP_REPL_STRIP] = "REPL_STRIP",
+		[ASH_OP_SHARD_PUT] = "SHARD_PUT",
+		[ASH_OP_SHARD_GET] = "SHARD_GET",
+		[ASH_OP_SHARD_CHECK] = "SHARD_CHECK",
+		[ASH_OP_SHARD_HINT] = "SHARD_HINT",
 	};
 
 	return op < sizeof(names) / sizeof(names[0]) && names[op] ? names[op] : "?";

@@ -70,6 +70,14 @@ enum ash_op {
 	ASH_OP_AUTH = 35,  /* follows a HELLO with a challenge; see auth.h */
 
 	ASH_OP_CHANGES = 36, /* a new primary fetches a secondary's change log of a PG */
+
+	/* Sealed chunks. Only between SDSs, and only with the feature "sealing". */
+	ASH_OP_REPL_STUB = 37,	 /* see enum ash_stub_action */
+	ASH_OP_REPL_STRIP = 38,	 /* a whole chunk: its data blocks are now in its stub */
+	ASH_OP_SHARD_PUT = 39,	 /* a whole shard, as data; durable before the reply */
+	ASH_OP_SHARD_GET = 40,	 /* whole blocks of a shard -> reply with data */
+	ASH_OP_SHARD_CHECK = 41, /* holder -> primary: struct ash_wire_shard[] -> verdicts */
+	ASH_OP_SHARD_HINT = 42,	 /* primary -> holder: a shard should be checked */
 };
 
 /* Header flags. */
@@ -276,6 +284,63 @@ struct ash_wire_listing {
 #define ASH_LISTING_PGS_MAX 8192u
 #define ASH_LISTING_CHUNKS_MAX 2048u
 
+/*
+ * The status field of a REPL_STUB request; `offset` is the start of the chunk. The stub travels as
+ * ASH_STUB_BYTES of data with one checksum, which leaves epoch_or_mark free.
+ */
+enum ash_stub_action {
+	ASH_STUB_SET = 0,  /* a replicated change, numbered like REPL_WRITE */
+	ASH_STUB_XFER = 1, /* resync: epoch_or_mark is the stamp, as in XFER */
+	ASH_STUB_UNDO = 2, /* as SET, after NOSPACE elsewhere */
+	ASH_STUB_READ = 3, /* length 0; the reply's payload is the receiver's stub */
+};
+#define ASH_STUB_BYTES 88u /* see sds_stub_encode(); all zero: there is no stub */
+
+/*
+ * SHARD_PUT, SHARD_GET and SHARD_HINT: node = layer, offset = start of the chunk + offset in the
+ * shard, epoch_or_mark = seal ID, place_version = the holding device, and status as below.
+ * The last blocks of a shard of over 1 MiB need a second message, with ASH_SHARD_TAIL; the first
+ * PUT then has ASH_F_MORE. A HINT with node 0 is for all shards of the device.
+ *
+ * Replies: NOT_MAPPED, the device has no such shard; MEDIUM, the shard is damaged; NOSPACE, the
+ * device takes no shard; RETRY with ASH_F_THROTTLE, the holder is busy but healthy.
+ */
+#define ASH_SHARD_POSITION_MASK 0xffu
+#define ASH_SHARD_WORK_SHIFT 8
+#define ASH_SHARD_WORK_MASK 0x0700u
+#define ASH_SHARD_TAIL 0x0800u	  /* the offset in the shard counts from 1 MiB */
+#define ASH_SHARD_VERIFY 0x1000u  /* GET: the holder first reads and verifies the whole shard */
+#define ASH_SHARD_NO_DATA 0x2000u /* GET: the reply has length 0 */
+
+/* Why a shard is transferred, which decides its pacing and the space that it may take. */
+enum ash_shard_work {
+	ASH_SHARD_CLIENT = 0, /* a client waits: not paced */
+	ASH_SHARD_REPAIR = 1, /* rebuild policy */
+	ASH_SHARD_MOVE = 2,   /* rebalance policy */
+	ASH_SHARD_SEAL = 3,   /* rebalance policy */
+	ASH_SHARD_URGENT = 4, /* a seal under space pressure, or work under a lock: not paced */
+	ASH_SHARD_SCRUB = 5,  /* the pool's scrub bandwidth */
+	ASH_SHARD_WORKS
+};
+
+/* One entry of SHARD_CHECK. The reply has one enum ash_shard_verdict byte per entry. */
+struct ash_wire_shard {
+	ash_le64 layer;
+	ash_le64 chunk;
+	ash_le64 seal;
+	ash_le64 gen;	 /* the highest with which it was put */
+	ash_le32 holder; /* device number */
+	uint8_t position;
+	uint8_t damaged; /* 1: the holder knows that it needs a repair */
+	uint8_t reserved[2];
+};
+
+enum ash_shard_verdict {
+	ASH_SHARD_UNSURE = 0, /* ask again later */
+	ASH_SHARD_LIVE = 1,
+	ASH_SHARD_DEAD = 2,
+};
+
 /* State of a block, on disk (two bitmaps) and in HASH and XFER payloads. */
 enum ash_block_state {
 	ASH_BLK_INHERIT = 0, /* not in this extent: zeros, or the ancestor's */
@@ -302,6 +367,7 @@ ASH_WIRE_ASSERT(sizeof(struct ash_wire_lease) == 16, "lease is 16 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_inv) == 32, "inventory entry is 32 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_change) == 32, "change is 32 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_listing) == 24, "listing is 24 bytes");
+ASH_WIRE_ASSERT(sizeof(struct ash_wire_shard) == 40, "shard entry is 40 bytes");
 ASH_WIRE_ASSERT(sizeof(struct ash_wire_blockhash) == 16, "block hash is 16 bytes");
 
 #endif

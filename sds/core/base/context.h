@@ -129,6 +129,7 @@ struct sds {
 	bool flush_failed, pflush_failed;
 	uint32_t flushes_said; /* peers with flush_said_ns */
 
+	const struct sds_shard_events *shard_events;
 	struct sds_shards *shards;
 	struct sds_repair *repair;
 	struct sds_seal *seal;

@@ -263,7 +263,10 @@ static void on_hello(struct sds_link *link, struct ash_msg *msg)
 
 void flush_answer(struct sds_peer *peer, const struct ash_hdr *request)
 {
-	peer->unequal |= request->op <= ASH_OP_REPL_UNDO && request->op != ASH_OP_REPL_FLUSH;
+	if (request->op == ASH_OP_REPL_STUB && request->status == ASH_STUB_READ)
+		return;
+	peer->unequal |= (request->op <= ASH_OP_REPL_UNDO && request->op != ASH_OP_REPL_FLUSH) ||
+			 request->op == ASH_OP_REPL_STUB || request->op == ASH_OP_REPL_STRIP;
 	if (request->op == ASH_OP_MARK || request->op == ASH_OP_EQUAL)
 		return;
 	/* Noted with the acknowledge: a change that a flush overtook was not covered by it. */

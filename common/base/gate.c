@@ -78,6 +78,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM, 0},
 	{ASH_GATE_NAMES, "names", "UTF-8 label values, @ in user names, readable derived names",
 	 ASH_GATE_MDM, 0},
+	{ASH_GATE_SEALING, "sealing", "compression, erasure coding and cold pools",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 

@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/map/sealing.h"
 #include "common/port/net.h"
 #include "common/shared/limiter.h"
 #include "proto/mgmt/ashlar.pb-c.h"
@@ -82,6 +83,7 @@ struct ash_map_pool {
 	bool had_volume;	 /* else its copies hold nothing, and nobody looks after them */
 	struct ash_policy rebuild, rebalance;
 	struct ash_scrub scrub;
+	struct ash_sealing sealing;
 	bool require_encryption, no_ram_cache;
 	uint8_t media;	      /* Pb__Media: the override */
 	struct ash_row *rows; /* pg_count of them */
@@ -119,6 +121,10 @@ struct ash_map_device {
 	bool write_back, force;
 	bool out;		       /* failed out: not to be opened */
 	uint8_t media, detected_media; /* Pb__Media */
+	/* See pb.Device and ash_map_shard_state(). */
+	uint16_t number;
+	bool leaving, shards_lost, shed_shards;
+	uint64_t recheck;
 	struct ash_map_cache cache;
 	char path[256];
 	uint64_t version;
@@ -128,6 +134,7 @@ struct ash_map_sds {
 	uint8_t uuid[16], session[16];
 	uint8_t exited[16]; /* a session whose process is known to have exited, or zeros */
 	bool up;
+	uint8_t maintenance; /* Pb__Maintenance; none once it is ending */
 	uint32_t endpoints;
 	struct ash_endpoint endpoint[64];
 	uint32_t addresses; /* of reactor 0, endpoint[0] first; 0 until the SDS has registered */
@@ -135,6 +142,10 @@ struct ash_map_sds {
 	char name[64];
 	uint64_t ram_cache_bytes;
 	uint64_t version;
+};
+struct ash_map_fault_set {
+	uint64_t id, version;
+	uint64_t site; /* a hash of its name; 0 = none */
 };
 struct ash_map_volume {
 	uint64_t id, node, vtree, size, first_pg;
@@ -145,6 +156,9 @@ struct ash_map_volume {
 	uint64_t next_layer; /* prepared child of @layer that is not switched to yet, or 0 */
 	bool thin;
 	bool damaged; /* see pb.Volume.damaged_version */
+	/* Use ash_map_seal_goal(). */
+	bool no_seal;
+	uint64_t seal_request;
 	char name[64];
 	uint64_t version;
 };
@@ -157,6 +171,9 @@ struct ash_map_layer {
 	uint64_t merge_into, merge_since;
 	bool thick, frozen;
 	bool fork; /* read only through its children, of which it has several */
+	/* Use ash_map_seal_goal(). */
+	bool no_seal;
+	uint64_t seal_request;
 	uint64_t version;
 };
 struct ash_map_cut_member {
@@ -258,6 +275,16 @@ const struct ash_map_mapping *ash_map_mapping(const struct ash_map *map, uint64_
 const struct ash_map_tombstone *ash_map_tombstone(const struct ash_map *map, uint64_t node);
 const struct ash_map_layer *ash_map_layer(const struct ash_map *map, uint64_t layer);
 const struct ash_map_cut *ash_map_cut(const struct ash_map *map, uint64_t cut);
+const struct ash_map_device *ash_map_device_by_number(const struct ash_map *map, uint16_t number);
+
+/* Equal for the SDSs of one site; 0 = it has none. */
+uint64_t ash_map_site(const struct ash_map *map, const struct ash_map_sds *sds);
+/* @dev may be NULL. */
+enum ash_shard_state ash_map_shard_state(const struct ash_map *map,
+					 const struct ash_map_device *dev);
+/* Of a layer, or of the node of a volume without layers. Return: 0, -ENOENT node or pool unknown.
+ */
+int ash_map_seal_goal(const struct ash_map *map, uint64_t node, struct ash_seal_goal *ret_goal);
 
 /* The PG of a chunk of a volume's node or a layer. Return: 0, -ENOENT node or pool unknown. */
 int ash_map_locate(const struct ash_map *map, uint64_t node, uint64_t chunk,

@@ -11,7 +11,7 @@ struct map_table {
 	void **obj;
 	size_t count, room;
 	struct ash_htab by_id;
-	struct ash_htab by_key; /* volumes: the node; mappings: map_mapping_key() */
+	struct ash_htab by_key; /* a volume's node, a device's number, map_mapping_key() */
 };
 
 enum map_kind {
@@ -24,6 +24,7 @@ enum map_kind {
 	MAP_TOMBSTONE,
 	MAP_LAYER,
 	MAP_CUT,
+	MAP_FAULT_SET,
 	MAP_KINDS,
 };
 

@@ -42,6 +42,7 @@ LISTING(fence, fences)
 LISTING(tombstone, tombstones)
 LISTING(layer, layers)
 LISTING(cut, cuts)
+LISTING(fault_set, fault_sets)
 KEYS(sds, Pb__Sds, id)
 KEYS(device, Pb__Device, id)
 KEYS(pool, Pb__Pool, id)
@@ -51,6 +52,7 @@ KEYS(fence, Pb__Fence, id)
 KEYS(tombstone, Pb__Tombstone, node)
 KEYS(layer, Pb__Layer, id)
 KEYS(cut, Pb__Cut, id)
+KEYS(fault_set, Pb__FaultSet, id)
 
 /* Fixed-size bytes: exactly 16, or none (zeroes). */
 static bool bytes16_ok(const ProtobufCBinaryData *b)
@@ -139,6 +141,7 @@ static int sds_fill(struct ash_map *map, void *obj, const void *p)
 	take16(o->session, &pb->session);
 	take16(o->exited, &pb->exited);
 	o->up = pb->up;
+	o->maintenance = pb->maintenance_ends ? 0 : (uint8_t)pb->maintenance;
 	o->endpoints = (uint32_t)pb->n_endpoints;
 	for (size_t i = 0; i < pb->n_endpoints; i++) {
 		memcpy(o->endpoint[i].ip, pb->endpoints[i]->ip.data, 16);
@@ -156,13 +159,31 @@ static void sds_drop(struct ash_map *map, void *obj)
 	map->endpoints_dirty = true;
 }
 
+/* ---- fault set */
+static int fault_set_check(const struct ash_map *map, const void *p)
+{
+	return ((const Pb__FaultSet *)p)->id ? 0 : -EINVAL;
+}
+static int fault_set_fill(struct ash_map *map, void *obj, const void *p)
+{
+	const Pb__FaultSet *pb = p;
+	struct ash_map_fault_set *o = obj;
+
+	o->id = pb->id;
+	o->site = 0;
+	for (const char *c = pb->site; c && *c; c++)
+		o->site = ash_mix64(o->site ^ (uint8_t)*c) | 1;
+	return 0;
+}
+
 /* ---- device */
 static int device_check(const struct ash_map *map, const void *p)
 {
 	const Pb__Device *pb = p;
 
 	return pb->id && bytes16_ok(&pb->uuid) && bytes16_ok(&pb->nonce) &&
-			       bytes16_ok(&pb->boot_id) && pb->reactor < 64
+			       bytes16_ok(&pb->boot_id) && pb->reactor < 64 &&
+			       pb->number <= ASH_DEVICE_NUMBER_MAX
 		       ? 0
 		       : -EINVAL;
 }
@@ -182,12 +203,27 @@ static void fill_cache(struct ash_map_cache *o, const Pb__DeviceCache *pb)
 	o->force = pb->force;
 	take_text(o->path, sizeof(o->path), pb->path);
 }
+static void device_drop(struct ash_map *map, void *obj)
+{
+	const struct ash_map_device *o = obj;
+
+	if (o->number && ash_htab_get(&map->table[MAP_DEVICE].by_key, o->number) == obj)
+		ash_htab_remove(&map->table[MAP_DEVICE].by_key, o->number);
+	map->endpoints_dirty = true;
+}
 static int device_fill(struct ash_map *map, void *obj, const void *p)
 {
 	const Pb__Device *pb = p;
 	struct ash_map_device *o = obj;
 
+	if (o->number != pb->number)
+		device_drop(map, o);
 	o->id = pb->id;
+	o->number = (uint16_t)pb->number;
+	o->leaving = pb->leaving;
+	o->shards_lost = pb->shards_lost;
+	o->shed_shards = pb->shed_shards;
+	o->recheck = pb->recheck;
 	o->sds = pb->sds;
 	o->pool = pb->pool;
 	o->incarnation = pb->incarnation;
@@ -205,11 +241,7 @@ static int device_fill(struct ash_map *map, void *obj, const void *p)
 	fill_cache(&o->cache, pb->cache);
 	take_text(o->path, sizeof(o->path), pb->path);
 	map->endpoints_dirty = true;
-	return 0;
-}
-static void device_drop(struct ash_map *map, void *obj)
-{
-	map->endpoints_dirty = true;
+	return o->number ? ash_htab_put(&map->table[MAP_DEVICE].by_key, o->number, o) : 0;
 }
 
 /* ---- pool */
@@ -296,6 +328,7 @@ static int pool_fill(struct ash_map *map, void *obj, const void *p)
 	fill_policy(&o->rebuild, pb->rebuild);
 	fill_policy(&o->rebalance, pb->rebalance);
 	fill_scrub(&o->scrub, pb->scrub);
+	o->sealing = ash_pool_sealing(pb);
 	return 0;
 }
 static void pool_release(void *obj)
@@ -348,6 +381,8 @@ static int volume_fill(struct ash_map *map, void *obj, const void *p)
 	o->first_pg = pb->first_pg;
 	o->thin = pb->thin;
 	o->damaged = pb->damaged_version != 0;
+	o->no_seal = pb->no_seal;
+	o->seal_request = pb->seal_request;
 	take_text(o->name, sizeof(o->name), pb->name);
 	return ash_htab_put(&map->table[MAP_VOLUME].by_key, o->node, o);
 }
@@ -475,6 +510,8 @@ static int layer_fill(struct ash_map *map, void *obj, const void *p)
 		.thick = pb->thick,
 		.frozen = pb->frozen,
 		.fork = pb->fork,
+		.no_seal = pb->no_seal,
+		.seal_request = pb->seal_request,
 	};
 	map->layers_dirty = true;
 	return 0;
@@ -544,4 +581,6 @@ const struct map_kind_ops map_kinds[MAP_KINDS] = {
 			      NULL, tombstone_release),
 	[MAP_LAYER] = OPS(layer, PB__KIND__KIND_LAYER, struct ash_map_layer, id, layer_drop, NULL),
 	[MAP_CUT] = OPS(cut, PB__KIND__KIND_CUT, struct ash_map_cut, id, NULL, cut_release),
+	[MAP_FAULT_SET] =
+		OPS(fault_set, PB__KIND__KIND_FAULT_SET, struct ash_map_fault_set, id, NULL, NULL),
 };

@@ -4,6 +4,7 @@
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/regroup.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/security.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
@@ -324,6 +325,8 @@ static const struct mdm_command *const commands[] = {
 		.feature = ASH_GATE_LAYER_RECLAIM),
 	COMMAND(LAYOUT_STEP, layout_step, .internal = true,
 		.feature = ASH_GATE_LAYOUT),
+	COMMAND(SEAL_STEP, seal_step, .internal = true,
+		.feature = ASH_GATE_SEALING),
 	COMMAND(SLOT_FAILED, slot_failed, .internal = true,
 		.feature = ASH_GATE_SNAPSHOTS),
 	COMMAND(EXPIRE, expire, .internal = true,

@@ -9,6 +9,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/derived_name.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
 
@@ -136,6 +137,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	mdm_set_bytes(&dev->uuid, c->uuid.data, c->uuid.len);
 	memcpy(res->uuid, c->uuid.data, 16);
 	mdm_add(st, PB__KIND__KIND_DEVICE, dev);
+	mdm_devices_number(st);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "DEVICE_ADDED", PB__KIND__KIND_DEVICE, name,
 		  "device \"%s\" (%s of SDS \"%s\") was added to storage pool \"%s\"", name,
 		  c->path, mdm_name(st, PB__KIND__KIND_SDS, c->sds),

@@ -6,6 +6,7 @@
 #include "common/base/gate.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/regroup.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/apply/vtree.h"
@@ -206,6 +207,7 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 		mdm_mappings_note_published(st);
 	if (added & ASH_GATE_SERIALS)
 		mdm_serials_enable(st);
+	mdm_devices_number(st);
 	if (added & ASH_GATE_LAYER_RECLAIM)
 		mdm_vtrees_settle_all(st); /* marks the forks */
 	if ((added & ASH_GATE_VERIFICATION) && ((const Pb__CmdUpgrade *)body)->after_loss)

@@ -75,6 +75,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		d->stats.worn = NULL;
 		d->stats.n_lost = 0;
 		d->stats.lost = NULL;
+		d->stats.seal = NULL;
 		media_reports_take(svc, dev, from);
 		latency_reports_take(svc, dev);
 	}

@@ -73,6 +73,17 @@
 	X(UNDO_MARKS, "a write that is refused for space puts the zero marks back")                \
 	X(MARK_TABLE_ZERO, "a mark table is durably zeroed before the journal names it")           \
 	X(MARK_MOVE, "an entry moves to or from a mark table within one journal block")            \
+	X(SEAL_LABEL, "the label refuses older releases before the first stub or shard")           \
+	X(STUB_DIRTY, "every change of a stub leaves it unsettled")                                \
+	X(STRIP_COVERED, "a strip needs a stub that shows all of the chunk's data")                \
+	X(SHARD_FUA, "a shard is durable before the journal names it")                             \
+	X(SHARD_REUSE, "a shard's blocks are reused only after its free record is durable")        \
+	X(SHARD_READERS, "a shard's blocks are reused only after its reads have ended")            \
+	X(SHARD_VERIFY, "a read of a whole shard is checked against its checksum")                 \
+	X(SHARD_GEN_KEPT, "a put never lowers a shard's generation")                               \
+	X(DOUBT_RESET, "a put clears the doubt about its shard")                                   \
+	X(DOUBT_PUT, "a shard is not doubted while it is being put")                               \
+	X(COMPACT_CANCEL, "the compactor gives up a shard that was freed or replaced meanwhile")   \
 	X(SEAL, "a first-written block is overwritten only after its seal is durable")             \
 	X(ROLLBACK, "recovery rolls back unsealed first writes whose data is missing")             \
 	X(REUSE, "a freed extent is reused only after its free record is durable")                 \

@@ -24,6 +24,7 @@ struct ash_disk;
  * @offset, iov: 4 KiB aligned (offset, every base and length). At most 64 iovecs, 4 MiB in all.
  * @fua:   WRITE: durable at done(0).
  * @uncached: READ: a cache reads the disk below, except for blocks that it has yet to write back.
+ *         WRITE: a cache passes it on, and adds no line.
  * @by_cache: set by a cache if it produced the result, which then says nothing about the disk.
  * @done:  result 0 or -errno (-EIO medium, -ENOSPC file system below full, -ENODEV device gone,
  *         -ETIMEDOUT never). Short transfers are continued by the backend. A write that failed or

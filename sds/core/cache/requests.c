@@ -596,8 +596,14 @@ static void begin(struct dc_request *r)
 		pass(r);
 		return;
 	}
-	if (r->op->uncached) {
+	if (r->op->uncached && r->op->kind == ASH_DISK_READ) {
 		begin_uncached(r);
+		return;
+	}
+	if (r->op->uncached) {
+		if (ASH_RULE(CACHE_INVALIDATE))
+			invalidate(r);
+		pass(r);
 		return;
 	}
 	metadata = is_metadata(r);

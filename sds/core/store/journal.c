@@ -5,7 +5,7 @@
  * share a seek with the previous block. Blocks count as durable in order only, because replay stops
  * at the first one that is missing.
  */
-#include "sds/core/store/store_int.h"
+#include "sds/core/store/recovery_int.h"
 
 #define HOLD_COMPLETIONS 16u
 #define HDD_QUEUE_DEPTH 32u /* requests that a disk is assumed to reorder */
@@ -104,18 +104,23 @@ uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, un
 {
 	size_t bytes = sds_jrec_entry_bytes(flags & SDS_JF_FIRST ? count : 0);
 	uint8_t *at = append_at(s, bytes);
-	struct sds_entry *e = &s->ext[ext].e;
+	struct sds_entry scratch;
 
-	e->seq = s->j.next_seq;
-	if (e->birth == 0)
-		e->birth = e->seq;
-	sds_jrec_put_entry(at, flags, sds_jrec_number(s, ext), first, count, e, crc, before);
+	if (sds_is_shard(ext)) {
+		sds_tblock_of(s, ext)->seq = s->j.next_seq;
+	} else {
+		s->ext[ext].e.seq = s->j.next_seq;
+		if (s->ext[ext].e.birth == 0)
+			s->ext[ext].e.birth = s->j.next_seq;
+	}
+	sds_jrec_put_entry(at, flags, sds_jrec_number(s, ext), first, count,
+			   sds_entry_image(s, ext, &scratch), crc, before);
 	if (flags & SDS_JF_OPEN)
 		sds_jrec_set_uncovered(at, uncovered(s, ext));
 	if (flags & SDS_JF_FIRST)
 		s->j.fw_last++;
 	sds_table_dirty(s, ext);
-	return e->seq;
+	return s->j.next_seq;
 }
 
 uint64_t sds_journal_leave(struct sds_store *s, uint32_t ext)

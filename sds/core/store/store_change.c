@@ -19,7 +19,7 @@ static enum sds_jclass class_of(const struct sds_store_op *op)
 		       : SDS_J_CLIENT;
 }
 
-static bool room(struct sds_store *s, struct sds_store_op *op, size_t bytes)
+bool sds_change_room(struct sds_store *s, struct sds_store_op *op, size_t bytes)
 {
 	enum sds_jclass cls = class_of(op);
 
@@ -285,6 +285,7 @@ static void set_unsettled(struct sds_store *s, uint32_t ext)
 	s->ext[ext].e.flags |= SDS_EXT_UNSETTLED;
 	s->ext[ext].e.clean = 0;
 	s->ext[ext].changed = s->mark;
+	s->ext[ext].touched = true;
 	ash_bit_set(s->unsettled, ext / SDS_ENTRIES_PER_BLOCK);
 }
 
@@ -301,7 +302,7 @@ static void move_freed(struct sds_store *s, struct sds_jwait *wait)
 }
 
 /*
- * Frees the entry @from, and gives its block states to a new one of the other kind. The caller
+ * Frees the entry @from, and gives its zero marks to a new one of the other kind. The caller
  * appends the record of that one next, which then is in the same journal block.
  */
 static uint32_t move_entry(struct sds_store *s, struct sds_store_op *op, uint32_t from)
@@ -316,7 +317,8 @@ static uint32_t move_entry(struct sds_store *s, struct sds_store_op *op, uint32_
 	to = sds_is_mark(s, from) ? sds_space_take(s, op) : sds_marks_take(s, op->node, op->chunk);
 	e = &s->ext[to].e;
 	e->stamp = before.stamp;
-	memcpy(e->hi, before.hi, sizeof(e->hi)); /* the caller turns all data into zero marks */
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		e->hi[i] = before.hi[i] & ~before.lo[i];
 	set_unsettled(s, to);
 	return to;
 }
@@ -333,7 +335,7 @@ static bool give_extent(struct sds_store *s, struct sds_store_op *op, uint32_t m
 	op->zero_only = p.zero == op->blocks;
 	op->existed = !p.all_inherit && !op->zero_only;
 	op->all |= op->existed;
-	if (!can_allocate(s, op) || !room(s, op, MOVE_BYTES))
+	if (!can_allocate(s, op) || !sds_change_room(s, op, MOVE_BYTES))
 		return false;
 	sds_journal_entry(s, 0, move_entry(s, op, mark), 0, 0, NULL, NULL);
 	s->ext[mark].free_durable = true; /* it holds no data, and a reuse is journalled later */
@@ -386,6 +388,7 @@ static void hold(struct sds_store *s, struct sds_store_op *op, const struct plan
 	if (!fresh) /* a peer may still have a former extent of the chunk: no region is clean */
 		sds_regions_change(s, x->ext, op);
 	s->ext[x->ext].changed = s->mark;
+	s->ext[x->ext].touched = true;
 	x->slot = sds_al_get(s, x->ext, &open);
 	if (open || !sds_regions_covered(x->slot, op)) {
 		sds_regions_cover(s, x->slot, op);
@@ -494,7 +497,7 @@ static void write_begin(struct sds_store *s, struct sds_store_op *op)
 	if (seal_missing(s, op, &p))
 		return;
 	bytes = record_bytes(op, &p);
-	if (bytes && !room(s, op, bytes))
+	if (bytes && !sds_change_room(s, op, bytes))
 		return;
 	hold(s, op, &p);
 	s->stats.writes++;
@@ -517,17 +520,30 @@ static void set_states(struct sds_entry *e, const struct sds_store_op *op, unsig
 		sds_entry_set_state(e, b, state);
 }
 
-static void change_mark(struct sds_store *s, struct sds_store_op *op, uint32_t ext, unsigned state)
+void sds_change_record_mark(struct sds_store *s, struct sds_store_op *op, uint32_t ext)
 {
 	struct sds_entry *e = &s->ext[ext].e;
 
 	sds_opx(op)->ext = ext;
 	s->ext[ext].io++;
-	set_unsettled(s, ext);
+	if (!sds_is_twin(e->node) || ASH_RULE(STUB_DIRTY))
+		set_unsettled(s, ext);
 	if (stamp_wanted(e, op))
 		e->stamp = op->gen;
-	set_states(e, op, state);
 	record(s, op, 0, NULL);
+}
+
+static void change_mark(struct sds_store *s, struct sds_store_op *op, uint32_t ext, unsigned state)
+{
+	set_states(&s->ext[ext].e, op, state);
+	sds_change_record_mark(s, op, ext);
+}
+
+void sds_change_free(struct sds_store *s, struct sds_store_op *op, uint32_t ext)
+{
+	sds_opx(op)->ext = ext;
+	s->ext[ext].io++;
+	free_extent(s, op);
 }
 
 static void set_begin(struct sds_store *s, struct sds_store_op *op, unsigned state)
@@ -535,7 +551,7 @@ static void set_begin(struct sds_store *s, struct sds_store_op *op, unsigned sta
 	struct sds_opx *x = sds_opx(op);
 	struct plan p;
 
-	if (!plan(s, op, &p) || !room(s, op, sds_jrec_entry_bytes(0)))
+	if (!plan(s, op, &p) || !sds_change_room(s, op, sds_jrec_entry_bytes(0)))
 		return;
 	hold(s, op, &p);
 	set_states(&s->ext[x->ext].e, op, state);
@@ -561,7 +577,7 @@ static void mask_begin(struct sds_store *s, struct sds_store_op *op)
 	if (has_extent && keeps_extent(&s->ext[ext].e, op))
 		err = -ENOSPC;
 	else if (!sds_is_mark(s, ext))
-		err = sds_marks_check(s);
+		err = sds_marks_check(s, &s->marks);
 	if (err == -EAGAIN) {
 		sds_queue_add(&s->q_marks, op);
 		return;
@@ -570,7 +586,7 @@ static void mask_begin(struct sds_store *s, struct sds_store_op *op)
 		set_begin(s, op, ASH_BLK_ZERO);
 		return;
 	}
-	if (!room(s, op, has_extent ? MOVE_BYTES : sds_jrec_entry_bytes(0)))
+	if (!sds_change_room(s, op, has_extent ? MOVE_BYTES : sds_jrec_entry_bytes(0)))
 		return;
 	if (ext != SDS_NONE)
 		plan_blocks(s, op, &p);
@@ -597,7 +613,6 @@ static bool empty_without(const struct sds_entry *entry, const struct sds_store_
 
 static void clear_begin(struct sds_store *s, struct sds_store_op *op)
 {
-	struct sds_opx *x = sds_opx(op);
 	uint32_t ext = sds_index_find(s, op->node, op->chunk);
 	struct plan p = {.ext = ext};
 	bool frees;
@@ -615,12 +630,10 @@ static void clear_begin(struct sds_store *s, struct sds_store_op *op)
 		sds_kick(s);
 		return;
 	}
-	if (!room(s, op, sds_jrec_entry_bytes(0)))
+	if (!sds_change_room(s, op, sds_jrec_entry_bytes(0)))
 		return;
 	if (frees) {
-		x->ext = ext;
-		s->ext[ext].io++;
-		free_extent(s, op);
+		sds_change_free(s, op, ext);
 		return;
 	}
 	if (sds_is_mark(s, ext)) {
@@ -630,6 +643,61 @@ static void clear_begin(struct sds_store *s, struct sds_store_op *op)
 	hold(s, op, &p);
 	set_states(&s->ext[ext].e, op, ASH_BLK_INHERIT);
 	record(s, op, SDS_JF_OPEN, NULL);
+}
+
+static bool has_zero_marks(const struct sds_entry *e)
+{
+	uint64_t any = 0;
+
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		any |= e->hi[i] & ~e->lo[i];
+	return any != 0;
+}
+
+/* No mark table can be added: the zero marks keep the extent. */
+static void strip_in_place(struct sds_store *s, struct sds_store_op *op)
+{
+	struct sds_entry *e;
+	struct plan p;
+
+	if (!plan(s, op, &p) || !sds_change_room(s, op, sds_jrec_entry_bytes(0)))
+		return;
+	hold(s, op, &p);
+	e = &s->ext[p.ext].e;
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++) {
+		e->hi[i] &= ~e->lo[i];
+		e->lo[i] = 0;
+	}
+	record(s, op, SDS_JF_OPEN, NULL);
+}
+
+/* The stub's record is earlier in the journal, so this one never counts without it. */
+static void strip_begin(struct sds_store *s, struct sds_store_op *op)
+{
+	uint32_t ext = sds_index_find(s, op->node, op->chunk);
+	struct sds_opx *x = sds_opx(op);
+	int err;
+
+	op->existed = ext != SDS_NONE && !sds_is_mark(s, ext);
+	if (!op->existed || (!sds_stub_covers(s, op, &s->ext[ext].e) && ASH_RULE(STRIP_COVERED))) {
+		sds_op_done(s, op, op->existed ? -ESTALE : 0);
+		return;
+	}
+	if (!has_zero_marks(&s->ext[ext].e)) {
+		if (sds_change_room(s, op, sds_jrec_entry_bytes(0)))
+			sds_change_free(s, op, ext);
+		return;
+	}
+	err = sds_marks_check(s, &s->marks);
+	if (err == -EAGAIN) {
+		sds_queue_add(&s->q_marks, op);
+	} else if (err) {
+		strip_in_place(s, op);
+	} else if (sds_change_room(s, op, MOVE_BYTES)) {
+		x->moved = ext;
+		sds_change_record_mark(s, op, move_entry(s, op, ext));
+		x->wait.fn = move_freed;
+	}
 }
 
 void sds_change_begin(struct sds_store *s, struct sds_store_op *op)
@@ -646,6 +714,9 @@ void sds_change_begin(struct sds_store *s, struct sds_store_op *op)
 		break;
 	case SDS_STORE_BAD:
 		set_begin(s, op, ASH_BLK_BAD);
+		break;
+	case SDS_STORE_STRIP:
+		strip_begin(s, op);
 		break;
 	default: /* DISCARD, PRUNE, UNDO, DROP */
 		clear_begin(s, op);

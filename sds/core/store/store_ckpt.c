@@ -43,13 +43,13 @@ void sds_ckpt_done(struct sds_store *s)
 	for (unsigned i = 0; i < SDS_TBUFS; i++)
 		free(s->ck.bufs[i].buf);
 	free(s->ck.blocks);
+	free(s->ck.shard_blocks);
 }
 
 void sds_table_dirty(struct sds_store *s, uint32_t ext)
 {
 	struct sds_ckpt *ck = &s->ck;
-	uint32_t block = ext / SDS_ENTRIES_PER_BLOCK;
-	struct sds_tblock *b = &ck->blocks[block];
+	struct sds_tblock *b = sds_tblock_of(s, ext);
 
 	if (b->dirty_from)
 		return;
@@ -58,6 +58,41 @@ void sds_table_dirty(struct sds_store *s, uint32_t ext)
 }
 
 /* ------------------------------------------------------------ table blocks */
+
+const struct sds_entry *sds_entry_image(const struct sds_store *s, uint32_t ext,
+					struct sds_entry *scratch)
+{
+	const struct sds_entry *e;
+
+	if (sds_is_shard(ext)) {
+		sds_shard_to_entry(sds_shard_at(s, ext), scratch);
+		scratch->seq = sds_tblock_of(s, ext)->seq;
+		return scratch;
+	}
+	e = &s->ext[ext].e;
+	if (!(e->flags & SDS_EXT_PACK))
+		return e;
+	*scratch = (struct sds_entry){
+		.seq = e->seq, .birth = e->birth, .flags = e->flags & SDS_EXT_RETIRED};
+	return scratch;
+}
+
+uint64_t sds_table_encode(const struct sds_store *s, uint32_t block, uint8_t *out)
+{
+	uint32_t first = block * SDS_ENTRIES_PER_BLOCK;
+	uint64_t newest = 0;
+
+	memset(out, 0, ASH_BLOCK_BYTES);
+	for (uint32_t i = 0; i < SDS_ENTRIES_PER_BLOCK && sds_entry_exists(s, first + i); i++) {
+		struct sds_entry scratch;
+		const struct sds_entry *e = sds_entry_image(s, first + i, &scratch);
+
+		sds_entry_encode(e, out + (size_t)i * SDS_ENTRY_BYTES);
+		if (e->seq > newest)
+			newest = e->seq;
+	}
+	return newest;
+}
 
 uint32_t sds_worn_max(const struct sds_store *s)
 {
@@ -70,8 +105,8 @@ bool sds_table_worn(struct sds_store *s, uint32_t block)
 {
 	struct sds_ckpt *ck = &s->ck;
 
-	if (!ck->blocks[block].worn) {
-		ck->blocks[block].worn = true;
+	if (!sds_tblock(s, block)->worn) {
+		sds_tblock(s, block)->worn = true;
 		ck->worn++;
 		sds_store_trace(s, ASH_LOG_WARN, "event=table_block_worn block=%u", block);
 	}
@@ -83,7 +118,7 @@ static void table_submit(struct sds_store *s, struct sds_jwait *wait);
 static void blocks_over(struct sds_store *s, struct sds_tbuf *t, uint32_t count)
 {
 	while (count--)
-		s->ck.blocks[t->block++].writing = false;
+		sds_tblock(s, t->block++)->writing = false;
 	if (t->block < t->end) {
 		table_submit(s, &t->wait);
 		return;
@@ -143,9 +178,9 @@ static void table_written(struct ash_disk_op *d, int result)
 		return;
 	}
 	for (uint32_t block = t->block; !result && block < t->block + count; block++) {
-		if (!s->ck.blocks[block].worn)
+		if (!sds_tblock(s, block)->worn)
 			continue;
-		s->ck.blocks[block].worn = false;
+		sds_tblock(s, block)->worn = false;
 		s->ck.worn--;
 		if (sds_health_written(&s->health, s->extents + block, 0, 1))
 			sds_label_soon(s);
@@ -169,9 +204,11 @@ static void table_submit(struct sds_store *s, struct sds_jwait *wait)
 		      table_written);
 }
 
-static bool is_due(const struct sds_ckpt *ck, uint32_t block)
+static bool is_due(const struct sds_store *s, uint32_t block)
 {
-	return ck->blocks[block].dirty_from && ck->blocks[block].dirty_from <= ck->target;
+	uint64_t dirty_from = sds_tblock(s, block)->dirty_from;
+
+	return dirty_from && dirty_from <= s->ck.target;
 }
 
 static uint32_t blocks_in_use(const struct sds_store *s)
@@ -185,12 +222,12 @@ static uint32_t span_end(const struct sds_store *s, uint32_t first)
 	uint32_t limit = sds_min(first + span_blocks(s), last), end = first + 1;
 	uint32_t gap = s->disk->rotational ? SDS_TSPAN_BLOCKS : SSD_GAP_BLOCKS;
 
-	if (s->ck.blocks[first].worn)
+	if (sds_tblock(s, first)->worn)
 		return end;
 	for (uint32_t block = end; block < limit && block - end <= gap; block++) {
-		if (s->ck.blocks[block].writing || s->ck.blocks[block].worn)
+		if (sds_tblock(s, block)->writing || sds_tblock(s, block)->worn)
 			break;
-		if (is_due(&s->ck, block))
+		if (is_due(s, block))
 			end = block + 1;
 	}
 	return end;
@@ -200,7 +237,6 @@ static void table_write(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
 	struct sds_tbuf *t = ck->free;
-	uint32_t first = ck->cursor * SDS_ENTRIES_PER_BLOCK;
 	uint64_t wal = 0;
 
 	ck->free = t->next;
@@ -209,18 +245,15 @@ static void table_write(struct sds_store *s)
 	t->end = span_end(s, t->first);
 	t->singly = false;
 	for (; ck->cursor < t->end; ck->cursor++) {
-		ck->dirty -= ck->blocks[ck->cursor].dirty_from != 0;
-		ck->blocks[ck->cursor].dirty_from = 0;
-		ck->blocks[ck->cursor].writing = true;
-	}
-	memset(t->buf, 0, (size_t)(t->end - t->first) * ASH_BLOCK_BYTES);
-	for (uint32_t i = 0;
-	     first + i < t->end * SDS_ENTRIES_PER_BLOCK && sds_entry_exists(s, first + i); i++) {
-		const struct sds_entry *e = &s->ext[first + i].e;
+		struct sds_tblock *b = sds_tblock(s, ck->cursor);
+		uint64_t seq = sds_table_encode(
+			s, ck->cursor, t->buf + (size_t)(ck->cursor - t->first) * ASH_BLOCK_BYTES);
 
-		sds_entry_encode(e, t->buf + (size_t)i * SDS_ENTRY_BYTES);
-		if (e->seq > wal)
-			wal = e->seq;
+		ck->dirty -= b->dirty_from != 0;
+		b->dirty_from = 0;
+		b->writing = true;
+		if (seq > wal)
+			wal = seq;
 	}
 	if (sds_journal_durable(&s->j, wal) || !ASH_RULE(TABLE_WAL)) {
 		table_submit(s, &t->wait);
@@ -236,18 +269,18 @@ static bool write_tables(struct sds_store *s)
 	struct sds_ckpt *ck = &s->ck;
 
 	/* One pass is enough: a block that changes behind the cursor does so after the target. */
-	while (ck->dirty && ck->cursor < sds_table_end(s)) {
+	while (ck->dirty && (ck->cursor = sds_block_from(s, ck->cursor)) < sds_table_end(s)) {
 		if (ck->cursor >= blocks_in_use(s) && ck->cursor < s->label.geo.table_blocks) {
 			ck->cursor =
 				(uint32_t)s->label.geo.table_blocks; /* on to the mark tables */
 			continue;
 		}
-		if (!is_due(ck, ck->cursor)) {
+		if (!is_due(s, ck->cursor)) {
 			ck->cursor++;
 			continue;
 		}
 		/* On a hard disk a stream of table writes would starve clients. */
-		if (!ck->free || ck->blocks[ck->cursor].writing ||
+		if (!ck->free || sds_tblock(s, ck->cursor)->writing ||
 		    (s->disk->rotational && s->ops && ck->writing))
 			return false;
 		table_write(s);

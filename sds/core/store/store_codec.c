@@ -59,6 +59,15 @@ void sds_entry_encode(const struct sds_entry *e, uint8_t out[SDS_ENTRY_BYTES])
 	memcpy(out, &d, sizeof(d));
 }
 
+static bool flags_valid(uint32_t flags)
+{
+	if (flags & SDS_EXT_STUB)
+		return (flags & ~SDS_EXT_UNSETTLED) == (SDS_EXT_STUB | SDS_EXT_USED);
+	return flags == SDS_EXT_MARK_TABLE || flags == SDS_EXT_SHARD_TABLE ||
+	       flags == SDS_EXT_SHARD ||
+	       !(flags & ~(SDS_EXT_USED | SDS_EXT_UNSETTLED | SDS_EXT_RETIRED));
+}
+
 int sds_entry_decode(const uint8_t in[SDS_ENTRY_BYTES], struct sds_entry *e)
 {
 	static const uint8_t zeros[SDS_ENTRY_BYTES];
@@ -86,10 +95,7 @@ int sds_entry_decode(const uint8_t in[SDS_ENTRY_BYTES], struct sds_entry *e)
 		e->lo[i] = ash_get64(d.lo[i]);
 		e->hi[i] = ash_get64(d.hi[i]);
 	}
-	if (e->flags != SDS_EXT_MARK_TABLE &&
-	    (e->flags & ~(SDS_EXT_USED | SDS_EXT_UNSETTLED | SDS_EXT_RETIRED)))
-		return -EBADMSG;
-	return 0;
+	return flags_valid(e->flags) ? 0 : -EBADMSG;
 }
 
 void sds_csum_encode(const struct sds_csum *page, uint8_t out[ASH_BLOCK_BYTES])

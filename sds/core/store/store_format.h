@@ -32,7 +32,7 @@
 #define SDS_INCOMPAT_GROWN (1ull << 8) /* table and checksum pages follow the data */
 #define SDS_INCOMPAT_KNOWN                                                                         \
 	(SDS_INCOMPAT_LAYERS | SDS_INCOMPAT_MARKS | SDS_INCOMPAT_GROWN | SDS_INCOMPAT_CACHED |     \
-	 SDS_INCOMPAT_SALVAGE)
+	 SDS_INCOMPAT_SALVAGE | SDS_INCOMPAT_SEALED)
 #define SDS_RO_COMPAT_KNOWN 0ull
 
 /* Where things are. Offsets in bytes, multiples of 4 KiB. */
@@ -88,14 +88,21 @@ int sds_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_label_full *r
 
 /* Flags of an extent entry. */
 #define SDS_EXT_USED 1u
-#define SDS_EXT_UNSETTLED 2u  /* may differ from a peer's copy */
-#define SDS_EXT_RETIRED 4u    /* a write failed here; never allocated again once freed */
-#define SDS_EXT_MARK_TABLE 8u /* the extent holds the mark table number `chunk`; no other flag */
+#define SDS_EXT_UNSETTLED 2u	/* may differ from a peer's copy */
+#define SDS_EXT_RETIRED 4u	/* a write failed here; never allocated again once freed */
+#define SDS_EXT_MARK_TABLE 8u	/* the extent holds the mark table number `chunk`; no other flag */
+#define SDS_EXT_STUB 16u	/* in a mark table: see sds_stub_to_entry() */
+#define SDS_EXT_SHARD 32u	/* in a shard table: see sds_shard_to_entry(); no other flag */
+#define SDS_EXT_SHARD_TABLE 64u /* as SDS_EXT_MARK_TABLE */
 
-/* A mark table is an extent full of entries for chunks that have only zero marks. */
+/*
+ * A mark table is an extent full of entries for stubs, and for chunks that have only zero marks.
+ * A shard table has the same form, and holds the entries of shards.
+ */
 #define SDS_MARK_TABLE_ENTRIES (ASH_CHUNK_BYTES / SDS_ENTRY_BYTES)
 #define SDS_MARK_TABLE_BLOCKS (ASH_CHUNK_BYTES / ASH_BLOCK_BYTES)
-#define SDS_JREC_MARK (1u << 31) /* in sds_jrec.ext: the rest counts entries of the mark tables */
+#define SDS_JREC_MARK (1u << 31)  /* in sds_jrec.ext: the rest counts entries of the mark tables */
+#define SDS_JREC_SHARD (3u << 30) /* likewise for the shard tables */
 
 /*
  * struct sds_entry - who owns an extent, and the state of its blocks (bit pair lo, hi = enum
@@ -117,6 +124,50 @@ void sds_entry_encode(const struct sds_entry *entry, uint8_t out[SDS_ENTRY_BYTES
 /* Return: 0 (all zero bytes are a free entry) or -EBADMSG. */
 int sds_entry_decode(const uint8_t in[SDS_ENTRY_BYTES], struct sds_entry *ret_entry);
 
+/* The stub's visible blocks are @lo. Its other fields replace @birth, @distrust, @hi and @intact.
+ */
+struct sds_stub;
+void sds_stub_to_entry(const struct sds_stub *stub, struct sds_entry *entry);
+void sds_stub_from_entry(const struct sds_entry *entry, struct sds_stub *ret_stub);
+
+/* Blocks within one extent. @blocks 0: none. */
+struct sds_run {
+	uint32_t ext;
+	uint16_t first, blocks;
+};
+
+/*
+ * struct sds_shard - a shard's entry, in the compact form that stays in memory. Zeroed memory is a
+ * free entry. A shard has one run or two; a salvage may leave it without any (@lost).
+ * @damaged, @doubt and @note are not stored.
+ */
+struct sds_shard {
+	uint64_t layer, seal, gen;
+	uint32_t chunk, checksum;
+	uint32_t ext[2];
+	uint8_t first[2];
+	uint16_t blocks : 9, position : 4, lost : 1, damaged : 1;
+	uint16_t doubt;
+	uint8_t second_blocks, note;
+};
+_Static_assert(sizeof(struct sds_shard) == 48, "the memory per sealed TiB depends on it");
+
+static inline void sds_shard_runs(const struct sds_shard *shard, struct sds_run ret_run[2])
+{
+	uint16_t blocks = shard->lost ? 0 : (uint16_t)(shard->blocks - shard->second_blocks);
+
+	ret_run[0] = (struct sds_run){shard->ext[0], shard->first[0], blocks};
+	ret_run[1] = (struct sds_run){shard->ext[1], shard->first[1], shard->second_blocks};
+}
+
+/* The second run has fewer than 256 blocks. Without runs the shard keeps its length. */
+void sds_shard_set_runs(struct sds_shard *shard, const struct sds_run run[2]);
+/* Leaves @seq 0. */
+void sds_shard_to_entry(const struct sds_shard *shard, struct sds_entry *ret_entry);
+/* Return: 0, or -EBADMSG if the entry is neither free nor a valid shard. */
+int sds_shard_from_entry(const struct sds_entry *entry, struct sds_shard *ret_shard);
+
+/* Not for stubs, here and below. */
 static inline unsigned sds_entry_state(const struct sds_entry *e, unsigned block)
 {
 	return (unsigned)((e->lo[block / 64] >> (block % 64) & 1) |

@@ -3,7 +3,8 @@
  * From (node, chunk) to extent, the stack of free extents, and reservations.
  *
  * The index uses linear hashing with chained buckets. There is one bucket per extent below s->high,
- * so its arrays become resident only as the device fills, and it grows without a full rehash.
+ * and one per two entries of the mark tables, so its arrays become resident only as the device
+ * fills, and it grows without a full rehash.
  */
 #include <stdlib.h>
 #include <sys/param.h>
@@ -11,7 +12,7 @@
 #include "common/base/bitmap.h"
 #include "sds/core/store/store_int.h"
 
-static uint64_t mix(uint64_t node, uint64_t chunk)
+uint64_t sds_index_hash(uint64_t node, uint64_t chunk)
 {
 	uint64_t h = node * 0x9e3779b97f4a7c15ull ^ (chunk + 0x7f4a7c15ull) * 0xd6e8feb86659fd93ull;
 
@@ -22,7 +23,7 @@ static uint64_t mix(uint64_t node, uint64_t chunk)
 
 int sds_index_init(struct sds_store *s)
 {
-	s->buckets = malloc((size_t)s->extents * sizeof(*s->buckets));
+	s->buckets = malloc(((size_t)s->extents + s->marks.capacity / 2) * sizeof(*s->buckets));
 	s->chain = malloc((size_t)sds_entries_max(s) * sizeof(*s->chain));
 	s->free = malloc((size_t)s->extents * sizeof(*s->free));
 	s->resv = calloc(SDS_RESV_PLACES, sizeof(*s->resv));
@@ -42,20 +43,21 @@ void sds_index_done(struct sds_store *s)
 	free(s->unsettled);
 	ash_htab_done(&s->nodes);
 	ash_htab_done(&s->regions);
+	ash_htab_done(&s->twin_blocks);
 	ash_htab_done(&s->promises);
 }
 
 static uint32_t bucket_of(const struct sds_store *s, uint64_t node, uint64_t chunk)
 {
-	uint32_t bucket = (uint32_t)mix(node, chunk) & s->bucket_mask;
+	uint32_t bucket = (uint32_t)sds_index_hash(node, chunk) & s->bucket_mask;
 
-	return bucket < s->high ? bucket : bucket & (s->bucket_mask >> 1);
+	return bucket < s->bucket_count ? bucket : bucket & (s->bucket_mask >> 1);
 }
 
-/* Fills the bucket just added, s->high - 1, from the one that held its chunks so far. */
-static void split_bucket(struct sds_store *s)
+/* Fills the new bucket from the one that held its chunks so far. */
+void sds_index_add_bucket(struct sds_store *s)
 {
-	uint32_t added = s->high - 1, *link;
+	uint32_t added = s->bucket_count++, *link;
 
 	if (added > s->bucket_mask)
 		s->bucket_mask = s->bucket_mask * 2 + 1;
@@ -126,13 +128,23 @@ static void count_down(struct ash_htab *counts, uint64_t node)
 		ash_htab_put(counts, node, (void *)(use - 1)); /* it is there: no growth */
 }
 
+void sds_count_add(struct ash_htab *counts, uint64_t key, int64_t delta)
+{
+	uintptr_t count = (uintptr_t)ash_htab_get(counts, key) + (uintptr_t)delta;
+
+	if (!count)
+		ash_htab_remove(counts, key);
+	else if (ash_htab_put(counts, key, (void *)count))
+		abort();
+}
+
 /* Regions come in two sizes. Keys that collide only make a region look occupied. */
 static const uint64_t region_chunks[] = {(uint64_t)SDS_REGION_CHUNKS * 1024, SDS_REGION_CHUNKS};
 #define REGION_SIZES (sizeof(region_chunks) / sizeof(region_chunks[0]))
 
 static uint64_t region_key(uint64_t node, uint64_t chunk, size_t size)
 {
-	return mix(node, chunk / region_chunks[size] * REGION_SIZES + size);
+	return sds_index_hash(node, chunk / region_chunks[size] * REGION_SIZES + size);
 }
 
 uint64_t sds_store_skip(const struct sds_store *s, uint64_t node, uint64_t chunk)
@@ -176,7 +188,7 @@ void sds_index_remove(struct sds_store *s, uint32_t ext)
 
 static struct sds_resv *resv_place(const struct sds_store *s, uint64_t node, uint64_t chunk)
 {
-	uint32_t at = (uint32_t)mix(node, chunk) & RESV_MASK;
+	uint32_t at = (uint32_t)sds_index_hash(node, chunk) & RESV_MASK;
 
 	while (s->resv[at].count && (s->resv[at].node != node || s->resv[at].chunk != chunk))
 		at = (at + 1) & RESV_MASK;
@@ -194,7 +206,7 @@ static void resv_remove(struct sds_store *s, struct sds_resv *r)
 		at = (at + 1) & RESV_MASK;
 		if (!s->resv[at].count)
 			break;
-		home = (uint32_t)mix(s->resv[at].node, s->resv[at].chunk) & RESV_MASK;
+		home = (uint32_t)sds_index_hash(s->resv[at].node, s->resv[at].chunk) & RESV_MASK;
 		if (((at - home) & RESV_MASK) >= ((at - hole) & RESV_MASK)) {
 			s->resv[hole] = s->resv[at];
 			hole = at;
@@ -203,15 +215,24 @@ static void resv_remove(struct sds_store *s, struct sds_resv *r)
 	memset(&s->resv[hole], 0, sizeof(s->resv[hole]));
 }
 
-/* 0: there is one more extent to be had, after those that are reserved, and kept; -EAGAIN: there
- * will be; -ENOSPC. */
-static int one_more(const struct sds_store *s, bool all)
+/* 0: there is one more extent to be had, after those that are reserved, and @left others;
+ * -EAGAIN: there will be; -ENOSPC. */
+static int one_more(const struct sds_store *s, uint64_t left)
 {
-	uint64_t not_ours = (uint64_t)s->held + (all ? 0 : sds_store_kept(s));
+	uint64_t not_ours = s->held + left;
 
 	if (sds_space_free(s) > not_ours)
 		return 0;
 	return (uint64_t)sds_space_free(s) + s->pending_free > not_ours ? -EAGAIN : -ENOSPC;
+}
+
+/* The free extents that a chunk must leave when it takes one. */
+static uint64_t left_by(const struct sds_store *s, uint64_t node, uint64_t chunk, bool all)
+{
+	if (all)
+		return 0;
+	return sds_store_kept(s) +
+	       (sds_store_stub(s, node, chunk, NULL) ? s->margins.overlays : s->margins.new_chunks);
 }
 
 int sds_store_reserve(struct sds_store *s, uint64_t node, uint64_t chunk, bool all)
@@ -227,7 +248,7 @@ int sds_store_reserve(struct sds_store *s, uint64_t node, uint64_t chunk, bool a
 		r->count++;
 		return 0;
 	}
-	err = one_more(s, all);
+	err = one_more(s, left_by(s, node, chunk, all));
 	if (!err && s->resv_count >= SDS_RESV_PLACES / 2)
 		err = -EAGAIN;
 	if (err) {
@@ -273,6 +294,22 @@ void sds_store_keep(struct sds_store *s, uint64_t extents)
 		sds_kick(s);
 	}
 	s->keep = keep;
+}
+
+void sds_store_set_margins(struct sds_store *s, const struct sds_seal_margins *margins)
+{
+	if (margins->new_chunks < s->margins.new_chunks ||
+	    margins->overlays < s->margins.overlays) {
+		s->wake_space = true;
+		sds_kick(s);
+	}
+	s->margins = *margins;
+}
+
+bool sds_store_pressed(const struct sds_store *s)
+{
+	return s->margins.pressure &&
+	       one_more(s, sds_store_kept(s) + s->margins.pressure) == -ENOSPC;
 }
 
 uint64_t sds_store_owed_to(const struct sds_store *s, uint64_t node)
@@ -326,6 +363,10 @@ void sds_node_took(struct sds_store *s, uint32_t ext)
 
 	s->owed -= sds_store_owed_to(s, node);
 	count_up(&s->nodes, node);
+	if (sds_is_twin(node)) {
+		s->stubs++;
+		sds_stub_count(s, &s->ext[ext].e, 1);
+	}
 	if (sds_is_mark(s, ext))
 		count_up(&s->marks.nodes, node);
 	else
@@ -339,6 +380,10 @@ void sds_node_gave(struct sds_store *s, uint32_t ext)
 
 	s->owed -= sds_store_owed_to(s, node);
 	count_down(&s->nodes, node);
+	if (sds_is_twin(node)) {
+		s->stubs--;
+		sds_stub_count(s, &s->ext[ext].e, -1);
+	}
 	if (sds_is_mark(s, ext))
 		count_down(&s->marks.nodes, node);
 	else
@@ -368,10 +413,15 @@ int sds_space_check(const struct sds_store *s, const struct sds_store_op *op)
 
 	if (s->resv_count && sds_space_free(s) > 0 && resv_place(s, op->node, op->chunk)->held)
 		return 0;
-	err = one_more(s, all);
+	err = one_more(s, left_by(s, op->node, op->chunk, all));
 	if (!err && s->q_space.head && !s->retrying && !all)
 		return -EAGAIN; /* after those who wait already */
 	return err == -EAGAIN && op->rebuild ? -ENOSPC : err;
+}
+
+int sds_space_check_shards(const struct sds_store *s, unsigned extents, bool all)
+{
+	return one_more(s, (all ? 0 : sds_store_kept(s)) + extents - 1);
 }
 
 void sds_space_cover(struct sds_store *s, uint32_t ext)
@@ -381,7 +431,7 @@ void sds_space_cover(struct sds_store *s, uint32_t ext)
 	while (s->high < end) {
 		s->ext[s->high].slot = s->ext[s->high].page = SDS_NONE;
 		s->high++;
-		split_bucket(s);
+		sds_index_add_bucket(s);
 	}
 }
 
@@ -398,7 +448,7 @@ static void refill_stack(struct sds_store *s)
 
 bool sds_space_has_any(const struct sds_store *s)
 {
-	return !one_more(s, true);
+	return !one_more(s, 0);
 }
 
 uint32_t sds_space_pop(struct sds_store *s)

@@ -12,6 +12,8 @@
  *   store_ckpt.c    extent table, moving the journal's tail
  *   store_index.c   (node, chunk) -> extent, free extents, reservations
  *   store_marks.c   mark tables: entries for chunks without an extent
+ *   store_stubs.c   stubs; seal_codec.c their entries and those of shards
+ *   store_shards.c  shard operations; shard_index.c, shard_space.c and shard_compact.c
  *   store_ops.c     operations from submit to done; store_change.c, store_read.c the kinds
  *   store_gather.c  reads from several nodes
  *   store_open.c    label, format, open, close; store_recover.c replay
@@ -32,6 +34,7 @@
 #include "common/base/htab.h"
 #include "common/base/list.h"
 #include "common/base/switches.h"
+#include "sds/core/store/shards_int.h"
 #include "sds/core/store/store_format.h"
 
 #define SDS_NONE UINT32_MAX
@@ -74,7 +77,10 @@ struct sds_jwait {
 };
 
 struct sds_ext {
-	struct sds_entry e;
+	union {
+		struct sds_entry e;
+		struct sds_pack pack; /* with SDS_EXT_PACK */
+	};
 	uint32_t slot; /* in the activity log, or SDS_NONE */
 	uint32_t page; /* cached checksum page, or SDS_NONE */
 	/* The store's mark when it was last changed; 0 = it has been found equal on every copy
@@ -84,6 +90,7 @@ struct sds_ext {
 	bool freeing : 1; /* free record appended, extent not yet reusable */
 	bool free_durable : 1;
 	bool page_busy : 1; /* I/O to its checksum page is in flight */
+	bool touched : 1;   /* see sds_store_take_touched() */
 };
 
 /* ------------------------------------------------------------ journal */
@@ -346,6 +353,10 @@ void sds_restored_write(struct sds_store *s, bool all);
 
 struct sds_tblock {
 	uint64_t dirty_from; /* journal block of the oldest change not in the table; 0 = clean */
+	uint64_t seq;	     /* of a shard table: the newest of its entries, which have none */
+	uint32_t damaged,
+		replayed; /* recovery: entries that cannot be read; that the journal has */
+	bool changed;	  /* recovery: to be written */
 	bool writing;
 	bool worn; /* the disk did not take it: its entries are in the journal */
 };
@@ -362,8 +373,8 @@ struct sds_tbuf {
 };
 
 struct sds_ckpt {
-	struct sds_tblock *blocks;
-	uint32_t dirty;	 /* how many */
+	struct sds_tblock *blocks, *shard_blocks; /* see sds_tblock() */
+	uint32_t dirty;				  /* how many */
 	uint32_t cursor; /* the running checkpoint has passed the blocks before it */
 	struct sds_tbuf bufs[SDS_TBUFS];
 	struct sds_tbuf *free, *refused;
@@ -379,6 +390,11 @@ struct sds_ckpt {
 int sds_ckpt_init(struct sds_store *s);
 void sds_ckpt_done(struct sds_store *s);
 void sds_table_dirty(struct sds_store *s, uint32_t ext);
+/* The entry as the disk is to have it: the one in memory, or @scratch. */
+const struct sds_entry *sds_entry_image(const struct sds_store *s, uint32_t ext,
+					struct sds_entry *scratch);
+/* Return: the newest journal block that the table block shows. */
+uint64_t sds_table_encode(const struct sds_store *s, uint32_t block, uint8_t *out);
 /* Table blocks whose entries the journal has room for. */
 uint32_t sds_worn_max(const struct sds_store *s);
 /* The disk does not take the block. Return: there are not too many of them. */
@@ -421,6 +437,10 @@ struct sds_discard {
 void sds_discard_run(struct sds_store *s);
 /* Raises s->high above @ext, and grows the index with it. */
 void sds_space_cover(struct sds_store *s, uint32_t ext);
+void sds_index_add_bucket(struct sds_store *s);
+uint64_t sds_index_hash(uint64_t node, uint64_t chunk);
+/* Adds to a number that is kept as the value of a hash table; 0 removes the key. */
+void sds_count_add(struct ash_htab *counts, uint64_t key, int64_t delta);
 int sds_index_init(struct sds_store *s);
 void sds_index_done(struct sds_store *s);
 uint32_t sds_index_find(const struct sds_store *s, uint64_t node, uint64_t chunk);
@@ -429,6 +449,8 @@ bool sds_index_add(struct sds_store *s, uint32_t ext);
 void sds_index_remove(struct sds_store *s, uint32_t ext);
 /* 0: sds_space_take() will succeed; -EAGAIN frees are pending; -ENOSPC. */
 int sds_space_check(const struct sds_store *s, const struct sds_store_op *op);
+/* The same for so many extents that belong to no chunk; sds_space_pop() takes each. */
+int sds_space_check_shards(const struct sds_store *s, unsigned extents, bool all);
 /* Whether an extent can be taken now, from the reserve if need be; sds_space_pop() then does. */
 bool sds_space_has_any(const struct sds_store *s);
 uint32_t sds_space_pop(struct sds_store *s);
@@ -447,10 +469,14 @@ static inline void sds_ext_unpin(struct sds_store *s, uint32_t ext);
  * In memory the entries of the mark tables follow those of the extent table in s->ext[], from
  * @base on, and their table blocks follow its blocks. They have no data, checksum page or
  * activity-log slot; every change sets SDS_EXT_UNSETTLED instead.
+ *
+ * The shard tables are a second set. Their entries are numbered from SDS_JREC_SHARD on, and are
+ * kept in s->shards.
  */
 struct sds_marks {
-	uint32_t base, capacity;
+	uint32_t base, capacity; /* arrays by entry move when @capacity grows */
 	uint32_t high;		 /* entries from @base + @high on were never used */
+	uint32_t flag;		 /* of the extents that hold the tables */
 	uint32_t *table, tables; /* the extent of each */
 	uint32_t *free, free_count;
 	struct ash_htab nodes; /* entries in use by node: the number itself is the value */
@@ -462,16 +488,21 @@ struct sds_marks {
 
 int sds_marks_init(struct sds_store *s);
 void sds_marks_done(struct sds_store *s);
-/* 0: sds_marks_take() will succeed; -EAGAIN a table is being added; -ENOSPC. */
-int sds_marks_check(struct sds_store *s);
+/* 0: an entry can be taken; -EAGAIN a table is being added; -ENOSPC. */
+int sds_marks_check(struct sds_store *s, struct sds_marks *m);
+uint32_t sds_marks_pop(struct sds_store *s, struct sds_marks *m);
 uint32_t sds_marks_take(struct sds_store *s, uint64_t node, uint64_t chunk);
+/* Memory for the table of that number. Return: 0; -EBADMSG there cannot be so many; -ENOMEM. */
+int sds_marks_reserve(struct sds_store *s, struct sds_marks *m, uint64_t table);
 void sds_marks_run(struct sds_store *s);
-/* Initialises the entries up to @ext, which may be of either kind. */
+/* Resizes the array that @array points to. Return: false if out of memory; it is unchanged. */
+bool sds_resize(void *array, size_t count, size_t bytes);
+/* Initialises the entries up to @ext, which may be of any kind. */
 void sds_entry_cover(struct sds_store *s, uint32_t ext);
-/* Recovery: notes the table, if that is what the entry @ext describes. */
-void sds_marks_note_table(struct sds_store *s, uint32_t ext);
+/* Recovery: notes the table, if that is what the entry @ext describes. Return: as above. */
+int sds_marks_note_table(struct sds_store *s, uint32_t ext);
 /* Recovery: whether the tables are numbered without a gap, and hold all entries seen. */
-bool sds_marks_complete(const struct sds_store *s);
+bool sds_marks_complete(const struct sds_store *s, const struct sds_marks *m);
 /* Where a table block is on the disk, and the end of the blocks that follow it there. */
 uint64_t sds_table_offset(const struct sds_store *s, uint32_t block);
 uint32_t sds_table_run_end(const struct sds_store *s, uint32_t block);
@@ -490,6 +521,7 @@ uint32_t sds_table_run_end(const struct sds_store *s, uint32_t block);
 #define SDS_X_SINGLE 128u  /* read block by block after an error */
 #define SDS_X_QUEUED 1024U /* gather: waits to start further reads */
 #define SDS_X_BASE 2048U   /* gather: the read of [lo, hi) comes first */
+#define SDS_X_SHARD 4096U  /* the base of a struct sds_shard_op */
 
 /* What an operation keeps in its priv[]. */
 struct sds_opx {
@@ -533,6 +565,7 @@ static inline void sds_queue_add(struct sds_queue *q, struct sds_store_op *op)
 	q->tail = op;
 }
 
+void sds_op_start(struct sds_store *s, struct sds_store_op *op, uint32_t flags);
 void sds_op_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status);
 void sds_queues_run(struct sds_store *s);
@@ -555,6 +588,19 @@ void sds_read_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_read_page_ready(struct sds_store *s, struct sds_store_op *op);
 void sds_change_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_change_undo(struct sds_store *s, struct sds_store_op *op);
+/* Return: the journal has room for the operation; otherwise it is queued. */
+bool sds_change_room(struct sds_store *s, struct sds_store_op *op, size_t bytes);
+/* Record a changed entry of a mark table, or free any entry. Both end the operation. */
+void sds_change_record_mark(struct sds_store *s, struct sds_store_op *op, uint32_t ext);
+void sds_change_free(struct sds_store *s, struct sds_store_op *op, uint32_t ext);
+void sds_stub_begin(struct sds_store *s, struct sds_store_op *op); /* any operation on a twin */
+/* Whether the stub that the STRIP @op names shows all data and bad blocks of @entry. */
+bool sds_stub_covers(const struct sds_store *s, const struct sds_store_op *op,
+		     const struct sds_entry *entry);
+/* Adds the visible blocks of a stub to the statistics (@sign 1), or takes them out (-1). */
+void sds_stub_count(struct sds_store *s, const struct sds_entry *entry, int sign);
+/* Return: the label allows stubs and shards, durably; otherwise the operation is queued. */
+bool sds_sealing_labelled(struct sds_store *s, struct sds_store_op *op);
 
 /* ------------------------------------------------------------ jobs */
 
@@ -567,7 +613,9 @@ struct sds_job {
 	uint64_t end;  /* of a drop: @at is a chunk's number if the node does not go far, */
 	bool by_chunk; /* else a place in the table */
 	bool drop, waiting;
-	unsigned inflight; /* drops */
+	uint8_t pass;		    /* of a drop: the layer, its twin, its shards */
+	struct sds_shard_op *frees; /* for the last pass; NULL before */
+	unsigned inflight;	    /* drops */
 	int status;
 	void (*done)(void *arg, int status);
 	void *arg;
@@ -577,60 +625,7 @@ void sds_jobs_fail(struct sds_store *s);
 
 /* ------------------------------------------------------------ recovery */
 
-/* Blocks of an extent whose unsealed first write may be missing. */
-struct sds_pend {
-	struct sds_pend *next;
-	uint32_t ext;
-	uint64_t mask[SDS_BITMAP_WORDS];
-	uint32_t crc[ASH_CHUNK_BLOCKS];
-	uint8_t before[ASH_CHUNK_BLOCKS];
-};
-
-struct sds_recovery {
-	struct sds_store *store;
-	uint8_t boot_id[16];
-	void (*done)(void *arg, int result, struct sds_store *store);
-	void *arg;
-	struct sds_io io;
-	struct sds_jwait wait;
-	uint8_t *buf; /* 1 MiB */
-	uint64_t at, bytes;
-	uint64_t singly; /* what lies before this is read, or written, block by block */
-	int label_result;
-	uint8_t *ring;
-	struct sds_pend **pend;		 /* per extent */
-	struct sds_pend *pends, *verify; /* all of them; the one being verified */
-	uint32_t *hot;			 /* per extent: the regions in the activity log */
-	uint64_t *damaged, *changed;	 /* bitmaps: extents, table blocks */
-	uint64_t *replayed;		 /* bitmap: entries that the journal has */
-	uint32_t first_entry;		 /* of the table being read */
-	uint64_t next_seq, fw_last, sealed;
-	uint64_t not_counted;	/* no block from there to next_seq did */
-	bool begun;		/* the journal has its first block */
-	uint64_t tail, durable; /* of the journal that was replayed */
-	uint64_t counted;	/* so many blocks from its tail on */
-	uint64_t carried;	/* its first block with entries of worn table blocks; 0 = none */
-	uint32_t carry;		/* table block whose entries are next, */
-	unsigned carry_at;	/* and from which on */
-	uint32_t block;		/* of the table, to be written back */
-	unsigned first, count, rolled_back, unverified, skipped;
-	uint64_t *lost; /* bitmap: places of the journal that cannot be read, or written */
-	bool any_lost, single;
-	uint32_t unreadable;  /* table blocks */
-	uint32_t left, slice; /* extents not yet indexed; how many in one turn */
-	bool salvage;
-	struct {
-		uint32_t ext;
-		unsigned block, count;		/* being read */
-		uint32_t crc[ASH_CHUNK_BLOCKS]; /* 0: none */
-		uint64_t bad_blocks;
-		void (*done)(struct sds_store *s, int result);
-	} check;			    /* store_salvage.c */
-	void (*go_on)(struct sds_store *s); /* in a turn of its own; NULL = waits for the disk */
-};
-
-/* Is the place of journal block @seq one of those? */
-bool sds_journal_lost(const struct sds_store *s, const struct sds_recovery *r, uint64_t seq);
+struct sds_recovery; /* recovery_int.h */
 
 #define SDS_SKIP_MAX 64u
 #define SDS_STRANDED_MAX 64u /* an SSD with more bad blocks is given up */
@@ -653,10 +648,11 @@ struct sds_store {
 	uint64_t *unsettled; /* bitmap of table blocks that may hold an unsettled chunk */
 	uint32_t *free;
 	uint32_t free_count, held, used, pending_free, retired;
-	uint32_t keep;	      /* free extents that are not for everybody */
-	uint32_t *buckets;    /* of the index: the first extent of each, or SDS_NONE */
-	uint32_t *chain;      /* per indexed extent: the next in its bucket, or SDS_NONE */
-	uint32_t bucket_mask; /* `high` rounded up to a power of two, minus one */
+	uint32_t keep;	   /* free extents that are not for everybody */
+	uint32_t *buckets; /* of the index: the first extent of each, or SDS_NONE */
+	uint32_t *chain;   /* per indexed extent: the next in its bucket, or SDS_NONE */
+	uint32_t bucket_count;
+	uint32_t bucket_mask; /* that rounded up to a power of two, minus one */
 	struct sds_resv *resv;
 	uint32_t resv_count;
 	uint32_t mark;		  /* see sds_store_mark(); never 0 */
@@ -669,7 +665,11 @@ struct sds_store {
 	struct sds_pages pages;
 	struct sds_ckpt ck;
 	struct sds_discard discard;
-	struct sds_marks marks;
+	struct sds_marks marks, shard_tables;
+	uint64_t stubs, stub_blocks;
+	struct ash_htab twin_blocks; /* visible blocks by twin */
+	struct sds_seal_margins margins;
+	struct sds_shards shards;
 	struct sds_gather gather;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */
 	uint64_t idle_writes;
@@ -687,7 +687,7 @@ struct sds_store {
 	uint64_t io_ns;		  /* when the newest began */
 	uint32_t inflight_count, ops;
 	struct sds_queue q_journal[2], q_al, q_page, q_space, q_seal, q_flush, q_discard, q_marks,
-		q_done;
+		q_shard_tables, q_label, q_readers, q_done;
 	bool wake_journal, wake_al, wake_page, wake_space, wake_seal, wake_flush;
 	bool retrying;
 	struct sds_job *jobs, **jobs_end;
@@ -704,11 +704,12 @@ struct sds_store {
 	uint8_t label_step; /* 0 idle, 1 first copy, 2 second copy being written */
 	uint8_t label_bad;  /* copies that could not be written, as bits */
 	bool label_again;
-	bool changed;			   /* data, since the last label write began */
-	bool label_has_changes;		   /* the label in flight follows such a change */
-	uint64_t label_ns;		   /* when it began */
-	uint64_t label_version;		   /* its map version */
-	struct sds_cache_link label_cache; /* in the label being written */
+	bool changed;				   /* data, since the last label write began */
+	bool label_has_changes;			   /* the label in flight follows such a change */
+	uint64_t label_ns;			   /* when it began */
+	uint64_t label_incompat, durable_incompat; /* its bits; those of the last durable one */
+	uint64_t label_version;			   /* its map version */
+	struct sds_cache_link label_cache;	   /* in the label being written */
 	void (*label_done)(struct sds_store *s);
 	struct sds_recovery *recovery; /* while opening */
 	void (*close_done)(void *arg, int result);
@@ -734,7 +735,30 @@ static inline bool sds_is_mark(const struct sds_store *s, uint32_t ext)
 	return ext != SDS_NONE && ext >= s->marks.base;
 }
 
-/* The size of arrays by entry. */
+static inline bool sds_is_shard(uint32_t ext)
+{
+	return ext != SDS_NONE && ext >= SDS_JREC_SHARD;
+}
+
+static inline struct sds_shard *sds_shard_at(const struct sds_store *s, uint32_t ext)
+{
+	return &s->shards.entry[ext - SDS_JREC_SHARD];
+}
+
+#define SDS_SHARD_BLOCK (SDS_JREC_SHARD / SDS_ENTRIES_PER_BLOCK) /* the first table block */
+
+static inline struct sds_tblock *sds_tblock(const struct sds_store *s, uint32_t block)
+{
+	return block < SDS_SHARD_BLOCK ? &s->ck.blocks[block]
+				       : &s->ck.shard_blocks[block - SDS_SHARD_BLOCK];
+}
+
+static inline struct sds_tblock *sds_tblock_of(const struct sds_store *s, uint32_t ext)
+{
+	return sds_tblock(s, ext / SDS_ENTRIES_PER_BLOCK);
+}
+
+/* The size of arrays by entry. This and the next two functions leave out the shards. */
 static inline uint32_t sds_entries_max(const struct sds_store *s)
 {
 	return s->marks.base + s->marks.capacity;
@@ -755,19 +779,33 @@ static inline uint64_t sds_entry_from(const struct sds_store *s, uint64_t cursor
 /* The last block of the extent table is padded. */
 static inline bool sds_entry_exists(const struct sds_store *s, uint64_t ext)
 {
-	return ext < s->extents || (ext >= s->marks.base && ext < sds_entries_max(s));
+	return ext < s->extents || (ext >= s->marks.base && ext < sds_entries_max(s)) ||
+	       ext - SDS_JREC_SHARD < s->shard_tables.capacity;
 }
 
-/* The end of the table blocks, with those of the mark tables that have been used. */
+/* The end of a set's table blocks that have been used. */
+static inline uint32_t sds_marks_end(const struct sds_marks *m)
+{
+	return (m->base + m->high) / SDS_ENTRIES_PER_BLOCK;
+}
+
 static inline uint32_t sds_table_end(const struct sds_store *s)
 {
-	return (s->marks.base + s->marks.high) / SDS_ENTRIES_PER_BLOCK;
+	return sds_marks_end(&s->shard_tables);
+}
+
+/* For scans up to sds_table_end(): @block, or the first table block after it that exists. */
+static inline uint32_t sds_block_from(const struct sds_store *s, uint32_t block)
+{
+	return block >= sds_marks_end(&s->marks) && block < SDS_SHARD_BLOCK ? SDS_SHARD_BLOCK
+									    : block;
 }
 
 /* sds_jrec.ext for an entry. */
 static inline uint32_t sds_jrec_number(const struct sds_store *s, uint32_t ext)
 {
-	return sds_is_mark(s, ext) ? SDS_JREC_MARK | (ext - s->marks.base) : ext;
+	return sds_is_mark(s, ext) && !sds_is_shard(ext) ? SDS_JREC_MARK | (ext - s->marks.base)
+							 : ext;
 }
 
 static inline uint32_t sds_space_free(const struct sds_store *s)
@@ -845,13 +883,4 @@ void sds_store_format_params(struct ash_port *port, struct ash_disk *disk,
 
 /* store_recover.c */
 void sds_recovery_free(struct sds_recovery *r);
-/* store_salvage.c: checks all data of an indexed table. */
-void sds_salvage_data(struct sds_store *s, void (*done)(struct sds_store *s, int result));
-/* Before the entry @ext is indexed: resolves its conflicts with a journal that has gaps. */
-void sds_salvage_entry(struct sds_store *s, uint32_t ext);
-/* store_replay.c: what the journal says about the table; pure but for tracing. */
-int sds_replay(struct sds_store *s, struct sds_recovery *r);
-/* Marks what was hot, builds index and free list, for the next r->slice of r->left extents. */
-int sds_replay_finish(struct sds_store *s, struct sds_recovery *r);
-
 #endif

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "common/base/log.h"
-#include "sds/core/store/store_int.h"
+#include "sds/core/store/recovery_int.h"
 
 void *sds_aligned(size_t bytes)
 {
@@ -223,6 +223,8 @@ static void work(struct sds_store *s)
 	sds_pages_run(s);
 	sds_al_run(s);
 	sds_jobs_run(s);
+	if (s->shards.compactor.running)
+		sds_compact_run(s);
 	sds_ckpt_run(s);
 	sds_journal_run(s);
 	flush_run(s);

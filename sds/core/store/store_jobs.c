@@ -8,6 +8,7 @@
 
 #define DROPS_MAX 32u
 #define ENTRIES_PER_TURN 4096u
+#define SHARDS_PER_TURN 32768u
 #define SCAN_LOOKS 4096u
 
 static void job_durable(struct sds_store *s, struct sds_jwait *wait)
@@ -44,15 +45,21 @@ void sds_store_stamp(struct sds_store *s, const struct sds_chunk_info *list, uns
 	job->gen = gen;
 }
 
+static void drop_from_start(const struct sds_store *s, struct sds_job *job, uint64_t node)
+{
+	job->node = node;
+	job->at = 0;
+	job->by_chunk = sds_store_chunks_end(s, node) <= s->high;
+	job->end = job->by_chunk ? sds_store_chunks_end(s, node) : sds_entries_end(s);
+}
+
 void sds_store_drop_node(struct sds_store *s, uint64_t node, void (*done)(void *arg, int status),
 			 void *arg)
 {
 	struct sds_job *job = job_add(s, done, arg);
 
 	job->drop = true;
-	job->node = node;
-	job->by_chunk = sds_store_chunks_end(s, node) <= s->high;
-	job->end = job->by_chunk ? sds_store_chunks_end(s, node) : sds_entries_end(s);
+	drop_from_start(s, job, node);
 }
 
 /* Returns whether the job has made all its records. */
@@ -135,11 +142,69 @@ static bool drop_some(struct sds_store *s, struct sds_job *job)
 	return job->inflight == 0;
 }
 
+static void shard_dropped(struct sds_shard_op *op, int status)
+{
+	struct sds_job *job = op->owner;
+
+	job->inflight--;
+	if (status && status != -ENOENT)
+		job->status = status;
+	op->owner = NULL;
+}
+
+static void drop_shard(struct sds_store *s, struct sds_job *job, const struct sds_shard *shard)
+{
+	struct sds_shard_op *op;
+
+	if (!job->frees)
+		job->frees = ash_xcalloc(DROPS_MAX, sizeof(*job->frees));
+	for (op = job->frees; op->owner; op++)
+		;
+	op->kind = SDS_SHARD_FREE;
+	op->key = sds_shard_key_of(shard);
+	op->done = shard_dropped;
+	op->owner = job;
+	job->inflight++;
+	sds_store_shard_submit(s, op);
+}
+
+static bool drop_shards(struct sds_store *s, struct sds_job *job)
+{
+	uint64_t layer = sds_twin_layer(job->node);
+
+	if (!sds_store_shards_of_layer(s, layer))
+		job->at = s->shard_tables.high;
+	for (unsigned looked = 0; job->at < s->shard_tables.high && !job->status; job->at++) {
+		const struct sds_shard *shard = &s->shards.entry[job->at];
+
+		if (looked++ >= SHARDS_PER_TURN) {
+			sds_post(s);
+			return false;
+		}
+		if (shard->layer != layer || !shard->seal)
+			continue;
+		if (job->inflight >= DROPS_MAX)
+			return false;
+		drop_shard(s, job, shard);
+	}
+	return job->inflight == 0;
+}
+
+static bool drop_all(struct sds_store *s, struct sds_job *job)
+{
+	for (; job->pass < 2; job->pass++) {
+		if (!drop_some(s, job))
+			return false;
+		drop_from_start(s, job, sds_twin(job->node));
+	}
+	return drop_shards(s, job);
+}
+
 /* Return: nothing of the job is left to do or to wait for. */
 static bool job_over(struct sds_store *s, struct sds_job *job)
 {
 	if (job->drop)
-		return drop_some(s, job);
+		return drop_all(s, job);
 	if (job->status)
 		return true;
 	if (!stamp_some(s, job))
@@ -169,6 +234,7 @@ void sds_jobs_run(struct sds_store *s)
 			s->jobs_end = at;
 		s->again = true;
 		job->done(job->arg, job->status);
+		free(job->frees);
 		free(job);
 	}
 }
@@ -262,11 +328,12 @@ bool sds_store_states(const struct sds_store *s, uint64_t node, uint64_t chunk, 
 		      unsigned count, uint8_t *ret_states)
 {
 	uint32_t ext = sds_index_find(s, node, chunk);
+	uint8_t mask = sds_is_twin(node) ? ASH_BLK_DATA : UINT8_MAX; /* a stub has no high bits */
 
 	if (ext == SDS_NONE)
 		return false;
 	for (unsigned i = 0; i < count; i++)
-		ret_states[i] = (uint8_t)sds_entry_state(&s->ext[ext].e, first + i);
+		ret_states[i] = (uint8_t)sds_entry_state(&s->ext[ext].e, first + i) & mask;
 	return true;
 }
 
@@ -276,7 +343,7 @@ bool sds_store_present(const struct sds_store *s, uint64_t node, uint64_t chunk,
 	uint32_t ext = sds_index_find(s, node, chunk);
 
 	for (unsigned i = 0; ext != SDS_NONE && i < SDS_BITMAP_WORDS; i++)
-		ret_blocks[i] = s->ext[ext].e.lo[i] | s->ext[ext].e.hi[i];
+		ret_blocks[i] = s->ext[ext].e.lo[i] | (sds_is_twin(node) ? 0 : s->ext[ext].e.hi[i]);
 	return ext != SDS_NONE;
 }
 
@@ -296,10 +363,10 @@ void sds_store_stats(const struct sds_store *s, struct sds_store_stats *ret_stat
 {
 	*ret_stats = s->stats;
 	ret_stats->extents = s->extents;
-	ret_stats->used = s->used;
+	ret_stats->used = s->used + s->shards.extents;
 	ret_stats->pending_free = s->pending_free;
 	ret_stats->retired = s->retired;
-	ret_stats->mark_tables = s->marks.tables;
+	ret_stats->mark_tables = s->marks.tables + s->shard_tables.tables;
 	ret_stats->al_hot = s->al.capacity - s->al.free_count;
 	ret_stats->tally = s->health.tally;
 	ret_stats->recent_errors = sds_health_recent(&s->health, s->port->turn_ns);
@@ -373,6 +440,28 @@ bool sds_store_next(const struct sds_store *s, uint64_t *cursor, unsigned *look,
 	}
 	*cursor = 0;
 	return false;
+}
+
+bool sds_store_next_stub(const struct sds_store *s, uint64_t *cursor, unsigned *look,
+			 struct sds_chunk_info *ret_info, struct sds_stub *ret_stub)
+{
+	if (*cursor < s->marks.base)
+		*cursor = s->marks.base;
+	while (sds_store_next(s, cursor, look, ret_info)) {
+		if (!sds_is_twin(ret_info->node))
+			continue;
+		sds_stub_from_entry(&s->ext[*cursor - 1].e, ret_stub);
+		return true;
+	}
+	return false;
+}
+
+bool sds_store_take_touched(struct sds_store *s, uint64_t entry)
+{
+	bool touched = s->ext[entry].touched;
+
+	s->ext[entry].touched = false;
+	return touched;
 }
 
 static bool is_unsettled(const struct sds_store *s, uint64_t ext, struct sds_chunk_info *info)

@@ -3,6 +3,7 @@
  */
 #include <string.h>
 
+#include "common/base/bitmap.h"
 #include "sds/core/store/store_int.h"
 
 static void remove_entry(struct sds_store *s, unsigned i)
@@ -72,6 +73,8 @@ static bool is_stored(const struct sds_store *s, const struct sds_lost_block *lo
 
 	if (ext == SDS_NONE)
 		return false;
+	if (sds_is_twin(lost->node))
+		return ash_bit_get(s->ext[ext].e.lo, lost->block % ASH_CHUNK_BLOCKS);
 	state = sds_entry_state(&s->ext[ext].e, lost->block % ASH_CHUNK_BLOCKS);
 	return state == ASH_BLK_DATA || state == ASH_BLK_BAD;
 }

@@ -312,6 +312,7 @@ static void label_step_done(struct ash_disk_op *d, int result)
 		s->label.label.durable_seq = s->label.seq;
 		s->label.label.durable_map_version = s->label_version;
 		s->label.label.durable_cache = s->label_cache;
+		s->durable_incompat = s->label_incompat;
 		if (s->label_has_changes)
 			s->stats.changed_seq = s->label.seq;
 	}
@@ -338,6 +339,7 @@ void sds_label_write(struct sds_store *s)
 	s->changed = false;
 	s->label_version = s->label.label.map_version;
 	s->label_cache = s->label.label.cache;
+	s->label_incompat = s->label.label.incompat;
 	s->label_ns = s->port->turn_ns;
 	s->label.label.tally = s->health.tally;
 	sds_label_encode(&s->label, s->label_buf);
@@ -374,6 +376,7 @@ void sds_store_pulse(struct sds_store *s)
 	sds_cache_balance(s);
 	sds_discard_run(s);
 	sds_idle_run(s);
+	sds_compact_pulse(s);
 	if (s->port->turn_ns >= s->io_ns + SDS_PULSE_NS ||
 	    (s->changed && !s->label_step &&
 	     s->port->turn_ns >= s->label_ns + SDS_CHANGED_LABEL_NS))
@@ -545,6 +548,7 @@ void sds_store_free(struct sds_store *s)
 		struct sds_job *job = s->jobs;
 
 		s->jobs = job->next;
+		free(job->frees);
 		free(job);
 	}
 	sds_al_done(s);
@@ -552,6 +556,7 @@ void sds_store_free(struct sds_store *s)
 	sds_ckpt_done(s);
 	sds_index_done(s);
 	sds_marks_done(s);
+	sds_shards_done(s);
 	for (unsigned i = 0; i < SDS_JBUFS; i++)
 		free(s->j.b[i].buf);
 	free(s->j.fw_end);

@@ -54,26 +54,40 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 	}
 	if (x->flags & SDS_X_FAILED)
 		sds_change_undo(s, op);
+	else if (x->flags & SDS_X_SHARD)
+		sds_shard_begin(s, op);
 	else if (op->kind == SDS_STORE_READ && op->sources)
 		sds_gather_begin(s, op);
-	else if (op->kind == SDS_STORE_READ)
+	else if (op->kind == SDS_STORE_READ && !sds_is_twin(op->node))
 		sds_read_begin(s, op);
 	else if (op->kind == SDS_STORE_FLUSH ||
 		 (op->kind == SDS_STORE_PRUNE && !(x->flags & SDS_X_FLUSHED) &&
 		  ASH_RULE(PRUNE_FLUSH)))
 		begin_flush(s, op);
+	else if (sds_is_twin(op->node) || op->kind == SDS_STORE_STUB)
+		sds_stub_begin(s, op);
 	else
 		sds_change_begin(s, op);
 }
 
 void sds_store_submit(struct sds_store *s, struct sds_store_op *op)
 {
-	struct sds_opx *x = sds_opx(op);
-
-	assert(op->kind >= SDS_STORE_READ && op->kind <= SDS_STORE_PRUNE);
+	assert(op->kind >= SDS_STORE_READ && op->kind <= SDS_STORE_STRIP);
+	if (op->kind == SDS_STORE_STUB || op->kind == SDS_STORE_STRIP) {
+		op->first_block = 0;
+		op->blocks = ASH_CHUNK_BLOCKS;
+	}
 	assert(op->kind == SDS_STORE_FLUSH || op->kind == SDS_STORE_DROP ||
 	       (op->blocks > 0 && op->first_block + op->blocks <= ASH_CHUNK_BLOCKS));
+	sds_op_start(s, op, 0);
+}
+
+void sds_op_start(struct sds_store *s, struct sds_store_op *op, uint32_t flags)
+{
+	struct sds_opx *x = sds_opx(op);
+
 	memset(x, 0, sizeof(*x));
+	x->flags = flags;
 	ash_list_init(&x->io.link);
 	ash_list_init(&x->wait.link);
 	ash_list_init(&x->fw);
@@ -157,6 +171,12 @@ void sds_queues_run(struct sds_store *s)
 		retry(s, &s->q_discard, true);
 	if (s->q_marks.head && s->marks.adding == SDS_NONE)
 		retry(s, &s->q_marks, true);
+	if (s->q_shard_tables.head && s->shard_tables.adding == SDS_NONE)
+		retry(s, &s->q_shard_tables, true);
+	if (s->q_label.head && (s->durable_incompat & SDS_INCOMPAT_SEALED))
+		retry(s, &s->q_label, true);
+	if (s->q_readers.head)
+		retry(s, &s->q_readers, true);
 	if (take(&s->wake_space, &s->q_space))
 		retry(s, &s->q_space, true); /* some may take what others may not */
 	else if (s->q_space.head && !s->pending_free)
@@ -188,6 +208,9 @@ void sds_ops_fail(struct sds_store *s)
 	fail_queue(s, &s->q_space, -ENODEV);
 	fail_queue(s, &s->q_discard, -ENODEV);
 	fail_queue(s, &s->q_marks, -ENODEV);
+	fail_queue(s, &s->q_shard_tables, -ENODEV);
+	fail_queue(s, &s->q_label, -ENODEV);
+	fail_queue(s, &s->q_readers, -ENODEV);
 	fail_queue(s, &s->q_seal, -ENODEV);
 	fail_queue(s, &s->q_flush, -EIO);
 	while (!ash_list_empty(&s->j.waits)) {

@@ -11,7 +11,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "common/base/log.h"
-#include "sds/core/store/store_int.h"
+#include "sds/core/store/recovery_int.h"
 
 static void read_table(struct sds_store *s);
 static void read_ring(struct sds_store *s);
@@ -34,10 +34,7 @@ void sds_recovery_free(struct sds_recovery *r)
 	free(r->buf);
 	free(r->ring);
 	free(r->hot);
-	free(r->damaged);
-	free(r->replayed);
 	free(r->lost);
-	free(r->changed);
 	free(r);
 }
 
@@ -85,19 +82,16 @@ static int set_up(struct sds_store *s)
 
 	s->extents = (uint32_t)g->extents;
 	sds_gather_init(s);
+	sds_shards_init(s);
 	if (sds_marks_init(s))
 		return -ENOMEM;
 	s->ext = calloc(sds_entries_max(s), sizeof(*s->ext));
 	s->j.fw_end = calloc(g->journal_blocks, sizeof(*s->j.fw_end));
 	r->ring = sds_aligned(g->journal_blocks * ASH_BLOCK_BYTES);
 	r->pend = calloc(s->extents, sizeof(*r->pend));
-	r->hot = calloc(sds_entries_max(s), sizeof(*r->hot));
-	r->damaged = calloc(ASH_BITMAP_WORDS(sds_entries_max(s)), 8);
-	r->replayed = calloc(ASH_BITMAP_WORDS(sds_entries_max(s)), 8);
+	r->hot = calloc(s->extents, sizeof(*r->hot));
 	r->lost = calloc(ASH_BITMAP_WORDS(s->label.geo.journal_blocks), 8);
-	r->changed = calloc(ASH_BITMAP_WORDS(sds_entries_max(s) / SDS_ENTRIES_PER_BLOCK), 8);
-	if (!s->ext || !s->j.fw_end || !r->ring || !r->pend || !r->hot || !r->damaged || !r->lost ||
-	    !r->changed || !r->replayed)
+	if (!s->ext || !s->j.fw_end || !r->ring || !r->pend || !r->hot || !r->lost)
 		return -ENOMEM;
 	for (unsigned i = 0; i < SDS_JBUFS; i++) {
 		s->j.b[i].buf = sds_aligned(ASH_BLOCK_BYTES);
@@ -186,7 +180,8 @@ struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
 {
 	struct sds_store *s = calloc(1, sizeof(*s));
 	struct sds_recovery *r = calloc(1, sizeof(*r));
-	uint8_t *buf = sds_aligned(ASH_CHUNK_BYTES), *label_buf = sds_aligned(ASH_BLOCK_BYTES);
+	uint8_t *buf = sds_aligned((size_t)SDS_SHARD_BLOCKS_MAX * ASH_BLOCK_BYTES);
+	uint8_t *label_buf = sds_aligned(ASH_BLOCK_BYTES);
 
 	assert(s && r && buf && label_buf); /* a few pages; nothing can go on without them */
 	s->mark = 1;
@@ -212,11 +207,31 @@ struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
 
 /* ------------------------------------------------------------ table and journal */
 
+/* @raw: NULL if it cannot be read. Return: 0 or -ENOMEM. */
+static int table_entry(struct sds_store *s, uint32_t ext, const uint8_t *raw)
+{
+	static const uint8_t unused[SDS_ENTRY_BYTES];
+	struct sds_entry entry;
+	int err;
+
+	if (raw && !memcmp(raw, unused, sizeof(unused)))
+		return 0;
+	sds_entry_cover(s, ext);
+	if (sds_tblock_of(s, ext)->replayed & sds_entry_bit(ext))
+		return 0;
+	err = raw ? sds_entry_decode(raw, &entry) : -EBADMSG;
+	if (!err)
+		err = sds_entry_load(s, ext, &entry);
+	if (err != -EBADMSG)
+		return err;
+	sds_tblock_of(s, ext)->damaged |= sds_entry_bit(ext);
+	return 0;
+}
+
 /* A block that cannot be read is no loss if the journal has all its entries, as it does when the
  * disk did not take the block. */
 static void table_done(struct ash_disk_op *d, int result)
 {
-	static const uint8_t unused[SDS_ENTRY_BYTES];
 	struct sds_store *s = ended(d);
 	struct sds_recovery *r;
 	uint64_t ext;
@@ -241,14 +256,10 @@ static void table_done(struct ash_disk_op *d, int result)
 	ext = r->first_entry + r->at / SDS_ENTRY_BYTES;
 	for (uint64_t i = 0; i < r->bytes && sds_entry_exists(s, ext);
 	     i += SDS_ENTRY_BYTES, ext++) {
-		if ((!result && !memcmp(r->buf + i, unused, sizeof(unused))) ||
-		    ash_bit_get(r->replayed, ext))
-			continue;
-		sds_entry_cover(s, (uint32_t)ext);
-		if (result || sds_entry_decode(r->buf + i, &s->ext[ext].e))
-			ash_bit_set(r->damaged, ext);
-		else
-			sds_marks_note_table(s, (uint32_t)ext);
+		if (table_entry(s, (uint32_t)ext, result ? NULL : r->buf + i)) {
+			finish(s, -ENOMEM);
+			return;
+		}
 	}
 	r->at += r->bytes;
 	read_table(s);
@@ -264,15 +275,21 @@ static void read_mark_tables(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
 
+	if (r->first_entry == s->marks.base &&
+	    r->at >= (uint64_t)s->marks.tables * ASH_CHUNK_BYTES) {
+		r->first_entry = s->shard_tables.base;
+		r->at = r->singly = 0;
+	}
 	r->bytes = r->at < r->singly ? ASH_BLOCK_BYTES : ASH_CHUNK_BYTES;
-	if (r->at < (uint64_t)s->marks.tables * ASH_CHUNK_BYTES) {
-		submit(s, ASH_DISK_READ,
-		       sds_table_offset(
-			       s, (uint32_t)(s->label.geo.table_blocks + r->at / ASH_BLOCK_BYTES)),
-		       r->buf, r->bytes, table_done);
+	if (r->first_entry == s->marks.base ||
+	    r->at < (uint64_t)s->shard_tables.tables * ASH_CHUNK_BYTES) {
+		uint64_t block = r->first_entry / SDS_ENTRIES_PER_BLOCK + r->at / ASH_BLOCK_BYTES;
+
+		submit(s, ASH_DISK_READ, sds_table_offset(s, (uint32_t)block), r->buf, r->bytes,
+		       table_done);
 		return;
 	}
-	r->left = s->high + s->marks.high;
+	r->left = s->high + s->marks.high + s->shard_tables.high;
 	memset(r->buf, 0, ASH_BLOCK_BYTES);
 	r->at = 0;
 	mend_ring(s);
@@ -394,7 +411,7 @@ static void roll_back(struct sds_store *s, const struct sds_pend *p, unsigned bl
 	if (!ASH_RULE(ROLLBACK))
 		return;
 	sds_entry_set_state(&s->ext[p->ext].e, block, p->before[block]);
-	ash_bit_set(r->changed, p->ext / SDS_ENTRIES_PER_BLOCK);
+	sds_tblock_of(s, p->ext)->changed = true;
 	r->rolled_back++;
 }
 
@@ -408,7 +425,7 @@ static void give_up_block(struct sds_store *s, const struct sds_pend *p, unsigne
 	struct sds_recovery *r = s->recovery;
 
 	sds_entry_set_state(&s->ext[p->ext].e, block, ASH_BLK_BAD);
-	ash_bit_set(r->changed, p->ext / SDS_ENTRIES_PER_BLOCK);
+	sds_tblock_of(s, p->ext)->changed = true;
 	r->unverified++;
 }
 
@@ -558,10 +575,10 @@ static void start_journal(struct sds_store *s)
 	struct sds_recovery *r = s->recovery;
 
 	sds_journal_start(s, r->next_seq, r->fw_last);
-	for (uint32_t b = 0; b < sds_table_end(s) && r->carried; b++)
-		if (s->ck.blocks[b].worn) {
+	for (uint32_t b = 0; b < sds_table_end(s) && r->carried; b = sds_block_from(s, b + 1))
+		if (sds_tblock(s, b)->worn) {
 			sds_table_dirty(s, b * SDS_ENTRIES_PER_BLOCK);
-			s->ck.blocks[b].dirty_from = r->carried;
+			sds_tblock(s, b)->dirty_from = r->carried;
 		}
 	if (r->carried)
 		s->j.tail = s->j.durable_tail = r->carried;
@@ -661,15 +678,16 @@ static uint16_t carry_some(struct sds_store *s, uint8_t *at, uint16_t *ret_recor
 
 	while (r->carry < sds_table_end(s) && used + bytes <= SDS_JBLOCK_ROOM) {
 		uint32_t ext = r->carry * SDS_ENTRIES_PER_BLOCK + r->carry_at;
+		struct sds_entry scratch;
 
-		if (!s->ck.blocks[r->carry].worn || r->carry_at == SDS_ENTRIES_PER_BLOCK ||
+		if (!sds_tblock(s, r->carry)->worn || r->carry_at == SDS_ENTRIES_PER_BLOCK ||
 		    !sds_entry_exists(s, ext)) {
-			r->carry++;
+			r->carry = sds_block_from(s, r->carry + 1);
 			r->carry_at = 0;
 			continue;
 		}
 		used += sds_jrec_put_entry(at + used, 0, sds_jrec_number(s, ext), 0, 0,
-					   &s->ext[ext].e, NULL, NULL);
+					   sds_entry_image(s, ext, &scratch), NULL, NULL);
 		r->carry_at++;
 		++*ret_records;
 	}
@@ -782,15 +800,6 @@ static void write_done(struct ash_disk_op *d, int result)
 	write_next(s);
 }
 
-static void encode_table(const struct sds_store *s, uint32_t block, uint8_t *out)
-{
-	uint32_t first = block * SDS_ENTRIES_PER_BLOCK;
-
-	memset(out, 0, ASH_BLOCK_BYTES);
-	for (uint32_t i = 0; i < SDS_ENTRIES_PER_BLOCK && sds_entry_exists(s, first + i); i++)
-		sds_entry_encode(&s->ext[first + i].e, out + (size_t)i * SDS_ENTRY_BYTES);
-}
-
 /*
  * As much as fits into the buffer, from a changed block to a changed one: each write costs a disk a
  * turn, and after a crash thousands of blocks may have changed. Those between them are written as
@@ -800,8 +809,8 @@ static void write_next(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
 
-	while (r->block < sds_table_end(s) && r->block >= r->singly &&
-	       !ash_bit_get(r->changed, r->block))
+	while ((r->block = sds_block_from(s, r->block)) < sds_table_end(s) &&
+	       r->block >= r->singly && !sds_tblock(s, r->block)->changed)
 		r->block++;
 	if (r->block >= sds_table_end(s)) {
 		if (s->disk->write_back && ASH_RULE(ORDER_FLUSH))
@@ -814,10 +823,10 @@ static void write_next(struct sds_store *s)
 	for (uint32_t i = 1; i < ASH_CHUNK_BLOCKS &&
 			     r->block + i < sds_table_run_end(s, r->block) && r->block >= r->singly;
 	     i++)
-		if (ash_bit_get(r->changed, r->block + i))
+		if (sds_tblock(s, r->block + i)->changed)
 			r->count = i + 1;
 	for (uint32_t i = 0; i < r->count; i++)
-		encode_table(s, r->block + i, r->buf + (size_t)i * ASH_BLOCK_BYTES);
+		sds_table_encode(s, r->block + i, r->buf + (size_t)i * ASH_BLOCK_BYTES);
 	submit(s, ASH_DISK_WRITE, sds_table_offset(s, r->block), r->buf,
 	       (uint64_t)r->count * ASH_BLOCK_BYTES, write_done);
 }

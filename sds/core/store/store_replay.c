@@ -9,10 +9,11 @@
  * read since may have a higher number, and is over nevertheless.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/bitmap.h"
 #include "common/base/log.h"
-#include "sds/core/store/store_int.h"
+#include "sds/core/store/recovery_int.h"
 
 static const uint8_t *ring_block(const struct sds_store *s, const struct sds_recovery *r,
 				 uint64_t seq)
@@ -146,33 +147,55 @@ static int pend_add(struct sds_recovery *r, const struct sds_jrec *rec)
 	return 0;
 }
 
-static void take_entry(struct sds_store *s, struct sds_recovery *r, uint32_t ext,
-		       const struct sds_entry *entry)
+int sds_entry_load(struct sds_store *s, uint32_t ext, const struct sds_entry *entry)
 {
-	s->ext[ext].e = *entry;
-	sds_marks_note_table(s, ext);
-	ash_bit_clear(r->damaged, ext);
-	ash_bit_set(r->replayed, ext);
-	ash_bit_set(r->changed, ext / SDS_ENTRIES_PER_BLOCK);
+	struct sds_shard shard;
+
+	if (!sds_is_shard(ext)) {
+		s->ext[ext].e = *entry;
+		return sds_marks_note_table(s, ext);
+	}
+	if (sds_shard_from_entry(entry, &shard) || shard.ext[0] >= s->extents ||
+	    shard.ext[1] >= s->extents)
+		return -EBADMSG;
+	*sds_shard_at(s, ext) = shard;
+	sds_space_cover(s, MAX(shard.ext[0], shard.ext[1]));
+	sds_tblock_of(s, ext)->seq = MAX(sds_tblock_of(s, ext)->seq, entry->seq);
+	return 0;
 }
 
-static int apply_mark(struct sds_store *s, struct sds_recovery *r, const struct sds_jrec *rec)
+static int take_entry(struct sds_store *s, uint32_t ext, const struct sds_entry *entry)
 {
-	uint32_t number = rec->ext & ~SDS_JREC_MARK;
+	struct sds_tblock *block = sds_tblock_of(s, ext);
 
-	if (number >= s->marks.capacity || rec->type != SDS_JREC_ENTRY ||
-	    (rec->flags & ~SDS_JF_FREE))
+	block->damaged &= ~sds_entry_bit(ext);
+	block->replayed |= sds_entry_bit(ext);
+	block->changed = true;
+	return sds_entry_load(s, ext, entry);
+}
+
+static int apply_mark(struct sds_store *s, const struct sds_jrec *rec)
+{
+	struct sds_marks *m = rec->ext >= SDS_JREC_SHARD ? &s->shard_tables : &s->marks;
+	uint32_t number = rec->ext & ~SDS_JREC_SHARD;
+	int err;
+
+	if (rec->type != SDS_JREC_ENTRY || (rec->flags & ~SDS_JF_FREE))
 		return -EBADMSG;
-	sds_entry_cover(s, s->marks.base + number);
-	take_entry(s, r, s->marks.base + number, &rec->entry);
-	return 0;
+	err = sds_marks_reserve(s, m, number / SDS_MARK_TABLE_ENTRIES);
+	if (err)
+		return err;
+	sds_entry_cover(s, m->base + number);
+	return take_entry(s, m->base + number, &rec->entry);
 }
 
 static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_jrec *rec,
 		 uint64_t fw_no)
 {
+	int err;
+
 	if (rec->ext & SDS_JREC_MARK)
-		return apply_mark(s, r, rec);
+		return apply_mark(s, rec);
 	if (rec->ext >= s->extents)
 		return -EBADMSG;
 	sds_space_cover(s, rec->ext);
@@ -180,7 +203,9 @@ static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_j
 		r->hot[rec->ext] |= ~rec->uncovered;
 		return 0;
 	}
-	take_entry(s, r, rec->ext, &rec->entry);
+	err = take_entry(s, rec->ext, &rec->entry);
+	if (err)
+		return err;
 	if (rec->flags & (SDS_JF_LEAVE | SDS_JF_FREE))
 		r->hot[rec->ext] = 0;
 	else if (rec->flags & SDS_JF_OPEN)
@@ -228,7 +253,7 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 	}
 	sds_store_trace(s, ASH_LOG_INFO, "event=journal_replayed blocks=%llu",
 			(unsigned long long)(last - first + 1));
-	if (sds_marks_complete(s))
+	if (sds_marks_complete(s, &s->marks) && sds_marks_complete(s, &s->shard_tables))
 		return 0;
 	sds_store_trace(s, ASH_LOG_ERROR, "event=mark_table_missing");
 	return r->unreadable ? -EIO : -EBADMSG;
@@ -238,24 +263,64 @@ static void mark_hot(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 {
 	struct sds_entry *e = &s->ext[i].e;
 
-	if (!r->hot[i] || !(e->flags & SDS_EXT_USED))
+	if (sds_is_mark(s, i) || !r->hot[i] || !(e->flags & SDS_EXT_USED))
 		return;
 	sds_regions_recover(e, r->hot[i]);
 	if (ASH_RULE(AL_RECOVER_U))
 		e->flags |= SDS_EXT_UNSETTLED;
 	e->distrust = s->label.label.incarnation;
-	ash_bit_set(r->changed, i / SDS_ENTRIES_PER_BLOCK);
+	sds_tblock_of(s, i)->changed = true;
+}
+
+static bool stub_fits(const struct sds_entry *e)
+{
+	struct sds_stub stub;
+
+	sds_stub_from_entry(e, &stub);
+	return (e->flags & SDS_EXT_STUB) && sds_stub_valid(&stub);
 }
 
 static bool fits_its_table(const struct sds_store *s, uint32_t i)
 {
 	const struct sds_entry *e = &s->ext[i].e;
+	const struct sds_marks *m = e->flags == SDS_EXT_MARK_TABLE ? &s->marks : &s->shard_tables;
 
+	if (e->flags & SDS_EXT_PACK)
+		return true;
+	if (sds_is_twin(e->node))
+		return sds_is_mark(s, i) && (!e->flags || stub_fits(e));
+	if (e->birth > e->seq || (e->flags & (SDS_EXT_STUB | SDS_EXT_SHARD)))
+		return false;
 	if (sds_is_mark(s, i))
 		return !(e->flags & ~(SDS_EXT_USED | SDS_EXT_UNSETTLED)) &&
 		       !sds_entry_needs_extent(e);
-	return e->flags != SDS_EXT_MARK_TABLE ||
-	       (e->chunk < s->marks.tables && s->marks.table[e->chunk] == i);
+	return e->flags != m->flag || (e->chunk < m->tables && m->table[e->chunk] == i);
+}
+
+static bool is_damaged(const struct sds_store *s, uint32_t i)
+{
+	return sds_tblock_of(s, i)->damaged & sds_entry_bit(i);
+}
+
+/* Before the extents, whose entries do not say that they hold shards. */
+static int index_shard(struct sds_store *s, struct sds_recovery *r, uint32_t i)
+{
+	const struct sds_shard *shard = sds_shard_at(s, i);
+
+	if (r->salvage)
+		sds_salvage_shard(s, i);
+	if (is_damaged(s, i) || sds_tblock_of(s, i)->seq >= r->next_seq ||
+	    (shard->seal &&
+	     (sds_shard_find_equal(s, shard) != SDS_NONE || !sds_pack_claim(s, i)))) {
+		sds_store_trace(s, ASH_LOG_ERROR, "event=table_damaged shard=%u",
+				i - SDS_JREC_SHARD);
+		return r->unreadable ? -EIO : -EBADMSG;
+	}
+	if (shard->seal)
+		sds_shard_index_add(s, i);
+	else
+		s->shard_tables.free[s->shard_tables.free_count++] = i;
+	return 0;
 }
 
 static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
@@ -265,8 +330,7 @@ static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 	if (r->salvage)
 		sds_salvage_entry(s, i);
 	/* nothing reaches the table before the journal */
-	if (ash_bit_get(r->damaged, i) || e->seq >= r->next_seq || e->birth > e->seq ||
-	    !fits_its_table(s, i)) {
+	if (is_damaged(s, i) || e->seq >= r->next_seq || !fits_its_table(s, i)) {
 		sds_store_trace(s, ASH_LOG_ERROR, "event=table_damaged extent=%u", i);
 		return r->unreadable ? -EIO : -EBADMSG;
 	}
@@ -281,11 +345,13 @@ static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 			s->stats.newest_stamp = e->stamp;
 		if (!sds_index_add(s, i))
 			return -EBADMSG; /* two extents for one chunk */
+	} else if (e->flags & SDS_EXT_PACK) {
+		sds_pack_link(s, i);
 	} else if (e->flags & SDS_EXT_RETIRED) {
 		s->retired++;
 	} else if (sds_is_mark(s, i)) {
 		s->marks.free[s->marks.free_count++] = i;
-	} else if (e->flags != SDS_EXT_MARK_TABLE) {
+	} else if (!(e->flags & (SDS_EXT_MARK_TABLE | SDS_EXT_SHARD_TABLE))) {
 		s->free[s->free_count++] = i;
 	}
 	return 0;
@@ -298,7 +364,10 @@ int sds_replay_finish(struct sds_store *s, struct sds_recovery *r)
 	for (uint32_t n = r->slice; n > 0 && r->left > 0 && !err; n--) {
 		uint32_t at = --r->left; /* low extents on top of the stack */
 
-		err = index_one(s, r, at < s->high ? at : s->marks.base + (at - s->high));
+		if (at >= s->high + s->marks.high)
+			err = index_shard(s, r, SDS_JREC_SHARD + (at - s->high - s->marks.high));
+		else
+			err = index_one(s, r, at < s->high ? at : s->marks.base + (at - s->high));
 	}
 	return err;
 }

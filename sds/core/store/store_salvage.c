@@ -10,7 +10,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "common/base/log.h"
-#include "sds/core/store/store_int.h"
+#include "sds/core/store/recovery_int.h"
 
 void sds_store_salvage(struct sds_store *s)
 {
@@ -31,22 +31,60 @@ static void unindex(struct sds_store *s, uint32_t ext)
 		s->free[s->free_count++] = ext;
 }
 
+static bool take_damaged(struct sds_store *s, uint32_t ext)
+{
+	struct sds_tblock *block = sds_tblock_of(s, ext);
+
+	if (!(block->damaged & sds_entry_bit(ext)))
+		return false;
+	block->damaged &= ~sds_entry_bit(ext);
+	block->changed = true;
+	return true;
+}
+
+/* A shard whose blocks have another owner stays as a lost one, so that its primary hears of it. */
+void sds_salvage_shard(struct sds_store *s, uint32_t ext)
+{
+	static const struct sds_run none[2];
+	struct sds_shard *shard = sds_shard_at(s, ext);
+	struct sds_tblock *block = sds_tblock_of(s, ext);
+	struct sds_run run[2];
+	uint32_t other;
+
+	if (take_damaged(s, ext))
+		*shard = (struct sds_shard){0};
+	if (block->seq >= s->recovery->next_seq)
+		s->recovery->next_seq = block->seq + 1;
+	if (!shard->seal)
+		return;
+	block->changed = true;
+	sds_shard_runs(shard, run);
+	for (unsigned i = 0; i < 2; i++)
+		if (run[i].blocks && take_damaged(s, run[i].ext))
+			s->ext[run[i].ext].e = (struct sds_entry){0};
+	other = sds_shard_find_equal(s, shard);
+	if (other != SDS_NONE) {
+		if (sds_shard_at(s, other)->gen < shard->gen)
+			sds_shard_at(s, other)->gen = shard->gen;
+		*shard = (struct sds_shard){0};
+	} else if (!sds_pack_can_claim(s, run)) {
+		sds_shard_set_runs(shard, none);
+	}
+}
+
 void sds_salvage_entry(struct sds_store *s, uint32_t ext)
 {
 	struct sds_recovery *r = s->recovery;
 	struct sds_entry *e = &s->ext[ext].e;
 	uint32_t other;
 
-	if (ash_bit_get(r->damaged, ext)) { /* its chunk is lost */
+	if (take_damaged(s, ext)) /* its chunk is lost */
 		*e = (struct sds_entry){0};
-		ash_bit_clear(r->damaged, ext);
-		ash_bit_set(r->changed, ext / SDS_ENTRIES_PER_BLOCK);
-	}
 	if (e->seq >= r->next_seq)
 		r->next_seq = e->seq + 1;
 	if (!(e->flags & SDS_EXT_USED))
 		return;
-	ash_bit_set(r->changed, ext / SDS_ENTRIES_PER_BLOCK);
+	sds_tblock_of(s, ext)->changed = true;
 	e->flags |= SDS_EXT_UNSETTLED;
 	e->clean = 0;
 	/* Of two entries for one chunk, the older one was freed by a record that is lost. */
@@ -145,19 +183,59 @@ static void page_read(struct ash_disk_op *d, int result)
 	read_data(s);
 }
 
+static void next_shard(struct sds_store *s);
+
+static void run_read(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d, result);
+	struct sds_recovery *r;
+	struct sds_shard *shard;
+
+	if (!s)
+		return;
+	r = s->recovery;
+	shard = &s->shards.entry[r->check.shard];
+	if (result || r->check.run++ || !shard->second_blocks) {
+		size_t bytes = (size_t)shard->blocks * ASH_BLOCK_BYTES;
+
+		sds_shard_set_damaged(s, shard,
+				      result || ash_crc32c(r->buf, bytes) != shard->checksum);
+		r->check.shard++;
+		r->check.run = 0;
+	}
+	next_shard(s);
+}
+
+static void next_shard(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	for (; r->check.shard < s->shard_tables.high; r->check.shard++) {
+		struct sds_run run[2], *next = &run[r->check.run];
+
+		sds_shard_runs(&s->shards.entry[r->check.shard], run);
+		if (!next->blocks)
+			continue;
+		sds_io_submit(s, &r->io, ASH_DISK_READ, sds_data_offset(s, next->ext, next->first),
+			      r->buf + (size_t)r->check.run * run[0].blocks * ASH_BLOCK_BYTES,
+			      (uint64_t)next->blocks * ASH_BLOCK_BYTES, false, run_read);
+		return;
+	}
+	sds_store_trace(s, ASH_LOG_WARN, "event=salvaged bad_blocks=%llu damaged_shards=%u",
+			(unsigned long long)r->check.bad_blocks, s->shards.damaged);
+	r->check.done(s, 0);
+}
+
 static void next_extent(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
 
 	while (r->check.ext < s->high && !(s->ext[r->check.ext].e.flags & SDS_EXT_USED))
 		r->check.ext++;
-	if (r->check.ext < s->high) {
+	if (r->check.ext < s->high)
 		submit(s, sds_csum_offset(s, r->check.ext), 1, page_read);
-		return;
-	}
-	sds_store_trace(s, ASH_LOG_WARN, "event=salvaged bad_blocks=%llu",
-			(unsigned long long)r->check.bad_blocks);
-	r->check.done(s, 0);
+	else
+		next_shard(s);
 }
 
 void sds_salvage_data(struct sds_store *s, void (*done)(struct sds_store *s, int result))

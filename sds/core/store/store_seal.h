@@ -192,6 +192,9 @@ bool sds_store_shard_next(const struct sds_store *store, uint64_t *cursor, unsig
 bool sds_store_shard_doubt(struct sds_store *store, const struct sds_shard_key *key, uint16_t tag);
 /* One byte of memory per shard for the holder's schedule; 0 after a put and after opening. */
 bool sds_store_shard_note(struct sds_store *store, const struct sds_shard_key *key, uint8_t note);
+/* Where a block of the shard is on the disk at present. Return: false if there is no such block. */
+bool sds_store_shard_offset(const struct sds_store *store, const struct sds_shard_key *key,
+			    unsigned block, uint64_t *ret_offset_bytes);
 /* Calls @fn for each layer that has shards here. */
 void sds_store_shard_use(const struct sds_store *store,
 			 void (*fn)(void *arg, uint64_t layer, uint64_t shards, uint64_t blocks),

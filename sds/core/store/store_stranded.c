@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Blocks whose only current copy a write-back cache has lost, or cannot write back. */
+#include "common/base/bitmap.h"
 #include "sds/core/store/store_int.h"
 
 static void checkpoint(struct sds_store *s)
@@ -23,7 +24,8 @@ static bool table_stranded(struct sds_store *s, uint32_t block)
 {
 	uint32_t first = block * SDS_ENTRIES_PER_BLOCK;
 
-	if (first < s->marks.base ? first >= s->high : block >= sds_table_end(s))
+	if (first < s->marks.base ? first >= s->high
+				  : sds_block_from(s, block) != block || block >= sds_table_end(s))
 		return true;
 	sds_table_dirty(s, first);
 	checkpoint(s);
@@ -52,15 +54,32 @@ static void note_chunk(struct sds_store *s, uint64_t node, uint64_t chunk)
 	s->stranded[s->stranded_count++].chunk = chunk;
 }
 
+static bool holds_table(const struct sds_store *s, uint32_t ext)
+{
+	return s->ext[ext].e.flags & (SDS_EXT_MARK_TABLE | SDS_EXT_SHARD_TABLE);
+}
+
+static bool holds_shard(const struct sds_store *s, uint32_t ext, unsigned block)
+{
+	return (s->ext[ext].e.flags & SDS_EXT_PACK) && ash_bit_get(s->ext[ext].e.lo, block);
+}
+
 static bool data_stranded(struct sds_store *s, uint32_t ext, unsigned block)
 {
 	const struct sds_ext *e = &s->ext[ext];
 
 	if (ext >= s->high)
 		return true;
-	if (e->e.flags == SDS_EXT_MARK_TABLE)
-		return table_stranded(s, (uint32_t)(s->label.geo.table_blocks +
+	if (holds_table(s, ext)) {
+		uint32_t base = e->e.flags == SDS_EXT_MARK_TABLE ? s->marks.base : SDS_JREC_SHARD;
+
+		return table_stranded(s, (uint32_t)(base / SDS_ENTRIES_PER_BLOCK +
 						    e->e.chunk * SDS_MARK_TABLE_BLOCKS + block));
+	}
+	if (holds_shard(s, ext, block)) {
+		sds_compact_rescue(s, ext, block);
+		return false;
+	}
 	if ((e->e.flags & SDS_EXT_USED) && sds_entry_state(&e->e, block) == ASH_BLK_DATA) {
 		sds_health_damaged(&s->health, ext, block);
 		note_chunk(s, e->e.node, e->e.chunk);
@@ -97,9 +116,10 @@ enum sds_refused sds_store_refused(struct sds_store *s, uint64_t offset)
 	uint64_t data = (offset - s->label.geo.data_offset) / ASH_BLOCK_BYTES;
 	uint32_t ext = (uint32_t)(data / ASH_CHUNK_BLOCKS);
 
-	if (s->failed || s->closing || sds_store_is_metadata(s, offset) ||
-	    s->ext[ext].e.flags == SDS_EXT_MARK_TABLE)
+	if (s->failed || s->closing || sds_store_is_metadata(s, offset) || holds_table(s, ext))
 		return SDS_REFUSED_STAYS;
+	if (holds_shard(s, ext, data % ASH_CHUNK_BLOCKS))
+		sds_pack_retire(s, ext, data % ASH_CHUNK_BLOCKS);
 	if (ext < s->high && (s->ext[ext].e.flags & SDS_EXT_USED) &&
 	    sds_entry_state(&s->ext[ext].e, data % ASH_CHUNK_BLOCKS) == ASH_BLK_DATA)
 		sds_ill(s, SDS_ILL_WRITE, ext, data % ASH_CHUNK_BLOCKS);

@@ -4,7 +4,7 @@
 #define ASHLAR_TESTS_UNIT_SDS_STORE_RIG_H
 
 #include "sds/core/cache/cache.h"
-#include "sds/core/store/store_int.h"
+#include "sds/core/store/recovery_int.h"
 #include "tests/unit/sds/simdisk.h"
 
 struct rig {

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: MIT */
+/* Device store: the state of an opening, shared by store_recover.c, _replay.c and _salvage.c. */
+#ifndef ASHLAR_SDS_CORE_STORE_RECOVERY_INT_H
+#define ASHLAR_SDS_CORE_STORE_RECOVERY_INT_H
+
+#include "sds/core/store/store_int.h"
+
+/* Blocks of an extent whose unsealed first write may be missing. */
+struct sds_pend {
+	struct sds_pend *next;
+	uint32_t ext;
+	uint64_t mask[SDS_BITMAP_WORDS];
+	uint32_t crc[ASH_CHUNK_BLOCKS];
+	uint8_t before[ASH_CHUNK_BLOCKS];
+};
+
+struct sds_recovery {
+	struct sds_store *store;
+	uint8_t boot_id[16];
+	void (*done)(void *arg, int result, struct sds_store *store);
+	void *arg;
+	struct sds_io io;
+	struct sds_jwait wait;
+	uint8_t *buf; /* for an extent, or the largest shard */
+	uint64_t at, bytes;
+	uint64_t singly; /* what lies before this is read, or written, block by block */
+	int label_result;
+	uint8_t *ring;
+	struct sds_pend **pend;		 /* per extent */
+	struct sds_pend *pends, *verify; /* all of them; the one being verified */
+	uint32_t *hot;			 /* per extent: the regions in the activity log */
+	uint32_t first_entry;		 /* of the table being read */
+	uint64_t next_seq, fw_last, sealed;
+	uint64_t not_counted;	/* no block from there to next_seq did */
+	bool begun;		/* the journal has its first block */
+	uint64_t tail, durable; /* of the journal that was replayed */
+	uint64_t counted;	/* so many blocks from its tail on */
+	uint64_t carried;	/* its first block with entries of worn table blocks; 0 = none */
+	uint32_t carry;		/* table block whose entries are next, */
+	unsigned carry_at;	/* and from which on */
+	uint32_t block;		/* of the table, to be written back */
+	unsigned first, count, rolled_back, unverified, skipped;
+	uint64_t *lost; /* bitmap: places of the journal that cannot be read, or written */
+	bool any_lost, single;
+	uint32_t unreadable;  /* table blocks */
+	uint32_t left, slice; /* entries not yet indexed; how many in one turn */
+	bool salvage;
+	struct {
+		uint32_t ext;
+		unsigned block, count;		/* being read */
+		uint32_t crc[ASH_CHUNK_BLOCKS]; /* 0: none */
+		uint64_t bad_blocks;
+		uint32_t shard, run; /* being read */
+		void (*done)(struct sds_store *s, int result);
+	} check;			    /* store_salvage.c */
+	void (*go_on)(struct sds_store *s); /* in a turn of its own; NULL = waits for the disk */
+};
+
+/* Is the place of journal block @seq one of those? */
+bool sds_journal_lost(const struct sds_store *s, const struct sds_recovery *r, uint64_t seq);
+
+/* The entry's bit in sds_tblock.damaged and .replayed. */
+static inline uint32_t sds_entry_bit(uint32_t ext)
+{
+	return 1U << ext % SDS_ENTRIES_PER_BLOCK;
+}
+
+/* Stores an entry from the disk, which has been covered. Return: 0, -EBADMSG or -ENOMEM. */
+int sds_entry_load(struct sds_store *s, uint32_t ext, const struct sds_entry *entry);
+/* Before the shard @ext is indexed, as sds_salvage_entry(). */
+void sds_salvage_shard(struct sds_store *s, uint32_t ext);
+/* store_salvage.c: checks all data of an indexed table. */
+void sds_salvage_data(struct sds_store *s, void (*done)(struct sds_store *s, int result));
+/* Before the entry @ext is indexed: resolves its conflicts with a journal that has gaps. */
+void sds_salvage_entry(struct sds_store *s, uint32_t ext);
+/* store_replay.c: what the journal says about the table; pure but for tracing. */
+int sds_replay(struct sds_store *s, struct sds_recovery *r);
+/* Marks what was hot, builds index and free list, for the next r->slice of r->left extents. */
+int sds_replay_finish(struct sds_store *s, struct sds_recovery *r);
+
+#endif

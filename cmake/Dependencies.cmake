@@ -15,6 +15,7 @@ ashlar_dependency(PROTOBUFC libprotobuf-c)
 ashlar_dependency(LIBUV libuv)
 ashlar_dependency(RAFT raft>=0.22) # on Debian 12 from backports: deploy/packages/install build
 ashlar_dependency(LZ4 liblz4)
+ashlar_dependency(ZSTD libzstd)
 ashlar_dependency(ISAL libisal)
 ashlar_dependency(XXHASH libxxhash)
 ashlar_dependency(JANSSON jansson)

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 include(GNUInstallDirs)
-ashlar_dependency(ZSTD libzstd)
 
 # Only the daemon needs this protocol, so it is not part of ashlar_proto.
 set(definition ${CMAKE_SOURCE_DIR}/proto/mgmt/sdr_link.proto)

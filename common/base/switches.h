@@ -120,6 +120,12 @@
 	X(MERGE_ZEROS, "a merge copies zero marks")                                                \
 	X(MERGE_ROUTE, "writes bypass a merging head, so that it stays empty")                     \
 	X(MERGE_SHADOW, "a write never goes below a layer that has one of its blocks")             \
+	X(DOUBT, "a holder frees a dead shard only if it was not put again since the question")    \
+	X(SHARD_PUT_ALL, "a put ends when all its shards are durable")                             \
+	X(SHARD_RETRY, "a read fails for good only when too many shards are destroyed")            \
+	X(SHARD_SPREAD, "a new holder respects the limits together with the holders that stay")    \
+	X(SHARD_LEAVING, "a device that is being drained refuses shards")                          \
+	X(SHARD_TOMBSTONE, "no shard of a deleted layer is written behind its tombstone")          \
 	X(LAYOUT_FENCE, "a row counts only with the map in which its PG has these chunks")         \
 	X(LAYOUT_OPS, "operations in flight follow their chunks into another PG")                  \
 	X(LAYOUT_DIRTY, "a client's unflushed writes follow their chunks into another PG")         \

@@ -172,8 +172,7 @@ static bool carries_data(const struct ash_hdr *h)
 			(h->op == ASH_OP_SHARD_GET && h->length)) &&
 		       h->status == ASH_ST_OK;
 	return h->op == ASH_OP_WRITE || h->op == ASH_OP_REPL_WRITE || h->op == ASH_OP_SHARD_PUT ||
-	       (h->op == ASH_OP_XFER && h->status == ASH_BLK_DATA) ||
-	       (h->op == ASH_OP_REPL_STUB && h->status != ASH_STUB_READ);
+	       (h->op == ASH_OP_XFER && h->status == ASH_BLK_DATA) || h->op == ASH_OP_REPL_STUB;
 }
 
 /* Requests other than data whose payload is `length` bytes. */

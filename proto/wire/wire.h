@@ -291,10 +291,8 @@ struct ash_wire_listing {
 enum ash_stub_action {
 	ASH_STUB_SET = 0,  /* a replicated change, numbered like REPL_WRITE */
 	ASH_STUB_XFER = 1, /* resync: epoch_or_mark is the stamp, as in XFER */
-	ASH_STUB_UNDO = 2, /* as SET, after NOSPACE elsewhere */
-	ASH_STUB_READ = 3, /* length 0; the reply's payload is the receiver's stub */
 };
-#define ASH_STUB_BYTES 88u /* see sds_stub_encode(); all zero: there is no stub */
+#define ASH_STUB_BYTES 88u /* see sds_stub_encode() */
 
 /*
  * SHARD_PUT, SHARD_GET and SHARD_HINT: node = layer, offset = start of the chunk + offset in the

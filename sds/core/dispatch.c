@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Routes incoming messages and PG changes to the layers that handle them. */
 #include "sds/core/layers_int.h"
+#include "sds/core/shard/shard.h"
 
 static void of_client(struct sds_session *ses, struct ash_msg *msg, struct sds_sender *origin)
 {
@@ -61,6 +62,12 @@ static void of_peer(struct sds_session *ses, struct ash_msg *msg)
 	case ASH_OP_MARK:
 	case ASH_OP_EQUAL:
 		equal_message(ses, msg);
+		break;
+	case ASH_OP_SHARD_PUT:
+	case ASH_OP_SHARD_GET:
+	case ASH_OP_SHARD_CHECK:
+	case ASH_OP_SHARD_HINT:
+		shard_message(ses, msg);
 		break;
 	default:
 		repl_message(ses, msg);

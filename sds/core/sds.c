@@ -9,6 +9,7 @@
 #include "sds/core/control/network_test.h"
 #include "sds/core/layers_int.h"
 #include "sds/core/regroup.h"
+#include "sds/core/shard/shard.h"
 
 static void stop_poll(struct sds *s);
 
@@ -29,6 +30,7 @@ static void on_tick(struct ash_timer *timer)
 	addresses_tick(s, now);
 	port_probe_tick(s, now);
 	lease_tick(s, now);
+	shard_tick(s, now);
 	op_tick(s, now);
 	relay_tick(s, now);
 	flush_tick(s, now);
@@ -55,7 +57,7 @@ static bool at_rest(const struct sds *s, uint64_t now)
 	    s->control->pending_due || s->stamp_due || s->repair->equal.peer ||
 	    s->repair->reconciles.running || s->repair->sync_over || s->repair->stray.op ||
 	    !ash_list_empty(&s->wants) || !ash_list_empty(&s->control->pendings) ||
-	    !ash_list_empty(&s->restless) || !ash_list_empty(&s->handing))
+	    !ash_list_empty(&s->restless) || !ash_list_empty(&s->handing) || !shard_rests(s))
 		return false;
 	for (unsigned i = 0; i < SYNCS_MAX; i++)
 		if (s->repair->sync[i].pg)
@@ -172,6 +174,7 @@ void sds_turn(struct sds *s)
 		more = sds_locks_run(&s->locks);
 		cut_turn(s);
 		pg_turn(s);
+		more |= shard_turn(s);
 		op_turn(s);
 		flush_turn(s);
 		session_turn(s);
@@ -232,6 +235,7 @@ void sds_free(struct sds *s)
 	merge_free_all(s);
 	cut_free_all(s);
 	op_free_all(s);
+	shard_free_all(s);
 	session_free_all(s);
 	network_test_free(s);
 	peer_free_all(s);

@@ -53,8 +53,9 @@ ashlar_fuzz_target(gateway_json SOURCES ../../gateway/native/pb_json.c LIBS ashl
 ashlar_fuzz_target(label LIBS ashlar_base)
 ashlar_fuzz_target(journal LIBS ashlar_base)
 ashlar_fuzz_target(store LIBS ashlar_sds_simdisk)
+ashlar_fuzz_target(shard LIBS ashlar_sds_core)
 ashlar_fuzz_target(cache LIBS ashlar_sds_simdisk)
 
 # Writes the first corpus out of valid messages, blocks and commands.
-add_executable(fuzz_seeds seeds.c ../unit/mdm/random.c ../unit/mdm/cmd.c)
-target_link_libraries(fuzz_seeds PRIVATE ashlar_mdm_core ashlar_map ashlar_sds_cache ashlar_base cmocka)
+add_executable(fuzz_seeds seeds.c ../unit/mdm/random.c ../unit/mdm/cmd.c ../unit/sds/shard_sample.c)
+target_link_libraries(fuzz_seeds PRIVATE ashlar_mdm_core ashlar_map ashlar_sds_core ashlar_base cmocka)

@@ -16,6 +16,7 @@
 #include "sds/core/cache/cache_format.h"
 #include "sds/core/store/store_format.h"
 #include "tests/unit/mdm/random.h"
+#include "tests/unit/sds/shard_sample.h"
 
 static const char *root;
 
@@ -421,6 +422,29 @@ static void text_seeds(void)
 	}
 }
 
+static void shard_seeds(void)
+{
+	static const char *const names[] = {"raw", "text", "zeros"};
+	struct shard_codec *codec = shard_codec_new();
+
+	for (enum sample_kind kind = SAMPLE_RANDOM; kind <= SAMPLE_ZEROS; kind++) {
+		ash_auto_free struct sample *x = sample_new(kind, 1, 4, 2);
+		uint8_t stub[SDS_STUB_BYTES];
+		struct bytes b = {0};
+
+		memset(x->e.blocks, 0, sizeof(x->e.blocks));
+		x->e.blocks[0] = kind == SAMPLE_ZEROS ? 0x100000f0f0ff : 4;
+		sample_encode(x, codec);
+		x->e.stub.k = 3;
+		x->e.stub.device[3] = x->e.stub.device[4] = 9;
+		sds_stub_encode(&x->e.stub, stub);
+		append(&b, stub, sizeof(stub));
+		append(&b, x->area, shard_stream_bytes(&x->e.stub));
+		keep(&b, "shard", names[kind]);
+	}
+	shard_codec_free(codec);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc != 2) {
@@ -439,6 +463,7 @@ int main(int argc, char **argv)
 	journal_seeds();
 	store_seeds();
 	cache_seeds();
+	shard_seeds();
 	text_seeds();
 	return 0;
 }

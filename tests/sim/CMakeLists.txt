@@ -9,6 +9,11 @@ ashlar_unit_test(test_sim_net SOURCES selftest/test_net.c LIBS ashlar_simworld)
 if(TARGET ashlar_sds_core)
   ashlar_unit_test(test_sim_device SOURCES selftest/test_device.c
     LIBS ashlar_simworld ashlar_sds_core ashlar_map ashlar_proto)
+  foreach(part requests holders)
+    ashlar_unit_test(test_sim_shard_${part}
+      SOURCES selftest/test_shard_${part}.c selftest/shard_rig.c ../unit/sds/shard_sample.c
+      LIBS ashlar_simworld ashlar_sds_core)
+  endforeach()
 endif()
 
 # The whole system needs all cores.

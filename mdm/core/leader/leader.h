@@ -95,6 +95,7 @@ struct svc_sds {
 	uint64_t retry_ns;
 	unsigned stalls; /* of ours that were forgiven since it was heard */
 	uint32_t worst_turn_ms;
+	uint64_t holders_due_ns; /* see holder_space.h */
 	struct slow_sds slow;
 	Pb__DataAuthReport *data_auth; /* the latest, or NULL */
 	Pb__PgProgress **resync;

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/data_keys.h"
+#include "mdm/core/control/holder_space.h"
 #include "mdm/core/control/latency_reports.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/media_reports.h"
@@ -132,6 +133,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		ledger_tell_sds(svc, r, &hb);
 		ledger_tell_sizes(svc, sds->domain, &hb);
 		ledger_tell_growth(svc, sds->domain, &hb);
+		holder_space_tell(svc, sds, &hb);
 	}
 	reply.r_case = PB__REPLY__R_HEARTBEAT;
 	reply.heartbeat = &hb;
@@ -139,6 +141,8 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 	free((void *)hb.incoming);
 	free((void *)hb.migrations);
 	free((void *)hb.growth);
+	free(hb.holder_numbers);
+	free(hb.holder_free_bytes);
 	if (hb.registered)
 		svc_calls_hear(svc);
 }

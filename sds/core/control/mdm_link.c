@@ -9,6 +9,7 @@
 #include "sds/core/control/control.h"
 #include "sds/core/control/network_test.h"
 #include "sds/core/device/dev_cache.h"
+#include "sds/core/shard/shard.h"
 
 /* A registration waits for the Raft log's disk: one that is given up while it is under way is
  * repeated and commits twice. */
@@ -304,6 +305,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
 	space_set_incoming(s, reply->heartbeat);
+	shard_heartbeat_reply(s, reply->heartbeat);
 	ask_clients(s, reply->heartbeat->count_clients);
 	if (reply->heartbeat->count_clients)
 		idle_survey(s);

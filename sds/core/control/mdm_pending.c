@@ -9,6 +9,7 @@
 #include "common/base/clean.h"
 #include "common/shared/chunk_pg.h"
 #include "sds/core/control/control.h"
+#include "sds/core/shard/shard.h"
 
 /* Each becomes entries of the MDM's log, and all servers send theirs at the same time. */
 #define CONFIRMS_MAX 16
@@ -197,7 +198,8 @@ static void go_on(struct sds_pending *p, uint64_t now)
 	if (p->fence || p->dropped) {
 		if (p->fence || s->control->confirms < CONFIRMS_MAX)
 			confirm(p, now);
-	} else if (dev && !dev->left) { /* it may still write something of the node */
+	} else if (dev && !dev->left && !shard_layer_busy(dev, p->node)) {
+		/* Until then, the device may still write something of the node. */
 		drop(p, dev);
 	}
 }

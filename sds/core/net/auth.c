@@ -119,9 +119,8 @@ void auth_update(struct sds *s, const Pb__DataKeys *keys)
 	s->network->auth.report_valid = false;
 	close_outdated_sessions(s);
 	for (struct sds_peer *peer = s->peers; peer; peer = peer->next) {
-		close_outdated_link(&peer->data, &own);
-		close_outdated_link(&peer->ctl, &own);
-		close_outdated_link(&peer->relay, &own);
+		for (unsigned i = 0; i < PEER_LINKS; i++)
+			close_outdated_link(peer_link(peer, i), &own);
 		peer_reset_backoff(peer);
 	}
 }

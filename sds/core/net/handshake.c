@@ -107,7 +107,7 @@ static void admit(struct sds_session *ses, const struct ash_msg *request, const 
 		return;
 	}
 	session_verified(ses);
-	ses->s->network->probe.reached |= from_sds;
+	ses->s->network->probe.reached |= from_sds && h->sender != ses->s->self;
 	ses->sender->path = h->path;
 	ses->features = h->features & ASH_FEATURES_KNOWN;
 	if (ASH_RULE(FENCE_PATH))

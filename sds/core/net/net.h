@@ -28,6 +28,7 @@
 		 */
 #define RELAY_QUEUE                                                                                \
 	0x4000u /* the same of the connection on which clients' messages are passed on */
+#define SHARD_QUEUE 0x1000u /* and of the one for shards */
 
 /* ------------------------------------------------------------ peers (peers.c, lease.c) */
 
@@ -37,7 +38,7 @@ enum link_state { LINK_IDLE, LINK_BACKOFF, LINK_CONNECTING, LINK_HELLO, LINK_UP,
 struct sds_link {
 	struct sds_peer *peer;
 	uint16_t queue; /* bits of HELLO's: CONTROL_QUEUE leases and liveness; RELAY_QUEUE what
-			 * clients send by way of us; 0 replication and resync */
+			 * clients send by way of us; SHARD_QUEUE; 0 replication and resync */
 	enum link_state state;
 	struct ash_path_use use;
 	uint64_t heard_ns;
@@ -85,7 +86,7 @@ struct sds_peer {
 	struct ash_monitor monitor;
 	uint64_t mtu_blocked_ns; /* since when no path carries full-size messages; 0 = one does */
 	uint64_t overdue_since_ns, overdue_ns; /* first and last call of paths_may_report() */
-	struct sds_link data, ctl, relay;
+	struct sds_link data, ctl, relay, shard;
 	struct sds_lease lease;
 	uint64_t heard_ns, way_ns; /* what the last question took, to and fro */
 	uint64_t rtt_sum_ns;	   /* sampled at each heartbeat, until reported */
@@ -205,12 +206,23 @@ void session_count_clients(struct sds *s, uint32_t *ret_reached, uint32_t *ret_l
 /* A peer is one reactor of another SDS. */
 struct sds_peer *peer_get(struct sds *s, uint64_t sds, unsigned reactor);
 struct sds_peer *peer_find(const struct sds *s, uint64_t sds, unsigned reactor);
+/* For shards, whose holder may also be another reactor of this SDS. NULL: it is this reactor. */
+struct sds_link *peer_shard_link(struct sds *s, uint64_t sds, unsigned reactor);
+#define PEER_LINKS 4
+static inline struct sds_link *peer_link(struct sds_peer *peer, unsigned i)
+{
+	struct sds_link *links[PEER_LINKS] = {&peer->data, &peer->ctl, &peer->relay, &peer->shard};
+
+	return links[i];
+}
 struct sds_peer *peer_of_replica(struct sds *s, const struct ash_replica *replica);
 struct sds_peer *peer_of_sender(struct sds *s, const struct sds_sender *sender);
 bool peer_is_in_map(const struct sds_peer *peer);
 bool peer_holds(const struct sds_peer *peer, const struct ash_replica *replica);
 void peer_tick(struct sds *s, uint64_t now);
 bool peer_silent(const struct sds_peer *peer, uint64_t now);
+/* Probes a peer even if it shares no PG with us, so that the MDM learns of a partition. */
+void peer_watch(struct sds_peer *peer);
 /* Links that are waiting to reconnect try at once. */
 void peer_reset_backoff(struct sds_peer *peer);
 void peer_close_all(struct sds *s);

@@ -11,14 +11,6 @@
 #define PASS_VALID_MS 500U
 #define PROBE_AHEAD_MS 400U   /* of a timeout, so that the report of a hung disk need not wait */
 #define CONNECT_HOLD_MS 2500U /* a probe that cannot connect gives no verdict */
-#define LINKS 3
-
-static struct sds_link *link_at(struct sds_peer *peer, unsigned i)
-{
-	struct sds_link *links[LINKS] = {&peer->data, &peer->ctl, &peer->relay};
-
-	return links[i];
-}
 
 static void identify(struct ash_monitor *monitor, struct ash_hello *hello)
 {
@@ -66,8 +58,8 @@ static void paths_changed(struct ash_monitor *monitor, bool news)
 		peer->mtu_blocked_ns = blocked ? sds_now(s) : 0;
 	if (ash_paths_mtu_suspected(&monitor->paths))
 		paths_survey(s);
-	for (unsigned i = 0; i < LINKS; i++) {
-		struct sds_link *link = link_at(peer, i);
+	for (unsigned i = 0; i < PEER_LINKS; i++) {
+		struct sds_link *link = peer_link(peer, i);
 
 		/* After an MTU mismatch, a connection may be deep in retransmission backoff. */
 		if (link->conn && (unblocked || ash_monitor_should_move(monitor, &link->use))) {
@@ -165,24 +157,25 @@ void paths_check_stall(struct sds_peer *peer, uint64_t now)
 {
 	if (nears_timeout(&peer->data, now))
 		keep_verdict_fresh(peer, now);
-	for (unsigned i = 0; i < LINKS; i++)
-		if (is_stalled(link_at(peer, i), now))
+	for (unsigned i = 0; i < PEER_LINKS; i++)
+		if (is_stalled(peer_link(peer, i), now))
 			ash_monitor_suspect(&peer->monitor);
 }
 
 /* The port probe also creates peers, for reactors that may be blocked and stay unused. */
 static bool is_reported(const struct sds_peer *peer)
 {
-	return peer_is_in_map(peer) &&
-	       (!peer->reactor || peer->shared || peer->relay.state == LINK_UP);
+	return peer_is_in_map(peer) && peer->sds != peer->s->self &&
+	       (!peer->reactor || peer->shared || peer->relay.state == LINK_UP ||
+		peer->shard.state == LINK_UP);
 }
 
 void paths_fill_report(struct sds *s, Pb__PathReport *report)
 {
 	for (struct sds_peer *peer = s->peers; peer; peer = peer->next) {
-		for (unsigned i = 0; i < LINKS; i++)
-			ash_monitor_count(&peer->monitor, &link_at(peer, i)->use,
-					  link_at(peer, i)->conn);
+		for (unsigned i = 0; i < PEER_LINKS; i++)
+			ash_monitor_count(&peer->monitor, &peer_link(peer, i)->use,
+					  peer_link(peer, i)->conn);
 		if (is_reported(peer))
 			ash_path_report_add(report, peer->sds, &peer->monitor.paths,
 					    peer->data.state == LINK_UP ? peer->data.use.id

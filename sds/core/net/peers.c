@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 /*
- * Outgoing connections to other SDSs, and requests on them. Each peer has three: one for
- * replication and resync, one for leases and liveness, so that those never wait behind bulk data,
- * and one for what clients send by way of us, made only when one does.
+ * Outgoing connections to other SDSs, and requests on them. Each peer has four, made on first use:
+ * one for replication and resync, one for leases and liveness, so that those never wait behind bulk
+ * data, one for what clients send by way of us, and one for shards.
  *
  * A new connection raises the path number of its queue; what the old one left unanswered is sent
  * again on it, in order. The receiver refuses what still arrives with a lower path.
@@ -167,8 +167,8 @@ static bool path_left(struct sds_link *link)
 
 	if (link->path < UINT16_MAX)
 		return true;
-	/* What is passed on carries its client's path, not ours. */
-	if (link->queue == RELAY_QUEUE)
+	/* What is passed on carries its client's path, not ours. Shard requests may arrive late. */
+	if (link->queue == RELAY_QUEUE || link->queue == SHARD_QUEUE)
 		return new_sender(link);
 	if (!link->used_up_at)
 		link->used_up_at = sds_place_version(s);
@@ -263,8 +263,6 @@ static void on_hello(struct sds_link *link, struct ash_msg *msg)
 
 void flush_answer(struct sds_peer *peer, const struct ash_hdr *request)
 {
-	if (request->op == ASH_OP_REPL_STUB && request->status == ASH_STUB_READ)
-		return;
 	peer->unequal |= (request->op <= ASH_OP_REPL_UNDO && request->op != ASH_OP_REPL_FLUSH) ||
 			 request->op == ASH_OP_REPL_STUB || request->op == ASH_OP_REPL_STRIP;
 	if (request->op == ASH_OP_MARK || request->op == ASH_OP_EQUAL)
@@ -373,14 +371,14 @@ static uint64_t peer_key(uint64_t sds, unsigned reactor)
 
 struct sds_peer *peer_find(const struct sds *s, uint64_t sds, unsigned reactor)
 {
-	return ash_htab_get(&s->peer_by_id, peer_key(sds, reactor));
+	return sds == s->self ? NULL : ash_htab_get(&s->peer_by_id, peer_key(sds, reactor));
 }
 
-struct sds_peer *peer_get(struct sds *s, uint64_t sds, unsigned reactor)
+static struct sds_peer *find_or_add(struct sds *s, uint64_t sds, unsigned reactor)
 {
-	struct sds_peer *peer = peer_find(s, sds, reactor);
+	struct sds_peer *peer = ash_htab_get(&s->peer_by_id, peer_key(sds, reactor));
 
-	if (peer || !sds || sds == s->self)
+	if (peer)
 		return peer;
 	peer = ash_xcalloc(1, sizeof(*peer));
 	if (ash_htab_put(&s->peer_by_id, peer_key(sds, reactor), peer))
@@ -394,6 +392,7 @@ struct sds_peer *peer_get(struct sds *s, uint64_t sds, unsigned reactor)
 	link_init(&peer->data, peer, 0);
 	link_init(&peer->ctl, peer, CONTROL_QUEUE);
 	link_init(&peer->relay, peer, RELAY_QUEUE);
+	link_init(&peer->shard, peer, SHARD_QUEUE);
 	lease_init_peer(peer);
 	s->net_events->peer_added(peer);
 	peer->next = s->peers;
@@ -401,6 +400,18 @@ struct sds_peer *peer_get(struct sds *s, uint64_t sds, unsigned reactor)
 	paths_init_peer(peer);
 	ash_monitor_update(&peer->monitor, NULL);
 	return peer;
+}
+
+struct sds_peer *peer_get(struct sds *s, uint64_t sds, unsigned reactor)
+{
+	return sds && sds != s->self ? find_or_add(s, sds, reactor) : NULL;
+}
+
+struct sds_link *peer_shard_link(struct sds *s, uint64_t sds, unsigned reactor)
+{
+	if (sds == s->self && reactor == s->cfg.reactor)
+		return NULL;
+	return &find_or_add(s, sds, reactor)->shard;
 }
 
 struct sds_peer *peer_of_replica(struct sds *s, const struct ash_replica *replica)
@@ -435,6 +446,14 @@ bool peer_silent(const struct sds_peer *peer, uint64_t now)
 					now >= peer->heard_ns + peer->way_ns + limit_ms * MS);
 }
 
+void peer_watch(struct sds_peer *peer)
+{
+	if (peer->shared || peer->sds == peer->s->self)
+		return;
+	peer->shared = true;
+	peer->heard_ns = sds_now(peer->s); /* nobody asked it meanwhile */
+}
+
 static void link_reset_backoff(struct sds_link *link)
 {
 	struct sds *s = link->peer->s;
@@ -446,9 +465,8 @@ static void link_reset_backoff(struct sds_link *link)
 
 void peer_reset_backoff(struct sds_peer *peer)
 {
-	link_reset_backoff(&peer->data);
-	link_reset_backoff(&peer->ctl);
-	link_reset_backoff(&peer->relay);
+	for (unsigned i = 0; i < PEER_LINKS; i++)
+		link_reset_backoff(peer_link(peer, i));
 }
 
 void peer_refresh(struct sds *s)
@@ -481,9 +499,8 @@ void peer_tick(struct sds *s, uint64_t now)
 void peer_close_all(struct sds *s)
 {
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
-		link_close(&p->data);
-		link_close(&p->ctl);
-		link_close(&p->relay);
+		for (unsigned i = 0; i < PEER_LINKS; i++)
+			link_close(peer_link(p, i));
 		if (s->stopping)
 			ash_monitor_stop(&p->monitor);
 	}
@@ -495,9 +512,8 @@ void peer_free_all(struct sds *s)
 
 	while ((p = s->peers)) {
 		s->peers = p->next;
-		ash_timer_cancel(s->port->timers, &p->data.timer);
-		ash_timer_cancel(s->port->timers, &p->ctl.timer);
-		ash_timer_cancel(s->port->timers, &p->relay.timer);
+		for (unsigned i = 0; i < PEER_LINKS; i++)
+			ash_timer_cancel(s->port->timers, &peer_link(p, i)->timer);
 		for (unsigned i = 0; i < 3; i++) {
 			struct sds_preq *preq = i == 0 ? &p->ask : i == 1 ? &p->rows : &p->flush;
 

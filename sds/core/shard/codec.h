@@ -37,7 +37,12 @@ void shard_codec_free(struct shard_codec *codec);
 bool shard_stub_usable(const struct sds_stub *stub);
 uint32_t shard_stream_bytes(const struct sds_stub *stub);
 /* Of each shard; whole blocks. */
-uint32_t shard_bytes(const struct sds_stub *stub);
+static inline uint32_t shard_bytes(const struct sds_stub *stub)
+{
+	uint32_t stripe = stub->k * ASH_BLOCK_BYTES;
+
+	return (shard_stream_bytes(stub) + stripe - 1) / stripe * ASH_BLOCK_BYTES;
+}
 /* Of a shard in an area. With k = 1, all positions share one copy. */
 uint32_t shard_offset(const struct sds_stub *stub, unsigned position);
 /* The k, at most @k, that a stream of that size gets. */
@@ -92,9 +97,11 @@ int shard_encode_step(struct shard_codec *codec, struct shard_encoder *encoder);
 int shard_unpack(struct shard_codec *codec, const struct sds_stub *stub, const uint8_t *stream,
 		 const uint64_t *blocks, unsigned first, uint8_t *data, uint32_t *crc);
 
-/* Computes @span of the data shards that are not among the k or more in @have. */
-void shard_recover(const struct sds_stub *stub, uint8_t *area, unsigned have,
-		   struct shard_span span);
+/*
+ * Computes the data shards that are not among the k or more in @have. @area may hold just the same
+ * @bytes of each shard, one after the other.
+ */
+void shard_recover(const struct sds_stub *stub, uint8_t *area, unsigned have, uint32_t bytes);
 
 /**
  * shard_rebuild() - computes all other shards from k whole ones, without recompressing.

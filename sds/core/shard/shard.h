@@ -11,8 +11,6 @@
 #include "sds/core/pg/pg.h"
 #include "sds/core/shard/codec.h"
 
-struct ash_sealing;
-
 /* A shard as a holder names it to the primary. */
 struct shard_claim {
 	uint64_t layer, chunk, seal, gen;
@@ -21,7 +19,11 @@ struct shard_claim {
 	bool damaged; /* if it is live, it needs a repair */
 };
 
+/* Synchronous: they may only take notes. */
 struct sds_shard_events {
+	/* A request has found the shards at @positions missing from their devices, or corrupt. */
+	void (*damaged)(struct sds *s, uint64_t layer, uint64_t chunk, uint64_t seal,
+			unsigned positions);
 	/*
 	 * The answer to one entry of a SHARD_CHECK, which may also reach a reactor that is not the
 	 * primary. A holder does not repeat a LIVE claim before a hint, a new generation or a
@@ -105,19 +107,18 @@ unsigned shard_misplaced(const struct sds *s, const struct ash_sealing *sealing,
 
 /* ------------------------------------------------------------ for the top level */
 
-void shard_init(struct sds *s);
-void shard_message(struct sds_session *ses, struct ash_msg *msg); /* any SHARD_*; frees @msg */
-void shard_turn(struct sds *s);
+void shard_message(struct sds_session *ses, const struct ash_msg *msg); /* any SHARD_* */
+bool shard_turn(struct sds *s); /* Return: a request has ended. */
 void shard_tick(struct sds *s, uint64_t now);
 bool shard_rests(const struct sds *s);
 /* Takes the holders' free space. */
 void shard_heartbeat_reply(struct sds *s, const Pb__HeartbeatReply *reply);
-/* Whether a put of that layer is being written here; a tombstone must wait for it. */
-bool shard_layer_busy(const struct sds *s, uint64_t layer);
+/* Whether a put of that layer is being written to the device; a tombstone must wait for it. */
+bool shard_layer_busy(const struct sds_dev *dev, uint64_t layer);
 /* Puts that the device has accepted and not completed. */
 unsigned shard_puts_running(const struct sds_dev *dev);
 /* Client reads of this reactor that needed another shard than the one with the data. */
 uint64_t shard_degraded_reads(const struct sds *s);
-void shard_free_all(struct sds *s);
+void shard_free_all(struct sds *s); /* after the requests' owners */
 
 #endif

@@ -180,6 +180,28 @@ static void payload_follows_from_header(void **state)
 	assert_int_equal(ash_hdr_payload(&h, &crcs, &bytes), -EINVAL);
 }
 
+static void stubs_and_shards_travel_as_data(void **state)
+{
+	struct ash_hdr h = {.op = ASH_OP_REPL_STUB, .length = ASH_STUB_BYTES};
+	uint32_t crcs, bytes;
+
+	assert_int_equal(ash_hdr_payload(&h, &crcs, &bytes), ASH_STUB_BYTES + 4);
+	h.offset = ASH_BLOCK_BYTES;
+	assert_int_equal(ash_hdr_payload(&h, &crcs, &bytes), -EINVAL);
+	h = (struct ash_hdr){.op = ASH_OP_REPL_STUB, .length = ASH_BLOCK_BYTES};
+	assert_int_equal(ash_hdr_payload(&h, &crcs, &bytes), -EINVAL);
+	h.op = ASH_OP_SHARD_PUT;
+	assert_int_equal(ash_hdr_payload(&h, &crcs, &bytes), ASH_BLOCK_BYTES + 4);
+	h.op = ASH_OP_SHARD_GET;
+	assert_int_equal(ash_hdr_payload(&h, &crcs, &bytes), 0);
+	h.flags = ASH_F_REPLY;
+	assert_int_equal(ash_hdr_payload(&h, &crcs, &bytes), ASH_BLOCK_BYTES + 4);
+	h.length = 0; /* it was only verified */
+	assert_int_equal(ash_hdr_payload(&h, &crcs, &bytes), 0);
+	h = (struct ash_hdr){.op = ASH_OP_SHARD_GET, .length = ASH_SECTOR_BYTES};
+	assert_int_equal(ash_hdr_payload(&h, &crcs, &bytes), -EINVAL);
+}
+
 /* No header, however wrong, yields a payload larger than a chunk with its checksums. */
 static void payload_is_bounded(void **state)
 {
@@ -255,6 +277,7 @@ int main(void)
 		cmocka_unit_test(ranges_have_limits),
 		cmocka_unit_test(small_payloads_round_trip),
 		cmocka_unit_test(payload_follows_from_header),
+		cmocka_unit_test(stubs_and_shards_travel_as_data),
 		cmocka_unit_test(payload_is_bounded),
 		cmocka_unit_test(hello_round_trip),
 		cmocka_unit_test(statuses_have_texts),

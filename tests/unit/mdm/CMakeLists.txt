@@ -23,6 +23,7 @@ ashlar_unit_test(test_mdm_rollback SOURCES test_rollback.c desk.c cmd.c LIBS ash
 ashlar_unit_test(test_mdm_balance SOURCES test_balance.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_layout SOURCES test_layout.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_large SOURCES test_large.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_holder_space SOURCES test_holder_space.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_node_use SOURCES test_node_use.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_leave SOURCES test_leave.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_rest SOURCES test_rest.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)

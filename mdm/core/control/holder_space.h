@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: MIT */
+/* Tells primaries the free space of the devices among which they choose the holders of shards. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_HOLDER_SPACE_H
+#define ASHLAR_MDM_CORE_CONTROL_HOLDER_SPACE_H
+
+#include "mdm/core/control/control.h"
+
+/* Fills in holder_numbers and holder_free_bytes every few seconds. The caller frees both. */
+void holder_space_tell(struct mdm_service *svc, const Pb__Sds *sds, Pb__HeartbeatReply *reply);
+
+#endif

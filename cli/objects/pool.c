@@ -5,6 +5,8 @@
 #include "cli/core/settings.h"
 #include "cli/objects/media.h"
 #include "cli/objects/policy.h"
+#include "cli/objects/sealing.h"
+#include "common/base/gate.h"
 #include "common/base/pb.h"
 #include "common/map/thresholds.h"
 
@@ -42,10 +44,12 @@ static const struct cli_opt set_opts[] = {
 	{.name = "sites", .arg = "SITE,SITE"},
 	{.name = "rebuild-grace", .arg = "SECONDS"},
 	{.name = "undelete-retention", .period = CLI_PERIOD_PROTECTION},
+	{.name = "erasure-code", .arg = "K+M|off"},
+	{.name = "force", .type = CLI_FLAG},
 	{0},
 };
 
-static int change(const struct cli_args *a, const json_t *values, const char *text)
+static int change(const struct cli_args *a, json_t *values, const char *text)
 {
 	struct ash_error err;
 	Pb__Reply *reply = cli_query(a, "map", &err);
@@ -56,6 +60,8 @@ static int change(const struct cli_args *a, const json_t *values, const char *te
 		return cli_fail(a, &err);
 	err = cli_find_pool(reply->query->map, cli_text(a, "pool"),
 			    cli_text(a, "protection-domain"), &pool);
+	if (!ash_failed(&err) && cli_has(a, "cold-pool"))
+		err = cli_cold_pool_read(a, reply->query->map, pool, values);
 	code = ash_failed(&err)
 		       ? cli_fail(a, &err)
 		       : cli_settings_send(a, &set_settings, reply->query->map, pool, values, text);
@@ -63,12 +69,25 @@ static int change(const struct cli_args *a, const json_t *values, const char *te
 	return code;
 }
 
+static bool changes_sealing(const json_t *values)
+{
+	for (const struct ash_attr *attr = ash_pool_table.attrs; attr->name; attr++)
+		if (attr->feature == ASH_GATE_SEALING && json_object_get(values, attr->name))
+			return true;
+	return false;
+}
+
 static int set(const struct cli_args *a)
 {
 	char period[ASH_QUANTITY_TEXT], retention[120] = "", text[300];
 	json_auto_t *values = json_object();
-	struct ash_error err = cli_settings_read(a, &set_settings, values);
+	struct ash_error err;
 
+	if (cli_given(a, "cold-pool")) /* change() looks it up */
+		json_object_set_new(values, "cold_pool_id", json_null());
+	err = cli_settings_read(a, &set_settings, values);
+	if (!ash_failed(&err) && changes_sealing(values))
+		err = cli_sealing_require(a);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	if (cli_number(a, "undelete-retention"))
@@ -190,6 +209,7 @@ static const struct cli_col show_cols[] = {
 	{"Raw capacity", "raw_bytes", CLI_COL_SIZE},
 	{"  spare", "spare_bytes", CLI_COL_SIZE},
 	{"  spare spent", "spare_spent_bytes", CLI_COL_SIZE},
+	{"  held in shards", "held_shard_bytes", CLI_COL_SIZE},
 	{"Usable", "usable_bytes", CLI_COL_SIZE},
 	{"  used", "used_bytes", CLI_COL_SIZE},
 	{"    exclusive", "exclusive_bytes", CLI_COL_SIZE},
@@ -199,6 +219,14 @@ static const struct cli_col show_cols[] = {
 	{"  reserved, migration", "reserved_migration_bytes", CLI_COL_SIZE},
 	{"  free", "free_bytes", CLI_COL_SIZE},
 	{"  provisioned", "provisioned_bytes", CLI_COL_SIZE},
+	CLI_SEALING_COLS,
+	{"  survives", "survives", CLI_COL_TEXT},
+	{"  compression", "compression", CLI_COL_TEXT},
+	{"  erasure code", "erasure_code", CLI_COL_TEXT},
+	{"  shards per fault set", "shards_per_fault_set", CLI_COL_NUMBER},
+	{"  cold pool", "cold_pool", CLI_COL_TEXT},
+	{"  after (s)", "seal_after_seconds", CLI_COL_NUMBER},
+	{"  memory per SDS", "seal_memory_bytes", CLI_COL_SIZE},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
 	{"  automatic growth", "auto_pgs", CLI_COL_FLAG},
 	{"  growing to", "pg_goal", CLI_COL_NUMBER},
@@ -236,6 +264,10 @@ static void add_use(json_t *row, const Pb__QueryReply *status, uint64_t pool)
 		json_object_set_new(row, "raw_bytes", cli_json_number(c->raw));
 		json_object_set_new(row, "spare_bytes", cli_json_number(c->spare));
 		json_object_set_new(row, "spare_spent_bytes", cli_json_number(c->spare_spent));
+		json_object_set_new(row, "held_shard_bytes", cli_json_known(!c->untold, c->shards));
+		cli_sealing_show(row, s->sealing);
+		json_object_set_new(row, "survives",
+				    s->sealing ? cli_json_text(s->sealing->survives) : json_null());
 		json_object_set_new(row, "usable_bytes", cli_json_number(c->usable));
 		json_object_set_new(row, "used_bytes", cli_json_known(!c->untold, c->used));
 		json_object_set_new(row, "exclusive_bytes",
@@ -274,6 +306,10 @@ static json_t *row(const struct cli_facts *f, const void *object)
 			  cli_policy_json(p->rebuild), "rebalance", cli_policy_json(p->rebalance));
 
 	cli_pool_media_show(row, f->map, p);
+	json_object_set_new(row, "cold_pool",
+			    p->sealing && p->sealing->cold_pool
+				    ? cli_json_text(cli_pool_name(f->map, p->sealing->cold_pool))
+				    : json_null());
 	cli_settings_show(row, ash_pool_table.attrs, p);
 	json_object_set_new(row, "budget",
 			    json_pack("{s:O, s:O, s:O}", "errors_per_hour",
@@ -371,7 +407,9 @@ const struct cli_verb cli_pool_verbs[] = {
 	 &object},
 	{"pool", "set", "Change a storage pool",
 	 "A change of --replicas or --sites runs online, under the rebalance policy. `ashlar wait\n"
-	 "healthy` returns when it is complete.",
+	 "healthy` returns when it is complete.\n\n"
+	 "With --compression, --erasure-code or --cold-pool, cold chunks of thin volumes are sealed in the\n"
+	 "background. With all three off, they are mirrored again; `ashlar wait rebalanced` waits for that.",
 	 "ashlar pool set pool1 --spare 20% --rebuild-grace 120", set_settings.opts, set, &object},
 	{"pool", "set-rebuild-policy", "Set the rebuild throttling policy", rebuild_more,
 	 "ashlar pool set-rebuild-policy pool1 --policy unlimited", policy_settings.opts,

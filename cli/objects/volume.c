@@ -6,6 +6,7 @@
 #include "cli/objects/labels.h"
 #include "cli/objects/limits.h"
 #include "cli/objects/migrate.h"
+#include "cli/objects/sealing.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/transfer/verbs.h"
 #include "common/base/gate.h"
@@ -53,7 +54,7 @@ static const struct cli_opt delete_opts[] = {
 	{0},
 };
 
-/* ---------------------------------------------------------------- resize, rename */
+/* ---------------------------------------------------------------- resize, rename, set */
 
 static const struct cli_opt resize_opts[] = {
 	{VOLUME("volume to grow")},
@@ -120,6 +121,27 @@ static int rename_volume(const struct cli_args *a)
 	c.name = cli_text(a, "name");
 	snprintf(text, sizeof(text), "renamed to \"%s\"", c.name);
 	return change(a, &c, text);
+}
+
+static const struct cli_opt set_opts[] = {
+	{VOLUME("volume or snapshot")},
+	{.name = "seal", .required = true},
+	{0},
+};
+CLI_SETTINGS(set_settings, ash_volume_table, ASH_FOR_PATCH, "volume_set", set_opts,
+	     .listed_only = true);
+
+static int set(const struct cli_args *a)
+{
+	Pb__CmdVolumeSet c = PB__CMD_VOLUME_SET__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
+
+	if (!ash_failed(&err))
+		err = cli_sealing_require(a);
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	return change(a, &c, cli_number(a, "seal") ? "may be sealed" : "will be kept mirrored");
 }
 
 /* ---------------------------------------------------------------- serial number */
@@ -226,6 +248,7 @@ static const struct cli_col show_cols[] = {
 	{"Allocated", "allocated_bytes", CLI_COL_SIZE},
 	{"  exclusive", "exclusive_bytes", CLI_COL_SIZE},
 	{"  shared", "shared_bytes", CLI_COL_SIZE},
+	CLI_SEALING_COLS,
 	{"Type", "type", CLI_COL_TEXT},
 	{"Parent", "parent", CLI_COL_TEXT},
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
@@ -270,6 +293,7 @@ static json_t *unmap_pending(const Pb__Map *map, const Pb__Volume *v)
 static json_t *row(const struct cli_facts *f, const void *object)
 {
 	const Pb__Volume *v = object;
+	const Pb__VolumeUse *use = cli_find(f->status->volumes, f->status->n_volumes, v->id);
 	json_t *fields = json_pack(
 		"{s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:o, s:o}", "id", cli_json_number(v->id),
 		"name", cli_json_text(v->name), "pool",
@@ -280,6 +304,8 @@ static json_t *row(const struct cli_facts *f, const void *object)
 
 	json_object_set_new(fields, "serial", *v->serial ? cli_json_text(v->serial) : json_null());
 	json_object_set_new(fields, "unmap_pending", unmap_pending(f->map, v));
+	json_object_set_new(fields, "seal", json_boolean(!v->no_seal));
+	cli_sealing_show(fields, use ? use->sealing : NULL);
 	return cli_add_vtree_fields(fields, f, v);
 }
 
@@ -329,6 +355,14 @@ const struct cli_verb cli_volume_verbs[] = {
 	 resize_settings.opts, resize, NULL},
 	{"volume", "rename", "Rename a volume", NULL, "ashlar volume rename v1 database",
 	 rename_opts, rename_volume, NULL},
+	{"volume", "set", "Exempt a volume from sealing, or allow it again",
+	 "With --seal off, all data that the volume reads is mirrored again, including what it shares\n"
+	 "with snapshots and clones. That is refused if the mirrors do not fit.",
+	 "ashlar volume set v1 --seal off", set_settings.opts, set, NULL},
+	{"volume", "seal", "Seal a volume's data now, whatever its age",
+	 "Its pool needs --compression, --erasure-code or --cold-pool. Chunks that are written\n"
+	 "meanwhile, or that would gain nothing, stay mirrored.",
+	 "ashlar volume seal v1 --wait", cli_volume_seal_opts, cli_volume_seal, NULL},
 	{"volume", "set-serial", "Set the serial number that a vhost-user guest sees",
 	 "The guest sees it once `ashlar vhost` and the guest have been restarted.",
 	 "ashlar volume set-serial v1 database", serial_settings.opts, set_serial, NULL},

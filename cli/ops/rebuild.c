@@ -16,6 +16,7 @@ const struct cli_col cli_work_cols[] = {
 	{"LEFT", "bytes_left", CLI_COL_SIZE},
 	{"PER SECOND", "bytes_per_s", CLI_COL_SIZE},
 	{"TIME LEFT", "time_left", CLI_COL_TEXT},
+	{"CHUNKS", "chunks_left", CLI_COL_NUMBER},
 	{0},
 };
 
@@ -33,16 +34,17 @@ static json_t *row(const struct cli_facts *f, const void *object)
 	/* Of a server that is stopped, or comes back, nobody can say beforehand. */
 	bool bytes = w->bytes_done || w->bytes_left || strcmp(w->kind, "maintenance");
 
-	return json_pack("{s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o}", "pool",
-			 cli_json_text(w->pool_name), "kind", cli_json_text(w->kind), "object",
-			 cli_json_text(w->object), "groups_done", (json_int_t)w->groups_done,
-			 "groups_left", (json_int_t)w->groups_left, "groups_waiting",
-			 (json_int_t)w->waiting, "primaries_left", (json_int_t)w->primaries_left,
-			 "bytes_done", cli_json_known(bytes, w->bytes_done), "bytes_left",
-			 cli_json_known(bytes, w->bytes_left), "bytes_per_s",
-			 cli_json_known(bytes, w->bytes_per_s), "seconds_left",
-			 w->seconds_left ? cli_json_number(w->seconds_left) : json_null(),
-			 "time_left", time_left(w->seconds_left));
+	return json_pack(
+		"{s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "pool",
+		cli_json_text(w->pool_name), "kind", cli_json_text(w->kind), "object",
+		cli_json_text(w->object), "groups_done", (json_int_t)w->groups_done, "groups_left",
+		(json_int_t)w->groups_left, "groups_waiting", (json_int_t)w->waiting,
+		"primaries_left", (json_int_t)w->primaries_left, "bytes_done",
+		cli_json_known(bytes, w->bytes_done), "bytes_left",
+		cli_json_known(bytes, w->bytes_left), "bytes_per_s",
+		cli_json_known(bytes, w->bytes_per_s), "seconds_left",
+		w->seconds_left ? cli_json_number(w->seconds_left) : json_null(), "time_left",
+		time_left(w->seconds_left), "chunks_left", cli_json_number(w->chunks_left));
 }
 
 json_t *cli_work(const Pb__QueryReply *q)
@@ -61,7 +63,8 @@ const struct cli_verb cli_rebuild_verbs[] = {
 	{"rebuild", "list", "Show rebuild and rebalance progress",
 	 "KIND is rebuild (restoring redundancy), rebalance (evening out devices), removal (draining\n"
 	 "OBJECT), migration (moving OBJECT to another pool) or maintenance (OBJECT is not yet safe\n"
-	 "to stop, or not yet resynchronized).\n"
+	 "to stop, or not yet resynchronized). The kinds shard-repair, shard-move and unseal concern\n"
+	 "sealed data, of which CHUNKS are left.\n"
 	 "WAITING counts PGs in the rebuild grace period or without a target. PRIMARIES counts pending\n"
 	 "primary handovers. Byte counts are estimates. The list is empty when no work is pending.",
 	 "ashlar rebuild list --json", NULL, cli_list, &object},

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/core/states.h"
+#include "cli/objects/sealing.h"
 #include "cli/replication/replication.h"
 #include "cli/security/security.h"
 #include "cli/snapshot/snapshot.h"
@@ -191,6 +192,24 @@ static const struct cli_col resync_cols[] = {
 	{0},
 };
 
+static const struct cli_col sealing_cols[] = {
+	{"Sealed data     ", "sealed_bytes", CLI_COL_SIZE},
+	{"  raw size", "shard_bytes", CLI_COL_SIZE},
+	{"  raw %", "shard_percent", CLI_COL_NUMBER},
+	{"  chunks at risk", "at_risk_chunks", CLI_COL_NUMBER},
+	{"Hot data", "hot_bytes", CLI_COL_SIZE},
+	{0},
+};
+
+static json_t *sealing(const Pb__SealStatus *s)
+{
+	json_t *figures = json_object();
+
+	cli_sealing_show(figures, s);
+	json_object_del(figures, "sealing");
+	return figures;
+}
+
 /* Not among the reasons: scripts expect those of a healthy cluster to be empty. */
 static void warn_unless_enforced(FILE *out, const char *mode)
 {
@@ -230,6 +249,8 @@ static void for_people(const struct cli_args *a, const json_t *status)
 
 	cli_fields(a->out, status, cols);
 	cli_fields(a->out, json_object_get(status, "capacity"), capacity_cols);
+	if (json_object_get(status, "sealing"))
+		cli_fields(a->out, json_object_get(status, "sealing"), sealing_cols);
 	if (json_integer_value(json_object_get(resync, "pgs")))
 		cli_fields(a->out, resync, resync_cols);
 	if (json_array_size(json_object_get(status, "work"))) {
@@ -309,6 +330,8 @@ static int status(const struct cli_args *a)
 		add_no_leader(reply->query);
 	value = to_json(reply->query);
 	json_object_set_new(value, "alerts", alerts_json(a, reply->query, !ash_failed(&no_leader)));
+	if (reply->query->sealing)
+		json_object_set_new(value, "sealing", sealing(reply->query->sealing));
 	json_object_set_new(value, "merges", merges(reply->query));
 	json_object_set_new(value, "replication", cli_replication_rows(reply->query->replication));
 	if (reply->query->map && reply->query->map->system)

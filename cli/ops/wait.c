@@ -6,6 +6,7 @@
 #include "cli/core/cli.h"
 #include "cli/core/progress.h"
 #include "cli/objects/migrate.h"
+#include "cli/objects/sealing.h"
 #include "common/map/wait.h"
 
 #define POLL_MS 250
@@ -60,6 +61,10 @@ static struct ash_error find_subject(const struct cli_args *a, struct wait *w)
 		return err;
 	if (w->goal == CLI_GOAL_MIGRATED) {
 		cli_migrate_subject(a, map, &w->subject, &w->pool);
+	} else if (w->goal == CLI_GOAL_SEALED) {
+		const Pb__Volume *vol = cli_volume_named(map, cli_text(a, "volume"));
+
+		w->subject = vol ? vol->id : 0;
 	} else if (cli_has(a, "device")) {
 		for (size_t i = 0; i < map->n_devices; i++)
 			if (!strcmp(map->devices[i]->name, cli_text(a, "device")))
@@ -113,7 +118,7 @@ static struct ash_error check_goal(struct wait *w, const Pb__QueryReply *status,
 		ash_wait_healthy(&state, status);
 	else if (w->goal == CLI_GOAL_REBALANCED)
 		ash_wait_rebalanced(&state, status);
-	else if (map && w->goal != CLI_GOAL_MIGRATED)
+	else if (map && w->goal != CLI_GOAL_MIGRATED && w->goal != CLI_GOAL_SEALED)
 		err = check_object(w, status, map, &state);
 	w->progress = (struct cli_progress){.pgs_done = state.pgs_done,
 					    .pgs_left = state.pgs_left,
@@ -121,6 +126,8 @@ static struct ash_error check_goal(struct wait *w, const Pb__QueryReply *status,
 					    .seconds_left = state.seconds_left};
 	if (w->goal == CLI_GOAL_MIGRATED)
 		err = cli_migrate_progress(w->subject, w->pool, status, map, &w->progress);
+	if (w->goal == CLI_GOAL_SEALED)
+		err = cli_seal_progress(w->subject, status, map, &w->progress);
 	ash_wait_reports(&state, status);
 	if (!*w->progress.pending)
 		PENDING(w, "%s", state.pending);
@@ -189,7 +196,7 @@ static struct ash_error wait_for(const struct cli_args *a, struct wait w)
 static const char *const reached[] = {
 	[CLI_GOAL_HEALTHY] = "healthy",		[CLI_GOAL_REBALANCED] = "rebalanced",
 	[CLI_GOAL_REMOVED] = "removed",		[CLI_GOAL_STOPPABLE] = "safe to stop",
-	[CLI_GOAL_RESYNCED] = "resynchronized",
+	[CLI_GOAL_RESYNCED] = "resynchronized", [CLI_GOAL_SEALED] = "sealed",
 };
 
 int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)

@@ -42,4 +42,32 @@ extern const struct ash_attr_table ash_target_node_table;
 extern const struct ash_attr_table ash_user_table, ash_api_key_table, ash_join_token_table;
 extern const struct ash_attr_table ash_exception_table, ash_syslog_server_table;
 
+/* clang-format off */
+#define ASH_SEALING_FIGURE(name, unit, field, help) \
+	{name, ASH_ATTR_NUMBER, help, unit, ASH_DEFAULT(0), .reported = "sealing." field}
+
+/* The rows of a pb.SealStatus, for pools and volumes. */
+#define ASH_SEALING_FIGURES(states) \
+	{"sealing", ASH_ATTR_CHOICE, "The state of sealing", .choices = (states), ASH_DEFAULT(0), \
+	 .reported = "sealing.state"}, \
+	{"hot_bytes", ASH_ATTR_NUMBER, "Mirrored data, where sealing is in use", ASH_UNIT_BYTES, \
+	 .reported = "sealing.hot_bytes"}, \
+	ASH_SEALING_FIGURE("sealed_bytes", ASH_UNIT_BYTES, "sealed_bytes", "Sealed data, before compression"), \
+	ASH_SEALING_FIGURE("shard_bytes", ASH_UNIT_BYTES, "shard_bytes", "Raw size of its shards"), \
+	{"shard_percent", ASH_ATTR_NUMBER, "Raw size of the shards relative to the sealed data", \
+	 ASH_UNIT_PERCENT, ASH_ATTR_NULLABLE, .reported = "sealing.raw_percent"}, \
+	ASH_SEALING_FIGURE("sealed_chunks", ASH_UNIT_NONE, "sealed_chunks", "Chunks that are sealed"), \
+	ASH_SEALING_FIGURE("due_chunks", ASH_UNIT_NONE, "due_chunks", "Chunks that wait to be sealed"), \
+	ASH_SEALING_FIGURE("unseal_chunks", ASH_UNIT_NONE, "unseal_chunks", "Chunks that wait to be unsealed"), \
+	ASH_SEALING_FIGURE("misplaced_chunks", ASH_UNIT_NONE, "misplaced_chunks", \
+			   "Chunks that await the present code or cold pool"), \
+	ASH_SEALING_FIGURE("degraded_chunks", ASH_UNIT_NONE, "degraded_chunks", \
+			   "Readable chunks that lack a shard"), \
+	ASH_SEALING_FIGURE("at_risk_chunks", ASH_UNIT_NONE, "at_risk_chunks", \
+			   "Degraded chunks that cannot lose another shard"), \
+	ASH_SEALING_FIGURE("unavailable_chunks", ASH_UNIT_NONE, "unavailable_chunks", \
+			   "Chunks that are unreadable until a device returns"), \
+	ASH_SEALING_FIGURE("lost_chunks", ASH_UNIT_NONE, "lost_chunks", "Chunks with too many destroyed shards")
+/* clang-format on */
+
 #endif

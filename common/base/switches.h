@@ -62,6 +62,12 @@
 	X(EQUAL_SINCE,                                                                             \
 	  "a chunk counts as equal only if it was not changed since both sides took their marks")  \
 	X(PACE, "a step of a resync begins only when the policy of the pool lets it")              \
+	X(SHARDS_MARGIN, "a device goes only if every sealed chunk stays readable without it")     \
+	X(SHARDS_DRAIN, "a leaving device is deleted only after its last shard has left")          \
+	X(SHARDS_CURRENT,                                                                          \
+	  "a seal report counts only if it is newer than the holders' last change")                \
+	X(SHARDS_COVERAGE,                                                                         \
+	  "a seal report counts only for the PGs that the device led at the time")                 \
 	X(CUT_PREPARE, "a cut switches only after every SDS has the new heads")                    \
 	X(CUT_ALL_HOLD, "a cut is released only after every SDS holds its writes")                 \
 	X(CUT_PRIMARIES, "a cut needs the same primary in every PG from switch to publish")        \

@@ -68,7 +68,7 @@ enum ash_shard_state ash_shard_state(const struct ash_shard_holder *holder)
 	bool drains =
 		holder->leaving || holder->maintenance == PB__MAINTENANCE__MAINTENANCE_PROTECTED;
 
-	if (holder->failed || (!holder->up && (holder->shards_lost || drains)))
+	if (holder->failed || holder->shards_lost || (drains && !holder->up))
 		return ASH_SHARDS_LOST;
 	if (!holder->up || holder->maintenance == PB__MAINTENANCE__MAINTENANCE_INSTANT)
 		return ASH_SHARDS_AWAY;

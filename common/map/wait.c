@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "common/map/wait.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -57,6 +58,18 @@ uint32_t ash_pgs_lacking_replica(const Pb__QueryReply *status)
 	return count;
 }
 
+void ash_wait_shards(struct ash_wait *w, const Pb__SealStatus *s)
+{
+	if (!s)
+		return;
+	if (s->unavailable_chunks)
+		ash_wait_pending(w, "%" PRIu64 " sealed chunks unavailable", s->unavailable_chunks);
+	else if (s->degraded_chunks)
+		ash_wait_pending(w, "%" PRIu64 " sealed chunks degraded", s->degraded_chunks);
+	else if (!s->current && !*w->pending)
+		ash_wait_pending(w, "not all primaries have reported on sealed chunks");
+}
+
 static void check_redundancy(struct ash_wait *w, const Pb__QueryReply *status)
 {
 	bool any_device = status->capacity && status->capacity->raw;
@@ -76,6 +89,7 @@ static void check_redundancy(struct ash_wait *w, const Pb__QueryReply *status)
 				ash_wait_pending(w, "storage pool \"%s\": %s", pool->name,
 						 pool->warnings[k]);
 	}
+	ash_wait_shards(w, status->sealing);
 	if (status->failed_pgs)
 		ash_wait_pending(w, "%u PG%s unavailable", ASH_PLURAL(status->failed_pgs));
 	else if (lacking)
@@ -156,6 +170,8 @@ struct ash_error ash_wait_maintenance(struct ash_wait *w, const Pb__QueryReply *
 /* Maintenance also ends when a device stays down or is full; the next server must wait. */
 void ash_wait_resynced(struct ash_wait *w, const Pb__QueryReply *status)
 {
+	if (!*w->pending)
+		ash_wait_shards(w, status->sealing);
 	if (*w->pending || (!status->degraded_pgs && !status->failed_pgs))
 		return;
 	count_work(w, status, "rebuild", NULL);

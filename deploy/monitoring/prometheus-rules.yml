@@ -21,6 +21,22 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} PGs of pool {{ $labels.pool }} have one replica"}
+      - alert: AshlarSealedDataUnavailable
+        expr: max without (instance) (ashlar_pool_sealed_chunks{state=~"unavailable|lost"}) > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} sealed chunks of pool {{ $labels.pool }} are {{ $labels.state }}"}
+      - alert: AshlarSealedDataDegraded
+        expr: >-
+          max without (instance) (ashlar_pool_sealed_chunks{state="degraded"}) > 0
+          unless on (job) (ashlar_sds_maintenance == 1 unless on (job) ashlar_pool_pending_chunks{kind="repair"} > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} sealed chunks of pool {{ $labels.pool }} lack shards"}
+      - alert: AshlarSealingBehind
+        expr: max without (instance) (ashlar_system_health_reasons{code="SEAL_BEHIND"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Sealing is behind; see ashlar status"}
       - alert: AshlarRebuildBlocked
         expr: max without (instance) (ashlar_system_health_reasons{code="REBUILD_BLOCKED"}) > 0
         for: 2m

@@ -229,6 +229,70 @@ static void write_pools(struct writer *w, const struct gw_view *view)
 	}
 }
 
+static const Pb__SealStatus *sealing_of(struct writer *w, const struct gw_object *o)
+{
+	const Pb__PoolStatus *pool;
+	const Pb__VolumeUse *use;
+
+	if (w->kind == GW_KIND(POOL)) {
+		pool = gw_sample_pool(w->r->sample, o->id);
+		return pool ? pool->sealing : NULL;
+	}
+	use = gw_sample_volume(w->r->sample, o->id);
+	return use ? use->sealing : NULL;
+}
+
+static void write_sealed_bytes(struct writer *w, const struct gw_view *view, Pb__Kind kind)
+{
+	static const struct field fields[] = {
+		{"hot_bytes", "Mirrored data, where sealing is in use.",
+		 offsetof(Pb__SealStatus, hot_bytes)},
+		{"sealed_bytes", "Sealed data, before compression.",
+		 offsetof(Pb__SealStatus, sealed_bytes)},
+		{"shard_bytes", "Raw size of the sealed data's shards.",
+		 offsetof(Pb__SealStatus, shard_bytes)},
+	};
+
+	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
+		family(w, kind, f->name, f->help);
+		GW_EACH(view, w->kind, o)
+			if (sealing_of(w, o))
+				sample(w, o, NULL, NULL, value_of(sealing_of(w, o), f));
+	}
+}
+
+static void write_sealing(struct writer *w, const struct gw_view *view)
+{
+	static const struct field states[] =
+		{
+			{"all", NULL, offsetof(Pb__SealStatus, sealed_chunks)},
+			{"degraded", NULL, offsetof(Pb__SealStatus, degraded_chunks)},
+			{"at_risk", NULL, offsetof(Pb__SealStatus, at_risk_chunks)},
+			{"unavailable", NULL, offsetof(Pb__SealStatus, unavailable_chunks)},
+			{"lost", NULL, offsetof(Pb__SealStatus, lost_chunks)},
+		},
+				  work[] = {
+					  {"seal", NULL, offsetof(Pb__SealStatus, due_chunks)},
+					  {"unseal", NULL, offsetof(Pb__SealStatus, unseal_chunks)},
+					  {"repair", NULL, offsetof(Pb__SealStatus, repair_chunks)},
+					  {"move", NULL, offsetof(Pb__SealStatus, move_chunks)},
+				  };
+
+	if (!w->r->sample->status->sealing)
+		return;
+	write_sealed_bytes(w, view, GW_KIND(POOL));
+	write_sealed_bytes(w, view, GW_KIND(VOLUME));
+	family(w, GW_KIND(POOL), "sealed_chunks", "Sealed chunks by state; the states overlap.");
+	GW_EACH(view, w->kind, o)
+		for (size_t i = 0; i < COUNT(states) && sealing_of(w, o); i++)
+			sample(w, o, "state", states[i].name,
+			       value_of(sealing_of(w, o), &states[i]));
+	family(w, GW_KIND(POOL), "pending_chunks", "Chunks that wait for sealing work.");
+	GW_EACH(view, w->kind, o)
+		for (size_t i = 0; i < COUNT(work) && sealing_of(w, o); i++)
+			sample(w, o, "kind", work[i].name, value_of(sealing_of(w, o), &work[i]));
+}
+
 static void write_migrations(struct writer *w, const Pb__QueryReply *q)
 {
 	family(w, GW_KIND(VOLUME), "migration_pending_bytes",
@@ -259,6 +323,14 @@ static void write_devices(struct writer *w, const struct gw_view *view)
 		 offsetof(Pb__DeviceStats, rebuild_bytes)},
 		{"rebalance_bytes_total", "Data read for rebalancing.",
 		 offsetof(Pb__DeviceStats, rebalance_bytes)},
+		{"shard_bytes", "The part of the allocated space that shards take.",
+		 offsetof(Pb__DeviceStats, shard_bytes)},
+		{"sealed_chunks_total", "Chunks sealed as a primary.",
+		 offsetof(Pb__DeviceStats, sealed_total)},
+		{"unsealed_chunks_total", "Chunks unsealed as a primary.",
+		 offsetof(Pb__DeviceStats, unsealed_total)},
+		{"repaired_shards_total", "Shards rebuilt as a primary.",
+		 offsetof(Pb__DeviceStats, repaired_total)},
 	};
 
 	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
@@ -524,6 +596,7 @@ bool gw_serve_metrics(struct gw_request *r)
 	write_certificate(&w);
 	write_objects(&w, r->view);
 	write_pools(&w, r->view);
+	write_sealing(&w, r->view);
 	write_migrations(&w, r->sample->status);
 	write_devices(&w, r->view);
 	write_replication(&w, r->sample->status->replication);

@@ -53,6 +53,7 @@ const struct v1_operation *const v1_operations[] = {
 	&v1_serve_target,
 	&v1_drain_node,
 	&v1_migration,
+	&v1_seal,
 	&v1_rebuild,
 	&v1_rebalance,
 	&v1_layout_change,

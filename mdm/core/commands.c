@@ -13,6 +13,7 @@
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/admin_cache.h"
+#include "mdm/core/request/admin_seal.h"
 #include "mdm/core/request/svc_replication.h"
 #include "mdm/core/request/svc_snapshot.h"
 #include "mdm/core/request/svc_targets.h"
@@ -113,7 +114,8 @@ static const struct mdm_command *const commands[] = {
 		.must_wait = admin_device_move_must_wait),
 	COMMAND(DEVICE_FAILED, device_failed, .rights = MDM_BACKEND,
 		.names = {NAME(DeviceFailed, device, DEVICE)},
-		.resolve = admin_device_failed_resolve),
+		.resolve = admin_device_failed_resolve,
+		.check_leader = admin_seal_check_absence),
 	COMMAND(DEVICE_READMIT, device_readmit, .rights = MDM_BACKEND,
 		.names = {NAME(DeviceReadmit, device, DEVICE)}),
 	COMMAND(ACCEPT_ROLLBACK, accept_rollback, .rights = MDM_BACKEND,
@@ -181,6 +183,7 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(POOL_SET, pool_set, .rights = MDM_BACKEND,
 		.names = {NAME(PoolSet, pool, POOL)},
 		.takes_room = admin_pool_set_takes_room,
+		.check_leader = admin_seal_check_reported,
 		.applied = admin_pool_set_applied),
 	COMMAND(SCRUB, scrub, .rights = MDM_BACKEND,
 		.names = {NAME(Scrub, pool, POOL)}),
@@ -194,6 +197,7 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(VOLUME_SET, volume_set, .rights = MDM_FRONTEND,
 		.names = {NAME(VolumeSet, volume, VOLUME)},
 		.takes_room = admin_volume_set_takes_room,
+		.check_leader = admin_seal_check_reported,
 		.applied = admin_replica_resized),
 	COMMAND(VOLUME_LABEL, volume_label, .rights = MDM_FRONTEND,
 		.feature = ASH_GATE_ATTACHMENTS,
@@ -206,6 +210,7 @@ static const struct mdm_command *const commands[] = {
 		.names = {NAME(Migrate, volume, VOLUME), NAME(Migrate, pool, POOL)},
 		.takes_room = admin_migrate_takes_room,
 		.must_wait = admin_migrate_must_wait,
+		.check_leader = admin_seal_check_reported,
 		.applied = admin_migrate_applied),
 	COMMAND(SDC_ADD, sdc_add, .rights = MDM_FRONTEND),
 	COMMAND(MAP, map, .rights = MDM_FRONTEND,

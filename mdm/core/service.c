@@ -13,6 +13,7 @@
 #include "mdm/core/control/outage.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/acknowledge.h"
@@ -34,6 +35,7 @@ static void forget_all(struct mdm_service *svc)
 	health_forget(svc);
 	ledger_forget(svc);
 	ledger_forget_growth(svc);
+	seal_forget(svc);
 	snapshots_forget(svc);
 	replication_forget(svc);
 	targets_forget(svc);
@@ -70,6 +72,7 @@ static void on_tick(struct ash_timer *timer)
 	ctl_place(svc, now);
 	ledger_tick(svc, now);
 	ctl_repair(svc, now);
+	ctl_seal(svc, now);
 	ctl_regroup(svc, now);
 	ctl_leave(svc, now);
 	ctl_maintain(svc, now);

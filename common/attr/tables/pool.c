@@ -2,6 +2,7 @@
 #include "common/attr/settings.h"
 #include "common/map/replicas.h"
 #include "common/map/scrub.h"
+#include "common/map/sealing.h"
 
 #define KIB 1024
 #define RATE_MAX (UINT32_MAX * 1024ull)
@@ -128,6 +129,33 @@ static const struct ash_attr attrs[] = {
 	 .min = 1, .max = 1000, ASH_DEFAULT(10), .feature = ASH_GATE_SNAPSHOTS,
 	 .option = "overprovision", .stored = "overprovision", .patch = "pool_set.overprovision",
 	 .label = "Overprovision limit"},
+	{"compression", ASH_ATTR_CHOICE, "Compress cold data", .choices = "off|zstd", ASH_DEFAULT(0),
+	 .feature = ASH_GATE_SEALING, .option = "compression", .stored = "sealing.compression",
+	 .patch = "pool_set.sealing.compression", .label = "Compression"},
+	{"erasure_code", ASH_ATTR_TEXT, "Store cold data as K data and M parity shards, such as 4+2, or off",
+	 .flags = ASH_ATTR_NULLABLE | ASH_ATTR_STORED_BY_CODE, .feature = ASH_GATE_SEALING,
+	 .option = "erasure-code", .stored = "sealing.erasure_code",
+	 .patch = "pool_set.sealing.erasure_code", .label = "Erasure code"},
+	{"shards_per_fault_set", ASH_ATTR_NUMBER, "Most shards of a chunk in one fault set",
+	 .flags = ASH_ATTR_STORED_BY_CODE, .min = 1, .max = ASH_REPLICAS_MAX - 1, ASH_DEFAULT(1),
+	 .feature = ASH_GATE_SEALING, .option = "shards-per-fault-set",
+	 .stored = "sealing.shards_per_fault_set", .patch = "pool_set.sealing.shards_per_fault_set",
+	 .label = "Shards per fault set"},
+	{"cold_pool_id", ASH_ATTR_ID, "Another pool whose devices hold the cold data, or none",
+	 .flags = ASH_ATTR_NULLABLE, .refers = "pool", .feature = ASH_GATE_SEALING,
+	 .option = "cold-pool", .stored = "sealing.cold_pool", .patch = "pool_set.sealing.cold_pool",
+	 .label = "Cold pool"},
+	{"seal_after_seconds", ASH_ATTR_NUMBER, "Time without writes after which data is cold",
+	 ASH_UNIT_S, .min = 1, .max = 366 * DAY_S, ASH_DEFAULT(ASH_SEAL_AFTER_DEFAULT_S),
+	 .feature = ASH_GATE_SEALING, .option = "seal-after", .stored = "sealing.after_s",
+	 .patch = "pool_set.sealing.after_s", .label = "Seal after"},
+	{"seal_memory_bytes", ASH_ATTR_NUMBER, "Memory per SDS above which no more data is sealed",
+	 ASH_UNIT_BYTES, .min = 1 << 20, .max = 1ull << 40, ASH_DEFAULT(ASH_SEAL_MEMORY_DEFAULT_BYTES),
+	 .feature = ASH_GATE_SEALING, .option = "seal-memory", .stored = "sealing.memory_bytes",
+	 .patch = "pool_set.sealing.memory_bytes", .label = "Sealing memory"},
+	{"force", ASH_ATTR_BOOL, "Accept an erasure code that survives fewer failures than now",
+	 .flags = ASH_ATTR_WRITE_ONLY, .feature = ASH_GATE_SEALING, .option = "force",
+	 .patch = "pool_set.force", .label = "Accept weaker protection"},
 	{"rebuild", ASH_ATTR_OBJECT, "Throttling of rebuilds", .members = policy,
 	 ASH_DEFAULT(PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT),
 	 .stored = "rebuild", .patch = "pool_set.rebuild", .label = "Rebuild policy"},
@@ -154,6 +182,8 @@ static const struct ash_attr attrs[] = {
 	{ASH_FIGURE("spare_bytes", ASH_UNIT_BYTES, "capacity.spare", "Raw capacity kept as spare")},
 	{ASH_FIGURE("spare_spent_bytes", ASH_UNIT_BYTES, "capacity.spare_spent",
 		    "Spare that stands in for lost devices")},
+	{ASH_FIGURE("held_shard_bytes", ASH_UNIT_BYTES, "capacity.shards",
+		    "Raw capacity that shards take, also those of other pools")},
 	{ASH_FIGURE("usable_bytes", ASH_UNIT_BYTES, "capacity.usable", "Capacity for volume data")},
 	{ASH_FIGURE("provisioned_bytes", ASH_UNIT_BYTES, "capacity.provisioned",
 		    "Sum of the volumes' sizes")},
@@ -174,6 +204,9 @@ static const struct ash_attr attrs[] = {
 		    "PGs that await a new replica count or site")},
 	{"pg_goal", ASH_ATTR_NUMBER, "The number of PGs to which it is growing",
 	 .flags = ASH_ATTR_NULLABLE, .reported = "pg_goal"},
+	ASH_SEALING_FIGURES("off|on|unsealing"),
+	{"survives", ASH_ATTR_TEXT, "The failures that a pool with sealed data survives",
+	 .flags = ASH_ATTR_NULLABLE, .reported = "sealing.survives"},
 	{0},
 };
 /* clang-format on */

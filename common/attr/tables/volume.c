@@ -26,6 +26,9 @@ static const struct ash_attr attrs[] = {
 	 .flags = ASH_ATTR_NULLABLE, .max = ASH_SERIAL_MAX, .feature = ASH_GATE_SERIALS,
 	 .option = "serial", .stored = "serial", .patch = "volume_set.serial",
 	 .label = "Serial number"},
+	{"seal", ASH_ATTR_BOOL, "Let its pool seal the data that it reads", ASH_DEFAULT(true),
+	 .flags = ASH_ATTR_STORED_BY_CODE, .feature = ASH_GATE_SEALING, .option = "seal",
+	 .stored = "!no_seal", .patch = "volume_set.seal", .label = "Seal cold data"},
 	{"type", ASH_ATTR_CHOICE, "How it was made", .choices = "volume|snapshot|clone",
 	 .stored = "type"},
 	{"parent_id", ASH_ATTR_ID, "Its source, or that one's nearest remaining ancestor",
@@ -63,6 +66,7 @@ static const struct ash_attr attrs[] = {
 	{ASH_FIGURE("exclusive_bytes", ASH_UNIT_BYTES, "exclusive",
 		    "Data that no other volume shares")},
 	{ASH_FIGURE("shared_bytes", ASH_UNIT_BYTES, "shared", "Data that other volumes share")},
+	ASH_SEALING_FIGURES("off|on|unsealing|requested|thick"),
 	{0},
 };
 /* clang-format on */

@@ -9,9 +9,9 @@ static const void *report(struct v1_call *c, const struct gw_object *o)
 
 static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 {
-	static const char *const usage[] = {"used_bytes", "reclaimable_bytes",
+	static const char *const usage[] = {"used_bytes",	    "reclaimable_bytes",
 					    "reserved_thick_bytes", "reserved_migration_bytes",
-					    "free_bytes"};
+					    "free_bytes",	    "held_shard_bytes"};
 	struct ash_thresholds t = ash_thresholds_of(gw_view_system(c->r->view)->pb, o->pb);
 	const Pb__PoolStatus *status = report(c, o);
 

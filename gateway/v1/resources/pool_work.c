@@ -51,10 +51,18 @@ static void add_work(const struct v1_call *c, uint64_t pool, const char *kind, s
 
 static void check_redundancy(const Pb__PoolStatus *status, struct ash_wait *w)
 {
+	ash_wait_shards(w, status->sealing);
 	if (status->failed_pgs)
 		ash_wait_pending(w, "%u PG%s unavailable", ASH_PLURAL(status->failed_pgs));
 	else if (status->degraded_pgs)
 		ash_wait_pending(w, "%u PG%s degraded", ASH_PLURAL(status->degraded_pgs));
+}
+
+static void add_reshaping(const struct v1_call *c, uint64_t pool, struct ash_wait *w)
+{
+	add_work(c, pool, "shard-move", w);
+	add_work(c, pool, "unseal", w);
+	add_work(c, pool, "rebalance", w);
 }
 
 static bool poll_rebuild(struct v1_call *c, uint64_t id, uint64_t goal, struct v1_progress *p)
@@ -70,18 +78,22 @@ static bool poll_rebalance(struct v1_call *c, uint64_t id, uint64_t goal, struct
 {
 	struct ash_wait w = {0};
 
-	add_work(c, id, "rebalance", &w);
+	add_reshaping(c, id, &w);
 	return find(c, id) ? v1_set_progress(c, p, &w, ash_error_ok()) : fail_deleted(p);
 }
 
 static bool is_rebuilding(const struct v1_call *c, const Pb__Pool *pool)
 {
-	return gw_sample_work(c->r->sample, pool->id, "rebuild")->pool;
+	return gw_sample_work(c->r->sample, pool->id, "rebuild")->pool ||
+	       gw_sample_work(c->r->sample, pool->id, "shard-repair")->pool;
 }
 
 static bool is_rebalancing(const struct v1_call *c, const Pb__Pool *pool)
 {
-	return gw_sample_work(c->r->sample, pool->id, "rebalance")->pool;
+	struct ash_wait w = {0};
+
+	add_reshaping(c, pool->id, &w);
+	return *w.pending;
 }
 
 static bool list_rebuilds(struct v1_call *c)
@@ -108,7 +120,7 @@ static bool poll_layout(struct v1_call *c, uint64_t id, uint64_t goal, struct v1
 
 	if (!pool)
 		return fail_deleted(p);
-	add_work(c, id, "rebalance", &w);
+	add_reshaping(c, id, &w);
 	add_work(c, id, "rebuild", &w);
 	if (status->maintenance_pgs)
 		ash_wait_pending(&w, "%u PG%s with a replica in maintenance",
@@ -140,10 +152,19 @@ const struct v1_operation v1_layout_change = {"layout-change", "pool", poll_layo
 
 bool v1_name_layout_change(struct v1_call *c)
 {
-	if (!c->object || !(v1_given(c, "replicas") || v1_given(c, "pgs") || v1_given(c, "sites") ||
-			    v1_given(c, "preferred_site")))
-		return true;
-	return v1_started(c, &v1_layout_change, c->object->id, 0);
+	static const char *const names[] = {"replicas",
+					    "pgs",
+					    "sites",
+					    "preferred_site",
+					    "compression",
+					    "erasure_code",
+					    "shards_per_fault_set",
+					    "cold_pool_id"};
+
+	for (size_t i = 0; c->object && i < sizeof(names) / sizeof(names[0]); i++)
+		if (v1_given(c, names[i]))
+			return v1_started(c, &v1_layout_change, c->object->id, 0);
+	return true;
 }
 
 /* ---------------------------------------------------------------- scrub */

@@ -14,6 +14,10 @@ static const struct ash_attr status_attrs[] = {
 	{"pgs", ASH_ATTR_NUMBER, "Placement groups of all pools", .stored = "pgs"},
 	{"degraded_pgs", ASH_ATTR_NUMBER, "PGs that lack a replica after a failure", .stored = "degraded_pgs"},
 	{"failed_pgs", ASH_ATTR_NUMBER, "PGs that are unavailable", .stored = "failed_pgs"},
+	{"degraded_chunks", ASH_ATTR_NUMBER, "Readable sealed chunks that lack a shard", ASH_DEFAULT(0),
+	 .stored = "sealing.degraded_chunks"},
+	{"unavailable_chunks", ASH_ATTR_NUMBER, "Sealed chunks that wait for a device", ASH_DEFAULT(0),
+	 .stored = "sealing.unavailable_chunks"},
 	{"raw_bytes", ASH_ATTR_NUMBER, "Capacity of all devices", ASH_UNIT_BYTES, .stored = "capacity.raw"},
 	{"usable_bytes", ASH_ATTR_NUMBER, "Capacity for data, without its replicas and the spare", ASH_UNIT_BYTES,
 	 .stored = "capacity.usable"},
@@ -43,6 +47,7 @@ static bool load_status(struct v1_call *c, struct gw_table *table)
 	totals.degraded_pgs = status->degraded_pgs;
 	totals.failed_pgs = status->failed_pgs;
 	totals.capacity = status->capacity;
+	totals.sealing = status->sealing;
 	v1_insert(table, gw_view_system(c->r->view)->id, &totals);
 	return true;
 }

@@ -14,7 +14,7 @@ extern const struct v1_operation v1_device_addition, v1_device_removal, v1_sds_r
 	v1_fault_set_clearing, v1_sds_maintenance_entry, v1_sds_maintenance_exit,
 	v1_fault_set_maintenance_entry, v1_fault_set_maintenance_exit, v1_cache_change,
 	v1_cache_removal, v1_rebuild, v1_rebalance, v1_layout_change, v1_scrub_round, v1_mdm_change,
-	v1_shutdown, v1_wait_healthy, v1_wait_rebalanced;
+	v1_shutdown, v1_seal, v1_wait_healthy, v1_wait_rebalanced;
 
 /* cache.c. Null unless @stats, which may be NULL, are known. */
 json_t *v1_cache_statistics(const Pb__CacheStats *stats);
@@ -38,6 +38,9 @@ bool v1_test_network(struct v1_call *c);
 /* pool_work.c. Hooks of the pool's patch and scrub action. */
 bool v1_name_layout_change(struct v1_call *c);
 bool v1_name_scrub(struct v1_call *c);
+
+/* sealing.c. Hook of the volume's action. */
+bool v1_name_seal(struct v1_call *c);
 
 /* sds_address.c */
 /* Reads the input "address". Its port is @default_port, which may be 0, unless it has one. */

@@ -68,7 +68,8 @@ static bool name_shutdown(struct v1_call *c, Pb__Request *req)
 
 /* clang-format off */
 static const struct ash_attr work[] = {
-	{"kind", ASH_ATTR_TEXT, "rebuild, rebalance, removal, migration or maintenance",
+	{"kind", ASH_ATTR_TEXT,
+	 "rebuild, rebalance, removal, migration, maintenance, shard-repair, shard-move or unseal",
 	 .stored = "kind"},
 	{"pool_id", ASH_ATTR_ID, "The pool", .flags = ASH_ATTR_NULLABLE, .refers = "pool",
 	 .stored = "pool"},
@@ -80,6 +81,7 @@ static const struct ash_attr work[] = {
 	 .stored = "waiting"},
 	{"primaries_left", ASH_ATTR_NUMBER, "Pending handovers of primaries",
 	 .stored = "primaries_left"},
+	{"chunks_left", ASH_ATTR_NUMBER, "Sealed chunks that are not complete", .stored = "chunks_left"},
 	{"done_bytes", ASH_ATTR_NUMBER, "An estimate", ASH_UNIT_BYTES, .stored = "bytes_done"},
 	{"left_bytes", ASH_ATTR_NUMBER, "An estimate; null if there is none", ASH_UNIT_BYTES,
 	 ASH_ATTR_NULLABLE, .stored = "bytes_left"},

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/real_name.h"
+#include "gateway/v1/resources/storage.h"
 #include "gateway/v1/v1.h"
 
 #define DURATION_MAX_S (3650 * 86400ull)
@@ -235,6 +236,8 @@ static const struct v1_action actions[] = {
 	{"cancel-migration", "Move the data back to the source pool", NULL,
 	 "migrate.volume=$id migrate.action=MIGRATE_CANCEL", ASH_GATE_LAYOUT,
 	 .finish = name_migration, .id = "cancelVolumeMigration"},
+	{"seal", "Seal its data now, whatever its age", NULL,
+	 "volume_set.volume=$id volume_set.seal_now=1", ASH_GATE_SEALING, .finish = v1_name_seal},
 	{0},
 };
 /* clang-format on */

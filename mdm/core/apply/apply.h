@@ -132,6 +132,8 @@ void mdm_apply_spend_spare(struct mdm_state *st, int kind, uint64_t id, const ui
 			   size_t count);
 
 /* Parts of removal, one per family. */
+/* Something has to move away first: the command only begins the removal. */
+bool mdm_remove_drains(const struct mdm_state *st, const Pb__CmdRemove *c);
 /* Copies would be lost or have to move: it cannot go at once. */
 bool mdm_device_holds(const struct mdm_state *st, const Pb__Device *dev, const Pb__CmdRemove *c);
 /* Groups of which nobody else has all the data. */

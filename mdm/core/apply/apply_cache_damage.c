@@ -4,6 +4,7 @@
 #include "common/base/plural.h"
 #include "common/map/media.h"
 #include "mdm/core/apply/caches.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/state/gate.h"
 
@@ -65,6 +66,7 @@ void mdm_cache_apply_abandon(struct mdm_state *st, const Pb__CmdCacheSet *c)
 		if (dev->cache->abandon == dev->incarnation)
 			continue;
 		dev->cache->abandon = dev->incarnation;
+		mdm_device_recheck(st, dev);
 		mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "CACHE_ABANDONED", PB__KIND__KIND_DEVICE,
 			  dev->name,

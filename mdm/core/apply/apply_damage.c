@@ -5,6 +5,7 @@
  * marked.
  */
 #include "common/base/plural.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/state/tables.h"
 
@@ -91,6 +92,7 @@ void mdm_note_loss(struct mdm_state *st, uint64_t pool)
 	const char *name = mdm_name(st, PB__KIND__KIND_POOL, pool);
 	uint32_t snapshots;
 
+	mdm_pool_recheck(st, pool);
 	if (!mdm_has_verification(st))
 		return;
 	for (size_t i = 0; i < r->n_groups; i++)

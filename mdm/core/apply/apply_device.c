@@ -309,6 +309,8 @@ static void opened_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		dev->cold_incarnation = c->incarnation;
 	if (reopened)
 		dev->label_seq = 0;
+	if (dev->recheck) /* its shards could not be verified while it was closed */
+		dev->recheck = st->making;
 	dev->rollback_accepted = false;
 	dev->relocated = false;
 	dev->incarnation = c->incarnation;
@@ -480,7 +482,10 @@ static bool goes_at_once(const Pb__Device *dev, const Pb__CmdRemove *c)
 
 bool mdm_device_holds(const struct mdm_state *st, const Pb__Device *dev, const Pb__CmdRemove *c)
 {
-	return goes_at_once(dev, c) ? mdm_device_needed(st, dev) > 0 : has_copies(st, dev);
+	if (goes_at_once(dev, c))
+		return mdm_device_needed(st, dev) > 0;
+	/* Only the leader knows when the last shard has left. */
+	return has_copies(st, dev) || (!c->emptied && mdm_device_holds_shards(st, dev));
 }
 
 struct ash_error mdm_check_remove_device(const struct mdm_state *st, const Pb__CmdRemove *c)

@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/regroup.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/vtree.h"
 
 static struct ash_error domain_check(const struct mdm_state *st, const void *body)
@@ -149,8 +150,10 @@ static bool still_leaves(const struct mdm_state *st, const Pb__CmdRemove *c)
 
 static struct ash_error check_remove_pool(const struct mdm_state *st, uint64_t pool)
 {
-	struct ash_error err = check_unused(st, PB__KIND__KIND_POOL, pool);
+	struct ash_error err = mdm_check_not_cold_pool(st, pool);
 
+	if (!ash_failed(&err))
+		err = check_unused(st, PB__KIND__KIND_POOL, pool);
 	return ash_failed(&err) ? err : mdm_check_no_migration_into(st, pool);
 }
 
@@ -199,10 +202,17 @@ static void remove_pool(struct mdm_state *st, const Pb__Pool *pool)
 	uint64_t id = pool->id;
 
 	for (size_t i = t->count; i-- > 0;) {
-		const Pb__Tombstone *stone = t->obj[i];
+		Pb__Tombstone *stone = t->obj[i];
 
-		if (stone->pool == id)
+		if (stone->pool != id)
+			continue;
+		if (!pool->sealing || !stone->n_pending_devices) {
 			mdm_remove(st, PB__KIND__KIND_TOMBSTONE, stone->node);
+			continue;
+		}
+		/* Nothing else frees the shards that other pools still hold. */
+		stone->pool = mdm_device(st, stone->pending_devices[0])->pool;
+		mdm_touch(st, PB__KIND__KIND_TOMBSTONE, stone);
 	}
 	mdm_rows_remove(st, id);
 	mdm_touch(st, PB__KIND__KIND_DOMAIN, domain); /* keeps the place version from falling */
@@ -245,8 +255,7 @@ static void remove_sds(struct mdm_state *st, uint64_t sds, const Pb__CmdRemove *
 	mdm_reactors_release_ports(st);
 }
 
-/* Something has to move away first. */
-static bool has_to_leave(const struct mdm_state *st, const Pb__CmdRemove *c)
+bool mdm_remove_drains(const struct mdm_state *st, const Pb__CmdRemove *c)
 {
 	if (c->force)
 		return false;
@@ -266,10 +275,11 @@ static void remove_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	res->id = c->id;
 	if (c->kind == PB__KIND__KIND_DEVICE || c->kind == PB__KIND__KIND_SDS)
 		mdm_apply_spend_spare(st, (int)c->kind, c->id, c->spend_spare, c->n_spend_spare);
-	if (has_to_leave(st, c)) {
+	if (mdm_remove_drains(st, c)) {
 		mdm_apply_leave(st, (int)c->kind, c->id, true);
 		return;
 	}
+	mdm_note_shard_loss(st, c);
 	switch (c->kind) {
 	case PB__KIND__KIND_DEVICE:
 		remove_device(st, obj, c);

@@ -23,6 +23,8 @@ void mdm_layer_ensure(struct mdm_state *st, Pb__Volume *vol)
 	root.placement = vol->placement;
 	root.size = vol->size;
 	root.thick = !vol->thin;
+	root.no_seal = vol->no_seal;
+	root.seal_request = vol->seal_request;
 	mdm_add(st, PB__KIND__KIND_LAYER, ash_pb_clone(&root));
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 }
@@ -48,6 +50,9 @@ struct node {
 	uint64_t size;
 	struct node *root; /* has the @size of the vtree's largest volume */
 	Pb__Volume *thick; /* references it */
+	/* Of the volumes that read it. */
+	bool no_seal;
+	uint64_t seal_request;
 };
 
 struct tree {
@@ -75,6 +80,15 @@ static void reference(const struct tree *t, uint64_t id)
 		n->references++;
 }
 
+static void add_sealing(struct node *n, bool no_seal, uint64_t request)
+{
+	if (!n)
+		return;
+	n->no_seal |= no_seal;
+	if (request > n->seal_request)
+		n->seal_request = request;
+}
+
 static void find_references(const struct mdm_state *st, struct tree *t)
 {
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
@@ -84,6 +98,8 @@ static void find_references(const struct mdm_state *st, struct tree *t)
 			continue;
 		n->references++;
 		reference(t, vol->next_layer);
+		add_sealing(n, vol->no_seal, vol->seal_request);
+		add_sealing(find_node(t, vol->next_layer), vol->no_seal, 0);
 		if (!vol->thin)
 			n->thick = vol;
 		if (vol->size > n->root->size)
@@ -137,8 +153,11 @@ static void update_layer(struct mdm_state *st, const struct tree *t, Pb__Layer *
 	if (into && !hidden)
 		since = into == layer->merge_into ? layer->merge_since : st->making;
 	if (into == layer->merge_into && since == layer->merge_since && layer->size >= size &&
-	    !(hidden && layer->frozen) && fork == layer->fork)
+	    !(hidden && layer->frozen) && fork == layer->fork && n->no_seal == !!layer->no_seal &&
+	    n->seal_request == layer->seal_request)
 		return;
+	layer->no_seal = n->no_seal;
+	layer->seal_request = n->seal_request;
 	layer->fork = fork;
 	layer->merge_into = into;
 	layer->merge_since = since;
@@ -190,6 +209,7 @@ void mdm_vtrees_settle(struct mdm_state *st, struct ash_htab *vtrees)
 			drop_layer(st, layer);
 		else if (parent)
 			parent->children++;
+		add_sealing(parent, t.node[i].no_seal, t.node[i].seal_request);
 	}
 	for (size_t i = 0; i < t.count; i++) {
 		if (t.count < room)

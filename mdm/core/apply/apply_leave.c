@@ -13,6 +13,7 @@
 #include "common/base/size.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/regroup.h"
+#include "mdm/core/apply/sealing.h"
 
 /* ---------------------------------------------------------------- what would be left */
 
@@ -82,7 +83,9 @@ struct ash_error mdm_check_leave(const struct mdm_state *st, int kind, uint64_t 
 		if (concerned && pool->had_volume && !ash_failed(&err))
 			err = mdm_check_rest(st, pool, kind, id);
 	}
-	return err;
+	return ash_failed(&err) ? err
+				: mdm_check_seal_change(
+					  st, (struct mdm_seal_change){.kind = kind, .id = id});
 }
 
 /* ---------------------------------------------------------------- leaving, and staying after all

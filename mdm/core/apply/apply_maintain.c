@@ -8,6 +8,7 @@
 
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/sealing.h"
 
 static bool in_scope(const Pb__Sds *sds, int kind, uint64_t id)
 {
@@ -116,6 +117,9 @@ static struct ash_error enter_check(const struct mdm_state *st, const Pb__CmdMai
 			: ash_pool_replicas(pool) == ASH_REPLICAS_DEFAULT ? "third fault unit"
 									  : "fourth fault unit",
 			noun, name);
+	if (c->mode == PB__MAINTENANCE__MAINTENANCE_PROTECTED)
+		return mdm_check_seal_change(
+			st, (struct mdm_seal_change){.kind = (int)c->kind, .id = c->id});
 	return ash_error_ok();
 }
 

@@ -3,6 +3,7 @@
 #include "common/base/clean.h"
 #include "common/map/replicas.h"
 #include "mdm/core/apply/regroup.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/targets.h"
 
@@ -60,6 +61,7 @@ void mdm_tables_follow_goals(struct mdm_state *st)
 		table->replicas = model->replicas;
 		table->rebuild_grace_ms = goal->rebuild_grace_ms;
 		copy_sites(table, goal);
+		mdm_table_follow_sealing(st, table, goal);
 		mdm_touch(st, PB__KIND__KIND_POOL, table);
 	}
 }

@@ -9,6 +9,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/regroup.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/state/gate.h"
 
 /* Every member repeats the checks in this file, so their limits are frozen. The leader also checks
@@ -178,6 +179,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		err = check_budget(pool, c->budget);
 	if (!ash_failed(&err))
 		err = mdm_check_pool_growth(st, c);
+	if (!ash_failed(&err))
+		err = mdm_check_pool_sealing(st, c);
 	if (ash_failed(&err) || !c->has_zero_padding || c->zero_padding == pool->zero_padding)
 		return err;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
@@ -205,6 +208,7 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		pool->pg_goal = c->pg_count > pool->pg_count ? c->pg_count : 0;
 	mdm_apply_layout(st, pool, c->layout);
 	mdm_pool_media_stored(st, c->media);
+	mdm_apply_pool_sealing(st, pool, c);
 	mdm_tables_follow_goals(st);
 	mdm_touch(st, PB__KIND__KIND_POOL, pool);
 }

@@ -8,12 +8,13 @@
 
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/tables.h"
 
-/* @kind and @id, a device or an SDS, are to become part of fault unit @unit. */
+/* @kind and @id, a device or an SDS, are to become part of @sds in fault unit @unit. */
 static struct ash_error check_capacity(const struct mdm_state *st, int kind, uint64_t id,
-				       uint64_t unit)
+				       uint64_t sds, uint64_t unit)
 {
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		struct mdm_capacity now, then;
@@ -32,7 +33,7 @@ static struct ash_error check_capacity(const struct mdm_state *st, int kind, uin
 					? "fewer fault units than replicas"
 					: "too little mirrored capacity for its thick volumes");
 	}
-	return ash_error_ok();
+	return mdm_check_seal_change(st, (struct mdm_seal_change){kind, id, sds, unit});
 }
 
 /* ---------------------------------------------------------------- reinstall */
@@ -143,7 +144,7 @@ static struct ash_error fault_set_check(const struct mdm_state *st, const void *
 			"fault_set",
 			"fault set \"%s\" and SDS \"%s\" are in different protection domains",
 			to->name, sds->name);
-	err = check_capacity(st, PB__KIND__KIND_SDS, sds->id, to->id);
+	err = check_capacity(st, PB__KIND__KIND_SDS, sds->id, sds->id, to->id);
 	return ash_failed(&err) ? err : check_conflicts(st, sds, to);
 }
 
@@ -210,7 +211,7 @@ static struct ash_error check_target(const struct mdm_state *st, const Pb__Devic
 				path, to->name, other->name);
 	if (mdm_device_needed(st, dev))
 		return ash_error_ok(); /* unmirrored data is better than none */
-	return check_capacity(st, PB__KIND__KIND_DEVICE, dev->id, mdm_unit_of_sds(to));
+	return check_capacity(st, PB__KIND__KIND_DEVICE, dev->id, to->id, mdm_unit_of_sds(to));
 }
 
 static struct ash_error move_check(const struct mdm_state *st, const void *body)

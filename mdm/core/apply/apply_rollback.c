@@ -2,6 +2,7 @@
 /* The replicated part of rollback detection (rollback.h). */
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/state/tables.h"
 
@@ -87,6 +88,7 @@ static void accept_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		mdm_note_loss(st, dev->pool);
 	res->id = dev->id;
 	dev->rollback_accepted = true;
+	mdm_device_recheck(st, dev);
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 	mdm_event(st, reverted ? PB__SEVERITY__SEV_CRITICAL : PB__SEVERITY__SEV_WARNING,
 		  "ROLLBACK_ACCEPTED", PB__KIND__KIND_DEVICE, dev->name,

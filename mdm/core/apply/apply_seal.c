@@ -5,9 +5,11 @@
 
 #include "common/base/clean.h"
 #include "common/map/sealing.h"
+#include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/tables.h"
 
 #define RECOVERY_SKIPS 256 /* the reports raise the count further if stubs name higher numbers */
 
@@ -44,6 +46,36 @@ void mdm_device_numbers_recover(struct mdm_state *st)
 	mdm_devices_number(st);
 }
 
+/* ---------------------------------------------------------------- losses */
+
+void mdm_device_recheck(struct mdm_state *st, Pb__Device *dev)
+{
+	if (!mdm_device_holds_shards(st, dev))
+		return;
+	dev->recheck = MAX(st->making, st->version); /* a restore calls this outside a command */
+	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
+}
+
+void mdm_pool_recheck(struct mdm_state *st, uint64_t pool)
+{
+	MDM_EACH_TABLE(st, pool, rows)
+		MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+			if (mdm_pool_has_holder(mdm_pool(st, rows->pool), dev->pool))
+				mdm_device_recheck(st, dev);
+}
+
+void mdm_note_shard_loss(struct mdm_state *st, const Pb__CmdRemove *c)
+{
+	const char *name = mdm_name(st, (int)c->kind, c->id);
+
+	for (size_t i = 0; i < c->n_lose_shards; i++)
+		mdm_event(st, PB__SEVERITY__SEV_CRITICAL, "DATA_GIVEN_UP", (int)c->kind, name,
+			  "%s \"%s\" was declared lost, although sealed chunks of storage pool "
+			  "\"%s\" may need its shards",
+			  mdm_kind_info((int)c->kind)->noun, name,
+			  mdm_name(st, PB__KIND__KIND_POOL, c->lose_shards[i]));
+}
+
 /* ---------------------------------------------------------------- steps */
 
 static struct ash_error step_check(const struct mdm_state *st, const void *body)
@@ -59,6 +91,43 @@ static struct ash_error step_check(const struct mdm_state *st, const void *body)
 	return ash_error_ok();
 }
 
+/* The stubs of a migration are not in the pool's reports, so its holders can only grow meanwhile.
+ */
+static void set_holders(struct mdm_state *st, Pb__Pool *pool, const Pb__CmdSealStep *c)
+{
+	if (pool->sealing && !pool->n_migrations && !mdm_migration_into(st, pool->id))
+		pool->sealing->n_holders = 0;
+	for (size_t i = 0; i < c->n_ids; i++)
+		mdm_pool_add_holder(pool, c->ids[i]);
+	if (mdm_pool_seals(pool))
+		mdm_pool_add_holder(pool, ash_pool_sealing(pool).shard_pool);
+	mdm_touch(st, PB__KIND__KIND_POOL, pool);
+	mdm_tables_follow_goals(st);
+	if (!mdm_sealing_in_use(pool))
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "POOL_UNSEALED", PB__KIND__KIND_POOL,
+			  pool->name, "storage pool \"%s\" has no sealed chunks left", pool->name);
+}
+
+static void end_requests(struct mdm_state *st, const Pb__CmdSealStep *c)
+{
+	struct ash_htab vtrees = {0};
+
+	for (size_t i = 0; i < c->n_ids; i++) {
+		Pb__Volume *vol = mdm_volume(st, c->ids[i]);
+
+		if (!vol || !vol->seal_request || vol->seal_request > c->as_of)
+			continue;
+		vol->seal_request = 0;
+		mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+		mdm_count(&vtrees, vol->vtree);
+		if (mdm_pool_seals(mdm_pool(st, MDM_PLACED_BY(vol))))
+			mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_SEALED",
+				  PB__KIND__KIND_VOLUME, vol->name, "volume \"%s\" was sealed",
+				  vol->name);
+	}
+	mdm_vtrees_settle(st, &vtrees);
+}
+
 static void step_device(struct mdm_state *st, Pb__SealStep step, Pb__Device *dev)
 {
 	if (step == PB__SEAL_STEP__SEAL_STEP_LOST || step == PB__SEAL_STEP__SEAL_STEP_FOUND)
@@ -70,20 +139,28 @@ static void step_device(struct mdm_state *st, Pb__SealStep step, Pb__Device *dev
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 }
 
-static void step_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+static void step_devices(struct mdm_state *st, const Pb__CmdSealStep *c)
 {
-	const Pb__CmdSealStep *c = body;
-
-	if (c->step == PB__SEAL_STEP__SEAL_STEP_NUMBERS) {
-		use_numbers_up_to(st, c->number);
-		return;
-	}
 	for (size_t i = 0; i < c->n_ids; i++) {
 		Pb__Device *dev = mdm_device(st, c->ids[i]);
 
 		if (dev && dev->version <= c->as_of)
 			step_device(st, c->step, dev);
 	}
+}
+
+static void step_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdSealStep *c = body;
+
+	if (c->step == PB__SEAL_STEP__SEAL_STEP_NUMBERS)
+		use_numbers_up_to(st, c->number);
+	else if (c->step == PB__SEAL_STEP__SEAL_STEP_HOLDERS)
+		set_holders(st, mdm_pool(st, c->pool), c);
+	else if (c->step == PB__SEAL_STEP__SEAL_STEP_REQUESTS_DONE)
+		end_requests(st, c);
+	else
+		step_devices(st, c);
 }
 
 const struct mdm_verb mdm_verb_seal_step = {step_check, step_apply};

@@ -9,6 +9,7 @@
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
@@ -178,6 +179,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		err = mdm_check_publish(st, vol);
 	if (!ash_failed(&err) && *c->serial)
 		err = mdm_serial_check(st, c->serial);
+	if (!ash_failed(&err))
+		err = mdm_check_volume_sealing(st, c);
 	if (ash_failed(&err) || !c->size || c->size == vol->size)
 		return err;
 	err = check_size(vol->name, c->size);
@@ -212,6 +215,7 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		vol->owner = 0;
 	if (c->size)
 		vol->size = c->size;
+	mdm_apply_volume_sealing(st, vol, c);
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 	mdm_vtree_settle(st, vol->vtree);
 }
@@ -220,10 +224,12 @@ const struct mdm_verb mdm_verb_volume_set = {set_check, set_apply};
 
 /* ---------------------------------------------------------------- removal */
 
-/* Every device of the pool may hold data of the node, those that are away too. */
+/* Every device of the pool may hold data of the node, those that are away too. Its shards may be
+ * in any pool that was ever a cold pool of it. */
 void mdm_add_tombstone(struct mdm_state *st, uint64_t pool, uint64_t node, bool migrated)
 {
 	uint64_t domain = mdm_pool(st, pool)->domain;
+	bool anywhere = migrated || mdm_pool(st, pool)->sealing;
 	Pb__Tombstone *stone = ash_xcalloc(1, sizeof(*stone));
 
 	pb__tombstone__init(stone);
@@ -234,7 +240,7 @@ void mdm_add_tombstone(struct mdm_state *st, uint64_t pool, uint64_t node, bool 
 		ash_xcalloc(st->table[PB__KIND__KIND_DEVICE].count + 1, sizeof(uint64_t));
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if ((dev->pool == pool ||
-		     (migrated && mdm_pool(st, dev->pool)->domain == domain)) &&
+		     (anywhere && mdm_pool(st, dev->pool)->domain == domain)) &&
 		    dev->state != PB__DEVICE_STATE__DEVICE_ADDING)
 			stone->pending_devices[stone->n_pending_devices++] = dev->id;
 	mdm_add(st, PB__KIND__KIND_TOMBSTONE, stone);

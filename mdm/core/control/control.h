@@ -156,7 +156,7 @@ uint64_t progress_rate(const struct svc_work *w); /* bytes per second, over the 
 uint64_t progress_seconds(struct mdm_service *svc, const struct svc_work *w, uint64_t bytes_left);
 void progress_tell(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q);
 
-/* Net bytes in use in a pool by the devices' reports: half of what is allocated. */
+/* Bytes of one replica in a pool, by the devices' reports. Shards do not count. */
 uint64_t ctl_pool_used(struct mdm_service *svc, uint64_t pool, bool *ret_known);
 
 #endif

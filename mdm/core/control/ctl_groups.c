@@ -71,7 +71,7 @@ static uint32_t naming(const struct svc_dev *d)
 static void note_leaving(struct svc_dev *d, bool leaving)
 {
 	uint32_t groups = leaving ? naming(d) : 0;
-	uint64_t bytes = leaving ? d->stats.used : 0;
+	uint64_t bytes = leaving ? svc_mirrored_bytes(&d->stats) : 0;
 
 	d->had_groups = leaving && d->had_groups > groups ? d->had_groups : groups;
 	d->had_bytes = leaving && d->had_bytes > bytes ? d->had_bytes : bytes;

@@ -2,6 +2,7 @@
 /* Space by layer, from the SDSs' reports: staged, exclusive and shared use. */
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/replication.h"
@@ -104,6 +105,7 @@ static void collect(struct tally *t)
 static void count_layer(struct tally *t, struct use *u)
 {
 	Pb__CapacityUse *cap = pool_capacity(t, u->layer->pool);
+	struct seal_counts sealed = {0};
 	uint64_t kept = u->bytes;
 
 	if (u->parent) {
@@ -117,11 +119,12 @@ static void count_layer(struct tally *t, struct use *u)
 		cap->reclaimable += u->bytes - kept;
 		u->bytes = u->parent->bytes + kept;
 	}
+	seal_counts_add_node(t->svc, &sealed, u->layer->id);
 	if (u->readers > 1) {
-		u->shared += kept;
+		u->shared += kept + sealed.sealed_bytes;
 		cap->shared += kept;
 	} else if (u->readers) {
-		u->exclusive += kept;
+		u->exclusive += kept + sealed.sealed_bytes;
 	} else {
 		cap->reclaimable += kept;
 	}
@@ -129,8 +132,11 @@ static void count_layer(struct tally *t, struct use *u)
 
 static void report_volume(const struct tally *t, Pb__VolumeUse *v)
 {
-	const struct use *u = ash_htab_get(&t->by_layer, mdm_volume(t->svc->st, v->volume)->layer);
+	const Pb__Volume *vol = mdm_volume(t->svc->st, v->volume);
+	const struct use *u = ash_htab_get(&t->by_layer, vol->layer);
 
+	if (!u)
+		v->allocated += seal_counts_of(t->svc, vol).sealed_bytes;
 	v->exclusive = v->reclaimable = u ? u->exclusive : v->allocated;
 	if (!u)
 		return;

@@ -7,6 +7,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/state/tables.h"
 
 /* Who serves the group, or did so last and may just be restarting; 0 = nobody ever did. */
@@ -60,7 +61,7 @@ bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev)
 	       thick_exceeds_rest(svc, mdm_pool(svc->st, dev->pool));
 }
 
-static bool can_go(struct mdm_service *svc, const Pb__Device *dev)
+static bool has_no_replicas(struct mdm_service *svc, const Pb__Device *dev)
 {
 	if (!mdm_pool(svc->st, dev->pool)->had_volume)
 		return true;
@@ -68,6 +69,14 @@ static bool can_go(struct mdm_service *svc, const Pb__Device *dev)
 		return !mdm_device_needed(svc->st, dev);
 	return !groups_naming(svc, dev->id) && !may_be_needed(svc->st, dev) &&
 	       !leave_held_up(svc, dev);
+}
+
+static bool can_go(struct mdm_service *svc, const Pb__Device *dev)
+{
+	if (!seal_shards_left(svc, dev))
+		return has_no_replicas(svc, dev);
+	svc->left_version = UINT64_MAX; /* shards leave without a change of the map */
+	return false;
 }
 
 static void on_removed(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
@@ -128,7 +137,7 @@ void ctl_leave(struct mdm_service *svc, uint64_t now)
 
 struct going {
 	uint32_t copies, gone;
-	uint64_t bytes, gone_bytes, rate;
+	uint64_t bytes, gone_bytes, rate, shards;
 };
 
 /* By the groups: the server frees what has moved away, and tells so, only some time later. */
@@ -139,6 +148,7 @@ static void add_device(struct mdm_service *svc, const Pb__Device *dev, struct go
 	uint32_t copies = groups_naming(svc, dev->id);
 	uint64_t bytes = d->had_groups ? d->had_bytes / d->had_groups * copies : 0;
 
+	g->shards += seal_shards_left(svc, dev);
 	g->copies += copies;
 	g->gone += d->had_groups - copies;
 	g->bytes += bytes;
@@ -158,6 +168,7 @@ static void tell(Pb__QueryReply *q, const char *what, const char *name, const st
 	mdm_set_string(&out->object, object);
 	out->groups_left = g->copies;
 	out->groups_done = g->gone;
+	out->chunks_left = g->shards;
 	out->bytes_left = g->bytes;
 	out->bytes_done = g->gone_bytes;
 	out->bytes_per_s = g->rate;

@@ -10,6 +10,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/control/sealing.h"
 
 bool maintain_protects(const struct mdm_state *st, uint64_t device)
 {
@@ -214,10 +215,13 @@ void maintain_tell(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		const struct svc_work *w = upkeep(svc, sds);
+		uint64_t shards = mdm_sds_is_away(sds)
+					  ? seal_shards_to_protect(svc, PB__KIND__KIND_SDS, sds->id)
+					  : 0;
 		Pb__Work *out;
 		char object[100];
 
-		if (!w->left)
+		if (!w->left && !shards)
 			continue;
 		out = ash_xcalloc(1, sizeof(*out));
 		snprintf(object, sizeof(object), "sds:%s", sds->name);
@@ -227,7 +231,9 @@ void maintain_tell(struct mdm_service *svc, Pb__QueryReply *q)
 		out->groups_left = w->left;
 		out->groups_done = w->done;
 		out->seconds_left = progress_seconds(svc, w, 0);
-		tell_bytes(svc, sds, w, out);
+		out->chunks_left = shards;
+		if (w->left)
+			tell_bytes(svc, sds, w, out);
 		q->work = mdm_list_grow(q->work, q->n_work);
 		q->work[q->n_work++] = out;
 	}

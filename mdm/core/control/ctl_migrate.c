@@ -5,6 +5,7 @@
 #include "common/map/replicas.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/regroup.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/vtree.h"
 
@@ -172,6 +173,9 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 		why = stall_reason(svc, table, s.volume, count_progress(svc, table, &s));
 	else if (svc_serves(svc))
 		why = regroup_migration_blocker(svc, source, m);
+	if (table && !s.pgs_left && mdm_sealing_in_use(table) &&
+	    seal_check_arrived(svc, table).code)
+		why = seal_check_arrived(svc, table);
 	if (m->paused)
 		s.bytes_per_s = s.seconds_left = 0;
 	else if (ash_failed(&why))

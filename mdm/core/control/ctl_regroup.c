@@ -3,6 +3,7 @@
 #include "common/base/gate.h"
 #include "common/map/replicas.h"
 #include "mdm/core/control/regroup.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/state/gate.h"
 
 #define CLIENTS_MS 3000	   /* until a new leader has heard from the running clients */
@@ -115,6 +116,11 @@ static struct ash_error blocker(struct mdm_service *svc, Pb__CmdLayoutStep *c)
 
 	if (!ash_failed(&state))
 		state = check_rebuild(svc, c);
+	if (!ash_failed(&state) &&
+	    (c->step == PB__LAYOUT_STEP__LAYOUT_FOLD || c->step == PB__LAYOUT_STEP__LAYOUT_SHRINK))
+		state = seal_check_arrived(
+			svc, mdm_pool(svc->st,
+				      mdm_migration(mdm_pool(svc->st, c->pool), c->vtree)->table));
 	return sessions.code == ASH_E_IN_USE || !ash_failed(&state) ? sessions : state;
 }
 

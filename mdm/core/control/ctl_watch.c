@@ -27,7 +27,7 @@ uint64_t ctl_pool_used(struct mdm_service *svc, uint64_t pool, bool *ret_known)
 		if (dev->pool != pool || !d || !d->reported)
 			continue;
 		*ret_known = true;
-		used += (uint64_t)(groups_weight(svc, dev) * (double)d->stats.used);
+		used += (uint64_t)(groups_weight(svc, dev) * (double)svc_mirrored_bytes(&d->stats));
 	}
 	return *ret_known ? used / ash_pool_replicas(mdm_pool(svc->st, pool)) : 0;
 }

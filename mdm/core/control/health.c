@@ -26,6 +26,7 @@
 #include "common/attr/settings.h"
 #include "common/base/clean.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/tables.h"
@@ -456,7 +457,7 @@ static const char *why_not(struct look *l, const struct sample *x, bool slow)
 		       "`ashlar scrub start --help`) or is on an unresponsive SDS";
 	if (slow && !all_up(l, x->h->by_server ? id : 0))
 		return "another device of the pool is already missing";
-	return NULL;
+	return seal_eviction_blocker(l->svc, kind, id);
 }
 
 /* An upper bound of the recent errors that are timeouts. */

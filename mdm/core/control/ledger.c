@@ -7,8 +7,11 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/state/sealing.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
+
+#define SEALING_PCT 5 /* that the SDSs keep for overwrites of sealed chunks */
 
 /* ---------------------------------------------------------------- capacity */
 
@@ -117,6 +120,8 @@ struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool
 		l.configured = capacity_up_to(&v, DEVICE_GONE);
 		spend_spare(&v, &l);
 	}
+	if (mdm_pool_seals(pool))
+		l.capacity -= MIN(l.capacity, l.present.data / 100 * SEALING_PCT);
 	return l;
 }
 
@@ -182,14 +187,20 @@ static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
 	}
 }
 
+uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
+{
+	return ctl_pool_used(svc, pool->id, ret_known) +
+	       ledger_shards(svc, pool) / ash_pool_replicas(pool);
+}
+
 struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	struct ledger_account a = {.limits = ledger_limits(svc, pool, NULL)};
 	uint64_t pending = ledger_pending(svc, pool);
 
-	a.used = ctl_pool_used(svc, pool->id, &a.known);
+	a.used = ledger_used(svc, pool, &a.known);
 	a.thick = a.unwritten = unwritten(svc, pool) + pending;
-	a.migrations = departed(svc, pool, pending);
+	a.migrations = departed(svc, pool, pending) + ledger_conversions(svc, pool);
 	charge_migrations(svc, pool, &a);
 	a.taken = a.used + a.thick + a.migrations;
 	a.free = a.limits.capacity - MIN(a.taken, a.limits.capacity);

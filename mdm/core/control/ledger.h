@@ -32,9 +32,9 @@ struct ledger_limits {
 
 struct ledger_account {
 	struct ledger_limits limits;
-	uint64_t used;	     /* counted as if no PG lacked a replica */
+	uint64_t used;	     /* counted as if no PG lacked a replica; with the shards */
 	uint64_t thick;	     /* unwritten, or to be reserved again by a snapshot in progress */
-	uint64_t migrations; /* to complete those into the pool, and to cancel those out of it */
+	uint64_t migrations; /* to complete or cancel them, and for ledger_conversions() */
 	uint64_t unwritten;  /* @thick, and the thick volumes' part of @migrations */
 	uint64_t taken, free;
 	bool known; /* some device has reported its usage */
@@ -44,6 +44,20 @@ struct ledger_account {
 struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool,
 				   const struct ledger_change *change);
 struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool);
+/* The same as the account's @used. */
+uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known);
+
+/* ---------------------------------------------------------------- ledger_sealed.c */
+
+/* Raw bytes of the shards that the devices of @pool hold, or must hold after a repair. */
+uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool);
+/* What @pool must still take of sealed chunks that are being unsealed or moved into it. */
+uint64_t ledger_conversions(struct mdm_service *svc, const Pb__Pool *pool);
+/* The pool or table whose sealed chunks @cmd unseals, recodes or migrates; NULL if none. */
+const Pb__Pool *ledger_converted_table(const struct mdm_state *st, const Pb__Command *cmd);
+/* What that adds to the use of @pool. */
+uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd,
+				 const Pb__Pool *pool);
 
 /* ---------------------------------------------------------------- ledger_vtrees.c */
 

@@ -10,6 +10,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/map/thresholds.h"
+#include "mdm/core/apply/sealing.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
@@ -173,6 +174,26 @@ static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *
 		room_advice(svc->st, pool->id));
 }
 
+/* A migration's claim includes its sealed chunks. */
+static struct ash_error admit_conversion(struct mdm_service *svc, const Pb__Command *cmd,
+					 const Pb__Pool *pool)
+{
+	uint64_t bytes = ledger_conversion_claim(svc, cmd, pool);
+	struct ledger_account a;
+
+	if (!bytes)
+		return ash_error_ok();
+	a = ledger_account(svc, pool);
+	if (bytes <= a.free)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_CAPACITY,
+		"the sealed data would need %s more in storage pool \"%s\", which has %s "
+		"free: %s are missing; %s",
+		beside(bytes, a.free).text, pool->name, beside(a.free, bytes).text,
+		rounded(bytes + a.taken - a.limits.capacity).text, room_advice(svc->st, pool->id));
+}
+
 /* ---------------------------------------------------------------- fill levels */
 
 /* With one fault unit left the capacity is 0, however empty the pool is. */
@@ -244,7 +265,7 @@ static struct ash_error admit_snapshot(struct mdm_service *svc, const Pb__CmdSna
 		return ash_error_make(ASH_E_STATE,
 				      "not all SDSs have reported their usage yet; try again");
 	capacity = ledger_limits(svc, pool, NULL).capacity;
-	used = ctl_pool_used(svc, pool->id, &known);
+	used = ledger_used(svc, pool, &known);
 	if (is_over(used, capacity, SNAPSHOT_PCT))
 		used -= MIN(used, freed_by_next_point(svc, c, pool->id));
 	if (!is_over(used, capacity, SNAPSHOT_PCT))
@@ -283,7 +304,7 @@ uint64_t ledger_receiving_room(struct mdm_service *svc, const Pb__ReplicationGro
 
 	if (ash_group_is_source(g) || !p->capacity || !receives_into(svc->st, g, pool))
 		return UINT64_MAX;
-	return limit - MIN(limit, ctl_pool_used(svc, pool, &known) + p->reserved);
+	return limit - MIN(limit, ledger_used(svc, mdm_pool(svc->st, pool), &known) + p->reserved);
 }
 
 struct ash_error ledger_admit_receiving(struct mdm_service *svc, const Pb__ReplicationGroup *g)
@@ -295,6 +316,11 @@ struct ash_error ledger_admit_receiving(struct mdm_service *svc, const Pb__Repli
 }
 
 /* ---------------------------------------------------------------- spare and layout */
+
+static bool has_data(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	return pool->had_volume || mdm_pool_holds_shards(st, pool->id);
+}
 
 static bool overflows(const struct ledger_account *now, const struct ledger_limits *then)
 {
@@ -314,7 +340,7 @@ static struct ash_error admit_pool_set(struct mdm_service *svc, const Pb__CmdPoo
 	struct ledger_limits limits;
 	struct ledger_account now;
 
-	if (c->pool != pool->id || !pool->had_volume || (!needs_more && !c->has_spare))
+	if (c->pool != pool->id || !has_data(svc->st, pool) || (!needs_more && !c->has_spare))
 		return ash_error_ok();
 	if (c->has_spare) {
 		then.spare_pct = c->spare_pct;
@@ -353,7 +379,7 @@ static bool is_affected(const struct mdm_state *st, const Pb__Pool *pool,
 {
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id && mdm_belongs(st, dev, c->kind, c->id))
-			return pool->had_volume;
+			return has_data(st, pool);
 	return false;
 }
 
@@ -528,7 +554,11 @@ static struct ash_error admit_in(struct mdm_service *svc, const Pb__Command *cmd
 
 	switch (cmd->c_case) {
 	case PB__COMMAND__C_POOL_SET:
-		return admit_pool_set(svc, cmd->pool_set, pool);
+		err = admit_pool_set(svc, cmd->pool_set, pool);
+		return ash_failed(&err) ? err : admit_conversion(svc, cmd, pool);
+	case PB__COMMAND__C_VOLUME_SET:
+		err = admit_conversion(svc, cmd, pool);
+		return ash_failed(&err) ? err : admit_claim(svc, cmd, pool);
 	case PB__COMMAND__C_SDS_FAULT_SET:
 		return admit_move(svc,
 				  (struct ledger_change){.kind = PB__KIND__KIND_SDS,

@@ -96,17 +96,20 @@ static struct ledger_claim of_undelete(struct mdm_service *svc, const Pb__CmdUnd
 }
 
 /* A start, or the reversal of a cancellation, which had released the target's reservation. */
-static struct ledger_claim of_migration(struct mdm_service *svc, const Pb__CmdMigrate *c,
+static struct ledger_claim of_migration(struct mdm_service *svc, const Pb__Command *cmd,
 					const Pb__Pool *pool)
 {
+	const Pb__CmdMigrate *c = cmd->migrate;
+	uint64_t sealed = ledger_conversion_claim(svc, cmd, pool);
 	const Pb__Volume *vol = mdm_volume(svc->st, c->volume);
 	const Pb__Migration *m = mdm_migration(mdm_pool(svc->st, vol->pool), vol->vtree);
 
-	if (c->action != PB__MIGRATE_ACTION__MIGRATE_START || c->pool != pool->id ||
-	    (m && !m->cancelled))
+	if (c->action != PB__MIGRATE_ACTION__MIGRATE_START || (m && !m->cancelled))
 		return nothing;
+	if (c->pool != pool->id) /* it may be the target's cold pool */
+		return sealed ? (struct ledger_claim){vol->name, sealed} : nothing;
 	return (struct ledger_claim){vol->name,
-				     ledger_allocated(svc, vol->vtree, vol->pool) +
+				     sealed + ledger_allocated(svc, vol->vtree, vol->pool) +
 					     (m ? 0 : ledger_unwritten(svc, vol->vtree))};
 }
 
@@ -160,7 +163,7 @@ struct ledger_claim ledger_claim(struct mdm_service *svc, const Pb__Command *cmd
 	case PB__COMMAND__C_UNDELETE:
 		return of_undelete(svc, cmd->undelete, pool);
 	case PB__COMMAND__C_MIGRATE:
-		return of_migration(svc, cmd->migrate, pool);
+		return of_migration(svc, cmd, pool);
 	case PB__COMMAND__C_SDR:
 		return of_offer(svc->st, cmd->sdr, pool);
 	default:
@@ -176,9 +179,10 @@ uint64_t ledger_freed(struct mdm_service *svc, const Pb__Pool *pool)
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = svc_dev(svc, dev->id);
 		uint64_t listed = d->listed_extents * ASH_CHUNK_BYTES;
+		uint64_t used = svc_mirrored_bytes(&d->stats);
 
-		if (dev->pool == pool->id && listed > d->stats.used)
-			bytes += groups_weight(svc, dev) * (double)(listed - d->stats.used);
+		if (dev->pool == pool->id && listed > used)
+			bytes += groups_weight(svc, dev) * (double)(listed - used);
 	}
 	return (uint64_t)bytes / ash_pool_replicas(pool);
 }

@@ -220,7 +220,8 @@ static bool all_reported(struct mdm_service *svc)
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = svc_dev(svc, dev->id);
 
-		if (mdm_device_usable(svc->st, dev) && d->stats.used && !d->node_count)
+		if (mdm_device_usable(svc->st, dev) && svc_mirrored_bytes(&d->stats) &&
+		    !d->node_count)
 			return false;
 	}
 	return room_known(svc);

@@ -122,6 +122,7 @@ void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply
 	c->spare_spent = a.limits.spare_spent;
 	c->usable = a.limits.capacity;
 	c->used = a.used;
+	c->shards = ledger_shards(svc, pool);
 	c->reserved_thick = a.thick;
 	c->reserved_migration = a.migrations;
 	c->free = a.free;

@@ -42,7 +42,7 @@ static void follow_report(struct ash_htab *sums, const struct svc_dev *d,
 void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceStats *from)
 {
 	/* The slow report has all nodes; without any a device in use sent the short one. */
-	if (!from->n_nodes && from->used)
+	if (!from->n_nodes && svc_mirrored_bytes(from))
 		return;
 	if (d->summed_in)
 		follow_report(&svc_pool(svc, d->summed_in)->extents, d, from);

@@ -226,6 +226,12 @@ struct svc_dev {
 	uint64_t had_bytes;
 };
 
+/* What the extents of its replicas take. */
+static inline uint64_t svc_mirrored_bytes(const Pb__DeviceStats *stats)
+{
+	return stats->used > stats->shard_bytes ? stats->used - stats->shard_bytes : 0;
+}
+
 enum { SVC_REBUILD, SVC_REBALANCE, SVC_WORKS };
 
 /* Where a pool's copies belong: first placement while it never had a volume, then rebuilding. */
@@ -356,6 +362,7 @@ struct mdm_service {
 	struct svc_snapshots *snapshots;     /* control/snapshots.h; NULL until needed */
 	struct svc_targets *targets;	     /* control/targets.h; NULL until needed */
 	struct svc_replication *replication; /* control/replication.h; NULL until needed */
+	struct svc_seal *seal;		     /* control/sealing.h; NULL until needed */
 	struct mdm_iostat iostat;
 	struct ash_htab acknowledged; /* request/acknowledge.c */
 	uint64_t data_keys_step_ns;

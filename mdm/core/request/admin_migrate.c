@@ -2,6 +2,7 @@
 /* The leader's part of the commands that grow a pool's PG count and migrate a volume. */
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/request/admin_seal.h"
 
 #include <stdio.h>
 
@@ -19,6 +20,8 @@ static void answer_growth(struct svc_call *call)
 
 		snprintf(note, sizeof(note), "the growth to %u PGs is pending%s%s", pool->pg_goal,
 			 ash_failed(&why) ? ": " : "", ash_failed(&why) ? why.message : "");
+	} else {
+		admin_seal_note(call, note, sizeof(note));
 	}
 	svc_admin_answer(call, note);
 }
@@ -38,8 +41,11 @@ static void poll_growth(struct svc_call *call)
 
 void admin_pool_set_applied(struct svc_call *call)
 {
+	char note[ASH_ERROR_TEXT];
+
 	if (!call->cmd->pool_set->pg_count) {
-		svc_admin_answer(call, "");
+		admin_seal_note(call, note, sizeof(note));
+		svc_admin_answer(call, note);
 		return;
 	}
 	call->deadline_ns = svc_now(call->svc) + GROWTH_ANSWER_MS * SVC_MS;

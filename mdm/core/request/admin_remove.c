@@ -5,7 +5,9 @@
 #include "common/base/plural.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/request/admin_seal.h"
 #include "mdm/core/state/tables.h"
 
 #define MAINTAIN_WAIT_MS 8000
@@ -79,8 +81,9 @@ struct ash_error admin_check_others(const struct svc_call *call, bool *ret_silen
 	struct health_others others;
 	struct ash_error err;
 
-	if (kind == PB__KIND__KIND_NONE)
-		return ash_error_ok();
+	err = admin_seal_check_absence(call, ret_silent);
+	if (ash_failed(&err) || kind == PB__KIND__KIND_NONE)
+		return err;
 	err = ends_others(call, kind, id);
 	if (ash_failed(&err))
 		return err;
@@ -89,7 +92,7 @@ struct ash_error admin_check_others(const struct svc_call *call, bool *ret_silen
 	health_look_at_others(call->svc, kind, id,
 			      call->cmd->c_case == PB__COMMAND__C_REMOVE ? call->asked_ns : 0,
 			      &others);
-	*ret_silent = others.silent != 0;
+	*ret_silent |= others.silent != 0;
 	if (others.silent)
 		return ash_error_make(
 			ASH_E_IN_USE,
@@ -109,9 +112,16 @@ static uint32_t copies_left(const struct svc_call *call)
 	return maintain_left(call->svc, (int)c->kind, c->id);
 }
 
+static uint64_t shards_left(const struct svc_call *call)
+{
+	const Pb__CmdMaintain *c = call->cmd->maintain;
+
+	return seal_shards_to_protect(call->svc, (int)c->kind, c->id);
+}
+
 static void poll_maintenance(struct svc_call *call)
 {
-	if (!copies_left(call))
+	if (!copies_left(call) && !shards_left(call))
 		svc_admin_answer(call, "");
 }
 
@@ -120,9 +130,9 @@ static void maintenance_goes_on(struct svc_call *call)
 	char note[200];
 
 	snprintf(note, sizeof(note),
-		 "%u replica%s still in use; do not stop it until its maintenance "
+		 "%u replica%s%s still in use; do not stop it until its maintenance "
 		 "disappears from `ashlar rebuild list`",
-		 ASH_PLURAL(copies_left(call)));
+		 ASH_PLURAL(copies_left(call)), shards_left(call) ? " and some shards" : "");
 	svc_admin_answer(call, note);
 }
 
@@ -170,6 +180,7 @@ struct ash_error admin_remove_resolve(struct mdm_service *svc, const Pb__Admin *
 	struct ash_error err = svc_resolve_object(svc, r, (int)cmd->remove->kind, &cmd->remove->id);
 
 	cmd->remove->at_once = true;
+	cmd->remove->n_lose_shards = 0;
 	ledger_stamp_removal(svc, cmd);
 	return err;
 }

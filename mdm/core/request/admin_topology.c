@@ -5,6 +5,7 @@
 #include "common/base/uuid.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/request/admin_seal.h"
 #include "mdm/core/state/gate.h"
 
 static void set_random_uuid(struct mdm_service *svc, ProtobufCBinaryData *field)
@@ -79,8 +80,10 @@ struct ash_error admin_device_failed_resolve(struct mdm_service *svc, const Pb__
 
 struct ash_error admin_accept_rollback_check(const struct svc_call *call, bool *ret_wait)
 {
-	return rollback_check_accept(call->svc,
-				     mdm_device(call->svc->st, call->cmd->accept_rollback->device));
+	struct ash_error err = rollback_check_accept(
+		call->svc, mdm_device(call->svc->st, call->cmd->accept_rollback->device));
+
+	return ash_failed(&err) ? err : admin_seal_check_absence(call, ret_wait);
 }
 
 /* The command needs the SDS to be down, and it may have been stopped a moment ago. */

@@ -8,7 +8,7 @@
 
 bool admin_pool_set_takes_room(const Pb__Command *cmd)
 {
-	return cmd->pool_set->has_spare || cmd->pool_set->layout;
+	return cmd->pool_set->has_spare || cmd->pool_set->layout || cmd->pool_set->sealing;
 }
 
 /* ---------------------------------------------------------------- labels */
@@ -65,7 +65,7 @@ bool admin_volume_add_takes_room(const Pb__Command *cmd)
 
 bool admin_volume_set_takes_room(const Pb__Command *cmd)
 {
-	return cmd->volume_set->size > 0;
+	return cmd->volume_set->size > 0 || cmd->volume_set->seal == PB__TOGGLE__TOGGLE_OFF;
 }
 
 /* The first volume of a pool comes when its groups have found their places for good. */

@@ -11,6 +11,7 @@
 #include "mdm/core/control/media_reports.h"
 #include "mdm/core/control/node_use.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
 
@@ -62,6 +63,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		rollback_heard(svc, dev, from);
 		node_use_take(svc, d, from);
 		take_damaged(svc, d, from);
+		seal_take(svc, dev, from);
 		if (d->reported)
 			take_moved(svc, dev->pool, &d->stats, from);
 		if (d->reported && grown(d->stats.refused, from->refused))
@@ -108,7 +110,7 @@ static bool lacks_nodes(const struct mdm_service *svc, const Pb__Heartbeat *r)
 	for (size_t i = 0; i < r->n_devices; i++) {
 		const struct svc_dev *dev = ash_htab_get(&svc->devs, r->devices[i]->device);
 
-		if (dev && dev->stats.used && !dev->node_count)
+		if (dev && svc_mirrored_bytes(&dev->stats) && !dev->node_count)
 			return true;
 	}
 	return false;

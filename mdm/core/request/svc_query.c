@@ -15,6 +15,7 @@
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/replication.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/control/security.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/snapshots.h"
@@ -199,6 +200,7 @@ static void add_capacity(Pb__CapacityUse *sum, const Pb__CapacityUse *c)
 	sum->reserved_thick += c->reserved_thick;
 	sum->reserved_migration += c->reserved_migration;
 	sum->used += c->used;
+	sum->shards += c->shards;
 	sum->usable += c->usable;
 	sum->free += c->free;
 	sum->provisioned += c->provisioned;
@@ -539,6 +541,8 @@ static void add_status(struct report *r)
 	layer_use_report(r->svc, r->q);
 	regroup_report(r->svc, r->q);
 	lost_report(r->svc, r->q);
+	if (svc_serves(r->svc))
+		seal_status(r->svc, r->q);
 	if (svc_serves(r->svc))
 		leave_tell(r->svc, r->q);
 	if (svc_serves(r->svc))

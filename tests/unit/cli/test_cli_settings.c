@@ -70,6 +70,7 @@ static const struct setter setters[] = {
 	PATCH(volume, LINE("volume_set", "volume rename v1"), .rows = "name"),
 	PATCH(volume, LINE("volume_set", "volume resize v1"), .rows = "size_bytes"),
 	PATCH(volume, LINE("volume_set", "volume set-serial v1"), .rows = "serial"),
+	PATCH(volume, LINE("volume_set", "volume set v1"), .rows = "seal"),
 	PATCH(volume, LINE("volume_label", "volume label v1")),
 	PATCH(volume, LINE("snapshot_set", "snapshot set v1")),
 	CREATE(sdc, LINE("sdc_add", "sdc add")),
@@ -175,6 +176,8 @@ static const char *sample_text(const struct cli_opt *o, bool other)
 
 	if (!strcmp(o->name, "device"))
 		return "sds1-d1";
+	if (!strcmp(o->name, "cold-pool"))
+		return "pool1";
 	for (size_t i = 0; i < sizeof(samples) / sizeof(samples[0]); i++)
 		if (cli_word_index(samples[i].arg, o->arg, strlen(o->arg)) >= 0)
 			return samples[i].text[other];

@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Sealed data in the ledger. Shards are charged to the pool that holds them, divided by its replica
+ * count like all raw use. Only savings that were achieved count, never expected ones.
+ */
+#include <sys/param.h>
+
+#include "mdm/core/apply/sealing.h"
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/sealing.h"
+#include "mdm/core/state/tables.h"
+#include "mdm/core/state/vtree.h"
+
+static uint64_t share(uint64_t bytes, uint64_t part, uint64_t whole)
+{
+	return whole ? (uint64_t)((double)bytes * (double)MIN(part, whole) / (double)whole) : 0;
+}
+
+uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t held = 0, named = 0;
+
+	if (!seal_refresh(svc))
+		return 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && dev->number && mdm_device_usable(svc->st, dev))
+			held += svc_dev(svc, dev->id)->stats.shard_bytes;
+	/* This includes the shards that are missing, and will be rebuilt. */
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
+		const struct seal_counts *c;
+
+		if (!mdm_sealing_in_use(table) || ash_pool_sealing(table).shard_pool != pool->id ||
+		    !mdm_pool_has_holder(table, pool->id))
+			continue;
+		c = &seal_table(svc, table->id)->sum;
+		if (mdm_pool_seals(table) || table->sealing->n_holders == 1)
+			named += share(c->shard_bytes, c->stubs - c->foreign, c->stubs);
+	}
+	return MAX(held, named);
+}
+
+/* Sealed chunks that change from one pool's settings to another's. */
+struct conversion {
+	struct seal_counts counts;
+	struct ash_sealing from, to;
+	uint64_t mirrors; /* the pool that takes them if they are unsealed */
+};
+
+static uint64_t raw_after(const struct conversion *v)
+{
+	const struct ash_sealing *from = &v->from, *to = &v->to;
+	uint64_t payload = v->counts.sealed_bytes;
+
+	if (from->data_shards && (to->compression || !from->compression))
+		payload = share(v->counts.shard_bytes, from->data_shards,
+				from->data_shards + from->parity_shards);
+	return payload / to->data_shards * (to->data_shards + to->parity_shards);
+}
+
+/* By how much that raises the use of @pool. */
+static uint64_t growth(const struct conversion *v, const Pb__Pool *pool)
+{
+	const struct seal_counts *c = &v->counts;
+	uint64_t needed = 0, freed = 0;
+
+	if (!v->to.data_shards && v->mirrors == pool->id)
+		needed = c->stubs * ASH_CHUNK_BYTES;
+	else if (v->to.data_shards && v->to.shard_pool == pool->id)
+		needed = raw_after(v) / ash_pool_replicas(pool);
+	if (v->from.shard_pool == pool->id)
+		freed = share(c->shard_bytes, c->stubs - c->foreign, c->stubs) /
+			ash_pool_replicas(pool);
+	return needed - MIN(needed, freed);
+}
+
+static struct seal_counts part_of(const struct seal_counts *c, uint64_t stubs)
+{
+	return (struct seal_counts){.stubs = stubs,
+				    .foreign = MIN(c->foreign, stubs),
+				    .sealed_bytes = share(c->sealed_bytes, stubs, c->stubs),
+				    .shard_bytes = share(c->shard_bytes, stubs, c->stubs)};
+}
+
+static uint64_t of_migration(struct mdm_service *svc, uint64_t vtree, const Pb__Pool *source,
+			     const Pb__Pool *target, const Pb__Pool *pool)
+{
+	struct conversion v = {.from = ash_pool_sealing(source),
+			       .to = ash_pool_sealing(target),
+			       .mirrors = target->id};
+	const Pb__Volume *vol = mdm_vtree_volume(svc->st, vtree);
+	struct seal_counts sums[2] = {0}; /* by no_seal */
+	uint64_t bytes;
+
+	if (!vol || !mdm_sealing_in_use(source) || !seal_refresh(svc))
+		return 0;
+	if (!vol->layer)
+		seal_counts_add_node(svc, &sums[!!vol->no_seal], vol->node);
+	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+		if (layer->vtree == vtree)
+			seal_counts_add_node(svc, &sums[!!layer->no_seal], layer->id);
+	v.counts = sums[false];
+	bytes = growth(&v, pool);
+	v.counts = sums[true];
+	v.to.data_shards = 0;
+	return bytes + growth(&v, pool);
+}
+
+/* Chunks that are to be unsealed, or to move to another pool's devices. */
+static uint64_t of_table(struct mdm_service *svc, const Pb__Pool *table, const Pb__Pool *pool)
+{
+	const struct seal_counts *c = &seal_table(svc, table->id)->sum;
+	struct conversion v = {.counts = part_of(c, c->to_unseal),
+			       .from = ash_pool_sealing(table),
+			       .mirrors = table->table ? table->sealing->own_pool : table->id};
+	uint64_t bytes;
+
+	if (!mdm_pool_has_holder(table, pool->id))
+		v.from.shard_pool = 0;
+	bytes = growth(&v, pool);
+	if (mdm_pool_seals(table) && v.from.shard_pool == pool->id)
+		bytes += share(c->shard_bytes, c->foreign, c->stubs) / ash_pool_replicas(pool);
+	return bytes;
+}
+
+uint64_t ledger_conversions(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t bytes = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
+		if (mdm_sealing_in_use(table))
+			bytes += of_table(svc, table, pool);
+	MDM_EACH_MIGRATION(svc->st, source, m)
+		if (!m->table && mdm_sealing_in_use(source))
+			bytes += of_migration(svc, m->vtree, source, mdm_pool(svc->st, m->target),
+					      pool);
+	return bytes;
+}
+
+/* ---------------------------------------------------------------- commands */
+
+static bool converts(const struct ash_sealing *a, const struct ash_sealing *b)
+{
+	return a->data_shards != b->data_shards || a->parity_shards != b->parity_shards ||
+	       a->compression != b->compression || a->shard_pool != b->shard_pool;
+}
+
+const Pb__Pool *ledger_converted_table(const struct mdm_state *st, const Pb__Command *cmd)
+{
+	const Pb__Volume *vol = NULL;
+	const Pb__Pool *pool = NULL;
+
+	if (cmd->c_case == PB__COMMAND__C_POOL_SET && mdm_pool(st, cmd->pool_set->pool)) {
+		struct ash_sealing from, to;
+		struct mdm_pool_preview then;
+
+		pool = mdm_pool(st, cmd->pool_set->pool);
+		mdm_pool_preview(pool, cmd->pool_set, &then);
+		from = ash_pool_sealing(pool);
+		to = ash_pool_sealing(&then.pool);
+		return from.data_shards && pool->had_volume && converts(&from, &to) ? pool : NULL;
+	}
+	if (cmd->c_case == PB__COMMAND__C_VOLUME_SET &&
+	    cmd->volume_set->seal == PB__TOGGLE__TOGGLE_OFF)
+		vol = mdm_volume(st, cmd->volume_set->volume);
+	if (cmd->c_case == PB__COMMAND__C_MIGRATE &&
+	    cmd->migrate->action == PB__MIGRATE_ACTION__MIGRATE_START)
+		vol = mdm_volume(st, cmd->migrate->volume);
+	pool = vol ? mdm_pool(st, MDM_PLACED_BY(vol)) : NULL;
+	return pool && mdm_sealing_in_use(pool) ? pool : NULL;
+}
+
+uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd,
+				 const Pb__Pool *pool)
+{
+	const Pb__Pool *table = ledger_converted_table(svc->st, cmd);
+	struct mdm_pool_preview then;
+	struct seal_counts c;
+	struct conversion v;
+
+	if (!table)
+		return 0;
+	c = seal_table(svc, table->id)->sum;
+	v = (struct conversion){.from = ash_pool_sealing(table),
+				.mirrors = table->table ? table->sealing->own_pool : table->id};
+	if (cmd->c_case == PB__COMMAND__C_MIGRATE) {
+		const Pb__Volume *vol = mdm_volume(svc->st, cmd->migrate->volume);
+		const Pb__Pool *source = mdm_pool(svc->st, vol->pool);
+
+		return mdm_migration(source, vol->vtree)
+			       ? 0
+			       : of_migration(svc, vol->vtree, source,
+					      mdm_pool(svc->st, cmd->migrate->pool), pool);
+	}
+	if (cmd->c_case == PB__COMMAND__C_POOL_SET) {
+		mdm_pool_preview(table, cmd->pool_set, &then);
+		v.to = ash_pool_sealing(&then.pool);
+	} else {
+		c = seal_counts_of(svc, mdm_volume(svc->st, cmd->volume_set->volume));
+	}
+	v.counts = part_of(&c, c.stubs - c.to_unseal);
+	return growth(&v, pool);
+}

@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: MIT
+/* Sealing in the status: figures, work and health reasons. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/apply/sealing.h"
+#include "mdm/core/control/sealing.h"
+#include "mdm/core/state/reasons.h"
+#include "mdm/core/state/tables.h"
+#include "mdm/core/state/vtree.h"
+
+#define DELAYED_MS 60000    /* without a delayed write: sealing has caught up */
+#define LOST_VOLUMES_MAX 20 /* in one status */
+
+/* ---------------------------------------------------------------- why work waits */
+
+/* The volume of @pool whose own overwrites were delayed most, or NULL. */
+static const Pb__Volume *most_delayed(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const Pb__Volume *worst = NULL;
+	uint64_t most = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		struct seal_counts own = {0};
+
+		if (MDM_PLACED_BY(vol) == pool->id && !vol->owner)
+			seal_counts_add_node(svc, &own, mdm_volume_layer(vol));
+		if (own.overwrites_delayed <= most)
+			continue;
+		most = own.overwrites_delayed;
+		worst = vol;
+	}
+	return worst;
+}
+
+bool seal_is_behind(struct mdm_service *svc, const Pb__Pool *pool, char *text, size_t room)
+{
+	const struct seal_table *t = seal_table(svc, pool->id);
+	const Pb__Pool *goal = pool->table ? mdm_table_goal(svc->st, pool) : pool;
+	const Pb__Volume *vol = t->delayed_ns && svc_now(svc) - t->delayed_ns < DELAYED_MS * SVC_MS
+					? most_delayed(svc, pool)
+					: NULL;
+
+	if (vol)
+		snprintf(text, room,
+			 "overwrites of volume \"%s\" wait until sealing has freed space; %s. If "
+			 "it is overwritten often, then run `ashlar volume set %s --seal off`",
+			 vol->name, room_advice(svc->st, goal->id), vol->name);
+	else if (t->memory_limited && (t->sum.due || t->sum.requested))
+		snprintf(text, room,
+			 "an SDS has reached its memory limit and seals no more; add servers, or "
+			 "see `ashlar pool set --seal-memory`");
+	else if (t->sum.no_holder && !t->sum.degraded)
+		snprintf(text, room,
+			 "%" PRIu64 " chunks wait, because too few devices of \"%s\" are up and "
+			 "have room for their shards; restore or add devices",
+			 t->sum.no_holder,
+			 mdm_name(svc->st, PB__KIND__KIND_POOL, ash_pool_sealing(pool).shard_pool));
+	else if (t->sum.to_unseal && room_closed_groups(svc, goal))
+		snprintf(text, room, "%" PRIu64 " chunks cannot be unsealed for lack of space; %s",
+			 t->sum.to_unseal, room_advice(svc->st, goal->id));
+	else
+		return false;
+	return true;
+}
+
+/* ---------------------------------------------------------------- figures */
+
+static Pb__SealStatus *status_of(const struct seal_counts *c, bool current, const char *state)
+{
+	Pb__SealStatus s = PB__SEAL_STATUS__INIT;
+
+	s.hot_bytes = c->hot_bytes;
+	s.sealed_bytes = c->sealed_bytes;
+	s.shard_bytes = c->shard_bytes;
+	s.sealed_chunks = c->stubs;
+	s.due_chunks = c->due;
+	s.requested_chunks = c->requested;
+	s.unseal_chunks = c->to_unseal;
+	s.misplaced_chunks = MAX(c->misplaced, c->foreign);
+	s.degraded_chunks = c->degraded - c->unavailable;
+	s.at_risk_chunks = c->at_risk;
+	s.unavailable_chunks = c->unavailable - c->lost;
+	s.lost_chunks = c->lost;
+	s.repair_chunks = c->to_repair;
+	s.move_chunks = c->to_move;
+	s.current = current;
+	if (c->sealed_bytes)
+		s.raw_percent =
+			(uint32_t)((double)c->shard_bytes * 100 / (double)c->sealed_bytes + 0.5);
+	s.state = (char *)state;
+	return ash_pb_clone(&s);
+}
+
+static const char *state_of(const struct mdm_state *st, const Pb__Volume *vol, uint64_t stubs)
+{
+	if (mdm_vtree_is_thick(st, vol))
+		return "thick";
+	if (vol->no_seal || !mdm_pool_seals(mdm_pool(st, MDM_PLACED_BY(vol))))
+		return stubs ? "unsealing" : "off";
+	return vol->seal_request ? "requested" : "on";
+}
+
+static void tell_lost(Pb__QueryReply *q, const Pb__Volume *vol, uint64_t chunks)
+{
+	mdm_reason_add(q, MDM_WARNING, "SHARDS_LOST", "volume", vol->name,
+		       "volume \"%s\": up to %" PRIu64
+		       " sealed chunks have lost too many shards, and "
+		       "reads of them fail; overwrite them or restore the volume. `ashlar snapshot "
+		       "export %s --skip-unreadable --output FILE` lists them and saves the rest",
+		       vol->name, chunks, vol->name);
+}
+
+static void add_volumes(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	unsigned lost = 0;
+
+	for (size_t i = 0; i < q->n_volumes; i++) {
+		const Pb__Volume *vol = mdm_volume(svc->st, q->volumes[i]->volume);
+		const Pb__Pool *pool = mdm_pool(svc->st, MDM_PLACED_BY(vol));
+		char why[ASH_ERROR_TEXT];
+		struct seal_counts c;
+
+		if (!mdm_sealing_in_use(pool))
+			continue;
+		c = seal_counts_of(svc, vol);
+		q->volumes[i]->sealing = status_of(&c, seal_is_current(seal_table(svc, pool->id)),
+						   state_of(svc->st, vol, c.stubs));
+		if (vol->seal_request && seal_is_behind(svc, pool, why, sizeof(why)))
+			mdm_set_string(&q->volumes[i]->sealing->waiting, why);
+		if (c.lost && !vol->owner && lost++ < LOST_VOLUMES_MAX)
+			tell_lost(q, vol, c.lost);
+	}
+}
+
+/* ---------------------------------------------------------------- pools */
+
+static void add_work(Pb__QueryReply *q, const Pb__Pool *pool, const char *kind, uint64_t chunks,
+		     const struct seal_counts *c)
+{
+	Pb__Work work = PB__WORK__INIT;
+
+	if (!chunks)
+		return;
+	work.pool = pool->id;
+	work.pool_name = pool->name;
+	work.kind = (char *)kind;
+	work.chunks_left = chunks;
+	work.bytes_left = c->stubs ? c->sealed_bytes / c->stubs * chunks : 0;
+	q->work = (Pb__Work **)mdm_list_grow((void *)q->work, q->n_work);
+	q->work[q->n_work++] = ash_pb_clone(&work);
+}
+
+/* Whether a shard is missing for another reason than maintenance. */
+static bool has_failure(struct mdm_service *svc, const Pb__Pool *pool, const struct seal_counts *c)
+{
+	bool maintenance = false;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		if (!mdm_pool_has_holder(pool, dev->pool) || !seal_named(svc, dev))
+			continue;
+		if (mdm_is_maintained(svc->st, dev->id))
+			maintenance = true;
+		else if (!mdm_device_usable(svc->st, dev))
+			return true;
+	}
+	return c->to_repair || (!maintenance && seal_is_current(seal_table(svc, pool->id)));
+}
+
+static const char *repair_advice(const struct seal_counts *c, bool failure)
+{
+	if (!failure)
+		return "they return with the server";
+	if (c->to_repair && c->no_holder)
+		return "the repair is blocked, because no other server has a device with room; "
+		       "restore the lost devices, or add some";
+	if (c->to_repair)
+		return "they are being rebuilt (`ashlar rebuild list`)";
+	return "restore the devices that are down, or wait for the grace period";
+}
+
+static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *pool,
+			Pb__PoolStatus *s, const struct seal_counts *c)
+{
+	const Pb__SealStatus *seal = s->sealing;
+	size_t first = q->n_reasons;
+
+	if (seal->unavailable_chunks)
+		mdm_reason_add_pool(q, MDM_FAILED, "SHARDS_UNAVAILABLE", s,
+				    "%" PRIu64
+				    " sealed chunks have too few shards, and reads of them "
+				    "wait; restore the servers and devices that are down, or end "
+				    "their maintenance",
+				    seal->unavailable_chunks);
+	if (seal->degraded_chunks) {
+		bool failure = has_failure(svc, pool, c);
+
+		mdm_reason_add_pool(q, failure ? MDM_DEGRADED : MDM_WARNING, "SHARDS_DEGRADED", s,
+				    "%" PRIu64 " sealed chunks lack shards, and %" PRIu64
+				    " of them cannot lose another; %s",
+				    seal->degraded_chunks, seal->at_risk_chunks,
+				    repair_advice(c, failure));
+	}
+	if (*seal->waiting)
+		mdm_reason_add_pool(q, MDM_WARNING, "SEAL_BEHIND", s, "%s", seal->waiting);
+	mdm_reasons_qualify_pool(svc->st, q, first, pool);
+}
+
+/* A migrating volume counts in its source. Return: whether the reports are current. */
+static bool add_pool(struct mdm_service *svc, Pb__QueryReply *q, Pb__PoolStatus *s,
+		     struct seal_counts *total)
+{
+	const Pb__Pool *pool = mdm_pool(svc->st, s->pool);
+	char why[ASH_ERROR_TEXT] = "", survives[MDM_SEAL_TEXT_BYTES];
+	bool in_use = false, current = true;
+	struct seal_counts c = {0};
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
+		if ((table->table ? table->table->source : table->id) != pool->id ||
+		    !mdm_sealing_in_use(table))
+			continue;
+		in_use = true;
+		current &= seal_is_current(seal_table(svc, table->id));
+		seal_counts_add(&c, &seal_table(svc, table->id)->sum);
+		if (!*why)
+			seal_is_behind(svc, table, why, sizeof(why));
+	}
+	if (!in_use)
+		return true;
+	s->sealing = status_of(&c, current,
+			       mdm_pool_seals(pool)	  ? "on"
+			       : mdm_sealing_in_use(pool) ? "unsealing"
+							  : "off");
+	mdm_set_string(&s->sealing->survives, mdm_survival_text(mdm_pool_survival(pool), survives));
+	mdm_set_string(&s->sealing->waiting, why);
+	add_reasons(svc, q, pool, s, &c);
+	add_work(q, pool, "shard-repair", c.to_repair, &c);
+	add_work(q, pool, "shard-move", MAX(c.to_move, s->sealing->misplaced_chunks), &c);
+	add_work(q, pool, "unseal", c.to_unseal, &c);
+	seal_counts_add(total, &c);
+	return current;
+}
+
+void seal_status(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	bool current = true, any = false;
+	struct seal_counts total = {0};
+
+	if (!seal_refresh(svc))
+		return;
+	for (size_t i = 0; i < q->n_pools; i++) {
+		current &= add_pool(svc, q, q->pools[i], &total);
+		any |= q->pools[i]->sealing != NULL;
+	}
+	if (any)
+		q->sealing = status_of(&total, current, "on");
+	add_volumes(svc, q);
+}

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/state/sealing.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/plural.h"
+#include "mdm/core/state/sites.h"
+
+bool mdm_pool_has_holder(const Pb__Pool *pool, uint64_t holder)
+{
+	for (size_t i = 0; pool->sealing && i < pool->sealing->n_holders; i++)
+		if (pool->sealing->holders[i] == holder)
+			return true;
+	return false;
+}
+
+bool mdm_pool_holds_shards(const struct mdm_state *st, uint64_t holder)
+{
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (pool->had_volume && mdm_pool_has_holder(pool, holder))
+			return true;
+	return false;
+}
+
+bool mdm_device_holds_shards(const struct mdm_state *st, const Pb__Device *dev)
+{
+	return dev->number && dev->incarnation && mdm_pool_holds_shards(st, dev->pool);
+}
+
+enum ash_shard_state mdm_shard_state(const struct mdm_state *st, const Pb__Device *dev)
+{
+	const Pb__Sds *sds = mdm_sds(st, dev->sds);
+
+	return ash_shard_state(&(struct ash_shard_holder){
+		.up = mdm_device_usable(st, dev),
+		.failed = dev->state == PB__DEVICE_STATE__DEVICE_FAILED,
+		.leaving = dev->leaving,
+		.shards_lost = dev->shards_lost,
+		.maintenance =
+			mdm_sds_is_away(sds) ? sds->maintenance : PB__MAINTENANCE__MAINTENANCE_NONE,
+	});
+}
+
+/* ---------------------------------------------------------------- layout */
+
+/* Return: the new count of @key. */
+static uintptr_t count(struct ash_htab *counts, uint64_t key)
+{
+	uintptr_t n = (uintptr_t)ash_htab_get(counts, key) + 1;
+
+	if (ash_htab_put(counts, key, (void *)n))
+		abort();
+	return n;
+}
+
+/* Sets *@ret_sds and *@ret_unit, unless the device cannot take shards after @change. */
+static bool place_of(const struct mdm_state *st, const Pb__Device *dev,
+		     const struct mdm_seal_change *change, uint64_t *ret_sds, uint64_t *ret_unit)
+{
+	bool changes = change && mdm_belongs(st, dev, change->kind, change->id);
+
+	if (!dev->number || dev->leaving || dev->state == PB__DEVICE_STATE__DEVICE_FAILED ||
+	    (changes && !change->unit))
+		return false;
+	*ret_sds = changes ? change->sds : dev->sds;
+	*ret_unit = changes ? change->unit : mdm_unit_of(st, dev->id);
+	return true;
+}
+
+struct mdm_seal_places mdm_seal_places(const struct mdm_state *st, const Pb__Pool *pool,
+				       const struct mdm_seal_change *change)
+{
+	struct ash_sealing s = ash_pool_sealing(pool);
+	struct ash_htab servers = {0}, units = {0};
+	unsigned at_site[MDM_SITES_MAX] = {0};
+	struct mdm_seal_places places = {0};
+
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		uint64_t sds, unit;
+		int site;
+
+		if (dev->pool != s.shard_pool || !place_of(st, dev, change, &sds, &unit) ||
+		    count(&servers, sds) > 1 || count(&units, unit) > s.shards_per_fault_set)
+			continue;
+		site = MAX(mdm_pool_site(pool, mdm_site_of_unit(st, unit)), 0);
+		places.by_unit++;
+		places.shards += !s.shards_per_site || at_site[site]++ < s.shards_per_site;
+	}
+	places.servers = (unsigned)servers.count;
+	places.units = (unsigned)units.count;
+	ash_htab_done(&servers);
+	ash_htab_done(&units);
+	return places;
+}
+
+bool mdm_seal_shortfall(const struct mdm_state *st, const Pb__Pool *pool,
+			const struct mdm_seal_change *change, char buf[MDM_SEAL_TEXT_BYTES])
+{
+	struct ash_sealing s = ash_pool_sealing(pool);
+	unsigned k = s.data_shards, m = s.parity_shards, per_unit = s.shards_per_fault_set;
+	const char *holder = mdm_name(st, PB__KIND__KIND_POOL, s.shard_pool);
+	struct mdm_seal_places places;
+
+	if (!k)
+		return false;
+	places = mdm_seal_places(st, pool, change);
+	if (places.servers < k + m)
+		snprintf(buf, MDM_SEAL_TEXT_BYTES,
+			 "%u+%u needs devices on %u servers, and \"%s\" has them on %u", k, m,
+			 k + m, holder, places.servers);
+	else if (places.by_unit < k + m)
+		snprintf(
+			buf, MDM_SEAL_TEXT_BYTES,
+			"with %u shard%s per fault set, the %u fault unit%s of \"%s\" can take %u of "
+			"the %u shards of %u+%u",
+			ASH_PLURAL(per_unit), ASH_PLURAL(places.units), holder, places.by_unit,
+			k + m, k, m);
+	else
+		snprintf(
+			buf, MDM_SEAL_TEXT_BYTES,
+			"a site may hold %u shard%s, so the %zu sites of \"%s\" can take %u of the %u "
+			"shards of %u+%u",
+			ASH_PLURAL(m), pool->n_sites, holder, places.shards, k + m, k, m);
+	return places.shards < k + m;
+}
+
+/* ---------------------------------------------------------------- survival */
+
+struct mdm_survival mdm_pool_survival(const Pb__Pool *pool)
+{
+	struct ash_sealing s = ash_pool_sealing(pool);
+	unsigned mirrors = ash_pool_replicas(pool) - 1;
+	struct mdm_survival survival = {mirrors, mirrors, mdm_pool_is_stretched(pool)};
+
+	if (s.data_shards) {
+		survival.servers = MIN(mirrors, s.parity_shards);
+		survival.units = MIN(mirrors, (unsigned)s.parity_shards / s.shards_per_fault_set);
+	}
+	return survival;
+}
+
+const char *mdm_survival_text(struct mdm_survival s, char buf[MDM_SEAL_TEXT_BYTES])
+{
+	const char *text = "one server or fault set";
+
+	if (s.servers > 1)
+		text = s.units > 1 ? "two servers or fault sets" : "two servers, or one fault set";
+	snprintf(buf, MDM_SEAL_TEXT_BYTES, "%s%s", text, s.site ? ", or one site" : "");
+	return buf;
+}

@@ -1,0 +1,343 @@
+// SPDX-License-Identifier: MIT
+/* Devices do not go while sealed data needs them. */
+#include "mdm/core/control/sealing.h"
+#include "seal_desk.h"
+
+static int maintain(struct seal_desk *s, unsigned server, Pb__Maintenance mode, bool force)
+{
+	COMMAND(cmd, c, Maintain, MAINTAIN, CMD_MAINTAIN, maintain);
+
+	c.kind = PB__KIND__KIND_SDS;
+	c.id = s->d.c.sds[server];
+	c.mode = mode;
+	c.force = force;
+	return seal_ask(s, &cmd);
+}
+
+static int enter(struct seal_desk *s, unsigned server, bool force)
+{
+	return maintain(s, server, PB__MAINTENANCE__MAINTENANCE_INSTANT, force);
+}
+
+static int remove_device(struct seal_desk *s, unsigned server, bool force, bool accept_loss)
+{
+	COMMAND(cmd, c, Remove, REMOVE, CMD_REMOVE, remove);
+
+	c.kind = PB__KIND__KIND_DEVICE;
+	c.id = s->d.c.dev[server];
+	c.force = force;
+	c.accept_loss = accept_loss;
+	return seal_ask(s, &cmd);
+}
+
+static const Pb__Device *device(struct seal_desk *s, unsigned server)
+{
+	return mdm_device(s->d.c.st, s->d.c.dev[server]);
+}
+
+static void report_margin(struct seal_desk *s, unsigned margin)
+{
+	s->facts.by_margin[0] = s->facts.use.degraded = !margin;
+	seal_pass(s, 500);
+}
+
+static bool has_event(struct seal_desk *s, const char *code)
+{
+	for (size_t i = 0; i < s->d.c.st->events_count; i++)
+		if (!strcmp(s->d.c.st->events[i]->code, code))
+			return true;
+	return false;
+}
+
+/* The mirrors are rebuilt, so only the shards can be the reason for a refusal. */
+static void lose_server(struct seal_desk *s, unsigned server)
+{
+	seal_kill(s, server);
+	seal_pass(s, 70000);
+	assert_int_equal(copies_on(&s->d, s->d.c.dev[server], false), 0);
+}
+
+static void maintenance_needs_a_shard_to_spare(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 5);
+	report_margin(&s, 0);
+	assert_int_equal(enter(&s, 0, false), ASH_E_IN_USE);
+	SAYS(s.cli, "would be unreadable");
+	s.facts.named[1] = 0;
+	report_margin(&s, 0);
+	assert_int_equal(enter(&s, 0, false), 0); /* no stub names it */
+	desk_close(&s.d);
+
+	seal_open_sealed(&s, 5);
+	assert_int_equal(enter(&s, 0, false), 0);
+	desk_close(&s.d);
+
+	seal_open_sealed(&s, 5);
+	report_margin(&s, 0);
+	assert_int_equal(enter(&s, 0, true), 0);
+	desk_close(&s.d);
+}
+
+static void reports_from_before_a_failure_do_not_count(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 5);
+	assert_int_equal(maintain(&s, 4, PB__MAINTENANCE__MAINTENANCE_PROTECTED, false), 0);
+	seal_pass(&s, 30000);
+	assert_int_equal(copies_on(&s.d, s.d.c.dev[4], true), 0);
+	s.facts.stale = 1 << 1;
+	seal_kill(&s, 4); /* no primary changes */
+	assert_int_equal(remove_device(&s, 0, true, false), ASH_E_IN_USE);
+	SAYS(s.cli, "not all primaries have reported");
+	assert_non_null(device(&s, 0));
+	desk_close(&s.d);
+}
+
+static void a_new_primary_must_report_its_new_pgs(void **state)
+{
+	const struct mdm_row *r;
+	struct seal_desk s;
+	uint64_t next;
+
+	seal_open_sealed(&s, 4);
+	r = row(&s.d, 0);
+	next = r->replica[r->primary == 1].device;
+	s.facts.stale = 1U << server_of(&s.d, next);
+	assert_true(seal_status_of(&s)->sealing->current);
+	assert_true(change_pg(&s.d.c, PB__PG_ACTION__PG_HANDOVER, 0, next));
+	seal_pass(&s, 300);
+	assert_false(seal_status_of(&s)->sealing->current);
+	s.facts.stale = 0;
+	seal_pass(&s, 10000);
+	assert_true(seal_status_of(&s)->sealing->current);
+	desk_close(&s.d);
+}
+
+static void a_new_leader_waits_for_the_reports(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 5);
+	seal_forget(s.d.svc);
+	assert_int_equal(seal_check_absence(s.d.svc, seal_pool(&s), PB__KIND__KIND_SDS,
+					    s.d.c.sds[0], false, 0)
+				 .code,
+			 ASH_E_STALE);
+	assert_true(seal_shards_left(s.d.svc, device(&s, 0)));
+	assert_int_equal(enter(&s, 0, false), 0);
+	desk_close(&s.d);
+}
+
+static void a_holder_that_has_just_died_is_waited_for(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 5);
+	desk_servers[4].alive = false;
+	s.facts.stale = 0xff;
+	assert_int_equal(enter(&s, 0, false), ASH_E_IN_USE);
+	assert_int_equal(mdm_sds(s.d.c.st, s.d.c.sds[0])->maintenance, 0);
+	desk_close(&s.d);
+}
+
+static void a_leaving_device_stays_until_its_last_shard_has_left(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	assert_int_equal(remove_device(&s, 0, false, false), 0);
+	seal_pass(&s, 30000);
+	assert_int_equal(copies_on(&s.d, s.d.c.dev[0], false), 0);
+	assert_non_null(device(&s, 0));
+	assert_true(ask_work(&s.d, "removal").chunks_left);
+	s.facts.named[1] = 0;
+	seal_pass(&s, 2000);
+	assert_non_null(device(&s, 0));
+	s.facts.held[0] = 0;
+	seal_pass(&s, 2000);
+	assert_null(device(&s, 0));
+	assert_int_equal(remove_device(&s, 1, false, false), ASH_E_CAPACITY);
+	SAYS(s.cli, "2+1 needs devices on 3 servers, and \"pool1\" has them on 2");
+	assert_int_equal(maintain(&s, 1, PB__MAINTENANCE__MAINTENANCE_PROTECTED, false),
+			 ASH_E_CAPACITY);
+	desk_close(&s.d);
+}
+
+static void protected_maintenance_waits_for_the_shards(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	assert_int_equal(maintain(&s, 0, PB__MAINTENANCE__MAINTENANCE_PROTECTED, false), 0);
+	assert_non_null(strstr(s.cli->reply->admin->note, "some shards"));
+	seal_pass(&s, 30000);
+	assert_int_equal(ask_work(&s.d, "maintenance").groups_left, 0);
+	assert_true(ask_work(&s.d, "maintenance").chunks_left);
+	s.facts.named[1] = 0;
+	seal_pass(&s, 1000);
+	assert_int_equal(ask_work(&s.d, "maintenance").chunks_left, 0);
+	desk_close(&s.d);
+}
+
+static void shards_are_lost_after_the_grace_period(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	seal_kill(&s, 0);
+	assert_int_equal(mdm_shard_state(s.d.c.st, device(&s, 0)), ASH_SHARDS_AWAY);
+	report_margin(&s, 0);
+	assert_true(desk_status_says(&s.d, "3 sealed chunks lack shards, and 3 of them cannot"));
+	seal_pass(&s, 60000);
+	assert_int_equal(mdm_shard_state(s.d.c.st, device(&s, 0)), ASH_SHARDS_LOST);
+	s.facts.use.to_repair = 1;
+	seal_pass(&s, 500);
+	assert_int_equal(ask_work(&s.d, "shard-repair").chunks_left, 3);
+	assert_true(has_event(&s, "SHARDS_DEGRADED"));
+	assert_non_null(seal_eviction_blocker(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]));
+	desk_servers[0].process += 50;
+	assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
+	assert_int_equal(desk_open_device(&s.d, &desk_servers[0], s.d.c.dev[0], 2), 0);
+	s.facts.use.to_repair = 0;
+	report_margin(&s, 1);
+	seal_pass(&s, 30000);
+	assert_int_equal(mdm_shard_state(s.d.c.st, device(&s, 0)), ASH_SHARDS_OK);
+	assert_true(has_event(&s, "SHARDS_REPAIRED"));
+	assert_null(seal_eviction_blocker(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]));
+	desk_close(&s.d);
+}
+
+static void a_forced_removal_loses_no_chunk_unless_told_to(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 6);
+	lose_server(&s, 0);
+	lose_server(&s, 1);
+	s.facts.use.unavailable = 1;
+	report_margin(&s, 0);
+	assert_int_equal(seal_status_of(&s)->health, PB__HEALTH__HEALTH_FAILED);
+	assert_int_equal(remove_device(&s, 2, true, true), ASH_E_IN_USE); /* it is up */
+	SAYS(s.cli, "without --force");
+	assert_int_equal(remove_device(&s, 0, true, false), ASH_E_IN_USE);
+	SAYS(s.cli, "--accept-data-loss");
+	assert_int_equal(remove_device(&s, 0, true, true), 0);
+	assert_true(has_event(&s, "DATA_GIVEN_UP"));
+	s.facts.use.lost = 1;
+	seal_pass(&s, 1000);
+	assert_true(has_event(&s, "SHARDS_LOST"));
+	assert_true(desk_status_says(&s.d, "volume \"v1\": up to 4 sealed chunks have lost"));
+	assert_int_equal(remove_device(&s, 1, true, false), 0); /* no chunk waits for it */
+	desk_close(&s.d);
+}
+
+static void an_accepted_rollback_is_verified(void **state)
+{
+	COMMAND(cmd, c, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK, accept_rollback);
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 5);
+	seal_kill(&s, 0);
+	c.device = s.d.c.dev[0];
+	must(&s.d.c, &cmd);
+	s.facts.rechecked = s.d.c.st->version; /* while it is closed */
+	desk_servers[0].process += 50;
+	assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
+	assert_int_equal(desk_open_device(&s.d, &desk_servers[0], s.d.c.dev[0], 2), 0);
+	seal_pass(&s, 30000);
+	assert_int_equal(enter(&s, 1, false), ASH_E_IN_USE);
+	SAYS(s.cli, "still being verified");
+	s.facts.rechecked = device(&s, 0)->recheck;
+	seal_pass(&s, 1000);
+	assert_int_equal(device(&s, 0)->recheck, 0);
+	assert_int_equal(enter(&s, 1, false), 0);
+	desk_close(&s.d);
+}
+
+/* Its three devices are in a pool without volumes, which no row names. */
+static uint64_t open_with_cold_pool(struct seal_desk *s)
+{
+	uint64_t hot, cold;
+
+	seal_open(s, 3);
+	hot = s->d.c.pool;
+	cold = s->d.c.pool = add_pool(&s->d.c, "cold", s->d.c.domain, GROUPS);
+	for (unsigned i = 3; i < 6; i++) {
+		add_server(&s->d, 0);
+		s->facts.named[i + 1] = s->facts.held[i] = 10;
+	}
+	s->d.c.pool = hot;
+	assert_int_equal(seal_set_cold_pool(s, cold), 0);
+	s->facts.use.stubs = s->facts.by_margin[1] = 5;
+	seal_pass(s, 2000);
+	return cold;
+}
+
+static void a_cold_pool_keeps_its_devices(void **state)
+{
+	struct seal_desk s;
+	uint64_t cold = open_with_cold_pool(&s);
+
+	assert_int_equal(remove_device(&s, 3, false, false), 0);
+	seal_pass(&s, 5000);
+	assert_true(device(&s, 3)->leaving);
+	assert_int_equal(remove_object(&s.d.c, PB__KIND__KIND_POOL, cold, false), ASH_E_IN_USE);
+	assert_non_null(strstr(s.d.c.res.err.message, "is the cold pool of \"pool1\""));
+
+	/* The setting alone frees nothing. */
+	assert_int_equal(seal_set_cold_pool(&s, 0), 0);
+	seal_pass(&s, 5000);
+	assert_true(mdm_pool_has_holder(seal_pool(&s), cold));
+	assert_non_null(device(&s, 3));
+	s.facts.use.stubs = s.facts.by_margin[1] = 0;
+	memset(s.facts.named, 0, sizeof(s.facts.named));
+	seal_pass(&s, 2000);
+	assert_false(mdm_sealing_in_use(seal_pool(&s)));
+	assert_true(has_event(&s, "POOL_UNSEALED"));
+	assert_null(device(&s, 3));
+
+	/* A stale replica with stubs serves again. */
+	s.facts.use.stubs = s.facts.named[5] = 1;
+	seal_pass(&s, 2000);
+	assert_true(mdm_pool_has_holder(seal_pool(&s), cold));
+	desk_close(&s.d);
+}
+
+static void tombstones_reach_the_cold_pool(void **state)
+{
+	struct seal_desk s;
+	uint64_t cold = open_with_cold_pool(&s), node = seal_volume(&s)->node;
+
+	assert_int_equal(remove_object(&s.d.c, PB__KIND__KIND_VOLUME, seal_volume(&s)->id, false),
+			 0);
+	assert_int_equal(mdm_tombstone(s.d.c.st, node)->n_pending_devices, 6);
+	for (unsigned i = 0; i < 3; i++)
+		assert_int_equal(remove_device(&s, i, false, false), 0);
+	assert_int_equal(remove_object(&s.d.c, PB__KIND__KIND_POOL, s.d.c.pool, false), 0);
+	assert_int_equal(mdm_tombstone(s.d.c.st, node)->pool, cold);
+	assert_int_equal(mdm_tombstone(s.d.c.st, node)->n_pending_devices, 3);
+	desk_close(&s.d);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(maintenance_needs_a_shard_to_spare),
+		cmocka_unit_test(reports_from_before_a_failure_do_not_count),
+		cmocka_unit_test(a_new_primary_must_report_its_new_pgs),
+		cmocka_unit_test(a_new_leader_waits_for_the_reports),
+		cmocka_unit_test(a_holder_that_has_just_died_is_waited_for),
+		cmocka_unit_test(a_leaving_device_stays_until_its_last_shard_has_left),
+		cmocka_unit_test(protected_maintenance_waits_for_the_shards),
+		cmocka_unit_test(shards_are_lost_after_the_grace_period),
+		cmocka_unit_test(a_forced_removal_loses_no_chunk_unless_told_to),
+		cmocka_unit_test(an_accepted_rollback_is_verified),
+		cmocka_unit_test(a_cold_pool_keeps_its_devices),
+		cmocka_unit_test(tombstones_reach_the_cold_pool),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,308 @@
+// SPDX-License-Identifier: MIT
+/* Sealing settings, device numbers, and sealed data in the ledger. */
+#include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/vtree.h"
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/sealing.h"
+#include "mdm/core/state/tables.h"
+#include "seal_desk.h"
+
+#define MIB (1ull << 20)
+
+static int set_replicas(struct seal_desk *s, uint32_t replicas)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+
+	c.pool = s->d.c.pool;
+	c.layout = &layout;
+	layout.replicas = replicas;
+	return seal_ask(s, &cmd);
+}
+
+static void bad_codes_are_refused(void **state)
+{
+	static const char *const bad[] = {"4",	 "4+",	"+2",	"0+1",	"4+0",
+					  "4+3", "9+2", "4+2x", "-1+2", "4294967298+1"};
+	struct seal_desk s;
+
+	seal_open(&s, 3);
+	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+		assert_int_equal(seal_set_code(&s, bad[i], true), ASH_E_INVALID);
+		SAYS(s.cli, "not a supported erasure code");
+	}
+	assert_int_equal(seal_set_code(&s, "1+2", false), ASH_E_INVALID);
+	SAYS(s.cli, "needs three replicas");
+	assert_int_equal(seal_set_code(&s, "3+1", false), ASH_E_CAPACITY);
+	SAYS(s.cli, "3+1 needs devices on 4 servers, and \"pool1\" has them on 3");
+	assert_int_equal(seal_set_cold_pool(&s, s.d.c.pool), ASH_E_INVALID);
+	assert_int_equal(seal_set_cold_pool(&s, 99999), ASH_E_NOT_FOUND);
+	assert_null(seal_pool(&s)->sealing);
+	assert_int_equal(seal_set_code(&s, "2+1", false), 0);
+	assert_non_null(strstr(s.cli->reply->admin->note, "needs another server"));
+	desk_close(&s.d);
+}
+
+static void weakening_needs_force(void **state)
+{
+	struct seal_desk s;
+
+	seal_open(&s, 7);
+	assert_int_equal(set_replicas(&s, 3), 0);
+	assert_int_equal(seal_set_code(&s, "4+2", false), 0);
+	assert_string_equal(
+		s.cli->reply->admin->note,
+		"with 4+2 shards, the pool survives the loss of two servers or fault sets");
+	assert_int_equal(set_replicas(&s, 2), ASH_E_INVALID);
+	assert_int_equal(seal_set_code(&s, "4+1", false), ASH_E_STATE);
+	SAYS(s.cli, "would only survive one server or fault set");
+	assert_int_equal(seal_set_code(&s, "4+1", true), 0);
+	assert_int_equal(set_replicas(&s, 2), 0);
+	desk_close(&s.d);
+}
+
+static void fault_sets_and_sites_limit_the_code(void **state)
+{
+	char *sites[] = {"a", "b"}, text[MDM_SEAL_TEXT_BYTES];
+	Pb__Sealing sealing = PB__SEALING__INIT;
+	uint64_t sets[3];
+	Pb__Pool pool;
+	struct desk d;
+
+	desk_fault_sets(&d, sets);
+	pool = *mdm_pool(d.c.st, d.c.pool);
+	pool.replicas = 3;
+	pool.sealing = &sealing;
+	sealing.erasure_code = "4+2";
+	assert_true(mdm_seal_shortfall(d.c.st, &pool, NULL, text));
+	assert_non_null(strstr(text, "the 3 fault units of \"pool1\" can take 3 of the 6 shards"));
+	sealing.shards_per_fault_set = 2;
+	assert_false(mdm_seal_shortfall(d.c.st, &pool, NULL, text));
+	assert_string_equal(mdm_survival_text(mdm_pool_survival(&pool), text),
+			    "two servers, or one fault set");
+	assert_true(mdm_seal_shortfall(
+		d.c.st, &pool,
+		&(struct mdm_seal_change){PB__KIND__KIND_SDS, d.c.sds[0], d.c.sds[0], sets[1]},
+		text));
+	for (unsigned i = 0; i < 3; i++)
+		mdm_set_string(&mdm_fault_set(d.c.st, sets[i])->site, sites[i % 2]);
+	pool.sites = sites;
+	pool.n_sites = 2;
+	assert_true(mdm_seal_shortfall(d.c.st, &pool, NULL, text));
+	assert_non_null(strstr(text, "the 2 sites of \"pool1\" can take 4 of the 6 shards"));
+	sealing.erasure_code = "2+2";
+	assert_false(mdm_seal_shortfall(d.c.st, &pool, NULL, text));
+	desk_close(&d);
+}
+
+static void numbers_come_with_the_feature_and_are_never_reused(void **state)
+{
+	COMMAND(upgrade, u, Upgrade, UPGRADE, CMD_UPGRADE, upgrade);
+	struct cluster c;
+	uint64_t sds, first;
+
+	new_system(&c);
+	c.st->system->features &= ~ASH_GATE_SEALING;
+	c.domain = add_domain(&c, "pd1");
+	c.pool = add_pool(&c, "pool1", c.domain, 16);
+	sds = add_sds(&c, "sds1", c.domain, 0, 100);
+	first = add_device(&c, sds, c.pool, 300);
+	assert_int_equal(mdm_device(c.st, first)->number + c.st->system->last_device_number, 0);
+	u.features = ASH_GATE_SEALING;
+	must(&c, &upgrade);
+	assert_int_equal(mdm_device(c.st, first)->number, 1);
+	assert_int_equal(remove_object(&c, PB__KIND__KIND_DEVICE, first, false), 0);
+	assert_int_equal(mdm_device(c.st, add_device(&c, sds, c.pool, 301))->number, 2);
+	mdm_device_numbers_recover(c.st);
+	assert_int_equal(mdm_device(c.st, add_device(&c, sds, c.pool, 302))->number, 259);
+	c.st->system->last_device_number = ASH_DEVICE_NUMBER_MAX;
+	assert_int_equal(mdm_device(c.st, add_device(&c, sds, c.pool, 303))->number, 0);
+	free_cluster(&c);
+}
+
+static void numbers_that_stubs_name_are_skipped(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 3);
+	s.facts.named[7] = 1;
+	seal_pass(&s, 1000);
+	add_server(&s.d, 0);
+	assert_int_equal(mdm_device(s.d.c.st, s.d.c.dev[3])->number, 8);
+	desk_close(&s.d);
+}
+
+static void nothing_is_proposed_without_the_feature(void **state)
+{
+	struct seal_desk s;
+	unsigned proposed;
+
+	seal_open(&s, 3);
+	s.d.c.st->system->features &= ~ASH_GATE_SEALING;
+	proposed = s.d.proposed;
+	assert_int_equal(seal_set_code(&s, "2+1", false), ASH_E_UNSUPPORTED);
+	assert_int_equal(seal_set_volume(&s, PB__TOGGLE__TOGGLE_OFF, false), ASH_E_UNSUPPORTED);
+	assert_int_equal(seal_set_volume(&s, 0, true), ASH_E_UNSUPPORTED);
+	assert_int_equal(s.d.proposed, proposed);
+	desk_close(&s.d);
+}
+
+static void a_request_ends_when_every_primary_has_finished(void **state)
+{
+	struct seal_desk s;
+
+	seal_open(&s, 3);
+	assert_int_equal(seal_set_volume(&s, 0, true), ASH_E_STATE);
+	SAYS(s.cli, "does not seal");
+	assert_int_equal(seal_set_code(&s, "2+1", false), 0);
+	seal_pass(&s, 1000);
+	s.facts.stale = 1;
+	assert_int_equal(seal_set_volume(&s, 0, true), 0);
+	seal_pass(&s, 2000);
+	assert_true(seal_volume(&s)->seal_request);
+	s.facts.stale = 0;
+	s.facts.use.requested = 1;
+	seal_pass(&s, 2000);
+	assert_string_equal(seal_status_of(&s)->volumes[0]->sealing->state, "requested");
+	s.facts.use.requested = 0;
+	seal_pass(&s, 1000);
+	assert_false(seal_volume(&s)->seal_request);
+	desk_close(&s.d);
+}
+
+static void an_exemption_covers_the_layers_that_the_volume_reads(void **state)
+{
+	struct mdm_state *st;
+	struct seal_desk s;
+	Pb__Volume *vol, *clone;
+
+	seal_open_sealed(&s, 3);
+	st = s.d.c.st;
+	vol = seal_volume(&s);
+	mdm_layer_ensure(st, vol);
+	clone = mdm_volume_derive(st, vol, mdm_layer_add_child(st, vol->node));
+	mdm_set_string(&clone->name, "clone");
+	mdm_add(st, PB__KIND__KIND_VOLUME, clone);
+	vol->layer = mdm_layer_add_child(st, vol->node);
+	assert_int_equal(seal_set_volume(&s, PB__TOGGLE__TOGGLE_OFF, false), 0);
+	assert_true(mdm_layer(st, vol->layer)->no_seal && mdm_layer(st, vol->node)->no_seal);
+	assert_false(mdm_layer(st, clone->layer)->no_seal);
+	assert_int_equal(seal_set_volume(&s, 0, true), ASH_E_STATE);
+	assert_int_equal(seal_set_volume(&s, PB__TOGGLE__TOGGLE_ON, true), 0);
+	assert_false(mdm_layer(st, vol->node)->no_seal);
+	assert_int_equal(mdm_layer(st, vol->node)->seal_request, vol->seal_request);
+	assert_int_equal(mdm_layer(st, clone->layer)->seal_request, 0);
+	desk_close(&s.d);
+}
+
+/* Three primaries report 1,800 MiB in all, which take 900 MiB raw. The pool holds 1,428. */
+static void fill_with_sealed_data(struct seal_desk *s)
+{
+	s->facts.use.stubs = s->facts.by_margin[1] = 600;
+	s->facts.use.sealed_bytes = 600 * MIB;
+	s->facts.use.shard_bytes = s->facts.used_bytes = s->facts.shard_bytes = 300 * MIB;
+	seal_pass(s, 2000);
+}
+
+static void shards_are_used_space_but_no_replica(void **state)
+{
+	const Pb__PoolStatus *pool;
+	struct seal_desk s;
+	bool known;
+
+	seal_open_sealed(&s, 3);
+	fill_with_sealed_data(&s);
+	pool = seal_status_of(&s)->pools[0];
+	assert_int_equal(pool->capacity->shards, 900 * MIB);
+	assert_int_equal(pool->capacity->used, 450 * MIB);
+	assert_int_equal(pool->capacity->free, pool->capacity->usable - 450 * MIB);
+	assert_int_equal(pool->sealing->raw_percent, 50);
+	assert_int_equal(s.cli->reply->query->volumes[0]->allocated, 1800 * MIB);
+	assert_int_equal(ctl_pool_used(s.d.svc, s.d.c.pool, &known), 0);
+	assert_true(s.d.svc->ledger.known);
+	desk_close(&s.d);
+}
+
+static void unsealing_needs_room_for_the_mirrors(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 3);
+	fill_with_sealed_data(&s);
+	assert_int_equal(seal_set_code(&s, "off", false), ASH_E_CAPACITY);
+	SAYS(s.cli, "371.5 MiB are missing");
+	assert_int_equal(seal_set_volume(&s, PB__TOGGLE__TOGGLE_OFF, false), ASH_E_CAPACITY);
+	s.facts.use.stubs = 400;
+	seal_pass(&s, 1000);
+	assert_int_equal(seal_set_code(&s, "off", false), 0);
+	s.facts.use.to_unseal = 400;
+	seal_pass(&s, 1000);
+	assert_int_equal(seal_status_of(&s)->pools[0]->capacity->reserved_migration, 750 * MIB);
+	assert_int_equal(ask_work(&s.d, "unseal").chunks_left, 1200);
+	desk_close(&s.d);
+}
+
+static void delayed_overwrites_name_the_volume(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 3);
+	s.facts.use.overwrites_delayed = 5;
+	seal_pass(&s, 1000);
+	assert_true(desk_status_says(&s.d, "`ashlar volume set v1 --seal off`"));
+	seal_pass(&s, 61000);
+	assert_false(desk_status_says(&s.d, "overwrites"));
+	desk_close(&s.d);
+}
+
+static void a_migration_takes_the_targets_settings_and_waits_for_the_shards(void **state)
+{
+	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+	const Pb__Pool *table;
+	struct seal_desk s;
+	uint64_t source;
+
+	seal_open_sealed(&s, 3);
+	source = s.d.c.pool;
+	c.pool = s.d.c.pool = add_pool(&s.d.c, "pool2", s.d.c.domain, GROUPS);
+	add_server(&s.d, 0);
+	add_server(&s.d, 0);
+	s.d.c.pool = source;
+	c.volume = seal_volume(&s)->id;
+	fill_with_sealed_data(&s);
+	assert_int_equal(seal_ask(&s, &cmd), ASH_E_CAPACITY);
+	s.facts.use.stubs = 10;
+	seal_pass(&s, 1000);
+	assert_int_equal(seal_ask(&s, &cmd), 0);
+	s.facts.use.to_unseal = 10;
+	seal_pass(&s, 5000);
+	table = mdm_pool(s.d.c.st, MDM_PLACED_BY(seal_volume(&s)));
+	assert_non_null(table->table);
+	assert_false(mdm_pool_seals(table));
+	assert_true(mdm_pool_has_holder(table, source));
+	assert_int_equal(seal_check_arrived(s.d.svc, table).code, ASH_E_STALE);
+	s.facts.use.stubs = s.facts.use.to_unseal = 0;
+	seal_pass(&s, 1000);
+	assert_int_equal(seal_check_arrived(s.d.svc, table).code, 0);
+	desk_close(&s.d);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(bad_codes_are_refused),
+		cmocka_unit_test(weakening_needs_force),
+		cmocka_unit_test(fault_sets_and_sites_limit_the_code),
+		cmocka_unit_test(numbers_come_with_the_feature_and_are_never_reused),
+		cmocka_unit_test(numbers_that_stubs_name_are_skipped),
+		cmocka_unit_test(nothing_is_proposed_without_the_feature),
+		cmocka_unit_test(a_request_ends_when_every_primary_has_finished),
+		cmocka_unit_test(an_exemption_covers_the_layers_that_the_volume_reads),
+		cmocka_unit_test(shards_are_used_space_but_no_replica),
+		cmocka_unit_test(unsealing_needs_room_for_the_mirrors),
+		cmocka_unit_test(delayed_overwrites_name_the_volume),
+		cmocka_unit_test(a_migration_takes_the_targets_settings_and_waits_for_the_shards),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -132,6 +132,21 @@
 	X(SHARD_SPREAD, "a new holder respects the limits together with the holders that stay")    \
 	X(SHARD_LEAVING, "a device that is being drained refuses shards")                          \
 	X(SHARD_TOMBSTONE, "no shard of a deleted layer is written behind its tombstone")          \
+	X(SAME_GEN, "a stub is committed only in the generation in which its job began")           \
+	X(SEAL_CANCEL, "a change of the chunk cancels its seal")                                   \
+	X(STUB_FIRST, "an overlay is stripped only after every replica has the stub")              \
+	X(TWIN_FIRST, "a stub's blocks are cleared before the blocks that hide them")              \
+	X(UNSEAL_FLUSH, "the blocks that hide a stub are durable before it is dropped")            \
+	X(STUB_SHADOW, "a write never goes below a stub that has one of its blocks")               \
+	X(STUB_MARKS, "a merge keeps the zero marks that hide the target's stub")                  \
+	X(STUB_DRAINED, "a merged layer is empty only when its stubs are gone")                    \
+	X(STUB_LIST, "a listing covers sealed chunks")                                             \
+	X(STUB_LEASE, "a sealed read fails only under a lease requested after the failure")        \
+	X(STUB_LOG, "stubs and strips enter the change log")                                       \
+	X(STUB_INVENTORY, "a resync covers stubs")                                                 \
+	X(STUB_ORDER, "a resync sends stubs first, and drops stubs last")                          \
+	X(MERGE_POSTPONE, "a merge waits for unavailable shards")                                  \
+	X(MERGE_LOAN, "under space pressure a merge of sealed chunks borrows one extent")          \
 	X(LAYOUT_FENCE, "a row counts only with the map in which its PG has these chunks")         \
 	X(LAYOUT_OPS, "operations in flight follow their chunks into another PG")                  \
 	X(LAYOUT_DIRTY, "a client's unflushed writes follow their chunks into another PG")         \

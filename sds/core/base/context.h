@@ -99,6 +99,8 @@ struct sds {
 
 	/* op/ */
 	const struct sds_sync_events *sync_events;
+	const struct sds_seal_events *seal_events;
+	struct ash_list seal_tasks; /* struct sds_seal_task */
 	uint64_t seq;
 	struct sds_locks locks;
 	struct sds_iostat iostat;

@@ -1,20 +1,23 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/op/chain.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "common/base/bitmap.h"
 #include "common/base/gate.h"
 #include "sds/core/op/op.h"
 
+#define WORDS ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)
+
 uint64_t chain_lock_key(const struct sds *s, uint64_t node)
 {
-	const struct ash_map_volume *vol = ash_map_volume_by_node(s->map, node);
+	const struct ash_map_volume *vol = ash_map_volume_by_node(s->map, sds_twin_layer(node));
 	const struct ash_map_layer *layer;
 
 	if (vol)
 		return chain_volume_key(vol);
-	layer = ash_map_layer(s->map, node);
+	layer = ash_map_layer(s->map, sds_twin_layer(node));
 	return layer ? layer->vtree : 0;
 }
 
@@ -63,10 +66,56 @@ struct chain_span chain_span_of(const struct sds_op *op, unsigned first, unsigne
 	return (struct chain_span){op->dev->store, op->chunk, first, blocks};
 }
 
+static bool stub_blocks(const struct sds_store *store, uint64_t layer, uint64_t chunk,
+			uint64_t *ret_blocks)
+{
+	return sds_store_has_stubs(store) &&
+	       sds_store_present(store, sds_twin(layer), chunk, ret_blocks);
+}
+
 static bool get_states(const struct chain_span *span, uint64_t layer, uint8_t *ret_states)
 {
-	return sds_store_states(span->store, layer, span->chunk, span->first, span->blocks,
-				ret_states);
+	bool found = sds_store_states(span->store, layer, span->chunk, span->first, span->blocks,
+				      ret_states);
+	uint64_t sealed[WORDS];
+
+	if (!stub_blocks(span->store, layer, span->chunk, sealed))
+		return found;
+	if (!found)
+		memset(ret_states, ASH_BLK_INHERIT, span->blocks);
+	for (unsigned i = 0; i < span->blocks; i++)
+		if (ret_states[i] == ASH_BLK_INHERIT && ash_bit_get(sealed, span->first + i))
+			ret_states[i] = ASH_BLK_DATA;
+	return true;
+}
+
+static bool get_present(const struct sds_store *store, uint64_t layer, uint64_t chunk,
+			uint64_t *ret_blocks)
+{
+	bool found = sds_store_present(store, layer, chunk, ret_blocks);
+	uint64_t sealed[WORDS];
+
+	if (!stub_blocks(store, layer, chunk, sealed))
+		return found;
+	for (unsigned w = 0; w < WORDS; w++)
+		ret_blocks[w] = sealed[w] | (found ? ret_blocks[w] : 0);
+	return true;
+}
+
+bool chain_stub_shows(const struct sds_store *store, uint64_t layer, uint64_t chunk,
+		      uint64_t ret_blocks[WORDS])
+{
+	uint64_t overlay[WORDS], any = 0;
+
+	if (!stub_blocks(store, layer, chunk, ret_blocks)) {
+		memset(ret_blocks, 0, sizeof(overlay));
+		return false;
+	}
+	if (!sds_store_present(store, layer, chunk, overlay))
+		return true;
+	for (unsigned w = 0; w < WORDS; w++)
+		any |= ret_blocks[w] &= ~overlay[w];
+	return any;
 }
 
 static bool reads_as_zeros(uint8_t state)
@@ -74,16 +123,22 @@ static bool reads_as_zeros(uint8_t state)
 	return state == ASH_BLK_INHERIT || state == ASH_BLK_ZERO;
 }
 
-bool chain_layer_has(const struct chain_span *span, uint64_t layer)
+bool chain_node_has(const struct chain_span *span, uint64_t node)
 {
-	uint8_t states[ASH_CHUNK_BLOCKS];
+	uint64_t present[WORDS];
 
-	if (!get_states(span, layer, states))
+	if ((sds_is_twin(node) && !sds_store_has_stubs(span->store)) ||
+	    !sds_store_present(span->store, node, span->chunk, present))
 		return false;
 	for (unsigned i = 0; i < span->blocks; i++)
-		if (states[i] != ASH_BLK_INHERIT)
+		if (ash_bit_get(present, span->first + i))
 			return true;
 	return false;
+}
+
+bool chain_layer_has(const struct chain_span *span, uint64_t layer)
+{
+	return chain_node_has(span, layer) || chain_node_has(span, sds_twin(layer));
 }
 
 void chain_resolve(const struct chain_span *span, const struct ash_map_layer *top, uint64_t stop,
@@ -133,7 +188,7 @@ bool chain_sources(struct sds_op *op)
 	for (; l; l = l->parent) {
 		if (!l->parent_id)
 			memset(present, 0xff, sizeof(present));
-		else if (!sds_store_present(op->dev->store, l->id, op->chunk, present))
+		else if (!get_present(op->dev->store, l->id, op->chunk, present))
 			continue;
 		for (unsigned w = 0; w < ASH_CHUNK_BLOCKS / 64; w++) {
 			for (uint64_t bits = present[w] & left[w]; bits; bits &= bits - 1)
@@ -145,6 +200,46 @@ bool chain_sources(struct sds_op *op)
 			return true;
 	}
 	return false;
+}
+
+static bool stub_shows_any(const struct sds_op *op, uint64_t layer, const uint64_t *wanted,
+			   uint64_t *ret_blocks)
+{
+	uint64_t any = 0;
+
+	chain_stub_shows(op->dev->store, layer, op->chunk, ret_blocks);
+	for (unsigned w = 0; w < WORDS; w++)
+		any |= ret_blocks[w] &= wanted[w];
+	return any;
+}
+
+int chain_next_stub(const struct sds_op *op, unsigned first, unsigned blocks, uint64_t above,
+		    uint64_t *ret_layer, uint64_t ret_blocks[WORDS])
+{
+	uint64_t left[WORDS] = {0}, present[WORDS];
+
+	ash_bits_assign(left, first, blocks, true);
+	if (!op->layered) {
+		*ret_layer = op->h.node;
+		return op->h.node < above && stub_shows_any(op, op->h.node, left, ret_blocks);
+	}
+	for (const struct ash_map_layer *l = op_top(op); l; l = l->parent) {
+		uint64_t any = 0;
+
+		if (get_present(op->dev->store, l->id, op->chunk, present)) {
+			if (l->id < above && stub_shows_any(op, l->id, left, ret_blocks)) {
+				*ret_layer = l->id;
+				return 1;
+			}
+			for (unsigned w = 0; w < WORDS; w++)
+				any |= left[w] &= ~present[w];
+			if (!any)
+				return 0;
+		}
+		if (!l->parent_id)
+			return 0;
+	}
+	return -ESTALE;
 }
 
 /* ------------------------------------------------------------ changes */
@@ -160,9 +255,11 @@ static uint64_t target_in_run(const struct sds_op *op, const struct ash_map_laye
 	uint64_t allocated = 0;
 
 	for (const struct ash_map_layer *l = head; l && l->id > head->merge_into; l = l->parent) {
+		if (chain_node_has(&span, sds_twin(l->id)) && ASH_RULE(STUB_SHADOW))
+			return l->id;
 		if (!sds_store_lookup(span.store, l->id, span.chunk, &info))
 			continue;
-		if (chain_layer_has(&span, l->id) && ASH_RULE(MERGE_SHADOW))
+		if (chain_node_has(&span, l->id) && ASH_RULE(MERGE_SHADOW))
 			return l->id;
 		if (!info.no_extent)
 			allocated = l->id;
@@ -199,6 +296,13 @@ bool chain_needs_zero_marks(const struct sds_op *op, unsigned first, unsigned bl
 		if (!reads_as_zeros(states[i]))
 			return true;
 	return false;
+}
+
+bool chain_target_is_sealed(const struct sds_op *op, unsigned first, unsigned blocks)
+{
+	struct chain_span span = chain_span_of(op, first, blocks);
+
+	return chain_node_has(&span, sds_twin(op->target ? op->target : op->h.node));
 }
 
 /* ------------------------------------------------------------ STATUS and DIFF */

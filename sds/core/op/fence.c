@@ -150,7 +150,7 @@ uint16_t fence_repl(struct sds_op *op)
 	op->pg = pg_of(s, op->h.node, op->chunk);
 	if (!op->pg) {
 		/* Deleted here; or it was created and we do not know yet. */
-		if (ash_map_tombstone(s->map, op->h.node))
+		if (ash_map_tombstone(s->map, sds_twin_layer(op->h.node)))
 			return ASH_ST_NOT_MAPPED;
 		return behind(s);
 	}

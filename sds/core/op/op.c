@@ -182,12 +182,17 @@ bool op_barrier(const struct sds_pg *pg, uint64_t seq)
 	return false;
 }
 
+static bool uses_node(const struct sds_op *op, uint64_t node)
+{
+	return sds_twin_layer(op->h.node) == node || sds_twin_layer(op->layer) == node ||
+	       op->target == node;
+}
+
 static bool node_busy(struct sds_op *const *ops, unsigned n, uint64_t node, uint64_t seq)
 {
 	for (unsigned i = 0; i < n; i++)
 		if (ops[i]->stage >= OP_BEGUN && ops[i]->stage != OP_DONE &&
-		    (ops[i]->h.node == node || ops[i]->layer == node || ops[i]->target == node) &&
-		    ops[i]->seq && ops[i]->seq <= seq)
+		    uses_node(ops[i], node) && ops[i]->seq && ops[i]->seq <= seq)
 			return true;
 	return false;
 }
@@ -393,6 +398,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 		.crc = crc,
 		.state = kind == SDS_STORE_READ ? op->state : NULL,
 		.sources = op->gathers ? op->sources : NULL,
+		.stub = &op->sealed.stub,
 		.buf_index = registered(op, data),
 		.done = store_done,
 		.owner = op,
@@ -400,7 +406,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	op->gathers = false;
 	/* Also changes of applications, on a copy that is being built. */
 	op->sop.all = op->all || (op->of_peer && (op->h.flags & (ASH_F_BUILD | ASH_F_MERGE)));
-	if (op->h.op == ASH_OP_XFER && op->of_peer) {
+	if (op->of_peer && op_is_transfer(op)) {
 		op->sop.rebuild = op->sop.stamp_exact = true;
 		op->sop.gen = op->h.mark;
 	}
@@ -552,8 +558,10 @@ void op_end(struct sds_op *op)
 {
 	assert(op->stage != OP_FREE && op->stage != OP_DONE && !op->local_busy);
 	if (op->change.reserved && op->dev && op->dev->store)
-		sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
+		sds_store_unreserve(op->dev->store, sds_twin_layer(op_layer(op)), op->chunk);
 	op->change.reserved = false;
+	if (op->hint_layer)
+		op_hint_holders(op);
 	for (unsigned i = 0; i < op->change.slots; i++) {
 		preq_cancel(&op->change.slot[i].preq);
 		op->change.slot[i].state = SLOT_FREE;
@@ -569,6 +577,7 @@ void op_end(struct sds_op *op)
 
 void op_finish(struct sds_op *op, uint16_t status)
 {
+	op->outcome = status;
 	op_reply(op, status);
 	op_end(op);
 }

@@ -14,7 +14,9 @@
 #include "sds/core/op/chain.h"
 #include "sds/core/op/cut.h"
 #include "sds/core/op/iostat.h"
+#include "sds/core/op/op_seal.h"
 #include "sds/core/pg/pg.h"
+#include "sds/core/shard/shard.h"
 
 /* Replication and resync in, never behind clients, and a part for the lanes of resyncs out. */
 #define PEER_OPS (512u + SYNCS_MAX * SYNC_LANES)
@@ -40,10 +42,13 @@ struct sds_slot {
 	struct sds_preq preq;
 };
 
-/* One change of blocks, on every copy; an operation has up to three, one after the other. */
+/* One change of blocks, on every copy; an operation has up to four, one after the other. */
 struct sds_step {
-	uint8_t kind;	  /* SDS_STORE_WRITE, DISCARD, ZERO, MASK; BAD or PRUNE in the background */
-	bool others_only; /* the local copy is so already */
+	/* SDS_STORE_WRITE, DISCARD, ZERO, MASK; in the background also BAD, PRUNE, STRIP, and STUB
+	 * with op->sealed.stub. */
+	uint8_t kind;
+	uint64_t node;	    /* the layer or twin; 0 = that of the step before, or op_layer() */
+	bool others_only;   /* the local copy is so already */
 	bool building_only; /* and so are those in sync */
 	uint16_t first, blocks;
 	uint8_t *data;
@@ -74,11 +79,12 @@ enum op_stage {
 
 /* State of a replicated change. A partial write uses the read state first. */
 struct sds_op_change {
-	struct sds_step step[3];
+	struct sds_step step[4];
 	uint8_t steps, at;
 	uint8_t slots; /* used so far; those behind are FREE, and of no interest */
 	bool running;  /* the steps are complete and running */
 	bool reserved, local_ok, undone;
+	bool allocates;	 /* op_reserve() has found that the chunk needs an extent */
 	bool over_marks; /* the step has replaced zero marks, which an undo restores */
 	int local_status;
 	uint16_t failed;	       /* status to answer when all has ended, 0 = OK */
@@ -95,6 +101,7 @@ struct sds_op_change {
 struct sds_op_read {
 	uint64_t held_ns; /* since when a read that is ready waits for leases; 0 = it does not */
 	uint16_t first, blocks, fix_at;
+	uint16_t error; /* the status to answer with under the lease; 0 = the data */
 	uint8_t refusals;
 	int status;
 	uint8_t *data;
@@ -103,6 +110,16 @@ struct sds_op_read {
 	uint64_t refused[OTHERS_MAX]; /* SDSs whose copies are damaged there as well */
 	struct sds_pieces pieces;
 	struct sds_pieces chain; /* a read through several layers */
+};
+
+/* State of an operation that reads or changes stubs. */
+struct sds_op_sealed {
+	struct shard_request request;
+	uint16_t first;	      /* the first block of @request */
+	struct sds_stub stub; /* of a STUB or STRIP step */
+	uint8_t wire[SDS_STUB_BYTES];
+	uint32_t wire_crc;
+	struct sds_stub former; /* before the last step on a twin */
 };
 
 struct sds_op_flush {
@@ -150,6 +167,7 @@ struct sds_op {
 	void (*begin)(struct sds_op *op); /* with its range lock, past the fence */
 	struct sds_pg *pg;
 	struct sds_range range;
+	uint64_t hint_layer; /* the holders of sealed.former may need a hint; 0 = no */
 	/* local device */
 	struct sds_dev *dev;
 	struct sds_store_op sop;
@@ -174,15 +192,24 @@ struct sds_op {
 	/* answer */
 	struct ash_msg reply;
 	bool replied, reply_out;
+	uint16_t outcome; /* of op_finish(), for an owner */
 	struct ash_wire_row row;
 	uint32_t crcs[ASH_PIECES_MAX];
 	uint8_t state[ASH_CHUNK_BLOCKS];
 	uint64_t sources[ASH_CHUNK_BLOCKS]; /* of a gathered read: the layer of each block */
+	struct sds_op_sealed sealed;
 };
 
 static inline uint64_t op_layer(const struct sds_op *op)
 {
 	return op->layer ? op->layer : op->h.node;
+}
+
+/* A resync's change of the replica being built, which carries the chunk's stamp. */
+static inline bool op_is_transfer(const struct sds_op *op)
+{
+	return op->h.op == ASH_OP_XFER ||
+	       (op->h.op == ASH_OP_REPL_STUB && op->h.status == ASH_STUB_XFER);
 }
 
 /* The sds_store_kind that takes a refused step back. */
@@ -294,9 +321,15 @@ void op_repl_flush(struct sds_op *op);
  */
 void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data,
 		    uint32_t *crc, void (*done)(struct sds_op *op, int status));
-/* The same through the chain of layers. Under a shared lock it stops instead of repairing. */
+/*
+ * The same through the chain of layers and their stubs. Under a shared lock it stops instead of
+ * repairing. Two more errors: -EHOSTDOWN, too few shards are reachable, and -ENOTRECOVERABLE, too
+ * many are destroyed.
+ */
 void op_read_chain(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data, uint32_t *crc,
 		   void (*done)(struct sds_op *op, int status));
+/* Ends a client's operation after one of those reads has failed. */
+void op_read_failed(struct sds_op *op, int status);
 void op_lease_again(struct sds *s); /* held reads */
 void op_tick_read(struct sds_op *op);
 void op_tick_held(struct sds_op *op, uint64_t now); /* waits for leases */
@@ -315,6 +348,35 @@ void op_role_lost(struct sds_pg *pg);
 void flush_turn(struct sds *s);
 void flush_tick(struct sds *s, uint64_t now);
 void flush_init_peer(struct sds_peer *peer);
+
+/* op_sealed.c */
+/* Reads the blocks of op->read.chain that stubs supply, then calls its @done. */
+void op_read_sealed(struct sds_op *op);
+/* Reads @blocks of the stub of @layer. @data and @crc begin at block @first. */
+void op_read_stub(struct sds_op *op, uint64_t layer, const uint64_t *blocks, unsigned first,
+		  uint8_t *data, uint32_t *crc, void (*done)(struct sds_op *op, int status));
+/* Loads and encodes op->sealed.stub. Return: the chunk has a stub in op_layer(). */
+bool op_load_stub(struct sds_op *op);
+void op_set_stub(struct sds_op *op, const struct sds_stub *stub);
+/* Fills a message with the payload of a REPL_STUB. */
+void op_attach_stub(struct sds_op *op, struct ash_msg *msg);
+/* Identifies the stub of a chunk for a comparison between replicas. */
+struct ash_blockhash op_stub_hash(const struct sds_store *store, uint64_t twin, uint64_t chunk);
+/* A step on a twin begins. */
+void op_note_stub(struct sds_op *op);
+/* Sends hints for the shards that the noted stub no longer names. */
+void op_hint_holders(struct sds_op *op);
+/* The operation has changed an overlay, which may now hide its whole stub. */
+void op_note_overlay(struct sds_op *op);
+
+/* op_seal.c: a step on op_layer() begins. */
+void op_cancel_seals(const struct sds_op *op);
+
+/* starve.c */
+/* A replica has no room for the change. Return: the status for its client, RETRY or NOSPACE. */
+uint16_t starve_refuse(struct sds_op *op);
+/* Every replica has found room for it. */
+void starve_admit(struct sds_op *op);
 
 /* repl.c: the primary's sending */
 void repl_send(struct sds_op *op); /* step op->change.at to every other copy */

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 /*
  * DISCARD and WRITE_ZEROES. Whole blocks change their state; the pieces of blocks at the ends are
- * written with zeros where there is data to be overwritten.
+ * written with zeros where there is data to be overwritten. Whole blocks also leave the target's
+ * stub, so that discarding sealed data needs no space, and frees the shards with the last block.
  */
-#include <errno.h>
 #include <string.h>
 
 #include "common/base/crc.h"
@@ -29,14 +29,6 @@ static bool has_tail(const struct sds_op *op)
 	return op->blocks > 1 && end_of(op) % ASH_BLOCK_BYTES;
 }
 
-static void read_failed(struct sds_op *op, int status)
-{
-	if (status == -ESTALE || !op_leads(op))
-		op_finish(op, ASH_ST_STALE);
-	else
-		op_finish(op, status == -ENODEV ? ASH_ST_RETRY : ASH_ST_MEDIUM);
-}
-
 static bool needs_marks(const struct sds_op *op, unsigned first, unsigned blocks)
 {
 	return keeps_space(op) || (op->layered && chain_needs_zero_marks(op, first, blocks));
@@ -47,13 +39,18 @@ static uint8_t marks_kind(const struct sds_op *op)
 	return keeps_space(op) ? SDS_STORE_ZERO : chain_marks_kind(op->s);
 }
 
-/* Zeroing a part of an inherited block copies the rest of it into the target. */
+/* Zeroing a part of an inherited or sealed block copies the rest of it into the target. */
+static bool copies_block(const struct sds_op *op, unsigned block)
+{
+	return needs_marks(op, block, 1) || chain_target_is_sealed(op, block, 1);
+}
+
 static bool needs_extent(const struct sds_op *op)
 {
-	if (marks_kind(op) == SDS_STORE_ZERO)
-		return needs_marks(op, op->first, op->blocks);
-	return (has_head(op) && needs_marks(op, op->first, 1)) ||
-	       (has_tail(op) && needs_marks(op, op->first + op->blocks - 1U, 1));
+	if (marks_kind(op) == SDS_STORE_ZERO && needs_marks(op, op->first, op->blocks))
+		return true;
+	return (has_head(op) && copies_block(op, op->first)) ||
+	       (has_tail(op) && copies_block(op, op->first + op->blocks - 1U));
 }
 
 /* The block just read is a zero mark of the target itself, and not of an ancestor. */
@@ -61,7 +58,28 @@ static bool has_own_mark(const struct sds_op *op)
 {
 	struct chain_span span = chain_span_of(op, op->read.first, 1);
 
-	return chain_layer_has(&span, op_layer(op));
+	return chain_node_has(&span, op_layer(op));
+}
+
+/* A crash between the two steps must expose neither the stub nor an ancestor. */
+static void clear_blocks(struct sds_op *op, uint16_t first, uint16_t blocks)
+{
+	bool marks = needs_marks(op, first, blocks);
+	bool sealed = chain_target_is_sealed(op, first, blocks);
+	bool twin_first = !marks && ASH_RULE(TWIN_FIRST);
+	struct sds_step twin = {.kind = SDS_STORE_DISCARD,
+				.node = sds_twin(op_layer(op)),
+				.first = first,
+				.blocks = blocks};
+	struct sds_step overlay = twin;
+
+	overlay.kind = marks ? marks_kind(op) : SDS_STORE_DISCARD;
+	overlay.node = op_layer(op);
+	if (sealed && twin_first)
+		op->change.step[op->change.steps++] = twin;
+	op->change.step[op->change.steps++] = overlay;
+	if (sealed && !twin_first)
+		op->change.step[op->change.steps++] = twin;
 }
 
 static void middle(struct sds_op *op)
@@ -74,11 +92,7 @@ static void middle(struct sds_op *op)
 		return;
 	}
 	if (first < end)
-		op->change.step[op->change.steps++] = (struct sds_step){
-			.kind = needs_marks(op, first, (unsigned)(end - first)) ? marks_kind(op)
-										: SDS_STORE_DISCARD,
-			.first = first,
-			.blocks = (uint16_t)(end - first)};
+		clear_blocks(op, first, (uint16_t)(end - first));
 	/* Nothing is to be changed, as far as we know. The others have to confirm that we still
 	 * lead: they get the block just read as it is. */
 	if (!op->change.steps)
@@ -105,7 +119,7 @@ static void zero_part(struct sds_op *op, uint16_t block, uint8_t *data, uint32_t
 static void tail_read(struct sds_op *op, int status)
 {
 	if (status) {
-		read_failed(op, status);
+		op_read_failed(op, status);
 		return;
 	}
 	zero_part(op, (uint16_t)(op->first + op->blocks - 1), op->rmw->base + ASH_BLOCK_BYTES,
@@ -128,7 +142,7 @@ static void head_read(struct sds_op *op, int status)
 	uint32_t to = op->blocks > 1 ? ASH_BLOCK_BYTES : from + op->h.length;
 
 	if (status) {
-		read_failed(op, status);
+		op_read_failed(op, status);
 		return;
 	}
 	zero_part(op, op->first, op->rmw->base, &op->crcs[0], from, to);

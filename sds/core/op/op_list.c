@@ -10,7 +10,7 @@
 #include "sds/core/op/op.h"
 
 #define LOOKUPS_MAX 8192
-#define LAYERS_MAX 4096 /* two chains of the longest length, with room to spare */
+#define LAYERS_MAX 5120 /* two chains of the longest length and their twins, with room to spare */
 
 struct listing {
 	const struct sds_op *op;
@@ -47,10 +47,12 @@ static bool add_layer(void *arg, uint64_t layer)
 {
 	struct listing *l = arg;
 
-	if (l->layer_count == LAYERS_MAX)
+	if (l->layer_count + 2 > LAYERS_MAX)
 		return false;
 	if (sds_store_chunks_of(l->op->dev->store, layer))
 		l->layers[l->layer_count++] = layer;
+	if (sds_store_chunks_of(l->op->dev->store, sds_twin(layer)) && ASH_RULE(STUB_LIST))
+		l->layers[l->layer_count++] = sds_twin(layer);
 	return true;
 }
 

@@ -63,6 +63,7 @@ void op_init(struct sds *s)
 	ash_list_init(&s->buf_wait);
 	ash_list_init(&s->lease_wait);
 	ash_list_init(&s->relay_ops);
+	ash_list_init(&s->seal_tasks);
 	ash_list_init(&s->flush_next);
 	ash_list_init(&s->flush_now);
 	ash_list_init(&s->pflush_next);
@@ -101,6 +102,7 @@ static void op_free(struct sds_op *op)
 {
 	struct ash_timers *timers = op->s->port->timers;
 
+	shard_cancel(&op->sealed.request);
 	ash_timer_cancel(timers, &op->copy.timer);
 	for (unsigned k = 0; k < OTHERS_MAX; k++)
 		ash_timer_cancel(timers, &op->change.slot[k].preq.timer);
@@ -212,7 +214,9 @@ struct sds_op *op_get(struct sds *s, bool of_peer)
 	op->seq = 0;
 	op->change.slots = 0;
 	op->read.held_ns = 0;
-	op->lock_key = op->target = op->layer = 0;
+	op->read.error = op->outcome = 0;
+	op->change.allocates = false;
+	op->lock_key = op->target = op->layer = op->hint_layer = 0;
 	op->uncached = op->layered = op->confirm = op->stalled = false;
 	op->change.done = NULL;
 	s->ops_in_flight++;

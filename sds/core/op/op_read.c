@@ -322,6 +322,17 @@ static void read_layer(struct sds_op *op, uint16_t first, uint16_t blocks, uint8
 		op_read_blocks(op, first, blocks, data, crc, done);
 }
 
+/* The overlays have been read, with zeros in place of sealed blocks. */
+static void overlays_read(struct sds_op *op, int status)
+{
+	/* A read that must be repeated under an exclusive lock may have stopped early. */
+	if (status || !sds_store_has_stubs(op->dev->store) ||
+	    (op->range.shared && needs_comparison(op)))
+		op->read.chain.done(op, status);
+	else
+		op_read_sealed(op);
+}
+
 static void chain_next(struct sds_op *op, int status)
 {
 	struct sds_pieces *c = &op->read.chain;
@@ -338,19 +349,22 @@ static void chain_next(struct sds_op *op, int status)
 		status = -ESTALE;
 	}
 	op->layer = op->target;
-	c->done(op, status);
+	overlays_read(op, status);
 }
 
 void op_read_chain(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *data, uint32_t *crc,
 		   void (*done)(struct sds_op *op, int status))
 {
-	if (!op->layered) {
+	if (!op->layered && !sds_store_has_stubs(op->dev->store)) {
 		read_layer(op, first, blocks, data, crc, done);
 		return;
 	}
 	op->read.chain = (struct sds_pieces){
 		.first = first, .blocks = blocks, .data = data, .crc = crc, .done = done};
-	chain_next(op, 0);
+	if (op->layered)
+		chain_next(op, 0);
+	else
+		read_layer(op, first, blocks, data, crc, overlays_read);
 }
 
 /* ------------------------------------------------------------ answering */
@@ -380,6 +394,14 @@ static void note_begin(struct sds_op *op)
 	pg_confirm(op->pg, op->begun_ns, op->confirm);
 }
 
+static void send_error(struct sds_op *op)
+{
+	if (op->read.error == ASH_ST_MEDIUM)
+		sds_store_note_lost(op->dev->store, sds_twin(op->sealed.request.layer), op->chunk,
+				    op->sealed.first);
+	op_reply(op, op->read.error);
+}
+
 static void answer(struct sds_op *op)
 {
 	struct sds *s = op->s;
@@ -396,7 +418,9 @@ static void answer(struct sds_op *op)
 		ash_list_push_back(&s->lease_wait, &op->link);
 		return;
 	}
-	if (op->h.op == ASH_OP_READ)
+	if (op->read.error)
+		send_error(op);
+	else if (op->h.op == ASH_OP_READ)
 		send_data(op);
 	else if (op->h.op == ASH_OP_LIST)
 		op_list_reply(op);
@@ -422,20 +446,50 @@ void op_lease_again(struct sds *s)
 	}
 }
 
+static bool is_about_shards(int status)
+{
+	return status == -EHOSTDOWN || status == -ENOTRECOVERABLE;
+}
+
+/*
+ * A successor may have sealed the chunk again and freed these shards. Only a lease that was
+ * requested after they were missed shows that there is none, even if the clock has stood still.
+ */
+static void shards_failed(struct sds_op *op, int status)
+{
+	op->read.error = status == -EHOSTDOWN ? ASH_ST_RETRY : ASH_ST_MEDIUM;
+	if (!ASH_RULE(STUB_LEASE)) {
+		op_finish(op, op->read.error);
+		return;
+	}
+	if (op->read.error == ASH_ST_MEDIUM) {
+		op->confirm = true;
+		op->begun_ns = sds_now(op->s);
+	}
+	answer(op);
+}
+
+void op_read_failed(struct sds_op *op, int status)
+{
+	if (!op_leads(op) || status == -ESTALE)
+		op_finish(op, ASH_ST_STALE);
+	else if (is_about_shards(status))
+		shards_failed(op, status);
+	else
+		op_finish(op, status == -ENODEV ? ASH_ST_RETRY : ASH_ST_MEDIUM);
+}
+
 static void lock_again(struct sds_op *op);
 
 static void read_done(struct sds_op *op, int status)
 {
 	if (!status && (op->exclusive || !needs_comparison(op)))
 		answer(op);
-	else if (!op_leads(op) || status == -ESTALE)
-		op_finish(op, ASH_ST_STALE);
-	else if (status == -ENODEV)
-		op_finish(op, ASH_ST_RETRY);
-	else if (!op->exclusive && pg_other_in_sync(op->pg) >= 0)
+	else if (op_leads(op) && status != -ESTALE && status != -ENODEV &&
+		 !is_about_shards(status) && !op->exclusive && pg_other_in_sync(op->pg) >= 0)
 		lock_again(op);
 	else
-		op_finish(op, ASH_ST_MEDIUM);
+		op_read_failed(op, status);
 }
 
 /* A repair writes: alone in the range. */
@@ -456,12 +510,19 @@ static void gathered(struct sds_op *op, int status)
 {
 	uint16_t one = 1;
 
-	if (status == -ENODEV)
-		read_done(op, status);
-	else if (status || op->sop.unknown)
+	if (status != -ENODEV && (status || op->sop.unknown)) {
 		read_in_order(op);
-	else /* the layers of a deleted volume may have been dropped meanwhile */
-		read_done(op, op_leads(op) && chain_source(op, op->first, &one) ? 0 : -ESTALE);
+		return;
+	}
+	/* The layers of a deleted volume may have been dropped meanwhile. */
+	if (!status && !(op_leads(op) && chain_source(op, op->first, &one)))
+		status = -ESTALE;
+	op->read.chain = (struct sds_pieces){.first = op->first,
+					     .blocks = op->blocks,
+					     .data = op->buf->base,
+					     .crc = op->crcs,
+					     .done = read_done};
+	overlays_read(op, status);
 }
 
 static void read_begin(struct sds_op *op)

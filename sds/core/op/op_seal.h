@@ -15,7 +15,6 @@
 #include "sds/core/pg/pg.h"
 
 struct sds_op;
-struct sds_stub;
 
 /**
  * struct sds_seal_task - one job's hold on a chunk of a layer. The caller's memory.
@@ -36,14 +35,16 @@ struct sds_seal_task {
 	bool changed;
 	/* private */
 	struct ash_list link;
+	struct ash_timer timer;
 	struct sds_op *op;
+	struct sds_dev *dev;
 	struct sds_seal_input *input;
 	const struct sds_stub *stub;
 	bool (*may_commit)(struct sds_seal_task *task);
 	uint64_t seal_id;
-	uint16_t position, from, to, at;
+	uint64_t left[ASH_CHUNK_BLOCKS / 64];
+	uint16_t position, from, to;
 	int status;
-	bool finished;
 };
 
 /* The data of a layer in one chunk: its overlay, and the visible blocks of its stub beneath it. */
@@ -80,15 +81,16 @@ bool op_chunk_changing(const struct sds_pg *pg, uint64_t layer, uint64_t chunk);
 /**
  * op_seal_read() - fill @input under a shared lock, and clear task->changed.
  *
- * done: 0; -EBUSY a merge source or a thick vtree; -EBADMSG the overlay has a bad, damaged or
- * unverified block; -EHOSTDOWN too few shards of the old stub are reachable; -ENOTRECOVERABLE too
- * many of them are destroyed.
+ * done: 0; -EBUSY a merge source or a thick vtree; -EBADMSG the overlay has a block that no
+ * replica can supply or verify; -EHOSTDOWN too few shards of the old stub are reachable;
+ * -ENOTRECOVERABLE too many of them are destroyed.
  */
 int op_seal_read(struct sds_seal_task *task, struct sds_seal_input *input);
 
 /**
  * op_seal_commit() - replicate @stub, then strip the overlay, under one exclusive lock.
  * @stub: held until done. Its visible blocks are those of the input, and its shards are durable.
+ *        NULL if the input was empty: the old stub and the overlay's extent are freed.
  * @may_commit: called under the lock, for the caller's last check of the holders. May be NULL.
  *
  * done: 0; -ECANCELED task->changed, or @may_commit has refused; -EBUSY as for op_seal_read();
@@ -118,14 +120,11 @@ int op_seal_unseal(struct sds_seal_task *task);
 
 /* Synchronous upcalls, often under a range lock: they may only take notes. None is NULL. */
 struct sds_seal_events {
-	/* A read or a scrub has found the shards at @positions, a bit each, missing or corrupt. */
-	void (*damaged)(struct sds_dev *dev, uint64_t layer, uint64_t chunk, uint64_t seal_id,
-			unsigned positions);
 	/* A client has read @blocks sealed blocks. */
 	void (*read)(struct sds_dev *dev, uint64_t layer, uint64_t chunk, unsigned blocks);
 	/* A write has found no room on a replica. Return: sealing in the PG's pool may make some.
 	 */
-	bool (*starved)(struct sds_pg *pg);
+	bool (*starved)(struct sds_pg *pg, uint64_t layer);
 	/* Whether a replica of the PG has so little room that chunks are sealed whatever their age.
 	 */
 	bool (*under_pressure)(const struct sds_pg *pg);

@@ -43,7 +43,7 @@ static void shed_read(struct sds_op *op, uint64_t now)
 {
 	struct sds_peer *peer = pg_silent_peer(op->pg);
 
-	if (now > op->read.held_ns + dev_deadline_ns(op->s) && peer->awaited_ns != now) {
+	if (peer && now > op->read.held_ns + dev_deadline_ns(op->s) && peer->awaited_ns != now) {
 		peer->awaited_ns = now;
 		return;
 	}

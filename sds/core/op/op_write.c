@@ -19,6 +19,8 @@ static void local_done(struct sds_op *op, int status)
 	op->change.local_status = status;
 	op->change.local_ok = status == 0;
 	op->change.over_marks = op->sop.zero_only && chain_marks_kind(op->s) == SDS_STORE_MASK;
+	if (op->sop.kind == SDS_STORE_STUB) /* a new one can be undone like a first write */
+		op->sop.first_only = !op->sop.existed;
 	op_check(op);
 }
 
@@ -30,6 +32,12 @@ static void step_start(struct sds_op *op)
 		op->change.slot[i].state = SLOT_FREE;
 		op->change.slot[i].undo = false;
 	}
+	if (step->node)
+		op->layer = step->node;
+	if (sds_is_twin(op_layer(op)))
+		op_note_stub(op);
+	if (!ash_list_empty(&op->s->seal_tasks))
+		op_cancel_seals(op);
 	op->change.number = op->pg->change_number + 1;
 	op->pg->change_number += 2; /* the second is for its undo */
 	op->change.step_ns = op->s->port->turn_ns;
@@ -153,6 +161,10 @@ static void local_failed(struct sds_op *op)
 	}
 	for (unsigned i = 0; i < op->change.slots; i++)
 		repl_cancel(&op->change.slot[i]);
+	if (sds_is_twin(op_layer(op)) || op->change.step[op->change.at].kind == SDS_STORE_STRIP) {
+		op_finish(op, ASH_ST_RETRY); /* the store has changed nothing */
+		return;
+	}
 	op->change.failed = ASH_ST_MEDIUM;
 	op->change.lost = 0;
 	op->change.single_at = 0;
@@ -242,6 +254,10 @@ static void step_done(struct sds_op *op)
 		step_start(op);
 		return;
 	}
+	if (op->change.allocates)
+		starve_admit(op);
+	if (sds_store_has_stubs(op->dev->store))
+		op_note_overlay(op);
 	if (op->change.done) {
 		if (building)
 			return;
@@ -292,7 +308,7 @@ void op_check(struct sds_op *op)
 	}
 	no_space(op);
 	if (!op->local_busy && !waits_for_slots(op, false))
-		op_finish(op, op->change.failed);
+		op_finish(op, starve_refuse(op));
 }
 
 void op_row_changed(struct sds_pg *pg)
@@ -346,7 +362,7 @@ static bool is_thick(const struct sds *s, uint64_t node)
 bool space_takes_all(const struct sds_op *op)
 {
 	const struct ash_map_layer *layer =
-		op->of_peer ? ash_map_layer(op->s->map, op->h.node) : NULL;
+		op->of_peer ? ash_map_layer(op->s->map, sds_twin_layer(op->h.node)) : NULL;
 
 	return layer ? chain_is_thick(op->s, layer) : is_thick(op->s, op->h.node);
 }
@@ -393,11 +409,12 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 		return;
 	}
 	if (r < 0) {
-		op->dev->refused++;
-		op_finish(op, ASH_ST_NOSPACE);
+		status = starve_refuse(op);
+		op->dev->refused += op->ses && status == ASH_ST_NOSPACE;
+		op_finish(op, status);
 		return;
 	}
-	op->change.reserved = r == 0;
+	op->change.reserved = op->change.allocates = r == 0;
 	then(op);
 }
 
@@ -432,14 +449,6 @@ static uint32_t tail_bytes(const struct sds_op *op)
 	return (op->h.offset + op->h.length) % ASH_BLOCK_BYTES;
 }
 
-static void read_failed(struct sds_op *op, int status)
-{
-	if (status == -ESTALE || !op_leads(op))
-		op_finish(op, ASH_ST_STALE);
-	else
-		op_finish(op, status == -ENODEV ? ASH_ST_RETRY : ASH_ST_MEDIUM);
-}
-
 static void write_ready(struct sds_op *op)
 {
 	op->change.step[0] = (struct sds_step){.kind = SDS_STORE_WRITE,
@@ -463,7 +472,7 @@ static void merge_tail(struct sds_op *op, const uint8_t *old)
 static void tail_read(struct sds_op *op, int status)
 {
 	if (status) {
-		read_failed(op, status);
+		op_read_failed(op, status);
 		return;
 	}
 	merge_tail(op, op->rmw->base);
@@ -482,7 +491,7 @@ static void read_tail(struct sds_op *op)
 static void head_read(struct sds_op *op, int status)
 {
 	if (status) {
-		read_failed(op, status);
+		op_read_failed(op, status);
 		return;
 	}
 	memcpy(op->data, op->rmw->base, head_bytes(op));

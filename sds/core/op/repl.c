@@ -57,6 +57,12 @@ static void slot_prepare(struct sds_preq *preq)
 	} else if (kind == SDS_STORE_MASK) {
 		m->h.op = ASH_OP_REPL_ZEROES;
 		m->h.flags |= ASH_F_NO_EXTENT;
+	} else if (kind == SDS_STORE_STUB) {
+		m->h.op = ASH_OP_REPL_STUB;
+		m->h.status = ASH_STUB_SET;
+		op_attach_stub(op, m);
+	} else if (kind == SDS_STORE_STRIP) {
+		m->h.op = ASH_OP_REPL_STRIP;
 	} else if (kind == SDS_STORE_BAD) {
 		m->h.op = ASH_OP_REPL_ZEROES;
 		m->h.status = ASH_BLK_BAD;

@@ -70,6 +70,13 @@ static void log_change(const struct sds_op *op, int err)
 						      .blocks = op->blocks});
 }
 
+static bool is_logged(const struct sds_op *op)
+{
+	if (op->h.op == ASH_OP_REPL_STUB || op->h.op == ASH_OP_REPL_STRIP)
+		return !op_is_transfer(op) && ASH_RULE(STUB_LOG);
+	return op->h.op <= ASH_OP_REPL_UNDO;
+}
+
 void op_leave_after_write_error(struct sds_op *op)
 {
 	op->pg->unwritable_layer = op_layer(op);
@@ -101,7 +108,10 @@ static void changed(struct sds_op *op, int err)
 		give_place_up(op);
 		return;
 	}
-	if (op->pg->log.active && op->h.op <= ASH_OP_REPL_UNDO)
+	/* It has stale blocks that the stub lacks. The session has yet to compare the chunk. */
+	if (err == -ESTALE && op->h.op == ASH_OP_REPL_STRIP && (op->h.flags & ASH_F_BUILD))
+		err = 0;
+	if (op->pg->log.active && is_logged(op))
 		log_change(op, err);
 	op->dev->refused += err == -ENOSPC;
 	/* The device's limit already includes what a thick volume was promised. */
@@ -134,6 +144,10 @@ static unsigned store_kind(const struct ash_hdr *h)
 		return SDS_STORE_UNDO;
 	case ASH_OP_DROP_CHUNK:
 		return SDS_STORE_DROP;
+	case ASH_OP_REPL_STUB:
+		return SDS_STORE_STUB;
+	case ASH_OP_REPL_STRIP:
+		return SDS_STORE_STRIP;
 	case ASH_OP_XFER:
 		if (h->status == ASH_BLK_DATA)
 			return SDS_STORE_WRITE;
@@ -185,6 +199,9 @@ static void change_begin(struct sds_op *op)
 		op_finish(op, ASH_ST_NOSPACE);
 		return;
 	}
+	/* The primary has sent the stub under the same lock. Without one the store refuses. */
+	if (kind == SDS_STORE_STRIP && !op_load_stub(op))
+		op->sealed.stub.seal = 0;
 	op_store(op, kind, op->first, op->blocks, data ? op->data : NULL, data ? op->crc : NULL,
 		 changed);
 }
@@ -195,6 +212,14 @@ static void change(struct sds_op *op)
 	    ash_crc32c_check(op->req->data, 0, op->req->data_bytes, op->req->crc) >= 0) {
 		op_finish(op, ASH_ST_BADSUM);
 		return;
+	}
+	if (op->h.op == ASH_OP_REPL_STUB) {
+		if (op->req->data_bytes != SDS_STUB_BYTES ||
+		    sds_stub_decode(op->req->data, &op->sealed.stub)) {
+			op_finish(op, ASH_ST_INVALID);
+			return;
+		}
+		op->blocks = ASH_CHUNK_BLOCKS;
 	}
 	op->begin = change_begin;
 	op_lock(op, false);
@@ -259,6 +284,20 @@ static void hash_begin(struct sds_op *op)
 	op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs, hash_read);
 }
 
+/* The HASH of a twin has one entry, for the whole stub. */
+static void stub_hash_begin(struct sds_op *op)
+{
+	struct ash_blockhash hash = op_stub_hash(op->dev->store, op->h.node, op->chunk);
+	struct ash_wire_blockhash wire;
+
+	ash_blockhash_encode(&hash, &wire);
+	memcpy(op->buf->base, &wire, sizeof(wire));
+	op->sop.unknown = false;
+	op->state[0] = ASH_BLK_INHERIT; /* for the throttle: nothing was read */
+	op_reply_data(op, op->buf->base, sizeof(wire), NULL, 0);
+	op_end(op);
+}
+
 static void read_for_peer(struct sds_op *op)
 {
 	if (!op->buf &&
@@ -266,6 +305,8 @@ static void read_for_peer(struct sds_op *op)
 		return;
 	op->uncached = op->h.op == ASH_OP_HASH;
 	op->begin = op->h.op == ASH_OP_HASH ? hash_begin : copy_begin;
+	if (sds_is_twin(op->h.node))
+		op->begin = stub_hash_begin;
 	op_lock(op, true);
 }
 
@@ -314,6 +355,29 @@ static void sync_end(struct sds_op *op)
 
 /* ------------------------------------------------------------ dispatch */
 
+/* Whether the operation applies to that kind of node, and to that part of a chunk. */
+static bool fits_node(const struct sds_op *op)
+{
+	bool twin = sds_is_twin(op->h.node);
+
+	switch (op->h.op) {
+	case ASH_OP_REPL_STUB:
+		return twin && !op->first &&
+		       (op->h.status == ASH_STUB_SET || op->h.status == ASH_STUB_XFER);
+	case ASH_OP_REPL_STRIP:
+		return !twin && op->blocks == ASH_CHUNK_BLOCKS;
+	case ASH_OP_HASH:
+		return !twin || op->blocks == 1;
+	case ASH_OP_REPL_WRITE:
+	case ASH_OP_REPL_ZEROES:
+	case ASH_OP_XFER:
+	case ASH_OP_READ_COPY:
+		return !twin;
+	default:
+		return true;
+	}
+}
+
 void repl_message(struct sds_session *ses, struct ash_msg *msg)
 {
 	struct sds_op *op = op_of_message(ses, msg, true);
@@ -324,6 +388,8 @@ void repl_message(struct sds_session *ses, struct ash_msg *msg)
 	if (!ASH_RULE(FENCE_BEGIN) && msg->h.op != ASH_OP_REPL_FLUSH &&
 	    msg->h.op != ASH_OP_SYNC_END)
 		status = fence_repl(op);
+	if (!fits_node(op))
+		status = ASH_ST_INVALID;
 	if (status) {
 		op_finish(op, status);
 		return;
@@ -333,6 +399,8 @@ void repl_message(struct sds_session *ses, struct ash_msg *msg)
 	case ASH_OP_REPL_DISCARD:
 	case ASH_OP_REPL_ZEROES:
 	case ASH_OP_REPL_UNDO:
+	case ASH_OP_REPL_STUB:
+	case ASH_OP_REPL_STRIP:
 	case ASH_OP_XFER:
 		change(op);
 		break;

@@ -80,19 +80,13 @@ void sds_throttle_reply(struct sds_op *op)
 	if (op->reply.h.status != ASH_ST_OK || !op->pg || !op->dev ||
 	    (op->dev != op->pg->dev && op->dev != op->pg->built))
 		return;
-	switch (op->h.op) {
-	case ASH_OP_HASH:
-	case ASH_OP_XFER:
-	case ASH_OP_SETTLE:
-	case ASH_OP_DROP_CHUNK:
-		value = op->dev == op->pg->built ? charge(op->pg, device_bytes(op), took_ns) : 0;
-		if (value) {
-			op->reply.h.flags |= ASH_F_THROTTLE;
-			op->reply.h.offset = value;
-		}
-		break;
-	default:
-		break;
+	if (op->h.op != ASH_OP_HASH && op->h.op != ASH_OP_SETTLE && op->h.op != ASH_OP_DROP_CHUNK &&
+	    !op_is_transfer(op))
+		return;
+	value = op->dev == op->pg->built ? charge(op->pg, device_bytes(op), took_ns) : 0;
+	if (value) {
+		op->reply.h.flags |= ASH_F_THROTTLE;
+		op->reply.h.offset = value;
 	}
 }
 

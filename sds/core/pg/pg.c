@@ -35,7 +35,9 @@ struct sds_pg *pg_of(const struct sds *s, uint64_t node, uint64_t chunk)
 	struct ash_map_pool *pool;
 	uint32_t pg;
 
-	return ash_map_locate(s->map, node, chunk, &pool, &pg) ? NULL : pg_at(s, pool->id, pg);
+	if (ash_map_locate(s->map, sds_twin_layer(node), chunk, &pool, &pg))
+		return NULL;
+	return pg_at(s, pool->id, pg);
 }
 
 int pg_replica_of(const struct ash_row *row, uint64_t device, uint64_t incarnation)

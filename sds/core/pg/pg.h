@@ -12,6 +12,7 @@
 #include "sds/core/device/device.h"
 #include "sds/core/net/net.h"
 #include "sds/core/pg/change_log.h"
+#include "sds/core/store/store_seal.h"
 
 #define ACCUSE_MS 200u	    /* so long an accusation holds after the last time that it was made */
 #define BUMP_AFTER_MS 1000u /* a promise without a newer generation */
@@ -20,6 +21,7 @@
 struct sync_pos {
 	uint64_t volume, chunk;
 	bool in_layers; /* after the volumes: @volume is a layer */
+	bool in_stubs;	/* after its own chunks */
 };
 
 enum sds_role { ROLE_NONE, ROLE_PRIMARY, ROLE_SECONDARY, ROLE_BUILDING };
@@ -37,6 +39,12 @@ struct sds_want {
 
 #define PG_DOUBLINGS 16
 
+/* Writes that wait for sealing to free space (op/starve.c). */
+struct sds_starvation {
+	uint64_t since_ns; /* the first refusal since the last success; 0 = none */
+	uint64_t last_ns;
+};
+
 /* A pool or a migration table. PGs never move in memory: use pg_in(). */
 struct sds_pool {
 	uint64_t id;
@@ -45,6 +53,7 @@ struct sds_pool {
 	bool regrouped; /* the map being applied has changed its layout */
 	uint32_t layout;
 	uint32_t pgs;
+	struct sds_starvation starved[2];   /* new chunks; overlays above a stub */
 	struct sds_pg *pg;		    /* those that it had at first */
 	struct sds_pg *grown[PG_DOUBLINGS]; /* [k]: those from 2^k on, if a split added them */
 };
@@ -71,10 +80,11 @@ struct sds_pg {
 	/* A copy is being built on it: ours (role BUILDING), or one that takes the place of ours,
 	 * which is on another of our devices, when it joins. NULL = neither. */
 	struct sds_dev *built;
-	bool built_new;		  /* from nothing, and not for a migration */
-	uint64_t arrived;	  /* extents that such a replica has taken */
-	struct sds_growth growth; /* primary */
-	struct ash_list local;	  /* s->local_pgs */
+	bool built_new;			  /* from nothing, and not for a migration */
+	uint64_t arrived;		  /* extents that such a replica has taken */
+	struct sds_growth growth;	  /* primary */
+	struct sds_starvation starved[2]; /* as in the pool */
+	struct ash_list local;		  /* s->local_pgs */
 	struct ash_list unrest;	  /* s->restless: we lead it, and its row asks for a change */
 	struct ash_list inflight; /* changes begun, oldest first */
 	struct ash_list parked;	  /* ops that wait until it is ready */
@@ -142,6 +152,7 @@ struct sds_pg_events {
 
 /* pg.c */
 struct sds_pool *pg_pool(const struct sds *s, uint64_t pool);
+/* A twin belongs to the PG of its layer. */
 struct sds_pg *pg_of(const struct sds *s, uint64_t node, uint64_t chunk);
 struct sds_pg *pg_at(const struct sds *s, uint64_t pool, uint32_t pg);
 void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const struct ash_row *old);

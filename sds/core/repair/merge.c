@@ -34,10 +34,16 @@ void merge_layers_changed(struct sds *s)
 	}
 }
 
+static bool has_chunks(const struct sds_dev *dev, uint64_t layer)
+{
+	return sds_store_chunks_of(dev->store, layer) ||
+	       (sds_store_chunks_of(dev->store, sds_twin(layer)) && ASH_RULE(STUB_DRAINED));
+}
+
 static bool has_extents(const struct sds_dev *dev, const struct ash_map_layer *newest)
 {
 	for (const struct ash_map_layer *l = newest; l && l->merge_into; l = l->parent)
-		if (sds_store_chunks_of(dev->store, l->id))
+		if (has_chunks(dev, l->id))
 			return true;
 	return false;
 }
@@ -65,7 +71,7 @@ bool merge_layer_is_empty(const struct sds *s, const struct ash_map_layer *layer
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state == DEV_OPEN && sds_store_chunks_of(dev->store, layer->id))
+		if (dev->state == DEV_OPEN && has_chunks(dev, layer->id))
 			return false;
 	}
 	return !op_node_busy(s, layer->id, UINT64_MAX);
@@ -81,12 +87,32 @@ static bool has_work(const struct sds_dev *dev)
 	return false;
 }
 
-static const struct ash_map_layer *mergeable(const struct sds_dev *dev,
-					     const struct sds_chunk_info *info)
+/*
+ * A merge may use reserved space because it frees its source's extent. A sealed source has none, so
+ * under pressure the last chunk that has cost an extent must be sealed before the next one.
+ */
+static bool waits_for_loan(struct sds_dev *dev, const struct sds_pg *pg,
+			   const struct ash_map_layer *layer, uint64_t chunk)
 {
-	const struct ash_map_layer *layer = ash_map_layer(dev->s->map, info->node);
+	const struct sds_merge_state *m = &dev->merge;
+	struct sds_chunk_info info;
 
-	return layer && layer->merge_into && merge_pg(dev, info->node, info->chunk) ? layer : NULL;
+	if (!m->loan_layer || !merge_costs_extent(dev, layer, chunk) ||
+	    !sds_store_lookup(dev->store, m->loan_layer, m->loan_chunk, &info) || info.no_extent ||
+	    !(sds_store_pressed(dev->store) || dev->s->seal_events->under_pressure(pg)) ||
+	    !ASH_RULE(MERGE_LOAN))
+		return false;
+	dev->s->seal_events->seal_soon(dev, m->loan_layer, m->loan_chunk);
+	return true;
+}
+
+static const struct ash_map_layer *mergeable(struct sds_dev *dev, const struct sds_chunk_info *info)
+{
+	const struct ash_map_layer *layer = ash_map_layer(dev->s->map, sds_twin_layer(info->node));
+	const struct sds_pg *pg =
+		layer && layer->merge_into ? op_background_pg(dev, layer->id, info->chunk) : NULL;
+
+	return pg && !waits_for_loan(dev, pg, layer, info->chunk) ? layer : NULL;
 }
 
 /* Stays with a chunk until it is merged, so that a device borrows at most one extent. */
@@ -97,7 +123,8 @@ static const struct ash_map_layer *find_chunk(struct sds_dev *dev, uint64_t now)
 	unsigned budget = SCAN_ENTRIES;
 	struct sds_chunk_info info;
 
-	if (m->layer && sds_store_lookup(dev->store, m->layer, m->chunk, &info))
+	if (m->layer && (sds_store_lookup(dev->store, m->layer, m->chunk, &info) ||
+			 sds_store_lookup(dev->store, sds_twin(m->layer), m->chunk, &info)))
 		layer = mergeable(dev, &info);
 	if (m->cursor || has_work(dev))
 		while (!layer && sds_store_next(dev->store, &m->cursor, &budget, &info))
@@ -155,8 +182,7 @@ void merge_turn(struct sds *s)
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (m->branches)
-			prune_turn(dev);
+		prune_turn(dev);
 		if (!m->runs)
 			dev->merge.cursor = 0;
 		else if (dev->state == DEV_OPEN && !dev->merge.busy && dev_answers(dev) &&

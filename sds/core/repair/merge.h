@@ -29,17 +29,18 @@ void merge_turn(struct sds *s);
 /* Whether the newer layers of the run are empty on this SDS, and no write of ours will refill them.
  */
 bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest);
-/* Whether @layer has no extent on this SDS, and no operation here that could give it one. */
+/* Whether @layer has no chunk or stub on this SDS, and no operation here that could add one. */
 bool merge_layer_is_empty(const struct sds *s, const struct ash_map_layer *layer);
 void merge_free_all(struct sds *s);
 
-/* prune.c: frees the chunks of forks that no volume reads any more */
+/* prune.c: frees the chunks of forks that no volume reads any more, and hidden stubs */
 void prune_layers_changed(struct sds *s);
 void prune_turn(struct sds_dev *dev);
 
 /* merge_step.c: one step on the chunk in dev->merge, under one lock */
-/* The PG of the chunk, if the device may merge in it now. */
-struct sds_pg *merge_pg(const struct sds_dev *dev, uint64_t layer, uint64_t chunk);
+/* Whether merging the chunk would take an extent and free none, because its sources are sealed. */
+bool merge_costs_extent(const struct sds_dev *dev, const struct ash_map_layer *layer,
+			uint64_t chunk);
 /* What the next step would copy. */
 uint32_t merge_step_bytes(const struct sds_dev *dev, const struct ash_map_layer *layer);
 /* @op has a buffer of MERGE_COPY_BLOCKS. Sets dev->merge.advanced if it succeeds. */

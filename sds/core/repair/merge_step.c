@@ -4,6 +4,9 @@
  * oldest layer of its run, then clears that prefix in the layers between, oldest first. Each change
  * is durable on all replicas before the next begins, so every intermediate state reads the same and
  * a step may end anywhere.
+ *
+ * Sealed blocks are copied like others, into the oldest layer's overlay. A stub is older than its
+ * own layer's overlay, and so is cleared before it.
  */
 #include <errno.h>
 
@@ -23,14 +26,23 @@ static struct sds_merge_state *state_of(const struct sds_op *op)
 	return &((struct sds_dev *)op->owner.context)->merge;
 }
 
-struct sds_pg *merge_pg(const struct sds_dev *dev, uint64_t layer, uint64_t chunk)
+bool merge_costs_extent(const struct sds_dev *dev, const struct ash_map_layer *layer,
+			uint64_t chunk)
 {
-	struct sds_pg *pg = pg_of(dev->s, layer, chunk);
+	uint64_t sealed[ASH_CHUNK_BLOCKS / 64];
+	struct sds_chunk_info info;
+	bool any = false;
 
-	if (!pg || pg->role != ROLE_PRIMARY || pg->dev != dev || !pg->ready || pg->blocked ||
-	    hand_on(pg) || pg->led_since > ash_map_version(dev->s->map))
-		return NULL;
-	return pg_knows_copies(pg) ? pg : NULL;
+	if (!sds_store_has_stubs(dev->store))
+		return false;
+	for (const struct ash_map_layer *l = layer; l && l->id >= layer->merge_into;
+	     l = l->parent) {
+		if (sds_store_lookup(dev->store, l->id, chunk, &info) && !info.no_extent)
+			return false;
+		any |= l->id > layer->merge_into &&
+		       chain_stub_shows(dev->store, l->id, chunk, sealed);
+	}
+	return any;
 }
 
 static struct piece next_piece(const uint8_t *states, uint16_t from)
@@ -102,6 +114,9 @@ static void clear_next(struct sds_op *op)
 		op_end(op);
 		return;
 	}
+	if (chain_node_has(&span, sds_twin(oldest)) &&
+	    (ASH_RULE(TWIN_FIRST) || !chain_node_has(&span, oldest)))
+		oldest = sds_twin(oldest);
 	change(op, oldest, (struct sds_step){.kind = SDS_STORE_DISCARD, .blocks = m->copied},
 	       clear_next);
 }
@@ -145,6 +160,8 @@ static void piece_read(struct sds_op *op, int status)
 		op_end(op);
 	else if (!status)
 		copy(op, SDS_STORE_WRITE);
+	else if (status == -EHOSTDOWN && ASH_RULE(MERGE_POSTPONE)) /* until holders return */
+		clear_next(op);
 	else if (++state_of(op)->failures <= READ_TRIES)
 		copy_next(op);
 	else
@@ -181,7 +198,8 @@ static void copy_next(struct sds_op *op)
 		op_read_chain(op, p.first, m->blocks, op->buf->base, op->crcs, piece_read);
 	else if (chain_is_thick(op->s, layer))
 		copy(op, SDS_STORE_ZERO);
-	else if (chain_needs_zero_marks(op, p.first, p.blocks))
+	else if (chain_needs_zero_marks(op, p.first, p.blocks) ||
+		 (chain_target_is_sealed(op, p.first, p.blocks) && ASH_RULE(STUB_MARKS)))
 		copy(op, chain_marks_kind(op->s));
 	else
 		copy(op, SDS_STORE_DISCARD);
@@ -192,7 +210,7 @@ static void step_begin(struct sds_op *op)
 	const struct ash_map_layer *layer = ash_map_layer(op->s->map, op->h.node);
 	struct sds_dev *dev = op->owner.context;
 
-	op->pg = merge_pg(dev, op->h.node, op->chunk);
+	op->pg = op_background_pg(dev, op->h.node, op->chunk);
 	if (!op->pg || !layer || !layer->merge_into ||
 	    !chain_may_merge(dev, op->s->repair->merges.since)) {
 		op_end(op);
@@ -200,6 +218,10 @@ static void step_begin(struct sds_op *op)
 	}
 	op->dev = dev;
 	op->target = layer->merge_into;
+	if (merge_costs_extent(dev, layer, op->chunk)) {
+		dev->merge.loan_layer = op->target;
+		dev->merge.loan_chunk = op->chunk;
+	}
 	op->begun_ns = sds_now(op->s);
 	op_mark_begun(op);
 	if (!ASH_RULE(MERGE_LOCK))

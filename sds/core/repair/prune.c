@@ -3,6 +3,8 @@
  * A fork, such as the deleted base of two clones, cannot be merged. Each device scans for the
  * chunks of forks that every descendant has overwritten or discarded, and frees them under the
  * pool's rebalance policy. See docs/internals/snapshots.md.
+ *
+ * A stub that its own layer's overlay hides completely is freed in the same way.
  */
 #include <stdlib.h>
 
@@ -59,15 +61,15 @@ static size_t first_branch(const struct sds_merges *m, uint64_t fork)
 	return low;
 }
 
+/* Those of the layer's overlay and of its stub. */
 static struct blocks own_blocks(const struct sds_dev *dev, uint64_t layer, uint64_t chunk)
 {
-	uint8_t states[ASH_CHUNK_BLOCKS];
-	struct blocks own = {0};
+	struct blocks own, overlay;
 
-	if (sds_store_states(dev->store, layer, chunk, 0, ASH_CHUNK_BLOCKS, states))
-		for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
-			if (states[i] != ASH_BLK_INHERIT)
-				ash_bit_set(own.word, i);
+	chain_stub_shows(dev->store, layer, chunk, own.word);
+	if (sds_store_present(dev->store, layer, chunk, overlay.word))
+		for (unsigned w = 0; w < ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS); w++)
+			own.word[w] |= overlay.word[w];
 	return own;
 }
 
@@ -94,13 +96,48 @@ static bool is_hidden(const struct sds_dev *dev, uint64_t fork, uint64_t chunk,
 }
 
 /* The label keeps an outdated MDM from bringing back a descendant that needs the chunk. */
-static bool may_prune(const struct sds_dev *dev, uint64_t id, uint64_t chunk)
+static bool fork_is_hidden(const struct sds_dev *dev, uint64_t id, uint64_t chunk)
 {
 	const struct ash_map_layer *layer = ash_map_layer(dev->s->map, id);
 
 	return layer && layer->fork && !layer->merge_into && !dev->s->layers_changed &&
 	       chain_may_merge(dev, dev->s->repair->merges.layers_version) &&
-	       merge_pg(dev, id, chunk) && is_hidden(dev, id, chunk, own_blocks(dev, id, chunk));
+	       op_background_pg(dev, id, chunk) &&
+	       is_hidden(dev, id, chunk, own_blocks(dev, id, chunk));
+}
+
+static bool stub_is_hidden(const struct sds_dev *dev, uint64_t twin, uint64_t chunk)
+{
+	struct blocks shown;
+
+	return !chain_stub_shows(dev->store, sds_twin_layer(twin), chunk, shown.word) &&
+	       op_background_pg(dev, twin, chunk);
+}
+
+/* A fork's overlay and stub go separately: no reader sees a block of either. */
+static bool may_prune(const struct sds_dev *dev, uint64_t node, uint64_t chunk)
+{
+	return (sds_is_twin(node) && stub_is_hidden(dev, node, chunk)) ||
+	       fork_is_hidden(dev, sds_twin_layer(node), chunk);
+}
+
+/* One pass follows each note of a hidden stub. The chunk's next seal frees one that it misses. */
+static void find_stub(struct sds_dev *dev)
+{
+	struct sds_prune_state *p = &dev->prune;
+	unsigned budget = SCAN_ENTRIES;
+	struct sds_chunk_info info;
+	struct sds_stub stub;
+
+	if (!p->stub_cursor)
+		p->hidden_due = false;
+	while (sds_store_next_stub(dev->store, &p->stub_cursor, &budget, &info, &stub)) {
+		if (!stub_is_hidden(dev, info.node, info.chunk))
+			continue;
+		p->layer = info.node;
+		p->chunk = info.chunk;
+		return;
+	}
 }
 
 static void find_chunk(struct sds_dev *dev, uint64_t now)
@@ -128,7 +165,7 @@ static void step_begin(struct sds_op *op)
 {
 	struct sds_dev *dev = op->owner.context;
 
-	op->pg = merge_pg(dev, op->h.node, op->chunk);
+	op->pg = op_background_pg(dev, op->h.node, op->chunk);
 	if (!op->pg || !may_prune(dev, op->h.node, op->chunk)) {
 		op_end(op);
 		return;
@@ -137,6 +174,8 @@ static void step_begin(struct sds_op *op)
 	op->begun_ns = sds_now(op->s);
 	op_mark_begun(op);
 	op->change.step[0] = (struct sds_step){.kind = SDS_STORE_PRUNE, .blocks = ASH_CHUNK_BLOCKS};
+	if (sds_is_twin(op->h.node) && !ASH_RULE(UNSEAL_FLUSH))
+		op->change.step[0].kind = SDS_STORE_DISCARD;
 	op->change.steps = 1;
 	op_change(op);
 }
@@ -177,13 +216,15 @@ static void try_step(struct sds_dev *dev, uint64_t now)
 
 void prune_turn(struct sds_dev *dev)
 {
+	struct sds_prune_state *p = &dev->prune;
 	struct sds *s = dev->s;
 
-	if (dev->state != DEV_OPEN || dev->prune.busy || !dev->leads || !dev_answers(dev) ||
-	    s->port->turn_ns < dev->prune.next_ns)
+	if (dev->state != DEV_OPEN || p->busy || !dev->leads || !dev_answers(dev))
 		return;
-	if (!dev->prune.layer)
+	if (!p->layer && s->repair->merges.branches && s->port->turn_ns >= p->next_ns)
 		find_chunk(dev, sds_now(s));
-	if (dev->prune.layer)
+	if (!p->layer && (p->hidden_due || p->stub_cursor))
+		find_stub(dev);
+	if (p->layer)
 		try_step(dev, sds_now(s));
 }

@@ -179,6 +179,21 @@ static void range_read(struct sds_op *op, int status)
 	op_change(op);
 }
 
+/* A stub is sent whole, whichever of its blocks the interrupted change was about. */
+static void rewrite_stub(struct sds_op *op)
+{
+	struct sds_reconcile *job = op->owner.context;
+
+	job->blocks = job->ranges.entry[job->ranges.count - 1].blocks;
+	op->change.step[0] =
+		(struct sds_step){.kind = op_load_stub(op) ? SDS_STORE_STUB : SDS_STORE_PRUNE,
+				  .others_only = true,
+				  .blocks = ASH_CHUNK_BLOCKS};
+	op->change.steps = 1;
+	op->change.done = rewritten;
+	op_change(op);
+}
+
 static void rewrite_begin(struct sds_op *op)
 {
 	struct sds_reconcile *job = op->owner.context;
@@ -191,7 +206,11 @@ static void rewrite_begin(struct sds_op *op)
 	op->dev = job->pg->dev;
 	op->begun_ns = sds_now(op->s);
 	op_mark_begun(op);
-	op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs, range_read);
+	if (sds_is_twin(op->h.node))
+		rewrite_stub(op);
+	else
+		op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs,
+			 range_read);
 }
 
 static void rewrite_released(struct sds_op *op)
@@ -218,8 +237,8 @@ static void rewrite(struct sds_reconcile *job, const struct sds_change *range)
 	op->h = (struct ash_hdr){
 		.op = ASH_OP_HASH, .flags = ASH_F_MERGE | ASH_F_FUA, .node = range->node};
 	op->chunk = range->chunk;
-	op->first = range->first;
-	op->blocks = blocks;
+	op->first = sds_is_twin(range->node) ? 0 : range->first;
+	op->blocks = sds_is_twin(range->node) ? ASH_CHUNK_BLOCKS : blocks;
 	op->exclusive = true;
 	op->begin = rewrite_begin;
 	op_lock(op, false);

@@ -35,6 +35,11 @@ struct sync_list {
 	uint32_t count, room;
 };
 
+/* Indexes in a resync set at which all earlier entries must be complete; 0 = none. */
+struct sync_phases {
+	uint32_t chunks, leftovers;
+};
+
 enum lane_sub {
 	LANE_IDLE,  /* nothing to do, or not yet asked what */
 	LANE_MEND,  /* blocks that it cannot read are fetched from another copy */
@@ -43,6 +48,7 @@ enum lane_sub {
 	LANE_COMPARE,
 	LANE_SAVE, /* asks the target for a block that we cannot read */
 	LANE_XFER,
+	LANE_STUB,
 	LANE_DROP,
 	LANE_SETTLE,
 };
@@ -92,9 +98,10 @@ struct sds_sync {
 	struct sync_pos pos; /* in the own inventory */
 	uint64_t cursor;     /* in the target's */
 	struct sync_list mine, theirs, set;
-	uint32_t chunks; /* that we have of the group; 0 = not counted yet */
-	uint32_t at;	 /* in set: the next piece, */
-	uint16_t block;	 /* in its chunk */
+	struct sync_phases phases; /* of @set */
+	uint32_t chunks;	   /* that we have of the group; 0 = not counted yet */
+	uint32_t at;		   /* in set: the next piece, */
+	uint16_t block;		   /* in its chunk */
 	struct sds_lane lane[SYNC_LANES];
 	/* the session's own request; its local flush is the first lane's */
 	struct sds_preq preq;
@@ -196,6 +203,8 @@ bool lane_release(struct sds_lane *lane);
 /* resync_set.c */
 uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t left_gen,
 		  struct sync_list *ret_set);
+/* Reorders the result of sync_set() around its stubs. Return: the phases. */
+struct sync_phases sync_order_stubs(struct sync_list *set, const struct sync_list *mine);
 void sync_list_add(struct sync_list *list, const struct sds_chunk_info *info);
 void sync_list_done(struct sync_list *list);
 /* A chunk that was settled here after a change that the target missed has forgotten the regions of

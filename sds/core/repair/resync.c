@@ -185,12 +185,15 @@ static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
 	}
 	sync_list_widen(&y->mine, y->left_gen, y->pg->dev->settled_stamp);
 	sync_set(&y->mine, &y->theirs, y->left_gen, &y->set);
+	y->phases = sync_order_stubs(&y->set, &y->mine);
 	sds_trace(y->s, ASH_LOG_INFO,
 		  "event=resync_set pool=%llu pg=%u device=%llu left_gen=%llu here=%u there=%u "
 		  "compare=%u",
 		  (unsigned long long)y->pg->pool->id, y->pg->pg, (unsigned long long)y->device,
 		  (unsigned long long)y->left_gen, y->mine.count, y->theirs.count, y->set.count);
-	y->chunks = y->mine.count;
+	y->chunks = 0;
+	for (uint32_t i = 0; i < y->mine.count; i++)
+		y->chunks += !sds_is_twin(y->mine.entry[i].node);
 	sync_list_done(&y->mine);
 	sync_list_done(&y->theirs);
 	y->at = 0;

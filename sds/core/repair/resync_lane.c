@@ -4,7 +4,7 @@
  * step by step: it waits until the pool's policy lets it, takes the range lock, has both sides
  * read, compares hashes, sends what differs with its state, and lets go of the lock when all is
  * durable on the target. Whatever waits for a policy or for a buffer waits between steps, without a
- * lock.
+ * lock. A stub is smaller than its hashes would be, and is sent without a comparison.
  */
 #include <assert.h>
 #include <errno.h>
@@ -481,6 +481,19 @@ static void compare_begin(struct sds_op *op)
 		ask(l, ASH_OP_HASH);
 }
 
+static void stub_begin(struct sds_op *op)
+{
+	struct sds_lane *l = op->owner.context;
+
+	if (l->y->failed || !look_up(l) || !op_load_stub(op)) {
+		step_over(l);
+		return;
+	}
+	leave_device(l, 0);
+	l->sub = LANE_STUB;
+	ask(l, ASH_OP_REPL_STUB);
+}
+
 static void drop_begin(struct sds_op *op)
 {
 	struct sds_lane *l = op->owner.context;
@@ -544,7 +557,21 @@ static void take_regions(struct sds_lane *l)
 		l->end = step_end;
 }
 
-/* The next piece of the session's set; false: all are taken. */
+/* The lane that finishes last starts the next phase. */
+static bool waits_for_phase(const struct sds_lane *l)
+{
+	const struct sds_sync *y = l->y;
+
+	if (y->stage != SYNC_CHUNKS || !y->at || y->block ||
+	    (y->at != y->phases.chunks && y->at != y->phases.leftovers))
+		return false;
+	for (unsigned i = 0; i < SYNC_LANES; i++)
+		if (y->lane[i].sub != LANE_IDLE)
+			return true;
+	return false;
+}
+
+/* The next piece of the session's set; false: none can be taken now. */
 static bool take_piece(struct sds_lane *l)
 {
 	struct sds_sync *y = l->y;
@@ -552,6 +579,8 @@ static bool take_piece(struct sds_lane *l)
 	for (; y->at < y->set.count; y->at++, y->block = 0) {
 		const struct sds_chunk_info *e = &y->set.entry[y->at];
 
+		if (waits_for_phase(l))
+			return false;
 		l->work->h.node = e->node;
 		l->work->chunk = e->chunk;
 		if (!still_ours(l))
@@ -563,7 +592,7 @@ static bool take_piece(struct sds_lane *l)
 		l->saves = 0;
 		l->at = y->block;
 		l->end = ASH_CHUNK_BLOCKS;
-		if (y->stage == SYNC_CHUNKS && look_up(l))
+		if (y->stage == SYNC_CHUNKS && !sds_is_twin(e->node) && look_up(l))
 			take_regions(l);
 		l->step = SYNC_STEP_BLOCKS;
 		y->block = next_region(l, l->end, false);
@@ -603,6 +632,10 @@ static bool step(struct sds_lane *l)
 			return false;
 		lock(l, 0, ASH_CHUNK_BLOCKS,
 		     l->y->stage == SYNC_SETTLE ? settle_begin : drop_begin);
+	} else if (sds_is_twin(l->work->h.node)) {
+		if (!may_step(l, SYNC_SMALL_BYTES))
+			return false;
+		lock(l, 0, ASH_CHUNK_BLOCKS, stub_begin);
 	} else if (get_buffer(l)) {
 		if (!may_step(l, blocks * ASH_BLOCK_BYTES)) {
 			put_buffer(l);
@@ -661,6 +694,11 @@ static void prepare(struct sds_preq *preq)
 			m->crcs = (uint32_t)(l->ends - l->run);
 		}
 		break;
+	case ASH_OP_REPL_STUB:
+		m->h.status = ASH_STUB_XFER;
+		m->h.mark = l->stamp;
+		op_attach_stub(work, m);
+		break;
 	default:
 		m->h.length = l->request == ASH_OP_SETTLE ? l->clean : 0;
 		m->h.mark = l->stamp;
@@ -687,7 +725,7 @@ static void took(struct sds_lane *l, const struct ash_msg *m)
 		l->run = l->ends;
 		xfer_next(l);
 		break;
-	default: /* DROP_CHUNK, SETTLE: of the chunk as a whole */
+	default: /* REPL_STUB, DROP_CHUNK, SETTLE: of the chunk as a whole */
 		piece_over(l);
 		break;
 	}

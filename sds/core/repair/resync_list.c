@@ -41,6 +41,18 @@ static bool holder_at(const struct sds *s, const struct sync_pos *pos, struct ho
 		*ret = (struct holder){v->node, v->pool, v->first_pg, v->pg_shift};
 	else
 		return false;
+	if (pos->in_stubs)
+		ret->node = sds_twin(ret->node);
+	return true;
+}
+
+/* Moves from a holder's own chunks to its stubs, or on to the next holder. Return: there is one. */
+static bool next_node(const struct sds *s, const struct sds_store *store, struct sync_pos *pos)
+{
+	if (pos->in_stubs || !sds_store_has_stubs(store) || !ASH_RULE(STUB_INVENTORY))
+		return next_volume(s, pos);
+	pos->in_stubs = true;
+	pos->chunk = 0;
 	return true;
 }
 
@@ -72,7 +84,7 @@ bool sync_next(const struct sds_pg *pg, const struct sds_store *store, struct sy
 				--*look;
 				return true;
 			}
-		} else if (!next_volume(s, pos)) {
+		} else if (!next_node(s, store, pos)) {
 			return false;
 		}
 	}

@@ -155,3 +155,69 @@ uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t lef
 	sync_list_done(&suspects);
 	return set->count;
 }
+
+/* Oldest first: a stub is older than the overlay of its layer. */
+static int compare_by_age(const void *a, const void *b)
+{
+	const struct sds_chunk_info *x = a, *y = b;
+
+	if (x->chunk != y->chunk)
+		return x->chunk < y->chunk ? -1 : 1;
+	if (sds_twin_layer(x->node) != sds_twin_layer(y->node))
+		return sds_twin_layer(x->node) < sds_twin_layer(y->node) ? -1 : 1;
+	return sds_is_twin(y->node) - sds_is_twin(x->node);
+}
+
+static int compare_chunks(const void *a, const void *b)
+{
+	const struct sds_chunk_info *x = a, *y = b;
+
+	return (x->chunk > y->chunk) - (x->chunk < y->chunk);
+}
+
+static void append(struct sync_list *to, struct sync_list *from)
+{
+	for (uint32_t i = 0; i < from->count; i++)
+		sync_list_add(to, &from->entry[i]);
+	sync_list_done(from);
+}
+
+/*
+ * A replica that is activated by force in the middle of a resync must not have lost a block. So it
+ * gets each stub before the overlay that the stub replaces is freed, and the unsealed or merged
+ * blocks before it drops a stub. Surplus chunks that may hide such a stub are freed with it.
+ */
+struct sync_phases sync_order_stubs(struct sync_list *set, const struct sync_list *mine)
+{
+	struct sync_list stubs = {0}, chunks = {0}, leftovers = {0};
+	struct sync_phases phases = {0};
+	uint32_t dropped;
+
+	for (uint32_t i = 0; i < set->count && ASH_RULE(STUB_ORDER); i++)
+		if (sds_is_twin(set->entry[i].node))
+			sync_list_add(has(mine, &set->entry[i]) ? &stubs : &leftovers,
+				      &set->entry[i]);
+	if (!stubs.count && !leftovers.count)
+		return phases;
+	dropped = leftovers.count;
+	if (dropped)
+		qsort(leftovers.entry, dropped, sizeof(*leftovers.entry), compare_chunks);
+	for (const struct sds_chunk_info *e = set->entry; e < set->entry + set->count; e++) {
+		if (sds_is_twin(e->node))
+			continue;
+		if (dropped && !has(mine, e) &&
+		    bsearch(e, leftovers.entry, dropped, sizeof(*e), compare_chunks))
+			sync_list_add(&leftovers, e);
+		else
+			sync_list_add(&chunks, e);
+	}
+	if (dropped)
+		qsort(leftovers.entry, leftovers.count, sizeof(*leftovers.entry), compare_by_age);
+	phases.chunks = stubs.count;
+	phases.leftovers = stubs.count + chunks.count;
+	set->count = 0;
+	append(set, &stubs);
+	append(set, &chunks);
+	append(set, &leftovers);
+	return phases;
+}

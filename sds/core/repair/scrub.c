@@ -11,6 +11,8 @@
  *
  * Blocks are mended one by one, with the operations that serve clients: the local one as by a read
  * that finds it damaged, the others by writing it again everywhere.
+ *
+ * A stub is one piece, which is compared and repaired like a single block.
  */
 #include <errno.h>
 #include <string.h>
@@ -26,6 +28,17 @@
 #define TRIES 8u	  /* of one piece */
 
 /* ------------------------------------------------------------ what may be looked at */
+
+static bool is_stub(const struct sds_scrub *x)
+{
+	return sds_is_twin(x->node);
+}
+
+/* The entries of a HASH. */
+static unsigned hashes_of(const struct sds_scrub *x)
+{
+	return is_stub(x) ? 1 : x->op->blocks;
+}
 
 static bool still_good(const struct sds_scrub *x)
 {
@@ -81,7 +94,7 @@ static bool begin(struct sds_scrub *x, uint16_t first, uint16_t blocks, bool sha
 	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .node = x->node};
 	op->chunk = x->chunk;
 	op->first = first;
-	op->blocks = blocks;
+	op->blocks = is_stub(x) ? ASH_CHUNK_BLOCKS : blocks;
 	op->exclusive = !shared;
 	op->uncached = true;
 	op->begin = fn;
@@ -137,7 +150,7 @@ static void prepare(struct sds_preq *preq)
 	m->h.gen = op->pg->row.gen;
 	m->h.node = op->h.node;
 	m->h.offset = op->chunk * ASH_CHUNK_BYTES + (uint64_t)op->first * ASH_BLOCK_BYTES;
-	m->h.length = op->blocks * ASH_BLOCK_BYTES;
+	m->h.length = hashes_of(x) * ASH_BLOCK_BYTES;
 	m->h.mark = x->confirms;
 }
 
@@ -158,6 +171,22 @@ static uint64_t contents(uint8_t state, uint64_t hash)
 	return zeros;
 }
 
+/* Whether an inherited block may read as something else than zeros. */
+static bool inherits_data(const struct sds_scrub *x)
+{
+	const struct ash_map_layer *layer = ash_map_layer(x->s->map, x->node);
+
+	return (layer && layer->parent_id) ||
+	       sds_store_stub(x->op->dev->store, x->node, x->chunk, NULL);
+}
+
+static bool stub_is_equal(const struct sds_scrub *x)
+{
+	struct ash_blockhash here = op_stub_hash(x->op->dev->store, x->node, x->chunk);
+
+	return here.state == x->there[0].state && here.hash == x->there[0].hash;
+}
+
 static bool is_equal(const struct sds_scrub *x, unsigned i)
 {
 	const struct sds_op *op = x->op;
@@ -166,12 +195,9 @@ static bool is_equal(const struct sds_scrub *x, unsigned i)
 
 	if (op->state[i] == ASH_BLK_BAD || x->there[i].state == ASH_BLK_BAD)
 		return op->state[i] == x->there[i].state;
-	if ((op->state[i] == ASH_BLK_INHERIT) != (x->there[i].state == ASH_BLK_INHERIT)) {
-		const struct ash_map_layer *layer = ash_map_layer(x->s->map, x->node);
-
-		if (layer && layer->parent_id) /* only a root inherits zeros */
-			return false;
-	}
+	if ((op->state[i] == ASH_BLK_INHERIT) != (x->there[i].state == ASH_BLK_INHERIT) &&
+	    inherits_data(x))
+		return false;
 	return contents(op->state[i], hash) == contents(x->there[i].state, x->there[i].hash);
 }
 
@@ -209,7 +235,7 @@ static void compared(struct sds_scrub *x)
 
 	if (!x->have_local || !x->have_there)
 		return;
-	if (x->over || x->local_status == -ENODEV) {
+	if (x->over || x->local_status == -ENODEV || op->pg->dev != op->dev) {
 		give_up(x);
 		return;
 	}
@@ -240,7 +266,9 @@ static void compare(struct sds_op *op)
 
 	if (!begun(x))
 		return;
-	op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs, local_read);
+	if (!is_stub(x))
+		op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs,
+			 local_read);
 	ask(x);
 }
 
@@ -303,6 +331,30 @@ static void judge(struct sds_scrub *x)
 	write_again(x);
 }
 
+/* Compares under the shared lock, and again under the exclusive one before a repair. */
+static void judge_stub(struct sds_scrub *x)
+{
+	struct sds_op *op = x->op;
+
+	if (!still_good(x)) {
+		give_up(x);
+	} else if (stub_is_equal(x)) {
+		end(x);
+	} else if (!op->exclusive) {
+		x->suspects = 1;
+		end(x);
+	} else {
+		op->dev->scrub.differing++;
+		say(x, ASH_LOG_ERROR, "scrub_copies_differ");
+		op->change.step[0] = (struct sds_step){.kind = op_load_stub(op) ? SDS_STORE_STUB
+										: SDS_STORE_PRUNE,
+						       .others_only = true,
+						       .blocks = ASH_CHUNK_BLOCKS};
+		op->change.steps = 1;
+		op_change(op);
+	}
+}
+
 static void mended(struct sds_op *op, int status)
 {
 	struct sds_scrub *x = op->owner.context;
@@ -326,7 +378,10 @@ static void mend(struct sds_op *op)
 	if (!begun(x))
 		return;
 	op_mark_begun(op);
-	op_read_blocks(op, op->first, 1, op->buf->base, op->crcs, mended);
+	if (is_stub(x))
+		ask(x);
+	else
+		op_read_blocks(op, op->first, 1, op->buf->base, op->crcs, mended);
 }
 
 /* ------------------------------------------------------------ answers */
@@ -335,9 +390,9 @@ static bool take_hashes(struct sds_scrub *x, const struct ash_msg *m)
 {
 	struct ash_wire_blockhash wire;
 
-	if (m->data_bytes != x->op->blocks * sizeof(wire))
+	if (m->data_bytes != hashes_of(x) * sizeof(wire))
 		return false;
-	for (unsigned i = 0; i < x->op->blocks; i++) {
+	for (unsigned i = 0; i < hashes_of(x); i++) {
 		memcpy(&wire, m->data + i * sizeof(wire), sizeof(wire));
 		if (ash_blockhash_decode(&wire, &x->there[i]))
 			return false;
@@ -363,7 +418,9 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 	}
 	x->have_there = true;
 	x->there_unverified = m->h.flags & ASH_F_UNVERIFIED;
-	if (x->confirms)
+	if (is_stub(x))
+		judge_stub(x);
+	else if (x->confirms)
 		end(x);
 	else if (x->suspects)
 		judge(x);
@@ -418,6 +475,11 @@ static bool next_chunk(struct sds *s, struct sds_dev *dev)
 	return false;
 }
 
+static unsigned piece_blocks(uint64_t node)
+{
+	return sds_is_twin(node) ? ASH_CHUNK_BLOCKS : SYNC_STEP_BLOCKS;
+}
+
 static void piece_over(struct sds_scrub *x)
 {
 	struct sds_dev *dev = dev_by_id(x->s, x->device);
@@ -429,8 +491,8 @@ static void piece_over(struct sds_scrub *x)
 	if (x->over && ++dev->scrub.tries < TRIES)
 		return;
 	dev->scrub.tries = 0;
-	dev->scrub.pos.done += SYNC_STEP_BLOCKS * ASH_BLOCK_BYTES;
-	dev->scrub.at = (uint16_t)((dev->scrub.at + SYNC_STEP_BLOCKS) % ASH_CHUNK_BLOCKS);
+	dev->scrub.pos.done += (uint64_t)piece_blocks(x->node) * ASH_BLOCK_BYTES;
+	dev->scrub.at = (uint16_t)((dev->scrub.at + piece_blocks(x->node)) % ASH_CHUNK_BLOCKS);
 	if (dev->scrub.at == 0)
 		dev->scrub.node = 0;
 }
@@ -509,10 +571,14 @@ static bool builds(const struct sds *s, const struct sds_dev *dev)
 
 static uint64_t total(const struct sds_dev *dev)
 {
+	struct sds_seal_stats sealed;
 	struct sds_store_stats st;
+	uint64_t chunks;
 
 	sds_store_stats(dev->store, &st);
-	return dev->parts ? st.used * dev->leads / dev->parts * ASH_CHUNK_BYTES : 0;
+	sds_store_seal_stats(dev->store, &sealed);
+	chunks = st.used - sealed.shard_extents + sealed.stubs;
+	return dev->parts ? chunks * dev->leads / dev->parts * ASH_CHUNK_BYTES : 0;
 }
 
 /* A start has been ordered since the last one: from the beginning. */
@@ -558,8 +624,9 @@ static void look_at(struct sds *s, struct sds_dev *dev, uint64_t now)
 	if (!sc->node && !next_chunk(s, dev))
 		return;
 	if (start(s, dev))
-		sds_scrub_took(&sc->plan, &pool->scrub, now, SYNC_STEP_BLOCKS * ASH_BLOCK_BYTES,
-			       total(dev), sds_pace_active(&dev->pace, now));
+		sds_scrub_took(&sc->plan, &pool->scrub, now,
+			       piece_blocks(sc->node) * ASH_BLOCK_BYTES, total(dev),
+			       sds_pace_active(&dev->pace, now));
 	if (now >= sc->kept_ns + KEEP_MS * MS) {
 		sc->kept_ns = now;
 		sds_store_note_scrub(dev->store, &sc->pos, sc->pos.done > 0);

@@ -69,7 +69,8 @@ static void begin(struct sds_op *op)
 		over(s);
 		return;
 	}
-	space_departed(op->dev, op->pg->pool->id);
+	if (!sds_is_twin(op->h.node))
+		space_departed(op->dev, op->pg->pool->id);
 	op_store(op, SDS_STORE_DROP, 0, ASH_CHUNK_BLOCKS, NULL, NULL, freed);
 }
 

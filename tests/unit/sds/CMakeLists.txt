@@ -23,5 +23,9 @@ ashlar_unit_test(test_sds_read_confirm SOURCES read_confirm_test.c side.c LIBS a
 ashlar_unit_test(test_sds_resync_lane SOURCES resync_lane_test.c side.c table.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_space SOURCES space_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_snapshot SOURCES snapshot_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
+foreach(part io repair)
+  ashlar_unit_test(test_sds_sealed_${part} SOURCES sealed_${part}_test.c sealed_pair.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
+  target_link_options(test_sds_sealed_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_hint) # the test plays the holders
+endforeach()
 ashlar_unit_test(test_sds_saved_map SOURCES saved_map_test.c LIBS ashlar_sds_shell)
 ashlar_unit_test(test_sds_group_tally SOURCES group_tally_test.c LIBS ashlar_sds_core)

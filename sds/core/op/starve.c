@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Writes that find no room while sealing may free some. Their clients are told to retry, until no
+ * write of the same kind has found room for PATIENCE_MS. New chunks and overlays above a stub are
+ * counted apart, because overlays may take space that is refused to new chunks.
+ *
+ * The PG's clock bounds the wait of each write. The pool's clock keeps a client from waiting that
+ * long again in every PG.
+ */
+#include "sds/core/op/op.h"
+
+#define PATIENCE_MS 30000U
+#define FORGET_MS 60000U /* without a refusal */
+
+static bool is_above_stub(const struct sds_op *op)
+{
+	return sds_store_has_stubs(op->dev->store) &&
+	       sds_store_stub(op->dev->store, op_layer(op), op->chunk, NULL);
+}
+
+/* Return: the patience has run out. */
+static bool note_refusal(struct sds_starvation *clock, uint64_t now)
+{
+	if (!clock->since_ns || now - clock->last_ns > FORGET_MS * MS)
+		clock->since_ns = now;
+	clock->last_ns = now;
+	return now - clock->since_ns >= PATIENCE_MS * MS;
+}
+
+uint16_t starve_refuse(struct sds_op *op)
+{
+	uint64_t now = op->s->port->turn_ns;
+	bool kind, in_pg, in_pool;
+
+	if (!op->ses || !op->s->seal_events ||
+	    !op->s->seal_events->starved(op->pg, sds_twin_layer(op_layer(op))))
+		return ASH_ST_NOSPACE;
+	kind = is_above_stub(op);
+	in_pg = note_refusal(&op->pg->starved[kind], now);
+	in_pool = note_refusal(&op->pg->pool->starved[kind], now);
+	return in_pg || in_pool ? ASH_ST_NOSPACE : ASH_ST_RETRY;
+}
+
+void starve_admit(struct sds_op *op)
+{
+	bool kind = is_above_stub(op);
+
+	if (op->ses)
+		op->pg->starved[kind].since_ns = op->pg->pool->starved[kind].since_ns = 0;
+}

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A primary and its secondary, each with a store, between which the test carries the messages. The
+ * test also plays the shard holders and the sealing jobs. All of a block's bytes are equal.
+ */
+#ifndef ASHLAR_TESTS_UNIT_SDS_SEALED_PAIR_H
+#define ASHLAR_TESTS_UNIT_SDS_SEALED_PAIR_H
+
+#include "tests/unit/sds/side.h"
+
+#define HEAD 30 /* a child of the root layer NODE */
+#define VTREE 40
+#define BASE 60 /* the handle of a snapshot of the root */
+#define SEALS_MAX 16
+#define SENT_MAX 256
+#define PENDING (-1000) /* no result yet */
+
+struct pair {
+	struct side *x, *y; /* the primary; the other replica */
+	struct wire client, peer;
+	/* Between the replicas. */
+	int deliveries;		       /* that are left; negative: no limit */
+	uint16_t refusal;	       /* if not 0, the answer to the next request instead */
+	struct ash_hdr sent[SENT_MAX]; /* the requests so far */
+	unsigned sent_count;
+	/* The holders. */
+	uint8_t shards[SEALS_MAX][ASH_CHUNK_BLOCKS]; /* by seal ID */
+	uint64_t seals;
+	int shard_status;
+	struct shard_request *reading;
+	unsigned shard_reads, hinted[SEALS_MAX]; /* the latter: positions */
+	/* The jobs. */
+	struct sds_seal_task task;
+	struct sds_seal_input input;
+	struct sds_stub stub;
+	int step_status;
+	bool can_free, pressure;
+	unsigned heat, seal_requests;
+	/* The client. */
+	struct ash_msg request;
+	uint8_t *data;
+	uint32_t crc[ASH_CHUNK_BLOCKS];
+	uint8_t reply[ASH_CHUNK_BYTES];
+	uint32_t reply_bytes;
+};
+
+/* cmocka fixtures; the state is a struct pair. */
+int pair_setup(void **state);
+int pair_teardown(void **state);
+
+/* Runs both sides until nothing is left to do at this time. */
+void pair_run(struct pair *p);
+/* The same for @ticks ticks of the background work. */
+void pair_pass(struct pair *p, unsigned ticks);
+void pair_apply(struct pair *p, Pb__Map *pb);
+/* The volume has a head on its root. Either a snapshot references the root, or they merge. */
+void pair_set_layers(struct pair *p, bool merging);
+/* Gives the other replica that state, in a new generation. */
+void pair_set_other(struct pair *p, uint8_t state);
+/* Return: how many requests of that kind have been sent for @node. */
+unsigned pair_sent(const struct pair *p, uint8_t op, uint64_t node);
+
+/* Client requests for bytes of CHUNK. Return: the status, or PENDING. */
+int pair_request(struct pair *p, uint8_t op, uint32_t offset, uint32_t bytes, uint64_t base);
+int pair_write_bytes(struct pair *p, uint32_t offset, uint32_t bytes, uint8_t with);
+int pair_answer(struct pair *p);
+/* Of whole blocks, which must succeed. */
+void pair_write(struct pair *p, unsigned first, unsigned blocks, uint8_t with);
+void pair_discard(struct pair *p, unsigned first, unsigned blocks);
+/* Reads from block 0 on, together and singly: a letter is a block of that byte, a dot of zeros. */
+void pair_expect(struct pair *p, const char *blocks);
+
+/* The steps of a job. Return: the status, or PENDING. */
+void pair_open(struct pair *p, uint64_t layer);
+int pair_step(struct pair *p, int started);
+/* Opens, reads, and puts the shards of p->stub. */
+void pair_prepare(struct pair *p, uint64_t layer);
+int pair_commit(struct pair *p);
+void pair_seal(struct pair *p, uint64_t layer);
+
+/* Changes one store behind its SDS's back. */
+void side_store(struct side *x, struct sds_store_op op);
+bool side_has(const struct side *x, uint64_t node);
+/* Both stores have the same stub and the same block states in the layer. */
+void pair_expect_equal(const struct pair *p, uint64_t layer);
+
+#endif

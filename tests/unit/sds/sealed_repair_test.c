@@ -1,0 +1,429 @@
+// SPDX-License-Identifier: MIT
+/* Stubs in merges, pruning, reconciliation, resync and scrub. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/sealed_pair.h"
+
+#define TWIN sds_twin(NODE)
+#define SIBLING 31 /* of HEAD */
+#define TICKS 20
+
+static bool is_merged(struct pair *p)
+{
+	return merge_is_done(&p->x->s, ash_map_layer(p->x->s.map, HEAD));
+}
+
+/* Both layers are sealed, and the volume reads "abba". */
+static void seal_two_layers(struct pair *p)
+{
+	pair_write(p, 0, 4, 'a');
+	pair_seal(p, NODE);
+	pair_set_layers(p, false);
+	pair_write(p, 1, 2, 'b');
+	pair_seal(p, HEAD);
+}
+
+static unsigned position_of(const struct pair *p, uint8_t op, uint64_t node)
+{
+	for (unsigned i = 0; i < p->sent_count; i++)
+		if (p->sent[i].op == op && p->sent[i].node == node)
+			return i;
+	fail_msg("no %s was sent", ash_op_text(op));
+	return 0;
+}
+
+/* ------------------------------------------------------------ merges */
+
+static void a_layer_is_merged_only_when_its_stub_is_gone(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	pair_set_layers(p, true);
+	assert_false(is_merged(p));
+	assert_false(merge_layer_is_empty(&p->x->s, ash_map_layer(p->x->s.map, HEAD)));
+	pair_pass(p, TICKS);
+	assert_true(is_merged(p));
+	assert_false(side_has(p->y, sds_twin(HEAD)));
+	assert_int_equal(p->hinted[2], 3);
+	pair_expect(p, "abba");
+	pair_expect_equal(p, NODE);
+}
+
+static void a_merge_clears_a_stub_before_its_overlay(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	pair_write(p, 1, 1, 'c');
+	pair_set_layers(p, true);
+	pair_pass(p, TICKS);
+	assert_true(position_of(p, ASH_OP_REPL_DISCARD, sds_twin(HEAD)) <
+		    position_of(p, ASH_OP_REPL_DISCARD, HEAD));
+	pair_expect(p, "acba");
+}
+
+static void a_write_stays_above_a_merging_stub(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	pair_set_layers(p, true);
+	pair_write(p, 1, 1, 'c');
+	pair_discard(p, 2, 1);
+	pair_expect(p, "ac.a");
+	pair_pass(p, TICKS);
+	assert_true(is_merged(p));
+	pair_expect(p, "ac.a");
+}
+
+static void merged_zeros_hide_the_stub_of_the_target(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	pair_discard(p, 0, 1);
+	pair_set_layers(p, true);
+	pair_pass(p, TICKS);
+	assert_true(is_merged(p));
+	pair_expect(p, ".bba");
+}
+
+static void a_merge_waits_for_unavailable_shards(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	pair_set_layers(p, true);
+	p->shard_status = -EAGAIN;
+	pair_pass(p, TICKS);
+	assert_false(is_merged(p));
+	p->shard_status = 0;
+	pair_pass(p, TICKS);
+	assert_true(is_merged(p));
+	pair_expect(p, "abba");
+}
+
+static void a_merge_marks_destroyed_blocks_bad(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	pair_set_layers(p, true);
+	p->shard_status = -ENODATA;
+	pair_pass(p, TICKS);
+	assert_true(is_merged(p));
+	p->shard_status = 0;
+	pair_expect(p, "a");
+	assert_int_equal(pair_request(p, ASH_OP_READ, 4096, 4096, 0), ASH_ST_MEDIUM);
+}
+
+static void under_pressure_a_merge_borrows_one_extent(void **state)
+{
+	struct pair *p = *state;
+	struct sds_store_op second = {.kind = SDS_STORE_STUB,
+				      .node = sds_twin(HEAD),
+				      .chunk = CHUNK + 1,
+				      .stub = &p->stub};
+
+	seal_two_layers(p);
+	side_store(p->x, second);
+	side_store(p->y, second);
+	p->pressure = true;
+	pair_set_layers(p, true);
+	pair_pass(p, TICKS);
+	assert_int_equal(sds_store_extents_of(p->x->dev.store, NODE), 1);
+	assert_true(p->seal_requests > 0);
+	pair_seal(p, NODE);
+	pair_pass(p, TICKS);
+	assert_true(is_merged(p));
+}
+
+/* ------------------------------------------------------------ pruning */
+
+static void a_hidden_stub_is_dropped_after_a_flush(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, 2, 'a');
+	pair_seal(p, NODE);
+	pair_write(p, 0, 1, 'b');
+	pair_pass(p, TICKS);
+	assert_true(side_has(p->x, TWIN));
+	pair_write(p, 1, 1, 'c');
+	pair_pass(p, TICKS);
+	assert_false(side_has(p->x, TWIN) || side_has(p->y, TWIN));
+	assert_true(p->sent[position_of(p, ASH_OP_REPL_DISCARD, TWIN)].flags & ASH_F_FLUSH_FIRST);
+	assert_int_equal(p->hinted[1], 3);
+	pair_expect(p, "bc");
+}
+
+static void make_fork(struct pair *p)
+{
+	Pb__Layer root = PB__LAYER__INIT, sibling, *layers[] = {&root, &sibling};
+	Pb__Map pb = PB__MAP__INIT;
+
+	root.id = NODE;
+	root.pool = POOL;
+	root.vtree = VTREE;
+	root.size = 1ULL << 30;
+	root.version = ash_map_version(p->x->s.map) + 1;
+	sibling = root;
+	sibling.id = SIBLING;
+	sibling.parent = NODE;
+	root.fork = true;
+	pb.layers = layers;
+	pb.n_layers = 2;
+	pair_apply(p, &pb);
+}
+
+static void a_fork_drops_a_stub_that_all_children_hide(void **state)
+{
+	struct sds_store_op mask = {.kind = SDS_STORE_MASK, .node = SIBLING, .blocks = 4};
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	make_fork(p);
+	side_store(p->x, mask);
+	pair_pass(p, TICKS);
+	pair_expect(p, "abba");
+	pair_write(p, 0, 1, 'c');
+	pair_write(p, 3, 1, 'c');
+	pair_pass(p, TICKS);
+	assert_false(side_has(p->x, TWIN) || side_has(p->y, TWIN));
+	pair_expect(p, "cbbc");
+}
+
+/* ------------------------------------------------------------ reconciliation */
+
+/* As with a third replica, whose changes a secondary logs. */
+static void log_changes(struct pair *p)
+{
+	third_copy(p->y, ASH_REPLICA_ABSENT, EPOCH + 1);
+	new_row(p->x, EPOCH + 1);
+	p->y->pg.log.active = true;
+}
+
+/* The primary now plays a survivor that has none of the changes in the other's log. */
+static void reconcile(struct pair *p)
+{
+	struct side *x = p->x;
+
+	x->pg.ready = false;
+	x->pg.unreconciled = true;
+	ash_list_push_back(&x->s.unreconciled, &x->pg.reconcile_link);
+	pair_pass(p, TICKS);
+	assert_false(x->pg.unreconciled);
+	pair_expect_equal(p, NODE);
+}
+
+static void reconciliation_reverts_a_stub(void **state)
+{
+	struct pair *p = *state;
+	struct sds_stub first;
+
+	pair_write(p, 0, 2, 'a');
+	pair_seal(p, NODE);
+	first = p->stub;
+	log_changes(p);
+	assert_int_equal(pair_step(p, op_seal_move(&p->task, 1, 0, 7, 9, NULL)), -ESTALE);
+	pair_open(p, NODE);
+	assert_int_equal(pair_step(p, op_seal_move(&p->task, 1, 0, 7, 9, NULL)), 0);
+	side_store(p->x,
+		   (struct sds_store_op){.kind = SDS_STORE_STUB, .node = TWIN, .stub = &first});
+	reconcile(p);
+
+	side_store(p->x, (struct sds_store_op){.kind = SDS_STORE_DROP, .node = TWIN});
+	p->y->pg.log.count = 0;
+	change_log_add(
+		&p->y->pg.log,
+		&(struct sds_change){
+			.node = TWIN, .chunk = CHUNK, .device = MINE, .first = 1, .blocks = 1});
+	reconcile(p);
+}
+
+static void reconciliation_reverts_a_strip(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, 1, 'a');
+	log_changes(p);
+	pair_seal(p, NODE);
+	fill(p->x, 'a');
+	side_store(p->x, (struct sds_store_op){.kind = SDS_STORE_WRITE, .node = NODE, .blocks = 1});
+	reconcile(p);
+	expect(p->y, 0, 0, 'a');
+}
+
+/* ------------------------------------------------------------ resync */
+
+static void start_resync(struct pair *p)
+{
+	pair_set_other(p, ASH_REPLICA_BUILDING);
+	p->sent_count = 0;
+	assert_true(sync_start(&p->x->s, &p->x->pg, &p->x->pg.row.replica[1]));
+}
+
+static void finish_resync(struct pair *p)
+{
+	pair_pass(p, TICKS);
+	assert_int_equal(p->x->pg.sync->stage, SYNC_JOIN);
+	pair_set_other(p, ASH_REPLICA_IN_SYNC);
+	pair_pass(p, 1);
+	assert_null(p->x->pg.sync);
+	pair_expect_equal(p, NODE);
+}
+
+static void a_resync_sends_the_stub_before_it_frees_the_overlay(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, 2, 'a');
+	pair_set_other(p, ASH_REPLICA_ABSENT);
+	pair_seal(p, NODE);
+	start_resync(p);
+	finish_resync(p);
+	assert_true(position_of(p, ASH_OP_REPL_STUB, TWIN) <
+		    position_of(p, ASH_OP_DROP_CHUNK, NODE));
+}
+
+static void a_resync_sends_the_overlay_before_it_drops_the_stub(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, ASH_CHUNK_BLOCKS, 'a');
+	pair_seal(p, NODE);
+	pair_set_other(p, ASH_REPLICA_ABSENT);
+	pair_open(p, NODE);
+	assert_int_equal(pair_step(p, op_seal_unseal(&p->task)), 0);
+	start_resync(p);
+	finish_resync(p);
+	for (unsigned i = position_of(p, ASH_OP_DROP_CHUNK, TWIN); i < p->sent_count; i++)
+		assert_int_not_equal(p->sent[i].op, ASH_OP_XFER);
+}
+
+static void a_resync_carries_a_discard_of_sealed_blocks(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, 2, 'a');
+	pair_seal(p, NODE);
+	sds_store_settle(p->x->dev.store, TWIN, CHUNK);
+	sds_store_settle(p->y->dev.store, TWIN, CHUNK);
+	pair_set_other(p, ASH_REPLICA_ABSENT);
+	pair_discard(p, 0, 1);
+	start_resync(p);
+	finish_resync(p);
+}
+
+/* The target has a block that the stub lacks, so it cannot strip its overlay. */
+static void a_seal_during_a_resync_does_not_end_it(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, 2, 'a');
+	pair_set_other(p, ASH_REPLICA_ABSENT);
+	pair_discard(p, 0, 1);
+	start_resync(p);
+	p->deliveries = 1;
+	pair_prepare(p, NODE);
+	assert_true(p->x->pg.sync->open);
+	p->deliveries = -1;
+	assert_int_equal(pair_commit(p), 0);
+	assert_int_equal(pair_sent(p, ASH_OP_REPL_STRIP, NODE), 1);
+	finish_resync(p);
+}
+
+static void surplus_chunks_go_oldest_first(void **state)
+{
+	const uint64_t theirs_only[] = {HEAD, sds_twin(HEAD), SIBLING};
+	const uint64_t expected[] = {TWIN, NODE, sds_twin(HEAD), HEAD, SIBLING};
+	struct sync_list mine = {0}, theirs = {0}, set = {0};
+	struct sync_phases phases;
+
+	sync_list_add(&mine, &(struct sds_chunk_info){.node = NODE, .chunk = CHUNK});
+	sync_list_add(&mine, &(struct sds_chunk_info){.node = TWIN, .chunk = CHUNK});
+	for (unsigned i = 0; i < 3; i++)
+		sync_list_add(&theirs,
+			      &(struct sds_chunk_info){.node = theirs_only[i], .chunk = CHUNK});
+	assert_int_equal(sync_set(&mine, &theirs, 1, &set), 5);
+	phases = sync_order_stubs(&set, &mine);
+	assert_true(phases.chunks == 1 && phases.leftovers == 2 && set.count == 5);
+	for (unsigned i = 0; i < set.count; i++)
+		assert_int_equal(set.entry[i].node, expected[i]);
+	sync_list_done(&mine);
+	sync_list_done(&theirs);
+	sync_list_done(&set);
+}
+
+/* ------------------------------------------------------------ scrub */
+
+static void scrub(struct pair *p)
+{
+	struct sds_scrub_state *state = &p->x->dev.scrub;
+	uint64_t rounds = state->pos.rounds;
+
+	p->x->s.registered = true;
+	p->sent_count = 0;
+	for (unsigned i = 0; i < 1000 && state->pos.rounds == rounds; i++) {
+		state->plan = (struct sds_scrub_plan){0};
+		pair_pass(p, 1);
+	}
+	p->x->s.registered = false;
+	assert_int_equal(state->pos.rounds, rounds + 1);
+}
+
+static void a_scrub_repairs_stubs_and_the_marks_that_hide_them(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, 2, 'a');
+	pair_seal(p, NODE);
+	scrub(p);
+	assert_int_equal(pair_sent(p, ASH_OP_HASH, TWIN), 1);
+	assert_int_equal(p->x->dev.scrub.differing, 0);
+
+	p->stub.device[1] = 9;
+	side_store(p->y,
+		   (struct sds_store_op){.kind = SDS_STORE_STUB, .node = TWIN, .stub = &p->stub});
+	side_store(p->x, (struct sds_store_op){.kind = SDS_STORE_ZERO, .node = NODE, .blocks = 1});
+	scrub(p);
+	assert_int_equal(p->x->dev.scrub.differing, 2);
+	pair_expect_equal(p, NODE);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, pair_setup, pair_teardown)
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_layer_is_merged_only_when_its_stub_is_gone),
+		TEST(a_merge_clears_a_stub_before_its_overlay),
+		TEST(a_write_stays_above_a_merging_stub),
+		TEST(merged_zeros_hide_the_stub_of_the_target),
+		TEST(a_merge_waits_for_unavailable_shards),
+		TEST(a_merge_marks_destroyed_blocks_bad),
+		TEST(under_pressure_a_merge_borrows_one_extent),
+		TEST(a_hidden_stub_is_dropped_after_a_flush),
+		TEST(a_fork_drops_a_stub_that_all_children_hide),
+		TEST(reconciliation_reverts_a_stub),
+		TEST(reconciliation_reverts_a_strip),
+		TEST(a_resync_sends_the_stub_before_it_frees_the_overlay),
+		TEST(a_resync_sends_the_overlay_before_it_drops_the_stub),
+		TEST(a_resync_carries_a_discard_of_sealed_blocks),
+		TEST(a_seal_during_a_resync_does_not_end_it),
+		TEST(surplus_chunks_go_oldest_first),
+		TEST(a_scrub_repairs_stubs_and_the_marks_that_hide_them),
+	};
+
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -25,6 +25,9 @@ static void shards_read(struct shard_request *request, int status)
 		status = -ESTALE;
 	else if (status)
 		status = status == -ENODATA ? -ENOTRECOVERABLE : -EHOSTDOWN;
+	else
+		sds_store_note_intact(op->dev->store, sds_twin(request->layer), op->chunk,
+				      op->sealed.first);
 	op->read.done(op, status);
 }
 

@@ -375,6 +375,8 @@ void sds_store_ill_blocks(const struct sds_store *store,
 			  void (*found)(void *arg, uint64_t node, uint64_t chunk), void *arg);
 /* Records a lost block until it is overwritten, freed or read intact. SDS_STORE_BAD does so too. */
 void sds_store_note_lost(struct sds_store *store, uint64_t node, uint64_t chunk, unsigned block);
+/* A block of a stub has been read from its shards after all. */
+void sds_store_note_intact(struct sds_store *store, uint64_t node, uint64_t chunk, unsigned block);
 /* Drops the lost blocks that have been freed, and returns the rest. */
 const struct sds_lost *sds_store_review_lost(struct sds_store *store);
 /* For the label. @soon: to be written within some seconds; else with whatever comes next. */

@@ -66,6 +66,24 @@ void sds_lost_clear(struct sds_store *s, const struct sds_store_op *op)
 			remove_entry(s, i);
 }
 
+void sds_store_note_intact(struct sds_store *s, uint64_t node, uint64_t chunk, unsigned block)
+{
+	if (s->label.label.lost.count)
+		sds_lost_clear(s, &(struct sds_store_op){.node = node,
+							 .chunk = chunk,
+							 .first_block = (uint16_t)block,
+							 .blocks = 1});
+}
+
+static bool is_hidden(const struct sds_store *s, const struct sds_lost_block *lost)
+{
+	uint32_t ext =
+		sds_index_find(s, sds_twin_layer(lost->node), lost->block / ASH_CHUNK_BLOCKS);
+
+	return ext != SDS_NONE &&
+	       sds_entry_state(&s->ext[ext].e, lost->block % ASH_CHUNK_BLOCKS) != ASH_BLK_INHERIT;
+}
+
 static bool is_stored(const struct sds_store *s, const struct sds_lost_block *lost)
 {
 	uint32_t ext = sds_index_find(s, lost->node, lost->block / ASH_CHUNK_BLOCKS);
@@ -74,7 +92,8 @@ static bool is_stored(const struct sds_store *s, const struct sds_lost_block *lo
 	if (ext == SDS_NONE)
 		return false;
 	if (sds_is_twin(lost->node))
-		return ash_bit_get(s->ext[ext].e.lo, lost->block % ASH_CHUNK_BLOCKS);
+		return ash_bit_get(s->ext[ext].e.lo, lost->block % ASH_CHUNK_BLOCKS) &&
+		       !is_hidden(s, lost);
 	state = sds_entry_state(&s->ext[ext].e, lost->block % ASH_CHUNK_BLOCKS);
 	return state == ASH_BLK_DATA || state == ASH_BLK_BAD;
 }

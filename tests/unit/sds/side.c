@@ -181,13 +181,24 @@ static void wire_send(struct ash_conn *conn, struct ash_msg *msg)
 	ash_container_of(conn, struct wire, conn)->answer = msg;
 }
 
+static struct ash_msg *wire_alloc(struct ash_net *net)
+{
+	struct wire *p = ash_container_of(net, struct wire, net);
+
+	p->made = (struct ash_msg){0};
+	return &p->made;
+}
+
 static void wire_free(struct ash_net *net, struct ash_msg *msg)
 {
+	if (msg == &ash_container_of(net, struct wire, net)->made)
+		ash_buf_put(msg->buf);
 }
 
 void wire_init(struct wire *p, struct side *x)
 {
-	static const struct ash_net_ops ops = {.send = wire_send, .msg_free = wire_free};
+	static const struct ash_net_ops ops = {
+		.send = wire_send, .msg_alloc = wire_alloc, .msg_free = wire_free};
 
 	*p = (struct wire){.net.ops = &ops,
 			   .conn.net = &p->net,

@@ -43,6 +43,7 @@ struct wire {
 	struct sds_sender sender;
 	struct sds_session ses;
 	struct ash_msg *answer;
+	struct ash_msg made; /* for an answer that has no operation */
 };
 
 /* The group has a copy here and one elsewhere; @primary: 0 ours. */

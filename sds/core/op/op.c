@@ -406,6 +406,8 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	op->gathers = false;
 	/* Also changes of applications, on a copy that is being built. */
 	op->sop.all = op->all || (op->of_peer && (op->h.flags & (ASH_F_BUILD | ASH_F_MERGE)));
+	/* A refused strip would leave data in regions that the resync has already compared. */
+	op->sop.building = op->of_peer && (op->h.flags & ASH_F_BUILD);
 	if (op->of_peer && op_is_transfer(op)) {
 		op->sop.rebuild = op->sop.stamp_exact = true;
 		op->sop.gen = op->h.mark;

@@ -449,14 +449,37 @@ static uint32_t tail_bytes(const struct sds_op *op)
 	return (op->h.offset + op->h.length) % ASH_BLOCK_BYTES;
 }
 
+/*
+ * A write over both zero marks and inherited blocks cannot be undone, so a secondary would give it
+ * reserved space, and be dropped without any. The extent is therefore taken first, by rewriting one
+ * of the marks.
+ */
+static void allocate_over_marks(struct sds_op *op)
+{
+	uint8_t states[ASH_CHUNK_BLOCKS];
+	const uint8_t *mark;
+
+	if (!sds_store_states(op->dev->store, op_layer(op), op->chunk, op->first, op->blocks,
+			      states))
+		return;
+	mark = memchr(states, ASH_BLK_ZERO, op->blocks);
+	if (mark && memchr(states, ASH_BLK_INHERIT, op->blocks))
+		op->change.step[op->change.steps++] =
+			(struct sds_step){.kind = SDS_STORE_ZERO,
+					  .first = (uint16_t)(op->first + (mark - states)),
+					  .blocks = 1};
+}
+
 static void write_ready(struct sds_op *op)
 {
-	op->change.step[0] = (struct sds_step){.kind = SDS_STORE_WRITE,
-					       .first = op->first,
-					       .blocks = op->blocks,
-					       .data = op->data,
-					       .crc = op->crc};
-	op->change.steps = 1;
+	op->change.steps = 0;
+	if (op->change.allocates && op_leads(op) && sds_store_has_stubs(op->dev->store))
+		allocate_over_marks(op);
+	op->change.step[op->change.steps++] = (struct sds_step){.kind = SDS_STORE_WRITE,
+								.first = op->first,
+								.blocks = op->blocks,
+								.data = op->data,
+								.crc = op->crc};
 	op_change(op);
 }
 

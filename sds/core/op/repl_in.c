@@ -108,9 +108,6 @@ static void changed(struct sds_op *op, int err)
 		give_place_up(op);
 		return;
 	}
-	/* It has stale blocks that the stub lacks. The session has yet to compare the chunk. */
-	if (err == -ESTALE && op->h.op == ASH_OP_REPL_STRIP && (op->h.flags & ASH_F_BUILD))
-		err = 0;
 	if (op->pg->log.active && is_logged(op))
 		log_change(op, err);
 	op->dev->refused += err == -ENOSPC;

@@ -679,7 +679,8 @@ static void strip_begin(struct sds_store *s, struct sds_store_op *op)
 	int err;
 
 	op->existed = ext != SDS_NONE && !sds_is_mark(s, ext);
-	if (!op->existed || (!sds_stub_covers(s, op, &s->ext[ext].e) && ASH_RULE(STRIP_COVERED))) {
+	if (!op->existed ||
+	    (!op->building && !sds_stub_covers(s, op, &s->ext[ext].e) && ASH_RULE(STRIP_COVERED))) {
 		sds_op_done(s, op, op->existed ? -ESTALE : 0);
 		return;
 	}

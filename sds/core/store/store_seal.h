@@ -75,6 +75,7 @@ int sds_stub_decode(const uint8_t in[SDS_STUB_BYTES], struct sds_stub *ret_stub)
  *	@first_block and @blocks are ignored. It succeeds if the chunk has no extent.
  *	-ESTALE: the twin has no stub of that seal, or one that does not show each of those blocks;
  *	nothing was changed. A strip is therefore never durable before its stub.
+ *	With op->building that is not checked: a replica being built may have stale blocks.
  *
  * SDS_STORE_DISCARD, PRUNE, UNDO and DROP of a twin clear visible bits, and free an empty stub.
  * READ, WRITE, ZERO, MASK and BAD of a twin fail with -EINVAL, as does a twin among @sources.

@@ -236,6 +236,26 @@ static void a_full_replica_means_retry_until_sealing_stalls(void **state)
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'c'), ASH_ST_RETRY);
 }
 
+static void a_write_over_marks_and_sealed_blocks_can_be_refused(void **state)
+{
+	struct pair *p = *state;
+
+	write_and_seal(p, 2);
+	pair_set_layers(p, false);
+	pair_write(p, 0, 2, 'b');
+	pair_seal(p, HEAD);
+	pair_discard(p, 1, 1);
+	sds_store_keep(p->y->dev.store, UINT32_MAX);
+	assert_int_equal(pair_write_bytes(p, 0, 8192, 'c'), ASH_ST_NOSPACE);
+	assert_int_equal(extents(p, HEAD), 0);
+	assert_true(ash_list_empty(&p->x->s.wants));
+	pair_expect(p, "b.");
+	sds_store_keep(p->y->dev.store, 0);
+	pair_write(p, 0, 2, 'c');
+	pair_expect(p, "cc");
+	pair_expect_equal(p, HEAD);
+}
+
 /* ------------------------------------------------------------ jobs */
 
 static void a_change_of_the_layer_cancels_its_seal(void **state)
@@ -463,6 +483,7 @@ int main(int argc, char **argv)
 		TEST(unavailable_shards_delay_reads_but_not_whole_writes),
 		TEST(destroyed_shards_are_an_error_only_under_a_new_lease),
 		TEST(a_full_replica_means_retry_until_sealing_stalls),
+		TEST(a_write_over_marks_and_sealed_blocks_can_be_refused),
 		TEST(a_change_of_the_layer_cancels_its_seal),
 		TEST(a_new_generation_cancels_a_seal),
 		TEST(a_commit_checks_its_stub_and_its_layer),

@@ -323,8 +323,8 @@ static void a_resync_carries_a_discard_of_sealed_blocks(void **state)
 	finish_resync(p);
 }
 
-/* The target has a block that the stub lacks, so it cannot strip its overlay. */
-static void a_seal_during_a_resync_does_not_end_it(void **state)
+/* The target has a block that the stub lacks, and must be stripped all the same. */
+static void a_seal_during_a_resync_strips_the_target(void **state)
 {
 	struct pair *p = *state;
 
@@ -335,9 +335,12 @@ static void a_seal_during_a_resync_does_not_end_it(void **state)
 	p->deliveries = 1;
 	pair_prepare(p, NODE);
 	assert_true(p->x->pg.sync->open);
+	preq_cancel(&p->x->pg.sync->preq); /* holds the inventory back */
 	p->deliveries = -1;
 	assert_int_equal(pair_commit(p), 0);
 	assert_int_equal(pair_sent(p, ASH_OP_REPL_STRIP, NODE), 1);
+	assert_false(side_has(p->y, NODE));
+	preq_send(&p->x->pg.sync->peer->data, &p->x->pg.sync->preq);
 	finish_resync(p);
 }
 
@@ -418,7 +421,7 @@ int main(int argc, char **argv)
 		TEST(a_resync_sends_the_stub_before_it_frees_the_overlay),
 		TEST(a_resync_sends_the_overlay_before_it_drops_the_stub),
 		TEST(a_resync_carries_a_discard_of_sealed_blocks),
-		TEST(a_seal_during_a_resync_does_not_end_it),
+		TEST(a_seal_during_a_resync_strips_the_target),
 		TEST(surplus_chunks_go_oldest_first),
 		TEST(a_scrub_repairs_stubs_and_the_marks_that_hide_them),
 	};

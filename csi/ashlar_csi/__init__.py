@@ -1,0 +1,2 @@
+# SPDX-License-Identifier: MIT
+"""Ashlar's driver for the Container Storage Interface."""

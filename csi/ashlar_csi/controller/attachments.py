@@ -1,0 +1,238 @@
+# SPDX-License-Identifier: MIT
+"""Granting nodes access to volumes, and fencing them.
+
+A mapping or an initiator grants access. A label per node records whose it is.
+"""
+import contextlib
+import dataclasses
+import logging
+import re
+import secrets
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+import ashlar_api
+from ashlar_api import models
+from ashlar_csi_proto import csi_pb2 as pb
+
+from .. import metrics
+from ..attachment import Attachment, nvme_keys
+from ..capability import Capability
+from ..errors import Code, Failure, require
+from ..names import KERNEL, UUID, Handle, NodeId, host_nqn, parse_host_nqn
+from ..server import Deadline
+from . import labels
+from .cluster import Cluster, Session
+from .labels import Holder
+from .parameters import Settings, mapping_limits
+
+FENCE_WAIT_SECONDS = 2.0
+
+log = logging.getLogger(__name__)
+
+
+def initiators_of(target: models.Target | None) -> list[str]:
+    return [initiator["name"] for initiator in target["initiators"]] if target else []
+
+
+def with_access(session: Session, volume: models.Volume, sdc_ids: Sequence[str],
+                initiators: Sequence[str]) -> list[Holder]:
+    return [holder for holder in labels.holders(volume)
+            if holder.grant in sdc_ids or host_nqn(session.handle(volume), holder.node, holder.grant) in initiators]
+
+
+def apply_limits(session: Session, volume: models.Volume, mapping: models.Mapping) -> None:
+    changed: dict[str, Any] = {name: value for name, value in mapping_limits(volume).items()
+                               if mapping.get(name) != value}
+    if changed:
+        session.change(session.api.update_mapping, mapping["id"], **changed)
+
+
+def find_sdc(session: Session, node: NodeId) -> models.Sdc | None:
+    if re.fullmatch(UUID, node.sdc):
+        return next(session.api.list_sdcs(guid=node.sdc, timeout=session.left()), None)
+    return next(session.api.list_sdcs(name=node.sdc, timeout=session.left()), None) if node.sdc else None
+
+
+def remove_initiators(session: Session, volume: models.Volume, names: Sequence[str]) -> None:
+    """The cluster replies once the owner has closed their connections or is fenced."""
+    if names:
+        with contextlib.suppress(ashlar_api.NotFoundError):
+            session.change(session.api.remove_target_initiators, volume["id"], initiators=names)
+
+
+def remove_stray_initiators(session: Session, volume: models.Volume) -> None:
+    """An MDM restore brings back the initiators of its backup, whereas labels are current."""
+    recorded = {host_nqn(session.handle(volume), holder.node, holder.grant) for holder in labels.holders(volume)}
+    remove_initiators(session, volume, [name for name in initiators_of(session.target(volume))
+                                        if parse_host_nqn(name) and name not in recorded])
+
+
+def unmap(session: Session, mapping: models.Mapping) -> None:
+    """Does not wait for an SDS that is down: it learns of the fence before it serves any later mapping."""
+    try:
+        outcome = session.change(session.api.delete_mapping, mapping["id"])
+        session.api.wait(outcome, timeout=min(FENCE_WAIT_SECONDS, session.left()))
+    except ashlar_api.NotFoundError:
+        pass
+    except ashlar_api.OperationTimeoutError as error:
+        metrics.add("unconfirmed_fences_total")
+        log.warning("event=fence_unconfirmed volume=%s why=%r", mapping["volume_id"], error.operation["detail"])
+
+
+def end_sharing(session: Session, mappings: Sequence[models.Mapping]) -> None:
+    """Flushes of an exclusive mapping are faster. A refusal must not hold up the detachment."""
+    if len(mappings) == 1 and mappings[0]["shared"]:
+        try:
+            session.change(session.api.update_mapping, mappings[0]["id"], shared=False)
+        except ashlar_api.ApiError as error:
+            log.warning("event=still_shared volume=%s why=%r", mappings[0]["volume_id"], error.detail)
+
+
+@dataclasses.dataclass
+class Publication:
+    """One ControllerPublishVolume call."""
+
+    session: Session
+    volume: models.Volume
+    settings: Settings
+    node: NodeId
+    shared: bool
+    read_only: bool
+    cluster_name: str
+
+    def refusal(self, text: str, code: Code = Code.FAILED_PRECONDITION) -> Failure:
+        return Failure(code, f"the volume {self.volume['name']} {text}")
+
+    def admit(self, active: Sequence[Holder], strangers: Iterable[str]) -> None:
+        """Never takes the volume from anyone. Only a detachment does."""
+        if names := ", ".join(strangers):
+            raise self.refusal(f"is in use by {names}, which this driver did not attach; if that host has stopped "
+                               "using it, end its access with `ashlar volume unmap` or `ashlar target unpublish`")
+        others = [holder for holder in active if holder.node.key != self.node.key]
+        names = ", ".join(holder.node.name for holder in others)
+        if others and not (self.shared and all(holder.shared for holder in others)):
+            raise self.refusal(f"is attached to the node {names}; if that node is dead, give it the taint "
+                               "node.kubernetes.io/out-of-service")
+        if len(others) >= self.settings.max_nodes:
+            raise self.refusal(f"is attached to {names}, and its StorageClass's maxNodes is {self.settings.max_nodes}",
+                               Code.RESOURCE_EXHAUSTED)
+
+    def check_mode(self, read_only: bool, own: bool) -> None:
+        if read_only != self.read_only:
+            raise self.refusal(f"is already attached {'read-only' if read_only else 'read-write'}",
+                               Code.ALREADY_EXISTS if own else Code.FAILED_PRECONDITION)
+
+    def record(self, grant: str, active: Sequence[Holder]) -> None:
+        """Also drops the labels of nodes whose access has ended otherwise."""
+        holder = Holder(self.node, grant, self.shared)
+        values: dict[str, str | None] = {old.label: None for old in labels.holders(self.volume) if old not in active}
+        values |= {holder.label: str(holder), labels.SETTINGS: labels.pack(self.settings.parameters()),
+                   labels.CLUSTER: self.cluster_name}
+        self.session.set_labels(self.volume, values)
+
+    def attachment(self, grant_id: str) -> Attachment:
+        return Attachment(self.settings.transport, grant_id, self.read_only, bool(self.volume["allocated_bytes"]))
+
+    def sdc(self) -> models.Sdc:
+        if sdc := find_sdc(self.session, self.node):
+            return sdc
+        if not self.node.sdc:
+            raise Failure(Code.NOT_FOUND, f"the node {self.node.name} has no kernel client; set up ashlar-sdc on it "
+                          "and restart its ashlar-csi pod")
+        raise Failure(Code.NOT_FOUND, f"the kernel client {self.node.sdc} of the node {self.node.name} is not "
+                      "registered; add it with `ashlar sdc add`")
+
+    def map(self) -> Attachment:
+        session, sdc = self.session, self.sdc()
+        mappings = {mapping["sdc_id"]: mapping for mapping in session.mappings(self.volume)}
+        active = with_access(session, self.volume, list(mappings), [])
+        for holder in active:
+            if holder.grant == sdc["id"] and holder.node.key != self.node.key:
+                raise self.refusal(f"is attached to the node {holder.node.name}, which has the same kernel client, "
+                                   f"{sdc['name']}; give each host its own GUID")
+            if holder.grant != sdc["id"] and holder.node.key == self.node.key:
+                raise self.refusal("is attached to this node's former kernel client; delete the pod to detach it")
+        strangers = set(mappings) - {sdc["id"], *(holder.grant for holder in active)}
+        self.admit(active, (f"the SDC {session.api.get_sdc(each, timeout=session.left())['name']}"
+                            for each in sorted(strangers)))
+        if mapping := mappings.get(sdc["id"]):
+            self.check_mode(mapping["read_only"], own=True)
+        self.record(sdc["id"], active)
+        if not mapping:
+            limits: dict[str, Any] = mapping_limits(self.volume)
+            mapping = session.change(session.api.create_mapping, volume_id=self.volume["id"], sdc_id=sdc["id"],
+                                     read_only=self.read_only, shared=bool(mappings), probe=False, **limits)
+        # The resizer may be using another replica of the controller.
+        apply_limits(session, session.get(session.handle(self.volume)), mapping)
+        return self.attachment(mapping["id"])
+
+    def publish(self, request: pb.ControllerPublishVolumeRequest) -> Attachment:
+        session = self.session
+        # A recorded nonce belongs to an attachment that has not ended, so its host can resume after an MDM restore.
+        nonce = next((holder.grant for holder in labels.holders(self.volume)
+                      if holder.node.key == self.node.key and not holder.grant.isdigit()), f"n{secrets.token_hex(8)}")
+        nqn = host_nqn(session.handle(self.volume), self.node, nonce)
+        initiator: models.CreateTargetInitiatorsItem = {"name": nqn}
+        if not self.settings.insecure:
+            initiator["secret"], initiator["target_secret"] = nvme_keys(request.secrets, nqn, "controller-publish")
+        remove_stray_initiators(session, self.volume)
+        target = session.target(self.volume)
+        names = initiators_of(target)
+        active = with_access(session, self.volume, [], names)
+        self.admit(active, (f"the initiator {name}" for name in names if not parse_host_nqn(name)))
+        if target:
+            self.check_mode(target["read_only"], own=nqn in names)
+        if not next(session.api.list_target_nodes(timeout=session.left()), None):
+            raise self.refusal("needs a target node; add one with `ashlar target add-node`")
+        self.record(nonce, active)
+        if not target or nqn not in names:
+            target = session.change(session.api.create_target, volume_id=self.volume["id"], protocol="nvme-tcp",
+                                    initiators=[initiator], read_only=self.read_only, insecure=self.settings.insecure)
+        if not target["portals"]:
+            raise self.refusal("has no NVMe/TCP portal; start a target node with --nvme-tcp", Code.UNAVAILABLE)
+        return dataclasses.replace(self.attachment(nqn), subsystem=target["target_name"],
+                                   portals=tuple(sorted(target["portals"])), authenticated=not self.settings.insecure)
+
+
+def detach(session: Session, volume: models.Volume, node: NodeId | None) -> None:
+    """None stands for every node."""
+    leaving = [holder for holder in labels.holders(volume) if not node or holder.node.key == node.key]
+    sdc_ids = {holder.grant for holder in leaving}
+    mappings = session.mappings(volume)
+    if mappings and node and (sdc := find_sdc(session, node)):  # also if the label is lost
+        sdc_ids |= {sdc["id"]} - {holder.grant for holder in labels.holders(volume)}
+    for mapping in mappings:
+        if mapping["sdc_id"] in sdc_ids:
+            unmap(session, mapping)
+    remove_initiators(session, volume, [name for name in initiators_of(session.target(volume))
+                                        if (keys := parse_host_nqn(name)) and (not node or keys[1] == node.key)])
+    session.set_labels(volume, {holder.label: None for holder in leaving})
+    end_sharing(session, [mapping for mapping in mappings if mapping["sdc_id"] not in sdc_ids])
+
+
+class Attachments:
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+
+    def ControllerPublishVolume(self, request: pb.ControllerPublishVolumeRequest,
+                                deadline: Deadline) -> pb.ControllerPublishVolumeResponse:
+        require(volume_id=request.volume_id, node_id=request.node_id)
+        capability = Capability.parse(request.volume_capability)
+        handle, node = Handle.parse(request.volume_id), NodeId.parse(request.node_id)
+        with self._cluster.session(deadline, handle.key) as session:
+            volume = session.get(handle)
+            settings = Settings.of(volume, request.volume_context)
+            publication = Publication(session, volume, settings, node, capability.multi_node,
+                                      request.readonly or capability.read_only, self._cluster.name)
+            attachment = publication.map() if settings.transport == KERNEL else publication.publish(request)
+        return pb.ControllerPublishVolumeResponse(publish_context=attachment.context())
+
+    def ControllerUnpublishVolume(self, request: pb.ControllerUnpublishVolumeRequest, deadline: Deadline) -> pb.Empty:
+        require(volume_id=request.volume_id)
+        node = NodeId.parse(request.node_id) if request.node_id else None
+        if handle := Handle.match(request.volume_id):
+            with self._cluster.session(deadline, handle.key) as session:
+                if volume := session.find(handle):
+                    detach(session, volume, node)
+        return pb.Empty()

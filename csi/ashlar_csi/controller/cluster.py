@@ -1,0 +1,198 @@
+# SPDX-License-Identifier: MIT
+"""Access to the native API within one CSI call: credentials, the deadline, locks and the translation of errors."""
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import pathlib
+import threading
+import uuid
+from collections.abc import Callable, Iterator, Mapping
+from typing import ParamSpec, TypeVar
+
+import ashlar_api
+from ashlar_api import models
+
+from ..errors import Code, Failure, invalid
+from ..locks import Locks
+from ..names import TOKEN_CHARS, Handle, digest
+from ..server import Deadline
+from . import labels
+
+FEATURES = ("attachments", "idempotency", "mapping-probe", "snapshots")
+PAGE_SIZE = 500
+ATTEMPT_SECONDS = 10  # leaves time for another gateway within a sidecar's timeout
+CODES = {
+    "invalid": Code.INVALID_ARGUMENT, "too_large": Code.INVALID_ARGUMENT, "not_found": Code.NOT_FOUND,
+    "already_exists": Code.ALREADY_EXISTS, "insufficient_capacity": Code.RESOURCE_EXHAUSTED,
+    "in_use": Code.FAILED_PRECONDITION, "wrong_state": Code.FAILED_PRECONDITION,
+    "unsupported": Code.FAILED_PRECONDITION, "unauthenticated": Code.UNAUTHENTICATED,
+    "forbidden": Code.PERMISSION_DENIED, "password_change_required": Code.PERMISSION_DENIED, "gone": Code.ABORTED,
+}
+ADVICE = {
+    "unauthenticated": "the gateway refused the credentials in the driver's Secret",
+    "forbidden": "the driver's credentials need the role FrontendConfig",
+    "certificate": "the gateway's certificate does not match its address or ca.crt in the driver's Secret",
+    "unreachable": "no Ashlar gateway served the request",
+}
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def failure_of(error: ashlar_api.AshlarError) -> Failure:
+    """Kubernetes repeats a call after UNAVAILABLE until it knows the outcome."""
+    refused = isinstance(error, ashlar_api.ApiError)
+    text = error.detail if isinstance(error, ashlar_api.ApiError) else str(error)
+    code = CODES.get(error.code, Code.INTERNAL) if refused else Code.UNAVAILABLE
+    return Failure(code, f"{ADVICE[error.code]}: {text}" if error.code in ADVICE else text)
+
+
+@dataclasses.dataclass
+class Connection:
+    api: ashlar_api.Client
+    files: dict[str, str]
+    system: str = ""
+
+
+class Cluster:
+    def __init__(self, gateways: str, credentials: pathlib.Path, name: str) -> None:
+        self.name = name
+        self._gateways, self._credentials = gateways, credentials
+        self._mutex, self._locks = threading.Lock(), Locks()
+        self._connection: Connection | None = None
+        self.unsettled: dict[str, Callable[..., object]] = {}  # by lock: the change whose outcome is unknown
+        self._connect()
+
+    def _connect(self) -> Connection:
+        """Reads the Secret every time, because the kubelet replaces its files when it changes."""
+        paths = (self._credentials / name for name in ("api-key", "user", "password", "ca.crt"))
+        files = {path.name: path.read_text().rstrip("\r\n") for path in paths if path.exists()}
+        with self._mutex:
+            if not self._connection or self._connection.files != files:
+                try:
+                    api = ashlar_api.Client(self._gateways, api_key=files.get("api-key"), user=files.get("user"),
+                                            password=files.get("password"), attempt_timeout=ATTEMPT_SECONDS,
+                                            ca_file=self._credentials / "ca.crt" if "ca.crt" in files else None)
+                except (ValueError, OSError) as error:
+                    raise Failure(Code.FAILED_PRECONDITION, f"cannot use the gateways {self._gateways!r} with the "
+                                  f"files api-key (or user and password) and ca.crt in {self._credentials}: {error}")
+                if self._connection:
+                    self._connection.api.close()
+                self._connection = Connection(api, files)
+            return self._connection
+
+    def request_id(self, kind: str, name: str) -> str:
+        return digest(self.name, kind, name)
+
+    @contextlib.contextmanager
+    def session(self, deadline: Deadline, lock: str = "") -> Iterator[Session]:
+        """Changes need a lock."""
+        with self._locks.hold(lock) if lock else contextlib.nullcontext():
+            try:
+                connection = self._connect()
+                if not connection.system:
+                    connection.system = check_system(connection.api.get_system(timeout=deadline.left()))
+                session = Session(self, connection, deadline, lock)
+                session.settle()
+                yield session
+            except ashlar_api.AshlarError as error:
+                raise failure_of(error) from error
+
+
+def check_system(system: models.System) -> str:
+    if missing := [feature for feature in FEATURES if feature not in system["features"]]:
+        raise Failure(Code.FAILED_PRECONDITION, f"the Ashlar cluster lacks the features {', '.join(missing)}; "
+                      "update it, and run `ashlar system upgrade`")
+    return str(system["uuid"])
+
+
+class Session:
+    def __init__(self, cluster: Cluster, connection: Connection, deadline: Deadline, lock: str) -> None:
+        self.api, self.system, self.left = connection.api, connection.system, deadline.left
+        self._unsettled, self._lock = cluster.unsettled, lock
+
+    def change(self, method: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Calls a method of `api`, and remembers the call if it may still take effect."""
+        assert self._lock
+        name, key = method.__name__, str(uuid.uuid4())
+
+        def send(api: ashlar_api.Client, timeout: float) -> T:
+            result: T = getattr(api, name)(*args, **kwargs, idempotency_key=key, timeout=timeout)
+            return result
+
+        try:
+            return send(self.api, self.left())
+        except ashlar_api.OutcomeUnknownError:
+            self._unsettled[self._lock] = send
+            raise
+
+    def settle(self) -> None:
+        """Repeats such a call under its idempotency key. A delayed unmap could otherwise fence a later attachment."""
+        if send := self._unsettled.get(self._lock):
+            try:
+                send(self.api, self.left())
+            except ashlar_api.ApiError as error:
+                if error.status in (401, 403):
+                    raise
+            del self._unsettled[self._lock]
+
+    def handle(self, volume: models.Volume) -> Handle:
+        return Handle(self.system, volume["id"], volume["labels"].get(labels.ID, "")[:TOKEN_CHARS])
+
+    def check_owner(self, handle: Handle) -> None:
+        """Not NOT_FOUND, which would report a deletion or a fence that did not happen."""
+        if handle.system != self.system:
+            raise Failure(Code.FAILED_PRECONDITION, f"{handle} belongs to another Ashlar cluster; the driver's "
+                          f"gateways serve the system {self.system}")
+
+    def find(self, handle: Handle, snapshot: bool = False) -> models.Volume | None:
+        self.check_owner(handle)
+        try:
+            volume = self.api.get_volume(handle.id, timeout=self.left())
+        except ashlar_api.NotFoundError:
+            return None
+        same = handle.token in ("", self.handle(volume).token) and (volume["type"] == "snapshot") == snapshot
+        return volume if same else None
+
+    def get(self, handle: Handle, snapshot: bool = False) -> models.Volume:
+        if volume := self.find(handle, snapshot):
+            return volume
+        raise Failure(Code.NOT_FOUND, f"the {'snapshot' if snapshot else 'volume'} {handle} does not exist in the "
+                      f"Ashlar cluster, or has lost its label {labels.ID}")
+
+    def labelled(self, name: str, value: str, after: str = "") -> Iterator[models.Volume]:
+        yield from self.api.list_volumes(labels=f"{name}={value}", after=after or ashlar_api.UNSET,
+                                         page_size=PAGE_SIZE, timeout=self.left())
+
+    def set_labels(self, volume: models.Volume, values: Mapping[str, str | None]) -> None:
+        """None removes a label."""
+        if changed := {name: value for name, value in values.items() if volume["labels"].get(name) != value}:
+            volume["labels"] = self.change(self.api.update_volume, volume["id"], labels=changed)["labels"]
+
+    def mappings(self, volume: models.Volume) -> list[models.Mapping]:
+        return list(self.api.list_mappings(volume_id=volume["id"], timeout=self.left()))
+
+    def target(self, volume: models.Volume) -> models.Target | None:
+        try:
+            return self.api.get_target(volume["id"], timeout=self.left())
+        except ashlar_api.NotFoundError:
+            return None
+
+    def pool(self, parameters: Mapping[str, str]) -> models.Pool:
+        pools = list(self.api.list_pools(timeout=self.left()))
+        known = ", ".join(sorted({pool["name"] for pool in pools})) or "none"
+        if "protectionDomain" in parameters:
+            domains = {each["name"]: each["id"] for each in self.api.list_protection_domains(timeout=self.left())}
+            if parameters["protectionDomain"] not in domains:
+                raise invalid(f"the protectionDomain {parameters['protectionDomain']!r} does not exist; the cluster "
+                              f"has {', '.join(domains)}")
+            pools = [pool for pool in pools if pool["protection_domain_id"] == domains[parameters["protectionDomain"]]]
+        pools = [pool for pool in pools if parameters.get("pool", pool["name"]) == pool["name"]]
+        if not pools:
+            raise invalid(f"no pool matches the StorageClass's pool {parameters.get('pool', '')!r} and "
+                          f"protectionDomain; the cluster's pools are: {known}")
+        if len(pools) > 1:
+            raise invalid(f"several pools match, so the StorageClass needs the parameter "
+                          f"{'protectionDomain' if 'pool' in parameters else 'pool'}; the cluster's pools are: {known}")
+        return pools[0]

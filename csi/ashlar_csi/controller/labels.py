@@ -1,0 +1,57 @@
+# SPDX-License-Identifier: MIT
+"""The driver's labels on volumes and snapshots. They are its only persistent state."""
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping
+
+from ashlar_api import models
+
+from ..names import NodeId
+
+CLUSTER = "csi/cluster"
+ID = "csi/id"  # digest of the request's name; handles repeat its start
+GROUP = "csi/group"  # the same for a group snapshot
+OWNER = "csi/owner"  # NAMESPACE/NAME of the claim or snapshot, for administrators
+SETTINGS = "csi/settings"
+LIMITS = "csi/limits"
+SOURCE = "csi/source"  # a handle; unlike parent_id, it survives the source's deletion
+SIZE = "csi/size"  # to which a clone must grow before it is handed out
+NODE_PREFIX = "csi/node."
+NODES_MAX = 8  # a volume has 16 labels
+VALUE_CHARS_MAX = 255
+
+
+def pack(values: Mapping[str, object]) -> str:
+    return ",".join(f"{name}={value}" for name, value in sorted(values.items()))
+
+
+def unpack(text: str) -> dict[str, str]:
+    return {name: value for name, _, value in (item.partition("=") for item in text.split(",") if item)}
+
+
+def owner(parameters: Mapping[str, str], kind: str) -> dict[str, str]:
+    """From the metadata that the sidecars add to the parameters."""
+    parts = [parameters.get(f"csi.storage.k8s.io/{kind}/{field}", "") for field in ("namespace", "name")]
+    return {OWNER: "/".join(parts)[:VALUE_CHARS_MAX]} if all(parts) else {}
+
+
+@dataclasses.dataclass(frozen=True)
+class Holder:
+    """A node's attachment. It is recorded before access is granted, and removed after access has ended."""
+
+    node: NodeId
+    grant: str  # the SDC's ID, or the nonce of the host NQN
+    shared: bool
+
+    @property
+    def label(self) -> str:
+        return NODE_PREFIX + self.node.key
+
+    def __str__(self) -> str:
+        return f"{self.node} {self.grant} {'shared' if self.shared else 'exclusive'}"
+
+
+def holders(volume: models.Volume) -> list[Holder]:
+    values = (value.split(" ") for name, value in volume["labels"].items() if name.startswith(NODE_PREFIX))
+    return [Holder(NodeId.parse(words[0]), words[1], words[2] == "shared") for words in values if len(words) >= 3]

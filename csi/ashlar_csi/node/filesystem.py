@@ -1,0 +1,94 @@
+# SPDX-License-Identifier: MIT
+"""Recognizing, creating, mounting and growing file systems."""
+import contextlib
+import errno
+import mmap
+import os
+from collections.abc import Iterator, Sequence
+
+from ..capability import FILE_SYSTEM_MIN_BYTES, MIB
+from ..errors import Code, Failure
+from . import tools
+from .device import Device
+
+# A new volume is all zeros, so discarding it only takes time.
+MKFS = {"ext4": ("mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0", "-E",
+                 "nodiscard,lazy_itable_init=1,lazy_journal_init=1"),
+        "xfs": ("mkfs.xfs", "-q", "-f", "-K")}
+# A clone has the UUID of its source.
+MOUNT_FLAGS = {"ext4": "errors=remount-ro", "xfs": "nouuid"}
+BLKID_FOUND_NOTHING = 2
+FSCK_CORRECTED = (0, 1, 2, 3)
+DISCARD_BYTES_MAX = 256 << 30
+
+
+@contextlib.contextmanager
+def exclusive(device: Device) -> Iterator[int]:
+    try:
+        fd = os.open(device.path, os.O_RDONLY | os.O_DIRECT | os.O_EXCL)
+    except OSError as error:
+        why = "is mounted elsewhere, or mkfs still runs on it" if error.errno == errno.EBUSY else error.strerror
+        raise Failure(Code.UNAVAILABLE, f"cannot open the volume's device {device.path}: {why}") from error
+    try:
+        yield fd
+    finally:
+        os.close(fd)
+
+
+def ends_are_zero(device: Device) -> bool:
+    """Reads the first and the last MiB. blkid cannot prove a volume empty: it is also silent when reads fail."""
+    with exclusive(device) as fd, mmap.mmap(-1, MIB) as buffer:
+        for offset in (0, device.size_bytes - MIB):
+            try:
+                if os.preadv(fd, [buffer], offset) != MIB:
+                    raise OSError(errno.EIO, "short read")
+            except OSError as error:
+                raise Failure(Code.UNAVAILABLE, f"cannot read the volume's device {device.path}: {error.strerror}; "
+                              "it was not formatted") from error
+            if buffer[:] != bytes(MIB):
+                return False
+    return True
+
+
+def recognize(device: Device, wanted: str) -> str:
+    """The file system of a volume that is not empty."""
+    output = tools.run("blkid", "--probe", "--output", "export", device.path, accept=(0, BLKID_FOUND_NOTHING))
+    tags = {name: value for name, _, value in (line.partition("=") for line in output.splitlines())}
+    found = tags.get("TYPE", "")
+    if found in MKFS and wanted in ("", found):
+        return found
+    contents = found or ("a partition table" if "PTTYPE" in tags else "data without a recognizable file system")
+    raise Failure(Code.FAILED_PRECONDITION, f"the volume holds {contents}, not {wanted or 'ext4 or xfs'}, and is "
+                  "never formatted; use the matching fstype or volumeMode: Block, repair it, or delete the claim")
+
+
+def check_size(device: Device, fs_type: str) -> None:
+    if device.size_bytes < FILE_SYSTEM_MIN_BYTES[fs_type]:
+        raise Failure(Code.FAILED_PRECONDITION,
+                      f"{fs_type} needs a volume of {FILE_SYSTEM_MIN_BYTES[fs_type] // MIB} MiB; expand the claim")
+
+
+def create(device: Device, fs_type: str) -> None:
+    try:
+        tools.run(*MKFS[fs_type], device.path)
+    except Failure as failure:
+        # A later attachment may format the volume only if it is empty again.
+        if device.size_bytes <= DISCARD_BYTES_MAX:
+            with contextlib.suppress(Failure), exclusive(device):
+                tools.run("blkdiscard", "--force", device.path)
+        if "No space left" in str(failure):
+            raise Failure(Code.RESOURCE_EXHAUSTED, f"the volume's pool is full: {failure}") from failure
+        raise
+
+
+def mount(device: Device, path: str, fs_type: str, flags: Sequence[str], read_only: bool) -> None:
+    if fs_type == "ext4" and not read_only:
+        tools.run("e2fsck", "-p", device.path, accept=FSCK_CORRECTED)
+    options = [MOUNT_FLAGS[fs_type], *flags, *(["ro"] if read_only else [])]
+    os.makedirs(path, 0o750, exist_ok=True)
+    tools.run("mount", "-t", fs_type, "-o", ",".join(options), device.path, path)
+
+
+def grow(device: Device, path: str, fs_type: str) -> None:
+    """Online, which is safe against a crash. Does nothing if the file system fills its device."""
+    tools.run(*(("resize2fs", device.path) if fs_type == "ext4" else ("xfs_growfs", "-d", path)))

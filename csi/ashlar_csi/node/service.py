@@ -1,0 +1,227 @@
+# SPDX-License-Identifier: MIT
+"""Staging, publishing and expanding volumes on a node."""
+import dataclasses
+import logging
+from collections.abc import Mapping
+
+from ashlar_csi_proto import csi_pb2 as pb
+
+from .. import metrics
+from ..attachment import Attachment
+from ..capability import DEFAULT_FILE_SYSTEM, Capability
+from ..errors import Code, Failure, require
+from ..locks import Locks
+from ..names import Handle, NodeId, topology_key
+from ..server import Deadline
+from . import filesystem, mounts
+from .device import ARRIVAL_SECONDS, Device, Transport, opened
+from .records import Record, Records
+
+log = logging.getLogger(__name__)
+
+
+def locate(transports: Mapping[str, Transport], volume: Handle, path: str) -> tuple[Transport, Device, mounts.Mount]:
+    """Of a volume that is staged or published at the path."""
+    mount = mounts.at(mounts.canonical(path)) if path.startswith("/") else None
+    for transport in transports.values():
+        if mount and (device := transport.find(volume)) and mounts.device_at(mount) == device.number:
+            return transport, device, mount
+    raise Failure(Code.NOT_FOUND, f"the volume {volume} is not mounted at {path}")
+
+
+@dataclasses.dataclass
+class Staging:
+    """Brings a volume on this node to the state that its current attachment calls for."""
+
+    volume: Handle
+    attachment: Attachment
+    capability: Capability
+    path: str
+    secrets: Mapping[str, str]
+    transport: Transport
+    records: Records
+
+    def __post_init__(self) -> None:
+        self.record = self.records.load(self.volume)
+        self.read_only = self.attachment.read_only or self.capability.read_only or "ro" in self.capability.mount_flags
+
+    def save(self) -> None:
+        self.records.save(self.volume, self.record)
+
+    def is_stale(self) -> bool:
+        device, mount = self.transport.find(self.volume), mounts.at(self.path)
+        if mount and not (device and device.number == mount.number):
+            if not self.record.attachment:
+                raise Failure(Code.ALREADY_EXISTS, f"another file system is mounted at {self.path}")
+            return True
+        return (self.record.attachment not in ("", self.attachment.id)
+                or self.transport.is_stale(self.volume, self.attachment))
+
+    def is_complete(self) -> bool:
+        present = self.transport.find(self.volume) and (self.capability.block or mounts.at(self.path))
+        return bool(present) and not self.is_stale()
+
+    def remove_remains(self) -> None:
+        """The earlier attachment is fenced, so what its mounts still cache fails to be written."""
+        log.warning("event=stale_attachment volume=%s attachment=%r", self.volume, self.record.attachment)
+        metrics.add("stale_attachments_total")
+        device = self.transport.find(self.volume)
+        self.transport.disconnect(self.volume)
+        for mount in reversed(mounts.table()):
+            if mount.path in (self.path, *self.record.targets) or device and mount.number == device.number:
+                mounts.unmount(mount.path)
+        self.record.targets.clear()
+
+    def run(self, deadline: Deadline) -> None:
+        if self.is_stale():
+            self.remove_remains()
+        if self.record.attachment != self.attachment.id:
+            self.record = Record(self.attachment.id, self.read_only)
+        if self.capability.block or mounts.at(self.path):
+            self.record.formatting = False
+        self.save()
+        self.transport.connect(self.volume, self.attachment, self.secrets, deadline)
+        with opened(self.transport, self.volume, deadline) as device:
+            if not self.capability.block:
+                self.mount(device)
+
+    def mount(self, device: Device) -> None:
+        if mount := mounts.at(self.path):
+            fs_type = mount.fs_type
+            if self.capability.fs_type not in ("", fs_type) or self.record.read_only != self.read_only:
+                raise Failure(Code.ALREADY_EXISTS, f"the volume is staged at {self.path} as {fs_type}, "
+                              f"{'read-only' if self.record.read_only else 'read-write'}")
+        else:
+            fs_type = self.prepare(device)
+            self.record.read_only, self.record.formatting = self.read_only, False
+            self.save()
+            filesystem.mount(device, self.path, fs_type, self.capability.mount_flags, self.read_only)
+        if not self.read_only:  # a clone can be larger than its source
+            filesystem.grow(device, self.path, fs_type)
+
+    def prepare(self, device: Device) -> str:
+        """Returns the volume's file system, after creating it if the volume is proven empty."""
+        empty = filesystem.ends_are_zero(device) and not self.attachment.has_data
+        if not empty and not self.record.formatting:
+            return filesystem.recognize(device, self.capability.fs_type)
+        if self.read_only:
+            raise Failure(Code.FAILED_PRECONDITION, "the volume is empty, and cannot be formatted read-only")
+        fs_type = self.capability.fs_type or DEFAULT_FILE_SYSTEM
+        filesystem.check_size(device, fs_type)
+        self.record.formatting = True
+        self.save()
+        log.info("event=formatting volume=%s device=%s type=%s", self.volume, device.path, fs_type)
+        filesystem.create(device, fs_type)
+        metrics.add("formats_total")
+        return fs_type
+
+    def publish(self, target: str, read_only: bool, deadline: Deadline) -> None:
+        others = [path for path in self.record.targets if path != target and mounts.at(path)]
+        if others and self.capability.single_pod:
+            raise Failure(Code.FAILED_PRECONDITION, f"the volume is ReadWriteOncePod, and in use at {others[0]}")
+        with opened(self.transport, self.volume, deadline) as device:
+            mount = mounts.at(target)
+            if mount and (mounts.device_at(mount) != device.number
+                          or self.record.targets.get(target, mount.read_only) != read_only):
+                raise Failure(Code.ALREADY_EXISTS, f"{target} has another volume, or this one in another mode")
+            self.record.targets[target] = read_only
+            self.record.formatting = False
+            self.save()
+            if not mount:
+                mounts.bind(device.path if self.capability.block else self.path, target, self.capability.block)
+        if read_only:
+            mounts.make_read_only(target)
+
+
+class Node:
+    def __init__(self, node_id: NodeId, max_volumes: int, transports: Mapping[str, Transport], records: Records,
+                 locks: Locks) -> None:
+        self._id, self._max_volumes = node_id, max_volumes
+        self._transports, self._records, self._locks = transports, records, locks
+
+    def NodeGetCapabilities(self, request: pb.Empty, deadline: Deadline) -> pb.NodeGetCapabilitiesResponse:
+        return pb.NodeGetCapabilitiesResponse(capabilities=[
+            pb.NodeCapability(rpc={"type": each}) for each in pb.NodeCapability.Type.values() if each])
+
+    def NodeGetInfo(self, request: pb.Empty, deadline: Deadline) -> pb.NodeGetInfoResponse:
+        topology = pb.Topology(segments={topology_key(name): "true" for name in self._transports})
+        return pb.NodeGetInfoResponse(node_id=str(self._id), max_volumes_per_node=self._max_volumes,
+                                      accessible_topology=topology)
+
+    def _staging(self, volume: Handle, capability: Capability,
+                 request: pb.NodeStageVolumeRequest | pb.NodePublishVolumeRequest) -> Staging:
+        attachment = Attachment.parse(request.publish_context)
+        if attachment.transport not in self._transports:
+            raise Failure(Code.FAILED_PRECONDITION, f"this node does not offer the transport {attachment.transport}; "
+                          "the log of its ashlar-csi pod has the reason")
+        return Staging(volume, attachment, capability, mounts.canonical(request.staging_target_path), request.secrets,
+                       self._transports[attachment.transport], self._records)
+
+    def NodeStageVolume(self, request: pb.NodeStageVolumeRequest, deadline: Deadline) -> pb.Empty:
+        require(volume_id=request.volume_id, staging_target_path=request.staging_target_path)
+        capability = Capability.parse(request.volume_capability)
+        volume = Handle.parse(request.volume_id)
+        with self._locks.hold(volume.key):
+            self._staging(volume, capability, request).run(deadline)
+        return pb.Empty()
+
+    def NodeUnstageVolume(self, request: pb.NodeUnstageVolumeRequest, deadline: Deadline) -> pb.Empty:
+        require(volume_id=request.volume_id, staging_target_path=request.staging_target_path)
+        volume, path = Handle.parse(request.volume_id), mounts.canonical(request.staging_target_path)
+        with self._locks.hold(volume.key):
+            numbers = {device.number for each in self._transports.values() if (device := each.find(volume))}
+            targets = self._records.load(volume).targets
+            for mount in mounts.table():
+                if mount.path in targets:
+                    raise Failure(Code.FAILED_PRECONDITION, f"the volume is still published at {mount.path}")
+            mounts.unmount(path)
+            for mount in mounts.table():
+                if mount.number in numbers:  # detaching would lose what that mount has cached
+                    raise Failure(Code.FAILED_PRECONDITION, f"the volume is still mounted at {mount.path}")
+            for transport in self._transports.values():
+                transport.disconnect(volume)
+            self._records.remove(volume)
+        return pb.Empty()
+
+    def NodePublishVolume(self, request: pb.NodePublishVolumeRequest, deadline: Deadline) -> pb.Empty:
+        require(volume_id=request.volume_id, target_path=request.target_path)
+        capability = Capability.parse(request.volume_capability)
+        require(staging_target_path=request.staging_target_path)
+        volume = Handle.parse(request.volume_id)
+        with self._locks.hold(volume.key):
+            staging = self._staging(volume, capability, request)
+            if not staging.is_complete():
+                if not staging.record.attachment:
+                    raise Failure(Code.FAILED_PRECONDITION, f"the volume is not staged at {staging.path}")
+                staging.run(deadline)  # a kubelet that missed the detachment does not stage again
+            staging.publish(mounts.canonical(request.target_path), request.readonly or staging.read_only, deadline)
+        return pb.Empty()
+
+    def NodeUnpublishVolume(self, request: pb.NodeUnpublishVolumeRequest, deadline: Deadline) -> pb.Empty:
+        require(volume_id=request.volume_id, target_path=request.target_path)
+        volume, target = Handle.parse(request.volume_id), mounts.canonical(request.target_path)
+        with self._locks.hold(volume.key):
+            mounts.remove_target(target)
+            record = self._records.load(volume)
+            if record.targets.pop(target, None) is not None:
+                self._records.save(volume, record)
+        return pb.Empty()
+
+    def NodeExpandVolume(self, request: pb.NodeExpandVolumeRequest, deadline: Deadline) -> pb.NodeExpandVolumeResponse:
+        require(volume_id=request.volume_id, volume_path=request.volume_path)
+        volume = Handle.parse(request.volume_id)
+        with self._locks.hold(volume.key):
+            transport, device, mount = locate(self._transports, volume, request.volume_path)
+            for _ in deadline.polls(ARRIVAL_SECONDS):
+                device = transport.find(volume) or device
+                if device.size_bytes >= request.capacity_range.required_bytes:
+                    break
+            else:
+                raise Failure(Code.UNAVAILABLE, f"the volume's device {device.path} still has {device.size_bytes} "
+                              f"bytes; {transport.absence()}")
+            if mount.number == device.number:
+                writable = [each for each in mounts.table() if each.number == device.number and not each.read_only]
+                if not writable:
+                    raise Failure(Code.FAILED_PRECONDITION, "a file system that is mounted read-only cannot grow")
+                filesystem.grow(device, writable[0].path, mount.fs_type)
+        return pb.NodeExpandVolumeResponse(capacity_bytes=device.size_bytes)

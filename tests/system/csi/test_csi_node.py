@@ -1,0 +1,203 @@
+# SPDX-License-Identifier: MIT
+"""The node plugin with real file systems. tests/vm/test_csi.py covers the real transports."""
+import concurrent.futures
+import itertools
+import os
+import threading
+
+import pytest
+
+from lib.csi.driver import MIB, Client, Pod, capability, load, refused, retried, volume_id
+from lib.csi.host import NEEDS_ROOT, read, write
+from lib.wait import wait_until
+
+pytestmark = [NEEDS_ROOT, pytest.mark.ci]
+
+DATA = os.urandom(MIB)
+EXT4, XFS, BLOCK = capability("ext4"), capability("xfs"), capability()
+
+
+@pytest.fixture(autouse=True)
+def nothing_stays_mounted(host):
+    before = host.mounts()
+    yield
+    assert host.mounts() == before
+
+
+def new_pod(csi, host, using, size=16 * MIB, **how):
+    return Pod(csi, host, csi.create(size, using, **how), using)
+
+
+def file_of(pod):
+    return pod.node.path(pod.target if "block" in pod.using else f"{pod.target}/data")
+
+
+def started_with_data(csi, host, using):
+    pod = new_pod(csi, host, using).start()
+    write(file_of(pod), DATA)
+    return pod
+
+
+@pytest.mark.parametrize("using", [EXT4, XFS, BLOCK], ids=["ext4", "xfs", "block"])
+def test_data_outlives_its_pod(csi, host, using):
+    pod = started_with_data(csi, host, using)
+    mounts = host.mounts()
+    pod.stage()
+    pod.publish()
+    assert host.mounts() == mounts
+    stats = pod.stats()
+    assert not stats.volume_condition.abnormal
+    assert pod.volume.capacity_bytes / 2 < stats.usage[0].total <= pod.volume.capacity_bytes
+    refused("ALREADY_EXISTS", "another mode", pod.publish, readonly=True)
+    refused("FAILED_PRECONDITION", "still published", pod.unstage)
+    pod.stop()
+    pod.stop()
+    assert not host.path(pod.target).exists()
+    assert read(file_of(pod.start()), MIB) == DATA
+    pod.stop()
+    assert not list((host.root / "state").iterdir())
+
+
+@pytest.mark.parametrize("using", [XFS, BLOCK], ids=["xfs", "block"])
+def test_online_expansion(csi, host, using):
+    """Growing ext4 needs CAP_SYS_RESOURCE, which only the guests are sure to have."""
+    pod = started_with_data(csi, host, using)
+    assert pod.expand(600 * MIB) == 600 * MIB
+    assert pod.stats().usage[0].total > 500 * MIB and read(file_of(pod), MIB) == DATA
+    pod.stop()
+
+
+def test_read_only_and_single_pod_access(csi, host):
+    pod = started_with_data(csi, host, capability("", flags=["noatime"]))
+    assert all("noatime" in line and " ext4 " in line for line in host.mounts())
+    second = Pod(csi, host, pod.volume, pod.using).attach()
+    refused("FAILED_PRECONDITION", "ReadWriteOncePod", second.publish,
+            volume_capability=capability("", "SINGLE_NODE_SINGLE_WRITER"))
+    second.publish(readonly=True)
+    with pytest.raises(OSError, match="Read-only"):
+        write(file_of(second), b"x")
+    second.unpublish()
+    pod.stop()
+    reader = Pod(csi, host, pod.volume, capability("", "MULTI_NODE_READER_ONLY")).start()
+    assert csi.mappings(pod.volume)[0]["read_only"] and read(file_of(reader), MIB) == DATA
+    assert not reader.stats().volume_condition.abnormal
+    reader.stop()
+
+
+def test_a_late_or_unreadable_device_is_not_formatted(csi, host):
+    pod = started_with_data(csi, host, EXT4)
+    pod.stop()
+    wait_until("the device to go", 20, lambda: not host.device(pod.volume).is_symlink())
+    formats = host.plugin.metric("formats_total")
+    for name in ("late", "unreadable"):
+        (host.root / name).touch()
+    pod.attach()
+    pod.context.pop("hasData", None)  # as while the cluster does not know the usage
+    refused("UNAVAILABLE", "ashlar-sdc runs", pod.stage, timeout=2)
+    refused("FAILED_PRECONDITION", "not staged", pod.publish, volume_id=csi.create().volume_id)
+    (host.root / "late").unlink()
+    refused("UNAVAILABLE", "it was not formatted", pod.stage)
+    (host.root / "unreadable").unlink()
+    pod.stage()
+    pod.publish()
+    assert read(file_of(pod), MIB) == DATA and host.plugin.metric("formats_total") == formats
+    pod.stop()
+
+
+@pytest.mark.parametrize("offset", [MIB - 1, 8 * MIB, 16 * MIB - 1], ids=["start", "middle", "end"])
+def test_one_byte_prevents_formatting(csi, host, offset):
+    raw = new_pod(csi, host, BLOCK).start()
+    write(file_of(raw), b"x", offset)
+    raw.stop()
+    pod = Pod(csi, host, raw.volume, EXT4)
+    if offset == 8 * MIB:
+        wait_until("the usage", 20, lambda: csi.api.get_volume(volume_id(raw.volume))["allocated_bytes"])
+    pod.attach()
+    if offset != 8 * MIB:
+        pod.context.pop("hasData", None)
+    refused("FAILED_PRECONDITION", "never formatted", retried, pod.stage)
+    assert read(host.device(pod.volume), 16 * MIB) == bytes(offset) + b"x" + bytes(16 * MIB - offset - 1)
+    pod.stop()
+
+
+def test_a_stale_intent_to_format_erases_nothing(csi, host):
+    pod = started_with_data(csi, host, EXT4)
+    pod.stop()
+    records = load("ashlar_csi.node.records")
+    records.Records(host.root / "state").save(load("ashlar_csi.names").Handle.parse(pod.volume.volume_id),
+                                              records.Record(pod.context["attachment"], formatting=True))
+    refused("FAILED_PRECONDITION", "holds ext4, not xfs", Pod(csi, host, pod.volume, XFS).start)
+    assert read(file_of(pod.start()), MIB) == DATA
+    pod.stop()
+
+
+def test_an_xfs_volume_and_its_larger_clone_on_one_node(csi, host):
+    source = started_with_data(csi, host, XFS)
+    clone = new_pod(csi, host, XFS, 600 * MIB, source=source.volume).start()
+    assert read(file_of(clone), MIB) == DATA and clone.stats().usage[0].total > 500 * MIB
+    write(file_of(clone), bytes(MIB))
+    assert read(file_of(source), MIB) == DATA
+    clone.stop()
+    source.stop()
+
+
+def test_restarting_the_plugin_interrupts_no_io(csi, host):
+    def load_volume():
+        for number in itertools.count():
+            write(file_of(pod), DATA[number % 256:][:4096])
+            assert read(file_of(pod), 4096) == DATA[number % 256:][:4096]
+            rounds.append(number)
+            if done.is_set():
+                return
+
+    def io_continues():
+        count = len(rounds)
+        wait_until("more I/O", 20, lambda: len(rounds) > count + 2 or running.done())
+    pod, done, rounds = new_pod(csi, host, EXT4).start(), threading.Event(), []
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        running = pool.submit(load_volume)
+        try:
+            host.plugin.kill()
+            io_continues()
+            host.plugin.start()
+            host.plugin.proc.terminate()
+            assert host.plugin.proc.wait(60) == 0
+            next((host.root / "state").iterdir()).write_text("{")
+            host.plugin.start()
+            pod.stage()
+            pod.publish()
+            io_continues()
+        finally:
+            done.set()
+        running.result()
+    pod.stop()
+
+
+@pytest.mark.parametrize("stages_again", [True, False])
+def test_a_pod_returns_to_its_fenced_node(csi, host, make_host, stages_again):
+    old = started_with_data(csi, host, EXT4)
+    with open(file_of(old), "r+b") as cached:
+        cached.write(b"late" * 1024)
+    old.detach()
+    wait_until("the condition", 20, lambda: "fenced" in old.stats().volume_condition.message)
+    elsewhere = Pod(csi, make_host(csi, f"other-{stages_again}"), old.volume, EXT4).start()
+    write(file_of(elsewhere), DATA[::-1])
+    elsewhere.stop()
+    new = Pod(csi, host, old.volume, EXT4).attach()
+    if stages_again:
+        retried(new.stage)
+    retried(new.publish)
+    assert read(file_of(new), MIB) == DATA[::-1] and len(host.mounts()) == 2
+    old.unpublish()
+    new.stop()
+
+
+def test_registration_with_the_kubelet(csi, make_host, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("r")
+    node = make_host(csi, "registering", "--registration-dir", directory)
+    kubelet = Client(f"unix:{next(directory.iterdir())}", "registration_pb2")
+    info = kubelet.GetInfo()
+    assert (info.name, info.endpoint) == (node.plugin.GetPluginInfo().name, str(node.plugin.socket))
+    assert node.id == node.client.id
+    kubelet.NotifyRegistrationStatus(plugin_registered=False, error="no CSINode")
+    assert node.plugin.proc.wait(60) == 1 and "no CSINode" in node.plugin.log.read_text()

@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: MIT
+{{- $kubelet := clean .Values.node.kubeletDir }}
+{{- $plugin := printf "%s/plugins/csi.ashlar.storage" $kubelet }}
+{{- $readOnly := dict }}
+{{- if has "kernel" .Values.node.transports }}
+{{- $readOnly = merge $readOnly (dict "agent-settings" "/etc/default" "agent-state" "/var/lib/ashlar/agent") }}
+{{- end }}
+{{- if has "nvme-tcp" .Values.node.transports }}
+{{- $_ := set $readOnly "modules" "/lib/modules" }}
+{{- end }}
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: ashlar-csi-node
+  namespace: {{ .Release.Namespace }}
+spec:
+  selector:
+    matchLabels: {app.kubernetes.io/name: ashlar-csi, app.kubernetes.io/component: node}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: ashlar-csi, app.kubernetes.io/component: node}
+    spec:
+      serviceAccountName: ashlar-csi-node
+      automountServiceAccountToken: false
+      priorityClassName: system-node-critical
+      # NVMe connections must outlive the pod's network namespace.
+      hostNetwork: true
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      nodeSelector: {{ toJson .Values.node.nodeSelector }}
+      tolerations: {{ toJson .Values.node.tolerations }}
+      containers:
+        - name: driver
+          image: {{ include "ashlar.image" . }}
+          args:
+            - node
+            - --socket={{ $plugin }}/csi.sock
+            - --listen=$(POD_IP):{{ .Values.node.port }}
+            - --node-name=$(NODE_NAME)
+            - --state-dir={{ $plugin }}/state
+            - --registration-dir={{ $kubelet }}/plugins_registry
+            - --transports={{ join "," .Values.node.transports }}
+            - --max-volumes={{ int .Values.node.maxVolumes }}
+          env:
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          securityContext:
+            privileged: true
+          volumeMounts:
+            - {name: kubelet, mountPath: {{ quote $kubelet }}, mountPropagation: Bidirectional}
+            - {name: dev, mountPath: /dev}
+            - {name: sys, mountPath: /sys}
+            {{- range $name, $path := $readOnly }}
+            - {name: {{ $name }}, mountPath: {{ $path }}, readOnly: true}
+            {{- end }}
+          {{- include "ashlar.probe" .Values.node | nindent 10 }}
+      volumes:
+        - {name: kubelet, hostPath: {path: {{ quote $kubelet }}, type: Directory}}
+        - {name: dev, hostPath: {path: /dev, type: Directory}}
+        - {name: sys, hostPath: {path: /sys, type: Directory}}
+        {{- range $name, $path := $readOnly }}
+        - {name: {{ $name }}, hostPath: {path: {{ $path }}, type: DirectoryOrCreate}}
+        {{- end }}

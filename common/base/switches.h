@@ -147,6 +147,13 @@
 	X(STUB_ORDER, "a resync sends stubs first, and drops stubs last")                          \
 	X(MERGE_POSTPONE, "a merge waits for unavailable shards")                                  \
 	X(MERGE_LOAN, "under space pressure a merge of sealed chunks borrows one extent")          \
+	X(COMMIT_GOAL, "a stub is committed only if it suits the pool's current settings")         \
+	X(SCAN_COMMITS, "a seal report counts the commits that older maps have allowed")           \
+	X(CHECK_READY, "only a ready, reconciled primary calls a shard dead")                      \
+	X(NOT_BLOCKED, "a primary whose own change has failed calls no shard dead")                \
+	X(CHECK_GEN, "a primary calls no shard of a later generation dead")                        \
+	X(CHECK_BUSY, "no shard of a chunk with a running job is called dead")                     \
+	X(CHECK_LOCK, "no shard of a chunk with a change in flight is called dead")                \
 	X(LAYOUT_FENCE, "a row counts only with the map in which its PG has these chunks")         \
 	X(LAYOUT_OPS, "operations in flight follow their chunks into another PG")                  \
 	X(LAYOUT_DIRTY, "a client's unflushed writes follow their chunks into another PG")         \

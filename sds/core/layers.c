@@ -17,11 +17,17 @@ static const struct sds_net_events net_events = {
 	.paths_used_up = pg_fence_link,
 };
 
+static void device_freeing(struct sds_dev *dev)
+{
+	settle_free(dev);
+	seal_device_free(dev);
+}
+
 static const struct sds_dev_events dev_events = {
 	.changed = pg_device_changed,
 	.space_freed = op_space_again,
 	.disk_closed = op_left_back,
-	.freeing = settle_free,
+	.freeing = device_freeing,
 };
 
 static const struct sds_pg_events pg_events = {
@@ -49,9 +55,12 @@ void sds_wire(struct sds *s, struct sds_layers *layers)
 	s->dev_events = &dev_events;
 	s->pg_events = &pg_events;
 	s->sync_events = &sync_events;
+	s->shard_events = &seal_shard_events;
+	s->seal_events = &seal_op_events;
 	s->network = &layers->network;
 	ash_list_init(&s->network->unverified);
 	s->repair = &layers->repair;
+	s->seal = &layers->seal;
 	s->control = &layers->control;
 }
 

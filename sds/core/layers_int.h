@@ -13,6 +13,7 @@
 struct sds_layers {
 	struct sds_network network;
 	struct sds_repair repair;
+	struct sds_seal seal;
 	struct sds_control control;
 };
 

@@ -39,6 +39,7 @@ static void on_tick(struct ash_timer *timer)
 	sync_tick(s, now);
 	scrub_tick(s);
 	equal_tick(s, now);
+	seal_tick(s, now);
 	regroup_tick(s);
 }
 
@@ -66,7 +67,7 @@ static bool at_rest(const struct sds *s, uint64_t now)
 		if (!dev_rests(ash_container_of(l, struct sds_dev, link)))
 			return false;
 	}
-	return true;
+	return seal_rests(s);
 }
 
 static uint64_t rest_ends(const struct sds *s, uint64_t now)
@@ -188,6 +189,7 @@ void sds_turn(struct sds *s)
 	merge_turn(s);
 	settle_turn(s);
 	stray_turn(s);
+	seal_turn(s);
 	dev_turn(s);
 	pending_turn(s);
 	mdm_turn(s);
@@ -229,6 +231,7 @@ void sds_free(struct sds *s)
 	ash_timer_cancel(s->port->timers, &s->tick);
 	if (s->port->bufs)
 		ash_bufs_unwait(s->port->bufs, &s->buf_waiter);
+	seal_free_all(s);
 	sync_free_all(s);
 	scrub_free_all(s);
 	reconcile_free_all(s);

@@ -9,6 +9,7 @@
 
 #include "common/map/map_revision.h"
 #include "sds/core/repair/repair.h"
+#include "sds/core/seal/seal.h"
 
 #define REPORT_MAX 512u /* PG changes in one report */
 

@@ -372,7 +372,7 @@ static void put_lost(struct sds_dev *dev, struct beat_lost *room, Pb__DeviceStat
 	for (size_t i = 0; i < d->n_lost; i++) {
 		d->lost[i] = &room->block[i];
 		pb__lost_block__init(d->lost[i]);
-		d->lost[i]->node = lost->entry[i].node;
+		d->lost[i]->node = sds_twin_layer(lost->entry[i].node);
 		d->lost[i]->offset = lost->entry[i].block * ASH_BLOCK_BYTES;
 	}
 }
@@ -430,6 +430,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->n_worn = b->worn[b->n_devs].count;
 		put_lost(dev, &b->lost[b->n_devs], d);
 		scrub_fill(dev, d);
+		seal_report_begin(dev, d, slow);
 		d->rebuild_over_bound = dev->pace.why[SDS_PACE_REBUILD].target.exceeded;
 		d->rebalance_over_bound = dev->pace.why[SDS_PACE_REBALANCE].target.exceeded;
 		d->rebuild_bytes = dev->moved_blocks[SDS_PACE_REBUILD] * ASH_BLOCK_BYTES;
@@ -444,6 +445,8 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		}
 	}
 	b->first_node[b->n_devs] = b->n_nodes;
+	if (b->n_devs)
+		b->dev[0].degraded_reads_total = shard_degraded_reads(s);
 }
 
 static bool lists_silent(const struct beat *b, uint64_t sds)
@@ -522,6 +525,8 @@ static void put_syncs(struct sds *s, struct beat *b)
 
 static void beat_free(struct beat *b)
 {
+	for (size_t i = 0; i < b->n_devs; i++)
+		seal_report_end(&b->dev[i]);
 	free(b->dev);
 	free(b->devs);
 	free(b->damaged);

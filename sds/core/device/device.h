@@ -119,9 +119,10 @@ struct sds_dev {
 	struct sds_scrub_state scrub;
 	struct sds_merge_state merge;
 	struct sds_prune_state prune;
-	uint64_t layers_version; /* the last layer change passed to its label */
-	uint64_t late_ns;	 /* submit time of an operation that was late at the last tick */
-	bool hangs;		 /* that one is late still */
+	struct seal_device *seal; /* NULL until its pool seals */
+	uint64_t layers_version;  /* the last layer change passed to its label */
+	uint64_t late_ns;	  /* submit time of an operation that was late at the last tick */
+	bool hangs;		  /* that one is late still */
 	/* As of the last tick that it hung, or round of flushes without it: it has a copy that
 	 * counts; one beside another. */
 	bool current, shared;

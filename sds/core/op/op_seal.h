@@ -128,8 +128,8 @@ struct sds_seal_events {
 	/* Whether a replica of the PG has so little room that chunks are sealed whatever their age.
 	 */
 	bool (*under_pressure)(const struct sds_pg *pg);
-	/* A merge has borrowed an extent for this chunk, and waits until it is sealed. */
-	void (*seal_soon)(struct sds_dev *dev, uint64_t layer, uint64_t chunk);
+	/* A merge has borrowed an extent for this chunk. Return: it should wait for its seal. */
+	bool (*seal_soon)(struct sds_dev *dev, uint64_t layer, uint64_t chunk);
 };
 
 #endif

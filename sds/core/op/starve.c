@@ -32,8 +32,7 @@ uint16_t starve_refuse(struct sds_op *op)
 	uint64_t now = op->s->port->turn_ns;
 	bool kind, in_pg, in_pool;
 
-	if (!op->ses || !op->s->seal_events ||
-	    !op->s->seal_events->starved(op->pg, sds_twin_layer(op_layer(op))))
+	if (!op->ses || !op->s->seal_events->starved(op->pg, sds_twin_layer(op_layer(op))))
 		return ASH_ST_NOSPACE;
 	kind = is_above_stub(op);
 	in_pg = note_refusal(&op->pg->starved[kind], now);

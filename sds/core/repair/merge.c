@@ -102,8 +102,7 @@ static bool waits_for_loan(struct sds_dev *dev, const struct sds_pg *pg,
 	    !(sds_store_pressed(dev->store) || dev->s->seal_events->under_pressure(pg)) ||
 	    !ASH_RULE(MERGE_LOAN))
 		return false;
-	dev->s->seal_events->seal_soon(dev, m->loan_layer, m->loan_chunk);
-	return true;
+	return dev->s->seal_events->seal_soon(dev, m->loan_layer, m->loan_chunk);
 }
 
 static const struct ash_map_layer *mergeable(struct sds_dev *dev, const struct sds_chunk_info *info)

@@ -28,4 +28,6 @@ foreach(part io repair)
   target_link_options(test_sds_sealed_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_hint) # the test plays the holders
 endforeach()
 ashlar_unit_test(test_sds_saved_map SOURCES saved_map_test.c LIBS ashlar_sds_shell)
+ashlar_unit_test(test_sds_seal SOURCES seal_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_seal_plan SOURCES seal_plan_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_group_tally SOURCES group_tally_test.c LIBS ashlar_sds_core)

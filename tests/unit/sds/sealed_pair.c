@@ -65,9 +65,10 @@ static bool under_pressure(const struct sds_pg *pg)
 	return current->pressure;
 }
 
-static void seal_soon(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
+static bool seal_soon(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
 {
 	current->seal_requests++;
+	return true;
 }
 
 static void step_done(struct sds_seal_task *task, int status)

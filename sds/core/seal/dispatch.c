@@ -1,0 +1,298 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Starts jobs from the devices' queues. Reading or writing an extent is a step of the primary's
+ * rebalance policy; each holder paces the shard I/O on its own device.
+ */
+#include "sds/core/repair/repair.h"
+#include "sds/core/seal/seal_int.h"
+
+#define ATTEMPTS 64U		       /* candidates looked at per turn */
+#define OTHER_JOBS 10U		       /* the remaining slots are for repairs */
+#define MIN_BYTES_PER_S (512ULL << 10) /* per device, whatever the policy */
+
+static const struct {
+	unsigned per_device;
+	enum ash_shard_work work;
+} kinds[SEAL_KINDS] = {
+	[SEAL_REPAIR] = {6, ASH_SHARD_REPAIR}, [SEAL_VERIFY] = {2, ASH_SHARD_REPAIR},
+	[SEAL_MOVE] = {3, ASH_SHARD_MOVE},     [SEAL_OVERLAY] = {4, ASH_SHARD_SEAL},
+	[SEAL_PROMOTE] = {1, ASH_SHARD_MOVE},  [SEAL_RECODE] = {2, ASH_SHARD_SEAL},
+};
+
+enum outcome {
+	DONE,	 /* with the candidate: it has a job, or needs none */
+	BLOCKED, /* it may need one, but cannot have it in this round */
+	WAIT,	 /* for the policy */
+};
+
+struct start {
+	struct sds_dev *dev;
+	enum seal_kind kind;
+	struct seal_candidate candidate;
+	const struct seal_node *node;
+	struct seal_view view; /* without a stub, its seal ID is 0 */
+	bool unpaced;
+	uint64_t now;
+};
+
+static struct seal_job *new_job(const struct start *st)
+{
+	struct seal_job *job = seal_job_new(st->dev, st->kind, st->node, &st->candidate);
+
+	if (job) {
+		job->old = st->view.stub;
+		job->request.work = st->unpaced ? ASH_SHARD_URGENT : kinds[st->kind].work;
+	}
+	return job;
+}
+
+/* Return: a step of the policy has begun. Sets st->unpaced if the job may start without one. */
+static bool begin_step(struct start *st)
+{
+	struct sds_dev *dev = st->dev;
+	const struct ash_policy *policy = sync_policy(dev->s, dev->label.pool, SDS_PACE_REBALANCE);
+
+	st->unpaced |= st->kind == SEAL_OVERLAY && dev->seal->pass.pressed;
+	if (st->unpaced || !policy)
+		return false;
+	if (st->kind == SEAL_OVERLAY)
+		return sds_pace_begin_merge(&dev->pace, policy, st->now, ASH_CHUNK_BYTES);
+	return sds_pace_begin(&dev->pace, SDS_PACE_REBALANCE, policy, st->now, ASH_CHUNK_BYTES);
+}
+
+static enum outcome start_paced(struct start *st, void (*first_step)(struct seal_job *job))
+{
+	struct seal_device *sd = st->dev->seal;
+	bool paced = begin_step(st);
+	struct seal_job *job;
+
+	if (!paced && !st->unpaced && (st->kind != SEAL_OVERLAY || st->now < sd->floor_ns))
+		return WAIT;
+	if (st->kind == SEAL_OVERLAY)
+		sd->floor_ns = st->now + ASH_CHUNK_BYTES * SEC / MIN_BYTES_PER_S;
+	job = new_job(st);
+	if (!job) {
+		if (paced)
+			sds_pace_end(&st->dev->pace, SDS_PACE_REBALANCE);
+		return BLOCKED;
+	}
+	job->paced = paced;
+	first_step(job);
+	return DONE;
+}
+
+static enum outcome start_seal(struct start *st)
+{
+	struct seal_work *work = &st->dev->seal->work[st->kind];
+
+	if (!st->view.stub.seal && !seal_has_memory(st->dev, &st->node->goal.sealing))
+		return BLOCKED;
+	if (shard_widest(st->dev->s, &st->node->goal.sealing))
+		return start_paced(st, seal_job_seal);
+	work->no_holder = true;
+	return BLOCKED;
+}
+
+/* ------------------------------------------------------------ by kind */
+
+static bool entry_is_unchanged(const struct start *st)
+{
+	uint64_t cursor = st->candidate.entry;
+	struct sds_chunk_info info;
+	unsigned look = 1;
+
+	return sds_store_next(st->dev->store, &cursor, &look, &info) &&
+	       info.node == st->candidate.layer && info.chunk == st->candidate.chunk &&
+	       cursor == st->candidate.entry + 1ULL;
+}
+
+static enum outcome start_overlay(struct start *st)
+{
+	struct seal_age age;
+
+	if (st->candidate.entry == SEAL_NO_ENTRY) { /* a merge waits for it */
+		st->unpaced = true;
+		return st->node->goal.sealing.data_shards ? start_seal(st) : DONE;
+	}
+	if (!entry_is_unchanged(st))
+		return DONE;
+	age = seal_age_of(st->dev, st->candidate.entry, st->now);
+	if (!seal_overlay_is_due(st->dev, st->node, st->candidate.chunk, &age, st->now))
+		return DONE;
+	return start_seal(st);
+}
+
+static enum outcome start_recode(struct start *st)
+{
+	const struct ash_sealing *sealing = &st->node->goal.sealing;
+	unsigned widest = sealing->data_shards ? shard_widest(st->dev->s, sealing) : 0;
+
+	switch (seal_recode_needed(st->dev, st->node, st->candidate.chunk, &st->view, widest)) {
+	case RECODE_RESEAL:
+		return start_seal(st);
+	case RECODE_UNSEAL:
+		return start_paced(st, seal_job_unseal);
+	default:
+		return DONE;
+	}
+}
+
+static enum outcome start_promote(struct start *st)
+{
+	if (!st->node->goal.sealing.cold || st->node->merging || st->node->request ||
+	    seal_is_pressed(st->dev, st->now))
+		return DONE;
+	return start_paced(st, seal_job_unseal);
+}
+
+static enum outcome start_replace(const struct start *st)
+{
+	const struct seal_holders *h = &st->view.holders;
+	unsigned positions = st->kind == SEAL_REPAIR ? st->view.health.repair : st->view.move;
+	unsigned unfit = h->draining | h->away | h->lost | h->gone | h->foreign | h->misplaced;
+	struct seal_job *job;
+
+	if (!positions)
+		return DONE;
+	job = new_job(st);
+	if (!job)
+		return BLOCKED;
+	job->rescue = !st->node->merging && (positions & unfit);
+	if (st->kind == SEAL_REPAIR)
+		seal_job_replace(job, positions & unfit, positions & ~unfit);
+	else
+		seal_job_replace(job, positions, 0);
+	return DONE;
+}
+
+static enum outcome start_verify(const struct start *st)
+{
+	const struct seal_holders *h = &st->view.holders;
+	unsigned positions = seal_recheck_positions(st->dev, &st->view.stub);
+	struct seal_job *job;
+
+	if (positions & h->lost) /* it may return before the shard is rebuilt */
+		st->dev->seal->recheck.failed = true;
+	if (st->view.health.margin < 0)
+		positions |= h->damaged;
+	positions &= ~(h->lost | h->gone);
+	if (!positions)
+		return DONE;
+	job = new_job(st);
+	if (!job)
+		return BLOCKED;
+	seal_job_verify(job, positions);
+	return DONE;
+}
+
+static enum outcome start(struct start *st)
+{
+	uint64_t layer = st->candidate.layer, chunk = st->candidate.chunk;
+
+	st->node = seal_node_of(st->dev, layer);
+	if (!st->node)
+		return DONE;
+	if (seal_job_find(st->dev->s, layer, chunk))
+		return st->kind == SEAL_VERIFY ? BLOCKED : DONE;
+	if (!op_background_pg(st->dev, layer, chunk))
+		return BLOCKED;
+	if (sds_store_stub(st->dev->store, layer, chunk, &st->view.stub))
+		seal_view_fill(st->dev, st->node, chunk, &st->view);
+	else if (st->kind != SEAL_OVERLAY)
+		return DONE;
+	switch (st->kind) {
+	case SEAL_OVERLAY:
+		return start_overlay(st);
+	case SEAL_RECODE:
+		return start_recode(st);
+	case SEAL_PROMOTE:
+		return start_promote(st);
+	case SEAL_VERIFY:
+		return start_verify(st);
+	default:
+		return start_replace(st);
+	}
+}
+
+/* ------------------------------------------------------------ choosing a device */
+
+/* Repairs go by exposure; other work is spread over the devices. */
+static struct sds_dev *next_device(struct sds *s, enum seal_kind kind, uint64_t now)
+{
+	uint64_t best_rank = UINT64_MAX;
+	struct sds_dev *best = NULL;
+
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+		const struct seal_work *work = dev->seal ? &dev->seal->work[kind] : NULL;
+		uint64_t rank;
+
+		if (!work || !work->queue.count || now < work->resume_ns ||
+		    work->waits == s->seal->dispatches || dev->state != DEV_OPEN ||
+		    !dev_answers(dev))
+			continue;
+		rank = seal_jobs_of(dev, kind);
+		if (rank >= kinds[kind].per_device)
+			continue;
+		rank = kind == SEAL_REPAIR ? seal_queue_head(&work->queue)->rank
+					   : rank << 56 | work->served;
+		if (rank < best_rank) {
+			best_rank = rank;
+			best = dev;
+		}
+	}
+	return best;
+}
+
+static bool has_slot(const struct sds_seal *seal, enum seal_kind kind)
+{
+	unsigned others = 0, same = 0;
+
+	for (unsigned i = 0; kind != SEAL_REPAIR && i < SEAL_JOBS; i++) {
+		others += seal->job[i] && seal->job[i]->kind != SEAL_REPAIR;
+		same += seal->job[i] && seal->job[i]->kind == kind;
+	}
+	/* No kind takes them all. */
+	return seal->jobs < SEAL_JOBS && others < OTHER_JOBS && same < OTHER_JOBS - 2;
+}
+
+static void try_head(struct sds_dev *dev, enum seal_kind kind, uint64_t now)
+{
+	struct seal_work *work = &dev->seal->work[kind];
+	struct start st = {
+		.dev = dev, .kind = kind, .candidate = *seal_queue_head(&work->queue), .now = now};
+	enum outcome outcome;
+
+	seal_queue_pop(&work->queue);
+	outcome = start(&st);
+	if (outcome == WAIT) {
+		seal_queue_push(&work->queue, &st.candidate, UINT32_MAX);
+		work->waits = dev->s->seal->dispatches;
+		return;
+	}
+	work->served = dev->s->seal->dispatches;
+	if (outcome == BLOCKED && kind == SEAL_VERIFY)
+		dev->seal->recheck.failed = true;
+}
+
+void seal_dispatch(struct sds *s, uint64_t now)
+{
+	struct sds_seal *seal = s->seal;
+
+	seal->dispatch = false;
+	seal->dispatches++;
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->seal && dev->state == DEV_OPEN)
+			seal_recheck_advance(dev, now);
+	}
+	for (unsigned kind = 0; kind < SEAL_KINDS; kind++)
+		for (unsigned i = 0; i < ATTEMPTS && has_slot(seal, kind); i++) {
+			struct sds_dev *dev = next_device(s, kind, now);
+
+			if (!dev)
+				break;
+			try_head(dev, kind, now);
+		}
+}

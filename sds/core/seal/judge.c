@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: MIT
+/*
+ * A holder frees a shard when the chunk's primary calls it dead. No replica that can be promoted
+ * may name such a shard, now or later, so the primary's stub must be final and equal everywhere.
+ */
+#include "sds/core/seal/seal_int.h"
+
+/* Whether every in-sync replica has the primary's stubs, except for changes in flight. */
+static bool speaks_for_all(const struct sds_pg *pg)
+{
+	if (ASH_RULE(CHECK_READY) && (!pg->ready || pg->unreconciled))
+		return false;
+	/* A change that failed here may have reached the secondaries. */
+	if (ASH_RULE(NOT_BLOCKED) && pg->blocked)
+		return false;
+	/* A stale replica may be activated if the last one in sync is lost. */
+	return pg_is_redundant(&pg->row);
+}
+
+static bool is_final(const struct sds_pg *pg, const struct shard_claim *claim)
+{
+	/* A later primary has put the shard, so this one may be deposed. */
+	if (ASH_RULE(CHECK_GEN) && pg->row.gen < claim->gen)
+		return false;
+	if (ASH_RULE(CHECK_BUSY) && seal_job_find(pg->s, claim->layer, claim->chunk))
+		return false;
+	return !ASH_RULE(CHECK_LOCK) || !op_chunk_changing(pg, claim->layer, claim->chunk);
+}
+
+static bool names(const struct sds_stub *stub, const struct shard_claim *claim)
+{
+	return stub->seal == claim->seal && claim->position < stub->k + stub->m &&
+	       stub->device[claim->position] == claim->holder;
+}
+
+enum ash_shard_verdict seal_judge(struct sds *s, const struct shard_claim *claim)
+{
+	struct sds_pg *pg = sds_is_twin(claim->layer) ? NULL : pg_of(s, claim->layer, claim->chunk);
+	struct sds_stub stub;
+	bool named;
+
+	if (!pg || pg->role != ROLE_PRIMARY || pg->pool->gone || pg->dev->state != DEV_OPEN ||
+	    s->stopping)
+		return ASH_SHARD_UNSURE;
+	named = sds_store_stub(pg->dev->store, claim->layer, claim->chunk, &stub) &&
+		names(&stub, claim);
+	if (named && claim->damaged && !seal_job_find(s, claim->layer, claim->chunk))
+		seal_damage_add(pg->dev, claim->layer, claim->chunk, claim->seal,
+				1U << claim->position);
+	if (!speaks_for_all(pg) || !is_final(pg, claim))
+		return ASH_SHARD_UNSURE;
+	return named ? ASH_SHARD_LIVE : ASH_SHARD_DEAD;
+}

@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: MIT
+/* What a chunk needs. The scan asks, and a job asks again when it starts. */
+#include <stdlib.h>
+
+#include "common/base/bitmap.h"
+#include "common/base/clean.h"
+#include "sds/core/op/chain.h"
+#include "sds/core/seal/seal_int.h"
+
+#define STARVED_NS (30 * SEC) /* a refused write counts as pressure for so long */
+#define WORDS ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)
+
+static void refresh(const struct sds *s, struct seal_node *node)
+{
+	const struct ash_map_layer *layer = ash_map_layer(s->map, node->id);
+
+	node->version = ash_map_version(s->map);
+	node->known = !ash_map_seal_goal(s->map, node->id, &node->goal);
+	node->frozen = layer && layer->frozen;
+	node->merging = layer && layer->merge_into;
+	if (layer && chain_is_thick(s, layer))
+		node->goal.sealing.data_shards = node->goal.request = 0;
+	if (node->request != node->goal.request) {
+		node->request = node->goal.request;
+		node->cover_ns = ASH_TIME_NEVER;
+	}
+}
+
+struct seal_node *seal_node_of(struct sds_dev *dev, uint64_t layer)
+{
+	struct seal_node *node = ash_htab_get(&dev->seal->nodes, layer);
+
+	if (!node) {
+		node = ash_xcalloc(1, sizeof(*node));
+		node->id = layer;
+		if (ash_htab_put(&dev->seal->nodes, layer, node))
+			abort();
+	}
+	if (node->version != ash_map_version(dev->s->map))
+		refresh(dev->s, node);
+	return node->known ? node : NULL;
+}
+
+bool seal_is_pressed(const struct sds_dev *dev, uint64_t now)
+{
+	const struct seal_device *sd = dev->seal;
+
+	return sds_store_pressed(dev->store) ||
+	       (sd && sd->starved_ns && now < sd->starved_ns + STARVED_NS);
+}
+
+/* The reactors of an SDS share no counters, so each gets an equal part. */
+bool seal_has_memory(const struct sds_dev *dev, const struct ash_sealing *sealing)
+{
+	const struct sds *s = dev->s;
+	bool shared = s->cfg.reactors > 1 && dev_owners_differ(s);
+	uint64_t bytes = 0;
+
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *other = ash_container_of(l, struct sds_dev, link);
+		struct sds_seal_stats stats;
+
+		if (other->state != DEV_OPEN)
+			continue;
+		sds_store_seal_stats(other->store, &stats);
+		bytes += stats.entry_bytes;
+	}
+	return bytes < sealing->memory_bytes / (shared ? s->cfg.reactors : 1);
+}
+
+/* ------------------------------------------------------------ stubs */
+
+static struct seal_holders holders_of(const struct sds *s, const struct ash_sealing *sealing,
+				      const struct sds_stub *stub)
+{
+	struct seal_holders h = {0};
+
+	for (unsigned i = 0; i < stub->k + stub->m; i++) {
+		const struct ash_map_device *d = ash_map_device_by_number(s->map, stub->device[i]);
+		enum ash_shard_state state = ash_map_shard_state(s->map, d);
+
+		h.draining |= (unsigned)(state == ASH_SHARDS_DRAIN) << i;
+		h.away |= (unsigned)(state == ASH_SHARDS_AWAY) << i;
+		h.lost |= (unsigned)(state == ASH_SHARDS_LOST) << i;
+		h.gone |= (unsigned)(state == ASH_SHARDS_GONE) << i;
+		h.shedding |= (unsigned)(d && d->shed_shards) << i;
+		h.foreign |= (unsigned)(d && d->pool != sealing->shard_pool) << i;
+	}
+	if (sealing->data_shards)
+		h.misplaced = shard_misplaced(s, sealing, stub);
+	return h;
+}
+
+void seal_view_fill(struct sds_dev *dev, const struct seal_node *node, uint64_t chunk,
+		    struct seal_view *view)
+{
+	const struct ash_sealing *sealing = &node->goal.sealing;
+	const struct seal_damage *d = seal_damage_find(dev->seal, node->id, chunk, view->stub.seal);
+	struct seal_holders *h = &view->holders;
+
+	*h = holders_of(dev->s, sealing, &view->stub);
+	h->damaged = d ? d->positions : 0;
+	view->health = seal_health_of(&view->stub, h);
+	view->outdated = sealing->data_shards &&
+			 seal_is_outdated(&view->stub, sealing, sealing->data_shards);
+	view->move = h->draining;
+	/* A reseal or an unseal replaces all shards anyway; a narrow stub may wait long for one. */
+	if (sealing->data_shards && !seal_is_outdated(&view->stub, sealing, view->stub.k))
+		view->move |= h->foreign | h->misplaced;
+	if (!view->move && sealing->data_shards && !view->health.missing)
+		view->move = h->shedding;
+	if (view->health.margin < 0) { /* nothing can be decoded, but one shard can be copied */
+		view->move &= ~view->health.missing;
+		view->move &= -view->move;
+	}
+}
+
+/* The blocks of the stub that its own overlay does not hide. Return: there is one. */
+static bool live_blocks(const struct sds_dev *dev, uint64_t layer, uint64_t chunk,
+			const struct sds_stub *stub, uint64_t *ret_live)
+{
+	uint64_t hidden[WORDS], any = 0;
+	bool overlay = sds_store_present(dev->store, layer, chunk, hidden);
+
+	for (unsigned i = 0; i < WORDS; i++)
+		any |= ret_live[i] = stub->visible[i] & ~(overlay ? hidden[i] : 0);
+	return any;
+}
+
+enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node *node,
+				    uint64_t chunk, const struct seal_view *view, unsigned widest)
+{
+	const struct ash_sealing *sealing = &node->goal.sealing;
+	const struct sds_stub *stub = &view->stub;
+	bool pressed = dev->seal->pass.pressed;
+	struct sds_chunk_info overlay;
+	uint64_t live[WORDS];
+
+	if (node->merging)
+		return RECODE_NONE;
+	if (!live_blocks(dev, node->id, chunk, stub, live))
+		return RECODE_UNSEAL;
+	if (view->health.margin < 0)
+		return RECODE_NONE;
+	if (!sealing->data_shards)
+		return RECODE_UNSEAL;
+	if (seal_is_outdated(stub, sealing, widest) && !(pressed && seal_may_grow(stub, sealing)) &&
+	    (widest >= stub->k || widest == sealing->data_shards ||
+	     stub->m < sealing->parity_shards || view->holders.foreign))
+		return RECODE_RESEAL;
+	/* An extent is sealed when it is cold, and takes the stub's blocks along. */
+	if (sds_store_lookup(dev->store, node->id, chunk, &overlay) && !overlay.no_extent)
+		return RECODE_NONE;
+	return seal_is_wasteful(stub, live, pressed || node->request) ? RECODE_RESEAL : RECODE_NONE;
+}
+
+/* ------------------------------------------------------------ overlays */
+
+bool seal_is_requested(const struct seal_node *node, const struct seal_age *age)
+{
+	return node->request && age->written_ns <= node->cover_ns;
+}
+
+bool seal_overlay_is_due(const struct sds_dev *dev, const struct seal_node *node, uint64_t chunk,
+			 const struct seal_age *age, uint64_t now)
+{
+	const struct ash_sealing *sealing = &node->goal.sealing;
+	bool forced = dev->seal->pass.pressed || seal_is_requested(node, age);
+	uint64_t age_ns = now - age->written_ns;
+	struct sds_seal_survey survey;
+
+	if (!sealing->data_shards || node->merging || age->verdict == SEAL_DECLINED)
+		return false;
+	if (!forced && age_ns < seal_after_ns(sealing, node->frozen, 0))
+		return false;
+	survey = op_seal_survey(dev, node->id, chunk);
+	if (!survey.has_extent || survey.bad || survey.thick || !(survey.data + survey.sealed))
+		return false;
+	return forced || age_ns >= seal_after_ns(sealing, node->frozen, survey.data);
+}

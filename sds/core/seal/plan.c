@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/seal/plan.h"
+
+#include <sys/param.h>
+
+#define FRAMES_PER_WORD (64 / SHARD_FRAME_BLOCKS)
+#define FRAME_MASK ((1ULL << SHARD_FRAME_BLOCKS) - 1)
+#define GAIN_MIN_DIVISOR 16U /* a smaller saving is not worth slower reads and overwrites */
+
+struct seal_health seal_health_of(const struct sds_stub *stub, const struct seal_holders *holders)
+{
+	unsigned destroyed = holders->damaged | holders->gone;
+	struct seal_health health = {.missing = destroyed | holders->lost | holders->away};
+
+	health.margin = stub->m - __builtin_popcount(health.missing);
+	health.lost = __builtin_popcount(destroyed) > stub->m;
+	health.repair = health.margin >= 0 ? destroyed | holders->lost : 0;
+	return health;
+}
+
+/* With a cold pool, an early seal would move recent data to the slow devices. */
+uint64_t seal_after_ns(const struct ash_sealing *sealing, bool frozen, unsigned blocks)
+{
+	if (frozen && blocks < SEAL_SPARSE_BLOCKS && !sealing->cold)
+		return MIN(sealing->after_ns, SEAL_SPARSE_AFTER_NS);
+	return sealing->after_ns;
+}
+
+bool seal_is_outdated(const struct sds_stub *stub, const struct ash_sealing *sealing,
+		      unsigned widest)
+{
+	return stub->m != sealing->parity_shards || (stub->codec != 0) != sealing->compression ||
+	       stub->k > sealing->data_shards ||
+	       (stub->k < widest && stub->k < shard_data_count(shard_stream_bytes(stub), widest));
+}
+
+bool seal_may_grow(const struct sds_stub *stub, const struct ash_sealing *sealing)
+{
+	return (stub->codec && !sealing->compression) ||
+	       sealing->parity_shards * stub->k > stub->m * sealing->data_shards;
+}
+
+bool seal_is_wasteful(const struct sds_stub *stub, const uint64_t *live, bool eager)
+{
+	uint32_t bytes = 0, waste = 0;
+
+	for (unsigned i = 0; i < SHARD_FRAMES; i++) {
+		uint64_t bits =
+			live[i / FRAMES_PER_WORD] >> i % FRAMES_PER_WORD * SHARD_FRAME_BLOCKS;
+		uint32_t blocks = (uint32_t)__builtin_popcountll(bits & FRAME_MASK);
+		uint32_t frame = stub->frame_sectors[i] * ASH_SECTOR_BYTES;
+		uint32_t most = blocks ? blocks * ASH_BLOCK_BYTES + ASH_SECTOR_BYTES : 0;
+
+		bytes += frame;
+		waste += frame - MIN(frame, most);
+	}
+	return waste >= SHARD_MIN_BYTES && waste >= bytes / (eager ? 8 : 2);
+}
+
+uint64_t seal_raw_bytes(const struct sds_stub *stub)
+{
+	return (uint64_t)(stub->k + stub->m) * shard_bytes(stub);
+}
+
+bool seal_gains(const struct sds_stub *stub, const struct ash_sealing *sealing, unsigned replicas)
+{
+	uint64_t mirrored = (uint64_t)replicas * ASH_CHUNK_BYTES;
+
+	return sealing->cold || seal_raw_bytes(stub) <= mirrored - mirrored / GAIN_MIN_DIVISOR;
+}

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: MIT */
+/* Decides what a chunk needs. Pure. Masks have bit i for the shard at position i. */
+#ifndef ASHLAR_SDS_CORE_SEAL_PLAN_H
+#define ASHLAR_SDS_CORE_SEAL_PLAN_H
+
+#include "common/map/sealing.h"
+#include "sds/core/shard/codec.h"
+
+#define SEAL_SPARSE_BLOCKS (ASH_CHUNK_BLOCKS / 4)
+#define SEAL_SPARSE_AFTER_NS 300000000000ULL
+
+/* The shards of one stub, by the state of their holders. */
+struct seal_holders {
+	unsigned draining, away, lost, gone; /* see enum ash_shard_state */
+	unsigned damaged;
+	unsigned shedding;  /* the holder is too full */
+	unsigned foreign;   /* it is outside the pool that should hold them */
+	unsigned misplaced; /* they exceed the limit of a server, fault set or site */
+};
+
+struct seal_health {
+	unsigned missing;
+	unsigned repair; /* to be rebuilt; none if too few are left */
+	int margin;	 /* how many more may go missing; negative: the chunk is unavailable */
+	bool lost;	 /* no returning device can make it available */
+};
+
+struct seal_health seal_health_of(const struct sds_stub *stub, const struct seal_holders *holders);
+
+/* The age at which an overlay with @blocks of data is sealed. */
+uint64_t seal_after_ns(const struct ash_sealing *sealing, bool frozen, unsigned blocks);
+/* Whether a new seal with at most @widest data shards would have another code or compression. */
+bool seal_is_outdated(const struct sds_stub *stub, const struct ash_sealing *sealing,
+		      unsigned widest);
+/* Whether such a seal could take more space than @stub. */
+bool seal_may_grow(const struct sds_stub *stub, const struct ash_sealing *sealing);
+/*
+ * Whether sealing only the blocks @live would free half of the stub's shards; with @eager, an
+ * eighth. Never true of a stub that has just been made from @live.
+ */
+bool seal_is_wasteful(const struct sds_stub *stub, const uint64_t *live, bool eager);
+/* The bytes of all its shards. */
+uint64_t seal_raw_bytes(const struct sds_stub *stub);
+/* Whether the stub is better than an extent on each of @replicas devices. */
+bool seal_gains(const struct sds_stub *stub, const struct ash_sealing *sealing, unsigned replicas);
+
+#endif

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: MIT
+/*
+ * A device that was rolled back or moved may lack shards without knowing it. The MDM then raises
+ * its Device.recheck, and every primary has it verify all shards that its stubs name there.
+ */
+#include <sys/param.h>
+
+#include "sds/core/seal/seal_int.h"
+
+#define LOOK_ENTRIES 1024U /* per tick */
+#define BATCH 32U
+#define RETRY_NS (2 * SEC)
+#define BACKLOG_MAX 1024U /* of repairs; beyond it the recheck waits for them */
+
+void seal_recheck_look(struct sds_dev *dev, uint64_t led)
+{
+	struct seal_recheck *r = &dev->seal->recheck;
+	const struct ash_map_device *d = NULL;
+	uint64_t target = 0;
+	bool waits = false;
+
+	/* A PG may have come from a primary that had not finished. */
+	if (led != r->led || !dev->seal->pass.complete)
+		*r = (struct seal_recheck){.led = led};
+	while ((d = ash_map_next_device(dev->s->map, d ? d->id : 0))) {
+		target = MAX(target, d->recheck);
+		waits |= d->recheck > r->done &&
+			 ash_map_shard_state(dev->s->map, d) == ASH_SHARDS_AWAY &&
+			 ash_htab_get(&dev->seal->named, d->number);
+	}
+	if (dev->seal->pass.complete && target > r->done && (!r->running || target != r->target))
+		*r = (struct seal_recheck){
+			.done = r->done, .target = target, .led = led, .running = true};
+	r->waits = waits;
+}
+
+unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub *stub)
+{
+	const struct ash_map *map = dev->s->map;
+	unsigned positions = 0;
+
+	for (unsigned i = 0; i < stub->k + stub->m; i++) {
+		const struct ash_map_device *d = ash_map_device_by_number(map, stub->device[i]);
+
+		if (d && d->recheck > dev->seal->recheck.done)
+			positions |= 1U << i;
+	}
+	return positions;
+}
+
+static void end_round(struct seal_device *sd, uint64_t now)
+{
+	struct seal_recheck *r = &sd->recheck;
+
+	if (r->failed) {
+		r->listed = r->failed = false;
+		r->next_ns = now + RETRY_NS;
+		return;
+	}
+	r->done = r->target;
+	r->running = false;
+	sd->pass.wanted = true;
+}
+
+void seal_recheck_advance(struct sds_dev *dev, uint64_t now)
+{
+	struct seal_device *sd = dev->seal;
+	struct seal_queue *queue = &sd->work[SEAL_VERIFY].queue;
+	struct seal_recheck *r = &sd->recheck;
+	unsigned look = LOOK_ENTRIES;
+	struct sds_chunk_info info;
+	struct sds_stub stub;
+
+	if (!r->running || r->waits || now < r->next_ns || queue->count ||
+	    sd->work[SEAL_REPAIR].queue.count >= BACKLOG_MAX)
+		return;
+	if (r->listed) {
+		if (!seal_jobs_of(dev, SEAL_VERIFY))
+			end_round(sd, now);
+		return;
+	}
+	while (queue->count < BATCH &&
+	       sds_store_next_stub(dev->store, &r->cursor, &look, &info, &stub)) {
+		struct seal_candidate c = {sds_twin_layer(info.node), info.chunk, 0, SEAL_NO_ENTRY};
+		const struct sds_pg *pg = pg_of(dev->s, c.layer, c.chunk);
+
+		if (pg && pg->role == ROLE_PRIMARY && pg->dev == dev &&
+		    seal_recheck_positions(dev, &stub))
+			seal_queue_push(queue, &c, BATCH);
+	}
+	r->listed = !r->cursor;
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: MIT
+/* A device's part of the heartbeat: what its store holds, and the counts of its last pass. */
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "common/base/gate.h"
+#include "sds/core/seal/seal_int.h"
+
+#define NS_PER_ENTRY (SEC / 2000) /* between two reports of news; bounds the MDM's work */
+
+static Pb__SealUse *new_use(struct seal_node *node)
+{
+	Pb__SealUse *use = ash_xcalloc(1, sizeof(*use));
+	struct seal_counts *c = &node->counted;
+
+	pb__seal_use__init(use);
+	use->node = node->id;
+	use->table = c->table;
+	use->hot_bytes = c->hot_bytes;
+	use->sealed_bytes = c->sealed_bytes;
+	use->shard_bytes = c->shard_bytes;
+	use->stubs = c->stubs;
+	use->due = c->due;
+	use->requested = c->requested;
+	use->request = c->request;
+	use->to_unseal = c->to_unseal;
+	use->foreign = c->foreign;
+	use->misplaced = c->misplaced;
+	use->degraded = c->degraded;
+	use->unavailable = c->unavailable;
+	use->lost = c->lost;
+	use->to_repair = c->to_repair;
+	use->to_move = c->to_move;
+	use->no_holder = c->no_holder;
+	use->overwrites_delayed = node->delayed;
+	use->by_margin = c->by_margin;
+	for (unsigned i = 0; i < SDS_STUB_SHARDS; i++)
+		if (c->by_margin[i])
+			use->n_by_margin = i + 1;
+	return use;
+}
+
+static void add_named(const struct seal_device *sd, Pb__SealReport *report)
+{
+	const struct seal_named *named;
+	uint64_t number;
+
+	report->named = ash_xcalloc(sd->named.count + 1, sizeof(Pb__ShardsOn *));
+	for (size_t at = 0; (named = ash_htab_next(&sd->named, &at, &number));) {
+		Pb__ShardsOn *on;
+
+		if (!named->counted)
+			continue;
+		on = ash_xcalloc(1, sizeof(*on));
+		pb__shards_on__init(on);
+		on->number = (uint32_t)number;
+		on->shards = named->counted;
+		report->named[report->n_named++] = on;
+	}
+}
+
+static Pb__SealReport *new_report(const struct seal_device *sd)
+{
+	Pb__SealReport *report = ash_xcalloc(1, sizeof(*report));
+	struct seal_node *node;
+
+	pb__seal_report__init(report);
+	report->as_of = sd->summary.as_of;
+	report->rechecked = sd->summary.rechecked;
+	report->memory_limited = sd->summary.memory_limited;
+	report->most_per_server = sd->summary.most_per_server;
+	report->most_per_unit = sd->summary.most_per_unit;
+	report->uses = ash_xcalloc(sd->nodes.count + 1, sizeof(Pb__SealUse *));
+	for (size_t at = 0; (node = ash_htab_next(&sd->nodes, &at, NULL));)
+		if (node->counted.hot_bytes || node->counted.stubs)
+			report->uses[report->n_uses++] = new_use(node);
+	add_named(sd, report);
+	return report;
+}
+
+void seal_report_begin(struct sds_dev *dev, Pb__DeviceStats *stats, bool slow)
+{
+	struct seal_device *sd = dev->seal;
+	uint64_t now = dev->s->port->turn_ns;
+	struct sds_seal_stats held;
+
+	if (!(ash_map_features(dev->s->map) & ASH_GATE_SEALING))
+		return;
+	sds_store_seal_stats(dev->store, &held);
+	stats->shards = held.shards + shard_puts_running(dev);
+	stats->shard_bytes = held.shard_extents * ASH_CHUNK_BYTES;
+	stats->stubs = held.stubs;
+	if (!sd)
+		return;
+	stats->sealed_total = sd->sealed;
+	stats->unsealed_total = sd->unsealed;
+	stats->repaired_total = sd->repaired;
+	stats->moved_total = sd->moved;
+	if (!slow && (!sd->news || now < sd->report_ns))
+		return;
+	stats->seal = new_report(sd);
+	sd->news = false;
+	sd->report_ns = now + stats->seal->n_uses * NS_PER_ENTRY;
+}
+
+void seal_report_end(Pb__DeviceStats *stats)
+{
+	Pb__SealReport *report = stats->seal;
+
+	if (!report)
+		return;
+	for (size_t i = 0; i < report->n_uses; i++)
+		free(report->uses[i]);
+	for (size_t i = 0; i < report->n_named; i++)
+		free(report->named[i]);
+	free(report->uses);
+	free(report->named);
+	free(report);
+	stats->seal = NULL;
+}

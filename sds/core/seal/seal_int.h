@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ASHLAR_SDS_CORE_SEAL_SEAL_INT_H
+#define ASHLAR_SDS_CORE_SEAL_SEAL_INT_H
+
+#include "sds/core/seal/heat.h"
+#include "sds/core/seal/plan.h"
+#include "sds/core/seal/queue.h"
+#include "sds/core/seal/seal.h"
+
+/* The kinds of jobs, in the order in which they get free slots. */
+enum seal_kind {
+	SEAL_REPAIR,  /* rebuilds missing shards */
+	SEAL_VERIFY,  /* has holders check theirs */
+	SEAL_MOVE,    /* moves shards that are intact */
+	SEAL_OVERLAY, /* seals an extent, with the stub beneath it */
+	SEAL_PROMOTE, /* unseals a hot chunk of a cold pool */
+	SEAL_RECODE,  /* reseals or unseals a stub */
+	SEAL_KINDS
+};
+
+/* The chunks of one layer that a device leads: see pb.SealUse. Only 64-bit members. */
+struct seal_counts {
+	uint64_t table, request;
+	uint64_t hot_bytes, sealed_bytes, shard_bytes, stubs;
+	uint64_t due, requested, to_unseal, foreign, misplaced;
+	uint64_t degraded, unavailable, lost, to_repair, to_move, no_holder;
+	uint64_t by_margin[SDS_STUB_SHARDS];
+};
+
+struct seal_node {
+	uint64_t id;
+	uint64_t version; /* of the map that the next four come from */
+	struct ash_seal_goal goal;
+	bool known, frozen, merging;
+	uint64_t request; /* the last that was seen */
+	uint64_t
+		cover_ns; /* it covers what was written until then; ASH_TIME_NEVER: not fixed yet */
+	uint64_t delayed; /* writes that had to wait for space */
+	struct seal_counts counting, counted; /* by the running pass; by the last */
+};
+
+struct seal_named {
+	uint64_t counting, counted;
+};
+
+struct seal_summary {
+	uint64_t as_of, rechecked;
+	uint32_t most_per_server, most_per_unit;
+	bool memory_limited;
+};
+
+struct seal_pass {
+	bool running;
+	bool urgent;   /* runs faster than the tick */
+	bool wanted;   /* the next one should begin early */
+	bool complete; /* every PG that the device should lead was ready when it began */
+	bool settled;  /* no merge or resync was adding extents then */
+	bool damage_left;
+	bool pressed;
+	uint64_t number, cursor;
+	uint64_t version; /* of the map when it began */
+	uint64_t begun_ns, ended_ns, took_ns;
+	uint64_t due; /* chunks whose seal would free space */
+	struct {
+		uint64_t table;
+		unsigned k;
+	} widest; /* the last result of shard_widest() */
+	struct seal_summary summary;
+};
+
+/* The candidates of one kind. A round lasts from one pass to the next. */
+struct seal_work {
+	struct seal_queue queue;
+	bool succeeded, failed; /* in this round */
+	bool no_holder;		/* the last attempt found too few */
+	unsigned idle_rounds;	/* with nothing but failures */
+	uint64_t resume_ns;
+	uint64_t waits,
+		served; /* the dispatch in which the policy last refused; it last had a turn */
+};
+
+struct seal_recheck {
+	uint64_t done, target; /* values of ash_map_device.recheck */
+	uint64_t led;	       /* a hash of the PGs that @done holds for */
+	uint64_t cursor, next_ns;
+	bool running, listed, failed;
+	bool waits; /* for a device that is away */
+};
+
+/* The chunk that a merge waits for. */
+struct seal_loan {
+	uint64_t layer, chunk, next_ns;
+	bool hopeless; /* its seal gains nothing, or it has a bad block */
+};
+
+struct seal_damage {
+	uint64_t layer, chunk, seal;
+	unsigned positions;
+	uint64_t pass;	    /* the last that found its stub */
+	uint64_t verify_ns; /* when to ask again, if the chunk is lost */
+	struct seal_damage *next;
+};
+
+struct seal_device {
+	uint64_t epoch_ns;
+	uint32_t *written; /* per extent; see ages.c */
+	uint64_t settings; /* a hash of all pools' */
+	struct seal_pass pass;
+	struct seal_work work[SEAL_KINDS];
+	struct seal_recheck recheck;
+	struct seal_loan loan;
+	struct ash_htab nodes;	/* layer: struct seal_node */
+	struct ash_htab named;	/* device number: struct seal_named */
+	struct ash_htab damage; /* hash of layer and chunk: list of struct seal_damage */
+	struct seal_heat *heat;
+	struct seal_summary summary; /* of the last pass */
+	bool news;		     /* its results have not been sent */
+	uint64_t report_ns;	     /* news wait until then */
+	uint64_t floor_ns;	     /* from then on a seal is due by the minimum rate */
+	uint64_t starved_ns, starved_since_ns, freed_ns;
+	bool exhausted; /* the last pass found nothing to seal, even under pressure */
+	uint64_t sealed, unsealed, repaired, moved;
+};
+
+/* What is known of a stub without I/O. */
+struct seal_view {
+	struct sds_stub stub;
+	struct seal_holders holders;
+	struct seal_health health;
+	unsigned move; /* shards that should be elsewhere */
+	bool outdated; /* its code is not the pool's */
+};
+
+enum seal_recode { RECODE_NONE, RECODE_RESEAL, RECODE_UNSEAL };
+
+enum seal_phase {
+	JOB_STEP,   /* a step of op_seal.h is running */
+	JOB_SHARDS, /* a shard request is */
+	JOB_ENCODE,
+	JOB_WAIT, /* for the next tick, to call @resume */
+};
+
+struct seal_job {
+	struct sds_dev *dev; /* counted in its @ops */
+	struct seal_job *next;
+	unsigned slot;
+	enum seal_kind kind;
+	enum seal_phase phase;
+	void (*resume)(struct seal_job *job);
+	uint32_t entry; /* as in a candidate */
+	struct ash_sealing sealing;
+	uint64_t version;	 /* of the map at its start */
+	uint64_t commit_version; /* of the map that allowed the running commit; 0 = none */
+	bool paced;		 /* holds a step of the device's rebalance policy */
+	bool rescue;		 /* a repair or move that reseals, for lack of holders */
+	unsigned replicas;	 /* of its PG */
+	unsigned tries;
+	unsigned positions; /* of @stub: put, or being put, and not committed */
+	unsigned in_place;  /* of those: on their present holders */
+	struct sds_stub stub, old;
+	struct sds_seal_task task;
+	struct shard_request request;
+	struct sds_seal_input input;
+	struct shard_encoder encoder;
+	uint8_t *memory; /* the input's data, then the area */
+};
+
+static inline uint8_t *seal_job_area(const struct seal_job *job)
+{
+	return job->memory + ASH_CHUNK_BYTES;
+}
+
+/* seal.c */
+/* The device's state, which is created if necessary. */
+struct seal_device *seal_device_of(struct sds_dev *dev);
+void seal_wake(struct sds *s, uint64_t at_ns);
+
+/* ages.c: when each extent was last written */
+enum seal_verdict {
+	SEAL_UNTRIED,
+	SEAL_FAILED,   /* the last attempt did */
+	SEAL_DECLINED, /* it gains nothing */
+};
+
+struct seal_age {
+	uint64_t written_ns; /* no later write has happened */
+	uint32_t rank;	     /* oldest first, failed ones last */
+	enum seal_verdict verdict;
+};
+
+struct seal_age seal_age_of(struct sds_dev *dev, uint32_t entry, uint64_t now);
+/* Holds until the extent is written again. SEAL_NO_ENTRY is ignored. */
+void seal_age_judge(struct sds_dev *dev, uint32_t entry, enum seal_verdict verdict);
+void seal_ages_forget_verdicts(struct sds_dev *dev);
+
+/* damage.c: shards found missing or corrupt, in memory only */
+struct seal_damage *seal_damage_find(const struct seal_device *sd, uint64_t layer, uint64_t chunk,
+				     uint64_t seal);
+/* Also queues the repair. Return: false if too much is known already. */
+bool seal_damage_add(struct sds_dev *dev, uint64_t layer, uint64_t chunk, uint64_t seal,
+		     unsigned positions);
+void seal_damage_clear(struct seal_device *sd, uint64_t layer, uint64_t chunk, uint64_t seal,
+		       unsigned positions);
+/* Drops the records that no pass has confirmed since @pass. */
+void seal_damage_sweep(struct seal_device *sd, uint64_t pass);
+
+/* needs.c: applies plan.h to the map and the store */
+/* The layer's record, with the goal of the current map. NULL if the map lacks the layer. */
+struct seal_node *seal_node_of(struct sds_dev *dev, uint64_t layer);
+bool seal_is_pressed(const struct sds_dev *dev, uint64_t now);
+/* Whether the SDS has room in memory for more stubs on this device. */
+bool seal_has_memory(const struct sds_dev *dev, const struct ash_sealing *sealing);
+/* Fills in all but view->stub. */
+void seal_view_fill(struct sds_dev *dev, const struct seal_node *node, uint64_t chunk,
+		    struct seal_view *view);
+enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node *node,
+				    uint64_t chunk, const struct seal_view *view, unsigned widest);
+bool seal_is_requested(const struct seal_node *node, const struct seal_age *age);
+bool seal_overlay_is_due(const struct sds_dev *dev, const struct seal_node *node, uint64_t chunk,
+			 const struct seal_age *age, uint64_t now);
+
+/* scan.c */
+void seal_scan_turn(struct sds *s, uint64_t now);
+/* The most candidates of one kind that the device keeps. */
+uint32_t seal_queue_limit(const struct sds_dev *dev);
+
+/* recheck.c */
+/* At the start of a pass. @led: see struct seal_recheck. */
+void seal_recheck_look(struct sds_dev *dev, uint64_t led);
+/* Queues the next stubs to verify. */
+void seal_recheck_advance(struct sds_dev *dev, uint64_t now);
+/* The shards of @stub whose holders still have to be rechecked. */
+unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub *stub);
+
+/* judge.c */
+enum ash_shard_verdict seal_judge(struct sds *s, const struct shard_claim *claim);
+
+/* dispatch.c */
+void seal_dispatch(struct sds *s, uint64_t now);
+
+/* job.c */
+struct seal_job *seal_job_find(const struct sds *s, uint64_t layer, uint64_t chunk);
+unsigned seal_jobs_of(const struct sds_dev *dev, enum seal_kind kind);
+/* Whether a commit that a map before @version has allowed is still running. */
+bool seal_commits_before(const struct sds_dev *dev, uint64_t version);
+/* NULL if the device may not work on the chunk now, or without memory. Needs a free slot. */
+struct seal_job *seal_job_new(struct sds_dev *dev, enum seal_kind kind,
+			      const struct seal_node *node, const struct seal_candidate *candidate);
+/* Takes the result of starting a step. If that has to wait, @again is called later. */
+void seal_job_step(struct seal_job *job, int result, void (*again)(struct seal_job *job));
+/* Prepares job->request. */
+struct shard_request *seal_job_request(struct seal_job *job,
+				       void (*done)(struct shard_request *request, int status));
+/* Whether the holders of these shards of job->stub may still be named. If so, a commit begins. */
+bool seal_job_may_commit(struct seal_job *job, unsigned positions);
+void seal_job_end_pace(struct seal_job *job);
+/* @status: 0; -ENOLINK too few holders; -EALREADY there is nothing to do; that of a step. */
+void seal_job_end(struct seal_job *job, int status);
+void seal_jobs_turn(struct sds *s);
+void seal_jobs_free(struct sds *s);
+
+/* job_seal.c */
+void seal_job_seal(struct seal_job *job);
+void seal_job_encode(struct seal_job *job); /* one step */
+/* The last check before job->stub is committed. */
+bool seal_job_may_seal(struct seal_job *job);
+void seal_job_unseal(struct seal_job *job);
+
+/* job_repair.c; job->old is the stub */
+/* Gives the shards at @positions new holders, or rewrites those at @in_place. */
+void seal_job_replace(struct seal_job *job, unsigned positions, unsigned in_place);
+void seal_job_verify(struct seal_job *job, unsigned positions);
+
+#endif

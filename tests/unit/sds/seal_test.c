@@ -1,0 +1,531 @@
+// SPDX-License-Identifier: MIT
+/*
+ * A primary's scan, reports and verdicts on shards, with a real store and map. No holder has
+ * reported free space, so no job gets as far as a transfer.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/base/gate.h"
+#include "sds/core/seal/seal_int.h"
+#include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/side.h"
+
+#define SERVERS 7U /* SDS and device number i + 1 is device MINE + i */
+#define SEAL 77U
+#define AFTER_S 60U
+
+struct rig {
+	struct side *x;
+	Pb__System system;
+	Pb__Pool pool;
+	Pb__Sealing sealing;
+	Pb__Volume volume;
+	Pb__Sds sds[SERVERS];
+	Pb__Device device[SERVERS];
+	uint64_t version, holders;
+	uint8_t uuid[16];
+	Pb__DeviceStats stats;
+};
+
+static void publish(struct rig *r)
+{
+	Pb__Device *devices[SERVERS];
+	Pb__Volume *volume = &r->volume;
+	Pb__Pool *pool = &r->pool;
+	Pb__Map map = PB__MAP__INIT;
+	Pb__Sds *sdss[SERVERS];
+
+	map.version = r->system.version = pool->version = volume->version = ++r->version;
+	map.system = &r->system;
+	map.pools = &pool;
+	map.volumes = &volume;
+	map.n_pools = map.n_volumes = 1;
+	map.sdss = sdss;
+	map.devices = devices;
+	for (unsigned i = 0; i < SERVERS; i++) {
+		r->sds[i].version = r->device[i].version = r->version;
+		sdss[map.n_sdss++] = &r->sds[i];
+		if (r->device[i].id)
+			devices[map.n_devices++] = &r->device[i];
+	}
+	assert_int_equal(ash_map_apply(r->x->s.map, &map, NULL), 0);
+}
+
+static void run(struct rig *r, unsigned seconds)
+{
+	struct sds *s = &r->x->s;
+
+	for (unsigned i = 0; i < seconds * 10; i++) {
+		s->port->turn_ns = r->x->w.now_ns += 100 * MS;
+		ash_timers_run(s->port->timers, r->x->w.now_ns);
+		s->ticked = true;
+		seal_tick(s, r->x->w.now_ns);
+		seal_scan_turn(s, r->x->w.now_ns);
+	}
+}
+
+static const Pb__SealReport *report(struct rig *r)
+{
+	run(r, 2);
+	seal_report_end(&r->stats);
+	seal_report_begin(&r->x->dev, &r->stats, true);
+	return r->stats.seal;
+}
+
+static const Pb__SealUse *use(struct rig *r)
+{
+	assert_int_equal(report(r)->n_uses, 1);
+	return r->stats.seal->uses[0];
+}
+
+static void describe_servers(struct rig *r)
+{
+	for (unsigned i = 0; i < SERVERS; i++) {
+		pb__sds__init(&r->sds[i]);
+		pb__device__init(&r->device[i]);
+		r->sds[i].id = r->device[i].sds = r->device[i].number = i + 1;
+		r->sds[i].up = true;
+		r->device[i].id = MINE + i;
+		r->device[i].pool = POOL;
+		r->device[i].incarnation = 1;
+		r->device[i].state = PB__DEVICE_STATE__DEVICE_UP;
+	}
+}
+
+static int set_up(void **state)
+{
+	struct rig *r = *state = test_calloc(1, sizeof(*r));
+
+	r->x = side_new(0);
+	r->uuid[0] = 1;
+	r->holders = POOL;
+	pb__system__init(&r->system);
+	pb__pool__init(&r->pool);
+	pb__sealing__init(&r->sealing);
+	pb__volume__init(&r->volume);
+	r->system.uuid = (ProtobufCBinaryData){sizeof(r->uuid), r->uuid};
+	r->system.features = ASH_GATE_SEALING;
+	r->sealing.erasure_code = "4+2";
+	r->sealing.after_s = AFTER_S;
+	r->sealing.holders = &r->holders;
+	r->sealing.n_holders = r->pool.pg_count = 1;
+	r->pool.id = r->volume.pool = POOL;
+	r->pool.sealing = &r->sealing;
+	r->volume.id = r->volume.node = NODE;
+	r->volume.size = 1ULL << 30;
+	r->volume.thin = true;
+	describe_servers(r);
+	r->x->dev.label.extents = sds_store_label(r->x->dev.store)->extents;
+	r->version = EPOCH;
+	publish(r);
+	new_row(r->x, EPOCH);
+	run(r, 5);
+	assert_true(r->x->pg.ready);
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct rig *r = *state;
+
+	seal_report_end(&r->stats);
+	seal_free_all(&r->x->s);
+	shard_free_all(&r->x->s);
+	side_free(r->x);
+	test_free(r);
+	return 0;
+}
+
+static void stored(struct sds_store_op *op, int status)
+{
+	on_end(op->owner, status);
+}
+
+static void submit(struct rig *r, struct sds_store_op op)
+{
+	op.buf_index = -1;
+	op.done = stored;
+	op.owner = r->x;
+	sds_store_submit(r->x->dev.store, &op);
+	assert_int_equal(wait_for(r->x), 0);
+}
+
+static void write_chunk(struct rig *r, uint64_t chunk)
+{
+	fill(r->x, 1);
+	submit(r, (struct sds_store_op){.kind = SDS_STORE_WRITE,
+					.node = NODE,
+					.chunk = chunk,
+					.blocks = BLOCKS,
+					.data = r->x->data,
+					.crc = r->x->crc});
+}
+
+/* A full 4+2 chunk on all servers but the one numbered @without. */
+static void add_stub(struct rig *r, uint64_t chunk, unsigned without)
+{
+	struct sds_stub stub = {.seal = SEAL, .k = 4, .m = 2};
+
+	memset(stub.visible, 0xff, sizeof(stub.visible));
+	memset(stub.frame_sectors, 64, sizeof(stub.frame_sectors));
+	for (uint16_t number = 1, at = 0; number <= SERVERS; number++)
+		if (number != without)
+			stub.device[at++] = number;
+	submit(r, (struct sds_store_op){.kind = SDS_STORE_STUB,
+					.node = sds_twin(NODE),
+					.chunk = chunk,
+					.stub = &stub});
+}
+
+static const struct seal_candidate *next(struct rig *r, enum seal_kind kind)
+{
+	return seal_queue_head(&r->x->dev.seal->work[kind].queue);
+}
+
+/* ------------------------------------------------------------ candidates */
+
+static void chunks_become_due_oldest_first_and_a_write_resets_the_age(void **state)
+{
+	struct rig *r = *state;
+
+	for (uint64_t chunk = 3; chunk > 0; chunk--) {
+		write_chunk(r, chunk);
+		run(r, 5);
+	}
+	run(r, AFTER_S - 20);
+	assert_int_equal(use(r)->due, 0);
+	write_chunk(r, 3);
+	run(r, 20);
+	assert_int_equal(use(r)->due, 2);
+	assert_int_equal(use(r)->hot_bytes, 3 * ASH_CHUNK_BYTES);
+	assert_int_equal(next(r, SEAL_OVERLAY)->chunk, 2);
+}
+
+static void a_failover_keeps_the_ages(void **state)
+{
+	struct rig *r = *state;
+
+	r->x->row.primary = 1;
+	new_row(r->x, ++r->version);
+	write_chunk(r, CHUNK);
+	run(r, AFTER_S + 2);
+	assert_int_equal(report(r)->n_uses, 0);
+	r->x->row.primary = 0;
+	other_leaves(r->x, r->version + 1);
+	publish(r);
+	assert_int_equal(use(r)->due, 1);
+}
+
+static void a_request_covers_only_earlier_writes(void **state)
+{
+	struct rig *r = *state;
+
+	write_chunk(r, 1);
+	r->volume.seal_request = r->version + 1;
+	publish(r);
+	assert_int_equal(use(r)->request, r->version);
+	write_chunk(r, 2);
+	assert_int_equal(use(r)->requested, 1);
+	write_chunk(r, 1);
+	assert_int_equal(use(r)->requested, 0);
+}
+
+static void a_thick_or_opted_out_volume_is_unsealed(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, 1, 7);
+	write_chunk(r, 2);
+	run(r, AFTER_S + 2);
+	for (unsigned thick = 0; thick < 2; thick++) {
+		r->volume.thin = !thick;
+		r->volume.no_seal = !thick;
+		publish(r);
+		assert_int_equal(use(r)->due, 0);
+		assert_int_equal(use(r)->to_unseal, 1);
+		assert_int_equal(next(r, SEAL_RECODE)->chunk, 1);
+	}
+}
+
+static void a_refused_write_makes_young_chunks_due(void **state)
+{
+	struct rig *r = *state;
+
+	write_chunk(r, CHUNK);
+	assert_int_equal(use(r)->due, 0);
+	assert_true(seal_op_events.starved(&r->x->pg, NODE));
+	assert_int_equal(use(r)->due, 1);
+	assert_int_equal(use(r)->overwrites_delayed, 1);
+	run(r, 30);
+	assert_int_equal(use(r)->due, 0);
+}
+
+static void writes_do_not_wait_long_if_nothing_can_be_sealed(void **state)
+{
+	struct rig *r = *state;
+
+	assert_true(seal_op_events.starved(&r->x->pg, NODE));
+	run(r, 6);
+	assert_false(seal_op_events.starved(&r->x->pg, NODE));
+}
+
+static void the_memory_limit_stops_only_new_stubs(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, 2, 7);
+	write_chunk(r, 1);
+	write_chunk(r, 2);
+	r->sealing.memory_bytes = 1;
+	publish(r);
+	run(r, AFTER_S + 2);
+	assert_true(report(r)->memory_limited);
+	assert_int_equal(r->x->dev.seal->work[SEAL_OVERLAY].queue.count, 1);
+	assert_int_equal(next(r, SEAL_OVERLAY)->chunk, 2);
+}
+
+/* ------------------------------------------------------------ missing shards */
+
+static void the_most_exposed_chunk_is_repaired_first(void **state)
+{
+	struct rig *r = *state;
+
+	for (uint64_t chunk = 0; chunk < 20; chunk++)
+		add_stub(r, chunk, chunk == 11 ? 2 : 6);
+	r->sds[5].up = r->sds[6].up = false;
+	publish(r);
+	assert_int_equal(use(r)->degraded, 20);
+	assert_null(next(r, SEAL_REPAIR));
+
+	r->device[5].shards_lost = r->device[6].shards_lost = true;
+	publish(r);
+	assert_int_equal(use(r)->to_repair, 20);
+	assert_int_equal(use(r)->by_margin[0], 1);
+	assert_int_equal(use(r)->by_margin[1], 19);
+	assert_int_equal(next(r, SEAL_REPAIR)->chunk, 11);
+	assert_int_equal(report(r)->as_of, r->version);
+}
+
+static void damage_is_remembered_for_as_long_as_its_stub(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, CHUNK, 7);
+	assert_true(seal_damage_add(&r->x->dev, NODE, CHUNK, SEAL + 1, 0x3f));
+	assert_true(seal_damage_add(&r->x->dev, NODE, CHUNK, SEAL, 0x3));
+	assert_int_equal(use(r)->to_repair, 1);
+	assert_null(seal_damage_find(r->x->dev.seal, NODE, CHUNK, SEAL + 1));
+
+	r->device[5].id = 0;
+	publish(r);
+	assert_int_equal(use(r)->lost, 1);
+	assert_null(next(r, SEAL_REPAIR));
+}
+
+static void shards_leave_a_draining_device_and_a_crowded_fault_set(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, 1, 7);
+	add_stub(r, 2, 6);
+	r->device[6].leaving = true;
+	publish(r);
+	assert_int_equal(use(r)->to_move, 1);
+	assert_int_equal(next(r, SEAL_MOVE)->chunk, 2);
+
+	r->device[6].leaving = false;
+	r->sds[4].fault_set = r->sds[5].fault_set = 99;
+	publish(r);
+	assert_int_equal(use(r)->misplaced, 1);
+	assert_int_equal(report(r)->most_per_unit, 2);
+	assert_int_equal(next(r, SEAL_MOVE)->chunk, 1);
+}
+
+static void a_recheck_is_not_done_before_the_shards_are_verified(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, 1, 7);
+	add_stub(r, 2, 6);
+	r->device[6].recheck = r->version + 1;
+	publish(r);
+	assert_int_equal(report(r)->rechecked, 0);
+	seal_recheck_advance(&r->x->dev, r->x->w.now_ns);
+	assert_int_equal(r->x->dev.seal->work[SEAL_VERIFY].queue.count, 1);
+	assert_int_equal(next(r, SEAL_VERIFY)->chunk, 2);
+	seal_recheck_advance(&r->x->dev, r->x->w.now_ns);
+	assert_int_equal(report(r)->rechecked, 0);
+
+	seal_queue_pop(&r->x->dev.seal->work[SEAL_VERIFY].queue);
+	seal_recheck_advance(&r->x->dev, r->x->w.now_ns);
+	assert_int_equal(report(r)->rechecked, r->version);
+}
+
+/* ------------------------------------------------------------ jobs and reports */
+
+static struct seal_job *start_job(struct rig *r)
+{
+	struct seal_candidate candidate = {NODE, CHUNK, 0, SEAL_NO_ENTRY};
+	struct seal_job *job =
+		seal_job_new(&r->x->dev, SEAL_OVERLAY, seal_node_of(&r->x->dev, NODE), &candidate);
+
+	job->stub = (struct sds_stub){.k = 4, .m = 2, .device = {1, 2, 3, 4, 5, 6}};
+	return job;
+}
+
+static void a_report_waits_for_the_commits_of_older_maps(void **state)
+{
+	struct rig *r = *state;
+	struct seal_job *job = start_job(r);
+
+	assert_true(seal_job_may_seal(job));
+	r->volume.no_seal = true;
+	publish(r);
+	assert_true(report(r)->as_of < r->version);
+	seal_job_end(job, 0);
+	assert_int_equal(report(r)->as_of, r->version);
+}
+
+static void a_commit_obeys_the_newest_map(void **state)
+{
+	struct rig *r = *state;
+	struct seal_job *job = start_job(r);
+
+	r->volume.no_seal = true;
+	publish(r);
+	assert_false(seal_job_may_seal(job));
+	r->volume.no_seal = false;
+	r->device[2].leaving = true;
+	publish(r);
+	assert_false(seal_job_may_seal(job));
+	r->device[2].leaving = false;
+	r->device[2].recheck = r->version + 1;
+	publish(r);
+	assert_false(seal_job_may_seal(job));
+	r->device[2].recheck = 0;
+	publish(r);
+	assert_true(seal_job_may_seal(job));
+}
+
+static void a_report_is_void_while_a_pg_is_not_ready(void **state)
+{
+	struct rig *r = *state;
+
+	r->x->pg.blocked = true;
+	assert_int_equal(report(r)->as_of, 0);
+}
+
+/* ------------------------------------------------------------ verdicts */
+
+static enum ash_shard_verdict ask(struct rig *r, uint64_t seal, uint32_t holder, uint64_t gen)
+{
+	struct shard_claim claim = {
+		.layer = NODE, .chunk = CHUNK, .seal = seal, .gen = gen, .holder = holder};
+
+	return seal_judge(&r->x->s, &claim);
+}
+
+static enum ash_shard_verdict ask_about_orphan(struct rig *r)
+{
+	return ask(r, SEAL + 1, 1, EPOCH);
+}
+
+static void only_the_named_shard_is_live(void **state)
+{
+	struct rig *r = *state;
+
+	assert_int_equal(ask(r, SEAL, 1, EPOCH), ASH_SHARD_DEAD);
+	add_stub(r, CHUNK, 7);
+	assert_int_equal(ask(r, SEAL, 1, EPOCH), ASH_SHARD_LIVE);
+	assert_int_equal(ask(r, SEAL, 2, EPOCH), ASH_SHARD_DEAD);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_DEAD);
+}
+
+static void a_later_generation_is_not_judged(void **state)
+{
+	assert_int_equal(ask(*state, SEAL, 1, EPOCH + 1), ASH_SHARD_UNSURE);
+}
+
+static void a_chunk_with_a_job_is_not_judged(void **state)
+{
+	struct seal_job *job = start_job(*state);
+
+	assert_int_equal(ask_about_orphan(*state), ASH_SHARD_UNSURE);
+	seal_job_end(job, -ECANCELED);
+	assert_int_equal(ask_about_orphan(*state), ASH_SHARD_DEAD);
+}
+
+static void a_chunk_with_a_change_in_flight_is_not_judged(void **state)
+{
+	struct rig *r = *state;
+
+	begin_change(r->x, 0, 1)->range.node = chain_lock_key(&r->x->s, NODE);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
+}
+
+static void a_new_primary_judges_only_when_it_is_ready(void **state)
+{
+	struct rig *r = *state;
+
+	r->x->row.primary = 1;
+	third_copy(r->x, ASH_REPLICA_IN_SYNC, EPOCH + 1);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
+	r->x->row.primary = 0;
+	other_leaves(r->x, EPOCH + 2);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
+}
+
+static void a_primary_whose_change_failed_does_not_judge(void **state)
+{
+	struct rig *r = *state;
+
+	pg_leave(&r->x->pg);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
+}
+
+static void a_last_replica_does_not_judge(void **state)
+{
+	struct rig *r = *state;
+
+	other_leaves(r->x, EPOCH + 1);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(chunks_become_due_oldest_first_and_a_write_resets_the_age),
+		TEST(a_failover_keeps_the_ages),
+		TEST(a_request_covers_only_earlier_writes),
+		TEST(a_thick_or_opted_out_volume_is_unsealed),
+		TEST(a_refused_write_makes_young_chunks_due),
+		TEST(writes_do_not_wait_long_if_nothing_can_be_sealed),
+		TEST(the_memory_limit_stops_only_new_stubs),
+		TEST(the_most_exposed_chunk_is_repaired_first),
+		TEST(damage_is_remembered_for_as_long_as_its_stub),
+		TEST(shards_leave_a_draining_device_and_a_crowded_fault_set),
+		TEST(a_recheck_is_not_done_before_the_shards_are_verified),
+		TEST(a_report_waits_for_the_commits_of_older_maps),
+		TEST(a_commit_obeys_the_newest_map),
+		TEST(a_report_is_void_while_a_pg_is_not_ready),
+		TEST(only_the_named_shard_is_live),
+		TEST(a_later_generation_is_not_judged),
+		TEST(a_chunk_with_a_job_is_not_judged),
+		TEST(a_chunk_with_a_change_in_flight_is_not_judged),
+		TEST(a_new_primary_judges_only_when_it_is_ready),
+		TEST(a_primary_whose_change_failed_does_not_judge),
+		TEST(a_last_replica_does_not_judge),
+	};
+
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -49,6 +49,7 @@ void holder_suspect(struct sds_shards *sh, uint64_t device)
 	uint64_t now = sds_now(sh->s);
 
 	holder->suspect = true;
+	holder->failed_ns = now;
 	holder->probe_ns = now + PROBE_NS;
 	holder->avoid_ns = now + AVOID_NS;
 }

@@ -11,6 +11,9 @@
 #include "common/base/clean.h"
 #include "sds/core/shard/shard_int.h"
 
+/* To one device. More would only queue there, and be sent again whenever it answers as busy. */
+#define PACED_PUTS_MAX 2u
+
 /* ------------------------------------------------------------ tasks */
 
 void task_wake(struct shard_task *t)
@@ -28,7 +31,7 @@ static void memory_freed(struct shard_waiter *waiter)
 bool task_memory(struct shard_task *t, struct shard_mem *mem, enum shard_purpose purpose,
 		 size_t bytes)
 {
-	return shard_mem_get(mem, &t->sh->budget[work_is_paced(t->request->work)][purpose], bytes,
+	return shard_mem_get(mem, &t->sh->budget[rank_of(t->request->work)][purpose], bytes,
 			     &t->waiter);
 }
 
@@ -130,7 +133,7 @@ void tasks_tick(struct sds_shards *sh, uint64_t now)
 			       now >= t->begun_ns + 2 * dev_deadline_ns(sh->s);
 
 		if (t->status == -EINPROGRESS && (expired || sh->s->stopping)) {
-			t->failed |= t->missing & ~t->destroyed;
+			t->failed |= t->missing;
 			t->status = -EAGAIN;
 		}
 		task_wake(t);
@@ -373,12 +376,41 @@ void shard_read(struct sds *s, struct shard_request *request, const struct sds_s
 
 /* ------------------------------------------------------------ whole shards */
 
+static bool holder_has_enough(const struct shard_task *t, uint64_t device)
+{
+	enum shard_rank rank = rank_of(t->request->work);
+
+	return rank != RANK_UNPACED && holder_of(t->sh, device)->puts[rank] >= PACED_PUTS_MAX;
+}
+
+/* Puts that wait behind those of a failing holder would each fail in turn. */
+static bool has_failed_meanwhile(const struct shard_task *t, uint64_t device)
+{
+	const struct shard_holder *holder = holder_of(t->sh, device);
+
+	return holder->suspect && holder->failed_ns > t->begun_ns;
+}
+
+void tasks_wake_puts(struct sds_shards *sh)
+{
+	ash_list_each(l, &sh->tasks) {
+		struct shard_task *t = ash_container_of(l, struct shard_task, link);
+
+		if (t->source && t->unsent)
+			task_wake(t);
+	}
+}
+
 static int advance_put(struct shard_task *t)
 {
 	each_position(i, t->unsent) {
 		uint64_t device = task_device(t, i);
 		struct transfer_order order = task_order(t, ASH_OP_SHARD_PUT, i, device);
 
+		if (device && has_failed_meanwhile(t, device))
+			device = 0;
+		if (device && holder_has_enough(t, device))
+			continue;
 		if (device && !task_memory(t, &order.payload, MEM_PUT, order.span.end))
 			return -EINPROGRESS;
 		t->unsent &= ~(1u << i);
@@ -388,7 +420,7 @@ static int advance_put(struct shard_task *t)
 		transfer_start(t->sh, &order);
 	}
 	shard_waiter_leave(&t->waiter);
-	if (transfers_running(t->direct) && ASH_RULE(SHARD_PUT_ALL))
+	if (t->unsent || (transfers_running(t->direct) && ASH_RULE(SHARD_PUT_ALL)))
 		return -EINPROGRESS;
 	t->missing &= ~transfers_running(t->direct);
 	t->failed = t->missing;

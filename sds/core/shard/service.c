@@ -102,7 +102,7 @@ static void finish(struct shard_service *v, uint16_t status, uint16_t flags)
 
 static bool take_memory(struct shard_service *v, size_t bytes)
 {
-	return shard_mem_get(&v->mem, &v->disk->budget[work_is_paced(v->work)], bytes, NULL);
+	return shard_mem_get(&v->mem, &v->disk->budget[rank_of(v->work)], bytes, NULL);
 }
 
 /* ------------------------------------------------------------ pacing */

@@ -15,9 +15,13 @@ static void on_wakeup(struct ash_timer *timer)
 
 struct sds_shards *shards_of(struct sds *s)
 {
-	static const size_t limits[2][MEM_PURPOSES] = {
-		{[MEM_STREAM] = 32 * MIB, [MEM_AREA] = 32 * MIB, [MEM_PUT] = 32 * MIB},
-		{[MEM_STREAM] = 8 * MIB, [MEM_AREA] = 8 * MIB, [MEM_PUT] = 32 * MIB}};
+	static const size_t limits[SHARD_RANKS][MEM_PURPOSES] = {
+		[RANK_UNPACED] =
+			{[MEM_STREAM] = 32 * MIB, [MEM_AREA] = 32 * MIB, [MEM_PUT] = 32 * MIB},
+		[RANK_REPAIR] =
+			{[MEM_STREAM] = 4 * MIB, [MEM_AREA] = 4 * MIB, [MEM_PUT] = 16 * MIB},
+		[RANK_OTHER] = {
+			[MEM_STREAM] = 4 * MIB, [MEM_AREA] = 4 * MIB, [MEM_PUT] = 16 * MIB}};
 	struct sds_shards *sh = s->shards;
 
 	if (sh)
@@ -25,9 +29,9 @@ struct sds_shards *shards_of(struct sds *s)
 	sh = s->shards = ash_xcalloc(1, sizeof(*sh));
 	sh->s = s;
 	sh->wakeup.fn = on_wakeup;
-	for (unsigned paced = 0; paced < 2; paced++)
+	for (unsigned rank = 0; rank < SHARD_RANKS; rank++)
 		for (unsigned i = 0; i < MEM_PURPOSES; i++)
-			shard_budget_init(&sh->budget[paced][i], &sh->cache, limits[paced][i]);
+			shard_budget_init(&sh->budget[rank][i], &sh->cache, limits[rank][i]);
 	shard_budget_init(&sh->check_budget, &sh->cache, 4 * MIB);
 	ash_list_init(&sh->tasks);
 	ash_list_init(&sh->ready);
@@ -87,8 +91,8 @@ struct shard_disk *disk_of(struct sds_shards *sh, const struct sds_dev *dev)
 	disk->sh = sh;
 	disk->device = dev->id;
 	disk->incarnation = dev->label.incarnation;
-	shard_budget_init(&disk->budget[false], &sh->cache, 16 * MIB);
-	shard_budget_init(&disk->budget[true], &sh->cache, 16 * MIB);
+	for (unsigned rank = 0; rank < SHARD_RANKS; rank++)
+		shard_budget_init(&disk->budget[rank], &sh->cache, 16 * MIB);
 	for (unsigned i = 0; i < ASH_SHARD_WORKS; i++)
 		ash_list_init(&disk->queue[i]);
 	ash_list_init(&disk->partial);

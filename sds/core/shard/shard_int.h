@@ -35,6 +35,16 @@ static inline bool work_is_paced(enum ash_shard_work work)
 	return work != ASH_SHARD_CLIENT && work != ASH_SHARD_URGENT;
 }
 
+/* Work that may wait for long must not take the memory of more urgent work. */
+enum shard_rank { RANK_UNPACED, RANK_REPAIR, RANK_OTHER, SHARD_RANKS };
+
+static inline enum shard_rank rank_of(enum ash_shard_work work)
+{
+	if (!work_is_paced(work))
+		return RANK_UNPACED;
+	return work == ASH_SHARD_REPAIR ? RANK_REPAIR : RANK_OTHER;
+}
+
 /* ------------------------------------------------------------ holders.c */
 
 /* What this reactor has learned about a device as a holder. */
@@ -42,11 +52,13 @@ struct shard_holder {
 	uint64_t device;
 	uint64_t free_bytes;
 	bool free_known;
-	bool suspect;	   /* its last transfer failed or is late */
-	uint64_t probe_ns; /* a suspect gets one more read then */
-	uint64_t avoid_ns; /* no new shards until then */
-	bool hints_lost;   /* it has to check all its shards */
-	bool hinting;	   /* and is being told */
+	unsigned puts[SHARD_RANKS]; /* in flight */
+	bool suspect;		    /* its last transfer failed or is late */
+	uint64_t failed_ns;	    /* when it last became so */
+	uint64_t probe_ns;	    /* a suspect gets one more read then */
+	uint64_t avoid_ns;	    /* no new shards until then */
+	bool hints_lost;	    /* it has to check all its shards */
+	bool hinting;		    /* and is being told */
 	uint64_t hint_ns;
 };
 
@@ -94,7 +106,7 @@ struct shard_transfer {
 	struct sds_preq preq;
 	uint64_t serial;	    /* of the message that awaits an answer; 0 = none */
 	uint64_t begun_ns, sent_ns; /* the first message; the last one */
-	bool resend;		    /* with the next tick: the holder was busy */
+	uint64_t resend_ns;	    /* after the holder was busy; 0 = not waiting */
 	uint32_t at;		    /* the part of the span before it is done */
 	bool over;		    /* but the transport still has its memory */
 	uint32_t crc[ASH_CHUNK_BLOCKS];
@@ -161,6 +173,8 @@ void task_note(struct shard_task *task, unsigned position, enum transfer_result 
 /* The positions of @transfers that are running, and those of them that are not late. */
 unsigned transfers_running(struct shard_transfer *const *transfers);
 unsigned transfers_on_time(struct shard_transfer *const *transfers, uint64_t now);
+/* A put has ended, so those that wait for its holder may go on. */
+void tasks_wake_puts(struct sds_shards *sh);
 bool tasks_run(struct sds_shards *sh);
 void tasks_tick(struct sds_shards *sh, uint64_t now);
 void tasks_free(struct sds_shards *sh);
@@ -190,7 +204,7 @@ struct shard_disk {
 	struct ash_list link;
 	struct sds_shards *sh;
 	uint64_t device, incarnation;
-	struct shard_budget budget[2];		/* unpaced, paced */
+	struct shard_budget budget[SHARD_RANKS];
 	struct ash_list queue[ASH_SHARD_WORKS]; /* struct shard_service */
 	struct ash_list partial, running, replying;
 	unsigned services, puts;
@@ -246,7 +260,7 @@ struct sds_shards {
 	struct sds *s;
 	struct shard_codec *codec;
 	struct shard_cache cache;
-	struct shard_budget budget[2][MEM_PURPOSES]; /* unpaced, paced */
+	struct shard_budget budget[SHARD_RANKS][MEM_PURPOSES];
 	struct shard_budget check_budget;
 	struct ash_timer wakeup; /* ensures a turn */
 	bool disks_due;

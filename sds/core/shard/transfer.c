@@ -30,6 +30,10 @@ static void end(struct shard_transfer *x, enum transfer_result result)
 	preq_cancel(&x->preq);
 	x->serial = 0;
 	x->over = true;
+	if (order.op == ASH_OP_SHARD_PUT) {
+		holder_of(x->sh, order.device)->puts[rank_of(order.work)]--;
+		tasks_wake_puts(x->sh);
+	}
 	if (!x->preq.in_transport)
 		release(x);
 	if (order.handle)
@@ -98,7 +102,7 @@ static void send_part(struct shard_transfer *x)
 	}
 	x->serial = ++x->sh->serial;
 	x->sent_ns = sds_now(s);
-	x->resend = false;
+	x->resend_ns = 0;
 	link = peer_shard_link(s, device->sds, device->reactor);
 	if (link) {
 		preq_send(link, &x->preq);
@@ -156,6 +160,14 @@ static void succeeded(struct shard_transfer *x, const struct ash_msg *reply)
 		end(x, TRANSFER_OK);
 }
 
+static uint64_t busy_pause_ns(const struct shard_transfer *x)
+{
+	struct sds *s = x->sh->s;
+	uint64_t unit_ns = dev_deadline_ns(s) / (work_is_paced(x->order.work) ? 8 : 64);
+
+	return unit_ns + s->port->rand64(s->port) % (2 * unit_ns);
+}
+
 void transfer_answered(struct shard_transfer *x, const struct ash_msg *reply)
 {
 	uint64_t now = sds_now(x->sh->s);
@@ -166,7 +178,8 @@ void transfer_answered(struct shard_transfer *x, const struct ash_msg *reply)
 		succeeded(x, reply);
 	} else if (status == ASH_ST_RETRY && (reply->h.flags & ASH_F_THROTTLE)) {
 		x->at = x->order.span.begin;
-		x->resend = true;
+		x->sent_ns = now;
+		x->resend_ns = now + busy_pause_ns(x);
 	} else if (x->order.op == ASH_OP_SHARD_GET &&
 		   (status == ASH_ST_NOT_MAPPED || status == ASH_ST_MEDIUM)) {
 		note_answer(x);
@@ -233,6 +246,8 @@ void transfer_start(struct sds_shards *sh, const struct transfer_order *order)
 	ash_list_push_back(&sh->transfers, &x->link);
 	if (order->handle)
 		*order->handle = x;
+	if (order->op == ASH_OP_SHARD_PUT)
+		holder_of(sh, order->device)->puts[rank_of(order->work)]++;
 	send_part(x);
 }
 
@@ -284,10 +299,10 @@ static void look_at(struct shard_transfer *x, uint64_t now)
 			fail(x);
 	} else if (x->over) {
 		return;
-	} else if (s->stopping || (x->resend && !x->order.done) ||
+	} else if (s->stopping || (x->resend_ns && !x->order.done) ||
 		   !holder_is_up(s, ash_map_device(s->map, x->order.device))) {
 		end(x, TRANSFER_FAILED);
-	} else if (x->resend) {
+	} else if (x->resend_ns && now >= x->resend_ns) {
 		send_part(x);
 	} else if (transfer_is_late(x, now)) {
 		holder_suspect(x->sh, x->order.device);

@@ -239,12 +239,14 @@ static void assert_no_memory_in_use(const struct node *n)
 
 	if (!sh)
 		return;
-	for (unsigned i = 0; i < MEM_PURPOSES; i++)
-		assert_int_equal(sh->budget[0][i].used + sh->budget[1][i].used, 0);
+	for (unsigned i = 0; i < SHARD_RANKS * MEM_PURPOSES; i++)
+		assert_int_equal(sh->budget[i / MEM_PURPOSES][i % MEM_PURPOSES].used, 0);
 	ash_list_each(l, &sh->disks) {
 		const struct shard_disk *disk = ash_container_of(l, struct shard_disk, link);
 
-		assert_int_equal(disk->budget[0].used + disk->budget[1].used + disk->puts, 0);
+		assert_int_equal(disk->puts, 0);
+		for (unsigned rank = 0; rank < SHARD_RANKS; rank++)
+			assert_int_equal(disk->budget[rank].used, 0);
 	}
 }
 

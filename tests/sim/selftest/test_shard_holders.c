@@ -249,6 +249,8 @@ static uint64_t seconds_for_puts(enum ash_shard_work work)
 	while (done < 16) {
 		assert_int_equal(read_blocks(81, 1), 0);
 		run_for(100 * SIM_MS);
+		/* The others wait at the primary. */
+		assert_in_range(shard_puts_running(rig->node[1].dev), 0, 2);
 	}
 	assert_int_equal(shard_degraded_reads(primary()), 0);
 	return (rig->w.now - begun_ns) / SIM_S;
@@ -271,6 +273,31 @@ static void background_work_follows_the_holders_policies(void **state)
 	assert_in_range(seconds_for_puts(ASH_SHARD_MOVE), 14, 16);
 	assert_in_range(seconds_for_puts(ASH_SHARD_SEAL), 3, 4);
 	assert_int_equal(seconds_for_puts(ASH_SHARD_URGENT), 0);
+}
+
+static void count_failure(struct shard_request *r, int status)
+{
+	assert_true(status == -EAGAIN && r->failed == 1 << 1);
+	++*(unsigned *)r->owner;
+}
+
+static void puts_that_wait_for_a_hung_holder_fail_together(void **state)
+{
+	struct shard_request requests[16];
+	uint64_t begun_ns = rig->w.now;
+	unsigned done = 0;
+
+	encode(SAMPLE_TEXT, 4, 2);
+	cut_off(1, true);
+	for (unsigned i = 0; i < 16; i++) {
+		requests[i] = (struct shard_request){.layer = LAYER,
+						     .work = ASH_SHARD_SEAL,
+						     .done = count_failure,
+						     .owner = &done};
+		shard_put(primary(), &requests[i], &rig->stub, 1 << 1, GEN, rig->sample->area);
+	}
+	run_until(done == 16);
+	assert_in_range(rig->w.now - begun_ns, 0, 3 * SIM_S);
 }
 
 static void note_result(const struct transfer_order *order, enum transfer_result result)
@@ -412,6 +439,7 @@ int main(int argc, char **argv)
 		TEST(the_memory_limit_stops_seals_but_not_repairs),
 		TEST(a_tombstone_waits_for_puts_and_none_follows),
 		TEST(background_work_follows_the_holders_policies),
+		TEST(puts_that_wait_for_a_hung_holder_fail_together),
 		TEST(malformed_requests_fail_without_effect),
 		TEST(the_width_follows_servers_fault_sets_and_sites),
 		TEST(a_replacement_respects_the_holders_that_stay),

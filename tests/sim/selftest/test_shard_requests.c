@@ -263,8 +263,8 @@ static void more_degraded_reads_than_memory_all_complete(void **state)
 
 	seal(SAMPLE_RANDOM, 4, 2);
 	set_up(1 << 1, false);
-	streams = &primary()->shards->budget[false][MEM_STREAM];
-	areas = &primary()->shards->budget[false][MEM_AREA];
+	streams = &primary()->shards->budget[RANK_UNPACED][MEM_STREAM];
+	areas = &primary()->shards->budget[RANK_UNPACED][MEM_AREA];
 	for (unsigned i = 0; i < 100; i++) {
 		requests[i] = (struct shard_request){
 			.layer = LAYER, .chunk = CHUNK, .done = count_success, .owner = &done};
